@@ -35,6 +35,9 @@ func (a *agent) addFilter(role string, now core.Timestamp, seconds float64) {
 
 func (a *agent) reachable() bool { return !a.partitioned && !a.recovering && !a.gone }
 
+// isConnected reports whether the agent is reachable, and the master also considers it so.
+func (a *agent) isConnected() bool { return a.reachable() && !a.lost }
+
 // Task is the actual state of a task on its agent. The server's view is checked against it.
 type Task struct {
 	ID             core.TaskID
@@ -73,6 +76,9 @@ type update struct {
 
 // Alive reports whether the task's process is running.
 func (t *Task) Alive() bool { return t.End == 0 }
+
+// isStaying reports whether the task is alive and its agent has not begun to kill it.
+func (t *Task) isStaying() bool { return t.Alive() && !t.dying }
 
 func (t *Task) hasFixedPort() bool {
 	return slices.ContainsFunc(t.used, func(r offers.Resource) bool {
@@ -139,11 +145,13 @@ func (m *master) launch(a *agent, ti *offers.TaskInfo) *Task {
 	if _, err := subtractResources(a.free(), ti.Resources); err != nil {
 		w.fail("I7: agent %s cannot run %s: %v", a.info.ID, id, err)
 	}
+
 	name, err := core.ParseTaskID(id)
 	if err != nil {
 		w.fail("%v", err)
 		return &Task{}
 	}
+
 	t := &Task{ID: id, Name: name, agent: a, State: "TASK_STAGING", masterState: "TASK_STAGING", Launch: w.clock.now,
 		used: ti.Resources, checked: ti.HealthCheck != nil}
 	for _, e := range ti.Command.Env {
@@ -157,14 +165,18 @@ func (m *master) launch(a *agent, ti *offers.TaskInfo) *Task {
 	if i := w.durable.instance(name.Instance); i != nil {
 		t.spec = w.durable.spec(i.Spec, i.Version)
 	}
+
 	w.checker.checkLaunch(t)
 	w.checker.checkSeparation(t)
 	m.add(t)
 	w.checker.checkCanaryLaunch(t)
+
+	// The launch is lost on its way. The master finds out when the agent reregisters.
 	if a.partitioned {
 		t.undelivered, t.wasUnreachable, t.End = true, true, w.clock.now
 		return t
 	}
+
 	if name.Spec.IsRun() {
 		w.jobs.checkLaunch(t, ti)
 		w.clock.after(w.rnd.Int64N(200<<w.rnd.IntN(9)), func() { m.update(t, "TASK_FINISHED", "", core.HealthUnknown) })
@@ -196,12 +208,14 @@ func (m *master) scheduleLifecycle(t *Task) {
 		case w.chance(w.opt.Failing, 60):
 			return // hangs: the launch becomes overdue
 		}
+
 		t.isSick = w.faults && strings.HasPrefix(t.command, sickCommand)
 		t.unhealthy = t.unhealthy || t.isSick
 		m.update(t, "TASK_RUNNING", "", core.HealthUnknown)
 		if t.checked {
 			w.clock.after(w.rnd.Int64N(3000), func() { m.reportHealth(t) })
 		}
+
 		if w.chance(w.opt.Failing, 8) {
 			w.clock.after(w.rnd.Int64N(60000), func() {
 				end := []string{"TASK_FAILED", "TASK_FINISHED", "TASK_FAILED"}[w.rnd.IntN(3)]
@@ -223,6 +237,7 @@ func (m *master) flap(t *Task) {
 	if !t.Alive() || !m.w.faults {
 		return
 	}
+
 	t.unhealthy = true
 	m.reportHealth(t)
 	m.w.clock.after(1000+m.w.rnd.Int64N(30000), func() { m.makeHealthy(t) })
@@ -240,6 +255,7 @@ func (m *master) reportHealth(t *Task) {
 	if !t.checked || t.State != "TASK_RUNNING" {
 		return
 	}
+
 	h := core.Healthy
 	if t.unhealthy {
 		h = core.Unhealthy
@@ -251,25 +267,35 @@ var ends = map[string]bool{"TASK_FAILED": true, "TASK_KILLED": true, "TASK_FINIS
 
 // update changes the state of a task and resends the status update until it is acknowledged.
 func (m *master) update(t *Task, state, reason string, h core.Health) {
-	if !t.Alive() && !t.undelivered || t.agent.gone || t.dying && !ends[state] && state != "TASK_KILLING" {
+	// An undelivered task was never alive, but its loss has yet to be reported.
+	hasTerminated := !t.Alive() && !t.undelivered
+	if hasTerminated || t.agent.gone {
 		return
 	}
+
+	// A kill overrides the lifecycle that was scheduled at the launch.
+	if t.dying && !ends[state] && state != "TASK_KILLING" {
+		return
+	}
+
 	t.State = state
 	m.w.changed = true
 	if ends[state] {
 		t.End = m.w.clock.now
 		if state != "TASK_FINISHED" {
 			for _, other := range t.group { // a pod's executor exits when any of its tasks fails
-				if other.Alive() && !other.dying {
+				if other.isStaying() {
 					m.killSoon(other)
 				}
 			}
 		}
 	}
+
 	u := update{state: state, uuid: fmt.Sprintf("%s/%d", t.ID, len(t.sent)), reason: reason, healthy: h,
 		at: m.w.clock.now}
 	t.sent = append(t.sent, u)
 	t.pending = append(t.pending, u)
+	// As in Mesos, an update waits until its predecessor has been acknowledged.
 	if len(t.pending) == 1 {
 		m.transmit(t)
 	}
@@ -280,6 +306,7 @@ func (m *master) transmit(t *Task) {
 	if len(t.pending) == 0 {
 		return
 	}
+
 	u := t.pending[0]
 	m.flush(t)
 	m.w.clock.after(repeatMs, func() {
@@ -291,18 +318,20 @@ func (m *master) transmit(t *Task) {
 
 // flush sends the oldest pending update if the agent is connected.
 func (m *master) flush(t *Task) {
-	if len(t.pending) == 0 || !t.agent.reachable() || t.agent.lost {
+	if len(t.pending) == 0 || !t.agent.isConnected() {
 		return
 	}
 	if m.api != nil {
 		m.api.observe(t)
 		return
 	}
+
 	u := t.pending[0]
 	t.masterState = u.state
 	if m.current == nil {
 		return
 	}
+
 	s := offers.StatusUpdate{TaskID: t.ID, AgentID: t.agent.info.ID, State: core.TaskState(u.state), Source: "EXECUTOR",
 		Reason: u.reason, Healthy: u.healthy,
 		UUID: []byte(u.uuid), Timestamp: u.at}
@@ -318,10 +347,17 @@ func (m *master) acknowledge(c offers.Acknowledge) {
 	if m.w.chance(m.w.opt.Network, 30) {
 		return // lost between master and agent
 	}
+
 	t := m.tasks[c.TaskID]
-	if t == nil || !t.agent.reachable() || len(t.pending) == 0 || t.pending[0].uuid != string(c.UUID) {
+	if t == nil || !t.agent.reachable() {
 		return
 	}
+
+	// The acknowledgement of a duplicate must not release the next update.
+	if len(t.pending) == 0 || t.pending[0].uuid != string(c.UUID) {
+		return
+	}
+
 	t.pending = t.pending[1:]
 	if len(t.pending) == 0 && !t.Alive() {
 		m.forget(t)
@@ -340,18 +376,24 @@ func (m *master) forget(t *Task) {
 func (m *master) kill(c offers.Kill) {
 	w, t := m.w, m.tasks[c.TaskID]
 	if t == nil || t.agent.gone {
-		if a := m.agent(c.AgentID); a == nil || !a.recovering && !a.lost {
+		// The master cannot declare a task unknown while its agent may still return with it.
+		a := m.agent(c.AgentID)
+		mayReturn := a != nil && (a.recovering || a.lost)
+		if !mayReturn {
 			m.sendEvent(offers.StatusUpdate{TaskID: c.TaskID, AgentID: c.AgentID, State: core.TaskState(m.unknownState()),
 				Source: "MASTER", Reason: "RECONCILIATION", Timestamp: w.clock.now})
 		}
 		return
 	}
-	if !t.Alive() || !t.agent.reachable() || t.agent.lost || t.dying || w.chance(w.opt.Network, 20) {
+
+	// The master does not repeat a kill that fails to reach the agent, so the scheduler must.
+	if !t.isStaying() || !t.agent.isConnected() || w.chance(w.opt.Network, 20) {
 		return
 	}
+
 	m.killSoon(t)
 	for _, other := range t.group {
-		if other.Alive() && !other.dying {
+		if other.isStaying() {
 			m.killSoon(other)
 		}
 	}
@@ -375,9 +417,11 @@ func (m *master) disconnectRandomAgent() {
 	if a.partitioned || a.gone || a.recovering {
 		return
 	}
+
 	silent, away := 1000+m.w.rnd.Int64N(20000), m.w.rnd.Int64N(90000)
 	forGood := m.w.rnd.IntN(4) == 0
 	m.w.tracef("agent %s is cut off for %d ms, for good %v", a.info.ID, away, forGood)
+
 	a.partitioned = true
 	m.w.changed = true
 	m.rescindAgentOffer(a)
@@ -389,6 +433,7 @@ func (m *master) disconnectRandomAgent() {
 			}
 		}
 	}
+
 	m.w.clock.after(silent, func() { m.markLost(a) })
 	if forGood {
 		m.w.clock.after(away+silent, func() { m.remove(a) })
@@ -399,9 +444,11 @@ func (m *master) disconnectRandomAgent() {
 
 // markLost makes the master mark an agent that has been silent for too long as unreachable.
 func (m *master) markLost(a *agent) {
-	if !a.partitioned || a.lost || a.recovering || a.gone {
+	isRegistered := !a.lost && !a.recovering && !a.gone
+	if !a.partitioned || !isRegistered {
 		return
 	}
+
 	m.w.tracef("agent %s is unreachable", a.info.ID)
 	a.lost = true
 	m.rescindAgentOffer(a)
@@ -418,6 +465,7 @@ func (m *master) remove(a *agent) {
 	if a.gone || a.abandoned {
 		return
 	}
+
 	m.w.tracef("agent %s is gone", a.info.ID)
 	a.gone, a.lost, a.recovering = true, false, false
 	m.rescindAgentOffer(a)
@@ -430,6 +478,7 @@ func (m *master) remove(a *agent) {
 			t.End = m.w.clock.now
 		}
 	}
+
 	a.tasks = nil
 	m.addAgent()
 }
@@ -447,25 +496,28 @@ func (m *master) reregister(a *agent) {
 	if a.partitioned || a.gone {
 		return // it reregisters when it reconnects
 	}
+
 	a.recovering = false
-	was := a.lost
+	wasLost := a.lost
 	a.lost = false
 	m.w.tracef("agent %s is back", a.info.ID)
 	m.w.changed = true
+
 	for _, t := range slices.Clone(a.tasks) {
 		if t.undelivered {
-			if was {
+			if wasLost {
 				m.forget(t)
 			} else {
 				m.update(t, "TASK_DROPPED", "RECONCILIATION", core.HealthUnknown)
 			}
 			continue
 		}
+
 		t.masterState = t.State
 		if len(t.pending) > 0 {
 			t.masterState = t.pending[0].state
 		}
-		if was && t.Alive() {
+		if wasLost && t.Alive() {
 			m.sendEvent(offers.StatusUpdate{TaskID: t.ID, AgentID: a.info.ID, State: core.TaskState(t.masterState),
 				Source: "MASTER",
 				Reason: "AGENT_REREGISTERED", Healthy: t.reportedHealth(), Timestamp: m.w.clock.now})
@@ -480,13 +532,14 @@ func (m *master) sendUnexpectedUpdate() {
 	w := m.w
 	var up []*agent
 	for _, a := range m.agents {
-		if a.reachable() && !a.lost {
+		if a.isConnected() {
 			up = append(up, a)
 		}
 	}
 	if len(up) == 0 {
 		return
 	}
+
 	a := up[w.rnd.IntN(len(up))]
 	switch w.rnd.IntN(3) {
 	case 0:
@@ -498,14 +551,17 @@ func (m *master) sendUnexpectedUpdate() {
 			w.fail("%v", err)
 			return
 		}
+
 		t := &Task{ID: id, Name: name, agent: a, State: "TASK_STAGING", masterState: "TASK_STAGING", Launch: w.clock.now,
 			foreign: true}
 		w.tracef("task %s appears", id)
 		m.add(t)
 		m.update(t, "TASK_RUNNING", "", core.HealthUnknown)
+
 	case 1:
 		m.sendEvent(offers.StatusUpdate{TaskID: "no-form", AgentID: a.info.ID, State: "TASK_RUNNING", Source: "EXECUTOR",
 			UUID: []byte("odd"), Timestamp: w.clock.now})
+
 	default:
 		if len(a.tasks) > 0 {
 			t := a.tasks[w.rnd.IntN(len(a.tasks))]
@@ -528,16 +584,16 @@ func (m *master) heal() {
 		m.setCordon(a, false)
 		for _, t := range a.tasks {
 			m.makeHealthy(t)
-			if t.Alive() && !t.dying && m.w.checker.isCorrupted(t.Name.Instance) && t.hasFixedPort() {
+			if t.isStaying() && m.w.checker.isCorrupted(t.Name.Instance) && t.hasFixedPort() {
 				m.killSoon(t)
 			}
 		}
+
+		diedWithAgent := func(t *Task) bool { return !t.Alive() && len(t.pending) == 0 && !t.undelivered }
 		switch {
 		case a.gone:
-		case a.partitioned && slices.ContainsFunc(a.tasks, func(t *Task) bool {
-			return !t.Alive() && len(t.pending) == 0 && !t.undelivered
-		}):
-			m.remove(a) // its tasks died with it
+		case a.partitioned && slices.ContainsFunc(a.tasks, diedWithAgent):
+			m.remove(a)
 		default:
 			m.w.clock.after(m.w.rnd.Int64N(20000), func() { m.reconnect(a) })
 		}

@@ -23,6 +23,7 @@ func (c *client) bindRandomly(a *core.App) {
 	if n := slices.Index(targetIDs, a.ID); n >= 0 {
 		targets = targetIDs[:n]
 	}
+
 	delete(a.Labels, core.LabelBoundTo)
 	if c.w.opt.Bindings && len(targets) > 0 && c.w.rnd.IntN(3) > 0 {
 		a.Labels[core.LabelBoundTo] = string(targets[c.w.rnd.IntN(len(targets))])
@@ -33,21 +34,25 @@ func (c *client) bindRandomly(a *core.App) {
 // otherwise. It then calls resubmitAll.
 func (c *client) restoreTargets() {
 	l := c.w.leader
-	if l.dead || l.m == nil {
+	if !l.isServing() {
 		c.w.clock.after(5000, c.restoreTargets)
 		return
 	}
+
 	areRestored := true
 	for _, id := range targetIDs {
 		if spec, exists := l.snap.Spec(id); exists && spec.InstanceCount() > 0 {
 			continue
 		}
-		if areRestored = false; id == "/db" {
+
+		areRestored = false
+		if id == "/db" {
 			c.resident(l, true)
 		} else {
 			c.put(l, c.app(id, 1), true)
 		}
 	}
+
 	if areRestored {
 		c.resubmitAll()
 	} else {
@@ -81,17 +86,22 @@ func (j *checker) checkBindings(l *server) {
 	if !j.w.opt.Bindings {
 		return
 	}
+
 	now := l.m.State()
 	for i := range now.Instances() {
 		if !i.IsLaunched() {
 			continue
 		}
-		if old, _ := l.history.prev.Instance(i.ID); i.Condition == core.Provisioned &&
-			(old == nil || taskOf(old, i.Tasks[0].ID) == nil) {
+
+		old, _ := l.history.prev.Instance(i.ID)
+		if i.Condition == core.Provisioned && (old == nil || taskOf(old, i.Tasks[0].ID) == nil) {
 			j.checkBoundLaunch(l, i)
 		}
+
+		// A machine with pending work may not have reached this instance yet.
 		isBeingKilled := i.KillReason != "" || i.Goal != core.GoalRunning
-		if i.BoundTo != "" && !isBeingKilled && !l.m.HasPendingWork() && isTargetGone(&now.View, i.BoundTo) {
+		needsTarget := i.BoundTo != "" && !isBeingKilled
+		if needsTarget && !l.m.HasPendingWork() && isTargetGone(&now.View, i.BoundTo) {
 			j.w.fail("instance %s is not being killed, although its target task %s is gone", i.ID, i.BoundTo)
 		}
 	}
@@ -104,9 +114,10 @@ func (j *checker) checkBoundLaunch(l *server, i *core.Instance) {
 	if want == "" && i.BoundTo == "" {
 		return
 	}
+
 	j.w.Seen[seenBoundLaunch]++
-	if target := findTarget(&now.View, i.BoundTo); isTargetGone(&now.View, i.BoundTo) || target.Spec != want ||
-		!l.history.isHealthy(now, target) {
+	target := findTarget(&now.View, i.BoundTo)
+	if isTargetGone(&now.View, i.BoundTo) || target.Spec != want || !l.history.isHealthy(now, target) {
 		j.w.fail("instance %s is bound to %q, want an available task of %q", i.ID, i.BoundTo, want)
 	}
 }
@@ -123,8 +134,10 @@ func (j *checker) checkFinalBindings(st *state.State) {
 		t := j.w.task(id)
 		return t != nil && t.Alive()
 	}
+
 	for i := range st.Instances() {
-		if i.BoundTo != "" && len(i.Tasks) > 0 && isAlive(i.Tasks[0].ID) && !isAlive(i.BoundTo) {
+		hasBoundTask := i.BoundTo != "" && len(i.Tasks) > 0
+		if hasBoundTask && isAlive(i.Tasks[0].ID) && !isAlive(i.BoundTo) {
 			j.w.fail("task %s is alive, although its target task %s has terminated", i.Tasks[0].ID, i.BoundTo)
 		}
 	}

@@ -42,6 +42,7 @@ func (g *gateLedger) recordRequest(l *server, cmd machine.Command) (withdraw fun
 			delete(g.canaries, commandOf(spec))
 		}
 	}
+
 	switch c := cmd.(type) {
 	case machine.Promote:
 		if d, ok := st.Deployment(c.ID); ok {
@@ -51,6 +52,7 @@ func (g *gateLedger) recordRequest(l *server, cmd machine.Command) (withdraw fun
 				}
 			}
 		}
+
 	case machine.UpdateTree:
 		ch := effectiveChange(l, c)
 		for _, spec := range ch.Put {
@@ -58,6 +60,7 @@ func (g *gateLedger) recordRequest(l *server, cmd machine.Command) (withdraw fun
 			if exists && commandOf(current) == commandOf(spec) {
 				continue
 			}
+
 			open(spec) // A person who returns to an earlier release decides again how it is rolled out.
 			if exists && !g.isKnown[commandOf(spec)] {
 				g.closeGate(l, ch, spec)
@@ -65,6 +68,7 @@ func (g *gateLedger) recordRequest(l *server, cmd machine.Command) (withdraw fun
 			g.isKnown[commandOf(spec)] = true
 		}
 	}
+
 	return func() {
 		for command, n := range opened {
 			g.canaries[command] = n
@@ -78,14 +82,17 @@ func (g *gateLedger) closeGate(l *server, ch core.Change, spec core.RunSpec) {
 	if canaries == 0 {
 		canaries, _ = deployments.ParseRolloutLabel(spec.SpecLabels()[deployments.LabelCanary])
 	}
+
 	current, _ := l.m.State().Spec(spec.SpecID())
 	if canaries == 0 || current.InstanceCount() == 0 || spec.InstanceCount() == 0 {
 		return
 	}
+
 	st := l.m.State()
 	for i := range st.InstancesOf(spec.SpecID()) {
 		old, ok := st.SpecOf(i)
-		if ok && i.Goal == core.GoalRunning && i.Condition == core.Running && g.canaries[commandOf(old)] == 0 {
+		isRunning := i.Goal == core.GoalRunning && i.Condition == core.Running
+		if ok && isRunning && g.canaries[commandOf(old)] == 0 {
 			g.canaries[commandOf(spec)] = canaries
 			return
 		}
@@ -97,9 +104,10 @@ func (j *checker) countServing(id core.PathID, matches func(*Task) bool) int {
 	isServing := map[core.InstanceID]bool{}
 	for _, a := range j.w.agents() {
 		for _, t := range a.tasks {
-			if t.Name.Spec != id || !t.Alive() || t.dying || !matches(t) {
+			if t.Name.Spec != id || !t.isStaying() || !matches(t) {
 				continue
 			}
+
 			if i := j.w.durable.instance(t.Name.Instance); i != nil && i.Goal == core.GoalRunning && taskOf(i, t.ID) != nil {
 				isServing[i.ID] = true
 			}
@@ -116,12 +124,14 @@ func (j *checker) checkCanaryLaunch(t *Task) {
 		return
 	}
 	j.w.Seen[seenCanary]++
+
 	// The scheduler has had reason to replace the tasks that were unreachable, and those that a restore has orphaned.
 	isCanary := func(other *Task) bool { return other.command == t.command && !other.foreign && !other.wasUnreachable }
 	n := j.countServing(t.Name.Spec, isCanary)
 	staying := j.countServing(t.Name.Spec, func(other *Task) bool {
 		return isCanary(other) && !other.agent.wasDrained && core.ConfigRefOf(other.spec) == core.ConfigRefOf(t.spec)
 	})
+
 	if staying > canaries || n > 2*canaries {
 		j.w.fail("I16 escape: %s runs %q on %d instances, but nobody has promoted its %d canaries", t.Name.Spec, t.command, n,
 			canaries)
@@ -135,6 +145,7 @@ func (j *checker) checkWaitingCanaries() {
 	if w.Failure != "" || !w.leader.isServing() {
 		return
 	}
+
 	st := w.leader.m.State()
 	for spec := range st.SpecsBelow(core.Root) {
 		id := spec.SpecID()
@@ -145,6 +156,7 @@ func (j *checker) checkWaitingCanaries() {
 		if _, isDeploying := st.DeploymentOf(id); isDeploying && !isRestarting(&st.View, id) {
 			continue // an earlier step of the deployment waits
 		}
+
 		w.Seen[seenWaitingGate]++
 		want := oldInstancesKept(spec, canaries)
 		unpromoted := j.countServing(id, func(t *Task) bool { return t.command == commandOf(spec) })

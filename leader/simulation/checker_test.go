@@ -34,6 +34,7 @@ func newChecker(w *World) *checker {
 		vouched:         map[core.InstanceID]core.TaskID{},
 		everUnreachable: map[core.InstanceID]bool{}, allowed: map[core.PathID]int{}, priorCounts: map[core.PathID]int{},
 		volumes: newVolumeLedger(), gates: newGateLedger()}
+
 	w.disk.Watch = func(ops, bytes int) {
 		if ops > store.DefaultMaxTxnOps || bytes > 3<<19 {
 			w.fail("I12: a transaction of %d operations and %d bytes", ops, bytes)
@@ -55,20 +56,23 @@ func (j *checker) checkLoaded(l *server, st *state.State) {
 	for _, k := range j.corruptedKeys {
 		delete(w.durable.rows, k)
 	}
+
 	rows := st.DurableRows()
 	if diff := w.durable.diff(rows); diff != "" {
+		// The only valid explanation is a batch that was committed without its server learning of it.
 		both := &storeModel{rows: maps.Clone(w.durable.rows)}
 		if w.unresolved != nil {
 			both.put(w.unresolved.Writes)
 		}
 		if w.unresolved == nil || both.diff(rows) != "" {
-			w.fail("R1, R2: the store differs from the committed rows (open batch %v): %s", w.unresolved != nil,
-				diff)
+			w.fail("R1, R2: the store differs from the committed rows (open batch %v): %s", w.unresolved != nil, diff)
 			return
 		}
+
 		w.durable = both
 		j.recordBatch(w.unresolved)
 	}
+
 	w.unresolved = nil
 	l.history = newHistory(l, st)
 }
@@ -81,18 +85,26 @@ func (j *checker) checkStoredState(shown *state.View) {
 		w.fail("I13: a second load fails: %v", err)
 		return
 	}
+
 	if diff := w.durable.diff(st.DurableRows()); diff != "" {
 		w.fail("I13: a new leader would load a state that differs from the committed rows: %s", diff)
 	}
-	for id, c := range shown.AllCounts() { // derived values must match too
-		d, locked := shown.DeploymentOf(id)
-		e, again := st.DeploymentOf(id)
-		if n := st.Counts(id); n.Staged != c.Staged || n.Running != c.Running || n.Provisioned != c.Provisioned ||
-			locked != again || locked && d.ID != e.ID {
-			w.fail("I13: for %s, a new leader would derive %+v, locked %v, but the state has %+v, locked %v", id, n, again,
-				c, locked)
+
+	// Counts and locks are not stored, so equal rows do not prove that a new leader derives the same ones.
+	for id, c := range shown.AllCounts() {
+		loaded := st.Counts(id)
+		hasSameCounts := loaded.Staged == c.Staged && loaded.Running == c.Running && loaded.Provisioned == c.Provisioned
+
+		holder, isLocked := shown.DeploymentOf(id)
+		loadedHolder, isLoadedLocked := st.DeploymentOf(id)
+		hasSameLock := isLocked == isLoadedLocked && (!isLocked || holder.ID == loadedHolder.ID)
+
+		if !hasSameCounts || !hasSameLock {
+			w.fail("I13: for %s, a new leader would derive %+v, locked %v, but the state has %+v, locked %v",
+				id, loaded, isLoadedLocked, c, isLocked)
 		}
 	}
+
 	for k, n := range w.disk.Keys() {
 		if n > store.MaxValueBytes {
 			w.fail("I12: %s has %d bytes", k, n)
@@ -104,10 +116,12 @@ func (j *checker) checkStoredState(shown *state.View) {
 func (j *checker) checkCommitted(l *server, b *machine.Batch) {
 	w := j.w
 	j.recordBatch(b)
+
 	// A difference stays until its row is written again, so it is enough to compare after some of the commits.
 	if w.Commits%4 != 0 {
 		return
 	}
+
 	if diff := w.durable.diff(l.next.DurableRows()); diff != "" {
 		w.fail("I13: the rows of batch %d differ from its state: %s", b.Seq, diff)
 	}
@@ -122,10 +136,13 @@ func (j *checker) recordBatch(b *machine.Batch) {
 	if w.jobs != nil {
 		w.jobs.recordBatch(b)
 	}
+
 	for _, wr := range b.Writes {
+		// A write repairs a corrupt row.
 		if k := slices.Index(j.corruptedKeys, rowKey(wr)); k >= 0 {
 			j.corruptedKeys = slices.Delete(j.corruptedKeys, k, k+1)
 		}
+
 		switch wr.Table {
 		case state.TableVersion:
 			j.checkVersion(wr)
@@ -137,6 +154,7 @@ func (j *checker) recordBatch(b *machine.Batch) {
 			}
 		}
 	}
+
 	for _, n := range b.Events {
 		if n.Type == "deployment_success" || n.Type == "deployment_failed" {
 			if j.completed[n.Deployment] {
@@ -157,6 +175,7 @@ func (j *checker) checkVersion(wr state.Write) {
 		j.versions[wr.Key] = v
 		return
 	}
+
 	gone := j.versions[wr.Key]
 	named := func(id core.PathID, v core.Timestamp) bool { return id == gone.SpecID() && v == gone.SpecVersion() }
 	for k, r := range j.w.durable.rows {
@@ -171,6 +190,7 @@ func (j *checker) checkVersion(wr state.Write) {
 				used = used || named(c.ID, c.From) || named(c.ID, c.To)
 			}
 		}
+
 		if used {
 			j.w.fail("E.1.4: version %s is dropped although %s names it", wr.Key, k)
 		}
@@ -184,9 +204,11 @@ func (j *checker) checkRejection(err error) {
 		j.w.fail("a reply has an error that is not a core.Error: %v", err)
 		return
 	}
+
 	switch e.Kind {
 	case core.Locked, core.NotFound, core.Unavailable, core.Invalid:
 	case core.Conflict, core.LimitReached, core.NoStorage:
+		// Only the operator uses the features that can cause these errors.
 		if j.w.opt.Operations == 0 {
 			j.w.fail("a client got %v of kind %d", err, e.Kind)
 		}
@@ -198,9 +220,10 @@ func (j *checker) checkRejection(err error) {
 // checkLaunch checks that the launch of a task was stored first (R3, I2).
 func (j *checker) checkLaunch(t *Task) {
 	// The row may become corrupt while the launch is in flight.
-	if why := j.intent(t.ID, t.agent.info.ID); why != "" && !j.isCorrupted(t.Name.Instance) {
+	if why := j.checkIntent(t.ID, t.agent.info.ID); why != "" && !j.isCorrupted(t.Name.Instance) {
 		j.w.fail("%s", why)
 	}
+
 	_, isDefined := j.w.durable.rows[rowKey(state.Write{Table: state.TableSpec, Key: string(t.Name.Spec)})]
 	j.volumes.recordLaunch(t, isDefined)
 }
@@ -225,13 +248,16 @@ func isKind(err error, kind core.ErrorKind) bool {
 	return ok && e.Kind == kind
 }
 
-func (j *checker) intent(id core.TaskID, agent string) string {
+// checkIntent checks that the store has a task on an agent (R3). It returns the violation, or "" if there is none.
+func (j *checker) checkIntent(id core.TaskID, agent string) string {
 	name, err := core.ParseTaskID(id)
 	if err != nil {
 		return err.Error()
 	}
+
 	i := j.w.durable.instance(name.Instance)
-	if i == nil || taskOf(i, id) == nil || i.Agent == nil || i.Agent.ID != agent {
+	isOnAgent := i != nil && i.Agent != nil && i.Agent.ID == agent
+	if !isOnAgent || taskOf(i, id) == nil {
 		return "R3: task " + string(id) + " is launched without a durable intent"
 	}
 	return ""
@@ -252,23 +278,31 @@ func (j *checker) checkRunningTasks() {
 		container string
 	}
 	alive := make(map[slot]*Task)
+
 	for _, a := range w.agents() {
 		for _, t := range a.tasks {
 			if !t.Alive() || t.foreign {
 				continue
 			}
+
+			// The scheduler may replace or expunge an unreachable instance while its task still runs.
 			if t.wasUnreachable || a.lost || a.partitioned {
 				j.everUnreachable[t.Name.Instance] = true
 				continue
 			}
+
 			at := slot{t.Name.Instance, t.Name.Container}
 			if other := alive[at]; other != nil && !j.everUnreachable[t.Name.Instance] {
 				w.fail("I3: tasks %s and %s of one instance are alive", other.ID, t.ID)
 			}
 			alive[at] = t
+
 			i := w.durable.instance(t.Name.Instance)
-			if !j.everUnreachable[t.Name.Instance] && !j.isCorrupted(t.Name.Instance) &&
-				(i == nil || taskOf(i, t.ID) == nil || i.Agent.ID != a.info.ID) {
+			mayLackRow := j.everUnreachable[t.Name.Instance] || j.isCorrupted(t.Name.Instance)
+			if mayLackRow {
+				continue
+			}
+			if i == nil || taskOf(i, t.ID) == nil || i.Agent.ID != a.info.ID {
 				w.fail("I2, R4: task %s lives and no row names it", t.ID)
 			}
 		}
@@ -290,8 +324,11 @@ func (j *checker) checkHeldOffers(m *master) {
 	if s == nil || s.dropsEvents || s.l.dead {
 		return
 	}
+
+	// A server that is suspended or cannot commit is unable to respond.
+	impairedUntil := max(s.l.suspendedUntil, s.l.storeDownUntil, s.l.lastCommitFailure)
 	for _, a := range m.agents {
-		if o := a.offer; o != nil && w.clock.now > max(o.at, s.l.suspendedUntil, s.l.storeDownUntil, s.l.lastCommitFailure)+offerHeldMs {
+		if o := a.offer; o != nil && w.clock.now > max(o.at, impairedUntil)+offerHeldMs {
 			w.fail("I8: an offer of %s has had no response for %d ms", a.info.ID, w.clock.now-o.at)
 		}
 	}
@@ -303,7 +340,7 @@ func (j *checker) checkCall(c offers.Call) string {
 	case offers.Accept:
 		for _, op := range c.Operations {
 			for _, ti := range launches(op) {
-				if why := j.intent(core.TaskID(ti.TaskID), c.AgentID); why != "" {
+				if why := j.checkIntent(core.TaskID(ti.TaskID), c.AgentID); why != "" {
 					return why
 				}
 			}
@@ -325,19 +362,27 @@ func (j *checker) checkKill(c offers.Kill) string {
 	if j.isCorrupted(name.Instance) {
 		return "F14: task " + string(c.TaskID) + " is killed because its row cannot be read"
 	}
+
 	i := j.w.durable.instance(name.Instance)
-	// The remaining tasks of a failed pod need no stored reason.
-	if i == nil || taskOf(i, c.TaskID) == nil || i.KillReason != "" || i.Pod && i.Condition.IsTerminal() {
+	if i == nil || taskOf(i, c.TaskID) == nil || i.KillReason != "" {
 		return ""
 	}
+
+	// The remaining tasks of a failed pod need no stored reason.
+	if i.Pod && i.Condition.IsTerminal() {
+		return ""
+	}
+
 	// A pod that a third party deleted has no kill reason. Its instance was replaced, so it must go if a restore revives it.
 	if i.Goal == core.GoalDecommissioned && slices.Contains(j.w.deletedByOthers, c.TaskID) {
 		return ""
 	}
-	// the task reappeared after terminating, or another task of its pod failed
-	if slices.ContainsFunc(i.Tasks, func(t core.Task) bool {
+
+	// The task may have reappeared after terminating, or another task of its pod may have failed.
+	explainsKill := func(t core.Task) bool {
 		return t.Condition.IsTerminal() && (t.ID == c.TaskID || t.Condition != core.Finished)
-	}) {
+	}
+	if slices.ContainsFunc(i.Tasks, explainsKill) {
 		return ""
 	}
 	return "R6: task " + string(c.TaskID) + " is killed without a stored reason"
@@ -349,19 +394,26 @@ func (j *checker) checkAcknowledgement(c offers.Acknowledge) string {
 	if t == nil {
 		return ""
 	}
+
 	at := slices.IndexFunc(t.sent, func(u update) bool { return u.uuid == string(c.UUID) })
 	i := j.w.durable.instance(t.Name.Instance)
 	if at < 0 || i == nil {
 		return ""
 	}
+
+	// An update of a task that was replaced or has terminated has no effect to store.
 	k := taskOf(i, c.TaskID)
 	if k == nil || k.Condition.IsTerminal() {
 		return ""
 	}
+
 	if k.Status != nil {
+		// The master's report that the task is unreachable may have overwritten the update.
 		if k.Condition == core.Unreachable || k.Condition == core.UnreachableInactive {
 			return ""
 		}
+
+		// So may a later update of the task.
 		for n := at; n < len(t.sent); n++ {
 			if t.sent[n].state == string(k.Status.State) {
 				return ""

@@ -53,11 +53,12 @@ func appID(g, n int) core.PathID { return core.PathID(fmt.Sprintf("/g%d/app%d", 
 func (c *client) leader() *server {
 	w := c.w
 	for _, l := range w.servers {
-		if !l.dead && l.m != nil && l != w.leader && w.rnd.IntN(4) == 0 {
+		if l.isServing() && l != w.leader && w.rnd.IntN(4) == 0 {
 			return l
 		}
 	}
-	if l := w.leader; !l.dead && l.m != nil {
+
+	if l := w.leader; l.isServing() {
 		return l
 	}
 	return nil
@@ -69,6 +70,7 @@ func (c *client) sendRandomRequest() {
 	if l == nil {
 		return
 	}
+
 	g := r.IntN(maxGroups)
 	id := appID(g, r.IntN(maxApps))
 	now, exists := l.snap.Spec(id)
@@ -77,6 +79,7 @@ func (c *client) sendRandomRequest() {
 		c.move(l, id, force)
 		return
 	}
+
 	switch n := r.IntN(29); {
 	case n > 25:
 		c.resubmit(l, id, force)
@@ -119,6 +122,7 @@ func (c *client) app(id core.PathID, instances int) *core.App {
 		{MaximumOverCapacity: 0, MinimumHealthCapacity: 0}}
 	strategies := []core.UnreachableStrategy{{}, {InactiveAfterSeconds: 10, ExpungeAfterSeconds: 40},
 		{InactiveAfterSeconds: 30, ExpungeAfterSeconds: 30}, {Disabled: true}}
+
 	name := "http"
 	a := &core.App{ID: id, Cmd: c.newCommand(soundCommand), BackoffFactor: 1.15, BackoffSeconds: 1, MaxLaunchDelaySeconds: 60, CPUs: 0.5,
 		Mem: 128, Instances: instances, Labels: map[string]string{},
@@ -127,12 +131,14 @@ func (c *client) app(id core.PathID, instances int) *core.App {
 		KillSelection:       []core.KillSelection{core.YoungestFirst, core.OldestFirst}[r.IntN(2)],
 		UpgradeStrategy:     capacities[r.IntN(len(capacities))],
 		UnreachableStrategy: strategies[r.IntN(len(strategies))]}
+
 	if c.w.opt.PoolLoss == poolAbandoned { // such an app would wait forever for its lost instances
 		a.UnreachableStrategy.Disabled = false
 	}
 	if c.w.opt.Engines {
 		a.Labels[offers.LabelEngine] = c.w.masters[r.IntN(len(c.w.masters))].engine.String()
 	}
+
 	if pick(3) {
 		a.HealthChecks = c.healthChecks()
 	}
@@ -140,6 +146,7 @@ func (c *client) app(id core.PathID, instances int) *core.App {
 		a.ReadinessChecks = []core.ReadinessCheck{{Name: "ready", Protocol: "HTTP", Path: "/", PortName: name,
 			IntervalSeconds: 3, TimeoutSeconds: 2, HTTPStatusCodesForReady: []int{200}}}
 	}
+
 	if pick(8) {
 		a.Constraints = []core.Constraint{{Field: "hostname", Operator: "UNIQUE"}}
 		a.Instances = min(a.Instances, 2) // leaves room for an upgrade on the available agents
@@ -149,6 +156,7 @@ func (c *client) app(id core.PathID, instances int) *core.App {
 		a.PortDefinitions[0].Port = firstFixedPort + int(id[len(id)-1]-'0') + 10*int(id[2]-'0')
 		a.Instances = min(a.Instances, 2)
 	}
+
 	c.bindRandomly(a)
 	c.setRollbackLabels(a.Labels)
 	c.addControllerLabels(a)
@@ -201,6 +209,7 @@ func (c *client) pod(l *server, force bool) {
 		if c.w.opt.Kubernetes {
 			p.Labels = map[string]string{offers.LabelEngine: c.w.masters[1].engine.String()}
 		}
+
 		for _, name := range []string{"one", "two"} {
 			k := core.PodContainer{Name: name, Resources: core.PodResources{CPUs: 0.2, Mem: 64},
 				Exec:      &core.PodExec{Command: core.ShellOrArgv{Shell: c.newCommand(soundCommand)}},
@@ -212,6 +221,7 @@ func (c *client) pod(l *server, force bool) {
 			p.Containers = append(p.Containers, k)
 		}
 		c.put(l, p, force)
+
 	case n == 2:
 		c.scale(l, id, r.IntN(4), force)
 	case n == 3:
@@ -236,10 +246,13 @@ func (c *client) scale(l *server, id core.PathID, n int, force bool) {
 		}
 		return core.Change{Put: []core.RunSpec{s.WithInstances(n)}, Force: force, GroupID: id.Parent()}, nil
 	}
+
 	ch, err := onto(l.snap)
 	if err != nil {
 		return
 	}
+
+	// An outdated base forces the machine to compute the change again.
 	base := l.snap.TreeVersion()
 	if c.w.rnd.IntN(3) == 0 {
 		base--
@@ -267,6 +280,7 @@ func (c *client) deleteGroup(l *server, g int) {
 	if _, ok := l.snap.Group(groupID(g)); !ok {
 		return
 	}
+
 	onto := func(t core.Tree) (core.Change, error) {
 		if _, ok := t.Group(groupID(g)); !ok {
 			return core.Change{}, &core.Error{Kind: core.NotFound, Message: "gone"}
@@ -277,10 +291,12 @@ func (c *client) deleteGroup(l *server, g int) {
 		}
 		return ch, nil
 	}
+
 	ch, err := onto(l.snap)
 	if err != nil {
 		return
 	}
+
 	all := []core.PathID{databaseID(g)}
 	for n := range maxApps {
 		all = append(all, appID(g, n))
@@ -294,6 +310,7 @@ func (c *client) resident(l *server, force bool) {
 	if c.w.opt.PoolLoss == poolAbandoned { // only an operator may decide that its data is lost
 		return
 	}
+
 	if c.w.rnd.IntN(3) == 0 {
 		c.kill(l, id)
 		return
@@ -316,6 +333,7 @@ func (c *client) database(id core.PathID) *core.App {
 	a.PortDefinitions[0].Port = 0
 	a.UpgradeStrategy = core.UpgradeStrategy{MaximumOverCapacity: 0, MinimumHealthCapacity: 0.5}
 	a.UnreachableStrategy = core.UnreachableStrategy{Disabled: true}
+
 	c.bindRandomly(a)
 	a.Residency = &core.Residency{RelaunchEscalationTimeoutSeconds: 3600, TaskLostBehavior: "WAIT_FOREVER"}
 	a.Container = &core.Container{Type: "MESOS",
@@ -330,12 +348,14 @@ func (c *client) change(l *server, ch core.Change, want map[core.PathID]expected
 	for _, s := range ch.Put {
 		touched = append(touched, s.SpecID())
 	}
+
 	for _, id := range ch.Remove {
 		if want == nil {
 			want = map[core.PathID]expectedSpec{}
 		}
 		want[id] = expectedSpec{}
 	}
+
 	onto := func(core.Tree) (core.Change, error) { return ch, nil }
 	c.submit(l, machine.UpdateTree{Base: l.snap.TreeVersion(), Change: ch, Rebase: onto,
 		Origin: &machine.RequestOrigin{ClientIP: "c", URI: "/v2/apps", Event: "api_post_event", App: touched[0]}}, touched,
@@ -367,6 +387,7 @@ func (c *client) killAndScale(l *server, s core.RunSpec) {
 			c.killRequested[i.ID] = true
 		}
 	}
+
 	fewer := s.WithInstances(max(0, s.InstanceCount()-len(ch.KillRequested)))
 	ch.Put = []core.RunSpec{fewer}
 	c.change(l, ch, map[core.PathID]expectedSpec{s.SpecID(): readSpec(fewer, true)})
@@ -395,6 +416,7 @@ func (c *client) cancel(l *server) {
 		if c.w.rnd.IntN(2) == 0 {
 			continue
 		}
+
 		var all []core.PathID
 		for _, a := range d.AffectedSpecs() {
 			all = append(all, a.Spec)
@@ -428,23 +450,25 @@ func (c *client) cleanUp() {
 // that canceled and overridden deployments left unfinished (D-58).
 func (c *client) resubmitAll() {
 	l := c.w.leader
-	if c.repeats == nil && !l.dead && l.m != nil {
+	if c.repeats == nil && l.isServing() {
 		for s := range l.snap.SpecsBelow(core.Root) {
 			c.repeats = append(c.repeats, s.SpecID())
 			delete(c.known, s.SpecID())
 		}
 	}
+
 	c.repeats = slices.DeleteFunc(c.repeats, func(id core.PathID) bool {
 		_, answered := c.known[id]
 		return answered
 	})
 	for _, id := range c.repeats {
-		if s, ok := l.snap.Spec(id); ok && !l.dead && l.m != nil && !isScalingOutdated(l, s) {
+		if s, ok := l.snap.Spec(id); ok && l.isServing() && !isScalingOutdated(l, s) {
 			c.submit(l, machine.UpdateTree{Base: l.snap.TreeVersion(),
 				Change: core.Change{Unchanged: []core.PathID{id}, GroupID: core.Root}}, []core.PathID{s.SpecID()}, nil)
 		}
 	}
-	if len(c.repeats) > 0 || l.dead || l.m == nil {
+
+	if len(c.repeats) > 0 || !l.isServing() {
 		c.w.clock.after(5000, c.resubmitAll)
 	}
 }
@@ -468,6 +492,7 @@ func (c *client) submit(l *server, cmd machine.Command, touched []core.PathID, w
 		delete(c.known, p)
 		delete(c.withdrawn, p)
 	}
+
 	var withdraw, forgetDependents func()
 	l.waiting[id] = func(r machine.Reply) {
 		w.tracef("answer %d %v", id, r.Err)
@@ -477,6 +502,7 @@ func (c *client) submit(l *server, cmd machine.Command, touched []core.PathID, w
 			withdraw()
 			forgetDependents()
 		}
+
 		w.checker.checkShares(l, cmd, touched, r)
 		if isKind(r.Err, core.LimitReached) { // the request must be repeated
 			return
@@ -484,23 +510,14 @@ func (c *client) submit(l *server, cmd machine.Command, touched []core.PathID, w
 		if l != w.leader { // the change was durable before the failover, but the new leader may have changed the state
 			return
 		}
+
 		for _, p := range touched {
-			read := readSpec(l.snap.Spec(p))
-			if c.last[p] != id {
-				continue
+			if c.last[p] == id { // Otherwise, a later request may already have changed the spec.
+				c.checkRead(l, p, want)
 			}
-			asked, ok := want[p]
-			// While the stable version is autoscaled, the count of a candidate without a policy is only recorded.
-			if s, exists := l.snap.Spec(p); exists && !core.IsAutoscaled(s) && core.IsAutoscaled(core.PromotedVersion(l.snap, s)) &&
-				s.SpecVersionInfo().ReleasedInstances == asked.instances {
-				asked.instances = read.instances
-			}
-			if ok && read != asked {
-				w.fail("R11: the change of %s was acknowledged, but a read returns %+v, want %+v", p, read, asked)
-			}
-			c.known[p] = read
 		}
 	}
+
 	w.tracef("request %d to server %d: %T %s", id, l.number, cmd, describe(cmd))
 	authorized := c.authorize(cmd, touched)
 	l.run(func() {
@@ -508,6 +525,24 @@ func (c *client) submit(l *server, cmd machine.Command, touched []core.PathID, w
 		forgetDependents = c.recordDependents(l, id, touched)
 		l.step(machine.Request{ID: id, Command: authorized})
 	})
+}
+
+// checkRead checks that a read after a response returns the wanted state of a spec, if there is one (R11). It records the result.
+func (c *client) checkRead(l *server, id core.PathID, want map[core.PathID]expectedSpec) {
+	s, exists := l.snap.Spec(id)
+	read := readSpec(s, exists)
+	asked, isChecked := want[id]
+
+	// While the stable version is autoscaled, the count of a candidate without a policy is only recorded.
+	dropsAutoscaling := exists && !core.IsAutoscaled(s) && core.IsAutoscaled(core.PromotedVersion(l.snap, s))
+	if dropsAutoscaling && s.SpecVersionInfo().ReleasedInstances == asked.instances {
+		asked.instances = read.instances
+	}
+
+	if isChecked && read != asked {
+		c.w.fail("R11: the change of %s was acknowledged, but a read returns %+v, want %+v", id, read, asked)
+	}
+	c.known[id] = read
 }
 
 // recordDependents records the baselines of the waiting releases that depend on the specs of a request. It returns a function that

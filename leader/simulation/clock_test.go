@@ -17,7 +17,10 @@ type eventQueue []event
 
 func (a eventQueue) Len() int { return len(a) }
 func (a eventQueue) Less(i, j int) bool {
-	return a[i].at < a[j].at || a[i].at == a[j].at && a[i].seq < a[j].seq
+	if a[i].at != a[j].at {
+		return a[i].at < a[j].at
+	}
+	return a[i].seq < a[j].seq
 }
 func (a eventQueue) Swap(i, j int) { a[i], a[j] = a[j], a[i] }
 func (a *eventQueue) Push(x any)   { *a = append(*a, x.(event)) }
@@ -48,6 +51,7 @@ func (c *clock) next(end core.Timestamp) bool {
 		c.now = max(c.now, end)
 		return false
 	}
+
 	h := heap.Pop(&c.todo).(event)
 	c.now = max(c.now, h.at)
 	h.do()

@@ -41,10 +41,12 @@ func (c *client) autoscale() {
 	if !l.isServing() {
 		return
 	}
+
 	app := c.pickSpec(l, func(s core.RunSpec) bool { return core.IsAutoscaled(s) && s.InstanceCount() > 0 })
 	if app == nil {
 		return
 	}
+
 	count := 1 + c.w.rnd.IntN(6)
 	if isLimitedToTwo(app) {
 		count = min(count, 2)
@@ -52,6 +54,7 @@ func (c *client) autoscale() {
 	if c.w.teamOf(app.SpecID()) != nil && c.w.rnd.IntN(8) == 0 {
 		count = hugeCount
 	}
+
 	c.change(l, core.Change{Put: []core.RunSpec{app.WithInstances(count)}, GroupID: core.Root,
 		By: core.Author{User: core.AutoscaleUser}}, nil)
 }
@@ -75,9 +78,11 @@ func (c *client) rotateSecret() {
 	if !l.isServing() {
 		return
 	}
+
 	l.run(func() {
 		l.step(machine.SecretReport{Source: sharedSecret, Version: c.w.secretVersion, Change: machine.SecretChanged})
 	})
+
 	for _, s := range slices.Collect(l.snap.SpecsBelow(core.Root)) {
 		if s.SpecLabels()[deployments.LabelSecretsChanged] == deployments.RestartOnChange {
 			c.change(l, core.Change{Restart: []core.PathID{s.SpecID()}, GroupID: s.SpecID().Parent(),

@@ -69,6 +69,7 @@ func (l *server) crash(where string) {
 	if l.dead {
 		return
 	}
+
 	w.Deaths[where]++
 	l.terminate("killed " + where)
 	if l == w.leader {

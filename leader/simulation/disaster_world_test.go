@@ -82,12 +82,14 @@ func (d *disaster) start(s *site) {
 	*s = site{store: s.store, isIsolated: s.isIsolated, probes: map[core.InstanceID]machine.Probe{}}
 	st, err := s.store.Load(d.Context())
 	d.must(err)
+
 	etcd := fence.Config{Save: s.store.PutGeneration, HasQuorum: func() bool { return true }}
 	s.fence, err = fence.Begin(d.Context(), etcd, d.recordOf(s))
 	if errors.Is(err, fence.ErrWaiting) {
 		return
 	}
 	d.must(err)
+
 	s.gate = s.fence.NewGate(st.Connection(core.Mesos).FrameworkID)
 	cfg := machine.DefaultConfig()
 	cfg.Offers.Principal = "p"
@@ -105,7 +107,8 @@ func (d *disaster) stop(s *site) {
 }
 
 func (d *disaster) controls(s *site) bool {
-	return s != nil && d.subscriber == s && s.isConnected && !s.isIsolated
+	isSubscriber := s != nil && d.subscriber == s
+	return isSubscriber && s.isConnected && !s.isIsolated
 }
 
 func (d *disaster) readHolder(context.Context) (fence.Holder, error) {
@@ -126,11 +129,13 @@ func (d *disaster) connect(s *site) {
 			err = s.gate.HandleDisplacement(d.Context(), d.readHolder)
 		}
 	}
+
 	err = cmp.Or(err, s.gate.Admit(d.Context(), d.readHolder))
 	if errors.Is(err, fence.ErrWaiting) {
 		d.stop(s)
 		return
 	}
+
 	d.holder = fence.Holder{Claim: s.gate.NextClaim(), Presence: fence.Connected}
 	d.subscriber = s
 	s.isConnected = true
@@ -138,6 +143,7 @@ func (d *disaster) connect(s *site) {
 	if !s.fence.Record().IsRecovering && time.Since(start) > 0 {
 		d.Fatalf("the fence has delayed an ordinary connection by %v", time.Since(start))
 	}
+
 	e := offers.Subscribed{FrameworkID: "fw", CanListTasks: true, IsUnfamiliar: s.gate.IsUnfamiliar()}
 	if e.IsUnfamiliar {
 		e.Running = d.listTasks()
@@ -157,6 +163,7 @@ func (d *disaster) step(s *site, inputs ...machine.Input) {
 			inputs = inputs[1:]
 		}
 		s.m.Settle(bubbleTime(), b)
+
 		if len(b.Writes) > 0 {
 			d.must(s.store.Commit(d.Context(), b.Seq, b.Writes))
 		}
@@ -166,6 +173,7 @@ func (d *disaster) step(s *site, inputs ...machine.Input) {
 		for _, p := range b.Probes {
 			s.probes[p.Instance] = p
 		}
+
 		for call := range b.AllCalls() {
 			if _, isList := call.(offers.ListTasks); isList || d.controls(s) {
 				for _, e := range d.handleCall(call) {
@@ -228,15 +236,18 @@ func (d *disaster) handleCall(call offers.Call) (responses []offers.Event) {
 				responses = append(responses, d.statusOf(p.ID, "RECONCILIATION"))
 			}
 		}
+
 	case offers.Kill:
 		if d.statusOf(c.TaskID, "").State != core.TaskRunning {
 			return []offers.Event{d.statusOf(c.TaskID, "RECONCILIATION")}
 		}
+
 		p := d.process(c.TaskID)
 		if !p.mayBeKilled {
 			d.Fatalf("%s is killed, although no request has made it obsolete", p.ID)
 		}
 		p.state = core.TaskKilling
+
 	case offers.Accept:
 		for _, op := range c.Operations {
 			d.apply(c.AgentID, op)
@@ -261,6 +272,7 @@ func (d *disaster) apply(agent string, op offers.Operation) {
 		for _, port := range op.Launch.Ports {
 			p.Allocated = append(p.Allocated, port.Host)
 		}
+
 		d.checkLaunch(p)
 		d.processes = append(d.processes, p)
 	}
@@ -278,6 +290,7 @@ func (d *disaster) run(seconds int) {
 				p.state = core.TaskFinished
 			}
 		}
+
 		for _, s := range d.sites {
 			if s.m != nil && !s.isIsolated && !d.controls(s) {
 				d.connect(s)
@@ -289,6 +302,7 @@ func (d *disaster) run(seconds int) {
 				d.serve(s)
 			}
 		}
+
 		d.updateGateway()
 	}
 }
@@ -303,24 +317,31 @@ func (d *disaster) serve(s *site) {
 		}
 	}
 	d.processes = slices.DeleteFunc(d.processes, func(p *process) bool { return !p.isAlive() && p.reported == p.state })
+
 	for _, id := range slices.Sorted(maps.Keys(s.probes)) {
 		probe := s.probes[id]
 		p := d.process(probe.Task)
-		if !probe.Stop && p != nil && slices.Contains(p.Allocated, probe.Port) && time.Since(p.startedAt) > 2*time.Second {
+		isListening := p != nil && slices.Contains(p.Allocated, probe.Port) && time.Since(p.startedAt) > 2*time.Second
+		if !probe.Stop && isListening {
 			delete(s.probes, id)
 			d.step(s, machine.HealthReport{Instance: id, Task: p.ID})
 		}
 	}
+
 	for _, agent := range []string{"main", "edge"} {
-		if s.m.State().WaitingCount() == 0 && !s.m.State().InSafeMode(core.Mesos) || agent == "edge" && d.isAgentLost {
+		wantsOffers := s.m.State().WaitingCount() != 0 || s.m.State().InSafeMode(core.Mesos)
+		isLost := agent == "edge" && d.isAgentLost
+		if !wantsOffers || isLost {
 			return
 		}
+
 		free := d.resources[agent]
 		for _, p := range d.processes {
 			if p.Agent.ID == agent {
 				free = offers.Subtract(free, p.used)
 			}
 		}
+
 		role := []string{"db", "*"}[time.Now().Unix()%2]
 		d.serial++
 		id := fmt.Sprint(d.serial)
@@ -338,6 +359,7 @@ func (d *disaster) updateGateway() {
 			d.routes = routesOf(&s.m.State().View)
 		}
 	}
+
 	working := slices.DeleteFunc(slices.Clone(d.routes), func(id core.TaskID) bool { return d.statusOf(id, "").State != core.TaskRunning })
 	if len(working) < d.minRoutes {
 		d.Fatalf("of the routes %v, only %v work, want %d", d.routes, working, d.minRoutes)

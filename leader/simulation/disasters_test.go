@@ -91,7 +91,8 @@ func TestDisasters(t *testing.T) {
 				})
 			}
 		}
-		if len(events) < 2 || len(events) == 2 && *triples {
+
+		if len(events) < 2 || (len(events) == 2 && *triples) {
 			for _, e := range disasterEvents {
 				explore(name+","+e.name, append(slices.Clip(events), e.apply))
 			}
@@ -109,6 +110,7 @@ func runDisasters(t *testing.T, engine string, pause int, events []func(*disaste
 	d.chosen = d.addSite(store.NewMemory().Open(store.Options{}))
 	d.run(1)
 	d.release("/web", "/ledger", "/db", "/mailer")
+
 	job := &core.Job{Key: core.Metronome.Key("invoice"), Task: &core.JobTask{Cmd: new("work"), CPUs: 1, Mem: 32},
 		Schedule: &core.Schedule{Timing: core.Timing{Cron: "* * * * *", Zone: "UTC"}}, ForbidConcurrent: true}
 	d.must(job.Schedule.Compile())
@@ -117,10 +119,12 @@ func runDisasters(t *testing.T, engine string, pause int, events []func(*disaste
 	})
 	d.request(machine.JobCommand{Command: edit})
 	d.run(2 * settleSeconds)
+
 	d.minRoutes = 2
 	d.firstClaim = d.holder.Claim
 	d.snapshot = d.copyDisk()
 	d.lagging = d.snapshot
+
 	for n, apply := range events {
 		before := d.snapshot
 		if n > 0 && n < len(events)-1 {
@@ -130,8 +134,11 @@ func runDisasters(t *testing.T, engine string, pause int, events []func(*disaste
 		d.lagging = before
 		d.run(pause)
 	}
+
 	d.heal()
 	d.checkTasks()
+
+	// A recovery is complete only if the next release works.
 	d.release("/web", "/ledger", "/db", "/new")
 	d.run(settleSeconds)
 	d.checkTasks()
@@ -180,7 +187,8 @@ func (d *disaster) request(c machine.Command) {
 func (d *disaster) want(id core.PathID, command string) {
 	d.wanted[id] = command
 	for _, p := range d.processes {
-		p.mayBeKilled = p.mayBeKilled || p.spec.SpecID() == id && commandOrNone(p.spec) != command
+		isObsolete := p.spec.SpecID() == id && commandOrNone(p.spec) != command
+		p.mayBeKilled = p.mayBeKilled || isObsolete
 	}
 }
 
@@ -197,6 +205,7 @@ func (d *disaster) release(ids ...core.PathID) {
 		ch.Put = append(ch.Put, app)
 		d.want(id, *app.Cmd)
 	}
+
 	d.request(machine.UpdateTree{Change: ch})
 }
 
@@ -237,6 +246,7 @@ func (d *disaster) restartEngine(claim fence.Claim) {
 	if d.isKubernetes {
 		present, absent = fence.Connected, fence.Vacant
 	}
+
 	d.holder = fence.Holder{Claim: claim, Presence: present}
 	if claim.Generation == 0 {
 		d.holder.Presence = absent
@@ -253,12 +263,15 @@ func (d *disaster) restore() {
 		spec, _ := backup.Spec(id)
 		d.want(id, commandOrNone(spec))
 	}
+
 	if d.chosen.m == nil {
 		return
 	}
+
 	st := d.chosen.m.State()
 	working, hasWorked := st.StableSpec("/web")
 	d.request(machine.Restore{Backup: &backup.View})
+
 	stable, _ := st.StableSpec("/web")
 	previous, _ := st.SpecAt("/web", st.Stable("/web").Previous)
 	waysBack := []string{commandOrNone(stable), commandOrNone(previous)}
@@ -276,14 +289,17 @@ func (d *disaster) recoverFrom(archive *store.Archive, s *site) {
 	if err != nil {
 		return
 	}
+
 	if s == nil {
 		s = &site{store: store.NewMemory().Open(store.Options{})}
 		d.sites = append(d.sites, s)
 	}
+
 	archive.EngineCheck = &fence.Check{Generation: h.Generation}
 	_, err = s.store.Restore(d.Context(), archive)
 	d.must(err)
 	d.start(s)
+
 	d.chosen = s
 	d.hasRival = true
 	d.hasLoss = true
@@ -320,6 +336,8 @@ func (d *disaster) heal() {
 		}
 	}
 	d.run(3)
+
+	// Rival sites may all be waiting, and the operator must then choose one. A single site must resume by itself.
 	if !slices.ContainsFunc(d.sites, d.controls) && d.hasRival {
 		d.recoverFrom(d.copyDisk().archive, d.chosen)
 	}
@@ -327,9 +345,12 @@ func (d *disaster) heal() {
 	if d.hasClone { // A clone can win while the original is stopped or restarts.
 		d.chosen = d.subscriber
 	}
+
 	for n, s := range d.sites {
 		r := d.recordOf(s)
-		if isChosen := s == d.chosen; d.controls(s) != isChosen || (r.Winner == nil) != isChosen || r.Generation > d.holder.Generation {
+		isChosen := s == d.chosen
+		hasRightRole := d.controls(s) == isChosen && (r.Winner == nil) == isChosen
+		if !hasRightRole || r.Generation > d.holder.Generation {
 			d.Fatalf("site %d has the record %+v under the claim %+v, but should be in control = %t", n, r, d.holder, isChosen)
 		}
 	}
@@ -338,21 +359,26 @@ func (d *disaster) heal() {
 // tasksOf returns the live tasks of an app, or of all runs if the ID belongs to a run.
 func (d *disaster) tasksOf(id core.PathID) (tasks []core.TaskID) {
 	for _, p := range d.processes {
-		if p.isAlive() && (p.spec.SpecID() == id || id.IsRun() && p.spec.SpecID().IsRun()) {
+		areBothRuns := id.IsRun() && p.spec.SpecID().IsRun()
+		if p.isAlive() && (p.spec.SpecID() == id || areBothRuns) {
 			tasks = append(tasks, p.ID)
 		}
 	}
 	return tasks
 }
 
+// checkLaunch checks that a task has a new ID, and that a workload that must run only once has no other task.
 func (d *disaster) checkLaunch(p *process) {
 	id := p.spec.SpecID()
 	if d.usedIDs[p.ID] {
 		d.Fatalf("the task ID %s is used again", p.ID)
 	}
-	if others := d.tasksOf(id); len(others) > 0 && (id == "/ledger" || id == "/db" || id.IsRun()) {
+
+	isExclusive := id == "/ledger" || id == "/db" || id.IsRun()
+	if others := d.tasksOf(id); isExclusive && len(others) > 0 {
 		d.Fatalf("%s is launched beside %v", p.ID, others)
 	}
+
 	d.usedIDs[p.ID] = true
 	p.mayBeKilled = !id.IsRun() && commandOrNone(p.spec) != d.wanted[id]
 }
@@ -363,10 +389,13 @@ func (d *disaster) checkTasks() {
 	if st.DeploymentCount() > 0 || len(st.SafeModes()) > 0 {
 		d.Fatalf("%d deployments and the safe modes %v remain", st.DeploymentCount(), st.SafeModes())
 	}
+
 	for id := range disasterApps {
 		spec, isDefined := st.Spec(id)
 		tasks := d.tasksOf(id)
 		unknown := len(st.UnknownTasksOf(id))
+
+		// Lost writes excuse an old definition and unknown tasks, but the state must still account for every task.
 		switch {
 		case !d.hasLoss && (commandOrNone(spec) != d.wanted[id] || unknown > 0):
 			d.Fatalf("%s has the command %q and %d unknown tasks, want %q and none", id, commandOrNone(spec), unknown, d.wanted[id])

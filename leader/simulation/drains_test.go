@@ -51,13 +51,18 @@ func (m *master) cordonedAgents() (ids []string) {
 
 // isLeaving reports whether the agent of an instance is drained, or is cordoned and the instance has no sibling.
 func isLeaving(v *state.View, i *core.Instance) bool {
+	if i.Agent == nil {
+		return false
+	}
+
 	spec, exists := v.Spec(i.Spec)
-	return i.Agent != nil && (v.Drain(i.Agent.ID) != nil || v.Cordon(i.Agent.ID) != nil && exists && spec.InstanceCount() == 1)
+	isSingleton := exists && spec.InstanceCount() == 1
+	return v.Drain(i.Agent.ID) != nil || (v.Cordon(i.Agent.ID) != nil && isSingleton)
 }
 
 // endDrains ends all drains, because some apps need every agent.
 func (c *client) endDrains() {
-	if l := c.w.leader; !l.dead && l.m != nil {
+	if l := c.w.leader; l.isServing() {
 		for d := range l.snap.Drains() {
 			c.submit(l, machine.EndDrain{AgentID: d.AgentID}, nil, nil)
 		}
@@ -83,18 +88,21 @@ func (j *checker) checkDrains(l *server, old, i *core.Instance) {
 	if !isLeaving(&now.View, i) {
 		return
 	}
-	launched := i.Condition == core.Provisioned && (old == nil || i.Incarnation > old.Incarnation)
-	// otherwise the launch may have preceded the drain
-	if launched && i.Reservation == nil && l.history.prev.Drain(i.Agent.ID) != nil {
+
+	// The drain must be older than this batch, because the launch may otherwise have preceded it.
+	if isNewLaunch(old, i) && i.Reservation == nil && l.history.prev.Drain(i.Agent.ID) != nil {
 		j.w.fail("U-25: %s is launched on a drained agent", i.ID)
 	}
+
 	if old == nil || old.Goal == i.Goal || i.KillReason != "Draining" {
 		return
 	}
+
 	j.w.Seen["instances moved"]++
 	if now.Drain(i.Agent.ID) == nil {
 		j.w.Seen["instances moved by a cordon"]++
 	}
+
 	s, _ := now.Spec(i.Spec)
 	left := 0
 	for other := range now.InstancesOf(i.Spec) {
@@ -102,9 +110,11 @@ func (j *checker) checkDrains(l *server, old, i *core.Instance) {
 			left++
 		}
 	}
+
 	own, _ := now.SpecOf(i)
 	wasServing := l.history.isHealthy(now, i) && (!own.HasReadinessChecks() || old.IsReady)
-	if s.IsResident() || wasServing && s.UpgradePolicy().MaximumOverCapacity > 0 && left < s.InstanceCount() {
+	isStoppedTooEarly := wasServing && s.UpgradePolicy().MaximumOverCapacity > 0 && left < s.InstanceCount()
+	if s.IsResident() || isStoppedTooEarly {
 		j.w.fail("U-25: %s is moved, and %d of %d serve", i.ID, left, s.InstanceCount())
 	}
 }

@@ -36,14 +36,19 @@ func newHistory(l *server, st *state.State) *history {
 		passing: map[core.TaskID]uint8{}, prevAt: l.w.clock.now, watchedMs: map[string]int64{},
 		unansweredAt: map[core.PathID]core.Timestamp{}, loaded: map[core.InstanceID]bool{},
 		plans: map[string]bool{}, unacked: map[string]int{}}
+
 	for i := range st.Instances() {
 		b.seen[i.ID] = i.Condition
 		b.loaded[i.ID] = true
-		if alive, ok := st.LastAlive(i.ID); ok && alive && len(i.Tasks) > 0 &&
-			l.w.checker.vouched[i.ID] == i.Tasks[0].ID {
-			b.passing[i.Tasks[0].ID] = math.MaxUint8 // D-45
+
+		// A health result survives a failover only if it was stored for the current task (D-45).
+		alive, ok := st.LastAlive(i.ID)
+		isVouchedFor := len(i.Tasks) > 0 && l.w.checker.vouched[i.ID] == i.Tasks[0].ID
+		if ok && alive && isVouchedFor {
+			b.passing[i.Tasks[0].ID] = math.MaxUint8
 		}
 	}
+
 	for d := range st.Deployments() {
 		b.phase[d.ID] = "info"
 	}
@@ -72,17 +77,36 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 	j.checkBindings(l)
 	j.watchDeployments(l)
 	j.watchOrphans(l)
-	k, now := l.history, l.m.State()
 	if j.w.opt.Trace {
 		j.trace(l, b)
 	}
+
+	// The events come first, because the rows are checked against the conditions and phases that the events report.
 	for _, n := range b.Events {
 		j.checkEvent(l, n)
 	}
+	j.checkWrites(l, b.Writes)
+	j.recordLaunchLimits(l)
+
+	// Without a timer, a deployment whose next event is lost would wait forever.
+	if _, hasTimer := l.m.NextTimer(); l.m.State().DeploymentCount() > 0 && !hasTimer {
+		j.w.fail("I11: deployments are running, but the machine has no timer set")
+	}
+	j.checkResponsesToMasters(l, b)
+
+	l.history.prev = l.next
+	l.history.prevAt = j.w.clock.now
+	clear(l.history.plans)
+}
+
+// checkWrites checks each row of a batch, and then the capacity of the specs whose instances the batch launches or upgrades.
+func (j *checker) checkWrites(l *server, writes []state.Write) {
+	k, now := l.history, l.m.State()
 	launches := map[core.PathID]bool{}
 	victims := map[core.PathID][]*core.Instance{} // healthy instances that upgrades kill
 	var specs []core.PathID
-	for _, wr := range b.Writes {
+
+	for _, wr := range writes {
 		switch wr.Table {
 		case state.TableInstance:
 			id := core.InstanceID(wr.Key)
@@ -92,33 +116,41 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 				continue
 			}
 			if i.Spec.IsRun() {
-				j.w.jobs.decided(i)
+				j.w.jobs.recordInstance(i)
 				continue
 			}
+
 			j.checkInstanceChange(l, old, i)
 			j.checkDrains(l, old, i)
-			if i.Condition == core.Provisioned && (old == nil || i.Incarnation > old.Incarnation) {
+			if isNewLaunch(old, i) {
 				launches[i.Spec] = true
 				specs = append(specs, i.Spec)
 			}
-			if old != nil && old.Goal == core.GoalRunning && i.Goal != core.GoalRunning &&
-				i.KillReason == "Upgrading" && k.isHealthy(now, i) {
+
+			isStopped := old != nil && old.Goal == core.GoalRunning && i.Goal != core.GoalRunning
+			if isStopped && i.KillReason == "Upgrading" && k.isHealthy(now, i) {
 				specs = append(specs, i.Spec)
 				victims[i.Spec] = append(victims[i.Spec], i)
 			}
+
 		case state.TableEndedDeployment:
 			if ended, ok := wr.Value.(*core.EndedDeployment); ok {
 				j.checkAutomaticRollback(l, ended)
 			}
+
 		case state.TableDeployment:
 			if d, ok := wr.Value.(*core.Deployment); ok {
 				j.recordPriorCounts(k.prev, d)
 			}
+
+			// A deployment's row must be deleted together with its last event.
 			if p := k.phase[wr.Key]; (wr.Value == nil) != (p == "end") {
 				j.w.fail("E.1.14: deployment %s is at %q and its row is %v", wr.Key, p, wr.Value)
 			}
 		}
 	}
+
+	// The order is fixed so that a seed always reports the same failure.
 	slices.Sort(specs)
 	for _, id := range slices.Compact(specs) {
 		if launches[id] {
@@ -129,7 +161,17 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 			j.checkMinCapacity(l, id, victims[id])
 		}
 	}
-	// The limit is recorded when a step queues instances, because they may launch after its deployment has been replaced.
+}
+
+// isNewLaunch reports whether a change of an instance launches it. The old instance is nil if the change creates it.
+func isNewLaunch(old, i *core.Instance) bool {
+	return i.Condition == core.Provisioned && (old == nil || i.Incarnation > old.Incarnation)
+}
+
+// recordLaunchLimits records the limit of each spec that may queue instances now, because those instances may launch after
+// their deployment has been replaced or their drain has finished.
+func (j *checker) recordLaunchLimits(l *server) {
+	now := l.m.State()
 	for d := range now.Deployments() {
 		for _, a := range d.CurrentActions() {
 			if a.Kind == core.ActionRestart || a.Kind == core.ActionScale {
@@ -137,6 +179,7 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 			}
 		}
 	}
+
 	if now.HasDrains() {
 		for id := range now.AllCounts() {
 			if l.isDraining(id) {
@@ -144,45 +187,59 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 			}
 		}
 	}
-	if _, timer := l.m.NextTimer(); now.DeploymentCount() > 0 && !timer {
-		j.w.fail("I11: deployments are running, but the machine has no timer set")
-	}
+}
+
+// checkResponsesToMasters checks that a batch responds only to updates and offers that the server has received (I8, I9).
+func (j *checker) checkResponsesToMasters(l *server, b *machine.Batch) {
 	for _, m := range j.w.masters {
 		for _, c := range callsTo(b, m.engine) {
 			if a, ok := c.(offers.Acknowledge); ok {
-				if k.unacked[string(a.UUID)]--; k.unacked[string(a.UUID)] < 0 {
+				l.history.unacked[string(a.UUID)]--
+				if l.history.unacked[string(a.UUID)] < 0 {
 					j.w.fail("I9: %s was acknowledged more often than it was delivered", a.UUID)
 				}
 			}
-			if !l.streams[m].ownsOffers(c) { // an offer of an earlier stream is possible only after the batch is durable
+
+			// The stream may break during the commit, but a batch that is being closed must use the offers of the current one.
+			if !l.streams[m].ownsOffers(c) {
 				j.w.fail("I8: %+v refers to an offer that was never sent on this stream", c)
 			}
 		}
 	}
-	k.prev = l.next
-	k.prevAt = j.w.clock.now
-	clear(k.plans)
 }
 
 // checkEvent checks that conditions follow the transition table (I10) and that a deployment's events are in order (E.1.14).
 func (j *checker) checkEvent(l *server, n core.Event) {
-	k := l.history
 	if body, ok := n.Body.(*core.InstanceChanged); ok {
-		c, known := core.ParseCondition(body.Condition)
-		was, seen := k.seen[body.InstanceID]
-		switch {
-		case !known:
-			j.w.fail("I10: condition %q", body.Condition)
-		case j.w.isPod(body.RunSpecID): // a pod's condition is aggregated from its tasks, see moved
-		case !seen && c == core.Provisioned && j.w.opt.Compat: // up to Marathon 1.7, a relaunch gets a new instance ID
-		case !seen && c != core.Scheduled && !j.everUnreachable[body.InstanceID], seen && !was.CanTransitionTo(c):
-			j.w.fail("I10: instance %s has an invalid transition from %s to %s", body.InstanceID, was, c)
-		}
-		k.seen[body.InstanceID] = c
+		j.checkInstanceEvent(l.history, body)
 	}
-	if n.Deployment == "" {
-		return
+	if n.Deployment != "" {
+		j.checkDeploymentEvent(l.history, n)
 	}
+}
+
+func (j *checker) checkInstanceEvent(k *history, body *core.InstanceChanged) {
+	c, known := core.ParseCondition(body.Condition)
+	was, seen := k.seen[body.InstanceID]
+
+	// An instance begins as Scheduled, unless it returns after it was expunged as unreachable.
+	isValidStart := c == core.Scheduled || j.everUnreachable[body.InstanceID]
+	switch {
+	case !known:
+		j.w.fail("I10: condition %q", body.Condition)
+	case j.w.isPod(body.RunSpecID):
+		// A pod's condition is aggregated from its tasks, whose transitions checkInstanceChange checks.
+	case !seen && c == core.Provisioned && j.w.opt.Compat:
+		// Up to Marathon 1.7, a relaunch gets a new instance ID.
+	case !seen && !isValidStart, seen && !was.CanTransitionTo(c):
+		j.w.fail("I10: instance %s has an invalid transition from %s to %s", body.InstanceID, was, c)
+	}
+
+	k.seen[body.InstanceID] = c
+}
+
+func (j *checker) checkDeploymentEvent(k *history, n core.Event) {
+	// A deployment may begin and finish within one batch, and then only its events can justify its kills.
 	if body, ok := n.Body.(core.DeploymentStep); ok {
 		for _, s := range body.Plan.Steps {
 			for _, a := range s.Actions {
@@ -190,16 +247,24 @@ func (j *checker) checkEvent(l *server, n core.Event) {
 			}
 		}
 	}
+
 	at := k.phase[n.Deployment]
-	fits := map[string]bool{"deployment_info": at == "" || at == "step", "deployment_step_success": at == "info",
-		"deployment_success": at == "step" || at == "", "deployment_failed": at != "end"}[n.Type]
-	if !fits {
+	next, isInOrder := "end", false
+	switch n.Type {
+	case "deployment_info":
+		next, isInOrder = "info", at == "" || at == "step"
+	case "deployment_step_success":
+		next, isInOrder = "step", at == "info"
+	case "deployment_success":
+		isInOrder = at == "" || at == "step"
+	case "deployment_failed":
+		isInOrder = at != "end"
+	}
+
+	if !isInOrder {
 		j.w.fail("E.1.14: %s of deployment %s after %q", n.Type, n.Deployment, at)
 	}
-	k.phase[n.Deployment] = map[string]string{"deployment_info": "info", "deployment_step_success": "step"}[n.Type]
-	if k.phase[n.Deployment] == "" {
-		k.phase[n.Deployment] = "end"
-	}
+	k.phase[n.Deployment] = next
 }
 
 // checkInstanceChange checks the goal (E.1.5), incarnation (E.1.6) and kill reason (R6) of a changed instance, and that its condition
@@ -209,15 +274,18 @@ func (j *checker) checkInstanceChange(l *server, old, i *core.Instance) {
 	if i.Condition == core.Unreachable || i.Condition == core.UnreachableInactive {
 		j.everUnreachable[i.ID] = true
 	}
+
 	if old == nil && i.IsOrphaned() { // The record of a discovered volume never had a task to report.
 		l.history.seen[i.ID] = i.Condition
 	}
 	if told, ok := l.history.seen[i.ID]; !ok || told != i.Condition {
 		w.fail("R10: instance %s is %s, but the events report %s", i.ID, i.Condition, told)
 	}
+
 	if old == nil {
 		return
 	}
+
 	for _, t := range i.Tasks {
 		if was := taskOf(old, t.ID); was != nil && !was.Condition.CanTransitionTo(t.Condition) {
 			w.fail("I10: task %s has an invalid transition from %s to %s", t.ID, was.Condition, t.Condition)
@@ -225,54 +293,59 @@ func (j *checker) checkInstanceChange(l *server, old, i *core.Instance) {
 	}
 	if !old.Goal.CanTransitionTo(i.Goal) || i.Incarnation < old.Incarnation || i.Incarnation > old.Incarnation+1 {
 		w.fail("E.1.5, E.1.6: instance %s has an invalid transition from %s, %d to %s, %d",
-			i.ID, old.Goal, old.Incarnation, i.Goal,
-			i.Incarnation)
+			i.ID, old.Goal, old.Incarnation, i.Goal, i.Incarnation)
 	}
+
 	if old.Reservation != nil && i.Reservation == nil && !w.agent(old.Agent.ID).gone {
 		w.fail("I6: instance %s dropped its reservation on %s, although the agent is not gone", i.ID, old.Agent.ID)
 	}
+
 	// An instance that is replaced while it is being deleted keeps a reason that was checked earlier.
-	isNewKill := old.KillReason != i.KillReason || old.Goal != i.Goal && !i.IsBeingDeleted()
+	isNewKill := old.KillReason != i.KillReason || (old.Goal != i.Goal && !i.IsBeingDeleted())
 	if i.KillReason != "" && isNewKill && !j.isKillJustified(l, old, i) {
 		w.fail("R6: instance %s is to end for %q without a cause", i.ID, i.KillReason)
 	}
 }
 
-// isKillJustified reports whether an instance's kill reason is justified.
-func (j *checker) isKillJustified(l *server, old, i *core.Instance) bool {
-	now, before := l.m.State(), l.history.prev
-	works := func(kind core.ActionKind) bool {
-		if l.history.plans[string(kind)+"Application"+string(i.Spec)] || l.history.plans[string(kind)+"Pod"+string(i.Spec)] {
-			return true
-		}
-		for _, v := range []*state.View{&before.View, &now.View} {
-			for d := range v.Deployments() {
-				for _, s := range d.Steps {
-					for _, a := range s.Actions {
-						if a.Spec == i.Spec && a.Kind == kind {
-							return true
-						}
-					}
+// hasPlannedAction reports whether a deployment before, within or after the current batch has an action of a kind on a spec.
+func hasPlannedAction(l *server, id core.PathID, kind core.ActionKind) bool {
+	if l.history.plans[string(kind)+"Application"+string(id)] || l.history.plans[string(kind)+"Pod"+string(id)] {
+		return true
+	}
+
+	matches := func(a core.Action) bool { return a.Spec == id && a.Kind == kind }
+	for _, v := range []*state.View{&l.history.prev.View, &l.m.State().View} {
+		for d := range v.Deployments() {
+			for _, s := range d.Steps {
+				if slices.ContainsFunc(s.Actions, matches) {
+					return true
 				}
 			}
 		}
-		return false
 	}
+	return false
+}
+
+// isKillJustified reports whether an instance's kill reason is justified.
+func (j *checker) isKillJustified(l *server, old, i *core.Instance) bool {
+	now := l.m.State()
 	switch i.KillReason {
 	case "Upgrading":
-		return works(core.ActionRestart)
+		return hasPlannedAction(l, i.Spec, core.ActionRestart)
 	case core.KilledWithTarget:
 		return j.isBoundKillJustified(l, i)
 	case "Draining":
 		return l.isDraining(i.Spec)
 	case "DeploymentScaling":
-		return works(core.ActionScale) || j.w.client.killRequested[i.ID]
+		return hasPlannedAction(l, i.Spec, core.ActionScale) || j.w.client.killRequested[i.ID]
 	case "DeletingApp":
-		return works(core.ActionStop)
+		return hasPlannedAction(l, i.Spec, core.ActionStop)
 	case "Orphaned":
-		_, there := now.Spec(i.Spec)
-		return !there
+		_, isDefined := now.Spec(i.Spec)
+		return !isDefined
+
 	case "OverCapacity":
+		// The remaining instances must suffice. An inactive one does not count, because it is being replaced.
 		s, ok := now.Spec(i.Spec)
 		n := 0
 		for x := range now.InstancesOf(i.Spec) {
@@ -281,21 +354,30 @@ func (j *checker) isKillJustified(l *server, old, i *core.Instance) bool {
 			}
 		}
 		return ok && n >= s.InstanceCount()
+
 	case "FailedHealthChecks":
 		return len(old.Tasks) > 0 && !l.history.passesProbes(now, old)
+
 	case "Retrying": // A release may move a candidate that has never served, but only once and never away from its volume.
 		s, _ := now.Spec(i.Spec)
 		isCandidate := now.Release(i.Spec) != nil && s.SpecVersionInfo().IsUpToDate(i.Version)
-		hasServed := old.WasAvailable || l.history.isHealthy(now, old) && (!s.HasReadinessChecks() || old.IsReady)
-		return isCandidate && !hasServed && !deployments.IsRelaunched(old) && old.Reservation == nil
+		if !isCandidate || old.WasAvailable {
+			return false
+		}
+
+		isServing := l.history.isHealthy(now, old) && (!s.HasReadinessChecks() || old.IsReady)
+		return !isServing && !deployments.IsRelaunched(old) && old.Reservation == nil
+
 	case "ReservationTimeout":
 		if old.Reservation == nil || !old.Reservation.IsUnused {
 			return false
 		}
+
 		// A new term restarts the timeout, because the stored deadline may come from a clock that was ahead.
 		timeoutMs := machine.DefaultConfig().Offers.ReservationTimeoutMs
-		return l.now() >= old.Reservation.Deadline ||
-			l.history.loaded[old.ID] && hasElapsed(int64(j.w.clock.now-l.startedAt), int64(timeoutMs))
+		hasExpiredInTerm := l.history.loaded[old.ID] && hasElapsed(int64(j.w.clock.now-l.startedAt), int64(timeoutMs))
+		return l.now() >= old.Reservation.Deadline || hasExpiredInTerm
+
 	case "Wiped", "KillingTasksViaApi":
 		return j.w.client.killRequested[i.ID]
 	case "VolumeDeleted", "OrphanExpired": // checkDestroy checks the cause
@@ -317,6 +399,7 @@ func (b *history) isHealthy(now *state.State, i *core.Instance) bool {
 	if !ok || !s.HasHealthChecks() {
 		return true
 	}
+
 	if p, ok := s.(*core.Pod); ok {
 		for n := range p.Containers {
 			t := i.Tasks[n] // in the order of the definition
@@ -326,6 +409,7 @@ func (b *history) isHealthy(now *state.State, i *core.Instance) bool {
 		}
 		return true
 	}
+
 	if s.(*core.App).HealthChecks[0].IsRunByServer() {
 		return b.passesProbes(now, i)
 	}
@@ -343,6 +427,7 @@ func restartTarget(v *state.View, id core.PathID) core.RunSpec {
 		info.RestartedAt = spec.SpecVersion()
 		return stable.WithInstances(r.Count).WithVersion(r.Fallback, info)
 	}
+
 	if isRestarting(v, id) || v.Release(id).NeedsPromotion() {
 		return spec
 	}
@@ -363,11 +448,19 @@ func isRestarting(v *state.View, id core.PathID) bool {
 // superseded a move.
 func isMoving(v *state.View, id core.PathID) bool {
 	d, ok := v.DeploymentOf(id)
-	return ok && (d.Move != nil || slices.ContainsFunc(d.Specs, func(c core.SpecChange) bool {
+	if !ok {
+		return false
+	}
+
+	changesEngine := func(c core.SpecChange) bool {
 		from, hasFrom := v.SpecAt(c.ID, c.From)
 		to, hasTo := v.SpecAt(c.ID, c.To)
-		return c.ID == id && hasFrom && hasTo && from.SpecVersionInfo().Engine != to.SpecVersionInfo().Engine
-	}))
+		if c.ID != id || !hasFrom || !hasTo {
+			return false
+		}
+		return from.SpecVersionInfo().Engine != to.SpecVersionInfo().Engine
+	}
+	return d.Move != nil || slices.ContainsFunc(d.Specs, changesEngine)
 }
 
 // runsConfig reports whether an instance was launched with the wanted configuration and no restart was requested since.
@@ -383,89 +476,119 @@ func runsConfig(v *state.View, i *core.Instance, wanted core.RunSpec) bool {
 // checkMinCapacity checks that an upgrade keeps the minimum number of healthy instances (R7, I5, E.1.9). A resident spec may
 // drop one below it.
 //
-// New instances beyond the desired count are killed immediately (12.2: "surplus"). Instances that were never ready
-// provide no capacity. Surplus instances that a client asked to
+// New instances beyond the desired count are killed immediately (12.2: "surplus"). Surplus instances that a client asked to
 // kill are exempt (D-08).
 func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.Instance) {
 	now := l.m.State()
 	s := restartTarget(&now.View, id)
-	if s == nil {
+	if s == nil { // The upgrade may have finished in this batch.
 		s = restartTarget(&l.history.prev.View, id)
 	}
 	if s == nil {
 		j.w.fail("R6: an upgrade of %s kills instances, but the spec does not exist", id)
 		return
 	}
-	victims = slices.DeleteFunc(victims, func(i *core.Instance) bool {
-		own, _ := now.SpecOf(i)
-		return own.HasReadinessChecks() && !i.IsReady
-	})
+
+	victims = withoutExemptVictims(now, s, victims)
 	if len(victims) == 0 {
 		return
 	}
-	fresh := func(i *core.Instance) bool { return runsConfig(&now.View, i, s) }
-	hadWeight := func(c *core.EndedCanary) bool { return c.PromotedAt == 0 && c.Weight != nil }
-	if now.Release(id).CanaryWeight() != nil || slices.ContainsFunc(now.EndedCanaries(id), hadWeight) {
-		// The canaries of an earlier candidate must stop at once, because they would get more traffic than the weight.
-		victims = slices.DeleteFunc(victims, func(i *core.Instance) bool {
-			own, _ := now.SpecOf(i)
-			return !fresh(i) && now.IsUnpromoted(own)
-		})
-		if len(victims) == 0 {
-			return
-		}
-	}
-	good, left := 0, 0
+
+	isCurrent := func(i *core.Instance) bool { return runsConfig(&now.View, i, s) }
+	available, current := 0, 0
 	isNewVersionWorking := false
 	for i := range now.InstancesOf(id) {
 		if i.Goal != core.GoalRunning {
 			continue
 		}
-		if fresh(i) {
-			left++
+		if isCurrent(i) {
+			current++
 		}
-		if l.history.isHealthy(now, i) {
-			if own, _ := now.SpecOf(i); !own.HasReadinessChecks() || j.ready[i.Tasks[0].ID] {
-				good++
-				isNewVersionWorking = isNewVersionWorking || fresh(i)
-			}
+		if j.isAvailable(l, i) {
+			available++
+			isNewVersionWorking = isNewVersionWorking || isCurrent(i)
 		}
 	}
-	d, _ := now.DeploymentOf(id)
+
 	wanted := s.InstanceCount()
 	if now.IsUnpromoted(s) {
 		wanted = deployments.PlannedCanaries(s, now.Release(id))
 	}
+
+	// An upgrade gains nothing by stopping an up-to-date instance that it would have to launch again.
+	d, _ := now.DeploymentOf(id)
+	areAllSurplus, areAllRequested := true, true
 	for _, i := range victims {
-		if fresh(i) && left < wanted && !isLeaving(&now.View, i) && (d == nil || !slices.Contains(d.KillRequested, i.ID)) {
+		isRequested := d != nil && slices.Contains(d.KillRequested, i.ID)
+		isNeeded := isCurrent(i) && current < wanted
+		if isNeeded && !isLeaving(&now.View, i) && !isRequested {
 			j.w.fail("D-58: an upgrade of %s stops %s, which already runs the target version", id, describeInstance(i))
 		}
+
+		areAllSurplus = areAllSurplus && isCurrent(i) && current >= wanted
+		areAllRequested = areAllRequested && isRequested
 	}
-	if left >= wanted && !slices.ContainsFunc(victims, func(i *core.Instance) bool { return !fresh(i) }) {
-		if now.IsUnpromoted(s) { // surplus canaries must stop even if the stable version is unhealthy
-			return
-		}
-		if d != nil && !slices.ContainsFunc(victims, func(i *core.Instance) bool {
-			return !slices.Contains(d.KillRequested, i.ID)
-		}) {
-			return
-		}
+
+	// Surplus canaries must stop even if the stable version is unhealthy, and so must a surplus that a client has chosen.
+	if areAllSurplus && (now.IsUnpromoted(s) || areAllRequested) {
+		return
 	}
-	least := int(math.Ceil(float64(s.InstanceCount()) * float64(s.UpgradePolicy().MinimumHealthCapacity)))
-	if s.IsResident() {
-		least--
-	} else if isMoving(&now.View, id) && !core.StopsBeforeMoving(s) && !now.IsUnpromoted(s) { // K-39
-		least = s.InstanceCount()
-	}
+
+	least := minAvailable(now, s)
 	if isStoppedForResponses(l, id, victims) {
 		least = min(least, 1)
 	}
 	if isNewVersionWorking && upgradeLacksRoom(l, s) && j.priorCounts[id] > 0 {
 		least = min(least, j.priorCounts[id])
 	}
-	if good < least {
-		j.w.fail("R7: an upgrade of %s leaves %d healthy instances, at least %d must stay", id, good, least)
+	if available < least {
+		j.w.fail("R7: an upgrade of %s leaves %d healthy instances, at least %d must stay", id, available, least)
 	}
+}
+
+// withoutExemptVictims deletes the victims that an upgrade to target may stop regardless of the minimum capacity.
+func withoutExemptVictims(now *state.State, target core.RunSpec, victims []*core.Instance) []*core.Instance {
+	id := target.SpecID()
+	hadWeight := func(c *core.EndedCanary) bool { return c.PromotedAt == 0 && c.Weight != nil }
+	isWeighted := now.Release(id).CanaryWeight() != nil || slices.ContainsFunc(now.EndedCanaries(id), hadWeight)
+
+	return slices.DeleteFunc(victims, func(i *core.Instance) bool {
+		// An instance that was never ready provides no capacity.
+		own, _ := now.SpecOf(i)
+		if own.HasReadinessChecks() && !i.IsReady {
+			return true
+		}
+
+		// The canaries of an earlier candidate must stop at once, because they would get more traffic than the weight.
+		return isWeighted && !runsConfig(&now.View, i, target) && now.IsUnpromoted(own)
+	})
+}
+
+// isAvailable reports whether an instance is healthy and has passed its readiness checks, if it has any.
+func (j *checker) isAvailable(l *server, i *core.Instance) bool {
+	now := l.m.State()
+	if !l.history.isHealthy(now, i) {
+		return false
+	}
+
+	own, _ := now.SpecOf(i)
+	return !own.HasReadinessChecks() || j.ready[i.Tasks[0].ID]
+}
+
+// minAvailable returns the number of instances that an upgrade to target must normally keep available.
+func minAvailable(now *state.State, target core.RunSpec) int {
+	least := int(math.Ceil(float64(target.InstanceCount()) * float64(target.UpgradePolicy().MinimumHealthCapacity)))
+
+	// A resident instance must stop before its replacement can use the volume.
+	if target.IsResident() {
+		return least - 1
+	}
+
+	// A move starts each replacement first, because the other engine may be unable to run it (K-39).
+	if isMoving(&now.View, target.SpecID()) && !core.StopsBeforeMoving(target) && !now.IsUnpromoted(target) {
+		return target.InstanceCount()
+	}
+	return least
 }
 
 // recordPriorCounts records how many instances each spec of a new deployment had launched before it.
@@ -513,12 +636,13 @@ func (j *checker) checkMaxCapacity(l *server, id core.PathID) {
 			n++
 		}
 	}
+
 	if bound := j.launchLimit(l, id); n > bound {
 		j.w.fail("R5: %s is launched %d times, at most %d are allowed", id, n, bound)
 	}
 }
 
-// launchLimit returns the number of instances of a spec that may currently be launched.
+// launchLimit records and returns the number of instances of a spec that may currently be launched.
 func (j *checker) launchLimit(l *server, id core.PathID) int {
 	now, bound := l.m.State(), 0
 	if s, ok := now.Spec(id); ok {
@@ -531,10 +655,13 @@ func (j *checker) launchLimit(l *server, id core.PathID) int {
 			}
 		}
 	}
+
+	// A drain replaces instances as an upgrade does, so it gets the same extra capacity.
 	s := restartTarget(&now.View, id)
 	if s == nil && l.isDraining(id) {
 		s, _ = now.Spec(id)
 	}
+
 	if r := now.Release(id); r.Is(core.ReleaseCanary) { // The stable version keeps its own count.
 		s, _ = now.Spec(id)
 		s = s.WithInstances(max(s.InstanceCount(), r.Count))
@@ -544,28 +671,34 @@ func (j *checker) launchLimit(l *server, id core.PathID) int {
 			bound = max(bound, most+extraBesideCanaries(l, s))
 		}
 	}
+
 	if s != nil {
 		n, up := s.InstanceCount(), s.UpgradePolicy()
 		most := int(math.Trunc(float64(n) * (1 + float64(up.MaximumOverCapacity))))
 		least := int(math.Ceil(float64(n) * float64(up.MinimumHealthCapacity)))
+
+		// These replacements keep the full count available, whatever the minimum of the strategy is.
 		if (l.isDraining(id) || now.Release(id).Is(core.ReleaseWaiting)) && up.MaximumOverCapacity > 0 {
 			least = n
 		}
 		if isMoving(&now.View, id) && !core.StopsBeforeMoving(s) { // K-39
 			least = n
 		}
+
 		if least >= most && !s.IsResident() {
 			most++ // otherwise the upgrade could not progress
 		}
 		bound = max(bound, n, most+extraBesideCanaries(l, s))
 	}
-	there := 0
+
+	// Instances that were queued under a higher limit may still launch, so the limit falls only as fast as their number.
+	remaining := 0
 	for i := range now.InstancesOf(id) {
 		if i.Goal == core.GoalRunning {
-			there++
+			remaining++
 		}
 	}
-	j.allowed[id] = max(bound, min(there, j.allowed[id]))
+	j.allowed[id] = max(bound, min(remaining, j.allowed[id]))
 	return j.allowed[id]
 }
 
@@ -578,9 +711,11 @@ func extraBesideCanaries(l *server, spec core.RunSpec) (extra int) {
 	if !l.m.State().IsUnpromoted(spec) {
 		return 0
 	}
+
 	if release.RestartedAt != 0 || l.isDraining(spec.SpecID()) {
 		extra = max(1, deployments.PlannedCanaries(spec, release))
 	}
+
 	now := l.m.State()
 	for i := range now.InstancesOf(spec.SpecID()) {
 		own, _ := now.SpecOf(i)
@@ -603,6 +738,7 @@ func (j *checker) trace(l *server, b *machine.Batch) {
 			j.w.tracef("%d.%d row %s/%s gone %v", l.number, b.Seq, wr.Table, wr.Key, v == nil)
 		}
 	}
+
 	for c := range b.AllCalls() {
 		text, err := json.Marshal(c)
 		if err != nil {
@@ -610,6 +746,7 @@ func (j *checker) trace(l *server, b *machine.Batch) {
 		}
 		j.w.tracef("%d.%d call %T %s", l.number, b.Seq, c, text)
 	}
+
 	for _, n := range b.Events {
 		j.w.tracef("%d.%d notice %s of %s %s", l.number, b.Seq, n.Type, n.Spec, n.Deployment)
 	}

@@ -40,6 +40,12 @@ type trackedRun struct {
 	tasks          map[string][]*Task // by step and item
 }
 
+// isPastDeadline reports whether it is too late for a run's first launch. Only scheduled runs have a deadline, and not in Chronos.
+func (r *trackedRun) isPastDeadline(at core.Timestamp) bool {
+	hasDeadline := r.Dialect != core.Chronos && r.Reason == core.BySchedule
+	return hasDeadline && at >= r.Scheduled+core.Timestamp(r.Job.Schedule.DeadlineMs)
+}
+
 func newJobChecker(w *World) *jobChecker {
 	return &jobChecker{jobClient: newJobClient(w), jobs: map[core.JobKey]*trackedJob{}, runs: map[string]*trackedRun{}}
 }
@@ -49,27 +55,29 @@ func (c *jobChecker) recordBatch(b *machine.Batch) {
 	for _, n := range b.Events {
 		if e, ok := n.Body.(*core.JobEvent); ok {
 			c.w.tracef("%s at %s: %s %s %s %s %s", n.Type, n.At, e.JobID, e.RunID, e.Reason, e.State, e.Message)
-			c.event(n.Type, n.At, e)
+			c.checkEvent(n.Type, n.At, e)
 		} else if n.Spec.IsRun() {
 			c.w.fail("JI-10: clients of Marathon hear %s of %s", n.Type, n.Spec)
 		}
 	}
+
 	for _, wr := range b.Writes {
 		switch v := wr.Value.(type) {
 		case *core.JobState:
-			if j := c.jobs[core.JobKey(wr.Key)]; v.HandledUntil != j.decided || v.Successes != j.successes ||
-				v.Failures != j.failures {
+			j := c.jobs[core.JobKey(wr.Key)]
+			if v.HandledUntil != j.decided || v.Successes != j.successes || v.Failures != j.failures {
 				c.w.fail("JI-4, JI-8: %s is stored as %+v, counted was %+v", wr.Key, v, j)
 			}
 		case *core.Instance:
 			r := c.runs[v.Spec.Name()]
-			if r != nil && r.Dialect != core.Chronos && r.Reason == core.BySchedule &&
-				v.Incarnation == 1 && v.Condition == core.Provisioned &&
-				v.Tasks[0].StagedAt >= r.Scheduled+core.Timestamp(r.Job.Schedule.DeadlineMs) {
+			isFirstLaunch := v.Incarnation == 1 && v.Condition == core.Provisioned
+			if r != nil && isFirstLaunch && r.isPastDeadline(v.Tasks[0].StagedAt) {
 				c.w.fail("%s is launched after its deadline", v.Spec)
 			}
 		}
 	}
+
+	// A run that has finished still blocks other runs until its tasks have terminated.
 	for key, j := range c.jobs {
 		j.live = slices.DeleteFunc(j.live, func(r *trackedRun) bool {
 			row, _ := c.w.durable.rows["runs/"+string(key)+"/"+r.RunID].Value.(*core.Run)
@@ -78,24 +86,27 @@ func (c *jobChecker) recordBatch(b *machine.Batch) {
 	}
 }
 
-func (c *jobChecker) event(kind string, at core.Timestamp, e *core.JobEvent) {
+// checkEvent checks an event of a job and applies it to the tracked job.
+func (c *jobChecker) checkEvent(kind string, at core.Timestamp, e *core.JobEvent) {
 	c.order++
 	key := e.Dialect.Key(e.JobID)
+
+	isChildSkipped := kind == core.RunSkipped && e.Reason == core.SkipConcurrency && key == childJob
 	switch j := c.jobs[key]; {
 	case kind == core.JobCreated:
 		c.jobs[key] = &trackedJob{Job: &core.Job{Paused: true}}
-		c.changed(c.jobs[key], at, e.Job)
+		c.recordDefinition(c.jobs[key], at, e.Job)
 	case j == nil:
 		c.w.fail("JI-6: %s of %s, which is deleted", kind, key)
 	case kind == core.JobUpdated:
-		c.changed(j, at, e.Job)
+		c.recordDefinition(j, at, e.Job)
 	case kind == core.JobDeleted:
 		delete(c.jobs, key)
 	case kind == core.RunStarted:
 		c.checkRunStarted(j, at, e)
 	case kind == core.RunSkipped && e.Scheduled != 0:
 		c.checkSkip(j, at, e.Skipped)
-	case kind == core.RunSkipped && e.Reason == core.SkipConcurrency && key == childJob && c.isDue(j):
+	case isChildSkipped && c.isDue(j):
 		if len(j.live) == 0 {
 			c.w.fail("JI-7: %s skips the success of its parent without an active run", key)
 		}
@@ -105,7 +116,8 @@ func (c *jobChecker) event(kind string, at core.Timestamp, e *core.JobEvent) {
 	}
 }
 
-func (c *jobChecker) allDecided(j *trackedJob, until core.Timestamp) {
+// checkAllDecided checks that each scheduled time up to until has been run or skipped (JI-1).
+func (c *jobChecker) checkAllDecided(j *trackedJob, until core.Timestamp) {
 	if j.Key == parentJob && len(j.live) > 0 { // the latest time waits for the active run
 		until -= intervalMs
 	}
@@ -114,13 +126,16 @@ func (c *jobChecker) allDecided(j *trackedJob, until core.Timestamp) {
 	}
 }
 
-func (c *jobChecker) changed(j *trackedJob, at core.Timestamp, to *core.Job) {
-	c.allDecided(j, at)
-	anew := j.Key == "" || j.Paused && !to.Paused
-	if anew {
+// recordDefinition records a new definition of a job, and the time from which its schedule applies.
+func (c *jobChecker) recordDefinition(j *trackedJob, at core.Timestamp, to *core.Job) {
+	c.checkAllDecided(j, at)
+
+	isActivated := j.Key == "" || (j.Paused && !to.Paused)
+	if isActivated {
 		j.started = c.order
 	}
-	if to.Schedule != nil && (anew || to.Schedule.Timing != j.Schedule.Timing) {
+
+	if to.Schedule != nil && (isActivated || to.Schedule.Timing != j.Schedule.Timing) {
 		from := at
 		if to.Key == parentJob { // Chronos immediately runs the latest scheduled time of a new or enabled job
 			from = c.next(to.Schedule, at-intervalMs) - 1
@@ -134,14 +149,17 @@ func (c *jobChecker) changed(j *trackedJob, at core.Timestamp, to *core.Job) {
 			j.decided = max(j.decided, at)
 		}
 	}
+
 	if to.Key.Dialect() == core.Chronos { // active runs follow the new definition
 		for _, r := range j.live {
 			r.maxAttempts = max(r.maxAttempts, to.Task.Retry.MaxAttempts)
 		}
 	}
+
 	j.Job = to
 }
 
+// checkRunStarted checks that a new run is due, and begins to track it.
 func (c *jobChecker) checkRunStarted(j *trackedJob, at core.Timestamp, e *core.JobEvent) {
 	switch {
 	case j.Paused:
@@ -149,21 +167,28 @@ func (c *jobChecker) checkRunStarted(j *trackedJob, at core.Timestamp, e *core.J
 	case e.Reason == core.ByParents && !c.isDue(j):
 		c.w.fail("JI-7: %s starts without a new success of its parent", j.Key)
 	case e.Reason != core.BySchedule:
+		// The other runs use up no scheduled time.
 	case e.Scheduled != c.next(j.Schedule, j.decided) || e.Scheduled > at:
 		c.w.fail("JI-1, JI-2, JI-4: %s runs for %s at %s, decided was %s", j.Key, e.Scheduled, at, j.decided)
 	default:
 		j.decided = e.Scheduled
 	}
+
 	r := &trackedRun{JobEvent: e, job: j, order: c.order, createdAt: c.w.clock.now, tasks: map[string][]*Task{}}
-	c.runs[e.RunID], j.live, j.started, j.succeeded = r, append(j.live, r), c.order, 0
+	c.runs[e.RunID] = r
+	j.live = append(j.live, r)
+	j.started = c.order
+	j.succeeded = 0
 	c.w.Runs++
 }
 
+// isDue reports whether the parent has succeeded since the child last started or was activated.
 func (c *jobChecker) isDue(child *trackedJob) bool {
 	p := c.jobs[parentJob]
 	return p != nil && p.succeeded > child.started
 }
 
+// checkSkip checks that a skip covers the next undecided times, and that its reason applies.
 func (c *jobChecker) checkSkip(j *trackedJob, at core.Timestamp, s *core.Skip) {
 	holds := map[string]bool{
 		core.SkipDeadline:    s.Last+core.Timestamp(j.Schedule.DeadlineMs) <= at,
@@ -184,34 +209,48 @@ func isFinished(t *Task) bool { return t.State == "TASK_FINISHED" }
 func (c *jobChecker) checkRunFinished(j *trackedJob, at core.Timestamp, e *core.JobEvent) {
 	r := c.runs[e.RunID]
 	tasks := slices.Concat(r.tasks[""], r.tasks["b"])
-	good := true
+
+	isJustified := true
 	switch core.RunState(e.State) {
 	case core.StateSucceeded:
-		if j.successes++; !slices.ContainsFunc(j.live, func(x *trackedRun) bool { return x.order > r.order }) {
+		j.successes++
+
+		// Only the success of the latest run makes a child due.
+		if !slices.ContainsFunc(j.live, func(x *trackedRun) bool { return x.order > r.order }) {
 			j.succeeded = c.order
 		}
-		good = slices.ContainsFunc(tasks, isFinished)
+		isJustified = slices.ContainsFunc(tasks, isFinished)
+
 	case core.StateFailed:
 		j.failures++
-		good = j.Workflow != nil ||
-			slices.ContainsFunc(tasks, func(t *Task) bool { return !isFinished(t) || t.wasUnreachable }) ||
-			e.Dialect != core.Chronos && r.Reason == core.BySchedule && at >= r.Scheduled+core.Timestamp(r.Job.Schedule.DeadlineMs) &&
-				e.Attempt == 0 ||
-			strings.Contains(e.Message, "time limit") || c.w.checker.wasUnreachable(e)
+		isJustified = j.Workflow != nil || c.isFailureJustified(r, tasks, at, e)
+
 	default:
 		if e.Dialect != core.Chronos {
 			j.failures++
 		}
 		if e.Message == "the job was disabled" && r.Reason == core.BySchedule && e.Attempt == 0 {
 			j.decided-- // the time is due again, which is safe only if no task has run
-			good = !slices.ContainsFunc(tasks, isFinished)
+			isJustified = !slices.ContainsFunc(tasks, isFinished)
 		}
 	}
-	if !good || r.ended {
+
+	if !isJustified || r.ended {
 		c.w.fail("run %s of %s finished as %s (%s) with %d tasks; already finished: %t", e.RunID, j.Key, e.State, e.Message,
 			len(tasks), r.ended)
 	}
 	r.ended = true
+}
+
+// isFailureJustified reports whether a run has a failed or lost task, or has run out of time.
+func (c *jobChecker) isFailureJustified(r *trackedRun, tasks []*Task, at core.Timestamp, e *core.JobEvent) bool {
+	mayHaveFailed := func(t *Task) bool { return !isFinished(t) || t.wasUnreachable }
+	if slices.ContainsFunc(tasks, mayHaveFailed) {
+		return true
+	}
+
+	hasMissedStart := r.isPastDeadline(at) && e.Attempt == 0
+	return hasMissedStart || strings.Contains(e.Message, "time limit") || c.w.checker.wasUnreachable(e)
 }
 
 func (j *checker) wasUnreachable(e *core.JobEvent) bool {
@@ -225,29 +264,37 @@ func (c *jobChecker) checkLaunch(t *Task, info *offers.TaskInfo) {
 	for _, v := range info.Command.Env {
 		env[v.Name] = v.Value
 	}
+
 	r, place := c.runs[env["STADION_RUN_ID"]], env["STADION_STEP"]+env["ITEM"]
+
+	// A task that has sent no update has used up no attempt.
 	begun := slices.DeleteFunc(slices.Clone(r.tasks[place]), func(x *Task) bool { return len(x.sent) == 0 })
 	rivals := r.tasks[place]
 	if r.Job.ForbidConcurrent && r.Job.Workflow == nil {
 		rivals = r.job.tasks
 	}
+
+	// The scheduler cannot know the fate of an unreachable task, and a success after the time limit does not count.
+	isKnownAlive := func(x *Task) bool { return x.Alive() && !x.wasUnreachable }
+	isKnownSuccess := func(x *Task) bool { return isFinished(x) && !x.wasUnreachable && !x.timedOut }
+	lacksSuccess := func(item string) bool { return !slices.ContainsFunc(r.tasks[item], isFinished) }
 	switch {
-	case slices.ContainsFunc(rivals, func(x *Task) bool { return x.Alive() && !x.wasUnreachable }):
+	case slices.ContainsFunc(rivals, isKnownAlive):
 		c.w.fail("JI-3: %s was launched while a conflicting task is alive", t.ID)
-	case slices.ContainsFunc(r.tasks[place], func(x *Task) bool { return isFinished(x) && !x.wasUnreachable && !x.timedOut }):
+	case slices.ContainsFunc(r.tasks[place], isKnownSuccess):
 		c.w.fail("JI-6, JI-9: %s repeats a task that has already succeeded", t.ID)
 	case place == "" && len(begun) >= max(r.maxAttempts, r.Job.Task.Retry.MaxAttempts):
 		c.w.fail("JI-2: %s is an attempt too many", t.ID)
-	case place == "b" && slices.ContainsFunc([]string{"a0", "a1", "a2"}, func(before string) bool {
-		return !slices.ContainsFunc(r.tasks[before], isFinished)
-	}):
+	case place == "b" && slices.ContainsFunc([]string{"a0", "a1", "a2"}, lacksSuccess):
 		c.w.fail("JI-9: %s started before the step that it depends on succeeded", t.ID)
 	}
-	r.tasks[place], r.job.tasks = append(r.tasks[place], t), append(r.job.tasks, t)
+
+	r.tasks[place] = append(r.tasks[place], t)
+	r.job.tasks = append(r.job.tasks, t)
 }
 
-// decided records that the server considers an instance unreachable or past its time limit.
-func (c *jobChecker) decided(i *core.Instance) {
+// recordInstance records that the server considers an instance unreachable or past its time limit.
+func (c *jobChecker) recordInstance(i *core.Instance) {
 	if i.Condition == core.Unreachable {
 		c.w.checker.everUnreachable[i.ID] = true
 	}
@@ -260,13 +307,18 @@ func (c *jobChecker) decided(i *core.Instance) {
 func (c *jobChecker) checkFinalState(st *state.State) {
 	for e := range st.Jobs("") {
 		j := c.jobs[e.Key]
-		c.allDecided(j, c.w.leader.now()-1000)
+		c.checkAllDecided(j, c.w.leader.now()-1000)
+
 		if len(j.live) > 0 && j.live[0].createdAt < c.w.clock.now-core.Timestamp(c.w.opt.Quiet) {
 			c.w.fail("JI-5: run %s of %s does not end", j.live[0].RunID, j.Key)
 		}
-		if e.Key == childJob && !j.Paused && len(j.live) == 0 && c.isDue(j) && c.jobs[parentJob].succeeded > j.skipped {
+
+		// A success that the child has skipped during an active run is not made up for.
+		isIdleChild := e.Key == childJob && !j.Paused && len(j.live) == 0
+		if isIdleChild && c.isDue(j) && c.jobs[parentJob].succeeded > j.skipped {
 			c.w.fail("JI-7: %s does not start after the success of its parent", j.Key)
 		}
+
 		if len(e.History) > 2*historyCount {
 			c.w.fail("JI-8: %s has %d runs in its history", j.Key, len(e.History))
 		}

@@ -50,15 +50,25 @@ func (c *jobClient) next(s *core.Schedule, after core.Timestamp) core.Timestamp 
 	if s.Interval != "" {
 		return (after/intervalMs + 1) * intervalMs
 	}
+
 	shift := c.change.minutes * minuteMs
 	for at := (after/minuteMs + 1) * minuteMs; ; at += minuteMs {
 		wall := at.Time().In(c.zone)
-		due := s.Cron == crons[0] || s.Cron == crons[1] && wall.Minute()%2 == 0 || s.Cron == crons[2] &&
-			wall.Hour() <= 2
+		var due bool
+		switch s.Cron {
+		case crons[0]:
+			due = true
+		case crons[1]:
+			due = wall.Minute()%2 == 0
+		case crons[2]:
+			due = wall.Hour() <= 2
+		}
+
+		// A skipped hour is always within the schedule, and a repeated hour has already had its runs.
 		if s.Cron == crons[2] && at >= c.at && at < c.at+max(shift, -shift) {
-			// a skipped hour is always within the schedule, and a repeated hour has already had its runs
 			due = shift > 0
 		}
+
 		if due {
 			return at
 		}
@@ -81,6 +91,7 @@ func (c *jobClient) define(key core.JobKey) *core.Job {
 	j := &core.Job{Key: key, Definition: []byte("{}"), Task: task, Paused: rnd.IntN(8) == 0, ForbidConcurrent: key != jobKeys[0],
 		Schedule: &core.Schedule{Timing: core.Timing{Cron: crons[rnd.IntN(len(crons))], Zone: c.change.zone},
 			DeadlineMs: minuteMs << rnd.IntN(4)}}
+
 	switch key {
 	case jobKeys[0]:
 		j.CatchUp = []core.CatchUp{core.CatchUpLatest, core.CatchUpAll}[rnd.IntN(2)]
@@ -96,6 +107,7 @@ func (c *jobClient) define(key core.JobKey) *core.Job {
 			Steps: []core.WorkflowStep{{ID: "a", Task: task, ForEach: "l"},
 				{ID: "b", Task: task, After: []string{"a"}, Trigger: core.AllSucceeded}}}
 	}
+
 	if err := j.Schedule.Compile(); err != nil {
 		c.w.fail("%v", err)
 	}
@@ -107,6 +119,7 @@ func (c *jobClient) act() {
 	if l.dead || l.snap == nil {
 		return
 	}
+
 	key := jobKeys[w.rnd.IntN(len(jobKeys))]
 	put := []*core.Job{c.define(key)}
 	for _, other := range jobKeys {
@@ -114,6 +127,7 @@ func (c *jobClient) act() {
 			put = append(put, c.define(other))
 		}
 	}
+
 	var cmd jobrunner.Command
 	switch n := w.rnd.IntN(10); {
 	case n < 2:
@@ -128,6 +142,7 @@ func (c *jobClient) act() {
 			return jobrunner.JobChange{Put: put}, nil
 		})
 	}
+
 	w.tracef("%T of %s to server %d", cmd, key, l.number)
 	l.run(func() { l.step(machine.Request{Command: machine.JobCommand{Command: cmd}}) })
 }

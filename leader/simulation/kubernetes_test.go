@@ -36,16 +36,19 @@ func (k *apiServer) observe(t *Task) {
 	if k.gaps > 0 {
 		return
 	}
+
 	u := t.pending[len(t.pending)-1]
 	if len(t.pending) > 1 {
 		k.w.Seen["states skipped"]++
 	}
+
 	t.masterState, t.pending = u.state, nil
 	k.sendEvent(offers.StatusUpdate{TaskID: t.ID, AgentID: t.agent.info.ID, State: core.TaskState(u.state), Reason: u.reason,
 		Healthy: t.reportedHealth(), Timestamp: u.at, IsDeleting: u.state == "TASK_KILLING"})
 	if u.state == "TASK_KILLING" {
 		k.w.Seen["deletions reported"]++
 	}
+
 	if !t.Alive() {
 		k.forget(t)
 	}
@@ -81,6 +84,7 @@ func (k *apiServer) startOutage() {
 		k.w.Seen["connections lost"]++
 		k.w.clock.after(silenceMs, k.breakStream)
 	}
+
 	k.w.clock.after(ms, func() {
 		k.stalled, k.down = false, false
 		for _, do := range k.writes {
@@ -97,6 +101,7 @@ func (k *apiServer) create(t *Task) {
 		w.Seen[what]++
 		w.clock.after(ms, func() { k.update(t, state, reason, core.HealthUnknown) })
 	}
+
 	switch {
 	case w.chance(true, 20):
 		never("conflicts over room", 10000, "TASK_DROPPED", "INVALID_OFFERS")
@@ -129,6 +134,7 @@ func (k *apiServer) backUp() {
 		if !w.faults {
 			return
 		}
+
 		w.tracef("Kubernetes is restored")
 		k.interruptWatch(w.rnd.Int64N(20000))
 		for _, t := range k.allTasks() {
@@ -136,6 +142,7 @@ func (k *apiServer) backUp() {
 				k.update(t, "TASK_KILLED", "", core.HealthUnknown)
 			}
 		}
+
 		for _, old := range then {
 			if k.tasks[old.ID] == nil && old.agent.reachable() {
 				w.Seen["pods brought back"]++

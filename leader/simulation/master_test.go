@@ -91,6 +91,7 @@ func (m *master) subscribe(l *server) bool {
 	if m.down {
 		return false
 	}
+
 	if old := m.current; old != nil {
 		if m.w.rnd.IntN(4) > 0 {
 			m.sendEventOn(old, offers.FatalError{Message: "Framework failed over", ExitCode: 106})
@@ -98,6 +99,7 @@ func (m *master) subscribe(l *server) bool {
 			old.dropsEvents = true // the old subscriber finds out on its next call
 		}
 	}
+
 	s := &stream{m: m, l: l, offers: map[string]*sentOffer{}}
 	m.current, l.streams[m] = s, s
 	clear(m.roles)
@@ -106,6 +108,7 @@ func (m *master) subscribe(l *server) bool {
 		a.offer = nil
 		a.filteredUntil = nil
 	}
+
 	m.w.tracef("server %d is subscribed", l.number)
 	m.sendEvent(offers.Subscribed{FrameworkID: m.framework(), MasterURL: "http://master", Cordoned: m.cordonedAgents()})
 	for _, t := range m.allTasks() {
@@ -149,6 +152,7 @@ func (m *master) handleServerExit(s *stream) {
 			m.current = nil
 		}
 	}
+
 	if m.w.rnd.IntN(2) == 0 {
 		over()
 		return
@@ -170,6 +174,7 @@ func (m *master) failOver() {
 	if m.current != nil {
 		m.breakConnection(m.current)
 	}
+
 	m.down = true
 	m.w.clock.after(1000+m.w.rnd.Int64N(5000), func() { m.down = false })
 	for _, a := range m.agents {
@@ -186,6 +191,7 @@ func (m *master) failOver() {
 func (m *master) allocate() {
 	m.w.clock.after(1000, m.allocate)
 	m.w.checker.checkHeldOffers(m)
+
 	var wanting []string
 	for _, r := range []string{"*", "db"} {
 		if m.roles[r] {
@@ -195,15 +201,17 @@ func (m *master) allocate() {
 	if m.current == nil || len(wanting) == 0 {
 		return
 	}
+
 	var list []offers.Offer
 	for _, a := range m.agents {
-		if !a.reachable() || a.lost || a.isCordoned || a.offer != nil {
+		if !a.isConnected() || a.isCordoned || a.offer != nil {
 			continue
 		}
 		role := wanting[m.w.rnd.IntN(len(wanting))]
 		if m.w.clock.now < a.filteredUntil[role] {
 			continue
 		}
+
 		var left []offers.Resource
 		for _, r := range a.free() {
 			if r.Role() == "*" || r.Role() == role {
@@ -213,6 +221,7 @@ func (m *master) allocate() {
 		if len(left) == 0 {
 			continue
 		}
+
 		m.serial++
 		id := fmt.Sprintf("O%d", m.serial)
 		a.offer = &sentOffer{agent: a, at: m.w.clock.now, role: role, resources: left}
@@ -220,6 +229,7 @@ func (m *master) allocate() {
 		list = append(list, offers.Offer{ID: id, FrameworkID: m.framework(), Agent: a.info, Role: role,
 			Resources: left})
 	}
+
 	if len(list) > 0 {
 		m.sendEvent(offers.ResourceOffers{Offers: list})
 	}
@@ -245,6 +255,7 @@ func (m *master) rescindAgentOffer(a *agent) {
 	if a.offer == nil {
 		return
 	}
+
 	a.offer.state = "rescinded"
 	if m.current != nil {
 		for n := 0; n <= m.serial; n++ {
@@ -271,9 +282,11 @@ func (m *master) handleCall(s *stream, c offers.Call, why string) {
 		m.breakConnection(s)
 		return
 	}
+
 	if why != "" {
 		m.w.fail("R8: the master took a call of server %d: %s", s.l.number, why)
 	}
+
 	switch c := c.(type) {
 	case offers.Accept:
 		m.accept(s, c)
@@ -328,6 +341,7 @@ func (m *master) closeOffer(s *stream, id, how string) *agent {
 		m.w.fail("I8: offer %s is %s and was %s before", id, how, o.state)
 		return nil
 	}
+
 	o.state = how
 	o.agent.offer = nil
 	return o.agent
@@ -338,6 +352,7 @@ func (m *master) accept(s *stream, c offers.Accept) {
 		m.w.fail("accept of %d offers", len(c.OfferIDs))
 		return
 	}
+
 	a := m.closeOffer(s, c.OfferIDs[0], "accepted")
 	if a == nil {
 		for _, u := range droppedUpdates(c, "INVALID_OFFERS", m.w.clock.now) {
@@ -345,14 +360,15 @@ func (m *master) accept(s *stream, c offers.Accept) {
 		}
 		return
 	}
+
 	left := s.offers[c.OfferIDs[0]].resources
 	for _, op := range c.Operations {
 		var err error
 		switch {
 		case op.Launch != nil, op.LaunchGroup != nil:
 			for _, ti := range launches(op) {
-				if err == nil {
-					left, err = subtractResources(left, ti.Resources)
+				if left, err = subtractResources(left, ti.Resources); err != nil {
+					break
 				}
 			}
 		case op.Reserve != nil:
@@ -368,6 +384,7 @@ func (m *master) accept(s *stream, c offers.Accept) {
 			m.w.fail("I7: applying %+v to the offer's remaining resources failed: %v", op, err)
 			return
 		}
+
 		for _, r := range op.Destroy {
 			m.w.checker.checkDestroy(r)
 		}
@@ -428,6 +445,7 @@ func (m *master) reconcile(c offers.Reconcile) {
 		m.sendEvent(offers.StatusUpdate{TaskID: id, AgentID: agent, State: core.TaskState(state), Source: "MASTER",
 			Reason: "RECONCILIATION", Healthy: h, Timestamp: m.w.clock.now})
 	}
+
 	for _, r := range c.Tasks {
 		t, a := m.tasks[r.TaskID], m.agent(r.AgentID)
 		switch {
@@ -436,12 +454,14 @@ func (m *master) reconcile(c offers.Reconcile) {
 		case a.recovering:
 		case a.lost:
 			answer(r.TaskID, r.AgentID, "TASK_UNREACHABLE", core.HealthUnknown)
-		case t == nil || !t.Alive() && len(t.pending) == 0:
+		case t == nil, !t.Alive() && len(t.pending) == 0:
 			answer(r.TaskID, r.AgentID, m.unknownState(), core.HealthUnknown)
 		default:
 			answer(r.TaskID, r.AgentID, t.masterState, t.reportedHealth())
 		}
 	}
+
+	// An empty list requests the states of all tasks.
 	if len(c.Tasks) > 0 {
 		return
 	}

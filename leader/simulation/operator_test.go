@@ -30,6 +30,7 @@ func (c *client) operate() {
 	if l == nil {
 		return
 	}
+
 	opt := c.w.opt
 	var choices []func(*server)
 	for _, operation := range []struct {
@@ -53,6 +54,7 @@ func (c *client) operate() {
 			choices = append(choices, operation.do)
 		}
 	}
+
 	choices[c.w.rnd.IntN(len(choices))](l)
 }
 
@@ -117,6 +119,7 @@ func (c *client) create(l *server) {
 		c.pod(l, false)
 		return
 	}
+
 	id := appID(r.IntN(maxGroups), r.IntN(maxApps))
 	if _, exists := l.snap.Spec(id); !exists {
 		c.put(l, c.app(id, 1+r.IntN(4)), false)
@@ -146,6 +149,7 @@ func (c *client) releaseSpec(l *server, current core.RunSpec) {
 			spec.SpecLabels()[deployments.LabelCanary] = strconv.Itoa(canaries)
 		}
 	}
+
 	// The policy that the spec's labels state may instead be given with the request. The choice uses
 	// no random number, so that it leaves the course of the other operations unchanged.
 	policy, _ := deployments.ParseRollbackPolicy(spec.SpecLabels()[deployments.LabelRollback])
@@ -153,6 +157,7 @@ func (c *client) releaseSpec(l *server, current core.RunSpec) {
 		delete(spec.SpecLabels(), deployments.LabelRollback)
 		ch.RollbackPolicy = &policy
 	}
+
 	c.change(l, ch, map[core.PathID]expectedSpec{spec.SpecID(): readSpec(spec, true)})
 }
 
@@ -177,6 +182,7 @@ func (c *client) nextVersion(current core.RunSpec) core.RunSpec {
 	if c.w.opt.BadReleases && r.IntN(2) == 0 {
 		kind = []string{crashCommand, sickCommand}[r.IntN(2)]
 	}
+
 	spec := withCommand(current, c.newCommand(kind))
 	if app, isApp := spec.(*core.App); isApp && kind != soundCommand && len(app.HealthChecks) == 0 {
 		app.HealthChecks = c.healthChecks()
@@ -207,6 +213,7 @@ func (c *client) disturb(l *server) {
 		c.release(l)
 		return
 	}
+
 	r := c.w.rnd
 	id := spec.SpecID()
 	force := r.IntN(3) > 0
@@ -254,12 +261,14 @@ func (c *client) rollBack(l *server) {
 	if current == nil {
 		return
 	}
+
 	id := current.SpecID()
 	versions := l.snap.SpecVersions(id)
 	old := versions[c.w.rnd.IntN(len(versions))]
 	if commandOf(old) == commandOf(current) {
 		return
 	}
+
 	ch := core.Change{Put: []core.RunSpec{old}, Kind: core.ChangeRollback, GroupID: core.Root}
 	if d, isLocked := l.snap.DeploymentOf(id); isLocked {
 		ch.Replaces = []string{d.ID}
@@ -279,6 +288,7 @@ func (c *client) releaseWithDatabase(l *server) {
 		c.change(l, core.Change{Remove: []core.PathID{id}, Force: r.IntN(2) == 0, GroupID: id.Parent()}, nil)
 		return
 	}
+
 	web := c.nextVersion(c.app(appID(group, maxApps-1), 1+r.IntN(3))).(*core.App)
 	web.Dependencies = []core.PathID{id}
 	c.change(l, core.Change{Put: []core.RunSpec{c.database(id), web}, Force: r.IntN(2) == 0, GroupID: id.Parent()}, nil)
@@ -312,6 +322,7 @@ func (c *client) promoteAll() {
 	if !l.isServing() {
 		return
 	}
+
 	for d := range l.snap.Deployments() {
 		c.submit(l, machine.Promote{ID: d.ID}, nil, nil)
 	}
@@ -325,6 +336,7 @@ func (c *client) scaleToFit() {
 	if !l.isServing() {
 		return
 	}
+
 	for spec := range l.snap.SpecsBelow(core.Root) {
 		if spec.InstanceCount() <= 2 {
 			continue

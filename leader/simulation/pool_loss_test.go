@@ -31,6 +31,7 @@ func (w *World) planPoolLoss() {
 		}
 		w.clock.after(w.opt.Span/4+w.rnd.Int64N(w.opt.Span/2), m.losePool)
 	}
+
 	w.clock.after(w.rnd.Int64N(w.opt.Span/2), func() {
 		w.isolatedUntil = w.clock.now + core.Timestamp(w.rnd.Int64N(w.opt.Span/2))
 		w.tracef("the leader reaches no task for %d ms", w.isolatedUntil-w.clock.now)
@@ -39,10 +40,11 @@ func (w *World) planPoolLoss() {
 
 // deployFleet creates a health-checked app that is spread over all agents of an engine, and retries until it exists.
 func (c *client) deployFleet(id core.PathID, e core.Engine) {
-	if l := c.w.leader; !l.dead && l.m != nil {
+	if l := c.w.leader; l.isServing() {
 		if _, exists := l.snap.Spec(id); exists {
 			return
 		}
+
 		a := c.app("/g9/app9", 0)
 		a.ID, a.Instances, a.RequirePorts, a.PortDefinitions[0].Port = id, fleetSize, false, 0
 		a.Labels[offers.LabelEngine] = e.String()
@@ -51,6 +53,7 @@ func (c *client) deployFleet(id core.PathID, e core.Engine) {
 			TimeoutSeconds: 2, GracePeriodSeconds: 5, MaxConsecutiveFailures: 2}}
 		c.put(l, a, true)
 	}
+
 	c.w.clock.after(5000, func() { c.deployFleet(id, e) })
 }
 
@@ -60,13 +63,16 @@ func (m *master) losePool() {
 	silentMs := 1000 + w.rnd.Int64N(40000)
 	for _, a := range slices.Clone(m.agents[w.rnd.IntN(2):]) {
 		w.tracef("agent %s is switched off", a.info.ID)
-		a.partitioned, a.recovering, a.abandoned, w.changed = true, false, true, true
+		a.partitioned, a.recovering, a.abandoned = true, false, true
+		w.changed = true
 		m.rescindAgentOffer(a)
 		for _, t := range a.tasks {
-			if t.wasUnreachable = true; t.Alive() {
+			t.wasUnreachable = true
+			if t.Alive() {
 				t.End = w.clock.now
 			}
 		}
+
 		w.clock.after(silentMs+w.rnd.Int64N(5000), func() {
 			a.recovering = false
 			m.markLost(a)

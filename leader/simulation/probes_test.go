@@ -27,6 +27,7 @@ func (l *server) probe(p machine.Probe) {
 	if p.Stop {
 		return
 	}
+
 	now := &probe{Probe: p}
 	l.probes[key] = now
 	l.after(p.InitialDelayMs, func() { l.runProbe(now) })
@@ -37,14 +38,18 @@ func (l *server) runProbe(p *probe) {
 	if p.stopped {
 		return
 	}
+
 	w := l.w
 	t := w.task(p.Task)
-	up := t != nil && t.Alive() && t.State == "TASK_RUNNING" && p.Host == t.agent.info.Host && p.Port != 0 &&
-		w.clock.now >= w.isolatedUntil
+	isRunning := t != nil && t.Alive() && t.State == "TASK_RUNNING"
+	isListening := isRunning && p.Host == t.agent.info.Host && p.Port != 0
+	up := isListening && w.clock.now >= w.isolatedUntil
+
 	l.after(1+w.rnd.Int64N(300), func() {
 		if p.stopped {
 			return
 		}
+
 		if p.Readiness {
 			ready := up && w.clock.now >= t.unready
 			w.checker.ready[p.Task] = w.checker.ready[p.Task] || ready
@@ -62,6 +67,7 @@ func (l *server) runProbe(p *probe) {
 			l.step(machine.HealthReport{Instance: p.Instance, Task: p.Task, Check: p.Check, Outcome: out,
 				Cause: "sick"})
 		}
+
 		l.after(max(p.IntervalMs, 500), func() { l.runProbe(p) })
 	})
 }

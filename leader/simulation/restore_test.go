@@ -26,6 +26,7 @@ func (w *World) backUp() {
 		w.fail("backup: %v", err)
 		return
 	}
+
 	w.tracef("a backup is written")
 	w.clock.after(w.rnd.Int64N(w.opt.Span/2), func() { w.restore(&file) })
 }
@@ -36,20 +37,24 @@ func (w *World) restore(file *bytes.Buffer) {
 	if !w.faults {
 		return
 	}
+
 	archive, err := store.ReadBackup(file)
 	if err != nil {
 		w.fail("read the backup: %v", err)
 		return
 	}
+
 	for _, l := range w.servers {
 		l.terminate("stopped for a restore")
 	}
 	w.leader = &server{w: w, dead: true} // cancels the pending elections
 	stopped := w.leader
+
 	w.clock.after(100, func() { // The calls that are still in flight arrive first.
 		if w.leader != stopped {
 			return
 		}
+
 		if w.rnd.IntN(3) == 0 {
 			w.tracef("the store is lost")
 			empty := store.NewMemory()
@@ -58,17 +63,20 @@ func (w *World) restore(file *bytes.Buffer) {
 			w.disk = empty
 			w.Seen[seenLostStore]++
 		}
+
 		s := w.disk.Open(store.Options{Now: func() time.Time { return time.UnixMilli(int64(w.clock.now)) }})
 		_, err := s.Restore(context.Background(), archive)
 		if err != nil {
 			w.fail("restore: %v", err)
 			return
 		}
+
 		st, err := s.Load(context.Background())
 		if err != nil {
 			w.fail("load the restored state: %v", err)
 			return
 		}
+
 		w.tracef("the backup is restored")
 		w.Seen[seenRestore]++
 		w.checker.acceptRestoredState(st)
@@ -83,22 +91,28 @@ func (j *checker) acceptRestoredState(st *state.State) {
 	w.durable = newStoreModel()
 	w.durable.put(st.DurableRows())
 	w.unresolved = nil
+
 	clear(w.client.known)
 	clear(w.client.last)
 	clear(j.completed)
 	clear(j.versions)
 	clear(j.vouched)
+
 	for _, row := range w.durable.rows {
 		if row.Table == state.TableVersion {
 			j.checkVersion(row)
 		}
 	}
+
+	// A restored row may be out of date, so its instance gets the same exemptions as an unreachable one.
 	for i := range st.Instances() {
 		j.everUnreachable[i.ID] = true
 		if len(i.Tasks) > 0 {
 			j.vouched[i.ID] = i.Tasks[0].ID
 		}
 	}
+
+	// To the restored scheduler, the tasks that were launched after the backup are foreign.
 	for _, m := range w.masters {
 		for _, t := range m.allTasks() {
 			i, isKnown := st.Instance(t.Name.Instance)
@@ -115,14 +129,17 @@ func (c *client) wipeMissingVolumes() {
 	if !l.isServing() {
 		return
 	}
+
 	for i := range l.snap.Instances() {
 		if i.Reservation == nil || i.Goal == core.GoalDecommissioned || !i.HoldsData() {
 			continue
 		}
+
 		a := c.w.agent(i.Agent.ID)
 		if !a.gone && slices.ContainsFunc(a.total, func(r offers.Resource) bool { return reservationID(r) == i.Reservation.ID }) {
 			continue
 		}
+
 		if i.IsOrphaned() {
 			c.deleteVolumes(l, i)
 		} else {
@@ -162,6 +179,7 @@ func (c *client) killForeignTasks() {
 	if !l.isServing() {
 		return
 	}
+
 	for t := range l.snap.UnknownTasks() {
 		task := c.w.task(t.ID)
 		if task != nil && task.foreign {

@@ -39,6 +39,7 @@ func (j *checker) watchDeployments(l *server) {
 			j.w.fail("R9: the release of %s has no deployment", id)
 			return
 		}
+
 		if spec, _ := h.prev.Spec(id); !isInSafeMode(&h.prev.View, engineOf(spec)) {
 			h.watchedMs[releaseKey(&h.prev.View, id)] += int64(j.w.clock.now - h.prevAt)
 		}
@@ -53,10 +54,12 @@ func (j *checker) checkAutomaticRollback(l *server, ended *core.EndedDeployment)
 		return
 	}
 	w.client.noticeRollback(ended)
+
 	d, isKnown := l.history.prev.Deployment(ended.ID)
 	if !isKnown || d.IsMove() {
 		return
 	}
+
 	if isAboutResponses(ended.Reason) {
 		j.checkResponseRollback(l, ended)
 		return
@@ -65,6 +68,7 @@ func (j *checker) checkAutomaticRollback(l *server, ended *core.EndedDeployment)
 		w.Seen[seenFailureRollback]++
 		return
 	}
+
 	w.Seen[seenDeadline]++
 	var watchedMs int64
 	isDue := false
@@ -74,9 +78,11 @@ func (j *checker) checkAutomaticRollback(l *server, ended *core.EndedDeployment)
 		}
 		if _, isAffected := d.ChangeOf(id); isAffected || slices.ContainsFunc(d.Specs, waitsForIt) {
 			watchedMs = l.history.watchedMs[releaseKey(&l.history.prev.View, id)]
-			isDue = isDue || r.Policy.TimeoutSeconds > 0 && hasElapsed(watchedMs, int64(r.Policy.TimeoutSeconds)*1000)
+			hasTimedOut := r.Policy.TimeoutSeconds > 0 && hasElapsed(watchedMs, int64(r.Policy.TimeoutSeconds)*1000)
+			isDue = isDue || hasTimedOut
 		}
 	}
+
 	if !isDue {
 		w.fail("I15 deadline: deployment %s is rolled back, but the leader has watched it for only %d ms", d.ID, watchedMs)
 	}
@@ -101,6 +107,7 @@ func (w *World) jumpClock() {
 	if !l.isServing() {
 		return
 	}
+
 	ms := 120_000 + w.rnd.Int64N(hourMs)
 	w.tracef("the clock of server %d jumps by %d ms", l.number, ms)
 	l.skew += core.Timestamp(ms)

@@ -61,11 +61,13 @@ func (w *World) takeOver() {
 	if w.opt.Clocks {
 		l.skew, l.rate = core.Timestamp(w.rnd.Int64N(2*hourMs)-hourMs), 0.99+0.02*w.rnd.Float64()
 	}
+
 	o := store.Options{}
 	if w.opt.Store || w.opt.Crashes {
 		o.MaxTxnOps = 24 // so that many batches need the redo log
 	}
 	l.store = w.disk.Open(o)
+
 	w.leader = l
 	alive := w.servers[:0]
 	for _, x := range w.servers {
@@ -74,6 +76,7 @@ func (w *World) takeOver() {
 		}
 	}
 	w.servers = append(alive, l)
+
 	w.tracef("server %d begins", l.number)
 	l.load()
 }
@@ -131,6 +134,29 @@ func (l *server) load() {
 		w.fail("load: %v", err)
 		return
 	}
+
+	cfg := l.machineConfig()
+	l.offersConfig = cfg.Offers
+	l.isAdmitted = map[core.ConfigRef]bool{}
+	l.m, l.seq = machine.New(cfg, st), l.store.Seq()
+	l.batch.Seq = l.seq + 1
+	w.checker.checkLoaded(l, st)
+	l.snap = st.Snapshot(l.seq, int64(l.number), l.now())
+
+	l.step(machine.Begin{Seed: w.Seed + uint64(l.number)<<32})
+	l.step(machine.StoppingSubscribers{ArePresent: true})
+	if w.opt.Teams {
+		l.step(machine.CapacityReport{Budget: 100 << 20, UserBudget: teamBudget})
+	}
+
+	for _, m := range w.masters {
+		l.connect(m, 10)
+	}
+}
+
+// machineConfig returns the configuration for a server that has loaded its store.
+func (l *server) machineConfig() machine.Config {
+	w := l.w
 	cfg := machine.DefaultConfig()
 	cfg.Offers.Principal = "p"
 	cfg.Offers.ShortWorkAgents = w.shortWorkAgents()
@@ -138,11 +164,23 @@ func (l *server) load() {
 	for _, m := range w.masters {
 		cfg.Offers.Engines = append(cfg.Offers.Engines, offers.Engine{Name: m.engine, HasPreflight: m.api != nil})
 	}
-	cfg.MaxVersions, cfg.LaunchTimeoutMs, cfg.LaunchConfirmMs, cfg.KillRetryMs = 3, 60_000, 60_000, 10_000
-	cfg.ReconcileIntervalMs, cfg.ScaleIntervalMs, cfg.MaxKillsInFlight, cfg.MaxRows = 90_000, 60_000, 5, 40
-	cfg.Jobs.MaxRuns, cfg.Jobs.HistoryCount = maxRuns, historyCount
-	cfg.Jobs.UnreachableMs, cfg.Jobs.ChronosRetryMs = 40_000, 5000
-	cfg.MassLossMin, cfg.SafeModeTimeoutMs = 5, safeModeTimeoutMs
+
+	// The limits are low and the timeouts short, so that a small world reaches them within minutes.
+	cfg.MaxVersions = 3
+	cfg.LaunchTimeoutMs = 60_000
+	cfg.LaunchConfirmMs = 60_000
+	cfg.KillRetryMs = 10_000
+	cfg.ReconcileIntervalMs = 90_000
+	cfg.ScaleIntervalMs = 60_000
+	cfg.MaxKillsInFlight = 5
+	cfg.MaxRows = 40
+	cfg.Jobs.MaxRuns = maxRuns
+	cfg.Jobs.HistoryCount = historyCount
+	cfg.Jobs.UnreachableMs = 40_000
+	cfg.Jobs.ChronosRetryMs = 5000
+	cfg.MassLossMin = 5
+	cfg.SafeModeTimeoutMs = safeModeTimeoutMs
+
 	cfg.KillDelayMs = int64(w.Seed%2) * 2000 // half of the seeds delay kills
 	cfg.MaxRunningDeployments = w.deploymentLimit()
 	if w.opt.Retention {
@@ -152,6 +190,7 @@ func (l *server) load() {
 		cfg.Offers.Secrets = &offers.SecretPolicy{Providers: []string{offers.ProviderFile}, AllowsProcessArguments: true,
 			AllowsOpenMesos: true}
 	}
+
 	for _, q := range l.store.Quarantined() {
 		if q.Instance != "" {
 			if cfg.UnreadableInstances == nil {
@@ -160,20 +199,7 @@ func (l *server) load() {
 			cfg.UnreadableInstances[q.Instance] = true
 		}
 	}
-	l.offersConfig = cfg.Offers
-	l.isAdmitted = map[core.ConfigRef]bool{}
-	l.m, l.seq = machine.New(cfg, st), l.store.Seq()
-	l.batch.Seq = l.seq + 1
-	w.checker.checkLoaded(l, st)
-	l.snap = st.Snapshot(l.seq, int64(l.number), l.now())
-	l.step(machine.Begin{Seed: w.Seed + uint64(l.number)<<32})
-	l.step(machine.StoppingSubscribers{ArePresent: true})
-	if w.opt.Teams {
-		l.step(machine.CapacityReport{Budget: 100 << 20, UserBudget: teamBudget})
-	}
-	for _, m := range w.masters {
-		l.connect(m, 10)
-	}
+	return cfg
 }
 
 func isRetryable(err error) bool {
@@ -186,6 +212,7 @@ func (l *server) terminate(why string) {
 	if l.dead {
 		return
 	}
+
 	l.w.tracef("server %d ends: %s", l.number, why)
 	l.dead = true
 	for _, m := range l.w.masters {
@@ -197,9 +224,10 @@ func (l *server) terminate(why string) {
 
 // step applies one event. The next batch fills while the previous one is in flight (design.md 1).
 func (l *server) step(ev machine.Input) {
-	if l.dead || l.m == nil {
+	if !l.isServing() {
 		return
 	}
+
 	l.m.Step(l.now(), ev, l.batch)
 	l.stepped++
 	if !l.maybeCrash(crashPointOf(ev)) {
@@ -215,6 +243,7 @@ func (l *server) runLoop() {
 			l.m.Step(now, machine.Tick{}, l.batch)
 			l.stepped++
 		}
+
 		if l.stepped == 0 && !l.m.HasPendingWork() {
 			if l.handingOver {
 				l.terminate("hands over")
@@ -222,6 +251,7 @@ func (l *server) runLoop() {
 			}
 			break
 		}
+
 		if round > maxRounds {
 			l.w.fail("R12: the machine did not settle within maxRounds")
 			return
@@ -235,15 +265,18 @@ func (l *server) runLoop() {
 func (l *server) closeBatch(now core.Timestamp) {
 	l.m.Settle(now, l.batch)
 	l.checkIdle(now)
+
 	l.seq++
 	b := l.batch
 	l.batch, l.stepped = &machine.Batch{Seq: l.seq + 1}, 0
 	l.next = l.m.State().Snapshot(l.seq, int64(l.number), now)
 	l.w.checker.checkBatch(l, b)
+
 	if !b.NeedsCommit() {
 		l.release(b)
 		return
 	}
+
 	l.inFlight, l.tries = b, 0
 	l.after(l.w.storeLatencyMs(), l.commit)
 }
@@ -251,11 +284,14 @@ func (l *server) closeBatch(now core.Timestamp) {
 // checkIdle fails if the machine reports no pending work but produces some when it is settled again. Such work would
 // wait for the next event, which may be minutes away (I11).
 func (l *server) checkIdle(now core.Timestamp) {
-	if at, ok := l.m.NextTimer(); l.m.HasPendingWork() || ok && at <= now {
+	at, hasTimer := l.m.NextTimer()
+	if l.m.HasPendingWork() || (hasTimer && at <= now) {
 		return
 	}
+
 	var again machine.Batch
-	if l.m.Settle(now, &again); again.EffectCount() > 0 || len(again.Writes) > 0 {
+	l.m.Settle(now, &again)
+	if again.EffectCount() > 0 || len(again.Writes) > 0 {
 		l.w.fail("I11: the machine is idle with pending work: %+v", again)
 	}
 }
@@ -287,11 +323,13 @@ func (l *server) scheduleTick() {
 	if !ok || l.inFlight != nil {
 		return
 	}
+
 	w := l.w
 	at := w.clock.now + max(due-l.now(), 1)
 	if l.wake > w.clock.now && l.wake <= at {
 		return
 	}
+
 	l.wake = at
 	l.after(int64(at-w.clock.now), func() {
 		if l.wake == at {
@@ -311,6 +349,7 @@ func (l *server) commit() {
 		l.after(100, l.commit)
 		return
 	}
+
 	w.maybeArmStoreFault(200)
 	err := l.store.Commit(context.Background(), b.Seq, b.Writes)
 	w.fault = store.NoFault
@@ -319,6 +358,7 @@ func (l *server) commit() {
 		if l != w.leader {
 			w.fail("R8: server %d committed batch %d although server %d has the fence", l.number, b.Seq, w.leader.number)
 		}
+
 		w.unresolved = nil
 		w.durable.put(b.Writes)
 		if len(b.Writes) > 0 {
@@ -328,13 +368,16 @@ func (l *server) commit() {
 		w.Commits++
 		w.checker.checkCommitted(l, b)
 		l.after(w.rnd.Int64N(3), l.committed)
+
 	case errors.Is(err, store.ErrFenced):
 		if l == w.leader {
 			w.fail("the store rejected the current leader: %v", err)
 		}
 		w.Fenced++
 		l.terminate("fenced")
+
 	case isRetryable(err):
+		// The batch may have been stored, so the next leader may load the state with or without it.
 		if l == w.leader {
 			w.unresolved = b
 		}
@@ -342,9 +385,11 @@ func (l *server) commit() {
 			l.crash("inside the commit")
 			return
 		}
+
 		l.tries++
 		l.lastCommitFailure = w.clock.now
 		l.after(int64(min(20<<min(l.tries, 6), 1000)), l.commit)
+
 	default:
 		w.fail("commit: %v", err)
 	}
@@ -354,6 +399,7 @@ func (l *server) committed() {
 	if l.maybeCrash("after the commit") {
 		return
 	}
+
 	b := l.inFlight
 	l.inFlight = nil
 	l.release(b)
@@ -372,6 +418,7 @@ func (l *server) release(b *machine.Batch) {
 			return
 		}
 	}
+
 	for _, m := range l.w.masters {
 		for _, c := range callsTo(b, m.engine) {
 			if _, launch := c.(offers.Accept); launch && l.maybeCrash("before a launch") {
@@ -383,6 +430,7 @@ func (l *server) release(b *machine.Batch) {
 			}
 		}
 	}
+
 	for _, p := range b.Probes {
 		l.probe(p)
 	}
@@ -396,9 +444,10 @@ func (l *server) release(b *machine.Batch) {
 // (F7).
 func (w *World) disruptLeader() {
 	l := w.leader
-	if l.dead || l.m == nil {
+	if !l.isServing() {
 		return
 	}
+
 	ms := 500 + w.rnd.Int64N(15000)
 	switch w.rnd.IntN(4) {
 	case 0:
@@ -410,6 +459,7 @@ func (w *World) disruptLeader() {
 		if ms > leaseMs {
 			w.elect(leaseMs)
 		}
+
 	case 1:
 		w.tracef("server %d is cut off from the store for %d ms", l.number, ms)
 		l.storeDownUntil = w.clock.now + core.Timestamp(ms)
@@ -419,10 +469,12 @@ func (w *World) disruptLeader() {
 				l.after(leaseMs+w.rnd.Int64N(1000), func() { l.terminate("lost its lease") })
 			}
 		}
+
 	case 2:
 		w.tracef("server %d hands over", l.number)
 		l.handingOver = true
 		l.after(0, l.runLoop)
+
 	default:
 		w.tracef("server %d is usurped", l.number)
 		w.takeOver()
@@ -443,6 +495,7 @@ func (l *server) handleEvent(s *stream, ev offers.Event) {
 	if l.streams[s.m] != s {
 		return
 	}
+
 	switch e := ev.(type) {
 	case offers.FatalError:
 		l.terminate(e.Message)
@@ -458,6 +511,7 @@ func (l *server) handleEvent(s *stream, ev offers.Event) {
 	case offers.PreflightResult:
 		l.isAdmitted[e.Config] = e.Rejection == ""
 	}
+
 	l.step(machine.EngineEvent{Engine: s.m.engine, Event: ev})
 }
 
@@ -473,14 +527,18 @@ func callsTo(b *machine.Batch, e core.Engine) (out []offers.Call) {
 // send delivers a call to a master. Acknowledgements use a separate connection.
 func (l *server) send(m *master, c offers.Call) {
 	w, s := l.w, l.streams[m]
+
+	// The calls of a stale leader may contradict the store. That is a failure only if the master accepts them.
 	why := w.checker.checkCall(c)
 	if l == w.leader && why != "" {
 		w.fail("%s", why)
 	}
+
 	if s == nil || !s.ownsOffers(c) {
 		l.drop(m, c)
 		return
 	}
+
 	way := &s.calls
 	if _, ack := c.(offers.Acknowledge); ack {
 		way = &s.acks
@@ -504,10 +562,12 @@ func (w *World) corruptRow() {
 	if l := w.leader; l.dead || l.inFlight != nil || w.unresolved != nil {
 		return
 	}
+
 	keys := w.durable.keysOf(tables[w.rnd.IntN(len(tables))])
 	if len(keys) == 0 {
 		return
 	}
+
 	wr := w.durable.rows[keys[w.rnd.IntN(len(keys))]]
 	w.checker.corruptedKeys = append(w.checker.corruptedKeys, rowKey(wr))
 	name := strings.Replace(wr.Key, ".instance-", "/", 1)
@@ -518,6 +578,7 @@ func (w *World) corruptRow() {
 	if _, there := w.disk.Keys()[name]; !there {
 		w.fail("%s is not where %s was expected", rowKey(wr), name)
 	}
+
 	w.tracef("%s becomes unreadable", name)
 	w.disk.Set(name, []byte(`{"v":`))
 	w.takeOver()

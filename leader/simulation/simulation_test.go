@@ -66,6 +66,8 @@ func TestWorlds(t *testing.T) {
 			if opt.Jobs {
 				t.Logf("%d runs of jobs", sum.Runs)
 			}
+
+			// A few seeds cannot be expected to reach every situation.
 			if count < defaultSeeds {
 				return
 			}
@@ -113,9 +115,13 @@ func seedRange(wanted int) (from uint64, count int) {
 }
 
 func (w *World) add(o *World) {
-	w.Steps, w.Commits, w.Lives, w.Fenced, w.Refused = w.Steps+o.Steps, w.Commits+o.Commits, w.Lives+o.Lives,
-		w.Fenced+o.Fenced, w.Refused+o.Refused
+	w.Steps += o.Steps
+	w.Commits += o.Commits
+	w.Lives += o.Lives
+	w.Fenced += o.Fenced
+	w.Refused += o.Refused
 	w.Runs += o.Runs
+
 	for what, n := range o.Seen {
 		w.Seen[what] += n
 	}
@@ -132,6 +138,7 @@ func TestSameSeedSameTrace(t *testing.T) {
 			opt = worlds["all"]
 			opt.Jobs = s == 2
 		}
+
 		opt.Trace = true
 		a := Run(s, opt)
 		b := Run(s, opt)

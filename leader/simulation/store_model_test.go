@@ -62,6 +62,7 @@ func (s *storeModel) diff(rows []state.Write) string {
 	if s.equals(rows) {
 		return ""
 	}
+
 	left := maps.Clone(s.rows)
 	var out []string
 	for _, wr := range rows {
@@ -76,6 +77,7 @@ func (s *storeModel) diff(rows []state.Write) string {
 		}
 		delete(left, k)
 	}
+
 	for _, k := range slices.Sorted(maps.Keys(left)) {
 		out = append(out, "-"+k)
 	}
@@ -94,6 +96,7 @@ func (s *storeModel) equals(rows []state.Write) bool {
 		if !ok {
 			return false
 		}
+
 		n++
 		a := reflect.ValueOf(have.Value)
 		b := reflect.ValueOf(wr.Value)
@@ -111,14 +114,17 @@ func (s *storeModel) equals(rows []state.Write) bool {
 // sameValue compares two values deeply. It treats nil and empty slices and maps as equal.
 func sameValue(a, b reflect.Value) bool {
 	if !a.IsValid() || !b.IsValid() || a.Type() != b.Type() {
-		return a.IsValid() == b.IsValid() && !a.IsValid()
+		return !a.IsValid() && !b.IsValid()
 	}
+
 	switch a.Kind() {
 	case reflect.Pointer, reflect.Interface:
 		if a.IsNil() || b.IsNil() {
 			return a.IsNil() == b.IsNil()
 		}
-		return a.Kind() == reflect.Pointer && a.Pointer() == b.Pointer() || sameValue(a.Elem(), b.Elem())
+		isSamePointer := a.Kind() == reflect.Pointer && a.Pointer() == b.Pointer()
+		return isSamePointer || sameValue(a.Elem(), b.Elem())
+
 	case reflect.Struct:
 		for i := range a.NumField() {
 			if !sameValue(a.Field(i), b.Field(i)) {
@@ -126,6 +132,7 @@ func sameValue(a, b reflect.Value) bool {
 			}
 		}
 		return true
+
 	case reflect.Slice:
 		if a.Len() != b.Len() {
 			return false
@@ -136,6 +143,7 @@ func sameValue(a, b reflect.Value) bool {
 			}
 		}
 		return true
+
 	case reflect.Map:
 		if a.Len() != b.Len() {
 			return false

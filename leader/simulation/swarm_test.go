@@ -24,6 +24,7 @@ func swarmOptions(seed uint64) Options {
 		&opt.Failing} {
 		*rare = r.IntN(3) == 0
 	}
+
 	opt.Kubernetes = opt.Kubernetes && opt.Engines
 	opt.Moves = opt.Moves && opt.Engines
 	return opt
@@ -44,6 +45,7 @@ func TestSwarm(t *testing.T) {
 	t.Parallel()
 	from, count := seedRange(*swarmSeeds)
 	results := make([]*World, count)
+
 	var next atomic.Int64
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
@@ -56,12 +58,14 @@ func TestSwarm(t *testing.T) {
 		})
 	}
 	workers.Wait()
+
 	sum := World{Deaths: map[string]int{}, Seen: map[string]int{}}
 	for _, w := range results {
 		sum.add(w)
 		if w.Failure == "" {
 			continue
 		}
+
 		failure := w.Failure
 		if t.Failed() { // Only the first failure is shown with its trace.
 			failure, _, _ = strings.Cut(failure, "\n")
@@ -69,6 +73,8 @@ func TestSwarm(t *testing.T) {
 		t.Errorf("%s\nenabled: %v\nrepeat: go test ./leader/simulation -run TestSwarm -seed %d", failure, w.opt.enabled(), w.Seed)
 	}
 	t.Logf("%d seeds, %d steps, %d commits, %d terms: %v", count, sum.Steps, sum.Commits, sum.Lives, sum.Seen)
+
+	// A few seeds cannot be expected to reach every situation.
 	if count < defaultSwarmSeeds {
 		return
 	}

@@ -52,10 +52,12 @@ func (c *client) authorize(cmd machine.Command, touched []core.PathID) machine.C
 	if !isUpdate || isController(update.Change.By) {
 		return cmd
 	}
+
 	var owner *team
 	if c.w.faults && len(touched) > 0 {
 		owner = c.w.teamOf(touched[0])
 	}
+
 	sign := func(ch core.Change) core.Change {
 		if len(ch.Remove) > 0 {
 			ch.DestroyRequest = core.SpecDeleted
@@ -66,6 +68,8 @@ func (c *client) authorize(cmd machine.Command, touched []core.PathID) machine.C
 		}
 		return ch
 	}
+
+	// The machine may compute the change again, and the result needs the same author.
 	update.Change = sign(update.Change)
 	if rebase := update.Rebase; rebase != nil {
 		update.Rebase = func(t core.Tree) (core.Change, error) {
@@ -73,6 +77,7 @@ func (c *client) authorize(cmd machine.Command, touched []core.PathID) machine.C
 			return sign(ch), err
 		}
 	}
+
 	if owner == nil {
 		return update
 	}
@@ -85,24 +90,30 @@ func (j *checker) checkShares(l *server, cmd machine.Command, touched []core.Pat
 	if !isUpdate || !isController(update.Change.By) {
 		return
 	}
+
 	w := j.w
 	owner := w.teamOf(touched[0])
 	if owner == nil {
 		return
 	}
+
 	if isKind(reply.Err, core.NoStorage) || isKind(reply.Err, core.LimitReached) {
 		w.Seen[seenRejectedWork]++
 	}
+
+	// A change that has left no deployment running is not checked.
 	result, _ := reply.Result.(machine.UpdateResult)
 	if _, isRunning := l.snap.Deployment(result.Deployment); !isRunning {
 		return
 	}
 	w.Seen[seenAutomaticWork]++
+
 	// Work that was accepted earlier may exceed a share by a quarter.
 	if used := l.snap.Usage(owner.scope()); used > teamBudget*5/4 {
 		w.fail("I17 budget: %s has raised the usage of %s to %d bytes, but the share is %d", update.Change.By.User,
 			owner.user, used, teamBudget)
 	}
+
 	running := map[string]bool{} // The parts of one change count as one deployment.
 	for d := range l.snap.Deployments() {
 		if (d.By.User == owner.user || isController(d.By)) && w.teamOf(d.Specs[0].ID) == owner {
@@ -124,6 +135,7 @@ func (w *World) startOutbreak() {
 	if len(all) == 0 {
 		return
 	}
+
 	id := all[w.rnd.IntN(len(all))].Name.Spec
 	w.tracef("the tasks of %s fail their health checks", id)
 	for _, m := range w.masters {
@@ -140,6 +152,7 @@ func (j *checker) checkOutageCause(l *server, mode state.SafeMode) {
 	if mode.Cause != state.CauseHealthChecks || isInSafeMode(&l.history.prev.View, mode.Engine) {
 		return
 	}
+
 	var apps []core.PathID
 	for id, at := range l.history.unansweredAt {
 		if j.w.clock.now < at+60_000 {

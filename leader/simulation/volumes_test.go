@@ -38,10 +38,12 @@ func (v *volumeLedger) recordLaunch(t *Task, isDefined bool) {
 		if r.Disk == nil {
 			continue
 		}
+
 		id := r.Disk.PersistenceID
 		if i := v.unreserved[t.Name.Instance]; i != nil && v.lastUser[id] == nil && !isDefined {
 			v.requests[id] = i
 		}
+
 		v.lastUser[id] = t
 		delete(v.expired, id)
 		if i := v.requests[id]; i != nil && isDefined && taskOf(i, t.ID) == nil {
@@ -66,6 +68,7 @@ func (v *volumeLedger) recordRequest(l *server, cmd machine.Command) (withdraw f
 	default:
 		return func() {}
 	}
+
 	var added []string
 	var unreserved []core.InstanceID
 	for i := range st.Instances() {
@@ -77,6 +80,7 @@ func (v *volumeLedger) recordRequest(l *server, cmd machine.Command) (withdraw f
 			v.unreserved[i.ID] = i
 			continue
 		}
+
 		for _, volume := range i.Reservation.Volumes {
 			if v.requests[volume.ID] == nil {
 				added = append(added, volume.ID)
@@ -84,6 +88,7 @@ func (v *volumeLedger) recordRequest(l *server, cmd machine.Command) (withdraw f
 			v.requests[volume.ID] = i
 		}
 	}
+
 	return func() {
 		for _, id := range added {
 			delete(v.requests, id)
@@ -109,11 +114,13 @@ func (j *checker) watchOrphans(l *server) {
 	if !j.w.opt.Retention {
 		return
 	}
+
 	since := map[string]core.Timestamp{}
 	for i := range l.history.prev.Instances() {
 		if !i.IsOrphaned() {
 			continue
 		}
+
 		for _, v := range i.Reservation.Volumes {
 			at, isKnown := l.history.orphanSince[v.ID]
 			if !isKnown {
@@ -137,6 +144,7 @@ func (j *checker) checkDestroy(r offers.Resource) {
 	case j.isCorrupted(core.InstanceID(reservationID(r))):
 		w.fail("F14: the volume %s is destroyed because its row cannot be read", id)
 	case user == nil:
+		// No task has written to the volume, so no data is lost.
 	case j.volumes.requests[id] != nil:
 		w.Seen[seenDestroyed]++
 	case j.volumes.expired[id]:

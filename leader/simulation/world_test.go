@@ -129,6 +129,7 @@ func Run(seed uint64, opt Options) *World {
 	w := &World{Seed: seed, opt: opt, rnd: rand.New(rand.NewPCG(seed, 42)), faults: true, disk: store.NewMemory(),
 		durable: newStoreModel(), Deaths: map[string]int{}, Seen: map[string]int{}}
 	w.disk.Faults = w.nextFault
+
 	w.clock.now = 1_700_000_000_000
 	if opt.Jobs {
 		w.jobs = newJobChecker(w)
@@ -136,6 +137,7 @@ func Run(seed uint64, opt Options) *World {
 		w.scheduleRandomly(true, 25, w.jobs.act)
 	}
 	w.start = w.clock.now
+
 	w.checker = newChecker(w)
 	w.masters = append(w.masters, newMaster(w, core.Mesos, opt.Agents))
 	if opt.Engines {
@@ -146,6 +148,7 @@ func Run(seed uint64, opt Options) *World {
 	}
 	w.client = newClient(w)
 	w.takeOver()
+
 	for k := range opt.Actions {
 		w.clock.after(int64(k)*opt.Span/int64(opt.Actions)+w.rnd.Int64N(500), w.client.sendRandomRequest)
 	}
@@ -154,10 +157,13 @@ func Run(seed uint64, opt Options) *World {
 	}
 	w.planFaults()
 	w.runUntil(w.start + core.Timestamp(opt.Span))
+
 	w.faults = false
 	w.tracef("quiet")
 	w.heal()
 	w.client.scaleToFit()
+
+	// The canaries are checked while they still wait, because a promotion would hide wrong counts.
 	if opt.Canaries {
 		w.converge(w.checker.checkWaitingCanaries)
 		w.client.promoteAll()
@@ -180,10 +186,13 @@ func (w *World) converge(check func()) {
 		if w.Failure != "" || w.clock.now < min(end, w.lastWriteAt+idleMs) {
 			continue
 		}
+
 		check()
 		if w.Failure == "" || w.clock.now == end {
 			return
 		}
+
+		// The world may only be waiting for a long timeout, so it gets the rest of the period.
 		w.Failure = ""
 	}
 }
@@ -245,11 +254,13 @@ func (w *World) planFaults() {
 			w.scheduleRandomly(true, 4, m.rescind)
 			continue
 		}
+
 		w.scheduleRandomly(o.Network, 3, m.breakStream)
 		w.scheduleRandomly(o.Network, 1, m.failOver)
 		w.scheduleRandomly(o.Updates, 6, m.sendUnexpectedUpdate)
 		w.scheduleRandomly(o.Network, 4, m.rescind)
 	}
+
 	if o.PoolLoss != noPoolLoss {
 		w.planPoolLoss()
 	}
@@ -269,6 +280,7 @@ func (w *World) heal() {
 	for _, m := range w.masters {
 		m.heal()
 	}
+
 	w.client.cleanUp()
 	w.client.killForeignTasks()
 	if w.opt.Restores {
