@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"stadion/compat-tests/harness"
+	"stadion/compat-tests/testapp"
 	"stadion/marathonapi/types"
 )
 
@@ -28,14 +30,14 @@ func TestChurnAndRestart(t *testing.T) {
 	c.Must("PUT", "/v2/apps", apps)
 	c.awaitDeployments()
 	serveSimulatedTask(t, c.readApp("/web").Tasks[0])
-	g := c.startGateway()
-	g.awaitTargets(c, targets+1)
+	g := c.StartGateway(t)
+	c.AwaitTargets(g, targets+1)
 
 	var usages [3]usage
 	for i := range usages {
 		usages[i] = replaceTasks(c, g, duration/time.Duration(len(usages)))
 		c.awaitDeployments()
-		g.awaitTargets(c, targets+1)
+		c.AwaitTargets(g, targets+1)
 	}
 	t.Logf("lowest usage in each third of the run: %+v", usages)
 	if first, last := usages[0], usages[2]; last.goroutines > first.goroutines+10 || last.heapMiB > 1.5*first.heapMiB+16 {
@@ -43,15 +45,15 @@ func TestChurnAndRestart(t *testing.T) {
 	}
 
 	c.leader.Process().Kill()
-	want := listUpTargets(g)
+	want := listUpTargets(t, g)
 	if code := g.Stop(); code != 0 {
 		t.Errorf("exit code of the gateway = %d, want 0", code)
 	}
-	g.start()
-	if got := listUpTargets(g); !slices.Equal(got, want) {
+	g.Start(t)
+	if got := listUpTargets(t, g); !slices.Equal(got, want) {
 		t.Errorf("the restarted gateway has %d targets, want the same %d as before", len(got), len(want))
 	}
-	if _, err := sendRequest(g.url, 0); err != nil {
+	if err := newRequest(g).Send(0).Err; err != nil {
 		t.Errorf("request without a server: %v, want status 200", err)
 	}
 }
@@ -65,14 +67,14 @@ func newSimulatedApp(id, host string, instances int) object {
 func serveSimulatedTask(t *testing.T, task types.Task) {
 	listener, err := net.Listen("tcp", net.JoinHostPort(task.Host, strconv.Itoa(task.Ports[0])))
 	must(t, err)
-	server := &http.Server{Handler: newAppHandler("v1", task.Host)}
+	server := &http.Server{Handler: testapp.NewInstance(testapp.Version{Name: "v1"}, task.Host)}
 	t.Cleanup(func() { _ = server.Close() })
 	go func() { _ = server.Serve(listener) }()
 }
 
-func listUpTargets(g *gateway) []string {
+func listUpTargets(t *testing.T, g *harness.Gateway) []string {
 	var names []string
-	for _, row := range g.readTargets() {
+	for _, row := range g.ReadTargets(t) {
 		if row["status"] == "UP" {
 			names = append(names, row["pxname"]+"/"+row["svname"])
 		}
@@ -89,7 +91,7 @@ type usage struct {
 
 // replaceTasks kills 50 tasks per second, which results in 100 changes of targets per second. It returns the gateway's
 // lowest usage during that time, because garbage and running requests only add to the true usage.
-func replaceTasks(c *cluster, g *gateway, duration time.Duration) usage {
+func replaceTasks(c *cluster, g *harness.Gateway, duration time.Duration) usage {
 	const batchesPerSecond, batchSize = 10, 5
 	var list struct{ Tasks []types.Task }
 	c.Get("/v2/tasks", &list)
@@ -104,7 +106,7 @@ func replaceTasks(c *cluster, g *gateway, duration time.Duration) usage {
 		}
 		c.Must("POST", "/v2/tasks/delete", object{"ids": ids})
 		if n%chooseSize(5, 50) == 4 {
-			metrics := g.readAdmin("/metrics")
+			metrics := g.ReadAdmin(c.t, "/metrics")
 			lowest.goroutines = min(lowest.goroutines, findMetric(c.t, metrics, "go_goroutines"))
 			lowest.heapMiB = min(lowest.heapMiB, findMetric(c.t, metrics, "go_memstats_next_gc_bytes")/(1<<20))
 		}

@@ -1,10 +1,11 @@
 /*
-Package traffic tests that the built binary judges a release by its responses.
+Package traffic releases apps with the built binary while clients use them, and judges each release by what the clients receive.
 
-Each test starts one "stadion dev" and releases several apps at the same time, each under 20 requests per second. The verdicts come
-from the exit code of "stadion deploy" and from the responses that the client receives.
+All tests are rows of the table in table_test.go. The rows of one cluster run at the same time, each with its own app from the
+package testapp, and they share one failover. By default, only the everyday rows run. The flag -traffic.long adds the other rows,
+raises the sizes and enforces the time limits:
 
-The flag -traffic.long raises the number of releases from 6 to 46 on Mesos, and from 2 to 12 on Kubernetes ("make test-long
-LONG=release-traffic"). That target also provides the cluster for the test on Kubernetes.
+	make test-long LONG='release-traffic release-kubernetes gateway-traffic'
+	go test ./traffic -v -traffic.long -run TestReleases/shared/forced-override
 */
 package traffic

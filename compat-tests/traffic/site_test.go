@@ -1,160 +1,134 @@
 package traffic
 
 import (
-	"bytes"
-	_ "embed"
-	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
-	"math/rand/v2"
+	"maps"
 	"net/http"
-	"os/exec"
-	"sync"
-	"sync/atomic"
-	"testing"
-	"time"
+	"slices"
+	"strings"
 
-	"stadion/compat-tests/harness"
+	"stadion/compat-tests/testapp"
+	"stadion/marathonapi/types"
 )
 
+// The rates are in requests per second.
 const (
-	requestsPerSecond = 20
-	// waitTimeout limits every wait. It is reached only if the test fails.
-	waitTimeout = 3 * time.Minute
+	defaultRate = 20
+	heavyRate   = 1600
 )
 
-//go:embed web.py
-var program string
+type (
+	object  = map[string]any
+	version = testapp.Version
+)
 
-type object = map[string]any
+var (
+	oldVersion = version{Name: "old"}
+	newVersion = version{Name: "new"}
+)
 
-// cluster is a "stadion dev" with its gateway.
-type cluster struct {
-	*harness.Server
-	gateway string
-	bind    string // the address on which tasks listen; empty for that of their agent
-}
-
-func startCluster(t *testing.T, flags ...string) *cluster {
-	gateway := fmt.Sprint("127.0.0.1:", harness.NewPorts(t).Next(t))
-	return &cluster{Server: harness.Dev(t, append(flags, "--gateway_http", gateway)...), gateway: gateway}
-}
-
-// run runs a command of the command line, and returns its output and exit code.
-func (c *cluster) run(t *testing.T, input []byte, args ...string) (string, int) {
-	command := exec.CommandContext(t.Context(), harness.Binary(t), append(args, "--server", c.URL)...)
-	command.Env = []string{"HOME=" + t.TempDir()}
-	command.Stdin = bytes.NewReader(input)
-
-	output, err := command.CombinedOutput()
-	if command.ProcessState == nil {
-		t.Fatalf("run stadion %v: %v", args, err)
-	}
-	return string(output), command.ProcessState.ExitCode()
-}
-
-// behavior describes a version of a site.
-type behavior struct {
-	errorPercent int
-	coldSeconds  float64
-	stopsFirst   bool
-	aborts       bool // closes the connection instead of responding with an error
-}
-
-// site is an app with a client that sends requests to it through the gateway.
+// site is the app of one row, together with its clients. A row may change the settings before it calls start.
 type site struct {
-	*cluster
-	name       string
-	isInOutage atomic.Bool // every version fails every request
+	*session
+	id, host  string
+	instances int
+	fields    object // override the fields of every definition
+	labels    object // the labels of every definition
+	rate      int
+	// send delivers one request of the clients.
+	send func(r testapp.Request, n int) testapp.Result
+	// clients returns the sender of the load.
+	clients func(*site) testapp.Sender
+	// awaitFailover returns when the leader has been killed and replaced. A row can call it once.
+	awaitFailover func()
 
-	mu          sync.Mutex // guards the following fields
-	first, last map[string]time.Time
+	load     *testapp.Load
+	oldTasks []string // the IDs of the first version's tasks
 }
 
-// startSite deploys the release "old", and then sends requests until the test finishes.
-func (c *cluster) startSite(t *testing.T, name string, errorPercent int) *site {
-	s := &site{cluster: c, name: name, first: map[string]time.Time{}, last: map[string]time.Time{}}
-	if output, code := s.deploy(t, "old", behavior{errorPercent: errorPercent}, "--steady", "0s"); code != 0 {
-		t.Fatalf("the first deploy exits with %d:\n%s", code, output)
+func newSite(user *session, id string) *site {
+	host := strings.ReplaceAll(id[1:], "/", "-") + ".localhost"
+	s := &site{session: user, id: id, host: host, instances: 2, fields: object{}, labels: object{},
+		rate: defaultRate, send: testapp.Request.Send, clients: browse}
+
+	// "stadion dev" serves this host without labels.
+	if s.Cluster != nil {
+		s.labels = object{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": host}
 	}
-
-	var client sync.WaitGroup
-	t.Cleanup(client.Wait)
-	client.Go(func() {
-		for pace := time.Tick(time.Second / requestsPerSecond); t.Context().Err() == nil; <-pace {
-			client.Go(func() { s.request(t) })
-		}
-	})
-
-	s.awaitResponse(t, "old")
 	return s
 }
 
-func (s *site) define(release string, b behavior) object {
-	app := object{
-		"id": "/" + s.name, "cmd": `exec python3 -S -c "$PROGRAM"`, "instances": 2, "cpus": 0.01, "mem": 32,
-		"env": object{"PROGRAM": program, "BIND": s.bind, "RELEASE": release, "ERROR_PERCENT": fmt.Sprint(b.errorPercent),
-			"COLD_SECONDS": fmt.Sprint(b.coldSeconds), "ABORTS": fmt.Sprint(b.aborts)},
-		"portDefinitions": []object{{"port": 0}},
-		"healthChecks":    []object{{"protocol": "HTTP", "path": "/health", "intervalSeconds": 1, "delaySeconds": 0}},
+func upgradeStrategy(minimumHealth, maximumOver float64) object {
+	return object{"upgradeStrategy": object{"minimumHealthCapacity": minimumHealth, "maximumOverCapacity": maximumOver}}
+}
+
+// define returns the definition of a version with additional labels.
+func (s *site) define(v version, labels object) object {
+	app := testapp.Define(s.t, s.id, s.host, v, s.instances)
+	app["labels"] = maps.Clone(s.labels)
+	maps.Copy(app["labels"].(object), labels)
+
+	if v.Fault == testapp.Unready {
+		app["readinessChecks"] = []object{{"portName": "web", "intervalSeconds": 2, "timeoutSeconds": 1, "preserveLastResponse": true}}
 	}
-	if b.stopsFirst {
-		app["upgradeStrategy"] = object{"minimumHealthCapacity": 0, "maximumOverCapacity": 0}
+	if s.isKubernetes {
+		program := app["env"].(object)["PROGRAM"]
+		app["container"] = object{"type": "MESOS", "volumes": []object{{"hostPath": program, "containerPath": program, "mode": "RO"}}}
 	}
+
+	maps.Copy(app, s.fields)
 	return app
 }
 
-func (s *site) deploy(t *testing.T, release string, b behavior, flags ...string) (string, int) {
-	definition, err := json.Marshal(s.define(release, b))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s.run(t, definition, append([]string{"deploy", "-"}, flags...)...)
+// start deploys the first version and starts the clients.
+func (s *site) start(app object) {
+	s.put(app, "")
+	s.startClients()
 }
 
-// request sends one request, and records the time under the body of the response, which names the release.
-func (s *site) request(t *testing.T) {
-	lot := rand.IntN(100)
-	if s.isInOutage.Load() {
-		lot = -1
+// startClients waits until the first version is served, and then starts the load.
+func (s *site) startClients() {
+	s.awaitDeployments()
+	s.oldTasks = s.taskIDs()
+	if s.isKubernetes {
+		s.wantMatch("the list of instances", s.call("GET", "/v2/status/instances", nil), `(?i)"engine":"kubernetes"`)
 	}
 
-	request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, fmt.Sprint("http://", s.gateway, "/", lot), nil)
-	request.Host = s.name + ".localhost"
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return
-	}
-	defer response.Body.Close()
-	body, _ := io.ReadAll(response.Body)
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.last[string(body)] = time.Now()
-	if _, hasResponded := s.first[string(body)]; !hasResponded {
-		s.first[string(body)] = time.Now()
-	}
+	testapp.AwaitSuccess(s.t, browse(s))
+	s.load = testapp.StartLoad(s.t, s.rate, s.clients(s))
+	s.load.AwaitRequests(s.t, 1)
 }
 
-// timeInTraffic returns the time from the first response of a release to its latest, or false if it has not responded.
-func (s *site) timeInTraffic(release string) (time.Duration, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	first, hasResponded := s.first[release]
-	return s.last[release].Sub(first), hasResponded
+// delete frees the site's resources for later rows.
+func (s *site) delete() {
+	s.call("DELETE", "/v2/apps"+s.id+"?force=true", nil, http.StatusOK, http.StatusNotFound)
 }
 
-func (s *site) awaitResponse(t *testing.T, release string) {
-	harness.Await(t, waitTimeout, s.name+" responds with "+release, func() (bool, string) {
-		_, hasResponded := s.timeInTraffic(release)
-		return hasResponded, "no such response"
-	})
+// deploy runs "stadion deploy", and returns its output and exit code.
+func (s *site) deploy(definition object, flags ...string) (string, int) {
+	return s.run(encode(s.t, definition), append([]string{"deploy", "-"}, flags...)...)
 }
 
-// causeOutage fails all requests between two points in a release's time in the traffic. It returns when the test finishes.
-func (s *site) causeOutage(t *testing.T, release string, from, until time.Duration) {
-	for pace := time.Tick(time.Second / requestsPerSecond); t.Context().Err() == nil; <-pace {
-		elapsed, hasResponded := s.timeInTraffic(release)
-		s.isInOutage.Store(hasResponded && from <= elapsed && elapsed < until)
+func (s *site) request(path string) testapp.Request {
+	return testapp.Request{URL: s.proxyURL + path, Host: s.host}
+}
+
+// requestTask sends a request to a task without a load balancer.
+func requestTask(task types.Task, path string) testapp.Result {
+	if len(task.Ports) == 0 {
+		return testapp.Result{Err: errors.New("the task has no port")}
 	}
+	return testapp.Request{URL: fmt.Sprintf("http://%s:%d%s", task.Host, task.Ports[0], path)}.Send(1)
+}
+
+// taskIDs returns the sorted IDs of the running tasks.
+func (s *site) taskIDs() (ids []string) {
+	for _, task := range s.readApp(s.id).Tasks {
+		if task.State == "TASK_RUNNING" {
+			ids = append(ids, string(task.ID))
+		}
+	}
+	slices.Sort(ids)
+	return ids
 }

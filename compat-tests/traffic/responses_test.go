@@ -1,0 +1,86 @@
+package traffic
+
+import (
+	"strings"
+	"sync/atomic"
+
+	"stadion/compat-tests/testapp"
+)
+
+// The rows in this file check how the server compares the responses of two versions, and how it reports them.
+
+// onlyNewVersionFailed matches the counts of a release in which the stable version has failed no request.
+const onlyNewVersionFailed = `v2 failed [1-9]\d* of \d+ requests, and v1 failed 0 of \d+ requests`
+
+// rejectByResponses returns a row with a version that passes its health check and fails every request.
+func rejectByResponses(v version) func(*site) {
+	return func(s *site) {
+		s.start(s.define(oldVersion, nil))
+		output, code := s.deploy(s.define(v, nil))
+		s.wantExitCode(output, code, 1)
+
+		const evidence = onlyNewVersionFailed + `.*--rollback=false`
+		s.wantMatch("the output of deploy", output, evidence)
+		s.wantOutput("history", evidence)
+		s.wantBriefFailures()
+	}
+}
+
+// acceptDespiteErrors returns a row with a good release, in which both versions fail a percentage of their requests.
+func acceptDespiteErrors(percent int, fault testapp.Fault, clients func(*site) testapp.Sender) func(*site) {
+	return func(s *site) {
+		s.clients = clients
+		s.start(s.define(version{Name: "old", ErrorPercent: percent}, nil))
+
+		output, code := s.deploy(s.define(version{Name: "new", Fault: fault, ErrorPercent: percent}, nil))
+		s.wantExitCode(output, code, 0)
+		s.wantMatch("the output of deploy", output, `In this release, v2 failed \d+ of \d+ requests, and v1 failed \d+ of`)
+	}
+}
+
+// warnWithoutComparison stops the old version first. The release succeeds with a warning, and the app then needs attention.
+func warnWithoutComparison(s *site) {
+	s.start(s.define(oldVersion, nil))
+	s.fields = upgradeStrategy(0, 0)
+	output, code := s.deploy(s.define(version{Name: "new", ErrorPercent: 100}, nil))
+	s.wantExitCode(output, code, 0)
+	s.wantMatch("the output of deploy", output, `warning: v2 of /\S+ has failed`)
+
+	await(s.t, "the app needs attention, and its page has charts", func() (bool, string) {
+		page := s.call("GET", "/ui/apps"+s.id, nil)
+		return strings.Contains(page, "Most requests are failing.") && strings.Contains(page, "Mean latency"), page
+	})
+	s.wantOutput("why", `(?s)Unhealthy.*v2 failed \d+ of \d+ requests.*Roll back to v1`)
+	s.wantMatch("the page", s.call("GET", "/ui/apps"+s.id, nil), `(?s)id="url" href="http://`+s.host+`.*>v2</text>`)
+}
+
+// showErrorsOfUnprotectedCanary checks that a canary without a rollback policy stays, and that the commands that lead to its
+// promotion show its errors.
+func showErrorsOfUnprotectedCanary(s *site) {
+	s.start(s.define(oldVersion, nil))
+	output, _ := s.deploy(s.define(version{Name: "new", ErrorPercent: 100}, nil), "--canary", "1", "--rollback=false")
+
+	s.wantMatch("the output of deploy", output, onlyNewVersionFailed)
+	s.wantOutput("why", `(?s)fail more requests than the stable version.*`+onlyNewVersionFailed)
+	s.wantOutput("promote", onlyNewVersionFailed, "--yes", "--wait=false")
+}
+
+// rejectNineOfTen checks how often a version that fails a fifth of its requests is rolled back.
+func rejectNineOfTen(s *site) {
+	const releases, minCaught = 10, 9
+	var caught atomic.Int32
+	runRows(s.t, s.cluster, repeat(releases, row{"fifth", long, func(s *site) {
+		s.start(s.define(oldVersion, nil))
+		output, code := s.deploy(s.define(version{Name: "new", ErrorPercent: 20}, nil))
+		if code != 1 || !strings.Contains(output, "v2 failed") {
+			s.t.Logf("deploy exits with %d:\n%s", code, output)
+			return
+		}
+		caught.Add(1)
+	}}))
+
+	s.t.Logf("%d of %d releases were rolled back", caught.Load(), releases)
+	if caught.Load() < minCaught {
+		s.t.Errorf("too few releases were rolled back, want at least %d", minCaught)
+	}
+}
