@@ -30,8 +30,5 @@ func (d *Drain) Replaces(existing *Drain) bool {
 // until the engine evicts them.
 func LeavesCordonedAgent(spec RunSpec) bool {
 	mustStayAvailable := spec.InstanceCount() == 1 && spec.UpgradePolicy().MinimumHealthCapacity > 0
-	if !mustStayAvailable {
-		return false
-	}
-	return !IsDaemon(spec) && !spec.IsResident() && !hasExternalVolume(spec)
+	return mustStayAvailable && !spec.IsResident() && !hasExternalVolume(spec)
 }

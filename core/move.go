@@ -65,7 +65,7 @@ func StopsBeforeMoving(spec RunSpec) bool {
 	}
 
 	policy := spec.UpgradePolicy()
-	isSingleton := spec.InstanceCount() == 1 && !IsDaemon(spec) && policy.MaximumOverCapacity == 0
+	isSingleton := spec.InstanceCount() == 1 && policy.MaximumOverCapacity == 0
 	return isSingleton && (policy.MinimumHealthCapacity == 0 || hasExternalVolume(spec))
 }
 

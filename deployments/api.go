@@ -64,7 +64,6 @@ const (
 	ForHealth     WaitReason = "health"
 	ForReadiness  WaitReason = "readiness"
 	ForKill       WaitReason = "kill"
-	ForAgent      WaitReason = "agent" // the upgrade of a daemon has lost too many instances
 	ForPromotion  WaitReason = "promotion"
 	ForDependency WaitReason = "deployment" // the release is Waiting
 )
@@ -77,7 +76,7 @@ type SpecView struct {
 	// passed. Both return true if the spec has no such checks. They are called only for instances whose condition is
 	// Running. If a function is nil, all running instances pass.
 	Healthy, Ready func(*core.Instance) bool
-	// SpecOf returns the definition of an instance. If it is nil, all instances are assumed to resemble the target.
+	// SpecOf returns the definition of an instance. Next does not call it, but the other functions of the view may.
 	SpecOf func(*core.Instance) (core.RunSpec, bool)
 	// KillRequested reports whether a kill-and-scale request named an instance. It is nil if no request named any
 	// instance.
@@ -120,8 +119,6 @@ type SpecView struct {
 	// HealthySince returns the time since which a healthy instance has been observed without a failure. It returns false
 	// while evidence is missing. It is called only if HealthyTimeMs is set.
 	HealthySince func(*core.Instance) (core.Timestamp, bool)
-	// Daemon is used only if the target is a daemon.
-	Daemon DaemonView
 
 	// minHealthy raises the number of instances that a rolling upgrade keeps healthy. It is set in a view that covers only
 	// one version of a spec, because the minimum health capacity applies to all versions together.
@@ -134,11 +131,6 @@ type Decision struct {
 	Stop  []core.InstanceID // instances to stop, in order
 	// StartStable is the number of instances of the stable version to schedule. It is 0 without a release.
 	StartStable int
-	// Replace is set only for daemons. Each of the new instances that Start counts must be scheduled on the agent of one
-	// of these instances.
-	Replace []*core.Instance
-	// Lost is set if Waiting is ForAgent. It lists the lost instances that halt the upgrade.
-	Lost        []*core.Instance
 	Done        bool
 	IsDelivered bool           // all new instances count, and all old ones are stopping or gone
 	Waiting     WaitReason     // what the action waits for if there is nothing to start or stop

@@ -27,10 +27,6 @@ func PlannedCanaries(candidate core.RunSpec, r *core.Release) int {
 
 // fittingCanaries limits a requested number of canaries to the instance count, and leaves room for one stable instance.
 func fittingCanaries(spec core.RunSpec, requested int) int {
-	if core.IsEnabledDaemon(spec) {
-		return requested // The number of agents is not known in advance.
-	}
-
 	_, maxCap := strategyLimits(spec)
 	return max(0, min(requested, spec.InstanceCount(), maxCap-1))
 }
@@ -207,7 +203,7 @@ func nextWaiting(v *SpecView) (d Decision) {
 	switch {
 	case v.Target.InstanceCount() == 0:
 		d.Stop = ScaleCheck(0, v).Stop
-	case v.Stable != nil && !core.IsDaemon(v.Target) && !core.IsDaemon(v.Stable):
+	case v.Stable != nil:
 		held := *v
 		held.Target = v.Target.WithInstances(v.Release.Count)
 		d = nextCanary(&held)

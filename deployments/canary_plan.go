@@ -121,9 +121,6 @@ func (p *preparer) checkCanaries(changed []core.RunSpec) error {
 			return core.Errorf(core.Conflict, "%s cannot move while its canaries are waiting; promote them or roll back first", id)
 		case s.IsResident() || old.IsResident():
 			return core.NewValidationError("/", fmt.Sprintf("%s: %s", id, ResidentCanaryMessage))
-		case core.IsDaemon(old) != core.IsDaemon(s), core.IsDaemon(p.promotedAfter(s)) != core.IsDaemon(s):
-			return core.NewValidationError("/labels/"+core.LabelDaemon, fmt.Sprintf("cannot be added to or removed from %s "+
-				"in a release with canaries; change it in a release without canaries", id))
 		}
 	}
 	return nil

@@ -10,6 +10,13 @@ import (
 	"stadion/core"
 )
 
+const (
+	// KilledForUpgrade is the kill reason of an instance that a rolling upgrade replaces.
+	KilledForUpgrade = "Upgrading"
+	// KilledForRetry is the kill reason of an instance that a release tries again on another agent.
+	KilledForRetry = "Retrying"
+)
+
 // killRank is an instance's class in the kill order. Lower ranks are killed first.
 type killRank int8
 

@@ -27,10 +27,6 @@ func decideAction(a core.Action, v *SpecView) Decision {
 	if v.Release.Is(core.ReleaseWaiting) {
 		return nextWaiting(v)
 	}
-	runsTarget := a.Kind == core.ActionScale || a.Kind == core.ActionRestart
-	if runsTarget && core.IsDaemon(v.Target) {
-		return nextDaemon(a, v)
-	}
 
 	if v.Canary != nil {
 		return nextCanary(v)

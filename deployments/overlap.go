@@ -17,16 +17,20 @@ func MayOverlap(current, target core.RunSpec) bool {
 }
 
 // needsExclusiveUse reports whether an instance of a spec holds something that its replacement cannot share. This
-// applies to a spec with a data volume, a fixed host port, or a constraint that counts instances. It also applies to
-// daemons, because an agent must never run two instances of one daemon.
+// applies to a spec with a data volume, a fixed host port, or a constraint that counts instances.
 func needsExclusiveUse(spec core.RunSpec) bool {
 	countsInstances := func(c core.Constraint) bool {
 		return c.Operator == "UNIQUE" || c.Operator == "MAX_PER" || c.Operator == "GROUP_BY"
 	}
-	if core.IsDaemon(spec) || slices.ContainsFunc(spec.PlacementConstraints(), countsInstances) {
+	if slices.ContainsFunc(spec.PlacementConstraints(), countsInstances) {
 		return true
 	}
 	return hasDataVolumes(spec) || hasExclusiveParameters(spec) || hasFixedHostPort(spec)
+}
+
+// hasFixedHostPort reports whether a spec requests a particular port of its agent.
+func hasFixedHostPort(spec core.RunSpec) bool {
+	return slices.ContainsFunc(core.HostPorts(spec), func(port int) bool { return port > core.AnyHostPort })
 }
 
 // exclusiveParameters lists the Docker parameters that mount volumes or publish host ports.

@@ -18,10 +18,10 @@ func (p *preparer) baselineOf(current core.RunSpec) core.Baseline {
 
 	b := core.Baseline{Fallback: current.SpecVersion(), Count: current.InstanceCount()}
 
-	// A definition that has not proved to work falls back on the stable version, unless only one of them is a daemon.
+	// A definition that has not proved to work falls back on the stable version.
 	versions := p.current.Stable(id)
-	stable, isStored := p.current.SpecAt(id, versions.Stable)
-	if isStored && !versions.Covers(current) && core.IsDaemon(stable) == core.IsDaemon(current) {
+	_, isStored := p.current.SpecAt(id, versions.Stable)
+	if isStored && !versions.Covers(current) {
 		b.Fallback = versions.Stable
 	}
 	return b
@@ -317,12 +317,6 @@ func (p *preparer) adjustRelease(r core.Release, old, s core.RunSpec) *core.Rele
 	// Scaling is not part of the candidate, so it must survive a withdrawal.
 	if s.InstanceCount() != old.InstanceCount() {
 		r.Count = s.InstanceCount()
-
-		// The count of a daemon only turns it on or off.
-		stable, _ := p.current.SpecAt(s.SpecID(), r.Fallback)
-		if core.IsDaemon(stable) {
-			r.Count = min(1, r.Count)
-		}
 	}
 
 	if p.restart[s.SpecID()] {

@@ -36,9 +36,8 @@ package deployments
 //
 // While the target cannot launch, a running instance is stopped only if it has already been replaced (limitToReplaced).
 //
-// Next bypasses this file in three cases. Daemons follow nextDaemon, and versions that are unpromoted or waiting follow
-// nextCanary. The canaries of a release that was rolled back stop first if they would exceed their traffic weight
-// (withdrawnCanaries).
+// Next bypasses this file in two cases. Versions that are unpromoted or waiting follow nextCanary. The canaries of a
+// release that was rolled back stop first if they would exceed their traffic weight (withdrawnCanaries).
 
 import (
 	"cmp"
@@ -153,7 +152,6 @@ func countRollout(v *SpecView) *rolloutCounts {
 	}
 	r.progress.unstable += max(r.ready-r.available, r.watch.pending)
 
-	r.keepFormerDaemon(v)
 	return r
 }
 
@@ -370,9 +368,8 @@ func (r *rolloutCounts) stableGap(v *SpecView) int {
 		return 0
 	}
 
-	// The instances of a daemon are not started by count, and instances with the target's configuration would be new ones.
-	canStartStable := v.Stable != nil && !core.IsDaemon(v.Stable) && !r.versionInfo.IsUpToDate(v.Stable.SpecVersion())
-	if !canStartStable {
+	// Instances with the target's configuration would be new ones.
+	if v.Stable == nil || r.versionInfo.IsUpToDate(v.Stable.SpecVersion()) {
 		return 0
 	}
 

@@ -127,8 +127,6 @@ func Compile(cfg *Config, spec core.RunSpec) *Compiled {
 
 	if b := spec.SpecLabels()[labelGPUBehavior]; b == "restricted" || b == "unrestricted" {
 		c.gpuBehavior = b
-	} else if core.IsDaemon(spec) { // A daemon belongs on every agent, including those with GPUs.
-		c.gpuBehavior = "unrestricted"
 	}
 
 	workload := core.WorkloadOf(spec)

@@ -8,7 +8,7 @@ import (
 )
 
 // ShortWorkAgents is the agent attribute that identifies the agents that are dedicated to the runs of jobs and
-// workflows. Runs are placed only on these agents, and these agents accept only runs and daemons. The zero value
+// workflows. Runs are placed only on these agents, and these agents accept only runs. The zero value
 // dedicates no agents and restricts nothing.
 type ShortWorkAgents core.Attribute
 
@@ -28,11 +28,6 @@ func (s ShortWorkAgents) String() string { return s.Name + ":" + s.Value }
 // IsEnabled reports whether any agents are dedicated to runs.
 func (s ShortWorkAgents) IsEnabled() bool { return s.Name != "" }
 
-// Restricts reports whether the dedicated agents affect where a spec may run.
-func (s ShortWorkAgents) Restricts(spec core.RunSpec) bool {
-	return s.IsEnabled() && !core.IsDaemon(spec)
-}
-
 // shortWorkRule is the effect of the dedicated agents on one spec. The zero value allows all agents.
 type shortWorkRule struct {
 	agents ShortWorkAgents
@@ -40,7 +35,7 @@ type shortWorkRule struct {
 }
 
 func (s ShortWorkAgents) ruleFor(spec core.RunSpec) shortWorkRule {
-	if !s.Restricts(spec) {
+	if !s.IsEnabled() {
 		return shortWorkRule{}
 	}
 	return shortWorkRule{s, spec.SpecID().IsRun()}

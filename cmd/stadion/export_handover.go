@@ -96,7 +96,7 @@ func (e *exportJob) readMembers(ctx context.Context, server *handoverServer, opt
 		if s.Job != nil {
 			server.jobs[s.Job.Key], err = server.readJobDefinition(ctx, s.Job.Key)
 		} else {
-			member.Instances = countInstances(&status, s.Spec)
+			member.Instances = s.Spec.InstanceCount()
 			member.Volumes = volumes[id]
 			member.Routing, err = json.Marshal(routingState(s.Spec))
 		}
@@ -115,16 +115,6 @@ func (e *exportJob) readMembers(ctx context.Context, server *handoverServer, opt
 	}
 
 	return members, errors.Join(problems...)
-}
-
-// countInstances returns the number of pods that must be ready before an app or pod is handed over.
-func countInstances(status *types.EngineStatus, spec core.RunSpec) int {
-	for _, m := range status.Members {
-		if m.ID == spec.SpecID() && core.IsDaemon(spec) {
-			return m.Instances[translate.EngineName.String()]
-		}
-	}
-	return spec.InstanceCount()
 }
 
 // findObstacle returns the reason why Stadion must keep a member, or "" if there is none.

@@ -74,7 +74,6 @@ func TestWarningAboutDedicatedAgents(t *testing.T) {
 		{onDedicated, `all agents that it could use are dedicated to jobs`},
 		{`"mem": 99999999`, `an instance needs .* of memory, but the largest agent that it may use has`},
 		{`"constraints": [["pool", "IS", "p9"]]`, `none satisfies its constraints`},
-		{onDedicated + `, "labels": {"STADION_DAEMON": "true"}`, ""},
 		{`"mem": 16`, ""},
 	} {
 		s.write("web.json", `{"id": "web", "cmd": "sleep 1", "cpus": 0.01, `+c.fields+"}")

@@ -19,7 +19,6 @@ func TestMain(m *testing.M) { harness.Main(m) }
 // alwaysZero lists the metrics that this test does not change, with the reason.
 var alwaysZero = map[string]string{
 	"http.responses.1xx.rate.meter":                     "the server has no 1xx of its own",
-	"stadion.daemons.missing.gauge":                     "there is no daemon; TestDaemonApps in compat-tests/e2e moves it",
 	"http.responses.5xx.rate.meter":                     "a 5xx is an error of the server",
 	"instances.launch-overdue.gauge":                    "launches are looked at for the first time after 30 s; a test of leader/machine moves it",
 	"mesos.task.oom.memory-limit-exceeded.counter":      "no task exceeds its memory; a test of cmd/stadion moves it",

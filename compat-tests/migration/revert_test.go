@@ -126,23 +126,23 @@ func testRevertOfResidentTask(c *cluster) {
 	}
 }
 
-// testRevertOfExtensions reverts a cluster with features that Marathon lacks: a waiting canary, a daemon and a job.
+// testRevertOfExtensions reverts a cluster with features that Marathon lacks: a waiting canary and a job.
 func testRevertOfExtensions(c *cluster) {
 	c.startReconciler() // Without it, the stand-in would inherit the canary, which Marathon kills.
 	m, args, _ := c.prepareTakeover()
 	stable := c.processes(1)
 	api := harness.NewAPI(c, harness.Start(c, args...).Ready())
 	api.Must(http.MethodPut, "/v2/apps/first", object{"cmd": "exec sleep 2000", "labels": object{"STADION_CANARY": "1"}})
-	api.Must(http.MethodPost, "/v2/apps", sleeper("/daemon", 1, object{"labels": object{"STADION_DAEMON": "true"}}))
+	api.Must(http.MethodPost, "/v2/apps", sleeper("/added", 1, nil))
 	api.Must(http.MethodPost, "/v1/jobs", object{"id": "report",
 		"run": object{"cmd": "exec sleep 1000", "cpus": 0.1, "mem": 32, "disk": 0}})
 	api.Must(http.MethodPost, "/v1/jobs/report/runs", nil)
 	c.processes(4)
-	daemon := c.awaitNewTask("daemon")
+	added := c.awaitNewTask("added")
 
-	c.expectExit(0, c.revertArgs(), "keep them) (1):\n  app /first", "app /daemon: instances 1", "Job runs that will be killed",
+	c.expectExit(0, c.revertArgs(), "keep them) (1):\n  app /first", "Job runs that will be killed",
 		"Marathon is in charge again")
-	c.awaitNewTask("daemon", daemon)
+	c.awaitNewTask("added", added)
 	c.expectNoRestart(m.API, stable, 2)
 }
 

@@ -147,7 +147,6 @@ func (in *installation) deployFeatures() {
 		}
 		add("/steady/secret", 2, nil, object{"env": object{"PASSWORD": object{"secret": "password"}},
 			"secrets": object{"password": object{"source": "steady/password"}}})
-		add("/steady/daemon", 1, object{"STADION_DAEMON": "true"}, nil)
 		add("/steady/web", 2, object{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": engine + ".example"}, object{
 			"cmd": `exec python3 -c "$PROGRAM" $PORT0 web`, "env": object{"PROGRAM": harness.WebService}, "ports": []int{0},
 			"constraints":  [][]string{{"hostname", "GROUP_BY"}},
@@ -383,7 +382,7 @@ func (in *installation) awaitDesiredState(history *harness.History) {
 	harness.Await(in, limit, "the desired state is reached", func() (bool, string) {
 		var list struct{ Apps []types.App }
 		in.apis[0].Get("/v2/apps", &list)
-		missing := map[string]int{"/steady/daemon-mesos": realAgents - 1}
+		missing := map[string]int{}
 		for _, a := range list.Apps {
 			missing[string(a.ID)] += a.InstanceCount()
 		}

@@ -29,11 +29,11 @@ func (v *View) Cordon(agentID string) *core.Drain {
 // HasDrains reports whether any agent is drained or cordoned. If not, DrainOf returns nil for every instance.
 func (v *View) HasDrains() bool { return v.drains.Len() > 0 || v.cordons.Len() > 0 }
 
-// IsMovable reports whether an instance would be replaced if its agent were drained. Instances with persistent volumes,
-// daemons and job runs are never replaced.
+// IsMovable reports whether an instance would be replaced if its agent were drained. Instances with persistent volumes
+// and job runs are never replaced.
 func (v *View) IsMovable(i *core.Instance) bool {
-	spec, isAppOrPod := v.Spec(i.Spec)
-	if !isAppOrPod || i.Reservation != nil || core.IsDaemon(spec) {
+	_, isAppOrPod := v.Spec(i.Spec)
+	if !isAppOrPod || i.Reservation != nil {
 		return false
 	}
 

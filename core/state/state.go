@@ -32,7 +32,6 @@ type View struct {
 	classStats       ordered.Map[string, *ClassStats]
 	readiness        ordered.Map[core.TaskID, Readiness]
 	stalls           ordered.Map[string, Stall] // by deployment
-	daemonMisfits    ordered.Map[core.InstanceID, DaemonMisfit]
 	outdated         ordered.Map[core.PathID, int]
 	unconfirmedTasks ordered.Map[core.TaskID, struct{}] // see IsUnconfirmed
 	unknownTasks     ordered.Map[core.TaskID, *core.UnknownTask]
@@ -150,7 +149,6 @@ func (s *State) copyView() View {
 		classStats:       s.classStats.Copy(),
 		readiness:        s.readiness.Copy(),
 		stalls:           s.stalls.Copy(),
-		daemonMisfits:    s.daemonMisfits.Copy(),
 		outdated:         s.outdated.Copy(),
 		unconfirmedTasks: s.unconfirmedTasks.Copy(),
 		unknownTasks:     s.unknownTasks.Copy(),

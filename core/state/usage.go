@@ -139,15 +139,8 @@ func (s *State) account(k rowKey, value any) (owner core.PathID, size int) {
 
 // accountInstances updates the usage for the requested instances of a spec. The spec is nil if it has been removed.
 func (s *State) accountInstances(id core.PathID, spec core.RunSpec) {
-	bytes := InstancesSize(spec)
-	if core.IsDaemon(spec) {
-		bytes *= max(1, s.Counts(id).Instances)
-	}
-	s.setCharge(rowKey{TableSpec, string(id)}, charge{id, bytes})
+	s.setCharge(rowKey{TableSpec, string(id)}, charge{id, InstancesSize(spec)})
 }
-
-// AccountDaemon updates the usage for the instances of a daemon, whose number depends on the agents.
-func (s *State) AccountDaemon(spec core.RunSpec) { s.accountInstances(spec.SpecID(), spec) }
 
 func (s *State) setCharge(k rowKey, c charge) {
 	old := s.charges[k]

@@ -36,7 +36,7 @@ func (m *Machine) updateAlerts(c UpdateAlerts) {
 }
 
 // recordLostAgent records that an agent was lost, unless the agent is drained. A drained agent is expected to be shut
-// down, so it is normal for its daemon instances to become unreachable.
+// down, so it is normal for its remaining instances to become unreachable.
 func (m *Machine) recordLostAgent(agentID string) {
 	if m.state.Drain(agentID) == nil {
 		m.state.SetAgentLost(agentID, m.now)

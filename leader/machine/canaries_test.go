@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -290,18 +289,11 @@ func TestCanariesNeverReplaceAllInstances(t *testing.T) {
 	r.wantCommands("after the promotion", "/web", "map[new:1]")
 }
 
-func TestChangesThatCannotKeepCanariesAreRejected(t *testing.T) {
+func TestMoveWithWaitingCanariesIsRejected(t *testing.T) {
 	r, _ := newCanaryRig(t)
-	r.put(`{"id":"/agent","labels":{"STADION_DAEMON":"true"}}`)
-	for want, ch := range map[core.ErrorKind]core.Change{
-		core.Conflict: {Engines: map[core.PathID]string{"/web": "kubernetes"}, Move: &core.Move{}, Force: true},
-		core.Invalid:  {Put: []core.RunSpec{testApp(t, `{"id":"/agent"}`)}, Canaries: 1, Force: true},
-	} {
-		_, _, err := r.request(UpdateTree{Base: r.m.state.TreeVersion(), Change: ch})
-		if e, ok := errors.AsType[*core.Error](err); !ok || e.Kind != want {
-			t.Errorf("UpdateTree(%+v) = %v, want an error of kind %v", ch, err, want)
-		}
-	}
+	ch := core.Change{Engines: map[core.PathID]string{"/web": "kubernetes"}, Move: &core.Move{}, Force: true}
+	_, _, err := r.request(UpdateTree{Base: r.m.state.TreeVersion(), Change: ch})
+	r.wantErrorKind(err, core.Conflict)
 }
 
 // R7: a restart replaces both the canaries and the stable instances. The minimum health capacity applies to their sum.
@@ -353,16 +345,4 @@ func TestWaitingCandidateDoesNotLowerTheMinimumHealthCapacity(t *testing.T) {
 	r.wantCommands("before the replacement runs", "/web", "map[new:1 old:1]")
 	r.converge("a", "/web")
 	r.wantCommands("while waiting", "/web", "map[old:2]")
-}
-
-func TestCanaryOfADaemonNeedsAStableDaemon(t *testing.T) {
-	r, _ := newReleaseRig(t, 1)
-	r.force(`{"id":"/web","cmd":"new","labels":{"STADION_DAEMON":"true","STADION_ROLLBACK":"true"}}`)
-	ch := core.Change{Put: []core.RunSpec{r.withCmd("/web", "fix")}, Force: true, Canaries: 1}
-	_, _, err := r.request(UpdateTree{Base: r.m.state.TreeVersion(), Change: ch})
-	if err == nil {
-		t.Error("the canary was accepted, although the stable version cannot run on the other agents")
-	}
-	ch.Canaries = 0
-	r.change(ch)
 }

@@ -56,9 +56,8 @@ func TestRunsYieldOnlyToServiceThatWillFit(t *testing.T) {
 	for fields, wantRuns := range map[string]int{
 		`"cpus":5`:                0,
 		`"cpus":5,"role":"other"`: 0,
-		`"cpus":5,"labels":{"STADION_DAEMON":"true"}`: 0,
-		`"cpus":6`:          1,
-		`"cpus":5,"gpus":1`: 1,
+		`"cpus":6`:                1,
+		`"cpus":5,"gpus":1`:       1,
 		`"cpus":5,"constraints":[["hostname","IS","b"]]`:               1,
 		`"cpus":5,"requirePorts":true,"portDefinitions":[{"port":80}]`: 1,
 	} {

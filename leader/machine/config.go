@@ -23,7 +23,6 @@ type Config struct {
 	MaxKillsInFlight      int // maximum number of instances with a kill in flight
 	LaunchTokens          int // launches per LaunchTokenRefreshMs; 0 for no limit
 	LaunchTokenRefreshMs  int64
-	DaemonLaunches        int // maximum number of launches in progress per daemon; 0 for no limit
 	// MaxReplacements is the maximum number of unreachable instances that are replaced per LaunchTokenRefreshMs. 0
 	// means no limit.
 	MaxReplacements     int
@@ -71,8 +70,8 @@ func DefaultConfig() Config {
 			MaintenanceMode: true, MaxInstancesPerOffer: 100, ReservationTimeoutMs: 20000},
 		Plan: deployments.Flags{PortMin: 10000, PortMax: 20000}, MesosRole: "*",
 		MaxRows: 120, MaxRunningDeployments: 100, MaxVersions: 50, MaxKillsInFlight: 100, LaunchTokenRefreshMs: 30000,
-		MaxReplacements: 1000, DaemonLaunches: 100,
-		DeclineMs: 120000, OfferTimeoutMs: 3000, MinReviveMs: 1000, SuppressOffers: true, KillRetryMs: 30000,
+		MaxReplacements: 1000,
+		DeclineMs:       120000, OfferTimeoutMs: 3000, MinReviveMs: 1000, SuppressOffers: true, KillRetryMs: 30000,
 		LaunchConfirmMs: 300000, LaunchTimeoutMs: 300000, ReconcileIntervalMs: 600000, UnknownGraceMs: 15000,
 		ScaleInitialMs: 15000, ScaleIntervalMs: 300000, StallTimeoutMs: 300000,
 		MassLossMin: 20, SafeModeTimeoutMs: 300000,

@@ -15,7 +15,6 @@ type connection struct {
 	connected    bool
 	registeredAt core.Timestamp // time of the last registration
 	matchConfig  offers.Config  // includes the framework ID and home region from the engine
-	strayCheckAt core.Timestamp // time of the most recent or the next check that RequestUnknownTasks has scheduled
 	subscription
 	reconciling reconciliation
 	listing     taskListing
@@ -77,9 +76,6 @@ func (m *Machine) handleEngineEvent(ev EngineEvent) {
 	case offers.StatusUpdate:
 		m.handleStatusUpdate(c, e)
 		m.resolveLoss(c, e)
-		if m.queue.DaemonCount() > 0 {
-			m.trackStrayTask(c, e)
-		}
 	case offers.TaskList:
 		m.handleTaskList(c, e.Running)
 	case offers.InverseOffers:
@@ -142,7 +138,6 @@ func (m *Machine) handleSubscribed(c *connection, e offers.Subscribed) {
 	}
 
 	c.resetRoles()
-	m.queue.DelayDaemons(m.now+strayReportMs, m.now+agentReregisterMs)
 	m.setCordons(c, e.Cordoned)
 	c.listing.isSupported = e.CanListTasks
 

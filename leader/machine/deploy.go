@@ -150,7 +150,6 @@ func (m *Machine) settleSpec(id core.PathID) {
 	}
 	m.advanceStable(id, false)
 	m.settleOutdated(id, isHeld)
-	m.updateDaemonTarget(id)
 
 	if isHeld {
 		m.settleHeldSpec(id, d)
@@ -255,6 +254,13 @@ func (m *Machine) finishAction(d *core.Deployment, a core.Action) {
 	}
 }
 
+// hasLaterAction reports whether a step after the current one acts on a spec.
+func hasLaterAction(d *core.Deployment, id core.PathID) bool {
+	return slices.ContainsFunc(d.Steps[d.CurrentStep:], func(s core.Step) bool {
+		return slices.ContainsFunc(s.Actions, func(a core.Action) bool { return a.Spec == id })
+	})
+}
+
 // completeAction records that an action of the current step is complete.
 func (m *Machine) completeAction(d *core.Deployment, a core.Action) {
 	if m.deploys.completedActions[d.ID] == nil {
@@ -274,14 +280,14 @@ func (m *Machine) nextDecision(a core.Action, v *deployments.SpecView) deploymen
 func (m *Machine) applyDecision(a core.Action, v *deployments.SpecView, decision deployments.Decision) {
 	isPermanent := a.Kind == core.ActionStop
 	hasStoppedAll := m.stopInstances(a.Spec, decision.Stop, killReasonOfAction[a.Kind], isPermanent)
-
-	if len(decision.Replace) > 0 {
-		m.replaceDaemonInstances(v.Target, decision.Replace)
-	} else if hasStoppedAll && decision.Start > 0 && v.Target != nil {
-		m.scheduleInstances(v.Target, decision.Start)
+	if !hasStoppedAll {
+		return
 	}
 
-	if hasStoppedAll && decision.StartStable > 0 && v.Stable != nil {
+	if decision.Start > 0 && v.Target != nil {
+		m.scheduleInstances(v.Target, decision.Start)
+	}
+	if decision.StartStable > 0 && v.Stable != nil {
 		m.scheduleInstances(v.Stable, decision.StartStable)
 	}
 }
@@ -321,9 +327,6 @@ func (m *Machine) specView(a core.Action, d *core.Deployment) *deployments.SpecV
 	if v.Target != nil && d != nil && d.IsMove() {
 		v.ObservedSince = m.observedSince(v.Target)
 	}
-	if core.IsDaemon(v.Target) {
-		m.completeDaemonView(v)
-	}
 
 	return v
 }
@@ -337,7 +340,7 @@ func (m *Machine) scaleCheck(id core.PathID) {
 		return
 	}
 
-	if m.hasInherited(id) && !core.IsDaemon(spec) {
+	if m.hasInherited(id) {
 		if !m.moveOffDrainedAgents(spec) {
 			m.scaleWithoutKills(spec)
 		}
@@ -348,11 +351,6 @@ func (m *Machine) scaleCheck(id core.PathID) {
 		return
 	}
 
-	if core.IsDaemon(spec) {
-		m.checkDaemon(spec)
-		return
-	}
-
 	// A drain starts replacements before it stops instances, and the scale check would take them for a surplus.
 	if m.moveOffDrainedAgents(spec) {
 		return
@@ -360,7 +358,7 @@ func (m *Machine) scaleCheck(id core.PathID) {
 
 	// Most specs are complete, and their counts show that without a list of the instances.
 	counts := m.state.Counts(id)
-	desired := m.state.DesiredInstances(spec)
+	desired := spec.InstanceCount()
 	areAllActive := counts.Waiting == 0 && counts.Instances == counts.Running+counts.Staged
 	if areAllActive && counts.Instances == desired {
 		return

@@ -41,16 +41,6 @@ instance like any other (jobs.go).
 The instances of a bound app follow the tasks of another app (bindings.go). After a failover, the stored health of a target
 task applies until its first check. A target task whose row cannot be read counts as replaced.
 
-A daemon (daemons.go) has one instance for each agent that it may use. The launch queue creates that instance when the
-agent sends an offer, so deployments and the scale check only stop and replace the instances of a daemon. The instance is stored even
-while it waits, so a new leader needs no separate list of agents. View.DesiredInstances returns the count of any app,
-including a daemon. Package deployments paces the upgrades (daemon.go).
-
-A task of a daemon may return after its instance was expunged. The machine then restores the instance if it can, and otherwise
-kills the task before it launches another on that agent. To learn of such tasks first, it launches no daemon for 2 seconds
-after a subscription. For 10 minutes after a subscription, or after a used ID becomes a daemon, the first launch on an agent
-also waits for an implicit reconciliation.
-
 Safe mode (safemode.go) suspends replacements or kills on an engine while the scheduler's view of that engine may be
 wrong.
 

@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -119,31 +118,6 @@ func TestHealthyTimeNeedsConsecutiveSuccesses(t *testing.T) {
 	r.wait(4 * time.Second)
 	r.probe(id, ProbeHealthy)
 	r.wantKept("after the healthy time", old[0], false)
-}
-
-func TestEarlyCrashOfDaemonReachesOneAgent(t *testing.T) {
-	const labels = `,"labels":{"STADION_DAEMON":"true","STADION_ROLLBACK":"failures=3"}`
-	c := newDaemonCluster(t, 3)
-	c.deploy(daemonApp(""))
-	c.run(10)
-	c.deploy(daemonApp(`,"cmd":"v2"` + labels))
-	for range 60 {
-		c.run(1)
-		if hosts := c.runningHosts("v1"); len(hosts) < 2 {
-			t.Fatalf("v1 runs on %v, want at least two agents", hosts)
-		}
-		for _, i := range slices.Collect(c.m.state.InstancesOf(shipper)) {
-			app, _ := c.m.health.appFor(i)
-			if *app.Cmd == "v2" && i.Condition == core.Running && c.now.Sub(i.ActiveSince) >= 8*time.Second {
-				c.report(i.ID, "TASK_FAILED")
-			}
-		}
-	}
-	c.checkCount("v1", 3)
-	c.deploy(daemonApp(`,"cmd":"v3"` + labels))
-	c.run(60)
-	c.checkCount("v3", 3)
-	c.checkDeployments(0)
 }
 
 func TestProtectedReleaseGovernsRoutesOnlyAfterReplacingTheOldVersion(t *testing.T) {

@@ -195,10 +195,9 @@ func (m *Machine) inheritLaunches(c *connection, id core.PathID, launches []*run
 		if isRelaunch {
 			version, _ = m.specFor(i)
 		}
-		hasRoom := room > 0 || core.IsDaemon(spec)
 
 		// During a release, a free place could belong to either version, so the launch cannot be taken for the candidate.
-		fillsFreePlace := hasRoom && m.state.Release(id) == nil && !isUserDeploying
+		fillsFreePlace := room > 0 && m.state.Release(id) == nil && !isUserDeploying
 		isOrdinary := (isRelaunch || fillsFreePlace) && launch.matches(version)
 		if !isOrdinary {
 			// The real version is unknown. Recording an unpromoted candidate would spread it beyond its canaries at the next relaunch.
@@ -365,7 +364,7 @@ func (m *Machine) isAwaitingTaskList(id core.PathID) bool {
 // scaleWithoutKills is the scale check of a spec with inherited instances. Its instance count may be outdated.
 func (m *Machine) scaleWithoutKills(spec core.RunSpec) {
 	action := core.Action{Kind: core.ActionScale, Spec: spec.SpecID(), Pod: spec.IsPod(), Version: spec.SpecVersion()}
-	decision := deployments.ScaleCheck(m.state.DesiredInstances(spec), m.specView(action, nil))
+	decision := deployments.ScaleCheck(spec.InstanceCount(), m.specView(action, nil))
 	waiting := slices.DeleteFunc(decision.Stop, func(id core.InstanceID) bool {
 		i, _ := m.state.Instance(id)
 		return i.IsLaunched()

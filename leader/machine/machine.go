@@ -63,7 +63,6 @@ func New(cfg Config, loaded *state.State) *Machine {
 		LaunchTokens:   cfg.LaunchTokens,
 		DeclineMs:      cfg.DeclineMs,
 		OfferTimeoutMs: cfg.OfferTimeoutMs,
-		DaemonLaunches: cfg.DaemonLaunches,
 	}
 	m.queue = queue.New(queueConfig, loaded, m.batchLimit, m.random, planner{m})
 	m.budget = newBudgetKeeper(&m.shared, m)
@@ -194,7 +193,6 @@ func (m *Machine) beginTerm(e Begin) {
 	m.countdowns.restartedAt = m.now
 
 	m.warnOfUnusedInitialVersion()
-	m.restoreDaemons()
 
 	loaded := slices.Collect(m.state.Instances())
 	for _, i := range loaded {

@@ -250,9 +250,6 @@ func (m *Machine) reinstateLost(c *connection) {
 // reinstateInstances changes inactive instances of a spec back to Unreachable, up to the spec's instance count.
 func (m *Machine) reinstateInstances(spec core.RunSpec, lost []*core.Instance) {
 	missing := spec.InstanceCount()
-	if core.IsEnabledDaemon(spec) { // The instances of a daemon have no replacements, so all of them are reinstated.
-		missing = m.state.DesiredInstances(spec) + len(lost)
-	}
 
 	var replacements []*core.Instance
 	for i := range m.state.InstancesOf(spec.SpecID()) {

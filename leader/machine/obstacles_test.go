@@ -18,7 +18,6 @@ func TestUpgradeKeepsInstancesUntilSecretArrives(t *testing.T) {
 	for name, fields := range map[string]string{
 		"rolling": `"instances":1`,
 		"canary":  `"instances":2,"labels":{"STADION_CANARY":"1"}`,
-		"daemon":  `"labels":{"STADION_DAEMON":"true"}`,
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)

@@ -165,13 +165,12 @@ func (m *Machine) handleProgressDeadline(id core.PathID) {
 // retryOrFail launches the stuck instances of a candidate again if one agent may be the cause. It fails the release if the
 // candidate is stuck or has failed on several agents, or if no instance can be retried.
 func (m *Machine) retryOrFail(id core.PathID, stuck []*core.Instance, reason string) {
-	spec, _ := m.state.Spec(id)
 	r := m.state.Release(id)
 
 	hasFailedOnSeveralAgents := r.FailedOn == "" && r.Failures > 0
 	isOnOtherAgent := func(i *core.Instance) bool { return i.Agent.ID != cmp.Or(r.FailedOn, stuck[0].Agent.ID) }
 	mayRetry := func(i *core.Instance) bool {
-		return i.KillReason != deployments.KilledForRetry && m.mayRetryElsewhere(i, spec)
+		return i.KillReason != deployments.KilledForRetry && m.mayRetryElsewhere(i)
 	}
 	if hasFailedOnSeveralAgents || slices.ContainsFunc(stuck, isOnOtherAgent) || !slices.ContainsFunc(stuck, mayRetry) {
 		m.failRelease(id, reason)
@@ -186,9 +185,8 @@ func (m *Machine) retryOrFail(id core.PathID, stuck []*core.Instance, reason str
 }
 
 // mayRetryElsewhere reports whether an instance is in its first launch, and its next launch could use another agent.
-func (m *Machine) mayRetryElsewhere(i *core.Instance, spec core.RunSpec) bool {
-	isTiedToAgent := i.Reservation != nil || core.IsDaemon(spec)
-	return !deployments.IsRelaunched(i) && !isTiedToAgent && !m.queue.IsOnlyAgent(i.Agent)
+func (m *Machine) mayRetryElsewhere(i *core.Instance) bool {
+	return !deployments.IsRelaunched(i) && i.Reservation == nil && !m.queue.IsOnlyAgent(i.Agent)
 }
 
 // retryElsewhere kills an instance of a candidate without counting a failure, and restarts the progress deadline.
@@ -250,7 +248,7 @@ func (m *Machine) countFailure(i *core.Instance) {
 
 	if r.FailedOn != "" && m.mayBlameAgent(i, spec) {
 		// The retry gets a full deadline, because the time on a broken agent says nothing about the candidate.
-		if m.mayRetryElsewhere(i, spec) {
+		if m.mayRetryElsewhere(i) {
 			m.cancelCountdown(timerProgress, string(i.Spec))
 		}
 		return
@@ -264,7 +262,7 @@ func (m *Machine) countFailure(i *core.Instance) {
 // mayBlameAgent reports whether the failure of an instance may be the fault of its agent, given that its configuration has failed
 // on no other agent. That is the case until another agent has had its chance.
 func (m *Machine) mayBlameAgent(failed *core.Instance, spec core.RunSpec) bool {
-	return m.mayRetryElsewhere(failed, spec) || m.hasLaunchElsewhere(failed, spec)
+	return m.mayRetryElsewhere(failed) || m.hasLaunchElsewhere(failed, spec)
 }
 
 // hasLaunchElsewhere reports whether the spec of a failed instance has a launch on another agent. Once the failed instance

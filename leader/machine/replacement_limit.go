@@ -95,7 +95,7 @@ func (m *Machine) restoreExpunged(id core.InstanceID, task core.TaskID, cond cor
 		return nil
 	}
 
-	if !m.queue.IsAgentVacant(i.Spec, i.Agent.ID) && !m.withdrawReplacement(i) {
+	if !m.withdrawReplacement(i) {
 		return nil
 	}
 

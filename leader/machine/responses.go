@@ -2,7 +2,6 @@ package machine
 
 import (
 	"fmt"
-	"slices"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -168,29 +167,17 @@ func (m *Machine) failForResponses(e *releaseEvidence, candidate, stable core.Ru
 	// stopping the candidates would fail the remaining requests too.
 	isWithdrawn := m.state.Release(id) == nil
 	if isWithdrawn && othersServing > 0 && canSpareCandidates {
-		m.stopWithdrawn(candidate, candidates)
+		m.stopWithdrawn(candidates)
 	}
 }
 
 // stopWithdrawn stops the instances of a withdrawn candidate. The rollback stops those that exceed the limit of one batch.
-func (m *Machine) stopWithdrawn(candidate core.RunSpec, ids []core.InstanceID) {
-	var instances []*core.Instance
+func (m *Machine) stopWithdrawn(ids []core.InstanceID) {
 	for _, id := range ids[:min(len(ids), maxStopsPerBatch)] {
 		if i, exists := m.state.Instance(id); exists {
-			instances = append(instances, i)
 			m.stopInstance(i, deployments.KilledForUpgrade, false)
 		}
 	}
-
-	restored, _ := m.state.Spec(candidate.SpecID())
-	if !core.IsDaemon(candidate) || !core.IsDaemon(restored) {
-		return
-	}
-
-	// The upgrade of a daemon knows only the agents that have an instance. Without replacements, the next upgrade would not count
-	// these agents as unavailable.
-	allowsAgent := m.agentFilterOf(restored)
-	m.replaceDaemonInstances(restored, slices.DeleteFunc(instances, func(i *core.Instance) bool { return !allowsAgent(i.Agent) }))
 }
 
 // describeFailure returns the reason for a rollback. It names the way to release a version that fails requests on purpose, such as

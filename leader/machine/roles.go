@@ -137,10 +137,10 @@ func (m *Machine) reviveOffers(e core.Engine, role string) {
 	m.connection(e).role(role).needsRevive = true
 }
 
-// needsOffers reports whether offers for a role are needed now. Offers are needed to launch instances, to discover
-// agents for a daemon, and to find or release reservations.
+// needsOffers reports whether offers for a role are needed now. Offers are needed to launch instances,
+// and to find or release reservations.
 func (m *Machine) needsOffers(role string) bool {
-	return m.queue.WantsOffers(role) || m.queue.HasDaemonFor(role) || m.volumes.needsOffers(role)
+	return m.queue.WantsOffers(role) || m.volumes.needsOffers(role)
 }
 
 // updateRoles sends the list of roles to an engine if the list has changed. It suppresses the roles that need no offers

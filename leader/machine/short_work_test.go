@@ -86,15 +86,6 @@ func TestShortWorkIsOffByDefault(t *testing.T) {
 	r.checkLaunchedByHost(true, map[string]int{"first": 1, "second": 1})
 }
 
-// A daemon runs on dedicated agents too.
-func TestDedicatedAgentAcceptsDaemons(t *testing.T) {
-	r := newRig(t, withShortWorkAgents)
-	r.put(`{"id":"/shipper","instances":1,"labels":{"STADION_DAEMON":"true"}}`)
-	r.offerTogether("batch1")
-	r.offerTogether("batch1")
-	r.checkLaunchedByHost(false, map[string]int{"batch1": 1})
-}
-
 // A run without a strategy joins the other runs, also after a failover. Finished runs attract nothing.
 func TestRunsPreferAgentsWithRuns(t *testing.T) {
 	r := newRig(t, withShortWorkAgents)

@@ -10,20 +10,6 @@ import (
 	"stadion/offers"
 )
 
-// Seed 2790 shows a known fault: an old instance of a daemon that a user kills is replaced in the new version, although that
-// version has yet to work on its first agent. The version must reach no further agent.
-func TestKilledDaemonInstanceIsUpgradedEarly(t *testing.T) {
-	c := withRunningDaemon(t, 5, expungeAtOnce)
-	c.deploy(daemonApp(expungeAtOnce + `,"cmd":"v2","healthChecks":[{}]`))
-	c.run(20)
-	c.checkCount("v2", 1)
-
-	c.command(KillInstances{IDs: []core.InstanceID{c.instanceOn(c.runningHosts("v1")[0]).ID}})
-	c.run(20)
-	c.checkCount("v2", 2)
-	c.checkCount("v1", 3)
-}
-
 // Seeds 3351 and 3367 show a known fault: Mesos offers a reservation only to its role, so a recovery finds the reservation only
 // when an app uses that role again. The volume must survive until then.
 func TestReservationOfForgottenRoleIsFoundLate(t *testing.T) {

@@ -182,9 +182,6 @@ func (b *budgetKeeper) admitTreeChange(ch core.Change, u *deployments.Update, pl
 		scalesDown = scalesDown && exists && spec.InstanceCount() < old.InstanceCount()
 		d.written += state.RowSize(spec)
 		d.growth += state.InstancesSize(spec) - state.InstancesSize(old)
-		if core.IsEnabledDaemon(spec) && !core.IsEnabledDaemon(old) { // It may start an instance on every agent.
-			d.growth += state.InstancesSize(spec) * b.state.AgentsInUse(b.cfg.Offers.EngineOf(spec))
-		}
 	}
 	for n := range u.Groups {
 		d.written += state.RowSize(&u.Groups[n])

@@ -3,7 +3,6 @@ package machine
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 
 	"stadion/core"
@@ -128,25 +127,5 @@ func TestAutomaticRollbackUsesOwnersShare(t *testing.T) {
 	d, _ := r.m.state.DeploymentOf("/alice/web")
 	if d == nil || !d.By.IsAutomatic() || accountOf(d) != "alice" {
 		t.Fatalf("deployment = %+v, want a rollback that is charged to alice", d)
-	}
-}
-
-func TestDaemonsUseOwnersShares(t *testing.T) {
-	r := newRig(t)
-	daemon := func(user string, n int) string {
-		return fmt.Sprintf(`{"id":"/%s/d%d","instances":0,"labels":{"STADION_DAEMON":"true"}}`, user, n)
-	}
-	for n := range maxDaemons * 3 / 4 {
-		r.mustPutAs("alice", daemon("alice", n))
-	}
-	r.wantErrorKind(r.putAs("alice", daemon("alice", maxDaemons)), core.Invalid)
-	r.mustPutAs("bob", strings.Replace(daemon("bob", 0), `"instances":0`, `"instances":1`, 1))
-	r.launchAndRun("/bob/d0", "a")
-	before := r.m.state.Usage("/bob")
-	for n := range 20 {
-		r.launchAndRun("/bob/d0", fmt.Sprint("a", n))
-	}
-	if grown := r.m.state.Usage("/bob") - before; grown < 20*512 {
-		t.Errorf("20 more instances use %d bytes", grown)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"github.com/tidwall/btree"
 
 	"stadion/core"
-	"stadion/offers"
 )
 
 // timerKind identifies the purpose of a timer. The timer's key identifies its subject.
@@ -41,7 +40,6 @@ const (
 	timerOrphan                                // orphaned volumes have expired; key: instance ID
 	timerJob                                   // a job's next scheduled time has come; key: job key
 	timerRun                                   // a run's delay, deadline or timeout has passed; key: run path
-	timerStrayCheck                            // request all tasks to find stray tasks; key: engine
 	timerReclaim                               // the next pass of reclaimHistory may start
 )
 
@@ -167,10 +165,6 @@ func (m *Machine) onTimer(t timer) {
 		}
 	case timerReconcileRetry:
 		m.connection(core.Engine(t.key)).reconciling.restartRequests()
-	case timerStrayCheck:
-		if c := m.connection(core.Engine(t.key)); c.connected {
-			m.call(c, offers.Reconcile{})
-		}
 	case timerScale:
 		m.scheduleScaleChecks()
 		m.warnOfStranded()
@@ -212,7 +206,6 @@ func (m *Machine) sweep() {
 	m.sweepDelays()
 	m.queue.ExpirePenalties()
 	m.queue.ExpireKnownAgents()
-	m.sweepDaemons()
 	m.sweepRoles()
 	m.state.RemoveExpiredTokens(m.now)
 	m.sweepSecretVersions()

@@ -116,11 +116,6 @@ func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange,
 	if err := m.budget.admitTreeChange(ch, update, d, payer.scope); err != nil {
 		return admittedChange{}, err
 	}
-	if ch.Kind != core.ChangeRevert {
-		if err := m.checkDaemonLimit(update, ch.Owner); err != nil {
-			return admittedChange{}, err
-		}
-	}
 
 	return admittedChange{preparedChange: prepared, deployment: d, payer: payer, joinedID: joinedID}, nil
 }
@@ -298,7 +293,6 @@ func (m *Machine) storeTree(u *deployments.Update, amend bool) {
 
 	for _, id := range u.Removed {
 		m.state.RemoveSpec(id)
-		m.queue.SetDaemonTarget(id, nil)
 		m.markDirty(id)
 	}
 
@@ -331,11 +325,6 @@ func (m *Machine) storeSpec(s core.RunSpec, treeVersion core.Timestamp) {
 	if isRestart := s.SpecVersionInfo().RestartedAt == treeVersion; isRestart {
 		m.rereadSecrets(s)
 		m.rereadSecrets(cmp.Or(observed.Fallback(&m.state.View, id), s))
-	}
-
-	m.registerDaemon(s)
-	if !core.IsDaemon(old) && core.IsDaemon(s) {
-		m.checkEarlierTasks(id)
 	}
 
 	if existed && old.SpecVersionInfo().Engine != s.SpecVersionInfo().Engine {

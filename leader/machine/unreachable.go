@@ -128,13 +128,8 @@ func (m *Machine) markInactive(i *core.Instance) *core.Instance {
 	return inactive
 }
 
-// expungeUnreachable expunges an instance that has been unreachable for too long, unless an upgrade still needs its record.
+// expungeUnreachable expunges an instance that has been unreachable for too long.
 func (m *Machine) expungeUnreachable(i *core.Instance) {
-	if m.isKeptForUpgrade(i) {
-		m.timers.set(timerUnreachable, string(i.ID), m.now+actionRecheckMs)
-		return
-	}
-
 	m.rememberExpunged(i)
 	m.expunge(i)
 	if m.isLostDuringUpgrade(i) {
@@ -150,7 +145,7 @@ func (m *Machine) isLostDuringUpgrade(i *core.Instance) bool {
 	if !exists || i.Goal != core.GoalRunning {
 		return false
 	}
-	if core.IsDaemon(target) || m.state.Release(i.Spec) != nil {
+	if m.state.Release(i.Spec) != nil {
 		return false
 	}
 
@@ -182,7 +177,7 @@ func (m *Machine) hasLostItsPlace(i *core.Instance) bool {
 	}
 
 	target, exists := m.state.Spec(i.Spec)
-	if !exists || core.IsDaemon(target) {
+	if !exists {
 		return false
 	}
 

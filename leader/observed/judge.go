@@ -157,7 +157,7 @@ func observedSince(cluster *state.View, engine core.Engine) (core.Timestamp, boo
 func FindMisfit(cluster *state.View, cfg *offers.Config, spec core.RunSpec, wanted int, now core.Timestamp) (string, core.Timestamp) {
 	id := spec.SpecID()
 	stats := cluster.Stats(id)
-	if stats == nil || !cluster.HasWaiting(id) || core.IsDaemon(spec) {
+	if stats == nil || !cluster.HasWaiting(id) {
 		return "", 0
 	}
 

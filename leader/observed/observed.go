@@ -35,9 +35,6 @@ func ActionView(cluster *state.View, now core.Timestamp, a core.Action, d *core.
 	if d != nil {
 		addHealthyTime(cluster, v)
 		v.Move = deployments.MoveOf(d, cluster, a)
-		if d.StepStartedAt <= now { // Ignore a future time, which comes from a leader whose clock was ahead.
-			v.Daemon.DiscoverySince = d.StepStartedAt
-		}
 	}
 	return v
 }
@@ -79,12 +76,6 @@ func SpecView(cluster *state.View, id core.PathID, target core.RunSpec, killRequ
 	v.MayOverlap = func(i *core.Instance) bool {
 		current, ok := specOf(i)
 		return ok && deployments.MayOverlap(current, target)
-	}
-	if core.IsDaemon(target) {
-		v.Daemon.FullSince = func(i *core.Instance) core.Timestamp {
-			misfit, _ := cluster.DaemonMisfit(i.ID)
-			return misfit.Since
-		}
 	}
 
 	if len(killRequested) > 0 {

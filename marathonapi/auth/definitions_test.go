@@ -62,7 +62,6 @@ func TestPrivilegedFeaturesNeedThePermission(t *testing.T) {
 		volume(`"external":{"name":"v","options":{"dvdi/driver":"local","dvdi/device":"/"}}`),
 		`"container":{"linuxInfo":{"seccomp":{"unconfined":true}}}`,
 		`"container":{"linuxInfo":{"ipcInfo":{"mode":"SHARE_PARENT"}}}`,
-		`"labels":{"STADION_DAEMON":"true"}`,
 		`"networks":[{"name":"container:db"}]`, volume(`"external":{"name":"size=1,name=bank.db"}`), parameter("volume name=bank.db:/d"),
 		`"labels":{"STADION_PRIORITY_CLASS":"system-node-critical"}`, `"labels":{"iam.amazonaws.com/role":"admin"}`,
 		`"fetch":[{"uri":"file:///etc/shadow"}]`, `"fetch":[{"uri":"/etc/shadow"}]`,

@@ -156,8 +156,7 @@ func (r *requirements) addLabels(labels map[string]string) {
 	var keys []string
 	for key, value := range labels {
 		setsPriority := key == core.LabelPriorityClass && value != ""
-		isDaemon := key == core.LabelDaemon && value == "true"
-		if setsPriority || isDaemon || isPrivilegedAnnotation(key) {
+		if setsPriority || isPrivilegedAnnotation(key) {
 			keys = append(keys, key)
 		}
 	}

@@ -147,7 +147,6 @@ func (c *Config) updateApp(id core.PathID, old *core.App, d *draft, tree core.Tr
 	a := d.mergeInto(*old, c.rolesFor(id, tree, nil))
 	a.keepsConstraints = !d.present.has("constraints")
 	a.keepsLabels = !d.present.has("labels")
-	a.wasDaemon = core.IsDaemon(old)
 
 	if old.IsResident() {
 		a.hasResidency = true

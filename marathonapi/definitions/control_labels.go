@@ -25,7 +25,6 @@ var controlLabels = []struct {
 		_, ok := core.ParseTargetID(value)
 		return ok
 	}},
-	{core.LabelDaemon, "must be true or false", func(value string) bool { return value == "true" || value == "false" }},
 	{core.LabelService, msgServiceName, core.IsServiceName},
 	{core.LabelKillDelay, fmt.Sprintf("must be a whole number of seconds between 0 and %d", core.MaxKillDelaySeconds),
 		func(value string) bool {

@@ -159,8 +159,6 @@ func (m *groupMerge) scale(id core.PathID, factor float64) error {
 
 		n := math.Ceil(float64(s.InstanceCount()) * factor)
 		switch {
-		case core.IsDaemon(s) && n > 0: // A daemon is affected only by the factor 0, which turns it off.
-			m.change.Unchanged = append(m.change.Unchanged, s.SpecID())
 		case n > math.MaxInt32:
 			return core.NewValidationError("/scaleBy", fmt.Sprintf("%s would have %g instances", s.SpecID(), n))
 		case int(n) == s.InstanceCount():

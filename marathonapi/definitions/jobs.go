@@ -23,7 +23,6 @@ func (c *Config) CheckTask(t *core.JobTask) core.Violations {
 	ruleFetch(c, a, &v)
 
 	c.checkControlLabels(a.Labels, &v)
-	checkJobDaemon(a.Labels, &v)
 	checkNoBinding(a.Labels, &v)
 
 	if v.Has("/constraints") {

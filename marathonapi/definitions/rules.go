@@ -22,7 +22,6 @@ type appUnderCheck struct {
 	// keepsConstraints and keepsLabels are set if a partial update keeps the stored constraints or labels. Stored
 	// values are not checked again, because an earlier release may have accepted values that are now invalid.
 	keepsConstraints, keepsLabels bool
-	wasDaemon                     bool // the request is a partial update, and the stored app is a daemon
 }
 
 // isResident reports whether the request rules for resident apps apply.
@@ -51,7 +50,7 @@ var (
 	}
 	// stadionRules are the rules that only Stadion has. They reject invalid values of Stadion's labels, and definitions
 	// that would make Marathon fail with 500.
-	stadionRules = []appRule{ruleHealthCheckFields, ruleCheckKind, ruleOperatorCase, ruleVolumeKinds, ruleDaemon,
+	stadionRules = []appRule{ruleHealthCheckFields, ruleCheckKind, ruleOperatorCase, ruleVolumeKinds,
 		ruleBinding, ruleAutoscale, ruleControlLabels}
 )
 

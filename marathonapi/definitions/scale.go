@@ -12,16 +12,6 @@ import (
 
 var scalePattern = regexp.MustCompile(`^(?:([+-]?)(\d{1,7})|(\d{1,4}(?:\.\d{1,6})?)[x×])$`)
 
-// ScaledDaemonCount returns the instance count of a daemon that is scaled together with its group. The scaled argument
-// is the result of ScaledCount for expr. An absolute count or a factor turns the daemon on (1) or off (0). A relative
-// change such as -2 leaves the count unchanged.
-func ScaledDaemonCount(current, scaled int, expr string) int {
-	if strings.ContainsAny(expr, "+-") {
-		return current
-	}
-	return min(scaled, 1)
-}
-
 // ScaledCount returns the instance count that results from applying an expression to the current count. The expression
 // is an absolute count ("30"), a relative change ("+5" or "-2") or a factor ("3x"). The result of a factor is rounded
 // up, as with Marathon's scaleBy.

@@ -44,8 +44,6 @@ func (s *situation) diagnose() {
 	case s.WaitingFor == "connection", s.WaitingFor == "safe-mode", s.WaitingFor == "secret", s.WaitingFor == "target",
 		s.WaitingFor == "admission" && s.postponement != "":
 		a = s.diagnoseWait()
-	case s.WaitingFor == "agent" && len(s.next.Lost) > 0:
-		a = s.diagnoseLostAgents()
 	case firstByStatus[core.StatusFailing] != nil:
 		a = s.diagnoseFailure(classifier, firstByStatus[core.StatusFailing])
 		reason = "delay"
@@ -123,8 +121,6 @@ func (s *situation) headline(serving, oldServing int) string {
 		return "It is being suspended."
 	case s.Status == core.StatusCanary:
 		return "The new version is waiting for a promotion."
-	case s.Daemon != nil && (s.Running < s.Instances || s.Instances == 0):
-		return s.describeCoverage()
 	case oldServing >= s.Instances && s.Status == core.StatusFailing:
 		return "The new version fails to start. The old version is still available."
 	case oldServing >= s.Instances && oldServing == serving && s.Status == core.StatusUnhealthy:
@@ -205,13 +201,11 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 		return withReasonText()
 	case reason == "definition", reason == "secret", reason == "quota":
 		return withReasonText(s.newAdvice("Edit", core.AdviceEdit, ""))
-	case reason == "resources" && s.Daemon != nil:
-		return s.diagnoseFullAgents()
 	case reason == "resources" && s.NearestMiss != nil && s.firstWaiting.HoldsData():
 		return withReasonText(append([]core.Advice{s.newAdvice("Edit", core.AdviceEdit, "")}, s.rollbackAdvice()...)...)
 	case reason == "resources":
 		return s.withDrainNote(s.diagnosePlacement())
-	case reason == "offers" && s.Status == core.StatusDeploying && s.Daemon == nil:
+	case reason == "offers" && s.Status == core.StatusDeploying:
 		return core.Diagnosis{Sentence: "Looking for agents to run " + format.Count(s.Waiting, "instance") + "."}
 	case reason == "offers":
 		return s.withDrainNote(withReasonText(core.Advice{Label: "Show agents", Verb: core.AdviceShowAgent}))
@@ -385,9 +379,6 @@ func (s *situation) diagnoseUnreachable(i *core.Instance) core.Diagnosis {
 	strategy := s.spec.UnreachablePolicy()
 	remaining := i.UnreachableSince().Add(time.Duration(strategy.InactiveAfterSeconds) * time.Second).Sub(s.now)
 	switch {
-	case s.Daemon != nil:
-		a.Sentence += " The instances of a daemon are not replaced on other agents."
-		return a
 	case i.Condition == core.UnreachableInactive:
 		a.Sentence += " Its instances are considered lost."
 		return a

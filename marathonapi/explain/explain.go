@@ -59,8 +59,6 @@ type Explanation struct {
 	ServiceNote string `json:"serviceNote,omitempty"`
 	// AgentsNeeded is the number of new agents that the waiting instances need, by attribute. See AddAgentsNeeded.
 	AgentsNeeded map[string]int `json:"agentsNeeded,omitempty"`
-	// Daemon is set if the spec is a daemon. Instances is then the number of agents on which the daemon should run.
-	Daemon *DaemonReport `json:"daemon,omitempty"`
 	// Secret is set if WaitingFor is "secret" because a value is unavailable.
 	Secret *SecretWait `json:"secret,omitempty"`
 	// Target is set if the app is bound to another app.
@@ -206,7 +204,6 @@ type situation struct {
 	starting, unconfirmed, unreachable, unhealthy, unready, terminating instanceGroup
 	// stranded holds the instances that should stop, but are unreachable and have persistent data.
 	stranded         instanceGroup
-	fullAgents       int // agents that have no room for a daemon
 	countedInstances int // instances that count toward the desired number
 	updated          int // running instances that count toward the target of the current step
 }
@@ -242,7 +239,7 @@ func inspectSpec(v *state.View, cfg offers.Config, spec core.RunSpec, now core.T
 		spec:    spec,
 		Explanation: &Explanation{
 			Spec:      id,
-			Instances: v.DesiredInstances(spec),
+			Instances: spec.InstanceCount(),
 			Waiting:   counts.Waiting,
 			RunsOn:    map[string]int{},
 			Role:      spec.SpecRole(),
@@ -257,7 +254,6 @@ func inspectSpec(v *state.View, cfg offers.Config, spec core.RunSpec, now core.T
 		break
 	}
 
-	s.inspectDaemon()
 	s.findEngines()
 	s.findTarget()
 	s.findDeployment()
@@ -384,8 +380,6 @@ func (s *situation) groupInstances() {
 			s.terminating.add(i)
 		case !shouldRun && isLaunchedWithOwnData(i):
 			s.stranded.add(i)
-		case isLost && s.Daemon != nil && s.deployment == nil:
-			s.unreachable.add(i) // The instance of a daemon gets no replacement.
 		case i.IsScheduled(), !shouldRun, isLost, !relevant(i):
 			continue
 		case c == core.Unreachable:
@@ -416,9 +410,6 @@ func (s *situation) inspectWaiting() {
 	s.Role = i.Role
 	s.RoleRejection, _ = s.view.RoleRejection(i.Role)
 
-	if s.Daemon != nil && len(i.Tasks) == 0 { // The launch delay does not apply to a daemon's first launch on an agent.
-		s.inBackoff = false
-	}
 	if s.inBackoff {
 		s.DelayLeftMs = max(0, int64(s.retryAt-s.now))
 	}

@@ -28,7 +28,6 @@ var killCauses = map[string]string{
 	deployments.KilledForRetry: "it did not become available in time, and may work on another agent",
 	"OverCapacity":             "there were more instances than desired",
 	"Draining":                 "its agent was being drained",
-	"AgentExcluded":            "its agent no longer qualified for the daemon",
 	"Replaced":                 "a task that was already running took its place",
 	"Orphaned":                 "it belonged to a definition that had been removed",
 }

@@ -9,6 +9,9 @@ import (
 	"stadion/offers"
 )
 
+// maxNamedAgents is the maximum number of agents that a diagnosis mentions by name.
+const maxNamedAgents = 3
+
 // The changes that bring an agent back into service, as NearMiss.Change reports them.
 const (
 	changeEndDrain       = "stop draining the agent"

@@ -32,7 +32,6 @@ func waitReasons() []waitReason {
 	return []waitReason{
 		{"connection", (*situation).disconnected},
 		{"safe-mode", (*situation).inSafeMode},
-		{WaitingFor(deployments.ForAgent), (*situation).upgradeLostAgents},
 		{"role", (*situation).roleRejected},
 		{"principal", (*situation).noPrincipal},
 		{"definition", (*situation).forbiddenSecret},
@@ -61,9 +60,7 @@ func waitReasons() []waitReason {
 		{WaitingFor(deployments.ForKill), (*situation).notTerminated},
 		{WaitingFor(deployments.ForHealth), (*situation).notStableYet},
 		{WaitingFor(deployments.ForPromotion), (*situation).notPromoted},
-		{"offers", (*situation).daemonAwaitsOffers},
 		{"deployment", (*situation).blockedByOthers},
-		{"resources", (*situation).daemonLacksRoom},
 		{"start", (*situation).aboutToSchedule},
 		{"update", (*situation).outdatedWithoutDeployment},
 		{"admission", (*situation).objectRejected},
@@ -201,8 +198,7 @@ func (s *situation) quotaExhausted() string {
 }
 
 func (s *situation) roleRejected() string {
-	needsOffers := s.firstWaiting != nil || s.Daemon != nil
-	if !needsOffers || s.RoleRejection == "" {
+	if s.firstWaiting == nil || s.RoleRejection == "" {
 		return ""
 	}
 	return fmt.Sprintf("the master rejects role %s: %s; authorize the principal for this role on the master, "+
@@ -318,7 +314,7 @@ func (s *situation) yieldsToService() string {
 }
 
 func (s *situation) noOffers() string {
-	if s.firstWaiting == nil || s.Daemon != nil {
+	if s.firstWaiting == nil {
 		return ""
 	}
 
@@ -348,7 +344,7 @@ func (s *situation) noOffers() string {
 }
 
 func (s *situation) noMatchingAgent() string {
-	if s.firstWaiting == nil || s.Daemon != nil {
+	if s.firstWaiting == nil {
 		return ""
 	}
 	if m := s.NearestMiss; m != nil && s.firstWaiting.HoldsData() {
@@ -402,9 +398,6 @@ func (s *situation) agentUnreachable() string {
 	i := s.unreachable.first
 	text := fmt.Sprintf("%s are on unreachable agents, including %s (for %s): ", s.countOfDesired(&s.unreachable),
 		describeFirst(&s.unreachable), s.age(i.UnreachableSince()))
-	if s.Daemon != nil {
-		return text + "the instances of a daemon are not replaced on other agents"
-	}
 
 	spec, ok := s.view.SpecOf(i)
 	if !ok || spec.UnreachablePolicy().Disabled {

@@ -30,7 +30,7 @@ func (x *offerMatcher) relaxDedication(o *offers.Offer, cfg *offers.Config, spec
 
 // isSeparatedFrom reports whether --short_work_agents keeps the waiting instance off the agent of an offer.
 func (x *offerMatcher) isSeparatedFrom(o *offers.Offer, cfg *offers.Config, spec core.RunSpec) bool {
-	return cfg.ShortWorkAgents.Restricts(spec) && offers.Compile(cfg, spec).IsSeparatedFrom(o.Agent, x.inst)
+	return cfg.ShortWorkAgents.IsEnabled() && offers.Compile(cfg, spec).IsSeparatedFrom(o.Agent, x.inst)
 }
 
 // describeAllowedAgents describes what an agent must have to satisfy both the spec's constraints and
@@ -38,7 +38,7 @@ func (x *offerMatcher) isSeparatedFrom(o *offers.Offer, cfg *offers.Config, spec
 func (s *situation) describeAllowedAgents() string {
 	constraints := s.launchSpec.PlacementConstraints()
 	dedicated := s.cfg.ShortWorkAgents
-	if !dedicated.Restricts(s.launchSpec) {
+	if !dedicated.IsEnabled() {
 		return describeConstraints(constraints)
 	}
 

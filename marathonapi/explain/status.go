@@ -42,9 +42,6 @@ func NewClassifier(v *state.View, cfg *offers.Config, id core.PathID, now core.T
 	if stats := v.Stats(id); stats != nil {
 		c.lastPlacedAt = stats.LastUsed
 	}
-	if spec, _ := v.Spec(id); v.HasWaiting(id) && core.IsDaemon(spec) {
-		c.lastPlacedAt = lastDaemonActivity(v, id, now)
-	}
 	return c
 }
 
@@ -68,7 +65,7 @@ func (c *Classifier) Status(i *core.Instance) core.Status {
 		return core.StatusStopping
 	case c.isFailingReadiness(i):
 		return core.StatusUnhealthy
-	case i.IsScheduled() && (c.now.Sub(max(i.QueuedAt, c.lastPlacedAt)) >= offerGracePeriod || hasFullAgent(c.view, i)):
+	case i.IsScheduled() && c.now.Sub(max(i.QueuedAt, c.lastPlacedAt)) >= offerGracePeriod:
 		if c.isBlocked(i) {
 			return core.StatusBlocked
 		}
@@ -271,7 +268,7 @@ func launchError(i *core.Instance) string {
 // StatusOf reads only counters, so it is cheap enough to call for every row of a list.
 func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Timestamp) (core.Status, core.Tally) {
 	id := spec.SpecID()
-	desired := v.DesiredInstances(spec)
+	desired := spec.InstanceCount()
 
 	var tally core.Tally
 	var isFailing, isWaiting bool
@@ -310,8 +307,6 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 		return core.StatusOutdated, tally
 	case isDeploying, tally.Serving < desired:
 		return core.StatusDeploying, tally
-	case isDaemonWithoutAgents(spec, desired):
-		return core.StatusWaiting, tally
 	case blockingRejection(v, cfg, spec) != "":
 		return core.StatusBlocked, tally
 	case desired == 0:
@@ -334,7 +329,7 @@ func isSettled(v *state.View, spec core.RunSpec) bool {
 	if mightBeWaiting(v, spec) || !v.AllConnected() || spec.HasReadinessChecks() {
 		return false
 	}
-	if spec.HasHealthChecks() && v.Counts(spec.SpecID()).Healthy != v.DesiredInstances(spec) {
+	if spec.HasHealthChecks() && v.Counts(spec.SpecID()).Healthy != spec.InstanceCount() {
 		return false
 	}
 

@@ -129,7 +129,7 @@ func (w *waitingSpec) logLine(e *Explanation, now core.Timestamp) (WaitLine, boo
 // mightBeWaiting reports whether a spec might be waiting for something. It is a cheap check that does not iterate over
 // instances.
 func mightBeWaiting(v *state.View, spec core.RunSpec) bool {
-	id, desired := spec.SpecID(), v.DesiredInstances(spec)
+	id, desired := spec.SpecID(), spec.InstanceCount()
 	counts := v.Counts(id)
 
 	hasPendingInstances := counts.Waiting > 0 || counts.Terminating > 0
@@ -138,7 +138,7 @@ func mightBeWaiting(v *state.View, spec core.RunSpec) bool {
 	if hasPendingInstances || hasFailingChecks || hasWrongCount {
 		return true
 	}
-	if v.OutdatedCount(id) > 0 || isDaemonWithoutAgents(spec, desired) {
+	if v.OutdatedCount(id) > 0 {
 		return true
 	}
 

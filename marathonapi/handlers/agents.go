@@ -13,7 +13,6 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/leader/machine"
-	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 	"stadion/offers/inspect"
 )
@@ -52,7 +51,6 @@ var agentRoutes = []Route{
 // records for that agent.
 type agentRow struct {
 	inspect.Agent
-	missingDaemons  []*core.Instance // waiting instances of the daemons that do not fit on the agent
 	instances       []*core.Instance
 	drain           *types.Drain
 	hasUnknownTasks bool // set only if there is a drain
@@ -88,9 +86,6 @@ func (s *Server) agentRows(snap *state.Snapshot) (rows []*agentRow, problems []s
 		if i.Agent != nil && i.IsLaunched() {
 			row := add(inspect.Agent{AgentInfo: i.Agent, Unreachable: true})
 			row.instances = append(row.instances, i)
-		} else if _, isFull := snap.DaemonMisfit(i.ID); isFull {
-			row := add(inspect.Agent{AgentInfo: i.Agent, Unreachable: true})
-			row.missingDaemons = append(row.missingDaemons, i)
 		}
 	}
 
@@ -123,9 +118,6 @@ func (a *agentRow) updateDrainProgress(snap *state.Snapshot, requested *core.Dra
 	}
 
 	for _, i := range a.instances {
-		if isDaemonInstance(snap, i) {
-			continue // A drain neither moves daemons nor waits for them.
-		}
 		switch {
 		case snap.IsMovable(i):
 			a.drain.Moving++
@@ -148,12 +140,6 @@ func (a *agentRow) updateDrainProgress(snap *state.Snapshot, requested *core.Dra
 
 // staysOnAgent reports whether an instance must stay on a drained agent because the agent holds its persistent volumes.
 func staysOnAgent(i *core.Instance) bool { return i.Reservation != nil && i.Goal == core.GoalRunning }
-
-// isDaemonInstance reports whether an instance belongs to an app that is currently a daemon.
-func isDaemonInstance(snap *state.Snapshot, i *core.Instance) bool {
-	spec, _ := snap.Spec(i.Spec)
-	return core.IsDaemon(spec)
-}
 
 func (a *agentRow) isReady() bool { return !a.Unreachable && a.drain == nil }
 
@@ -242,16 +228,9 @@ func (s *Server) agentResponse(r *request, a *agentRow, maxApps int) types.Agent
 		app := &out.Apps[len(out.Apps)-1]
 		app.Instances = append(app.Instances, i.ID)
 		out.Measured = s.addMeasuredUsage(out.Measured, i)
-		app.Stays = app.Stays || staysOnAgent(i) || isDaemonInstance(r.snap, i)
+		app.Stays = app.Stays || staysOnAgent(i)
 		if spec, ok := r.snap.SpecOf(i); ok {
 			addResources(&app.Used, core.RequestedResources(spec))
-		}
-	}
-
-	for _, i := range a.missingDaemons {
-		if r.mayView(i.Spec) {
-			out.MissingDaemons = append(out.MissingDaemons,
-				types.MissingDaemon{ID: i.Spec, Reason: explain.DescribeMissingAgent(&r.snap.View, i).Reason})
 		}
 	}
 

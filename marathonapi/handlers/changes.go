@@ -1,7 +1,6 @@
 package handlers
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,7 +12,6 @@ import (
 
 	"stadion/core"
 	"stadion/leader/machine"
-	"stadion/leader/observed"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/editable"
@@ -247,16 +245,6 @@ func (c *changeBuilder) scale(tree core.Tree, spec core.RunSpec) (core.RunSpec, 
 		return nil, core.NewValidationError("/value", err.Error())
 	}
 
-	if core.IsDaemon(spec) {
-		ids, err := c.parseIDs(auth.Update)
-		isSelectedByGroup := err == nil && !slices.Contains(ids, spec.SpecID())
-		if isSelectedByGroup {
-			n = definitions.ScaledDaemonCount(spec.InstanceCount(), n, c.Value)
-		} else if n < spec.InstanceCount() && strings.Contains(c.Value, "-") {
-			return nil, core.NewValidationError("/value", string(spec.SpecID())+" is a daemon and cannot be scaled down by "+
-				"a difference; exclude agents with a constraint, or scale it to 0 to stop it on all agents")
-		}
-	}
 	return c.withInstances(tree, spec, n)
 }
 
@@ -373,22 +361,10 @@ func (c *changeBuilder) rollback(tree core.Tree) (core.Change, error) {
 
 // withCountAfterRollback returns an old version of a spec with the instance count that it gets when it replaces current.
 func (c *changeBuilder) withCountAfterRollback(current, old core.RunSpec) core.RunSpec {
-	id := current.SpecID()
-	if release := c.r.snap.Release(id); release != nil && release.Fallback != 0 {
-		current = cmp.Or(observed.Fallback(&c.r.snap.View, id), current).WithInstances(release.Count)
+	if release := c.r.snap.Release(current.SpecID()); release != nil && release.Fallback != 0 {
+		return old.WithInstances(release.Count)
 	}
-	return old.WithInstances(countAfterRollback(current, old))
-}
-
-// countAfterRollback returns the instance count of a spec that is rolled back to an old version. The spec normally
-// keeps its current count. A daemon's count only means on or off, so the count cannot be kept if the rollback adds or
-// removes the daemon label. In that case, a spec that is not suspended gets the count of the old version, or 1 if that
-// count is 0.
-func countAfterRollback(current, old core.RunSpec) int {
-	if current.InstanceCount() == 0 || core.IsDaemon(current) == core.IsDaemon(old) {
-		return current.InstanceCount()
-	}
-	return max(1, old.InstanceCount())
+	return old.WithInstances(current.InstanceCount())
 }
 
 func (c *changeBuilder) rollbackTarget(id core.PathID, current core.RunSpec) (core.RunSpec, error) {

@@ -379,12 +379,6 @@ func (c *specPreview) countInstances(snap *state.Snapshot, spec core.RunSpec, p 
 		}
 	}
 
-	// A daemon may also start on agents that are unknown until they send offers. The preview cannot count those
-	// instances, so it counts only the agents of the existing instances.
-	if core.IsEnabledDaemon(spec) {
-		want = snap.AgentCount(p.ID)
-	}
-
 	c.Stopped = slices.AppendSeq(c.Stopped, maps.Keys(stopping))
 	slices.Sort(c.Stopped)
 	c.Stop = len(stopping)

@@ -107,8 +107,7 @@ func isKeptBy(target core.RunSpec, i *core.Instance, keptCount int) bool {
 
 	isCurrent := i.Goal == core.GoalRunning && target.SpecVersionInfo().IsUpToDate(i.Version)
 	isTiedToAgent := i.Reservation != nil
-	isWanted := keptCount < target.InstanceCount() || core.IsEnabledDaemon(target)
-	return (isCurrent || isTiedToAgent) && isWanted
+	return (isCurrent || isTiedToAgent) && keptCount < target.InstanceCount()
 }
 
 func (p *placement) takePorts(agent string, ports []int) {
@@ -129,14 +128,13 @@ func (p *placement) check(spec core.RunSpec, kept []offers.Placed) (w types.Warn
 	field, reason := explainNoFit(spec, compiled, p.agents, &p.effort)
 	w = types.Warning{ID: spec.SpecID(), Field: cmp.Or(field, "instances")}
 	count := spec.InstanceCount()
-	switch {
-	case reason != "":
+	if reason != "" {
 		w.Unplaced = count - len(kept)
 		w.Message = fmt.Sprintf("%s fits no agent: %s", w.ID, reason)
 		if count > 1 {
 			w.Message += fmt.Sprintf("; %d of %d instances would not fit", w.Unplaced, count)
 		}
-	case !core.IsDaemon(spec):
+	} else {
 		need := &offers.Need{Spec: spec, Compiled: compiled, Counts: offers.NewCounts(compiled, kept), TargetInstances: count}
 		w.Unplaced = p.place(need, count-len(kept))
 		w.Message = fmt.Sprintf("%s: %d of %s would not fit, given the agents' free resources and its constraints and ports",

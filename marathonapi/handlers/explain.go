@@ -85,7 +85,6 @@ func (s *Server) explainSpec(r *request, spec core.RunSpec) error {
 // ignoredLabels returns a message for each label of a spec that has no effect.
 func (s *Server) ignoredLabels(spec core.RunSpec) []string {
 	problems := definitions.InvalidLabels(spec.SpecLabels())
-	problems = append(problems, definitions.IgnoredDaemonLabel(spec)...)
 	problems = append(problems, definitions.IgnoredBindingLabel(spec)...)
 	problems = append(problems, s.unavailableReceivers(spec.SpecLabels())...)
 	problems = append(problems, definitions.IgnoredAutoscaleLabel(spec)...)

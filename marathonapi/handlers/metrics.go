@@ -107,7 +107,6 @@ func (s *Server) setGauges() {
 		return float64(staged)
 	})
 	registry.SetGauge("stadion.instances.waiting.gauge", func() float64 { return float64(s.loop.Snapshot().WaitingCount()) })
-	registry.SetGauge("stadion.daemons.missing.gauge", func() float64 { return float64(s.loop.Snapshot().MissingDaemons()) })
 	registry.SetGauge("stadion.instances.outdated.gauge", func() float64 { return float64(s.loop.Snapshot().OutdatedTotal()) })
 	registry.SetGauge("stadion.safe-mode.gauge", func() float64 {
 		if len(s.loop.Snapshot().SafeModes()) > 0 {

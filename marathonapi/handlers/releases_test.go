@@ -169,3 +169,13 @@ func TestInterruptedReleaseDoesNotReleaseItsFollowers(t *testing.T) {
 		})
 	}
 }
+
+// A rollback restores the configuration of the earlier version, but not its instance count.
+func TestRollbackKeepsCurrentCount(t *testing.T) {
+	r := uiRig(t)
+	r.deployApps(`{"id":"/web","cmd":"old","instances":6}`)
+	r.deployApps(`{"id":"/web","cmd":"new","instances":2}`)
+
+	r.apply(200, rollBackWeb)
+	r.must(200, "GET", "/v2/apps/web", "").expectField(t, "app.cmd", "old").expectField(t, "app.instances", "2")
+}

@@ -215,10 +215,6 @@ func (s *Server) killAndScale(r *request, instances []*core.Instance) error {
 			if !ok {
 				return ch, notFound("App '" + string(id) + "' does not exist")
 			}
-			if core.IsDaemon(spec) {
-				return ch, core.NewValidationError("/scale", string(id)+" is a daemon and cannot be scaled down by killing "+
-					"tasks; kill them without scaling, exclude their agents with a constraint, or set instances to 0")
-			}
 			ch.Put = append(ch.Put, spec.WithInstances(max(0, spec.InstanceCount()-reductions[id])))
 		}
 		return ch, nil

@@ -47,9 +47,6 @@ var LabelGroups = []LabelGroup{
 		{"STADION_BOUND_TO", "An absolute app ID",
 			"Apps only. Each instance receives the address of one task of that app, and restarts when the task goes away. " +
 				"See [Bound apps](bound-apps.md)."},
-		{"STADION_DAEMON", "`true`, `false`",
-			"Apps only. The app runs [one instance on every agent](daemon-apps.md) that its constraints and role allow. " +
-				"`instances` must be `1` (on) or `0` (off)."},
 		{"STADION_ENGINE", "`mesos`, `kubernetes`",
 			"The engine that runs the instances. It overrides `--default_engine`. " +
 				"It has no effect after `stadion move`, which [stores the engine](reference-kubernetes.md#how-the-engine-is-selected)."},

@@ -24,9 +24,6 @@ const (
 	stuckSeconds                 = 600
 	outageSeconds                = 30
 	lostAgentsPercent            = 10
-	// daemonUpgradeShare is the alert threshold while a daemon with a minimumHealthCapacity of 1 is being upgraded. A
-	// daemon stops each old instance before it starts the new one, so its upgrade can never meet a threshold of 1.
-	daemonUpgradeShare = 0.9
 	// maxExplainedSpecs limits the number of apps and pods that are diagnosed for one response.
 	maxExplainedSpecs = 500
 )
@@ -177,9 +174,6 @@ func (r *Reader) degradedCondition(spec core.RunSpec, firing *core.Alert) *types
 	threshold := degradedShare
 	if _, isDeploying := r.View.HolderOf(row.ID); isDeploying {
 		threshold = float64(spec.UpgradePolicy().MinimumHealthCapacity)
-		if threshold == 1 && core.IsDaemon(spec) {
-			threshold = min(daemonUpgradeShare, float64(row.Desired-1)/float64(max(1, row.Desired)))
-		}
 	}
 
 	share := float64(row.Serving) / float64(max(1, row.Desired))

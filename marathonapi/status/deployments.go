@@ -243,7 +243,7 @@ func (r *Reader) countStep(d *deployment, c core.SpecChange) types.DeploymentSte
 	}
 
 	if exists {
-		s.Desired = r.View.DesiredInstances(to)
+		s.Desired = to.InstanceCount()
 	}
 
 	classifier := explain.NewClassifier(r.View, &r.Offers, c.ID, r.Now)
@@ -284,10 +284,6 @@ func describeTransition(from, to core.RunSpec) string {
 		return "move to " + describeStoredEngine(to)
 	case !from.SameConfig(to):
 		return format.Version(from) + " → " + format.Version(to)
-	case core.IsEnabledDaemon(to) && !core.IsEnabledDaemon(from):
-		return "turn on"
-	case core.IsEnabledDaemon(from) && !core.IsEnabledDaemon(to):
-		return "turn off"
 	case from.InstanceCount() != to.InstanceCount():
 		return fmt.Sprintf("%d → %s", from.InstanceCount(), format.Count(to.InstanceCount(), "instance"))
 	case from.SpecVersionInfo().RestartedAt != to.SpecVersionInfo().RestartedAt:

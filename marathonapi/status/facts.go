@@ -31,9 +31,6 @@ func specFacts(spec core.RunSpec) []types.Fact {
 	case *core.Pod:
 		all = append(all, listFactFunc("Containers", s.Containers, func(c core.PodContainer) string { return c.Name }))
 	}
-	if core.IsDaemon(spec) {
-		all = append(all, types.Fact{Name: "Daemon", Text: "one instance per agent"})
-	}
 	all = append(all, listFact("Per instance", resources),
 		types.Fact{Name: "Engine", Text: spec.SpecVersionInfo().Engine},
 		listFactFunc("Placement", spec.PlacementConstraints(), core.Constraint.Describe),

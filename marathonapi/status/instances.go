@@ -93,7 +93,8 @@ func (r *Reader) currentInstance(i *core.Instance) types.InstanceStatus {
 		out.Since = i.QueuedAt
 	}
 
-	if r.isTiedToAgent(i) {
+	// A waiting instance is tied to its last agent only if it has a reservation there.
+	if i.Agent != nil && (i.IsLaunched() || i.Reservation != nil) {
 		out.Host = i.Agent.Host
 		out.Engine = i.Agent.Engine.String()
 		if address := i.Address(); address != out.Host {
@@ -122,22 +123,12 @@ func (r *Reader) currentInstance(i *core.Instance) types.InstanceStatus {
 		out.Note = "its volumes are kept"
 	case out.Status == core.StatusFailing && failure != nil:
 		out.Note = explain.DescribeTermination(failure)
-	case out.Status == core.StatusWaiting && i.Agent != nil && r.isOfDaemon(i):
-		out.Note = "its agent " + explain.DescribeMissingAgent(r.View, i).Reason
 	case out.Status == core.StatusStarting && c.IsAwaitingReadiness(i):
 		out.Note = "its readiness check has not passed yet"
 	case out.Status == core.StatusUnhealthy, out.Status == core.StatusStarting && i.Condition == core.Running:
 		out.Note, _ = explain.DescribeFailingCheck(r.View, i)
 	}
 	return out
-}
-
-// isTiedToAgent reports whether an instance runs on an agent, or can be launched only on one particular agent.
-func (r *Reader) isTiedToAgent(i *core.Instance) bool {
-	if i.Agent == nil {
-		return false
-	}
-	return i.IsLaunched() || i.Reservation != nil || r.isOfDaemon(i)
 }
 
 func (r *Reader) terminatedInstance(e *core.EndedInstance) types.InstanceStatus {

@@ -127,7 +127,7 @@ func kindOf(spec core.RunSpec) types.Kind {
 
 func (r *Reader) specRow(spec core.RunSpec) types.Row {
 	status, tally := explain.StatusOf(r.View, &r.Offers, spec, r.Now)
-	desired := r.View.DesiredInstances(spec)
+	desired := spec.InstanceCount()
 	perInstance := core.RequestedResources(spec)
 	return types.Row{
 		ID:      spec.SpecID(),
@@ -141,7 +141,6 @@ func (r *Reader) specRow(spec core.RunSpec) types.Row {
 		Mem:     perInstance.Mem * float64(desired),
 		Changed: changedBy(spec.SpecVersion(), spec.SpecVersionInfo().By),
 		Usage:   r.embeddedSpecUsage(spec.SpecID()),
-		Daemon:  r.daemonOf(spec),
 	}
 }
 

@@ -48,7 +48,6 @@ func (e Effect) digestInput(from core.RunSpec) string {
 // planTotals sums up the effects of a change.
 type planTotals struct {
 	created, deleted, rescaled, unsupported []string
-	daemons                                 []string // apps that start to run as daemons
 	// specs that change their engine; interrupted lists those that must stop first
 	moved, interrupted               []string
 	replaced, started, stopped, kept int
@@ -156,17 +155,8 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 		t.created = append(t.created, string(e.ID))
 	case from != nil && e.To == nil:
 		t.deleted = append(t.deleted, string(e.ID))
-	case from == nil, core.IsEnabledDaemon(e.To):
-		// The number of agents that a daemon will use is not known in advance.
-	default:
-		// A daemon without agents counts as one instance, so that turning it off appears as a change.
-		if before := max(r.View.DesiredInstances(from), from.InstanceCount()); before != e.To.InstanceCount() {
-			t.rescaled = append(t.rescaled, fmt.Sprintf("%s from %d to %d", e.ID, before, e.To.InstanceCount()))
-		}
-	}
-
-	if core.IsEnabledDaemon(e.To) && !core.IsEnabledDaemon(from) {
-		t.daemons = append(t.daemons, string(e.ID))
+	case from != nil && from.InstanceCount() != e.To.InstanceCount():
+		t.rescaled = append(t.rescaled, fmt.Sprintf("%s from %d to %d", e.ID, from.InstanceCount(), e.To.InstanceCount()))
 	}
 
 	isMove := from != nil && e.To != nil && from.SpecVersionInfo().Engine != e.To.SpecVersionInfo().Engine
@@ -232,13 +222,6 @@ func (t *planTotals) addRollingUpgrade(e Effect, isMove bool, serving int) {
 	}
 	canaries := deployments.PlannedCanaries(e.To, e.Release)
 	besideCanaries := deployments.OldInstancesKept(e.To, canaries)
-	if core.IsDaemon(e.To) {
-		besideCanaries = max(0, e.Start-canaries)
-		minimum = serving
-		if !isMove {
-			minimum = max(0, minimum-deployments.MaxUnavailable(e.To, e.Start))
-		}
-	}
 
 	t.minServing += min(minimum, serving)
 	t.hasUncheckedReplacements = t.hasUncheckedReplacements || !e.To.HasHealthChecks()
@@ -271,7 +254,6 @@ func (t *planTotals) sentences() (all []string) {
 	add(len(t.interrupted), "Interrupts %s, which must never run twice.", format.List(t.interrupted, maxListed))
 	add(len(t.created), "Creates %s.", format.List(t.created, maxListed))
 	add(len(t.deleted), "Deletes %s.", format.List(t.deleted, maxListed))
-	add(len(t.daemons), "Runs %s on every eligible agent.", format.List(t.daemons, maxListed))
 
 	replaces := "Replaces"
 	if t.needsPromotion {

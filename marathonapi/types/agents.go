@@ -8,7 +8,7 @@ import (
 const (
 	AgentReady       = "Ready"
 	AgentDraining    = "Draining"    // accepts no new instances; some instances have yet to be moved
-	AgentDrained     = "Drained"     // accepts no new instances; only resident instances and daemons remain
+	AgentDrained     = "Drained"     // accepts no new instances; only resident instances remain
 	AgentUnreachable = "Unreachable" // the engine cannot reach the agent, or the server cannot reach the engine
 )
 
@@ -45,8 +45,6 @@ type Agent struct {
 	// memory. In an AgentList, it has at most 16 entries.
 	Apps  []AgentApp `json:"apps"`
 	Drain *Drain     `json:"drain,omitempty"`
-	// MissingDaemons lists the daemons that do not fit on the agent. It includes only daemons that the caller may view.
-	MissingDaemons []MissingDaemon `json:"missingDaemons,omitempty"`
 }
 
 // AgentApp describes the instances of one app or pod on an agent.
@@ -54,8 +52,7 @@ type AgentApp struct {
 	ID        core.PathID       `json:"id"`
 	Instances []core.InstanceID `json:"instances"`
 	Used      Resources         `json:"used"` // total resources that the instances request
-	// Stays is set if the instances stay on the agent during a drain, because they have persistent volumes or belong to
-	// a daemon.
+	// Stays is set if the instances stay on the agent during a drain, because they have persistent volumes.
 	Stays bool `json:"stays,omitempty"`
 }
 

@@ -28,7 +28,7 @@ type CapacitySignal struct {
 	// Missing is the number of new agents that the waiting instances need. Unlike Count, it is not limited by the
 	// pool's maxSize setting.
 	Missing int    `json:"missing"`
-	Idle    int    `json:"idle"`   // number of agents that have run no tasks except daemons for 10 minutes
+	Idle    int    `json:"idle"`   // number of agents that have run no tasks for 10 minutes
 	Reason  string `json:"reason"` // one or more sentences that explain the action
 }
 

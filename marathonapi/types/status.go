@@ -58,8 +58,6 @@ type Row struct {
 	Promote  *core.Advice `json:"promote,omitempty"`  // set if canary instances are ready to promote
 	Changed  ChangeInfo   `json:"changed"`
 	Usage    *Usage       `json:"usage,omitempty"` // with embed=usage
-	// Daemon is set for a daemon. Desired is then the number of agents that the daemon may use.
-	Daemon *Daemon `json:"daemon,omitempty"`
 	// Versions is set while some instances are outdated. It is sorted by age, and ends with the current definition.
 	Versions []VersionTally `json:"versions,omitempty"`
 }

@@ -348,9 +348,12 @@ func (c *Config) usageOf(p *corev1.Pod) podUsage {
 	return usage
 }
 
-// isDaemonPod reports whether a pod belongs to a DaemonSet or to a daemon app.
+// annotationDaemonPod makes the cluster autoscaler treat a pod as if it belonged to a DaemonSet.
+const annotationDaemonPod = "cluster-autoscaler.kubernetes.io/daemonset-pod"
+
+// isDaemonPod reports whether a pod belongs to a DaemonSet, or is annotated to count as if it did.
 func isDaemonPod(p *corev1.Pod) bool {
 	owner := metav1.GetControllerOfNoCopy(p)
 	isOfDaemonSet := owner != nil && owner.Kind == "DaemonSet"
-	return isOfDaemonSet || p.Annotations[translate.AnnotationDaemonPod] == "true"
+	return isOfDaemonSet || p.Annotations[annotationDaemonPod] == "true"
 }

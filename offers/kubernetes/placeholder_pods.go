@@ -276,7 +276,7 @@ func (c *cluster) avoidPortUsers(placeholder *corev1.Pod, ports []int32) {
 }
 
 // blocks reports whether a pod uses one of the host ports, and a new node would not have such a pod. An autoscaler would add
-// nodes without end for a port that a daemon takes on each of them.
+// nodes without end for a port that a DaemonSet takes on each of them.
 func (u podUsage) blocks(ports []int32) bool {
 	return !u.isDaemon && slices.ContainsFunc(u.ports, func(port int32) bool { return slices.Contains(ports, port) })
 }

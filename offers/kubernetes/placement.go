@@ -140,7 +140,7 @@ func (c *cluster) applyServerRules(s *corev1.PodSpec, placement *translate.Place
 
 	spec := placement.Scope.Spec()
 	dedicated := c.cfg.ShortWorkAgents
-	if !dedicated.Restricts(spec) {
+	if !dedicated.IsEnabled() {
 		return isComplete
 	}
 

@@ -163,8 +163,6 @@ func TestRulesOfTheServer(t *testing.T) {
 		"own host name":      {change: label(1, labelHostname, "one"), want: "n1"},
 		"overridden HOST":    {change: label(1, labelHostname, "one"), fields: `,"env":{"HOST":"a"}`, want: "n1 n2 n3 n4 new"},
 		"two keys for field": {change: label(2, "rack", "r1"), fields: `,"constraints":[["rack","IS","r1"]]`, want: "n1"},
-		"daemon": {change: func(*fakeCluster) {}, want: "n1",
-			fields: `,"instances":1,"labels":{"STADION_DAEMON":"true"}`},
 		"node that has not reported": {want: "n1 n2 n3 n4 new", change: func(s *fakeCluster) {
 			s.onNodeUpdate(rackNode(2, "r1", func(o *corev1.Node) { o.Status = corev1.NodeStatus{} }))
 		}},

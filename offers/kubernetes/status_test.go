@@ -180,7 +180,7 @@ func fetch(text string) func(*corev1.Pod) {
 	}
 }
 
-// pinByAffinity pins a pod to the only node by affinity, as Stadion does for daemons and runs (K-16).
+// pinByAffinity pins a pod to the only node by affinity, as Stadion does for runs (K-16).
 func pinByAffinity(p *corev1.Pod) {
 	p.Spec.Affinity = nil
 	translate.RequireNode(&p.Spec, "node1")

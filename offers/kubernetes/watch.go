@@ -144,11 +144,11 @@ func trimNode(o *corev1.Node) *corev1.Node {
 }
 
 // trimForeignPod reduces a pod that this framework does not manage to its identity, node name, priority, ports and
-// resource requests, and to whether it is a daemon.
+// resource requests, and to whether it belongs to a DaemonSet.
 func trimForeignPod(o *corev1.Pod) {
 	meta := metav1.ObjectMeta{Name: o.Name, Namespace: o.Namespace, UID: o.UID, ResourceVersion: o.ResourceVersion}
 	if isDaemonPod(o) {
-		meta.Annotations = map[string]string{translate.AnnotationDaemonPod: "true"}
+		meta.Annotations = map[string]string{annotationDaemonPod: "true"}
 	}
 
 	spec := corev1.PodSpec{
@@ -185,8 +185,7 @@ func trimPod(o *corev1.Pod) {
 	o.ManagedFields = nil
 	o.Labels = map[string]string{translate.LabelApp: o.Labels[translate.LabelApp], labelAdmitted: o.Labels[labelAdmitted]}
 	maps.DeleteFunc(o.Annotations, func(name, _ string) bool {
-		isKept := name == translate.AnnotationApp || name == translate.AnnotationDaemonPod
-		return !isKept && !strings.HasPrefix(name, translate.AnnotationTask)
+		return name != translate.AnnotationApp && !strings.HasPrefix(name, translate.AnnotationTask)
 	})
 
 	spec := corev1.PodSpec{

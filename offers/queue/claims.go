@@ -24,7 +24,7 @@ const (
 
 // claimant is a waiting instance that may claim resources.
 type claimant struct {
-	pending *pendingSpec // nil for a daemon
+	pending *pendingSpec
 	inst    *core.Instance
 	need    *offers.Need
 }
@@ -44,15 +44,14 @@ type claimUse struct {
 
 // offerClaims holds the claims on one offer.
 type offerClaims struct {
-	daemons   []claimant // instances of daemons that do not fit on the agent
-	isCurrent bool       // the next two fields are valid; reset when a service uses the offer
+	isCurrent bool // the next two fields are valid; reset when a service uses the offer
 	resources []offers.Resource
 	spec      core.PathID // one of the specs that claim the resources
 }
 
 // unclaimed returns the resources of an offer that runs may use.
 func (q *Queue) unclaimed(held *heldOffer) []offers.Resource {
-	if q.services.Len() == 0 && len(held.claims.daemons) == 0 {
+	if q.services.Len() == 0 {
 		return held.free
 	}
 
@@ -70,7 +69,7 @@ func (q *Queue) updateClaims(held *heldOffer) {
 	if q.claimants.delayed == nil {
 		q.collectClaimants()
 	}
-	held.claims = offerClaims{daemons: held.claims.daemons, isCurrent: true}
+	held.claims = offerClaims{isCurrent: true}
 
 	now := q.planner.Now()
 	agent := held.offer.Agent.ID
@@ -89,9 +88,6 @@ func (q *Queue) updateClaims(held *heldOffer) {
 		return fitsNow
 	}
 
-	for _, c := range held.claims.daemons {
-		claim(c, 1)
-	}
 	for _, c := range q.claimants.delayed[agent] {
 		claim(c, 1)
 	}

@@ -12,9 +12,6 @@ with a scored strategy then choose among all held offers (placement.go). Finally
 resources in a round robin (classes.go). By default, a spec skips an offer if its instances fit on agents that have fewer
 of them (spread.go).
 
-Daemons are matched before these three steps. Each instance of a daemon belongs to one agent and is created when that
-agent first sends an offer (daemons.go, daemons_match.go).
-
 Job runs do not get the resources that a waiting app or pod needs (claims.go).
 
 Launch tokens limit the launch rate (launch_rate_limit.go). Agents on which launches fail are avoided for a while (penalty.go). An

@@ -20,7 +20,6 @@ type heldOffer struct {
 	isTried          bool     // every waiting spec has been tried; valid only in this batch
 	reservationsDone bool     // matchReservations has processed the offer
 	cleanupOnly      bool     // the offer is used only to release reservations
-	hasAllDaemons    bool     // no daemon needs more offers from the agent; valid only in this batch
 	reservationIDs   []string // IDs of this framework's reservations in the offer
 	free             []offers.Resource
 	rejections       map[*schedulingClass]*rejection // rejections by classes with a placement strategy

@@ -90,7 +90,6 @@ func (q *Queue) answerHeldOffers() {
 		case isUnusable:
 			unused = append(unused, held)
 		default:
-			held.hasAllDaemons = false
 			kept = append(kept, held)
 		}
 	}
@@ -101,9 +100,6 @@ func (q *Queue) answerHeldOffers() {
 	if len(claimed) > 0 {
 		q.decline(claimed, new(claimedDeclineSeconds))
 	}
-	if q.daemons.Len() > 0 {
-		unused = q.declineIdle(unused)
-	}
 	if len(unused) > 0 {
 		secs := float64(q.cfg.DeclineMs) / 1000
 		q.decline(unused, &secs)
@@ -111,8 +107,7 @@ func (q *Queue) answerHeldOffers() {
 }
 
 // matchReservations handles the reservations in an offer before the offer is shared among the other specs. If any
-// reservations are unwanted, it releases them. Otherwise, it launches the daemons that do not run on the agent yet, and
-// then the instances that own the reservations.
+// reservations are unwanted, it releases them. Otherwise, it launches the instances that own the reservations.
 func (q *Queue) matchReservations(held *heldOffer) {
 	if held.reservationsDone {
 		return
@@ -125,9 +120,6 @@ func (q *Queue) matchReservations(held *heldOffer) {
 		return
 	}
 
-	if q.daemons.Len() > 0 {
-		q.matchDaemons(held)
-	}
 	q.launchReserved(held)
 }
 

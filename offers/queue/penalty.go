@@ -66,7 +66,7 @@ func (q *Queue) penaltyOwner(i *core.Instance, spec core.RunSpec) core.ConfigRef
 func (q *Queue) RecordFailedLaunch(i *core.Instance, hasServed bool) {
 	spec, isKnown := q.planner.Spec(i)
 	wasLaunched := i.Agent != nil && len(i.Tasks) > 0
-	if !isKnown || !wasLaunched || core.IsDaemon(spec) {
+	if !isKnown || !wasLaunched {
 		return
 	}
 

@@ -15,14 +15,12 @@ import (
 type Config struct {
 	Offers         offers.Config
 	LaunchTokens   int   // launches allowed between calls of RefillTokens; 0 means unlimited
-	DaemonLaunches int   // maximum concurrent launches per daemon; 0 means unlimited
 	DeclineMs      int64 // filter duration for unused offers
 	OfferTimeoutMs int64 // maximum time for which an offer is held
 }
 
 // Planner carries out the queue's decisions. It owns the instance rows, the timers and the connections to the engines.
 type Planner interface {
-	DaemonPlanner
 	// Now returns the time of the event that is being processed.
 	Now() core.Timestamp
 	// Spec returns the definition that an instance will run.
@@ -86,7 +84,6 @@ type Queue struct {
 
 	runs         runCounts
 	claimants    claimants
-	daemons      ordered.Map[core.PathID, *daemon] // daemons are tracked here instead of in the waiting field
 	templates    map[templateKey]*runTemplate
 	penalties    map[core.ConfigRef]agentPenalties
 	penaltyCount int // number of entries in all values of penalties
@@ -190,10 +187,6 @@ func (q *Queue) UpdateInstance(old, inst *core.Instance) {
 // of the instance is unknown.
 func (q *Queue) updateWaiting(old, inst *core.Instance) {
 	q.countRun(inst, inst.IsLaunched())
-	if d, ok := q.daemons.Get(inst.Spec); ok {
-		q.updateDaemonInstance(d, inst)
-		return
-	}
 
 	isWaiting := inst.IsScheduled() || q.state.HasWaiting(inst.Spec)
 	pending, queued := q.waiting.Get(inst.Spec)
@@ -290,10 +283,6 @@ func (q *Queue) Recount(i *core.Instance) {
 // RemoveInstance updates the queue after an instance has been removed from the state.
 func (q *Queue) RemoveInstance(i *core.Instance) {
 	q.updateAgentCounts(i, nil)
-	if d, ok := q.daemons.Get(i.Spec); ok {
-		q.removeDaemonInstance(d, i)
-		return
-	}
 
 	q.updateWaiting(nil, i)
 	q.countRun(i, false)
@@ -305,9 +294,6 @@ func (q *Queue) RemoveInstance(i *core.Instance) {
 
 // RebuildNeeds discards the cached Needs of a spec, so that they are rebuilt on the next match.
 func (q *Queue) RebuildNeeds(id core.PathID) {
-	if d, ok := q.daemons.Get(id); ok {
-		clear(d.needs)
-	}
 	if pending, ok := q.waiting.Get(id); ok {
 		clear(pending.needs)
 		clear(pending.counts)
@@ -321,10 +307,6 @@ func (q *Queue) RebuildAllNeeds() {
 		q.releaseTemplate(pending)
 		q.RebuildNeeds(pending.spec)
 	}
-	for _, d := range ordered.Values(&q.daemons) {
-		clear(d.needs)
-		q.reviveDaemon(d)
-	}
 	q.RequestAllOffers()
 }
 
@@ -336,10 +318,6 @@ func (q *Queue) markDelayed(pending *pendingSpec) {
 
 // RequestOffers marks a waiting spec as ready and requests offers for its roles from all engines.
 func (q *Queue) RequestOffers(id core.PathID) {
-	if d, ok := q.daemons.Get(id); ok {
-		q.reviveDaemon(d)
-	}
-
 	pending, ok := q.waiting.Get(id)
 	if !ok {
 		return
@@ -352,7 +330,6 @@ func (q *Queue) RequestOffers(id core.PathID) {
 
 // RequestAllOffers calls RequestOffers for every waiting spec.
 func (q *Queue) RequestAllOffers() {
-	q.reviveWaitingDaemons()
 	for _, id := range ordered.Keys(&q.waiting) {
 		q.RequestOffers(id)
 	}

@@ -26,7 +26,6 @@ func (q *Queue) RecheckSecrets() { q.haveSecretsChanged = true }
 // waiting for a secret.
 func (q *Queue) applySecretChanges() {
 	q.haveSecretsChanged = false
-	q.reviveWaitingDaemons()
 
 	q.waiting.Scan(func(id core.PathID, p *pendingSpec) bool {
 		switch {

@@ -83,9 +83,6 @@ func (c *invocation) showAgent(args []string) error {
 	}
 	c.out.printSection(t)
 
-	for _, daemon := range agent.MissingDaemons {
-		c.out.printLine("The agent %s for the daemon %s.", daemon.Reason, daemon.ID)
-	}
 	return nil
 }
 

@@ -76,7 +76,7 @@ func keepInstanceCounts(b backend, defs []definition) error {
 
 	counts := map[core.PathID]int{}
 	for _, row := range list.Rows {
-		counts[row.ID] = row.InstanceCount()
+		counts[row.ID] = row.Desired
 	}
 
 	keepCount := func(id core.PathID, spec *definition) {

@@ -129,9 +129,6 @@ func (p *movePlan) describe() string {
 	if p.isJob() {
 		return "later runs"
 	}
-	if core.IsEnabledDaemon(p.RunSpec) {
-		return "one instance per agent"
-	}
 	return format.Count(p.InstanceCount(), "instance")
 }
 

@@ -314,9 +314,6 @@ func progressOf(d *types.DeploymentStatus) *progress {
 			p.text += fmt.Sprintf(", %s available", format.Count(old.Serving, "old instance"))
 			p.withBars += fmt.Sprintf("   old %s %d available", instanceBar(old, 0), old.Serving)
 		}
-	} else if d.Diagnosis != nil && d.Diagnosis.Reason == "offers" {
-		// The app is a daemon for which no agents have been found yet.
-		p.text = "looking for agents to run " + string(d.Title)
 	} else {
 		p.text = "waiting for the instances of " + string(d.Title) + " to stop"
 	}
@@ -371,7 +368,7 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 	if err != nil {
 		return err
 	}
-	lacksInstances := d.Serving < d.Attainable() || isStartingBesideCanaries(d)
+	lacksInstances := d.Serving < d.Desired || isStartingBesideCanaries(d)
 	if isKilling || lacksInstances || w.mustAwaitDeploymentOf(d) {
 		s.servingSince = time.Time{}
 	} else if s.servingSince.IsZero() {

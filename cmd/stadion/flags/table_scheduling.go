@@ -52,7 +52,7 @@ func launchFlags(s *Settings) Group {
 			OneOf(offers.Strategies...),
 		StringVar(&s.ShortWorkAgents, "short_work_agents", "",
 			"Attribute of the agents that are dedicated to jobs and workflows, as NAME:VALUE. Runs are placed only on "+
-				"these agents, and these agents accept only runs and daemons"),
+				"these agents, and these agents accept only runs"),
 		StringVar(&s.CapacityFile, "capacity_file", "",
 			"YAML file with the rules for recommending more or fewer Mesos agents, and the webhook that receives the "+
 				"recommendations. It is reloaded when it changes"),

@@ -281,7 +281,7 @@ func (t *term) specsWithoutCapacity(engine core.Engine) iter.Seq2[core.RunSpec, 
 			return
 		}
 		for spec := range snap.SpecsBelow(core.Root) {
-			if !snap.HasWaiting(spec.SpecID()) || core.IsDaemon(spec) { // A new node would not help a daemon.
+			if !snap.HasWaiting(spec.SpecID()) {
 				continue
 			}
 			if delay, exists := snap.Delay(core.ConfigRefOf(spec)); exists && now.Sub(delay.Deadline()) < noCapacityAfter {

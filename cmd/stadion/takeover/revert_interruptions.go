@@ -141,24 +141,3 @@ func estimateStartTime(spec core.RunSpec, instances []*core.Instance) time.Durat
 	}
 	return time.Duration(int(stagingMs/1000)+graceSeconds) * time.Second
 }
-
-// daemonAsApp returns the closest equivalent of an enabled daemon that Marathon can run: a fixed number of instances on
-// different agents. Marathon would otherwise run a single instance.
-func daemonAsApp(v *state.View, daemon *core.App) *core.App {
-	app := *daemon
-	app.Labels = maps.Clone(daemon.Labels)
-	delete(app.Labels, core.LabelDaemon)
-
-	agents := map[string]bool{}
-	for i := range v.InstancesOf(app.ID) {
-		if i.IsLaunched() && i.Goal == core.GoalRunning {
-			agents[i.Agent.Host] = true
-		}
-	}
-	app.Instances = len(agents)
-
-	if !slices.ContainsFunc(app.Constraints, func(c core.Constraint) bool { return c.Operator == "UNIQUE" }) {
-		app.Constraints = append(slices.Clone(app.Constraints), core.Constraint{Field: "hostname", Operator: "UNIQUE"})
-	}
-	return &app
-}

@@ -99,7 +99,6 @@ type revertPlan struct {
 	killedRuns       []string // tasks of job runs
 	droppedCanaries  []string
 	unfinished       []string // apps and pods with a running deployment
-	formerDaemons    []string
 	rejected         []string // changed definitions that Marathon would reject, each with the reason
 	degraded         []string // apps and pods that lack available instances under Stadion
 	unknownTasks     []string // tasks that Stadion keeps running without an instance
@@ -258,11 +257,6 @@ func (p *revertPlan) addChanges(v *state.View, r *record) {
 
 		// Marathon has no canaries, so it would put an unpromoted version on every instance.
 		spec = core.PromotedVersion(v, spec).WithInstances(spec.InstanceCount())
-		if core.IsEnabledDaemon(spec) {
-			spec = daemonAsApp(v, spec.(*core.App))
-			isChanged = true
-			p.formerDaemons = append(p.formerDaemons, fmt.Sprintf("%s: instances %d", it, spec.InstanceCount()))
-		}
 
 		p.wanted[it] = spec
 		if isChanged {
@@ -433,7 +427,6 @@ func (p *revertPlan) print(out io.Writer) {
 	printList(out, "Canaries that will be replaced by the stable version (promote them first to keep them)", p.droppedCanaries)
 	printList(out, "Unfinished deployments that can cause an outage (let them finish or roll them back first)", p.unfinished)
 	printList(out, "Apps and pods that lack healthy instances (the revert fails unless they recover or are scaled to 0)", p.degraded)
-	printList(out, "Daemons that will become ordinary apps with one instance per current agent", p.formerDaemons)
 	printList(out, "Job runs that will be killed (suspend their jobs and let the runs finish to avoid this)", p.killedRuns)
 	printList(out, "Apps and pods that will be interrupted, because their instances cannot run twice", p.interrupted)
 	if len(p.interrupted) > 0 {

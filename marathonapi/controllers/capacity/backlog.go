@@ -70,7 +70,7 @@ func (c *Controller) findBacklog(cluster *cluster, cfg *offers.Config) (backlog 
 }
 
 // groupWaitingInstances groups the waiting instances by their requirements. The groups of apps and pods come before the
-// groups of job runs. It omits daemons and instances with a reservation, because they wait for one particular agent.
+// groups of job runs. It omits instances with a reservation, because they wait for one particular agent.
 func groupWaitingInstances(view *state.View) []*demand {
 	var specs, runs []*demand
 	byKey := make(map[demandKey]*demand)
@@ -80,7 +80,7 @@ func groupWaitingInstances(view *state.View) []*demand {
 		}
 		for i := range view.WaitingOf(id) {
 			spec, key := requirementsOf(view, i)
-			if spec == nil || i.Reservation != nil || core.IsDaemon(spec) {
+			if spec == nil || i.Reservation != nil {
 				continue
 			}
 

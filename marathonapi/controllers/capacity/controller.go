@@ -105,7 +105,7 @@ func (c *Controller) AgentsNeeded(id core.PathID) map[string]int {
 	return c.latest.Load().agentsNeeded[id]
 }
 
-// RecordCalls records the agents on which the scheduler launches tasks other than daemons. Without this record, the
+// RecordCalls records the agents on which the scheduler launches tasks. Without this record, the
 // controller would miss the tasks that start and finish between two rounds.
 func (c *Controller) RecordCalls(calls []offers.Call) {
 	c.mu.Lock()
@@ -113,10 +113,6 @@ func (c *Controller) RecordCalls(calls []offers.Call) {
 	for _, call := range calls {
 		accept, isAccept := call.(offers.Accept)
 		if !isAccept || len(c.launchedOn) >= maxRecordedLaunches {
-			continue
-		}
-		hasOwnWork := slices.ContainsFunc(accept.Operations, func(op offers.Operation) bool { return !core.IsDaemon(op.Spec) })
-		if !hasOwnWork {
 			continue
 		}
 		if c.launchedOn == nil {

@@ -60,7 +60,7 @@ func TestRuleLimits(t *testing.T) {
 	}
 }
 
-// Only an agent that has run nothing but daemons for 10 minutes is recommended for removal.
+// Only an agent that has run nothing for 10 minutes is recommended for removal.
 func TestOnlyIdleAgentsAreRemoved(t *testing.T) {
 	r := newRig(t, "m: {}")
 	idle := r.addAgent("m", 4, "use", "none")
@@ -72,14 +72,14 @@ func TestOnlyIdleAgentsAreRemoved(t *testing.T) {
 	foreignVolume := r.addAgent("m", 4)
 	foreignVolume.Resources = append(foreignVolume.Resources,
 		offers.Resource{Name: "disk", Value: 1, Disk: &offers.DiskInfo{PersistenceID: "v"}})
-	r.deploy(shipper+`,"cpus":0.1,"constraints":[["use","IS","none"]]}`, `{"id":"/a","constraints":[["use","IS","app"]]}`,
+	r.deploy(`{"id":"/a","constraints":[["use","IS","app"]]}`,
 		`{"id":"/db","constraints":[["use","IS","resident"]],"container":{"volumes":[
 			{"containerPath":"data","mode":"RW","persistent":{"type":"root","size":10}}]}}`)
 	r.runFor(idleAfter)
 	r.checkSignals("none 0")
 	r.runFor(3 * minInterval)
-	if s := r.checkSignals("down 1")[0]; !slices.Equal(s.Agents, []string{idle.Host}) || s.Idle != 1 || len(idle.tasks) != 1 {
-		t.Errorf("signal = %+v with %d daemons, want the removal of %s with 1 daemon", s, len(idle.tasks), idle.Host)
+	if s := r.checkSignals("down 1")[0]; !slices.Equal(s.Agents, []string{idle.Host}) || s.Idle != 1 {
+		t.Errorf("signal = %+v, want the removal of %s", s, idle.Host)
 	}
 	r.checkDrained(idle)
 }

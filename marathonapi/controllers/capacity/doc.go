@@ -22,8 +22,8 @@ minute. If it cannot list the agents, it publishes no signals and neither starts
 The rules follow those of Fenzo, Netflix's scheduling library. Fenzo assumes one agent per task, and adds agents until
 maxIdle are idle. This package adds agents only up to minIdle, and simulates the placement:
 
- 1. The resources of the daemons are subtracted from each agent. The waiting apps, pods and jobs then take turns, as they do
-    in the launch queue. Daemons and instances with a reservation never count as waiting.
+ 1. The waiting apps, pods and jobs take turns, as they do in the launch queue. Instances with a reservation
+    never count as waiting.
  2. The unused agents of a pool are filled before new agents are added.
  3. Instances that fit in only one pool are placed first. The others fill the pools in the order of the file, up to maxSize
     and then beyond it.

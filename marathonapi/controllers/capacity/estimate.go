@@ -31,14 +31,12 @@ type estimator struct {
 	cfg     *offers.Config
 	shapes  map[*pool][]*shape
 	backlog []*demand // the demands that have instances left to place
-	daemons []offers.Need
 	rnd     *rand.Rand
 
 	effortLeft int
-	turn       int                          // index in backlog of the demand that is served next
-	nextShape  map[*pool]int                // index of the shape that is tried next
-	newAgents  int                          // number of simulated agents so far, used to give each a unique name
-	freeOn     map[*shape][]offers.Resource // resources of each shape that remain after the daemons are placed
+	turn       int           // index in backlog of the demand that is served next
+	nextShape  map[*pool]int // index of the shape that is tried next
+	newAgents  int           // number of simulated agents so far, used to give each a unique name
 }
 
 // estimateAgents computes the agents that the backlog needs. It fills the unused agents before it adds new agents. Each
@@ -52,7 +50,6 @@ func estimateAgents(cluster *cluster, cfg *offers.Config, shapes map[*pool][]*sh
 		rnd:        rand.New(rand.NewPCG(1, 1)),
 		effortLeft: effort,
 		nextShape:  map[*pool]int{},
-		freeOn:     map[*shape][]offers.Resource{},
 		estimate: estimate{
 			missing:       map[*pool]int{},
 			isSizeUnknown: map[*pool]bool{},
@@ -64,7 +61,6 @@ func estimateAgents(cluster *cluster, cfg *offers.Config, shapes map[*pool][]*sh
 		return e.estimate
 	}
 
-	e.findDaemons()
 	e.findSuitablePools()
 	e.fillUnusedAgents()
 	e.fillNewAgents()
@@ -79,21 +75,6 @@ func estimateAgents(cluster *cluster, cfg *offers.Config, shapes map[*pool][]*sh
 		}
 	}
 	return e.estimate
-}
-
-// findDaemons collects the enabled daemons. They run on every new agent and reduce the resources that are left for the
-// backlog.
-func (e *estimator) findDaemons() {
-	for spec := range e.cluster.view.SpecsBelow(core.Root) {
-		if core.IsEnabledDaemon(spec) {
-			id := core.NewInstanceID(spec.SpecID(), "00000000-0000-0000-0000-000000000000")
-			e.daemons = append(e.daemons, offers.Need{
-				Spec:     spec,
-				Compiled: offers.Compile(e.cfg, spec),
-				Instance: &core.Instance{ID: id, Spec: spec.SpecID(), Role: spec.SpecRole()},
-			})
-		}
-	}
 }
 
 // findSuitablePools finds, for each demand, the pools in which an instance fits on an empty agent. It removes the
@@ -138,7 +119,6 @@ func (e *estimator) fillUnusedAgents() {
 			}
 
 			offer := &offers.Offer{Agent: a.AgentInfo, Resources: a.Resources, Unavailability: windows[a.ID]}
-			e.placeDaemons(offer)
 			e.claimed[a.ID] = len(e.fill(offer, false)) > 0
 		}
 	}
@@ -195,23 +175,10 @@ func (e *estimator) addAgent(p *pool, isWanted func(*demand) bool) bool {
 	return false
 }
 
-// newOffer returns the offer of a new agent on which the daemons have started.
+// newOffer returns the offer of a new agent.
 func (e *estimator) newOffer(s *shape) *offers.Offer {
 	e.newAgents++
-	offer := &offers.Offer{Agent: s.newAgentInfo(e.newAgents), Resources: s.resources}
-	if free, isKnown := e.freeOn[s]; isKnown {
-		offer.Resources = free
-	} else {
-		e.placeDaemons(offer)
-		e.freeOn[s] = offer.Resources
-	}
-	return offer
-}
-
-func (e *estimator) placeDaemons(offer *offers.Offer) {
-	for n := range e.daemons {
-		e.tryPlace(offer, &e.daemons[n], false)
-	}
+	return &offers.Offer{Agent: s.newAgentInfo(e.newAgents), Resources: s.resources}
 }
 
 // fill places instances on an offer until nothing more fits. It serves the demands round-robin, as the launch queue

@@ -16,8 +16,6 @@ import (
 // backlogWait is long enough for a backlog to count as a need for agents.
 const backlogWait = minBacklogWait + 2*minInterval
 
-const shipper = `{"id":"/shipper","labels":{"STADION_DAEMON":"true"}`
-
 // For a known backlog, adding the recommended number of agents places every instance, and one fewer does not. Each
 // agent has 4 CPUs, 8 GiB of memory and 10 ports.
 func TestRecommendedAgentsPlaceTheBacklog(t *testing.T) {
@@ -40,10 +38,7 @@ func TestRecommendedAgentsPlaceTheBacklog(t *testing.T) {
 			`{"id":"/a","instances":3,"cpus":0.1,"requirePorts":true,"portDefinitions":[{"port":31005}]}`,
 			`{"id":"/b","instances":2,"cpus":0.1,"networks":[{"mode":"container/bridge"}],
 				"container":{"portMappings":[{"containerPort":80,"hostPort":31005}]}}`}},
-		"dynamic ports": {want: 4, apps: []string{`{"id":"/a","instances":10,"cpus":0.1,"portDefinitions":[{},{},{}]}`}},
-		"daemons":       {want: 6, apps: []string{shipper + `,"cpus":1.5}`, `{"id":"/a","instances":12}`}},
-		"daemon that excludes the agents": {want: 3,
-			apps: []string{shipper + `,"constraints":[["type","IS","other"]]}`, `{"id":"/a","instances":12}`}},
+		"dynamic ports":   {want: 4, apps: []string{`{"id":"/a","instances":10,"cpus":0.1,"portDefinitions":[{},{},{}]}`}},
 		"runs and an app": {apps: []string{`{"id":"/a","instances":3}`}, runs: 14, want: 5},
 	} {
 		for _, fewer := range []int{0, 1} {
@@ -104,13 +99,13 @@ func TestLaunchDelayNeedsNoAgents(t *testing.T) {
 	r.checkSignals("up 1")
 }
 
-// A bound app that waits for its target and a daemon that waits for room need no agents.
+// A bound app that waits for its target needs no agents.
 func TestOtherWaitsNeedNoAgents(t *testing.T) {
 	r := newRig(t, "m: {}")
 	r.addAgent("m", 1)
 	r.deploy(`{"id":"/a"}`)
 	r.runFor(minInterval)
-	r.deploy(`{"id":"/worker","cpus":0.1,"labels":{"STADION_BOUND_TO":"/missing"}}`, shipper+`,"cpus":0.1}`)
+	r.deploy(`{"id":"/worker","cpus":0.1,"labels":{"STADION_BOUND_TO":"/missing"}}`)
 	r.runFor(backlogWait)
 	r.checkSignals("none 0")
 	if got := r.controller.Report().Unplaceable; got != 0 {

@@ -20,14 +20,13 @@ const (
 // agent combines the master's description of an agent with the scheduler's record of what runs on it.
 type agent struct {
 	inspect.Agent
-	drain       *core.Drain    // nil unless the agent is drained through Stadion
-	hasOwnWork  bool           // the agent has a reservation or an instance that is not a daemon
-	daemons     core.Resources // resources of the launched daemons
-	unusedSince time.Time      // zero unless the agent is available and unused
+	drain       *core.Drain // nil unless the agent is drained through Stadion
+	hasOwnWork  bool        // the agent has a reservation or a launched instance
+	unusedSince time.Time   // zero unless the agent is available and unused
 }
 
-// isUnused reports whether the agent runs only daemons and has no persistent volumes. If the master has allocated more
-// resources than the daemons use, another framework is using the agent.
+// isUnused reports whether the agent runs no tasks and has no persistent volumes. If the master has allocated
+// resources on an agent without instances, another framework is using it.
 func (a *agent) isUnused() bool {
 	tolerance := core.Resources{
 		CPUs: roundingTolerance,
@@ -35,7 +34,7 @@ func (a *agent) isUnused() bool {
 		Disk: roundingTolerance,
 		GPUs: roundingTolerance,
 	}
-	return !a.hasOwnWork && a.daemons.Plus(tolerance).Covers(a.Used) && !slices.ContainsFunc(a.Resources, isPersistentVolume)
+	return !a.hasOwnWork && tolerance.Covers(a.Used) && !slices.ContainsFunc(a.Resources, isPersistentVolume)
 }
 
 func isPersistentVolume(r offers.Resource) bool { return r.Disk != nil && r.Disk.PersistenceID != "" }
@@ -126,8 +125,7 @@ func (c *Controller) observe(rules *Rules, listed []inspect.Agent) *cluster {
 	return cluster
 }
 
-// addInstances updates hasOwnWork and daemons of each agent from the launched instances and the reservations in the
-// view.
+// addInstances sets hasOwnWork for each agent that has a launched instance or a reservation.
 func addInstances(view *state.View, byID map[string]*agent) {
 	for i := range view.Instances() {
 		isOnMesos := i.Agent != nil && i.Agent.Engine == core.Mesos
@@ -135,20 +133,8 @@ func addInstances(view *state.View, byID map[string]*agent) {
 		if !isOnMesos || !holdsResources {
 			continue
 		}
-		a := byID[i.Agent.ID]
-		if a == nil || a.hasOwnWork {
-			continue
-		}
-
-		spec, _ := view.SpecOf(i)
-		daemon, isApp := spec.(*core.App)
-		if !isApp || i.Reservation != nil || !core.IsDaemon(spec) {
+		if a := byID[i.Agent.ID]; a != nil {
 			a.hasOwnWork = true
-			continue
-		}
-		a.daemons = a.daemons.Plus(core.RequestedResources(daemon))
-		if e := daemon.ExecutorResources; e != nil && daemon.Executor != "" {
-			a.daemons = a.daemons.Plus(e.Resources())
 		}
 	}
 }

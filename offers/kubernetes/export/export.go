@@ -58,9 +58,9 @@ type Settings struct {
 // ToYAML returns plain Kubernetes manifests as one YAML stream, for users who migrate away from Marathon's API. The
 // manifests name no namespace. The options may be nil.
 //
-// Each app and pod becomes a Deployment, a StatefulSet or a DaemonSet, and each job becomes a CronJob. They are followed
+// Each app and pod becomes a Deployment or a StatefulSet, and each job becomes a CronJob. They are followed
 // by their Service, Ingresses, disruption budget, autoscaler and Secret, where these apply. The pods match those that the
-// driver would launch, except that only daemons use the node's network. The last object holds the DNS rules. Comments
+// driver would launch, except that they never use the node's network. The last object holds the DNS rules. Comments
 // list the settings that could not be exported.
 //
 // The second result lists the definitions that have no manifest, because they cannot run on Kubernetes.
@@ -105,8 +105,6 @@ type manifest struct {
 	mentions    []mention     // the DNS names in the definition
 	kept        []keptVolumes // the existing volumes that the workloads mount; empty if they get new volumes
 	isExported  bool
-	// usesNodeNetwork is set if the exported pods keep the host's network or their host ports.
-	usesNodeNetwork bool
 
 	objects     []any // empty if the definition cannot run on Kubernetes
 	template    *corev1.PodTemplateSpec
@@ -312,7 +310,6 @@ func (m *manifest) build() error {
 		return err
 	}
 
-	m.usesNodeNetwork = canKeepNodeNetwork(m.spec) && (pod.Spec.HostNetwork || hasHostPort(&pod.Spec))
 	if m.job == nil {
 		m.reportFields("", reflect.ValueOf(m.spec))
 	}

@@ -105,8 +105,7 @@ func (m *manifest) reportFields(path string, v reflect.Value) {
 		if p == "" || generatedFields[p] {
 			continue
 		}
-		isKeptNodePort := m.usesNodeNetwork && nodePortFields[p]
-		if exportedFields[p] || isKeptNodePort || isDefault(p, field, value) {
+		if exportedFields[p] || isDefault(p, field, value) {
 			continue
 		}
 
@@ -194,7 +193,7 @@ func (m *manifest) reportConditionalFields(t *corev1.PodTemplateSpec) {
 }
 
 // exportedLabels lists the Stadion labels that the export converts to Kubernetes settings.
-var exportedLabels = []string{core.LabelService, core.LabelPriorityClass, core.LabelKillDelay, core.LabelDaemon,
+var exportedLabels = []string{core.LabelService, core.LabelPriorityClass, core.LabelKillDelay,
 	translate.LabelKeepNode, core.LabelAutoscale}
 
 // reportHealthChecks adds the health checks and check options that cannot be exported to m.notExported. Only one health

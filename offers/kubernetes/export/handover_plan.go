@@ -300,11 +300,11 @@ func (h *handover) newRecord() inspect.HandoverRecord {
 // mustStopFirst reports whether the exported pods must not run beside Stadion's pods. Unlike in a move between engines,
 // the two kinds of pods can meet on one node, where they would compete for its ports and files.
 func (m *manifest) mustStopFirst() bool {
-	if core.StopsBeforeMoving(m.spec) || m.usesNodeNetwork {
+	if core.StopsBeforeMoving(m.spec) {
 		return true
 	}
 
-	neverOverlaps := core.IsDaemon(m.spec) || m.spec.UpgradePolicy().MaximumOverCapacity == 0
+	neverOverlaps := m.spec.UpgradePolicy().MaximumOverCapacity == 0
 	return neverOverlaps && writesToNode(&m.template.Spec)
 }
 

@@ -2,7 +2,6 @@ package export
 
 import (
 	"cmp"
-	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -11,23 +10,10 @@ import (
 	"stadion/offers/kubernetes/translate"
 )
 
-// Kubernetes cannot assign host ports, so an exported pod gets its own network and is reached through its Service. The
-// exception is a daemon whose ports are all fixed. Its clients expect it on their node, and its pods never share a node.
-
-// nodePortFields holds the paths of the fields that are exported only if the pods keep the node's network.
-var nodePortFields = makeSet("requirePorts container.portMappings.hostPort containers.endpoints.hostPort")
-
-// canKeepNodeNetwork reports whether a definition can be exported with the network that it has now.
-func canKeepNodeNetwork(spec core.RunSpec) bool {
-	return core.IsDaemon(spec) && !slices.Contains(core.HostPorts(spec), core.AnyHostPort)
-}
+// Kubernetes cannot assign host ports, so an exported pod gets its own network and is reached through its Service.
 
 // exportedLaunch returns the launch from which the exported pod is built, or nil if no node can run the definition.
 func (m *manifest) exportedLaunch() *offers.Operation {
-	if canKeepNodeNetwork(m.spec) {
-		return m.SampleLaunch(m.spec)
-	}
-
 	// Variables such as PORT0 must name the container ports, because HOST is the pod's address.
 	op := m.SampleLaunch(core.WithHostPorts(m.spec, func(host, container *int) *int { return cmp.Or(container, host) }))
 	if op == nil {
@@ -42,16 +28,6 @@ func (m *manifest) exportedLaunch() *offers.Operation {
 	return op
 }
 
-// hasHostPort reports whether a container of a pod opens a port on the node.
-func hasHostPort(pod *corev1.PodSpec) bool {
-	for i := range pod.Containers {
-		if slices.ContainsFunc(pod.Containers[i].Ports, func(p corev1.ContainerPort) bool { return p.HostPort != 0 }) {
-			return true
-		}
-	}
-	return false
-}
-
 // leaveNodeNetwork removes the host's network and the host ports from a pod. Docker parameters can request both.
 func (m *manifest) leaveNodeNetwork(pod *corev1.PodSpec) {
 	for _, port := range translate.ExtraHostPorts(m.spec) {
@@ -64,9 +40,6 @@ func (m *manifest) leaveNodeNetwork(pod *corev1.PodSpec) {
 			pod.DNSPolicy = ""
 		}
 		m.reportNotExported("host networking: each pod has its own IP address, and localhost is not the node")
-	}
-	if core.IsDaemon(m.spec) && !canKeepNodeNetwork(m.spec) {
-		m.reportNotExported("the daemon's ports on the node: to keep them, give all ports fixed numbers or remove them")
 	}
 
 	for i := range pod.Containers {

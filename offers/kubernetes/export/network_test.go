@@ -30,11 +30,10 @@ func exportOne(t *testing.T, fields string, options *Settings) (*manifest, strin
 	return e.manifests[0], oneLine(string(out))
 }
 
-// Only a daemon with fixed ports keeps the node's network. A handover stops the old pods first if the new pods would
+// An exported pod leaves the node's network. A handover stops the old pods first if the new pods would
 // compete with them for a node's ports or files.
 func TestExportedUseOfNode(t *testing.T) {
 	const (
-		daemon    = `"labels":{"STADION_DAEMON":"true"},`
 		bridge    = `"networks":[{"mode":"container/bridge"}],`
 		noOverlap = `"instances":3,"upgradeStrategy":{"minimumHealthCapacity":0.5,"maximumOverCapacity":0},`
 	)
@@ -55,11 +54,6 @@ func TestExportedUseOfNode(t *testing.T) {
 		{bridge + container("", mapping("81")), "not opened on the node", "hostPort: 8", false},
 		{bridge + container(parameter("net", "host"), mapping("0")), "host networking", "hostPort: 8", false},
 		{bridge + container(parameter("publish", "82:80"), ""), "the host port 82", "hostPort: 8", false},
-		{daemon + bridge + container("", mapping("81")), "hostPort: 81", "not opened", true},
-		{daemon + `"requirePorts":true,"portDefinitions":[{"port":81,"protocol":"tcp"}]`, "hostNetwork: true", "not opened", true},
-		{daemon + `"portDefinitions":[]`, "name: HOST valueFrom: fieldRef: fieldPath: status.hostIP", "host networking", true},
-		{daemon + `"portDefinitions":[{"port":0,"protocol":"tcp"}]`, "give all ports fixed numbers", "hostNetwork", false},
-		{daemon + bridge + container("", mount("RW")), "hostPath", "hostNetwork", true},
 		{noOverlap + container("", mount("RW")), "hostPath", "hostNetwork", true},
 		{noOverlap + container("", mount("RO")), "hostPath", "hostNetwork", false},
 		{container("", mount("RW")), "hostPath", "hostNetwork", false},

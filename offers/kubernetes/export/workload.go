@@ -44,9 +44,7 @@ func (m *manifest) podTemplate(p *corev1.Pod) corev1.PodTemplateSpec {
 	s.RestartPolicy = corev1.RestartPolicyAlways
 	s.NodeName = ""
 	s.Affinity = nil
-	if !m.usesNodeNetwork {
-		m.leaveNodeNetwork(s)
-	}
+	m.leaveNodeNetwork(s)
 	s.Tolerations = slices.DeleteFunc(s.Tolerations, func(t corev1.Toleration) bool {
 		return !slices.Contains(m.Tolerations, t.Key) && !m.IsPatchToleration(m.spec.SpecID(), t)
 	})
@@ -84,9 +82,6 @@ func (m *manifest) exportEnv(env []corev1.EnvVar) (out []corev1.EnvVar) {
 		if v.Name == m.EnvPrefix+"HOST" {
 			field = perInstanceEnv["HOST"]
 			differs = true
-		}
-		if field == perInstanceEnv["HOST"] && m.usesNodeNetwork {
-			field = "status.hostIP"
 		}
 
 		isSample := v.Value == translate.SampleName || strings.Contains(v.Value, translate.SampleUUID)
@@ -149,13 +144,10 @@ func (m *manifest) extractClaims(op *offers.Operation, t *corev1.PodTemplateSpec
 	return out
 }
 
-// workload returns the Deployment, StatefulSet or DaemonSet of the spec.
+// workload returns the Deployment or StatefulSet of the spec.
 func (m *manifest) workload(replicas *int32, t corev1.PodTemplateSpec, claims []corev1.PersistentVolumeClaim) any {
 	meta := m.metadata(m.name)
 	selector := m.selector()
-	if core.IsDaemon(m.spec) {
-		return m.daemonSet(meta, selector, t)
-	}
 	if len(claims) > 0 {
 		return &appsv1.StatefulSet{
 			TypeMeta:   metav1.TypeMeta{APIVersion: "apps/v1", Kind: "StatefulSet"},
@@ -197,11 +189,10 @@ func (m *manifest) workload(replicas *int32, t corev1.PodTemplateSpec, claims []
 }
 
 // disruptionBudget returns a budget that allows as many unavailable pods as the upgrade strategy does, and at least one.
-// It returns nil for a single instance, and for a daemon, whose pods a drain does not evict.
+// It returns nil for a single instance.
 func (m *manifest) disruptionBudget(isAutoscaled bool) any {
 	count := m.spec.InstanceCount()
-	isSingleInstance := count < 2 && !isAutoscaled
-	if core.IsDaemon(m.spec) || isSingleInstance {
+	if count < 2 && !isAutoscaled {
 		return nil
 	}
 

@@ -14,9 +14,9 @@ import (
 // maxPreference is the highest weight of a preferred affinity.
 const maxPreference = 100
 
-// IsTiedToNode reports whether the pods of a spec must run on the node that the scheduler chooses. A daemon belongs to its
-// node. The runs of jobs are packed onto few nodes, and node autoscalers never move them.
-func IsTiedToNode(spec core.RunSpec) bool { return core.IsDaemon(spec) || spec.SpecID().IsRun() }
+// IsTiedToNode reports whether the pods of a spec must run on the node that the scheduler chooses. The runs of jobs
+// are packed onto few nodes, and node autoscalers never move them.
+func IsTiedToNode(spec core.RunSpec) bool { return spec.SpecID().IsRun() }
 
 func nodeTerm(node string) corev1.NodeSelectorTerm {
 	return corev1.NodeSelectorTerm{MatchFields: []corev1.NodeSelectorRequirement{{

@@ -210,8 +210,7 @@ func (p *Placement) countForPlaceholder(s *corev1.PodSpec, f field) bool {
 func (p *Placement) countForExport(s *corev1.PodSpec, f field) bool {
 	switch f.Operator {
 	case "UNIQUE", "MAX_PER":
-		isImplied := f.Operator == "UNIQUE" && core.IsDaemon(p.Scope.Spec()) // A DaemonSet has one pod per node anyway.
-		return isImplied || p.separateSiblings(s, f, p.groupLimit(f))
+		return p.separateSiblings(s, f, p.groupLimit(f))
 	case "GROUP_BY":
 		return addSpread(s, p.spread(f, 1))
 	}

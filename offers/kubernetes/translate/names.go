@@ -19,8 +19,6 @@ const (
 	LabelApp       = "stadion.io/app"         // hash of the ID of the app or pod
 	AnnotationApp  = "stadion.io/app"         // full ID of the app or pod
 	LabelAppName   = "app.kubernetes.io/name" // see ReadableName
-	// AnnotationDaemonPod makes the cluster autoscaler treat a pod as if it belonged to a DaemonSet.
-	AnnotationDaemonPod = "cluster-autoscaler.kubernetes.io/daemonset-pod"
 	// AnnotationTask is the prefix of the annotations that hold task IDs. The container name follows the prefix.
 	AnnotationTask = "task.stadion.io/"
 	// annotationIgnored lists the fields of the definition that were ignored because they have no Kubernetes

@@ -139,9 +139,6 @@ func (t *translation) setMetadata(spec core.RunSpec, tasks []offers.TaskInfo) {
 		t.pod.Finalizers = []string{Finalizer}
 	}
 	t.pod.Annotations["cluster-autoscaler.kubernetes.io/safe-to-evict"] = fmt.Sprint(!keep)
-	if core.IsDaemon(spec) { // The cluster autoscaler then does not look for another node for the pod.
-		t.pod.Annotations[AnnotationDaemonPod] = "true"
-	}
 	if keep {
 		t.pod.Annotations["karpenter.sh/do-not-disrupt"] = "true"
 	}

@@ -28,9 +28,6 @@ func (b *builder) setGoals(spec core.RunSpec) {
 	}
 
 	missing := spec.InstanceCount() - len(launched)
-	if core.IsDaemon(spec) { // The scheduler keeps one instance on each agent.
-		missing = 0
-	}
 
 	// During a deployment, the number of instances differs from the target, and the deployment decides which ones stop.
 	_, isDeploying := b.state.HolderOf(spec.SpecID())
