@@ -168,7 +168,6 @@ func kubernetesEngine(cfg kubernetes.Config, patchFile string) server.Engine {
 			cfg.Revisions = l.Revisions
 			cfg.RouteDefinition = l.RouteDefinition
 			cfg.Admissions = l.Admissions
-			cfg.HasDefinition = l.HasDefinition
 			cfg.Jobs = l.Jobs
 			cfg.IsUnknownApp = l.IsUnknownApp
 

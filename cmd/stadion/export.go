@@ -23,12 +23,11 @@ import (
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 	"stadion/offers"
-	"stadion/offers/inspect"
 	"stadion/offers/kubernetes"
 	"stadion/offers/kubernetes/export"
 )
 
-const exitIncomplete = 1 // exitIncomplete is the exit code if a definition has no manifest or was not handed over.
+const exitIncomplete = 1 // exitIncomplete is the exit code if a definition has no manifest.
 
 func exportCommand() *cobra.Command {
 	c := &cobra.Command{Use: "export", Short: "Export apps as Kubernetes manifests"}
@@ -38,28 +37,23 @@ func exportCommand() *cobra.Command {
 
 // exportJob holds everything that stadion export kubernetes has read from its flags and from the server.
 type exportJob struct {
-	api        *client.Client
-	estate     *cli.Estate
-	config     kubernetes.Config
-	options    export.Settings
-	selected   []export.Item
-	readSecret func(offers.SecretSource) ([]byte, error)
+	api      *client.Client
+	estate   *cli.Estate
+	config   kubernetes.Config
+	options  export.Settings
+	selected []export.Item
 }
 
-// runExportKubernetes exports an app, pod, job or group, and hands it over if the flags say so. If a definition cannot
-// be translated, it writes the other manifests and then returns an error.
+// runExportKubernetes exports an app, pod, job or group. If a definition cannot be translated, it writes the other
+// manifests and then returns an error.
 func runExportKubernetes(ctx context.Context, f *flags.Values, connection cli.Connection) error {
-	if err := checkExportFlags(f); err != nil {
-		return err
+	if f.Export.NamespacePerGroup && f.Export.Directory == "" {
+		return exitWith(exitFlag, "--namespace_per_group requires --output_dir")
 	}
 
 	e, err := readExportJob(ctx, f, connection)
 	if err != nil {
 		return err
-	}
-
-	if f.Export.IsHandover {
-		return e.handOver(ctx, f)
 	}
 
 	var missing []core.PathID
@@ -89,25 +83,6 @@ func (e *exportJob) printManifests() (missing []core.PathID, err error) {
 	return missing, err
 }
 
-// checkExportFlags rejects combinations of flags that make no sense.
-func checkExportFlags(f *flags.Values) error {
-	isHandover := f.Export.IsHandover
-	hasDirectory := f.Export.Directory != ""
-
-	hasHandoverArguments := hasDirectory && f.Export.Kubeconfig != "" && f.Operand() != ""
-	switch {
-	case f.Export.NamespacePerGroup && isHandover:
-		return exitWith(exitFlag, "--hand_over keeps the Services and claims in their namespace; remove --namespace_per_group")
-	case f.Export.NamespacePerGroup && !hasDirectory:
-		return exitWith(exitFlag, "--namespace_per_group requires --output_dir")
-	case isHandover && !hasHandoverArguments:
-		return exitWith(exitFlag, "--hand_over requires an ID, --kubeconfig and --output_dir")
-	case !isHandover && f.Export.Kubeconfig != "":
-		return exitWith(exitFlag, "--kubeconfig has no effect without --hand_over")
-	}
-	return nil
-}
-
 // readExportJob reads the definitions and the settings. It also reads the definitions that are not selected, because
 // they share names and routes with the selected ones.
 func readExportJob(ctx context.Context, f *flags.Values, connection cli.Connection) (*exportJob, error) {
@@ -127,12 +102,12 @@ func readExportJob(ctx context.Context, f *flags.Values, connection cli.Connecti
 		return nil, err
 	}
 
-	e.readSecret, err = newSecretReader(ctx, f, e.api)
+	readSecret, err := newSecretReader(ctx, f, e.api)
 	if err != nil {
 		return nil, err
 	}
 	if f.Export.HasSecretValues {
-		e.options.ReadSecret = e.readSecret
+		e.options.ReadSecret = readSecret
 	}
 
 	e.estate, err = cli.ReadEstate(ctx, cli.Sources{}, connection)
@@ -164,7 +139,6 @@ func (e *exportJob) readConfig(f *flags.Values) error {
 	e.config, err = kubernetesConfig(f)
 	e.config.EnvPrefix, _ = e.estate.Settings["env_vars_prefix"].(string)
 	e.config.Secrets = assumedSecretPolicy(e.estate)
-	e.config.Kubeconfig = f.Export.Kubeconfig
 	return err
 }
 
@@ -227,10 +201,9 @@ type serviceList struct {
 		ID   core.PathID
 		Name string
 	}
-	Handovers []inspect.Handover
 }
 
-// readServices returns the Services and the handovers. Marathon has neither.
+// readServices returns the Services. Marathon has none.
 func readServices(ctx context.Context, api *client.Client) (list serviceList, err error) {
 	err = api.Get(ctx, "/v2/services", &list)
 	if e, ok := errors.AsType[*core.Error](err); ok && e.Kind == core.NotFound {
@@ -326,7 +299,6 @@ func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error
 	for _, s := range list.Services {
 		services[s.ID] = s.Name
 	}
-	e.options.HandedOver = slices.DeleteFunc(list.Handovers, func(h inspect.Handover) bool { return !h.IsComplete })
 
 	add := func(s export.Item, isSelected bool) {
 		if isSelected {

@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -118,4 +119,14 @@ func installGateway(t *testing.T, serverURL string) {
 		kubectl(t, "delete", "namespace", "stadion-gateway") // waits, because the next test may install the gateway again
 	})
 	kubectl(t, "-n", "stadion-gateway", "rollout", "status", "deployment/stadion-gateway", "--timeout=3m")
+}
+
+// writeJSON writes a value as a file, and returns its path.
+func writeJSON(t *testing.T, dir, name string, value any) string {
+	t.Helper()
+	content, err := json.Marshal(value)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return writeFile(t, dir, name, string(content))
 }

@@ -1,7 +1,6 @@
 package kubernetes
 
 import (
-	"cmp"
 	_ "embed"
 	"encoding/json"
 	"fmt"
@@ -14,7 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -25,9 +23,11 @@ import (
 var shopProgram string
 
 const (
-	shopNamespace = "shop"
-	shopServers   = "http://" + mesosAddress + ":8080,http://" + mesosAddress + ":8081"
-	shopFrontEnd  = mesosAddress + ":8000"
+	shopNamespace     = "shop"
+	shopServers       = "http://" + mesosAddress + ":8080,http://" + mesosAddress + ":8081"
+	shopFrontEnd      = mesosAddress + ":8000"
+	shopSecret        = "s3cret"
+	secondNodeAddress = "10.91.0.2" // set by .ci/kubernetes-node
 	// maxPrintedFailures limits the failed requests that the test prints.
 	maxPrintedFailures = 20
 )
@@ -39,17 +39,22 @@ type shop struct {
 	mesos       *harness.Process
 	servers     [2]*harness.Process
 	gateway     *harness.Process
-	corefile    string
 	hasPolicies bool // the namespace has the Pod Security level baseline, a quota and an injected sidecar
+}
+
+// startSecondNode adds a node to the cluster until the test finishes, and gives the Mesos side a route to it.
+func startSecondNode(t *testing.T) {
+	t.Helper()
+	harness.StartKubernetesNode(t, 2)
+	run(t, "", "ip", "-n", "mesos", "route", "add", secondNodeAddress, "via", "10.90.0.1")
 }
 
 // startShop starts the network, the second node, etcd and the gateway. The caller starts the servers.
 func startShop(t *testing.T, hasPolicies bool) *shop {
-	corefile := startClusterNetwork(t)
+	startClusterNetwork(t)
 	createMesosNetwork(t)
 	startSecondNode(t)
 	s := &shop{page: openPage(t, &harness.Server{API: &harness.API{URL: shopServers}}), dir: t.TempDir()}
-	s.corefile = corefile
 	s.hasPolicies = hasPolicies
 	unroutable := podNetwork
 	if hasPolicies { // Without host ports, the Mesos side needs routes to the pods of both nodes.
@@ -216,12 +221,9 @@ func (s *shop) prepareCluster() string {
 	).Replace(kubectl(s.T, "config", "view", "--raw")))
 }
 
-// frontEnd is the address to which customers connect. If it is nil, they connect to the gateway.
-var frontEnd atomic.Pointer[string]
-
 // requestShop sends a request to the front end, and returns the body of a successful response.
 func requestShop(method, path string) (string, error) {
-	request, err := http.NewRequest(method, "http://"+*cmp.Or(frontEnd.Load(), new(shopFrontEnd))+path, nil)
+	request, err := http.NewRequest(method, "http://"+shopFrontEnd+path, nil)
 	if err != nil {
 		return "", err
 	}
@@ -342,8 +344,8 @@ func (s *shop) listPods() []string {
 }
 
 // A shop moves from Mesos to Kubernetes under traffic, by the commands of kubernetes.md. It is then deployed again from its
-// unchanged files, Mesos is switched off, and apps are restarted. Finally, the shop is handed over to plain Kubernetes,
-// and Stadion is uninstalled. No request to a stateless service fails, and no row is lost.
+// unchanged files, Mesos is switched off, and apps are restarted. No request to a stateless service fails, and
+// no row is lost.
 func TestLongShopMigration(t *testing.T) { migrateShop(t, false) }
 
 // The same journey succeeds in a namespace with the Pod Security level baseline, a quota and an injected sidecar.
@@ -404,6 +406,11 @@ func migrateShop(t *testing.T, hasPolicies bool) {
 	t.Log(run(t, "", harness.Binary(t), "restart", "/shop/web", "/shop/cache", "/shop/db", "--wait", "--yes",
 		"--server", shopServers))
 
-	s.leaveStadion(traffic)
-	s.awaitResponse("/rows", "report@mesos")
+	traffic.stop()
+	rows := strings.Fields(s.awaitResponse("/rows", "report@mesos"))
+	for _, order := range traffic.orders {
+		if !slices.Contains(rows, order) {
+			t.Errorf("the database lacks the acknowledged row %s", order)
+		}
+	}
 }

@@ -45,7 +45,6 @@ func (s *Server) admissionRules(r *request) []admissionRule {
 		},
 		{check: s.checkConfigFiles, checkJob: s.checkJobConfigFiles},
 		{check: s.checkAutoscaleQueries},
-		{check: s.checkNotHandedOver, checkJob: s.checkJobNotHandedOver, checksRollbacks: true},
 		// The names that a rollback restores are reserved. Jobs have neither Services nor routes.
 		{check: checkServiceNames},
 		{check: func(tree core.Tree, ch core.Change) error { return s.checkNames(r, tree, ch) }},

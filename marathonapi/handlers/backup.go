@@ -131,7 +131,6 @@ func (s *Server) restore(r *request, backup *VerifiedBackup, withTokens bool) (t
 	if err := s.checkSameFramework(current, backup.State); err != nil {
 		return result, err
 	}
-	result.Warnings = append(result.Warnings, s.handoverWarnings(backup.State)...)
 
 	secrets, warnings := s.secretsToRestore(current, backup.State)
 	command.Secrets = secrets

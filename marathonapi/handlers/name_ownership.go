@@ -25,7 +25,7 @@ func (s *Server) checkNames(r *request, tree core.Tree, ch core.Change) error {
 }
 
 // reservedPorts returns the value of core.Change.ReservedPorts. Without it, a team could name a free port in a label and
-// wait until that port is assigned to another team. Even without teams, an app must not get the port of a handed-over app.
+// wait until that port is assigned to another team.
 func (s *Server) reservedPorts(r *request, tree core.Tree, ch core.Change) map[int]bool {
 	mayNeedPort := func(spec core.RunSpec) bool {
 		app, isApp := spec.(*core.App)
@@ -36,8 +36,7 @@ func (s *Server) reservedPorts(r *request, tree core.Tree, ch core.Change) map[i
 		return !exists || !slices.Equal(current.ServicePorts(), app.ServicePorts())
 	}
 
-	mayConflict := r.actor.IsRestricted() || len(s.knownHandovers()) > 0
-	if !mayConflict || !slices.ContainsFunc(ch.Put, mayNeedPort) {
+	if !r.actor.IsRestricted() || !slices.ContainsFunc(ch.Put, mayNeedPort) {
 		return nil
 	}
 	return s.names.ReservedPorts(readWholeState(tree), ch.Put)

@@ -225,7 +225,6 @@ func New(cfg Config, deps Deps) *Server {
 	}
 	s.uploadMemory = newMemoryPool(func() int { return s.memoryLimit() / uploadPoolDivisor })
 	s.workMemory = newMemoryPool(func() int { return s.memoryLimit() / workPoolDivisor })
-	s.names.HandedOver = s.handedOverRouting
 
 	s.stats.registry = deps.Metrics
 	s.setGauges()

@@ -22,9 +22,7 @@ type serviceInfo struct {
 
 // serviceList is the response of GET /v2/services.
 type serviceList struct {
-	Services  []serviceInfo      `json:"services"`
-	Handovers []inspect.Handover `json:"handovers,omitempty"`
-	Nodes     []string           `json:"nodes,omitempty"` // hosts that serve the node ports of the handovers
+	Services []serviceInfo `json:"services"`
 }
 
 // listServices handles GET /v2/services, an extension that lists the Kubernetes Services of the apps and pods that the
@@ -42,20 +40,7 @@ func (s *Server) listServices(r *request) error {
 		}
 	}
 
-	out := serviceList{Services: list}
-	for _, h := range s.knownHandovers() {
-		if r.mayView(h.ID) {
-			out.Handovers = append(out.Handovers, h)
-		}
-	}
-	if len(out.Handovers) > 0 {
-		out.Nodes, err = s.forwardingNodes(r.Request().Context())
-		if err != nil {
-			return core.Errorf(core.Unavailable, "The nodes cannot be read from Kubernetes. Retry later.")
-		}
-	}
-
-	return r.respond(http.StatusOK, out)
+	return r.respond(http.StatusOK, serviceList{Services: list})
 }
 
 // knownServices returns the Kubernetes Services by app or pod. The result is empty if Mesos is the only engine.

@@ -113,9 +113,9 @@ func (x *Index) Conflicts(view *state.View, rules *auth.Rules, specs []core.RunS
 
 	var conflicts []Conflict
 	for _, spec := range specs {
-		h := x.holders[source{spec: spec}]
+		h := x.holders[spec]
 		if h == nil {
-			h = newHolder(source{spec: spec})
+			h = newHolder(spec)
 		}
 
 		isOwn := rules.TeamOf(h.id)

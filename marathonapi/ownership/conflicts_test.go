@@ -2,7 +2,6 @@ package ownership
 
 import (
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/big"
@@ -293,31 +292,6 @@ func TestVersionsThatCanComeBackHoldTheirNames(t *testing.T) {
 	x.ReservedPorts(&state.New().View, nil)
 	if size := len(x.holders) + len(x.byKey) + len(x.enclosed); size > 0 {
 		t.Errorf("the index of an empty state has %d entries", size)
-	}
-}
-
-func TestHandedOverAppKeepsItsNames(t *testing.T) {
-	rules := readRules(t)
-	app := newApp("/b/web", "0_VHOST=shop.example|port=10001")
-	record, err := json.Marshal(routing.AppState{ID: app.ID, Labels: app.Labels, Definition: routing.NewAppDefinition(app)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	records := []string{string(record), "damaged"}
-	x := Index{HandedOver: func() []string { return records }}
-	st := state.New()
-	thief := newApp("/a/web", "0_VHOST=shop.example")
-	if check(&x, st, rules.ActorFor("alice"), thief) == nil || !x.ReservedPorts(&st.View, nil)[10001] {
-		t.Error("the host or the port of the handed-over app is free")
-	}
-	err = check(&x, st, rules.ActorFor("bob"), newApp("/b/next", "0_VHOST=shop.example"))
-	if err != nil {
-		t.Errorf("the app's own team cannot use its host: %v", err)
-	}
-	records = nil
-	err = check(&x, st, rules.ActorFor("alice"), thief)
-	if err != nil {
-		t.Errorf("after the record was deleted: %v", err)
 	}
 }
 

@@ -7,7 +7,6 @@ every app from which the name would take traffic. An administrator therefore sha
 that uses it. A team keeps the names that it already has, so shared names and older conflicts block no change.
 
 The scheduler rolls deployments back without a request that could be rejected. To make that safe, an app also holds the
-names of every version that a rollback could restore, so no other team can take them in the meantime. An app that
-was handed over to plain Kubernetes has no definition, and holds its names for as long as the gateways serve it.
+names of every version that a rollback could restore, so no other team can take them in the meantime.
 */
 package ownership

@@ -1,7 +1,6 @@
 package ownership
 
 import (
-	"encoding/json"
 	"iter"
 	"slices"
 	"sync"
@@ -15,21 +14,11 @@ import (
 // view, so it never holds more than the definitions of one view. The zero value is ready to use, and its methods are safe
 // for concurrent use.
 type Index struct {
-	// HandedOver returns a routing.AppState in JSON for each app that runs on plain Kubernetes. The gateways still serve such
-	// an app, so it keeps its names. HandedOver may be nil, and it must not block.
-	HandedOver func() []string
-
 	mu       sync.Mutex
-	holders  map[source]*holder
+	holders  map[core.RunSpec]*holder
 	byKey    buckets // by routing.Name.Key
 	enclosed buckets // by routing.Name.EnclosingKeys
 	pass     uint64  // counts the calls of update
-}
-
-// source is the origin of a holder. Exactly one field is set.
-type source struct {
-	spec       core.RunSpec
-	handedOver string // see Index.HandedOver
 }
 
 // holder is one version of an app or pod with its claims.
@@ -60,23 +49,11 @@ func (b buckets) remove(key string, h *holder) {
 	}
 }
 
-func newHolder(from source) *holder {
-	h := &holder{}
-	if from.spec != nil {
-		h.id = from.spec.SpecID()
-		h.claims = routing.Claims(from.spec)
-	} else {
-		var app routing.AppState
-		err := json.Unmarshal([]byte(from.handedOver), &app)
-		if err != nil || app.Definition == nil {
-			return h // The gateways ignore such a record too.
-		}
-		h.id = app.ID
-		h.claims = routing.ClaimsOfState(&app)
-	}
+func newHolder(spec core.RunSpec) *holder {
+	h := &holder{id: spec.SpecID(), claims: routing.Claims(spec)}
 
 	var assigned []int
-	if app, isApp := from.spec.(*core.App); isApp {
+	if app, isApp := spec.(*core.App); isApp {
 		assigned = app.ServicePorts()
 	}
 	for _, claim := range h.claims {
@@ -95,17 +72,17 @@ func newHolder(from source) *holder {
 // update makes the index match a view. It parses only the versions that are new. The caller holds mu.
 func (x *Index) update(view *state.View) {
 	if x.holders == nil {
-		x.holders = map[source]*holder{}
+		x.holders = map[core.RunSpec]*holder{}
 		x.byKey = buckets{}
 		x.enclosed = buckets{}
 	}
 
 	x.pass++
 	count := 0
-	keep := func(from source, isCurrent bool) {
-		h := x.holders[from]
+	for spec, isCurrent := range heldVersions(view) {
+		h := x.holders[spec]
 		if h == nil {
-			h = x.add(from)
+			h = x.add(spec)
 		}
 		if h.pass != x.pass {
 			h.pass = x.pass
@@ -115,28 +92,19 @@ func (x *Index) update(view *state.View) {
 		h.isCurrent = h.isCurrent || isCurrent
 	}
 
-	for spec, isCurrent := range heldVersions(view) {
-		keep(source{spec: spec}, isCurrent)
-	}
-	if x.HandedOver != nil {
-		for _, app := range x.HandedOver() {
-			keep(source{handedOver: app}, true)
-		}
-	}
-
 	if count == len(x.holders) {
 		return
 	}
-	for from, h := range x.holders {
+	for spec, h := range x.holders {
 		if h.pass != x.pass {
-			x.remove(from, h)
+			x.remove(spec, h)
 		}
 	}
 }
 
-func (x *Index) add(from source) *holder {
-	h := newHolder(from)
-	x.holders[from] = h
+func (x *Index) add(spec core.RunSpec) *holder {
+	h := newHolder(spec)
+	x.holders[spec] = h
 	for n := range h.claims {
 		claim := &h.claims[n]
 		x.byKey.add(claim.Key(), h, claim)
@@ -147,8 +115,8 @@ func (x *Index) add(from source) *holder {
 	return h
 }
 
-func (x *Index) remove(from source, h *holder) {
-	delete(x.holders, from)
+func (x *Index) remove(spec core.RunSpec, h *holder) {
+	delete(x.holders, spec)
 	for _, claim := range h.claims {
 		x.byKey.remove(claim.Key(), h)
 		for _, key := range claim.EnclosingKeys() {
@@ -269,7 +237,7 @@ func (h *holder) precedes(other *holder) bool {
 func (x *Index) ReservedPorts(view *state.View, added []core.RunSpec) map[int]bool {
 	var ports []int
 	for _, spec := range added {
-		ports = append(ports, newHolder(source{spec: spec}).labelPorts...)
+		ports = append(ports, newHolder(spec).labelPorts...)
 	}
 
 	x.mu.Lock()

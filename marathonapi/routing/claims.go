@@ -73,14 +73,8 @@ type Claim struct {
 
 // Claims returns the names that any gateway could serve for a normalized definition, whatever its flags are. A service
 // port of 0 claims nothing. The result has no duplicate names.
-func Claims(spec core.RunSpec) []Claim { return listClaims(spec, StateWithoutTasks(spec)) }
-
-// ClaimsOfState is like Claims for an app whose definition is gone, but which the gateways still serve. The state must have
-// a Definition.
-func ClaimsOfState(state *AppState) []Claim { return listClaims(nil, state) }
-
-// listClaims returns the claims of a state. The spec only determines the paths of fields, and it may be nil.
-func listClaims(spec core.RunSpec, state *AppState) []Claim {
+func Claims(spec core.RunSpec) []Claim {
+	state := StateWithoutTasks(spec)
 	services := parseForAnyGateway(state)
 	c := claimList{spec: spec, state: state, domain: placeholderDomain(state), isAdded: map[Name]bool{}}
 	c.add(Name{kind: dnsName, value: DNSLabel(state.ID)}, "/id")

@@ -37,8 +37,6 @@ type AppState struct {
 	MayBeNewUntil core.Timestamp `json:",omitzero"`
 	// HasPendingRoutes is set if the app has a newer definition that does not govern its routes yet.
 	HasPendingRoutes bool `json:",omitempty"`
-	// IsHandedOver marks an app that runs on plain Kubernetes. Its tasks represent its Service.
-	IsHandedOver bool `json:",omitempty"`
 }
 
 // Definition holds the ports and checks of one version of an app or pod.

@@ -66,7 +66,7 @@ func (d *Driver) RunningTasks(ctx context.Context) (running []offers.RunningTask
 			o := &page.Items[i]
 			name := cmp.Or(o.Spec.NodeName, translate.ChosenNode(&o.Spec))
 			agent := cmp.Or(agents[name], &core.AgentInfo{ID: name}) // The node may have been deleted.
-			if d.owns(o) && !IsTerminated(o) && o.DeletionTimestamp == nil {
+			if d.owns(o) && !isTerminated(o) && o.DeletionTimestamp == nil {
 				running = append(running, runningTasksOf(o, agent)...)
 			}
 		}

@@ -11,8 +11,8 @@ import (
 // directory, so a claim keeps the files of its volume in dataDirectory.
 const dataDirectory = "data"
 
-// ClaimRecordOf returns the record of a claim that Stadion has created, or an error if the claim has no valid record.
-func ClaimRecordOf(claim *corev1.PersistentVolumeClaim) (record ClaimRecord, err error) {
+// claimRecordOf returns the record of a claim that Stadion has created, or an error if the claim has no valid record.
+func claimRecordOf(claim *corev1.PersistentVolumeClaim) (record claimRecord, err error) {
 	err = json.Unmarshal([]byte(claim.Annotations[annotationVolume]), &record)
 	return record, err
 }

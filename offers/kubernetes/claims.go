@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// annotationVolume holds the ClaimRecord of a claim that keeps its files in dataDirectory, as JSON.
+	// annotationVolume holds the claimRecord of a claim that keeps its files in dataDirectory, as JSON.
 	annotationVolume = "stadion.io/volume-in-directory"
 	// annotationMarkedForDeletion holds the time at which a claim was marked for deletion.
 	annotationMarkedForDeletion = "stadion.io/unwanted"
@@ -33,9 +33,9 @@ const (
 	principal     = "stadion" // principal of all reservations; only Stadion reserves on Kubernetes
 )
 
-// ClaimRecord describes a PersistentVolumeClaim in Mesos terms. It holds one volume of an instance and the resources
+// claimRecord describes a PersistentVolumeClaim in Mesos terms. It holds one volume of an instance and the resources
 // that are reserved together with that volume.
-type ClaimRecord struct {
+type claimRecord struct {
 	Reservation string
 	Role        string
 	Node        string            // node on which the volume was reserved
@@ -47,7 +47,7 @@ type ClaimRecord struct {
 // While no pod uses the claims, the driver picks one node that can mount them. Offers for that node then include the
 // instance's volumes and its other resources as if they were reserved.
 type reservation struct {
-	ClaimRecord
+	claimRecord
 	claims  map[string]*corev1.PersistentVolumeClaim // by name
 	offered bool                                     // included in an outstanding offer
 
@@ -78,7 +78,7 @@ func (c *cluster) applyVolumeOperations(node string, ops []offers.Operation) {
 	for i := range ops {
 		for _, v := range ops[i].Create {
 			id := reservationID(&v)
-			record := ClaimRecord{Reservation: id, Role: v.Role(), Node: node, Beside: reservedWith[id], Volume: v}
+			record := claimRecord{Reservation: id, Role: v.Role(), Node: node, Beside: reservedWith[id], Volume: v}
 			data, err := json.Marshal(record)
 			if err != nil {
 				panic(err) // cannot fail for plain values
@@ -127,7 +127,7 @@ func (c *cluster) newClaim(v *offers.Resource, record string) *corev1.Persistent
 // onClaimUpdate records a new or changed claim. If an administrator has copied a claim under another name, the copy is
 // ignored.
 func (c *cluster) onClaimUpdate(claim *corev1.PersistentVolumeClaim) {
-	record, err := ClaimRecordOf(claim)
+	record, err := claimRecordOf(claim)
 	if err != nil {
 		c.cfg.Log.Error("ignoring a PersistentVolumeClaim with an invalid annotation",
 			zap.String("claim", claim.Name), zap.Error(err))
@@ -150,7 +150,7 @@ func (c *cluster) onClaimUpdate(claim *corev1.PersistentVolumeClaim) {
 	delete(c.markedClaims, claim.Name) // an administrator may have removed the mark to rescue the data
 	r := c.reservations[record.Reservation]
 	if r == nil {
-		r = &reservation{ClaimRecord: record, claims: make(map[string]*corev1.PersistentVolumeClaim)}
+		r = &reservation{claimRecord: record, claims: make(map[string]*corev1.PersistentVolumeClaim)}
 		c.reservations[record.Reservation] = r
 	}
 
@@ -311,7 +311,7 @@ func (c *cluster) offerReservations(n *node, role string, free *amounts, taken [
 		}
 
 		for _, claim := range slices.Sorted(maps.Keys(r.claims)) {
-			record, err := ClaimRecordOf(r.claims[claim])
+			record, err := claimRecordOf(r.claims[claim])
 			if err == nil {
 				out = append(out, withAllocationRole(record.Volume, role))
 			}
@@ -429,7 +429,7 @@ func (w *writer) foreignUserOf(ctx context.Context, claim string) (string, error
 
 	for i := range pods.Items {
 		p := &pods.Items[i]
-		if !IsTerminated(p) && slices.Contains(translate.ClaimsOf(p), claim) {
+		if !isTerminated(p) && slices.Contains(translate.ClaimsOf(p), claim) {
 			return p.Name, nil
 		}
 	}
@@ -459,8 +459,7 @@ func (w *writer) deleteClaim(name string) {
 }
 
 // changeClaim queues a write to a claim. The write function runs only if the claim belongs to this installation. The
-// function receives the claim's UID and must make that UID a precondition of its request. A claim that a handover
-// keeps is released instead, so that deleting the app leaves the data to the exported workload.
+// function receives the claim's UID and must make that UID a precondition of its request.
 func (w *writer) changeClaim(action, name string, write func(context.Context, types.UID) error) {
 	change := func(ctx context.Context) error {
 		claim, err := w.claims().Get(ctx, name, metav1.GetOptions{})
@@ -469,11 +468,6 @@ func (w *writer) changeClaim(action, name string, write func(context.Context, ty
 		}
 		if claim.Labels[translate.LabelFramework] != w.d.framework {
 			return errNameTaken("PersistentVolumeClaim", name)
-		}
-
-		if w.d.handedOverOwner(name) != "" || claim.Annotations[annotationHandedOver] != "" {
-			_, err = w.claims().Patch(ctx, name, types.MergePatchType, releasePatch(claim.UID), metav1.PatchOptions{})
-			return err
 		}
 
 		return write(ctx, claim.UID)

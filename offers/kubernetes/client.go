@@ -19,7 +19,7 @@ const reloadInterval = time.Second
 // newClient returns a client that follows the rotation of the kubeconfig's credentials and CA. A timeout of 0 sets no limit
 // for requests.
 func (c *Config) newClient(timeout time.Duration) (*clientset, error) {
-	config, err := c.RESTConfig()
+	config, err := c.restConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func (t *reloadingTransport) reload() http.RoundTripper {
 
 // load reads the kubeconfig and returns a new transport for it.
 func (t *reloadingTransport) load() (http.RoundTripper, error) {
-	config, err := t.cfg.RESTConfig()
+	config, err := t.cfg.restConfig()
 	if err != nil {
 		return nil, err
 	}

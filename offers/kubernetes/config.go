@@ -48,8 +48,6 @@ type Config struct {
 	Revisions func() iter.Seq2[core.RunSpec, uint64]
 	// IsUnknownApp reports whether the state has neither a definition of an app or pod nor a record of its removal.
 	IsUnknownApp func(core.PathID) bool
-	// HasDefinition reports whether the job exists or, if the job is empty, whether the app or pod exists.
-	HasDefinition func(id core.PathID, job core.JobKey) bool
 	// MesosEndpoints returns the instances of an app or pod that run on Mesos. They are added to its Service.
 	MesosEndpoints func(core.PathID) []offers.Endpoint
 	// RouteDefinition returns the definition that governs the Service of an app or pod, given its current definition.
@@ -87,9 +85,9 @@ func DefaultConfig() Config {
 	}
 }
 
-// RESTConfig returns the client configuration for the API server. Client-side rate limiting is disabled, because the
+// restConfig returns the client configuration for the API server. Client-side rate limiting is disabled, because the
 // driver relies on the API server's flow control.
-func (c *Config) RESTConfig() (*rest.Config, error) {
+func (c *Config) restConfig() (*rest.Config, error) {
 	out, err := loadKubeconfig(c.Kubeconfig)
 	if err != nil {
 		return nil, fmt.Errorf("load Kubernetes client configuration: %w", err)

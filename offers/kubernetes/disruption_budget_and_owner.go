@@ -293,7 +293,7 @@ func (o *appObjects) deleteUnwanted(ctx context.Context, kind string, all []any,
 	remove func(context.Context, string, metav1.DeleteOptions) error) {
 	for _, obj := range all {
 		if object := obj.(metav1.Object); !wanted[kind+" "+object.GetName()] && o.d.owns(object) {
-			o.logWriteError(kind, object.GetName(), DeleteObject(ctx, object, remove))
+			o.logWriteError(kind, object.GetName(), deleteObject(ctx, object, remove))
 		}
 	}
 }

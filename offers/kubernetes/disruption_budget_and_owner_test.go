@@ -28,7 +28,7 @@ func TestOwnersOfNewPodsStay(t *testing.T) {
 	// The specs were read before the launch.
 	c.Specs = func() iter.Seq[core.RunSpec] { return func(func(core.RunSpec) bool) {} }
 	d := New(*c, nil)
-	to, err := c.RESTConfig()
+	to, err := c.restConfig()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -48,7 +48,6 @@ type Driver struct {
 	online atomic.Bool // the driver is registered and the API server responds
 
 	knownServices atomic.Pointer[map[core.PathID]inspect.Service] // nil until the Services have been listed
-	handovers     atomic.Pointer[handoverIndex]                   // nil until the Services have been listed
 
 	mu      sync.Mutex
 	started bool
@@ -207,7 +206,7 @@ func (d *Driver) enqueue(step func()) {
 // run registers the framework and processes cluster changes until the driver stops. The goroutines that it starts exit
 // when d.ctx is done.
 func (d *Driver) run(wg *sync.WaitGroup) error {
-	rest, err := d.cfg.RESTConfig()
+	rest, err := d.cfg.restConfig()
 	if err != nil {
 		return err
 	}
@@ -279,7 +278,7 @@ func (t clockTransport) WrappedRoundTripper() http.RoundTripper { return t.next 
 func (d *Driver) register() error {
 	for {
 		err := d.registerOnce()
-		if err == nil || !IsTransient(err) || d.ctx.Err() != nil {
+		if err == nil || !isTransient(err) || d.ctx.Err() != nil {
 			return err
 		}
 

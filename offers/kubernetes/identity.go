@@ -84,8 +84,8 @@ func CleanupCommand(kubectl, namespace string) string {
 // notNowPattern matches the rejections by quotas, webhooks and admission policies, which have no status code of their own.
 var notNowPattern = regexp.MustCompile(`quota: |denied (the )?request`)
 
-// IsTransient reports whether an error may disappear on a retry, without a restart of the server.
-func IsTransient(err error) bool {
+// isTransient reports whether an error may disappear on a retry, without a restart of the server.
+func isTransient(err error) bool {
 	var status apierrors.APIStatus
 	var netErr net.Error
 	if errors.As(err, &status) {

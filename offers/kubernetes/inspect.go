@@ -148,7 +148,7 @@ func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int,
 	execURL := d.api.core.RESTClient().Get().Namespace(d.cfg.Namespace).Resource("pods").Name(translate.PodName(t.ID)).
 		SubResource("exec").VersionedParams(options, scheme.ParameterCodec).URL()
 
-	config, err := d.cfg.RESTConfig() // The credentials may have been rotated.
+	config, err := d.cfg.restConfig() // The credentials may have been rotated.
 	if err != nil {
 		return 0, err
 	}

@@ -84,10 +84,6 @@ func (d *Driver) VolumeOwner(claim string) (core.PathID, error) {
 		return "", errOffline
 	}
 
-	if owner := d.handedOverOwner(claim); owner != "" {
-		return owner, nil
-	}
-
 	found, exists, err := d.objects.claims.GetByKey(d.cfg.Namespace + "/" + claim)
 	if !exists {
 		return "", err

@@ -167,7 +167,7 @@ func TestForeignPodsAndClaimsAreLeftAlone(t *testing.T) {
 		func(r *http.Request) { methods = append(methods, r.Method) })
 	d := New(*c, nil)
 	d.framework = "fw"
-	to, err := c.RESTConfig()
+	to, err := c.restConfig()
 	if err != nil {
 		t.Fatal(err)
 	}

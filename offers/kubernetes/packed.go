@@ -48,7 +48,7 @@ func packPod(o *corev1.Pod) *packedPod {
 		app:          unique.Make(o.Annotations[translate.AnnotationApp]),
 		uid:          o.UID,
 		pending:      o.Status.Phase == corev1.PodPending,
-		terminated:   IsTerminated(o),
+		terminated:   isTerminated(o),
 		deleted:      o.DeletionTimestamp != nil,
 		hasFinalizer: slices.Contains(o.Finalizers, translate.Finalizer),
 		isAdmitted:   o.Labels[labelAdmitted] == "true",

@@ -347,7 +347,7 @@ func TestClaimMovesToUsableNode(t *testing.T) {
 	s.persistentVolumes["disk"] = rackVolume("r1")
 	claim := &corev1.PersistentVolumeClaim{Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "disk"}}
 	r := &reservation{
-		ClaimRecord: ClaimRecord{Role: "web", Node: "n1", Beside: []offers.Resource{{Name: "cpus", Value: 1}}},
+		claimRecord: claimRecord{Role: "web", Node: "n1", Beside: []offers.Resource{{Name: "cpus", Value: 1}}},
 		claims:      map[string]*corev1.PersistentVolumeClaim{"data": claim},
 		scope:       s.cfg.Scope("", constrained(t, `"constraints":[["hostname","UNIQUE"]]`)),
 	}

@@ -217,7 +217,7 @@ func (c *cluster) onPodUpdate(observed *packedPod) {
 		c.pods[p.name] = p
 	}
 
-	if p.observed != nil && !IsTerminated(o) {
+	if p.observed != nil && !isTerminated(o) {
 		isUndeleted := p.observed.deleted && !observed.deleted
 		if p.observed.terminated || isUndeleted {
 			// A terminated or deleted pod is active again, so the cluster was restored from a backup. Report its statuses
@@ -251,7 +251,7 @@ func (c *cluster) onPodUpdate(observed *packedPod) {
 		c.dirtyNodes[p.node] = true
 	}
 
-	c.setClaimsInUse(p, !IsTerminated(o))
+	c.setClaimsInUse(p, !isTerminated(o))
 	c.emitChanges(p, c.statusesOf(p, o))
 	if !p.deleting && hasOnlySidecarsLeft(o) {
 		c.deletePod(p, nil)
@@ -277,8 +277,8 @@ func newAdoptedPod(o *corev1.Pod) *pod {
 	return p
 }
 
-// IsTerminated reports whether a pod has succeeded or failed.
-func IsTerminated(o *corev1.Pod) bool {
+// isTerminated reports whether a pod has succeeded or failed.
+func isTerminated(o *corev1.Pod) bool {
 	return o.Status.Phase == corev1.PodSucceeded || o.Status.Phase == corev1.PodFailed
 }
 
@@ -292,7 +292,7 @@ func (c *cluster) onPodDelete(o *corev1.Pod) {
 	lost := c.isOnLostNode(p)
 	c.removePod(p)
 	for _, u := range deletedPodStatuses(o) {
-		if lost && !IsTerminated(o) { // the pod disappeared with its node
+		if lost && !isTerminated(o) { // the pod disappeared with its node
 			u.State = core.TaskGone
 			u.Reason = "AGENT_REMOVED"
 			u.Message = "The pod was removed together with its node"

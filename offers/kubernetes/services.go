@@ -15,7 +15,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/types"
 	applycorev1 "k8s.io/client-go/applyconfigurations/core/v1"
 	"k8s.io/client-go/tools/cache"
 
@@ -45,8 +44,7 @@ type serviceController struct {
 	slices   *sliceController
 	isStale  atomic.Bool // a definition or a Service has changed since the last reconciliation
 
-	failures map[string]string           // the last write error by Service name; only the run goroutine uses it
-	guards   map[types.UID]guardSighting // the guards of running handovers; only the run goroutine uses it
+	failures map[string]string // the last write error by Service name; only the run goroutine uses it
 }
 
 // newServiceController starts the informer for Services. The caller must call the controller's run method once the
@@ -117,7 +115,6 @@ func (c *serviceController) listServices() map[string]*corev1.Service {
 // reconcile publishes the current Services, and then creates, updates and deletes Services to match the definitions.
 func (c *serviceController) reconcile(ctx context.Context) {
 	existing := c.listServices()
-	handovers := c.publishHandovers(existing, time.Now())
 
 	var specs []core.RunSpec
 	for spec := range c.d.cfg.Specs() {
@@ -129,7 +126,7 @@ func (c *serviceController) reconcile(ctx context.Context) {
 	plans := c.d.planServices(specs, existing)
 	c.publish(plans, existing)
 
-	writes := append(c.listWrites(plans, existing), c.listHandoverWrites(handovers, existing)...)
+	writes := c.listWrites(plans, existing)
 	// The order is random, so that writes that keep failing cannot starve the others.
 	rand.Shuffle(len(writes), func(a, b int) { writes[a], writes[b] = writes[b], writes[a] })
 	c.sendWrites(ctx, writes)
@@ -166,13 +163,10 @@ type serviceWrite struct {
 
 // listWrites returns the requests that bring the existing Services closer to the plans. If a Service must be replaced,
 // the result contains only its deletion. The deletion triggers the next reconciliation, which creates the Service
-// again. The Services of an app with a handover are left alone.
+// again.
 func (c *serviceController) listWrites(plans []servicePlan, existing map[string]*corev1.Service) (writes []serviceWrite) {
 	isKept := make(map[string]bool)
 	for _, p := range plans {
-		if c.d.handoverOf(p.spec.SpecID()) != nil {
-			continue
-		}
 		for _, name := range []string{p.name, p.formerName} {
 			if name == "" {
 				continue
@@ -195,13 +189,12 @@ func (c *serviceController) listWrites(plans []servicePlan, existing map[string]
 
 	api := c.d.api.core.Services(c.d.cfg.Namespace)
 	for name, s := range existing {
-		hasHandover := c.d.handoverOf(core.PathID(s.Annotations[translate.AnnotationApp])) != nil
-		if isKept[name] || hasHandover {
+		if isKept[name] {
 			continue
 		}
 		if c.d.owns(s) && !c.d.isInherited(s) && s.DeletionTimestamp == nil {
 			writes = append(writes, serviceWrite{name, func(ctx context.Context) error {
-				return DeleteObject(ctx, s, api.Delete)
+				return deleteObject(ctx, s, api.Delete)
 			}})
 		}
 	}
@@ -210,9 +203,7 @@ func (c *serviceController) listWrites(plans []servicePlan, existing map[string]
 
 // isOutdated reports whether a Service differs from its app's definition.
 func (c *serviceController) isOutdated(s *corev1.Service, spec core.RunSpec) bool {
-	// A handover that was undone leaves a selector that also matches the exported pods.
-	hasOwnSelector := s.Spec.Selector[translate.LabelFramework] == c.d.framework
-	return !c.d.isCurrent(s, spec) || !hasPorts(s, translate.PortsOfService(spec)) || !hasOwnSelector
+	return !c.d.isCurrent(s, spec) || !hasPorts(s, translate.PortsOfService(spec))
 }
 
 // canUpdate reports whether a Service belongs to an app and can be changed to match the app's definition. Kubernetes
@@ -290,8 +281,8 @@ func (d *Driver) Services() (map[core.PathID]inspect.Service, error) {
 	return nil, errors.New("the Services have not been listed yet")
 }
 
-// DeleteObject deletes an object. It succeeds if the object is already gone or has been replaced.
-func DeleteObject(ctx context.Context, o metav1.Object, remove func(context.Context, string, metav1.DeleteOptions) error) error {
+// deleteObject deletes an object. It succeeds if the object is already gone or has been replaced.
+func deleteObject(ctx context.Context, o metav1.Object, remove func(context.Context, string, metav1.DeleteOptions) error) error {
 	err := remove(ctx, o.GetName(), metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: new(o.GetUID())}})
 	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {
 		return nil

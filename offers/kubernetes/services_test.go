@@ -110,7 +110,7 @@ func TestFailingServiceWritesAreLimited(t *testing.T) {
 	config.RouteDefinition = func(spec core.RunSpec) core.RunSpec { return spec }
 	config.Specs = func() iter.Seq[core.RunSpec] { return slices.Values(specs) }
 	d := New(*config, nil)
-	restConfig, err := config.RESTConfig()
+	restConfig, err := config.restConfig()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -221,7 +221,7 @@ func (c *sliceController) sync(ctx context.Context, service string) error {
 	}
 
 	for _, unwanted := range existing {
-		send(func(ctx context.Context) error { return DeleteObject(ctx, unwanted, api.Delete) })
+		send(func(ctx context.Context) error { return deleteObject(ctx, unwanted, api.Delete) })
 	}
 
 	err := writes.Wait()

@@ -150,7 +150,7 @@ func taskStatus(p *corev1.Pod, c *corev1.Container) offers.StatusUpdate {
 				"For details, run: kubectl -n %s describe pod %s", p.Namespace, p.Name)
 		}
 		return u
-	case IsTerminated(p):
+	case isTerminated(p):
 		return neverStartedStatus(p)
 	case s.State.Running != nil:
 		if u, ok := killingStatus(p); ok {
@@ -242,7 +242,7 @@ func describeNotReady(p *corev1.Pod) string {
 // describeExitedSidecar describes an added container that has terminated while its pod should still run, or returns "".
 func describeExitedSidecar(p *corev1.Pod) string {
 	_, isStopping := stopStatus(p)
-	if isStopping || IsTerminated(p) {
+	if isStopping || isTerminated(p) {
 		return ""
 	}
 
@@ -367,7 +367,7 @@ func hasOnlySidecarsLeft(p *corev1.Pod) bool {
 		alive = alive || s.State.Running != nil
 	}
 
-	return alive && !IsTerminated(p) && p.DeletionTimestamp == nil
+	return alive && !isTerminated(p) && p.DeletionTimestamp == nil
 }
 
 // waitingError returns the reason why the task containers cannot start, or "". It ignores injected sidecars, but

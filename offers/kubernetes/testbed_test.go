@@ -43,7 +43,7 @@ func realAPI(t *testing.T) *clientset {
 	}
 	c := DefaultConfig()
 	c.Kubeconfig = os.Getenv("KUBECONFIG")
-	rest, err := c.RESTConfig()
+	rest, err := c.restConfig()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -160,7 +160,7 @@ func (l *podScenario) isComplete(w *updateRecorder) bool {
 		return false
 	case w.last.DeletionTimestamp != nil:
 		return len(w.last.Finalizers) > 0
-	case IsTerminated(w.last):
+	case isTerminated(w.last):
 		return l.then == nil
 	}
 	return l.then == nil && l.sawAllUpdates(w) && w.timeoutUpdate() == l.late && strings.Contains(w.message, l.message) &&

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
@@ -68,8 +67,7 @@ func (d *Driver) startInformers(wg *sync.WaitGroup) {
 	d.watchNodePorts(wg)
 
 	if cache.WaitForCacheSync(d.ctx.Done(), w.synced...) {
-		services.publishHandovers(services.listServices(), time.Now()) // before any pod is created or claim is deleted
-		d.enqueue(d.onConnected)                                       // queued after all events of the initial lists
+		d.enqueue(d.onConnected) // queued after all events of the initial lists
 		wg.Go(func() { services.run(d.ctx) })
 		wg.Go(func() { d.previewWaiting(d.ctx) })
 		d.objects.reconcileLoop(d.ctx)

@@ -325,10 +325,6 @@ func (w *writer) isAbsent(name string) bool {
 // the existing pod. Pod names are derived from task IDs, so that pod must come from an earlier attempt at the same
 // launch.
 func (w *writer) postPod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error) {
-	if err := w.d.checkNotHandedOver(p); err != nil {
-		return nil, err
-	}
-
 	err := w.d.writeAsLeader(ctx, func(ctx context.Context) error { return w.d.objects.setOwner(ctx, p) })
 	if err != nil {
 		return nil, err

@@ -22,7 +22,7 @@ func TestLookupDeletesNothing(t *testing.T) {
 		}
 	})
 	d := New(*c, nil)
-	to, err := c.RESTConfig()
+	to, err := c.restConfig()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestFormerLeaderChangesNoClaim(t *testing.T) {
 	c.VolumeRetention = time.Hour
 	c.Extend = func(context.Context) (time.Time, error) { return time.Now(), nil }
 	d := New(*c, nil)
-	restConfig, err := c.RESTConfig()
+	restConfig, err := c.restConfig()
 	if err != nil {
 		t.Fatal(err)
 	}

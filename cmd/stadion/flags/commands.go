@@ -89,7 +89,7 @@ var Revert = define(func(s *Settings) Command {
 // translated to pods.
 var ExportKubernetes = define(func(s *Settings) Command {
 	return Command{Name: "export kubernetes", Operand: "[ID]",
-		Summary: "Export manifests that run apps without Stadion, or hand the apps over",
+		Summary: "Export manifests that run apps without Stadion",
 		Groups: []Group{
 			{Name: "Export", Flags: []Flag{
 				StringVar(&s.Export.Directory, "output_dir", "",
@@ -100,12 +100,6 @@ var ExportKubernetes = define(func(s *Settings) Command {
 				ListVar(&s.Export.IngressClasses, "ingress_classes", "",
 					"Ingress classes of load balancer groups, as comma-separated GROUP=CLASS pairs "+
 						"(default: the name of the group)")}},
-			{Name: "Handover", Flags: []Flag{
-				BoolVar(&s.Export.IsHandover, "hand_over", false,
-					"Apply the manifests, move the traffic, and delete the apps from Stadion"),
-				StringVar(&s.Export.Kubeconfig, "kubeconfig", "", "Kubeconfig file with which the manifests are applied"),
-				DurationVar(&s.Export.HandoverTimeout, "hand_over_timeout", "10m",
-					"Time that the pods of an app may take to become ready").atLeastOneSecond()}},
 			secretAccessFlags(s),
 			translationFlags(s),
 		}}

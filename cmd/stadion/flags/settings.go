@@ -81,9 +81,6 @@ type ExportSettings struct {
 	NamespacePerGroup bool
 	HasSecretValues   bool
 	IngressClasses    []string // each element is GROUP=CLASS
-	IsHandover        bool
-	HandoverTimeout   time.Duration
-	Kubeconfig        string // unlike Settings.Kubeconfig, it enables no provider of secrets
 }
 
 // MigrationSettings holds the flags of the commands that import a Marathon, or rehearse or revert its takeover.

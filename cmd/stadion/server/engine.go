@@ -85,8 +85,6 @@ type Leadership struct {
 	Revisions func() iter.Seq2[core.RunSpec, uint64]
 	// IsUnknownApp reports whether the state has neither a definition of an app or pod nor a record of its removal.
 	IsUnknownApp func(core.PathID) bool
-	// HasDefinition reports whether the job exists or, if the job is empty, whether the app or pod exists.
-	HasDefinition func(id core.PathID, job core.JobKey) bool
 	// MesosEndpoints returns the endpoints of the instances of an app or pod that run on Mesos.
 	MesosEndpoints func(core.PathID) []offers.Endpoint
 	// RouteDefinition returns the definition that governs the Service of an app or pod, given its current definition.
@@ -172,17 +170,16 @@ func (t *term) connectEngines() map[core.Engine]loop.Caller {
 // leadershipFor returns the access to the term that the driver of an engine gets.
 func (t *term) leadershipFor(engine core.Engine) Leadership {
 	return Leadership{
-		Log:           t.log.Named(engine.String()),
-		Address:       t.address,
-		Gate:          t.gates[engine],
-		Extend:        t.lease.Extend,
-		Specs:         func() iter.Seq[core.RunSpec] { return t.loop.Snapshot().SpecsBelow(core.Root) },
-		Waiting:       func() iter.Seq2[core.RunSpec, []*core.Instance] { return t.specsWithoutCapacity(engine) },
-		Revisions:     func() iter.Seq2[core.RunSpec, uint64] { return t.loop.Snapshot().SpecRevisions(core.Root) },
-		Scope:         t.scopeOf,
-		HasDefinition: t.hasDefinition,
-		IsUnknownApp:  t.isUnknownApp,
-		Jobs:          t.jobKeys,
+		Log:          t.log.Named(engine.String()),
+		Address:      t.address,
+		Gate:         t.gates[engine],
+		Extend:       t.lease.Extend,
+		Specs:        func() iter.Seq[core.RunSpec] { return t.loop.Snapshot().SpecsBelow(core.Root) },
+		Waiting:      func() iter.Seq2[core.RunSpec, []*core.Instance] { return t.specsWithoutCapacity(engine) },
+		Revisions:    func() iter.Seq2[core.RunSpec, uint64] { return t.loop.Snapshot().SpecRevisions(core.Root) },
+		Scope:        t.scopeOf,
+		IsUnknownApp: t.isUnknownApp,
+		Jobs:         t.jobKeys,
 		MesosEndpoints: func(id core.PathID) []offers.Endpoint {
 			return observed.Endpoints(&t.loop.Snapshot().View, id, core.Mesos)
 		},
@@ -230,16 +227,6 @@ func (t *term) scopeOf(id core.InstanceID, spec core.RunSpec) *offers.Scope {
 		scope.AddPeer(offers.Peer{Placed: offers.Placed{Instance: i.ID, Version: i.Version, Agent: i.Agent}, Config: configs[i.Version]})
 	}
 	return scope
-}
-
-// hasDefinition implements Leadership.HasDefinition.
-func (t *term) hasDefinition(id core.PathID, job core.JobKey) bool {
-	if job != "" {
-		_, exists := t.loop.Snapshot().Job(job)
-		return exists
-	}
-	_, exists := t.loop.Snapshot().Spec(id)
-	return exists
 }
 
 // isUnknownApp implements Leadership.IsUnknownApp.

@@ -52,10 +52,9 @@ type result struct {
 	hasList    bool
 	eventID    string // the event ID returned with the app list
 	cluster    *routing.Cluster
-	clusterIPs map[core.PathID][]netip.Addr      // nil if the Services were not read
-	handedOver map[core.PathID]*routing.AppState // set together with clusterIPs
-	handBack   handBack                          // updated only by a listing
-	needsList  bool                              // the requested apps were not read, and a listing must follow
+	clusterIPs map[core.PathID][]netip.Addr // nil if the Services were not read
+	handBack   handBack                     // updated only by a listing
+	needsList  bool                         // the requested apps were not read, and a listing must follow
 	err        error
 }
 
@@ -63,7 +62,6 @@ type result struct {
 type fetcher struct {
 	client     *client.Client
 	lookupHost func(context.Context, string) ([]netip.Addr, error)
-	inCluster  bool
 	canBatch   bool                              // see readState.canBatch
 	startedAt  position                          // the last event before the read
 	known      map[core.PathID]*routing.AppState // previous app states, used as a cache of old definitions
@@ -100,13 +98,8 @@ func (f *fetcher) fetch(ctx context.Context, r request) {
 	if r.hasCluster {
 		f.err = cmp.Or(f.err, f.fetchCluster(ctx))
 	}
-	isStadion := f.eventID != "" // Only Stadion sends event IDs.
-	if r.hasServices || (r.hasCluster && isStadion) {
-		err := f.fetchServices(ctx)
-		// Outside the cluster, an outage of Kubernetes must not delay the updates of the apps on Mesos.
-		if f.inCluster {
-			f.err = cmp.Or(f.err, err)
-		}
+	if r.hasServices {
+		f.err = cmp.Or(f.err, f.fetchServices(ctx))
 	}
 }
 
@@ -330,28 +323,27 @@ func (f *fetcher) fetchServices(ctx context.Context) error {
 			ID         core.PathID
 			ClusterIPs []string
 		}
-		Handovers []handover
-		Nodes     []string
 	}
 	if err := f.client.Get(ctx, "/v2/services", &body); err != nil && !isAbsent(err) {
 		return fmt.Errorf("list Services: %w", err)
 	}
 
 	f.clusterIPs = make(map[core.PathID][]netip.Addr)
-	if f.inCluster {
-		for _, service := range body.Services {
-			f.clusterIPs[service.ID] = parseAddrs(service.ClusterIPs)
-		}
-	}
-
-	f.handedOver = make(map[core.PathID]*routing.AppState)
-	for n := range body.Handovers {
-		state := newHandedOverState(&body.Handovers[n], body.Nodes, f.inCluster)
-		if state != nil {
-			f.handedOver[state.ID] = state
-		}
+	for _, service := range body.Services {
+		f.clusterIPs[service.ID] = parseAddrs(service.ClusterIPs)
 	}
 	return nil
+}
+
+// parseAddrs returns the valid IP addresses in a list.
+func parseAddrs(list []string) (addrs []netip.Addr) {
+	for _, text := range list {
+		addr, err := netip.ParseAddr(text)
+		if err == nil {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
 }
 
 // isAbsent reports whether err means that the resource is missing, forbidden or not implemented. Retrying would not

@@ -122,7 +122,7 @@ func (w *Watcher) schedulePolls(now time.Time) {
 		return
 	}
 
-	if (w.config.InCluster || r.position != position{}) && isDue(&r.servicesAt, now, w.intervals.services) {
+	if w.config.InCluster && isDue(&r.servicesAt, now, w.intervals.services) {
 		r.pending.hasServices = true
 	}
 
@@ -179,7 +179,6 @@ func (w *Watcher) startRead(ctx context.Context) (batchAt time.Time) {
 	f := &fetcher{
 		client:     w.config.Client,
 		lookupHost: w.config.LookupHost,
-		inCluster:  w.config.InCluster,
 		canBatch:   r.canBatch,
 		startedAt:  r.position,
 		known:      make(map[core.PathID]*routing.AppState),
@@ -252,7 +251,6 @@ func (w *Watcher) finishRead(ctx context.Context, req request, res *result) {
 		w.setCluster(*res.cluster)
 	}
 	if res.clusterIPs != nil {
-		w.setHandedOver(res.handedOver)
 		w.setClusterIPs(res)
 	}
 	if res.needsList {
@@ -331,7 +329,7 @@ func (w *Watcher) retryRead(req request, res *result) {
 func (w *Watcher) setClusterIPs(res *result) {
 	w.clusterIPs = res.clusterIPs
 	for state := range w.builder.Apps() {
-		if ips := w.clusterIPs[state.ID]; !state.IsHandedOver && !slices.Equal(ips, state.ClusterIPs) {
+		if ips := w.clusterIPs[state.ID]; !slices.Equal(ips, state.ClusterIPs) {
 			state = state.Clone()
 			state.ClusterIPs = ips
 			w.setApp(state)
@@ -343,7 +341,7 @@ func (w *Watcher) setClusterIPs(res *result) {
 func (w *Watcher) applyList(ctx context.Context, res *result, replay []taskEvent) {
 	w.handBack = res.handBack
 	previous := slices.DeleteFunc(slices.Collect(w.builder.Apps()), func(s *routing.AppState) bool {
-		return w.handedOver[s.ID] != nil || w.handBack.held[s.ID]
+		return w.handBack.held[s.ID]
 	})
 	for n, state := range previous {
 		if state.HasVerdicts && !w.handBack.since.IsZero() { // Marathon is expected to omit Stadion's tasks.

@@ -56,11 +56,7 @@ func (w *Watcher) loadState() {
 
 	w.setCluster(saved.Cluster)
 	w.clusterIPs = make(map[core.PathID][]netip.Addr)
-	w.handedOver = make(map[core.PathID]*routing.AppState)
 	for _, state := range saved.Apps {
-		if state.IsHandedOver {
-			w.handedOver[state.ID] = state
-		}
 		w.setApp(state)
 		w.clusterIPs[state.ID] = state.ClusterIPs
 	}

@@ -1,7 +1,6 @@
 package watch
 
 import (
-	"cmp"
 	"context"
 	"math/rand/v2"
 	"net"
@@ -137,8 +136,7 @@ type Watcher struct {
 	table      *routing.Table // the last table that was built
 	cluster    routing.Cluster
 	clusterIPs map[core.PathID][]netip.Addr
-	handedOver map[core.PathID]*routing.AppState // the apps whose traffic goes to plain Kubernetes
-	terminated recentSet                         // IDs of the tasks that have recently terminated
+	terminated recentSet // IDs of the tasks that have recently terminated
 	status     Status
 	readError  error
 	streamErr  error
@@ -301,12 +299,12 @@ func (w *Watcher) shouldPublishTable(isNew bool, now time.Time) bool {
 }
 
 func (w *Watcher) setApp(state *routing.AppState) {
-	w.builder.SetApp(cmp.Or(w.handedOver[state.ID], state))
+	w.builder.SetApp(state)
 	w.isChanged = true
 }
 
 func (w *Watcher) removeApp(id core.PathID) {
-	if w.builder.App(id) != nil && w.handedOver[id] == nil && !w.handBack.held[id] {
+	if w.builder.App(id) != nil && !w.handBack.held[id] {
 		w.builder.RemoveApp(id)
 		w.isChanged = true
 	}

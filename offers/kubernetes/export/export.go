@@ -18,7 +18,6 @@ import (
 
 	"stadion/core"
 	"stadion/offers"
-	"stadion/offers/inspect"
 	"stadion/offers/kubernetes"
 	"stadion/offers/kubernetes/translate"
 )
@@ -47,8 +46,6 @@ type Settings struct {
 	Framework      string            // the framework name in DNS names; empty means "marathon"
 	// Others lists the definitions that are not exported. They keep their names, and they may call the exported apps.
 	Others []Item
-	// HandedOver lists the earlier handovers, whose names the DNS rules must keep.
-	HandedOver []inspect.Handover
 	// ReadSecret returns the value of a secret. If it is nil, the exported Secrets have no values.
 	ReadSecret func(offers.SecretSource) ([]byte, error)
 	// NamespacePerGroup puts each stateless app into a namespace that is named after its top-level group.
@@ -65,7 +62,7 @@ type Settings struct {
 //
 // The second result lists the definitions that have no manifest, because they cannot run on Kubernetes.
 func ToYAML(c *translate.Options, specs []Item, options *Settings) ([]byte, []core.PathID, error) {
-	e, err := newExport(c, specs, options, nil)
+	e, err := newExport(c, specs, options)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -88,7 +85,7 @@ type export struct {
 	manifests []*manifest
 	others    []*manifest          // the definitions that are not exported; only their names and Services are set
 	callees   map[string]*manifest // by DNS name
-	// allMentions holds the DNS names in all definitions, including those that were handed over.
+	// allMentions holds the DNS names in all definitions.
 	allMentions []mention
 }
 
@@ -102,8 +99,7 @@ type manifest struct {
 	namespace string
 	// serviceName is the name of the app's Service, whether or not it needs one.
 	serviceName string
-	mentions    []mention     // the DNS names in the definition
-	kept        []keptVolumes // the existing volumes that the workloads mount; empty if they get new volumes
+	mentions    []mention // the DNS names in the definition
 	isExported  bool
 
 	objects     []any // empty if the definition cannot run on Kubernetes
@@ -112,16 +108,14 @@ type manifest struct {
 	hasService  bool
 	secretKeys  map[string]offers.SecretSource // the content of the exported Secret
 	notExported []string                       // features without a Kubernetes equivalent
-	obstacles   []string                       // the entries of notExported that prevent a handover
 }
 
-// newExport builds the manifests. The kept argument holds the existing volumes of the apps and pods that keep them.
-func newExport(c *translate.Options, specs []Item, options *Settings, kept map[core.PathID][]keptVolumes) (*export, error) {
+// newExport builds the manifests.
+func newExport(c *translate.Options, specs []Item, options *Settings) (*export, error) {
 	e := &export{Options: c, Settings: *cmp.Or(options, &Settings{})}
 	for _, s := range specs {
 		m := e.newManifest(s)
 		m.isExported = true
-		m.kept = kept[s.Spec.SpecID()]
 		e.manifests = append(e.manifests, m)
 	}
 	for _, s := range e.Others {
@@ -172,11 +166,6 @@ func (e *export) all() []*manifest {
 // different groups never use the same name.
 func (e *export) assignNames() {
 	users := make(map[string]int)
-	for _, h := range e.HandedOver {
-		if !slices.ContainsFunc(e.manifests, func(m *manifest) bool { return m.spec.SpecID() == h.ID }) {
-			users[translate.ReadableName(h.ID)]++
-		}
-	}
 
 	var apps []*manifest
 	var specs []core.RunSpec
@@ -217,12 +206,6 @@ func (e *export) missing() (ids []core.PathID) {
 		}
 	}
 	return ids
-}
-
-// reportObstacle is like reportNotExported, for a feature whose loss would break the app or its callers.
-func (m *manifest) reportObstacle(format string, args ...any) {
-	m.reportNotExported(format, args...)
-	m.obstacles = append(m.obstacles, fmt.Sprintf(format, args...))
 }
 
 // reportNotExported adds a feature to m.notExported, unless the list already contains it.
@@ -331,18 +314,13 @@ func (m *manifest) build() error {
 
 // buildApp creates the workloads of an app or pod, and the objects that refer to them.
 func (m *manifest) buildApp(op *offers.Operation) {
-	var scaler any
-	if len(m.kept) > 0 {
-		m.objects = m.statefulSetsWithKeptVolumes(op)
-	} else {
-		claims := m.extractClaims(op, m.template)
-		scaler = m.autoscaler(len(claims) > 0)
-		replicas := new(int32(m.spec.InstanceCount()))
-		if scaler != nil {
-			replicas = nil // a fixed count would reset the autoscaler's scaling on every apply
-		}
-		m.objects = []any{m.workload(replicas, *m.template, claims)}
+	claims := m.extractClaims(op, m.template)
+	scaler := m.autoscaler(len(claims) > 0)
+	replicas := new(int32(m.spec.InstanceCount()))
+	if scaler != nil {
+		replicas = nil // a fixed count would reset the autoscaler's scaling on every apply
 	}
+	m.objects = []any{m.workload(replicas, *m.template, claims)}
 
 	m.ports = m.exportedPorts()
 	ingresses := m.ingresses(&m.template.Spec, &m.ports)

@@ -168,7 +168,7 @@ func (m *manifest) reportConditionalFields(t *corev1.PodTemplateSpec) {
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
 		_, isCopied := t.Annotations[key]
 		if key == core.LabelBoundTo {
-			m.reportObstacle("labels.%s: the variables STADION_BOUND_* are not set, and the pods do not restart with %s; "+
+			m.reportNotExported("labels.%s: the variables STADION_BOUND_* are not set, and the pods do not restart with %s; "+
 				"connect to its Service instead", key, labels[key])
 		} else if !isCopied && !slices.Contains(exportedLabels, key) {
 			m.reportNotExported("labels.%s", key)

@@ -57,7 +57,7 @@ func (m *manifest) cronJob() *batchv1.CronJob {
 func (m *manifest) setSchedule(out *batchv1.CronJobSpec) {
 	s := m.job.Schedule
 	if len(m.job.Parents) > 0 {
-		m.reportObstacle("parents: a CronJob cannot start after another job, so it is suspended")
+		m.reportNotExported("parents: a CronJob cannot start after another job, so it is suspended")
 	}
 	if s == nil {
 		return
@@ -65,7 +65,7 @@ func (m *manifest) setSchedule(out *batchv1.CronJobSpec) {
 
 	schedule, zone, err := toCronSchedule(s, time.Now())
 	if err != nil {
-		m.reportObstacle("the schedule %s: %v, so the CronJob is suspended", cmp.Or(s.Cron, s.Interval), err)
+		m.reportNotExported("the schedule %s: %v, so the CronJob is suspended", cmp.Or(s.Cron, s.Interval), err)
 		return
 	}
 	if interval, isInterval := s.Calendar.(*calendar.Interval); isInterval && interval.Start.Second() != 0 {
@@ -102,7 +102,7 @@ func (m *manifest) reportJobFields() {
 		m.reportNotExported("highPriority: use a PriorityClass")
 	}
 	if task.Async {
-		m.reportObstacle("async: Kubernetes takes the result from the exit code")
+		m.reportNotExported("async: Kubernetes takes the result from the exit code")
 	}
 }
 

@@ -22,34 +22,21 @@ const (
 	namespaceFile = "group.namespace.yaml"
 )
 
-// ToDirectory is like Export, but writes a directory for Kustomize. Each top-level group gets a subdirectory with
+// ToDirectory is like ToYAML, but writes a directory for Kustomize. Each top-level group gets a subdirectory with
 // one file for each app, pod and job. The files of earlier exports stay and remain listed, so that a directory can be
 // filled one group at a time. All objects name their namespace.
 func ToDirectory(c *translate.Options, dir string, specs []Item, options *Settings) (missing []core.PathID, err error) {
-	e, err := newExport(c, specs, options, nil)
+	e, err := newExport(c, specs, options)
 	if err != nil {
 		return nil, err
 	}
 
 	for _, m := range e.manifests {
-		if m.isHandedOver() { // A restored backup has brought the definition back, and the file describes what runs.
-			continue
-		}
 		if err := m.writeFile(dir); err != nil {
 			return nil, err
 		}
 	}
 	return e.missing(), e.writeDNSFile(dir)
-}
-
-// isHandedOver reports whether the definition already runs on plain Kubernetes.
-func (m *manifest) isHandedOver() bool {
-	for _, h := range m.HandedOver {
-		if h.ID == m.spec.SpecID() && (h.Job != "") == (m.job != nil) {
-			return true
-		}
-	}
-	return false
 }
 
 // group returns the name of the definition's top-level group, or "" if it is in no group.
@@ -115,16 +102,6 @@ func (m *manifest) fileName() string {
 		return m.name + ".app.yaml"
 	}
 	return m.name + ".yaml"
-}
-
-// removeFile undoes writeFile.
-func (m *manifest) removeFile(root string) error {
-	dir := filepath.Join(root, m.group())
-	err := os.Remove(filepath.Join(dir, m.fileName()))
-	if err != nil {
-		return err
-	}
-	return updateKustomization(dir)
 }
 
 // writeDNSFile writes the DNS rules and lists them in the kustomization.

@@ -18,7 +18,6 @@ import (
 	"stadion/core"
 	"stadion/core/discovery"
 	"stadion/offers"
-	"stadion/offers/kubernetes"
 	"stadion/offers/kubernetes/translate"
 )
 
@@ -104,7 +103,7 @@ func (m *manifest) srvRecords(spellings ...string) map[string][]int32 {
 	records := make(map[string][]int32)
 	declared := offers.DeclaredPorts(m.spec)
 	for _, p := range firstPortPerTarget(m.ports) {
-		index, _ := kubernetes.PortIndex(p.TargetPort.StrVal)
+		index, _ := portIndex(p.TargetPort.StrVal)
 		for _, label := range spellings {
 			name := fmt.Sprintf("_%s._%s.%s.mesos", label, strings.ToLower(string(*p.Protocol)), m.frameworkDomain())
 			records[name] = append(records[name], *p.Port)
@@ -114,6 +113,13 @@ func (m *manifest) srvRecords(spellings ...string) map[string][]int32 {
 		}
 	}
 	return records
+}
+
+// portIndex returns the index in a name from translate.PortName. It reports false if the name does not have that form.
+func portIndex(name string) (int, bool) {
+	var index uint16
+	_, err := fmt.Sscanf(name, "port%d", &index)
+	return int(index), err == nil
 }
 
 // firstPortPerTarget returns the first port of a Service for each port of the definition and each protocol.
@@ -132,10 +138,6 @@ func firstPortPerTarget(ports servicePortList) (first servicePortList) {
 // them gets it.
 func (e *export) indexCallees() {
 	e.callees = make(map[string]*manifest)
-	for _, h := range e.HandedOver {
-		e.allMentions = append(e.allMentions, findMentions(strings.Join(h.Calls, " "))...)
-	}
-
 	for _, m := range e.all() {
 		e.allMentions = append(e.allMentions, m.mentions...)
 		if m.job != nil {
@@ -180,7 +182,7 @@ func (m *manifest) exportedPorts() servicePortList {
 	hostPorts := core.HostPorts(m.spec)
 	for i := range m.template.Spec.Containers {
 		for _, p := range m.template.Spec.Containers[i].Ports {
-			index, isDeclared := kubernetes.PortIndex(p.Name)
+			index, isDeclared := portIndex(p.Name)
 			if !isDeclared || index >= len(declared) {
 				continue
 			}
@@ -207,15 +209,9 @@ func (m *manifest) exportedPorts() servicePortList {
 	return ports
 }
 
-// serviceSelector returns the selector of the exported Service. It also matches the pods that Stadion runs for the app,
-// so the Service never loses its endpoints during a handover or after a failed one.
-func (m *manifest) serviceSelector() map[string]string {
-	return map[string]string{translate.LabelApp: translate.ShortHash(string(m.spec.SpecID()))}
-}
-
 // service returns the Service of an app or pod.
 func (m *manifest) service() *applycorev1.ServiceApplyConfiguration {
-	s := applycorev1.ServiceSpec().WithSelector(m.serviceSelector()).WithPorts(m.ports...)
+	s := applycorev1.ServiceSpec().WithSelector(m.selector().MatchLabels).WithPorts(m.ports...)
 	if translate.IsHeadless(m.spec) {
 		s.WithClusterIP(corev1.ClusterIPNone)
 	}
@@ -254,7 +250,7 @@ func (m *manifest) reportOwnNames() {
 	}
 }
 
-// reportCalledNames lists the names in a definition that do not lead to an exported or handed-over app.
+// reportCalledNames lists the names in a definition that do not lead to an exported app.
 func (m *manifest) reportCalledNames() {
 	for _, called := range m.mentions {
 		isKept := slices.ContainsFunc(m.manifests, func(o *manifest) bool {
@@ -263,7 +259,7 @@ func (m *manifest) reportCalledNames() {
 			}
 			return o.hasService && m.callees[called.name] == o
 		})
-		if isKept || m.wasHandedOver(called.name) {
+		if isKept {
 			continue
 		}
 
@@ -293,21 +289,6 @@ func (m *manifest) reportShortNames() {
 				callee.serviceName, callee.namespace)
 		}
 	}
-}
-
-// matchLine finds the patterns in the result of dnsRules.
-var matchLine = regexp.MustCompile(`(?m)^ +match (\S+)$`)
-
-// wasHandedOver reports whether the DNS rules of an earlier handover have a name.
-func (e *export) wasHandedOver(name string) bool {
-	for _, h := range e.HandedOver {
-		for _, line := range matchLine.FindAllStringSubmatch(h.DNSRules, -1) {
-			if isMatch, _ := regexp.MatchString(line[1], name+"."); isMatch {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // dnsRules returns the CoreDNS directives that make the names of an app aliases of its Service. All names consist of
@@ -361,9 +342,6 @@ func (e *export) dnsConfigMap() *corev1.ConfigMap {
 		if m.hasService || m.hasManagedService() {
 			rules[m.spec.SpecID()] = m.dnsRules()
 		}
-	}
-	for _, h := range e.HandedOver {
-		rules[h.ID] = h.DNSRules
 	}
 
 	var block strings.Builder

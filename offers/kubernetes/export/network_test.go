@@ -1,10 +1,10 @@
 package export
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
-	"stadion/offers/inspect"
 	"stadion/offers/kubernetes/spectest"
 	"stadion/offers/kubernetes/translate"
 )
@@ -19,7 +19,7 @@ func exportOne(t *testing.T, fields string, options *Settings) (*manifest, strin
 		fields += `,"upgradeStrategy":{"minimumHealthCapacity":1,"maximumOverCapacity":1}`
 	}
 	specs := []Item{{Spec: spectest.ParseWithDefaults(t, []byte(`{"id":"/app","cmd":"serve",`+fields+`}`))}}
-	e, err := newExport(testConfig(), specs, options, nil)
+	e, err := newExport(testConfig(), specs, options)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,8 +30,7 @@ func exportOne(t *testing.T, fields string, options *Settings) (*manifest, strin
 	return e.manifests[0], oneLine(string(out))
 }
 
-// An exported pod leaves the node's network. A handover stops the old pods first if the new pods would
-// compete with them for a node's ports or files.
+// An exported pod leaves the node's network.
 func TestExportedUseOfNode(t *testing.T) {
 	const (
 		bridge    = `"networks":[{"mode":"container/bridge"}],`
@@ -49,21 +48,17 @@ func TestExportedUseOfNode(t *testing.T) {
 	}
 	for _, c := range []struct {
 		fields, want, unwanted string
-		stopsFirst             bool
 	}{
-		{bridge + container("", mapping("81")), "not opened on the node", "hostPort: 8", false},
-		{bridge + container(parameter("net", "host"), mapping("0")), "host networking", "hostPort: 8", false},
-		{bridge + container(parameter("publish", "82:80"), ""), "the host port 82", "hostPort: 8", false},
-		{noOverlap + container("", mount("RW")), "hostPath", "hostNetwork", true},
-		{noOverlap + container("", mount("RO")), "hostPath", "hostNetwork", false},
-		{container("", mount("RW")), "hostPath", "hostNetwork", false},
+		{bridge + container("", mapping("81")), "not opened on the node", "hostPort: 8"},
+		{bridge + container(parameter("net", "host"), mapping("0")), "host networking", "hostPort: 8"},
+		{bridge + container(parameter("publish", "82:80"), ""), "the host port 82", "hostPort: 8"},
+		{noOverlap + container("", mount("RW")), "hostPath", "hostNetwork"},
+		{noOverlap + container("", mount("RO")), "hostPath", "hostNetwork"},
+		{container("", mount("RW")), "hostPath", "hostNetwork"},
 	} {
-		m, text := exportOne(t, c.fields, nil)
+		_, text := exportOne(t, c.fields, nil)
 		if !strings.Contains(text, c.want) || strings.Contains(text, c.unwanted) {
 			t.Errorf("the export of %s is\n%s\nwant it to contain %q and not %q", c.fields, text, c.want, c.unwanted)
-		}
-		if m.mustStopFirst() != c.stopsFirst {
-			t.Errorf("mustStopFirst() for %s = %t, want %t", c.fields, !c.stopsFirst, c.stopsFirst)
 		}
 	}
 }
@@ -80,12 +75,10 @@ func TestExportKeepsOverriddenVariables(t *testing.T) {
 	}
 }
 
-// An app on the host's network may listen on a port that only its callers name, even after they have left Stadion.
-func TestExportOpensPortsOfHandedOverCallers(t *testing.T) {
-	caller, _ := exportOne(t, `"env":{"CACHE":"redis://app.marathon.mesos:6379/0"}`, nil)
-	record := (&handover{manifest: caller, member: &HandoverMember{}}).newRecord()
-	record.ID = "/caller"
-	options := &Settings{HandedOver: []inspect.Handover{{HandoverRecord: record}}}
+// An app on the host's network may listen on a port that only its callers name.
+func TestExportOpensPortsThatCallersName(t *testing.T) {
+	caller := spectest.ParseWithDefaults(t, []byte(`{"id":"/caller","cmd":"call","env":{"CACHE":"redis://app.marathon.mesos:6379/0"}}`))
+	options := &Settings{Others: []Item{{Spec: caller}}}
 	_, text := exportOne(t, `"portDefinitions":[{"port":0,"protocol":"tcp"}]`, options)
 	if !strings.Contains(text, "targetPort: 6379") {
 		t.Errorf("the export is\n%s\nwant a Service with the port 6379", text)
@@ -97,7 +90,7 @@ func TestDNSRulesAreSmall(t *testing.T) {
 	const maxConfigMapSize, apps = 1 << 20, 1500
 	spec := spectest.ParseWithDefaults(t, []byte(`{"id":"/production/payments/gateway","cmd":"serve",
 		"container":{"type":"DOCKER","docker":{"image":"app"}},"portDefinitions":[{"port":10000,"protocol":"tcp","name":"http"}]}`))
-	e, err := newExport(testConfig(), []Item{{Spec: spec}}, nil, nil)
+	e, err := newExport(testConfig(), []Item{{Spec: spec}}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -105,9 +98,14 @@ func TestDNSRulesAreSmall(t *testing.T) {
 	if apps*len(rules) > maxConfigMapSize {
 		t.Errorf("the rules of one app take %d bytes, want at most %d:\n%s", len(rules), maxConfigMapSize/apps, rules)
 	}
-	e.HandedOver = []inspect.Handover{{HandoverRecord: inspect.HandoverRecord{DNSRules: rules}}}
+
+	var patterns []string
+	for _, line := range regexp.MustCompile(`(?m)^ +match (\S+)$`).FindAllStringSubmatch(rules, -1) {
+		patterns = append(patterns, line[1])
+	}
+	anyRule := regexp.MustCompile("^(" + strings.Join(patterns, "|") + ")$")
 	for _, name := range append(e.manifests[0].taskNames(), "_http._gateway-payments-production._tcp.marathon.mesos") {
-		if !e.wasHandedOver(name) {
+		if !anyRule.MatchString(name + ".") {
 			t.Errorf("no rule matches %s:\n%s", name, rules)
 		}
 	}

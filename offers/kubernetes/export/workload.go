@@ -36,9 +36,6 @@ func (m *manifest) podTemplate(p *corev1.Pod) corev1.PodTemplateSpec {
 
 	p.Labels[translate.LabelAppName] = m.name
 	p.Labels[labelInstance] = m.name
-	if m.job == nil {
-		maps.Copy(p.Labels, m.serviceSelector())
-	}
 
 	s := &p.Spec
 	s.RestartPolicy = corev1.RestartPolicyAlways
@@ -139,9 +136,28 @@ func (m *manifest) extractClaims(op *offers.Operation, t *corev1.PodTemplateSpec
 		kubernetes.MountDataDirectory(&t.Spec, claim.Name)
 	}
 	if len(out) > 0 {
-		m.reportNotExported("persistent volume data: the volumes are new and empty; --hand_over keeps the existing claims")
+		m.reportNotExported("persistent volume data: the volumes are new and empty; copy the data before the app starts")
 	}
 	return out
+}
+
+// persistentResources returns the persistent volumes of a launch.
+func persistentResources(op *offers.Operation) (volumes []offers.Resource) {
+	add := func(list []offers.Resource) {
+		for _, r := range list {
+			if r.Disk != nil && r.Disk.PersistenceID != "" {
+				volumes = append(volumes, r)
+			}
+		}
+	}
+
+	for _, task := range op.Tasks() {
+		add(task.Resources)
+	}
+	if op.LaunchGroup != nil {
+		add(op.LaunchGroup.Executor.Resources)
+	}
+	return volumes
 }
 
 // workload returns the Deployment or StatefulSet of the spec.

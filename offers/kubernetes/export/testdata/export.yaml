@@ -31,7 +31,6 @@ spec:
         app.kubernetes.io/instance: shop-web-q3rry4j7k6b2r7j7
         app.kubernetes.io/name: shop-web-q3rry4j7k6b2r7j7
         app.kubernetes.io/part-of: shop
-        stadion.io/app: q3rry4j7k6b2r7j7
         team: shop
     spec:
       automountServiceAccountToken: false
@@ -187,7 +186,7 @@ spec:
     protocol: TCP
     targetPort: 9000
   selector:
-    stadion.io/app: q3rry4j7k6b2r7j7
+    app.kubernetes.io/instance: shop-web-q3rry4j7k6b2r7j7
 ---
 apiVersion: networking.k8s.io/v1
 kind: Ingress
@@ -304,7 +303,6 @@ spec:
       labels:
         app.kubernetes.io/instance: shop-web-gvmu737xnjbftivx
         app.kubernetes.io/name: shop-web-gvmu737xnjbftivx
-        stadion.io/app: gvmu737xnjbftivx
     spec:
       affinity:
         nodeAffinity:
@@ -453,7 +451,7 @@ spec:
     protocol: TCP
     targetPort: port0
   selector:
-    stadion.io/app: gvmu737xnjbftivx
+    app.kubernetes.io/instance: shop-web-gvmu737xnjbftivx
 ---
 apiVersion: networking.k8s.io/v1
 kind: Ingress
@@ -478,7 +476,7 @@ spec:
 # not exported: role: use a namespace with a ResourceQuota
 # not exported: host networking: each pod has its own IP address, and localhost is not the node
 # not exported: the Secret registry: it must exist in the namespace marathon
-# not exported: persistent volume data: the volumes are new and empty; --hand_over keeps the existing claims
+# not exported: persistent volume data: the volumes are new and empty; copy the data before the app starts
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -500,7 +498,6 @@ spec:
         app.kubernetes.io/instance: shop-db
         app.kubernetes.io/name: shop-db
         app.kubernetes.io/part-of: shop
-        stadion.io/app: f3j74u3qydaffrqf
     spec:
       automountServiceAccountToken: false
       containers:
@@ -637,7 +634,6 @@ spec:
         app.kubernetes.io/instance: shop-pod
         app.kubernetes.io/name: shop-pod
         app.kubernetes.io/part-of: shop
-        stadion.io/app: 5imt2dg4tfppw3tc
     spec:
       automountServiceAccountToken: false
       containers:
@@ -738,7 +734,7 @@ spec:
     protocol: TCP
     targetPort: port0
   selector:
-    stadion.io/app: 5imt2dg4tfppw3tc
+    app.kubernetes.io/instance: shop-pod
 ---
 apiVersion: v1
 data:

@@ -1,15 +1,10 @@
 package export
 
 import (
-	"errors"
 	"testing"
 	"time"
 
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-
 	"stadion/core"
-	"stadion/offers"
-	"stadion/offers/kubernetes"
 )
 
 // A CronJob starts at the same times as its job, or gets no schedule.
@@ -34,25 +29,6 @@ func TestExportedSchedules(t *testing.T) {
 		got, _, err := toCronSchedule(s, time.Now())
 		if got != want || (err != nil) != (want == "") {
 			t.Errorf("toCronSchedule(%+v) = %q, %v, want %q", timing, got, err, want)
-		}
-	}
-}
-
-// A command that was suspended for too long creates nothing, because Stadion may run the app again.
-func TestExpiredHandoverCreatesNothing(t *testing.T) {
-	h := &handover{guard: &guard{renewedAt: time.Now().Add(-kubernetes.GuardTimeout)}}
-	err := h.create(t.Context(), &unstructured.Unstructured{})
-	if !errors.Is(err, errGuardExpired) {
-		t.Errorf("create() = %v, want %v", err, errGuardExpired)
-	}
-}
-
-func TestPreparedSecretNeedsAllValues(t *testing.T) {
-	h := &handover{manifest: &manifest{secretKeys: map[string]offers.SecretSource{"token": {}}}}
-	for key, isComplete := range map[string]bool{"token": true, "other": false} {
-		err := h.checkPreparedSecret(&unstructured.Unstructured{Object: map[string]any{"data": map[string]any{key: "eA=="}}})
-		if (err == nil) != isComplete {
-			t.Errorf("checkPreparedSecret() with the key %s = %v, want success: %t", key, err, isComplete)
 		}
 	}
 }

@@ -50,7 +50,7 @@ func (f *fetcher) holdRoutes(ctx context.Context) {
 	maps.Copy(next.owners, f.handBack.owners)
 	var ids []core.PathID
 	for id, state := range f.known {
-		if state == nil || !state.HasVerdicts || state.IsHandedOver {
+		if state == nil || !state.HasVerdicts {
 			continue
 		}
 		next.since = cmp.Or(next.since, time.Now())
