@@ -21,8 +21,19 @@ const (
 	maxLoggedAgents = 1000
 	// burstMs is the time over which the reports of several gateways spread one second of errors.
 	burstMs = 1500
-	// recentPeriods is the number of periods that describe the present.
-	recentPeriods = 3
+	// minComparisonMs is the time that the periods must span to make a comparison.
+	minComparisonMs = 3000
+	// recentRequests is the number of requests that describe the present.
+	recentRequests = 20
+
+	// An idle stable version is credited with assumedSuccesses, because it has worked. Without other evidence, a candidate must
+	// then fail more than 70% of its requests to be worse.
+	assumedSuccesses = 4
+	// idleZ is the width of the confidence interval for an idle stable version. It is wide, because every period is compared with
+	// the same evidence, so an unlucky sample does not average out.
+	idleZ = 3
+	// exactSamples is the number of samples of a rate that has no uncertainty.
+	exactSamples = 1e9
 )
 
 // standardOfProof says when one error rate counts as higher than another.
@@ -35,16 +46,23 @@ type standardOfProof struct {
 var (
 	// clearly applies to all responses together.
 	clearly = standardOfProof{minErrors: 5, z: 2, margin: 0.02}
-	// The next two apply to the responses that remain after some have been excused. They are lower, because few responses may remain.
-	afterWarmUp  = standardOfProof{minErrors: 3, z: 1.9}
-	besidesBurst = standardOfProof{minErrors: 3, z: 1.6, margin: 0.005}
+	// The others apply to the responses that remain after some have been excused. They are lower, because few responses may remain.
+	afterWarmUp    = standardOfProof{minErrors: 3, z: 1.9}
+	besidesBurst   = standardOfProof{minErrors: 3, z: 1.6, margin: 0.005}
+	withoutSuccess = standardOfProof{minErrors: 2, z: 1.9}
 )
 
 // ResponseLog holds the recent responses of a release. The zero value is an empty log.
 type ResponseLog struct {
-	periods []period                  // oldest first; all but the last have responses of both versions
+	// IsStableIdle is set while the stable version keeps running, but the canary weight gives it no requests. The candidate is
+	// then compared with the stable version's latest requests.
+	IsStableIdle bool
+
+	periods []period                  // oldest first; all but the last have a rate for both versions
 	byAgent map[string]core.Responses // of the candidate, by agent ID
 	stable  core.Responses            // during the whole release, like byAgent
+
+	latestStable, latestCandidate core.LatestRequests
 }
 
 // period holds the responses that were reported within a short time. A shared outage affects both versions alike during that time.
@@ -52,20 +70,44 @@ type period struct {
 	startedAt         core.Timestamp
 	candidate, stable core.Responses
 	warm              core.Responses // the part of candidate that came from instances that had warmed up
+	// idleRate is the highest error rate that the latest evidence of an idle stable version allows. It is 0 if that version serves.
+	idleRate float64
+}
+
+// stableRate returns the rate with which the candidate is compared.
+func (p *period) stableRate() errorRate {
+	if p.idleRate > 0 {
+		return errorRate{fraction: p.idleRate, samples: exactSamples}
+	}
+	return rateOf(p.stable)
 }
 
 // AddStable records responses of the stable version that were reported at the given time.
 func (l *ResponseLog) AddStable(now core.Timestamp, r core.InstanceResponses) {
-	all := r.Cold.Plus(r.Warm)
 	p := l.periodAt(now)
-	p.stable = p.stable.Plus(all)
-	l.stable = l.stable.Plus(all)
+	p.stable = p.stable.Plus(r.Compared())
+	l.stable = l.stable.Plus(r.Compared())
+
+	// An idle version still finishes its slowest requests, which are not typical.
+	if r.Sent > 0 {
+		l.latestStable.Add(r.Judged(), core.BaselineRequests)
+	}
 }
 
 // AddCandidate records responses of a candidate's instance on an agent that were reported at the given time.
 func (l *ResponseLog) AddCandidate(now core.Timestamp, r core.InstanceResponses, agentID string) {
-	all := r.Cold.Plus(r.Warm)
+	l.latestCandidate.Add(r.All(), recentRequests)
+
 	p := l.periodAt(now)
+	if l.IsStableIdle {
+		p.idleRate = max(p.idleRate, l.idleRate(r.BeforeRelease))
+
+		// The stable version's evidence includes slow successes, for which the candidate has not had time yet. Its unfinished
+		// requests therefore count in its favor.
+		r.Warm.Succeeded += r.Judged().Count() - r.Judged().Total()
+	}
+
+	all := r.Compared()
 	p.candidate = p.candidate.Plus(all)
 	p.warm = p.warm.Plus(r.Warm)
 
@@ -77,6 +119,18 @@ func (l *ResponseLog) AddCandidate(now core.Timestamp, r core.InstanceResponses,
 	}
 }
 
+// idleRate returns the highest error rate that the latest requests of the stable version allow. It also uses the requests from
+// before the release, unless there are enough newer ones.
+func (l *ResponseLog) idleRate(beforeRelease core.Requests) float64 {
+	latest := l.latestStable.Sum()
+	if latest.Count() < core.BaselineRequests {
+		latest = latest.Plus(beforeRelease)
+	}
+
+	latest.Succeeded += assumedSuccesses
+	return rateOf(latest.Responses).wilsonBound(idleZ)
+}
+
 // periodAt returns the current period, and begins a new one if the last is over.
 func (l *ResponseLog) periodAt(now core.Timestamp) *period {
 	if n := len(l.periods); n > 0 {
@@ -86,7 +140,7 @@ func (l *ResponseLog) periodAt(now core.Timestamp) *period {
 		}
 
 		// A period without a comparison must not displace those that have one.
-		if last.candidate.Total() == 0 || last.stable.Total() == 0 {
+		if last.candidate.Total() == 0 || last.stableRate().samples == 0 {
 			l.periods = l.periods[:n-1]
 		}
 	}
@@ -105,20 +159,22 @@ func (p *period) isOver(now core.Timestamp) bool {
 	return now >= p.startedAt+periodMs
 }
 
-// HasComparison reports whether both versions have served together for long enough to be compared.
-func (l *ResponseLog) HasComparison() bool { return len(l.periods) > recentPeriods }
+// HasComparison reports whether the candidate has been compared with the stable version for several seconds.
+func (l *ResponseLog) HasComparison() bool {
+	n := len(l.periods)
+	return n > 2 && l.periods[n-1].startedAt >= l.periods[0].startedAt+minComparisonMs
+}
 
-// IsFailingMostRequests reports whether the candidate has failed most of its requests in the latest periods.
+// IsFailingMostRequests reports whether the candidate has clearly failed more than half of its latest requests. Unlike the
+// comparison, it includes the requests that clients have pinned.
 func (l *ResponseLog) IsFailingMostRequests() bool {
-	var recent core.Responses
-	for _, p := range l.periods[max(0, len(l.periods)-recentPeriods):] {
-		recent = recent.Plus(p.candidate)
-	}
-	return recent.HaveMostlyFailed()
+	latest := l.latestCandidate.Sum()
+	rate := rateOf(core.Responses{Failed: latest.Failed, Succeeded: latest.Count() - latest.Failed})
+	return rate.wilsonBound(-clearly.z) > 0.5
 }
 
 // IsCandidateWorse reports whether the candidate clearly and persistently fails more requests than the stable version. It returns
-// false if the two versions have not served at the same time. It also returns false if the difference can be explained by the
+// false if the stable version stopped before the candidate started. It also returns false if the difference can be explained by the
 // cold starts of the instances, by one burst of errors, or by one agent.
 func IsCandidateWorse(l *ResponseLog) bool {
 	all := func(p period) core.Responses { return p.candidate }
@@ -127,6 +183,13 @@ func IsCandidateWorse(l *ResponseLog) bool {
 	}
 
 	warm := func(p period) core.Responses { return p.warm }
+
+	// A burst interrupts a version that works. Errors from the very start can only be excused as a cold start.
+	hasSucceeded := slices.ContainsFunc(l.periods, func(p period) bool { return p.candidate.Succeeded > 0 })
+	if l.HasComparison() && !hasSucceeded {
+		return withoutSuccess.isHigher(compareRates(l.periods, warm))
+	}
+
 	outlastsColdStarts := afterWarmUp.isHigher(compareRates(l.periods, warm))
 	outlastsBurst := besidesBurst.isHigher(compareRates(withoutWorstBurst(l.periods), all))
 
@@ -150,7 +213,7 @@ func rateOf(r core.Responses) errorRate {
 func compareRates(periods []period, candidateOf func(period) core.Responses) (candidate, stable errorRate) {
 	var candidateMean, stableMean weightedMean
 	for _, p := range periods {
-		c, s := rateOf(candidateOf(p)), rateOf(p.stable)
+		c, s := rateOf(candidateOf(p)), p.stableRate()
 		if weight := weightOf(c, s); weight > 0 {
 			candidateMean.add(c, weight)
 			stableMean.add(s, weight)
@@ -205,7 +268,7 @@ func withoutWorstBurst(periods []period) []period {
 
 		excess := 0.0
 		for _, p := range periods[first:end] {
-			c, s := rateOf(p.candidate), rateOf(p.stable)
+			c, s := rateOf(p.candidate), p.stableRate()
 			excess += weightOf(c, s) * (c.fraction - s.fraction)
 		}
 		if excess > highest {

@@ -10,7 +10,7 @@ func (v *View) ReleaseResponses(id core.PathID) core.ReleaseResponses {
 
 // SetReleaseResponses records the responses during the release of a spec. The value is volatile, and the zero value deletes it.
 func (s *State) SetReleaseResponses(id core.PathID, r core.ReleaseResponses) {
-	if r == (core.ReleaseResponses{}) {
+	if r.IsZero() {
 		s.responses.Delete(id)
 		return
 	}

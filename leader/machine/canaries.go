@@ -2,6 +2,7 @@ package machine
 
 import (
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/leader/observed"
@@ -74,6 +75,15 @@ func (m *Machine) promote(cmd Promote) error {
 	candidates, err := m.candidatesOf(cmd.ID, cmd.App)
 	if err != nil {
 		return err
+	}
+
+	// A promotion stops the stable instances, which may be the only ones that serve users.
+	for _, spec := range candidates {
+		if r := m.state.ReleaseResponses(spec.SpecID()); r.IsCandidateBroken(m.now) && !cmd.Force {
+			return core.Errorf(core.Conflict, "%s was not promoted, because its canaries do not serve most of their requests: %s. "+
+				"Roll it back, or promote it anyway with --force (force=true in the API).",
+				spec.SpecID(), format.Requests(format.Version(spec), r.Candidate))
+		}
 	}
 
 	for _, spec := range candidates {

@@ -146,6 +146,8 @@ type Promote struct {
 	ID  string
 	App core.PathID // limits a promotion to one app or pod; empty for all candidates of the current step
 	By  core.Author
+	// Force promotes a candidate even if it fails most requests. Otherwise, the command fails with a Conflict error.
+	Force bool
 }
 
 // LeaveSafeMode ends safe mode on the listed engines, or on all engines if the list is empty.

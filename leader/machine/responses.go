@@ -2,6 +2,8 @@ package machine
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -31,11 +33,12 @@ func (ReportResponses) command() {}
 type releaseEvidence struct {
 	candidate core.ConfigRef
 	log       deployments.ResponseLog
+	stalls    deployments.StallLog
 	summary   core.ReleaseResponses
 	sampledAt map[string]core.Timestamp // of the latest report, by the ID of a registered gateway
 
 	// substitutes counts the responses of unfinished versions that were compared in place of those of the stable version.
-	substitutes core.Responses
+	substitutes core.Requests
 }
 
 // reportResponses adds a report to the evidence of the running releases, and fails those whose candidates are worse than
@@ -66,15 +69,60 @@ func (m *Machine) reportResponses(c ReportResponses) {
 		}
 		e.sampledAt[c.Gateway] = c.SampledAt
 
+		weight := release.CanaryWeight()
+		e.log.IsStableIdle = weight != nil && *weight == 100
 		m.addEvidence(e, candidate, stable, reported.Instances)
-		e.summary.HasComparison = e.log.HasComparison()
-		e.summary.IsCandidateWorse = deployments.IsCandidateWorse(&e.log)
-		m.state.SetReleaseResponses(id, e.summary)
+		m.publishEvidence(id, e)
 
 		// A policy that tolerates any number of crashes tolerates errors as well.
-		if e.summary.IsCandidateWorse && release.Policy.Failures > 0 {
-			m.failForResponses(e, candidate, stable)
+		if release.Policy.Failures > 0 {
+			m.judgeEvidence(e, candidate, stable)
 		}
+	}
+}
+
+// publishEvidence draws the conclusions from the evidence, and makes them visible to the planner and the API.
+func (m *Machine) publishEvidence(id core.PathID, e *releaseEvidence) {
+	// A stall moves the time at which an instance counts as available, and so does its end.
+	stalls := e.stalls.Stalls()
+	if !maps.Equal(stalls, e.summary.Stalls) {
+		m.markDirty(id)
+	}
+
+	e.summary.Stalls = stalls
+	e.summary.HasComparison = e.log.HasComparison()
+	e.summary.IsCandidateWorse = deployments.IsCandidateWorse(&e.log)
+	e.summary.IsMostlyFailing = e.log.IsFailingMostRequests()
+	m.state.SetReleaseResponses(id, e.summary)
+}
+
+// judgeEvidence fails a release whose candidate is worse than the stable version, or has completed no request for too long.
+func (m *Machine) judgeEvidence(e *releaseEvidence, candidate, stable core.RunSpec) {
+	if e.summary.IsCandidateWorse {
+		m.failForResponses(e, candidate, stable, e.describeFailure(candidate, stable))
+		return
+	}
+
+	// A timeout in the policy replaces all other time limits, so it is the remedy for a version that starts slowly.
+	id := candidate.SpecID()
+	if m.state.Release(id).Policy.TimeoutSeconds > 0 || !e.stalls.IsOverdue(m.now) {
+		return
+	}
+
+	if stall := e.summary.Stalls[core.AllInstances]; stall.IsOngoing(m.now) {
+		m.failForResponses(e, candidate, stable, describeStall(format.Version(candidate), stall))
+		return
+	}
+
+	// The version has worked elsewhere or earlier, so the agent may be at fault.
+	var stuck []*core.Instance
+	for i := range m.state.InstancesOf(id) {
+		if i.Goal == core.GoalRunning && i.IsLaunched() && e.summary.Stalls[i.ID].IsOngoing(m.now) {
+			stuck = append(stuck, i)
+		}
+	}
+	if len(stuck) > 0 {
+		m.retryOrFail(id, stuck, describeStall("an instance of "+format.Version(candidate), e.summary.Stalls[stuck[0].ID]))
 	}
 }
 
@@ -110,7 +158,8 @@ func (m *Machine) addEvidence(e *releaseEvidence, candidate, stable core.RunSpec
 
 		if candidate.SpecVersionInfo().IsUpToDate(r.Version) {
 			e.log.AddCandidate(m.now, r, i.Agent.ID)
-			e.summary.Candidate = e.summary.Candidate.Plus(r.Cold).Plus(r.Warm)
+			e.stalls.AddCandidate(m.now, r)
+			e.summary.Candidate = e.summary.Candidate.Plus(r.All())
 			continue
 		}
 
@@ -125,7 +174,8 @@ func (m *Machine) addEvidence(e *releaseEvidence, candidate, stable core.RunSpec
 
 		hasStable = true
 		e.log.AddStable(m.now, r)
-		e.summary.Stable = e.summary.Stable.Plus(r.Cold).Plus(r.Warm)
+		e.stalls.AddStable(m.now, r)
+		e.summary.Stable = e.summary.Stable.Plus(r.All())
 	}
 
 	if hasStable {
@@ -133,14 +183,15 @@ func (m *Machine) addEvidence(e *releaseEvidence, candidate, stable core.RunSpec
 	}
 	for _, r := range others {
 		e.log.AddStable(m.now, r)
-		e.substitutes = e.substitutes.Plus(r.Cold).Plus(r.Warm)
+		e.stalls.AddStable(m.now, r)
+		e.substitutes = e.substitutes.Plus(r.All())
 	}
 }
 
 // failForResponses fails a release whose candidate is worse than the stable version. The candidate's instances pass their checks,
 // so the rollback would keep them in the routes until they are replaced. They therefore stop at once, unless the other instances
 // would be overloaded for the sake of a minority of the requests.
-func (m *Machine) failForResponses(e *releaseEvidence, candidate, stable core.RunSpec) {
+func (m *Machine) failForResponses(e *releaseEvidence, candidate, stable core.RunSpec, reason string) {
 	id := candidate.SpecID()
 
 	var candidates []core.InstanceID
@@ -159,9 +210,11 @@ func (m *Machine) failForResponses(e *releaseEvidence, candidate, stable core.Ru
 
 	// The minimum is that of the version and the count that the rollback restores.
 	minHealthy, _ := deployments.UpgradeLimits(stable.WithInstances(m.state.Release(id).Count))
-	canSpareCandidates := othersServing >= minHealthy || e.log.IsFailingMostRequests()
+	canSpareCandidates := othersServing >= minHealthy || e.summary.IsCandidateBroken(m.now)
 
-	m.failRelease(id, e.describeFailure(candidate, stable))
+	// The reports are trusted, so an operator must be able to trace a rollback to the credentials that caused it.
+	m.log(false, "", "judging the release of %s by the reports of the gateways %v", id, slices.Sorted(maps.Keys(e.sampledAt)))
+	m.failRelease(id, reason)
 
 	// The release continues if the spec has no stable version or the rollback was rejected. If no other instance serves,
 	// stopping the candidates would fail the remaining requests too.
@@ -180,14 +233,21 @@ func (m *Machine) stopWithdrawn(ids []core.InstanceID) {
 	}
 }
 
-// describeFailure returns the reason for a rollback. It names the way to release a version that fails requests on purpose, such as
-// a maintenance page.
+// describeFailure returns the reason for a rollback. It names the remedies for a version that is not broken: one that starts
+// slowly, and one that fails requests on purpose, such as a maintenance page.
 func (e *releaseEvidence) describeFailure(candidate, stable core.RunSpec) string {
 	baseline := format.Version(stable)
 	if e.substitutes.Total() > 0 {
 		baseline = "the earlier versions"
 	}
 
-	return fmt.Sprintf("%s, and %s (if the errors are intended, deploy with --rollback=false)",
-		format.Responses(format.Version(candidate), e.summary.Candidate), format.Responses(baseline, e.summary.Stable.Plus(e.substitutes)))
+	return fmt.Sprintf("%s, and %s (if it needs time to start, add a readiness check; if the errors are intended, deploy with "+
+		"--rollback=false)",
+		format.Requests(format.Version(candidate), e.summary.Candidate), format.Requests(baseline, e.summary.Stable.Plus(e.substitutes)))
+}
+
+// describeStall returns the reason for a rollback after a stall of the given version or instance.
+func describeStall(subject string, stall core.RequestStall) string {
+	return fmt.Sprintf("%s after %d s, although the stable version served its requests (if it needs time to start, add a readiness check)",
+		format.RequestStall(subject, stall), deployments.RequestStallLimitMs/1000)
 }

@@ -27,6 +27,18 @@ func newTrafficRig(t *testing.T, fields string, policy core.RollbackPolicy) *tra
 
 // serve reports 20 responses of each running instance once per second. The new instances fail the given number of them.
 func (r *trafficRig) serve(seconds int, failed uint64) {
+	r.report(seconds, working, core.InstanceResponses{Sent: 20, Warm: core.Responses{Succeeded: 20 - failed, Failed: failed}})
+}
+
+var (
+	working  = core.InstanceResponses{Sent: 20, Warm: core.Responses{Succeeded: 20}}
+	failing  = core.InstanceResponses{Sent: 20, Warm: core.Responses{Failed: 20}}
+	hanging  = core.InstanceResponses{Sent: 20, IsWaiting: true}
+	refusing = core.InstanceResponses{Sent: 1, IsRefusing: true}
+)
+
+// report reports the given counts for each running old and new instance once per second. New instances can have several ports.
+func (r *trafficRig) report(seconds int, old core.InstanceResponses, newPorts ...core.InstanceResponses) {
 	for range seconds {
 		r.wait(time.Second)
 		reported := SpecResponses{ID: "/web"}
@@ -35,11 +47,13 @@ func (r *trafficRig) serve(seconds int, failed uint64) {
 				continue
 			}
 
-			counts := core.Responses{Succeeded: 20}
-			if i.Agent.Host == "b" {
-				counts = core.Responses{Succeeded: 20 - failed, Failed: failed}
+			for port, counts := range newPorts {
+				if i.Agent.Host != "b" {
+					counts = old
+				}
+				counts.Instance, counts.Version, counts.Backend = i.ID, i.Version, fmt.Sprint(port)
+				reported.Instances = append(reported.Instances, counts)
 			}
-			reported.Instances = append(reported.Instances, core.InstanceResponses{Instance: i.ID, Version: i.Version, Warm: counts})
 		}
 
 		r.last = ReportResponses{Gateway: "edge", SampledAt: r.now, Specs: []SpecResponses{reported}}
@@ -113,7 +127,7 @@ func TestEvidenceEndsWithItsRelease(t *testing.T) {
 	}
 
 	r.change(core.Change{Remove: []core.PathID{"/web"}, Force: true})
-	if len(r.m.evidence) > 0 || r.m.state.ReleaseResponses("/web") != (core.ReleaseResponses{}) {
+	if len(r.m.evidence) > 0 || !r.m.state.ReleaseResponses("/web").IsZero() {
 		t.Error("the evidence remains after the deletion of the app")
 	}
 }
@@ -133,5 +147,89 @@ func TestCandidateStopsAtOnceIfItFailsMostRequests(t *testing.T) {
 					r.servingOn("a"), r.servingOn("b"), wantServing)
 			}
 		})
+	}
+}
+
+func TestCandidateThatCompletesNoRequestReplacesNothingAndFails(t *testing.T) {
+	hashed := core.InstanceResponses{Sent: 20, Uncompared: core.Responses{Failed: 20}}
+	for name, c := range map[string]struct {
+		ports []core.InstanceResponses
+		want  string
+	}{
+		"hangs":                 {[]core.InstanceResponses{hanging}, "v2 is sent requests and completes none"},
+		"refuses":               {[]core.InstanceResponses{refusing}, "v2 does not accept the gateway's connections"},
+		"refuses on one port":   {[]core.InstanceResponses{refusing, working}, "v2 does not accept the gateway's connections"},
+		"fails hashed requests": {[]core.InstanceResponses{hashed}, "v2 is sent requests and completes none"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newTrafficRig(t, `"instances":2`, protectingPolicy)
+			r.report(55, working, c.ports...)
+			if r.failure() != "" || r.servingOn("a") != 2 {
+				t.Fatalf("during the stall, the failure is %q and %d old instances serve", r.failure(), r.servingOn("a"))
+			}
+
+			r.report(8, working, c.ports...)
+			if !strings.HasPrefix(r.failure(), c.want) || r.servingOn("a") != 2 || r.servingOn("b") != 0 {
+				t.Errorf("after the failure %q, %d old and %d new instances serve", r.failure(), r.servingOn("a"), r.servingOn("b"))
+			}
+		})
+	}
+}
+
+func TestOnlyALongStallDelaysARelease(t *testing.T) {
+	pinned := core.InstanceResponses{Unjudged: core.Responses{Failed: 20}}
+	for name, c := range map[string]struct {
+		old, new           core.InstanceResponses
+		seconds, doneAfter int
+	}{
+		"slow first request": {working, hanging, 2, 10},
+		"late start":         {working, refusing, 20, 30},
+		"both versions hang": {hanging, hanging, 9, 10},
+		"shared outage":      {failing, failing, 9, 10},
+		"pinned visitor":     {working, pinned, 9, 10},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newTrafficRig(t, `"instances":2`, protectingPolicy)
+			r.report(c.seconds, c.old, c.new)
+			r.serve(c.doneAfter-c.seconds-1, 0)
+			if r.servingOn("a") != 2 {
+				t.Errorf("an old instance has stopped before %d s", c.doneAfter)
+			}
+
+			r.serve(1, 0)
+			if r.servingOn("a") != 0 || r.failure() != "" {
+				t.Errorf("after %d s, %d old instances serve, and the failure is %q", c.doneAfter, r.servingOn("a"), r.failure())
+			}
+		})
+	}
+}
+
+const blueGreenFields = `"instances":2,"labels":{"STADION_CANARY":"2","STADION_CANARY_WEIGHT":"100"}`
+
+func TestIdleStableVersionIsComparedByItsLatestRequests(t *testing.T) {
+	for failedBefore, wantFailure := range map[uint64]bool{0: true, 100: false} {
+		r := newTrafficRig(t, blueGreenFields, protectingPolicy)
+		r.report(5, core.InstanceResponses{}, core.InstanceResponses{
+			Sent:          20,
+			Warm:          core.Responses{Succeeded: 10, Failed: 10},
+			BeforeRelease: core.Requests{Sent: 200, Responses: core.Responses{Succeeded: 200 - failedBefore, Failed: failedBefore}},
+		})
+
+		if (r.failure() != "") != wantFailure {
+			t.Errorf("after %d earlier errors, the failure is %q", failedBefore, r.failure())
+		}
+	}
+}
+
+func TestPromotionOfABrokenCandidateNeedsForce(t *testing.T) {
+	for _, counts := range []core.InstanceResponses{failing, hanging} {
+		r := newTrafficRig(t, blueGreenFields, core.RollbackPolicy{})
+		r.report(2, working, counts)
+		d, _ := r.m.state.HolderOf("/web")
+
+		if err := r.m.promote(Promote{ID: d.ID}); err == nil || !strings.Contains(err.Error(), "--force") {
+			t.Fatalf("with the counts %+v, the promotion returned %v", counts, err)
+		}
+		r.mustRequest(Promote{ID: d.ID, Force: true})
 	}
 }

@@ -10,7 +10,8 @@ import (
 //
 // Only the time that this leader has observed counts. The period therefore starts again after a failover, a restore, a
 // reconnection to the engine and a jump of the clock. A check that the server runs must have passed at both ends of such
-// a period, because a single result says nothing about the time after it.
+// a period, because a single result says nothing about the time after it. The time in which an instance completes none of
+// its requests does not count either.
 func addHealthyTime(cluster *state.View, v *deployments.SpecView) {
 	if v.Release == nil {
 		return
@@ -18,6 +19,12 @@ func addHealthyTime(cluster *state.View, v *deployments.SpecView) {
 	v.HealthyTimeMs = 1000 * core.Timestamp(v.Release.Policy.HealthySeconds)
 	if v.HealthyTimeMs == 0 {
 		return
+	}
+
+	// A policy that tolerates any number of crashes tolerates failed requests as well.
+	var responses core.ReleaseResponses
+	if v.Release.Policy.Failures > 0 && v.Target != nil {
+		responses = cluster.ReleaseResponses(v.Target.SpecID())
 	}
 
 	v.HealthySince = func(i *core.Instance) (since core.Timestamp, isKnown bool) {
@@ -29,7 +36,7 @@ func addHealthyTime(cluster *state.View, v *deployments.SpecView) {
 		}
 
 		readiness, _ := cluster.Readiness(i.Tasks[0].ID)
-		for _, at := range []core.Timestamp{connection.ObservedSince, i.Since, readiness.At} {
+		for _, at := range []core.Timestamp{connection.ObservedSince, i.Since, readiness.At, responses.StalledAt(i.ID)} {
 			if at <= v.Now { // A future time was recorded by a clock that was ahead.
 				since = max(since, at)
 			}

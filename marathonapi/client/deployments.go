@@ -17,9 +17,21 @@ func (c *Client) DeploymentStatus(ctx context.Context, id string, app core.PathI
 }
 
 // Promote releases the canaries of one app or pod in a deployment, or all its canaries if app is empty. It returns without
-// waiting for the rollout.
-func (c *Client) Promote(ctx context.Context, deployment string, app core.PathID) error {
-	return c.Do(ctx, http.MethodPost, "/v2/deployments/"+url.PathEscape(deployment)+"/promote"+appQuery(app), nil, nil)
+// waiting for the rollout. Without force, it fails with a Conflict error if the canaries fail most of their requests.
+func (c *Client) Promote(ctx context.Context, deployment string, app core.PathID, force bool) error {
+	query := url.Values{}
+	if app != "" {
+		query.Set("app", string(app))
+	}
+	if force {
+		query.Set("force", "true")
+	}
+
+	path := "/v2/deployments/" + url.PathEscape(deployment) + "/promote"
+	if len(query) > 0 {
+		path += "?" + query.Encode()
+	}
+	return c.Do(ctx, http.MethodPost, path, nil, nil)
 }
 
 // SetCanaryWeight sets the percentage of the traffic, from 0 to 100, that canaries receive. It selects them like Promote.

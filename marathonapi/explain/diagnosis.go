@@ -289,8 +289,11 @@ func (s *situation) diagnosePromotion() core.Diagnosis {
 		Advice:   append([]core.Advice{{Label: "Promote", Verb: core.AdvicePromote, Target: string(s.Spec)}}, s.rollbackAdvice()...),
 	}
 
-	if s.view.ReleaseResponses(s.Spec).IsCandidateWorse {
-		a.Sentence = "The canaries pass their checks, but fail more requests than the stable version."
+	if r := s.view.ReleaseResponses(s.Spec); r.IsCandidateWorse || r.IsCandidateBroken(s.now) {
+		a.Sentence = "The canaries pass their checks, but do not serve most of their requests."
+		if r.IsCandidateWorse {
+			a.Sentence = "The canaries pass their checks, but fail more requests than the stable version."
+		}
 		a.Advice = append(a.Advice[1:], a.Advice[0]) // The rollback becomes the primary suggestion.
 	}
 	if deployments.PlannedCanaries(s.spec, s.view.Release(s.Spec)) == 0 {

@@ -58,6 +58,7 @@ func waitReasons() []waitReason {
 		{WaitingFor(deployments.ForHealth), (*situation).notHealthy},
 		{WaitingFor(deployments.ForReadiness), (*situation).notReady},
 		{WaitingFor(deployments.ForKill), (*situation).notTerminated},
+		{WaitingFor(deployments.ForHealth), (*situation).notServing},
 		{WaitingFor(deployments.ForHealth), (*situation).notStableYet},
 		{WaitingFor(deployments.ForPromotion), (*situation).notPromoted},
 		{"deployment", (*situation).blockedByOthers},

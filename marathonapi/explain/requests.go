@@ -1,9 +1,13 @@
 package explain
 
 import (
+	"maps"
+	"slices"
+
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
+	"stadion/deployments"
 )
 
 // minFailedRequests keeps a few errors of an app with little traffic from needing attention.
@@ -44,4 +48,25 @@ func (e *Explanation) AddRequests(v *state.View, spec core.RunSpec, recent core.
 	}
 	s := situation{Explanation: e, view: v, spec: spec}
 	e.Diagnosis.Advice = append(e.Diagnosis.Advice, s.rollbackAdvice()...)
+}
+
+// notServing reports that a release waits for new instances that pass their checks to complete a request.
+func (s *situation) notServing() string {
+	if !s.inCurrentStep || s.next.Waiting != deployments.ForHealth {
+		return ""
+	}
+
+	stalls := s.view.ReleaseResponses(s.Spec).Stalls
+	for _, id := range slices.Sorted(maps.Keys(stalls)) {
+		if !stalls[id].IsOngoing(s.now) {
+			continue
+		}
+
+		subject := format.Version(s.spec)
+		if id != core.AllInstances {
+			subject = "instance " + format.ShortID(id)
+		}
+		return "the release waits, because " + format.RequestStall(subject, stalls[id]) + " so far"
+	}
+	return ""
 }

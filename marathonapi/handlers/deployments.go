@@ -93,7 +93,7 @@ func (s *Server) promote(r *request) error {
 		return err
 	}
 
-	if _, err := submit[any](s, r, machine.Promote{ID: id, App: app, By: r.author()}); err != nil {
+	if _, err := submit[any](s, r, machine.Promote{ID: id, App: app, By: r.author(), Force: r.boolParam("force")}); err != nil {
 		return err
 	}
 	return s.respondWithDeployment(r, id, false)

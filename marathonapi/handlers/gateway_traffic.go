@@ -23,6 +23,10 @@ const (
 	trafficHistoryLength  = time.Hour
 	// maxTrafficHistories limits the apps and pods whose traffic is recorded per minute. The history then takes about 30 MiB.
 	maxTrafficHistories = 5000
+	// maxReportedRate is far above any real rate or latency, and low enough that sums and products stay finite.
+	maxReportedRate = 1e12
+	// maxBackendNameRunes limits the names under which the scheduler keeps the evidence of a release.
+	maxBackendNameRunes = 300
 )
 
 // releasingSpecs returns the apps and pods whose responses the gateways should report. It includes the releases that have yet to
@@ -37,6 +41,19 @@ func releasingSpecs(snap *state.Snapshot) (ids []core.PathID) {
 	return ids
 }
 
+// checkReportedNumbers rejects rates that could add up to infinity, which no JSON response can contain.
+func checkReportedNumbers(report *types.GatewayReport) error {
+	for _, versions := range report.Traffic {
+		for _, v := range versions {
+			numbers := []float64{v.RequestsPerSecond, v.ErrorsPerSecond, v.MeanLatencyMs}
+			if slices.Max(numbers) > maxReportedRate || slices.Min(numbers) < -maxReportedRate {
+				return core.NewValidationError("/traffic", "must have rates and latencies of at most 1e12")
+			}
+		}
+	}
+	return nil
+}
+
 // submitResponses passes the responses in a report to the scheduler.
 func (s *Server) submitResponses(ctx context.Context, report *types.GatewayReport) {
 	if len(report.Responses) == 0 {
@@ -47,6 +64,9 @@ func (s *Server) submitResponses(ctx context.Context, report *types.GatewayRepor
 	room := types.MaxReportedInstances
 	for _, id := range slices.Sorted(maps.Keys(report.Responses)) {
 		instances := report.Responses[id][:min(len(report.Responses[id]), room)]
+		for n := range instances {
+			instances[n].Backend = format.Truncate(instances[n].Backend, maxBackendNameRunes)
+		}
 		if len(instances) > 0 {
 			command.Specs = append(command.Specs, machine.SpecResponses{ID: id, Instances: instances})
 			room -= len(instances)

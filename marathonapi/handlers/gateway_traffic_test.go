@@ -44,6 +44,10 @@ func TestAppThatFailsMostRequestsNeedsAttention(t *testing.T) {
 	}
 }
 
+func TestReportWithAnAbsurdRateIsRejected(t *testing.T) {
+	newRig(t, Config{}, nil).must(422, "POST", types.GatewaysPath, `{"id":"edge","traffic":{"/web":[{"requestsPerSecond":1e308}]}}`).expectText(t, "/traffic")
+}
+
 func TestTrafficHistoryAveragesEachMinute(t *testing.T) {
 	var h trafficHistory
 	h.addSample(trafficBySpec{"/web": trafficOf(start, 100, 0, 10)}, start)

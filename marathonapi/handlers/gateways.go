@@ -124,6 +124,10 @@ func readGatewayReport(r *request) (*types.GatewayReport, error) {
 		return nil, core.NewValidationError("/version", "must have at most 100 printable ASCII characters")
 	}
 
+	if err := checkReportedNumbers(&report); err != nil {
+		return nil, err
+	}
+
 	report.Draining = slices.Clone(report.Draining[:min(len(report.Draining), types.MaxDrainingInstances)])
 	report.Draining = slices.DeleteFunc(report.Draining, func(id core.InstanceID) bool {
 		_, exists := r.snap.Instance(id)

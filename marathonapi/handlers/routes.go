@@ -395,7 +395,7 @@ var otherRoutes = []Route{
 		Success: []int{200, 202}, Needs: needAny, handle: (*Server).cancelDeployment,
 	},
 	{
-		Method: "POST", Pattern: "/v2/deployments/{id}/promote", Query: []string{paramApp}, Produces: jsonOnly, IsExtension: true,
+		Method: "POST", Pattern: "/v2/deployments/{id}/promote", Query: []string{paramApp, "force"}, Produces: jsonOnly, IsExtension: true,
 		Summary: "promote a canary deployment to all instances (extension)", Response: controlSchema,
 		Needs: needAny, handle: (*Server).promote,
 	},

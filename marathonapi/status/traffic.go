@@ -11,15 +11,16 @@ import (
 func (r *Reader) releaseResponses(spec core.RunSpec) *types.ReleaseResponses {
 	counts := r.View.ReleaseResponses(spec.SpecID())
 	stable := observed.Fallback(r.View, spec.SpecID())
-	if stable == nil || counts == (core.ReleaseResponses{}) {
+	if stable == nil || counts.IsZero() {
 		return nil
 	}
 
 	return &types.ReleaseResponses{
-		Candidate:        types.VersionResponses{Version: format.Version(spec), Responses: counts.Candidate},
-		Stable:           types.VersionResponses{Version: format.Version(stable), Responses: counts.Stable},
-		HasComparison:    counts.HasComparison,
-		IsCandidateWorse: counts.IsCandidateWorse,
+		Candidate:         types.VersionResponses{Version: format.Version(spec), Requests: counts.Candidate},
+		Stable:            types.VersionResponses{Version: format.Version(stable), Requests: counts.Stable},
+		HasComparison:     counts.HasComparison,
+		IsCandidateWorse:  counts.IsCandidateWorse,
+		IsCandidateBroken: counts.IsCandidateBroken(r.Now),
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 )
 
 // VersionTraffic is the traffic of one version of an app or pod in about the last 10 seconds. A TCP connection or UDP session
-// counts as a request. Errors are responses with a 5xx status and failed connections.
+// counts as a request. Errors are server errors in HTTP and gRPC, incomplete responses and failed connections.
 type VersionTraffic struct {
 	// Version is 0 for the requests that reached no instance, such as redirects and requests for an app that is down.
 	Version           core.Timestamp `json:"version,omitzero"`
@@ -47,27 +47,29 @@ type TrafficSample struct {
 type ReleaseResponses struct {
 	Candidate VersionResponses `json:"candidate"`
 	Stable    VersionResponses `json:"stable"`
-	// HasComparison is set once both versions have served together for long enough to be compared.
+	// HasComparison is set once the candidate has been compared with the stable version for several seconds.
 	HasComparison bool `json:"compared,omitempty"`
 	// IsCandidateWorse is set if the candidate clearly and persistently fails more requests than the stable version.
 	IsCandidateWorse bool `json:"candidateIsWorse,omitempty"`
+	// IsCandidateBroken is set if the candidate fails most of its latest requests or completes none. A promotion then needs force.
+	IsCandidateBroken bool `json:"candidateIsBroken,omitempty"`
 }
 
 // VersionResponses counts the responses of one version.
 type VersionResponses struct {
 	Version string `json:"version"` // display name
-	core.Responses
+	core.Requests
 }
 
 // String returns a sentence such as "In this release, v2 failed 3 of 120 requests, and v1 failed 0 of 118 requests.".
 func (r *ReleaseResponses) String() string {
-	text := "In this release, " + format.Responses(r.Candidate.Version, r.Candidate.Responses) + ", and " +
-		format.Responses(r.Stable.Version, r.Stable.Responses) + "."
+	text := "In this release, " + format.Requests(r.Candidate.Version, r.Candidate.Requests) + ", and " +
+		format.Requests(r.Stable.Version, r.Stable.Requests) + "."
 	if r.IsCandidateWorse {
 		text += " The new version is clearly worse."
 	}
 	if !r.HasComparison && r.Candidate.Failed > 0 {
-		text += " The versions have not served together long enough for a comparison."
+		text += " The versions have not had enough similar requests for a comparison."
 	}
 	return text
 }

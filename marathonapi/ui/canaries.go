@@ -36,7 +36,7 @@ func promoteCanaries(p *page, q *dialog, dryRun bool) error {
 		return err
 	}
 	if !dryRun {
-		return p.api.Promote(p.r.Context(), d.ID, app)
+		return p.api.Promote(p.r.Context(), d.ID, app, false)
 	}
 
 	ids, steps := d.Promotion(app)

@@ -110,7 +110,7 @@ var templateFuncs = template.FuncMap{
 	"share":        ratioCells,
 	"load":         loadCells,
 	"usage":        usageCell,
-	"responses":    func(r types.VersionResponses) string { return format.Responses(r.Version, r.Responses) },
+	"responses":    func(r types.VersionResponses) string { return format.Requests(r.Version, r.Requests) },
 	"uses":         resourceUses,
 	"isWebURL":     isWebURL,
 	"breakable":    breakable,

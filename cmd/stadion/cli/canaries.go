@@ -38,7 +38,7 @@ func (o *promoteOptions) addFlags(f *pflag.FlagSet) {
 	o.addWaitFlags(f, "Wait for the deployment and exit with its result")
 	o.addSteadyFlag(f)
 	f.Lookup("timeout").Usage = changeTimeoutHelp
-	f.BoolVar(&o.force, "force", false, "Promote even if a canary is not ready")
+	f.BoolVar(&o.force, "force", false, "Promote even if a canary is not ready or fails most requests")
 }
 
 // promotion is a request to promote the canaries of a deployment, or only those of one of its apps.
@@ -166,7 +166,7 @@ func (c *invocation) promoteAll(o *promoteOptions, promotions []promotion, relea
 	isReleased := func(id core.PathID) bool { return slices.Contains(released, id) }
 	for _, p := range promotions {
 		d := p.deployment
-		if err := c.api.Promote(c.ctx, d.ID, p.app); err != nil {
+		if err := c.api.Promote(c.ctx, d.ID, p.app, o.force); err != nil {
 			return err
 		}
 		c.log.printLine("%s: deployment %s of %s is promoted.", c.clusterName(), shortID(d.ID), cmp.Or(p.app, d.Title))
@@ -224,6 +224,12 @@ func (c *invocation) checkCanariesReady(d *types.DeploymentStatus) error {
 	for _, s := range d.Steps {
 		if s.State != "Now" || s.Desired == 0 {
 			continue
+		}
+
+		// The server rejects this too, but other apps of a group may have been promoted by then.
+		if r := s.Responses; r != nil && r.IsCandidateBroken {
+			return exitErrorf(exitFailed, "The new instances of %s do not serve most of their requests. %s Nothing was changed.", s.Spec, r).
+				withHint("Roll back: stadion rollback %s   Promote anyway: %s --force", s.Spec, c.commandLine())
 		}
 
 		isAdvised := s.Spec == d.WaitsOn && d.Diagnosis.FindAdvice(core.AdvicePromote) != nil

@@ -29,7 +29,7 @@ func (c *invocation) printRequests(d *types.StatusDetail) {
 }
 
 // printResponses prints the responses that were last seen during the watched releases. It warns about errors that the server has
-// not acted on, because it had no comparison or the release has no rollback policy.
+// not acted on, because it had no comparison or the release has no rollback policy. It also warns about an untried version.
 func (w *changeWatcher) printResponses() {
 	for _, id := range w.ids() {
 		r := w.specs[id].responses
@@ -38,6 +38,11 @@ func (w *changeWatcher) printResponses() {
 		}
 
 		w.log.printLine("%s: %s", id, r)
+		if r.Stable.Count() > 0 && r.Candidate.Count() == 0 {
+			w.log.printLine("warning: %s had traffic, but %s received none of it, so only its checks show that it works.", id,
+				r.Candidate.Version)
+		}
+
 		hasUnjudgedErrors := !r.HasComparison && r.Candidate.Failed > 0
 		if hasUnjudgedErrors || r.IsCandidateWorse || r.Candidate.HaveMostlyFailed() {
 			w.log.printLine("warning: %s of %s has failed %s and was not rolled back. Details: stadion why %[2]s. To undo the release: "+

@@ -55,8 +55,9 @@ var events = map[string]func(*run) bool{
 	"promote": (*run).promote,
 
 	// Traffic
-	"errors":       func(r *run) bool { return r.deployErroring(false) },
-	"plain-errors": func(r *run) bool { return r.deployErroring(true) },
+	"errors":       func(r *run) bool { return r.deployErroring(proposal{behavior: "errors"}) },
+	"no-response":  func(r *run) bool { return r.deployErroring(proposal{behavior: "errors-hang"}) },
+	"plain-errors": func(r *run) bool { return r.deployErroring(proposal{behavior: "errors", isPlain: true}) },
 	"outage":       func(r *run) bool { return r.disturbTraffic(&r.isInOutage) },
 	"silence":      func(r *run) bool { return r.disturbTraffic(&r.isSilent) },
 	"repeat":       (*run).repeatReports,

@@ -66,6 +66,7 @@ var scenarios = []scenario{
 	{name: "traffic", events: trafficEvents + "crash plain-errors stop exit up rollback", hasTraffic: true, rollsBack: true,
 		isRequested: true},
 	{name: "canary-traffic", events: trafficEvents + "promote", hasTraffic: true, rollsBack: true, hasCanary: true, strategy: inPlace},
+	{name: "hanging-traffic", events: "good no-response cancel up exit wait", hasTraffic: true, rollsBack: true},
 	{name: "resident-traffic", events: trafficEvents, hasTraffic: true, rollsBack: true, isResident: true, strategy: inPlace},
 
 	{name: "pod", events: basicEvents + "up rollback", isPod: true, rollsBack: true},

@@ -20,6 +20,9 @@ const (
 // isErroring reports whether a version's tasks become healthy, but fail every request.
 func (v version) isErroring() bool { return strings.HasPrefix(string(v), "errors") }
 
+// isHanging reports whether an erroring version never responds, so that its requests have no result.
+func (v version) isHanging() bool { return strings.HasPrefix(string(v), "errors-hang") }
+
 // gateway sends requests to the healthy tasks, and reports their responses.
 type gateway struct {
 	isInOutage      bool                      // all versions fail all requests
@@ -30,14 +33,14 @@ type gateway struct {
 
 // deployErroring releases a version that fails every request. The promises hold only if a working version serves beside it. That is
 // not certain after an unprotected bad release, or if the previous candidate also fails requests and may outlast the working tasks.
-func (r *run) deployErroring(isPlain bool) bool {
+func (r *run) deployErroring(p proposal) bool {
 	stopsWorking := r.strategy == inPlace && !r.hasCanary
 	mayLackWorking := stopsWorking || r.countTasks(r.db.id, (*task).isWorking) == 0
 	mayCompareOnlyErrors := r.db.version.isErroring() && mayLackWorking
 	if mayCompareOnlyErrors || slices.ContainsFunc(r.releases[1:], isUnprotectedFault) {
 		return false
 	}
-	return r.deploy(proposal{behavior: "errors", isPlain: isPlain})
+	return r.deploy(p)
 }
 
 // disturbTraffic sets one of the gateway's faults for most of a minimum healthy time. The fault would hide the errors of a bad
@@ -89,22 +92,36 @@ func (r *run) reportResponses() {
 }
 
 func (r *run) respond(t *task, i *core.Instance) core.InstanceResponses {
+	reported := core.InstanceResponses{
+		Instance:      i.ID,
+		Version:       i.Version,
+		Sent:          requestsPerReport,
+		BeforeRelease: core.Requests{Sent: requestsPerReport, Responses: core.Responses{Succeeded: requestsPerReport}},
+	}
+
 	counts := core.Responses{Succeeded: requestsPerReport}
 	if r.isInOutage || t.version.isErroring() {
 		counts = core.Responses{Failed: requestsPerReport}
 	}
 
-	if r.now < t.startedAt+warmUpMs {
-		return core.InstanceResponses{Instance: i.ID, Version: i.Version, Cold: counts}
+	switch {
+	case t.version.isHanging():
+		reported.IsWaiting = true
+	case r.now < t.startedAt+warmUpMs:
+		reported.Cold = counts
+	default:
+		reported.Warm = counts
 	}
-	return core.InstanceResponses{Instance: i.ID, Version: i.Version, Warm: counts}
+	return reported
 }
 
-// checkVerdict checks that a protected candidate that fails every request loses its traffic in time, and all at once.
+// checkVerdict checks that a protected candidate that fails every request loses its traffic in time, and all at once. A hanging
+// candidate may only be slow, so it gets more time. checkClients and checkSettledApp require its rollback.
 func (r *run) checkVerdict(candidate version) {
 	isServing := func(t *task) bool { return t.version == candidate && t.isHealthy() }
 	isCompared := r.countTasks(r.db.id, isServing) > 0 && r.countTasks(r.db.id, (*task).isWorking) > 0
-	if !candidate.isErroring() || !r.releaseOf(candidate).isProtected || !isCompared {
+	failsQuickly := candidate.isErroring() && !candidate.isHanging()
+	if !failsQuickly || !r.releaseOf(candidate).isProtected || !isCompared {
 		r.comparedReports = 0
 		return
 	}

@@ -35,6 +35,9 @@ type backend struct {
 	rateLimiter   rateLimiter
 	arrivals      arrivalRate
 	local         counters // requests that were not sent to a target
+
+	isReleasing   atomic.Bool         // the leader is comparing the versions of the app
+	beforeRelease core.LatestRequests // only TakeResponses uses it
 }
 
 // pool is an immutable view of a routing.Backend, prepared for selecting targets.
@@ -46,6 +49,7 @@ type pool struct {
 	groups   [2]group           // the members that are up, indexed by stableGroup and canaryGroup
 	byCookie map[string]*member // the members that are up; nil unless Sticky is set
 	versions map[versionKey]*counters
+	split    uint64 // a checksum of the members that are up and of the canary's percentage
 }
 
 const stableGroup, canaryGroup = 0, 1
@@ -89,6 +93,10 @@ func (b *backend) update(spec *routing.Backend, appLoad *atomic.Int64, udp bool)
 	next := &pool{Backend: spec, isUDP: udp, appLoad: appLoad, versions: map[versionKey]*counters{}}
 	if spec.Sticky {
 		next.byCookie = map[string]*member{}
+	}
+
+	if spec.Canary != nil {
+		next.split = uint64(spec.Canary.Percent)
 	}
 
 	members := make([]member, len(spec.Targets))
@@ -140,6 +148,7 @@ func (p *pool) add(m *member, old *pool) {
 		return
 	}
 	p.groups[p.groupOf(m)].add(m)
+	p.split += m.nameHash
 	if p.Sticky {
 		p.byCookie[m.cookie] = m
 	}
@@ -188,14 +197,19 @@ type selection struct {
 	hashKey string
 	cookie  string
 	pinned  *target // the target to which the client has a private connection, or nil
-	tried   []*target
+	// isRandom makes the version unpredictable. With a fixed order, a client that alternates between two URLs would send each
+	// URL to one version.
+	isRandom bool
+
+	tried      []*target
+	assignment assignment // how the latest target was chosen
 }
 
 // connect acquires a target and passes it to the attempt function. After a dialError, it retries with another target,
 // up to maxAttempts in total. The caller must release a non-nil member even if connect also returns an error.
-func (b *backend) connect(ctx context.Context, s selection, attempt func(*member) error) (*member, error) {
+func (b *backend) connect(ctx context.Context, s *selection, attempt func(*member) error) (*member, error) {
 	b.arrivals.add()
-	m, err := b.acquire(ctx, &s)
+	m, err := b.acquire(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -212,7 +226,7 @@ func (b *backend) connect(ctx context.Context, s selection, attempt func(*member
 
 		// Release this slot before acquiring the next one. Otherwise, two requests could wait for each other's slots.
 		b.release(m)
-		next, acquireErr := b.acquire(ctx, &s)
+		next, acquireErr := b.acquire(ctx, s)
 		if acquireErr != nil {
 			return nil, err
 		}
@@ -256,21 +270,12 @@ func (b *backend) tryAcquire(s *selection) (*member, error) {
 		}
 
 		for {
-			g := b.chooseGroup(p, isCandidate)
+			g := b.chooseGroup(p, s.isRandom, isCandidate)
 			if g < 0 {
 				break
 			}
 
-			m := p.stickyMember(s.cookie, isCandidate)
-			if m == nil && s.pinned != nil {
-				m = p.pinnedMember(s.pinned, isCandidate)
-			}
-			if m == nil {
-				m = p.groups[g].pick(p.Balance, s.hashKey, &b.positions[g], func(m *member) bool {
-					return isCandidate(m) && m.hasFreeSlot(p.MaxConns)
-				})
-			}
-
+			m := b.chooseMember(p, g, s, isCandidate)
 			if m == nil || !m.hasFreeSlot(p.MaxConns) {
 				return nil, errTargetsBusy
 			}
@@ -285,6 +290,31 @@ func (b *backend) tryAcquire(s *selection) (*member, error) {
 		}
 	}
 	return nil, errNoTargets
+}
+
+// chooseMember returns the member that the client has named, or else a member of group g with a free slot. It returns nil if
+// there is neither. It sets s.assignment.
+func (b *backend) chooseMember(p *pool, g int, s *selection, isCandidate func(*member) bool) *member {
+	named := p.stickyMember(s.cookie, isCandidate)
+	if named == nil && s.pinned != nil {
+		named = p.pinnedMember(s.pinned, isCandidate)
+	}
+	if named != nil {
+		s.assignment = assignedByClient
+		return named
+	}
+
+	// With a canary weight, the group has already decided the version, and the hash chooses only among its instances.
+	s.assignment = assignedFreely
+	if s.hashKey != "" && p.Canary == nil {
+		s.assignment = assignedByHash
+	}
+
+	isUsable := func(m *member) bool { return isCandidate(m) && m.hasFreeSlot(p.MaxConns) }
+	if s.isRandom && s.hashKey == "" && len(p.versions) > 1 {
+		return p.groups[g].pickRandomVersion(p.Balance, &b.positions[g], isUsable)
+	}
+	return p.groups[g].pick(p.Balance, s.hashKey, &b.positions[g], isUsable)
 }
 
 func (b *backend) release(m *member) {
@@ -302,12 +332,9 @@ func (b *backend) wakeQueued() {
 }
 
 // chooseGroup returns stableGroup or canaryGroup for the next request, or -1 if neither group has a candidate.
-func (b *backend) chooseGroup(p *pool, isCandidate func(*member) bool) int {
+func (b *backend) chooseGroup(p *pool, isRandom bool, isCandidate func(*member) bool) int {
 	order := [...]int{stableGroup, canaryGroup}
-	// Map the counter to a number from 0 to 99. Because 61 is coprime to 100, each number occurs once in every 100
-	// requests, so the canary gets exactly its percentage. The large step spreads the canary's requests evenly over
-	// those 100 requests.
-	if p.Canary != nil && int(b.canaryCounter.Add(1)*61%100) < p.Canary.Percent {
+	if p.Canary != nil && b.nextPercentile(isRandom) < p.Canary.Percent {
 		slices.Reverse(order[:])
 	}
 
@@ -320,6 +347,17 @@ func (b *backend) chooseGroup(p *pool, isCandidate func(*member) bool) int {
 		}
 	}
 	return -1
+}
+
+// nextPercentile returns a number from 0 to 99 that decides whether a request goes to the canary.
+func (b *backend) nextPercentile(isRandom bool) int {
+	if isRandom {
+		return rand.IntN(100)
+	}
+
+	// Because 61 is coprime to 100, each number occurs once in every 100 requests, so the canary gets exactly its percentage.
+	// The large step spreads the canary's requests evenly over those 100 requests.
+	return int(b.canaryCounter.Add(1) * 61 % 100)
 }
 
 // stickyMember returns the member that a sticky cookie identifies, or nil if that member does not exist or is not a
@@ -356,11 +394,11 @@ func (p *pool) isVersionExcluded(m *member) bool {
 
 // selectionFor returns the selection for a TCP connection or UDP session. These have no path or headers, so "source" is
 // the only hash algorithm that applies.
-func (p *pool) selectionFor(client netip.Addr) selection {
+func (p *pool) selectionFor(client netip.Addr) *selection {
 	if p.Balance == "source" {
-		return selection{hashKey: client.String()}
+		return &selection{hashKey: client.String()}
 	}
-	return selection{}
+	return &selection{}
 }
 
 // finish records the result of a request or connection, and releases the connection slot of m. If no target was

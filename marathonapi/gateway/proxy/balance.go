@@ -71,6 +71,21 @@ func (g *group) pick(algorithm, hashKey string, turn *atomic.Uint64, isUsable fu
 	return g.pickLowest(0, isUsable, func(m *member) float64 { return rand.ExpFloat64() / float64(m.weight()) })
 }
 
+// pickRandomVersion is like pick, but chooses the version at random, in proportion to the weights of its members.
+func (g *group) pickRandomVersion(algorithm string, turn *atomic.Uint64, isUsable func(*member) bool) *member {
+	i, _ := slices.BinarySearch(g.cumulative, rand.Uint64N(g.totalWeight())+1)
+	drawn := g.members[i]
+	if !isUsable(drawn) {
+		drawn = g.pick("random", "", turn, isUsable)
+	}
+
+	// The draw already spreads the load as round robin would.
+	if drawn == nil || (algorithm != "first" && algorithm != "leastconn") {
+		return drawn
+	}
+	return g.pick(algorithm, "", turn, func(m *member) bool { return m.version == drawn.version && isUsable(m) })
+}
+
 // pickByHash implements rendezvous hashing. All gateways pick the same member for a key. When a member is added or
 // removed, only the keys that map to that member move.
 func (g *group) pickByHash(key string, isUsable func(*member) bool) *member {

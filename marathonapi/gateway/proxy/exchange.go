@@ -43,6 +43,10 @@ type exchange struct {
 	pool    *pool
 	member  *member // the pool member that is serving this request
 
+	selection  selection
+	waitingFor *member // the member that counts this request as waiting, or nil
+	outcome    outcome
+
 	body     *requestBody // nil if the request has none
 	watchdog watchdog
 
@@ -167,7 +171,14 @@ func (x *exchange) finish() {
 		x.body.abandon()
 	}
 
-	result := result{status: x.status, latency: x.latency, bytesIn: x.bytesIn.Load(), bytesOut: x.bytesOut.Load()}
+	x.stopWaiting()
+	result := result{
+		status:   x.status,
+		failed:   x.outcome == outcomeFailed,
+		latency:  x.latency,
+		bytesIn:  x.bytesIn.Load(),
+		bytesOut: x.bytesOut.Load(),
+	}
 	if x.backend != nil {
 		x.backend.finish(x.member, result)
 	} else {

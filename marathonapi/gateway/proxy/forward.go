@@ -58,11 +58,16 @@ func (exchangeTransport) RoundTrip(out *http.Request) (*http.Response, error) {
 	var response *http.Response
 	var err error
 
-	choice := selection{hashKey: x.hashKey(), cookie: x.cookie, pinned: x.conn.private.pinnedTarget(x.backend)}
-	isPrivate := choice.pinned != nil || authenticatesConnection(out.Header)
+	x.selection = selection{
+		hashKey:  x.hashKey(),
+		cookie:   x.cookie,
+		pinned:   x.conn.private.pinnedTarget(x.backend),
+		isRandom: x.backend.isReleasing.Load(),
+	}
+	isPrivate := x.selection.pinned != nil || authenticatesConnection(out.Header)
 
 	attempts := 0
-	x.member, err = x.backend.connect(out.Context(), choice, func(m *member) (err error) {
+	x.member, err = x.backend.connect(out.Context(), &x.selection, func(m *member) (err error) {
 		// Retry with a copy, because the transport may still be reading the request of the failed attempt.
 		attempts++
 		if attempts > 1 {
@@ -75,6 +80,7 @@ func (exchangeTransport) RoundTrip(out *http.Request) (*http.Response, error) {
 			out.URL.Scheme = "https"
 		}
 
+		x.countAttempt(m)
 		x.armServerTimeout()
 		transport := m.transport()
 		if isPrivate {
@@ -109,9 +115,12 @@ func (x *exchange) hashKey() string {
 func (x *exchange) acceptResponse(response *http.Response) error {
 	x.rewriteResponse(response.Header)
 	x.watchdog.setResponding()
-	x.member.countResponse(x.start, response.StatusCode)
+	if response.StatusCode >= http.StatusInternalServerError {
+		x.conclude(outcomeFailed)
+	}
 
 	if stream, ok := response.Body.(io.ReadWriteCloser); ok && response.StatusCode == http.StatusSwitchingProtocols {
+		x.conclude(outcomeSucceeded) // The HTTP response is complete, whatever happens in the new protocol.
 		x.status = response.StatusCode
 		x.latency = time.Since(x.start)
 		streams := &x.member.streams
@@ -131,7 +140,7 @@ func (x *exchange) acceptResponse(response *http.Response) error {
 	}
 
 	x.bodyLength = response.ContentLength
-	response.Body = &responseBody{response.Body, x}
+	response.Body = &responseBody{ReadCloser: response.Body, response: response, exchange: x}
 	return nil
 }
 
@@ -151,13 +160,14 @@ func (x *exchange) failForward(out *http.Request, err error) {
 		x.fail(http.StatusRequestTimeout, cause.Error())
 	case errors.Is(cause, errServerTimeout):
 		x.fail(http.StatusGatewayTimeout, cause.Error())
-		x.countMissingResponse(err)
+		x.conclude(outcomeOfError(err))
 	case errors.Is(bodyErr, errBodyTooLarge):
 		x.fail(http.StatusRequestEntityTooLarge, bodyErr.Error())
 	case bodyErr != nil:
 		x.fail(http.StatusBadRequest, bodyErr.Error())
 	case cause != nil:
 		x.fail(statusClientClosed, "the client closed the connection")
+		x.conclude(x.outcomeOfDeparture())
 	case !isPrintable(x.request.Header.Get("Upgrade")):
 		x.fail(http.StatusBadRequest, "the Upgrade header is malformed")
 	case isNetErr && netErr.Timeout():
@@ -167,7 +177,7 @@ func (x *exchange) failForward(out *http.Request, err error) {
 		// The error contains internal addresses, so write it to the access log but do not send it to the client.
 		x.fail(http.StatusBadGateway, "the connection to the app failed")
 		x.reason = err.Error()
-		x.countMissingResponse(err)
+		x.conclude(outcomeOfError(err))
 	}
 }
 
@@ -183,17 +193,44 @@ func isPrintable(s string) bool {
 // responseBody is the body of the app's response.
 type responseBody struct {
 	io.ReadCloser
+	response *http.Response
 	exchange *exchange
 }
 
 func (b *responseBody) Read(buffer []byte) (int, error) {
-	b.exchange.armServerTimeout()
+	x := b.exchange
+	x.armServerTimeout()
 	n, err := b.ReadCloser.Read(buffer)
-	if err != nil && err != io.EOF {
-		b.exchange.member.backOffIfHostDown(err)
-		b.exchange.reason = cmp.Or(context.Cause(b.exchange.request.Context()), err).Error()
+
+	// A body without a length may be a stream that never ends. Its client has what it was waiting for.
+	if n > 0 && x.bodyLength < 0 {
+		x.stopWaiting()
+	}
+
+	if err == io.EOF {
+		x.conclude(outcomeOfCompleteResponse(b.response))
+	} else if err != nil {
+		x.member.backOffIfHostDown(err)
+		x.reason = cmp.Or(context.Cause(x.request.Context()), err).Error()
+		x.conclude(b.outcomeOfInterruption(err))
 	}
 	return n, err
+}
+
+// outcomeOfInterruption returns the outcome of a response whose body has ended with an error.
+func (b *responseBody) outcomeOfInterruption(err error) outcome {
+	x := b.exchange
+	cause := context.Cause(b.response.Request.Context())
+	isClientAtFault := x.body != nil && x.body.failure.Load() != nil
+
+	// A quiet stream has not failed, but a body that lacks its announced length has.
+	hasStalled := errors.Is(cause, errServerTimeout) && x.bodyLength >= 0
+	if hasStalled || (cause == nil && !isClientAtFault) {
+		return outcomeOfError(err)
+	}
+
+	// Leaving is the normal end of a stream. A visitor could also leave only after recognizing the new version.
+	return outcomeUnknown
 }
 
 // upgradedStream is the connection to the app after a switch of protocols, for example to WebSocket.

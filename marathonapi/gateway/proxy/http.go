@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"golang.org/x/net/http/httpguts"
+
 	"stadion/marathonapi/routing"
 )
 
@@ -35,6 +37,8 @@ func (p *Proxy) serveHTTP(w http.ResponseWriter, r *http.Request) {
 		x.fail(http.StatusBadRequest, "the request has no path")
 	case x.isAmbiguous():
 		x.fail(http.StatusBadRequest, "the host or path contains an invalid character")
+	case !isForwardable(r):
+		x.fail(http.StatusBadRequest, "the method, the host or the Trailer header is malformed")
 	case f.backend != nil:
 		x.serveBackend(f.backend)
 	case f.kind == KindAppID:
@@ -46,6 +50,19 @@ func (p *Proxy) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		x.serveSharedPort(s)
 	}
+}
+
+// isForwardable checks the parts of a request that Go's server accepts but its client refuses to send. That refusal would look
+// like a failure of the app.
+func isForwardable(r *http.Request) bool {
+	for name := range r.Trailer {
+		if !httpguts.ValidHeaderFieldName(name) {
+			return false
+		}
+	}
+
+	// The HTTP/1 server has already checked the rest. A method has the same syntax as the name of a header.
+	return r.ProtoMajor == 1 || (httpguts.ValidHeaderFieldName(r.Method) && httpguts.ValidHostHeader(r.Host))
 }
 
 // serveSharedPort applies the redirects, passwords and routes of the HTTP and HTTPS ports.

@@ -1,8 +1,11 @@
 package proxy
 
+// This file counts requests by what their clients received. The leader judges releases by these counts.
+
 import (
 	"errors"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -10,9 +13,45 @@ import (
 	"stadion/marathonapi/routing"
 )
 
-// warmUpTime is the time after a target has come up during which its responses count as cold. It is as long as possible, given
-// that a version that fails every request must lose its traffic within 5 seconds.
-const warmUpTime = 2500 * time.Millisecond
+const (
+	// warmUpTime is the time after a target has come up during which its responses count as cold. It is as long as possible, given
+	// that a version that fails every request must lose its traffic within 5 seconds.
+	warmUpTime = 2500 * time.Millisecond
+	// quickRequestTime is a time for which any client can be expected to wait.
+	quickRequestTime = 500 * time.Millisecond
+	// longRequestTime is the duration beyond which a release does not wait for a request to succeed. It is half of the time that
+	// the leader gives a new version to complete its first request.
+	longRequestTime = 30 * time.Second
+)
+
+// outcome is what a finished request says about the app.
+type outcome uint8
+
+const (
+	// outcomeUnknown means that the request did not reach the app, or that the client ended it for reasons of its own.
+	outcomeUnknown outcome = iota
+	outcomeSucceeded
+	outcomeFailed
+	// outcomeAbandoned means that the client tired of waiting for the response. It counts as failed where versions are compared.
+	// It is not an error in the statistics, because clients abandon long polls routinely.
+	outcomeAbandoned
+)
+
+// assignment says how the target of a request was chosen.
+type assignment uint8
+
+const (
+	assignedFreely   assignment = iota // nothing in the request influenced the version
+	assignedByHash                     // equal requests always get the same target
+	assignedByClient                   // a sticky cookie or a private connection named the target
+)
+
+// requestCounters counts the requests of a target since the last call of TakeResponses. See core.InstanceResponses.
+type requestCounters struct {
+	sent                             atomic.Uint64
+	waiting                          atomic.Int64 // a gauge, which is never reset
+	cold, warm, uncompared, unjudged responseCounters
+}
 
 // responseCounters is the concurrently updated form of core.Responses.
 type responseCounters struct{ succeeded, failed atomic.Uint64 }
@@ -32,51 +71,163 @@ func (m *member) inheritWarmUp(previous *member) {
 	}
 }
 
-// countResponse counts the response to a request that arrived at the given time.
-func (m *member) countResponse(arrivedAt time.Time, status int) {
-	counters := &m.warm
-	if arrivedAt.Before(m.warmAt) {
-		counters = &m.cold
-	}
-
-	if status >= http.StatusInternalServerError {
-		counters.failed.Add(1)
-	} else {
-		counters.succeeded.Add(1)
-	}
-}
-
-// countMissingResponse counts a request as failed if the app has accepted the connection, and has then closed it or stayed silent.
-// An error that shows that the instance was not reached says nothing about its version.
-func (x *exchange) countMissingResponse(err error) {
-	_, isUnsent := errors.AsType[*dialError](err)
-	if x.member == nil || isUnsent || isHostDown(err) {
+// countAttempt records that the request is being sent to m.
+func (x *exchange) countAttempt(m *member) {
+	x.stopWaiting()
+	if x.selection.assignment == assignedByClient {
 		return
 	}
-	x.member.countResponse(x.start, http.StatusBadGateway)
+
+	m.requests.sent.Add(1)
+	m.requests.waiting.Add(1)
+	x.waitingFor = m
 }
 
-// TakeResponses returns the responses that the instances of the given apps have sent since the last call, in at most limit
-// entries. It discards all other responses, so that a later call does not mistake them for recent ones.
-func (p *Proxy) TakeResponses(apps map[core.PathID]bool, limit int) map[core.PathID][]core.InstanceResponses {
+// stopWaiting records that the request no longer waits for its target.
+func (x *exchange) stopWaiting() {
+	if x.waitingFor != nil {
+		x.waitingFor.requests.waiting.Add(-1)
+		x.waitingFor = nil
+	}
+}
+
+// conclude counts the outcome of the request. Only the first outcome counts.
+func (x *exchange) conclude(o outcome) {
+	if x.outcome != outcomeUnknown || o == outcomeUnknown || x.member == nil {
+		return
+	}
+	x.outcome = o
+	x.stopWaiting()
+
+	counters := x.chooseCounters(time.Since(x.start))
+	if o == outcomeSucceeded {
+		counters.succeeded.Add(1)
+	} else {
+		counters.failed.Add(1)
+	}
+}
+
+// chooseCounters returns the counters for a request that has concluded after the given time.
+func (x *exchange) chooseCounters(duration time.Duration) *responseCounters {
+	c := &x.member.requests
+	switch {
+	case x.selection.assignment == assignedByClient:
+		// A visitor could aim failing requests at either version.
+		return &c.unjudged
+	case duration > longRequestTime && x.outcome == outcomeSucceeded:
+		return &c.unjudged
+	case x.selection.assignment == assignedByHash:
+		// One broken URL or one noisy client would always hit the same version.
+		return &c.uncompared
+	case duration > quickRequestTime && x.pool.split != x.backend.pool.Load().split:
+		// Old instances are still finishing slow requests while new instances have had time only for quick ones.
+		return &c.uncompared
+	case x.start.Before(x.member.warmAt):
+		return &c.cold
+	}
+	return &c.warm
+}
+
+// outcomeOfError returns the outcome of a request whose connection to the app has failed or timed out.
+func outcomeOfError(err error) outcome {
+	if _, isUnsent := errors.AsType[*dialError](err); isUnsent || isHostDown(err) {
+		return outcomeUnknown
+	}
+	return outcomeFailed
+}
+
+// outcomeOfDeparture returns the outcome of a request whose client has left before the response began.
+func (x *exchange) outcomeOfDeparture() outcome {
+	if x.hasUnreadBody() || time.Since(x.start) < quickRequestTime {
+		return outcomeUnknown
+	}
+	return outcomeAbandoned
+}
+
+// outcomeOfCompleteResponse returns the outcome of a response with a status below 500 whose body and trailers have arrived.
+func outcomeOfCompleteResponse(response *http.Response) outcome {
+	variant, isGRPC := strings.CutPrefix(response.Header.Get("Content-Type"), "application/grpc")
+	if !isGRPC || response.StatusCode != http.StatusOK {
+		return outcomeSucceeded
+	}
+
+	// A call that fails before its first message has its status in the headers.
+	status := response.Trailer.Get("Grpc-Status")
+	if status == "" {
+		status = response.Header.Get("Grpc-Status")
+	}
+
+	// gRPC-Web puts the trailers into the body, which the proxy does not parse.
+	isIncomplete := status == "" && !strings.HasPrefix(variant, "-web")
+	if isIncomplete || grpcServerErrors[status] {
+		return outcomeFailed
+	}
+	return outcomeSucceeded
+}
+
+// grpcServerErrors holds the gRPC status codes that google.rpc.Code maps to an HTTP status of 500 or higher.
+var grpcServerErrors = map[string]bool{
+	"2":  true, // UNKNOWN
+	"4":  true, // DEADLINE_EXCEEDED
+	"12": true, // UNIMPLEMENTED
+	"13": true, // INTERNAL
+	"14": true, // UNAVAILABLE
+	"15": true, // DATA_LOSS
+}
+
+// TakeResponses returns the requests that the instances of the releasing apps have had since the last call, in at most limit
+// entries. Until the next call, the proxy assigns the requests of those apps at random. The requests of the other apps become
+// the baseline for their next release. TakeResponses must not be called concurrently.
+func (p *Proxy) TakeResponses(releasing map[core.PathID]bool, limit int) map[core.PathID][]core.InstanceResponses {
 	s := p.snapshot.Load()
 	if s == nil {
 		return nil
 	}
 
 	taken := map[core.PathID][]core.InstanceResponses{}
-	for _, b := range s.backends {
+	for name, b := range s.backends {
+		isReleasing := false
 		for _, m := range b.pool.Load().members {
-			r := core.InstanceResponses{Instance: m.spec.Instance, Cold: m.cold.take(), Warm: m.warm.take()}
-			isWanted := r.Cold.Total()+r.Warm.Total() > 0 && r.Instance != "" && apps[m.spec.App]
-			if !isWanted || limit == 0 {
+			r := m.takeResponses()
+			if !releasing[m.spec.App] {
+				b.beforeRelease.Add(r.Judged(), core.BaselineRequests)
+				continue
+			}
+			isReleasing = true
+
+			isIdle := r.All().Count() == 0 && !r.IsWaiting
+			if isIdle || r.Instance == "" || limit == 0 {
 				continue
 			}
 
 			r.Version, _ = core.ParseTimestamp(m.spec.Version) // The routing table has formatted it.
+			r.Backend = name
+			r.BeforeRelease = b.beforeRelease.Sum()
 			taken[m.spec.App] = append(taken[m.spec.App], r)
 			limit--
 		}
+		b.isReleasing.Store(isReleasing)
 	}
 	return taken
+}
+
+// takeResponses returns the member's counters and resets them.
+func (m *member) takeResponses() core.InstanceResponses {
+	c := &m.requests
+	r := core.InstanceResponses{
+		Instance:   m.spec.Instance,
+		Sent:       c.sent.Swap(0),
+		IsWaiting:  c.waiting.Load() > 0,
+		IsRefusing: m.failed.Load() && m.spec.State == routing.Up,
+		Cold:       c.cold.take(),
+		Warm:       c.warm.take(),
+		Uncompared: c.uncompared.take(),
+		Unjudged:   c.unjudged.take(),
+	}
+
+	// A target in backoff gets no requests. It must not look idle, because only the other targets hide its fault from clients.
+	if r.IsRefusing {
+		r.Sent = max(r.Sent, 1)
+	}
+	return r
 }

@@ -1,7 +1,10 @@
 package proxy
 
 import (
+	"fmt"
+	"io"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -37,8 +40,7 @@ func TestRequestsThatReachTheAppAreCounted(t *testing.T) {
 		expect(t, "status of "+path, f.get("web", path).StatusCode, status)
 	}
 
-	taken := f.TakeResponses(webOnly, 1)["/web"][0]
-	expect(t, "responses", taken.Cold.Plus(taken.Warm), core.Responses{Succeeded: 2, Failed: 3})
+	expect(t, "responses", f.take().Compared(), core.Responses{Succeeded: 2, Failed: 3})
 	expect(t, "apps in the next call", len(f.TakeResponses(webOnly, 1)), 0)
 }
 
@@ -49,7 +51,129 @@ func TestFailedConnectionIsNotCounted(t *testing.T) {
 	f := start(t, tableOf(backendOf("web", target)))
 
 	expect(t, "the request has failed", f.get("web", "/").StatusCode >= http.StatusInternalServerError, true)
-	expect(t, "apps with responses", len(f.TakeResponses(webOnly, 1)), 0)
+
+	// The target stays in the reports while the proxy skips it.
+	for range 2 {
+		taken := f.take()
+		expect(t, "requests", taken.All(), core.Requests{Sent: 1})
+		expect(t, "the target refuses", taken.IsRefusing, true)
+	}
+}
+
+// take waits until the only target is idle, and returns its counters.
+func (f *fixture) take() *core.InstanceResponses {
+	target := f.snapshot.Load().backends["web"].pool.Load().members[0]
+	eventually(f.t, "the requests have finished", func() bool { return target.active.Load() == 0 })
+	return &append(f.TakeResponses(webOnly, 1)["/web"], core.InstanceResponses{})[0]
+}
+
+// T-52.
+func TestResponseCountsAsItsClientReceivedIt(t *testing.T) {
+	const grpc = "200 OK\r\nContent-Type: application/grpc+proto\r\n"
+	const chunk = "Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n"
+	for response, isFailure := range map[string]bool{
+		"200 OK\r\nContent-Length: 2\r\n\r\nab": false,
+		"204 No Content\r\n\r\n": false,
+		"200 OK\r\nContent-Length: 2\r\n\r\na": true,
+		"500 Error\r\nContent-Length: 2\r\n\r\na": true,
+		"200 OK\r\n" + chunk: true,
+		grpc + "Grpc-Status: 5\r\n\r\n": false,
+		grpc + "Grpc-Status: 13\r\n\r\n": true,
+		grpc + chunk + "0\r\nGrpc-Status: 0\r\n\r\n": false,
+		grpc + chunk + "0\r\nGrpc-Status: 14\r\n\r\n": true,
+		grpc + chunk + "0\r\n\r\n": true,
+		"200 OK\r\nContent-Type: application/grpc-web\r\n\r\na": false,
+	} {
+		f := start(t, tableOf(backendOf("web", instanceTarget(t, "a", func(w http.ResponseWriter, _ *http.Request) {
+			conn, _, _ := http.NewResponseController(w).Hijack()
+			fmt.Fprint(conn, "HTTP/1.1 "+response)
+			conn.Close()
+		}))))
+		f.dial().sendGet("web", "/", "Connection: close").readUntilClosed(t)
+
+		want := core.Responses{Succeeded: 1}
+		if isFailure {
+			want = core.Responses{Failed: 1}
+		}
+		expect(t, fmt.Sprintf("counts for %q", response), f.take().Compared(), want)
+		expect(t, fmt.Sprintf("errors for %q", response), f.targetStats(0).Errors, want.Failed)
+	}
+}
+
+// T-52.
+func TestClientThatLeavesCountsOnlyWithoutAResponse(t *testing.T) {
+	arrived := make(chan struct{}, 1)
+	f := start(t, tableOf(backendOf("web", instanceTarget(t, "a", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/stream" {
+			_, _ = io.WriteString(w, "a")
+			_ = http.NewResponseController(w).Flush()
+		} else {
+			arrived <- struct{}{}
+		}
+		<-r.Context().Done()
+	}))))
+
+	stream := f.dial().sendGet("web", "/stream")
+	readString(stream.readHead().Body, 1)
+	expect(t, "a stream is waiting", f.TakeResponses(webOnly, 1)["/web"][0].IsWaiting, false)
+
+	page := f.dial().sendGet("web", "/")
+	<-arrived
+	expect(t, "a page is waiting", f.TakeResponses(webOnly, 1)["/web"][0].IsWaiting, true)
+
+	time.Sleep(quickRequestTime) // The clients' patience is the input of this test.
+	stream.Close()
+	page.Close()
+	taken := f.take()
+	expect(t, "responses", taken.Compared(), core.Responses{Failed: 1})
+	expect(t, "a request is waiting", taken.IsWaiting, false)
+	expect(t, "errors in the statistics", f.targetStats(0).Errors, 0)
+}
+
+// T-52.
+func TestRequestsThatAVisitorCanAimAreNotCompared(t *testing.T) {
+	b := backendOf("web", instanceTarget(t, "a", echo("a")))
+	b.Sticky = true
+	f := start(t, tableOf(b))
+
+	f.tally(3, "web", "Cookie: "+stickyCookieName+"="+stickyCookieValue("a"))
+	f.tally(3, "web", "Authorization: NTLM x") // Only the first request of the connection is assigned freely.
+	malformed := f.dial().send("POST / HTTP/1.1\r\nHost: web\r\nTransfer-Encoding: chunked\r\nTrailer: a b\r\n\r\n0\r\n\r\n")
+	expect(t, "status of a malformed request", malformed.readReply().StatusCode, http.StatusBadRequest)
+
+	taken := f.take()
+	expect(t, "judged requests", taken.Judged(), core.Requests{Sent: 1, Responses: core.Responses{Succeeded: 1}})
+	expect(t, "pinned requests", taken.Unjudged, core.Responses{Succeeded: 5})
+
+	hashed := backendOf("web", b.Targets...)
+	hashed.Balance = "uri"
+	f.Update(tableOf(hashed))
+	f.tally(2, "web")
+	expect(t, "hashed requests", f.take().Uncompared, core.Responses{Succeeded: 2})
+}
+
+// T-52.
+func TestVersionIsRandomDuringARelease(t *testing.T) {
+	for _, balance := range []string{"roundrobin", "leastconn", "first", "canary"} {
+		b := backendOf("web", instanceTarget(t, "a", echo("a")), instanceTarget(t, "b", echo("b")))
+		b.Targets[1].Version = "v2"
+		if balance == "canary" {
+			b.Targets[1].IsCanary = true
+			b.Canary = &routing.Canary{Percent: 50}
+		} else {
+			b.Balance = balance
+		}
+		f := start(t, tableOf(b))
+		f.TakeResponses(webOnly, 2)
+
+		c, order := f.dial(), ""
+		for range 300 {
+			order += c.sendGet("web", "/").readReply().body
+		}
+		if !strings.Contains(order, "aaa") || !strings.Contains(order, "bbb") {
+			t.Errorf("with %s, the order of the versions is %s", balance, order)
+		}
+	}
 }
 
 func TestTakenResponsesAreLimited(t *testing.T) {
@@ -60,7 +184,9 @@ func TestTakenResponsesAreLimited(t *testing.T) {
 	expect(t, "apps with discarded responses", len(f.TakeResponses(webOnly, 2)), 0)
 
 	f.tally(2, "web")
-	expect(t, "instances", len(f.TakeResponses(webOnly, 1)["/web"]), 1)
+	taken := f.TakeResponses(webOnly, 1)["/web"]
+	expect(t, "instances", len(taken), 1)
+	expect(t, "requests before the release", taken[0].BeforeRelease, core.Requests{Sent: 2, Responses: core.Responses{Succeeded: 2}})
 }
 
 func TestWarmUpBeginsWhenAnInstanceComesUp(t *testing.T) {
@@ -74,10 +200,9 @@ func TestWarmUpBeginsWhenAnInstanceComesUp(t *testing.T) {
 	expect(t, "a target that is down is warming up", !down.warmAt.IsZero(), false)
 
 	up := update(down, "a", routing.Up)
-	up.countResponse(up.warmAt.Add(-warmUpTime), http.StatusInternalServerError)
-	up.countResponse(up.warmAt, http.StatusOK)
-	expect(t, "cold responses", up.cold.take(), core.Responses{Failed: 1})
-	expect(t, "warm responses", up.warm.take(), core.Responses{Succeeded: 1})
+	countersAt := func(start time.Time) *responseCounters { return (&exchange{member: up, start: start}).chooseCounters(0) }
+	expect(t, "counters of an early request", countersAt(up.warmAt.Add(-warmUpTime)), &up.requests.cold)
+	expect(t, "counters of a later request", countersAt(up.warmAt), &up.requests.warm)
 
 	up.warmAt = up.warmAt.Add(-time.Hour)
 	expect(t, "end of the warm-up after an update", update(up, "a", routing.Up).warmAt, up.warmAt)

@@ -23,7 +23,7 @@ var LatencyBounds = [...]time.Duration{
 // result is the outcome of an HTTP request, a TCP connection or a UDP session.
 type result struct {
 	status            int  // 0 for TCP and UDP
-	failed            bool // a TCP connection or UDP session did not reach a target
+	failed            bool // the app failed an HTTP request, or a TCP connection or UDP session did not reach a target
 	latency           time.Duration
 	bytesIn, bytesOut int64
 }
@@ -72,7 +72,7 @@ func (c *counters) load() Counts {
 type Counts struct {
 	// ByClass counts responses by the first digit of their status. Index 0 counts TCP connections and UDP sessions.
 	ByClass [6]uint64
-	// Errors counts the responses with a status of 500 or above and the connections that reached no target.
+	// Errors counts server errors in HTTP and gRPC, responses that the app cut short, and connections that reached no target.
 	Errors uint64
 	// ConnectFailures counts failed connection attempts, including retried ones. It is set only in TargetStats.
 	ConnectFailures   uint64

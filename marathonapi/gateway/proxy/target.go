@@ -72,8 +72,7 @@ type target struct {
 	streams  atomic.Int64 // the TCP tunnels and upgraded connections among them
 	counters counters
 	rates    rateSampler
-
-	cold, warm responseCounters // the app's responses since the last call of TakeResponses
+	requests requestCounters
 
 	failed      atomic.Bool // the last connection failed, so the target is in backoff
 	unreachable atomic.Bool
@@ -239,6 +238,9 @@ func (t *target) probe(ctx context.Context, delay time.Duration) {
 			switch {
 			case t.unreachable.Load():
 				delay = limits.unreachableInterval
+			case errors.Is(err, syscall.ECONNREFUSED):
+				// A refusal costs nothing, and a release may be waiting for the app to open its port.
+				delay = limits.minBackoff
 			case err != nil:
 				delay = min(max(2*delay, limits.minBackoff), limits.maxBackoff)
 			default:

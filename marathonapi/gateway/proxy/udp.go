@@ -117,8 +117,7 @@ func (r *udpRelay) sessionFor(flow udpFlow) *udpSession {
 		return nil
 	}
 
-	choice := pool.selectionFor(source)
-	m, err := b.tryAcquire(&choice)
+	m, err := b.tryAcquire(pool.selectionFor(source))
 	if err != nil {
 		b.finish(nil, result{failed: true})
 		return nil
