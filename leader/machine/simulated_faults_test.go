@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/leader/observed"
 	"stadion/offers"
 )
 
@@ -128,4 +129,23 @@ func TestRetryIsNotDelayedByLeaderWithClockAhead(t *testing.T) {
 	r.wait(5 * time.Second)
 	r.offerAgents("bad")
 	r.wantLaunchedOn("bad", 2)
+}
+
+// Seed 231: a release with a lower count still waits for its dependency. The next change must protect all running instances.
+func TestWaitingReleaseDoesNotLowerPriorCount(t *testing.T) {
+	r := newRig(t)
+	r.deployRunning(`{"id":"/web","instances":2}`)
+	r.wait(time.Minute)
+
+	r.change(core.Change{Put: []core.RunSpec{
+		testApp(t, `{"id":"/db","labels":{"STADION_ROLLBACK":"true"}}`),
+		testApp(t, `{"id":"/web","cmd":"new","instances":1,"dependencies":["/db"],"labels":{"STADION_ROLLBACK":"true"}}`),
+	}})
+	if release := r.m.state.Release("/web"); !release.Is(core.ReleaseWaiting) {
+		t.Fatalf("release = %+v, want it to wait for /db", release)
+	}
+
+	if got := observed.PriorCount(&r.m.state.View, "/web"); got != 2 {
+		t.Errorf("PriorCount() = %d, want 2", got)
+	}
 }

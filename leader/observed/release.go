@@ -79,6 +79,11 @@ func PriorCount(cluster *state.View, id core.PathID) (n int) {
 			n++
 		}
 	}
+
+	// The count of a waiting release has not taken effect, so the spec still runs the count of its stable version.
+	if r := cluster.Release(id); r.Is(core.ReleaseWaiting) {
+		return min(n, max(r.Count, spec.InstanceCount()))
+	}
 	return min(n, spec.InstanceCount())
 }
 
