@@ -45,20 +45,25 @@ func (k *apiServer) preflight(s *stream, c offers.Preflight) {
 
 // checkAdmission checks an upgrade that has just stopped a healthy instance of a spec. If the spec now lacks an instance and
 // belongs on Kubernetes, the last response that this server has received must have admitted the new configuration (K-18).
-// The canaries of a withdrawn release are exempt, because they would exceed their share of the traffic.
+// The canaries of a withdrawn release are exempt, because they would exceed their share of the traffic. So are the
+// instances that a rollback stops because they fail every request.
 func (j *checker) checkAdmission(l *server, id core.PathID, victims []*core.Instance) {
 	now := l.m.State()
 	isRegular := func(i *core.Instance) bool {
 		own, _ := now.SpecOf(i)
 		return !now.IsUnpromoted(own)
 	}
-	if !slices.ContainsFunc(victims, isRegular) {
+	if !slices.ContainsFunc(victims, isRegular) || isStoppedForResponses(l, id, victims) {
 		return
 	}
 
 	target, exists := now.Spec(id)
 	if !exists || target.IsResident() || now.Release(id).NeedsPromotion() {
 		return
+	}
+	if r := now.Release(id); r.Is(core.ReleaseWaiting) && r.Fallback != 0 {
+		// The candidate must not start yet, so a drain or a restart replaces the instance in the stable version.
+		target, _ = now.SpecAt(id, r.Fallback)
 	}
 	if !j.w.opt.Kubernetes || l.offersConfig.EngineOf(target) != j.w.masters[1].engine {
 		return

@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/bits"
 	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -600,7 +601,10 @@ func (j *checker) recordPriorCounts(before *state.Snapshot, d *core.Deployment) 
 	for _, change := range d.Specs {
 		launched := 0
 		for i := range before.InstancesOf(change.ID) {
-			if i.Goal == core.GoalRunning && i.Incarnation > 0 {
+			// An instance of a sick release has never provided capacity that the next upgrade could preserve.
+			own, isStored := before.SpecOf(i)
+			isSick := isStored && !i.WasAvailable && strings.HasPrefix(commandOf(own), sickCommand)
+			if i.Goal == core.GoalRunning && i.Incarnation > 0 && !isSick {
 				launched++
 			}
 		}
