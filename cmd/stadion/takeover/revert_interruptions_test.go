@@ -26,8 +26,8 @@ func TestRevertPlanForInterruptions(t *testing.T) {
 	add(&core.App{ID: "/untouched"}, "a")
 	add(&core.App{ID: "/single", Labels: map[string]string{"MARATHON_SINGLE_INSTANCE_APP": "true"}}, "a")
 	add(&core.App{ID: "/external", Container: &core.Container{Volumes: []core.AppVolume{{External: &core.ExternalVolume{}}}}}, "a")
-	add(&core.App{ID: "/relaunched"}, "a", "b", "c")
 	known := baselineOf(&s.View)
+	add(&core.App{ID: "/added"}, "a", "b", "c")
 	known.Tasks = map[core.TaskID]bool{"slow.instance-a._app.2": true, "slow.instance-c._app.1": true,
 		"untouched.instance-a._app.2": true}
 
@@ -36,7 +36,7 @@ func TestRevertPlanForInterruptions(t *testing.T) {
 	p.print(&got)
 	for _, want := range []string{
 		"cannot run twice (2):\n  app /external: 1 of 1 instances\n  app /single: 1 of 1 instances\n",
-		"first reconciliation (2):\n  app /relaunched: 3 of 3 instances\n  app /slow: 1 of 2 instances\n",
+		"first reconciliation (2):\n  app /added: 3 of 3 instances\n  app /slow: 1 of 2 instances\n",
 		"--reconciliation_initial_delay 106000 ",
 	} {
 		if !strings.Contains(got.String(), want) {
@@ -49,8 +49,8 @@ func TestRevertPlanForInterruptions(t *testing.T) {
 	if len(p.terminatedTasks) != 1 || !p.terminatedTasks["slow.instance-c._app.1"] {
 		t.Errorf("the terminated tasks are %v, want only the task of slow.instance-c", p.terminatedTasks)
 	}
-	if len(p.changes) != 0 {
-		t.Errorf("the revert reapplies %+v, want no changes", p.changes)
+	if len(p.changes) != 1 || p.changes[0].id != "/added" {
+		t.Errorf("the revert reapplies %+v, want only /added", p.changes)
 	}
 }
 
