@@ -100,6 +100,7 @@ func (w *Watcher) streamEvents(ctx context.Context, lastID string) {
 			w.post(ctx, func() { w.onConnect(isFirst, isResuming) })
 			openedAt := time.Now()
 			lastID, err = w.readStream(ctx, stream, lastID)
+			// A server that accepts the stream and closes it at once must not cause a tight loop.
 			if time.Since(openedAt) > backoff {
 				backoff = w.intervals.minRetry
 			}
@@ -147,13 +148,15 @@ func (w *Watcher) onConnect(isFirst, isResuming bool) {
 	}
 	w.status.IsConnected = true
 	w.streamErr = nil
-	w.reads.retryAt = time.Time{}
+	w.reads.retryAt = time.Time{} // A server responds again, so the backoff would only delay the reads.
 	w.RequestReport()
 
 	switch {
 	case !isResuming:
+		// Without an event ID, the server cannot replay the events that occurred while no stream was open.
 		w.scheduleList(0)
 	case !isFirst:
+		// The leader may have changed. The delay lets it announce itself, which spreads the listings of all gateways.
 		w.scheduleList(w.intervals.reconnect + rand.N(2*w.intervals.reconnect))
 	}
 }
@@ -182,6 +185,7 @@ func (w *Watcher) onEvent(event client.Event) {
 	if handle := eventHandlers[event.Type]; handle != nil {
 		if err := handle(w, event); err != nil {
 			w.config.Log.Warn("cannot decode an event", zap.String("type", event.Type), zap.Error(err))
+			// Only a listing can replace the lost event. The delay keeps a series of such events from causing a listing each.
 			w.reads.hasGap = true
 			w.scheduleList(w.intervals.maxRetry)
 		}
@@ -209,6 +213,7 @@ func (w *Watcher) onReregistration(*core.SchedulerRegistered) {
 }
 
 func (w *Watcher) onGroupChange(e *core.GroupChanged) {
+	// Only the first change without a plan sets the deadline, so that frequent changes cannot postpone the listing forever.
 	if w.reads.changedVersion <= w.reads.plannedVersion {
 		w.reads.groupsAt = time.Now().Add(w.intervals.reconnect)
 	}
@@ -279,9 +284,11 @@ func (w *Watcher) onStatusUpdate(e *core.StatusUpdated) {
 	tasks := w.builder.EditTasks(e.AppID)
 	isTerminal := slices.Contains(terminalStates, e.TaskStatus)
 	if isTerminal {
+		// A response that is older than this event may still list the task, and must not bring it back.
 		w.terminated.add(string(e.TaskID))
 	}
 
+	// An unknown app is worth a read only if it may have a target. The run of a job has no routes.
 	if tasks == nil && (isTerminal || e.AppID.IsRun()) {
 		return
 	}
@@ -325,14 +332,14 @@ func (w *Watcher) applyStatus(e *core.StatusUpdated) {
 	}
 
 	id := string(e.TaskID)
+	// A task in one of these two states may return with its agent, so it is removed but not recorded as terminated.
 	isGone := w.terminated.has(id) || e.TaskStatus == core.TaskGoneByOperator || e.TaskStatus == core.TaskUnknown
 
 	switch {
 	case tasks.App().IsPod:
 		// Drain the pod instance when one of its containers is being killed or has terminated. The exception is a
 		// container that finished normally, because the other containers then keep running.
-		hasEndedAbnormally := isGone && e.TaskStatus != core.TaskFinished
-		if e.TaskStatus == core.TaskKilling || hasEndedAbnormally {
+		if e.TaskStatus == core.TaskKilling || (isGone && e.TaskStatus != core.TaskFinished) {
 			w.updateInstance(e.AppID, routing.InstanceOf(e.TaskID), func(t *routing.TaskState) { t.IsStopping = true })
 		}
 	case isGone:
@@ -356,16 +363,19 @@ func (w *Watcher) updateTask(tasks *routing.TaskEditor, e *core.StatusUpdated) {
 			InstanceID: routing.InstanceOf(e.TaskID),
 			IsReady:    isKnown && !definition.HasReadinessChecks,
 		}
+		// Stadion's verdict covers the readiness checks. IsReady then only holds back a version that may have other routes.
 		if state.HasVerdicts {
 			t.Availability = core.Unproven
 			t.IsReady = state.IsRouteVersion(version)
 		}
 	}
 
+	// A replayed event may be older than the result of the read.
 	if step := stateOrder[e.TaskStatus]; step != 0 && step < stateOrder[t.State] {
 		return
 	}
 
+	// A task that was being killed must stay drained if its agent becomes unreachable.
 	t.IsStopping = t.IsStopping || t.State == core.TaskKilling
 	t.State = e.TaskStatus
 	t.IsRetained = false
@@ -395,6 +405,7 @@ func (w *Watcher) updateTask(tasks *routing.TaskEditor, e *core.StatusUpdated) {
 }
 
 func (w *Watcher) onAvailabilityChange(e *core.AvailabilityChanged) {
+	// The event names a task, but the gateway tracks a pod by its instances.
 	if tasks := w.builder.EditTasks(e.AppID); tasks != nil && tasks.App().IsPod {
 		w.scheduleRead(e.AppID)
 		return
@@ -464,15 +475,15 @@ func (w *Watcher) onInstanceStopping(e *instanceStopping) {
 	r := &w.reads
 	w.stream.received.stops++
 
-	// After a gap in the stream, the gateway may not know the replacement at all.
-	hasGap := r.hasGap || r.isClosingGap
+	// After a gap in the stream, the gateway may not know the replacement at all, and the kill must not wait for a
+	// delayed listing.
 	if r.hasGap {
 		w.scheduleList(0)
 	}
 
 	mayBeStale := tasks != nil && needsReadBeforeDrain(tasks)
 	mayWait := w.readError == nil || w.isAwaited()
-	shouldDefer := hasGap || (mayBeStale && mayWait)
+	shouldDefer := r.hasGap || r.isClosingGap || (mayBeStale && mayWait)
 	if !shouldDefer || len(r.pending.stops) >= maxReplayEvents {
 		w.applyTaskEvent(e.AppID, func() { w.markStopping(e) })
 		return

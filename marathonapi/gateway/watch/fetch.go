@@ -85,6 +85,7 @@ func (f *fetcher) fetch(ctx context.Context, r request) {
 		}
 	} else if len(r.apps) > 0 {
 		f.fetchApps(ctx, r.apps)
+		// Marathon's state may date from before the takeover, and only a listing decides which apps to hold.
 		if f.hasLeftStadion() {
 			f.result = result{needsList: true}
 		}
@@ -148,7 +149,9 @@ func (f *fetcher) fetchBatches(ctx context.Context, wanted map[core.PathID]bool)
 				apps = append(apps, app)
 			}
 		}
-		if hasIgnoredFilter := len(list.Apps) > len(batch); hasIgnoredFilter {
+
+		// A server that ignores the filter has returned all apps, and would do so for every further batch.
+		if len(list.Apps) > len(batch) {
 			break
 		}
 	}
@@ -167,6 +170,7 @@ func (f *fetcher) fetchApps(ctx context.Context, wanted map[core.PathID]bool) {
 	forEach(remaining, concurrentRequests, func(id core.PathID) {
 		app, err := f.fetchApp(ctx, id)
 		var pod types.PodStatus
+		// Task events do not say whether an ID belongs to an app or a pod.
 		if hasKind(err, core.NotFound) {
 			pod, err = f.client.PodStatus(ctx, id, podEmbeds...)
 		}
@@ -255,6 +259,7 @@ func (f *fetcher) fetchOldDefinitions(ctx context.Context, state *routing.AppSta
 
 		definition, err := f.fetchDefinition(ctx, state, task.Version)
 		if isAbsent(err) {
+			// A retry would not return this version either. The current definition is the best guess that keeps the task serving.
 			definition = state.Definition
 		} else if err != nil {
 			f.mu.Lock()
@@ -272,6 +277,7 @@ func (f *fetcher) fetchOldDefinitions(ctx context.Context, state *routing.AppSta
 
 func (f *fetcher) fetchDefinition(ctx context.Context, state *routing.AppState, version core.Timestamp) (
 	*routing.Definition, error) {
+	// A version never changes, so it is read only once.
 	if previous := f.known[state.ID]; previous != nil {
 		if definition, isKnown := previous.DefinitionAt(version); isKnown {
 			return definition, nil

@@ -118,6 +118,7 @@ func (w *Watcher) scheduleRead(id core.PathID) {
 // schedulePolls schedules periodic reads to detect changes for which the server sends no event.
 func (w *Watcher) schedulePolls(now time.Time) {
 	r := &w.reads
+	// The first listing is still due, and it covers everything that a poll would read.
 	if !r.isStreaming {
 		return
 	}
@@ -165,8 +166,7 @@ func (w *Watcher) startRead(ctx context.Context) (batchAt time.Time) {
 	now := time.Now()
 	req := r.pending
 	req.isList = r.isListDue(now)
-	isBackingOff := now.Before(r.retryAt)
-	if r.isRunning || isBackingOff || req.isEmpty() {
+	if r.isRunning || now.Before(r.retryAt) || req.isEmpty() {
 		return time.Time{}
 	}
 
@@ -198,11 +198,13 @@ func (w *Watcher) startRead(ctx context.Context) (batchAt time.Time) {
 
 	r.pending = request{}
 	r.isRunning = true
+	// A listing closes only a gap that opened before it started. A later gap sets hasGap again.
 	if req.isList {
 		r.isClosingGap = r.hasGap
 		r.hasGap = false
 	}
 
+	// A read of single apps cannot make up for missed events, so it acknowledges nothing new during a gap.
 	r.covering = r.covered
 	if !r.hasGap {
 		r.covering = w.stream.received
@@ -217,6 +219,7 @@ func (w *Watcher) startRead(ctx context.Context) (batchAt time.Time) {
 		readCtx, cancel := context.WithTimeout(abandonCtx, readTimeout)
 		defer cancel()
 		f.fetch(readCtx, req)
+		// A replaced leader may still respond, and its list would undo the events that have been applied since.
 		if f.hasList && f.isStale(f.eventID) {
 			f.result = result{err: errStaleList}
 		}
@@ -239,6 +242,7 @@ func (w *Watcher) abandonRead() {
 func (w *Watcher) finishRead(ctx context.Context, req request, res *result) {
 	r := &w.reads
 	replay := r.eventsToReplay
+	// Without a complete replay, the result could overwrite newer task states.
 	if r.overflow {
 		req.isList = true
 		res = &result{err: errors.New("too many events arrived while the API was being read")}
@@ -267,14 +271,17 @@ func (w *Watcher) finishRead(ctx context.Context, req request, res *result) {
 		r.hasGap = true
 	}
 	r.isClosingGap = false
+
 	hasListFailed := req.isList && !res.hasList
 	for _, stop := range req.stops {
 		isUnread := hasListFailed || slices.Contains(res.failed, stop.AppID)
 		switch {
 		case r.hasGap || res.needsList:
+			// The replacement may still be unknown, so a drain could leave the app without a target.
 			w.deferStop(stop)
 			w.scheduleList(0)
 		case isUnread && w.isAwaited():
+			// The kill waits for this gateway, so the instance can serve until a read succeeds.
 			w.deferStop(stop)
 		default:
 			w.markStopping(stop)
@@ -304,6 +311,7 @@ func (w *Watcher) retryRead(req request, res *result) {
 		w.status.StaleLists++
 	}
 
+	// The stream or a report has already left the server of an abandoned read. Another switch could return to it.
 	if !r.isAbandoned {
 		w.config.Client.SwitchServer()
 	}
@@ -340,6 +348,7 @@ func (w *Watcher) setClusterIPs(res *result) {
 // applyList replaces the state of all apps with the result of a full listing.
 func (w *Watcher) applyList(ctx context.Context, res *result, replay []taskEvent) {
 	w.handBack = res.handBack
+	// Marathon has not caught up on a held app, so its list says nothing about that app.
 	previous := slices.DeleteFunc(slices.Collect(w.builder.Apps()), func(s *routing.AppState) bool {
 		return w.handBack.held[s.ID]
 	})
@@ -358,6 +367,9 @@ func (w *Watcher) applyList(ctx context.Context, res *result, replay []taskEvent
 	if r.position == (position{}) || r.position.isBefore(listed) {
 		r.position = listed
 	}
+
+	// Only a listing ends a hold or confirms a retained target. Marathon is listed more often than Stadion, because a missed
+	// event goes unnoticed without event IDs.
 	switch {
 	case len(w.handBack.held) > 0:
 		w.scheduleList(w.intervals.probe)
@@ -377,6 +389,7 @@ func (w *Watcher) applyList(ctx context.Context, res *result, replay []taskEvent
 		w.stream.received.stops++
 	}
 
+	// The stream starts at the position of the first list, so that Stadion replays the events in between.
 	if !r.isStreaming {
 		r.isStreaming = true
 		w.holdUntil = time.Now().Add(w.intervals.startup)
@@ -407,6 +420,7 @@ func (w *Watcher) applyApps(res *result, replay []taskEvent) {
 			inheritHistory(state, previous, res.hasList)
 		}
 
+		// Most reads change nothing, and each changed app adds to the next rebuild.
 		if !reflect.DeepEqual(state, previous) {
 			w.setApp(state)
 		}
@@ -432,6 +446,7 @@ func inheritHistory(state, previous *routing.AppState, isList bool) {
 		}
 
 		old := &previous.Tasks[at]
+		// An unproven task gets no requests, so a server that has forgotten the checks would take the whole app offline.
 		if task.Availability == core.Unproven && previous.AvailabilityOf(old) != core.Unproven {
 			task.Availability = core.Lapsed
 			if task.State == core.TaskStaging { // An adopted task is listed as staging until its engine reports it.
@@ -440,6 +455,7 @@ func inheritHistory(state, previous *routing.AppState, isList bool) {
 				task.IPs = old.IPs
 			}
 		}
+		// After a reverted takeover, Stadion's last verdict applies until Marathon has run its own check.
 		if old.Availability == core.Available && !state.HasVerdicts {
 			task.SetHealth(cmp.Or(task.Health, routing.Passing))
 		}

@@ -82,6 +82,7 @@ func (w *Watcher) sendReports(ctx context.Context) {
 		}
 	}
 
+	// The leader has not registered this gateway, so no kill would wait for it.
 	if r.rejection != "" {
 		return
 	}
@@ -142,9 +143,11 @@ func (r *reporter) send(ctx context.Context) time.Duration {
 		return w.intervals.marathon
 	}
 
+	// Describe returns changed URLs only once, and this report may not have arrived.
 	r.needsURLs = r.needsURLs || report.URLs != nil
 	w.config.Client.SwitchServer()
 	w.post(ctx, func() { w.reports.err = fmt.Errorf("report to the leader: %w", err) })
+	// All servers share the credentials, so an early retry on the next server would not help.
 	if hasKind(err, core.Unauthorized) {
 		return w.intervals.report
 	}
@@ -205,8 +208,7 @@ func (r *reporter) build() types.GatewayReport {
 	report.Responses = responses
 	report.SampledAt = report.StartedAt.Add(now.Sub(r.startedAt)) // Unlike the wall clock, this time never goes back.
 
-	isDescriptionDue := isDue(&r.describeAt, now, w.intervals.describe)
-	if isDescriptionDue || r.needsURLs {
+	if isDue(&r.describeAt, now, w.intervals.describe) || r.needsURLs {
 		report.URLs, report.Traffic = member.Describe(r.needsURLs)
 	}
 	return report
@@ -234,6 +236,8 @@ func (w *Watcher) onReceipt(receipt types.GatewayReceipt, sentAt time.Time) {
 	expected := parsePosition(receipt.Expected)
 	w.reports = reportState{gateways: receipt.Gateways, term: expected.term, isLate: receipt.IsLate}
 
+	// A read that started before this report may hang on the server that has failed, and would block all other reads until its
+	// timeout.
 	hasNewLeader := previous.term != 0 && previous.term != expected.term
 	if previous.err != nil || hasNewLeader {
 		w.reads.retryAt = time.Time{}
@@ -252,6 +256,7 @@ func (w *Watcher) onReceipt(receipt types.GatewayReceipt, sentAt time.Time) {
 
 	reached := parsePosition(stream.received.eventID)
 	isSameTerm := reached.term == expected.term
+	// Any other term counts, even a higher one, because only the server that sent the receipt is known to lead.
 	isBehind := !isSameTerm || reached.isBefore(expected)
 	if w.status.IsConnected && !isBehind {
 		return

@@ -68,6 +68,7 @@ func (w *Watcher) reconcileOmissions(previous, listed []*routing.AppState) {
 
 	unlisted := make(map[core.PathID]bool)
 	for _, old := range previous {
+		// A target that is already retained stays, because the next list looks plausible as soon as enough others have died.
 		tasks := slices.DeleteFunc(omitted[old.ID], func(t routing.TaskState) bool {
 			return !isSuspicious && !t.IsRetained
 		})
@@ -133,6 +134,7 @@ func (w *Watcher) removeSupersededTasks() {
 
 	w.status.RetainedTargets = 0
 	if len(withUnreachable) > 0 {
+		// A probe cannot tell who listens on a reused address, so one app's requests would reach another app.
 		taken := w.takenAddresses()
 		for _, state := range withUnreachable {
 			w.removeTasks(state, func(t routing.TaskState) bool {
@@ -204,6 +206,7 @@ func (w *Watcher) startProbes(ctx context.Context, now time.Time) {
 			for state := range w.builder.Apps() {
 				w.removeTasks(state, func(t routing.TaskState) bool {
 					_, isDead := dead.Load(t.ID)
+					// The server may have confirmed the task during the probe, and its word takes precedence.
 					return t.IsRetained && isDead
 				})
 			}

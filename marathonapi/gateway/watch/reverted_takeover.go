@@ -41,6 +41,7 @@ func (f *fetcher) hasLeftStadion() bool {
 
 // holdRoutes updates f.handBack after a listing.
 func (f *fetcher) holdRoutes(ctx context.Context) {
+	// Only Stadion sends event IDs and verdicts, and its state needs no hold.
 	if f.eventID != "" || slices.ContainsFunc(f.apps, func(s *routing.AppState) bool { return s.HasVerdicts }) {
 		f.handBack = handBack{}
 		return
@@ -65,6 +66,7 @@ func (f *fetcher) holdRoutes(ctx context.Context) {
 	listed := map[core.PathID]*routing.AppState{}
 	for _, state := range f.apps {
 		listed[state.ID] = state
+		// An app that only Marathon lists was probably deleted under Stadion, and must not take its routes back.
 		if f.known[state.ID] == nil && time.Since(next.since) < maxDeletedHold {
 			ids = append(ids, state.ID)
 		}
@@ -72,6 +74,7 @@ func (f *fetcher) holdRoutes(ctx context.Context) {
 
 	forEach(ids, concurrentProbes, func(id core.PathID) {
 		isHeld := time.Since(next.since) < maxHold && next.mustHold(ctx, f.known[id], listed[id])
+		// A canceled probe looks like a dead task, so it must not end a hold.
 		if isHeld || ctx.Err() != nil {
 			f.mu.Lock()
 			defer f.mu.Unlock()
@@ -87,12 +90,15 @@ func (h *handBack) mustHold(ctx context.Context, last, listed *routing.AppState)
 		return h.countServing(ctx, listed) == 0
 	}
 
+	// If Marathon already agrees with Stadion, the switch changes nothing and needs no probes.
 	isCurrent := listed != nil && (listed.Version >= last.Version || hasSameDefinition(listed, last))
 	isSameLaunch := func(a, b routing.TaskState) bool { return a.ID == b.ID && a.Launch == b.Launch }
 	if isCurrent && slices.EqualFunc(last.Tasks, listed.Tasks, isSameLaunch) {
 		return false
 	}
 
+	// A hold protects only tasks that still serve. It ends when Marathon has the current definition and the switch costs no
+	// capacity that the app needs.
 	serving := h.countServing(ctx, last)
 	if serving == 0 {
 		return false

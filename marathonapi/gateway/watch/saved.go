@@ -58,6 +58,7 @@ func (w *Watcher) loadState() {
 	w.clusterIPs = make(map[core.PathID][]netip.Addr)
 	for _, state := range saved.Apps {
 		w.setApp(state)
+		// If the first read of the Services fails, the listed apps keep these addresses.
 		w.clusterIPs[state.ID] = state.ClusterIPs
 	}
 
@@ -97,6 +98,7 @@ func (w *Watcher) startSave(ctx context.Context, now time.Time) {
 		return
 	}
 
+	// The flag is cleared before the write, so that a change during the write causes another one.
 	s.isDirty = false
 	s.isRunning = true
 	saved := w.snapshot()

@@ -29,15 +29,25 @@ func (r *readState) isListDue(now time.Time) bool { return !r.listAt.IsZero() &&
 // the strength of this position, so an event counts only after the reads and host lookups that it required.
 func (w *Watcher) acknowledge(now time.Time) {
 	r := &w.reads
+
+	// Most events need no read, so no finishRead would cover them. They count as soon as nothing is left to read.
 	hasPendingRead := len(r.pending.apps) > 0 || r.isListDue(now)
 	if !r.isRunning && !r.hasGap && !hasPendingRead {
 		r.covered = w.stream.received
 	}
 
-	isTablePublished := w.hasPublished && !w.isChanged
-	if r.covered == w.applied || !isTablePublished || w.isResolvingNewHost() {
+	if r.covered == w.applied {
 		return
 	}
+
+	// Until the table is published, the proxy still sends requests to the stopping task. Until a new host is resolved, the
+	// replacement of that task may receive none.
+	if !w.hasPublished || w.isChanged || w.isResolvingNewHost() {
+		return
+	}
+
+	// A kill may be waiting for this position, so it must not wait for the next periodic report. A new leader has not received
+	// any position of its own term yet.
 	w.hasNewStops = w.hasNewStops || r.covered.stops != w.applied.stops ||
 		parsePosition(r.covered.eventID).term != parsePosition(w.applied.eventID).term
 	w.applied = r.covered
@@ -49,6 +59,8 @@ func (w *Watcher) isResolvingNewHost() bool {
 		return false
 	}
 	for _, host := range w.hosts {
+		// A failed lookup sets lookupAt too, so a name that never resolves cannot hold up the kills. A host from the saved state
+		// serves with its old addresses.
 		if host.lookupAt.IsZero() && len(host.addrs) == 0 {
 			return true
 		}
@@ -93,10 +105,13 @@ func (w *Watcher) publishStatus(now time.Time) {
 		status.Error = err.Error()
 		status.ErrorSince = cmp.Or(previous.ErrorSince, now)
 		status.IsRejected = isRejected
+		// A failover causes errors that pass by themselves, so an error gets time to clear. Rejected credentials do not clear,
+		// and a late gateway may already route to killed tasks.
 		status.IsStale = isRejected || w.reports.isLate || now.Sub(status.ErrorSince) >= w.intervals.stale
 	}
 	w.published.Store(&status)
 
+	// This function runs after every batch of events, so only transitions are logged.
 	switch {
 	case status.IsRejected && !previous.IsRejected:
 		w.config.Log.Error("the server rejects the gateway's credentials, so the routes are stale", zap.Error(err))
@@ -106,7 +121,10 @@ func (w *Watcher) publishStatus(now time.Time) {
 		w.config.Log.Info("the routes are current again")
 	}
 
+	// IsStale can clear while an error remains, but the recovery is logged only when the last error is gone.
 	w.wasStale = err != nil && (w.wasStale || status.IsStale)
+
+	// The leader shows the gateway's last reported error until the next report.
 	hasRecovered := err == nil && previous.Error != ""
 	if w.hasNewStops || hasRecovered {
 		w.hasNewStops = false

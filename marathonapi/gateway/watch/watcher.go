@@ -292,10 +292,10 @@ func (w *Watcher) shouldPublishTable(isNew bool, now time.Time) bool {
 		return false
 	}
 
-	// The first table waits for the listing and the host lookups, but only until holdUntil.
+	// The first table waits for the listing and the host lookups, because it would otherwise have outdated targets or
+	// none. The wait is limited, so that a gateway can serve its saved state while the API is down.
 	isListing := w.status.ListedAt.IsZero() && w.readError == nil
-	isIncomplete := w.lookups > 0 || isListing
-	return !isIncomplete || now.After(w.holdUntil)
+	return (!isListing && w.lookups == 0) || now.After(w.holdUntil)
 }
 
 func (w *Watcher) setApp(state *routing.AppState) {
