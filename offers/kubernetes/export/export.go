@@ -74,7 +74,7 @@ func ToYAML(c *translate.Options, specs []Item, options *Settings) ([]byte, []co
 		}
 	}
 
-	err = writeObjects(&out, "", e.dnsConfigMap())
+	err = writeObjects(&out, "", e.dnsConfigMap(""))
 	return out.Bytes(), e.missing(), err
 }
 

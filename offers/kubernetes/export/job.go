@@ -40,6 +40,7 @@ func (m *manifest) cronJob() *batchv1.CronJob {
 		ObjectMeta: m.metadata(translate.ShortenName(m.name)),
 		Spec:       batchv1.CronJobSpec{Schedule: placeholderSchedule, Suspend: new(true), ConcurrencyPolicy: batchv1.AllowConcurrent},
 	}
+	out.Labels[translate.LabelComponent] = "job" // lets kubectl apply leave out the jobs that Stadion still runs
 	out.Spec.JobTemplate.Spec.Template = t
 	if task.Retry.MaxAttempts > 0 {
 		out.Spec.JobTemplate.Spec.BackoffLimit = new(int32(task.Retry.MaxAttempts - 1))

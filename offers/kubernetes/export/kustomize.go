@@ -106,11 +106,32 @@ func (m *manifest) fileName() string {
 
 // writeDNSFile writes the DNS rules and lists them in the kustomization.
 func (e *export) writeDNSFile(root string) error {
-	err := writeObjectFile(filepath.Join(root, dnsFile), e.Namespace, e.dnsConfigMap())
-	if err != nil {
+	path := filepath.Join(root, dnsFile)
+	var earlier corev1.ConfigMap
+	if err := readYAMLFile(path, &earlier); err != nil {
+		return err
+	}
+
+	if err := writeObjectFile(path, e.Namespace, e.dnsConfigMap(earlier.Data[dnsConfigMapKey])); err != nil {
 		return err
 	}
 	return updateKustomization(root)
+}
+
+// readYAMLFile decodes a file into value. A missing file leaves the value unchanged.
+func readYAMLFile(path string, value any) error {
+	data, err := os.ReadFile(path)
+	if os.IsNotExist(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	if err := yaml.Unmarshal(data, value); err != nil {
+		return fmt.Errorf("read %s: %w", path, err)
+	}
+	return nil
 }
 
 func writeObjectFile(path, namespace string, object any) error {
@@ -136,13 +157,9 @@ func writePrivateFile(path string, data []byte) error {
 // subdirectories that have a kustomization. It keeps all other settings.
 func updateKustomization(dir string) error {
 	path := filepath.Join(dir, kustomizationFile)
-	old, err := os.ReadFile(path)
-	if err != nil && !os.IsNotExist(err) {
-		return fmt.Errorf("read %s: %w", path, err)
-	}
 	var settings map[string]any
-	if err := yaml.Unmarshal(old, &settings); err != nil {
-		return fmt.Errorf("read %s: %w", path, err)
+	if err := readYAMLFile(path, &settings); err != nil {
+		return err
 	}
 	if settings == nil { // The file is missing or empty.
 		settings = map[string]any{"apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization"}

@@ -334,21 +334,39 @@ func (m *manifest) dnsRules() string {
 	return out.String()
 }
 
+// rulePattern matches one directive from dnsRules. Its group is the name of the Service.
+var rulePattern = regexp.MustCompile(`(?s)    template IN .*? ([a-z0-9-]+)\.[a-z0-9-]+\.svc\..*?\n    }\n`)
+
 // dnsConfigMap returns a ConfigMap with the server block that replaces the gateway's block in the Corefile. It covers
-// all apps and not only the exported ones, because a cluster has only one such block.
-func (e *export) dnsConfigMap() *corev1.ConfigMap {
-	rules := make(map[core.PathID]string)
-	for _, m := range e.all() {
-		if m.hasService || m.hasManagedService() {
-			rules[m.spec.SpecID()] = m.dnsRules()
-		}
+// all apps and not only the exported ones, because a cluster has only one such block. The argument is the
+// block of an earlier export, or "".
+func (e *export) dnsConfigMap(earlierBlock string) *corev1.ConfigMap {
+	earlier := make(map[string]string) // by the name of the Service
+	for _, rule := range rulePattern.FindAllStringSubmatch(earlierBlock, -1) {
+		earlier[rule[1]] += rule[0]
 	}
 
+	var current strings.Builder
+	for _, m := range e.all() {
+		switch {
+		case m.hasService:
+			current.WriteString(m.dnsRules())
+		case !m.isExported && earlier[m.serviceName] != "":
+			// Only the app's own export knew its namespace and the ports of its Service.
+			current.WriteString(earlier[m.serviceName])
+		case m.hasManagedService():
+			current.WriteString(m.dnsRules())
+		}
+		delete(earlier, m.serviceName)
+	}
+
+	// The remaining rules belong to apps that have left Stadion and still need their names.
 	var block strings.Builder
 	block.WriteString("mesos:53 thisdcos.directory:53 {\n    errors\n")
-	for _, id := range slices.Sorted(maps.Keys(rules)) {
-		block.WriteString(rules[id])
+	for _, service := range slices.Sorted(maps.Keys(earlier)) {
+		block.WriteString(earlier[service])
 	}
+	block.WriteString(current.String())
 	block.WriteString("    template ANY ANY {\n        rcode NXDOMAIN\n    }\n}\n")
 
 	return &corev1.ConfigMap{

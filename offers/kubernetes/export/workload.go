@@ -112,19 +112,25 @@ func (m *manifest) setLiveness(ctr *corev1.Container) {
 
 // extractClaims moves the persistent volumes out of the pod template and returns them as the claim templates of a StatefulSet.
 func (m *manifest) extractClaims(op *offers.Operation, t *corev1.PodTemplateSpec) (out []corev1.PersistentVolumeClaim) {
-	sizes := make(map[string]float64) // by the claim's name
+	volumes := make(map[string]offers.Resource) // by the claim's name
 	for _, r := range persistentResources(op) {
-		sizes[translate.ClaimName(r.Disk.PersistenceID)] = r.Value
+		volumes[translate.ClaimName(r.Disk.PersistenceID)] = r
 	}
 
 	t.Spec.Volumes = slices.DeleteFunc(t.Spec.Volumes, func(v corev1.Volume) bool {
-		if v.PersistentVolumeClaim == nil || sizes[v.PersistentVolumeClaim.ClaimName] == 0 {
+		if v.PersistentVolumeClaim == nil {
 			return false
 		}
+		volume, isPersistent := volumes[v.PersistentVolumeClaim.ClaimName]
+		if !isPersistent {
+			return false
+		}
+		m.reportNotExported("the data of the volume %s: copy it into the new claims, starting with %s-%s-0",
+			volume.Disk.ContainerPath, v.Name, translate.ShortenName(m.name))
+
 		claim := corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Name: v.Name}}
 		claim.Spec.AccessModes = []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}
-		claim.Spec.Resources.Requests = corev1.ResourceList{
-			corev1.ResourceStorage: translate.MebibyteQuantity(sizes[v.PersistentVolumeClaim.ClaimName])}
+		claim.Spec.Resources.Requests = corev1.ResourceList{corev1.ResourceStorage: translate.MebibyteQuantity(volume.Value)}
 		if m.StorageClass != "" {
 			claim.Spec.StorageClassName = &m.StorageClass
 		}
@@ -134,9 +140,6 @@ func (m *manifest) extractClaims(op *offers.Operation, t *corev1.PodTemplateSpec
 
 	for _, claim := range out {
 		kubernetes.MountDataDirectory(&t.Spec, claim.Name)
-	}
-	if len(out) > 0 {
-		m.reportNotExported("persistent volume data: the volumes are new and empty; copy the data before the app starts")
 	}
 	return out
 }

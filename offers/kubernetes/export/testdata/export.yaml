@@ -476,7 +476,7 @@ spec:
 # not exported: role: use a namespace with a ResourceQuota
 # not exported: host networking: each pod has its own IP address, and localhost is not the node
 # not exported: the Secret registry: it must exist in the namespace marathon
-# not exported: persistent volume data: the volumes are new and empty; copy the data before the app starts
+# not exported: the data of the volume data: copy it into the new claims, starting with claim-1-shop-db-0
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
