@@ -4,6 +4,8 @@
 //
 //	suite      runs the features of each client and fills the table
 //	targets    the servers that the clients run against
+//	reads      the fields and formats that clients rely on, checked outside the table
+//	events     the same for events
 //
 // Each client creates its apps in a separate group, so the clients can run in parallel on a shared server.
 //

@@ -1,4 +1,4 @@
-package proxies
+package clients
 
 import (
 	"net/http"
@@ -27,17 +27,17 @@ func TestEvents(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t)
 	all := srv.OpenEvents("", nil)
-	all.Next(limit, "the first event is the stream's own", eventMatcher("event_stream_attached"))
+	all.Next(waitLimit, "the first event is the stream's own", eventMatcher("event_stream_attached"))
 	lb := srv.OpenEvents("?plan-format=light&event_type=status_update_event&event_type=health_status_changed_event&event_type=api_post_event", nil)
 	only := srv.OpenEvents("?event_type=app_terminated_event", nil)
 	app := srv.Must("POST", "/v2/apps", web("/web", 1), http.StatusCreated)
 	deployment := at(app.JSON(), "deployments", 0, "id")
 	version := at(app.JSON(), "version")
-	all.Next(limit, "start", func(e harness.Event) bool {
+	all.Next(waitLimit, "start", func(e harness.Event) bool {
 		return eventMatcher("deployment_info")(e) && at(e.Data, "plan", "id") == deployment
 	})
-	all.Next(limit, "started", eventMatcher("deployment_step_success"))
-	second, _ := all.Next(limit, "scale", eventMatcher("deployment_info"))
+	all.Next(waitLimit, "started", eventMatcher("deployment_step_success"))
+	second, _ := all.Next(waitLimit, "scale", eventMatcher("deployment_info"))
 	if action := at(second.Data, "currentStep", "actions", 0, "action"); action != "ScaleApplication" {
 		t.Errorf("the second step is %v", action)
 	}
@@ -45,29 +45,29 @@ func TestEvents(t *testing.T) {
 		at(second.Data, "plan", "version") != version {
 		t.Errorf("not a light plan: %v", second.Data["plan"])
 	}
-	all.Next(limit, "running", eventMatcher("instance_changed_event", "runSpecId", "/web", "condition", "Running",
+	all.Next(waitLimit, "running", eventMatcher("instance_changed_event", "runSpecId", "/web", "condition", "Running",
 		"runSpecVersion", version, "host", "127.0.0.1"))
-	all.Next(limit, "healthy", eventMatcher("health_status_changed_event", "appId", "/web", "alive", true, "version", version))
-	last, before := all.Next(limit, "success", eventMatcher("deployment_success", "id", deployment))
+	all.Next(waitLimit, "healthy", eventMatcher("health_status_changed_event", "appId", "/web", "alive", true, "version", version))
+	last, before := all.Next(waitLimit, "success", eventMatcher("deployment_success", "id", deployment))
 	for _, e := range append(before, last) {
 		if e.ID == "" {
 			t.Errorf("%s has no id (D-33)", e.Type)
 		}
 	}
-	lb.Next(limit, "marathon-lb hears of the app", eventMatcher("api_post_event", "uri", "/v2/apps"))
-	up, _ := lb.Next(limit, "marathon-lb hears of the task",
+	lb.Next(waitLimit, "marathon-lb hears of the app", eventMatcher("api_post_event", "uri", "/v2/apps"))
+	up, _ := lb.Next(waitLimit, "marathon-lb hears of the task",
 		eventMatcher("status_update_event", "taskStatus", "TASK_RUNNING", "appId", "/web", "host", "127.0.0.1", "version",
 			version))
 	if n, _ := up.Data["ports"].([]any); len(n) != 1 {
 		t.Errorf("ports %v", up.Data["ports"])
 	}
-	lb.Next(limit, "marathon-lb hears of its health", eventMatcher("health_status_changed_event", "alive", true))
+	lb.Next(waitLimit, "marathon-lb hears of its health", eventMatcher("health_status_changed_event", "alive", true))
 	srv.Must("DELETE", "/v2/apps/web", nil)
-	down, _ := lb.Next(limit, "the end of the task", eventMatcher("status_update_event", "taskStatus", "TASK_KILLED"))
+	down, _ := lb.Next(waitLimit, "the end of the task", eventMatcher("status_update_event", "taskStatus", "TASK_KILLED"))
 	if n, _ := down.Data["ports"].([]any); down.Data["host"] != "127.0.0.1" || len(n) != 1 {
 		t.Errorf("the update of a killed task lacks host or ports: %v", down.Data)
 	}
-	if _, before := only.Next(limit, "termination", eventMatcher("app_terminated_event", "appId", "/web")); len(before) > 0 {
+	if _, before := only.Next(waitLimit, "termination", eventMatcher("app_terminated_event", "appId", "/web")); len(before) > 0 {
 		t.Errorf("the filter let through %v", before)
 	}
 	replay(t, srv, last.ID)
@@ -78,7 +78,7 @@ func TestEvents(t *testing.T) {
 func replay(t *testing.T, srv *harness.Server, id string) {
 	t.Helper()
 	again := srv.OpenEvents("", map[string]string{"Last-Event-ID": id})
-	_, before := again.Next(limit, "the replay goes on to the end of the app",
+	_, before := again.Next(waitLimit, "the replay goes on to the end of the app",
 		eventMatcher("app_terminated_event", "appId", "/web"))
 	for _, e := range before {
 		if e.ID == id {
@@ -112,15 +112,15 @@ func TestUnhealthy(t *testing.T) {
 	deploy(t, srv.API, app)
 	var first struct{ Tasks []struct{ ID string } }
 	srv.Get("/v2/apps/ill/tasks", &first)
-	if err := os.Remove(filepath.Join(harness.Sandbox(t, srv.Dir, first.Tasks[0].ID, limit), "here")); err != nil {
+	if err := os.Remove(filepath.Join(harness.Sandbox(t, srv.Dir, first.Tasks[0].ID, waitLimit), "here")); err != nil {
 		t.Fatal(err)
 	}
-	stream.Next(limit, "a failed check", eventMatcher("failed_health_check_event", "appId", "/ill"))
-	harness.Await(t, limit, "the counts show it", func() (bool, string) {
+	stream.Next(waitLimit, "a failed check", eventMatcher("failed_health_check_event", "appId", "/ill"))
+	harness.Await(t, waitLimit, "the counts show it", func() (bool, string) {
 		body := srv.Must("GET", "/v2/apps/ill", nil)
 		return at(body.JSON(), "app", "tasksUnhealthy") == 1.0, string(body.Body)
 	})
-	killed, _ := stream.Next(limit, "a kill for ill health",
+	killed, _ := stream.Next(waitLimit, "a kill for ill health",
 		eventMatcher("unhealthy_instance_kill_event", "appId", "/ill", "host", "127.0.0.1"))
 	if killed.Data["taskId"] != first.Tasks[0].ID {
 		t.Errorf("%v was killed, not %s", killed.Data["taskId"], first.Tasks[0].ID)
@@ -128,12 +128,12 @@ func TestUnhealthy(t *testing.T) {
 	if reason, _ := killed.Data["reason"].(string); reason != "404 File not found" && reason != "404 Not Found" {
 		t.Errorf("reason %q", reason)
 	}
-	again, _ := stream.Next(limit, "another task", eventMatcher("status_update_event", "taskStatus", "TASK_RUNNING"))
+	again, _ := stream.Next(waitLimit, "another task", eventMatcher("status_update_event", "taskStatus", "TASK_RUNNING"))
 	if again.Data["taskId"] == killed.Data["taskId"] {
 		t.Errorf("task ID %v was reused, want a new task", again.Data["taskId"])
 	}
 	srv.Must("DELETE", "/v2/apps/ill?force=true", nil)
-	harness.AwaitNoProcesses(t, srv.Dir, limit)
+	harness.AwaitNoProcesses(t, srv.Dir, waitLimit)
 }
 
 // TestReadiness checks that a deployment waits for the readiness check, shows its results, and finishes when the
@@ -147,7 +147,7 @@ func TestReadiness(t *testing.T) {
 		"intervalSeconds": 2, "timeoutSeconds": 1,
 		"httpStatusCodesForReady": []int{200}, "preserveLastResponse": true}}
 	srv.Must("POST", "/v2/apps", app, http.StatusCreated)
-	harness.Await(t, limit, "the result of the check is shown", func() (bool, string) {
+	harness.Await(t, waitLimit, "the result of the check is shown", func() (bool, string) {
 		res := srv.Must("GET", "/v2/deployments", nil)
 		result := at(res.JSON(), 0, "currentActions", 0, "readinessCheckResults", 0)
 		ok := at(result, "name") == "up" && at(result, "ready") == false &&
@@ -158,15 +158,15 @@ func TestReadiness(t *testing.T) {
 	})
 	var task struct{ Tasks []struct{ ID string } }
 	srv.Get("/v2/apps/slow/tasks", &task)
-	if err := touch(filepath.Join(harness.Sandbox(t, srv.Dir, task.Tasks[0].ID, limit), "ready")); err != nil {
+	if err := os.WriteFile(filepath.Join(harness.Sandbox(t, srv.Dir, task.Tasks[0].ID, waitLimit), "ready"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	harness.Await(t, limit, "the deployment ends", func() (bool, string) {
+	harness.Await(t, waitLimit, "the deployment ends", func() (bool, string) {
 		body := string(srv.Must("GET", "/v2/deployments", nil).Body)
 		return body == "[]", body
 	})
 	srv.Must("DELETE", "/v2/apps/slow", nil)
-	harness.AwaitNoProcesses(t, srv.Dir, limit)
+	harness.AwaitNoProcesses(t, srv.Dir, waitLimit)
 }
 
 // TestDependencies checks that a group is started and stopped in dependency order.
@@ -184,19 +184,19 @@ func TestDependencies(t *testing.T) {
 	}
 	srv.Must("PUT", "/v2/groups/shop", group, http.StatusOK, http.StatusCreated)
 	for _, id := range []string{"/shop/db", "/shop/cache", "/shop/web"} {
-		_, before := stream.Next(limit, id+" starts", running(id))
+		_, before := stream.Next(waitLimit, id+" starts", running(id))
 		for _, e := range before {
 			if e.Data["taskStatus"] == "TASK_RUNNING" {
 				t.Errorf("%v runs before %s", e.Data["appId"], id)
 			}
 		}
 	}
-	harness.Await(t, limit, "the deployment ends", func() (bool, string) {
+	harness.Await(t, waitLimit, "the deployment ends", func() (bool, string) {
 		body := string(srv.Must("GET", "/v2/deployments", nil).Body)
 		return body == "[]", body
 	})
 	srv.Must("DELETE", "/v2/groups/shop?force=true", nil)
-	harness.AwaitNoProcesses(t, srv.Dir, limit)
+	harness.AwaitNoProcesses(t, srv.Dir, waitLimit)
 	if res := srv.Must("GET", "/v2/groups/shop", nil, http.StatusNotFound); at(res.JSON(),
 		"message") != "Group '/shop' does not exist" {
 		t.Errorf("body = %s, want \"Group '/shop' does not exist\"", res.Body)

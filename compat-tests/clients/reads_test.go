@@ -1,4 +1,4 @@
-package proxies
+package clients
 
 import (
 	"fmt"
@@ -7,14 +7,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"stadion/compat-tests/harness"
 )
-
-const limit = 2 * time.Minute
-
-func TestMain(m *testing.M) { harness.Main(m) }
 
 // web returns a service with all the fields that proxies read.
 func web(id string, instances int) map[string]any {
@@ -30,29 +25,11 @@ func web(id string, instances int) map[string]any {
 			"timeoutSeconds": 1}}}
 }
 
-// at returns the value at a path of field names and indexes in decoded JSON, or nil if the path does not exist.
-func at(v any, path ...any) any {
-	for _, p := range path {
-		switch key := p.(type) {
-		case string:
-			m, _ := v.(map[string]any)
-			v = m[key]
-		case int:
-			l, _ := v.([]any)
-			if key >= len(l) {
-				return nil
-			}
-			v = l[key]
-		}
-	}
-	return v
-}
-
 // deploy creates an app and waits for its deployment to finish, as scripts do.
 func deploy(t *testing.T, api *harness.API, app map[string]any) {
 	t.Helper()
 	id := at(api.Must("PUT", "/v2/apps/"+app["id"].(string), app, http.StatusCreated).JSON(), "deploymentId")
-	harness.Await(t, limit, fmt.Sprint("the deployment ", id, " disappears"), func() (bool, string) {
+	harness.Await(t, waitLimit, fmt.Sprint("the deployment ", id, " disappears"), func() (bool, string) {
 		body := string(api.Must("GET", "/v2/deployments", nil).Body)
 		return !strings.Contains(body, id.(string)), body
 	})
@@ -64,13 +41,13 @@ func TestReads(t *testing.T) {
 	srv := harness.Dev(t)
 	deploy(t, srv.API, web("/prod/web", 2))
 	for name, read := range map[string]func(*testing.T, *harness.API){
-		"marathon-lb": marathonLB, "traefik": traefik, "prometheus": prometheus, "marathon-ui": marathonUI,
+		"proxies": proxyFields, "double slash": doubleSlash, "marathon-ui": marathonUI,
 		"plain text": plainText, "gzip": compressed, "HEAD": head,
 	} {
 		t.Run(name, func(t *testing.T) { read(t, harness.NewAPI(t, srv.URL)) })
 	}
 	srv.Must("DELETE", "/v2/groups/prod?force=true", nil)
-	harness.AwaitNoProcesses(t, srv.Dir, limit)
+	harness.AwaitNoProcesses(t, srv.Dir, waitLimit)
 }
 
 // typedValueAt returns the value at a path and reports an error unless it has the type V.
@@ -83,67 +60,58 @@ func typedValueAt[V any](t *testing.T, v any, path ...any) V {
 	return out
 }
 
-func marathonLB(t *testing.T, api *harness.API) {
-	for _, path := range []string{"/v2/apps?embed=apps.tasks", "/v2/apps/?embed=apps.tasks"} {
-		app := at(api.Must("GET", path, nil).JSON(), "apps", 0)
-		typedValueAt[map[string]any](t, app, "labels")
-		if id := typedValueAt[string](t, app, "id"); id != "/prod/web" {
-			t.Errorf("id %s", id)
+// proxyFields checks the JSON that marathon-lb, Traefik and Prometheus read. Their rows in the suite decode it into
+// structs, which hides a missing field.
+func proxyFields(t *testing.T, api *harness.API) {
+	var app any
+	for _, query := range []string{"?embed=apps.tasks", "/?embed=apps.tasks",
+		"?embed=apps.tasks&embed=apps.deployments&embed=apps.readiness"} {
+		app = at(api.Must("GET", "/v2/apps"+query, nil).JSON(), "apps", 0)
+		expect := func(want any, path ...any) {
+			if got := at(app, path...); got != want {
+				t.Errorf("GET /v2/apps%s: %v is %v, want %v", query, path, got, want)
+			}
 		}
+
+		expect("/prod/web", "id")
+		expect("external", "labels", "HAPROXY_GROUP")
+		expect("host", "networks", 0, "mode")
+		expect("/web:80", "portDefinitions", 0, "labels", "VIP_0")
+		expect(nil, "container")
+		expect(false, "requirePorts")
 		typedValueAt[string](t, app, "versionInfo", "lastScalingAt")
-		for _, field := range []string{"timeoutSeconds", "intervalSeconds", "gracePeriodSeconds",
-			"maxConsecutiveFailures"} {
+		if port := typedValueAt[float64](t, app, "portDefinitions", 0, "port"); port < 10000 || port > 20000 {
+			t.Errorf("service port %v", port)
+		}
+
+		expect("HTTP", "healthChecks", 0, "protocol")
+		for _, field := range []string{"timeoutSeconds", "intervalSeconds", "gracePeriodSeconds", "maxConsecutiveFailures"} {
 			typedValueAt[float64](t, app, "healthChecks", 0, field)
 		}
-		typedValueAt[string](t, app, "healthChecks", 0, "protocol")
-		if n := len(typedValueAt[[]any](t, app, "tasks")); n != 2 {
-			t.Errorf("%d tasks", n)
-		}
-		for n := range 2 {
-			typedValueAt[string](t, app, "tasks", n, "host")
-			if alive := typedValueAt[bool](t, app, "tasks", n, "healthCheckResults", 0, "alive"); !alive {
-				t.Error("a deployed task is not alive")
-			}
-			if state := typedValueAt[string](t, app, "tasks", n, "state"); state != "TASK_RUNNING" {
-				t.Errorf("state %s", state)
-			}
-		}
-	}
-	if id := at(api.Must("GET", "/v2/apps//prod/web", nil).JSON(), "app", "id"); id != "/prod/web" {
-		t.Errorf("a path with a double slash returned app %v, want /prod/web", id)
-	}
-	if n := len(typedValueAt[[]any](t, api.Must("GET", "/v2/apps//prod/*", nil).JSON(), "*")); n != 1 {
-		t.Errorf("%d apps below /prod", n)
-	}
-}
 
-func traefik(t *testing.T, api *harness.API) {
-	app := at(api.Must("GET", "/v2/apps?embed=apps.tasks&embed=apps.deployments&embed=apps.readiness", nil).JSON(),
-		"apps", 0)
-	if mode := typedValueAt[string](t, app, "networks", 0, "mode"); mode != "host" {
-		t.Errorf("mode %s", mode)
+		for n := range 2 {
+			expect("TASK_RUNNING", "tasks", n, "state")
+			expect(true, "tasks", n, "healthCheckResults", 0, "alive")
+			typedValueAt[string](t, app, "tasks", n, "host")
+			typedValueAt[float64](t, app, "tasks", n, "ports", 0)
+			typedValueAt[[]any](t, app, "tasks", n, "ipAddresses")
+		}
+		expect(nil, "tasks", 2)
 	}
-	if port := typedValueAt[float64](t, app, "portDefinitions", 0, "port"); port < 10000 || port > 20000 {
-		t.Errorf("service port %v", port)
-	}
-	typedValueAt[float64](t, app, "tasks", 0, "ports", 0)
-	typedValueAt[[]any](t, app, "tasks", 0, "ipAddresses")
+
+	// Only the last query embeds these lists.
 	typedValueAt[[]any](t, app, "readinessCheckResults")
 	if n := len(typedValueAt[[]any](t, app, "deployments")); n != 0 {
 		t.Errorf("%d deployments", n)
 	}
 }
 
-func prometheus(t *testing.T, api *harness.API) {
-	app := at(api.Must("GET", "/v2/apps/?embed=apps.tasks", nil).JSON(), "apps", 0)
-	if vip := typedValueAt[string](t, app, "portDefinitions", 0, "labels", "VIP_0"); vip != "/web:80" {
-		t.Errorf("label %s", vip)
+func doubleSlash(t *testing.T, api *harness.API) {
+	if id := at(api.Must("GET", "/v2/apps//prod/web", nil).JSON(), "app", "id"); id != "/prod/web" {
+		t.Errorf("a path with a double slash returned app %v, want /prod/web", id)
 	}
-	if at(app, "container") != nil {
-		t.Error("an app without a container has a container field")
-	}
-	if at(app, "requirePorts") != false {
-		t.Errorf("requirePorts is %v", at(app, "requirePorts"))
+	if n := len(typedValueAt[[]any](t, api.Must("GET", "/v2/apps//prod/*", nil).JSON(), "*")); n != 1 {
+		t.Errorf("%d apps below /prod", n)
 	}
 }
 
@@ -173,8 +141,8 @@ func marathonUI(t *testing.T, api *harness.API) {
 	}
 }
 
-// get sends a request with one header and with the transport's automatic compression disabled.
-func get(t *testing.T, method, url, name, value string) *http.Response {
+// requestWithHeader sends a request with one header and with the transport's automatic compression disabled.
+func requestWithHeader(t *testing.T, method, url, name, value string) *http.Response {
 	t.Helper()
 	req, err := http.NewRequest(method, url, nil)
 	if err != nil {
@@ -193,7 +161,7 @@ var plainLine = regexp.MustCompile(`^prod_web\t1[0-9]{4}\t127\.0\.0\.1:2[0-9]{4}
 
 func plainText(t *testing.T, api *harness.API) {
 	for _, path := range []string{"/v2/tasks", "/v2/apps/prod/web/tasks"} {
-		res := get(t, "GET", api.URL+path, "Accept", "text/plain")
+		res := requestWithHeader(t, "GET", api.URL+path, "Accept", "text/plain")
 		text, err := io.ReadAll(res.Body)
 		if err != nil || res.StatusCode != http.StatusOK || !plainLine.Match(text) {
 			t.Errorf("GET %s = %d %q, %v; want 200 with a plain-text line", path, res.StatusCode, text, err)
@@ -202,7 +170,7 @@ func plainText(t *testing.T, api *harness.API) {
 }
 
 func compressed(t *testing.T, api *harness.API) {
-	res := get(t, "GET", api.URL+"/v2/apps", "Accept-Encoding", "gzip")
+	res := requestWithHeader(t, "GET", api.URL+"/v2/apps", "Accept-Encoding", "gzip")
 	if got := res.Header.Get("Content-Encoding"); got != "gzip" {
 		t.Errorf("content encoding %q", got)
 	}
@@ -210,7 +178,7 @@ func compressed(t *testing.T, api *harness.API) {
 
 func head(t *testing.T, api *harness.API) {
 	for _, path := range []string{"/v2/apps", "/v2/pods", "/v2/info", "/ping"} {
-		res := get(t, "HEAD", api.URL+path, "Accept", "*/*")
+		res := requestWithHeader(t, "HEAD", api.URL+path, "Accept", "*/*")
 		text := make([]byte, 1)
 		if n, _ := res.Body.Read(text); res.StatusCode != http.StatusOK || n != 0 {
 			t.Errorf("HEAD %s: %d and a body of %d bytes", path, res.StatusCode, n)
