@@ -16,9 +16,12 @@ LDFLAGS := -s -w -X stadion/cmd/stadion/version.linked=$(VERSION)
 export CGO_ENABLED := 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off -gcflags=all=-dwarf=false
 
-# "make test" leaves out the simulations, and runs only these black-box tests. "make test-e2e" runs all others.
+# "make test" leaves out the simulations and E2E_PACKAGES, which start etcd, run the emulator or replay recordings. Of the black-box
+# tests, it runs only QUICK_BLACK_BOX. "make test-e2e" runs E2E_PACKAGES and the other black-box tests.
 SIMULATIONS     = stadion/leader/machine/explorer stadion/leader/simulation
-QUICK_BLACK_BOX = $(addprefix stadion/compat-tests/,cluster badinput scenarios)
+E2E_PACKAGES    = $(addprefix stadion/,leader/election marathonapi/jobs cmd/stadion/member cmd/stadion/installation leader/store \
+	marathonapi/gateway offers/minimesos offers/minimesos/agent)
+QUICK_BLACK_BOX = $(addprefix stadion/compat-tests/,cluster scenarios)
 
 # A test whose name ends in _Slow runs only in "make test-long".
 GO_TEST = $(GO) test -skip _Slow -timeout 30m
@@ -73,7 +76,7 @@ test-unit: ## Run the unit tests of the scheduling logic
 # The unit tests use the same flags in both targets, so that "go test" reuses their cached results. Its cache
 # does not know that the black-box tests depend on the binary, hence -count=1. Many packages mostly wait, hence -p.
 test: test-unit build ## Run the quick tests, including a deployment and a failover with the binary; needs only Go
-	$(GO_TEST) -p 4 $$($(GO) list ./... | grep -vxF $(SIMULATIONS:%=-e %))
+	$(GO_TEST) -p 4 $$($(GO) list ./... | grep -vxF $(addprefix -e ,$(SIMULATIONS) $(E2E_PACKAGES)))
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO_TEST) -count=1 -p 4 $(QUICK_BLACK_BOX)
 
 test-simulation: ## Run the fault simulation and the explorer of releases; needs only Go
@@ -81,7 +84,7 @@ test-simulation: ## Run the fault simulation and the explorer of releases; needs
 
 E2E ?= tools containers race
 test-e2e: build ## Run the other tests of the binary, with clients, a browser, Docker and Kubernetes; needs root and installs packages
-	QUICK_BLACK_BOX='$(QUICK_BLACK_BOX)' .ci/e2e $(E2E)
+	E2E_PACKAGES='$(E2E_PACKAGES)' QUICK_BLACK_BOX='$(QUICK_BLACK_BOX)' .ci/e2e $(E2E)
 
 test-long: build ## Run the slow, soak, overload, fuzz and mutation tests; LONG selects rows of the table in .ci/long
 	.ci/long $(LONG)

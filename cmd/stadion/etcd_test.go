@@ -128,7 +128,7 @@ func TestEtcdUserWithoutAuthentication(t *testing.T) { // S3
 }
 
 // When etcd is out of space, reads continue and writes are rejected with 503. The server recovers without a restart.
-func TestEtcdOutOfSpace(t *testing.T) { // F10, R13
+func TestEtcdOutOfSpace_Slow(t *testing.T) { // F10, R13
 	etcd := etcdtest.Start(t, func(c *embed.Config) { c.QuotaBackendBytes = 3 << 20 })
 	c := &cluster{t: t, endpoint: "http://" + etcd.Endpoint, master: mini(t), ttl: 60}
 	s := c.start(etcdtest.FreePort(t))

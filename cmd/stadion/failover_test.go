@@ -100,7 +100,7 @@ func measureWriteGap(s *process, f func()) time.Duration {
 
 // After kill -9, another server accepts writes long before the dead leader's lease expires, even if a supervisor
 // restarts the dead server immediately. With early takeover disabled, it does so soon after the lease expires.
-func TestKilledLeader(t *testing.T) { // R1
+func TestKilledLeader_Slow(t *testing.T) { // R1
 	const halfLease = 30 * time.Second
 	for name, row := range map[string]struct {
 		ttl, servers int
@@ -194,7 +194,7 @@ func TestZombieLeader(t *testing.T) { // F3, R8, behaviour 9.3
 
 // If servers of two clusters share one root, one leads and the other only proxies requests. If two servers have the
 // same name, the second does not start.
-func TestTwoClustersOneRoot(t *testing.T) { // F7
+func TestTwoClustersOneRoot_Slow(t *testing.T) { // F7
 	c := newCluster(t, 60, 1)
 	lead, _ := c.leader()
 	lead.deploy("/app", 1)

@@ -16,7 +16,7 @@ import (
 
 // A recovered copy waits beside the original. After the original has stopped, the copy inherits a relaunched task
 // and leaves the tasks of a newer app running. The original then stays out, even while the copy is stopped.
-func TestLatestRecoveryWins(t *testing.T) {
+func TestLatestRecoveryWins_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 60, 1)
 	live, _ := c.leader()
@@ -69,7 +69,7 @@ func TestLatestRecoveryWins(t *testing.T) {
 }
 
 // The servers of a new cluster may keep running during a recovery, unless they have definitions.
-func TestRecoveryReplacesAClusterWithoutDefinitions(t *testing.T) {
+func TestRecoveryReplacesAClusterWithoutDefinitions_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 60, 1)
 	lost, _ := c.leader()

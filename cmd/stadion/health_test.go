@@ -33,7 +33,7 @@ func awaitHealth(t *testing.T, server *process, wantCode int, want ...string) {
 	})
 }
 
-func TestClusterReportsProblemsWithoutLeaderOrQuorum(t *testing.T) {
+func TestClusterReportsProblemsWithoutLeaderOrQuorum_Slow(t *testing.T) {
 	members := etcdtest.StartCluster(t, 3, func(*embed.Config) {})
 	var endpoints []string
 	for _, member := range members {
@@ -58,7 +58,7 @@ func TestClusterReportsProblemsWithoutLeaderOrQuorum(t *testing.T) {
 }
 
 // The leader's address leads to a server of another cluster, as the address of a clone leads to the original machine.
-func TestLeaderResignsIfItsAddressLeadsElsewhere(t *testing.T) {
+func TestLeaderResignsIfItsAddressLeadsElsewhere_Slow(t *testing.T) {
 	t.Parallel()
 	port := newCluster(t, 60, 1).servers[0].port()
 	c := newCluster(t, 60, 0)

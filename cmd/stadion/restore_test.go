@@ -134,7 +134,7 @@ func archiveOf(t *testing.T, entries ...string) []byte {
 	return archive.Bytes()
 }
 
-func TestRestoreRejectsUnusableFiles(t *testing.T) { // behaviour 1.11
+func TestRestoreRejectsUnusableFiles_Slow(t *testing.T) { // behaviour 1.11
 	t.Setenv("GOMEMLIMIT", "512MiB") // A backup may hold an eighth of this.
 	lead, _ := newCluster(t, 60, 1).leader()
 	other, _ := newCluster(t, 60, 1).leader()

@@ -58,7 +58,7 @@ func TestStaleReadsAreMarked(t *testing.T) { // R13
 
 // If etcd is unreachable for longer than the lease and Mesos knows of no successor, reads succeed and are marked as
 // stale, both directly and through a standby. Writes are rejected. When etcd returns, the standby takes over.
-func TestReadsOutlastTheLease(t *testing.T) { // R13, F8
+func TestReadsOutlastTheLease_Slow(t *testing.T) { // R13, F8
 	t.Parallel()
 	link, lead, standby := startBehindLink(t, 5)
 	link.Disconnect()

@@ -21,12 +21,12 @@ var outage = flag.Duration("cluster.outage", 12*time.Second, "duration of the et
 // reads.
 const steadyLease = "5s"
 
-// TestQuorumLost stops two of the three etcd members for longer than the lease. No task may terminate and no write may
+// TestQuorumLost_Slow stops two of the three etcd members for longer than the lease. No task may terminate and no write may
 // be accepted. Reads must keep showing the earlier state throughout the outage, both directly and through standbys.
 // When the members return, the cluster must recover without intervention and with the same processes (F8, R13).
 //
 //	go test ./cluster -run QuorumLost -v -cluster.outage 10m
-func TestQuorumLost(t *testing.T) {
+func TestQuorumLost_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1, steadyLease)
 	_, _, end := w.superviseAll()

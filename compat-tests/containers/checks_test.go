@@ -40,9 +40,9 @@ func TestDockerChecks(t *testing.T) {
 	}
 }
 
-// TestDockerChecksAreKilled verifies that a timed-out check is killed. Each check hangs unless it finds that the
+// TestDockerChecksAreKilled_Slow verifies that a timed-out check is killed. Each check hangs unless it finds that the
 // previous one has exited.
-func TestDockerChecksAreKilled(t *testing.T) {
+func TestDockerChecksAreKilled_Slow(t *testing.T) {
 	needDocker(t)
 	s := harness.Dev(t)
 	const check = "test -s /pid && ! kill -0 $(cat /pid) && exit; echo $$ > /pid; exec sleep 1000"

@@ -9,9 +9,9 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// TestDockerRestart checks that containers survive a crash of stadion dev, which recovers them with their addresses. A
+// TestDockerRestart_Slow checks that containers survive a crash of stadion dev, which recovers them with their addresses. A
 // graceful shutdown removes all containers, including those of an agent that the last start did not have.
-func TestDockerRestart(t *testing.T) {
+func TestDockerRestart_Slow(t *testing.T) {
 	needDocker(t)
 	dir, ports := t.TempDir(), harness.NewPorts(t)
 	args := []string{"dev", "--data_dir", filepath.Join(dir, "data"), "--http_address", "127.0.0.1",

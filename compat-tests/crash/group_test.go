@@ -16,9 +16,9 @@ const (
 	groupTrials = 8
 )
 
-// TestGroupIsAtomic kills the server while it stores a change to 300 apps. Afterwards, either all apps or none must be
+// TestGroupIsAtomic_Slow kills the server while it stores a change to 300 apps. Afterwards, either all apps or none must be
 // changed, and all must be changed if the change was acknowledged. The deployment must then finish.
-func TestGroupIsAtomic(t *testing.T) {
+func TestGroupIsAtomic_Slow(t *testing.T) {
 	t.Parallel()
 	t.Logf("seed %d", *seed)
 	rng := rand.New(rand.NewPCG(*seed, groupApps))

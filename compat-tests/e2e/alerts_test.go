@@ -214,7 +214,7 @@ func (c *simulatedCluster) startServer() *harness.Server {
 }
 
 // With direct delivery, losing 500 agents produces one message, and a new leader does not repeat it.
-func TestLosing500AgentsProducesOneMessage(t *testing.T) {
+func TestLosing500AgentsProducesOneMessage_Slow(t *testing.T) {
 	const agents, lost = 1100, 500
 	speedUpAlerts(t)
 	hook := newWebhook(t)

@@ -56,10 +56,10 @@ func (c *cluster) leader() *harness.Node {
 	return leader
 }
 
-// TestEachScheduledTimeRunsOnce kills the leader repeatedly, mostly just after a job was due. Each task records its scheduled
+// TestEachScheduledTimeRunsOnce_Slow kills the leader repeatedly, mostly just after a job was due. Each task records its scheduled
 // time. Each scheduled time must run exactly once, unless it is skipped under the rule for times that no leader reached
 // before the deadline (J-02, J-15, J-50). Each element of a workflow must also run once.
-func TestEachScheduledTimeRunsOnce(t *testing.T) {
+func TestEachScheduledTimeRunsOnce_Slow(t *testing.T) {
 	c := newCluster(t)
 	file := filepath.Join(c.Dir, "ran")
 	c.leader()

@@ -111,7 +111,7 @@ func TestReadmeQuickStart(t *testing.T) {
 	c.interrupt()
 }
 
-func TestMakeRunKeepsChanges(t *testing.T) {
+func TestMakeRunKeepsChanges_Slow(t *testing.T) {
 	t.Parallel()
 	c := newCheckout(t)
 	c.run("what went wrong\n")

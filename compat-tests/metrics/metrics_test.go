@@ -44,7 +44,7 @@ var alwaysZero = map[string]string{
 	"stadion.gateways.stale.gauge":                      "no gateway registers",
 	"stadion.tokens.expiring.gauge":                     "no token is in use",
 	"stadion.instances.outdated.gauge":                  "no rollout is stopped; a test of leader/machine moves it",
-	"stadion.instances.stranded.gauge":                  "no engine is removed; TestSwitchingMesosOffEarly covers it",
+	"stadion.instances.stranded.gauge":                  "no engine is removed; TestSwitchingMesosOffEarly_Slow covers it",
 	"stadion.alerts.active.gauge":                       "alerts are off; TestAlertsAreDeliveredDirectly covers it",
 	"stadion.alerts.sent.counter":                       "alerts are off; TestAlertsAreDeliveredDirectly covers it",
 	"stadion.alerts.failures.counter":                   "alerts are off; TestAlertsAreDeliveredDirectly covers it",

@@ -23,29 +23,15 @@ const (
 	newVersion = "1.11.30"
 )
 
-// TestTakeover runs the tests that need ZooKeeper. They share one ZooKeeper server, because it is slow to start.
-func TestTakeover(t *testing.T) {
-	t.Parallel()
-	zooKeeper := harness.StartZooKeeper(t)
-	for _, test := range []struct {
-		name, version, password string
-		run                     func(*cluster)
-	}{
-		{"guide", newVersion, "", testGuideTakeOver},
-		{"killed_at_each_step", newVersion, "", testKilledAtEachStep},
-		{"killed_at_each_step_1.4", oldVersion, "", testKilledAtEachStep},
-		{"differences", newVersion, "", testDifferencesStopTheTakeover},
-		{"concurrent_changes", newVersion, "", testConcurrentChanges},
-		{"unfinished_1.4", oldVersion, "", testUnfinishedTakeover},
-		{"revert_with_losses", newVersion, "", testRevertWithLosses},
-		{"revert_without_outage", newVersion, "", testRevertWithoutOutage},
-		{"revert_of_resident_task", newVersion, "", testRevertOfResidentTask},
-		{"revert_of_resident_task_1.4", oldVersion, "", testRevertOfResidentTask},
-		{"revert_of_extensions", newVersion, "", testRevertOfExtensions},
-		{"revert_after_failover_1.4", oldVersion, "", testRevertAfterFailover},
-		{"second_takeover", newVersion, "", testSecondTakeover},
-		{"passwords_and_https_1.4", oldVersion, "secret", testPasswordsAndHTTPS},
-	} {
+// takeoverTest is a test that needs ZooKeeper and a Marathon of the given version.
+type takeoverTest struct {
+	name, version, password string
+	run                     func(*cluster)
+}
+
+// runTakeovers runs tests in parallel. They share one ZooKeeper server, because it is slow to start.
+func runTakeovers(t *testing.T, zooKeeper string, tests []takeoverTest) {
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			c := (&cluster{T: t, version: test.version, password: test.password, zooKeeper: zooKeeper}).start()
@@ -53,6 +39,34 @@ func TestTakeover(t *testing.T) {
 			test.run(c)
 		})
 	}
+}
+
+func TestTakeover(t *testing.T) {
+	t.Parallel()
+	runTakeovers(t, harness.StartZooKeeper(t), []takeoverTest{
+		{"guide", newVersion, "", testGuideTakeOver},
+		{"differences", newVersion, "", testDifferencesStopTheTakeover},
+		{"revert_without_outage", newVersion, "", testRevertWithoutOutage},
+		{"passwords_and_https_1.4", oldVersion, "secret", testPasswordsAndHTTPS},
+	})
+}
+
+func TestUnusualTakeovers_Slow(t *testing.T) {
+	t.Parallel()
+	zooKeeper := harness.StartZooKeeper(t)
+	runTakeovers(t, zooKeeper, []takeoverTest{
+		{"killed_at_each_step", newVersion, "", testKilledAtEachStep},
+		{"killed_at_each_step_1.4", oldVersion, "", testKilledAtEachStep},
+		{"concurrent_changes", newVersion, "", testConcurrentChanges},
+		{"unfinished_1.4", oldVersion, "", testUnfinishedTakeover},
+		{"revert_with_losses", newVersion, "", testRevertWithLosses},
+		{"revert_of_resident_task", newVersion, "", testRevertOfResidentTask},
+		{"revert_of_resident_task_1.4", oldVersion, "", testRevertOfResidentTask},
+		{"revert_of_extensions", newVersion, "", testRevertOfExtensions},
+		{"revert_after_failover_1.4", oldVersion, "", testRevertAfterFailover},
+		{"second_takeover", newVersion, "", testSecondTakeover},
+	})
+
 	t.Run("setup", func(t *testing.T) {
 		t.Parallel()
 		harness.StartHub(t)

@@ -25,7 +25,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-var duration = flag.Duration("overload.duration", 15*time.Second, "how long TestLargestRequests sends large requests")
+var duration = flag.Duration("overload.duration", 15*time.Second, "how long TestLargestRequests_Slow sends large requests")
 
 const (
 	memoryLimit  = 1 << 30
@@ -208,9 +208,9 @@ func (c *teams) runningTask(except string) (id string) {
 	return id
 }
 
-// TestLargestRequests checks that a restricted user who keeps sending the largest accepted requests can neither crash
+// TestLargestRequests_Slow checks that a restricted user who keeps sending the largest accepted requests can neither crash
 // the leader, nor fill etcd, nor keep another team from deploying or its failed tasks from being replaced.
-func TestLargestRequests(t *testing.T) {
+func TestLargestRequests_Slow(t *testing.T) {
 	c := newTeams(t)
 	c.must("bob", "POST /v2/apps", `{"id":"/team-b/web","cmd":"exec sleep 1000","cpus":0.1,"mem":32,"backoffSeconds":0}`)
 	current := c.runningTask("")

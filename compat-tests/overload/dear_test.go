@@ -10,9 +10,9 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// TestExpensiveDefinitions sends definitions that are designed to be expensive. Each must be rejected with the limit that it
+// TestExpensiveDefinitions_Slow sends definitions that are designed to be expensive. Each must be rejected with the limit that it
 // exceeds, or be accepted while other clients keep writing. The latency of those clients is reported but not checked.
-func TestExpensiveDefinitions(t *testing.T) {
+func TestExpensiveDefinitions_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 3, "--attributes", "rack:r%d")
 	list := func(n int, each func(int) any) (out []any) {

@@ -21,11 +21,11 @@ var (
 
 const room = 512 // allowed memory growth during a flood, in MiB
 
-// TestOfferFlood tests F19. The master offers all resources ten times per second regardless of filters, immediately
+// TestOfferFlood_Slow tests F19. The master offers all resources ten times per second regardless of filters, immediately
 // rescinds every tenth offer, and keeps sending inverse offers. Each offer must be answered once (I8), and existing
 // tasks must not change. An app that is launched during the flood must get each task exactly once, even though some
 // accepts arrive too late.
-func TestOfferFlood(t *testing.T) {
+func TestOfferFlood_Slow(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, *agents)
 	w.fault("record_calls")
@@ -187,10 +187,10 @@ func TestDuplicateAndUnexpectedUpdates(t *testing.T) {
 	w.awaitSettled()
 }
 
-// TestUpdateStorm tests F21. The master dies, every task accumulates health results, and all agents then reregister
+// TestUpdateStorm_Slow tests F21. The master dies, every task accumulates health results, and all agents then reregister
 // with a new master. The server must acknowledge every update while it keeps serving clients and stays within a memory
 // limit.
-func TestUpdateStorm(t *testing.T) {
+func TestUpdateStorm_Slow(t *testing.T) {
 	t.Parallel()
 	tasks := *updates / *times
 	w := newWorld(t, max(tasks/200, 3))

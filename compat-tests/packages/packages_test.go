@@ -88,26 +88,26 @@ var units = []string{"stadion-etcd.service", "stadion-machine.service", "stadion
 // packageManager holds the commands for one package format.
 type packageManager struct{ format, program, install, printVersion, remove string }
 
-func TestPackageLifecycle(t *testing.T) {
+func TestDebLifecycle(t *testing.T) {
+	testLifecycle(t, packageManager{"deb", "dpkg", "dpkg --install ", "dpkg-query --show --showformat '${Version}' stadion",
+		"dpkg --remove stadion"})
+}
+
+func TestRPMLifecycle_Slow(t *testing.T) {
 	// rpm ignores dependencies here, because it does not know the packages of a Debian machine.
 	const rpm = "rpm --dbpath /var/lib/rpm "
-	for _, manager := range []packageManager{
-		{"deb", "dpkg", "dpkg --install ", "dpkg-query --show --showformat '${Version}' stadion", "dpkg --remove stadion"},
-		{"rpm", "rpm", rpm + "--upgrade --nodeps ", rpm + "--query --queryformat '%{VERSION}' stadion", rpm + "--erase stadion"},
-	} {
-		t.Run(manager.format, func(t *testing.T) {
-			t.Parallel()
-			harness.RequireProgram(t, manager.program)
-			if os.Getuid() != 0 && os.Getenv("CI") != "true" {
-				t.Skip("only root can mount overlays")
-			}
-			testLifecycle(t, manager)
-		})
-	}
+	testLifecycle(t, packageManager{"rpm", "rpm", rpm + "--upgrade --nodeps ", rpm + "--query --queryformat '%{VERSION}' stadion",
+		rpm + "--erase stadion"})
 }
 
 // testLifecycle installs and configures a package, deploys an app, upgrades the package, removes it and installs it again.
 func testLifecycle(t *testing.T, manager packageManager) {
+	t.Parallel()
+	harness.RequireProgram(t, manager.program)
+	if os.Getuid() != 0 && os.Getenv("CI") != "true" {
+		t.Skip("only root can mount overlays")
+	}
+
 	m := newMachine(t)
 	directories := map[string]string{} // by version
 	for _, version := range []string{"1.0.0", "1.1.0"} {

@@ -34,8 +34,8 @@ const (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-// TestChurn runs the workload, samples resource use and checks it for growth.
-func TestChurn(t *testing.T) {
+// TestChurn_Slow runs the workload, samples resource use and checks it for growth.
+func TestChurn_Slow(t *testing.T) {
 	// The workers start about 25 deployments per second, so a stall of a few seconds would reach the default limit.
 	w := newWorld(t, agents, []string{"--simulated", "--resources", "cpus:64;mem:65536;disk:100000;ports:[10000-20000]"},
 		[]string{"--max_running_deployments", "250"})

@@ -54,7 +54,7 @@ type installation struct {
 	alerts, capacitySignals atomic.Int64
 }
 
-// TestEverything runs the workload of TestChurn with real tasks on both engines and with all features enabled, while
+// TestEverything runs the workload of TestChurn_Slow with real tasks on both engines and with all features enabled, while
 // leaders are killed and agents are lost. No acknowledged change or untouched task may be lost, nothing may run twice, no
 // request through the gateway may fail, and memory must not grow.
 func TestEverything(t *testing.T) {

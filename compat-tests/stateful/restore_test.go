@@ -90,10 +90,10 @@ func (m *mixedWorkload) run(args ...string) {
 	}
 }
 
-// TestRestoreTwiceWithFailovers restores the same backup twice while tasks run that have higher numbers than those in
+// TestRestoreTwiceWithFailovers_Slow restores the same backup twice while tasks run that have higher numbers than those in
 // the backup, and replaces the leader after each restore. The running tasks and the volumes must be kept, and no task
 // ID may be launched twice, because that can abort a real agent.
-func TestRestoreTwiceWithFailovers(t *testing.T) {
+func TestRestoreTwiceWithFailovers_Slow(t *testing.T) {
 	t.Parallel()
 	m := deployMixedWorkload(newWorld(t))
 	tasks := m.awaitTasks("the first tasks run", nil)

@@ -65,7 +65,7 @@ func change(st *state.State) {
 }
 
 // A restore undoes all changes since the backup, whether it uses one transaction or the redo log.
-func TestBackupAndRestore(t *testing.T) { // behaviour 1.11
+func TestBackupAndRestore_Slow(t *testing.T) { // behaviour 1.11
 	for _, ops := range []int{DefaultMaxTxnOps, 8} {
 		forEachBackend(t, func(t *testing.T, open func(Options) *Store) {
 			o := Options{PageSize: 3, MaxTxnOps: ops}

@@ -11,9 +11,9 @@ import (
 	"stadion/marathonapi/render"
 )
 
-// TestCachedListsAreFresh checks that after any change, a server with cached apps and list segments returns the same
+// TestCachedListsAreFresh_Slow checks that after any change, a server with cached apps and list segments returns the same
 // response as a server with empty caches (D-39). Small cache limits force constant eviction.
-func TestCachedListsAreFresh(t *testing.T) {
+func TestCachedListsAreFresh_Slow(t *testing.T) {
 	paths := []string{"/v2/apps", "/v2/apps?embed=apps.tasks&embed=apps.readiness",
 		"/v2/apps?label=env==prod&id=app-1", "/v2/tasks", "/v2/tasks?status=running",
 		"/v2/apps/*", "/v2/apps/group-1/*/tasks", "/v2/groups", "/v2/groups?embed=group.groups&embed=group.apps",

@@ -359,7 +359,7 @@ func TestLostVolumesWaitForABackup_Slow(t *testing.T) {
 	pods[2].checkData()
 }
 
-func TestDeletedSecretReturnsUnchanged(t *testing.T) {
+func TestDeletedSecretReturnsUnchanged_Slow(t *testing.T) {
 	pods, secret := newPods(t, 2)
 	pods[0].start()
 	awaitCluster(t, pods[:1])
