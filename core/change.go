@@ -51,6 +51,8 @@ type Change struct {
 	GroupID PathID
 	By      Author // author of the resulting versions and deployment
 	NoPlan  bool   // store the groups without a deployment, as for a PATCH of enforceRole
+	// IsNative is set if the request does not come from a Marathon client. See Deployment.IsNative.
+	IsNative bool
 	// Replaces lists the running deployments that the change cancels without needing Force. Their other specs continue.
 	Replaces []string
 	// Separately is set if specs that do not depend on each other get deployments of their own.

@@ -76,6 +76,9 @@ type Deployment struct {
 	// Origin is set if the server started the deployment to continue or withdraw a part of an interrupted one. It is the ID of
 	// the deployment that a client requested.
 	Origin string `json:"origin,omitempty"`
+	// IsNative is set if Stadion's command line, web UI or controllers requested the deployment. They read its result from the
+	// history, so it does not stay listed after a failure.
+	IsNative bool `json:"native,omitempty"`
 	// Failure is the reason why a release of the deployment failed. Such a deployment is listed, but neither runs nor locks.
 	Failure string `json:"failure,omitempty"`
 	// DestroyRequest decides what happens to the volumes of the removed specs. See Change.DestroyRequest.

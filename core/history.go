@@ -62,6 +62,8 @@ type EndedDeployment struct {
 	Step       int              `json:"step"`                // step in which it finished, from 1
 	Steps      int              `json:"steps"`
 	Specs      []SpecChange     `json:"specs"` // sorted by ID
+	// Failure holds the evidence for Reason if the server has rolled the deployment back, and is nil otherwise.
+	Failure *ReleaseFailure `json:"failure,omitempty"`
 }
 
 // ChangeOf returns how the deployment changed a spec.

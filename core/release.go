@@ -22,7 +22,7 @@ const (
 	ReleaseWaiting ReleaseState = "Waiting" // an earlier step or a dependency is unfinished, so the candidate must not start
 	ReleaseCanary  ReleaseState = "Canary"  // the candidate runs only on its canaries until it is promoted
 	ReleaseRolling ReleaseState = "Rolling" // the candidate is replacing the other instances
-	// ReleaseFailed appears only in the API. The state holds a failed release as a deployment with a Failure.
+	// ReleaseFailed appears only in the API. It lasts while a Marathon client's deployment is listed with a Failure.
 	ReleaseFailed ReleaseState = "Failed"
 )
 

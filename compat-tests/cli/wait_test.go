@@ -24,6 +24,26 @@ func TestWaitSeesLateCrash(t *testing.T) {
 	s.run("stadion deploy web.json --diff", 0)
 }
 
+// Every command explains a rollback without a crash, even if an earlier release has crashed.
+func TestCommandsShowWhyReleaseFailed(t *testing.T) {
+	s, _ := startServerAndShell(t)
+	s.write("web.json", app("/web", `,"healthChecks":[{"protocol":"COMMAND","command":{"value":"test -z $BROKEN"},
+		"intervalSeconds":2,"timeoutSeconds":1}]`))
+	s.run("stadion deploy web.json"+wait, 0)
+	s.run(`stadion set /web env.BROKEN=1 cmd='echo earlier crash; exit 9'`, 1, `\| earlier crash`)
+
+	const check = `the health check \(the command test -z`
+	s.run(`stadion set /web env.BROKEN=1 cmd='echo no database; sleep 99' --rollback=timeout=5s`, 1,
+		`rolled back by its deadline in \d+\W+s`, check, `\| no database`)
+	s.run("stadion why /web", 0, check, `\| no database`)
+	s.run("stadion history /web", 0, check)
+	s.run("stadion history /", 0, check)
+	s.run("stadion logs /web --ended", 0, `no database`, `!earlier crash`)
+	s.run("stadion deployment wait /web --steady 0s", 1, check, `\| no database`)
+	s.run("stadion rollback /web v1 --dry-run", 0, `!rolled back before`)
+	s.run("stadion rollback /web v4 --dry-run", 0, `warning: .*rolled back before`, check)
+}
+
 // The flags --rollback and --canary mean the same as their labels.
 func TestFlagsMeanTheSameAsLabels(t *testing.T) {
 	s, _ := startServerAndShell(t)

@@ -9,7 +9,7 @@ in memory:
 	durable    specs, versions, groups, roots, instances that have had an agent, deployments, failures, drains,
 	           mass losses, framework IDs, last health, deployment and instance history, jobs, runs, tokens, secrets and gateways
 	volatile   counts, launch delays, offer statistics, health and readiness results, engine connections, cordons,
-	           responses during releases
+	           responses and deadlines of releases
 
 Every change to a durable table is recorded in a journal. Flush empties the journal and returns one Write per changed
 row, which the store then commits. The counters that listings need (Counts) are updated incrementally.

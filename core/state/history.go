@@ -76,6 +76,39 @@ func (v *View) EndedDeploymentsOf(spec core.PathID) iter.Seq[*core.EndedDeployme
 	}
 }
 
+// LastRolledBack returns the latest deployment of a spec that the server has rolled back, so its Failure is set. It returns false
+// if another configuration has been deployed since.
+func (v *View) LastRolledBack(current core.RunSpec) (*core.EndedDeployment, bool) {
+	id, configuredAt := current.SpecID(), current.SpecVersionInfo().LastConfigChangeAt
+	for d := range v.EndedDeploymentsOf(id) {
+		if d.Failure != nil {
+			return d, configuredAt <= d.Failure.RestoredAt
+		}
+
+		// An independent spec continues after the failure of another one, and can still succeed.
+		if c, _ := d.ChangeOf(id); c.To == configuredAt && d.Result == core.ResultDone && !d.IsRollback {
+			break
+		}
+	}
+	return nil, false
+}
+
+// RolledBackLaunch returns the launch with the given task from the record of a failed release. The record outlasts the
+// instance history, which a rollback overwrites if it stops many instances, and deletes if it removes the spec.
+func (v *View) RolledBackLaunch(task core.TaskID) (*core.EndedInstance, bool) {
+	name, err := core.ParseTaskID(task)
+	if err != nil {
+		return nil, false
+	}
+
+	for d := range v.EndedDeploymentsOf(name.Spec) {
+		if f := d.Failure; f != nil && f.Launch != nil && slices.Contains(f.Launch.Tasks, task) {
+			return f.Launch, true
+		}
+	}
+	return nil, false
+}
+
 // DeletedSpec returns the last definition of a deleted spec and the deployment that removed it. Both are available only
 // while the finished deployment is in the history.
 func (v *View) DeletedSpec(spec core.PathID) (core.RunSpec, *core.EndedDeployment, bool) {

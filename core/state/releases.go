@@ -15,11 +15,12 @@ type releaseTables struct {
 	failed   ordered.Map[string, *core.Deployment]
 	failedOf ordered.Map[core.PathID, *core.Deployment] // index of failed by spec
 
-	endedCanaries ordered.Map[core.PathID, []*core.EndedCanary] // sorted by configuration
+	endedCanaries ordered.Map[core.PathID, []*core.EndedCanary]  // sorted by configuration
+	deadlines     ordered.Map[core.PathID, core.ReleaseDeadline] // volatile
 }
 
 func (t *releaseTables) copy() releaseTables {
-	return releaseTables{t.stable.Copy(), t.active.Copy(), t.failed.Copy(), t.failedOf.Copy(), t.endedCanaries.Copy()}
+	return releaseTables{t.stable.Copy(), t.active.Copy(), t.failed.Copy(), t.failedOf.Copy(), t.endedCanaries.Copy(), t.deadlines.Copy()}
 }
 
 // TableStable holds the stable and previous version of each spec, by safe path.
@@ -102,6 +103,7 @@ func (s *State) PutRelease(id core.PathID, r *core.Release) {
 		return
 	case nil:
 		s.releases.active.Delete(id)
+		s.releases.deadlines.Delete(id)
 		s.record(TableRelease, id.SafePath(), nil)
 	default:
 		s.releases.active.Set(id, r)
@@ -109,6 +111,19 @@ func (s *State) PutRelease(id core.PathID, r *core.Release) {
 	}
 
 	s.markChanged(id)
+}
+
+// ReleaseDeadline returns the deadline of a spec's release. The result is zero if no deadline is approaching.
+func (v *View) ReleaseDeadline(id core.PathID) core.ReleaseDeadline {
+	deadline, _ := v.releases.deadlines.Get(id)
+	return deadline
+}
+
+// SetReleaseDeadline records the deadline of an unfinished release. The value is volatile, and is deleted with the release.
+func (s *State) SetReleaseDeadline(id core.PathID, deadline core.ReleaseDeadline) {
+	if deadline != s.ReleaseDeadline(id) {
+		s.releases.deadlines.Set(id, deadline)
+	}
 }
 
 // FailedDeployments iterates over the deployments of failed releases, ordered by ID.

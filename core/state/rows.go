@@ -204,6 +204,7 @@ type Readiness struct {
 	LastStatus  int            // HTTP status code; 0 if no response was kept
 	ContentType string
 	Body        string
+	Cause       string // why the check failed, in the form of HealthResult.LastFailureCause; not in Marathon's API
 }
 
 // Connection is the state of the connection to an engine. Only FrameworkID is stored.

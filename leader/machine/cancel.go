@@ -12,8 +12,20 @@ import (
 // rollback identifies the deployment that a change undoes in whole or in part. It is zero for other changes.
 type rollback struct {
 	deploymentID string
-	reason       string // set if the rollback is automatic
-	isStop       bool   // the deployment is canceled with force
+	reason       string              // set if the rollback is automatic
+	failure      core.ReleaseFailure // the evidence for the reason
+	isStop       bool                // the deployment is canceled with force
+}
+
+// failureAt returns the record of an automatic rollback that creates the given version of the tree, or nil for any other change.
+func (r rollback) failureAt(version core.Timestamp) *core.ReleaseFailure {
+	if r.reason == "" {
+		return nil
+	}
+
+	failure := r.failure
+	failure.RestoredAt = version
+	return &failure
 }
 
 // DeploymentNotFound returns Marathon's error for a deployment that does not exist.
@@ -35,7 +47,7 @@ func (m *Machine) cancelDeployment(c CancelDeployment) (UpdateResult, error) {
 	case c.Force && !d.IsMove():
 		return UpdateResult{}, m.stopDeployment(d, c.By)
 	default:
-		return m.revertDeployment(d, c.By, "")
+		return m.revertDeployment(d, c.By, rollback{deploymentID: d.ID})
 	}
 }
 
@@ -79,14 +91,14 @@ func (m *Machine) stopDeployment(d *core.Deployment, by core.Author) error {
 }
 
 // revertDeployment rolls a deployment back by starting a forced deployment that undoes its changes.
-func (m *Machine) revertDeployment(d *core.Deployment, by core.Author, reason string) (UpdateResult, error) {
+func (m *Machine) revertDeployment(d *core.Deployment, by core.Author, reverts rollback) (UpdateResult, error) {
 	ch, err := deployments.Revert(d, &m.state.View)
 	if err != nil {
 		return UpdateResult{}, err
 	}
 
 	ch.By = by
-	return m.applyChange(ch, nil, rollback{deploymentID: d.ID, reason: reason})
+	return m.applyChange(ch, nil, reverts)
 }
 
 // supersedeDeployments terminates the deployments that a change replaces, whose own deployment has the ID successor. It returns
@@ -119,6 +131,7 @@ func (m *Machine) supersedeDeployments(ch core.Change, p preparedChange, reverts
 		case isReverted || hasFailed || isReplacedInPart:
 			outcome.result = core.ResultRolledBack
 			outcome.reason = reverts.reason
+			outcome.failure = reverts.failureAt(p.Version)
 		case isMove:
 			outcome.reason = "a forced change canceled the move"
 		}
@@ -133,8 +146,8 @@ func (m *Machine) supersedeDeployments(ch core.Change, p preparedChange, reverts
 			rest.Autoscaled = nil
 		}
 
-		// The failed part stays listed, because clients take a deployment that disappears for a success.
-		if failed := deployments.Restrict(d, isTaken); hasFailed && len(failed.Steps) > 0 {
+		// The failed part stays listed, because Marathon clients take a deployment that disappears for a success.
+		if failed := deployments.Restrict(d, isTaken); hasFailed && !d.IsNative && len(failed.Steps) > 0 {
 			failed.Failure = reverts.reason
 			m.state.PutFailedDeployment(failed)
 		}

@@ -213,6 +213,7 @@ func (m *Machine) runAction(d *core.Deployment, a core.Action) {
 		m.timers.setIfEarlier(timerSpec, string(a.Spec), decision.RecheckAt)
 	}
 	m.judgeCandidate(a.Spec)
+	m.publishDeadline(a.Spec)
 }
 
 // completeIdleActions completes the actions of a step that has just begun, up to the first one that has work. Otherwise, the

@@ -23,6 +23,7 @@ type deploymentOutcome struct {
 	by        core.Author
 	successor string
 	reason    string
+	failure   *core.ReleaseFailure
 }
 
 // recordEndedDeployment adds a finished deployment to the history. It skips deployments that change no spec. Otherwise,
@@ -42,6 +43,7 @@ func (m *Machine) recordEndedDeployment(d *core.Deployment, outcome deploymentOu
 		EndedBy:    outcome.by,
 		Successor:  outcome.successor,
 		Reason:     outcome.reason,
+		Failure:    outcome.failure,
 		IsRollback: d.Kind == core.ChangeRevert,
 		Step:       d.CurrentStep,
 		Steps:      len(d.Steps),
@@ -57,9 +59,28 @@ func (m *Machine) recordEndedInstance(i *core.Instance) {
 		return
 	}
 
-	// In a pod, the task that has the instance's condition is the cause of the termination.
+	spec, _ := m.specFor(i)
+	ended := m.describeLaunch(i)
+
+	// An agent is suspected only as long as a release would wait, so that it cannot excuse a broken version forever.
+	if countsAsFailure(i) {
+		previous := m.countConsecutiveFailures(ended, spec.BackoffPolicy())
+		isOnlyAgent := previous == nil || (previous.IsAgentSuspected && previous.AgentID == ended.AgentID)
+		isRecent := m.now < ended.FailingSince+observed.ProgressDeadlineMs
+		ended.IsAgentSuspected = isOnlyAgent && isRecent && m.mayBlameAgent(i, spec)
+	}
+	m.state.AddEndedInstance(ended)
+}
+
+// describeLaunch returns the record of an instance's latest launch as of now. The instance must have tasks and an agent.
+func (m *Machine) describeLaunch(i *core.Instance) *core.EndedInstance {
+	// In a pod, the task that has the instance's condition is the cause of the termination. If all tasks run, an unhealthy one is.
 	cause := max(0, slices.IndexFunc(i.Tasks, func(t core.Task) bool { return t.Condition == i.Condition }))
 	spec, _ := m.specFor(i)
+	if pod, isPod := spec.(*core.Pod); isPod && i.Condition == core.Running {
+		cause = max(0, observed.UnhealthyContainer(pod, i))
+	}
+
 	ended := &core.EndedInstance{
 		ID:            i.ID,
 		Spec:          i.Spec,
@@ -85,14 +106,7 @@ func (m *Machine) recordEndedInstance(i *core.Instance) {
 		ended.Message = truncateMiddle(status.Message)
 	}
 
-	// An agent is suspected only as long as a release would wait, so that it cannot excuse a broken version forever.
-	if countsAsFailure(i) {
-		previous := m.countConsecutiveFailures(ended, spec.BackoffPolicy())
-		isOnlyAgent := previous == nil || (previous.IsAgentSuspected && previous.AgentID == ended.AgentID)
-		isRecent := m.now < ended.FailingSince+observed.ProgressDeadlineMs
-		ended.IsAgentSuspected = isOnlyAgent && isRecent && m.mayBlameAgent(i, spec)
-	}
-	m.state.AddEndedInstance(ended)
+	return ended
 }
 
 // truncateMiddle removes the middle of a long message. It keeps both ends because engines put the attempted operation

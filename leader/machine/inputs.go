@@ -61,6 +61,7 @@ type ReadinessReport struct {
 	Status      int
 	ContentType string
 	Body        string // set only if the check has preserveLastResponse
+	Cause       string // the status, as in "503 Service Unavailable", or the error; empty if Ready is set
 }
 
 func (Begin) event()           {}

@@ -174,7 +174,8 @@ func (m *Machine) rollBackFailedMove(i *core.Instance, status *core.TaskStatus) 
 		cause = string(status.State)
 	}
 
-	m.rollBackMove(d, fmt.Sprintf("a new instance of %s failed on %s: %s", i.Spec, i.Agent.Host, cause))
+	failure := core.ReleaseFailure{Spec: i.Spec, Launch: m.describeLaunch(i)}
+	m.rollBackMove(d, failure, fmt.Sprintf("a new instance of %s failed on %s: %s", i.Spec, i.Agent.Host, cause))
 }
 
 // rollBackStalledMove rolls a move back if one of its actions has made no progress within the timeout. The timeout does
@@ -200,12 +201,13 @@ func (m *Machine) rollBackStalledMove(d *core.Deployment, a core.Action, decisio
 		problem = "could not be placed"
 	}
 
-	m.rollBackMove(d, fmt.Sprintf("the new instances of %s %s within %v", a.Spec, problem, ms(d.Move.TimeoutMs)))
+	failure := core.ReleaseFailure{Spec: a.Spec}
+	m.rollBackMove(d, failure, fmt.Sprintf("the new instances of %s %s within %v", a.Spec, problem, ms(d.Move.TimeoutMs)))
 }
 
 // rollBackMove reverts a move with the server as the author.
-func (m *Machine) rollBackMove(d *core.Deployment, reason string) {
-	_, err := m.revertDeployment(d, core.Author{Client: core.ClientServer}, reason)
+func (m *Machine) rollBackMove(d *core.Deployment, failure core.ReleaseFailure, reason string) {
+	_, err := m.revertDeployment(d, core.Author{Client: core.ClientServer}, rollback{deploymentID: d.ID, reason: reason, failure: failure})
 	m.logRollback(d, reason, err)
 }
 

@@ -61,6 +61,7 @@ func (h *healthChecker) handleReadinessReport(r ReadinessReport) {
 		LastStatus:  r.Status,
 		ContentType: r.ContentType,
 		Body:        r.Body,
+		Cause:       r.Cause,
 	})
 	if !r.Ready {
 		return

@@ -15,6 +15,7 @@ func (m *Machine) setRelease(id core.PathID, r *core.Release) {
 	m.state.PutRelease(id, r)
 	m.jobs.MarkSpecDirty(id) // The new definition of a job may be waiting for this release.
 	m.forgetEvidence(id)
+	m.state.SetReleaseDeadline(id, core.ReleaseDeadline{})
 	m.cancelCountdown(timerDeadline, string(id))
 	m.cancelCountdown(timerProgress, string(id))
 }
@@ -148,41 +149,68 @@ func (m *Machine) requestedCount(candidate core.RunSpec, r *core.Release) int {
 	return min(candidate.InstanceCount(), cmp.Or(requested, candidate).InstanceCount())
 }
 
-// handleProgressDeadline fails a release that has stopped making progress, unless a single agent may be the cause.
-func (m *Machine) handleProgressDeadline(id core.PathID) {
-	spec, _ := m.state.Spec(id)
-
-	var stuck []*core.Instance
-	for i := range m.state.InstancesOf(id) {
-		isCandidate := i.Goal == core.GoalRunning && i.IsLaunched() && spec.SpecVersionInfo().IsUpToDate(i.Version)
-		if isCandidate && m.availabilityOf(i) == core.Unproven {
-			stuck = append(stuck, i)
-		}
-	}
-	m.retryOrFail(id, stuck, observed.ReasonNoProgress)
+// handleTimeout fails a release that has exceeded the timeout of its policy.
+func (m *Machine) handleTimeout(id core.PathID) {
+	m.failRelease(id, observed.ReasonTimeout, m.stuckCandidates(id)...)
 }
 
-// retryOrFail launches the stuck instances of a candidate again if one agent may be the cause. It fails the release if the
-// candidate is stuck or has failed on several agents, or if no instance can be retried.
+// handleProgressDeadline fails a release that has stopped making progress, unless a single agent may be the cause.
+func (m *Machine) handleProgressDeadline(id core.PathID) {
+	m.retryOrFail(id, m.stuckCandidates(id), observed.ReasonNoProgress)
+}
+
+// launchedCandidates returns the launched instances of a spec's current definition that are meant to run.
+func (m *Machine) launchedCandidates(id core.PathID) (launched []*core.Instance) {
+	spec, exists := m.state.Spec(id)
+	if !exists {
+		return nil
+	}
+
+	for i := range m.state.InstancesOf(id) {
+		if i.Goal == core.GoalRunning && i.IsLaunched() && spec.SpecVersionInfo().IsUpToDate(i.Version) {
+			launched = append(launched, i)
+		}
+	}
+	return launched
+}
+
+// stuckCandidates returns those of the launchedCandidates that have never been available.
+func (m *Machine) stuckCandidates(id core.PathID) []*core.Instance {
+	return slices.DeleteFunc(m.launchedCandidates(id), func(i *core.Instance) bool { return m.availabilityOf(i) != core.Unproven })
+}
+
+// retryOrFail launches the stuck instances of a candidate again if one agent may be the cause, and fails the release otherwise.
 func (m *Machine) retryOrFail(id core.PathID, stuck []*core.Instance, reason string) {
+	retried := m.instancesToRetry(id, stuck)
+	if len(retried) == 0 {
+		m.failRelease(id, reason, stuck...)
+		return
+	}
+
+	for _, i := range retried {
+		m.retryElsewhere(i)
+	}
+}
+
+// instancesToRetry returns the stuck instances of a candidate that may work on another agent. It returns none if the candidate
+// is stuck or has failed on several agents, or if one of the instances responds.
+func (m *Machine) instancesToRetry(id core.PathID, stuck []*core.Instance) []*core.Instance {
 	r := m.state.Release(id)
 
 	hasFailedOnSeveralAgents := r.FailedOn == "" && r.Failures > 0
 	isOnOtherAgent := func(i *core.Instance) bool { return i.Agent.ID != cmp.Or(r.FailedOn, stuck[0].Agent.ID) }
-	mayRetry := func(i *core.Instance) bool {
-		return i.KillReason != deployments.KilledForRetry && m.mayRetryElsewhere(i)
-	}
-	if hasFailedOnSeveralAgents || slices.ContainsFunc(stuck, isOnOtherAgent) || !slices.ContainsFunc(stuck, mayRetry) {
-		m.failRelease(id, reason)
-		return
+	if hasFailedOnSeveralAgents || slices.ContainsFunc(stuck, isOnOtherAgent) || slices.ContainsFunc(stuck, m.respondsWithError) {
+		return nil
 	}
 
-	for _, i := range stuck {
-		if mayRetry(i) {
-			m.retryElsewhere(i)
-		}
-	}
+	return slices.DeleteFunc(slices.Clone(stuck), func(i *core.Instance) bool {
+		return i.KillReason == deployments.KilledForRetry || !m.mayRetryElsewhere(i)
+	})
 }
+
+// respondsWithError reports whether an instance fails a check with an HTTP status. Its agent has started it and its network
+// works, so the failure is not the fault of the agent.
+func (m *Machine) respondsWithError(i *core.Instance) bool { return m.failedCheckOf(i).Status != 0 }
 
 // mayRetryElsewhere reports whether an instance is in its first launch, and its next launch could use another agent.
 func (m *Machine) mayRetryElsewhere(i *core.Instance) bool {
@@ -255,13 +283,16 @@ func (m *Machine) countFailure(i *core.Instance) {
 	}
 
 	if r.Failures >= r.Policy.Failures {
-		m.failRelease(i.Spec, format.Count(r.Failures, "new instance")+" failed")
+		m.failRelease(i.Spec, format.Count(r.Failures, "new instance")+" failed", i)
 	}
 }
 
 // mayBlameAgent reports whether the failure of an instance may be the fault of its agent, given that its configuration has failed
 // on no other agent. That is the case until another agent has had its chance.
 func (m *Machine) mayBlameAgent(failed *core.Instance, spec core.RunSpec) bool {
+	if m.respondsWithError(failed) {
+		return false
+	}
 	return m.mayRetryElsewhere(failed) || m.hasLaunchElsewhere(failed, spec)
 }
 
@@ -294,15 +325,17 @@ func (m *Machine) recordRequestedKill(i *core.Instance) {
 
 // failRelease withdraws the release of a spec and the releases that wait for it. No other function fails a release.
 // The reason completes the sentence "The release was rolled back, because". A spec without a stable version keeps retrying.
-func (m *Machine) failRelease(id core.PathID, reason string) {
+// The suspects are the launched or just terminated instances that caused the failure, if they are known.
+func (m *Machine) failRelease(id core.PathID, reason string, suspects ...*core.Instance) {
 	d, isHeld := m.state.HolderOf(id)
 	if !isHeld || m.state.Stable(id).Stable == 0 {
 		return
 	}
 
+	reverts := rollback{deploymentID: d.ID, reason: reason, failure: m.collectFailure(d, id, reason, suspects)}
 	ch := core.Change{Kind: core.ChangeRevert, Force: true, By: core.Author{Client: core.ClientServer}}
 	deployments.Withdraw(&m.state.View, id, &ch)
-	_, err := m.applyChange(ch, nil, rollback{deploymentID: d.ID, reason: reason})
+	_, err := m.applyChange(ch, nil, reverts)
 	m.logRollback(d, reason, err)
 }
 

@@ -21,6 +21,7 @@ type actionProgress struct {
 	ready     int // highest number of those running instances that were also healthy and ready
 	remaining int // lowest number of instances of other versions; for a Stop action, of all instances
 	since     core.Timestamp
+	waiting   deployments.WaitReason // of the latest decision
 	// timeoutRestartedAt is when a move's timeout was last restarted for a reason other than progress.
 	timeoutRestartedAt core.Timestamp
 }
@@ -62,6 +63,7 @@ func (m *Machine) trackProgress(d *core.Deployment, a core.Action, v *deployment
 		m.deploys.stalls[key] = best
 	}
 	hasProgressed := best.record(current)
+	best.waiting = decision.Waiting
 	m.watchProgress(v, decision, hasProgressed)
 
 	// The counts are not expected to improve while new instances wait out their minimum healthy time.

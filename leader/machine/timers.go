@@ -177,7 +177,7 @@ func (m *Machine) onTimer(t timer) {
 	case timerDropStats:
 		m.queue.DropStats(core.PathID(t.key))
 	case timerDeadline:
-		m.failRelease(core.PathID(t.key), "its deadline has passed")
+		m.handleTimeout(core.PathID(t.key))
 	case timerProgress:
 		m.handleProgressDeadline(core.PathID(t.key))
 	case timerUnreserve:

@@ -148,6 +148,7 @@ func (m *Machine) newDeployment(ch core.Change, u *deployments.Update, reverts r
 		KillRequested:  ch.KillRequested,
 		StartedAt:      m.now,
 		By:             ch.By,
+		IsNative:       ch.IsNative,
 		Move:           ch.Move,
 		DestroyRequest: ch.DestroyRequest,
 		Slot:           m.budget.inheritedSlot(ch, reverts),

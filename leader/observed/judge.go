@@ -28,10 +28,12 @@ const (
 	maxCheckRounds   = 10
 )
 
-// The reasons for which a change fails, in addition to those of FindMisfit.
+// The reasons for which a change fails.
 const (
 	ReasonUnhealthy  = "a new instance is unhealthy after its grace period"
 	ReasonNoProgress = "it stopped making progress"
+	ReasonNoRoom     = "no agent can take " // followed by the number of instances
+	ReasonTimeout    = "its deadline has passed"
 )
 
 // IsProtected reports whether a spec has a release that the server withdraws if it fails.
@@ -201,7 +203,7 @@ func FindMisfit(cluster *state.View, cfg *offers.Config, spec core.RunSpec, want
 	if unplaced <= 0 {
 		return "", 0
 	}
-	return "no agent can take " + format.Count(unplaced, "new instance"), 0
+	return ReasonNoRoom + format.Count(unplaced, "new instance"), 0
 }
 
 // isLeaving reports whether a launched instance is expected to free its resources.

@@ -94,14 +94,17 @@ func outcomeOfHTTP(probe *machine.Probe, res response, err error) (machine.Probe
 	case res.status < 200 && probe.Ignore1xx:
 		return machine.ProbeIgnored, ""
 	}
-	return machine.ProbeFailed, fmt.Sprintf("%d %s", res.status, http.StatusText(res.status))
+	return machine.ProbeFailed, describeStatus(res.status)
 }
+
+func describeStatus(status int) string { return fmt.Sprintf("%d %s", status, http.StatusText(status)) }
 
 // probeReadiness runs a readiness check. The task is ready if the status code is one of those in
 // probe.ReadyStatusCodes. As in Marathon, a failed request is recorded as a synthetic 504 response.
 func probeReadiness(ctx context.Context, probe *machine.Probe) machine.Input {
 	report := machine.ReadinessReport{Instance: probe.Instance, Task: probe.Task, Name: probe.Name}
 	fail := func(url, reason string) machine.Input {
+		report.Cause = reason
 		if probe.PreserveResponse {
 			report.Status = http.StatusGatewayTimeout
 			report.ContentType = "text/plain"
@@ -119,6 +122,9 @@ func probeReadiness(ctx context.Context, probe *machine.Probe) machine.Input {
 	}
 
 	report.Ready = slices.Contains(probe.ReadyStatusCodes, res.status)
+	if !report.Ready {
+		report.Cause = describeStatus(res.status)
+	}
 	if probe.PreserveResponse { // Marathon leaves the content type empty.
 		report.Status = res.status
 		report.Body = string(res.body)

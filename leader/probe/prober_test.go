@@ -221,8 +221,8 @@ func TestReadinessResponses(t *testing.T) {
 	}{
 		"ready, kept":         {200, true, machine.ReadinessReport{Ready: true, Status: 200, Body: "word"}},
 		"ready, not kept":     {201, false, machine.ReadinessReport{Ready: true}},
-		"not ready, kept":     {503, true, machine.ReadinessReport{Status: 503, Body: "word"}},
-		"not ready, not kept": {404, false, machine.ReadinessReport{}},
+		"not ready, kept":     {503, true, machine.ReadinessReport{Status: 503, Body: "word", Cause: "503 Service Unavailable"}},
+		"not ready, not kept": {404, false, machine.ReadinessReport{Cause: "404 Not Found"}},
 	} {
 		x := target(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "text/plain")

@@ -11,6 +11,7 @@ import (
 	"stadion/core/redact"
 	"stadion/core/state"
 	"stadion/deployments"
+	"stadion/leader/observed"
 	"stadion/offers"
 )
 
@@ -183,25 +184,12 @@ func (s *situation) resizeAdvice(field string, amount float64) core.Advice {
 	return s.newAdvice(label, core.AdviceSet, field+"="+offers.FormatScalar(amount))
 }
 
-// DescribeCheck returns a short description of a health check, such as "GET /health".
-func DescribeCheck(h core.HealthCheck) string {
-	switch {
-	case h.Command != nil:
-		return "the command " + format.Truncate(redact.String(h.Command.Value), 60)
-	case strings.HasSuffix(h.Protocol, "TCP"):
-		return "the TCP check"
-	case h.Path != nil:
-		return "GET " + format.Truncate(redact.String(*h.Path), 60)
-	}
-	return "GET /"
-}
-
 // DescribeFailingCheck describes the health check that an instance has not passed, such as "GET /health returns 503".
 // It also returns the time of the check's last success, or the instance's start time if the check has never passed.
 func DescribeFailingCheck(v *state.View, i *core.Instance) (text string, since core.Timestamp) {
 	since = cmp.Or(i.ActiveSince, i.Since)
 	if c, ok := findFailingCheck(v, i); ok {
-		return DescribeCheck(c.check) + " " + c.describeResult(), max(since, c.result.LastSuccess)
+		return observed.DescribeCheck(c.check) + " " + c.describeResult(), max(since, c.result.LastSuccess)
 	}
 
 	for _, t := range i.Tasks {

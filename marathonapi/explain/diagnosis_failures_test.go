@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"stadion/core"
+	"stadion/leader/observed"
 )
 
 func TestTerminationDescription(t *testing.T) {
@@ -38,8 +39,8 @@ func TestExplanationsHidePasswords(t *testing.T) {
 	fetch := core.EndedInstance{Condition: core.Failed, Failures: 1, Message: "Failed to fetch 'https://u:HIDE@h/x'"}
 	for _, got := range []string{
 		DescribeTermination(&fetch),
-		DescribeCheck(core.HealthCheck{Command: &core.CommandValue{Value: "mysqladmin ping -pHIDE"}}),
-		DescribeCheck(core.HealthCheck{Path: new("/health?token=HIDE")}),
+		observed.DescribeCheck(core.HealthCheck{Command: &core.CommandValue{Value: "mysqladmin ping -pHIDE"}}),
+		observed.DescribeCheck(core.HealthCheck{Path: new("/health?token=HIDE")}),
 	} {
 		if strings.Contains(got, "HIDE") {
 			t.Errorf("%q contains the password", got)

@@ -73,7 +73,7 @@ type Explanation struct {
 	// Cause is the sentence of the Diagnosis without the countdown to the next launch. It is meant for alerts, which are
 	// read later.
 	Cause string `json:"-"`
-	// RolledBackTask is a failed task of the version whose automatic rollback Notes reports. It may be empty.
+	// RolledBackTask is a task of the version whose automatic rollback Notes reports. It may be empty.
 	RolledBackTask core.TaskID `json:"-"`
 
 	nearMisses []*NearMiss // at most MaxNearestAgents, closest first

@@ -146,32 +146,20 @@ func (s *situation) noteRecentKills() {
 	}
 }
 
-// noteRecentRollback reports the latest automatic rollback, unless the current configuration has been released since.
+// noteRecentRollback reports the latest automatic rollback, unless another configuration has been deployed since.
 func (s *situation) noteRecentRollback() {
-	for d := range s.view.EndedDeploymentsOf(s.Spec) {
-		change, _ := d.ChangeOf(s.Spec)
-		isRelease := !d.IsRollback && change.To == s.spec.SpecVersionInfo().LastConfigChangeAt
-		if isRelease && d.Result == core.ResultDone {
-			return
-		}
-
-		isAutomaticRollback := d.Result == core.ResultRolledBack && d.EndedBy.Client == core.ClientServer
-		if !isAutomaticRollback || s.now.Sub(d.EndedAt) > killNoteWindow {
-			continue
-		}
-
-		rollback := "Stadion rolled back a deployment " + format.Ago(d.EndedAt, s.now)
-		if !slices.ContainsFunc(d.Specs, func(c core.SpecChange) bool { return !s.canView(c.ID) }) {
-			rollback += ": " + d.Reason // The reason may name any spec of the deployment.
-		}
-		s.addNote(rollback)
-		s.addNote(s.describeRestoredVersion())
-
-		if s.LastFailure != nil && s.LastFailure.Version == change.To {
-			s.RolledBackTask = s.LastFailure.TaskID
-		}
+	d, exists := s.view.LastRolledBack(s.spec)
+	if !exists || s.now.Sub(d.EndedAt) > killNoteWindow {
 		return
 	}
+
+	rollback := "Stadion rolled back a deployment " + format.Ago(d.EndedAt, s.now)
+	if s.canView(d.Failure.Spec) {
+		rollback += ": " + DescribeRollback(d)
+		s.RolledBackTask = d.Failure.Task()
+	}
+	s.addNote(rollback)
+	s.addNote(s.describeRestoredVersion())
 }
 
 // describeRestoredVersion names the version that the current configuration restores, or returns "" if no rollback has created it.

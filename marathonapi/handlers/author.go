@@ -29,6 +29,12 @@ func (r *request) author() core.Author {
 	return author
 }
 
+// isNative reports whether a request comes from one of Stadion's own clients. The web UI is recognized by its route, because
+// Marathon clients such as PowerShell scripts also send the user agent of a browser.
+func (r *request) isNative(author core.Author) bool {
+	return author.Client == core.ClientCommand || author.IsAutomatic() || r.Request().URL.Path == "/v2/changes"
+}
+
 // authorAddress returns the IP address of the client. For a request that a standby forwarded, it returns the address
 // from which the standby received the request.
 func authorAddress(r *http.Request) string {

@@ -53,3 +53,21 @@ func TestReasonInHistory(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyOwnClientsStartNativeDeployments(t *testing.T) {
+	const app = `{"id":"/web","cmd":"run"}`
+	for _, c := range []struct {
+		method, path, body, userAgent string
+		want                          bool
+	}{
+		{"PUT", "/v2/apps", "[" + app + "]", "stadion/cli", true},
+		{"PUT", "/v2/apps", "[" + app + "]", "Mozilla/5.0 (Windows NT) PowerShell/7.4", false},
+		{"POST", "/v2/changes", `{"verb":"deploy","definitions":[` + app + `]}`, "Mozilla/5.0 (X11)", true},
+	} {
+		r := newRig(t, Config{}, nil)
+		r.must(http.StatusOK, c.method, c.path, c.body, "User-Agent", c.userAgent)
+		if d, exists := r.loop.Snapshot().DeploymentOf("/web"); !exists || d.IsNative != c.want {
+			t.Errorf("%s %s by %s: deployment = %+v, want IsNative = %t", c.method, c.path, c.userAgent, d, c.want)
+		}
+	}
+}

@@ -145,7 +145,11 @@ func findLaunch(snap *state.Snapshot, id string) (box sandbox, tasks []core.Task
 		}
 	}
 
-	for _, terminated := range snap.EndedInstances(instance.Spec()) {
+	ended := snap.EndedInstances(instance.Spec())
+	if launch, isRecorded := snap.RolledBackLaunch(core.TaskID(id)); isRecorded {
+		ended = []*core.EndedInstance{launch}
+	}
+	for _, terminated := range ended {
 		if terminated.ID == instance && (isInstanceID || slices.Contains(terminated.Tasks, core.TaskID(id))) {
 			agent := core.AgentInfo{Engine: terminated.Engine, ID: terminated.AgentID, Host: terminated.Host}
 			return sandbox{instance: terminated.ID, spec: terminated.Spec, version: terminated.Version, agent: agent}, terminated.Tasks

@@ -7,6 +7,8 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/deployments"
 	"stadion/leader/observed"
 	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
@@ -67,11 +69,36 @@ func (s *Server) findWarnings(r *request, ch core.Change, target core.Tree) (war
 				warnings = append(warnings, types.Warning{ID: i.Spec, Message: string(i.Spec) + ": " + explain.DescribeOrphan(spec, i)})
 			}
 		}
+		if ch.Kind == core.ChangeRollback && r.mayView(spec.SpecID()) && hasRoom() {
+			warnings = append(warnings, failedVersionWarnings(&r.snap.View, spec)...)
+		}
 		if w, ok := overriddenLabelWarning(target, spec); ok && hasRoom() {
 			warnings = append(warnings, w)
 		}
 	}
 	return warnings
+}
+
+// failedVersionWarnings returns one warning if the server has rolled back the configuration that a user wants to restore.
+func failedVersionWarnings(view *state.View, restored core.RunSpec) []types.Warning {
+	id := restored.SpecID()
+	isRestored := func(version core.Timestamp) bool {
+		stored, exists := view.SpecAt(id, version)
+		return exists && deployments.HasSameConfig(stored, restored)
+	}
+
+	// A configuration that works can have failed once, for example in a restart.
+	if versions := view.Stable(id); isRestored(versions.Stable) || isRestored(versions.Previous) {
+		return nil
+	}
+
+	for d := range view.EndedDeploymentsOf(id) {
+		if f := d.Failure; f != nil && f.Spec == id && isRestored(f.Candidate) {
+			return []types.Warning{{ID: id, Message: fmt.Sprintf("%s: this version was rolled back before: %s. "+
+				"If it fails again, it is not rolled back automatically", id, explain.DescribeRollback(d))}}
+		}
+	}
+	return nil
 }
 
 // currentAgents returns the agents of all engines. It returns nil if the list would be incomplete.

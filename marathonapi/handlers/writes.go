@@ -29,6 +29,7 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 	buildChange changeFunc) (machine.UpdateResult, error) {
 	base := r.tree()
 	author := r.author()
+	isNative := r.isNative(author)
 	actor := r.actor
 	canaries, err := r.canaryCount()
 	if err != nil {
@@ -53,6 +54,7 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 
 		ch.Force = force
 		ch.By = author
+		ch.IsNative = isNative
 		ch.IsRestricted = !actor.IsOperator()
 		ch.Canaries = canaries
 		ch.RollbackPolicy = rollbackPolicy

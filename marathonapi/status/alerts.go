@@ -287,13 +287,13 @@ func (r *Reader) rollbackCondition(spec core.RunSpec) *types.AlertCondition {
 		if isAutomaticRollback || d.By.IsAutoscaler() {
 			continue
 		}
-		if d.Result != core.ResultRolledBack || d.Reason == "" {
+		if d.Failure == nil {
 			break
 		}
 
 		summary := "The latest deployment was rolled back automatically."
-		if len(d.Specs) == 1 { // With several specs, the reason might be about another app, so it is omitted.
-			summary += " " + format.Sentence(d.Reason)
+		if d.Failure.Spec == spec.SpecID() { // The receivers of this alert may not be allowed to view another app.
+			summary += " " + format.Sentence(explain.DescribeRollback(d))
 		}
 		return newCondition(core.AlertDeploymentStuck, 0, "%s", summary)
 	}

@@ -193,6 +193,7 @@ func (r *Reader) setProgress(d *deployment) {
 		d.Text = r.describeChange(r.releasedChange(d, d.changes[0]))
 	}
 	if d.running == nil {
+		d.Failure = r.failureOf(d.ended)
 		return
 	}
 
@@ -200,6 +201,11 @@ func (r *Reader) setProgress(d *deployment) {
 		s := r.countStep(d, c)
 		d.Ready += min(s.New.Serving, s.Desired)
 		d.Desired += s.Desired
+
+		deadline := r.View.ReleaseDeadline(c.ID)
+		if deadline.At != 0 && (d.Deadline.At == 0 || deadline.At < d.Deadline.At) {
+			d.Deadline = deadline
+		}
 	}
 
 	var names []string
@@ -369,7 +375,7 @@ func (r *Reader) deploymentSteps(d *deployment) (steps []types.DeploymentStep) {
 func (r *Reader) deploymentEvents(d *deployment) (events []types.HistoryEvent) {
 	during := func(t core.Timestamp) bool { return d.Started.At <= t && (d.Ended == 0 || t <= d.Ended) }
 	if d.ended != nil {
-		events = append(events, deploymentEndEvent(d.ended))
+		events = append(events, r.deploymentEndEvent(d.ended))
 	}
 
 	for _, s := range d.Steps {
@@ -394,12 +400,16 @@ func (r *Reader) deploymentEvents(d *deployment) (events []types.HistoryEvent) {
 	return append(latest, types.HistoryEvent{ChangeInfo: d.Started, Text: r.describeDeployment(d)})
 }
 
-func deploymentEndEvent(d *core.EndedDeployment) types.HistoryEvent {
+func (r *Reader) deploymentEndEvent(d *core.EndedDeployment) types.HistoryEvent {
 	if d.Result == core.ResultDone {
 		return eventAt(d.EndedAt, "finished after "+format.Duration(d.EndedAt.Sub(d.StartedAt)))
 	}
-	return types.HistoryEvent{
-		ChangeInfo: changedBy(d.EndedAt, d.EndedBy),
-		Text:       strings.TrimSuffix(strings.ToLower(string(d.Result))+" the deployment: "+d.Reason, ": "),
+
+	event := types.HistoryEvent{ChangeInfo: changedBy(d.EndedAt, d.EndedBy)}
+	reason := d.Reason
+	if f := r.failureOf(d); f != nil {
+		reason, event.Task = f.Cause, f.Task
 	}
+	event.Text = strings.TrimSuffix(strings.ToLower(string(d.Result))+" the deployment: "+reason, ": ")
+	return event
 }

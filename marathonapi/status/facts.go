@@ -8,7 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/explain"
+	"stadion/leader/observed"
 	"stadion/marathonapi/specdiff"
 	"stadion/marathonapi/types"
 )
@@ -57,7 +57,7 @@ func appFacts(a *core.App) []types.Fact {
 			listFactFunc("Volumes", c.Volumes, describeVolume))
 	}
 	return append(all, listFactFunc("Health", a.HealthChecks, func(h core.HealthCheck) string {
-		return fmt.Sprintf("%s every %d s", explain.DescribeCheck(h), h.IntervalSeconds)
+		return fmt.Sprintf("%s every %d s", observed.DescribeCheck(h), h.IntervalSeconds)
 	}))
 }
 

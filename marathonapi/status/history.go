@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -20,6 +21,11 @@ func (r *Reader) History(id core.PathID) (*types.History, error) {
 		var events []types.HistoryEvent
 		for _, d := range r.deploymentsIn(id) {
 			events = append(events, types.HistoryEvent{ChangeInfo: d.Started, Text: r.describeDeployment(d), Deployment: d.ID})
+			if d.ended != nil && d.ended.Failure != nil {
+				rollback := r.deploymentEndEvent(d.ended)
+				rollback.Text = strings.Replace(rollback.Text, "the deployment", "the deployment of "+string(d.Title), 1)
+				events = append(events, rollback)
+			}
 		}
 		events = slices.Concat(events, r.jobEvents(id), r.lastFailureEvents(id))
 		h.Events, h.Page = paginate(r, sortNewestFirst(events))
@@ -50,7 +56,7 @@ func (r *Reader) History(id core.PathID) (*types.History, error) {
 			events = append(events, types.HistoryEvent{ChangeInfo: changedBy(d.StartedAt, d.By), Text: "deleted it"})
 		}
 		if d.Result == core.ResultRolledBack || d.Result == core.ResultStopped || d.Reason != "" {
-			events = append(events, deploymentEndEvent(d))
+			events = append(events, r.deploymentEndEvent(d))
 		}
 	}
 

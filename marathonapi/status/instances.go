@@ -175,6 +175,9 @@ func (r *Reader) Instance(ref string) (*types.InstanceStatus, error) {
 	if !terminated && !exists {
 		e, terminated = r.findEndedInstance(ref)
 	}
+	if !terminated && !exists {
+		e, terminated = r.View.RolledBackLaunch(core.TaskID(ref))
+	}
 
 	var out types.InstanceStatus
 	switch {

@@ -9,6 +9,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/leader/observed"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 )
 
@@ -17,6 +18,9 @@ func (r *Reader) addRelease(d *types.StatusDetail, spec core.RunSpec) {
 	id := spec.SpecID()
 	d.Stable = versionRefOf(r.View.StableSpec(id))
 	d.Previous = versionRefOf(r.View.SpecAt(id, r.View.Stable(id).Previous))
+	if ended, exists := r.View.LastRolledBack(spec); exists {
+		d.Failure = r.failureOf(ended)
+	}
 
 	if !observed.IsProtected(r.View, id) || d.Diagnosis.FindAdvice(core.AdvicePromote) != nil {
 		d.Obstacle = observed.FindObstacle(r.View, &r.Offers, spec, r.Now)
@@ -44,6 +48,18 @@ func (r *Reader) addRelease(d *types.StatusDetail, spec core.RunSpec) {
 		d.Notes = append(d.Notes, fmt.Sprintf(`The last release was rolled back: %s. Marathon's clients see its deployment `+
 			`until you deploy again or run "stadion rollback %s".`, failed.Failure, id))
 	}
+}
+
+// failureOf returns why the server has rolled a deployment back, or nil if it has not.
+func (r *Reader) failureOf(d *core.EndedDeployment) *types.ReleaseFailure {
+	f := d.Failure
+	if f == nil {
+		return nil
+	}
+	if !r.CanView(f.Spec) {
+		return &types.ReleaseFailure{At: f.RestoredAt}
+	}
+	return &types.ReleaseFailure{At: f.RestoredAt, Spec: f.Spec, Cause: explain.DescribeRollback(d), Task: f.Task()}
 }
 
 // VersionName returns the name under which users know the version of a running instance. Versions that differ only in their

@@ -124,7 +124,7 @@ type StatusDetail struct {
 	Stamp      core.Timestamp  `json:"timestamp,omitzero"`   // version timestamp of Definition
 	Definition json.RawMessage `json:"definition,omitempty"` // without version fields, ready to deploy
 	Autoscaler *Autoscaler     `json:"autoscaler,omitempty"`
-	// Stable and Previous are the last two versions that worked. Release is set during a release, and after it has failed.
+	// Stable and Previous are the last two versions that worked. Release is set during a release, and while a failed one is listed.
 	Stable   *VersionRef    `json:"stable,omitempty"`
 	Previous *VersionRef    `json:"previous,omitempty"`
 	Release  *ReleaseStatus `json:"release,omitempty"`
@@ -142,8 +142,19 @@ type StatusDetail struct {
 	// TrafficHistory is set with embed=traffic if there were requests in the last hour.
 	TrafficHistory *TrafficHistory `json:"trafficHistory,omitempty"`
 
-	// RolledBackTask is a failed task of the version whose automatic rollback Notes reports.
+	// RolledBackTask is a task of the version whose automatic rollback Notes reports.
 	RolledBackTask core.TaskID `json:"rolledBackTask,omitempty"`
+	// Failure describes the latest automatic rollback, until another configuration is deployed.
+	Failure *ReleaseFailure `json:"failure,omitempty"`
+}
+
+// ReleaseFailure says why the server has rolled a deployment back.
+type ReleaseFailure struct {
+	At core.Timestamp `json:"at"` // timestamp of the versions that the rollback created
+	// The other fields are empty if the user may not view the app or pod that failed.
+	Spec  core.PathID `json:"spec,omitempty"`
+	Cause string      `json:"cause,omitempty"` // the reason and the evidence, without a final period
+	Task  core.TaskID `json:"task,omitempty"`  // a task of the failed version; empty if none was launched
 }
 
 // Tunnel holds shell commands that reach an app from a machine that can connect only to the Kubernetes API server.
@@ -266,6 +277,9 @@ type DeploymentStatus struct {
 	// Reason explains an automatic rollback or a replaced move. Successor is the deployment that reverted or replaced this one.
 	Reason    string `json:"reason,omitempty"`
 	Successor string `json:"successor,omitempty"`
+	// Failure is set after an automatic rollback. Deadline is the earliest deadline among the releases of a running deployment.
+	Failure  *ReleaseFailure      `json:"failure,omitempty"`
+	Deadline core.ReleaseDeadline `json:"deadline,omitzero"`
 	// Ready is the number of new instances that are serving. It is set only while the deployment runs.
 	Ready     int             `json:"ready"`
 	Desired   int             `json:"desired"`

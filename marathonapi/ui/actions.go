@@ -44,7 +44,7 @@ var actions = map[string]action{
 	"stop": {"Stop", "force", "deployment stop ID", "",
 		deploymentAction("DELETE", "/v2/deployments/ID?force=true",
 			"Leaves %d new and %d old instances as they are. Canaries and waiting releases are withdrawn.")},
-	"revert":     {"Roll back", "update", "deployment rollback ID", "", rollBackDeployment},
+	"revert":     {"Roll back", "update", "rollback ID", "", rollBackDeployment},
 	"drain":      {"Drain", "drain", "agent drain ID", "", drainAction(true)},
 	"end-drain":  {"End drain", "drain", "agent drain ID --end", "", drainAction(false)},
 	"run":        {"Run", "update", "", "", runJob},
@@ -220,8 +220,11 @@ var releasePath = "/v2/changes?rollback=" + url.QueryEscape(types.DefaultRollbac
 func changeAction(verb, value string) func(*page, *dialog, bool) error {
 	return func(p *page, q *dialog, dryRun bool) error {
 		path := "/v2/changes"
-		if verb == "set" || verb == "restart" {
+		switch verb {
+		case "set", "restart":
 			path = releasePath
+		case "rollback":
+			path += "?embed=warnings"
 		}
 		err := p.sendChange("POST", path, types.Change{Verb: verb, IDs: q.IDs, Value: cmp.Or(value, q.Value)},
 			&q.Plan, dryRun)

@@ -174,7 +174,7 @@ func (c *invocation) waitForDeployment(o *waitForDeploymentOptions, args []strin
 	if err != nil || target.Kind == types.KindGroup || target.Kind == types.KindNone {
 		return err
 	}
-	return c.checkNotRolledBack(target.ID)
+	return c.checkNotRolledBack(target)
 }
 
 // awaitDeployment waits until a deployment has finished and its instances are steady. If stopsAtCanaries is set, it also
@@ -197,7 +197,7 @@ func (c *invocation) awaitDeployment(wait waitOptions, ref string, stopsAtCanari
 	}
 	if d.Ended != 0 {
 		if d.Status != core.Status(core.ResultDone) {
-			return incompleteError(d)
+			return c.explainIncomplete(d)
 		}
 		if err := c.checkNotSuperseded(d); err != nil {
 			return err

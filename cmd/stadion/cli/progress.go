@@ -22,6 +22,7 @@ type progress struct {
 	withBars string // the same text with progress bars, for terminals; may be empty
 	reason   string // the server's explanation of the wait
 	fix      string // suggested command that solves the problem; may be empty
+	deadline string // a sentence about the server's deadline; may be empty
 	// isSettling is set if all instances are ready and the command is only waiting for the --steady period.
 	isSettling bool
 }
@@ -76,15 +77,25 @@ func (c *invocation) poll(timeout time.Duration, resumeCommand string, check fun
 			return timeoutError(timeout, p, resumeCommand)
 		}
 
-		message := elapsedPattern.ReplaceAllString(p.String(), "")
+		// Without a reason, the operation is progressing, and its deadline would only distract.
+		deadline := p.deadline
+		if p.reason == "" {
+			deadline = ""
+		}
+
+		line := joinWords(p.String(), deadline)
+		message := elapsedPattern.ReplaceAllString(line, "")
 		if c.log.ansi {
 			lines := []string{"  " + cmp.Or(p.withBars, p.text) + "   " + format.Duration(time.Since(start)), "  " + p.reason}
+			if deadline != "" {
+				lines = append(lines, "  "+deadline)
+			}
 			if p.fix != "" {
 				lines = append(lines, "  "+c.addServerFlags(p.fix))
 			}
 			c.log.redraw(append(lines, "Press Ctrl-C to stop waiting. The operation will continue.")...)
 		} else if message != lastMessage || time.Since(lastPrinted) >= heartbeatInterval {
-			c.log.printLine("%s", p)
+			c.log.printLine("%s", line)
 			if p.fix != "" && p.fix != lastFix {
 				c.suggest("%s", p.fix)
 				lastFix = p.fix

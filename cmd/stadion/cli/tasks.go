@@ -264,8 +264,7 @@ func (c *invocation) killTasks(o *killOptions, args []string) (err error) {
 // For a task, it returns the task's instance. For an app or pod, it returns at most limit launched instances, with the
 // worst status first.
 //
-// If ended is set or no instance is launched, it returns one terminated instance instead. That is the instance that
-// failed most recently or, if none has failed, the instance that terminated most recently.
+// If ended is set or no instance is launched, it returns one terminated instance instead (see pickEnded).
 func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]types.InstanceStatus, error) {
 	if isRunTask(name) {
 		return []types.InstanceStatus{{Tasks: []core.TaskID{core.TaskID(name)}}}, nil
@@ -302,8 +301,7 @@ func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]typ
 		}
 		return firstN(launched, limit), nil
 	case len(list.Ended) > 0:
-		lastFailed := slices.IndexFunc(list.Ended, func(i types.InstanceStatus) bool { return i.Failed })
-		i := list.Ended[max(0, lastFailed)]
+		i := c.pickEnded(d, list.Ended)
 		c.log.printLine("%s on %s %s, %s.", shortName(i), i.Host, i.Note, c.formatAge(i.Since))
 		return []types.InstanceStatus{i}, nil
 	case ended:
@@ -311,6 +309,29 @@ func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]typ
 			withHint("Show details: stadion show %s", d.ID)
 	}
 	return nil, exitErrorf(exitFailed, "%w", neverLaunchedError(d.ID)).withHint("Find out why: stadion why %s", d.ID)
+}
+
+// pickEnded returns the instance that failed most recently, which includes the one that caused an automatic rollback. If none has
+// failed, it returns the first of the terminated instances, which are ordered newest first.
+func (c *invocation) pickEnded(d *types.StatusDetail, ended []types.InstanceStatus) types.InstanceStatus {
+	last := ended[max(0, slices.IndexFunc(ended, func(i types.InstanceStatus) bool { return i.Failed }))]
+	f := d.Failure
+	if f == nil || f.Spec != d.ID || f.Task == "" {
+		return last
+	}
+	if last.Failed && last.Since > f.At {
+		return last
+	}
+
+	recorded, err := c.backend.getInstance(string(f.Task))
+	if err != nil {
+		return last
+	}
+
+	// In a pod, the first task is the one that is read by default.
+	others := slices.DeleteFunc(recorded.Tasks, func(t core.TaskID) bool { return t == f.Task })
+	recorded.Tasks = append([]core.TaskID{f.Task}, others...)
+	return *recorded
 }
 
 // isLaunched reports whether an instance has a task on a reachable agent.

@@ -200,6 +200,7 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 		w.running = err == nil && d.Ended == 0
 		if w.running {
 			current = progressOf(d)
+			current.deadline = w.describeDeadline(d.Deadline)
 			ids = w.watchSteps(d)
 			if w.stopsAtCanaries && d.Status == core.StatusCanary {
 				w.canaryDiagnosis = d.Diagnosis
@@ -262,29 +263,31 @@ func (w *changeWatcher) watchSteps(d *types.DeploymentStatus) (ids []core.PathID
 	return ids
 }
 
-// explainIncomplete returns the error for a deployment that did not complete. If the server has rolled it back, the error
-// also shows the latest failure, because the watch may not have seen that failure.
-func (w *changeWatcher) explainIncomplete(d *types.DeploymentStatus) error {
+// explainIncomplete returns the error for a deployment that did not complete, with the log of the task that caused its rollback.
+func (c *invocation) explainIncomplete(d *types.DeploymentStatus) error {
 	e := toError(incompleteError(d))
-	if d.Status != core.Status(core.ResultRolledBack) || d.Reason == "" {
+	if d.Failure == nil {
 		return e
 	}
 
-	for _, id := range w.ids() {
-		list, err := w.backend.listInstances(id, "", 1)
-		if err != nil {
-			continue
-		}
-
-		n := slices.IndexFunc(list.Ended, func(i types.InstanceStatus) bool { return i.Failed && i.Since >= d.Started.At })
-		if n >= 0 {
-			failure := fmt.Sprintf("%s: an instance %s.", id, list.Ended[n].Note)
-			lines := append([]string{failure}, w.logExcerpt(list.Ended[n].Tasks[0])...)
-			e.Err = fmt.Errorf("%w\n%s", e.Err, strings.Join(lines, "\n"))
-			break
-		}
+	if lines := c.logExcerpt(d.Failure.Task); len(lines) > 0 {
+		e.Err = fmt.Errorf("%w\n%s", e.Err, strings.Join(lines, "\n"))
 	}
 	return e
+}
+
+// describeDeadline says when the server stops waiting for a release, or returns "" if the deadline is zero.
+func (w *changeWatcher) describeDeadline(deadline core.ReleaseDeadline) string {
+	if deadline.At == 0 {
+		return ""
+	}
+
+	consequence := "rolled back"
+	if deadline.WillRetry {
+		consequence = "retried on another agent"
+	}
+	remaining := format.Duration(deadline.At.Sub(w.now()))
+	return fmt.Sprintf("If this continues, the release is %s by its deadline in %s.", consequence, remaining)
 }
 
 func incompleteError(d *types.DeploymentStatus) error {

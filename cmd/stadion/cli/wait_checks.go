@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -73,18 +75,15 @@ func (w *changeWatcher) hasPreviousVersion(id core.PathID) bool {
 }
 
 // checkNotRolledBack returns an error if the latest change of an app or pod is the server's rollback of a release.
-func (c *invocation) checkNotRolledBack(id core.PathID) error {
-	h, err := c.backend.getHistory(id, 0)
-	if err != nil {
-		return err
-	}
-
-	n := slices.IndexFunc(h.Events, func(e types.HistoryEvent) bool { return e.Stamp != 0 })
-	if n < 0 || h.Events[n].With != string(core.ClientServer) {
+func (c *invocation) checkNotRolledBack(d *types.StatusDetail) error {
+	f := d.Failure
+	if f == nil || f.At != d.Stamp {
 		return nil
 	}
-	return exitErrorf(exitFailed, "The last change of %s failed, and the server rolled it back %s.", id, c.formatAge(h.Events[n].At)).
-		withHint("Details: stadion history %s", id)
+
+	text := fmt.Sprintf("The last change of %s failed, and the server rolled it back %s: %s", d.ID, c.formatAge(f.At), f.Cause)
+	lines := append([]string{strings.TrimSuffix(text, ": ") + "."}, c.logExcerpt(f.Task)...)
+	return exitErrorf(exitFailed, "%s", strings.Join(lines, "\n")).withHint("Details: stadion history %s", d.ID)
 }
 
 // hasTasksToKill reports whether an app or pod still has one of the tasks that the change kills.

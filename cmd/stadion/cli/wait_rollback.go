@@ -1,16 +1,11 @@
 package cli
 
-import "net/http"
-
 // awaitRollback waits for the rollback of a failed change, if there is one. It returns cause with the outcome as its hint, so the
 // command fails in any case.
 func (w *changeWatcher) awaitRollback(cause *Error) error {
 	if w.isObserver || w.rollbackID == "" {
 		return cause
 	}
-
-	// The server lists a failed deployment until a client has seen the failure. If this request fails, the next release removes it.
-	_ = w.api.Do(w.ctx, http.MethodDelete, "/v2/deployments/"+w.deployment, nil, nil)
 
 	rollback := w.newWatcher(&changeOptions{}, change{}, &preview{})
 	rollback.deployment = w.rollbackID

@@ -60,7 +60,8 @@ func (a *app) keepCount() {
 
 // expectations holds the facts that the checks need beside those about single apps.
 type expectations struct {
-	releases        []*release // by release number
+	releases        []*release     // by release number
+	rollbacks       []core.RunSpec // the definitions that automatic rollbacks have installed
 	requestedKills  []*task
 	expectedVersion version // the good version that the last request must deliver to /db, or empty
 }
@@ -189,6 +190,7 @@ func (r *run) checkAutomaticChanges() {
 
 		rel := r.releaseOf(a.version)
 		rel.hasFailed = true
+		r.rollbacks = append(r.rollbacks, spec)
 		a.version = versionOf(spec)
 		a.count = spec.InstanceCount()
 		r.trace("  rolled back")
@@ -204,6 +206,33 @@ func (r *run) checkAutomaticChanges() {
 			r.fail("lost-count", "an automatic rollback left %d instances of %s, want %d", a.count, a.id, a.restoredCounts[a.version])
 		}
 	}
+}
+
+// checkFailureRecords checks that the history explains every automatic rollback so far, including those of earlier leaders.
+func (r *run) checkFailureRecords() {
+	for _, restored := range r.rollbacks {
+		var f *core.ReleaseFailure
+		for d := range r.view().EndedDeploymentsOf(restored.SpecID()) {
+			if d.Failure != nil && d.Failure.RestoredAt == restored.SpecVersion() {
+				f = d.Failure
+			}
+		}
+
+		switch {
+		case f == nil:
+			r.fail("lost-cause", "the rollback of %s has no record", restored.SpecID())
+		case f.Launch == nil && f.WaitingFor == "":
+			r.fail("empty-cause", "the record of the rollback of %s names neither a task nor a wait", restored.SpecID())
+		case f.Launch != nil && !r.isLaunchOfCandidate(f):
+			r.fail("wrong-cause", "the record of the rollback of %s names a task of another version", restored.SpecID())
+		}
+	}
+}
+
+func (r *run) isLaunchOfCandidate(f *core.ReleaseFailure) bool {
+	candidate, _ := r.view().SpecAt(f.Spec, f.Candidate)
+	launched, _ := r.view().SpecAt(f.Launch.Spec, f.Launch.Version)
+	return f.Launch.Spec == f.Spec && versionOf(launched) == versionOf(candidate)
 }
 
 // checkManualRollback checks that "stadion rollback" has chosen a version that has worked.

@@ -142,6 +142,7 @@ func (r *run) finishBatch() {
 
 	// A rollback is recorded first, because the calls of its batch are judged by the restored definition.
 	r.checkAutomaticChanges()
+	r.checkFailureRecords()
 	for call := range b.AllCalls() {
 		r.handleCall(call, r)
 	}
