@@ -11,6 +11,16 @@ import (
 // TestGauges checks that the gauges show kills in flight, kill attempts and overdue launches, and return to zero
 // afterward (behaviour 10.2, 7.10, 7.11.4).
 func TestGauges(t *testing.T) {
+	t.Run("kills that are sent again after a reconnection", func(t *testing.T) {
+		r := newRig(t)
+		ids := r.deployRunning(`{"id":"/web"}`)
+		r.mustRequest(KillInstances{IDs: ids})
+		r.subscribe()
+		r.status(ids[0], "TASK_KILLED")
+		if got := r.m.state.Gauges().KillAttempts; got != 0 {
+			t.Errorf("kill attempts after the task terminated = %d, want 0", got)
+		}
+	})
 	t.Run("kills", func(t *testing.T) {
 		r := newRig(t)
 		ids := r.deployRunning(`{"id":"/web","cpus":1,"instances":2}`)

@@ -100,7 +100,7 @@ func (q *killQueue) dequeue(id core.InstanceID) {
 func (m *Machine) resendKills(c *connection) {
 	for _, q := range []*ordered.Map[core.InstanceID, int]{&c.kills.inFlight, &c.kills.retrying} {
 		for _, id := range ordered.Keys(q) {
-			q.Delete(id)
+			c.kills.remove(id)
 			m.timers.cancel(timerKillRetry, string(id))
 			if i, ok := m.state.Instance(id); ok {
 				c.kills.add(i)
