@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	healthCheckField    = `"healthChecks":[{"path":"/health","gracePeriodSeconds":300,"intervalSeconds":60}]`
+	healthCheckField    = `"healthChecks":[{"path":"/health","gracePeriodSeconds":300}]`
 	readinessCheckField = `"portDefinitions":[{"name":"http"}],"readinessChecks":[{"path":"/ready","portName":"http"}]`
 	unavailableCause    = "503 Service Unavailable"
 )
@@ -36,13 +36,13 @@ func TestFailureIsExplainedAfterFailover(t *testing.T) {
 		"timeout":     {healthCheckField, 30, respond, "the health check (GET /health) returns 503"},
 		"short grace period": {`"healthChecks":[{"gracePeriodSeconds":0,"maxConsecutiveFailures":0}]`, 0, respond,
 			"grace period. The health check (GET /) returns 503"},
-		"killed by its check": {`"healthChecks":[{"intervalSeconds":60,"maxConsecutiveFailures":1}]`, 0,
+		"killed by its check": {`"healthChecks":[{"maxConsecutiveFailures":1}]`, 0,
 			func(r *rig, id core.InstanceID) {
 				respond(r, id)
-				r.wait(time.Minute)
+				r.wait(10 * time.Second)
 				r.probe(id, ProbeFailed, unavailableCause)
 				r.status(id, "TASK_KILLED")
-			}, "An instance was killed for failing its health check after 60 s, and the health check (GET /) returns 503"},
+			}, "An instance was killed for failing its health check after 10 s, and the health check (GET /) returns 503"},
 		"not ready": {readinessCheckField, 0, func(r *rig, id core.InstanceID) {
 			r.status(id, "TASK_RUNNING")
 			r.do(ReadinessReport{Instance: id, Task: r.get(id).Tasks[0].ID, Cause: unavailableCause})
@@ -82,14 +82,16 @@ func TestFailureNamesTheMissingResource(t *testing.T) {
 	r.wantNote("/web", "no agent can take 1 new instance. It was waiting for an agent with enough CPUs.")
 }
 
-func TestFailureForRequestsNamesATaskOfTheCandidate(t *testing.T) {
+func TestFailureForRequestsNamesATaskThatFailedThem(t *testing.T) {
 	r := newTrafficRig(t, `"instances":2`, protectingPolicy)
-	r.serve(4, 20)
+	candidates := r.launchedOnAgent("b")
+	r.working = candidates[0]
+	r.serve(8, 20)
 	r.crash()
 
 	r.wantNote("/web", "v2 failed")
-	if launch, exists := r.m.state.RolledBackLaunch(r.explain("/web").RolledBackTask); !exists || launch.Host != "b" {
-		t.Errorf("launch of the failure = %+v, want one of the candidate on b", launch)
+	if launch, exists := r.m.state.RolledBackLaunch(r.explain("/web").RolledBackTask); !exists || launch.ID != candidates[1] {
+		t.Errorf("launch of the failure = %+v, want %s", launch, candidates[1])
 	}
 }
 

@@ -39,6 +39,8 @@ type releaseEvidence struct {
 
 	// substitutes counts the responses of unfinished versions that were compared in place of those of the stable version.
 	substitutes core.Requests
+	// lastFailing is the instance of the candidate that has most recently failed a request, so its log may show the cause.
+	lastFailing core.InstanceID
 }
 
 // reportResponses adds a report to the evidence of the running releases, and fails those whose candidates are worse than
@@ -160,6 +162,9 @@ func (m *Machine) addEvidence(e *releaseEvidence, candidate, stable core.RunSpec
 			e.log.AddCandidate(m.now, r, i.Agent.ID)
 			e.stalls.AddCandidate(m.now, r)
 			e.summary.Candidate = e.summary.Candidate.Plus(r.All())
+			if r.Judged().Failed > 0 {
+				e.lastFailing = i.ID
+			}
 			continue
 		}
 
@@ -214,7 +219,8 @@ func (m *Machine) failForResponses(e *releaseEvidence, candidate, stable core.Ru
 
 	// The reports are trusted, so an operator must be able to trace a rollback to the credentials that caused it.
 	m.log(false, "", "judging the release of %s by the reports of the gateways %v", id, slices.Sorted(maps.Keys(e.sampledAt)))
-	m.failRelease(id, reason)
+	suspects := slices.DeleteFunc(m.launchedCandidates(id), func(i *core.Instance) bool { return i.ID != e.lastFailing })
+	m.failRelease(id, reason, suspects...)
 
 	// The release continues if the spec has no stable version or the rollback was rejected. If no other instance serves,
 	// stopping the candidates would fail the remaining requests too.

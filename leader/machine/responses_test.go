@@ -12,7 +12,8 @@ import (
 // trafficRig runs a release of /web, whose old instances are on agent a and whose new ones are on agent b.
 type trafficRig struct {
 	*rig
-	last ReportResponses
+	last    ReportResponses
+	working core.InstanceID // a new instance that fails no request, if any
 }
 
 func newTrafficRig(t *testing.T, fields string, policy core.RollbackPolicy) *trafficRig {
@@ -48,7 +49,7 @@ func (r *trafficRig) report(seconds int, old core.InstanceResponses, newPorts ..
 			}
 
 			for port, counts := range newPorts {
-				if i.Agent.Host != "b" {
+				if i.Agent.Host != "b" || i.ID == r.working {
 					counts = old
 				}
 				counts.Instance, counts.Version, counts.Backend = i.ID, i.Version, fmt.Sprint(port)
