@@ -27,7 +27,7 @@ type action struct {
 
 var actions = map[string]action{
 	"scale":      {"Scale", "update", "scale ID VALUE", "Instances", changeAction("scale", "")},
-	"suspend":    {"Suspend", "update", "suspend ID", "", changeAction("scale", "0")},
+	"suspend":    {"Suspend", "update", "scale ID 0", "", changeAction("scale", "0")},
 	"restart":    {"Restart", "update", "restart ID", "", changeAction("restart", "")},
 	"rollback":   {"Roll back", "update", "rollback ID VALUE", "", changeAction("rollback", "")},
 	"restore":    {"Restore", "create", "rollback ID", "", changeAction("rollback", "")},
