@@ -158,7 +158,7 @@ func awaitReadinessAcrossFailover(s *site) {
 			s.t.Errorf("tasks = %v, want the new task of %v and none of %v", final, halfway, s.oldTasks)
 		}
 	}
-	s.load.Verify(s.t, 1)
+	s.wantNoFailures()
 }
 
 // awaitUnreadyTask waits until one new task runs beside the old ones and is reported as not ready. It returns the IDs of all tasks.

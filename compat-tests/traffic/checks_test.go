@@ -77,7 +77,7 @@ func (s *site) wantCleanFinish(name string) {
 	s.awaitDeployments()
 	s.wantVersions(slices.Repeat([]string{name}, s.instances)...)
 	s.load.AwaitVersion(s.t, name)
-	s.load.Verify(s.t, 1)
+	s.wantNoFailures()
 }
 
 // wantOldTasks checks that all tasks of the first version still run.
@@ -89,6 +89,22 @@ func (s *site) wantOldTasks() {
 			s.t.Fatalf("the old task %s was stopped; %s", id, s.load.Results())
 		}
 	}
+}
+
+// wantServedBy checks that one version serves all of a series of requests.
+func (s *site) wantServedBy(name string) {
+	s.t.Helper()
+	for n := range 10 {
+		if r := browse(s)(n); r.Err != nil || r.Version != name {
+			s.t.Fatalf("%s responds with the version %q and the error %v, want %q", s.host, r.Version, r.Err, name)
+		}
+	}
+}
+
+// wantNoFailures stops the clients, and checks that none of their requests has failed.
+func (s *site) wantNoFailures() {
+	s.t.Helper()
+	s.load.Verify(s.t, 1)
 }
 
 // wantBriefFailures checks the time from the first failed request to the last one. Only the long test enforces the limit, because the

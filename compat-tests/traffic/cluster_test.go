@@ -53,8 +53,7 @@ func (c *cluster) startGateway(t *testing.T, flags ...string) *harness.Gateway {
 
 // startCluster starts two servers and a gateway.
 func startCluster(t *testing.T, agents int, serverFlags ...string) *cluster {
-	c := startServers(t, harness.ClusterOptions{Servers: 2, MesosFlags: []string{fmt.Sprint("--agents=", agents)},
-		ServerFlags: append(serverFlags, "--etcd_lease_ttl=5s")})
+	c := startServers(t, harness.ClusterOptions{Servers: 2, MesosFlags: []string{fmt.Sprint("--agents=", agents)}, ServerFlags: serverFlags})
 	c.gateway = c.startGateway(t, "--traefik")
 	c.proxyURL = c.gateway.URL
 	return c
@@ -66,7 +65,7 @@ func startSharedCluster(t *testing.T) *cluster {
 }
 
 func startTeamCluster(t *testing.T) *cluster {
-	return startCluster(t, 1, "--autoscale_interval=1s", "--mesos_authentication_principal=stadion")
+	return startCluster(t, 1, "--etcd_lease_ttl=5s", "--autoscale_interval=1s", "--mesos_authentication_principal=stadion")
 }
 
 func startBlueGreenCluster(t *testing.T) *cluster {

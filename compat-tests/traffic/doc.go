@@ -6,6 +6,8 @@ package testapp, and they share one failover. By default, only the everyday rows
 raises the sizes and enforces the time limits:
 
 	make test-long LONG='release-traffic release-kubernetes gateway-traffic'
-	go test ./traffic -v -traffic.long -run TestReleases/shared/forced-override
+	go test ./traffic -v -traffic.long -run TestReleases/cells/canary-hangs
+
+The cells are the gate for safe releases. They combine 7 bad and 7 good versions with 6 ways to change an app.
 */
 package traffic

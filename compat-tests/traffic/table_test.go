@@ -40,7 +40,8 @@ var table = []struct {
 	hasOwnNetwork bool
 	rows          []row
 }{
-	{name: "shared", start: startSharedCluster, rows: []row{
+	{name: "cells", start: startSharedCluster, rows: cells(ways, everyday)},
+	{name: "api", start: startSharedCluster, rows: []row{
 		{"rolling-upgrade", everyday, upgradeWithinCapacity},
 		{"canceled", everyday, cancelCrashingVersion},
 		{"rollback-label", everyday, rollBackByLabel("failures=2", object{"cmd": "exit 7"}, followEvents)},
@@ -68,15 +69,20 @@ var table = []struct {
 	{name: "blue-green", start: startBlueGreenCluster, rows: []row{{"zdd", everyday, upgradeAndSwitchColors}}},
 	{name: "traefik", start: startTraefikCluster, rows: []row{{"upgrade", everyday, upgradeBehindTraefik}}},
 	{name: "partitions", start: startLinkedCluster, hasOwnNetwork: true, rows: []row{{"failing-leaders", long, upgradeWhileLeadersFail}}},
-	{name: "kubernetes", start: startKubernetesCluster, rows: []row{
+	{name: "kubernetes", start: startKubernetesCluster, rows: slices.Concat(cells(ways[:1], long), []row{
 		{"all-fail", long, rejectByResponses(version{Name: "new", ErrorPercent: 100})},
 		{"outage", long, acceptDespiteErrors(0, "", browseDuringOutage)},
-	}},
+	})},
 	{name: "kubernetes-rate", start: startKubernetesCluster, rows: []row{{"fifth-fails", long, rejectNineOfTen}}},
 }
 
 func TestMain(m *testing.M) {
 	testapp.RunIfTask()
+
+	// Each cluster already runs many rows at once. The command line overrides this default.
+	if err := flag.Set("test.parallel", "3"); err != nil {
+		panic(err)
+	}
 	harness.Main(m)
 }
 
@@ -98,7 +104,7 @@ func TestReleases(t *testing.T) {
 }
 
 // concurrentRows is the number of active rows per cluster. It is low enough for a machine with two cores.
-const concurrentRows = 12
+const concurrentRows = 14
 
 // runRows runs rows, which mostly wait, without regard to the flag -parallel. When each row has either finished or called
 // awaitFailover, it kills the leader once for all of them.
