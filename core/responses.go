@@ -51,7 +51,7 @@ func (l *LatestRequests) Sum() Requests { return l.older.Plus(l.newer) }
 const BaselineRequests = 200
 
 // InstanceResponses describes the requests that a gateway has sent to one port of an instance since its previous report. Each
-// result is counted once, in Cold, Warm, Uncompared or Unjudged.
+// result is counted once, in Cold, Warm, Uncompared, Slow or Pinned.
 type InstanceResponses struct {
 	Instance InstanceID `json:"instance"`
 	Version  Timestamp  `json:"version"`
@@ -59,8 +59,8 @@ type InstanceResponses struct {
 
 	// Sent counts the requests that the gateway has assigned to the instance. It omits those that a client has pinned.
 	Sent uint64 `json:"sent,omitempty"`
-	// IsWaiting is set if such a request is still waiting for its response.
-	IsWaiting bool `json:"waiting,omitempty"`
+	// Waiting is the number of such requests that are still waiting for their responses, including those of earlier reports.
+	Waiting uint64 `json:"waiting,omitempty"`
 	// IsRefusing is set if the gateway skips the instance, because it cannot connect to it. Sent is then at least 1.
 	IsRefusing bool `json:"refusing,omitempty"`
 
@@ -70,8 +70,10 @@ type InstanceResponses struct {
 	Warm Responses `json:"warm,omitzero"`
 	// Uncompared counts the requests that show whether the instance works, but are not a fair sample of the traffic.
 	Uncompared Responses `json:"uncompared,omitzero"`
-	// Unjudged counts the requests that must not decide a rollback, such as those that a client has pinned to the instance.
-	Unjudged Responses `json:"unjudged,omitzero"`
+	// Slow counts the successes that took so long that a release cannot wait for the new version to repeat them.
+	Slow Responses `json:"slow,omitzero"`
+	// Pinned counts the requests whose client has chosen the instance.
+	Pinned Responses `json:"pinned,omitzero"`
 
 	// BeforeRelease holds the latest judged requests that all instances received on this port before the release.
 	BeforeRelease Requests `json:"beforeRelease,omitzero"`
@@ -86,7 +88,9 @@ func (r *InstanceResponses) Judged() Requests {
 }
 
 // All returns all requests.
-func (r *InstanceResponses) All() Requests { return r.Judged().Plus(Requests{Responses: r.Unjudged}) }
+func (r *InstanceResponses) All() Requests {
+	return r.Judged().Plus(Requests{Responses: r.Slow.Plus(r.Pinned)})
+}
 
 // ReleaseResponses summarizes the responses that the current leader has seen during a release. It is immutable once published.
 type ReleaseResponses struct {
@@ -105,6 +109,7 @@ const AllInstances InstanceID = ""
 
 // RequestStall describes a time in which an instance has completed no request.
 type RequestStall struct {
+	Since      Timestamp // the first report that showed the stall
 	SeenAt     Timestamp // the latest report that showed the stall; the minimum healthy time starts then
 	IsRefusing bool      // the gateway could not connect
 	IsOver     bool      // a request has succeeded since

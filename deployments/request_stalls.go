@@ -10,6 +10,9 @@ const (
 	RequestStallLimitMs = 60000
 	// shortStallMs is the time that the first request may take without delaying the release. It covers a cold start.
 	shortStallMs = 3000
+	// provenAfterMs is the time that the successes of a port must span before only the comparison judges it. Without this end, an
+	// app with slow requests would rarely have a moment in which none of its instances is stalled.
+	provenAfterMs = 7000
 	// maxStallEntries limits the ports of instances that are watched separately, and the backends.
 	maxStallEntries = 5000
 )
@@ -20,6 +23,8 @@ const (
 	missedBeforeFirstSuccess = 0.5
 	// missedByChance stalls any instance. Among many instances, some miss a few successes by chance.
 	missedByChance = 5
+	// missedByStable shows that the stable version completes no requests either.
+	missedByStable = 3
 	// missedForFailure keeps a single slow upload to an idle app from failing the release.
 	missedForFailure = 2
 )
@@ -40,25 +45,36 @@ type stallKey struct {
 type stablePort struct {
 	latest      core.LatestRequests
 	succeededAt core.Timestamp
+	sent        uint64 // requests since the last success
+}
+
+// expectedSuccesses returns how many of the given number of requests the stable version would usually complete.
+func (s *stablePort) expectedSuccesses(requests uint64) float64 {
+	latest := s.latest.Sum()
+	return float64(requests) * float64(latest.Succeeded) / float64(max(latest.Count(), 1))
 }
 
 type candidatePort struct {
-	sent      uint64 // requests since the last success
-	hasServed bool
-	// servesSince is the time of the first success if a long stall preceded it, and otherwise 0.
-	servesSince core.Timestamp
+	sent           uint64         // requests since the last success
+	firstSuccessAt core.Timestamp // 0 if there has been none
+	isProven       bool           // see provenAfterMs
+	// lateStartAt is the end of a long stall before the first success, or 0 if there was none.
+	lateStartAt core.Timestamp
 
-	stalledSince core.Timestamp // 0 without a stall
-	stall        core.RequestStall
-	isOverdue    bool
+	stall     core.RequestStall // since the last success; zero if there is none
+	isOverdue bool
 }
+
+func (c *candidatePort) hasLongStall() bool { return c.stall.SeenAt-c.stall.Since > shortStallMs }
 
 // AddStable records requests of the stable version that were reported at the given time.
 func (l *StallLog) AddStable(now core.Timestamp, r core.InstanceResponses) {
 	stable := l.stablePortOf(r)
 	stable.latest.Add(r.Judged(), recentRequests)
+	stable.sent += r.Sent
 	if r.Judged().Succeeded > 0 {
 		stable.succeededAt = now
+		stable.sent = 0
 	}
 }
 
@@ -84,7 +100,8 @@ func (l *StallLog) stablePortOf(r core.InstanceResponses) *stablePort {
 // AddCandidate records requests of a candidate's instance that were reported at the given time.
 func (l *StallLog) AddCandidate(now core.Timestamp, r core.InstanceResponses) {
 	stable := l.stablePortOf(r)
-	if r.Judged().Count() == 0 && !r.IsWaiting {
+	hasSucceeded := r.Judged().Succeeded+r.Slow.Succeeded > 0
+	if !hasSucceeded && r.Judged().Count()+r.Waiting == 0 {
 		return
 	}
 
@@ -100,47 +117,58 @@ func (l *StallLog) AddCandidate(now core.Timestamp, r core.InstanceResponses) {
 
 		c := l.candidates[key]
 		switch {
-		case r.Judged().Succeeded > 0:
+		case hasSucceeded:
 			c.addSuccess(now)
-		case id == core.AllInstances && !c.hasServed:
+		case id == core.AllInstances && c.firstSuccessAt == 0:
 			c.addMisses(now, r, stable, missedBeforeFirstSuccess)
-		case id != core.AllInstances:
+		case id != core.AllInstances && !c.isProven:
 			c.addMisses(now, r, stable, missedByChance)
 		}
 	}
 }
 
 // addSuccess ends a stall. Only a long wait for the first success still delays the release, so that the instance is observed under
-// traffic for its whole minimum healthy time. If later stalls did, an app with slow requests would never complete that time.
+// traffic for its whole minimum healthy time.
 func (c *candidatePort) addSuccess(now core.Timestamp) {
-	wasLongStall := c.stalledSince != 0 && c.stall.SeenAt-c.stalledSince > shortStallMs
-	if wasLongStall && !c.hasServed {
-		c.servesSince = c.stall.SeenAt
+	if c.firstSuccessAt == 0 {
+		c.firstSuccessAt = now
+		if c.hasLongStall() {
+			c.lateStartAt = c.stall.SeenAt
+		}
 	}
-	*c = candidatePort{hasServed: true, servesSince: c.servesSince}
+
+	c.isProven = now >= c.firstSuccessAt+provenAfterMs
+	c.sent = 0
+	c.stall = core.RequestStall{}
+	c.isOverdue = false
 }
 
-// addMisses records a report without a success. A stall lasts while the port has missed at least minMissed successes.
+// addMisses records a report without a success. It shows a stall if the port has missed at least minMissed successes.
 func (c *candidatePort) addMisses(now core.Timestamp, r core.InstanceResponses, stable *stablePort, minMissed float64) {
 	c.sent += r.Sent
-	latest := stable.latest.Sum()
 
-	// A request that was sent before a failover is waiting without having been counted.
-	missed := float64(max(c.sent, 1)) * float64(latest.Succeeded) / float64(max(latest.Count(), 1))
+	// Requests can be waiting since before the last success or a failover.
+	missed := stable.expectedSuccesses(max(c.sent, r.Waiting))
+	isStableServing := stable.expectedSuccesses(stable.sent) < missedByStable
+	isBehindStable := missed >= minMissed && isStableServing
 
-	// An instance that has worked may be in a shared outage. Only a stable version that works right now rules that out.
-	mayShareOutage := c.hasServed && now > stable.succeededAt+core.StallMemoryMs
-	if missed < minMissed || mayShareOutage {
-		c.stalledSince = 0
-		c.isOverdue = false
+	// A shared outage lets the healthy time run from now on, but does not return the time that was lost. It cannot explain a
+	// closed port, so it does not interrupt that kind of stall.
+	isStillRefusing := r.IsRefusing && c.stall.IsRefusing
+	if !isBehindStable && !isStillRefusing {
 		return
 	}
 
-	if c.stalledSince == 0 || now > c.stall.SeenAt+core.StallMemoryMs {
-		c.stalledSince = now
+	if !c.stall.IsOngoing(now) {
+		c.stall.Since = now
 	}
-	c.stall = core.RequestStall{SeenAt: now, IsRefusing: r.IsRefusing}
-	c.isOverdue = now >= c.stalledSince+RequestStallLimitMs && missed >= missedForFailure
+	c.stall.SeenAt = now
+	c.stall.IsRefusing = r.IsRefusing
+
+	// Old evidence justifies a rollback only if the stable version has had no chance to renew it.
+	isStableConfirmed := stable.sent == 0 || stable.succeededAt > c.stall.Since
+	isConclusive := isStableServing && isStableConfirmed && missed >= missedForFailure
+	c.isOverdue = isConclusive && now >= c.stall.Since+RequestStallLimitMs
 }
 
 // Stalls returns the latest stall of each instance that delays its minimum healthy time. The key core.AllInstances is present if
@@ -148,15 +176,17 @@ func (c *candidatePort) addMisses(now core.Timestamp, r core.InstanceResponses, 
 func (l *StallLog) Stalls() map[core.InstanceID]core.RequestStall {
 	stalls := make(map[core.InstanceID]core.RequestStall)
 	for key, c := range l.candidates {
+		// A working instance often has a moment without a success.
 		stall := c.stall
-		if c.stalledSince == 0 {
-			stall = core.RequestStall{SeenAt: c.servesSince, IsOver: true}
+		if c.firstSuccessAt != 0 && !c.hasLongStall() {
+			stall = core.RequestStall{Since: c.lateStartAt, SeenAt: c.lateStartAt, IsOver: true}
 		}
 		if stall.SeenAt == 0 {
 			continue
 		}
 
 		if other, hasOtherPort := stalls[key.instance]; hasOtherPort {
+			stall.Since = min(stall.Since, other.Since)
 			stall.SeenAt = max(stall.SeenAt, other.SeenAt)
 			stall.IsRefusing = stall.IsRefusing || other.IsRefusing
 			stall.IsOver = stall.IsOver && other.IsOver

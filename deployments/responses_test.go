@@ -145,6 +145,7 @@ var simulatedKinds = []simulatedRelease{
 		seconds: 70},
 	{name: "good, slow by design", errors: steadyErrors(0.01, 0.01), durationMs: takes(15000, 15000), seconds: 70},
 	{name: "good, slower than before", errors: steadyErrors(0.001, 0.001), durationMs: takes(8000, 0), seconds: 70},
+	{name: "good, longer polls than before", errors: steadyErrors(0, 0), durationMs: takes(35000, 25000), seconds: 70, rate: 2},
 	{name: "good, streams of two minutes", errors: steadyErrors(0, 0), durationMs: takes(120000, 120000), seconds: 90, rate: 2},
 	{name: "good, long shared outage", errors: errorsWhile(func(ms, _ int, _ simulatedInstance) bool { return 0 <= ms && ms < 70000 }, 1, 0),
 		seconds: 80},
@@ -279,7 +280,7 @@ func (k *simulatedRelease) serve(rnd *rand.Rand, g *simulatedGateway, ms int, mu
 	counts := &r.Warm
 	switch {
 	case endsAt > ms+simulatedLongRequestMs && !fails:
-		counts = &r.Unjudged
+		counts = &r.Slow
 	case haveRoutesChanged:
 		counts = &r.Uncompared
 	case ms < i.from+simulatedWarmUpMs:

@@ -35,6 +35,8 @@ var released = []mutation{
 		"return v.PriorCount", "return r.minHealthy", []string{explorer + " Growing"}},
 	{"fail a release that will find room", "releases", "leader/observed/judge.go",
 		"if !isLeaving(s.cluster, i) {", "if true {", []string{machine + " CannotFit"}},
+	{"release a version that completes no request", "releases", "leader/observed/healthy_time.go",
+		"v.Release.Policy.Failures > 0", "false", scenario("hanging-traffic")},
 	{"count a withdrawn canary as capacity", "releases", "deployments/restart.go",
 		"min(victim.rank, rankWithdrawn)", "min(victim.rank, rankHealthy)", []string{plans}},
 }

@@ -100,18 +100,25 @@ func (m *Machine) publishEvidence(id core.PathID, e *releaseEvidence) {
 
 // judgeEvidence fails a release whose candidate is worse than the stable version, or has completed no request for too long.
 func (m *Machine) judgeEvidence(e *releaseEvidence, candidate, stable core.RunSpec) {
+	// A timeout in the policy replaces all other time limits, so it is the remedy for a version that starts slowly.
+	id := candidate.SpecID()
+	isOverdue := m.state.Release(id).Policy.TimeoutSeconds == 0 && e.stalls.IsOverdue(m.now)
+	if !isOverdue && !e.summary.IsCandidateWorse {
+		return
+	}
+
+	// The reports are trusted, so an operator must be able to trace a rollback to the credentials that caused it.
+	m.log(false, "", "judging the release of %s by the reports of the gateways %v", id, slices.Sorted(maps.Keys(e.sampledAt)))
 	if e.summary.IsCandidateWorse {
 		m.failForResponses(e, candidate, stable, e.describeFailure(candidate, stable))
 		return
 	}
 
-	// A timeout in the policy replaces all other time limits, so it is the remedy for a version that starts slowly.
-	id := candidate.SpecID()
-	if m.state.Release(id).Policy.TimeoutSeconds > 0 || !e.stalls.IsOverdue(m.now) {
-		return
+	// Instances that started a little later share the verdict, but a momentary stall elsewhere does not.
+	isStuck := func(s core.RequestStall) bool {
+		return s.IsOngoing(m.now) && m.now > s.Since+deployments.RequestStallLimitMs/2
 	}
-
-	if stall := e.summary.Stalls[core.AllInstances]; stall.IsOngoing(m.now) {
+	if stall := e.summary.Stalls[core.AllInstances]; isStuck(stall) {
 		m.failForResponses(e, candidate, stable, describeStall(format.Version(candidate), stall))
 		return
 	}
@@ -119,7 +126,7 @@ func (m *Machine) judgeEvidence(e *releaseEvidence, candidate, stable core.RunSp
 	// The version has worked elsewhere or earlier, so the agent may be at fault.
 	var stuck []*core.Instance
 	for i := range m.state.InstancesOf(id) {
-		if i.Goal == core.GoalRunning && i.IsLaunched() && e.summary.Stalls[i.ID].IsOngoing(m.now) {
+		if i.Goal == core.GoalRunning && i.IsLaunched() && isStuck(e.summary.Stalls[i.ID]) {
 			stuck = append(stuck, i)
 		}
 	}
@@ -217,8 +224,6 @@ func (m *Machine) failForResponses(e *releaseEvidence, candidate, stable core.Ru
 	minHealthy, _ := deployments.UpgradeLimits(stable.WithInstances(m.state.Release(id).Count))
 	canSpareCandidates := othersServing >= minHealthy || e.summary.IsCandidateBroken(m.now)
 
-	// The reports are trusted, so an operator must be able to trace a rollback to the credentials that caused it.
-	m.log(false, "", "judging the release of %s by the reports of the gateways %v", id, slices.Sorted(maps.Keys(e.sampledAt)))
 	suspects := slices.DeleteFunc(m.launchedCandidates(id), func(i *core.Instance) bool { return i.ID != e.lastFailing })
 	m.failRelease(id, reason, suspects...)
 

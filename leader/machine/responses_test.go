@@ -34,7 +34,7 @@ func (r *trafficRig) serve(seconds int, failed uint64) {
 var (
 	working  = core.InstanceResponses{Sent: 20, Warm: core.Responses{Succeeded: 20}}
 	failing  = core.InstanceResponses{Sent: 20, Warm: core.Responses{Failed: 20}}
-	hanging  = core.InstanceResponses{Sent: 20, IsWaiting: true}
+	hanging  = core.InstanceResponses{Sent: 20, Waiting: 20}
 	refusing = core.InstanceResponses{Sent: 1, IsRefusing: true}
 )
 
@@ -178,7 +178,7 @@ func TestCandidateThatCompletesNoRequestReplacesNothingAndFails(t *testing.T) {
 }
 
 func TestOnlyALongStallDelaysARelease(t *testing.T) {
-	pinned := core.InstanceResponses{Unjudged: core.Responses{Failed: 20}}
+	pinned := core.InstanceResponses{Pinned: core.Responses{Failed: 20}}
 	for name, c := range map[string]struct {
 		old, new           core.InstanceResponses
 		seconds, doneAfter int
@@ -202,6 +202,41 @@ func TestOnlyALongStallDelaysARelease(t *testing.T) {
 				t.Errorf("after %d s, %d old instances serve, and the failure is %q", c.doneAfter, r.servingOn("a"), r.failure())
 			}
 		})
+	}
+}
+
+func TestErrorsOfTheStableVersionDoNotProveAStalledCandidate(t *testing.T) {
+	for seconds, counts := range map[int]core.InstanceResponses{5: hanging, 20: refusing} {
+		r := newTrafficRig(t, `"instances":2`, protectingPolicy)
+		r.report(20, working, counts)
+		r.report(seconds, failing, counts)
+
+		if r.servingOn("a") != 2 {
+			t.Errorf("with the counts %+v, %d old instances serve", counts, r.servingOn("a"))
+		}
+	}
+}
+
+// All clients end up waiting for the candidate, so neither version is sent another request.
+func TestCandidateThatHangsAfterItsFirstSuccessReplacesNothing(t *testing.T) {
+	r := newTrafficRig(t, `"instances":2`, protectingPolicy)
+	r.serve(2, 0)
+	r.report(55, core.InstanceResponses{}, core.InstanceResponses{Waiting: 8})
+
+	if r.servingOn("a") != 2 {
+		t.Errorf("%d old instances serve", r.servingOn("a"))
+	}
+}
+
+func TestSlowUploadsToAQuietAppFailNoRelease(t *testing.T) {
+	r := newTrafficRig(t, `"instances":2`, protectingPolicy)
+	uploads := core.InstanceResponses{Sent: 3, Waiting: 3, BeforeRelease: working.Judged()}
+	r.report(1, uploads, uploads)
+	uploads.Sent = 0
+	r.report(70, uploads, uploads)
+
+	if r.failure() != "" || r.servingOn("b") != 2 {
+		t.Errorf("%d new instances serve, and the failure is %q", r.servingOn("b"), r.failure())
 	}
 }
 

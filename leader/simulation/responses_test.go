@@ -42,7 +42,8 @@ func (c *client) reportResponses(gateway string, rnd *rand.Rand) {
 			if isInOutage || failsRequests(spec) {
 				counts = core.Responses{Failed: 10}
 			}
-			reported.Instances = append(reported.Instances, core.InstanceResponses{Instance: i.ID, Version: i.Version, Sent: 10, Warm: counts})
+			reported.Instances = append(reported.Instances,
+				core.InstanceResponses{Instance: i.ID, Version: i.Version, Sent: 10, Warm: counts})
 		}
 		report.Specs = append(report.Specs, reported)
 	}

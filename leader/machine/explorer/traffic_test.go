@@ -106,7 +106,7 @@ func (r *run) respond(t *task, i *core.Instance) core.InstanceResponses {
 
 	switch {
 	case t.version.isHanging():
-		reported.IsWaiting = true
+		reported.Waiting = requestsPerReport
 	case r.now < t.startedAt+warmUpMs:
 		reported.Cold = counts
 	default:

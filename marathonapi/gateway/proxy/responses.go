@@ -48,9 +48,9 @@ const (
 
 // requestCounters counts the requests of a target since the last call of TakeResponses. See core.InstanceResponses.
 type requestCounters struct {
-	sent                             atomic.Uint64
-	waiting                          atomic.Int64 // a gauge, which is never reset
-	cold, warm, uncompared, unjudged responseCounters
+	sent                                 atomic.Uint64
+	waiting                              atomic.Int64 // a gauge, which is never reset
+	cold, warm, uncompared, slow, pinned responseCounters
 }
 
 // responseCounters is the concurrently updated form of core.Responses.
@@ -113,9 +113,9 @@ func (x *exchange) chooseCounters(duration time.Duration) *responseCounters {
 	switch {
 	case x.selection.assignment == assignedByClient:
 		// A visitor could aim failing requests at either version.
-		return &c.unjudged
+		return &c.pinned
 	case duration > longRequestTime && x.outcome == outcomeSucceeded:
-		return &c.unjudged
+		return &c.slow
 	case x.selection.assignment == assignedByHash:
 		// One broken URL or one noisy client would always hit the same version.
 		return &c.uncompared
@@ -195,7 +195,7 @@ func (p *Proxy) TakeResponses(releasing map[core.PathID]bool, limit int) map[cor
 			}
 			isReleasing = true
 
-			isIdle := r.All().Count() == 0 && !r.IsWaiting
+			isIdle := r.All().Count() == 0 && r.Waiting == 0
 			if isIdle || r.Instance == "" || limit == 0 {
 				continue
 			}
@@ -217,12 +217,13 @@ func (m *member) takeResponses() core.InstanceResponses {
 	r := core.InstanceResponses{
 		Instance:   m.spec.Instance,
 		Sent:       c.sent.Swap(0),
-		IsWaiting:  c.waiting.Load() > 0,
+		Waiting:    uint64(c.waiting.Load()),
 		IsRefusing: m.failed.Load() && m.spec.State == routing.Up,
 		Cold:       c.cold.take(),
 		Warm:       c.warm.take(),
 		Uncompared: c.uncompared.take(),
-		Unjudged:   c.unjudged.take(),
+		Slow:       c.slow.take(),
+		Pinned:     c.pinned.take(),
 	}
 
 	// A target in backoff gets no requests. It must not look idle, because only the other targets hide its fault from clients.

@@ -72,16 +72,16 @@ func TestResponseCountsAsItsClientReceivedIt(t *testing.T) {
 	const grpc = "200 OK\r\nContent-Type: application/grpc+proto\r\n"
 	const chunk = "Transfer-Encoding: chunked\r\n\r\n1\r\na\r\n"
 	for response, isFailure := range map[string]bool{
-		"200 OK\r\nContent-Length: 2\r\n\r\nab": false,
-		"204 No Content\r\n\r\n": false,
-		"200 OK\r\nContent-Length: 2\r\n\r\na": true,
-		"500 Error\r\nContent-Length: 2\r\n\r\na": true,
-		"200 OK\r\n" + chunk: true,
-		grpc + "Grpc-Status: 5\r\n\r\n": false,
-		grpc + "Grpc-Status: 13\r\n\r\n": true,
-		grpc + chunk + "0\r\nGrpc-Status: 0\r\n\r\n": false,
-		grpc + chunk + "0\r\nGrpc-Status: 14\r\n\r\n": true,
-		grpc + chunk + "0\r\n\r\n": true,
+		"200 OK\r\nContent-Length: 2\r\n\r\nab":                 false,
+		"204 No Content\r\n\r\n":                                false,
+		"200 OK\r\nContent-Length: 2\r\n\r\na":                  true,
+		"500 Error\r\nContent-Length: 2\r\n\r\na":               true,
+		"200 OK\r\n" + chunk:                                    true,
+		grpc + "Grpc-Status: 5\r\n\r\n":                         false,
+		grpc + "Grpc-Status: 13\r\n\r\n":                        true,
+		grpc + chunk + "0\r\nGrpc-Status: 0\r\n\r\n":            false,
+		grpc + chunk + "0\r\nGrpc-Status: 14\r\n\r\n":           true,
+		grpc + chunk + "0\r\n\r\n":                              true,
 		"200 OK\r\nContent-Type: application/grpc-web\r\n\r\na": false,
 	} {
 		f := start(t, tableOf(backendOf("web", instanceTarget(t, "a", func(w http.ResponseWriter, _ *http.Request) {
@@ -115,18 +115,18 @@ func TestClientThatLeavesCountsOnlyWithoutAResponse(t *testing.T) {
 
 	stream := f.dial().sendGet("web", "/stream")
 	readString(stream.readHead().Body, 1)
-	expect(t, "a stream is waiting", f.TakeResponses(webOnly, 1)["/web"][0].IsWaiting, false)
+	expect(t, "waiting streams", f.TakeResponses(webOnly, 1)["/web"][0].Waiting, 0)
 
 	page := f.dial().sendGet("web", "/")
 	<-arrived
-	expect(t, "a page is waiting", f.TakeResponses(webOnly, 1)["/web"][0].IsWaiting, true)
+	expect(t, "waiting pages", f.TakeResponses(webOnly, 1)["/web"][0].Waiting, 1)
 
 	time.Sleep(quickRequestTime) // The clients' patience is the input of this test.
 	stream.Close()
 	page.Close()
 	taken := f.take()
 	expect(t, "responses", taken.Compared(), core.Responses{Failed: 1})
-	expect(t, "a request is waiting", taken.IsWaiting, false)
+	expect(t, "waiting requests", taken.Waiting, 0)
 	expect(t, "errors in the statistics", f.targetStats(0).Errors, 0)
 }
 
@@ -143,7 +143,7 @@ func TestRequestsThatAVisitorCanAimAreNotCompared(t *testing.T) {
 
 	taken := f.take()
 	expect(t, "judged requests", taken.Judged(), core.Requests{Sent: 1, Responses: core.Responses{Succeeded: 1}})
-	expect(t, "pinned requests", taken.Unjudged, core.Responses{Succeeded: 5})
+	expect(t, "pinned requests", taken.Pinned, core.Responses{Succeeded: 5})
 
 	hashed := backendOf("web", b.Targets...)
 	hashed.Balance = "uri"
@@ -200,7 +200,9 @@ func TestWarmUpBeginsWhenAnInstanceComesUp(t *testing.T) {
 	expect(t, "a target that is down is warming up", !down.warmAt.IsZero(), false)
 
 	up := update(down, "a", routing.Up)
-	countersAt := func(start time.Time) *responseCounters { return (&exchange{member: up, start: start}).chooseCounters(0) }
+	countersAt := func(start time.Time) *responseCounters {
+		return (&exchange{member: up, start: start}).chooseCounters(0)
+	}
 	expect(t, "counters of an early request", countersAt(up.warmAt.Add(-warmUpTime)), &up.requests.cold)
 	expect(t, "counters of a later request", countersAt(up.warmAt), &up.requests.warm)
 
