@@ -88,7 +88,7 @@ func assessFiles(t *testing.T, args ...string) (findings map[string]string, comm
 // The test brings its own nodes, which a selector keeps apart from those of other tests.
 func TestAssessAgainstCluster_Slow(t *testing.T) {
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
-		t.Skip("needs a cluster: make test-e2e E2E=kubernetes")
+		t.Skip("needs a cluster: make test-long LONG=slow-kubernetes")
 	}
 	name, dir := fmt.Sprintf("assess-%d", time.Now().UnixNano()), t.TempDir()
 	t.Cleanup(func() { _ = exec.Command("kubectl", "delete", "nodes,namespaces", "-l", name, "--wait=false").Run() })

@@ -15,7 +15,7 @@ import (
 // A node label dedicates the node to runs, and changing the label takes effect without a restart.
 func TestDedicatedNodes_Slow(t *testing.T) {
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
-		t.Skip("needs a cluster: make test-e2e E2E=kubernetes")
+		t.Skip("needs a cluster: make test-long LONG=slow-kubernetes")
 	}
 	namespace := fmt.Sprintf("dedicated-%d", time.Now().UnixNano())
 	kubectl(t, "create", "namespace", namespace)

@@ -314,7 +314,7 @@ func (c *changeBuilder) remove(tree core.Tree) (core.Change, error) {
 }
 
 // rollback builds a change that restores earlier versions of specs, including deleted specs. The change replaces the
-// running deployments whose work it undoes. If a spec still exists, countAfterRollback determines its instance count.
+// running deployments whose work it undoes. If a spec still exists, withCountAfterRollback determines its instance count.
 // A release is withdrawn first, together with its change of the count.
 func (c *changeBuilder) rollback(tree core.Tree) (core.Change, error) {
 	ids, err := c.parseIDs(auth.Update | auth.Create)
