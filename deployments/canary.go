@@ -181,7 +181,10 @@ func (c *canaryRollout) decideStable(count, obsoleteKept int) Decision {
 		// The minimum applies to all versions together, so replacing stable instances must preserve their share of it.
 		c.stable.minHealthy = c.oldNeeded - obsoleteKept
 	}
-	return maintainStable(c.stable, count)
+
+	// Only the canaries are judged, so they must survive a protected restart before it reaches the stable instances.
+	mayRestart := !c.view.Release.Policy.IsEnabled() || c.counts.available >= c.wantCanaries
+	return maintainStable(c.stable, count, mayRestart)
 }
 
 // decideCanaries returns the decision that starts as many of the missing canaries as fit, or stops the surplus ones.
@@ -280,11 +283,11 @@ func (v *SpecView) splitByRelease() (stable, canaries, obsolete *SpecView) {
 }
 
 // maintainStable returns the decision that brings the stable instances in v to the given count. Instances on drained
-// agents are replaced as in a rolling upgrade. So are those that predate a requested restart.
-func maintainStable(v *SpecView, count int) Decision {
+// agents are replaced as in a rolling upgrade. So are those that predate a requested restart, if mayRestart is set.
+func maintainStable(v *SpecView, count int, mayRestart bool) Decision {
 	// The version of a restart is ahead of the time if the clock has gone back. Every replacement would then predate it.
 	restartedAt := v.Release.RestartedAt
-	isRestartDue := restartedAt <= v.Now
+	isRestartDue := mayRestart && restartedAt <= v.Now
 
 	mustLeave := func(i *core.Instance) bool {
 		predatesRestart := isRestartDue && i.IsLaunched() && i.Tasks[0].StagedAt < restartedAt

@@ -43,6 +43,8 @@ type candidate struct {
 	inst *core.Instance
 	rank killRank
 	at   core.Timestamp // the time that killSelection compares; greater means younger
+	// restartedAt is the time of the unproven restart that has launched the instance, or 0. Only a rolling upgrade sets it.
+	restartedAt core.Timestamp
 }
 
 // candidateOf computes the sort keys of an instance. The healthy argument matters only if the instance is running.
@@ -106,6 +108,11 @@ func stagedAt(i *core.Instance) (latest core.Timestamp) {
 func compareVictims(a, b candidate, selection core.KillSelection) int {
 	if a.rank != b.rank {
 		return cmp.Compare(a.rank, b.rank)
+	}
+
+	// Such a restart may have picked up a wrong secret, and the earlier value exists only in the earlier instances.
+	if a.restartedAt != b.restartedAt {
+		return cmp.Compare(b.restartedAt, a.restartedAt)
 	}
 	if order := compareVolumeAges(a.inst, b.inst, selection); order != 0 {
 		return order

@@ -544,7 +544,7 @@ func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequeste
 		case isOld && kill > 0 && occupiesAgent(i):
 			oldVictims.add(rankOldCandidate(v, i, killRequested))
 		case !isOld && surplus > 0:
-			newVictims.add(rankCandidate(v, i, killRequested, nil))
+			newVictims.add(rankInRollout(v, i, killRequested))
 		}
 	}
 
@@ -552,10 +552,24 @@ func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequeste
 	return appendIDs(newVictims.sorted(), out)
 }
 
+// rankInRollout returns the position of an instance in the kill order of a rolling upgrade. A restart keeps the configuration, so
+// only its time distinguishes its instances from those of the stable version.
+func rankInRollout(v *SpecView, i *core.Instance, killRequested func(core.InstanceID) bool) candidate {
+	victim := rankCandidate(v, i, killRequested, nil)
+	if v.Stable == nil || v.SpecOf == nil {
+		return victim
+	}
+
+	if spec, isStored := v.SpecOf(i); isStored && spec.SpecVersionInfo().RestartedAt > v.Stable.SpecVersionInfo().RestartedAt {
+		victim.restartedAt = spec.SpecVersionInfo().RestartedAt
+	}
+	return victim
+}
+
 // rankOldCandidate returns the position of an old instance in the kill order. The instances of earlier candidates go before
 // the healthy instances of the stable version.
 func rankOldCandidate(v *SpecView, i *core.Instance, killRequested func(core.InstanceID) bool) candidate {
-	victim := rankCandidate(v, i, killRequested, nil)
+	victim := rankInRollout(v, i, killRequested)
 
 	// The version of this instance has never completed a release, so it may be about to crash.
 	if v.Release != nil && !v.isStable(i) {
