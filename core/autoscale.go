@@ -126,5 +126,10 @@ func (a Author) IsAutoscaler() bool { return a.User == AutoscaleUser }
 // autoscaler's deployments yield to the changes of all other authors, so that autoscaling never makes a user's request
 // fail with a conflict. A deployment with an Origin yields too, because Marathon would have no such deployment.
 func (d *Deployment) YieldsTo(author Author) bool {
+	// The restart for a wrong secret must not hold up the restart for the corrected one.
+	if d.By.User == SecretsUser && author.User == SecretsUser {
+		return true
+	}
+
 	return (d.By.IsAutoscaler() || d.Origin != "") && !author.IsAutoscaler()
 }

@@ -35,6 +35,9 @@ func TeamAt(path PathID, owner Scope) Team {
 // TeamOf returns the team of an app or pod.
 func TeamOf(spec RunSpec) Team { return TeamAt(spec.SpecID(), spec.SpecVersionInfo().Owner.Scope) }
 
+// SecretsUser is the user name of the controller that restarts apps after their secrets have changed.
+const SecretsUser = "stadion:secrets"
+
 // IsAutomatic reports whether the author is the server or one of its controllers.
 func (a Author) IsAutomatic() bool {
 	return a.Client == ClientServer || strings.HasPrefix(a.User, ControllerPrefix)

@@ -30,3 +30,8 @@ func withoutServerLabels(spec core.RunSpec) core.RunSpec {
 	}
 	return core.WithWorkload(spec, func(w *core.Workload) { w.Labels = labels })
 }
+
+// RestartsForSecrets reports whether the server restarts a spec when one of its secrets changes.
+func RestartsForSecrets(spec core.RunSpec) bool {
+	return !spec.IsPod() && spec.SpecLabels()[LabelSecretsChanged] == RestartOnChange
+}

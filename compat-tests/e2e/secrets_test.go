@@ -77,7 +77,7 @@ func TestSecretRotation(t *testing.T) {
 		t.Errorf("task of the app without the label = %s, want %s", got.ID, unlabeled.ID)
 	}
 	wantAudited(t, s,
-		`"user":"stadion:secrets".*"path":"/v2/apps/web/restart","status":200,"reason":"the secret .* has changed"`)
+		`"user":"stadion:secrets".*"path":"/v2/changes","status":200,"reason":"the secret .* has changed"`)
 }
 
 func wantAudited(t *testing.T, s *harness.Server, pattern string) {

@@ -13,11 +13,8 @@ import (
 // This file simulates the controllers that run beside the scheduler. The real controllers are clients of the HTTP API,
 // so the simulation sends the commands that their requests cause.
 
-const (
-	rotationUser = "stadion:secrets"
-	// hugeCount is an instance count that exceeds every team's share of the state budget.
-	hugeCount = 5000
-)
+// hugeCount is an instance count that exceeds every team's share of the state budget.
+const hugeCount = 5000
 
 // sharedSecret is the only secret. It lies outside any directory, so every app may use it.
 var sharedSecret = offers.SecretSource{Provider: offers.ProviderFile, Path: "password"}
@@ -83,10 +80,11 @@ func (c *client) rotateSecret() {
 		l.step(machine.SecretReport{Source: sharedSecret, Version: c.w.secretVersion, Change: machine.SecretChanged})
 	})
 
+	policy, _ := deployments.ParseRollbackPolicy("default")
 	for _, s := range slices.Collect(l.snap.SpecsBelow(core.Root)) {
-		if s.SpecLabels()[deployments.LabelSecretsChanged] == deployments.RestartOnChange {
+		if deployments.RestartsForSecrets(s) {
 			c.change(l, core.Change{Restart: []core.PathID{s.SpecID()}, GroupID: s.SpecID().Parent(),
-				By: core.Author{User: rotationUser}}, nil)
+				By: core.Author{User: core.SecretsUser}, RollbackPolicy: &policy}, nil)
 		}
 	}
 }

@@ -54,6 +54,7 @@ func (s *situation) addNotes() {
 	s.noteRejections()
 	s.noteRecentKills()
 	s.noteRecentRollback()
+	s.noteChangedSecret()
 	s.noteOrphans()
 }
 

@@ -4,6 +4,9 @@ import (
 	"fmt"
 
 	"stadion/core"
+	"stadion/core/format"
+	"stadion/deployments"
+	"stadion/leader/observed"
 	"stadion/offers"
 )
 
@@ -66,4 +69,28 @@ func (s *situation) unavailableSecret() string {
 		return ""
 	}
 	return fmt.Sprintf("the server is reading the secret %s (%s)", s.Secret.Name, s.Secret.Source)
+}
+
+// noteChangedSecret reports the instances that run with an earlier value of a secret. No rollback restores that value, so a spec
+// that works now may fail when its tasks are replaced.
+func (s *situation) noteChangedSecret() {
+	change := observed.LatestSecretChange(s.view, s.cfg.Secrets, s.spec)
+	outdated := 0
+	for i := range s.view.InstancesOf(s.Spec) {
+		if change.IsMissingIn(i) {
+			outdated++
+		}
+	}
+	if outdated == 0 {
+		return
+	}
+
+	s.addNote(fmt.Sprintf("the secret %q changed %s, and %s %s running with an earlier value. The next task will get the new value, "+
+		"even after a rollback, so correct the secret if it is wrong",
+		change.Name, format.Ago(change.At, s.now), format.Count(outdated, "instance"), format.IsAre(outdated)))
+
+	if at := change.EarliestRestart(s.view, s.Spec); at > s.now && deployments.RestartsForSecrets(s.spec) {
+		s.addNote(fmt.Sprintf("its secrets change so often that automatic restarts pause for %s; to restart now, run stadion restart %s",
+			format.Duration(at.Sub(s.now)), s.Spec))
+	}
 }

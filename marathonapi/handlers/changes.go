@@ -69,6 +69,7 @@ func (s *Server) applyChange(r *request) error {
 	r.otherEffects = c.members.describe(&r.snap.View)
 	r.isScaling = c.Verb == "scale"
 	r.hasCounts = c.Verb == "deploy"
+	r.isProtected = c.Verb == "deploy" || c.Verb == "set" || c.Verb == "restart"
 	res, err := s.update(r, r.boolParam("force"), c.origin(), action)
 	if err != nil {
 		return err

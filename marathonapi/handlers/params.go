@@ -12,6 +12,7 @@ import (
 
 	"stadion/core"
 	"stadion/deployments"
+	"stadion/marathonapi/types"
 )
 
 const (
@@ -66,9 +67,12 @@ func (r *request) namedApp() (core.PathID, error) {
 	return id, nil
 }
 
-// rollbackPolicy returns the value of the rollback parameter, or nil if the request has none.
+// rollbackPolicy returns the policy that the request states or gets by default, or nil if it has none.
 func (r *request) rollbackPolicy() (*core.RollbackPolicy, error) {
 	value := r.QueryParam(paramRollback)
+	if value == "" && r.isProtected {
+		value = types.DefaultRollback
+	}
 	if value == "" {
 		return nil, nil
 	}

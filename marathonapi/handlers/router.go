@@ -32,6 +32,8 @@ type request struct {
 	isScaling bool
 	// hasCounts is set if the request specifies the instance count of every app that it changes.
 	hasCounts bool
+	// isProtected is set if the change gets the default rollback policy unless it states one. Marathon's routes never set it.
+	isProtected bool
 	// otherEffects are sentences about the effects that the request has beyond its change of the tree, for the plan of a dry run.
 	otherEffects []string
 	// translator is nil if both the client and the cluster use the newest compatibility version.

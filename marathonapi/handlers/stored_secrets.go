@@ -9,6 +9,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
+	"stadion/deployments"
 	"stadion/leader/machine"
 	"stadion/leader/observed"
 	"stadion/marathonapi/auth"
@@ -235,6 +236,12 @@ func (s *Server) describeSecret(r *request, secret *state.Secret, uses []observe
 	}
 	if policy := s.cfg.Offers.Secrets; policy != nil && (offers.SecretSource{Provider: policy.Default}).MayBeStored() {
 		described.Source = secret.Path
+	}
+
+	for _, id := range described.UsedBy {
+		if spec, exists := r.snap.Spec(id); exists && deployments.RestartsForSecrets(spec) {
+			described.Restarts = append(described.Restarts, id)
+		}
 	}
 	return described
 }

@@ -411,5 +411,8 @@ func (r *Reader) deploymentEndEvent(d *core.EndedDeployment) types.HistoryEvent 
 		reason, event.Task = f.Cause, f.Task
 	}
 	event.Text = strings.TrimSuffix(strings.ToLower(string(d.Result))+" the deployment: "+reason, ": ")
+	if d.Result == core.ResultRolledBack && d.By.User == core.SecretsUser {
+		event.Text += "; the next task still gets the new value of the secret"
+	}
 	return event
 }

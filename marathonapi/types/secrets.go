@@ -13,6 +13,8 @@ type Secret struct {
 	UpdatedBy string         `json:"updatedBy,omitempty"`
 	// UsedBy lists the apps, pods and paths of jobs that use the secret, as far as the client may view them.
 	UsedBy []core.PathID `json:"usedBy"`
+	// Restarts lists the apps in UsedBy that the server restarts when the value changes.
+	Restarts []core.PathID `json:"restarts,omitempty"`
 	// IsUnreadable is true if the leader lacks the key with which the value was encrypted.
 	IsUnreadable bool `json:"unreadable,omitempty"`
 	// HasFile is true if --secrets_dir has a file with the same path, which applies only while the secret is not stored. It is

@@ -163,7 +163,7 @@ type Tunnel struct {
 	Request string `json:"request"` // sends one HTTP request to the pod's own address
 }
 
-// DefaultRollback is the value of the query parameter rollback with which the command line and the web UI request a release.
+// DefaultRollback is the value of the query parameter rollback that requests a protected release. POST /v2/changes implies it.
 const DefaultRollback = "default"
 
 // VersionRef identifies a stored version of an app or pod.

@@ -212,18 +212,12 @@ func (p *page) sendChange(method, path string, body any, plan *types.Plan, dryRu
 	return p.api.Do(p.r.Context(), method, path+"force="+strconv.FormatBool(plan.NeedsForce()), body, nil)
 }
 
-// releasePath requests a change that the server rolls back if it fails.
-var releasePath = "/v2/changes?rollback=" + url.QueryEscape(types.DefaultRollback)
-
 // changeAction returns an action that sends a verb to /v2/changes. If value is empty, the action uses the dialog's
 // value.
 func changeAction(verb, value string) func(*page, *dialog, bool) error {
 	return func(p *page, q *dialog, dryRun bool) error {
 		path := "/v2/changes"
-		switch verb {
-		case "set", "restart":
-			path = releasePath
-		case "rollback":
+		if verb == "rollback" {
 			path += "?embed=warnings"
 		}
 		err := p.sendChange("POST", path, types.Change{Verb: verb, IDs: q.IDs, Value: cmp.Or(value, q.Value)},

@@ -271,7 +271,7 @@ func (p *page) deploy(e *editor, dryRun bool) (core.PathID, error) {
 	}
 
 	change := types.Change{Verb: "deploy", Definitions: []json.RawMessage{[]byte(e.JSON)}}
-	path := releasePath + "&embed=warnings"
+	path := "/v2/changes?embed=warnings"
 	if e.Canaries != "" && e.Canaries != "0" {
 		path += "&canary=" + url.QueryEscape(e.Canaries)
 	}

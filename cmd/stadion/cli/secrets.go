@@ -87,6 +87,11 @@ func (c *invocation) setSecret(args []string) error {
 	if len(secret.UsedBy) > 0 {
 		c.out.printLine("New tasks of %s get this value.", format.List(toStrings(secret.UsedBy), maxListedSecretUsers))
 	}
+	if len(secret.Restarts) > 0 {
+		c.out.printLine("If the value has changed, Stadion restarts %s. A rollback of that restart does not restore the previous value.",
+			format.List(toStrings(secret.Restarts), maxListedSecretUsers))
+		c.suggest("Check the result: stadion why %s", secret.Restarts[0])
+	}
 	return nil
 }
 

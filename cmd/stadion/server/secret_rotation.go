@@ -13,16 +13,19 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/deployments"
+	"stadion/leader/observed"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/types"
 	"stadion/offers"
 )
 
 const (
-	rotationUser          = auth.Controller("stadion:secrets")
-	rotationCheckInterval = 2 * time.Second
-	minRestartInterval    = 10 * time.Minute // minimum time between two restarts of one app
-	restartRetryDelay     = 30 * time.Second // delay after a conflict or a temporary failure
+	rotationCheckInterval = time.Second
+	// secretSettleTime is the time from a change to its restart. Secrets that a script sets in a row thus cause only one restart.
+	secretSettleTime    = 2 * time.Second
+	restartRetryDelay   = 30 * time.Second // delay after a conflict or a temporary failure
+	forbiddenRetryDelay = 10 * time.Minute // delay after the permissions have denied a restart
 )
 
 // rotation restarts an app after one of its secrets has changed, if the app requests this with the label
@@ -33,15 +36,16 @@ type rotation struct {
 	snapshot  func() *state.Snapshot
 	restart   func(ctx context.Context, app core.PathID, reason string) (status int)
 	log       *zap.Logger
-	startedAt core.Timestamp
-	notBefore map[core.PathID]core.Timestamp // earliest time of the next restart request for each app
+	notBefore map[core.PathID]core.Timestamp // earliest time of the next request for each app whose last request failed
 }
 
 // newRotation returns the term's rotation controller. Its requests are authorized and audited like those of any client.
 func (t *term) newRotation() *rotation {
-	api := t.controllerClient(rotationUser, auth.Update)
+	api := t.controllerClient(core.SecretsUser, auth.Update)
 	restart := func(ctx context.Context, app core.PathID, reason string) int {
-		response, err := api.Send(client.WithReason(ctx, reason), http.MethodPost, "/v2/apps"+string(app)+"/restart", nil)
+		// Unlike Marathon's route for restarts, this route starts a protected release.
+		change := types.Change{Verb: "restart", IDs: []string{string(app)}}
+		response, err := api.Send(client.WithReason(ctx, reason), http.MethodPost, "/v2/changes", change)
 		if err != nil {
 			return http.StatusServiceUnavailable
 		}
@@ -53,7 +57,6 @@ func (t *term) newRotation() *rotation {
 		snapshot:  t.loop.Snapshot,
 		restart:   restart,
 		log:       t.log,
-		startedAt: core.NewTimestamp(time.Now()),
 		notBefore: make(map[core.PathID]core.Timestamp),
 	}
 }
@@ -71,91 +74,93 @@ func (r *rotation) run(ctx context.Context) {
 	}
 }
 
-// restartOutdatedApps requests a restart of each app whose tasks still use the old value of a secret. It skips apps
-// that are being deployed or were restarted recently.
+// restartOutdatedApps requests a restart of each app whose tasks still use the old value of a secret.
 func (r *rotation) restartOutdatedApps(ctx context.Context, now core.Timestamp) {
 	maps.DeleteFunc(r.notBefore, func(_ core.PathID, at core.Timestamp) bool { return at <= now })
 
 	snap := r.snapshot()
 	for spec := range snap.SpecsBelow(core.Root) {
 		id := spec.SpecID()
-		if spec.IsPod() || spec.SpecLabels()[deployments.LabelSecretsChanged] != deployments.RestartOnChange {
+		if !deployments.RestartsForSecrets(spec) || now < r.notBefore[id] || mustAwaitDeployment(snap, id) {
 			continue
 		}
 
-		// An earlier leader may have requested the app's last restart, in which case notBefore has no entry for it.
-		// Apply the minimum interval to such a restart too.
-		last := spec.SpecVersionInfo().RestartedAt
-		wasRecentlyRestarted := last < r.startedAt && now.Sub(last) < minRestartInterval
-
-		_, isLocked := snap.DeploymentOf(id)
-		release := snap.Release(id)
-		isRolling := isLocked && release != nil && release.Is(core.ReleaseRolling)
-		isLockedWithoutRelease := isLocked && release == nil
-		isDeploying := isRolling || isLockedWithoutRelease
-		if isDeploying || now < r.notBefore[id] || wasRecentlyRestarted {
+		change, isPending := r.findPendingChange(snap, spec)
+		if !isPending || ctx.Err() != nil {
 			continue
 		}
-
-		name := r.changedSecret(snap, spec, 0)
-		if release != nil && name == "" {
-			// The stable version may use other secrets, and a new candidate does not restart it.
-			if stable, ok := snap.SpecAt(id, release.Fallback); ok {
-				name = r.changedSecret(snap, stable, release.RestartedAt)
-			}
-		}
-		if name == "" || ctx.Err() != nil {
-			continue
-		}
-
-		status := r.restart(ctx, id, fmt.Sprintf("the secret %q has changed", name))
-		r.notBefore[id] = now.Add(minRestartInterval)
-		if status != http.StatusOK && status != http.StatusForbidden {
-			r.notBefore[id] = now.Add(restartRetryDelay)
-		}
-
-		fields := []zap.Field{zap.String("spec", string(id)), zap.String("secret", name), zap.Int("status", status)}
-		if status == http.StatusOK {
-			r.log.Info("restarting an app because a secret has changed", fields...)
-		} else {
-			r.log.Warn("cannot restart an app after a secret has changed; retrying later", fields...)
+		if now >= max(change.At.Add(secretSettleTime), change.EarliestRestart(&snap.View, id)) {
+			r.requestRestart(ctx, id, change.Name, now)
 		}
 	}
 }
 
-// changedSecret returns the name of a secret that changed after a task of the app was launched, or "" if there is none.
-// It also returns "" while any of the app's secrets is unavailable, because new tasks could not start.
-//
-// A secret that changed before the time since is ignored.
-func (r *rotation) changedSecret(snap *state.Snapshot, app core.RunSpec, since core.Timestamp) (changed string) {
-	changedAt := since
-	for name, source := range r.policy.ReadSources(offers.SecretsOf(app)) {
-		if status, _ := snap.SecretStatus(source.String()); !status.IsAvailable {
-			return ""
-		}
-		if version, ok := snap.SecretVersion(source.String()); ok && version.ChangedAt > changedAt {
-			changed = name
-			changedAt = version.ChangedAt
-		}
+func (r *rotation) requestRestart(ctx context.Context, id core.PathID, secret string, now core.Timestamp) {
+	status := r.restart(ctx, id, fmt.Sprintf("the secret %q has changed", secret))
+	fields := []zap.Field{zap.String("spec", string(id)), zap.String("secret", secret), zap.Int("status", status)}
+	if status == http.StatusOK {
+		r.log.Info("restarting an app because a secret has changed", fields...)
+		return
 	}
-	if changed == "" {
-		return ""
+
+	r.notBefore[id] = now.Add(restartRetryDelay)
+	if status == http.StatusForbidden {
+		r.notBefore[id] = now.Add(forbiddenRetryDelay)
 	}
+	r.log.Warn("cannot restart an app after a secret has changed; retrying later", fields...)
+}
+
+// mustAwaitDeployment reports whether an app has a deployment that must finish before the app is restarted.
+func mustAwaitDeployment(snap *state.Snapshot, id core.PathID) bool {
+	d, isLocked := snap.DeploymentOf(id)
+	if !isLocked || maintainsStableVersion(snap.Release(id)) {
+		return false
+	}
+
+	// The server's own restart or rollback may be stuck because of the previous value.
+	return !d.By.IsAutomatic() || !d.YieldsTo(core.Author{User: core.SecretsUser})
+}
+
+// maintainsStableVersion reports whether a release, which may be nil, applies a restart to its stable version too.
+func maintainsStableVersion(r *core.Release) bool { return r != nil && r.State != core.ReleaseRolling }
+
+// findPendingChange returns the change of a secret for which an app has yet to be restarted, or false if there is none.
+func (r *rotation) findPendingChange(snap *state.Snapshot, app core.RunSpec) (observed.SecretChange, bool) {
+	if change := observed.LatestSecretChange(&snap.View, r.policy, app); needsRestart(snap, app, change) {
+		return change, true
+	}
+
+	// The stable version may use other secrets, and a new candidate does not restart it.
+	release := snap.Release(app.SpecID())
+	stable := observed.Fallback(&snap.View, app.SpecID())
+	if !maintainsStableVersion(release) || stable == nil {
+		return observed.SecretChange{}, false
+	}
+
+	change := observed.LatestSecretChange(&snap.View, r.policy, stable)
+	return change, change.At > release.RestartedAt && needsRestart(snap, stable, change)
+}
+
+// needsRestart reports whether a version of an app has an instance that a change has not reached, and no restart has tried to apply it.
+func needsRestart(snap *state.Snapshot, app core.RunSpec, change observed.SecretChange) bool {
+	if change.At == 0 {
+		return false
+	}
+
+	// An app that crashed with the previous value would otherwise stay down until the end of its launch delay.
+	delay, isDelayed := snap.Delay(core.ConfigRefOf(app))
+	wasDelayedAtChange := isDelayed && delay.LastFailureAt < change.At && change.At < delay.Deadline()
 
 	info := app.SpecVersionInfo()
 	for i := range snap.InstancesOf(app.SpecID()) {
-		if changedAt <= info.LastConfigChangeAt && !info.IsUpToDate(i.Version) {
+		if change.At <= info.LastConfigChangeAt && !info.IsUpToDate(i.Version) {
 			continue // A restart would resume the stopped release that has left this instance behind.
 		}
-		wasStagedBeforeChange := len(i.Tasks) > 0 && i.Tasks[0].StagedAt < changedAt
-		if i.Goal == core.GoalRunning && i.IsLaunched() && wasStagedBeforeChange {
-			if wasRestartedSince(snap, app, changedAt) {
-				return ""
-			}
-			return changed
+		if change.IsMissingIn(i) || (wasDelayedAtChange && i.IsScheduled()) {
+			return !wasRestartedSince(snap, app, change.At)
 		}
 	}
-	return ""
+	return false
 }
 
 // wasRestartedSince reports whether a restart of the app's configuration was requested at or after the given time. Such a

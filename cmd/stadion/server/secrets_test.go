@@ -59,24 +59,28 @@ func TestLaunchesGetValuesOrAreDropped(t *testing.T) {
 	}
 }
 
-// A change restarts an app once, at most once in 10 minutes even across a failover, and after a conflict.
+// A change restarts an app once, even after a conflict. External values cause at most three restarts in 10 minutes.
 func TestRotation(t *testing.T) {
 	minute := func(n float64) core.Timestamp {
 		return core.Timestamp(1_700_000_000_000).Add(time.Duration(n * float64(time.Minute)))
 	}
 	st, status, requests := state.New(), http.StatusOK, 0
 	deploy := func(at, restartedAt core.Timestamp) {
-		st.PutSpec(appWithSecret("db").WithVersion(at, core.VersionInfo{LastConfigChangeAt: at, RestartedAt: restartedAt}))
+		info := core.VersionInfo{LastConfigChangeAt: at, RestartedAt: restartedAt}
+		if at == restartedAt {
+			info.By.User = core.SecretsUser
+		}
+		st.PutSpec(appWithSecret("db").WithVersion(at, info))
 		st.PutInstance(&core.Instance{ID: core.NewInstanceID("/web", "1"), Spec: "/web", Version: at, Goal: core.GoalRunning,
 			Condition: core.Running, Agent: &core.AgentInfo{}, Tasks: []core.Task{{Condition: core.Running, StagedAt: at}}})
 	}
-	elect := func(at core.Timestamp) *rotation {
-		return &rotation{policy: filePolicy, log: zap.NewNop(), startedAt: at, notBefore: map[core.PathID]core.Timestamp{},
+	elect := func() *rotation {
+		return &rotation{policy: filePolicy, log: zap.NewNop(), notBefore: map[core.PathID]core.Timestamp{},
 			snapshot: func() *state.Snapshot { return st.Snapshot(1, 1, 0) },
 			restart:  func(context.Context, core.PathID, string) int { requests++; return status }}
 	}
 	change := func(at core.Timestamp) { st.PutSecretVersion("file:db", &state.SecretVersion{ChangedAt: at}) }
-	r := elect(minute(0))
+	r := elect()
 	want := func(situation string, at core.Timestamp, want int) {
 		t.Helper()
 		requests = 0
@@ -93,13 +97,18 @@ func TestRotation(t *testing.T) {
 	want("change before the deployment", minute(2), 0)
 	change(minute(3))
 	status = http.StatusConflict
-	want("conflict", minute(3), 1)
-	want("soon after the conflict", minute(3.1), 0)
+	want("while a script may set another secret", minute(3), 0)
+	want("conflict", minute(3.1), 1)
+	want("soon after the conflict", minute(3.2), 0)
 	status = http.StatusOK
 	want("retry", minute(4), 1)
 	change(minute(5))
-	want("second change", minute(6), 0)
-	r = elect(minute(7))
+	want("second change", minute(5.1), 1)
+	change(minute(6))
+	want("third change", minute(6.1), 1)
+	change(minute(7))
+	want("fourth change", minute(7.1), 0)
+	r = elect()
 	st.SetSecretStatus("file:db", state.SecretStatus{IsAvailable: true})
 	want("failover", minute(13), 0)
 	st.SetSecretStatus("file:db", state.SecretStatus{Error: "missing"})
@@ -134,6 +143,15 @@ func TestRotation(t *testing.T) {
 	want("candidate without the secret", minute(80), 0)
 	change(minute(81))
 	want("change of the stable version's secret", minute(82), 1)
+
+	st.PutSecret(&state.Secret{Path: "db"})
+	st.PutRelease("/web", &core.Release{State: core.ReleaseRolling})
+	running, _ := st.Deployment("d")
+	st.PutDeployment(&core.Deployment{ID: "d", Steps: running.Steps, By: core.Author{User: core.SecretsUser}})
+	for at := 83.0; at < 88; at++ {
+		change(minute(at))
+		want("stored secret that changes during its restart", minute(at+0.1), 1)
+	}
 }
 
 // Every variable and volume is a copy of its value in the launch, so each of them counts against the limit.
