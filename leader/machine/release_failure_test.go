@@ -113,7 +113,8 @@ func TestPublishedDeadlineIsKept(t *testing.T) {
 		r.wait(2 * time.Second)
 		isRetried := r.m.state.Release("/web") != nil
 		if r.get(id).KillReason == "" || isRetried != wantRetry || deadline.WillRetry != wantRetry {
-			t.Errorf("%s: deadline = %+v and kill reason = %q, want a kill with retry = %t", cause, deadline, r.get(id).KillReason, wantRetry)
+			t.Errorf("%s: deadline = %+v and kill reason = %q, want a kill with retry = %t",
+				cause, deadline, r.get(id).KillReason, wantRetry)
 		}
 	}
 }
