@@ -3,6 +3,7 @@ package traffic
 import (
 	"fmt"
 	"maps"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -203,7 +204,7 @@ func promoteAfterFailover(s *site) {
 // the weight and can change it.
 func changeWeightAcrossFailover(s *site) {
 	s.start(s.define(oldVersion, nil))
-	s.load.Stop() // Other requests would distort the shares.
+	s.load.Stop() // This row sends its own requests.
 	id := s.put(s.define(newVersion, object{"STADION_CANARY": "1", "STADION_CANARY_WEIGHT": "10"}), "")
 	s.awaitCanaryShare(s.gateway, 10)
 
@@ -215,18 +216,18 @@ func changeWeightAcrossFailover(s *site) {
 			s.t.Errorf("weights after %s %v = %v, want %v", action, body, got, want)
 		}
 	}
-	change("weight", object{"percent": 30}, object{s.id: 30})
-	s.awaitCanaryShare(s.gateway, 30)
+	change("weight", object{"percent": 60}, object{s.id: 60})
+	s.awaitCanaryShare(s.gateway, 60)
 
 	s.awaitFailover()
 	fresh := s.startGateway(s.t) // This gateway can know the weight only from the new leader.
-	s.awaitCanaryShare(fresh, 30)
+	s.awaitCanaryShare(fresh, 60)
 	fresh.Stop()
-	s.awaitCanaryShare(s.gateway, 30)
+	s.awaitCanaryShare(s.gateway, 60)
 
 	unfiltered := s.api().OpenEvents("", nil)
-	change("weight", object{"percent": 80}, object{s.id: 80})
-	s.awaitCanaryShare(s.gateway, 80)
+	change("weight", object{"percent": 85}, object{s.id: 85})
+	s.awaitCanaryShare(s.gateway, 85)
 	change("promote", object{}, object{})
 	_, earlier := unfiltered.Next(waitTimeout, "the end of the deployment", func(e harness.Event) bool {
 		return e.Type == "deployment_success" && e.Data["id"] == id
@@ -237,17 +238,22 @@ func changeWeightAcrossFailover(s *site) {
 	s.awaitCanaryShare(s.gateway, 100)
 }
 
-// awaitCanaryShare waits until the new version responds to the given percentage of 100 consecutive requests.
+// awaitCanaryShare waits until the new version responds to about the given percentage of the requests. The gateway chooses
+// at random, so the weights of a row must be far from each other and from the canary's share of the instances.
 func (s *site) awaitCanaryShare(g *harness.Gateway, percent int) {
+	const requests = 300
+	share := float64(percent) / 100
+	tolerance := 2 * math.Sqrt(requests*share*(1-share)) // two standard deviations
+
 	await(s.t, fmt.Sprintf("the canary receives %d%% of the requests", percent), func() (bool, string) {
 		versions := map[string]int{}
-		for n := range 100 {
+		for n := range requests {
 			r := testapp.Request{URL: g.URL, Host: s.host}.Send(n)
 			if r.Err != nil {
 				return false, r.Err.Error()
 			}
 			versions[r.Version]++
 		}
-		return versions["new"] == percent, fmt.Sprint(versions)
+		return math.Abs(float64(versions["new"])-requests*share) <= tolerance, fmt.Sprint(versions)
 	})
 }

@@ -32,7 +32,7 @@ type candidate struct {
 
 const (
 	failedRequests = `v2 failed [1-9]\d* of \d+ requests`
-	noResponses    = failedRequests + `|v2 completed none of its requests`
+	noResponses    = failedRequests + `|v2 is sent requests and completes none`
 )
 
 var badCandidates = []candidate{
@@ -40,7 +40,7 @@ var badCandidates = []candidate{
 	{name: "unhealthy", fault: testapp.Unhealthy, clients: browse, prepare: shortenGracePeriod, cause: `/health.*500`,
 		checkFailures: (*site).wantNoFailures},
 	{name: "500", errorPercent: 100, clients: browse, cause: failedRequests, checkFailures: (*site).wantBriefFailures},
-	{name: "refuses", fault: testapp.Refuses, clients: browse, prepare: checkAdminPort, cause: noResponses,
+	{name: "refuses", fault: testapp.Refuses, clients: browse, prepare: checkAdminPort, cause: `v2 does not accept`,
 		checkFailures: (*site).wantBriefFailures},
 	{name: "hangs", fault: testapp.Hangs, clients: browseImpatiently, cause: noResponses},
 	{name: "cuts", fault: testapp.CutsBody, clients: browse, cause: failedRequests, checkFailures: (*site).wantBriefFailures},

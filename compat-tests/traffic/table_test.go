@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"stadion/compat-tests/harness"
 	"stadion/compat-tests/testapp"
@@ -116,6 +117,8 @@ func runRows(t *testing.T, c *cluster, rows []row) {
 	defer unfinished.Wait()
 	defer close(failedOver)
 
+	// Rows in lockstep would start dozens of processes at the same moment, which starves the gateway.
+	pace := time.Tick(time.Second)
 	for _, r := range rows {
 		slots <- struct{}{}
 		active.Add(1)
@@ -127,6 +130,7 @@ func runRows(t *testing.T, c *cluster, rows []row) {
 		unfinished.Go(func() {
 			defer freeSlot()
 			t.Run(r.name, func(t *testing.T) {
+				<-pace
 				s := newSite(&session{cluster: c, t: t, user: "admin"}, "/"+r.name)
 				s.awaitFailover = func() {
 					needsFailover.Store(true)
