@@ -42,7 +42,9 @@ func acceptDespiteErrors(percent int, fault testapp.Fault, clients func(*site) t
 func warnWithoutComparison(s *site) {
 	s.start(s.define(oldVersion, nil))
 	s.fields = upgradeStrategy(0, 0)
-	output, code := s.deploy(s.define(version{Name: "new", ErrorPercent: 100}, nil))
+
+	// A version without any success would be rolled back even without a comparison.
+	output, code := s.deploy(s.define(version{Name: "new", ErrorPercent: 80}, nil))
 	s.wantExitCode(output, code, 0)
 	s.wantMatch("the output of deploy", output, `warning: v2 of /\S+ has failed`)
 
