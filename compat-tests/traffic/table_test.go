@@ -104,15 +104,21 @@ func TestReleases(t *testing.T) {
 	}
 }
 
-// concurrentRows is the number of active rows per cluster. It is low enough for a machine with two cores.
-const concurrentRows = 14
+// concurrentRows returns the number of active rows, which is low enough for a machine with two cores.
+func (c *cluster) concurrentRows() int {
+	// Starting a pod takes far more CPU time than starting a process.
+	if c.isKubernetes {
+		return 5
+	}
+	return 14
+}
 
 // runRows runs rows, which mostly wait, without regard to the flag -parallel. When each row has either finished or called
 // awaitFailover, it kills the leader once for all of them.
 func runRows(t *testing.T, c *cluster, rows []row) {
 	var unfinished, active sync.WaitGroup
 	var needsFailover atomic.Bool
-	slots := make(chan struct{}, concurrentRows)
+	slots := make(chan struct{}, c.concurrentRows())
 	failedOver := make(chan struct{})
 	defer unfinished.Wait()
 	defer close(failedOver)
