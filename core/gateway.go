@@ -25,9 +25,12 @@ type Gateway struct {
 	ID      string `json:"id"`
 	Version string `json:"version"`
 	User    string `json:"user,omitempty"`
+	// ServesAll is set if the gateway also routes the apps that have no labels for it.
+	ServesAll bool `json:"servesAll,omitempty"`
 	// SeenAt is the time of a recent report. To save writes, it may be up to GatewayRefreshInterval older than the last one.
 	SeenAt Timestamp `json:"seenAt"`
-	// IsLate is set when a kill has waited GatewayTimeout for the gateway. No kill waits for it again until it has caught up.
+	// IsLate is set when a kill has waited GatewayTimeout for the gateway. Until it has caught up, kills wait for it only if
+	// all gateways are late.
 	IsLate bool `json:"late,omitempty"`
 }
 

@@ -13,6 +13,10 @@ import (
 const (
 	// KilledForUpgrade is the kill reason of an instance that a rolling upgrade replaces.
 	KilledForUpgrade = "Upgrading"
+	// KilledForDrain is the kill reason of an instance that leaves a drained agent.
+	KilledForDrain = "Draining"
+	// KilledForDeletion is the kill reason of an instance whose app or pod is deleted.
+	KilledForDeletion = "DeletingApp"
 	// KilledForRetry is the kill reason of an instance that a release tries again on another agent.
 	KilledForRetry = "Retrying"
 )

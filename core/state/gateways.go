@@ -25,6 +25,16 @@ func (v *View) Gateways() iter.Seq[*core.Gateway] { return valuesWithPrefix(&v.g
 // GatewayCount returns the number of registered gateways.
 func (v *View) GatewayCount() int { return v.gateways.Len() }
 
+// AreAllGatewaysLate reports whether gateways are registered, and none of them follows the leader.
+func (v *View) AreAllGatewaysLate() bool {
+	for g := range v.Gateways() {
+		if !g.IsLate {
+			return false
+		}
+	}
+	return v.GatewayCount() > 0
+}
+
 // PutGateway stores a gateway.
 func (s *State) PutGateway(g *core.Gateway) {
 	s.gateways.Set(g.ID, g)

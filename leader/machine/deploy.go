@@ -295,7 +295,7 @@ func (m *Machine) applyDecision(a core.Action, v *deployments.SpecView, decision
 
 // killReasonOfAction holds the reason that is stored with the instances that each kind of action stops.
 var killReasonOfAction = map[core.ActionKind]string{
-	core.ActionStop:    "DeletingApp",
+	core.ActionStop:    deployments.KilledForDeletion,
 	core.ActionScale:   "DeploymentScaling",
 	core.ActionRestart: deployments.KilledForUpgrade,
 }
@@ -480,7 +480,7 @@ func (m *Machine) releaseRemovedVolumes(d *core.Deployment) (all bool) {
 			if !m.batchLimit.HasCapacity() {
 				return false
 			}
-			m.retire(i, d.DestroyRequest, "DeletingApp")
+			m.retire(i, d.DestroyRequest, deployments.KilledForDeletion)
 		}
 	}
 

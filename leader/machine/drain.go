@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/deployments"
 )
 
 // maxDrains is the maximum number of stored drains. A limit is needed because drains can accumulate. If an agent never
@@ -92,7 +93,7 @@ func (m *Machine) moveOffDrainedAgents(spec core.RunSpec) bool {
 	view.IsDraining = m.state.MustLeaveAgent
 	decision := m.nextDecision(action, view)
 
-	hasStoppedAll := m.stopInstances(id, decision.Stop, "Draining", false)
+	hasStoppedAll := m.stopInstances(id, decision.Stop, deployments.KilledForDrain, false)
 	if hasStoppedAll && decision.Start > 0 {
 		m.scheduleInstances(spec, decision.Start)
 	}
@@ -117,7 +118,7 @@ func (m *Machine) moveUnprovenInstances(id core.PathID) {
 		}
 
 		if m.availabilityOf(i) == core.Unproven && m.canLaunch(spec) {
-			m.stopInstance(i, "Draining", false)
+			m.stopInstance(i, deployments.KilledForDrain, false)
 		}
 	}
 }

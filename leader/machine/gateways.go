@@ -6,6 +6,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/observed"
 )
 
 const (
@@ -19,12 +20,15 @@ const (
 	downtimeDrainTimeout = 2 * time.Second
 	// requestDrainPollMs is the interval at which such a kill checks the reports of the gateways.
 	requestDrainPollMs = 100
+	// keptRecheckMs is the interval at which the instances that are kept for late gateways are checked again.
+	keptRecheckMs = 1000
 )
 
 // ReportGateway registers a gateway or records its progress. It has no result. It fails with a Conflict error if
 // state.MaxGateways other gateways are registered.
 type ReportGateway struct {
 	ID, Version, User string
+	ServesAll         bool // see core.Gateway
 	// Applied is the last event that the gateway's routes reflect. It is nil if the routes are from an earlier term.
 	Applied *core.EventPosition
 	// Draining lists the instances that have left the gateway's routes and are still serving its requests.
@@ -57,7 +61,7 @@ func (h *killHolder) reportGateway(c ReportGateway) error {
 	}
 	h.draining[c.ID] = slices.Sorted(slices.Values(c.Draining))
 
-	g := core.Gateway{ID: c.ID, Version: c.Version, User: c.User, SeenAt: h.now}
+	g := core.Gateway{ID: c.ID, Version: c.Version, User: c.User, ServesAll: c.ServesAll, SeenAt: h.now}
 	if !isKnown {
 		h.log(false, "", "gateway %s has registered", c.ID)
 		h.state.PutGateway(&g)
@@ -116,16 +120,6 @@ func (h *killHolder) slowestGateway() (slowest core.EventPosition, exists bool) 
 	return slowest, exists
 }
 
-// hasAwaitedGateway reports whether kills wait for at least one gateway.
-func (h *killHolder) hasAwaitedGateway() bool {
-	for g := range h.state.Gateways() {
-		if !g.IsLate {
-			return true
-		}
-	}
-	return false
-}
-
 // holdKill postpones the kill of an instance until the gateways have applied the last instance_stopping_event.
 func (h *killHolder) holdKill(i *core.Instance) {
 	h.machine.killQueueOf(i).delayed[i.ID] = true
@@ -134,8 +128,74 @@ func (h *killHolder) holdKill(i *core.Instance) {
 	h.held = append(h.held, heldKill{instance: i.ID, task: i.Tasks[0].ID, position: h.lastStop})
 }
 
-// settle releases the kills that all gateways have seen, and those that have waited for core.GatewayTimeout.
+// settle releases the kills that all gateways have seen, and those that have waited for core.GatewayTimeout. If no gateway
+// has seen a kill, it keeps the instances on which the gateways' routes depend.
 func (h *killHolder) settle() {
+	if len(h.kept) > 0 && !h.state.AreAllGatewaysLate() {
+		h.resumeKeptKills()
+	}
+
+	keptBefore := len(h.kept)
+	h.settleHeldKills()
+
+	// The check visits all instances of the affected specs, so it does not run in every batch.
+	_, isRecheckPending := h.timers.due[timer{kind: timerKeptKills}]
+	if len(h.kept) > keptBefore || !isRecheckPending {
+		h.releaseUnneededInstances()
+	}
+}
+
+// resumeKeptKills holds the kept kills again after a gateway has returned or all have left. The other gateways probably had the same
+// fault and are about to return too, so they get another timeout.
+func (h *killHolder) resumeKeptKills() {
+	for _, g := range slices.Collect(h.state.Gateways()) {
+		awaited := *g
+		awaited.IsLate = false
+		h.state.PutGateway(&awaited)
+	}
+
+	for n, kill := range h.kept {
+		h.kept[n].deadline = h.now.Add(core.GatewayTimeout)
+		if _, exists := h.announcedAt[kill.instance]; exists {
+			h.announcedAt[kill.instance] = h.now // The instance has received requests until now.
+		}
+	}
+	h.held = slices.Concat(h.kept, h.held)
+	h.kept = nil
+}
+
+// releaseUnneededInstances releases the kept kills of the instances that the late gateways can do without.
+func (h *killHolder) releaseUnneededInstances() {
+	if len(h.kept) == 0 {
+		return
+	}
+
+	needed := make(map[core.PathID][]core.InstanceID)
+	var remaining []heldKill
+	for _, kill := range h.kept {
+		i, exists := h.state.Instance(kill.instance)
+		if !exists {
+			continue
+		}
+		if _, isKnown := needed[i.Spec]; !isKnown {
+			needed[i.Spec] = observed.KeptForGateways(&h.state.View, i.Spec)
+		}
+
+		if _, isNeeded := slices.BinarySearch(needed[i.Spec], i.ID); isNeeded {
+			remaining = append(remaining, kill)
+		} else {
+			h.releaseKill(kill)
+		}
+	}
+
+	h.kept = remaining
+	if len(h.kept) > 0 {
+		h.timers.set(timerKeptKills, "", h.now+keptRecheckMs)
+	}
+}
+
+// settleHeldKills ends the hold of each kill that has no gateway left to wait for.
+func (h *killHolder) settleHeldKills() {
 	if len(h.held) == 0 {
 		return
 	}
@@ -154,7 +214,11 @@ func (h *killHolder) settle() {
 			slowest, isAwaited = h.slowestGateway()
 		}
 		h.held = h.held[1:]
-		h.releaseKill(next)
+		if isAwaited {
+			h.releaseKill(next)
+		} else {
+			h.kept = append(h.kept, next)
+		}
 	}
 
 	if len(h.held) == 0 {
@@ -198,7 +262,8 @@ func (h *killHolder) markLateGateways(position core.EventPosition) {
 		late := *g
 		late.IsLate = true
 		h.state.PutGateway(&late)
-		h.log(true, "", "gateway %s has not caught up within %s; killing tasks without waiting for it", g.ID, core.GatewayTimeout)
+		h.log(true, "", "gateway %s has not caught up within %s; releases wait for it only if all gateways are late",
+			g.ID, core.GatewayTimeout)
 	}
 }
 

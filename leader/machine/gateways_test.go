@@ -125,3 +125,83 @@ func TestOpenStreamDoesNotProlongDowntime(t *testing.T) {
 		})
 	}
 }
+
+const routed = `"labels":{"HAPROXY_GROUP":"external"}`
+
+// releaseBehindStaleGateways releases /web, whose definition has the given fields, while two gateways are silent. It returns the
+// old instance and the effects until the gateways are late.
+func (r *rig) releaseBehindStaleGateways(fields string) (core.InstanceID, *Batch) {
+	old := r.deployRunning(`{"id":"/web",` + fields + `}`)[0]
+	r.catchUp("a")
+	r.catchUp("b")
+	r.wait(time.Minute)
+
+	r.change(core.Change{Restart: []core.PathID{"/web"}, RollbackPolicy: &core.RollbackPolicy{Failures: 1}})
+	r.offer("a")
+	for _, id := range r.stayingInstances() {
+		r.status(id, "TASK_RUNNING")
+	}
+	return old, r.wait(2 * core.GatewayTimeout)
+}
+
+func TestReleaseWaitsWhileAllGatewaysAreStale(t *testing.T) {
+	for name, wayOut := range map[string]func(r *rig, old core.InstanceID) Command{
+		"gateways return": func(r *rig, _ core.InstanceID) Command {
+			r.checkKills("while the second gateway may be returning", r.catchUp("a"), 0)
+			return ReportGateway{ID: "b", Applied: new(r.m.state.Gauges().LastStop)}
+		},
+		"gateways are removed": func(r *rig, _ core.InstanceID) Command {
+			r.mustRequest(RemoveGateway{ID: "a"})
+			return RemoveGateway{ID: "b"}
+		},
+		"kill": func(_ *rig, old core.InstanceID) Command { return KillInstances{IDs: []core.InstanceID{old}} },
+		"deletion": func(*rig, core.InstanceID) Command {
+			return UpdateTree{Change: core.Change{Remove: []core.PathID{"/web"}, Force: true}}
+		},
+		"suspension": func(r *rig, _ core.InstanceID) Command {
+			return UpdateTree{Change: core.Change{Put: []core.RunSpec{r.currentApp("/web").WithInstances(0)}, Force: true}}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			old, b := r.releaseBehindStaleGateways(routed)
+			b.add(r.reload())
+			b.add(r.subscribe())
+			b.add(r.wait(5 * time.Second))
+			r.checkKills("while all gateways are stale", b, 0)
+
+			_, b, _ = r.request(wayOut(r, old))
+			b.add(r.wait(2 * time.Second))
+			r.checkKills("afterward", b, len(r.ids("/web"))-len(r.stayingInstances()))
+		})
+	}
+}
+
+func TestStaleGatewaysDoNotHoldUnroutedApp(t *testing.T) {
+	r := newRig(t)
+	_, b := r.releaseBehindStaleGateways(`"labels":{}`)
+	r.checkKills("after the timeout", b, 1)
+}
+
+func TestWaitForGatewaysDoesNotFailRelease(t *testing.T) {
+	r := newRig(t)
+	r.releaseBehindStaleGateways(routed + `,"upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0}`)
+	r.checkKills("during the wait", r.wait(30*time.Minute), 0)
+	if r.m.state.Release("/web") == nil {
+		t.Error("Release(/web) = nil, want the waiting release")
+	}
+}
+
+func TestStaleGatewaysHoldRenameButNotScaling(t *testing.T) {
+	r := newRig(t)
+	r.deployRunning(`{"id":"/web"}`)
+	r.deployRunning(`{"id":"/pool","instances":2}`)
+	r.mustRequest(ReportGateway{ID: "a", ServesAll: true})
+
+	r.change(core.Change{Remove: []core.PathID{"/web"}, Put: []core.RunSpec{testApp(t, `{"id":"/site"}`)}})
+	r.launchAndRun("/site", "a")
+	r.checkKills("after a rename", r.wait(2*core.GatewayTimeout), 0)
+
+	_, b := r.put(`{"id":"/pool","instances":1}`)
+	r.checkKills("after scaling down", b, 1)
+}

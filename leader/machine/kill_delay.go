@@ -37,6 +37,7 @@ type killHolder struct {
 	applied  map[string]core.EventPosition // how far each gateway has followed this term, by gateway ID
 	lastStop core.EventPosition            // the last instance_stopping_event of this term
 	held     []heldKill                    // the kills that wait for gateways, ordered by position
+	kept     []heldKill                    // earlier kills that no gateway has seen; see observed.KeptForGateways
 
 	draining    map[string][]core.InstanceID       // instances with running requests, by gateway ID; each list is sorted
 	announcedAt map[core.InstanceID]core.Timestamp // when each kill that may wait for running requests was announced
@@ -70,7 +71,7 @@ func (h *killHolder) announceStop(old, i *core.Instance) {
 		return
 	}
 
-	if h.hasAwaitedGateway() && h.mayReceiveTraffic(i) {
+	if h.state.GatewayCount() > 0 && h.mayReceiveTraffic(i) {
 		h.holdKill(i)
 		return
 	}
@@ -84,7 +85,7 @@ func (h *killHolder) announceStop(old, i *core.Instance) {
 // gateways may have missed it. Without a registered gateway, a new leader kills the instance immediately.
 func (h *killHolder) announceInheritedStop(i *core.Instance) {
 	hasPendingKill := i.Condition == core.Running && i.IsTerminating() && !i.Spec.IsRun()
-	if hasPendingKill && h.hasAwaitedGateway() && h.mayReceiveTraffic(i) {
+	if hasPendingKill && h.state.GatewayCount() > 0 && h.mayReceiveTraffic(i) {
 		h.publishStop(i)
 		h.holdKill(i)
 	}

@@ -9,6 +9,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/deployments"
+	"stadion/leader/observed"
 )
 
 // maxCauseBytes limits the part of a task's status message that explains why a move was rolled back.
@@ -187,7 +188,8 @@ func (m *Machine) rollBackStalledMove(d *core.Deployment, a core.Action, decisio
 	}
 
 	progress := m.deploys.stalls[stallKey{d.ID, a.Spec}]
-	if decision.Waiting == deployments.ForKill || slices.ContainsFunc(m.appendEnginesOf(nil, a.Spec), m.state.InSafeMode) {
+	awaitsTermination := decision.Waiting == deployments.ForKill || len(observed.KeptForGateways(&m.state.View, a.Spec)) > 0
+	if awaitsTermination || slices.ContainsFunc(m.appendEnginesOf(nil, a.Spec), m.state.InSafeMode) {
 		progress.timeoutRestartedAt = m.now
 	}
 

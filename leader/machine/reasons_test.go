@@ -68,6 +68,7 @@ var inDeployments = []situationCase{
 			}
 		}
 	}, "promotion", "/promote?app=/web, or roll back with DELETE"},
+	{"stale gateways", func(r *rig) { r.releaseBehindStaleGateways(routed) }, "gateway", "DELETE /v2/gateways/a"},
 	{"an earlier step", func(r *rig) {
 		r.change(core.Change{Put: []core.RunSpec{testApp(r.t, `{"id":"/db"}`),
 			testApp(r.t, `{"id":"/web","dependencies":["/db"]}`)}})

@@ -93,7 +93,7 @@ func (m *Machine) settleRelease(id core.PathID, d *core.Deployment) {
 }
 
 // watchProgress runs the progress deadline of a release. The deadline allows for the launch timeout and for the grace periods
-// of the health checks. It does not run while the release waits for a user, a dependency or a slow shutdown.
+// of the health checks. It does not run while the release waits for a user, a dependency, the gateways or a slow shutdown.
 func (m *Machine) watchProgress(v *deployments.SpecView, decision deployments.Decision, hasProgressed bool) {
 	if v.Release == nil || !v.Release.Policy.IsEnabled() || v.Release.Policy.TimeoutSeconds > 0 {
 		return
@@ -102,6 +102,7 @@ func (m *Machine) watchProgress(v *deployments.SpecView, decision deployments.De
 	id := v.Target.SpecID()
 	isWaitingForOthers := decision.Waiting == deployments.ForPromotion || decision.Waiting == deployments.ForDependency
 	isStopping := func(i *core.Instance) bool { return i.Goal != core.GoalRunning && i.IsTerminating() && v.IsStable(i) }
+	isWaitingForOthers = isWaitingForOthers || len(observed.KeptForGateways(&m.state.View, id)) > 0
 	if hasProgressed || isWaitingForOthers || slices.ContainsFunc(v.Instances, isStopping) {
 		m.cancelCountdown(timerProgress, string(id))
 	}

@@ -18,6 +18,7 @@ const (
 	timerKillRetry                             // repeat a kill; key: instance ID
 	timerKillDelay                             // a kill delay has expired; key: instance ID
 	timerHeldKills                             // a kill may have waited long enough for the gateways
+	timerKeptKills                             // late gateways may no longer need the instances that are kept for them
 	timerRevive                                // update which roles are revived or suppressed
 	timerTokens                                // refill the launch tokens
 	timerReconcile                             // start a full reconciliation; key: engine
@@ -196,7 +197,7 @@ func (m *Machine) onTimer(t timer) {
 		m.jobs.MarkRunDirty(core.PathID(t.key))
 	case timerGC:
 		m.budget.collectVersions()
-	case timerRevive, timerHeldKills, timerPublishStats, timerReclaim:
+	case timerRevive, timerHeldKills, timerKeptKills, timerPublishStats, timerReclaim:
 		// These timers only wake the loop. Every Settle does the corresponding work.
 	}
 }

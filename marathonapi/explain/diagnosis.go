@@ -115,6 +115,8 @@ func (s *situation) isStoppedRelease(i *core.Instance) bool {
 // headline summarizes the impact of the problem, which mostly depends on how many instances are still available.
 func (s *situation) headline(serving, oldServing int) string {
 	switch {
+	case s.WaitingFor == "gateway":
+		return "It is waiting for the gateways."
 	case !s.isDefined():
 		return "It is being deleted."
 	case s.spec.InstanceCount() == 0:
@@ -187,7 +189,7 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 	}
 
 	switch reason := s.WaitingFor; {
-	case reason == "connection", reason == "safe-mode":
+	case reason == "connection", reason == "safe-mode", reason == "gateway":
 		return withReasonText(core.Advice{Label: "Show cluster", Verb: core.AdviceShowCluster})
 	case reason == "target" && s.Target != nil:
 		return s.diagnoseTarget()

@@ -27,7 +27,7 @@ var killCauses = map[string]string{
 	core.KilledWithTarget:      "the task that it was bound to was lost",
 	deployments.KilledForRetry: "it did not become available in time, and may work on another agent",
 	"OverCapacity":             "there were more instances than desired",
-	"Draining":                 "its agent was being drained",
+	deployments.KilledForDrain: "its agent was being drained",
 	"Replaced":                 "a task that was already running took its place",
 	"Orphaned":                 "it belonged to a definition that had been removed",
 }

@@ -32,6 +32,7 @@ func waitReasons() []waitReason {
 	return []waitReason{
 		{"connection", (*situation).disconnected},
 		{"safe-mode", (*situation).inSafeMode},
+		{"gateway", (*situation).keptForGateways},
 		{"role", (*situation).roleRejected},
 		{"principal", (*situation).noPrincipal},
 		{"definition", (*situation).forbiddenSecret},

@@ -292,6 +292,8 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 		return core.StatusUnhealthy, tally
 	case isWaiting:
 		return core.StatusWaiting, tally
+	case isDeploying && len(observed.KeptForGateways(v, id)) > 0:
+		return core.StatusBlocked, tally
 	case tally.Waiting > 0, isDeploying && isUpgradeBlocked(v, cfg, d, spec, now):
 		return core.StatusBlocked, tally
 	case isDeploying && v.Release(id).NeedsPromotion() && isReadyToPromote(v, d, id, now):

@@ -64,10 +64,11 @@ func (g *Gateway) newMember() *watch.Member {
 
 	d := &describer{gateway: g, host: host, sampledAt: time.Now()}
 	return &watch.Member{
-		ID:       id,
-		Version:  c.DNS.Version,
-		Describe: d.describe,
-		Draining: func() []core.InstanceID { return g.proxy.DrainingInstances() },
+		ID:        id,
+		Version:   c.DNS.Version,
+		ServesAll: slices.Contains(c.Routing.Groups, routing.AllGroups),
+		Describe:  d.describe,
+		Draining:  func() []core.InstanceID { return g.proxy.DrainingInstances() },
 		TakeResponses: func(apps map[core.PathID]bool) map[core.PathID][]core.InstanceResponses {
 			return g.proxy.TakeResponses(apps, types.MaxReportedInstances)
 		},

@@ -72,7 +72,7 @@ func (s *Server) receiveGatewayReport(r *request) error {
 		return err
 	}
 
-	command := machine.ReportGateway{ID: report.ID, Version: report.Version, Draining: report.Draining}
+	command := machine.ReportGateway{ID: report.ID, Version: report.Version, ServesAll: report.ServesAll, Draining: report.Draining}
 	if r.actor != nil {
 		command.User = r.actor.Name
 	}
@@ -102,8 +102,11 @@ func (s *Server) receiveGatewayReport(r *request) error {
 	receipt.NeedsURLs = s.gateways.record(r.snap, report, command.Applied, now)
 	receipt.IsReachedElsewhere = s.isReachedElsewhere(r.Request().Context(), r.snap, report, now)
 	receipt.Gateways = max(1, r.snap.GatewayCount())
-	stored, isKnown = s.loop.Snapshot().Gateway(report.ID) // This report may have shown that the gateway has caught up.
+
+	latest := s.loop.Snapshot() // This report may have shown that the gateway has caught up.
+	stored, isKnown = latest.Gateway(report.ID)
 	receipt.IsLate = isKnown && stored.IsLate
+	receipt.AreAllLate = latest.AreAllGatewaysLate()
 	return r.respond(http.StatusOK, receipt)
 }
 
@@ -141,7 +144,7 @@ func readGatewayReport(r *request) (*types.GatewayReport, error) {
 
 // isGatewayOutdated reports whether a report would change the stored row of a gateway.
 func isGatewayOutdated(stored *core.Gateway, report machine.ReportGateway, now core.Timestamp) bool {
-	hasChanged := stored.Version != report.Version || stored.User != report.User
+	hasChanged := stored.Version != report.Version || stored.User != report.User || stored.ServesAll != report.ServesAll
 	mayHaveCaughtUp := stored.IsLate && report.Applied != nil
 	isRefreshDue := now.Sub(stored.SeenAt) >= core.GatewayRefreshInterval
 	return hasChanged || mayHaveCaughtUp || isRefreshDue

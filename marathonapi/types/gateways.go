@@ -42,6 +42,8 @@ const MaxDrainingInstances = 2000
 type GatewayReport struct {
 	ID      string `json:"id"`
 	Version string `json:"version"`
+	// ServesAll is set if the gateway also routes the apps that have no labels for it.
+	ServesAll bool `json:"servesAll,omitempty"`
 	// StartedAt is the start of the gateway's process. It distinguishes processes that use the same ID.
 	StartedAt core.Timestamp `json:"startedAt,omitzero"`
 	// Applied is the ID of the last event that the gateway's routes reflect. It is empty until the apps have been read.
@@ -91,6 +93,8 @@ type GatewayReceipt struct {
 	IsLate    bool   `json:"late,omitempty"`      // kills have stopped waiting for the gateway, and it has not caught up since
 	NeedsURLs bool   `json:"needsUrls,omitempty"` // the leader does not have the gateway's URLs
 	Gateways  int    `json:"gateways,omitempty"`  // number of registered gateways; 0 after a rejection
+	// AreAllLate is set if every gateway is late. Releases then wait for them nevertheless.
+	AreAllLate bool `json:"allLate,omitempty"`
 	// IsReachedElsewhere is set if the leader or another gateway reaches one of the targets in GatewayReach.Failed.
 	IsReachedElsewhere bool `json:"reachedElsewhere,omitempty"`
 	// Releasing lists the apps and pods that have a release. While there are any, the gateway reports more often.

@@ -18,6 +18,7 @@
 //	agents_test.go      releases beside a broken agent
 //	growth_test.go      releases whose higher count fills the cluster
 //	traffic_test.go     a gateway that reports the responses of the tasks
+//	routes_test.go      a gateway whose routes become stale
 //	run_test.go         the run of one sequence
 //	search_test.go      the search and its report
 //

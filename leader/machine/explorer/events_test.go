@@ -60,6 +60,7 @@ var events = map[string]func(*run) bool{
 	"plain-errors": func(r *run) bool { return r.deployErroring(proposal{behavior: "errors", isPlain: true}) },
 	"outage":       func(r *run) bool { return r.disturbTraffic(&r.isInOutage) },
 	"silence":      func(r *run) bool { return r.disturbTraffic(&r.isSilent) },
+	"stale":        (*run).cutOffGateway,
 	"repeat":       (*run).repeatReports,
 
 	// Tasks, agents and servers

@@ -348,6 +348,7 @@ func (r *run) checkKill(t *task) {
 	if a == nil || !t.isHealthy() || slices.Contains(r.requestedKills, t) {
 		return
 	}
+	r.checkRoutes(t)
 
 	minHealthy := int(math.Ceil(float64(r.upgradeStrategy().MinimumHealthCapacity) * float64(a.count)))
 	if a.countBeforeGrowth > 0 {
@@ -377,6 +378,8 @@ func (r *run) checkDestroy(volumeID string) {
 
 // checkOutcome leaves the cluster alone and checks where it ends. It then checks that one good release repairs that state.
 func (r *run) checkOutcome() {
+	r.repairGateway()
+
 	isRepair := r.expectedVersion != "" && r.expectedVersion.number() == len(r.releases)-1
 	r.checkDelivery("request-unfinished")
 	for _, a := range r.apps {

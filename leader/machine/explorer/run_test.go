@@ -9,6 +9,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/machine"
+	"stadion/offers"
 )
 
 const (
@@ -28,6 +29,7 @@ type run struct {
 	*scenario
 	cluster
 	gateway
+	routeTable
 	expectations
 	machine *machine.Machine
 	batch   machine.Batch
@@ -50,6 +52,12 @@ func newRun(s *scenario) *run {
 	r.releases = []*release{{}} // the release of firstVersion
 	for range cmp.Or(s.agentCount, 1) {
 		r.addAgent(cmp.Or(s.room, ampleRoom))
+	}
+	if s.hasRoutes {
+		for _, a := range r.agents {
+			a.free = append(a.free, offers.Resource{Name: "ports", Type: offers.Ranges, AllocationRole: role,
+				Ranges: []offers.Range{{Begin: 31000, End: 32000}}})
+		}
 	}
 	r.startTerm(state.New())
 
@@ -174,6 +182,7 @@ func (r *run) runTicks(ticks int) {
 		r.deliverEvents()
 		r.startStagingTasks()
 		r.deliverEvents()
+		r.followLeader()
 		r.advanceClock(tickMs / 2)
 		r.reportResponses()
 

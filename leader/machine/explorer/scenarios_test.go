@@ -18,6 +18,7 @@ type scenario struct {
 	isRequested bool // the protection is a parameter of each request instead of a label
 	hasWeb      bool // the app /web depends on /db
 	hasTraffic  bool // a gateway reports the responses of /db
+	hasRoutes   bool // /db has a port, and its kills wait for a gateway
 
 	isPod        bool
 	isResident   bool
@@ -69,6 +70,9 @@ var scenarios = []scenario{
 	{name: "hanging-traffic", events: "good no-response cancel up exit wait", hasTraffic: true, rollsBack: true},
 	{name: "resident-traffic", events: trafficEvents, hasTraffic: true, rollsBack: true, isResident: true, strategy: inPlace},
 
+	{name: "routes", events: "stale good sick restart cancel drain", hasRoutes: true, agentCount: 2},
+	{name: "protected-routes", events: "stale good crash cancel", hasRoutes: true, rollsBack: true},
+
 	{name: "pod", events: basicEvents + "up rollback", isPod: true, rollsBack: true},
 	{name: "resident", events: basicEvents + "down suspend replace", isResident: true, strategy: inPlace, room: 2},
 	{name: "protected-resident", events: basicEvents + "up down rollback", isResident: true, strategy: inPlace, rollsBack: true},
@@ -115,6 +119,9 @@ func (s *scenario) definition(id core.PathID, v version, count int) core.RunSpec
 	app.Instances = count
 	app.Labels = s.labels(id)
 	app.UpgradeStrategy = s.upgradeStrategy()
+	if s.hasRoutes {
+		app.PortDefinitions = []core.PortDefinition{{Port: 10000, Protocol: "tcp"}}
+	}
 	if id == webID {
 		app.Dependencies = []core.PathID{dbID}
 	}

@@ -23,12 +23,13 @@ const releaseReportInterval = 500 * time.Millisecond
 
 var (
 	errStreamBehind = errors.New("the event stream does not deliver the leader's events")
-	errLate         = errors.New("the leader has killed tasks without waiting for this gateway, which has not caught up yet")
+	errLate         = errors.New("this gateway has missed the time limit for a kill, and has not caught up yet")
 )
 
 // Member describes a gateway to the leader.
 type Member struct {
 	ID, Version string
+	ServesAll   bool // see types.GatewayReport
 	// Describe returns the URLs and the recent traffic of the apps. The URLs may be nil if they have not changed since the
 	// last call, unless needsURLs is set. Describe is never called concurrently.
 	Describe func(needsURLs bool) (map[core.PathID][]string, map[core.PathID][]types.VersionTraffic)
@@ -44,16 +45,19 @@ type Member struct {
 
 // reportState holds the conclusions that the Run goroutine has drawn from the leader's receipts.
 type reportState struct {
-	err      error  // the error of the last report
-	gateways int    // number of registered gateways; 0 if this gateway is not one of them
-	term     uint64 // the leader's term in the last receipt; 0 if there has been none
-	isLate   bool   // see types.GatewayReceipt.IsLate
+	err        error  // the error of the last report
+	gateways   int    // number of registered gateways; 0 if this gateway is not one of them
+	term       uint64 // the leader's term in the last receipt; 0 if there has been none
+	isLate     bool   // see types.GatewayReceipt.IsLate
+	areAllLate bool   // see types.GatewayReceipt.AreAllLate
 	// behindAt is the ID of the last event when a receipt showed that the stream lacks later events. Otherwise, it is empty.
 	behindAt string
 }
 
 // isAwaited reports whether kills wait for this gateway, according to the last receipt.
-func (w *Watcher) isAwaited() bool { return w.reports.gateways > 0 && !w.reports.isLate }
+func (w *Watcher) isAwaited() bool {
+	return w.reports.gateways > 0 && (!w.reports.isLate || w.reports.areAllLate)
+}
 
 // reporter sends reports. Only the goroutine of sendReports uses it.
 type reporter struct {
@@ -185,6 +189,7 @@ func (r *reporter) build() types.GatewayReport {
 	report := types.GatewayReport{
 		ID:        member.ID,
 		Version:   member.Version,
+		ServesAll: member.ServesAll,
 		StartedAt: core.NewTimestamp(r.startedAt),
 		Applied:   status.Applied,
 		Error:     status.Error,
@@ -234,7 +239,7 @@ func isRejection(err error) bool {
 func (w *Watcher) onReceipt(receipt types.GatewayReceipt, sentAt time.Time) {
 	previous := w.reports
 	expected := parsePosition(receipt.Expected)
-	w.reports = reportState{gateways: receipt.Gateways, term: expected.term, isLate: receipt.IsLate}
+	w.reports = reportState{gateways: receipt.Gateways, term: expected.term, isLate: receipt.IsLate, areAllLate: receipt.AreAllLate}
 
 	// A read that started before this report may hang on the server that has failed, and would block all other reads until its
 	// timeout.

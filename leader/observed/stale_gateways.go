@@ -1,0 +1,108 @@
+package observed
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/discovery"
+	"stadion/core/state"
+	"stadion/deployments"
+	"stadion/offers"
+)
+
+// KeptForGateways returns the replaced instances of a spec that must keep running, because every gateway is late and may not know
+// their replacements. The result is sorted by ID.
+func KeptForGateways(cluster *state.View, id core.PathID) (kept []core.InstanceID) {
+	if !cluster.AreAllGatewaysLate() || !isMeantToServe(cluster, id) {
+		return nil
+	}
+
+	servesAll := false
+	for g := range cluster.Gateways() {
+		servesAll = servesAll || g.ServesAll
+	}
+
+	survivorSince := oldestSurvivorSince(cluster, id)
+	specOf := cachedSpecOf(cluster)
+	for i := range cluster.InstancesOf(id) {
+		if !isBeingReplaced(i) || availabilityOf(cluster, specOf, i) != core.Available {
+			continue
+		}
+
+		// A gateway that knows this instance knows the older one too. A rollback can therefore stop its candidate.
+		if survivorSince != 0 && survivorSince < i.ActiveSince {
+			continue
+		}
+		if spec, isStored := specOf(i); isStored && mayBeRouted(spec, servesAll) {
+			kept = append(kept, i.ID)
+		}
+	}
+	return kept
+}
+
+// isMeantToServe returns false if a user has suspended or deleted a spec. A deployment that deletes one spec and creates another
+// may be a rename, whose routes must keep working.
+func isMeantToServe(cluster *state.View, id core.PathID) bool {
+	if spec, exists := cluster.Spec(id); exists {
+		return spec.InstanceCount() > 0
+	}
+
+	d, isHeld := cluster.HolderOf(id)
+	return isHeld && slices.ContainsFunc(d.Specs, func(c core.SpecChange) bool { return c.From == 0 })
+}
+
+// isBeingReplaced reports whether a running instance is to stop in favor of another, provided that its spec is meant to serve.
+func isBeingReplaced(i *core.Instance) bool {
+	switch i.KillReason {
+	case deployments.KilledForUpgrade, deployments.KilledForDrain, deployments.KilledForDeletion:
+		return i.Condition == core.Running
+	}
+	return false
+}
+
+// oldestSurvivorSince returns the start of the oldest available instance that has the current configuration and is not stopping.
+// It returns 0 if there is none.
+func oldestSurvivorSince(cluster *state.View, id core.PathID) (since core.Timestamp) {
+	spec, exists := cluster.Spec(id)
+	if !exists {
+		return 0
+	}
+
+	specOf := cachedSpecOf(cluster)
+	for i := range cluster.InstancesOf(id) {
+		isStaying := i.Condition == core.Running && !i.IsTerminating() && spec.SpecVersionInfo().IsUpToDate(i.Version)
+		if isStaying && availabilityOf(cluster, specOf, i) == core.Available {
+			since = min(cmp.Or(since, i.ActiveSince), i.ActiveSince)
+		}
+	}
+	return since
+}
+
+// mayBeRouted reports whether a definition has ports that a gateway may serve. A gateway that is cut off cannot report its routes,
+// so the labels decide.
+func mayBeRouted(spec core.RunSpec, servesAll bool) bool {
+	if len(core.HostPorts(spec)) == 0 {
+		return false
+	}
+	if servesAll || hasRoutingLabel(spec.SpecLabels()) {
+		return true
+	}
+
+	for _, port := range offers.DeclaredPorts(spec) {
+		if hasRoutingLabel(port.Labels) || len(discovery.ParseVIPs(port.Labels)) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+func hasRoutingLabel(labels map[string]string) bool {
+	for name := range labels {
+		if strings.HasPrefix(name, "HAPROXY_") || strings.HasPrefix(name, "traefik.") {
+			return true
+		}
+	}
+	return false
+}
