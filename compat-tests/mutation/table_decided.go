@@ -84,7 +84,7 @@ var decided = []mutation{
 	{"forget what was healthy at a failover", "D-45 R7", "leader/machine/health.go",
 		"\t\th.seedHealth(i, alive)\n", "\t\t_ = alive\n", []string{machine, simulation}},
 	{"let an upgrade's surplus go without regard to what was named", "D-08", "deployments/restart.go",
-		"newVictims.add(rankCandidate(v, i, killRequested, nil))", "newVictims.add(rankCandidate(v, i, nil, nil))", []string{plans}},
+		"newVictims.add(rankInRollout(v, i, killRequested))", "newVictims.add(rankInRollout(v, i, nil))", []string{plans}},
 	{"take the unready for the unhealthy", "D-08 R7", "deployments/scale.go",
 		"c.rank = rankUnready", "c.rank = rankUnhealthy", []string{plans}},
 	{"count named ones that go for old ones", "D-08 R7", "deployments/restart.go",
