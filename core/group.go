@@ -33,7 +33,16 @@ type SpecChange struct {
 	To   Timestamp `json:"to,omitzero"`
 	// Undo replaces From in a rollback of the deployment. It is set if the change begins or ends a release, or continues an upgrade.
 	Undo *Baseline `json:"undo,omitempty"`
+	// IsDeferred marks a removal that has not happened. The spec stays in the tree until the deployment reaches its stop action.
+	IsDeferred bool `json:"deferred,omitempty"`
+	// FailsWithOthers is set if the change is undone when any release of its deployment fails, even if the spec has finished.
+	FailsWithOthers bool `json:"failsWithOthers,omitempty"`
+	// PartOf is the version of the release to which a removal belongs. It is 0 for a deletion that was requested on its own.
+	PartOf Timestamp `json:"partOf,omitzero"`
 }
+
+// HasRemoved reports whether the spec has left the tree.
+func (c SpecChange) HasRemoved() bool { return c.To == 0 && !c.IsDeferred }
 
 // GroupChange records how an update changed one group. From is nil if the group was created, and To is nil if it was
 // removed.

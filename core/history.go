@@ -62,6 +62,8 @@ type EndedDeployment struct {
 	Step       int              `json:"step"`                // step in which it finished, from 1
 	Steps      int              `json:"steps"`
 	Specs      []SpecChange     `json:"specs"` // sorted by ID
+	// Groups holds the changes and removals of groups, sorted by ID. A long list is truncated.
+	Groups []GroupChange `json:"groups,omitempty"`
 	// Failure holds the evidence for Reason if the server has rolled the deployment back, and is nil otherwise.
 	Failure *ReleaseFailure `json:"failure,omitempty"`
 }

@@ -43,6 +43,11 @@ type Release struct {
 	Canary *Canary `json:"canary,omitempty"`
 	// WaitsFor lists the nearest dependencies that were part of the request. A group represents all of its apps.
 	WaitsFor []PathID `json:"waitsFor,omitempty"`
+	// IsReplacement is set for a new spec whose request also deletes specs that have worked. Those are its way back.
+	IsReplacement bool `json:"replacement,omitempty"`
+	// Predecessor is the spec that has the route of a replacement until it is deleted. It may be empty. The two specs share the
+	// requests, and their responses are compared like those of two versions.
+	Predecessor PathID `json:"predecessor,omitempty"`
 	// RestartedAt is the time of the last restart in the states Waiting and Canary. It applies to the stable instances.
 	RestartedAt Timestamp `json:"restartedAt,omitzero"`
 

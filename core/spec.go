@@ -20,6 +20,8 @@ type VersionInfo struct {
 	Number int `json:"-"`
 	// If a rollback created this version, RestoredFrom is the Number of the restored configuration. Otherwise it is 0.
 	RestoredFrom int `json:"-"`
+	// RecreatedAt is the time at which the spec took the ID of a deleted one, or 0. Earlier versions belong to that other spec.
+	RecreatedAt Timestamp `json:"-"`
 	// Engine is the name of the spec's stored engine, or empty if there is none. A stored engine takes precedence over
 	// the engine that labels and flags select. It is not part of the definition, so every later version keeps it until
 	// a Change sets a different engine.

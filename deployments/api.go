@@ -39,7 +39,7 @@ type Update struct {
 	Changes       []core.SpecChange // includes unchanged specs that have an action
 	GroupChanges  []core.GroupChange
 	Steps         []core.Step
-	Target        core.Tree // the tree after the update
+	Target        core.Tree // the tree after the update, including its deferred removals
 	// Releases holds the release that each spec in Changes has after the update. Specs without a release are omitted.
 	Releases map[core.PathID]*core.Release
 	// Unlocked holds the specs whose deployments the update may replace without being forced.

@@ -29,6 +29,8 @@ func Prepare(current Cluster, ch core.Change, version core.Timestamp, f Flags) (
 		returning: make(map[core.PathID]bool),
 		unlocked:  make(map[core.PathID]bool),
 		canaries:  make(map[core.PathID]*core.Canary),
+
+		hasDefinitions: len(ch.Put)+len(ch.Unchanged) > 0,
 	}
 	for _, id := range ch.Restart {
 		p.restart[id] = true
@@ -55,9 +57,11 @@ func Prepare(current Cluster, ch core.Change, version core.Timestamp, f Flags) (
 		return u, nil
 	}
 
+	p.replaced = p.findReplacedSpecs(u)
 	u.Steps = p.planSteps(deps)
 	p.addUnchangedSpecs(u)
 	p.planReleases(u)
+	p.planRemovals(u)
 
 	size := len(u.Steps) * len(u.Changes)
 	isLimited := len(ch.Put) > 0 && ch.Kind != core.ChangeRevert
@@ -102,6 +106,10 @@ type preparer struct {
 	returning map[core.PathID]bool         // specs that return to their baseline, which ends their release
 	unlocked  map[core.PathID]bool         // see Update.Unlocked
 	canaries  map[core.PathID]*core.Canary // of the new versions; see canaryFor
+
+	hasDefinitions bool                   // the request itself has definitions, not only the withdrawals that follow from it
+	replaced       []core.RunSpec         // see findReplacedSpecs
+	routeOwners    map[string]core.PathID // the replaced specs by their RouteKeys; nil until it is needed
 }
 
 // applyGroups removes the deleted groups and their subgroups from the overlay, and adds the new and changed groups.
@@ -272,6 +280,7 @@ func (p *preparer) putSpec(s core.RunSpec) error {
 func (p *preparer) withNewVersion(s core.RunSpec, info core.VersionInfo) core.RunSpec {
 	info.By = p.change.By
 	info.RestoredFrom = 0
+	info.RecreatedAt = p.recreationTime(s)
 	info.Owner = p.ownerAfter(s)
 	if info.LastConfigChangeAt == p.version {
 		info.Number = p.nextNumber(s.SpecID())
@@ -283,6 +292,20 @@ func (p *preparer) withNewVersion(s core.RunSpec, info core.VersionInfo) core.Ru
 	// The canary is recorded first, because it determines whose autoscaling policy withScalingInfo applies.
 	p.canaries[s.SpecID()] = p.canaryFor(s)
 	return p.withScalingInfo(s.WithVersion(p.version, info))
+}
+
+// recreationTime returns the RecreatedAt of a new version. A rollback continues the history of the spec that it restores.
+func (p *preparer) recreationTime(s core.RunSpec) core.Timestamp {
+	current, exists := p.current.Spec(s.SpecID())
+	switch {
+	case exists:
+		return current.SpecVersionInfo().RecreatedAt
+	case p.change.Kind.GoesBack():
+		return s.SpecVersionInfo().RecreatedAt
+	case len(p.current.SpecVersions(s.SpecID())) > 0:
+		return p.version
+	}
+	return 0
 }
 
 // ownerAfter returns the owner that a spec has after the change. A deleted spec that is restored keeps its last owner.

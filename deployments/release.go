@@ -177,6 +177,9 @@ func (p *preparer) policyFor(s core.RunSpec) (policy core.RollbackPolicy, isStat
 	// A client's default yields to the label. It also does not apply without a stable version to return to, or to a
 	// resident spec, whose new version may have migrated the data.
 	rejectsDefault := hasLabel || s.IsResident() || p.current.Stable(s.SpecID()).Stable == 0
+	if p.mayReplace(s) { // It has no data yet, and the deleted specs are its way back.
+		rejectsDefault = hasLabel
+	}
 	if requested == nil || (requested.IsDefault && rejectsDefault) {
 		policy, _ = ParseRollbackPolicy(label)
 		policy.IsDefault = false
@@ -216,6 +219,9 @@ func (p *preparer) planOwnReleases(u *Update) (candidates map[core.PathID]*core.
 		switch {
 		case current != nil && action == "":
 			u.Releases[c.ID] = p.adjustRelease(*current, old, s)
+		case exists && p.isReplacement(s):
+			candidates[c.ID] = p.newReplacement(s)
+			u.Releases[c.ID] = candidates[c.ID]
 		case !existed && !p.redeploysKnownVersions():
 			// A new spec has no version to return to, so it needs a release only to wait for a dependency.
 			candidates[c.ID] = &core.Release{State: core.ReleaseWaiting}

@@ -34,6 +34,11 @@ func Remaining(d *core.Deployment, current Cluster, isTaken, isUnfinished func(c
 			return false
 		}
 
+		// A deferred removal requires the success of the whole deployment.
+		if c, _ := d.ChangeOf(id); c.IsDeferred {
+			return false
+		}
+
 		isPlainUpgrade := current.Release(id) == nil && !d.Kind.GoesBack()
 		return !isPlainUpgrade || len(waitsFor(id)) == 0
 	})

@@ -79,6 +79,11 @@ func undoOf(c core.SpecChange, current Cluster) core.Baseline {
 	return undo
 }
 
+// RevertGroups adds the undoing of changes to groups to ch.
+func RevertGroups(changes []core.GroupChange, current core.Tree, ch *core.Change) {
+	revertGroups(changes, current, toSet(ch.Remove), ch)
+}
+
 // revertGroups undoes the changes to groups. It handles the innermost groups first, because their removal may leave a
 // parent empty.
 func revertGroups(changes []core.GroupChange, current core.Tree, removedIDs map[core.PathID]bool, ch *core.Change) {

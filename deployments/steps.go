@@ -18,7 +18,8 @@ func (p *preparer) planSteps(deps *layerResolver) []core.Step {
 	var starts []core.Action
 
 	add := func(kind core.ActionKind, s core.RunSpec) {
-		if p.hasUnfinishedUpgrade(s) {
+		// Only a restart action follows a release through later scaling.
+		if p.hasUnfinishedUpgrade(s) || (kind != "" && p.isReplacement(s)) {
 			kind = core.ActionRestart
 		}
 		if kind == "" {

@@ -151,6 +151,14 @@ func Version(spec core.RunSpec) string {
 	return VersionNumber(number) + " (" + name + ")"
 }
 
+// ComparedVersion names a version in a comparison with another one. If they belong to different apps, it returns the app's ID.
+func ComparedVersion(spec, other core.RunSpec) string {
+	if spec.SpecID() != other.SpecID() {
+		return string(spec.SpecID())
+	}
+	return Version(spec)
+}
+
 // VersionNumber formats a version number, such as "v3".
 func VersionNumber(n int) string { return "v" + strconv.Itoa(n) }
 

@@ -86,7 +86,7 @@ func (v *View) LastRolledBack(current core.RunSpec) (*core.EndedDeployment, bool
 		}
 
 		// An independent spec continues after the failure of another one, and can still succeed.
-		if c, _ := d.ChangeOf(id); c.To == configuredAt && d.Result == core.ResultDone && !d.IsRollback {
+		if c, _ := d.ChangeOf(id); c.To == configuredAt && d.Result == core.ResultDone && d.By.Client != core.ClientServer {
 			break
 		}
 	}
@@ -117,7 +117,7 @@ func (v *View) DeletedSpec(spec core.PathID) (core.RunSpec, *core.EndedDeploymen
 	}
 
 	for d := range v.EndedDeploymentsOf(spec) {
-		if c, _ := d.ChangeOf(spec); c.To == 0 {
+		if c, _ := d.ChangeOf(spec); c.HasRemoved() {
 			last, ok := v.SpecAt(spec, c.From)
 			return last, d, ok
 		}

@@ -33,6 +33,17 @@ func (v *View) DeploymentAgainstAutoscaler(spec core.PathID) (*core.Deployment, 
 	return v.HolderOf(spec)
 }
 
+// AwaitsRemoval reports whether a running deployment will remove a spec from the tree once its other steps have succeeded.
+func (v *View) AwaitsRemoval(spec core.PathID) bool {
+	d, isHeld := v.HolderOf(spec)
+	if !isHeld {
+		return false
+	}
+
+	c, _ := d.ChangeOf(spec)
+	return c.IsDeferred
+}
+
 // HasFinished reports whether a spec has finished its part of a running deployment.
 func (v *View) HasFinished(d *core.Deployment, spec core.PathID) bool {
 	id, _ := v.finished.Get(spec)

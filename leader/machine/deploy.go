@@ -169,6 +169,8 @@ func (m *Machine) settleHeldSpec(id core.PathID, d *core.Deployment) {
 		m.advanceDeployment(d.ID)
 	case m.state.Release(id) != nil:
 		m.maintainStableVersion(id, d)
+	case m.state.AwaitsRemoval(id):
+		m.scaleCheck(id)
 	}
 }
 
@@ -387,6 +389,7 @@ func (m *Machine) beginStep(d *core.Deployment, n int) {
 	updated := *d
 	updated.CurrentStep = n
 	updated.StepStartedAt = m.now
+	m.removeDueSpecs(&updated)
 	m.state.PutDeployment(&updated)
 	delete(m.deploys.completedActions, d.ID)
 
@@ -432,7 +435,8 @@ func (m *Machine) finishStep(id string) bool {
 		return false
 	}
 
-	endsRemovals := isRemoval(d.Steps[d.CurrentStep-1]) && !slices.ContainsFunc(d.Steps[d.CurrentStep:], isRemoval)
+	isRemovalNext := d.CurrentStep < len(d.Steps) && isRemoval(d.Steps[d.CurrentStep])
+	endsRemovals := isRemoval(d.Steps[d.CurrentStep-1]) && !isRemovalNext
 	if endsRemovals && !m.releaseRemovedVolumes(d) {
 		m.markActionsDirty(d)
 		return false
@@ -457,7 +461,7 @@ func (m *Machine) finishStep(id string) bool {
 	return false
 }
 
-// isRemoval reports whether a step stops removed specs. Such steps come first in a plan.
+// isRemoval reports whether a step stops removed specs. Such steps come first in a plan, or last if they are deferred.
 func isRemoval(s core.Step) bool {
 	return slices.ContainsFunc(s.Actions, func(a core.Action) bool { return a.Kind == core.ActionStop })
 }
@@ -467,7 +471,7 @@ func isRemoval(s core.Step) bool {
 // became full before all volumes were handled.
 func (m *Machine) releaseRemovedVolumes(d *core.Deployment) (all bool) {
 	for _, a := range d.AffectedSpecs() {
-		if a.Kind != core.ActionStop {
+		if a.Kind != core.ActionStop || m.state.AwaitsRemoval(a.Spec) {
 			continue
 		}
 

@@ -12,6 +12,8 @@ import (
 const (
 	// maxHistoryMessageBytes is the maximum length in bytes of an engine's message in the instance history.
 	maxHistoryMessageBytes = 1024
+	// maxHistoryGroups is the maximum number of changed or removed groups that the history keeps per deployment.
+	maxHistoryGroups = 100
 	// Two failures count as consecutive if the time between them is at most failureWindow plus the spec's maximum
 	// launch delay.
 	failureWindow = 10 * time.Minute
@@ -33,6 +35,13 @@ func (m *Machine) recordEndedDeployment(d *core.Deployment, outcome deploymentOu
 		return
 	}
 
+	var groups []core.GroupChange
+	for _, c := range d.Groups {
+		if c.From != nil && len(groups) < maxHistoryGroups {
+			groups = append(groups, c)
+		}
+	}
+
 	m.state.AddEndedDeployment(&core.EndedDeployment{
 		ID:         d.ID,
 		Version:    d.Version,
@@ -44,10 +53,11 @@ func (m *Machine) recordEndedDeployment(d *core.Deployment, outcome deploymentOu
 		Successor:  outcome.successor,
 		Reason:     outcome.reason,
 		Failure:    outcome.failure,
-		IsRollback: d.Kind == core.ChangeRevert,
+		IsRollback: d.Kind.RejectsCurrent(),
 		Step:       d.CurrentStep,
 		Steps:      len(d.Steps),
 		Specs:      d.Specs,
+		Groups:     groups,
 	})
 }
 

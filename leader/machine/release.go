@@ -87,7 +87,7 @@ func (m *Machine) settleRelease(id core.PathID, d *core.Deployment) {
 	m.state.PutRelease(id, &r)
 	delete(m.deploys.stalls, stallKey{d.ID, id}) // The time spent waiting does not count toward a stall.
 
-	if r.Fallback == 0 { // A new spec has nothing to return to.
+	if r.Fallback == 0 && !r.IsReplacement { // A new spec has nothing to return to.
 		m.setRelease(id, nil)
 	}
 }
@@ -324,20 +324,26 @@ func (m *Machine) recordRequestedKill(i *core.Instance) {
 	}
 }
 
-// failRelease withdraws the release of a spec and the releases that wait for it. No other function fails a release.
-// The reason completes the sentence "The release was rolled back, because". A spec without a stable version keeps retrying.
+// failRelease withdraws the release of a spec and the changes that fail with it. No other function fails a release.
+// The reason completes the sentence "The release was rolled back, because". A spec without a way back keeps retrying.
 // The suspects are the launched or just terminated instances that caused the failure, if they are known.
 func (m *Machine) failRelease(id core.PathID, reason string, suspects ...*core.Instance) {
 	d, isHeld := m.state.HolderOf(id)
-	if !isHeld || m.state.Stable(id).Stable == 0 {
+	if !isHeld || !observed.HasWayBack(&m.state.View, id) {
 		return
 	}
 
 	reverts := rollback{deploymentID: d.ID, reason: reason, failure: m.collectFailure(d, id, reason, suspects)}
-	ch := core.Change{Kind: core.ChangeRevert, Force: true, By: core.Author{Client: core.ClientServer}}
-	deployments.Withdraw(&m.state.View, id, &ch)
-	_, err := m.applyChange(ch, nil, reverts)
-	m.logRollback(d, reason, err)
+
+	// A deleted spec cannot return if another request has taken its volume, for example. The release must still end.
+	for _, ch := range deployments.Undo(d, &m.state.View, id) {
+		ch.By = core.Author{Client: core.ClientServer}
+		_, err := m.applyChange(ch, nil, reverts)
+		m.logRollback(d, reason, err)
+		if err == nil {
+			return
+		}
+	}
 }
 
 // logRollback logs the result of an automatic rollback.

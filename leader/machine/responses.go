@@ -51,7 +51,7 @@ func (m *Machine) reportResponses(c ReportResponses) {
 		return
 	}
 
-	for _, reported := range c.Specs {
+	for _, reported := range m.withPredecessors(c.Specs) {
 		id := reported.ID
 		release := m.state.Release(id)
 		if release == nil || release.State == core.ReleaseWaiting {
@@ -59,7 +59,7 @@ func (m *Machine) reportResponses(c ReportResponses) {
 		}
 
 		candidate, exists := m.state.Spec(id)
-		stable := observed.Fallback(&m.state.View, id)
+		stable := observed.ComparedVersion(&m.state.View, id)
 		if !exists || stable == nil {
 			continue
 		}
@@ -81,6 +81,25 @@ func (m *Machine) reportResponses(c ReportResponses) {
 			m.judgeEvidence(e, candidate, stable)
 		}
 	}
+}
+
+// withPredecessors returns the reported responses, with those of each predecessor added to the spec that replaces it.
+func (m *Machine) withPredecessors(specs []SpecResponses) []SpecResponses {
+	byID := make(map[core.PathID][]core.InstanceResponses, len(specs))
+	for _, reported := range specs {
+		byID[reported.ID] = reported.Instances
+	}
+	for id, r := range m.state.Releases() {
+		if len(byID[r.Predecessor]) > 0 {
+			byID[id] = slices.Concat(byID[id], byID[r.Predecessor])
+		}
+	}
+
+	joined := make([]SpecResponses, 0, len(byID))
+	for _, id := range slices.Sorted(maps.Keys(byID)) {
+		joined = append(joined, SpecResponses{ID: id, Instances: byID[id]})
+	}
+	return joined
 }
 
 // publishEvidence draws the conclusions from the evidence, and makes them visible to the planner and the API.
@@ -119,7 +138,7 @@ func (m *Machine) judgeEvidence(e *releaseEvidence, candidate, stable core.RunSp
 		return s.IsOngoing(m.now) && m.now > s.Since+deployments.RequestStallLimitMs/2
 	}
 	if stall := e.summary.Stalls[core.AllInstances]; isStuck(stall) {
-		m.failForResponses(e, candidate, stable, describeStall(format.Version(candidate), stall))
+		m.failForResponses(e, candidate, stable, describeStall(format.ComparedVersion(candidate, stable), stall))
 		return
 	}
 
@@ -161,11 +180,14 @@ func (m *Machine) addEvidence(e *releaseEvidence, candidate, stable core.RunSpec
 
 	for _, r := range reported {
 		i, exists := m.state.Instance(r.Instance)
-		if !exists || i.Spec != candidate.SpecID() || i.Agent == nil {
+		if !exists || i.Agent == nil {
+			continue
+		}
+		if i.Spec != candidate.SpecID() && i.Spec != stable.SpecID() {
 			continue
 		}
 
-		if candidate.SpecVersionInfo().IsUpToDate(r.Version) {
+		if i.Spec == candidate.SpecID() && candidate.SpecVersionInfo().IsUpToDate(r.Version) {
 			e.log.AddCandidate(m.now, r, i.Agent.ID)
 			e.stalls.AddCandidate(m.now, r)
 			e.summary.Candidate = e.summary.Candidate.Plus(r.All())
@@ -247,14 +269,15 @@ func (m *Machine) stopWithdrawn(ids []core.InstanceID) {
 // describeFailure returns the reason for a rollback. It names the remedies for a version that is not broken: one that starts
 // slowly, and one that fails requests on purpose, such as a maintenance page.
 func (e *releaseEvidence) describeFailure(candidate, stable core.RunSpec) string {
-	baseline := format.Version(stable)
+	baseline := format.ComparedVersion(stable, candidate)
 	if e.substitutes.Total() > 0 {
 		baseline = "the earlier versions"
 	}
 
 	return fmt.Sprintf("%s, and %s (if it needs time to start, add a readiness check; if the errors are intended, deploy with "+
 		"--rollback=false)",
-		format.Requests(format.Version(candidate), e.summary.Candidate), format.Requests(baseline, e.summary.Stable.Plus(e.substitutes)))
+		format.Requests(format.ComparedVersion(candidate, stable), e.summary.Candidate),
+		format.Requests(baseline, e.summary.Stable.Plus(e.substitutes)))
 }
 
 // describeStall returns the reason for a rollback after a stall of the given version or instance.

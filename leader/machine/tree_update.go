@@ -45,11 +45,11 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 		m.publishFailedChange(groupID, err.Error())
 		return UpdateResult{}, err
 	}
-	update, d := admitted.Update, admitted.deployment
+	update, d := admitted.WithoutDeferred(), admitted.deployment
 
 	// Nothing can fail from here on. Store the new definitions.
 	remaining := m.supersedeDeployments(ch, admitted.preparedChange, reverts, d.ID)
-	isCreation := createsOnly(ch, update)
+	isCreation := createsOnly(ch, admitted.Update)
 	releasesBefore := m.storeReleases(ch, update)
 	m.storeTree(update, ch.NoPlan)
 	m.budget.watchUsage(admitted.payer.scope)
@@ -311,6 +311,28 @@ func (m *Machine) storeTree(u *deployments.Update, amend bool) {
 	m.state.SetRoot(root)
 
 	m.budget.countTreeChange()
+}
+
+// removeDueSpecs carries out the deferred removals of the step that d is beginning, and records that in d.
+func (m *Machine) removeDueSpecs(d *core.Deployment) {
+	update := deployments.DueRemovals(d, &m.state.View, m.nextVersion())
+	if update == nil {
+		return
+	}
+
+	d.Specs = slices.Clone(d.Specs)
+	for n, c := range d.Specs {
+		if _, isDue := d.CurrentActionOn(c.ID); isDue {
+			d.Specs[n].IsDeferred = false
+		}
+	}
+
+	m.storeReleases(core.Change{}, update)
+	m.storeTree(update, false)
+	for _, c := range update.Changes {
+		m.applyChangeToUnknownTasks(c, d.By)
+	}
+	m.publish("group_change_success", "", core.GroupChanged{GroupID: core.Root, Version: update.Version})
 }
 
 // storeSpec writes a new version of a spec, which belongs to the given version of the tree, and updates the launch queue.

@@ -39,7 +39,13 @@ const (
 // IsProtected reports whether a spec has a release that the server withdraws if it fails.
 func IsProtected(cluster *state.View, id core.PathID) bool {
 	r := cluster.Release(id)
-	return r != nil && r.Policy.IsEnabled() && cluster.Stable(id).Stable != 0
+	return r != nil && r.Policy.IsEnabled() && HasWayBack(cluster, id)
+}
+
+// HasWayBack reports whether undoing the release of a spec returns to something that has worked.
+func HasWayBack(cluster *state.View, id core.PathID) bool {
+	r := cluster.Release(id)
+	return cluster.Stable(id).Stable != 0 || (r != nil && r.IsReplacement)
 }
 
 // FindObstacle returns the reason why more time is unlikely to make all instances of a spec available, given its current

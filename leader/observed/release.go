@@ -19,6 +19,16 @@ func Fallback(cluster *state.View, id core.PathID) (spec core.RunSpec) {
 	return spec
 }
 
+// ComparedVersion returns the definition whose responses are compared with those of a spec's candidate: the predecessor of a
+// renamed spec, or else the result of Fallback. It returns nil if there is none.
+func ComparedVersion(cluster *state.View, id core.PathID) core.RunSpec {
+	if r := cluster.Release(id); r != nil && r.Predecessor != "" {
+		predecessor, _ := cluster.Spec(r.Predecessor)
+		return predecessor
+	}
+	return Fallback(cluster, id)
+}
+
 // UnfinishedDependency returns an app that the release of a spec still waits for, or "" if there is none. It ignores the apps
 // in the spec's own deployment d, because the order of its steps already respects those dependencies.
 func UnfinishedDependency(cluster *state.View, d *core.Deployment, id core.PathID) core.PathID {

@@ -41,8 +41,9 @@ type configRow struct {
 	By           core.Author      `json:"by,omitzero"`
 	Owner        core.Owner       `json:"owner,omitzero"`
 
-	Number       int `json:"versionNumber,omitempty"`
-	RestoredFrom int `json:"restoredFrom,omitempty"`
+	Number       int            `json:"versionNumber,omitempty"`
+	RestoredFrom int            `json:"restoredFrom,omitempty"`
+	RecreatedAt  core.Timestamp `json:"recreatedAt,omitzero"`
 
 	Engine string `json:"storedEngine,omitempty"`
 
@@ -59,6 +60,7 @@ func configOf(s core.RunSpec) configRow {
 		Owner:             v.Owner,
 		Number:            v.Number,
 		RestoredFrom:      v.RestoredFrom,
+		RecreatedAt:       v.RecreatedAt,
 		Engine:            v.Engine,
 		ReleasedInstances: v.ReleasedInstances,
 		ManuallyScaledAt:  v.ManuallyScaledAt,
@@ -73,6 +75,7 @@ func (c configRow) mergeInto(v core.VersionInfo) core.VersionInfo {
 	v.Owner = c.Owner
 	v.Number = c.Number
 	v.RestoredFrom = c.RestoredFrom
+	v.RecreatedAt = c.RecreatedAt
 	v.Engine = c.Engine
 	v.ReleasedInstances = c.ReleasedInstances
 	v.ManuallyScaledAt = c.ManuallyScaledAt

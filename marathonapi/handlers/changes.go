@@ -30,7 +30,7 @@ func (s *Server) applyChange(r *request) error {
 	if err != nil {
 		return err
 	}
-	c := &changeBuilder{s: s, r: r}
+	c := &changeBuilder{s: s, r: r, receivedAt: core.NewTimestamp(s.now())}
 	if err := decodeBody(body, &c.Change); err != nil {
 		return err
 	}
@@ -104,7 +104,8 @@ type changeBuilder struct {
 	s *Server
 	r *request
 
-	members memberChanges // set for the verbs delete and rollback
+	receivedAt core.Timestamp
+	members    memberChanges // set for the verbs delete and rollback
 }
 
 // validate checks that the fields of the request suit its verb.
@@ -295,6 +296,15 @@ func (c *changeBuilder) remove(tree core.Tree) (core.Change, error) {
 		return ch, err
 	}
 
+	if c.Value != "" {
+		release, err := core.ParseTimestamp(c.Value)
+		if err != nil {
+			return ch, core.NewValidationError("/value", "must be empty or the timestamp of a release")
+		}
+		// A release in the future would hide all later ones from a rollback.
+		ch.PartOf = min(release, max(c.receivedAt, c.r.snap.TreeVersion()+1))
+	}
+
 	for _, id := range ids {
 		if id == core.Root {
 			return c.r.definitions.RemoveGroup(id, tree)
@@ -339,6 +349,7 @@ func (c *changeBuilder) rollback(tree core.Tree) (core.Change, error) {
 	ch := c.r.definitions.SpecChange(tree, specs...)
 	ch.Kind = core.ChangeRollback
 	ch.Remove = c.members.removedSpecs
+	c.restoreGroups(tree, &ch)
 
 	changed := slices.Clone(ch.Remove)
 	for _, spec := range specs {

@@ -27,6 +27,7 @@ type memberChanges struct {
 	restoredSpecs []core.RunSpec
 	removedSpecs  []core.PathID
 	keptSpecs     []core.PathID // new apps and pods that a rollback must not delete
+	undoneGroups  []core.GroupChange
 
 	discardedJobs []core.JobKey // jobs that lose their pending definition
 	restoredJobs  []core.JobKey
@@ -60,6 +61,16 @@ func (m *memberChanges) describe(v *state.View) (sentences []string) {
 	add("Pauses %s, which the release has created and which you may not delete.", m.pausedJobs)
 	add("Deletes %s, including all active and past runs.", m.deletedJobs)
 	add("Does not roll back %s, which the same release has changed. The rollback of a group includes its jobs.", m.keptJobs)
+
+	var emptied []core.PathID
+	for _, s := range m.restoredSpecs {
+		if _, exists := v.Spec(s.SpecID()); !exists && s.IsResident() {
+			emptied = append(emptied, s.SpecID())
+		}
+	}
+	if len(emptied) > 0 {
+		sentences = append(sentences, "Cannot restore the data in the deleted volumes of "+listIDs(emptied)+".")
+	}
 
 	if len(m.keptSpecs) > 0 {
 		sentences = append(sentences, "Keeps "+listIDs(m.keptSpecs)+", which the release has created. A rollback deletes no "+

@@ -12,6 +12,7 @@ import (
 
 // The rollback of a group undoes a release, which consists of everything that one request has changed. The version of the tree
 // identifies the release: apps and pods store it as the time of their configuration, and jobs in their core.JobRelease.
+// Deployments store it for the apps and pods that they delete.
 
 // specRelease describes the last release that has changed the configuration of an app or pod.
 type specRelease struct {
@@ -21,11 +22,19 @@ type specRelease struct {
 	isCreation   bool
 	isUndone     bool // the current configuration is the result of a rollback
 	isUnfinished bool
+	wasPromoted  bool
+}
+
+// ownVersions returns the stored versions of a spec, without those of a deleted spec that had the same ID.
+func ownVersions(v *state.View, current core.RunSpec) []core.RunSpec {
+	return slices.DeleteFunc(slices.Clone(v.SpecVersions(current.SpecID())), func(s core.RunSpec) bool {
+		return s.SpecVersionInfo().RecreatedAt != current.SpecVersionInfo().RecreatedAt
+	})
 }
 
 func lastReleaseOf(v *state.View, current core.RunSpec) specRelease {
 	id := current.SpecID()
-	versions := v.SpecVersions(id)
+	versions := ownVersions(v, current)
 
 	// Scaling and restarts do not start a new configuration.
 	startOfConfig := func(n int) int {
@@ -39,7 +48,7 @@ func lastReleaseOf(v *state.View, current core.RunSpec) specRelease {
 
 	r := specRelease{current: current, version: info.LastConfigChangeAt, isUndone: info.RestoredFrom != 0}
 	if first == 0 {
-		r.isCreation = info.Number == 1
+		r.isCreation = info.Number == 1 || info.RecreatedAt == r.version
 	} else {
 		r.before = versions[first-1]
 	}
@@ -47,7 +56,12 @@ func lastReleaseOf(v *state.View, current core.RunSpec) specRelease {
 	if r.isUndone && first > 0 {
 		r.version = versions[startOfConfig(first-1)].SpecVersionInfo().LastConfigChangeAt
 	}
+	r.wasPromoted = slices.ContainsFunc(v.EndedCanaries(id), func(c *core.EndedCanary) bool {
+		return c.ConfigVersion == r.version && c.PromotedAt != 0
+	})
+
 	if d, isHeld := v.HolderOf(id); isHeld && !r.isUndone {
+		r.isUndone = d.Kind.GoesBack() && v.AwaitsRemoval(id)
 		r.isUnfinished = v.Release(id) != nil || d.Version == r.version
 	}
 	return r
@@ -127,7 +141,12 @@ func (c *changeBuilder) planGroupRollback(group core.PathID) error {
 		}
 	}
 
-	versions, err := c.selectReleases(group, specs, jobs)
+	history := readDeletionHistory(view)
+	deletions := slices.DeleteFunc(slices.Clone(history.deletions), func(d deletion) bool {
+		return d.PartOf == 0 || !d.ID.IsBelow(group) || !c.r.actor.Allowed(auth.Update, d.ID)
+	})
+
+	versions, err := c.selectReleases(group, specs, jobs, deletions)
 	if err != nil {
 		return err
 	}
@@ -140,7 +159,18 @@ func (c *changeBuilder) planGroupRollback(group core.PathID) error {
 	for _, r := range jobs {
 		c.planJobRollback(r, versions)
 	}
-	return nil
+	if err := c.planRestorations(deletions, versions); err != nil {
+		return err
+	}
+
+	for _, version := range slices.Compact(slices.Sorted(slices.Values(versions))) {
+		for _, g := range history.groups[version] {
+			if g.ID.IsWithin(group) && c.r.actor.Allowed(auth.Update, g.ID) {
+				c.members.undoneGroups = append(c.members.undoneGroups, g)
+			}
+		}
+	}
+	return c.checkRemovalsAreSafe(history)
 }
 
 // selectsJob reports whether an ID selects a job. As in state.View.JobName, a group of the tree takes precedence over a job with
@@ -156,7 +186,8 @@ func selectsJob(v *state.View, id core.PathID, key core.JobKey) bool {
 
 // selectReleases returns the versions of the releases to undo: the one in the request, or else all unfinished releases, or else
 // the latest release. A release that has been undone still counts as the latest one, so a repeated request changes nothing.
-func (c *changeBuilder) selectReleases(group core.PathID, specs []specRelease, jobs []*core.JobRelease) ([]core.Timestamp, error) {
+func (c *changeBuilder) selectReleases(group core.PathID, specs []specRelease, jobs []*core.JobRelease,
+	deletions []deletion) ([]core.Timestamp, error) {
 	if c.Value != "" {
 		version, err := core.ParseTimestamp(c.Value)
 		if err != nil || version == 0 {
@@ -184,9 +215,21 @@ func (c *changeBuilder) selectReleases(group core.PathID, specs []specRelease, j
 		}
 	}
 
+	lastChange := latest
+	for _, d := range deletions {
+		latest = max(latest, d.PartOf)
+		hasWayBack[d.PartOf] = true
+	}
+
+	// A release with canaries is pruned by repeating its command after the promotion.
+	wasPromoted := slices.ContainsFunc(specs, func(r specRelease) bool { return r.version == lastChange && r.wasPromoted })
+	isPruning := slices.ContainsFunc(deletions, func(d deletion) bool { return d.PartOf == latest && d.isPruning })
+
 	switch {
 	case len(unfinished) > 0:
 		return unfinished, nil
+	case wasPromoted && isPruning:
+		return []core.Timestamp{lastChange, latest}, nil
 	case latest == 0:
 		return nil, notFound(string(group) + " has no release to roll back.")
 	case !hasWayBack[latest]:
@@ -234,7 +277,7 @@ func (c *changeBuilder) planSpecRollback(r specRelease, versions []core.Timestam
 // countBeforeReleases returns the earlier instance count of a spec whose current count was set by one of the given releases.
 // An unfinished release stores that count itself.
 func countBeforeReleases(v *state.View, current core.RunSpec, releases []core.Timestamp) (count int, wasScaled bool) {
-	versions := v.SpecVersions(current.SpecID())
+	versions := ownVersions(v, current)
 	n := len(versions) - 1
 	for n > 0 && versions[n-1].InstanceCount() == current.InstanceCount() {
 		n--

@@ -25,6 +25,10 @@ func Serving(snap *state.Snapshot, spec core.RunSpec) *types.Serving {
 		out.CanaryWeight = release.Canary.Weight
 	}
 
+	if release := snap.Release(spec.SpecID()); release != nil {
+		out.Predecessor = release.Predecessor
+	}
+
 	for i, verdict := range observed.Verdicts(&snap.View, spec.SpecID()) {
 		out.Instances = append(out.Instances, types.ServingInstance{
 			ID:           i.ID,

@@ -237,6 +237,7 @@ func (b *Builder) addService(e *entry, s *service, members []*entry, drained map
 		s.backend.Targets = buildTargets(s, members, drained)
 	}
 	s.isNew = len(s.servers) == 0 && !slices.ContainsFunc(members, func(member *entry) bool { return !member.state.IsNew })
+	s.predecessor = e.state.Predecessor
 	s.isStarting = s.isNew && !slices.ContainsFunc(s.backend.Targets, func(t Target) bool { return t.State == Up })
 	if len(members) == 1 && len(s.servers) == 0 {
 		s.backend.Canary = e.state.Canary

@@ -385,3 +385,19 @@ func TestNewAppTakesNoRouteEarly(t *testing.T) {
 		})
 	}
 }
+
+func TestRenamedAppSharesRouteOfItsPredecessor(t *testing.T) {
+	b := newBuilder(Options{}, newApp("/web", 10001, "0_VHOST=shop.example"))
+	for _, predecessor := range []core.PathID{"", "/web", "/other"} {
+		front := newApp("/front", 10002, "0_VHOST=shop.example")
+		front.IsNew = true
+		front.Predecessor = predecessor
+		front.Tasks[0].Host = "10.9.9.9"
+		b.SetApp(front)
+
+		isShared := slices.ContainsFunc(b.Build().Routes[0].Backend.Targets, func(t Target) bool { return t.App == "/front" })
+		if want := predecessor == "/web"; isShared != want {
+			t.Errorf("predecessor %q: /front gets requests = %v, want %v", predecessor, isShared, want)
+		}
+	}
+}

@@ -40,7 +40,8 @@ func (p *patch) record(before entry, after *entry) {
 // hasSamePrecedence reports whether a merge treats two copies of one parsed service alike. It compares the fields that
 // Builder.addService derives from the state of the app.
 func hasSamePrecedence(a, b *service) bool {
-	return a.isSuspended == b.isSuspended && a.isNew == b.isNew && a.isStarting == b.isStarting
+	isEquallyNew := a.isNew == b.isNew && a.isStarting == b.isStarting
+	return isEquallyNew && a.isSuspended == b.isSuspended && a.predecessor == b.predecessor
 }
 
 // recombine rebuilds each shared backend in which one of the parts has been replaced.

@@ -55,9 +55,10 @@ type service struct {
 	vip           VIP
 	vipLabelAddr  netip.Addr // the address in the VIP's label, which vip lacks without --vip_network
 	isSuspended   bool
-	isNew         bool   // no version of the app has worked yet
-	isStarting    bool   // the app is new and has no targets
-	restrictedBy  string // the name of a label that restricts access to the service, or that may do so
+	isNew         bool        // no version of the app has worked yet
+	isStarting    bool        // the app is new and has no targets
+	predecessor   core.PathID // see types.Serving
+	restrictedBy  string      // the name of a label that restricts access to the service, or that may do so
 }
 
 // rule is a route that an app requests.

@@ -82,6 +82,7 @@ type merger struct {
 	allHosts     []candidate
 	passwords    []Password // of AUTH labels
 	ports        map[uint16][]ServicePort
+	successors   map[*service][]*Backend // see addSuccessor
 }
 
 func (b *Builder) merge() *Table {
@@ -91,6 +92,7 @@ func (b *Builder) merge() *Table {
 		names:        make(map[string]bool, size),
 		nextShared:   make(map[string]sharedBackend),
 		routes:       make(map[string][]candidate, size),
+		successors:   make(map[*service][]*Backend),
 		passthroughs: make(map[string][]candidate),
 		ports:        make(map[uint16][]ServicePort, size),
 		table:        &Table{Cluster: b.cluster, Apps: make([]*App, 0, size), ByAppID: make(map[string]*Backend, size)},
@@ -101,6 +103,7 @@ func (b *Builder) merge() *Table {
 		m.table.Apps = append(m.table.Apps, e.app)
 		m.table.Problems = append(m.table.Problems, e.problems...)
 		for _, s := range e.services {
+			m.addSuccessor(s)
 			if s.sharingKey != "" {
 				sharers[s.sharingKey] = append(sharers[s.sharingKey], s)
 			}
@@ -120,6 +123,25 @@ func (b *Builder) merge() *Table {
 	b.shared = m.nextShared
 	m.finish()
 	return m.table
+}
+
+// addSuccessor lets the tasks of a renamed app join the backends of its predecessor that have one of its routes. Without
+// requests, its release could not be judged. The predecessor's settings apply, like those of a stable version.
+func (m *merger) addSuccessor(s *service) {
+	predecessor := m.entries[s.predecessor]
+	if predecessor == nil {
+		return
+	}
+
+	isRequested := func(old rule) bool {
+		return slices.ContainsFunc(s.rules, func(r rule) bool { return r.Match == old.Match })
+	}
+	for _, old := range predecessor.services {
+		isSameProtocol := old.backend.Scheme == s.backend.Scheme && old.isPassthrough == s.isPassthrough
+		if isSameProtocol && slices.ContainsFunc(old.rules, isRequested) {
+			m.successors[old] = append(m.successors[old], s.backend)
+		}
+	}
 }
 
 // add adds a list of services to the table. The services share one backend.
@@ -179,13 +201,14 @@ func (m *merger) combineBackends(services []*service) *Backend {
 	}
 	m.names[name] = true
 
-	if len(services) == 1 && name == first.Name {
+	if len(services) == 1 && name == first.Name && len(m.successors[services[0]]) == 0 {
 		return first
 	}
 
 	var parts []*Backend
 	for _, s := range services {
 		parts = append(parts, s.backend)
+		parts = append(parts, m.successors[s]...)
 	}
 
 	shared := m.shared[name]
@@ -368,7 +391,8 @@ func (m *merger) isReachable(c candidate, earlier []candidate) bool {
 			continue
 		}
 
-		if other.backend != c.backend && !c.isCopy {
+		isSuccessor := slices.Contains(m.successors[other.service], c.service.backend)
+		if other.backend != c.backend && !c.isCopy && !isSuccessor {
 			m.report(c.service.backend.App, c.label, "The route %s is unreachable, because the route %s of %s takes "+
 				"precedence. Change the host or path, or give this route a higher weight.", c.Match, other.Match,
 				other.service.backend.App)

@@ -32,9 +32,10 @@ type AppState struct {
 	ClusterIPs     []netip.Addr
 	// HasVerdicts is set if the server decides which tasks may serve. Marathon does not.
 	HasVerdicts bool `json:",omitempty"`
-	// IsNew and MayBeNewUntil are the fields of types.Serving.
+	// IsNew, MayBeNewUntil and Predecessor are the fields of types.Serving.
 	IsNew         bool           `json:",omitempty"`
 	MayBeNewUntil core.Timestamp `json:",omitzero"`
+	Predecessor   core.PathID    `json:",omitempty"`
 	// HasPendingRoutes is set if the app has a newer definition that does not govern its routes yet.
 	HasPendingRoutes bool `json:",omitempty"`
 }

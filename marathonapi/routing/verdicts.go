@@ -19,6 +19,7 @@ func (s *AppState) applyVerdicts(serving *types.Serving) {
 	s.HasVerdicts = true
 	s.IsNew = serving.IsNew
 	s.MayBeNewUntil = serving.MayBeNewUntil
+	s.Predecessor = serving.Predecessor
 	s.Canary = nil
 	if serving.CanaryWeight != nil {
 		s.Canary = &Canary{Percent: *serving.CanaryWeight}

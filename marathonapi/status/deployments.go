@@ -305,8 +305,19 @@ func describeStoredEngine(spec core.RunSpec) string {
 
 // describeDeployment returns the text of a deployment's history entry.
 func (r *Reader) describeDeployment(d *deployment) string {
+	isRollback := d.ended != nil && d.ended.IsRollback
+	if d.running != nil {
+		isRollback = d.running.Kind.RejectsCurrent()
+	}
+
 	var text string
 	switch c := d.changes[0]; {
+	case isRollback && d.Apps > 1:
+		text = fmt.Sprintf("rolled back %s in %s", format.Count(d.Apps, "app"), d.Title)
+	case isRollback && c.From == 0:
+		text = "restored " + string(c.ID)
+	case isRollback && c.To != 0:
+		text = fmt.Sprintf("rolled back %s: %s", c.ID, r.describeChange(c))
 	case d.Apps > 1:
 		text = fmt.Sprintf("deployed %s in %s", format.Count(d.Apps, "app"), d.Title)
 	case c.From == 0:

@@ -52,7 +52,7 @@ func (r *Reader) History(id core.PathID) (*types.History, error) {
 	}
 
 	for d := range r.View.EndedDeploymentsOf(id) {
-		if c, _ := d.ChangeOf(id); c.To == 0 {
+		if c, _ := d.ChangeOf(id); c.HasRemoved() {
 			events = append(events, types.HistoryEvent{ChangeInfo: changedBy(d.StartedAt, d.By), Text: "deleted it"})
 		}
 		if d.Result == core.ResultRolledBack || d.Result == core.ResultStopped || d.Reason != "" {

@@ -47,6 +47,7 @@ func (e Effect) digestInput(from core.RunSpec) string {
 
 // planTotals sums up the effects of a change.
 type planTotals struct {
+	restored                                []string // deleted specs that a rollback brings back
 	created, deleted, rescaled, unsupported []string
 	// specs that change their engine; interrupted lists those that must stop first
 	moved, interrupted               []string
@@ -151,6 +152,8 @@ func (r *Reader) describeEarlierCandidate(from core.RunSpec, e Effect) string {
 
 func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 	switch {
+	case from == nil && e.To != nil && e.To.SpecVersionInfo().RestoredFrom != 0:
+		t.restored = append(t.restored, string(e.ID))
 	case from == nil && e.To != nil:
 		t.created = append(t.created, string(e.ID))
 	case from != nil && e.To == nil:
@@ -253,6 +256,7 @@ func (t *planTotals) sentences() (all []string) {
 	add(len(t.moved), "Moves %s.", format.List(t.moved, maxListed))
 	add(len(t.interrupted), "Interrupts %s, which must never run twice.", format.List(t.interrupted, maxListed))
 	add(len(t.created), "Creates %s.", format.List(t.created, maxListed))
+	add(len(t.restored), "Restores %s.", format.List(t.restored, maxListed))
 	add(len(t.deleted), "Deletes %s.", format.List(t.deleted, maxListed))
 
 	replaces := "Replaces"

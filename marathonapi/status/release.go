@@ -26,16 +26,22 @@ func (r *Reader) addRelease(d *types.StatusDetail, spec core.RunSpec) {
 		d.Obstacle = observed.FindObstacle(r.View, &r.Offers, spec, r.Now)
 	}
 
+	if r.View.AwaitsRemoval(id) {
+		d.AwaitsDeletion = true
+		d.Notes = append(d.Notes, string(id)+" will be deleted when the other steps of its deployment have succeeded.")
+	}
+
 	if release := r.View.Release(id); release != nil {
 		d.Release = &types.ReleaseStatus{
-			State:       release.State,
-			Candidate:   *versionRefOf(spec, true),
-			Deployment:  d.Deployment,
-			Failures:    release.Failures,
-			MaxFailures: release.Policy.Failures,
-			Policy:      release.Policy,
-			Responses:   r.releaseResponses(spec),
-			WaitsFor:    slices.DeleteFunc(slices.Clone(release.WaitsFor), func(id core.PathID) bool { return !r.CanView(id) }),
+			State:         release.State,
+			Candidate:     *versionRefOf(spec, true),
+			Deployment:    d.Deployment,
+			Failures:      release.Failures,
+			MaxFailures:   release.Policy.Failures,
+			Policy:        release.Policy,
+			IsReplacement: release.IsReplacement,
+			Responses:     r.releaseResponses(spec),
+			WaitsFor:      slices.DeleteFunc(slices.Clone(release.WaitsFor), func(id core.PathID) bool { return !r.CanView(id) }),
 		}
 	} else if failed, hasFailed := r.View.FailedDeploymentOf(id); hasFailed {
 		change, _ := failed.ChangeOf(id)

@@ -10,14 +10,14 @@ import (
 // releaseResponses returns the responses of both versions during the release of a spec, or nil if there were none.
 func (r *Reader) releaseResponses(spec core.RunSpec) *types.ReleaseResponses {
 	counts := r.View.ReleaseResponses(spec.SpecID())
-	stable := observed.Fallback(r.View, spec.SpecID())
+	stable := observed.ComparedVersion(r.View, spec.SpecID())
 	if stable == nil || counts.IsZero() {
 		return nil
 	}
 
 	return &types.ReleaseResponses{
 		Candidate:         types.VersionResponses{Version: format.Version(spec), Requests: counts.Candidate},
-		Stable:            types.VersionResponses{Version: format.Version(stable), Requests: counts.Stable},
+		Stable:            types.VersionResponses{Version: format.ComparedVersion(stable, spec), Requests: counts.Stable},
 		HasComparison:     counts.HasComparison,
 		IsCandidateWorse:  counts.IsCandidateWorse,
 		IsCandidateBroken: counts.IsCandidateBroken(r.Now),

@@ -16,6 +16,8 @@ type Serving struct {
 	IsNew bool `json:"new,omitempty"`
 	// MayBeNewUntil is the time before which a failure of the first version sets IsNew again.
 	MayBeNewUntil core.Timestamp `json:"mayBeNewUntil,omitzero"`
+	// Predecessor is set during a release that renames an app or pod. The two share the requests for their common routes.
+	Predecessor core.PathID `json:"predecessor,omitempty"`
 	// Instances lists the launched instances, sorted by ID.
 	Instances []ServingInstance `json:"instances,omitempty"`
 }

@@ -128,6 +128,8 @@ type StatusDetail struct {
 	Stable   *VersionRef    `json:"stable,omitempty"`
 	Previous *VersionRef    `json:"previous,omitempty"`
 	Release  *ReleaseStatus `json:"release,omitempty"`
+	// AwaitsDeletion is set if the running deployment deletes the app or pod once its other steps have succeeded.
+	AwaitsDeletion bool `json:"awaitsDeletion,omitempty"`
 	// Obstacle says why more time is unlikely to make all instances available, as in "it stopped making progress". It is empty
 	// during a release with a rollback policy, which the server withdraws instead.
 	Obstacle string `json:"obstacle,omitempty"`
@@ -174,6 +176,9 @@ type VersionRef struct {
 
 // ReleaseStatus describes the release of an app or pod.
 type ReleaseStatus struct {
+	// IsReplacement is set for a new app or pod whose failure brings back the apps that its request deletes.
+	IsReplacement bool `json:"replacement,omitempty"`
+
 	State       core.ReleaseState `json:"state"`
 	Candidate   VersionRef        `json:"candidate,omitzero"` // zero if a failed candidate is no longer stored
 	Deployment  string            `json:"deployment"`
@@ -427,6 +432,7 @@ type Change struct {
 	//   - For rollback, it is a version's number (such as v3), name or timestamp. If it is empty, the last version that
 	//     is known to have worked is restored. For a group or job, it is the timestamp of the release to undo, or empty
 	//     for the latest release.
+	//   - For delete, it is empty, or the timestamp of the release that has made the apps obsolete. Its rollback restores them.
 	//   - For move, it is the name of an engine.
 	//   - For set, it is an assignment such as "mem=1024".
 	Value string `json:"value,omitempty"`

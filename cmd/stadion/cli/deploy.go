@@ -57,7 +57,7 @@ func (c *invocation) deploy(o *deployOptions, args []string) error {
 	if o.dryRun {
 		return nil
 	}
-	return c.prune(o, obsolete)
+	return c.prune(o, obsolete, r.version)
 }
 
 // prepareDeploy reads and checks the files, and connects to the server. It previews the jobs, so that a job that the server

@@ -145,7 +145,7 @@ func (c *invocation) confirmPruning(o *deployOptions, p pruning) error {
 }
 
 // prune carries out a confirmed plan. It deletes nothing before a promotion, because the old version may need the obsolete apps.
-func (c *invocation) prune(o *deployOptions, p pruning) error {
+func (c *invocation) prune(o *deployOptions, p pruning, release core.Timestamp) error {
 	if len(p.names()) == 0 {
 		return nil
 	}
@@ -183,7 +183,7 @@ func (c *invocation) prune(o *deployOptions, p pruning) error {
 
 	// The deployment of an obsolete app may never finish, and its result no longer matters.
 	deletion := changeOptions{confirmation: confirmation{yes: true}, waitOptions: o.waitOptions, force: o.force, replacesDeployments: true}
-	err = c.delete(&deleteOptions{deletion}, p.names())
+	err = c.delete(&deleteOptions{changeOptions: deletion, release: release.String()}, p.names())
 	if err != nil {
 		return exitErrorf(exitFailed, "The release succeeded, but pruning failed: %w", toError(err).Err).
 			withHint("Try again: %s", c.commandLine())

@@ -39,7 +39,10 @@ func (c *invocation) restart(o *releaseOptions, args []string) error {
 	return c.applyVerb(&o.changeOptions, "Restart", "restart", "", args)
 }
 
-type deleteOptions struct{ changeOptions }
+type deleteOptions struct {
+	changeOptions
+	release string // the timestamp of the release that prunes the apps; empty for "stadion delete"
+}
 
 func (o *deleteOptions) addFlags(f *pflag.FlagSet) {
 	o.changeOptions.addFlags(f)
@@ -76,7 +79,7 @@ func (c *invocation) delete(o *deleteOptions, args []string) error {
 	}
 
 	if len(apps) > 0 {
-		if err := c.applyVerb(&o.changeOptions, "Delete", "delete", "", apps); err != nil {
+		if err := c.applyVerb(&o.changeOptions, "Delete", "delete", o.release, apps); err != nil {
 			return err
 		}
 	}
@@ -160,8 +163,7 @@ func (c *invocation) rollBackGroup(o *changeOptions, group core.PathID, version 
 }
 
 // isCancelingEnough reports whether canceling the running deployments of a group should replace the rollback of its release.
-// That is the case if they release nothing, as with scaling, or if one of them is the whole release. Canceling then also
-// restores the apps that a group file has deleted.
+// That is the case if they release nothing, as with scaling, or if one of them is the whole release.
 func (c *invocation) isCancelingEnough(rollback change, running []types.DeploymentStatus) bool {
 	p, err := c.fetchPreview(rollback)
 	if err != nil {
@@ -175,6 +177,10 @@ func (c *invocation) isCancelingEnough(rollback change, running []types.Deployme
 	}
 
 	for _, s := range p.Changes {
+		// A cancellation would stop the new name of an app before the old one is back.
+		if s.Change == "create" {
+			return false
+		}
 		if d, err := c.backend.getDetail(s.ID, ""); err != nil || d.Deployment != running[0].ID {
 			return false
 		}

@@ -37,6 +37,7 @@ type changeWatcher struct {
 	kills      []core.TaskID // the tasks that must have terminated
 
 	planWarnings []types.Warning
+	deletes      []string // the apps and pods that the change deletes
 
 	stopsAtCanaries bool            // the wait ends when canaries are ready to promote
 	canaryDiagnosis *core.Diagnosis // set while the deployment waits for a promotion
@@ -66,7 +67,7 @@ func isProtected(d *types.StatusDetail) bool {
 	if d == nil || d.Release == nil {
 		return false
 	}
-	return d.Release.Policy.IsEnabled() && d.Stable != nil
+	return d.Release.Policy.IsEnabled() && (d.Stable != nil || d.Release.IsReplacement)
 }
 
 // isStartingBesideCanaries reports whether instances are starting while canaries wait for their promotion. The number of serving
@@ -96,6 +97,9 @@ func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *change
 	for _, s := range p.Changes {
 		w.specs[s.ID] = &watchedSpec{}
 		startsInstances = startsInstances || s.Start > 0 || s.Change == "create"
+		if s.Change == "remove" {
+			w.deletes = append(w.deletes, string(s.ID))
+		}
 	}
 
 	isRetry := w.unchanged && len(ch.documents) > 0 && slices.ContainsFunc(ch.ids, c.isUnproven)
@@ -348,7 +352,7 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 		return w.watchMembers(id)
 	}
 
-	if s.StatusDetail != nil && s.Version != d.Version {
+	if s.StatusDetail != nil && s.Version != d.Version && !s.AwaitsDeletion {
 		// The app has been changed again. Let the next poll of the deployment report that, because it gives a more
 		// precise error.
 		if w.running {
@@ -378,7 +382,7 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 		s.servingSince = time.Now()
 	}
 
-	if d.Desired == 0 {
+	if d.Desired == 0 || d.AwaitsDeletion {
 		return nil
 	}
 	return w.checkFailures(s)

@@ -1,5 +1,13 @@
 package cli
 
+import (
+	"slices"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/marathonapi/types"
+)
+
 // awaitRollback waits for the rollback of a failed change, if there is one. It returns cause with the outcome as its hint, so the
 // command fails in any case.
 func (w *changeWatcher) awaitRollback(cause *Error) error {
@@ -13,6 +21,15 @@ func (w *changeWatcher) awaitRollback(cause *Error) error {
 	w.log.printLine("Rolling back. %s", rollback.deploymentLabel())
 	if err := w.poll(0, rollback.resumeCommand(), rollback.checkProgress); err != nil {
 		return cause.withHint("The rollback has not finished: %v\nCheck the deployments: stadion deployment list", toError(err).Err)
+	}
+
+	restored := slices.DeleteFunc(slices.Clone(w.deletes), func(id string) bool {
+		d, err := w.backend.getDetail(core.PathID(id), "")
+		return err != nil || d.Kind == types.KindNone
+	})
+	if len(restored) > 0 {
+		return cause.withHint("The change was rolled back, including the deletion of %s. Details: stadion deployment show %s",
+			format.List(restored, maxNamedChanges), shortID(w.deployment))
 	}
 
 	if len(w.specs) > 1 {

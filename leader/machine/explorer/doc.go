@@ -17,6 +17,7 @@
 //	cluster_test.go     a master and its agents, which act only on the scheduler's calls
 //	agents_test.go      releases beside a broken agent
 //	growth_test.go      releases whose higher count fills the cluster
+//	rename_test.go      releases that also rename an app
 //	traffic_test.go     a gateway that reports the responses of the tasks
 //	routes_test.go      a gateway whose routes become stale
 //	run_test.go         the run of one sequence

@@ -60,6 +60,7 @@ func (a *app) keepCount() {
 
 // expectations holds the facts that the checks need beside those about single apps.
 type expectations struct {
+	isRenaming      bool           // playRename checks the apps
 	releases        []*release     // by release number
 	rollbacks       []core.RunSpec // the definitions that automatic rollbacks have installed
 	requestedKills  []*task
@@ -303,7 +304,9 @@ func (r *run) checkLaunch(t *task) {
 
 	a := r.findApp(t.app)
 	if a == nil {
-		r.fail("launch-after-deletion", "%s was deleted", t.app)
+		if _, exists := r.view().Spec(t.app); !exists || !r.isRenaming {
+			r.fail("launch-after-deletion", "%s was deleted", t.app)
+		}
 		return
 	}
 

@@ -1,0 +1,250 @@
+package deployments
+
+import (
+	"slices"
+	"strings"
+
+	"stadion/core"
+)
+
+// Marathon stops the specs that a request deletes before it starts anything. A protected release deletes them last, so that
+// they keep serving if it fails. Until then, they stay in the tree, and their stop actions lock them.
+
+// findReplacedSpecs returns the specs that a request with new definitions deletes, if they have ever worked.
+func (p *preparer) findReplacedSpecs(u *Update) (replaced []core.RunSpec) {
+	if p.change.Kind != core.ChangeEdit {
+		return nil
+	}
+
+	for _, id := range u.Removed {
+		if p.current.Stable(id).Stable != 0 {
+			old, _ := p.current.Spec(id)
+			replaced = append(replaced, old)
+		}
+	}
+	return replaced
+}
+
+// mayReplace reports whether s is new, or still in its first release, while the request deletes specs that have worked.
+func (p *preparer) mayReplace(s core.RunSpec) bool {
+	if len(p.replaced) == 0 || s.InstanceCount() == 0 {
+		return false
+	}
+
+	old, exists := p.current.Spec(s.SpecID())
+	return !exists || p.baselineOf(old).Fallback == 0
+}
+
+// isReplacement reports whether s gets a protected release although it has no earlier version.
+func (p *preparer) isReplacement(s core.RunSpec) bool {
+	if !p.mayReplace(s) {
+		return false
+	}
+
+	policy, _ := p.policyFor(s)
+	return policy.IsEnabled()
+}
+
+// newReplacement returns the release of a spec for which isReplacement is true.
+func (p *preparer) newReplacement(s core.RunSpec) *core.Release {
+	r := &core.Release{State: core.ReleaseWaiting, IsReplacement: true}
+	r.Policy, _ = p.policyFor(s)
+
+	if p.routeOwners == nil {
+		p.routeOwners = make(map[string]core.PathID)
+		for _, old := range p.replaced {
+			for _, route := range RouteKeys(old) {
+				p.routeOwners[route] = old.SpecID()
+			}
+		}
+	}
+	for _, route := range RouteKeys(s) {
+		if old, isShared := p.routeOwners[route]; isShared {
+			r.Predecessor = old
+			break
+		}
+	}
+	return r
+}
+
+// RouteKeys returns a sorted key for each route that the labels of a spec request. Two specs with a common key serve the same
+// requests. Routes from templates have no key.
+func RouteKeys(s core.RunSpec) (keys []string) {
+	labels := s.SpecLabels()
+	for name, value := range labels {
+		if strings.HasPrefix(name, "traefik.") && strings.HasSuffix(name, ".frontend.rule") {
+			keys = append(keys, value)
+		}
+
+		if port, isHost := strings.CutSuffix(name, "_VHOST"); isHost && strings.HasPrefix(port, "HAPROXY_") {
+			for host := range strings.FieldsSeq(strings.ReplaceAll(value, ",", " ")) {
+				keys = append(keys, strings.ToLower(host)+labels[port+"_PATH"])
+			}
+		}
+	}
+
+	slices.Sort(keys)
+	return keys
+}
+
+// planRemovals records the release to which each removal belongs, and defers the removals that can wait.
+func (p *preparer) planRemovals(u *Update) {
+	if len(u.Removed) == 0 {
+		return
+	}
+
+	partOf := p.change.PartOf
+	if p.change.Kind == core.ChangeEdit && p.hasDefinitions {
+		partOf = p.version
+	}
+
+	removesLast := p.removesLast(u)
+	createsSpecs := slices.ContainsFunc(u.Changes, isCreation)
+	isDeferred := make(map[core.PathID]bool)
+	for n, c := range u.Changes {
+		if c.To != 0 || p.returning[c.ID] { // A withdrawn spec was not deleted by the request.
+			continue
+		}
+
+		isDeferred[c.ID] = removesLast && !p.mustStopFirst(c.ID, createsSpecs)
+		u.Changes[n].IsDeferred = isDeferred[c.ID]
+		u.Changes[n].PartOf = partOf
+	}
+	if !removesLast {
+		return
+	}
+
+	// The specs of the request may refer to each other's new names, so they fail together. An upgrade without a rollback
+	// policy is exempt, because it may have migrated data.
+	for n, c := range u.Changes {
+		release := u.Releases[c.ID]
+		isProtected := release != nil && release.Policy.IsEnabled()
+		u.Changes[n].FailsWithOthers = isProtected || isCreation(c) || c.PartOf != 0
+	}
+
+	plan := &core.Deployment{Steps: u.Steps}
+	first := Restrict(plan, func(id core.PathID) bool { return !isDeferred[id] })
+	last := Restrict(plan, func(id core.PathID) bool { return isDeferred[id] })
+	u.Steps = slices.Concat(first.Steps, last.Steps)
+}
+
+func isCreation(c core.SpecChange) bool { return c.From == 0 }
+
+// removesLast reports whether an update is a protected release, or a rollback that brings back a deleted spec.
+func (p *preparer) removesLast(u *Update) bool {
+	if p.change.Kind == core.ChangeRollback {
+		return slices.ContainsFunc(u.Changes, isCreation)
+	}
+	if p.change.Kind != core.ChangeEdit || !p.hasDefinitions {
+		return false
+	}
+
+	// The requested policy may apply to none of the upgrades, but the deletion should still wait for them.
+	requestsProtection := p.change.RollbackPolicy != nil && p.change.RollbackPolicy.IsEnabled()
+	for id, action := range ActionsIn(u.Steps) {
+		if action == core.ActionRestart && (requestsProtection || u.Releases[id] != nil) {
+			return true
+		}
+	}
+	return false
+}
+
+// mustStopFirst reports whether a removed spec cannot remain during the deployment.
+func (p *preparer) mustStopFirst(id core.PathID, createsSpecs bool) bool {
+	// Its unproven candidate would remain without a release.
+	if p.current.Release(id) != nil {
+		return true
+	}
+
+	// An ID cannot name both a group and a spec.
+	if _, isGroup := p.target.Group(id); isGroup {
+		return true
+	}
+	for group := id.Parent(); group != core.Root; group = group.Parent() {
+		if _, isSpec := p.target.Spec(group); isSpec {
+			return true
+		}
+	}
+
+	// Any other spec of the request may take over a host port or an external volume.
+	old, _ := p.current.Spec(id)
+	app, isApp := old.(*core.App)
+	hasExternalVolumes := isApp && len(app.ExternalVolumes()) > 0
+	if hasExternalVolumes || hasFixedHostPort(old) {
+		return true
+	}
+
+	// A spec that must never run twice would do so under its new name. A resident spec has that strategy only because of its
+	// volumes, which no other spec shares, and which must survive a failed release.
+	return createsSpecs && !old.IsResident() && old.UpgradePolicy().MaximumOverCapacity == 0
+}
+
+// WithoutDeferred returns the part of an update that is stored at once. It omits the deferred removals and their groups.
+func (u *Update) WithoutDeferred() *Update {
+	stays := make(map[core.PathID]bool)
+	for _, c := range u.Changes {
+		for id := c.ID; c.IsDeferred && id != core.Root; id = id.Parent() {
+			stays[id] = true
+		}
+	}
+	if len(stays) == 0 {
+		return u
+	}
+
+	isStaying := func(id core.PathID) bool { return stays[id] }
+	now := *u
+	now.Removed = slices.DeleteFunc(slices.Clone(u.Removed), isStaying)
+	now.RemovedGroups = slices.DeleteFunc(slices.Clone(u.RemovedGroups), isStaying)
+	now.Changes = slices.DeleteFunc(slices.Clone(u.Changes), func(c core.SpecChange) bool { return c.IsDeferred })
+	now.GroupChanges = slices.DeleteFunc(slices.Clone(u.GroupChanges), func(c core.GroupChange) bool { return c.To == nil && stays[c.ID] })
+	return &now
+}
+
+// DueRemovals returns the update that carries out the deferred removals of a deployment's current step, or nil if the step
+// has none. A group stays if another request has added something to it in the meantime.
+func DueRemovals(d *core.Deployment, current Cluster, version core.Timestamp) *Update {
+	var due []core.PathID
+	for _, a := range d.CurrentActions() {
+		if c, _ := d.ChangeOf(a.Spec); c.IsDeferred {
+			due = append(due, a.Spec)
+		}
+	}
+	if len(due) == 0 {
+		return nil
+	}
+
+	p := &preparer{current: current, version: version, target: newOverlay(current, version)}
+	for _, id := range due {
+		p.target.specs[id] = nil
+	}
+
+	// In reverse order, each group comes before its parent.
+	removed := toSet(due)
+	for _, c := range slices.Backward(d.Groups) {
+		if _, exists := current.Group(c.ID); exists && c.To == nil && willBeEmpty(c.ID, current, removed) {
+			removed[c.ID] = true
+			p.target.groups[c.ID] = nil
+		}
+	}
+
+	p.target.sortIDs()
+	return p.buildUpdate()
+}
+
+// Undo returns the changes that can undo the failed release of a spec in d, the most complete one first. The last one only
+// withdraws that release, which is always possible.
+func Undo(d *core.Deployment, current Cluster, failed core.PathID) []core.Change {
+	withdrawal := core.Change{Kind: core.ChangeRevert, Force: true}
+	Withdraw(current, failed, &withdrawal)
+	if c, _ := d.ChangeOf(failed); !c.FailsWithOthers {
+		return []core.Change{withdrawal}
+	}
+
+	undone := *d
+	undone.Specs = slices.DeleteFunc(slices.Clone(d.Specs), func(c core.SpecChange) bool { return !c.FailsWithOthers })
+	whole, err := Revert(&undone, current)
+	if err != nil {
+		return []core.Change{withdrawal}
+	}
+	return []core.Change{whole, withdrawal}
+}

@@ -1,0 +1,137 @@
+package handlers
+
+import (
+	"slices"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/deployments"
+	"stadion/marathonapi/auth"
+)
+
+// deletion is the latest deletion of an app or pod. It may have been canceled or undone, so the spec may exist.
+type deletion struct {
+	core.SpecChange
+	requestedAt core.Timestamp
+	isPruning   bool // it was requested separately from its release
+}
+
+// deletionHistory holds the facts from running and finished deployments that the tree no longer shows.
+type deletionHistory struct {
+	deletions []deletion
+	// groups holds the changes and removals of groups by release. It has an entry for every release in the history.
+	groups map[core.Timestamp][]core.GroupChange
+}
+
+// readDeletionHistory omits the deletions that precede the removal of their group, because they belong to another project.
+func readDeletionHistory(v *state.View) deletionHistory {
+	h := deletionHistory{groups: map[core.Timestamp][]core.GroupChange{}}
+	isListed := map[core.PathID]bool{}
+	removedAt := map[core.PathID]core.Timestamp{}
+
+	add := func(version core.Timestamp, specs []core.SpecChange, groups []core.GroupChange) {
+		h.groups[version] = append(h.groups[version], groups...)
+		for _, g := range groups {
+			if g.To == nil {
+				removedAt[g.ID] = max(removedAt[g.ID], version)
+			}
+		}
+
+		for _, c := range specs {
+			if c.To == 0 && !isListed[c.ID] {
+				isListed[c.ID] = true
+				h.deletions = append(h.deletions, deletion{SpecChange: c, requestedAt: version, isPruning: c.PartOf != version})
+			}
+		}
+	}
+	for d := range v.Deployments() {
+		add(d.Version, d.Specs, d.Groups)
+	}
+	for d := range v.EndedDeployments() {
+		add(d.Version, d.Specs, d.Groups)
+	}
+
+	h.deletions = slices.DeleteFunc(h.deletions, func(d deletion) bool {
+		for group := d.ID.Parent(); group != core.Root; group = group.Parent() {
+			if removedAt[group] > d.requestedAt {
+				return true
+			}
+		}
+		return false
+	})
+	return h
+}
+
+// planRestorations restores the apps and pods that the given releases have deleted, unless their IDs are in use again.
+func (c *changeBuilder) planRestorations(deletions []deletion, versions []core.Timestamp) error {
+	for _, d := range deletions {
+		if _, exists := c.r.snap.Spec(d.ID); exists || !slices.Contains(versions, d.PartOf) {
+			continue
+		}
+
+		// If the spec was deleted during a release of its own, its last definition is unproven.
+		spec, isStored := c.r.snap.SpecAt(d.ID, d.From)
+		if d.Undo != nil {
+			if d.Undo.Fallback == 0 {
+				continue
+			}
+			spec, isStored = c.r.snap.SpecAt(d.ID, d.Undo.Fallback)
+		}
+		if !isStored {
+			return core.Errorf(core.Conflict, "The release has deleted %s, whose definition is no longer stored. "+
+				"Deploy the earlier files instead.", d.ID)
+		}
+		c.members.restoredSpecs = append(c.members.restoredSpecs, spec)
+	}
+	return nil
+}
+
+// checkRemovalsAreSafe returns an error if the rollback would delete an app without restoring the app that it has replaced.
+func (c *changeBuilder) checkRemovalsAreSafe(h deletionHistory) error {
+	view := &c.r.snap.View
+	isRestored := map[core.PathID]bool{}
+	for _, s := range c.members.restoredSpecs {
+		isRestored[s.SpecID()] = true
+	}
+
+	abandonedAt := map[string]core.Timestamp{} // by route
+	for _, d := range h.deletions {
+		_, exists := view.Spec(d.ID)
+		if last, isStored := view.SpecAt(d.ID, d.From); isStored && !exists && !isRestored[d.ID] {
+			for _, route := range deployments.RouteKeys(last) {
+				abandonedAt[route] = max(abandonedAt[route], d.requestedAt)
+			}
+		}
+	}
+
+	for _, id := range c.members.removedSpecs {
+		spec, _ := view.Spec(id)
+		createdAt := lastReleaseOf(view, spec).version
+		if _, isInHistory := h.groups[createdAt]; !isInHistory {
+			return core.Errorf(core.Conflict, "The release that created %s is no longer in the history, so the apps that it "+
+				"deleted are unknown. Deploy the earlier files, or roll back the apps one by one.", id)
+		}
+
+		for _, route := range deployments.RouteKeys(spec) {
+			if abandonedAt[route] >= createdAt {
+				return core.Errorf(core.Conflict, "The rollback would delete %s, which has taken over %s from a deleted app. "+
+					"Restore that app first: stadion rollback APP", id, route)
+			}
+		}
+	}
+	return nil
+}
+
+// restoreGroups adds the earlier dependencies and roles of groups to a rollback. A rollback that changes no spec is a repeated
+// one, and leaves the groups alone.
+func (c *changeBuilder) restoreGroups(tree core.Tree, ch *core.Change) {
+	if len(c.members.restoredSpecs)+len(c.members.removedSpecs) == 0 {
+		return
+	}
+
+	changes := slices.DeleteFunc(slices.Clone(c.members.undoneGroups), func(g core.GroupChange) bool {
+		needsCreation := g.To == nil && !c.r.actor.Allowed(auth.Create, g.ID)
+		return g.From == nil || needsCreation
+	})
+	deployments.RevertGroups(changes, tree, ch)
+}
