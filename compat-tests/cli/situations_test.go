@@ -35,7 +35,7 @@ func (f *follower) checkedApp(id string, status int) string {
 	return app(id, `,"healthChecks":[{"port":`+address.Port()+`,"intervalSeconds":2,"timeoutSeconds":1,"delaySeconds":0}]`)
 }
 
-// situations holds the situations of TestSuggestionsWork. They share one server unless they start their own.
+// situations holds the situations of TestSuggestionsWork_Slow. They share one server unless they start their own.
 var situations = map[string]func(*follower){
 	"unhealthy release": func(f *follower) {
 		good, bad := f.checkedApp("/sick", 200), f.checkedApp("/sick", 500)

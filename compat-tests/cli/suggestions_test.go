@@ -115,9 +115,9 @@ func (f *follower) deploy(flags string, definitions ...string) {
 	f.run("stadion deploy apps.json"+flags, 0)
 }
 
-// TestSuggestionsWork runs every kind of suggested command in a situation in which it is suggested. It fails if the
+// TestSuggestionsWork_Slow runs every kind of suggested command in a situation in which it is suggested. It fails if the
 // source contains a kind of suggestion that no situation covers.
-func TestSuggestionsWork(t *testing.T) {
+func TestSuggestionsWork_Slow(t *testing.T) {
 	t.Parallel()
 	harness.RequireProgram(t, "python3")
 	url := harness.Dev(t).URL
