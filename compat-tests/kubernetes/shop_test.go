@@ -221,9 +221,14 @@ func (s *shop) prepareCluster() string {
 	).Replace(kubectl(s.T, "config", "view", "--raw")))
 }
 
-// requestShop sends a request to the front end, and returns the body of a successful response.
+// requestShop sends a request to the shop's gateway.
 func requestShop(method, path string) (string, error) {
-	request, err := http.NewRequest(method, "http://"+shopFrontEnd+path, nil)
+	return requestFrontEnd(shopFrontEnd, method, path)
+}
+
+// requestFrontEnd sends a request for shop.example to an address, and returns the body of a successful response.
+func requestFrontEnd(address, method, path string) (string, error) {
+	request, err := http.NewRequest(method, "http://"+address+path, nil)
 	if err != nil {
 		return "", err
 	}
@@ -263,9 +268,8 @@ type customers struct {
 	rejectedOrders int
 }
 
-// startCustomers requests the front page and writes rows continuously. The front page calls the API by name and by VIP, and
-// the pod by VIP. It does not need the database.
-func startCustomers(t *testing.T) *customers {
+// startCustomers requests the front page and writes rows continuously. The front page does not need the database.
+func startCustomers(t *testing.T, request func(method, path string) (string, error)) *customers {
 	c, done := &customers{pages: make(map[string]int)}, make(chan struct{})
 	var group sync.WaitGroup
 	repeat := func(interval time.Duration, send func(n int)) {
@@ -281,7 +285,7 @@ func startCustomers(t *testing.T) *customers {
 		})
 	}
 	repeat(50*time.Millisecond, func(int) {
-		if body, err := requestShop("GET", "/"); err != nil {
+		if body, err := request("GET", "/"); err != nil {
 			c.failedPages = append(c.failedPages, time.Now().Format("15:04:05.000 ")+err.Error())
 		} else {
 			c.pages[body]++
@@ -289,7 +293,7 @@ func startCustomers(t *testing.T) *customers {
 	})
 	repeat(250*time.Millisecond, func(n int) {
 		row := fmt.Sprint("order", n)
-		if _, err := requestShop("POST", "/rows/"+row); err != nil {
+		if _, err := request("POST", "/rows/"+row); err != nil {
 			c.rejectedOrders++
 		} else {
 			c.orders = append(c.orders, row)
@@ -306,6 +310,17 @@ func startCustomers(t *testing.T) *customers {
 	})
 	t.Cleanup(c.stop)
 	return c
+}
+
+// expectOrdersIn checks that the rows of the database include all acknowledged orders.
+func (c *customers) expectOrdersIn(t *testing.T, rows string) {
+	t.Helper()
+	stored := strings.Fields(rows)
+	for _, order := range c.orders {
+		if !slices.Contains(stored, order) {
+			t.Errorf("the database lacks the acknowledged row %s", order)
+		}
+	}
 }
 
 // moveDatabase moves the database with its rows.
@@ -360,7 +375,7 @@ func migrateShop(t *testing.T, hasPolicies bool) {
 	s.writeDefinitions()
 	s.deploy()
 	s.awaitResponse("/", "web@mesos api@mesos api@mesos cache@mesos")
-	traffic := startCustomers(t)
+	traffic := startCustomers(t, requestShop)
 
 	s.expect("stadion assess --gateway --kubeconfig ~/.kube/config", true, "0 cannot move")
 	master := []string{"--master", "127.0.0.1:5050"}
@@ -407,10 +422,5 @@ func migrateShop(t *testing.T, hasPolicies bool) {
 		"--server", shopServers))
 
 	traffic.stop()
-	rows := strings.Fields(s.awaitResponse("/rows", "report@mesos"))
-	for _, order := range traffic.orders {
-		if !slices.Contains(rows, order) {
-			t.Errorf("the database lacks the acknowledged row %s", order)
-		}
-	}
+	traffic.expectOrdersIn(t, s.awaitResponse("/rows", "report@mesos"))
 }
