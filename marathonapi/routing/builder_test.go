@@ -401,3 +401,35 @@ func TestRenamedAppSharesRouteOfItsPredecessor(t *testing.T) {
 		}
 	}
 }
+
+func TestRenamedAppGetsOnlyRequestsThatItAccepts(t *testing.T) {
+	const (
+		host     = "0_VHOST=admin.example"
+		password = "0_AUTH=r:u:$1$salt$ez2vlPGdaLYkJam5pWs/Y1"
+		network  = "0_BACKEND_NETWORK_ALLOWED_ACL=10.0.0.0/8"
+	)
+
+	for name, c := range map[string]struct {
+		old, renamed []string
+		isShared     bool
+	}{
+		"fewer hosts":       {[]string{host + ",www.example"}, []string{host}, false},
+		"more hosts":        {[]string{host}, []string{host + ",www.example"}, true},
+		"new password":      {[]string{host}, []string{host, password}, false},
+		"new allow list":    {[]string{host}, []string{host, network}, false},
+		"same restrictions": {[]string{host, password, network}, []string{host, password, network}, true},
+	} {
+		renamed := newApp("/admin", 10002, c.renamed...)
+		renamed.IsNew = true
+		renamed.Predecessor = "/old"
+		renamed.Tasks[0].Host = "10.9.9.9"
+		table := newBuilder(Options{Domain: "apps.test"}, newApp("/old", 10001, c.old...), renamed).Build()
+
+		isShared := slices.ContainsFunc(table.Routes, func(r *Route) bool {
+			return r.App == "/old" && slices.ContainsFunc(r.Backend.Targets, func(t Target) bool { return t.App == "/admin" })
+		})
+		if isShared != c.isShared {
+			t.Errorf("%s: /admin gets the requests of /old = %t, want %t", name, isShared, c.isShared)
+		}
+	}
+}

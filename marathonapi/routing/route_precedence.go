@@ -103,10 +103,15 @@ func (b *Builder) merge() *Table {
 		m.table.Apps = append(m.table.Apps, e.app)
 		m.table.Problems = append(m.table.Problems, e.problems...)
 		for _, s := range e.services {
-			m.addSuccessor(s)
 			if s.sharingKey != "" {
 				sharers[s.sharingKey] = append(sharers[s.sharingKey], s)
 			}
+		}
+	}
+
+	for _, e := range b.sorted {
+		for _, s := range e.services {
+			m.addSuccessor(s, sharers)
 		}
 	}
 
@@ -125,23 +130,58 @@ func (b *Builder) merge() *Table {
 	return m.table
 }
 
-// addSuccessor lets the tasks of a renamed app join the backends of its predecessor that have one of its routes. Without
+// addSuccessor lets the tasks of a renamed app join the backends of its predecessor whose requests it accepts. Without
 // requests, its release could not be judged. The predecessor's settings apply, like those of a stable version.
-func (m *merger) addSuccessor(s *service) {
+func (m *merger) addSuccessor(s *service, sharers map[string][]*service) {
 	predecessor := m.entries[s.predecessor]
 	if predecessor == nil {
 		return
 	}
 
-	isRequested := func(old rule) bool {
-		return slices.ContainsFunc(s.rules, func(r rule) bool { return r.Match == old.Match })
-	}
+	// A backend receives the requests of all services that share it.
+	isRejected := func(old *service) bool { return !s.hasRoutesOf(old) || m.isMoreRestricted(s, old) }
 	for _, old := range predecessor.services {
-		isSameProtocol := old.backend.Scheme == s.backend.Scheme && old.isPassthrough == s.isPassthrough
-		if isSameProtocol && slices.ContainsFunc(old.rules, isRequested) {
+		if len(old.rules) > 0 && !isRejected(old) && !slices.ContainsFunc(sharers[old.sharingKey], isRejected) {
 			m.successors[old] = append(m.successors[old], s.backend)
 		}
 	}
+}
+
+// hasRoutesOf reports whether s requests every route of old, with the same protocol.
+func (s *service) hasRoutesOf(old *service) bool {
+	for _, route := range old.rules {
+		isSame := func(r rule) bool { return r.Match == route.Match && (r.scheme == "" || r.scheme == route.scheme) }
+		if !slices.ContainsFunc(s.rules, isSame) {
+			return false
+		}
+	}
+	return old.backend.Scheme == s.backend.Scheme && old.isPassthrough == s.isPassthrough
+}
+
+// isMoreRestricted reports whether s may deny a request that old allows.
+func (m *merger) isMoreRestricted(s, old *service) bool {
+	networks := s.backend.AllowedNetworks
+	if s.backend.DenyAll || (len(networks) > 0 && !slices.Equal(networks, old.backend.AllowedNetworks)) {
+		return true
+	}
+
+	passwords := m.passwordsOf(s.backend.App)
+	return len(passwords) > 0 && !slices.Equal(passwords, m.passwordsOf(old.backend.App))
+}
+
+// passwordsOf returns the passwords and denials of all services of an app, because each applies to all of its routes. Their App
+// is empty, so that those of two apps can be compared.
+func (m *merger) passwordsOf(app core.PathID) (passwords []Password) {
+	for _, s := range m.entries[app].services {
+		for _, password := range s.passwords {
+			password.App = ""
+			passwords = append(passwords, password)
+		}
+		for _, denial := range s.denials {
+			passwords = append(passwords, Password{Match: denial.Match, Invalid: true})
+		}
+	}
+	return passwords
 }
 
 // add adds a list of services to the table. The services share one backend.
