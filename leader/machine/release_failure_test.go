@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/marathonapi/explain"
 )
 
 const (
@@ -115,6 +116,30 @@ func TestPublishedDeadlineIsKept(t *testing.T) {
 		if r.get(id).KillReason == "" || isRetried != wantRetry || deadline.WillRetry != wantRetry {
 			t.Errorf("%s: deadline = %+v and kill reason = %q, want a kill with retry = %t",
 				cause, deadline, r.get(id).KillReason, wantRetry)
+		}
+	}
+}
+
+func TestRollbackAfterAutomaticRollbackChangesNothing(t *testing.T) {
+	for name, ch := range map[string]core.Change{
+		"upgrade": {Put: []core.RunSpec{testApp(t, `{"id":"/web","cmd":"bad"}`)}},
+		"restart": {Restart: []core.PathID{"/web"}},
+		"rename":  {Put: []core.RunSpec{testApp(t, `{"id":"/front"}`)}, Remove: []core.PathID{"/web"}},
+	} {
+		r, _ := newReleaseRig(t, 1)
+		r.put(`{"id":"/web","cmd":"good"}`)
+		r.converge("a", "/web")
+		r.wait(time.Minute)
+
+		ch.IsNative = true
+		ch.RollbackPolicy = &core.RollbackPolicy{TimeoutSeconds: 30}
+		r.change(ch)
+		r.wait(time.Minute)
+		r.crash()
+
+		target, _ := explain.LastGoodVersion(&r.m.state.View, r.currentApp("/web"))
+		if got := *target.(*core.App).Cmd; got != "good" {
+			t.Errorf("%s: a rollback restores %q, want good", name, got)
 		}
 	}
 }

@@ -38,7 +38,8 @@ func describeEvidence(f *core.ReleaseFailure) string {
 // that the user may view d.Failure.Spec.
 func DescribeRollback(d *core.EndedDeployment) string {
 	text := d.Reason
-	if isOnlySpec := len(d.Specs) == 1 && d.Specs[0].ID == d.Failure.Spec; !isOnlySpec {
+	isOnlySpec := len(d.Specs) == 1 && d.Specs[0].ID == d.Failure.Spec
+	if !isOnlySpec && !strings.HasPrefix(text, string(d.Failure.Spec)+" ") {
 		text = string(d.Failure.Spec) + ": " + text
 	}
 

@@ -406,10 +406,23 @@ func isHeldUpByOthers(v *state.View, cfg *offers.Config, d *core.Deployment, id 
 // result is the definition itself. The boolean is false if there is no such version.
 func LastGoodVersion(v *state.View, spec core.RunSpec) (core.RunSpec, bool) {
 	id := spec.SpecID()
-	_, hasFailed := v.FailedDeploymentOf(id)
+	_, isListed := v.FailedDeploymentOf(id)
+	hasFailed := isListed || isRestoredByServer(v, spec)
 	if versions := v.Stable(id); versions.Covers(spec) && !hasFailed {
 		return v.SpecAt(id, versions.Previous)
 	}
 	fallback := observed.Fallback(v, id)
 	return fallback, fallback != nil
+}
+
+// isRestoredByServer reports whether an automatic rollback has restored the current configuration of a spec, or canceled its
+// deletion. It is false for a spec that kept its new version when another spec of its deployment failed.
+func isRestoredByServer(v *state.View, spec core.RunSpec) bool {
+	d, exists := v.LastRolledBack(spec)
+	if !exists {
+		return false
+	}
+
+	c, _ := d.ChangeOf(spec.SpecID())
+	return c.IsDeferred || spec.SpecVersionInfo().LastConfigChangeAt == d.Failure.RestoredAt
 }
