@@ -62,6 +62,9 @@ func Prepare(current Cluster, ch core.Change, version core.Timestamp, f Flags) (
 	p.addUnchangedSpecs(u)
 	p.planReleases(u)
 	p.planRemovals(u)
+	if err := p.checkVolumesSurvive(u); err != nil {
+		return nil, err
+	}
 
 	size := len(u.Steps) * len(u.Changes)
 	isLimited := len(ch.Put) > 0 && ch.Kind != core.ChangeRevert

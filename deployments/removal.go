@@ -166,17 +166,85 @@ func (p *preparer) mustStopFirst(id core.PathID, createsSpecs bool) bool {
 		}
 	}
 
-	// Any other spec of the request may take over a host port or an external volume.
+	// Any other spec of the request may take over a host port or an external volume. That possibility alone does not justify
+	// the loss of persistent volumes.
 	old, _ := p.current.Spec(id)
 	app, isApp := old.(*core.App)
 	hasExternalVolumes := isApp && len(app.ExternalVolumes()) > 0
-	if hasExternalVolumes || hasFixedHostPort(old) {
+	yieldsPort := hasFixedHostPort(old) && (!old.IsResident() || p.requestsHostPortOf(old))
+	if hasExternalVolumes || yieldsPort {
 		return true
 	}
 
 	// A spec that must never run twice would do so under its new name. A resident spec has that strategy only because of its
 	// volumes, which no other spec shares, and which must survive a failed release.
 	return createsSpecs && !old.IsResident() && old.UpgradePolicy().MaximumOverCapacity == 0
+}
+
+// requestsHostPortOf reports whether a new or changed spec needs one of the fixed host ports of old.
+func (p *preparer) requestsHostPortOf(old core.RunSpec) bool {
+	held := core.HostPorts(old)
+	isHeld := func(port int) bool { return port > core.AnyHostPort && slices.Contains(held, port) }
+	for _, s := range p.target.specs {
+		if s != nil && slices.ContainsFunc(core.HostPorts(s), isHeld) {
+			return true
+		}
+	}
+	return false
+}
+
+// checkVolumesSurvive rejects a protected release that destroys persistent volumes before it has succeeded, because its
+// rollback would start the spec without its data.
+func (p *preparer) checkVolumesSurvive(u *Update) error {
+	if p.change.DestroyRequest != core.SpecDeleted {
+		return nil
+	}
+
+	for _, c := range u.Changes {
+		if !c.HasRemoved() || !c.FailsWithOthers {
+			continue
+		}
+
+		// No rollback restores a spec that is still in its first release.
+		if old, _ := p.current.Spec(c.ID); old.IsResident() && p.baselineOf(old).Fallback != 0 {
+			return core.Errorf(core.Conflict, "%s would have to stop before the release begins, and a rollback could not restore its "+
+				"persistent volumes. Keep it in the group, or delete it and its data first: stadion delete %s", c.ID, c.ID)
+		}
+	}
+	return nil
+}
+
+// CheckRenames rejects a change that separates an unproven replacement from the deferred removals of its deployment. Nothing
+// would keep the old name until the new one works. A change that supersedes such a deployment must either delete the
+// replacement, or deploy it again together with a removal. Cancellations, automatic rollbacks and restores are never rejected.
+func CheckRenames(current Cluster, ch core.Change, u *Update) error {
+	if ch.Kind == core.ChangeRevert || ch.Kind == core.ChangeRestore || ch.By.IsAutoscaler() {
+		return nil
+	}
+
+	actions := ActionsIn(u.Steps)
+	isDeferred := func(c core.SpecChange) bool { return c.IsDeferred }
+	isRepeated := func(c core.SpecChange) bool { return c.IsDeferred && actions[c.ID] == core.ActionStop }
+	superseded := Conflicts(u.Steps, current.DeploymentOf)
+	if len(superseded) == 0 {
+		return nil
+	}
+
+	for id, r := range current.Releases() {
+		if !r.IsReplacement || actions[id] == core.ActionStop {
+			continue
+		}
+
+		d, isLocked := current.DeploymentOf(id)
+		if !isLocked || !slices.Contains(superseded, d.ID) || !slices.ContainsFunc(d.Specs, isDeferred) {
+			continue
+		}
+		if actions[id] == "" || !slices.ContainsFunc(d.Specs, isRepeated) {
+			return core.Errorf(core.Conflict, "The change would interrupt a release that replaces apps with new ones. Wait for it, "+
+				"deploy the whole group again with force, or undo it first: stadion rollback %s", d.ID)
+		}
+	}
+	return nil
 }
 
 // WithoutDeferred returns the part of an update that is stored at once. It omits the deferred removals and their groups.

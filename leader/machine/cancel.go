@@ -69,7 +69,7 @@ func (m *Machine) dismissFailedDeployment(d *core.Deployment, by core.Author) (U
 }
 
 // stopDeployment deletes a deployment. Its rollouts stay as they are, and the scale check kills none of their surplus instances
-// for ScaleIntervalMs. The releases that have not begun to roll are withdrawn.
+// for ScaleIntervalMs. The releases that have replaced nothing yet are withdrawn.
 func (m *Machine) stopDeployment(d *core.Deployment, by core.Author) error {
 	withdrawals := observed.WithdrawalsOfStop(&m.state.View, d)
 	withdrawals.By = by

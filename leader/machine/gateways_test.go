@@ -2,6 +2,7 @@ package machine
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -174,6 +175,19 @@ func TestReleaseWaitsWhileAllGatewaysAreStale(t *testing.T) {
 			b.add(r.wait(2 * time.Second))
 			r.checkKills("afterward", b, len(r.ids("/web"))-len(r.stayingInstances()))
 		})
+	}
+}
+
+func TestPlainUpgradeNamesTheStaleGateway(t *testing.T) {
+	r := newRig(t)
+	r.deployRunning(`{"id":"/web","cmd":"old",` + routed + `}`)
+	r.catchUp("edge")
+	r.put(`{"id":"/web","cmd":"new",` + routed + `}`)
+	r.launchAndRun("/web", "a")
+	r.wait(2 * core.GatewayTimeout)
+
+	if got := r.explain("/web").Diagnosis; got == nil || !strings.Contains(got.Sentence, "outdated routes: edge") {
+		t.Errorf("diagnosis = %+v, want it to name the gateway", got)
 	}
 }
 

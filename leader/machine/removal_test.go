@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/marathonapi/explain"
 )
 
 // newRenameRig starts a protected release that renames /web to /front.
@@ -39,7 +40,12 @@ func TestRenamedAppIsComparedWithItsPredecessor(t *testing.T) {
 
 	var reasons string
 	for d := range r.m.state.EndedDeploymentsOf("/front") {
-		reasons += d.Reason
+		if d.Failure != nil {
+			reasons += explain.DescribeRollback(d)
+		}
+	}
+	if !strings.HasPrefix(reasons, "/front failed") {
+		t.Errorf("reason = %q, want it to name /front once", reasons)
 	}
 	if !strings.Contains(reasons, "/web failed 0 of") {
 		t.Errorf("reason = %q, want a comparison with /web", reasons)
@@ -61,5 +67,69 @@ func TestRenamedSingletonStopsFirstAndReturnsAfterFailure(t *testing.T) {
 	r.wantDefinition("/web", "old x1")
 	if _, exists := r.m.state.Spec("/front"); exists {
 		t.Error("/front remains after its release has failed")
+	}
+}
+
+func TestStoppedRenameKeepsOneName(t *testing.T) {
+	for fields, wantNewName := range map[string]bool{
+		routed: false,
+		`"upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0}`: true,
+	} {
+		r := newRenameRig(t, fields)
+		if wantNewName {
+			r.status(r.ids("/web")[0], "TASK_KILLED")
+		}
+		d, _ := r.m.state.DeploymentOf("/front")
+		r.mustRequest(CancelDeployment{ID: d.ID, Force: true})
+
+		_, hasOldName := r.m.state.Spec("/web")
+		_, hasNewName := r.m.state.Spec("/front")
+		if hasNewName != wantNewName || hasOldName == wantNewName {
+			t.Errorf("%s: /web exists = %t and /front exists = %t", fields, hasOldName, hasNewName)
+		}
+	}
+}
+
+func TestForcedChangeCannotSplitRename(t *testing.T) {
+	fixed := []core.RunSpec{testApp(t, `{"id":"/front","cmd":"fixed"}`)}
+	for name, c := range map[string]struct {
+		change     core.Change
+		isRejected bool
+	}{
+		"change the new name": {core.Change{Put: fixed}, true},
+		"delete the old name": {deletion("/web"), true},
+		"delete the new name": {deletion("/front"), false},
+		"delete both names":   {deletion("/front", "/web"), false},
+		"correct the file":    {core.Change{Put: fixed, Remove: []core.PathID{"/web"}}, false},
+	} {
+		r := newRenameRig(t, routed)
+		c.change.Force = true
+		if _, _, err := r.request(UpdateTree{Change: c.change}); (err != nil) != c.isRejected {
+			t.Errorf("%s: error = %v, want a rejection = %t", name, err, c.isRejected)
+		}
+	}
+}
+
+func TestReleaseKeepsResidentAppWithFixedPort(t *testing.T) {
+	withPort := func(id, port string) string {
+		return `{"id":"` + id + `",` + volume + `,"requirePorts":true,"portDefinitions":[{"port":` + port + `}]}`
+	}
+
+	for port, isRejected := range map[string]bool{"31000": true, "31001": false} {
+		r := newRig(t)
+		r.deployRunning(`{"id":"/web","cmd":"old"}`)
+		r.put(withPort("/db", "31000"))
+		r.wait(time.Minute)
+
+		ch := deletion("/db")
+		ch.Put = []core.RunSpec{testApp(t, withPort("/store", port)), testApp(t, `{"id":"/web","cmd":"new"}`)}
+		ch.RollbackPolicy = &core.RollbackPolicy{Failures: 1}
+		ch.Force = true
+		if _, _, err := r.request(UpdateTree{Change: ch}); (err != nil) != isRejected {
+			t.Errorf("port %s: error = %v, want a rejection = %t", port, err, isRejected)
+		}
+		if _, exists := r.m.state.Spec("/db"); !exists {
+			t.Errorf("port %s: /db is deleted before the release has succeeded", port)
+		}
 	}
 }

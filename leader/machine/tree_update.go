@@ -113,6 +113,9 @@ func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange,
 			return admittedChange{}, err
 		}
 	}
+	if err := deployments.CheckRenames(&m.state.View, ch, update); err != nil {
+		return admittedChange{}, err
+	}
 	if err := m.budget.admitTreeChange(ch, update, d, payer.scope); err != nil {
 		return admittedChange{}, err
 	}

@@ -51,7 +51,7 @@ func UnfinishedDependency(cluster *state.View, d *core.Deployment, id core.PathI
 }
 
 // WithdrawalsOfStop returns the change that accompanies the forced cancellation of a deployment. It withdraws the deployment's
-// Waiting and Canary releases, and the releases that wait for its unfinished specs.
+// Waiting and Canary releases, its unfinished renames, and the releases that wait for its unfinished specs.
 func WithdrawalsOfStop(cluster *state.View, d *core.Deployment) core.Change {
 	// A spec is unfinished if its current definition has not become stable.
 	var ids []core.PathID
@@ -65,11 +65,22 @@ func WithdrawalsOfStop(cluster *state.View, d *core.Deployment) core.Change {
 
 	ch := core.Change{Kind: core.ChangeRevert, Force: true}
 	for _, id := range slices.Compact(ids) {
-		if r := cluster.Release(id); r != nil && r.State != core.ReleaseRolling {
+		if r := cluster.Release(id); r != nil && (r.State != core.ReleaseRolling || hasOldName(cluster, d, r)) {
 			deployments.Withdraw(cluster, id, &ch)
 		}
 	}
 	return ch
+}
+
+// hasOldName reports whether r is a replacement in d for a spec that still exists. Without a predecessor, it may replace any of
+// the specs that d deletes.
+func hasOldName(cluster *state.View, d *core.Deployment, r *core.Release) bool {
+	if r.Predecessor != "" {
+		return cluster.AwaitsRemoval(r.Predecessor)
+	}
+
+	isDeferred := func(c core.SpecChange) bool { return c.IsDeferred }
+	return r.IsReplacement && slices.ContainsFunc(d.Specs, isDeferred) && !slices.ContainsFunc(d.Specs, core.SpecChange.HasRemoved)
 }
 
 // PriorCount returns the number of useful instances that a spec has before a change, up to its current count. An instance is

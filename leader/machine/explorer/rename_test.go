@@ -21,6 +21,18 @@ var renameEvents = map[string]func(r *run, deploymentID string){
 	"cancel": func(r *run, id string) { r.send(machine.CancelDeployment{ID: id}) },
 	"stop":   func(r *run, id string) { r.send(machine.CancelDeployment{ID: id, Force: true}) },
 	"delete": func(r *run, _ string) { r.submit(core.Change{Remove: []core.PathID{newNameID}}) },
+
+	"restart sibling":  func(r *run, _ string) { r.interruptRename(core.Change{Restart: []core.PathID{dbID}}) },
+	"restart new name": func(r *run, _ string) { r.interruptRename(core.Change{Restart: []core.PathID{newNameID}}) },
+	"delete old name":  func(r *run, _ string) { r.interruptRename(core.Change{Remove: []core.PathID{oldNameID}}) },
+}
+
+// interruptRename forces a change while the new name is unproven. The scheduler may reject it.
+func (r *run) interruptRename(ch core.Change) {
+	if r.view().Release(newNameID) != nil {
+		ch.Force = true
+		r.send(machine.UpdateTree{Change: ch})
+	}
 }
 
 func TestReleaseRenamesApp(t *testing.T) {
@@ -78,6 +90,12 @@ func (r *run) playRename(dbBehavior, siteBehavior, event string, eventTick int) 
 			r.finishBatch()
 		}
 		r.runTicks(1)
+
+		// Otherwise, a repetition of the request would delete the old name at once.
+		spec, hasNewName := r.view().Spec(newNameID)
+		if hasNewName && !r.view().Stable(newNameID).Covers(spec) && !r.view().AwaitsRemoval(oldNameID) {
+			r.fail("rename-split", "%s is unproven, but no deletion waits for it", newNameID)
+		}
 
 		isReplaced := isGood && working(newNameID) == initialCount
 		if working(oldNameID) < initialCount && !isReplaced {
