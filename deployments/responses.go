@@ -63,6 +63,7 @@ type ResponseLog struct {
 	stable  core.Responses            // during the whole release, like byAgent
 
 	latestStable, latestCandidate core.LatestRequests
+	hasCandidateSucceeded         bool
 }
 
 // period holds the responses that were reported within a short time. A shared outage affects both versions alike during that time.
@@ -97,6 +98,9 @@ func (l *ResponseLog) AddStable(now core.Timestamp, r core.InstanceResponses) {
 // AddCandidate records responses of a candidate's instance on an agent that were reported at the given time.
 func (l *ResponseLog) AddCandidate(now core.Timestamp, r core.InstanceResponses, agentID string) {
 	l.latestCandidate.Add(r.All(), recentRequests)
+	if r.Judged().Succeeded > 0 {
+		l.hasCandidateSucceeded = true
+	}
 
 	p := l.periodAt(now)
 	if l.IsStableIdle {
@@ -185,8 +189,7 @@ func IsCandidateWorse(l *ResponseLog) bool {
 	warm := func(p period) core.Responses { return p.warm }
 
 	// A burst interrupts a version that works. Errors from the very start can only be excused as a cold start.
-	hasSucceeded := slices.ContainsFunc(l.periods, func(p period) bool { return p.candidate.Succeeded > 0 })
-	if l.HasComparison() && !hasSucceeded {
+	if l.HasComparison() && !l.hasCandidateSucceeded {
 		return withoutSuccess.isHigher(compareRates(l.periods, warm))
 	}
 

@@ -147,8 +147,8 @@ var simulatedKinds = []simulatedRelease{
 	{name: "good, slower than before", errors: steadyErrors(0.001, 0.001), durationMs: takes(8000, 0), seconds: 70},
 	{name: "good, longer polls than before", errors: steadyErrors(0, 0), durationMs: takes(35000, 25000), seconds: 70, rate: 2},
 	{name: "good, streams of two minutes", errors: steadyErrors(0, 0), durationMs: takes(120000, 120000), seconds: 90, rate: 2},
-	{name: "good, long shared outage", errors: errorsWhile(func(ms, _ int, _ simulatedInstance) bool { return 0 <= ms && ms < 70000 }, 1, 0),
-		seconds: 80},
+	{name: "good, long shared outage", seconds: 80,
+		errors: errorsWhile(func(ms, _ int, _ simulatedInstance) bool { return 0 <= ms && ms < 70000 }, 1, 0)},
 	{name: "good, weight 100, 5% in both", errors: steadyErrors(0.05, 0.05), instances: switched, isSwitched: true, seconds: 120},
 	{name: "good, weight 100, 50% in both", errors: steadyErrors(0.5, 0.5), instances: switched, isSwitched: true, seconds: 120},
 	{name: "good, weight 100, cold start", errors: coldStart(2000, 0.001), instances: switched, isSwitched: true},
@@ -273,7 +273,9 @@ func (k *simulatedRelease) serve(rnd *rand.Rand, g *simulatedGateway, ms int, mu
 	if k.durationMs != nil {
 		endsAt += k.durationMs(rnd, i, fails)
 	}
-	haveRoutesChanged := slices.ContainsFunc(k.instances, func(i simulatedInstance) bool { return i.isInRoutes(ms) != i.isInRoutes(endsAt) })
+	haveRoutesChanged := slices.ContainsFunc(k.instances, func(i simulatedInstance) bool {
+		return i.isInRoutes(ms) != i.isInRoutes(endsAt)
+	})
 
 	g.countersAt(ms, n).Sent++
 	r := g.countersAt(endsAt, n)

@@ -53,7 +53,8 @@ func (c *cluster) startGateway(t *testing.T, flags ...string) *harness.Gateway {
 
 // startCluster starts two servers and a gateway.
 func startCluster(t *testing.T, agents int, serverFlags ...string) *cluster {
-	c := startServers(t, harness.ClusterOptions{Servers: 2, MesosFlags: []string{fmt.Sprint("--agents=", agents)}, ServerFlags: serverFlags})
+	mesosFlags := []string{fmt.Sprint("--agents=", agents)}
+	c := startServers(t, harness.ClusterOptions{Servers: 2, MesosFlags: mesosFlags, ServerFlags: serverFlags})
 	c.gateway = c.startGateway(t, "--traefik")
 	c.proxyURL = c.gateway.URL
 	return c

@@ -228,7 +228,8 @@ func (c *invocation) checkCanariesReady(d *types.DeploymentStatus) error {
 
 		// The server rejects this too, but other apps of a group may have been promoted by then.
 		if r := s.Responses; r != nil && r.IsCandidateBroken {
-			return exitErrorf(exitFailed, "The new instances of %s do not serve most of their requests. %s Nothing was changed.", s.Spec, r).
+			return exitErrorf(exitFailed, "The new instances of %s do not serve most of their requests. %s Nothing was changed.",
+				s.Spec, r).
 				withHint("Roll back: stadion rollback %s   Promote anyway: %s --force", s.Spec, c.commandLine())
 		}
 
