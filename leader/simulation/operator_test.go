@@ -245,7 +245,7 @@ func (c *client) disturb(l *server) {
 
 func (c *client) promote(l *server) {
 	if d := c.pickDeployment(l); d != nil {
-		c.submit(l, machine.Promote{ID: d.ID}, nil, nil)
+		c.submit(l, machine.Promote{ID: d.ID, Force: !c.w.faults}, nil, nil)
 	}
 }
 
@@ -324,7 +324,7 @@ func (c *client) promoteAll() {
 	}
 
 	for d := range l.snap.Deployments() {
-		c.submit(l, machine.Promote{ID: d.ID}, nil, nil)
+		c.submit(l, machine.Promote{ID: d.ID, Force: !c.w.faults}, nil, nil)
 	}
 }
 
