@@ -184,7 +184,13 @@ func (c *canaryRollout) decideStable(count, obsoleteKept int) Decision {
 
 	// Only the canaries are judged, so they must survive a protected restart before it reaches the stable instances.
 	mayRestart := !c.view.Release.Policy.IsEnabled() || c.counts.available >= c.wantCanaries
-	return maintainStable(c.stable, count, mayRestart)
+	d := maintainStable(c.stable, count, mayRestart)
+
+	// The replacements for a drain or a restart must fit beside the obsolete instances too.
+	if c.isWaiting && obsoleteKept > 0 {
+		d.Start = min(d.Start, max(0, c.maxCap-obsoleteKept-countInstances(c.stable, isLive)))
+	}
+	return d
 }
 
 // decideCanaries returns the decision that starts as many of the missing canaries as fit, or stops the surplus ones.
