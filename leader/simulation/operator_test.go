@@ -245,7 +245,7 @@ func (c *client) disturb(l *server) {
 
 func (c *client) promote(l *server) {
 	if d := c.pickDeployment(l); d != nil {
-		c.submit(l, machine.Promote{ID: d.ID, Force: !c.w.faults}, nil, nil)
+		c.submit(l, machine.Promote{ID: d.ID}, nil, nil)
 	}
 }
 
@@ -315,7 +315,8 @@ func (c *client) setCompatVersion(l *server) {
 	c.submit(l, machine.SetCompatVersion{Version: all[c.w.rnd.IntN(len(all))], Force: true}, nil, nil)
 }
 
-// promoteAll keeps promoting the canaries that wait, so that every deployment can finish.
+// promoteAll keeps promoting the canaries that wait, so that every deployment can finish. It uses force, because some of them
+// fail their requests.
 func (c *client) promoteAll() {
 	c.w.clock.after(10_000, c.promoteAll)
 	l := c.w.leader
@@ -324,7 +325,7 @@ func (c *client) promoteAll() {
 	}
 
 	for d := range l.snap.Deployments() {
-		c.submit(l, machine.Promote{ID: d.ID, Force: !c.w.faults}, nil, nil)
+		c.submit(l, machine.Promote{ID: d.ID, Force: true}, nil, nil)
 	}
 }
 
