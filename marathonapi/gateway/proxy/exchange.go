@@ -171,6 +171,7 @@ func (x *exchange) finish() {
 		x.body.abandon()
 	}
 
+	lastTried := x.waitingFor
 	x.stopWaiting()
 	result := result{
 		status:   x.status,
@@ -179,10 +180,15 @@ func (x *exchange) finish() {
 		bytesIn:  x.bytesIn.Load(),
 		bytesOut: x.bytesOut.Load(),
 	}
-	if x.backend != nil {
-		x.backend.finish(x.member, result)
-	} else {
+	switch {
+	case x.backend == nil:
 		x.proxy.unrouted.record(result)
+	case x.member == nil && lastTried != nil:
+		// Every target has refused. The status of an app reflects only the errors of its version, so the error belongs there.
+		lastTried.counters.record(result)
+		lastTried.version.record(result)
+	default:
+		x.backend.finish(x.member, result)
 	}
 
 	if x.proxy.accessLog != nil {

@@ -52,6 +52,8 @@ func TestFailedConnectionIsNotCounted(t *testing.T) {
 
 	expect(t, "the request has failed", f.get("web", "/").StatusCode >= http.StatusInternalServerError, true)
 
+	eventually(t, "the error counts for the version", func() bool { return f.Stats().Backends[0].Versions[0].Errors == 1 })
+
 	// The target stays in the reports while the proxy skips it.
 	for range 2 {
 		taken := f.take()
