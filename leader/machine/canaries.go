@@ -90,6 +90,7 @@ func (m *Machine) promote(cmd Promote) error {
 		id := spec.SpecID()
 		before := m.state.Release(id)
 		m.recordPromotion(spec, cmd.By)
+		m.restartHealthyTimeIfUntried(id)
 
 		// A timeout includes the wait for the promotion, so this avoids setRelease, which would restart it.
 		release := *before

@@ -41,6 +41,8 @@ type releaseEvidence struct {
 	substitutes core.Requests
 	// lastFailing is the instance of the candidate that has most recently failed a request, so its log may show the cause.
 	lastFailing core.InstanceID
+	// untriedUntil is the time of the promotion if the canaries had received none of the app's requests, and otherwise 0.
+	untriedUntil core.Timestamp
 }
 
 // reportResponses adds a report to the evidence of the running releases, and fails those whose candidates are worse than
@@ -104,8 +106,12 @@ func (m *Machine) withPredecessors(specs []SpecResponses) []SpecResponses {
 
 // publishEvidence draws the conclusions from the evidence, and makes them visible to the planner and the API.
 func (m *Machine) publishEvidence(id core.PathID, e *releaseEvidence) {
-	// A stall moves the time at which an instance counts as available, and so does its end.
 	stalls := e.stalls.Stalls()
+	if e.untriedUntil > stalls[core.AllInstances].SeenAt {
+		stalls[core.AllInstances] = core.RequestStall{Since: e.untriedUntil, SeenAt: e.untriedUntil, IsOver: true}
+	}
+
+	// A stall moves the time at which an instance counts as available, and so does its end.
 	if !maps.Equal(stalls, e.summary.Stalls) {
 		m.markDirty(id)
 	}
@@ -115,6 +121,16 @@ func (m *Machine) publishEvidence(id core.PathID, e *releaseEvidence) {
 	e.summary.IsCandidateWorse = deployments.IsCandidateWorse(&e.log)
 	e.summary.IsMostlyFailing = e.log.IsFailingMostRequests()
 	m.state.SetReleaseResponses(id, e.summary)
+}
+
+// restartHealthyTimeIfUntried starts the minimum healthy time of promoted canaries again if the app has had requests and they
+// have received none. They would otherwise replace the stable instances before any response could be compared.
+func (m *Machine) restartHealthyTimeIfUntried(id core.PathID) {
+	e := m.evidence[id]
+	if e != nil && e.summary.Stable.Count() > 0 && e.summary.Candidate.Count() == 0 {
+		e.untriedUntil = m.now
+		m.publishEvidence(id, e)
+	}
 }
 
 // judgeEvidence fails a release whose candidate is worse than the stable version, or has completed no request for too long.

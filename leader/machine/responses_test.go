@@ -269,3 +269,15 @@ func TestPromotionOfABrokenCandidateNeedsForce(t *testing.T) {
 		r.mustRequest(Promote{ID: d.ID, Force: true})
 	}
 }
+
+func TestCanariesWithoutRequestsAreJudgedAfterTheirPromotion(t *testing.T) {
+	r := newTrafficRig(t, strings.Replace(blueGreenFields, "100", "0", 1), protectingPolicy)
+	r.report(15, working, core.InstanceResponses{})
+	d, _ := r.m.state.HolderOf("/web")
+	r.mustRequest(Promote{ID: d.ID})
+	r.serve(5, 20)
+
+	if r.failure() == "" || r.servingOn("a") != 2 {
+		t.Errorf("%d old instances serve, and the failure is %q", r.servingOn("a"), r.failure())
+	}
+}
