@@ -36,7 +36,7 @@ func TestDefaultWaitFailsHopelessChanges(t *testing.T) {
 
 	// The verdict is the server's, so it does not depend on a waiting command.
 	s.run("stadion set /web mem=99999998"+noWait, 0)
-	s.until("stadion why /web", `rolled back: no agent can take 1 new instance`)
+	s.until("stadion why /web", `rolled back a deployment .*: no agent can take 1 new instance`)
 }
 
 // U-31: the server retries on another agent, so the first deployment of an app succeeds.
