@@ -76,7 +76,7 @@ type SpecView struct {
 	// passed. Both return true if the spec has no such checks. They are called only for instances whose condition is
 	// Running. If a function is nil, all running instances pass.
 	Healthy, Ready func(*core.Instance) bool
-	// SpecOf returns the definition of an instance. Next does not call it, but the other functions of the view may.
+	// SpecOf returns the definition of an instance. If it is nil, the kill order cannot recognize the instances of a restart.
 	SpecOf func(*core.Instance) (core.RunSpec, bool)
 	// KillRequested reports whether a kill-and-scale request named an instance. It is nil if no request named any
 	// instance.

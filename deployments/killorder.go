@@ -114,7 +114,7 @@ func compareVictims(a, b candidate, selection core.KillSelection) int {
 		return cmp.Compare(a.rank, b.rank)
 	}
 
-	// Such a restart may have picked up a wrong secret, and the earlier value exists only in the earlier instances.
+	// An unproven restart may have picked up a wrong secret, and the earlier value exists only in the earlier instances.
 	if a.restartedAt != b.restartedAt {
 		return cmp.Compare(b.restartedAt, a.restartedAt)
 	}
