@@ -211,7 +211,8 @@ func moveConfig(f *flags.Values, patches *translate.PodPatches) (*handlers.Move,
 			HasPullSecrets: len(cfg.ImagePullSecrets) > 0,
 			HasFetchImage:  cfg.HelperImage != "",
 		},
-		IsBaseline: survey.IsBaseline,
-		Objects:    func(ctx context.Context, spec core.RunSpec) []inspect.Object { return survey.Objects(ctx, spec, false) },
+		IsBaseline:   survey.IsBaseline,
+		IsRestricted: cfg.Restricted,
+		Objects:      func(ctx context.Context, spec core.RunSpec) []inspect.Object { return survey.Objects(ctx, spec, false) },
 	}, nil
 }

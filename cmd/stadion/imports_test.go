@@ -80,7 +80,7 @@ var onlyIn = map[string][]string{
 
 // pure lists the packages that must not use a clock, their own randomness, the network or a context (design.md 2.1).
 var pure = []string{"core", "core/state", "leader/machine", "leader/observed", "marathonapi/explain", "offers", "offers/queue",
-	"deployments", "leader/jobrunner", "leader/workflows", "marathonapi/routing", "marathonapi/assess"}
+	"deployments", "leader/jobrunner", "leader/workflows", "marathonapi/routing", "marathonapi/assess", "marathonapi/reach"}
 
 var impure = []string{"context", "net", "net/http", "os", "sync", "crypto/rand", "math/rand", "log", "log/slog",
 	"go.uber.org/zap"}

@@ -112,6 +112,8 @@ func TestChartRejectsWrongValues(t *testing.T) {
 		"gateway.flags.master=a":         "gateway.flags.master is not a flag",
 		"gateway.flags.admin=:1":         "gateway.flags.admin cannot be set",
 		"replicas=0":                     "set gateway.flags.marathon",
+		"gateway.servicePorts={9090}":    "the gateway itself uses",
+		"gateway.servicePorts={80}":      "from 1024 to 65535",
 		"backup.enabled=true":            "backup.upload must be a container",
 		"api.ingress.enabled=true":       "api.ingress.hosts must name",
 		"gateway.httpRoute.enabled=true": "gateway.httpRoute.parentRefs must name",
@@ -129,5 +131,32 @@ func TestChartRejectsWrongValues(t *testing.T) {
 		if out, err := render(t, values); err == nil || !strings.Contains(out, want) {
 			t.Errorf("helm template --set %s returned %v and %.300q, want an error with %q", values, err, out, want)
 		}
+	}
+}
+
+// The servers rely on --published, so it must list exactly the ports of each gateway's Service.
+func TestChartPublishesTheGatewaysPorts(t *testing.T) {
+	const published = `--published=host=stadion-gateway.stadion.svc,http=80`
+	for values, wanted := range map[string][]string{
+		"gateway.https=null,gateway.internal=null,gateway.servicePorts=null": {published + `"`, "--service_ports=false"},
+		"gateway.ingress.enabled=true,gateway.ingress.tls[0].secretName=a":   {published + `,https=443"`, `"--https="`},
+		"gateway.https.enabled=true,gateway.https.tlsSecrets={a}": {
+			published + `,https=443"`, `"port":443`, "--ssl_certs=/secrets/a/tls.crt", "mountPath: /secrets/a"},
+		"gateway.servicePorts={10000-10002,10053/udp},networkPolicy.enabled=true": {
+			published + `,tcp=10000-10002,udp=10053"`, `"port":10001`, "{port: 10053, protocol: UDP}", "--service_ports=true"},
+		"gateway.internal.enabled=true,gateway.internal.servicePorts={10000}": {
+			published + `"`, "--group=internal", `host=stadion-internal-gateway.stadion.svc,http=80,tcp=10000"`},
+	} {
+		out := mustRender(t, values)
+		for _, want := range wanted {
+			if !strings.Contains(out, want) {
+				t.Errorf("with %s, the chart lacks %s", values, want)
+			}
+		}
+	}
+
+	out := mustRender(t, "gateway.internal.enabled=true,gateway.service.type=LoadBalancer")
+	if n := strings.Count(out, "type: LoadBalancer"); n != 1 {
+		t.Errorf("the chart has %d load balancers, want none for the internal gateway", n)
 	}
 }

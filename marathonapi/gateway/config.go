@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 
@@ -54,6 +53,7 @@ type Flags struct {
 
 	ServicePorts       bool
 	ReservedPorts      []string
+	Published          []string
 	CertPaths          []string
 	TrustedProxies     []string
 	AcceptProxy        bool
@@ -82,6 +82,8 @@ type Config struct {
 	DNS     nameserver.Config
 	Traefik traefik.Config
 	Consul  consul.Config // disabled if the URL is empty
+
+	Published *Published // nil if clients connect to the gateway's own ports
 
 	// The addresses of the HTTP listeners. An empty address disables the listener.
 	AdminAddr, DNSHTTPAddr, TraefikAddr string
@@ -151,6 +153,11 @@ func ParseConfig(f Flags, api API) (Config, error) {
 	if len(c.Routing.Groups) == 0 {
 		return c, errors.New("flag --group is required; name the HAPROXY_GROUP to serve, or '*' for all apps")
 	}
+	c.Published, err = parsePublished(f.Published)
+	if err != nil {
+		return c, err
+	}
+
 	c.DNSHTTPAddr = f.DNSHTTP
 	c.Proxy, err = parseProxyConfig(f)
 	if err != nil {
@@ -259,18 +266,12 @@ func parseProxyConfig(f Flags) (proxy.Config, error) {
 func parseReservedPorts(values []string) (map[uint16]bool, error) {
 	ports := map[uint16]bool{}
 	for _, value := range values {
-		from, to, isRange := strings.Cut(value, "-")
-		if !isRange {
-			to = from
-		}
-
-		first, firstErr := strconv.ParseUint(from, 10, 16)
-		last, lastErr := strconv.ParseUint(to, 10, 16)
-		if firstErr != nil || lastErr != nil || first > last {
+		r, isValid := parsePortRange(value)
+		if !isValid {
 			return nil, fmt.Errorf("invalid value %q of --reserved_ports: expected a port or a range, such as 31000-32000", value)
 		}
 
-		for port := first; port <= last; port++ {
+		for port := r.First; port <= r.Last; port++ {
 			ports[uint16(port)] = true
 		}
 	}

@@ -38,6 +38,8 @@ type describer struct {
 	table     *routing.Table // the table whose URLs were returned last
 	sampledAt time.Time
 	totals    map[trafficKey]trafficTotals // the counters at sampledAt
+
+	tcpPorts, udpPorts types.PortRanges // see types.GatewayServices
 }
 
 type trafficKey struct {
@@ -61,12 +63,17 @@ func (g *Gateway) newMember() *watch.Member {
 		id = embeddedID
 		host = "localhost"
 	}
+	if c.Published != nil {
+		host = cmp.Or(c.Published.Host, host)
+	}
 
 	d := &describer{gateway: g, host: host, sampledAt: time.Now()}
+	d.tcpPorts, d.udpPorts = d.servicePortRanges(routing.TCP), d.servicePortRanges(routing.UDP)
 	return &watch.Member{
 		ID:        id,
 		Version:   c.DNS.Version,
 		ServesAll: slices.Contains(c.Routing.Groups, routing.AllGroups),
+		Services:  d.services,
 		Describe:  d.describe,
 		Draining:  func() []core.InstanceID { return g.proxy.DrainingInstances() },
 		TakeResponses: func(apps map[core.PathID]bool) map[core.PathID][]core.InstanceResponses {
@@ -105,14 +112,18 @@ func (d *describer) describe(needsURLs bool) (urls map[core.PathID][]string, tra
 	stats := d.gateway.proxy.Stats()
 	if stats.Table != nil && (needsURLs || stats.Table != d.table) {
 		d.table = stats.Table
-		urls = listURLs(stats.Table, d.host, d.sharedPort(proxy.KindHTTP), d.sharedPort(proxy.KindHTTPS), d.servesPort)
+		httpPort, httpsPort := d.clientPorts()
+		urls = listURLs(stats.Table, d.host, httpPort, httpsPort, d.servesPort)
 	}
 	return urls, d.sampleTraffic(stats.Backends, time.Now())
 }
 
-// servesPort reports whether the gateway listens on a service port, or configures a Traefik that may.
+// servesPort reports whether clients reach a service port through the gateway, or through a Traefik that it configures.
 func (d *describer) servesPort(port routing.ServicePort) bool {
 	c := &d.gateway.config
+	if !c.Published.passes(port) || c.Proxy.ReservedPorts[port.Port] {
+		return false
+	}
 	if c.TraefikAddr != "" {
 		return true
 	}

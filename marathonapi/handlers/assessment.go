@@ -22,7 +22,8 @@ type Move struct {
 	// Objects looks up the Kubernetes Secrets and PersistentVolumeClaims that a definition uses.
 	Objects func(context.Context, core.RunSpec) []inspect.Object
 	// IsBaseline queries the cluster for assess.Environment.IsBaseline. It may be nil.
-	IsBaseline func(context.Context) bool
+	IsBaseline   func(context.Context) bool
+	IsRestricted bool // --kubernetes_restricted
 }
 
 // objectLookupTimeout limits the time that one request spends looking up Kubernetes objects. Objects that have not been

@@ -162,7 +162,7 @@ func (s *Server) jobLaunchWarnings(r *request, v *state.View, job *core.Job) []t
 		spec := core.WithEngine(app, engine)
 		compiled := offers.Compile(&s.cfg.Offers, spec)
 		if reason := compiled.Unsupported(&core.Instance{}); reason != "" {
-			return []types.Warning{{ID: job.Key.ID(), Message: name + " cannot run: " + reason}}
+			return []types.Warning{{ID: job.Key.ID(), Message: name + " cannot run: " + reason, CannotRun: true}}
 		}
 		if _, reason := explainNoFit(spec, compiled, agents, &effort); reason != "" {
 			return []types.Warning{{ID: job.Key.ID(), Message: name + " fits no agent: " + reason, Unplaced: 1}}

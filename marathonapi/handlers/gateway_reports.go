@@ -50,6 +50,8 @@ type gatewayReport struct {
 	failingSince core.Timestamp // since when the gateway has reached no task; 0 if it reaches one or has none
 	isCutOff     bool
 
+	services *types.GatewayServices // nil if they are unknown
+
 	urls         map[core.PathID][]string
 	hasURLs      bool // the gateway has sent its URLs, even if they were dropped
 	urlBytes     int
@@ -139,6 +141,7 @@ func (g *gatewayReports) record(snap *state.Snapshot, report *types.GatewayRepor
 	entry := g.entry(snap, report.ID)
 	entry.receivedAt = now
 	entry.problem = report.Error
+	entry.services = report.Services
 	if report.StartedAt < entry.startedAt {
 		entry.sharedAt = now
 	}

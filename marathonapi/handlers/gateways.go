@@ -131,6 +131,10 @@ func readGatewayReport(r *request) (*types.GatewayReport, error) {
 		return nil, err
 	}
 
+	if report.Services != nil && core.Footprint(report.Services) > maxGatewayServicesBytes {
+		report.Services = nil
+	}
+
 	report.Draining = slices.Clone(report.Draining[:min(len(report.Draining), types.MaxDrainingInstances)])
 	report.Draining = slices.DeleteFunc(report.Draining, func(id core.InstanceID) bool {
 		_, exists := r.snap.Instance(id)

@@ -159,6 +159,7 @@ type Server struct {
 	dialectRouter *router // routes of the job APIs
 	caches        *render.Cache
 	names         ownership.Index
+	reachCache    reachCache
 	eventHub      *events.Hub
 	callbacks     callbackSenders
 	inspectors    func() map[core.Engine]inspect.Engine

@@ -23,12 +23,13 @@ import (
 var statusRoutes = []Route{
 	statusRoute("", "get a summary of the cluster", (*Server).getCluster, "embed"),
 	statusRoute("/apps", "search apps, pods and groups and list their status",
-		func(_ *Server, r *request, in *status.Reader) (*types.StatusList, error) {
+		func(s *Server, r *request, in *status.Reader) (*types.StatusList, error) {
 			group, err := r.idParam("group")
 			if err != nil {
 				return nil, err
 			}
-			return in.List(status.Query{
+
+			list, err := in.List(status.Query{
 				Group:        cmp.Or(group, core.Root),
 				Search:       r.QueryParam("q"),
 				Members:      r.hasEmbed("members"),
@@ -36,6 +37,12 @@ var statusRoutes = []Route{
 				Flat:         r.boolParam("flat"),
 				Dependencies: r.hasEmbed("dependencies"),
 			})
+			if err != nil {
+				return nil, err
+			}
+
+			s.markUnservedRows(r, list.Rows)
+			return list, nil
 		}, "group", "q", "sort", "flat", "embed", "offset", "limit"),
 	statusRoute("/apps/{id+}", "get the status and diagnosis of an app, pod or group",
 		func(s *Server, r *request, in *status.Reader) (*types.StatusDetail, error) {
@@ -49,6 +56,7 @@ var statusRoutes = []Route{
 				detail.URL = s.cfg.AppURL(id)
 			}
 			if r.mayView(id) {
+				s.addReachability(r, detail)
 				service := s.serviceOf(id)
 				detail.Facts = append(detail.Facts, serviceFacts(service)...)
 				detail.Tunnel = s.tunnelTo(service)

@@ -76,7 +76,7 @@ func (s *Server) findWarnings(r *request, ch core.Change, target core.Tree) (war
 			warnings = append(warnings, w)
 		}
 	}
-	return warnings
+	return append(warnings, s.unservedWarnings(r, specs, target)...)
 }
 
 // failedVersionWarnings returns one warning if the server has rolled back the configuration that a user wants to restore.

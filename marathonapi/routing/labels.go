@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"stadion/core"
+	"stadion/core/format"
 )
 
 // Limits that keep the labels of one app from slowing down the whole gateway.
@@ -148,6 +149,13 @@ func CheckLabels(spec core.RunSpec) []Problem {
 	}
 
 	_, problems := parseLabels(state, options)
+
+	// The parser takes the labels of Traefik 2 for unsupported properties, and its advice about each of them would mislead.
+	if label := FindTraefik2Label(state.Labels); label != "" {
+		problems = slices.DeleteFunc(problems, func(p Problem) bool { return traefik2LabelPattern.MatchString(p.Label) })
+		problems = append(problems, Problem{App: state.ID, Label: label, Message: format.Sentence(Traefik2Advice)})
+	}
+
 	return SortProblems(slices.DeleteFunc(problems, func(p Problem) bool {
 		isRoutingLabel := strings.HasPrefix(p.Label, labelPrefix) || strings.HasPrefix(p.Label, traefikPrefix)
 		return p.IsNote || !isRoutingLabel

@@ -274,6 +274,11 @@ func (t *planTotals) sentences() (all []string) {
 	add(len(t.keptCanaries), "The canaries of %s keep waiting for a promotion.", format.List(t.keptCanaries, maxListed))
 	add(t.destroyed, "Permanently destroys %s, including all data.", format.Count(t.destroyed, "persistent volume"))
 	add(t.orphaned, "Keeps the data of %s as orphaned.", format.Count(t.orphaned, "persistent volume"))
+
+	// The preview has the reason for each app, and a few of many reasons would only make the summary unreadable.
+	if len(t.unsupported) > maxListed {
+		return append(all, format.Count(len(t.unsupported), "app")+" cannot run.")
+	}
 	add(len(t.unsupported), "Cannot run: %s.", format.List(t.unsupported, maxListed))
 	return all
 }

@@ -58,6 +58,8 @@ type Row struct {
 	Promote  *core.Advice `json:"promote,omitempty"`  // set if canary instances are ready to promote
 	Changed  ChangeInfo   `json:"changed"`
 	Usage    *Usage       `json:"usage,omitempty"` // with embed=usage
+	// Unserved has a sentence for each route, port and DNS name of the definition that nothing serves.
+	Unserved []string `json:"unserved,omitempty"`
 	// Versions is set while some instances are outdated. It is sorted by age, and ends with the current definition.
 	Versions []VersionTally `json:"versions,omitempty"`
 }
@@ -137,6 +139,8 @@ type StatusDetail struct {
 	Deleted *ChangeInfo   `json:"deleted,omitempty"`
 	Similar []core.PathID `json:"similar,omitempty"` // if the ID does not exist, similar IDs, closest first
 	URL     string        `json:"url,omitempty"`     // URL at which the gateway of "stadion dev" serves the app
+	// HostURL is the URL of the first host in the labels that a gateway serves. Unlike URLs, it is known as soon as the app exists.
+	HostURL string `json:"hostUrl,omitempty"`
 	// URLs and Traffic come from the reports of the registered gateways. Traffic covers about 10 seconds, newest version first.
 	URLs    []string         `json:"urls,omitempty"`
 	Traffic []VersionTraffic `json:"traffic,omitempty"`

@@ -13,6 +13,10 @@ type Warning struct {
 	Message string      `json:"message"`         // starts with the ID and has no final period
 	// Dependency is set if the warning is about a missing dependency. It is the ID that does not exist.
 	Dependency core.PathID `json:"dependency,omitempty"`
+	// MissingName is set if the warning is about a DNS name that no app has. It is that name without its domain, or /NAME for a VIP.
+	MissingName string `json:"missingName,omitempty"`
+	// CannotRun is set if no engine can run the definition.
+	CannotRun bool `json:"cannotRun,omitempty"`
 	// Unplaced is the number of instances that would not fit on the agents.
 	Unplaced int `json:"unplaced,omitempty"`
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/format"
 )
 
 const (
@@ -20,6 +21,10 @@ const (
 // printAddresses prints the URL of an app or pod, if it has one, and the addresses of its up-to-date instances. If they are
 // inside a Kubernetes cluster and out of reach, it prints a way through the API server instead.
 func (w *changeWatcher) printAddresses(s *watchedSpec) {
+	if s.HostURL != "" && s.HostURL != s.URL {
+		w.out.printLine("%s", s.HostURL)
+	}
+
 	addresses := w.listAddresses(s.ID)
 	if s.Tunnel != nil && len(addresses) > 0 && !isReachable(addresses[0]) {
 		w.log.printLine("This machine cannot connect to the instances. To open a local port for %s, run:", s.ID)
@@ -34,6 +39,30 @@ func (w *changeWatcher) printAddresses(s *watchedSpec) {
 	}
 	for _, address := range addresses {
 		w.out.printLine("%s%s", schemeFromHealthChecks(s.Definition), address)
+	}
+}
+
+// printReachability qualifies the success of a change if any of its routes or names is not served. For a change of several
+// apps and pods, it also prints the URLs of their hosts.
+func (w *changeWatcher) printReachability() {
+	var unserved []string
+	for _, id := range w.ids() {
+		s := w.specs[id]
+		if s.Serving == 0 {
+			continue
+		}
+
+		if len(s.Unserved) > 0 {
+			unserved = append(unserved, string(id))
+		}
+		if s.HostURL != "" && len(w.specs) > 1 {
+			w.log.printLine("%s: %s", id, s.HostURL)
+		}
+	}
+
+	if len(unserved) > 0 {
+		w.suggest("Some routes, ports or names of %s may not work. See why: stadion why %s",
+			format.List(unserved, maxAddresses), unserved[0])
 	}
 }
 

@@ -120,6 +120,8 @@ type preview struct {
 		Change string      `json:"change"` // create, update, restart, remove, kill or none
 		Fields []string    `json:"fields"`
 		Start  int         `json:"start"` // number of instances to start
+		// Unsupported is the reason why no engine can run the definition, or "".
+		Unsupported string `json:"unsupported"`
 	} `json:"changes"`
 	raw json.RawMessage
 }
@@ -146,6 +148,13 @@ func (c *invocation) fetchPreview(ch change) (*preview, error) {
 	p.Plan.Title = cmp.Or(p.Plan.Title, title)
 	p.Plan.Conflicts = slices.DeleteFunc(p.Plan.Conflicts,
 		func(o types.Conflict) bool { return o.Deployment == ch.cancels })
+
+	for _, s := range p.Changes {
+		if s.Unsupported != "" && ch.documents != nil {
+			message := fmt.Sprintf("%s cannot run: %s", s.ID, s.Unsupported)
+			p.Plan.Warnings = append(p.Plan.Warnings, types.Warning{ID: s.ID, Message: message, CannotRun: true})
+		}
+	}
 	return p, err
 }
 

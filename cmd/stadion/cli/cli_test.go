@@ -110,14 +110,14 @@ func TestExamplesAreValid(t *testing.T) {
 }
 
 func TestValidateWarnsAboutRoutingLabels(t *testing.T) {
-	const group = "id: /g\napps:\n- id: web\n  cmd: run\n  labels:\n    HAPROXY_0_VHOST: a.example\n"
+	const group = "id: /g\napps:\n- id: web\n  cmd: run\n  labels:\n    HAPROXY_GROUP: external\n    HAPROXY_0_VHOST: a.example\n"
 	text, code := run(t, group, "validate", "--offline", "--strict", "-")
 	if code != 0 {
 		t.Errorf("validate rejected supported labels: %s", text)
 	}
 	text, code = run(t, group+"    HAPROXY_0_BACKEND_HTTP_OPTIONS: http-request deny\n", "validate", "--offline", "--strict", "-")
-	if code != exitUsage || !strings.Contains(text, `:7: label "HAPROXY_0_BACKEND_HTTP_OPTIONS" of /g/web in the gateway: All clients`) {
-		t.Errorf("validate exited with %d and printed %q, want a warning about line 7", code, text)
+	if code != exitUsage || !strings.Contains(text, `:8: label "HAPROXY_0_BACKEND_HTTP_OPTIONS" of /g/web in the gateway: All clients`) {
+		t.Errorf("validate exited with %d and printed %q, want a warning about line 8", code, text)
 	}
 }
 

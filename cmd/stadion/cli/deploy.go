@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -55,9 +56,18 @@ func (c *invocation) deploy(o *deployOptions, args []string) error {
 	}
 
 	if o.dryRun {
-		return nil
+		return c.rejectUnrunnable()
 	}
 	return c.prune(o, obsolete, r.version)
+}
+
+// rejectUnrunnable returns an error if the server has reported definitions that cannot run. Their reasons have been printed.
+func (c *invocation) rejectUnrunnable() error {
+	if len(c.unrunnable) == 0 {
+		return nil
+	}
+	return exitErrorf(exitUsage, "%s cannot run in %s: %s.", format.Count(len(c.unrunnable), "definition"), c.clusterName(),
+		strings.Join(c.unrunnable, ", ")).withHint("Fix the definitions and try again: %s", c.commandLine())
 }
 
 // prepareDeploy reads and checks the files, and connects to the server. It previews the jobs, so that a job that the server
@@ -155,7 +165,7 @@ func (c *invocation) planJob(d document, pending map[string]bool) (plannedJob, e
 	var p preview
 	err = json.Unmarshal(res.Body, &p)
 	for _, w := range p.Plan.Warnings {
-		c.warn(d.file, 0, w.Message)
+		c.printWarning(d.file, 0, w)
 	}
 	return plannedJob{document: d, exists: old != nil, differences: p.Plan.Differences}, err
 }

@@ -234,6 +234,9 @@ func ReadDefinitions(ctx context.Context, names []string, visit func(file string
 	return err
 }
 
+var errComposeFile = errors.New("this is a Docker Compose file, but Stadion reads only Marathon's apps, pods and groups, " +
+	"and jobs, so write one app for each service")
+
 var yamlSeparator = regexp.MustCompile(`(?m)^---(?:\s|$)`)
 
 // parseDefinitions parses JSON or YAML that contains a sequence of objects or of lists of objects.
@@ -265,6 +268,9 @@ func parseDefinitions(data []byte) (defs []definition, err error) {
 			d, err := editable.Parse([]byte(item.Raw))
 			if err != nil {
 				return nil, err
+			}
+			if d.Get("services").IsObject() && !d.Has("id") {
+				return nil, errComposeFile
 			}
 			defs = append(defs, d)
 		}

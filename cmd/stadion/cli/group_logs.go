@@ -81,7 +81,7 @@ func (c *invocation) groupLogs(o *logOptions, group core.PathID) error {
 
 // tasksOfMembers returns the current tasks of each app, pod and job of a group, or its last task if none is running.
 func (c *invocation) tasksOfMembers(group core.PathID) (members [][]types.InstanceStatus, err error) {
-	rows, err := c.appsInGroup(group, "")
+	rows, err := c.appsInGroup(group)
 	if err != nil {
 		return nil, err
 	}

@@ -13,9 +13,9 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// appsInGroup returns the apps and pods below a group that match a search.
-func (c *invocation) appsInGroup(group core.PathID, search string) ([]types.Row, error) {
-	list, err := c.backend.listApps(string(group)+" "+search, "", 0)
+// appsInGroup returns the apps and pods below a group.
+func (c *invocation) appsInGroup(group core.PathID) ([]types.Row, error) {
+	list, err := c.backend.listApps(string(group), "", 0)
 	if err != nil {
 		return nil, err
 	}
@@ -69,11 +69,7 @@ func (c *invocation) listGroups() error {
 
 // showGroup prints the apps, pods and jobs of a group, or only those that need attention.
 func (c *invocation) showGroup(d *types.StatusDetail, onlyProblems bool) error {
-	search := ""
-	if onlyProblems {
-		search = strings.Join(core.FiltersUpTo(core.StatusDeploying), " ")
-	}
-	rows, err := c.appsInGroup(d.ID, search)
+	rows, err := c.appsInGroup(d.ID)
 	if err != nil {
 		return err
 	}
@@ -89,6 +85,10 @@ func (c *invocation) showGroup(d *types.StatusDetail, onlyProblems bool) error {
 	}
 
 	if onlyProblems {
+		filters := core.FiltersUpTo(core.StatusDeploying)
+		rows = slices.DeleteFunc(rows, func(r types.Row) bool {
+			return !slices.Contains(filters, r.Status.Filter()) && len(r.Unserved) == 0
+		})
 		list.Jobs = slices.DeleteFunc(list.Jobs, func(j types.JobSummary) bool {
 			isWaiting := slices.ContainsFunc(j.Recent, func(r types.RunSummary) bool { return r.State == core.StateWaiting })
 			return j.LastResult != core.StateFailed && !isWaiting

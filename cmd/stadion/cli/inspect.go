@@ -191,6 +191,9 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 
 	c.printTitle(d)
 	c.printDiagnosis(d.Diagnosis, d.Cause)
+	for _, sentence := range d.Unserved {
+		c.out.printLine("%s", sentence)
+	}
 	c.out.printSection(factTable(d.Facts))
 	c.printAutoscaler(d.Autoscaler)
 

@@ -37,13 +37,14 @@ type invocation struct {
 	in       io.Reader
 	out, log *stream // stdout and stderr
 
-	endpoint  endpoint
-	api       *client.Client
-	backend   backend
-	cluster   types.Cluster
-	isApplied bool          // the server has accepted the command's change
-	clockSkew time.Duration // server clock minus local clock
-	warnings  int           // number of warnings printed about definitions
+	endpoint   endpoint
+	api        *client.Client
+	backend    backend
+	cluster    types.Cluster
+	isApplied  bool          // the server has accepted the command's change
+	clockSkew  time.Duration // server clock minus local clock
+	warnings   int           // number of warnings printed about definitions
+	unrunnable []string      // the IDs of the definitions that no engine can run
 }
 
 func newInvocation(command *cobra.Command, flags commonFlags) *invocation {

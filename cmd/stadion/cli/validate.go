@@ -27,10 +27,10 @@ var validateCommand = command{use: "validate [FILE…]", short: "Check definitio
 changed, and no server is required. Unknown fields cause a warning.
 
 If a Stadion server is reachable, the command also warns about dependencies that
-do not exist, apps that fit no agent, and definitions that the server rejects.
+do not exist, apps that fit no agent, and routes and names that nothing serves.
 
-The exit code is 2 if a definition is invalid. With --strict, it is also 2 if
-there are warnings.
+The exit code is 2 if a definition is invalid, or if the server rejects it or
+cannot run it. With --strict, it is also 2 if there are warnings.
 
 To check definitions in an editor, print a JSON Schema with --schema. A server
 also provides each schema at /v2/schemas/KIND.`}
@@ -87,9 +87,11 @@ func (c *invocation) validate(o *validateOptions, args []string) error {
 	if err := checkUniqueIDs(docs); err != nil {
 		c.warn(strings.Join(args, " "), 0, err.Error())
 	}
-	if err := c.warnAboutCluster(o, valid, definedIDs(docs)); err != nil {
+	valid, rejections, err := c.checkAgainstCluster(o, valid, definedIDs(docs))
+	if err != nil {
 		return err
 	}
+	problems = append(problems, rejections...)
 
 	for _, d := range valid {
 		c.out.printLine("%s: the %s is valid", d.file, d.title())
@@ -97,7 +99,7 @@ func (c *invocation) validate(o *validateOptions, args []string) error {
 	if len(problems) > 0 {
 		return exitErrorf(exitUsage, "%s", strings.Join(problems, "\n")).withHint("Print an example: stadion init")
 	}
-	return c.enforceStrict(o.strict)
+	return cmp.Or(c.rejectUnrunnable(), c.enforceStrict(o.strict))
 }
 
 // title returns the kind and the ID of a definition, such as "app /shop/web".
@@ -310,55 +312,69 @@ func (c *invocation) printWarnings(all []document, warnings []types.Warning) {
 		for _, m := range d.members(core.Root) {
 			for _, w := range warnings {
 				if w.ID == m.id {
-					c.warn(d.file, m.location.At(w.Field).Line(), w.Message)
+					c.printWarning(d.file, m.location.At(w.Field).Line(), w)
 				}
 			}
 		}
 	}
 }
 
-// warnAboutCluster prints the warnings that depend on the cluster's apps, jobs and agents. It does not warn about a
-// missing dependency whose ID is in the defined argument, because the files being validated create it. Without a
-// server, only the dependencies within groups are checked.
-func (c *invocation) warnAboutCluster(o *validateOptions, all []document, defined map[string]bool) error {
+// printWarning prints one warning of the server, and records it if its definition cannot run.
+func (c *invocation) printWarning(file string, line int, w types.Warning) {
+	c.warn(file, line, w.Message)
+	if w.CannotRun {
+		c.unrunnable = append(c.unrunnable, string(w.ID))
+	}
+}
+
+// checkAgainstCluster prints the warnings that depend on the cluster. It returns the documents that the server accepts and can
+// run, and a message for each document that it rejects. It does not warn about a missing dependency whose ID is in the defined
+// argument, because the files being validated create it. Without a server, it assumes a cluster with default settings.
+func (c *invocation) checkAgainstCluster(o *validateOptions, all []document,
+	defined map[string]bool) (accepted []document, rejections []string, err error) {
 	if len(all) == 0 {
-		return nil
+		return nil, nil, nil
 	}
 
 	isOnline, err := c.connectIfPossible(o)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 
+	names := definedNames(all)
 	for _, d := range all {
 		var warnings []types.Warning
 		var err error
+		unrunnableBefore := len(c.unrunnable)
 		switch {
 		case isOnline && d.schemaKind.IsJob():
 			_, err = c.planJob(d, defined)
 		case isOnline:
 			warnings, err = c.fetchWarnings(d)
-		case d.schemaKind == schema.Group:
-			warnings = d.dependenciesInsideGroup()
+		default:
+			warnings = d.offlineWarnings()
 		}
 
-		warnings = slices.DeleteFunc(warnings, func(w types.Warning) bool { return defined[string(w.Dependency)] })
+		warnings = slices.DeleteFunc(warnings, func(w types.Warning) bool { return defined[string(w.Dependency)] || names[w.MissingName] })
 		c.printWarnings([]document{d}, warnings)
-		if err == nil {
-			continue
-		}
 
 		switch {
+		case err == nil:
 		case c.ctx.Err() != nil:
-			return err
+			return nil, nil, err
 		case toError(err).Code == exitUsage:
-			c.warn(d.file, 0, fmt.Sprintf("%s would reject the %s: %v", c.clusterName(), d.title(),
+			rejections = append(rejections, fmt.Sprintf("%s: %s would reject the %s: %v", d.file, c.clusterName(), d.title(),
 				toError(d.explain(err)).Err))
+			continue
 		default:
 			c.log.printLine("%s: dependencies and agents were not checked. %v", d.file, toError(err).Err)
 		}
+
+		if len(c.unrunnable) == unrunnableBefore {
+			accepted = append(accepted, d)
+		}
 	}
-	return nil
+	return accepted, rejections, nil
 }
 
 // connectIfPossible connects to the server unless --offline is set, and reports whether it reached a Stadion server. A

@@ -406,7 +406,7 @@ func (w *changeWatcher) mustAwaitDeploymentOf(d *types.StatusDetail) bool {
 
 // watchMembers replaces a watched group with its apps and pods.
 func (w *changeWatcher) watchMembers(group core.PathID) error {
-	rows, err := w.appsInGroup(group, "")
+	rows, err := w.appsInGroup(group)
 	for _, row := range rows {
 		w.specs[row.ID] = cmp.Or(w.specs[row.ID], &watchedSpec{})
 		delete(w.specs, group)
@@ -521,6 +521,7 @@ func (w *changeWatcher) printSuccess() error {
 			describeCheck(serving, unchecked, w.steady))
 	}
 	w.log.printLine("%s.", text)
+	w.printReachability()
 
 	if len(w.specs) == 1 && w.output == "" && serving != 0 {
 		w.printAddresses(w.specs[w.ids()[0]])

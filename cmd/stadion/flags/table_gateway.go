@@ -86,6 +86,9 @@ func gatewayProxyFlags(s *Settings) Group {
 		ListVar(&s.Gateway.ReservedPorts, "reserved_ports", "",
 			"Comma-separated ports or ranges, such as 22,31000-32000, that no service port or VIP may use").
 			Repeatable(),
+		ListVar(&s.Gateway.Published, "published", "",
+			"Name and ports of the Service or load balancer in front of the gateway, such as host=lb.example,http=80,https=443,"+
+				"tcp=10000-10100,udp=10053. They determine the URLs of apps and the warnings about unreachable apps").Repeatable(),
 
 		ListVar(&s.Gateway.CertPaths, "ssl_certs", "",
 			"Comma-separated PEM files, or directories of them, with certificates and their keys "+

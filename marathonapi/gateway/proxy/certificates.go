@@ -107,12 +107,40 @@ func loadCertificate(path string, previous *certificate) (*certificate, error) {
 	if err != nil {
 		return previous, err
 	}
+	if keyFile := separateKeyFile(path); keyFile != "" {
+		key, err := os.ReadFile(keyFile)
+		if err != nil {
+			return previous, err
+		}
+		pem = slices.Concat(pem, []byte("\n"), key)
+	}
+
 	if previous != nil && bytes.Equal(pem, previous.pem) {
 		return previous, nil
 	}
 
 	loaded, err := parseCertificate(path, pem)
 	return cmp.Or(loaded, previous), err
+}
+
+// keyFileNames maps the names that Kubernetes and Certbot give to a certificate chain to the name of its key.
+var keyFileNames = map[string]string{"tls.crt": "tls.key", "fullchain.pem": "privkey.pem"}
+
+// companionFileNames lists the other files that Kubernetes and Certbot put beside a certificate chain.
+var companionFileNames = []string{"tls.key", "ca.crt", "privkey.pem", "cert.pem", "chain.pem", "README"}
+
+// separateKeyFile returns the existing file that holds the key of a certificate, or "" if there is none.
+func separateKeyFile(path string) string {
+	name, isKnown := keyFileNames[filepath.Base(path)]
+	if !isKnown {
+		return ""
+	}
+
+	file := filepath.Join(filepath.Dir(path), name)
+	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() || info.Size() > maxCertFileBytes {
+		return ""
+	}
+	return file
 }
 
 func newSelfSignedCertificate() (*certificate, error) {
@@ -201,8 +229,11 @@ func expandDirectories(paths []string) []string {
 		if err != nil {
 			files = append(files, path)
 		}
+
+		hasPair := slices.ContainsFunc(entries, func(e os.DirEntry) bool { return separateKeyFile(filepath.Join(path, e.Name())) != "" })
 		for _, entry := range entries {
-			if !entry.IsDir() && !strings.HasPrefix(entry.Name(), ".") {
+			isCompanion := hasPair && slices.Contains(companionFileNames, entry.Name())
+			if !entry.IsDir() && !strings.HasPrefix(entry.Name(), ".") && !isCompanion {
 				files = append(files, filepath.Join(path, entry.Name()))
 			}
 		}

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"crypto/tls"
+	"encoding/pem"
 	"os"
 	"path/filepath"
 	"testing"
@@ -59,4 +60,17 @@ func TestCertificateReload(t *testing.T) {
 	_ = os.Rename(ca.Issue("new", time.Hour), file)
 	eventually(t, "the new certificate is served", func() bool { return servedName(t, address, "") == "new" })
 	expect(t, "number of problems", len(f.Problems()), 0)
+}
+
+func TestCertificateWithSeparateKey(t *testing.T) {
+	for chainName, keyName := range keyFileNames {
+		dir := t.TempDir()
+		chain, key := pem.Decode(must(os.ReadFile(pkitest.New(t).Issue("pair", time.Hour))))
+		_ = os.WriteFile(filepath.Join(dir, chainName), pem.EncodeToMemory(chain), 0o600)
+		_ = os.WriteFile(filepath.Join(dir, keyName), key, 0o600)
+
+		f := start(t, tableOf(), func(c *Config, _ *limits) { c.CertPaths = []string{dir} })
+		expect(t, "certificate in "+chainName, servedName(t, f.Addr(KindHTTPS).String(), ""), "pair")
+		expect(t, "number of problems", len(f.Problems()), 0)
+	}
 }

@@ -30,6 +30,8 @@ var (
 type Member struct {
 	ID, Version string
 	ServesAll   bool // see types.GatewayReport
+	// Services returns the routes and names that the gateway provides, or nil if they are not known yet.
+	Services func() *types.GatewayServices
 	// Describe returns the URLs and the recent traffic of the apps. The URLs may be nil if they have not changed since the
 	// last call, unless needsURLs is set. Describe is never called concurrently.
 	Describe func(needsURLs bool) (map[core.PathID][]string, map[core.PathID][]types.VersionTraffic)
@@ -190,6 +192,7 @@ func (r *reporter) build() types.GatewayReport {
 		ID:        member.ID,
 		Version:   member.Version,
 		ServesAll: member.ServesAll,
+		Services:  member.Services(),
 		StartedAt: core.NewTimestamp(r.startedAt),
 		Applied:   status.Applied,
 		Error:     status.Error,

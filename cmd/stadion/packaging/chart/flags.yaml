@@ -291,6 +291,7 @@ gateway:
   appid: a string
   service_ports: a boolean
   reserved_ports: a string
+  published: a string
   ssl_certs: a string
   trusted_proxies: a string
   accept_proxy: a boolean

@@ -51,6 +51,12 @@ gateway:
   replicas: 2
   resources: {requests: {cpu: 100m, memory: 128Mi}}
   service: {type: ClusterIP, annotations: {}}
+  # The service ports that the Service passes on, such as [10000, 10100-10110, 10053/udp].
+  servicePorts: []
+  # Port 443 of the Service. Each Secret has the keys tls.crt and tls.key. Without one, the certificate is self-signed.
+  https: {enabled: false, tlsSecrets: []}
+  # A second gateway for HAPROXY_GROUP=internal, whose Service is reachable only inside the cluster.
+  internal: {enabled: false, servicePorts: []}
   dnsClusterIP: "" # A fixed address to which the cluster's DNS can forward .mesos names
   # Without hosts, both pass all requests that no other route matches to the gateway.
   ingress: {enabled: false, className: "", annotations: {}, hosts: [], tls: []}

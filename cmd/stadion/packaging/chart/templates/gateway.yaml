@@ -1,25 +1,6 @@
 {{- if .Values.gateway.enabled }}
 {{- $name := include "stadion.name" . }}
 {{- $selector := include "stadion.selector" (list . "gateway") | fromYaml | toJson }}
-{{- $flags := dict "in_cluster" true "dns" ":5353" "admin" ":9090" "state_dir" "/state"
-  "http" ":8080" "https" "" "appid" "" "dns_http" "" "service_ports" false }}
-{{- if .Values.replicas }}
-{{- $flags = merge $flags (dict "group" "external" "domain" "localhost"
-  "marathon" (printf "https://%s:8443" (include "stadion.apiHost" .)) "marathon_ca_cert" "/ca/ca.crt") }}
-{{- end }}
-{{- range $flag, $value := .Values.gateway.flags }}{{ $_ := set $flags $flag $value }}{{ end }}
-{{- if $flags.group }}
-apiVersion: v1
-kind: Service
-metadata: {{- include "stadion.metadata" (list . "-gateway" "gateway") | nindent 2 }}
-  annotations: {{ toJson .Values.gateway.service.annotations }}
-spec:
-  type: {{ .Values.gateway.service.type }}
-  selector: {{ $selector }}
-  ports:
-    - {name: http, port: 80, targetPort: http}
-{{- end }}
----
 apiVersion: v1
 kind: Service
 metadata: {{- include "stadion.metadata" (list . "-dns" "gateway") | nindent 2 }}
@@ -31,10 +12,27 @@ spec:
   ports:
     - {name: dns, port: 53, targetPort: dns, protocol: UDP}
     - {name: dns-tcp, port: 53, targetPort: dns-tcp}
+{{- range $component, $gateway := include "stadion.gateways" . | fromYaml }}
+{{- with $ }}
+{{- $selector := include "stadion.selector" (list . $component) | fromYaml | toJson }}
+{{- if $gateway.flags.group }}
+---
+apiVersion: v1
+kind: Service
+metadata: {{- include "stadion.metadata" (list . (print "-" $component) $component) | nindent 2 }}
+  annotations: {{ toJson $gateway.service.annotations }}
+spec:
+  type: {{ $gateway.service.type }}
+  selector: {{ $selector }}
+  ports:
+    {{- range $gateway.ports }}
+    - {{ toJson . }}
+    {{- end }}
+{{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata: {{- include "stadion.metadata" (list . "-gateway" "gateway") | nindent 2 }}
+metadata: {{- include "stadion.metadata" (list . (print "-" $component) $component) | nindent 2 }}
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -42,13 +40,13 @@ spec:
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {{- include "stadion.metadata" (list . "-gateway" "gateway") | nindent 2 }}
+metadata: {{- include "stadion.metadata" (list . (print "-" $component) $component) | nindent 2 }}
 spec:
   replicas: {{ .Values.gateway.replicas }}
   selector: {matchLabels: {{ $selector }}}
   template:
     metadata:
-      labels: {{- include "stadion.labels" (list . "gateway") | nindent 8 }}
+      labels: {{- include "stadion.labels" (list . $component) | nindent 8 }}
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       {{- include "stadion.pod" . | nindent 6 }}
@@ -64,7 +62,7 @@ spec:
           {{- include "stadion.container" . | nindent 10 }}
           args:
             - gateway
-            {{- range $flag, $value := $flags }}
+            {{- range $flag, $value := $gateway.flags }}
             - {{ printf "--%s=%s" $flag (include "stadion.flagValue" $value) | quote }}
             {{- end }}
           {{- if .Values.replicas }}
@@ -86,11 +84,13 @@ spec:
             {{- if .Values.replicas }}
             - {name: ca, mountPath: /ca, readOnly: true}
             {{- end }}
-            {{- with .Values.gateway.mountedSecrets }}{{ include "stadion.secretMounts" . | trim | nindent 12 }}{{ end }}
+            {{- with $gateway.secrets }}{{ include "stadion.secretMounts" . | trim | nindent 12 }}{{ end }}
       volumes:
         - {name: state, emptyDir: {}}
         {{- if .Values.replicas }}
         - {name: ca, secret: {secretName: {{ include "stadion.caSecret" . | quote }}, items: [{key: ca.crt, path: ca.crt}]}}
         {{- end }}
-        {{- with .Values.gateway.mountedSecrets }}{{ include "stadion.secretVolumes" . | trim | nindent 8 }}{{ end }}
+        {{- with $gateway.secrets }}{{ include "stadion.secretVolumes" . | trim | nindent 8 }}{{ end }}
+{{- end }}
+{{- end }}
 {{- end }}

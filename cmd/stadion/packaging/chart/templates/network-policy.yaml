@@ -24,21 +24,28 @@ spec:
         {{- end }}
 {{- end }}
 {{- if .Values.gateway.enabled }}
+{{- range $component, $gateway := include "stadion.gateways" . | fromYaml }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata: {{- include "stadion.metadata" (list . "-gateway" "gateway") | nindent 2 }}
+metadata: {{- include "stadion.metadata" (list $ (print "-" $component) $component) | nindent 2 }}
 spec:
   podSelector:
-    matchLabels: {{- include "stadion.selector" (list . "gateway") | nindent 6 }}
+    matchLabels: {{- include "stadion.selector" (list $ $component) | nindent 6 }}
   policyTypes: [Ingress, Egress]
   egress: [{}]
   ingress:
-    - ports: [{port: 8080}, {port: 5353}, {port: 5353, protocol: UDP}]
-    {{- with .Values.networkPolicy.from }}
+    - ports:
+        - {port: 5353}
+        - {port: 5353, protocol: UDP}
+        {{- range $gateway.ports }}
+        - {port: {{ .targetPort }}, protocol: {{ .protocol }}}
+        {{- end }}
+    {{- with $.Values.networkPolicy.from }}
     - from: {{ toJson . }}
       ports: [{port: 9090}]
     {{- end }}
+{{- end }}
 {{- end }}
 {{- if .Values.backup.enabled }}
 ---

@@ -1,0 +1,89 @@
+package cli
+
+import (
+	"fmt"
+
+	"stadion/core"
+	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/reach"
+	"stadion/marathonapi/routing"
+	"stadion/marathonapi/schema"
+	"stadion/marathonapi/types"
+)
+
+// decodedSpec is an app or pod in a document.
+type decodedSpec struct {
+	member
+	spec core.RunSpec
+}
+
+// decodeSpecs returns the apps and pods of a document. It skips invalid definitions, which the validation reports.
+func (d document) decodeSpecs() (specs []decodedSpec) {
+	if d.schemaKind.IsJob() {
+		return nil
+	}
+
+	config := &definitions.Config{}
+	for _, m := range d.members(core.Root) {
+		if m.schemaKind == schema.Group {
+			continue
+		}
+
+		read := config.ImportApp
+		if m.schemaKind == schema.Pod {
+			read = config.ImportPod
+		}
+		definition := m.definition
+		definition.Set("id", string(m.id))
+		if imported, err := read(definition.JSON()); err == nil {
+			specs = append(specs, decodedSpec{m, imported.Spec})
+		}
+	}
+	return specs
+}
+
+// warnAboutRoutingLabels warns about each marathon-lb or Traefik label in a document that the gateway cannot apply exactly.
+func (c *invocation) warnAboutRoutingLabels(d document) {
+	for _, s := range d.decodeSpecs() {
+		for _, problem := range routing.CheckLabels(s.spec) {
+			c.warn(d.file, s.location.At("labels", problem.Label).Line(),
+				fmt.Sprintf("label %q of %s in the gateway: %s", problem.Label, s.id, problem.Message))
+		}
+	}
+}
+
+// definedNames returns the DNS names that the documents would create, in the form of reach.NamesOf.
+func definedNames(all []document) map[string]bool {
+	names := map[string]bool{}
+	for _, d := range all {
+		for _, s := range d.decodeSpecs() {
+			for _, name := range reach.NamesOf(s.spec) {
+				names[name] = true
+			}
+		}
+	}
+	return names
+}
+
+// offlineWarnings returns the problems that a document would have in a cluster with default settings.
+func (d document) offlineWarnings() (warnings []types.Warning) {
+	if d.schemaKind == schema.Group {
+		warnings = d.dependenciesInsideGroup()
+	}
+
+	for _, s := range d.decodeSpecs() {
+		for _, problem := range reach.CheckOffline(s.spec) {
+			warnings = append(warnings, problem.Warning(s.id))
+		}
+
+		// This is only a warning, because --mesos_role, an existing group and Kubernetes each provide a role.
+		hasRole := s.Has("role") || d.Get("enforceRole").Bool()
+		engine, hasEngine := s.spec.SpecLabels()[core.LabelEngine]
+		mayRunOnMesos := !hasEngine || core.ParseEngine(engine) == core.Mesos
+		if s.spec.IsResident() && !hasRole && mayRunOnMesos {
+			warnings = append(warnings, types.Warning{ID: s.id, Message: string(s.id) + " has a persistent volume but no role, which a " +
+				`server on Mesos rejects by default; set "role" to the name of its top-level group, or to the server's --mesos_role`})
+		}
+	}
+	return warnings
+}

@@ -1,0 +1,149 @@
+package reach
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/discovery"
+	"stadion/marathonapi/assess"
+	"stadion/marathonapi/routing"
+	"stadion/marathonapi/types"
+)
+
+const (
+	dcosSuffix = ".thisdcos.directory"
+	vipSuffix  = ".l4lb" + dcosSuffix
+	// vipPrefix distinguishes the name of a VIP from that of an app in the result of NamesOf.
+	vipPrefix = "/"
+
+	agentRemedy = `run "sudo stadion setup --agent" on each agent`
+)
+
+// NamesOf returns the names under which DNS knows an app or pod, without their domains. The name of a VIP starts with a slash.
+func NamesOf(spec core.RunSpec) []string {
+	names := discovery.Spellings(spec.SpecID().Hostname())
+	for _, vip := range vipsOf(routing.StateWithoutTasks(spec)) {
+		if vip.Name != "" {
+			names = append(names, vipPrefix+vip.Name)
+		}
+	}
+	return names
+}
+
+func vipsOf(state *routing.AppState) (vips []discovery.VIP) {
+	for _, port := range state.Definition.Ports {
+		vips = append(vips, discovery.ParseVIPs(port.Labels)...)
+	}
+	return vips
+}
+
+// nameServers returns the gateways that serve DNS to the tasks of the definition.
+func (k *check) nameServers() []*types.GatewayServices {
+	return slices.DeleteFunc(slices.Clone(k.Gateways), func(g *types.GatewayServices) bool {
+		return g.DNSDomain == "" || g.IsInCluster != k.isOnKubernetes()
+	})
+}
+
+func hasVIPs(g *types.GatewayServices) bool     { return g.HasVIPs }
+func hasMesosDNS(g *types.GatewayServices) bool { return g.HasMesosDNS }
+func isEmbedded(g *types.GatewayServices) bool  { return g.IsEmbedded }
+
+// checkOwnVIPs reports the VIPs of the definition that have an address instead of a name. A named VIP is checked for its callers,
+// because it depends on where they run.
+func (k *check) checkOwnVIPs() {
+	mayRunDCOS := k.HasMesos && !slices.ContainsFunc(k.Gateways, isEmbedded)
+	if mayRunDCOS || slices.ContainsFunc(k.Gateways, hasVIPs) {
+		return
+	}
+
+	for _, vip := range vipsOf(k.state) {
+		if vip.Name == "" {
+			k.reportf("", "nothing serves the VIP %s:%d; give it a name, such as /%s:%[2]d", vip.Addr, vip.Port, k.spec.SpecID().Name())
+		}
+	}
+}
+
+// checkMentionedNames reports the names of Mesos-DNS and DC/OS that the definition uses and that its tasks cannot resolve.
+func (k *check) checkMentionedNames() {
+	servers := k.nameServers()
+	if k.HasMesos && len(k.Gateways) == 0 { // Mesos-DNS or DC/OS may serve all names.
+		return
+	}
+
+	domain := "mesos"
+	if len(servers) > 0 {
+		domain = servers[0].DNSDomain
+	}
+
+	for _, m := range assess.FindMentions(k.spec, []string{"." + domain, dcosSuffix}) {
+		name := k.shortName(m.Name)
+		if name == "" && !m.IsHost {
+			continue
+		}
+
+		field, _, _ := strings.Cut(m.Field, ".")
+		if obstacle := k.findObstacle(m.Name, servers); obstacle != "" {
+			k.reportf(field, "the name %s does not resolve, because %s", m.Name, obstacle)
+			continue
+		}
+
+		// The name of the framework itself leads to the servers.
+		isOfOtherFramework := name == "" && m.Name != k.Framework+"."+domain
+		if isOfOtherFramework && !k.HasMesos && !slices.ContainsFunc(servers, hasMesosDNS) {
+			k.reportf(field, "the name %s belongs to Mesos or to another framework, which this cluster does not have; replace it", m.Name)
+		}
+
+		if name != "" && len(servers) > 0 && !k.HasName(name) {
+			k.add(Problem{Field: field, MissingName: name, Message: describeMissingName(m.Name, name)})
+		}
+	}
+}
+
+func describeMissingName(host, name string) string {
+	if strings.HasPrefix(name, vipPrefix) {
+		return fmt.Sprintf("the name %s does not resolve, because no app has that VIP; give a port the label VIP_0=%s:PORT", host, name)
+	}
+	return fmt.Sprintf("the name %s does not resolve, because no app has that name; deploy the app, or correct the name", host)
+}
+
+// shortName converts a DNS name to the form that NamesOf returns. It returns "" if the name is not below this framework's domains.
+func (k *check) shortName(host string) string {
+	end := strings.LastIndex(host, "."+k.Framework+".")
+	if end < 0 {
+		return ""
+	}
+
+	name := host[:end]
+	if strings.HasSuffix(host, vipSuffix) {
+		return vipPrefix + name
+	}
+
+	// The name of an SRV record is _APP._tcp or _PORT._APP._tcp.
+	name = strings.TrimSuffix(strings.TrimSuffix(name, "._tcp"), "._udp")
+	return name[strings.LastIndexByte(name, '_')+1:]
+}
+
+// findObstacle returns the reason why the tasks of the definition cannot resolve any name like host, with its remedy. It
+// returns "" if they can, or if Mesos-DNS may serve them.
+func (k *check) findObstacle(host string, servers []*types.GatewayServices) string {
+	if k.isOnKubernetes() {
+		if len(servers) == 0 && !k.HasMesos {
+			return "no gateway serves DNS in Kubernetes; check the chart's value gateway.enabled and the gateway's pods"
+		}
+		return ""
+	}
+
+	if len(servers) == 1 && servers[0].IsEmbedded {
+		if len(core.Images(k.spec)) == 0 {
+			return `"stadion dev" provides it only in containers; give the app an image`
+		}
+		return ""
+	}
+
+	if strings.HasSuffix(host, vipSuffix) && !slices.ContainsFunc(k.Gateways, hasVIPs) {
+		return "no gateway serves VIPs; unless DC/OS does, " + agentRemedy
+	}
+	return ""
+}

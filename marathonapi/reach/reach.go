@@ -1,0 +1,127 @@
+// Package reach finds the routes, ports and DNS names that a definition relies on and that nothing serves. Dry runs, the status
+// of an app and offline validation all use it, so they report a problem in the same words.
+//
+// The check compares a definition with the reports of the gateways and with the engine. It opens no connection. marathon-lb,
+// Traefik and Mesos-DNS do not report to the server, so the check is silent if no gateway has taken over their work.
+package reach
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/marathonapi/routing"
+	"stadion/marathonapi/types"
+)
+
+const (
+	maxProblems = 10 // per definition
+	maxListed   = 3  // hosts, ports or names in one message
+)
+
+// Cluster holds the facts that the check needs. All functions must be set. They are called only if a definition depends on
+// their result, so they may be slow.
+type Cluster struct {
+	// Gateways describes the gateways that are reporting. IsIncomplete is set if the services of a further gateway are not
+	// known yet, as after a failover. AreAllSilent is set if gateways are registered, but none of them reports.
+	Gateways                   []*types.GatewayServices
+	IsIncomplete, AreAllSilent bool
+
+	Framework string // the framework's name in DNS names
+	HasMesos  bool
+	EngineOf  func(core.RunSpec) core.Engine
+	// HasPrivatePorts reports whether Kubernetes runs the instances of a definition without their host ports.
+	HasPrivatePorts func(core.RunSpec) bool
+	// IsChosenPort reports whether a user, and not the server, is known to have chosen the number of a service port.
+	IsChosenPort func(port int) bool
+	// HasName reports whether NamesOf returns a name for any app or pod.
+	HasName func(name string) bool
+}
+
+// Problem is a route, port or name that nothing serves.
+type Problem struct {
+	Field   string // the responsible field, such as "labels"
+	Message string // the problem and its remedy, as a sentence without its capital and period
+	// MissingName is set if another definition could solve the problem. It is the name that NamesOf would have to return.
+	MissingName string
+	// IsInvalidLabel is set if routing.CheckLabels reports the problem too.
+	IsInvalidLabel bool
+}
+
+// Warning converts a problem of the given app or pod to the warning of a dry run.
+func (p Problem) Warning(id core.PathID) types.Warning {
+	return types.Warning{ID: id, Field: p.Field, Message: string(id) + ": " + p.Message, MissingName: p.MissingName}
+}
+
+// check collects the problems of one definition.
+type check struct {
+	*Cluster
+	spec     core.RunSpec
+	state    *routing.AppState
+	problems []Problem
+}
+
+// Check returns the problems of a normalized app or pod.
+func (c *Cluster) Check(spec core.RunSpec) []Problem {
+	k := &check{Cluster: c, spec: spec, state: routing.StateWithoutTasks(spec)}
+	k.checkHostPorts()
+
+	// The unknown gateway may serve anything.
+	if !c.IsIncomplete {
+		k.checkRoutes()
+		k.checkOwnVIPs()
+		k.checkMentionedNames()
+	}
+	return k.problems
+}
+
+// CheckOffline returns the problems that an app or pod has in every installation with default settings.
+func CheckOffline(spec core.RunSpec) []Problem {
+	k := &check{spec: spec, state: routing.StateWithoutTasks(spec)}
+	for _, e := range requestedEntrances(k.state) {
+		if lacksGroup(e) {
+			k.reportMissingGroup(e)
+		}
+	}
+	return k.problems
+}
+
+func (k *check) reportf(field, message string, args ...any) {
+	k.add(Problem{Field: field, Message: fmt.Sprintf(message, args...)})
+}
+
+func (k *check) add(p Problem) {
+	isReported := slices.ContainsFunc(k.problems, func(other Problem) bool { return other.Message == p.Message })
+	if !isReported && len(k.problems) < maxProblems {
+		k.problems = append(k.problems, p)
+	}
+}
+
+func (k *check) isOnKubernetes() bool { return k.EngineOf(k.spec) != core.Mesos }
+
+// checkHostPorts reports the fixed host ports that the engine drops.
+func (k *check) checkHostPorts() {
+	var fixed []string
+	for _, port := range core.HostPorts(k.spec) {
+		if port > 0 {
+			fixed = append(fixed, strconv.Itoa(port))
+		}
+	}
+
+	if len(fixed) > 0 && k.isOnKubernetes() && k.HasPrivatePorts(k.spec) {
+		k.reportf("", "the nodes do not open the %s, because the namespace's Pod Security level forbids host ports; "+
+			"use a VIP and a dynamic host port, or set the chart's value apps.podSecurity=privileged and restart the servers and the app",
+			describe("host port", fixed))
+	}
+}
+
+// describe returns a phrase such as "host port 80" or "host ports 80, 443".
+func describe(noun string, items []string) string {
+	items = slices.Compact(slices.Sorted(slices.Values(items)))
+	if len(items) > 1 {
+		noun += "s"
+	}
+	return noun + " " + format.List(items, maxListed)
+}

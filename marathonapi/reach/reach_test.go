@@ -1,0 +1,152 @@
+package reach
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"stadion/core"
+	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/types"
+)
+
+type services = types.GatewayServices
+
+var (
+	external = []string{"external"}
+	allPorts = types.PortRanges{{First: 1, Last: 65535}}
+)
+
+func newCluster(engine core.Engine, gateways ...*services) *Cluster {
+	return &Cluster{
+		Gateways:        gateways,
+		Framework:       "marathon",
+		HasMesos:        engine == core.Mesos,
+		EngineOf:        func(core.RunSpec) core.Engine { return engine },
+		HasPrivatePorts: func(core.RunSpec) bool { return len(gateways) == 1 },
+		IsChosenPort:    func(port int) bool { return port < 10000 },
+		HasName:         func(name string) bool { return name == "db-shop" || name == "/db" },
+	}
+}
+
+// clusters returns typical installations by name.
+func clusters() map[string]*Cluster {
+	kubernetes := core.ParseEngine("kubernetes")
+	chart := services{Groups: external, Domain: "localhost", HTTPPort: 80, DNSDomain: "mesos", IsInCluster: true}
+	opened := chart
+	opened.HTTPSPort, opened.TCPPorts, opened.Traefik = 443, allPorts, true
+	internal := opened
+	internal.Groups = []string{"internal"}
+	failover := newCluster(core.Mesos, &chart)
+	failover.IsIncomplete = true
+
+	return map[string]*Cluster{
+		"chart":  newCluster(kubernetes, &chart),
+		"opened": newCluster(kubernetes, &opened, &internal),
+		"bare":   newCluster(kubernetes),
+		"dev": newCluster(core.Mesos,
+			&services{Groups: []string{"*"}, Domain: "localhost", HTTPPort: 8090, DNSDomain: "mesos", IsEmbedded: true}),
+		"edge": newCluster(core.Mesos,
+			&services{Groups: external, HTTPPort: 80, HTTPSPort: 443, TCPPorts: allPorts, UDPPorts: allPorts}),
+		"agents":      newCluster(core.Mesos, &services{DNSDomain: "mesos", HasVIPs: true}),
+		"marathon-lb": newCluster(core.Mesos),
+		"failover":    failover,
+	}
+}
+
+func decode(t *testing.T, fields string) core.RunSpec {
+	t.Helper()
+	config := &definitions.Config{}
+	imported, err := config.ImportApp([]byte(`{"id": "/web", "container": {"type": "DOCKER", "docker": {"image": "web"}}, ` + fields + `}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return imported.Spec
+}
+
+const (
+	group = `"HAPROXY_GROUP": "external"`
+	host  = `"HAPROXY_0_VHOST": "web.example"`
+	https = `"HAPROXY_0_REDIRECT_TO_HTTPS": "true"`
+	port  = `{"port": 10000}`
+)
+
+func routed(ports string, labels ...string) string {
+	return `"portDefinitions": [` + ports + `], "labels": {` + strings.Join(labels, ",") + `}`
+}
+
+func calling(address string) string { return `"env": {"PEER": "` + address + `"}` }
+
+func TestCheck(t *testing.T) {
+	const rule = `"traefik.frontend.rule": "Host:web.example"`
+	for _, c := range []struct {
+		fields, message string
+		affected        string // the clusters that report the message; all others must report nothing
+	}{
+		{routed(`{"port": 80}`), "", ""},
+		{routed(port+`, {"port": 10001}`, group, host), "", ""},
+		{routed(`{"port": 10000, "name": "default"}`, group), "", ""},
+		{routed(port, host), "host web.example without a group", "chart opened dev edge"},
+		{routed(port, host, `"HAPROXY_0_ENABLED": "false"`), "", ""},
+		{routed(port, host, `"HAPROXY_GROUP": "external,internal"`), `group "internal"`, "chart edge"},
+		{routed(port, group, host, https), "HTTPS", "chart dev"},
+		{routed(port, group), "service port 10000", "chart"},
+		{routed(port, group, `"HAPROXY_0_MODE": "tcp"`), "service port 10000", "chart dev"},
+		{routed(`{"port": 5000}`, group, host), "service port 5000", "chart dev"},
+		{routed(`{"port": 10000, "protocol": "udp"}`, group), "10000/udp", "chart opened dev"},
+		{routed(port+`, {"port": 10001}`, group, host, `"HAPROXY_1_MODE": "tcp"`), "service port 10001", "chart dev"},
+		{routed(port, group, host, `"HAPROXY_0_BACKEND_HTTP_OPTIONS": "http-request deny"`), "deny all", "chart opened dev edge"},
+		{routed(port, rule), "Traefik labels", "chart dev edge"},
+		{routed(port, rule, group, host), "", ""},
+		{routed(port, `"traefik.http.routers.web.rule": "Host(a)"`), "Traefik 2", "chart opened dev edge"},
+		{routed(port) + `, "requirePorts": true`, "host port 10000", "chart"},
+		{routed(`{"port": 0, "labels": {"VIP_0": "1.2.3.4:80"}}`), "VIP 1.2.3.4:80", "chart opened bare dev"},
+		{calling("db-shop.marathon.mesos:5432"), "no gateway serves DNS", "bare"},
+		{calling("_sql._db-shop._tcp.marathon.mesos"), "no gateway serves DNS", "bare"},
+		{calling("postgres://db.marathon.l4lb.thisdcos.directory:5432/shop"), "no gateway serves", "bare edge"},
+		{calling("marathon-lb.marathon.mesos:10000"), "does not resolve", "chart opened bare dev agents"},
+		{calling("zk://master.mesos:2181/a"), "master.mesos", "chart opened bare"},
+		{calling("${APP}db.marathon.mesos"), "", ""},
+		{`"cmd": "java org.apache.mesos"`, "", ""},
+	} {
+		for name, cluster := range clusters() {
+			got := cluster.Check(decode(t, c.fields))
+			isAffected := slices.Contains(strings.Fields(c.affected), name)
+			hasMessage := len(got) == 1 && strings.Contains(got[0].Message, c.message)
+			if isAffected && !hasMessage {
+				t.Errorf("%s: Check(%s) = %v, want %q", name, c.fields, got, c.message)
+			}
+			if !isAffected && len(got) > 0 {
+				t.Errorf("%s: Check(%s) = %v, want no problem", name, c.fields, got)
+			}
+		}
+	}
+}
+
+func TestMissingGroupHasTheSameWordsEverywhere(t *testing.T) {
+	spec := decode(t, routed(port, host))
+	want := CheckOffline(spec)
+	for _, name := range []string{"dev", "edge", "chart"} {
+		if got := clusters()[name].Check(spec); !slices.Equal(got, want) {
+			t.Errorf("%s: Check() = %v, want %v", name, got, want)
+		}
+	}
+
+	if got := newCluster(core.Mesos, &services{Groups: []string{"*"}, HTTPPort: 80}).Check(spec); len(got) > 0 {
+		t.Errorf("Check() = %v, although a gateway serves all apps", got)
+	}
+}
+
+func TestURL(t *testing.T) {
+	for _, c := range []struct{ cluster, fields, want string }{
+		{"chart", routed(port, group, host, `"HAPROXY_0_PATH": "/api"`), "http://web.example/api"},
+		{"dev", routed(port, group, host), "http://web.example:8090"},
+		{"edge", routed(port, group, host, https), "https://web.example"},
+		{"chart", routed(port, group, host, https), ""},
+		{"edge", routed(port, host), ""},
+	} {
+		if got := clusters()[c.cluster].URL(decode(t, c.fields)); got != c.want {
+			t.Errorf("%s: URL(%s) = %q, want %q", c.cluster, c.fields, got, c.want)
+		}
+	}
+}

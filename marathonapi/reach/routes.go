@@ -1,0 +1,284 @@
+package reach
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stadion/core"
+	"stadion/marathonapi/routing"
+	"stadion/marathonapi/types"
+)
+
+const (
+	labelsField = "labels"
+	// internalGroup is the group for which the chart has a second gateway.
+	internalGroup = "internal"
+	// implicitPortName is the name of the port that an app gets if its definition mentions no ports.
+	implicitPortName = "default"
+)
+
+// proxy is a gateway that routes traffic, together with the entrances that it has for one app.
+type proxy struct {
+	*types.GatewayServices
+	entrances []routing.Entrance
+}
+
+// proxiesFor returns the gateways that route traffic. A gateway that serves only DNS leaves the routes to another load balancer.
+func (c *Cluster) proxiesFor(state *routing.AppState) (proxies []proxy) {
+	for _, g := range c.Gateways {
+		isListening := g.HTTPPort != 0 || g.HTTPSPort != 0 || len(g.TCPPorts)+len(g.UDPPorts) > 0
+		if isListening && len(g.Groups) > 0 {
+			options := routing.Options{Groups: g.Groups, StrictMode: g.StrictMode, Traefik: g.Traefik, Domain: g.Domain}
+			proxies = append(proxies, proxy{g, routing.FindEntrances(state, options)})
+		}
+	}
+	return proxies
+}
+
+// find returns the gateway's version of a requested entrance, or nil if the gateway does not serve it.
+func (p proxy) find(requested routing.Entrance) *routing.Entrance {
+	for n, e := range p.entrances {
+		if e.Name == requested.Name && e.IsTraefik == requested.IsTraefik {
+			return &p.entrances[n]
+		}
+	}
+	return nil
+}
+
+func (p proxy) hasGroup(group string) bool {
+	return slices.Contains(p.Groups, group) || slices.Contains(p.Groups, routing.AllGroups)
+}
+
+func (p proxy) hasServicePort(port routing.ServicePort) bool {
+	if port.Protocol == routing.UDP {
+		return p.UDPPorts.Contains(int(port.Port))
+	}
+	return p.TCPPorts.Contains(int(port.Port))
+}
+
+// remedy returns the advice that fits the way in which the gateway was installed.
+func (p proxy) remedy(chartValue, devFlag, gatewayFlag string) string {
+	switch {
+	case p.IsInCluster:
+		return "set the chart's value " + chartValue
+	case p.IsEmbedded && devFlag != "":
+		return `start "stadion dev" with ` + devFlag
+	}
+	return "start a gateway with " + gatewayFlag
+}
+
+// requestedEntrances returns the entrances that the labels of an app request.
+func requestedEntrances(state *routing.AppState) []routing.Entrance {
+	all := routing.FindEntrances(state, routing.Options{Groups: []string{routing.AllGroups}, Traefik: true})
+	return slices.DeleteFunc(all, func(e routing.Entrance) bool {
+		// A port without labels has a route too if its service port is 80.
+		isLabeled := e.IsTraefik || e.HasOwnLabels
+		requestsRoute := isLabeled && len(e.Routes) > 0
+		return len(e.Groups) == 0 && !requestsRoute && !e.HasPortLabel
+	})
+}
+
+func lacksGroup(e routing.Entrance) bool { return !e.IsTraefik && len(e.Groups) == 0 }
+
+// describeEntrance returns a phrase such as "host shop.example" or "service port 10001".
+func describeEntrance(e routing.Entrance) string {
+	var hosts []string
+	for _, route := range e.Routes {
+		hosts = append(hosts, cmp.Or(route.Host, "*"))
+	}
+
+	switch {
+	case len(hosts) > 0:
+		return describe("host", hosts)
+	case len(e.ServicePorts) > 0:
+		return fmt.Sprint("service port ", e.ServicePorts[0].Port)
+	}
+	return fmt.Sprint("port with the index ", e.PortIndex)
+}
+
+func (k *check) reportMissingGroup(e routing.Entrance) {
+	k.reportf(labelsField, "a production gateway does not serve the %s without a group; add the label HAPROXY_GROUP=external",
+		describeEntrance(e))
+}
+
+// checkRoutes reports the hosts and service ports that no gateway serves.
+func (k *check) checkRoutes() {
+	if !routing.HasRoutingLabels(k.state.Labels) {
+		return
+	}
+	if k.AreAllSilent {
+		k.reportf(labelsField, `the routes were not checked, because no registered gateway is reporting; run "stadion cluster"`)
+	}
+
+	proxies := k.proxiesFor(k.state)
+	if len(proxies) == 0 {
+		return
+	}
+
+	requested := requestedEntrances(k.state)
+	if len(requested) == 0 && routing.FindTraefik2Label(k.state.Labels) != "" {
+		k.add(Problem{Field: labelsField, Message: routing.Traefik2Advice, IsInvalidLabel: true})
+	}
+
+	hasHost := k.hasUsableHost(requested, proxies)
+	for _, e := range requested {
+		serving := k.selectProxies(e, proxies)
+		if len(serving) == 0 {
+			continue
+		}
+
+		k.checkHosts(e, serving)
+
+		// Every port has a service port, but most apps with a host never use theirs.
+		isMeantForServicePort := e.HasOwnLabels && len(e.Routes) == 0 && !k.hasUsableHost([]routing.Entrance{e}, serving)
+		k.checkServicePorts(e, serving, !hasHost || e.HasPortLabel || isMeantForServicePort)
+	}
+}
+
+// selectProxies returns the gateways that have an entrance. It reports the reason if there are none, and each group that lacks one.
+func (k *check) selectProxies(e routing.Entrance, all []proxy) []proxy {
+	serving := slices.DeleteFunc(slices.Clone(all), func(p proxy) bool { return p.find(e) == nil })
+
+	// The gateway of "stadion dev" serves all apps, which would hide the mistake until production.
+	if lacksGroup(e) && !slices.ContainsFunc(serving, func(p proxy) bool { return !p.IsEmbedded }) {
+		k.reportMissingGroup(e)
+		return nil
+	}
+
+	if e.IsTraefik {
+		if len(serving) == 0 && !hasSameRoutes(e, all) {
+			k.reportf(labelsField, "no gateway reads the Traefik labels for the %s; unless you run Traefik, check traefik.tags and %s",
+				describeEntrance(e), all[0].remedy("gateway.flags.traefik=true", "", "--traefik"))
+		}
+		return serving
+	}
+
+	areGroupsServed := true
+	for _, group := range e.Groups {
+		if !slices.ContainsFunc(all, func(p proxy) bool { return p.hasGroup(group) }) {
+			areGroupsServed = false
+			k.reportUnservedGroup(group, all[0])
+		}
+	}
+
+	// In strict mode, ports are usually left out on purpose.
+	isAppServed := slices.ContainsFunc(all, func(p proxy) bool { return len(p.entrances) > 0 })
+	isExpected := len(e.Routes) > 0 || !isAppServed
+	if len(serving) == 0 && areGroupsServed && isExpected {
+		k.reportf(labelsField, "no gateway serves the %s because of --strict_mode; add the label HAPROXY_%d_ENABLED=true",
+			describeEntrance(e), e.PortIndex)
+	}
+	return serving
+}
+
+// hasSameRoutes reports whether other labels of the app already provide the routes of an entrance.
+func hasSameRoutes(requested routing.Entrance, proxies []proxy) bool {
+	return slices.ContainsFunc(proxies, func(p proxy) bool {
+		return slices.ContainsFunc(p.entrances, func(e routing.Entrance) bool { return slices.Equal(e.Routes, requested.Routes) })
+	})
+}
+
+func (k *check) reportUnservedGroup(group string, example proxy) {
+	chartValue := "gateway.flags.group to a list that includes it"
+	if group == internalGroup {
+		chartValue = "gateway.internal.enabled=true"
+	}
+	k.reportf(labelsField, "no gateway serves the group %q; unless another load balancer does, %s", group,
+		example.remedy(chartValue, "", "--group "+group))
+}
+
+// hasUsableHost reports whether one of the entrances has a host of its own, or a host below a gateway's domain that clients can use.
+func (k *check) hasUsableHost(requested []routing.Entrance, proxies []proxy) bool {
+	for _, e := range requested {
+		if len(e.Routes) > 0 || e.IsTraefik {
+			return true
+		}
+
+		// A gateway also gives a host to a database, which does not speak HTTP.
+		port := k.state.Definition.Ports[e.PortIndex]
+		if strings.Contains(port.CheckProtocol, "TCP") {
+			continue
+		}
+
+		for _, p := range proxies {
+			// Outside a laptop, a host below localhost is good only for a first trial.
+			isUsable := p.Domain != "localhost" || p.IsEmbedded || port.Name == implicitPortName
+			if own := p.find(e); own != nil && len(own.Routes) > 0 && isUsable {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// checkHosts reports an entrance that is closed, or whose protocol none of its gateways offers.
+func (k *check) checkHosts(e routing.Entrance, serving []proxy) {
+	if e.ClosedBy != "" {
+		k.add(Problem{Field: labelsField, IsInvalidLabel: true, Message: fmt.Sprintf("the gateways deny all clients of the %s, "+
+			`because they cannot apply the label %s; run "stadion gateway check"`, describeEntrance(e), e.ClosedBy)})
+	}
+
+	hasHTTPS := slices.ContainsFunc(serving, func(p proxy) bool { return p.HTTPSPort != 0 })
+	hasHTTP := slices.ContainsFunc(serving, func(p proxy) bool { return p.HTTPPort != 0 })
+	switch {
+	case hasHTTPS || len(e.Routes) == 0:
+	case e.NeedsHTTPS:
+		k.reportf(labelsField, "no gateway serves HTTPS, which the labels request for the %s; %s", describeEntrance(e),
+			serving[0].remedy("gateway.https.enabled=true", "--gateway_https 127.0.0.1:8443", "--https :443"))
+	case !hasHTTP:
+		k.reportf(labelsField, "no gateway serves HTTP for the %s; check the flag --http and the gateway's log", describeEntrance(e))
+	}
+}
+
+// checkServicePorts reports the service ports that none of an entrance's gateways opens. Unless isNeeded is set, it skips the
+// ports that the server may have assigned.
+func (k *check) checkServicePorts(e routing.Entrance, serving []proxy, isNeeded bool) {
+	for _, port := range e.ServicePorts {
+		isUsed := isNeeded || k.IsChosenPort(int(port.Port))
+		if !isUsed || slices.ContainsFunc(serving, func(p proxy) bool { return p.hasServicePort(port) }) {
+			continue
+		}
+
+		number := strconv.Itoa(int(port.Port))
+		if port.Protocol == routing.UDP {
+			number += "/udp"
+		}
+		list := "gateway.servicePorts"
+		if slices.Equal(serving[0].Groups, []string{internalGroup}) {
+			list = "gateway.internal.servicePorts"
+		}
+
+		k.reportf(labelsField, "no gateway opens the service port %s; %s", number, serving[0].remedy(list+" to a list that includes it",
+			"--gateway_service_ports", "--service_ports, and choose a port that the gateway does not reserve"))
+	}
+}
+
+// URL returns the URL of the first host that the labels of an app or pod name and that a gateway serves, or "" if there is none.
+func (c *Cluster) URL(spec core.RunSpec) string {
+	if !routing.HasRoutingLabels(spec.SpecLabels()) {
+		return ""
+	}
+
+	state := routing.StateWithoutTasks(spec)
+	proxies := c.proxiesFor(state)
+	for _, e := range requestedEntrances(state) {
+		n := slices.IndexFunc(e.Routes, func(m routing.Match) bool { return m.Host != "" && m.Host[0] != '*' })
+		if n < 0 || e.ClosedBy != "" {
+			continue
+		}
+
+		for _, p := range proxies {
+			scheme, port, defaultPort := "http", p.HTTPPort, ":80"
+			if e.NeedsHTTPS || port == 0 {
+				scheme, port, defaultPort = "https", p.HTTPSPort, ":443"
+			}
+			if port != 0 && p.find(e) != nil {
+				return strings.TrimSuffix(fmt.Sprintf("%s://%s:%d", scheme, e.Routes[n].Host, port), defaultPort) + e.Routes[n].Path
+			}
+		}
+	}
+	return ""
+}

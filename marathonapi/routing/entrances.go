@@ -1,0 +1,89 @@
+package routing
+
+import (
+	"cmp"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Entrance describes the ways through a gateway to one port of an app, or to one segment of its Traefik labels.
+type Entrance struct {
+	Name      string // identifies the entrance within its app, whatever the gateway's flags are
+	PortIndex int
+	IsTraefik bool
+	Groups    []string // empty if the labels name no group
+
+	Routes     []Match
+	NeedsHTTPS bool   // the routes redirect to HTTPS or are served only there
+	ClosedBy   string // the label because of which all clients are denied, or ""
+
+	ServicePorts []ServicePort // without Backend
+	HasPortLabel bool          // a label sets the number of the service port
+	HasOwnLabels bool          // the port has any marathon-lb label of its own
+}
+
+// FindEntrances returns the entrances that a gateway with the given options has for an app, without its VIPs.
+func FindEntrances(state *AppState, options Options) []Entrance {
+	a := &portableApp{state: state}
+	a.services, _ = parseLabels(state, &options)
+	labels := slices.Collect(maps.Keys(state.Labels))
+
+	var entrances []Entrance
+	for _, s := range a.services {
+		if s.kind == vipService {
+			continue
+		}
+
+		prefix := s.label("")
+		e := Entrance{
+			Name:         s.backend.Name,
+			PortIndex:    s.portIndex,
+			IsTraefik:    s.kind == traefikService,
+			Groups:       a.groupsOf(s),
+			ServicePorts: s.listeners,
+			HasPortLabel: s.portLabel != "",
+			HasOwnLabels: slices.ContainsFunc(labels, func(key string) bool { return strings.HasPrefix(key, prefix) }),
+		}
+		if s.backend.DenyAll {
+			e.ClosedBy = s.restrictedBy
+		}
+
+		isOnlyHTTPS := true
+		for _, r := range s.rules {
+			e.Routes = append(e.Routes, r.Match)
+			isOnlyHTTPS = isOnlyHTTPS && r.scheme == SchemeHTTPS
+		}
+		requestsTLS := s.isPassthrough || len(s.redirects) > 0 || s.backend.hasTLSSettings()
+		e.NeedsHTTPS = len(s.rules) > 0 && (isOnlyHTTPS || requestsTLS)
+		entrances = append(entrances, e)
+	}
+	return entrances
+}
+
+// HasRoutingLabels reports whether any of an app's labels is meant for marathon-lb or Traefik.
+func HasRoutingLabels(labels map[string]string) bool {
+	for key := range labels {
+		if strings.HasPrefix(key, labelPrefix) {
+			return true
+		}
+	}
+	return HasTraefikLabels(labels)
+}
+
+// Traefik2Advice says which labels to use instead of those of Traefik 2. It is a sentence without its capital and period.
+const Traefik2Advice = "labels of Traefik 2 and 3 are not supported; use HAPROXY_GROUP and HAPROXY_0_VHOST, " +
+	"or labels of Traefik 1 such as traefik.frontend.rule"
+
+var traefik2LabelPattern = regexp.MustCompile(`(?i)^traefik\.(http|tcp|udp)\.(routers|services|middlewares)\.`)
+
+// FindTraefik2Label returns the first label that has the syntax of Traefik 2 and 3, or "" if there is none.
+func FindTraefik2Label(labels map[string]string) (first string) {
+	for key := range labels {
+		if traefik2LabelPattern.MatchString(key) {
+			first = min(cmp.Or(first, key), key)
+		}
+	}
+	return first
+}

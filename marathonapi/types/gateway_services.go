@@ -1,0 +1,39 @@
+package types
+
+import "slices"
+
+// GatewayServices describes the routes and names that a gateway provides, as its clients see them.
+type GatewayServices struct {
+	// Groups, StrictMode, Traefik and Domain are the flags that select the routes. A gateway without groups has no routes.
+	Groups     []string `json:"groups,omitempty"`
+	StrictMode bool     `json:"strictMode,omitempty"`
+	Traefik    bool     `json:"traefik,omitempty"`
+	Domain     string   `json:"domain,omitempty"`
+
+	// HTTPPort and HTTPSPort are the ports at which clients reach the hosts of the apps, or 0 if they cannot.
+	HTTPPort  int `json:"httpPort,omitempty"`
+	HTTPSPort int `json:"httpsPort,omitempty"`
+	// TCPPorts and UDPPorts are the numbers at which clients can reach a service port.
+	TCPPorts PortRanges `json:"tcpPorts,omitempty"`
+	UDPPorts PortRanges `json:"udpPorts,omitempty"`
+
+	DNSDomain   string `json:"dnsDomain,omitempty"` // such as "mesos"; empty if the gateway serves no DNS
+	HasMesosDNS bool   `json:"mesosDns,omitempty"`  // the names of other frameworks are forwarded to Mesos-DNS
+	HasVIPs     bool   `json:"vips,omitempty"`      // the gateway listens on the addresses of VIPs
+	IsInCluster bool   `json:"inCluster,omitempty"` // the gateway runs in Kubernetes and serves DNS to pods
+	IsEmbedded  bool   `json:"embedded,omitempty"`  // the gateway is part of "stadion dev"
+}
+
+// PortRange is an inclusive range of port numbers.
+type PortRange struct {
+	First int `json:"first"`
+	Last  int `json:"last"`
+}
+
+// PortRanges is a set of port numbers.
+type PortRanges []PortRange
+
+// Contains reports whether a port is in the set.
+func (p PortRanges) Contains(port int) bool {
+	return slices.ContainsFunc(p, func(r PortRange) bool { return r.First <= port && port <= r.Last })
+}
