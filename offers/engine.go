@@ -108,9 +108,6 @@ func (c *Compiled) selectEngines(cfg *Config) {
 
 	for _, e := range cfg.Engines {
 		f := engineSupport{name: e.Name, selected: anyEngine || e.Name == c.engine}
-		if e.Name == core.Mesos {
-			f.unsupported = unsupportedOnMesos(c.spec)
-		}
 
 		// Resident instances may remain on an engine that is no longer selected, so a spec with volumes is checked
 		// against all engines.

@@ -26,6 +26,8 @@ type SecretPolicy struct {
 	// AllowsProcessArguments allows apps on Mesos to use secrets in environment variables. Mesos passes these variables
 	// as command-line arguments, which other users of the agent can see.
 	AllowsProcessArguments bool
+	// WarnsOfProcessArguments is set if such variables are allowed only because the server is stadion dev.
+	WarnsOfProcessArguments bool
 	// AllowsOpenMesos allows sending secrets to a Mesos that responds without credentials. The master shows secret
 	// volumes and pull configurations, even of terminated tasks. An agent also shows secret variables.
 	AllowsOpenMesos bool
@@ -122,19 +124,18 @@ func (p *SecretPolicy) check(owner core.PathID, spec core.RunSpec, isOnMesos, is
 		}
 	}
 
-	if app, isApp := spec.(*core.App); isApp && isOnMesos {
-		p.checkMesosApp(app, &v)
+	if isOnMesos && !p.AllowsProcessArguments {
+		v.Merge(p.CheckVariablesOnMesos(spec))
 	}
 	return v
 }
 
-// checkMesosApp adds a violation for each use of a secret that Mesos does not support, or that would expose the secret
-// to other users of the agent.
-func (p *SecretPolicy) checkMesosApp(a *core.App, v *core.Violations) {
-	isDocker := a.Container != nil && a.Container.Type == "DOCKER"
-	remedy := "use a secret volume or a pod"
-	if isDocker {
-		remedy = "use the container type MESOS with a secret volume, or use a pod"
+// CheckVariablesOnMesos returns a violation for each secret variable that Mesos would expose to other users of the agent,
+// even if the policy allows such variables.
+func (p *SecretPolicy) CheckVariablesOnMesos(spec core.RunSpec) (v core.Violations) {
+	app, isApp := spec.(*core.App)
+	if !isApp {
+		return nil
 	}
 
 	flags := "--secrets_in_process_arguments"
@@ -142,22 +143,13 @@ func (p *SecretPolicy) checkMesosApp(a *core.App, v *core.Violations) {
 		flags += " (and with --secrets_on_open_mesos, unless the endpoints of Mesos require credentials)"
 	}
 
-	for _, name := range slices.Sorted(maps.Keys(a.Env)) {
-		if a.Env[name].Secret != "" && !p.AllowsProcessArguments {
+	for _, name := range slices.Sorted(maps.Keys(app.Env)) {
+		if app.Env[name].Secret != "" {
 			v.Add("/env/"+name, "Mesos passes the variables of an app as command-line arguments, which every user on the "+
-				"agent can see; "+remedy+", or start the servers with "+flags)
+				"agent can see; use a secret volume or a pod, or start the servers with "+flags)
 		}
 	}
-
-	if !isDocker {
-		return
-	}
-	for i, volume := range a.Container.Volumes {
-		if volume.Secret != nil {
-			v.Add(fmt.Sprintf("/container/volumes(%d)", i), "Mesos does not support secret volumes in DOCKER containers; "+
-				"use the container type MESOS, which runs the same image")
-		}
-	}
+	return v
 }
 
 // SecretMount is a secret volume in one container.

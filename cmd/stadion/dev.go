@@ -84,6 +84,9 @@ func runDev(ctx context.Context, f *flags.Values) error {
 		return err
 	}
 
+	// A user who passes the flag states that production has it too.
+	f.SecretPolicy.WarnsOfProcessArguments = !f.IsSet("secrets_in_process_arguments") && !f.IsDemo
+
 	listeners, err := server.Listen(httpOptions(f))
 	if err != nil {
 		return err
@@ -120,6 +123,9 @@ func runDev(ctx context.Context, f *flags.Values) error {
 		log.Warn("cannot kill the tasks of removed agents; they may still be running", zap.Error(err))
 	}
 	log.Info("emulated Mesos is listening", zap.String("url", "http://"+cluster.Addr()))
+
+	log.Info("production differs: commands run as nobody, exec is off, and secrets need a Mesos that requires credentials",
+		zap.String("manual", "http://"+listeners.Addr().String()+"/docs/production#differences-from-stadion-dev"))
 
 	for name, value := range map[string]string{"etcd_endpoints": endpoint, "master": "http://" + cluster.Addr()} {
 		if err := f.Set(name, value); err != nil {

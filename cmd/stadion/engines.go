@@ -137,6 +137,7 @@ func mesosEngine(cfg mesos.Config) server.Engine {
 			cfg.Log = l.Log
 			cfg.Framework.WebUIURL = cmp.Or(cfg.Framework.WebUIURL, "http://"+l.Address)
 			cfg.Gate = l.Gate
+			cfg.IsSandboxHidden = l.HasPendingSecret
 			return mesos.New(cfg, sink)
 		},
 	}

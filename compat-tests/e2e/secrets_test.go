@@ -102,8 +102,6 @@ func TestForbiddenSecretsAreRejected(t *testing.T) {
 			`,"volumes":[{"containerPath":"f","secret":"s"}]}}`, "/shop/report can use only"},
 		{"/v2/apps", `{"id":"/web","cmd":"true","secrets":{"s":{"source":"vault:db"}}}`, "is not configured"},
 		{"/v2/apps", `{"id":"/web","cmd":"true",` + own + `,"env":{"A":{"secret":"s"}}}`, "use a secret volume or a pod"},
-		{"/v2/apps", `{"id":"/web",` + own + `,"container":{"type":"DOCKER","docker":{"image":"i"},
-			"volumes":[{"containerPath":"f","secret":"s"}]}}`, "use the container type MESOS"},
 		{"/v2/apps", `{"id":"/web","cmd":"true","labels":{"STADION_SECRETS_CHANGED":"yes"}}`, "/labels/STADION_SECRETS_CHANGED"},
 		{"/v2/pods", `{"id":"/pod",` + containers + `,"labels":{"STADION_SECRETS_CHANGED":"restart"}}`, "only for apps"},
 	} {

@@ -58,3 +58,26 @@ func TestStoredSecretRotation(t *testing.T) {
 	s.Must("DELETE", "/v2/apps/shop/web/tasks", nil)
 	s.AwaitHashes(t, awaitReplacement(t, s, "/shop/web", second), rotated, key)
 }
+
+// stadion dev quotes the error of a production cluster, and the deletion of a group names the secrets that it leaves.
+func TestWarningsAboutSecrets(t *testing.T) {
+	s := harness.Dev(t, "--agents", "1")
+	if _, err := s.Client().SetSecret(t.Context(), "shop/db", []byte("hunter2")); err != nil {
+		t.Fatal(err)
+	}
+
+	const settings = `"cmd":"true","cpus":1,"mem":32,"disk":0,"secrets":{"s":{"source":"shop/db"}},"env":{"A":{"secret":"s"}}`
+	const rejection = "/env/A: Mesos passes the variables"
+	s.Must("PUT", "/v2/apps/shop/web", `{"instances":0,`+settings+`}`)
+
+	for _, c := range []struct{ method, path, body, want string }{
+		{"PUT", "/v2/apps/shop/api", `{` + settings + `}`, rejection},
+		{"POST", "/v1/jobs", `{"id":"shop.report","run":{` + settings + `}}`, rejection},
+		{"DELETE", "/v2/groups/shop", "", "these secrets remain"},
+	} {
+		plan := s.Must(c.method, c.path+"?force=true&dryRun=true&embed=plan&embed=warnings", c.body)
+		if !strings.Contains(string(plan.Body), c.want) {
+			t.Errorf("plan of %s %s = %s, want a warning with %q", c.method, c.path, plan.Body, c.want)
+		}
+	}
+}

@@ -63,7 +63,7 @@ func runEverydayCommands(r *row) {
 	r.apply("{apiVersion: v1, kind: Secret, metadata: {name: blog.mail, namespace: marathon}, stringData: {password: swordfish}}")
 	app := busyboxDefinition("/blog/app", `cd $MESOS_SANDBOX; printf %s "$CONF" >app.conf; echo $DB $MAIL $(cat app.conf); `+idle,
 		`"env": {"CONF": "${var.conf}", "DB": {"secret": "db"}, "MAIL": {"secret": "mail"}},
-		"secrets": {"db": {"source": "stadion:blog/db"}, "mail": {"source": "kubernetes:blog.mail/password"}},`)
+		"secrets": {"db": {"source": "blog/db"}, "mail": {"source": "kubernetes:blog.mail/password"}},`)
 	variable := "--var=conf=@" + r.writeFile("app.conf", "color=blue\n")
 	const job = `{"id": "blog.report", "run": {"cmd": "echo reported", "cpus": 0.1, "mem": 32, "docker": {"image": "busybox"}}}`
 	r.deploy(app+job, variable)

@@ -22,7 +22,7 @@ var assessedApps = map[string]string{
 	"public": `"acceptedResourceRoles": ["slave_public"], "role": "slave_public"`,
 	"large":  `"cpus": 64`,
 	"gpu":    `"gpus": 1`,
-	"secret": `"secrets": {"s": {"source": "db/password"}}, "env": {"P": {"secret": "s"}}`,
+	"secret": `"secrets": {"s": {"source": "kubernetes:db/password"}}, "env": {"P": {"secret": "s"}}`,
 	"login":  `"fetch": [{"uri": "file:///etc/docker.tar.gz"}]`,
 	"caller": `"env": {"DB": "db.marathon.mesos"}`,
 	"claim": `"container": {"type": "DOCKER", "docker": {"image": "busybox", "parameters": [{"key": "volume",

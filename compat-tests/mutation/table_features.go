@@ -79,7 +79,7 @@ var concealed = []mutation{
 	{"launch stored apps with foreign secrets", "secrets", "offers/secret_policy.go",
 		"(isNew || !isKubernetes)", "isNew", []string{offers}},
 	{"put secrets into process arguments", "secrets", "offers/secret_policy.go",
-		`a.Env[name].Secret != "" && !p.AllowsProcessArguments`, "false", []string{offers}},
+		`isOnMesos && !p.AllowsProcessArguments`, "false", []string{offers}},
 }
 
 // signedOn lists bugs in single sign-on that let a user or a site act as another user.

@@ -99,6 +99,9 @@ func isOutOfMemory(e *core.EndedInstance) bool {
 }
 
 func isPullFailure(spec core.RunSpec, e *core.EndedInstance) bool {
+	if e.Reason == offers.ReasonFilesNotDownloaded { // The message contains a host name, which may match the pattern.
+		return false
+	}
 	return e.StartedAt == 0 && len(core.Images(spec)) > 0 && pullFailurePattern.MatchString(e.Message)
 }
 
@@ -121,8 +124,16 @@ func describeFailure(subject string, spec core.RunSpec, e *core.EndedInstance) s
 		return format.Sentence(fmt.Sprintf("the image %s cannot be pulled: %s", strings.Join(images, " or "),
 			cleanEngineMessage(pulledImagePattern.ReplaceAllString(e.Message, ""))))
 	}
-	return format.Sentence(subject + " " + DescribeTermination(e))
+
+	sentence := format.Sentence(subject + " " + DescribeTermination(e))
+	if e.StartedAt == 0 && missingSecretPattern.MatchString(e.Message) {
+		sentence += ` Create the Kubernetes Secret, or start the source with "stadion:" to use a value from "stadion secret set".`
+	}
+	return sentence
 }
+
+// missingSecretPattern matches the messages about a variable or a volume whose Kubernetes Secret is missing.
+var missingSecretPattern = regexp.MustCompile(`secret "[^"]+" not found|find key \S+ in Secret|a missing Secret or key`)
 
 // diagnoseFailure returns the diagnosis for an instance whose status is Failing.
 func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagnosis {
@@ -145,6 +156,11 @@ func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagno
 	}
 	if app, ok := spec.(*core.App); ok && isOutOfMemory(failure) {
 		a.Advice = append([]core.Advice{s.resizeAdvice("mem", 2*float64(app.Mem))}, s.rollbackAdviceFor(i)...)
+	}
+
+	if failure.Reason == offers.ReasonFilesNotDownloaded { // Neither the log nor an edit of the definition would help.
+		a.Task = ""
+		a.Advice = s.rollbackAdviceFor(i)
 	}
 
 	if failure.Failures > 1 {

@@ -36,14 +36,13 @@ func (s *Server) admissionRules(r *request) []admissionRule {
 			checkJob:        func(_ *state.View, old, job *core.Job) error { return r.actor.CheckJob(old, job, s.volumeOwner) },
 			checksRollbacks: true,
 		},
-		// The next four rules depend on the server's settings, and a changed setting must not block a rollback. Each
+		// The next three rules depend on the server's settings, and a changed setting must not block a rollback. Each
 		// setting is enforced again where it is used. Jobs are not autoscaled.
 		{check: s.checkAlertReceivers, checkJob: s.checkJobAlertReceivers},
 		{
 			check:    s.checkSecrets,
 			checkJob: func(v *state.View, _, job *core.Job) error { return dialect.CheckSecrets(&s.cfg.Offers, v, job) },
 		},
-		{check: s.checkConfigFiles, checkJob: s.checkJobConfigFiles},
 		{check: s.checkAutoscaleQueries},
 		// The names that a rollback restores are reserved. Jobs have neither Services nor routes.
 		{check: checkServiceNames},

@@ -11,10 +11,8 @@ func TestConfigFilesAreChecked(t *testing.T) {
 	const file = `"volumes":[{"containerPath":"/etc/a.conf","content":"a"}]`
 	const job = `{"id":"report","run":{"cpus":1,"mem":32,"disk":0,` + file + `,%s}}`
 
-	r.must(422, "POST", "/v2/apps", `{"id":"/web","container":{"docker":{"image":"nginx"},`+file+`}}`).expectText(t, "type MESOS")
-	r.must(201, "POST", "/v2/apps", `{"id":"/web","container":{"type":"MESOS","docker":{"image":"nginx"},`+file+`}}`)
-	r.must(422, "POST", "/v1/jobs", fmt.Sprintf(job, `"docker":{"image":"nginx"}`)).expectText(t, "ucr")
-	r.must(201, "POST", "/v1/jobs", fmt.Sprintf(job, `"ucr":{"image":{"id":"nginx"}}`))
+	r.must(201, "POST", "/v2/apps", `{"id":"/web","container":{"docker":{"image":"nginx"},`+file+`}}`)
+	r.must(201, "POST", "/v1/jobs", fmt.Sprintf(job, `"docker":{"image":"nginx"}`))
 
 	half := strings.Repeat("x", 64<<10+1)
 	r.must(422, "POST", "/v2/apps", `{"id":"/big","cmd":"run","container":{"type":"MESOS","volumes":[

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/leader/observed"
@@ -62,9 +63,11 @@ func (s *Server) failingSecretUses(r *request) map[string][]observed.SecretUse {
 	return failing
 }
 
-// secretWarnings returns up to limit warnings about the secrets that cannot be read now. It does not contact Vault, so it knows
-// only the Vault secrets that the leader has already tried to read.
+// secretWarnings returns up to limit warnings about the secrets that cannot be read now or that production would reject. It
+// does not contact Vault, so it knows only the Vault secrets that the leader has already tried to read.
 func (s *Server) secretWarnings(r *request, uses []observed.SecretUse, limit int) (warnings []types.Warning) {
+	warnings = s.secretVariableWarnings(uses, limit)
+
 	problems := map[offers.SecretSource]string{}
 	for _, use := range uses {
 		if len(warnings) == limit {
@@ -82,6 +85,29 @@ func (s *Server) secretWarnings(r *request, uses []observed.SecretUse, limit int
 	return warnings
 }
 
+// secretVariableWarnings returns up to limit warnings about the definitions that stadion dev accepts, although a server with
+// default flags rejects their secret variables.
+func (s *Server) secretVariableWarnings(uses []observed.SecretUse, limit int) (warnings []types.Warning) {
+	if policy := s.cfg.Offers.Secrets; policy == nil || !policy.WarnsOfProcessArguments {
+		return nil
+	}
+
+	production := offers.SecretPolicy{Providers: []string{offers.ProviderStadion}}
+	for n, use := range uses {
+		isRepeated := n > 0 && uses[n-1].Spec == use.Spec
+		if isRepeated || len(warnings) == limit || s.cfg.Offers.EngineOf(use.Spec) != core.Mesos {
+			continue
+		}
+
+		if v := production.CheckVariablesOnMesos(use.Spec); len(v) > 0 {
+			message := fmt.Sprintf("%s would be rejected by a production cluster on Mesos: %s: %s",
+				use.OwnerID(), v[0].Path, v[0].Errors[0])
+			warnings = append(warnings, types.Warning{ID: use.OwnerID(), Field: "env", Message: message})
+		}
+	}
+	return warnings
+}
+
 // sourceProblem returns the reason why a secret cannot be read, or "" if none is known.
 func (s *Server) sourceProblem(r *request, source offers.SecretSource) string {
 	if !source.MayBeStored() {
@@ -93,6 +119,36 @@ func (s *Server) sourceProblem(r *request, source offers.SecretSource) string {
 		return err.Error()
 	}
 	return ""
+}
+
+// remainingSecretWarnings returns one warning if a change deletes groups or apps whose directories hold stored secrets. The next
+// group with the same name could read them.
+func remainingSecretWarnings(r *request, ch core.Change, target core.Tree) []types.Warning {
+	if len(ch.Remove)+len(ch.RemoveGroups) == 0 {
+		return nil
+	}
+
+	var paths []string
+	var deleted core.PathID
+	for secret := range r.snap.Secrets("") {
+		// The secret's own directory need not be a group.
+		owner := core.PathID("/" + secret.Path).Parent()
+		for owner != core.Root && !isInTree(&r.snap.View, owner) {
+			owner = owner.Parent()
+		}
+
+		if owner != core.Root && !isInTree(target, owner) && r.mayViewSecret(secret) {
+			paths = append(paths, secret.Path)
+			deleted = owner
+		}
+	}
+
+	if len(paths) == 0 {
+		return nil
+	}
+	message := fmt.Sprintf(`%s is deleted, but these secrets remain until you run "stadion secret delete": %s`,
+		deleted, format.List(paths, maxListedSecrets))
+	return []types.Warning{{ID: deleted, Message: message}}
 }
 
 // secretsToRestore returns the deleted secrets that the definitions in a backup need, and a warning that names them. A restore

@@ -10,9 +10,6 @@ import (
 	"stadion/offers"
 )
 
-// sandboxMountPoint is the path at which the sandbox is mounted in a container that has an image.
-const sandboxMountPoint = "/mnt/mesos/sandbox"
-
 // checkSecrets checks the new and changed definitions in a change against the secret policy.
 func (s *Server) checkSecrets(tree core.Tree, ch core.Change) error {
 	return checkChangedSpecs(tree, ch, func(spec core.RunSpec) core.Violations {
@@ -33,29 +30,31 @@ func (s *Server) checkSecretsAfterMove(owner core.PathID, moved core.RunSpec) er
 // absolute path whose root is the sandbox. The check applies without a provider too, because Kubernetes mounts its own
 // Secrets.
 func checkDownload(snap *state.Snapshot, box sandbox, file string) error {
-	for _, spec := range possibleDefinitions(snap, box) {
-		for _, container := range offers.SecretsByContainer(spec) {
-			for _, m := range container.Mounts {
-				if path.Join(sandboxMountPoint, file) == absoluteContainerPath(m.Path) {
-					return core.Errorf(core.Forbidden, "%s is a secret volume, which only the task can read.",
-						strings.TrimPrefix(file, "/"))
-				}
-			}
-		}
+	if isSecretFile(snap, box, file) {
+		return core.Errorf(core.Forbidden, "%s is a secret volume, which only the task can read.", strings.TrimPrefix(file, "/"))
 	}
 	return nil
 }
 
-func absoluteContainerPath(name string) string {
-	if path.IsAbs(name) {
-		return path.Clean(name)
+func isSecretFile(snap *state.Snapshot, box sandbox, file string) bool {
+	if strings.Contains(strings.ToLower(file), offers.FetchedSecretsDir) { // The agent's file system may ignore case.
+		return true
 	}
-	return path.Join(sandboxMountPoint, name)
+
+	for _, spec := range possibleDefinitions(snap, box) {
+		for _, container := range offers.SecretsByContainer(spec) {
+			for _, m := range container.Mounts {
+				if path.Join(offers.SandboxMountPoint, file) == offers.AbsoluteContainerPath(m.Path) {
+					return true
+				}
+			}
+		}
+	}
+	return false
 }
 
 // possibleDefinitions returns the stored definitions that a task may have been launched with. The definition of a
-// terminated task may no longer be among them. Its secret volumes are gone as well, because the engines remove them with
-// the container.
+// terminated task may no longer be among them. Its secret volumes are then gone or in offers.FetchedSecretsDir.
 func possibleDefinitions(snap *state.Snapshot, box sandbox) []core.RunSpec {
 	run, _, isRun := snap.RunOfTask(box.ID)
 	if !isRun {

@@ -36,6 +36,7 @@ func (s *Server) findWarnings(r *request, ch core.Change, target core.Tree) (war
 		}
 	}
 
+	warnings = remainingSecretWarnings(r, ch, target)
 	for _, g := range ch.PutGroups {
 		checkDependencies(g.ID, g.Dependencies)
 	}

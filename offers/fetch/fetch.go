@@ -20,6 +20,7 @@ const (
 	// headerTimeout limits the wait for the response headers of a request.
 	headerTimeout = 60 * time.Second
 	dirMode       = 0o755
+	downloadMode  = 0o644
 )
 
 // URI describes one artifact. Its JSON form is that of CommandInfo.URI in Mesos.
@@ -156,7 +157,10 @@ func copyHTTP(ctx context.Context, source, target string) error {
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("unexpected HTTP response %q", resp.Status)
 	}
-	return writeFile(ctx, target, resp.Body, 0o644)
+	if err := writeFile(ctx, target, resp.Body, downloadMode); err != nil {
+		return err
+	}
+	return os.Chmod(target, downloadMode) // A strict umask would hide the file from the user of a container.
 }
 
 // writeFile copies the reader's content to a new file at target. It replaces an existing file and does not follow a

@@ -11,6 +11,7 @@ import (
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 
+	"stadion/core"
 	"stadion/offers/fence"
 )
 
@@ -100,6 +101,9 @@ type Config struct {
 
 	// Gate decides whether the driver may subscribe. If it is nil, the driver replaces any other scheduler.
 	Gate *fence.Gate
+
+	// IsSandboxHidden reports whether the files of a task must appear empty for now. It may be nil.
+	IsSandboxHidden func(core.TaskID) bool
 
 	// Recover makes the driver register as a new framework if the master has removed the framework with the stored ID.
 	Recover bool

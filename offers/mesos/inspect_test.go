@@ -3,7 +3,11 @@ package mesos
 import (
 	"fmt"
 	"net/http"
+	"net/http/httptest"
+	"net/url"
 	"testing"
+
+	"github.com/mesos/mesos-go/api/v1/lib/agent"
 )
 
 // The role team is an entry of the response of Mesos 1.11.0.
@@ -35,6 +39,26 @@ func TestPathsInSharedVolumes(t *testing.T) {
 	} {
 		if got := s.agentPath(file); got != want {
 			t.Errorf("agentPath(%s) = %s, want %s", file, got, want)
+		}
+	}
+}
+
+func TestFilesOfHiddenSandboxAreEmpty(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		body, _ := (&agent.Response{ReadFile: &agent.Response_ReadFile{Size_: 3, Data: []byte("URL")}}).Marshal()
+		_, _ = w.Write(body)
+	}))
+	defer server.Close()
+
+	var cfg Config
+	cfg.setDefaults()
+	host := endpoint{client: newClient(&cfg), url: url.URL{Scheme: "http", Host: server.Listener.Addr().String()}}
+	defer host.client.close()
+
+	for isHidden, want := range map[bool]string{false: "URL", true: ""} {
+		s := sandbox{agent: host, isHidden: func() bool { return isHidden }}
+		if got, _, err := s.read(t.Context(), "stderr", 0, 3); err != nil || string(got) != want {
+			t.Errorf("read() with isHidden %t = %q, %v, want %q", isHidden, got, err, want)
 		}
 	}
 }

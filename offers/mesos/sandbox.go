@@ -27,6 +27,7 @@ type sandbox struct {
 	agent         endpoint
 	dir           string
 	sharedVolumes map[string]string // see inspect.Task
+	isHidden      func() bool       // see Config.IsSandboxHidden
 }
 
 // agentPath returns the path under which the agent serves a file of the sandbox. A pod's shared volumes are mounted or
@@ -52,6 +53,7 @@ func (d *Driver) findSandbox(ctx context.Context, t inspect.Task) (s sandbox, er
 		return s, err
 	}
 	s.sharedVolumes = t.SharedVolumes
+	s.isHidden = func() bool { return d.cfg.IsSandboxHidden != nil && d.cfg.IsSandboxHidden(t.ID) }
 
 	executors, isGroup := offers.ExecutorIDs(t.ID)
 	for _, id := range executors {
@@ -79,6 +81,9 @@ func (s sandbox) read(ctx context.Context, file string, offset, length int64) ([
 	request := &agent.Call_ReadFile{Path: s.agentPath(file), Offset: uint64(offset), Length: new(uint64(length))}
 	var resp agent.Response
 	err := s.agent.call(ctx, &agent.Call{Type: agent.Call_READ_FILE, ReadFile: request}, &resp)
+	if s.isHidden() {
+		return nil, 0, err
+	}
 	return resp.ReadFile.GetData(), int64(resp.ReadFile.GetSize_()), err
 }
 

@@ -30,6 +30,10 @@ func addSecrets(op *mesos.Offer_Operation, launch *offers.Operation) {
 		for _, name := range slices.Sorted(maps.Keys(uses.Variables)) {
 			setSecretVariable(command, name, launch.Secrets[uses.Variables[name]], isDocker)
 		}
+		if isDocker {
+			continue // The agent downloads the volumes. See offers.DockerFiles.
+		}
+
 		for _, m := range uses.Mounts {
 			container.Volumes = append(container.Volumes, mesos.Volume{
 				ContainerPath: m.Path,

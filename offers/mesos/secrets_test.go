@@ -49,7 +49,8 @@ func TestLaunchesContainSecretValues(t *testing.T) {
 		"env":{"HOST":{"secret":"a"},"EMPTY":{"secret":"empty"}},`
 	plain := launchWithSecrets(t, &core.App{}, app+`"container":{"type":"MESOS",
 		"docker":{"image":"i","pullConfig":{"secret":"b"}},"volumes":[{"containerPath":"f","secret":"b"}]}}`)[0]
-	docker := launchWithSecrets(t, &core.App{}, app+`"container":{"type":"DOCKER","docker":{"image":"i"}}}`)[0]
+	docker := launchWithSecrets(t, &core.App{}, app+`"container":{"type":"DOCKER","docker":{"image":"i"},
+		"volumes":[{"containerPath":"f","secret":"b"}]}}`)[0]
 	custom := launchWithSecrets(t, &core.App{}, app+`"executor":"./executor"}`)[0]
 	pod := launchWithSecrets(t, &core.Pod{}, `{"id":"/web","role":"*","networks":[{"mode":"host"}],
 		"environment":{"A":{"secret":"a"},"B":{"secret":"a"}},"volumes":[{"name":"v","secret":"b"}],"containers":[
@@ -67,6 +68,7 @@ func TestLaunchesContainSecretValues(t *testing.T) {
 		{"volume of an app", volumes(plain), "f RO second"},
 		{"pullConfig", string(plain.Container.Mesos.Image.Docker.Config.GetValue().GetData()), "second"},
 		{"variable of a DOCKER container", describeVariable(docker.Command, "HOST"), "VALUE first"},
+		{"volume of a DOCKER container", volumes(docker), ""},
 		{"variable of a custom executor", describeVariable(custom.Executor.Command, "HOST"), "SECRET first"},
 		{"variable that a container replaces", describeVariable(pod[0].Command, "A"), "VALUE plain"},
 		{"secret that a container replaces", describeVariable(pod[0].Command, "B"), "SECRET second"},

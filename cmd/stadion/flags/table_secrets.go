@@ -16,7 +16,8 @@ func secretFlags(s *Settings) Group {
 		BoolVar(&s.SecretPolicy.AllowsProcessArguments, "secrets_in_process_arguments", false,
 			"Allow secret variables for apps on Mesos, although every user on the agent can see them"),
 		BoolVar(&s.SecretPolicy.AllowsOpenMesos, "secrets_on_open_mesos", false,
-			"Send secrets to Mesos even if a master or an agent responds without credentials and so shows them to anyone"),
+			"Send secrets to Mesos even if a master or an agent responds without credentials and so shows them to anyone, "+
+				"and let agents download secret files without TLS"),
 
 		StringVar(&s.Vault.Path, "vault_path", "",
 			"Path in a KV secrets engine that holds the secrets, such as secret/stadion. It enables the provider "+

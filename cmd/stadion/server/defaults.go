@@ -90,10 +90,10 @@ func (o *Options) chooseDefaults(recorded store.Defaults, isNew bool) error {
 			"configure it again, or set --secrets_provider to %s", recorded.SecretsProvider, strings.Join(policy.Providers, " or "))
 	case len(others) == 1:
 		policy.Default = others[0]
-	case isNew && cfg.DefaultEngine != core.Mesos:
+	case isNew && cfg.DefaultEngine != core.Mesos && !slices.Contains(policy.Providers, offers.ProviderStadion):
 		policy.Default = offers.ProviderKubernetes
 	case isNew && len(others) == 2 && others[1] == offers.ProviderKubernetes:
-		policy.Default = others[0] // tasks on Mesos cannot use Kubernetes Secrets
+		policy.Default = others[0] // It works on both engines, unlike Kubernetes Secrets.
 	default:
 		return Errorf(ExitFlag, "--secrets_provider is required with several providers; set it to %s, whichever holds the "+
 			"secrets without a prefix", strings.Join(policy.Providers, " or "))
@@ -110,8 +110,8 @@ func defaultWithoutExternalProvider(cfg *offers.Config, recorded string, isNew b
 		return offers.ProviderStadion
 	}
 
-	isNewOnMesos := recorded == "" && isNew && cfg.DefaultEngine == core.Mesos
-	if recorded == offers.ProviderStadion || isNewOnMesos {
+	// A source must mean the same on both engines, but stored definitions may already refer to Kubernetes Secrets.
+	if recorded == offers.ProviderStadion || (recorded == "" && isNew) {
 		return offers.ProviderStadion
 	}
 	return offers.ProviderKubernetes

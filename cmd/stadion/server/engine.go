@@ -92,6 +92,8 @@ type Leadership struct {
 	// Admissions yields the first task of each of an app's instances on this engine that has passed its checks, and whether
 	// the app's Service may use the instance.
 	Admissions func(core.PathID) iter.Seq2[core.TaskID, bool]
+	// HasPendingSecret reports whether the sandbox of a task may contain a valid URL of a secret.
+	HasPendingSecret func(core.TaskID) bool
 }
 
 // Driver connects the scheduler to an engine.
@@ -157,7 +159,12 @@ func (t *term) connectEngines() map[core.Engine]loop.Caller {
 		t.drivers[e.Name] = driver
 
 		// A call passes through these layers from the last to the first.
-		caller := t.withSecrets(e.Name, driver)
+		var caller loop.Caller = driver
+		if e.Name == core.Mesos {
+			t.delivery = t.newFileDelivery(driver)
+			caller = t.delivery
+		}
+		caller = t.withSecrets(e.Name, caller)
 		caller = meteredCaller{meter{t.front.metrics, e.Name}, caller}
 		caller = loggedCaller{debugLog{t.log}, caller}
 		caller = t.failpoint.wrapCaller(caller, driver)
@@ -189,6 +196,7 @@ func (t *term) leadershipFor(engine core.Engine) Leadership {
 		Admissions: func(id core.PathID) iter.Seq2[core.TaskID, bool] {
 			return observed.Admissions(&t.loop.Snapshot().View, id, engine)
 		},
+		HasPendingSecret: t.front.files.HasPendingSecret,
 	}
 }
 
@@ -309,10 +317,13 @@ func (t *term) onEvent(engine core.Engine, e offers.Event) {
 		return // The server is in read-only mode. The engine sends unacknowledged updates again to the next leader.
 	}
 
-	if _, ok := e.(offers.StatusUpdate); ok {
+	if update, ok := e.(offers.StatusUpdate); ok {
 		t.failpoint.hit("after an update")
 		if engine == core.Mesos {
 			t.front.health.hasMesosUpdate.Store(true)
+			if t.delivery.intercept(update) {
+				return
+			}
 		}
 	}
 

@@ -9,6 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/leader/election"
+	"stadion/leader/taskfiles"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/forward"
 	"stadion/marathonapi/handlers"
@@ -32,6 +33,7 @@ type frontend struct {
 	metrics  *metrics.Registry
 	log      *zap.Logger
 	health   *healthCheck
+	files    *taskfiles.Server
 
 	autoscaling autoscaling
 
@@ -43,6 +45,7 @@ func newFrontend(o Options, identity string, l *Listeners, e *election.Election,
 	f.notifier = notify.New(o.Notifications, func(err error) {
 		o.Log.Warn("cannot deliver a job notification; dropping it", zap.Error(err))
 	})
+	f.files = newFileServer(o, l)
 	f.memoryLimit = newMemoryLimit()
 	f.current = newCurrentTerm(identity, e, f.metrics)
 	f.tokens = f.newTokenService(o.Access, a)

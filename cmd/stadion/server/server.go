@@ -113,7 +113,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	defer stopPreloader()
 	preloader := startPreloader(preloadCtx, &background, client, o)
 
-	l.serve(elector.Handler(front.rejectWhileWaiting(front.serveLocalChecks(access.guard(o, front)))), o.Log)
+	l.serve(elector.Handler(front.files.Wrap(front.rejectWhileWaiting(front.serveLocalChecks(access.guard(o, front))))), o.Log)
 	// Deferred calls run after the term has ended, so the remaining requests are forwarded to the next leader during
 	// this grace period.
 	defer l.stop(min(o.StopTimeout, requestGracePeriod))

@@ -59,6 +59,7 @@ type term struct {
 	opinion       *secondOpinion
 	secrets       *secrets.Cache   // nil if no provider is configured
 	usage         *usage.Collector // nil if collection is disabled
+	delivery      *fileDelivery    // nil without Mesos
 	capacity      *capacity.Controller
 	fatal         chan error
 	abdicate      chan struct{}

@@ -76,6 +76,7 @@ func (r *run) printSummary(ctx context.Context) error {
 		fmt.Fprintf(r.Out, "\nCopy %s to a safe place outside the cluster. After the loss of all machines,\n"+
 			"a backup restores the CA, users, settings and secrets only with this key.\n", installation.BackupKeyFile)
 	}
+	r.printAgentTrust(d)
 	r.printWeaknesses()
 
 	ownFlags := ""
@@ -92,6 +93,19 @@ func (r *run) printSummary(ctx context.Context) error {
 			"  sudo stadion takeover start\n")
 	}
 	return nil
+}
+
+// printAgentTrust prints the step without which the agents of Mesos cannot download files from the servers.
+func (r *run) printAgentTrust(d installation.Directory) {
+	hasOwnCertificate := r.settings.Flag("ssl_cert_file") != installation.CertificateFile
+	if !r.machine.IsFounder || r.settings.Flag("master") == "" || hasOwnCertificate {
+		return
+	}
+
+	fmt.Fprintf(r.Out, "\nMesos agents download the configuration and secret files of Docker containers from port %s of the servers.\n"+
+		"Copy %s to every agent, and make the agent trust it. On Debian and Ubuntu:\n\n"+
+		"  sudo cp ca.crt /usr/local/share/ca-certificates/stadion.crt && sudo update-ca-certificates\n",
+		d.HTTPSPort, installation.CAFile)
 }
 
 func (r *run) printLogin(d installation.Directory) {

@@ -286,8 +286,6 @@ func (r *RunSpec) validate(at string, violations *core.Violations) {
 	msg := r.unmatchedSecrets()
 	rejectIf(msg != "", "", msg)
 	rejectIf(r.GPUs > 0 && r.Docker != nil, "/gpus", "GPUs are not supported with Docker")
-	rejectIf(r.Docker != nil && slices.ContainsFunc(r.Volumes, func(v volume) bool { return v.Secret != "" }),
-		"/volumes", "File based secrets are only supported by UCR")
 
 	for n, v := range r.Volumes {
 		if !v.isValid() {

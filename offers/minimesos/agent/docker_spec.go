@@ -1,11 +1,13 @@
 package agent
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
 	"net/netip"
 	"os"
+	"os/user"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -155,7 +157,7 @@ func (s *containerSpec) setDockerNetwork(c *mesos.ContainerInfo) error {
 func (s *containerSpec) setMesos(t *task, img image.InspectResponse) error {
 	s.config.Tty = t.info.Container.TTYInfo != nil
 	s.host.Init = new(true)
-	s.config.User = t.user.String()
+	s.config.User = t.containerUser()
 	s.config.Healthcheck = noHealthcheck
 	if img.Config == nil || img.Config.WorkingDir == "" {
 		s.config.WorkingDir = dockerSandbox
@@ -193,6 +195,16 @@ func (s *containerSpec) setMesos(t *task, img image.InspectResponse) error {
 		return s.setMesosNetworks(t.info.Container)
 	}
 	return nil
+}
+
+// containerUser returns the user of a MESOS container as UID:GID. Docker can switch to the user that the task requests even if
+// this process cannot. As in Mesos, the name is resolved on the host.
+func (t *task) containerUser() string {
+	u, err := user.Lookup(cmp.Or(t.info.Command.GetUser(), t.fw.User))
+	if err != nil || !t.agent.cfg.SwitchUser { // initSandbox has already rejected an unknown name.
+		return t.user.String()
+	}
+	return u.Uid + ":" + u.Gid
 }
 
 // setMesosCommand merges the task's command with the image's entrypoint and command. It follows the rules of the

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -190,7 +191,7 @@ func (t *task) createSandbox() error {
 // mount links the volumes of the task into its sandbox.
 func (t *task) mount() error {
 	if t.inDocker() { // Docker mounts the volumes
-		return nil
+		return t.prepareDockerSandbox()
 	}
 
 	parent := ""
@@ -205,6 +206,27 @@ func (t *task) mount() error {
 	}
 	_, err := t.mounts() // only validate the mounts; they are created when the process starts
 	return err
+}
+
+// prepareDockerSandbox prepares the sandbox of a DOCKER container for its volumes.
+func (t *task) prepareDockerSandbox() error {
+	if !wantsDocker(t.info.Container) {
+		return nil
+	}
+
+	// Docker would create the parents of a mount point as root, and an ordinary user could then not remove the sandbox.
+	for _, v := range t.info.Container.Volumes {
+		name, isInSandbox := strings.CutPrefix(filepath.Clean(absContainerPath(v.ContainerPath)), dockerSandbox+"/")
+		if !isInSandbox {
+			continue
+		}
+		if err := os.MkdirAll(filepath.Join(t.sandbox, filepath.Dir(name)), dirMode); err != nil {
+			return err
+		}
+	}
+
+	// As in Mesos, other users cannot enter the sandbox. That includes the user to which an image switches.
+	return os.Chmod(t.sandbox, 0o750)
 }
 
 // fetchAll fetches the command's URIs into the sandbox. It returns a terminal status if fetching fails or the task is
