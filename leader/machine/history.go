@@ -7,6 +7,7 @@ import (
 
 	"stadion/core"
 	"stadion/leader/observed"
+	"stadion/offers"
 )
 
 const (
@@ -61,6 +62,9 @@ func (m *Machine) recordEndedDeployment(d *core.Deployment, outcome deploymentOu
 	})
 }
 
+// downloadGraceMs is how long failed downloads of files are excused on any agent. A failover interrupts all of them at once.
+const downloadGraceMs = 30_000
+
 // recordEndedInstance adds a terminated launch to the history, unless its spec has been deleted.
 func (m *Machine) recordEndedInstance(i *core.Instance) {
 	_, isDefined := m.state.Spec(i.Spec)
@@ -77,7 +81,8 @@ func (m *Machine) recordEndedInstance(i *core.Instance) {
 		previous := m.countConsecutiveFailures(ended, spec.BackoffPolicy())
 		isOnlyAgent := previous == nil || (previous.IsAgentSuspected && previous.AgentID == ended.AgentID)
 		isRecent := m.now < ended.FailingSince+observed.ProgressDeadlineMs
-		ended.IsAgentSuspected = isOnlyAgent && isRecent && m.mayBlameAgent(i, spec)
+		mayBeFailover := ended.Reason == offers.ReasonFilesNotDownloaded && m.now < ended.FailingSince+downloadGraceMs
+		ended.IsAgentSuspected = mayBeFailover || (isOnlyAgent && isRecent && m.mayBlameAgent(i, spec))
 	}
 	m.state.AddEndedInstance(ended)
 }

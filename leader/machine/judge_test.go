@@ -140,6 +140,20 @@ func TestHistorySuspectsOnlyOneAgent(t *testing.T) {
 	}
 }
 
+// A client that waits for a new app gives up at the first failure that is not excused.
+func TestHistoryExcusesFailedDownloadsBriefly(t *testing.T) {
+	r := newRig(t)
+	r.put(`{"id":"/web"}`)
+	for _, want := range []bool{true, true, false} {
+		r.offerAgents("a")
+		r.status(r.ids("/web")[0], "TASK_DROPPED", reason(offers.ReasonFilesNotDownloaded))
+		if got := r.m.state.EndedInstances("/web")[0]; got.IsAgentSuspected != want {
+			t.Errorf("IsAgentSuspected after %d failures = %t, want %t", got.Failures, got.IsAgentSuspected, want)
+		}
+		r.wait(20 * time.Second)
+	}
+}
+
 func TestCanariesDoNotChangeStoredVersions(t *testing.T) {
 	r, _ := newCanaryRig(t)
 	r.scale("/web", 4, core.Author{})
