@@ -169,6 +169,11 @@ type Reservation struct {
 	// IsRetained marks an orphaned reservation that its spec left behind when the spec moved to another engine. Such a
 	// reservation does not expire. It is used again only if the spec is switched back to the original engine.
 	IsRetained bool
+	// Size is the amount of CPUs and memory that the reservation is known to hold. If it is nil, the reservation has the size
+	// of the instance's version.
+	Size *Size
+	// IsResizing is set from an operation or an observed change of the size until an offer shows that no operation is due.
+	IsResizing bool
 }
 
 // Instance is one desired or running copy of a spec. A stored Instance is immutable; use Clone to modify it.

@@ -315,10 +315,11 @@ func checkResidentPod(old, next *core.Pod, keepsPorts bool, path string, v *core
 	}
 }
 
-// changedResources returns the names of the resources whose requested amounts differ between two specs.
+// changedResources returns the names of the resources whose requested amounts differ between two specs. It omits
+// CPUs and memory, because the scheduler resizes the reservations for them.
 func changedResources(a, b core.RunSpec) []string {
 	x, y := core.RequestedResources(a), core.RequestedResources(b)
-	return slices.DeleteFunc([]string{"cpus", "mem", "disk", "gpus"}, func(name string) bool {
+	return slices.DeleteFunc([]string{"disk", "gpus"}, func(name string) bool {
 		return *x.Field(name) == *y.Field(name)
 	})
 }

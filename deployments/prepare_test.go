@@ -344,7 +344,7 @@ func TestResidentChanges(t *testing.T) {
 	}{
 		"scale":         {appWith(func(a *core.App) { a.Instances = 5 }), ""},
 		"cmd":           {appWith(func(a *core.App) { y := "y"; a.Cmd = &y }), ""},
-		"mem":           {appWith(func(a *core.App) { a.Mem = 5 }), resourcesMessage},
+		"mem":           {appWith(func(a *core.App) { a.Mem = 5 }), ""},
 		"gpus":          {appWith(func(a *core.App) { a.GPUs = 5 }), resourcesMessage},
 		"requirePorts":  {appWith(func(a *core.App) { a.RequirePorts = true }), resourcesMessage},
 		"service ports": {appWith(func(a *core.App) { a.PortDefinitions[0].Port = 31001 }), hostPortsMessage},
@@ -362,7 +362,7 @@ func TestResidentChanges(t *testing.T) {
 		"pod volume":     {podWith(func(p *core.Pod) { p.Volumes[0].Persistent.Size = 1 }), podVolumesMessage},
 		"pod cpus": {podWith(func(p *core.Pod) {
 			p.Containers[0].Resources.CPUs = 2
-		}), "cpus cannot be updated"},
+		}), ""},
 		"pod gpus": {podWith(func(p *core.Pod) {
 			p.Containers[0].Resources.GPUs = 2
 		}), "gpus cannot be updated"},

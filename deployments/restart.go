@@ -337,7 +337,7 @@ func (r *rolloutCounts) dropUnreachable() []core.InstanceID {
 // keepsAbsent reports whether an old instance that is waiting for a launch may start with its old definition.
 func (r *rolloutCounts) keepsAbsent(v *SpecView, i *core.Instance, needsStable bool) bool {
 	// While the target cannot launch, an instance that has run before is better than none.
-	hasRun := i.ActiveSince != 0 || i.WasAvailable
+	hasRun := i.ActiveSince != 0 || i.WasAvailable || i.HoldsData()
 	if r.isBlocked && hasRun {
 		return true
 	}

@@ -30,7 +30,7 @@ type Released struct {
 //   - The reservation is kept if its instance is launched.
 //   - It is released if the destruction of its instance's volumes is due (see core.DestroyRequest).
 //   - It is kept if it has volumes.
-//   - It is released if its instance is unknown or has abandoned it after TASK_GONE_BY_OPERATOR.
+//   - It is released if its instance is unknown, has abandoned it, or has turned out to use another reservation ID.
 //   - Otherwise, it is kept.
 func ReconcileReservations(isOwn OwnershipFunc, offer *Offer, owner func(reservationID string) *core.Instance) Cleanup {
 	var c Cleanup
@@ -43,7 +43,7 @@ func ReconcileReservations(isOwn OwnershipFunc, offer *Offer, owner func(reserva
 		}
 
 		isDestructionDue := i != nil && i.IsDestructionDue()
-		isUnclaimed := i == nil || i.Reservation == nil
+		isUnclaimed := i == nil || i.Reservation == nil || i.Reservation.ID != id
 		switch {
 		case isDestructionDue && (isEmpty || i.Reservation.HasVolumeOf(offered.Volumes)):
 			// The ID alone is not enough, because the request does not cover a reservation that holds only other volumes.
@@ -104,7 +104,7 @@ func ReconstructReservation(isOwn OwnershipFunc, offer *Offer, id string) (r *co
 }
 
 // FitsOrphan reports whether the spec could run on the reservation of an orphaned instance. The reservation must
-// contain each of the spec's volumes, at a sufficient size, and enough of all other resources. Amounts that are unknown
+// contain each of the spec's volumes, at a sufficient size, and enough disk, GPUs and ports. Amounts that are unknown
 // are assumed to be sufficient. The spec's constraints must also allow the orphan's agent, assuming that the spec has
 // no other instances.
 func FitsOrphan(spec core.RunSpec, orphan *core.Instance) bool {
@@ -134,8 +134,9 @@ func FitsOrphan(spec core.RunSpec, orphan *core.Instance) bool {
 		}
 	}
 
+	// CPUs and memory can be added later. An app that needs more of them must not start on an empty volume instead.
 	areAmountsKnown := r.Resources != core.Resources{}
-	return !areAmountsKnown || scalarsOf(r.Resources).covers(c.total)
+	return !areAmountsKnown || scalarsOf(r.Resources).covers(scalars{disk: c.total.disk, gpus: c.total.gpus})
 }
 
 // hasEnoughPorts reports whether a reservation has the host ports that the spec needs. The reserved ports are inferred

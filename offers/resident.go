@@ -132,7 +132,7 @@ func (t *attempt) asReserved(r Resource, reservation *core.Reservation) Resource
 		Dynamic:   true,
 		Role:      t.role,
 		Principal: t.cfg.Principal,
-		Labels:    []Label{{labelFramework, t.cfg.FrameworkID}, {labelReservation, reservation.ID}},
+		Labels:    []Label{{labelFramework, cmp.Or(reservation.Framework, t.cfg.FrameworkID)}, {labelReservation, reservation.ID}},
 	})
 	return r
 }

@@ -65,6 +65,24 @@ func TestResident(t *testing.T) {
 		running(0)
 		s.Must("PUT", app+"?force=true", object{"instances": 1}, 200)
 	}
+
+	// The pod keeps running while its node has no room for a new size, and is replaced once a size fits.
+	running(1)
+	s.Must("PUT", app+"?force=true", object{"mem": 1 << 24}, 200)
+	harness.Await(t, time.Minute, "the lack of room is explained", func() (bool, string) {
+		body := string(s.Must("GET", app+"/explain", nil, 200).Body)
+		return strings.Contains(body, "It keeps running at its old size"), body
+	})
+
+	for n, mem := range []int{48, 24} {
+		s.Must("PUT", app+"?force=true", object{"mem": mem}, 200)
+		harness.Await(t, 3*time.Minute, fmt.Sprintf("the app restarts once with %d MiB", mem), func() (bool, string) {
+			text, err := os.ReadFile(filepath.Join(dir, "0", "data", "starts"))
+			claims := kubectl(t, "get", "pvc", "-A", "-o", "jsonpath={..annotations.stadion\\.io/volume-in-directory}")
+			isRecorded := strings.Contains(claims, fmt.Sprintf(`"Value":%d,`, mem))
+			return isRecorded && strings.Count(string(text), "\n") == 5+n, fmt.Sprint(string(text), err, claims)
+		})
+	}
 }
 
 // K-12: a user other than root finds a new claim empty and writable, although the kubelet creates its directory as

@@ -109,6 +109,7 @@ func (m *Machine) settleSpecs() {
 			m.batchLimit.Spend(reconcileEffort)
 			m.settleSpec(id)
 			m.bindings.settle(id)
+			m.volumes.settleSizes(id)
 		}
 	}
 }

@@ -89,16 +89,15 @@ func (m *Machine) restartStopped(spec core.RunSpec, n int) int {
 	stopped = stopped[:min(n, len(stopped))]
 
 	for _, i := range stopped {
-		updated := i.Clone()
+		updated := m.volumes.withVersionForRestart(i, spec)
 		updated.Goal = core.GoalRunning
 		updated.Condition = core.Scheduled
-		updated.Version = spec.SpecVersion()
 		updated.Since = m.now
 		updated.QueuedAt = m.now
 		updated.KillReason = ""
 
 		if i.IsOrphaned() {
-			reservation := *i.Reservation
+			reservation := *updated.Reservation
 			reservation.OrphanedAt = 0
 			reservation.Resources = core.Resources{}
 			updated.Reservation = &reservation

@@ -14,6 +14,8 @@ func (m *Machine) receiveOffers(c *connection, list []offers.Offer) {
 		// Both checks precede the matching, which must know about orphaned data and send no secret to an unchecked agent.
 		m.volumes.discoverOrphans(&o)
 		m.requireAccessCheck(c, o.Agent.ID)
+
+		m.volumes.recordSizes(&c.matchConfig, &o)
 		c.master.recordOffer(o.Agent.ID)
 		m.queue.Hold(c.engine, &c.matchConfig, &o)
 	}
@@ -122,8 +124,12 @@ func (m planner) ChooseTargetTask(app, target core.PathID) *offers.TargetTask {
 	return m.bindings.chooseTargetTask(app, target)
 }
 
-func (m planner) Reservations(o *offers.Offer) (ids []string, cleanup []offers.Operation) {
-	return m.volumes.inspectOffer(o)
+func (m planner) Reservations(o *offers.Offer) (ids []string, ops []offers.Operation) {
+	ids, ops = m.volumes.inspectOffer(o)
+	if len(ops) == 0 {
+		ops = m.volumes.resizeReservations(&m.connection(o.Agent.Engine).matchConfig, o)
+	}
+	return ids, ops
 }
 
 func (m planner) ReservationOwner(o *offers.Offer, reservation string) (*core.Instance, bool) {

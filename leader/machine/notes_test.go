@@ -60,7 +60,7 @@ func TestOrphanIsReportedAndWipedOnlyByName(t *testing.T) {
 	r.change(core.Change{Remove: []core.PathID{"/db"}})
 	r.status(id, "TASK_KILLED")
 	larger := testApp(t, db)
-	larger.Mem *= 2
+	larger.Disk = 100
 	r.change(core.Change{Put: []core.RunSpec{larger}})
 	r.wantNote("/db", state.WipeRequest(r.get(id)))
 

@@ -6,7 +6,8 @@ import (
 	"stadion/offers"
 )
 
-// canRelease is like canLaunch, but also waits for the engine's admission control, because working instances are at stake.
+// canRelease is like canLaunch, but also waits for the engine's admission control and for reservations to grow,
+// because working instances are at stake.
 func (m *Machine) canRelease(spec core.RunSpec) bool {
 	if !m.canLaunch(spec) {
 		return false
@@ -16,7 +17,7 @@ func (m *Machine) canRelease(spec core.RunSpec) bool {
 		m.recheckLater(spec.SpecID()) // The request may get no response.
 		return false
 	}
-	return true
+	return observed.FindUndersized(&m.state.View, &m.cfg.Offers, spec) == nil
 }
 
 // canLaunch reports whether nothing is known to prevent the launch of a version. It must be true before an instance is

@@ -195,6 +195,11 @@ var inLaunching = []situationCase{
 		r.m.state.PutUnknownTask(core.UnknownTask{ID: "db.newer", Spec: "/db"})
 		r.sendOffers(r.dbOffer("a"))
 	}, "reservation", "an unknown task of /db may be using its volumes"},
+	{"no room to grow", func(r *rig) {
+		r.resident(db)
+		r.put(dbWithMem(128 + 1<<20))
+		r.sendOffers(r.dbOffer("a"))
+	}, "resize", "of memory on agent a, which holds the volumes, but the agent has offered no room"},
 	{"a refused reservation", func(r *rig) {
 		r.put(db)
 		r.sendOffers(r.dbOffer("a"))

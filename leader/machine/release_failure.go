@@ -18,7 +18,7 @@ func (m *Machine) collectFailure(d *core.Deployment, id core.PathID, reason stri
 	f := core.ReleaseFailure{Spec: id, Candidate: candidate.SpecVersionInfo().LastConfigChangeAt}
 
 	isOverdue := reason == observed.ReasonTimeout || reason == observed.ReasonNoProgress
-	if isOverdue || strings.HasPrefix(reason, observed.ReasonNoRoom) {
+	if isOverdue || reason == observed.ReasonCannotGrow || strings.HasPrefix(reason, observed.ReasonNoRoom) {
 		f.WaitingFor = truncateMiddle(m.describeWait(d, candidate))
 	}
 
@@ -94,6 +94,9 @@ func (m *Machine) describeWait(d *core.Deployment, candidate core.RunSpec) strin
 	}
 	if _, obstacle := observed.LaunchObstacle(&m.state.View, &m.cfg.Offers, candidate); obstacle != "" {
 		return "a launch, but " + obstacle
+	}
+	if obstacle := observed.ResizeObstacle(&m.state.View, &m.cfg.Offers, candidate); obstacle != "" {
+		return "room: " + obstacle
 	}
 	if m.state.HasWaiting(id) {
 		return m.describeLaunchWait(candidate)

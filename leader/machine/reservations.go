@@ -59,6 +59,7 @@ type volumeManager struct {
 
 	reservations reservationIndex
 	orphaned     orphanTracker
+	resizes      ordered.Map[core.InstanceID, *pendingResize] // see resize.go
 }
 
 func newVolumeManager(s *shared, machine machineForVolumes) *volumeManager {
@@ -108,6 +109,9 @@ func (vm *volumeManager) indexInstance(old, i *core.Instance) {
 
 	vm.indexReservation(old, i)
 	vm.indexOrphan(i.ID, i)
+	if !vm.isResizable(i) {
+		vm.forgetResize(i.ID)
+	}
 
 	if i.Goal == core.GoalDecommissioned && i.Reservation != nil && !i.IsLaunched() {
 		vm.startUnreserve(i)
@@ -118,6 +122,7 @@ func (vm *volumeManager) indexInstance(old, i *core.Instance) {
 func (vm *volumeManager) forgetInstance(i *core.Instance) {
 	vm.indexReservation(i, nil)
 	vm.indexOrphan(i.ID, nil)
+	vm.forgetResize(i.ID)
 
 	key := unreserveKey(i)
 	vm.reservations.pendingUnreserve.Delete(key)
@@ -125,9 +130,9 @@ func (vm *volumeManager) forgetInstance(i *core.Instance) {
 	vm.cancelCountdown(timerReservation, string(i.ID))
 }
 
-// needsOffers reports whether offers for a role are needed to discover orphaned volumes or to release a reservation.
+// needsOffers reports whether offers for a role are needed to discover orphaned volumes, or to resize or release a reservation.
 func (vm *volumeManager) needsOffers(role string) bool {
-	if vm.isSearchingVolumes(role) {
+	if vm.isSearchingVolumes(role) || vm.hasPendingResize(role) {
 		return true
 	}
 	return vm.reservations.pendingUnreserve.Len() > 0 && vm.hasPendingRelease(role)

@@ -33,6 +33,7 @@ const (
 	timerDeadline                              // the timeout of a release has passed; key: spec ID
 	timerProgress                              // a release has stopped making progress; key: spec ID
 	timerUnreserve                             // check whether a reservation is gone; key: unreserveKey
+	timerResize                                // the pause of a resize has ended; key: instance ID
 	timerGC                                    // continue collecting old versions
 	timerReconcileUnreachable                  // reconcile unreachable tasks; key: instance ID
 	timerVolumeSearch                          // search offers for orphaned volumes; see startVolumeSearch
@@ -183,6 +184,8 @@ func (m *Machine) onTimer(t timer) {
 		m.handleProgressDeadline(core.PathID(t.key))
 	case timerUnreserve:
 		m.volumes.onUnreserveTimer(t.key)
+	case timerResize:
+		m.volumes.onResizeTimer(core.InstanceID(t.key))
 	case timerVolumeSearch:
 		m.volumes.startVolumeSearch()
 	case timerSafeMode:

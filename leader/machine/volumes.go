@@ -174,6 +174,10 @@ func (vm *volumeManager) asOrphan(i *core.Instance) *core.Instance {
 	if spec, ok := vm.state.SpecAt(i.Spec, i.Version); ok {
 		r.Resources = core.RequestedResources(spec)
 	}
+	if r.Size != nil {
+		resized := r.Size.Resources()
+		r.Resources.CPUs, r.Resources.Mem = resized.CPUs, resized.Mem
+	}
 
 	orphan := withReservation(i, r)
 	orphan.Goal = core.GoalStopped

@@ -167,7 +167,7 @@ func TestLegacyReservationIDs(t *testing.T) {
 
 // TestUndersizedOrphanIsNotReused checks that a recreated app gets a new reservation if it needs more than the orphaned one holds.
 func TestUndersizedOrphanIsNotReused(t *testing.T) {
-	for name, change := range map[string]string{"mem": `"mem":1024,`, "volume": ""} {
+	for name, change := range map[string]string{"disk": `"disk":1024,`, "volume": ""} {
 		r := newRig(t)
 		id := r.resident(db)
 		offer := r.dbOffer("a", id)
@@ -321,7 +321,7 @@ func TestRecreatedAppReusesOnlyFittingVolumes(t *testing.T) {
 		suits bool
 	}{
 		"less memory":     {with(`{`, `{"mem":64,`), true},
-		"more memory":     {with(`{`, `{"mem":256,`), false},
+		"more memory":     {with(`{`, `{"mem":256,`), true},
 		"another path":    {with(`"data"`, `"other"`), false},
 		"a larger volume": {with(`"size":100`, `"size":500`), false},
 		"a port":          {with(ports, `"portDefinitions":[{"port":0}]`), false},

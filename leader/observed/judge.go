@@ -33,6 +33,7 @@ const (
 	ReasonUnhealthy  = "a new instance is unhealthy after its grace period"
 	ReasonNoProgress = "it stopped making progress"
 	ReasonNoRoom     = "no agent can take " // followed by the number of instances
+	ReasonCannotGrow = "its agent has no room for the new size"
 	ReasonTimeout    = "its deadline has passed"
 )
 
@@ -161,8 +162,12 @@ func observedSince(cluster *state.View, engine core.Engine) (core.Timestamp, boo
 // FindMisfit returns a reason if the wanted number of instances of a spec's current definition would not fit, even after all
 // running deployments and job runs have freed their resources. If it is too early to tell, it returns the time to ask again.
 //
-// It never finds a reason if the engine has an autoscaler. The progress deadline then limits the wait for new agents.
+// If the engine has an autoscaler, only a reservation can lack room. The progress deadline limits the wait for new agents.
 func FindMisfit(cluster *state.View, cfg *offers.Config, spec core.RunSpec, wanted int, now core.Timestamp) (string, core.Timestamp) {
+	if lacksRoomToGrow(cluster, cfg, spec, now) {
+		return ReasonCannotGrow, 0
+	}
+
 	id := spec.SpecID()
 	stats := cluster.Stats(id)
 	if stats == nil || !cluster.HasWaiting(id) {

@@ -87,6 +87,8 @@ people with the tasks and volumes on the agents, and they measure true time inst
 	                 (checker.checkLaunch, checkRunningTasks)
 	R4, I6           After convergence, no task or reservation is orphaned. (checker.checkFinalState, checkReservations)
 	I6               An instance drops its reservation only if the agent is gone. (checker.checkInstanceChange)
+	I6               A database is stopped for a larger size only after its agent has reserved it, and no surplus
+	                 stays reserved. (checker.checkRoomBeforeStop, checkFinalSizes)
 	R5, R7, I5       Launches stay within capacity, and upgrades leave enough healthy instances.
 	                 (checker.checkMaxCapacity, checkMinCapacity)
 	R6               Every kill has a stored reason, and every reason has a cause. (checker.checkKill, isKillJustified)

@@ -297,6 +297,7 @@ func (j *checker) checkInstanceChange(l *server, old, i *core.Instance) {
 			i.ID, old.Goal, old.Incarnation, i.Goal, i.Incarnation)
 	}
 
+	j.checkRoomBeforeStop(l, old, i)
 	if old.Reservation != nil && i.Reservation == nil && !w.agent(old.Agent.ID).gone {
 		w.fail("I6: instance %s dropped its reservation on %s, although the agent is not gone", i.ID, old.Agent.ID)
 	}

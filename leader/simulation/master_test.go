@@ -363,6 +363,10 @@ func (m *master) accept(s *stream, c offers.Accept) {
 
 	left := s.offers[c.OfferIDs[0]].resources
 	for _, op := range c.Operations {
+		if m.losesResize(op) {
+			continue
+		}
+
 		var err error
 		switch {
 		case op.Launch != nil, op.LaunchGroup != nil:

@@ -338,6 +338,7 @@ func (c *client) scaleToFit() {
 		return
 	}
 
+	c.shrinkToFit(l)
 	for spec := range l.snap.SpecsBelow(core.Root) {
 		if spec.InstanceCount() <= 2 {
 			continue

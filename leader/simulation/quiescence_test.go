@@ -35,6 +35,7 @@ func (j *checker) checkFinalState() {
 	j.checkFinalCounts(st, j.checkFinalTasks(st))
 	j.checkAcknowledgedSpecs(st)
 	j.checkReservations()
+	j.checkFinalSizes(st)
 	j.checkFinalBindings(st)
 	if w.jobs != nil {
 		w.jobs.checkFinalState(st)

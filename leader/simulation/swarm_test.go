@@ -25,6 +25,10 @@ func swarmOptions(seed uint64) Options {
 		*rare = r.IntN(3) == 0
 	}
 
+	if r.IntN(4) == 0 {
+		opt.Resizes = 8
+	}
+
 	opt.Kubernetes = opt.Kubernetes && opt.Engines
 	opt.Moves = opt.Moves && opt.Engines
 	return opt

@@ -15,6 +15,7 @@ type Options struct {
 	Agents     int
 	Actions    int   // client requests during the fault period
 	Operations int   // operations of the operator during the fault period
+	Resizes    int   // requests that resize a database or interfere with that
 	Span       int64 // duration of the fault period in virtual milliseconds
 	Quiet      int64 // virtual milliseconds that the system then has to converge
 
@@ -154,6 +155,9 @@ func Run(seed uint64, opt Options) *World {
 	}
 	for k := range opt.Operations {
 		w.clock.after(int64(k)*opt.Span/int64(opt.Operations)+w.rnd.Int64N(5000), w.client.operate)
+	}
+	for range opt.Resizes {
+		w.clock.after(w.rnd.Int64N(opt.Span), w.client.resize)
 	}
 	w.planFaults()
 	w.runUntil(w.start + core.Timestamp(opt.Span))

@@ -85,6 +85,8 @@ type reservationRow struct {
 	Deadline        *int64      `json:"dl,omitempty"`
 	Principal       string      `json:"pr,omitempty"`
 	Framework       string      `json:"fw,omitempty"`
+	Size            *[2]int64   `json:"size,omitempty"` // cpus and mem, in thousandths
+	Resizing        bool        `json:"resizing,omitempty"`
 }
 
 // toOffset returns t as an offset from base, or nil if t is not set.
@@ -158,6 +160,10 @@ func reservationToRow(v *core.Reservation, since core.Timestamp) *reservationRow
 		Deadline:  toOffset(v.Deadline, since),
 		Principal: v.Principal,
 		Framework: v.Framework,
+		Resizing:  v.IsResizing,
+	}
+	if v.Size != nil {
+		r.Size = &[2]int64{v.Size.MilliCPUs, v.Size.MilliMem}
 	}
 	if held := v.Resources; held != (core.Resources{}) {
 		r.Resources = &[4]float64{held.CPUs, held.Mem, held.Disk, held.GPUs}
@@ -308,6 +314,10 @@ func (r *reservationRow) toReservation(since core.Timestamp) *core.Reservation {
 		Deadline:   fromOffset(r.Deadline, since),
 		Principal:  r.Principal,
 		Framework:  r.Framework,
+		IsResizing: r.Resizing,
+	}
+	if r.Size != nil {
+		v.Size = &core.Size{MilliCPUs: r.Size[0], MilliMem: r.Size[1]}
 	}
 	if held := r.Resources; held != nil {
 		v.Resources = core.Resources{CPUs: held[0], Mem: held[1], Disk: held[2], GPUs: held[3]}

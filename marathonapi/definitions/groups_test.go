@@ -261,7 +261,6 @@ func TestResidentChanges(t *testing.T) {
 		{`{"container":{"type":"MESOS","volumes":[{"containerPath":"data","mode":"RW","persistent":{"size":11}}]}}`,
 			"/app(0)", textFixedVolumes},
 		{`{"container":{"type":"MESOS"}}`, "/app(0)", textFixedVolumes},
-		{`{"cpus":2}`, "/app(0)/cpus", textFixedResources}, {`{"mem":2}`, "/app(0)/mem", textFixedResources},
 		{`{"disk":2}`, "/app(0)/disk", textFixedResources},
 		{`{"requirePorts":false}`, "/app(0)/requirePorts", textFixedResources},
 		{`{"portDefinitions":[{"port":9001}]}`, "/app(0)", textFixedPorts},

@@ -91,8 +91,6 @@ func TestResidentPodChanges(t *testing.T) {
 		{resident(same, "31000", "10"), ""},
 		{resident(same, "31000", "11"), "persistent volumes cannot be updated"},
 		{resident(same, "31001", "10"), "host ports cannot be updated if a pod has persistent volumes"},
-		{resident(`{"cpus":2,"mem":64}`, "31000", "10"), "cpus cannot be updated if a pod has persistent volumes"},
-		{resident(`{"cpus":1,"mem":65}`, "31000", "10"), "mem cannot be updated if a pod has persistent volumes"},
 		{resident(`{"cpus":1,"mem":64,"disk":1}`, "31000", "10"),
 			"disk cannot be updated if a pod has persistent volumes"},
 		{resident(`{"cpus":1,"mem":64,"gpus":1}`, "31000", "10"),

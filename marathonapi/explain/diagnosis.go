@@ -42,7 +42,7 @@ func (s *situation) diagnose() {
 	failedCheck := FirstWithFailedCheck(s.view, s.Spec, s.now)
 	switch {
 	case s.WaitingFor == "connection", s.WaitingFor == "safe-mode", s.WaitingFor == "secret", s.WaitingFor == "target",
-		s.WaitingFor == "admission" && s.postponement != "":
+		s.WaitingFor == "resize", s.WaitingFor == "admission" && s.postponement != "":
 		a = s.diagnoseWait()
 	case firstByStatus[core.StatusFailing] != nil:
 		a = s.diagnoseFailure(classifier, firstByStatus[core.StatusFailing])
@@ -203,7 +203,9 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 		return withReasonText()
 	case reason == "definition", reason == "secret", reason == "quota":
 		return withReasonText(s.newAdvice("Edit", core.AdviceEdit, ""))
-	case reason == "resources" && s.NearestMiss != nil && s.firstWaiting.HoldsData():
+	case reason == "resize" && s.Status == core.StatusDeploying:
+		return core.Diagnosis{Sentence: "Reserving room for the new size."}
+	case reason == "resize", reason == "resources" && s.NearestMiss != nil && s.firstWaiting.HoldsData():
 		return withReasonText(append([]core.Advice{s.newAdvice("Edit", core.AdviceEdit, "")}, s.rollbackAdvice()...)...)
 	case reason == "resources":
 		return s.withDrainNote(s.diagnosePlacement())

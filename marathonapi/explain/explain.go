@@ -342,7 +342,7 @@ func (s *situation) canLaunch(spec core.RunSpec) bool {
 		s.obstacle = WaitingFor(reason)
 		s.obstacleText = "the running instances are kept because their replacements cannot launch: " + text
 	}
-	return reason == ""
+	return reason == "" && observed.FindUndersized(s.view, &s.cfg, spec) == nil
 }
 
 // groupInstances sorts the instances into the instanceGroup fields of s. While a deployment step is acting on the spec,

@@ -221,7 +221,7 @@ func DescribeOrphan(spec core.RunSpec, orphan *core.Instance) string {
 		if offers.FitsOrphan(spec, orphan) {
 			text += "; the next new instance will reuse it"
 		} else {
-			text += "; it is not reused because the definition needs more resources, other volumes or ports, or another agent"
+			text += "; it is not reused because the definition needs more disk or GPUs, other volumes or ports, or another agent"
 		}
 		if len(orphan.Tasks) > 0 && orphan.Pod == spec.IsPod() {
 			request = state.WipeRequest(orphan)

@@ -40,6 +40,7 @@ func waitReasons() []waitReason {
 		{"secret", (*situation).unavailableSecret},
 		{"target", (*situation).unavailableTarget},
 		{"admission", (*situation).notAdmitted},
+		{"resize", (*situation).notResized},
 		{"delay", (*situation).delayed},
 		{"launches", (*situation).rateLimited},
 		{"delay", (*situation).betweenAttempts},
@@ -179,6 +180,20 @@ func (s *situation) isBlockedBy(mode state.SafeMode) bool {
 // isWaitingWithoutReservation reports whether an instance is waiting, and the first such instance has no reservation.
 func (s *situation) isWaitingWithoutReservation() bool {
 	return s.firstWaiting != nil && s.firstWaiting.Reservation == nil
+}
+
+// notResized reports a reservation that must grow before its instance can run the current definition.
+func (s *situation) notResized() string {
+	needsLaunch := s.inCurrentStep || s.firstWaiting != nil
+	if !needsLaunch || !s.isDefined() {
+		return ""
+	}
+
+	obstacle := observed.ResizeObstacle(s.view, &s.cfg, s.spec)
+	if obstacle != "" && s.firstWaiting == nil && s.Running > 0 {
+		return "it keeps running at its old size: " + obstacle
+	}
+	return obstacle
 }
 
 // quotaExhausted reports that the rest of the role's quota is too small for one more instance. An instance with a

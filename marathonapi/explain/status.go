@@ -355,6 +355,9 @@ func isUpgradeBlocked(v *state.View, cfg *offers.Config, d *core.Deployment, spe
 	if a.Kind != core.ActionRestart || now.Sub(d.StepStartedAt) < offerGracePeriod {
 		return false
 	}
+	if observed.FindUndersized(v, cfg, spec) != nil {
+		return true
+	}
 	if reason, _ := observed.LaunchObstacle(v, cfg, spec); reason == "" {
 		return false
 	}

@@ -179,7 +179,7 @@ func TestEveryRouteProtectsReservations(t *testing.T) {
 		{resident, `{"ports":[]}`, "may not change host ports"},
 		{resident, `{"portDefinitions":[{"port":10005}]}`, "may not change host ports"},
 		{fmt.Sprintf(bridged, `{}`), fmt.Sprintf(bridged, `{},{}`), "may not change host ports"},
-		{resident, `{"mem":1}`, "may not change resource requirements"},
+		{resident, `{"disk":1}`, "may not change resource requirements"},
 		{resident, withVolume(`"persistent":{"size":11}`), "can not be changed"},
 	} {
 		r := newRigWithFeatures(t)

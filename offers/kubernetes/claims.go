@@ -50,6 +50,7 @@ type reservation struct {
 	claimRecord
 	claims  map[string]*corev1.PersistentVolumeClaim // by name
 	offered bool                                     // included in an outstanding offer
+	spare   []offers.Resource                        // reserved on Node in addition to Beside; see resize.go
 
 	// These fields are updated by reviewReservations.
 	scope    *offers.Scope // of its instance; nil if it is not known
@@ -65,6 +66,8 @@ func (r *reservation) app() core.PathID {
 // applyVolumeOperations carries out the RESERVE, CREATE and DESTROY operations of an accepted offer by creating and
 // deleting claims.
 func (c *cluster) applyVolumeOperations(node string, ops []offers.Operation) {
+	c.applyResizes(node, ops)
+
 	reservedWith := make(map[string][]offers.Resource)
 	for i := range ops {
 		for _, r := range ops[i].Reserve {
@@ -407,16 +410,7 @@ func (w *writer) markClaimForDeletion(name string) {
 
 func (w *writer) patchDeletionMark(ctx context.Context, name string, uid types.UID) error {
 	markedAt := w.d.clock.At(time.Now()).UTC().Format(time.RFC3339)
-	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{
-		"uid":         uid,
-		"annotations": map[string]string{annotationMarkedForDeletion: markedAt},
-	}})
-	if err != nil {
-		return err
-	}
-
-	_, err = w.claims().Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{})
-	return err
+	return w.annotateClaim(ctx, name, uid, annotationMarkedForDeletion, markedAt)
 }
 
 // foreignUserOf returns the name of an active pod of another owner that mounts a claim, or "" if there is none.
@@ -477,7 +471,7 @@ func (w *writer) changeClaim(action, name string, write func(context.Context, ty
 		err := w.d.writeAsLeader(ctx, change)
 		if isRejection(err) && !isRetryable(err) {
 			// The next sweep or offer repeats the decision. A retry could destroy a volume that has been rescued since.
-			w.d.cfg.Log.Warn("failed to release a volume", zap.String("claim", name), zap.Error(err))
+			w.d.cfg.Log.Warn("failed to change a volume", zap.String("claim", name), zap.Error(err))
 			return nil
 		}
 		return err

@@ -41,6 +41,7 @@ type cluster struct {
 		delete(name string, uid types.UID, grace *int64) // grace is in seconds; nil uses the pod's own
 		fetchPod(name string)                            // reads the current state of a pod
 		createClaim(*corev1.PersistentVolumeClaim)
+		updateClaimRecord(name string, record claimRecord)
 		markClaimForDeletion(claim string)
 		removeFinalizer(pod string)
 		deleteClaim(name string)
@@ -332,6 +333,7 @@ func (c *cluster) newOffer(n *node, role string, free amounts, now time.Time) of
 
 	taken := n.takenPorts()
 	reserved, offered, taken := c.offerReservations(n, role, &free, taken)
+	reserved = append(reserved, c.offerSpares(n, &free)...)
 	n.offer.reservations = offered
 	delete(n.filters, role)
 	c.nodeByOffer[id] = n

@@ -19,7 +19,7 @@ type heldOffer struct {
 	matched          bool     // Match has tried the waiting specs on it at least once
 	isTried          bool     // every waiting spec has been tried; valid only in this batch
 	reservationsDone bool     // matchReservations has processed the offer
-	cleanupOnly      bool     // the offer is used only to release reservations
+	cleanupOnly      bool     // the offer is used only to release or resize reservations
 	reservationIDs   []string // IDs of this framework's reservations in the offer
 	free             []offers.Resource
 	rejections       map[*schedulingClass]*rejection // rejections by classes with a placement strategy

@@ -35,8 +35,8 @@ type Planner interface {
 	// if the target has no available task. The planner calls RequestOffers when a task becomes available, and
 	// RebuildNeeds when no available task is left.
 	ChooseTargetTask(app, target core.PathID) *offers.TargetTask
-	// Reservations returns the IDs of this framework's reservations in an offer, and the operations that release the
-	// unwanted reservations. It is called once per offer.
+	// Reservations returns the IDs of this framework's reservations in an offer, and the operations that release or
+	// resize reservations. It is called once per offer.
 	Reservations(o *offers.Offer) (ids []string, cleanup []offers.Operation)
 	// ReservationOwner returns the instance that owns an offered reservation.
 	ReservationOwner(o *offers.Offer, reservation string) (*core.Instance, bool)

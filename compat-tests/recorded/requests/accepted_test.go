@@ -69,6 +69,9 @@ var acceptedDifferences = []rule{
 		return f.sends(`"(ipAddress|networks)"`) && !f.sends(`"container":`) &&
 			f.acceptedDespite("must either contain")
 	}},
+	{"resident-resize", func(f finding) bool {
+		return f.acceptedDespite(`may not change resource requirements[^}]*/(cpus|mem)"|(cpus|mem) cannot be updated`)
+	}},
 	{"nested-group-updates", func(f finding) bool {
 		const message = "enforceRole cannot be modified"
 		return f.marathon().bodyMatches(message) && !f.res.bodyMatches(message) && !f.sends(`"enforceRole": true`)
