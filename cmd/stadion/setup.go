@@ -57,6 +57,7 @@ func setupOptions(f *flags.Values) setup.Options {
 		Token:         f.Setup.JoinToken,
 		HasGateway:    f.Setup.HasGateway,
 		IsGatewayOnly: f.Setup.IsGatewayOnly,
+		IsAgent:       f.Setup.IsAgent,
 		IsDryRun:      f.IsDryRun,
 		ServerFlags:   serverFlags,
 		Out:           os.Stdout,

@@ -56,7 +56,7 @@ const idle = "trap exit TERM; sleep 100000 & wait"
 func (r *row) sharedValues() string {
 	return "--values " + r.writeFile("shared.yaml", fmt.Sprintf(`
 flags: {task_exec: true, backup_interval: %s, backup_retention: %d}
-gateway: {dnsClusterIP: %s, flags: {resolvers: %s}}
+gateway: {dnsClusterIP: %s}
 apps:
   podSecurity: %s
   podPatches:
@@ -64,7 +64,7 @@ apps:
       spec:
         dnsPolicy: None
         dnsConfig: {nameservers: [%[3]s], searches: [marathon.svc.cluster.local, svc.cluster.local, cluster.local]}
-`, backupInterval, backupRetention, gatewayDNSAddress, harness.FirstNodeAddress, *podSecurity))
+`, backupInterval, backupRetention, gatewayDNSAddress, *podSecurity))
 }
 
 // helm runs Helm with arguments that are separated by spaces, followed by the paths of files with values.

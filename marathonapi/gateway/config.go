@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/netip"
 	"os"
@@ -48,6 +49,7 @@ type Flags struct {
 	Domain             string
 	Hosts              []string
 	VIPNetwork         string
+	VIPPort            int
 	UnroutableNetworks []string
 	CertDir            string
 
@@ -150,7 +152,7 @@ func ParseConfig(f Flags, api API) (Config, error) {
 		}
 	}
 
-	if len(c.Routing.Groups) == 0 {
+	if len(c.Routing.Groups) == 0 && f.VIPPort == 0 {
 		return c, errors.New("flag --group is required; name the HAPROXY_GROUP to serve, or '*' for all apps")
 	}
 	c.Published, err = parsePublished(f.Published)
@@ -163,7 +165,29 @@ func ParseConfig(f Flags, api API) (Config, error) {
 	if err != nil {
 		return c, err
 	}
+	if err := c.parseVIPPort(f.VIPPort); err != nil {
+		return c, err
+	}
 	return c, c.parseTraefikFlags(f)
+}
+
+// parseVIPPort applies --vip_port. The name server gets the first address of the VIP network, which no VIP name has.
+func (c *Config) parseVIPPort(port int) error {
+	network := c.Routing.VIPNetwork
+	switch {
+	case port == 0:
+		return nil
+	case port < 0 || port > math.MaxUint16:
+		return fmt.Errorf("invalid value %d of --vip_port: expected a port", port)
+	case !network.Addr().Is4():
+		return errors.New("--vip_port requires an IPv4 network in --vip_network")
+	}
+
+	c.Proxy.VIPPort = uint16(port)
+	c.Proxy.VIPNetwork = network
+	c.Proxy.ReservedPorts[uint16(port)] = true
+	c.DNS.LocalAddr = netip.AddrPortFrom(network.Masked().Addr(), uint16(port))
+	return nil
 }
 
 type listenerFlag struct{ name, addr string }

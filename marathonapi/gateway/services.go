@@ -93,7 +93,7 @@ func (d *describer) services() *types.GatewayServices {
 		IsEmbedded:  c.IsEmbedded,
 	}
 	s.HTTPPort, s.HTTPSPort = d.clientPorts()
-	if _, hasDNS := d.gateway.DNSAddr(); hasDNS {
+	if _, hasDNS := d.gateway.DNSAddr(); hasDNS || c.DNS.LocalAddr.IsValid() {
 		s.DNSDomain = c.DNS.Domain
 	}
 	return s

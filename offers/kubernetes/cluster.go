@@ -67,7 +67,8 @@ type cluster struct {
 	markedClaims      map[string]time.Time
 	persistentVolumes map[string]*corev1.PersistentVolume // by name
 
-	nodePorts nodePorts
+	nodePorts  nodePorts
+	gatewayDNS gatewayDNS
 
 	roles      []string
 	suppressed map[string]bool

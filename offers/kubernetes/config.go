@@ -61,6 +61,9 @@ type Config struct {
 	WaitingNamespace string
 	ShortWorkAgents  offers.ShortWorkAgents // restricts the nodes of pods and placeholders
 
+	// DNSService is the gateway's DNS Service, as NAME.NAMESPACE.svc.DOMAIN. If it is empty, all pods use the cluster's DNS.
+	DNSService string
+
 	NodeAddress     string        // node address type that load balancers and health checks use
 	NodeSelector    string        // label selector for the nodes that may run apps
 	VolumeRetention time.Duration // how long a destroyed volume is kept before it is deleted
@@ -125,6 +128,9 @@ func (c *Config) WithLogger(ctx context.Context) context.Context {
 func (c *Config) Validate() error {
 	if _, err := labels.Parse(c.NodeSelector); err != nil {
 		return fmt.Errorf("invalid node selector %q: %w", c.NodeSelector, err)
+	}
+	if c.DNSService != "" && !serviceHostPattern.MatchString(c.DNSService) {
+		return fmt.Errorf("invalid DNS Service %q: expected a name such as stadion-dns.stadion.svc.cluster.local", c.DNSService)
 	}
 	return nil
 }

@@ -167,6 +167,7 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 		instance, _ := ids[0].Instance()
 		c.placeLaunch(wanted, op.Spec, instance, n)
 		c.applyClaimLayout(wanted)
+		c.setNameServer(wanted, op)
 		wanted.Annotations[annotationLaunch] = encodeLaunch(op, c.cfg.HasPrivatePorts())
 		setInitialAdmission(wanted, op)
 

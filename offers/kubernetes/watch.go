@@ -64,6 +64,7 @@ func (d *Driver) startInformers(wg *sync.WaitGroup) {
 	services := newServiceController(w)
 	d.objects.budgets = startInformer(w, listOwned(policy, "poddisruptionbudgets"), &policyv1.PodDisruptionBudget{},
 		untrimmed, nil, nil)
+	d.watchDNSService(w)
 	d.watchNodePorts(wg)
 
 	if cache.WaitForCacheSync(d.ctx.Done(), w.synced...) {

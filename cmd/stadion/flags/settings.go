@@ -96,6 +96,7 @@ type SetupSettings struct {
 	JoinToken     string
 	HasGateway    bool
 	IsGatewayOnly bool
+	IsAgent       bool
 	BackupKeyFile string
 	HasNewKeys    bool
 	Permissions   string // --allow

@@ -67,6 +67,9 @@ func kubernetesFlags(s *Settings) Group {
 		StringVar(&s.Kubernetes.WaitingNamespace, "kubernetes_waiting_namespace", "",
 			"Namespace for placeholder pods, which make an autoscaler add nodes when instances do not fit (default: "+
 				"no placeholder pods)"),
+		StringVar(&s.Kubernetes.DNSService, "kubernetes_dns_service", "",
+			"DNS Service of the gateway, such as stadion-dns.stadion.svc.cluster.local. It becomes the name server of the "+
+				"pods that mention a VIP or a .mesos name"),
 
 		StringVar(&s.Kubernetes.DefaultImage, "kubernetes_default_image", "",
 			"Image for apps that do not specify one. If it is not set, those apps are not launched"),

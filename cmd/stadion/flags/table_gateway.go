@@ -83,6 +83,9 @@ func gatewayProxyFlags(s *Settings) Group {
 		StringVar(&s.Gateway.HTTPS, "https", ":443", "Address for HTTPS").recordSet(&s.Gateway.IsHTTPSSet),
 		StringVar(&s.Gateway.AppID, "appid", ":9091", "Address for requests that select an app with the header X-Marathon-App-Id"),
 		BoolVar(&s.Gateway.ServicePorts, "service_ports", true, "Listen on the service ports of the apps"),
+		IntVar(&s.Gateway.VIPPort, "vip_port", 0,
+			`Port to which this machine's firewall redirects --vip_network, as arranged by "stadion setup --agent". `+
+				"The network's first address then serves DNS, and --group is optional"),
 		ListVar(&s.Gateway.ReservedPorts, "reserved_ports", "",
 			"Comma-separated ports or ranges, such as 22,31000-32000, that no service port or VIP may use").
 			Repeatable(),

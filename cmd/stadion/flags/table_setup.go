@@ -9,6 +9,8 @@ var Setup = define(func(s *Settings) Command {
 			"Token with which this machine joins a cluster. Setup prints it on the cluster's servers").Secret(),
 		BoolVar(&s.Setup.HasGateway, "gateway", false, "Also run a gateway on this machine"),
 		BoolVar(&s.Setup.IsGatewayOnly, "gateway_only", false, "Run only a gateway on this machine. This requires --join"),
+		BoolVar(&s.Setup.IsAgent, "agent", false,
+			"Serve VIPs and .mesos names to the Mesos tasks on this machine. With --join and without --gateway, no server is added"),
 		BoolVar(&s.IsDryRun, "dry_run", false, "Check the machine and print every file, but change nothing"),
 	}}
 	first := Group{Name: "First machine"}

@@ -33,7 +33,7 @@ const NewTokenAdvice = `run "stadion setup" on a server of the cluster to get a 
 var (
 	errWrongToken   = errors.New("the cluster does not know this join token; check that it was copied completely, or " + NewTokenAdvice)
 	errUsedToken    = errors.New("the join token has already been used for another machine or role; " + NewTokenAdvice)
-	errGatewayToken = errors.New("the join token admits only a gateway; add --gateway_only, or " + NewTokenAdvice)
+	errGatewayToken = errors.New("the join token admits only a gateway; add --gateway_only or --agent, or " + NewTokenAdvice)
 	errExpiredToken = errors.New("the join token has expired; " + NewTokenAdvice)
 )
 

@@ -186,6 +186,8 @@ type Machine struct {
 	IsServer   bool   `json:"isServer"` // runs a server and an etcd member
 	HasGateway bool   `json:"hasGateway"`
 	IsFounder  bool   `json:"isFounder"` // created the cluster instead of joining it
+	// IsAgent is true if the gateway serves VIPs and names to the tasks of this machine. It implies HasGateway.
+	IsAgent bool `json:"isAgent,omitempty"`
 	// IsComplete is true once setup has finished. From then on, the etcd member does not start without its data.
 	IsComplete bool `json:"isComplete"`
 }

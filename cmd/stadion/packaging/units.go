@@ -7,3 +7,8 @@ import _ "embed"
 //
 //go:embed stadion.service
 var ServerUnit string
+
+// VIPNetworkScript is the shell script that creates the route and the firewall rules for the VIPs of an agent.
+//
+//go:embed vip-network.sh
+var VIPNetworkScript string

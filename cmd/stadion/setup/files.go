@@ -57,6 +57,9 @@ func (r *run) planFiles(ctx context.Context) error {
 	if m.HasGateway {
 		r.planGatewayFiles()
 	}
+	if m.IsAgent {
+		r.planAgentFiles()
+	}
 
 	return r.planUnits()
 }
@@ -80,6 +83,10 @@ func (r *run) planGatewayFiles() {
 }
 
 func (r *run) defaultGatewaySettings() installation.Environment {
+	if r.isAgentOnly() {
+		return agentOnlySettings(r.machine.Host)
+	}
+
 	const sshPort = "22"
 	settings := installation.Environment{installation.Variable("group"): "external", installation.Variable("hostname"): r.machine.Host}
 
@@ -200,6 +207,7 @@ func (r *run) makeDirectories() error {
 		{installation.BackupDir, 0o700, server, server, m.IsServer},
 		{installation.EtcdDir, 0o700, server, server, m.IsServer},
 		{path.Dir(serverDropIn), 0o755, "", "", m.IsServer},
+		{path.Dir(agentDropIn), 0o755, "", "", m.IsAgent},
 		// The machine service can write only to directories that existed at its start, and a gateway can be added later.
 		{installation.GatewayDir, 0o750, "", "", !m.HasGateway},
 		{installation.GatewayDir, 0o750, "", gateway, m.HasGateway},

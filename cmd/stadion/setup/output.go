@@ -87,6 +87,15 @@ func (r *run) printSummary(ctx context.Context) error {
 		"Add --gateway to also run a gateway there.\n\n  sudo stadion setup --join %s%s\n", token, ownFlags)
 	fmt.Fprintf(r.Out, "\nFor a machine that runs only a gateway, use this command. Its token cannot add a server.\n\n"+
 		"  sudo stadion setup --join %s%s\n", gatewayToken, gatewayOnlyFlag)
+	if r.settings.Flag("master") != "" {
+		agentToken, err := r.cluster.CreateToken(ctx, r.machine.Host, true, time.Now())
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(r.Out, "\nApps find each other by name only on prepared Mesos agents. Run this command on an agent, and run\n"+
+			"\"sudo stadion setup\" here for the next agent's token. An agent that is also a server needs no --join.\n\n"+
+			"  sudo stadion setup --join %s%s\n", agentToken, agentFlag)
+	}
 
 	if r.Layout.Has(installation.TakeoverHoldFile) {
 		fmt.Fprint(r.Out, "\nMarathon is still in charge. When all servers have joined, start the takeover on any of them:\n\n"+

@@ -25,6 +25,9 @@ func (r *run) plan(ctx context.Context) error {
 	if err := r.identify(ctx); err != nil {
 		return err
 	}
+	if err := r.identifyAgent(); err != nil {
+		return err
+	}
 
 	secret, err := r.Layout.Read(installation.SecretFile)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -98,6 +101,12 @@ func (r *run) checkFlags() error {
 	return nil
 }
 
+// wantsServer reports whether the flags would make a new machine a server.
+func (o Options) wantsServer() bool {
+	joinsAsAgent := o.Token != "" && o.isAgentOnly()
+	return !o.IsGatewayOnly && !joinsAsAgent
+}
+
 // identify sets r.machine from the machine's file and from the flags.
 func (r *run) identify(ctx context.Context) error {
 	m, err := r.Layout.Machine()
@@ -117,8 +126,8 @@ func (r *run) identify(ctx context.Context) error {
 		return fmt.Errorf("this machine was set up with --hostname %s, which cannot be changed; %s", m.Host, startOver)
 	case r.IsGatewayOnly && m.IsServer:
 		return errors.New("--gateway_only cannot be used, because this machine was set up as a server; " + startOver)
-	case r.Token != "" && !r.IsGatewayOnly && !m.IsServer:
-		return errors.New("this machine was set up with --gateway_only, so that flag is required; " + startOver)
+	case r.Token != "" && r.wantsServer() && !m.IsServer:
+		return errors.New("this machine was set up with --gateway_only or --agent, so that flag is required; " + startOver)
 	}
 
 	m.HasGateway = m.HasGateway || r.HasGateway
@@ -136,7 +145,7 @@ func (r *run) identifyNew(ctx context.Context, host string) error {
 	switch {
 	case r.IsGatewayOnly && isFounder:
 		return errors.New("--gateway_only requires --join, because a gateway needs a cluster; " + installation.NewTokenAdvice)
-	case !r.IsGatewayOnly && packaged.Flag("etcd_endpoints") != "":
+	case r.wantsServer() && packaged.Flag("etcd_endpoints") != "":
 		return fmt.Errorf("%s sets MARATHON_ETCD_ENDPOINTS, so this machine has been set up manually and setup would "+
 			"disconnect it from its state; use another machine, or remove that line", installation.PackageEnvFile)
 	case isFounder && (r.Layout.HasEtcdData() || r.Layout.Has(installation.CAFile)):
@@ -156,7 +165,7 @@ func (r *run) identifyNew(ctx context.Context, host string) error {
 
 	r.machine = installation.Machine{
 		Host:       host,
-		IsServer:   !r.IsGatewayOnly,
+		IsServer:   r.wantsServer(),
 		HasGateway: r.HasGateway || r.IsGatewayOnly,
 		IsFounder:  isFounder,
 	}

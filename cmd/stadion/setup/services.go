@@ -67,7 +67,8 @@ func (r *run) shareFiles(ctx context.Context) error {
 		}
 	}
 
-	if r.machine.HasGateway && (r.HasGateway || !r.machine.IsComplete) {
+	isGatewayRequested := r.HasGateway || r.IsAgent
+	if r.machine.HasGateway && (isGatewayRequested || !r.machine.IsComplete) {
 		if err := r.cluster.AddGatewayUser(ctx, r.machine.Host, r.secret); err != nil {
 			return err
 		}
@@ -168,6 +169,10 @@ func (r *run) startGateway(ctx context.Context) error {
 		if err := installation.Systemctl(ctx, "stop", installation.GatewayUnit); err != nil {
 			return err
 		}
+	}
+
+	if r.machine.IsAgent {
+		return r.startAgentGateway(ctx)
 	}
 
 	address := cmp.Or(flagValue(flags.Gateway, settings, "admin"), flagValue(flags.Gateway, settings, "http"))

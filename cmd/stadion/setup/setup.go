@@ -30,6 +30,7 @@ type Options struct {
 	Token         string
 	HasGateway    bool
 	IsGatewayOnly bool
+	IsAgent       bool
 	IsDryRun      bool
 	// ServerFlags holds the flags of the server that the operator has set, by name.
 	ServerFlags map[string]string
@@ -93,6 +94,7 @@ func (r *run) steps() []step {
 		{"Starting the server", m.IsServer, r.startServer},
 		{"Waiting for the server to take control of the tasks", r.isRestoring() && !r.Restore.IsForced,
 			func(ctx context.Context) error { return awaitControl(ctx, r.Layout, m.Host) }},
+		{"Routing VIPs to the gateway", m.IsAgent, r.routeVIPs},
 		{"Starting the gateway", m.HasGateway, r.startGateway},
 		{"Promoting the etcd member", isJoiningServer, r.promoteLearner},
 		{"Finishing", true, r.finish},
@@ -143,7 +145,10 @@ func Run(ctx context.Context, o Options) error {
 
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	return r.printSummary(ctx)
+	if err := r.printSummary(ctx); err != nil {
+		return err
+	}
+	return r.printResolverStep()
 }
 
 // Lock checks that this process can administer the machine, and excludes other runs until the result is closed.

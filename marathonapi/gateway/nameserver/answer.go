@@ -71,7 +71,7 @@ func (s *Server) respond(request *dns.Msg, client netip.Addr, isUDP bool) *dns.M
 		}
 	}
 
-	mayRecurse := s.resolvers != nil && isPrivate(client)
+	mayRecurse := s.resolvers != nil && (s.config.InCluster || isPrivate(client))
 	var response *dns.Msg
 	if rcode := validateRequest(request); rcode != dns.RcodeSuccess {
 		response = newResponse(rcode)
@@ -134,6 +134,11 @@ func (s *Server) resolve(ctx context.Context, q query, mayRecurse bool, limit in
 	zone := dcosZone
 	if isWithin(name, s.index.zone.name()) {
 		zone = s.index.zone.name()
+	}
+
+	// The cluster's DNS may forward this zone to the gateway, so a query must not be sent back.
+	if s.config.InCluster && isWithin(name, dcosZone) {
+		mayRecurse = false
 	}
 
 	switch {

@@ -196,6 +196,21 @@ func TestOtherFrameworksGoToMesosDNS(t *testing.T) {
 	})
 }
 
+// T-62.
+func TestPodsResolveOtherNames(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "resolv.conf")
+	if err := os.WriteFile(path, []byte("nameserver "+startUpstream(t, replyWith("a.example. 60 A 10.7.7.7"))), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	s := startServer(t, Config{ResolvConf: path, InCluster: true}, newTestTable())
+	for question, want := range map[string]string{"A a.example": "10.7.7.7", "A broker.kafka.l4lb.thisdcos.directory": "REFUSED"} {
+		if got := summarize(s.respond(newRequest(question), netip.MustParseAddr("240.0.0.7"), true)); got != want {
+			t.Errorf("query %q = %q, want %q", question, got, want)
+		}
+	}
+}
+
 // T-31: the default resolvers are those of resolv.conf without the gateway itself.
 func TestResolvConf(t *testing.T) {
 	probe := startServer(t, Config{Addr: "127.0.53.3:0"}, nil)

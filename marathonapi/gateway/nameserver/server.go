@@ -22,8 +22,10 @@ import (
 // Config holds the settings of a Server.
 type Config struct {
 	// Addr is the address for UDP and TCP, such as "127.0.0.1:8053". With ":53" or "0.0.0.0:53", the server binds each
-	// address of the machine separately. If Addr is empty, the server only provides the HTTP API.
+	// address of the machine separately. Addr may be empty.
 	Addr string
+	// LocalAddr is a further address, to which the machine's firewall redirects port 53 of the same IP address. It may be zero.
+	LocalAddr netip.AddrPort
 	// Domain is the zone of the Mesos-DNS names, in lower case and without a trailing dot. The default is "mesos".
 	Domain string
 	// TTL is the lifetime of the gateway's own records, in whole seconds. Zero tells clients not to cache them.
@@ -36,7 +38,7 @@ type Config struct {
 	// MesosDNS lists the servers that resolve the names of other frameworks in the zone "mesos". The entries have the
 	// same format as in Resolvers.
 	MesosDNS []string
-	// InCluster makes VIP names resolve to Kubernetes Services, and ignores ResolvConf, whose servers forward to this one.
+	// InCluster makes VIP names resolve to Kubernetes Services, and forwards queries for pods with any address.
 	InCluster bool
 	Version   string      // reported by /v1/version
 	Log       *zap.Logger // may be nil
@@ -50,6 +52,7 @@ type Server struct {
 	log                 *zap.Logger
 	index               *index
 	resolvers, mesosDNS *forwarder // nil if there are no such servers
+	local               *listener  // nil without Config.LocalAddr
 	listAddrs           func() ([]netip.Addr, error)
 
 	ctx        context.Context // canceled by Close
@@ -87,7 +90,23 @@ func newServer(config Config, listMachineAddrs func() ([]netip.Addr, error)) (*S
 		s.Close()
 		return nil, err
 	}
+	if err := s.startLocalListener(); err != nil {
+		s.Close()
+		return nil, fmt.Errorf("serve DNS queries on %s for --vip_port: %w", config.LocalAddr, err)
+	}
 	return s, nil
+}
+
+func (s *Server) startLocalListener() (err error) {
+	if !s.config.LocalAddr.IsValid() {
+		return nil
+	}
+
+	s.local, err = listen(s.config.LocalAddr)
+	if err != nil {
+		return err
+	}
+	return s.local.start(dns.HandlerFunc(s.serveDNS), s.log)
 }
 
 // start binds the sockets and starts serving. It selects the upstream servers after binding, so that it can exclude the
@@ -124,7 +143,7 @@ func (s *Server) start(listMachineAddrs func() ([]netip.Addr, error)) error {
 }
 
 func (s *Server) createForwarders() error {
-	own := s.Addrs()
+	own := append(s.Addrs(), netip.AddrPortFrom(s.config.LocalAddr.Addr(), 53))
 	isOwn := func(server netip.AddrPort) bool { return slices.Contains(own, server) }
 
 	mesosDNS, err := parseServers(s.config.MesosDNS)
@@ -140,8 +159,7 @@ func (s *Server) createForwarders() error {
 	if err != nil {
 		return fmt.Errorf("--resolvers: %w", err)
 	}
-	hasDefaultResolvers := s.config.ResolvConf != "" && !s.config.InCluster
-	if len(resolvers) == 0 && !hasDefaultResolvers {
+	if len(resolvers) == 0 && s.config.ResolvConf == "" {
 		return nil
 	}
 
@@ -180,6 +198,9 @@ func (s *Server) Addrs() []netip.AddrPort {
 func (s *Server) Close() {
 	s.cancel()
 	s.background.Wait()
+	if s.local != nil {
+		s.local.close()
+	}
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -33,6 +33,10 @@ type Config struct {
 	ServesPort func(routing.ServicePort) bool
 	// VIPs makes the proxy listen on the addresses of VIPs.
 	VIPs bool
+	// VIPPort is the port to which the machine's firewall redirects all TCP connections to VIPNetwork, without changing their
+	// address. If it is 0, the proxy listens on the ports of the VIPs.
+	VIPPort    uint16
+	VIPNetwork netip.Prefix
 	// ReservedPorts holds the ports of other programs on this machine. No service port or VIP may use them, because the proxy
 	// would otherwise take such a port while its program restarts.
 	ReservedPorts map[uint16]bool
@@ -287,13 +291,9 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 	p.shuttingDown.Store(true)
 	sleep(ctx, p.config.ShutdownDelay)
 
-	p.socketsMu.Lock()
+	// The tasks of this machine have no other gateway, so their VIPs stay open during the drain.
 	p.closing.Store(true)
-	for _, s := range p.sockets {
-		s.close()
-	}
-	clear(p.sockets)
-	p.socketsMu.Unlock()
+	p.closeSockets(func(e endpoint) bool { return !p.config.isRedirected(e) })
 
 	// Closing a keep-alive connection just as the client sends a request would lose that request. Wait briefly, so that
 	// active clients see "Connection: close" and disconnect on their own.
@@ -303,6 +303,7 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 
 	_ = p.server.Shutdown(ctx) // If ctx has expired, waitUntilEmpty returns the error.
 	err := p.connections.waitUntilEmpty(ctx)
+	p.closeSockets(p.config.isRedirected)
 	p.connections.closeAll()
 	p.stop()
 	p.accessLog.close(ctx)

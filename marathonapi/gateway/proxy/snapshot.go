@@ -105,6 +105,7 @@ func sharedFrontends(config Config) ([]*frontend, error) {
 
 // snapshot is a routing table prepared for lookups. It is immutable once it is published.
 type snapshot struct {
+	config    *Config
 	table     *routing.Table
 	frontends map[endpoint]*frontend
 	backends  map[string]*backend // by name
@@ -138,6 +139,7 @@ func (p *Proxy) buildSnapshot(table *routing.Table, previous *snapshot) *snapsho
 		previous:     previous,
 		machineAddrs: sync.OnceValues(net.InterfaceAddrs),
 		snapshot: &snapshot{
+			config:    &p.config,
 			table:     table,
 			frontends: make(map[endpoint]*frontend, len(previous.frontends)),
 			backends:  make(map[string]*backend, len(previous.backends)),
@@ -231,6 +233,15 @@ func (b snapshotBuilder) addFrontends() {
 	}
 
 	for _, vip := range b.table.VIPs {
+		// The firewall protects only the VIP network from other machines.
+		if config.VIPPort != 0 && !config.VIPNetwork.Contains(vip.Addr) {
+			b.problems = append(b.problems, routing.Problem{
+				App:     vip.Backend.App,
+				Message: fmt.Sprintf("The VIP %s is not served, because it is outside --vip_network. Use a VIP with a name.", vip.Addr),
+			})
+			continue
+		}
+
 		if config.VIPs && vip.Addr.IsValid() && !vip.Addr.IsUnspecified() {
 			b.addAppFrontend(vip.Backend, &frontend{
 				endpoint: newEndpoint(vip.Protocol, vip.Addr, vip.Port),
@@ -245,7 +256,7 @@ func (b snapshotBuilder) addFrontends() {
 // reports a problem instead. A VIP may have the same port number as a frontend that listens on all addresses, unless
 // the VIP's address is assigned to an interface of this machine.
 func (b snapshotBuilder) addAppFrontend(spec *routing.Backend, f *frontend) {
-	if b.proxy.config.ReservedPorts[f.port] {
+	if b.proxy.config.ReservedPorts[f.port] && !b.proxy.config.isRedirected(f.endpoint) {
 		b.problems = append(b.problems, routing.Problem{
 			App: spec.App,
 			Message: fmt.Sprintf(
@@ -357,6 +368,9 @@ func (s *snapshot) findPassthrough(name string) *backend {
 // a specific address and the wildcard address on one port. If both are needed, the wildcard socket receives all
 // traffic.
 func (s *snapshot) socketFor(e endpoint) endpoint {
+	if s.config.isRedirected(e) {
+		return endpoint{addr: e.addr, port: s.config.VIPPort}
+	}
 	if f := s.frontends[e.wildcard()]; f != nil && f.shouldListen() {
 		return e.wildcard()
 	}

@@ -64,6 +64,18 @@ func (p *Proxy) reconcileSockets(retry bool) {
 	p.listenFailure = failures
 }
 
+// closeSockets closes the selected sockets.
+func (p *Proxy) closeSockets(isSelected func(endpoint) bool) {
+	p.socketsMu.Lock()
+	defer p.socketsMu.Unlock()
+	for e, s := range p.sockets {
+		if isSelected(e) {
+			s.close()
+			delete(p.sockets, e)
+		}
+	}
+}
+
 func (p *Proxy) listen(e endpoint) (*socket, error) {
 	if e.udp {
 		return p.listenUDP(e)
@@ -95,6 +107,9 @@ func (p *Proxy) acceptConnections(e endpoint, listener net.Listener) {
 
 		failing = false
 		client := newClientConn(conn.(*net.TCPConn), e, &p.connections)
+		if p.config.isRedirected(e) {
+			client.socket.port = originalPort(conn.(*net.TCPConn))
+		}
 		if p.connections.add(client, p.config.MaxConnections, p.limits.overflowConnections) {
 			go p.serveConnection(client)
 		} else {

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/marathonapi/routing"
 )
 
@@ -132,6 +133,11 @@ func (w *Watcher) schedulePolls(now time.Time) {
 			if hasUnreadyTask(state) {
 				w.scheduleRead(state.ID)
 			}
+
+			// The callers of a new app start as soon as it runs, and some exit if its VIP has no address.
+			if w.config.InCluster && isAwaitingClusterIP(state) {
+				r.pending.hasServices = true
+			}
 		}
 	}
 
@@ -147,6 +153,21 @@ func (w *Watcher) schedulePolls(now time.Time) {
 		r.plannedVersion = r.changedVersion
 		w.scheduleList(0)
 	}
+}
+
+// isAwaitingClusterIP reports whether an app has a VIP and should have a cluster IP, which the gateway does not know yet.
+func isAwaitingClusterIP(state *routing.AppState) bool {
+	kind := state.Labels[core.LabelService]
+	if len(state.ClusterIPs) > 0 || kind == core.ServiceNone || kind == core.ServiceHeadless {
+		return false
+	}
+
+	for _, port := range state.Definition.Ports {
+		if len(discovery.ParseVIPs(port.Labels)) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 func hasUnreachableTask(state *routing.AppState) bool {

@@ -193,6 +193,24 @@ func TestWeightEvent(t *testing.T) {
 	})
 }
 
+// T-65: The address of a new VIP does not wait for the regular poll.
+func TestNewVIPGetsItsClusterIP(t *testing.T) {
+	app := newApp("/a", 1)
+	app["portDefinitions"] = []object{{"port": 0, "labels": object{"VIP_0": "/a:80"}}}
+	api := newFakeAPI(t, app)
+	w := startWatcher(t, api, func(w *Watcher) {
+		w.config.InCluster = true
+		w.intervals.services = time.Hour
+		w.reads.servicesAt = time.Now().Add(time.Hour)
+	})
+	w.waitFor("/a 1")
+
+	api.change(func() {
+		api.responses["/v2/services"] = object{"services": []object{{"id": "/a", "clusterIPs": []string{"10.96.0.1"}}}}
+	})
+	w.waitUntil("the app has a cluster IP", func() bool { return len(w.latest.Load().Apps[0].ClusterIPs) == 1 })
+}
+
 // T-65: In a cluster, the addresses of Services are polled.
 func TestClusterIPs(t *testing.T) {
 	api := newFakeAPI(t, newApp("/a", 1))

@@ -24,6 +24,7 @@ server:
   kubeconfig: a string
   kubernetes_namespace: a string
   kubernetes_waiting_namespace: a string
+  kubernetes_dns_service: a string
   kubernetes_default_image: a string
   kubernetes_image: a string
   kubernetes_image_pull_secrets: a string
@@ -290,6 +291,7 @@ gateway:
   https: a string
   appid: a string
   service_ports: a boolean
+  vip_port: a whole number
   reserved_ports: a string
   published: a string
   ssl_certs: a string

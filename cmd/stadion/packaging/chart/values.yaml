@@ -57,7 +57,7 @@ gateway:
   https: {enabled: false, tlsSecrets: []}
   # A second gateway for HAPROXY_GROUP=internal, whose Service is reachable only inside the cluster.
   internal: {enabled: false, servicePorts: []}
-  dnsClusterIP: "" # A fixed address to which the cluster's DNS can forward .mesos names
+  dnsClusterIP: "" # Set this address only if the cluster's DNS forwards .mesos names and VIPs to it.
   # Without hosts, both pass all requests that no other route matches to the gateway.
   ingress: {enabled: false, className: "", annotations: {}, hosts: [], tls: []}
   httpRoute: {enabled: false, parentRefs: [], hosts: []}

@@ -13,7 +13,8 @@ if [ -d /var/lib/stadion/setup ] || [ -e /etc/systemd/system/stadion-machine.ser
 		*/backups) echo "Keeping $name. Delete it when you no longer need it." ;;
 		esac
 	done
-	for name in stadion-etcd.service stadion-gateway.service stadion-machine.service stadion.service.d/setup.conf; do
+	for name in stadion-etcd.service stadion-gateway.service stadion-machine.service stadion.service.d/setup.conf \
+		stadion-gateway.service.d/agent.conf; do
 		rm -f /etc/systemd/system/$name
 	done
 fi

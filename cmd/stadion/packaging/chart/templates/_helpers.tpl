@@ -111,6 +111,9 @@ securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true,
   "ssl_ca_file" (ternary "/tls/ca.crt" $ca $hasTLS)
   "ssl_cert_file" (ternary "/tls/tls.crt" $pem $hasTLS)
   "ssl_key_file" (ternary "/tls/tls.key" $pem $hasTLS) }}
+{{- if and .Values.gateway.enabled (not .Values.gateway.dnsClusterIP) }}
+{{- $_ := set $flags "kubernetes_dns_service" (printf "%s-dns.%s.svc.%s" (include "stadion.name" .) .Release.Namespace .Values.clusterDomain) }}
+{{- end }}
 {{- if .Values.apps.podPatches }}{{ $_ := set $flags "kubernetes_pod_patch_file" "/config/pod-patches.yaml" }}{{ end }}
 {{- range $name, $value := .Values.flags }}{{ $_ := set $flags $name $value }}{{ end -}}
 env:

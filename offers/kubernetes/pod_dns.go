@@ -1,0 +1,103 @@
+package kubernetes
+
+import (
+	"encoding/json"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.uber.org/zap"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/cache"
+
+	"stadion/offers"
+)
+
+var (
+	// serviceHostPattern splits the host name of a Service into its name, its namespace and the cluster's domain.
+	serviceHostPattern = regexp.MustCompile(`^([a-z0-9-]+)\.([a-z0-9-]+)\.svc\.([a-z0-9.-]*[a-z0-9])\.?$`)
+	// gatewayNamePattern matches the end of a host name that only a gateway resolves.
+	gatewayNamePattern = regexp.MustCompile(`\.(?i:mesos|thisdcos\.directory)\.?($|[^\w.-])`)
+	searchLinePattern  = regexp.MustCompile(`(?m)^search[ \t].*`)
+)
+
+// gatewayDNS holds the resolver settings of the pods that query the gateway.
+type gatewayDNS struct {
+	address  string // cluster IP of Config.DNSService; empty while that Service does not exist
+	searches []string
+}
+
+// watchDNSService starts the informer for Config.DNSService, if that is set.
+func (d *Driver) watchDNSService(w *watches) {
+	parts := serviceHostPattern.FindStringSubmatch(d.cfg.DNSService)
+	if parts == nil {
+		return
+	}
+	name, namespace, domain := parts[1], parts[2], parts[3]
+
+	resolvConf, _ := os.ReadFile("/etc/resolv.conf") // Without the file, pods get only the cluster's search domains.
+	searches := listSearchDomains(d.cfg.Namespace, domain, string(resolvConf))
+
+	source := cache.NewFilteredListWatchFromClient(d.api.core.RESTClient(), "services", namespace,
+		func(o *metav1.ListOptions) { o.FieldSelector = "metadata.name=" + name })
+	startInformer(w, source, &corev1.Service{}, untrimmed,
+		func(s *corev1.Service) { d.gatewayDNS = gatewayDNS{address: s.Spec.ClusterIP, searches: searches} },
+		func(*corev1.Service) { d.gatewayDNS = gatewayDNS{} })
+}
+
+// listSearchDomains returns the search domains that a kubelet would give to a pod in a namespace. It takes the domains of the
+// nodes from the server's own resolv.conf.
+func listSearchDomains(namespace, clusterDomain, resolvConf string) []string {
+	domains := []string{namespace + ".svc." + clusterDomain, "svc." + clusterDomain, clusterDomain}
+	for domain := range strings.FieldsSeq(strings.TrimPrefix(searchLinePattern.FindString(resolvConf), "search")) {
+		domain = strings.ToLower(strings.TrimSuffix(domain, "."))
+		if domain != "" && !strings.HasSuffix("."+domain, "."+clusterDomain) {
+			domains = append(domains, domain)
+		}
+	}
+	return domains
+}
+
+// setNameServer makes the gateway the name server of a pod that uses its names. Other pods keep the cluster's DNS, so that they
+// do not depend on the gateway.
+func (c *cluster) setNameServer(pod *corev1.Pod, op *offers.Operation) {
+	hasOwnServers := pod.Spec.DNSPolicy == corev1.DNSNone || pod.Spec.DNSPolicy == corev1.DNSDefault
+	if c.cfg.DNSService == "" || hasOwnServers || !mentionsGatewayName(op) {
+		return
+	}
+	if c.gatewayDNS.address == "" || c.gatewayDNS.address == corev1.ClusterIPNone {
+		c.cfg.Log.Warn("a pod may not resolve .mesos names and VIPs, because the gateway's DNS Service is missing or has no cluster IP",
+			zap.String("pod", pod.Name), zap.String("service", c.cfg.DNSService))
+		return
+	}
+
+	config := pod.Spec.DNSConfig
+	if config == nil {
+		config = &corev1.PodDNSConfig{}
+	}
+
+	// There is no second server, because musl queries all servers at once and accepts the first NXDOMAIN.
+	config.Nameservers = []string{c.gatewayDNS.address}
+	config.Searches = slices.Concat(c.gatewayDNS.searches, config.Searches)
+	if !slices.ContainsFunc(config.Options, func(o corev1.PodDNSConfigOption) bool { return o.Name == "ndots" }) {
+		config.Options = append(config.Options, corev1.PodDNSConfigOption{Name: "ndots", Value: new("5")}) // as a kubelet does
+	}
+
+	pod.Spec.DNSPolicy = corev1.DNSNone
+	pod.Spec.DNSConfig = config
+}
+
+// mentionsGatewayName reports whether the definition, the files or the secrets of a launch contain a name that only a gateway
+// resolves.
+func mentionsGatewayName(op *offers.Operation) bool {
+	for _, value := range op.Secrets {
+		if gatewayNamePattern.Match(value) {
+			return true
+		}
+	}
+
+	definition, err := json.Marshal(op.Spec)
+	return err == nil && gatewayNamePattern.Match(definition)
+}
