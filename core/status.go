@@ -13,6 +13,7 @@ type Status string
 const (
 	StatusFailing   Status = "Failing"   // an instance has crashed or cannot be launched
 	StatusUnhealthy Status = "Unhealthy" // an instance fails its health check or is unreachable, or most requests fail
+	StatusUnknown   Status = "Unknown"   // the engine is disconnected or may be the wrong cluster
 	StatusWaiting   Status = "Waiting"   // no agent can take an instance
 	StatusStalled   Status = "Stalled"   // the deployment has stopped making progress on this app or pod
 	StatusBlocked   Status = "Blocked"   // another app, a secret or the engine must allow it first
@@ -33,7 +34,7 @@ const (
 )
 
 // Statuses lists the statuses of apps and pods from worst to best.
-var Statuses = []Status{StatusFailing, StatusUnhealthy, StatusWaiting, StatusStalled, StatusBlocked,
+var Statuses = []Status{StatusFailing, StatusUnhealthy, StatusUnknown, StatusWaiting, StatusStalled, StatusBlocked,
 	StatusOutdated, StatusCanary, StatusDeploying, StatusRunning, StatusSuspended}
 
 // Tone is the category of a status. It selects the color and the symbol in the web UI and on the command line.
@@ -52,7 +53,7 @@ func (s Status) Tone() Tone {
 	switch s {
 	case StatusFailing, StatusUnhealthy, StatusUnreachable:
 		return ToneBroken
-	case StatusWaiting, StatusStalled, StatusBlocked, StatusOutdated, StatusCanary:
+	case StatusUnknown, StatusWaiting, StatusStalled, StatusBlocked, StatusOutdated, StatusCanary:
 		return ToneHeld
 	case StatusDeploying, StatusStarting, StatusStopping:
 		return ToneProgress

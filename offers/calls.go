@@ -232,6 +232,9 @@ type AccessChecked struct {
 	Access    core.MesosAccess
 }
 
+// Surveyed reports the features and outages of the Mesos agents. Unless it has an Error, it replaces the previous report.
+type Surveyed core.MesosSurvey
+
 // Cordons reports all agents that the engine's administrators have cordoned. It replaces the previous report.
 type Cordons struct{ AgentIDs []string }
 
@@ -252,6 +255,7 @@ func (Cordons) event()         {}
 func (Rejections) event()      {}
 func (KnownAgents) event()     {}
 func (Quotas) event()          {}
+func (Surveyed) event()        {}
 func (AccessChecked) event()   {}
 func (PoliciesChanged) event() {}
 func (Subscribed) event()      {}

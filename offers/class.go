@@ -47,5 +47,8 @@ func (c *Compiled) classKey() string {
 	if c.shortWork.agents.IsEnabled() {
 		fmt.Fprintf(&b, " run=%v", c.shortWork.isRun)
 	}
+	if c.needsSecretVolumes {
+		b.WriteString(" files")
+	}
 	return b.String()
 }

@@ -91,6 +91,7 @@ type Compiled struct {
 	engines             []engineSupport // all configured engines; if empty, any engine matches
 	policy              *Policy         // nil if the operator has set no policy for the spec
 	shortWork           shortWorkRule   // see IsSeparatedFrom
+	needsSecretVolumes  bool            // see NeedsSecretVolumes
 	launchCost          int             // estimated cost of building a launch, in microseconds
 	cost                *int            // see TakeCost
 }
@@ -151,6 +152,7 @@ func Compile(cfg *Config, spec core.RunSpec) *Compiled {
 		c.policy = cfg.PolicyOf(spec.SpecID())
 	}
 	c.shortWork = cfg.ShortWorkAgents.ruleFor(spec)
+	c.needsSecretVolumes = NeedsSecretVolumes(spec)
 
 	c.class = c.classKey()
 	c.launchCost = launchCost(spec)

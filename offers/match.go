@@ -30,6 +30,9 @@ type Config struct {
 	Placement            string          // --placement_strategy, one of Strategies or PlaceDefault
 	ShortWorkAgents      ShortWorkAgents // --short_work_agents
 
+	// Survey says which Mesos agents can mount files. If it is nil, as in previews, every agent is assumed to.
+	Survey *core.MesosSurvey
+
 	Engines       []Engine                    // configured engines; if empty, any engine matches
 	DefaultEngine core.Engine                 // for definitions that select no engine
 	EngineOfGroup map[core.PathID]core.Engine // default engine of the definitions below a group
@@ -262,6 +265,9 @@ func (t *attempt) allowsAgent() bool {
 	if t.c.IsSeparatedFrom(agent, t.inst) || t.c.policy.Excludes(agent) {
 		return false
 	}
+	if t.c.needsSecretVolumes && t.cfg.MayDropSecretVolumes(agent) {
+		return false
+	}
 
 	// The constraints come last, because they may count instances and evaluate regular expressions.
 	if len(t.c.constraints) == 0 {
@@ -335,14 +341,18 @@ func (t *attempt) inMaintenance() bool {
 		return true
 	}
 
-	window := t.offer.Unavailability
-	if window == nil || !t.cfg.MaintenanceMode {
+	return t.cfg.isInWindow(t.offer.Unavailability, t.now)
+}
+
+// isInWindow reports whether a maintenance window keeps new instances off its agent. The window may be nil.
+func (c *Config) isInWindow(window *Unavailability, now core.Timestamp) bool {
+	if window == nil || !c.MaintenanceMode {
 		return false
 	}
 
-	drainingStart := window.Start - core.Timestamp(t.cfg.DrainingSeconds)*1000
-	isOver := window.Duration > 0 && t.now > window.Start+core.Timestamp(window.Duration)
-	return t.now > drainingStart && !isOver
+	drainingStart := window.Start - core.Timestamp(c.DrainingSeconds)*1000
+	isOver := window.Duration > 0 && now > window.Start+core.Timestamp(window.Duration)
+	return now > drainingStart && !isOver
 }
 
 // restrictsGPUs reports whether a spec that needs no GPUs must stay off agents that offer GPUs. The spec's label

@@ -84,10 +84,7 @@ func (r *Resource) isDisk() bool { return r.Name == "disk" && r.Type == Scalar }
 func (r *Resource) isVolume() bool { return r.Disk != nil && r.Disk.PersistenceID != "" }
 
 // Unavailability is a maintenance window. A zero Duration means that it has no end.
-type Unavailability struct {
-	Start    core.Timestamp
-	Duration int64 // milliseconds
-}
+type Unavailability = core.MaintenanceWindow
 
 // Offer holds the free resources of one agent for one role.
 type Offer struct {

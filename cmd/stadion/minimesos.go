@@ -94,6 +94,7 @@ func startMinimesos(o minimesosOptions) (*minimesos.Cluster, error) {
 		NameServer:            o.nameServer,
 		SecretsDir:            o.SecretsDir,
 		AbortsOnReusedTaskID:  o.abortsOnReusedTaskID,
+		Isolation:             o.Isolation,
 		AuthenticatesReads:    o.AuthenticatesReads,
 		AllocationInterval:    o.AllocationInterval,
 		AgentPingTimeout:      o.PingTimeout,

@@ -364,6 +364,8 @@ func checkEngines(ctx context.Context, f *flags.Values, restored *state.View, is
 			case err != nil && !isForced:
 				return fmt.Errorf("check for a running scheduler on %s: %w; the cluster may still be running, so repair the "+
 					"connection, or stop all old servers and add --force", e.Name, err)
+			case err != nil && e.Name == core.Mesos:
+				fmt.Println(`If this Mesos is new, the apps will wait in safe mode until you run "stadion cluster end-safe-mode".`)
 			}
 			return nil
 		})

@@ -219,6 +219,9 @@ type Connection struct {
 	Access        *core.MesosAccess                // nil until the current master and agents have been checked
 	Rejections    map[core.PathID][]core.Rejection // by app or pod; replaced, never modified
 	rejectedRoles map[string]string                // error message by rejected role; replaced, never modified
+
+	Survey             core.MesosSurvey
+	HasUnsurveyedAgent bool // an agent has connected since Survey was taken
 }
 
 // RoleRejection returns the reason why the engine rejects a role, or "" if it does not.

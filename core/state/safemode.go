@@ -39,7 +39,7 @@ func (s SafeMode) Describe(now core.Timestamp) string {
 	switch s.Cause {
 	case CauseWrongCluster:
 		return message + "Nothing is launched or killed there. Check --master, or confirm that this is the right " +
-			"cluster with DELETE /v2/safemode, which launches all tasks again"
+			`cluster with "stadion cluster end-safe-mode", which launches all tasks again`
 	case CauseMassLoss:
 		message += "Unreachable instances are not replaced, but deployments continue. " +
 			"Safe mode ends when most of the instances return"
@@ -47,7 +47,7 @@ func (s SafeMode) Describe(now core.Timestamp) string {
 		message += "Tasks that cannot be reached are not killed, but deployments continue. " +
 			"Safe mode ends when most of the agents respond again"
 	}
-	return message + fmt.Sprintf(", in %v at the latest, or with DELETE /v2/safemode", remaining)
+	return message + fmt.Sprintf(`, in %v at the latest, or with "stadion cluster end-safe-mode"`, remaining)
 }
 
 // MassLoss records that more than half of the instances of an engine became unreachable within a minute. It is stored
@@ -73,6 +73,11 @@ func (v *View) SafeModes() []SafeMode { return v.safeModes }
 // InSafeMode reports whether an engine is in safe mode for any cause.
 func (v *View) InSafeMode(e core.Engine) bool {
 	return slices.ContainsFunc(v.safeModes, func(s SafeMode) bool { return s.Engine == e })
+}
+
+// MayBeWrongCluster reports whether an engine is in safe mode because it knows none of the stored tasks.
+func (v *View) MayBeWrongCluster(e core.Engine) bool {
+	return slices.ContainsFunc(v.safeModes, func(s SafeMode) bool { return s.Engine == e && s.Cause == CauseWrongCluster })
 }
 
 // IsDrainPaused reports whether safe mode pauses a drain. A drain that a user requested is paused only while the

@@ -335,6 +335,18 @@ func (s *State) SetAccess(e core.Engine, access *core.MesosAccess) {
 	s.mutableConnection(e).Access = access
 }
 
+// SetSurvey records the features and outages of an engine's agents. The value is volatile.
+func (s *State) SetSurvey(e core.Engine, survey core.MesosSurvey) {
+	c := s.mutableConnection(e)
+	c.Survey = survey
+	c.HasUnsurveyedAgent = false
+}
+
+// SetUnsurveyedAgent records that an agent has connected since the last call of SetSurvey. The value is volatile.
+func (s *State) SetUnsurveyedAgent(e core.Engine) {
+	s.mutableConnection(e).HasUnsurveyedAgent = true
+}
+
 // SetRoleRejection records why an engine rejected a role. An empty reason deletes the entry. The value is volatile.
 func (s *State) SetRoleRejection(e core.Engine, role, reason string) {
 	if _, rejected := s.Connection(e).rejectedRoles[role]; reason == "" && !rejected {

@@ -123,7 +123,7 @@ func TestDiagnoses(t *testing.T) {
 		{"engine lost", func(r *rig) {
 			r.deployRunning(`{"id":"/web"}`)
 			r.do(EngineEvent{Event: offers.Disconnected{}})
-		}, "Unhealthy: The state of its instances is unknown. There is no connection to mesos. [Show cluster]"},
+		}, "Unknown: The state of its instances is unknown. There is no connection to mesos. [Show cluster]"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(t)

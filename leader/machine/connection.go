@@ -34,6 +34,7 @@ func (m *Machine) connection(e core.Engine) *connection {
 	}
 
 	c := &connection{engine: e, matchConfig: m.cfg.Offers}
+	c.matchConfig.Survey = &core.MesosSurvey{} // No agent is known to mount files yet.
 	c.kills.init()
 	c.master.init()
 	c.losses.reset()
@@ -99,6 +100,8 @@ func (m *Machine) handleEngineEvent(ev EngineEvent) {
 		if e.MasterURL == m.state.Connection(c.engine).MasterURL {
 			m.setAccess(c, &e.Access)
 		}
+	case offers.Surveyed:
+		m.setSurvey(c, core.MesosSurvey(e))
 	case offers.KnownAgents:
 		m.confirmByAgents(c, e)
 	case offers.PoliciesChanged:

@@ -16,6 +16,7 @@ func (m *Machine) receiveOffers(c *connection, list []offers.Offer) {
 		m.requireAccessCheck(c, o.Agent.ID)
 
 		m.volumes.recordSizes(&c.matchConfig, &o)
+		m.requireSurvey(c, o.Agent.ID)
 		c.master.recordOffer(o.Agent.ID)
 		m.queue.Hold(c.engine, &c.matchConfig, &o)
 	}

@@ -44,6 +44,10 @@ var inConnection = []situationCase{
 		r.put(`{"id":"/web","role":"team","cpus":1}`)
 		r.do(EngineEvent{Event: offers.Quotas{"team": {{Resource: "cpus", Limit: 2.5, Consumed: 2}}}})
 	}, "quota", "quota of role team limits cpus to 2.5, of which 2"},
+	{"missing isolator", func(r *rig) {
+		r.survey(surveyedAgent("a", 0))
+		r.put(appWithFile)
+	}, "isolator", "the isolator volume/secret, which agent a lacks"},
 	{"postponed launch", func(r *rig) {
 		r.put(`{"id":"/web"}`)
 		r.offer("a")

@@ -41,6 +41,9 @@ func LaunchObstacle(cluster *state.View, cfg *offers.Config, spec core.RunSpec) 
 	if problem := secretObstacle(cluster, cfg.Secrets, spec, engine); problem != "" {
 		return "secret", problem
 	}
+	if problem := FilesObstacle(cluster, cfg, spec); problem != "" {
+		return "isolator", problem
+	}
 	if IsWaitingForTarget(cluster, spec) {
 		target, _ := core.TargetOf(spec)
 		return "target", fmt.Sprintf("it is bound to %s, which has no running, healthy and ready task", target)

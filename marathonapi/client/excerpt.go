@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"regexp"
@@ -18,7 +19,7 @@ const (
 var mesosLinePattern = regexp.MustCompile(`^(?:I\d+ [\d:.]+ +\d+ ` +
 	`(?:exec|executor|default_executor|v0_v1executor|process|openssl|fetcher|checker_process|health_checker)\.cpp:\d+\] ` +
 	`|W\d+ [\d:.]+ +\d+ openssl\.cpp:\d+\] Usage of \w+ is deprecated` +
-	`|Marked '/' as rslave)`)
+	`|Marked '/' as rslave|Preparing rootfs at '?/|Changing root to /|Executing pre-exec command '\{)`)
 
 // LogExcerpt returns about the given number of lines from the end of each stream of a task's log, without the
 // informational lines of Mesos. If the transfer fails, it returns the text that it has read together with the error.
@@ -52,4 +53,35 @@ func (c *Client) readWithoutMesosLines(ctx context.Context, task TaskRef, tail i
 		}
 	}
 	return kept.String(), omitted, err
+}
+
+// WithoutMesosLines returns a reader that omits the informational lines of Mesos from a log. It never waits for the end of
+// a line, so that a prompt or a progress bar appears at once. A line of Mesos that arrives in pieces may therefore be kept.
+func WithoutMesosLines(log io.Reader) io.Reader { return &mesosLineFilter{log: log} }
+
+type mesosLineFilter struct {
+	log        io.Reader
+	isMidLine  bool // the last read has ended within a line
+	isOmitting bool // the current line belongs to Mesos
+}
+
+func (f *mesosLineFilter) Read(data []byte) (int, error) {
+	for {
+		n, err := f.log.Read(data)
+
+		kept := 0
+		for line := range bytes.Lines(data[:n]) {
+			if !f.isMidLine {
+				f.isOmitting = mesosLinePattern.Match(line)
+			}
+			f.isMidLine = line[len(line)-1] != '\n'
+			if !f.isOmitting {
+				kept += copy(data[kept:], line)
+			}
+		}
+
+		if kept > 0 || n == 0 || err != nil {
+			return kept, err
+		}
+	}
 }

@@ -78,7 +78,7 @@ func (s *situation) diagnose() {
 
 	a.Headline = s.headline(tally.Serving, oldServing)
 
-	if i := firstByStatus[core.StatusUnreachable]; i != nil && !s.view.Connection(i.Agent.Engine).Connected {
+	if i := firstByStatus[core.StatusUnreachable]; i != nil && isUnobserved(s.view, i) {
 		a.Headline = "The state of its instances is unknown."
 	}
 	s.Diagnosis = &a
@@ -189,7 +189,7 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 	}
 
 	switch reason := s.WaitingFor; {
-	case reason == "connection", reason == "safe-mode", reason == "gateway":
+	case reason == "connection", reason == "safe-mode", reason == "gateway", reason == "isolator":
 		return withReasonText(core.Advice{Label: "Show cluster", Verb: core.AdviceShowCluster})
 	case reason == "target" && s.Target != nil:
 		return s.diagnoseTarget()
@@ -208,11 +208,13 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 	case reason == "resize", reason == "resources" && s.NearestMiss != nil && s.firstWaiting.HoldsData():
 		return withReasonText(append([]core.Advice{s.newAdvice("Edit", core.AdviceEdit, "")}, s.rollbackAdvice()...)...)
 	case reason == "resources":
-		return s.withDrainNote(s.diagnosePlacement())
+		return s.withDrainNote(s.withOutages(s.diagnosePlacement()))
 	case reason == "offers" && s.Status == core.StatusDeploying:
 		return core.Diagnosis{Sentence: "Looking for agents to run " + format.Count(s.Waiting, "instance") + "."}
 	case reason == "offers":
-		return s.withDrainNote(withReasonText(core.Advice{Label: "Show agents", Verb: core.AdviceShowAgent}))
+		return s.withDrainNote(s.withOutages(withReasonText(core.Advice{Label: "Show agents", Verb: core.AdviceShowAgent})))
+	case reason == "agent" && s.volumeAgentOutage() != "":
+		return withReasonText(core.Advice{Label: "Show " + s.ReservedOn, Verb: core.AdviceShowAgent, Target: s.ReservedOn})
 	case reason == "agent" && s.agentAbsent && wasDrained(s.firstWaiting):
 		return core.Diagnosis{
 			Sentence: fmt.Sprintf("Its volumes are on agent %s, which was drained %s ago.", s.ReservedOn,
@@ -377,10 +379,21 @@ func (s *situation) diagnoseUnreachable(i *core.Instance) core.Diagnosis {
 		}
 	}
 
+	if engine := i.Agent.Engine; s.view.MayBeWrongCluster(engine) {
+		return core.Diagnosis{
+			Sentence: "Safe mode is active, because " + engine.String() + " knows none of the stored tasks.",
+			Advice:   []core.Advice{{Label: "Show cluster", Verb: core.AdviceShowCluster}},
+		}
+	}
+
 	a := core.Diagnosis{
 		Sentence: fmt.Sprintf("Agent %s has been unreachable for %s.", i.Agent.Host,
 			s.elapsedSince(i.UnreachableSince())),
 		Advice: []core.Advice{{Label: "Show " + i.Agent.Host, Verb: core.AdviceShowAgent, Target: i.Agent.Host}},
+	}
+
+	if len(i.Tasks) > 0 && i.Tasks[0].Status != nil && isAgentShutdown(i.Tasks[0].Status.Message) {
+		a.Sentence = fmt.Sprintf("Agent %s was shut down %s ago.", i.Agent.Host, s.elapsedSince(i.UnreachableSince()))
 	}
 
 	strategy := s.spec.UnreachablePolicy()

@@ -58,12 +58,16 @@ func DescribeTermination(e *core.EndedInstance) string {
 		return "was killed because it did not start in time (--task_launch_timeout)"
 	case !e.Failed() && killCauses[e.KillReason] != "":
 		return "was stopped" + after + " because " + killCauses[e.KillReason]
+	case e.Reason == "AGENT_DRAINING":
+		return "was stopped" + after + " because Mesos drained its agent"
+	case isAgentShutdown(e.Message):
+		return "was stopped" + after + " because its agent was shut down"
 	case !e.Failed():
 		return "was stopped" + after
 	case e.Reason == reasonOutOfMemory:
 		return "was killed for using too much memory" + after + container
 	case isSuspectedOutOfMemory(e):
-		return "was killed with exit code 137" + after + ", probably for using too much memory"
+		return describeKill(e) + after + container + ", probably for using too much memory"
 	case code != nil:
 		return "exited with code " + code[1] + after + container
 	case signal != nil:
@@ -75,10 +79,51 @@ func DescribeTermination(e *core.EndedInstance) string {
 	return "terminated" + after + container + ": " + cmp.Or(cleanEngineMessage(e.Message), e.Condition.String())
 }
 
-// isSuspectedOutOfMemory reports whether a task of Mesos's Docker containerizer has failed by SIGKILL. That
-// containerizer does not report that a task has exceeded its memory limit, which is the usual cause.
+// isAgentShutdown reports whether the message of a lost task says that its agent has left the cluster in an orderly way. The
+// task's state and reason are the same as for an agent that has stopped responding.
+func isAgentShutdown(message string) bool {
+	return strings.HasSuffix(message, "removed: the agent unregistered")
+}
+
+// isSuspectedOutOfMemory reports whether a task on Mesos has failed by SIGKILL, for which the memory limit is the usual cause.
+// The Docker containerizer never reports that cause, and the report of the Mesos containerizer can lose a race with the executor's.
 func isSuspectedOutOfMemory(e *core.EndedInstance) bool {
-	return e.Engine == core.Mesos && e.Condition == core.Failed && e.Message == "Container exited with status 137"
+	wasKilled := e.Message == "Container exited with status 137" || e.Message == "Command terminated with signal Killed"
+	return e.Engine == core.Mesos && e.Condition == core.Failed && wasKilled
+}
+
+// describeKill says how a task ended for which isSuspectedOutOfMemory is true.
+func describeKill(e *core.EndedInstance) string {
+	if exitSignalPattern.MatchString(e.Message) {
+		return "was terminated by a signal (Killed)"
+	}
+	return "was killed with exit code 137"
+}
+
+// hasMemoryLimit reports whether resourceLimits, and not mem, decides when a task of an app is killed.
+func hasMemoryLimit(app *core.App) bool {
+	return app.ResourceLimits != nil && app.ResourceLimits.Mem != nil
+}
+
+// describeMemoryLimit names the amount of memory that a task of an app must not exceed.
+func describeMemoryLimit(app *core.App) string {
+	switch {
+	case !hasMemoryLimit(app):
+		return "its memory limit of " + format.Size(float64(app.Mem))
+	case app.ResourceLimits.Mem.Unlimited:
+		return "the free memory of its agent"
+	}
+	return "its memory limit of " + format.Size(float64(app.ResourceLimits.Mem.Value)) + " (resourceLimits.mem)"
+}
+
+// ociHint returns a suffix for a failed pull that the image's format may have caused, or "". The Mesos containerizer accepts
+// only Docker's media types, and a registry then responds as it does for a misspelled tag.
+func ociHint(e *core.EndedInstance) string {
+	if !strings.Contains(e.Message, "'404 Not Found' when trying to get the manifest") {
+		return ""
+	}
+	return " If the name and tag are correct, the image probably has the OCI format, which MESOS containers and pods cannot pull. " +
+		"Use the container type DOCKER, or convert the image."
 }
 
 // containerSuffix returns a suffix that names the failed container of a pod. It returns "" unless the pod has several
@@ -111,9 +156,9 @@ func describeFailure(subject string, spec core.RunSpec, e *core.EndedInstance) s
 	if app, ok := spec.(*core.App); ok && isOutOfMemory(e) {
 		cause := " was killed for"
 		if e.Reason != reasonOutOfMemory {
-			cause = " was killed with exit code 137, probably for"
+			cause = " " + describeKill(e) + ", probably for"
 		}
-		return format.Sentence(subject + cause + " exceeding its memory limit of " + format.Size(float64(app.Mem)))
+		return format.Sentence(subject + cause + " exceeding " + describeMemoryLimit(app))
 	}
 
 	if isPullFailure(spec, e) {
@@ -122,7 +167,7 @@ func describeFailure(subject string, spec core.RunSpec, e *core.EndedInstance) s
 			images = match[1:]
 		}
 		return format.Sentence(fmt.Sprintf("the image %s cannot be pulled: %s", strings.Join(images, " or "),
-			cleanEngineMessage(pulledImagePattern.ReplaceAllString(e.Message, ""))))
+			cleanEngineMessage(pulledImagePattern.ReplaceAllString(e.Message, "")))) + ociHint(e)
 	}
 
 	sentence := format.Sentence(subject + " " + DescribeTermination(e))
@@ -156,6 +201,9 @@ func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagno
 	}
 	if app, ok := spec.(*core.App); ok && isOutOfMemory(failure) {
 		a.Advice = append([]core.Advice{s.resizeAdvice("mem", 2*float64(app.Mem))}, s.rollbackAdviceFor(i)...)
+		if hasMemoryLimit(app) && !app.ResourceLimits.Mem.Unlimited { // A larger mem would leave the limit unchanged.
+			a.Advice[0] = s.newAdvice("Raise the memory limit", core.AdviceEdit, "resourceLimits")
+		}
 	}
 
 	if failure.Reason == offers.ReasonFilesNotDownloaded { // Neither the log nor an edit of the definition would help.

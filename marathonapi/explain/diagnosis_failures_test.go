@@ -47,3 +47,23 @@ func TestExplanationsHidePasswords(t *testing.T) {
 		}
 	}
 }
+
+// The messages are those of ClusterD.
+func TestFailuresOnRealAgents(t *testing.T) {
+	app := &core.App{
+		Mem:            64,
+		ResourceLimits: &core.ResourceLimits{Mem: &core.Limit{Value: 256}},
+		Container:      &core.Container{Type: "MESOS", Docker: &core.Docker{Image: "nginx"}},
+	}
+	for want, end := range map[string]core.EndedInstance{
+		"OCI format":              {Message: "Unexpected HTTP response '404 Not Found' when trying to get the manifest"},
+		"limit of 256 MiB":        {Reason: reasonOutOfMemory},
+		"probably for exceeding":  {Condition: core.Failed, Message: "Command terminated with signal Killed"},
+		"Mesos drained its agent": {Condition: core.Killed, Reason: "AGENT_DRAINING"},
+		"its agent was shut down": {Condition: core.Unreachable, Message: "Agent a removed: the agent unregistered"},
+	} {
+		if got := describeFailure("the task", app, &end); !strings.Contains(got, want) {
+			t.Errorf("describeFailure() = %q, want %q", got, want)
+		}
+	}
+}

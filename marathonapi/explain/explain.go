@@ -228,6 +228,8 @@ func (g *instanceGroup) add(i *core.Instance) {
 // inspectSpec collects the facts about a spec.
 func inspectSpec(v *state.View, cfg offers.Config, spec core.RunSpec, now core.Timestamp, canView func(core.PathID) bool,
 	brief bool) *situation {
+	cfg.Survey = new(v.Connection(core.Mesos).Survey)
+
 	id := spec.SpecID()
 	counts := v.Counts(id)
 	s := &situation{

@@ -51,6 +51,7 @@ func (s *situation) addNotes() {
 
 	s.addNote(s.describeHeldDrain())
 	s.noteFailingAgents()
+	s.noteMissingFeatures()
 	s.noteRejections()
 	s.noteRecentKills()
 	s.noteRecentRollback()
@@ -138,6 +139,9 @@ func (s *situation) noteRecentKills() {
 		if e.Condition.IsUnreachable() && !e.WasKillRequested() {
 			verb = "expunged"
 			cause = "it was unreachable for longer than unreachableStrategy allows"
+			if isAgentShutdown(e.Message) {
+				cause = "its agent was shut down"
+			}
 		}
 		if cause != "" && s.now.Sub(e.EndedAt) <= killNoteWindow && !slices.Contains(reported, cause) {
 			reported = append(reported, cause)

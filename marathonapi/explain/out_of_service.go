@@ -2,10 +2,13 @@ package explain
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/leader/observed"
 	"stadion/offers"
 )
 
@@ -19,7 +22,7 @@ const (
 )
 
 // wasDrained reports whether the last launch of an instance was stopped by a drain in the engine, such as DRAIN_AGENT.
-// Such an agent sends no offers, so the status of the task is the only sign of the drain.
+// Such an agent sends no offers, and may have been shut down since.
 func wasDrained(i *core.Instance) bool {
 	return i != nil && i.Agent != nil &&
 		slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.Status != nil && t.Status.Reason == "AGENT_DRAINING" })
@@ -83,4 +86,76 @@ func (s *situation) describeOutOfService() (sentence, firstHost string) {
 		return fmt.Sprintf("Agent %s is %s", hosts[0], condition), hosts[0]
 	}
 	return fmt.Sprintf("Agents %s are %s", format.List(hosts, maxNamedAgents), condition), hosts[0]
+}
+
+// withOutages corrects a diagnosis for the agents that Mesos has taken out of service. Most of them send no offers, so the
+// diagnosis would otherwise treat them as absent.
+func (s *situation) withOutages(d core.Diagnosis) core.Diagnosis {
+	byState, hasOtherAgent := s.findOutages()
+	if len(byState) == 0 {
+		return d
+	}
+
+	var sentences []string
+	states := slices.Sorted(maps.Keys(byState))
+	for _, outage := range states {
+		agents := byState[outage]
+		sentences = append(sentences, format.Sentence(observed.NameAgents(agents)+" "+format.IsAre(len(agents))+" "+outage.Phrase()))
+	}
+	if hasOtherAgent {
+		d.Sentence += " " + strings.Join(sentences, " ")
+		return d
+	}
+
+	host := byState[states[0]][0].Host
+	return core.Diagnosis{
+		Sentence: "Mesos has taken every suitable agent out of service. " + strings.Join(sentences, " "),
+		Outlook:  "It will start automatically when a suitable agent is in service.",
+		Advice:   []core.Advice{{Label: "Show " + host, Verb: core.AdviceShowAgent, Target: host}},
+	}
+}
+
+// findOutages returns the agents that the waiting instance may use but that are out of service, by state. It omits those in
+// s.outOfService, which the funnel names. It also reports whether the instance may use any other agent.
+func (s *situation) findOutages() (byState map[core.OutageState][]*core.SurveyedAgent, hasOtherAgent bool) {
+	agents := s.cfg.Survey.Agents
+	if !slices.ContainsFunc(agents, func(a core.SurveyedAgent) bool { return s.cfg.OutageState(a.Outage, s.now) != "" }) {
+		return nil, true
+	}
+
+	byState = map[core.OutageState][]*core.SurveyedAgent{}
+	hasOtherAgent = len(s.Engines) > 1
+	isAllowed := s.cfg.AgentFilter(s.launchSpec)
+	for n, a := range agents {
+		outage := s.cfg.OutageState(a.Outage, s.now)
+		isSameAgent := func(o *offers.Offer) bool { return o.Agent.ID == a.ID }
+		if outage == "" || slices.ContainsFunc(s.outOfService, isSameAgent) {
+			hasOtherAgent = hasOtherAgent || isAllowed(a.AgentInfo)
+		} else if isAllowed(a.AgentInfo) {
+			byState[outage] = append(byState[outage], &agents[n])
+		}
+	}
+	return byState, hasOtherAgent
+}
+
+// volumeAgentOutage returns the reason why the agent with the volumes of the waiting instance is out of service, or "".
+func (s *situation) volumeAgentOutage() core.OutageState {
+	if s.ReservedOn == "" {
+		return ""
+	}
+
+	a := s.cfg.Survey.Agent(s.firstWaiting.Agent.ID)
+	if a == nil {
+		return ""
+	}
+	return s.cfg.OutageState(a.Outage, s.now)
+}
+
+// volumeAgentOutOfService precedes the reasons that suggest abandoning the volumes, because the agent is expected to return.
+func (s *situation) volumeAgentOutOfService() string {
+	outage := s.volumeAgentOutage()
+	if outage == "" {
+		return ""
+	}
+	return fmt.Sprintf("its volumes are on agent %s, which is %s; put the agent back into service in Mesos", s.ReservedOn, outage.Phrase())
 }

@@ -22,8 +22,13 @@ func (x *offerMatcher) relaxDedication(o *offers.Offer, cfg *offers.Config, spec
 
 	shared := *cfg
 	shared.ShortWorkAgents = offers.ShortWorkAgents{}
-	return fits(&shared, spec, obstacle, weightDedicated) ||
-		x.relaxConstraints(o, &shared, spec, func(cfg *offers.Config, spec core.RunSpec, change string, weight float64) bool {
+	return x.relaxAgentRule(o, &shared, spec, obstacle, fits)
+}
+
+// relaxAgentRule matches the spec with settings that lift an obstacle of the agent, if necessary without the unmet constraints.
+func (x *offerMatcher) relaxAgentRule(o *offers.Offer, lifted *offers.Config, spec core.RunSpec, obstacle string, fits tryChangeFunc) bool {
+	return fits(lifted, spec, obstacle, weightDedicated) ||
+		x.relaxConstraints(o, lifted, spec, func(cfg *offers.Config, spec core.RunSpec, change string, weight float64) bool {
 			return fits(cfg, spec, obstacle+"; also "+change, weightDedicated+weight)
 		})
 }

@@ -52,8 +52,7 @@ func (c *Classifier) Status(i *core.Instance) core.Status {
 		return core.StatusEnded
 	case i.Goal != core.GoalRunning, i.IsTerminating() && i.KillReason == deployments.KilledForRetry:
 		return core.StatusStopping
-	case i.Condition == core.Unreachable, i.Condition == core.UnreachableInactive,
-		i.IsLaunched() && i.Agent != nil && !c.view.Connection(i.Agent.Engine).Connected:
+	case i.Condition == core.Unreachable, i.Condition == core.UnreachableInactive, isUnobserved(c.view, i):
 		return core.StatusUnreachable
 	case Postponement(i) != "":
 		return core.StatusBlocked
@@ -78,6 +77,14 @@ func (c *Classifier) Status(i *core.Instance) core.Status {
 		return core.StatusHealthy
 	}
 	return core.StatusRunning
+}
+
+// isUnobserved reports whether the engine of a launched instance cannot say anything about it.
+func isUnobserved(v *state.View, i *core.Instance) bool {
+	if !i.IsLaunched() || i.Agent == nil {
+		return false
+	}
+	return !v.Connection(i.Agent.Engine).Connected || v.MayBeWrongCluster(i.Agent.Engine)
 }
 
 // isFailingReadiness reports whether the engine considers a healthy instance not ready, although the instance has been
@@ -271,7 +278,7 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 	desired := spec.InstanceCount()
 
 	var tally core.Tally
-	var isFailing, isWaiting bool
+	var isFailing, isUnknown, isWaiting bool
 	if isSettled(v, spec) {
 		tally.Serving = desired
 	} else {
@@ -280,6 +287,7 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 			s := c.Status(i)
 			tally.Count(s)
 			isFailing = isFailing || s == core.StatusFailing
+			isUnknown = isUnknown || (s == core.StatusUnreachable && isUnobserved(v, i))
 			isWaiting = isWaiting || s == core.StatusWaiting
 		}
 	}
@@ -288,6 +296,8 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 	switch {
 	case isFailing:
 		return core.StatusFailing, tally
+	case isUnknown:
+		return core.StatusUnknown, tally
 	case tally.Failing > 0:
 		return core.StatusUnhealthy, tally
 	case isWaiting:
@@ -328,7 +338,8 @@ func DeploymentStatusOf(worst core.Status) core.Status {
 
 // isSettled reports whether the counters alone show that all desired instances are serving.
 func isSettled(v *state.View, spec core.RunSpec) bool {
-	if mightBeWaiting(v, spec) || !v.AllConnected() || spec.HasReadinessChecks() {
+	mayBeUnobserved := !v.AllConnected() || len(v.SafeModes()) > 0
+	if mightBeWaiting(v, spec) || mayBeUnobserved || spec.HasReadinessChecks() {
 		return false
 	}
 	if spec.HasHealthChecks() && v.Counts(spec.SpecID()).Healthy != spec.InstanceCount() {

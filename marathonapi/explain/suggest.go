@@ -138,6 +138,9 @@ func (x *offerMatcher) relaxConstraints(o *offers.Offer, cfg *offers.Config, spe
 	if x.isSeparatedFrom(o, cfg, spec) {
 		return x.relaxDedication(o, cfg, spec, fits)
 	}
+	if cfg.MayDropSecretVolumes(o.Agent) && offers.NeedsSecretVolumes(spec) {
+		return x.relaxIsolator(o, cfg, spec, fits)
+	}
 
 	withAgentRegion := *cfg
 	withAgentRegion.HomeRegion = o.Agent.Region

@@ -53,6 +53,7 @@ type agentRow struct {
 	inspect.Agent
 	instances       []*core.Instance
 	drain           *types.Drain
+	outageState     core.OutageState
 	hasUnknownTasks bool // set only if there is a drain
 }
 
@@ -93,7 +94,9 @@ func (s *Server) agentRows(snap *state.Snapshot) (rows []*agentRow, problems []s
 		add(inspect.Agent{AgentInfo: &core.AgentInfo{Engine: d.Engine, ID: d.AgentID, Host: d.Host}, Unreachable: true})
 	}
 
+	now := core.NewTimestamp(s.now())
 	for _, row := range rows {
+		row.outageState = s.cfg.Offers.OutageState(row.Outage, now)
 		row.updateDrainProgress(snap, snap.Drain(row.ID))
 	}
 
@@ -110,7 +113,7 @@ func (a *agentRow) updateDrainProgress(snap *state.Snapshot, requested *core.Dra
 	switch {
 	case requested != nil:
 		a.drain = &types.Drain{Since: requested.Since, By: requested.By.Name()}
-	case a.Closed:
+	case a.Closed && a.outageState != core.OutageDeactivated: // A deactivation moves nothing.
 		a.drain = &types.Drain{Since: a.ClosedSince, External: true}
 	default:
 		a.drain = nil
@@ -141,7 +144,7 @@ func (a *agentRow) updateDrainProgress(snap *state.Snapshot, requested *core.Dra
 // staysOnAgent reports whether an instance must stay on a drained agent because the agent holds its persistent volumes.
 func staysOnAgent(i *core.Instance) bool { return i.Reservation != nil && i.Goal == core.GoalRunning }
 
-func (a *agentRow) isReady() bool { return !a.Unreachable && a.drain == nil }
+func (a *agentRow) isReady() bool { return !a.Unreachable && a.drain == nil && a.outageState == "" }
 
 func (a *agentRow) state() string {
 	switch {
@@ -149,6 +152,8 @@ func (a *agentRow) state() string {
 		return types.AgentReady
 	case a.Unreachable:
 		return types.AgentUnreachable
+	case a.drain == nil, a.drain.External && a.outageState != "":
+		return string(a.outageState)
 	case a.drain.Moving > 0:
 		return types.AgentDraining
 	}
@@ -404,6 +409,8 @@ func (s *Server) setDrain(r *request) error {
 // of having stopped the drain.
 func describeDrain(a *agentRow, all []*agentRow) string {
 	switch {
+	case a.drain == nil && a.outageState != "":
+		return fmt.Sprintf("%s is still %s in Mesos, so it accepts no new instances.", a.Host, a.outageState.Phrase())
 	case a.drain == nil:
 		return a.Host + " accepts new instances again. Moved instances do not move back."
 	case a.drain.External:

@@ -9,6 +9,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
+	"stadion/leader/observed"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 	"stadion/offers/inspect"
@@ -126,6 +127,10 @@ func (p *placement) check(spec core.RunSpec, kept []offers.Placed) (w types.Warn
 
 	compiled := offers.Compile(p.cfg, spec)
 	field, reason := explainNoFit(spec, compiled, p.agents, &p.effort)
+	if reason == "" && p.view.Connection(core.Mesos).Survey.IsKnown {
+		reason = observed.FilesObstacle(p.view, p.cfg, spec)
+	}
+
 	w = types.Warning{ID: spec.SpecID(), Field: cmp.Or(field, "instances")}
 	count := spec.InstanceCount()
 	if reason != "" {

@@ -4,7 +4,7 @@ import (
 	"stadion/core"
 )
 
-// The states of an agent.
+// The states of an agent. An agent that Mesos has taken out of service has a core.OutageState instead.
 const (
 	AgentReady       = "Ready"
 	AgentDraining    = "Draining"    // accepts no new instances; some instances have yet to be moved
@@ -32,7 +32,7 @@ type Agent struct {
 	ID         string            `json:"id"`
 	Host       string            `json:"host"`
 	Engine     string            `json:"engine"`
-	State      string            `json:"state"` // one of the Agent state constants
+	State      string            `json:"state"` // one of the Agent state constants, or a core.OutageState
 	Region     string            `json:"region,omitempty"`
 	Zone       string            `json:"zone,omitempty"`
 	Attributes map[string]string `json:"attributes"`

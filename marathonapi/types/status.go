@@ -380,6 +380,10 @@ type Cluster struct {
 	Samples     []Sample       `json:"samples,omitempty"`  // with embed=details, for users who may see metrics
 	Storage     *Storage       `json:"storage,omitempty"`  // with embed=details, for users who may see metrics
 	Gateways    []Gateway      `json:"gateways,omitempty"` // with embed=details, for users who may view the root group
+
+	// MesosNotes has one sentence for each flag or ACL that Mesos lacks. A note is not a problem, because no app may need
+	// the feature. The field is set under the same conditions as Gateways.
+	MesosNotes []string `json:"mesosNotes,omitempty"`
 }
 
 // Health is the response of GET /v2/health.

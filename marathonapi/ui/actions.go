@@ -57,7 +57,7 @@ var actions = map[string]action{
 	"stop-run": {"Stop", "update", "", "",
 		requestAction("POST", "/v2/jobs/ID/stop", "Kills the run's tasks. The run is not retried.")},
 	"revoke-token": {"Revoke", "tokens", "token revoke ID", "", revokeToken},
-	"safe-mode": {"End safe mode", "system", "", "", requestAction("DELETE", "/v2/safemode",
+	"safe-mode": {"End safe mode", "system", "cluster end-safe-mode", "", requestAction("DELETE", "/v2/safemode",
 		"Replaces lost instances and kills unhealthy tasks on all engines. "+
 			"A lost task that is still running will run twice.")},
 }

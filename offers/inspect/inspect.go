@@ -78,6 +78,7 @@ type Agent struct {
 	Unreachable bool
 	Closed      bool           // an operator has configured the engine to start no new tasks on the agent
 	ClosedSince core.Timestamp // zero if the engine does not report it
+	Outage      core.Outage    // only Mesos reports it
 }
 
 // AllLines is the value of Tail that selects the whole log.

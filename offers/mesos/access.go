@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -60,12 +59,7 @@ func (d *Driver) checkAccess(ctx context.Context, master endpoint) core.MesosAcc
 			continue
 		}
 
-		host := master
-		_, host.url.Host, _ = strings.Cut(a.PID, "@")
-		if host.url.Scheme == "https" { // Certificates do not contain the IP address.
-			host.url.Host = net.JoinHostPort(a.Hostname, host.url.Port())
-		}
-
+		host := master.agentAt(a.PID, a.Hostname)
 		group.Go(func() error {
 			err := host.checkProtected(groupCtx, "/state")
 			switch {

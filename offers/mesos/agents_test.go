@@ -1,10 +1,14 @@
 package mesos_test
 
 import (
+	"net/http"
 	"slices"
+	"strings"
 	"testing"
 
+	"stadion/core"
 	"stadion/offers"
+	"stadion/offers/minimesos"
 )
 
 // The list of agents includes their ports, and keeps an agent that has not registered with a new master yet.
@@ -30,4 +34,26 @@ func TestAgentsAcrossMasterFailover(t *testing.T) {
 	}
 	seek(l, func(offers.Subscribed) bool { return true })
 	check(true)
+}
+
+func TestSurveyReportsFeaturesAndMaintenance(t *testing.T) {
+	c := cluster(t, func(cfg *minimesos.Config) { cfg.Agents[0].IP = "127.0.0.1" })
+	l := newTestFramework(t, c.Addr(), "", nil)
+	l.offer()
+
+	const call = `{"type":"UPDATE_MAINTENANCE_SCHEDULE","update_maintenance_schedule":{"schedule":{"windows":[
+		{"machine_ids":[{"hostname":"agent1","ip":"127.0.0.1"}],"unavailability":{"start":{"nanoseconds":1000000}}}]}}}`
+	response, err := http.Post("http://"+c.Addr()+"/api/v1", "application/json", strings.NewReader(call))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+
+	survey, _, err := l.Survey(t.Context())
+	if err != nil || len(survey.Agents) != 1 || survey.IsFrameworkHidden {
+		t.Fatalf("Survey() = %+v, %v, want one agent and a visible framework", survey, err)
+	}
+	if a := survey.Agents[0]; a.Features&core.FeatureSecretVolumes == 0 || a.Outage.Window == nil {
+		t.Errorf("agent = %+v, want secret volumes and a maintenance window", a)
+	}
 }

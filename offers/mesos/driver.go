@@ -34,6 +34,7 @@ type Driver struct {
 	sinkMu sync.Mutex // serializes the calls of sink
 
 	monitors map[string]*agentMonitor // keyed by agent ID; used only by Usage
+	surveyor surveyor                 // used only by Survey
 	// protectedAgents holds the time at which each agent last required credentials, by ID. Only CheckAccess uses it.
 	protectedAgents map[string]time.Time
 

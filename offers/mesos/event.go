@@ -117,16 +117,18 @@ func (d *decoder) offer(o *mesos.Offer) offers.Offer {
 		}
 	}
 
-	if u := o.Unavailability; u != nil {
-		out.Unavailability = &offers.Unavailability{Start: core.Timestamp(u.Start.Nanoseconds / 1e6)}
-		if u.Duration != nil {
-			out.Unavailability.Duration = u.Duration.Nanoseconds / 1e6
-		}
-	}
+	out.Unavailability = fromUnavailability(o.Unavailability)
 	for _, id := range o.ExecutorIDs {
 		out.ExecutorIDs = append(out.ExecutorIDs, id.Value)
 	}
 	return out
+}
+
+func fromUnavailability(u *mesos.Unavailability) *offers.Unavailability {
+	if u == nil {
+		return nil
+	}
+	return &offers.Unavailability{Start: core.Timestamp(u.Start.Nanoseconds / 1e6), Duration: u.Duration.GetNanoseconds() / 1e6}
 }
 
 func faultDomain(d *mesos.DomainInfo) (region, zone string) {

@@ -28,9 +28,10 @@ const (
 // nestedSession is a container that is nested inside a task's container. The agent destroys the nested container when
 // the connection of the launch call closes.
 type nestedSession struct {
-	agent endpoint
-	id    mesos.ContainerID
-	user  string
+	agent      endpoint
+	id         mesos.ContainerID
+	user       string
+	isInDocker bool // the task belongs to the Docker containerizer
 }
 
 // Exec runs a process in a nested container. Apache Mesos does not support this for tasks of the Docker containerizer.
@@ -53,9 +54,15 @@ func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int,
 	defer output.Close()
 
 	go s.attachInput(ctx, p)
+	if s.isInDocker {
+		return s.finishInDocker(ctx, output, p)
+	}
+
 	if err := copyOutput(output, p); err != nil {
 		return 0, err
 	}
+
+	defer s.remove(ctx)
 	return s.wait(ctx)
 }
 
@@ -70,8 +77,9 @@ func (d *Driver) newNestedSession(ctx context.Context, t inspect.Task) (s nested
 
 	var list struct {
 		Tasks []struct {
-			User     string
-			Statuses []struct {
+			User      string
+			Container struct{ Type string }
+			Statuses  []struct {
 				Container struct {
 					ID *mesos.ContainerID `json:"container_id"`
 				} `json:"container_status"`
@@ -86,12 +94,14 @@ func (d *Driver) newNestedSession(ctx context.Context, t inspect.Task) (s nested
 	s.id.Value = uuid.NewString()
 	for _, task := range list.Tasks {
 		s.user = cmp.Or(task.User, d.cfg.Framework.User)
+		s.isInDocker = task.Container.Type == "DOCKER"
 		for _, status := range task.Statuses {
 			s.id.Parent = cmp.Or(status.Container.ID, s.id.Parent)
 		}
 	}
 	if s.id.Parent == nil {
-		return s, core.Errorf(core.NotFound, "Mesos has no container for this task.")
+		return s, core.Errorf(core.NotFound, "Mesos has no container for this task. If the task is running, check that "+
+			"the master's ACLs view_frameworks and view_tasks allow --mesos_authentication_principal.")
 	}
 
 	s.agent, err = m.agentEndpoint(ctx, t.AgentID)
@@ -229,7 +239,7 @@ func (in inputStream) send(m agent.Call_AttachContainerInput) error {
 	return err
 }
 
-// wait returns the exit code of the process. Call it after the output has ended.
+// wait returns the exit code of the process, as soon as it has exited.
 func (s nestedSession) wait(ctx context.Context) (int, error) {
 	var resp agent.Response
 	wait := &agent.Call{
@@ -240,14 +250,6 @@ func (s nestedSession) wait(ctx context.Context) (int, error) {
 		return 0, err
 	}
 
-	// An error is ignored, because the agent later deletes the container's directories together with the task's
-	// directories.
-	remove := &agent.Call{
-		Type:                  agent.Call_REMOVE_NESTED_CONTAINER,
-		RemoveNestedContainer: &agent.Call_RemoveNestedContainer{ContainerID: s.id},
-	}
-	_ = s.agent.call(ctx, remove, &agent.Response{})
-
 	if resp.WaitNestedContainer == nil || resp.WaitNestedContainer.ExitStatus == nil {
 		return 0, errors.New("the agent did not report the command's exit status")
 	}
@@ -256,4 +258,15 @@ func (s nestedSession) wait(ctx context.Context) (int, error) {
 		return signalExitBase + int(status.Signal()), nil
 	}
 	return status.ExitStatus(), nil
+}
+
+// remove deletes the directories of the nested container.
+func (s nestedSession) remove(ctx context.Context) {
+	// An error is ignored, because the agent later deletes the container's directories together with the task's
+	// directories.
+	remove := &agent.Call{
+		Type:                  agent.Call_REMOVE_NESTED_CONTAINER,
+		RemoveNestedContainer: &agent.Call_RemoveNestedContainer{ContainerID: s.id},
+	}
+	_ = s.agent.call(ctx, remove, &agent.Response{})
 }

@@ -13,7 +13,6 @@ import (
 	"strings"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
-	operator "github.com/mesos/mesos-go/api/v1/lib/master"
 
 	"stadion/core"
 	"stadion/offers"
@@ -42,6 +41,15 @@ func (e *statusError) Error() string {
 		msg = "check that its credentials and ACLs allow this request for --mesos_authentication_principal"
 	}
 	return fmt.Sprintf("Mesos at %s responded with %d %s: %s", e.host, e.status, http.StatusText(e.status), msg)
+}
+
+// Unwrap gives a denied request the kind core.Conflict, so that clients do not take it for an outage and retry it. The kind
+// core.Forbidden would blame the user's own permissions.
+func (e *statusError) Unwrap() error {
+	if e.status == http.StatusUnauthorized || e.status == http.StatusForbidden {
+		return core.Errorf(core.Conflict, "%s", e.Error())
+	}
+	return nil
 }
 
 func hasStatus(err error, status int) bool {
@@ -141,16 +149,20 @@ func (e endpoint) agentEndpoint(ctx context.Context, id string) (endpoint, error
 	}
 
 	for _, a := range list.Slaves {
-		if a.ID != id {
-			continue
+		if a.ID == id {
+			return e.agentAt(a.PID, a.Hostname), nil
 		}
-		e.process, e.url.Host, _ = strings.Cut(a.PID, "@")
-		if e.url.Scheme == "https" { // use the host name, because certificates do not contain the IP address
-			e.url.Host = net.JoinHostPort(a.Hostname, e.url.Port())
-		}
-		return e, nil
 	}
 	return e, core.Errorf(core.NotFound, "Agent %s is not registered with Mesos. It is unreachable or gone.", id)
+}
+
+// agentAt returns the endpoint of the agent that a master lists with the given libprocess address and host name.
+func (e endpoint) agentAt(pid, hostname string) endpoint {
+	e.process, e.url.Host, _ = strings.Cut(pid, "@")
+	if e.url.Scheme == "https" { // use the host name, because certificates do not contain the IP address
+		e.url.Host = net.JoinHostPort(hostname, e.url.Port())
+	}
+	return e
 }
 
 // Agents returns the agents that are registered with the master. After a master failover, an agent is listed as
@@ -160,14 +172,15 @@ func (d *Driver) Agents(ctx context.Context) ([]inspect.Agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	var resp operator.Response
-	if err := m.call(ctx, &operator.Call{Type: operator.Call_GET_AGENTS}, &resp); err != nil {
+	list, windows, err := m.listAgents(ctx)
+	if err != nil {
 		return nil, err
 	}
 
 	var out []inspect.Agent
-	for _, a := range resp.GetAgents.GetAgents() {
-		closed := a.GetDeactivated() || a.DrainInfo != nil
+	for _, a := range list.GetAgents() {
+		outage := windows.outageOf(&a)
+		closed := outage.State != ""
 		out = append(out, inspect.Agent{
 			AgentInfo:   fromAgentInfo(&a.AgentInfo),
 			Total:       amountOf(a.TotalResources),
@@ -175,10 +188,11 @@ func (d *Driver) Agents(ctx context.Context) ([]inspect.Agent, error) {
 			Resources:   supportedResources(a.TotalResources),
 			Unreachable: !a.Active && !closed,
 			Closed:      closed,
+			Outage:      outage,
 			ClosedSince: core.Timestamp(a.EstimatedDrainStartTime.GetNanoseconds() / 1e6),
 		})
 	}
-	for _, a := range resp.GetAgents.GetRecoveredAgents() {
+	for _, a := range list.GetRecoveredAgents() {
 		out = append(out, inspect.Agent{
 			AgentInfo:   fromAgentInfo(&a),
 			Total:       amountOf(a.Resources),

@@ -41,6 +41,7 @@ func (n *node) routes() http.Handler {
 		"/version": func(w http.ResponseWriter, r *http.Request) {
 			writeJSON(w, r, object{"version": mesosVersion})
 		},
+		"/flags":              n.handleFlags,
 		"/state":              n.handleState,
 		"/api/v1":             n.handleV1,
 		"/monitor/statistics": n.handleStatistics,
@@ -55,6 +56,18 @@ func (n *node) routes() http.Handler {
 	}
 	mux.HandleFunc("/", notFound)
 	return mux
+}
+
+// handleFlags serves the flags that a real agent needs in order to provide the emulator's features.
+func (n *node) handleFlags(w http.ResponseWriter, r *http.Request) {
+	writeJSON(w, r, object{"flags": object{
+		"containerizers":          "docker,mesos",
+		"isolation":               cmp.Or(n.c.cfg.Isolation, "filesystem/linux,docker/runtime,volume/secret"),
+		"image_providers":         "docker",
+		"agent_subsystems":        "container_exec",
+		"network_cni_config_dir":  "/etc/cni/net.d",
+		"network_cni_plugins_dir": "/opt/cni/bin",
+	}})
 }
 
 // handleState serves an agent's /state, which lists frameworks with their executors, tasks and sandbox directories. A

@@ -58,6 +58,8 @@ type Config struct {
 	// AuthenticatesReads makes the master's read-only endpoints require Credentials too, as the Mesos flag
 	// --authenticate_http_readonly does.
 	AuthenticatesReads bool
+	// Isolation replaces the isolators that the agents report in /flags. It does not change how they run tasks.
+	Isolation string
 	// AbortsOnReusedTaskID makes an agent go down if it gets the ID of a command task whose executor is still exiting, as
 	// in Mesos 1.11.0 and older (MESOS-9657). Otherwise, the agent drops the task, as later builds of Mesos do.
 	AbortsOnReusedTaskID bool

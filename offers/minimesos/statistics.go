@@ -163,6 +163,7 @@ func (c *Cluster) listenForSimulatedAgents() error {
 	mux := http.NewServeMux()
 	for path, handle := range map[string]func(*node, http.ResponseWriter, *http.Request){
 		"/monitor/statistics": (*node).handleStatistics,
+		"/flags":              (*node).handleFlags,
 		"/api/v1":             (*node).handleV1,
 	} {
 		mux.HandleFunc("/{process}"+path, func(w http.ResponseWriter, r *http.Request) {

@@ -161,6 +161,7 @@ type pendingSpec struct {
 	warnedAt       core.Timestamp // when a matching problem was last logged
 
 	usesSecrets        bool         // a waiting instance needs the values of secrets
+	usesSecretVolumes  bool         // see offers.NeedsSecretVolumes
 	needWithoutSecrets *offers.Need // the last Need that lacked a secret; reset after RecheckSecrets
 }
 

@@ -38,3 +38,13 @@ func (q *Queue) applySecretChanges() {
 		return true
 	})
 }
+
+// RequestOffersForFiles requests offers for the waiting specs that need secret volumes.
+func (q *Queue) RequestOffersForFiles() {
+	q.waiting.Scan(func(id core.PathID, p *pendingSpec) bool {
+		if p.usesSecretVolumes {
+			q.RequestOffers(id)
+		}
+		return true
+	})
+}

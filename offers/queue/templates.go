@@ -30,6 +30,8 @@ func (q *Queue) newNeed(pending *pendingSpec, inst *core.Instance) (*offers.Need
 		return nil, false
 	}
 
+	pending.usesSecretVolumes = pending.usesSecretVolumes || offers.NeedsSecretVolumes(spec)
+
 	n := &offers.Need{Spec: spec, EnforceRole: q.enforcesRole(inst.Spec)}
 	run, isRun := q.state.LiveRun(inst.Spec)
 	if !isRun {

@@ -71,7 +71,7 @@ func (o *logOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVarP(&o.followLogs, "follow", "f", false, "Keep printing new log lines")
 	f.IntVarP(&o.tail, "tail", "n", 100, "Print the last `N` lines of each stream, or 0 for all lines")
 	f.StringVar(&o.since, "since", "", "Print the lines since a `TIME`, such as 10m or 2026-01-31T12:00:00Z (only on Kubernetes)")
-	f.StringVar(&o.stream, "stream", "", "Print only this `STREAM`: stdout or stderr")
+	f.StringVar(&o.stream, "stream", "", "Print only this `STREAM`, including the lines of Mesos: stdout or stderr")
 	o.sandboxOptions.addFlags(f)
 }
 
@@ -160,7 +160,12 @@ func (r *logReader) copyLog(i types.InstanceStatus, tail int, withPrefix bool) e
 	}
 	defer body.Close()
 
-	log := bufio.NewReader(body)
+	var source io.Reader = body
+	if r.stream == "" {
+		source = client.WithoutMesosLines(body)
+	}
+
+	log := bufio.NewReader(source)
 	_, err = log.Peek(1)
 	if errors.Is(err, io.EOF) {
 		if !r.followLogs && !r.isGroup {

@@ -146,7 +146,8 @@ type Emulator struct {
 	Simulation      string
 	HTTPExecutor    bool // --http_command_executor of the agents
 
-	AuthenticatesReads bool // see minimesos.Config
+	Isolation          string // see minimesos.Config
+	AuthenticatesReads bool   // see minimesos.Config
 
 	// For these durations, 0 selects the default.
 	AllocationInterval time.Duration

@@ -55,6 +55,8 @@ func minimesosFlags(s *Settings) Group {
 			"File with one \"principal secret\" pair per line. If it is set, frameworks must authenticate"),
 		BoolVar(&s.Emulator.AuthenticatesReads, "authenticate_http_readonly", false,
 			"Require --credentials for the master's read-only endpoints too"),
+		StringVar(&s.Emulator.Isolation, "isolation", "",
+			"Isolators that the agents report in /flags instead of the emulated ones. It does not change how tasks run"),
 		StringVar(&s.Emulator.SecretsDir, "secrets_dir", "",
 			"Directory in which agents look up a pullConfig that the framework passes by name instead of by value"),
 		StringVar(&s.Emulator.Domain, "domain", "",

@@ -16,6 +16,7 @@ const maxControllerResponse = 256 << 20
 func (t *term) startControllers(ctx context.Context) {
 	go t.watchQuotas(ctx)
 	go t.watchMesosAccess(ctx)
+	go t.watchMesosAgents(ctx)
 	go t.watchRemovedGateways(ctx)
 	go t.front.api.StartEventCallbacks(ctx)
 

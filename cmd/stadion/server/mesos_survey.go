@@ -1,0 +1,55 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"stadion/core"
+	"stadion/leader/machine"
+	"stadion/offers"
+)
+
+const (
+	// surveyInterval is the usual interval between surveys of the Mesos agents.
+	surveyInterval = 5 * time.Second
+	// A master does no other work while it lists its agents. The pause after a survey is therefore at least
+	// surveyBackoffFactor times the master's response time, up to maxSurveyPause.
+	surveyBackoffFactor = 20
+	maxSurveyPause      = 30 * time.Second
+)
+
+// surveyor is implemented by a Driver whose agents have features and outages that offers do not show.
+type surveyor interface {
+	Survey(context.Context) (offers.Surveyed, time.Duration, error)
+}
+
+// watchMesosAgents reports the features and outages of the Mesos agents to the state machine, until ctx is canceled.
+func (t *term) watchMesosAgents(ctx context.Context) {
+	driver, canSurvey := t.drivers[core.Mesos].(surveyor)
+	if !canSurvey {
+		return
+	}
+
+	var surveyedAt time.Time
+	for pause := accessPollInterval; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+
+		pause = accessPollInterval
+		if !t.loop.Snapshot().Connection(core.Mesos).HasUnsurveyedAgent && time.Since(surveyedAt) < surveyInterval {
+			continue
+		}
+
+		survey, cost, err := driver.Survey(ctx)
+		if err != nil {
+			continue // The lost connection is reported separately.
+		}
+
+		t.loop.Post(machine.EngineEvent{Engine: core.Mesos, Event: survey})
+		surveyedAt = time.Now()
+		pause = max(pause, min(surveyBackoffFactor*cost, maxSurveyPause))
+	}
+}

@@ -1,0 +1,60 @@
+package mesos
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"stadion/core"
+)
+
+// Flags are valid for exactly one registration of an agent.
+func TestFlagsFollowRegistration(t *testing.T) {
+	var isolation atomic.Value
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		value := isolation.Load().(string)
+		if value == "" {
+			w.WriteHeader(http.StatusForbidden)
+			return
+		}
+		_, _ = io.WriteString(w, `{"flags":{"containerizers":"docker,mesos","isolation":"`+value+`"}}`)
+	}))
+	defer server.Close()
+
+	d := New(Config{}, nil)
+	defer d.client.close()
+	master := endpoint{client: d.client, url: url.URL{Scheme: "http"}}
+
+	for _, step := range []struct {
+		name, isolation string
+		registration    int64
+		want            bool
+		failure         string
+	}{
+		{"first read", "filesystem/linux,volume/secret", 1, true, ""},
+		{"endpoint fails later", "", 1, true, ""},
+		{"restart with an ACL", "", 2, false, "view_flags"},
+		{"restart with the isolator", "volume/secret,filesystem/linux", 3, true, ""},
+		{"restart without it", "filesystem/linux", 4, false, ""},
+	} {
+		isolation.Store(step.isolation)
+		d.surveyor.trackRegistrations(master, []listedAgent{{
+			AgentInfo:        mesos.AgentInfo{ID: &mesos.AgentID{Value: "a"}},
+			Active:           true,
+			PID:              new("slave(1)@" + server.Listener.Addr().String()),
+			ReregisteredTime: &mesos.TimeInfo{Nanoseconds: step.registration},
+		}})
+		d.surveyor.readMissingFlags(t.Context())
+
+		got := d.surveyor.flags["a"]
+		if (got.features&core.FeatureSecretVolumes != 0) != step.want || !strings.Contains(got.failure, step.failure) {
+			t.Errorf("%s: flags = %+v, want secret volumes: %t and the failure %q", step.name, got, step.want, step.failure)
+		}
+	}
+}
