@@ -229,6 +229,10 @@ func (a *Agent) cleanUpTask(t *task) {
 		return
 	}
 
+	if t.inDocker() {
+		_ = a.reclaim(t.sandbox) // After a failure, the sandbox only uses disk space.
+	}
+
 	t.removeCheckpoint()
 	a.mu.Lock()
 	delete(a.tasks, t.key())

@@ -409,17 +409,28 @@ func (t *task) persistentHostPath(path string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		root, err := os.OpenRoot(dir)
-		if err != nil {
-			return "", err
+
+		source, err := resolveInVolume(dir, below, t.user)
+		if errors.Is(err, os.ErrPermission) { // An image such as Postgres has made the volume private. Docker can still mount it.
+			return filepath.Join(dir, below), nil
 		}
-		defer func() { _ = root.Close() }()
-		if _, err := root.Stat(below); err != nil && !errors.Is(err, os.ErrNotExist) { // a link escapes the volume
-			return "", err
-		}
-		return sandboxTarget(dir, below, t.user)
+		return source, err
 	}
 	return "", nil
+}
+
+// resolveInVolume is like sandboxTarget, but rejects a link that leads out of the volume in dir.
+func resolveInVolume(dir, path string, acc account) (string, error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = root.Close() }()
+
+	if _, err := root.Stat(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return "", err
+	}
+	return sandboxTarget(dir, path, acc)
 }
 
 func (s *containerSpec) bind(source, path string, mode mesos.Volume_Mode) {

@@ -91,6 +91,7 @@ func (a *Agent) leaveExecutor(t *task) {
 	removeSandboxes(old)
 	if last && e.hasPauseContainer {
 		a.removeContainer(containerName(e.containerID))
+		_ = a.reclaim(e.sandbox) // It holds the shared volumes. After a failure, they only use disk space.
 	}
 	if _, silent := t.killState(); !last || silent {
 		return

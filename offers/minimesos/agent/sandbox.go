@@ -86,8 +86,10 @@ func (a *Agent) DestroyVolume(role, persistenceID string) error {
 	if err != nil {
 		return fmt.Errorf("destroying a persistent volume: %w", err)
 	}
+
+	reclaimErr := a.reclaim(dir) // It matters only if the removal fails.
 	if err := os.RemoveAll(dir); err != nil {
-		return fmt.Errorf("destroying persistent volume %s: %w", persistenceID, err)
+		return fmt.Errorf("destroying persistent volume %s: %w", persistenceID, errors.Join(err, reclaimErr))
 	}
 	return nil
 }

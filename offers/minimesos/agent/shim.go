@@ -38,7 +38,7 @@ type shimSpec struct {
 // ShimMain runs the shim and returns its exit code. The shim is an intermediate process that lets a task outlive the
 // agent. It starts the task, reaps all of the task's processes and records the exit status. The only argument is the
 // path of the spec file. The program that embeds the agent must call ShimMain when it is run with the Config.Helper
-// command line.
+// command line. Agent.reclaim uses the same command line with reclaimArgument.
 func ShimMain(args []string) int {
 	unix.CloseOnExec(reportFD)
 	// Signals meant for the agent's terminal must not terminate the shim or its task. The shim catches these signals
@@ -61,6 +61,9 @@ var errNotClaimed = errors.New("the task was abandoned before it started")
 func runShim(args []string) error {
 	if len(args) != 1 {
 		return fmt.Errorf("expected the spec file as the only argument, got %d arguments", len(args))
+	}
+	if args[0] == reclaimArgument {
+		return reclaimInContainer()
 	}
 
 	var spec shimSpec
