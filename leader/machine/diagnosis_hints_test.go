@@ -82,6 +82,19 @@ func TestDiagnosisOfRefusedConnection(t *testing.T) {
 	}
 }
 
+// Docker's proxy accepts a connection to a wrong container port, and then closes it.
+func TestDiagnosisOfWrongContainerPort(t *testing.T) {
+	r := newRig(t)
+	id := r.deployRunning(`{"id":"/web","networks":[{"mode":"container/bridge"}],
+		"container":{"type":"DOCKER","docker":{"image":"web"},"portMappings":[{"containerPort":80,"hostPort":0}]},
+		"healthChecks":[{"protocol":"HTTP","gracePeriodSeconds":300,"maxConsecutiveFailures":3}]}`)[0]
+
+	for _, cause := range []string{"read tcp 10.0.0.9:54321->10.0.0.1:31000: read: connection reset by peer", "unexpected EOF"} {
+		r.probe(id, ProbeFailed, cause)
+		r.wantDiagnosis("connection closed without a response at a:31", "container port 80.", "!54321")
+	}
+}
+
 func TestDiagnosisSuggestsRollbackOfStoppedRelease(t *testing.T) {
 	r := newRig(t)
 	const check = `"instances":2,"upgradeStrategy":{"minimumHealthCapacity":0.5,"maximumOverCapacity":0},` +

@@ -268,7 +268,7 @@ func (s *situation) diagnoseHealth(i *core.Instance) core.Diagnosis {
 	text, since := DescribeFailingCheck(s.view, i)
 	a := s.diagnoseCheck(i, text, since)
 	if c, ok := findFailingCheck(s.view, i); ok {
-		if c.isRefused() && c.result.LastSuccess == 0 {
+		if c.suggestsWrongPort() && c.result.LastSuccess == 0 {
 			a.Sentence += " " + c.listenHint()
 		}
 		a.Outlook = c.gracePeriodNote(s.now)

@@ -19,6 +19,9 @@ const usualStartTime = time.Minute
 
 var dialedAddressPattern = regexp.MustCompile(`dial tcp (\S+:\d+):`)
 
+// closedPattern matches the errors of a connection that was closed without a response. Timing decides which of them occurs.
+var closedPattern = regexp.MustCompile(`connection reset by peer|broken pipe|\bEOF$`)
+
 // KeepsFailingCheck reports whether an instance of a spec has run for at least usualStartTime and still fails a check.
 // The status does not reveal this problem, because it remains Deploying until the check's grace period ends, which can
 // be much later.
@@ -64,6 +67,14 @@ func (c failingCheck) isRefused() bool {
 	return strings.Contains(strings.ToLower(c.cause()), "connection refused")
 }
 
+func (c failingCheck) isClosed() bool { return closedPattern.MatchString(c.cause()) }
+
+// suggestsWrongPort reports whether the app seems not to listen where the check connects. Docker's proxy accepts every
+// connection to a mapped port, and closes it if the container refuses it.
+func (c failingCheck) suggestsWrongPort() bool {
+	return c.isRefused() || (c.isClosed() && !c.app.HostNetworking())
+}
+
 // describeResult describes the latest result as a phrase that follows the name of the check, such as "returns 503".
 func (c failingCheck) describeResult() string {
 	switch cause := c.cause(); {
@@ -75,6 +86,8 @@ func (c failingCheck) describeResult() string {
 		return "returns " + cause[:3]
 	case c.isRefused():
 		return "fails: connection refused at " + c.address()
+	case c.isClosed(): // The cause contains the source port, so every check would look like a new problem.
+		return "fails: connection closed without a response at " + c.address()
 	case strings.Contains(cause, "deadline exceeded"), strings.Contains(cause, "timeout"):
 		return "times out"
 	default:
@@ -111,11 +124,28 @@ func (c failingCheck) address() string {
 func (c failingCheck) listenHint() string {
 	switch {
 	case !c.app.HostNetworking():
-		return "The app must listen on 0.0.0.0 and on its container port."
+		return "The app must listen on 0.0.0.0 and on " + c.describeContainerPort() + "."
 	case c.check.Port != nil:
 		return fmt.Sprintf("The app must listen on $HOST:%d.", *c.check.Port)
 	}
 	return fmt.Sprintf("The app must listen on $HOST:$PORT%d.", c.portIndex())
+}
+
+// describeContainerPort names the port in the container that the check is meant to reach.
+func (c failingCheck) describeContainerPort() string {
+	n := c.portIndex()
+	if c.check.Port != nil {
+		return fmt.Sprintf("port %d", *c.check.Port)
+	}
+	if c.app.Container == nil || n >= len(c.app.Container.PortMappings) {
+		return "its container port"
+	}
+
+	port := c.app.Container.PortMappings[n].ContainerPort
+	if port == 0 { // The container port equals the host port.
+		return fmt.Sprintf("$PORT%d", n)
+	}
+	return fmt.Sprintf("its container port %d. If the image uses another port, change containerPort", port)
 }
 
 // gracePeriodNote returns a sentence that explains why failures have no consequences yet, or "" if the grace period is
