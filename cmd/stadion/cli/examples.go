@@ -32,7 +32,7 @@ func (c *invocation) createExampleProject() error {
 		return err
 	}
 
-	c.log.printLine("Created the directory %s. Release it: sh %[1]s/release.sh staging 1.0", projectExample)
+	c.log.printLine("Created the directory %s. The first lines of %[1]s/release.sh explain how to release it.", projectExample)
 	return nil
 }
 

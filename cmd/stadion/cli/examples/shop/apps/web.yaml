@@ -1,22 +1,25 @@
 id: /${var.stage}/shop/web
-# To run your own image, remove cmd and PROGRAM, and add this to container:
-#   docker: {image: "registry.example.com/shop:${var.tag}"}
-cmd: exec python3 -uc "$PROGRAM" web
-container:
-  type: MESOS
-  volumes:
-    - containerPath: web.conf
-      content: ${var.conf}
-instances: ${var.web_instances}
+instances: ${var.instances}
 cpus: 0.1
-mem: 64
+mem: 128
+container:
+  type: DOCKER
+  docker: {image: "${var.image}:${var.tag}"}
+  portMappings:
+    - {containerPort: 8000, hostPort: 0, labels: {VIP_0: "/${var.stage}-shop-web:8000"}}
+  volumes:
+    - {containerPath: /run/secrets/db, secret: db}
+    - {containerPath: /run/secrets/redis, secret: redis}
+networks:
+  - mode: container/bridge
 env:
-  PROGRAM: ${var.program}
-  DATABASE: ${var.db_host}:${var.db_port}
-  TAG: ${var.tag}
+  DB_HOST: ${var.stage}-shop-db.marathon.l4lb.thisdcos.directory
+  REDIS_HOST: ${var.stage}-shop-redis.marathon.l4lb.thisdcos.directory
+secrets:
+  db: {source: "${var.stage}/shop/db"}
+  redis: {source: "${var.stage}/shop/redis"}
 labels:
   STADION_VERSION: ${var.tag}
-  HAPROXY_GROUP: external
-  HAPROXY_0_VHOST: ${var.domain}
 healthChecks:
-  - {protocol: HTTP, path: /health, intervalSeconds: 2, timeoutSeconds: 1}
+  - {protocol: HTTP, path: /health, intervalSeconds: 3, timeoutSeconds: 2, maxConsecutiveFailures: 10}
+taskKillGracePeriodSeconds: 30

@@ -1,5 +1,6 @@
 stage: production
 domain: shop.localhost
-web_instances: 2
-db_host: 127.0.0.1 # On a cluster, name one of the agents in "stadion agent list".
-db_port: 15433
+image: shop-web # On a cluster, add your registry: registry.example.com/shop-web
+instances: 2
+db_cpus: 0.5
+db_mem: 512

@@ -1,5 +1,6 @@
 stage: staging
 domain: staging.shop.localhost
-web_instances: 1
-db_host: 127.0.0.1 # On a cluster, name one of the agents in "stadion agent list".
-db_port: 15432
+image: shop-web # On a cluster, add your registry: registry.example.com/shop-web
+instances: 1
+db_cpus: 0.2
+db_mem: 256

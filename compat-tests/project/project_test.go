@@ -1,0 +1,147 @@
+package project
+
+import (
+	"crypto/rand"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"stadion/compat-tests/harness"
+)
+
+func TestMain(m *testing.M) { harness.Main(m) }
+
+func TestProject(t *testing.T) {
+	s := newShop(t)
+
+	for _, step := range []struct {
+		name string
+		run  func(*testing.T)
+	}{
+		{"deploy and migrate", s.deploy},
+		{"change the configuration file", s.changeConfiguration},
+		{"rotate the password", s.rotatePassword},
+		{"grow the database", func(t *testing.T) { s.resize(t, 0.3, 384) }},
+		{"shrink the database", func(t *testing.T) { s.resize(t, 0.1, 192) }},
+		{"restart the database", s.restart},
+		{"dump the database", s.dump},
+		{"delete everything", s.delete},
+	} {
+		if !t.Run(step.name, step.run) {
+			return
+		}
+	}
+}
+
+func (s *shop) deploy(t *testing.T) {
+	s.run(t, "for name in db backup redis; do printf $FIRST_PASSWORD | stadion secret set $STAGE/shop/$name; done")
+	requireOutput(t, s.run(t, "sh release.sh $STAGE $TAG"), "The schema is up to date")
+
+	s.expect(t, "GET /", "Welcome to the shop")
+	s.expect(t, "GET /visits", "Visits: 1")
+	s.expect(t, "GET /visits", "Visits: 2")
+	s.placeOrder(t)
+
+	if s.laptop != nil {
+		s.laptop.checkPrivateVolumes(t)
+	}
+}
+
+func (s *shop) changeConfiguration(t *testing.T) {
+	before := s.databaseTask(t)
+	s.run(t, "sed -i 's/Welcome to the shop/Everything must go/' nginx.conf; sh release.sh $STAGE $TAG")
+
+	s.expect(t, "GET /", "Everything must go")
+	s.placeOrder(t)
+	if after := s.databaseTask(t); after != before {
+		t.Errorf("the release replaced the database's task %s with %s", before, after)
+	}
+}
+
+func (s *shop) rotatePassword(t *testing.T) {
+	s.writeFile(t, "password", `it's "$new" \ `+rand.Text()+"\n")
+	s.run(t, "sh rotate-password.sh $STAGE password")
+	s.placeOrder(t)
+
+	// The secret of the backup server still has the first password.
+	requireOutput(t, s.runWithBackupPassword(t, "! psql -U shop -h $STAGE-shop-db"+vipZone+" -l"), "password authentication failed")
+}
+
+func (s *shop) resize(t *testing.T, cpus float64, mem int) {
+	s.replaceDatabase(t, fmt.Sprintf("stadion deploy apps/stores --var-file environments/$STAGE.yaml --var db_cpus=%g --var db_mem=%d",
+		cpus, mem))
+
+	if s.laptop != nil {
+		s.laptop.checkMemoryLimit(t, mem)
+	}
+}
+
+func (s *shop) restart(t *testing.T) { s.replaceDatabase(t, "stadion restart /$STAGE/shop/db --yes") }
+
+// replaceDatabase runs a command that must give the database a new task, with the data and after a clean shutdown.
+func (s *shop) replaceDatabase(t *testing.T, command string) {
+	before := s.databaseTask(t)
+	s.run(t, command+" --steady 2s")
+	s.placeOrder(t)
+
+	if s.databaseTask(t) == before {
+		t.Errorf("the database still has the task %s", before)
+	}
+	requireOutput(t, s.run(t, "stadion logs /$STAGE/shop/db"), "database system was shut down at")
+}
+
+func (s *shop) dump(t *testing.T) {
+	log := s.run(t, "stadion run /$STAGE/shop/dump; stadion logs /$STAGE/shop/dump")
+	day := requireOutput(t, log, `Saved the dump as the database (\w{3})`)[1]
+
+	// The command also leaves a private directory in its sandbox, which checkDataIsGone must be able to remove.
+	query := "psql -U shop -h $STAGE-shop-backup" + vipZone + " -c 'TABLE orders' " + day
+	rows := s.runWithBackupPassword(t, `umask 077; mkdir -p \$MESOS_SANDBOX/private/files; `+query)
+	requireOutput(t, rows, fmt.Sprintf(`\(%d rows\)`, s.orders))
+}
+
+func (s *shop) delete(t *testing.T) {
+	s.run(t, "stadion delete /$STAGE --yes; for name in db backup redis; do stadion secret delete $STAGE/shop/$name --yes; done")
+
+	harness.Await(t, cleanupTimeout, "no app, job, secret or volume remains", func() (bool, string) {
+		lists, err := s.try("stadion list; stadion job list; stadion secret list; stadion volume list")
+		return err == nil && !strings.Contains(lists, s.stage), lists
+	})
+	if s.laptop != nil {
+		s.laptop.checkDataIsGone(t)
+	}
+}
+
+// placeOrder writes an order, and checks that all earlier orders still exist.
+func (s *shop) placeOrder(t *testing.T) {
+	t.Helper()
+	s.orders++
+	s.expect(t, "POST /orders", `Thank you for order \d+`)
+	s.expect(t, "GET /orders", fmt.Sprint("Orders: ", s.orders))
+}
+
+func (s *shop) runWithBackupPassword(t *testing.T, command string) string {
+	t.Helper()
+	return s.run(t, `stadion run --from /$STAGE/shop/backup -- "export PGPASSWORD=\$(cat /run/secrets/backup); `+command+`"`)
+}
+
+// databaseTask returns the ID of the database's task.
+func (s *shop) databaseTask(t *testing.T) string {
+	t.Helper()
+	tasks, err := s.try("stadion task list /$STAGE/shop/db --output json")
+	if err != nil {
+		t.Fatalf("list the tasks: %v\n%s", err, tasks)
+	}
+	return requireOutput(t, tasks, `\w+_shop_db\.instance-[\w-]+\._app\.\d+`)[0]
+}
+
+// requireOutput returns the first match of a regular expression, with its groups.
+func requireOutput(t *testing.T, output, pattern string) []string {
+	t.Helper()
+	match := regexp.MustCompile(pattern).FindStringSubmatch(output)
+	if match == nil {
+		t.Fatalf("the output does not match %s:\n%s", pattern, output)
+	}
+	return match
+}
