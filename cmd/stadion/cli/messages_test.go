@@ -127,3 +127,19 @@ func TestMarathonIsRejected(t *testing.T) {
 		expectOutput(t, `{"id": "/web", "cmd": "run"}`, line+" --server "+marathon.URL, exitNoServer, "requires Stadion")
 	}
 }
+
+func TestDefinitionsThatCannotRunFailTheCheck(t *testing.T) {
+	isolateConfig(t)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, `{"name": "prod", "changes": [{"id": "/a", "unsupported": "no image"}, {"id": "/b", "unsupported": "no GPU"}]}`)
+	}))
+	defer server.Close()
+
+	const apps = `[{"id": "/a", "cmd": "run"}, {"id": "/b", "cmd": "run"}]`
+	for _, line := range []string{"deploy - --dry-run", "validate -"} {
+		for _, want := range []string{"/a cannot run: no image", "/b cannot run: no GPU", "2 definitions cannot run in prod: /a, /b."} {
+			expectOutput(t, apps, line+" --server "+server.URL, exitUsage, want)
+		}
+	}
+}
