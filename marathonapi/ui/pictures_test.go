@@ -10,6 +10,8 @@ func TestChangedWordsAreMarked(t *testing.T) {
 	for _, c := range []struct{ value, other, want string }{
 		{"run --port 81 <in --fast", "run --port 80 <in --slow", "run --port <mark>81</mark> &lt;in --<mark>fast</mark>"},
 		{"a b c <", "a b c >", "a b c <mark>&lt;</mark>"},
+		{"a b new words c d", "a b c d", "a b <mark>new words </mark>c d"},
+		{"", "a", ""},
 		{"512", "256", "512"},
 		{"added\nlines", "", "added\nlines"},
 	} {

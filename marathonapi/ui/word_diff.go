@@ -4,28 +4,61 @@ import (
 	"html/template"
 	"regexp"
 	"strings"
-
-	"github.com/pmezard/go-difflib/difflib"
 )
+
+// maxComparedWords limits the table of a comparison, whose size is quadratic.
+const maxComparedWords = 400
 
 var wordPattern = regexp.MustCompile(`(?s)\pN+(?:[.,]\pN+)+|[\pL\pN]+|.`)
 
 // markChanges escapes a value and highlights the words that the other value lacks. It highlights nothing if the values
 // have little in common.
 func markChanges(value, other string) template.HTML {
-	words := wordPattern.FindAllString(value, -1)
-	matcher := difflib.NewMatcher(words, wordPattern.FindAllString(other, -1))
-	areSimilar := matcher.Ratio() >= 0.5
+	words, otherWords := wordPattern.FindAllString(value, -1), wordPattern.FindAllString(other, -1)
+	if max(len(words), len(otherWords)) > maxComparedWords {
+		return template.HTML(template.HTMLEscapeString(value))
+	}
+
+	isShared, sharedCount := findSharedWords(words, otherWords)
+	areSimilar := 4*sharedCount >= len(words)+len(otherWords) // They share half of their words.
 
 	var out strings.Builder
-	for _, op := range matcher.GetOpCodes() {
-		part := template.HTMLEscapeString(strings.Join(words[op.I1:op.I2], ""))
-		if areSimilar && op.Tag != 'e' && part != "" {
-			part = "<mark>" + part + "</mark>"
+	for n, word := range words {
+		word = template.HTMLEscapeString(word)
+		if areSimilar && !isShared[n] {
+			word = "<mark>" + word + "</mark>"
 		}
-		out.WriteString(part)
+		out.WriteString(word)
 	}
-	return template.HTML(out.String())
+	return template.HTML(strings.ReplaceAll(out.String(), "</mark><mark>", ""))
+}
+
+// findSharedWords marks the words of a that belong to a longest common subsequence of a and b, and returns their number.
+func findSharedWords(a, b []string) (isShared []bool, count int) {
+	// lengths[i][j] is the length of that subsequence for a[:i] and b[:j].
+	lengths := make([][maxComparedWords + 1]uint16, len(a)+1)
+	for i := range a {
+		for j := range b {
+			lengths[i+1][j+1] = max(lengths[i][j+1], lengths[i+1][j])
+			if a[i] == b[j] {
+				lengths[i+1][j+1] = lengths[i][j] + 1
+			}
+		}
+	}
+
+	isShared = make([]bool, len(a))
+	for i, j := len(a), len(b); lengths[i][j] > 0; {
+		switch lengths[i][j] {
+		case lengths[i-1][j]:
+			i--
+		case lengths[i][j-1]:
+			j--
+		default:
+			i, j = i-1, j-1
+			isShared[i] = true
+		}
+	}
+	return isShared, int(lengths[len(a)][len(b)])
 }
 
 // diffLine escapes a line of a unified diff and marks it as removed, added or unchanged. The style sheet restores the sign.
