@@ -28,8 +28,9 @@ that --permission lists and that its owner has at the time of each request.
 		{use: "list", short: "List API tokens and sessions", bind: withOptions((*invocation).listTokens),
 			hasOutput: true},
 		{use: "revoke TOKEN", short: "Revoke an API token or a session", run: (*invocation).revokeToken,
-			long: `TOKEN is the ID of a token, the name of one of your tokens, or the token itself.
-Revoking another user's token requires the permission tokens.`},
+			long: `TOKEN is the ID of a token, or the token itself. For your own tokens and those
+of service accounts, it can also be the name. Revoking another owner's token
+requires the permission tokens.`},
 	}}
 
 type createTokenOptions struct {
@@ -126,8 +127,8 @@ func (c *invocation) revokeToken(args []string) error {
 	return nil
 }
 
-// resolveTokenID returns the ID of the token that ref refers to. The ref argument is a token ID, the name of one of the
-// user's tokens, or the complete secret token.
+// resolveTokenID returns the ID of the token that ref refers to. The ref argument is a token ID, the name of a token of the
+// user or of a service account, or the complete secret token.
 func (c *invocation) resolveTokenID(ref string) (string, error) {
 	if id, ok := auth.ParseTokenID(ref); ok {
 		return id, nil
@@ -137,25 +138,55 @@ func (c *invocation) resolveTokenID(ref string) (string, error) {
 		return "", exitErrorf(exitUsage, "The token is incomplete. Use its ID, which is the part between the underscores.")
 	}
 
-	list, err := c.api.Tokens(c.ctx, false)
+	matches, err := c.findTokens(ref)
 	if err != nil {
 		return "", err
 	}
-	var ids []string
-	for _, token := range list.Tokens {
-		if token.ID == ref || token.Name == ref {
-			ids = append(ids, token.ID)
+
+	var choices []string
+	for _, token := range matches {
+		if token.ID == ref {
+			return ref, nil
 		}
+		choices = append(choices, token.ID+" ("+token.Owner+")")
 	}
 
-	switch {
-	case len(ids) == 0 || slices.Contains(ids, ref):
-		return ref, nil
-	case len(ids) > 1:
-		return "", exitErrorf(exitUsage, "Several tokens are named %s. Use one of their IDs, oldest first: %s", ref,
-			strings.Join(ids, ", "))
+	switch len(matches) {
+	case 0:
+		return "", exitErrorf(exitFailed, `There is no token with this ID or name. The token of a service account requires the `+
+			`permission "tokens", and that of another user also requires its ID.`).withHint("List them: stadion token list --all-users")
+	case 1:
+		return matches[0].ID, nil
 	}
-	return ids[0], nil
+	return "", exitErrorf(exitUsage, "Several tokens are named %s. Use one of their IDs, oldest first: %s", ref,
+		strings.Join(choices, ", "))
+}
+
+// findTokens returns the tokens that an ID or a name may refer to. A name never selects the token of another user, because names
+// such as "laptop" are common.
+func (c *invocation) findTokens(ref string) ([]types.Token, error) {
+	own, err := c.api.Tokens(c.ctx, false)
+	if err != nil {
+		return nil, err
+	}
+
+	all, err := c.api.Tokens(c.ctx, true)
+	if isKind(err, core.Forbidden) {
+		all = own
+	} else if err != nil {
+		return nil, err
+	}
+
+	var matches []types.Token
+	for _, token := range all.Tokens {
+		isOwn := slices.ContainsFunc(own.Tokens, func(t types.Token) bool { return t.ID == token.ID })
+		isOfServiceAccount := token.CreatedBy != ""
+		isSelectedByName := token.Name == ref && (isOwn || isOfServiceAccount)
+		if token.ID == ref || isSelectedByName {
+			matches = append(matches, token)
+		}
+	}
+	return matches, nil
 }
 
 // whoAmI implements stadion context show. It also works for a user without permissions, who cannot read the cluster's status.
