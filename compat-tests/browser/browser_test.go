@@ -53,6 +53,11 @@ func (p *page) attackFrom(page, target string) {
 		p.evaluate(fmt.Sprintf("leave(%q, %q, %q)", target, path, kind))
 		p.await(target + path)
 	}
+
+	p.visit(page)
+	p.evaluate(fmt.Sprintf(`document.body.innerHTML = '<form method="post" action="%s/ui/set-secret/stolen"><input name="value" value="x">';
+		document.forms[0].submit(); 0`, target))
+	p.await(target + "/ui/set-secret/stolen")
 }
 
 // TestAttackSucceedsWithoutProtection is the control experiment. It checks that the cross-site requests do reach an unprotected site,
@@ -179,6 +184,7 @@ func TestCrossSiteRequestsChangeNothing(t *testing.T) { // S10
 				}
 				u.User = nil
 				p.attackFrom(page, u.String())
+				p.expectText("Cross-origin write requests are not allowed") // The last attack uses the form for secrets.
 				if after := s.state(); after != before {
 					t.Fatalf("a cross-origin page changed the state through %s:\n%s\nbefore:\n%s", way, after, before)
 				}

@@ -21,6 +21,10 @@ func TestCanaryAndUnhealthyRelease(t *testing.T) {
 	v.click("Deploy in production")
 	v.expectText("1 canary instance is ready to promote.", "v1 old", "Stable v1", "Candidate v2", "1 of 2 ready")
 	v.auditAccessibility("app-canary")
+	v.until(`document.querySelector(".tabs").getBoundingClientRect().bottom < 600`)
+	v.click("Logs")
+	v.until(`document.querySelector("#logs figcaption")?.innerText.includes("canary")`)
+	v.auditAccessibility("logs-canary")
 	v.click("Promote…", "Promote in production")
 	v.awaitRunning("/web", 2)
 

@@ -1,11 +1,13 @@
 package machine
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/core/state"
 )
 
@@ -52,6 +54,51 @@ func TestRollbackIsNotedUntilTheNextRelease(t *testing.T) {
 	if notes := r.explain("/web").Notes; strings.Contains(strings.Join(notes, " "), note) {
 		t.Errorf("notes after a successful release = %q, want none about the rollback", notes)
 	}
+}
+
+func TestKillIsNotedUntilTheNextRelease(t *testing.T) {
+	r := newRig(t)
+	ids := r.healthyApp("/web", 1, 1)
+	r.probeRounds(2, ids, ProbeFailed)
+	r.status(ids[0], "TASK_KILLED")
+	r.wait(time.Second)
+	r.wantNote("/web", "Stadion killed instance")
+
+	r.put(`{"id":"/web","cmd":"fix","labels":{"STADION_CANARY":"1"}}`)
+	if notes := r.explain("/web").Notes; len(notes) > 0 {
+		t.Errorf("notes during the next release = %q, want none", notes)
+	}
+}
+
+func TestPromotionIsSuggestedWhileAnOldInstanceStops(t *testing.T) {
+	r, old := newReleaseRig(t, 3)
+	r.put(`{"id":"/web","instances":3,"cmd":"new","labels":{"STADION_CANARY":"1"}}`)
+	r.launchAndRun("/web", "b")
+	r.wait(10 * time.Second)
+	r.scale("/web", 2, core.Author{})
+	if !slices.ContainsFunc(old, func(id core.InstanceID) bool { return r.get(id).IsTerminating() }) {
+		t.Fatal("no old instance is stopping")
+	}
+
+	if d := r.explain("/web").Diagnosis; d.Advice[0].Verb != core.AdvicePromote {
+		t.Errorf("diagnosis = %+v, want the promotion as the first advice", d)
+	}
+}
+
+func TestOldSecretIsNotedAfterFailover(t *testing.T) {
+	r := newRig(t)
+	r.enableSecrets()
+	r.do(SecretReport{Source: dbSecret, Version: 1})
+	old := r.deployRunning(appWithSecret)[0]
+
+	r.wait(time.Minute)
+	r.do(SecretReport{Source: dbSecret, Version: 2, Change: SecretChanged})
+	r.scale("/web", 2, core.Author{})
+	r.launchAndRun("/web", "a")
+
+	r.crash()
+	r.do(SecretReport{Source: dbSecret, Version: 2})
+	r.wantNote("/web", "1 instance is running with an old value: "+format.ShortID(old))
 }
 
 func TestOrphanIsReportedAndWipedOnlyByName(t *testing.T) {

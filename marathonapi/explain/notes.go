@@ -132,8 +132,18 @@ func (s *situation) describeStop(i *core.Instance) string {
 
 // noteRecentKills reports the latest kill for each cause.
 func (s *situation) noteRecentKills() {
+	// Users would take a kill from an earlier release for a problem of the current one. After a rollback, it is part of the cause.
+	since := s.spec.SpecVersionInfo().LastConfigChangeAt
+	if _, wasRolledBack := RecentRollback(s.view, s.spec, s.now); wasRolledBack {
+		since = 0
+	}
+
 	var reported []string
 	for _, e := range s.view.EndedInstances(s.Spec) {
+		if e.EndedAt < since {
+			continue
+		}
+
 		verb := "killed"
 		cause := killCauses[e.KillReason]
 		if e.Condition.IsUnreachable() && !e.WasKillRequested() {
@@ -151,19 +161,33 @@ func (s *situation) noteRecentKills() {
 	}
 }
 
-// noteRecentRollback reports the latest automatic rollback, unless another configuration has been deployed since.
+// RecentRollback returns the deployment of a spec that the server has rolled back within the last hour. It returns false if another
+// configuration has been deployed since.
+func RecentRollback(v *state.View, spec core.RunSpec, now core.Timestamp) (*core.EndedDeployment, bool) {
+	d, exists := v.LastRolledBack(spec)
+	return d, exists && now.Sub(d.EndedAt) <= killNoteWindow
+}
+
+// DescribeRecentRollback returns a clause with the time of a rollback, and with its cause if the user may view the failed spec.
+func DescribeRecentRollback(d *core.EndedDeployment, now core.Timestamp, canView func(core.PathID) bool) string {
+	text := "Stadion rolled back a deployment " + format.Ago(d.EndedAt, now)
+	if canView(d.Failure.Spec) {
+		text += ": " + DescribeRollback(d)
+	}
+	return text
+}
+
+// noteRecentRollback reports the result of RecentRollback.
 func (s *situation) noteRecentRollback() {
-	d, exists := s.view.LastRolledBack(s.spec)
-	if !exists || s.now.Sub(d.EndedAt) > killNoteWindow {
+	d, exists := RecentRollback(s.view, s.spec, s.now)
+	if !exists {
 		return
 	}
 
-	rollback := "Stadion rolled back a deployment " + format.Ago(d.EndedAt, s.now)
 	if s.canView(d.Failure.Spec) {
-		rollback += ": " + DescribeRollback(d)
 		s.RolledBackTask = d.Failure.Task()
 	}
-	s.addNote(rollback)
+	s.addNote(DescribeRecentRollback(d, s.now, s.canView))
 	s.addNote(s.describeRestoredVersion())
 }
 

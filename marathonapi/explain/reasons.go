@@ -505,7 +505,8 @@ func (s *situation) notPromoted() string {
 }
 
 func (s *situation) notTerminated() string {
-	if s.terminating.count == 0 {
+	// A promotion does not wait for an instance that is stopping, so it remains the user's next step.
+	if s.terminating.count == 0 || s.notPromoted() != "" {
 		return ""
 	}
 

@@ -35,7 +35,8 @@ func (s *Server) problemsOf(alert core.AlertName) []string {
 		if err != nil {
 			return []string{err.Error()}
 		}
-		return cluster.Problems
+		// No other alert reports a running app or a job that could not start its next task.
+		return slices.Concat(cluster.Problems, cluster.AppProblems)
 	case s.lastInstallation != nil:
 		return s.lastInstallation().ByAlert[alert]
 	}

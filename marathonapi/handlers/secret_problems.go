@@ -15,14 +15,18 @@ import (
 	"stadion/offers"
 )
 
-// secretProblems returns sentences about the secrets that the client's definitions could not get for their next tasks, and
-// about the stored secrets for which the leader lacks the key.
-func (s *Server) secretProblems(r *request) (problems []string) {
-	if unreadable := s.unreadableSecrets(r); len(unreadable) > 0 {
-		problems = append(problems, fmt.Sprintf("The leader lacks the key that has encrypted these secrets: %s. Give all servers "+
-			"that key, or set the secrets again.", format.List(unreadable, maxListedSecrets)))
+// keyProblems returns at most one sentence about the stored secrets for which the leader lacks the key.
+func (s *Server) keyProblems(r *request) []string {
+	unreadable := s.unreadableSecrets(r)
+	if len(unreadable) == 0 {
+		return nil
 	}
+	return []string{fmt.Sprintf("The leader lacks the key that has encrypted these secrets: %s. Give all servers "+
+		"that key, or set the secrets again.", format.List(unreadable, maxListedSecrets))}
+}
 
+// secretProblems returns sentences about the secrets that the client's definitions could not get for their next tasks.
+func (s *Server) secretProblems(r *request) (problems []string) {
 	failing := s.failingSecretUses(r)
 	for n, source := range slices.Sorted(maps.Keys(failing)) {
 		if n == maxListedSecrets {

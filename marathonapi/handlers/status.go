@@ -7,13 +7,16 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/routing"
 	"stadion/marathonapi/status"
 	"stadion/marathonapi/types"
 	"stadion/offers"
@@ -52,16 +55,13 @@ var statusRoutes = []Route{
 				return nil, err
 			}
 
-			if s.cfg.AppURL != nil {
-				detail.URL = s.cfg.AppURL(id)
-			}
 			if r.mayView(id) {
 				s.addReachability(r, detail)
 				service := s.serviceOf(id)
 				detail.Facts = append(detail.Facts, serviceFacts(service)...)
 				detail.Tunnel = s.tunnelTo(service)
 				detail.Autoscaler = s.autoscalerOf(r, id)
-				detail.URLs = s.gateways.urlsOf(r.snap, id, in.Now)
+				detail.URL, detail.URLs = s.advertisedURLs(r.snap, id, in.Now)
 				detail.Traffic = s.gateways.recentTraffic(r.snap, in.Now).byName(r.snap, id)
 				if r.hasEmbed("traffic") {
 					detail.TrafficHistory = s.gateways.historyOf(r.snap, id, in.Now)
@@ -143,12 +143,27 @@ func statusRoute[T any](path, summary string, read func(*Server, *request, *stat
 	}
 }
 
+// advertisedURLs returns the values of StatusDetail.URL and StatusDetail.URLs. It omits the HTTP URLs of an app such as a database.
+func (s *Server) advertisedURLs(snap *state.Snapshot, id core.PathID, now core.Timestamp) (embedded string, reported []string) {
+	reported = s.gateways.urlsOf(snap, id, now)
+	if spec, exists := snap.Spec(id); exists && !routing.MaySpeakHTTP(spec) {
+		return "", slices.DeleteFunc(reported, func(url string) bool { return strings.HasPrefix(url, "http") })
+	}
+
+	if s.cfg.AppURL != nil {
+		embedded = s.cfg.AppURL(id)
+	}
+	return embedded, reported
+}
+
 func (s *Server) statusReader(r *request) *status.Reader {
+	framework, _ := s.cfg.Flags["framework_name"].(string)
 	etcd := s.etcd()
 	now := core.NewTimestamp(s.now())
 	return &status.Reader{
 		View:               &r.snap.View,
 		Offers:             s.cfg.Offers,
+		Framework:          cmp.Or(discovery.ToDomain(framework), "marathon"),
 		Now:                now,
 		SecretPattern:      s.cfg.SecretPattern,
 		IsStoreUnavailable: etcd.UnresponsiveSeconds > 0 || etcd.WriteError != "",
@@ -210,7 +225,8 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 	}
 
 	s.addEngines(r, c)
-	c.Problems = append(c.Problems, s.secretProblems(r)...)
+	c.Problems = append(c.Problems, s.keyProblems(r)...)
+	c.AppProblems = s.secretProblems(r)
 
 	if g := r.snap.Gauges(); g.Stranded > 0 {
 		c.Problems = append(c.Problems, format.StrandedInstances(g.Stranded, g.StrandedOn))

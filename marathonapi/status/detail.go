@@ -42,6 +42,7 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 		}
 	}
 	d.Facts = specFacts(spec)
+	d.Wiring = r.wiringOf(spec)
 	d.Stamp = spec.SpecVersion()
 	d.Definition = specdiff.Definition(spec)
 	return d, nil

@@ -52,9 +52,10 @@ func appFacts(a *core.App) []types.Fact {
 		listFactFunc("Service port", a.PortDefinitions, func(p core.PortDefinition) string { return strconv.Itoa(p.Port) })}
 	if c := a.Container; c != nil {
 		describePort := func(p core.PortMapping) string { return fmt.Sprintf("%d → %d", p.ServicePort, p.ContainerPort) }
+		isInWiring := func(v core.AppVolume) bool { return v.Secret != nil || v.Content != nil }
 		all = append(all,
 			listFactFunc("Service port", c.PortMappings, describePort),
-			listFactFunc("Volumes", c.Volumes, describeVolume))
+			listFactFunc("Volumes", slices.DeleteFunc(slices.Clone(c.Volumes), isInWiring), describeVolume))
 	}
 	return append(all, listFactFunc("Health", a.HealthChecks, func(h core.HealthCheck) string {
 		return fmt.Sprintf("%s every %d s", observed.DescribeCheck(h), h.IntervalSeconds)

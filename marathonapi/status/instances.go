@@ -9,6 +9,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/explain"
+	"stadion/marathonapi/routing"
 	"stadion/marathonapi/specdiff"
 	"stadion/marathonapi/types"
 )
@@ -27,7 +28,8 @@ func (r *Reader) Instances(id core.PathID, host string) *types.InstanceList {
 		all = r.View.InstancesOf(id)
 	}
 
-	byStatus := make([][]*core.Instance, len(instanceStatusOrder))
+	// Each status has two lists. The first is for canaries, so that they are among the few instances whose logs are shown.
+	byStatus := make([][]*core.Instance, 2*len(instanceStatusOrder))
 	var classifier *explain.Classifier
 	var classifiedSpec core.PathID
 	for i := range all {
@@ -42,7 +44,11 @@ func (r *Reader) Instances(id core.PathID, host string) *types.InstanceList {
 			classifiedSpec = i.Spec
 			classifier = explain.NewClassifier(r.View, &r.Offers, i.Spec, r.Now)
 		}
-		n := slices.Index(instanceStatusOrder, classifier.Status(i))
+
+		n := 2 * slices.Index(instanceStatusOrder, classifier.Status(i))
+		if id == "" || !r.isCanary(id, i.Version) {
+			n++
+		}
 		byStatus[n] = append(byStatus[n], i)
 	}
 
@@ -72,11 +78,22 @@ func (r *Reader) baseInstance(id core.InstanceID, specID core.PathID, version co
 	out := types.InstanceStatus{ID: id, Spec: specID, Stamp: version, Version: format.Time(version)}
 	if spec, ok := r.View.SpecAt(specID, version); ok {
 		out.Version = format.Version(spec)
+		out.MaySpeakHTTP = routing.MaySpeakHTTP(spec)
 	}
 	if current, ok := r.View.Spec(specID); ok {
 		out.Outdated = !current.SpecVersionInfo().IsUpToDate(version)
+		out.IsCanary = r.isCanary(specID, version)
 	}
 	return out
+}
+
+// isCanary reports whether a version of an app or pod has yet to be promoted.
+func (r *Reader) isCanary(id core.PathID, version core.Timestamp) bool {
+	if !r.View.Release(id).NeedsPromotion() {
+		return false
+	}
+	current, exists := r.View.Spec(id)
+	return exists && current.SpecVersionInfo().IsUpToDate(version)
 }
 
 func (r *Reader) currentInstance(i *core.Instance) types.InstanceStatus {
@@ -85,6 +102,10 @@ func (r *Reader) currentInstance(i *core.Instance) types.InstanceStatus {
 	out.Outdated = out.Outdated || i.IsInherited
 	if !i.IsInherited {
 		out.Version = VersionName(r.View, i.Spec, i.Version)
+	}
+
+	for _, old := range explain.NewOldSecretFinder(r.View, r.Offers.Secrets).Find(i) {
+		out.OldSecrets = append(out.OldSecrets, old.Declared)
 	}
 
 	out.Status = c.Status(i)

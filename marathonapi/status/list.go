@@ -160,6 +160,12 @@ func (r *Reader) completeRow(e *listEntry) types.Row {
 			e.Promote = a.FindAdvice(core.AdvicePromote)
 		}
 	}
+
+	// The app is usually healthy again, so nothing else in the list reveals that its release has failed.
+	if d, exists := explain.RecentRollback(r.View, e.spec, r.Now); exists {
+		e.WasRolledBack = true
+		e.Sentence = cmp.Or(e.Sentence, format.Sentence(explain.DescribeRecentRollback(d, r.Now, r.CanView)))
+	}
 	return e.Row
 }
 
@@ -185,12 +191,13 @@ func addRow(sum, row *types.Row) {
 	}
 }
 
-// needsAttention reports whether an app or pod is unlikely to recover without a user's intervention.
+// needsAttention reports whether an app or pod is unlikely to recover without a user's intervention, or was just rolled back.
 func (r *Reader) needsAttention(e *listEntry) bool {
 	if e.Status == core.StatusDeploying && explain.KeepsFailingCheck(r.View, e.ID, r.Now) {
 		return true
 	}
-	return e.Status.NeedsAttention()
+	_, wasRolledBack := explain.RecentRollback(r.View, e.spec, r.Now)
+	return wasRolledBack || e.Status.NeedsAttention()
 }
 
 // attentionRows returns up to MaxListedProblems rows that need attention, with the worst status first.

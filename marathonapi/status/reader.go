@@ -20,6 +20,7 @@ const maxOfferMatches = 200
 type Reader struct {
 	View          *state.View
 	Offers        offers.Config // the scheduler's matcher settings
+	Framework     string        // the framework's part of DNS names
 	Now           core.Timestamp
 	CanView       func(core.PathID) bool // reports whether the client may view an app or pod
 	CanViewBelow  func(core.PathID) bool // reports whether the client may view anything in a group

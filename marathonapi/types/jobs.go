@@ -44,6 +44,16 @@ type JobRelease struct {
 	Text     string         `json:"text,omitempty"`     // a sentence about a definition that is pending or was discarded
 }
 
+// FailedJobs returns the listed jobs whose last run failed. It omits one-off commands, whose users have seen the result.
+func (l *JobList) FailedJobs() (failed []JobSummary) {
+	for _, job := range l.Jobs {
+		if job.LastResult == core.StateFailed && !job.IsOneOff {
+			failed = append(failed, job)
+		}
+	}
+	return failed
+}
+
 // JobSummary is a job as shown in a list.
 type JobSummary struct {
 	// ID is the name by which users refer to the job, such as /shop/report. If something else has that path too, it is the key.

@@ -45,7 +45,7 @@ type Row struct {
 	ID       core.PathID  `json:"id"`
 	Kind     Kind         `json:"kind"`
 	Status   core.Status  `json:"status,omitempty"`   // for a group, the worst status of its apps and pods
-	Sentence string       `json:"sentence,omitempty"` // explanation of the status, if it needs attention
+	Sentence string       `json:"sentence,omitempty"` // explanation of a status that needs attention, or of a recent rollback
 	Apps     int          `json:"apps"`               // number of apps and pods in this row
 	Jobs     int          `json:"jobs,omitempty"`     // number of jobs; set only for a subgroup in a list
 	Serving  int          `json:"serving"`            // number of serving instances, capped at Desired
@@ -62,6 +62,8 @@ type Row struct {
 	Unserved []string `json:"unserved,omitempty"`
 	// Versions is set while some instances are outdated. It is sorted by age, and ends with the current definition.
 	Versions []VersionTally `json:"versions,omitempty"`
+	// WasRolledBack is set in lists if the server has rolled back the latest deployment within the last hour.
+	WasRolledBack bool `json:"rolledBack,omitempty"`
 }
 
 // VersionTally counts the instances of one configuration of an app or pod.
@@ -121,6 +123,7 @@ type StatusDetail struct {
 	Cause      *HistoryEvent   `json:"cause,omitempty"` // last configuration change; set only if Diagnosis is set
 	Notes      []string        `json:"notes,omitempty"` // sentences about holds, recent kills and orphaned volumes
 	Facts      []Fact          `json:"facts,omitempty"`
+	Wiring     Wiring          `json:"wiring,omitzero"`
 	Deployment string          `json:"deployment,omitempty"` // ID of the deployment that locks the app or pod
 	Resident   bool            `json:"resident,omitempty"`
 	Stamp      core.Timestamp  `json:"timestamp,omitzero"`   // version timestamp of Definition
@@ -229,6 +232,12 @@ type InstanceStatus struct {
 	Usage    *Usage          `json:"usage,omitempty"` // with embed=usage, for a running instance
 	// IsAgentSuspected is set if the failure may be the fault of the agent, so that it says nothing about the version.
 	IsAgentSuspected bool `json:"agentSuspected,omitempty"`
+	// MaySpeakHTTP is set unless the definition suggests that the ports use other protocols, as those of a database do.
+	MaySpeakHTTP bool `json:"maySpeakHttp,omitempty"`
+	// IsCanary is set if the instance runs a version that has yet to be promoted.
+	IsCanary bool `json:"canary,omitempty"`
+	// OldSecrets lists the sources of the secrets that have changed since the instance was launched.
+	OldSecrets []string `json:"oldSecrets,omitempty"`
 }
 
 // InstanceList is the response of GET /v2/status/instances.
@@ -380,6 +389,8 @@ type Cluster struct {
 	Samples     []Sample       `json:"samples,omitempty"`  // with embed=details, for users who may see metrics
 	Storage     *Storage       `json:"storage,omitempty"`  // with embed=details, for users who may see metrics
 	Gateways    []Gateway      `json:"gateways,omitempty"` // with embed=details, for users who may view the root group
+	// AppProblems has sentences about the unavailable secrets of single apps and jobs. They do not make the cluster unhealthy.
+	AppProblems []string `json:"appProblems,omitempty"`
 
 	// MesosNotes has one sentence for each flag or ACL that Mesos lacks. A note is not a problem, because no app may need
 	// the feature. The field is set under the same conditions as Gateways.

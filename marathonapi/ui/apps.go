@@ -50,6 +50,9 @@ type listPage struct {
 	Search string
 	Jobs   types.JobList // the first jobs of the group that match the search
 	Graph  *graph        // nil if the group has no dependencies
+
+	FailedJobs        []types.JobSummary // the first jobs of the group whose last run failed; empty during a search
+	HasMoreFailedJobs bool
 }
 
 func (p *page) serveList(group core.PathID) error {
@@ -65,11 +68,9 @@ func (p *page) serveList(group core.PathID) error {
 	}
 
 	l.Graph = dependencyGraph(group, l.Dependencies)
-	jobs, err := p.findJobs(group, l.Search)
-	if err != nil {
+	if err := p.addJobs(l); err != nil {
 		return err
 	}
-	l.Jobs = jobs
 
 	if p.Query.Has("go") {
 		return p.redirectToResult(l)
@@ -162,19 +163,21 @@ type appPage struct {
 	TrafficCharts []chart
 }
 
-// MainURL returns the URL to show at the top of the page, or "" if no gateway serves the app. It prefers HTTPS to HTTP, and HTTP
-// to other protocols.
-func (a *appPage) MainURL() string {
-	if a.URL != "" {
-		return a.URL
-	}
+// MainAddress returns the URL or address to show at the top of the page, or "" if the app has none. It prefers a URL for browsers
+// to a VIP, and a VIP to a service port.
+func (a *appPage) MainAddress() string {
+	return cmp.Or(slices.Concat([]string{a.WebURL()}, a.Wiring.Addresses, a.URLs)...)
+}
 
-	for _, scheme := range []string{"https://", "http://", ""} {
-		if n := slices.IndexFunc(a.URLs, func(url string) bool { return strings.HasPrefix(url, scheme) }); n >= 0 {
-			return a.URLs[n]
-		}
-	}
-	return ""
+// HasWiring reports whether the app has a port, a route, a file or a secret.
+func (a *appPage) HasWiring() bool {
+	w := a.Wiring
+	return w.HasPorts || len(a.URLs)+len(w.Hosts)+len(w.Files)+len(w.Secrets) > 0
+}
+
+// ListedSecrets returns the secrets for which the summary has room.
+func (a *appPage) ListedSecrets() []types.SecretUse {
+	return a.Wiring.Secrets[:min(len(a.Wiring.Secrets), maxSecrets)]
 }
 
 // keyFacts names the facts that start the summary of every app, so that they are always in the same place.
@@ -198,10 +201,11 @@ func (a *appPage) OtherFacts() []types.Fact {
 	return slices.DeleteFunc(slices.Clone(a.Facts), func(f types.Fact) bool { return slices.Contains(keyFacts, f.Name) })
 }
 
-// Limits on the settings and labels that an app's page lists. The JSON tab shows all of them.
+// Limits on the settings, labels and secrets that an app's page lists. The JSON tab shows all of them.
 const (
 	maxSettings = 50 // per section
 	maxLabels   = 10
+	maxSecrets  = 5
 )
 
 func (p *page) serveApp(d types.StatusDetail) (err error) {
@@ -219,6 +223,7 @@ func (p *page) serveApp(d types.StatusDetail) (err error) {
 		}
 	}
 
+	p.suggestMissingSecret(a.Panel, d.Wiring.Secrets)
 	if d.RolledBackTask != "" && a.Panel == nil {
 		a.RolledBackLog = p.readExcerpt(client.TaskRef{ID: string(d.RolledBackTask)}, diagnosisLogLines)
 	}

@@ -172,30 +172,72 @@ func (p *page) syncForm(e *editor, stored definition) error {
 	if d := definition(e.JSON); d.Get("containers").Exists() && checkJSON(e.JSON) == nil {
 		return nil
 	}
-	return p.fillSections(e, sections, stored)
+
+	// The contents are numbered like the files in the submitted JSON, so they must be written before that list changes.
+	posted := p.writeFileContents(e)
+	err := p.fillSections(e, sections, stored)
+	e.addFileContents(posted)
+	return err
 }
 
 // fillSections writes the form fields that the user has changed into the JSON, and fills the other form fields from the
 // JSON.
 func (p *page) fillSections(e *editor, sections []formSection, stored definition) error {
-	d := definition(e.JSON)
-	syntaxErr := checkJSON(e.JSON)
-	err := syntaxErr
-
+	var inputs []*input
 	for n, s := range sections {
 		rendered := section{Title: s.title, Collapsible: n > 1}
-		var values []string
 		for _, f := range s.fields {
-			in := &input{field: f, Text: p.postedValue(f.Name), Rendered: p.postedValue("was." + f.Name)}
-			if syntaxErr == nil && !in.sync(&d, &stored) {
-				err = errInvalidFields
-			}
-			rendered.Inputs = append(rendered.Inputs, in)
-			rendered.Open = rendered.Open || in.Error != "" || f.Name == p.Query.Get("focus")
+			rendered.Inputs = append(rendered.Inputs, p.postedInput(f))
+		}
+		inputs = append(inputs, rendered.Inputs...)
+		e.Sections = append(e.Sections, rendered)
+	}
+
+	err := e.syncInputs(inputs, stored)
+	for n := range e.Sections {
+		s := &e.Sections[n]
+		var values []string
+		for _, in := range s.Inputs {
+			s.Open = s.Open || in.Error != "" || in.Name == p.Query.Get("focus")
 			values = append(values, in.summaryValues()...)
 		}
-		rendered.Summary = format.Truncate(format.List(values, 3), 80)
-		e.Sections = append(e.Sections, rendered)
+		s.Summary = format.Truncate(format.List(values, 3), 80)
+	}
+	return err
+}
+
+func (p *page) postedInput(f field) *input {
+	return &input{field: f, Text: p.postedValue(f.Name), Rendered: p.postedValue("was." + f.Name)}
+}
+
+// syncInputs makes the inputs and the JSON agree. It writes all changes before it reads any input, because two fields can show
+// the same value, as the hosts and the labels do.
+func (e *editor) syncInputs(inputs []*input, stored definition) (err error) {
+	if err := checkJSON(e.JSON); err != nil {
+		return err
+	}
+
+	d := definition(e.JSON)
+	written := map[*input]string{}
+	for _, in := range inputs {
+		if in.Text != in.Rendered {
+			in.apply(&d, &stored)
+			written[in] = in.read(&d)
+		}
+	}
+
+	for _, in := range inputs {
+		if in.Error != "" {
+			err = errInvalidFields
+			continue
+		}
+
+		// A changed input keeps the user's spelling, unless a later input has changed its value again.
+		current := in.read(&d)
+		if own, wasChanged := written[in]; !wasChanged || own != current {
+			in.Text = strings.ReplaceAll(current, "\r", "")
+		}
+		in.Rendered = in.Text
 	}
 
 	if string(d) != e.JSON {
@@ -204,24 +246,22 @@ func (p *page) fillSections(e *editor, sections []formSection, stored definition
 	return err
 }
 
-// sync writes the input's text into the definition if the user has changed it. Otherwise, sync sets the text from the
-// definition. It returns false if the text is invalid.
-func (in *input) sync(d, stored *definition) bool {
-	if in.list != nil && in.Text != in.Rendered {
-		in.list(d).restoreElements(d, stored, in.Text)
-	}
-	if in.Text == in.Rendered {
-		in.Text = strings.ReplaceAll(in.read(d), "\r", "")
-	} else if len(in.Text) > maxDefinitionBytes {
+// apply writes the input's text into the definition, or sets in.Error.
+func (in *input) apply(d, stored *definition) {
+	if len(in.Text) > maxDefinitionBytes {
 		in.Error = "This value is too long."
-	} else if err := in.write(d, strings.TrimSpace(in.Text)); err != nil {
-		in.Error = format.Sentence(err.Error())
+		return
 	}
 
-	if in.Error == "" {
-		in.Rendered = in.Text
+	if in.reset != nil && strings.TrimSpace(in.Text) == "" {
+		in.reset(d, stored)
 	}
-	return in.Error == ""
+	if in.list != nil {
+		in.list(d).restoreElements(d, stored, in.Text)
+	}
+	if err := in.write(d, strings.TrimSpace(in.Text)); err != nil {
+		in.Error = format.Sentence(err.Error())
+	}
 }
 
 // summaryValues returns the values of an input for the summary line of its collapsed section.

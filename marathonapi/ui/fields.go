@@ -28,6 +28,7 @@ type field struct {
 	read                    func(*definition) string
 	write                   func(d *definition, text string) error
 	list                    func(*definition) listEditor // nil unless the field edits a list
+	reset                   func(d, stored *definition)  // undoes the side effects of write when the field is emptied; may be nil
 }
 
 // formSection is a group of fields under one heading. The first two sections of a form are always expanded.
@@ -54,6 +55,10 @@ var sections = []formSection{
 		"/health")}},
 	{"Environment", []field{mapField("env", "Variables, one per line", "MODE=production"),
 		mapField("labels", "Labels, one per line", "team=shop")}},
+	{"Hosts", []field{hostsField}}, // It follows the labels, which would otherwise overwrite a host from the same request.
+	{"Secrets", []field{secretsField}},
+	{filesSection, []field{fileList.field("files", "One path per line. Each path gets a field for its content.",
+		"/etc/nginx/conf.d/default.conf")}},
 	{"Volumes", []field{volumeList.field("volumes",
 		"One volume per line: HOST_PATH:CONTAINER_PATH, or a name and size in MiB for a persistent volume",
 		"/srv/files:/files:ro"), numberField("disk", "Disk", "MiB")}},
@@ -176,6 +181,8 @@ type listEditor struct {
 	path       string
 	formatLine func(gjson.Result) string
 	parseLine  func(line string, element *definition) error
+	// owns selects the elements that the editor shows, if several editors share the array. If it is nil, all are shown.
+	owns func(gjson.Result) bool
 }
 
 // maxListEntries is the maximum number of elements that a list field can edit.
@@ -194,8 +201,36 @@ func (l listEditor) field(name, label, hint string) field {
 	}
 }
 
+// elements returns the elements that the editor shows.
+func (l listEditor) elements(d *definition) []gjson.Result {
+	return slices.DeleteFunc(d.Get(l.path).Array(), l.isForeign)
+}
+
+func (l listEditor) isForeign(element gjson.Result) bool { return l.owns != nil && !l.owns(element) }
+
+// replaceElements replaces the elements that the editor shows. The other elements keep their places.
+func (l listEditor) replaceElements(d *definition, elements []json.RawMessage) {
+	merged := []json.RawMessage{}
+	for _, old := range d.Get(l.path).Array() {
+		if l.isForeign(old) {
+			merged = append(merged, json.RawMessage(old.Raw))
+		} else if len(elements) > 0 {
+			merged = append(merged, elements[0])
+			elements = elements[1:]
+		}
+	}
+
+	if strings.HasPrefix(l.path, "container.") && !d.Get("container").Exists() {
+		if len(elements) == 0 {
+			return
+		}
+		d.Set("container.type", "MESOS")
+	}
+	d.Set(l.path, append(merged, elements...))
+}
+
 func (l listEditor) lines(d *definition) (lines []string) {
-	for _, element := range d.Get(l.path).Array() {
+	for _, element := range l.elements(d) {
 		lines = append(lines, strings.Join(nonEmptyLines(l.formatLine(element)), " "))
 	}
 	return lines
@@ -207,7 +242,7 @@ func (l listEditor) read(d *definition) string { return strings.Join(l.lines(d),
 // element, so the other fields would be lost. restoreElements prevents that by copying the whole element back from the
 // stored definition.
 func (l listEditor) restoreElements(d, stored *definition, text string) {
-	elements := stored.Get(l.path).Array()
+	elements := l.elements(stored)
 	current := l.lines(d)
 	lines := nonEmptyLines(text)
 
@@ -219,7 +254,7 @@ func (l listEditor) restoreElements(d, stored *definition, text string) {
 }
 
 func (l listEditor) write(d *definition, text string) error {
-	old := d.Get(l.path).Array()
+	old := l.elements(d)
 	oldLines := l.lines(d)
 	lines := nonEmptyLines(text)
 	if max(len(lines), len(oldLines)) > maxListEntries {
@@ -249,10 +284,7 @@ func (l listEditor) write(d *definition, text string) error {
 		elements[n] = json.RawMessage(element)
 	}
 
-	if strings.HasPrefix(l.path, "container.") && !d.Get("container").Exists() {
-		d.Set("container.type", "MESOS")
-	}
-	d.Set(l.path, elements)
+	l.replaceElements(d, elements)
 	return nil
 }
 
@@ -282,7 +314,7 @@ func portList(d *definition) listEditor {
 		p.Set("name", nilIfEmpty(m[3]))
 		return nil
 	}
-	return listEditor{path, formatLine, parseLine}
+	return listEditor{path: path, formatLine: formatLine, parseLine: parseLine}
 }
 
 func writePorts(d *definition, text string) error {
@@ -293,7 +325,7 @@ func writePorts(d *definition, text string) error {
 	return portList(d).write(d, text)
 }
 
-var healthList = listEditor{"healthChecks", formatHealthCheck, parseHealthCheck}
+var healthList = listEditor{path: "healthChecks", formatLine: formatHealthCheck, parseLine: parseHealthCheck}
 
 func formatHealthCheck(h gjson.Result) string {
 	switch {
@@ -334,7 +366,12 @@ var (
 	persistentVolumePattern = regexp.MustCompile(`^(\S+) +(\d{1,9})(?: *MiB)?$`)
 )
 
-var volumeList = listEditor{"container.volumes", formatVolume, parseVolume}
+var volumeList = listEditor{
+	path:       volumesPath,
+	formatLine: formatVolume,
+	parseLine:  parseVolume,
+	owns:       func(v gjson.Result) bool { return !isConfigFile(v) && !isSecretReference(v) },
+}
 
 func formatVolume(v gjson.Result) string {
 	switch path := v.Get("containerPath").Str; {
@@ -370,7 +407,7 @@ func parseVolume(line string, v *definition) error {
 	return nil
 }
 
-var constraintList = listEditor{"constraints", formatConstraint, parseConstraint}
+var constraintList = listEditor{path: "constraints", formatLine: formatConstraint, parseLine: parseConstraint}
 
 func formatConstraint(c gjson.Result) string {
 	return c.Get("0").String() + " " + c.Get("1").String() + " " + c.Get("2").String()

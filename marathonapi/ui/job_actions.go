@@ -72,13 +72,28 @@ func retryRun(p *page, q *dialog, dryRun bool) error {
 // maxListedJobs is the maximum number of jobs shown below a list of apps.
 const maxListedJobs = 50
 
-// findJobs returns the first jobs of a group that match a search in the list of apps. It returns no jobs if the search uses a
-// filter, or for the plain list of the root group, whose jobs have their own page.
-func (p *page) findJobs(group core.PathID, search string) (list types.JobList, err error) {
-	isWholeCluster := group == core.Root && search == ""
-	if isWholeCluster || strings.Contains(search, ":") {
-		return list, nil
+// maxFailedJobs is the number of failed jobs that are named above the list of apps.
+const maxFailedJobs = 3
+
+// addJobs adds the first jobs that match the search to a list of apps. It adds none if the search uses a filter. The plain list of
+// the root group gets only the failed jobs, because all jobs have their own page.
+func (p *page) addJobs(l *listPage) error {
+	if strings.Contains(l.Search, ":") {
+		return nil
 	}
-	err = p.get("/v2/jobs", &list, "q", search, "within", string(group), "limit", fmt.Sprint(maxListedJobs))
-	return list, err
+
+	var list types.JobList
+	if err := p.get("/v2/jobs", &list, "q", l.Search, "within", string(l.Group), "limit", fmt.Sprint(maxListedJobs)); err != nil {
+		return err
+	}
+
+	if l.Group != core.Root || l.Search != "" {
+		l.Jobs = list
+	}
+	if l.Search == "" {
+		failed := list.FailedJobs()
+		l.FailedJobs = failed[:min(len(failed), maxFailedJobs)]
+		l.HasMoreFailedJobs = len(failed) > maxFailedJobs
+	}
+	return nil
 }

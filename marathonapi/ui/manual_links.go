@@ -15,6 +15,7 @@ var manualLinks = map[string][]manualLink{
 	"jobs":        {{"Jobs", "/docs/jobs"}, {"Workflows", "/docs/workflows"}},
 	"alerts":      {{"Alerts", "/docs/alerts"}},
 	"tokens":      {{"API tokens", "/docs/tokens"}},
+	"secrets":     {{"Secrets", "/docs/secrets"}},
 	"agents":      {{"Placement", "/docs/placement"}},
 	"cluster":     {{"Troubleshooting", "/docs/troubleshooting"}, {"Monitoring", "/docs/monitoring"}},
 }

@@ -5,14 +5,15 @@ import (
 	"math"
 	"slices"
 	"time"
+	"unicode/utf8"
 
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/types"
 )
 
-// minLabelDistance is the distance that the labels of two releases need, in percent of a chart's width.
-const minLabelDistance = 9
+// labelCharacterWidth is the width of a character in the label of a release, in percent of the narrowest chart's width.
+const labelCharacterWidth = 3.2
 
 var (
 	rateScale    = scale{formatRate, func(v float64) float64 { return roundUpDecimal(max(v, 1)) }}
@@ -83,7 +84,7 @@ func newTrafficCharts(d *types.StatusDetail, now core.Timestamp) []chart {
 // markReleases returns the marks of the releases that lie on a time axis, which ends with the current minute.
 func markReleases(releases []types.VersionRef, minutes int, now core.Timestamp) (marks []releaseMark) {
 	end := now.Time().Truncate(time.Minute).Add(time.Minute)
-	lastLabel := math.Inf(1)
+	lastLabelStart := math.Inf(1)
 	for _, release := range slices.Backward(releases) {
 		x := 100 * (1 - end.Sub(release.Stamp.Time()).Minutes()/float64(minutes))
 		if x < 0 || x > 100 {
@@ -91,9 +92,11 @@ func markReleases(releases []types.VersionRef, minutes int, now core.Timestamp) 
 		}
 
 		mark := releaseMark{X: fmt.Sprintf("%.1f%%", x)}
-		if lastLabel-x >= minLabelDistance {
-			mark.Label = format.Truncate(release.Version, 8)
-			lastLabel = x
+		label := format.Truncate(release.Version, 8)
+		halfWidth := labelCharacterWidth * float64(utf8.RuneCountInString(label)+1) / 2 // Labels are centered, one character apart.
+		if x+halfWidth <= lastLabelStart {
+			mark.Label = label
+			lastLabelStart = x - halfWidth
 		}
 		marks = append(marks, mark)
 	}

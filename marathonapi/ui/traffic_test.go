@@ -33,4 +33,10 @@ func TestReleaseMarks(t *testing.T) {
 	if got := markReleases(releases, 15, minute.Add(40*time.Second)); !slices.Equal(got, want) {
 		t.Errorf("markReleases() = %v, want %v", got, want)
 	}
+
+	// Longer labels need more room.
+	releases = []types.VersionRef{{Version: "2.41.0", Stamp: minute.Add(-2 * time.Minute)}, {Version: "2.42.0", Stamp: minute}}
+	if got := markReleases(releases, 15, minute); got[1].Label != "" {
+		t.Errorf("markReleases() = %v, want only one label", got)
+	}
 }

@@ -50,6 +50,8 @@ var pages = map[string]func(p *page, rest string) error{
 	"cluster":     (*page).serveCluster,
 	"jobs":        (*page).serveJobs,
 	"tokens":      (*page).serveTokens,
+	"secrets":     (*page).serveSecrets,
+	"set-secret":  (*page).serveSetSecret,
 	"new-job":     (*page).serveCreateJob,
 	"edit-job":    (*page).serveEditJob,
 	"gateway":     (*page).serveGateway,
@@ -113,7 +115,8 @@ func (p *page) serve(rest string) error {
 	}
 
 	if err := p.r.ParseForm(); err != nil {
-		return &core.Error{Kind: core.BadRequest, Message: "Cannot parse the form: " + err.Error()}
+		// The parser's error can quote a part of a secret.
+		return &core.Error{Kind: core.BadRequest, Message: "Cannot parse the form, because it is malformed or too large."}
 	}
 	if p.Query.Has("ask") {
 		if done, err := p.handleDialog(); done || err != nil {

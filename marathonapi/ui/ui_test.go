@@ -91,6 +91,17 @@ func TestFields(t *testing.T) {
 		{"image", `{"container":{"type":"DOCKER","docker":{"image":"x"}}}`, "", `{}`},
 		{"image", `{"container":{"type":"MESOS","docker":{"image":"x","forcePullImage":true}}}`, "",
 			`{"container":{"type":"MESOS","docker":{"forcePullImage":true}}}`},
+		{"hosts", `{}`, "a.example\nb.example", `{"labels":{"HAPROXY_GROUP":"external","HAPROXY_0_VHOST":"a.example,b.example"}}`},
+		{"hosts", `{"labels":{"HAPROXY_GROUP":"internal"}}`, "a", `{"labels":{"HAPROXY_GROUP":"internal","HAPROXY_0_VHOST":"a"}}`},
+		{"secrets", `{}`, "./key=shop/db\nPW=shop/db", `{"secrets":{"db":{"source":"shop/db"}},"env":{"PW":{"secret":"db"}},
+			"container":{"type":"MESOS","volumes":[{"containerPath":"key","secret":"db"}]}}`},
+		{"secrets", `{"secrets":{"a":{"source":"x"},"b":{"source":"y"},"pull":{"source":"z"}},
+			"env":{"A":{"secret":"a"},"B":{"secret":"b"},"C":"c"}}`, "A=x",
+			`{"secrets":{"a":{"source":"x"},"pull":{"source":"z"}},"env":{"A":{"secret":"a"},"C":"c"}}`},
+		{"files", `{"container":{"volumes":[{"containerPath":"/a","content":"x"},{"hostPath":"/h"}]}}`, "/b\n/c",
+			`{"container":{"volumes":[{"containerPath":"/b","content":"x"},{"hostPath":"/h"},{"containerPath":"/c","content":""}]}}`},
+		{"volumes", `{"container":{"volumes":[{"content":""},{"hostPath":"/h"},{"secret":"s"}]}}`, "",
+			`{"container":{"volumes":[{"content":""},{"secret":"s"}]}}`},
 		{"mem", `{"mem":1}`, "", `{}`},
 	} {
 		d, f := definition(c.from), byName[c.name]
@@ -100,7 +111,7 @@ func TestFields(t *testing.T) {
 		sameJSON(t, d, c.want)
 	}
 	for name, text := range map[string]string{"env": "x", "ports": "http", "healthChecks": "x", "volumes": "x",
-		"constraints": "x", "mem": "NaN"} {
+		"constraints": "x", "mem": "NaN", "hosts": "http://a", "secrets": "x"} {
 		if d := definition("{}"); byName[name].write(&d, text) == nil || d != "{}" {
 			t.Errorf("%s accepted %q, want an error and no change: %s", name, text, d)
 		}
@@ -111,5 +122,15 @@ func TestCommandsAreSafeToCopy(t *testing.T) { // U-08
 	q := &dialog{IDs: []string{"/a;rm 'x"}, Value: "3x"}
 	if q.setHeadingAndCommand(actions["scale"]); q.Command != `stadion scale '/a;rm '\''x' 3x`+"\n" {
 		t.Errorf("command = %v, want stadion scale with the ID quoted for the shell", q.Command)
+	}
+}
+
+func TestDeletedHostLeavesNoNewGroup(t *testing.T) {
+	for _, stored := range []definition{`{"labels":{}}`, `{"labels":{"HAPROXY_GROUP":"external"}}`} {
+		d := stored
+		for _, text := range []string{"shop.example", ""} {
+			(&input{field: hostsField, Text: text}).apply(&d, &stored)
+		}
+		sameJSON(t, d, string(stored))
 	}
 }

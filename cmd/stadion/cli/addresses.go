@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"errors"
 	"net"
+	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/types"
 )
 
 const (
@@ -18,11 +21,18 @@ const (
 	reachTimeout = 2 * time.Second
 )
 
-// printAddresses prints the URL of an app or pod, if it has one, and the addresses of its up-to-date instances. If they are
+// printAddresses prints the VIP and URL of an app or pod, if it has them, and the addresses of its up-to-date instances. If they are
 // inside a Kubernetes cluster and out of reach, it prints a way through the API server instead.
 func (w *changeWatcher) printAddresses(s *watchedSpec) {
-	if s.HostURL != "" && s.HostURL != s.URL {
-		w.out.printLine("%s", s.HostURL)
+	if vips := s.Wiring.Addresses; len(vips) > 0 {
+		w.log.printLine("Its address for other apps is %s", vips[0])
+	}
+
+	// The URLs in the gateways' reports may still be those of the previous version.
+	for _, url := range slices.Compact([]string{s.HostURL, s.URL}) {
+		if url != "" {
+			w.out.printLine("%s", url)
+		}
 	}
 
 	addresses := w.listAddresses(s.ID)
@@ -34,9 +44,6 @@ func (w *changeWatcher) printAddresses(s *watchedSpec) {
 		return
 	}
 
-	if s.URL != "" {
-		w.out.printLine("%s", s.URL)
-	}
 	for _, address := range addresses {
 		w.out.printLine("%s%s", schemeFromHealthChecks(s.Definition), address)
 	}
@@ -64,6 +71,30 @@ func (w *changeWatcher) printReachability() {
 		w.suggest("Some routes, ports or names of %s may not work. See why: stadion why %s",
 			format.List(unserved, maxAddresses), unserved[0])
 	}
+}
+
+// wiringFacts describes the addresses, hosts, files and secrets of an app or pod.
+func wiringFacts(d *types.StatusDetail) []types.Fact {
+	facts := []types.Fact{
+		{Name: "Address", Text: format.List(d.Wiring.Addresses, maxAddresses)},
+		{Name: "Hosts", Text: format.List(d.Wiring.Hosts, maxAddresses)},
+		{Name: "URL", Text: d.WebURL()},
+		{Name: "Files", Text: strings.Join(d.Wiring.Files, ", ")},
+	}
+
+	for _, secret := range d.Wiring.Secrets {
+		text := secret.Source
+		if len(secret.Targets) > 0 {
+			text += " as " + strings.Join(secret.Targets, ", ")
+		}
+		if state := secret.DescribeState(); state != "" {
+			text += ". " + state
+		} else if secret.IsUntracked {
+			text += ". Stadion does not see its changes."
+		}
+		facts = append(facts, types.Fact{Name: "Secret", Text: text})
+	}
+	return slices.DeleteFunc(facts, func(f types.Fact) bool { return f.Text == "" })
 }
 
 // listAddresses returns the first address of each up-to-date instance, as host:port.

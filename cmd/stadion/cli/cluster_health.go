@@ -51,6 +51,9 @@ func (c *invocation) showCluster([]string) error {
 	c.out.printSection(memberTable(health.Members))
 	c.out.printSection(gatewayTable(health.Cluster))
 	c.printMoveProgress(health.Move)
+	if len(health.AppProblems) > 0 {
+		c.out.printLine("\n%s", strings.Join(health.AppProblems, "\n"))
+	}
 
 	if len(health.MesosNotes) > 0 {
 		c.out.printLine("\nMesos does not provide every feature. See \"What Mesos needs\" in the manual.\n  %s",

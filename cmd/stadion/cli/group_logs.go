@@ -23,16 +23,20 @@ func (r *logReader) limit() int {
 	return maxLogs
 }
 
-// prefixOf returns the name that precedes each line of an instance's log.
+// prefixOf returns the name that precedes each line of an instance's log. While logs are followed, the caller must hold r.mu.
 func (r *logReader) prefixOf(i types.InstanceStatus) string {
+	name := shortName(i)
+	if i.IsCanary && !r.isPromoted[i.ID] {
+		name += " (canary)"
+	}
 	if !r.isGroup {
-		return shortName(i)
+		return name
 	}
 
 	instance, _ := i.Tasks[0].Instance()
 	owner := instance.Spec()
 	if !owner.IsRun() {
-		return string(owner) + " " + shortName(i)
+		return string(owner) + " " + name
 	}
 
 	// The task of a workflow is below its step, which is below the run.

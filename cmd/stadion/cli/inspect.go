@@ -194,7 +194,7 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 	for _, sentence := range d.Unserved {
 		c.out.printLine("%s", sentence)
 	}
-	c.out.printSection(factTable(d.Facts))
+	c.out.printSection(factTable(slices.Concat(d.Facts, wiringFacts(d))))
 	c.printAutoscaler(d.Autoscaler)
 
 	list, err := c.backend.listInstances(d.ID, "", maxShownInstances)

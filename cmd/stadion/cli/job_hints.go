@@ -42,11 +42,16 @@ func (c *invocation) printExampleJob(o *initOptions, name string) error {
 	return err
 }
 
-// matchingJobs returns the first page of jobs whose names contain all words of a search. The result is only an addition
-// to other output, so it returns an empty list if the request fails.
+// matchingJobs returns the first page of jobs whose names contain all words of a search, or the failed jobs if the search is
+// empty. The result is only an addition to other output, so it returns an empty list if the request fails.
 func (c *invocation) matchingJobs(search string) (list types.JobList) {
-	if search == "" || c.api.Get(c.ctx, "/v2/jobs?q="+url.QueryEscape(search), &list) != nil {
+	if c.api.Get(c.ctx, "/v2/jobs?q="+url.QueryEscape(search), &list) != nil {
 		return types.JobList{}
+	}
+
+	if search == "" {
+		failed := list.FailedJobs()
+		return types.JobList{Total: len(failed), Jobs: failed}
 	}
 	return list
 }

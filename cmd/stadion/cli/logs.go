@@ -56,6 +56,8 @@ type logReader struct {
 	*logOptions
 	isGroup bool // the tasks belong to several apps, pods and jobs
 	mu      sync.Mutex
+	// isPromoted holds the instances that were not canaries in the latest list. A followed log can outlast a promotion.
+	isPromoted map[core.InstanceID]bool
 }
 
 type logOptions struct {
@@ -274,9 +276,24 @@ func (r *logReader) followApp(id core.PathID, instances []types.InstanceStatus) 
 		}
 
 		instances = r.launchedSince(id, start)
+		r.recordPromotions(instances)
 		if r.isGroup {
 			instances = append(instances, r.recentJobTasks(id)...)
 		}
+	}
+}
+
+// recordPromotions updates r.isPromoted. It ignores an empty list, which a failed request returns.
+func (r *logReader) recordPromotions(instances []types.InstanceStatus) {
+	if len(instances) == 0 {
+		return
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.isPromoted = map[core.InstanceID]bool{}
+	for _, i := range instances {
+		r.isPromoted[i.ID] = !i.IsCanary
 	}
 }
 

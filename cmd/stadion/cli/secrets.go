@@ -91,6 +91,8 @@ func (c *invocation) setSecret(args []string) error {
 		c.out.printLine("If the value has changed, Stadion restarts %s. A rollback of that restart does not restore the previous value.",
 			format.List(toStrings(secret.Restarts), maxListedSecretUsers))
 		c.suggest("Check the result: stadion why %s", secret.Restarts[0])
+	} else if len(secret.UsedBy) > 0 {
+		c.suggest("Running tasks keep the old value. Check them: stadion show %s", secret.UsedBy[0])
 	}
 	return nil
 }

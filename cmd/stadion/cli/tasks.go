@@ -35,9 +35,24 @@ func formatAddress(i types.InstanceStatus) string {
 func (c *invocation) instanceTable(rows []types.InstanceStatus, name func(types.InstanceStatus) string) *table {
 	t := &table{header: "TASK STATUS VERSION ADDRESS SINCE NOTE"}
 	for _, i := range rows {
-		t.addRow(name(i), i.Status, i.Version, formatAddress(i), c.formatAge(i.Since), i.Note)
+		t.addRow(name(i), i.Status, i.Version, formatAddress(i), c.formatAge(i.Since), instanceNote(i))
 	}
 	return t
+}
+
+// instanceNote returns the note of an instance, and says whether it is a canary or has old secrets.
+func instanceNote(i types.InstanceStatus) string {
+	var parts []string
+	if i.IsCanary {
+		parts = append(parts, "canary")
+	}
+	if i.Note != "" {
+		parts = append(parts, i.Note)
+	}
+	if len(i.OldSecrets) > 0 {
+		parts = append(parts, "old value of "+strings.Join(i.OldSecrets, ", "))
+	}
+	return strings.Join(parts, "; ")
 }
 
 // instancesOf returns the instances of an app, pod or group, filtered by host unless it is empty.

@@ -50,6 +50,9 @@ function childrenByKey(parent) {
   }));
 }
 
+let lastEdited;
+addEventListener("input", e => lastEdited = e.target);
+
 // morph updates node to match next. If update.hold is set, elements with a data-key are not added, moved or removed,
 // and update.held and update.more record the deferred changes. If update.form is set, form values are updated too.
 function morph(node, next, update) {
@@ -58,9 +61,9 @@ function morph(node, next, update) {
     return;
   }
   if (!update.form && (node.hasAttribute("data-own") || node.isEqualNode(next))) return;
-  // Keep the value of the focused input. The JSON is an exception, because the server returns it as typed unless a
+  // Keep the value that the user is typing. The JSON is an exception, because the server returns it as typed unless a
   // form field has changed it.
-  const typing = node === document.activeElement && node.name !== "json", value = typing ? node.value : next.value;
+  const typing = node === document.activeElement && node === lastEdited && node.name !== "json", value = typing ? node.value : next.value;
   for (const name of node.getAttributeNames()) if (!next.hasAttribute(name) && name !== "open") node.removeAttribute(name);
   for (const {name, value} of next.attributes) if (node.getAttribute(name) !== value) node.setAttribute(name, value);
   if (!node.matches("input, textarea, select")) morphChildren(node, next, update);
@@ -200,6 +203,9 @@ if (form && !dialog) {
     setTimeout(preview);
   }
 }
+
+// The Back button must not reveal a secret.
+addEventListener("pagehide", () => find("#secret")?.reset());
 
 // Submit forms with fetch, so that the input is preserved if the server does not respond.
 let sending = false;

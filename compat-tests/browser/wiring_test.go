@@ -1,0 +1,69 @@
+package browser
+
+import "testing"
+
+// TestWiring_Slow creates an app with a host, a file and a secret in the form, and then sets and rotates the secret.
+func TestWiring_Slow(t *testing.T) {
+	v := visitDev(t)
+	v.visitPath("new")
+	v.fill("JSON definition", `{"id":"/shop/web","cmd":"cat app.conf key; sleep 1000","cpus":0.01,"mem":16,
+		"portDefinitions":[{"port":0,"labels":{"VIP_0":"/web:80"}}]}`)
+	v.expectValue("ID", "/shop/web")
+	v.evaluate(`document.querySelectorAll("details").forEach(d => d.open = /^(Hosts|Secrets|Conf)/.test(d.innerText)); 0`)
+	v.fill("Host names", "shop.example")
+	v.fill("One secret per line", "./key=shop/key")
+	v.fill("One path per line", "app.conf")
+	v.fill("Content of app.conf", "  color = blue\n")
+	v.expectValue("JSON definition", `"  color = blue\n"`)
+	v.until(`document.querySelector("#field-labels").value.includes("HAPROXY_GROUP=external")`)
+	v.auditAccessibility("editor-wiring")
+	v.click("Deploy in production")
+
+	// The missing secret is a problem of the app alone.
+	v.expectText("Set shop/key")
+	v.visitPath("cluster")
+	v.expectText("The cluster is healthy, but some apps need attention.", "No new task of /shop/web")
+	v.auditAccessibility("cluster-missing-secret")
+	v.visitPath("apps/shop/web")
+	v.expectNoText("No new task of /shop/web")
+	v.auditAccessibility("app-missing-secret")
+
+	v.click("Set shop/key")
+	v.fill("Value", "first line\nsecond line\n")
+	v.click("Save in production")
+	v.expectText("shop/key was saved")
+	v.auditAccessibility("secrets")
+	v.evaluate(`history.back(); 0`)
+	v.until(`document.querySelector("#secret-value")?.value === "" && !history.state`)
+	v.awaitRunning("/shop/web", 1)
+	v.visitPath("apps/shop/web?tab=logs")
+	v.expectText("color = blue first line second line", "web.marathon.l4lb.thisdcos.directory:80", "Hosts shop.example", "Files app.conf")
+	v.expectNoText("old value")
+
+	v.click("Set shop/key")
+	v.fill("Value", "rotated")
+	v.auditAccessibility("secret-form")
+	v.click("Save in production")
+	v.expectText("shop/key was saved")
+	v.click("/shop/web")
+	v.expectText("Old value of shop/key", "1 instance is running with an old value")
+	v.auditAccessibility("app-wiring")
+	v.click("Restart…", "Restart in production")
+	v.expectNoText("ld value")
+}
+
+func TestListShowsFailedJobAndRollback(t *testing.T) {
+	v := visitDev(t)
+	v.api.Must("POST", "/v1/jobs", `{"id":"shop.dump","run":{"cmd":"exit 3","cpus":0.01,"mem":32,"disk":0}}`)
+	v.api.Must("POST", "/v1/jobs/shop.dump/runs", nil)
+	v.put("/shop/web", sleeps)
+	v.awaitRunning("/shop/web", 1)
+	v.put("/shop/web", `"mem":10000000,"labels":{"STADION_ROLLBACK":"timeout=2s"}`)
+
+	v.visitPath("apps")
+	v.expectText("The last run of the job /shop/dump failed.", "Needs attention", "Rolled back", "Stadion rolled back a deployment")
+	v.auditAccessibility("apps-rolled-back")
+
+	v.visitPath("apps?go&q=/shop/dump") // The list of secrets links to a job in this way.
+	v.until(`location.pathname.includes("/jobs/")`)
+}

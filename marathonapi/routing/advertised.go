@@ -1,0 +1,62 @@
+package routing
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/discovery"
+)
+
+var (
+	// webPorts are the usual ports of web servers and frameworks.
+	webPorts = []uint16{80, 3000, 5000, 8000, 8080}
+	// dataPorts are the ports of SQL Server, MQTT, ZooKeeper, MySQL, NATS, Postgres, AMQP, Redis, Cassandra, Kafka, Memcached and MongoDB.
+	dataPorts = []uint16{1433, 1883, 2181, 3306, 4222, 5432, 5672, 6379, 9042, 9092, 11211, 27017}
+)
+
+// DeclaredHosts returns the hosts and paths for which the labels of an app or pod request a route from any gateway.
+func DeclaredHosts(spec core.RunSpec) (hosts []string) {
+	for _, s := range parsePortable(spec).services {
+		for _, r := range s.rules {
+			if r.Host != "" {
+				hosts = append(hosts, r.Host+r.Path)
+			}
+		}
+	}
+
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
+}
+
+// MaySpeakHTTP reports whether an HTTP URL is worth showing for an app or pod. A gateway with --domain gives a host to every app with
+// a TCP port, including databases. The result is a guess, so it must not influence any route.
+func MaySpeakHTTP(spec core.RunSpec) bool {
+	state := StateWithoutTasks(spec)
+	if hasVHostLabel(state) || HasTraefikLabels(state.Labels) {
+		return true
+	}
+
+	for n, port := range state.Definition.Ports {
+		if strings.EqualFold(state.Labels[fmt.Sprintf("HAPROXY_%d_MODE", n)], string(HTTP)) || port.maySpeakHTTP() {
+			return true
+		}
+	}
+	return false
+}
+
+func (p PortDefinition) maySpeakHTTP() bool {
+	vips := discovery.ParseVIPs(p.Labels)
+	isNumbered := func(number uint16) bool {
+		isVIPPort := slices.ContainsFunc(vips, func(vip discovery.VIP) bool { return vip.Port == number })
+		return isVIPPort || p.ContainerPort == number || p.ServicePort == number
+	}
+
+	if p.HasHTTPCheck || strings.HasPrefix(p.Name, "http") || slices.ContainsFunc(webPorts, isNumbered) {
+		return true
+	}
+
+	// Without a sign of HTTP, a VIP suggests an internal service. Its address is shown instead, which suits every protocol.
+	return len(vips) == 0 && !slices.ContainsFunc(dataPorts, isNumbered)
+}
