@@ -29,7 +29,7 @@ func TestCommandsNameWhatMesosLacks(t *testing.T) {
 	s.until("stadion why /web", `volume/secret`)
 	s.run("stadion cluster", 1, `/web: .*volume/secret`)
 
-	mesos := harness.NewAPI(t, master)
+	mesos := harness.NewAPI(t, "http://"+master)
 	var list struct {
 		Slaves []struct{ ID, Hostname string }
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"net/url"
@@ -61,6 +62,16 @@ func newClient(c *Config) *client {
 		MaxIdleConnsPerHost:   idleOperatorConnections,
 	}}
 	return out
+}
+
+// withoutTimeout returns a client whose operator calls are limited only by their context. It keeps no connection open.
+func (c *client) withoutTimeout() *client {
+	transport := &http.Transport{DialContext: c.dialer.DialContext, DialTLSContext: c.dialTLS, DisableKeepAlives: true}
+
+	patient := *c
+	patient.timeout = math.MaxInt64
+	patient.operatorClient = &http.Client{CheckRedirect: c.operatorClient.CheckRedirect, Transport: transport}
+	return &patient
 }
 
 func (c *client) close() {

@@ -2,9 +2,7 @@ package mesos
 
 import (
 	"context"
-	"errors"
 	"io"
-	"net"
 	"time"
 
 	"stadion/core"
@@ -18,17 +16,15 @@ const outputIdleTimeout = 2 * time.Second
 // output of such a command unless it has a terminal, and forgets the exit code as soon as the output has ended. The wait
 // therefore runs in parallel.
 func (s nestedSession) finishInDocker(ctx context.Context, output io.ReadCloser, p core.Process) (int, error) {
+	// The wait lasts as long as the command. It cannot be repeated after a timeout, because the agent then fails every later wait.
+	s.agent.client = s.agent.client.withoutTimeout()
+
 	var code int
 	var waitErr error
 	exited := make(chan struct{})
 	go func() {
 		defer close(exited)
-
-		// A command may run for longer than the timeout of a call.
 		code, waitErr = s.wait(ctx)
-		for isTimeout(waitErr) && ctx.Err() == nil {
-			code, waitErr = s.wait(ctx)
-		}
 	}()
 
 	if err := copyOutput(idleReader{output, exited}, p); err != nil {
@@ -37,11 +33,6 @@ func (s nestedSession) finishInDocker(ctx context.Context, output io.ReadCloser,
 
 	<-exited
 	return code, waitErr
-}
-
-func isTimeout(err error) bool {
-	netErr, isNetError := errors.AsType[net.Error](err)
-	return isNetError && netErr.Timeout()
 }
 
 // idleReader ends a stream that stays silent for outputIdleTimeout after exited has been closed. Only the time within Read

@@ -30,7 +30,7 @@ func TestExecInDockerReturns(t *testing.T) {
 	}))
 	defer server.Close()
 
-	d := New(Config{}, nil)
+	d := New(Config{CallTimeout: time.Nanosecond}, nil) // The command outlasts the timeout of other calls.
 	defer d.client.close()
 	target, _ := url.Parse(server.URL)
 	s := nestedSession{agent: endpoint{client: d.client, url: *target}}
