@@ -11,6 +11,12 @@ func (v *SpecView) hasStayedHealthy(i *core.Instance) bool {
 	if v.HealthyTimeMs == 0 {
 		return true
 	}
+
+	// An instance that is being killed gets no requests, so the absence of errors proves nothing.
+	if i.IsTerminating() {
+		return false
+	}
+
 	since, isKnown := v.HealthySince(i)
 	return isKnown && since+v.HealthyTimeMs <= v.Now
 }

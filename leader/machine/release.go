@@ -222,8 +222,14 @@ func (m *Machine) mayRetryElsewhere(i *core.Instance) bool {
 func (m *Machine) retryElsewhere(i *core.Instance) {
 	r := *m.state.Release(i.Spec)
 	r.FailedOn = i.Agent.ID // If the candidate is also stuck on another agent, this one was not the cause.
+	hadEvidence := m.evidence[i.Spec] != nil
 	m.setRelease(i.Spec, &r)
 	m.killToRestart(i, deployments.KilledForRetry)
+
+	// The discarded evidence may have shown further stalls, which the next reports must have time to show again.
+	if candidate, exists := m.state.Spec(i.Spec); exists && hadEvidence {
+		m.restartHealthyTime(i.Spec, m.evidenceOf(candidate))
+	}
 }
 
 // appendEnginesOf appends the engines that run the tasks of a spec or are selected for its new instances. It skips

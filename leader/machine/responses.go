@@ -41,8 +41,8 @@ type releaseEvidence struct {
 	substitutes core.Requests
 	// lastFailing is the instance of the candidate that has most recently failed a request, so its log may show the cause.
 	lastFailing core.InstanceID
-	// untriedUntil is the time of the promotion if the canaries had received none of the app's requests, and otherwise 0.
-	untriedUntil core.Timestamp
+	// healthyFrom is the earliest start of the minimum healthy time, or 0. See restartHealthyTime.
+	healthyFrom core.Timestamp
 }
 
 // reportResponses adds a report to the evidence of the running releases, and fails those whose candidates are worse than
@@ -107,8 +107,8 @@ func (m *Machine) withPredecessors(specs []SpecResponses) []SpecResponses {
 // publishEvidence draws the conclusions from the evidence, and makes them visible to the planner and the API.
 func (m *Machine) publishEvidence(id core.PathID, e *releaseEvidence) {
 	stalls := e.stalls.Stalls()
-	if e.untriedUntil > stalls[core.AllInstances].SeenAt {
-		stalls[core.AllInstances] = core.RequestStall{Since: e.untriedUntil, SeenAt: e.untriedUntil, IsOver: true}
+	if e.healthyFrom > stalls[core.AllInstances].SeenAt {
+		stalls[core.AllInstances] = core.RequestStall{Since: e.healthyFrom, SeenAt: e.healthyFrom, IsOver: true}
 	}
 
 	// A stall moves the time at which an instance counts as available, and so does its end.
@@ -128,9 +128,14 @@ func (m *Machine) publishEvidence(id core.PathID, e *releaseEvidence) {
 func (m *Machine) restartHealthyTimeIfUntried(id core.PathID) {
 	e := m.evidence[id]
 	if e != nil && e.summary.Stable.Count() > 0 && e.summary.Candidate.Count() == 0 {
-		e.untriedUntil = m.now
-		m.publishEvidence(id, e)
+		m.restartHealthyTime(id, e)
 	}
+}
+
+// restartHealthyTime makes the instances of a candidate prove themselves again, because nothing is known about their responses.
+func (m *Machine) restartHealthyTime(id core.PathID, e *releaseEvidence) {
+	e.healthyFrom = m.now
+	m.publishEvidence(id, e)
 }
 
 // judgeEvidence fails a release whose candidate is worse than the stable version, or has completed no request for too long.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/deployments"
 )
 
 // trafficRig runs a release of /web, whose old instances are on agent a and whose new ones are on agent b.
@@ -14,6 +15,7 @@ type trafficRig struct {
 	*rig
 	last    ReportResponses
 	working core.InstanceID // a new instance that fails no request, if any
+	idle    core.InstanceID // a new instance that gets no request, if any
 }
 
 func newTrafficRig(t *testing.T, fields string, policy core.RollbackPolicy) *trafficRig {
@@ -44,7 +46,7 @@ func (r *trafficRig) report(seconds int, old core.InstanceResponses, newPorts ..
 		r.wait(time.Second)
 		reported := SpecResponses{ID: "/web"}
 		for i := range r.m.state.InstancesOf("/web") {
-			if i.Condition != core.Running || i.Goal != core.GoalRunning {
+			if i.Condition != core.Running || i.Goal != core.GoalRunning || i.ID == r.idle {
 				continue
 			}
 
@@ -279,5 +281,37 @@ func TestCanariesWithoutRequestsAreJudgedAfterTheirPromotion(t *testing.T) {
 
 	if r.failure() == "" || r.servingOn("a") != 2 {
 		t.Errorf("%d old instances serve, and the failure is %q", r.servingOn("a"), r.failure())
+	}
+}
+
+func TestRetryOfOneInstanceDoesNotProveAnotherStalledOne(t *testing.T) {
+	r := newTrafficRig(t, `"instances":3`, core.RollbackPolicy{Failures: 1, HealthySeconds: 50})
+	candidates := r.launchedOnAgent("b")
+	r.working, r.idle = candidates[0], candidates[1]
+	r.report(40, working, hanging)
+
+	r.idle = ""
+	r.report(25, working, hanging)
+
+	if reason := r.get(candidates[2]).KillReason; reason != deployments.KilledForRetry {
+		t.Fatalf("kill reason of the first stalled instance = %q, want a retry; failure: %q", reason, r.failure())
+	}
+	if n := r.servingOn("a"); n != 2 {
+		t.Errorf("%d old instances serve beside one working new instance, want 2", n)
+	}
+}
+
+// A task that hangs often ignores SIGTERM too. It gets no requests while it is being killed, so nothing shows a stall.
+func TestInstanceThatIsKilledForARetryProvesNothing(t *testing.T) {
+	r := newTrafficRig(t, `"instances":2`, protectingPolicy)
+	candidates := r.launchedOnAgent("b")
+	r.working = candidates[0]
+	r.report(62, working, hanging)
+
+	r.idle = candidates[1]
+	r.report(25, working, hanging)
+
+	if n := r.servingOn("a"); n != 1 {
+		t.Errorf("%d old instances serve beside one working new instance, want 1", n)
 	}
 }
