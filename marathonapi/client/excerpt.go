@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"io"
@@ -55,33 +56,54 @@ func (c *Client) readWithoutMesosLines(ctx context.Context, task TaskRef, tail i
 	return kept.String(), omitted, err
 }
 
-// WithoutMesosLines returns a reader that omits the informational lines of Mesos from a log. It never waits for the end of
-// a line, so that a prompt or a progress bar appears at once. A line of Mesos that arrives in pieces may therefore be kept.
-func WithoutMesosLines(log io.Reader) io.Reader { return &mesosLineFilter{log: log} }
+// partialHeaderPattern matches an incomplete header of a line that Mesos may have logged.
+var partialHeaderPattern = regexp.MustCompile(`^I(?:\d[\w :.]{0,80}\]?)?$`)
+
+// WithoutMesosLines returns a reader that omits the informational lines of Mesos from a log. It does not wait for the end of
+// a line, so that a prompt or a progress bar appears at once.
+func WithoutMesosLines(log io.Reader) io.Reader { return &mesosLineFilter{log: bufio.NewReader(log)} }
 
 type mesosLineFilter struct {
-	log        io.Reader
+	log        *bufio.Reader
 	isMidLine  bool // the last read has ended within a line
 	isOmitting bool // the current line belongs to Mesos
 }
 
-func (f *mesosLineFilter) Read(data []byte) (int, error) {
-	for {
-		n, err := f.log.Read(data)
-
-		kept := 0
-		for line := range bytes.Lines(data[:n]) {
-			if !f.isMidLine {
-				f.isOmitting = mesosLinePattern.Match(line)
-			}
-			f.isMidLine = line[len(line)-1] != '\n'
-			if !f.isOmitting {
-				kept += copy(data[kept:], line)
-			}
+func (f *mesosLineFilter) Read(data []byte) (n int, err error) {
+	for n < len(data) && (n == 0 || f.log.Buffered() > 0) && err == nil {
+		var line []byte
+		if line, err = f.peekLine(); len(line) == 0 {
+			break
 		}
 
-		if kept > 0 || n == 0 || err != nil {
-			return kept, err
+		if !f.isMidLine {
+			f.isOmitting = mesosLinePattern.Match(line)
+		}
+		if !f.isOmitting {
+			copied := copy(data[n:], line)
+			if copied < len(line) {
+				err = nil // The next read finds the end of the log again.
+			}
+			line = line[:copied]
+			n += copied
+		}
+
+		f.isMidLine = line[len(line)-1] != '\n'
+		_, _ = f.log.Discard(len(line)) // These bytes are buffered.
+	}
+	return n, err
+}
+
+// peekLine returns the available part of the current line. It waits for one byte, and for the rest of a header of Mesos.
+func (f *mesosLineFilter) peekLine() ([]byte, error) {
+	for wanted := 1; ; wanted = f.log.Buffered() + 1 {
+		_, err := f.log.Peek(wanted)
+		line, _ := f.log.Peek(f.log.Buffered())
+		if end := bytes.IndexByte(line, '\n'); end >= 0 {
+			return line[:end+1], nil
+		}
+		if err != nil || f.isMidLine || !partialHeaderPattern.Match(line) {
+			return line, err
 		}
 	}
 }

@@ -54,8 +54,9 @@ func (c *invocation) logExcerpt(task core.TaskID) (lines []string) {
 type logReader struct {
 	*invocation
 	*logOptions
-	isGroup bool // the tasks belong to several apps, pods and jobs
-	mu      sync.Mutex
+	isGroup  bool // the tasks belong to several apps, pods and jobs
+	isOneOff bool // the task runs the command of "run --from"
+	mu       sync.Mutex
 	// isPromoted holds the instances that were not canaries in the latest list. A followed log can outlast a promotion.
 	isPromoted map[core.InstanceID]bool
 }
@@ -162,8 +163,9 @@ func (r *logReader) copyLog(i types.InstanceStatus, tail int, withPrefix bool) e
 	}
 	defer body.Close()
 
+	// A selected stream is copied unchanged, because it may be a dump. The stderr of a one-off command is meant for the user.
 	var source io.Reader = body
-	if r.stream == "" {
+	if r.stream == "" || r.isOneOff && r.stream == "stderr" {
 		source = client.WithoutMesosLines(body)
 	}
 

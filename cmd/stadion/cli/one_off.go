@@ -311,7 +311,7 @@ func (c *invocation) copyOutput(copies *sync.WaitGroup, attempt core.Attempt) {
 	for name, destination := range destinations {
 		copier := *c
 		copier.out, copier.log = destination, newStream(c.log.Writer)
-		r := &logReader{invocation: &copier, logOptions: &logOptions{followLogs: true, stream: name}}
+		r := &logReader{invocation: &copier, logOptions: &logOptions{followLogs: true, stream: name}, isOneOff: true}
 
 		copies.Go(func() {
 			err := r.copyLog(types.InstanceStatus{Tasks: []core.TaskID{attempt.TaskID}}, 0, false)

@@ -27,8 +27,8 @@ type progress struct {
 	isSettling bool
 }
 
-// elapsedPattern matches durations and repeat counts. They are ignored when deciding whether a message has changed.
-var elapsedPattern = regexp.MustCompile(`\d+\W+(s|min|h|times)\b`)
+// elapsedPattern matches durations, repeat counts and the next retry. They are ignored when deciding whether a message has changed.
+var elapsedPattern = regexp.MustCompile(`( Retrying in [^.]+\.)|\d+\W+(s|min|h|times)\b`)
 
 func (p *progress) String() string { return strings.TrimSuffix(p.text+". "+p.reason, ". ") }
 

@@ -46,3 +46,23 @@ func TestHintAddsServerFlags(t *testing.T) {
 		}
 	}
 }
+
+func TestPollDoesNotRepeatACauseForEachRetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		c := &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &stream{Writer: &log}}
+
+		reasons := []string{
+			"", "It has failed 2 times. Retrying in 1 s.", "It has failed 2 times.", "It has failed 3 times. Retrying in 2 s.",
+		}
+		err := c.poll(0, "", func() (*progress, error) {
+			if reasons = reasons[1:]; len(reasons) == 0 {
+				return nil, nil
+			}
+			return &progress{text: "0 of 1", reason: reasons[0]}, nil
+		})
+		if err != nil || strings.Count(log.String(), "\n") != 1 {
+			t.Errorf("poll() = %v with the output %q, want one line", err, log.String())
+		}
+	})
+}

@@ -59,7 +59,8 @@ type watchedSpec struct {
 	servingSince        time.Time     // when all instances began to serve; zero if any is not serving
 	provenFor           time.Duration // the healthy time that the server has required of the new instances
 
-	responses *types.ReleaseResponses // from the last poll during the release
+	responses   *types.ReleaseResponses // from the last poll during the release
+	lastFailure string                  // the line that was last printed about a failed instance
 }
 
 // isProtected reports whether a release is in progress that returns to the stable version if it fails. The details may be nil.
@@ -435,7 +436,13 @@ func (w *changeWatcher) checkFailures(s *watchedSpec) error {
 		w.reported[i.Tasks[0]] = true
 		s.servingSince = time.Time{}
 		w.canariesReadyAt = time.Time{}
-		w.log.printLine("%s on %s %s", shortName(i), i.Host, i.Note)
+
+		// A crash loop would bury the rest of the output. The progress counts the repetitions.
+		if line := fmt.Sprintf("%s on %s %s", shortName(i), i.Host, i.Note); line != s.lastFailure {
+			w.log.printLine("%s", line)
+			s.lastFailure = line
+		}
+
 		if !isProtected(s.StatusDetail) && !i.IsAgentSuspected {
 			return w.startFailureError(s.StatusDetail, i)
 		}
