@@ -13,8 +13,7 @@ import (
 )
 
 const (
-	agentFlag      = " --agent"
-	mesosAgentPort = ":5051"
+	agentFlag = " --agent"
 
 	// agentVIPNetwork is reserved and never routed, unlike 11.0.0.0/8, which is public and which DC/OS uses for its own VIPs.
 	agentVIPNetwork = "247.0.0.0/8"
@@ -38,19 +37,14 @@ func (o Options) isAgentOnly() bool { return o.IsAgent && !o.HasGateway && !o.Is
 
 // identifyAgent decides whether the machine's gateway serves the tasks of a local Mesos agent.
 func (r *run) identifyAgent() error {
-	err := checkNetworkPrograms()
-	if err != nil && r.IsAgent && !r.isPreviewOnly() {
+	if err := checkNetworkPrograms(); err != nil && r.IsAgent && !r.isPreviewOnly() {
 		return err
 	}
-
-	// An existing gateway is changed only on request, because that restarts it.
-	isNewGateway := r.machine.HasGateway && !r.Layout.Has(installation.GatewayEnvFile)
-	isBesideAgent := err == nil && isNewGateway && isTaken("tcp", mesosAgentPort)
 
 	// The unit of a machine that starts over still needs vipNetworkScript.
 	wasAgent := r.machine.HasGateway && r.Layout.Has(agentDropIn)
 
-	if r.IsAgent || isBesideAgent || wasAgent {
+	if r.IsAgent || wasAgent {
 		r.machine.IsAgent = true
 		r.machine.HasGateway = true
 	}

@@ -18,6 +18,10 @@ if [ -d /run/systemd/system ]; then
 		if [ -e /etc/stadion/$unit.was-enabled ]; then
 			rm /etc/stadion/$unit.was-enabled
 			systemctl enable --now --no-block $unit.service || true
+		elif [ -e /etc/systemd/system/$unit.service.d/agent.conf ]; then
+			# No other gateway can take over the connections of this machine's tasks, such as those to a database.
+			echo "$unit keeps running the previous version, because a restart closes the connections to VIPs."
+			echo "Drain this agent, and then run: systemctl restart $unit"
 		elif systemctl is-active --quiet $unit.service; then
 			systemctl try-restart $unit.service || true
 		fi
