@@ -56,9 +56,11 @@ func TestResize_Slow(t *testing.T) {
 	}
 
 	w.Must("DELETE", "/v2/apps/counter/tasks/"+original, nil, 200)
-	c.awaitLine("it returns at its old size", func(line string) bool {
-		return !strings.Contains(line, original) && strings.HasSuffix(line, " first")
+	harness.Await(t, limit, "it returns at its old size", func() (bool, string) {
+		current, _ := c.at()
+		return current != original, current
 	})
+	awaitWord("first")
 
 	resize("large", 0.3, 128)
 	w.Nodes[0].Process().Kill()
