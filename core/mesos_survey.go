@@ -16,6 +16,7 @@ const (
 	FeatureDockerContainerizer
 	FeatureCNIDirectories // required by ClusterD's Docker executor
 	FeatureContainerExec  // required by ClusterD for commands in a running container
+	FeatureExecutorAccess // a pod's executor may call the agent's API to start the containers
 )
 
 // OutageState says why an agent accepts no new instances. It is empty for an agent that is in service.

@@ -22,6 +22,7 @@ func RequiredFeatures(spec core.RunSpec) core.AgentFeatures {
 		}
 		hasFiles = slices.ContainsFunc(s.Container.Volumes, func(v core.AppVolume) bool { return v.Secret != nil || v.Content != nil })
 	case *core.Pod:
+		features |= core.FeatureExecutorAccess
 		hasFiles = slices.ContainsFunc(s.Volumes, func(v core.PodVolume) bool { return v.Secret != nil || v.Content != nil })
 		if slices.ContainsFunc(s.Containers, func(c core.PodContainer) bool { return c.HealthCheck != nil && c.HealthCheck.Exec != nil }) {
 			features |= core.FeatureContainerExec

@@ -125,3 +125,11 @@ func TestStatusIsUnknownOnWrongCluster(t *testing.T) {
 	}
 	r.wantDiagnosis("Safe mode is active")
 }
+
+func TestStartingPodNamesMissingFlags(t *testing.T) {
+	r := newRig(t)
+	r.survey(surveyedAgent("a", core.FeatureMesosContainerizer))
+	r.change(core.Change{Put: []core.RunSpec{testPod(t, twoContainers)}})
+	r.offer("a")
+	r.wantNote("/pod", "--authenticate_http_executors")
+}

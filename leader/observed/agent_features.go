@@ -36,6 +36,7 @@ var AgentRequirements = []AgentRequirement{
 	{core.FeatureMesosContainerizer, "mesos in --containerizers", "commands, MESOS containers and pods", false},
 	{core.FeatureMesosImages, "--image_providers=docker with the isolator docker/runtime", "images in MESOS containers and pods", false},
 	{core.FeatureDockerContainerizer, "docker in --containerizers", "DOCKER containers", false},
+	{core.FeatureExecutorAccess, "--authenticate_http_executors and --jwt_secret_key", "with --authenticate_http_readwrite, pods", false},
 	{core.FeatureCNIDirectories, "--network_cni_config_dir and --network_cni_plugins_dir", "on ClusterD, DOCKER containers", true},
 	{core.FeatureContainerExec, "--agent_subsystems=container_exec", `on ClusterD, "stadion exec" and the command checks of pods`, true},
 }

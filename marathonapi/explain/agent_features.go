@@ -53,6 +53,9 @@ func (s *situation) noteMissingFeatures() {
 	case s.Status == core.StatusFailing && len(ended) > 0 && ended[0].StartedAt == 0:
 		agentID = ended[0].AgentID
 		suspects &^= core.FeatureContainerExec
+	case s.starting.count > 0: // A pod whose executor is locked out can stay in this condition until the launch times out.
+		agentID = s.starting.first.Agent.ID
+		suspects &= core.FeatureExecutorAccess
 	case s.unhealthy.count > 0:
 		agentID = s.unhealthy.first.Agent.ID
 		suspects &= core.FeatureContainerExec

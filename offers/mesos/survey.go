@@ -159,6 +159,7 @@ func featuresOf(flags map[string]string) (features core.AgentFeatures) {
 		core.FeatureSecretVolumes:       hasMesos && has("isolation", "volume/secret"),
 		core.FeatureMesosImages:         hasMesos && hasImages,
 		core.FeatureDockerContainerizer: has("containerizers", "docker"),
+		core.FeatureExecutorAccess:      !has("authenticate_http_readwrite", "true") || has("authenticate_http_executors", "true"),
 		core.FeatureCNIDirectories:      flags["network_cni_config_dir"] != "" && flags["network_cni_plugins_dir"] != "",
 		core.FeatureContainerExec:       has("agent_subsystems", "container_exec") || has("slave_subsystems", "container_exec"),
 	} {
