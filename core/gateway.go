@@ -27,12 +27,19 @@ type Gateway struct {
 	User    string `json:"user,omitempty"`
 	// ServesAll is set if the gateway also routes the apps that have no labels for it.
 	ServesAll bool `json:"servesAll,omitempty"`
-	// SeenAt is the time of a recent report. To save writes, it may be up to GatewayRefreshInterval older than the last one.
+	// IsPod is set if the gateway runs in a Kubernetes pod, whose replacement has another ID.
+	IsPod bool `json:"pod,omitempty"`
+	// SeenAt is the time of a recent report. To save writes, it may be up to RefreshInterval older than the last one.
 	SeenAt Timestamp `json:"seenAt"`
 	// IsLate is set when a kill has waited GatewayTimeout for the gateway. Until it has caught up, kills wait for it only if
 	// all gateways are late.
 	IsLate bool `json:"late,omitempty"`
 }
 
-// GatewayRefreshInterval is the time after which a report updates Gateway.SeenAt.
-const GatewayRefreshInterval = time.Hour
+// RefreshInterval returns the time after which a report updates SeenAt.
+func (g *Gateway) RefreshInterval() time.Duration {
+	if g.IsPod {
+		return time.Minute
+	}
+	return time.Hour
+}

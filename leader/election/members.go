@@ -1,6 +1,7 @@
 package election
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -17,6 +18,7 @@ type Member struct {
 	ID        uint64
 	Name      string // the host of the peer URL if the member has never started
 	IsLearner bool
+	ClientURL string                   // the first URL that the member advertises; empty if it has never started
 	Endpoint  string                   // URL at which the member has responded; empty if Status is nil
 	Status    *clientv3.StatusResponse // nil if the member did not respond
 }
@@ -63,7 +65,7 @@ func ReadMembers(ctx context.Context, c *clientv3.Client, timeout time.Duration)
 		if name == "" && len(m.PeerURLs) > 0 {
 			name = hostOfURL(m.PeerURLs[0])
 		}
-		members = append(members, Member{ID: m.ID, Name: name, IsLearner: m.IsLearner})
+		members = append(members, Member{ID: m.ID, Name: name, IsLearner: m.IsLearner, ClientURL: cmp.Or(m.ClientURLs...)})
 	}
 	slices.SortFunc(members, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
 	slices.Sort(endpoints)

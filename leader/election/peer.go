@@ -8,6 +8,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"stadion/core/dial"
 )
 
 const (
@@ -37,7 +39,7 @@ func (d PeerCheck) Probe(ctx context.Context, hostPort, candidacy string) error 
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 
-	c, err := (&net.Dialer{}).DialContext(ctx, "tcp", hostPort)
+	c, err := dial.Dialer{}.DialContext(ctx, "tcp", hostPort)
 	if err != nil {
 		return err
 	}

@@ -62,8 +62,8 @@ func (c *slewedClock) Now() core.Timestamp {
 	isWarningDue := c.warnedAt == 0 || mono-c.warnedAt >= skewWarningInterval
 	if skew.Abs() > maxSkew && isWarningDue {
 		c.warnedAt = mono
-		c.log.Warn("clock skew: the system clock was stepped and the scheduler follows it only gradually; "+
-			"if the system clock is correct, restart this server", zap.Duration("skew", skew))
+		c.log.Warn("clock skew: the system clock was stepped and the scheduler follows it only gradually "+
+			"until the server restarts", zap.Duration("skew", skew))
 	}
 	return core.NewTimestamp(c.current)
 }

@@ -12,6 +12,8 @@ import (
 const (
 	// gatewayRetention is how long a gateway stays registered without reporting.
 	gatewayRetention = 24 * time.Hour
+	// podGatewayRetention replaces gatewayRetention for a pod, as long as another pod reports.
+	podGatewayRetention = 150 * time.Second
 	// holdStartMs is the time after which the loop is woken to start the timeout of a held kill.
 	holdStartMs = 100
 	// requestDrainTimeout limits the time from the announcement of a kill until it stops waiting for running requests.
@@ -28,7 +30,7 @@ const (
 // state.MaxGateways other gateways are registered.
 type ReportGateway struct {
 	ID, Version, User string
-	ServesAll         bool // see core.Gateway
+	ServesAll, IsPod  bool // see core.Gateway
 	// Applied is the last event that the gateway's routes reflect. It is nil if the routes are from an earlier term.
 	Applied *core.EventPosition
 	// Draining lists the instances that have left the gateway's routes and are still serving its requests.
@@ -61,7 +63,7 @@ func (h *killHolder) reportGateway(c ReportGateway) error {
 	}
 	h.draining[c.ID] = slices.Sorted(slices.Values(c.Draining))
 
-	g := core.Gateway{ID: c.ID, Version: c.Version, User: c.User, ServesAll: c.ServesAll, SeenAt: h.now}
+	g := core.Gateway{ID: c.ID, Version: c.Version, User: c.User, ServesAll: c.ServesAll, IsPod: c.IsPod, SeenAt: h.now}
 	if !isKnown {
 		h.log(false, "", "gateway %s has registered", c.ID)
 		h.state.PutGateway(&g)
@@ -76,7 +78,7 @@ func (h *killHolder) reportGateway(c ReportGateway) error {
 	}
 
 	// Most reports change nothing but the time, so the row is rewritten only once per refresh interval.
-	if h.now.Sub(old.SeenAt) < core.GatewayRefreshInterval {
+	if h.now.Sub(old.SeenAt) < g.RefreshInterval() {
 		g.SeenAt = old.SeenAt
 	}
 	if g != *old {
@@ -91,16 +93,27 @@ func (h *killHolder) removeGateway(id string) {
 	delete(h.draining, id)
 }
 
-// removeSilentGateways deregisters the gateways that have not reported for gatewayRetention. After a long downtime of
-// the servers, it first gives the gateways time to reconnect.
+// removeSilentGateways deregisters the gateways that have not reported for their retention.
 func (h *killHolder) removeSilentGateways() {
-	if h.now.Sub(h.termStartedAt) < core.GatewayRefreshInterval {
-		return
+	gateways := slices.Collect(h.state.Gateways())
+	var lastPodReport core.Timestamp
+	for _, g := range gateways {
+		if g.IsPod {
+			lastPodReport = max(lastPodReport, g.SeenAt)
+		}
 	}
 
-	for _, g := range slices.Collect(h.state.Gateways()) {
-		if h.now.Sub(g.SeenAt) > gatewayRetention {
-			h.log(true, "", "removing gateway %s, which has not reported for a day", g.ID)
+	for _, g := range gateways {
+		// After a long downtime of the servers, the gateways first get time to reconnect.
+		if h.now.Sub(h.termStartedAt) < g.RefreshInterval() {
+			continue
+		}
+
+		// Kubernetes replaces a lost pod. If all pods fall silent together, they may still serve, and their routes need protection.
+		isOutlived := g.IsPod && lastPodReport.Sub(g.SeenAt) > g.RefreshInterval()+core.GatewayTimeout
+		silence := h.now.Sub(g.SeenAt)
+		if silence > gatewayRetention || (isOutlived && silence > podGatewayRetention) {
+			h.log(true, "", "removing gateway %s, which has not reported for %s", g.ID, silence.Round(time.Minute))
 			h.removeGateway(g.ID)
 		}
 	}

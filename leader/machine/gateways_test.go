@@ -219,3 +219,26 @@ func TestStaleGatewaysHoldRenameButNotScaling(t *testing.T) {
 	_, b := r.put(`{"id":"/pool","instances":1}`)
 	r.checkKills("after scaling down", b, 1)
 }
+
+func TestLostGatewayPodIsForgottenOnceAnotherReports(t *testing.T) {
+	r := newRig(t)
+	r.mustRequest(ReportGateway{ID: "machine"})
+	r.mustRequest(ReportGateway{ID: "a", IsPod: true})
+	r.wait(50 * time.Second)
+	r.mustRequest(ReportGateway{ID: "b", IsPod: true})
+	r.wait(10 * time.Minute)
+	if n := r.m.state.GatewayCount(); n != 3 {
+		t.Fatalf("%d gateways are registered while all are silent, want 3", n)
+	}
+
+	r.mustRequest(ReportGateway{ID: "a", IsPod: true})
+	for range 17 {
+		r.mustRequest(ReportGateway{ID: "replacement", IsPod: true})
+		r.wait(10 * time.Second)
+	}
+	for id, want := range map[string]bool{"machine": true, "a": false, "b": false, "replacement": true} {
+		if _, got := r.m.state.Gateway(id); got != want {
+			t.Errorf("the gateway %s is registered: %t, want %t", id, got, want)
+		}
+	}
+}

@@ -281,7 +281,7 @@ func (h *healthChecker) handleHealthReport(r HealthReport) {
 	if r.Check == 0 && h.passesEngineCheck(i) {
 		r.Outcome = ProbeHealthy
 		h.machine.untrackCheck(probeKey{instance: i.ID}) // The result says nothing about the leader's network.
-	} else if key := (probeKey{instance: i.ID, check: r.Check}); h.activeProbes[key] {
+	} else if key := (probeKey{instance: i.ID, check: r.Check}); h.activeProbes[key] && r.Outcome != ProbeNotSent {
 		h.machine.trackCheck(i, key, r.Outcome)
 	}
 
@@ -348,6 +348,8 @@ func (h *healthChecker) recordHealthResult(i *core.Instance, app *core.App, r He
 	switch {
 	case healthy:
 		result = withSuccess(result, h.now)
+	case outcome == ProbeNotSent && (i.WasAvailable || !isInGracePeriod):
+		return // Only a starting instance records the cause, which explains why its deployment waits.
 	case outcome == ProbeIgnored || isInGracePeriod:
 		addsNothing := outcome == ProbeIgnored || previous.GraceCause == cause
 		if previous.Reported && addsNothing {

@@ -117,6 +117,23 @@ func TestHealthResults(t *testing.T) {
 	}
 }
 
+func TestUnsentProbesChangeNothing(t *testing.T) {
+	r := newRig(t)
+	id := r.deployRunning(checked)[0]
+	r.probe(id, ProbeHealthy)
+
+	for range 2 {
+		for range 10 {
+			b := r.probe(id, ProbeNotSent, "no such host")
+			b.add(r.wait(time.Minute))
+			if len(kills(b)) > 0 || hasEvent(b, "failed_health_check_event") || r.m.state.Counts("/web").Healthy != 1 {
+				t.Fatalf("kills = %v, events = %v, counts = %+v, want a healthy task", kills(b), eventTypes(b), r.m.state.Counts("/web"))
+			}
+		}
+		r.crash()
+	}
+}
+
 // TestFirstResultIsShown checks that an instance has a health result after its first probe, and is not alive until a
 // probe succeeds (behaviour 8.2, rows 3 and 5). This also holds after a failover. Clients that wait for a healthy app
 // depend on it.

@@ -50,6 +50,7 @@ const (
 	ProbeFailed               // the task or its agent responded, for example with status 500 or by refusing the connection
 	ProbeIgnored
 	ProbeUnanswered // a failure without any response, which may be a fault of the leader's network
+	ProbeNotSent    // the leader could not even try, for example because DNS has failed; it says nothing about the task
 )
 
 // ReadinessReport is the result of one readiness probe.

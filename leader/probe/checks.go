@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"stadion/core/dial"
 	"stadion/leader/machine"
 )
 
@@ -52,8 +53,7 @@ func CheckHealth(ctx context.Context, probe *machine.Probe) machine.HealthReport
 }
 
 func probeTCP(ctx context.Context, probe *machine.Probe) (machine.ProbeOutcome, string) {
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", addressOf(probe))
+	c, err := dial.Dialer{}.DialContext(ctx, "tcp", addressOf(probe))
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return machine.ProbeFailed, "ConnectException: Connection refused (Connection refused)" // Marathon's message
 	}
@@ -68,6 +68,9 @@ func probeTCP(ctx context.Context, probe *machine.Probe) (machine.ProbeOutcome, 
 // outcomeOfError classifies an error that occurred before a connection was established. A refusal or a reset proves
 // that the host is reachable.
 func outcomeOfError(err error) machine.ProbeOutcome {
+	if dial.IsLocalError(err) {
+		return machine.ProbeNotSent
+	}
 	if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET) {
 		return machine.ProbeFailed
 	}

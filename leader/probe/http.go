@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"stadion/core/dial"
 	"stadion/leader/machine"
 )
 
@@ -134,7 +135,7 @@ func connect(ctx context.Context, probe *machine.Probe) (net.Conn, bool, error) 
 	var handshakeErr error
 	serverName := probe.Host
 	for _, version := range []uint16{tls.VersionTLS13, tls.VersionTLS12, tls.VersionTLS11, tls.VersionTLS10} {
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addressOf(probe))
+		conn, err := dial.Dialer{}.DialContext(ctx, "tcp", addressOf(probe))
 		if err != nil {
 			return nil, handshakeErr != nil, cmp.Or(handshakeErr, err)
 		}

@@ -76,3 +76,13 @@ func TestOldTLS(t *testing.T) {
 		s.Close()
 	}
 }
+
+func TestFailedLookupSendsNoProbe(t *testing.T) {
+	for _, protocol := range []string{"TCP", "HTTP", "HTTPS"} {
+		// The resolver rejects this name without a query.
+		got := CheckHealth(t.Context(), &machine.Probe{Protocol: protocol, Host: "agent..invalid", Port: 80})
+		if got.Outcome != machine.ProbeNotSent || got.FailedAddress == "" {
+			t.Errorf("CheckHealth(%s) = %+v, want ProbeNotSent with an address for the other servers to try", protocol, got)
+		}
+	}
+}

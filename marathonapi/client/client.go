@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"stadion/core/cafile"
+	"stadion/core/dial"
 	"stadion/core/envproxy"
 	"stadion/marathonapi/types"
 )
@@ -25,6 +25,9 @@ const (
 	responseTimeout  = time.Minute // timeout for receiving a complete response
 	maxResponseBytes = 1 << 30     // maximum response size in bytes
 )
+
+// defaultDialer notices that a server has lost power at about the time at which a standby takes over.
+var defaultDialer = dial.Dialer{Timeout: 30 * time.Second, MaxSilence: 15 * time.Second}
 
 // Options holds the optional settings of a Client. The zero value creates a client without credentials.
 type Options struct {
@@ -39,7 +42,7 @@ type Options struct {
 	// HTTP replaces the default HTTP client, which has a timeout of one minute. If HTTP is set, CAFile and Dialer are
 	// ignored.
 	HTTP   *http.Client
-	Dialer *net.Dialer // default: the dialer of http.DefaultTransport
+	Dialer dial.Dialer // default: a dialer that gives up on a silent machine after 15 seconds
 	// IsInCluster makes the default HTTP client ignore the proxy of the environment.
 	IsInCluster bool
 
@@ -120,9 +123,7 @@ func New(urls []string, opts Options) (*Client, error) {
 		if opts.IsInCluster {
 			transport.Proxy = envproxy.Never
 		}
-		if opts.Dialer != nil {
-			transport.DialContext = opts.Dialer.DialContext
-		}
+		transport.DialContext = cmp.Or(opts.Dialer, defaultDialer).DialContext
 		c.http = &http.Client{Timeout: responseTimeout, Transport: transport, CheckRedirect: c.checkRedirect}
 	}
 	c.streamHTTP = &http.Client{Transport: c.http.Transport, Jar: c.http.Jar, CheckRedirect: c.checkRedirect}

@@ -18,6 +18,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"stadion/core/dial"
 	"stadion/marathonapi/profiles"
 	"stadion/marathonapi/types"
 )
@@ -140,7 +141,9 @@ func New(cfg Config, leadership Leadership, local http.Handler) *Handler {
 }
 
 func (p *Handler) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	c, err := (&net.Dialer{Timeout: p.cfg.ConnectTimeout}).DialContext(ctx, network, address)
+	// Without MaxSilence, each idle connection that a firewall has forgotten would fail one request.
+	dialer := dial.Dialer{Timeout: p.cfg.ConnectTimeout, MaxSilence: max(p.cfg.ConnectTimeout, DefaultConnectTimeout)}
+	c, err := dialer.DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"stadion/core/dial"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/gateway/consul"
 	"stadion/marathonapi/gateway/nameserver"
@@ -25,10 +26,7 @@ const shutdownDelay = 5 * time.Second
 
 // apiDialer uses TCP keep-alives to detect an unreachable server within 5 s. This is shorter than the leader's default
 // lease, so the gateway is already looking for the next leader when that leader starts to kill tasks.
-var apiDialer = &net.Dialer{
-	Timeout:         3 * time.Second,
-	KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 2 * time.Second, Interval: time.Second, Count: 3},
-}
+var apiDialer = dial.Dialer{Timeout: 3 * time.Second, MaxSilence: 5 * time.Second}
 
 // Flags holds the unvalidated flags of stadion gateway, whose help describes them. ParseConfig converts them to a Config.
 type Flags struct {

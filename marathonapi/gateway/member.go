@@ -73,6 +73,7 @@ func (g *Gateway) newMember() *watch.Member {
 		ID:        id,
 		Version:   c.DNS.Version,
 		ServesAll: slices.Contains(c.Routing.Groups, routing.AllGroups),
+		IsPod:     c.DNS.InCluster,
 		Services:  d.services,
 		Describe:  d.describe,
 		Draining:  func() []core.InstanceID { return g.proxy.DrainingInstances() },

@@ -226,6 +226,9 @@ func describeGateway(stored *core.Gateway, report *gatewayReport, termStartedAt,
 		g.State = types.GatewayUnreachable
 		g.Problem = fmt.Sprintf("The gateway %s has not reported for at least %s. Check its log, its credentials and its "+
 			"network. If it no longer exists, remove it with DELETE /v2/gateways/%[1]s.", g.ID, format.Duration(silence))
+		if stored.IsPod {
+			g.Problem += " A lost pod is forgotten within three minutes if another gateway pod is running."
+		}
 	case stored.IsLate || hasLastingProblem:
 		g.State = types.GatewayStale
 		g.Problem = fmt.Sprintf("The routes of the gateway %s have been outdated for %s. Check its log.", g.ID, format.Duration(lag))

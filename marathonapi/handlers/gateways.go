@@ -72,7 +72,8 @@ func (s *Server) receiveGatewayReport(r *request) error {
 		return err
 	}
 
-	command := machine.ReportGateway{ID: report.ID, Version: report.Version, ServesAll: report.ServesAll, Draining: report.Draining}
+	command := machine.ReportGateway{ID: report.ID, Version: report.Version, ServesAll: report.ServesAll, IsPod: report.IsPod,
+		Draining: report.Draining}
 	if r.actor != nil {
 		command.User = r.actor.Name
 	}
@@ -148,10 +149,11 @@ func readGatewayReport(r *request) (*types.GatewayReport, error) {
 
 // isGatewayOutdated reports whether a report would change the stored row of a gateway.
 func isGatewayOutdated(stored *core.Gateway, report machine.ReportGateway, now core.Timestamp) bool {
-	hasChanged := stored.Version != report.Version || stored.User != report.User || stored.ServesAll != report.ServesAll
+	hasChanged := stored.Version != report.Version || stored.User != report.User
+	hasOtherRole := stored.ServesAll != report.ServesAll || stored.IsPod != report.IsPod
 	mayHaveCaughtUp := stored.IsLate && report.Applied != nil
-	isRefreshDue := now.Sub(stored.SeenAt) >= core.GatewayRefreshInterval
-	return hasChanged || mayHaveCaughtUp || isRefreshDue
+	isRefreshDue := now.Sub(stored.SeenAt) >= stored.RefreshInterval()
+	return hasChanged || hasOtherRole || mayHaveCaughtUp || isRefreshDue
 }
 
 func (s *Server) submitGatewayReport(r *request, command machine.ReportGateway) error {

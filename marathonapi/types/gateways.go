@@ -44,6 +44,8 @@ type GatewayReport struct {
 	Version string `json:"version"`
 	// ServesAll is set if the gateway also routes the apps that have no labels for it.
 	ServesAll bool `json:"servesAll,omitempty"`
+	// IsPod is set if the gateway runs in a Kubernetes pod, whose replacement has another ID.
+	IsPod bool `json:"pod,omitempty"`
 	// Services is null until the gateway has opened its ports, and for a gateway of an earlier version.
 	Services *GatewayServices `json:"services,omitempty"`
 	// StartedAt is the start of the gateway's process. It distinguishes processes that use the same ID.

@@ -59,6 +59,7 @@ const (
 	RoleLearner  = "learner"   // an etcd member that does not vote yet
 	RoleNoQuorum = "no quorum" // an etcd member that responds, but has no leader
 	RoleDown     = "down"      // the server or member does not respond
+	RoleUnknown  = "unknown"   // the check could not try to reach the member, for example because DNS has failed
 )
 
 // ServerStatus describes one Stadion server.

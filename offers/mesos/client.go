@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"stadion/core/dial"
 )
 
 const (
@@ -27,7 +29,7 @@ type client struct {
 	authorization   string
 	tls             *tls.Config
 	allowsDowngrade bool
-	dialer          *net.Dialer
+	dialer          dial.Dialer
 	streamClient    *http.Client
 	operatorClient  *http.Client // for the operator APIs of masters and agents
 	timeout         time.Duration
@@ -37,7 +39,7 @@ func newClient(c *Config) *client {
 	out := &client{
 		tls:             c.TLS,
 		allowsDowngrade: c.AllowsDowngrade,
-		dialer:          &net.Dialer{Timeout: dialTimeout, KeepAlive: 15 * time.Second},
+		dialer:          dial.Dialer{Timeout: dialTimeout, MaxSilence: 15 * time.Second},
 		timeout:         c.CallTimeout,
 	}
 	if c.Secret != "" {

@@ -1,6 +1,7 @@
 package mesos
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -165,8 +166,8 @@ func (c *client) dialTLS(ctx context.Context, network, address string) (net.Conn
 		config.VerifyConnection = func(s tls.ConnectionState) error { return verifyPeer(s.PeerCertificates, config.RootCAs, host) }
 	}
 
-	dialer := tls.Dialer{NetDialer: c.dialer, Config: config}
-	conn, err := dialer.DialContext(ctx, network, address)
+	config.ServerName = cmp.Or(config.ServerName, host)
+	conn, err := c.connectWithTLS(ctx, network, address, config)
 	switch {
 	case err == nil:
 		return conn, nil
@@ -208,4 +209,22 @@ func verifyPeer(chain []*x509.Certificate, roots *x509.CertPool, host string) er
 			"its CA, or turn off the verification with LIBPROCESS_SSL_VERIFY_SERVER_CERT=false", err)
 	}
 	return nil
+}
+
+// connectWithTLS opens a connection and completes its handshake within dialTimeout.
+func (c *client) connectWithTLS(ctx context.Context, network, address string, config *tls.Config) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+
+	conn, err := c.dialer.DialContext(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+
+	secure := tls.Client(conn, config)
+	if err := secure.HandshakeContext(ctx); err != nil {
+		_ = conn.Close()
+		return nil, err
+	}
+	return secure, nil
 }

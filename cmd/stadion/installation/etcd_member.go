@@ -15,12 +15,17 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/server/v3/embed"
+	"go.uber.org/zap"
 
+	"stadion/core/dial"
 	"stadion/core/envproxy"
 )
 
 // maxLearners is above etcd's default of one, so that an abandoned join does not block the next join.
 const maxLearners = 8
+
+// maxPeerSilence leaves etcd time to reconnect and to hold an election before the lease of Stadion's leader expires.
+const maxPeerSilence = 4 * time.Second
 
 // ErrNotMember means that this machine's etcd member cannot run until the machine joins the cluster again.
 var ErrNotMember = errors.New("this machine is not a working member of the cluster")
@@ -136,7 +141,32 @@ func ServeEtcd(ctx context.Context, l Layout, m Machine, existing []Member) erro
 	}
 	defer stopMember(member)
 
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go limitPeerSilence(ctx, log)
+
 	return superviseMember(ctx, l, m.Host, member)
+}
+
+// limitPeerSilence makes dead connections to other members fail, so that etcd opens new ones. It runs until ctx is canceled.
+//
+// etcd 3.7 intends a read timeout for these connections, but sets it in http.Transport.Dial, which its own DialContext overrides.
+// A member would therefore wait for almost three minutes on a stream that a firewall has forgotten.
+func limitPeerSilence(ctx context.Context, log *zap.Logger) {
+	hasFailed := false
+	for {
+		err := dial.LimitSilenceOfPort(EtcdPeerPort, maxPeerSilence)
+		if err != nil && !hasFailed {
+			log.Warn("cannot set the timeout of the connections to other members; retrying", zap.Error(err))
+		}
+		hasFailed = err != nil
+
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(maxPeerSilence / 4):
+		}
+	}
 }
 
 // stopMember stops a member and closes its files. Its ports are released within a few seconds.

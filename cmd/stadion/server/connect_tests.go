@@ -12,6 +12,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"stadion/core/dial"
 )
 
 // In a connect test, every server tries to open a TCP connection to some tasks. The leader writes the request to one key in etcd,
@@ -51,7 +53,7 @@ func (h *healthCheck) connectTester() connectTester {
 		prefix:     strings.TrimSuffix(h.opts.Store.Prefix, "/"),
 		identity:   h.identity,
 		candidates: h.election.Candidates,
-		dial:       new(net.Dialer).DialContext,
+		dial:       dial.Dialer{}.DialContext,
 	}
 }
 

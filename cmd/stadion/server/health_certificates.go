@@ -1,16 +1,12 @@
 package server
 
 import (
-	"context"
-	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
 	"slices"
-	"sync"
 	"time"
 )
 
@@ -85,32 +81,4 @@ func handshakeProblem(err error, peer string) string {
 		return ""
 	}
 	return certificateProblem(invalid.Cert, "of "+peer, time.Now())
-}
-
-// checkEtcdCertificates returns a problem for each endpoint that presents a certificate that is not valid at this time. The
-// client of etcd reports only a timeout in that case.
-func checkEtcdCertificates(ctx context.Context, endpoints []string) []string {
-	ctx, cancel := context.WithTimeout(ctx, healthTimeout/2)
-	defer cancel()
-
-	problems := make([]string, len(endpoints))
-	var handshakes sync.WaitGroup
-	for n, endpoint := range endpoints {
-		address, err := url.Parse(endpoint)
-		if err != nil || address.Scheme != "https" {
-			continue
-		}
-
-		// No CA is needed, because the period of validity is verified first.
-		dialer := tls.Dialer{Config: &tls.Config{RootCAs: x509.NewCertPool()}}
-		handshakes.Go(func() {
-			conn, err := dialer.DialContext(ctx, "tcp", address.Host)
-			if err == nil {
-				_ = conn.Close()
-			}
-			problems[n] = handshakeProblem(err, "the etcd member at "+address.Host)
-		})
-	}
-	handshakes.Wait()
-	return slices.DeleteFunc(problems, func(problem string) bool { return problem == "" })
 }

@@ -33,7 +33,7 @@ func TestExpiredCertificatesOfPeersAreNamedFirst(t *testing.T) {
 	o.members[1].Status = nil
 	_, o.servers[1].err = sendDirectly(t.Context(), &tls.Config{RootCAs: x509.NewCertPool()}, http.MethodHead, expired, nil)
 	for attempt := 0; attempt < 10 && len(o.etcdCertificates) == 0; attempt++ { // A handshake can time out on a busy machine.
-		o.etcdCertificates = checkEtcdCertificates(t.Context(), []string{valid, expired, "https://127.0.0.1:1"})
+		o.observeEndpoints(t.Context(), []string{valid, expired, "https://127.0.0.1:1"})
 	}
 
 	result := o.diagnose()

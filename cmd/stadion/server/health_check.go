@@ -20,6 +20,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"stadion/cmd/stadion/installation"
+	"stadion/core/dial"
 	"stadion/leader/election"
 	"stadion/leader/store"
 	"stadion/marathonapi/types"
@@ -97,6 +98,8 @@ type observations struct {
 	upHosts []string
 	// etcdCertificates lists the problems of the members' certificates. They are checked only while a member is silent.
 	etcdCertificates []string
+	// endpointErrs holds the errors of the connections that this check has tried, by the URL of the etcd member.
+	endpointErrs map[string]error
 }
 
 type observedServer struct {
@@ -149,7 +152,7 @@ func (h *healthCheck) observe(ctx context.Context) observations {
 	checks.Go(func() {
 		seen.members, seen.membersErr = election.ReadMembers(ctx, h.client, healthTimeout)
 		if seen.membersErr != nil || slices.ContainsFunc(seen.members, func(m election.Member) bool { return m.Status == nil }) {
-			seen.etcdCertificates = checkEtcdCertificates(ctx, h.client.Endpoints())
+			seen.observeEndpoints(ctx, h.client.Endpoints())
 		}
 	})
 	checks.Go(func() {
@@ -260,7 +263,7 @@ func sendDirectly(ctx context.Context, config *tls.Config, method, url string, h
 	}
 	maps.Copy(request.Header, header)
 
-	transport := &http.Transport{TLSClientConfig: config.Clone(), DisableKeepAlives: true}
+	transport := &http.Transport{DialContext: dial.Dialer{}.DialContext, TLSClientConfig: config.Clone(), DisableKeepAlives: true}
 	defer transport.CloseIdleConnections() // This cancels a dial or handshake that has outlived the request.
 	return transport.RoundTrip(request)
 }

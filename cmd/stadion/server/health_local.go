@@ -135,6 +135,9 @@ func checkFromMachine(ctx context.Context, l installation.Layout, settings insta
 	}
 
 	err = errors.New("no leader responds")
+	if slices.ContainsFunc(seen.members, seen.isUnchecked) {
+		err = errors.New("this machine cannot contact the leader")
+	}
 	for _, s := range seen.servers {
 		if s.address == seen.leader && s.err == nil && s.report != nil {
 			cluster, err = h.readLeaderStatus(ctx, s)
@@ -196,7 +199,7 @@ func (o *observations) observePeerPorts(ctx context.Context, hosts []string, con
 
 	o.membersErr = nil
 	for n, host := range hosts {
-		member := election.Member{ID: uint64(n + 1), Name: host}
+		member := election.Member{ID: uint64(n + 1), Name: host, ClientURL: installation.ClientURL(host)}
 		if errs[n] == nil {
 			member.Status = &clientv3.StatusResponse{}
 		} else if errors.Is(errs[n], syscall.ECONNREFUSED) {

@@ -82,12 +82,13 @@ const addPodsAdvice = `The chart's value replicas must be 3, and "kubectl get po
 
 func (o observations) diagnoseMembers(out *types.Installation) {
 	if o.membersErr != nil {
-		out.AddProblems(types.AlertRedundancyLost, fmt.Sprintf("The server on %s reaches no etcd member. Start etcd, and check "+
-			"the network and --etcd_endpoints.", o.hostname))
+		out.AddProblems(types.AlertRedundancyLost, o.noMemberProblem())
 		return
 	}
 
-	if !election.HasQuorum(o.members) {
+	if problem := o.uncheckedMembersProblem(); problem != "" {
+		out.AddProblems(types.AlertRedundancyLost, problem)
+	} else if !election.HasQuorum(o.members) {
 		out.AddProblems(types.AlertRedundancyLost, o.quorumProblem())
 	}
 	if o.hasMemberPerServer() && len(o.members) == 2 {
@@ -96,13 +97,22 @@ func (o observations) diagnoseMembers(out *types.Installation) {
 	}
 
 	for _, m := range o.members {
+		if o.isUnchecked(m) {
+			out.Members = append(out.Members, types.MemberStatus{Name: m.Name, Role: types.RoleUnknown})
+			continue
+		}
+
 		status := types.MemberStatus{Name: m.Name, Role: memberRole(m)}
 		if m.Status != nil {
 			status.Version = m.Status.Version
 			status.FileBytes = int(m.Status.DbSize)
 		}
 		out.Members = append(out.Members, status)
+
 		problem := o.memberProblem(m)
+		if err := o.endpointErrs[m.ClientURL]; err != nil && m.Status == nil {
+			problem += fmt.Sprintf(" The error is: %v.", err)
+		}
 		if problem != "" {
 			out.AddProblems(types.AlertRedundancyLost, "The etcd member "+m.Name+" "+problem)
 		}
@@ -168,7 +178,7 @@ func (o observations) memberProblem(m election.Member) string {
 		return `is not responding. Run "sudo stadion cluster" on that machine to see why.`
 	case m.Status == nil && o.hasMemberPerServer():
 		return fmt.Sprintf(`is not responding. Run "sudo systemctl start stadion-etcd" on that machine. If the machine is `+
-			`lost, run "sudo stadion setup replace %s" on another.`, m.Name)
+			`lost or no longer has that address, run "sudo stadion setup replace %s" on another.`, m.Name)
 	case m.Status == nil:
 		return "is not responding. Start it, or replace it with etcdctl."
 	case !m.IsHealthy() && election.HasQuorum(o.members):
@@ -189,7 +199,9 @@ func (o observations) diagnoseServers(out *types.Installation) {
 
 		hosts = append(hosts, host)
 		status := types.ServerStatus{Address: s.address, Role: types.RoleStandby}
-		if s.err != nil {
+		if s.err != nil && slices.ContainsFunc(o.members, func(m election.Member) bool { return m.Name == host && o.isUnchecked(m) }) {
+			status.Role = types.RoleUnknown
+		} else if s.err != nil {
 			status.Role = types.RoleDown
 			out.AddProblems(types.AlertRedundancyLost, fmt.Sprintf("The server %s is not responding: %v. Start it, or read its log "+
 				"to see why it has exited. A server that is gone for good is forgotten within an hour.", s.address, s.err))
@@ -221,7 +233,8 @@ func (o observations) diagnoseServers(out *types.Installation) {
 		}
 	}
 
-	if !hasLeader && len(o.servers) > 0 && o.waitErr == nil {
+	isLeaderMissing := !hasLeader && len(o.servers) > 0 && !slices.ContainsFunc(o.members, o.isUnchecked)
+	if isLeaderMissing && o.waitErr == nil {
 		out.AddProblems(types.AlertRedundancyLost, "No server is the leader. Tasks keep running, and a standby takes over within "+
 			"seconds if etcd has a quorum.")
 	}
@@ -258,10 +271,12 @@ func (o observations) reachabilityProblems() (problems []string) {
 func (o observations) diagnoseMachines(out *types.Installation) {
 	const maxSilence = 5 * time.Minute
 	for _, m := range o.machines {
-		if o.now.Sub(m.ReportedAt) > maxSilence {
+		silence := o.now.Add(o.clockOffsetOf(m.Host)).Sub(m.ReportedAt)
+		// After a step of the machine's clock, its last report may still have the earlier time.
+		if min(silence, o.now.Sub(m.ReportedAt)) > maxSilence {
 			out.AddProblems(types.AlertMachineProblem, fmt.Sprintf(`The machine %s has not reported for %s. Run "sudo systemctl `+
 				`start stadion-machine" there, or run "sudo stadion setup remove %[1]s" on a server.`, m.Host,
-				format.Duration(o.now.Sub(m.ReportedAt))))
+				format.Duration(silence)))
 			continue
 		}
 
@@ -273,6 +288,16 @@ func (o observations) diagnoseMachines(out *types.Installation) {
 			out.AddProblems(types.AlertMachineProblem, "Machine "+m.Host+": "+format.Sentence(problem))
 		}
 	}
+}
+
+// clockOffsetOf returns the clock of a host minus the local clock, or 0 if no server responds there.
+func (o observations) clockOffsetOf(host string) time.Duration {
+	for _, s := range o.servers {
+		if s.host() == host {
+			return s.offset
+		}
+	}
+	return 0
 }
 
 // clockProblems names the servers whose clocks differ from the median clock.

@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"regexp"
 	"strings"
@@ -50,6 +51,23 @@ func TestDiagnosisNamesEachProblem(t *testing.T) {
 			o.hostname = "other"
 			o.members[2].Status = nil
 		}, []string{"replace it with etcdctl"}},
+		"failing DNS": {func(o *observations) {
+			o.endpointErrs = map[string]error{"": &net.DNSError{Name: "c", Err: "server misbehaving"}}
+			o.leader = ""
+			for n := 1; n < 3; n++ {
+				o.members[n].Status = nil
+				o.servers[n].err = errors.New("timeout")
+			}
+		}, []string{"a cannot open connections to b, c: lookup c: server misbehaving. Check DNS"}},
+		"name of a lost machine": {func(o *observations) {
+			o.endpointErrs = map[string]error{"": &net.DNSError{Name: "c", Err: "no such host", IsNotFound: true}}
+			o.members[2].Status = nil
+		}, []string{`replace c" on another. The error is: lookup c: no such host.`}},
+		"machine with a late clock": {func(o *observations) {
+			o.now = time.Now()
+			o.servers[1].offset = -time.Hour
+			o.machines = []installation.Record{{Host: "b", ReportedAt: o.now.Add(-time.Hour)}}
+		}, []string{"The clock of b:8443"}},
 		"isolated member": {func(o *observations) { o.members[2].Status.Leader = 0 }, []string{"c cannot reach the other members"}},
 		"learner":         {func(o *observations) { o.members[2].IsLearner = true }, []string{"c has not finished joining"}},
 		"no quorum": {func(o *observations) {

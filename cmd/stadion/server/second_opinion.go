@@ -41,6 +41,8 @@ type doubt struct {
 	isSilent bool      // the connection was not even refused
 	isDue    bool      // the check has failed since its last test
 	testedAt time.Time // zero before the first test
+	// localError is the reason why the probe was not sent, or "" if it was.
+	localError string
 
 	reachedBy  string // a server that has connected, or ""
 	reachedAt  time.Time
@@ -95,6 +97,10 @@ func (s *secondOpinion) review(input machine.Input) machine.Input {
 	}
 	d.isDue = true
 	d.isSilent = report.Outcome == machine.ProbeUnanswered
+	d.localError = ""
+	if report.Outcome == machine.ProbeNotSent {
+		d.localError = report.Cause
+	}
 
 	isAwaitingTest := d.testedAt.IsZero() && !s.isAlone
 	report.IsInDoubt = isAwaitingTest || d.reachedBy != ""
@@ -228,7 +234,7 @@ func (s *secondOpinion) survey(view *state.View) map[string][]witness {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.problem = describeUnreachedAgents(hosts)
+	s.problem = strings.TrimSpace(s.describeUnsentChecks() + " " + describeUnreachedAgents(hosts))
 	if !hasDispute || len(witnesses) == 0 {
 		s.reach = nil
 		return nil
@@ -249,6 +255,22 @@ func (s *secondOpinion) unreachedChecks() (unreached map[checkID]bool, hasDisput
 		hasDispute = hasDispute || d.isDisputed
 	}
 	return unreached, hasDispute
+}
+
+// describeUnsentChecks returns sentences about the checks whose latest probe was not sent, or "". The caller must hold s.mu.
+func (s *secondOpinion) describeUnsentChecks() string {
+	var causes []string
+	for _, d := range s.doubts {
+		if d.localError != "" {
+			causes = append(causes, d.localError)
+		}
+	}
+	if len(causes) == 0 {
+		return ""
+	}
+
+	return fmt.Sprintf("The leader cannot send %d of its health checks: %s. The tasks keep their last results, and new tasks do not "+
+		"become healthy. %s", len(causes), slices.Min(causes), localErrorAdvice)
 }
 
 func describeUnreachedAgents(hosts []string) string {

@@ -35,6 +35,8 @@ const (
 	minCompactionInterval = 5 * time.Second
 	loadRetryInterval     = 500 * time.Millisecond // interval between attempts to load the state
 	drainTimeout          = time.Second            // time for changes in progress to finish during a handover
+	// maxClockStep is the largest step of the system clock that the scheduler follows gradually, which takes 20 times as long.
+	maxClockStep = 10 * time.Second
 )
 
 // term is one term of leadership.
@@ -51,6 +53,7 @@ type term struct {
 	store         *store.Store
 	preloader     *store.Preloader
 	loop          *loop.Loop
+	clock         loop.Clock
 	drivers       drivers
 	fence         *fence.Fence
 	gates         map[core.Engine]*fence.Gate
@@ -153,6 +156,9 @@ func (t *term) superviseUntilHandover(ctx context.Context, stop func(), loopDone
 		case <-ticker.C:
 			t.checkStoreOutage()
 			t.compactIfDue(ctx)
+			if err = t.checkClock(); err != nil {
+				break
+			}
 			handicap := t.front.health.handicap.Load()
 			// A finding from before the election may compare this server with a leader that is gone.
 			if handicap != nil && !lost && handicap.checkedAt.After(leadingSince) {
@@ -192,6 +198,22 @@ func (t *term) superviseUntilHandover(ctx context.Context, stop func(), loopDone
 		t.handOver(stop, loopDone, lost)
 		return err
 	}
+}
+
+// checkClock returns an error that wraps ErrRestart after a large step of the system clock. The scheduler's clock must not jump,
+// because that would expire its timeouts, but a new term starts with the new time. If that time is wrong, a standby is the better
+// leader anyway.
+func (t *term) checkClock() error {
+	// "stadion dev" would stop its tasks each time that a laptop wakes up.
+	if t.opts.Store.Exclusive {
+		return nil
+	}
+
+	step := time.Since(t.clock.Now().Time())
+	if step.Abs() <= maxClockStep {
+		return nil
+	}
+	return Errorf(ExitLeadershipLost, "%w, because the system clock has changed by %s", ErrRestart, step.Round(time.Second))
 }
 
 // checkStoreOutage is called once per second. Once etcd has accepted no writes for maxOutageSeconds, it makes the
@@ -336,10 +358,12 @@ func (t *term) prepare(serving context.Context) error {
 	t.secrets = t.newSecretCache()
 	t.capacity = t.newCapacityController()
 	meter := meter{registry: t.front.metrics}
+	t.clock = loop.SystemClock(t.log)
 	t.loop = loop.New(t.failpoint.wrapLoop(loop.Config{
 		Machine:   machine.New(cfg, loaded),
 		Store:     t.store,
 		Meter:     meter,
+		Clock:     t.clock,
 		Callers:   t.connectEngines(),
 		Publisher: t.front,
 		Prober:    t.prober,

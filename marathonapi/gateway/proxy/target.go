@@ -16,6 +16,7 @@ import (
 	"github.com/pires/go-proxyproto"
 	"go.uber.org/zap"
 
+	"stadion/core/dial"
 	"stadion/marathonapi/routing"
 )
 
@@ -34,7 +35,7 @@ const (
 var targetDialer = net.Dialer{
 	Timeout:         connectTimeout,
 	KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: keepAliveInterval, Interval: keepAliveInterval, Count: 2},
-	Control:         detectDeadMachine,
+	Control:         dial.DetectDeadMachine(tcpUserTimeout),
 }
 
 // targetKey identifies a target within its backend. It includes every setting that affects connections to the target,

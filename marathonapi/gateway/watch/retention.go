@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/dial"
 	"stadion/marathonapi/routing"
 )
 
@@ -214,7 +215,7 @@ func (w *Watcher) startProbes(ctx context.Context, now time.Time) {
 	})
 }
 
-// acceptsConnections reports whether one of a task's TCP ports accepts a connection.
+// acceptsConnections reports whether one of a task's TCP ports accepts a connection. It assumes so if it cannot try.
 func acceptsConnections(ctx context.Context, task *routing.Task) bool {
 	dialer := net.Dialer{Timeout: probeTimeout}
 	for _, port := range task.Ports {
@@ -222,8 +223,11 @@ func acceptsConnections(ctx context.Context, task *routing.Task) bool {
 			continue
 		}
 		address := netip.AddrPortFrom(task.Addrs[0], port.Port).String()
-		if conn, err := dialer.DialContext(ctx, "tcp", address); err == nil {
+		conn, err := dialer.DialContext(ctx, "tcp", address)
+		if err == nil {
 			_ = conn.Close()
+		}
+		if err == nil || dial.IsLocalError(err) {
 			return true
 		}
 	}
