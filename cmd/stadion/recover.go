@@ -134,7 +134,8 @@ func recoverStore(ctx context.Context, f *flags.Values) (err error) {
 	if err != nil {
 		return withSetupExitCode(err)
 	}
-	if target.isUnrelated {
+	// The operator may have removed a key since the backup. The keys of setup and of the chart are derived again.
+	if target.isUnrelated || archive.Installation == nil {
 		printUnreadableSecrets(os.Stdout, restored, secretsKeyFile(f))
 	}
 	if target.isUnused {
@@ -156,6 +157,13 @@ func recoverStore(ctx context.Context, f *flags.Values) (err error) {
 	})
 	if err != nil || r.IsDryRun {
 		return withSetupExitCode(err)
+	}
+
+	// An earlier recovery may have returned to the time before a rotation.
+	if !target.isUnrelated {
+		if err := (&installation.Cluster{Etcd: client}).RequestKeyRotations(ctx, archive.KeyRotations()); err != nil {
+			return exitWith(exitStoreLost, "%w", err)
+		}
 	}
 
 	lease, err := elector.Campaign(ctx, election.RecoveryIdentity)
@@ -283,14 +291,14 @@ func loadSelectedData(ctx context.Context, archive *store.Archive) (*state.View,
 // printUnreadableSecrets warns about the secrets in a state that the key in a file cannot decrypt. It prints nothing if the key
 // is unknown, because the command may run on another machine than the servers.
 func printUnreadableSecrets(out io.Writer, restored *state.View, keyFile string) {
-	key, err := secrets.ReadKey(keyFile)
+	keys, err := secrets.ReadKeyring(keyFile)
 	if err != nil {
 		return
 	}
 
 	unreadable := 0
 	for secret := range restored.Secrets("") {
-		if _, err := key.Decrypt(secret); err != nil {
+		if _, err := keys.Decrypt(secret); err != nil {
 			unreadable++
 		}
 	}

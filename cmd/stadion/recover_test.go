@@ -19,13 +19,13 @@ func TestRecoveryWarnsAboutSecretsOfAnotherKey(t *testing.T) {
 		return file
 	}
 	oldKeyFile, newKeyFile := writeKey("a"), writeKey("b")
-	oldKey, err := secrets.ReadKey(oldKeyFile)
+	oldKeys, err := secrets.ReadKeyring(oldKeyFile)
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	lost := state.New()
-	lost.PutSecret(oldKey.Encrypt(state.Secret{Path: "shop/db"}, []byte("hunter2")))
+	lost.PutSecret(oldKeys.Newest().Encrypt(state.Secret{Path: "shop/db"}, []byte("hunter2")))
 
 	for keyFile, wantWarning := range map[string]bool{oldKeyFile: false, newKeyFile: true, "": false} {
 		var out strings.Builder

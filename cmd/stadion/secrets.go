@@ -57,7 +57,7 @@ func secretsKeyFile(f *flags.Values) string {
 func secretOptions(f *flags.Values, log *zap.Logger) (server.Secrets, error) {
 	o := f.Secrets
 	if o.KeyFile != "" {
-		if _, err := o.KeyID(); err != nil {
+		if _, err := o.KeyIDs(); err != nil {
 			return o, exitWith(exitFlag, "invalid value %q of --secrets_key_file: %w", o.KeyFile, err)
 		}
 	}

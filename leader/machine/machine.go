@@ -366,6 +366,9 @@ func (m *Machine) handleRequest(r Request) {
 	case PutSecret:
 		stored, err := m.putSecret(c.Secret)
 		m.reply(r.ID, stored, err)
+	case ReencryptSecret:
+		m.reencryptSecret(c.Secret)
+		m.reply(r.ID, nil, nil)
 	case DeleteSecret:
 		m.deleteSecret(c.Path)
 		m.reply(r.ID, nil, nil)

@@ -21,8 +21,13 @@ type PutSecret struct{ Secret state.Secret }
 // DeleteSecret deletes a stored secret, if it exists. It has no result.
 type DeleteSecret struct{ Path string }
 
-func (PutSecret) command()    {}
-func (DeleteSecret) command() {}
+// ReencryptSecret stores the same value of a secret under another key, so it restarts no app. It does nothing if the secret has
+// been changed or deleted since its UpdatedAt. It has no result.
+type ReencryptSecret struct{ Secret state.Secret }
+
+func (ReencryptSecret) command() {}
+func (PutSecret) command()       {}
+func (DeleteSecret) command()    {}
 
 // putSecret handles a PutSecret command.
 func (m *Machine) putSecret(secret state.Secret) (*state.Secret, error) {
@@ -76,6 +81,13 @@ func topDirectory(path string) string { return path[:max(0, strings.IndexByte(pa
 func (m *Machine) storeSecret(secret *state.Secret) {
 	m.state.PutSecret(secret)
 	m.rereadStoredSecret(secret.Path)
+}
+
+// reencryptSecret handles a ReencryptSecret command.
+func (m *Machine) reencryptSecret(secret state.Secret) {
+	if current, exists := m.state.Secret(secret.Path); exists && current.UpdatedAt == secret.UpdatedAt {
+		m.state.PutSecret(&secret)
+	}
 }
 
 // deleteSecret handles a DeleteSecret command.

@@ -70,3 +70,20 @@ func TestFullBudgetAllowsOnlyTheRotationOfASecret(t *testing.T) {
 	}
 	r.mustRequest(secretOfSize("shop/db", 1010))
 }
+
+func TestReencryptionUndoesNoChange(t *testing.T) {
+	for _, change := range []Command{nil, secretOfSize("db", 2), DeleteSecret{Path: "db"}} {
+		r := newRig(t)
+		r.mustRequest(secretOfSize("db", 1))
+		read, _ := r.m.state.Secret("db")
+		if change != nil {
+			r.mustRequest(change)
+		}
+
+		r.mustRequest(ReencryptSecret{state.Secret{Path: "db", KeyID: "new", UpdatedAt: read.UpdatedAt}})
+		got, exists := r.m.state.Secret("db")
+		if isApplied := exists && got.KeyID == "new"; isApplied != (change == nil) {
+			t.Errorf("after %T, the secret is %+v", change, got)
+		}
+	}
+}

@@ -9,7 +9,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"os"
 
 	"golang.org/x/crypto/chacha20poly1305"
 
@@ -31,21 +30,8 @@ type Key struct {
 	aead cipher.AEAD
 }
 
-// ReadKey reads the key in a file. It returns ErrNoKey if the name is empty.
-func ReadKey(file string) (*Key, error) {
-	if file == "" {
-		return nil, ErrNoKey
-	}
-
-	contents, err := os.ReadFile(file)
-	if err != nil {
-		return nil, fmt.Errorf("read the key for secrets: %w", withoutPath(err))
-	}
-	return ParseKey(contents)
-}
-
-// ParseKey returns the key for the contents of a key file, which may be any random string of sufficient length.
-func ParseKey(contents []byte) (*Key, error) {
+// parseKey returns the key for one section of a key file, which may be any random string of sufficient length.
+func parseKey(contents []byte) (*Key, error) {
 	contents = bytes.TrimSpace(contents)
 	if len(contents) < minKeyBytes {
 		return nil, fmt.Errorf(`the key for secrets has fewer than %d characters; create one with "openssl rand -base64 32"`, minKeyBytes)

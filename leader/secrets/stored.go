@@ -24,11 +24,11 @@ func (s Stored) Read(ctx context.Context, path, _ string) (Value, error) {
 		return s.readFile(ctx, path)
 	}
 
-	key, err := ReadKey(s.KeyFile)
+	keys, err := ReadKeyring(s.KeyFile)
 	if err != nil {
 		return Value{}, err
 	}
-	data, err := key.Decrypt(secret)
+	data, err := keys.Decrypt(secret)
 	return Value{Data: data, Version: int64(secret.UpdatedAt)}, err
 }
 

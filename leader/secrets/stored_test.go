@@ -16,11 +16,11 @@ func writeKey(t *testing.T, letter string) (file string, key *Key) {
 	if err := os.WriteFile(file, []byte(strings.Repeat(letter, minKeyBytes)+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	key, err := ReadKey(file)
+	keys, err := ReadKeyring(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return file, key
+	return file, keys.Newest()
 }
 
 func TestStoredSecrets(t *testing.T) {
@@ -74,7 +74,25 @@ func TestEqualValuesHaveDifferentCiphertexts(t *testing.T) {
 }
 
 func TestShortKeyIsRejected(t *testing.T) {
-	if _, err := ParseKey([]byte("password" + strings.Repeat("\n", minKeyBytes))); err == nil {
-		t.Error("ParseKey() accepted a key of 8 characters")
+	if _, err := ParseKeyring([]byte("password" + strings.Repeat("\n", minKeyBytes))); err == nil {
+		t.Error("ParseKeyring() accepted a key of 8 characters")
+	}
+}
+
+func TestOlderKeysStillDecrypt(t *testing.T) {
+	wrapped := strings.Repeat("a", 64) + "\nbb==\n" // as from "openssl rand -base64 49"
+	old, err := parseKey([]byte(wrapped))
+	if err != nil {
+		t.Fatal(err)
+	}
+	keys, err := ParseKeyring([]byte(wrapped + "---\r\n" + strings.Repeat("c", minKeyBytes)))
+	if err != nil || len(keys) != 2 {
+		t.Fatalf("ParseKeyring() = %v, %v, want two keys", keys.IDs(), err)
+	}
+
+	for _, key := range []*Key{old, keys.Newest()} {
+		if value, err := keys.Decrypt(key.Encrypt(state.Secret{Path: "db"}, []byte("hunter2"))); string(value) != "hunter2" {
+			t.Errorf("Decrypt() = %q, %v, want the value", value, err)
+		}
 	}
 }

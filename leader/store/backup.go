@@ -58,6 +58,16 @@ type Installation struct {
 	EtcdCluster uint64   `json:"etcdCluster"` // the ID of the etcd cluster to which Manifest.Revision refers
 	Servers     []string `json:"servers"`     // hosts
 	Encrypted   []byte   `json:"encrypted"`   // the keys, users and settings, in the format of age
+	// KeyRotations is the number of times that the key for secrets has been replaced.
+	KeyRotations int `json:"keyRotations,omitempty"`
+}
+
+// KeyRotations returns Installation.KeyRotations, or 0 if the backup has no installation.
+func (m Manifest) KeyRotations() int {
+	if m.Installation == nil {
+		return 0
+	}
+	return m.Installation.KeyRotations
 }
 
 // Archive is a backup that has been read into memory and verified.

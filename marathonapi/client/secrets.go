@@ -27,6 +27,18 @@ func (c *Client) DeleteSecret(ctx context.Context, path string, force bool) (sec
 	return secret, err
 }
 
+// SecretKeys returns the progress of a rotation of the key for secrets.
+func (c *Client) SecretKeys(ctx context.Context) (keys types.SecretKeys, err error) {
+	err = c.Get(ctx, types.SecretKeysPath, &keys)
+	return keys, err
+}
+
+// RotateSecretKey starts a rotation. It has finished when SecretKeys reports the returned Count and no outdated secret.
+func (c *Client) RotateSecretKey(ctx context.Context) (keys types.SecretKeys, err error) {
+	err = c.Do(ctx, http.MethodPost, types.SecretKeysPath, nil, &keys)
+	return keys, err
+}
+
 func secretURL(path string) string {
 	return types.SecretsPath + "/" + (&url.URL{Path: path}).EscapedPath()
 }

@@ -241,6 +241,8 @@ var routeRights = map[string][2]string{
 	"GET /v2/tokens":                    {"nvwoa", "nvwoa"}, // filtered; see TestTokenRoutes
 	"POST /v2/tokens":                   {"vwoa", "vwoa"},
 	"DELETE /v2/tokens/{token}":         {"nvwoa", "nvwoa"},
+	"GET /v2/secret-keys":               {"a", "a"},
+	"POST /v2/secret-keys":              {"a", "a"},
 	"GET /v2/secrets":                   {"nvwoa", "nvwoa"}, // filtered; see TestSecretPermissions
 	"PUT /v2/secrets/{path+}":           {"wa", "a"},
 	"DELETE /v2/secrets/{path+}":        {"wa", "a"},
@@ -384,6 +386,8 @@ func isExpectedError(route string, status int) bool {
 		return status == http.StatusNotImplemented
 	case strings.Contains(route, "/secrets/"): // with a value and a key: TestSecretPermissions
 		return status == http.StatusNotFound || status == http.StatusUnprocessableEntity
+	case route == "POST /v2/secret-keys": // The server has no key.
+		return status == http.StatusConflict
 	case route == "GET /v2/assessment": // with the Kubernetes engine: TestAssessmentRespectsPermissions
 		return status == http.StatusConflict
 	}

@@ -54,6 +54,7 @@ var namedSchemas = map[string]reflect.Type{
 	"CapacityReport":      reflect.TypeFor[types.CapacityReport](),
 	"RestoreResult":       reflect.TypeFor[types.RestoreResult](),
 	"Token":               reflect.TypeFor[types.Token](),
+	"SecretKeys":          reflect.TypeFor[types.SecretKeys](),
 	"StoredSecret":        reflect.TypeFor[types.Secret](),
 	"TokenRequest":        reflect.TypeFor[types.TokenRequest](),
 	"CurrentUser":         reflect.TypeFor[types.CurrentUser](),

@@ -2,7 +2,6 @@ package handlers
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,14 +14,19 @@ import (
 	"stadion/offers"
 )
 
-// keyProblems returns at most one sentence about the stored secrets for which the leader lacks the key.
-func (s *Server) keyProblems(r *request) []string {
-	unreadable := s.unreadableSecrets(r)
-	if len(unreadable) == 0 {
-		return nil
+// keyProblems returns sentences about the stored secrets that have an older key, or one that the leader lacks.
+func (s *Server) keyProblems(r *request) (problems []string) {
+	keyIDs, _ := s.secrets.KeyIDs() // Without a key, every secret is unreadable.
+	unreadable, outdated := r.secretsWithoutNewestKey(keyIDs)
+	if len(outdated) > 0 {
+		problems = append(problems, fmt.Sprintf("These secrets are still encrypted with an older key: %s. The rotation finishes once "+
+			"every server has the new key.", format.List(outdated, maxListedSecrets)))
 	}
-	return []string{fmt.Sprintf("The leader lacks the key that has encrypted these secrets: %s. Give all servers "+
-		"that key, or set the secrets again.", format.List(unreadable, maxListedSecrets))}
+	if len(unreadable) > 0 {
+		problems = append(problems, fmt.Sprintf("The leader lacks the key that has encrypted these secrets: %s. Give all servers "+
+			"that key, or set the secrets again.", format.List(unreadable, maxListedSecrets)))
+	}
+	return problems
 }
 
 // secretProblems returns sentences about the secrets that the client's definitions could not get for their next tasks.
@@ -40,15 +44,21 @@ func (s *Server) secretProblems(r *request) (problems []string) {
 	return problems
 }
 
-// unreadableSecrets returns the paths of the visible stored secrets that were not encrypted with the leader's key.
-func (s *Server) unreadableSecrets(r *request) (paths []string) {
-	keyID, _ := s.secrets.KeyID() // Without a key, every secret is unreadable.
+// secretsWithoutNewestKey returns the paths of the visible secrets that none of the keys has encrypted, and of those with an older key.
+func (r *request) secretsWithoutNewestKey(keyIDs []string) (unreadable, outdated []string) {
 	for secret := range r.snap.Secrets("") {
-		if secret.KeyID != keyID && r.mayViewSecret(secret) {
-			paths = append(paths, secret.Path)
+		hasNewestKey := len(keyIDs) > 0 && secret.KeyID == keyIDs[len(keyIDs)-1]
+		if hasNewestKey || !r.mayViewSecret(secret) {
+			continue
+		}
+
+		if slices.Contains(keyIDs, secret.KeyID) {
+			outdated = append(outdated, secret.Path)
+		} else {
+			unreadable = append(unreadable, secret.Path)
 		}
 	}
-	return paths
+	return unreadable, outdated
 }
 
 // failingSecretUses returns the visible uses of the secrets that the leader has failed to read, by source.
@@ -158,31 +168,45 @@ func remainingSecretWarnings(r *request, ch core.Change, target core.Tree) []typ
 // secretsToRestore returns the deleted secrets that the definitions in a backup need, and a warning that names them. A restore
 // leaves all other secrets as they are, so that it undoes no rotation.
 func (s *Server) secretsToRestore(current, backup *state.View) (secrets []*state.Secret, warnings []string) {
-	keyID, _ := s.secrets.KeyID() // Without a key, no secret is worth restoring.
+	keyIDs, _ := s.secrets.KeyIDs() // Without a key, no secret is worth restoring.
 	uses := s.storedSecretUses(backup)
 
-	var paths []string
+	var paths, unreadable []string
 	for secret := range backup.Secrets("") {
-		_, exists := current.Secret(secret.Path)
-		if !exists && len(uses[secret.Path]) > 0 && secret.KeyID == keyID {
+		if _, exists := current.Secret(secret.Path); exists || len(uses[secret.Path]) == 0 {
+			continue
+		}
+
+		if slices.Contains(keyIDs, secret.KeyID) {
 			secrets = append(secrets, secret)
 			paths = append(paths, secret.Path)
+		} else {
+			unreadable = append(unreadable, secret.Path)
 		}
 	}
 
-	if len(secrets) == 0 {
-		return nil, nil
+	if len(paths) > 0 {
+		warnings = append(warnings, fmt.Sprintf("The restored definitions use these deleted secrets, which return with their values "+
+			"from the backup: %s. All other secrets keep their values.", format.List(paths, maxListedSecrets)))
 	}
-	return secrets, []string{fmt.Sprintf("The restored definitions use these deleted secrets, which return with their values from the "+
-		"backup: %s. All other secrets keep their values.", format.List(paths, maxListedSecrets))}
+	if len(unreadable) > 0 {
+		warnings = append(warnings, fmt.Sprintf("These deleted secrets do not return, because the leader lacks the key from the time of "+
+			"the backup: %s. Add that key at the start of --secrets_key_file, or set them again.",
+			format.List(unreadable, maxListedSecrets)))
+	}
+	return secrets, warnings
 }
 
 // noSecrets is the default of Deps.Secrets.
 type noSecrets struct{}
 
-var errNoSecrets = errors.New("the server does not store secrets")
+var errNoSecrets = core.Errorf(core.Conflict, "the server does not store secrets")
 
-func (noSecrets) KeyID() (string, error)                                              { return "", errNoSecrets }
-func (noSecrets) Encrypt(state.Secret, []byte) (*state.Secret, error)                 { return nil, errNoSecrets }
+func (noSecrets) Encrypt(context.Context, *state.View, state.Secret, []byte) (*state.Secret, error) {
+	return nil, errNoSecrets
+}
+
+func (noSecrets) KeyIDs() ([]string, error)                                           { return nil, errNoSecrets }
+func (noSecrets) RotateKey(context.Context) (int, error)                              { return 0, errNoSecrets }
 func (noSecrets) CheckStored(context.Context, *state.View, offers.SecretSource) error { return nil }
 func (noSecrets) HasFile(context.Context, string) bool                                { return false }

@@ -40,14 +40,26 @@ var secretRoutes = []Route{
 		Summary: "delete a secret (extension)", Response: ref("StoredSecret"),
 		Needs: Requirement{auth.Delete, scopeSubtree}, handle: (*Server).deleteSecret,
 	},
+	{
+		Method: "GET", Pattern: types.SecretKeysPath, Produces: jsonOnly, IsExtension: true,
+		Summary: "get the progress of a rotation of the key for secrets (extension)", Response: ref("SecretKeys"),
+		Needs: needAdministrator, handle: (*Server).getSecretKeys,
+	},
+	{
+		Method: "POST", Pattern: types.SecretKeysPath, Produces: jsonOnly, IsExtension: true,
+		Summary: "start a rotation of the key for secrets (extension)", Response: ref("SecretKeys"),
+		Needs: needAdministrator, handle: (*Server).rotateSecretKey,
+	},
 }
 
 // Secrets gives the API the use of the server's key. It has no method that returns a value.
 type Secrets interface {
-	// KeyID returns the ID of the server's key, or the reason why the server has none.
-	KeyID() (string, error)
-	// Encrypt returns a copy of a secret that holds the encrypted value.
-	Encrypt(secret state.Secret, value []byte) (*state.Secret, error)
+	// KeyIDs returns the IDs of the server's keys from the oldest to the newest, or the reason why the server has none.
+	KeyIDs() ([]string, error)
+	// Encrypt returns a copy of a secret that holds the encrypted value. It fails if the server's keys are not the cluster's.
+	Encrypt(ctx context.Context, v *state.View, secret state.Secret, value []byte) (*state.Secret, error)
+	// RotateKey requests a new key for all servers, and returns the number of keys that this server will then have.
+	RotateKey(ctx context.Context) (keys int, err error)
 	// CheckStored returns the reason why a source cannot be read in a state, or nil. The source's MayBeStored must be true.
 	CheckStored(ctx context.Context, v *state.View, source offers.SecretSource) error
 	// HasFile reports whether --secrets_dir has a readable file with this path.
@@ -57,13 +69,13 @@ type Secrets interface {
 // listSecrets handles GET /v2/secrets.
 func (s *Server) listSecrets(r *request) error {
 	uses := s.storedSecretUses(&r.snap.View)
-	keyID, _ := s.secrets.KeyID() // Without a key, every secret is unreadable.
+	keyIDs, _ := s.secrets.KeyIDs() // Without a key, every secret is unreadable.
 
 	list := types.SecretList{Secrets: []types.Secret{}}
 	for secret := range r.snap.Secrets("") {
 		if r.mayViewSecret(secret) {
 			described := s.describeSecret(r, secret, uses[secret.Path])
-			described.IsUnreadable = secret.KeyID != keyID
+			described.IsUnreadable = !slices.Contains(keyIDs, secret.KeyID)
 			list.Secrets = append(list.Secrets, described)
 		}
 	}
@@ -94,7 +106,7 @@ func (s *Server) putSecret(r *request) error {
 	if err != nil {
 		return err
 	}
-	encrypted, err := s.secrets.Encrypt(state.Secret{Path: path, UpdatedBy: r.author().Name()}, value)
+	encrypted, err := s.secrets.Encrypt(ctx, &r.snap.View, state.Secret{Path: path, UpdatedBy: r.author().Name()}, value)
 	if err != nil {
 		return core.Errorf(core.Conflict, `Cannot store the secret: %v. "stadion cluster" shows the problems of the servers.`, err)
 	}
@@ -142,6 +154,22 @@ func (s *Server) deleteSecret(r *request) error {
 		return err
 	}
 	return r.respond(http.StatusOK, described)
+}
+
+// getSecretKeys handles GET /v2/secret-keys.
+func (s *Server) getSecretKeys(r *request) error {
+	keyIDs, _ := s.secrets.KeyIDs() // Without a key, every secret is unreadable.
+	unreadable, outdated := r.secretsWithoutNewestKey(keyIDs)
+	return r.respond(http.StatusOK, types.SecretKeys{Count: len(keyIDs), Outdated: len(outdated), Unreadable: len(unreadable)})
+}
+
+// rotateSecretKey handles POST /v2/secret-keys.
+func (s *Server) rotateSecretKey(r *request) error {
+	count, err := s.secrets.RotateKey(r.Request().Context())
+	if err != nil {
+		return err
+	}
+	return r.respond(http.StatusOK, types.SecretKeys{Count: count})
 }
 
 func secretInUseError(secret types.Secret) error {

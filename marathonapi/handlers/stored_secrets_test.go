@@ -14,10 +14,10 @@ import (
 // plainSecrets implements Secrets without encryption. Its --secrets_dir has the file team/file.
 type plainSecrets struct{ noSecrets }
 
-func (plainSecrets) KeyID() (string, error)                      { return "", nil }
+func (plainSecrets) KeyIDs() ([]string, error)                   { return []string{""}, nil }
 func (plainSecrets) HasFile(_ context.Context, path string) bool { return path == "team/file" }
 
-func (plainSecrets) Encrypt(secret state.Secret, value []byte) (*state.Secret, error) {
+func (plainSecrets) Encrypt(_ context.Context, _ *state.View, secret state.Secret, value []byte) (*state.Secret, error) {
 	secret.Ciphertext = value
 	return &secret, nil
 }

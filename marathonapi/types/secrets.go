@@ -26,3 +26,13 @@ type Secret struct {
 type SecretList struct {
 	Secrets []Secret `json:"secrets"`
 }
+
+// SecretKeysPath is the path of the routes for the rotation of the key that encrypts the stored secrets.
+const SecretKeysPath = "/v2/secret-keys"
+
+// SecretKeys describes the leader's keys for secrets. The response to a rotation has only the Count that the leader will reach.
+type SecretKeys struct {
+	Count      int `json:"count"`                // including the older keys, which only decrypt
+	Outdated   int `json:"outdated,omitempty"`   // number of secrets that are still encrypted with an older key
+	Unreadable int `json:"unreadable,omitempty"` // number of secrets that none of the keys has encrypted
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -14,6 +15,9 @@ import (
 
 // maxListedSecretUsers is the number of definitions that are named for each secret.
 const maxListedSecretUsers = 3
+
+// keyRotationTimeout is how long stadion secret rotate-key waits for the rotation.
+const keyRotationTimeout = 2 * time.Minute
 
 var secretCommand = command{
 	use:   "secret",
@@ -34,6 +38,13 @@ one line and does not show it. Running tasks keep the previous value.
 		},
 		{use: "list", short: "List secrets and the apps that use them", run: (*invocation).listSecrets, hasOutput: true},
 		{use: "delete PATH", short: "Delete a secret", bind: withOptions((*invocation).deleteSecret)},
+		{
+			use:   "rotate-key",
+			short: "Encrypt all secrets with a new key",
+			run:   (*invocation).rotateSecretKey,
+			long: `The values stay the same, and nothing restarts. The cluster must come from
+"stadion setup" or the Helm chart.`,
+		},
 	},
 }
 
@@ -138,4 +149,33 @@ func (c *invocation) deleteSecret(o *deleteSecretOptions, args []string) error {
 		c.out.printLine("The file with the same path in --secrets_dir applies again.")
 	}
 	return nil
+}
+
+// rotateSecretKey implements stadion secret rotate-key.
+func (c *invocation) rotateSecretKey([]string) error {
+	wanted, err := c.api.RotateSecretKey(c.ctx)
+	if err != nil {
+		return err
+	}
+
+	c.log.printLine("Waiting until all servers have the new key.")
+	for start := time.Now(); time.Since(start) < keyRotationTimeout; {
+		if err := c.sleep(time.Second); err != nil {
+			return err
+		}
+
+		// The next leader continues the rotation, so an error does not end the wait.
+		keys, err := c.api.SecretKeys(c.ctx)
+		if err != nil || keys.Count < wanted.Count || keys.Outdated > 0 {
+			continue
+		}
+		if keys.Unreadable > 0 {
+			return exitErrorf(exitFailed, `The key was rotated, but %d of the secrets cannot be decrypted. See "stadion secret list".`,
+				keys.Unreadable)
+		}
+
+		c.out.printLine("All secrets are encrypted with the new key. Your copy of backup.key stays valid for all backups.")
+		return nil
+	}
+	return exitErrorf(exitTimeout, `The rotation has not finished, and continues. Run "stadion cluster" to see which server it waits for.`)
 }

@@ -120,6 +120,8 @@ func encryptInstallation(keys *clientv3.GetResponse) (*store.Installation, error
 		switch {
 		case string(kv.Key) == escrowKey:
 			err = json.Unmarshal(kv.Value, &e)
+		case string(kv.Key) == rotationsKey:
+			result.KeyRotations = parseRotations(kv.Value)
 		case strings.HasPrefix(string(kv.Key), machinesPrefix):
 			err = json.Unmarshal(kv.Value, &record)
 		}

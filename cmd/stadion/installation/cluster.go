@@ -24,6 +24,7 @@ const (
 	tokensPrefix   = keyPrefix + "join-tokens/"
 	removedPrefix  = keyPrefix + "removed/" // followed by the host of a machine that an operator has removed
 	escrowKey      = keyPrefix + "escrow"
+	rotationsKey   = keyPrefix + "key-rotations" // how often the key for secrets has been replaced
 	takeoverKey    = keyPrefix + "servers-started"
 	marathonKey    = keyPrefix + "marathon" // the URL that the gateways follow after a revert
 )

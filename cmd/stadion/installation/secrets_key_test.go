@@ -11,7 +11,7 @@ func TestServiceDerivesOnlyAMissingSecretsKey(t *testing.T) {
 	l := s.Layout
 	failOnError(t, l.MakeDir(ConfigDir, Access{Mode: 0o700}))
 	failOnError(t, l.createBackupKey())
-	want, err := DeriveSecretsKey(readFile(t, l, BackupKeyFile))
+	want, err := DeriveSecretsKey(readFile(t, l, BackupKeyFile), 0)
 	failOnError(t, err)
 	failOnError(t, s.ensureSecretsKey(t.Context(), Machine{}))
 

@@ -87,6 +87,7 @@ func (s *Service) tasks(m Machine) []task {
 		{"update the list of servers", syncInterval, taskTimeout, s.withCluster(s.updateDirectory)},
 		{"synchronize the shared files", syncInterval, taskTimeout, s.withCluster(s.syncFiles)},
 		{"create the key for secrets", syncInterval, taskTimeout, s.ensureSecretsKey},
+		{"rotate the key for secrets", syncInterval, taskTimeout, s.withCluster(syncSecretsKey)},
 		{"start a confirmed takeover", syncInterval, taskTimeout, s.withCluster(s.startConfirmedTakeover)},
 		{"remove abandoned learners", time.Minute, taskTimeout, s.withCluster(s.removeAbandonedLearners)},
 		{"report to the cluster", reportInterval, taskTimeout, s.withCluster(s.reportServer)},
@@ -264,6 +265,8 @@ func (s *Service) reportServer(ctx context.Context, c *Cluster, m Machine) error
 func (s *Service) renewCertificate(_ context.Context, m Machine) error {
 	return s.Layout.RenewCertificate(m.Host, time.Now())
 }
+
+func syncSecretsKey(ctx context.Context, c *Cluster, _ Machine) error { return c.SyncSecretsKey(ctx) }
 
 func defragment(ctx context.Context, c *Cluster, m Machine) error { return c.Defragment(ctx, m.Host) }
 

@@ -237,6 +237,23 @@ func founderOf(pods []*pod, secret *memorySecret) *pod {
 	return nil
 }
 
+// checkKeyRotation gives one pod more keys than etcd knows of, as after a recovery from an older backup. All pods must derive them.
+func checkKeyRotation(t *testing.T, pods []*pod) {
+	backupKey, err := pods[0].Layout.Read(installation.BackupKeyFile)
+	check(t, err)
+	want, err := installation.DeriveSecretsKey(backupKey, 2)
+	check(t, err)
+	check(t, pods[0].Layout.Write(installation.SecretsKeyFile, want, installation.ForServer))
+	check(t, pods[0].Layout.WriteSecretsKey()) // Each start of a pod does this.
+
+	for _, p := range pods {
+		await(t, p.Host+" has all keys", func() bool {
+			got, _ := p.Layout.Read(installation.SecretsKeyFile)
+			return string(got) == string(want)
+		})
+	}
+}
+
 func TestPodsShareTheirCredentials(t *testing.T) {
 	pods, _ := startCluster(t)
 	for _, name := range []string{installation.CAFile, installation.UsersFile, installation.SecretsKeyFile} {
@@ -248,6 +265,8 @@ func TestPodsShareTheirCredentials(t *testing.T) {
 			}
 		}
 	}
+
+	checkKeyRotation(t, pods)
 
 	file := pods[1].Layout.Path(installation.CertificateFile)
 	pair, err := tls.LoadX509KeyPair(file, file)

@@ -74,7 +74,10 @@ func (m *member) followCluster(ctx context.Context, local *installation.Cluster)
 	}
 
 	// A recovery compares backups with the member's data by the position that this adds to them.
-	return local.EnableBackups(ctx)
+	if err := local.EnableBackups(ctx); err != nil {
+		return err
+	}
+	return local.SyncSecretsKey(ctx)
 }
 
 // promote makes a learner a voter. etcd rejects the request until the learner has caught up.

@@ -20,8 +20,8 @@ const (
 	ExitFlag             = 112
 )
 
-// ErrRestart means that the stored settings may differ from those that Run has read at its start, such as after a recovery. The
-// caller should call Run again with new listeners and options.
+// ErrRestart means that the stored settings may differ from those that Run has read at its start, such as after a recovery, or
+// that the system clock has changed. The caller should call Run again with new listeners and options.
 var ErrRestart = errors.New("the server must start again")
 
 // ErrStalled means that the scheduler's loop is blocked. Only the exit of the process stops it.

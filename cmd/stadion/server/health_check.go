@@ -57,7 +57,8 @@ type healthCheck struct {
 	clonedAt atomic.Int64                 // Unix time at which another process was last seen to use this server's identity
 	result   atomic.Pointer[types.Installation]
 
-	opinion atomic.Pointer[secondOpinion] // nil unless this server leads
+	opinion  atomic.Pointer[secondOpinion] // nil unless this server leads
+	usedKeys atomic.Pointer[keySet]        // the keys of the stored secrets; nil unless this server leads
 
 	hasRecordedRedundancy bool // used only by watchReachability
 

@@ -12,8 +12,8 @@ import (
 
 // secretsReport describes a server's means of reading secrets. A field is empty if it does not apply to the server.
 type secretsReport struct {
-	KeyID string `json:"keyId,omitempty"`
-	Files string `json:"files,omitempty"` // digest of the names in installation.SecretsDir
+	KeyIDs string `json:"keyId,omitempty"` // separated by spaces, from the oldest to the newest
+	Files  string `json:"files,omitempty"` // digest of the names in installation.SecretsDir
 }
 
 // report returns this server's secretsReport, and a problem if its key cannot be read.
@@ -25,8 +25,8 @@ func (o Secrets) report() (report secretsReport, problem string) {
 		return report, ""
 	}
 
-	var err error
-	report.KeyID, err = o.KeyID()
+	ids, err := o.KeyIDs()
+	report.KeyIDs = strings.Join(ids, " ")
 	if err == nil {
 		return report, ""
 	}
@@ -63,7 +63,7 @@ func secretDifferences(servers []observedServer) (problems []string) {
 		}
 	}
 
-	compare(func(r *serverReport) string { return r.Secrets.KeyID }, "The key for secrets of %s differs from that of %s. Give all "+
+	compare(func(r *serverReport) string { return r.Secrets.KeyIDs }, "The key for secrets of %s differs from that of %s. Give all "+
 		"servers the same --secrets_key_file, which is "+installation.SecretsKeyFile+" after setup.")
 	compare(func(r *serverReport) string { return r.Secrets.Files }, "The files in "+installation.SecretsDir+" on %s differ from "+
 		`those on %s. Store each with "stadion secret set", and then delete the files on all servers.`)

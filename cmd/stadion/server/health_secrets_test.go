@@ -14,12 +14,12 @@ func TestMissingKeyIsReported(t *testing.T) {
 }
 
 func TestServersWithOtherSecretsAreNamed(t *testing.T) {
-	usual := secretsReport{KeyID: "k", Files: "f"}
+	usual := secretsReport{KeyIDs: "k", Files: "f"}
 	for third, want := range map[secretsReport]string{
-		usual:                        "",
-		{}:                           "", // an older server
-		{KeyID: "other", Files: "f"}: "The key for secrets of c differs",
-		{KeyID: "k", Files: "other"}: "/etc/stadion/secrets on c differ",
+		usual:                         "",
+		{}:                            "", // an older server
+		{KeyIDs: "other", Files: "f"}: "The key for secrets of c differs",
+		{KeyIDs: "k", Files: "other"}: "/etc/stadion/secrets on c differ",
 	} {
 		got := strings.Join(secretDifferences([]observedServer{
 			{address: "a", report: &serverReport{Secrets: usual}},

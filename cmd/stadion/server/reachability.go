@@ -16,7 +16,8 @@ import (
 // publishes the results in its report. A leader resigns only for a standby that has all of its abilities and one more. All
 // servers are measured in the same way, whether they lead or not, so leadership cannot circle while the network stays the same.
 //
-// Among servers that are equal in these abilities, the same rule applies to the agents whose tasks they reach (second_opinion.go).
+// Among servers that are equal in these abilities, the same rule applies to their keys for secrets (secret_keys.go), and then to
+// the agents whose tasks they reach (second_opinion.go).
 
 const (
 	reachInterval = 5 * time.Second // between two rounds of probes, and the timeout of a probe of an engine
@@ -29,6 +30,7 @@ type reachability struct {
 	Engines map[string]bool `json:"engines,omitempty"` // by name
 	Servers map[string]bool `json:"servers,omitempty"` // by address
 	Agents  map[string]bool `json:"-"`                 // by ID; known only to the leader
+	Keys    map[string]bool `json:"-"`                 // whether the server has each needed key; known only to the leader
 }
 
 // handicap is the finding that another candidate has been the better leader for reachPatience.
@@ -81,6 +83,15 @@ func (h *healthCheck) compareCandidates(ctx context.Context) string {
 		}
 	}
 	all[h.identity] = own
+
+	if used := h.usedKeys.Load(); used != nil {
+		ids, _ := h.opts.Secrets.KeyIDs() // Without its file, the server has no key.
+		keys := h.keysOf(ids, reports)
+		for address, reach := range all {
+			reach.Keys = keys.holdings(address, *used)
+			all[address] = reach
+		}
+	}
 
 	if opinion := h.opinion.Load(); opinion != nil {
 		for address, agents := range opinion.agentReach() {
@@ -174,8 +185,8 @@ func abilitiesOf(all map[string]reachability, address string) map[string]bool {
 	return abilities
 }
 
-// findHandicap returns why another candidate would be a better leader than self, or "" if none is known to be better. The agents
-// only break a tie, because a leader without its engine can do nothing for any task.
+// findHandicap returns why another candidate would be a better leader than self, or "" if none is known to be better. Keys and
+// agents only break a tie, because a leader without its engine can do nothing for any task.
 func findHandicap(all map[string]reachability, self string) string {
 	own := abilitiesOf(all, self)
 	for _, address := range slices.Sorted(maps.Keys(all)) {
@@ -185,6 +196,14 @@ func findHandicap(all map[string]reachability, self string) string {
 		}
 		if gain != "" {
 			return "this server cannot " + gain + ", but " + address + " can"
+		}
+
+		key, losesKey := compareAbilities(all[self].Keys, all[address].Keys)
+		if losesKey {
+			continue
+		}
+		if key != "" {
+			return "this server lacks the cluster's key for secrets, but " + address + " has it"
 		}
 
 		agent, losesAgent := compareAbilities(all[self].Agents, all[address].Agents)

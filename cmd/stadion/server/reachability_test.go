@@ -34,6 +34,10 @@ func TestLeaderMakesWayOnlyForABetterServer(t *testing.T) {
 			b: reachability{Engines: up, Servers: results{"a": true}}},
 		"only the leader lacks an agent": {a: reachability{Agents: results{"1": false, "2": true}},
 			b: reachability{Agents: results{"1": true, "2": true}}, wantResigns: true},
+		"only the leader lacks a key": {a: reachability{Keys: results{"k": false}},
+			b: reachability{Keys: results{"k": true}}, wantResigns: true},
+		"the standby with Mesos lacks a key": {a: reachability{Engines: down, Keys: results{"k": true}},
+			b: reachability{Engines: up, Keys: results{"k": false}}, wantResigns: true},
 		"each lacks another agent": {a: reachability{Agents: results{"1": false, "2": true}},
 			b: reachability{Agents: results{"1": true, "2": false}}},
 		"the standby with the agent lacks Mesos": {a: reachability{Engines: up, Agents: results{"1": false}},
@@ -56,6 +60,7 @@ func TestLeadershipCannotCircle(t *testing.T) {
 		for _, address := range addresses {
 			all[address] = reachability{
 				Engines: rapid.MapOf(rapid.SampledFrom([]string{"mesos", "kubernetes"}), rapid.Bool()).Draw(t, "engines"),
+				Keys:    rapid.MapOf(rapid.SampledFrom([]string{"old", "new"}), rapid.Bool()).Draw(t, "keys"),
 				Agents:  rapid.MapOf(rapid.SampledFrom([]string{"1", "2"}), rapid.Bool()).Draw(t, "agents"),
 				Servers: rapid.MapOf(rapid.SampledFrom(addresses), rapid.Bool()).Draw(t, "servers")}
 		}

@@ -46,22 +46,10 @@ func (o Secrets) Providers(lookup func(path string) (*state.Secret, bool)) map[s
 	return providers
 }
 
-// KeyID implements handlers.Secrets.
-func (o Secrets) KeyID() (string, error) {
-	key, err := secrets.ReadKey(o.KeyFile)
-	if err != nil {
-		return "", err
-	}
-	return key.ID, nil
-}
-
-// Encrypt implements handlers.Secrets.
-func (o Secrets) Encrypt(secret state.Secret, value []byte) (*state.Secret, error) {
-	key, err := secrets.ReadKey(o.KeyFile)
-	if err != nil {
-		return nil, err
-	}
-	return key.Encrypt(secret, value), nil
+// KeyIDs implements handlers.Secrets.
+func (o Secrets) KeyIDs() ([]string, error) {
+	keys, err := secrets.ReadKeyring(o.KeyFile)
+	return keys.IDs(), err
 }
 
 // CheckStored implements handlers.Secrets.
@@ -103,7 +91,7 @@ func (t *term) newSecretCache() *secrets.Cache {
 	})
 }
 
-// startSecrets starts the term's secret cache and the controller that restarts apps when their secrets change. Both
+// startSecrets starts the term's secret cache and the controllers that react to a changed secret and to a new key. They
 // stop when ctx is canceled.
 func (t *term) startSecrets(ctx context.Context) {
 	cache := t.secrets
@@ -114,6 +102,7 @@ func (t *term) startSecrets(ctx context.Context) {
 	t.front.metrics.SetGauge("stadion.secrets.stale.gauge", func() float64 { return float64(cache.StaleCount()) })
 	go cache.Run(ctx)
 	go t.newRotation().run(ctx)
+	go t.maintainEncryption(ctx)
 }
 
 // sourcesInUse returns the sources of the secrets that the stored definitions may use.

@@ -233,6 +233,12 @@ func RestoreState(ctx context.Context, c *installation.Cluster, archive *store.A
 		return err
 	}
 
+	if err := c.RequestKeyRotations(ctx, archive.KeyRotations()); err != nil {
+		return err
+	}
+	// The server should start with all keys. A problem with the files must not block a recovery, and a periodic task reports it.
+	_ = c.SyncSecretsKey(ctx)
+
 	elector := election.New(c.Etcd, election.Options{Prefix: settings.EtcdPrefix(), Exclusive: true})
 	leadership, err := elector.Campaign(ctx, election.RecoveryIdentity)
 	if err != nil {

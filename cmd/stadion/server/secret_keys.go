@@ -1,0 +1,230 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
+
+	"stadion/cmd/stadion/installation"
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/leader/machine"
+	"stadion/leader/secrets"
+)
+
+// A key file can hold several keys, and each server reports their IDs. The leader encrypts with the newest key that its successors
+// have too, and moves all stored secrets to that key. A rotation therefore only has to add a key to the files, in any order.
+
+// keyCheckInterval is the time between two searches for secrets with an older key.
+const keyCheckInterval = 2 * time.Second
+
+// keySet is a set of IDs of keys.
+type keySet map[string]bool
+
+// usedKeys returns the keys that have encrypted the stored secrets.
+func usedKeys(v *state.View) keySet {
+	used := keySet{}
+	for secret := range v.Secrets("") {
+		used[secret.KeyID] = true
+	}
+	return used
+}
+
+func (s keySet) containsAny(ids []string) bool {
+	return slices.ContainsFunc(ids, func(id string) bool { return s[id] })
+}
+
+// serverKeys holds the IDs of each server's keys, from the oldest to the newest, by address.
+type serverKeys map[string][]string
+
+// keysOf returns this server's keys together with those in the reports of the other servers.
+func (h *healthCheck) keysOf(own []string, reports map[string]*serverReport) serverKeys {
+	keys := serverKeys{}
+	for address, report := range reports {
+		if report != nil && report.Secrets.KeyIDs != "" {
+			keys[address] = strings.Fields(report.Secrets.KeyIDs)
+		}
+	}
+	keys[h.identity] = own
+	return keys
+}
+
+// countHolders returns the number of servers that have a key.
+func (k serverKeys) countHolders(id string) (holders int) {
+	for _, ids := range k {
+		if slices.Contains(ids, id) {
+			holders++
+		}
+	}
+	return holders
+}
+
+// holdings returns whether a server has each key that a leader needs. Before the first secret, the majority decides.
+func (k serverKeys) holdings(address string, used keySet) map[string]bool {
+	holds := map[string]bool{}
+	for _, ids := range k {
+		for _, id := range ids {
+			if used[id] || (len(used) == 0 && 2*k.countHolders(id) > len(k)) {
+				holds[id] = slices.Contains(k[address], id)
+			}
+		}
+	}
+	return holds
+}
+
+// selectKey returns the index of the leader's key with which to encrypt. It returns an error if the leader's keys are the wrong ones.
+func (k serverKeys) selectKey(leader string, used keySet) (int, error) {
+	own := k[leader]
+	if !used.containsAny(own) {
+		for _, address := range slices.Sorted(maps.Keys(k)) {
+			if used.containsAny(k[address]) {
+				return 0, fmt.Errorf("the leader lacks the key of the stored secrets, which %s has", address)
+			}
+		}
+	}
+
+	// A new key is used once it has reached as many servers as the previous one. A key that is in use is never given up for an older
+	// one, which may have leaked.
+	selected := 0
+	for n, id := range own {
+		if used[id] || k.countHolders(id) >= k.countHolders(own[selected]) {
+			selected = n
+		}
+	}
+
+	if id := own[selected]; !used[id] && 2*k.countHolders(id) <= len(k) {
+		return 0, errors.New("the leader's key for secrets is not that of most servers")
+	}
+	return selected, nil
+}
+
+// encryptionKey returns the key with which the leader must encrypt.
+func (h *healthCheck) encryptionKey(ctx context.Context, keys secrets.Keyring, used keySet) (*secrets.Key, error) {
+	if used[keys.Newest().ID] { // This is the usual case, which needs no request.
+		return keys.Newest(), nil
+	}
+
+	reports, _ := h.readReports(ctx)
+	if len(reports) == 0 {
+		return nil, errors.New("the leader cannot compare its key with those of the other servers at the moment")
+	}
+
+	n, err := h.keysOf(keys.IDs(), reports).selectKey(h.identity, used)
+	if err != nil {
+		return nil, err
+	}
+	return keys[n], nil
+}
+
+// clusterSecrets implements handlers.Secrets. It adds the methods that depend on the other servers.
+type clusterSecrets struct {
+	Secrets
+	health *healthCheck
+}
+
+// Encrypt implements handlers.Secrets.
+func (c clusterSecrets) Encrypt(ctx context.Context, v *state.View, secret state.Secret, value []byte) (*state.Secret, error) {
+	keys, err := secrets.ReadKeyring(c.KeyFile)
+	if err != nil {
+		return nil, err
+	}
+	used := usedKeys(v)
+	key, err := c.health.encryptionKey(ctx, keys, used)
+	if err != nil {
+		return nil, err
+	}
+
+	// No server can tell a wrong key from the successor of a lost one. Replacing an unreadable value shows that the key is lost.
+	_, exists := v.Secret(secret.Path)
+	if !exists && len(used) > 0 && !used.containsAny(keys.IDs()) {
+		return nil, errors.New("no server has the key of the stored secrets; restore that key, or set those secrets again first")
+	}
+	return key.Encrypt(secret, value), nil
+}
+
+// RotateKey implements handlers.Secrets.
+func (c clusterSecrets) RotateKey(ctx context.Context) (keys int, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, reportWriteTimeout)
+	defer cancel()
+
+	cluster := &installation.Cluster{Etcd: c.health.client}
+	isDerived, err := cluster.DerivesSecretsKey(ctx, c.KeyFile)
+	if err != nil {
+		return 0, core.Errorf(core.Unavailable, "Cannot rotate the key: %v.", err)
+	}
+	if !isDerived {
+		return 0, core.Errorf(core.Conflict, "Neither setup nor the Helm chart has created the key of this cluster. Append a line "+
+			"with %q and a new key to --secrets_key_file on every server.", secrets.KeySeparator)
+	}
+
+	ids, err := c.KeyIDs()
+	if err != nil {
+		return 0, core.Errorf(core.Conflict, "Cannot rotate the key: %v.", err)
+	}
+	if err := cluster.RequestKeyRotations(ctx, len(ids)); err != nil {
+		return 0, core.Errorf(core.Unavailable, "Cannot rotate the key: %v.", err)
+	}
+	return len(ids) + 1, nil
+}
+
+// maintainEncryption makes the used keys known to the comparison of the servers, and moves the stored secrets to a new key, until ctx
+// is canceled.
+func (t *term) maintainEncryption(ctx context.Context) {
+	defer t.front.health.usedKeys.Store(nil)
+	for {
+		view := &t.loop.Snapshot().View
+		used := usedKeys(view)
+		t.front.health.usedKeys.Store(&used)
+
+		// The status of the cluster names the secrets that keep an older key.
+		if err := t.reencryptSecrets(ctx, view, used); err != nil {
+			t.log.Debug("cannot encrypt the secrets with the newest key; retrying", zap.Error(err))
+		}
+
+		select {
+		case <-time.After(keyCheckInterval):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// reencryptSecrets moves all readable secrets to the current key.
+func (t *term) reencryptSecrets(ctx context.Context, view *state.View, used keySet) error {
+	if len(used) == 0 {
+		return nil
+	}
+	keys, err := secrets.ReadKeyring(t.opts.Secrets.KeyFile)
+	if err != nil {
+		return err
+	}
+	if older := keys[:len(keys)-1]; !used.containsAny(older.IDs()) {
+		return nil
+	}
+	key, err := t.front.health.encryptionKey(ctx, keys, used)
+	if err != nil {
+		return err
+	}
+
+	for secret := range view.Secrets("") {
+		if secret.KeyID == key.ID {
+			continue
+		}
+		value, err := keys.Decrypt(secret)
+		if err != nil {
+			continue // One unreadable secret must not hold back the others.
+		}
+
+		if _, err := t.loop.Submit(ctx, machine.ReencryptSecret{Secret: *key.Encrypt(*secret, value)}); err != nil {
+			return err
+		}
+		t.log.Info("encrypted a secret with a new key", zap.String("secret", secret.Path), zap.String("keyId", key.ID))
+	}
+	return nil
+}
