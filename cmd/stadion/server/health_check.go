@@ -46,6 +46,7 @@ type healthCheck struct {
 	settings     map[string]string
 	credentials  func() string // returns the digest of --http_credentials
 	invalidFiles atomic.Int64  // number of watched files whose new contents are invalid
+	hasSlowDisk  atomic.Bool   // of the etcd member on this machine
 
 	key string // see serverReport.Key
 

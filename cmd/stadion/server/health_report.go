@@ -161,6 +161,10 @@ func (h *healthCheck) ownReport(now time.Time) serverReport {
 	report.Secrets, problem = h.opts.Secrets.report()
 	add(types.AlertMachineProblem, problem)
 
+	if h.hasSlowDisk.Load() {
+		add(types.AlertMachineProblem, fmt.Sprintf("The disk of its etcd member takes more than %v s per write, which delays changes. "+
+			"Stop other programs that use the disk, or replace it.", maxSyncSeconds))
+	}
 	if h.listeners.isOpen {
 		add(types.AlertMachineProblem, "The API accepts requests from other machines without a password, so any task or pod can "+
 			"run commands on the cluster. Set --http_credentials_file, or set --http_address 127.0.0.1.")

@@ -90,8 +90,9 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	background.Go(func() { manageMemory(backgroundCtx, front.memoryLimit) })
 	background.Go(func() { backups.run(backgroundCtx) })
 	background.Go(func() { health.publishReports(backgroundCtx, ctx.Done()) })
-	// The shutdown does not wait for these three, because a probe of a dead dependency would delay it.
+	// The shutdown does not wait for these four, because a probe of a dead dependency would delay it.
 	go health.watchReachability(backgroundCtx)
+	go health.watchEtcdDisk(backgroundCtx)
 	go health.checkPeriodically(backgroundCtx)
 	go health.connectTester().respond(backgroundCtx)
 	background.Go(func() { front.notifier.Run(backgroundCtx) })

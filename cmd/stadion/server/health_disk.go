@@ -1,0 +1,78 @@
+package server
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"stadion/cmd/stadion/installation"
+)
+
+const (
+	diskCheckInterval = 20 * time.Second
+	// maxSyncSeconds is the highest accepted mean duration of etcd's writes to its log. An SSD takes a few milliseconds.
+	maxSyncSeconds = 0.25
+	// minSyncs keeps a single stall from counting as a slow disk.
+	minSyncs = 5
+)
+
+// syncTotals holds the number and the total duration of an etcd member's writes to its log since its start.
+type syncTotals struct{ count, seconds float64 }
+
+// isSlowSince reports whether the writes since an earlier reading were slow. A failed reading is zero.
+func (s syncTotals) isSlowSince(earlier syncTotals) bool {
+	count := s.count - earlier.count
+	return earlier.count > 0 && count >= minSyncs && (s.seconds-earlier.seconds)/count > maxSyncSeconds
+}
+
+// watchEtcdDisk keeps h.hasSlowDisk current until ctx is canceled. It returns at once unless setup or the chart runs an etcd member
+// beside this server.
+func (h *healthCheck) watchEtcdDisk(ctx context.Context) {
+	if !slices.ContainsFunc(h.opts.Store.Etcd.Endpoints, func(e string) bool { return strings.HasSuffix(e, installation.EndpointsFile) }) {
+		return
+	}
+
+	var previous syncTotals
+	for {
+		current := h.readSyncTotals(ctx)
+		h.hasSlowDisk.Store(current.isSlowSince(previous))
+		previous = current
+
+		select {
+		case <-time.After(diskCheckInterval):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// readSyncTotals returns the totals of this machine's member. They are zero after an error, which the check of the members reports.
+func (h *healthCheck) readSyncTotals(ctx context.Context) syncTotals {
+	ctx, cancel := context.WithTimeout(ctx, diskCheckInterval)
+	defer cancel()
+
+	response, err := sendDirectly(ctx, h.opts.Store.Etcd.TLS, http.MethodGet, installation.ClientURL(h.opts.Hostname)+"/metrics", nil)
+	if err != nil {
+		return syncTotals{}
+	}
+	defer response.Body.Close()
+	return parseSyncTotals(io.LimitReader(response.Body, maxStatusBytes))
+}
+
+// parseSyncTotals finds the totals in etcd's metrics. An invalid number counts as 0.
+func parseSyncTotals(metrics io.Reader) (totals syncTotals) {
+	for lines := bufio.NewScanner(metrics); lines.Scan(); {
+		switch name, value, _ := strings.Cut(lines.Text(), " "); name {
+		case "etcd_disk_wal_fsync_duration_seconds_sum":
+			totals.seconds, _ = strconv.ParseFloat(value, 64)
+		case "etcd_disk_wal_fsync_duration_seconds_count":
+			totals.count, _ = strconv.ParseFloat(value, 64)
+		}
+	}
+	return totals
+}
