@@ -40,6 +40,12 @@ func TestStoredSecretRotation(t *testing.T) {
 
 	store.Set(s.API, "shop/unused")
 	backup := s.Must("POST", "/v2/backup", nil).Body
+
+	// The backup's secrets must stay usable after a rotation of the key.
+	s.Must("POST", "/v2/secret-keys", nil, 409)
+	store.AddKey()
+	awaitResponse(t, s, "/v2/secret-keys", `^\{"count":2\}`)
+
 	rotated := store.Set(s.API, "shop/db")
 	store.Set(s.API, "shop/newer")
 	s.Must("DELETE", "/v2/secrets/shop/unused", nil)

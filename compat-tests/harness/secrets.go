@@ -55,6 +55,14 @@ func (s *SecretStore) Flags() []string {
 		"--vault_path", "secret", "--vault_token_file", s.tokenFile, "--secrets_key_file", s.keyFile}
 }
 
+// AddKey appends a new key to the key file, which starts a rotation.
+func (s *SecretStore) AddKey() {
+	keys, err := os.ReadFile(s.keyFile)
+	must(s.t, err)
+	must(s.t, os.WriteFile(s.keyFile+".new", fmt.Append(keys, "\n---\n", rand.Text(), rand.Text()), 0o600))
+	must(s.t, os.Rename(s.keyFile+".new", s.keyFile))
+}
+
 // Put stores a new random value in both providers and returns its SHA-256 hash, which a task can safely print.
 func (s *SecretStore) Put(path string) (hash string) {
 	value, file := rand.Text(), filepath.Join(s.dir, path)

@@ -150,6 +150,7 @@ func TestLockOutAStolenMachine(t *testing.T) {
 	web := deployApp(t, first, password, "web")
 	stolen.Run(localCLI(password) + "token create thief --permission 'view /' >/run/token")
 	stolen.Run("printf hunter2 | " + localCLI(password) + "secret set shop/db")
+	stolen.Run(localCLI(password) + "secret rotate-key")
 	stolen.Run("systemctl stop stadion.service stadion-machine.service stadion-etcd.service")
 	api := "curl -fsSk https://" + first.Host + ":8443/v2/apps "
 	attacks := []string{
@@ -176,7 +177,7 @@ func TestLockOutAStolenMachine(t *testing.T) {
 		stolen.ExpectFailure(attack, "curl")
 	}
 	second.ExpectFailure(`grep -F "`+stolen.Run("cat /etc/stadion/backup.key")+`" /etc/stadion/backup.key`, "")
-	second.ExpectFailure(`grep -F "`+stolen.Run("cat /etc/stadion/secrets.key")+`" /etc/stadion/secrets.key`, "")
+	second.ExpectFailure(`grep -F "`+stolen.Run("grep = /etc/stadion/secrets.key")+`" /etc/stadion/secrets.key`, "")
 	expectReadableSecret(second, "changed")
 	second.Run(`echo "` + stolen.Run("cat /var/lib/stadion/ca.crt") + `" >/etc/stadion/shared/trusted-cas.crt`)
 	second.ExpectFailure("echo secret | stadion setup user alice", "must contain the cluster's CA")
