@@ -28,17 +28,19 @@ import (
 )
 
 const (
-	awaitTimeout   = 2 * time.Minute
-	requestTimeout = 5 * time.Second // of the API and of the gateways
-	pollInterval   = time.Second
-	apiPort        = ":8443"
+	awaitTimeout    = 2 * time.Minute
+	requestTimeout  = 5 * time.Second // of the API and of the gateways
+	pollInterval    = time.Second
+	apiPort         = ":8443"
+	mesosFaultsPort = "5049"
 )
 
 // cluster is the installation that one fault runs in. Only the test's goroutine may use its methods that can fail the test.
 type cluster struct {
 	t          *testing.T
 	dir        string // all machines can read and write it
-	hostsFile  string
+	fault      fault
+	dns        *nameServer
 	testBinary string
 	binary     string // the build that a new machine gets
 	logDir     string // empty if the logs are not saved
@@ -64,7 +66,7 @@ type cluster struct {
 
 // startCluster follows the manual's page on production, deploys the apps, and waits until the cluster is healthy.
 func startCluster(t *testing.T, f fault) *cluster {
-	c := &cluster{t: t, dir: t.TempDir(), hostsFile: startNetwork(t), binary: harness.Binary(t), steadyTasks: map[string]bool{}}
+	c := &cluster{t: t, dir: t.TempDir(), fault: f, dns: startNetwork(t), binary: harness.Binary(t), steadyTasks: map[string]bool{}}
 	var err error
 	c.testBinary, err = os.Executable()
 	must(t, err)
@@ -83,11 +85,14 @@ func startCluster(t *testing.T, f fault) *cluster {
 	c.siteCAs.AddCert(authority.Cert)
 
 	harness.Start(t, "minimesos", "--work_dir", c.dir+"/mesos", "--agents", "3", "--agent_hostname", agentsHost,
-		"--attributes", "rack:r%d", "--resources", "cpus:16;mem:8192").Ready()
-	c.history = harness.FollowMaster(t, "127.0.0.1:5050", steadyTaskPrefix)
+		"--attributes", "rack:r%d", "--resources", "cpus:16;mem:8192", "--faults_port", mesosFaultsPort).Ready()
+	c.followMaster()
 	c.join(c.join(c.setUpFirstMachine()))
 	c.assignRoles()
 
+	if f.hasSecret {
+		c.setSecret(cart.name, cart.name)
+	}
 	c.deploy(shop.definition(c.testBinary, 1), blog.definition(c.testBinary, 1), ledger, c.nextCart())
 	for id := range c.history.LiveTasks() {
 		if strings.HasPrefix(id, steadyTaskPrefix) {
@@ -101,36 +106,43 @@ func startCluster(t *testing.T, f fault) *cluster {
 	if f.prepare != nil {
 		f.prepare(c)
 	}
-	harness.Await(t, awaitTimeout, "the cluster is healthy before the fault", func() (bool, string) {
-		time.Sleep(pollInterval)
-		problem := c.findProblem()
-		return problem == "", problem
-	})
+	c.awaitHealthy()
 	c.assignRoles()
 	return c
 }
 
-// machineScript prepares a machine for setup. It takes the host name, the hosts file and the certificate of the sites.
+// followMaster starts a new history of the tasks.
+func (c *cluster) followMaster() {
+	protected := steadyTaskPrefix
+	if c.fault.losesTasks {
+		protected = ""
+	}
+	c.history = harness.FollowMaster(c.t, "127.0.0.1:5050", protected)
+}
+
+func (c *cluster) awaitHealthy() {
+	harness.Await(c.t, awaitTimeout, "the cluster is healthy", func() (bool, string) {
+		time.Sleep(pollInterval)
+		problem := c.findProblem()
+		return problem == "", problem
+	})
+}
+
+// machineScript prepares a machine for setup. It takes the host name and the certificate of the sites.
 const machineScript = `hostname %s
-cat '%s' >/etc/hosts
+rm -f /etc/hosts /etc/resolv.conf
+umask 022
+echo 127.0.0.1 localhost >/etc/hosts
+echo nameserver ` + harness.HubHost + ` >/etc/resolv.conf
 install -m 644 '%s' /etc/ssl/sites.pem
 mkdir -p /etc/systemd/system/stadion-gateway.service.d
 printf '[Service]\nEnvironment=MARATHON_SSL_CERTS=/etc/ssl/sites.pem\n' >/etc/systemd/system/stadion-gateway.service.d/sites.conf`
 
 // startMachine boots a machine that does not belong to the cluster yet.
 func (c *cluster) startMachine() *machine {
-	m := &machine{Machine: harness.StartMachine(c.t), t: c.t}
-	m.name = machineName(m.Host)
-	m.Run(fmt.Sprintf(machineScript, m.name, c.hostsFile, c.siteCertificate))
+	m := c.newMachine(harness.StartMachine(c.t))
+	m.Run(fmt.Sprintf(machineScript, machineName(m.Host), c.siteCertificate))
 	m.install(c.binary)
-
-	m.sites = &http.Client{Timeout: requestTimeout, Transport: &http.Transport{
-		TLSClientConfig: &tls.Config{RootCAs: c.siteCAs},
-		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
-			_, port, _ := net.SplitHostPort(address) // The transport passes a valid address.
-			return (&net.Dialer{Timeout: requestTimeout}).DialContext(ctx, network, net.JoinHostPort(m.name, port))
-		},
-	}}
 
 	if c.logDir != "" {
 		c.t.Cleanup(func() {
@@ -142,10 +154,28 @@ func (c *cluster) startMachine() *machine {
 	return m
 }
 
+// newMachine gives a booted machine the name and the client that fit its current address.
+func (c *cluster) newMachine(booted *harness.Machine) *machine {
+	m := &machine{Machine: booted, t: c.t, name: machineName(booted.Host)}
+	if c.fault.usesAddresses {
+		m.name = m.Host
+	}
+
+	m.sites = &http.Client{Timeout: requestTimeout, Transport: &http.Transport{
+		TLSClientConfig: &tls.Config{RootCAs: c.siteCAs},
+		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+			_, port, _ := net.SplitHostPort(address) // The transport passes a valid address.
+			return (&net.Dialer{Timeout: requestTimeout}).DialContext(ctx, network, net.JoinHostPort(m.name, port))
+		},
+	}}
+	return m
+}
+
 // setUpFirstMachine creates the cluster and the client of its API, and returns the output of setup.
 func (c *cluster) setUpFirstMachine() string {
 	m := c.startMachine()
-	output := c.operate(m, "setup", "--hostname", m.name, "--master", masterHost+":5050", "--mesos_user", "root", "--gateway")
+	output := c.operate(m, "setup", "--hostname", m.name, "--master", masterHost+":5050", "--mesos_user", "root", "--gateway",
+		"--secrets_on_open_mesos", "--secrets_in_process_arguments")
 	c.password = m.Run("cat /etc/stadion/admin-password")
 
 	c.apiCAs = x509.NewCertPool()
@@ -165,15 +195,19 @@ var joinToken = regexp.MustCompile(`stadion setup --join (\S+)`)
 
 // join adds a new server with a gateway. It takes the output of a command that has printed a join command, and returns the next one.
 func (c *cluster) join(output string) string {
+	m := c.startMachine()
+	output = c.operate(m, "setup --join", c.joinArguments(m, output))
+	c.add(m)
+	return output
+}
+
+// joinArguments returns the token in the output of a command, followed by the flags with which a machine joins.
+func (c *cluster) joinArguments(m *machine, output string) string {
 	match := joinToken.FindStringSubmatch(output)
 	if match == nil {
 		c.t.Fatalf("the output has no join command:\n%s", output)
 	}
-
-	m := c.startMachine()
-	output = c.operate(m, "setup --join", match[1], "--hostname", m.name, "--gateway")
-	c.add(m)
-	return output
+	return match[1] + " --hostname " + m.name + " --gateway"
 }
 
 // startWorkstation boots a machine whose command line is logged in to all servers.
@@ -296,8 +330,8 @@ func (c *cluster) watchLeaderLease() (awaitEnd func() time.Time) {
 // call sends a request to a server's API, and decodes a successful response into out unless that is nil. It returns the status, or 0
 // if there is no valid response.
 func (c *cluster) call(m *machine, method, path string, in, out any) int {
-	var body []byte
-	if in != nil {
+	body, isRaw := in.([]byte)
+	if in != nil && !isRaw {
 		body, _ = json.Marshal(in) // The definitions consist of plain values.
 	}
 	req, err := http.NewRequest(method, "https://"+m.name+apiPort+path, bytes.NewReader(body))
@@ -331,6 +365,9 @@ func (c *cluster) put(m *machine, app object) bool {
 // nextCart returns a new release of cart.
 func (c *cluster) nextCart() object {
 	c.releases++
+	if c.fault.hasSecret {
+		return cart.definitionWithSecret(c.testBinary, c.releases)
+	}
 	return cart.definition(c.testBinary, c.releases)
 }
 
@@ -410,6 +447,45 @@ func (c *cluster) noteHealth(m *machine) {
 	if c.load != nil {
 		c.note("at %.0f s, stadion cluster on %s said %s", time.Since(c.load.start).Seconds(), m.shortName(), m.checkHealth())
 	}
+}
+
+// expectProblem waits until "stadion cluster" on a machine reports a problem with a phrase.
+func (c *cluster) expectProblem(m *machine, phrase string) {
+	c.t.Helper()
+	var h health
+	if !poll(time.Minute, func() bool { h = m.checkHealth(); return strings.Contains(h.String(), phrase) }) {
+		c.t.Errorf("stadion cluster on %s says %s, want a problem with %q", m.name, h, phrase)
+	}
+}
+
+// expectWritesSoon checks that all servers accept writes soon after the end of a mishap.
+func (c *cluster) expectWritesSoon() {
+	const maxDelay = 15 * time.Second
+
+	ended := time.Now()
+	delay := c.load.awaitWrites(ended, c.machines()...).Sub(ended)
+	c.note("all servers accepted writes after %s", seconds(delay))
+	if delay > maxDelay {
+		c.t.Errorf("writes resumed after %s, want at most %s", seconds(delay), maxDelay)
+	}
+}
+
+func (c *cluster) setSecret(path, value string) {
+	c.await("the cluster stores the secret "+path, func() bool {
+		return c.call(c.witness, http.MethodPut, "/v2/secrets/"+path, []byte(value), nil) == http.StatusOK
+	})
+}
+
+// remove deletes a site through the witness.
+func (c *cluster) remove(s site) {
+	c.await("the cluster deletes "+s.id, func() bool {
+		return c.call(c.witness, http.MethodDelete, "/v2/apps"+s.id+"?force=true", nil, nil) == http.StatusNotFound
+	})
+}
+
+// disturbMesos injects one of the emulator's faults.
+func (c *cluster) disturbMesos(path string) {
+	harness.NewAPI(c.t, "http://127.0.0.1:"+mesosFaultsPort).Must(http.MethodPost, path, nil)
 }
 
 // await stops the test unless a condition becomes true.

@@ -23,11 +23,20 @@ type fault struct {
 	startsFromOlderBuild bool
 	// stopsAllGateways is set if no machine runs for a while. Otherwise, a request that finds no healthy gateway has failed.
 	stopsAllGateways bool
+	// hasSecret is set if cart responds with the value of a stored secret, so that each of its releases has to decrypt that secret.
+	hasSecret bool
+	// usesAddresses is set if the machines are set up with their IP addresses instead of names.
+	usesAddresses bool
+	// losesTasks is set if steady tasks have to be replaced.
+	losesTasks bool
 }
 
-// faults is the fixed list. The longest fault comes first, so that it does not run alone at the end.
+// faults is the fixed list. The longest faults come first, so that they do not run alone at the end.
 var faults = []fault{
 	{name: "leader_cut_from_agents", run: cutLeaderFromAgents},
+	{name: "dns_fails_for_long", run: failDNSForLong},
+	{name: "vm_paused", run: pauseLeader},
+	{name: "rolling_reboot", run: rebootInTurn},
 	{name: "none", run: func(c *cluster) { c.hold(30 * time.Second) }},
 	{name: "latency", run: delayAllPackets},
 	{name: "loss_everywhere", run: losePacketsEverywhere},
@@ -49,9 +58,26 @@ var faults = []fault{
 	{name: "machine_replaced", run: replaceLeader},
 	{name: "recover_lost_quorum", run: recoverLostQuorum},
 	{name: "recover_all_lost", run: recoverAllLost, stopsAllGateways: true},
-	{name: "upgrade", run: upgrade, startsFromOlderBuild: true},
-	{name: "downgrade", run: downgrade, prepare: upgrade, startsFromOlderBuild: true},
+	{name: "upgrade", run: upgrade, startsFromOlderBuild: true, hasSecret: true},
+	{name: "downgrade", run: downgrade, prepare: upgrade, startsFromOlderBuild: true, hasSecret: true},
 	{name: "restore", run: restoreBackup},
+	{name: "dns_fails", run: silenceDNS},
+	{name: "firewall_forgets_connections", run: forgetAllConnections},
+	{name: "switch_fails", run: cutAllFromEachOther},
+	{name: "address_changes", run: changeAddressOfLeader},
+	{name: "address_changes_without_name", run: changeAddressWithoutName, usesAddresses: true},
+	{name: "clock_jumps", run: stepClockOfLeader},
+	{name: "oom_killer", run: killUnitsOfLeader},
+	{name: "log_disk_full", run: fillLogDisks, prepare: moveLogsToSmallDisks},
+	{name: "slow_disk", run: slowDownEtcdLeader},
+	{name: "snapshot_of_one_machine", run: revertStandbyToSnapshot},
+	{name: "ctrl_c", run: interruptReplacement},
+	{name: "agent_loses_power", run: powerOffAgent, prepare: allowShopOnTwoAgents, losesTasks: true},
+	{name: "master_fails_over_while_server_is_down", run: loseLeaderAndMaster},
+	{name: "failover_in_failing_release", run: loseLeaderInFailingRelease},
+	{name: "secret_rotated_in_failover", run: loseLeaderAfterSecretChange},
+	{name: "secrets_key_differs", run: giveLeaderWrongKey, hasSecret: true},
+	{name: "secrets_key_rotated", run: rotateKeyAndLoseAll, hasSecret: true, stopsAllGateways: true},
 }
 
 func cutLeaderFromAgents(c *cluster) {
@@ -269,4 +295,8 @@ func installOnAll(c *cluster, binary string) {
 		})
 		c.noteHealth(m)
 	}
+
+	// The installed build must be able to read the secret that the other one has stored.
+	c.deploy(c.nextCart())
+	c.setSecret(cart.name, cart.name)
 }

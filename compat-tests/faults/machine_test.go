@@ -17,6 +17,9 @@ import (
 // gatewayHealthCheck is the check that the manual recommends for a load balancer in front of the gateways.
 const gatewayHealthCheck = ":9090/_haproxy_health_check"
 
+// units lists the services of a server with a gateway, in the order in which a shutdown stops them.
+var units = []string{"stadion-gateway", "stadion", "stadion-machine", "stadion-etcd"}
+
 // machine is a harness.Machine with a host name.
 type machine struct {
 	*harness.Machine
@@ -48,6 +51,13 @@ func (m *machine) powerOn() {
 func (m *machine) signal(unit, signal string) {
 	m.Run(fmt.Sprintf("kill -%s -- -$(cat /run/units/%s.service.pid)", signal, unit))
 }
+
+// mainPID returns the ID of a unit's process within the machine.
+func (m *machine) mainPID(unit string) string {
+	return m.Run("pgrep --parent $(cat /run/units/" + unit + ".service.pid)")
+}
+
+func (m *machine) restart(unit string) { m.Run("systemctl try-restart " + unit + ".service") }
 
 // install replaces the machine's binary. Running units keep the previous one.
 func (m *machine) install(binary string) {

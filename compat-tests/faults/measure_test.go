@@ -104,7 +104,10 @@ func checkTasks(c *cluster) string {
 			surplus++
 		}
 	}
-	if killed != 0 || surplus != 0 {
+	if c.fault.losesTasks {
+		surplus -= killed // Each of them must have exactly one replacement.
+	}
+	if (killed != 0 && !c.fault.losesTasks) || surplus != 0 {
 		c.t.Errorf("%d steady tasks were killed, and %d other tasks run, want only the %d of cart",
 			killed, surplus+instancesPerSite, instancesPerSite)
 	}

@@ -56,20 +56,17 @@ func machineName(address string) string {
 	return "stadion" + address[strings.LastIndex(address, ".")+1:] + "." + domain
 }
 
-// startNetwork creates the network, and replaces /etc/hosts in this mount namespace. It returns the path of the new file.
-func startNetwork(t *testing.T) (hostsFile string) {
+// startNetwork creates the network and its DNS server.
+func startNetwork(t *testing.T) *nameServer {
 	harness.StartHub(t)
 	shell(t, networkScript)
 
-	hosts := []string{"127.0.0.1 localhost", masterAddress + " " + masterHost, agentsAddress + " " + agentsHost}
+	addresses := map[string]string{masterHost: masterAddress, agentsHost: agentsAddress}
 	for n := 1; n <= maxMachines; n++ {
 		address := fmt.Sprint("10.77.0.", n)
-		hosts = append(hosts, address+" "+machineName(address))
+		addresses[machineName(address)] = address
 	}
-	hostsFile = t.TempDir() + "/hosts"
-	must(t, os.WriteFile(hostsFile, []byte(strings.Join(hosts, "\n")+"\n"), 0o644))
-	shell(t, "mount --bind "+hostsFile+" /etc/hosts")
-	return hostsFile
+	return startNameServer(t, addresses)
 }
 
 // dropIncoming silently discards the packets to the machine that match arguments of iptables, until repairNetwork is called.
@@ -96,6 +93,41 @@ func (m *machine) cutFromHost(address, ports string) {
 	shell(m.t, fmt.Sprintf("iptables -t raw -A PREROUTING -s %s -d %s -p tcp --dport %s -j DROP", m.Host, address, ports))
 }
 
+// connectionEnds matches the local port, the remote address and the remote port in a line of "ss".
+var connectionEnds = regexp.MustCompile(`10\.77\.0\.\d+\]?:(\d+) +\S*(10\.77\.0\.\d+)\]?:(\d+)`)
+
+// forgetConnections discards all further packets of the machine's open connections, except for those of the load.
+func (m *machine) forgetConnections() {
+	var incoming, outgoing string
+	for _, ends := range connectionEnds.FindAllStringSubmatch(m.Run("ss -Htn state established"), -1) {
+		if port, peer, peerPort := ends[1], ends[2], ends[3]; peer != harness.HubHost && peer != m.Host {
+			incoming += fmt.Sprintf("-A INPUT -s %s -p tcp --sport %s --dport %s -j DROP\n", peer, peerPort, port)
+			outgoing += fmt.Sprintf("-A PREROUTING -s %s -p tcp --sport %s --dport %s -j DROP\n", m.Host, port, peerPort)
+		}
+	}
+
+	m.Run("printf '*filter\n" + incoming + "COMMIT\n' | iptables-restore --noflush")
+	shell(m.t, "printf '*raw\n"+outgoing+"COMMIT\n' | iptables-restore --noflush")
+	m.dropsPackets = true
+}
+
+// unplug takes the machine off the hub, although its link stays up.
+func (m *machine) unplug() {
+	m.isOff.Store(true)
+	shell(m.t, "ip link set "+m.HubPort+" nomaster")
+}
+
+func (m *machine) plugIn() {
+	shell(m.t, "ip link set "+m.HubPort+" master hub")
+	m.isOff.Store(false)
+}
+
+// changeAddress gives a machine that is switched off an address that no machine has had.
+func (m *machine) changeAddress() {
+	m.Host = "10.77.0.41"
+	m.Run("ip address flush dev eth0; ip address add " + m.Host + "/24 dev eth0")
+}
+
 // matchedRule finds a rule with a packet count above zero in the output of "iptables -S -v".
 var matchedRule = regexp.MustCompile(`(?m)^-A .* -c [1-9]`)
 
@@ -106,6 +138,7 @@ func (c *cluster) repairNetwork() {
 		if !m.dropsPackets {
 			continue
 		}
+		m.dropsPackets = false
 		if rules := m.Run("iptables -S -v; iptables -F"); !matchedRule.MatchString(rules) {
 			c.t.Errorf("the fault has affected no packet of %s:\n%s", m.name, rules)
 		}

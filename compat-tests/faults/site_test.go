@@ -9,7 +9,9 @@ import (
 
 const (
 	// siteVariable holds the name of a site in the copy of the test process that runs as its task.
-	siteVariable     = "STADION_TEST_SITE"
+	siteVariable = "STADION_TEST_SITE"
+	// failureVariable makes a site respond to visitors with an error, although it passes its health check.
+	failureVariable  = "STADION_TEST_FAILS"
 	instancesPerSite = 3 // one on each agent
 	// steadyTaskPrefix starts the IDs of the tasks that no fault may kill.
 	steadyTaskPrefix = "steady_"
@@ -29,6 +31,8 @@ var (
 	blog = site{name: "blog", id: "/steady/blog", dnsName: "blog-steady.marathon.mesos.", servicePort: 9002}
 	// cart gets a release during each fault.
 	cart = site{name: "cart", id: "/cart", dnsName: "cart.marathon.mesos.", servicePort: 9003}
+	// till exists only during the faults that need a site without the load.
+	till = site{name: "till", id: "/till", servicePort: 9004}
 )
 
 // ledger is an app without ports and health checks that must never run twice.
@@ -55,6 +59,15 @@ func (s site) definition(testBinary string, release int) object {
 	}
 }
 
+// definitionWithSecret returns a release that responds with the value of the secret that has the site's name.
+func (s site) definitionWithSecret(testBinary string, release int) object {
+	app := s.definition(testBinary, release)
+	app["secrets"] = object{"name": object{"source": "stadion:" + s.name}}
+	app["env"].(object)[siteVariable] = object{"secret": "name"}
+	app["labels"].(object)["STADION_SECRETS_CHANGED"] = "restart"
+	return app
+}
+
 // serveSite is the program of a site's task. It has no graceful shutdown, so a kill fails the requests that still reach the task.
 func serveSite(name string) error {
 	address := func(portVariable string) string { return net.JoinHostPort(os.Getenv("HOST"), os.Getenv(portVariable)) }
@@ -63,7 +76,12 @@ func serveSite(name string) error {
 		return err
 	}
 
-	respond := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, name) })
+	respond := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if os.Getenv(failureVariable) != "" && r.Host != address("PORT0") {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+		fmt.Fprint(w, name)
+	})
 	errs := make(chan error, 2)
 	go func() { errs <- http.ListenAndServe(address("PORT0"), respond) }()
 	go func() {
