@@ -25,14 +25,21 @@ func (v *View) Gateways() iter.Seq[*core.Gateway] { return valuesWithPrefix(&v.g
 // GatewayCount returns the number of registered gateways.
 func (v *View) GatewayCount() int { return v.gateways.Len() }
 
-// AreAllGatewaysLate reports whether gateways are registered, and none of them follows the leader.
+// AreAllGatewaysLate reports whether gateways are registered, and none of them follows the leader. The local gateways of agents
+// count only if there are no others, because they cannot serve the clients of those.
 func (v *View) AreAllGatewaysLate() bool {
+	var hasShared, isLocalFollowing bool
 	for g := range v.Gateways() {
-		if !g.IsLate {
+		switch {
+		case g.IsLocal:
+			isLocalFollowing = isLocalFollowing || !g.IsLate
+		case g.IsLate:
+			hasShared = true
+		default:
 			return false
 		}
 	}
-	return v.GatewayCount() > 0
+	return hasShared || v.GatewayCount() > 0 && !isLocalFollowing
 }
 
 // PutGateway stores a gateway.

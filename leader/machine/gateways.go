@@ -12,8 +12,8 @@ import (
 const (
 	// gatewayRetention is how long a gateway stays registered without reporting.
 	gatewayRetention = 24 * time.Hour
-	// podGatewayRetention replaces gatewayRetention for a pod, as long as another pod reports.
-	podGatewayRetention = 150 * time.Second
+	// shortGatewayRetention replaces gatewayRetention for a pod or a local gateway, as long as another of its kind reports.
+	shortGatewayRetention = 150 * time.Second
 	// holdStartMs is the time after which the loop is woken to start the timeout of a held kill.
 	holdStartMs = 100
 	// requestDrainTimeout limits the time from the announcement of a kill until it stops waiting for running requests.
@@ -29,8 +29,8 @@ const (
 // ReportGateway registers a gateway or records its progress. It has no result. It fails with a Conflict error if
 // state.MaxGateways other gateways are registered.
 type ReportGateway struct {
-	ID, Version, User string
-	ServesAll, IsPod  bool // see core.Gateway
+	ID, Version, User         string
+	ServesAll, IsPod, IsLocal bool // see core.Gateway
 	// Applied is the last event that the gateway's routes reflect. It is nil if the routes are from an earlier term.
 	Applied *core.EventPosition
 	// Draining lists the instances that have left the gateway's routes and are still serving its requests.
@@ -63,7 +63,7 @@ func (h *killHolder) reportGateway(c ReportGateway) error {
 	}
 	h.draining[c.ID] = slices.Sorted(slices.Values(c.Draining))
 
-	g := core.Gateway{ID: c.ID, Version: c.Version, User: c.User, ServesAll: c.ServesAll, IsPod: c.IsPod, SeenAt: h.now}
+	g := core.Gateway{ID: c.ID, Version: c.Version, User: c.User, ServesAll: c.ServesAll, IsPod: c.IsPod, IsLocal: c.IsLocal, SeenAt: h.now}
 	if !isKnown {
 		h.log(false, "", "gateway %s has registered", c.ID)
 		h.state.PutGateway(&g)
@@ -96,10 +96,13 @@ func (h *killHolder) removeGateway(id string) {
 // removeSilentGateways deregisters the gateways that have not reported for their retention.
 func (h *killHolder) removeSilentGateways() {
 	gateways := slices.Collect(h.state.Gateways())
-	var lastPodReport core.Timestamp
+	var lastPodReport, lastLocalReport core.Timestamp
 	for _, g := range gateways {
 		if g.IsPod {
 			lastPodReport = max(lastPodReport, g.SeenAt)
+		}
+		if g.IsLocal {
+			lastLocalReport = max(lastLocalReport, g.SeenAt)
 		}
 	}
 
@@ -109,10 +112,11 @@ func (h *killHolder) removeSilentGateways() {
 			continue
 		}
 
-		// Kubernetes replaces a lost pod. If all pods fall silent together, they may still serve, and their routes need protection.
-		isOutlived := g.IsPod && lastPodReport.Sub(g.SeenAt) > g.RefreshInterval()+core.GatewayTimeout
+		// Pods and agents come and go. If all of them fall silent together, they may still serve, and their routes need protection.
+		dueAt := g.SeenAt.Add(g.RefreshInterval() + core.GatewayTimeout)
+		isOutlived := g.IsPod && lastPodReport > dueAt || g.IsLocal && lastLocalReport > dueAt
 		silence := h.now.Sub(g.SeenAt)
-		if silence > gatewayRetention || (isOutlived && silence > podGatewayRetention) {
+		if silence > gatewayRetention || (isOutlived && silence > shortGatewayRetention) {
 			h.log(true, "", "removing gateway %s, which has not reported for %s", g.ID, silence.Round(time.Minute))
 			h.removeGateway(g.ID)
 		}
@@ -217,6 +221,7 @@ func (h *killHolder) settleHeldKills() {
 
 	// Gateways apply events in order, so the first kill that must wait also holds back all later ones.
 	slowest, isAwaited := h.slowestGateway()
+	areAllLate := h.state.AreAllGatewaysLate()
 	for len(h.held) > 0 {
 		next := h.held[0]
 		if isAwaited && slowest.IsBefore(next.position) {
@@ -225,9 +230,10 @@ func (h *killHolder) settleHeldKills() {
 			}
 			h.markLateGateways(next.position)
 			slowest, isAwaited = h.slowestGateway()
+			areAllLate = h.state.AreAllGatewaysLate()
 		}
 		h.held = h.held[1:]
-		if isAwaited {
+		if isAwaited && !areAllLate {
 			h.releaseKill(next)
 		} else {
 			h.kept = append(h.kept, next)

@@ -18,7 +18,9 @@ func (s *situation) keptForGateways() string {
 
 	var ids []string
 	for g := range s.view.Gateways() {
-		ids = append(ids, g.ID)
+		if g.IsLate {
+			ids = append(ids, g.ID)
+		}
 	}
 	return fmt.Sprintf("%s %s kept running because every gateway has outdated routes: %s. Repair the gateways, whose problems "+
 		`"stadion cluster" shows, or remove those that no longer exist, as in DELETE /v2/gateways/%s`,

@@ -74,6 +74,7 @@ func (g *Gateway) newMember() *watch.Member {
 		Version:   c.DNS.Version,
 		ServesAll: slices.Contains(c.Routing.Groups, routing.AllGroups),
 		IsPod:     c.DNS.InCluster,
+		IsLocal:   len(c.Routing.Groups) == 0 && !c.DNS.InCluster,
 		Services:  d.services,
 		Describe:  d.describe,
 		Draining:  func() []core.InstanceID { return g.proxy.DrainingInstances() },

@@ -73,7 +73,7 @@ func (s *Server) receiveGatewayReport(r *request) error {
 	}
 
 	command := machine.ReportGateway{ID: report.ID, Version: report.Version, ServesAll: report.ServesAll, IsPod: report.IsPod,
-		Draining: report.Draining}
+		IsLocal: report.IsLocal, Draining: report.Draining}
 	if r.actor != nil {
 		command.User = r.actor.Name
 	}
@@ -150,7 +150,7 @@ func readGatewayReport(r *request) (*types.GatewayReport, error) {
 // isGatewayOutdated reports whether a report would change the stored row of a gateway.
 func isGatewayOutdated(stored *core.Gateway, report machine.ReportGateway, now core.Timestamp) bool {
 	hasChanged := stored.Version != report.Version || stored.User != report.User
-	hasOtherRole := stored.ServesAll != report.ServesAll || stored.IsPod != report.IsPod
+	hasOtherRole := stored.ServesAll != report.ServesAll || stored.IsPod != report.IsPod || stored.IsLocal != report.IsLocal
 	mayHaveCaughtUp := stored.IsLate && report.Applied != nil
 	isRefreshDue := now.Sub(stored.SeenAt) >= stored.RefreshInterval()
 	return hasChanged || hasOtherRole || mayHaveCaughtUp || isRefreshDue

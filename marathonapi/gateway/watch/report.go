@@ -31,6 +31,7 @@ type Member struct {
 	ID, Version string
 	ServesAll   bool // see types.GatewayReport
 	IsPod       bool // see types.GatewayReport
+	IsLocal     bool // see types.GatewayReport
 	// Services returns the routes and names that the gateway provides, or nil if they are not known yet.
 	Services func() *types.GatewayServices
 	// Describe returns the URLs and the recent traffic of the apps. The URLs may be nil if they have not changed since the
@@ -194,6 +195,7 @@ func (r *reporter) build() types.GatewayReport {
 		Version:   member.Version,
 		ServesAll: member.ServesAll,
 		IsPod:     member.IsPod,
+		IsLocal:   member.IsLocal,
 		Services:  member.Services(),
 		StartedAt: core.NewTimestamp(r.startedAt),
 		Applied:   status.Applied,
