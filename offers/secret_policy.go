@@ -31,6 +31,9 @@ type SecretPolicy struct {
 	// AllowsOpenMesos allows sending secrets to a Mesos that responds without credentials. The master shows secret
 	// volumes and pull configurations, even of terminated tasks. An agent also shows secret variables.
 	AllowsOpenMesos bool
+	// DownloadHosts is set if agents download files without TLS, so that only an agent on the server's own machine gets a
+	// secret file of a DOCKER container. It holds the names and addresses of that machine.
+	DownloadHosts []string
 }
 
 // RequiresProtectedMesos reports whether the server reads values of secrets and may send them only to a Mesos that

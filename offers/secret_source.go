@@ -47,6 +47,20 @@ func (s SecretSource) MayBeStored() bool {
 	return s.Provider == ProviderStadion || s.Provider == ProviderFile
 }
 
+// A provider's error starts with one of these phrases if the provider works, but does not have the secret.
+const (
+	SecretNotSet     = "it has not been set"
+	SecretHasNoFile  = "the file does not exist in --secrets_dir"
+	SecretNotInVault = "it does not exist in Vault"
+	SecretHasNoKey   = "it has no key"
+)
+
+// IsSecretMissing reports whether the error in a secret's status says that the secret does not exist.
+func IsSecretMissing(message string) bool {
+	return slices.ContainsFunc([]string{SecretNotSet, SecretHasNoFile, SecretNotInVault, SecretHasNoKey},
+		func(phrase string) bool { return strings.Contains(message, phrase) })
+}
+
 // SecretValues holds the secret values for one launch. The keys are the names of the secrets in the definition.
 type SecretValues map[string][]byte
 

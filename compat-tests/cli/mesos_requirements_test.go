@@ -25,6 +25,7 @@ func TestCommandsNameWhatMesosLacks(t *testing.T) {
 	s.run("stadion cluster end-safe-mode", 0, `not active`)
 
 	s.write("web.json", app("/web", `,"container":{"type":"MESOS","volumes":[{"containerPath":"f","content":"x"}]}`))
+	s.until("stadion deploy web.json --dry-run 2>&1; echo code $?", `code 2`)
 	s.run("stadion deploy web.json"+noWait, 0)
 	s.until("stadion why /web", `volume/secret`)
 	s.run("stadion cluster", 1, `/web: .*volume/secret`)

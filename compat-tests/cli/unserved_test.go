@@ -8,7 +8,7 @@ func TestUnservedRoutesAreReported(t *testing.T) {
 	s.write("web.json", app("/shop/web", `,"labels":{"HAPROXY_0_VHOST":"web.example"}`))
 	s.until("stadion validate web.json 2>&1", noGroup)
 	s.run("stadion validate web.json --offline --strict", 2, noGroup)
-	s.run("stadion deploy web.json"+wait, 0, noGroup, `may not work`)
+	s.run("stadion deploy web.json"+wait+" 2>&1", 0, noGroup, `^Done .*but not everything is served`, `may not work.*\s*\z`)
 	for _, command := range []string{"why /shop/web", "why /shop", "show /shop/web", "list"} {
 		s.run("stadion "+command, 0, noGroup)
 	}
@@ -24,13 +24,30 @@ func TestUnservedRoutesAreReported(t *testing.T) {
 	s.write("caller.json", app("/caller", `,"container":{"docker":{"image":"a"}},"env":{"DB":"db.marathon.l4lb.thisdcos.directory"}`))
 	s.run("stadion validate caller.json --strict", 2, `no app has that VIP`)
 	s.run("stadion validate caller.json db.json --strict && stadion deploy caller.json db.json --dry-run --strict", 0)
+
+	s.write("dump.json", `{"id":"dump","run":{"cpus":0.1,"mem":32,"disk":0,"docker":{"image":"a"},`+
+		`"cmd":"pg_dump -h db.marathon.l4lb.thisdcos.directory"}}`)
+	s.run("stadion validate dump.json --strict", 2, `no app has that VIP`)
+	s.run("stadion validate dump.json db.json --strict && stadion deploy dump.json db.json --dry-run --strict", 0)
+}
+
+func TestValidateChecksFilesTogether(t *testing.T) {
+	s, _ := startServerAndShell(t, "--simulated")
+	s.write("a.json", app("/a", `,"dependencies":["/b"]`))
+	s.write("b.json", app("/b", ""))
+	s.run("stadion deploy a.json b.json"+wait, 0)
+
+	s.write("a.json", app("/a", `,"dependencies":[]`))
+	s.write("b.json", app("/b", `,"dependencies":["/a"]`))
+	s.run("stadion validate b.json", 2, `would reject`)
+	s.run("stadion validate a.json b.json", 0)
 }
 
 func TestValidateFailsIfTheServerRejects(t *testing.T) {
 	s, _ := startServerAndShell(t, "--simulated")
 	s.write("db.json", app("/shop/db", `,"container":{"type":"MESOS","volumes":[{"containerPath":"d","mode":"RW","persistent":{"size":1}}]}`))
 	s.run("stadion validate db.json", 2, `would reject the app /shop/db`, `!is valid`)
-	s.run("stadion validate db.json --offline --strict", 2, `persistent volume but no role`)
+	s.run("stadion validate db.json --offline --strict", 0, `persistent volume but no role`)
 }
 
 func TestForeignFormatsGetOneSentence(t *testing.T) {

@@ -118,10 +118,7 @@ func FilesObstacle(cluster *state.View, cfg *offers.Config, spec core.RunSpec) s
 		return need + "the agents are not known: " + cmp.Or(survey.Error, "they have not been listed yet")
 	}
 
-	agents := volumeAgentWithoutFiles(cluster, &survey, spec)
-	if len(agents) == 0 {
-		agents = AgentsWithout(&survey, cfg, spec, core.FeatureSecretVolumes)
-	}
+	agents := agentsWithoutFiles(cluster, cfg, spec)
 	if len(agents) == 0 {
 		return ""
 	}
@@ -130,6 +127,28 @@ func FilesObstacle(cluster *state.View, cfg *offers.Config, spec core.RunSpec) s
 		return need + DescribeUnreadFlags(unread)
 	}
 	return FilesRequirement.Describe(agents...) + "; add filesystem/linux,volume/secret to --isolation there"
+}
+
+// CertainFilesObstacle returns the result of DownloadObstacle or FilesObstacle, unless it is due to a lack of information.
+func CertainFilesObstacle(cluster *state.View, cfg *offers.Config, spec core.RunSpec) string {
+	if !offers.NeedsSecretVolumes(spec) {
+		return DownloadObstacle(cluster, cfg, spec)
+	}
+
+	agents := agentsWithoutFiles(cluster, cfg, spec)
+	if len(agents) == 0 || slices.ContainsFunc(agents, func(a *core.SurveyedAgent) bool { return !a.HasFlags }) {
+		return ""
+	}
+	return FilesObstacle(cluster, cfg, spec)
+}
+
+// agentsWithoutFiles returns the agents on which a spec depends and that are not known to mount files.
+func agentsWithoutFiles(cluster *state.View, cfg *offers.Config, spec core.RunSpec) []*core.SurveyedAgent {
+	survey := cluster.Connection(core.Mesos).Survey
+	if agents := volumeAgentWithoutFiles(cluster, &survey, spec); len(agents) > 0 {
+		return agents
+	}
+	return AgentsWithout(&survey, cfg, spec, core.FeatureSecretVolumes)
 }
 
 // volumeAgentWithoutFiles returns the first connected agent that holds volumes of a spec and is not known to mount files.

@@ -41,6 +41,9 @@ func LaunchObstacle(cluster *state.View, cfg *offers.Config, spec core.RunSpec) 
 	if problem := secretObstacle(cluster, cfg.Secrets, spec, engine); problem != "" {
 		return "secret", problem
 	}
+	if problem := DownloadObstacle(cluster, cfg, spec); problem != "" {
+		return "secret", problem
+	}
 	if problem := FilesObstacle(cluster, cfg, spec); problem != "" {
 		return "isolator", problem
 	}

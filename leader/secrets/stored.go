@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"stadion/core/state"
+	"stadion/offers"
 )
 
 // Stored is a Provider for the secrets that were set through the API.
@@ -34,7 +35,7 @@ func (s Stored) Read(ctx context.Context, path, _ string) (Value, error) {
 
 func (s Stored) readFile(ctx context.Context, path string) (Value, error) {
 	if s.Files == "" {
-		return Value{}, withdrawnf(`it has not been set; run "stadion secret set %s"`, path)
+		return Value{}, withdrawnf(offers.SecretNotSet+`; run "stadion secret set %s"`, path)
 	}
 
 	value, err := s.Files.Read(ctx, path, "")

@@ -16,6 +16,8 @@ import (
 
 	"github.com/hashicorp/vault/api"
 	"go.uber.org/zap"
+
+	"stadion/offers"
 )
 
 const (
@@ -116,7 +118,7 @@ func (v *Vault) readWithToken(ctx context.Context, token, name, key string) (Val
 
 	secret, err := v.request(ctx, token, http.MethodGet, path.Join(mount.prefix, name), nil)
 	if statusOf(err) == http.StatusNotFound {
-		return Value{}, withdrawnf("it does not exist in Vault")
+		return Value{}, withdrawnf(offers.SecretNotInVault)
 	}
 	if err != nil {
 		return Value{}, err
@@ -136,7 +138,7 @@ func (v *Vault) readWithToken(ctx context.Context, token, name, key string) (Val
 	}
 	switch field := fields[key].(type) {
 	case nil:
-		return Value{}, withdrawnf("it has no key %q in Vault; select a key with PATH@KEY", key)
+		return Value{}, withdrawnf(offers.SecretHasNoKey+" %q in Vault; select a key with PATH@KEY", key)
 	case string:
 		out.Data = []byte(field)
 	default:

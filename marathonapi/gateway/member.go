@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/leader/hostnames"
 	"stadion/marathonapi/gateway/proxy"
 	"stadion/marathonapi/gateway/watch"
 	"stadion/marathonapi/routing"
@@ -40,6 +41,7 @@ type describer struct {
 	totals    map[trafficKey]trafficTotals // the counters at sampledAt
 
 	tcpPorts, udpPorts types.PortRanges // see types.GatewayServices
+	vipHosts           []string
 }
 
 type trafficKey struct {
@@ -69,6 +71,10 @@ func (g *Gateway) newMember() *watch.Member {
 
 	d := &describer{gateway: g, host: host, sampledAt: time.Now()}
 	d.tcpPorts, d.udpPorts = d.servicePortRanges(routing.TCP), d.servicePortRanges(routing.UDP)
+	if c.Proxy.VIPs {
+		d.vipHosts = hostnames.Own(c.Hostname)
+	}
+
 	return &watch.Member{
 		ID:        id,
 		Version:   c.DNS.Version,

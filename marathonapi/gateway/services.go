@@ -91,7 +91,12 @@ func (d *describer) services() *types.GatewayServices {
 		HasVIPs:     c.Proxy.VIPs,
 		IsInCluster: c.DNS.InCluster,
 		IsEmbedded:  c.IsEmbedded,
+		VIPHosts:    d.vipHosts,
 	}
+	if c.Proxy.VIPPort != 0 {
+		s.VIPNetwork = c.Proxy.VIPNetwork.String()
+	}
+
 	s.HTTPPort, s.HTTPSPort = d.clientPorts()
 	if _, hasDNS := d.gateway.DNSAddr(); hasDNS || c.DNS.LocalAddr.IsValid() {
 		s.DNSDomain = c.DNS.Domain

@@ -143,8 +143,9 @@ func (s *Server) previewJob(r *request, c *dialect.Call, handle func(*dialect.Ca
 	return r.respond(http.StatusOK, preview{Steps: []core.WireStep{}, Plan: plan})
 }
 
-// jobLaunchWarnings returns a warning about the first task of a job that its engine cannot run or that fits no agent.
-func (s *Server) jobLaunchWarnings(r *request, v *state.View, job *core.Job) []types.Warning {
+// jobLaunchWarnings returns a warning about the first task of a job that its engine cannot run or that fits no agent. If there
+// is none, it returns warnings about the names that the tasks cannot resolve.
+func (s *Server) jobLaunchWarnings(r *request, v *state.View, job *core.Job) (warnings []types.Warning) {
 	isOwnTask := func(step core.WorkflowStep) bool { return step.Task != nil }
 	if job.Workflow != nil && !slices.ContainsFunc(job.Workflow.Steps, isOwnTask) {
 		return nil
@@ -157,18 +158,25 @@ func (s *Server) jobLaunchWarnings(r *request, v *state.View, job *core.Job) []t
 
 	name := v.JobName(job.Key)
 	agents := s.currentAgents(r)
+	cluster := s.reachCluster(r)
 	effort := 0
 	for _, app := range job.Apps() {
 		spec := core.WithEngine(app, engine)
 		compiled := offers.Compile(&s.cfg.Offers, spec)
-		if reason := compiled.Unsupported(&core.Instance{}); reason != "" {
+		if reason := cmp.Or(compiled.Unsupported(&core.Instance{}), observed.CertainFilesObstacle(v, &s.cfg.Offers, spec)); reason != "" {
 			return []types.Warning{{ID: job.Key.ID(), Message: name + " cannot run: " + reason, CannotRun: true}}
 		}
 		if _, reason := explainNoFit(spec, compiled, agents, &effort); reason != "" {
 			return []types.Warning{{ID: job.Key.ID(), Message: name + " fits no agent: " + reason, Unplaced: 1}}
 		}
+
+		for _, p := range cluster.CheckNames(spec) {
+			if w := p.Warning(job.Key.ID()); len(warnings) < maxWarnings && !slices.Contains(warnings, w) {
+				warnings = append(warnings, w)
+			}
+		}
 	}
-	return nil
+	return warnings
 }
 
 // findRoute is like router.find, but it also covers the routes of the job APIs. As in Metronome, a Metronome route

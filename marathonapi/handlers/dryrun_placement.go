@@ -61,7 +61,16 @@ func (s *Server) placeInstances(r *request, ch core.Change, target core.Tree) (w
 		}
 		spec, exists := target.Spec(id)
 		kept[id] = p.releaseInstances(id, spec)
-		if exists && len(kept[id]) < spec.InstanceCount() {
+		if !exists || spec.InstanceCount() == 0 {
+			continue
+		}
+
+		// An instance that stays on its agent needs its files too.
+		obstacle := observed.CertainFilesObstacle(p.view, p.cfg, spec)
+		if obstacle != "" && len(warnings) < maxWarnings {
+			warnings = append(warnings, types.Warning{ID: id, Message: string(id) + " cannot run: " + obstacle, CannotRun: true,
+				Unplaced: spec.InstanceCount()})
+		} else if len(kept[id]) < spec.InstanceCount() {
 			specs = append(specs, spec)
 		}
 	}

@@ -65,7 +65,8 @@ func (s *Server) explainSpec(r *request, spec core.RunSpec) error {
 	explanation.AddAgentsNeeded(s.agentsNeeded)
 	explanation.AddRequests(&r.snap.View, spec, s.statusReader(r).RecentRequests(spec))
 
-	explanation.Notes = append(describeUnserved(s.reachCluster(r), spec), explanation.Notes...)
+	cluster := s.reachCluster(r)
+	explanation.Notes = slices.Concat(describeUnserved(cluster, spec), cluster.Notes(spec), explanation.Notes)
 
 	service := s.serviceOf(spec.SpecID())
 	explanation.Service = service.Name

@@ -39,7 +39,8 @@ func mesosNotes(survey core.MesosSurvey) (notes []string) {
 		notes = append(notes, format.Sentence(observed.DescribeUnreadFlags(unread)))
 	}
 	for _, requirement := range observed.AgentRequirements {
-		if lacking := selectAgents(requirement.IsMissingOn); len(lacking) > 0 {
+		// Apache Mesos rejects some of ClusterD's flags, so only the explanation of a matching failure names them.
+		if lacking := selectAgents(requirement.IsMissingOn); len(lacking) > 0 && !requirement.IsForClusterD {
 			notes = append(notes, format.Sentence(requirement.Describe(lacking...)))
 		}
 	}

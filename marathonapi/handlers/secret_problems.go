@@ -29,9 +29,23 @@ func (s *Server) keyProblems(r *request) (problems []string) {
 	return problems
 }
 
-// secretProblems returns sentences about the secrets that the client's definitions could not get for their next tasks.
-func (s *Server) secretProblems(r *request) (problems []string) {
+// addSecretProblems adds sentences about the secrets that the client's definitions could not get for their next tasks. A secret
+// that does not exist concerns only its team. Any other failure, such as an outage of Vault, needs an operator.
+func (s *Server) addSecretProblems(r *request, c *types.Cluster) {
 	failing := s.failingSecretUses(r)
+	missing := map[string][]observed.SecretUse{}
+	for source, uses := range failing {
+		if status, _ := r.snap.SecretStatus(source); offers.IsSecretMissing(status.Error) {
+			missing[source] = uses
+			delete(failing, source)
+		}
+	}
+
+	c.AppProblems = describeFailingSecrets(r, missing)
+	c.Problems = append(c.Problems, describeFailingSecrets(r, failing)...)
+}
+
+func describeFailingSecrets(r *request, failing map[string][]observed.SecretUse) (problems []string) {
 	for n, source := range slices.Sorted(maps.Keys(failing)) {
 		if n == maxListedSecrets {
 			return append(problems, fmt.Sprintf("Further secrets that are unavailable: %d.", len(failing)-n))

@@ -32,7 +32,8 @@ var statusRoutes = []Route{
 				return nil, err
 			}
 
-			list, err := in.List(status.Query{
+			in.Reach = listCheck{cluster: s.reachCluster(r), cache: &s.reachCache, now: s.now()}
+			return in.List(status.Query{
 				Group:        cmp.Or(group, core.Root),
 				Search:       r.QueryParam("q"),
 				Members:      r.hasEmbed("members"),
@@ -40,12 +41,6 @@ var statusRoutes = []Route{
 				Flat:         r.boolParam("flat"),
 				Dependencies: r.hasEmbed("dependencies"),
 			})
-			if err != nil {
-				return nil, err
-			}
-
-			s.markUnservedRows(r, list.Rows)
-			return list, nil
 		}, "group", "q", "sort", "flat", "embed", "offset", "limit"),
 	statusRoute("/apps/{id+}", "get the status and diagnosis of an app, pod or group",
 		func(s *Server, r *request, in *status.Reader) (*types.StatusDetail, error) {
@@ -226,7 +221,7 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 
 	s.addEngines(r, c)
 	c.Problems = append(c.Problems, s.keyProblems(r)...)
-	c.AppProblems = s.secretProblems(r)
+	s.addSecretProblems(r, c)
 
 	if g := r.snap.Gauges(); g.Stranded > 0 {
 		c.Problems = append(c.Problems, format.StrandedInstances(g.Stranded, g.StrandedOn))
@@ -259,6 +254,7 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 		if len(c.MesosNotes) > 0 { // Otherwise, nothing is missing, and the definitions need not be scanned.
 			c.Problems = append(c.Problems, s.mesosProblems(r, reader.Now)...)
 		}
+		c.MesosNotes = append(c.MesosNotes, s.vipNotes(r, reader.Now)...)
 	}
 
 	storage := s.storageStatus(r.snap)

@@ -12,6 +12,7 @@ import (
 	"stadion/core/discovery"
 	"stadion/core/format"
 	"stadion/core/state"
+	"stadion/leader/observed"
 	"stadion/marathonapi/reach"
 	"stadion/marathonapi/types"
 )
@@ -23,6 +24,9 @@ const (
 
 	podSecurityTimeout = 2 * time.Second
 	podSecurityMaxAge  = 30 * time.Second
+
+	// servedMaxAge is how long an overview may miss a new problem of an unchanged app that has no row of its own.
+	servedMaxAge = 30 * time.Second
 )
 
 // reachCache holds the facts of the reachability check that are too slow to collect for each request.
@@ -31,6 +35,10 @@ type reachCache struct {
 	names       map[string]bool // of the tree that term and treeVersion identify
 	term        int64
 	treeVersion core.Timestamp
+
+	servedMu    sync.Mutex
+	served      map[core.PathID]core.Timestamp // the versions that have passed the check since servedSince
+	servedSince time.Time
 
 	podSecurityMu sync.Mutex
 	isBaseline    bool
@@ -103,29 +111,77 @@ func (s *Server) reachCluster(r *request) *reach.Cluster {
 		IsChosenPort:    func(port int) bool { return port < s.cfg.Plan.PortMin || port > s.cfg.Plan.PortMax },
 		HasName:         func(name string) bool { return s.reachCache.namesIn(r.snap)[name] },
 	}
-	s.gateways.addServices(c, r.snap, core.NewTimestamp(s.now()))
+
+	vipHosts := s.gateways.addServices(c, r.snap, core.NewTimestamp(s.now()))
+	unprepared := sync.OnceValue(func() []*core.AgentInfo { return agentsWithoutVIPs(r.snap, vipHosts) })
+	c.AgentsWithoutVIPs = func(spec core.RunSpec) (hosts []string) {
+		isAllowed := s.cfg.Offers.AgentFilter(spec)
+		for _, a := range unprepared() {
+			if isAllowed(a) {
+				hosts = append(hosts, a.Host)
+			}
+		}
+		return hosts
+	}
 	return c
 }
 
-// addServices adds the distinct services of the registered gateways to the facts about a cluster.
-func (g *gatewayReports) addServices(c *reach.Cluster, snap *state.Snapshot, now core.Timestamp) {
+// agentsWithoutVIPs returns the connected Mesos agents that are not among vipHosts. It returns nil if no machine has VIPs.
+func agentsWithoutVIPs(snap *state.Snapshot, vipHosts map[string]bool) (agents []*core.AgentInfo) {
+	if len(vipHosts) == 0 {
+		return nil
+	}
+
+	for _, a := range snap.Connection(core.Mesos).Survey.Agents {
+		if a.IsConnected && !vipHosts[observed.HostKey(a.Host)] && !observed.IsLoopback(a.Host) {
+			agents = append(agents, a.AgentInfo)
+		}
+	}
+	return agents
+}
+
+// vipNotes returns a sentence if only some of the Mesos agents have a gateway for VIPs.
+func (s *Server) vipNotes(r *request, now core.Timestamp) []string {
+	var c reach.Cluster
+	var hosts []string
+	for _, a := range agentsWithoutVIPs(r.snap, s.gateways.addServices(&c, r.snap, now)) {
+		hosts = append(hosts, a.Host)
+	}
+
+	if len(hosts) == 0 || c.IsIncomplete {
+		return nil
+	}
+	return []string{format.Sentence(reach.DescribeAgentsWithoutVIPs(hosts))}
+}
+
+// addServices adds the distinct services of the registered gateways to the facts about a cluster. It returns their VIPHosts.
+func (g *gatewayReports) addServices(c *reach.Cluster, snap *state.Snapshot, now core.Timestamp) map[string]bool {
 	g.lock(snap)
 	defer g.mu.Unlock()
 
+	vipHosts := map[string]bool{}
 	for stored := range snap.Gateways() {
 		report := cmp.Or(g.byID[stored.ID], &gatewayReport{})
-		isSame := func(other *types.GatewayServices) bool { return reflect.DeepEqual(other, report.services) }
 
 		switch {
 		case describeGateway(stored, report, snap.Gauges().TermStartedAt, now).State == types.GatewayUnreachable:
 			// A lost gateway stays registered for a long time, and must not hide a problem.
 		case report.services == nil:
 			c.IsIncomplete = true
-		case !slices.ContainsFunc(c.Gateways, isSame):
-			c.Gateways = append(c.Gateways, report.services)
+		default:
+			services := *report.services
+			for _, host := range services.VIPHosts {
+				vipHosts[observed.HostKey(host)] = true
+			}
+
+			services.VIPHosts = nil // The gateways of all agents then count as one.
+			if !slices.ContainsFunc(c.Gateways, func(other *types.GatewayServices) bool { return reflect.DeepEqual(other, &services) }) {
+				c.Gateways = append(c.Gateways, &services)
+			}
 		}
 	}
 	c.AreAllSilent = snap.GatewayCount() > 0 && len(c.Gateways) == 0 && !c.IsIncomplete
+	return vipHosts
 }
 
 // unservedWarnings returns a warning for each route, port and name of the submitted definitions that nothing would serve. The
@@ -182,22 +238,35 @@ func (s *Server) addReachability(r *request, d *types.StatusDetail) {
 	c := s.reachCluster(r)
 	d.HostURL = c.URL(spec)
 	d.Unserved = describeUnserved(c, spec)
-	d.Notes = slices.Concat(d.Unserved, d.Notes)
+	d.Notes = slices.Concat(d.Unserved, c.Notes(spec), d.Notes)
 }
 
-// markUnservedRows gives each running app or pod in a list a sentence about the first of its problems, if it has any.
-func (s *Server) markUnservedRows(r *request, rows []types.Row) {
-	c := s.reachCluster(r)
-	for n := range rows {
-		row := &rows[n]
-		spec, exists := r.snap.Spec(row.ID)
-		if !exists || row.Status != core.StatusRunning {
-			continue
-		}
+// listCheck implements status.ReachCheck for one request.
+type listCheck struct {
+	cluster *reach.Cluster
+	cache   *reachCache
+	now     time.Time
+}
 
-		row.Unserved = describeUnserved(c, spec)
-		if len(row.Unserved) > 0 {
-			row.Sentence = cmp.Or(row.Sentence, row.Unserved[0])
-		}
+// Describe implements status.ReachCheck.
+func (l listCheck) Describe(spec core.RunSpec) []string { return describeUnserved(l.cluster, spec) }
+
+// IsUnserved implements status.ReachCheck. It caches only successes, so a solved problem disappears at once.
+func (l listCheck) IsUnserved(spec core.RunSpec) bool {
+	c := l.cache
+	c.servedMu.Lock()
+	defer c.servedMu.Unlock()
+
+	if l.now.Sub(c.servedSince) >= servedMaxAge {
+		c.served, c.servedSince = map[core.PathID]core.Timestamp{}, l.now
 	}
+	if version, isCached := c.served[spec.SpecID()]; isCached && version == spec.SpecVersion() {
+		return false
+	}
+
+	if len(l.cluster.Check(spec)) > 0 {
+		return true
+	}
+	c.served[spec.SpecID()] = spec.SpecVersion()
+	return false
 }

@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"strings"
 	"testing"
 
 	"stadion/core"
@@ -29,4 +30,42 @@ func TestLostGatewayDoesNotHideUnservedRoutes(t *testing.T) {
 	if c := clusterAt(start.Add(2 * core.GatewayTimeout)); !c.AreAllSilent {
 		t.Errorf("facts = %+v, want all gateways to be silent", c)
 	}
+}
+
+func surveyOf(features core.AgentFeatures, hosts ...string) core.MesosSurvey {
+	survey := core.MesosSurvey{IsKnown: true}
+	for _, host := range hosts {
+		survey.Agents = append(survey.Agents,
+			core.SurveyedAgent{AgentInfo: &core.AgentInfo{ID: host, Host: host}, IsConnected: true, HasFlags: true, Features: features})
+	}
+	return survey
+}
+
+func TestAgentWithoutVIPsIsReported(t *testing.T) {
+	const id, problem = "/group-0/app-0", "serves VIPs on the agent b.example;"
+	st := populatedState(1, 1)
+	stored, _ := st.Spec(id)
+	app := *stored.(*core.App)
+	app.Args = []string{"db.marathon.l4lb.thisdcos.directory:5432"}
+	st.PutSpec(&app)
+	st.PutGateway(&core.Gateway{ID: "a"})
+	st.SetSurvey(core.Mesos, surveyOf(0, "a.example", "b.example"))
+	s, loop := staticServer(st)
+
+	expect := func(path, want string) {
+		t.Helper()
+		if body := get(s, "GET", path).Body.String(); !strings.Contains(body, want) {
+			t.Errorf("GET %s = %s, want %q", path, body, want)
+		}
+	}
+
+	s.gateways.record(loop.snap, &types.GatewayReport{ID: "a"}, nil, core.NewTimestamp(s.now()))
+	expect("/v2/status/apps"+id, "were not checked")
+
+	services := &types.GatewayServices{DNSDomain: "mesos", HasVIPs: true, VIPHosts: []string{"a"}}
+	s.gateways.record(loop.snap, &types.GatewayReport{ID: "a", Services: services}, nil, core.NewTimestamp(s.now()))
+	expect("/v2/status/apps"+id, problem)
+	expect("/v2/status?embed=details", problem)
+	expect("/v2/status/apps", `"attention":[{"id":"`+id)
+	expect("/v2/status/apps", id+" may not work")
 }

@@ -77,7 +77,24 @@ func (s *Server) findWarnings(r *request, ch core.Change, target core.Tree) (war
 			warnings = append(warnings, w)
 		}
 	}
-	return append(warnings, s.unservedWarnings(r, specs, target)...)
+	return slices.Concat(warnings, firstFileWarnings(r, ch.Put), s.unservedWarnings(r, specs, target))
+}
+
+// firstFileWarnings returns a warning for each app with volumes that would be stopped for files that may not arrive.
+func firstFileWarnings(r *request, specs []core.RunSpec) (warnings []types.Warning) {
+	for _, spec := range specs {
+		id := spec.SpecID()
+		if !r.mayView(id) || len(warnings) == maxWarnings {
+			continue
+		}
+
+		if host := observed.UntriedDownloadHost(&r.snap.View, spec); host != "" {
+			warnings = append(warnings, types.Warning{ID: id, Field: "container", Message: fmt.Sprintf("%s gets its first file, and "+
+				"stays down unless agent %s reaches the servers and trusts their CA; first run another DOCKER app with a file there",
+				id, host)})
+		}
+	}
+	return warnings
 }
 
 // failedVersionWarnings returns one warning if the server has rolled back the configuration that a user wants to restore.

@@ -2,6 +2,7 @@ package reach
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -53,13 +54,17 @@ func isEmbedded(g *types.GatewayServices) bool  { return g.IsEmbedded }
 // checkOwnVIPs reports the VIPs of the definition that have an address instead of a name. A named VIP is checked for its callers,
 // because it depends on where they run.
 func (k *check) checkOwnVIPs() {
-	mayRunDCOS := k.HasMesos && !slices.ContainsFunc(k.Gateways, isEmbedded)
-	if mayRunDCOS || slices.ContainsFunc(k.Gateways, hasVIPs) {
+	mayRunDCOS := k.HasMesos && !slices.ContainsFunc(k.Gateways, isEmbedded) && !slices.ContainsFunc(k.Gateways, hasVIPs)
+	if mayRunDCOS {
 		return
 	}
 
 	for _, vip := range vipsOf(k.state) {
-		if vip.Name == "" {
+		servesVIP := func(g *types.GatewayServices) bool {
+			network, err := netip.ParsePrefix(g.VIPNetwork)
+			return g.HasVIPs && (err != nil || network.Contains(vip.Addr))
+		}
+		if vip.Name == "" && !slices.ContainsFunc(k.Gateways, servesVIP) {
 			k.reportf("", "nothing serves the VIP %s:%d; give it a name, such as /%s:%[2]d", vip.Addr, vip.Port, k.spec.SpecID().Name())
 		}
 	}
@@ -68,10 +73,6 @@ func (k *check) checkOwnVIPs() {
 // checkMentionedNames reports the names of Mesos-DNS and DC/OS that the definition uses and that its tasks cannot resolve.
 func (k *check) checkMentionedNames() {
 	servers := k.nameServers()
-	if k.HasMesos && len(k.Gateways) == 0 { // Mesos-DNS or DC/OS may serve all names.
-		return
-	}
-
 	domain := "mesos"
 	if len(servers) > 0 {
 		domain = servers[0].DNSDomain
@@ -142,8 +143,19 @@ func (k *check) findObstacle(host string, servers []*types.GatewayServices) stri
 		return ""
 	}
 
-	if strings.HasSuffix(host, vipSuffix) && !slices.ContainsFunc(k.Gateways, hasVIPs) {
+	if !strings.HasSuffix(host, vipSuffix) {
+		return ""
+	}
+	if !slices.ContainsFunc(k.Gateways, hasVIPs) {
 		return "no gateway serves VIPs; unless DC/OS does, " + agentRemedy
 	}
-	return ""
+	return DescribeAgentsWithoutVIPs(k.AgentsWithoutVIPs(k.spec))
+}
+
+// DescribeAgentsWithoutVIPs returns a clause about the agents with the given hosts, or "" if there are none.
+func DescribeAgentsWithoutVIPs(hosts []string) string {
+	if len(hosts) == 0 {
+		return ""
+	}
+	return "no gateway serves VIPs on the " + describe("agent", hosts) + "; unless DC/OS does, " + agentRemedy
 }

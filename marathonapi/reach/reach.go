@@ -12,6 +12,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/assess"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 )
@@ -38,6 +39,8 @@ type Cluster struct {
 	IsChosenPort func(port int) bool
 	// HasName reports whether NamesOf returns a name for any app or pod.
 	HasName func(name string) bool
+	// AgentsWithoutVIPs returns the hosts of the Mesos agents that a definition may use and that have no gateway for VIPs.
+	AgentsWithoutVIPs func(core.RunSpec) []string
 }
 
 // Problem is a route, port or name that nothing serves.
@@ -75,6 +78,26 @@ func (c *Cluster) Check(spec core.RunSpec) []Problem {
 		k.checkMentionedNames()
 	}
 	return k.problems
+}
+
+// CheckNames returns the problems of a task that has no clients, such as that of a job.
+func (c *Cluster) CheckNames(spec core.RunSpec) []Problem {
+	k := &check{Cluster: c, spec: spec}
+	if !c.IsIncomplete {
+		k.checkMentionedNames()
+	}
+	return k.problems
+}
+
+// Notes returns a sentence if Check skips routes or names of a definition. That is not a Problem, because it follows every failover.
+func (c *Cluster) Notes(spec core.RunSpec) []string {
+	if !c.IsIncomplete {
+		return nil
+	}
+	if !routing.HasRoutingLabels(spec.SpecLabels()) && len(assess.FindMentions(spec, []string{".mesos", dcosSuffix})) == 0 {
+		return nil
+	}
+	return []string{"Routes and names were not checked, because a gateway has not reported its services. If this lasts, upgrade it."}
 }
 
 // CheckOffline returns the problems that an app or pod has in every installation with default settings.

@@ -26,6 +26,8 @@ func newCluster(engine core.Engine, gateways ...*services) *Cluster {
 		HasPrivatePorts: func(core.RunSpec) bool { return len(gateways) == 1 },
 		IsChosenPort:    func(port int) bool { return port < 10000 },
 		HasName:         func(name string) bool { return name == "db-shop" || name == "/db" },
+
+		AgentsWithoutVIPs: func(core.RunSpec) []string { return nil },
 	}
 }
 
@@ -48,7 +50,7 @@ func clusters() map[string]*Cluster {
 			&services{Groups: []string{"*"}, Domain: "localhost", HTTPPort: 8090, DNSDomain: "mesos", IsEmbedded: true}),
 		"edge": newCluster(core.Mesos,
 			&services{Groups: external, HTTPPort: 80, HTTPSPort: 443, TCPPorts: allPorts, UDPPorts: allPorts}),
-		"agents":      newCluster(core.Mesos, &services{DNSDomain: "mesos", HasVIPs: true}),
+		"agents":      newCluster(core.Mesos, &services{DNSDomain: "mesos", HasVIPs: true, VIPNetwork: "247.0.0.0/8"}),
 		"marathon-lb": newCluster(core.Mesos),
 		"failover":    failover,
 	}
@@ -100,10 +102,11 @@ func TestCheck(t *testing.T) {
 		{routed(port, rule, group, host), "", ""},
 		{routed(port, `"traefik.http.routers.web.rule": "Host(a)"`), "Traefik 2", "chart opened dev edge"},
 		{routed(port) + `, "requirePorts": true`, "host port 10000", "chart"},
-		{routed(`{"port": 0, "labels": {"VIP_0": "1.2.3.4:80"}}`), "VIP 1.2.3.4:80", "chart opened bare dev"},
+		{routed(`{"port": 0, "labels": {"VIP_0": "1.2.3.4:80"}}`), "VIP 1.2.3.4:80", "chart opened bare dev agents"},
+		{routed(`{"port": 0, "labels": {"VIP_0": "247.2.3.4:80"}}`), "VIP 247.2.3.4:80", "chart opened bare dev"},
 		{calling("db-shop.marathon.mesos:5432"), "no gateway serves DNS", "bare"},
 		{calling("_sql._db-shop._tcp.marathon.mesos"), "no gateway serves DNS", "bare"},
-		{calling("postgres://db.marathon.l4lb.thisdcos.directory:5432/shop"), "no gateway serves", "bare edge"},
+		{calling("postgres://db.marathon.l4lb.thisdcos.directory:5432/shop"), "no gateway serves", "bare edge marathon-lb"},
 		{calling("marathon-lb.marathon.mesos:10000"), "does not resolve", "chart opened bare dev agents"},
 		{calling("zk://master.mesos:2181/a"), "master.mesos", "chart opened bare"},
 		{calling("${APP}db.marathon.mesos"), "", ""},

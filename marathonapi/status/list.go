@@ -27,6 +27,14 @@ type Query struct {
 	Members bool
 }
 
+// ReachCheck finds the routes, ports and names of a definition that nothing serves.
+type ReachCheck interface {
+	// Describe returns a sentence for each of them.
+	Describe(spec core.RunSpec) []string
+	// IsUnserved reports whether there are any. It is called for every app, so it may notice a problem late.
+	IsUnserved(spec core.RunSpec) bool
+}
+
 // listEntry is a row whose text fields are not filled in yet. completeRow computes these fields only for the rows that
 // are returned.
 type listEntry struct {
@@ -145,6 +153,9 @@ func (r *Reader) specRow(spec core.RunSpec) types.Row {
 }
 
 func (r *Reader) completeRow(e *listEntry) types.Row {
+	if n := slices.IndexFunc(e.members, r.isUnserved); n >= 0 {
+		e.Sentence = "Some routes, ports or names of " + string(e.members[n].ID) + " may not work."
+	}
 	if e.spec == nil || e.Version != "" {
 		return e.Row
 	}
@@ -166,7 +177,18 @@ func (r *Reader) completeRow(e *listEntry) types.Row {
 		e.WasRolledBack = true
 		e.Sentence = cmp.Or(e.Sentence, format.Sentence(explain.DescribeRecentRollback(d, r.Now, r.CanView)))
 	}
+
+	if r.Reach != nil && e.Status == core.StatusRunning {
+		e.Unserved = r.Reach.Describe(e.spec)
+	}
+	if len(e.Unserved) > 0 {
+		e.Sentence = cmp.Or(e.Sentence, e.Unserved[0])
+	}
 	return e.Row
+}
+
+func (r *Reader) isUnserved(e *listEntry) bool {
+	return r.Reach != nil && e.Status == core.StatusRunning && r.Reach.IsUnserved(e.spec)
 }
 
 // addRow adds a row to the totals of its group.
@@ -197,7 +219,7 @@ func (r *Reader) needsAttention(e *listEntry) bool {
 		return true
 	}
 	_, wasRolledBack := explain.RecentRollback(r.View, e.spec, r.Now)
-	return wasRolledBack || e.Status.NeedsAttention()
+	return wasRolledBack || e.Status.NeedsAttention() || r.isUnserved(e)
 }
 
 // attentionRows returns up to MaxListedProblems rows that need attention, with the worst status first.

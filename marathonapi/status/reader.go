@@ -26,6 +26,7 @@ type Reader struct {
 	CanViewBelow  func(core.PathID) bool // reports whether the client may view anything in a group
 	SecretPattern *regexp.Regexp         // matches variables and labels to mask; may be nil
 	AgentsNeeded  explain.AgentsNeeded   // may be nil
+	Reach         ReachCheck             // may be nil
 	Offset        int
 	Limit         int
 	// IsStoreUnavailable is set while etcd accepts no writes. The scheduler does not process offers during that time.

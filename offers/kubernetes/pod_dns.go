@@ -18,8 +18,8 @@ import (
 var (
 	// serviceHostPattern splits the host name of a Service into its name, its namespace and the cluster's domain.
 	serviceHostPattern = regexp.MustCompile(`^([a-z0-9-]+)\.([a-z0-9-]+)\.svc\.([a-z0-9.-]*[a-z0-9])\.?$`)
-	// gatewayNamePattern matches the end of a host name that only a gateway resolves.
-	gatewayNamePattern = regexp.MustCompile(`\.(?i:mesos|thisdcos\.directory)\.?($|[^\w.-])`)
+	// gatewayNamePattern matches the end of a host name that only a gateway resolves. A word before "=" is the key of a setting.
+	gatewayNamePattern = regexp.MustCompile(`\.(?i:mesos|thisdcos\.directory)\.?($|[^\w.=-])`)
 	searchLinePattern  = regexp.MustCompile(`(?m)^search[ \t].*`)
 )
 
@@ -93,11 +93,35 @@ func (c *cluster) setNameServer(pod *corev1.Pod, op *offers.Operation) {
 // resolves.
 func mentionsGatewayName(op *offers.Operation) bool {
 	for _, value := range op.Secrets {
-		if gatewayNamePattern.Match(value) {
+		if containsGatewayName(string(value)) {
 			return true
 		}
 	}
 
-	definition, err := json.Marshal(op.Spec)
-	return err == nil && gatewayNamePattern.Match(definition)
+	encoded, err := json.Marshal(op.Spec)
+	if err != nil || !gatewayNamePattern.Match(encoded) {
+		return false
+	}
+
+	var definition any
+	return json.Unmarshal(encoded, &definition) == nil && containsGatewayName(definition)
+}
+
+// containsGatewayName searches the strings of a decoded JSON value for a name that a task may have to resolve. In case of doubt it
+// reports true, because the task would otherwise fail.
+func containsGatewayName(value any) bool {
+	switch v := value.(type) {
+	case string:
+		return gatewayNamePattern.MatchString(strings.ReplaceAll(v, "org.apache.mesos", "")) // a Java package
+	case []any:
+		return slices.ContainsFunc(v, containsGatewayName)
+	case map[string]any:
+		for field, member := range v {
+			// Labels are meant for other tools, and the node resolves the registry of an image.
+			if field != "labels" && field != "image" && containsGatewayName(member) {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -19,6 +19,7 @@ func TestOnlyPodsThatMentionANameQueryTheGateway(t *testing.T) {
 		want                               []string
 	}{
 		"no name":         {variable: "org.apache.mesos.Main downloads.mesosphere.io"},
+		"Java package":    {variable: "-Dlog.org.apache.mesos=WARN -Dlog.mesos=WARN", file: `<logger name="org.apache.mesos"/>`},
 		"variable":        {variable: "web.marathon.mesos", want: []string{gateway}},
 		"absolute name":   {variable: "web.marathon.mesos.:80", want: []string{gateway}},
 		"file":            {file: "host = " + vip + "\n", want: []string{gateway}},
@@ -35,6 +36,7 @@ func TestOnlyPodsThatMentionANameQueryTheGateway(t *testing.T) {
 
 			app := spectest.DockerAppWith(t, `"env":{"A":"`+c.variable+`"}`, c.parameters).(*core.App)
 			app.Container.Volumes = []core.AppVolume{{ContainerPath: "/etc/app.conf", Content: &c.file}}
+			app.Labels = map[string]string{"dashboard": "http://grafana.marathon.mesos"}
 			pod := podOfSpec(t, state.cfg, app)
 			state.setNameServer(pod, &offers.Operation{Spec: app, Secrets: offers.SecretValues{"url": []byte(c.secret)}})
 

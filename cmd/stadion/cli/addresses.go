@@ -49,27 +49,30 @@ func (w *changeWatcher) printAddresses(s *watchedSpec) {
 	}
 }
 
-// printReachability qualifies the success of a change if any of its routes or names is not served. For a change of several
-// apps and pods, it also prints the URLs of their hosts.
-func (w *changeWatcher) printReachability() {
-	var unserved []string
+// printHostURLs prints the URL of each app and pod that has a host.
+func (w *changeWatcher) printHostURLs() {
 	for _, id := range w.ids() {
-		s := w.specs[id]
-		if s.Serving == 0 {
-			continue
-		}
-
-		if len(s.Unserved) > 0 {
-			unserved = append(unserved, string(id))
-		}
-		if s.HostURL != "" && len(w.specs) > 1 {
+		if s := w.specs[id]; s.Serving > 0 && s.HostURL != "" {
 			w.log.printLine("%s: %s", id, s.HostURL)
 		}
 	}
+}
 
-	if len(unserved) > 0 {
+// unservedIDs returns the running apps and pods with a route, port or name that nothing serves.
+func (w *changeWatcher) unservedIDs() (ids []core.PathID) {
+	for _, id := range w.ids() {
+		if s := w.specs[id]; s.Serving > 0 && len(s.Unserved) > 0 {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// warnAboutUnserved qualifies the success of a change. It comes last, because many users read only the last line.
+func (w *changeWatcher) warnAboutUnserved(ids []core.PathID) {
+	if len(ids) > 0 {
 		w.suggest("Some routes, ports or names of %s may not work. See why: stadion why %s",
-			format.List(unserved, maxAddresses), unserved[0])
+			format.List(toStrings(ids), maxAddresses), ids[0])
 	}
 }
 

@@ -105,10 +105,11 @@ func (c *invocation) prepareDeploy(o *deployOptions, files []string) (apps []doc
 		}
 	}
 
+	names := definedNames(apps)
 	changed := map[string]bool{}
 	for _, def := range sortParentsFirst(defs) {
 		d := sources[jobfile.Key(def)]
-		job, err := c.planJob(d, changed)
+		job, err := c.planJob(d, changed, names)
 		if err != nil {
 			return nil, nil, c.jobError(d, err)
 		}
@@ -144,8 +145,8 @@ type plannedJob struct {
 }
 
 // planJob requests a dry run for a job and prints its warnings. The pending argument holds the keys of the jobs that would be
-// saved before it, which the server does not know yet.
-func (c *invocation) planJob(d document, pending map[string]bool) (plannedJob, error) {
+// saved before it, which the server does not know yet. The names argument is the result of definedNames for the same files.
+func (c *invocation) planJob(d document, pending, names map[string]bool) (plannedJob, error) {
 	old, err := c.fetchJobIfExists(d.jobKey())
 	if err != nil && !isKind(err, core.Forbidden) { // The dry run names the permission that saving needs.
 		return plannedJob{}, err
@@ -165,7 +166,9 @@ func (c *invocation) planJob(d document, pending map[string]bool) (plannedJob, e
 	var p preview
 	err = json.Unmarshal(res.Body, &p)
 	for _, w := range p.Plan.Warnings {
-		c.printWarning(d.file, 0, w)
+		if !names[w.MissingName] {
+			c.printWarning(d.file, 0, w)
+		}
 	}
 	return plannedJob{document: d, exists: old != nil, differences: p.Plan.Differences}, err
 }

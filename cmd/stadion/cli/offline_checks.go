@@ -75,15 +75,20 @@ func (d document) offlineWarnings() (warnings []types.Warning) {
 		for _, problem := range reach.CheckOffline(s.spec) {
 			warnings = append(warnings, problem.Warning(s.id))
 		}
+	}
+	return warnings
+}
 
-		// This is only a warning, because --mesos_role, an existing group and Kubernetes each provide a role.
+// noteMissingRoles prints a note for each app or pod with a persistent volume and no role. It does not count for --strict, because
+// --mesos_role, an existing group and Kubernetes each provide a role.
+func (c *invocation) noteMissingRoles(d document) {
+	for _, s := range d.decodeSpecs() {
 		hasRole := s.Has("role") || d.Get("enforceRole").Bool()
 		engine, hasEngine := s.spec.SpecLabels()[core.LabelEngine]
 		mayRunOnMesos := !hasEngine || core.ParseEngine(engine) == core.Mesos
 		if s.spec.IsResident() && !hasRole && mayRunOnMesos {
-			warnings = append(warnings, types.Warning{ID: s.id, Message: string(s.id) + " has a persistent volume but no role, which a " +
-				`server on Mesos rejects by default; set "role" to the name of its top-level group, or to the server's --mesos_role`})
+			c.log.printLine("note: %s: %s has a persistent volume but no role, which a server on Mesos "+
+				`rejects by default; set "role" to the name of its top-level group, or to the server's --mesos_role`, d.file, s.id)
 		}
 	}
-	return warnings
 }

@@ -341,6 +341,11 @@ func (c *invocation) checkAgainstCluster(o *validateOptions, all []document,
 		return nil, nil, err
 	}
 
+	var joint *preview
+	if isOnline {
+		joint = c.previewTogether(all)
+	}
+
 	names := definedNames(all)
 	for _, d := range all {
 		var warnings []types.Warning
@@ -348,11 +353,14 @@ func (c *invocation) checkAgainstCluster(o *validateOptions, all []document,
 		unrunnableBefore := len(c.unrunnable)
 		switch {
 		case isOnline && d.schemaKind.IsJob():
-			_, err = c.planJob(d, defined)
+			_, err = c.planJob(d, defined, names)
+		case joint != nil && d.isAppOrPod():
+			warnings = slices.Clone(joint.Plan.Warnings)
 		case isOnline:
 			warnings, err = c.fetchWarnings(d)
 		default:
 			warnings = d.offlineWarnings()
+			c.noteMissingRoles(d)
 		}
 
 		warnings = slices.DeleteFunc(warnings, func(w types.Warning) bool { return defined[string(w.Dependency)] || names[w.MissingName] })
@@ -375,6 +383,27 @@ func (c *invocation) checkAgainstCluster(o *validateOptions, all []document,
 		}
 	}
 	return accepted, rejections, nil
+}
+
+func (d document) isAppOrPod() bool { return d.schemaKind == schema.App || d.schemaKind == schema.Pod }
+
+// previewTogether returns one dry run for several apps and pods, because a change may be valid only as a whole. It returns nil if
+// that fails. The dry runs of the single documents then attribute the errors to their files.
+func (c *invocation) previewTogether(all []document) *preview {
+	specs := slices.DeleteFunc(slices.Clone(all), func(d document) bool { return !d.isAppOrPod() })
+	if len(specs) < 2 || checkUniqueIDs(specs) != nil {
+		return nil
+	}
+
+	ch, err := c.buildDeployChange(specs)
+	if err != nil {
+		return nil
+	}
+	p, err := c.fetchPreview(ch)
+	if err != nil {
+		return nil
+	}
+	return p
 }
 
 // connectIfPossible connects to the server unless --offline is set, and reports whether it reached a Stadion server. A

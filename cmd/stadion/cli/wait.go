@@ -527,12 +527,19 @@ func (w *changeWatcher) printSuccess() error {
 		text += fmt.Sprintf(": %s of %s %s", format.Count(serving, "instance"), w.title,
 			describeCheck(serving, unchecked, w.steady))
 	}
+	unserved := w.unservedIDs()
+	if len(unserved) > 0 {
+		text += ", but not everything is served"
+	}
 	w.log.printLine("%s.", text)
-	w.printReachability()
 
+	if len(w.specs) > 1 {
+		w.printHostURLs()
+	}
 	if len(w.specs) == 1 && w.output == "" && serving != 0 {
 		w.printAddresses(w.specs[w.ids()[0]])
 	}
+	w.warnAboutUnserved(unserved)
 	return nil
 }
 

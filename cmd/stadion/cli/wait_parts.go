@@ -167,7 +167,7 @@ func (w *changeWatcher) awaitParts() error {
 
 // printSuccessOfParts prints the result of each deployment that has succeeded or whose canaries are ready.
 func (w *changeWatcher) printSuccessOfParts() error {
-	var deployed []core.PathID
+	var deployed, unserved []core.PathID
 	for _, part := range w.parts {
 		if part.failure != nil || part.deployment == "" {
 			continue
@@ -175,6 +175,7 @@ func (w *changeWatcher) printSuccessOfParts() error {
 		if part.canaryDiagnosis == nil {
 			part.printResponses()
 			deployed = append(deployed, part.ids()...)
+			unserved = append(unserved, part.unservedIDs()...)
 		} else if err := part.printSuccess(); err != nil {
 			return err
 		}
@@ -183,5 +184,6 @@ func (w *changeWatcher) printSuccessOfParts() error {
 	if len(deployed) > 0 {
 		w.log.printLine("Deployed %s.", format.List(toStrings(deployed), 3))
 	}
+	w.warnAboutUnserved(unserved)
 	return nil
 }

@@ -75,6 +75,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 
 	identity := net.JoinHostPort(o.Hostname, strconv.Itoa(l.port))
 	o.Machine.Jobs.OutputURL = cmp.Or(o.Machine.Jobs.OutputURL, l.scheme+"://"+identity+workflows.OutputPath)
+	restrictSecretFiles(o, l)
 	elector := election.New(client, electionOptions(o.Store, l))
 	backups := &backupScheduler{schedule: o.Backups, store: unfenced, log: o.Log}
 	health := newHealthCheck(o, identity, client, l, elector, backups)

@@ -10,6 +10,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/hostnames"
 	"stadion/leader/loop"
 	"stadion/leader/machine"
 	"stadion/leader/taskfiles"
@@ -31,6 +32,14 @@ const (
 func newFileServer(o Options, l *Listeners) *taskfiles.Server {
 	policy := o.Machine.Offers.Secrets
 	return taskfiles.NewServer(l.urlForAgents(o.Hostname), policy != nil && policy.AllowsOpenMesos)
+}
+
+// restrictSecretFiles tells the scheduler if the file server would withhold secrets from other machines.
+func restrictSecretFiles(o Options, l *Listeners) {
+	policy := o.Machine.Offers.Secrets
+	if policy != nil && !policy.AllowsOpenMesos && strings.HasPrefix(l.urlForAgents(o.Hostname), "http://") {
+		policy.DownloadHosts = hostnames.Own(o.Hostname)
+	}
 }
 
 // urlForAgents returns the URL at which the fetchers of Mesos reach this server. It uses TLS if they can.

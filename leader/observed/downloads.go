@@ -1,0 +1,91 @@
+package observed
+
+import (
+	"slices"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/offers"
+)
+
+// DownloadObstacle explains why the server would withhold the secret files of a DOCKER container from every agent that it may
+// use, or from an agent that holds its volumes. It returns "" if there is no such obstacle.
+func DownloadObstacle(cluster *state.View, cfg *offers.Config, spec core.RunSpec) string {
+	if cfg.Secrets == nil || cfg.Secrets.DownloadHosts == nil {
+		return ""
+	}
+
+	hasSecretFile := slices.ContainsFunc(offers.DockerFiles(spec), func(v core.AppVolume) bool { return v.Secret != nil })
+	if !hasSecretFile || LaunchEngine(cluster, cfg, spec) != core.Mesos {
+		return ""
+	}
+
+	host := requiredRemoteHost(cluster, cfg, spec)
+	if host == "" {
+		return ""
+	}
+	return "agent " + host + " would download its secret files over plain HTTP; give the servers TLS without client certificates, " +
+		"or accept the risk by starting them with --secrets_on_open_mesos"
+}
+
+// requiredRemoteHost returns an agent of a spec on another machine, or "" if the spec can do without such agents.
+func requiredRemoteHost(cluster *state.View, cfg *offers.Config, spec core.RunSpec) (host string) {
+	isLocal := func(a *core.AgentInfo) bool {
+		key := HostKey(a.Host)
+		return IsLoopback(a.Host) || slices.ContainsFunc(cfg.Secrets.DownloadHosts, func(own string) bool { return HostKey(own) == key })
+	}
+
+	for i := range cluster.InstancesOf(spec.SpecID()) {
+		if i.Goal == core.GoalRunning && i.HoldsData() && !isLocal(i.Agent) {
+			return i.Agent.Host
+		}
+	}
+
+	isAllowed := cfg.AgentFilter(spec)
+	for _, a := range cluster.Connection(core.Mesos).Survey.Agents {
+		if !a.IsConnected || !isAllowed(a.AgentInfo) {
+			continue
+		}
+		if isLocal(a.AgentInfo) {
+			return ""
+		}
+		host = a.Host
+	}
+	return host
+}
+
+// UntriedDownloadHost returns a Mesos agent on which a release would stop an instance with volumes to give it its first files,
+// although no running task proves that the agent can download files. It returns "" if there is none.
+func UntriedDownloadHost(cluster *state.View, spec core.RunSpec) string {
+	if !spec.IsResident() || len(offers.DockerFiles(spec)) == 0 {
+		return ""
+	}
+	if stored, exists := cluster.Spec(spec.SpecID()); !exists || len(offers.DockerFiles(stored)) > 0 {
+		return ""
+	}
+
+	proven := agentsWithDownloads(cluster)
+	for i := range cluster.InstancesOf(spec.SpecID()) {
+		if i.Condition == core.Running && i.Agent.Engine == core.Mesos && !proven[i.Agent.ID] && !IsLoopback(i.Agent.Host) {
+			return i.Agent.Host
+		}
+	}
+	return ""
+}
+
+// agentsWithDownloads returns the IDs of the agents that run a DOCKER container with files.
+func agentsWithDownloads(cluster *state.View) map[string]bool {
+	ids := map[string]bool{}
+	for spec := range cluster.SpecsBelow(core.Root) {
+		if len(offers.DockerFiles(spec)) == 0 {
+			continue
+		}
+
+		for i := range cluster.InstancesOf(spec.SpecID()) {
+			if i.Condition == core.Running && spec.SpecVersionInfo().IsUpToDate(i.Version) {
+				ids[i.Agent.ID] = true
+			}
+		}
+	}
+	return ids
+}

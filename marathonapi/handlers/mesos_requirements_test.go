@@ -1,0 +1,14 @@
+package handlers
+
+import (
+	"testing"
+
+	"stadion/core"
+)
+
+func TestApacheMesosNeedsNoFlagsOfClusterD(t *testing.T) {
+	features := core.FeatureSecretVolumes | core.FeatureMesosContainerizer | core.FeatureMesosImages | core.FeatureDockerContainerizer
+	if notes := mesosNotes(surveyOf(features, "a")); len(notes) > 0 {
+		t.Errorf("mesosNotes() = %q, want none", notes)
+	}
+}
