@@ -8,7 +8,7 @@
 //		-project.gateway http://gateway.example.com -project.image registry.example.com/shop-web:1.0
 //
 // The credentials come from "stadion login", STADION_TOKEN, or STADION_USER and STADION_PASSWORD. SSL_CERT_FILE names a private CA.
-// The test needs 1 CPU, 1.5 GiB of memory and 3 GiB of disk. Its top-level group, role, secrets, VIPs and host have a random name
+// The test needs 1 CPU, 1.5 GiB of memory and 5 GiB of disk. Its top-level group, role, secrets, VIPs and host have a random name
 // that starts with "shoptest", and it changes nothing else. It deletes them after a failure too, unless it is interrupted.
 //
 // Without -project.server, the test starts stadion dev with default flags as an ordinary user. "make test-e2e E2E=docker" does that.

@@ -10,7 +10,7 @@ container:
   portMappings:
     - {containerPort: 5432, hostPort: 0, labels: {VIP_0: "/${var.stage}-shop-backup:5432"}}
   volumes:
-    - {containerPath: pgdata, mode: RW, persistent: {size: 8192}} # seven copies of db, and the incoming one
+    - {containerPath: pgdata, mode: RW, persistent: {size: 4096}} # seven copies of db, and the incoming one
     - {containerPath: /var/lib/postgresql/data, hostPath: pgdata, mode: RW}
     - {containerPath: /run/secrets/backup, secret: backup}
 networks:

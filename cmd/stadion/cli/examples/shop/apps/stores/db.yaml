@@ -9,7 +9,7 @@ container:
   portMappings:
     - {containerPort: 5432, hostPort: 0, labels: {VIP_0: "/${var.stage}-shop-db:5432"}}
   volumes:
-    - {containerPath: pgdata, mode: RW, persistent: {size: 1024}}
+    - {containerPath: pgdata, mode: RW, persistent: {size: 512}}
     - {containerPath: /var/lib/postgresql/data, hostPath: pgdata, mode: RW}
     - {containerPath: /run/secrets/db, secret: db}
 networks:
