@@ -49,6 +49,7 @@ func TestAgentWithoutVIPsIsReported(t *testing.T) {
 	app.Args = []string{"db.marathon.l4lb.thisdcos.directory:5432"}
 	st.PutSpec(&app)
 	st.PutGateway(&core.Gateway{ID: "a"})
+	st.SetConnection(core.Mesos, true, "", "")
 	st.SetSurvey(core.Mesos, surveyOf(0, "a.example", "b.example"))
 	s, loop := staticServer(st)
 
