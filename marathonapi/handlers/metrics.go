@@ -160,5 +160,8 @@ func (s *Server) metricsPrometheus(r *request) error {
 		return notFoundDirect("Prometheus reporter is disabled")
 	}
 	r.Response().Header().Set("Content-Type", metrics.TextFormat)
-	return s.stats.registry.WritePrometheus(r.Response())
+	if err := s.stats.registry.WritePrometheus(r.Response()); err != nil {
+		return err
+	}
+	return s.stats.registry.WriteSeries(r.Response(), func(out *metrics.Series) { s.collectSeries(r, out) })
 }

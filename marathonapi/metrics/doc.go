@@ -7,7 +7,9 @@ percentiles of a sample that is reset every few seconds.
 Such percentiles can miss events between two scrapes. The most important timers are therefore also exported as histograms
 with buckets, in the Prometheus format only. See bucketedTimers in names.go.
 
-All metrics are defined in one table (names.go) and exist from startup with the value zero. A chart of an event that has
+The series per app, job and etcd member are computed for each scrape; see series.go.
+
+All other metrics are defined in one table (names.go) and exist from startup with the value zero. A chart of an event that has
 not occurred yet therefore shows a flat line instead of no data.
 
 	components ──Count, Time──► Registry ──► /metrics (JSON), /metrics/prometheus

@@ -19,6 +19,10 @@ func TestPackagingNames(t *testing.T) {
 			there[name] = true
 		}
 	}
+	for _, family := range r.Families() {
+		there[family.Name] = true
+	}
+
 	for _, file := range []string{"grafana-dashboard.json", "chart/alerts.yaml"} {
 		b, err := os.ReadFile(filepath.Join("..", "..", "cmd", "stadion", "packaging", file))
 		if err != nil {

@@ -50,6 +50,7 @@ func TestEveryAlertHasARunbook(t *testing.T) {
 		Groups []struct {
 			Rules []struct {
 				Alert       string
+				Labels      struct{ Severity string }
 				Annotations map[string]string
 			}
 		}
@@ -62,6 +63,10 @@ func TestEveryAlertHasARunbook(t *testing.T) {
 	for _, group := range file.Groups {
 		for _, rule := range group.Rules {
 			names = append(names, rule.Alert)
+			if severity := rule.Labels.Severity; severity != "critical" && severity != "warning" {
+				t.Errorf("the severity of %s is %q, want critical or warning", rule.Alert, severity)
+			}
+
 			link := "troubleshooting#" + strings.ToLower(rule.Alert)
 			if got, want := rule.Annotations["runbook"], urlPrefix+"/"+link; got != want {
 				t.Errorf("the runbook of %s is %q, want %q", rule.Alert, got, want)

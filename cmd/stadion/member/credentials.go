@@ -54,7 +54,7 @@ var (
 	accounts   = []account{
 		{"admin", "admin", "* /"},
 		{"gateway", "stadion-gateway", "view,gateway /"},
-		{"metrics", "stadion-metrics", "system"},
+		{"metrics", "stadion-metrics", "view,system /"},
 		podAccount,
 	}
 )

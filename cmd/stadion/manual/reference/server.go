@@ -33,7 +33,14 @@ var metricSections = []struct {
 }
 
 func writeMetrics(d *document) {
-	all := metrics.New("").Describe()
+	registry := metrics.New("")
+	d.block("## Apps, jobs, etcd members and backups")
+	d.table("Prometheus name", "Labels", "Description")
+	for _, family := range registry.Families() {
+		d.row(code(family.Name), code(family.Labels...), prose(family.Help))
+	}
+
+	all := registry.Describe()
 	for _, section := range metricSections {
 		d.block("## %s", section.title)
 		d.table("Prometheus name", "Name in JSON and StatsD", "Description")

@@ -69,7 +69,7 @@ backup:
   serviceAccountName: ""
   upload: {} # A container that uploads /backup/stadion.tar.gz
 
-# A ServiceMonitor and the alerting rules, for the Prometheus Operator.
+# A ServiceMonitor for the servers, a PodMonitor for the gateways and the alerting rules, for the Prometheus Operator.
 serviceMonitor: {enabled: false, labels: {}}
 
 # Only the servers may reach etcd, and only the listed peers may reach the API and the gateway's status page.

@@ -21,6 +21,21 @@ spec:
       tlsConfig:
         serverName: {{ include "stadion.apiHost" . }}
         ca: {secret: {name: {{ include "stadion.caSecret" . | quote }}, key: ca.crt}}
+{{- if .Values.gateway.enabled }}
+---
+# No Service exposes the admin port of the gateways, because it has no authentication.
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata: {{ toJson $metadata }}
+spec:
+  selector:
+    matchLabels: {{ omit (include "stadion.selector" (list . "gateway") | fromYaml) "app.kubernetes.io/component" | toJson }}
+    matchExpressions:
+      - key: app.kubernetes.io/component
+        operator: In
+        values: {{ include "stadion.gateways" . | fromYaml | keys | sortAlpha | toJson }}
+  podMetricsEndpoints: [{port: admin}]
+{{- end }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
