@@ -92,8 +92,7 @@ func (a *Archive) HasTokens() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Keys(a.pairs)), func(key string) bool { return isInTable(key, state.TableToken) })
 }
 
-// trueNameRecord is the PAX record that holds the name of an entry if that name ends with a slash, which tar allows only for
-// a directory. The key of an alert about the whole cluster is an example.
+// trueNameRecord is the PAX record that holds the name of an entry if tar could not unpack it under that name (see entryNamer).
 const trueNameRecord = "STADION.name"
 
 // isRuntimeKey reports whether a key belongs to the running servers rather than to the stored state.
@@ -154,10 +153,11 @@ func (s *Store) writeArchive(ctx context.Context, w io.Writer, m Manifest) (keys
 	if err != nil {
 		return 0, 0, err
 	}
-	if err := writeEntry(out, backupManifest, manifest, m.Created); err != nil {
+	if err := writeEntry(out, backupManifest, backupManifest, manifest, m.Created); err != nil {
 		return 0, 0, err
 	}
 
+	var names entryNamer
 	sum := sha256.New()
 	err = s.scanAt(ctx, s.root, prefixEnd(s.root), m.Revision, func(p keyValue) error {
 		key := strings.TrimPrefix(p.key, s.root)
@@ -172,24 +172,23 @@ func (s *Store) writeArchive(ctx context.Context, w io.Writer, m Manifest) (keys
 
 		keys++
 		addToChecksum(sum, key, p.value)
-		return writeEntry(out, backupRoot+key, p.value, m.Created)
+		return writeEntry(out, names.next(backupRoot+key), backupRoot+key, p.value, m.Created)
 	})
 	if err != nil {
 		return 0, 0, err
 	}
 
 	checksum := fmt.Appendf(nil, "%s %d\n", hex.EncodeToString(sum.Sum(nil)), keys)
-	if err := writeEntry(out, backupChecksum, checksum, m.Created); err != nil {
+	if err := writeEntry(out, backupChecksum, backupChecksum, checksum, m.Created); err != nil {
 		return 0, 0, err
 	}
 	return keys, skipped, errors.Join(out.Close(), gz.Close())
 }
 
-func writeEntry(out *tar.Writer, name string, data []byte, modified time.Time) error {
+func writeEntry(out *tar.Writer, name, trueName string, data []byte, modified time.Time) error {
 	h := &tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o600, Size: int64(len(data)), ModTime: modified}
-	if strings.HasSuffix(name, "/") {
-		h.Name = name + "_"
-		h.PAXRecords = map[string]string{trueNameRecord: name}
+	if name != trueName {
+		h.PAXRecords = map[string]string{trueNameRecord: trueName}
 	}
 
 	if err := out.WriteHeader(h); err != nil {
