@@ -127,7 +127,7 @@ func loadCertificate(path string, previous *certificate) (*certificate, error) {
 var keyFileNames = map[string]string{"tls.crt": "tls.key", "fullchain.pem": "privkey.pem"}
 
 // companionFileNames lists the other files that Kubernetes and Certbot put beside a certificate chain.
-var companionFileNames = []string{"tls.key", "ca.crt", "privkey.pem", "cert.pem", "chain.pem", "README"}
+var companionFileNames = []string{"tls.key", "ca.crt", "privkey.pem", "cert.pem", "chain.pem"}
 
 // separateKeyFile returns the existing file that holds the key of a certificate, or "" if there is none.
 func separateKeyFile(path string) string {
@@ -221,7 +221,8 @@ func (s *certificateStore) reload() {
 	s.current.Store(next)
 }
 
-// expandDirectories replaces each directory by the visible files in it, in alphabetical order.
+// expandDirectories replaces each directory by the visible files in it, in alphabetical order. It includes the chains in
+// direct subdirectories, because Certbot keeps each site in live/NAME.
 func expandDirectories(paths []string) []string {
 	var files []string
 	for _, path := range paths {
@@ -232,13 +233,32 @@ func expandDirectories(paths []string) []string {
 
 		hasPair := slices.ContainsFunc(entries, func(e os.DirEntry) bool { return separateKeyFile(filepath.Join(path, e.Name())) != "" })
 		for _, entry := range entries {
+			file := filepath.Join(path, entry.Name())
 			isCompanion := hasPair && slices.Contains(companionFileNames, entry.Name())
-			if !entry.IsDir() && !strings.HasPrefix(entry.Name(), ".") && !isCompanion {
-				files = append(files, filepath.Join(path, entry.Name()))
+			if isCompanion || strings.HasPrefix(entry.Name(), ".") || entry.Name() == "README" {
+				continue
+			}
+
+			if info, err := os.Stat(file); err == nil && info.IsDir() {
+				files = append(files, chainsIn(file)...)
+			} else {
+				files = append(files, file)
 			}
 		}
 	}
 	return files
+}
+
+// chainsIn returns the chain that Certbot has put into a directory, if any. A broken link is included, so that it is reported and
+// the previous certificate stays in use.
+func chainsIn(dir string) []string {
+	// Certbot replaces the links one after the other, so either one marks the directory.
+	for _, name := range []string{"fullchain.pem", "privkey.pem"} {
+		if _, err := os.Lstat(filepath.Join(dir, name)); err == nil {
+			return []string{filepath.Join(dir, "fullchain.pem")}
+		}
+	}
+	return nil
 }
 
 // resolveWithin resolves file against dir if file is relative. It returns the resulting path and reports whether that

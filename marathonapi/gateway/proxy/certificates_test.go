@@ -74,3 +74,30 @@ func TestCertificateWithSeparateKey(t *testing.T) {
 		expect(t, "number of problems", len(f.Problems()), 0)
 	}
 }
+
+func TestCertbotRenewal(t *testing.T) {
+	dir := t.TempDir()
+	_ = os.MkdirAll(dir+"/live/shop", 0o700)
+	_ = os.MkdirAll(dir+"/archive/shop", 0o700)
+	_ = os.WriteFile(dir+"/live/README", []byte("text"), 0o600)
+	for _, version := range []string{"1", "2"} {
+		chain, key := pem.Decode(must(os.ReadFile(pkitest.New(t).Issue("v"+version, time.Hour))))
+		_ = os.WriteFile(dir+"/archive/shop/fullchain"+version+".pem", pem.EncodeToMemory(chain), 0o600)
+		_ = os.WriteFile(dir+"/archive/shop/privkey"+version+".pem", key, 0o600)
+	}
+
+	s := must(newCertificateStore(Config{CertPaths: []string{dir + "/live"}}))
+	link := func(name, version string) (served string) {
+		_ = os.Remove(dir + "/live/shop/" + name + ".pem")
+		s.reload()
+		_ = os.Symlink("../../archive/shop/"+name+version+".pem", dir+"/live/shop/"+name+".pem")
+		s.reload()
+		return s.current.Load().defaults[0].Leaf.Subject.CommonName
+	}
+
+	link("privkey", "1")
+	expect(t, "first certificate", link("fullchain", "1"), "v1")
+	expect(t, "certificate during the renewal", link("fullchain", "2"), "v1")
+	expect(t, "renewed certificate", link("privkey", "2"), "v2")
+	expect(t, "number of problems", len(s.problems()), 0)
+}
