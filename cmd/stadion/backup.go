@@ -11,8 +11,10 @@ import (
 	"github.com/spf13/cobra"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"stadion/cmd/stadion/backups"
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
+	"stadion/cmd/stadion/s3"
 	"stadion/cmd/stadion/server"
 	"stadion/leader/election"
 	"stadion/leader/store"
@@ -60,10 +62,6 @@ func runBackup(ctx context.Context, f *flags.Values) error {
 	}
 	defer client.Close()
 
-	if err := checkOutputFile(f); err != nil {
-		return err
-	}
-
 	s := store.New(client, store.Fence{}, store.Options{Prefix: o.Prefix, ReadInstallation: installation.BackupReader(client)})
 	isEmpty, err := s.IsEmpty(ctx)
 	if err != nil {
@@ -78,12 +76,59 @@ func runBackup(ctx context.Context, f *flags.Values) error {
 		return err
 	}
 
+	if s3.IsLocation(f.Operand()) {
+		return backupToS3(ctx, f, s)
+	}
+	if err := checkOutputFile(f); err != nil {
+		return err
+	}
+
 	manifest, keys, err := s.BackupFile(ctx, f.Operand())
 	if err != nil {
 		return exitWith(exitStoreLost, "%w", err)
 	}
 
 	fmt.Printf("backed up %d keys below %s as of revision %d to %s\n", keys, manifest.Prefix, manifest.Revision, f.Operand())
+	return nil
+}
+
+// backupToS3 finishes runBackup for an S3 location.
+func backupToS3(ctx context.Context, f *flags.Values, s *store.Store) error {
+	l, err := s3.ParseObject(f.Operand())
+	if err != nil {
+		return exitWith(exitFlag, "%w", err)
+	}
+
+	if !f.Force {
+		exists, _, err := l.Stat(ctx)
+		if err != nil {
+			return exitWith(exitFlag, "%w", err)
+		}
+		if exists {
+			return exitWith(exitFlag, "%s already exists; overwrite it with --force", l)
+		}
+	}
+
+	manifest, keys, err := backups.Save(ctx, s, l)
+	if err != nil {
+		return exitWith(exitStoreLost, "%w", err)
+	}
+
+	fmt.Printf("backed up %d keys below %s as of revision %d to %s\n", keys, manifest.Prefix, manifest.Revision, l)
+	return nil
+}
+
+// checkBackupFlags checks the S3 locations of a server. It sends no request, because an outage of S3 must not prevent a start.
+func checkBackupFlags(f *flags.Values) error {
+	if s3.IsLocation(f.Backups.Dir) {
+		return exitWith(exitFlag, "--backup_dir must be a local directory; use --backup_upload to copy its backups to S3")
+	}
+	if _, err := s3.ParseObject(f.Store.BackupLocation); err != nil && s3.IsLocation(f.Store.BackupLocation) {
+		return exitWith(exitFlag, "--backup_location: %w", err)
+	}
+	if _, err := s3.ParseFolder(f.Backups.Upload); err != nil && f.Backups.Upload != "" {
+		return exitWith(exitFlag, "--backup_upload: %w", err)
+	}
 	return nil
 }
 

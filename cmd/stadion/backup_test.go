@@ -87,7 +87,7 @@ func TestBackupAndRestoreByAbdication_Slow(t *testing.T) { // behaviour 1.11, ht
 	lead.deploy("/kept", 1)
 	file := filepath.Join(t.TempDir(), "b.tar.gz")
 	if status, _, text := lead.call("DELETE", "/v2/leader?backup=s3://bucket/key", ""); status != 422 ||
-		!strings.Contains(text, "unsupported scheme") {
+		!strings.Contains(text, "outside the folders") {
 		t.Errorf("s3: %d %s", status, text)
 	}
 	if status, _, text := lead.call("DELETE", "/v2/leader?backup=file://"+file, ""); status != 200 {

@@ -58,6 +58,7 @@ var onlyIn = map[string][]string{
 	"github.com/hashicorp/vault/api": {"leader/secrets"},
 	"github.com/coreos/go-oidc":      {"marathonapi/sso"},
 	"filippo.io/age":                 {"cmd/stadion/installation"},
+	"github.com/minio":               {"cmd/stadion/s3"},
 	"github.com/go-jose":             {"marathonapi/sso"},
 	"golang.org/x/oauth2":            {"marathonapi/sso"},
 	"github.com/miekg/dns":           {"marathonapi/gateway/nameserver", "cmd/stadion/relay"},

@@ -47,6 +47,9 @@ func serverOptions(f *flags.Values, log *zap.Logger) (server.Options, error) {
 	}
 	o.Certificates = []string{serverCert, f.HTTP.LeaderCAs, f.EtcdTLS.Cert, f.EtcdTLS.CA}
 
+	if err := checkBackupFlags(f); err != nil {
+		return o, err
+	}
 	if err := completeNotifications(f, &o); err != nil {
 		return o, err
 	}

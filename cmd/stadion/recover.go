@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/term"
 
+	"stadion/cmd/stadion/backups"
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/setup"
@@ -68,7 +69,7 @@ func runRecover(ctx context.Context, f *flags.Values) error {
 	return withSetupExitCode(setup.Run(ctx, o))
 }
 
-// backupPath returns the file that the operand of stadion recover names, or "".
+// backupPath returns the file or S3 location that the operand of stadion recover names, or "".
 func backupPath(f *flags.Values) string {
 	if f.Operand() == "-" {
 		return "/dev/stdin"
@@ -101,7 +102,7 @@ func confirmRecovery(ctx context.Context, f *flags.Values, replacesData bool) fu
 func recoverStore(ctx context.Context, f *flags.Values) (err error) {
 	var archive *store.Archive
 	if f.Operand() != "" {
-		archive, err = store.ReadBackupFile(backupPath(f))
+		archive, _, err = backups.Read(ctx, backupPath(f))
 		if err != nil {
 			return exitWith(exitFlag, "%w", err)
 		}

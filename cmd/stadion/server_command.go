@@ -194,8 +194,8 @@ func (c *serverCommand) addNotes(r *takeover.Rehearsal, rehearsal *flags.Values)
 
 	c.notes = append(c.notes, rehearsal.Warnings()...)
 	version, _ := core.ParseCompatVersion(r.Info.Version) // The rehearsal reports an unsupported version.
-	note(version.AtLeast(core.Compat1_5), "Stadion writes backups only to file: locations. If --backup_location or a backup job "+
-		"uses s3:, change it. Marathon does not report these locations.")
+	note(version.AtLeast(core.Compat1_5), "If a backup job uses an s3: location without keys, add --backup_location with an object "+
+		"in the same folder. Marathon does not report these locations.")
 	note(true, unreportedFlagsNote(r.Info.Version))
 }
 

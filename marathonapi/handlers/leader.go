@@ -5,6 +5,7 @@ import (
 	"net/url"
 
 	"stadion/core"
+	"stadion/core/redact"
 )
 
 func (s *Server) getLeader(r *request) error {
@@ -48,8 +49,7 @@ func (s *Server) abdicate(r *request) error {
 	return r.respond(http.StatusOK, map[string]any{"message": "Leadership abdicated", "details": []string{}})
 }
 
-// validateBackupURI validates the location of a backup, which must have the form file:///path. Marathon's s3:// URIs
-// are not supported.
+// validateBackupURI validates the location of a backup, which must have the form file:///path or s3://bucket/key.
 func validateBackupURI(uri string) error {
 	if uri == "" {
 		return nil
@@ -62,8 +62,10 @@ func validateBackupURI(uri string) error {
 
 	isLocal := u.Host == "" || u.Host == "localhost"
 	hasPath := len(u.Path) >= len("/x")
-	if u.Scheme != "file" || !isLocal || !hasPath {
-		return core.NewValidationError("/", "Invalid URI or unsupported scheme: "+uri)
+	isFile := u.Scheme == "file" && isLocal
+	isObject := u.Scheme == "s3" && u.Host != ""
+	if !hasPath || (!isFile && !isObject) {
+		return core.NewValidationError("/", "Invalid URI or unsupported scheme: "+redact.String(uri))
 	}
 	return nil
 }

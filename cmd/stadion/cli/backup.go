@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"stadion/cmd/stadion/s3"
 	"stadion/core"
 	"stadion/core/atomicfile"
 	"stadion/core/format"
@@ -23,6 +24,7 @@ var backupCommand = command{
 	bind: withOptions((*invocation).backup),
 	long: `The backup includes secrets in environment variables, so it requires all
 permissions, and only you can read the file. Use - as FILE to write to stdout.
+FILE can also be s3://BUCKET/KEY.
 
 If no server is running, read the state directly from etcd:
   stadion backup --etcd_endpoints URL --help`,
@@ -34,6 +36,7 @@ var restoreCommand = command{
 	long: `A restore replaces all apps, pods, groups and jobs, and requires all
 permissions. It is an ordinary deployment, which follows the upgrade strategies
 and destroys no volume. Use - as FILE to read from stdin.
+FILE can also be s3://BUCKET/KEY.
 
 A restore keeps the current API tokens and sessions. --with-tokens adds those
 in the backup, including tokens that have been revoked since.
@@ -56,6 +59,10 @@ func (o *backupOptions) addFlags(f *pflag.FlagSet) {
 // backup downloads a backup to a file or to stdout.
 func (c *invocation) backup(o *backupOptions, args []string) error {
 	file := args[0]
+	if s3.IsLocation(file) {
+		return c.backupToS3(o, file)
+	}
+
 	if err := c.checkBackupTarget(o, file); err != nil {
 		return err
 	}
@@ -114,7 +121,7 @@ func (o *restoreOptions) addFlags(f *pflag.FlagSet) {
 
 // restore previews the restore of a backup, prompts for confirmation, and uploads the backup again to apply it.
 func (c *invocation) restore(o *restoreOptions, args []string) error {
-	backup, err := readInterruptibly(c.ctx, func() ([]byte, error) { return readBackup(args[0], c.in) })
+	backup, name, err := c.fetchBackup(args[0])
 	if err != nil {
 		return err
 	}
@@ -141,7 +148,7 @@ func (c *invocation) restore(o *restoreOptions, args []string) error {
 
 	request.DryRun = false
 	if result, err = c.api.Restore(c.ctx, backup, request); err != nil {
-		return c.restoreFailure(err, args[0])
+		return c.restoreFailure(err, name)
 	}
 
 	_, err = c.backend.getDeployment(result.Deployment, "")
@@ -185,7 +192,11 @@ func readBackup(file string, stdin io.Reader) ([]byte, error) {
 		defer opened.Close()
 		source = opened
 	}
+	return readBackupFrom(source, file)
+}
 
+// readBackupFrom is like readBackup for an open source. Errors refer to it as file.
+func readBackupFrom(source io.Reader, file string) ([]byte, error) {
 	in := bufio.NewReader(io.LimitReader(source, maxBackupFile+1))
 	start, err := in.Peek(len(gzipMagic))
 	if err != nil && !errors.Is(err, io.EOF) {

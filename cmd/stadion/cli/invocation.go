@@ -16,8 +16,10 @@ import (
 	"github.com/spf13/pflag"
 	"sigs.k8s.io/yaml"
 
+	"stadion/cmd/stadion/s3"
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/core/redact"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
@@ -99,6 +101,9 @@ func (c *invocation) commandName() string {
 func (c *invocation) commandLine() string {
 	line := c.command.CommandPath()
 	for _, arg := range c.command.Flags().Args() {
+		if s3.IsLocation(arg) {
+			arg = redact.String(arg)
+		}
 		line += " " + format.ShellQuote(arg)
 	}
 

@@ -30,8 +30,10 @@ func storageFlags(s *Settings) Group {
 			"Directory in which this server saves scheduled backups (default: no scheduled backups)"),
 		DurationVar(&s.Backups.Interval, "backup_interval", "1h", "Time between scheduled backups").atLeastOneSecond(),
 		IntVar(&s.Backups.Retention, "backup_retention", 48, "Number of scheduled backups to keep").AtLeast(1),
+		StringVar(&s.Backups.Upload, "backup_upload", "",
+			"Folder in S3 (s3://BUCKET/FOLDER/) to which this server copies its scheduled backups").Secret(),
 		StringVar(&s.Store.BackupLocation, "backup_location", "",
-			"Location (file:// URI) of the backup that is written before stored data is migrated"),
+			"Location (file:// or s3:// URI) of the backup that is written before stored data is migrated").Secret(),
 
 		StringVar(&s.ZooKeeperURL, "zk", "",
 			"Marathon's ZooKeeper URL. Stadion stores its state in etcd (--etcd_endpoints) and uses this URL only for "+

@@ -10,7 +10,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"stadion/cmd/stadion/s3"
 	"stadion/core"
+	"stadion/core/redact"
 	"stadion/leader/store"
 	"stadion/marathonapi/handlers"
 )
@@ -19,7 +21,7 @@ import (
 func pathFromFileURI(uri string) (string, error) {
 	u, err := url.Parse(uri)
 	if err != nil || !isLocalFileURL(u) {
-		return "", fmt.Errorf("invalid file URI %q: expected file:///absolute/path", uri)
+		return "", fmt.Errorf("invalid file URI %q: expected file:///absolute/path", redact.String(uri))
 	}
 	return u.Path, nil
 }
@@ -32,8 +34,10 @@ func isLocalFileURL(u *url.URL) bool {
 
 // prepareAbdication handles the parameters of DELETE /v2/leader. A backup alone is left to the next leader, so that it has
 // the last change of this term. A restore starts now, after the backup has been written.
+//
+// A backup to S3 is always written now, so that the client learns of a failure and its keys are never stored.
 func (t *term) prepareAbdication(ctx context.Context, a handlers.Abdication) error {
-	if a.Restore == "" {
+	if a.Restore == "" && !s3.IsLocation(a.Backup) {
 		if err := checkBackupTarget(a.Backup); err != nil {
 			return core.NewValidationError("/", err.Error())
 		}
@@ -45,6 +49,9 @@ func (t *term) prepareAbdication(ctx context.Context, a handlers.Abdication) err
 
 	if err := t.writeRequestedBackup(ctx, a.Backup); err != nil {
 		return core.NewValidationError("/", err.Error())
+	}
+	if a.Restore == "" {
+		return nil
 	}
 
 	backup, err := t.readRestoreFile(ctx, a.Restore)
@@ -68,14 +75,22 @@ func (t *term) writeRequestedBackup(ctx context.Context, uri string) error {
 	if uri == "" {
 		return nil
 	}
+	if s3.IsLocation(uri) {
+		return t.writeRequestedObject(ctx, uri)
+	}
+
 	if err := checkBackupTarget(uri); err != nil {
 		return err
 	}
 	return t.backup(ctx, uri)
 }
 
-// readRestoreFile reads and loads the backup at a URI on this server.
+// readRestoreFile reads and loads the backup at a URI on this server or in S3.
 func (t *term) readRestoreFile(ctx context.Context, uri string) (*handlers.VerifiedBackup, error) {
+	if s3.IsLocation(uri) {
+		return t.readRestoreObject(ctx, uri)
+	}
+
 	file, err := pathFromFileURI(uri)
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
@@ -124,6 +139,14 @@ func (t *term) runRequestedBackup(ctx context.Context) error {
 }
 
 func (t *term) backup(ctx context.Context, uri string) error {
+	if s3.IsLocation(uri) {
+		l, err := s3.ParseObject(uri)
+		if err != nil {
+			return err
+		}
+		return t.backupToObject(ctx, l)
+	}
+
 	file, err := pathFromFileURI(uri)
 	if err != nil {
 		return fmt.Errorf("backup: %w", err)

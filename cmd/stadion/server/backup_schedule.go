@@ -31,6 +31,7 @@ var errStateLost = errors.New("the cluster has no definitions, but the newest ba
 // BackupSchedule holds the settings of scheduled backups.
 type BackupSchedule struct {
 	Dir       string // empty disables scheduled backups
+	Upload    string // folder in S3 that receives a copy of each backup, or empty; can contain credentials
 	Interval  time.Duration
 	Retention int // number of backups to keep; at least 1
 }
@@ -44,9 +45,10 @@ type backupScheduler struct {
 	// isForeign holds the names of the backups of other installations, which are neither counted nor deleted.
 	isForeign map[string]bool
 
-	mu      sync.Mutex
-	newest  time.Time // time of the newest backup; zero if there is none
-	failure error     // error of the last attempt
+	mu            sync.Mutex
+	newest        time.Time // time of the newest backup; zero if there is none
+	failure       error     // error of the last attempt
+	uploadFailure error     // error of the last upload
 }
 
 // run saves backups until ctx is canceled.
@@ -229,6 +231,11 @@ func (b *backupScheduler) status(now time.Time) (newest time.Time, problem strin
 	case !b.newest.IsZero() && now.Sub(b.newest) > 2*b.schedule.Interval+backupRetryDelay:
 		problem = fmt.Sprintf("%s A backup is due every %s. Check that etcd is healthy, and read the server's log.", age,
 			format.Duration(b.schedule.Interval))
+	case b.schedule.Upload != "" && b.schedule.Dir == "":
+		problem = "No backup is uploaded, because --backup_upload requires --backup_dir. Set that flag too."
+	case b.uploadFailure != nil:
+		problem = fmt.Sprintf("The upload of backups to S3 has a problem: %v. Check --backup_upload and the server's AWS_* variables.",
+			b.uploadFailure)
 	}
 	return b.newest, problem
 }

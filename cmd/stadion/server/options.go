@@ -67,7 +67,7 @@ type Store struct {
 	EarlyTakeover  bool
 	Exclusive      bool   // no other Stadion server uses this etcd
 	Compaction     bool   // periodically compact the history of the entire etcd cluster
-	BackupLocation string // file:// URI for a backup before a data migration; empty disables it
+	BackupLocation string // file:// or s3:// URI for a backup before a data migration; empty disables it
 }
 
 // Access holds the settings for authentication, permissions and the audit log. The credentials and permissions files

@@ -26,6 +26,11 @@ func (c *currentTerm) WriteBackup(ctx context.Context, w io.Writer) error {
 	return nil
 }
 
+// restoreLimit returns the size in bytes of the largest state that a client may make this server read.
+func (t *term) restoreLimit() int {
+	return max(t.front.memoryLimit()/stateMemoryDivisor, t.opts.Budget.State)
+}
+
 // VerifyBackup reads and validates a backup. It rejects a backup that is damaged or too large.
 func (c *currentTerm) VerifyBackup(ctx context.Context, r io.Reader) (*handlers.VerifiedBackup, error) {
 	t := c.term.Load()
@@ -33,8 +38,7 @@ func (c *currentTerm) VerifyBackup(ctx context.Context, r io.Reader) (*handlers.
 		return nil, errNotLeader
 	}
 
-	limit := max(t.front.memoryLimit()/stateMemoryDivisor, t.opts.Budget.State)
-	archive, err := store.ReadBackupWithin(r, limit)
+	archive, err := store.ReadBackupWithin(r, t.restoreLimit())
 	if errors.Is(err, store.ErrBackupTooLarge) {
 		return nil, core.Errorf(core.TooLarge, "Cannot restore the file: %v. Raise --state_budget_bytes if the server "+
 			"has enough memory.", err)

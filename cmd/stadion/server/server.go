@@ -90,6 +90,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	background.Go(func() { elector.Observe(backgroundCtx) })
 	background.Go(func() { manageMemory(backgroundCtx, front.memoryLimit) })
 	background.Go(func() { backups.run(backgroundCtx) })
+	background.Go(func() { backups.runUploads(backgroundCtx) })
 	background.Go(func() { health.publishReports(backgroundCtx, ctx.Done()) })
 	// The shutdown does not wait for these four, because a probe of a dead dependency would delay it.
 	go health.watchReachability(backgroundCtx)

@@ -52,7 +52,7 @@ func (r *run) plan(ctx context.Context) error {
 	}
 
 	if r.Restore != nil {
-		if err := r.readBackup(); err != nil {
+		if err := r.readBackup(ctx); err != nil {
 			return err
 		}
 	}

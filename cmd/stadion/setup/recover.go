@@ -11,13 +11,14 @@ import (
 	"slices"
 	"time"
 
+	"stadion/cmd/stadion/backups"
 	"stadion/cmd/stadion/installation"
 	"stadion/leader/store"
 )
 
 // Recovery describes one run of "stadion recover".
 type Recovery struct {
-	Backup string // the file to continue from, or "" for the newest data on this machine
+	Backup string // the file or S3 location to continue from, or "" for the newest data on this machine
 	// KeyFile is a copy of installation.BackupKeyFile for an empty machine. Without it, the CA, the users and the settings are new.
 	KeyFile string
 	// HasNewKeys locks out the old machines. The cluster gets a new CA and backup key, and no gateways, tokens or sessions.
@@ -161,11 +162,11 @@ func (m Maintenance) selectState(ctx context.Context, machine installation.Machi
 func (m Maintenance) findSources(ctx context.Context, machine installation.Machine, backup string) ([]source, error) {
 	var sources []source
 	if backup != "" {
-		archive, err := store.ReadBackupFile(backup)
+		archive, name, err := backups.Read(ctx, backup)
 		if err != nil {
 			return nil, err
 		}
-		sources = append(sources, source{backup, archive})
+		sources = append(sources, source{name, archive})
 	}
 
 	pin, pinErr := m.Layout.Pin()

@@ -16,15 +16,16 @@ import (
 	"strings"
 	"time"
 
+	"stadion/cmd/stadion/backups"
 	"stadion/cmd/stadion/installation"
 	"stadion/leader/election"
 	"stadion/leader/store"
 )
 
 // readBackup sets r.backup and r.restored, and plans the restored keys.
-func (r *run) readBackup() error {
+func (r *run) readBackup(ctx context.Context) error {
 	var err error
-	r.backup, err = store.ReadBackupFile(r.Restore.Backup)
+	r.backup, r.backupName, err = backups.Read(ctx, r.Restore.Backup)
 	if err != nil {
 		return err
 	}
@@ -153,9 +154,9 @@ func (r *run) planRestoredSettings() error {
 
 // previewRestore prints the preview of a new cluster's restore and checks that the restore is safe.
 func (r *run) previewRestore(ctx context.Context) error {
-	sources := []source{{r.Restore.Backup, r.backup}}
+	sources := []source{{r.backupName, r.backup}}
 	saved := cmp.Or(r.backup.Installation, &store.Installation{})
-	err := printSources(ctx, r.Out, withNewestBackup(r.Out, sources, filepath.Dir(r.Restore.Backup), saved.CA), sources[0])
+	err := printSources(ctx, r.Out, withNewestBackup(r.Out, sources, filepath.Dir(r.backupName), saved.CA), sources[0])
 	if err != nil {
 		return err
 	}

@@ -264,6 +264,8 @@ func masked(settings installation.Environment) installation.Environment {
 		scheme, rest, isURL := strings.Cut(value, "://")
 		at := strings.LastIndexByte(rest, '@')
 		switch {
+		case strings.HasPrefix(key, "AWS_") || scheme == "s3":
+			shown[key] = "xxxxxxxx"
 		case isURL && at >= 0:
 			shown[key] = scheme + "://xxxxxxxx" + rest[at:]
 		case flag.IsSecret && !slices.Contains([]string{"master", "zk", "takeover_from"}, flag.Name):

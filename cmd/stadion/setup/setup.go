@@ -62,6 +62,7 @@ type run struct {
 	password string // of the administrator; empty unless this machine has created it
 
 	backup       *store.Archive      // nil unless the run restores a backup
+	backupName   string              // the location of backup, without credentials
 	restored     installation.Backup // zero unless the run has decrypted the backup
 	oldBackupKey []byte              // nil unless the run replaces the keys of the backup's cluster
 

@@ -53,6 +53,7 @@ server:
   backup_dir: a string
   backup_interval: a duration with a unit
   backup_retention: a whole number
+  backup_upload: a string
   backup_location: a string
   zk: a string
   zk_timeout: a duration

@@ -62,7 +62,7 @@ gateway:
   ingress: {enabled: false, className: "", annotations: {}, hosts: [], tls: []}
   httpRoute: {enabled: false, parentRefs: [], hosts: []}
 
-# Each server keeps hourly backups on its volume. This CronJob also copies them out of the cluster.
+# Each server keeps hourly backups on its volume. flags.backup_upload copies them to S3, and this CronJob to other places.
 backup:
   enabled: false
   schedule: "17 * * * *"

@@ -1,0 +1,151 @@
+package backups
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path"
+	"regexp"
+	"slices"
+	"time"
+
+	"stadion/cmd/stadion/s3"
+	"stadion/leader/store"
+)
+
+const timeLayout = "20060102T150405Z"
+
+// scheduledName matches the name of an uploaded backup. The name holds the time and the store.Summary, so that a listing is enough
+// to apply the retention. No object with another name is ever deleted.
+var scheduledName = regexp.MustCompile(`^stadion-(\d{8}T\d{6}Z)-(\w*)(-blank)?\.tar\.gz$`)
+
+// entry is a scheduled backup in S3.
+type entry struct {
+	store.Summary
+	key     string
+	created time.Time
+}
+
+// Folder receives the scheduled backups of all servers of a cluster.
+type Folder struct {
+	Location  s3.Location
+	Interval  time.Duration
+	Retention int
+}
+
+// IsScheduled reports whether an object is named like a scheduled backup.
+func IsScheduled(l s3.Location) bool { return scheduledName.MatchString(path.Base(l.Key)) }
+
+// Upload copies a backup file to the folder. It deletes expired backups only after that has succeeded.
+func (f Folder) Upload(ctx context.Context, file string) error {
+	m := store.ReadManifest(file)
+	if m == nil {
+		return fmt.Errorf("%s is not a readable backup", file)
+	}
+
+	name := "stadion-" + m.Created.UTC().Format(timeLayout) + "-" + m.Lineage
+	if m.IsBlank {
+		name += "-blank"
+	}
+	if err := putFile(ctx, f.Location.WithKey(f.Location.Key+name+".tar.gz"), file); err != nil {
+		return err
+	}
+
+	if err := f.deleteExpired(ctx, *m); err != nil {
+		return fmt.Errorf("the backup was uploaded, but expired ones remain: %w", err)
+	}
+	return nil
+}
+
+func putFile(ctx context.Context, l s3.Location, file string) error {
+	in, err := os.Open(file)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+
+	info, err := in.Stat()
+	if err != nil {
+		return err
+	}
+	return l.Put(ctx, in, info.Size())
+}
+
+func (f Folder) deleteExpired(ctx context.Context, uploaded store.Manifest) error {
+	keys, err := f.Location.List(ctx)
+	if err != nil {
+		return err
+	}
+
+	for _, key := range f.expired(keys, uploaded) {
+		if err := f.Location.WithKey(key).Delete(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// expired returns the keys that exceed the retention both by number and by age. The number alone would shorten the history with
+// each further server, and the age alone would empty the folder after a long outage.
+func (f Folder) expired(keys []string, uploaded store.Manifest) []string {
+	superseded := slices.DeleteFunc(parseKeys(keys), func(e entry) bool {
+		return !e.created.Before(uploaded.Created) || !uploaded.Supersedes(e.Summary)
+	})
+
+	var expired []string
+	for _, e := range superseded[:max(len(superseded)+1-f.Retention, 0)] {
+		if intervals := int(uploaded.Created.Sub(e.created) / f.Interval); intervals >= f.Retention {
+			expired = append(expired, e.key)
+		}
+	}
+	return expired
+}
+
+// parseKeys returns the scheduled backups among the keys, oldest first.
+func parseKeys(keys []string) []entry {
+	var entries []entry
+	for _, key := range keys {
+		_, name := path.Split(key)
+		match := scheduledName.FindStringSubmatch(name)
+		if match == nil {
+			continue
+		}
+
+		if created, err := time.Parse(timeLayout, match[1]); err == nil {
+			entries = append(entries, entry{store.Summary{Lineage: match[2], IsBlank: match[3] != ""}, key, created})
+		}
+	}
+
+	slices.SortFunc(entries, func(a, b entry) int { return a.created.Compare(b.created) })
+	return entries
+}
+
+func findNewest(ctx context.Context, folder s3.Location) (s3.Location, error) {
+	keys, err := folder.List(ctx)
+	if err != nil {
+		return s3.Location{}, err
+	}
+	return selectNewest(folder, keys)
+}
+
+// selectNewest returns the backup to recover from. It does not choose between the definitions of different clusters.
+func selectNewest(folder s3.Location, keys []string) (s3.Location, error) {
+	entries := parseKeys(keys)
+	if len(entries) == 0 {
+		return s3.Location{}, fmt.Errorf("%s has no scheduled backup; name the folder in --backup_upload, or a single backup", folder)
+	}
+
+	// The cluster that replaces a lost one uploads blank backups until it is recovered.
+	if slices.ContainsFunc(entries, func(e entry) bool { return !e.IsBlank }) {
+		entries = slices.DeleteFunc(entries, func(e entry) bool { return e.IsBlank })
+	}
+
+	newest := entries[len(entries)-1]
+	for _, e := range slices.Backward(entries) {
+		if !newest.Continues(e.Summary) {
+			return s3.Location{}, fmt.Errorf("%s has backups of several clusters; name one backup, such as %s or %s",
+				folder, folder.WithKey(newest.key), folder.WithKey(e.key))
+		}
+	}
+	return folder.WithKey(newest.key), nil
+}
