@@ -28,7 +28,9 @@ func TestParse(t *testing.T) {
 
 func TestCovers(t *testing.T) {
 	folder, _ := ParseFolder("s3://b/shop")
-	for uri, want := range map[string]bool{"s3://b/shop/a": true, "s3://b/shop/a/b": true, "s3://b/shop2/a": false, "s3://c/shop/a": false} {
+	for uri, want := range map[string]bool{
+		"s3://b/shop/a": true, "s3://b/shop/a/b": true, "s3://b/shop2/a": false, "s3://c/shop/a": false,
+	} {
 		l, _ := Parse(uri)
 		if folder.Covers(l) != want || folder.WithKey("shop/state").Covers(l) != want {
 			t.Errorf("Covers(%s) = %v, want %v", uri, !want, want)
