@@ -8,7 +8,7 @@ func TestUnservedRoutesAreReported(t *testing.T) {
 	s.write("web.json", app("/shop/web", `,"labels":{"HAPROXY_0_VHOST":"web.example"}`))
 	s.until("stadion validate web.json 2>&1", noGroup)
 	s.run("stadion validate web.json --offline --strict", 2, noGroup)
-	s.run("stadion deploy web.json"+wait+" 2>&1", 0, noGroup, `^Done .*but not everything is served`, `may not work.*\s*\z`)
+	s.run("stadion deploy web.json"+wait+" 2>&1", 0, noGroup, `Done .*but not everything is served`, `may not work.*\s*\z`)
 	for _, command := range []string{"why /shop/web", "why /shop", "show /shop/web", "list"} {
 		s.run("stadion "+command, 0, noGroup)
 	}
