@@ -72,6 +72,8 @@ func DescribeTermination(e *core.EndedInstance) string {
 		return "exited with code " + code[1] + after + container
 	case signal != nil:
 		return "was terminated by a signal (" + cleanEngineMessage(signal[1]) + ")" + after + container
+	case strings.Contains(e.Message, "Failed to enable controller"):
+		return "could not be started, because its agent has not enabled a controller of cgroups v2; add cpu,memory to --agent_subsystems"
 	case e.StartedAt == 0:
 		return "could not be started" + container + ": " +
 			cmp.Or(cleanEngineMessage(e.Message), e.KillReason, e.Condition.String())
