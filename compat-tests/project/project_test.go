@@ -26,6 +26,7 @@ func TestProject(t *testing.T) {
 		{"shrink the database", func(t *testing.T) { s.resize(t, 0.1, 192) }},
 		{"restart the database", s.restart},
 		{"dump the database", s.dump},
+		{"restore the dump", s.restore},
 		{"delete everything", s.delete},
 	} {
 		if !t.Run(step.name, step.run) {
@@ -93,12 +94,23 @@ func (s *shop) replaceDatabase(t *testing.T, command string) {
 
 func (s *shop) dump(t *testing.T) {
 	log := s.run(t, "stadion run /$STAGE/shop/dump; stadion logs /$STAGE/shop/dump")
-	day := requireOutput(t, log, `Saved the dump as the database (\w{3})`)[1]
+	s.day = requireOutput(t, log, `Saved the dump as the database (\w{3})`)[1]
 
 	// The command also leaves a private directory in its sandbox, which checkDataIsGone must be able to remove.
-	query := "psql -U shop -h $STAGE-shop-backup" + vipZone + " -c 'TABLE orders' " + day
+	query := "psql -U shop -h $STAGE-shop-backup" + vipZone + " -c 'TABLE orders' " + s.day
 	rows := s.runWithBackupPassword(t, `umask 077; mkdir -p \$MESOS_SANDBOX/private/files; `+query)
 	requireOutput(t, rows, fmt.Sprintf(`\(%d rows\)`, s.orders))
+}
+
+func (s *shop) restore(t *testing.T) {
+	dumped := s.orders
+	s.placeOrder(t)
+
+	s.run(t, "stadion deploy restore.yaml --var stage=$STAGE --var day="+s.day)
+	s.run(t, "stadion run /$STAGE/shop/restore; stadion delete /$STAGE/shop/restore --yes")
+
+	s.orders = dumped
+	s.placeOrder(t)
 }
 
 func (s *shop) delete(t *testing.T) {

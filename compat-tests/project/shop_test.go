@@ -37,6 +37,7 @@ type shop struct {
 	stage  string   // name of the environment, and of its top-level group
 	env    []string // variables of the scripts
 	orders int      // number of orders placed
+	day    string   // name of the last dump
 	laptop *laptop  // nil on an existing cluster
 }
 
@@ -78,7 +79,9 @@ func (s *shop) cleanUpAfterFailure(t *testing.T) {
 	}
 
 	output, _ := s.try(`set +e
-		for name in db backup redis web nginx dump; do stadion why /$STAGE/shop/$name && stadion logs /$STAGE/shop/$name --tail 15; done
+		for name in db backup redis web nginx dump restore; do
+			stadion why /$STAGE/shop/$name && stadion logs /$STAGE/shop/$name --tail 15
+		done
 		stadion delete /$STAGE --yes --force
 		for name in db db-next backup redis; do stadion secret delete $STAGE/shop/$name --yes --force; done`)
 	t.Log(output)
