@@ -214,7 +214,7 @@ var deploymentCommands = []command{
 	{use: "weight DEPLOYMENT N", short: "Send N percent of the traffic to the canaries",
 		run: (*invocation).setCanaryWeight, complete: completeDeployments},
 	{use: "stop DEPLOYMENT", short: "Cancel a deployment without rolling it back", run: (*invocation).stopDeployment,
-		complete: completeDeployments},
+		complete: completeDeployments, suggestFor: []string{"cancel"}},
 }
 
 var setupCommands = []command{

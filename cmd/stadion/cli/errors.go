@@ -145,6 +145,10 @@ func fromAPIError(apiErr *core.Error) *Error {
 				"On Mesos, secret variables also need --secrets_in_process_arguments, and endpoints without authentication " +
 				"need --secrets_on_open_mesos.")
 	}
+	if strings.Contains(apiErr.Error(), "Persistent volumes can not be changed") {
+		return exitErrorf(exitUsage, "%s", message).
+			withHint("Keep the volumes as they are, or deploy an app with another ID and the new volumes, and copy the data to it.")
+	}
 
 	switch apiErr.Kind {
 	case core.BadRequest, core.Invalid, core.NotFound, core.TooLarge:

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"stadion/core"
 )
 
 // serveByPath starts a fake server that responds to each path with the given JSON, and to other paths with 404.
@@ -48,6 +50,7 @@ func TestMisplacedCommandIsSuggested(t *testing.T) {
 		"task exec /web ls -l":         "exec",
 		"job run --from web.json true": "run",
 		"task logs /web":               "logs",
+		"cancel":                       "deployment stop",
 		"drain node-07":                "agent drain",
 	} {
 		expectOutput(t, "", line, exitUsage, "Did you mean stadion "+want+"?")
@@ -140,4 +143,11 @@ func TestFailedDiffDoesNotExitLikeDifference(t *testing.T) {
 	expectOutput(t, app, "deploy -", exitFailed, "broken")
 	expectOutput(t, app, "deploy - --diff", exitUsage, "broken")
 	expectOutput(t, "", "show /web --diff /api", exitUsage, "broken")
+}
+
+func TestChangedVolumeHasAHint(t *testing.T) {
+	rejection := &core.Error{Kind: core.Invalid, Details: []core.Detail{{Errors: []string{"Persistent volumes can not be changed!"}}}}
+	if got := toError(rejection); got.Code != exitUsage || !strings.Contains(got.Hint, "copy the data") {
+		t.Errorf("toError() = %v, want a usage error with the advice to copy the data", got)
+	}
 }

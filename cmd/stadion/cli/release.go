@@ -95,7 +95,9 @@ func (r *release) deployApps() error {
 	if len(r.apps) == 1 {
 		err = r.apps[0].explain(err)
 	}
-	return toError(err).withHint("Nothing was changed. Fix the definition and try again: %s", r.commandLine())
+	rejection := toError(err)
+	return rejection.withHint("%s %s", joinWords("Nothing was changed.", rejection.Hint, "Fix the definition and try again:"),
+		r.commandLine())
 }
 
 func (r *release) onAppsAccepted(w *changeWatcher, p *preview, version core.Timestamp) {

@@ -248,7 +248,7 @@ func UnknownCommand(parent *cobra.Command, name string) error {
 //
 //   - a subcommand that lists the name in SuggestFor
 //   - a top-level command that lists the parent and the name in SuggestFor, such as "exec" for "task exec"
-//   - nested commands with that name, such as "agent drain" for "drain"
+//   - nested commands that have that name or list it in SuggestFor, such as "agent drain" for "drain"
 //   - subcommands with a similar spelling
 func suggestCommands(parent *cobra.Command, name string) []string {
 	for _, c := range parent.Commands() {
@@ -266,7 +266,8 @@ func suggestCommands(parent *cobra.Command, name string) []string {
 	var nested []string
 	for _, c := range parent.Commands() {
 		for _, sub := range c.Commands() {
-			if sub.Name() == name && sub.IsAvailableCommand() {
+			isMeant := sub.Name() == name || slices.Contains(sub.SuggestFor, name)
+			if isMeant && sub.IsAvailableCommand() {
 				nested = append(nested, sub.CommandPath())
 			}
 		}
