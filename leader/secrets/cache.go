@@ -59,6 +59,9 @@ type Cache struct {
 	queues     map[string]*readQueue // by provider, so that an outage of one provider does not delay the others
 	size       int                   // total size of the values, in bytes
 	inUseCount int                   // number of secrets in the stored definitions at the last scan
+
+	needed   map[offers.SecretSource]bool // see isNeeded
+	neededAt time.Time
 }
 
 // entry holds everything about a secret except its value.
@@ -339,7 +342,8 @@ func (c *Cache) finishRead(r readResult) {
 	// Only the first failure of a series is logged, and the failure that costs the cached value.
 	losesValue := hasValue && isWithdrawn(err)
 	usesCachedValue := hasValue && !isWithdrawn(err)
-	if e.failures == 0 || losesValue {
+	isCleanup := losesValue && !c.isNeeded(e.source) // A secret stays cached for a while after its last use.
+	if (e.failures == 0 || losesValue) && !isCleanup {
 		c.cfg.Log.Warn("cannot read a secret", zap.Stringer("source", e.source),
 			zap.Bool("usingCachedValue", usesCachedValue), zap.Error(err))
 	}
@@ -350,6 +354,19 @@ func (c *Cache) finishRead(r readResult) {
 	if !usesCachedValue {
 		c.withdraw(e, err)
 	}
+}
+
+// isNeeded reports whether a stored definition uses a secret. It lists them once per tick at most, because a provider may
+// withdraw all secrets at once.
+func (c *Cache) isNeeded(source offers.SecretSource) bool {
+	if time.Since(c.neededAt) >= tickInterval {
+		c.needed = make(map[offers.SecretSource]bool, c.inUseCount)
+		for used := range c.cfg.InUse() {
+			c.needed[used] = true
+		}
+		c.neededAt = time.Now()
+	}
+	return c.needed[source]
 }
 
 // store caches a value. It calls Config.Report if the value or its version is new, or if the read was requested.

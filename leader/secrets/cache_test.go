@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"stadion/leader/machine"
 	"stadion/offers"
@@ -26,7 +27,8 @@ var errHang = errors.New("hang")
 // cacheRig runs a cache on a simulated clock. The rig itself is the provider vault, which has the same value at every path.
 type cacheRig struct {
 	*Cache
-	t *testing.T
+	t    *testing.T
+	logs *observer.ObservedLogs
 
 	mu       sync.Mutex
 	value    Value
@@ -61,7 +63,9 @@ func (r *cacheRig) Read(ctx context.Context, _, _ string) (Value, error) {
 func withCache(t *testing.T, inUse []offers.SecretSource, test func(*cacheRig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &cacheRig{t: t, value: Value{Data: []byte("one"), Version: 1}, inUse: inUse}
-		r.Cache = NewCache(Config{Refresh: 5 * time.Minute, Stale: 24 * time.Hour, Log: zap.NewNop(),
+		sink, logs := observer.New(zap.WarnLevel)
+		r.logs = logs
+		r.Cache = NewCache(Config{Refresh: 5 * time.Minute, Stale: 24 * time.Hour, Log: zap.New(sink),
 			Providers: map[string]Provider{offers.ProviderVault: r, offers.ProviderFile: constantProvider("file")},
 			InUse: func() (all iter.Seq[offers.SecretSource]) {
 				r.locked(func() { all = slices.Values(r.inUse) })
@@ -255,6 +259,18 @@ func TestRequestReadsAgainAtOnce(t *testing.T) {
 					t.Errorf("Value() = %q, want the new value", got)
 				}
 			})
+		})
+	}
+}
+
+func TestDeletedSecretIsLoggedOnlyIfInUse(t *testing.T) {
+	for _, inUse := range [][]offers.SecretSource{nil, {dbSecret}} {
+		withCache(t, []offers.SecretSource{dbSecret}, func(r *cacheRig) {
+			r.locked(func() { r.inUse = inUse })
+			r.respond("", 0, withdrawnf("not found"), 6*time.Minute)
+			if got := r.logs.Len(); got != len(inUse) {
+				r.t.Errorf("got %d warnings, want %d", got, len(inUse))
+			}
 		})
 	}
 }
