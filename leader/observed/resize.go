@@ -74,7 +74,7 @@ func describeResizeWait(cluster *state.View, cfg *offers.Config, i *core.Instanc
 			return fmt.Sprintf("the quota of role %s has no room for that", i.Role)
 		}
 	}
-	return "the agent has offered no room for that; move other tasks off the agent, choose a smaller size, or roll back"
+	return "the agent has offered no room for that; choose a smaller size, roll back, or move other tasks away if the agent is large enough"
 }
 
 // lacksRoomToGrow reports whether a deployment has waited too long for a reservation to grow. It is false while a task on the

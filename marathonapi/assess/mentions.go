@@ -1,6 +1,7 @@
 package assess
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 type Mention struct {
 	Field  string // such as "env.DB_HOST"
 	Name   string // in lower case
+	Port   string // the number in NAME:PORT, or empty
 	IsHost bool   // the name is clearly used as a host name, and is not a Java package, for example
 }
 
@@ -27,11 +29,21 @@ func FindMentions(spec core.RunSpec, suffixes []string) (mentions []Mention) {
 			hasSuffix := slices.ContainsFunc(suffixes, func(suffix string) bool { return strings.HasSuffix(w.name, suffix) })
 			followsPlaceholder := strings.TrimRight(w.before, "})%") != w.before
 			if hasSuffix && w.mayBeHost() && !followsPlaceholder {
-				mentions = append(mentions, Mention{Field: text.field, Name: w.name, IsHost: w.isHost()})
+				mentions = append(mentions, Mention{Field: text.field, Name: w.name, Port: w.literalPort(), IsHost: w.isHost()})
 			}
 		}
 	}
 	return mentions
+}
+
+// literalPortSuffix matches a port that no placeholder completes.
+var literalPortSuffix = regexp.MustCompile(`^:([1-9]\d{0,4})($|[^\w${%])`)
+
+func (w word) literalPort() string {
+	if match := literalPortSuffix.FindStringSubmatch(w.after); match != nil {
+		return match[1]
+	}
+	return ""
 }
 
 // configFileLines returns the lines of a definition's configuration files, except for comments.

@@ -127,6 +127,8 @@ func (s *situation) headline(serving, oldServing int) string {
 		return "The new version fails to start. The old version is still available."
 	case oldServing >= s.Instances && oldServing == serving && s.Status == core.StatusUnhealthy:
 		return "The new version is unhealthy. The old version is still available."
+	case oldServing >= s.Instances && s.WaitingFor == "update" && s.stoppedResize() != "":
+		return "The new size was not applied. The old version is still available."
 	case oldServing >= s.Instances && oldServing == serving:
 		return "The new version is not ready yet. The old version is still available."
 	case serving == 0 && s.Status == core.StatusDeploying:
@@ -256,6 +258,12 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 			Sentence: "Stadion inherited tasks that were launched after its state was saved, so they may be newer.",
 			Outlook:  "Deploy your current definition. A restart would return them to the stored version.",
 			Advice:   []core.Advice{s.newAdvice("Edit", core.AdviceEdit, "")},
+		}
+	case reason == "update" && s.stoppedResize() != "": // A restart would wait for the same room.
+		return core.Diagnosis{
+			Sentence: format.Sentence(s.stoppedResize()),
+			Outlook:  "No deployment is in progress. If you make room, deploy the definition again.",
+			Advice:   append(s.rollbackAdvice(), s.newAdvice("Edit", core.AdviceEdit, "")),
 		}
 	case reason == "update":
 		n := s.view.OutdatedCount(s.Spec)

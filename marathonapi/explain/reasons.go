@@ -198,6 +198,18 @@ func (s *situation) notResized() string {
 	return obstacle
 }
 
+// stoppedResize explains why the reservations are too small for a definition whose deployment was stopped, or returns "".
+func (s *situation) stoppedResize() string {
+	if s.deployment != nil || s.hasInherited() {
+		return ""
+	}
+
+	if obstacle := observed.ResizeObstacle(s.view, &s.cfg, s.spec); obstacle != "" {
+		return "it keeps running at its old size: " + obstacle
+	}
+	return ""
+}
+
 // quotaExhausted reports that the rest of the role's quota is too small for one more instance. An instance with a
 // reservation is not affected, because its resources already count as consumed.
 func (s *situation) quotaExhausted() string {
@@ -568,6 +580,9 @@ func (s *situation) outdatedWithoutDeployment() string {
 	n := s.view.OutdatedCount(s.Spec)
 	if n == 0 {
 		return ""
+	}
+	if cause := s.stoppedResize(); cause != "" {
+		return cause
 	}
 	return fmt.Sprintf("%d of %d instances run an outdated configuration and no deployment is replacing them; "+
 		"PUT the definition again to update them", n, s.Instances)

@@ -25,6 +25,7 @@ type placement struct {
 	view   *state.View
 	agents []inspect.Agent
 	used   map[string]core.Resources // by agent ID
+	totals map[string]core.Resources // by agent ID
 	ports  map[agentPort]bool        // the fixed host ports that are taken
 	effort int                       // see maxFitEffort
 }
@@ -42,10 +43,11 @@ func (s *Server) placeInstances(r *request, ch core.Change, target core.Tree) (w
 		view:   &r.snap.View,
 		agents: s.currentAgents(r),
 		used:   map[string]core.Resources{},
+		totals: map[string]core.Resources{},
 		ports:  map[agentPort]bool{},
 	}
 	for _, a := range p.agents {
-		p.used[a.ID] = a.Used
+		p.used[a.ID], p.totals[a.ID] = a.Used, a.Total
 	}
 
 	var ids []core.PathID
@@ -70,6 +72,8 @@ func (s *Server) placeInstances(r *request, ch core.Change, target core.Tree) (w
 		if obstacle != "" && len(warnings) < maxWarnings {
 			warnings = append(warnings, types.Warning{ID: id, Message: string(id) + " cannot run: " + obstacle, CannotRun: true,
 				Unplaced: spec.InstanceCount()})
+		} else if w := p.checkResize(spec, kept[id]); w.Unplaced > 0 && len(warnings) < maxWarnings {
+			warnings = append(warnings, w)
 		} else if len(kept[id]) < spec.InstanceCount() {
 			specs = append(specs, spec)
 		}
@@ -126,6 +130,31 @@ func (p *placement) takePorts(agent string, ports []int) {
 			p.ports[agentPort{agent, port}] = true
 		}
 	}
+}
+
+// checkResize counts the kept instances of a resident spec that would be larger than their whole agent. The warning names the first.
+func (p *placement) checkResize(spec core.RunSpec, kept []offers.Placed) (w types.Warning) {
+	if !spec.IsResident() {
+		return w
+	}
+
+	requested := core.RequestedResources(spec)
+	size := core.Resources{CPUs: requested.CPUs, Mem: requested.Mem}
+	for _, i := range kept {
+		total := p.totals[i.Agent.ID]
+		field, needed, available := findShortage(size, total)
+		if isKnown := total.Mem > 0; !isKnown || field == "" {
+			continue
+		}
+
+		if w.Unplaced == 0 {
+			w.ID, w.Field = spec.SpecID(), field
+			w.Message = fmt.Sprintf("%s does not fit agent %s, which holds its volumes: it needs %s, but the agent has %s in total; "+
+				"choose a smaller size", w.ID, i.Agent.Host, needed, available)
+		}
+		w.Unplaced++
+	}
+	return w
 }
 
 // check places the instances that a spec needs in addition to the kept ones. The warning's Unplaced is 0 if all of them fit.

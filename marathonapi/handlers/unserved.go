@@ -5,6 +5,7 @@ import (
 	"context"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -32,7 +33,7 @@ const (
 // reachCache holds the facts of the reachability check that are too slow to collect for each request.
 type reachCache struct {
 	namesMu     sync.Mutex
-	names       map[string]bool // of the tree that term and treeVersion identify
+	names       nameOwners // of the tree that term and treeVersion identify
 	term        int64
 	treeVersion core.Timestamp
 
@@ -45,8 +46,22 @@ type reachCache struct {
 	queriedAt     time.Time
 }
 
+// nameOwners maps each result of reach.NamesOf to the apps and pods that have it.
+type nameOwners map[string][]core.PathID
+
+// visibleVIPs implements reach.Cluster.VisibleVIPs.
+func (n nameOwners) visibleVIPs(mayView func(core.PathID) bool) (vips []string) {
+	for name, owners := range n {
+		if hasPort := strings.Contains(name, ":"); hasPort && slices.ContainsFunc(owners, mayView) {
+			vips = append(vips, name)
+		}
+	}
+	slices.Sort(vips)
+	return vips
+}
+
 // namesIn returns the result of collectNames for a snapshot. The caller must not modify it.
-func (c *reachCache) namesIn(snap *state.Snapshot) map[string]bool {
+func (c *reachCache) namesIn(snap *state.Snapshot) nameOwners {
 	c.namesMu.Lock()
 	defer c.namesMu.Unlock()
 
@@ -57,11 +72,11 @@ func (c *reachCache) namesIn(snap *state.Snapshot) map[string]bool {
 }
 
 // collectNames returns the DNS names of all apps and pods, in the form of reach.NamesOf.
-func collectNames(tree core.Tree) map[string]bool {
-	names := map[string]bool{}
+func collectNames(tree core.Tree) nameOwners {
+	names := nameOwners{}
 	for spec := range tree.SpecsBelow(core.Root) {
 		for _, name := range reach.NamesOf(spec) {
-			names[name] = true
+			names[name] = append(names[name], spec.SpecID())
 		}
 	}
 	return names
@@ -109,7 +124,8 @@ func (s *Server) reachCluster(r *request) *reach.Cluster {
 		EngineOf:        s.cfg.Offers.EngineOf,
 		HasPrivatePorts: func(spec core.RunSpec) bool { return s.hasPrivatePorts(r, spec) },
 		IsChosenPort:    func(port int) bool { return port < s.cfg.Plan.PortMin || port > s.cfg.Plan.PortMax },
-		HasName:         func(name string) bool { return s.reachCache.namesIn(r.snap)[name] },
+		HasName:         func(name string) bool { return s.reachCache.namesIn(r.snap)[name] != nil },
+		VisibleVIPs:     sync.OnceValue(func() []string { return s.reachCache.namesIn(r.snap).visibleVIPs(r.mayView) }),
 	}
 
 	vipHosts := s.gateways.addServices(c, r.snap, core.NewTimestamp(s.now()))
@@ -188,8 +204,9 @@ func (g *gatewayReports) addServices(c *reach.Cluster, snap *state.Snapshot, now
 // argument target is the tree that their change would produce.
 func (s *Server) unservedWarnings(r *request, submitted []core.RunSpec, target core.Tree) (warnings []types.Warning) {
 	c := s.reachCluster(r)
-	names := sync.OnceValue(func() map[string]bool { return collectNames(target) })
-	c.HasName = func(name string) bool { return names()[name] }
+	names := sync.OnceValue(func() nameOwners { return collectNames(target) })
+	c.HasName = func(name string) bool { return names()[name] != nil }
+	c.VisibleVIPs = sync.OnceValue(func() []string { return names().visibleVIPs(r.mayView) })
 	isOutsideRange := c.IsChosenPort
 
 	for _, written := range submitted {

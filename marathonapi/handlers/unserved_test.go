@@ -70,3 +70,10 @@ func TestAgentWithoutVIPsIsReported(t *testing.T) {
 	expect("/v2/status/apps", `"attention":[{"id":"`+id)
 	expect("/v2/status/apps", id+" may not work")
 }
+
+func TestOnlyVisibleVIPsAreSuggested(t *testing.T) {
+	names := nameOwners{"/db": {"/mine"}, "/db:5432": {"/other", "/mine"}, "/hidden:80": {"/other"}}
+	if got := names.visibleVIPs(func(id core.PathID) bool { return id == "/mine" }); len(got) != 1 || got[0] != "/db:5432" {
+		t.Errorf("visibleVIPs() = %v, want only /db:5432", got)
+	}
+}

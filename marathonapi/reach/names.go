@@ -19,15 +19,19 @@ const (
 	// vipPrefix distinguishes the name of a VIP from that of an app in the result of NamesOf.
 	vipPrefix = "/"
 
+	maxTypoEdits    = 2
+	maxComparedVIPs = 500 // for one missing name
+
 	agentRemedy = `run "sudo stadion setup --agent" on each agent`
 )
 
-// NamesOf returns the names under which DNS knows an app or pod, without their domains. The name of a VIP starts with a slash.
+// NamesOf returns the names under which DNS knows an app or pod, without their domains. The name of a VIP starts with a slash,
+// and appears both with and without its port.
 func NamesOf(spec core.RunSpec) []string {
 	names := discovery.Spellings(spec.SpecID().Hostname())
 	for _, vip := range vipsOf(routing.StateWithoutTasks(spec)) {
 		if vip.Name != "" {
-			names = append(names, vipPrefix+vip.Name)
+			names = append(names, vipPrefix+vip.Name, fmt.Sprintf("%s%s:%d", vipPrefix, vip.Name, vip.Port))
 		}
 	}
 	return names
@@ -96,14 +100,68 @@ func (k *check) checkMentionedNames() {
 			k.reportf(field, "the name %s belongs to Mesos or to another framework, which this cluster does not have; replace it", m.Name)
 		}
 
-		if name != "" && len(servers) > 0 && !k.HasName(name) {
-			k.add(Problem{Field: field, MissingName: name, Message: describeMissingName(m.Name, name)})
+		if name != "" && len(servers) > 0 {
+			k.checkDefined(field, name, m)
 		}
 	}
 }
 
-func describeMissingName(host, name string) string {
+// checkDefined reports a mention whose short name no app has, or whose port its VIP does not have.
+func (k *check) checkDefined(field, name string, m assess.Mention) {
+	if !k.HasName(name) {
+		k.add(Problem{Field: field, MissingName: name, Message: k.describeMissingName(m.Name, name)})
+		return
+	}
+
+	address := name + ":" + m.Port
+	if !strings.HasPrefix(name, vipPrefix) || m.Port == "" || k.HasName(address) {
+		return
+	}
+
+	var ports []string
+	for _, vip := range k.VisibleVIPs() {
+		if port, isSameName := strings.CutPrefix(vip, name+":"); isSameName {
+			ports = append(ports, port)
+		}
+	}
+
+	remedy := "correct the port"
+	if len(ports) > 0 {
+		remedy = "use the " + describe("port", ports)
+	}
+	k.add(Problem{Field: field, MissingName: address,
+		Message: fmt.Sprintf("the VIP %s has no port %s; %s, or give a port the VIP %s", m.Name, m.Port, remedy, address)})
+}
+
+// findSimilarVIP returns the visible VIP of which a name is probably a misspelling, without its slash, or "" if there is none.
+func (k *check) findSimilarVIP(name string) string {
+	// In a large cluster, only the neighbors in the alphabet are compared.
+	vips := k.VisibleVIPs()
+	position, _ := slices.BinarySearch(vips, name)
+	vips = vips[max(position-maxComparedVIPs/2, 0):min(position+maxComparedVIPs/2, len(vips))]
+	if len(vips) == 0 {
+		return ""
+	}
+
+	names := make([]string, len(vips))
+	for n, vip := range vips {
+		names[n], _, _ = strings.Cut(vip, ":")
+	}
+
+	// Two edits turn any short name into any other.
+	nearest, edits := core.NearestName(name, names)
+	if edits > min(maxTypoEdits, len(name)/3) {
+		return ""
+	}
+	return strings.TrimPrefix(nearest, vipPrefix)
+}
+
+func (k *check) describeMissingName(host, name string) string {
 	if strings.HasPrefix(name, vipPrefix) {
+		if similar := k.findSimilarVIP(name); similar != "" {
+			return fmt.Sprintf("the name %s does not resolve, because no app has that VIP; use the similar name %s.%s%s, "+
+				"or give a port the label VIP_0=%s:PORT", host, similar, k.Framework, vipSuffix, name)
+		}
 		return fmt.Sprintf("the name %s does not resolve, because no app has that VIP; give a port the label VIP_0=%s:PORT", host, name)
 	}
 	return fmt.Sprintf("the name %s does not resolve, because no app has that name; deploy the app, or correct the name", host)

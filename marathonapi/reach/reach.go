@@ -39,6 +39,8 @@ type Cluster struct {
 	IsChosenPort func(port int) bool
 	// HasName reports whether NamesOf returns a name for any app or pod.
 	HasName func(name string) bool
+	// VisibleVIPs returns the named VIPs that the caller may see, sorted and in the form /NAME:PORT.
+	VisibleVIPs func() []string
 	// AgentsWithoutVIPs returns the hosts of the Mesos agents that a definition may use and that have no gateway for VIPs.
 	AgentsWithoutVIPs func(core.RunSpec) []string
 }

@@ -25,7 +25,8 @@ func newCluster(engine core.Engine, gateways ...*services) *Cluster {
 		EngineOf:        func(core.RunSpec) core.Engine { return engine },
 		HasPrivatePorts: func(core.RunSpec) bool { return len(gateways) == 1 },
 		IsChosenPort:    func(port int) bool { return port < 10000 },
-		HasName:         func(name string) bool { return name == "db-shop" || name == "/db" },
+		HasName:         func(name string) bool { return name == "db-shop" || name == "/db" || name == "/db:5432" },
+		VisibleVIPs:     func() []string { return []string{"/db:5432"} },
 
 		AgentsWithoutVIPs: func(core.RunSpec) []string { return nil },
 	}
@@ -150,6 +151,23 @@ func TestURL(t *testing.T) {
 	} {
 		if got := clusters()[c.cluster].URL(decode(t, c.fields)); got != c.want {
 			t.Errorf("%s: URL(%s) = %q, want %q", c.cluster, c.fields, got, c.want)
+		}
+	}
+}
+
+func TestMistypedVIP(t *testing.T) {
+	const zone = ".marathon" + vipSuffix
+	for address, want := range map[string]string{
+		"db" + zone:                "",
+		"db" + zone + ":$PORT":     "",
+		"db" + zone + ":543${N}":   "",
+		"db" + zone + ":5433/shop": "has no port 5433; use the port 5432",
+		"dbb" + zone:               "use the similar name db" + zone,
+		"mq" + zone:                "no app has that VIP; give",
+	} {
+		got := clusters()["dev"].Check(decode(t, calling(address)))
+		if (len(got) == 0) != (want == "") || len(got) > 0 && !strings.Contains(got[0].Message, want) {
+			t.Errorf("Check(%s) = %v, want %q", address, got, want)
 		}
 	}
 }

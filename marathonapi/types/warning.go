@@ -14,6 +14,7 @@ type Warning struct {
 	// Dependency is set if the warning is about a missing dependency. It is the ID that does not exist.
 	Dependency core.PathID `json:"dependency,omitempty"`
 	// MissingName is set if the warning is about a DNS name that no app has. It is that name without its domain, or /NAME for a VIP.
+	// It is /NAME:PORT if only the port of a VIP is missing.
 	MissingName string `json:"missingName,omitempty"`
 	// CannotRun is set if no engine can run the definition.
 	CannotRun bool `json:"cannotRun,omitempty"`
