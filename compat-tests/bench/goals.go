@@ -98,6 +98,10 @@ var suites = []suite{
 		{name: "list-apps-growth", target: 0.05,
 			description: "Growth of the CPU time per byte of the list with the number of apps"},
 	}},
+	{local, (*bench).measureScrape, []goal{
+		{name: "scrape-cpu", target: 2,
+			description: "CPU time of a scrape by Prometheus, relative to listing the apps, both with gzip"},
+	}},
 	{local, (*bench).deploymentsAndQueue, []goal{
 		{name: "list-deployments", target: 1,
 			description: "Time to list the deployments or the launch queue, whichever is worse, relative to decoding the response"},

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+)
+
+const (
+	scrapedApps = 10_000
+	scrapePath  = "/metrics/prometheus?local=true"
+)
+
+// measureScrape compares the server's CPU time for a scrape with that for the list of apps. Both responses are compressed, as they
+// are for Prometheus and for most clients. The details also state the times without compression.
+func (b *bench) measureScrape() error {
+	faultsAddress, err := freeAddress()
+	if err != nil {
+		return err
+	}
+	_, faultsPort, _ := strings.Cut(faultsAddress, ":")
+
+	w, err := newClusterWith([]string{"--faults_port", faultsPort}, 100, "--max_running_deployments", "1000000", "--usage_interval", "15s")
+	if err != nil {
+		return err
+	}
+	defer w.close()
+
+	if err := w.startMeasuredApps(&cluster{url: "http://" + faultsAddress, client: w.client}); err != nil {
+		return err
+	}
+
+	scrapes, lists, err := b.compareScrapeWithList(w, "gzip")
+	if err != nil {
+		return err
+	}
+	plainScrapes, plainLists, err := b.compareScrapeWithList(w, "identity")
+	if err != nil {
+		return err
+	}
+
+	details := fmt.Sprintf("%d apps with one measured instance each; %.1f ms versus %.1f ms; without gzip, %.1f ms versus %.1f ms",
+		scrapedApps, median(scrapes), median(lists), median(plainScrapes), median(plainLists))
+	b.record("scrape-cpu", details, ratios(scrapes, lists)...)
+	return nil
+}
+
+// startMeasuredApps starts the apps and waits until each has its series for CPU and memory. Simulated tasks have no usage until it is
+// set through the emulator's API for faults.
+func (w *cluster) startMeasuredApps(faults *cluster) error {
+	if err := w.postMany("/scraped", scrapedApps, 1, clients); err != nil {
+		return err
+	}
+	if err := w.await("all apps run", w.isIdle); err != nil {
+		return err
+	}
+	if _, err := faults.do(http.MethodPost, "/set_usage?cpus=0.0123&mem=12.3&prefix=scraped_", nil); err != nil {
+		return err
+	}
+
+	return w.await("all apps are measured", func() (bool, error) {
+		time.Sleep(time.Second) // Constant scraping would delay the measurements.
+		text, err := w.do(http.MethodGet, scrapePath, nil)
+		return bytes.Count(text, []byte("_app_cpus_used{")) == scrapedApps, err
+	})
+}
+
+// compareScrapeWithList returns the milliseconds of CPU time per scrape and per list in each round.
+func (b *bench) compareScrapeWithList(w *cluster, encoding string) (scrapes, lists []float64, err error) {
+	for range b.rounds {
+		scrape, err := w.cpuPerRead(scrapePath, encoding)
+		if err != nil {
+			return nil, nil, err
+		}
+		list, err := w.cpuPerRead("/v2/apps", encoding)
+		if err != nil {
+			return nil, nil, err
+		}
+		scrapes, lists = append(scrapes, scrape), append(lists, list)
+	}
+	return scrapes, lists, nil
+}
+
+// cpuPerRead returns the milliseconds of CPU time that the server needs for one GET request.
+func (w *cluster) cpuPerRead(path, encoding string) (float64, error) {
+	request, err := http.NewRequest(http.MethodGet, w.url+path, nil)
+	if err != nil {
+		return 0, err
+	}
+	request.Header.Set("Accept-Encoding", encoding)
+
+	before, reads := w.server.cpu(), 0
+	for ; w.server.cpu()-before < 2*minCPUTime; reads++ {
+		response, err := w.client.Do(request)
+		if err != nil {
+			return 0, err
+		}
+
+		_, err = io.Copy(io.Discard, response.Body)
+		_ = response.Body.Close()
+		if err != nil {
+			return 0, err
+		}
+		if response.StatusCode != http.StatusOK {
+			return 0, fmt.Errorf("GET %s: %s", path, response.Status)
+		}
+	}
+	return (w.server.cpu() - before).Seconds() * 1000 / float64(reads), nil
+}
