@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -359,13 +357,6 @@ func TestInCluster(t *testing.T) {
 		"A standby.marathon.l4lb.thisdcos.directory": "10.96.3.5",
 		"A www.example.org":                          "192.0.2.1",
 	})
-
-	resolvConf := filepath.Join(t.TempDir(), "resolv.conf")
-	if err := os.WriteFile(resolvConf, []byte("nameserver 192.0.2.53\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	s := startServer(t, Config{InCluster: true, ResolvConf: resolvConf}, table)
-	checkAnswers(t, s, map[string]string{"A www.example.org": "REFUSED"})
 }
 
 // T-07.

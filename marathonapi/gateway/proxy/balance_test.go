@@ -147,7 +147,7 @@ func TestIgnoredConnectionIsRetried(t *testing.T) {
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	defer listener.Close()
 	_ = must(listener.(*net.TCPListener).SyscallConn()).Control(func(fd uintptr) { _ = syscall.Listen(int(fd), 0) })
-	dial(t, listener.Addr().String())
+	dialRaw(t, listener.Addr().String())
 	b := backendOf("web", targetAt("silent", listener.Addr().String()), echoTarget(t, "a"))
 	b.Balance = "first"
 	f := start(t, tableOf(b))

@@ -36,7 +36,7 @@ func TestStreamsDoNotDelayAKill(t *testing.T) {
 	for _, protocol := range []routing.Protocol{routing.HTTP, routing.TCP} {
 		table, address := servicePortOf(backendOf("web", target), protocol)
 		f := start(t, table)
-		response := dial(t, address).sendGet("web", "/", "Connection: Upgrade", "Upgrade: websocket").readHead()
+		response := dialRaw(t, address).sendGet("web", "/", "Connection: Upgrade", "Upgrade: websocket").readHead()
 		expect(t, "status", response.StatusCode, 101)
 		f.Update(tableOf())
 		expect(t, "draining instances", len(f.DrainingInstances()), 0)

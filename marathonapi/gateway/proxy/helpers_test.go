@@ -175,9 +175,9 @@ func wrap(t *testing.T, conn net.Conn) *rawConn {
 	return &rawConn{conn, bufio.NewReader(conn)}
 }
 
-func dial(t *testing.T, address string) *rawConn { return wrap(t, must(net.Dial("tcp", address))) }
+func dialRaw(t *testing.T, address string) *rawConn { return wrap(t, must(net.Dial("tcp", address))) }
 
-func (f *fixture) dial() *rawConn { return dial(f.t, f.Addr(KindHTTP).String()) }
+func (f *fixture) dial() *rawConn { return dialRaw(f.t, f.Addr(KindHTTP).String()) }
 
 func dialTLS(t *testing.T, address, serverName string) *rawConn {
 	return wrap(t, must(tls.Dial("tcp", address, &tls.Config{ServerName: serverName, InsecureSkipVerify: true})))

@@ -40,7 +40,7 @@ func TestFirstMatchingRouteHandlesRequest(t *testing.T) {
 		expect(t, "status for "+host, r.StatusCode, 503)
 		expect(t, "Retry-After for "+host, r.Header.Get("Retry-After"), "1")
 	}
-	c := dial(t, f.Addr(KindAppID).String())
+	c := dialRaw(t, f.Addr(KindAppID).String())
 	expect(t, "GET by app ID", c.sendGet("x", "/", appIDHeader+": /api").readReply().body, "api")
 	expect(t, "status for an unknown app ID", c.sendGet("x", "/", appIDHeader+": /x").readReply().StatusCode, 503)
 }
@@ -189,7 +189,7 @@ func TestAllowedNetworks(t *testing.T) {
 	for host, want := range map[string]int{"inside": 200, "outside": 403, "invalid": 403} {
 		expect(t, "status for "+host, f.get(host, "/", "X-Forwarded-For: 10.0.0.1").StatusCode, want)
 	}
-	expect(t, "data on the TCP port", dial(t, address).sendGet("x", "/").readUntilClosed(t), "")
+	expect(t, "data on the TCP port", dialRaw(t, address).sendGet("x", "/").readUntilClosed(t), "")
 }
 
 // T-44: each part of a body arrives before the next part is sent, in both directions at once.
@@ -309,5 +309,5 @@ func TestHTTPSTarget(t *testing.T) {
 	f := start(t, table)
 	expect(t, "status with an unknown authority", f.get("verified", "/").StatusCode, 502)
 	expect(t, "GET without verification", f.get("unverified", "/").body, "a")
-	expect(t, "GET on the TCP port", dial(t, address).sendGet("x", "/").readReply().body, "a")
+	expect(t, "GET on the TCP port", dialRaw(t, address).sendGet("x", "/").readReply().body, "a")
 }

@@ -103,17 +103,17 @@ func TestAppGetsShareOfConnections(t *testing.T) {
 		}
 		var conns []*rawConn
 		for range share {
-			c := dial(t, address)
+			c := dialRaw(t, address)
 			conns = append(conns, c)
 			expect(t, "GET within the share", c.sendGet("greedy", "/").readReply().body, "a")
 		}
-		rejected := dial(t, address).sendGet("greedy", "/").readUntilClosed(t)
+		rejected := dialRaw(t, address).sendGet("greedy", "/").readUntilClosed(t)
 		expect(t, "503 beyond the share", strings.Contains(rejected, " 503 "), protocol == "")
 		expect(t, "RejectedConnections", f.Stats().RejectedConnections, 1)
 		expect(t, "GET of another app", f.get("other", "/").body, "b")
 		expect(t, "GET on an earlier connection", conns[1].sendGet("greedy", "/").readReply().body, "a")
 		conns[0].Close()
 		eventually(t, "the closed connections are released", func() bool { return f.Stats().Connections == share-1 })
-		expect(t, "GET after a connection was closed", dial(t, address).sendGet("greedy", "/").readReply().body, "a")
+		expect(t, "GET after a connection was closed", dialRaw(t, address).sendGet("greedy", "/").readReply().body, "a")
 	}
 }

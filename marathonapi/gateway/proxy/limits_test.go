@@ -166,7 +166,7 @@ func TestIncompleteHandshakesAndHeadersTimeOut(t *testing.T) {
 	f := start(t, tableOf(), func(_ *Config, l *limits) { l.headerTimeout = shortTimeout })
 	f.dial().readUntilClosed(t)
 	f.dial().send("GET / HTTP/1.1\r\nHost: w").readUntilClosed(t)
-	dial(t, f.Addr(KindHTTPS).String()).send("\x16\x03").readUntilClosed(t)
+	dialRaw(t, f.Addr(KindHTTPS).String()).send("\x16\x03").readUntilClosed(t)
 	eventually(t, "all connections are released", func() bool { return f.Stats().Connections == 0 })
 }
 
@@ -211,7 +211,7 @@ func TestIdleTunnelsTimeOut(t *testing.T) {
 	table.Routes = tableOf(b).Routes
 	f := start(t, table)
 	f.dial().sendGet("web", "/", "Connection: Upgrade", "Upgrade: websocket").readUntilClosed(t)
-	dial(t, address).readUntilClosed(t)
+	dialRaw(t, address).readUntilClosed(t)
 	eventually(t, "both tunnels are released", func() bool { return f.targetStats(0).Active == 0 })
 }
 
@@ -258,7 +258,7 @@ func TestShutdownClosesConnectionsAtDeadline(t *testing.T) {
 	table, address := servicePortOf(b, routing.TCP)
 	table.Routes = tableOf(b).Routes
 	f := start(t, table)
-	conns := []*rawConn{f.dial(), dial(t, address)}
+	conns := []*rawConn{f.dial(), dialRaw(t, address)}
 	for _, c := range conns {
 		c.sendGet("web", "/", "Connection: Upgrade", "Upgrade: websocket").readHead()
 	}

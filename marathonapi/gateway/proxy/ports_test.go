@@ -58,7 +58,7 @@ func TestTCPPort(t *testing.T) {
 	b.Balance = "first"
 	table, address := servicePortOf(b, routing.TCP)
 	f := start(t, table)
-	c := dial(t, address)
+	c := dialRaw(t, address)
 	expect(t, "greeting", readString(c.reader, 1), "a")
 
 	empty := table.ServicePorts[0]
@@ -67,7 +67,7 @@ func TestTCPPort(t *testing.T) {
 	expect(t, "refused without targets", isRefused(address), true)
 	expect(t, "response after the half-close", c.exchangeAll(t, "query"), "query")
 	f.Update(table)
-	expect(t, "response after the port has reopened", dial(t, address).exchangeAll(t, "x"), "ax")
+	expect(t, "response after the port has reopened", dialRaw(t, address).exchangeAll(t, "x"), "ax")
 }
 
 // T-18: passwords and redirects do not apply on service ports.
@@ -75,7 +75,7 @@ func TestHTTPServicePort(t *testing.T) {
 	table, address := servicePortOf(backendOf("web", echoTarget(t, "a")), routing.HTTP)
 	table.Redirects, table.Passwords = []routing.Match{{}}, []routing.Password{{App: "/web", Invalid: true}}
 	f := start(t, table)
-	c := dial(t, address)
+	c := dialRaw(t, address)
 	expect(t, "GET", c.sendGet("any", "/").readReply().body, "a")
 	f.Update(tableOf())
 	expect(t, "status after the app is gone", c.sendGet("any", "/").readReply().StatusCode, 503)
@@ -99,7 +99,7 @@ func TestOccupiedPortIsReportedAndRetried(t *testing.T) {
 	expect(t, "ready without the HTTP port", blocked.Ready() == nil, false)
 	other.Close()
 	eventually(t, "the problem is gone", func() bool { return len(f.Problems()) == 0 })
-	expect(t, "GET on the service port", dial(t, address).sendGet("x", "/").readReply().body, "a")
+	expect(t, "GET on the service port", dialRaw(t, address).sendGet("x", "/").readReply().body, "a")
 }
 
 // T-13, T-19: VIPs may share the number of the HTTP port, but a service port may not take it over.
@@ -108,7 +108,7 @@ func TestVIPsShareOnePort(t *testing.T) {
 	vip := func(ip string, b *routing.Backend) *routing.VIP {
 		return &routing.VIP{Addr: netip.MustParseAddr(ip), Port: port, Protocol: routing.TCP, Backend: b}
 	}
-	at := func(ip string) *rawConn { return dial(t, fmt.Sprintf("%s:%d", ip, port)) }
+	at := func(ip string) *rawConn { return dialRaw(t, fmt.Sprintf("%s:%d", ip, port)) }
 	table := tableOf(backendOf("web", echoTarget(t, "web")))
 	table.VIPs = []*routing.VIP{
 		vip("127.11.0.1", backendOf("a", greetingTarget(t, "a"))),
@@ -147,16 +147,16 @@ func TestProxyProtocol(t *testing.T) {
 	table.Routes = tableOf(backendOf("web", echoTarget(t, "a"))).Routes
 	f := start(t, table, trustLoopback, func(c *Config, _ *limits) { c.AcceptProxy = true })
 	for _, sent := range []string{header, binary} {
-		expect(t, "data at the target", dial(t, address).exchangeAll(t, sent+"x"), "a"+header+"x")
+		expect(t, "data at the target", dialRaw(t, address).exchangeAll(t, sent+"x"), "a"+header+"x")
 		h := f.dial().send(sent).sendGet("web", "/", "X-Forwarded-For: 9.9.9.9").readReply().Header
 		expect(t, "forwarded address", h.Get("Got-X-Forwarded-For")+" "+h.Get("Got-X-Forwarded-Port"), "1.2.3.4 443")
 	}
 	for _, sent := range []string{"x", "PROXY TCP4 1.2.3.4\r\n", binary[:20], "PROXY " + strings.Repeat("x", 1000)} {
-		expect(t, fmt.Sprintf("response to %.30q", sent), dial(t, address).exchangeAll(t, sent), "")
+		expect(t, fmt.Sprintf("response to %.30q", sent), dialRaw(t, address).exchangeAll(t, sent), "")
 	}
 	_ = f.Shutdown(canceledContext())
 	start(t, table)
-	expect(t, "response to an untrusted peer", dial(t, address).exchangeAll(t, header), "")
+	expect(t, "response to an untrusted peer", dialRaw(t, address).exchangeAll(t, header), "")
 }
 
 // T-11: a connection that starts with one client's address is not reused for another client.
@@ -185,7 +185,7 @@ func TestTLSPassthrough(t *testing.T) {
 		expect(t, "GET with the server name "+name, dialTLS(t, address, name).sendGet("web", "/").readReply().body,
 			want)
 	}
-	dial(t, address).send("GET / HTTP/1.1\r\n\r\n").readUntilClosed(t)
+	dialRaw(t, address).send("GET / HTTP/1.1\r\n\r\n").readUntilClosed(t)
 }
 
 func udpTarget(t *testing.T, name string) routing.Target {
@@ -268,7 +268,7 @@ func TestServicePortDoesNotRedirectRoot(t *testing.T) {
 	b.RootRedirect = "/home"
 	table, address := servicePortOf(b, routing.HTTP)
 	start(t, table)
-	expect(t, "status for /", dial(t, address).sendGet("x", "/").readReply().StatusCode, 200)
+	expect(t, "status for /", dialRaw(t, address).sendGet("x", "/").readReply().StatusCode, 200)
 }
 
 func TestReservedPortStaysClosed(t *testing.T) {

@@ -102,7 +102,7 @@ func TestVIPCannotTakeOverSharedPort(t *testing.T) {
 	table.VIPs = []*routing.VIP{{Addr: netip.MustParseAddr("127.0.0.1"), Port: port, Protocol: routing.TCP,
 		Backend: backendOf("thief", echoTarget(t, "thief"))}}
 	f := start(t, table, func(c *Config, _ *limits) { c.HTTP = fmt.Sprintf(":%d", port) })
-	expect(t, "GET on the HTTP port", dial(t, fmt.Sprint("127.0.0.1:", port)).sendGet("web", "/").readReply().body, "web")
+	expect(t, "GET on the HTTP port", dialRaw(t, fmt.Sprint("127.0.0.1:", port)).sendGet("web", "/").readReply().body, "web")
 	if got := f.Problems(); len(got) != 1 || got[0].App != "/thief" {
 		t.Errorf("Problems() = %v, want one for /thief", got)
 	}
