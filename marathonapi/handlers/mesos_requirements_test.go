@@ -8,7 +8,7 @@ import (
 
 func TestApacheMesosNeedsNoFlagsOfClusterD(t *testing.T) {
 	features := core.FeatureSecretVolumes | core.FeatureMesosContainerizer | core.FeatureMesosImages | core.FeatureDockerContainerizer
-	if notes := mesosNotes(surveyOf(features, "a")); len(notes) > 0 {
+	if notes := mesosNotes(surveyOf(features|core.FeatureExecutorAccess, "a")); len(notes) > 0 {
 		t.Errorf("mesosNotes() = %q, want none", notes)
 	}
 }
