@@ -21,9 +21,15 @@ func invalidJSON(path, message string) error {
 // decodeBody decodes a small JSON body that is not a definition. It reports type errors in Marathon's format.
 func decodeBody(body []byte, into any) error {
 	err := definitions.Parse(body, into)
+	var clientErr *core.Error
+	if err == nil || errors.As(err, &clientErr) {
+		return err
+	}
+
+	// Types with their own decoder, such as timestamps, return arbitrary errors. The body is their only input.
 	var typeErr *json.UnmarshalTypeError
 	if !errors.As(err, &typeErr) {
-		return err
+		return invalidJSON("", err.Error())
 	}
 
 	if typeErr.Field == "" {
