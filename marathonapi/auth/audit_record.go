@@ -2,7 +2,9 @@ package auth
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"regexp"
 	"slices"
 	"sync"
@@ -198,6 +200,7 @@ func (r *AuditRecord) sanitize(v json.RawMessage) json.RawMessage {
 func (r *AuditRecord) maskValue(v any) any {
 	switch x := v.(type) {
 	case map[string]any:
+		summarizeFile(x)
 		for k, inner := range x {
 			if _, isString := inner.(string); isString && r.mask.MatchString(k) {
 				x[k] = masked
@@ -214,6 +217,17 @@ func (r *AuditRecord) maskValue(v any) any {
 		return specdiff.RedactValue(r.mask, x[:min(len(x), 2*maxValueBytes)])
 	}
 	return v
+}
+
+// summarizeFile replaces the content of a configuration file with its size and hash, because no pattern finds the passwords
+// in every file format. The volume of an app or job has a containerPath, and that of a pod has a name.
+func summarizeFile(object map[string]any) {
+	content, hasContent := object["content"].(string)
+	isVolume := object["containerPath"] != nil || object["name"] != nil
+	if hasContent && isVolume {
+		hash := sha256.Sum256([]byte(content))
+		object["content"] = fmt.Sprintf("%d bytes, SHA-256 %x", len(content), hash[:4])
+	}
 }
 
 // maskList hides the credentials in the elements of a list. A list of strings is treated as a program's arguments.
