@@ -20,7 +20,7 @@ var routed = []mutation{
 	{"forward parent segments to protected hosts", "gateway", "marathonapi/gateway/proxy/paths.go",
 		"hasParentSegment(decoded) && passwords.raw.hasPathsOn(x.host)", "false", []string{proxy}},
 	{"serve clients outside the allowed networks", "gateway", "marathonapi/gateway/proxy/http.go",
-		"case !pool.allowsClient(x.conn.source.Addr()):", "case false:", []string{proxy}},
+		"case !x.isClientAllowed():", "case false:", []string{proxy}},
 	{"trust X-Forwarded-Proto from every client", "gateway", "marathonapi/gateway/proxy/http.go",
 		"return x.trusted && strings.EqualFold(", "return strings.EqualFold(", []string{proxy}},
 	{"drop most targets after one short listing", "gateway", "marathonapi/gateway/watch/retention.go",

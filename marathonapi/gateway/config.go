@@ -266,6 +266,9 @@ func parseProxyConfig(f Flags) (proxy.Config, error) {
 		ResponseTimeout: f.ResponseTimeout,
 		MaxConnections:  f.MaxConnections,
 		ShutdownDelay:   shutdownDelay,
+
+		// In Kubernetes, the peer is usually an ingress controller, whose private address says nothing about the client.
+		ChecksForwardedClient: f.InCluster,
 	}
 
 	if pem := os.Getenv("HAPROXY_SSL_CERT"); pem != "" {

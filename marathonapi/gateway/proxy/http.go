@@ -101,7 +101,7 @@ func (x *exchange) serveBackend(b *backend) {
 		x.fail(http.StatusServiceUnavailable, errShareExceeded.Error())
 	case pool.DenyAll:
 		x.fail(http.StatusForbidden, unappliedRuleReason)
-	case !pool.allowsClient(x.conn.source.Addr()):
+	case !x.isClientAllowed():
 		x.fail(http.StatusForbidden, "this app does not accept requests from your network")
 	case pool.HTTPSRedirect != 0 && !x.isHTTPS():
 		x.Header().Set("Location", x.httpsURL())
@@ -121,6 +121,15 @@ func (x *exchange) serveBackend(b *backend) {
 	default:
 		x.forward()
 	}
+}
+
+// isClientAllowed applies the backend's list of allowed networks. The peer must always be listed, so a forged
+// X-Forwarded-For header cannot grant access.
+func (x *exchange) isClientAllowed() bool {
+	if x.proxy.config.ChecksForwardedClient && !x.pool.allowsClient(x.clientIP) {
+		return false
+	}
+	return x.pool.allowsClient(x.conn.source.Addr())
 }
 
 // isRootRedirected reports whether the backend's RootRedirect applies. HAProxy tests for it after it has removed the prefix

@@ -192,6 +192,19 @@ func TestAllowedNetworks(t *testing.T) {
 	expect(t, "data on the TCP port", dialRaw(t, address).sendGet("x", "/").readUntilClosed(t), "")
 }
 
+func TestAllowedNetworksBehindIngress(t *testing.T) {
+	target := echoTarget(t, "a")
+	inside, office := backendOf("inside", target), backendOf("office", target)
+	inside.AllowedNetworks = loopback
+	office.AllowedNetworks = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}
+	f := start(t, tableOf(inside, office), trustLoopback, func(c *Config, _ *limits) { c.ChecksForwardedClient = true })
+
+	for clients, want := range map[string]int{"127.0.0.1": 200, "203.0.113.9": 403, "127.0.0.1, 203.0.113.9": 403} {
+		expect(t, "status for "+clients, f.get("inside", "/", "X-Forwarded-For: "+clients).StatusCode, want)
+	}
+	expect(t, "status for an unlisted peer", f.get("office", "/", "X-Forwarded-For: 192.0.2.1").StatusCode, 403)
+}
+
 // T-44: each part of a body arrives before the next part is sent, in both directions at once.
 func TestBodiesAreStreamed(t *testing.T) {
 	f := start(t, tableOf(backendOf("web", httpTarget(t, "a", func(w http.ResponseWriter, r *http.Request) {

@@ -50,6 +50,8 @@ type Config struct {
 
 	// TrustedProxies lists the networks from which X-Forwarded headers and PROXY protocol headers are accepted.
 	TrustedProxies []netip.Prefix
+	// ChecksForwardedClient makes a list of allowed networks apply to the client behind trusted proxies as well as to the peer.
+	ChecksForwardedClient bool
 	// ResponseTimeout is how long the proxy waits for the next data from a target. Zero means 60 seconds.
 	ResponseTimeout time.Duration
 	// MaxConnections limits the client connections of all TCP ports together. Zero means 50,000.
