@@ -11,8 +11,7 @@ import (
 // writeChart packages the Helm chart with the version of the release and the given image as its default.
 func (r *release) writeChart(image string) error {
 	fields := map[string]map[string]string{
-		"Chart.yaml":  {"version": r.version, "appVersion": r.version},
-		"values.yaml": {"image": image},
+		"Chart.yaml": {"version": r.version, "appVersion": r.version, "  stadion.io/image": image},
 	}
 
 	var files []file

@@ -143,8 +143,8 @@ const chartFile = "stadion-1.2.3+abc.tgz"
 // chartImage returns the image that the chart names.
 func chartImage(t *testing.T, output string) string {
 	t.Helper()
-	values := runIn(t, output, "tar", "xzOf", chartFile, "stadion/values.yaml")
-	return regexp.MustCompile(`(?m)^image: "(\S+)"`).FindStringSubmatch(values)[1]
+	chart := runIn(t, output, "tar", "xzOf", chartFile, "stadion/Chart.yaml")
+	return regexp.MustCompile(`(?m)^  stadion\.io/image: "(\S+)"`).FindStringSubmatch(chart)[1]
 }
 
 func TestChartHasTheVersionOfTheRelease(t *testing.T) {

@@ -21,7 +21,8 @@ import (
 
 const (
 	version   = "1.0.0"
-	nextImage = "stadion:1.0.1" // the same binary under another tag
+	nextTag   = "1.0.1" // another tag of the same binary
+	nextImage = "stadion:" + nextTag
 
 	gatewayDNSAddress = "10.96.0.53"
 	gatewayBlock      = "mesos:53 thisdcos.directory:53 {\n errors\n forward . " + gatewayDNSAddress + "\n}\n"

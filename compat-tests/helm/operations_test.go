@@ -20,7 +20,7 @@ func upgradeServers(r *row) {
 	checkTasks := r.expectSameTasks()
 
 	start := time.Now()
-	r.upgrade("image: " + nextImage)
+	r.upgrade("image: {tag: " + nextTag + "}")
 	r.Logf("the upgrade took %s", since(start))
 	r.awaitHealthy()
 	for _, pod := range r.pods(namespace, "") {

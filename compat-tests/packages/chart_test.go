@@ -97,6 +97,7 @@ func TestChartPassesFlagsUnchanged(t *testing.T) {
 func TestChartRejectsWrongValues(t *testing.T) {
 	for values, want := range map[string]string{
 		"replica=1":                      "replica",
+		"image=stadion:1":                "--reset-then-reuse-values",
 		"replicas=2":                     "replicas",
 		"gateway.ingres.enabled=true":    "ingres",
 		"storage.size=big":               "size",
@@ -159,5 +160,16 @@ func TestChartPublishesTheGatewaysPorts(t *testing.T) {
 	out := mustRender(t, "gateway.internal.enabled=true,gateway.service.type=LoadBalancer")
 	if n := strings.Count(out, "type: LoadBalancer"); n != 1 {
 		t.Errorf("the chart has %d load balancers, want none for the internal gateway", n)
+	}
+}
+
+func TestChartPassesUsualValues(t *testing.T) {
+	for values, want := range map[string]string{
+		"image.repository=mirror:5000/a": `image: "mirror:5000/a:latest"`,
+		"image.tag=1.2.3":                `MARATHON_KUBERNETES_IMAGE, value: "stadion:1.2.3"`,
+	} {
+		if !strings.Contains(mustRender(t, values), want) {
+			t.Errorf("with %s, the chart lacks %s", values, want)
+		}
 	}
 }

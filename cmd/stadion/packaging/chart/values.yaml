@@ -4,7 +4,10 @@
 # 0 installs only the roles and the gateway, for servers that run outside the cluster.
 replicas: 3
 
-image: stadion:latest
+# By default, the pods run the image that was released with this chart.
+image:
+  repository: "" # Such as a mirror of that image
+  tag: "" # TAG or TAG@DIGEST. If you set it, a new chart no longer changes the version.
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 

@@ -62,9 +62,23 @@ securityContext: {{ merge (deepCopy .Values.podSecurityContext) $required | toJs
 {{- end }}
 {{- end }}
 
+{{/* Stadion's image. The released digest applies only to the released name, because a copy can have another digest. */}}
+{{- define "stadion.image" -}}
+{{- if kindIs "string" .Values.image }}
+  {{- fail "image is now image.repository and image.tag; if you did not set it, upgrade once with --reset-then-reuse-values" }}
+{{- end }}
+{{- $image := index .Chart.Annotations "stadion.io/image" }}
+{{- if or .Values.image.repository .Values.image.tag }}
+  {{- $parts := splitList "@" $image | first | splitList ":" }}
+  {{- $repository := .Values.image.repository | default (initial $parts | join ":") }}
+  {{- $image = printf "%s:%s" $repository (.Values.image.tag | default (last $parts)) }}
+{{- end }}
+{{- $image }}
+{{- end }}
+
 {{/* The fields that all containers with Stadion's image share. */}}
 {{- define "stadion.container" -}}
-image: {{ .Values.image | quote }}
+image: {{ include "stadion.image" . | quote }}
 imagePullPolicy: {{ .Values.imagePullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
@@ -102,7 +116,7 @@ securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true,
   "http_open_ping" true
   "http_permissions_file" (print $files "/shared/permissions")
   "kubeconfig" "in-cluster"
-  "kubernetes_image" .Values.image
+  "kubernetes_image" (include "stadion.image" .)
   "kubernetes_namespace" .Values.apps.namespace
   "kubernetes_restricted" (eq .Values.apps.podSecurity "restricted")
   "kubernetes_waiting_namespace" .Release.Namespace
