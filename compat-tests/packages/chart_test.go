@@ -165,8 +165,13 @@ func TestChartPublishesTheGatewaysPorts(t *testing.T) {
 
 func TestChartPassesUsualValues(t *testing.T) {
 	for values, want := range map[string]string{
-		"image.repository=mirror:5000/a": `image: "mirror:5000/a:latest"`,
-		"image.tag=1.2.3":                `MARATHON_KUBERNETES_IMAGE, value: "stadion:1.2.3"`,
+		"image.repository=mirror:5000/a":    `image: "mirror:5000/a:latest"`,
+		"image.tag=1.2.3":                   `MARATHON_KUBERNETES_IMAGE, value: "stadion:1.2.3"`,
+		"podLabels.team=a":                  "team: a",
+		"serviceAccount.annotations.role=a": `annotations: {"role":"a"}`,
+		"gateway.service.type=NodePort":     "externalTrafficPolicy: Local",
+
+		"api.service.type=LoadBalancer,api.service.loadBalancerClass=a": "loadBalancerClass: a",
 	} {
 		if !strings.Contains(mustRender(t, values), want) {
 			t.Errorf("with %s, the chart lacks %s", values, want)

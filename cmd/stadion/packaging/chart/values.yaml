@@ -25,6 +25,8 @@ rbac:
   exec: true # Needed for the files of tasks and for --task_exec
   secrets: true # Needed to pass on the values from "stadion secret", --secrets_dir and Vault
 
+serviceAccount: {annotations: {}} # The servers' account
+
 storage:
   size: 10Gi
   className: "" # The cluster's default class
@@ -41,6 +43,7 @@ resources: {requests: {cpu: 250m, memory: 256Mi}}
 memberResources: {requests: {cpu: 100m, memory: 128Mi}}
 
 api:
+  # Also accepts externalTrafficPolicy, loadBalancerClass and loadBalancerSourceRanges.
   service: {type: ClusterIP, annotations: {}}
   # Both lead to HTTPS, or to plain HTTP if flags.http is true.
   ingress: {enabled: false, className: "", annotations: {}, hosts: [], tls: []}
@@ -53,6 +56,7 @@ gateway:
   mountedSecrets: []
   replicas: 2
   resources: {requests: {cpu: 100m, memory: 128Mi}}
+  # Like api.service, but externalTrafficPolicy defaults to Local, so that allow lists and rate limits see the client's address.
   service: {type: ClusterIP, annotations: {}}
   # The service ports that the Service passes on, such as [10000, 10100-10110, 10053/udp].
   servicePorts: []
@@ -83,6 +87,7 @@ nodeSelector: {}
 tolerations: []
 affinity: {} # Replaces the rule that each server needs its own node
 priorityClassName: ""
+podLabels: {} # For the chart's pods. apps.podPatches labels the pods of apps.
 podAnnotations: {}
 podSecurityContext: {runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
 clusterDomain: cluster.local

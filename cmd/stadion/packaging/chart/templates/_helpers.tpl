@@ -19,6 +19,11 @@ app.kubernetes.io/managed-by: {{ (first .).Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" $chart.Name $chart.Version | replace "+" "_" }}
 {{- end }}
 
+{{/* The labels of a component's pods, with the same argument. podLabels cannot replace the labels that select the pods. */}}
+{{- define "stadion.podLabels" -}}
+{{ merge (include "stadion.labels" . | fromYaml) ((first .).Values.podLabels | default dict) | toYaml }}
+{{- end }}
+
 {{/* The metadata of an object. The argument is a list of the root context, the suffix of the name and the component. */}}
 {{- define "stadion.metadata" -}}
 name: {{ include "stadion.name" (first .) }}{{ index . 1 }}

@@ -15,7 +15,7 @@ spec:
       activeDeadlineSeconds: 1800 # A stuck run must not block the later ones.
       template:
         metadata:
-          labels: {{- include "stadion.labels" (list . "backup") | nindent 12 }}
+          labels: {{- include "stadion.podLabels" (list . "backup") | nindent 12 }}
             sidecar.istio.io/inject: "false"
           annotations: {linkerd.io/inject: disabled}
         spec:

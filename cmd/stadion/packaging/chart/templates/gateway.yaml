@@ -28,7 +28,10 @@ kind: Service
 metadata: {{- include "stadion.metadata" (list . (print "-" $component) $component) | nindent 2 }}
   annotations: {{ toJson $gateway.service.annotations }}
 spec:
-  type: {{ $gateway.service.type }}
+  {{- omit $gateway.service "annotations" | toYaml | nindent 2 }}
+  {{- if and (ne $gateway.service.type "ClusterIP") (not $gateway.service.externalTrafficPolicy) }}
+  externalTrafficPolicy: Local # Otherwise, every client has a node's address, which the gateway trusts.
+  {{- end }}
   selector: {{ $selector }}
   ports:
     {{- range $gateway.ports }}
@@ -52,7 +55,7 @@ spec:
   selector: {matchLabels: {{ $selector }}}
   template:
     metadata:
-      labels: {{- include "stadion.labels" (list . $component) | nindent 8 }}
+      labels: {{- include "stadion.podLabels" (list . $component) | nindent 8 }}
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       {{- include "stadion.pod" . | nindent 6 }}

@@ -17,6 +17,9 @@ metadata:
 apiVersion: v1
 kind: ServiceAccount
 metadata: {{- include "stadion.metadata" (list . "" "server") | nindent 2 }}
+  {{- with (.Values.serviceAccount).annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 ---
 # The free capacity of a node depends on the pods of all namespaces.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -11,7 +11,7 @@ kind: Service
 metadata: {{- include "stadion.metadata" (list . "" "server") | nindent 2 }}
   annotations: {{ toJson .Values.api.service.annotations }}
 spec:
-  type: {{ .Values.api.service.type }}
+  {{- omit .Values.api.service "annotations" | toYaml | nindent 2 }}
   selector: {{ $selector }}
   ports:
     - {name: https, port: 8443, targetPort: https, appProtocol: https}
@@ -64,7 +64,7 @@ spec:
         {{- end }}
   template:
     metadata:
-      labels: {{- include "stadion.labels" (list . "server") | nindent 8 }}
+      labels: {{- include "stadion.podLabels" (list . "server") | nindent 8 }}
         sidecar.istio.io/inject: "false"
         istio.io/dataplane-mode: none
       annotations:
