@@ -99,7 +99,7 @@ func (r *row) removeServers() {
 func (r *row) removeEverything() {
 	r.kubectl("delete namespace " + appsNamespace + " --ignore-not-found --wait=false")
 	r.removeServers()
-	r.kubectl("delete namespace " + appsNamespace + " --ignore-not-found")
+	r.kubectl("delete namespace " + appsNamespace + " stadion-waiting --ignore-not-found")
 }
 
 // prepareNamespace creates the namespace of the servers at the level restricted, and their volumes.

@@ -40,7 +40,7 @@ func TestLeastPrivilege(t *testing.T) {
 		if phase != "Active" {
 			t.Errorf("after the uninstallation, the namespace of the apps is %s, want Active", phase)
 		}
-		kubectl(t, "delete", "namespace", "marathon", "stadion", "--wait=false")
+		kubectl(t, "delete", "namespace", "marathon", "stadion", "stadion-waiting", "--wait=false")
 	})
 	config := filepath.Join(t.TempDir(), "kubeconfig")
 	cluster := kubectl(t, "config", "view", "--raw", "--minify", "-o", "jsonpath={.clusters[0].cluster.server}")
@@ -51,6 +51,11 @@ func TestLeastPrivilege(t *testing.T) {
 		{"set-context", "c", "--cluster", "c", "--user", "u"}, {"use-context", "c"}} {
 		kubectl(t, append([]string{"config", "--kubeconfig", config}, args...)...)
 	}
+	// The release's namespace has no Pod Security level, so a pod there could be privileged.
+	if allowed := kubectl(t, "--kubeconfig", config, "auth", "can-i", "--list", "-n", "stadion"); regexp.MustCompile(
+		`(?m)^pods .*create`).MatchString(allowed) {
+		t.Errorf("kubectl auth can-i --list = %s, want no permission to create pods", allowed)
+	}
 	// The server can pass on a secret, but it cannot get or list Secrets.
 	secrets := harness.NewSecretStore(t)
 	if allowed := kubectl(t, "--kubeconfig", config, "auth", "can-i", "--list", "-n", "marathon"); !regexp.MustCompile(
@@ -58,7 +63,7 @@ func TestLeastPrivilege(t *testing.T) {
 		t.Errorf("kubectl auth can-i --list = %s, want only create, patch and delete on secrets", allowed)
 	}
 	s := harness.Dev(t, append(secrets.Flags(), "--kubeconfig", config, "--kubernetes_default_image", "busybox",
-		"--default_engine", "kubernetes", "--kubernetes_waiting_namespace", "stadion", "--agent_hostname", nodeAddress,
+		"--default_engine", "kubernetes", "--kubernetes_waiting_namespace", "stadion-waiting", "--agent_hostname", nodeAddress,
 		"--usage_interval", "1s")...)
 	checkMesosEndpoint(t, s)
 	secrets.Put("key")
@@ -83,7 +88,7 @@ func TestLeastPrivilege(t *testing.T) {
 	s.Must("POST", "/v2/apps", object{"id": "/huge", "cmd": "true", "cpus": 5000, "mem": 16, "instances": 3,
 		"constraints": []any{[]any{"@zone", "IS", "b"}}}, 201)
 	waiting := func() string {
-		return kubectl(t, "get", "pods", "-n", "stadion", "-l", "stadion.io/waiting", "-o",
+		return kubectl(t, "get", "pods", "-n", "stadion-waiting", "-l", "stadion.io/waiting", "-o",
 			"jsonpath={range .items[*]}"+
 				"{.spec.containers[0].resources.requests.cpu} {.spec.affinity..matchExpressions[0].values[0]} "+
 				"{.status.conditions[0].reason},{end}")

@@ -57,12 +57,12 @@ func TestChartIsRepeatableAndRendersNoSecret(t *testing.T) {
 func TestChartValuesSelectObjects(t *testing.T) {
 	kindLine := regexp.MustCompile(`(?m)^kind: (\w+)$`)
 	for values, want := range map[string]map[string]int{
-		"replicas=3": {"StatefulSet": 1, "Deployment": 1, "Service": 4, "Namespace": 1, "Ingress": 0, "CronJob": 0, "NetworkPolicy": 0},
+		"replicas=3": {"StatefulSet": 1, "Deployment": 1, "Service": 4, "Namespace": 2, "Ingress": 0, "CronJob": 0, "NetworkPolicy": 0},
 		allOptions: {"Ingress": 2, "HTTPRoute": 2, "CronJob": 1, "ServiceMonitor": 1, "PodMonitor": 1,
 			"PrometheusRule": 1, "NetworkPolicy": 3},
 
 		"replicas=0,gateway.flags.marathon=http://a:8080":             {"StatefulSet": 0, "Deployment": 1, "Service": 1, "Role": 2},
-		"replicas=0,gateway.enabled=false,apps.createNamespace=false": {"Deployment": 0, "Service": 0, "Namespace": 0, "ClusterRole": 1},
+		"replicas=0,gateway.enabled=false,apps.createNamespace=false": {"Deployment": 0, "Service": 0, "Namespace": 1, "ClusterRole": 1},
 	} {
 		got := map[string]int{}
 		for _, match := range kindLine.FindAllStringSubmatch(mustRender(t, values), -1) {

@@ -40,6 +40,12 @@ labels: {{- include "stadion.labels" . | nindent 2 }}
 {{ include "stadion.name" . }}-members.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
+{{/* The namespace of the placeholder pods, or empty without them. The default is unique to the release. */}}
+{{- define "stadion.waitingNamespace" -}}
+{{- $prefix := list .Release.Namespace .Release.Name | uniq | join "-" | replace "." "-" | trunc 55 -}}
+{{ dig "kubernetes_waiting_namespace" (print $prefix "-waiting") (.Values.flags | default dict) }}
+{{- end }}
+
 {{/* The Secret whose key ca.crt verifies the API. */}}
 {{- define "stadion.caSecret" -}}
 {{ .Values.tlsSecret | default (include "stadion.name" .) }}
@@ -124,7 +130,7 @@ securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true,
   "kubernetes_image" (include "stadion.image" .)
   "kubernetes_namespace" .Values.apps.namespace
   "kubernetes_restricted" (eq .Values.apps.podSecurity "restricted")
-  "kubernetes_waiting_namespace" .Release.Namespace
+  "kubernetes_waiting_namespace" (include "stadion.waitingNamespace" .)
   "mesos_user" "nobody"
   "secrets_key_file" (print $files "/secrets.key")
   "ssl_ca_file" (ternary "/tls/ca.crt" $ca $hasTLS)

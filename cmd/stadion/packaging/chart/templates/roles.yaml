@@ -97,10 +97,26 @@ metadata:
   labels: {{- $labels | nindent 4 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects: {{ $subjects }}
+{{- with include "stadion.waitingNamespace" . }}
+{{- if not (hasKey $.Values.flags "kubernetes_waiting_namespace") }}
+---
+# The servers create pods only in namespaces with a Pod Security level, so that their token cannot take over a node.
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: {{ quote . }}
+  labels:
+    pod-security.kubernetes.io/enforce: restricted
+  annotations: # A new installation would fail while the namespace is being deleted.
+    helm.sh/resource-policy: keep
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
-metadata: {{- include "stadion.metadata" (list . "" "server") | nindent 2 }}
+metadata:
+  name: {{ $name }}-waiting
+  namespace: {{ quote . }}
+  labels: {{- $labels | nindent 4 }}
 rules:
   - apiGroups: [""]
     resources: [pods] # placeholder pods, for which an autoscaler adds nodes
@@ -108,7 +124,22 @@ rules:
   - apiGroups: [""]
     resources: [pods/status]
     verbs: [update]
-  {{- if .Values.replicas }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}-waiting
+  namespace: {{ quote . }}
+  labels: {{- $labels | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-waiting}
+subjects: {{ $subjects }}
+{{- end }}
+{{- if .Values.replicas }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {{- include "stadion.metadata" (list . "" "server") | nindent 2 }}
+rules:
   - apiGroups: [""]
     resources: [secrets] # Kubernetes cannot limit this verb to one name
     verbs: [create]
@@ -116,10 +147,10 @@ rules:
     resources: [secrets]
     resourceNames: [{{ $name }}]
     verbs: [get]
-  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata: {{- include "stadion.metadata" (list . "" "server") | nindent 2 }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects: {{ $subjects }}
+{{- end }}
