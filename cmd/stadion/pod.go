@@ -41,8 +41,12 @@ func runMember(ctx context.Context, args []string) error {
 	peers := set.String("peers", "", "Comma-separated DNS names of all pods")
 	services := set.String("service_names", "", "Comma-separated DNS names of the API's Service")
 	apiCAFile := set.String("api_ca_file", "", "CA of the operator's own certificate for the API")
+	appsNamespace := set.String("remove_finalizers", "", "Namespace whose pods to release after an uninstallation, instead of running etcd")
 	if err := set.Parse(args); err != nil {
 		return exitWith(exitFlag, "%w", err)
+	}
+	if *appsNamespace != "" {
+		return kubernetes.RemoveFinalizers(ctx, *appsNamespace)
 	}
 
 	log, err := newLogger("info")

@@ -59,7 +59,7 @@ func TestChartValuesSelectObjects(t *testing.T) {
 	for values, want := range map[string]map[string]int{
 		"replicas=3": {"StatefulSet": 1, "Deployment": 1, "Service": 4, "Namespace": 2, "Ingress": 0, "CronJob": 0, "NetworkPolicy": 0},
 		allOptions: {"Ingress": 2, "HTTPRoute": 2, "CronJob": 1, "ServiceMonitor": 1, "PodMonitor": 1,
-			"PrometheusRule": 1, "NetworkPolicy": 3},
+			"PrometheusRule": 1, "NetworkPolicy": 4},
 
 		"replicas=0,gateway.flags.marathon=http://a:8080":             {"StatefulSet": 0, "Deployment": 1, "Service": 1, "Role": 2},
 		"replicas=0,gateway.enabled=false,apps.createNamespace=false": {"Deployment": 0, "Service": 0, "Namespace": 1, "ClusterRole": 1},

@@ -57,14 +57,17 @@ func stateWithoutPod(id core.TaskID) core.TaskState {
 
 // removeFinalizer removes the finalizer from a pod.
 func (w *writer) removeFinalizer(name string) {
-	const patch = `{"metadata":{"$deleteFromPrimitiveList/finalizers":["` + translate.Finalizer + `"]}}`
 	w.enqueue("remove the finalizer of pod "+name, func(ctx context.Context) error {
-		_, err := w.d.api.core.Pods(w.d.cfg.Namespace).Patch(ctx, name, types.StrategicMergePatchType,
-			[]byte(patch),
-			metav1.PatchOptions{})
-		if apierrors.IsNotFound(err) {
-			return nil
-		}
-		return err
+		return w.d.api.removeFinalizer(ctx, w.d.cfg.Namespace, name)
 	})
+}
+
+// removeFinalizer removes the finalizer from a pod, if the pod still exists.
+func (c *clientset) removeFinalizer(ctx context.Context, namespace, name string) error {
+	const patch = `{"metadata":{"$deleteFromPrimitiveList/finalizers":["` + translate.Finalizer + `"]}}`
+	_, err := c.core.Pods(namespace).Patch(ctx, name, types.StrategicMergePatchType, []byte(patch), metav1.PatchOptions{})
+	if apierrors.IsNotFound(err) {
+		return nil
+	}
+	return err
 }
