@@ -61,6 +61,7 @@ release: build bin/release $(PLATFORMS:%=bin/platforms/%/stadion) ## Write archi
 
 image: $(if $(IMAGE),bin/release $(SERVERS:%=bin/platforms/%/stadion)) ## Push the image to IMAGE and write a Helm chart that names it to dist/
 	$(if $(IMAGE),,$(error Set IMAGE, for example: make image IMAGE=registry.example.com/stadion))
+	rm -f dist/stadion-*.tgz
 	$(PACKAGE) -artifacts push $(foreach p,$(SERVERS),$p=bin/platforms/$p/stadion)
 
 # Checks that the client compiles for macOS and Windows. One architecture of each is enough.

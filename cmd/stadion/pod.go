@@ -98,7 +98,8 @@ func awaitQuorum(ctx context.Context, f *flags.Values, log *zap.Logger) bool {
 		}
 
 		if time.Since(loggedAt) > logInterval {
-			log.Warn("waiting for etcd; the log of the container member has the reason", zap.Error(err))
+			log.Warn("waiting for etcd; the log of the container member has the reason", zap.Error(err),
+				zap.String("remedy", "if the other servers will never return, run stadion recover in a pod that has data"))
 			loggedAt = time.Now()
 		}
 		select {
