@@ -46,6 +46,10 @@ func TestChartTrial(t *testing.T) {
 		`"secrets": {"greeting": {"source": "stadion:greeting"}}, "env": {"GREETING": {"secret": "greeting"}}, "mem"`,
 	).Replace(hello[1]), "deploy", "-")
 	awaitHello(t, "Bonjour")
+	harness.Await(t, time.Minute, "an Event reports the release", func() (bool, string) {
+		events := kubectl(t, "-n", chartAppsNamespace, "get", "events", "--field-selector", "reason=Deployed")
+		return strings.Contains(events, "/hello: "), events
+	})
 
 	restarts := kubectl(t, "-n", chartNamespace, "get", "pods", "-o", "jsonpath={..restartCount}")
 	if strings.Trim(restarts, "0 ") != "" {

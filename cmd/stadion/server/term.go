@@ -111,6 +111,7 @@ func (t *term) startServing(ctx, leading context.Context) {
 	go t.watchSubscribers(leading)
 	go t.fresh.confirmPeriodically(leading, t.lease)
 	go t.reportWaiting(leading)
+	go t.reportReleases(leading)
 	go t.seekSecondOpinions(leading)
 	go logPrivilegedDefinitions(&snap.View, t.access.permissions.get(), t.log)
 	go logSharedNames(&snap.View, t.access.permissions.get(), t.log)

@@ -77,7 +77,7 @@ rules:
     verbs: [create, patch, delete]
   {{- end }}
   - apiGroups: [""]
-    resources: [events] # to report why an app is waiting
+    resources: [events] # to report releases, and why an app is waiting
     verbs: [create]
   - apiGroups: [metrics.k8s.io]
     resources: [pods] # only to show CPU and memory usage, which requires metrics-server
