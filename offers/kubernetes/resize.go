@@ -49,7 +49,7 @@ func (c *cluster) resizablePart(list []offers.Resource) (r *reservation, part []
 	for _, res := range list {
 		if res.Name == "cpus" || res.Name == "mem" {
 			r = c.reservations[reservationID(&res)]
-			part = append(part, res)
+			part = offers.AddResource(part, res) // Each resize would otherwise add an entry to the claim's record.
 		}
 	}
 	return r, part
