@@ -140,7 +140,13 @@ func selectNewest(folder s3.Location, keys []string) (s3.Location, error) {
 		entries = slices.DeleteFunc(entries, func(e entry) bool { return e.IsBlank })
 	}
 
+	// A server with a wrong clock leaves a backup that would outrank all later ones.
 	newest := entries[len(entries)-1]
+	if time.Until(newest.created) > time.Minute {
+		return s3.Location{}, fmt.Errorf("%s is dated in the future; check this machine's clock, or name one backup",
+			folder.WithKey(newest.key))
+	}
+
 	for _, e := range slices.Backward(entries) {
 		if !newest.Continues(e.Summary) {
 			return s3.Location{}, fmt.Errorf("%s has backups of several clusters; name one backup, such as %s or %s",

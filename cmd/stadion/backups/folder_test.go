@@ -54,3 +54,10 @@ func TestSelectNewest(t *testing.T) {
 		}
 	}
 }
+
+func TestBackupFromTheFutureIsNotSelected(t *testing.T) {
+	keys := append(keysOf("0100-A"), "shop/stadion-29990101T010000Z-A.tar.gz")
+	if got, err := selectNewest(s3.Location{}, keys); err == nil {
+		t.Errorf("selectNewest() = %s, want an error", got)
+	}
+}
