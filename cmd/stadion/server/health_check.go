@@ -183,7 +183,7 @@ func (h *healthCheck) observe(ctx context.Context) observations {
 
 // observeServers returns the servers that have published a report or take part in the election, sorted by address.
 func (h *healthCheck) observeServers(ctx context.Context) (_ []observedServer, redundancyKey string) {
-	reports, redundancyKey := h.readReports(ctx)
+	reports, redundancyKey, _ := h.readReports(ctx)
 	if h.identity != "" { // CheckLocally has no identity.
 		reports[h.identity] = new(h.ownReport(time.Now()))
 	}
@@ -202,8 +202,9 @@ func (h *healthCheck) observeServers(ctx context.Context) (_ []observedServer, r
 }
 
 // readReports returns the reports by address, with a nil entry for each candidate that has none. The map is empty if no
-// etcd member responds, which the check of the members reports. The second result is observations.redundancyKey.
-func (h *healthCheck) readReports(ctx context.Context) (reports map[string]*serverReport, redundancyKey string) {
+// etcd member responds, which the check of the members reports. The second result is observations.redundancyKey. After an
+// error, the map holds only the candidates.
+func (h *healthCheck) readReports(ctx context.Context) (reports map[string]*serverReport, redundancyKey string, err error) {
 	reports = make(map[string]*serverReport)
 	candidates, _ := election.ReadFromAnyMember(ctx, h.client, healthTimeout, h.election.LastKnownCandidates)
 	for _, address := range candidates {
@@ -215,7 +216,7 @@ func (h *healthCheck) readReports(ctx context.Context) (reports map[string]*serv
 		return h.client.Get(ctx, dir, clientv3.WithPrefix(), clientv3.WithSerializable())
 	})
 	if err != nil {
-		return reports, ""
+		return reports, "", err
 	}
 
 	for _, kv := range stored.Kvs {
@@ -226,7 +227,7 @@ func (h *healthCheck) readReports(ctx context.Context) (reports map[string]*serv
 			reports[strings.TrimPrefix(string(kv.Key), dir)] = report
 		}
 	}
-	return reports, redundancyKey
+	return reports, redundancyKey, nil
 }
 
 // probe records whether a server responds, and the offset of its clock. Any status counts as a response, so the request

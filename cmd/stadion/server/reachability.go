@@ -76,7 +76,7 @@ func (h *healthCheck) compareCandidates(ctx context.Context) string {
 	h.reach.Store(&own)
 
 	all := map[string]reachability{}
-	reports, _ := h.readReports(ctx)
+	reports, _, _ := h.readReports(ctx)
 	for address, report := range reports {
 		if report != nil && report.Reach != nil && candidates[address] != "" {
 			all[address] = *report.Reach

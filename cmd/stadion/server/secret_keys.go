@@ -110,8 +110,9 @@ func (h *healthCheck) encryptionKey(ctx context.Context, keys secrets.Keyring, u
 		return keys.Newest(), nil
 	}
 
-	reports, _ := h.readReports(ctx)
-	if len(reports) == 0 {
+	// Without the reports, the leader would be a majority by itself.
+	reports, _, err := h.readReports(ctx)
+	if err != nil || len(reports) == 0 {
 		return nil, errors.New("the leader cannot compare its key with those of the other servers at the moment")
 	}
 
