@@ -231,7 +231,7 @@ func cleanPath(decoded string) string {
 func (p *Proxy) originalClient(peer netip.Addr, forwardedFor []string) netip.Addr {
 	for list := strings.Join(forwardedFor, ","); list != "" && p.isTrusted(peer); {
 		comma := strings.LastIndexByte(list, ',')
-		addr, err := netip.ParseAddr(strings.TrimSpace(list[comma+1:]))
+		addr, err := parseForwardedAddr(strings.TrimSpace(list[comma+1:]))
 		if err != nil {
 			break
 		}
@@ -239,4 +239,14 @@ func (p *Proxy) originalClient(peer netip.Addr, forwardedFor []string) netip.Add
 		list = list[:max(comma, 0)]
 	}
 	return peer
+}
+
+// parseForwardedAddr parses an entry of X-Forwarded-For. Some load balancers append the client's port.
+func parseForwardedAddr(entry string) (netip.Addr, error) {
+	if addr, err := netip.ParseAddr(entry); err == nil {
+		return addr, nil
+	}
+
+	withPort, err := netip.ParseAddrPort(entry)
+	return withPort.Addr(), err
 }

@@ -199,7 +199,7 @@ func TestAllowedNetworksBehindIngress(t *testing.T) {
 	office.AllowedNetworks = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}
 	f := start(t, tableOf(inside, office), trustLoopback, func(c *Config, _ *limits) { c.ChecksForwardedClient = true })
 
-	for clients, want := range map[string]int{"127.0.0.1": 200, "203.0.113.9": 403, "127.0.0.1, 203.0.113.9": 403} {
+	for clients, want := range map[string]int{"127.0.0.1": 200, "203.0.113.9": 403, "203.0.113.9:4711": 403, "127.0.0.1, 203.0.113.9": 403} {
 		expect(t, "status for "+clients, f.get("inside", "/", "X-Forwarded-For: "+clients).StatusCode, want)
 	}
 	expect(t, "status for an unlisted peer", f.get("office", "/", "X-Forwarded-For: 192.0.2.1").StatusCode, 403)
