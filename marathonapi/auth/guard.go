@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -44,8 +43,7 @@ type Guard struct {
 	Origins []string
 	// AllowedHost protects a server without authentication against DNS rebinding. In this attack, a site points its own
 	// name to 127.0.0.1, so that its pages pass the same-origin check. If AllowedHost is set, a page may send write
-	// requests only if the page's host is AllowedHost, localhost or an IP address. All requests must also have a Host
-	// header that no other site can own.
+	// requests only if the page's host is AllowedHost, localhost or an IP address.
 	AllowedHost string
 	Next        http.Handler
 	// ForwardUnverified forwards a request to the leader. It is called for credentials that only the leader can verify.
@@ -69,13 +67,6 @@ func (g *Guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusForbidden)
 		_, _ = fmt.Fprint(w, `{"message":"Cross-origin write requests are not allowed"}`)
 		g.writeAudit(r, Identity{}, http.StatusForbidden, "", &AuditRecord{rejection: errCrossOrigin})
-		return
-	}
-
-	if g.hasForeignHost(r) {
-		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(http.StatusForbidden)
-		_, _ = fmt.Fprint(w, `{"message":"Unknown host name. Use localhost or an IP address, or pass this name to --hostname."}`)
 		return
 	}
 
@@ -217,19 +208,6 @@ func (g *Guard) isDNSRebinding(r *http.Request) bool {
 	host := origin.Hostname()
 	isTrusted := net.ParseIP(host) != nil || host == "localhost" || host == g.AllowedHost
 	return !isTrusted
-}
-
-// hasForeignHost reports whether a request to a server without authentication uses a name that another site could own. A
-// page sends no Origin header when it reads from its own host, so only the Host header reveals DNS rebinding.
-func (g *Guard) hasForeignHost(r *http.Request) bool {
-	if g.AllowedHost == "" || g.Authenticator() != nil {
-		return false
-	}
-
-	// Containers use names such as "marathon" and "host.docker.internal", which the public DNS does not have.
-	host := strings.ToLower((&url.URL{Host: r.Host}).Hostname())
-	isPrivate := slices.Contains([]string{"", ".localhost", ".internal", ".mesos"}, filepath.Ext(host))
-	return !isPrivate && net.ParseIP(host) == nil && !strings.EqualFold(host, g.AllowedHost)
 }
 
 // rejectUnauthorized responds with 401. The response is the same for every cause, and only the audit log records the

@@ -6,9 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/url"
-	"path"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -72,19 +69,10 @@ func (s *masterServer) listen() error {
 // RejectBrowserRequests wraps a handler so that it rejects requests from web pages. Without this check, any website
 // could reach minimesos through a browser on this machine. Even the server's own origin is not trusted, because any
 // site can point its hostname at 127.0.0.1. minimesos serves no pages, so it needs no exceptions.
-//
-// A page that reads from its own host sends no Origin, so a public name in the Host header must be among ownHosts.
-func RejectBrowserRequests(next http.Handler, ownHosts ...string) http.Handler {
+func RejectBrowserRequests(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") == "cross-site" {
 			http.Error(w, "requests from web pages are not allowed", http.StatusForbidden)
-			return
-		}
-
-		host := (&url.URL{Host: r.Host}).Hostname()
-		isPrivate := slices.Contains([]string{"", ".localhost", ".internal", ".mesos", ".test"}, path.Ext(host))
-		if !isPrivate && net.ParseIP(host) == nil && !slices.Contains(ownHosts, host) {
-			http.Error(w, "unknown host name; use localhost or an IP address", http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)
