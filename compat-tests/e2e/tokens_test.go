@@ -72,7 +72,7 @@ func TestTokensOnStandby(t *testing.T) {
 	wantStatus(t, c, 201, "POST", "/v2/apps", `{"id": "/shop/web", "cmd": "true", "instances": 0}`)
 	wantStatus(t, c, 403, "POST", "/v2/apps", `{"id": "/bank/web", "cmd": "true", "instances": 0}`)
 	wantStatus(t, c, 200, "GET", "/ping", nil)
-	wantStatus(t, c, 200, "GET", "/docs/tokens", nil)
+	wantStatus(t, c, 200, "GET", "/docs/security", nil)
 	wantStatus(t, c, 401, "GET", "/metrics?local=true", nil)
 	wantStatus(t, withToken(t, leaderURL, revoked), 200, "GET", "/metrics?local=true", nil)
 
@@ -84,7 +84,7 @@ func TestTokensOnStandby(t *testing.T) {
 	}
 	defer stream.Close()
 	ana.Must("DELETE", "/v2/tokens/"+revoked.ID, nil)
-	for _, path := range []string{"/v2/apps", "/ping", "/docs/tokens", "/v2/events"} {
+	for _, path := range []string{"/v2/apps", "/ping", "/docs/security", "/v2/events"} {
 		wantStatus(t, c, 401, "GET", path, nil)
 	}
 	for err == nil {

@@ -111,8 +111,8 @@ func TestRecoverAfterLosingAllMachines(t *testing.T) {
 	later := deployApp(t, lost, password, "later")
 	lost.Run(inSaved + cli + "backup newer.tar.gz")
 
-	restore := commandsInManual(t, "recovery.md", "All machines are lost")[0]
-	drill := commandsInManual(t, "recovery.md", "Rehearse a recovery")[0]
+	restore := commandsInManual(t, "backup.md", "All machines are lost")[0]
+	drill := commandsInManual(t, "backup.md", "Rehearse a recovery")[0]
 	output, err := fresh.Try(inSaved + drill)
 	if err == nil {
 		t.Error("the dry run has succeeded, although the cluster is running")

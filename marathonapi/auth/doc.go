@@ -25,6 +25,6 @@ Package auth authenticates users, checks their permissions, and writes the audit
 A token has the form stadion_ID_SECRET, where SECRET holds 256 random bits and a CRC-32 checksum. The store has its SHA-256
 hash, owner, permissions, expiry and day of last use, which is updated in the background at most once a day. A session is a
 token that a single sign-on creates. A standby forwards every request with a well-formed token, even for a path that it
-otherwise serves itself. The manual describes the behavior (docs/tokens.md).
+otherwise serves itself. The manual describes the behavior (docs/security.md).
 */
 package auth

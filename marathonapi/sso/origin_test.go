@@ -7,7 +7,7 @@ import (
 )
 
 func TestSafePage(t *testing.T) {
-	for _, page := range []string{"/", "/ui/", "/ui/apps/shop/web?tab=logs", "/docs/tokens", "/ui/apps/a%20b"} {
+	for _, page := range []string{"/", "/ui/", "/ui/apps/shop/web?tab=logs", "/docs/security", "/ui/apps/a%20b"} {
 		if got := safePage(page); got != page {
 			t.Errorf("safePage(%q) = %q, want it unchanged", page, got)
 		}

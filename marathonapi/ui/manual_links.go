@@ -14,7 +14,7 @@ var manualLinks = map[string][]manualLink{
 	"deployments": {{"Releases and rollbacks", "/docs/deployments"}},
 	"jobs":        {{"Jobs", "/docs/jobs"}, {"Workflows", "/docs/workflows"}},
 	"alerts":      {{"Alerts", "/docs/alerts"}},
-	"tokens":      {{"API tokens", "/docs/tokens"}},
+	"tokens":      {{"API tokens", "/docs/security#api-tokens"}},
 	"secrets":     {{"Secrets", "/docs/secrets"}},
 	"agents":      {{"Placement", "/docs/placement"}},
 	"cluster":     {{"Troubleshooting", "/docs/troubleshooting"}, {"Monitoring", "/docs/monitoring"}},
