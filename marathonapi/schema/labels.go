@@ -34,7 +34,7 @@ var LabelGroups = []LabelGroup{
 				"The name of this version in the web UI and the command line, such as `2.7.4`. The default is the " +
 					"image tag."},
 		}},
-	{"Alerts", "This label applies to apps, pods and jobs. See [Alerts](alerts.md).", []Label{
+	{"Alerts", "This label applies to apps, pods and jobs. See [Alerts](alerts.md#alerts).", []Label{
 		{"STADION_ALERT", "`none`, or up to 5 of `#CHANNEL`, `@USER`, `mail:ADDRESS`, `webhook:NAME`",
 			"The comma-separated receivers of alerts. The default is the closest route in `--alerts_file`. Changing this " +
 				"label restarts nothing. It overrides `alerts.enabled` and `alerts.slack.channel` of marathon-alerts."},
@@ -46,7 +46,7 @@ var LabelGroups = []LabelGroup{
 				"with the fewest instances of the app."},
 		{"STADION_BOUND_TO", "An absolute app ID",
 			"Apps only. Each instance receives the address of one task of that app, and restarts when the task goes away. " +
-				"See [Bound apps](bound-apps.md)."},
+				"See [Bound apps](groups.md#bound-apps)."},
 		{"STADION_ENGINE", "`mesos`, `kubernetes`",
 			"The engine that runs the instances. It overrides `--default_engine`. " +
 				"It has no effect after `stadion move`, which [stores the engine](reference-kubernetes.md#how-the-engine-is-selected)."},
@@ -86,7 +86,7 @@ var TaskVariables = [][2]string{
 	{"STADION_STEP", "In a workflow, the ID of the step."},
 	{"STADION_OUTPUT_URL", "In a workflow, the URL to which the task can send its outputs as JSON with `PUT`."},
 	{"STADION_OUTPUT_CA", "In a workflow, the certificates of `--ssl_ca_file` as PEM, to verify that URL."},
-	{"STADION_BOUND_TASK_ID", "In a [bound app](bound-apps.md), the ID of the target task."},
+	{"STADION_BOUND_TASK_ID", "In a [bound app](groups.md#bound-apps), the ID of the target task."},
 	{"STADION_BOUND_HOST", "In a bound app, the host name or IP address of the target task."},
 	{"STADION_BOUND_PORTS", "In a bound app, the ports of the target task, separated by commas."},
 	{"STADION_BOUND_PORT", "Followed by an index from 0, as in `STADION_BOUND_PORT0`: one of those ports."},

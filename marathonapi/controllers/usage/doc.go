@@ -1,5 +1,5 @@
 // Package usage collects the CPU and memory usage of running instances from the engines.
-// The manual describes the behavior (docs/resource-usage.md).
+// The manual describes the behavior (docs/autoscaling.md).
 //
 // The leader runs one Collector per term. The Collector reads the list of instances from the scheduler's snapshot and
 // keeps all samples in its own memory. No sample reaches the scheduler or etcd, so a failover clears the history.
