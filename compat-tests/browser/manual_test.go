@@ -34,6 +34,8 @@ func TestSearchingTheManual_Slow(t *testing.T) {
 	v.visitPath("apps")
 	v.click("Manual")
 	v.expectText("Stadion manual")
+	v.click("other guides and the reference")
+	v.expectText("Guides and reference")
 	v.click("Safe mode")
 	v.until(`document.querySelector("h1").innerText === "Safe mode"`)
 	v.checkAccessibility("manual-page")

@@ -30,7 +30,7 @@ func TestProjectOnChart_Slow(t *testing.T) {
 	}
 	const domain = "." + chartNamespace + ".svc.cluster.local"
 
-	project := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-v", "-timeout=30m", "../project",
+	project := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-v", "-timeout=30m", "-skip=_Slow", "../project",
 		"-project.server=https://stadion"+domain+":8443", "-project.gateway=http://stadion-gateway"+domain)
 	project.Env = append(os.Environ(), "STADION_BINARY="+harness.Binary(t), "NO_PROXY=*",
 		"STADION_USER=admin", "STADION_PASSWORD="+readSecret("admin-password"),

@@ -1,8 +1,9 @@
 // Package project takes the shop of "stadion init --example shop" through its life. The test deploys and migrates it, writes and
 // reads through the gateway and nginx, changes the configuration file, rotates the password, resizes and restarts the database,
-// dumps it and deletes everything.
+// dumps it and deletes everything. It reads its commands from the first part of the manual's page project.md. TestProduction_Slow runs
+// the second part on machines in Linux namespaces, which requires root.
 //
-// To run it on your cluster, build and push the image in the shop's directory web, and name the server and a gateway:
+// To run the first test on your cluster, build and push the image in the shop's directory web, and name the server and a gateway:
 //
 //	go test -C compat-tests -count=1 -v -timeout 30m ./project -project.server https://stadion.example.com \
 //		-project.gateway http://gateway.example.com -project.image registry.example.com/shop-web:1.0

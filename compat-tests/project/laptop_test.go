@@ -23,15 +23,12 @@ type laptop struct {
 	asUser  []string // arguments of env that run a command as the user
 }
 
-// prepareImages builds the web app's image from its Dockerfile.
-func prepareImages(t *testing.T, name, dir string) {
+// loadImages gives a temporary Docker daemon the stand-ins for the official images.
+func loadImages(t *testing.T) {
 	// The stand-ins have the official names, so they must stay out of a developer's own daemon.
 	if temporary := os.Getenv("DOCKER_TESTS_DIR"); temporary != "" && strings.Contains(os.Getenv("DOCKER_HOST"), temporary) {
 		harness.Run(t, "", "docker", "load", "--input", harness.Run(t, "", "images/build.py"))
 	}
-
-	harness.Run(t, "", "docker", "build", "--tag", name, dir)
-	t.Cleanup(func() { harness.Run(t, "", "docker", "rmi", "--force", name) })
 }
 
 func startLaptop(t *testing.T) *laptop {

@@ -22,8 +22,8 @@ func TestProject(t *testing.T) {
 		{"deploy and migrate", s.deploy},
 		{"change the configuration file", s.changeConfiguration},
 		{"rotate the password", s.rotatePassword},
-		{"grow the database", func(t *testing.T) { s.resize(t, 0.3, 384) }},
-		{"shrink the database", func(t *testing.T) { s.resize(t, 0.1, 192) }},
+		{"grow the database", s.grow},
+		{"shrink the database", s.shrink},
 		{"restart the database", s.restart},
 		{"dump the database", s.dump},
 		{"restore the dump", s.restore},
@@ -33,11 +33,12 @@ func TestProject(t *testing.T) {
 			return
 		}
 	}
+	s.guide.checkFinished(t)
 }
 
 func (s *shop) deploy(t *testing.T) {
-	s.run(t, "for name in db backup redis; do printf $FIRST_PASSWORD | stadion secret set $STAGE/shop/$name; done")
-	requireOutput(t, s.run(t, "sh release.sh $STAGE $TAG"), "The schema is up to date")
+	s.follow(t, "stadion secret set", "openssl rand -hex 16", "echo $FIRST_PASSWORD")
+	s.orders++
 
 	s.expect(t, "GET /", "Welcome to the shop")
 	s.expect(t, "GET /visits", "Visits: 1")
@@ -51,9 +52,8 @@ func (s *shop) deploy(t *testing.T) {
 
 func (s *shop) changeConfiguration(t *testing.T) {
 	before := s.databaseTask(t)
-	s.run(t, "sed -i 's/Welcome to the shop/Everything must go/' nginx.conf; sh release.sh $STAGE $TAG")
+	s.follow(t, "nginx.conf")
 
-	s.expect(t, "GET /", "Everything must go")
 	s.placeOrder(t)
 	if after := s.databaseTask(t); after != before {
 		t.Errorf("the release replaced the database's task %s with %s", before, after)
@@ -62,16 +62,22 @@ func (s *shop) changeConfiguration(t *testing.T) {
 
 func (s *shop) rotatePassword(t *testing.T) {
 	s.writeFile(t, "password", `it's "$new" \ `+rand.Text()+"\n")
-	s.run(t, "sh rotate-password.sh $STAGE password")
+	s.follow(t, "rotate-password.sh", "openssl rand -hex 16", "cat password")
 	s.placeOrder(t)
 
 	// The secret of the backup server still has the first password.
 	requireOutput(t, s.runWithBackupPassword(t, "! psql -U shop -h $STAGE-shop-db"+vipZone+" -l"), "password authentication failed")
 }
 
-func (s *shop) resize(t *testing.T, cpus float64, mem int) {
-	s.replaceDatabase(t, fmt.Sprintf("stadion deploy apps/stores --var-file environments/$STAGE.yaml --var db_cpus=%g --var db_mem=%d",
-		cpus, mem))
+func (s *shop) grow(t *testing.T) { s.resize(t, s.adapt(s.guide.next(t, "db_mem: 384")), 384) }
+
+func (s *shop) shrink(t *testing.T) {
+	s.resize(t, "stadion deploy apps/stores --var-file environments/$STAGE.yaml --var db_cpus=0.1 --var db_mem=192", 192)
+}
+
+// resize runs a command that must restart the database with mem MiB of memory.
+func (s *shop) resize(t *testing.T, command string, mem int) {
+	s.replaceDatabase(t, command)
 
 	if s.laptop != nil {
 		s.laptop.checkMemoryLimit(t, mem)
@@ -93,7 +99,7 @@ func (s *shop) replaceDatabase(t *testing.T, command string) {
 }
 
 func (s *shop) dump(t *testing.T) {
-	log := s.run(t, "stadion run /$STAGE/shop/dump; stadion logs /$STAGE/shop/dump")
+	log := s.follow(t, "/shop/dump")
 	s.day = requireOutput(t, log, `Saved the dump as the database (\w{3})`)[1]
 
 	// The command also leaves a private directory in its sandbox, which checkDataIsGone must be able to remove.
@@ -106,15 +112,14 @@ func (s *shop) restore(t *testing.T) {
 	dumped := s.orders
 	s.placeOrder(t)
 
-	s.run(t, "stadion deploy restore.yaml --var stage=$STAGE --var day="+s.day)
-	s.run(t, "stadion run /$STAGE/shop/restore; stadion delete /$STAGE/shop/restore --yes")
+	s.follow(t, "restore.yaml", "day=thu", "day="+s.day)
 
 	s.orders = dumped
 	s.placeOrder(t)
 }
 
 func (s *shop) delete(t *testing.T) {
-	s.run(t, "stadion delete /$STAGE --yes; for name in db backup redis; do stadion secret delete $STAGE/shop/$name --yes; done")
+	s.follow(t, "stadion secret delete")
 
 	harness.Await(t, cleanupTimeout, "no app, job, secret or volume remains", func() (bool, string) {
 		lists, err := s.try("stadion list; stadion job list; stadion secret list; stadion volume list")

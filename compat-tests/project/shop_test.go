@@ -38,6 +38,7 @@ type shop struct {
 	env    []string // variables of the scripts
 	orders int      // number of orders placed
 	day    string   // name of the last dump
+	guide  *guide   // the steps that remain
 	laptop *laptop  // nil on an existing cluster
 }
 
@@ -53,16 +54,22 @@ func newShop(t *testing.T) *shop {
 
 	s := &shop{dir: t.TempDir(), stage: "shoptest" + strings.ToLower(rand.Text()[:6])}
 	s.env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "STAGE="+s.stage, "FIRST_PASSWORD="+rand.Text())
-	s.run(t, "stadion init --example shop")
-	s.dir = filepath.Join(s.dir, "shop")
+	s.guide, _ = readGuide(t)
 
 	server, image := *serverURL, *webImage
 	if server == "" {
 		image = s.stage + ":1.0"
-		prepareImages(t, image, filepath.Join(s.dir, "web"))
+		loadImages(t)
+		s.follow(t, "stadion init", "shop-web:1.0", image)
+		t.Cleanup(func() { harness.Run(t, "", "docker", "rmi", "--force", image) })
+
 		s.laptop = startLaptop(t)
 		server = s.laptop.process.Ready()
+	} else {
+		// The caller has provided the image, and this machine may have no Docker.
+		s.follow(t, "stadion init", "docker build", "# docker build")
 	}
+	s.dir = filepath.Join(s.dir, "shop")
 
 	parts := requireOutput(t, image, `^(.+):([\w.-]+)$`)
 	s.env = append(s.env, "STADION_URL="+server, "IMAGE="+parts[1], "TAG="+parts[2])
@@ -107,6 +114,21 @@ func (s *shop) run(t *testing.T, script string) string {
 	t.Logf("$ %s\n%s", script, output)
 	must(t, err)
 	return output
+}
+
+// follow runs the page's next block, which must contain the phrase. It checks and returns the output.
+func (s *shop) follow(t *testing.T, phrase string, replacements ...string) string {
+	t.Helper()
+	b := s.guide.next(t, phrase)
+	output := s.run(t, s.adapt(b, replacements...))
+	b.checkOutput(t, output)
+	return output
+}
+
+// adapt returns the script of a block with the test's environment, tag and gateway in place of those on the page.
+func (s *shop) adapt(b block, replacements ...string) string {
+	return b.replace(append(replacements, "staging", s.stage, " 1.0", " $TAG",
+		"http://staging.shop.localhost:8090", "-sS -H Host:$STAGE.shop.localhost "+strings.TrimSuffix(*gatewayURL, "/"))...)
 }
 
 // expect sends a request such as "GET /" through the gateway, and matches the response against a regular expression. It does not

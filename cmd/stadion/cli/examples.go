@@ -15,7 +15,7 @@ import (
 //go:embed examples/*.json
 var exampleFiles embed.FS
 
-// projectExample is the name of the example that consists of a directory. The tutorial uses it.
+// projectExample is the name of the example that consists of a directory. The manual's page project.md uses it.
 const projectExample = "shop"
 
 //go:embed examples/shop

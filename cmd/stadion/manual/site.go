@@ -4,12 +4,17 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/yuin/goldmark/ast"
 )
 
-const indexPage = "README"
+// The navigation is read from these two pages.
+const (
+	indexPage    = "README"   // the few pages for newcomers
+	contentsPage = "contents" // all other pages
+)
 
 // site is the rendered manual. It does not change after loadSite.
 type site struct {
@@ -20,8 +25,14 @@ type site struct {
 }
 
 type navigationGroup struct {
-	Title   string
-	Entries []navigationEntry
+	Title    string
+	Entries  []navigationEntry
+	IsFolded bool // the entries are hidden until the reader opens the group or one of its pages
+}
+
+// Contains reports whether the group lists the page.
+func (g navigationGroup) Contains(p *page) bool {
+	return slices.ContainsFunc(g.Entries, func(entry navigationEntry) bool { return entry.Page == p })
 }
 
 type navigationEntry struct {
@@ -51,10 +62,13 @@ func loadSite(files fs.FS) (*site, error) {
 		}
 	}
 
-	if s.pages[indexPage] == nil {
-		return nil, fmt.Errorf("the index page docs/%s.md is missing", indexPage)
+	for _, name := range []string{indexPage, contentsPage} {
+		if s.pages[name] == nil {
+			return nil, fmt.Errorf("the index page docs/%s.md is missing", name)
+		}
+		s.readNavigation(s.pages[name])
 	}
-	s.readNavigation(s.pages[indexPage])
+
 	s.indexPassages()
 	return s, nil
 }
@@ -83,7 +97,7 @@ func (s *site) readNavigation(index *page) {
 			title = index.plainText(block)
 		case ast.KindList:
 			if entries := s.linkedPages(index, block); len(entries) > 0 {
-				s.navigation = append(s.navigation, navigationGroup{title, entries})
+				s.navigation = append(s.navigation, navigationGroup{Title: title, Entries: entries, IsFolded: index.Name == contentsPage})
 			}
 		}
 	}

@@ -1,0 +1,92 @@
+package project
+
+import (
+	"fmt"
+	"testing"
+
+	"stadion/compat-tests/harness"
+)
+
+// startAgent starts Docker, a registry and an emulated Mesos that requires credentials. Its argument is the machine's address.
+// The emulator listens only on the loopback interface, so the machine forwards the master's port and the agent's random one.
+const startAgent = `cd /run
+	mount -t tmpfs -o mode=755 tmpfs /usr/local/share/ca-certificates
+	ip route add default via ` + harness.HubHost + `
+	sysctl -q net.ipv4.conf.eth0.route_localnet=1
+	iptables -t nat -A PREROUTING -i eth0 -p tcp -m multiport --dports 5050,32768:60999 -j DNAT --to-destination 127.0.0.1
+
+	mkdir -p units /etc/docker
+	echo '{"dns": ["247.0.0.0"]}' >/etc/docker/daemon.json
+	(until dockerd; do sleep 1; done) >units/docker.log 2>&1 &
+
+	echo '{version: 0.1, http: {addr: "127.0.0.1:5000"}, storage: {filesystem: {rootdirectory: /var/lib/registry}}}' >registry.yaml
+	docker-registry serve registry.yaml >units/registry.log 2>&1 &
+
+	echo 'stadion secret' >credentials
+	(until docker version; do sleep 1; done
+		stadion minimesos --work_dir /var/lib/mesos --agent_hostname %s --credentials credentials --authenticate_http_readonly \
+			--resources 'cpus:4;mem:4096;disk:10000;ports:[31000-31999]') >units/mesos.log 2>&1 &`
+
+// TestProduction_Slow runs the second part of the page on three servers and an agent. The agent also acts as the laptop, so that one
+// Docker daemon is enough.
+func TestProduction_Slow(t *testing.T) {
+	if *serverURL != "" {
+		t.Skip("this test sets up its own cluster")
+	}
+	if harness.RerunInOwnNetwork(t) {
+		return
+	}
+
+	harness.StartHub(t)
+	for _, program := range []string{"dockerd", "docker-registry", "openssl", "update-ca-certificates"} {
+		harness.RequireProgram(t, program)
+	}
+	onLaptop, g := readGuide(t)
+
+	agent := harness.StartMachine(t)
+	agent.Run(fmt.Sprintf(startAgent, agent.Host))
+	agent.Await("ss -tln | grep -q :5050")
+	agent.Run("docker load --input " + harness.Run(t, "", "images/build.py"))
+	runBlock(t, agent, "/run", onLaptop.next(t, "stadion init"))
+
+	setUpCluster(t, g, agent)
+
+	for _, phrase := range []string{"docker tag", "release.sh production", "stadion token create"} {
+		runBlock(t, agent, "/run/shop", g.next(t, phrase), "registry.example.com", "127.0.0.1:5000")
+	}
+	g.checkFinished(t)
+}
+
+// setUpCluster sets up three servers, prepares the agent and logs in from there.
+func setUpCluster(t *testing.T, g *guide, agent *harness.Machine) {
+	first, second, third := harness.StartMachine(t), harness.StartMachine(t), harness.StartMachine(t)
+	first.Run("echo secret >/run/mesos-secret")
+
+	// Only the emulator's master checks credentials, so the servers would withhold the secrets from its agent.
+	master := agent.Host + ":5050 --secrets_on_open_mesos"
+	output := runBlock(t, first, "/run", g.next(t, "--master"), "zk://mesos1:2181,mesos2:2181,mesos3:2181/mesos", master)
+	password := requireOutput(t, output, `Password +(\w+)`)[1]
+
+	join := g.next(t, "--join")
+	for _, server := range []*harness.Machine{second, third} {
+		output = runBlock(t, server, "/run", join, "TOKEN", requireOutput(t, output, `--join (\S+)\n`)[1])
+	}
+
+	agent.Run("echo '" + first.Run("cat /var/lib/stadion/ca.crt") + "' >/run/shop/ca.crt")
+	agent.Run("echo " + third.Host + " shop.example.com >>/etc/hosts")
+	runBlock(t, agent, "/run/shop", g.next(t, "--agent"), "TOKEN", requireOutput(t, output, `--join (\S+) --agent`)[1])
+
+	runBlock(t, agent, "/run/shop", g.next(t, "stadion login"), "stadion login", "echo "+password+" | stadion login",
+		"stadion1", first.Host, "stadion2", second.Host, "stadion3", third.Host)
+}
+
+// runBlock runs a block as root in a directory of a machine. It checks and returns the output.
+func runBlock(t *testing.T, m *harness.Machine, dir string, b block, replacements ...string) string {
+	t.Helper()
+	script := b.replace(append(replacements, "sudo ", "")...)
+	output := m.Run("cd " + dir + "\n" + script)
+
+	t.Logf("$ %s\n%s", script, output)
+	b.checkOutput(t, output)
+	return output
+}
