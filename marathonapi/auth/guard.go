@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/rebinding"
 )
 
 const (
@@ -43,7 +44,8 @@ type Guard struct {
 	Origins []string
 	// AllowedHost protects a server without authentication against DNS rebinding. In this attack, a site points its own
 	// name to 127.0.0.1, so that its pages pass the same-origin check. If AllowedHost is set, a page may send write
-	// requests only if the page's host is AllowedHost, localhost or an IP address.
+	// requests only if the page's host is AllowedHost, localhost or an IP address. All requests must also have a Host
+	// header that no other site can own.
 	AllowedHost string
 	Next        http.Handler
 	// ForwardUnverified forwards a request to the leader. It is called for credentials that only the leader can verify.
@@ -67,6 +69,13 @@ func (g *Guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusForbidden)
 		_, _ = fmt.Fprint(w, `{"message":"Cross-origin write requests are not allowed"}`)
 		g.writeAudit(r, Identity{}, http.StatusForbidden, "", &AuditRecord{rejection: errCrossOrigin})
+		return
+	}
+
+	if g.hasForeignHost(r) {
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusForbidden)
+		_, _ = fmt.Fprint(w, `{"message":"Unknown host name. Use localhost or an IP address, or pass this name to --hostname."}`)
 		return
 	}
 
@@ -208,6 +217,11 @@ func (g *Guard) isDNSRebinding(r *http.Request) bool {
 	host := origin.Hostname()
 	isTrusted := net.ParseIP(host) != nil || host == "localhost" || host == g.AllowedHost
 	return !isTrusted
+}
+
+// hasForeignHost reports whether a request to a server without authentication uses a name that another site could own.
+func (g *Guard) hasForeignHost(r *http.Request) bool {
+	return g.AllowedHost != "" && g.Authenticator() == nil && rebinding.IsForeignHost(r.Host, g.AllowedHost)
 }
 
 // rejectUnauthorized responds with 401. The response is the same for every cause, and only the audit log records the

@@ -293,6 +293,18 @@ func TestDNSRebinding(t *testing.T) { // S10
 	}
 }
 
+func TestDNSRebindingCannotRead(t *testing.T) {
+	g, _ := newTestGuard(t, func(http.ResponseWriter, *http.Request) {})
+	g.Authenticator, g.AllowedHost = func() Authenticator { return nil }, "box.example"
+	for host, want := range map[string]int{"evil.example": 403, "evil.example.": 403, "localhost.example": 403,
+		"localhost": 200, "127.0.0.1": 200, "[::1]": 200, "box.example": 200, "host.docker.internal": 200, "Marathon.Mesos.": 200} {
+		w := httptest.NewRecorder()
+		if g.ServeHTTP(w, httptest.NewRequest("GET", "http://"+host+":8080/v2/apps", nil)); w.Code != want {
+			t.Errorf("host %s has the status %d, want %d", host, w.Code, want)
+		}
+	}
+}
+
 // TestAnchoredMask checks that a mask is matched against the key, not the surrounding text (S7).
 func TestAnchoredMask(t *testing.T) {
 	r := &AuditRecord{mask: regexp.MustCompile(`^DB_|_PIN$`)}

@@ -25,7 +25,7 @@ func (n *node) listen() error {
 	}
 
 	n.port = int32(l.Addr().(*net.TCPAddr).Port)
-	n.server = &http.Server{Handler: RejectBrowserRequests(n.routes()), ReadHeaderTimeout: time.Minute}
+	n.server = &http.Server{Handler: RejectBrowserRequests(n.routes(), n.cfg.Hostname), ReadHeaderTimeout: time.Minute}
 	go func() {
 		if err := n.server.Serve(l); err != nil && !errors.Is(err, http.ErrServerClosed) {
 			n.c.log("minimesos: HTTP server of agent %s failed: %v", n.cfg.Hostname, err)

@@ -3,6 +3,7 @@ package minimesos
 import (
 	"encoding/base64"
 	"net/http"
+	"net/http/httptest"
 	"testing"
 
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
@@ -90,5 +91,15 @@ func TestCrossSiteRequests(t *testing.T) {
 	if status, text := post(t, c, "/master/teardown", form(http.Header{}),
 		"frameworkId="+f.id); status != http.StatusOK {
 		t.Errorf("no page: %d %q", status, text)
+	}
+}
+
+func TestDNSRebindingCannotRead(t *testing.T) {
+	handler := RejectBrowserRequests(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), "agent.example")
+	for host, want := range map[string]int{"evil.example": 403, "agent.example": 200, "localhost": 200, "127.0.0.1": 200} {
+		w := httptest.NewRecorder()
+		if handler.ServeHTTP(w, httptest.NewRequest("GET", "http://"+host+":5051/state", nil)); w.Code != want {
+			t.Errorf("host %s has the status %d, want %d", host, w.Code, want)
+		}
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"stadion/core/rebinding"
 )
 
 // masterServer is the HTTP server of one master, which listens on a fixed address. All masters share the cluster's
@@ -69,10 +71,17 @@ func (s *masterServer) listen() error {
 // RejectBrowserRequests wraps a handler so that it rejects requests from web pages. Without this check, any website
 // could reach minimesos through a browser on this machine. Even the server's own origin is not trusted, because any
 // site can point its hostname at 127.0.0.1. minimesos serves no pages, so it needs no exceptions.
-func RejectBrowserRequests(next http.Handler) http.Handler {
+//
+// A page that reads from its own host sends no Origin, so a public name in the Host header must be among ownHosts.
+func RejectBrowserRequests(next http.Handler, ownHosts ...string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") == "cross-site" {
 			http.Error(w, "requests from web pages are not allowed", http.StatusForbidden)
+			return
+		}
+
+		if rebinding.IsForeignHost(r.Host, ownHosts...) {
+			http.Error(w, "unknown host name; use localhost or an IP address", http.StatusForbidden)
 			return
 		}
 		next.ServeHTTP(w, r)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"regexp"
 	"slices"
@@ -71,8 +72,16 @@ func loadCases(t *testing.T, p profile) (cases []recordedCase) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	recording, err := io.ReadAll(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	// stadion dev rejects a public name in the Host header. The name is replaced in the request and in Marathon's response alike.
+	renamed := strings.NewReplacer(`"m.example"`, `"m.test"`, "//m.example/", "//m.test/").Replace(string(recording))
+
 	selected := regexp.MustCompile(*only)
-	decoder := json.NewDecoder(text)
+	decoder := json.NewDecoder(strings.NewReader(renamed))
 	decoder.UseNumber()
 	for decoder.More() {
 		var c recordedCase
