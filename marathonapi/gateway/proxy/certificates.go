@@ -203,7 +203,7 @@ func (s *certificateStore) reload() {
 		return loaded
 	}
 
-	for _, path := range expandDirectories(s.paths) {
+	for _, path := range expandDirectories(s.paths, old) {
 		next.addDefault(load(path, ""))
 	}
 	next.addDefault(s.inline)
@@ -222,13 +222,15 @@ func (s *certificateStore) reload() {
 }
 
 // expandDirectories replaces each directory by the visible files in it, in alphabetical order. It includes the chains in
-// direct subdirectories, because Certbot keeps each site in live/NAME.
-func expandDirectories(paths []string) []string {
+// direct subdirectories, because Certbot keeps each site in live/NAME. A directory that cannot be read keeps its files from the
+// previous set, so that their certificates stay in use.
+func expandDirectories(paths []string, previous *certificateSet) []string {
 	var files []string
 	for _, path := range paths {
 		entries, err := os.ReadDir(path)
 		if err != nil {
-			files = append(files, path)
+			files = append(files, previous.filesAt(path)...)
+			continue
 		}
 
 		hasPair := slices.ContainsFunc(entries, func(e os.DirEntry) bool { return separateKeyFile(filepath.Join(path, e.Name())) != "" })
@@ -240,7 +242,9 @@ func expandDirectories(paths []string) []string {
 			}
 
 			if info, err := os.Stat(file); err == nil && info.IsDir() {
-				files = append(files, chainsIn(file)...)
+				files = append(files, chainsIn(file, previous)...)
+			} else if err != nil {
+				files = append(files, previous.filesAt(file)...)
 			} else {
 				files = append(files, file)
 			}
@@ -249,13 +253,32 @@ func expandDirectories(paths []string) []string {
 	return files
 }
 
+// filesAt returns the files of the default certificates below a path. If there are none, it returns the path itself.
+func (s *certificateSet) filesAt(path string) (files []string) {
+	for _, c := range s.defaults {
+		// Overlapping paths list a file twice, which must not multiply with each reload.
+		if strings.HasPrefix(c.source, filepath.Clean(path)+string(filepath.Separator)) && !slices.Contains(files, c.source) {
+			files = append(files, c.source)
+		}
+	}
+
+	if len(files) == 0 {
+		return []string{path}
+	}
+	return files
+}
+
 // chainsIn returns the chain that Certbot has put into a directory, if any. A broken link is included, so that it is reported and
 // the previous certificate stays in use.
-func chainsIn(dir string) []string {
+func chainsIn(dir string, previous *certificateSet) []string {
+	chain := filepath.Join(dir, "fullchain.pem")
+
 	// Certbot replaces the links one after the other, so either one marks the directory.
 	for _, name := range []string{"fullchain.pem", "privkey.pem"} {
-		if _, err := os.Lstat(filepath.Join(dir, name)); err == nil {
-			return []string{filepath.Join(dir, "fullchain.pem")}
+		_, err := os.Lstat(filepath.Join(dir, name))
+		mayStillExist := previous.byPath[chain] != nil && !errors.Is(err, os.ErrNotExist)
+		if err == nil || mayStillExist {
+			return []string{chain}
 		}
 	}
 	return nil

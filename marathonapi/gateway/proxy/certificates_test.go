@@ -101,3 +101,30 @@ func TestCertbotRenewal(t *testing.T) {
 	expect(t, "renewed certificate", link("privkey", "2"), "v2")
 	expect(t, "number of problems", len(s.problems()), 0)
 }
+
+func TestUnreadableDirectoryKeepsItsCertificates(t *testing.T) {
+	for _, unreadable := range []string{"/live", "/live/shop"} {
+		dir := t.TempDir()
+		_ = os.MkdirAll(dir+"/live/shop", 0o700)
+		_ = os.WriteFile(dir+"/live/shop/fullchain.pem", must(os.ReadFile(pkitest.New(t).Issue("shop", time.Hour))), 0o600)
+		s := must(newCertificateStore(Config{CertPaths: []string{dir + "/live"}}))
+		check := func(when, want string, wantsProblem bool) {
+			s.reload()
+			expect(t, "certificate "+when+unreadable, s.current.Load().defaults[0].Leaf.Subject.CommonName, want)
+			expect(t, "a problem "+when+unreadable, len(s.problems()) > 0, wantsProblem)
+		}
+
+		_ = os.Chmod(dir+unreadable, 0)
+		check("without permissions for ", "shop", os.Geteuid() != 0)
+		_ = os.Chmod(dir+unreadable, 0o700)
+
+		// Even root cannot read a link to itself.
+		_ = os.Rename(dir+unreadable, dir+"/moved")
+		_ = os.Symlink(dir+unreadable, dir+unreadable)
+		check("with a broken link at ", "shop", true)
+
+		_ = os.Remove(dir + unreadable)
+		_ = os.Mkdir(dir+unreadable, 0o700)
+		check("after emptying ", "Stadion gateway", false)
+	}
+}
