@@ -38,6 +38,8 @@ type exchange struct {
 	clientIP   netip.Addr // the original client, if trusted proxies have forwarded the request
 	cookie     string     // the value of the sticky cookie
 
+	isClientKnown bool // false if clientIP is a trusted proxy that has forwarded an invalid address
+
 	route   *routing.Route // nil unless the request arrived on the HTTP or HTTPS port
 	backend *backend
 	pool    *pool
@@ -74,8 +76,8 @@ func (p *Proxy) newExchange(w http.ResponseWriter, r *http.Request) *exchange {
 		host:           routing.NormalizeHost(r.Host),
 		path:           rawPath(r),
 		trusted:        p.isTrusted(conn.source.Addr()),
-		clientIP:       p.originalClient(conn.source.Addr(), r.Header["X-Forwarded-For"]),
 	}
+	x.clientIP, x.isClientKnown = p.originalClient(conn.source.Addr(), r.Header["X-Forwarded-For"])
 
 	if r.ContentLength != 0 {
 		x.body = &requestBody{exchange: x}

@@ -126,7 +126,12 @@ func (x *exchange) serveBackend(b *backend) {
 // isClientAllowed applies the backend's list of allowed networks. The peer must always be listed, so a forged
 // X-Forwarded-For header cannot grant access.
 func (x *exchange) isClientAllowed() bool {
-	if x.proxy.config.ChecksForwardedClient && !x.pool.allowsClient(x.clientIP) {
+	client := x.clientIP
+	if !x.isClientKnown {
+		client = netip.Addr{} // No network contains this address.
+	}
+
+	if x.proxy.config.ChecksForwardedClient && !x.pool.allowsClient(client) {
 		return false
 	}
 	return x.pool.allowsClient(x.conn.source.Addr())
@@ -227,18 +232,19 @@ func cleanPath(decoded string) string {
 }
 
 // originalClient returns the address of the client behind any trusted proxies. It starts at peer, walks X-Forwarded-For
-// from right to left, and stops at the first untrusted address.
-func (p *Proxy) originalClient(peer netip.Addr, forwardedFor []string) netip.Addr {
+// from right to left, and stops at the first untrusted address. At an entry that is not an address, such as "unknown", it returns
+// the proxy that has added the entry, and false.
+func (p *Proxy) originalClient(peer netip.Addr, forwardedFor []string) (client netip.Addr, isKnown bool) {
 	for list := strings.Join(forwardedFor, ","); list != "" && p.isTrusted(peer); {
 		comma := strings.LastIndexByte(list, ',')
 		addr, err := parseForwardedAddr(strings.TrimSpace(list[comma+1:]))
 		if err != nil {
-			break
+			return peer, false
 		}
 		peer = addr.Unmap().WithZone("")
 		list = list[:max(comma, 0)]
 	}
-	return peer
+	return peer, true
 }
 
 // parseForwardedAddr parses an entry of X-Forwarded-For. Some load balancers append the client's port.

@@ -194,14 +194,18 @@ func TestAllowedNetworks(t *testing.T) {
 
 func TestAllowedNetworksBehindIngress(t *testing.T) {
 	target := echoTarget(t, "a")
-	inside, office := backendOf("inside", target), backendOf("office", target)
+	inside, office, open := backendOf("inside", target), backendOf("office", target), backendOf("open", target)
 	inside.AllowedNetworks = loopback
 	office.AllowedNetworks = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}
-	f := start(t, tableOf(inside, office), trustLoopback, func(c *Config, _ *limits) { c.ChecksForwardedClient = true })
+	f := start(t, tableOf(inside, office, open), trustLoopback, func(c *Config, _ *limits) { c.ChecksForwardedClient = true })
 
-	for clients, want := range map[string]int{"127.0.0.1": 200, "203.0.113.9": 403, "203.0.113.9:4711": 403, "127.0.0.1, 203.0.113.9": 403} {
+	for clients, want := range map[string]int{
+		"127.0.0.1": 200, "203.0.113.9": 403, "203.0.113.9:4711": 403, "127.0.0.1, 203.0.113.9": 403,
+		"unknown": 403, "unknown, 127.0.0.2": 403, "127.0.0.1, unknown": 403,
+	} {
 		expect(t, "status for "+clients, f.get("inside", "/", "X-Forwarded-For: "+clients).StatusCode, want)
 	}
+	expect(t, "status without a list", f.get("open", "/", "X-Forwarded-For: unknown").StatusCode, 200)
 	expect(t, "status for an unlisted peer", f.get("office", "/", "X-Forwarded-For: 192.0.2.1").StatusCode, 403)
 }
 
