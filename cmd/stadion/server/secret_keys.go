@@ -40,14 +40,16 @@ func (s keySet) containsAny(ids []string) bool {
 	return slices.ContainsFunc(ids, func(id string) bool { return s[id] })
 }
 
-// serverKeys holds the IDs of each server's keys, from the oldest to the newest, by address.
+// serverKeys holds the IDs of each server's keys, from the oldest to the newest, by address. A candidate without a report has none.
 type serverKeys map[string][]string
 
 // keysOf returns this server's keys together with those in the reports of the other servers.
 func (h *healthCheck) keysOf(own []string, reports map[string]*serverReport) serverKeys {
 	keys := serverKeys{}
 	for address, report := range reports {
-		if report != nil && report.Secrets.KeyIDs != "" {
+		if report == nil {
+			keys[address] = nil
+		} else if report.Secrets.KeyIDs != "" {
 			keys[address] = strings.Fields(report.Secrets.KeyIDs)
 		}
 	}
@@ -89,16 +91,27 @@ func (k serverKeys) selectKey(leader string, used keySet) (int, error) {
 		}
 	}
 
+	// A candidate without a report may have only the previous key.
+	unknown := 0
+	for _, ids := range k {
+		if len(ids) == 0 {
+			unknown++
+		}
+	}
+
 	// A new key is used once it has reached as many servers as the previous one. A key that is in use is never given up for an older
 	// one, which may have leaked.
 	selected := 0
 	for n, id := range own {
-		if used[id] || k.countHolders(id) >= k.countHolders(own[selected]) {
+		if used[id] || k.countHolders(id) >= k.countHolders(own[selected])+unknown {
 			selected = n
 		}
 	}
 
 	if id := own[selected]; !used[id] && 2*k.countHolders(id) <= len(k) {
+		if unknown > 0 {
+			return 0, errors.New("some servers have not reported their keys for secrets yet")
+		}
 		return 0, errors.New("the leader's key for secrets is not that of most servers")
 	}
 	return selected, nil

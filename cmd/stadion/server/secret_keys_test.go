@@ -6,7 +6,7 @@ import (
 )
 
 func TestLeaderSelectsAKeyThatItsSuccessorsHave(t *testing.T) {
-	// Each letter is a key. The first server leads.
+	// Each letter is a key. The first server leads. "?" is a candidate without a report, and "-" reports no key.
 	for name, c := range map[string]struct {
 		servers, used, want string
 		wantsYield          bool
@@ -26,11 +26,22 @@ func TestLeaderSelectsAKeyThatItsSuccessorsHave(t *testing.T) {
 		"standby has missed a rotation":  {servers: "ab ab a", used: "ab", want: "b"},
 		"leader has missed a rotation":   {servers: "a ab ab", used: "b", wantsYield: true},
 		"old key is removed from others": {servers: "ab b b", used: "b", want: "b"},
+		"new key and a missing report":   {servers: "ab ab ?", used: "a", want: "a"},
+		"new key and no reports":         {servers: "ab ? ?", used: "a", want: "a"},
+		"rotation has begun":             {servers: "ab ? ?", used: "ab", want: "b"},
+		"first secret and no reports":    {servers: "x ? ?"},
+		"first secret and most reports":  {servers: "a a ?", want: "a"},
+		"standbys without a key":         {servers: "ab - -", used: "a", want: "b"},
 	} {
-		keys, used := serverKeys{}, keySet{}
+		reports, used := map[string]*serverReport{}, keySet{}
 		for n, ids := range strings.Fields(c.servers) {
-			keys[string(rune('1'+n))] = strings.Split(ids, "")
+			var report *serverReport
+			if ids != "?" {
+				report = &serverReport{Secrets: secretsReport{KeyIDs: strings.Join(strings.Split(strings.Trim(ids, "-"), ""), " ")}}
+			}
+			reports[string(rune('1'+n))] = report
 		}
+		keys := (&healthCheck{identity: "1"}).keysOf(strings.Fields(reports["1"].Secrets.KeyIDs), reports)
 		for _, id := range c.used {
 			used[string(id)] = true
 		}
