@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"archive/tar"
 	"cmp"
 	"context"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 
@@ -53,7 +55,7 @@ func (l Location) Get(ctx context.Context, read func(io.Reader) error) error {
 	})
 }
 
-// Stat reports whether an object exists, and whether Put has written it.
+// Stat reports whether an object exists, and whether it is a backup of Stadion or Marathon.
 func (l Location) Stat(ctx context.Context) (exists, isBackup bool, err error) {
 	err = l.do(ctx, "check", func(ctx context.Context, c *minio.Client) error {
 		info, err := c.StatObject(ctx, l.Bucket, l.Key, minio.StatObjectOptions{})
@@ -65,7 +67,23 @@ func (l Location) Stat(ctx context.Context) (exists, isBackup bool, err error) {
 		isBackup = info.UserMetadata[backupMarker] != ""
 		return err
 	})
+	if exists && !isBackup {
+		isBackup = l.isMarathonBackup(ctx)
+	}
 	return exists, isBackup, err
+}
+
+// marathonEntry matches the names in Marathon's backups, which are uncompressed tar archives.
+var marathonEntry = regexp.MustCompile(`^[\w-]+/(items|versions)/.`)
+
+// isMarathonBackup reports whether an object can be read and begins like a backup of Marathon.
+func (l Location) isMarathonBackup(ctx context.Context) (isBackup bool) {
+	err := l.Get(ctx, func(r io.Reader) error {
+		first, err := tar.NewReader(r).Next()
+		isBackup = err == nil && marathonEntry.MatchString(first.Name)
+		return err
+	})
+	return err == nil && isBackup
 }
 
 // List returns the keys that begin with the key of l. It does not descend into folders.

@@ -40,7 +40,7 @@ func (t *term) writeRequestedObject(ctx context.Context, uri string) error {
 		return fmt.Errorf("the name of %s is reserved for scheduled backups; choose another name", l)
 	}
 
-	// The object in --backup_location is meant to be replaced, even if Marathon has written it.
+	// The object in --backup_location is meant to be replaced, whatever it contains.
 	own, _ := s3.ParseObject(t.opts.Store.BackupLocation)
 	if usesServerKeys && l != own {
 		exists, isBackup, err := l.Stat(ctx)
