@@ -30,10 +30,9 @@ func DownloadObstacle(cluster *state.View, cfg *offers.Config, spec core.RunSpec
 
 // requiredRemoteHost returns an agent of a spec on another machine, or "" if the spec can do without such agents.
 func requiredRemoteHost(cluster *state.View, cfg *offers.Config, spec core.RunSpec) (host string) {
-	isLocal := func(a *core.AgentInfo) bool {
-		key := HostKey(a.Host)
-		return IsLoopback(a.Host) || slices.ContainsFunc(cfg.Secrets.DownloadHosts, func(own string) bool { return HostKey(own) == key })
-	}
+	own := HostSet{}
+	own.Add(cfg.Secrets.DownloadHosts...)
+	isLocal := func(a *core.AgentInfo) bool { return IsLoopback(a.Host) || own.Contains(a.Host) }
 
 	for i := range cluster.InstancesOf(spec.SpecID()) {
 		if i.Goal == core.GoalRunning && i.HoldsData() && !isLocal(i.Agent) {

@@ -33,6 +33,8 @@ func TestUndeliverableFilesAreAnObstacle(t *testing.T) {
 		"TLS":           {containerType: "DOCKER"},
 		"same machine":  {containerType: "DOCKER", downloadHosts: []string{"a"}},
 		"other machine": {containerType: "DOCKER", downloadHosts: []string{"b"}, reason: "secret", isCertain: true},
+		"other domain":  {containerType: "DOCKER", downloadHosts: []string{"a.ex"}, reason: "secret", isCertain: true},
+		"longer domain": {containerType: "DOCKER", downloadHosts: []string{"a.example.com."}},
 		"unread flags":  {containerType: "MESOS", reason: "isolator"},
 		"no isolator":   {containerType: "MESOS", hasFlags: true, reason: "isolator", isCertain: true},
 	} {

@@ -143,13 +143,13 @@ func (s *Server) reachCluster(r *request) *reach.Cluster {
 }
 
 // agentsWithoutVIPs returns the connected Mesos agents that are not among vipHosts. It returns nil if no machine has VIPs.
-func agentsWithoutVIPs(snap *state.Snapshot, vipHosts map[string]bool) (agents []*core.AgentInfo) {
+func agentsWithoutVIPs(snap *state.Snapshot, vipHosts observed.HostSet) (agents []*core.AgentInfo) {
 	if len(vipHosts) == 0 {
 		return nil
 	}
 
 	for _, a := range snap.Connection(core.Mesos).Survey.Agents {
-		if a.IsConnected && !vipHosts[observed.HostKey(a.Host)] && !observed.IsLoopback(a.Host) {
+		if a.IsConnected && !vipHosts.Contains(a.Host) && !observed.IsLoopback(a.Host) {
 			agents = append(agents, a.AgentInfo)
 		}
 	}
@@ -171,11 +171,11 @@ func (s *Server) vipNotes(r *request, now core.Timestamp) []string {
 }
 
 // addServices adds the distinct services of the registered gateways to the facts about a cluster. It returns their VIPHosts.
-func (g *gatewayReports) addServices(c *reach.Cluster, snap *state.Snapshot, now core.Timestamp) map[string]bool {
+func (g *gatewayReports) addServices(c *reach.Cluster, snap *state.Snapshot, now core.Timestamp) observed.HostSet {
 	g.lock(snap)
 	defer g.mu.Unlock()
 
-	vipHosts := map[string]bool{}
+	vipHosts := observed.HostSet{}
 	for stored := range snap.Gateways() {
 		report := cmp.Or(g.byID[stored.ID], &gatewayReport{})
 
@@ -186,9 +186,7 @@ func (g *gatewayReports) addServices(c *reach.Cluster, snap *state.Snapshot, now
 			c.IsIncomplete = true
 		default:
 			services := *report.services
-			for _, host := range services.VIPHosts {
-				vipHosts[observed.HostKey(host)] = true
-			}
+			vipHosts.Add(services.VIPHosts...)
 
 			services.VIPHosts = nil // The gateways of all agents then count as one.
 			if !slices.ContainsFunc(c.Gateways, func(other *types.GatewayServices) bool { return reflect.DeepEqual(other, &services) }) {
