@@ -157,7 +157,7 @@ func remainingSecretWarnings(r *request, ch core.Change, target core.Tree) []typ
 	}
 
 	var paths []string
-	var deleted core.PathID
+	owners := map[string]bool{}
 	for secret := range r.snap.Secrets("") {
 		// The secret's own directory need not be a group.
 		owner := core.PathID("/" + secret.Path).Parent()
@@ -167,16 +167,18 @@ func remainingSecretWarnings(r *request, ch core.Change, target core.Tree) []typ
 
 		if owner != core.Root && !isInTree(target, owner) && r.mayViewSecret(secret) {
 			paths = append(paths, secret.Path)
-			deleted = owner
+			owners[string(owner)] = true
 		}
 	}
 
 	if len(paths) == 0 {
 		return nil
 	}
-	message := fmt.Sprintf(`%s is deleted, but these secrets remain until you run "stadion secret delete": %s`,
-		deleted, format.List(paths, maxListedSecrets))
-	return []types.Warning{{ID: deleted, Message: message}}
+
+	deleted := slices.Sorted(maps.Keys(owners))
+	message := fmt.Sprintf(`%s %s deleted, but these secrets remain until you run "stadion secret delete": %s`,
+		format.List(deleted, maxListedSecrets), format.IsAre(len(deleted)), format.List(paths, maxListedSecrets))
+	return []types.Warning{{ID: core.PathID(deleted[0]), Message: message}}
 }
 
 // secretsToRestore returns the deleted secrets that the definitions in a backup need, and a warning that names them. A restore
