@@ -66,3 +66,16 @@ func TestPollDoesNotRepeatACauseForEachRetry(t *testing.T) {
 		}
 	})
 }
+
+func TestDeadlineIsHiddenAtTheStartOfARelease(t *testing.T) {
+	for _, c := range []struct {
+		elapsed, remaining time.Duration
+		isShown            bool
+	}{{0, 5 * time.Minute, false}, {2 * time.Minute, 3 * time.Minute, true}, {0, 5 * time.Second, true}} {
+		w := &changeWatcher{invocation: &invocation{}}
+		w.since = w.now().Add(-c.elapsed)
+		if got := w.describeDeadline(core.ReleaseDeadline{At: w.now().Add(c.remaining)}); (got != "") != c.isShown {
+			t.Errorf("describeDeadline() = %q after %v with %v left, want a sentence: %t", got, c.elapsed, c.remaining, c.isShown)
+		}
+	}
+}

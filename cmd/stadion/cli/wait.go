@@ -281,9 +281,18 @@ func (c *invocation) explainIncomplete(d *types.DeploymentStatus) error {
 	return e
 }
 
-// describeDeadline says when the server stops waiting for a release, or returns "" if the deadline is zero.
+// A good release also waits for its checks. Its deadline is therefore hidden for deadlineQuietPeriod, unless it is as close as
+// deadlineNotice.
+const (
+	deadlineQuietPeriod = time.Minute
+	deadlineNotice      = 30 * time.Second
+)
+
+// describeDeadline says when the server stops waiting for a release, or returns "" if the deadline is zero or still hidden.
 func (w *changeWatcher) describeDeadline(deadline core.ReleaseDeadline) string {
-	if deadline.At == 0 {
+	remaining := deadline.At.Sub(w.now())
+	isEarly := w.now().Sub(w.since) < deadlineQuietPeriod && remaining > deadlineNotice
+	if deadline.At == 0 || isEarly {
 		return ""
 	}
 
@@ -291,8 +300,7 @@ func (w *changeWatcher) describeDeadline(deadline core.ReleaseDeadline) string {
 	if deadline.WillRetry {
 		consequence = "retried on another agent"
 	}
-	remaining := format.Duration(deadline.At.Sub(w.now()))
-	return fmt.Sprintf("If this continues, the release is %s by its deadline in %s.", consequence, remaining)
+	return fmt.Sprintf("If this continues, the release is %s by its deadline in %s.", consequence, format.Duration(remaining))
 }
 
 func incompleteError(d *types.DeploymentStatus) error {
@@ -464,7 +472,7 @@ func (w *changeWatcher) startFailureError(d *types.StatusDetail, last types.Inst
 	lines := append([]string{text}, w.logExcerpt(last.Tasks[0])...)
 
 	rollbackHint := ""
-	if a := d.Diagnosis.FindAdvice(core.AdviceRollback); a != nil {
+	if a := cmp.Or(d.Diagnosis.FindAdvice(core.AdviceRollback), d.Rollback); a != nil {
 		rollbackHint = suggestionOf(a) + "   "
 	}
 	return exitErrorf(exitFailed, "%s", strings.Join(lines, "\n")).
