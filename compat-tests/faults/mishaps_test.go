@@ -255,7 +255,7 @@ func loseLeaderAndMaster(c *cluster) {
 
 	c.hold(30 * time.Second)
 	c.expectProblem(c.witness, c.leader.name)
-	c.expectProblem(c.witness, "Mesos")
+	c.expectProblem(c.witness, "Not connected to mesos")
 
 	c.disturbMesos("/start_master")
 	c.deploy(c.nextCart())
