@@ -413,7 +413,7 @@ func (w *Watcher) applyList(ctx context.Context, res *result, replay []taskEvent
 	// The stream starts at the position of the first list, so that Stadion replays the events in between.
 	if !r.isStreaming {
 		r.isStreaming = true
-		w.holdUntil = time.Now().Add(w.intervals.startup)
+		w.holdUntil = time.Now().Add(w.intervals.firstLookups)
 		r.unreachableAt = time.Now().Add(w.intervals.unreachable)
 		w.stream.received.eventID = res.eventID
 		w.workers.Go(func() { w.streamEvents(ctx, res.eventID) })

@@ -172,7 +172,8 @@ func startWatcher(t *testing.T, api *fakeAPI, configure ...func(*Watcher)) *test
 			w.latest.Store(table)
 		}})
 	const short = 5 * time.Millisecond
-	w.intervals = intervals{tick: short, startup: time.Minute, minRetry: short, maxRetry: 5 * short, reconnect: short,
+	w.intervals = intervals{tick: short, firstList: time.Minute, firstLookups: time.Minute,
+		minRetry: short, maxRetry: 5 * short, reconnect: short,
 		newLeader: short, marathon: time.Hour, stadion: time.Hour, readiness: time.Hour, unreachable: time.Hour,
 		services: short, probe: short, save: short, lookup: short, report: short, reportTimeout: time.Minute,
 		describe: short, stale: time.Hour}

@@ -39,10 +39,11 @@ const (
 
 // intervals holds the delays and periods that a Watcher uses. Tests shorten them.
 type intervals struct {
-	tick     time.Duration // resolution of the other intervals
-	startup  time.Duration // maximum wait for the first list and for host lookups before a table is published
-	minRetry time.Duration
-	maxRetry time.Duration
+	tick         time.Duration // resolution of the other intervals
+	firstList    time.Duration // maximum wait for the first list before the saved state is published
+	firstLookups time.Duration // maximum wait for the host lookups before the first list is published
+	minRetry     time.Duration
+	maxRetry     time.Duration
 	// reconnect is the minimum delay from a reconnection to the next listing. It gives a new leader time to announce
 	// itself.
 	reconnect time.Duration
@@ -69,7 +70,8 @@ type intervals struct {
 
 var defaultIntervals = intervals{
 	tick:          100 * time.Millisecond,
-	startup:       time.Second,
+	firstList:     5 * time.Second,
+	firstLookups:  time.Second,
 	minRetry:      200 * time.Millisecond,
 	maxRetry:      5 * time.Second,
 	reconnect:     300 * time.Millisecond,
@@ -202,7 +204,7 @@ func (w *Watcher) Refresh() {
 // Run follows the API until ctx is canceled. It retries all failures.
 func (w *Watcher) Run(ctx context.Context) {
 	w.loadState()
-	w.holdUntil = time.Now().Add(w.intervals.startup)
+	w.holdUntil = time.Now().Add(w.intervals.firstList)
 	w.scheduleList(0)
 	if w.config.Member != nil {
 		w.workers.Go(func() { w.sendReports(ctx) })
@@ -293,8 +295,9 @@ func (w *Watcher) shouldPublishTable(isNew bool, now time.Time) bool {
 	}
 
 	// The first table waits for the listing and the host lookups, because it would otherwise have outdated targets or
-	// none. The wait is limited, so that a gateway can serve its saved state while the API is down.
-	isListing := w.status.ListedAt.IsZero() && w.readError == nil
+	// none. A failed read does not end the wait, because after a reboot the machine's own server is still starting. The wait
+	// is limited, so that a gateway can serve its saved state while the API is down.
+	isListing := w.status.ListedAt.IsZero()
 	return (!isListing && w.lookups == 0) || now.After(w.holdUntil)
 }
 

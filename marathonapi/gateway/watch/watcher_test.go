@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -314,16 +315,34 @@ func TestSavedState(t *testing.T) {
 	w.stop()
 	api.Close()
 
-	w = startWatcher(t, api, withDir)
+	w = startWatcher(t, api, withDir, func(w *Watcher) { w.intervals.firstList = time.Millisecond })
 	w.waitFor("/a 1 2")
 	w.stop()
 
 	if err := os.WriteFile(filepath.Join(dir, stateFile), []byte(`{"Format": 1, "Apps": [{}]}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	w = startWatcher(t, api, withDir)
+	w = startWatcher(t, api, withDir, func(w *Watcher) { w.intervals.firstList = time.Millisecond })
 	w.waitUntil("reads have failed", func() bool { return w.Status().Failures > 1 })
 	w.waitFor("no table")
+}
+
+// After a reboot, the first read can fail because the machine's server is still starting. The saved targets may be gone by then.
+func TestSavedStateWaitsForRetry(t *testing.T) {
+	dir := t.TempDir()
+	withDir := func(w *Watcher) { w.config.StateDir = dir }
+	w := startWatcher(t, newFakeAPI(t, newApp("/a", 1)), withDir)
+	w.waitFor("/a 1")
+	w.stop()
+
+	api := newFakeAPI(t, newApp("/a", 2))
+	api.change(func() { api.responses["/v2/apps"] = http.StatusInternalServerError })
+	w = startWatcher(t, api, withDir)
+	w.waitUntil("reads have failed", func() bool { return w.Status().Failures > 1 })
+	api.change(func() { delete(api.responses, "/v2/apps") })
+
+	w.waitUntil("the new table is published", func() bool { return strings.Contains(describe(w.latest.Load()), "2") })
+	w.checkNeverPublished("/a 1")
 }
 
 func TestLimits(t *testing.T) {
