@@ -46,6 +46,9 @@ func (d *TaskEditor) App() *AppState { return d.entry.state }
 // HasUnreadyTask reports whether IsUnready is true for one of the tasks.
 func (d *TaskEditor) HasUnreadyTask() bool { return d.unready > 0 }
 
+// InstanceCount returns the number of instances that have a task.
+func (d *TaskEditor) InstanceCount() int { return len(d.byInstance) }
+
 // TaskIDs returns the IDs of an instance's tasks.
 func (d *TaskEditor) TaskIDs(instance core.InstanceID) []string {
 	return slices.Clone(d.byInstance[instance])

@@ -314,9 +314,13 @@ func needsReadAfterStatus(tasks *routing.TaskEditor, e *core.StatusUpdated, isTe
 		return true
 	}
 
-	// A new app that fails soon after its start returns its routes to other apps. The margin allows for a skewed clock.
+	// Scaling down kills many tasks, and each read would list all the others. If one of the kills is a failure, the read after
+	// the last surplus task or at the end of the deployment shows that.
 	app := tasks.App()
-	if isTerminal && core.NewTimestamp(time.Now()) < app.MayBeNewUntil.Add(time.Minute) {
+	isScalingDown := e.TaskStatus == core.TaskKilled && app.HasDeployment && tasks.InstanceCount() > app.Instances
+
+	// A new app that fails soon after its start returns its routes to other apps. The margin allows for a skewed clock.
+	if isTerminal && !isScalingDown && core.NewTimestamp(time.Now()) < app.MayBeNewUntil.Add(time.Minute) {
 		return true
 	}
 
@@ -343,8 +347,10 @@ func (w *Watcher) applyStatus(e *core.StatusUpdated) {
 			w.updateInstance(e.AppID, routing.InstanceOf(e.TaskID), func(t *routing.TaskState) { t.IsStopping = true })
 		}
 	case isGone:
-		wasKnown := tasks.Remove(id)
-		w.isChanged = w.isChanged || wasKnown
+		if t, found := tasks.Get(id); found {
+			tasks.Remove(id)
+			w.markTaskChanged(tasks, t.IsStopping)
+		}
 	default:
 		w.updateTask(tasks, e)
 	}
@@ -401,7 +407,22 @@ func (w *Watcher) updateTask(tasks *routing.TaskEditor, e *core.StatusUpdated) {
 	}
 
 	tasks.Put(t)
-	w.isChanged = true
+	w.markTaskChanged(tasks, t.IsStopping && t.State == core.TaskKilling)
+}
+
+// markTaskChanged schedules a new table after a task's status has changed. wasDrained means that an earlier change has taken
+// the task out of the rotation. During a large scale-down, such tasks leave the table in batches, because each table costs
+// time in proportion to all remaining tasks.
+func (w *Watcher) markTaskChanged(tasks *routing.TaskEditor, wasDrained bool) {
+	surplus := tasks.InstanceCount() - tasks.App().Instances
+	if !wasDrained || surplus < largeSurplus {
+		w.isChanged = true
+		return
+	}
+
+	if w.pruneAt.IsZero() {
+		w.pruneAt = time.Now().Add(w.intervals.prune)
+	}
 }
 
 func (w *Watcher) onAvailabilityChange(e *core.AvailabilityChanged) {

@@ -37,6 +37,9 @@ const (
 	maxMergePause    = 50 * time.Millisecond
 )
 
+// largeSurplus is the number of an app's surplus instances from which intervals.prune applies.
+const largeSurplus = 100
+
 // intervals holds the delays and periods that a Watcher uses. Tests shorten them.
 type intervals struct {
 	tick         time.Duration // resolution of the other intervals
@@ -61,6 +64,8 @@ type intervals struct {
 	lookup      time.Duration
 	// batch is the minimum time between the starts of two reads from Stadion, so that one request covers many changes.
 	batch time.Duration
+	// prune is how long the table may still list a terminated task as draining during a large scale-down.
+	prune time.Duration
 
 	report        time.Duration // time between reports to the leader
 	reportTimeout time.Duration
@@ -85,6 +90,7 @@ var defaultIntervals = intervals{
 	save:          10 * time.Second,
 	lookup:        30 * time.Second,
 	batch:         25 * time.Millisecond,
+	prune:         2 * time.Second,
 	report:        2 * time.Second,
 	reportTimeout: 3 * time.Second,
 	describe:      10 * time.Second,
@@ -156,6 +162,7 @@ type Watcher struct {
 	isChanged    bool // the builder has changed since the last table was built
 	hasPublished bool
 	rebuildAt    time.Time // no table is built before this time
+	pruneAt      time.Time // when the postponed changes of drained tasks are due; zero if there are none
 	// holdUntil is the latest time at which the first table is published. Until then, the Watcher waits for the listing
 	// and the host lookups to finish.
 	holdUntil time.Time
@@ -259,11 +266,16 @@ func (w *Watcher) post(ctx context.Context, handle func()) {
 // publish publishes the status, and a new table if anything has changed.
 func (w *Watcher) publish(ctx context.Context) {
 	now := time.Now()
+	if !w.pruneAt.IsZero() && !now.Before(w.pruneAt) {
+		w.isChanged = true
+	}
+
 	isNew := w.hasState && w.isChanged && !now.Before(w.rebuildAt)
 	if isNew {
 		w.removeSupersededTasks()
 		w.table = w.builder.Build()
 		w.isChanged = false
+		w.pruneAt = time.Time{}
 		w.saving.isDirty = true
 		w.rebuildAt = time.Now().Add(pauseAfter(w.builder.LastWork()))
 		w.trackHosts()
