@@ -73,16 +73,19 @@ func (c *Client) Apps(ctx context.Context, q AppQuery) (AppList, error) {
 	return list, nil
 }
 
-// decode decodes the body of a list. It bypasses App.UnmarshalJSON unless the list comes from Marathon 1.4, because that
-// method uses encoding/json, which is several times slower.
+// currentApp bypasses App.UnmarshalJSON, which uses encoding/json and is several times slower.
+type currentApp types.App
+
+// isLegacy reports whether an app comes from Marathon 1.4, and must be decoded again with App.UnmarshalJSON.
+func isLegacy(app currentApp) bool { return len(app.Networks) == 0 }
+
+// decode decodes the body of a list.
 func (l *AppList) decode(body []byte) error {
-	type currentApp types.App
 	var current struct{ Apps []currentApp }
 	if err := json.Unmarshal(body, &current); err != nil {
 		return err
 	}
 
-	isLegacy := func(app currentApp) bool { return len(app.Networks) == 0 }
 	if len(current.Apps) == 0 || slices.ContainsFunc(current.Apps, isLegacy) {
 		return json.Unmarshal(body, l)
 	}
@@ -96,9 +99,25 @@ func (l *AppList) decode(body []byte) error {
 
 // App returns the app with the given absolute ID. Each embed value, such as "app.readiness", selects additional fields.
 func (c *Client) App(ctx context.Context, id core.PathID, embed ...string) (types.App, error) {
+	path := requestURI("/v2/apps"+string(id), url.Values{"embed": embed})
+	res, err := c.Send(ctx, http.MethodGet, path, nil)
+	if err != nil {
+		return types.App{}, err
+	}
+	if err := res.Err(); err != nil {
+		return types.App{}, err
+	}
+
+	var current struct{ App currentApp }
+	if json.Unmarshal(res.Body, &current) == nil && !isLegacy(current.App) {
+		return types.App(current.App), nil
+	}
+
 	var body struct{ App types.App }
-	err := c.Get(ctx, requestURI("/v2/apps"+string(id), url.Values{"embed": embed}), &body)
-	return body.App, err
+	if err := json.Unmarshal(res.Body, &body); err != nil {
+		return types.App{}, fmt.Errorf("GET %s: decode response: %w", path, err)
+	}
+	return body.App, nil
 }
 
 // AppVersions lists the stored versions of an app. Marathon returns them in no particular order.
