@@ -165,7 +165,7 @@ func (e *Encoder) Timestamp(t core.Timestamp) {
 // appendString appends s as a JSON string. It has a fast path for plain ASCII, which covers almost all strings.
 func appendString(b []byte, s string) []byte {
 	for i := 0; i < len(s); i++ {
-		if !isPlain(s[i]) {
+		if !isPlain[s[i]] {
 			escaped, err := core.EncodeJSON(strings.ToValidUTF8(s, "\uFFFD"))
 			if err != nil {
 				return append(b, `""`...)
@@ -179,8 +179,11 @@ func appendString(b []byte, s string) []byte {
 	return append(b, '"')
 }
 
-// isPlain reports whether a byte can be copied into a JSON string without escaping or validation.
-func isPlain(c byte) bool {
-	isPrintableASCII := c >= ' ' && c < utf8.RuneSelf
-	return isPrintableASCII && c != '"' && c != '\\'
-}
+// isPlain marks the bytes that can be copied into a JSON string without escaping or validation. It is a table because
+// this test is the largest part of the time to encode a task.
+var isPlain = func() (table [256]bool) {
+	for c := ' '; c < utf8.RuneSelf; c++ {
+		table[c] = c != '"' && c != '\\'
+	}
+	return table
+}()
