@@ -86,8 +86,11 @@ func SpecView(cluster *state.View, id core.PathID, target core.RunSpec, killRequ
 		v.KillRequested = func(id core.InstanceID) bool { return requested[id] }
 	}
 
-	v.ConstraintKills = func(live []*core.Instance, n int) []core.InstanceID {
-		return offers.SelectInstancesToKill(target, live, n)
+	// The planner sorts all instances for this function, which is wasted on a spec without constraints.
+	if len(target.PlacementConstraints()) > 0 {
+		v.ConstraintKills = func(live []*core.Instance, n int) []core.InstanceID {
+			return offers.SelectInstancesToKill(target, live, n)
+		}
 	}
 	return v
 }
