@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/cache"
 
+	"stadion/core"
 	"stadion/offers"
 )
 
@@ -27,6 +28,10 @@ var (
 type gatewayDNS struct {
 	address  string // cluster IP of Config.DNSService; empty while that Service does not exist
 	searches []string
+
+	// lastSpec is the definition of the last launch, and hasName is its result of mentionsGatewayName.
+	lastSpec core.RunSpec
+	hasName  bool
 }
 
 // watchDNSService starts the informer for Config.DNSService, if that is set.
@@ -64,7 +69,7 @@ func listSearchDomains(namespace, clusterDomain, resolvConf string) []string {
 // do not depend on the gateway.
 func (c *cluster) setNameServer(pod *corev1.Pod, op *offers.Operation) {
 	hasOwnServers := pod.Spec.DNSPolicy == corev1.DNSNone || pod.Spec.DNSPolicy == corev1.DNSDefault
-	if c.cfg.DNSService == "" || hasOwnServers || !mentionsGatewayName(op) {
+	if c.cfg.DNSService == "" || hasOwnServers || !c.gatewayDNS.isNeededBy(op) {
 		return
 	}
 	if c.gatewayDNS.address == "" || c.gatewayDNS.address == corev1.ClusterIPNone {
@@ -89,16 +94,25 @@ func (c *cluster) setNameServer(pod *corev1.Pod, op *offers.Operation) {
 	pod.Spec.DNSConfig = config
 }
 
-// mentionsGatewayName reports whether the definition, the files or the secrets of a launch contain a name that only a gateway
-// resolves.
-func mentionsGatewayName(op *offers.Operation) bool {
+// isNeededBy reports whether the definition, the files or the secrets of a launch contain a name that only a gateway resolves.
+func (g *gatewayDNS) isNeededBy(op *offers.Operation) bool {
 	for _, value := range op.Secrets {
 		if containsGatewayName(string(value)) {
 			return true
 		}
 	}
 
-	encoded, err := json.Marshal(op.Spec)
+	// A definition is immutable, so the consecutive launches of a large app need only one search.
+	if op.Spec != g.lastSpec {
+		g.lastSpec = op.Spec
+		g.hasName = mentionsGatewayName(op.Spec)
+	}
+	return g.hasName
+}
+
+// mentionsGatewayName reports whether a definition or its files contain a name that only a gateway resolves.
+func mentionsGatewayName(spec core.RunSpec) bool {
+	encoded, err := json.Marshal(spec)
 	if err != nil || !gatewayNamePattern.Match(encoded) {
 		return false
 	}
