@@ -188,6 +188,10 @@ var suites = []suite{
 		{name: "gateway-cpu-many-apps", target: 1.6,
 			description: "CPU time of launching many apps in stadion dev with a gateway, relative to none"},
 	}},
+	{local, (*bench).measureGatewayScaleDown, []goal{
+		{name: "gateway-cpu-scale-down", target: 1.3,
+			description: "CPU time of scaling a large app to zero in stadion dev with a gateway, relative to none"},
+	}},
 	{kubernetesAPI, (*bench).measurePodCreation, []goal{
 		{name: "kubernetes-launch-rate", target: 0.6, isMinimum: true,
 			description: "Rate of creating pods with direct binding, relative to a minimal client"},

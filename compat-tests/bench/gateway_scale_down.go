@@ -1,0 +1,79 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"time"
+
+	"golang.org/x/net/dns/dnsmessage"
+)
+
+const (
+	// minScaleDownRounds is higher than the usual number of rounds, because one round takes only about a second of CPU time.
+	minScaleDownRounds = 7
+	// scalePollInterval is long, so that the polling does not inflate the CPU time.
+	scalePollInterval = 200 * time.Millisecond
+)
+
+// measureGatewayScaleDown compares the CPU time of scaling a large app to zero with and without a gateway.
+func (b *bench) measureGatewayScaleDown() error {
+	var with, without []float64
+	for range max(b.rounds, minScaleDownRounds) {
+		cpu, err := scaleDownInDev("", "")
+		if err != nil {
+			return err
+		}
+		without = append(without, cpu)
+
+		dnsAddress, err := freeAddress()
+		if err != nil {
+			return err
+		}
+		cpu, err = scaleDownInDev("127.0.0.1:0", dnsAddress)
+		if err != nil {
+			return err
+		}
+		with = append(with, cpu)
+	}
+
+	details := fmt.Sprintf("%d instances; %.2f s versus %.2f s", followedInstances, median(with), median(without))
+	b.record("gateway-cpu-scale-down", details, ratios(with, without)...)
+	return nil
+}
+
+// scaleDownInDev launches a large app in "stadion dev", and returns the CPU time in seconds of scaling it to zero. The gateway
+// is off if its addresses are empty.
+func scaleDownInDev(httpAddress, dnsAddress string) (float64, error) {
+	c, err := newDevCluster(followedAgents, "--gateway_http="+httpAddress, "--gateway_dns="+dnsAddress)
+	if err != nil {
+		return 0, err
+	}
+	defer c.close()
+
+	scale := func(instances int, want dnsmessage.RCode) error {
+		if _, err := c.do(http.MethodPut, "/v2/apps/large", routedApp("large", instances)); err != nil {
+			return err
+		}
+
+		err := c.await("the deployment has finished and the server is idle", func() (bool, error) {
+			isIdle, err := c.isIdle()
+			used := c.server.cpu()
+			time.Sleep(scalePollInterval)
+			return isIdle && c.server.cpu()-used <= 2*clockTick, err
+		})
+		if err != nil || dnsAddress == "" {
+			return err
+		}
+
+		// The result counts only if the gateway has followed the change.
+		return awaitName(dnsAddress, "large", want)
+	}
+
+	if err := scale(followedInstances, dnsmessage.RCodeSuccess); err != nil {
+		return 0, err
+	}
+
+	before := c.server.cpu()
+	err = scale(0, dnsmessage.RCodeNameError)
+	return (c.server.cpu() - before).Seconds(), err
+}
