@@ -88,7 +88,8 @@ func TestRevertPlanNamesRejections(t *testing.T) {
 		{core.Compat1_4, `"mem":1`, is, "constraint hostname IS"},
 		{core.Compat1_6, `"mem":1`, is, ""},
 		{core.Compat1_6, `"mem":1`, `"secrets":{"a":{"source":"b"}}`, "--enable_features secrets"},
-		{core.Compat1_6, volume, volume + `,"mem":1`, "differ from those at the takeover"},
+		{core.Compat1_6, volume, volume + `,"disk":1`, "differ from those at the takeover"},
+		{core.Compat1_6, volume, volume + `,"mem":1`, "deploy the size from the takeover: cpus=1 mem=128"},
 		{core.Compat1_6, volume, volume + `,"instances":2`, ""},
 	} {
 		p := planForApp(t, &record{Version: test.version, Identity: Identity{Features: []string{}}}, test.before, test.after)
@@ -118,5 +119,23 @@ func TestMasterOfOmitsCredentials(t *testing.T) {
 		if got != want {
 			t.Errorf("masterOf(%q) = %q, want %q", master, got, want)
 		}
+	}
+}
+
+func TestRevertRejectsAResizedExecutor(t *testing.T) {
+	it, r := item{kindPod, "/pod"}, &record{Version: core.CompatNewest}
+	podWith := func(mem string) map[item]core.RunSpec {
+		pod, err := r.parseDefinition(it, []byte(`{"id":"/pod","containers":[{"name":"a","resources":{"cpus":1,"mem":64}}],`+
+			`"volumes":[{"name":"d","persistent":{"size":1}}],"executorResources":{"cpus":0.1,"mem":`+mem+`}}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return map[item]core.RunSpec{it: pod.Spec}
+	}
+
+	p := &revertPlan{before: podWith("32"), wanted: podWith("48")}
+	p.addRejections(it, r)
+	if !strings.Contains(strings.Join(p.rejected, "\n"), "cpus=1 mem=64, cpus=0.1 mem=32 for the executor") {
+		t.Errorf("rejections = %q, want the sizes from the takeover", p.rejected)
 	}
 }

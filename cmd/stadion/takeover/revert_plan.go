@@ -100,6 +100,9 @@ type revertPlan struct {
 	droppedCanaries  []string
 	unfinished       []string // apps and pods with a running deployment
 	rejected         []string // changed definitions that Marathon would reject, each with the reason
+	shrunk           []string // reservations that are too small for Marathon's definition
+	missingSecrets   []string // apps and pods, each with a source that only Stadion is known to provide
+	doubtfulSecrets  []string // apps and pods, each with another source whose value may be missing or outdated in Marathon
 	degraded         []string // apps and pods that lack available instances under Stadion
 	unknownTasks     []string // tasks that Stadion keeps running without an instance
 	gateways         []string
@@ -190,6 +193,7 @@ func planRevert(known baseline, v *state.View, r *record) *revertPlan {
 	p.addChanges(v, r)
 	p.addInterruptions(v)
 	p.addStaleState(v)
+	p.addSecrets(v)
 
 	if p.safeDelay > 0 {
 		p.safeDelay = p.safeDelay*time.Duration(1+len(p.changes)/maxDeployments) + time.Duration(len(p.changes))*writeTime
@@ -262,6 +266,7 @@ func (p *revertPlan) addChanges(v *state.View, r *record) {
 		if isChanged {
 			p.addChange(it)
 			p.addRejections(it, r)
+			p.addShrunkReservations(v, it)
 		}
 
 		if proven := countProven(v, it.id); proven < spec.InstanceCount() {
@@ -285,7 +290,7 @@ func countProven(v *state.View, id core.PathID) (n int) {
 func (p *revertPlan) covers(later *revertPlan) bool {
 	subjects := func(p *revertPlan) (names []string) {
 		for _, line := range slices.Concat(p.interrupted, p.atRisk, p.killedRuns, p.destroyedVolumes, p.rejected,
-			p.spareVolumes, p.resumed) {
+			p.spareVolumes, p.resumed, p.shrunk, p.missingSecrets) {
 			name, _, _ := strings.Cut(line, ":")
 			names = append(names, name)
 		}
@@ -382,6 +387,12 @@ func (p *revertPlan) check() error {
 	if len(p.rejected) > 0 {
 		losses = append(losses, "reject the definitions that are listed above (change them first)")
 	}
+	if len(p.shrunk) > 0 {
+		losses = append(losses, "never launch tasks on the reservations that have shrunk (see above)")
+	}
+	if len(p.missingSecrets) > 0 {
+		losses = append(losses, "start tasks without their secrets (see above)")
+	}
 
 	if len(losses) == 0 {
 		return nil
@@ -403,6 +414,12 @@ func (p *revertPlan) print(out io.Writer) {
 	}
 
 	printList(out, "Definitions that Marathon would reject", p.rejected)
+	printList(out, "Reservations that are too small for Marathon", p.shrunk)
+	if len(p.shrunk) > 0 {
+		fmt.Fprint(out, "Deploy the size from the takeover, and scale up until these instances run. You can then scale down again.\n\n")
+	}
+
+	p.printSecrets(out)
 	printList(out, "Volumes that Marathon will destroy", p.destroyedVolumes)
 	printList(out, "Volumes with outdated data that Marathon will use again", p.outdatedVolumes)
 	printList(out, "Unused volumes that Marathon may choose instead of the current ones", p.spareVolumes)

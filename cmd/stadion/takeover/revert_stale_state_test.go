@@ -55,6 +55,20 @@ func TestRevertRejectsAnUncertainChoiceOfVolumes(t *testing.T) {
 	}
 }
 
+func TestRevertRejectsAShrunkReservation(t *testing.T) {
+	for mem, want := range map[int64]string{64: "reservations that have shrunk", 128: "", 256: ""} {
+		before, after := stateWithTasks(t, true, 1, "1"), stateWithTasks(t, true, 2, "-")
+		stopped, _ := after.Instance("a.instance-0")
+		resized := stopped.Clone()
+		size := &core.Size{MilliCPUs: 1000, MilliMem: mem * 1000}
+		resized.Reservation = &core.Reservation{Volumes: stopped.Reservation.Volumes, Size: size}
+		after.PutInstance(resized)
+
+		p := planRevert(baselineOf(&before.View), &after.View, &record{Version: core.CompatNewest})
+		expectError(t, fmt.Sprint(mem, " MiB"), p.check(), want)
+	}
+}
+
 func TestRevertPlanForAResumedDeployment(t *testing.T) {
 	for name, test := range map[string]struct {
 		isResident, isRejected bool
