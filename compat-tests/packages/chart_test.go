@@ -178,3 +178,17 @@ func TestChartPassesUsualValues(t *testing.T) {
 		}
 	}
 }
+
+// "helm upgrade --reuse-values" replaces values.yaml with that of the installed chart. The templates must therefore supply the default
+// of each newer value themselves.
+func TestChartNeedsNoNewValues(t *testing.T) {
+	harness.RequireProgram(t, "helm")
+	upgraded := t.TempDir()
+	harness.Run(t, "", "cp", "-R", chart+"/.", upgraded)
+	harness.Run(t, "", "cp", "testdata/first-values.yaml", upgraded+"/values.yaml")
+
+	got := harness.Run(t, "", "helm", "template", "stadion", upgraded, "-n", "stadion", "--set", allOptions)
+	if want := strings.TrimSpace(mustRender(t, allOptions)); got != want {
+		t.Errorf("with the values of the first chart, the chart renders\n%s\nwant\n%s", got, want)
+	}
+}
