@@ -13,8 +13,10 @@ import (
 func releaseApp(r *row) {
 	r.needShop()
 	traffic := r.startTraffic(viaGateway, viaService)
+	r.kubectl("delete --raw /api/v1/namespaces/" + appsNamespace + "/events") // of earlier rows
 
 	r.deploy(webDefinition("good"))
+	r.awaitEvent("Deployed", "/shop/web: ")
 	traffic.awaitWord("good")
 	backup := filepath.Join(r.TempDir(), "backup.tar.gz")
 	r.stadion("backup", backup)
@@ -23,6 +25,8 @@ func releaseApp(r *row) {
 	if output, err := try(r.stadionCommand("deploy", "-"), bad); err == nil || !strings.Contains(output, "rolled back") {
 		r.Errorf("the bad release returned %v, want a failure and a rollback:\n%s", err, output)
 	}
+	r.awaitEvent("ReleaseWithdrawn", "/shop/web: ")
+	r.awaitEvent("RolledBack", "/shop/web: ")
 
 	r.deploy(webDefinition("canary"), "--canary=1")
 	traffic.awaitWord("canary")
@@ -33,6 +37,25 @@ func releaseApp(r *row) {
 	r.awaitNoDeployment()
 	traffic.awaitWord("good")
 	traffic.expectClean()
+}
+
+// awaitEvent waits until the namespace of the apps has a Kubernetes Event with a reason, and with a phrase in its message.
+func (r *row) awaitEvent(reason, phrase string) {
+	r.Helper()
+	r.await("there is an Event "+reason, func() error {
+		var events struct{ Items []struct{ Message string } }
+		if err := r.get("/api/v1/namespaces/"+appsNamespace+"/events?fieldSelector=reason="+reason, &events); err != nil {
+			return err
+		}
+
+		for _, event := range events.Items {
+			if strings.Contains(event.Message, phrase) {
+				r.Log(event.Message)
+				return nil
+			}
+		}
+		return fmt.Errorf("none of %v has %q", events.Items, phrase)
+	})
 }
 
 func (r *row) awaitNoDeployment() {
@@ -119,16 +142,7 @@ func compareRedirectingChecks(r *row) {
 		deployments := string(mesos.Must("GET", "/v2/deployments", nil).Body)
 		return strings.TrimSpace(deployments) == "[]", deployments
 	})
-	r.await("the kubelet reports the status 401", func() error {
-		var events struct{ Items []struct{ Message string } }
-		if err := r.get("/api/v1/namespaces/"+appsNamespace+"/events?fieldSelector=reason=Unhealthy", &events); err != nil {
-			return err
-		}
-		if !strings.Contains(fmt.Sprint(events), "statuscode: 401") {
-			return fmt.Errorf("the events are %v", events)
-		}
-		return nil
-	})
+	r.awaitEvent("Unhealthy", "statuscode: 401")
 	r.Log(r.stadion("why", "/redirect/private"))
 	traffic.expectClean()
 }

@@ -182,6 +182,7 @@ func renewCertificates(r *row) {
 		r.must(os.Remove(r.volumePath(pod.Name, certificateFile)))
 	}
 	issue()
+	r.kubectl("annotate pods --all renewed=true") // The kubelet otherwise takes a minute to update a mounted Secret.
 
 	r.await("all ports have new certificates", func() error {
 		for e, certificate := range old {
@@ -195,10 +196,6 @@ func renewCertificates(r *row) {
 	r.deploy(webDefinition("renewed"))
 	traffic.awaitWord("renewed")
 	r.awaitHealthy()
-	for _, pod := range r.pods(namespace, "") {
-		if countRestarts(pod) > 0 {
-			r.Errorf("%s has restarted", pod.Name)
-		}
-	}
+	r.expectNoRestarts()
 	traffic.expectClean()
 }

@@ -118,12 +118,17 @@ func (r *row) install(values ...string) {
 func (r *row) awaitFreshInstallation() {
 	r.Helper()
 	r.awaitHealthy()
+	r.expectNoRestarts()
+	r.installations++
+}
+
+func (r *row) expectNoRestarts() {
+	r.Helper()
 	for _, pod := range r.pods(namespace, "") {
 		if n := countRestarts(pod); n > 0 {
 			r.Errorf("%s has restarted %d times, want 0", pod.Name, n)
 		}
 	}
-	r.installations++
 }
 
 // needShop makes sure that a healthy installation with the shared values runs /shop/web. It replaces the installation if an earlier

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"os"
-	"regexp"
 	"strings"
 
 	"stadion/compat-tests/harness"
@@ -13,9 +11,6 @@ import (
 
 // nodeNetworks lists the addresses from which the test's own requests reach the pods.
 const nodeNetworks = "[{ipBlock: {cidr: 10.89.0.0/24}}, {ipBlock: {cidr: 10.91.0.0/24}}, {ipBlock: {cidr: 10.92.0.0/24}}]"
-
-// policyInManual matches the network policy that the manual gives for the namespace of the apps.
-var policyInManual = regexp.MustCompile("(?s)```yaml\n(apiVersion: networking.k8s.io/v1\n.*?)```")
 
 // enforceNetworkPolicies runs kube-router's firewall on all nodes until the row ends.
 func (r *row) enforceNetworkPolicies() {
@@ -56,9 +51,7 @@ func releaseUnderDefaultDeny(r *row) {
 	r.awaitStatus(stranger, "401", apiURL+"/v2/apps")
 	r.awaitStatus(stranger, "200", viaService)
 
-	manual, err := os.ReadFile("../../cmd/stadion/docs/helm.md")
-	r.must(err)
-	r.apply(string(policyInManual.FindSubmatch(manual)[1]))
+	r.apply(r.yamlInManual("kind: NetworkPolicy"))
 	r.apply(`{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: clients, namespace: marathon},
 		spec: {podSelector: {}, ingress: [{from: ` + nodeNetworks + `}]}}`)
 	r.upgrade("networkPolicy: {enabled: true, from: " + nodeNetworks + "}")

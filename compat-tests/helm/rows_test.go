@@ -3,6 +3,7 @@ package helm
 import (
 	"flag"
 	"os"
+	"strings"
 	"testing"
 
 	"stadion/compat-tests/harness"
@@ -42,6 +43,7 @@ var rows = []struct {
 	{"13_new_cluster", recoverInNewCluster},
 	{"14_move_from_machines", moveFromMachine},
 	{"15_renewed_certificates", renewCertificates},
+	{"29_key_rotation_and_s3", rotateKeyAndRecoverFromS3},
 	{"03_argo_cd", installWithArgoCD},
 	{"02_ten_installations", installTenTimes},
 }
@@ -73,6 +75,21 @@ func (r *row) must(err error) {
 	if err != nil {
 		r.Fatal(err)
 	}
+}
+
+// yamlInManual returns the first YAML example with a phrase in the manual's page about the chart.
+func (r *row) yamlInManual(phrase string) string {
+	r.Helper()
+	page, err := os.ReadFile("../../cmd/stadion/docs/helm.md")
+	r.must(err)
+
+	for _, rest := range strings.Split(string(page), "```yaml\n")[1:] {
+		if example, _, _ := strings.Cut(rest, "```"); strings.Contains(example, phrase) {
+			return example
+		}
+	}
+	r.Fatalf("the manual has no YAML example with %q", phrase)
+	return ""
 }
 
 // lasting is a row whose cleanups and directories belong to the whole test, so that the row can start parts of the cluster.

@@ -6,9 +6,6 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,12 +16,11 @@ import (
 
 const (
 	s3Address   = harness.HubHost + ":9000"
-	s3AccessKey = "AKIAhunter2"
-	s3SecretKey = "hunter2+with/signs"
+	s3AccessKey = harness.S3AccessKey
+	s3SecretKey = harness.S3SecretKey
 	s3Endpoint  = "AWS_ENDPOINT_URL=http://" + s3Address
 	s3Variables = s3Endpoint + " AWS_ACCESS_KEY_ID=" + s3AccessKey + " AWS_SECRET_ACCESS_KEY=" + s3SecretKey
 	s3Keys      = "?access_key=" + s3AccessKey + "&secret_key=" + s3SecretKey + "&region=eu-west-1"
-	bucketFiles = "http://127.0.0.1:8888/buckets/example/" // SeaweedFS's own API, which bypasses S3
 	s3Timeout   = 3 * time.Minute
 )
 
@@ -35,43 +31,10 @@ type bucket struct {
 	deletions atomic.Int32
 }
 
-// startBucket starts SeaweedFS on its default ports, which are free in the test's network. The bucket has one object, shop/notes.
+// startBucket starts SeaweedFS and its proxy.
 func startBucket(t *testing.T) *bucket {
-	cache, _ := os.UserCacheDir() // RequireProgram reports the consequence.
-	t.Setenv("PATH", os.Getenv("PATH")+":"+filepath.Join(cache, "stadion", "seaweedfs", "bin"))
-	harness.RequireProgram(t, "weed")
-
-	dir := t.TempDir()
-	users := fmt.Appendf(nil, `{"identities": [{"name": "stadion", "actions": ["Read", "Write", "List"],
-		"credentials": [{"accessKey": %q, "secretKey": %q}]}]}`, s3AccessKey, s3SecretKey)
-	if err := os.WriteFile(dir+"/users.json", users, 0o600); err != nil {
-		t.Fatal(err)
-	}
-
-	var log strings.Builder
-	weed := exec.Command("weed", "-logtostderr", "server", "-dir=.", "-ip=127.0.0.1", "-s3", "-s3.config=users.json",
-		"-master.telemetry=false", "-master.volumeSizeLimitMB=16", "-volume.max=50", "-volume.minFreeSpace=1MiB")
-	weed.Dir = dir
-	weed.Stderr = &log
-	if err := weed.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = weed.Process.Kill()
-		_ = weed.Wait()
-		if t.Failed() {
-			t.Logf("output of SeaweedFS:\n%s", &log)
-		}
-	})
-
-	harness.Await(t, s3Timeout, "SeaweedFS stores an object", func() (bool, string) {
-		script := "sleep 1; export no_proxy='*'; curl -sS 127.0.0.1:8333 && curl -fsS -X PUT -d notes " + bucketFiles + "shop/notes"
-		output, err := exec.Command("sh", "-c", script).CombinedOutput()
-		return err == nil, string(output)
-	})
-
 	b := &bucket{}
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: "127.0.0.1:8333"})
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: harness.StartSeaweedFS(t)})
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPut && b.isFull.Load() {
 			b.rejected.Add(1)
