@@ -12,6 +12,8 @@ imagePullPolicy: IfNotPresent
 imagePullSecrets: []
 
 # Flags of "stadion server --help-all" without their dashes, such as {cluster_name: production, task_exec: true}.
+# kubernetes_waiting_namespace names an existing namespace for placeholder pods, or "" for none. By default, the chart creates
+# NAMESPACE-RELEASE-waiting, or NAMESPACE-waiting if the release is named like its namespace.
 flags: {}
 
 apps:
@@ -61,6 +63,7 @@ gateway:
   # The service ports that the Service passes on, such as [10000, 10100-10110, 10053/udp].
   servicePorts: []
   # Port 443 of the Service. Each Secret has the keys tls.crt and tls.key. Without one, the certificate is self-signed.
+  # With ingress.tls or httpRoute, Stadion assumes that HTTPS is served there instead.
   https: {enabled: false, tlsSecrets: []}
   # A second gateway for HAPROXY_GROUP=internal, whose Service is reachable only inside the cluster.
   internal: {enabled: false, servicePorts: []}
