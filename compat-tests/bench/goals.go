@@ -65,6 +65,8 @@ var suites = []suite{
 	{local, (*bench).measureAgentLoss, []goal{
 		{name: "agent-loss", target: 1,
 			description: "Time from the last of many lost agents until all tasks are replaced, relative to only launching them"},
+		{name: "agent-loss-cpu", target: 2,
+			description: "CPU time to replace those tasks, relative to a framework that only launches them"},
 	}},
 	{local, (*bench).measureHealthChecks, []goal{
 		{name: "health-check-cpu", target: 1.5,
@@ -104,7 +106,9 @@ var suites = []suite{
 	}},
 	{local, (*bench).deploymentsAndQueue, []goal{
 		{name: "list-deployments", target: 1,
-			description: "Time to list the deployments or the launch queue, whichever is worse, relative to decoding the response"},
+			description: "Time to list the deployments, relative to decoding the response"},
+		{name: "list-queue", target: 1,
+			description: "Time to list the launch queue, relative to decoding the response"},
 	}},
 	{local, (*bench).growthOfVersions, []goal{
 		{name: "update-growth-versions", target: 0.05,

@@ -50,6 +50,9 @@ func (b *bench) launchWithServer(n int, afterLaunch func(w *cluster, l *launchRe
 		return l, err
 	}
 	defer w.close()
+	if err := w.awaitQuiet(); err != nil {
+		return l, err
+	}
 	if err := w.launch("/warm", 1000); err != nil { // warm up, to exclude one-time allocations
 		return l, err
 	}
@@ -59,6 +62,15 @@ func (b *bench) launchWithServer(n int, afterLaunch func(w *cluster, l *launchRe
 		err = afterLaunch(w, &l)
 	}
 	return l, err
+}
+
+// awaitQuiet waits until the server uses almost no CPU time. A new leader reads the flags of all agents, which is not part of a launch.
+func (w *cluster) awaitQuiet() error {
+	return w.await("the server is quiet", func() (bool, error) {
+		before := w.server.cpu()
+		time.Sleep(quietPeriod)
+		return w.server.cpu()-before <= 3*clockTick, nil
+	})
 }
 
 // timed runs work and returns the elapsed time and the server's CPU time.
@@ -170,6 +182,9 @@ func (b *bench) measureDuringLaunch() error {
 		return err
 	}
 	defer w.close()
+	if err := w.awaitQuiet(); err != nil {
+		return err
+	}
 	if err := w.launch("/hundred", 100); err != nil {
 		return err
 	}
@@ -209,8 +224,8 @@ func (b *bench) measureDuringLaunch() error {
 		formatNumber(median(busy)), b.instances, formatNumber(median(idle))), median(busy)/median(idle))
 
 	read, ping := quantile(reads, 0.99)*1000, quantile(pings, 0.99)*1000
-	b.record("read-during-launch", fmt.Sprintf("%d reads at %.0f launches per second; %s ms versus %s ms",
-		len(reads), rate, formatNumber(read), formatNumber(ping)), read/ping)
+	b.record("read-during-launch", fmt.Sprintf("%d reads at %.0f launches per second; %s ms versus %s ms; the medians are %.2f and %.2f ms",
+		len(reads), rate, formatNumber(read), formatNumber(ping), median(reads)*1000, median(pings)*1000), read/ping)
 	return nil
 }
 

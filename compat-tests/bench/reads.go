@@ -22,7 +22,7 @@ func (b *bench) deploymentsAndQueue() error {
 		}
 	}
 
-	lists := []*listTimer{{path: "/v2/deployments"}, {path: "/v2/queue"}}
+	lists := []*listTimer{{goal: "list-deployments", path: "/v2/deployments"}, {goal: "list-queue", path: "/v2/queue"}}
 	for i := range b.samples {
 		if _, err := w.do(http.MethodPut, fmt.Sprintf("/v2/apps/never/app-%d?force=true", i), object{"instances": 2}); err != nil {
 			return err
@@ -34,19 +34,17 @@ func (b *bench) deploymentsAndQueue() error {
 		}
 	}
 
-	worst := 0.0
-	details := fmt.Sprintf("%d running deployments, which change between the reads", b.deployments)
 	for _, list := range lists {
-		worst = max(worst, median(ratios(list.readMs, list.decodeMs)))
-		details += fmt.Sprintf("; %s has %d KiB and takes %s ms versus %s ms", list.path, list.bytes>>10,
-			formatNumber(median(list.readMs)), formatNumber(median(list.decodeMs)))
+		details := fmt.Sprintf("%d running deployments, which change between the reads; %d KiB take %s ms versus %s ms",
+			b.deployments, list.bytes>>10, formatNumber(median(list.readMs)), formatNumber(median(list.decodeMs)))
+		b.record(list.goal, details, median(ratios(list.readMs, list.decodeMs)))
 	}
-	b.record("list-deployments", details, worst)
 	return nil
 }
 
 // listTimer collects how long it takes to read a list, and how long a client then needs to decode it.
 type listTimer struct {
+	goal     string
 	path     string
 	bytes    int // size of the latest response
 	readMs   []float64

@@ -358,6 +358,8 @@ func (b *bench) measureAgentLoss() error {
 	if err != nil {
 		return err
 	}
+
+	cpuBefore := w.server.cpu()
 	began, gone, last := time.Now(), 0, 0
 	for ; gone < b.lostTasks && last < len(agents); last++ {
 		call := map[string]any{"type": "MARK_AGENT_GONE",
@@ -387,6 +389,10 @@ func (b *bench) measureAgentLoss() error {
 	details := fmt.Sprintf("%d of %d tasks were lost with %d agents within %.1f s, after which %d were running; %.2f s versus %.2f s",
 		gone, n, last, lastLoss.Sub(began).Seconds(), least, took, baseline.seconds)
 	b.record("agent-loss", details, took/baseline.seconds)
+
+	// The time above hides a slower server for as long as it keeps up with the master.
+	cpu := (w.server.cpu() - cpuBefore).Seconds()
+	b.record("agent-loss-cpu", fmt.Sprintf("%d tasks; %.2f s versus %.2f s", gone, cpu, baseline.cpu), cpu/baseline.cpu)
 	return nil
 }
 
