@@ -362,6 +362,14 @@ func (v *View) Counts(spec core.PathID) Counts {
 // AllCounts iterates over the specs that have instances, with their counters.
 func (v *View) AllCounts() iter.Seq2[core.PathID, Counts] { return entriesWithPrefix(&v.counts, "") }
 
+// SpecCounts iterates over all specs with their counters, ordered by ID. It is faster than calling Counts for each spec.
+func (v *View) SpecCounts() iter.Seq2[core.RunSpec, Counts] {
+	return func(yield func(core.RunSpec, Counts) bool) {
+		counts := ordered.NewCursor(&v.counts, "")
+		v.specs.Scan(func(id core.PathID, spec core.RunSpec) bool { return yield(spec, counts.Get(id)) })
+	}
+}
+
 // Deployment returns one running deployment.
 func (v *View) Deployment(id string) (*core.Deployment, bool) { return v.deployments.Get(id) }
 

@@ -279,7 +279,7 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 
 	var tally core.Tally
 	var isFailing, isUnknown, isWaiting bool
-	if isSettled(v, spec) {
+	if isSettled(v, spec, v.Counts(id)) {
 		tally.Serving = desired
 	} else {
 		c := NewClassifier(v, cfg, id, now)
@@ -336,13 +336,24 @@ func DeploymentStatusOf(worst core.Status) core.Status {
 	return core.StatusDeploying
 }
 
+// CountServing returns the number of serving instances that StatusOf would report, and false if the status is Unknown. It is
+// cheaper than StatusOf for a caller that already has the spec's counters.
+func CountServing(v *state.View, cfg *offers.Config, spec core.RunSpec, counts state.Counts, now core.Timestamp) (int, bool) {
+	if isSettled(v, spec, counts) {
+		return spec.InstanceCount(), true
+	}
+
+	status, tally := StatusOf(v, cfg, spec, now)
+	return tally.Serving, status != core.StatusUnknown
+}
+
 // isSettled reports whether the counters alone show that all desired instances are serving.
-func isSettled(v *state.View, spec core.RunSpec) bool {
+func isSettled(v *state.View, spec core.RunSpec, counts state.Counts) bool {
 	mayBeUnobserved := !v.AllConnected() || len(v.SafeModes()) > 0
-	if mightBeWaiting(v, spec) || mayBeUnobserved || spec.HasReadinessChecks() {
+	if mightBeWaiting(v, spec, counts) || mayBeUnobserved || spec.HasReadinessChecks() {
 		return false
 	}
-	if spec.HasHealthChecks() && v.Counts(spec.SpecID()).Healthy != spec.InstanceCount() {
+	if spec.HasHealthChecks() && counts.Healthy != spec.InstanceCount() {
 		return false
 	}
 

@@ -62,7 +62,7 @@ func (w *Watch) Poll(v *state.View, now core.Timestamp, details bool) (lines []W
 	var dueSpecs []core.RunSpec
 	waiting := make(map[core.PathID]*waitingSpec)
 	for spec := range v.SpecsBelow(core.Root) {
-		if !mightBeWaiting(v, spec) && !unconfirmed[spec.SpecID()] {
+		if !mightBeWaiting(v, spec, v.Counts(spec.SpecID())) && !unconfirmed[spec.SpecID()] {
 			continue
 		}
 		entry := w.waiting[spec.SpecID()]
@@ -128,9 +128,8 @@ func (w *waitingSpec) logLine(e *Explanation, now core.Timestamp) (WaitLine, boo
 
 // mightBeWaiting reports whether a spec might be waiting for something. It is a cheap check that does not iterate over
 // instances.
-func mightBeWaiting(v *state.View, spec core.RunSpec) bool {
+func mightBeWaiting(v *state.View, spec core.RunSpec, counts state.Counts) bool {
 	id, desired := spec.SpecID(), spec.InstanceCount()
-	counts := v.Counts(id)
 
 	hasPendingInstances := counts.Waiting > 0 || counts.Terminating > 0
 	hasFailingChecks := counts.Unhealthy > 0 || counts.NotReady > 0

@@ -33,6 +33,11 @@ func (s *Server) collectSeries(r *request, out *metrics.Series) {
 func (s *Server) collectInstallation(out *metrics.Series) {
 	installation := s.lastInstallation()
 	for _, member := range installation.Members {
+		// A check that was never sent shows neither that the member is up nor that it is down.
+		if member.Role == types.RoleUnknown {
+			continue
+		}
+
 		isUp := member.Role != types.RoleDown && member.Role != types.RoleNoQuorum
 		out.Add(metrics.MemberUp, oneIf(isUp), member.Name)
 		out.Add(metrics.MemberLeader, oneIf(member.Role == types.RoleLeader), member.Name)
@@ -59,22 +64,25 @@ func oneIf(condition bool) float64 {
 func (s *Server) collectApps(r *request, out *metrics.Series) {
 	view := &r.snap.View
 	now := core.NewTimestamp(s.now())
-	usage := s.usage()
 	rolledBack := rolledBackSpecs(view)
 
-	for spec := range view.SpecsBelow(core.Root) {
+	var totals map[core.PathID]types.MeasuredTotal
+	if usage := s.usage(); usage != nil {
+		totals = usage.Totals()
+	}
+
+	for spec, counts := range view.SpecCounts() {
 		id := spec.SpecID()
 		if !r.actor.Allowed(auth.View, id) {
 			continue
 		}
 
-		running := view.Counts(id).Running
 		out.Add(metrics.AppDesired, float64(spec.InstanceCount()), string(id))
-		out.Add(metrics.AppRunning, float64(running), string(id))
+		out.Add(metrics.AppRunning, float64(counts.Running), string(id))
 
 		// Without a connection to the engine, a count of 0 would report every app as down.
-		if status, tally := explain.StatusOf(view, &s.cfg.Offers, spec, now); status != core.StatusUnknown {
-			out.Add(metrics.AppHealthy, float64(tally.Serving), string(id))
+		if serving, isKnown := explain.CountServing(view, &s.cfg.Offers, spec, counts, now); isKnown {
+			out.Add(metrics.AppHealthy, float64(serving), string(id))
 		}
 
 		if failures := countRecentFailures(view, id, now); failures > 0 {
@@ -89,8 +97,9 @@ func (s *Server) collectApps(r *request, out *metrics.Series) {
 			out.Add(metrics.AppRelease, 1, string(id), "Deploying")
 		}
 
-		if usage != nil && running > 0 {
-			collectUsage(view, usage, spec, out)
+		// A total remains for up to one interval after the last instance has stopped.
+		if total, isMeasured := totals[id]; isMeasured && counts.Running > 0 {
+			collectUsage(string(id), total, out)
 		}
 	}
 }
@@ -125,37 +134,13 @@ func countRecentFailures(view *state.View, id core.PathID, now core.Timestamp) (
 	return failures
 }
 
-// collectUsage adds the used and the requested resources of a spec. Both cover only the measured instances, so that their ratio
-// stays correct while an agent does not respond.
-func collectUsage(view *state.View, usage UsageSource, current core.RunSpec, out *metrics.Series) {
-	var used, requested types.Amount
-	isMeasured := false
-	for i := range view.InstancesOf(current.SpecID()) {
-		sample, _, whyMissing := usage.Latest(i)
-		if i.Condition != core.Running || whyMissing != "" {
-			continue
-		}
-
-		spec := current
-		if !current.SpecVersionInfo().IsUpToDate(i.Version) {
-			spec, _ = view.SpecOf(i) // SpecOf falls back to the current definition.
-		}
-		resources := core.RequestedResources(spec)
-
-		isMeasured = true
-		used = used.Plus(sample)
-		requested = requested.Plus(types.Amount{CPUs: resources.CPUs, Mem: resources.Mem})
-	}
-	if !isMeasured {
-		return
-	}
-
+// collectUsage adds the used and the requested resources of an app or pod.
+func collectUsage(id string, total types.MeasuredTotal, out *metrics.Series) {
 	const bytesPerMiB = 1 << 20
-	id := string(current.SpecID())
-	out.Add(metrics.AppCPUsUsed, used.CPUs, id)
-	out.Add(metrics.AppCPUsRequested, requested.CPUs, id)
-	out.Add(metrics.AppMemoryUsed, math.Round(used.Mem*bytesPerMiB), id)
-	out.Add(metrics.AppMemoryRequested, math.Round(requested.Mem*bytesPerMiB), id)
+	out.Add(metrics.AppCPUsUsed, total.Used.CPUs, id)
+	out.Add(metrics.AppCPUsRequested, total.Requested.CPUs, id)
+	out.Add(metrics.AppMemoryUsed, math.Round(total.Used.Mem*bytesPerMiB), id)
+	out.Add(metrics.AppMemoryRequested, math.Round(total.Requested.Mem*bytesPerMiB), id)
 }
 
 // collectJobs adds the series of the jobs that the client may view.

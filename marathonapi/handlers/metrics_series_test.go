@@ -9,6 +9,7 @@ import (
 	"stadion/core"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/metrics"
+	"stadion/marathonapi/types"
 )
 
 // seriesFor returns the series that a server computes for an actor.
@@ -67,5 +68,21 @@ func TestHealthIsNotExportedWithoutTheEngine(t *testing.T) {
 	text := seriesFor(t, s, nil)
 	if !strings.Contains(text, `running{app="/team/web"} 1`) || strings.Contains(text, `healthy{app="/team/web"}`) {
 		t.Errorf("want the last known running instances and no healthy instances in:\n%s", text)
+	}
+}
+
+func TestUncheckedMemberHasNoSeries(t *testing.T) {
+	s, _ := staticServer(twoTeams())
+	s.lastInstallation = func() types.Installation {
+		return types.Installation{Members: []types.MemberStatus{
+			{Name: "a", Role: types.RoleFollower}, {Name: "b", Role: types.RoleDown}, {Name: "c", Role: types.RoleUnknown},
+		}}
+	}
+
+	text := seriesFor(t, s, nil)
+	for sample, want := range map[string]bool{`up{member="a"} 1`: true, `up{member="b"} 0`: true, `member="c"`: false} {
+		if got := strings.Contains(text, sample); got != want {
+			t.Errorf("%s is exported = %t in:\n%s", sample, got, text)
+		}
 	}
 }

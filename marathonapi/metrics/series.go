@@ -65,7 +65,7 @@ var families = [familyCount]FamilyInfo{
 	JobFailures:    {"job_failures_total", byJob, "Number of failed runs."},
 	JobLastSuccess: {"job_last_success_timestamp_seconds", byJob, "Unix time of the last successful run; 0 if there was none."},
 
-	MemberUp:       {"etcd_member_up", byMember, "1 if the etcd member responds to this server and has a leader."},
+	MemberUp:       {"etcd_member_up", byMember, "1 if the etcd member responds to this server and has a leader. Absent if unknown."},
 	MemberLeader:   {"etcd_member_leader", byMember, "1 if the member is the leader of etcd."},
 	MemberFileSize: {"etcd_member_file_bytes", byMember, "Size of the member's database file."},
 	LastBackup:     {"backup_timestamp_seconds", nil, "Unix time of this server's newest scheduled backup. Absent if there is none."},
@@ -85,6 +85,8 @@ func (r *Registry) Families() []FamilyInfo {
 type Series struct {
 	families []FamilyInfo
 	lines    [familyCount][]byte // The format requires the lines of a family to be adjacent.
+
+	lastLabel, lastEscaped string // argument and result of the last call of escape
 }
 
 var (
@@ -103,7 +105,7 @@ func (s *Series) Add(family Family, value float64, labels ...string) {
 		line = append(line, separator)
 		line = append(line, name...)
 		line = append(line, `="`...)
-		line = append(line, labelEscaper.Replace(labels[n])...)
+		line = append(line, s.escape(labels[n])...)
 		line = append(line, '"')
 		separator = ','
 	}
@@ -120,6 +122,14 @@ func (s *Series) Add(family Family, value float64, labels ...string) {
 	}
 	line = append(line, '\n')
 	s.lines[family] = line
+}
+
+// escape escapes the value of a label. It reuses its last result, because the samples of one app follow each other.
+func (s *Series) escape(label string) string {
+	if label != s.lastLabel {
+		s.lastLabel, s.lastEscaped = label, labelEscaper.Replace(label)
+	}
+	return s.lastEscaped
 }
 
 // WriteSeries writes the samples that collect adds in the Prometheus text format. No sample outlives the call.

@@ -22,6 +22,8 @@ type UsageSource interface {
 	// InstanceHistory and SpecHistory return the one-minute averages of the last hour, oldest first.
 	InstanceHistory(core.InstanceID) []types.UsageSample
 	SpecHistory(core.PathID) []types.UsageSample
+	// Totals returns the totals of the apps and pods that have measured instances. The caller must not modify the map.
+	Totals() map[core.PathID]types.MeasuredTotal
 }
 
 // SpecUsage returns the usage of an app or pod and a page of its running instances. If an instance ID is given, the

@@ -25,6 +25,13 @@ type Usage struct {
 	Reason    string         `json:"reason,omitempty"` // explains why Used is unknown or incomplete
 }
 
+// MeasuredTotal holds the used and the requested resources of an app or pod. Both cover only the measured instances, so that their
+// ratio stays correct while an agent does not respond.
+type MeasuredTotal struct {
+	Used      Amount
+	Requested Amount
+}
+
 // UsageSample is the average usage during one minute.
 type UsageSample struct {
 	At core.Timestamp `json:"at"` // start of the minute

@@ -59,7 +59,8 @@ type Collector struct {
 	mu        sync.RWMutex
 	instances map[core.InstanceID]*record
 	specs     map[core.PathID]*history
-	loggedAt  core.Timestamp // when a failed query was last logged
+	totals    map[core.PathID]types.MeasuredTotal // replaced, never modified
+	loggedAt  core.Timestamp                      // when a failed query was last logged
 }
 
 // record holds the samples of one instance.
@@ -221,33 +222,68 @@ func (r *record) isCurrent(i *core.Instance, now core.Timestamp) bool {
 	return r.hasSample(i) && now.Sub(r.measuredAt) <= maxSampleAge
 }
 
-// updateTotals adds the total usage of each app and pod to that app's or pod's history. It also deletes the records of
+// updateTotals computes the total usage of each app and pod, and adds it to the history. It also deletes the records of
 // the instances, apps and pods that no longer exist.
 func (c *Collector) updateTotals() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	view, now := c.cfg.View(), c.cfg.Now()
-	totals := map[core.PathID]types.Amount{}
+	requests := requestsByVersion{}
+	c.totals = make(map[core.PathID]types.MeasuredTotal, len(c.totals))
 	for id, r := range c.instances {
 		if i, ok := view.Instance(id); !ok {
 			delete(c.instances, id)
 		} else if isMeasurable(i) && r.isCurrent(i, now) {
-			totals[i.Spec] = totals[i.Spec].Plus(r.latest)
+			total := c.totals[i.Spec]
+			total.Used = total.Used.Plus(r.latest)
+			total.Requested = total.Requested.Plus(requests.lookUp(view, i))
+			c.totals[i.Spec] = total
 		}
 	}
 
-	for id, total := range totals {
+	for id, total := range c.totals {
 		if c.specs[id] == nil {
 			c.specs[id] = &history{}
 		}
-		c.specs[id].add(now, total)
+		c.specs[id].add(now, total.Used)
 	}
 
 	maps.DeleteFunc(c.specs, func(id core.PathID, _ *history) bool {
 		_, exists := view.Spec(id)
 		return !exists
 	})
+}
+
+// specVersion identifies one version of an app or pod.
+type specVersion struct {
+	id      core.PathID
+	version core.Timestamp
+}
+
+// requestsByVersion holds the resources that one instance requests. It spares updateTotals a search for each instance's definition.
+type requestsByVersion map[specVersion]types.Amount
+
+// lookUp returns the resources that an instance requests, or zero if its definition no longer exists.
+func (r requestsByVersion) lookUp(view *state.View, i *core.Instance) types.Amount {
+	key := specVersion{i.Spec, i.Version}
+	if requested, exists := r[key]; exists {
+		return requested
+	}
+
+	if spec, exists := view.SpecOf(i); exists {
+		resources := core.RequestedResources(spec)
+		r[key] = types.Amount{CPUs: resources.CPUs, Mem: resources.Mem}
+	}
+	return r[key]
+}
+
+// Totals returns the totals of the apps and pods that have measured instances. They are computed once per interval, so they can
+// be one interval behind Latest. The caller must not modify the map.
+func (c *Collector) Totals() map[core.PathID]types.MeasuredTotal {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	return c.totals
 }
 
 // Latest returns the latest sample of a running instance and the time of that sample. If there is no current sample, it

@@ -161,6 +161,30 @@ func TestHistory(t *testing.T) {
 	check("InstanceHistory() after the clock went back", r.InstanceHistory(i.ID), sample(10, 2, 300), sample(20, 2, 300))
 }
 
+// A total covers the instances with a current sample, each with the requests of its own version.
+func TestTotals(t *testing.T) {
+	r := newRig()
+	for n, i := range r.addApp("/web", 3, nil) {
+		i = i.Clone()
+		i.Version = core.Timestamp(n + 1)
+		r.state.PutSpec(&core.App{ID: "/web", Version: i.Version, CPUs: core.Num(n + 1), Mem: 200})
+		r.state.PutInstance(i)
+	}
+
+	r.used, r.perRound = &types.Amount{CPUs: 0.5, Mem: 100}, 2
+	r.runRound(maxSampleAge + time.Second)
+	want := types.MeasuredTotal{Used: types.Amount{CPUs: 1, Mem: 200}, Requested: types.Amount{CPUs: 3, Mem: 400}}
+	if got := r.Totals()["/web"]; got != want {
+		t.Errorf("the total of the first two instances is %+v, want %+v", got, want)
+	}
+
+	r.used = nil
+	r.runRound(0)
+	if got := r.Totals(); len(got) != 0 {
+		t.Errorf("Totals() = %+v after the samples have expired, want none", got)
+	}
+}
+
 func liveHeapBytes() int {
 	var stats runtime.MemStats
 	runtime.GC()
