@@ -27,6 +27,11 @@ const startAgent = `cd /run
 		stadion minimesos --work_dir /var/lib/mesos --agent_hostname %s --credentials credentials --authenticate_http_readonly \
 			--resources 'cpus:4;mem:4096;disk:10000;ports:[31000-31999]') >units/mesos.log 2>&1 &`
 
+// forwardToAgent lets a server read logs, although the emulated agent reports a loopback address. Its argument is the real address.
+const forwardToAgent = `sysctl -q net.ipv4.conf.eth0.route_localnet=1
+	iptables -t nat -A OUTPUT -d 127.0.0.1 -p tcp --dport 32768:60999 -j DNAT --to-destination %s
+	iptables -t nat -A POSTROUTING -s 127.0.0.1 -o eth0 -j MASQUERADE`
+
 // TestProduction_Slow runs the second part of the page on three servers and an agent. The agent also acts as the laptop, so that one
 // Docker daemon is enough.
 func TestProduction_Slow(t *testing.T) {
@@ -60,6 +65,9 @@ func TestProduction_Slow(t *testing.T) {
 // setUpCluster sets up three servers, prepares the agent and logs in from there.
 func setUpCluster(t *testing.T, g *guide, agent *harness.Machine) {
 	first, second, third := harness.StartMachine(t), harness.StartMachine(t), harness.StartMachine(t)
+	for _, server := range []*harness.Machine{first, second, third} {
+		server.Run(fmt.Sprintf(forwardToAgent, agent.Host))
+	}
 	first.Run("echo secret >/run/mesos-secret")
 
 	// Only the emulator's master checks credentials, so the servers would withhold the secrets from its agent.

@@ -201,7 +201,7 @@ app:
         ipProtocol: The IP version that the MESOS protocols use.
         maxConsecutiveFailures: &maxFailures >-
           The number of failed checks in a row after which the instance is killed (one more for an app's HTTP, HTTPS and TCP checks),
-          or 0 to never kill it.
+          where 0 means never for those three checks and 1 for all others.
         path: *requestPath
         port: *checkPort
         portIndex: The position of the port to check in the app's ports, counted from 0, by default the first port.

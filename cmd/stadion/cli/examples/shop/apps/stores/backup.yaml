@@ -26,5 +26,5 @@ healthChecks:
     delaySeconds: 2
     intervalSeconds: 5
     timeoutSeconds: 4
-    maxConsecutiveFailures: 0
+    maxConsecutiveFailures: 720
 taskKillGracePeriodSeconds: 60

@@ -26,5 +26,5 @@ healthChecks:
     delaySeconds: 2
     intervalSeconds: 5
     timeoutSeconds: 4
-    maxConsecutiveFailures: 0 # A kill would only prolong a recovery.
+    maxConsecutiveFailures: 720 # One hour, because a kill would only prolong a recovery. With 0, Mesos kills at the first failure.
 taskKillGracePeriodSeconds: 60
