@@ -50,30 +50,32 @@ func scaleDownInDev(httpAddress, dnsAddress string) (float64, error) {
 	}
 	defer c.close()
 
-	scale := func(instances int, want dnsmessage.RCode) error {
-		if _, err := c.do(http.MethodPut, "/v2/apps/large", routedApp("large", instances)); err != nil {
-			return err
-		}
-
-		err := c.await("the deployment has finished and the server is idle", func() (bool, error) {
-			isIdle, err := c.isIdle()
-			used := c.server.cpu()
-			time.Sleep(scalePollInterval)
-			return isIdle && c.server.cpu()-used <= 2*clockTick, err
-		})
-		if err != nil || dnsAddress == "" {
-			return err
-		}
-
-		// The result counts only if the gateway has followed the change.
-		return awaitName(dnsAddress, "large", want)
-	}
-
-	if err := scale(followedInstances, dnsmessage.RCodeSuccess); err != nil {
+	if err := c.putLargeApp(routedApp("large", followedInstances)); err != nil {
 		return 0, err
 	}
 
+	// The result counts only if the gateway follows the app.
+	if dnsAddress != "" {
+		if err := awaitName(dnsAddress, "large", dnsmessage.RCodeSuccess); err != nil {
+			return 0, err
+		}
+	}
+
 	before := c.server.cpu()
-	err = scale(0, dnsmessage.RCodeNameError)
+	err = c.putLargeApp(object{"instances": 0})
 	return (c.server.cpu() - before).Seconds(), err
+}
+
+// putLargeApp creates or updates the app /large, and waits until the resulting work has finished.
+func (w *cluster) putLargeApp(definition object) error {
+	if _, err := w.do(http.MethodPut, "/v2/apps/large", definition); err != nil {
+		return err
+	}
+
+	return w.await("the deployment has finished and the server is idle", func() (bool, error) {
+		isIdle, err := w.isIdle()
+		used := w.server.cpu()
+		time.Sleep(scalePollInterval)
+		return isIdle && w.server.cpu()-used <= 2*clockTick, err
+	})
 }
