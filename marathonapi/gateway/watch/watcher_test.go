@@ -202,6 +202,7 @@ func TestNewVIPGetsItsClusterIP(t *testing.T) {
 	w := startWatcher(t, api, func(w *Watcher) {
 		w.config.InCluster = true
 		w.intervals.services = time.Hour
+		w.intervals.readiness = w.intervals.tick
 		w.reads.servicesAt = time.Now().Add(time.Hour)
 	})
 	w.waitFor("/a 1")
