@@ -3,6 +3,7 @@ package handlers
 import (
 	"net/http"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -80,22 +81,40 @@ func (h *httpStats) record(c echo.Context, elapsed time.Duration) {
 	h.registry.Time(timer, elapsed)
 }
 
+// podCounter counts the pods once for each version of the tree, because counting visits every app.
+type podCounter struct {
+	mu          sync.Mutex
+	count       int // in the tree that term and treeVersion identify
+	term        int64
+	treeVersion core.Timestamp
+}
+
+func (c *podCounter) countIn(snap *state.Snapshot) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.term == snap.Term && c.treeVersion == snap.TreeVersion() {
+		return c.count
+	}
+
+	c.count, c.term, c.treeVersion = 0, snap.Term, snap.TreeVersion()
+	for spec := range snap.SpecsBelow(core.Root) {
+		if spec.IsPod() {
+			c.count++
+		}
+	}
+	return c.count
+}
+
 // setGauges registers the functions that compute the gauge metrics for the API and for the scheduler's state.
 func (s *Server) setGauges() {
 	registry := s.stats.registry
-	countSpecs := func(pods bool) func() float64 {
-		return func() (n float64) {
-			for spec := range s.loop.Snapshot().SpecsBelow(core.Root) {
-				if spec.IsPod() == pods {
-					n++
-				}
-			}
-			return n
-		}
-	}
+	var pods podCounter
 
-	registry.SetGauge("apps.active.gauge", countSpecs(false))
-	registry.SetGauge("pods.active.gauge", countSpecs(true))
+	registry.SetGauge("apps.active.gauge", func() float64 {
+		snap := s.loop.Snapshot()
+		return float64(snap.SpecCount() - pods.countIn(snap))
+	})
+	registry.SetGauge("pods.active.gauge", func() float64 { return float64(pods.countIn(s.loop.Snapshot())) })
 	registry.SetGauge("groups.active.gauge", func() float64 { return float64(s.loop.Snapshot().GroupCount()) })
 	registry.SetGauge("deployments.active.gauge", func() float64 { return float64(s.loop.Snapshot().DeploymentCount()) })
 	registry.SetGauge("instances.running.gauge", func() float64 {

@@ -1,8 +1,10 @@
 package metrics
 
 import (
+	"bytes"
 	"fmt"
 	"io"
+	"math"
 	"strconv"
 	"strings"
 	"sync"
@@ -113,15 +115,34 @@ func (s *Series) Add(family Family, value float64, labels ...string) {
 		line = append(line, '}')
 	}
 
-	// Most values are integers, which are much faster to format.
 	line = append(line, ' ')
-	if whole := int64(value); float64(whole) == value {
-		line = strconv.AppendInt(line, whole, 10)
-	} else {
-		line = strconv.AppendFloat(line, value, 'g', 10, 64)
-	}
+	line = appendValue(line, value)
 	line = append(line, '\n')
 	s.lines[family] = line
+}
+
+// appendValue appends a value. It rounds fractions of CPUs to six decimal places, because integers are much faster to format.
+func appendValue(line []byte, value float64) []byte {
+	if whole := int64(value); float64(whole) == value {
+		return strconv.AppendInt(line, whole, 10)
+	}
+
+	const million = 1_000_000
+	if isInRange := value > 0 && value < million; !isInRange {
+		return strconv.AppendFloat(line, value, 'g', -1, 64)
+	}
+
+	millionths := int64(math.Round(value * million))
+	line = strconv.AppendInt(line, millionths/million, 10)
+	if millionths%million == 0 {
+		return line
+	}
+
+	// An additional first digit preserves the leading zeros of the fraction, and then becomes the decimal point.
+	point := len(line)
+	line = strconv.AppendInt(line, million+millionths%million, 10)
+	line[point] = '.'
+	return bytes.TrimRight(line, "0")
 }
 
 // escape escapes the value of a label. It reuses its last result, because the samples of one app follow each other.

@@ -31,3 +31,13 @@ my_site_stadion_job_failures_total{job_name="/d"} 2`,
 		}
 	}
 }
+
+func TestAppendValue(t *testing.T) {
+	for value, want := range map[float64]string{
+		0: "0", 100: "100", 0.0123: "0.0123", 10.5: "10.5", 0.30000000000000004: "0.3", 9.9999999: "10", -0.5: "-0.5", 1e30: "1e+30",
+	} {
+		if got := string(appendValue(nil, value)); got != want {
+			t.Errorf("appendValue(%v) = %s, want %s", value, got, want)
+		}
+	}
+}
