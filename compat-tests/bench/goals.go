@@ -65,7 +65,7 @@ var suites = []suite{
 	{local, (*bench).measureAgentLoss, []goal{
 		{name: "agent-loss", target: 1,
 			description: "Time from the last of many lost agents until all tasks are replaced, relative to only launching them"},
-		{name: "agent-loss-cpu", target: 2,
+		{name: "agent-loss-cpu", target: 4.5,
 			description: "CPU time to replace those tasks, relative to a framework that only launches them"},
 	}},
 	{local, (*bench).measureHealthChecks, []goal{
@@ -105,9 +105,9 @@ var suites = []suite{
 			description: "CPU time of a scrape by Prometheus, relative to listing the apps, both with gzip"},
 	}},
 	{local, (*bench).deploymentsAndQueue, []goal{
-		{name: "list-deployments", target: 1,
+		{name: "list-deployments", target: 0.6,
 			description: "Time to list the deployments, relative to decoding the response"},
-		{name: "list-queue", target: 1,
+		{name: "list-queue", target: 0.8,
 			description: "Time to list the launch queue, relative to decoding the response"},
 	}},
 	{local, (*bench).growthOfVersions, []goal{

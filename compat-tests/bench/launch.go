@@ -124,7 +124,10 @@ func (b *bench) measureLaunch() error {
 	return nil
 }
 
-const settleTime = 3 * time.Second // time to release memory before idle measurements
+const (
+	settleTime = 3 * time.Second  // time to release memory before idle measurements
+	idlePeriod = 20 * time.Second // covers several of the leader's surveys of the agents
+)
 
 // afterLaunch measures memory and idle CPU while all instances are running, and then the time to scale to zero.
 func (b *bench) afterLaunch(w *cluster, l *launchResult) error {
@@ -134,7 +137,7 @@ func (b *bench) afterLaunch(w *cluster, l *launchResult) error {
 	time.Sleep(settleTime)
 	l.memory = (w.server.rss() - l.memory) / float64(b.instances)
 	cpu, began := w.server.cpu(), time.Now()
-	time.Sleep(time.Duration(b.seconds) * time.Second)
+	time.Sleep(idlePeriod)
 	l.idleCPU = (w.server.cpu() - cpu).Seconds() / time.Since(began).Seconds()
 	began = time.Now()
 	if _, err := w.do(http.MethodPut, "/v2/apps/big", map[string]any{"instances": 0}); err != nil {

@@ -70,7 +70,8 @@ func (w *cluster) startMeasuredApps(faults *cluster) error {
 
 // compareScrapeWithList returns the milliseconds of CPU time per scrape and per list in each round.
 func (b *bench) compareScrapeWithList(w *cluster, encoding string) (scrapes, lists []float64, err error) {
-	for range b.rounds {
+	// Each collection of usage adds its CPU time to one round, so the median needs more rounds than usual.
+	for range 3 * b.rounds {
 		scrape, err := w.cpuPerRead(scrapePath, encoding)
 		if err != nil {
 			return nil, nil, err

@@ -345,6 +345,10 @@ func (b *bench) measureAgentLoss() error {
 		return err
 	}
 	defer w.close()
+	if err := w.awaitQuiet(); err != nil {
+		return err
+	}
+
 	n := 2 * b.lostTasks
 	big := app("/big", n)
 	big["backoffSeconds"] = 0
