@@ -69,7 +69,7 @@ var suites = []suite{
 			description: "CPU time to replace those tasks, relative to a framework that only launches them"},
 	}},
 	{local, (*bench).measureHealthChecks, []goal{
-		{name: "health-check-cpu", target: 1.5,
+		{name: "health-check-cpu", target: 1.4,
 			description: "CPU time per HTTP health check, relative to a client that only sends the requests"},
 	}},
 	{local, (*bench).measureMemory, []goal{
