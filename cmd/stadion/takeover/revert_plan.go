@@ -286,19 +286,33 @@ func countProven(v *state.View, id core.PathID) (n int) {
 	return n
 }
 
-// covers reports whether a later plan interrupts only the apps, pods and runs that p interrupts too.
+// covers reports whether a later plan harms only the apps, pods and runs that p harms too. Whoever has accepted an interruption has not
+// accepted lasting damage to the same app, so each kind of that is compared separately.
 func (p *revertPlan) covers(later *revertPlan) bool {
-	subjects := func(p *revertPlan) (names []string) {
-		for _, line := range slices.Concat(p.interrupted, p.atRisk, p.killedRuns, p.destroyedVolumes, p.rejected,
-			p.spareVolumes, p.resumed, p.shrunk, p.missingSecrets) {
-			name, _, _ := strings.Cut(line, ":")
-			names = append(names, name)
-		}
-		return names
+	interruptions := func(p *revertPlan) []string {
+		return slices.Concat(p.interrupted, p.atRisk, p.killedRuns, p.rejected, p.spareVolumes, p.resumed)
 	}
 
-	confirmed := subjects(p)
-	return !slices.ContainsFunc(subjects(later), func(name string) bool { return !slices.Contains(confirmed, name) })
+	return namesAll(interruptions(p), interruptions(later)) &&
+		namesAll(p.destroyedVolumes, later.destroyedVolumes) &&
+		namesAll(p.shrunk, later.shrunk) &&
+		namesAll(p.missingSecrets, later.missingSecrets)
+}
+
+// namesAll reports whether the confirmed lines of a plan name the subjects of all later lines. A subject ends at the first colon.
+func namesAll(confirmed, later []string) bool {
+	isConfirmed := map[string]bool{}
+	for _, line := range confirmed {
+		subject, _, _ := strings.Cut(line, ":")
+		isConfirmed[subject] = true
+	}
+
+	for _, line := range later {
+		if subject, _, _ := strings.Cut(line, ":"); !isConfirmed[subject] {
+			return false
+		}
+	}
+	return true
 }
 
 // findTerminatedTasks returns the tasks that were in the baseline and have terminated since, or nil if there are none.

@@ -38,3 +38,17 @@ func TestRevertPlanNamesSecrets(t *testing.T) {
 		}
 	}
 }
+
+func TestConfirmedInterruptionCoversNoDamage(t *testing.T) {
+	confirmed := &revertPlan{interrupted: []string{"/db: 1 task"}}
+	lines := []string{"/db: another reason"}
+
+	if !confirmed.covers(&revertPlan{atRisk: lines}) {
+		t.Error("another interruption of the same app needs a new confirmation")
+	}
+	for _, later := range []*revertPlan{{destroyedVolumes: lines}, {shrunk: lines}, {missingSecrets: lines}} {
+		if confirmed.covers(later) {
+			t.Errorf("the interruption covers %+v", later)
+		}
+	}
+}
