@@ -349,7 +349,7 @@ func (w *Watcher) applyStatus(e *core.StatusUpdated) {
 	case isGone:
 		if t, found := tasks.Get(id); found {
 			tasks.Remove(id)
-			w.markTaskChanged(tasks, t.IsStopping)
+			w.markTaskChanged(tasks, w.isDrained(&t))
 		}
 	default:
 		w.updateTask(tasks, e)
@@ -407,22 +407,7 @@ func (w *Watcher) updateTask(tasks *routing.TaskEditor, e *core.StatusUpdated) {
 	}
 
 	tasks.Put(t)
-	w.markTaskChanged(tasks, t.IsStopping && t.State == core.TaskKilling)
-}
-
-// markTaskChanged schedules a new table after a task's status has changed. wasDrained means that an earlier change has taken
-// the task out of the rotation. During a large scale-down, such tasks leave the table in batches, because each table costs
-// time in proportion to all remaining tasks.
-func (w *Watcher) markTaskChanged(tasks *routing.TaskEditor, wasDrained bool) {
-	surplus := tasks.InstanceCount() - tasks.App().Instances
-	if !wasDrained || surplus < largeSurplus {
-		w.isChanged = true
-		return
-	}
-
-	if w.pruneAt.IsZero() {
-		w.pruneAt = time.Now().Add(w.intervals.prune)
-	}
+	w.markTaskChanged(tasks, w.isDrained(&t) && t.State == core.TaskKilling)
 }
 
 func (w *Watcher) onAvailabilityChange(e *core.AvailabilityChanged) {
@@ -529,11 +514,19 @@ func (w *Watcher) deferStop(e *instanceStopping) {
 
 // markStopping sets IsStopping on the tasks listed in the event. A later task of the same instance is not affected.
 func (w *Watcher) markStopping(e *instanceStopping) {
-	w.updateInstance(e.AppID, e.InstanceID, func(t *routing.TaskState) {
+	tasks := w.builder.EditTasks(e.AppID)
+	if tasks == nil {
+		return
+	}
+
+	for _, id := range tasks.TaskIDs(e.InstanceID) {
+		t, _ := tasks.Get(id)
 		isPod := t.ID == string(t.InstanceID)
 		isAffected := isPod || len(e.TaskIDs) == 0 || slices.Contains(e.TaskIDs, core.TaskID(t.ID))
 		t.IsStopping = t.IsStopping || isAffected
-	})
+		tasks.Put(t)
+		w.markStopChanged(tasks, &t)
+	}
 }
 
 // updateInstance calls update on each task of an instance. It does nothing if the instance is unknown.

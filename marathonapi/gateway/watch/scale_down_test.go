@@ -3,6 +3,9 @@ package watch
 import (
 	"testing"
 	"time"
+
+	"stadion/core"
+	"stadion/marathonapi/routing"
 )
 
 // shrinkingApp returns the new app /a while it is scaled down to the tasks with the ports 1 and 2. The surplus tasks have
@@ -71,4 +74,50 @@ func TestStalledScaleDownIsPruned(t *testing.T) {
 
 	api.sendStatus("/a", 3, "TASK_KILLED")
 	w.waitForTaskCount(2*largeSurplus + 1)
+}
+
+func TestPostponedStopIsNotAcknowledged(t *testing.T) {
+	state := &routing.AppState{ID: "/a", HasVerdicts: true, Definition: &routing.Definition{}}
+	for n := range 5000 {
+		state.Tasks = append(state.Tasks, routing.TaskState{ID: taskID(n), InstanceID: core.InstanceID(instanceID(n)),
+			State: core.TaskRunning, Availability: core.Available, IsReady: true})
+	}
+
+	for name, c := range map[string]struct {
+		gateways     int
+		status       core.TaskState
+		wantNewTable bool
+	}{
+		"the kill waits":         {gateways: 1},
+		"the kill does not wait": {wantNewTable: true},
+		"the task is evicted":    {gateways: 1, status: core.TaskKilling, wantNewTable: true},
+		"the task crashes":       {gateways: 1, status: core.TaskFailed, wantNewTable: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := New(Config{Publish: func(*routing.Table) {}})
+			w.hasState, w.hasPublished = true, true
+			w.reports.gateways = c.gateways
+			w.setApp(state)
+			w.publish(t.Context())
+
+			w.stream.received.eventID = "1-2"
+			w.onInstanceStopping(&instanceStopping{AppID: "/a", InstanceID: state.Tasks[0].InstanceID})
+			if c.status != "" {
+				w.onStatusUpdate(&core.StatusUpdated{AppID: "/a", TaskID: core.TaskID(taskID(0)), TaskStatus: c.status})
+			}
+
+			w.acknowledge(time.Now())
+			if w.applied.eventID != "" || w.isChanged != c.wantNewTable {
+				t.Fatalf("applied = %q, isChanged = %t, want no event and %t", w.applied.eventID, w.isChanged, c.wantNewTable)
+			}
+
+			time.Sleep(max(time.Until(w.rebuildAt), time.Until(w.postponed.dueAt)))
+			w.publish(t.Context())
+			first := w.table.Apps[0].Tasks[0]
+			isServing := first.ID == taskID(0) && !first.Draining
+			if w.applied.eventID != "1-2" || isServing {
+				t.Errorf("applied = %q, isServing = %t, want 1-2 and false", w.applied.eventID, isServing)
+			}
+		})
+	}
 }

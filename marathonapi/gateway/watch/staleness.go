@@ -42,7 +42,8 @@ func (w *Watcher) acknowledge(now time.Time) {
 
 	// Until the table is published, the proxy still sends requests to the stopping task. Until a new host is resolved, the
 	// replacement of that task may receive none.
-	if !w.hasPublished || w.isChanged || w.isResolvingNewHost() {
+	isTableBehind := w.isChanged || len(w.postponed.stops) > 0
+	if !w.hasPublished || isTableBehind || w.isResolvingNewHost() {
 		return
 	}
 

@@ -37,9 +37,6 @@ const (
 	maxMergePause    = 50 * time.Millisecond
 )
 
-// largeSurplus is the number of an app's surplus instances from which intervals.prune applies.
-const largeSurplus = 100
-
 // intervals holds the delays and periods that a Watcher uses. Tests shorten them.
 type intervals struct {
 	tick         time.Duration // resolution of the other intervals
@@ -162,7 +159,7 @@ type Watcher struct {
 	isChanged    bool // the builder has changed since the last table was built
 	hasPublished bool
 	rebuildAt    time.Time // no table is built before this time
-	pruneAt      time.Time // when the postponed changes of drained tasks are due; zero if there are none
+	postponed    postponedChanges
 	// holdUntil is the latest time at which the first table is published. Until then, the Watcher waits for the listing
 	// and the host lookups to finish.
 	holdUntil time.Time
@@ -266,7 +263,7 @@ func (w *Watcher) post(ctx context.Context, handle func()) {
 // publish publishes the status, and a new table if anything has changed.
 func (w *Watcher) publish(ctx context.Context) {
 	now := time.Now()
-	if !w.pruneAt.IsZero() && !now.Before(w.pruneAt) {
+	if w.postponed.isDue(now) {
 		w.isChanged = true
 	}
 
@@ -275,7 +272,7 @@ func (w *Watcher) publish(ctx context.Context) {
 		w.removeSupersededTasks()
 		w.table = w.builder.Build()
 		w.isChanged = false
-		w.pruneAt = time.Time{}
+		w.postponed = postponedChanges{}
 		w.saving.isDirty = true
 		w.rebuildAt = time.Now().Add(pauseAfter(w.builder.LastWork()))
 		w.trackHosts()
