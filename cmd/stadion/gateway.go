@@ -166,8 +166,8 @@ func startDevGateway(ctx context.Context, f *flags.Values, l *server.Listeners, 
 		return nil, func() {}, nil
 	}
 	if !canEmbedGateway(f) {
-		log.Info("the embedded gateway is off, because it cannot use --disable_http or --http_credentials_file; " +
-			"run stadion gateway separately")
+		log.Warn("the embedded gateway is off, so apps have no URLs or virtual IPs; it needs plain HTTP, and beside " +
+			"--http_credentials_file it needs its own user in --http_credentials")
 		return nil, func() {}, nil
 	}
 

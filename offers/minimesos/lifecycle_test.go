@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -126,6 +127,16 @@ func TestMasterRestart(t *testing.T) {
 	st := f.update("t1", mesos.TASK_RUNNING)
 	if st.GetReason() != mesos.REASON_RECONCILIATION || st.AgentID.GetValue() != offers[0].AgentID.Value {
 		t.Errorf("after the restart: %s", appendJSON(nil, st))
+	}
+
+	// "stadion exec" finds the container in this list.
+	tasks, err := http.Get("http://" + c.Addr() + "/tasks?task_id=t1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tasks.Body.Close()
+	if body, _ := io.ReadAll(tasks.Body); !strings.Contains(string(body), "container_id") {
+		t.Errorf("the new master does not know the task's container: %s", body)
 	}
 }
 

@@ -115,6 +115,10 @@ func (m *master) syncTasks(a *agent, wasUnreachable bool) {
 		if len(nt.updates) > 0 {
 			t.state, t.lastStatus = nt.updates[0].GetState(), nt.updates[0]
 		}
+		// A new master learns a task's container only from the statuses that its agent reports.
+		if len(t.statuses) == 0 && t.lastStatus != nil {
+			t.statuses = append(t.statuses, t.lastStatus)
+		}
 
 		fw.tasks[t.id] = t
 		a.tasks[key] = t

@@ -31,7 +31,7 @@ func (o Secrets) report() (report secretsReport, problem string) {
 		return report, ""
 	}
 
-	remedy := fmt.Sprintf("Copy %s from another server.", o.KeyFile)
+	remedy := fmt.Sprintf("Copy %s from another server, or undo its last change.", o.KeyFile)
 	if o.KeyFile == installation.SecretsKeyFile {
 		remedy = `Run "sudo systemctl restart stadion-machine", which creates a missing ` + o.KeyFile + "."
 	}

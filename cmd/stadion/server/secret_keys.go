@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -174,7 +175,7 @@ func (c clusterSecrets) RotateKey(ctx context.Context) (keys int, _ error) {
 	}
 	if !isDerived {
 		return 0, core.Errorf(core.Conflict, "Neither setup nor the Helm chart has created the key of this cluster. Append a line "+
-			"with %q and a new key to --secrets_key_file on every server.", secrets.KeySeparator)
+			"with %q and a new key to %s on every server.", secrets.KeySeparator, cmp.Or(c.KeyFile, "--secrets_key_file"))
 	}
 
 	ids, err := c.KeyIDs()
