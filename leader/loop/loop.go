@@ -22,6 +22,9 @@ const (
 	MaxWaiters        = 16384 // commands that are waiting for a reply
 	MaxEffects        = 16384 // calls, replies and events in one batch
 
+	// maxDrainTime ends an iteration whose inputs are slow, because they are large or the CPU is overloaded.
+	maxDrainTime = 100 * time.Millisecond
+
 	minRetryDelay     = 50 * time.Millisecond // initial delay before a commit is retried; doubles each time
 	maxRetryDelay     = 2 * time.Second
 	heartbeatInterval = time.Second     // maximum interval between updates of LastIteration

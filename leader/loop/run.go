@@ -106,10 +106,11 @@ func (l *Loop) wait(ctx context.Context, heartbeat <-chan time.Time) error {
 	return nil
 }
 
-// drainInbox processes queued commands and events alternately until the inbox is empty, the batch is full or
-// maxInputsPerDrain inputs have been processed. The last limit keeps latency low, because a command's reply waits for
-// its whole batch.
+// drainInbox processes queued commands and events alternately until the inbox is empty, the batch is full, or
+// maxInputsPerDrain or maxDrainTime is reached. These limits keep latency low, because a command's reply waits for
+// its whole batch. They also keep a loop that is merely busy from appearing stalled.
 func (l *Loop) drainInbox() {
+	began := time.Now()
 	for limit := l.batchInputs + maxInputsPerDrain; l.batchInputs < limit && !l.isBatchFull(); {
 		idle := true
 		select {
@@ -124,7 +125,7 @@ func (l *Loop) drainInbox() {
 			idle = false
 		default:
 		}
-		if idle {
+		if idle || time.Since(began) >= maxDrainTime {
 			return
 		}
 	}

@@ -1,9 +1,12 @@
 package loop
 
 import (
+	"errors"
+	"fmt"
 	"testing"
 	"time"
 
+	"stadion/core"
 	"stadion/leader/machine"
 )
 
@@ -82,4 +85,35 @@ func TestACommandDoesNotWaitForAllEvents(t *testing.T) {
 	if a := <-got; a.err != nil {
 		t.Error(a.err)
 	}
+}
+
+// A backlog of slow commands must not keep a batch open. No client would get a reply, and the leader would resign as stalled.
+func TestSlowCommandsDoNotKeepABatchOpen(t *testing.T) {
+	const backlog = 8
+	held, release := make(chan bool), make(chan bool)
+	b := start(t, func(b *rig, _ *Config) {
+		b.m.stepped = func(ev machine.Input) {
+			switch ev.(type) {
+			case machine.HealthReport:
+				held <- true
+				<-release
+			case machine.Request:
+				time.Sleep(maxDrainTime / 2)
+			}
+		}
+	})
+
+	b.Post(machine.HealthReport{})
+	<-held
+	for n := range backlog {
+		b.submit(core.PathID(fmt.Sprint("/app", n)))
+	}
+	await(t, "the commands in the inbox", func() bool { return len(b.commands) == backlog })
+	close(release)
+
+	first := b.commit(t)
+	if len(first.writes) > 2 {
+		t.Errorf("the first batch has %d commands, want at most 2", len(first.writes))
+	}
+	first.result <- errors.New("the test has ended")
 }
