@@ -2,6 +2,7 @@ package s3
 
 import (
 	"archive/tar"
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -68,7 +69,7 @@ func (l Location) Stat(ctx context.Context) (exists, isBackup bool, err error) {
 		return err
 	})
 	if exists && !isBackup {
-		isBackup = l.isMarathonBackup(ctx)
+		isBackup, err = l.isMarathonBackup(ctx)
 	}
 	return exists, isBackup, err
 }
@@ -76,14 +77,22 @@ func (l Location) Stat(ctx context.Context) (exists, isBackup bool, err error) {
 // marathonEntry matches the names in Marathon's backups, which are uncompressed tar archives.
 var marathonEntry = regexp.MustCompile(`^[\w-]+/(items|versions)/.`)
 
-// isMarathonBackup reports whether an object can be read and begins like a backup of Marathon.
-func (l Location) isMarathonBackup(ctx context.Context) (isBackup bool) {
-	err := l.Get(ctx, func(r io.Reader) error {
-		first, err := tar.NewReader(r).Next()
-		isBackup = err == nil && marathonEntry.MatchString(first.Name)
+// isMarathonBackup reports whether an object begins like a backup of Marathon.
+func (l Location) isMarathonBackup(ctx context.Context) (bool, error) {
+	const maxHeaderBytes = 16 << 10 // A long name takes several blocks.
+
+	// Reading and parsing are separate steps, so that an outage is not mistaken for a foreign object.
+	var start []byte
+	err := l.Get(ctx, func(r io.Reader) (err error) {
+		start, err = io.ReadAll(io.LimitReader(r, maxHeaderBytes))
 		return err
 	})
-	return err == nil && isBackup
+	if err != nil {
+		return false, err
+	}
+
+	first, err := tar.NewReader(bytes.NewReader(start)).Next()
+	return err == nil && marathonEntry.MatchString(first.Name), nil
 }
 
 // List returns the keys that begin with the key of l. It does not descend into folders.

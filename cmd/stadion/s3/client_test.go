@@ -29,3 +29,17 @@ func TestStatRecognizesBackupsOfMarathon(t *testing.T) {
 		}
 	}
 }
+
+func TestStatReportsAnInterruptedRead(t *testing.T) {
+	bucket := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+		w.Header().Set("Content-Length", "512") // The body never follows.
+	}))
+	defer bucket.Close()
+	t.Setenv("AWS_ENDPOINT_URL_S3", bucket.URL)
+
+	l, _ := Parse("s3://example/backup?access_key=access&secret_key=secret")
+	if exists, _, err := l.Stat(t.Context()); !exists || err == nil {
+		t.Errorf("Stat() = %t, %v; want true and an error", exists, err)
+	}
+}
