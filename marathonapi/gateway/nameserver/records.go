@@ -25,15 +25,15 @@ type addrSets [addrKinds][]netip.Addr
 // appRecords holds everything that the server derives from one app. It is immutable.
 type appRecords struct {
 	app   *routing.App
-	names []string // the app's DNS names, such as "web-shop-prod" and "web.shop.prod"; no duplicates
-	tasks []*taskRecords
+	names []string       // the app's DNS names, such as "web-shop-prod" and "web.shop.prod"; no duplicates
+	tasks []*taskRecords // one for each of app.Tasks
 	// listed contains the tasks that are returned for a query of the app's name.
 	listed node
 }
 
 // taskRecords holds the names of one task.
 type taskRecords struct {
-	routing.Task // a copy, because the records may outlive the table
+	routing.Task // a copy, because the records may outlive the table; only the fields in hasSameRecords stay current
 	node         node
 	addrs        addrSets
 	names        []string // one name for each of the app's names; SRV records use the first
@@ -78,7 +78,7 @@ func newAppRecords(app *routing.App, previous *appRecords) *appRecords {
 		}
 	}
 
-	records.listed.tasks = selectTasks(records.tasks)
+	records.listed.tasks = records.selectTasks()
 	records.listed.addrs = sync.OnceValue(func() *addrSets {
 		var sets addrSets
 		for kind := range addrKinds {
@@ -92,15 +92,10 @@ func newAppRecords(app *routing.App, previous *appRecords) *appRecords {
 	return records
 }
 
-// hasSameRecords compares the fields of two tasks that this package uses.
+// hasSameRecords compares the fields that a task's own records depend on. Its health decides only whether the app lists it.
 func hasSameRecords(a, b *routing.Task) bool {
 	hasSameID := a.ID == b.ID && a.AgentID == b.AgentID
-	hasSameHealth := a.Healthy == b.Healthy && a.Eligible == b.Eligible && a.Unreachable == b.Unreachable
-	hasSameTraffic := a.Draining == b.Draining && a.Withheld == b.Withheld
-	if !hasSameID || !hasSameHealth || !hasSameTraffic {
-		return false
-	}
-	return slices.Equal(a.Ports, b.Ports) && hasSameAddrs(a, b)
+	return hasSameID && slices.Equal(a.Ports, b.Ports) && hasSameAddrs(a, b)
 }
 
 func hasSameAddrs(a, b *routing.Task) bool {
@@ -135,15 +130,15 @@ func newTaskRecords(task *routing.Task, appNames []string) *taskRecords {
 //  2. Other tasks that have passed their checks at some time.
 //  3. Such tasks that are draining. They may still serve, and resolvers would cache the absence of an address.
 //  4. Tasks that have never passed, so that the members of a clustered app can find each other in order to become healthy.
-func selectTasks(tasks []*taskRecords) (selected []*taskRecords) {
-	for _, isInClass := range []func(*taskRecords) bool{
-		func(t *taskRecords) bool { return t.Healthy && !t.Unreachable && !t.Draining },
-		func(t *taskRecords) bool { return t.Eligible && !t.Draining },
-		func(t *taskRecords) bool { return t.Eligible },
-		func(t *taskRecords) bool { return !t.Withheld && !t.Draining },
+func (a *appRecords) selectTasks() (selected []*taskRecords) {
+	for _, isInClass := range []func(*routing.Task) bool{
+		func(t *routing.Task) bool { return t.Healthy && !t.Unreachable && !t.Draining },
+		func(t *routing.Task) bool { return t.Eligible && !t.Draining },
+		func(t *routing.Task) bool { return t.Eligible },
+		func(t *routing.Task) bool { return !t.Withheld && !t.Draining },
 	} {
-		for _, task := range tasks {
-			if isInClass(task) {
+		for n, task := range a.tasks {
+			if isInClass(&a.app.Tasks[n]) {
 				selected = append(selected, task)
 			}
 		}
