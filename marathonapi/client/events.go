@@ -169,7 +169,10 @@ func (s *Stream) Next() (Event, error) {
 	var e Event
 	var data [][]byte
 	for {
-		s.idleTimer.Reset(s.idleTimeout)
+		// Most lines of a busy stream are already buffered, and need no timeout.
+		if buffered, _ := s.lines.Peek(s.lines.Buffered()); bytes.IndexByte(buffered, '\n') < 0 {
+			s.idleTimer.Reset(s.idleTimeout)
+		}
 		line, err := s.lines.ReadBytes('\n')
 		if err != nil {
 			return Event{}, s.closeError(err)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"sort"
 	"strings"
 
 	"stadion/core"
@@ -137,7 +138,8 @@ func (s *AppState) Clone() *AppState {
 
 // FindTask returns the index of a task, or the index at which it would be inserted.
 func (s *AppState) FindTask(id string) (index int, found bool) {
-	return slices.BinarySearchFunc(s.Tasks, id, func(t TaskState, id string) int { return strings.Compare(t.ID, id) })
+	// slices.BinarySearchFunc would copy each task that it compares.
+	return sort.Find(len(s.Tasks), func(n int) int { return strings.Compare(id, s.Tasks[n].ID) })
 }
 
 // DefinitionAt returns the definition of the given version. If that version is unknown, it returns the current

@@ -25,10 +25,15 @@ type instanceStopping struct {
 	TaskIDs    []core.TaskID   `json:"taskIds"`
 }
 
-// appPosted holds the only field of api_post_event that the gateway uses.
+// appPosted holds the fields of api_post_event that the gateway uses.
 type appPosted struct {
 	App struct {
-		ID core.PathID `json:"id"`
+		ID          core.PathID    `json:"id"`
+		Instances   int            `json:"instances"`
+		Version     core.Timestamp `json:"version"`
+		VersionInfo struct {
+			LastConfigChangeAt core.Timestamp `json:"lastConfigChangeAt"`
+		} `json:"versionInfo"`
 	} `json:"appDefinition"`
 }
 
@@ -52,7 +57,7 @@ var eventHandlers = map[string]func(*Watcher, client.Event) error{
 	"instance_health_changed_event": decodeFor((*Watcher).onInstanceHealthChange),
 	"instance_stopping_event":       decodeFor((*Watcher).onInstanceStopping),
 	"instance_availability_event":   decodeFor((*Watcher).onAvailabilityChange),
-	"api_post_event":                decodeFor(func(w *Watcher, e *appPosted) { w.scheduleRead(e.App.ID) }),
+	"api_post_event":                decodeFor((*Watcher).onAppPosted),
 	"app_terminated_event":          decodeFor(func(w *Watcher, e *core.AppTerminated) { w.scheduleRead(e.AppID) }),
 	"group_change_success":          decodeFor((*Watcher).onGroupChange),
 	"deployment_info":               decodeFor((*Watcher).onDeploymentStep),
@@ -212,6 +217,12 @@ func (w *Watcher) onReregistration(*core.SchedulerRegistered) {
 	}
 }
 
+func (w *Watcher) onAppPosted(e *appPosted) {
+	if !w.applyScaleDown(e) {
+		w.scheduleRead(e.App.ID)
+	}
+}
+
 func (w *Watcher) onGroupChange(e *core.GroupChanged) {
 	// Only the first change without a plan sets the deadline, so that frequent changes cannot postpone the listing forever.
 	if w.reads.changedVersion <= w.reads.plannedVersion {
@@ -224,8 +235,11 @@ func (w *Watcher) onGroupChange(e *core.GroupChanged) {
 // plan, because their definitions change when the deployment starts.
 func (w *Watcher) onDeploymentStep(e *core.DeploymentStep) {
 	if steps := e.Plan.Steps; len(steps) > 0 && slices.Equal(steps[0].Actions, e.CurrentStep.Actions) {
-		w.readPlan(e.Plan)
 		w.hasNewDeployment = true
+		if w.postponeReadOfScaledApp(e.Plan) {
+			return
+		}
+		w.readPlan(e.Plan)
 	}
 	w.readStep(e.CurrentStep)
 }

@@ -32,8 +32,9 @@ var (
 // readState tracks the pending and running reads of the API.
 type readState struct {
 	pending        request
-	listAt         time.Time // when the next list is due; zero while one is being read
-	retryAt        time.Time // no read starts before this time
+	scaledApp      core.PathID // joins pending at the next tick; see postponeReadOfScaledApp
+	listAt         time.Time   // when the next list is due; zero while one is being read
+	retryAt        time.Time   // no read starts before this time
 	backoff        time.Duration
 	isRunning      bool
 	eventsToReplay []taskEvent // the task events since the running read started
@@ -123,6 +124,9 @@ func (w *Watcher) schedulePolls(now time.Time) {
 	if !r.isStreaming {
 		return
 	}
+
+	w.scheduleRead(r.scaledApp)
+	r.scaledApp = ""
 
 	if w.config.InCluster && isDue(&r.servicesAt, now, w.intervals.services) {
 		r.pending.hasServices = true

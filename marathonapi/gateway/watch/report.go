@@ -248,6 +248,11 @@ func (w *Watcher) onReceipt(receipt types.GatewayReceipt, sentAt time.Time) {
 	expected := parsePosition(receipt.Expected)
 	w.reports = reportState{gateways: receipt.Gateways, term: expected.term, isLate: receipt.IsLate, areAllLate: receipt.AreAllLate}
 
+	// The postponed stops were safe only while their kills waited.
+	if len(w.postponed.stops) > 0 && !w.holdsScaleDowns() {
+		w.isChanged = true
+	}
+
 	// A read that started before this report may hang on the server that has failed, and would block all other reads until its
 	// timeout.
 	hasNewLeader := previous.term != 0 && previous.term != expected.term

@@ -7,8 +7,12 @@ import (
 	"stadion/marathonapi/routing"
 )
 
-// largeSurplus is the number of an app's surplus instances from which changes are postponed.
-const largeSurplus = 100
+const (
+	// largeSurplus is the number of an app's surplus instances from which changes are postponed.
+	largeSurplus = 100
+	// largeAppInstances is the size from which a read of an app costs enough to be worth avoiding.
+	largeAppInstances = 1000
+)
 
 // postponedChanges describes the changes of a large scale-down that the builder has and the table lacks. They are combined
 // because each table costs time in proportion to all remaining tasks. Any other change publishes them too.
@@ -48,7 +52,7 @@ func (w *Watcher) markTaskChanged(tasks *routing.TaskEditor, wasDrained bool) {
 // markStopChanged schedules a new table after the server has announced the stop of a task.
 func (w *Watcher) markStopChanged(tasks *routing.TaskEditor, t *routing.TaskState) {
 	// A task whose kill waits for this gateway can keep serving, so maxRebuildPause need not apply.
-	isKillHeld := w.isAwaited() && t.Availability == core.Available
+	isKillHeld := w.holdsScaleDowns() && t.Availability == core.Available && len(t.HostPorts) > 0
 	pause := time.Duration(tasks.InstanceCount()) * rebuildPausePerTask
 	if !isKillHeld || !hasLargeSurplus(tasks) || pause <= maxRebuildPause {
 		w.isChanged = true
@@ -60,4 +64,54 @@ func (w *Watcher) markStopChanged(tasks *routing.TaskEditor, t *routing.TaskStat
 	}
 	w.postponed.stops[t.ID] = true
 	w.postponed.publishWithin(min(pause, w.intervals.prune))
+}
+
+// holdsScaleDowns reports whether the kills of a scale-down wait for this gateway. Unlike those of a release, they never wait
+// for a late one.
+func (w *Watcher) holdsScaleDowns() bool { return w.reports.gateways > 0 && !w.reports.isLate }
+
+// postponeReadOfScaledApp reports whether a plan only scales one large app. If so, the read of that app waits until the next tick,
+// because an api_post_event usually follows and makes it unnecessary.
+func (w *Watcher) postponeReadOfScaledApp(plan core.Plan) bool {
+	if len(plan.Steps) != 1 || len(plan.Steps[0].Actions) != 1 || w.reads.scaledApp != "" {
+		return false
+	}
+
+	action := plan.Steps[0].Actions[0]
+	tasks := w.builder.EditTasks(action.App)
+	isScaling := action.Action == core.Action{Kind: core.ActionScale}.WireName()
+	if !isScaling || tasks == nil || tasks.InstanceCount() < largeAppInstances {
+		return false
+	}
+
+	w.reads.scaledApp = action.App
+	w.reads.plannedVersion = max(w.reads.plannedVersion, plan.Version)
+	return true
+}
+
+// applyScaleDown takes the new size of the app whose read is postponed from its event. It returns false if the app must be read.
+func (w *Watcher) applyScaleDown(e *appPosted) bool {
+	if e.App.ID != w.reads.scaledApp {
+		return false
+	}
+	w.reads.scaledApp = ""
+
+	// A running read could bring back the old size.
+	state := w.builder.App(e.App.ID)
+	if state == nil || w.reads.isRunning || w.handBack.held[e.App.ID] {
+		return false
+	}
+
+	isSettled := state.HasVerdicts && !state.HasDeployment && !state.HasPendingRoutes && len(state.OldDefinitions) == 0
+	isSameConfig := e.App.Version > state.Version && e.App.VersionInfo.LastConfigChangeAt == state.ConfigChangedAt
+	if !isSettled || !isSameConfig || e.App.Instances >= state.Instances {
+		return false
+	}
+
+	scaled := *state
+	scaled.Instances, scaled.HasDeployment = e.App.Instances, true
+	scaled.Version, scaled.ScaledAt = e.App.Version, e.App.Version
+	w.builder.SetApp(&scaled)
+	w.postponed.publishWithin(maxRebuildPause)
+	return true
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+
 	"stadion/core"
 	"stadion/marathonapi/routing"
 )
@@ -76,29 +78,70 @@ func TestStalledScaleDownIsPruned(t *testing.T) {
 	w.waitForTaskCount(2*largeSurplus + 1)
 }
 
-func TestPostponedStopIsNotAcknowledged(t *testing.T) {
-	state := &routing.AppState{ID: "/a", HasVerdicts: true, Definition: &routing.Definition{}}
-	for n := range 5000 {
+// newWatcherOfLargeApp returns a Watcher that is not running, and the state of its only app.
+func newWatcherOfLargeApp(t *testing.T) (*Watcher, *routing.AppState) {
+	state := &routing.AppState{ID: "/a", Instances: 5000, HasVerdicts: true, Definition: &routing.Definition{}}
+	for n := range state.Instances {
 		state.Tasks = append(state.Tasks, routing.TaskState{ID: taskID(n), InstanceID: core.InstanceID(instanceID(n)),
-			State: core.TaskRunning, Availability: core.Available, IsReady: true})
+			State: core.TaskRunning, Availability: core.Available, IsReady: true, HostPorts: []int{n + 1}})
 	}
 
+	w := New(Config{Log: zap.NewNop(), Publish: func(*routing.Table) {}})
+	w.hasState, w.hasPublished, w.reads.isStreaming = true, true, true
+	w.setApp(state)
+	w.publish(t.Context())
+	return w, state
+}
+
+func TestLargeScaleDownStartsWithoutARead(t *testing.T) {
+	for name, c := range map[string]struct {
+		change   func(*Watcher, *appPosted)
+		wantRead bool
+	}{
+		"only the size changes": {func(*Watcher, *appPosted) {}, false},
+		"the app grows":         {func(_ *Watcher, e *appPosted) { e.App.Instances = 6000 }, true},
+		"its labels change":     {func(_ *Watcher, e *appPosted) { e.App.VersionInfo.LastConfigChangeAt = 1 }, true},
+		"the event is old":      {func(_ *Watcher, e *appPosted) { e.App.Version = 0 }, true},
+		"the app has no event":  {func(_ *Watcher, e *appPosted) { e.App.ID = "/b" }, true},
+		"a read is running":     {func(w *Watcher, _ *appPosted) { w.reads.isRunning = true }, true},
+		"a release is running":  {func(w *Watcher, _ *appPosted) { w.builder.App("/a").HasDeployment = true }, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, _ := newWatcherOfLargeApp(t)
+			var posted appPosted
+			posted.App.ID, posted.App.Instances, posted.App.Version = "/a", 2, 1
+			c.change(w, &posted)
+
+			step := core.WireStep{Actions: []core.WireAction{{Action: "ScaleApplication", App: "/a"}}}
+			w.onDeploymentStep(&core.DeploymentStep{Plan: core.Plan{Steps: []core.WireStep{step}}, CurrentStep: step})
+			w.onAppPosted(&posted)
+			w.schedulePolls(time.Now())
+
+			isRead, isScaled := w.reads.pending.apps["/a"], w.builder.App("/a").Instances == 2
+			if isRead != c.wantRead || isScaled == c.wantRead {
+				t.Errorf("isRead = %t, isScaled = %t, want %t and the opposite", isRead, isScaled, c.wantRead)
+			}
+		})
+	}
+}
+
+func TestPostponedStopIsNotAcknowledged(t *testing.T) {
 	for name, c := range map[string]struct {
 		gateways     int
+		areAllLate   bool
 		status       core.TaskState
 		wantNewTable bool
 	}{
 		"the kill waits":         {gateways: 1},
 		"the kill does not wait": {wantNewTable: true},
+		"all gateways are late":  {gateways: 1, areAllLate: true, wantNewTable: true},
 		"the task is evicted":    {gateways: 1, status: core.TaskKilling, wantNewTable: true},
 		"the task crashes":       {gateways: 1, status: core.TaskFailed, wantNewTable: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := New(Config{Publish: func(*routing.Table) {}})
-			w.hasState, w.hasPublished = true, true
-			w.reports.gateways = c.gateways
-			w.setApp(state)
-			w.publish(t.Context())
+			w, state := newWatcherOfLargeApp(t)
+			state.Instances = 0
+			w.reports = reportState{gateways: c.gateways, isLate: c.areAllLate, areAllLate: c.areAllLate}
 
 			w.stream.received.eventID = "1-2"
 			w.onInstanceStopping(&instanceStopping{AppID: "/a", InstanceID: state.Tasks[0].InstanceID})
