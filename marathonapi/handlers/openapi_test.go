@@ -34,7 +34,7 @@ var compiled sync.Map // JSON pointer → *jsonschema.Schema
 func checkOpenAPI(t *testing.T, method, path, sent string, res reply) {
 	t.Helper()
 	path, _, _ = strings.Cut(path, "?")
-	route, _, _ := newRouter(Routes()).find(method, path)
+	route, _, _ := apiRouter().find(method, path)
 	if route != nil && res.StatusCode < 300 && sent != "" {
 		if route.Body != nil {
 			open, _ := openAPIPath(*route)

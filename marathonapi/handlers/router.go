@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/labstack/echo/v4"
@@ -55,6 +56,9 @@ type pattern struct {
 	stopsSearch bool // if no route has the method, the response is 405, and later patterns are not tried
 	hasColons   bool // the pattern contains "::", which a request must send literally and not as %3A
 }
+
+// apiRouter returns the router for Routes. It is immutable and costly to compile, so all servers share it.
+var apiRouter = sync.OnceValue(func() *router { return newRouter(Routes()) })
 
 func newRouter(table []Route) *router {
 	r := &router{}

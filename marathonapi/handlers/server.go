@@ -233,7 +233,7 @@ func New(cfg Config, deps Deps) *Server {
 	s.setClientGauges()
 	s.setProblemGauges()
 
-	s.router = newRouter(Routes())
+	s.router = apiRouter()
 	s.dialectRouter = newRouter(dialectRoutes(cfg.Chronos))
 	s.caches = render.NewCache(render.DefaultCacheLimits, func() time.Time { return s.now() })
 	s.eventHub = events.NewHub(events.Config{MaxStreams: cfg.MaxStreams, Backlog: cfg.EventBacklog, Now: s.now})

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"runtime/debug"
 	"strings"
 	"testing"
 
@@ -15,6 +16,12 @@ import (
 	"stadion/leader/machine"
 	"stadion/marathonapi/definitions"
 )
+
+// TestMain makes garbage collection less frequent, because the tests create thousands of short-lived servers.
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400)
+	m.Run()
+}
 
 // memoryStore accepts and discards every batch.
 type memoryStore struct{}
