@@ -144,12 +144,21 @@ func (b *bench) recordFollowing(name string, costs []followingCost) {
 	b.record(name, details, ratios(gateway, server)...)
 }
 
-// measureGatewayOverhead compares the CPU time of launching many apps with and without a gateway. "stadion dev" runs all
-// components in one process, so its CPU time includes the work that the gateway causes in the server.
+// measureGatewayOverhead compares the CPU time of launching many apps with and without a gateway.
 func (b *bench) measureGatewayOverhead() error {
+	size := fmt.Sprintf("%d apps of %d instances from %d clients", b.routedApps, instancesPerApp, clients)
+	return b.compareWithGateway("gateway-cpu-many-apps", size, b.rounds, b.launchInDev)
+}
+
+// devWorkload does some work in a cluster and returns its CPU time in seconds. The gateway is off if dnsAddress is empty.
+type devWorkload func(c *cluster, dnsAddress string) (float64, error)
+
+// compareWithGateway records the ratio of a workload's CPU time with and without a gateway. "stadion dev" runs all components
+// in one process, so its CPU time includes the work that the gateway causes in the server.
+func (b *bench) compareWithGateway(name, size string, rounds int, work devWorkload) error {
 	var with, without []float64
-	for range b.rounds {
-		cpu, err := b.launchInDev("")
+	for range rounds {
+		cpu, err := runInDev("", "", work)
 		if err != nil {
 			return err
 		}
@@ -159,26 +168,19 @@ func (b *bench) measureGatewayOverhead() error {
 		if err != nil {
 			return err
 		}
-		cpu, err = b.launchInDev(dnsAddress)
+		cpu, err = runInDev("127.0.0.1:0", dnsAddress, work)
 		if err != nil {
 			return err
 		}
 		with = append(with, cpu)
 	}
 
-	details := fmt.Sprintf("%d apps of %d instances from %d clients; %.2f s versus %.2f s", b.routedApps, instancesPerApp, clients,
-		median(with), median(without))
-	b.record("gateway-cpu-many-apps", details, ratios(with, without)...)
+	b.record(name, fmt.Sprintf("%s; %.2f s versus %.2f s", size, median(with), median(without)), ratios(with, without)...)
 	return nil
 }
 
-// launchInDev launches many apps in "stadion dev" and returns its CPU time in seconds. The gateway is off if dnsAddress is empty.
-func (b *bench) launchInDev(dnsAddress string) (float64, error) {
-	hasGateway := dnsAddress != ""
-	httpAddress := ""
-	if hasGateway {
-		httpAddress = "127.0.0.1:0"
-	}
+// runInDev runs a workload in a new "stadion dev". The gateway is off if its addresses are empty.
+func runInDev(httpAddress, dnsAddress string, work devWorkload) (float64, error) {
 	c, err := newDevCluster(followedAgents, "--gateway_http="+httpAddress, "--gateway_dns="+dnsAddress,
 		"--max_running_deployments", "1000000")
 	if err != nil {
@@ -186,8 +188,13 @@ func (b *bench) launchInDev(dnsAddress string) (float64, error) {
 	}
 	defer c.close()
 
+	return work(c, dnsAddress)
+}
+
+// launchInDev is a devWorkload that launches many apps.
+func (b *bench) launchInDev(c *cluster, dnsAddress string) (float64, error) {
 	before := c.server.cpu()
-	err = c.postEach("/v2/apps", b.routedApps, func(n int) object {
+	err := c.postEach("/v2/apps", b.routedApps, func(n int) object {
 		definition := app(fmt.Sprint("/app", n), instancesPerApp)
 		definition["portDefinitions"] = []object{{"port": 0}}
 		return definition
@@ -208,7 +215,7 @@ func (b *bench) launchInDev(dnsAddress string) (float64, error) {
 	cpu := c.server.cpu() - before
 
 	// The result counts only if the gateway has learned of all apps.
-	for n := 0; hasGateway && n < b.routedApps; n++ {
+	for n := 0; dnsAddress != "" && n < b.routedApps; n++ {
 		if err := awaitName(dnsAddress, fmt.Sprint("app", n), dnsmessage.RCodeSuccess); err != nil {
 			return 0, err
 		}

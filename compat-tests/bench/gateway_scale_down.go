@@ -10,46 +10,19 @@ import (
 
 const (
 	// minScaleDownRounds is higher than the usual number of rounds, because one round takes only about a second of CPU time.
-	minScaleDownRounds = 7
+	minScaleDownRounds = 11
 	// scalePollInterval is long, so that the polling does not inflate the CPU time.
 	scalePollInterval = 200 * time.Millisecond
 )
 
 // measureGatewayScaleDown compares the CPU time of scaling a large app to zero with and without a gateway.
 func (b *bench) measureGatewayScaleDown() error {
-	var with, without []float64
-	for range max(b.rounds, minScaleDownRounds) {
-		cpu, err := scaleDownInDev("", "")
-		if err != nil {
-			return err
-		}
-		without = append(without, cpu)
-
-		dnsAddress, err := freeAddress()
-		if err != nil {
-			return err
-		}
-		cpu, err = scaleDownInDev("127.0.0.1:0", dnsAddress)
-		if err != nil {
-			return err
-		}
-		with = append(with, cpu)
-	}
-
-	details := fmt.Sprintf("%d instances; %.2f s versus %.2f s", followedInstances, median(with), median(without))
-	b.record("gateway-cpu-scale-down", details, ratios(with, without)...)
-	return nil
+	size := fmt.Sprintf("%d instances", followedInstances)
+	return b.compareWithGateway("gateway-cpu-scale-down", size, max(b.rounds, minScaleDownRounds), scaleDownInDev)
 }
 
-// scaleDownInDev launches a large app in "stadion dev", and returns the CPU time in seconds of scaling it to zero. The gateway
-// is off if its addresses are empty.
-func scaleDownInDev(httpAddress, dnsAddress string) (float64, error) {
-	c, err := newDevCluster(followedAgents, "--gateway_http="+httpAddress, "--gateway_dns="+dnsAddress)
-	if err != nil {
-		return 0, err
-	}
-	defer c.close()
-
+// scaleDownInDev is a devWorkload that scales a large app to zero. The launch of the app is not measured.
+func scaleDownInDev(c *cluster, dnsAddress string) (float64, error) {
 	if err := c.putLargeApp(routedApp("large", followedInstances)); err != nil {
 		return 0, err
 	}
@@ -62,7 +35,7 @@ func scaleDownInDev(httpAddress, dnsAddress string) (float64, error) {
 	}
 
 	before := c.server.cpu()
-	err = c.putLargeApp(object{"instances": 0})
+	err := c.putLargeApp(object{"instances": 0})
 	return (c.server.cpu() - before).Seconds(), err
 }
 
