@@ -18,7 +18,7 @@ import (
 
 var (
 	isLong      = flag.Bool("faults.long", false, "run the list of faults, which takes about half an hour")
-	clusters    = flag.Int("faults.clusters", 4, "number of faults that run at the same time, each in its own cluster")
+	clusters    = flag.Int("faults.clusters", 3, "number of faults that run at the same time, each in its own cluster")
 	olderBinary = flag.String("faults.from", "", "absolute path of the older build for the faults upgrade and downgrade")
 	logDir      = flag.String("faults.logs", "", "absolute path of a directory in which to save the logs of all machines")
 )
