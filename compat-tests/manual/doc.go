@@ -7,16 +7,14 @@
 // the test with these constructs:
 //
 //   - A "console" block holds commands that start with "$ ", each followed by illustrative output. A command may have
-//
-// a     here-document, and continues on the next line after "\", "|" or "&&". It must exit with 0, unless one of its
-//
-//		  lines ends in "# exits with N". Put commands that cannot run in an "sh" block.
-//		- One or more lines <!-- expect: REGEXP --> after a console block must match the output of the block. The last
-//		  command is repeated until they do. In the expression, ^ and $ match at every line.
-//		- A block with title="NAME" after its language is written to the file NAME.
-//		- A line <!-- dev: FLAGS --> adds flags to stadion dev, such as "--agents 3". Flags cannot contain spaces.
-//	    The argument $PWD is replaced with the page's directory. If an argument is the title of a block, that file is
-//	    written before the server starts.
+//     a here-document, and continues on the next line after "\", "|" or "&&". It must exit with 0, unless one of its
+//     lines ends in "# exits with N". Put commands that cannot run in an "sh" block.
+//   - One or more lines <!-- expect: REGEXP --> after a console block must match the output of the block. The last
+//     command is repeated until they do. In the expression, ^ and $ match at every line.
+//   - A block with title="NAME" after its language is written to the file NAME.
+//   - A line <!-- dev: FLAGS --> adds flags to stadion dev, such as "--agents 3". Flags cannot contain spaces.
+//     The argument $PWD is replaced with the page's directory. If an argument is the title of a block, that file is
+//     written before the server starts.
 //
 // To run one page and see the real output of its commands:
 //
