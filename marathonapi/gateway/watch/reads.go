@@ -229,9 +229,10 @@ func (w *Watcher) startRead(ctx context.Context) (batchAt time.Time) {
 		r.hasGap = false
 	}
 
-	// A read of single apps cannot make up for missed events, so it acknowledges nothing new during a gap.
+	// A read of single apps cannot make up for missed events, so it acknowledges nothing new during a gap. Nor does it
+	// cover an app whose read is postponed.
 	r.covering = r.covered
-	if !r.hasGap {
+	if !r.hasGap && r.scaledApp == "" {
 		r.covering = w.stream.received
 	}
 

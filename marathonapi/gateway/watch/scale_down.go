@@ -51,8 +51,11 @@ func (w *Watcher) markTaskChanged(tasks *routing.TaskEditor, wasDrained bool) {
 
 // markStopChanged schedules a new table after the server has announced the stop of a task.
 func (w *Watcher) markStopChanged(tasks *routing.TaskEditor, t *routing.TaskState) {
+	definition, isKnown := tasks.App().DefinitionAt(t.Version)
+	hasPorts := isKnown && len(definition.Ports) > 0
+
 	// A task whose kill waits for this gateway can keep serving, so maxRebuildPause need not apply.
-	isKillHeld := w.holdsScaleDowns() && t.Availability == core.Available && len(t.HostPorts) > 0
+	isKillHeld := w.holdsScaleDowns() && t.Availability == core.Available && hasPorts
 	pause := time.Duration(tasks.InstanceCount()) * rebuildPausePerTask
 	if !isKillHeld || !hasLargeSurplus(tasks) || pause <= maxRebuildPause {
 		w.isChanged = true

@@ -8,6 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/marathonapi/routing"
+	"stadion/marathonapi/types"
 )
 
 // shrinkingApp returns the new app /a while it is scaled down to the tasks with the ports 1 and 2. The surplus tasks have
@@ -81,6 +82,7 @@ func TestStalledScaleDownIsPruned(t *testing.T) {
 // newWatcherOfLargeApp returns a Watcher that is not running, and the state of its only app.
 func newWatcherOfLargeApp(t *testing.T) (*Watcher, *routing.AppState) {
 	state := &routing.AppState{ID: "/a", Instances: 5000, HasVerdicts: true, Definition: &routing.Definition{}}
+	state.Definition.Ports = []routing.PortDefinition{{TCP: true, HasHostPort: true}}
 	for n := range state.Instances {
 		state.Tasks = append(state.Tasks, routing.TaskState{ID: taskID(n), InstanceID: core.InstanceID(instanceID(n)),
 			State: core.TaskRunning, Availability: core.Available, IsReady: true, HostPorts: []int{n + 1}})
@@ -114,6 +116,11 @@ func TestLargeScaleDownStartsWithoutARead(t *testing.T) {
 
 			step := core.WireStep{Actions: []core.WireAction{{Action: "ScaleApplication", App: "/a"}}}
 			w.onDeploymentStep(&core.DeploymentStep{Plan: core.Plan{Steps: []core.WireStep{step}}, CurrentStep: step})
+			w.stream.received.eventID = "1-2"
+			if w.acknowledge(time.Now()); w.applied.eventID != "" {
+				t.Error("the deployment was acknowledged before the app's size was known")
+			}
+
 			w.onAppPosted(&posted)
 			w.schedulePolls(time.Now())
 
@@ -129,18 +136,23 @@ func TestPostponedStopIsNotAcknowledged(t *testing.T) {
 	for name, c := range map[string]struct {
 		gateways     int
 		areAllLate   bool
+		hasNoPorts   bool
 		status       core.TaskState
 		wantNewTable bool
 	}{
 		"the kill waits":         {gateways: 1},
 		"the kill does not wait": {wantNewTable: true},
 		"all gateways are late":  {gateways: 1, areAllLate: true, wantNewTable: true},
+		"the app has no ports":   {gateways: 1, hasNoPorts: true, wantNewTable: true},
 		"the task is evicted":    {gateways: 1, status: core.TaskKilling, wantNewTable: true},
 		"the task crashes":       {gateways: 1, status: core.TaskFailed, wantNewTable: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, state := newWatcherOfLargeApp(t)
 			state.Instances = 0
+			if c.hasNoPorts {
+				state.Definition.Ports = nil
+			}
 			w.reports = reportState{gateways: c.gateways, isLate: c.areAllLate, areAllLate: c.areAllLate}
 
 			w.stream.received.eventID = "1-2"
@@ -162,5 +174,19 @@ func TestPostponedStopIsNotAcknowledged(t *testing.T) {
 				t.Errorf("applied = %q, isServing = %t, want 1-2 and false", w.applied.eventID, isServing)
 			}
 		})
+	}
+}
+
+func TestLateGatewayPublishesPostponedStops(t *testing.T) {
+	w, state := newWatcherOfLargeApp(t)
+	state.Instances = 0
+	w.reports.gateways = 1
+	w.onInstanceStopping(&instanceStopping{AppID: "/a", InstanceID: state.Tasks[0].InstanceID})
+
+	for _, isLate := range []bool{false, true} {
+		w.onReceipt(types.GatewayReceipt{Gateways: 1, IsLate: isLate}, time.Now())
+		if w.isChanged != isLate {
+			t.Errorf("isChanged = %t after a receipt with IsLate = %t", w.isChanged, isLate)
+		}
 	}
 }

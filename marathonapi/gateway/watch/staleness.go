@@ -31,7 +31,7 @@ func (w *Watcher) acknowledge(now time.Time) {
 	r := &w.reads
 
 	// Most events need no read, so no finishRead would cover them. They count as soon as nothing is left to read.
-	hasPendingRead := len(r.pending.apps) > 0 || r.isListDue(now)
+	hasPendingRead := len(r.pending.apps) > 0 || r.isListDue(now) || r.scaledApp != ""
 	if !r.isRunning && !r.hasGap && !hasPendingRead {
 		r.covered = w.stream.received
 	}
