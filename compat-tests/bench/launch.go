@@ -126,7 +126,7 @@ func (b *bench) measureLaunch() error {
 
 const (
 	settleTime = 3 * time.Second  // time to release memory before idle measurements
-	idlePeriod = 20 * time.Second // covers several of the leader's surveys of the agents
+	idlePeriod = 20 * time.Second // the interval between the leader's surveys of 5,000 agents
 )
 
 // afterLaunch measures memory and idle CPU while all instances are running, and then the time to scale to zero.

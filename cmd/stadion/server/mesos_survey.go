@@ -12,6 +12,8 @@ import (
 const (
 	// surveyInterval is the usual interval between surveys of the Mesos agents.
 	surveyInterval = 5 * time.Second
+	// surveyIntervalPerAgent lengthens that interval in a large cluster, so that an idle leader uses little CPU time.
+	surveyIntervalPerAgent = 4 * time.Millisecond
 	// A master does no other work while it lists its agents. The pause after a survey is therefore at least
 	// surveyBackoffFactor times the master's response time, up to maxSurveyPause.
 	surveyBackoffFactor = 20
@@ -30,7 +32,7 @@ func (t *term) watchMesosAgents(ctx context.Context) {
 		return
 	}
 
-	var surveyedAt time.Time
+	var dueAt time.Time
 	for pause := accessPollInterval; ; {
 		select {
 		case <-ctx.Done():
@@ -39,7 +41,7 @@ func (t *term) watchMesosAgents(ctx context.Context) {
 		}
 
 		pause = accessPollInterval
-		if !t.loop.Snapshot().Connection(core.Mesos).HasUnsurveyedAgent && time.Since(surveyedAt) < surveyInterval {
+		if !t.loop.Snapshot().Connection(core.Mesos).HasUnsurveyedAgent && time.Now().Before(dueAt) {
 			continue
 		}
 
@@ -49,7 +51,8 @@ func (t *term) watchMesosAgents(ctx context.Context) {
 		}
 
 		t.loop.Post(machine.EngineEvent{Engine: core.Mesos, Event: survey})
-		surveyedAt = time.Now()
+		interval := min(time.Duration(len(survey.Agents))*surveyIntervalPerAgent, maxSurveyPause)
+		dueAt = time.Now().Add(max(interval, surveyInterval))
 		pause = max(pause, min(surveyBackoffFactor*cost, maxSurveyPause))
 	}
 }
