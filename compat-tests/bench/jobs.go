@@ -46,6 +46,15 @@ func timings(n int, call func(k int) error) (took []float64, err error) {
 	return took, err
 }
 
+// idleCPUPercent returns the percentage of a core that the server uses once it has released its unused memory.
+func (w *cluster) idleCPUPercent() float64 {
+	time.Sleep(2 * settleTime)
+
+	before := w.server.cpu()
+	time.Sleep(idlePeriod)
+	return 100 * (w.server.cpu() - before).Seconds() / idlePeriod.Seconds()
+}
+
 // manyJobs measures a server that holds many jobs.
 func (b *bench) manyJobs() error {
 	w, err := newClusterWith([]string{"--simulation", "run=1s"}, 200) // typical start time when the image is cached
@@ -59,13 +68,13 @@ func (b *bench) manyJobs() error {
 			return err
 		})
 	}
+
+	// The timers of an empty server cost between 0.2% and 1.1% of a core, depending on the machine.
+	withoutJobs := w.idleCPUPercent()
 	few, err1 := post("few.")
 	err2 := w.postEach("/v1/jobs", b.jobs, func(k int) object { return dailyJob(fmt.Sprint("daily.", k)) })
 	many, err3 := post("many.")
-	time.Sleep(2 * settleTime) // wait for unused memory to be released
-	cpu := w.server.cpu()
-	time.Sleep(time.Duration(b.seconds) * time.Second)
-	cpu = w.server.cpu() - cpu
+	withJobs := w.idleCPUPercent()
 	lists, err4 := timings(3, func(int) error {
 		_, err := w.do(http.MethodGet, "/v1/jobs?embed=activeRuns,history,historySummary", nil)
 		return err
@@ -75,7 +84,7 @@ func (b *bench) manyJobs() error {
 	}
 
 	size := fmt.Sprint(b.jobs, " jobs")
-	b.record("jobs-idle-cpu", size, 100*cpu.Seconds()/float64(b.seconds))
+	b.record("jobs-idle-cpu", fmt.Sprintf("%s; %.2f%% versus %.2f%%", size, withJobs, withoutJobs), withJobs-withoutJobs)
 	b.record("jobs-list", size, median(lists)*10_000/float64(b.jobs))
 	b.record("jobs-create-slowdown", size, quantile(many, 0.99)/quantile(few, 0.99))
 	return b.measureJobBurst(w)
