@@ -177,6 +177,11 @@ func drawApp(t *rapid.T, every any) []byte {
 		app["id"], app["instances"] = "/g/x", 1
 		delete(app, "version")
 		delete(app, "dependencies") // relative ones mean something else in a group
+
+		// Marathon's schema allows any ipAddress.networkName, but no capitals in the field networks of the response.
+		if address, _ := app["ipAddress"].(map[string]any); address["networkName"] != nil {
+			address["networkName"] = "one"
+		}
 		return mustJSON(app)
 	}
 	app := `{"id":"/g/x"`
