@@ -46,15 +46,6 @@ func timings(n int, call func(k int) error) (took []float64, err error) {
 	return took, err
 }
 
-// idleCPUPercent returns the percentage of a core that the server uses once it has released its unused memory.
-func (w *cluster) idleCPUPercent() float64 {
-	time.Sleep(2 * settleTime)
-
-	before := w.server.cpu()
-	time.Sleep(idlePeriod)
-	return 100 * (w.server.cpu() - before).Seconds() / idlePeriod.Seconds()
-}
-
 // manyJobs measures a server that holds many jobs.
 func (b *bench) manyJobs() error {
 	w, err := newClusterWith([]string{"--simulation", "run=1s"}, 200) // typical start time when the image is cached

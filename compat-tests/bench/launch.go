@@ -16,7 +16,7 @@ type launchResult struct {
 	cpu         float64 // CPU seconds of the process under test
 	memory      float64 // memory growth of the process under test, in KiB per instance
 	killSeconds float64 // seconds to kill all instances
-	idleCPU     float64 // fraction of a core used while idle
+	idleCPU     float64 // percentage of a core used while idle
 }
 
 // launchWithNoop lets the no-op framework launch n tasks on a new master.
@@ -111,7 +111,7 @@ func (b *bench) measureLaunch() error {
 		seconds = append(seconds, own.seconds*per100k)
 		killSeconds = append(killSeconds, own.killSeconds*per100k)
 		memory = append(memory, own.memory)
-		idleCPU = append(idleCPU, own.idleCPU*100)
+		idleCPU = append(idleCPU, own.idleCPU)
 	}
 
 	size := fmt.Sprintf("%d instances on %d agents", b.instances, b.agents)
@@ -129,17 +129,26 @@ const (
 	idlePeriod = 20 * time.Second // the interval between the leader's surveys of 5,000 agents
 )
 
+// idleCPUPercent returns the percentage of a core that the server uses once it has released its unused memory.
+func (w *cluster) idleCPUPercent() float64 {
+	time.Sleep(2 * settleTime)
+
+	before := w.server.cpu()
+	time.Sleep(idlePeriod)
+	return 100 * (w.server.cpu() - before).Seconds() / idlePeriod.Seconds()
+}
+
 // afterLaunch measures memory and idle CPU while all instances are running, and then the time to scale to zero.
 func (b *bench) afterLaunch(w *cluster, l *launchResult) error {
 	if err := w.await("no deployment runs", w.isIdle); err != nil {
 		return err
 	}
+
 	time.Sleep(settleTime)
 	l.memory = (w.server.rss() - l.memory) / float64(b.instances)
-	cpu, began := w.server.cpu(), time.Now()
-	time.Sleep(idlePeriod)
-	l.idleCPU = (w.server.cpu() - cpu).Seconds() / time.Since(began).Seconds()
-	began = time.Now()
+	l.idleCPU = w.idleCPUPercent()
+
+	began := time.Now()
 	if _, err := w.do(http.MethodPut, "/v2/apps/big", map[string]any{"instances": 0}); err != nil {
 		return err
 	}
