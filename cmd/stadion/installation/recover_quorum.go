@@ -62,11 +62,16 @@ func (l Layout) CheckQuorumLost(ctx context.Context, host string) (map[string]Po
 	}
 
 	for _, m := range members {
-		// One member with a leader is enough, because this machine may be cut off from the rest of the majority.
+		// A learner starts no election, so it reports its last leader even after the quorum is lost.
+		if m.IsLearner {
+			continue
+		}
+
+		// One voter with a leader is enough, because this machine may be cut off from the rest of the majority.
 		if m.IsHealthy() {
 			return nil, ErrHasQuorum
 		}
-		if m.Status != nil && !m.IsLearner {
+		if m.Status != nil {
 			others[m.Name] = Position{EtcdCluster: m.Status.Header.ClusterId, Revision: m.Status.Header.Revision}
 		}
 	}

@@ -343,6 +343,66 @@ func TestLearnerJoinsTheRecoveredCluster_Slow(t *testing.T) {
 	pods[1].checkData()
 }
 
+// A learner never starts an election, so it reports its last leader long after the quorum is lost.
+func TestRunningLearnerDoesNotPreventRecovery_Slow(t *testing.T) {
+	pods, _ := startCluster(t)
+	pods[1].stop()
+	check(t, pods[1].forgetCluster())
+	learnerExit := pods[1].startLearner(pods[0])
+
+	pods[2].loseVolume()
+	await(t, "the remaining voter has no leader", func() bool { return !pods[0].hasLeader() })
+	if !pods[1].hasLeader() {
+		t.Fatal("the learner has forgotten its leader, so this test proves nothing")
+	}
+
+	check(t, pods[0].recover(""))
+	awaitCluster(t, pods[:1])
+	pods[0].takeControl()
+
+	await(t, "the learner exits", func() bool { return len(learnerExit) > 0 })
+	if err := <-learnerExit; !errors.Is(err, installation.ErrNotMember) {
+		t.Errorf("the learner exited with %v, want %v", err, installation.ErrNotMember)
+	}
+	pods[1].start()
+	awaitCluster(t, pods[:2])
+	pods[1].checkData()
+}
+
+// startLearner replaces the member of a stopped pod with a learner that is never promoted. The channel receives the learner's error.
+func (p *pod) startLearner(voter *pod) <-chan error {
+	p.Log = zap.NewNop()
+	var members []installation.Member
+	voter.withEtcd(func(c *installation.Cluster) {
+		// etcd rejects changes of a cluster whose members have only just connected.
+		await(p.t, "the learner is added", func() bool {
+			var err error
+			members, err = p.addLearner(p.t.Context(), c)
+			return err == nil
+		})
+	})
+
+	exit := make(chan error, 1)
+	var running sync.WaitGroup
+	running.Go(func() { exit <- installation.ServeEtcd(p.t.Context(), p.Layout, p.machine(), members) })
+	p.t.Cleanup(running.Wait)
+
+	await(p.t, "the learner has a leader", p.hasLeader)
+	return exit
+}
+
+// hasLeader reports whether the pod's member responds and names a Raft leader.
+func (p *pod) hasLeader() (hasLeader bool) {
+	ctx, cancel := context.WithTimeout(election.WithoutQuorum(p.t.Context()), requestTimeout)
+	defer cancel()
+
+	p.withEtcd(func(c *installation.Cluster) {
+		status, err := c.Etcd.Status(ctx, installation.ClientURL(p.Host))
+		hasLeader = err == nil && status.Leader != 0
+	})
+	return hasLeader
+}
+
 func TestLostVolumesWaitForABackup_Slow(t *testing.T) {
 	pods, secret := startCluster(t)
 	backup := filepath.Join(t.TempDir(), "backup.tar.gz")
