@@ -34,12 +34,14 @@ type Ports struct {
 }
 
 // NewPorts reserves a block of ports until the test finishes. It uses a file lock, so the reservation also holds
-// against other test processes on this machine.
+// against other test processes of the same user.
 func NewPorts(t testing.TB) *Ports {
 	t.Helper()
 	for n := range blockCount {
 		first := firstBlock + n*blockSize
-		name := filepath.Join(os.TempDir(), fmt.Sprintf("stadion-ports-%d.lock", first))
+
+		// Each user has separate files, because those that root has left behind cannot be opened.
+		name := filepath.Join(os.TempDir(), fmt.Sprintf("stadion-ports-%d-%d.lock", os.Geteuid(), first))
 		f, err := os.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o600)
 		if err != nil {
 			t.Fatal(err)

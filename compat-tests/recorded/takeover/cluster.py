@@ -76,7 +76,7 @@ def framework_view(state, framework_id):
 def lock_port_block():
     """Returns the first port of an unused block, and the file whose lock reserves the block until it is closed."""
     for first in PORT_BLOCKS:
-        lock = open(f"{tempfile.gettempdir()}/stadion-ports-{first}.lock", "w")
+        lock = open(f"{tempfile.gettempdir()}/stadion-ports-{os.geteuid()}-{first}.lock", "w")
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             return first, lock

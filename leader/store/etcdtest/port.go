@@ -22,7 +22,9 @@ func FreePort(t testing.TB) int {
 	for range portCount {
 		// Pick a random port, because clients of an earlier test may still be connecting to a recently released one.
 		port := firstPort + rand.IntN(portCount)
-		lockFile := filepath.Join(os.TempDir(), fmt.Sprintf("stadion-port-%d.lock", port))
+
+		// Each user has separate files, because those that root has left behind cannot be opened.
+		lockFile := filepath.Join(os.TempDir(), fmt.Sprintf("stadion-port-%d-%d.lock", os.Geteuid(), port))
 		f, err := os.OpenFile(lockFile, os.O_CREATE|os.O_RDWR, 0o600)
 		if err != nil {
 			t.Fatalf("open port lock file: %v", err)
