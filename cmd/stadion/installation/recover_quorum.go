@@ -62,8 +62,9 @@ func (l Layout) CheckQuorumLost(ctx context.Context, host string) (map[string]Po
 	}
 
 	for _, m := range members {
-		// A learner starts no election, so it reports its last leader even after the quorum is lost.
-		if m.IsLearner {
+		// A learner starts no election, so it reports its last leader even after the quorum is lost. The member's own status
+		// decides, because the list may come from a member that has missed a promotion.
+		if m.Status == nil || m.Status.IsLearner {
 			continue
 		}
 
@@ -71,9 +72,7 @@ func (l Layout) CheckQuorumLost(ctx context.Context, host string) (map[string]Po
 		if m.IsHealthy() {
 			return nil, ErrHasQuorum
 		}
-		if m.Status != nil {
-			others[m.Name] = Position{EtcdCluster: m.Status.Header.ClusterId, Revision: m.Status.Header.Revision}
-		}
+		others[m.Name] = Position{EtcdCluster: m.Status.Header.ClusterId, Revision: m.Status.Header.Revision}
 	}
 	delete(others, host)
 	return others, ctx.Err()

@@ -355,6 +355,9 @@ func TestRunningLearnerDoesNotPreventRecovery_Slow(t *testing.T) {
 	if !pods[1].hasLeader() {
 		t.Fatal("the learner has forgotten its leader, so this test proves nothing")
 	}
+	if err := pods[1].recover(""); err == nil || !strings.Contains(err.Error(), "run the command there") {
+		t.Fatalf("a recovery in the learner's pod returned %v, want the advice to use the voter's pod", err)
+	}
 
 	check(t, pods[0].recover(""))
 	awaitCluster(t, pods[:1])
@@ -392,15 +395,15 @@ func (p *pod) startLearner(voter *pod) <-chan error {
 }
 
 // hasLeader reports whether the pod's member responds and names a Raft leader.
-func (p *pod) hasLeader() (hasLeader bool) {
+func (p *pod) hasLeader() (isNamed bool) {
 	ctx, cancel := context.WithTimeout(election.WithoutQuorum(p.t.Context()), requestTimeout)
 	defer cancel()
 
 	p.withEtcd(func(c *installation.Cluster) {
 		status, err := c.Etcd.Status(ctx, installation.ClientURL(p.Host))
-		hasLeader = err == nil && status.Leader != 0
+		isNamed = err == nil && status.Leader != 0
 	})
-	return hasLeader
+	return isNamed
 }
 
 func TestLostVolumesWaitForABackup_Slow(t *testing.T) {

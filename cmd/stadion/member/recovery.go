@@ -10,12 +10,14 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 
 	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/setup"
+	"stadion/leader/election"
 	"stadion/leader/store"
 	"stadion/offers/fence"
 )
@@ -53,17 +55,27 @@ func checkQuorumLost(ctx context.Context, l installation.Layout, host string) er
 	if errors.Is(err, installation.ErrNotMember) {
 		return errors.New("the other pods have a working cluster, which this pod is about to join")
 	}
-	if err != nil || l.HasEtcdData() {
+	if err != nil {
 		return err
+	}
+
+	// A learner's data may be incomplete. A pod stores its cluster's ID only as a voter.
+	endpoints, err := l.Read(installation.EndpointsFile)
+	if err != nil {
+		return err
+	}
+	if _, clusterID := election.ParseEndpoints(endpoints); clusterID != "" && l.HasEtcdData() {
+		return nil
 	}
 
 	peers, err := l.Peers()
 	if err != nil {
 		return err
 	}
-	if running := runningMembers(ctx, peers); len(running) > 0 {
+	others := slices.DeleteFunc(peers, func(peer string) bool { return peer == host })
+	if running := runningMembers(ctx, others); len(running) > 0 {
 		pod, _, _ := strings.Cut(running[0], ".")
-		return fmt.Errorf("the volume of this pod is empty, but %s has data; run the command there", pod)
+		return fmt.Errorf("the volume of this pod is empty or incomplete, but %s has data; run the command there", pod)
 	}
 	return nil
 }

@@ -123,8 +123,11 @@ func (o observations) diagnoseMembers(out *types.Installation) {
 // a machine is lost, so a recovery is mentioned only if the members that respond confirm that they have no leader, and if too few
 // machines show any sign of life to form a majority.
 func (o observations) quorumProblem() string {
+	// A learner has no vote, and reports its last leader even after the quorum is lost.
+	voters := slices.DeleteFunc(slices.Clone(o.members), func(m election.Member) bool { return m.IsLearner })
+
 	isResponding := func(m election.Member) bool { return m.Status != nil }
-	if !slices.ContainsFunc(o.members, isResponding) || slices.ContainsFunc(o.members, election.Member.IsHealthy) {
+	if !slices.ContainsFunc(voters, isResponding) || slices.ContainsFunc(voters, election.Member.IsHealthy) {
 		return "Most etcd members do not respond to " + o.hostname + ", so it is unknown whether etcd has a quorum. Check the " +
 			"network, and repeat this check on the other servers."
 	}
@@ -132,14 +135,14 @@ func (o observations) quorumProblem() string {
 	problem := "etcd has no quorum as seen from " + o.hostname + ". Without a quorum, changes are rejected and failed tasks are " +
 		"not replaced. This machine may only be cut off, so check the network and the other machines, and start the members that are down."
 	up := 0
-	for _, m := range o.members {
+	for _, m := range voters {
 		isServerUp := func(s observedServer) bool { return s.isHostUp && s.host() == m.Name }
 		if isResponding(m) || slices.Contains(o.upHosts, m.Name) || slices.ContainsFunc(o.servers, isServerUp) {
 			up++
 		}
 	}
 
-	if !o.hasMemberPerServer() || 2*up > len(o.members) {
+	if !o.hasMemberPerServer() || 2*up > len(voters) {
 		return problem
 	}
 	return problem + ` If you have confirmed that most machines are destroyed, read how to recover under "Lost quorum" in the manual.`

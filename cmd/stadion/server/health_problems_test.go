@@ -190,6 +190,17 @@ func TestEveryKindOfProblemHasAShippedRule(t *testing.T) {
 	}
 }
 
+func TestLearnerDoesNotHideALostQuorum(t *testing.T) {
+	o := observations{members: []election.Member{
+		{Name: "a", Status: &clientv3.StatusResponse{}},
+		{Name: "b"},
+		{Name: "c", IsLearner: true, Status: &clientv3.StatusResponse{Leader: 2}},
+	}}
+	if got, want := o.quorumProblem(), "etcd has no quorum"; !strings.Contains(got, want) {
+		t.Errorf("quorumProblem() = %q, want it to contain %q", got, want)
+	}
+}
+
 func TestAdviceInAPodNamesNoCommandForMachines(t *testing.T) {
 	for name, edit := range map[string]func(*observations){
 		"two members":    func(o *observations) { o.members = o.members[:2] },
