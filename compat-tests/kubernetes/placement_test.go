@@ -40,12 +40,26 @@ func (s *simulation) podsOf(name string) []resource {
 // were cordoned? It returns "" if the pod fits nowhere.
 func (p *nodePools) findNode(pod resource) (node string) {
 	p.t.Helper()
-	if own := pod.node(); own != "" {
-		// A cordon would make Stadion move an only instance.
-		p.patch("/api/v1/nodes/"+own, object{"spec": object{"taints": []object{{"key": "candidate", "effect": "NoSchedule"}}}})
-		defer p.patch("/api/v1/nodes/"+own, object{"spec": object{"taints": nil}})
+	own := pod.node()
+	if own == "" {
+		return p.scheduleCopy(pod)
 	}
 
+	// A cordon would make Stadion move an only instance.
+	p.patch("/api/v1/nodes/"+own, object{"spec": object{"taints": []object{{"key": "candidate", "effect": "NoSchedule"}}}})
+	defer p.patch("/api/v1/nodes/"+own, object{"spec": object{"taints": nil}})
+
+	// The scheduler watches nodes and pods separately, so it can see the copy before the taint.
+	harness.Await(p.t, quietLimit, "the scheduler avoids the tainted node", func() (bool, string) {
+		node = p.scheduleCopy(pod)
+		return node != own, node
+	})
+	return node
+}
+
+// scheduleCopy returns the node to which the scheduler binds a temporary copy of a pod, or "" if the copy fits nowhere.
+func (p *nodePools) scheduleCopy(pod resource) (node string) {
+	p.t.Helper()
 	spec := maps.Clone(pod.Spec)
 	delete(spec, "nodeName")
 	delete(spec, "schedulerName")
@@ -91,6 +105,13 @@ func TestPodSpecsDescribeUsableNodes(t *testing.T) {
 	p.create("/api/v1/nodes", simulatedNode("one", object{}))
 	p.create("/api/v1/nodes", simulatedNode("two", object{}))
 
+	// The rules of a pod depend on the nodes at its launch.
+	harness.Await(t, quietLimit, "both nodes are ready", func() (bool, string) {
+		all := p.nodes()
+		isStarting := func(n resource) bool { return !n.hasCondition("Ready", "True") || n.Spec["taints"] != nil }
+		return len(all) == 2 && !slices.ContainsFunc(all, isStarting), fmt.Sprint(all)
+	})
+
 	// These apps have as many instances as two nodes allow.
 	apps := map[string]object{
 		"unique":  constraint("hostname", "UNIQUE"),
@@ -107,7 +128,7 @@ func TestPodSpecsDescribeUsableNodes(t *testing.T) {
 
 	for _, name := range []string{"plain", "unique", "max-per", "port"} {
 		if got := p.findNode(p.podsOf(name)[0]); (got != "") != (name == "plain") {
-			t.Errorf("other node for a pod of %s = %q, want one only for the app without rules", name, got)
+			t.Errorf("other node for a pod of %s = %q, want one only for the app without rules; the pods: %v", name, got, p.podsOf(name))
 		}
 	}
 
