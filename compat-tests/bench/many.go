@@ -16,7 +16,7 @@ import (
 const (
 	clients         = 64 // concurrent clients that create apps
 	instancesPerApp = 10
-	listReads       = 15 // timed reads of the list of apps, and as many of its baseline
+	listReads       = 200 // timed reads of the list of apps, and as many of its baseline
 )
 
 // postMany posts apps to a group from several concurrent clients.
