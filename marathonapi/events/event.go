@@ -11,6 +11,7 @@ import (
 	"stadion/core"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/render"
 )
 
 // typeReregistered is the event type that notifies Marathon clients of a new leader. Clients must then reload their
@@ -149,6 +150,10 @@ func parseEventID(s string) (term int64, seq uint64, n uint32, ok bool) {
 
 // encode returns the JSON payload of an event.
 func encode(e *core.Event) ([]byte, error) {
+	if payload := render.TaskEvent(e); payload != nil {
+		return payload, nil
+	}
+
 	payload, err := e.Payload()
 	if err != nil {
 		return nil, fmt.Errorf("encode %s: %w", e.Type, err)

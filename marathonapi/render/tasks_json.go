@@ -64,9 +64,7 @@ func (e *Encoder) Task(snap *state.Snapshot, i *core.Instance, t *core.Task, opt
 		if n > 0 {
 			e.Raw(",")
 		}
-		e.StrField(`{"ipAddress":`, a.Address)
-		e.StrField(`,"protocol":`, a.Protocol)
-		e.Raw("}")
+		e.ipAddress(a)
 	}
 
 	active := mayBeRunning(t)
@@ -306,3 +304,9 @@ func InstanceOfTask(snap *state.Snapshot, id core.TaskID) *core.Instance {
 
 // VolumeID returns the short ID of a volume, which is the last part of its persistence ID.
 func VolumeID(v *core.Volume) string { return v.ID[strings.LastIndexByte(v.ID, '#')+1:] }
+
+func (e *Encoder) ipAddress(a core.IPAddress) {
+	e.StrField(`{"ipAddress":`, a.Address)
+	e.StrField(`,"protocol":`, a.Protocol)
+	e.Raw("}")
+}
