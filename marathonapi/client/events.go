@@ -164,24 +164,16 @@ func (c *Client) checkRedirect(req *http.Request, via []*http.Request) error {
 
 // Next waits for the next event and returns it. After any error, the stream is no longer usable.
 func (s *Stream) Next() (Event, error) {
-	defer s.idleTimer.Stop() // Time spent in the caller must not count toward the idle timeout.
-
 	var e Event
-	var data [][]byte
 	for {
-		// Most lines of a busy stream are already buffered, and need no timeout.
-		if buffered, _ := s.lines.Peek(s.lines.Buffered()); bytes.IndexByte(buffered, '\n') < 0 {
-			s.idleTimer.Reset(s.idleTimeout)
-		}
-		line, err := s.lines.ReadBytes('\n')
+		line, err := s.readLine()
 		if err != nil {
 			return Event{}, s.closeError(err)
 		}
 
 		line = bytes.TrimRight(line, "\r\n")
 		if len(line) == 0 {
-			if data != nil {
-				e.Data = bytes.Join(data, []byte("\n"))
+			if e.Data != nil {
 				return e, nil
 			}
 			e = Event{}
@@ -196,11 +188,28 @@ func (s *Stream) Next() (Event, error) {
 		case "event":
 			e.Type = string(value)
 		case "data":
-			data = append(data, value)
+			if e.Data == nil {
+				e.Data = make([]byte, 0, len(value))
+			} else {
+				e.Data = append(e.Data, '\n')
+			}
+			e.Data = append(e.Data, value...)
 		case "": // a comment
 			s.lastComment = string(value)
 		}
 	}
+}
+
+// readLine returns the next line, which is valid until the next call.
+func (s *Stream) readLine() ([]byte, error) {
+	// Most lines of a busy stream are already buffered, and need neither a timeout nor a copy.
+	if buffered, _ := s.lines.Peek(s.lines.Buffered()); bytes.IndexByte(buffered, '\n') >= 0 {
+		return s.lines.ReadSlice('\n')
+	}
+
+	s.idleTimer.Reset(s.idleTimeout)
+	defer s.idleTimer.Stop() // Time spent in the caller must not count toward the idle timeout.
+	return s.lines.ReadBytes('\n')
 }
 
 // closeError returns the error for a stream that has ended. If the stream timed out or was canceled, the error gives
