@@ -3,6 +3,7 @@ package routing
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"stadion/core"
 )
@@ -12,9 +13,18 @@ import (
 // replaced or removed.
 type TaskEditor struct {
 	entry      *entry
-	changes    map[string]*TaskState // by ID; nil for a removed task
+	changes    map[string]taskChange // by ID
 	byInstance map[core.InstanceID][]string
 	unready    int
+}
+
+// taskChange is the latest state of an edited task. It keeps the task's position, because the IDs of an app share a long prefix
+// and are slow to compare.
+type taskChange struct {
+	id       string
+	at       int        // the task's index in the app's state, or the index at which it will be inserted
+	isListed bool       // the app's state has the task
+	task     *TaskState // nil if the task does not exist
 }
 
 // EditTasks returns the editor of an app, or nil if the app is unknown.
@@ -25,18 +35,36 @@ func (b *Builder) EditTasks(id core.PathID) *TaskEditor {
 	}
 
 	if e.editor == nil {
-		e.editor = &TaskEditor{entry: e, changes: map[string]*TaskState{}, byInstance: map[core.InstanceID][]string{}}
+		e.editor = &TaskEditor{entry: e, changes: map[string]taskChange{}, byInstance: map[core.InstanceID][]string{}}
 		for n := range e.state.Tasks {
-			e.editor.index(&e.state.Tasks[n])
+			e.editor.updateIndexes(nil, &e.state.Tasks[n])
 		}
 	}
 	return e.editor
 }
 
-func (d *TaskEditor) index(t *TaskState) {
-	d.byInstance[t.InstanceID] = append(d.byInstance[t.InstanceID], t.ID)
-	if t.IsUnready() {
+// updateIndexes records that a task has changed. Either state is nil if the task does not exist.
+func (d *TaskEditor) updateIndexes(before, after *TaskState) {
+	if before != nil && before.IsUnready() {
+		d.unready--
+	}
+	if after != nil && after.IsUnready() {
 		d.unready++
+	}
+
+	if before != nil && after != nil && before.InstanceID == after.InstanceID {
+		return
+	}
+	if before != nil {
+		others := slices.DeleteFunc(d.byInstance[before.InstanceID], func(id string) bool { return id == before.ID })
+		if len(others) == 0 {
+			delete(d.byInstance, before.InstanceID)
+		} else {
+			d.byInstance[before.InstanceID] = others
+		}
+	}
+	if after != nil {
+		d.byInstance[after.InstanceID] = append(d.byInstance[after.InstanceID], after.ID)
 	}
 }
 
@@ -56,39 +84,46 @@ func (d *TaskEditor) TaskIDs(instance core.InstanceID) []string {
 
 // Get returns a copy of a task, and whether the task exists.
 func (d *TaskEditor) Get(id string) (TaskState, bool) {
-	t, isChanged := d.changes[id]
-	if !isChanged {
-		at, found := d.entry.state.FindTask(id)
-		if found {
-			t = &d.entry.state.Tasks[at]
-		}
-	}
+	t := d.find(id).task
 	return valueOf(t), t != nil
 }
 
 // Put adds or replaces a task.
-func (d *TaskEditor) Put(t TaskState) {
-	d.Remove(t.ID)
-	d.index(&t)
-	d.changes[t.ID] = &t
+func (d *TaskEditor) Put(t TaskState) { d.set(d.find(t.ID), &t) }
+
+// Remove removes a task if it exists.
+func (d *TaskEditor) Remove(id string) {
+	if change := d.find(id); change.task != nil {
+		d.set(change, nil)
+	}
 }
 
-// Remove removes a task and reports whether it existed.
-func (d *TaskEditor) Remove(id string) bool {
-	t, found := d.Get(id)
-	if !found {
-		return false
+// find returns the latest state of a task, whether or not it has been edited.
+func (d *TaskEditor) find(id string) taskChange {
+	if change, isEdited := d.changes[id]; isEdited {
+		return change
 	}
 
-	if t.IsUnready() {
-		d.unready--
+	change := taskChange{id: id}
+	change.at, change.isListed = d.entry.state.FindTask(id)
+	if change.isListed {
+		change.task = &d.entry.state.Tasks[change.at]
 	}
-	d.byInstance[t.InstanceID] = slices.DeleteFunc(d.byInstance[t.InstanceID], func(other string) bool { return other == id })
-	if len(d.byInstance[t.InstanceID]) == 0 {
-		delete(d.byInstance, t.InstanceID)
+	return change
+}
+
+func (d *TaskEditor) set(change taskChange, t *TaskState) {
+	d.updateIndexes(change.task, t)
+	change.task = t
+	d.changes[change.id] = change
+}
+
+// compareChanges orders changes by the IDs of their tasks.
+func compareChanges(a, b taskChange) int {
+	if a.at != b.at {
+		return a.at - b.at
 	}
-	d.changes[id] = nil
-	return true
+	return strings.Compare(a.id, b.id)
 }
 
 // currentState applies the changes that the editor has collected, and returns the state.
@@ -97,25 +132,28 @@ func (e *entry) currentState() *AppState {
 		return e.state
 	}
 
-	changes := e.editor.changes
-	rest := *e.state
-	tasks := make([]TaskState, 0, len(rest.Tasks)+len(changes))
-	for _, id := range slices.Sorted(maps.Keys(changes)) {
-		at, found := rest.FindTask(id)
-		tasks = append(tasks, rest.Tasks[:at]...)
-		if found {
-			at++
+	changes := slices.AppendSeq(make([]taskChange, 0, len(e.editor.changes)), maps.Values(e.editor.changes))
+	slices.SortFunc(changes, compareChanges)
+
+	// Nearly every instance has one task.
+	tasks := make([]TaskState, 0, e.editor.InstanceCount())
+	next := 0
+	for _, change := range changes {
+		tasks = append(tasks, e.state.Tasks[next:change.at]...)
+		next = change.at
+		if change.isListed {
+			next++
 		}
-		rest.Tasks = rest.Tasks[at:]
-		if changes[id] != nil {
-			tasks = append(tasks, *changes[id])
+		if change.task != nil {
+			tasks = append(tasks, *change.task)
 		}
 	}
-	tasks = append(tasks, rest.Tasks...)
+	tasks = append(tasks, e.state.Tasks[next:]...)
 
-	rest.Tasks = tasks
-	e.state = &rest
+	state := *e.state
+	state.Tasks = tasks
+	e.state = &state
 	e.isStale = true
-	e.editor.changes = map[string]*TaskState{}
+	e.editor.changes = map[string]taskChange{}
 	return e.state
 }

@@ -81,9 +81,11 @@ func (w *Watcher) postponeReadOfScaledApp(plan core.Plan) bool {
 	}
 
 	action := plan.Steps[0].Actions[0]
-	tasks := w.builder.EditTasks(action.App)
 	isScaling := action.Action == core.Action{Kind: core.ActionScale}.WireName()
-	if !isScaling || tasks == nil || tasks.InstanceCount() < largeAppInstances {
+	if !isScaling {
+		return false
+	}
+	if tasks := w.builder.EditTasks(action.App); tasks == nil || tasks.InstanceCount() < largeAppInstances {
 		return false
 	}
 
