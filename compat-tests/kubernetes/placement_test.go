@@ -40,26 +40,12 @@ func (s *simulation) podsOf(name string) []resource {
 // were cordoned? It returns "" if the pod fits nowhere.
 func (p *nodePools) findNode(pod resource) (node string) {
 	p.t.Helper()
-	own := pod.node()
-	if own == "" {
-		return p.scheduleCopy(pod)
+	if own := pod.node(); own != "" {
+		// A cordon would make Stadion move an only instance.
+		p.patch("/api/v1/nodes/"+own, object{"spec": object{"taints": []object{{"key": "candidate", "effect": "NoSchedule"}}}})
+		defer p.patch("/api/v1/nodes/"+own, object{"spec": object{"taints": nil}})
 	}
 
-	// A cordon would make Stadion move an only instance.
-	p.patch("/api/v1/nodes/"+own, object{"spec": object{"taints": []object{{"key": "candidate", "effect": "NoSchedule"}}}})
-	defer p.patch("/api/v1/nodes/"+own, object{"spec": object{"taints": nil}})
-
-	// The scheduler watches nodes and pods separately, so it can see the copy before the taint.
-	harness.Await(p.t, quietLimit, "the scheduler avoids the tainted node", func() (bool, string) {
-		node = p.scheduleCopy(pod)
-		return node != own, node
-	})
-	return node
-}
-
-// scheduleCopy returns the node to which the scheduler binds a temporary copy of a pod, or "" if the copy fits nowhere.
-func (p *nodePools) scheduleCopy(pod resource) (node string) {
-	p.t.Helper()
 	spec := maps.Clone(pod.Spec)
 	delete(spec, "nodeName")
 	delete(spec, "schedulerName")
@@ -73,7 +59,7 @@ func (p *nodePools) scheduleCopy(pod resource) (node string) {
 
 	harness.Await(p.t, quietLimit, "the scheduler has decided", func() (bool, string) {
 		copies := p.podsOf("copy")
-		if len(copies) != 1 {
+		if len(copies) != 1 || copies[0].Metadata.Name != name {
 			return false, fmt.Sprint(copies)
 		}
 		node = copies[0].node()
@@ -104,13 +90,6 @@ func TestPodSpecsDescribeUsableNodes(t *testing.T) {
 	p := startNodePools(t)
 	p.create("/api/v1/nodes", simulatedNode("one", object{}))
 	p.create("/api/v1/nodes", simulatedNode("two", object{}))
-
-	// The rules of a pod depend on the nodes at its launch.
-	harness.Await(t, quietLimit, "both nodes are ready", func() (bool, string) {
-		all := p.nodes()
-		isStarting := func(n resource) bool { return !n.hasCondition("Ready", "True") || n.Spec["taints"] != nil }
-		return len(all) == 2 && !slices.ContainsFunc(all, isStarting), fmt.Sprint(all)
-	})
 
 	// These apps have as many instances as two nodes allow.
 	apps := map[string]object{
