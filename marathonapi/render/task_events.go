@@ -5,8 +5,9 @@ import "stadion/core"
 // typicalTaskEventBytes is enough for nearly every event of a task.
 const typicalTaskEventBytes = 512
 
-// TaskEvent returns the same JSON as Event.Payload for the two events that a gateway receives for every task, or nil for any
-// other event. The scheduler waits for their encoding, so it avoids reflection.
+// TaskEvent encodes the two events that a gateway receives for every task, whose bodies are *core.StatusUpdated and
+// core.InstanceStopping. It returns nil for any other body. If the strings are valid UTF-8, the result equals Event.Payload.
+// TaskEvent avoids reflection because the scheduler waits for the encoding.
 func TaskEvent(event *core.Event) []byte {
 	var e Encoder
 	switch body := event.Body.(type) {

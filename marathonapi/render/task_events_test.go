@@ -22,7 +22,11 @@ func TestTaskEventsEqualTheirPayloads(t *testing.T) {
 	}
 
 	for _, body := range bodies {
-		event := &core.Event{Type: "some_event", At: at, Body: body}
+		event := &core.Event{Type: "status_update_event", At: at, Body: body}
+		if _, isStop := body.(core.InstanceStopping); isStop {
+			event.Type = core.EventInstanceStopping
+		}
+
 		want, err := event.Payload()
 		if got := TaskEvent(event); err != nil || string(got) != string(want) {
 			t.Fatalf("TaskEvent = %s, want %s (error %v)", got, want, err)

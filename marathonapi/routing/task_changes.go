@@ -43,7 +43,7 @@ func (b *Builder) EditTasks(id core.PathID) *TaskEditor {
 	return e.editor
 }
 
-// updateIndexes records that a task has changed. Either state is nil if the task does not exist.
+// updateIndexes records that a task has changed. before is nil for a new task, and after is nil for a removed task.
 func (d *TaskEditor) updateIndexes(before, after *TaskState) {
 	if before != nil && before.IsUnready() {
 		d.unready--

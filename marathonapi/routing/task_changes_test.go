@@ -25,7 +25,7 @@ func TestEditedTasksEqualReplacedTasks(t *testing.T) {
 		for range random.IntN(5) {
 			n := random.IntN(8)
 			task := newTask(fmt.Sprint(n), 1+n+10*step)
-			task.InstanceID = core.InstanceID(fmt.Sprint(n / 2))
+			task.InstanceID = core.InstanceID(fmt.Sprint(random.IntN(4)))
 			task.IsReady = random.IntN(4) > 0
 			if random.IntN(3) == 0 {
 				editor.Remove(task.ID)

@@ -52,10 +52,10 @@ type streamState struct {
 
 // eventHandlers holds the handler for each event type that the gateway subscribes to.
 var eventHandlers = map[string]func(*Watcher, client.Event) error{
-	"status_update_event":           decodeInto(newStatusUpdate, (*Watcher).onStatusUpdate),
+	"status_update_event":           decodeWith(newStatusUpdate, (*Watcher).onStatusUpdate),
 	"health_status_changed_event":   decodeFor((*Watcher).onHealthChange),
 	"instance_health_changed_event": decodeFor((*Watcher).onInstanceHealthChange),
-	"instance_stopping_event":       decodeInto(newInstanceStopping, (*Watcher).onInstanceStopping),
+	"instance_stopping_event":       decodeWith(newInstanceStopping, (*Watcher).onInstanceStopping),
 	"instance_availability_event":   decodeFor((*Watcher).onAvailabilityChange),
 	"api_post_event":                decodeFor((*Watcher).onAppPosted),
 	"app_terminated_event":          decodeFor(func(w *Watcher, e *core.AppTerminated) { w.scheduleRead(e.AppID) }),
@@ -67,21 +67,21 @@ var eventHandlers = map[string]func(*Watcher, client.Event) error{
 	"scheduler_reregistered_event":  decodeFor((*Watcher).onReregistration),
 }
 
-// The events of tasks are frequent, and their lists usually have one element. Without room for it, the decoder allocates ten.
-
+// newStatusUpdate preallocates one element per list, which is the usual length. The decoder would otherwise allocate ten.
 func newStatusUpdate() *core.StatusUpdated {
 	return &core.StatusUpdated{IPAddresses: make([]core.IPAddress, 0, 1), Ports: make([]int, 0, 1)}
 }
 
+// newInstanceStopping preallocates its list like newStatusUpdate.
 func newInstanceStopping() *instanceStopping {
 	return &instanceStopping{TaskIDs: make([]core.TaskID, 0, 1)}
 }
 
 func decodeFor[T any](handle func(*Watcher, *T)) func(*Watcher, client.Event) error {
-	return decodeInto(func() *T { return new(T) }, handle)
+	return decodeWith(func() *T { return new(T) }, handle)
 }
 
-func decodeInto[T any](newBody func() *T, handle func(*Watcher, *T)) func(*Watcher, client.Event) error {
+func decodeWith[T any](newBody func() *T, handle func(*Watcher, *T)) func(*Watcher, client.Event) error {
 	return func(w *Watcher, event client.Event) error {
 		body := newBody()
 		if err := event.DecodeInto(body); err != nil {
