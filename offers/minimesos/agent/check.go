@@ -281,7 +281,8 @@ func checkStatus(c *mesos.CheckInfo, value int, completed bool) *mesos.CheckStat
 // handleCheck processes a check result and emits a status update if needed. It kills the task after too many
 // consecutive health check failures.
 func (t *task) handleCheck(r checkResult) {
-	if t.activeKill != nil {
+	// A result can arrive between the request of a kill and its execution.
+	if request, _ := t.killState(); request != nil {
 		return
 	}
 

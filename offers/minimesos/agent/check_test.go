@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"log"
@@ -79,6 +80,20 @@ func TestHealthKills(t *testing.T) {
 			t.Errorf("processes %v of a check are left", left)
 		}
 	})
+}
+
+// If the checkpoint of a kill is slow, the next result is ready before the task has acted on the kill.
+func TestResultsAreIgnoredOnceAKillIsRequested(t *testing.T) {
+	stopped, stop := context.WithCancel(t.Context())
+	stop() // A stopped agent needs no connection, because it sends no status.
+	condemned := &task{agent: &Agent{ctx: stopped}, killRequest: &killRequest{Cause: causeHealth}}
+	condemned.info.HealthCheck = commandHealth("false", 0, 3)
+
+	condemned.handleCheck(checkResult{isHealthCheck: true, at: time.Now()})
+
+	if condemned.healthy != nil {
+		t.Error("the result has changed the health of the task")
+	}
 }
 
 // 22-health-checks: failures during the grace period are neither reported nor counted. A success is reported only if it
