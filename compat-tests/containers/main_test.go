@@ -3,6 +3,7 @@
 package containers
 
 import (
+	"context"
 	"encoding/json"
 	"os"
 	"os/exec"
@@ -78,9 +79,12 @@ func needDocker(t testing.TB) {
 			if len(left) == 0 {
 				return true, ""
 			}
-			out, _ := exec.Command("docker", append([]string{"rm", "--force", "--volumes"},
-				left...)...).CombinedOutput()
-			return false, string(out) // for example, removal is already in progress
+
+			// Docker has no timeout for a removal. Without one, a stuck container would block all tests and remain unnamed.
+			ctx, cancel := context.WithTimeout(context.Background(), startLimit/2)
+			defer cancel()
+			out, _ := exec.CommandContext(ctx, "docker", append([]string{"rm", "--force", "--volumes"}, left...)...).CombinedOutput()
+			return false, string(out) + docker(t, "ps", "--all", "--format", "{{.ID}} {{.Status}} {{.Labels}}")
 		})
 		docker(t, "network", "rm", network)
 		docker(t, "rmi", image, entry)
