@@ -67,7 +67,7 @@ var onlyIn = map[string][]string{
 	"github.com/yuin/goldmark":       {"cmd/stadion/manual"},
 	"github.com/blevesearch":         {"cmd/stadion/manual"},
 	"k8s.io":                         {"offers/kubernetes/..."},
-	"google.golang.org/grpc":         {"leader/election"}, // settings of the etcd client's connection
+	"google.golang.org/grpc":         {"leader/election", "cmd/stadion/installation"}, // settings of etcd's client and server
 	"go.uber.org/zap": {"marathonapi/forward", "marathonapi/gateway/consul",
 		"marathonapi/controllers/alerts",
 		"marathonapi/gateway/proxy", "marathonapi/gateway/watch", "marathonapi/gateway",

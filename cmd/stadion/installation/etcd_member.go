@@ -12,10 +12,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
 	"stadion/core/dial"
 	"stadion/core/envproxy"
@@ -135,7 +138,7 @@ func ServeEtcd(ctx context.Context, l Layout, m Machine, existing []Member) erro
 		return err
 	}
 	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(log)
-	member, err := embed.StartEtcd(cfg)
+	member, err := startMember(cfg)
 	if err != nil {
 		return fmt.Errorf("start etcd: %w", err)
 	}
@@ -146,6 +149,32 @@ func ServeEtcd(ctx context.Context, l Layout, m Machine, existing []Member) erro
 	go limitPeerSilence(ctx, log)
 
 	return superviseMember(ctx, l, m.Host, member)
+}
+
+// startMember starts a member that rejects requests once it is stopping. After a removal or stopMember, etcd closes its database
+// before its ports. A request for its status would then crash the process.
+func startMember(cfg *embed.Config) (*embed.Etcd, error) {
+	var started atomic.Pointer[embed.Etcd]
+	rejectIfStopping := func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+		if member := started.Load(); member != nil && isStopping(member) {
+			return nil, rpctypes.ErrGRPCStopped
+		}
+		return handle(ctx, request)
+	}
+	cfg.GRPCAdditionalServerOptions = []grpc.ServerOption{grpc.ChainUnaryInterceptor(rejectIfStopping)}
+
+	member, err := embed.StartEtcd(cfg)
+	started.Store(member)
+	return member, err
+}
+
+func isStopping(member *embed.Etcd) bool {
+	select {
+	case <-member.Server.StoppingNotify():
+		return true
+	default:
+		return false
+	}
 }
 
 // limitPeerSilence makes dead connections to other members fail, so that etcd opens new ones. It runs until ctx is canceled.
@@ -189,12 +218,10 @@ func superviseMember(ctx context.Context, l Layout, host string, member *embed.E
 		case <-ctx.Done():
 			return nil
 		case err := <-member.Err():
-			select {
-			case <-member.Server.StoppingNotify(): // A member that was removed while it was down stops before it serves.
+			if isStopping(member) { // A member that was removed while it was down stops before it serves.
 				return errMemberRemoved
-			default:
-				return fmt.Errorf("serve etcd: %w", err)
 			}
+			return fmt.Errorf("serve etcd: %w", err)
 		case <-member.Server.StopNotify():
 			// etcd stops by itself only after its removal. It exits the process on any other fatal error.
 			return errMemberRemoved
