@@ -80,14 +80,15 @@ var onlyIn = map[string][]string{
 }
 
 // pure lists the packages that must not use a clock, their own randomness, the network or a context (design.md 2.1).
-var pure = []string{"core", "core/state", "leader/machine", "leader/observed", "marathonapi/explain", "offers", "offers/queue",
-	"deployments", "leader/jobrunner", "leader/workflows", "marathonapi/routing", "marathonapi/assess", "marathonapi/reach"}
+var pure = []string{"core", "core/discovery", "core/state", "leader/machine", "leader/observed", "marathonapi/explain",
+	"offers", "offers/queue", "deployments", "leader/jobrunner", "leader/workflows", "marathonapi/routing",
+	"marathonapi/assess", "marathonapi/reach"}
 
 var impure = []string{"context", "net", "net/http", "os", "sync", "crypto/rand", "math/rand", "log", "log/slog",
 	"go.uber.org/zap"}
 
 // withoutIO lists the other packages that a pure package may import. They may use locks or mention network types.
-var withoutIO = []string{"core/calendar", "core/discovery", "core/fair", "core/format", "core/ordered", "core/redact",
+var withoutIO = []string{"core/calendar", "core/fair", "core/format", "core/ordered", "core/redact",
 	"marathonapi/types", "offers/inspect"}
 
 type listed struct {

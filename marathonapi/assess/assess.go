@@ -7,6 +7,7 @@ import (
 	"unicode"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/core/format"
 	"stadion/core/redact"
 	"stadion/marathonapi/types"
@@ -135,7 +136,7 @@ type Environment struct {
 func Assess(definitions []Definition, env Environment) *types.Assessment {
 	env.Framework = cmp.Or(env.Framework, "marathon")
 	env.Nodes = slices.DeleteFunc(slices.Clone(env.Nodes), func(n inspect.Agent) bool { return n.Closed || n.Unreachable })
-	g := newGraph(definitions, env.Framework)
+	g := newGraph(definitions, discovery.FrameworkDomain(env.Framework))
 
 	out := &types.Assessment{Assumptions: env.assumptions(), Items: []types.AssessedItem{}}
 	for _, e := range g.entries {
@@ -305,8 +306,8 @@ const minSecretLength = 8
 // produced.
 func (s *subject) redactMessage(message string) string {
 	for _, t := range s.texts {
-		if t.variable != "" && len(t.value) >= minSecretLength {
-			message = strings.ReplaceAll(message, t.value, redact.Placeholder)
+		if t.Variable != "" && len(t.Value) >= minSecretLength {
+			message = strings.ReplaceAll(message, t.Value, redact.Placeholder)
 		}
 	}
 	return redact.String(message)

@@ -103,7 +103,7 @@ func (in *inspection) translationMessages(list func(core.RunSpec) []string) (mes
 		if !hasField || strings.Contains(field, " ") {
 			field, text = "", message
 		}
-		messages = append(messages, setting{field: field, value: in.redactMessage(text)})
+		messages = append(messages, setting{Field: field, Value: in.redactMessage(text)})
 	}
 	return messages
 }
@@ -121,12 +121,12 @@ func checkValidity(in *inspection) {
 
 func checkTranslation(in *inspection) {
 	for _, m := range in.translationMessages(in.env.Unsupported) {
-		reason, remedy := m.value, "change the definition, or keep it on Mesos"
+		reason, remedy := m.Value, "change the definition, or keep it on Mesos"
 		if n := strings.LastIndex(reason, "; "); n >= 0 {
 			reason, remedy = reason[:n], reason[n+2:]
 		}
 		// The reason often starts with a name from the definition, so it is not capitalized.
-		in.report(blocker, m.field, reason+".", format.Sentence(remedy))
+		in.report(blocker, m.Field, reason+".", format.Sentence(remedy))
 	}
 }
 
@@ -138,15 +138,15 @@ var harmlessSetting = regexp.MustCompile(`^check$|\.(attach|blkio-weight|cgroup-
 func checkDroppedSettings(in *inspection) {
 	for _, m := range in.translationMessages(in.env.Warnings) {
 		// Other checks report log drivers and registry logins.
-		if strings.Contains(m.field, ".log-") || strings.Contains(m.value, "registry credentials") {
+		if strings.Contains(m.Field, ".log-") || strings.Contains(m.Value, "registry credentials") {
 			continue
 		}
 
 		severity := attention
-		if harmlessSetting.MatchString(m.field) || strings.HasSuffix(m.value, "as in Docker") {
+		if harmlessSetting.MatchString(m.Field) || strings.HasSuffix(m.Value, "as in Docker") {
 			severity = note
 		}
-		in.report(severity, m.field, "Kubernetes differs from Mesos: "+m.value+".",
+		in.report(severity, m.Field, "Kubernetes differs from Mesos: "+m.Value+".",
 			"Check that the app does not rely on this setting.")
 	}
 }
@@ -246,7 +246,7 @@ func checkLoadBalancerLabels(in *inspection) {
 func checkArtifacts(in *inspection) {
 	if len(in.artifacts) > 0 {
 		in.require(stepFetchImage)
-		in.report(note, in.artifacts[0].field, "An init container downloads the artifacts.",
+		in.report(note, in.artifacts[0].Field, "An init container downloads the artifacts.",
 			"Make sure that pods can reach the URLs.")
 	}
 }

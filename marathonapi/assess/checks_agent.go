@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/discovery"
 )
 
 // These patterns recognize a program that communicates with Mesos directly.
@@ -35,26 +36,26 @@ func checkMesosAPI(in *inspection) {
 
 	for _, r := range in.references {
 		if r.kind == masterName {
-			report(r.field, fmt.Sprintf("The program connects to %s, which is a machine of the Mesos cluster.", r.displayName()))
+			report(r.Field, fmt.Sprintf("The program connects to %s, which is a machine of the Mesos cluster.", r.displayName()))
 		}
 	}
 
 	for _, t := range in.texts {
-		if mesosVariable.MatchString(t.variable) || mesosText.MatchString(t.value) || mesosPort.MatchString(t.value) {
-			report(t.field, "The program appears to use Mesos or its ZooKeeper.")
+		if mesosVariable.MatchString(t.Variable) || mesosText.MatchString(t.Value) || mesosPort.MatchString(t.Value) {
+			report(t.Field, "The program appears to use Mesos or its ZooKeeper.")
 		}
 	}
 
 	// mesosPort is not applied to images, because GitLab's registry also uses port 5050.
 	for _, image := range in.images {
-		if mesosImage.MatchString(imageName(image.value)) || mesosText.MatchString(image.value) {
-			report(image.field, "The image is a tool or framework for Mesos.")
+		if mesosImage.MatchString(imageName(image.Value)) || mesosText.MatchString(image.Value) {
+			report(image.Field, "The image is a tool or framework for Mesos.")
 		}
 	}
 
 	for _, p := range in.hostPaths {
-		if mesosPath.MatchString(p.value) {
-			report(p.field, fmt.Sprintf("The container mounts %s, which belongs to the Mesos agent.", p.value))
+		if mesosPath.MatchString(p.Value) {
+			report(p.Field, fmt.Sprintf("The container mounts %s, which belongs to the Mesos agent.", p.Value))
 		}
 	}
 
@@ -81,9 +82,9 @@ var (
 func checkDockerSocket(in *inspection) {
 	const remedy = "Use the Kubernetes API or an image builder that needs no daemon, or keep it on Mesos."
 	for _, p := range in.hostPaths {
-		if dockerPath.MatchString(p.value) {
-			in.report(attention, p.field, fmt.Sprintf("The container mounts %s, but Kubernetes nodes do not run Docker.",
-				p.value), remedy)
+		if dockerPath.MatchString(p.Value) {
+			in.report(attention, p.Field, fmt.Sprintf("The container mounts %s, but Kubernetes nodes do not run Docker.",
+				p.Value), remedy)
 		}
 	}
 	if len(in.findings) > 0 {
@@ -91,8 +92,8 @@ func checkDockerSocket(in *inspection) {
 	}
 
 	for _, t := range in.texts {
-		if dockerDaemon.MatchString(t.value) {
-			in.report(attention, t.field, "The program connects to the Docker daemon, but Kubernetes nodes do not run Docker.",
+		if dockerDaemon.MatchString(t.Value) {
+			in.report(attention, t.Field, "The program connects to the Docker daemon, but Kubernetes nodes do not run Docker.",
 				remedy)
 		}
 	}
@@ -111,9 +112,9 @@ var dockerBridge = regexp.MustCompile(
 // because the address in that parameter is checked instead.
 func checkDockerBridge(in *inspection) {
 	for _, t := range in.texts {
-		for _, match := range dockerBridge.FindAllStringSubmatch(t.value, -1) {
+		for _, match := range dockerBridge.FindAllStringSubmatch(t.Value, -1) {
 			if host := match[1] + match[2]; !in.hasHostAlias(host) {
-				in.report(attention, t.field,
+				in.report(attention, t.Field,
 					fmt.Sprintf("%s refers to a container bridge on the agent, which nodes do not have.", host),
 					"Use the variable HOST, which holds the address of the agent or node, or use a DNS name.")
 				break
@@ -128,16 +129,16 @@ var standardPath = regexp.MustCompile(
 
 func checkHostPaths(in *inspection) {
 	for _, p := range in.hostPaths {
-		if dockerPath.MatchString(p.value) || mesosPath.MatchString(p.value) {
+		if dockerPath.MatchString(p.Value) || mesosPath.MatchString(p.Value) {
 			continue // Other checks report these paths.
 		}
 		switch {
-		case standardPath.MatchString(p.value):
-			in.report(note, p.field, fmt.Sprintf("The container mounts the node's %s instead of the agent's.", p.value),
+		case standardPath.MatchString(p.Value):
+			in.report(note, p.Field, fmt.Sprintf("The container mounts the node's %s instead of the agent's.", p.Value),
 				"Check whether a program on the agents, such as a log collector, uses this path.")
 		default:
-			in.report(attention, p.field, fmt.Sprintf("The files in the host path %s stay on the Mesos agent. The container "+
-				"would see an empty directory on the node.", p.value),
+			in.report(attention, p.Field, fmt.Sprintf("The files in the host path %s stay on the Mesos agent. The container "+
+				"would see an empty directory on the node.", p.Value),
 				"Provide the same path on the nodes, or move the files into the image, a Secret or an external volume.")
 		}
 	}
@@ -188,25 +189,25 @@ func (in *inspection) isPortOfNeighbor(port int) bool {
 func checkLocalServices(in *inspection) {
 	const remedy = "Run the gateway or the daemon on every node, or use a DNS name."
 	for _, t := range in.texts {
-		if address := dcosResolver.FindString(t.value); address != "" {
-			in.report(attention, t.field, fmt.Sprintf("%s is the name server that DC/OS runs on each agent. Nodes do not have it.",
+		if address := dcosResolver.FindString(t.Value); address != "" {
+			in.report(attention, t.Field, fmt.Sprintf("%s is the name server that DC/OS runs on each agent. Nodes do not have it.",
 				address), "Use the name server in /etc/resolv.conf.")
 		}
-		if strings.Contains(t.value, "169.254.169.254") {
-			in.report(attention, t.field, "The program reads the cloud metadata of its agent. A node has another identity, and "+
+		if strings.Contains(t.Value, "169.254.169.254") {
+			in.report(attention, t.Field, "The program reads the cloud metadata of its agent. A node has another identity, and "+
 				"many clusters block these requests.", "Use the variable HOST for the address, and a service account for credentials.")
 		}
-		if in.isHostNetwork && loopbackValue.MatchString(t.value) && serviceVariable.MatchString(t.variable) {
-			in.report(attention, t.field, "The program connects to a daemon on its agent.", remedy)
+		if in.isHostNetwork && loopbackValue.MatchString(t.Value) && serviceVariable.MatchString(t.Variable) {
+			in.report(attention, t.Field, "The program connects to a daemon on its agent.", remedy)
 		}
 
-		if dockerDaemon.MatchString(t.value) {
+		if dockerDaemon.MatchString(t.Value) {
 			continue // checkDockerSocket reports this address.
 		}
 
-		matches := hostService.FindAllStringSubmatch(t.value, -1)
+		matches := hostService.FindAllStringSubmatch(t.Value, -1)
 		if in.isHostNetwork {
-			matches = append(matches, loopbackService.FindAllStringSubmatch(t.value, -1)...)
+			matches = append(matches, loopbackService.FindAllStringSubmatch(t.Value, -1)...)
 		}
 
 		for _, match := range matches {
@@ -214,7 +215,7 @@ func checkLocalServices(in *inspection) {
 			if !in.isPortOfNeighbor(port) {
 				continue
 			}
-			in.report(attention, t.field, fmt.Sprintf("The program connects to port %s of its agent, where a load balancer "+
+			in.report(attention, t.Field, fmt.Sprintf("The program connects to port %s of its agent, where a load balancer "+
 				"or another daemon listens.", match[1]), remedy)
 		}
 	}
@@ -223,7 +224,7 @@ func checkLocalServices(in *inspection) {
 func checkLogDriver(in *inspection) {
 	for _, p := range in.parameters {
 		if p.Key == "log-driver" && !strings.EqualFold(p.Value, "json-file") {
-			in.report(attention, parametersField+".log-driver", fmt.Sprintf("Kubernetes has no log drivers, so the output "+
+			in.report(attention, discovery.ParametersField+".log-driver", fmt.Sprintf("Kubernetes has no log drivers, so the output "+
 				"no longer goes to %s.", p.Value), "Run a log collector on the nodes that forwards the logs of pods.")
 		}
 	}
@@ -234,8 +235,8 @@ var libprocessAddress = regexp.MustCompile(`\$\{?LIBPROCESS_IP\b`)
 // checkAgentAddress reports the uses of an agent's address that stop being valid in a move.
 func checkAgentAddress(in *inspection) {
 	for _, t := range in.texts {
-		if !in.isHostNetwork && !in.isOverlay && libprocessAddress.MatchString(t.value) {
-			in.report(attention, t.field, "LIBPROCESS_IP holds the address of the pod instead of the agent, and the host ports "+
+		if !in.isHostNetwork && !in.isOverlay && libprocessAddress.MatchString(t.Value) {
+			in.report(attention, t.Field, "LIBPROCESS_IP holds the address of the pod instead of the agent, and the host ports "+
 				"are not open there.", "Use the variable HOST.")
 		}
 	}
@@ -263,14 +264,14 @@ func checkDockerWatchers(in *inspection) {
 
 	for _, t := range in.texts {
 		// The watchers of variables identify a container by its own address.
-		if !in.isHostNetwork && watchedSetting.MatchString(t.variable+"=") {
-			report(t.field)
+		if !in.isHostNetwork && watchedSetting.MatchString(t.Variable+"=") {
+			report(t.Field)
 		}
 	}
 
 	for _, p := range in.parameters {
 		if (p.Key == "label" || p.Key == "l") && watchedSetting.MatchString(p.Value) {
-			report(parametersField + "." + p.Key)
+			report(discovery.ParametersField + "." + p.Key)
 		}
 	}
 }

@@ -347,10 +347,10 @@ func checkExternalVolumes(in *inspection) {
 	for _, volume := range in.volumes {
 		switch {
 		case !isLookedUp:
-			in.report(attention, volume.field, fmt.Sprintf("The volume %s must exist as a PersistentVolumeClaim.", volume.value),
+			in.report(attention, volume.Field, fmt.Sprintf("The volume %s must exist as a PersistentVolumeClaim.", volume.Value),
 				remedy+" "+verifyWithCluster)
 		case !isMissing:
-			in.report(attention, volume.field, fmt.Sprintf("The pod mounts a claim in place of the volume %s.", volume.value),
+			in.report(attention, volume.Field, fmt.Sprintf("The pod mounts a claim in place of the volume %s.", volume.Value),
 				"Make sure that the claim holds the current data, because a move does not copy it.")
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/offers"
 )
 
@@ -46,15 +47,15 @@ func isStoreName(name string) bool { return storeName.MatchString(name) && !tool
 // findStore returns the field that suggests that the program stores data, or "" if there is none.
 func (s *subject) findStore() (field string) {
 	for _, image := range s.images {
-		name := imageName(image.value)
+		name := imageName(image.Value)
 		if isStoreName(name) || databaseName.MatchString(name) {
-			return image.field
+			return image.Field
 		}
 	}
 
 	for _, t := range s.texts {
-		if storeVariable.MatchString(t.variable) || storeText.MatchString(t.value) {
-			return t.field
+		if storeVariable.MatchString(t.Variable) || storeText.MatchString(t.Value) {
+			return t.Field
 		}
 	}
 
@@ -79,7 +80,7 @@ func (s *subject) findStore() (field string) {
 func (s *subject) findScratchVolume() (field, target string) {
 	for _, p := range s.parameters {
 		if (p.Key == "volume" || p.Key == "v") && !strings.Contains(p.Value, ":") {
-			return parametersField + "." + p.Key, p.Value
+			return discovery.ParametersField + "." + p.Key, p.Value
 		}
 	}
 
@@ -103,7 +104,7 @@ var archiveName = regexp.MustCompile(`\.(tar(\.\w+)?|tgz|tbz2|txz|zip)($|\?)`)
 func (s *subject) isProvided(sandboxPath string) bool {
 	first, _, _ := strings.Cut(path.Clean(sandboxPath), "/")
 	return len(s.volumes) > 0 || slices.ContainsFunc(s.artifacts, func(artifact setting) bool {
-		return strings.Contains(artifact.value, first) || archiveName.MatchString(artifact.value)
+		return strings.Contains(artifact.Value, first) || archiveName.MatchString(artifact.Value)
 	})
 }
 

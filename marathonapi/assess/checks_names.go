@@ -37,21 +37,21 @@ func checkNames(kinds ...nameKind) func(*inspection) {
 			name := r.displayName()
 			switch {
 			case r.kind == vipName && in.parameter("dns") != "":
-				in.report(attention, r.field, fmt.Sprintf("Only the cluster's DNS gives pods a usable address for %s, but the "+
+				in.report(attention, r.Field, fmt.Sprintf("Only the cluster's DNS gives pods a usable address for %s, but the "+
 					"Docker parameter dns replaces it.", name), "Remove the parameter.")
 			case isChecked && !isResolved && isServed:
-				in.report(attention, r.field, fmt.Sprintf("The cluster's DNS does not resolve %s.", name), forward)
+				in.report(attention, r.Field, fmt.Sprintf("The cluster's DNS does not resolve %s.", name), forward)
 			case isChecked && !isResolved:
-				in.report(attention, r.field, fmt.Sprintf("The cluster's DNS does not resolve %s.", name), remedy)
+				in.report(attention, r.Field, fmt.Sprintf("The cluster's DNS does not resolve %s.", name), remedy)
 			case isServed && isChecked:
 				// The name is served and is known to resolve.
 			case isServed:
-				in.advise(r.field, fmt.Sprintf("The program uses %s, which pods resolve through the cluster's DNS.", name),
+				in.advise(r.Field, fmt.Sprintf("The program uses %s, which pods resolve through the cluster's DNS.", name),
 					forward, stepsToResolve(r.kind, false)...)
 			case isResolved && r.kind != vipName:
 				// A name that resolves needs no finding, unless it is a VIP, whose address works only on a Mesos agent.
 			default:
-				in.report(attention, r.field, fmt.Sprintf("The program uses %s, which pods cannot resolve.", name), remedy)
+				in.report(attention, r.Field, fmt.Sprintf("The program uses %s, which pods cannot resolve.", name), remedy)
 			}
 		}
 	}
@@ -75,7 +75,7 @@ func checkWeaveNames(in *inspection) {
 	const remedy = "Declare the ports of the services, and call them by their Mesos-DNS names or VIPs."
 	for _, r := range in.references {
 		if r.kind == weaveName {
-			in.report(attention, r.field, fmt.Sprintf("%s is a name in Weave's DNS, which pods neither join nor query.",
+			in.report(attention, r.Field, fmt.Sprintf("%s is a name in Weave's DNS, which pods neither join nor query.",
 				r.displayName()), remedy)
 		}
 	}
@@ -97,9 +97,9 @@ func checkShortNames(in *inspection) {
 	}
 
 	for _, t := range in.texts {
-		for w := range t.words() {
-			if w.isShortHost() && !in.hasHostAlias(w.name) && !strings.EqualFold(in.parameter("hostname", "h"), w.name) {
-				in.report(attention, t.field, "The program uses a host name without a domain. The agent's search domains or "+
+		for w := range t.Words() {
+			if isShortHost(w) && !in.hasHostAlias(w.Name) && !strings.EqualFold(in.parameter("hostname", "h"), w.Name) {
+				in.report(attention, t.Field, "The program uses a host name without a domain. The agent's search domains or "+
 					"its /etc/hosts resolve that name, and pods have neither.",
 					"Use the full name, or add the Docker parameter dns-search or add-host.")
 			}
@@ -110,7 +110,7 @@ func checkShortNames(in *inspection) {
 func checkDCOSHosts(in *inspection) {
 	for _, r := range in.references {
 		if r.kind == dcosHost {
-			in.report(attention, r.field, fmt.Sprintf("The name %s belongs to the machines of DC/OS. The gateway does not serve "+
+			in.report(attention, r.Field, fmt.Sprintf("The name %s belongs to the machines of DC/OS. The gateway does not serve "+
 				"it, and the machines will be switched off after the migration.", r.displayName()),
 				"Call the service by a name that does not depend on DC/OS and that pods can resolve.")
 		}
@@ -122,15 +122,15 @@ var customMesosDomain = regexp.MustCompile(`(?i)(^|\.)marathon\.(slave\.)?mesos\
 
 func checkForeignNames(in *inspection) {
 	for _, t := range in.texts {
-		if customMesosDomain.MatchString(t.value) {
-			in.report(attention, t.field, "The program uses a Mesos-DNS name with a custom domain, which the "+
+		if customMesosDomain.MatchString(t.Value) {
+			in.report(attention, t.Field, "The program uses a Mesos-DNS name with a custom domain, which the "+
 				"gateway does not serve.", "Use the name that ends in marathon.mesos.")
 		}
 	}
 
 	for _, r := range in.references {
 		if r.kind == foreignName {
-			in.report(attention, r.field, fmt.Sprintf("%s does not belong to the framework %s, so the gateway does not "+
+			in.report(attention, r.Field, fmt.Sprintf("%s does not belong to the framework %s, so the gateway does not "+
 				"serve it to pods.", r.displayName(), in.env.Framework),
 				"Give that service a name that pods can resolve, and use the new name in the definition.")
 		}
@@ -142,14 +142,14 @@ var agentRegistry = regexp.MustCompile(`^(localhost|127\.[\d.]+|\[::1\]|` + brid
 
 func checkRegistryNames(in *inspection) {
 	for _, image := range in.images {
-		if registry := agentRegistry.FindString(image.value); registry != "" {
-			in.report(attention, image.field, fmt.Sprintf("The registry %s is an address of the Mesos agent itself.",
+		if registry := agentRegistry.FindString(image.Value); registry != "" {
+			in.report(attention, image.Field, fmt.Sprintf("The registry %s is an address of the Mesos agent itself.",
 				strings.TrimSuffix(registry, "/")), "Serve the registry at that address on every node, or use its DNS name.")
 		}
 	}
 
 	for _, r := range findReferences(in.images, in.env.Framework) {
-		in.report(attention, r.field, fmt.Sprintf("The registry is %s. Nodes pull images without using the cluster's DNS.",
+		in.report(attention, r.Field, fmt.Sprintf("The registry is %s. Nodes pull images without using the cluster's DNS.",
 			r.displayName()), "Make the nodes' own resolver serve this name, or use another name for the registry.")
 	}
 }
@@ -183,7 +183,7 @@ func (in *inspection) hasOwnNameAsVirtualHost() bool {
 	var hosts []setting
 	for key, value := range in.spec.SpecLabels() {
 		if strings.HasPrefix(key, "HAPROXY_") && strings.HasSuffix(key, "_VHOST") {
-			hosts = append(hosts, setting{value: value})
+			hosts = append(hosts, setting{Value: value})
 		}
 	}
 	return slices.ContainsFunc(findReferences(hosts, in.env.Framework), func(r reference) bool {
@@ -214,31 +214,31 @@ func checkCallers(in *inspection) {
 func checkVIPs(in *inspection) {
 	const useName = "Give the VIP a name of its own, such as /NAME:PORT, and change the callers."
 	for _, vip := range in.vips {
-		target := vipAddressOf(vip.value)
+		target := vipAddressOf(vip.Value)
 		callers := in.describeCallers(vipName, vipAddress)
 		service := in.spec.SpecLabels()["STADION_SERVICE"]
-		_, err := discovery.ParseVIP(vip.value)
+		_, err := discovery.ParseVIP(vip.Value)
 
 		switch {
 		case !in.env.HasGateway:
-			in.report(attention, vip.field, fmt.Sprintf("The VIP %s loses its backends when they leave Mesos.%s", vip.value,
+			in.report(attention, vip.Field, fmt.Sprintf("The VIP %s loses its backends when they leave Mesos.%s", vip.Value,
 				callers), installGateway)
-		case err != nil || !strings.Contains(vip.field, ".labels.VIP_"):
-			in.report(attention, vip.field, "The gateway cannot read this VIP label."+callers, "Write it as VIP_0: /NAME:PORT.")
+		case err != nil || !strings.Contains(vip.Field, ".labels.VIP_"):
+			in.report(attention, vip.Field, "The gateway cannot read this VIP label."+callers, "Write it as VIP_0: /NAME:PORT.")
 		case target.kind == vipAddress:
-			in.report(attention, vip.field, fmt.Sprintf("Pods cannot use the VIP %s, because it is an IP address.%s",
-				vip.value, callers), useName)
+			in.report(attention, vip.Field, fmt.Sprintf("Pods cannot use the VIP %s, because it is an IP address.%s",
+				vip.Value, callers), useName)
 		case in.graph.hasConflictingPorts(target):
-			in.report(attention, vip.field, fmt.Sprintf("Pods cannot use the VIP %s, because apps with different ports "+
-				"share its name.%s", vip.value, callers), useName)
+			in.report(attention, vip.Field, fmt.Sprintf("Pods cannot use the VIP %s, because apps with different ports "+
+				"share its name.%s", vip.Value, callers), useName)
 		case service == "none" || service == "headless":
-			in.report(attention, vip.field, fmt.Sprintf("Pods cannot use the VIP %s, because the app has no cluster IP.%s",
-				vip.value, callers), "Remove the label STADION_SERVICE.")
-		case isPortNumberTaken(in.spec, vip.value):
-			in.report(attention, vip.field, fmt.Sprintf("Pods cannot use the VIP %s, because the VIP of an earlier port has "+
-				"the same port number.%s", vip.value, callers), "Give the VIP another port number, and change the callers.")
+			in.report(attention, vip.Field, fmt.Sprintf("Pods cannot use the VIP %s, because the app has no cluster IP.%s",
+				vip.Value, callers), "Remove the label STADION_SERVICE.")
+		case isPortNumberTaken(in.spec, vip.Value):
+			in.report(attention, vip.Field, fmt.Sprintf("Pods cannot use the VIP %s, because the VIP of an earlier port has "+
+				"the same port number.%s", vip.Value, callers), "Give the VIP another port number, and change the callers.")
 		default:
-			in.advise(vip.field, fmt.Sprintf("The gateway serves the VIP %s on both engines.%s", vip.value, callers),
+			in.advise(vip.Field, fmt.Sprintf("The gateway serves the VIP %s on both engines.%s", vip.Value, callers),
 				"Make sure that the gateways on the agents run with --vip_network.", stepGateway, stepDNSForward, stepVIPNetwork)
 		}
 	}
@@ -249,7 +249,7 @@ func checkVIPs(in *inspection) {
 
 	for _, r := range in.references {
 		if r.kind == vipAddress {
-			in.report(attention, r.field, fmt.Sprintf("The program calls the VIP %s, but pods cannot use a VIP that is an "+
+			in.report(attention, r.Field, fmt.Sprintf("The program calls the VIP %s, but pods cannot use a VIP that is an "+
 				"IP address.", r.host), useName)
 		}
 	}
@@ -279,11 +279,11 @@ func checkCalledVIPs(in *inspection) {
 		isUnusable := func(e *entry) bool {
 			return slices.Contains([]string{"none", "headless"}, e.Specs[0].SpecLabels()["STADION_SERVICE"]) ||
 				slices.ContainsFunc(e.subjects[0].vips, func(vip setting) bool {
-					return vipAddressOf(vip.value) == r.target && isPortNumberTaken(e.Specs[0], vip.value)
+					return vipAddressOf(vip.Value) == r.target && isPortNumberTaken(e.Specs[0], vip.Value)
 				})
 		}
 		if r.kind == vipName && (in.graph.hasConflictingPorts(r.target) || slices.ContainsFunc(r.callees, isUnusable)) {
-			in.report(attention, r.field, fmt.Sprintf("Pods cannot use the VIP %s of %s.", r.host, describeEntries(r.callees)),
+			in.report(attention, r.Field, fmt.Sprintf("Pods cannot use the VIP %s of %s.", r.host, describeEntries(r.callees)),
 				"Resolve the finding about this VIP in the app that defines it.")
 		}
 	}
@@ -295,8 +295,8 @@ func (g *graph) hasConflictingPorts(vip address) bool {
 	for _, e := range g.byAddress[vip] {
 		var ports []string
 		for _, label := range e.subjects[0].vips {
-			if vipAddressOf(label.value) == vip {
-				ports = append(ports, label.value[strings.LastIndexByte(label.value, ':')+1:])
+			if vipAddressOf(label.Value) == vip {
+				ports = append(ports, label.Value[strings.LastIndexByte(label.Value, ':')+1:])
 			}
 		}
 		portSets = append(portSets, strings.Join(sortedSet(ports), ","))
@@ -341,7 +341,7 @@ func checkContainerAddresses(in *inspection) {
 			return e != in.entry && (resolvesToOverlay || !s.hasHostPorts())
 		}
 		if r.kind != weaveName && (slices.ContainsFunc(r.callees, needsRoute) || strings.Contains(r.host, ".containerip.")) {
-			report(r.field, fmt.Sprintf("%s resolves to the address of a container, which a pod may not be "+
+			report(r.Field, fmt.Sprintf("%s resolves to the address of a container, which a pod may not be "+
 				"able to reach.", r.displayName()))
 		}
 	}
@@ -357,7 +357,7 @@ func checkContainerPorts(in *inspection) {
 	for _, r := range in.references {
 		for _, callee := range r.callees {
 			if port := r.containerPortOf(callee); port != 0 {
-				in.report(attention, r.field, fmt.Sprintf("The program calls %s at the container port %d, but the name will "+
+				in.report(attention, r.Field, fmt.Sprintf("The program calls %s at the container port %d, but the name will "+
 					"resolve to a node, where the port is different.", r.host, port), remedy)
 			}
 		}

@@ -14,14 +14,14 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// The DNS zones in which apps find each other.
+// The DNS zones in which apps find each other, apart from those that the gateway serves.
 const (
-	zoneMesos  = "mesos"
-	zoneDCOS   = "thisdcos.directory"
 	zoneConsul = "consul"
 	zoneWeave  = "weave.local"
 	// zoneDCOSHosts holds the machines of a DC/OS cluster, such as m1.dcos. The gateway does not serve it.
 	zoneDCOSHosts = "dcos"
+	// anyDCOSZone is the common suffix of the zones of DC/OS, which include CLUSTER.dcos.directory.
+	anyDCOSZone = "dcos.directory"
 )
 
 // nameKind identifies the system that resolves a name, and what the name refers to.
@@ -51,8 +51,8 @@ type address struct {
 type reference struct {
 	setting // the field and the text that contain the name
 	kind    nameKind
-	host    string // the complete name in lower case
-	word    word   // the name as it appears in the text, where it can be a short name
+	host    string         // the complete name in lower case
+	word    discovery.Word // the name as it appears in the text, where it can be a short name
 	zone    string
 	target  address
 	callees []*entry
@@ -206,7 +206,7 @@ func (s *subject) addresses() []address {
 	list := []address{appAddress(strings.Join(parts, "-"))}
 
 	for _, vip := range s.vips {
-		list = append(list, vipAddressOf(vip.value))
+		list = append(list, vipAddressOf(vip.Value))
 	}
 	if host := strings.ToLower(s.parameter("hostname", "h")); strings.HasSuffix(host, "."+zoneWeave) {
 		list = append(list, address{weaveName, host})
@@ -219,7 +219,7 @@ func (s *subject) addresses() []address {
 
 	_, names, tags := s.consulRegistration()
 	if len(names) == 0 && len(s.images) > 0 { // Registrator names a service after its image by default.
-		names = []string{imageName(s.images[0].value)}
+		names = []string{imageName(s.images[0].Value)}
 	}
 	if name, isSet := s.spec.SpecLabels()["consul"]; isSet {
 		names = append(names, name, s.spec.SpecID().Name())
@@ -255,44 +255,43 @@ func (s *subject) consulRegistration() (field string, names, tags []string) {
 	for _, p := range s.parameters {
 		name, value, _ := strings.Cut(p.Value, "=")
 		if p.Key == "label" || p.Key == "l" {
-			settings = append(settings, setting{parametersField + ".label", value, name})
+			settings = append(settings, setting{Field: discovery.ParametersField + ".label", Value: value, Variable: name})
 		}
 	}
 
 	for _, t := range settings {
-		if !strings.HasPrefix(t.variable, "SERVICE_") || !registratorKey.MatchString(t.variable) {
+		if !strings.HasPrefix(t.Variable, "SERVICE_") || !registratorKey.MatchString(t.Variable) {
 			continue
 		}
-		field = cmp.Or(field, t.field)
-		if strings.HasSuffix(t.variable, "NAME") {
-			names = append(names, strings.ToLower(t.value))
+		field = cmp.Or(field, t.Field)
+		if strings.HasSuffix(t.Variable, "NAME") {
+			names = append(names, strings.ToLower(t.Value))
 		} else {
-			tags = append(tags, strings.Split(strings.ToLower(t.value), ",")...)
+			tags = append(tags, strings.Split(strings.ToLower(t.Value), ",")...)
 		}
 	}
 	return field, names, tags
 }
 
 var (
-	hostPattern     = regexp.MustCompile(`[\w.-]+`)
 	addrPortPattern = regexp.MustCompile(`\b\d{1,3}(?:\.\d{1,3}){3}:\d+`)
 	// zoneMarkers are cheap tests that spare most texts the pattern. The server scans all apps for each assessment.
-	zoneMarkers = []string{".mesos", "dcos.directory", ".consul", zoneWeave, ".dcos", ".spartan"}
+	zoneMarkers = []string{"." + discovery.DefaultDomain, anyDCOSZone, ".consul", zoneWeave, ".dcos", ".spartan"}
 )
 
 // findReferences returns the names in the texts that Mesos-DNS, DC/OS, Consul or Weave serves. It leaves
 // search domains to findSearchReferences.
 func findReferences(texts []setting, framework string) (references []reference) {
 	for _, t := range texts {
-		lower := strings.ToLower(t.value)
+		lower := strings.ToLower(t.Value)
 		hasMarker := slices.ContainsFunc(zoneMarkers, func(marker string) bool { return strings.Contains(lower, marker) })
-		if !hasMarker || t.field == searchDomainField {
+		if !hasMarker || t.Field == searchDomainField {
 			continue
 		}
-		for w := range t.words() {
-			r, isName := parseName(w.name, framework)
+		for w := range t.Words() {
+			r, isName := newReference(w.Name, framework)
 
-			if !isName && w.isDCOSHost() {
+			if !isName && isDCOSHost(w) {
 				r.kind, r.zone = dcosHost, zoneDCOSHosts
 				isName = true
 			}
@@ -307,7 +306,7 @@ func findReferences(texts []setting, framework string) (references []reference) 
 
 func (g *graph) findAddressVIPs(texts []setting) (references []reference) {
 	for _, t := range texts {
-		for _, host := range addrPortPattern.FindAllString(t.value, -1) {
+		for _, host := range addrPortPattern.FindAllString(t.Value, -1) {
 			if target := (address{vipAddress, host}); g.byAddress[target] != nil {
 				references = append(references, reference{setting: t, kind: vipAddress, host: host, target: target})
 			}
@@ -323,56 +322,43 @@ const minDistinctivePort = 1024
 // port of an app.
 func (g *graph) findAgentAddresses(s *subject) (references []reference) {
 	for _, t := range s.texts {
-		if strings.Count(t.value, ".") < 3 {
+		if strings.Count(t.Value, ".") < 3 {
 			continue
 		}
-		for w := range t.words() {
-			ip, err := netip.ParseAddr(w.name)
+		for w := range t.Words() {
+			ip, err := netip.ParseAddr(w.Name)
 			if err != nil || !ip.IsPrivate() {
 				continue
 			}
 			port := strconv.Itoa(s.portOf(w))
 			target := address{agentAddress, port}
-			if g.byAddress[target] != nil && g.byAddress[address{vipAddress, w.name + ":" + port}] == nil {
-				references = append(references, reference{setting: t, kind: agentAddress, host: w.name, word: w, target: target})
+			if g.byAddress[target] != nil && g.byAddress[address{vipAddress, w.Name + ":" + port}] == nil {
+				references = append(references, reference{setting: t, kind: agentAddress, host: w.Name, word: w, target: target})
 			}
 		}
 	}
 	return references
 }
 
-// cutZone removes a zone from the end of a name. The prefix is empty if the name is the zone itself.
-func cutZone(name, zone string) (prefix string, isInZone bool) {
-	if name == zone {
-		return "", true
-	}
-	return strings.CutSuffix(name, "."+zone)
-}
-
-// parseName returns the reference that a word represents, or false if the word is not a name in a known zone. The word
+// newReference returns the reference that a word represents, or false if the word is not a name in a known zone. The word
 // can start with a dot if a variable precedes it, as in ${APP}.marathon.mesos.
-func parseName(word, framework string) (r reference, isName bool) {
-	r.host = strings.TrimLeft(word, ".-")
+func newReference(word, framework string) (r reference, isName bool) {
+	name, isServed := discovery.ParseName(word, framework, discovery.DefaultDomain)
+	r.host, r.zone = strings.TrimLeft(word, ".-"), name.Zone
 
 	switch {
-	case strings.HasSuffix(word, ".mesos") && !strings.HasSuffix(word, "org.apache.mesos"):
-		r.zone, r.kind = zoneMesos, foreignName
-		prefix := strings.TrimSuffix(r.host, ".mesos")
-		if app, isOurs := cutZone(strings.TrimSuffix(prefix, ".slave"), framework); isOurs {
-			r.kind, r.target = mesosName, appAddress(appOfService(app))
-		} else if masterPattern.MatchString(prefix) {
-			r.kind = masterName
-		}
-	case strings.HasSuffix(word, "dcos.directory"):
-		r.zone, r.kind = zoneDCOS, foreignName
-		if vip, isVIP := cutZone(r.host, framework+".l4lb."+zoneDCOS); isVIP {
-			r.kind, r.target = vipName, address{vipName, vip}
-		}
-		for _, variant := range []string{"autoip", "agentip", "containerip"} {
-			if app, isOurs := cutZone(r.host, framework+"."+variant+".dcos."+zoneDCOS); isOurs {
-				r.kind, r.target = dcosName, appAddress(appOfService(app))
-			}
-		}
+	case name.Kind == discovery.VIPName:
+		r.kind, r.target = vipName, address{vipName, name.Short}
+	case name.Kind == discovery.AppName && name.Zone == discovery.DCOSZone:
+		r.kind, r.target = dcosName, appAddress(name.Short)
+	case name.Kind == discovery.AppName:
+		r.kind, r.target = mesosName, appAddress(name.Short)
+	case name.Kind == discovery.MasterName:
+		r.kind = masterName
+	case isServed:
+		r.kind = foreignName
+	case strings.HasSuffix(word, anyDCOSZone):
+		r.zone, r.kind = discovery.DCOSZone, foreignName
 	case strings.HasSuffix(word, ".consul") && !springConsul.MatchString(word):
 		service, _, _ := strings.Cut(r.host, ".service.")
 		if name, tag, isSRV := strings.Cut(service, "._"); isSRV { // _NAME._TAG, where the tag can be a protocol
@@ -390,23 +376,13 @@ func parseName(word, framework string) (r reference, isName bool) {
 // springConsul matches the Java package and the property prefix of Spring Cloud Consul, which are not host names.
 var springConsul = regexp.MustCompile(`spring(framework)?\.cloud\.consul$`)
 
-var masterPattern = regexp.MustCompile(`(^|[._])(leader|master\d*|slave)(\._(tcp|udp))?$`)
-
-// appOfService returns the app in an SRV name of the form [_PORT.]_APP._PROTOCOL. It returns other names unchanged.
-func appOfService(name string) string {
-	if parts := strings.Split(name, "._"); len(parts) > 1 {
-		return strings.TrimPrefix(parts[len(parts)-2], "_")
-	}
-	return name
-}
-
 // displayName returns the name for use in a finding. If the name is part of a credential, it returns only the zone.
 func (r *reference) displayName() string {
-	text := r.value
-	if r.variable != "" {
-		text = r.variable + "=" + strings.Join(strings.Fields(text), ",")
+	text := r.Value
+	if r.Variable != "" {
+		text = r.Variable + "=" + strings.Join(strings.Fields(text), ",")
 	}
-	if len(r.callees) > 0 || strings.Contains(strings.ToLower(redact.String(text)), strings.TrimLeft(r.word.name, ".-")) {
+	if len(r.callees) > 0 || strings.Contains(strings.ToLower(redact.String(text)), strings.TrimLeft(r.word.Name, ".-")) {
 		return r.host
 	}
 	return "*." + r.zone
@@ -415,7 +391,7 @@ func (r *reference) displayName() string {
 // NamesByZone returns the DNS names that pods must be able to resolve for the definitions to work, grouped by zone.
 func NamesByZone(definitions []Definition, framework string) map[string][]string {
 	names := make(map[string][]string)
-	for _, e := range newGraph(definitions, cmp.Or(framework, "marathon")).entries {
+	for _, e := range newGraph(definitions, discovery.FrameworkDomain(framework)).entries {
 		for _, s := range e.subjects {
 			for _, r := range s.references {
 				isNameInZone := r.zone != "" && r.host != r.zone

@@ -1,89 +1,37 @@
 package assess
 
 import (
-	"iter"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"stadion/core/discovery"
 )
 
-// word is a sequence of the characters of host names within a text. All its strings are in lower case.
-type word struct {
-	name          string
-	before, after string // the rest of the text
-	variable      string // the name of the variable that holds the text, or empty
-}
-
-// words yields the words of a text. A name has no trailing dots or hyphens.
-func (t setting) words() iter.Seq[word] {
-	return func(yield func(word) bool) {
-		text, variable := strings.ToLower(t.value), strings.ToLower(t.variable)
-		for _, at := range hostPattern.FindAllStringIndex(text, -1) {
-			w := word{strings.TrimRight(text[at[0]:at[1]], ".-"), text[:at[0]], text[at[1]:], variable}
-			if w.name != "" && !yield(w) {
-				return
-			}
-		}
-	}
-}
-
 var (
-	// nonHostSuffix matches the text after an assigned key, the scheme of a URL, or the user name in a URL.
-	nonHostSuffix   = regexp.MustCompile(`^(=|://|(:[^\s/@,]{0,256})?@)`)
-	portSuffix      = regexp.MustCompile(`^:(\d{1,5}\b|\$)`)
 	portAndPath     = regexp.MustCompile(`^:\d{2,5}/`)
 	portAndProtocol = regexp.MustCompile(`^:\d+/(tcp|udp)\b`)
 	addressStart    = regexp.MustCompile(`(^|[\s=,;"'@(])$`)
-	hostVariable    = regexp.MustCompile(
-		`(host|hostname|addr|address|server|endpoint|url|uri|node|broker|peer|seed|upstream)(s|es)?$`)
 	// nonHostVariable matches variables whose value is often the name of a service without being its host name.
 	nonHostVariable = regexp.MustCompile(
 		`(^|[_.-])(user|username|password|pass|name|type|driver|engine|dialect|scheme|env|role|mode|profile|tags?)$`)
 )
 
-// mayBeHost reports whether the text around the word allows it to be a host name. That excludes options, shell
-// variables, parts of file paths and the other parts of a URL.
-func (w word) mayBeHost() bool {
-	isOptionOrSuffix := strings.ContainsAny(w.name[:1], ".-")
-	if isOptionOrSuffix || nonHostSuffix.MatchString(w.after) {
-		return false
-	}
-
-	isShellVariable := strings.HasSuffix(w.before, "$") || strings.HasSuffix(w.before, "${")
-	if isShellVariable {
-		return false
-	}
-
-	startsPath := strings.HasPrefix(w.after, "/") && !strings.HasSuffix(w.before, "@")
-	isInPath := startsPath || strings.HasSuffix(w.before, "/")
-	return !isInPath || strings.HasSuffix(w.before, "://")
-}
-
-// isHost reports whether the word is clearly used as a host name, which means in a URL, before a port, or in a variable
-// such as DB_HOST.
-func (w word) isHost() bool {
-	if !w.mayBeHost() {
-		return false
-	}
-	isInURL := strings.HasSuffix(w.before, "://") || strings.HasSuffix(w.before, "@")
-	return isInURL || portSuffix.MatchString(w.after) || hostVariable.MatchString(w.variable)
-}
-
 // portOf returns the port that the subject uses with a host name, or 0 if it is unknown. The port can follow the name, be
 // implied by http://, or be in a second variable, as with DB_HOST and DB_PORT.
-func (s *subject) portOf(host word) int {
-	number := portSuffix.FindString(host.after)
-	end := strings.LastIndexAny(host.variable, "_.")
+func (s *subject) portOf(host discovery.Word) int {
+	number := host.PortSuffix()
+	end := strings.LastIndexAny(host.Variable, "_.")
 	switch {
 	case number != "":
 		// The port follows the name.
-	case strings.HasSuffix(host.before, "http://"):
+	case strings.HasSuffix(host.Before, "http://"):
 		number = "80"
-	case end > 0 && host.before+host.after == "":
-		at := slices.IndexFunc(s.texts, func(t setting) bool { return strings.EqualFold(t.variable, host.variable[:end+1]+"port") })
+	case end > 0 && host.Before+host.After == "":
+		at := slices.IndexFunc(s.texts, func(t setting) bool { return strings.EqualFold(t.Variable, host.Variable[:end+1]+"port") })
 		if at >= 0 {
-			number = s.texts[at].value
+			number = s.texts[at].Value
 		}
 	}
 	port, _ := strconv.Atoi(strings.TrimPrefix(number, ":"))
@@ -101,38 +49,38 @@ var (
 
 // isShortHost reports whether the word is a host name without a domain, in a URL, in an address such as
 // host:8080/path, or as the value of a variable such as DB_HOST.
-func (w word) isShortHost() bool {
-	isContinued := strings.IndexAny(w.after, "${%`") == 0
-	if isContinued || !singleLabel.MatchString(w.name) {
+func isShortHost(w discovery.Word) bool {
+	isContinued := strings.IndexAny(w.After, "${%`") == 0
+	if isContinued || !singleLabel.MatchString(w.Name) {
 		return false
 	}
-	if slices.Contains(nonHostWords, w.name) || !w.mayBeHost() {
+	if slices.Contains(nonHostWords, w.Name) || !w.MayBeHost() {
 		return false
 	}
 
-	return urlStart.MatchString(w.before) || w.startsAddress() || w.isValueOfHostVariable()
+	return urlStart.MatchString(w.Before) || startsAddress(w) || isValueOfHostVariable(w)
 }
 
 // startsAddress reports whether the word starts an address such as host:8080/path. Image names and port mappings such as
 // name:80/tcp look similar, but do not count.
-func (w word) startsAddress() bool {
-	hasPortAndPath := portAndPath.MatchString(w.after) && !portAndProtocol.MatchString(w.after)
-	return hasPortAndPath && !strings.Contains(w.variable, "image") && addressStart.MatchString(w.before)
+func startsAddress(w discovery.Word) bool {
+	hasPortAndPath := portAndPath.MatchString(w.After) && !portAndProtocol.MatchString(w.After)
+	return hasPortAndPath && !strings.Contains(w.Variable, "image") && addressStart.MatchString(w.Before)
 }
 
 // isValueOfHostVariable reports whether the word, with an optional port, is the whole value of a variable that names a
 // host to connect to.
-func (w word) isValueOfHostVariable() bool {
-	isWholeValue := w.before == "" && w.after == portSuffix.FindString(w.after)
-	if !isWholeValue || strings.HasSuffix(w.variable, "virtual_host") {
+func isValueOfHostVariable(w discovery.Word) bool {
+	isWholeValue := w.Before == "" && w.After == w.PortSuffix()
+	if !isWholeValue || strings.HasSuffix(w.Variable, "virtual_host") {
 		return false
 	}
-	if strings.HasSuffix(w.variable, "_host") {
+	if strings.HasSuffix(w.Variable, "_host") {
 		return true
 	}
 
-	hasPort := w.after != ""
-	return hasPort && hostVariable.MatchString(w.variable)
+	hasPort := w.After != ""
+	return hasPort && w.IsInHostVariable()
 }
 
 // dcosMachine matches the usual names of the masters, the agents and the bootstrap machine of DC/OS, and the name with
@@ -141,24 +89,24 @@ var dcosMachine = regexp.MustCompile(`^(([map]\d+|(master|leader|agent|slave|boo
 
 // isDCOSHost reports whether the word names a machine of DC/OS. Java packages and file names also end in ".dcos", so an
 // unusual name counts only if it is clearly used as a host name.
-func (w word) isDCOSHost() bool {
-	if dcosMachine.MatchString(w.name) && w.mayBeHost() {
+func isDCOSHost(w discovery.Word) bool {
+	if dcosMachine.MatchString(w.Name) && w.MayBeHost() {
 		return true
 	}
-	return strings.HasSuffix(w.name, "."+zoneDCOSHosts) && w.isHost()
+	return strings.HasSuffix(w.Name, "."+zoneDCOSHosts) && w.IsHost()
 }
 
-const searchDomainField = parametersField + ".dns-search"
+const searchDomainField = discovery.ParametersField + ".dns-search"
 
 // findSearchReferences returns a reference for each search domain of the subject that Mesos-DNS, DC/OS, Consul or Weave
 // serves. It adds a reference for each short name that the resolver completes with one of these domains.
 func (g *graph) findSearchReferences(caller *entry, s *subject, framework string) (references []reference) {
 	var domains []string
 	for _, t := range s.texts {
-		if t.field != searchDomainField {
+		if t.Field != searchDomainField {
 			continue
 		}
-		domain := strings.TrimRight(strings.ToLower(t.value), ".")
+		domain := strings.TrimRight(strings.ToLower(t.Value), ".")
 		if r, isServed := parseSearchDomain(domain, framework); isServed {
 			r.setting = t
 			references = append(references, r)
@@ -171,12 +119,12 @@ func (g *graph) findSearchReferences(caller *entry, s *subject, framework string
 
 	domains = domains[:min(len(domains), maxSearchDomains)]
 	for _, t := range s.texts {
-		mayHoldNames := t.variable != "" || slices.Contains([]string{"cmd", "args", "healthChecks"}, t.field)
+		mayHoldNames := t.Variable != "" || slices.Contains([]string{"cmd", "args", "healthChecks"}, t.Field)
 		if !mayHoldNames {
 			continue
 		}
-		for w := range t.words() {
-			if r, isName := g.completeName(caller, w, domains, framework); isName && !s.hasHostAlias(w.name) {
+		for w := range t.Words() {
+			if r, isName := g.completeName(caller, w, domains, framework); isName && !s.hasHostAlias(w.Name) {
 				r.setting, r.word = t, w
 				references = append(references, r)
 			}
@@ -192,15 +140,15 @@ const maxSearchDomains = 32
 // such as "mesos", has the kind of the framework's names.
 func parseSearchDomain(domain, framework string) (r reference, isServed bool) {
 	if domain == zoneDCOSHosts || strings.HasSuffix(domain, "."+zoneDCOSHosts) {
-		return reference{kind: dcosHost, zone: zoneDCOSHosts, host: domain, word: word{name: domain}}, true
+		return reference{kind: dcosHost, zone: zoneDCOSHosts, host: domain, word: discovery.Word{Name: domain}}, true
 	}
 
-	r, isServed = parseName(framework+"."+domain, framework)
-	if own, isName := parseName(domain, framework); isName && r.kind == foreignName {
+	r, isServed = newReference(framework+"."+domain, framework)
+	if own, isName := newReference(domain, framework); isName && r.kind == foreignName {
 		r = own
 	}
 	r.host = domain
-	r.word = word{name: domain}
+	r.word = discovery.Word{Name: domain}
 	r.target = address{}
 	return r, isServed
 }
@@ -211,20 +159,20 @@ var otherFramework = regexp.MustCompile(`\.[\w-]*(cassandra|chronos|elastic|hdfs
 // completeName returns the first name that a word forms with a search domain and that is known to exist. Any word can
 // be a short name, so the result must be the name of another definition. A word that is clearly used as a host name may
 // also name a Mesos master or a task of a common framework.
-func (g *graph) completeName(caller *entry, w word, domains []string, framework string) (reference, bool) {
-	isHost := w.isHost()
+func (g *graph) completeName(caller *entry, w discovery.Word, domains []string, framework string) (reference, bool) {
+	isHost := w.IsHost()
 	if !isHost {
-		isProgram := w.variable == "" && w.before == ""
-		if isProgram || !w.mayBeHost() || nonHostVariable.MatchString(w.variable) {
+		isProgram := w.Variable == "" && w.Before == ""
+		if isProgram || !w.MayBeHost() || nonHostVariable.MatchString(w.Variable) {
 			return reference{}, false
 		}
 	}
 
 	for _, domain := range domains {
-		r, isName := parseName(w.name+"."+domain, framework)
+		r, isName := newReference(w.Name+"."+domain, framework)
 		hasCallee := slices.ContainsFunc(g.byAddress[r.target], func(e *entry) bool { return e != caller })
-		isMaster := r.kind == masterName && !strings.Contains(w.name, ".")
-		isForeign := r.kind == foreignName && otherFramework.MatchString(w.name)
+		isMaster := r.kind == masterName && !strings.Contains(w.Name, ".")
+		isForeign := r.kind == foreignName && otherFramework.MatchString(w.Name)
 		isOtherKnownHost := isHost && (isMaster || isForeign)
 		if isName && (hasCallee || isOtherKnownHost) {
 			return r, true

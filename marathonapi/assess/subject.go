@@ -3,11 +3,11 @@ package assess
 import (
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/marathonapi/types"
 )
 
@@ -32,60 +32,24 @@ type subject struct {
 	references []reference // the DNS names and VIPs that were found in texts
 }
 
-// setting is a value together with the field that holds it.
-type setting struct {
-	field, value string
-	variable     string // name of the environment variable that holds the value, or ""
-}
-
-const parametersField = "container.docker.parameters"
+type setting = discovery.Setting
 
 func newSubject(spec core.RunSpec) *subject {
-	s := &subject{spec: spec}
+	s := &subject{spec: spec, texts: discovery.TaskSettings(spec)}
 	switch spec := spec.(type) {
 	case *core.App:
 		s.addApp(spec)
 	case *core.Pod:
 		s.addPod(spec)
 	}
-	s.addReferencedLabels()
 	return s
-}
-
-// labelVariablePrefix is the prefix of the environment variables in which a task receives its labels.
-const labelVariablePrefix = "MARATHON_APP_LABEL_"
-
-var nonAlphanumeric = regexp.MustCompile(`[^A-Z0-9]+`)
-
-// addReferencedLabels adds a label's value to s.texts if one of the texts refers to the label's environment variable.
-// The remaining labels are ignored, because they are meant for programs other than the task.
-func (s *subject) addReferencedLabels() {
-	if !slices.ContainsFunc(s.texts, func(t setting) bool { return strings.Contains(t.value, labelVariablePrefix) }) {
-		return
-	}
-
-	labels := s.spec.SpecLabels()
-	for _, key := range slices.Sorted(maps.Keys(labels)) {
-		name := labelVariablePrefix + nonAlphanumeric.ReplaceAllString(strings.ToUpper(key), "_")
-		if slices.ContainsFunc(s.texts, func(t setting) bool { return strings.Contains(t.value, name) }) {
-			s.texts = append(s.texts, setting{"labels." + key, labels[key], name})
-		}
-	}
 }
 
 func (s *subject) addApp(app *core.App) {
 	s.secrets = app.Secrets
 	s.addNetworks(app.Networks)
-	s.addCommand("cmd", core.ShellOrArgv{Shell: app.Cmd})
-	s.addCommand("args", core.ShellOrArgv{Argv: app.Args})
-	s.addVariables("env.", app.Env)
 	s.addArtifacts("fetch", app.Fetch)
 
-	for _, check := range app.HealthChecks {
-		if check.Command != nil {
-			s.addCommand("healthChecks", core.ShellOrArgv{Shell: &check.Command.Value})
-		}
-	}
 	for _, port := range app.PortDefinitions {
 		s.addVIPs("portDefinitions", port.Labels)
 	}
@@ -107,7 +71,7 @@ func (s *subject) addApp(app *core.App) {
 		if volume.HostPath != nil {
 			s.addHostPath("container.volumes", *volume.HostPath)
 		} else if volume.External != nil {
-			s.volumes = append(s.volumes, setting{field: "container.volumes", value: volume.External.Name})
+			s.volumes = append(s.volumes, setting{Field: "container.volumes", Value: volume.External.Name})
 		}
 	}
 }
@@ -115,25 +79,11 @@ func (s *subject) addApp(app *core.App) {
 func (s *subject) addDocker(docker *core.Docker) {
 	s.addImage("container.docker.image", docker.Image, docker.PullConfig != nil || docker.Credential != nil)
 	for _, p := range docker.Parameters {
-		// Mesos passes --KEY=VALUE to Docker, so a key can contain the start of the value.
-		if option, start, hasValue := strings.Cut(p.Key, "="); hasValue {
-			p = core.Parameter{Key: option, Value: strings.TrimSuffix(start+"="+p.Value, "=")}
-		}
-		p = core.Parameter{Key: strings.TrimLeft(strings.TrimSpace(p.Key), "-"), Value: strings.Trim(p.Value, ` "'`)}
-		// The translation to Kubernetes ignores the case of a key, except in short options such as -p and -P.
-		if len(p.Key) > 1 {
-			p.Key = strings.ToLower(p.Key)
-		}
+		p = discovery.NormalizeParameter(p)
 		s.parameters = append(s.parameters, p)
 
-		field := parametersField + "." + p.Key
+		field := discovery.ParametersField + "." + p.Key
 		switch p.Key {
-		case "label", "l", "log-opt":
-			continue
-		case "env", "e":
-			name, value, _ := strings.Cut(p.Value, "=")
-			s.texts = append(s.texts, setting{field, value, name})
-			continue
 		case "volume", "v":
 			if source, _, hasSource := strings.Cut(p.Value, ":"); hasSource {
 				s.addMountSource(field, source)
@@ -150,14 +100,12 @@ func (s *subject) addDocker(docker *core.Docker) {
 			s.isHostNetwork = name == "host"
 			s.isOverlay = !slices.Contains([]string{"host", "bridge", "default"}, name)
 		}
-		s.texts = append(s.texts, setting{field: field, value: p.Value})
 	}
 }
 
 func (s *subject) addPod(pod *core.Pod) {
 	s.secrets = pod.Secrets
 	s.addNetworks(pod.Networks)
-	s.addVariables("environment.", pod.Environment)
 
 	for _, volume := range pod.Volumes {
 		if volume.Host != nil {
@@ -168,19 +116,12 @@ func (s *subject) addPod(pod *core.Pod) {
 	for n := range pod.Containers {
 		c := &pod.Containers[n]
 		prefix := "containers." + c.Name + "."
-		if c.Exec != nil {
-			s.addCommand(prefix+"exec", c.Exec.Command)
-		}
-		if c.HealthCheck != nil && c.HealthCheck.Exec != nil {
-			s.addCommand(prefix+"healthCheck", c.HealthCheck.Exec.Command)
-		}
 		if c.Image == nil {
 			s.imageless = append(s.imageless, prefix+"image")
 		} else {
 			s.addImage(prefix+"image", c.Image.ID, c.Image.PullConfig != nil)
 		}
 
-		s.addVariables(prefix+"environment.", c.Environment)
 		s.addArtifacts(prefix+"artifacts", c.Artifacts)
 		for _, endpoint := range c.Endpoints {
 			s.addVIPs(prefix+"endpoints", endpoint.Labels)
@@ -193,22 +134,8 @@ func (s *subject) addNetworks(networks []core.Network) {
 	s.isOverlay = len(networks) > 0 && networks[0].Mode == core.NetworkContainer
 }
 
-func (s *subject) addCommand(field string, command core.ShellOrArgv) {
-	if command.Shell != nil {
-		s.texts = append(s.texts, setting{field: field, value: *command.Shell})
-	} else if len(command.Argv) > 0 {
-		s.texts = append(s.texts, setting{field: field, value: strings.Join(command.Argv, " ")})
-	}
-}
-
-func (s *subject) addVariables(prefix string, variables map[string]core.EnvValue) {
-	for _, name := range slices.Sorted(maps.Keys(variables)) {
-		s.texts = append(s.texts, setting{prefix + name, variables[name].Value, name})
-	}
-}
-
 func (s *subject) addImage(field, image string, hasCredentials bool) {
-	s.images = append(s.images, setting{field: field, value: image})
+	s.images = append(s.images, setting{Field: field, Value: image})
 	if hasCredentials {
 		s.registryLogin = field
 	}
@@ -219,12 +146,10 @@ var registryLoginFiles = []string{"docker.tar.gz", ".dockercfg", ".docker/config
 
 func (s *subject) addArtifacts(field string, artifacts []core.Artifact) {
 	for _, artifact := range artifacts {
-		uri := setting{field: field, value: artifact.URI}
-		s.texts = append(s.texts, uri)
 		if slices.ContainsFunc(registryLoginFiles, func(name string) bool { return strings.Contains(artifact.URI, name) }) {
 			s.registryLogin = field
 		} else {
-			s.artifacts = append(s.artifacts, uri)
+			s.artifacts = append(s.artifacts, setting{Field: field, Value: artifact.URI})
 		}
 	}
 }
@@ -233,7 +158,7 @@ func (s *subject) addArtifacts(field string, artifacts []core.Artifact) {
 // exists on both engines.
 func (s *subject) addHostPath(field, hostPath string) {
 	if path.IsAbs(hostPath) {
-		s.hostPaths = append(s.hostPaths, setting{field: field, value: path.Clean(hostPath)})
+		s.hostPaths = append(s.hostPaths, setting{Field: field, Value: path.Clean(hostPath)})
 	}
 }
 
@@ -241,14 +166,14 @@ func (s *subject) addHostPath(field, hostPath string) {
 func (s *subject) addMountSource(field, source string) {
 	s.addHostPath(field, source)
 	if !path.IsAbs(source) {
-		s.volumes = append(s.volumes, setting{field: field, value: source})
+		s.volumes = append(s.volumes, setting{Field: field, Value: source})
 	}
 }
 
 func (s *subject) addVIPs(field string, labels map[string]string) {
 	for _, key := range slices.Sorted(maps.Keys(labels)) {
 		if strings.HasPrefix(strings.ToUpper(key), "VIP") {
-			s.vips = append(s.vips, setting{field: field + ".labels." + key, value: strings.TrimSpace(labels[key])})
+			s.vips = append(s.vips, setting{Field: field + ".labels." + key, Value: strings.TrimSpace(labels[key])})
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"stadion/core/dial"
+	"stadion/core/discovery"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/gateway/consul"
 	"stadion/marathonapi/gateway/nameserver"
@@ -310,7 +311,7 @@ func checkServerNames(urls []string, domain string) error {
 		_, address, _ := strings.Cut(url, "://")
 		address, _, _ = strings.Cut(address[strings.LastIndexByte(address, '@')+1:], "/")
 		host := routing.NormalizeHost(address)
-		if strings.HasSuffix(host, "."+domain) || strings.HasSuffix(host, ".thisdcos.directory") {
+		if discovery.ZoneOf(host, domain) != "" {
 			return fmt.Errorf("--marathon must not use the name %s with --in_cluster, because the gateway itself "+
 				"serves that name; use another name or an IP address", host)
 		}

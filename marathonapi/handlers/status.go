@@ -158,7 +158,7 @@ func (s *Server) statusReader(r *request) *status.Reader {
 	return &status.Reader{
 		View:               &r.snap.View,
 		Offers:             s.cfg.Offers,
-		Framework:          cmp.Or(discovery.ToDomain(framework), "marathon"),
+		Framework:          discovery.FrameworkDomain(framework),
 		Now:                now,
 		SecretPattern:      s.cfg.SecretPattern,
 		IsStoreUnavailable: etcd.UnresponsiveSeconds > 0 || etcd.WriteError != "",

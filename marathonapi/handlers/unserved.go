@@ -119,7 +119,7 @@ func (s *Server) hasPrivatePorts(r *request, spec core.RunSpec) bool {
 func (s *Server) reachCluster(r *request) *reach.Cluster {
 	framework, _ := s.cfg.Flags["framework_name"].(string)
 	c := &reach.Cluster{
-		Framework:       discovery.ToDomain(cmp.Or(framework, "marathon")),
+		Framework:       discovery.FrameworkDomain(framework),
 		HasMesos:        s.cfg.Move == nil || s.cfg.Offers.HasEngine(core.Mesos),
 		EngineOf:        s.cfg.Offers.EngineOf,
 		HasPrivatePorts: func(spec core.RunSpec) bool { return s.hasPrivatePorts(r, spec) },

@@ -8,14 +8,11 @@ import (
 
 	"stadion/core"
 	"stadion/core/discovery"
-	"stadion/marathonapi/assess"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 )
 
 const (
-	dcosSuffix = ".thisdcos.directory"
-	vipSuffix  = ".l4lb" + dcosSuffix
 	// vipPrefix distinguishes the name of a VIP from that of an app in the result of NamesOf.
 	vipPrefix = "/"
 
@@ -77,14 +74,15 @@ func (k *check) checkOwnVIPs() {
 // checkMentionedNames reports the names of Mesos-DNS and DC/OS that the definition uses and that its tasks cannot resolve.
 func (k *check) checkMentionedNames() {
 	servers := k.nameServers()
-	domain := "mesos"
+	domain := discovery.DefaultDomain
 	if len(servers) > 0 {
 		domain = servers[0].DNSDomain
 	}
 
-	for _, m := range assess.FindMentions(k.spec, []string{"." + domain, dcosSuffix}) {
-		name := k.shortName(m.Name)
-		if name == "" && !m.IsHost {
+	for _, m := range discovery.FindMentions(k.spec, domain) {
+		name := k.shortName(m.Name, domain)
+		isDoubtful := name == "" && !m.IsHost()
+		if isDoubtful || !m.IsLiteral() {
 			continue
 		}
 
@@ -107,14 +105,15 @@ func (k *check) checkMentionedNames() {
 }
 
 // checkDefined reports a mention whose short name no app has, or whose port its VIP does not have.
-func (k *check) checkDefined(field, name string, m assess.Mention) {
+func (k *check) checkDefined(field, name string, m discovery.Mention) {
 	if !k.HasName(name) {
 		k.add(Problem{Field: field, MissingName: name, Message: k.describeMissingName(m.Name, name)})
 		return
 	}
 
-	address := name + ":" + m.Port
-	if !strings.HasPrefix(name, vipPrefix) || m.Port == "" || k.HasName(address) {
+	calledPort := m.LiteralPort()
+	address := name + ":" + calledPort
+	if !strings.HasPrefix(name, vipPrefix) || calledPort == "" || k.HasName(address) {
 		return
 	}
 
@@ -130,7 +129,7 @@ func (k *check) checkDefined(field, name string, m assess.Mention) {
 		remedy = "use the " + describe("port", ports)
 	}
 	k.add(Problem{Field: field, MissingName: address,
-		Message: fmt.Sprintf("the VIP %s has no port %s; %s, or give a port the VIP %s", m.Name, m.Port, remedy, address)})
+		Message: fmt.Sprintf("the VIP %s has no port %s; %s, or give a port the VIP %s", m.Name, calledPort, remedy, address)})
 }
 
 // findSimilarVIP returns the visible VIP of which a name is probably a misspelling, without its slash, or "" if there is none.
@@ -159,29 +158,21 @@ func (k *check) findSimilarVIP(name string) string {
 func (k *check) describeMissingName(host, name string) string {
 	if strings.HasPrefix(name, vipPrefix) {
 		if similar := k.findSimilarVIP(name); similar != "" {
-			return fmt.Sprintf("the name %s does not resolve, because no app has that VIP; use the similar name %s.%s%s, "+
-				"or give a port the label VIP_0=%s:PORT", host, similar, k.Framework, vipSuffix, name)
+			return fmt.Sprintf("the name %s does not resolve, because no app has that VIP; use the similar name %s, "+
+				"or give a port the label VIP_0=%s:PORT", host, discovery.VIPHost(similar, k.Framework), name)
 		}
 		return fmt.Sprintf("the name %s does not resolve, because no app has that VIP; give a port the label VIP_0=%s:PORT", host, name)
 	}
 	return fmt.Sprintf("the name %s does not resolve, because no app has that name; deploy the app, or correct the name", host)
 }
 
-// shortName converts a DNS name to the form that NamesOf returns. It returns "" if the name is not below this framework's domains.
-func (k *check) shortName(host string) string {
-	end := strings.LastIndex(host, "."+k.Framework+".")
-	if end < 0 {
-		return ""
+// shortName converts a DNS name to the form that NamesOf returns. It returns "" if it names no app or VIP of this framework.
+func (k *check) shortName(host, domain string) string {
+	name, _ := discovery.ParseName(host, k.Framework, domain)
+	if name.Kind == discovery.VIPName && name.Short != "" {
+		return vipPrefix + name.Short
 	}
-
-	name := host[:end]
-	if strings.HasSuffix(host, vipSuffix) {
-		return vipPrefix + name
-	}
-
-	// The name of an SRV record is _APP._tcp or _PORT._APP._tcp.
-	name = strings.TrimSuffix(strings.TrimSuffix(name, "._tcp"), "._udp")
-	return name[strings.LastIndexByte(name, '_')+1:]
+	return name.Short
 }
 
 // findObstacle returns the reason why the tasks of the definition cannot resolve any name like host, with its remedy. It
@@ -201,7 +192,7 @@ func (k *check) findObstacle(host string, servers []*types.GatewayServices) stri
 		return ""
 	}
 
-	if !strings.HasSuffix(host, vipSuffix) {
+	if !strings.HasSuffix(host, "."+discovery.VIPZone) {
 		return ""
 	}
 	if !slices.ContainsFunc(k.Gateways, hasVIPs) {

@@ -11,8 +11,8 @@ import (
 	"strconv"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/core/format"
-	"stadion/marathonapi/assess"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 )
@@ -96,7 +96,7 @@ func (c *Cluster) Notes(spec core.RunSpec) []string {
 	if !c.IsIncomplete {
 		return nil
 	}
-	if !routing.HasRoutingLabels(spec.SpecLabels()) && len(assess.FindMentions(spec, []string{".mesos", dcosSuffix})) == 0 {
+	if !routing.HasRoutingLabels(spec.SpecLabels()) && len(discovery.FindMentions(spec, discovery.DefaultDomain)) == 0 {
 		return nil
 	}
 	return []string{"Routes and names were not checked, because a gateway has not reported its services. If this lasts, upgrade it."}

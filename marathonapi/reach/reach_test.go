@@ -156,7 +156,7 @@ func TestURL(t *testing.T) {
 }
 
 func TestMistypedVIP(t *testing.T) {
-	const zone = ".marathon" + vipSuffix
+	const zone = ".marathon.l4lb.thisdcos.directory"
 	for address, want := range map[string]string{
 		"db" + zone:                "",
 		"db" + zone + ":$PORT":     "",

@@ -34,7 +34,7 @@ func (r *Reader) vipAddresses(ports []routing.PortDefinition) []string {
 			if vip.Name == "" {
 				numeric = append(numeric, netip.AddrPortFrom(vip.Addr, vip.Port).String())
 			} else {
-				named = append(named, vip.Name+"."+r.Framework+".l4lb.thisdcos.directory:"+strconv.Itoa(int(vip.Port)))
+				named = append(named, discovery.VIPHost(vip.Name, r.Framework)+":"+strconv.Itoa(int(vip.Port)))
 			}
 		}
 	}

@@ -1,7 +1,7 @@
 package kubernetes
 
 import (
-	"encoding/json"
+	"cmp"
 	"os"
 	"regexp"
 	"slices"
@@ -13,25 +13,33 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/offers"
 )
+
+// annotationDNSDomain on Config.DNSService holds the --dns_domain of its gateways, if they set that flag.
+const annotationDNSDomain = "stadion.io/dns-domain"
 
 var (
 	// serviceHostPattern splits the host name of a Service into its name, its namespace and the cluster's domain.
 	serviceHostPattern = regexp.MustCompile(`^([a-z0-9-]+)\.([a-z0-9-]+)\.svc\.([a-z0-9.-]*[a-z0-9])\.?$`)
-	// gatewayNamePattern matches the end of a host name that only a gateway resolves. A word before "=" is the key of a setting.
-	gatewayNamePattern = regexp.MustCompile(`\.(?i:mesos|thisdcos\.directory)\.?($|[^\w.=-])`)
 	searchLinePattern  = regexp.MustCompile(`(?m)^search[ \t].*`)
 )
 
 // gatewayDNS holds the resolver settings of the pods that query the gateway.
 type gatewayDNS struct {
 	address  string // cluster IP of Config.DNSService; empty while that Service does not exist
+	domain   string // zone of the Mesos-DNS names; empty for the default
 	searches []string
 
-	// lastSpec is the definition of the last launch, and hasName is its result of mentionsGatewayName.
+	// lastSpec is the definition of the last launch, and hasName is set if it mentions a name of the gateway.
 	lastSpec core.RunSpec
 	hasName  bool
+}
+
+func newGatewayDNS(s *corev1.Service, searches []string) gatewayDNS {
+	domain := strings.ToLower(strings.Trim(s.Annotations[annotationDNSDomain], "."))
+	return gatewayDNS{address: s.Spec.ClusterIP, domain: domain, searches: searches}
 }
 
 // watchDNSService starts the informer for Config.DNSService, if that is set.
@@ -48,8 +56,8 @@ func (d *Driver) watchDNSService(w *watches) {
 	source := cache.NewFilteredListWatchFromClient(d.api.core.RESTClient(), "services", namespace,
 		func(o *metav1.ListOptions) { o.FieldSelector = "metadata.name=" + name })
 	startInformer(w, source, &corev1.Service{}, untrimmed,
-		func(s *corev1.Service) { d.gatewayDNS = gatewayDNS{address: s.Spec.ClusterIP, searches: searches} },
-		func(*corev1.Service) { d.gatewayDNS = gatewayDNS{} })
+		func(s *corev1.Service) { d.gatewayDNS = newGatewayDNS(s, searches) },
+		func(*corev1.Service) { d.gatewayDNS.address = "" })
 }
 
 // listSearchDomains returns the search domains that a kubelet would give to a pod in a namespace. It takes the domains of the
@@ -96,8 +104,9 @@ func (c *cluster) setNameServer(pod *corev1.Pod, op *offers.Operation) {
 
 // isNeededBy reports whether the definition, the files or the secrets of a launch contain a name that only a gateway resolves.
 func (g *gatewayDNS) isNeededBy(op *offers.Operation) bool {
+	domain := cmp.Or(g.domain, discovery.DefaultDomain)
 	for _, value := range op.Secrets {
-		if containsGatewayName(string(value)) {
+		if len(discovery.Setting{Value: string(value)}.Mentions(domain)) > 0 {
 			return true
 		}
 	}
@@ -105,37 +114,7 @@ func (g *gatewayDNS) isNeededBy(op *offers.Operation) bool {
 	// A definition is immutable, so the consecutive launches of a large app need only one search.
 	if op.Spec != g.lastSpec {
 		g.lastSpec = op.Spec
-		g.hasName = mentionsGatewayName(op.Spec)
+		g.hasName = len(discovery.FindMentions(op.Spec, domain)) > 0
 	}
 	return g.hasName
-}
-
-// mentionsGatewayName reports whether a definition or its files contain a name that only a gateway resolves.
-func mentionsGatewayName(spec core.RunSpec) bool {
-	encoded, err := json.Marshal(spec)
-	if err != nil || !gatewayNamePattern.Match(encoded) {
-		return false
-	}
-
-	var definition any
-	return json.Unmarshal(encoded, &definition) == nil && containsGatewayName(definition)
-}
-
-// containsGatewayName searches the strings of a decoded JSON value for a name that a task may have to resolve. In case of doubt it
-// reports true, because the task would otherwise fail.
-func containsGatewayName(value any) bool {
-	switch v := value.(type) {
-	case string:
-		return gatewayNamePattern.MatchString(strings.ReplaceAll(v, "org.apache.mesos", "")) // a Java package
-	case []any:
-		return slices.ContainsFunc(v, containsGatewayName)
-	case map[string]any:
-		for field, member := range v {
-			// Labels are meant for other tools, and the node resolves the registry of an image.
-			if field != "labels" && field != "image" && containsGatewayName(member) {
-				return true
-			}
-		}
-	}
-	return false
 }

@@ -14,14 +14,17 @@ import (
 func TestOnlyPodsThatMentionANameQueryTheGateway(t *testing.T) {
 	const gateway, vip = "10.96.0.53", "db.marathon.l4lb.thisdcos.directory"
 	for name, c := range map[string]struct {
-		variable, file, secret, parameters string
-		isServiceMissing                   bool
-		want                               []string
+		variable, file, secret, parameters, domain string
+		isServiceMissing                           bool
+		want                                       []string
 	}{
 		"no name":         {variable: "org.apache.mesos.Main downloads.mesosphere.io"},
 		"Java package":    {variable: "-Dlog.org.apache.mesos=WARN -Dlog.mesos=WARN", file: `<logger name="org.apache.mesos"/>`},
 		"variable":        {variable: "web.marathon.mesos", want: []string{gateway}},
 		"absolute name":   {variable: "web.marathon.mesos.:80", want: []string{gateway}},
+		"placeholder":     {variable: "${APP}.Marathon.Mesos/a", want: []string{gateway}},
+		"other domain":    {variable: "web.marathon.dc1.test", domain: "DC1.test.", want: []string{gateway}},
+		"unserved domain": {variable: "web.marathon.mesos", domain: "dc1.test"},
 		"file":            {file: "host = " + vip + "\n", want: []string{gateway}},
 		"secret":          {secret: "postgres://a:b@" + vip, want: []string{gateway}},
 		"own name server": {variable: vip, parameters: `{"key":"dns","value":"10.0.0.2"}`, want: []string{"10.0.0.2"}},
@@ -31,7 +34,9 @@ func TestOnlyPodsThatMentionANameQueryTheGateway(t *testing.T) {
 			state := cluster{cfg: testConfig()}
 			state.cfg.DNSService = "stadion-dns.stadion.svc.cluster.local"
 			if !c.isServiceMissing {
-				state.gatewayDNS.address = gateway
+				service := &corev1.Service{Spec: corev1.ServiceSpec{ClusterIP: gateway}}
+				service.Annotations = map[string]string{annotationDNSDomain: c.domain}
+				state.gatewayDNS = newGatewayDNS(service, nil)
 			}
 
 			app := spectest.DockerAppWith(t, `"env":{"A":"`+c.variable+`"}`, c.parameters).(*core.App)

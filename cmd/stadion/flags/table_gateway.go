@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"stadion/core/discovery"
 	"stadion/marathonapi/gateway"
 	"stadion/marathonapi/gateway/traefik"
 	"stadion/marathonapi/routing"
@@ -126,7 +127,8 @@ func gatewayDNSFlags(s *Settings) Group {
 	return Group{Name: "DNS", Flags: []Flag{
 		StringVar(&s.Gateway.DNS, "dns", ":53", "Address for DNS over UDP and TCP"),
 		StringVar(&s.Gateway.DNSHTTP, "dns_http", ":8123", "Address for the HTTP API of Mesos-DNS"),
-		StringVar(&s.Gateway.DNSDomain, "dns_domain", "mesos", "Domain of the Mesos-DNS names, like the setting domain of Mesos-DNS"),
+		StringVar(&s.Gateway.DNSDomain, "dns_domain", discovery.DefaultDomain,
+			"Domain of the Mesos-DNS names, like the setting domain of Mesos-DNS"),
 		DurationVar(&s.Gateway.DNSTTL, "dns_ttl", "5s", "Time for which clients may cache the gateway's records").inWholeSeconds(),
 		ListVar(&s.Gateway.Resolvers, "resolvers", "",
 			"Comma-separated DNS servers for all other names (default: those in /etc/resolv.conf, "+

@@ -13,13 +13,13 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
+	"stadion/core/discovery"
 	"stadion/marathonapi/routing"
 )
 
 const (
 	dnsPort     = 53
 	vipTTL      = 5 // seconds
-	vipZone     = "l4lb.thisdcos.directory."
 	dialTimeout = 5 * time.Second
 
 	// maxConnections limits the connections to all VIPs of one network, because they use the file descriptors of the server.
@@ -138,7 +138,7 @@ func (r *relay) findVIPs(name string) (vips []*routing.VIP) {
 	}
 
 	for _, vip := range table.VIPs {
-		if vip.Protocol == routing.TCP && strings.EqualFold(name, vip.Name+"."+table.Cluster.Framework+"."+vipZone) {
+		if vip.Protocol == routing.TCP && strings.EqualFold(name, discovery.VIPHost(vip.Name, table.Cluster.Framework)+".") {
 			vips = append(vips, vip)
 		}
 	}

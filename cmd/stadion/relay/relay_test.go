@@ -84,7 +84,7 @@ func TestConnectionsToVIPsAreLimited(t *testing.T) {
 		slots:   make(chan struct{}, limit),
 	}
 	vip := listen(t)
-	go r.serveVIP(&flakyListener{Listener: vip}, "db.marathon."+vipZone, 80)
+	go r.serveVIP(&flakyListener{Listener: vip}, "db.marathon.l4lb.thisdcos.directory.", 80)
 
 	var conns []*net.TCPConn
 	for n := range limit + 1 {

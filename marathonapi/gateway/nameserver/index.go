@@ -1,7 +1,6 @@
 package nameserver
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
@@ -13,7 +12,7 @@ import (
 	"stadion/marathonapi/routing"
 )
 
-const dcosZone = "thisdcos.directory."
+const dcosZone = discovery.DCOSZone + "."
 
 // mesosZone is the fully qualified zone of the Mesos-DNS names, such as "mesos.".
 type mesosZone string
@@ -135,15 +134,16 @@ func (x *index) removeName(name string, n *node) {
 // setCluster derives the domains from the framework name, and sets the addresses of the scheduler's leader and the
 // leading Mesos master. The caller holds the lock.
 func (x *index) setCluster(cluster routing.Cluster) {
-	framework := cmp.Or(discovery.ToDomain(cluster.Framework), "marathon")
+	framework := discovery.FrameworkDomain(cluster.Framework)
+	inZone := func(zone string) string { return framework + "." + zone + "." }
 	x.domains = []domain{
-		{framework + ".slave." + x.zone.name(), agentAddrs, true},
-		{framework + "." + x.zone.name(), callerAddrs, true},
-		{framework + ".autoip.dcos." + dcosZone, callerAddrs, false},
-		{framework + ".agentip.dcos." + dcosZone, agentAddrs, false},
-		{framework + ".containerip.dcos." + dcosZone, containerAddrs, false},
+		{inZone(discovery.AgentZone(x.zone.domain())), agentAddrs, true},
+		{inZone(x.zone.domain()), callerAddrs, true},
+		{inZone(discovery.AutoIPZone), callerAddrs, false},
+		{inZone(discovery.AgentIPZone), agentAddrs, false},
+		{inZone(discovery.ContainerIPZone), containerAddrs, false},
 	}
-	x.vipDomain = framework + ".l4lb." + dcosZone
+	x.vipDomain = inZone(discovery.VIPZone)
 
 	leader := uniqueAddrs(cluster.LeaderAddrs)
 	mesosLeader := uniqueAddrs(cluster.MesosLeaderAddrs)

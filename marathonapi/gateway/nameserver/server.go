@@ -16,6 +16,7 @@ import (
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
 
+	"stadion/core/discovery"
 	"stadion/marathonapi/routing"
 )
 
@@ -82,7 +83,7 @@ func newServer(config Config, listMachineAddrs func() ([]netip.Addr, error)) (*S
 		config:    config,
 		ttl:       uint32(config.TTL / time.Second),
 		log:       cmp.Or(config.Log, zap.NewNop()),
-		index:     newIndex(mesosZone(cmp.Or(config.Domain, "mesos")+"."), config.InCluster),
+		index:     newIndex(mesosZone(cmp.Or(config.Domain, discovery.DefaultDomain)+"."), config.InCluster),
 		listeners: map[netip.Addr]*listener{},
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())

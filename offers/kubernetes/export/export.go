@@ -147,7 +147,7 @@ func (e *export) newManifest(s Item) *manifest {
 		routes:      s.Routes,
 		serviceName: s.Service,
 		namespace:   e.Namespace,
-		mentions:    findMentions(searchableText(s.Spec)),
+		mentions:    findMentions(s.Spec),
 	}
 	if e.NamespacePerGroup {
 		m.namespace = m.groupNamespace()

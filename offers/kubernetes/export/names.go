@@ -28,18 +28,10 @@ const (
 	dnsConfigMapName = "mesos-dns-rules"
 	dnsConfigMapKey  = "Corefile"
 	clusterDomain    = "cluster.local"
-	vipZone          = "l4lb.thisdcos.directory"
+
+	// taskZonesPattern matches discovery.TaskZones. Its dots are literal.
+	taskZonesPattern = "((slave.)?" + discovery.DefaultDomain + "|[a-z]+ip.dcos." + discovery.DCOSZone + ")"
 )
-
-// taskZones lists the zones in which the gateway serves the name of each app, below the framework name.
-var taskZones = []string{"mesos", "slave.mesos", "autoip.dcos.thisdcos.directory", "agentip.dcos.thisdcos.directory",
-	"containerip.dcos.thisdcos.directory"}
-
-// taskZonesPattern matches taskZones. Its dots are literal.
-const taskZonesPattern = "((slave.)?mesos|[a-z]+ip.dcos.thisdcos.directory)"
-
-// mentionPattern matches a name of Mesos-DNS or DC/OS with an optional port. The last group detects a longer name.
-var mentionPattern = regexp.MustCompile(`((?:[a-z0-9_-]+\.)+(?:mesos|thisdcos\.directory))(?:\.?:(\d{1,5})|(\.?[a-z0-9_-]))?`)
 
 // mention is a DNS name that occurs in a definition.
 type mention struct {
@@ -59,26 +51,28 @@ func searchableText(spec core.RunSpec) string {
 // escapeSequence matches an escape sequence of JSON.
 var escapeSequence = regexp.MustCompile(`\\(u[0-9a-f]{4}|.)`)
 
-// findMentions returns the names of Mesos-DNS and DC/OS in a lower-case text.
-func findMentions(text string) (found []mention) {
-	for _, match := range mentionPattern.FindAllStringSubmatch(text, -1) {
-		port, err := strconv.ParseUint(match[2], 10, 16)
+// findMentions returns the distinct names of Mesos-DNS and DC/OS in a definition. It also searches labels and images, because
+// a name that the export does not keep stops resolving for other tools and for the nodes too.
+func findMentions(spec core.RunSpec) (found []mention) {
+	text := discovery.Setting{Value: searchableText(spec)}
+	for _, m := range text.Mentions(discovery.DefaultDomain) {
+		port, err := strconv.ParseUint(m.LiteralPort(), 10, 16)
 		if err != nil {
 			port = 0
 		}
-		if next := (mention{match[1], uint16(port)}); match[3] == "" && !slices.Contains(found, next) {
+		if next := (mention{strings.TrimLeft(m.Name, "."), uint16(port)}); !slices.Contains(found, next) {
 			found = append(found, next)
 		}
 	}
 	return found
 }
 
-func (e *export) frameworkDomain() string { return cmp.Or(discovery.ToDomain(e.Framework), "marathon") }
+func (e *export) frameworkDomain() string { return discovery.FrameworkDomain(e.Framework) }
 
 // taskNames returns the names under which the gateway lists the tasks of an app.
 func (m *manifest) taskNames() (names []string) {
 	for _, label := range discovery.Spellings(m.spec.SpecID().Hostname()) {
-		for _, zone := range taskZones {
+		for _, zone := range discovery.TaskZones(discovery.DefaultDomain) {
 			names = append(names, label+"."+m.frameworkDomain()+"."+zone)
 		}
 	}
@@ -89,7 +83,7 @@ func (m *manifest) taskNames() (names []string) {
 func (m *manifest) vipNames() (names []string) {
 	for _, port := range offers.DeclaredPorts(m.spec) {
 		for _, vip := range discovery.ParseVIPs(port.Labels) {
-			name := vip.Name + "." + m.frameworkDomain() + "." + vipZone
+			name := discovery.VIPHost(vip.Name, m.Framework)
 			if vip.Name != "" && !slices.Contains(names, name) {
 				names = append(names, name)
 			}
@@ -105,7 +99,7 @@ func (m *manifest) srvRecords(spellings ...string) map[string][]int32 {
 	for _, p := range firstPortPerTarget(m.ports) {
 		index, _ := portIndex(p.TargetPort.StrVal)
 		for _, label := range spellings {
-			name := fmt.Sprintf("_%s._%s.%s.mesos", label, strings.ToLower(string(*p.Protocol)), m.frameworkDomain())
+			name := fmt.Sprintf("_%s._%s.%s.%s", label, strings.ToLower(string(*p.Protocol)), m.frameworkDomain(), discovery.DefaultDomain)
 			records[name] = append(records[name], *p.Port)
 			if portLabel := discovery.ToDNSLabel(declared[index].Name); portLabel != "" {
 				records["_"+portLabel+"."+name] = []int32{*p.Port}
@@ -152,7 +146,7 @@ func (e *export) indexCallees() {
 // calledPorts returns the ports that are mentioned together with the names of this app's tasks.
 func (m *manifest) calledPorts(mentions []mention) (ports []int32) {
 	for _, called := range mentions {
-		if called.port != 0 && m.callees[called.name] == m && !strings.HasSuffix(called.name, vipZone) {
+		if called.port != 0 && m.callees[called.name] == m && !strings.HasSuffix(called.name, discovery.VIPZone) {
 			ports = append(ports, int32(called.port))
 		}
 	}
@@ -362,7 +356,7 @@ func (e *export) dnsConfigMap(earlierBlock string) *corev1.ConfigMap {
 
 	// The remaining rules belong to apps that have left Stadion and still need their names.
 	var block strings.Builder
-	block.WriteString("mesos:53 thisdcos.directory:53 {\n    errors\n")
+	block.WriteString(discovery.DefaultDomain + ":53 " + discovery.DCOSZone + ":53 {\n    errors\n")
 	for _, service := range slices.Sorted(maps.Keys(earlier)) {
 		block.WriteString(earlier[service])
 	}

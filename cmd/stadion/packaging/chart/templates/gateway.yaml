@@ -9,6 +9,10 @@ metadata: {{- include "stadion.metadata" (list . "-dns" "gateway") | nindent 2 }
   annotations:
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    {{- with .Values.gateway.flags.dns_domain }}
+    # The servers give this Service to the pods that mention a name in this domain.
+    stadion.io/dns-domain: {{ quote . }}
+    {{- end }}
   {{- end }}
 spec:
   {{- with .Values.gateway.dnsClusterIP }}
