@@ -89,7 +89,7 @@ var impure = []string{"context", "net", "net/http", "os", "sync", "crypto/rand",
 
 // withoutIO lists the other packages that a pure package may import. They may use locks or mention network types.
 var withoutIO = []string{"core/calendar", "core/fair", "core/format", "core/ordered", "core/redact",
-	"marathonapi/types", "offers/inspect"}
+	"marathonapi/checks/mounts", "marathonapi/types", "offers/inspect"}
 
 type listed struct {
 	ImportPath string

@@ -54,8 +54,11 @@ func TestForeignFormatsGetOneSentence(t *testing.T) {
 	s := newShell(t, "")
 	s.write("compose.yaml", "services:\n  web: {image: nginx}\n")
 	s.run("stadion validate compose.yaml --offline", 2, `Docker Compose file`, `!warning`)
+}
 
+func TestLabelsOfTraefik2PassWithoutAGateway(t *testing.T) {
+	s := newShell(t, "")
 	s.write("web.json", app("/web", `,"labels":{"traefik.enable":"true","traefik.http.routers.web.rule":"Host(a)",`+
 		`"traefik.http.services.web.loadbalancer.server.port":"80"}`))
-	s.run("stadion validate web.json --offline --strict", 2, `Traefik 2 and 3 are not supported; use`, `Found 1 warning`)
+	s.run("stadion validate web.json --offline --strict", 0, `!warning`)
 }

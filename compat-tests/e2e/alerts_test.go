@@ -173,7 +173,7 @@ func TestAlertsAreDeliveredDirectly(t *testing.T) {
 	harness.CheckServerDoesNotLeak(t, s, secret, s.RunningTasks(t, "/shop/web", 1)[0], fmt.Append(nil, event, hook.matching("")))
 
 	writeConfig(t, file, "mailDomains: [example.com]")
-	awaitResponse(t, s, "/v2/apps/shop/web/explain", `"ignoredLabels":\["the receiver webhook:shop requires`)
+	awaitResponse(t, s, "/v2/apps/shop/web/explain", `a label is ignored: the receiver webhook:shop requires`)
 	s.Must("PATCH", "/v2/apps/shop/web?force=true", `{"instances":0}`)
 }
 

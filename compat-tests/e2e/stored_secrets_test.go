@@ -65,7 +65,7 @@ func TestStoredSecretRotation(t *testing.T) {
 	s.AwaitHashes(t, awaitReplacement(t, s, "/shop/web", second), rotated, key)
 }
 
-// stadion dev quotes the error of a production cluster, and the deletion of a group names the secrets that it leaves.
+// stadion dev predicts the rejection by a production cluster, and the deletion of a group names the secrets that it leaves.
 func TestWarningsAboutSecrets(t *testing.T) {
 	s := harness.Dev(t, "--agents", "1")
 	if _, err := s.Client().SetSecret(t.Context(), "shop/db", []byte("hunter2")); err != nil {
@@ -73,7 +73,7 @@ func TestWarningsAboutSecrets(t *testing.T) {
 	}
 
 	const settings = `"cmd":"true","cpus":1,"mem":32,"disk":0,"secrets":{"s":{"source":"shop/db"}},"env":{"A":{"secret":"s"}}`
-	const rejection = "/env/A: Mesos passes the variables"
+	const rejection = "secret variables would be rejected"
 	s.Must("PUT", "/v2/apps/shop/web", `{"instances":0,`+settings+`}`)
 
 	for _, c := range []struct{ method, path, body, want string }{

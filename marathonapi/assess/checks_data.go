@@ -2,13 +2,13 @@ package assess
 
 import (
 	"fmt"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
 
 	"stadion/core"
 	"stadion/core/discovery"
+	"stadion/marathonapi/checks/mounts"
 	"stadion/offers"
 )
 
@@ -84,28 +84,16 @@ func (s *subject) findScratchVolume() (field, target string) {
 		}
 	}
 
-	app, isApp := s.spec.(*core.App)
-	if !isApp || app.Container == nil || app.IsResident() {
+	// An app with a durable volume probably keeps its data there.
+	if s.spec.IsResident() || len(s.volumes) > 0 {
 		return "", ""
 	}
-	for _, v := range app.Container.Volumes {
-		isInSandbox := v.HostPath != nil && !path.IsAbs(*v.HostPath)
-		if isInSandbox && v.Mode == "RW" && !s.isProvided(*v.HostPath) {
-			return "container.volumes", v.ContainerPath
+	for _, m := range mounts.FindUnprovided(s.spec) {
+		if m.IsWritable {
+			return "container.volumes", m.ContainerPath
 		}
 	}
 	return "", ""
-}
-
-var archiveName = regexp.MustCompile(`\.(tar(\.\w+)?|tgz|tbz2|txz|zip)($|\?)`)
-
-// isProvided reports whether a path in the sandbox can be a fetched file or an external volume, which a new instance
-// gets again.
-func (s *subject) isProvided(sandboxPath string) bool {
-	first, _, _ := strings.Cut(path.Clean(sandboxPath), "/")
-	return len(s.volumes) > 0 || slices.ContainsFunc(s.artifacts, func(artifact setting) bool {
-		return strings.Contains(artifact.Value, first) || archiveName.MatchString(artifact.Value)
-	})
 }
 
 // checkEphemeralData reports data that is deleted together with the old instances. A host path does not rule that out,

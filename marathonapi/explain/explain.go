@@ -63,12 +63,6 @@ type Explanation struct {
 	Secret *SecretWait `json:"secret,omitempty"`
 	// Target is set if the app is bound to another app.
 	Target *Target `json:"target,omitempty"`
-	// IgnoredLabels describes the STADION_* labels that have no effect because their values are invalid. The API
-	// handler sets this field.
-	IgnoredLabels []string `json:"ignoredLabels,omitempty"`
-	// SharedNames describes the hosts, service ports, VIPs and other names that the spec shares with another team. The API
-	// handler sets this field.
-	SharedNames []string `json:"sharedNames,omitempty"`
 
 	// Cause is the sentence of the Diagnosis without the countdown to the next launch. It is meant for alerts, which are
 	// read later.

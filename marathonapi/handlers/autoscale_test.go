@@ -265,7 +265,7 @@ func TestAutoscaleLabelValidation(t *testing.T) {
 	r.putUnchecked(&invalid, "")
 	r.must(200, "PATCH", "/v2/apps/a", `{"cmd":"sleep y","instances":3}`)
 	got := gjson.Parse(r.must(200, "GET", "/v2/apps/a/explain", "").body)
-	if !strings.Contains(got.Get("ignoredLabels.0").Str, "requests=100") || got.Get("autoscaler").Exists() ||
+	if !strings.Contains(got.Get("warnings.0.message").Str, "requests=100") || got.Get("autoscaler").Exists() ||
 		got.Get("instances").Int() != 3 {
 		t.Errorf("explain = %s, want an ignored label, no autoscaler and 3 instances", got.Raw)
 	}

@@ -7,7 +7,6 @@ import (
 	"stadion/core/state"
 	"stadion/leader/observed"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/types"
 )
 
 // authorizeBinding checks that the user may view the target of a new or changed binding. The permission is required
@@ -31,24 +30,6 @@ func (r *request) authorizeBinding(old, spec core.RunSpec) error {
 	details.Add("/labels/"+core.LabelBoundTo,
 		fmt.Sprintf("binding %s requires the permission \"view\" on %s", spec.SpecID(), target))
 	return &core.Error{Kind: core.Forbidden, Message: auth.DeniedMessage, Details: details}
-}
-
-// missingTargetWarning returns a warning and true if a definition is bound to an ID that is not an app in the given
-// tree.
-func missingTargetWarning(tree core.Tree, spec core.RunSpec) (types.Warning, bool) {
-	target, isBound := core.TargetOf(spec)
-	if !isBound {
-		return types.Warning{}, false
-	}
-
-	_, isApp := core.Lookup[*core.App](tree, target)
-	warning := types.Warning{
-		ID:         spec.SpecID(),
-		Field:      "labels." + core.LabelBoundTo,
-		Dependency: target,
-		Message:    fmt.Sprintf("%s is bound to %s and will not start until that app exists", spec.SpecID(), target),
-	}
-	return warning, !isApp
 }
 
 // countBoundStops sets the BoundStop field of each change. The field counts the instances of other apps that would stop

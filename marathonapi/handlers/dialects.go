@@ -13,6 +13,7 @@ import (
 	"stadion/leader/machine"
 	"stadion/leader/observed"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/checks"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/jobs/dialect"
@@ -137,46 +138,43 @@ func (s *Server) previewJob(r *request, c *dialect.Call, handle func(*dialect.Ca
 		return badRequest("Only a request that saves a job supports embed=plan.")
 	}
 
+	facts := s.clusterFacts(r)
+	change := checks.Change{Before: facts, After: facts}
+	engine := core.InheritedEngine(c.View, job.Apps()[0])
+	if stored, exists := c.View.Job(job.Key); exists {
+		engine = stored.State.Engine
+		change.From = checks.Job(stored.Job, engine)
+	}
+	change.To = checks.Job(job, engine)
+
 	plan := &types.Plan{Title: c.View.JobName(job.Key), Effects: []string{}, Differences: differences}
-	plan.Warnings = slices.Concat(s.jobLaunchWarnings(r, c.View, job),
-		s.secretWarnings(r, observed.SecretUsesOfJob(job, s.cfg.Offers.Secrets), maxWarnings))
+	plan.Warnings = append(change.Run(), s.placeJob(r, c.View, job, engine)...)
 	return r.respond(http.StatusOK, preview{Steps: []core.WireStep{}, Plan: plan})
 }
 
-// jobLaunchWarnings returns a warning about the first task of a job that its engine cannot run or that fits no agent. If there
-// is none, it returns warnings about the names that the tasks cannot resolve.
-func (s *Server) jobLaunchWarnings(r *request, v *state.View, job *core.Job) (warnings []types.Warning) {
+// placeJob returns a warning about the first task of a job that its engine cannot run or that fits no agent.
+func (s *Server) placeJob(r *request, v *state.View, job *core.Job, engine string) []types.Warning {
 	isOwnTask := func(step core.WorkflowStep) bool { return step.Task != nil }
 	if job.Workflow != nil && !slices.ContainsFunc(job.Workflow.Steps, isOwnTask) {
 		return nil
 	}
 
-	engine := core.InheritedEngine(v, job.Apps()[0])
-	if stored, exists := v.Job(job.Key); exists {
-		engine = stored.State.Engine
-	}
-
 	name := v.JobName(job.Key)
 	agents := s.currentAgents(r)
-	cluster := s.reachCluster(r)
 	effort := 0
 	for _, app := range job.Apps() {
 		spec := core.WithEngine(app, engine)
 		compiled := offers.Compile(&s.cfg.Offers, spec)
 		if reason := cmp.Or(compiled.Unsupported(&core.Instance{}), observed.CertainFilesObstacle(v, &s.cfg.Offers, spec)); reason != "" {
-			return []types.Warning{{ID: job.Key.ID(), Message: name + " cannot run: " + reason, CannotRun: true}}
+			return []types.Warning{{ID: job.Key.ID(), Kind: types.WarningPlacement,
+				Message: name + " cannot run: " + reason, CannotRun: true}}
 		}
 		if _, reason := explainNoFit(spec, compiled, agents, &effort); reason != "" {
-			return []types.Warning{{ID: job.Key.ID(), Message: name + " fits no agent: " + reason, Unplaced: 1}}
-		}
-
-		for _, p := range cluster.CheckNames(spec) {
-			if w := p.Warning(job.Key.ID()); len(warnings) < maxWarnings && !slices.Contains(warnings, w) {
-				warnings = append(warnings, w)
-			}
+			return []types.Warning{{ID: job.Key.ID(), Kind: types.WarningPlacement,
+				Message: name + " fits no agent: " + reason, Unplaced: 1}}
 		}
 	}
-	return warnings
+	return nil
 }
 
 // findRoute is like router.find, but it also covers the routes of the job APIs. As in Metronome, a Metronome route

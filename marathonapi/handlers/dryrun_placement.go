@@ -70,8 +70,8 @@ func (s *Server) placeInstances(r *request, ch core.Change, target core.Tree) (w
 		// An instance that stays on its agent needs its files too.
 		obstacle := observed.CertainFilesObstacle(p.view, p.cfg, spec)
 		if obstacle != "" && len(warnings) < maxWarnings {
-			warnings = append(warnings, types.Warning{ID: id, Message: string(id) + " cannot run: " + obstacle, CannotRun: true,
-				Unplaced: spec.InstanceCount()})
+			warnings = append(warnings, types.Warning{ID: id, Kind: types.WarningPlacement, Message: string(id) + " cannot run: " + obstacle,
+				CannotRun: true, Unplaced: spec.InstanceCount()})
 		} else if w := p.checkResize(spec, kept[id]); w.Unplaced > 0 && len(warnings) < maxWarnings {
 			warnings = append(warnings, w)
 		} else if len(kept[id]) < spec.InstanceCount() {
@@ -149,6 +149,7 @@ func (p *placement) checkResize(spec core.RunSpec, kept []offers.Placed) (w type
 
 		if w.Unplaced == 0 {
 			w.ID, w.Field = spec.SpecID(), field
+			w.Kind = types.WarningPlacement
 			w.Message = fmt.Sprintf("%s does not fit agent %s, which holds its volumes: it needs %s, but the agent has %s in total; "+
 				"choose a smaller size", w.ID, i.Agent.Host, needed, available)
 		}
@@ -169,7 +170,7 @@ func (p *placement) check(spec core.RunSpec, kept []offers.Placed) (w types.Warn
 		reason = observed.FilesObstacle(p.view, p.cfg, spec)
 	}
 
-	w = types.Warning{ID: spec.SpecID(), Field: cmp.Or(field, "instances")}
+	w = types.Warning{ID: spec.SpecID(), Kind: types.WarningPlacement, Field: cmp.Or(field, "instances")}
 	count := spec.InstanceCount()
 	if reason != "" {
 		w.Unplaced = count - len(kept)

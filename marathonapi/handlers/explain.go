@@ -2,15 +2,13 @@ package handlers
 
 import (
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/checks"
 	"stadion/marathonapi/explain"
-	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
 )
 
@@ -65,43 +63,20 @@ func (s *Server) explainSpec(r *request, spec core.RunSpec) error {
 	explanation.AddAgentsNeeded(s.agentsNeeded)
 	explanation.AddRequests(&r.snap.View, spec, s.statusReader(r).RecentRequests(spec))
 
-	cluster := s.reachCluster(r)
-	explanation.Notes = slices.Concat(describeUnserved(cluster, spec), cluster.Notes(spec), explanation.Notes)
+	facts := s.clusterFacts(r)
+	warnings := checks.Run(checks.Spec(spec), facts)
+	explanation.Notes = slices.Concat(facts.Reach.Notes(spec), explanation.Notes)
 
 	service := s.serviceOf(spec.SpecID())
 	explanation.Service = service.Name
 	explanation.ServiceNote = service.Note
 
-	explanation.IgnoredLabels = s.ignoredLabels(spec)
-	for _, problem := range explanation.IgnoredLabels {
-		explanation.Text += "; a label is ignored: " + problem
-	}
-
-	for _, warning := range s.sharedNameWarnings(r, []core.RunSpec{spec}) {
-		explanation.SharedNames = append(explanation.SharedNames, warning.Message)
-		explanation.Text += "; " + warning.Message
-	}
-
-	return r.respond(http.StatusOK, explainResponse{*explanation, s.autoscalerOf(r, spec.SpecID())})
+	return r.respond(http.StatusOK, explainResponse{*explanation, warnings, s.autoscalerOf(r, spec.SpecID())})
 }
 
-// ignoredLabels returns a message for each label of a spec that has no effect.
-func (s *Server) ignoredLabels(spec core.RunSpec) []string {
-	problems := definitions.InvalidLabels(spec.SpecLabels())
-	problems = append(problems, definitions.IgnoredBindingLabel(spec)...)
-	problems = append(problems, s.unavailableReceivers(spec.SpecLabels())...)
-	problems = append(problems, definitions.IgnoredAutoscaleLabel(spec)...)
-
-	for _, name := range slices.Sorted(maps.Keys(spec.SpecLabels())) {
-		if warning := schema.LabelWarning(schema.App, name); warning != "" && len(problems) < maxWarnings {
-			problems = append(problems, warning)
-		}
-	}
-	return problems
-}
-
-// explainResponse is the scheduler's explanation, together with the status of the app's autoscaler.
+// explainResponse is the scheduler's explanation, together with the mistakes in the definition and the status of its autoscaler.
 type explainResponse struct {
 	explain.Explanation
+	Warnings   []types.Warning   `json:"warnings,omitempty"`
 	Autoscaler *types.Autoscaler `json:"autoscaler,omitempty"`
 }

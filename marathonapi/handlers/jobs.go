@@ -11,6 +11,7 @@ import (
 	"stadion/core/state"
 	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/checks"
 	"stadion/marathonapi/editable"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/dialect"
@@ -47,7 +48,7 @@ var jobRoutes = []Route{
 	{
 		Method: "GET", Pattern: jobPattern, Query: []string{"offset", "limit"}, Produces: jsonOnly, IsExtension: true,
 		Summary: "get a job with its runs", Response: schemaOf(reflect.TypeFor[types.JobDetail](), true), Needs: needAny,
-		handle: withJob(auth.View, getJob),
+		handle: (*Server).getJob,
 	},
 	{
 		Method: "POST", Pattern: jobPattern + "/pause", Query: dialect.DryRunQuery, Produces: jsonOnly, IsExtension: true,
@@ -174,8 +175,13 @@ func getJobRelease(c *dialect.Call) error {
 	return c.JSON(http.StatusOK, c.ReleaseOf(key))
 }
 
-func getJob(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
-	return c.JSON(http.StatusOK, c.Detail(e, page))
+func (s *Server) getJob(r *request) error {
+	respond := func(c *dialect.Call, e *state.JobEntry, page jobs.Page) error {
+		detail := c.Detail(e, page)
+		detail.Warnings = checks.Run(checks.Job(e.Job, e.State.Engine), s.clusterFacts(r))
+		return c.JSON(http.StatusOK, detail)
+	}
+	return withJob(auth.View, respond)(s, r)
 }
 
 func pauseJob(paused bool) jobHandler {

@@ -54,12 +54,13 @@ func readWholeState(tree core.Tree) *state.View {
 	return tree.(*state.View)
 }
 
-// sharedNameWarnings returns a warning for each name that one of the specs shares with another team.
-func (s *Server) sharedNameWarnings(r *request, specs []core.RunSpec) []types.Warning {
+// sharedNameWarnings returns a warning for each name that a spec shares with another team.
+func (s *Server) sharedNameWarnings(r *request, spec core.RunSpec) []types.Warning {
 	var warnings []types.Warning
-	for _, conflict := range s.names.Conflicts(&r.snap.View, r.actor.AllRules(), specs) {
+	for _, conflict := range s.names.Conflicts(&r.snap.View, r.actor.AllRules(), []core.RunSpec{spec}) {
 		field := strings.ReplaceAll(strings.TrimPrefix(conflict.Field, "/"), "/", ".")
-		warnings = append(warnings, types.Warning{ID: conflict.ID, Field: field, Message: conflict.Describe(r.actor)})
+		warnings = append(warnings, types.Warning{Field: field, Message: conflict.Describe(r.actor),
+			Remedy: "choose another name, unless both teams mean to share it"})
 	}
 	return warnings
 }

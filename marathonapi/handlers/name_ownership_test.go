@@ -52,9 +52,9 @@ func TestAdministratorSharesName(t *testing.T) {
 	}
 	r.expect(201, "admin", "POST /v2/apps", app)
 	r.expect(200, "mate", "PUT /v2/apps/team/web?force=true", `{"cmd":"new","instances":2}`)
-	got := r.expect(200, "mate", "GET /v2/apps/team/web/explain", "").Get("sharedNames").Raw
+	got := r.expect(200, "mate", "GET /v2/apps/team/web/explain", "").Get("warnings.#.message").Raw
 	if want := `["/team/web shares the host shop.example with an app of another team"]`; got != want {
-		t.Errorf("sharedNames = %s, want %s", got, want)
+		t.Errorf("warnings = %s, want %s", got, want)
 	}
 }
 

@@ -91,52 +91,8 @@ func (s *Server) failingSecretUses(r *request) map[string][]observed.SecretUse {
 	return failing
 }
 
-// secretWarnings returns up to limit warnings about the secrets that cannot be read now or that production would reject. It
-// does not contact Vault, so it knows only the Vault secrets that the leader has already tried to read.
-func (s *Server) secretWarnings(r *request, uses []observed.SecretUse, limit int) (warnings []types.Warning) {
-	warnings = s.secretVariableWarnings(uses, limit)
-
-	problems := map[offers.SecretSource]string{}
-	for _, use := range uses {
-		if len(warnings) == limit {
-			break
-		}
-
-		if _, isChecked := problems[use.Source]; !isChecked {
-			problems[use.Source] = s.sourceProblem(r, use.Source)
-		}
-		if problem := problems[use.Source]; problem != "" {
-			message := fmt.Sprintf("%s cannot start a task while the secret %s is unavailable: %s", use.OwnerID(), use.Source, problem)
-			warnings = append(warnings, types.Warning{ID: use.OwnerID(), Field: "secrets", Message: message})
-		}
-	}
-	return warnings
-}
-
-// secretVariableWarnings returns up to limit warnings about the definitions that stadion dev accepts, although a server with
-// default flags rejects their secret variables.
-func (s *Server) secretVariableWarnings(uses []observed.SecretUse, limit int) (warnings []types.Warning) {
-	if policy := s.cfg.Offers.Secrets; policy == nil || !policy.WarnsOfProcessArguments {
-		return nil
-	}
-
-	production := offers.SecretPolicy{Providers: []string{offers.ProviderStadion}}
-	for n, use := range uses {
-		isRepeated := n > 0 && uses[n-1].Spec == use.Spec
-		if isRepeated || len(warnings) == limit || s.cfg.Offers.EngineOf(use.Spec) != core.Mesos {
-			continue
-		}
-
-		if v := production.CheckVariablesOnMesos(use.Spec); len(v) > 0 {
-			message := fmt.Sprintf("%s would be rejected by a production cluster on Mesos: %s: %s",
-				use.OwnerID(), v[0].Path, v[0].Errors[0])
-			warnings = append(warnings, types.Warning{ID: use.OwnerID(), Field: "env", Message: message})
-		}
-	}
-	return warnings
-}
-
-// sourceProblem returns the reason why a secret cannot be read, or "" if none is known.
+// sourceProblem returns the reason why a secret cannot be read, or "" if none is known. It does not contact Vault, so it knows
+// only the Vault secrets that the leader has already tried to read.
 func (s *Server) sourceProblem(r *request, source offers.SecretSource) string {
 	if !source.MayBeStored() {
 		status, _ := r.snap.SecretStatus(source.String())
@@ -178,7 +134,7 @@ func remainingSecretWarnings(r *request, ch core.Change, target core.Tree) []typ
 	deleted := slices.Sorted(maps.Keys(owners))
 	message := fmt.Sprintf(`%s %s deleted, but these secrets remain until you run "stadion secret delete": %s`,
 		format.List(deleted, maxListedSecrets), format.IsAre(len(deleted)), format.List(paths, maxListedSecrets))
-	return []types.Warning{{ID: core.PathID(deleted[0]), Message: message}}
+	return []types.Warning{{ID: core.PathID(deleted[0]), Kind: "remaining-secret", Message: message}}
 }
 
 // secretsToRestore returns the deleted secrets that the definitions in a backup need, and a warning that names them. A restore

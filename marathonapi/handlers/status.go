@@ -51,7 +51,7 @@ var statusRoutes = []Route{
 			}
 
 			if r.mayView(id) {
-				s.addReachability(r, detail)
+				s.addFindings(r, detail)
 				service := s.serviceOf(id)
 				detail.Facts = append(detail.Facts, serviceFacts(service)...)
 				detail.Tunnel = s.tunnelTo(service)

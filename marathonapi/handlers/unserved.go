@@ -14,12 +14,12 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/leader/observed"
+	"stadion/marathonapi/checks"
 	"stadion/marathonapi/reach"
 	"stadion/marathonapi/types"
 )
 
 const (
-	maxUnservedWarnings = 1000 // in one plan
 	// maxGatewayServicesBytes limits the memory for the services of one gateway. Larger ones count as unknown.
 	maxGatewayServicesBytes = 64 << 10
 
@@ -115,7 +115,7 @@ func (s *Server) hasPrivatePorts(r *request, spec core.RunSpec) bool {
 	return c.isBaseline
 }
 
-// reachCluster returns the facts against which the definitions of a request's snapshot are checked.
+// reachCluster returns the facts about the gateways and names of a request's snapshot.
 func (s *Server) reachCluster(r *request) *reach.Cluster {
 	framework, _ := s.cfg.Flags["framework_name"].(string)
 	c := &reach.Cluster{
@@ -167,7 +167,7 @@ func (s *Server) vipNotes(r *request, now core.Timestamp) []string {
 	if len(hosts) == 0 || c.IsIncomplete {
 		return nil
 	}
-	return []string{format.Sentence(reach.DescribeAgentsWithoutVIPs(hosts))}
+	return []string{format.Sentence(reach.DescribeAgentsWithoutVIPs(hosts).String())}
 }
 
 // addServices adds the distinct services of the registered gateways to the facts about a cluster. It returns their VIPHosts.
@@ -198,38 +198,6 @@ func (g *gatewayReports) addServices(c *reach.Cluster, snap *state.Snapshot, now
 	return vipHosts
 }
 
-// unservedWarnings returns a warning for each route, port and name of the submitted definitions that nothing would serve. The
-// argument target is the tree that their change would produce.
-func (s *Server) unservedWarnings(r *request, submitted []core.RunSpec, target core.Tree) (warnings []types.Warning) {
-	c := s.reachCluster(r)
-	names := sync.OnceValue(func() nameOwners { return collectNames(target) })
-	c.HasName = func(name string) bool { return names()[name] != nil }
-	c.VisibleVIPs = sync.OnceValue(func() []string { return names().visibleVIPs(r.mayView) })
-	isOutsideRange := c.IsChosenPort
-
-	for _, written := range submitted {
-		id := written.SpecID()
-		spec, exists := target.Spec(id)
-		if !exists || !r.mayView(id) || len(warnings) >= maxUnservedWarnings {
-			continue
-		}
-
-		// A stored definition does not record who chose its ports, but a new number in a request comes from the user.
-		stored, _ := r.snap.Spec(id)
-		c.IsChosenPort = func(port int) bool {
-			isNew := hasServicePort(written, port) && !hasServicePort(stored, port)
-			return isNew || isOutsideRange(port)
-		}
-
-		for _, p := range c.Check(spec) {
-			if !p.IsInvalidLabel { // The command line has checked the labels itself.
-				warnings = append(warnings, p.Warning(id))
-			}
-		}
-	}
-	return warnings
-}
-
 func hasServicePort(spec core.RunSpec, port int) bool {
 	app, isApp := spec.(*core.App)
 	return isApp && slices.Contains(app.ServicePorts(), port)
@@ -237,23 +205,28 @@ func hasServicePort(spec core.RunSpec, port int) bool {
 
 // describeUnserved returns a sentence for each route, port and name of a definition that nothing serves.
 func describeUnserved(c *reach.Cluster, spec core.RunSpec) (sentences []string) {
-	for _, p := range c.Check(spec) {
-		sentences = append(sentences, format.Sentence(p.Message))
+	for _, p := range c.Unserved(spec) {
+		sentences = append(sentences, format.Sentence(p.String()))
 	}
 	return sentences
 }
 
-// addReachability completes the status of an app or pod with its URL and with the problems that keep its clients away.
-func (s *Server) addReachability(r *request, d *types.StatusDetail) {
+// addFindings completes the status of an app or pod with its URL and with the findings of the table of checks.
+func (s *Server) addFindings(r *request, d *types.StatusDetail) {
 	spec, exists := r.snap.Spec(d.ID)
 	if !exists {
 		return
 	}
 
-	c := s.reachCluster(r)
-	d.HostURL = c.URL(spec)
-	d.Unserved = describeUnserved(c, spec)
-	d.Notes = slices.Concat(d.Unserved, c.Notes(spec), d.Notes)
+	facts := s.clusterFacts(r)
+	d.HostURL = facts.Reach.URL(spec)
+	d.Unserved = describeUnserved(facts.Reach, spec)
+
+	var findings []string
+	for _, w := range checks.Run(checks.Spec(spec), facts) {
+		findings = append(findings, w.Sentence())
+	}
+	d.Notes = slices.Concat(findings, facts.Reach.Notes(spec), d.Notes)
 }
 
 // listCheck implements status.ReachCheck for one request.
@@ -279,7 +252,7 @@ func (l listCheck) IsUnserved(spec core.RunSpec) bool {
 		return false
 	}
 
-	if len(l.cluster.Check(spec)) > 0 {
+	if len(l.cluster.Unserved(spec)) > 0 {
 		return true
 	}
 	c.served[spec.SpecID()] = spec.SpecVersion()

@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/deployments"
-	"stadion/leader/observed"
+	"stadion/marathonapi/checks"
 	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 	"stadion/offers"
@@ -17,81 +18,93 @@ import (
 )
 
 const (
-	maxWarnings = 50 // maximum number of warnings about placement, and of other warnings, in one plan
+	maxWarnings = 50   // maximum number of warnings about placement in one plan
+	maxFindings = 1000 // maximum number of other warnings in one plan, apart from those that affect access
 	// maxFitEffort limits the work that one request spends checking whether definitions fit on agents. Comparing one
 	// definition with one agent costs 1 unit, and each microsecond of matching constraint patterns costs 1 more unit.
 	// Once the limit is reached, the remaining definitions are not checked.
 	maxFitEffort = 1_000_000
 )
 
-// findWarnings returns warnings about likely mistakes in the definitions of a change. It also checks definitions that
-// the change resubmits unchanged. The argument target is the tree that the change would produce.
-func (s *Server) findWarnings(r *request, ch core.Change, target core.Tree) (warnings []types.Warning) {
-	hasRoom := func() bool { return len(warnings) < maxWarnings }
-	checkDependencies := func(id core.PathID, dependencies []core.PathID) {
-		for _, dependency := range dependencies {
-			if !isInTree(target, dependency) && r.mayView(dependency) && hasRoom() {
-				warnings = append(warnings, types.MissingDependency(id, dependency))
+// clusterFacts returns the facts against which the definitions of a request's snapshot are checked.
+func (s *Server) clusterFacts(r *request) *checks.Cluster {
+	secretProblems := map[offers.SecretSource]string{}
+	return &checks.Cluster{
+		View:   &r.snap.View,
+		Tree:   r.snap,
+		Offers: &s.cfg.Offers,
+		Reach:  s.reachCluster(r),
+
+		MayView:              r.mayView,
+		SharedNames:          func(spec core.RunSpec) []types.Warning { return s.sharedNameWarnings(r, spec) },
+		UnavailableReceivers: s.unavailableReceivers,
+		SecretProblem: func(source offers.SecretSource) string {
+			if _, isChecked := secretProblems[source]; !isChecked {
+				secretProblems[source] = s.sourceProblem(r, source)
 			}
-		}
+			return secretProblems[source]
+		},
 	}
-
-	warnings = remainingSecretWarnings(r, ch, target)
-	for _, g := range ch.PutGroups {
-		checkDependencies(g.ID, g.Dependencies)
-	}
-
-	specs := slices.Clone(ch.Put)
-	for _, id := range ch.Unchanged {
-		if spec, ok := target.Spec(id); ok {
-			specs = append(specs, spec)
-		}
-	}
-
-	shared := s.sharedNameWarnings(r, specs)
-	warnings = append(warnings, shared[:min(len(shared), maxWarnings-len(warnings))]...)
-
-	var secretUses []observed.SecretUse
-	for _, spec := range specs {
-		if r.mayView(spec.SpecID()) {
-			secretUses = append(secretUses, observed.SecretUsesOf(spec, s.cfg.Offers.Secrets)...)
-		}
-	}
-	warnings = append(warnings, s.secretWarnings(r, secretUses, maxWarnings-len(warnings))...)
-
-	for _, spec := range specs {
-		checkDependencies(spec.SpecID(), spec.DependsOn())
-		if w, ok := missingTargetWarning(target, spec); ok && r.mayView(w.Dependency) && hasRoom() {
-			warnings = append(warnings, w)
-		}
-		for i := range r.snap.InstancesOf(spec.SpecID()) {
-			isUnusableOrphan := i.IsOrphaned() && !i.IsRetained() && !offers.FitsOrphan(spec, i)
-			if isUnusableOrphan && hasRoom() {
-				warnings = append(warnings, types.Warning{ID: i.Spec, Message: string(i.Spec) + ": " + explain.DescribeOrphan(spec, i)})
-			}
-		}
-		if ch.Kind == core.ChangeRollback && r.mayView(spec.SpecID()) && hasRoom() {
-			warnings = append(warnings, failedVersionWarnings(&r.snap.View, spec)...)
-		}
-		if w, ok := overriddenLabelWarning(target, spec); ok && hasRoom() {
-			warnings = append(warnings, w)
-		}
-	}
-	return slices.Concat(warnings, firstFileWarnings(r, ch.Put), s.unservedWarnings(r, specs, target))
 }
 
-// firstFileWarnings returns a warning for each app with volumes that would be stopped for files that may not arrive.
-func firstFileWarnings(r *request, specs []core.RunSpec) (warnings []types.Warning) {
-	for _, spec := range specs {
-		id := spec.SpecID()
-		if !r.mayView(id) || len(warnings) == maxWarnings {
+// factsAfter returns a copy of the facts for the tree that a change would produce.
+func factsAfter(before *checks.Cluster, target core.Tree) *checks.Cluster {
+	names := sync.OnceValue(func() nameOwners { return collectNames(target) })
+	served := *before.Reach
+	served.HasName = func(name string) bool { return names()[name] != nil }
+	served.VisibleVIPs = sync.OnceValue(func() []string { return names().visibleVIPs(before.MayView) })
+
+	after := *before
+	after.Tree, after.Reach = target, &served
+	return &after
+}
+
+// findWarnings runs the table of checks for the definitions of a change, including those that it resubmits unchanged. The
+// argument target is the tree that the change would produce.
+func (s *Server) findWarnings(r *request, ch core.Change, target core.Tree) []types.Warning {
+	warnings := remainingSecretWarnings(r, ch, target)
+	add := func(found []types.Warning) {
+		for _, w := range found {
+			if len(warnings) < maxFindings || w.AffectsAccess {
+				warnings = append(warnings, w)
+			}
+		}
+	}
+
+	before := s.clusterFacts(r)
+	after := factsAfter(before, target)
+	for _, g := range ch.PutGroups {
+		add(checks.RunForGroup(g.ID, g.Dependencies, before, after))
+	}
+
+	submitted := slices.Clone(ch.Put)
+	for _, id := range ch.Unchanged {
+		if spec, ok := target.Spec(id); ok {
+			submitted = append(submitted, spec)
+		}
+	}
+
+	for _, written := range submitted {
+		spec, exists := target.Spec(written.SpecID())
+		if !exists || !r.mayView(spec.SpecID()) {
 			continue
 		}
 
-		if host := observed.UntriedDownloadHost(&r.snap.View, spec); host != "" {
-			warnings = append(warnings, types.Warning{ID: id, Field: "container", Message: fmt.Sprintf("%s gets its first file, and "+
-				"stays down unless agent %s reaches the servers and trusts their CA; first run another DOCKER app with a file there",
-				id, host)})
+		change := checks.Change{To: checks.Spec(spec), Before: before, After: after}
+		stored, isStored := r.snap.Spec(spec.SpecID())
+		if isStored {
+			change.From = checks.Spec(stored)
+		}
+
+		// A stored definition does not record who chose its ports, but a new number in a request comes from the user.
+		after.Reach.IsChosenPort = func(port int) bool {
+			isNew := hasServicePort(written, port) && !hasServicePort(stored, port)
+			return isNew || before.Reach.IsChosenPort(port)
+		}
+
+		add(change.Run())
+		if ch.Kind == core.ChangeRollback {
+			add(failedVersionWarnings(&r.snap.View, written))
 		}
 	}
 	return warnings
@@ -112,7 +125,7 @@ func failedVersionWarnings(view *state.View, restored core.RunSpec) []types.Warn
 
 	for d := range view.EndedDeploymentsOf(id) {
 		if f := d.Failure; f != nil && f.Spec == id && isRestored(f.Candidate) {
-			return []types.Warning{{ID: id, Message: fmt.Sprintf("%s: this version was rolled back before: %s. "+
+			return []types.Warning{{ID: id, Kind: "failed-version", Message: fmt.Sprintf("%s: this version was rolled back before: %s. "+
 				"If it fails again, it is not rolled back automatically", id, explain.DescribeRollback(d))}}
 		}
 	}
@@ -237,19 +250,4 @@ func describeNeeds(needs core.Resources) (amounts []string) {
 		}
 	}
 	return amounts
-}
-
-// overriddenLabelWarning returns a warning and true if a definition's engine label has no effect, because a different
-// stored engine takes precedence over the label.
-func overriddenLabelWarning(target core.Tree, spec core.RunSpec) (types.Warning, bool) {
-	id := spec.SpecID()
-	label := spec.SpecLabels()[core.LabelEngine]
-	stored := storedEngine(target, id)
-	if label == "" || stored == "" || label == stored {
-		return types.Warning{}, false
-	}
-
-	message := fmt.Sprintf(`%s was moved to %s, so its label %s has no effect; to move it back, run "stadion move %s --to %s"`,
-		id, stored, core.LabelEngine, id, label)
-	return types.Warning{ID: id, Field: "labels." + core.LabelEngine, Message: message}, true
 }

@@ -19,7 +19,7 @@ const (
 	maxTypoEdits    = 2
 	maxComparedVIPs = 500 // for one missing name
 
-	agentRemedy = `run "sudo stadion setup --agent" on each agent`
+	agentRemedy = `unless DC/OS does, run "sudo stadion setup --agent" on each agent`
 )
 
 // NamesOf returns the names under which DNS knows an app or pod, without their domains. The name of a VIP starts with a slash,
@@ -66,7 +66,8 @@ func (k *check) checkOwnVIPs() {
 			return g.HasVIPs && (err != nil || network.Contains(vip.Addr))
 		}
 		if vip.Name == "" && !slices.ContainsFunc(k.Gateways, servesVIP) {
-			k.reportf("", "nothing serves the VIP %s:%d; give it a name, such as /%s:%[2]d", vip.Addr, vip.Port, k.spec.SpecID().Name())
+			k.report("", fmt.Sprintf("nothing serves the VIP %s:%d", vip.Addr, vip.Port),
+				fmt.Sprintf("give it a name, such as /%s:%d", k.spec.SpecID().Name(), vip.Port))
 		}
 	}
 }
@@ -87,15 +88,15 @@ func (k *check) checkMentionedNames() {
 		}
 
 		field, _, _ := strings.Cut(m.Field, ".")
-		if obstacle := k.findObstacle(m.Name, servers); obstacle != "" {
-			k.reportf(field, "the name %s does not resolve, because %s", m.Name, obstacle)
+		if obstacle, remedy := k.findObstacle(m.Name, servers); obstacle != "" {
+			k.report(field, "the name "+m.Name+" does not resolve, because "+obstacle, remedy)
 			continue
 		}
 
 		// The name of the framework itself leads to the servers.
 		isOfOtherFramework := name == "" && m.Name != k.Framework+"."+domain
 		if isOfOtherFramework && !k.HasMesos && !slices.ContainsFunc(servers, hasMesosDNS) {
-			k.reportf(field, "the name %s belongs to Mesos or to another framework, which this cluster does not have; replace it", m.Name)
+			k.report(field, "the name "+m.Name+" belongs to Mesos or to another framework, which this cluster does not have", "replace it")
 		}
 
 		if name != "" && len(servers) > 0 {
@@ -107,7 +108,9 @@ func (k *check) checkMentionedNames() {
 // checkDefined reports a mention whose short name no app has, or whose port its VIP does not have.
 func (k *check) checkDefined(field, name string, m discovery.Mention) {
 	if !k.HasName(name) {
-		k.add(Problem{Field: field, MissingName: name, Message: k.describeMissingName(m.Name, name)})
+		reason, remedy := k.describeMissingName(name)
+		k.add(Problem{Field: field, MissingName: name,
+			Message: "the name " + m.Name + " does not resolve, because " + reason, Remedy: remedy})
 		return
 	}
 
@@ -128,8 +131,8 @@ func (k *check) checkDefined(field, name string, m discovery.Mention) {
 	if len(ports) > 0 {
 		remedy = "use the " + describe("port", ports)
 	}
-	k.add(Problem{Field: field, MissingName: address,
-		Message: fmt.Sprintf("the VIP %s has no port %s; %s, or give a port the VIP %s", m.Name, calledPort, remedy, address)})
+	k.add(Problem{Field: field, MissingName: address, Message: fmt.Sprintf("the VIP %s has no port %s", m.Name, calledPort),
+		Remedy: remedy + ", or give a port the VIP " + address})
 }
 
 // findSimilarVIP returns the visible VIP of which a name is probably a misspelling, without its slash, or "" if there is none.
@@ -155,15 +158,16 @@ func (k *check) findSimilarVIP(name string) string {
 	return strings.TrimPrefix(nearest, vipPrefix)
 }
 
-func (k *check) describeMissingName(host, name string) string {
-	if strings.HasPrefix(name, vipPrefix) {
-		if similar := k.findSimilarVIP(name); similar != "" {
-			return fmt.Sprintf("the name %s does not resolve, because no app has that VIP; use the similar name %s, "+
-				"or give a port the label VIP_0=%s:PORT", host, discovery.VIPHost(similar, k.Framework), name)
-		}
-		return fmt.Sprintf("the name %s does not resolve, because no app has that VIP; give a port the label VIP_0=%s:PORT", host, name)
+func (k *check) describeMissingName(name string) (reason, remedy string) {
+	if !strings.HasPrefix(name, vipPrefix) {
+		return "no app has that name", "deploy the app, or correct the name"
 	}
-	return fmt.Sprintf("the name %s does not resolve, because no app has that name; deploy the app, or correct the name", host)
+
+	remedy = "give a port the label VIP_0=" + name + ":PORT"
+	if similar := k.findSimilarVIP(name); similar != "" {
+		remedy = "use the similar name " + discovery.VIPHost(similar, k.Framework) + ", or " + remedy
+	}
+	return "no app has that VIP", remedy
 }
 
 // shortName converts a DNS name to the form that NamesOf returns. It returns "" if it names no app or VIP of this framework.
@@ -177,34 +181,35 @@ func (k *check) shortName(host, domain string) string {
 
 // findObstacle returns the reason why the tasks of the definition cannot resolve any name like host, with its remedy. It
 // returns "" if they can, or if Mesos-DNS may serve them.
-func (k *check) findObstacle(host string, servers []*types.GatewayServices) string {
+func (k *check) findObstacle(host string, servers []*types.GatewayServices) (reason, remedy string) {
 	if k.isOnKubernetes() {
 		if len(servers) == 0 && !k.HasMesos {
-			return "no gateway serves DNS in Kubernetes; check the chart's value gateway.enabled and the gateway's pods"
+			return "no gateway serves DNS in Kubernetes", "check the chart's value gateway.enabled and the gateway's pods"
 		}
-		return ""
+		return "", ""
 	}
 
 	if len(servers) == 1 && servers[0].IsEmbedded {
 		if len(core.Images(k.spec)) == 0 {
-			return `"stadion dev" provides it only in containers; give the app an image`
+			return `"stadion dev" provides it only in containers`, "give the app an image"
 		}
-		return ""
+		return "", ""
 	}
 
 	if !strings.HasSuffix(host, "."+discovery.VIPZone) {
-		return ""
+		return "", ""
 	}
 	if !slices.ContainsFunc(k.Gateways, hasVIPs) {
-		return "no gateway serves VIPs; unless DC/OS does, " + agentRemedy
+		return "no gateway serves VIPs", agentRemedy
 	}
-	return DescribeAgentsWithoutVIPs(k.AgentsWithoutVIPs(k.spec))
+	if hosts := k.AgentsWithoutVIPs(k.spec); len(hosts) > 0 {
+		p := DescribeAgentsWithoutVIPs(hosts)
+		return p.Message, p.Remedy
+	}
+	return "", ""
 }
 
-// DescribeAgentsWithoutVIPs returns a clause about the agents with the given hosts, or "" if there are none.
-func DescribeAgentsWithoutVIPs(hosts []string) string {
-	if len(hosts) == 0 {
-		return ""
-	}
-	return "no gateway serves VIPs on the " + describe("agent", hosts) + "; unless DC/OS does, " + agentRemedy
+// DescribeAgentsWithoutVIPs returns the problem of the agents with the given hosts.
+func DescribeAgentsWithoutVIPs(hosts []string) Problem {
+	return Problem{Message: "no gateway serves VIPs on the " + describe("agent", hosts), Remedy: agentRemedy}
 }

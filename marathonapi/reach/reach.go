@@ -1,12 +1,11 @@
-// Package reach finds the routes, ports and DNS names that a definition relies on and that nothing serves. Dry runs, the status
-// of an app and offline validation all use it, so they report a problem in the same words.
+// Package reach finds the routes, ports and DNS names that a definition relies on and that nothing serves. The table of the package
+// checks and the list of apps both use it, so they report a problem in the same words.
 //
 // The check compares a definition with the reports of the gateways and with the engine. It opens no connection. marathon-lb,
 // Traefik and Mesos-DNS do not report to the server, so the check is silent if no gateway has taken over their work.
 package reach
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 
@@ -47,18 +46,16 @@ type Cluster struct {
 
 // Problem is a route, port or name that nothing serves.
 type Problem struct {
-	Field   string // the responsible field, such as "labels"
-	Message string // the problem and its remedy, as a sentence without its capital and period
+	Field           string // the responsible field, such as "labels"
+	Message, Remedy string // clauses without a final period
 	// MissingName is set if another definition could solve the problem. It is the name that NamesOf would have to return.
 	MissingName string
-	// IsInvalidLabel is set if routing.CheckLabels reports the problem too.
-	IsInvalidLabel bool
+	// AffectsAccess is copied from routing.LabelProblem.
+	AffectsAccess bool
 }
 
-// Warning converts a problem of the given app or pod to the warning of a dry run.
-func (p Problem) Warning(id core.PathID) types.Warning {
-	return types.Warning{ID: id, Field: p.Field, Message: string(id) + ": " + p.Message, MissingName: p.MissingName}
-}
+// String returns the problem and its remedy, as a sentence without its capital and period.
+func (p Problem) String() string { return p.Message + "; " + p.Remedy }
 
 // check collects the problems of one definition.
 type check struct {
@@ -66,10 +63,38 @@ type check struct {
 	spec     core.RunSpec
 	state    *routing.AppState
 	problems []Problem
+
+	mayBeClosed bool // a label may keep all clients from a route
 }
 
-// Check returns the problems of a normalized app or pod.
-func (c *Cluster) Check(spec core.RunSpec) []Problem {
+// Check returns the problems of a normalized app or pod, apart from those that CheckLabels returns.
+func (c *Cluster) Check(spec core.RunSpec) []Problem { return c.run(spec).problems }
+
+// CheckLabels returns the mistakes in the routing labels of an app or pod, and the labels that its gateways cannot apply. It uses
+// only the field Gateways.
+func (c *Cluster) CheckLabels(spec core.RunSpec) (problems []Problem) {
+	for _, p := range c.labelProblems(routing.StateWithoutTasks(spec)) {
+		problems = append(problems, fromLabel(p))
+	}
+	return problems
+}
+
+// Unserved returns the results of Check and CheckLabels that keep clients away. It is fast enough for a list of all apps.
+func (c *Cluster) Unserved(spec core.RunSpec) []Problem {
+	k := c.run(spec)
+	if !k.mayBeClosed {
+		return k.problems
+	}
+
+	for _, p := range c.labelProblems(k.state) {
+		if p.IsUnserved {
+			k.add(fromLabel(p))
+		}
+	}
+	return k.problems
+}
+
+func (c *Cluster) run(spec core.RunSpec) *check {
 	k := &check{Cluster: c, spec: spec, state: routing.StateWithoutTasks(spec)}
 	k.checkHostPorts()
 
@@ -79,7 +104,7 @@ func (c *Cluster) Check(spec core.RunSpec) []Problem {
 		k.checkOwnVIPs()
 		k.checkMentionedNames()
 	}
-	return k.problems
+	return k
 }
 
 // CheckNames returns the problems of a task that has no clients, such as that of a job.
@@ -113,8 +138,8 @@ func CheckOffline(spec core.RunSpec) []Problem {
 	return k.problems
 }
 
-func (k *check) reportf(field, message string, args ...any) {
-	k.add(Problem{Field: field, Message: fmt.Sprintf(message, args...)})
+func (k *check) report(field, message, remedy string) {
+	k.add(Problem{Field: field, Message: message, Remedy: remedy})
 }
 
 func (k *check) add(p Problem) {
@@ -136,9 +161,9 @@ func (k *check) checkHostPorts() {
 	}
 
 	if len(fixed) > 0 && k.isOnKubernetes() && k.HasPrivatePorts(k.spec) {
-		k.reportf("", "the nodes do not open the %s, because the namespace's Pod Security level forbids host ports; "+
-			"use a VIP and a dynamic host port, or set the chart's value apps.podSecurity=privileged and restart the servers and the app",
-			describe("host port", fixed))
+		k.report("", "the nodes do not open the "+describe("host port", fixed)+
+			", because the namespace's Pod Security level forbids host ports",
+			"use a VIP and a dynamic host port, or set the chart's value apps.podSecurity=privileged and restart the servers and the app")
 	}
 }
 

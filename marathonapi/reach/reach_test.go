@@ -98,10 +98,10 @@ func TestCheck(t *testing.T) {
 		{routed(`{"port": 5000}`, group, host), "service port 5000", "chart dev"},
 		{routed(`{"port": 10000, "protocol": "udp"}`, group), "10000/udp", "chart opened dev"},
 		{routed(port+`, {"port": 10001}`, group, host, `"HAPROXY_1_MODE": "tcp"`), "service port 10001", "chart dev"},
-		{routed(port, group, host, `"HAPROXY_0_BACKEND_HTTP_OPTIONS": "http-request deny"`), "deny all", "chart opened dev edge"},
+		{routed(port, group, host, `"HAPROXY_0_BACKEND_HTTP_OPTIONS": "http-request deny"`), "are denied", "chart opened dev edge"},
 		{routed(port, rule), "Traefik labels", "chart dev edge"},
 		{routed(port, rule, group, host), "", ""},
-		{routed(port, `"traefik.http.routers.web.rule": "Host(a)"`), "Traefik 2", "chart opened dev edge"},
+		{routed(port, `"traefik.http.routers.web.rule": "Host(a)"`), "Traefik 2", "opened dev"},
 		{routed(port) + `, "requirePorts": true`, "host port 10000", "chart"},
 		{routed(`{"port": 0, "labels": {"VIP_0": "1.2.3.4:80"}}`), "VIP 1.2.3.4:80", "chart opened bare dev agents"},
 		{routed(`{"port": 0, "labels": {"VIP_0": "247.2.3.4:80"}}`), "VIP 247.2.3.4:80", "chart opened bare dev"},
@@ -114,14 +114,14 @@ func TestCheck(t *testing.T) {
 		{`"cmd": "java org.apache.mesos"`, "", ""},
 	} {
 		for name, cluster := range clusters() {
-			got := cluster.Check(decode(t, c.fields))
+			got := cluster.Unserved(decode(t, c.fields))
 			isAffected := slices.Contains(strings.Fields(c.affected), name)
-			hasMessage := len(got) == 1 && strings.Contains(got[0].Message, c.message)
+			hasMessage := len(got) == 1 && strings.Contains(got[0].String(), c.message)
 			if isAffected && !hasMessage {
-				t.Errorf("%s: Check(%s) = %v, want %q", name, c.fields, got, c.message)
+				t.Errorf("%s: Unserved(%s) = %v, want %q", name, c.fields, got, c.message)
 			}
 			if !isAffected && len(got) > 0 {
-				t.Errorf("%s: Check(%s) = %v, want no problem", name, c.fields, got)
+				t.Errorf("%s: Unserved(%s) = %v, want no problem", name, c.fields, got)
 			}
 		}
 	}
@@ -166,8 +166,66 @@ func TestMistypedVIP(t *testing.T) {
 		"mq" + zone:                "no app has that VIP; give",
 	} {
 		got := clusters()["dev"].Check(decode(t, calling(address)))
-		if (len(got) == 0) != (want == "") || len(got) > 0 && !strings.Contains(got[0].Message, want) {
+		if (len(got) == 0) != (want == "") || len(got) > 0 && !strings.Contains(got[0].String(), want) {
 			t.Errorf("Check(%s) = %v, want %q", address, got, want)
+		}
+	}
+}
+
+func TestRemedyNamesTheServicePortsOfTheServingGateway(t *testing.T) {
+	for group, want := range map[string]string{"external": "gateway.servicePorts", "internal": "gateway.internal.servicePorts"} {
+		cluster := newCluster(core.Mesos, &services{Groups: []string{group}, HTTPPort: 80, IsInCluster: true})
+		got := cluster.Check(decode(t, routed(port, `"HAPROXY_GROUP": "`+group+`"`)))
+		if len(got) != 1 || !strings.Contains(got[0].Remedy, want) {
+			t.Errorf("Check() for the group %s = %v, want a remedy with %s", group, got, want)
+		}
+	}
+}
+
+func TestCheckLabels(t *testing.T) {
+	const (
+		lb      = group + "," + host + ","
+		traefik = `"traefik.frontend.rule": "Host:a",`
+		acl     = lb + `"HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL": `
+		all     = "marathon-lb agents edge opened"
+	)
+	for _, c := range []struct {
+		labels, affected string
+		affectsAccess    bool
+	}{
+		{lb + `"HAPROXY_0_AUHT": "a"`, all, true},
+		{lb + `"HAPROXY_AUTH": "a"`, all, true},
+		{lb + `"HAPROXY_1_AUTH": "a"`, all, true},
+		{lb + `"HAPROXY_O_AUTH": "a"`, all, true},
+		{lb + `"HAPORXY_0_AUTH": "a"`, all, true},
+		{lb + `"haproxy_0_auth": "a"`, all, true},
+		{lb + `"HAPROXY_0_ALLOWED_ACL": "a"`, all, true},
+		{lb + `"HAPROXY_0_AUTH": "user:password"`, all, true},
+		{lb + `"HAPROXY_0_AUTH": "realm:user:abcdefghijklm"`, "edge opened", true},
+		{acl + `"10.0.0.0/8,11.0.0.0/8"`, all, true},
+		{acl + `"-f /etc/office.lst"`, "edge opened", true},
+		{lb + `"HAPROXY_0_BACKEND_HTTP_OPTIONS": "http-request deny"`, "edge opened", true},
+		{host + `, "HAPROXY_GROUP": "legacy", "HAPROXY_0_BACKEND_HTTP_OPTIONS": "http-request deny"`, "", false},
+		{lb + `"HAPROXY_0_STIKY": "true"`, all, false},
+		{lb + `"HAPROXY_0_PAHT": "/a"`, all, false},
+		{lb + `"HAPROXY_0_BALANCE": "lestconn"`, all, false},
+		{lb + `"HAPROXY_0_BALANCE": "static-rr"`, "edge opened", false},
+		{lb + `"PROXY_AUTH": "a", "NOPROXY_HOST": "a", "traffic.weight": "1"`, "", false},
+
+		{traefik + `"traefik.frontend.whiteList.sourceRange": "10.0.0.0/8"`, "opened", true},
+		{traefik + `"traefik.frontend.whiteList.sourceRang": "10.0.0.0/8"`, all, true},
+		{traefik + `"traefik.http.routers.a.rule": "Host(a)"`, "opened", true},
+		{`"traefik.frontend.rule": "Hots:a"`, all, false},
+		{`"traefik.frontend.rule": "Host:a;Method:GET"`, "opened", false},
+		{`"treafik.frontend.rule": "Host:a"`, all, false},
+		{`"traefik.http.routers.a.rule": "Host(a)", "traefik.http.services.a.loadbalancer.server.port": "80"`, "opened", false},
+	} {
+		for name := range strings.FieldsSeq(all) {
+			got := clusters()[name].CheckLabels(decode(t, routed(port, c.labels)))
+			want := strings.Count(c.affected, name)
+			if len(got) != want || (want == 1 && got[0].AffectsAccess != c.affectsAccess) {
+				t.Errorf("%s: CheckLabels(%s) = %#v, want %d with AffectsAccess = %t", name, c.labels, got, want, c.affectsAccess)
+			}
 		}
 	}
 }

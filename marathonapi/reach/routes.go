@@ -26,16 +26,36 @@ type proxy struct {
 	entrances []routing.Entrance
 }
 
-// proxiesFor returns the gateways that route traffic. A gateway that serves only DNS leaves the routes to another load balancer.
+// routingOptions returns the options of a gateway, and whether it routes traffic. A gateway that serves only DNS leaves the routes
+// to another load balancer.
+func routingOptions(g *types.GatewayServices) (options routing.Options, isProxy bool) {
+	isListening := g.HTTPPort != 0 || g.HTTPSPort != 0 || len(g.TCPPorts)+len(g.UDPPorts) > 0
+	options = routing.Options{Groups: g.Groups, StrictMode: g.StrictMode, Traefik: g.Traefik, Domain: g.Domain}
+	return options, isListening && len(g.Groups) > 0
+}
+
+// proxiesFor returns the gateways that route traffic.
 func (c *Cluster) proxiesFor(state *routing.AppState) (proxies []proxy) {
 	for _, g := range c.Gateways {
-		isListening := g.HTTPPort != 0 || g.HTTPSPort != 0 || len(g.TCPPorts)+len(g.UDPPorts) > 0
-		if isListening && len(g.Groups) > 0 {
-			options := routing.Options{Groups: g.Groups, StrictMode: g.StrictMode, Traefik: g.Traefik, Domain: g.Domain}
+		if options, isProxy := routingOptions(g); isProxy {
 			proxies = append(proxies, proxy{g, routing.FindEntrances(state, options)})
 		}
 	}
 	return proxies
+}
+
+func (c *Cluster) labelProblems(state *routing.AppState) []routing.LabelProblem {
+	var proxies []routing.Options
+	for _, g := range c.Gateways {
+		if options, isProxy := routingOptions(g); isProxy {
+			proxies = append(proxies, options)
+		}
+	}
+	return routing.CheckLabels(state, proxies)
+}
+
+func fromLabel(p routing.LabelProblem) Problem {
+	return Problem{Field: labelsField + "." + p.Label, Message: p.Message, Remedy: p.Remedy, AffectsAccess: p.AffectsAccess}
 }
 
 // find returns the gateway's version of a requested entrance, or nil if the gateway does not serve it.
@@ -100,8 +120,8 @@ func describeEntrance(e routing.Entrance) string {
 }
 
 func (k *check) reportMissingGroup(e routing.Entrance) {
-	k.reportf(labelsField, "a production gateway does not serve the %s without a group; add the label HAPROXY_GROUP=external",
-		describeEntrance(e))
+	k.report(labelsField, "a production gateway does not serve the "+describeEntrance(e)+" without a group",
+		"add the label HAPROXY_GROUP=external")
 }
 
 // checkRoutes reports the hosts and service ports that no gateway serves.
@@ -110,7 +130,7 @@ func (k *check) checkRoutes() {
 		return
 	}
 	if k.AreAllSilent {
-		k.reportf(labelsField, `the routes were not checked, because no registered gateway is reporting; run "stadion cluster"`)
+		k.report(labelsField, "the routes were not checked, because no registered gateway is reporting", `run "stadion cluster"`)
 	}
 
 	proxies := k.proxiesFor(k.state)
@@ -119,9 +139,7 @@ func (k *check) checkRoutes() {
 	}
 
 	requested := requestedEntrances(k.state)
-	if len(requested) == 0 && routing.FindTraefik2Label(k.state.Labels) != "" {
-		k.add(Problem{Field: labelsField, Message: routing.Traefik2Advice, IsInvalidLabel: true})
-	}
+	k.mayBeClosed = len(requested) == 0 && routing.FindTraefik2Label(k.state.Labels) != ""
 
 	hasHost := k.hasUsableHost(requested, proxies)
 	for _, e := range requested {
@@ -130,6 +148,7 @@ func (k *check) checkRoutes() {
 			continue
 		}
 
+		k.mayBeClosed = k.mayBeClosed || e.ClosedBy != ""
 		k.checkHosts(e, serving)
 
 		// Every port has a service port, but most apps with a host never use theirs.
@@ -150,8 +169,8 @@ func (k *check) selectProxies(e routing.Entrance, all []proxy) []proxy {
 
 	if e.IsTraefik {
 		if len(serving) == 0 && !hasSameRoutes(e, all) {
-			k.reportf(labelsField, "no gateway reads the Traefik labels for the %s; unless you run Traefik, check traefik.tags and %s",
-				describeEntrance(e), all[0].remedy("gateway.flags.traefik=true", "", "--traefik"))
+			k.report(labelsField, "no gateway reads the Traefik labels for the "+describeEntrance(e),
+				"unless you run Traefik, check traefik.tags and "+all[0].remedy("gateway.flags.traefik=true", "", "--traefik"))
 		}
 		return serving
 	}
@@ -168,8 +187,8 @@ func (k *check) selectProxies(e routing.Entrance, all []proxy) []proxy {
 	isAppServed := slices.ContainsFunc(all, func(p proxy) bool { return len(p.entrances) > 0 })
 	isExpected := len(e.Routes) > 0 || !isAppServed
 	if len(serving) == 0 && areGroupsServed && isExpected {
-		k.reportf(labelsField, "no gateway serves the %s because of --strict_mode; add the label HAPROXY_%d_ENABLED=true",
-			describeEntrance(e), e.PortIndex)
+		k.report(labelsField, "no gateway serves the "+describeEntrance(e)+" because of --strict_mode",
+			fmt.Sprintf("add the label HAPROXY_%d_ENABLED=true", e.PortIndex))
 	}
 	return serving
 }
@@ -186,8 +205,8 @@ func (k *check) reportUnservedGroup(group string, example proxy) {
 	if group == internalGroup {
 		chartValue = "gateway.internal.enabled=true"
 	}
-	k.reportf(labelsField, "no gateway serves the group %q; unless another load balancer does, %s", group,
-		example.remedy(chartValue, "", "--group "+group))
+	k.report(labelsField, "no gateway serves the group "+strconv.Quote(group),
+		"unless another load balancer does, "+example.remedy(chartValue, "", "--group "+group))
 }
 
 // hasUsableHost reports whether one of the entrances has a host of its own, or a host below a gateway's domain that clients can use.
@@ -214,22 +233,17 @@ func (k *check) hasUsableHost(requested []routing.Entrance, proxies []proxy) boo
 	return false
 }
 
-// checkHosts reports an entrance that is closed, or whose protocol none of its gateways offers.
+// checkHosts reports an entrance whose protocol none of its gateways offers.
 func (k *check) checkHosts(e routing.Entrance, serving []proxy) {
-	if e.ClosedBy != "" {
-		k.add(Problem{Field: labelsField, IsInvalidLabel: true, Message: fmt.Sprintf("the gateways deny all clients of the %s, "+
-			`because they cannot apply the label %s; run "stadion gateway check"`, describeEntrance(e), e.ClosedBy)})
-	}
-
 	hasHTTPS := slices.ContainsFunc(serving, func(p proxy) bool { return p.HTTPSPort != 0 })
 	hasHTTP := slices.ContainsFunc(serving, func(p proxy) bool { return p.HTTPPort != 0 })
 	switch {
 	case hasHTTPS || len(e.Routes) == 0:
 	case e.NeedsHTTPS:
-		k.reportf(labelsField, "no gateway serves HTTPS, which the labels request for the %s; %s", describeEntrance(e),
+		k.report(labelsField, "no gateway serves HTTPS, which the labels request for the "+describeEntrance(e),
 			serving[0].remedy("gateway.https.enabled=true", "--gateway_https 127.0.0.1:8443", "--https :443"))
 	case !hasHTTP:
-		k.reportf(labelsField, "no gateway serves HTTP for the %s; check the flag --http and the gateway's log", describeEntrance(e))
+		k.report(labelsField, "no gateway serves HTTP for the "+describeEntrance(e), "check the flag --http and the gateway's log")
 	}
 }
 
@@ -251,7 +265,7 @@ func (k *check) checkServicePorts(e routing.Entrance, serving []proxy, isNeeded 
 			list = "gateway.internal.servicePorts"
 		}
 
-		k.reportf(labelsField, "no gateway opens the service port %s; %s", number, serving[0].remedy(list+" to a list that includes it",
+		k.report(labelsField, "no gateway opens the service port "+number, serving[0].remedy(list+" to a list that includes it",
 			"--gateway_service_ports", "--service_ports, and choose a port that the gateway does not reserve"))
 	}
 }

@@ -72,10 +72,6 @@ func HasRoutingLabels(labels map[string]string) bool {
 	return HasTraefikLabels(labels)
 }
 
-// Traefik2Advice says which labels to use instead of those of Traefik 2. It is a sentence without its capital and period.
-const Traefik2Advice = "labels of Traefik 2 and 3 are not supported; use HAPROXY_GROUP and HAPROXY_0_VHOST, " +
-	"or labels of Traefik 1 such as traefik.frontend.rule"
-
 var traefik2LabelPattern = regexp.MustCompile(`(?i)^traefik\.(http|tcp|udp)\.(routers|services|middlewares)\.`)
 
 // FindTraefik2Label returns the first label that has the syntax of Traefik 2 and 3, or "" if there is none.

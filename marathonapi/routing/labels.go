@@ -4,13 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 
 	"stadion/core"
-	"stadion/core/format"
 )
 
 // Limits that keep the labels of one app from slowing down the whole gateway.
@@ -139,29 +137,6 @@ func (p *parser) assignDefaultHosts(ports []*portConfig) {
 	}
 }
 
-// CheckLabels returns the problems that a gateway would find in the marathon-lb and Traefik labels of a normalized app or
-// pod, whatever the gateway's flags and the other apps are. The problems are sorted by label and include no notes.
-func CheckLabels(spec core.RunSpec) []Problem {
-	state := StateWithoutTasks(spec)
-	options := &Options{Groups: []string{AllGroups}, Traefik: true, CertDir: "/"}
-	if HasTraefikLabels(state.Labels) {
-		options.Domain = "example" // The gateway may have a domain, so Traefik labels need no rule.
-	}
-
-	_, problems := parseLabels(state, options)
-
-	// The parser takes the labels of Traefik 2 for unsupported properties, and its advice about each of them would mislead.
-	if label := FindTraefik2Label(state.Labels); label != "" {
-		problems = slices.DeleteFunc(problems, func(p Problem) bool { return traefik2LabelPattern.MatchString(p.Label) })
-		problems = append(problems, Problem{App: state.ID, Label: label, Message: format.Sentence(Traefik2Advice)})
-	}
-
-	return SortProblems(slices.DeleteFunc(problems, func(p Problem) bool {
-		isRoutingLabel := strings.HasPrefix(p.Label, labelPrefix) || strings.HasPrefix(p.Label, traefikPrefix)
-		return p.IsNote || !isRoutingLabel
-	}))
-}
-
 // StateWithoutTasks returns a state that holds only the ID, the labels and the definition of an app or pod.
 func StateWithoutTasks(spec core.RunSpec) *AppState {
 	state := &AppState{ID: spec.SpecID(), Labels: spec.SpecLabels()}
@@ -219,6 +194,18 @@ func (p *parser) report(label, format string, args ...any) {
 	p.addProblem(Problem{Label: label, Message: fmt.Sprintf(format, args...)})
 }
 
+// reportMistake is like report for a label that does not work in marathon-lb or Traefik either.
+func (p *parser) reportMistake(label, format string, args ...any) {
+	p.addProblem(Problem{Label: label, Message: fmt.Sprintf(format, args...), isMistake: true})
+}
+
+// markMistakes marks the problems from the given index on as if reportMistake had added them.
+func (p *parser) markMistakes(first int) {
+	for n := first; n < len(p.problems); n++ {
+		p.problems[n].isMistake = true
+	}
+}
+
 func (p *parser) reportInvalid(label, value string, err error) {
 	p.report(label, "The value %s is ignored: %v.", quote(value), err)
 }
@@ -232,7 +219,7 @@ func (p *parser) note(label, message string) {
 // service keeps its routes, so that its requests do not reach another app. The reason continues the sentence "All clients
 // are denied, because".
 func (p *parser) closeService(s *service, label, reason string) {
-	problem := Problem{App: p.state.ID, Label: label, Message: "All clients are denied, because " + reason}
+	problem := Problem{App: p.state.ID, Label: label, Message: "All clients are denied, because " + reason, closesRoute: true}
 	if s.backend.DenyAll {
 		p.addProblem(problem)
 		return

@@ -179,8 +179,8 @@ func (c *portConfig) isServed() bool {
 	}
 	if !c.options.servesGroup(groups) {
 		if strings.TrimSpace(groups) == "" && c.labels["VHOST"] != "" {
-			c.report(c.label("VHOST"), "The port has no group, so only a gateway with --group '*' serves it. Set %s.",
-				labelGroup)
+			c.addProblem(Problem{Label: c.label("VHOST"), isAboutGroup: true,
+				Message: "The port has no group, so only a gateway with --group '*' serves it. Set " + labelGroup + "."})
 		}
 		return false
 	}
@@ -192,7 +192,7 @@ func (c *portConfig) isServed() bool {
 
 	isEnabled, err := parseBool(strings.TrimSpace(value))
 	if err != nil {
-		c.report(c.label("ENABLED"), "The value %s disables the port: %v.", quote(value), err)
+		c.reportMistake(c.label("ENABLED"), "The value %s disables the port: %v.", quote(value), err)
 	}
 	return isEnabled
 }
@@ -223,10 +223,15 @@ func (c *portConfig) parse() {
 		if err == nil {
 			continue
 		}
+
+		first := len(c.problems)
 		if slices.Contains(tuningLabels, name) {
 			c.reportInvalid(c.label(name), value, err)
 		} else {
 			c.closeForValue(c.label(name), value, err)
+		}
+		if !mayWorkInHAProxy(name, value) {
+			c.markMistakes(first)
 		}
 	}
 }
@@ -294,7 +299,7 @@ func (c *portConfig) setHosts(value string) error {
 		if isValid {
 			c.hosts = append(c.hosts, host)
 		} else if !strings.HasPrefix(word, ".") || !c.matchesHostSuffix() {
-			c.reportInvalid(c.label("VHOST"), word, errors.New("expected a host name or a wildcard such as *.example"))
+			c.reportMistake(c.label("VHOST"), "The value %s is ignored: expected a host name or a wildcard such as *.example.", quote(word))
 		}
 		if isValid && (host != strings.ToLower(word) || host[0] == '*') {
 			c.note(c.label("VHOST"), "The gateway accepts wildcards and ignores a scheme or port. marathon-lb compares the "+
@@ -330,7 +335,7 @@ func (c *portConfig) setPaths(value string) error {
 		case word[0] == '-':
 			err = errors.New("the only supported flag is -i before the paths")
 		default:
-			c.report(c.label("PATH"), "No request can match the path %s. A path must start with / and use only the "+
+			c.reportMistake(c.label("PATH"), "No request can match the path %s. A path must start with / and use only the "+
 				"characters of a URL.", quote(word))
 		}
 	}
@@ -388,11 +393,11 @@ func (c *portConfig) setPassword(value string) error {
 	m := credentialsPattern.FindStringSubmatch(value)
 	switch {
 	case m == nil:
-		c.report(c.label("AUTH"), "The value is invalid, so the route returns 403. Use the form realm:user:hash "+
-			"with a bcrypt, SHA-512, SHA-256 or MD5 hash.")
+		c.addProblem(Problem{Label: c.label("AUTH"), closesRoute: true, isMistake: true, Message: "The value is invalid, so the route " +
+			"returns 403. Use the form realm:user:hash with a bcrypt, SHA-512, SHA-256 or MD5 hash."})
 	case !strings.HasPrefix(m[3], "$"): // Only a DES hash has no prefix.
-		c.report(c.label("AUTH"), "DES password hashes are not supported, so the route returns 403. Hash the password "+
-			"again with \"htpasswd -nB USER\".")
+		c.addProblem(Problem{Label: c.label("AUTH"), closesRoute: true, Message: "DES password hashes are not supported, so the route " +
+			"returns 403. Hash the password again with \"htpasswd -nB USER\"."})
 	default:
 		c.password = &Password{App: c.state.ID, Realm: m[1], User: m[2], Hash: m[3]}
 	}
@@ -609,7 +614,7 @@ func (c *portConfig) reportIneffectiveLabels() {
 	reportIfSet := func(reason string, labels map[string]bool) {
 		for _, name := range slices.Sorted(maps.Keys(labels)) {
 			if labels[name] && c.labels[name] != "" {
-				c.report(c.label(name), "This label has no effect %s.", reason)
+				c.reportMistake(c.label(name), "This label has no effect %s.", reason)
 			}
 		}
 	}

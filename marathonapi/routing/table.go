@@ -239,4 +239,9 @@ type Problem struct {
 	Message string      `json:"message"` // says what is wrong and how to fix it
 	// IsNote marks a label that works, but behaves differently than in marathon-lb.
 	IsNote bool `json:"isNote,omitempty"`
+
+	// These fields classify the problem for CheckLabels.
+	isMistake    bool // the label does not work in marathon-lb or Traefik either
+	closesRoute  bool // all clients are denied
+	isAboutGroup bool // the port has no group, which matters only if no other gateway serves it
 }

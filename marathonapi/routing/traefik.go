@@ -69,6 +69,9 @@ var traefikProperties = map[string]func(s *segment, value string) error{
 var (
 	// segmentLabelPattern splits the name of a label, without its prefix, into a segment name and a property.
 	segmentLabelPattern = regexp.MustCompile(`^(.+?)\.(port|portIndex|portName|weight|protocol|backend(\..+)?|frontend\..+)$`)
+	// traefikRulePattern matches the rules that have only matchers and modifiers that Traefik 1 knows.
+	traefikRulePattern = regexp.MustCompile(`^([;\s]*((Host|Headers)(Regexp)?|Path(Prefix)?(Strip(Regex)?)?|Method|Query|AddPrefix|` +
+		`ReplacePath(Regex)?)\s*:[^;]+)+[;\s]*$`)
 	// harmlessPropertyPattern matches the unsupported properties that cannot restrict access. Every other unsupported
 	// property closes its segment.
 	harmlessPropertyPattern = regexp.MustCompile(`(?i)^(docker\.network|backend\..+|frontend\.errors\..+|frontend\.headers\.(` +
@@ -153,7 +156,7 @@ func (p *parser) parseTraefik() {
 	if hasEnable {
 		isEnabled, err := parseTraefikBool(enable)
 		if err != nil {
-			p.report(labelTraefikEnable, "The value %s disables the app's Traefik labels: %v.", quote(enable), err)
+			p.reportMistake(labelTraefikEnable, "The value %s disables the app's Traefik labels: %v.", quote(enable), err)
 		}
 		if !isEnabled {
 			return
@@ -224,7 +227,7 @@ func (p *parser) groupLabelsBySegment() map[string]map[string]string {
 		maps.Copy(segments[name], own)
 	}
 	if key := defaults[ruleProperty]; key != "" && !isRuleInherited {
-		p.report(key, "This label has no effect, because the app has named segments and each of them has its own rule.")
+		p.reportMistake(key, "This label has no effect, because the app has named segments and each of them has its own rule.")
 	}
 	return segments
 }
@@ -278,11 +281,15 @@ func (s *segment) applyProperty(property, key string) {
 		s.closeService(s.service, key, "this label may restrict access and is not supported. Remove it, or define the route "+
 			"with HAPROXY_n_VHOST and restrict it with HAPROXY_n_AUTH or HAPROXY_n_BACKEND_NETWORK_ALLOWED_ACL.")
 	default:
+		first := len(s.problems)
 		err := apply(s, value)
 		if _, isHarmless := errors.AsType[harmlessError](err); isHarmless {
 			s.report(key, "The value %s %v.", quote(value), err)
 		} else if err != nil {
 			s.closeService(s.service, key, fmt.Sprintf("the value %s may restrict access and cannot be applied: %v.", quote(value), err))
+		}
+		if property == "port" || property == "portIndex" {
+			s.markMistakes(first)
 		}
 	}
 }
@@ -310,7 +317,11 @@ func (p *parser) parseSegment(name string, keys map[string]string, ruleText, ali
 	label := cmp.Or(keys[ruleProperty], keys[domainProperty])
 	hosts, paths, err := parseTraefikRule(ruleText)
 	if err != nil {
+		first := len(p.problems)
 		p.reportInvalid(label, ruleText, err)
+		if !traefikRulePattern.MatchString(ruleText) {
+			p.markMistakes(first)
+		}
 		return s
 	}
 	if s.targetPort == 0 && len(p.state.Definition.Ports) == 0 {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"strconv"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -38,6 +39,14 @@ func (l *Location) At(path ...string) *Location {
 		l = child
 	}
 	return l
+}
+
+// LineOf returns the line of a field such as container.volumes.0 or labels.traefik.port. Like At, it falls back on a prefix.
+func (l *Location) LineOf(field string) int {
+	if label, isLabel := strings.CutPrefix(field, "labels."); isLabel {
+		return l.At("labels", label).Line()
+	}
+	return l.At(strings.Split(field, ".")...).Line()
 }
 
 // IsJSON reports whether the content of a file is JSON rather than YAML.

@@ -37,19 +37,20 @@ func KindOf(definition map[string]any) Kind {
 	return App
 }
 
-// Warning describes a likely mistake in a definition.
+// Warning describes a part of the source text that the API ignores, so that no check of the decoded definition can find it.
 type Warning struct {
 	Line    int    // 0 if it is unknown
 	Message string // a clause that starts in lower case
-	// IsUnknownField is true if the warning is about an unknown field. Otherwise, the warning is about a value that
-	// probably does not do what the user intends.
+	// IsUnknownField is true if the warning is about an unknown field. Otherwise, it is about a repeated or ignored field.
 	IsUnknownField bool
 }
 
 // Mistakes holds the mistakes in one definition that the API ignores or explains poorly.
 type Mistakes struct {
-	// Warnings describes the unknown fields and misleading values, ordered by line. It has at most maxMistakes entries.
+	// Warnings describes the ignored fields, ordered by line. It has at most maxMistakes entries.
 	Warnings []Warning
+	// Values describes up to maxMistakes misleading values. The package checks reports them.
+	Values []MisleadingValue
 	// UnknownFields lists the paths of all unknown fields, including comments, without list indexes. It has at most
 	// maxMistakes entries.
 	UnknownFields []string
@@ -118,7 +119,7 @@ func (m *Mistakes) checkValue(value any, f *Field, path []step, outer []scope) {
 
 	// In a response, each element of pods is a status with the field spec.
 	if pods, _ := value.([]any); f.Name == "pods" && len(pods) > 0 && valueAt(pods[0], "spec") == nil {
-		m.warnAboutValue(namesOf(path), "the pods of a group are ignored; deploy each pod as a separate definition")
+		m.warnAboutField(path, "the pods of a group are ignored; deploy each pod as a separate definition")
 	}
 	if f.ReadOnly || len(path) > 4*core.MaxPathDepth {
 		return
@@ -132,19 +133,7 @@ func (m *Mistakes) checkValue(value any, f *Field, path []step, outer []scope) {
 			m.checkValue(value[n], f.Items, append(slices.Clip(path), step{strconv.Itoa(n), true}), outer)
 		}
 	case string:
-		for _, match := range variableReference.FindAllStringSubmatch(value, maxMistakes) {
-			m.warnAboutValue(namesOf(path), VariableWarning(match[1]))
-		}
-		isInURIList := len(path) > 1 && path[len(path)-2].name == "uris"
-		if f.Name == "uri" || isInURIList {
-			m.warnAboutValue(namesOf(path), relativeURIWarning(value))
-		}
-		if isImageName(f, path) {
-			m.warnAboutValue(namesOf(path), imageWarning(value))
-		}
-		if f.Name == "cron" {
-			m.warnAboutValue(namesOf(path), CronWarning(value))
-		}
+		m.checkString(value, f, path)
 	}
 
 	advice := cmp.Or(structureAdvice(value, f), typeAdvice(value, f))
@@ -162,17 +151,24 @@ func (m *Mistakes) checkObject(object map[string]any, f *Field, path []step, out
 	for _, name := range slices.Sorted(maps.Keys(object)) {
 		at := append(slices.Clip(path), step{name: name})
 		if l := m.location.At(namesOf(at)...); l != nil && l.isRepeated && !commentName.MatchString(name) {
-			m.warnAboutValue(namesOf(at), fmt.Sprintf("the field %q is repeated, and only its last value is used", displayPath(at)))
+			m.warnAboutField(at, fmt.Sprintf("the field %q is repeated, and only its last value is used", displayPath(at)))
 		}
 
 		if known := f.Field(name); known != nil {
 			m.checkValue(object[name], known, at, outer)
 		} else if f.Values != nil {
-			m.warnAboutValue(namesOf(at), keyWarning(f, name))
+			m.checkReferences(name, at)
+			m.valueReporter(namesOf(at))(keyWarning(f, name))
 			m.checkValue(object[name], f.Values, at, outer)
 		} else if len(f.Fields) > 0 {
 			m.addUnknownField(name, object, at, outer)
 		}
+	}
+}
+
+func (m *Mistakes) warnAboutField(path []step, message string) {
+	if len(m.Warnings) < maxMistakes {
+		m.Warnings = append(m.Warnings, Warning{Line: m.location.At(namesOf(path)...).Line(), Message: message})
 	}
 }
 

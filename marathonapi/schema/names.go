@@ -43,56 +43,56 @@ func (k Kind) hasLabel(name string) bool {
 
 // describeUnknown returns a warning with the nearest known name. It returns "" if the name is known, or if it neither has
 // Stadion's prefix nor is a misspelling of a known name.
-func describeUnknown(noun, name string, known []string) string {
+func describeUnknown(noun, name string, known []string) (message, remedy string) {
 	upper := strings.ToUpper(name)
 	if !isTypo(upper[:min(len(upper), len(namePrefix))], namePrefix) || slices.Contains(known, name) {
-		return ""
+		return "", ""
 	}
 
 	nearest, edits := core.NearestName(upper, known)
 	if !strings.HasPrefix(upper, namePrefix) && edits > 2 {
-		return ""
+		return "", ""
 	}
 
 	// An omitted ending, such as _SECONDS, takes many edits.
 	if n := slices.IndexFunc(known, func(k string) bool { return strings.HasPrefix(k, upper) }); n >= 0 && edits > 2 {
 		nearest = known[n]
 	}
-	return fmt.Sprintf("unknown %s %.100q; did you mean %q?", noun, name, nearest)
+	return fmt.Sprintf("unknown %s %.100q", noun, name), fmt.Sprintf("did you mean %q?", nearest)
 }
 
-// LabelWarning returns a warning if a label looks like one of Stadion's but has no effect on this kind of definition.
+// labelWarning returns a warning if a label looks like one of Stadion's but has no effect on this kind of definition.
 // Otherwise, it returns "".
-func LabelWarning(kind Kind, name string) string {
+func labelWarning(kind Kind, name string) (message, remedy string) {
 	if slices.Contains(labelNames, name) && !kind.hasLabel(name) {
-		return fmt.Sprintf("the label %q has no effect on this %s", name, kind)
+		return fmt.Sprintf("the label %q has no effect on this %s", name, kind), "remove it"
 	}
 	return describeUnknown("label", name, labelNames)
 }
 
 // VariableWarning returns a warning if an environment variable looks like one of Stadion's, but Stadion neither reads nor
 // sets it. Otherwise, it returns "".
-func VariableWarning(name string) string {
+func VariableWarning(name string) (message, remedy string) {
 	switch {
 	case slices.Contains(labelNames, name):
-		return fmt.Sprintf("%q has no effect as a variable; put it in the labels of the definition", name)
+		return fmt.Sprintf("%q has no effect as a variable", name), "put it in the labels of the definition"
 	case foreignVariable.MatchString(name), strings.TrimRight(name, "0123456789") == "STADION_BOUND_PORT":
-		return ""
+		return "", ""
 	}
 	return describeUnknown("variable", name, variableNames)
 }
 
 // keyWarning returns the warning for a key of the map f, or "" if there is none.
-func keyWarning(f *Field, name string) string {
+func keyWarning(f *Field, name string) (message, remedy string) {
 	switch {
 	case f.labelsOf != "":
-		return LabelWarning(f.labelsOf, name)
+		return labelWarning(f.labelsOf, name)
 	case f.Name == "labels" && strings.HasPrefix(name, namePrefix):
-		return fmt.Sprintf("the label %.100q has no effect here; move it to the top-level labels", name)
+		return fmt.Sprintf("the label %.100q has no effect here", name), "move it to the top-level labels"
 	case f.Name == "env", f.Name == "environment":
 		return VariableWarning(name)
 	}
-	return ""
+	return "", ""
 }
 
 // addLabels adds Stadion's labels to the JSON Schema of a definition's labels.

@@ -19,35 +19,43 @@ var (
 	notInVariables = regexp.MustCompile(`\W+`)
 )
 
+// MisleadingValue describes a value that probably does not do what the user intends.
+type MisleadingValue struct {
+	Field           string // such as env.PORT or args.0
+	Message, Remedy string // clauses that start in lower case
+	Reference       string // set for an unexpanded variable, such as ${var.tag}
+}
+
 // CronWarning returns a warning if a cron expression has six fields. Such an expression may have been written for
 // Quartz or Spring, where the first field holds the seconds. CronWarning returns "" for any other expression, and also
 // if the sixth field is an explicit year.
-func CronWarning(expression string) string {
+func CronWarning(expression string) (message, remedy string) {
 	const maxQuotedLength = 100
 	fields := strings.Fields(expression)
 	if len(fields) != 6 || explicitYear.MatchString(fields[5]) {
-		return ""
+		return "", ""
 	}
-	return fmt.Sprintf("the cron expression %q starts with the minute, and the sixth field is the year; "+
-		"if you meant the first field as seconds, remove it, and otherwise remove the last field",
+
+	message = fmt.Sprintf("the cron expression %q starts with the minute, and the sixth field is the year",
 		format.Truncate(expression, maxQuotedLength))
+	return message, "if you meant the first field as seconds, remove it, and otherwise remove the last field"
 }
 
 // relativeURIWarning returns a warning if the URI of an artifact is a relative path, and "" otherwise.
-func relativeURIWarning(uri string) string {
+func relativeURIWarning(uri string) (message, remedy string) {
 	const maxQuotedLength = 100
 	if uri == "" || strings.HasPrefix(uri, "/") || strings.Contains(uri, ":") {
-		return ""
+		return "", ""
 	}
-	return fmt.Sprintf("%q is a relative path, but the agent cannot fetch files from your machine; use a URL, or pass the file "+
-		"with --var NAME=@FILE", format.Truncate(uri, maxQuotedLength))
+	return fmt.Sprintf("%q is a relative path, but the agent cannot fetch files from your machine", format.Truncate(uri, maxQuotedLength)),
+		"use a URL, or pass the file with --var NAME=@FILE"
 }
 
 // imageWarning returns a warning if no registry or Docker daemon can have an image with this name, and "" otherwise.
-func imageWarning(name string) string {
+func imageWarning(name string) (message, remedy string) {
 	const maxQuotedLength = 100
 	if _, err := reference.ParseAnyReference(name); err == nil || name == "" {
-		return ""
+		return "", ""
 	}
 
 	subject := fmt.Sprintf("%q", format.Truncate(name, maxQuotedLength))
@@ -58,7 +66,7 @@ func imageWarning(name string) string {
 	if strings.ContainsAny(name, "${") {
 		advice = "the command line replaces only ${var.NAME}, with the value of --var NAME=VALUE"
 	}
-	return subject + " is not a valid image name; " + advice
+	return subject + " is not a valid image name", advice
 }
 
 // isImageName reports whether the string at a path names a container image.
@@ -67,10 +75,42 @@ func isImageName(f *Field, path []step) bool {
 	return f.Name == "image" || (f.Name == "id" && isInImage)
 }
 
-// warnAboutValue adds a warning about the value at a path, unless the message is empty.
-func (m *Mistakes) warnAboutValue(path []string, message string) {
-	if message != "" && len(m.Warnings) < maxMistakes {
-		m.Warnings = append(m.Warnings, Warning{Line: m.location.At(path...).Line(), Message: message})
+// valueReporter returns a function that records a problem of the value at a path, unless its message is empty.
+func (m *Mistakes) valueReporter(path []string) func(message, remedy string) {
+	return func(message, remedy string) {
+		if message != "" && len(m.Values) < maxMistakes {
+			m.Values = append(m.Values, MisleadingValue{Field: strings.Join(path, "."), Message: message, Remedy: remedy})
+		}
+	}
+}
+
+func (m *Mistakes) checkString(value string, f *Field, path []step) {
+	report := m.valueReporter(namesOf(path))
+	for _, match := range variableReference.FindAllStringSubmatch(value, maxMistakes) {
+		report(VariableWarning(match[1]))
+	}
+
+	switch {
+	case strings.Contains(value, referencePrefix):
+		m.checkReferences(value, path)
+	case f.Name == "uri", len(path) > 1 && path[len(path)-2].name == "uris":
+		report(relativeURIWarning(value))
+	case isImageName(f, path):
+		report(imageWarning(value))
+	}
+}
+
+// checkReferences records each ${var.NAME} that remains in a string or key.
+func (m *Mistakes) checkReferences(text string, path []step) {
+	for _, match := range referencePattern.FindAllString(text, maxMistakes-len(m.Values)) {
+		if strings.HasPrefix(match, referencePrefix) {
+			m.Values = append(m.Values, MisleadingValue{
+				Field:     strings.Join(namesOf(path), "."),
+				Message:   fmt.Sprintf("the variable %.100s is not expanded", match),
+				Remedy:    "write its value, because variables are replaced only in the files of definitions, and not in other variables",
+				Reference: match,
+			})
+		}
 	}
 }
 
@@ -88,9 +128,8 @@ func (m *Mistakes) checkPortVariables(pod map[string]any) {
 				if isInEnvironment || strings.Contains(command, name+"=") {
 					continue
 				}
-				m.warnAboutValue(append([]string{"containers", strconv.Itoa(n)}, path...),
-					fmt.Sprintf("containers[%d].%s uses $%s, which is not set in pods; %s", n, field, name,
-						endpointAdvice(container)))
+				report := m.valueReporter(append([]string{"containers", strconv.Itoa(n)}, path...))
+				report(fmt.Sprintf("containers[%d].%s uses $%s, which is not set in pods", n, field, name), endpointAdvice(container))
 				break
 			}
 		}

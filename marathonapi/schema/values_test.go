@@ -16,11 +16,6 @@ func TestWarningsAboutValues(t *testing.T) {
 		kind       Kind
 		text, want string // want is empty if there must be no warning
 	}{
-		{Job, `{"schedules": [{"cron": "0 */5 * * * *"}]}`, "the sixth field is the year"},
-		{Workflow, `{"schedule": {"cron": "0 0 12 * * MON"}}`, "the sixth field is the year"},
-		{Job, `{"schedules": [{"cron": "*/5 * * * *"}]}`, ""},
-		{Job, `{"schedules": [{"cron": "0 2 1 1 * 2030"}]}`, ""},
-		{Job, `{"labels": {"cron": "0 */5 * * * *"}}`, ""},
 		{Pod, pod("serve $PORT0 $PORT1", `, "endpoints": [{"name": "web-ui"}]`, ""), "use $ENDPOINT_WEB_UI"},
 		{Pod, pod("serve ${PORT1}", "", ""), "uses $PORT1, which is not set in pods; add an endpoint"},
 		{Pod, pod("serve", `, "healthCheck": {"exec": {"command": {"shell": "nc $PORT0"}}}`, ""), "healthCheck.exec"},
@@ -41,12 +36,20 @@ func TestWarningsAboutValues(t *testing.T) {
 		{ChronosJob, `{"container": {"image": "web 1"}}`, "not a valid image name"},
 		{Pod, `{"containers": [{"cmd": "serve"}]}`, `did you mean "exec.command.shell"?`},
 	} {
-		got := findMistakes(t, test.kind, test.text).Warnings
+		var got []string
+		mistakes := findMistakes(t, test.kind, test.text)
+		for _, w := range mistakes.Warnings {
+			got = append(got, w.Message)
+		}
+		for _, v := range mistakes.Values {
+			got = append(got, v.Message+"; "+v.Remedy)
+		}
+
 		if test.want == "" && len(got) > 0 {
 			t.Errorf("FindMistakes(%s) = %v, want no warnings", test.text, got)
 		}
-		if test.want != "" && (len(got) != 1 || got[0].Line != 1 || !strings.Contains(got[0].Message, test.want)) {
-			t.Errorf("FindMistakes(%s) = %v, want one warning in line 1 with %q", test.text, got, test.want)
+		if test.want != "" && (len(got) != 1 || !strings.Contains(got[0], test.want)) {
+			t.Errorf("FindMistakes(%s) = %v, want one warning with %q", test.text, got, test.want)
 		}
 	}
 }

@@ -107,6 +107,8 @@ type JobDetail struct {
 	TotalRuns  int             `json:"totalRuns"`        // number of stored runs on all pages
 	Runs       []Run           `json:"runs"`             // one page of runs, in the same order as Recent
 	Edits      []core.JobEdit  `json:"edits,omitempty"`  // the latest changes, newest first
+
+	Warnings []Warning `json:"warnings,omitempty"` // likely mistakes in the definition
 }
 
 // JobProgress is the state of a job's triggers that a migration carries over. It is also the body of

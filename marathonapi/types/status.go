@@ -121,7 +121,7 @@ type StatusDetail struct {
 	Row
 	Diagnosis  *core.Diagnosis `json:"diagnosis,omitempty"`
 	Cause      *HistoryEvent   `json:"cause,omitempty"` // last configuration change; set only if Diagnosis is set
-	Notes      []string        `json:"notes,omitempty"` // sentences about holds, recent kills and orphaned volumes
+	Notes      []string        `json:"notes,omitempty"` // sentences about mistakes, holds, recent kills and orphaned volumes
 	Facts      []Fact          `json:"facts,omitempty"`
 	Wiring     Wiring          `json:"wiring,omitzero"`
 	Deployment string          `json:"deployment,omitempty"` // ID of the deployment that locks the app or pod

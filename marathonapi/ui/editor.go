@@ -32,6 +32,10 @@ type editor struct {
 	Problem     *problem
 	Warnings    []string            // likely mistakes that do not prevent saving
 	OtherChange *types.HistoryEvent // a concurrent change by another user
+
+	// AccessMistakes names the fields that prevent a deployment. IsForced is set if the user has accepted exactly these fields.
+	AccessMistakes string
+	IsForced       bool
 }
 
 type section struct {
@@ -128,6 +132,13 @@ func (p *page) serveEditor(e *editor, d definition, title string) error {
 	err := p.checkEditor(e, d)
 	isSubmitted := form.Has("deploy") || form.Has("over")
 	deploy := err == nil && isSubmitted && e.OtherChange == nil
+
+	e.AccessMistakes = strings.Join(e.Plan.AccessMistakes(), " ")
+	e.IsForced = form.Get("anyway") == e.AccessMistakes
+	if deploy && e.AccessMistakes != "" && !e.IsForced {
+		deploy = false
+		e.Problem = &problem{Text: types.AccessRejection, Advice: "Correct the label, or select Deploy anyway."}
+	}
 
 	if deploy && p.acceptedConflicts(e.Plan.Conflicts) {
 		var id core.PathID

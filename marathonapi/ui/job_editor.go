@@ -216,7 +216,10 @@ func (p *page) saveJob(e *jobEditor, job definition, isDryRun bool) error {
 	}
 
 	method, path := jobfile.SaveRequest(job, e.Job != nil)
-	return p.api.Do(p.r.Context(), method, fmt.Sprint(path, "?dryRun=", isDryRun), job, nil)
+	if isDryRun {
+		return p.sendChange(method, path, job, &e.Plan, true)
+	}
+	return p.api.Do(p.r.Context(), method, path, job, nil)
 }
 
 // hasSchedule reports whether a Metronome job has a schedule whose cron expression the user has not cleared.

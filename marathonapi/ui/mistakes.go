@@ -30,7 +30,9 @@ func (e *editor) showMistakes(kind schema.Kind, definition map[string]any, probl
 		e.Warnings = append(e.Warnings, fmt.Sprintf("Line %d: %s", w.Line, w.Message))
 	}
 	for _, w := range e.Plan.Warnings {
-		e.Warnings = append(e.Warnings, w.Message)
+		if !w.IsExisting {
+			e.Warnings = append(e.Warnings, w.String())
+		}
 	}
 
 	if problem == nil {

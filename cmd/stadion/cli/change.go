@@ -104,6 +104,7 @@ type change struct {
 	irreversible      bool          // the user must type the name to confirm
 	cancels           string        // the ID of the deployment that the change cancels, if any
 	documents         []document    // the definitions to deploy, if they come from files
+	isEdit            bool          // the user has written the new definitions or fields
 	isStrict          bool          // warnings about the documents are errors
 	mayChangeOnlyJobs bool          // the command has changed jobs, so it is not a rerun even if no app changes
 	kills             []core.TaskID // the tasks that the change kills
@@ -152,7 +153,8 @@ func (c *invocation) fetchPreview(ch change) (*preview, error) {
 	for _, s := range p.Changes {
 		if s.Unsupported != "" && ch.documents != nil {
 			message := fmt.Sprintf("%s cannot run: %s", s.ID, s.Unsupported)
-			p.Plan.Warnings = append(p.Plan.Warnings, types.Warning{ID: s.ID, Message: message, CannotRun: true})
+			p.Plan.Warnings = append(p.Plan.Warnings,
+				types.Warning{ID: s.ID, Kind: types.WarningPlacement, Message: message, CannotRun: true})
 		}
 	}
 	return p, err
@@ -210,8 +212,7 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 		return err
 	}
 
-	c.printWarnings(ch.documents, p.Plan.Warnings)
-	if err := c.enforceStrict(ch.isStrict); err != nil {
+	if err := c.reviewFindings(o, ch, &p.Plan); err != nil {
 		return err
 	}
 

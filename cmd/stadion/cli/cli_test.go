@@ -115,8 +115,8 @@ func TestValidateWarnsAboutRoutingLabels(t *testing.T) {
 	if code != 0 {
 		t.Errorf("validate rejected supported labels: %s", text)
 	}
-	text, code = run(t, group+"    HAPROXY_0_BACKEND_HTTP_OPTIONS: http-request deny\n", "validate", "--offline", "--strict", "-")
-	if code != exitUsage || !strings.Contains(text, `:8: label "HAPROXY_0_BACKEND_HTTP_OPTIONS" of /g/web in the gateway: All clients`) {
+	text, code = run(t, group+"    HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL: 10.0.0.0/33\n", "validate", "--offline", "--strict", "-")
+	if code != exitUsage || !strings.Contains(text, `:8: /g/web: label "HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL": All clients`) {
 		t.Errorf("validate exited with %d and printed %q, want a warning about line 8", code, text)
 	}
 }

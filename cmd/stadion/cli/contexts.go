@@ -164,7 +164,10 @@ func (cfg *config) load() error {
 func WarnAboutEnvironment(w io.Writer, check func(name string) string) {
 	for _, variable := range os.Environ() {
 		name, _, _ := strings.Cut(variable, "=")
-		warning := cmp.Or(check(name), schema.VariableWarning(name))
+		warning := check(name)
+		if message, remedy := schema.VariableWarning(name); warning == "" && message != "" {
+			warning = message + "; " + remedy
+		}
 		if warning != "" && !slices.Contains(schema.ProcessVariables, name) {
 			fmt.Fprintln(w, "warning:", warning)
 		}

@@ -24,6 +24,7 @@ type deployOptions struct {
 
 func (o *deployOptions) addFlags(f *pflag.FlagSet) {
 	o.releaseOptions.addFlags(f)
+	f.Lookup("force").Usage = forceEditHelp
 	o.addVariableFlags(f)
 	f.StringVar(&o.prune, "prune", "", "After the release, delete the apps, pods and jobs in `GROUP` that no file defines")
 	f.BoolVar(&o.strict, "strict", false, "Fail if there are warnings, such as unknown fields")
@@ -144,7 +145,7 @@ type plannedJob struct {
 	state       *types.JobRelease  // nil until the server has received the job
 }
 
-// planJob requests a dry run for a job and prints its warnings. The pending argument holds the keys of the jobs that would be
+// planJob requests a dry run for a job and collects its findings. The pending argument holds the keys of the jobs that would be
 // saved before it, which the server does not know yet. The names argument is the result of definedNames for the same files.
 func (c *invocation) planJob(d document, pending, names map[string]bool) (plannedJob, error) {
 	old, err := c.fetchJobIfExists(d.jobKey())
@@ -165,11 +166,7 @@ func (c *invocation) planJob(d document, pending, names map[string]bool) (planne
 
 	var p preview
 	err = json.Unmarshal(res.Body, &p)
-	for _, w := range p.Plan.Warnings {
-		if !names[w.MissingName] {
-			c.printWarning(d.file, 0, w)
-		}
-	}
+	c.addFindings([]document{d}, slices.DeleteFunc(p.Plan.Warnings, func(w types.Warning) bool { return names[w.MissingName] }))
 	return plannedJob{document: d, exists: old != nil, differences: p.Plan.Differences}, err
 }
 
@@ -186,7 +183,7 @@ func (c *invocation) jobError(d document, err error) error {
 // buildDeployChange returns a single change that deploys all of the documents. Stadion starts separate deployments for
 // documents that do not depend on each other.
 func (c *invocation) buildDeployChange(docs []document) (ch change, err error) {
-	ch = change{verb: "Deploy", documents: docs}
+	ch = change{verb: "Deploy", documents: docs, isEdit: true}
 	body := types.Change{Verb: "deploy", Separately: len(docs) > 1}
 	for _, d := range docs {
 		id := d.ID(core.Root)

@@ -124,7 +124,7 @@ func (c *invocation) diffApps(docs []document) (*types.Diff, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.printWarnings(docs, p.Plan.Warnings)
+	c.addFindings(docs, p.Plan.Warnings)
 
 	d := &types.Diff{}
 	for _, s := range p.Changes {

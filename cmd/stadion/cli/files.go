@@ -31,6 +31,7 @@ type definition = editable.Definition
 // document is a definition together with its source file and position.
 type document struct {
 	definition
+	source     string // the JSON before its variables were replaced
 	file       string
 	schemaKind schema.Kind
 	location   *schema.Location

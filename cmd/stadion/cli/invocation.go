@@ -46,6 +46,7 @@ type invocation struct {
 	isApplied  bool          // the server has accepted the command's change
 	clockSkew  time.Duration // server clock minus local clock
 	warnings   int           // number of warnings printed about definitions
+	findings   []finding     // the warnings that printFindings has yet to print
 	unrunnable []string      // the IDs of the definitions that no engine can run
 }
 

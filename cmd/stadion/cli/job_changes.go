@@ -133,8 +133,8 @@ func (c *invocation) scheduleJob(o *scheduleOptions, args []string) error {
 		setCron("schedules.0")
 	}
 
-	if warning := schema.CronWarning(newSchedule); warning != "" && key.Dialect() != core.Chronos {
-		c.log.printLine("warning: %s", warning)
+	if warning, remedy := schema.CronWarning(newSchedule); warning != "" && key.Dialect() != core.Chronos {
+		c.log.printLine("warning: %s; %s", warning, remedy)
 	}
 	if err := c.putJob(d, true, false); err != nil {
 		return err

@@ -209,6 +209,9 @@ func (c *invocation) whyJob(key core.JobKey) error {
 	}
 	c.printLatestFailure(d)
 	c.out.printLine("%s", joinWords(explanation.Get("text").Str, d.Notice))
+	for _, w := range d.Warnings {
+		c.out.printLine("%s", w.Sentence())
+	}
 	c.out.printSection(c.runTable(firstN(d.Runs, 1)...))
 	return nil
 }

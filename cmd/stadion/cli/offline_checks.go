@@ -1,12 +1,13 @@
 package cli
 
 import (
-	"fmt"
+	"time"
 
 	"stadion/core"
+	"stadion/marathonapi/checks"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/jobs/jobfile"
 	"stadion/marathonapi/reach"
-	"stadion/marathonapi/routing"
 	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
 )
@@ -42,16 +43,6 @@ func (d document) decodeSpecs() (specs []decodedSpec) {
 	return specs
 }
 
-// warnAboutRoutingLabels warns about each marathon-lb or Traefik label in a document that the gateway cannot apply exactly.
-func (c *invocation) warnAboutRoutingLabels(d document) {
-	for _, s := range d.decodeSpecs() {
-		for _, problem := range routing.CheckLabels(s.spec) {
-			c.warn(d.file, s.location.At("labels", problem.Label).Line(),
-				fmt.Sprintf("label %q of %s in the gateway: %s", problem.Label, s.id, problem.Message))
-		}
-	}
-}
-
 // definedNames returns the DNS names that the documents would create, in the form of reach.NamesOf.
 func definedNames(all []document) map[string]bool {
 	names := map[string]bool{}
@@ -65,16 +56,18 @@ func definedNames(all []document) map[string]bool {
 	return names
 }
 
-// offlineWarnings returns the problems that a document would have in a cluster with default settings.
+// offlineWarnings runs the table of checks for a document, without the facts about a cluster.
 func (d document) offlineWarnings() (warnings []types.Warning) {
-	if d.schemaKind == schema.Group {
-		warnings = d.dependenciesInsideGroup()
+	if d.schemaKind.IsJob() {
+		job, err := jobfile.Decode(d.definition, d.offlineConfig(), core.NewTimestamp(time.Now()))
+		if err != nil {
+			return nil
+		}
+		return checks.Run(checks.Job(job, ""), nil)
 	}
 
 	for _, s := range d.decodeSpecs() {
-		for _, problem := range reach.CheckOffline(s.spec) {
-			warnings = append(warnings, problem.Warning(s.id))
-		}
+		warnings = append(warnings, checks.Run(checks.Spec(s.spec), nil)...)
 	}
 	return warnings
 }

@@ -31,6 +31,7 @@ type setOptions struct {
 func (o *setOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVarP(&o.edit, "edit", "e", false, "Edit the whole definition in $EDITOR")
 	o.releaseOptions.addFlags(f)
+	f.Lookup("force").Usage = forceEditHelp
 }
 
 // set implements "stadion set". For an app, it sends only the changed fields where possible, so that concurrent changes
@@ -52,7 +53,6 @@ func (c *invocation) set(o *setOptions, args []string) error {
 		return err
 	}
 
-	knownMistakes := schema.FindMistakes(schema.Kind(d.Kind), def.Map(), nil).Warnings
 	changed := map[string]bool{}
 	isPartial := d.Kind == types.KindApp
 	for _, argument := range args[1:] {
@@ -67,12 +67,6 @@ func (c *invocation) set(o *setOptions, args []string) error {
 		isPartial = isPartial && def.Has(edit.path[0])
 	}
 
-	for _, w := range schema.FindMistakes(schema.Kind(d.Kind), def.Map(), nil).Warnings {
-		if !slices.Contains(knownMistakes, w) {
-			c.warn(string(d.ID), 0, w.Message)
-		}
-	}
-
 	put := request{method: http.MethodPut, path: urlPath("/v2/"+string(d.Kind)+"s", d.ID), body: def}
 	if isPartial {
 		for field := range def.Map() {
@@ -84,7 +78,7 @@ func (c *invocation) set(o *setOptions, args []string) error {
 	} else if d.Kind == types.KindApp {
 		put.query = "partialUpdate=false"
 	}
-	return c.applyChange(&o.changeOptions, change{verb: "Deploy", ids: []core.PathID{d.ID}, request: put})
+	return c.applyChange(&o.changeOptions, change{verb: "Deploy", ids: []core.PathID{d.ID}, request: put, isEdit: true})
 }
 
 // applyArgument applies an argument of stadion set to a definition, and returns the parsed argument.

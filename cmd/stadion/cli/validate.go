@@ -79,6 +79,7 @@ func (c *invocation) validate(o *validateOptions, args []string) error {
 		c.warnAboutMistakes(d)
 		if err := d.validate(); err != nil {
 			problems = append(problems, fmt.Sprintf("%s: %v", d.file, toError(err).Err))
+			c.addFindings([]document{d}, d.offlineWarnings())
 		} else {
 			valid = append(valid, d)
 		}
@@ -92,6 +93,7 @@ func (c *invocation) validate(o *validateOptions, args []string) error {
 		return err
 	}
 	problems = append(problems, rejections...)
+	c.printFindings(true)
 
 	for _, d := range valid {
 		c.out.printLine("%s: the %s is valid", d.file, d.title())
@@ -230,11 +232,12 @@ func (c *invocation) warnAboutMistakes(d document) {
 	for _, w := range d.mistakes().Warnings {
 		c.warn(d.file, w.Line, w.Message)
 	}
-	c.warnAboutRoutingLabels(d)
 }
 
-// enforceStrict returns an error if --strict is set and there were warnings.
+// enforceStrict prints the collected findings, and returns an error if --strict is set and there were warnings. With --strict,
+// the findings of the stored definitions count too, so that the result does not depend on earlier deployments.
 func (c *invocation) enforceStrict(isStrict bool) error {
+	c.printFindings(isStrict)
 	if !isStrict || c.warnings == 0 {
 		return nil
 	}
@@ -300,34 +303,7 @@ func definedIDs(all []document) map[string]bool {
 	return ids
 }
 
-// printWarnings prints the server's warnings, each with the file and line that it refers to if there are files.
-func (c *invocation) printWarnings(all []document, warnings []types.Warning) {
-	if all == nil {
-		for _, w := range warnings {
-			c.log.printLine("warning: %s", w.Message)
-		}
-	}
-
-	for _, d := range all {
-		for _, m := range d.members(core.Root) {
-			for _, w := range warnings {
-				if w.ID == m.id {
-					c.printWarning(d.file, m.location.At(w.Field).Line(), w)
-				}
-			}
-		}
-	}
-}
-
-// printWarning prints one warning of the server, and records it if its definition cannot run.
-func (c *invocation) printWarning(file string, line int, w types.Warning) {
-	c.warn(file, line, w.Message)
-	if w.CannotRun {
-		c.unrunnable = append(c.unrunnable, string(w.ID))
-	}
-}
-
-// checkAgainstCluster prints the warnings that depend on the cluster. It returns the documents that the server accepts and can
+// checkAgainstCluster collects the findings of the table of checks. It returns the documents that the server accepts and can
 // run, and a message for each document that it rejects. It does not warn about a missing dependency whose ID is in the defined
 // argument, because the files being validated create it. Without a server, it assumes a cluster with default settings.
 func (c *invocation) checkAgainstCluster(o *validateOptions, all []document,
@@ -359,12 +335,15 @@ func (c *invocation) checkAgainstCluster(o *validateOptions, all []document,
 		case isOnline:
 			warnings, err = c.fetchWarnings(d)
 		default:
-			warnings = d.offlineWarnings()
+			warnings = append(d.dependenciesInsideGroup(), d.offlineWarnings()...)
 			c.noteMissingRoles(d)
 		}
 
+		if err != nil { // For example, the user may lack the permission for a dry run.
+			warnings = slices.DeleteFunc(d.offlineWarnings(), func(w types.Warning) bool { return w.IsNote })
+		}
 		warnings = slices.DeleteFunc(warnings, func(w types.Warning) bool { return defined[string(w.Dependency)] || names[w.MissingName] })
-		c.printWarnings([]document{d}, warnings)
+		c.addFindings([]document{d}, warnings)
 
 		switch {
 		case err == nil:
@@ -432,7 +411,7 @@ func (c *invocation) connectIfPossible(o *validateOptions) (isOnline bool, err e
 // fetchWarnings returns the warnings from a dry run of deploying a document.
 func (c *invocation) fetchWarnings(d document) ([]types.Warning, error) {
 	if d.ID(core.Root) == "" { // A group without an ID is valid, but cannot be deployed.
-		return d.dependenciesInsideGroup(), nil
+		return append(d.dependenciesInsideGroup(), d.offlineWarnings()...), nil
 	}
 
 	ch, err := c.buildDeployChange([]document{d})
@@ -452,6 +431,10 @@ func (c *invocation) fetchWarnings(d document) ([]types.Warning, error) {
 // The remaining warnings are correct whatever the cluster contains, because deploying a group deletes all members that
 // the group's definition omits.
 func (d document) dependenciesInsideGroup() (warnings []types.Warning) {
+	if d.schemaKind != schema.Group {
+		return nil
+	}
+
 	members := d.members(core.Root)
 	for _, m := range members {
 		for _, item := range m.List("dependencies") {

@@ -81,6 +81,7 @@ func (c *invocation) readWithVariables(o variableOptions, names []string) ([]doc
 		if err != nil {
 			problems = append(problems, d.file+": "+err.Error())
 		}
+		docs[n].source = string(d.definition)
 		docs[n].definition = definition(substituted)
 	}
 

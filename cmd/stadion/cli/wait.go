@@ -36,8 +36,7 @@ type changeWatcher struct {
 	isObserver bool
 	kills      []core.TaskID // the tasks that must have terminated
 
-	planWarnings []types.Warning
-	deletes      []string // the apps and pods that the change deletes
+	deletes []string // the apps and pods that the change deletes
 
 	stopsAtCanaries bool            // the wait ends when canaries are ready to promote
 	canaryDiagnosis *core.Diagnosis // set while the deployment waits for a promotion
@@ -86,7 +85,6 @@ func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *change
 		specs:         map[core.PathID]*watchedSpec{},
 		reported:      map[core.TaskID]bool{},
 		unchanged:     p.raw != nil && len(p.Changes) == 0,
-		planWarnings:  p.Plan.Warnings,
 		kills:         ch.kills,
 	}
 

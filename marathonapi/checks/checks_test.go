@@ -1,0 +1,105 @@
+package checks
+
+import (
+	"strings"
+	"testing"
+
+	"stadion/core"
+	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/editable"
+	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/schema"
+)
+
+func decode(t *testing.T, text string) Definition {
+	t.Helper()
+	config := &definitions.Config{}
+	kind := schema.KindOf(editable.Definition(text).Map())
+	if kind.IsJob() {
+		job, err := jobfile.Decode(editable.Definition(text), config, core.Timestamp(1))
+		if err != nil {
+			t.Fatalf("decode %s: %v", text, err)
+		}
+		return Job(job, "")
+	}
+
+	read := config.ImportApp
+	if kind == schema.Pod {
+		read = config.ImportPod
+	}
+	imported, err := read([]byte(text))
+	if err != nil {
+		t.Fatalf("decode %s: %v", text, err)
+	}
+	return Spec(imported.Spec)
+}
+
+func app(fields string) string {
+	return `{"id": "/a", "cmd": "run", "portDefinitions": [{"port": 0}], "secrets": {"s": {"source": "s"}}, ` + fields + `}`
+}
+
+func volumes(list string) string {
+	return `"container": {"type": "DOCKER", "docker": {"image": "a"}, "volumes": [` + list + `]}`
+}
+
+func TestTable(t *testing.T) {
+	const uploads = `{"containerPath": "/data", "hostPath": "uploads", "mode": "RW"}`
+	const run = `"run": {"cmd": "run", "cpus": 1, "mem": 32`
+	const job = `{"id": "a", ` + run
+
+	for _, c := range []struct{ definition, want string }{ // want has the kind and the field of each finding
+		{app(`"labels": {"STADION_RATE_LIMT": "1"}`), "value labels.STADION_RATE_LIMT"},
+		{app(`"env": {"A": "db-${var.stage}", "B": "${var.stage}", "C": "${HOST}"}`), "value env.A"},
+		{app(`"labels": {"${var.key}": "1"}`), "value labels.${var.key}"},
+		{job + `, "env": {"A": "${var.stage}"}}}`, "value run.env.A"},
+		{`{"name": "a", "command": "run ${var.x}", "schedule": "R//PT1H"}`, "value command"},
+
+		{job + `}, "schedules": [{"id": "s", "cron": "0 */5 * * * *"}]}`, "schedule schedules"},
+		{job + `}, "schedules": [{"id": "s", "cron": "*/5 * * * *"}]}`, ""},
+		{job + `}, "schedules": [{"id": "s", "cron": "0 2 1 1 * 2030"}]}`, ""},
+		{`{"id": "a", "steps": [{"id": "s", ` + run + `}}], "schedule": {"cron": "0 */5 * * * *"}}`, "schedule schedule"},
+
+		{app(volumes(uploads)), "scratch-volume container.volumes.0.hostPath"},
+		{app(volumes(`{"containerPath": "/a", "hostPath": "./a.conf", "mode": "RO"}`)), "scratch-volume container.volumes.0.hostPath"},
+		{app(volumes(uploads + `, {"containerPath": "uploads", "mode": "RW", "persistent": {"size": 1}}`)), ""},
+		{app(volumes(uploads + `, {"containerPath": "upload", "mode": "RW", "persistent": {"size": 1}}`)),
+			"scratch-volume container.volumes.0.hostPath"},
+		{app(volumes(uploads) + `, "fetch": [{"uri": "http://a/site.tgz"}]`), ""},
+		{app(volumes(uploads) + `, "fetch": [{"uri": "http://a/b", "destPath": "uploads/b"}]`), ""},
+		{app(volumes(uploads) + `, "fetch": [{"uri": "http://uploads/docker.tar.gz"}]`), "scratch-volume container.volumes.0.hostPath"},
+		{app(volumes(`{"containerPath": "/a", "hostPath": ".", "mode": "RW"}`)), ""},
+		{job + `, "docker": {"image": "a"}, "volumes": [` + uploads + `]}}`, "scratch-volume run.volumes"},
+		{`{"id": "/a", "containers": [{"name": "c", "resources": {"cpus": 1, "mem": 32}}], "volumes": [{"name": "v", "host": "v"}]}`,
+			"scratch-volume volumes.0.host"},
+
+		{app(`"env": {"A": {"secret": "s"}, "B": {"secret": "s"}}`), "secret-variable env.A"},
+		{app(`"env": {"A": {"secret": "s"}}, "labels": {"STADION_ENGINE": "kubernetes"}`), ""},
+		{app(`"labels": {"STADION_CANARY": "some"}`), "invalid-label labels"},
+		{app(`"labels": {"HAPROXY_0_VHSOT": "a"}`), "routing-label labels.HAPROXY_0_VHSOT"},
+		{app(`"labels": {"HAPROXY_0_VHOST": "a"}`), "unserved labels"},
+	} {
+		var got []string
+		for _, w := range Run(decode(t, c.definition), nil) {
+			got = append(got, w.Kind, w.Field)
+			if !strings.HasPrefix(w.Message, "/a") || w.Remedy == "" {
+				t.Errorf("the finding %q lacks the ID or a remedy", w)
+			}
+		}
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("Run(%s) = %q, want %q", c.definition, got, c.want)
+		}
+	}
+}
+
+func TestOnlyChangedFieldsHaveNewFindings(t *testing.T) {
+	stored := decode(t, app(`"env": {"A": {"secret": "s"}}`))
+	for fields, isExisting := range map[string]bool{
+		`"env": {"A": {"secret": "s"}, "B": "b"}, "mem": 64`:  true,
+		`"env": {"A": {"secret": "s"}, "B": {"secret": "s"}}`: false,
+	} {
+		got := Change{From: stored, To: decode(t, app(fields))}.Run()
+		if len(got) != 1 || got[0].IsExisting != isExisting {
+			t.Errorf("the change to %s has the findings %#v, want one with IsExisting = %t", fields, got, isExisting)
+		}
+	}
+}

@@ -1,0 +1,117 @@
+package checks
+
+import (
+	"fmt"
+
+	"stadion/core"
+	"stadion/leader/observed"
+	"stadion/marathonapi/explain"
+	"stadion/marathonapi/types"
+	"stadion/offers"
+)
+
+// This file has the checks that need the facts about a cluster.
+
+func findUnavailableReceivers(d Definition, c *Cluster) (findings []types.Warning) {
+	for _, task := range d.tasks {
+		for _, problem := range c.UnavailableReceivers(task.SpecLabels()) {
+			findings = append(findings, d.finding("labels."+core.LabelAlert, "a label is ignored: "+problem,
+				"configure the receiver, or choose another one"))
+		}
+	}
+	return findings
+}
+
+// findOverriddenEngine reports an engine label that has no effect, because a move has stored another engine.
+func findOverriddenEngine(d Definition, _ *Cluster) []types.Warning {
+	label := d.spec.SpecLabels()[core.LabelEngine]
+	stored := d.spec.SpecVersionInfo().Engine
+	if label == "" || stored == "" || label == stored {
+		return nil
+	}
+
+	return []types.Warning{{
+		Field:   "labels." + core.LabelEngine,
+		Message: fmt.Sprintf("%s was moved to %s, so its label %s has no effect", d.id, stored, core.LabelEngine),
+		Remedy:  fmt.Sprintf(`to move it back, run "stadion move %s --to %s"`, d.id, label),
+	}}
+}
+
+func findSharedNames(d Definition, c *Cluster) []types.Warning { return c.SharedNames(d.spec) }
+
+func findMissingDependencies(d Definition, c *Cluster) []types.Warning {
+	return c.missingDependencies(d.id, d.spec.DependsOn())
+}
+
+func (c *Cluster) missingDependencies(id core.PathID, dependencies []core.PathID) (findings []types.Warning) {
+	for _, dependency := range dependencies {
+		_, isSpec := c.Tree.Spec(dependency)
+		_, isGroup := c.Tree.Group(dependency)
+		isMissing := !isSpec && !isGroup
+		if isMissing && c.MayView(dependency) && len(findings) < maxFindings {
+			findings = append(findings, types.MissingDependency(id, dependency))
+		}
+	}
+	return findings
+}
+
+// RunForGroup is like Change.Run for a submitted group, which has only its dependencies to check.
+func RunForGroup(id core.PathID, dependencies []core.PathID, before, after *Cluster) []types.Warning {
+	findings := after.missingDependencies(id, dependencies)
+	if stored, exists := before.Tree.Group(id); exists {
+		markExisting(findings, before.missingDependencies(id, stored.Dependencies))
+	}
+	return findings
+}
+
+func findUnavailableSecrets(d Definition, c *Cluster) (findings []types.Warning) {
+	for _, use := range d.secretUses(c.Offers.Secrets) {
+		if problem := c.SecretProblem(use.Source); problem != "" {
+			message := fmt.Sprintf("%s cannot start a task while the secret %s is unavailable: %s", d.id, use.Source, problem)
+			findings = append(findings, types.Warning{Field: "secrets", Message: message})
+		}
+	}
+	return findings
+}
+
+// findMissingTarget reports a binding to an ID that is not an app.
+func findMissingTarget(d Definition, c *Cluster) []types.Warning {
+	target, isBound := core.TargetOf(d.spec)
+	if !isBound || !c.MayView(target) {
+		return nil
+	}
+	if _, isApp := core.Lookup[*core.App](c.Tree, target); isApp {
+		return nil
+	}
+
+	return []types.Warning{{
+		Field:      "labels." + core.LabelBoundTo,
+		Message:    fmt.Sprintf("%s is bound to %s and will not start until that app exists", d.id, target),
+		Remedy:     "deploy it, or correct the label",
+		Dependency: target,
+	}}
+}
+
+// findUnusableOrphans reports the volumes of a deleted app or pod with the same ID that the definition cannot use again.
+func findUnusableOrphans(d Definition, c *Cluster) (findings []types.Warning) {
+	for i := range c.View.InstancesOf(d.id) {
+		if i.IsOrphaned() && !i.IsRetained() && !offers.FitsOrphan(d.spec, i) {
+			findings = append(findings, d.finding("", explain.DescribeOrphan(d.spec, i), ""))
+		}
+	}
+	return findings
+}
+
+// findUntriedDownload reports an app with volumes that would be stopped for files that may not arrive.
+func findUntriedDownload(d Definition, c *Cluster) []types.Warning {
+	host := observed.UntriedDownloadHost(c.View, d.spec)
+	if host == "" {
+		return nil
+	}
+
+	return []types.Warning{{
+		Field:   "container",
+		Message: fmt.Sprintf("%s gets its first file, and stays down unless agent %s reaches the servers and trusts their CA", d.id, host),
+		Remedy:  "first run another DOCKER app with a file there",
+	}}
+}

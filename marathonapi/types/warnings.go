@@ -1,0 +1,86 @@
+package types
+
+import (
+	"fmt"
+	"strings"
+
+	"stadion/core"
+)
+
+// These kinds of warnings are also created outside the table of the package checks, which defines the other kinds.
+const (
+	WarningDependency = "dependency"
+	WarningPlacement  = "placement"
+)
+
+// Warning describes a likely mistake that does not prevent the server from accepting a definition.
+type Warning struct {
+	ID      core.PathID `json:"id"`               // ID of the app, pod, group or job
+	Kind    string      `json:"kind"`             // the check that has found the mistake, such as "scratch-volume"
+	Field   string      `json:"field,omitempty"`  // the responsible field, such as "mem" or "labels.HAPROXY_0_AUTH"
+	Message string      `json:"message"`          // starts with the ID and has no final period
+	Remedy  string      `json:"remedy,omitempty"` // a clause in lower case; empty if the message implies it
+
+	// IsExisting is set in a dry run if the stored definition has the same mistake.
+	IsExisting bool `json:"existing,omitempty"`
+	// AffectsAccess is set if a label closes a route, or if it is meant to restrict access and has no effect.
+	AffectsAccess bool `json:"affectsAccess,omitempty"`
+	// IsNote is set if only a server could decide whether this is a mistake. A note does not count for --strict.
+	IsNote bool `json:"-"`
+
+	// Dependency is set if the warning is about a missing dependency. It is the ID that does not exist.
+	Dependency core.PathID `json:"dependency,omitempty"`
+	// MissingName is set if the warning is about a DNS name that no app has. It is that name without its domain, or /NAME for a VIP.
+	// It is /NAME:PORT if only the port of a VIP is missing.
+	MissingName string `json:"missingName,omitempty"`
+	// Reference is set if the warning is about an unexpanded variable. It has the form ${var.NAME}.
+	Reference string `json:"reference,omitempty"`
+	// CannotRun is set if no engine can run the definition.
+	CannotRun bool `json:"cannotRun,omitempty"`
+	// Unplaced is the number of instances that would not fit on the agents.
+	Unplaced int `json:"unplaced,omitempty"`
+}
+
+// String returns the message and the remedy, without a final period.
+func (w Warning) String() string {
+	if w.Remedy == "" {
+		return w.Message
+	}
+	return w.Message + "; " + w.Remedy
+}
+
+// Sentence is like String, but ends with a period or a question mark.
+func (w Warning) Sentence() string {
+	if strings.HasSuffix(w.Remedy, "?") {
+		return w.String()
+	}
+	return w.String() + "."
+}
+
+// Key returns a string that is equal for the same mistake in different definitions.
+func (w Warning) Key() string { return strings.TrimPrefix(w.String(), string(w.ID)) }
+
+// MissingDependency returns the warning for an app or group that depends on an ID that does not exist.
+func MissingDependency(id, dependency core.PathID) Warning {
+	return Warning{
+		ID:         id,
+		Kind:       WarningDependency,
+		Field:      "dependencies",
+		Dependency: dependency,
+		Message:    fmt.Sprintf("%s depends on %s, which does not exist", id, dependency),
+	}
+}
+
+// AccessRejection is the reason for which the command line and the web UI reject an edit that has AccessMistakes.
+const AccessRejection = "This change would close a route or leave it unprotected."
+
+// AccessMistakes returns the fields in which the change adds a mistake that affects access. A mistake that is already stored does
+// not count, so that the app can still be changed.
+func (p *Plan) AccessMistakes() (fields []string) {
+	for _, w := range p.Warnings {
+		if w.AffectsAccess && !w.IsExisting {
+			fields = append(fields, w.Field)
+		}
+	}
+	return fields
+}
