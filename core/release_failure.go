@@ -7,6 +7,8 @@ type ReleaseFailure struct {
 	Spec PathID `json:"spec"`
 	// Candidate is the version that failed. It is 0 for a move, which says nothing about the definition.
 	Candidate Timestamp `json:"candidate,omitzero"`
+	// Predecessor is set if Spec has served worse than the app or pod that it replaces. The reason then starts with Spec.
+	Predecessor PathID `json:"predecessor,omitempty"`
 	// RestoredAt is the version of the tree that the rollback created.
 	RestoredAt Timestamp `json:"restoredAt"`
 

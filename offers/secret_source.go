@@ -25,6 +25,10 @@ const (
 // secret values of one app.
 const AppSecretPrefix = "stadion-values-"
 
+// MissingKubernetesSecretAdvice is the remedy for a source whose Kubernetes Secret or key does not exist.
+const MissingKubernetesSecretAdvice = `Create the Kubernetes Secret, or start the source with "stadion:" ` +
+	`to use a value from "stadion secret set".`
+
 const maxSourceBytes = 512
 
 // SecretSource is the parsed form of a secret's source, [PROVIDER:]PATH[@KEY].
@@ -45,20 +49,6 @@ func (s SecretSource) String() string {
 // MayBeStored reports whether a secret that is set through the API under the source's path provides the value.
 func (s SecretSource) MayBeStored() bool {
 	return s.Provider == ProviderStadion || s.Provider == ProviderFile
-}
-
-// A provider's error starts with one of these phrases if the provider works, but does not have the secret.
-const (
-	SecretNotSet     = "it has not been set"
-	SecretHasNoFile  = "the file does not exist in --secrets_dir"
-	SecretNotInVault = "it does not exist in Vault"
-	SecretHasNoKey   = "it has no key"
-)
-
-// IsSecretMissing reports whether the error in a secret's status says that the secret does not exist.
-func IsSecretMissing(message string) bool {
-	return slices.ContainsFunc([]string{SecretNotSet, SecretHasNoFile, SecretNotInVault, SecretHasNoKey},
-		func(phrase string) bool { return strings.Contains(message, phrase) })
 }
 
 // SecretValues holds the secret values for one launch. The keys are the names of the secrets in the definition.

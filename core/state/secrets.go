@@ -10,6 +10,7 @@ import (
 type SecretStatus struct {
 	IsAvailable bool
 	Error       string         // why the value is unavailable; empty during the first read
+	IsMissing   bool           // the provider works, but does not have the secret
 	Since       core.Timestamp // when the value became unavailable or was first requested
 }
 

@@ -134,9 +134,9 @@ func (m *Machine) judgeCandidate(id core.PathID) {
 
 	switch {
 	case misfit != "":
-		m.failRelease(id, misfit)
+		m.failRelease(id, failureCause{reason: misfit, lacksRoom: true})
 	case len(unhealthy) > 0:
-		m.retryOrFail(id, unhealthy, observed.ReasonUnhealthy)
+		m.retryOrFail(id, unhealthy, failureCause{reason: observed.ReasonUnhealthy})
 	}
 }
 
@@ -152,12 +152,12 @@ func (m *Machine) requestedCount(candidate core.RunSpec, r *core.Release) int {
 
 // handleTimeout fails a release that has exceeded the timeout of its policy.
 func (m *Machine) handleTimeout(id core.PathID) {
-	m.failRelease(id, observed.ReasonTimeout, m.stuckCandidates(id)...)
+	m.failRelease(id, failureCause{reason: observed.ReasonTimeout, isOverdue: true}, m.stuckCandidates(id)...)
 }
 
 // handleProgressDeadline fails a release that has stopped making progress, unless a single agent may be the cause.
 func (m *Machine) handleProgressDeadline(id core.PathID) {
-	m.retryOrFail(id, m.stuckCandidates(id), observed.ReasonNoProgress)
+	m.retryOrFail(id, m.stuckCandidates(id), failureCause{reason: observed.ReasonNoProgress, isOverdue: true})
 }
 
 // launchedCandidates returns the launched instances of a spec's current definition that are meant to run.
@@ -181,10 +181,10 @@ func (m *Machine) stuckCandidates(id core.PathID) []*core.Instance {
 }
 
 // retryOrFail launches the stuck instances of a candidate again if one agent may be the cause, and fails the release otherwise.
-func (m *Machine) retryOrFail(id core.PathID, stuck []*core.Instance, reason string) {
+func (m *Machine) retryOrFail(id core.PathID, stuck []*core.Instance, cause failureCause) {
 	retried := m.instancesToRetry(id, stuck)
 	if len(retried) == 0 {
-		m.failRelease(id, reason, stuck...)
+		m.failRelease(id, cause, stuck...)
 		return
 	}
 
@@ -290,7 +290,7 @@ func (m *Machine) countFailure(i *core.Instance) {
 	}
 
 	if r.Failures >= r.Policy.Failures {
-		m.failRelease(i.Spec, format.Count(r.Failures, "new instance")+" failed", i)
+		m.failRelease(i.Spec, failureCause{reason: format.Count(r.Failures, "new instance") + " failed"}, i)
 	}
 }
 
@@ -331,21 +331,21 @@ func (m *Machine) recordRequestedKill(i *core.Instance) {
 }
 
 // failRelease withdraws the release of a spec and the changes that fail with it. No other function fails a release.
-// The reason completes the sentence "The release was rolled back, because". A spec without a way back keeps retrying.
+// A spec without a way back keeps retrying.
 // The suspects are the launched or just terminated instances that caused the failure, if they are known.
-func (m *Machine) failRelease(id core.PathID, reason string, suspects ...*core.Instance) {
+func (m *Machine) failRelease(id core.PathID, cause failureCause, suspects ...*core.Instance) {
 	d, isHeld := m.state.HolderOf(id)
 	if !isHeld || !observed.HasWayBack(&m.state.View, id) {
 		return
 	}
 
-	reverts := rollback{deploymentID: d.ID, reason: reason, failure: m.collectFailure(d, id, reason, suspects)}
+	reverts := rollback{deploymentID: d.ID, reason: cause.reason, failure: m.collectFailure(d, id, cause, suspects)}
 
 	// A deleted spec cannot return if another request has taken its volume, for example. The release must still end.
 	for _, ch := range deployments.Undo(d, &m.state.View, id) {
 		ch.By = core.Author{Client: core.ClientServer}
 		_, err := m.applyChange(ch, nil, reverts)
-		m.logRollback(d, reason, err)
+		m.logRollback(d, cause.reason, err)
 		if err == nil {
 			return
 		}

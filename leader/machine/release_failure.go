@@ -3,7 +3,6 @@ package machine
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -12,13 +11,21 @@ import (
 	"stadion/offers"
 )
 
-// collectFailure returns the evidence for the failure of a spec's release in d. See failRelease for the other arguments.
-func (m *Machine) collectFailure(d *core.Deployment, id core.PathID, reason string, suspects []*core.Instance) core.ReleaseFailure {
-	candidate, _ := m.state.Spec(id)
-	f := core.ReleaseFailure{Spec: id, Candidate: candidate.SpecVersionInfo().LastConfigChangeAt}
+// failureCause says why a release fails.
+type failureCause struct {
+	reason    string // completes the sentence "The release was rolled back, because"
+	isOverdue bool   // the release has run out of time
+	lacksRoom bool   // its new instances do not fit
 
-	isOverdue := reason == observed.ReasonTimeout || reason == observed.ReasonNoProgress
-	if isOverdue || reason == observed.ReasonCannotGrow || strings.HasPrefix(reason, observed.ReasonNoRoom) {
+	predecessor core.PathID // see core.ReleaseFailure
+}
+
+// collectFailure returns the evidence for the failure of a spec's release in d. See failRelease for the other arguments.
+func (m *Machine) collectFailure(d *core.Deployment, id core.PathID, cause failureCause, suspects []*core.Instance) core.ReleaseFailure {
+	candidate, _ := m.state.Spec(id)
+	f := core.ReleaseFailure{Spec: id, Candidate: candidate.SpecVersionInfo().LastConfigChangeAt, Predecessor: cause.predecessor}
+
+	if cause.isOverdue || cause.lacksRoom {
 		f.WaitingFor = truncateMiddle(m.describeWait(d, candidate))
 	}
 
@@ -40,7 +47,7 @@ func (m *Machine) collectFailure(d *core.Deployment, id core.PathID, reason stri
 
 		if f.Launch == nil || slices.Contains(e.Tasks, f.Task()) {
 			f.Launch = e
-		} else if isOverdue && f.Check.Status == 0 && f.Launch.RunTime() <= e.RunTime() {
+		} else if cause.isOverdue && f.Check.Status == 0 && f.Launch.RunTime() <= e.RunTime() {
 			f.Launch, f.Check = e, core.FailedCheck{}
 		}
 		break

@@ -171,7 +171,8 @@ func (m *Machine) judgeEvidence(e *releaseEvidence, candidate, stable core.RunSp
 		}
 	}
 	if len(stuck) > 0 {
-		m.retryOrFail(id, stuck, describeStall("an instance of "+format.Version(candidate), e.summary.Stalls[stuck[0].ID]))
+		reason := describeStall("an instance of "+format.Version(candidate), e.summary.Stalls[stuck[0].ID])
+		m.retryOrFail(id, stuck, failureCause{reason: reason})
 	}
 }
 
@@ -268,7 +269,7 @@ func (m *Machine) failForResponses(e *releaseEvidence, candidate, stable core.Ru
 	canSpareCandidates := othersServing >= minHealthy || e.summary.IsCandidateBroken(m.now)
 
 	suspects := slices.DeleteFunc(m.launchedCandidates(id), func(i *core.Instance) bool { return i.ID != e.lastFailing })
-	m.failRelease(id, reason, suspects...)
+	m.failRelease(id, failureCause{reason: reason, predecessor: m.state.Release(id).Predecessor}, suspects...)
 
 	// The release continues if the spec has no stable version or the rollback was rejected. If no other instance serves,
 	// stopping the candidates would fail the remaining requests too.

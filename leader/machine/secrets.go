@@ -18,6 +18,7 @@ type SecretReport struct {
 	Source    offers.SecretSource
 	IsEvicted bool   // the cache has dropped the secret because it was not in use
 	Error     string // why the value is unavailable; empty if the cache holds it
+	IsMissing bool   // the provider works, but does not have the secret
 	Version   int64  // see state.SecretVersion
 	Change    SecretChange
 }
@@ -43,7 +44,7 @@ func (m *Machine) handleSecretReport(r SecretReport) {
 	case r.IsEvicted:
 		m.state.DropSecretStatus(source)
 	case r.Error != "":
-		m.state.SetSecretStatus(source, state.SecretStatus{Error: r.Error, Since: cmp.Or(old.Since, m.now)})
+		m.state.SetSecretStatus(source, state.SecretStatus{Error: r.Error, IsMissing: r.IsMissing, Since: cmp.Or(old.Since, m.now)})
 	default:
 		m.state.SetSecretStatus(source, state.SecretStatus{IsAvailable: true})
 		m.storeSecretVersion(source, r)

@@ -89,10 +89,19 @@ func UnhealthyContainer(pod *core.Pod, i *core.Instance) int {
 	return -1
 }
 
-// newFailedCheck interprets the cause that a probe has reported. After a response, the cause starts with the status.
-func newFailedCheck(name, cause string) core.FailedCheck {
+// HTTPStatusOf returns the status in the cause of a failed check, or 0 if there was no response. As in Marathon, the cause after a
+// response is its status line, such as "503 Service Unavailable".
+func HTTPStatusOf(cause string) int {
 	code, _, _ := strings.Cut(cause, " ")
 	if status, err := strconv.Atoi(code); err == nil && len(code) == 3 {
+		return status
+	}
+	return 0
+}
+
+// newFailedCheck interprets the cause that a probe has reported.
+func newFailedCheck(name, cause string) core.FailedCheck {
+	if status := HTTPStatusOf(cause); status != 0 {
 		return core.FailedCheck{Name: name, Status: status}
 	}
 	return core.FailedCheck{Name: name, Error: format.Truncate(redact.String(cause), maxCheckErrorLength)}

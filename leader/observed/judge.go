@@ -32,8 +32,7 @@ const (
 const (
 	ReasonUnhealthy  = "a new instance is unhealthy after its grace period"
 	ReasonNoProgress = "it stopped making progress"
-	ReasonNoRoom     = "no agent can take " // followed by the number of instances
-	ReasonCannotGrow = "its agent has no room for the new size"
+	reasonCannotGrow = "its agent has no room for the new size"
 	ReasonTimeout    = "its deadline has passed"
 )
 
@@ -165,7 +164,7 @@ func observedSince(cluster *state.View, engine core.Engine) (core.Timestamp, boo
 // If the engine has an autoscaler, only a reservation can lack room. The progress deadline limits the wait for new agents.
 func FindMisfit(cluster *state.View, cfg *offers.Config, spec core.RunSpec, wanted int, now core.Timestamp) (string, core.Timestamp) {
 	if lacksRoomToGrow(cluster, cfg, spec, now) {
-		return ReasonCannotGrow, 0
+		return reasonCannotGrow, 0
 	}
 
 	id := spec.SpecID()
@@ -214,7 +213,7 @@ func FindMisfit(cluster *state.View, cfg *offers.Config, spec core.RunSpec, want
 	if unplaced <= 0 {
 		return "", 0
 	}
-	return ReasonNoRoom + format.Count(unplaced, "new instance"), 0
+	return "no agent can take " + format.Count(unplaced, "new instance"), 0
 }
 
 // isLeaving reports whether a launched instance is expected to free its resources.

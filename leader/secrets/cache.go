@@ -404,7 +404,7 @@ func (c *Cache) withdraw(e *entry, err error) {
 	e.reportBy = time.Time{}
 	if e.lastError != err.Error() {
 		e.lastError = err.Error()
-		c.cfg.Report(machine.SecretReport{Source: e.source, Error: e.lastError})
+		c.cfg.Report(machine.SecretReport{Source: e.source, Error: e.lastError, IsMissing: isMissing(err)})
 	}
 }
 

@@ -157,6 +157,8 @@ func TestWithdrawnSecretIsDroppedAtOnce(t *testing.T) {
 		r.want("", machine.SecretReport{Version: 1}, machine.SecretReport{Error: "denied"})
 		r.respond("", 0, withdrawnf("denied"), time.Hour)
 		r.want("")
+		r.respond("", 0, errNoFile, time.Hour)
+		r.want("", machine.SecretReport{Error: errNoFile.Error(), IsMissing: true})
 		r.respond("two", 2, nil, maxRetryDelay)
 		r.want("two", machine.SecretReport{Version: 2})
 	})

@@ -47,7 +47,7 @@ func (f Files) Read(_ context.Context, path, _ string) (Value, error) {
 	return Value{Data: data, Version: info.ModTime().UnixMilli()}, nil
 }
 
-var errNoFile = withdrawnf(offers.SecretHasNoFile)
+var errNoFile = missingf("the file does not exist in --secrets_dir")
 
 // outageErrors are the errors that indicate a problem with the server or the file system, rather than with a particular
 // secret.

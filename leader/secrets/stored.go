@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"stadion/core/state"
-	"stadion/offers"
 )
 
 // Stored is a Provider for the secrets that were set through the API.
@@ -35,12 +34,12 @@ func (s Stored) Read(ctx context.Context, path, _ string) (Value, error) {
 
 func (s Stored) readFile(ctx context.Context, path string) (Value, error) {
 	if s.Files == "" {
-		return Value{}, withdrawnf(offers.SecretNotSet+`; run "stadion secret set %s"`, path)
+		return Value{}, missingf(`it has not been set; run "stadion secret set %s"`, path)
 	}
 
 	value, err := s.Files.Read(ctx, path, "")
 	if errors.Is(err, errNoFile) && s.KeyFile != "" {
-		return Value{}, withdrawnf(`%v; create it, or run "stadion secret set %s"`, err, path)
+		return Value{}, missingf(`%v; create it, or run "stadion secret set %s"`, err, path)
 	}
 	return value, err
 }

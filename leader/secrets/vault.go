@@ -16,8 +16,6 @@ import (
 
 	"github.com/hashicorp/vault/api"
 	"go.uber.org/zap"
-
-	"stadion/offers"
 )
 
 const (
@@ -118,7 +116,7 @@ func (v *Vault) readWithToken(ctx context.Context, token, name, key string) (Val
 
 	secret, err := v.request(ctx, token, http.MethodGet, path.Join(mount.prefix, name), nil)
 	if statusOf(err) == http.StatusNotFound {
-		return Value{}, withdrawnf(offers.SecretNotInVault)
+		return Value{}, missingf("it does not exist in Vault")
 	}
 	if err != nil {
 		return Value{}, err
@@ -138,7 +136,7 @@ func (v *Vault) readWithToken(ctx context.Context, token, name, key string) (Val
 	}
 	switch field := fields[key].(type) {
 	case nil:
-		return Value{}, withdrawnf(offers.SecretHasNoKey+" %q in Vault; select a key with PATH@KEY", key)
+		return Value{}, missingf("it has no key %q in Vault; select a key with PATH@KEY", key)
 	case string:
 		out.Data = []byte(field)
 	default:

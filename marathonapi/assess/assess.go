@@ -110,8 +110,8 @@ type Environment struct {
 	HasPullSecrets bool // the servers have image pull Secrets
 	HasFetchImage  bool // the servers have an image that downloads artifacts
 	// Unsupported returns the settings that prevent a spec from being translated to a Kubernetes pod. Warnings returns
-	// the settings that the translation drops. Each entry has the form "field: message". Either function may be nil.
-	Unsupported, Warnings func(core.RunSpec) []string
+	// the settings that the translation drops. Either function may be nil.
+	Unsupported, Warnings func(core.RunSpec) offers.Limitations
 	// LacksPullSecrets is set if the cluster is known, but no image pull Secrets are configured for it.
 	LacksPullSecrets bool
 	// Secrets describes the server's providers of secrets, whose values need no Kubernetes Secret. It may be nil.

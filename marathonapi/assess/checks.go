@@ -1,6 +1,7 @@
 package assess
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -10,6 +11,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/types"
+	"stadion/offers"
 )
 
 // check finds one kind of problem that a move to Kubernetes can cause.
@@ -91,21 +93,17 @@ func (in *inspection) report(severity types.Severity, field, reason, remedy stri
 		types.Finding{Severity: severity, Field: field, Reason: reason, Remedy: remedy, Commands: commands})
 }
 
-// translationMessages calls the list function for the subject's spec, and splits each message into its field and its
-// text.
-func (in *inspection) translationMessages(list func(core.RunSpec) []string) (messages []setting) {
+// listLimitations calls the list function for the subject's spec, and removes credentials from the result.
+func (in *inspection) listLimitations(list func(core.RunSpec) offers.Limitations) (redacted offers.Limitations) {
 	if list == nil {
 		return nil
 	}
 
-	for _, message := range list(in.spec) {
-		field, text, hasField := strings.Cut(message, ": ")
-		if !hasField || strings.Contains(field, " ") {
-			field, text = "", message
-		}
-		messages = append(messages, setting{Field: field, Value: in.redactMessage(text)})
+	for _, l := range list(in.spec) {
+		l.Reason, l.Remedy = in.redactMessage(l.Reason), in.redactMessage(l.Remedy)
+		redacted = append(redacted, l)
 	}
-	return messages
+	return redacted
 }
 
 func checkValidity(in *inspection) {
@@ -120,13 +118,11 @@ func checkValidity(in *inspection) {
 }
 
 func checkTranslation(in *inspection) {
-	for _, m := range in.translationMessages(in.env.Unsupported) {
-		reason, remedy := m.Value, "change the definition, or keep it on Mesos"
-		if n := strings.LastIndex(reason, "; "); n >= 0 {
-			reason, remedy = reason[:n], reason[n+2:]
-		}
+	for _, l := range in.listLimitations(in.env.Unsupported) {
+		remedy := cmp.Or(l.Remedy, "change the definition, or keep it on Mesos")
+
 		// The reason often starts with a name from the definition, so it is not capitalized.
-		in.report(blocker, m.Field, reason+".", format.Sentence(remedy))
+		in.report(blocker, l.Field, l.Reason+".", format.Sentence(remedy))
 	}
 }
 
@@ -136,17 +132,17 @@ var harmlessSetting = regexp.MustCompile(`^check$|\.(attach|blkio-weight|cgroup-
 	`label|label-file|memory-reservation|memory-swappiness|name|no-healthcheck|quiet|restart|rm|sig-proxy|stop-timeout)$`)
 
 func checkDroppedSettings(in *inspection) {
-	for _, m := range in.translationMessages(in.env.Warnings) {
+	for _, l := range in.listLimitations(in.env.Warnings) {
 		// Other checks report log drivers and registry logins.
-		if strings.Contains(m.Field, ".log-") || strings.Contains(m.Value, "registry credentials") {
+		if strings.Contains(l.Field, ".log-") || l.Kind == offers.UnusedRegistryLogin {
 			continue
 		}
 
 		severity := attention
-		if harmlessSetting.MatchString(m.Field) || strings.HasSuffix(m.Value, "as in Docker") {
+		if harmlessSetting.MatchString(l.Field) || l.Kind == offers.IgnoredByDockerToo {
 			severity = note
 		}
-		in.report(severity, m.Field, "Kubernetes differs from Mesos: "+m.Value+".",
+		in.report(severity, l.Field, "Kubernetes differs from Mesos: "+l.Reason+".",
 			"Check that the app does not rely on this setting.")
 	}
 }

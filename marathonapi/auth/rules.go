@@ -47,6 +47,12 @@ type Rules struct {
 	groups map[string][]string // user names by group name
 }
 
+// CheckRule returns an error if ReadRules would reject a file with this one rule.
+func CheckRule(rule string) error {
+	rs := &Rules{groups: map[string][]string{}}
+	return rs.parseLine(strings.TrimSpace(rule))
+}
+
 // ReadRules reads a permissions file. It returns nil if the file name is empty.
 //
 // Each line has the form "WHO PERMISSION[,PERMISSION…] [/ID]". WHO is a user name, * for all password users, @name for

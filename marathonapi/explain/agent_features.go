@@ -19,9 +19,9 @@ func (s *situation) missingIsolator() string {
 // relaxIsolator matches the spec as if the agent could mount its files. If the spec still does not fit, it also removes the
 // constraints that the agent does not meet.
 func (x *offerMatcher) relaxIsolator(o *offers.Offer, cfg *offers.Config, spec core.RunSpec, fits tryChangeFunc) bool {
-	obstacle := "it is not known to have " + observed.FilesRequirement.Flags
+	obstacle := "is not known to have " + observed.FilesRequirement.Flags
 	if observed.FilesRequirement.IsMissingOn(cfg.Survey.Agent(o.Agent.ID)) {
-		obstacle = "it is missing " + observed.FilesRequirement.Flags
+		obstacle = "is missing " + observed.FilesRequirement.Flags
 	}
 
 	unchecked := *cfg

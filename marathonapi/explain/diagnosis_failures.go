@@ -174,13 +174,13 @@ func describeFailure(subject string, spec core.RunSpec, e *core.EndedInstance) s
 
 	sentence := format.Sentence(subject + " " + DescribeTermination(e))
 	if e.StartedAt == 0 && missingSecretPattern.MatchString(e.Message) {
-		sentence += ` Create the Kubernetes Secret, or start the source with "stadion:" to use a value from "stadion secret set".`
+		sentence += " " + offers.MissingKubernetesSecretAdvice
 	}
 	return sentence
 }
 
 // missingSecretPattern matches the messages about a variable or a volume whose Kubernetes Secret is missing.
-var missingSecretPattern = regexp.MustCompile(`secret "[^"]+" not found|find key \S+ in Secret|a missing Secret or key`)
+var missingSecretPattern = regexp.MustCompile(`secret "[^"]+" not found|find key \S+ in Secret`)
 
 // diagnoseFailure returns the diagnosis for an instance whose status is Failing.
 func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagnosis {

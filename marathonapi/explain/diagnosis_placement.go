@@ -225,27 +225,7 @@ func (m *NearMiss) describe() string {
 
 // describeObstacle describes the problem that m.Change solves. The result is a phrase that follows the agent's name.
 func (m *NearMiss) describeObstacle() string {
-	if m.shortage != "" {
-		return "is short by " + m.shortage
-	}
-	if m.taints != "" {
-		return "has " + m.taints
-	}
-
-	switch m.Change {
-	case changeEndDrain:
-		return "is drained"
-	case changeEndMaintenance:
-		return "is in maintenance"
-	}
-
-	if condition, ok := strings.CutPrefix(m.Change, "it is "); ok {
-		return "is " + condition
-	}
-	if constraints, ok := strings.CutPrefix(m.Change, "remove the constraint "); ok {
-		return "does not meet " + constraints
-	}
-	return "does not fit (" + m.Change + ")"
+	return cmp.Or(m.obstacle, "does not fit ("+m.Change+")")
 }
 
 // formatResource formats an amount of a scalar resource, such as "0.5 CPUs" or "2 GiB of memory".

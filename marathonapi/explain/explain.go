@@ -101,7 +101,7 @@ type NearMiss struct {
 
 	allFixes  string // all necessary changes, if no single change is enough
 	obstacles string // the problems that those changes solve, as a phrase that follows the agent's name
-	shortage  string // the missing resources, such as "0.1 CPUs and 2 GiB of memory"
+	obstacle  string // the problem that Change solves, in the same form; may be empty
 	taints    string // the taints that Change proposes to tolerate
 	permanent bool   // the problem persists even if other tasks terminate
 }

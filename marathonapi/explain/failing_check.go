@@ -11,6 +11,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
+	"stadion/leader/observed"
 )
 
 // usualStartTime is how long apps usually need to start. Until a task has run for this long, failed checks are
@@ -82,8 +83,8 @@ func (c failingCheck) describeResult() string {
 		return "has not passed yet"
 	case cause == "":
 		return "fails"
-	case len(cause) >= 3 && '1' <= cause[0] && cause[0] <= '9':
-		return "returns " + cause[:3]
+	case observed.HTTPStatusOf(cause) != 0:
+		return fmt.Sprint("returns ", observed.HTTPStatusOf(cause))
 	case c.isRefused():
 		return "fails: connection refused at " + c.address()
 	case c.isClosed(): // The cause contains the source port, so every check would look like a new problem.

@@ -15,12 +15,6 @@ import (
 // maxNamedAgents is the maximum number of agents that a diagnosis mentions by name.
 const maxNamedAgents = 3
 
-// The changes that bring an agent back into service, as NearMiss.Change reports them.
-const (
-	changeEndDrain       = "stop draining the agent"
-	changeEndMaintenance = "take the agent out of maintenance"
-)
-
 // wasDrained reports whether the last launch of an instance was stopped by a drain in the engine, such as DRAIN_AGENT.
 // Such an agent sends no offers, and may have been shut down since.
 func wasDrained(i *core.Instance) bool {

@@ -39,7 +39,8 @@ func describeEvidence(f *core.ReleaseFailure) string {
 func DescribeRollback(d *core.EndedDeployment) string {
 	text := d.Reason
 	isOnlySpec := len(d.Specs) == 1 && d.Specs[0].ID == d.Failure.Spec
-	if !isOnlySpec && !strings.HasPrefix(text, string(d.Failure.Spec)+" ") {
+	namesSpec := d.Failure.Predecessor != ""
+	if !isOnlySpec && !namesSpec {
 		text = string(d.Failure.Spec) + ": " + text
 	}
 

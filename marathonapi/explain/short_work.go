@@ -15,9 +15,9 @@ const weightDedicated = weightMaintenance + 1
 // relaxDedication matches the spec as if no agents were dedicated to job runs. If the spec still does not fit, it also
 // removes the constraints that the agent does not meet.
 func (x *offerMatcher) relaxDedication(o *offers.Offer, cfg *offers.Config, spec core.RunSpec, fits tryChangeFunc) bool {
-	obstacle := fmt.Sprintf("it is dedicated to jobs (--short_work_agents %s)", cfg.ShortWorkAgents)
+	obstacle := fmt.Sprintf("is dedicated to jobs (--short_work_agents %s)", cfg.ShortWorkAgents)
 	if spec.SpecID().IsRun() {
-		obstacle = fmt.Sprintf("it is not dedicated to jobs (--short_work_agents %s)", cfg.ShortWorkAgents)
+		obstacle = fmt.Sprintf("is not dedicated to jobs (--short_work_agents %s)", cfg.ShortWorkAgents)
 	}
 
 	shared := *cfg
@@ -27,9 +27,10 @@ func (x *offerMatcher) relaxDedication(o *offers.Offer, cfg *offers.Config, spec
 
 // relaxAgentRule matches the spec with settings that lift an obstacle of the agent, if necessary without the unmet constraints.
 func (x *offerMatcher) relaxAgentRule(o *offers.Offer, lifted *offers.Config, spec core.RunSpec, obstacle string, fits tryChangeFunc) bool {
-	return fits(lifted, spec, obstacle, weightDedicated) ||
-		x.relaxConstraints(o, lifted, spec, func(cfg *offers.Config, spec core.RunSpec, change string, weight float64) bool {
-			return fits(cfg, spec, obstacle+"; also "+change, weightDedicated+weight)
+	rule := proposal{"it " + obstacle, obstacle}
+	return fits(lifted, spec, rule, weightDedicated) ||
+		x.relaxConstraints(o, lifted, spec, func(cfg *offers.Config, spec core.RunSpec, p proposal, weight float64) bool {
+			return fits(cfg, spec, rule.extend("; also "+p.change), weightDedicated+weight)
 		})
 }
 

@@ -81,9 +81,20 @@ func (x *offerMatcher) describeAllFixes(o *offers.Offer) (allFixes, obstacles st
 	return strings.Join(fixes, " and "), strings.Join(problems, " and ")
 }
 
+// proposal describes a change that may make an instance fit an agent.
+type proposal struct {
+	change   string // see NearMiss.Change
+	obstacle string // the problem that it solves, as a phrase that follows the agent's name; may be empty
+}
+
+// extend adds a further change to both descriptions.
+func (p proposal) extend(suffix string) proposal {
+	return proposal{p.change + suffix, p.obstacle + suffix}
+}
+
 // tryChangeFunc matches a changed definition against the offer and reports whether the change helps. The size argument
 // is the weight that ranks the change against others.
-type tryChangeFunc func(cfg *offers.Config, spec core.RunSpec, change string, size float64) bool
+type tryChangeFunc func(cfg *offers.Config, spec core.RunSpec, p proposal, size float64) bool
 
 // relax tries the changes that could remove a rejection reason. It stops at the first change for which isSolved accepts
 // the new match, and records that change in m. It reports whether it found such a change.
@@ -91,12 +102,13 @@ func (x *offerMatcher) relax(
 	m *NearMiss, cfg *offers.Config, spec core.RunSpec, reason offers.Reason, isSolved func(offers.Match) bool,
 ) bool {
 	o := m.offer
-	fits := func(cfg *offers.Config, spec core.RunSpec, change string, weight float64) bool {
+	fits := func(cfg *offers.Config, spec core.RunSpec, p proposal, weight float64) bool {
 		if !isSolved(x.tryMatch(cfg, spec, o, o.Resources, x.placed)) {
 			return false
 		}
-		m.Change = change
-		m.kind = change
+		m.Change = p.change
+		m.obstacle = p.obstacle
+		m.kind = p.change
 		m.distance = weight
 		m.ChangedSpec = spec
 		m.cfg = cfg
@@ -105,30 +117,30 @@ func (x *offerMatcher) relax(
 
 	switch reason {
 	case offers.UnfulfilledRole:
-		return fits(cfg, withAnyRole(spec), "accept resources of any role", weightRole)
+		return fits(cfg, withAnyRole(spec), proposal{change: "accept resources of any role"}, weightRole)
 	case offers.AgentMaintenance:
 		if taints := cfg.UntoleratedTaints(spec.SpecID(), o); len(taints) > 0 && !cfg.IgnoreTaints && !o.Drained {
 			return relaxTaints(m, cfg, spec, taints, fits)
 		}
 		if o.Drained {
-			return fits(ignoringOutages(cfg), spec, changeEndDrain, weightMaintenance)
+			return fits(ignoringOutages(cfg), spec, proposal{"stop draining the agent", "is drained"}, weightMaintenance)
 		}
-		return fits(ignoringOutages(cfg), spec, changeEndMaintenance, weightMaintenance)
+		return fits(ignoringOutages(cfg), spec, proposal{"take the agent out of maintenance", "is in maintenance"}, weightMaintenance)
 	case offers.UnfulfilledConstraint:
 		return x.relaxConstraints(o, cfg, spec, fits)
 	case offers.InsufficientPorts:
-		if fits(cfg, withDynamicPorts(spec), dynamicPortsPlaceholder, weightPorts) {
+		if fits(cfg, withDynamicPorts(spec), proposal{change: dynamicPortsPlaceholder}, weightPorts) {
 			return true
 		}
-		if x.inst.Reservation != nil && fits(cfg, withoutPorts(spec), dynamicPortsPlaceholder, weightPorts) {
+		if x.inst.Reservation != nil && fits(cfg, withoutPorts(spec), proposal{change: dynamicPortsPlaceholder}, weightPorts) {
 			return true
 		}
-		return fits(cfg, withoutPorts(spec), "it offers fewer ports than required", weightPorts)
+		return fits(cfg, withoutPorts(spec), proposal{change: "it offers fewer ports than required"}, weightPorts)
 	case offers.DeclinedScarceResources:
 		unrestricted := *cfg
 		unrestricted.GPUBehavior = "unrestricted"
 		labeled := core.WithLabel(spec, "GPU_SCHEDULING_BEHAVIOR", "unrestricted")
-		return fits(&unrestricted, labeled, "allow the use of agents with GPUs", weightConstraint)
+		return fits(&unrestricted, labeled, proposal{change: "allow the use of agents with GPUs"}, weightConstraint)
 	}
 	return x.relaxResources(m, cfg, spec, fits)
 }
@@ -157,13 +169,15 @@ func (x *offerMatcher) relaxConstraints(o *offers.Offer, cfg *offers.Config, spe
 
 	region := "add a constraint that allows region " + o.Agent.Region
 	if len(unmet) == 0 {
-		return fits(&withAgentRegion, spec, region, weightConstraint)
+		return fits(&withAgentRegion, spec, proposal{change: region}, weightConstraint)
 	}
 
 	relaxed := withConstraints(spec, met...)
-	change := "remove the constraint " + strings.Join(unmet, " and the constraint ")
+	constraints := strings.Join(unmet, " and the constraint ")
+	removal := proposal{"remove the constraint " + constraints, "does not meet " + constraints}
 	weight := weightConstraint * float64(len(unmet))
-	return fits(cfg, relaxed, change, weight) || fits(&withAgentRegion, relaxed, change+" and "+region, weight+weightConstraint)
+	return fits(cfg, relaxed, removal, weight) ||
+		fits(&withAgentRegion, relaxed, removal.extend(" and "+region), weight+weightConstraint)
 }
 
 // scalarResources maps each resource shortage to the resource's name and the unit shown in messages.
@@ -203,12 +217,12 @@ func (x *offerMatcher) relaxResources(m *NearMiss, cfg *offers.Config, spec core
 		}
 	})
 
-	if len(phrases) == 0 || !fits(cfg, reduced, "it lacks "+strings.Join(phrases, " and "), weight) {
+	shortage := proposal{"it lacks " + strings.Join(phrases, " and "), "is short by " + strings.Join(amounts, " and ")}
+	if len(phrases) == 0 || !fits(cfg, reduced, shortage, weight) {
 		return false
 	}
 	m.Shortfall = shortfall
 	m.kind = kind
-	m.shortage = strings.Join(amounts, " and ")
 	return true
 }
 

@@ -22,7 +22,7 @@ func relaxTaints(m *NearMiss, cfg *offers.Config, spec core.RunSpec, taints []of
 
 	tolerant := *cfg
 	tolerant.IgnoreTaints = true
-	if !fits(&tolerant, spec, "tolerate or remove "+phrase, weightMaintenance) {
+	if !fits(&tolerant, spec, proposal{"tolerate or remove " + phrase, "has " + phrase}, weightMaintenance) {
 		return false
 	}
 	m.taints = phrase

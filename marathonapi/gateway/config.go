@@ -98,6 +98,16 @@ type Config struct {
 	IsEmbedded bool
 }
 
+// AddressError reports a flag whose value is not a valid address of a listener.
+type AddressError struct {
+	Flag  string // without dashes
+	Value string
+}
+
+func (e AddressError) Error() string {
+	return fmt.Sprintf("invalid value %q of --%s: expected HOST:PORT or :PORT", e.Value, e.Flag)
+}
+
 // ParseConfig validates the flags of a gateway. Its errors name the invalid flag.
 func ParseConfig(f Flags, api API) (Config, error) {
 	c := Config{
@@ -118,7 +128,7 @@ func ParseConfig(f Flags, api API) (Config, error) {
 
 	for _, l := range f.listeners() {
 		if _, _, err := net.SplitHostPort(l.addr); err != nil && l.addr != "" {
-			return c, fmt.Errorf("invalid value %q of --%s: expected HOST:PORT or :PORT", l.addr, l.name)
+			return c, AddressError{Flag: l.name, Value: l.addr}
 		}
 	}
 

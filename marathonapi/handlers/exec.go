@@ -47,7 +47,7 @@ func (s *Server) taskExec(ctx context.Context, r *request, box sandbox) error {
 		return err
 	}
 	if !s.cfg.Exec {
-		return core.Errorf(core.Forbidden, "Running commands in tasks is disabled. Start the servers with --task_exec.")
+		return core.Errorf(core.Forbidden, types.ExecDisabledMessage)
 	}
 	if !auth.IsWebSocket(r.Request()) {
 		return badRequest("This endpoint requires a WebSocket. Use stadion exec, and make sure that proxies forward " +

@@ -13,12 +13,12 @@ import (
 )
 
 func TestOnlyMissingSecretsLeaveTheClusterHealthy(t *testing.T) {
-	for message, isOutage := range map[string]bool{offers.SecretNotInVault: false, "Vault is sealed": true} {
+	for message, isOutage := range map[string]bool{"it does not exist in Vault": false, "Vault is sealed": true} {
 		st := state.New()
 		app := testApp("/web", 1)
 		app.Secrets = map[string]core.Secret{"db": {Source: "vault:db"}}
 		st.PutSpec(app)
-		st.SetSecretStatus("vault:db", state.SecretStatus{Error: message})
+		st.SetSecretStatus("vault:db", state.SecretStatus{Error: message, IsMissing: !isOutage})
 		s, _ := staticServer(st)
 		s.cfg.Offers.Secrets = &offers.SecretPolicy{Providers: []string{offers.ProviderVault}}
 

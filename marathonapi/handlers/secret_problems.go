@@ -35,7 +35,7 @@ func (s *Server) addSecretProblems(r *request, c *types.Cluster) {
 	failing := s.failingSecretUses(r)
 	missing := map[string][]observed.SecretUse{}
 	for source, uses := range failing {
-		if status, _ := r.snap.SecretStatus(source); offers.IsSecretMissing(status.Error) {
+		if status, _ := r.snap.SecretStatus(source); status.IsMissing {
 			missing[source] = uses
 			delete(failing, source)
 		}

@@ -210,7 +210,7 @@ func (r *request) readSecretValue() ([]byte, error) {
 	case err != nil:
 		return nil, bodyError(err)
 	case len(value) == 0: // An empty value usually comes from an unset variable or a failed command in a pipeline.
-		return nil, core.Errorf(core.Invalid, "The value of the secret is empty. Nothing was changed.")
+		return nil, core.Errorf(core.Invalid, "The value of the secret is empty.")
 	case len(value) > offers.MaxSecretBytes:
 		return nil, core.Errorf(core.TooLarge, "The value of the secret is larger than %d KiB.", offers.MaxSecretBytes>>10)
 	}

@@ -43,6 +43,8 @@ type Warning struct {
 	Message string // a clause that starts in lower case
 	// IsUnknownField is true if the warning is about an unknown field. Otherwise, it is about a repeated or ignored field.
 	IsUnknownField bool
+	// Rejection is the message about an unknown field for a caller that rejects the field instead of ignoring it.
+	Rejection string
 }
 
 // Mistakes holds the mistakes in one definition that the API ignores or explains poorly.
@@ -185,14 +187,17 @@ func (m *Mistakes) addUnknownField(name string, object map[string]any, at []step
 		return
 	}
 
-	message := fmt.Sprintf("unknown field %q", displayPath(at))
+	problem := fmt.Sprintf("unknown field %q", displayPath(at))
+	advice := suggest(name, object, outer)
+	if advice != "" {
+		advice = "; " + advice
+	}
+
+	w := Warning{Line: m.location.At(namesOf(at)...).Line(), Message: problem + advice, Rejection: problem + advice, IsUnknownField: true}
 	if m.kind.ignoresUnknownFields() {
-		message += " is ignored"
+		w.Message = problem + " is ignored" + advice
 	}
-	if advice := suggest(name, object, outer); advice != "" {
-		message += "; " + advice
-	}
-	m.Warnings = append(m.Warnings, Warning{Line: m.location.At(namesOf(at)...).Line(), Message: message, IsUnknownField: true})
+	m.Warnings = append(m.Warnings, w)
 }
 
 // typeAdvice explains how to fix a value that lacks quotes or must not be quoted. It returns "" for any other value.

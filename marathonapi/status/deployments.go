@@ -386,7 +386,7 @@ func (r *Reader) deploymentSteps(d *deployment) (steps []types.DeploymentStep) {
 func (r *Reader) deploymentEvents(d *deployment) (events []types.HistoryEvent) {
 	during := func(t core.Timestamp) bool { return d.Started.At <= t && (d.Ended == 0 || t <= d.Ended) }
 	if d.ended != nil {
-		events = append(events, r.deploymentEndEvent(d.ended))
+		events = append(events, r.deploymentEndEvent(d.ended, "the deployment"))
 	}
 
 	for _, s := range d.Steps {
@@ -411,7 +411,8 @@ func (r *Reader) deploymentEvents(d *deployment) (events []types.HistoryEvent) {
 	return append(latest, types.HistoryEvent{ChangeInfo: d.Started, Text: r.describeDeployment(d)})
 }
 
-func (r *Reader) deploymentEndEvent(d *core.EndedDeployment) types.HistoryEvent {
+// deploymentEndEvent describes the result of a deployment. The noun refers to it in a phrase such as "stopped the deployment".
+func (r *Reader) deploymentEndEvent(d *core.EndedDeployment, noun string) types.HistoryEvent {
 	if d.Result == core.ResultDone {
 		return eventAt(d.EndedAt, "finished after "+format.Duration(d.EndedAt.Sub(d.StartedAt)))
 	}
@@ -421,7 +422,7 @@ func (r *Reader) deploymentEndEvent(d *core.EndedDeployment) types.HistoryEvent 
 	if f := r.failureOf(d); f != nil {
 		reason, event.Task = f.Cause, f.Task
 	}
-	event.Text = strings.TrimSuffix(strings.ToLower(string(d.Result))+" the deployment: "+reason, ": ")
+	event.Text = strings.TrimSuffix(strings.ToLower(string(d.Result))+" "+noun+": "+reason, ": ")
 	if d.Result == core.ResultRolledBack && d.By.User == core.SecretsUser {
 		event.Text += "; the next task still gets the new value of the secret"
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -22,9 +21,7 @@ func (r *Reader) History(id core.PathID) (*types.History, error) {
 		for _, d := range r.deploymentsIn(id) {
 			events = append(events, types.HistoryEvent{ChangeInfo: d.Started, Text: r.describeDeployment(d), Deployment: d.ID})
 			if d.ended != nil && d.ended.Failure != nil {
-				rollback := r.deploymentEndEvent(d.ended)
-				rollback.Text = strings.Replace(rollback.Text, "the deployment", "the deployment of "+string(d.Title), 1)
-				events = append(events, rollback)
+				events = append(events, r.deploymentEndEvent(d.ended, "the deployment of "+string(d.Title)))
 			}
 		}
 		events = slices.Concat(events, r.jobEvents(id), r.lastFailureEvents(id))
@@ -56,7 +53,7 @@ func (r *Reader) History(id core.PathID) (*types.History, error) {
 			events = append(events, types.HistoryEvent{ChangeInfo: changedBy(d.StartedAt, d.By), Text: "deleted it"})
 		}
 		if d.Result == core.ResultRolledBack || d.Result == core.ResultStopped || d.Reason != "" {
-			events = append(events, r.deploymentEndEvent(d))
+			events = append(events, r.deploymentEndEvent(d, "the deployment"))
 		}
 	}
 

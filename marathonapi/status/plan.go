@@ -104,8 +104,9 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 	p.Stops = t.replaced + t.stopped
 	p.Destroys = t.destroyed
 	p.Effects = append(t.sentences(), earlierCandidates...)
+	p.Subjects = listedIDs(t.created, t.restored, t.deleted)
 	if len(p.Effects) == 0 {
-		p.Effects = r.groupSentences(groups)
+		p.Effects, p.Subjects = r.groupSentences(groups)
 	}
 	for _, sentence := range groups.Other {
 		p.Effects = append(p.Effects, sentence)

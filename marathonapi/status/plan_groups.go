@@ -14,8 +14,8 @@ type GroupEffects struct {
 	Other   []string // sentences about the members of the groups that are not part of the change, such as jobs
 }
 
-// groupSentences describes the groups that a change creates, updates and deletes.
-func (r *Reader) groupSentences(effects GroupEffects) (all []string) {
+// groupSentences describes the groups that a change creates, updates and deletes. It also returns the IDs that it names.
+func (r *Reader) groupSentences(effects GroupEffects) (all, subjects []string) {
 	var created, updated, deleted []string
 	enforcesRole := func(g core.Group) bool { return g.EnforceRole != nil && *g.EnforceRole }
 	for _, g := range effects.Stored {
@@ -40,5 +40,13 @@ func (r *Reader) groupSentences(effects GroupEffects) (all []string) {
 	add("Creates", created)
 	add("Updates", updated)
 	add("Deletes", deleted)
-	return all
+	return all, listedIDs(created, updated, deleted)
+}
+
+// listedIDs returns the IDs of each list that fit into a sentence of a plan.
+func listedIDs(lists ...[]string) (ids []string) {
+	for _, list := range lists {
+		ids = append(ids, list[:min(len(list), maxListed)]...)
+	}
+	return ids
 }

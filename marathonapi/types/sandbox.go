@@ -37,3 +37,7 @@ type ExecResult struct {
 	ExitCode *int   `json:"exitCode,omitempty"`
 	Error    string `json:"error,omitempty"` // why there is no exit code
 }
+
+// ExecDisabledMessage is the message of the error that rejects all commands in tasks. Errors of Marathon's API have no code,
+// so clients compare the whole message.
+const ExecDisabledMessage = "Running commands in tasks is disabled. Start the servers with --task_exec."

@@ -488,6 +488,8 @@ type Plan struct {
 	Effects  []string `json:"effects"`  // all effects, one sentence each
 	Stops    int      `json:"stops"`    // number of instances that would be stopped
 	Destroys int      `json:"destroys"` // number of persistent volumes that would be destroyed
+	// Subjects lists the apps, pods and groups that Summary names as created, restored or deleted, and the updated groups.
+	Subjects []string `json:"subjects,omitempty"`
 	// Digest is a hash of the affected apps and their versions. A client can compare the digests of two dry runs to
 	// detect that the apps have changed between the preview and the user's confirmation.
 	Digest      string       `json:"digest"`

@@ -11,6 +11,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
 )
 
@@ -121,7 +122,7 @@ func (p *page) handleDialog() (done bool, err error) {
 func (p *page) showDialogError(a action, q *dialog, err error) {
 	q.Problem = p.newProblem(err)
 	q.Rejected = a.input == "" && p.statusCode < http.StatusInternalServerError
-	if strings.HasPrefix(q.Problem.Text, "Not Authorized") {
+	if q.Problem.Text == auth.DeniedMessage {
 		q.Problem.Text = permissionMessage(a.permission, q.Conflicts, q.targetNames())
 		q.Problem.Details = nil
 	}

@@ -84,7 +84,6 @@ func (p *page) serveSetSecret(fixedPath string) error {
 		}
 
 		form.Problem = p.newProblem(err)
-		form.Problem.Text = strings.TrimSuffix(form.Problem.Text, " Nothing was changed.") // The advice says so.
 		if p.statusCode >= http.StatusInternalServerError {
 			form.Problem.Advice = "The secret may have been saved. It is safe to save it again."
 		}

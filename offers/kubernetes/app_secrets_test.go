@@ -30,7 +30,7 @@ func appWithSecretSource(t *testing.T, source string) core.RunSpec {
 
 // No source may name the Secret of an app, even if no provider is configured.
 func TestSecretsOfAppsCannotBeReferenced(t *testing.T) {
-	got := testConfig().Unsupported(appWithSecretSource(t, translate.AppSecretName("/bank/web")+"/key"))
+	got := testConfig().Unsupported(appWithSecretSource(t, translate.AppSecretName("/bank/web")+"/key")).Strings()
 	if len(got) != 1 || !strings.Contains(got[0], "belongs to the server") {
 		t.Errorf("Unsupported() = %q, want a rejection of the Secret", got)
 	}

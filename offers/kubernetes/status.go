@@ -107,7 +107,7 @@ func describeFailedSetup(p *corev1.Pod) string {
 		return failure + "see the pod's events"
 	}
 	return failure + "check the Secret " + strings.Join(secrets, " and the Secret ") +
-		", because a missing Secret or key has this effect, and see the pod's events"
+		", which may be missing or lack the key, and see the pod's events. " + offers.MissingKubernetesSecretAdvice
 }
 
 // updatesForTasks builds one status update for each task of a pod by calling build with the task's container.

@@ -172,7 +172,7 @@ func (p *preview) isScaleOnly() bool {
 // planHeadline returns a line with the cluster's name, the plan's title and the plan's summary. It omits the title if
 // the summary already contains the same information, as in "Creates /web." and "Scales /web from 1 to 3."
 func (c *invocation) planHeadline(p *preview) string {
-	if strings.Contains(p.Plan.Summary, " "+p.Plan.Title+".") || p.isScaleOnly() {
+	if slices.Contains(p.Plan.Subjects, p.Plan.Title) || p.isScaleOnly() {
 		return c.clusterName() + ": " + p.Plan.Summary
 	}
 	return joinWords(c.clusterName()+": "+p.Plan.Title+".", p.Plan.Summary)

@@ -17,6 +17,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/types"
 )
 
 // Exit codes, as documented in ../docs/pipelines.md.
@@ -38,6 +39,7 @@ type Error struct {
 	Err  error  // nil if the exit code itself is the command's result, as for diff and exec
 	Hint string // suggested next command
 
+	subject    string // the ID that the message names, if a wait for several deployments may return the error
 	manualPath string // the path of a relevant page in the manual, if any
 }
 
@@ -64,6 +66,12 @@ func exitErrorf(code int, format string, args ...any) *Error {
 
 func (e *Error) withHint(format string, args ...any) *Error {
 	e.Hint = fmt.Sprintf(format, args...)
+	return e
+}
+
+// about records the ID that the message names.
+func (e *Error) about(id core.PathID) *Error {
+	e.subject = string(id)
 	return e
 }
 
@@ -161,7 +169,7 @@ func fromAPIError(apiErr *core.Error) *Error {
 		if strings.HasPrefix(message, "Max number") {
 			return exitErrorf(exitConflict, "%s", message).withHint("List active deployments: stadion deployment list")
 		}
-		if strings.HasPrefix(message, "Running commands in tasks is disabled") {
+		if apiErr.Message == types.ExecDisabledMessage {
 			return exitErrorf(exitNotAllowed, "%s", message).withHint("Run the command in a new task instead: stadion run --help")
 		}
 		return exitErrorf(exitNotAllowed, "Permission denied: %s", strings.TrimPrefix(message, auth.DeniedMessage+"\n  ")).

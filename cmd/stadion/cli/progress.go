@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"stadion/core"
 	"stadion/core/format"
 )
 
@@ -18,6 +19,7 @@ const (
 
 // progress describes the current state of an operation that a command is waiting for.
 type progress struct {
+	subject  core.PathID // the app or pod that text is about; may be empty
 	text     string
 	withBars string // the same text with progress bars, for terminals; may be empty
 	reason   string // the server's explanation of the wait
@@ -30,7 +32,15 @@ type progress struct {
 // elapsedPattern matches durations, repeat counts and the next retry. They are ignored when deciding whether a message has changed.
 var elapsedPattern = regexp.MustCompile(`( Retrying in [^.]+\.)|\d+\W+(s|min|h|times)\b`)
 
-func (p *progress) String() string { return strings.TrimSuffix(p.text+". "+p.reason, ". ") }
+func (p *progress) String() string { return strings.TrimSuffix(p.headline()+". "+p.reason, ". ") }
+
+// headline returns the text with its subject.
+func (p *progress) headline() string {
+	if p.subject == "" {
+		return p.text
+	}
+	return string(p.subject) + ": " + p.text
+}
 
 // waitTimeout returns how long the command waits, given the value of --timeout. It returns 0 for no limit.
 func (c *invocation) waitTimeout(timeout time.Duration) time.Duration {
@@ -43,7 +53,7 @@ func (c *invocation) waitTimeout(timeout time.Duration) time.Duration {
 // timeoutError returns the error for a wait that timed out with the progress p.
 func timeoutError(timeout time.Duration, p *progress, resumeCommand string) *Error {
 	return exitErrorf(exitTimeout, "Timed out after %s: %s", format.Duration(timeout), p).
-		withHint("The operation continues. %s", strings.TrimSpace(p.fix+"   Follow it: "+resumeCommand))
+		withHint("The operation continues. %s", strings.TrimSpace(p.fix+"   Follow it: "+resumeCommand)).about(p.subject)
 }
 
 // poll calls check repeatedly and prints the progress that it returns. It stops when check returns nil progress or an
@@ -86,7 +96,7 @@ func (c *invocation) poll(timeout time.Duration, resumeCommand string, check fun
 		line := joinWords(p.String(), deadline)
 		message := elapsedPattern.ReplaceAllString(line, "")
 		if c.log.ansi {
-			lines := []string{"  " + cmp.Or(p.withBars, p.text) + "   " + format.Duration(time.Since(start)), "  " + p.reason}
+			lines := []string{"  " + cmp.Or(p.withBars, p.headline()) + "   " + format.Duration(time.Since(start)), "  " + p.reason}
 			if deadline != "" {
 				lines = append(lines, "  "+deadline)
 			}

@@ -78,7 +78,7 @@ func parseFieldValue(text string, f *schema.Field) (any, error) {
 func unknownFields(kind schema.Kind, d definition) (messages []string) {
 	for _, w := range schema.FindMistakes(kind, d.Map(), nil).Warnings {
 		if w.IsUnknownField {
-			messages = append(messages, strings.Replace(w.Message, " is ignored", "", 1))
+			messages = append(messages, w.Rejection)
 		}
 	}
 	return messages

@@ -308,7 +308,7 @@ func incompleteError(d *types.DeploymentStatus) error {
 		reason = d.Events[n].By + " " + d.Events[n].Text
 	}
 	return exitErrorf(exitFailed, "Deployment %s of %s did not complete: %s.", shortID(d.ID), d.Title, reason).
-		withHint("Show details: stadion deployment show %s", shortID(d.ID))
+		withHint("Show details: stadion deployment show %s", shortID(d.ID)).about(d.Title)
 }
 
 func progressOf(d *types.DeploymentStatus) *progress {
@@ -367,7 +367,7 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 		}
 		return exitErrorf(exitFailed, "%s was changed during the wait and is no longer %s.", id,
 			cmp.Or(s.Version, "deleted")).
-			withHint("See who changed it: stadion history %s", id)
+			withHint("See who changed it: stadion history %s", id).about(id)
 	}
 
 	s.StatusDetail = d
@@ -474,7 +474,7 @@ func (w *changeWatcher) startFailureError(d *types.StatusDetail, last types.Inst
 		rollbackHint = suggestionOf(a) + "   "
 	}
 	return exitErrorf(exitFailed, "%s", strings.Join(lines, "\n")).
-		withHint("The server keeps retrying. %sDetails: stadion why %s", rollbackHint, d.ID)
+		withHint("The server keeps retrying. %sDetails: stadion why %s", rollbackHint, d.ID).about(d.ID)
 }
 
 // steadyProgress describes what an app or pod is still waiting for. It returns nil once all instances have served for the
@@ -484,12 +484,13 @@ func (w *changeWatcher) steadyProgress(s *watchedSpec) *progress {
 	case s.StatusDetail == nil:
 		return &progress{text: "checking the members of " + w.title}
 	case isStartingBesideCanaries(s.StatusDetail):
-		return &progress{text: fmt.Sprintf("%s: %s starting", s.ID, format.Count(s.Tally.Starting, "instance"))}
+		return &progress{subject: s.ID, text: format.Count(s.Tally.Starting, "instance") + " starting"}
 	case s.servingSince.IsZero():
 		return &progress{
-			text:   fmt.Sprintf("%s: %d of %d instances available", s.ID, s.Serving, s.Desired),
-			reason: s.Sentence,
-			fix:    suggestionOf(s.Diagnosis.FindAdvice(core.AdviceRollback)),
+			subject: s.ID,
+			text:    fmt.Sprintf("%d of %d instances available", s.Serving, s.Desired),
+			reason:  s.Sentence,
+			fix:     suggestionOf(s.Diagnosis.FindAdvice(core.AdviceRollback)),
 		}
 	case s.Desired > 0 && s.provenFor < w.steady && time.Since(s.servingSince) < w.steady:
 		return &progress{text: "all instances have started and must stay up for " + format.Duration(w.steady),

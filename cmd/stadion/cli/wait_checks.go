@@ -113,7 +113,7 @@ func (w *changeWatcher) checkObstacles() error {
 			rollbackHint = suggestionOf(a) + "   "
 		}
 		return exitErrorf(exitFailed, "%s", joinWords(string(id)+":", d.Obstacle+".", d.Sentence)).
-			withHint("The change stays in effect. %sDetails: stadion why %s", rollbackHint, id)
+			withHint("The change stays in effect. %sDetails: stadion why %s", rollbackHint, id).about(id)
 	}
 	return nil
 }

@@ -109,8 +109,13 @@ func (w *changeWatcher) checkParts() (*progress, error) {
 		if unfinished > 1 {
 			prefix = fmt.Sprintf("%s (and %d more): ", shown.title, unfinished-1)
 		}
-		combined.text = prefix + strings.TrimPrefix(combined.text, shown.title+": ")
-		combined.withBars = prefix + cmp.Or(combined.withBars, shown.progress.text)
+
+		text := combined.headline()
+		if string(combined.subject) == shown.title {
+			text = combined.text
+		}
+		combined.subject, combined.text = "", prefix+text
+		combined.withBars = prefix + cmp.Or(combined.withBars, text)
 	}
 	return &combined, nil
 }
@@ -147,7 +152,7 @@ func (w *changeWatcher) awaitParts() error {
 		}
 
 		text := part.awaitRollback(part.failure).Error()
-		if !strings.Contains(part.failure.Err.Error(), part.title) {
+		if part.failure.subject != part.title {
 			text = part.title + ": " + text
 		}
 		failures = append(failures, text)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"stadion/core/discovery"
 	"stadion/marathonapi/gateway"
@@ -176,9 +175,14 @@ func DevGatewayConfig(dev *Values, serverURL string) (gateway.Config, error) {
 		return gateway.Config{}, err
 	}
 	c, err := gateway.ParseConfig(f.Gateway, gateway.API{})
-	if err != nil {
-		return c, errors.New(strings.Replace(err.Error(), " of --", " of --gateway_", 1))
+	if invalid, ok := errors.AsType[gateway.AddressError](err); ok {
+		invalid.Flag = "gateway_" + invalid.Flag
+		return c, invalid
 	}
+	if err != nil {
+		return c, err
+	}
+
 	c.IsEmbedded = true
 	c.Proxy.ShutdownDelay = 0
 	return c, nil

@@ -7,9 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
-	"path"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"time"
@@ -17,6 +14,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 
 	"stadion/cmd/stadion/installation"
+	"stadion/marathonapi/auth"
 )
 
 const (
@@ -147,7 +145,7 @@ func (m Maintenance) SetUser(ctx context.Context, name, permissions string, read
 
 	rule := name + " " + strings.Join(strings.Fields(permissions), " ") + "\n"
 	if permissions != "" {
-		if err := checkRule(rule); err != nil {
+		if err := auth.CheckRule(rule); err != nil {
 			return fmt.Errorf("invalid value of --allow: %w", err)
 		}
 	}
@@ -213,24 +211,4 @@ func appendLine(contents []byte, line string) []byte {
 		text += line
 	}
 	return []byte(text)
-}
-
-// checkRule returns an error if a server would reject a line of the permissions file.
-func checkRule(rule string) error {
-	dir, err := os.MkdirTemp("", "stadion-")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
-
-	file := filepath.Join(dir, path.Base(installation.PermissionsFile))
-	if err := os.WriteFile(file, []byte(rule), 0o600); err != nil {
-		return err
-	}
-
-	err = ValidateSharedFile(file)
-	if err != nil { // The temporary file means nothing to the user.
-		return errors.New(strings.TrimPrefix(err.Error(), file+", line 1: "))
-	}
-	return nil
 }

@@ -286,7 +286,7 @@ func (m *manifest) build() error {
 	pod, err := m.BuildPod(translate.SampleName, translate.SampleName, op)
 	var problems translate.UnsupportedError
 	if errors.As(err, &problems) {
-		m.notExported = append(m.notExported, problems...)
+		m.notExported = append(m.notExported, offers.Limitations(problems).Strings()...)
 		return nil
 	}
 	if err != nil {
@@ -296,7 +296,7 @@ func (m *manifest) build() error {
 	if m.job == nil {
 		m.reportFields("", reflect.ValueOf(m.spec))
 	}
-	m.notExported = append(m.notExported, m.Warnings(m.spec)...)
+	m.notExported = append(m.notExported, m.Warnings(m.spec).Strings()...)
 
 	m.template = new(m.podTemplate(pod))
 	m.setPlacement(&m.template.Spec)

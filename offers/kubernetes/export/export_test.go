@@ -82,7 +82,7 @@ func TestInvalidVariableNames(t *testing.T) {
 			"image":{"kind":"DOCKER","id":"a"},"environment":{"É":"1"}}]}`)), `containers.a.environment: "É"`},
 	} {
 		cfg, want := testConfig(), c.want+reason
-		if got := cfg.Unsupported(c.spec); !slices.Equal(got, []string{want}) {
+		if got := cfg.Unsupported(c.spec).Strings(); !slices.Equal(got, []string{want}) {
 			t.Errorf("Unsupported() = %q, want %q", got, want)
 		}
 		out, missing, err := ToYAML(cfg, []Item{{Spec: c.spec}}, nil)

@@ -46,7 +46,8 @@ func (t *translation) translateApp(a *core.App, task *offers.TaskInfo) {
 	t.setHostNamespaces(usesHostNetwork(a), task.Container)
 
 	if e := task.Executor; e != nil {
-		t.reject("executor", "custom executors require Mesos; remove the field or run the app on Mesos")
+		t.reject("executor", rejectionf("custom executors require Mesos").
+			withRemedy("remove the field or run the app on Mesos"))
 		command := *task
 		command.Command = e.Command
 		command.Container = e.Container
@@ -89,7 +90,7 @@ func (t *translation) translatePod(p *core.Pod, g *offers.TaskGroup) {
 		c := t.newContainer(g.Tasks[i].Name, podFields, &g.Tasks[i])
 		def := &p.Containers[i]
 		if def.Image != nil && def.Image.Kind == "APPC" {
-			t.reject("image.kind", "Kubernetes cannot run APPC images; use a Docker image")
+			t.reject("image.kind", rejectionf("Kubernetes cannot run APPC images").withRemedy("use a Docker image"))
 		}
 
 		for _, m := range def.VolumeMounts {
@@ -151,11 +152,12 @@ func (c *containerBuilder) setImage(name string, force bool) {
 		c.WorkingDir = SandboxDir
 		name = c.DefaultImage
 		if name == "" {
-			c.reject(c.fields.image, "an image is required on Kubernetes; specify one or set --kubernetes_default_image")
+			c.reject(c.fields.image, rejectionf("an image is required on Kubernetes").
+				withRemedy("specify one or set --kubernetes_default_image"))
 			return
 		}
 		if len(c.Command) == 0 {
-			c.reject("exec", "a container without an image needs a command")
+			c.reject("exec", rejectionf("a container without an image needs a command"))
 		}
 	}
 
@@ -166,12 +168,13 @@ func (c *containerBuilder) setImage(name string, force bool) {
 
 	// the name has the form USER:PASSWORD@REGISTRY/NAME
 	if _, rest, _ := strings.Cut(name, "@"); strings.Contains(rest, "/") {
-		c.reject(c.fields.image, "an image name cannot contain credentials; use --kubernetes_image_pull_secrets")
+		c.reject(c.fields.image, rejectionf("an image name cannot contain credentials").
+			withRemedy("use --kubernetes_image_pull_secrets"))
 		return
 	}
 	full, err := reference.ParseNormalizedNamed(name)
 	if err != nil {
-		c.reject(c.fields.image, "%q is not a valid image name: %v", name, err)
+		c.reject(c.fields.image, rejectionf("%q is not a valid image name: %v", name, err))
 		return
 	}
 	c.Image = full.String()

@@ -57,7 +57,7 @@ func (c *containerBuilder) setMesosUser() {
 
 	a, err := c.lookupAgentAccount(name)
 	if err != nil {
-		c.reject(field, "%v", err)
+		c.reject(field, err)
 		return
 	}
 	// the restricted mode replaces a default of root with its own default user

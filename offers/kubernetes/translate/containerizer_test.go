@@ -59,7 +59,7 @@ func TestSetDefaultUser(t *testing.T) {
 	if err := config.SetDefaultUser("no-such-user"); err != nil {
 		t.Fatal(err)
 	}
-	if got := config.Unsupported(spec); len(got) != 1 || !strings.Contains(got[0], "--mesos_user") {
+	if got := config.Unsupported(spec).Strings(); len(got) != 1 || !strings.Contains(got[0], "--mesos_user") {
 		t.Errorf("Unsupported() = %q, want one problem that names --mesos_user", got)
 	}
 }

@@ -46,11 +46,11 @@ func (c *containerBuilder) setDocker(info *offers.DockerInfo) {
 		rule := rulesByOption[d.current.option]
 		switch {
 		case rule == nil:
-			c.reject(parametersField, "%q is not an option of docker run; correct or remove it", p.Key)
+			c.reject(parametersField, rejectionf("%q is not an option of docker run", p.Key).withRemedy("correct or remove it"))
 		case rule.consequence != "":
 			d.drop(rule.consequence)
 		case rule.remedy != "":
-			c.reject(parametersField, "%s: %v", d.current.option, errNoEquivalent(rule.remedy))
+			c.reject(parametersField, withSubject(d.current.option, errNoEquivalent(rule.remedy)))
 		default:
 			if err := rule.translate(d, d.current.value); err != nil {
 				d.rejectValue(d.current, err)
@@ -86,17 +86,20 @@ func (d *dockerRun) setDockerDefaults() {
 
 // rejectValue records that the value of a parameter cannot be translated.
 func (d *dockerRun) rejectValue(p parameter, err error) {
-	d.reject(parametersField, "%s=%s: %v", p.option, p.value, err)
+	d.reject(parametersField, withSubject(redactf("%s=%s", p.option, p.value), err))
 }
+
+// currentField returns the field under which warnings list the current parameter.
+func (d *dockerRun) currentField() string { return parametersField + "." + d.current.option }
 
 // drop records that the current parameter has no effect on the pod.
 func (d *dockerRun) drop(consequence string) {
-	d.ignore(parametersField+"."+d.current.option, consequence)
+	d.ignore(d.currentField(), consequence)
 }
 
 // warnOfChange records that the current parameter has a slightly different effect than in Docker.
 func (d *dockerRun) warnOfChange(format string, args ...any) {
-	d.warn(parametersField+"."+d.current.option, format, args...)
+	d.warn(d.currentField(), format, args...)
 }
 
 func (d *dockerRun) security() *corev1.SecurityContext { return ensureSecurity(d.containerBuilder) }
@@ -120,10 +123,12 @@ func (d *dockerRun) resolveCombinations() {
 		// Docker applies its default seccomp profile, whereas Kubernetes applies none unless the pod requests one.
 		s.SeccompProfile = cmp.Or(s.SeccompProfile, &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault})
 		for _, p := range d.needsPrivileged {
-			d.rejectValue(p, errors.New("on Kubernetes, this requires a privileged container; set container.docker.privileged"))
+			d.rejectValue(p, rejectionf("on Kubernetes, this requires a privileged container").
+				withRemedy("set container.docker.privileged"))
 		}
 	} else if s.AllowPrivilegeEscalation != nil && !*s.AllowPrivilegeEscalation {
-		d.reject(parametersField, "security-opt: a privileged container cannot use no-new-privileges; remove one of them")
+		d.reject(parametersField, rejectionf("security-opt: a privileged container cannot use no-new-privileges").
+			withRemedy("remove one of them"))
 	}
 }
 
@@ -152,7 +157,7 @@ func (d *dockerRun) setEntrypoint(value string) error {
 	}
 
 	if len(d.Args) == 0 {
-		return errors.New("an empty entrypoint needs a command; set args")
+		return rejectionf("an empty entrypoint needs a command").withRemedy("set args")
 	}
 	d.Command, d.Args = d.Args, nil
 	return nil
@@ -161,7 +166,7 @@ func (d *dockerRun) setEntrypoint(value string) error {
 func (d *dockerRun) addVariable(value string) error {
 	name, value, ok := strings.Cut(value, "=")
 	if !ok || name == "" {
-		return errors.New("the variables of a Mesos agent are not available; use NAME=VALUE")
+		return rejectionf("the variables of a Mesos agent are not available").withRemedy("use NAME=VALUE")
 	}
 	d.addDefinedVariable(parametersField, literalVariable(name, value))
 	return nil
@@ -400,7 +405,7 @@ func (d *dockerRun) addSysctl(setting string) error {
 	case !ok:
 		return errors.New("the value must have the form NAME=VALUE")
 	case d.pod.Spec.HostNetwork && strings.HasPrefix(name, "net."):
-		return errors.New("a container on the host network cannot change network settings; set it on the nodes")
+		return rejectionf("a container on the host network cannot change network settings").withRemedy("set it on the nodes")
 	case !slices.Contains(safeSysctls, name):
 		d.warnOfChange("nodes reject the pod unless their kubelet lists %s in allowedUnsafeSysctls", name)
 	}
@@ -435,7 +440,7 @@ func (d *dockerRun) checkUTSNamespace(value string) error {
 	if keyword(value) == "" || isHostOnHostNetwork {
 		return nil
 	}
-	return errors.New("a pod shares the node's hostname only on the host network; use that network or read $HOST")
+	return rejectionf("a pod shares the node's hostname only on the host network").withRemedy("use that network or read $HOST")
 }
 
 func (*dockerRun) checkUserNamespace(value string) error {

@@ -108,7 +108,8 @@ func (d *dockerRun) checkNetwork(value string) error {
 	case strings.ContainsAny(name, ",="):
 		return errNoEquivalent("give only the name of the network")
 	case d.network != "" && (name == hostNetworkName) != (d.network == hostNetworkName):
-		return errors.New("the host network cannot be combined with another network; remove one of the parameters")
+		return rejectionf("the host network cannot be combined with another network").
+			withRemedy("remove one of the parameters")
 	case !slices.Contains([]string{"", hostNetworkName, "bridge", "default"}, name):
 		d.warnOfChange("the container joins the cluster's pod network instead of %s", name)
 	}
@@ -119,7 +120,7 @@ func (d *dockerRun) checkNetwork(value string) error {
 
 func (d *dockerRun) publish(value string) error {
 	if d.pod.Spec.HostNetwork {
-		d.drop("ports are not mapped on the host network, as in Docker")
+		d.ignoreAs(offers.IgnoredByDockerToo, d.currentField(), "ports are not mapped on the host network, as in Docker")
 		return nil
 	}
 	if len(d.published) > maxPublishedPorts {
@@ -138,7 +139,7 @@ func (d *dockerRun) publish(value string) error {
 func appendPublished(list []corev1.ContainerPort, value string) ([]corev1.ContainerPort, error) {
 	mappings, err := nat.ParsePortSpec(keyword(value))
 	if err != nil {
-		return list, fmt.Errorf("%w; use [[IP:]HOST_PORT:]PORT[/PROTOCOL]", err)
+		return list, rejectionf("%v", err).withRemedy("use [[IP:]HOST_PORT:]PORT[/PROTOCOL]")
 	}
 
 	for _, m := range mappings {
@@ -154,7 +155,7 @@ func appendPublished(list []corev1.ContainerPort, value string) ([]corev1.Contai
 		}
 		list = append(list, p)
 		if len(list) > maxPublishedPorts {
-			return list, fmt.Errorf("at most %d ports can be published; use the host network", maxPublishedPorts)
+			return list, rejectionf("at most %d ports can be published", maxPublishedPorts).withRemedy("use the host network")
 		}
 	}
 	return list, nil
@@ -182,7 +183,8 @@ func (d *dockerRun) declarePorts(info *offers.DockerInfo) {
 		case at < 0 || d.Ports[at].HostIP != p.HostIP:
 			d.Ports = append(d.Ports, p)
 		case d.Ports[at].ContainerPort != p.ContainerPort:
-			d.reject(parametersField, "publish: host port %d is mapped to two container ports; remove one mapping", p.HostPort)
+			d.reject(parametersField, rejectionf("publish: host port %d is mapped to two container ports", p.HostPort).
+				withRemedy("remove one mapping"))
 		}
 	}
 }
@@ -237,7 +239,7 @@ func (d *dockerRun) addHost(value string) error {
 	}
 	for name := range strings.FieldsSeq(name) { // Docker copies the names to a line of /etc/hosts
 		if len(validation.IsDNS1123Subdomain(name)) > 0 {
-			return fmt.Errorf("%q is not a valid DNS name; use only letters, digits, hyphens and dots", name)
+			return rejectionf("%q is not a valid DNS name", name).withRemedy("use only letters, digits, hyphens and dots")
 		}
 		(*aliases)[at].Hostnames = append((*aliases)[at].Hostnames, name)
 	}

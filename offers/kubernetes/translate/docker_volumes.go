@@ -3,7 +3,6 @@ package translate
 import (
 	"encoding/csv"
 	"errors"
-	"fmt"
 	"path"
 	"regexp"
 	"strings"
@@ -58,7 +57,7 @@ func (d *dockerRun) mountSource(source, target string, options []string) error {
 		case "z":
 			d.warnOfChange("the files at %s are not relabeled for SELinux", target)
 		default:
-			return fmt.Errorf("%q is not a valid volume option; remove it", option)
+			return rejectionf("%q is not a valid volume option", option).withRemedy("remove it")
 		}
 	}
 	return nil

@@ -8,6 +8,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
+
+	"stadion/offers"
 )
 
 // minFetchMemoryMiB is the minimum memory limit of the fetcher, in MiB.
@@ -34,10 +36,11 @@ func (c *containerBuilder) setFetch() {
 		case registryCredentials.MatchString(u.Value):
 			c.requirePullSecret(c.fields.fetch, u.Value)
 		case !remote || scheme == "file":
-			c.reject(c.fields.fetch, "%s is a local file; serve it over HTTP or add it to the image",
-				u.Value)
+			c.reject(c.fields.fetch, rejectionf("%s is a local file", u.Value).
+				withRemedy("serve it over HTTP or add it to the image"))
 		case scheme != "http" && scheme != "https":
-			c.reject(c.fields.fetch, "%s has an unsupported URL scheme; serve it over HTTP or HTTPS", u.Value)
+			c.reject(c.fields.fetch, rejectionf("%s has an unsupported URL scheme", u.Value).
+				withRemedy("serve it over HTTP or HTTPS"))
 		default:
 			list = append(list, artifact{scheme + "://" + rest, u.Executable, u.Extract, u.OutputFile})
 		}
@@ -47,13 +50,14 @@ func (c *containerBuilder) setFetch() {
 		return
 	}
 	if c.HelperImage == "" {
-		c.reject(c.fields.fetch, "fetching artifacts requires the Stadion image; set --kubernetes_image")
+		c.reject(c.fields.fetch, rejectionf("fetching artifacts requires the Stadion image").
+			withRemedy("set --kubernetes_image"))
 		return
 	}
 
 	data, err := json.Marshal(list)
 	if err != nil {
-		c.reject(c.fields.fetch, "%v", err)
+		c.reject(c.fields.fetch, err)
 		return
 	}
 	c.pod.Spec.InitContainers = append(c.pod.Spec.InitContainers, c.fetcher(string(data)))
@@ -96,10 +100,10 @@ func (c *containerBuilder) fetcher(artifacts string) corev1.Container {
 func (c *containerBuilder) requirePullSecret(field, source string) {
 	hasPatchSecrets := c.patch != nil && c.patch.hasPullSecrets
 	if len(c.ImagePullSecrets) == 0 && !hasPatchSecrets {
-		c.reject(field, "%s holds registry credentials; store them in a Secret and add its name to "+
-			"--kubernetes_image_pull_secrets", source)
+		c.reject(field, rejectionf("%s holds registry credentials", source).
+			withRemedy("store them in a Secret and add its name to --kubernetes_image_pull_secrets"))
 		return
 	}
-	c.warn(field, "the registry credentials in the definition are not used; the Secrets of --kubernetes_image_pull_secrets "+
-		"must grant access to the image")
+	c.warnAs(offers.UnusedRegistryLogin, field, "the registry credentials in the definition are not used; "+
+		"the Secrets of --kubernetes_image_pull_secrets must grant access to the image")
 }

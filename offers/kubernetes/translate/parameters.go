@@ -209,5 +209,5 @@ func onlyIf(accepted bool, remedy string) func(*dockerRun, string) error {
 
 // errNoEquivalent returns the error for an option or value that Kubernetes does not have.
 func errNoEquivalent(remedy string) error {
-	return errors.New("there is no Kubernetes equivalent; " + remedy)
+	return rejectionf("there is no Kubernetes equivalent").withRemedy(remedy)
 }

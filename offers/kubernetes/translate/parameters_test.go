@@ -99,7 +99,7 @@ func TestTranslatedParameters(t *testing.T) {
 		t.Run(c.parameters, func(t *testing.T) {
 			spec := spectest.DockerApp(t, c.network, c.parameters)
 			checkSpec(t, mustBuildPod(t, testConfig(), spec), c.want)
-			got := testConfig().Warnings(spec)
+			got := testConfig().Warnings(spec).Strings()
 			if len(got) != min(len(c.warning), 1) || !strings.Contains(strings.Join(got, ""), c.warning) {
 				t.Errorf("Warnings() = %q, want %q", got, c.warning)
 			}
@@ -121,7 +121,7 @@ func TestRejectedParameters(t *testing.T) {
 		"privileged 1|security-opt no-new-privileges": "remove one", "cpus NaN": "number of CPUs", "memory much": "512m",
 		"tty maybe": "true or false", "net host|sysctl net.a=1": "on the nodes", "flavor mint": "not an option",
 	} {
-		got := testConfig().Unsupported(spectest.DockerApp(t, onBridge, parameters))
+		got := testConfig().Unsupported(spectest.DockerApp(t, onBridge, parameters)).Strings()
 		if len(got) != 1 || !strings.HasPrefix(got[0], parametersField+": ") || !strings.Contains(got[0], want) {
 			t.Errorf("Unsupported(%s) = %q, want one problem that mentions %q", parameters, got, want)
 		}

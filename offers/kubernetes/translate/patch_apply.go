@@ -2,7 +2,6 @@ package translate
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -104,7 +103,7 @@ func (t *translation) applyPatch() {
 	}
 	patched, err := t.patch.apply(t.pod)
 	if err != nil {
-		t.reject("pod patch", "%v", err)
+		t.reject("", withSubject("pod patch", err))
 		return
 	}
 
@@ -155,13 +154,14 @@ func (g *groupPatch) apply(pod *corev1.Pod) (*corev1.Pod, error) {
 func (g *groupPatch) checkNames(pod *corev1.Pod) error {
 	for _, c := range allContainers(pod) {
 		if slices.Contains(g.containers, c.Name) {
-			return fmt.Errorf(`the patch adds a container with the name %s, which is taken; rename one of them, `+
-				`or use the name "*" to patch the app's containers`, c.Name)
+			return rejectionf("the patch adds a container with the name %s, which is taken", c.Name).
+				withRemedy(`rename one of them, or use the name "*" to patch the app's containers`)
 		}
 	}
 	for _, v := range pod.Spec.Volumes {
 		if slices.Contains(g.volumes, v.Name) {
-			return fmt.Errorf("the patch adds a volume with the name %s, which is taken; rename it in the patch", v.Name)
+			return rejectionf("the patch adds a volume with the name %s, which is taken", v.Name).
+				withRemedy("rename it in the patch")
 		}
 	}
 	return nil

@@ -32,12 +32,6 @@ const (
 	defaultGrace = 3 * time.Second
 )
 
-// UnsupportedError is an error that lists the features of a definition that Kubernetes cannot provide. Each entry names the
-// field, the reason and a remedy.
-type UnsupportedError []string
-
-func (u UnsupportedError) Error() string { return strings.Join(u, "; ") }
-
 // translation builds the pod for one launch. It does not stop at the first unsupported feature, so that it can report
 // all problems at once.
 type translation struct {
@@ -52,17 +46,16 @@ type translation struct {
 	secrets     map[string]core.Secret
 	volumes     map[string]string // names of the pod's volumes, by kind and source name
 	patch       *groupPatch       // nil if the operator has no patch for the spec
-	problems    UnsupportedError
-	ignored     []string // fields that can safely be omitted
-	warnings    []string // settings that are dropped or changed, each with its field and the consequence
+	problems    offers.Limitations
+	ignored     []string           // fields that can safely be omitted
+	warnings    offers.Limitations // settings that are dropped or changed, each with its field and the consequence
 }
 
 // BuildPod builds the pod for a launch on a node. Any error is of type UnsupportedError.
 func (c *Options) BuildPod(framework, node string, op *offers.Operation) (*corev1.Pod, error) {
 	t := c.translate(framework, node, op)
 	if len(t.problems) > 0 {
-		slices.Sort(t.problems)
-		return nil, slices.Compact(t.problems)
+		return nil, UnsupportedError(sortedSet(t.problems))
 	}
 	return t.pod, nil
 }
@@ -121,11 +114,6 @@ func (t *translation) applyOperatorSettings() {
 	t.setRestrictedDefaults()
 	t.applyPatch()
 	t.enforceRestricted()
-}
-
-// reject records an unsupported feature.
-func (t *translation) reject(field, format string, args ...any) {
-	t.problems = append(t.problems, t.formatMessage(field, format, args...))
 }
 
 // setMetadata sets the pod's name, labels and annotations.

@@ -14,8 +14,6 @@ const (
 	restrictedUser = 65534 // the ID of the user "nobody", for containers that name no user
 	// unprivilegedPortsSysctl lets a user other than root listen on ports below 1024. Every Pod Security level allows it.
 	unprivilegedPortsSysctl = "net.ipv4.ip_unprivileged_port_start"
-	// restrictedRemedy completes the message that rejects a forbidden setting.
-	restrictedRemedy = "is not allowed with --kubernetes_restricted; remove it or run the app on Mesos"
 )
 
 // usePodNetwork moves the pod from the node's network to the pod network and removes its host ports. The port
@@ -31,8 +29,9 @@ func (t *translation) usePodNetwork() {
 	for _, c := range allContainers(t.pod) {
 		for n, p := range c.Ports {
 			if p.HostPort != 0 && p.HostPort != p.ContainerPort { // only a Docker parameter can still map a port
-				t.reject(parametersField, "publish: host port %d is not opened under the Pod Security levels baseline and restricted; "+
-					"use container.portMappings instead", p.HostPort)
+				t.reject(parametersField, rejectionf(
+					"publish: host port %d is not opened under the Pod Security levels baseline and restricted", p.HostPort).
+					withRemedy("use container.portMappings instead"))
 			}
 			c.Ports[n].HostPort, c.Ports[n].HostIP = 0, ""
 		}
@@ -82,17 +81,17 @@ func (t *translation) enforceRestricted() {
 	s := &t.pod.Spec
 	for _, v := range s.Volumes {
 		if v.HostPath != nil {
-			t.reject("volumes", "the host path %s %s", v.HostPath.Path, restrictedRemedy)
+			t.reject("volumes", errRestricted("the host path "+v.HostPath.Path))
 		}
 	}
 	if s.HostPID || s.HostIPC {
-		t.reject("container", "sharing the node's process or IPC namespace %s", restrictedRemedy)
+		t.reject("container", errRestricted("sharing the node's process or IPC namespace"))
 	}
 
 	for _, c := range allContainers(t.pod) {
 		dropPrivileges(c)
 		for _, setting := range forbiddenSettings(c.SecurityContext, s.SecurityContext) {
-			t.reject("container", "%s %s", setting, restrictedRemedy)
+			t.reject("container", errRestricted(setting))
 		}
 	}
 }
@@ -171,3 +170,8 @@ func PlaceholderSpec(spec core.RunSpec, sample *corev1.Pod) corev1.PodSpec {
 
 // HasPrivatePorts reports whether pods use neither the node's network nor its ports.
 func (c *Options) HasPrivatePorts() bool { return c.Restricted || c.IsBaseline }
+
+// errRestricted returns the error for a setting that the restricted mode forbids.
+func errRestricted(setting string) error {
+	return rejectionf("%s is not allowed with --kubernetes_restricted", setting).withRemedy("remove it or run the app on Mesos")
+}

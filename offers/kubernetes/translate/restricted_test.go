@@ -51,7 +51,7 @@ func TestRestrictedRejectsPrivileges(t *testing.T) {
 		parameter("security-opt", "apparmor=unconfined"): "disabling AppArmor",
 	} {
 		spec := spectest.Parse(t, []byte(`{"cmd":"x","networks":[{"mode":"container/bridge"}],`+fields+`}`))
-		got := restrictedConfig().Unsupported(spec)
+		got := restrictedConfig().Unsupported(spec).Strings()
 		if !slices.ContainsFunc(got, func(problem string) bool { return strings.Contains(problem, want) }) {
 			t.Errorf("Unsupported(%s) = %q, want a problem with %q", fields, got, want)
 		}

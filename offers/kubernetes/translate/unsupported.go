@@ -2,19 +2,17 @@ package translate
 
 import (
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"sync"
 
 	"stadion/core"
-	"stadion/core/redact"
 	"stadion/offers"
 )
 
 // Unsupported lists the features of a definition that Kubernetes cannot provide, each with a remedy. It finds them by
 // translating a sample launch, so there is no second list of rules to maintain.
-func (c *Options) Unsupported(spec core.RunSpec) []string {
+func (c *Options) Unsupported(spec core.RunSpec) offers.Limitations {
 	op := c.SampleLaunch(spec)
 	if op == nil {
 		return nil // the spec fits no node on any engine, which is reported elsewhere
@@ -23,50 +21,24 @@ func (c *Options) Unsupported(spec core.RunSpec) []string {
 	_, err := c.BuildPod(SampleName, SampleName, op)
 	var problems UnsupportedError
 	errors.As(err, &problems) // BuildPod returns no other type of error, and problems stays nil if it succeeds.
-	return problems
+	return offers.Limitations(problems)
 }
 
-// Warnings lists the settings of a definition that Kubernetes drops or changes without preventing a launch. Each entry has
-// the form "FIELD: CONSEQUENCE". The list is sorted, and it does not depend on whether other settings are unsupported.
-func (c *Options) Warnings(spec core.RunSpec) []string {
+// Warnings lists the settings of a definition that Kubernetes drops or changes without preventing a launch.
+// The list is sorted, and it does not depend on whether other settings are unsupported.
+func (c *Options) Warnings(spec core.RunSpec) offers.Limitations {
 	op := c.SampleLaunch(spec)
 	if op == nil {
 		return nil
 	}
-	warnings := c.translate(SampleName, SampleName, op).warnings
-	slices.Sort(warnings)
-	return slices.Compact(warnings)
-}
-
-// warn records a setting that behaves differently than on Mesos.
-func (t *translation) warn(field, format string, args ...any) {
-	t.warnings = append(t.warnings, t.formatMessage(field, format, args...))
-}
-
-// formatMessage returns a rejection or warning about a field. The string arguments often quote the definition, and the
-// messages appear in logs and reports, so credentials are removed from these arguments.
-func (t *translation) formatMessage(field, format string, args ...any) string {
-	redacted := make([]any, len(args))
-	for n, arg := range args {
-		if text, isString := arg.(string); isString {
-			arg = redact.String(text)
-		}
-		redacted[n] = arg
-	}
-	return t.fieldPrefix + field + ": " + fmt.Sprintf(format, redacted...)
-}
-
-// ignore records a setting that has no effect on the pod.
-func (t *translation) ignore(field, consequence string) {
-	t.ignored = append(t.ignored, t.fieldPrefix+field)
-	t.warn(field, "ignored; %s", consequence)
+	return sortedSet(c.translate(SampleName, SampleName, op).warnings)
 }
 
 // maxCachedChecks is the maximum number of results that Checker caches.
 const maxCachedChecks = 10000
 
-// Checker returns a caching version of Unsupported that is safe for concurrent use. It relies on definitions being
-// immutable once they are shared.
+// Checker returns a function that caches the messages of Unsupported and is safe for concurrent use. It relies on definitions
+// being immutable once they are shared.
 func (c Options) Checker() func(core.RunSpec) []string {
 	var mu sync.Mutex
 	type key struct {
@@ -84,7 +56,7 @@ func (c Options) Checker() func(core.RunSpec) []string {
 			return list
 		}
 
-		list = c.Unsupported(spec)
+		list = c.Unsupported(spec).Strings()
 		mu.Lock()
 		defer mu.Unlock()
 		if len(cached) >= maxCachedChecks {

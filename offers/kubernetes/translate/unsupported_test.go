@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"stadion/core"
+	"stadion/offers"
 	"stadion/offers/kubernetes/spectest"
 )
 
@@ -65,7 +66,7 @@ func TestUnsupported(t *testing.T) {
 			if c.change != nil {
 				c.change(cfg)
 			}
-			if got := cfg.Unsupported(spectest.Parse(t, []byte(c.definition))); !slices.Equal(got, c.want) {
+			if got := cfg.Unsupported(spectest.Parse(t, []byte(c.definition))).Strings(); !slices.Equal(got, c.want) {
 				t.Errorf("got\n%q, expected\n%q", got, c.want)
 			}
 		})
@@ -77,7 +78,7 @@ func TestMessageAboutJobNamesNoFieldOfApps(t *testing.T) {
 	cfg.DefaultImage = ""
 	job := core.Job{Key: core.Metronome.Key("shop.report"), Task: &core.JobTask{Cmd: new("true")}}
 	want := []string{"image: an image is required on Kubernetes; specify one or set --kubernetes_default_image"}
-	if got := cfg.Unsupported(job.Apps()[0]); !slices.Equal(got, want) {
+	if got := cfg.Unsupported(job.Apps()[0]).Strings(); !slices.Equal(got, want) {
 		t.Errorf("Unsupported() = %q, want %q", got, want)
 	}
 }
@@ -87,8 +88,24 @@ func TestMessagesHideCredentials(t *testing.T) {
 		{"uri":"https://me:hunter3@host/docker.tar.gz"}],"container":{"type":"DOCKER","volumes":[],"docker":{
 		"image":"me:hunter4@registry/a","parameters":[{"key":"mount","value":"src=v,dst=/v,volume-opt=password=hunter5"}]}}}`))
 	cfg := testConfig()
-	messages := strings.Join(slices.Concat(cfg.Unsupported(spec), cfg.Warnings(spec)), "\n")
+	messages := strings.Join(slices.Concat(cfg.Unsupported(spec).Strings(), cfg.Warnings(spec).Strings()), "\n")
 	if strings.Contains(messages, "hunter") || !strings.Contains(messages, "@bucket/a") {
 		t.Errorf("Unsupported() and Warnings() =\n%s\nwant the URL of the bucket and no credentials", messages)
+	}
+}
+
+func TestLimitationsAreValues(t *testing.T) {
+	spec := spectest.DockerAppWith(t, `"networks":[{"mode":"host"}]`,
+		`{"key":"workdir","value":"a; b"},{"key":"link","value":"db"},{"key":"publish","value":"80:80"}`)
+
+	want := offers.Limitations{
+		{Field: parametersField, Reason: "link: there is no Kubernetes equivalent", Remedy: "connect to the other app by its DNS name"},
+		{Field: parametersField, Reason: "workdir=a; b: the directory must be an absolute path"},
+	}
+	if got := testConfig().Unsupported(spec); !slices.Equal(got, want) {
+		t.Errorf("Unsupported() = %#v, want %#v", got, want)
+	}
+	if got := testConfig().Warnings(spec); len(got) != 1 || got[0].Kind != offers.IgnoredByDockerToo {
+		t.Errorf("Warnings() = %#v, want one about a setting that Docker ignores too", got)
 	}
 }

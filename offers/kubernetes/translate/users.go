@@ -59,7 +59,8 @@ func (c *Options) lookupAccount(value string) (a account, err error) {
 	} else if id, ok := parseID(name); ok {
 		a.user = id
 	} else {
-		return a, fmt.Errorf("%s has no known user ID; use a numeric ID or add the name to --kubernetes_users", name)
+		return a, rejectionf("%s has no known user ID", name).
+			withRemedy("use a numeric ID or add the name to --kubernetes_users")
 	}
 
 	if group == "" {
@@ -88,7 +89,8 @@ func (c *Options) lookupGroup(name string) (id int64, isAssumed bool, err error)
 	if id, ok := parseID(name); ok {
 		return id, false, nil
 	}
-	return 0, false, fmt.Errorf("%s has no known group ID; use a numeric ID or add the name to --kubernetes_users", name)
+	return 0, false, rejectionf("%s has no known group ID", name).
+		withRemedy("use a numeric ID or add the name to --kubernetes_users")
 }
 
 // AddUser adds an entry of the form NAME=UID or NAME=UID:GID to the configured users.

@@ -1,7 +1,6 @@
 package translate
 
 import (
-	"fmt"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -12,7 +11,7 @@ import (
 // version of Kubernetes accepts, and warns about a name that only recent versions accept.
 func (c *containerBuilder) addDefinedVariable(field string, v corev1.EnvVar) {
 	if err := checkVariableName(v.Name); err != nil {
-		c.reject(field, "%v", err)
+		c.reject(field, err)
 		return
 	}
 	if len(validation.IsEnvVarName(v.Name)) > 0 {
@@ -30,8 +29,8 @@ func checkVariableName(name string) error {
 	if start, _, hasValue := strings.Cut(name, "="); hasValue {
 		name = start + "=..."
 	}
-	return fmt.Errorf(`%.100q is not a valid variable name in Kubernetes; use only printable ASCII characters other than "="`,
-		name)
+	return rejectionf("%.100q is not a valid variable name in Kubernetes", name).
+		withRemedy(`use only printable ASCII characters other than "="`)
 }
 
 // literalVariable returns a variable whose value Kubernetes does not expand.

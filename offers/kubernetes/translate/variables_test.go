@@ -23,7 +23,7 @@ func TestUnusualVariableNames(t *testing.T) {
 		{`"env":{"2FA":"1"}`, "2FA", []string{`env: the variable "2FA"` + needsVersion}},
 	} {
 		cfg, spec := testConfig(), spectest.DockerAppWith(t, c.fields, "")
-		if got := cfg.Warnings(spec); !slices.Equal(got, c.want) {
+		if got := cfg.Warnings(spec).Strings(); !slices.Equal(got, c.want) {
 			t.Errorf("Warnings(%s) = %q, want %q", c.fields, got, c.want)
 		}
 		pod, err := cfg.BuildPod(SampleName, SampleName, cfg.SampleLaunch(spec))

@@ -87,7 +87,7 @@ func (c *containerBuilder) setVolumes() {
 
 	for _, v := range relative {
 		if !filepath.IsLocal(*v.HostPath) {
-			c.reject(c.fields.volumes, "%s: host path %s is outside the sandbox", v.ContainerPath, *v.HostPath)
+			c.reject(c.fields.volumes, rejectionf("%s: host path %s is outside the sandbox", v.ContainerPath, *v.HostPath))
 			continue
 		}
 		c.mountSandboxPath(path.Clean(*v.HostPath), v.ContainerPath, v.Mode == "RO")
@@ -193,14 +193,13 @@ func (t *translation) resolveSecret(name string) *corev1.SecretKeySelector {
 	source := t.secrets[name].Source
 	object, key := core.KubernetesSecret(source)
 	if strings.HasPrefix(object, offers.AppSecretPrefix) {
-		t.problems = append(t.problems, fmt.Sprintf("secrets.%s.source: the Secret %s belongs to the server; use another Secret",
-			name, object))
+		t.problems = append(t.problems, rejectionf("the Secret %s belongs to the server", object).
+			withRemedy("use another Secret").at("secrets."+name+".source"))
 		return nil
 	}
 	if len(validation.IsDNS1123Subdomain(object))+len(validation.IsConfigMapKey(key)) > 0 {
-		t.problems = append(t.problems, fmt.Sprintf(
-			"secrets.%s.source: %q does not refer to a Kubernetes Secret; use NAME/KEY or a path such as /shop/password",
-			name, source))
+		t.problems = append(t.problems, rejectionf("%q does not refer to a Kubernetes Secret", source).
+			withRemedy("use NAME/KEY or a path such as /shop/password").at("secrets."+name+".source"))
 		return nil
 	}
 	return &corev1.SecretKeySelector{LocalObjectReference: corev1.LocalObjectReference{Name: object}, Key: key}
