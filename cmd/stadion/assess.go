@@ -50,7 +50,6 @@ func runAssess(ctx context.Context, f *flags.Values, connection cli.Connection) 
 		Network: assess.Network{
 			Framework:  f.Mesos.Framework.Name,
 			HasGateway: f.Assess.HasGateway,
-			HasConsul:  f.Assess.HasGateway && f.Assess.HasConsul,
 			IsRouted:   f.Assess.IsRouted,
 		},
 		Installed:      assumedNetwork(strings.Fields(strings.ReplaceAll(installed, ",", " "))),
@@ -91,11 +90,8 @@ func assessDefaults(estate *cli.Estate) map[string]string {
 	assumed := assumedNetwork(strings.Fields(strings.ReplaceAll(list, ",", " ")))
 	defaults["routed_containers"] = fmt.Sprint(assumed.IsRouted)
 
-	// Copy the server's Consul setting only if the server has a gateway. Otherwise, keep the default, so that a user
-	// who passes --gateway gets an assessment for a gateway with all features.
 	if assumed.HasGateway {
 		defaults["gateway"] = "true"
-		defaults["gateway_consul"] = fmt.Sprint(assumed.HasConsul)
 	}
 
 	if estate.Framework != "" {
@@ -108,7 +104,6 @@ func assessDefaults(estate *cli.Estate) map[string]string {
 func assumedNetwork(assumptions []string) assess.Network {
 	return assess.Network{
 		HasGateway: slices.Contains(assumptions, "gateway"),
-		HasConsul:  slices.Contains(assumptions, "gateway_consul"),
 		IsRouted:   slices.Contains(assumptions, "routed_containers"),
 	}
 }

@@ -68,8 +68,7 @@ var onlyIn = map[string][]string{
 	"github.com/blevesearch":         {"cmd/stadion/manual"},
 	"k8s.io":                         {"offers/kubernetes/..."},
 	"google.golang.org/grpc":         {"leader/election", "cmd/stadion/installation"}, // settings of etcd's client and server
-	"go.uber.org/zap": {"marathonapi/forward", "marathonapi/gateway/consul",
-		"marathonapi/controllers/alerts",
+	"go.uber.org/zap": {"marathonapi/forward", "marathonapi/controllers/alerts",
 		"marathonapi/gateway/proxy", "marathonapi/gateway/watch", "marathonapi/gateway",
 		"cmd/stadion", "cmd/stadion/server", "cmd/stadion/relay", "leader/loop", "leader/store", "leader/probe",
 		"offers/remoteclock", "marathonapi/gateway/nameserver", "leader/secrets", "marathonapi/controllers/usage",

@@ -16,7 +16,7 @@ func TestProxyIsDecidedForEveryClient(t *testing.T) {
 		`clientv3\.New\(|\bclient\.New\(|BuildConfigFromFlags|api\.DefaultConfig\(`)
 	optsOut := regexp.MustCompile(`envproxy\.Never|grpc\.WithNoProxy|IsInCluster: +true`)
 	outside := []string{"cmd/stadion/cli/contexts.go", "marathonapi/controllers/autoscale/queries.go",
-		"marathonapi/gateway/consul/registrar.go", "leader/secrets/vault.go", "leader/store/etcdtest/etcd.go",
+		"leader/secrets/vault.go", "leader/store/etcdtest/etcd.go",
 		"marathonapi/metrics/report.go", "marathonapi/sso/provider.go", "offers/fetch/fetch.go", "offers/minimesos/agent/docker.go",
 		"cmd/stadion/relay/set.go"}
 	comments := regexp.MustCompile(`(?m)^\s*//.*`)

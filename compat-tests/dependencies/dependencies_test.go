@@ -30,7 +30,6 @@ var dependencies = map[string]dependency{
 	"etcd":              startEtcd,
 	"Kubernetes":        startKubernetes,
 	"Vault":             startVault,
-	"Consul":            startConsul,
 	"mail":              startMail,
 	"identity provider": startIdentityProvider,
 }

@@ -18,7 +18,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"github.com/go-zookeeper/zk"
@@ -181,44 +180,6 @@ func startVault(t *testing.T, via func(string) string) work {
 		return func() (bool, string) {
 			return s.runApp(name, `,"env":{"KEY":{"secret":"key"}},"secrets":{"key":{"source":"`+name+`/key"}}`)
 		}
-	}
-}
-
-// startConsul starts a gateway, and a Consul that forgets every registration.
-func startConsul(t *testing.T, via func(string) string) work {
-	var isRegistered atomic.Bool
-	consul := serve(t, func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("X-Consul-Token") != password {
-			w.WriteHeader(http.StatusForbidden)
-		} else if r.URL.Path == "/v1/catalog/register" {
-			isRegistered.Store(true)
-		}
-		fmt.Fprint(w, `{}`)
-	})
-	api := serve(t, func(w http.ResponseWriter, r *http.Request) {
-		switch r.URL.Path {
-		case "/v2/events":
-			w.Header().Set("Content-Type", "text/event-stream")
-			w.(http.Flusher).Flush()
-			<-r.Context().Done()
-		case "/v2/info", "/v2/agents/node":
-			fmt.Fprint(w, `{"name":"marathon","engine":"kubernetes"}`)
-		case "/v2/apps":
-			fmt.Fprintf(w, `{"apps":[{"id":"/web","version":%q,"instances":1,"env":{"SERVICE_NAME":"web"},
-				"networks":[{"mode":"container/bridge"}],
-				"container":{"type":"DOCKER","docker":{"image":"web"},"portMappings":[{"containerPort":80,"hostPort":0}]},
-				"tasks":[{"id":"web.1","appId":"/web","slaveId":"node","host":"127.0.1.1","ports":[21000],"state":"TASK_RUNNING",
-				"startedAt":%[1]q,"version":%[1]q}]}]}`, "2020-01-01T00:00:00.000Z")
-		default:
-			fmt.Fprint(w, `[]`)
-		}
-	})
-	harness.StartEnv(t, []string{"CONSUL_HTTP_TOKEN=" + password}, "gateway", "--marathon", "http://"+api, "--group", "*",
-		"--consul", "http://"+via(consul), "--http=", "--https=", "--appid=", "--dns=", "--dns_http=", "--admin=", "--state_dir=",
-		"--service_ports=false")
-	return func(string) func() (bool, string) {
-		isRegistered.Store(false)
-		return func() (bool, string) { return isRegistered.Load(), "" }
 	}
 }
 

@@ -5,7 +5,7 @@
 // default gets [Never], or its own option for the same purpose.
 //
 // Traffic to outside services uses it, as http.DefaultTransport does. That covers webhooks, Alertmanager, the identity
-// provider, Vault, Consul, Prometheus, Datadog and artifacts. The command line counts as an outside client, except on a server.
+// provider, Vault, Prometheus, Datadog and artifacts. The command line counts as an outside client, except on a server.
 //
 // TestProxyIsDecidedForEveryClient in cmd/stadion lists the files that may create a client that reads the variables.
 package envproxy

@@ -97,7 +97,6 @@ func FromJob(job *core.Job) Definition {
 type Network struct {
 	Framework  string // the framework name in DNS names; empty means "marathon"
 	HasGateway bool   // gateways serve names, VIPs and service ports on both engines
-	HasConsul  bool   // a gateway registers pods in Consul, and the cluster resolves Consul's names
 	IsRouted   bool   // Mesos containers and pods can reach each other's addresses
 }
 
@@ -170,9 +169,6 @@ func (env *Environment) assumptions() []string {
 	list := []string{"The gateway is not installed, so an app that moves disappears from Mesos-DNS and from its VIPs."}
 	if env.HasGateway {
 		list[0] = "The gateway serves names, VIPs and service ports on both engines, and runs on every agent and node."
-	}
-	if env.HasConsul {
-		list = append(list, "If you use Consul, a gateway runs with --consul and the cluster forwards the zone consul.")
 	}
 	if env.IsRouted {
 		list = append(list, "Mesos containers and pods can reach each other's addresses.")

@@ -89,7 +89,7 @@ func itemOf(a *types.Assessment, id string) types.AssessedItem {
 	return a.Items[slices.IndexFunc(a.Items, func(item types.AssessedItem) bool { return item.ID == id })]
 }
 
-var withGateway = Environment{Network: Network{HasGateway: true, HasConsul: true}}
+var withGateway = Environment{Network: Network{HasGateway: true}}
 
 func TestChecks(t *testing.T) {
 	const same = "same"
@@ -125,7 +125,7 @@ func TestChecks(t *testing.T) {
 		{parameter("Volume", "/srv:/srv"), "", "host-path!", same},
 		{parameter("mount", "type=bind,Source=/srv,dst=/srv"), "", "host-path!", same},
 		{parameter("net", "HOST") + "," + variable("[::1]:10004"), "", "local-service!", same},
-		{parameter("l", "SERVICE_NAME=web"), "", "registrator!", "registrator"},
+		{parameter("l", "SERVICE_NAME=web"), "", "registrator!", same},
 		{parameter("dns", "198.51.100.1"), "", "local-service!", same},
 		{hostNetwork + `, "ports": [10004], "requirePorts": true,` + variable("localhost:10004"), "", "fixed-host-port", same},
 		{hostNetwork + `, "ports": [10004], "requirePorts": true,` + variable("localhost:10004,localhost:10005"), "",
@@ -155,7 +155,7 @@ func TestChecks(t *testing.T) {
 			"container-address! dcos-name"},
 		{variable("broker.kafka.l4lb.thisdcos.directory"), "", "other-framework!", same},
 		{variable("broker-0.kafka.mesos"), "", "other-framework!", same},
-		{variable("redis.service.consul"), "", "consul-name!", "consul-name"},
+		{variable("redis.service.consul"), "", "consul-name!", same},
 		{parameter("hostname", "web.weave.local"), "", "weave-name!", same},
 		{`"container": {"docker": {"image": "registry.marathon.mesos:5000/web"}}`, "", "registry-name!", same},
 		{"", variable("web-shop.marathon.mesos"), "called-by-name!", "called-by-name"},
@@ -180,13 +180,12 @@ func TestChecks(t *testing.T) {
 		{variable("other.marathon.mesos:80"), "", "mesos-dns-name! container-port!", "container-port! mesos-dns-name"},
 		{"", variable("http://web-shop.marathon.mesos:80/"), "called-by-name! container-port!", "container-port! called-by-name"},
 		{variable("other.marathon.mesos:80"), `"labels": {"HAPROXY_0_PORT": "80"}`, "mesos-dns-name!", "mesos-dns-name"},
-		{`"env": {"SERVICE_80_NAME": "web"}`, "", "registrator!", "registrator"},
-		{parameter("label", "SERVICE_TAGS=a,b"), "", "registrator!", "registrator"},
-		{`"env": {"SERVICE_NAME": "web"}, "container": {"portMappings": null}`, "", "container-address! registrator!",
-			"container-address! registrator"},
-		{`"env": {"SERVICE_NAME": "web"}, "cmd": "run $PORT0", "container": {"portMappings": null}`, "", "registrator!", "registrator"},
-		{`"env": {"SERVICE_NAME": "web"},` + noPorts, "", "container-address! registrator!", "container-address! registrator"},
-		{"", variable("web.service.dc1.consul"), "registrator!", "registrator"},
+		{`"env": {"SERVICE_80_NAME": "web"}`, "", "registrator!", same},
+		{parameter("label", "SERVICE_TAGS=a,b"), "", "registrator!", same},
+		{`"env": {"SERVICE_NAME": "web"}, "container": {"portMappings": null}`, "", "container-address! registrator!", same},
+		{`"env": {"SERVICE_NAME": "web"}, "cmd": "run $PORT0", "container": {"portMappings": null}`, "", "registrator!", same},
+		{`"env": {"SERVICE_NAME": "web"},` + noPorts, "", "container-address! registrator!", same},
+		{"", variable("web.service.dc1.consul"), "registrator!", same},
 		{`"env": {"SERVICE_NAME": "web"}, "container": {"type": "MESOS"}`, "", "registrator!", same},
 		{`"labels": {"consul": ""}`, "", "registrator!", same},
 		{`"labels": {"DCOS_SERVICE_NAME": "web"}`, "", "admin-router!", same},
@@ -383,8 +382,8 @@ func TestChecksAgainstLookups(t *testing.T) {
 	}
 	env := withGateway
 	env.IsRouted = true
-	if got := summary(Assess([]Definition{app(t, "/web", `"env": {"SERVICE_NAME": "a"},`+noPorts)}, env), "/web"); got != "registrator" {
-		t.Errorf("Assess() with routed containers found %q, want only the note registrator", got)
+	if got := summary(Assess([]Definition{app(t, "/web", `"env": {"SERVICE_NAME": "a"},`+noPorts)}, env), "/web"); got != "registrator!" {
+		t.Errorf("Assess() with routed containers found %q, want only registrator", got)
 	}
 }
 

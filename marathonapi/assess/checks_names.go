@@ -26,11 +26,11 @@ func checkNames(kinds ...nameKind) func(*inspection) {
 
 			isServed, remedy := in.env.HasGateway, installGateway
 			if r.kind == consulName {
-				isServed, remedy = in.env.HasConsul, "Forward the zone consul from the cluster's DNS to Consul."
+				isServed, remedy = false, "Forward the zone consul from the cluster's DNS to Consul."
 			}
 			isResolved, isChecked := in.env.Zones[r.zone]
 			if isServed {
-				in.require(stepsToResolve(r.kind, isResolved)...)
+				in.require(stepsToResolve(isResolved)...)
 			}
 
 			forward := fmt.Sprintf("Forward the zone %s in the configuration of the cluster's DNS.", r.zone)
@@ -47,7 +47,7 @@ func checkNames(kinds ...nameKind) func(*inspection) {
 				// The name is served and is known to resolve.
 			case isServed:
 				in.advise(r.Field, fmt.Sprintf("The program uses %s, which pods resolve through the cluster's DNS.", name),
-					forward, stepsToResolve(r.kind, false)...)
+					forward, stepsToResolve(false)...)
 			case isResolved && r.kind != vipName:
 				// A name that resolves needs no finding, unless it is a VIP, whose address works only on a Mesos agent.
 			default:
@@ -57,15 +57,10 @@ func checkNames(kinds ...nameKind) func(*inspection) {
 	}
 }
 
-// stepsToResolve returns the setup steps after which pods can use a kind of name. isForwarded is set if the cluster's
+// stepsToResolve returns the setup steps after which pods can use the gateway's names. isForwarded is set if the cluster's
 // DNS is known to resolve the zone already.
-func stepsToResolve(kind nameKind, isForwarded bool) []types.SetupStep {
-	switch {
-	case kind == consulName && isForwarded:
-		return nil
-	case kind == consulName:
-		return []types.SetupStep{stepConsulForward}
-	case isForwarded:
+func stepsToResolve(isForwarded bool) []types.SetupStep {
+	if isForwarded {
 		return []types.SetupStep{stepGateway}
 	}
 	return []types.SetupStep{stepGateway, stepDNSForward}
@@ -455,14 +450,11 @@ func checkRegistrator(in *inspection) {
 			"Register it with marathon-consul, which reads the API and works on both engines.")
 	case field == "" && callers == "":
 		return
-	case in.env.HasConsul && in.isDocker:
-		in.advise(field, "The gateway registers the pods in Consul in place of Registrator."+callers,
-			"Make sure that a gateway runs with --consul.", stepConsulGateway)
 	case in.isDocker:
 		in.report(attention, field, "Registrator watches Docker, so the app disappears from Consul when it moves."+callers,
-			"Run a gateway with --consul, which registers pods as Registrator would.")
+			"Register its pods with Consul's own tools for Kubernetes, such as the catalog sync of consul-k8s.")
 	default:
-		in.report(attention, field, "It appears to be in Consul, but the gateway registers only Docker apps."+callers,
+		in.report(attention, field, "It appears to be in Consul, and Stadion does not register pods there."+callers,
 			"Check that the program that registers it also works for pods.")
 	}
 }

@@ -25,14 +25,6 @@ var (
 		Name:   "node-gateways",
 		Action: "Run stadion gateway on every Kubernetes node, so that the nodes serve service ports and virtual hosts.",
 	}
-	stepConsulGateway = types.SetupStep{
-		Name:   "gateway-consul",
-		Action: "Run stadion gateway --consul, which registers pods in Consul.",
-	}
-	stepConsulForward = types.SetupStep{
-		Name:   "consul-forward",
-		Action: "Forward the zone consul to your Consul servers in the Corefile of CoreDNS.",
-	}
 	stepRoutes = types.SetupStep{
 		Name:   "container-routes",
 		Action: "Route between the networks of Mesos containers and the pod network.",
@@ -48,8 +40,8 @@ var (
 )
 
 // setupSteps lists all steps in the order in which reports show them.
-var setupSteps = []types.SetupStep{stepGateway, stepDNSForward, stepVIPNetwork, stepNodeGateways, stepConsulGateway,
-	stepConsulForward, stepRoutes, stepPullSecret, stepFetchImage}
+var setupSteps = []types.SetupStep{stepGateway, stepDNSForward, stepVIPNetwork, stepNodeGateways,
+	stepRoutes, stepPullSecret, stepFetchImage}
 
 // require records setup steps that the verdict depends on. A check calls it when it omits or downgrades a finding on
 // the assumption that these steps have been done.
@@ -76,8 +68,6 @@ func (env *Environment) isDone(step types.SetupStep) bool {
 	switch step {
 	case stepGateway, stepDNSForward, stepVIPNetwork:
 		return env.Installed.HasGateway
-	case stepConsulGateway, stepConsulForward:
-		return env.Installed.HasConsul
 	case stepRoutes:
 		return env.Installed.IsRouted
 	case stepPullSecret:

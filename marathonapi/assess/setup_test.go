@@ -25,9 +25,7 @@ func TestRequiredSetup(t *testing.T) {
 		{vip("/web:80"), "", Environment{Network: withGateway.Network, Installed: withGateway.Network}, ""},
 		{variable("db.marathon.mesos"), "", withGateway, "gateway dns-forward"},
 		{variable("db.marathon.mesos db.service.consul"), "", resolved, "gateway"},
-		{variable("db.service.consul"), "", withGateway, "consul-forward"},
-		{`"env": {"SERVICE_NAME": "web"}`, "", withGateway, "gateway-consul"},
-		{`"env": {"SERVICE_NAME": "web"},` + noPorts, "", routed, "gateway-consul container-routes"},
+		{noPorts, variable("web.marathon.mesos"), routed, "gateway container-routes"},
 		{vip("/web:80"), "", withGateway, "gateway dns-forward vip-network"},
 		{servicePort, variable("web.marathon.mesos"), withGateway, "gateway"},
 		{servicePort, variable("web.marathon.mesos:10001"), withGateway, "gateway node-gateways"},
@@ -47,7 +45,7 @@ func TestRequiredSetup(t *testing.T) {
 }
 
 func TestReportsShowRequiredSetup(t *testing.T) {
-	a := Assess([]Definition{app(t, "/plain", ""), app(t, "/web", `"env": {"SERVICE_NAME": "web"}`)}, withGateway)
+	a := Assess([]Definition{app(t, "/plain", ""), app(t, "/web", `"uris": ["https://example.com/a.zip"]`)}, withGateway)
 	var text, page, object bytes.Buffer
 	for _, err := range []error{WriteText(&text, a, false), WriteHTML(&page, a, time.Time{}), json.NewEncoder(&object).Encode(a)} {
 		if err != nil {
@@ -55,10 +53,10 @@ func TestReportsShowRequiredSetup(t *testing.T) {
 		}
 	}
 	for report, patterns := range map[string][]string{
-		text.String(): {`/plain +app +moves +- +-\n`, `/web +app +moves +- +gateway-consul\n`, `1 requires setup first`,
-			`gateway-consul \(required by 1\): Run stadion gateway --consul`},
-		page.String():   {`(?s)<h3>/web .*holds only after.*Run stadion gateway --consul`, `gateway-consul \(required by 1\)`},
-		object.String(): {`"id":"/web".*"requires":\[{"name":"gateway-consul","action":"Run stadion gateway --consul`},
+		text.String(): {`/plain +app +moves +- +-\n`, `/web +app +moves +- +fetch-image\n`, `1 requires setup first`,
+			`fetch-image \(required by 1\): Start the servers`},
+		page.String():   {`(?s)<h3>/web .*holds only after.*Start the servers`, `fetch-image \(required by 1\)`},
+		object.String(): {`"id":"/web".*"requires":\[{"name":"fetch-image","action":"Start the servers`},
 	} {
 		for _, pattern := range patterns {
 			if !regexp.MustCompile(pattern).MatchString(report) {

@@ -14,7 +14,6 @@ import (
 	"stadion/core/dial"
 	"stadion/core/discovery"
 	"stadion/marathonapi/client"
-	"stadion/marathonapi/gateway/consul"
 	"stadion/marathonapi/gateway/nameserver"
 	"stadion/marathonapi/gateway/proxy"
 	"stadion/marathonapi/gateway/traefik"
@@ -66,7 +65,6 @@ type Flags struct {
 	DNSTTL    time.Duration
 	Resolvers []string
 	MesosDNS  []string
-	ConsulURL string
 	InCluster bool
 
 	Hostname     string
@@ -82,7 +80,6 @@ type Config struct {
 	Proxy   proxy.Config
 	DNS     nameserver.Config
 	Traefik traefik.Config
-	Consul  consul.Config // disabled if the URL is empty
 
 	Published *Published // nil if clients connect to the gateway's own ports
 
@@ -140,11 +137,6 @@ func ParseConfig(f Flags, api API) (Config, error) {
 	c.DNS.Domain, err = routing.ParseDomain(strings.TrimSuffix(f.DNSDomain, "."))
 	if err != nil {
 		return c, fmt.Errorf("--dns_domain: %w", err)
-	}
-
-	c.Consul = consul.Config{URL: f.ConsulURL, Token: os.Getenv("CONSUL_HTTP_TOKEN"), Client: c.Client}
-	if url := c.Consul.URL; url != "" && !strings.HasPrefix(url, "http://") && !strings.HasPrefix(url, "https://") {
-		return c, errors.New("invalid value of --consul: expected a URL such as http://127.0.0.1:8500")
 	}
 
 	c.Routing, err = ParseRoutingOptions(f)

@@ -4,7 +4,6 @@
 //   - watch follows the API and keeps the state of all apps.
 //   - routing computes the routing table from that state.
 //   - proxy, nameserver and traefik serve the table.
-//   - consul registers the pods in the table in Consul.
 //
 // The gateway uses only the HTTP API, so it also works with Marathon. gateway.md is the specification.
 package gateway

@@ -20,7 +20,6 @@ import (
 
 	"stadion/core"
 	"stadion/marathonapi/gateway/admin"
-	"stadion/marathonapi/gateway/consul"
 	"stadion/marathonapi/gateway/nameserver"
 	"stadion/marathonapi/gateway/proxy"
 	"stadion/marathonapi/gateway/traefik"
@@ -44,7 +43,6 @@ type Gateway struct {
 	proxy   *proxy.Proxy
 	dns     *nameserver.Server // nil if an embedded gateway cannot open its port
 	traefik *traefik.Provider  // nil without --traefik_provider
-	consul  *consul.Registrar  // nil without --consul
 	table   atomic.Pointer[routing.Table]
 	closers []io.Closer
 
@@ -97,10 +95,6 @@ func (g *Gateway) open() (err error) {
 		return err
 	}
 
-	c.Consul.Log = g.log
-	if c.Consul.URL != "" {
-		g.consul = consul.New(c.Consul)
-	}
 	if c.TraefikAddr != "" {
 		g.traefik = traefik.NewProvider(c.Traefik)
 		if err := g.serve("traefik_provider", c.TraefikAddr, g.traefik); err != nil {
@@ -212,9 +206,6 @@ func (g *Gateway) Run(ctx context.Context) {
 	if g.traefik != nil {
 		go g.traefik.Run(watchCtx)
 	}
-	if g.consul != nil {
-		go g.consul.Run(watchCtx)
-	}
 
 	go func() {
 		<-ctx.Done()
@@ -263,9 +254,6 @@ func (g *Gateway) update(table *routing.Table) {
 	}
 	if g.traefik != nil {
 		g.traefik.Update(table)
-	}
-	if g.consul != nil {
-		g.consul.Update(table)
 	}
 
 	previous := g.table.Swap(table)

@@ -12,8 +12,7 @@ import (
 )
 
 // AppState holds all the data about an app or pod that is needed to build the table. The gateway can safely save it to
-// disk, because it contains no environment variables apart from the names and tags for Consul. It must not be modified
-// after it has been passed to a Builder.
+// disk, because it contains no environment variables. It must not be modified after it has been passed to a Builder.
 //
 // Version, ConfigChangedAt, Labels and Definition describe the version that governs the routes.
 type AppState struct {
@@ -47,7 +46,6 @@ type Definition struct {
 	Ports               []PortDefinition
 	HealthChecks        int
 	HasReadinessChecks  bool
-	ConsulServices      []ConsulService `json:",omitempty"`
 }
 
 // PortDefinition is a port definition, port mapping or pod endpoint.
@@ -298,7 +296,6 @@ func NewAppDefinition(app *core.App) *Definition {
 	}
 
 	d.setRoutes(app.Labels)
-	d.ConsulServices = consulServices(app, d.Ports)
 
 	for _, check := range app.HealthChecks {
 		for n := range d.Ports {

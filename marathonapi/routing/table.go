@@ -61,7 +61,6 @@ type Task struct {
 	AgentAddrs     []netip.Addr
 	ContainerAddrs []netip.Addr
 	Ports          []TaskPort
-	ConsulServices []ConsulService
 
 	Healthy bool // available and not withheld
 	// Eligible means that the task may receive traffic. Healthy tasks are eligible. If the app has no healthy task, the

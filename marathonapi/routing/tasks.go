@@ -47,7 +47,6 @@ func (b *Builder) buildApp(e *entry) {
 			ContainerAddrs: t.IPs,
 			Unreachable:    t.IsUnreachable(),
 			Draining:       t.IsStopping || t.State == core.TaskKilling,
-			ConsulServices: definition.ConsulServices,
 			Withheld:       t.IsWithheld,
 			routePorts:     routePorts[definition],
 			isCanary:       t.IsCanary || isNewWithoutVerdict,
@@ -62,9 +61,6 @@ func (b *Builder) buildApp(e *entry) {
 
 		if !b.options.setAddresses(&task, t, definition) {
 			unroutable++
-		}
-		if t.IsCanary {
-			task.adoptConsulServices(s.Definition, definition)
 		}
 		e.app.Tasks = append(e.app.Tasks, task)
 	}

@@ -122,18 +122,3 @@ func (t *Task) portIndex(n int) int {
 	}
 	return -1
 }
-
-// adoptConsulServices registers the task under the services of the definition that governs the routes.
-func (t *Task) adoptConsulServices(routed, own *Definition) {
-	t.ConsulServices = nil
-	for _, service := range routed.ConsulServices {
-		if service.PortIndex != NoPort {
-			service.PortIndex = t.portIndex(service.PortIndex)
-			if service.PortIndex < 0 {
-				continue
-			}
-			service.ContainerPort = cmp.Or(int(own.Ports[service.PortIndex].ContainerPort), service.ContainerPort)
-		}
-		t.ConsulServices = append(t.ConsulServices, service)
-	}
-}

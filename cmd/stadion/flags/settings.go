@@ -67,7 +67,6 @@ type Settings struct {
 type AssessSettings struct {
 	PrintsNotes bool
 	HasGateway  bool
-	HasConsul   bool // applies only with HasGateway
 	IsRouted    bool
 	ClusterDNS  string // HOST:PORT
 

@@ -11,9 +11,6 @@ var Assess = define(func(s *Settings) Command {
 				BoolVar(&s.Assess.PrintsNotes, "notes", false,
 					"Also print the findings that do not affect a verdict. JSON and HTML always include them"),
 				BoolVar(&s.Assess.HasGateway, "gateway", false, "Assume that the gateway is installed on both engines"),
-				BoolVar(&s.Assess.HasConsul, "gateway_consul", true,
-					"With --gateway, also assume that a gateway runs with --consul and that pods resolve "+
-						"Consul's names"),
 				BoolVar(&s.Assess.IsRouted, "routed_containers", false,
 					"Assume that Mesos containers and pods can reach each other's addresses"),
 				StringVar(&s.Kubeconfig, "kubeconfig", "", "Kubeconfig file of the cluster to check the definitions against"),

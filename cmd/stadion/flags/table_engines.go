@@ -52,9 +52,9 @@ func engineFlags(s *Settings) Group {
 				"mesos,/team=kubernetes,/team/db=mesos"),
 		ListVar(&s.MoveAssumptions, "move_assumes", "",
 			"Comma-separated facts about the network that a move assumes, as with the flags of stadion assess: "+
-				"gateway (it serves names, VIPs and service ports on both engines), gateway_consul (it also registers "+
-				"pods in Consul) and routed_containers (Mesos containers and pods reach each other)").
-			OneOf("gateway", "gateway_consul", "routed_containers"),
+				"gateway (it serves names, VIPs and service ports on both engines) and "+
+				"routed_containers (Mesos containers and pods reach each other)").
+			OneOf("gateway", "routed_containers"),
 	}}
 }
 

@@ -133,9 +133,6 @@ func gatewayDNSFlags(s *Settings) Group {
 			"Comma-separated DNS servers for all other names (default: those in /etc/resolv.conf, "+
 				"without the gateway itself)").Repeatable(),
 		ListVar(&s.Gateway.MesosDNS, "mesos_dns", "", "Comma-separated Mesos-DNS servers for the names of other frameworks").Repeatable(),
-		StringVar(&s.Gateway.ConsulURL, "consul", "",
-			"URL of a Consul agent in which to register the tasks that run on Kubernetes, in place of "+
-				"Registrator. The variable CONSUL_HTTP_TOKEN can hold an ACL token").Secret(),
 		BoolVar(&s.Gateway.InCluster, "in_cluster", false,
 			"Serve DNS for the pods of a Kubernetes cluster. The gateway then routes traffic only if --group is set"),
 	}}

@@ -32,8 +32,8 @@ The flag --published repeats these ports, so that the servers can warn about an 
   {{- range $flag, $value := $values.flags }}{{ $_ := set $flags $flag $value }}{{ end }}
   {{- $isInternal := ne $component "gateway" }}
   {{- if $isInternal }}
-    {{- /* No load balancer is in front of this gateway, and the other one registers the tasks in Consul. */}}
-    {{- $flags = set (omit $flags "accept_proxy" "published" "consul") "group" "internal" }}
+    {{- /* No load balancer is in front of this gateway. */}}
+    {{- $flags = set (omit $flags "accept_proxy" "published") "group" "internal" }}
   {{- end }}
 
   {{- $ports := list (dict "name" "http" "port" 80 "targetPort" 8080 "protocol" "TCP") }}
