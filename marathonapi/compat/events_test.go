@@ -13,6 +13,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/render"
 )
 
 // threeDeployments returns a state in which /mine/a, /theirs/b and /mine/c were created at the times 1000, 2000 and
@@ -35,7 +36,7 @@ func threeDeployments() *state.State {
 // translateEvent returns the data of an event after the translation, or "" if it was dropped.
 func translateEvent(t *testing.T, w EventWriter, version core.CompatVersion, event core.Event) string {
 	t.Helper()
-	data, err := event.Payload()
+	data, err := render.Event(&event)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,7 +2,6 @@ package events
 
 import (
 	"cmp"
-	"fmt"
 	"math"
 	"slices"
 	"strconv"
@@ -10,8 +9,6 @@ import (
 
 	"stadion/core"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/definitions"
-	"stadion/marathonapi/render"
 )
 
 // typeReregistered is the event type that notifies Marathon clients of a new leader. Clients must then reload their
@@ -146,19 +143,6 @@ func parseEventID(s string) (term int64, seq uint64, n uint32, ok bool) {
 
 	index, indexErr := strconv.ParseUint(indexPart, 10, 32)
 	return term, seq, uint32(index), ok && indexErr == nil && index > 0
-}
-
-// encode returns the JSON payload of an event.
-func encode(e *core.Event) ([]byte, error) {
-	if payload := render.TaskEvent(e); payload != nil {
-		return payload, nil
-	}
-
-	payload, err := e.Payload()
-	if err != nil {
-		return nil, fmt.Errorf("encode %s: %w", e.Type, err)
-	}
-	return definitions.PlainNumbers(payload), nil
 }
 
 // appendFrame appends one event in the server-sent events format. Marathon does not send an id line, and its clients

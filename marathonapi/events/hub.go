@@ -8,6 +8,7 @@ import (
 	"stadion/core"
 	"stadion/core/fair"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/render"
 )
 
 const (
@@ -118,7 +119,7 @@ func (h *Hub) Publish(term int64, seq uint64, events []core.Event) error {
 	for i := range events {
 		if isSubscribed[i] {
 			var err error
-			payloads[i], err = encode(&events[i])
+			payloads[i], err = render.Event(&events[i])
 			errs = errors.Join(errs, err)
 		}
 	}
@@ -260,7 +261,7 @@ func (h *Hub) frameOf(ev *event) []byte {
 		return ev.frame
 	}
 
-	payload, err := encode(&ev.source)
+	payload, err := render.Event(&ev.source)
 	ev.source = core.Event{}
 	if err != nil {
 		h.deferredErr = errors.Join(h.deferredErr, err)
@@ -315,7 +316,7 @@ func (h *Hub) wakeNext() {
 // then starts with the oldest event from which it can be served without a gap, and gapID is the ID just before that
 // event. Otherwise, gapID is empty.
 func (h *Hub) attach(s *stream, term int64, lastID string, attached core.Event) (gapID string, err error) {
-	payload, err := encode(&attached)
+	payload, err := render.Event(&attached)
 	if err != nil {
 		return "", err
 	}
@@ -391,7 +392,7 @@ func (h *Hub) rewind(s *stream, lastID string) bool {
 }
 
 func (h *Hub) detach(s *stream, detached core.Event) {
-	payload, err := encode(&detached)
+	payload, err := render.Event(&detached)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.streams, s)

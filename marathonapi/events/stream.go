@@ -8,6 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/render"
 )
 
 const (
@@ -83,7 +84,7 @@ func (h *Hub) reregisteredFrame(sub *Subscription, id string) ([]byte, error) {
 		body.Master = sub.Master
 	}
 
-	payload, err := encode(&core.Event{Type: typeReregistered, At: core.NewTimestamp(h.cfg.Now()), Body: body})
+	payload, err := render.Event(&core.Event{Type: typeReregistered, At: core.NewTimestamp(h.cfg.Now()), Body: body})
 	if err != nil {
 		return nil, err
 	}

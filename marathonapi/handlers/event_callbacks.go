@@ -16,6 +16,7 @@ import (
 	"stadion/leader/machine"
 	"stadion/marathonapi/compat"
 	"stadion/marathonapi/notify"
+	"stadion/marathonapi/render"
 )
 
 const (
@@ -200,7 +201,7 @@ func (s *Server) changeCallback(r *request) error {
 		event.Type = "subscribe_event"
 	}
 
-	payload, err := event.Payload()
+	payload, err := render.Event(&event)
 	if err != nil {
 		return err
 	}

@@ -18,13 +18,6 @@ import (
 	"stadion/marathonapi/routing"
 )
 
-// instanceStopping is the body of instance_stopping_event.
-type instanceStopping struct {
-	AppID      core.PathID     `json:"appId"`
-	InstanceID core.InstanceID `json:"instanceId"`
-	TaskIDs    []core.TaskID   `json:"taskIds"`
-}
-
 // appPosted holds the fields of api_post_event that the gateway uses.
 type appPosted struct {
 	App struct {
@@ -73,8 +66,8 @@ func newStatusUpdate() *core.StatusUpdated {
 }
 
 // newInstanceStopping preallocates its list like newStatusUpdate.
-func newInstanceStopping() *instanceStopping {
-	return &instanceStopping{TaskIDs: make([]core.TaskID, 0, 1)}
+func newInstanceStopping() *core.InstanceStopping {
+	return &core.InstanceStopping{TaskIDs: make([]core.TaskID, 0, 1)}
 }
 
 func decodeFor[T any](handle func(*Watcher, *T)) func(*Watcher, client.Event) error {
@@ -504,7 +497,7 @@ func (w *Watcher) onInstanceHealthChange(e *core.InstanceHealthChanged) {
 // or healthy, or was promoted. For a pod and an app with an unready task or pending routes, only a read shows that. In these
 // cases, the drain is deferred until the read finishes, so that the app is never left without a target. If the read fails,
 // the drain is deferred further only if the kill waits for this gateway.
-func (w *Watcher) onInstanceStopping(e *instanceStopping) {
+func (w *Watcher) onInstanceStopping(e *core.InstanceStopping) {
 	tasks := w.builder.EditTasks(e.AppID)
 	r := &w.reads
 	w.stream.received.stops++
@@ -531,17 +524,17 @@ func needsReadBeforeDrain(tasks *routing.TaskEditor) bool {
 }
 
 // deferStop drains an instance after the next read of its app.
-func (w *Watcher) deferStop(e *instanceStopping) {
+func (w *Watcher) deferStop(e *core.InstanceStopping) {
 	pending := &w.reads.pending
 	if pending.stops == nil {
-		pending.stops = make(map[core.InstanceID]*instanceStopping)
+		pending.stops = make(map[core.InstanceID]*core.InstanceStopping)
 	}
 	pending.stops[e.InstanceID] = e
 	w.scheduleRead(e.AppID)
 }
 
 // markStopping sets IsStopping on the tasks listed in the event. A later task of the same instance is not affected.
-func (w *Watcher) markStopping(e *instanceStopping) {
+func (w *Watcher) markStopping(e *core.InstanceStopping) {
 	tasks := w.builder.EditTasks(e.AppID)
 	if tasks == nil {
 		return

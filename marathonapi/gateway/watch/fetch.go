@@ -34,7 +34,7 @@ type request struct {
 	hasServices bool
 	apps        map[core.PathID]bool
 	// stops holds the events of type instance_stopping_event that are deferred until this read finishes.
-	stops map[core.InstanceID]*instanceStopping
+	stops map[core.InstanceID]*core.InstanceStopping
 }
 
 // isEmpty reports whether the request covers nothing.

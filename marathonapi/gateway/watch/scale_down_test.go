@@ -156,7 +156,7 @@ func TestPostponedStopIsNotAcknowledged(t *testing.T) {
 			w.reports = reportState{gateways: c.gateways, isLate: c.areAllLate, areAllLate: c.areAllLate}
 
 			w.stream.received.eventID = "1-2"
-			w.onInstanceStopping(&instanceStopping{AppID: "/a", InstanceID: state.Tasks[0].InstanceID})
+			w.onInstanceStopping(&core.InstanceStopping{AppID: "/a", InstanceID: state.Tasks[0].InstanceID})
 			if c.status != "" {
 				w.onStatusUpdate(&core.StatusUpdated{AppID: "/a", TaskID: core.TaskID(taskID(0)), TaskStatus: c.status})
 			}
@@ -181,7 +181,7 @@ func TestLateGatewayPublishesPostponedStops(t *testing.T) {
 	w, state := newWatcherOfLargeApp(t)
 	state.Instances = 0
 	w.reports.gateways = 1
-	w.onInstanceStopping(&instanceStopping{AppID: "/a", InstanceID: state.Tasks[0].InstanceID})
+	w.onInstanceStopping(&core.InstanceStopping{AppID: "/a", InstanceID: state.Tasks[0].InstanceID})
 
 	for _, isLate := range []bool{false, true} {
 		w.onReceipt(types.GatewayReceipt{Gateways: 1, IsLate: isLate}, time.Now())
