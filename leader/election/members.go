@@ -29,13 +29,16 @@ func (m Member) IsHealthy() bool { return m.Status != nil && m.Status.Leader != 
 // IsLeader reports whether the member is the Raft leader.
 func (m Member) IsLeader() bool { return m.Status != nil && m.Status.Leader == m.ID }
 
+// Voters returns the members without the learners. Only voters can show whether etcd has a quorum. A learner starts no election,
+// so it reports its last leader even after the quorum is lost.
+func Voters(members []Member) []Member {
+	return slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.IsLearner })
+}
+
 // HasQuorum reports whether a majority of the voting members is healthy.
 func HasQuorum(members []Member) bool {
 	margin := 0
-	for _, m := range members {
-		if m.IsLearner {
-			continue
-		}
+	for _, m := range Voters(members) {
 		if m.IsHealthy() {
 			margin++
 		} else {
@@ -87,6 +90,7 @@ func ReadMembers(ctx context.Context, c *clientv3.Client, timeout time.Duration)
 			if n >= 0 {
 				members[n].Endpoint = endpoint
 				members[n].Status = status
+				members[n].IsLearner = status.IsLearner // The list may come from a member that has missed a promotion.
 			}
 
 			haveAllResponded := !slices.ContainsFunc(members, func(m Member) bool { return m.Status == nil })

@@ -53,8 +53,7 @@ func (l Layout) Connect(ctx context.Context) (*Cluster, error) {
 // ServerHosts returns the hosts in EndpointsFile. It returns nil if this machine is not a server, or if the user may not read
 // the file.
 func (l Layout) ServerHosts() (hosts []string) {
-	contents, _ := l.Read(EndpointsFile)
-	endpoints, _ := election.ParseEndpoints(contents)
+	endpoints, _, _ := l.Endpoints()
 	for _, endpoint := range endpoints {
 		u, err := url.Parse(endpoint)
 		if err == nil {

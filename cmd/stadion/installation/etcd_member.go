@@ -155,13 +155,27 @@ func ServeEtcd(ctx context.Context, l Layout, m Machine, existing []Member) erro
 // before its ports. A request for its status would then crash the process.
 func startMember(cfg *embed.Config) (*embed.Etcd, error) {
 	var started atomic.Pointer[embed.Etcd]
-	rejectIfStopping := func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-		if member := started.Load(); member != nil && isStopping(member) {
+	isRejecting := func() bool {
+		member := started.Load()
+		return member != nil && isStopping(member)
+	}
+
+	guardRequest := func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+		if isRejecting() {
 			return nil, rpctypes.ErrGRPCStopped
 		}
 		return handle(ctx, request)
 	}
-	cfg.GRPCAdditionalServerOptions = []grpc.ServerOption{grpc.ChainUnaryInterceptor(rejectIfStopping)}
+	guardStream := func(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+		if isRejecting() {
+			return rpctypes.ErrGRPCStopped
+		}
+		return handle(server, stream)
+	}
+	cfg.GRPCAdditionalServerOptions = []grpc.ServerOption{
+		grpc.ChainUnaryInterceptor(guardRequest),
+		grpc.ChainStreamInterceptor(guardStream),
+	}
 
 	member, err := embed.StartEtcd(cfg)
 	started.Store(member)

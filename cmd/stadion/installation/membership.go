@@ -57,15 +57,26 @@ func (l Layout) CheckMembership(ctx context.Context, host string) error {
 		"command on this machine", ErrNotMember, endpoints[n], NewTokenAdvice)
 }
 
-// endpointsToQuery returns the members that CheckMembership queries, and the ID of this machine's cluster or "".
-func (l Layout) endpointsToQuery() (endpoints []string, clusterID string, err error) {
+// Endpoints returns the stored client URLs of the etcd members, and the ID of their cluster or "". A pod stores the ID and the other
+// members only once it is a voter.
+func (l Layout) Endpoints() (endpoints []string, clusterID string, err error) {
 	contents, err := l.Read(EndpointsFile)
 	if err != nil {
 		return nil, "", err
 	}
 
-	// A pod learns its cluster's ID and members only as a voter. The cluster may be recovered without it before that.
 	endpoints, clusterID = election.ParseEndpoints(contents)
+	return endpoints, clusterID, nil
+}
+
+// endpointsToQuery returns the members that CheckMembership queries, and the ID of this machine's cluster or "".
+func (l Layout) endpointsToQuery() (endpoints []string, clusterID string, err error) {
+	endpoints, clusterID, err = l.Endpoints()
+	if err != nil {
+		return nil, "", err
+	}
+
+	// The cluster may be recovered without a pod before that pod has become a voter.
 	if clusterID != "" || !l.Has(PeersFile) {
 		return endpoints, clusterID, nil
 	}

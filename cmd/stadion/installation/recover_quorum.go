@@ -42,12 +42,11 @@ func (l Layout) CheckQuorumLost(ctx context.Context, host string) (map[string]Po
 	if err != nil {
 		return nil, err
 	}
-	contents, err := l.Read(EndpointsFile)
+	endpoints, _, err := l.Endpoints()
 	if err != nil {
 		return nil, err
 	}
 
-	endpoints, _ := election.ParseEndpoints(contents)
 	client, err := election.NewClient(endpoints, config)
 	if err != nil {
 		return nil, err
@@ -61,10 +60,8 @@ func (l Layout) CheckQuorumLost(ctx context.Context, host string) (map[string]Po
 		others[other] = Position{}
 	}
 
-	for _, m := range members {
-		// A learner starts no election, so it reports its last leader even after the quorum is lost. The member's own status
-		// decides, because the list may come from a member that has missed a promotion.
-		if m.Status == nil || m.Status.IsLearner {
+	for _, m := range election.Voters(members) {
+		if m.Status == nil {
 			continue
 		}
 

@@ -93,7 +93,7 @@ func checkRemainingQuorum(remaining []election.Member) error {
 	}
 
 	var down []string
-	for _, m := range remaining {
+	for _, m := range election.Voters(remaining) {
 		if !m.IsHealthy() {
 			down = append(down, m.Name)
 		}

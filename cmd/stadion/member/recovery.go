@@ -17,7 +17,6 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/setup"
-	"stadion/leader/election"
 	"stadion/leader/store"
 	"stadion/offers/fence"
 )
@@ -59,12 +58,12 @@ func checkQuorumLost(ctx context.Context, l installation.Layout, host string) er
 		return err
 	}
 
-	// A learner's data may be incomplete. A pod stores its cluster's ID only as a voter.
-	endpoints, err := l.Read(installation.EndpointsFile)
+	// A learner's data may be incomplete.
+	_, clusterID, err := l.Endpoints()
 	if err != nil {
 		return err
 	}
-	if _, clusterID := election.ParseEndpoints(endpoints); clusterID != "" && l.HasEtcdData() {
+	if isVoter := clusterID != ""; isVoter && l.HasEtcdData() {
 		return nil
 	}
 

@@ -123,9 +123,7 @@ func (o observations) diagnoseMembers(out *types.Installation) {
 // a machine is lost, so a recovery is mentioned only if the members that respond confirm that they have no leader, and if too few
 // machines show any sign of life to form a majority.
 func (o observations) quorumProblem() string {
-	// A learner has no vote, and reports its last leader even after the quorum is lost.
-	voters := slices.DeleteFunc(slices.Clone(o.members), func(m election.Member) bool { return m.IsLearner })
-
+	voters := election.Voters(o.members)
 	isResponding := func(m election.Member) bool { return m.Status != nil }
 	if !slices.ContainsFunc(voters, isResponding) || slices.ContainsFunc(voters, election.Member.IsHealthy) {
 		return "Most etcd members do not respond to " + o.hostname + ", so it is unknown whether etcd has a quorum. Check the " +
