@@ -105,9 +105,20 @@ func TestPodSpecsDescribeUsableNodes(t *testing.T) {
 	p.deploy("/plain", object{"instances": 1})
 	p.awaitDesiredState()
 
-	for _, name := range []string{"plain", "unique", "max-per", "port"} {
-		if got := p.findNode(p.podsOf(name)[0]); (got != "") != (name == "plain") {
-			t.Errorf("other node for a pod of %s = %q, want one only for the app without rules; the pods: %v", name, got, p.podsOf(name))
+	// The scheduler can see the copy before the taint. Only a copy without rules may then land on the original's node.
+	plain := p.podsOf("plain")[0]
+	var other string
+	harness.Await(t, quietLimit, "the scheduler avoids the tainted node", func() (bool, string) {
+		other = p.findNode(plain)
+		return other != plain.node(), other
+	})
+	if other == "" {
+		t.Errorf("the pod without rules fits on no other node: %v", plain)
+	}
+
+	for _, name := range []string{"unique", "max-per", "port"} {
+		if got := p.findNode(p.podsOf(name)[0]); got != "" {
+			t.Errorf("other node for a pod of %s = %q, want none; the pods: %v", name, got, p.podsOf(name))
 		}
 	}
 

@@ -5,6 +5,7 @@ const (
 	kubernetes = "./offers/kubernetes"
 	proxy      = "./marathonapi/gateway/proxy"
 	secrets    = "./leader/secrets"
+	routing    = "./marathonapi/routing"
 	sso        = "./marathonapi/sso"
 	takeover   = "./cmd/stadion/takeover"
 	watch      = "./marathonapi/gateway/watch"
@@ -23,6 +24,10 @@ var routed = []mutation{
 		"case !x.isClientAllowed():", "case false:", []string{proxy}},
 	{"trust X-Forwarded-Proto from every client", "gateway", "marathonapi/gateway/proxy/http.go",
 		"return x.trusted && strings.EqualFold(", "return strings.EqualFold(", []string{proxy}},
+	{"serve a route whose restriction cannot be applied", "gateway", "marathonapi/routing/labels.go",
+		"s.backend.DenyAll = true", "s.backend.DenyAll = false", []string{routing}},
+	{"let Traefik's labels bypass a restriction", "gateway", "marathonapi/routing/labels.go",
+		"p.closeBypassingSegments(ports)", "_ = ports", []string{routing}},
 	{"drop most targets after one short listing", "gateway", "marathonapi/gateway/watch/retention.go",
 		"isSuspicious := 2*omittedCount > known", "isSuspicious := omittedCount > known", []string{watch}},
 }

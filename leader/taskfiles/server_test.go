@@ -124,3 +124,22 @@ func TestDiagnose(t *testing.T) {
 		}
 	}
 }
+
+func TestOperationsWithoutFilesAreUnchanged(t *testing.T) {
+	withoutLaunch, withoutFiles := newLaunch(), newLaunch()
+	withoutLaunch.Launch = nil
+	withoutFiles.Spec = &core.App{}
+
+	s := NewServer("https://leader", false)
+	for _, op := range []offers.Operation{withoutLaunch, withoutFiles} {
+		if got := s.Attach(op); got.Launch != op.Launch || s.Revoke("a task") {
+			t.Errorf("Attach(%+v) has changed or recorded the launch", op)
+		}
+	}
+}
+
+func TestOtherPathsReachTheNextHandler(t *testing.T) {
+	if got := get(NewServer("https://leader", false), "https://leader/v2/apps", "192.0.2.1"); got != "404" {
+		t.Errorf("response = %q, want the 404 of the next handler", got)
+	}
+}
