@@ -1,5 +1,7 @@
-// Package observed decides which instances may serve and which definition governs their routes. It also builds the view
-// of a spec's instances that deployments.Next uses. Deployments, load balancers and marathonapi/explain all read these decisions.
+// Package observed derives decisions from the state, so that deployments, load balancers and marathonapi/explain agree on them.
+//
+// It decides which instances may serve and which definition governs their routes, judges releases, and describes the obstacles
+// that prevent a launch. It also builds the view of a spec's instances that deployments.Next uses.
 package observed
 
 import (
