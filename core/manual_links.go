@@ -1,14 +1,21 @@
 package core
 
-// ReasonRequests is the Diagnosis.Reason of an app that fails most of its requests. Unlike the other reasons, it is not a wait.
+// ReasonRequests is the Diagnosis.Reason of an app that fails most of its requests. Unlike most reasons, it is not a wait.
 const ReasonRequests = "requests"
+
+// ReasonCrashes is the Diagnosis.Reason of an app whose status is Unstable.
+const ReasonCrashes = "crashes"
 
 // ManualPath returns the path of the section of the manual that explains the diagnosis, or "" if there is none.
 func (d *Diagnosis) ManualPath() string {
 	if d == nil || d.Reason == "" {
 		return ""
 	}
-	if d.Reason == ReasonRequests {
+
+	switch d.Reason {
+	case ReasonCrashes:
+		return "/docs/troubleshooting#an-app-keeps-crashing"
+	case ReasonRequests:
 		return "/docs/troubleshooting#an-app-fails-its-requests"
 	}
 	return "/docs/troubleshooting#" + d.Reason

@@ -18,6 +18,7 @@ const (
 	StatusStalled   Status = "Stalled"   // the deployment has stopped making progress on this app or pod
 	StatusBlocked   Status = "Blocked"   // another app, a secret or the engine must allow it first
 	StatusOutdated  Status = "Outdated"  // instances run an old version, and no deployment is replacing them
+	StatusUnstable  Status = "Unstable"  // all instances run, but tasks have recently failed several times
 	StatusCanary    Status = "Canary"    // the canaries are ready to promote
 	StatusDeploying Status = "Deploying"
 	StatusRunning   Status = "Running"
@@ -35,7 +36,7 @@ const (
 
 // Statuses lists the statuses of apps and pods from worst to best.
 var Statuses = []Status{StatusFailing, StatusUnhealthy, StatusUnknown, StatusWaiting, StatusStalled, StatusBlocked,
-	StatusOutdated, StatusCanary, StatusDeploying, StatusRunning, StatusSuspended}
+	StatusOutdated, StatusUnstable, StatusCanary, StatusDeploying, StatusRunning, StatusSuspended}
 
 // Tone is the category of a status. It selects the color and the symbol in the web UI and on the command line.
 type Tone string
@@ -53,7 +54,7 @@ func (s Status) Tone() Tone {
 	switch s {
 	case StatusFailing, StatusUnhealthy, StatusUnreachable:
 		return ToneBroken
-	case StatusUnknown, StatusWaiting, StatusStalled, StatusBlocked, StatusOutdated, StatusCanary:
+	case StatusUnknown, StatusWaiting, StatusStalled, StatusBlocked, StatusOutdated, StatusUnstable, StatusCanary:
 		return ToneHeld
 	case StatusDeploying, StatusStarting, StatusStopping:
 		return ToneProgress

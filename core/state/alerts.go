@@ -25,6 +25,11 @@ var TableAlertDelivery = declareTable("alert-deliveries", schema[*core.AlertDeli
 // Alerts iterates over the firing alerts, ordered by key.
 func (v *View) Alerts() iter.Seq[*core.Alert] { return valuesWithPrefix(&v.alerts, "") }
 
+// Alert returns the firing alert of an app or pod with the given name.
+func (v *View) Alert(name core.AlertName, spec core.PathID) (*core.Alert, bool) {
+	return v.alerts.Get((&core.Alert{Name: name, Path: spec}).Key())
+}
+
 // AlertCount returns the number of firing alerts.
 func (v *View) AlertCount() int { return v.alerts.Len() }
 

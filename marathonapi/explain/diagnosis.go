@@ -6,7 +6,6 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/leader/observed"
 )
@@ -18,6 +17,10 @@ import (
 func (s *situation) diagnose() {
 	var tally core.Tally
 	s.Status, tally = StatusOf(s.view, &s.cfg, s.spec, s.now)
+	if s.Status == core.StatusUnstable {
+		s.diagnoseUnstable()
+		return
+	}
 	if s.WaitingFor == "" && !s.Status.NeedsAttention() {
 		return
 	}
@@ -348,22 +351,6 @@ func (s *situation) rollbackAdvice() []core.Advice {
 		})
 	}
 	return advice
-}
-
-// RollbackAfterFailure returns advice to roll back if a task of the current configuration has failed, or else nil. Unlike a diagnosis,
-// the advice remains when the task has restarted.
-func RollbackAfterFailure(v *state.View, spec core.RunSpec) *core.Advice {
-	failure, hasFailed := v.Failure(spec.SpecID())
-	if !hasFailed || !spec.SpecVersionInfo().IsUpToDate(failure.Version) {
-		return nil
-	}
-
-	s := situation{Explanation: &Explanation{Spec: spec.SpecID()}, view: v, spec: spec}
-	s.deployment, _ = v.HolderOf(s.Spec)
-	if advice := s.rollbackAdvice(); len(advice) > 0 {
-		return &advice[0]
-	}
-	return nil
 }
 
 // rollbackAdviceFor is like rollbackAdvice for the problem of one instance. The problem of an outdated instance is no reason to

@@ -189,8 +189,11 @@ func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagno
 		failure = &core.EndedInstance{Message: launchError(i), Failures: 1}
 	}
 	spec, _ := s.view.SpecOf(i)
-	spec = cmp.Or(spec, s.spec)
+	return s.diagnoseFailedLaunch(failure, cmp.Or(spec, s.spec), i)
+}
 
+// diagnoseFailedLaunch returns the diagnosis for a failed launch of spec. The version of the instance decides whether a rollback helps.
+func (s *situation) diagnoseFailedLaunch(failure *core.EndedInstance, spec core.RunSpec, i *core.Instance) core.Diagnosis {
 	a := core.Diagnosis{Advice: append(s.rollbackAdviceFor(i), s.newAdvice("Edit", core.AdviceEdit, ""))}
 	if len(failure.Tasks) > 0 {
 		a.Task = failure.Tasks[0]

@@ -53,6 +53,7 @@ func (s *situation) addNotes() {
 	s.noteFailingAgents()
 	s.noteMissingFeatures()
 	s.noteRejections()
+	s.noteRecentFailure()
 	s.noteRecentKills()
 	s.noteRecentRollback()
 	s.noteChangedSecret()

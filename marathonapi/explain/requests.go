@@ -16,7 +16,8 @@ const minFailedRequests = 3
 // StatusWithRequests returns the status of an app or pod, given its status in the state and its recent requests. The instances of
 // a running spec that fails most requests are unhealthy for its users, whatever their checks say.
 func StatusWithRequests(status core.Status, recent core.Responses) core.Status {
-	if status == core.StatusRunning && recent.Failed >= minFailedRequests && recent.HaveMostlyFailed() {
+	isRunning := status == core.StatusRunning || status == core.StatusUnstable
+	if isRunning && recent.Failed >= minFailedRequests && recent.HaveMostlyFailed() {
 		return core.StatusUnhealthy
 	}
 	return status
@@ -27,6 +28,10 @@ func (e *Explanation) AddRequests(v *state.View, spec core.RunSpec, recent core.
 	status := StatusWithRequests(e.Status, recent)
 	if status == e.Status {
 		return
+	}
+
+	if e.Status == core.StatusUnstable { // The new diagnosis would hide the crashes.
+		e.Notes = append(e.Notes, e.Cause)
 	}
 
 	e.Status = status

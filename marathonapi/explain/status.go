@@ -272,7 +272,7 @@ func launchError(i *core.Instance) string {
 }
 
 // StatusOf returns the status of an app or pod and the tally of its instances. If the spec is running as desired,
-// StatusOf reads only counters, so it is cheap enough to call for every row of a list.
+// StatusOf reads no instances, so it is cheap enough to call for every row of a list.
 func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Timestamp) (core.Status, core.Tally) {
 	id := spec.SpecID()
 	desired := spec.InstanceCount()
@@ -323,6 +323,8 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 		return core.StatusBlocked, tally
 	case desired == 0:
 		return core.StatusSuspended, tally
+	case !id.IsRun() && FindRecentFailures(v, spec, now).isUnstable:
+		return core.StatusUnstable, tally
 	}
 	return core.StatusRunning, tally
 }

@@ -120,6 +120,9 @@ func BenchmarkChangingList(b *testing.B) {
 func BenchmarkPages(b *testing.B) {
 	for _, connected := range []bool{true, false} {
 		st := populatedState(10000, 10)
+		for spec := range st.SpecsBelow(core.Root) { // Most apps of an old cluster have failed at some time.
+			st.AddEndedInstance(&core.EndedInstance{Spec: spec.SpecID(), Tasks: []core.TaskID{"old"}, EndedAt: 1, Failures: 1})
+		}
 		st.SetConnection(core.Mesos, connected, "", "")
 		s, _ := staticServer(st)
 		for _, path := range []string{"apps", "apps/group-1", "apps?q=app&sort=mem", "apps?q=host:x", "apps/ap-1",

@@ -2,7 +2,6 @@ package handlers
 
 import (
 	"math"
-	"time"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -11,9 +10,6 @@ import (
 	"stadion/marathonapi/metrics"
 	"stadion/marathonapi/types"
 )
-
-// recentFailureWindow is how long a failed instance counts in metrics.AppRecentFailures.
-const recentFailureWindow = 10 * time.Minute
 
 // collectSeries adds the series that are computed for each scrape.
 func (s *Server) collectSeries(r *request, out *metrics.Series) {
@@ -85,7 +81,7 @@ func (s *Server) collectApps(r *request, out *metrics.Series) {
 			out.Add(metrics.AppHealthy, float64(serving), string(id))
 		}
 
-		if failures := countRecentFailures(view, id, now); failures > 0 {
+		if failures := explain.FindRecentFailures(view, spec, now).Count; failures > 0 {
 			out.Add(metrics.AppRecentFailures, float64(failures), string(id))
 		}
 
@@ -120,18 +116,6 @@ func rolledBackSpecs(view *state.View) map[core.PathID]bool {
 		}
 	}
 	return rolledBack
-}
-
-func countRecentFailures(view *state.View, id core.PathID, now core.Timestamp) (failures int) {
-	for _, ended := range view.EndedInstances(id) {
-		if now.Sub(ended.EndedAt) > recentFailureWindow {
-			break
-		}
-		if ended.Failed() {
-			failures++
-		}
-	}
-	return failures
 }
 
 // collectUsage adds the used and the requested resources of an app or pod.

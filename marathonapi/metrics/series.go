@@ -54,7 +54,7 @@ var families = [familyCount]FamilyInfo{
 	AppHealthy: {"app_instances_healthy", byApp,
 		"Number of instances that run, pass any checks and do not keep crashing. Absent while the app's status is Unknown."},
 	AppRecentFailures: {"app_recent_failures", byApp,
-		"Number of failures in the last 10 minutes, among the last 20 terminated instances. Absent if there are none."},
+		"Failures of the current configuration in the last 10 minutes, among the last 20 terminated instances. Absent if there are none."},
 	AppRelease: {"app_release", []string{"app", "state"},
 		"1 for the state Waiting, Canary, Rolling, Failed (rolled back) or Deploying (any other deployment). Absent otherwise."},
 	AppCPUsUsed:        {"app_cpus_used", byApp, "CPUs that the measured instances use. Absent if no instance has been measured."},

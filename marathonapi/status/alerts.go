@@ -19,7 +19,6 @@ const (
 	degradedShare, criticalShare = 0.75, 0.5 // thresholds for the fraction of desired instances that are serving
 	degradedSeconds              = 300
 	restartFailures              = 5
-	restartWindowSeconds         = 600
 	waitingSeconds               = 600
 	stuckSeconds                 = 600
 	outageSeconds                = 30
@@ -199,11 +198,12 @@ func (r *Reader) relapseCondition(spec core.RunSpec, firing *core.Alert) *types.
 	if firing == nil {
 		return nil
 	}
-	cause, isCrashing := explain.UnrecoveredFailure(r.View, spec, r.Now)
-	if !isCrashing {
+	failures := explain.FindRecentFailures(r.View, spec, r.Now)
+	if failures.Last == nil {
 		return nil
 	}
-	c := newCondition(core.AlertAppDegraded, degradedSeconds, "Its instances have not run long enough since the last failure. %s", cause)
+	c := newCondition(core.AlertAppDegraded, degradedSeconds, "Its instances have not run long enough since the last failure. %s",
+		failures.Cause())
 	c.Severity = firing.Severity
 	return c
 }
@@ -211,23 +211,13 @@ func (r *Reader) relapseCondition(spec core.RunSpec, firing *core.Alert) *types.
 // restartingCondition returns a condition if the tasks of a spec keep failing, and nil otherwise. The alert starts after
 // several recent failures of the current configuration. Once it is firing, it lasts until the spec has recovered.
 func (r *Reader) restartingCondition(spec core.RunSpec, isFiring bool) *types.AlertCondition {
-	failures := 0
-	for _, e := range r.View.EndedInstances(spec.SpecID()) {
-		if r.Now.Sub(e.EndedAt).Seconds() > restartWindowSeconds {
-			break
-		}
-		if e.Failed() && spec.SpecVersionInfo().IsUpToDate(e.Version) {
-			failures++
-		}
-	}
-	if failures < restartFailures && !isFiring {
+	failures := explain.FindRecentFailures(r.View, spec, r.Now)
+	if failures.Last == nil || (failures.Count < restartFailures && !isFiring) {
 		return nil
 	}
 
-	cause, isCrashing := explain.UnrecoveredFailure(r.View, spec, r.Now)
-	if !isCrashing {
-		return nil
-	}
+	cause := failures.Cause()
+
 	// The diagnosis also knows why a health check fails, whereas the failure records only the kill.
 	if e := r.explainForAlert(spec); e.Status == core.StatusUnhealthy {
 		cause += " " + e.Cause

@@ -184,6 +184,10 @@ func (r *Reader) completeRow(e *listEntry) types.Row {
 	if len(e.Unserved) > 0 {
 		e.Sentence = cmp.Or(e.Sentence, e.Unserved[0])
 	}
+
+	if e.Sentence == "" {
+		e.Sentence = explain.FindRecentFailures(r.View, e.spec, r.Now).Describe(r.Now)
+	}
 	return e.Row
 }
 

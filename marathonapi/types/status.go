@@ -45,7 +45,7 @@ type Row struct {
 	ID       core.PathID  `json:"id"`
 	Kind     Kind         `json:"kind"`
 	Status   core.Status  `json:"status,omitempty"`   // for a group, the worst status of its apps and pods
-	Sentence string       `json:"sentence,omitempty"` // explanation of a status that needs attention, or of a recent rollback
+	Sentence string       `json:"sentence,omitempty"` // explanation of a status that needs attention, or of a recent rollback or failure
 	Apps     int          `json:"apps"`               // number of apps and pods in this row
 	Jobs     int          `json:"jobs,omitempty"`     // number of jobs; set only for a subgroup in a list
 	Serving  int          `json:"serving"`            // number of serving instances, capped at Desired
