@@ -13,7 +13,8 @@ import (
 // wantCrashReport checks the status of /web in the list and in its details, and how often each of them mentions the exit code.
 func (r *rig) wantCrashReport(want core.Status, mentions int) {
 	r.t.Helper()
-	reader := status.Reader{View: &r.m.state.View, Offers: r.cfg.Offers, Now: r.now, Limit: 1, CanView: func(core.PathID) bool { return true }}
+	reader := status.Reader{View: &r.m.state.View, Offers: r.cfg.Offers, Now: r.now, Limit: 1,
+		CanView: func(core.PathID) bool { return true }}
 	list, err := reader.List(status.Query{Group: core.Root, Flat: true})
 	if err != nil {
 		r.t.Fatal(err)
