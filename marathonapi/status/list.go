@@ -96,7 +96,7 @@ func (r *Reader) List(q Query) (*types.StatusList, error) {
 		}
 	}
 	if !q.Flat && strings.TrimSpace(q.Search) == "" {
-		list.Attention = r.attentionRows(found)
+		list.Attention = r.attentionRows(found, list.Counts)
 		found = r.children(q.Group, found)
 	}
 
@@ -226,9 +226,14 @@ func (r *Reader) needsAttention(e *listEntry) bool {
 	return wasRolledBack || e.Status.NeedsAttention() || r.isUnserved(e)
 }
 
-// attentionRows returns up to MaxListedProblems rows that need attention, with the worst status first.
-func (r *Reader) attentionRows(all []*listEntry) (rows []types.Row) {
+// attentionRows returns up to MaxListedProblems rows that need attention, with the worst status first. The counts hold the
+// number of entries with each status.
+func (r *Reader) attentionRows(all []*listEntry, counts map[core.Status]int) (rows []types.Row) {
 	for _, status := range core.Statuses {
+		if counts[status] == 0 {
+			continue
+		}
+
 		for _, e := range all {
 			if e.Status == status && len(rows) < MaxListedProblems && r.needsAttention(e) {
 				rows = append(rows, r.completeRow(e))
