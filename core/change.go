@@ -47,8 +47,6 @@ type Change struct {
 	// are kept as orphaned volumes.
 	DestroyRequest  DestroyRequest
 	RestoredVersion Timestamp // root version whose definitions are restored, or 0
-	// PartOf is the version of an earlier release that the removals complete, or 0. Its rollback restores the removed specs.
-	PartOf Timestamp
 	// GroupID is the groupId field of the group_change_* events. It is the parent of the edited spec, or the root.
 	GroupID PathID
 	By      Author // author of the resulting versions and deployment

@@ -27,6 +27,8 @@ type Flags struct {
 	// NewGroupEnforceRole is the enforceRole value for implicitly created top-level groups. It is true with
 	// --new_group_enforce_role=top.
 	NewGroupEnforceRole bool
+	// RoutesOf returns the sorted routes that a spec's labels request. If it is nil, no new spec gets a predecessor.
+	RoutesOf func(core.RunSpec) []string
 }
 
 // Update is a change that is ready to be stored, with its versions assigned and its plan computed.

@@ -112,7 +112,7 @@ type preparer struct {
 
 	hasDefinitions bool                   // the request itself has definitions, not only the withdrawals that follow from it
 	replaced       []core.RunSpec         // see findReplacedSpecs
-	routeOwners    map[string]core.PathID // the replaced specs by their RouteKeys; nil until it is needed
+	routeOwners    map[string]core.PathID // the replaced specs by their routes; nil until it is needed
 }
 
 // applyGroups removes the deleted groups and their subgroups from the overlay, and adds the new and changed groups.

@@ -2,7 +2,6 @@ package deployments
 
 import (
 	"slices"
-	"strings"
 
 	"stadion/core"
 )
@@ -49,16 +48,19 @@ func (p *preparer) isReplacement(s core.RunSpec) bool {
 func (p *preparer) newReplacement(s core.RunSpec) *core.Release {
 	r := &core.Release{State: core.ReleaseWaiting, IsReplacement: true}
 	r.Policy, _ = p.policyFor(s)
+	if p.flags.RoutesOf == nil {
+		return r
+	}
 
 	if p.routeOwners == nil {
 		p.routeOwners = make(map[string]core.PathID)
 		for _, old := range p.replaced {
-			for _, route := range RouteKeys(old) {
+			for _, route := range p.flags.RoutesOf(old) {
 				p.routeOwners[route] = old.SpecID()
 			}
 		}
 	}
-	for _, route := range RouteKeys(s) {
+	for _, route := range p.flags.RoutesOf(s) {
 		if old, isShared := p.routeOwners[route]; isShared {
 			r.Predecessor = old
 			break
@@ -67,33 +69,13 @@ func (p *preparer) newReplacement(s core.RunSpec) *core.Release {
 	return r
 }
 
-// RouteKeys returns a sorted key for each route that the labels of a spec request. Two specs with a common key serve the same
-// requests. Routes from templates have no key.
-func RouteKeys(s core.RunSpec) (keys []string) {
-	labels := s.SpecLabels()
-	for name, value := range labels {
-		if strings.HasPrefix(name, "traefik.") && strings.HasSuffix(name, ".frontend.rule") {
-			keys = append(keys, value)
-		}
-
-		if port, isHost := strings.CutSuffix(name, "_VHOST"); isHost && strings.HasPrefix(port, "HAPROXY_") {
-			for host := range strings.FieldsSeq(strings.ReplaceAll(value, ",", " ")) {
-				keys = append(keys, strings.ToLower(host)+labels[port+"_PATH"])
-			}
-		}
-	}
-
-	slices.Sort(keys)
-	return keys
-}
-
 // planRemovals records the release to which each removal belongs, and defers the removals that can wait.
 func (p *preparer) planRemovals(u *Update) {
 	if len(u.Removed) == 0 {
 		return
 	}
 
-	partOf := p.change.PartOf
+	var partOf core.Timestamp
 	if p.change.Kind == core.ChangeEdit && p.hasDefinitions {
 		partOf = p.version
 	}
@@ -130,13 +112,18 @@ func (p *preparer) planRemovals(u *Update) {
 
 func isCreation(c core.SpecChange) bool { return c.From == 0 }
 
-// removesLast reports whether an update is a protected release, or a rollback that brings back a deleted spec.
+// removesLast reports whether the removals of an update wait for its other changes.
 func (p *preparer) removesLast(u *Update) bool {
 	if p.change.Kind == core.ChangeRollback {
 		return slices.ContainsFunc(u.Changes, isCreation)
 	}
 	if p.change.Kind != core.ChangeEdit || !p.hasDefinitions {
 		return false
+	}
+
+	// Only a group keeps Marathon's order when it is unprotected. Separate definitions never come from Marathon's API.
+	if p.change.Separately {
+		return true
 	}
 
 	// The requested policy may apply to none of the upgrades, but the deletion should still wait for them.

@@ -25,6 +25,7 @@ import (
 	"stadion/marathonapi/handlers"
 	"stadion/marathonapi/jobs/workflows"
 	"stadion/marathonapi/metrics"
+	"stadion/marathonapi/routing"
 	"stadion/offers"
 	"stadion/offers/kubernetes/translate"
 )
@@ -256,6 +257,7 @@ func machineConfig(f *flags.Values) (machine.Config, error) {
 	c.Offers.AcceptedRolesDefault = acceptedRolesDefault(f)
 	c.Offers.MaxInstancesPerOffer = max(c.Offers.MaxInstancesPerOffer, 1)
 	c.Plan.NewGroupEnforceRole = f.NewGroupEnforceRole == "top"
+	c.Plan.RoutesOf = routing.DeclaredRoutes
 
 	c.MaxRows = max(min(store.NestedOps(f.Store.MaxTxnOps), maxBatchRows)-reservedTxnOps, 1)
 	c.MaxKillsInFlight = max(c.MaxKillsInFlight, 1)

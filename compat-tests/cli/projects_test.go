@@ -29,7 +29,14 @@ func TestVariablesAndPruning(t *testing.T) {
 	s.run("stadion show /shop/web --definition | stadion deploy - --diff", 0)
 
 	s.run("stadion deploy old.json", 0)
-	s.run(deploy+" --var 'cmd=sleep 998' --canary 1 --yes", 0, "Nothing was pruned")
+	for range 2 { // The second run leaves the deletion to the waiting release.
+		s.run(deploy+" --var 'cmd=sleep 998' --canary 1 --yes", 0, "Did not prune /shop/b")
+		s.run("stadion list", 0, "/shop/old")
+	}
+	s.run("stadion promote /shop/web --steady 0s", 0)
+	s.run("stadion list", 0, "!/shop/old")
+	s.run("stadion rollback /shop --steady 0s", 0)
+	s.run("stadion list", 0, "/shop/old")
 }
 
 func TestPruningReplacesDeploymentsOfObsoleteApps(t *testing.T) {

@@ -54,6 +54,11 @@ var table = []struct {
 		{"readiness", everyday, awaitReadinessAcrossFailover},
 		{"promotion", everyday, promoteAfterFailover},
 		{"weights", everyday, changeWeightAcrossFailover},
+		{"rename-traefik", long, rejectRename(traefikHost, traefikHost, renameInGroupFile)},
+		{"rename-adds-host", long, rejectRename(haproxyHost, haproxyHosts, renameInGroupFile)},
+		{"rename-adds-traefik-host", everyday, rejectRename(traefikHost, traefikHosts, renameInGroupFile)},
+		{"rename-changes-labels", everyday, rejectRename(traefikHost, haproxyHost, renameInGroupFile)},
+		{"rename-by-pruning", everyday, rejectRename(haproxyHost, haproxyHost, renameByPruning)},
 	}},
 	{name: "dev", start: startDev, rows: slices.Concat([]row{
 		{"all-fail", everyday, rejectByResponses(version{Name: "new", ErrorPercent: 100})},

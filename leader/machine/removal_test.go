@@ -11,7 +11,9 @@ import (
 
 // newRenameRig starts a protected release that renames /web to /front.
 func newRenameRig(t *testing.T, fields string) *rig {
-	r := newRig(t)
+	r := newRig(t, func(c *Config) {
+		c.Plan.RoutesOf = func(s core.RunSpec) []string { return strings.Fields(s.SpecLabels()["HAPROXY_0_VHOST"]) }
+	})
 	r.catchUp("edge")
 	r.deployRunning(`{"id":"/web","cmd":"old",` + fields + `}`)
 	r.wait(time.Minute)

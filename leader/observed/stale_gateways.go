@@ -3,7 +3,6 @@ package observed
 import (
 	"cmp"
 	"slices"
-	"strings"
 
 	"stadion/core"
 	"stadion/core/discovery"
@@ -86,21 +85,12 @@ func mayBeRouted(spec core.RunSpec, servesAll bool) bool {
 	if len(core.HostPorts(spec)) == 0 {
 		return false
 	}
-	if servesAll || hasRoutingLabel(spec.SpecLabels()) {
+	if servesAll || discovery.HasRoutingLabel(spec.SpecLabels()) {
 		return true
 	}
 
 	for _, port := range offers.DeclaredPorts(spec) {
-		if hasRoutingLabel(port.Labels) || len(discovery.ParseVIPs(port.Labels)) > 0 {
-			return true
-		}
-	}
-	return false
-}
-
-func hasRoutingLabel(labels map[string]string) bool {
-	for name := range labels {
-		if strings.HasPrefix(name, "HAPROXY_") || strings.HasPrefix(name, "traefik.") {
+		if discovery.HasRoutingLabel(port.Labels) || len(discovery.ParseVIPs(port.Labels)) > 0 {
 			return true
 		}
 	}

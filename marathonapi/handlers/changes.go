@@ -30,7 +30,7 @@ func (s *Server) applyChange(r *request) error {
 	if err != nil {
 		return err
 	}
-	c := &changeBuilder{s: s, r: r, receivedAt: core.NewTimestamp(s.now())}
+	c := &changeBuilder{s: s, r: r}
 	if err := decodeBody(body, &c.Change); err != nil {
 		return err
 	}
@@ -104,8 +104,7 @@ type changeBuilder struct {
 	s *Server
 	r *request
 
-	receivedAt core.Timestamp
-	members    memberChanges // set for the verbs delete and rollback
+	members memberChanges // set for the verbs delete and rollback
 }
 
 // validate checks that the fields of the request suit its verb.
@@ -118,6 +117,9 @@ func (c *changeBuilder) validate() error {
 	}
 	if c.Separately && c.Verb != "deploy" {
 		return core.NewValidationError("/separately", "is supported only for the verb deploy")
+	}
+	if len(c.Delete) > 0 && c.Verb != "deploy" {
+		return core.NewValidationError("/delete", "is supported only for the verb deploy")
 	}
 	return nil
 }
@@ -296,15 +298,6 @@ func (c *changeBuilder) remove(tree core.Tree) (core.Change, error) {
 		return ch, err
 	}
 
-	if c.Value != "" {
-		release, err := core.ParseTimestamp(c.Value)
-		if err != nil {
-			return ch, core.NewValidationError("/value", "must be empty or the timestamp of a release")
-		}
-		// A release in the future would hide all later ones from a rollback.
-		ch.PartOf = min(release, max(c.receivedAt, c.r.snap.TreeVersion()+1))
-	}
-
 	for _, id := range ids {
 		if id == core.Root {
 			return c.r.definitions.RemoveGroup(id, tree)
@@ -429,7 +422,32 @@ func (c *changeBuilder) deploy(tree core.Tree) (core.Change, error) {
 
 	ch := c.r.definitions.SpecChange(tree, specs...)
 	ch.Separately = c.Separately
-	return ch, nil
+	err := c.addDeletions(tree, &ch, seen)
+	return ch, err
+}
+
+// addDeletions adds the apps and pods that the verb deploy deletes to its change. It skips those that are already gone, so that
+// the request can be repeated.
+func (c *changeBuilder) addDeletions(tree core.Tree, ch *core.Change, isDefined map[core.PathID]bool) error {
+	for n, rawID := range c.Delete {
+		field := fmt.Sprintf("/delete(%d)", n)
+		id, err := core.ParsePath(rawID, core.Root)
+		if err != nil || isDefined[id] {
+			return core.NewValidationError(field, "must be the ID of an app or pod that the request does not define")
+		}
+		if !c.r.actor.Allowed(auth.Delete, id) {
+			return auth.Denied(auth.Delete, string(id))
+		}
+
+		if _, isSpec := tree.Spec(id); isSpec {
+			ch.Remove = append(ch.Remove, id)
+			ch.DestroyRequest = core.SpecDeleted
+			ch.GroupID = core.Root
+		} else if _, isGroup := tree.Group(id); isGroup {
+			return core.NewValidationError(field, "must not be a group")
+		}
+	}
+	return nil
 }
 
 // annotateDefinitionError returns the error for the definition at index n, with its hints moved into the details. If

@@ -7,13 +7,13 @@ import (
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/routing"
 )
 
 // deletion is the latest deletion of an app or pod. It may have been canceled or undone, so the spec may exist.
 type deletion struct {
 	core.SpecChange
 	requestedAt core.Timestamp
-	isPruning   bool // it was requested separately from its release
 }
 
 // deletionHistory holds the facts from running and finished deployments that the tree no longer shows.
@@ -40,7 +40,7 @@ func readDeletionHistory(v *state.View) deletionHistory {
 		for _, c := range specs {
 			if c.To == 0 && !isListed[c.ID] {
 				isListed[c.ID] = true
-				h.deletions = append(h.deletions, deletion{SpecChange: c, requestedAt: version, isPruning: c.PartOf != version})
+				h.deletions = append(h.deletions, deletion{SpecChange: c, requestedAt: version})
 			}
 		}
 	}
@@ -98,7 +98,7 @@ func (c *changeBuilder) checkRemovalsAreSafe(h deletionHistory) error {
 	for _, d := range h.deletions {
 		_, exists := view.Spec(d.ID)
 		if last, isStored := view.SpecAt(d.ID, d.From); isStored && !exists && !isRestored[d.ID] {
-			for _, route := range deployments.RouteKeys(last) {
+			for _, route := range routing.DeclaredRoutes(last) {
 				abandonedAt[route] = max(abandonedAt[route], d.requestedAt)
 			}
 		}
@@ -112,7 +112,7 @@ func (c *changeBuilder) checkRemovalsAreSafe(h deletionHistory) error {
 				"deleted are unknown. Deploy the earlier files, or roll back the apps one by one.", id)
 		}
 
-		for _, route := range deployments.RouteKeys(spec) {
+		for _, route := range routing.DeclaredRoutes(spec) {
 			if abandonedAt[route] >= createdAt {
 				return core.Errorf(core.Conflict, "The rollback would delete %s, which has taken over %s from a deleted app. "+
 					"Restore that app first: stadion rollback APP", id, route)

@@ -22,7 +22,6 @@ type specRelease struct {
 	isCreation   bool
 	isUndone     bool // the current configuration is the result of a rollback
 	isUnfinished bool
-	wasPromoted  bool
 }
 
 // ownVersions returns the stored versions of a spec, without those of a deleted spec that had the same ID.
@@ -56,9 +55,6 @@ func lastReleaseOf(v *state.View, current core.RunSpec) specRelease {
 	if r.isUndone && first > 0 {
 		r.version = versions[startOfConfig(first-1)].SpecVersionInfo().LastConfigChangeAt
 	}
-	r.wasPromoted = slices.ContainsFunc(v.EndedCanaries(id), func(c *core.EndedCanary) bool {
-		return c.ConfigVersion == r.version && c.PromotedAt != 0
-	})
 
 	if d, isHeld := v.HolderOf(id); isHeld && !r.isUndone {
 		r.isUndone = d.Kind.GoesBack() && v.AwaitsRemoval(id)
@@ -214,22 +210,14 @@ func (c *changeBuilder) selectReleases(group core.PathID, specs []specRelease, j
 			unfinished = append(unfinished, r.Pending.Version)
 		}
 	}
-
-	lastChange := latest
 	for _, d := range deletions {
 		latest = max(latest, d.PartOf)
 		hasWayBack[d.PartOf] = true
 	}
 
-	// A release with canaries is pruned by repeating its command after the promotion.
-	wasPromoted := slices.ContainsFunc(specs, func(r specRelease) bool { return r.version == lastChange && r.wasPromoted })
-	isPruning := slices.ContainsFunc(deletions, func(d deletion) bool { return d.PartOf == latest && d.isPruning })
-
 	switch {
 	case len(unfinished) > 0:
 		return unfinished, nil
-	case wasPromoted && isPruning:
-		return []core.Timestamp{lastChange, latest}, nil
 	case latest == 0:
 		return nil, notFound(string(group) + " has no release to roll back.")
 	case !hasWayBack[latest]:

@@ -8,7 +8,8 @@ import (
 
 // siteApp returns an app that serves the host shop.example.
 func siteApp(id string) string {
-	return fmt.Sprintf(`{"id":%q,"cmd":"serve","cpus":0.1,"mem":16,"portDefinitions":[],"labels":{"HAPROXY_0_VHOST":"shop.example"}}`, id)
+	return fmt.Sprintf(`{"id":%q,"cmd":"serve","cpus":0.1,"mem":16,"labels":{"HAPROXY_0_VHOST":"shop.example"},
+		"networks":[{"mode":"container","name":"shop"}],"container":{"type":"MESOS","portMappings":[{"containerPort":80}]}}`, id)
 }
 
 // complete sends a change, lets its deployment finish and returns its version.
@@ -29,9 +30,25 @@ func (r *releaseRig) deploySite(id string) (version string) {
 	return r.complete("POST /v2/changes", `{"verb":"deploy","definitions":[`+siteApp(id)+`]}`)
 }
 
-func (r *releaseRig) prune(id, release string) {
-	r.Helper()
-	r.complete("POST /v2/changes", fmt.Sprintf(`{"verb":"delete","ids":[%q],"value":%q}`, id, release))
+// renaming returns the body of a request that deploys one site and deletes another.
+func renaming(from, to string) string {
+	return fmt.Sprintf(`{"verb":"deploy","separately":true,"definitions":[%s],"delete":[%q]}`, siteApp(to), from)
+}
+
+func TestDeployDeletesOnlyPermittedAppsAndDoesSoLast(t *testing.T) {
+	r := &releaseRig{rig: newRig(t)}
+	r.deploySite("/shop/web")
+	for _, id := range []string{"", "/shop", "/shop/front"} {
+		r.must(422, "POST /v2/changes", renaming(id, "/shop/front"))
+	}
+
+	admin := r.actor
+	r.actor = r.readRules("ci view,create,update /shop\n").ActorFor("ci")
+	r.must(403, "POST /v2/changes", renaming("/shop/web", "/shop/front"))
+	r.actor = admin
+
+	r.must(200, "POST /v2/changes?rollback=false", renaming("/shop/web", "/shop/front"))
+	r.expectField("/v2/apps", "apps.#", "2")
 }
 
 func TestGroupRollbackUndoesRename(t *testing.T) {
@@ -39,7 +56,7 @@ func TestGroupRollbackUndoesRename(t *testing.T) {
 	for name, rename := range map[string]func(*releaseRig){
 		"plain":     func(r *releaseRig) { r.complete("PUT /v2/groups/shop", file) },
 		"protected": func(r *releaseRig) { r.complete("PUT /v2/groups/shop?rollback=default", file) },
-		"pruned":    func(r *releaseRig) { r.prune("/shop/old/web", r.deploySite("/shop/front")) },
+		"pruned":    func(r *releaseRig) { r.complete("POST /v2/changes", renaming("/shop/old/web", "/shop/front")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := &releaseRig{rig: newRig(t)}
@@ -81,8 +98,7 @@ func TestGroupRollbackKeepsTheLastAppOfRoute(t *testing.T) {
 func TestGroupRollbackIgnoresDeletedProject(t *testing.T) {
 	r := &releaseRig{rig: newRig(t)}
 	r.deploySite("/shop/front")
-	release := r.deploySite("/shop/web")
-	r.prune("/shop/front", release)
+	release := r.complete("POST /v2/changes", renaming("/shop/front", "/shop/web"))
 	r.complete("DELETE /v2/groups/shop", "")
 	r.deployApp("new", "")
 	r.startTasks()

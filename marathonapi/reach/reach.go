@@ -121,7 +121,7 @@ func (c *Cluster) Notes(spec core.RunSpec) []string {
 	if !c.IsIncomplete {
 		return nil
 	}
-	if !routing.HasRoutingLabels(spec.SpecLabels()) && len(discovery.FindMentions(spec, discovery.DefaultDomain)) == 0 {
+	if !discovery.HasRoutingLabel(spec.SpecLabels()) && len(discovery.FindMentions(spec, discovery.DefaultDomain)) == 0 {
 		return nil
 	}
 	return []string{"Routes and names were not checked, because a gateway has not reported its services. If this lasts, upgrade it."}

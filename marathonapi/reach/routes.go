@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 )
@@ -126,7 +127,7 @@ func (k *check) reportMissingGroup(e routing.Entrance) {
 
 // checkRoutes reports the hosts and service ports that no gateway serves.
 func (k *check) checkRoutes() {
-	if !routing.HasRoutingLabels(k.state.Labels) {
+	if !discovery.HasRoutingLabel(k.state.Labels) {
 		return
 	}
 	if k.AreAllSilent {
@@ -272,7 +273,7 @@ func (k *check) checkServicePorts(e routing.Entrance, serving []proxy, isNeeded 
 
 // URL returns the URL of the first host that the labels of an app or pod name and that a gateway serves, or "" if there is none.
 func (c *Cluster) URL(spec core.RunSpec) string {
-	if !routing.HasRoutingLabels(spec.SpecLabels()) {
+	if !discovery.HasRoutingLabel(spec.SpecLabels()) {
 		return ""
 	}
 

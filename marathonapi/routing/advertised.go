@@ -16,18 +16,28 @@ var (
 	dataPorts = []uint16{1433, 1883, 2181, 3306, 4222, 5432, 5672, 6379, 9042, 9092, 11211, 27017}
 )
 
-// DeclaredHosts returns the hosts and paths for which the labels of an app or pod request a route from any gateway.
-func DeclaredHosts(spec core.RunSpec) (hosts []string) {
+// DeclaredRoutes returns the sorted routes that the labels of an app or pod request from any gateway, in the form of Match.String.
+// Two specs with a common route serve the same requests, whichever labels they use.
+func DeclaredRoutes(spec core.RunSpec) []string {
+	return listRoutes(spec, func(Match) bool { return true })
+}
+
+// DeclaredHosts returns those of the DeclaredRoutes that name a host.
+func DeclaredHosts(spec core.RunSpec) []string {
+	return listRoutes(spec, func(m Match) bool { return m.Host != "" })
+}
+
+func listRoutes(spec core.RunSpec, isWanted func(Match) bool) (routes []string) {
 	for _, s := range parsePortable(spec).services {
 		for _, r := range s.rules {
-			if r.Host != "" {
-				hosts = append(hosts, r.Host+r.Path)
+			if isWanted(r.Match) {
+				routes = append(routes, r.String())
 			}
 		}
 	}
 
-	slices.Sort(hosts)
-	return slices.Compact(hosts)
+	slices.Sort(routes)
+	return slices.Compact(routes)
 }
 
 // MaySpeakHTTP reports whether an HTTP URL is worth showing for an app or pod. A gateway with --domain gives a host to every app with

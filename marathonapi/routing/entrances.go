@@ -62,16 +62,6 @@ func FindEntrances(state *AppState, options Options) []Entrance {
 	return entrances
 }
 
-// HasRoutingLabels reports whether any of an app's labels is meant for marathon-lb or Traefik.
-func HasRoutingLabels(labels map[string]string) bool {
-	for key := range labels {
-		if strings.HasPrefix(key, labelPrefix) {
-			return true
-		}
-	}
-	return HasTraefikLabels(labels)
-}
-
 var traefik2LabelPattern = regexp.MustCompile(`(?i)^traefik\.(http|tcp|udp)\.(routers|services|middlewares)\.`)
 
 // FindTraefik2Label returns the first label that has the syntax of Traefik 2 and 3, or "" if there is none.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/discovery"
 )
 
 // LabelProblem is a marathon-lb or Traefik label that does not work as written.
@@ -33,7 +34,7 @@ func CheckLabels(state *AppState, gateways []Options) (problems []LabelProblem) 
 			problems = append(problems, p)
 		}
 	}
-	if !HasRoutingLabels(state.Labels) {
+	if !discovery.HasRoutingLabel(state.Labels) {
 		return problems
 	}
 

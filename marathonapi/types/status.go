@@ -451,7 +451,6 @@ type Change struct {
 	//   - For rollback, it is a version's number (such as v3), name or timestamp. If it is empty, the last version that
 	//     is known to have worked is restored. For a group or job, it is the timestamp of the release to undo, or empty
 	//     for the latest release.
-	//   - For delete, it is empty, or the timestamp of the release that has made the apps obsolete. Its rollback restores them.
 	//   - For move, it is the name of an engine.
 	//   - For set, it is an assignment such as "mem=1024".
 	Value string `json:"value,omitempty"`
@@ -464,6 +463,9 @@ type Change struct {
 	// Separately is an option of the verb deploy. If it is set, definitions that do not depend on each other get separate
 	// deployments, and the response is a SeparateDeployments. The server still accepts either all definitions or none.
 	Separately bool `json:"separately,omitempty"`
+	// Delete lists the apps and pods that the verb deploy deletes. As with a group that omits them, the request then is a single
+	// deployment, and its rollback restores them.
+	Delete []string `json:"delete,omitempty"`
 }
 
 // SeparateDeployments is the response to a Change with Separately.

@@ -26,7 +26,7 @@ func (o *deployOptions) addFlags(f *pflag.FlagSet) {
 	o.releaseOptions.addFlags(f)
 	f.Lookup("force").Usage = forceEditHelp
 	o.addVariableFlags(f)
-	f.StringVar(&o.prune, "prune", "", "After the release, delete the apps, pods and jobs in `GROUP` that no file defines")
+	f.StringVar(&o.prune, "prune", "", "Also delete the apps, pods and jobs in `GROUP` that no file defines")
 	f.BoolVar(&o.strict, "strict", false, "Fail if there are warnings, such as unknown fields")
 	f.BoolVar(&o.diff, "diff", false, "Only print the differences from the cluster. Exit with 1 if there are any, and with 2 or "+
 		"higher if the comparison fails")
@@ -52,6 +52,10 @@ func (c *invocation) deploy(o *deployOptions, args []string) error {
 	}
 
 	r := &release{invocation: c, deployOptions: o, apps: apps, jobs: jobs}
+	r.deletes, obsolete.specs, err = c.divideObsolete(obsolete, apps)
+	if err != nil {
+		return err
+	}
 	if err := r.run(); err != nil {
 		return err
 	}
@@ -59,7 +63,7 @@ func (c *invocation) deploy(o *deployOptions, args []string) error {
 	if o.dryRun {
 		return c.rejectUnrunnable()
 	}
-	return c.prune(o, obsolete, r.version)
+	return c.prune(o, obsolete)
 }
 
 // rejectUnrunnable returns an error if the server has reported definitions that cannot run. Their reasons have been printed.
@@ -180,11 +184,11 @@ func (c *invocation) jobError(d document, err error) error {
 	return e
 }
 
-// buildDeployChange returns a single change that deploys all of the documents. Stadion starts separate deployments for
-// documents that do not depend on each other.
-func (c *invocation) buildDeployChange(docs []document) (ch change, err error) {
+// buildDeployChange returns a single change that deploys all of the documents and deletes the given apps and pods. Without
+// deletions, Stadion starts separate deployments for documents that do not depend on each other.
+func (c *invocation) buildDeployChange(docs []document, deletes ...string) (ch change, err error) {
 	ch = change{verb: "Deploy", documents: docs, isEdit: true}
-	body := types.Change{Verb: "deploy", Separately: len(docs) > 1}
+	body := types.Change{Verb: "deploy", Separately: len(docs)+len(deletes) > 1, Delete: deletes}
 	for _, d := range docs {
 		id := d.ID(core.Root)
 		if id == "" {

@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/core/format"
 	"stadion/marathonapi/jobs/jobfile"
 	"stadion/marathonapi/schema"
@@ -137,15 +139,83 @@ func (c *invocation) confirmPruning(o *deployOptions, p pruning) error {
 		}
 	}
 
-	c.log.printLine("%s: Deletes %s after the release.", c.clusterName(), strings.Join(p.names(), ", "))
+	c.log.printLine("%s: Deletes %s, which no file defines.", c.clusterName(), strings.Join(p.names(), ", "))
 	if o.dryRun {
 		return nil
 	}
 	return o.confirm(c, "Deploy and delete", string(p.group))
 }
 
-// prune carries out a confirmed plan. It deletes nothing before a promotion, because the old version may need the obsolete apps.
-func (c *invocation) prune(o *deployOptions, p pruning, release core.Timestamp) error {
+// divideObsolete returns the obsolete apps and pods that the release deletes, and those that must wait for work outside the release.
+func (c *invocation) divideObsolete(p pruning, apps []document) (inRelease, postponed []string, err error) {
+	if len(p.specs) == 0 || len(apps) == 0 {
+		return nil, p.specs, nil
+	}
+
+	ch, err := c.buildDeployChange(apps)
+	if err != nil {
+		return nil, nil, err
+	}
+	preview, err := c.fetchPreview(ch)
+	if isKind(err, core.Invalid, core.BadRequest, core.Conflict) { // The deletions may resolve the error, or else the release reports it.
+		return p.specs, nil, nil
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+
+	isChanged := map[core.PathID]bool{}
+	createsApps := false
+	for _, s := range preview.Changes {
+		isChanged[s.ID] = true
+		createsApps = createsApps || s.Change == "create"
+	}
+	mayBeNeeded := slices.ContainsFunc(ch.ids, func(id core.PathID) bool { return c.staysUnproven(id, isChanged[id]) })
+
+	for _, id := range p.specs {
+		d, err := c.backend.getDetail(core.PathID(id), "")
+		if err != nil {
+			return nil, nil, err
+		}
+
+		// Only a release that deletes the old name can judge the responses of the new one.
+		mayBeRenamed := createsApps && d.Serving > 0 && requestsRoute(d.Definition)
+		isTakenOver := slices.ContainsFunc(preview.Plan.Conflicts, func(o types.Conflict) bool { return o.Deployment == d.Deployment })
+		isHeld := d.Deployment != "" && !isTakenOver
+		switch {
+		case d.AwaitsDeletion && isHeld: // The release of an earlier command deletes it.
+		case d.AwaitsDeletion, mayBeRenamed, !isHeld && !mayBeNeeded:
+			inRelease = append(inRelease, id)
+		default:
+			postponed = append(postponed, id)
+		}
+	}
+	return inRelease, postponed, nil
+}
+
+// staysUnproven reports whether a release can succeed without showing that one of its existing apps or pods works. It returns true
+// if the details cannot be read.
+func (c *invocation) staysUnproven(id core.PathID, isChanged bool) bool {
+	d, err := c.backend.getDetail(id, "")
+	switch {
+	case err != nil:
+		return true
+	case d.Desired <= 0:
+		return false
+	case isChanged:
+		return d.Stable == nil && !isProtected(d)
+	}
+	return d.Serving == 0 || lacksStability(d)
+}
+
+func requestsRoute(definition []byte) bool {
+	var spec struct{ Labels map[string]string }
+	return json.Unmarshal(definition, &spec) == nil && discovery.HasRoutingLabel(spec.Labels)
+}
+
+// prune deletes the jobs and the postponed apps after a release, as "stadion delete" does. It deletes nothing before a promotion,
+// because the old version may need them.
+func (c *invocation) prune(o *deployOptions, p pruning) error {
 	if len(p.names()) == 0 {
 		return nil
 	}
@@ -155,19 +225,20 @@ func (c *invocation) prune(o *deployOptions, p pruning, release core.Timestamp) 
 		return err
 	}
 
+	names := format.List(p.names(), maxNamedChanges)
 	for _, row := range list.Rows {
 		if !p.defined[string(row.ID)] {
 			continue
 		}
 
 		if row.Promote != nil || row.Status == core.StatusCanary {
-			c.log.printLine("Nothing was pruned, because %s is waiting for a promotion. Repeat the command afterward.", row.ID)
+			c.log.printLine("Did not prune %s, because %s is waiting for a promotion. Repeat the command afterward.", names, row.ID)
 			return nil
 		}
 
 		// The app may be the successor of an obsolete app.
 		if row.Desired > 0 && (row.Serving == 0 || c.isUnproven(row.ID)) {
-			return exitErrorf(exitFailed, "Nothing was pruned, because %s is not running a stable version.", row.ID).
+			return exitErrorf(exitFailed, "Did not prune %s, because %s is not running a stable version.", names, row.ID).
 				withHint("Details: stadion why %s", row.ID)
 		}
 	}
@@ -183,7 +254,7 @@ func (c *invocation) prune(o *deployOptions, p pruning, release core.Timestamp) 
 
 	// The deployment of an obsolete app may never finish, and its result no longer matters.
 	deletion := changeOptions{confirmation: confirmation{yes: true}, waitOptions: o.waitOptions, force: o.force, replacesDeployments: true}
-	err = c.delete(&deleteOptions{changeOptions: deletion, release: release.String()}, p.names())
+	err = c.delete(&deleteOptions{changeOptions: deletion}, p.names())
 	if err != nil {
 		return exitErrorf(exitFailed, "The release succeeded, but pruning failed: %w", toError(err).Err).
 			withHint("Try again: %s", c.commandLine())

@@ -26,8 +26,9 @@ const (
 type release struct {
 	*invocation
 	*deployOptions
-	apps []document
-	jobs []plannedJob // parents first
+	apps    []document
+	jobs    []plannedJob // parents first
+	deletes []string     // the obsolete apps and pods, whose deletion the user has confirmed
 
 	version core.Timestamp // identifies the release; 0 until the server has accepted it
 	watcher *changeWatcher // nil until the server has accepted the apps
@@ -79,11 +80,12 @@ func (j plannedJob) isChanged() bool { return len(j.differences) > 0 }
 func (j plannedJob) is(state string) bool { return j.state != nil && j.state.State == state }
 
 func (r *release) deployApps() error {
-	ch, err := r.buildDeployChange(r.apps)
+	ch, err := r.buildDeployChange(r.apps, r.deletes...)
 	if err != nil {
 		return err
 	}
 
+	r.yes = r.yes || len(r.deletes) > 0
 	ch.isStrict = r.strict
 	ch.mayChangeOnlyJobs = slices.ContainsFunc(r.jobs, plannedJob.isChanged)
 	ch.onAccepted = r.onAppsAccepted
@@ -226,7 +228,7 @@ func (r *release) savedJobs() (names []string) {
 	return names
 }
 
-// group returns the smallest group that contains all definitions.
+// group returns the smallest group that contains all definitions and deletions.
 func (r *release) group() core.PathID {
 	var ids []core.PathID
 	for _, d := range r.apps {
@@ -234,6 +236,9 @@ func (r *release) group() core.PathID {
 	}
 	for _, job := range r.jobs {
 		ids = append(ids, job.jobKey().ID())
+	}
+	for _, id := range r.deletes {
+		ids = append(ids, core.PathID(id))
 	}
 
 	group := ids[0].Parent()

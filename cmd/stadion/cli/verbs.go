@@ -39,10 +39,7 @@ func (c *invocation) restart(o *releaseOptions, args []string) error {
 	return c.applyVerb(&o.changeOptions, "Restart", "restart", "", args)
 }
 
-type deleteOptions struct {
-	changeOptions
-	release string // the timestamp of the release that prunes the apps; empty for "stadion delete"
-}
+type deleteOptions struct{ changeOptions }
 
 func (o *deleteOptions) addFlags(f *pflag.FlagSet) {
 	o.changeOptions.addFlags(f)
@@ -79,7 +76,7 @@ func (c *invocation) delete(o *deleteOptions, args []string) error {
 	}
 
 	if len(apps) > 0 {
-		if err := c.applyVerb(&o.changeOptions, "Delete", "delete", o.release, apps); err != nil {
+		if err := c.applyVerb(&o.changeOptions, "Delete", "delete", "", apps); err != nil {
 			return err
 		}
 	}

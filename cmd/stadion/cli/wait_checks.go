@@ -46,7 +46,10 @@ func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
 		}
 	}
 
-	w.title = format.List(toStrings(w.ids()), 3)
+	isDeleted := func(id string) bool { return slices.Contains(w.deletes, id) }
+	if deployed := slices.DeleteFunc(toStrings(w.ids()), isDeleted); len(deployed) > 0 {
+		w.title = format.List(deployed, 3)
+	}
 }
 
 // isUnproven reports whether the definition of an app or pod has not become stable. An available instance is not enough,
