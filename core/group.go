@@ -37,6 +37,9 @@ type SpecChange struct {
 	IsDeferred bool `json:"deferred,omitempty"`
 	// FailsWithOthers is set if the change is undone when any release of its deployment fails, even if the spec has finished.
 	FailsWithOthers bool `json:"failsWithOthers,omitempty"`
+	// Cohort is shared by the specs that the request changes to the same image, and is the ID of one of them. If one of their
+	// releases fails, all of these changes are undone.
+	Cohort PathID `json:"cohort,omitempty"`
 	// PartOf is the version of the release to which a removal belongs. It is 0 for a deletion that was requested on its own.
 	PartOf Timestamp `json:"partOf,omitzero"`
 }

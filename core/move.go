@@ -13,11 +13,6 @@ const (
 // move has an empty, non-nil Move. Like the move itself, it therefore starts new instances before it stops old
 // instances.
 type Move struct {
-	// WatchMs applies to specs without health checks. It is how long their new instances must run before they count as
-	// healthy.
-	WatchMs int64 `json:"watchMs,omitempty"`
-	// TimeoutMs is the timeout of the move. The move is rolled back if it makes no progress for WatchMs plus TimeoutMs.
-	TimeoutMs int64 `json:"timeoutMs,omitempty"`
 	// Jobs lists the jobs whose stored engine is set to JobEngine when the deployment succeeds.
 	Jobs      []JobKey `json:"jobs,omitempty"`
 	JobEngine string   `json:"jobEngine,omitempty"`

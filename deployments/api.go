@@ -111,11 +111,8 @@ type SpecView struct {
 	// Now is the current time. An upgrade uses it to distinguish stable instances from those that have only just
 	// started (see minReady). If it is zero, all running instances count as stable.
 	Now core.Timestamp
-	// Move is set if the upgrade moves the spec to another engine. See MoveLimits and watchCounts.
+	// Move is set if the upgrade moves the spec to another engine. See MoveLimits.
 	Move *core.Move
-	// ObservedSince is the time since which the scheduler has been observing the engine that is the destination of a
-	// move. The scheduler may have missed failures of new instances before that time.
-	ObservedSince core.Timestamp
 	// HealthyTimeMs is the minimum healthy time of new instances, or 0 if there is none.
 	HealthyTimeMs core.Timestamp
 	// HealthySince returns the time since which a healthy instance has been observed without a failure. It returns false

@@ -65,6 +65,11 @@ func (p *preparer) needsMove(old, target core.RunSpec) bool {
 		return false
 	}
 
+	// Only an action ends a release, even if the spec is between its old and its new instance.
+	if p.current.Release(old.SpecID()) != nil {
+		return true
+	}
+
 	for i := range p.current.InstancesOf(old.SpecID()) {
 		if i.Goal == core.GoalRunning && (!info.IsUpToDate(i.Version) || !p.isOnEngineOf(target, i)) {
 			return true
@@ -149,34 +154,6 @@ func MoveLimits(spec core.RunSpec) (minHealthy, maxCap int) {
 	default:
 		return n, max(maxCap, n+1)
 	}
-}
-
-// watchCounts counts the new instances of a move that have and have not completed the watch period. The watch period
-// (core.Move.WatchMs) is the time for which a new instance without health checks must run before it counts as working.
-type watchCounts struct {
-	passed, pending int
-	recheckAt       core.Timestamp // when the next pending instance completes the period; 0 if there is none
-}
-
-// add counts a new instance that is running. The instance's watch period starts when the scheduler saw it start, but no
-// earlier than v.ObservedSince.
-func (w *watchCounts) add(v *SpecView, i *core.Instance) {
-	since := v.ObservedSince
-	if i.Since <= v.Now { // A start time in the future comes from another leader's clock, and is ignored.
-		since = max(since, i.Since)
-	}
-
-	if end := since + core.Timestamp(v.Move.WatchMs); end > v.Now {
-		w.pending++
-		w.recheckAt = earliest(w.recheckAt, end)
-		return
-	}
-	w.passed++
-}
-
-// isWatched reports whether the new instances must run for the watch period of a move.
-func (v *SpecView) isWatched() bool {
-	return v.Move != nil && v.Move.WatchMs > 0 && !v.Target.HasHealthChecks()
 }
 
 // sameConfigVersions returns the versions that have the same configuration as s, among the versions that the spec's

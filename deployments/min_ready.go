@@ -39,7 +39,7 @@ func (t *minReady) init(v *SpecView) {
 	t.minReadyTime = core.Timestamp(min(1000*v.Target.BackoffPolicy().Seconds, maxMinReadyMs))
 	t.now = v.Now
 
-	hasOtherEvidence := v.Target.HasHealthChecks() || v.Target.HasReadinessChecks() || v.isWatched()
+	hasOtherEvidence := v.Target.HasHealthChecks() || v.Target.HasReadinessChecks()
 	t.enabled = t.now != 0 && t.minReadyTime > 0 && !hasOtherEvidence
 }
 

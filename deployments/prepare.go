@@ -61,6 +61,7 @@ func Prepare(current Cluster, ch core.Change, version core.Timestamp, f Flags) (
 	u.Steps = p.planSteps(deps)
 	p.addUnchangedSpecs(u)
 	p.planReleases(u)
+	p.planCohorts(u)
 	p.planRemovals(u)
 	if err := p.checkVolumesSurvive(u); err != nil {
 		return nil, err

@@ -156,7 +156,8 @@ func (p *preparer) keepsRelease(old, s core.RunSpec) bool {
 		return false
 	}
 
-	supersedesRelease := p.returning[s.SpecID()] || p.change.Move != nil || !HasSameConfig(old, s)
+	isMoved := old.SpecVersionInfo().Engine != s.SpecVersionInfo().Engine
+	supersedesRelease := p.returning[s.SpecID()] || isMoved || !HasSameConfig(old, s)
 	if supersedesRelease {
 		return false
 	}
@@ -173,6 +174,8 @@ func (p *preparer) keepsRelease(old, s core.RunSpec) bool {
 func (p *preparer) policyFor(s core.RunSpec) (policy core.RollbackPolicy, isStated bool) {
 	requested := p.change.RollbackPolicy
 	label, hasLabel := s.SpecLabels()[LabelRollback]
+	labeled, _ := ParseRollbackPolicy(label)
+	labeled.IsDefault = false
 
 	// A client's default yields to the label. It also does not apply without a stable version to return to, or to a
 	// resident spec, whose new version may have migrated the data.
@@ -180,10 +183,11 @@ func (p *preparer) policyFor(s core.RunSpec) (policy core.RollbackPolicy, isStat
 	if p.mayReplace(s) { // It has no data yet, and the deleted specs are its way back.
 		rejectsDefault = hasLabel
 	}
+	if p.change.Move != nil { // It runs the same code, so the previous engine is always a safe way back.
+		rejectsDefault = labeled.IsEnabled()
+	}
 	if requested == nil || (requested.IsDefault && rejectsDefault) {
-		policy, _ = ParseRollbackPolicy(label)
-		policy.IsDefault = false
-		return policy, hasLabel
+		return labeled, hasLabel
 	}
 
 	// A timeout includes the wait for a promotion, which a client that only limits its own wait does not intend.
@@ -222,7 +226,7 @@ func (p *preparer) planOwnReleases(u *Update) (candidates map[core.PathID]*core.
 		case exists && p.isReplacement(s):
 			candidates[c.ID] = p.newReplacement(s)
 			u.Releases[c.ID] = candidates[c.ID]
-		case !existed && !p.redeploysKnownVersions():
+		case !existed && !p.change.Kind.GoesBack():
 			// A new spec has no version to return to, so it needs a release only to wait for a dependency.
 			candidates[c.ID] = &core.Release{State: core.ReleaseWaiting}
 		case exists && p.isCandidate(s, action):
@@ -245,18 +249,13 @@ func (p *preparer) planOwnReleases(u *Update) (candidates map[core.PathID]*core.
 	return candidates
 }
 
-// redeploysKnownVersions reports whether the change deploys definitions that have been deployed before.
-func (p *preparer) redeploysKnownVersions() bool {
-	return p.change.Kind.GoesBack() || p.change.Move != nil
-}
-
 // isCandidate reports whether the version s, for which the plan has the given action, has yet to prove that it works.
 func (p *preparer) isCandidate(s core.RunSpec, action core.ActionKind) bool {
 	if p.canaryAfter(s.SpecID()) != nil {
 		return true
 	}
 
-	isKnown := p.redeploysKnownVersions() || p.returning[s.SpecID()]
+	isKnown := p.change.Kind.GoesBack() || p.returning[s.SpecID()]
 	return action == core.ActionRestart && !isKnown && !p.current.Stable(s.SpecID()).Covers(s)
 }
 

@@ -21,7 +21,7 @@ func RemainingMove(d *core.Deployment, changes []core.SpecChange) *core.Deployme
 		return nil
 	}
 
-	rest.Move = &core.Move{WatchMs: d.Move.WatchMs, TimeoutMs: d.Move.TimeoutMs}
+	rest.Move = &core.Move{}
 	return rest
 }
 
@@ -29,14 +29,23 @@ func RemainingMove(d *core.Deployment, changes []core.SpecChange) *core.Deployme
 // plain upgrade that depends on a taken spec is abandoned, because nothing would make it wait. The caller must set the ID.
 func Remaining(d *core.Deployment, current Cluster, isTaken, isUnfinished func(core.PathID) bool) *core.Deployment {
 	waitsFor := nearestDependencies(current, func(id core.PathID) bool { return isTaken(id) && isUnfinished(id) })
+	mayFail := make(map[core.PathID]bool) // by cohort
+	for _, c := range d.Specs {
+		if c.Cohort != "" && isUnfinished(c.ID) && !isTaken(c.ID) {
+			mayFail[c.Cohort] = true
+		}
+	}
+
 	return Restrict(d, func(id core.PathID) bool {
-		if !isUnfinished(id) || isTaken(id) {
+		// A deferred removal requires the success of the whole deployment.
+		c, _ := d.ChangeOf(id)
+		if isTaken(id) || c.IsDeferred {
 			return false
 		}
 
-		// A deferred removal requires the success of the whole deployment.
-		if c, _ := d.ChangeOf(id); c.IsDeferred {
-			return false
+		// A finished spec stays while it may have to be undone, unless repeating its action would reset the autoscaler's count.
+		if !isUnfinished(id) {
+			return mayFail[c.Cohort] && !slices.Contains(d.Autoscaled, id)
 		}
 
 		isPlainUpgrade := current.Release(id) == nil && !d.Kind.GoesBack()

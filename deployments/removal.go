@@ -287,16 +287,23 @@ func DueRemovals(d *core.Deployment, current Cluster, version core.Timestamp) *U
 }
 
 // Undo returns the changes that can undo the failed release of a spec in d, the most complete one first. The last one only
-// withdraws that release, which is always possible.
+// withdraws that release, which is always possible. A move is always undone as a whole.
 func Undo(d *core.Deployment, current Cluster, failed core.PathID) []core.Change {
 	withdrawal := core.Change{Kind: core.ChangeRevert, Force: true}
-	Withdraw(current, failed, &withdrawal)
-	if c, _ := d.ChangeOf(failed); !c.FailsWithOthers {
-		return []core.Change{withdrawal}
+	if d.IsMove() {
+		withdrawal = revertEngines(d, current)
 	}
+	Withdraw(current, failed, &withdrawal)
 
 	undone := *d
-	undone.Specs = slices.DeleteFunc(slices.Clone(d.Specs), func(c core.SpecChange) bool { return !c.FailsWithOthers })
+	undone.Specs = failingWith(d, current, failed)
+	if c, _ := d.ChangeOf(failed); !c.FailsWithOthers {
+		undone.Groups = nil // The specs that continue may need them.
+		if len(undone.Specs) < 2 {
+			return []core.Change{withdrawal}
+		}
+	}
+
 	whole, err := Revert(&undone, current)
 	if err != nil {
 		return []core.Change{withdrawal}

@@ -40,7 +40,6 @@ package deployments
 // release that was rolled back stop first if they would exceed their traffic weight (withdrawnCanaries).
 
 import (
-	"cmp"
 	"math"
 	"slices"
 
@@ -75,7 +74,7 @@ type rolloutCounts struct {
 	// New instances with the goal Running. Each count is a subset of the previous one.
 	updated   int // launched or not, except those that are UnreachableInactive
 	ready     int // healthy and ready for the minimum healthy time
-	available int // trusted to replace an old instance; see minReady and watch
+	available int // trusted to replace an old instance; see minReady
 
 	// stopping is the number of old and new instances that are being stopped and still count against maxCap.
 	stopping int
@@ -88,9 +87,8 @@ type rolloutCounts struct {
 	// keptAbsent lists the absent instances that dropAbsent has kept.
 	keptAbsent []core.InstanceID
 
-	minReady minReady    // delays the trust in new instances that have no checks
-	watch    watchCounts // does the same during a move to another engine
-	progress progress    // unfinished instances by stage, from which the wait reason follows
+	minReady minReady // delays the trust in new instances that have no checks
+	progress progress // unfinished instances by stage, from which the wait reason follows
 }
 
 // stopQuota is the number of instances that makeRoom will stop, before it selects them.
@@ -104,12 +102,12 @@ type stopQuota struct {
 // nextRestart returns the next decision of a rolling upgrade.
 func nextRestart(v *SpecView) Decision {
 	r := countRollout(v)
-	d := Decision{RecheckAt: cmp.Or(r.watch.recheckAt, r.minReady.recheckAt)}
+	d := Decision{RecheckAt: r.minReady.recheckAt}
 
 	// This step comes first, because the instances that it keeps count against both budgets.
 	d.Stop = r.dropAbsent(v)
 
-	areNewComplete := r.ready >= r.desired && r.updated == r.desired && r.watch.pending == 0
+	areNewComplete := r.ready >= r.desired && r.updated == r.desired
 	areOldGone := r.old == 0 && len(d.Stop) == 0
 	d.IsDelivered = areNewComplete && areOldGone
 	if d.IsDelivered && r.progress.stopping == 0 {
@@ -145,12 +143,8 @@ func countRollout(v *SpecView) *rolloutCounts {
 		r.count(v, i)
 	}
 
-	// In a move, no new instance replaces an old one until the first has completed the watch period.
 	r.available = r.minReady.stableCount(r.ready)
-	if r.watch.passed == 0 && r.watch.pending > 0 {
-		r.available = 0
-	}
-	r.progress.unstable += max(r.ready-r.available, r.watch.pending)
+	r.progress.unstable += r.ready - r.available
 
 	return r
 }
@@ -252,9 +246,6 @@ func (r *rolloutCounts) countNew(v *SpecView, i *core.Instance) {
 	r.minReady.add(i, isReady)
 	if isReady {
 		r.ready++
-		if v.isWatched() {
-			r.watch.add(v, i)
-		}
 	}
 }
 
@@ -484,7 +475,7 @@ func (r *rolloutCounts) isStuck() bool {
 	awaitsCapacity := r.stopping > 0
 	awaitsLastTermination := r.old == 0 && r.progress.stopping > 0
 
-	awaitsNewInstance := r.available != r.updated || r.watch.pending > 0
+	awaitsNewInstance := r.available != r.updated
 
 	return !awaitsCapacity && !awaitsLastTermination && !awaitsNewInstance
 }

@@ -18,15 +18,8 @@ import (
 // edited a definition during the move, because a move does not lock specs that have no instances to replace. Restoring
 // the definitions would undo those changes.
 func Revert(d *core.Deployment, current Cluster) (core.Change, error) {
-	ch := core.Change{
-		Kind:            core.ChangeRevert,
-		Force:           true,
-		RestoredVersion: d.Version,
-		GroupID:         core.Root,
-		Engines:         PreviousEngines(d, current),
-	}
+	ch := revertEngines(d, current)
 	if d.Move != nil {
-		ch.Move = &core.Move{}
 		return ch, nil
 	}
 
@@ -58,6 +51,21 @@ func Revert(d *core.Deployment, current Cluster) (core.Change, error) {
 	slices.SortFunc(ch.Put, func(a, b core.RunSpec) int { return cmp.Compare(a.SpecID(), b.SpecID()) })
 	slices.SortFunc(ch.PutGroups, func(a, b core.Group) int { return cmp.Compare(a.ID, b.ID) })
 	return ch, nil
+}
+
+// revertEngines returns the part of the result of Revert that restores the stored engines.
+func revertEngines(d *core.Deployment, current Cluster) core.Change {
+	ch := core.Change{
+		Kind:            core.ChangeRevert,
+		Force:           true,
+		RestoredVersion: d.Version,
+		GroupID:         core.Root,
+		Engines:         PreviousEngines(d, current),
+	}
+	if d.Move != nil {
+		ch.Move = &core.Move{}
+	}
+	return ch
 }
 
 // undoOf returns the version and the instance count that a spec gets if its deployment is canceled. A spec that has been scaled

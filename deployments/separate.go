@@ -11,20 +11,20 @@ const MaxParts = 256
 
 // Separate divides a deployment that has not started into deployments that can run, fail and be rolled back
 // independently. Two changed specs stay together if one depends on the other in the target tree, whether directly,
-// through a group, through a binding or through unchanged apps. If there are more than MaxParts independent sets of specs,
-// some sets share a deployment. The results are copies of d, including its ID, ordered by their first spec. A deployment
-// that removes specs is not divided.
+// through a group, through a binding or through unchanged apps. So do the members of a cohort. If there are more than MaxParts
+// independent sets of specs, some sets share a deployment. The results are copies of d, including its ID, ordered by their first
+// spec. A deployment that removes specs is not divided.
 func Separate(d *core.Deployment, target core.Tree) []*core.Deployment {
 	sets := &dependentSets{
 		tree:    target,
-		parent:  make(map[core.PathID]core.PathID),
+		changed: disjointSets{},
 		reached: make(map[core.PathID]core.PathID),
 	}
 	for _, c := range d.Specs {
 		if c.To == 0 {
 			return []*core.Deployment{d}
 		}
-		sets.parent[c.ID] = c.ID
+		sets.changed.join(c.ID, cmp.Or(c.Cohort, c.ID))
 	}
 	for _, c := range d.Specs {
 		sets.visit(c.ID)
@@ -32,7 +32,7 @@ func Separate(d *core.Deployment, target core.Tree) []*core.Deployment {
 
 	partOfSet := make(map[core.PathID]int) // counted from 1
 	for _, c := range d.Specs {
-		set := sets.find(c.ID)
+		set := sets.changed.find(c.ID)
 		partOfSet[set] = cmp.Or(partOfSet[set], 1+len(partOfSet)%MaxParts)
 	}
 	if len(partOfSet) < 2 {
@@ -41,7 +41,7 @@ func Separate(d *core.Deployment, target core.Tree) []*core.Deployment {
 
 	parts := make([]*core.Deployment, min(len(partOfSet), MaxParts))
 	for n := range parts {
-		parts[n] = Restrict(d, func(id core.PathID) bool { return partOfSet[sets.find(id)] == n+1 })
+		parts[n] = Restrict(d, func(id core.PathID) bool { return partOfSet[sets.changed.find(id)] == n+1 })
 		parts[n].Groups = changedAncestors(d.Groups, parts[n].Specs)
 	}
 	return parts
@@ -67,20 +67,11 @@ func changedAncestors(groups []core.GroupChange, specs []core.SpecChange) (chang
 
 // dependentSets joins changed specs that depend on each other into disjoint sets.
 type dependentSets struct {
-	tree   core.Tree
-	parent map[core.PathID]core.PathID // for each changed spec, another member of its set, or itself for the set's root
+	tree    core.Tree
+	changed disjointSets
 	// reached holds, for each visited spec or group, one of the changed specs that it is or depends on, or "" if there is
 	// none. Every visit starts at a changed spec, so all of those specs belong to one set.
 	reached map[core.PathID]core.PathID
-}
-
-// find returns the root of the set of a changed spec.
-func (s *dependentSets) find(id core.PathID) core.PathID {
-	for s.parent[id] != id {
-		s.parent[id] = s.parent[s.parent[id]]
-		id = s.parent[id]
-	}
-	return id
 }
 
 // visit joins the changed specs that a spec or group is or depends on, and returns one of them, or "".
@@ -89,7 +80,7 @@ func (s *dependentSets) visit(id core.PathID) core.PathID {
 		return member
 	}
 
-	s.reached[id] = s.parent[id]
+	s.reached[id] = s.changed[id]
 	for _, dependency := range dependenciesOf(s.tree, id) {
 		member := s.visit(dependency)
 		if member == "" {
@@ -99,8 +90,30 @@ func (s *dependentSets) visit(id core.PathID) core.PathID {
 		if s.reached[id] == "" {
 			s.reached[id] = member
 		} else {
-			s.parent[s.find(member)] = s.find(s.reached[id])
+			s.changed.join(member, s.reached[id])
 		}
 	}
 	return s.reached[id]
+}
+
+// disjointSets maps each member of a set to another member. The lowest ID is the root of its set, and maps to itself.
+type disjointSets map[core.PathID]core.PathID
+
+// find returns the root of the set that contains an ID, or "" if there is none.
+func (s disjointSets) find(id core.PathID) core.PathID {
+	if s[id] == "" {
+		return ""
+	}
+
+	for s[id] != id {
+		s[id] = s[s[id]]
+		id = s[id]
+	}
+	return id
+}
+
+// join puts two IDs and the other members of their sets into one set.
+func (s disjointSets) join(a, b core.PathID) {
+	a, b = cmp.Or(s.find(a), a), cmp.Or(s.find(b), b)
+	s[a], s[b] = min(a, b), min(a, b)
 }

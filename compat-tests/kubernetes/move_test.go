@@ -74,7 +74,7 @@ func TestMove(t *testing.T) {
 	load := harness.StartLoad(t, nil, func() ([]string, error) { return s.Addresses("/web", true) })
 	for _, engine := range []string{"kubernetes", "mesos"} {
 		began := time.Now()
-		move := harness.Start(t, "move", "/web", "--to", engine, "--anyway", "--server", s.URL)
+		move := harness.Start(t, "move", "/web", "--to", engine, "--anyway", "--rollback=healthy=1s", "--server", s.URL)
 		if code := move.AwaitExit(moveLimit); code != 0 {
 			t.Fatalf("move to %s: exit code %d: %s", engine, code, move.Stderr())
 		}
@@ -171,13 +171,13 @@ const idleCommand = "trap exit TERM; sleep 1000 & wait"
 func TestFailedMoveIsRolledBack_Slow(t *testing.T) {
 	m := startMigration(t)
 	m.Must("POST", "/v2/apps", object{"id": "/worker", "cpus": 0.01, "mem": 32,
-		"cmd":             `test -z "$KUBERNETES_SERVICE_HOST" || { sleep 2; exit 3; }; ` + idleCommand,
+		"cmd":             `test -z "$KUBERNETES_SERVICE_HOST" || { seq 300; echo no such host; sleep 2; exit 3; }; ` + idleCommand,
 		"upgradeStrategy": object{"minimumHealthCapacity": 0, "maximumOverCapacity": 1}}, 201)
 	m.awaitDeployments()
 	before := taskIDs(m.API)
-	m.expectOutput("move /worker --to kubernetes --anyway --watch 5m", 1,
-		"/worker was not moved: rolled back: a new instance of /worker failed on")
-	m.expectOutput("history /worker", 0, "moved it to kubernetes", "a new instance of /worker failed on")
+	m.expectOutput("move /worker --to kubernetes --anyway --rollback=failures=1,healthy=5m", 1,
+		"/worker was not moved: rolled back:", "code 3", "| no such host")
+	m.expectOutput("history /worker", 0, "moved it to kubernetes", "code 3")
 	m.expectOutput("cluster", 0, "mesos 1 0 0 1 kubernetes 0 0 0 0")
 	if after := taskIDs(m.API); !slices.Equal(after, before) {
 		t.Errorf("the tasks after the rollback are %v, want %v", after, before)
@@ -216,7 +216,7 @@ func TestSwitchingMesosOffEarly_Slow(t *testing.T) {
 	}
 	m.expectOutput("move /shop --to kubernetes --anyway --dry-run", 0, "/shop/report would be moved (later runs)")
 	m.expectOutput("move /shop/report --to kubernetes --anyway", 0, "/shop/report is on kubernetes")
-	m.expectOutput("move /shop --to kubernetes --anyway --watch 1s", 0, "2 moved, 1 already on the engine")
+	m.expectOutput("move /shop --to kubernetes --anyway --rollback=healthy=1s", 0, "2 moved, 1 already on the engine")
 	m.expectOutput("run shop.report --wait", 0)
 	m.Must("POST", "/v2/apps", object{"id": "/shop/new", "cmd": idleCommand, "cpus": 0.01, "mem": 32}, 201)
 	m.awaitDeployments()

@@ -47,7 +47,7 @@ func (m *Machine) cancelDeployment(c CancelDeployment) (UpdateResult, error) {
 	case c.Force && !d.IsMove():
 		return UpdateResult{}, m.stopDeployment(d, c.By)
 	default:
-		return m.revertDeployment(d, c.By, rollback{deploymentID: d.ID})
+		return m.revertDeployment(d, c.By)
 	}
 }
 
@@ -91,14 +91,14 @@ func (m *Machine) stopDeployment(d *core.Deployment, by core.Author) error {
 }
 
 // revertDeployment rolls a deployment back by starting a forced deployment that undoes its changes.
-func (m *Machine) revertDeployment(d *core.Deployment, by core.Author, reverts rollback) (UpdateResult, error) {
+func (m *Machine) revertDeployment(d *core.Deployment, by core.Author) (UpdateResult, error) {
 	ch, err := deployments.Revert(d, &m.state.View)
 	if err != nil {
 		return UpdateResult{}, err
 	}
 
 	ch.By = by
-	return m.applyChange(ch, nil, reverts)
+	return m.applyChange(ch, nil, rollback{deploymentID: d.ID})
 }
 
 // supersedeDeployments terminates the deployments that a change replaces, whose own deployment has the ID successor. It returns

@@ -113,8 +113,4 @@ func (m *Machine) advanceClock(now core.Timestamp) {
 		c.remainingMs = c.durationMs
 		m.resumeCountdown(t, c)
 	}
-
-	for d := range m.state.Deployments() {
-		m.restartMoveTimeout(d)
-	}
 }

@@ -195,7 +195,6 @@ func (m *Machine) runAction(d *core.Deployment, a core.Action) {
 	decision := m.nextDecision(m.actionWithInherited(d, a), view)
 	m.applyDecision(a, view, decision)
 	m.trackProgress(d, a, view, decision)
-	m.rollBackStalledMove(d, a, decision)
 
 	// A start action completes at once, so it proves nothing about the version.
 	hasDelivered := decision.Done || decision.IsDelivered
@@ -326,13 +325,7 @@ func (m *Machine) stopInstances(spec core.PathID, victims []core.InstanceID, rea
 // specView builds the input for deployments.Next and charges its cost to the batch's budget.
 func (m *Machine) specView(a core.Action, d *core.Deployment) *deployments.SpecView {
 	m.batchLimit.Spend(m.state.Counts(a.Spec).Instances / instancesPerEffort)
-
-	v := observed.ActionView(&m.state.View, m.now, a, d)
-	if v.Target != nil && d != nil && d.IsMove() {
-		v.ObservedSince = m.observedSince(v.Target)
-	}
-
-	return v
+	return observed.ActionView(&m.state.View, m.now, a, d)
 }
 
 // scaleCheck starts or stops instances until a spec has its desired instance count. It is used for specs that are not

@@ -223,5 +223,5 @@ func TestClockJumpRestartsMoveTimeout(t *testing.T) {
 	r.wait(10 * time.Minute)
 	r.expect("/web", "kubernetes", 1, 0)
 	r.wait(2 * time.Minute)
-	r.expectRollbackReason(move.Deployment, "could not be placed")
+	r.expectRollbackReason(move.Deployment, "deadline")
 }

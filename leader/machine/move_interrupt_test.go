@@ -95,8 +95,8 @@ func TestRemainingMovesAreRolledBack(t *testing.T) {
 	r, _ := startShopMove(t)
 	r.change(core.Change{Remove: []core.PathID{"/shop/web"}, Force: true})
 	rest, _ := r.m.state.DeploymentOf("/shop/api")
-	r.status(r.liveOn("/shop/api", kubernetes)[0], "TASK_FAILED")
-	r.expectRollbackReason(rest.ID, "a new instance of /shop/api failed")
+	r.failOnKubernetes("/shop/api")
+	r.expectRollbackReason(rest.ID, "failed")
 	r.finishDeployments(nil)
 	for _, id := range []core.PathID{"/shop/db", "/shop/api", "/shop/cache"} {
 		r.expect(id, "", 1, 0)
@@ -104,4 +104,18 @@ func TestRemainingMovesAreRolledBack(t *testing.T) {
 	if _, exists := r.m.state.Spec("/shop/web"); exists {
 		t.Error("the rollback has restored /shop/web, want it to stay deleted")
 	}
+}
+
+// K-40: as in any release, scaling and suspending need no force.
+func TestScalingDuringMove(t *testing.T) {
+	r, _ := startShopMove(t)
+	for id, count := range map[core.PathID]int{"/shop/api": 2, "/shop/web": 0} {
+		spec, _ := r.m.state.Spec(id)
+		r.change(core.Change{Kind: core.ChangeScaling, Put: []core.RunSpec{spec.WithInstances(count)}})
+	}
+	r.finishDeployments(nil)
+
+	r.expect("/shop/api", "kubernetes", 0, 2)
+	r.expect("/shop/web", "", 0, 0)
+	r.expect("/shop/cache", "kubernetes", 0, 1)
 }

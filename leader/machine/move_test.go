@@ -15,9 +15,21 @@ import (
 
 const kubernetes = core.Engine("kubernetes")
 
-// moveChange returns a move with a watch of one minute and a timeout of ten.
+// moveChange returns a move with a healthy time of one minute and a timeout of eleven.
 func moveChange(id core.PathID, engine string) core.Change {
-	return core.Change{Engines: map[core.PathID]string{id: engine}, Move: &core.Move{WatchMs: 60_000, TimeoutMs: 600_000}}
+	policy := &core.RollbackPolicy{Failures: 1, HealthySeconds: 60, TimeoutSeconds: 660, IsDefault: true}
+	return core.Change{Engines: map[core.PathID]string{id: engine}, Move: &core.Move{}, RollbackPolicy: policy}
+}
+
+// failOnKubernetes fails the instances of a spec on Kubernetes until the release has ended.
+func (r moveRig) failOnKubernetes(id core.PathID) {
+	for n := 0; n < 10 && r.m.state.Release(id) != nil; n++ {
+		for _, instance := range r.liveOn(id, kubernetes) {
+			r.status(instance, "TASK_FAILED")
+		}
+		r.wait(5 * time.Second)
+		r.advance()
+	}
 }
 
 // moveRig is a rig with both engines. Agent a belongs to Mesos, and agent node belongs to Kubernetes.
@@ -93,13 +105,13 @@ func (r moveRig) expectRollbackReason(deployment, want string) {
 }
 
 // K-39: a move keeps all instances running with any upgrade strategy, and exceeds its capacity by at most one. The
-// labels for canaries and deadlines do not apply.
+// label for canaries does not apply.
 func TestMoveKeepsAllInstancesRunning(t *testing.T) {
 	for settings, limit := range map[string]int{
 		`"upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0}`:     4,
 		`"upgradeStrategy":{"minimumHealthCapacity":0.5,"maximumOverCapacity":0.1}`: 4,
 		`"labels":{"STADION_CANARY":"1"}`:                                           6,
-		`"labels":{"STADION_ROLLBACK":"failures=0 timeout=30s"}`:                    6,
+		`"labels":{"STADION_ROLLBACK":"false"}`:                                     6,
 	} {
 		r := newMoveRig(t)
 		r.deployRunning(`{"id":"/web","instances":3,` + settings + `}`)
@@ -124,13 +136,13 @@ func TestMoveOfSingleInstanceStopsItFirst(t *testing.T) {
 	r.status(old[0], "TASK_KILLED")
 	r.advance()
 	r.wait(59 * time.Second)
-	r.status(r.liveOn("/web", kubernetes)[0], "TASK_FAILED", message("exit code 3"))
-	r.expectRollbackReason(res.Deployment, "a new instance of /web failed on node: exit code 3")
+	r.failOnKubernetes("/web")
+	r.expectRollbackReason(res.Deployment, "failed")
 	r.finishDeployments(nil)
 	r.expect("/web", "", 1, 0)
 }
 
-// K-40: the instances that start after the first one has passed the watch are watched too.
+// K-40: the instances that start after the first one has stayed healthy are judged too.
 func TestMoveWatchesLaterInstances(t *testing.T) {
 	r := newMoveRig(t)
 	r.deployRunning(`{"id":"/web","instances":2,"upgradeStrategy":{"minimumHealthCapacity":1,"maximumOverCapacity":0}}`)
@@ -140,9 +152,9 @@ func TestMoveWatchesLaterInstances(t *testing.T) {
 	for range 3 {
 		r.advance()
 	}
-	r.expect("/web", "kubernetes", 0, 2)
-	r.status(r.liveOn("/web", kubernetes)[0], "TASK_FAILED")
-	r.expectRollbackReason(res.Deployment, "TASK_FAILED")
+	r.expect("/web", "kubernetes", 1, 2)
+	r.failOnKubernetes("/web")
+	r.expectRollbackReason(res.Deployment, "failed")
 	r.finishDeployments(nil)
 	r.expect("/web", "", 2, 0)
 }
@@ -167,7 +179,7 @@ func TestMoveTimesOut(t *testing.T) {
 	r.wait(10 * time.Minute)
 	r.expect("/web", "kubernetes", 1, 0)
 	r.wait(2 * time.Minute)
-	r.expectRollbackReason(res.Deployment, "could not be placed within 10m0s")
+	r.expectRollbackReason(res.Deployment, "deadline")
 	if got := r.ids("/web"); !slices.Equal(got, old) || r.m.state.DeploymentCount() != 0 {
 		t.Errorf("after the rollback, the instances are %v with %d deployments, want %v and none", got,
 			r.m.state.DeploymentCount(), old)
@@ -180,12 +192,10 @@ func TestCanceledMoveRestoresEngines(t *testing.T) {
 		"rollback":      func(r moveRig, id string) { r.mustRequest(CancelDeployment{ID: id}) },
 		"forced delete": func(r moveRig, id string) { r.mustRequest(CancelDeployment{ID: id, Force: true}) },
 		"forced update of all members": func(r moveRig, _ string) {
-			var specs []core.RunSpec
-			for spec := range r.m.state.SpecsBelow("/shop") {
-				specs = append(specs, spec.WithInstances(2))
-			}
-			r.change(core.Change{Put: specs, Force: true})
-			r.force(`{"id":"/shop/api"}`) // scale back to one instance
+			r.change(core.Change{Put: []core.RunSpec{
+				testApp(t, `{"id":"/shop/api","cmd":"new"}`), testApp(t, `{"id":"/shop/web","cmd":"new"}`),
+			}, Force: true})
+			r.force(`{"id":"/shop/api"}`) // back to the definitions that run on Mesos
 			r.force(`{"id":"/shop/web"}`)
 		},
 	} {
@@ -280,14 +290,17 @@ func TestMoveIsRolledBackAfterEarlyReplacement(t *testing.T) {
 	}
 	r.deployRunning(`{"id":"/web"}`)
 	res, _ := r.change(moveChange("/web", "kubernetes"))
-	r.advance()
-	failed := r.liveOn("/web", kubernetes)[0]
-	unhealthy := r.get(failed).Clone()
-	unhealthy.KillReason = core.KilledUnhealthy
-	r.m.putInstance(unhealthy)
-	report(failed, core.TaskKilling)
-	report(failed, core.TaskKilled)
-	r.expectRollbackReason(res.Deployment, "its health checks failed")
+	for range 2 { // The first failure may be the fault of the node.
+		r.wait(5 * time.Second)
+		r.advance()
+		failed := r.liveOn("/web", kubernetes)[0]
+		unhealthy := r.get(failed).Clone()
+		unhealthy.KillReason = core.KilledUnhealthy
+		r.m.putInstance(unhealthy)
+		report(failed, core.TaskKilling)
+		report(failed, core.TaskKilled)
+	}
+	r.expectRollbackReason(res.Deployment, "failed")
 	r.finishDeployments(nil)
 	r.expect("/web", "", 1, 0)
 }
@@ -306,7 +319,7 @@ func TestSupersededMoveKeepsAllInstancesRunning(t *testing.T) {
 	for range 3 {
 		r.advance()
 	}
-	r.expect("/shop/api", "kubernetes", 0, 2)
+	r.expect("/shop/api", "kubernetes", 1, 2)
 	checkAvailable := func() {
 		if n := len(r.liveOn("/shop/api", core.Mesos)) + len(r.liveOn("/shop/api", kubernetes)); n < 2 {
 			t.Fatalf("/shop/api has %d live instances after its forced change, want at least 2", n)
@@ -364,4 +377,39 @@ func TestMovedAppIsMaintainedWhileTheMoveContinues(t *testing.T) {
 	r.advance()
 	r.expect("/web", "kubernetes", 0, 1)
 	r.expect("/stuck", "kubernetes", 1, 0)
+}
+
+// K-40: a move is judged by its responses, even if the app's releases are not.
+func TestMoveIsJudgedByResponses(t *testing.T) {
+	r := newMoveRig(t)
+	r.catchUp("edge")
+	old := r.get(r.deployRunning(`{"id":"/web","labels":{"STADION_ROLLBACK":"false"}}`)[0])
+	res, _ := r.change(moveChange("/web", "kubernetes"))
+	r.advance()
+
+	moved := r.get(r.liveOn("/web", kubernetes)[0])
+	for range 5 {
+		r.wait(time.Second)
+		r.mustRequest(ReportResponses{Gateway: "edge", SampledAt: r.now, Specs: []SpecResponses{{ID: "/web",
+			Instances: []core.InstanceResponses{
+				{Instance: moved.ID, Version: moved.Version, Warm: core.Responses{Failed: 20}},
+				{Instance: old.ID, Version: old.Version, Warm: core.Responses{Succeeded: 20}},
+			}}}})
+	}
+
+	r.expectRollbackReason(res.Deployment, "requests")
+	r.expect("/web", "", 1, 0)
+}
+
+func TestMoveCanceledBetweenInstancesLeavesNoRelease(t *testing.T) {
+	r := newMoveRig(t)
+	r.deployRunning(`{"id":"/web","upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0}}`)
+	res, _ := r.change(moveChange("/web", "kubernetes"))
+	r.mustRequest(CancelDeployment{ID: res.Deployment})
+	r.finishDeployments(nil)
+
+	r.expect("/web", "", 1, 0)
+	if release := r.m.state.Release("/web"); release != nil {
+		t.Errorf("release = %+v, want none", release)
+	}
 }

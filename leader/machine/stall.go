@@ -22,8 +22,6 @@ type actionProgress struct {
 	remaining int // lowest number of instances of other versions; for a Stop action, of all instances
 	since     core.Timestamp
 	waiting   deployments.WaitReason // of the latest decision
-	// timeoutRestartedAt is when a move's timeout was last restarted for a reason other than progress.
-	timeoutRestartedAt core.Timestamp
 }
 
 // record updates the best counts, and reports whether the current counts improve on them.

@@ -404,7 +404,7 @@ func (m *Machine) prepareNextLaunch(i *core.Instance) {
 }
 
 // recordTermination adds an instance to the history after its task k has terminated. It counts a failure against the
-// instance's move or release.
+// instance's release.
 func (m *Machine) recordTermination(old, i *core.Instance, k int, u offers.StatusUpdate) {
 	delete(m.specs.surplusKeptUntil, i.Spec)
 	if !neverReachedAgent(old.Tasks[k], u) {
@@ -413,7 +413,6 @@ func (m *Machine) recordTermination(old, i *core.Instance, k int, u offers.Statu
 
 	status := i.Tasks[k].Status
 	if countsAsFailure(i) && !wasNeverLaunched(old, status) {
-		m.rollBackFailedMove(i, status)
 		m.countFailure(i)
 	}
 }

@@ -93,7 +93,7 @@ type admittedChange struct {
 
 // admitChange plans a change, and checks it against the running deployments and the limits. It stores nothing.
 func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange, error) {
-	prepared, err := m.prepareChange(ch)
+	prepared, err := m.prepareChange(ch, reverts)
 	if err != nil {
 		return admittedChange{}, err
 	}
@@ -151,7 +151,7 @@ func (m *Machine) newDeployment(ch core.Change, u *deployments.Update, reverts r
 		KillRequested:  ch.KillRequested,
 		StartedAt:      m.now,
 		By:             ch.By,
-		IsNative:       ch.IsNative,
+		IsNative:       ch.IsNative || ch.Move != nil,
 		Move:           ch.Move,
 		DestroyRequest: ch.DestroyRequest,
 		Slot:           m.budget.inheritedSlot(ch, reverts),

@@ -42,8 +42,12 @@ func IsProtected(cluster *state.View, id core.PathID) bool {
 	return r != nil && r.Policy.IsEnabled() && HasWayBack(cluster, id)
 }
 
-// HasWayBack reports whether undoing the release of a spec returns to something that has worked.
+// HasWayBack reports whether undoing the release of a spec returns to something that has worked, or to its previous engine.
 func HasWayBack(cluster *state.View, id core.PathID) bool {
+	if d, isHeld := cluster.HolderOf(id); isHeld && d.IsMove() {
+		return true
+	}
+
 	r := cluster.Release(id)
 	return cluster.Stable(id).Stable != 0 || (r != nil && r.IsReplacement)
 }

@@ -398,7 +398,7 @@ func (c *client) move(l *server, id core.PathID, force bool) {
 	r := c.w.rnd
 	engine := c.w.masters[r.IntN(len(c.w.masters))].engine.String()
 	ch := core.Change{Engines: map[core.PathID]string{id: engine}, Force: force, GroupID: core.Root,
-		Move: &core.Move{WatchMs: int64(r.IntN(3)) * 10_000, TimeoutMs: 60_000}}
+		Move: &core.Move{}, RollbackPolicy: &core.RollbackPolicy{Failures: 1, HealthySeconds: r.IntN(3) * 10, TimeoutSeconds: 90}}
 	if r.IntN(3) == 0 {
 		ch.Engines[id.Parent()] = engine
 		for s := range l.snap.SpecsBelow(id.Parent()) {

@@ -56,7 +56,7 @@ func (j *checker) checkAutomaticRollback(l *server, ended *core.EndedDeployment)
 	w.client.noticeRollback(ended)
 
 	d, isKnown := l.history.prev.Deployment(ended.ID)
-	if !isKnown || d.IsMove() {
+	if !isKnown {
 		return
 	}
 

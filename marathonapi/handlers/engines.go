@@ -16,19 +16,15 @@ import (
 	"stadion/marathonapi/types"
 )
 
-const (
-	defaultMoveWatchSeconds   = 60
-	defaultMoveTimeoutSeconds = 600
-	maxMoveSeconds            = 24 * 3600
-	maxMovedJobs              = 1000 // limit per request, because the keys of the jobs are stored in the deployment
-)
+// maxMovedJobs is the limit per request, because the keys of the jobs are stored in the deployment.
+const maxMovedJobs = 1000
 
 var engineRoutes = slices.Concat(engineRoutesAt("/v2/engines", "all apps, pods and jobs"),
 	engineRoutesAt("/v2/engines/{id+}", "an app, pod, group or job"))
 
 func engineRoutesAt(pattern, subject string) []Route {
 	result := oneOf(schemaOf(reflect.TypeFor[types.EngineResult](), true), ref("DryRun"))
-	query := []string{"force", paramDryRun, paramAnyway}
+	query := []string{"force", paramDryRun, paramRollback, paramAnyway}
 	return []Route{
 		{
 			Method: "GET", Pattern: pattern, Produces: jsonOnly, IsExtension: true,
@@ -230,28 +226,12 @@ func (s *Server) checkEngineName(field, name string) error {
 	return nil
 }
 
-// newMove returns the settings of a requested move, with the defaults applied.
-func newMove(req types.EngineRequest) (*core.Move, error) {
-	watch := *cmp.Or(req.WatchSeconds, new(defaultMoveWatchSeconds))
-	timeout := *cmp.Or(req.TimeoutSeconds, new(defaultMoveTimeoutSeconds))
-	if watch < 0 || watch > maxMoveSeconds {
-		return nil, core.NewValidationError("/watchSeconds", fmt.Sprintf("must be between 0 and %d", maxMoveSeconds))
-	}
-	if timeout < 1 || timeout > maxMoveSeconds {
-		return nil, core.NewValidationError("/timeoutSeconds", fmt.Sprintf("must be between 1 and %d", maxMoveSeconds))
-	}
-
-	return &core.Move{WatchMs: int64(watch) * 1000, TimeoutMs: int64(timeout) * 1000, JobEngine: req.Engine}, nil
-}
-
 // move sets the stored engine of all apps, pods, groups and jobs that the IDs select. If the request names no engine,
 // move removes their stored engine. Apps and pods move in one deployment, and the jobs move when that deployment
 // succeeds. If the IDs select only jobs, there is no deployment and the result is the zero value.
 func (s *Server) move(r *request, ids []core.PathID, req types.EngineRequest) (res machine.UpdateResult, err error) {
-	move, err := newMove(req)
-	if err != nil {
-		return res, err
-	}
+	r.isProtected = true
+	move := &core.Move{JobEngine: req.Engine}
 
 	// The jobs are audited last, because s.update replaces the earlier entries. As for apps, a rejected change is recorded too.
 	defer r.auditMovedJobs(r.snap, move)

@@ -123,8 +123,7 @@ func TestInvalidMovesAreRejected(t *testing.T) {
 		want       string
 	}{
 		{"/shop/web", `{"engine":"nomad"}`, 422, "must be one of the engines of this server: mesos, kubernetes"},
-		{"/shop/web", `{"engine":"kubernetes","watchSeconds":-1}`, 422, "/watchSeconds"},
-		{"/shop/web", `{"engine":"kubernetes","timeoutSeconds":0}`, 422, "/timeoutSeconds"},
+		{"/shop/web?rollback=soon", toKubernetes, 400, "rollback"},
 		{"/missing", toKubernetes, 404, "There is no app, pod, group or job /missing"},
 		{"/shop", toKubernetes, 422, "/shop/user cannot be moved: kubernetes does not support user"},
 		{"/jobs", toKubernetes, 422, "/report cannot be moved: kubernetes does not support user"},

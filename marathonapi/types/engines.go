@@ -10,11 +10,6 @@ import (
 // EngineRequest is the body of PUT /v2/engines/{id}.
 type EngineRequest struct {
 	Engine string `json:"engine"` // mesos or kubernetes
-	// WatchSeconds is how long the new instances of an app or pod must keep running before the move succeeds. It
-	// applies only to apps and pods without health checks. The default is 60.
-	WatchSeconds *int `json:"watchSeconds,omitempty"`
-	// TimeoutSeconds is how long the move may make no progress before it is rolled back. The default is 600.
-	TimeoutSeconds *int `json:"timeoutSeconds,omitempty"`
 }
 
 // ErasesDataMessage is the message of the error that rejects a move because it may erase data. The details of the error

@@ -47,6 +47,10 @@ func (o *releaseOptions) addFlags(f *pflag.FlagSet) {
 	o.changeOptions.addFlags(f)
 	f.IntVar(&o.canaries, "canary", 0, "Start `N` new instances first and wait for a promotion, like the label "+
 		deployments.LabelCanary)
+	o.addRollbackFlag(f)
+}
+
+func (o *releaseOptions) addRollbackFlag(f *pflag.FlagSet) {
 	f.StringVar(&o.rollback, "rollback", "", "Replace the default rollback `POLICY`, as in --rollback=false or "+
 		"--rollback=failures=5. Apps with persistent volumes are rolled back only on request")
 	f.Lookup("rollback").NoOptDefVal = "true"

@@ -56,8 +56,8 @@ var changeCommands = []command{
 	{use: "deploy FILE…|DIR|-", short: "Create or update apps and jobs from files", bind: withOptions((*invocation).deploy),
 		hasOutput: true, needs: manualConnect,
 		long: `The files contain apps, pods and jobs, or a single group, in JSON or YAML. The
-server accepts all apps and pods or none. Apps that do not depend on each other
-are deployed and rolled back separately. Omitted fields are reset, except the
+server accepts all apps and pods or none. Apps without a dependency or a common
+new image are rolled back separately. Omitted fields are reset, except the
 number of instances. A failing or waiting deployment of the apps is replaced.
 A directory includes its subdirectories.
 
@@ -123,8 +123,8 @@ of its changes. In both cases, it deletes the apps and jobs that are new.`},
 all jobs and nothing else.
 
 New instances start on the target engine before the old ones stop. Dependencies
-move first and jobs move last. The server rolls an app back if a new instance
-fails, or if it makes no progress for --timeout. Apps with persistent volumes
+move first and jobs move last. The server judges each move like a release,
+and rolls the app back if it fails. Apps with persistent volumes
 are not moved. Running the command again resumes a move.
 
 The server stores the engine beside the definition, so deploying your unchanged

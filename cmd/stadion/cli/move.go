@@ -5,8 +5,8 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -21,11 +21,10 @@ import (
 )
 
 type moveOptions struct {
-	confirmation
+	releaseOptions
 	to                    string
-	dryRun, anyway        bool
+	anyway                bool
 	parallel, maxFailures int
-	watch, timeout        time.Duration
 }
 
 func (o *moveOptions) addFlags(f *pflag.FlagSet) {
@@ -34,8 +33,8 @@ func (o *moveOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.anyway, "anyway", false, "Also move apps that need attention")
 	f.IntVar(&o.parallel, "parallel", 5, "Move up to `N` apps at the same time")
 	f.IntVar(&o.maxFailures, "max-failures", 3, "Stop starting moves after `N` have failed")
-	f.DurationVar(&o.watch, "watch", time.Minute, "`TIME` to watch an app without health checks")
-	f.DurationVar(&o.timeout, "timeout", defaultMoveTimeout, "`TIME` without progress after which an app is rolled back")
+	f.DurationVar(&o.timeout, "timeout", 0, "`TIME` after which the move of an app is rolled back")
+	o.addRollbackFlag(f)
 }
 
 // move moves an app, a pod, a job or all members of a group to another engine.
@@ -57,8 +56,9 @@ func (c *invocation) move(o *moveOptions, args []string) error {
 		dryRun:       o.dryRun,
 		parallel:     o.parallel,
 		maxFailures:  o.maxFailures,
-		timeout:      cmp.Or(o.timeout, defaultMoveTimeout),
-		watch:        o.watch,
+		timeout:      o.timeout,
+		rollback:     o.rollback,
+		logExcerpt:   c.logExcerpt,
 		pollInterval: time.Second,
 		confirm:      func(question string) error { return o.confirm(c, question, "") },
 	}
@@ -87,8 +87,8 @@ func (c *invocation) resolveMoveTarget(ref string) (core.PathID, error) {
 	return "", err
 }
 
-// defaultMoveTimeout is the time without progress after which the server rolls a move back.
-const defaultMoveTimeout = 10 * time.Minute
+// moveRollbackWait limits the wait for the rollback of a failed move.
+const moveRollbackWait = 10 * time.Minute
 
 type mover struct {
 	api          *client.Client
@@ -98,8 +98,9 @@ type mover struct {
 	dryRun       bool
 	parallel     int
 	maxFailures  int
-	timeout      time.Duration // time without progress after which the server rolls a move back
-	watch        time.Duration // time for which the server watches an app without health checks
+	timeout      time.Duration // for each app; 0 if there is none
+	rollback     string        // the policy as the server receives it
+	logExcerpt   func(core.TaskID) []string
 	confirm      func(question string) error
 	pollInterval time.Duration // time between two requests for a deployment's status
 }
@@ -209,7 +210,7 @@ func (m *mover) storeEngine(ctx context.Context, id core.PathID) error {
 		return err
 	}
 
-	d, _, err := m.awaitDeployment(ctx, result.Deployment)
+	d, err := m.awaitDeployment(ctx, result.Deployment, m.timeout)
 	if err == nil && d.Successor != "" {
 		return exitErrorf(exitFailed, "The engine of %s was not stored: %s.", id,
 			cmp.Or(d.Reason, "the deployment was canceled"))
@@ -304,10 +305,7 @@ func (m *mover) planMove(ctx context.Context, p *movePlan) error {
 	return err
 }
 
-func (m *mover) request() types.EngineRequest {
-	seconds := func(d time.Duration) *int { return new(int(math.Ceil(d.Seconds()))) }
-	return types.EngineRequest{Engine: m.target, WatchSeconds: seconds(m.watch), TimeoutSeconds: seconds(m.timeout)}
-}
+func (m *mover) request() types.EngineRequest { return types.EngineRequest{Engine: m.target} }
 
 // moveAll moves up to m.parallel specs at a time, each after its dependencies. It returns the number of successful
 // moves.
@@ -339,7 +337,7 @@ func (m *mover) moveAll(ctx context.Context, todo []*movePlan) (moved int) {
 				waiting = slices.Delete(waiting, n, n+1)
 				n--
 				active = append(active, p)
-				fmt.Fprintf(m.log, "Moving %s (%s)\n", p.name(), m.describeStart(p))
+				fmt.Fprintf(m.log, "Moving %s (%s)\n", p.name(), p.describe())
 				go func() { results <- result{p, m.move(ctx, p)} }()
 			}
 		}
@@ -361,23 +359,13 @@ func (m *mover) moveAll(ctx context.Context, todo []*movePlan) (moved int) {
 	}
 }
 
-// describeStart describes a move that is about to start. If the app has no health check, the server watches its new
-// instances for m.watch. The description mentions this, so that the user knows why the move takes longer.
-func (m *mover) describeStart(p *movePlan) string {
-	hasUncheckedInstances := !p.isJob() && !p.HasHealthChecks() && p.InstanceCount() != 0
-	if !hasUncheckedInstances || m.watch == 0 {
-		return p.describe()
-	}
-	return p.describe() + ", watched for " + format.Duration(m.watch) + " because there is no health check"
-}
-
 // move starts the move of one app, pod or job unless it is already in progress, and waits for its outcome. If the move
 // continues in another deployment, it waits for that deployment too.
 func (m *mover) move(ctx context.Context, p *movePlan) error {
 	id := p.member.Move
 	if id == "" || p.member.Engine != m.target {
 		var result types.EngineResult
-		path := fmt.Sprintf("%s?anyway=%t", urlPath("/v2/engines", p.SpecID()), m.gate.anyway)
+		path := fmt.Sprintf("%s?anyway=%t&rollback=%s", urlPath("/v2/engines", p.SpecID()), m.gate.anyway, url.QueryEscape(m.rollback))
 		err := m.api.Do(ctx, http.MethodPut, path, m.request(), &result)
 		if err != nil || p.isJob() {
 			return err
@@ -385,7 +373,7 @@ func (m *mover) move(ctx context.Context, p *movePlan) error {
 		id = result.Deployment
 	}
 
-	d, diagnosis, err := m.awaitDeployment(ctx, id)
+	d, err := m.awaitDeployment(ctx, id, m.timeout)
 	if err != nil || d.Status == core.Status(core.ResultDone) {
 		return err
 	}
@@ -406,49 +394,48 @@ func (m *mover) move(ctx context.Context, p *movePlan) error {
 	if d.Status == core.Status(core.ResultReplaced) {
 		return fmt.Errorf("its deployment %s was replaced by deployment %s, which changed the app", id, d.Successor)
 	}
-	if d.Reason == "" {
+	if d.Failure == nil {
 		return fmt.Errorf("its deployment %s was canceled", id)
 	}
 
+	cause := strings.Join(append([]string{d.Failure.Cause}, m.logExcerpt(d.Failure.Task)...), "\n")
+
 	// The rollback locks the app or pod. Wait for it to finish, so that the user can retry the move immediately. If
 	// this wait times out, the rollback continues on the server.
-	ctx, cancel := context.WithTimeout(ctx, m.timeout)
-	defer cancel()
-	if _, _, err := m.awaitDeployment(ctx, d.Successor); err != nil {
-		return fmt.Errorf("the rollback %s is still running: %s", d.Successor, d.Reason)
+	if _, err := m.awaitDeployment(ctx, d.Successor, moveRollbackWait); err != nil {
+		return fmt.Errorf("the rollback %s is still running: %s", d.Successor, cause)
 	}
-	return fmt.Errorf("rolled back: %s%s", d.Reason, diagnosis)
+	return fmt.Errorf("rolled back: %s", cause)
 }
 
 // awaitDeployment waits until a deployment has ended, and returns its status. The status is empty if the deployment is
-// no longer in the history.
-//
-// If the deployment was stuck at the last poll before it ended, the diagnosis result gives the cause. It starts with a
-// line break and an indent, so that it can be appended to an error message.
-func (m *mover) awaitDeployment(ctx context.Context, id string) (d types.DeploymentStatus, diagnosis string, err error) {
+// no longer in the history. A timeout of 0 sets no limit.
+func (m *mover) awaitDeployment(ctx context.Context, id string, timeout time.Duration) (types.DeploymentStatus, error) {
 	tick := time.NewTicker(m.pollInterval)
 	defer tick.Stop()
 
+	var timedOut <-chan time.Time
+	if timeout > 0 {
+		timedOut = time.After(timeout + verdictWait)
+	}
+
 	for {
-		d, err = m.api.DeploymentStatus(ctx, id, "")
+		// Other errors are retried, because the leader may be changing.
+		d, err := m.api.DeploymentStatus(ctx, id, "")
 		hasEnded := err == nil && d.Ended != 0
 		switch {
 		case hasEnded || isNotFound(err):
-			return d, diagnosis, nil
+			return d, nil
 		case isKind(err, core.Forbidden):
-			return d, "", err
-		case err != nil:
-			// Keep polling, because the leader may be changing.
-		case d.Status.NeedsAttention() && d.Diagnosis != nil:
-			diagnosis = "\n  " + d.Diagnosis.Sentence
-		default:
-			diagnosis = ""
+			return d, err
 		}
 
 		select {
 		case <-tick.C:
+		case <-timedOut:
+			return d, fmt.Errorf("deployment %s is still running after %s", id, format.Duration(timeout))
 		case <-ctx.Done():
-			return d, "", ctx.Err()
+			return d, ctx.Err()
 		}
 	}
 }

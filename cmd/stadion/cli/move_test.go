@@ -27,6 +27,7 @@ type cluster struct {
 	maxConcurrent int                 // maximum number of concurrent moves
 	stored        core.PathID         // the last ID whose engine was stored without a move
 	request       types.EngineRequest // the last request
+	policy        string              // the last rollback policy
 }
 
 type movable struct {
@@ -111,6 +112,7 @@ func (c *cluster) serveEngines(r *http.Request, id core.PathID) any {
 		c.stored = id
 		return types.EngineResult{}
 	}
+	c.policy = r.URL.Query().Get("rollback")
 	a.engine, c.order = c.request.Engine, append(c.order, id)
 	if a.isJob {
 		return types.EngineResult{}
@@ -163,7 +165,7 @@ func (a *movable) poll() types.DeploymentStatus {
 	}
 	if a.fails {
 		a.engine = "mesos"
-		return types.DeploymentStatus{Ended: 1, Reason: "a new instance failed on h: exit 3", Successor: "rollback"}
+		return types.DeploymentStatus{Ended: 1, Failure: &types.ReleaseFailure{Cause: "3 new instances failed"}, Successor: "rollback"}
 	}
 	return types.DeploymentStatus{Ended: 1}
 }
@@ -178,8 +180,9 @@ func (c *cluster) move(t *testing.T, id core.PathID, settings func(*mover)) (out
 	}
 	var text strings.Builder
 	m := &mover{api: api, out: &text, log: io.Discard, target: "kubernetes", parallel: 5, maxFailures: 3,
-		timeout: time.Minute, watch: 1500 * time.Millisecond, pollInterval: time.Millisecond,
-		confirm: func(string) error { return nil }}
+		timeout: time.Minute, rollback: "failures=5", pollInterval: time.Millisecond,
+		logExcerpt: func(core.TaskID) []string { return []string{"no such host"} },
+		confirm:    func(string) error { return nil }}
 	if settings != nil {
 		settings(m)
 	}
@@ -228,7 +231,7 @@ func TestMoveThatFails(t *testing.T) {
 	for _, line := range []string{"/data was not moved: its persistent volumes must be copied; suspend it and run: " +
 		"stadion volume move /data --to kubernetes",
 		"/odd was not moved: no counterpart for user", "/fine is on kubernetes",
-		"/bad was not moved: rolled back: a new instance failed on h: exit 3"} {
+		"/bad was not moved: rolled back: 3 new instances failed\nno such host"} {
 		if !strings.Contains(out, line+"\n") {
 			t.Errorf("no line %q in\n%s", line, out)
 		}
@@ -296,8 +299,8 @@ func TestMoveOfGroupEndsWithItsJobs(t *testing.T) {
 		t.Errorf("move exited with %d after moving %v and storing the engine of %q; want 0, %v and /\n%s", code, c.order,
 			c.stored, want, out)
 	}
-	if got := c.request; *got.WatchSeconds != 2 || *got.TimeoutSeconds != 60 {
-		t.Errorf("move requested a watch of %d s and a timeout of %d s, want 2 and 60", *got.WatchSeconds, *got.TimeoutSeconds)
+	if c.policy != "failures=5" {
+		t.Errorf("move requested the policy %q, want failures=5", c.policy)
 	}
 }
 

@@ -100,7 +100,7 @@ func (c *invocation) finishVolumeMove(o *volumeMoveOptions, id core.PathID) erro
 // storeEngine stores the engine of an app or pod that has no running instances.
 func (c *invocation) storeEngine(id core.PathID, engine string) error {
 	return c.api.Do(c.ctx, http.MethodPut, urlPath("/v2/engines", id)+"?force=true",
-		map[string]any{"engine": engine, "watchSeconds": 0}, nil)
+		map[string]any{"engine": engine}, nil)
 }
 
 // instancesOf returns the sorted IDs of the instances that hold the volumes.

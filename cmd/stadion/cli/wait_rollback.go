@@ -33,7 +33,7 @@ func (w *changeWatcher) awaitRollback(cause *Error) error {
 	}
 
 	if len(w.specs) > 1 {
-		return cause.withHint("The change was rolled back for the failed app and the apps that waited for it. "+
+		return cause.withHint("The change was rolled back for the failed app and the apps that waited for it or share its image. "+
 			"Details: stadion deployment show %s", shortID(w.deployment))
 	}
 	return cause.withHint("The change was rolled back. Details: stadion history %s", w.ids()[0])
