@@ -50,6 +50,8 @@ type specPreview struct {
 	Start   int                  `json:"start"`   // total number of instances to start
 	Stop    int                  `json:"stop"`    // total number of instances to stop
 	Stopped []core.InstanceID    `json:"stopped"` // sorted IDs of the instances to stop
+	// IsProtected is set if the new definition gets a release with a rollback policy.
+	IsProtected bool `json:"protected,omitempty"`
 	// BoundStop is the number of instances of other apps that would stop because they are bound to the instances in
 	// Stopped.
 	BoundStop int `json:"boundStop,omitempty"`
@@ -107,6 +109,9 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 		if err != nil {
 			return err
 		}
+
+		release := update.Releases[change.ID]
+		change.IsProtected = release != nil && release.Policy.IsEnabled()
 
 		spec, exists := update.Target.Spec(change.ID)
 		needsEngineCheck := change.Change == "create" || change.Change == "update" || ch.Move != nil

@@ -121,12 +121,14 @@ type change struct {
 type preview struct {
 	Plan    types.Plan `json:"plan"`
 	Changes []struct {
-		ID     core.PathID `json:"id"`
-		Change string      `json:"change"` // create, update, restart, remove, kill or none
-		Fields []string    `json:"fields"`
-		Start  int         `json:"start"` // number of instances to start
+		ID      core.PathID `json:"id"`
+		Change  string      `json:"change"` // create, update, restart, remove, kill or none
+		Fields  []string    `json:"fields"`
+		Start   int         `json:"start"` // number of instances to start
+		Restart bool        `json:"restart"`
 		// Unsupported is the reason why no engine can run the definition, or "".
 		Unsupported string `json:"unsupported"`
+		IsProtected bool   `json:"protected"`
 	} `json:"changes"`
 	raw json.RawMessage
 }

@@ -52,7 +52,7 @@ func (c *invocation) deploy(o *deployOptions, args []string) error {
 	}
 
 	r := &release{invocation: c, deployOptions: o, apps: apps, jobs: jobs}
-	r.deletes, obsolete.specs, err = c.divideObsolete(obsolete, apps)
+	r.deletes, obsolete.specs, err = c.divideObsolete(o, obsolete, apps)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -146,17 +148,16 @@ func (c *invocation) confirmPruning(o *deployOptions, p pruning) error {
 	return o.confirm(c, "Deploy and delete", string(p.group))
 }
 
-// divideObsolete returns the obsolete apps and pods that the release deletes, and those that must wait for work outside the release.
-func (c *invocation) divideObsolete(p pruning, apps []document) (inRelease, postponed []string, err error) {
+// divideObsolete returns the obsolete apps and pods that the release deletes, and those that must wait for a result that the
+// release does not judge.
+func (c *invocation) divideObsolete(o *deployOptions, p pruning, apps []document) (inRelease, postponed []string, err error) {
 	if len(p.specs) == 0 || len(apps) == 0 {
 		return nil, p.specs, nil
 	}
 
-	ch, err := c.buildDeployChange(apps)
-	if err != nil {
-		return nil, nil, err
-	}
-	preview, err := c.fetchPreview(ch)
+	whole, wholeErr := c.previewDeploy(o, apps, p.specs)
+	withoutDeletions, err := c.previewDeploy(o, apps, nil)
+	err = cmp.Or(wholeErr, err)
 	if isKind(err, core.Invalid, core.BadRequest, core.Conflict) { // The deletions may resolve the error, or else the release reports it.
 		return p.specs, nil, nil
 	}
@@ -164,13 +165,19 @@ func (c *invocation) divideObsolete(p pruning, apps []document) (inRelease, post
 		return nil, nil, err
 	}
 
-	isChanged := map[core.PathID]bool{}
-	createsApps := false
-	for _, s := range preview.Changes {
-		isChanged[s.ID] = true
-		createsApps = createsApps || s.Change == "create"
+	// Any app of the files may be the successor of an obsolete app.
+	isJudged := map[core.PathID]bool{}
+	var judgesNewApp, mayBeNeeded bool
+	for _, s := range whole.Changes {
+		isJudged[s.ID] = s.IsProtected
+		judgesNewApp = judgesNewApp || (s.IsProtected && s.Change == "create")
+		startsNewVersion := s.Start > 0 && (s.Change == "create" || s.Restart)
+		mayBeNeeded = mayBeNeeded || (startsNewVersion && !s.IsProtected)
 	}
-	mayBeNeeded := slices.ContainsFunc(ch.ids, func(id core.PathID) bool { return c.staysUnproven(id, isChanged[id]) })
+	for _, d := range apps {
+		id := d.ID(core.Root)
+		mayBeNeeded = mayBeNeeded || (!isJudged[id] && !c.isWorking(id))
+	}
 
 	for _, id := range p.specs {
 		d, err := c.backend.getDetail(core.PathID(id), "")
@@ -179,9 +186,9 @@ func (c *invocation) divideObsolete(p pruning, apps []document) (inRelease, post
 		}
 
 		// Only a release that deletes the old name can judge the responses of the new one.
-		mayBeRenamed := createsApps && d.Serving > 0 && requestsRoute(d.Definition)
-		isTakenOver := slices.ContainsFunc(preview.Plan.Conflicts, func(o types.Conflict) bool { return o.Deployment == d.Deployment })
-		isHeld := d.Deployment != "" && !isTakenOver
+		mayBeRenamed := judgesNewApp && d.Serving > 0 && requestsRoute(d.Definition)
+		isHolder := func(conflict types.Conflict) bool { return conflict.Deployment == d.Deployment }
+		isHeld := d.Deployment != "" && !slices.ContainsFunc(withoutDeletions.Plan.Conflicts, isHolder)
 		switch {
 		case d.AwaitsDeletion && isHeld: // The release of an earlier command deletes it.
 		case d.AwaitsDeletion, mayBeRenamed, !isHeld && !mayBeNeeded:
@@ -193,19 +200,24 @@ func (c *invocation) divideObsolete(p pruning, apps []document) (inRelease, post
 	return inRelease, postponed, nil
 }
 
-// staysUnproven reports whether a release can succeed without showing that one of its existing apps or pods works. It returns true
-// if the details cannot be read.
-func (c *invocation) staysUnproven(id core.PathID, isChanged bool) bool {
-	d, err := c.backend.getDetail(id, "")
-	switch {
-	case err != nil:
-		return true
-	case d.Desired <= 0:
-		return false
-	case isChanged:
-		return d.Stable == nil && !isProtected(d)
+func (c *invocation) previewDeploy(o *deployOptions, apps []document, deletes []string) (*preview, error) {
+	ch, err := c.buildDeployChange(apps, deletes...)
+	if err != nil {
+		return nil, err
 	}
-	return d.Serving == 0 || lacksStability(d)
+
+	ch.query += "&rollback=" + url.QueryEscape(o.rollback)
+	return c.fetchPreview(ch)
+}
+
+// isWorking reports whether an app or pod serves with a stable version, or needs no instance. An available instance is not enough,
+// because a crashing version is available part of the time. It returns false if the details cannot be read.
+func (c *invocation) isWorking(id core.PathID) bool {
+	d, err := c.backend.getDetail(id, "")
+	if err != nil {
+		return false
+	}
+	return d.Desired <= 0 || (d.Serving > 0 && !lacksStability(d))
 }
 
 func requestsRoute(definition []byte) bool {
@@ -237,7 +249,7 @@ func (c *invocation) prune(o *deployOptions, p pruning) error {
 		}
 
 		// The app may be the successor of an obsolete app.
-		if row.Desired > 0 && (row.Serving == 0 || c.isUnproven(row.ID)) {
+		if !c.isWorking(row.ID) {
 			return exitErrorf(exitFailed, "Did not prune %s, because %s is not running a stable version.", names, row.ID).
 				withHint("Details: stadion why %s", row.ID)
 		}
