@@ -203,6 +203,7 @@ func TestCanceledMoveRestoresEngines(t *testing.T) {
 			r := newMoveRig(t)
 			r.deployRunning(`{"id":"/shop/web"}`)
 			api := r.deployRunning(`{"id":"/shop/api"}`)
+			r.wait(time.Minute)
 			ch := moveChange("/shop", "kubernetes")
 			maps.Copy(ch.Engines, map[core.PathID]string{"/shop/web": "kubernetes", "/shop/api": "kubernetes"})
 			res, _ := r.change(ch)
