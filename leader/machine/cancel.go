@@ -141,7 +141,6 @@ func (m *Machine) supersedeDeployments(ch core.Change, p preparedChange, reverts
 		if keepsRest && !d.IsMove() && outcome.result != core.ResultStopped {
 			rest = deployments.Remaining(d, &m.state.View, isTaken, func(id core.PathID) bool { return !m.state.HasFinished(d, id) })
 			rest.ID = m.newUUID()
-			rest.Origin = cmp.Or(d.Origin, d.ID)
 			rest.Slot = slotOf(d) // The parts of one request count once against the limit on deployments.
 			rest.Autoscaled = nil
 		}
@@ -154,6 +153,7 @@ func (m *Machine) supersedeDeployments(ch core.Change, p preparedChange, reverts
 
 		m.abandonDeployment(id, outcome)
 		if rest != nil && len(rest.Steps) > 0 {
+			rest.Origin = cmp.Or(d.Origin, d.ID)
 			rest.StartedAt = m.now
 			rests = append(rests, rest)
 		}
