@@ -72,7 +72,7 @@ func (s *shell) fetchWarnings(request string) (text string) {
 	return strings.TrimSpace(text)
 }
 
-func TestEveryCommandReportsTheSameFindingOnce_Slow(t *testing.T) {
+func TestEveryCommandReportsTheSameFindingOnce(t *testing.T) {
 	s, server := startServerWithGateway(t)
 	for n, c := range []struct {
 		edit, want              string
