@@ -174,3 +174,13 @@ func TestFindingIsPrintedOnceForAppsAndJobs(t *testing.T) {
 	s.run("stadion deploy all.json"+wait, 0, "!warning")
 	s.run("stadion why /job", 0, "secret variables")
 }
+
+func TestReleaseReportsTheSecretsOfDeletedApps(t *testing.T) {
+	s, _ := startServerWithGateway(t)
+	for _, name := range []string{"old", "new"} {
+		s.write(name+".json", `{"id":"/g","apps":[{"id":"`+name+`","cmd":"run","instances":0}]}`)
+	}
+
+	s.run("printf value | stadion secret set g/old/key && stadion deploy old.json"+wait, 0)
+	s.run("stadion deploy new.json --strict --dry-run", 0, "these secrets remain: g/old/key")
+}

@@ -14,7 +14,7 @@ func TestWarningsAboutMistakes(t *testing.T) {
 	s.write("web.yaml", mistypedApp)
 	s.write("db.json", `{"id": "/shop/db", "cmd": "sleep 1000", "cpus": 0.01, "mem": 16}`)
 	const typo = `^warning: web.yaml:4: unknown field "memory" is ignored; did you mean "mem"\?$`
-	const dependency = `^warning: web.yaml:5: /shop/web depends on /shop/cache, which does not exist$`
+	const dependency = `^warning: web.yaml:5: /shop/web depends on /shop/cache, which does not exist; deploy it, or correct the ID$`
 	for _, command := range []string{"validate", "deploy"} {
 		s.run("stadion "+command+" web.yaml db.json --strict", 2, typo, dependency, `Found 2 warnings`)
 	}

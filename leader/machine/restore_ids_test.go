@@ -180,7 +180,7 @@ func TestAppWaitsForARestoredOrphanThatWasDestroyed(t *testing.T) {
 	r.change(core.Change{Remove: []core.PathID{"/db"}})
 	r.status(destroyed, "TASK_KILLED")
 	r.takeOver()
-	if note := explain.DescribeOrphan(testApp(t, db), r.get(destroyed)); !strings.Contains(note, "if it still exists") {
+	if note, _ := explain.DescribeOrphan(testApp(t, db), r.get(destroyed)); !strings.Contains(note, "if it still exists") {
 		t.Errorf("the note %q claims that the volume exists", note)
 	}
 	r.put(db)

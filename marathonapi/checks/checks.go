@@ -11,6 +11,7 @@ package checks
 
 import (
 	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -119,11 +120,20 @@ func (ch Change) Run() (findings []types.Warning) {
 	for _, k := range table {
 		found := k.run(ch.To, ch.After)
 		if len(found) > 0 && ch.From.id != "" && !k.isForecast {
-			markExisting(found, k.run(ch.From, ch.Before))
+			markExisting(found, slices.DeleteFunc(k.run(ch.From, ch.Before), ch.editsLabelOf))
 		}
 		findings = append(findings, distinct(found)...)
 	}
 	return findings
+}
+
+// editsLabelOf reports whether the change gives the label of a finding a new value. A user who narrows a misspelled allow list
+// expects an effect, so the finding counts as new although its message is the same.
+func (ch Change) editsLabelOf(w types.Warning) bool {
+	label, isLabel := strings.CutPrefix(w.Field, "labels.")
+	return isLabel && !slices.EqualFunc(ch.From.tasks, ch.To.tasks, func(from, to core.RunSpec) bool {
+		return from.SpecLabels()[label] == to.SpecLabels()[label]
+	})
 }
 
 func (k check) run(d Definition, c *Cluster) (findings []types.Warning) {
@@ -162,5 +172,10 @@ func distinct(findings []types.Warning) (kept []types.Warning) {
 
 // finding returns a finding whose message is the given clause after the definition's ID.
 func (d Definition) finding(field, clause, remedy string) types.Warning {
-	return types.Warning{Field: field, Message: string(d.id) + ": " + clause, Remedy: remedy}
+	return types.Warning{Field: field, Remedy: remedy}.WithMessage(string(d.id)+":", clause)
+}
+
+// statement is like finding for a message whose grammatical subject is the ID.
+func (d Definition) statement(field, predicate, remedy string) types.Warning {
+	return types.Warning{Field: field, Remedy: remedy}.WithMessage(string(d.id), predicate)
 }

@@ -103,3 +103,18 @@ func TestOnlyChangedFieldsHaveNewFindings(t *testing.T) {
 		}
 	}
 }
+
+func TestEditOfALabelRepeatsItsMistake(t *testing.T) {
+	for _, label := range []string{"HAPROXY_0_BACKEND_NETWORK_ALLOW_ACL", "HAPROXY_0_AUTH", "HAPROXY_0_WHITE_LIST", "HAPROXY_0_PASSWORD"} {
+		withValue := func(value string) Definition {
+			return decode(t, app(`"labels": {"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "a", "`+label+`": "`+value+`"}`))
+		}
+
+		for value, isExisting := range map[string]bool{"10.0.0.0/8": true, "10.1.0.0/16": false} {
+			got := Change{From: withValue("10.0.0.0/8"), To: withValue(value)}.Run()
+			if len(got) != 1 || !got[0].AffectsAccess || got[0].IsExisting != isExisting {
+				t.Errorf("%s=%s has the findings %#v, want one about access with IsExisting = %t", label, value, got, isExisting)
+			}
+		}
+	}
+}

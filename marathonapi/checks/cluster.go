@@ -30,11 +30,9 @@ func findOverriddenEngine(d Definition, _ *Cluster) []types.Warning {
 		return nil
 	}
 
-	return []types.Warning{{
-		Field:   "labels." + core.LabelEngine,
-		Message: fmt.Sprintf("%s was moved to %s, so its label %s has no effect", d.id, stored, core.LabelEngine),
-		Remedy:  fmt.Sprintf(`to move it back, run "stadion move %s --to %s"`, d.id, label),
-	}}
+	return []types.Warning{d.statement("labels."+core.LabelEngine,
+		fmt.Sprintf("was moved to %s, so its label %s has no effect", stored, core.LabelEngine),
+		fmt.Sprintf(`to move it back, run "stadion move %s --to %s"`, d.id, label))}
 }
 
 func findSharedNames(d Definition, c *Cluster) []types.Warning { return c.SharedNames(d.spec) }
@@ -67,8 +65,8 @@ func RunForGroup(id core.PathID, dependencies []core.PathID, before, after *Clus
 func findUnavailableSecrets(d Definition, c *Cluster) (findings []types.Warning) {
 	for _, use := range d.secretUses(c.Offers.Secrets) {
 		if problem := c.SecretProblem(use.Source); problem != "" {
-			message := fmt.Sprintf("%s cannot start a task while the secret %s is unavailable: %s", d.id, use.Source, problem)
-			findings = append(findings, types.Warning{Field: "secrets", Message: message})
+			predicate := fmt.Sprintf("cannot start a task while the secret %s is unavailable: %s", use.Source, problem)
+			findings = append(findings, d.statement("secrets", predicate, ""))
 		}
 	}
 	return findings
@@ -84,19 +82,18 @@ func findMissingTarget(d Definition, c *Cluster) []types.Warning {
 		return nil
 	}
 
-	return []types.Warning{{
-		Field:      "labels." + core.LabelBoundTo,
-		Message:    fmt.Sprintf("%s is bound to %s and will not start until that app exists", d.id, target),
-		Remedy:     "deploy it, or correct the label",
-		Dependency: target,
-	}}
+	w := d.statement("labels."+core.LabelBoundTo, "is bound to "+string(target)+" and will not start until that app exists",
+		"deploy it, or correct the label")
+	w.Dependency = target
+	return []types.Warning{w}
 }
 
 // findUnusableOrphans reports the volumes of a deleted app or pod with the same ID that the definition cannot use again.
 func findUnusableOrphans(d Definition, c *Cluster) (findings []types.Warning) {
 	for i := range c.View.InstancesOf(d.id) {
 		if i.IsOrphaned() && !i.IsRetained() && !offers.FitsOrphan(d.spec, i) {
-			findings = append(findings, d.finding("", explain.DescribeOrphan(d.spec, i), ""))
+			description, remedy := explain.DescribeOrphan(d.spec, i)
+			findings = append(findings, d.finding("", description, remedy))
 		}
 	}
 	return findings
@@ -109,9 +106,7 @@ func findUntriedDownload(d Definition, c *Cluster) []types.Warning {
 		return nil
 	}
 
-	return []types.Warning{{
-		Field:   "container",
-		Message: fmt.Sprintf("%s gets its first file, and stays down unless agent %s reaches the servers and trusts their CA", d.id, host),
-		Remedy:  "first run another DOCKER app with a file there",
-	}}
+	return []types.Warning{d.statement("container",
+		"gets its first file, and stays down unless agent "+host+" reaches the servers and trusts their CA",
+		"first run another DOCKER app with a file there")}
 }

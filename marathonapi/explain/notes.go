@@ -231,13 +231,14 @@ func (s *situation) noteOrphans() {
 	}
 
 	for _, i := range orphans[:min(len(orphans), maxOrphanNotes)] {
-		s.addNote(DescribeOrphan(s.spec, i))
+		description, remedy := DescribeOrphan(s.spec, i)
+		s.addNote(description + "; " + remedy)
 	}
 }
 
-// DescribeOrphan returns a clause that names an orphaned instance's volume and reserved resources, says whether spec can
-// reuse them, and gives the request that releases them.
-func DescribeOrphan(spec core.RunSpec, orphan *core.Instance) string {
+// DescribeOrphan returns a clause that names an orphaned instance's volume and reserved resources, and says whether spec can
+// reuse them. The remedy says how to release them.
+func DescribeOrphan(spec core.RunSpec, orphan *core.Instance) (description, remedy string) {
 	r := orphan.Reservation
 	text := fmt.Sprintf("the orphaned volume %s on %s holds data and reserves %s CPUs and %s of memory", r.Volumes[0].ID,
 		orphan.Agent.Host, format.Number(r.Resources.CPUs), format.Size(r.Resources.Mem))
@@ -256,5 +257,5 @@ func DescribeOrphan(spec core.RunSpec, orphan *core.Instance) string {
 			request = state.WipeRequest(orphan)
 		}
 	}
-	return text + "; " + request + " releases it and destroys the data"
+	return text, request + " releases it and destroys the data"
 }

@@ -13,7 +13,7 @@ import (
 const (
 	// failureWindow is how long a failure is recent, unless an alert prolongs that time.
 	failureWindow = 10 * time.Minute
-	// unstableFailures is the number of failures in a row that make a running spec Unstable.
+	// unstableFailures is the number of failures, in a row or within failureWindow, that make a running spec Unstable.
 	unstableFailures = 3
 )
 

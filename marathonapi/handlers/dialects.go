@@ -166,12 +166,11 @@ func (s *Server) placeJob(r *request, v *state.View, job *core.Job, engine strin
 		spec := core.WithEngine(app, engine)
 		compiled := offers.Compile(&s.cfg.Offers, spec)
 		if reason := cmp.Or(compiled.Unsupported(&core.Instance{}), observed.CertainFilesObstacle(v, &s.cfg.Offers, spec)); reason != "" {
-			return []types.Warning{{ID: job.Key.ID(), Kind: types.WarningPlacement,
-				Message: name + " cannot run: " + reason, CannotRun: true}}
+			return []types.Warning{types.Unrunnable(job.Key.ID(), name, reason)}
 		}
 		if _, reason := explainNoFit(spec, compiled, agents, &effort); reason != "" {
-			return []types.Warning{{ID: job.Key.ID(), Kind: types.WarningPlacement,
-				Message: name + " fits no agent: " + reason, Unplaced: 1}}
+			w := types.Warning{ID: job.Key.ID(), Kind: types.WarningPlacement, Remedy: placementRemedy, Unplaced: 1}
+			return []types.Warning{w.WithMessage(name, "fits no agent: "+reason)}
 		}
 	}
 	return nil

@@ -70,8 +70,9 @@ func (s *Server) placeInstances(r *request, ch core.Change, target core.Tree) (w
 		// An instance that stays on its agent needs its files too.
 		obstacle := observed.CertainFilesObstacle(p.view, p.cfg, spec)
 		if obstacle != "" && len(warnings) < maxWarnings {
-			warnings = append(warnings, types.Warning{ID: id, Kind: types.WarningPlacement, Message: string(id) + " cannot run: " + obstacle,
-				CannotRun: true, Unplaced: spec.InstanceCount()})
+			w := types.Unrunnable(id, string(id), obstacle)
+			w.Unplaced = spec.InstanceCount()
+			warnings = append(warnings, w)
 		} else if w := p.checkResize(spec, kept[id]); w.Unplaced > 0 && len(warnings) < maxWarnings {
 			warnings = append(warnings, w)
 		} else if len(kept[id]) < spec.InstanceCount() {
@@ -148,10 +149,9 @@ func (p *placement) checkResize(spec core.RunSpec, kept []offers.Placed) (w type
 		}
 
 		if w.Unplaced == 0 {
-			w.ID, w.Field = spec.SpecID(), field
-			w.Kind = types.WarningPlacement
-			w.Message = fmt.Sprintf("%s does not fit agent %s, which holds its volumes: it needs %s, but the agent has %s in total; "+
-				"choose a smaller size", w.ID, i.Agent.Host, needed, available)
+			w = types.Warning{ID: spec.SpecID(), Kind: types.WarningPlacement, Field: field, Remedy: "choose a smaller size"}
+			w = w.WithMessage(string(w.ID), fmt.Sprintf("does not fit agent %s, which holds its volumes: it needs %s, "+
+				"but the agent has %s in total", i.Agent.Host, needed, available))
 		}
 		w.Unplaced++
 	}
@@ -170,19 +170,19 @@ func (p *placement) check(spec core.RunSpec, kept []offers.Placed) (w types.Warn
 		reason = observed.FilesObstacle(p.view, p.cfg, spec)
 	}
 
-	w = types.Warning{ID: spec.SpecID(), Kind: types.WarningPlacement, Field: cmp.Or(field, "instances")}
+	w = types.Warning{ID: spec.SpecID(), Kind: types.WarningPlacement, Field: cmp.Or(field, "instances"), Remedy: placementRemedy}
 	count := spec.InstanceCount()
 	if reason != "" {
 		w.Unplaced = count - len(kept)
-		w.Message = fmt.Sprintf("%s fits no agent: %s", w.ID, reason)
 		if count > 1 {
-			w.Message += fmt.Sprintf("; %d of %d instances would not fit", w.Unplaced, count)
+			reason += fmt.Sprintf("; %d of %d instances would not fit", w.Unplaced, count)
 		}
+		w = w.WithMessage(string(w.ID), "fits no agent: "+reason)
 	} else {
 		need := &offers.Need{Spec: spec, Compiled: compiled, Counts: offers.NewCounts(compiled, kept), TargetInstances: count}
 		w.Unplaced = p.place(need, count-len(kept))
-		w.Message = fmt.Sprintf("%s: %d of %s would not fit, given the agents' free resources and its constraints and ports",
-			w.ID, w.Unplaced, format.Count(count, "instance"))
+		w = w.WithMessage(string(w.ID)+":", fmt.Sprintf("%d of %s would not fit, given the agents' free resources "+
+			"and its constraints and ports", w.Unplaced, format.Count(count, "instance")))
 	}
 
 	hasAgents := slices.ContainsFunc(p.agents, func(a inspect.Agent) bool { return compiled.RunsOn(a.Engine, &core.Instance{}) })

@@ -59,8 +59,8 @@ func (s *Server) sharedNameWarnings(r *request, spec core.RunSpec) []types.Warni
 	var warnings []types.Warning
 	for _, conflict := range s.names.Conflicts(&r.snap.View, r.actor.AllRules(), []core.RunSpec{spec}) {
 		field := strings.ReplaceAll(strings.TrimPrefix(conflict.Field, "/"), "/", ".")
-		warnings = append(warnings, types.Warning{Field: field, Message: conflict.Describe(r.actor),
-			Remedy: "choose another name, unless both teams mean to share it"})
+		w := types.Warning{Field: field, Remedy: "choose another name, unless both teams mean to share it"}
+		warnings = append(warnings, w.WithMessage(string(conflict.ID), conflict.Problem(r.actor)))
 	}
 	return warnings
 }

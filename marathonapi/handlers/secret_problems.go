@@ -132,9 +132,10 @@ func remainingSecretWarnings(r *request, ch core.Change, target core.Tree) []typ
 	}
 
 	deleted := slices.Sorted(maps.Keys(owners))
-	message := fmt.Sprintf(`%s %s deleted, but these secrets remain until you run "stadion secret delete": %s`,
+	message := fmt.Sprintf("%s %s deleted, but these secrets remain: %s",
 		format.List(deleted, maxListedSecrets), format.IsAre(len(deleted)), format.List(paths, maxListedSecrets))
-	return []types.Warning{{ID: core.PathID(deleted[0]), Kind: "remaining-secret", Message: message}}
+	return []types.Warning{{ID: core.PathID(deleted[0]), Kind: types.WarningRemainingSecret, Message: message,
+		Remedy: `run "stadion secret delete" for each of them`}}
 }
 
 // secretsToRestore returns the deleted secrets that the definitions in a backup need, and a warning that names them. A restore

@@ -89,7 +89,7 @@ func TestRemainingSecretsNameEveryOwner(t *testing.T) {
 
 	r := &request{snap: st.Snapshot(1, 1, start), actor: testRules(t).ActorFor("admin")}
 	got := remainingSecretWarnings(r, core.Change{Remove: []core.PathID{"/a", "/b"}}, &state.New().View)
-	const want = `/a, /b are deleted, but these secrets remain until you run "stadion secret delete": a/db, b/db`
+	const want = `/a, /b are deleted, but these secrets remain: a/db, b/db`
 	if len(got) != 1 || got[0].Message != want {
 		t.Errorf("remainingSecretWarnings() = %v, want %q", got, want)
 	}

@@ -24,6 +24,8 @@ const (
 	// definition with one agent costs 1 unit, and each microsecond of matching constraint patterns costs 1 more unit.
 	// Once the limit is reached, the remaining definitions are not checked.
 	maxFitEffort = 1_000_000
+
+	placementRemedy = "change the definition, or add agents"
 )
 
 // clusterFacts returns the facts against which the definitions of a request's snapshot are checked.
@@ -125,8 +127,8 @@ func failedVersionWarnings(view *state.View, restored core.RunSpec) []types.Warn
 
 	for d := range view.EndedDeploymentsOf(id) {
 		if f := d.Failure; f != nil && f.Spec == id && isRestored(f.Candidate) {
-			return []types.Warning{{ID: id, Kind: "failed-version", Message: fmt.Sprintf("%s: this version was rolled back before: %s. "+
-				"If it fails again, it is not rolled back automatically", id, explain.DescribeRollback(d))}}
+			w := types.Warning{ID: id, Kind: "failed-version", Remedy: "if it fails again, you must roll it back yourself"}
+			return []types.Warning{w.WithMessage(string(id)+":", "this version was rolled back before: "+explain.DescribeRollback(d))}
 		}
 	}
 	return nil

@@ -94,10 +94,10 @@ type Conflict struct {
 	Other core.PathID // the app or pod of the other team
 }
 
-// Describe returns a sentence without a final period that starts with the ID. It names the other app only if the actor
-// may view it. A nil actor may view everything.
-func (c Conflict) Describe(actor *auth.Actor) string {
-	return fmt.Sprintf("%s shares %s with %s", c.ID, c.Name, describe(actor, c.Other))
+// Problem returns a phrase that follows the ID of the spec. It names the other app only if the actor may view it. A nil actor
+// may view everything.
+func (c Conflict) Problem(actor *auth.Actor) string {
+	return fmt.Sprintf("shares %s with %s", c.Name, describe(actor, c.Other))
 }
 
 // Conflicts returns the names of specs that compete with the current definitions of other teams, up to 20 for each

@@ -302,7 +302,7 @@ func TestConflictsAreReportedOnlyBetweenTeams(t *testing.T) {
 	rules := readRules(t)
 	var got []string
 	for _, conflict := range new(Index).Conflicts(&stateWith(specs...).View, rules, specs) {
-		got = append(got, conflict.Describe(rules.ActorFor("bob")))
+		got = append(got, string(conflict.ID)+" "+conflict.Problem(rules.ActorFor("bob")))
 	}
 	want := []string{"/a/web shares the service port 1 with /b/web of another team",
 		"/b/web shares the service port 1 with an app of another team",

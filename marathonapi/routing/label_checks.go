@@ -99,12 +99,13 @@ func hasTraefikRule(state *AppState) bool {
 }
 
 func (p Problem) forDefinition() LabelProblem {
-	remedy := "change the label, or serve the app with another load balancer"
-	if p.isMistake {
+	remedy := cmp.Or(p.remedy, "change the label, or serve the app with another load balancer")
+	suggestsOtherBalancer := p.remedy == "" || p.remedy == templateRemedy
+	if p.isMistake && suggestsOtherBalancer {
 		remedy = "correct or remove the label"
 	}
 
-	message := strings.TrimRight(strings.TrimSuffix(p.Message, templateRemedy), ". ")
+	message := cmp.Or(p.cause, strings.TrimSuffix(p.Message, "."))
 	return LabelProblem{Label: p.Label, Message: fmt.Sprintf("label %s: %s", quote(p.Label), message), Remedy: remedy,
 		AffectsAccess: p.closesRoute, IsUnserved: p.closesRoute}
 }
@@ -115,7 +116,7 @@ var (
 	// looseLabelPattern splits an upper-case label into the parts of HAPROXY_0_NAME, even if they are misspelled.
 	looseLabelPattern = regexp.MustCompile(`^(HA_PROXY|[A-Z]{5,9})[_.-]*(?:(\d{1,5}|O|N|\{N\})[_.-]+)?(.+)$`)
 	// accessNamePattern matches the names of labels that are meant to restrict access.
-	accessNamePattern = regexp.MustCompile(`(?i)auth([^o]|$)|all?ow|whitelist|network.*acl`)
+	accessNamePattern = regexp.MustCompile(`(?i)auth([^o]|$)|all?ow|deny|(white|black)_?list|passw|network.*acl`)
 
 	portLabelNames = slices.Concat(slices.Sorted(maps.Keys(portLabels)), slices.Sorted(maps.Keys(templates)))
 	// traefikNames lists the properties whose misspellings are recognized. The gateway does not support all of them.

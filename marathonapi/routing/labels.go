@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"stadion/core"
+	"stadion/core/format"
 )
 
 // Limits that keep the labels of one app from slowing down the whole gateway.
@@ -218,8 +219,8 @@ func (p *parser) note(label, message string) {
 // closeService denies all clients of a service, because the gateway cannot apply a label that may restrict access. The
 // service keeps its routes, so that its requests do not reach another app. The reason continues the sentence "All clients
 // are denied, because".
-func (p *parser) closeService(s *service, label, reason string) {
-	problem := Problem{App: p.state.ID, Label: label, Message: "All clients are denied, because " + reason, closesRoute: true}
+func (p *parser) closeService(s *service, label, reason, remedy string) {
+	problem := p.closedRoute(label, "All clients are denied, because "+reason, remedy)
 	if s.backend.DenyAll {
 		p.addProblem(problem)
 		return
@@ -228,6 +229,12 @@ func (p *parser) closeService(s *service, label, reason string) {
 	s.backend.DenyAll = true
 	s.restrictedBy = label
 	p.problems = append(p.problems, problem) // The first reason is reported even if the app has too many problems.
+}
+
+// closedRoute returns the problem of a label that keeps all clients from a route. Cause and remedy have no final period.
+func (p *parser) closedRoute(label, cause, remedy string) Problem {
+	return Problem{App: p.state.ID, Label: label, Message: strings.TrimSpace(cause + ". " + format.Sentence(remedy)),
+		closesRoute: true, cause: cause, remedy: remedy}
 }
 
 func (p *parser) addProblem(problem Problem) {

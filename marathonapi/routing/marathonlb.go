@@ -215,7 +215,7 @@ func (c *portConfig) parse() {
 		}
 		if strings.Contains(value, "\n") && name != "BACKEND_NETWORK_ALLOWED_ACL" {
 			// marathon-lb copies the value into the configuration, where the further lines are directives.
-			c.closef(c.label(name), "the value has several lines, which may restrict access. %s", templateRemedy)
+			c.closef(c.label(name), "the value has several lines, which may restrict access")
 			value, _, _ = strings.Cut(value, "\n")
 		}
 
@@ -238,11 +238,11 @@ func (c *portConfig) parse() {
 
 // closef denies all clients of the port. The formatted text continues the sentence "All clients are denied, because".
 func (c *portConfig) closef(label, format string, args ...any) {
-	c.closeService(c.service, label, fmt.Sprintf(format, args...))
+	c.closeService(c.service, label, fmt.Sprintf(format, args...), templateRemedy)
 }
 
 func (c *portConfig) closeForValue(label, value string, err error) {
-	c.closef(label, "the value %s may restrict access and cannot be applied: %v. %s", quote(value), err, templateRemedy)
+	c.closef(label, "the value %s may restrict access and cannot be applied: %v", quote(value), err)
 }
 
 func (c *portConfig) suggestLabel(unknown string) string {
@@ -393,11 +393,13 @@ func (c *portConfig) setPassword(value string) error {
 	m := credentialsPattern.FindStringSubmatch(value)
 	switch {
 	case m == nil:
-		c.addProblem(Problem{Label: c.label("AUTH"), closesRoute: true, isMistake: true, Message: "The value is invalid, so the route " +
-			"returns 403. Use the form realm:user:hash with a bcrypt, SHA-512, SHA-256 or MD5 hash."})
+		problem := c.closedRoute(c.label("AUTH"), "The value is invalid, so the route returns 403",
+			"use the form realm:user:hash with a bcrypt, SHA-512, SHA-256 or MD5 hash")
+		problem.isMistake = true
+		c.addProblem(problem)
 	case !strings.HasPrefix(m[3], "$"): // Only a DES hash has no prefix.
-		c.addProblem(Problem{Label: c.label("AUTH"), closesRoute: true, Message: "DES password hashes are not supported, so the route " +
-			"returns 403. Hash the password again with \"htpasswd -nB USER\"."})
+		c.addProblem(c.closedRoute(c.label("AUTH"), "DES password hashes are not supported, so the route returns 403",
+			`hash the password again with "htpasswd -nB USER"`))
 	default:
 		c.password = &Password{App: c.state.ID, Realm: m[1], User: m[2], Hash: m[3]}
 	}
@@ -560,7 +562,8 @@ func (c *portConfig) addPassthroughRules() {
 	for _, name := range []string{"AUTH", "PATH"} {
 		hasPassword := name == "AUTH" && c.password != nil
 		if c.labels[name] != "" || hasPassword {
-			c.closef(c.label(name), "this label restricts access and cannot be applied in tcp mode. Remove it or %s.", c.label("MODE"))
+			c.closeService(c.service, c.label(name), "this label restricts access and cannot be applied in tcp mode",
+				"remove it or "+c.label("MODE"))
 		}
 	}
 
@@ -574,7 +577,8 @@ func (c *portConfig) addPassthroughRules() {
 // addDefaultRoute makes a port without hosts the default route of the shared ports.
 func (c *portConfig) addDefaultRoute() {
 	if c.listener.Addr.IsValid() || c.listener.AcceptProxy {
-		c.closef(c.portLabel, "port %d is shared by all apps, so it cannot have its own address or options. Choose another port.", c.port)
+		c.closeService(c.service, c.portLabel,
+			fmt.Sprintf("port %d is shared by all apps, so it cannot have its own address or options", c.port), "choose another port")
 	}
 
 	r := rule{stripPrefix: c.backend.StripPrefix, weight: c.weight, label: c.portLabel}

@@ -115,8 +115,8 @@ func (p *parser) closeBypassingSegments(ports []*portConfig) {
 			n := slices.IndexFunc(s.rules, port.hasOverlappingRule)
 			if n >= 0 {
 				s.sharingKey = ""
-				p.closeService(s, s.rules[n].label, fmt.Sprintf("the route %s would bypass the restriction in %s. Remove the "+
-					"app's Traefik labels, or give them another host.", s.rules[n].Match, port.restrictedBy))
+				p.closeService(s, s.rules[n].label, fmt.Sprintf("the route %s would bypass the restriction in %s",
+					s.rules[n].Match, port.restrictedBy), "remove the app's Traefik labels, or give them another host")
 			}
 		}
 	}

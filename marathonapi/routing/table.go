@@ -243,4 +243,6 @@ type Problem struct {
 	isMistake    bool // the label does not work in marathon-lb or Traefik either
 	closesRoute  bool // all clients are denied
 	isAboutGroup bool // the port has no group, which matters only if no other gateway serves it
+
+	cause, remedy string // the parts of Message as clauses; set only with closesRoute
 }

@@ -380,7 +380,7 @@ func (c *portConfig) addRedirects() {
 		if own.covers(match) {
 			c.redirects = append(c.redirects, match)
 		} else if match.Host == "" {
-			c.closef(c.redirectLabel, "a path on all hosts cannot be redirected to HTTPS. %s", templateRemedy)
+			c.closef(c.redirectLabel, "a path on all hosts cannot be redirected to HTTPS")
 		}
 	}
 }

@@ -2,6 +2,7 @@ package routing
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -166,7 +167,8 @@ func (c *portConfig) readTemplate(name string) []line {
 
 	lines := splitLines(name, value)
 	if len(lines) > maxTemplateLines {
-		c.closef(c.label(name), "the gateway reads only the first %d lines of a template.", maxTemplateLines)
+		c.closeService(c.service, c.label(name),
+			fmt.Sprintf("the gateway reads only the first %d lines of a template", maxTemplateLines), "")
 		lines = lines[:maxTemplateLines]
 	}
 
@@ -207,27 +209,27 @@ func (c *portConfig) reportLine(l line, err error) {
 		c.report(c.label(l.template), "The line %s %v.", quoted, err)
 		return
 	}
-	c.closef(c.label(l.template), "the line %s may restrict access and cannot be applied: %v. %s", quoted, err, templateRemedy)
+	c.closef(c.label(l.template), "the line %s may restrict access and cannot be applied: %v", quoted, err)
 }
 
-const templateRemedy = "Change the label, or keep marathon-lb for this app."
+const templateRemedy = "change the label, or keep marathon-lb for this app"
 
 func (c *portConfig) hasLine(text string) bool { return slices.Contains(c.appliedLines, text) }
 
 // checkOmittedLines handles the default lines whose absence does not simply turn a feature off.
 func (c *portConfig) checkOmittedLines() {
 	if !c.hasTaskServer && len(c.servers) == 0 && !c.backend.DenyAll {
-		c.closef(c.label(serverTemplate), "the template defines no server. %s", templateRemedy)
+		c.closef(c.label(serverTemplate), "the template defines no server")
 	}
 	if c.hasTaskServer && len(c.servers) > 0 {
 		c.servers = nil
 		c.report(c.label(serverTemplate), "The static servers are ignored, because the template also uses the app's tasks.")
 	}
 	if c.password != nil && !c.hasLine(userLine) {
-		c.closef(c.label("USERLIST_HEAD"), "the template does not define the user of %s. %s", c.label("AUTH"), templateRemedy)
+		c.closef(c.label("USERLIST_HEAD"), "the template does not define the user of %s", c.label("AUTH"))
 	}
 	if c.hasAllowList() && len(c.backend.AllowedNetworks) == 0 && !c.backend.DenyAll {
-		c.closef(c.label("BACKEND_NETWORK_ALLOWED_ACL"), "the allow list has no networks.")
+		c.closeService(c.service, c.label("BACKEND_NETWORK_ALLOWED_ACL"), "the allow list has no networks", "")
 	}
 
 	if !c.servesHTTP() {

@@ -278,15 +278,16 @@ func (s *segment) applyProperty(property, key string) {
 	case apply == nil && harmlessPropertyPattern.MatchString(property):
 		s.report(key, "This Traefik label is not supported and has no effect.")
 	case apply == nil:
-		s.closeService(s.service, key, "this label may restrict access and is not supported. Remove it, or define the route "+
-			"with HAPROXY_n_VHOST and restrict it with HAPROXY_n_AUTH or HAPROXY_n_BACKEND_NETWORK_ALLOWED_ACL.")
+		s.closeService(s.service, key, "this label may restrict access and is not supported", "remove it, or define the route "+
+			"with HAPROXY_n_VHOST and restrict it with HAPROXY_n_AUTH or HAPROXY_n_BACKEND_NETWORK_ALLOWED_ACL")
 	default:
 		first := len(s.problems)
 		err := apply(s, value)
 		if _, isHarmless := errors.AsType[harmlessError](err); isHarmless {
 			s.report(key, "The value %s %v.", quote(value), err)
 		} else if err != nil {
-			s.closeService(s.service, key, fmt.Sprintf("the value %s may restrict access and cannot be applied: %v.", quote(value), err))
+			s.closeService(s.service, key,
+				fmt.Sprintf("the value %s may restrict access and cannot be applied: %v", quote(value), err), "")
 		}
 		if property == "port" || property == "portIndex" {
 			s.markMistakes(first)

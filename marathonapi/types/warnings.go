@@ -1,7 +1,7 @@
 package types
 
 import (
-	"fmt"
+	"cmp"
 	"strings"
 
 	"stadion/core"
@@ -9,8 +9,9 @@ import (
 
 // These kinds of warnings are also created outside the table of the package checks, which defines the other kinds.
 const (
-	WarningDependency = "dependency"
-	WarningPlacement  = "placement"
+	WarningDependency      = "dependency"
+	WarningPlacement       = "placement"
+	WarningRemainingSecret = "remaining-secret"
 )
 
 // Warning describes a likely mistake that does not prevent the server from accepting a definition.
@@ -19,9 +20,12 @@ type Warning struct {
 	Kind    string      `json:"kind"`             // the check that has found the mistake, such as "scratch-volume"
 	Field   string      `json:"field,omitempty"`  // the responsible field, such as "mem" or "labels.HAPROXY_0_AUTH"
 	Message string      `json:"message"`          // starts with the ID and has no final period
-	Remedy  string      `json:"remedy,omitempty"` // a clause in lower case; empty if the message implies it
+	Remedy  string      `json:"remedy,omitempty"` // a clause in lower case; empty if a quoted error has the remedy
 
-	// IsExisting is set in a dry run if the stored definition has the same mistake.
+	// Problem is the message without its subject. It is empty if no other definition can have the same warning.
+	Problem string `json:"problem,omitempty"`
+
+	// IsExisting is set in a dry run if the stored definition has the same mistake, unless the change edits the responsible label.
 	IsExisting bool `json:"existing,omitempty"`
 	// AffectsAccess is set if a label closes a route, or if it is meant to restrict access and has no effect.
 	AffectsAccess bool `json:"affectsAccess,omitempty"`
@@ -41,6 +45,12 @@ type Warning struct {
 	Unplaced int `json:"unplaced,omitempty"`
 }
 
+// WithMessage returns the warning with a message that consists of a subject, such as "/web" or "/web:", and its problem.
+func (w Warning) WithMessage(subject, problem string) Warning {
+	w.Message, w.Problem = subject+" "+problem, problem
+	return w
+}
+
 // String returns the message and the remedy, without a final period.
 func (w Warning) String() string {
 	if w.Remedy == "" {
@@ -58,7 +68,7 @@ func (w Warning) Sentence() string {
 }
 
 // Key returns a string that is equal for the same mistake in different definitions.
-func (w Warning) Key() string { return strings.TrimPrefix(w.String(), string(w.ID)) }
+func (w Warning) Key() string { return cmp.Or(w.Problem, w.Message) + "; " + w.Remedy }
 
 // MissingDependency returns the warning for an app or group that depends on an ID that does not exist.
 func MissingDependency(id, dependency core.PathID) Warning {
@@ -67,8 +77,8 @@ func MissingDependency(id, dependency core.PathID) Warning {
 		Kind:       WarningDependency,
 		Field:      "dependencies",
 		Dependency: dependency,
-		Message:    fmt.Sprintf("%s depends on %s, which does not exist", id, dependency),
-	}
+		Remedy:     "deploy it, or correct the ID",
+	}.WithMessage(string(id), "depends on "+string(dependency)+", which does not exist")
 }
 
 // AccessRejection is the reason for which the command line and the web UI reject an edit that has AccessMistakes.
@@ -83,4 +93,9 @@ func (p *Plan) AccessMistakes() (fields []string) {
 		}
 	}
 	return fields
+}
+
+// Unrunnable returns the warning for a definition that no engine can run. The name is the ID, or the display name of a job.
+func Unrunnable(id core.PathID, name, reason string) Warning {
+	return Warning{ID: id, Kind: WarningPlacement, CannotRun: true}.WithMessage(name, "cannot run: "+reason)
 }

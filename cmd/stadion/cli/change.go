@@ -158,9 +158,7 @@ func (c *invocation) fetchPreview(ch change) (*preview, error) {
 
 	for _, s := range p.Changes {
 		if s.Unsupported != "" && ch.documents != nil {
-			message := fmt.Sprintf("%s cannot run: %s", s.ID, s.Unsupported)
-			p.Plan.Warnings = append(p.Plan.Warnings,
-				types.Warning{ID: s.ID, Kind: types.WarningPlacement, Message: message, CannotRun: true})
+			p.Plan.Warnings = append(p.Plan.Warnings, types.Unrunnable(s.ID, string(s.ID), s.Unsupported))
 		}
 	}
 	return p, err

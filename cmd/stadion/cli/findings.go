@@ -87,6 +87,13 @@ func (c *invocation) reviewFindings(o *changeOptions, ch change, plan *types.Pla
 		return err
 	}
 
+	// No file defines a deleted app, so addFindings has skipped its warning. The files are correct, so --strict ignores it.
+	for _, w := range plan.Warnings {
+		if ch.documents != nil && w.Kind == types.WarningRemainingSecret {
+			c.log.printLine("warning: %s", w)
+		}
+	}
+
 	// A rollback must work in an emergency, whatever the labels of the restored version are.
 	if !ch.isEdit || o.force || len(plan.AccessMistakes()) == 0 {
 		return nil

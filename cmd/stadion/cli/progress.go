@@ -2,9 +2,10 @@ package cli
 
 import (
 	"cmp"
-	"regexp"
+	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -29,8 +30,27 @@ type progress struct {
 	isSettling bool
 }
 
-// elapsedPattern matches durations, repeat counts and the next retry. They are ignored when deciding whether a message has changed.
-var elapsedPattern = regexp.MustCompile(`( Retrying in [^.]+\.)|\d+\W+(s|min|h|times)\b`)
+// progressLog decides which progress is worth a new line in a log.
+type progressLog struct {
+	headline    string
+	hasDeadline bool
+	reasons     []string // printed since the other fields have changed, without their digits
+}
+
+// add records a progress, and reports whether it says anything new. Clocks and counters in a reason change all the time, so
+// a reason is new only if it has new words.
+func (l *progressLog) add(p *progress, hasDeadline bool) (isNew bool) {
+	if p.headline() != l.headline || hasDeadline != l.hasDeadline {
+		*l = progressLog{headline: p.headline(), hasDeadline: hasDeadline}
+	}
+
+	reason := strings.Join(strings.FieldsFunc(p.reason, unicode.IsDigit), "")
+	if slices.ContainsFunc(l.reasons, func(printed string) bool { return strings.HasPrefix(printed, reason) }) {
+		return false
+	}
+	l.reasons = append(l.reasons, reason)
+	return true
+}
 
 func (p *progress) String() string { return strings.TrimSuffix(p.headline()+". "+p.reason, ". ") }
 
@@ -67,7 +87,8 @@ func (c *invocation) poll(timeout time.Duration, resumeCommand string, check fun
 
 	start := time.Now()
 	lastResponse, lastPrinted := start, start
-	var lastMessage, lastFix string
+	var printed progressLog
+	var lastFix string
 
 	for {
 		requestStart := time.Now()
@@ -93,8 +114,6 @@ func (c *invocation) poll(timeout time.Duration, resumeCommand string, check fun
 			deadline = ""
 		}
 
-		line := joinWords(p.String(), deadline)
-		message := elapsedPattern.ReplaceAllString(line, "")
 		if c.log.ansi {
 			lines := []string{"  " + cmp.Or(p.withBars, p.headline()) + "   " + format.Duration(time.Since(start)), "  " + p.reason}
 			if deadline != "" {
@@ -104,13 +123,12 @@ func (c *invocation) poll(timeout time.Duration, resumeCommand string, check fun
 				lines = append(lines, "  "+c.addServerFlags(p.fix))
 			}
 			c.log.redraw(append(lines, "Press Ctrl-C to stop waiting. The operation will continue.")...)
-		} else if message != lastMessage || time.Since(lastPrinted) >= heartbeatInterval {
-			c.log.printLine("%s", line)
+		} else if printed.add(p, deadline != "") || time.Since(lastPrinted) >= heartbeatInterval {
+			c.log.printLine("%s", joinWords(p.String(), deadline))
 			if p.fix != "" && p.fix != lastFix {
 				c.suggest("%s", p.fix)
 				lastFix = p.fix
 			}
-			lastMessage = message
 			lastPrinted = time.Now()
 		}
 

@@ -79,3 +79,21 @@ func TestDeadlineIsHiddenAtTheStartOfARelease(t *testing.T) {
 		}
 	}
 }
+
+func TestProgressLogShowsNewCountsAndCauses(t *testing.T) {
+	var log progressLog
+	for _, c := range []struct {
+		text, reason string
+		isNew        bool
+	}{
+		{"0 of 2", "", true},
+		{"0 of 2", "No agent has fit for 9 seconds.", true},
+		{"0 of 2", "No agent has fit for 10 seconds.", false},
+		{"0 of 2", "The check fails.", true},
+		{"1 of 2", "The check fails.", true},
+	} {
+		if got := log.add(&progress{text: c.text, reason: c.reason}, false); got != c.isNew {
+			t.Errorf("add(%q, %q) = %t, want %t", c.text, c.reason, got, c.isNew)
+		}
+	}
+}
