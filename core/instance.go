@@ -199,6 +199,8 @@ type Instance struct {
 	BoundTo TaskID
 	// IsReady is set once the current launch has passed its readiness check. It is not used without such a check.
 	IsReady bool
+	// AwaitsPorts is set until the current launch has opened its ports, if a protected release has started it without checks.
+	AwaitsPorts bool
 	// WasAvailable is set if the current launch was Available earlier. To save a write per launch, it may remain unset
 	// for as long as the launch stays available.
 	WasAvailable bool
@@ -213,6 +215,7 @@ func (i *Instance) ResetLaunch() {
 	i.ActiveSince = 0
 	i.KillReason = ""
 	i.IsReady = false
+	i.AwaitsPorts = false
 	i.WasAvailable = false
 	i.IsInherited = false
 }

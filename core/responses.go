@@ -22,6 +22,8 @@ func (r Responses) Plus(other Responses) Responses {
 type Requests struct {
 	Sent uint64 `json:"sent,omitempty"`
 	Responses
+	// Rejected counts the successes with a status from 400 to 499. It omits the requests that a client could aim at a version.
+	Rejected uint64 `json:"rejected,omitempty"`
 }
 
 // Count returns the number of requests, including those without a result.
@@ -29,7 +31,7 @@ func (r Requests) Count() uint64 { return max(r.Sent, r.Total()) }
 
 // Plus returns the sum of r and other.
 func (r Requests) Plus(other Requests) Requests {
-	return Requests{Sent: r.Sent + other.Sent, Responses: r.Responses.Plus(other.Responses)}
+	return Requests{Sent: r.Sent + other.Sent, Responses: r.Responses.Plus(other.Responses), Rejected: r.Rejected + other.Rejected}
 }
 
 // LatestRequests is a sliding window over requests. It slides by their number instead of by time, so an idle version keeps its
@@ -51,7 +53,7 @@ func (l *LatestRequests) Sum() Requests { return l.older.Plus(l.newer) }
 const BaselineRequests = 200
 
 // InstanceResponses describes the requests that a gateway has sent to one port of an instance since its previous report. Each
-// result is counted once, in Cold, Warm, Uncompared, Slow or Pinned.
+// result is counted once, in Cold, Warm, Uncompared, Slow or Pinned. A TCP connection is a request that succeeds by opening.
 type InstanceResponses struct {
 	Instance InstanceID `json:"instance"`
 	Version  Timestamp  `json:"version"`
@@ -59,10 +61,11 @@ type InstanceResponses struct {
 
 	// Sent counts the requests that the gateway has assigned to the instance. It omits those that a client has pinned.
 	Sent uint64 `json:"sent,omitempty"`
-	// Waiting is the number of such requests that are still waiting for their responses, including those of earlier reports.
-	Waiting uint64 `json:"waiting,omitempty"`
-	// IsRefusing is set if the gateway skips the instance, because it cannot connect to it. Sent is then at least 1.
-	IsRefusing bool `json:"refusing,omitempty"`
+	// Overdue is the number of such requests that have been waiting unusually long, including those of earlier reports.
+	Overdue uint64 `json:"overdue,omitempty"`
+	// Unconnected estimates the requests that the instance has missed, because the gateway cannot connect to it.
+	Unconnected uint64 `json:"unconnected,omitempty"`
+	Rejected    uint64 `json:"rejected,omitempty"` // see Requests
 
 	// Cold and Warm count the requests that any version could equally have received. Cold counts those from the first moments
 	// after the instance has entered the routes.
@@ -84,7 +87,7 @@ func (r *InstanceResponses) Compared() Responses { return r.Cold.Plus(r.Warm) }
 
 // Judged returns the requests that can decide a rollback.
 func (r *InstanceResponses) Judged() Requests {
-	return Requests{Sent: r.Sent, Responses: r.Compared().Plus(r.Uncompared)}
+	return Requests{Sent: r.Sent, Responses: r.Compared().Plus(r.Uncompared), Rejected: r.Rejected}
 }
 
 // All returns all requests.
@@ -99,41 +102,47 @@ type ReleaseResponses struct {
 	IsCandidateWorse  bool // the candidate clearly and persistently fails more requests than the stable version
 	IsMostlyFailing   bool // the candidate has failed most of its latest requests
 
-	// Stalls lists the candidate's instances that are sent requests and complete none, although the stable version does. The key
-	// AllInstances represents the candidate as a whole.
-	Stalls map[InstanceID]RequestStall
+	// Doubts lists the candidate's instances that look worse than the stable version. The key AllInstances represents the candidate
+	// as a whole.
+	Doubts map[InstanceID]Doubt
+	// HealthyFrom is the earliest start of the minimum healthy time, or 0.
+	HealthyFrom Timestamp
 }
 
-// AllInstances is the key in ReleaseResponses.Stalls for the candidate as a whole.
+// AllInstances is the key in ReleaseResponses.Doubts for the candidate as a whole.
 const AllInstances InstanceID = ""
 
-// RequestStall describes a time in which an instance has completed no request.
-type RequestStall struct {
-	Since      Timestamp // the first report that showed the stall
-	SeenAt     Timestamp // the latest report that showed the stall; the minimum healthy time starts then
-	IsRefusing bool      // the gateway could not connect
-	IsOver     bool      // a request has succeeded since
+// Doubt describes a time in which a candidate looks worse than the stable version. The minimum healthy time does not end during it.
+type Doubt struct {
+	Since       Timestamp
+	Symptom     Symptom
+	IsSevere    bool // most of the latest requests are affected
+	IsConfirmed bool // the requests since then have been clearly worse too
 }
 
-// StallMemoryMs is the time without a report after which evidence about a stall no longer describes the present.
-const StallMemoryMs = 10000
+// Symptom is a way in which a candidate looks worse. It completes a sentence whose subject is a version or an instance.
+type Symptom string
 
-// IsOngoing reports whether the stall lasts at the given time. It returns false for the zero value.
-func (s RequestStall) IsOngoing(now Timestamp) bool {
-	return s.SeenAt != 0 && !s.IsOver && now <= s.SeenAt+StallMemoryMs
-}
+// The values of Symptom.
+const (
+	SymptomFailing     Symptom = "fails requests"
+	SymptomHanging     Symptom = "leaves requests without a response"
+	SymptomUnconnected Symptom = "does not accept the gateway's connections"
+	SymptomRejecting   Symptom = "rejects requests with a 4xx status"
+)
 
-// IsZero reports whether the release has had no requests.
+// IsZero reports whether nothing is known about the requests of the release.
 func (r ReleaseResponses) IsZero() bool {
-	return r.Candidate.Count()+r.Stable.Count() == 0 && len(r.Stalls) == 0
+	return r.Candidate.Count()+r.Stable.Count() == 0 && len(r.Doubts) == 0 && r.HealthyFrom == 0
 }
 
-// StalledAt returns the latest time at which an instance of the candidate was seen to complete no request, or 0.
-func (r ReleaseResponses) StalledAt(id InstanceID) Timestamp {
-	return max(r.Stalls[id].SeenAt, r.Stalls[AllInstances].SeenAt)
+// IsInDoubtSince reports whether an instance of the candidate has looked worse from the given time until now.
+func (r ReleaseResponses) IsInDoubtSince(id InstanceID, at Timestamp) bool {
+	hasBegun := func(d Doubt) bool { return d.Since != 0 && d.Since <= at }
+	return hasBegun(r.Doubts[id]) || hasBegun(r.Doubts[AllInstances])
 }
 
-// IsCandidateBroken reports whether the candidate fails most of its requests or completes none.
-func (r ReleaseResponses) IsCandidateBroken(now Timestamp) bool {
-	return r.IsMostlyFailing || r.Stalls[AllInstances].IsOngoing(now)
+// IsCandidateBroken reports whether the candidate does not serve most of its requests.
+func (r ReleaseResponses) IsCandidateBroken() bool {
+	return r.IsMostlyFailing || r.Doubts[AllInstances].IsSevere
 }

@@ -47,8 +47,8 @@ var (
 	// clearly applies to all responses together.
 	clearly = standardOfProof{minErrors: 5, z: 2, margin: 0.02}
 	// The others apply to the responses that remain after some have been excused. They are lower, because few responses may remain.
-	afterWarmUp    = standardOfProof{minErrors: 3, z: 1.85}
-	besidesBurst   = standardOfProof{minErrors: 3, z: 1.55, margin: 0.005}
+	afterWarmUp    = standardOfProof{minErrors: 3, z: 2}
+	besidesBurst   = standardOfProof{minErrors: 3, z: 1.85, margin: 0.005}
 	withoutSuccess = standardOfProof{minErrors: 2, z: 1.9}
 )
 

@@ -3,8 +3,10 @@ package deployments
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"testing"
 
 	"stadion/core"
@@ -12,6 +14,8 @@ import (
 
 const (
 	simulatedReleases = 2000
+	// maxSimulatedDelayMs limits the cost of a kind whose releases are prolonged. It allows at least 300 releases.
+	maxSimulatedDelayMs = 300 * DoubtLimitMs
 	// simulatedStartMs is the start of the release. The first instance of the candidate enters the routes at 0.
 	simulatedStartMs = -2000
 	// simulatedBaselineMs is the time that core.BaselineRequests take at the default rate.
@@ -20,6 +24,9 @@ const (
 	simulatedLongRequestMs = 30000
 	simulatedReportMs      = 500
 	simulatedWarmUpMs      = 2500
+	simulatedPatienceMs    = 2000
+	simulatedStuckAfter    = 5
+	simulatedTimeoutMs     = 60000
 )
 
 // simulatedInstance runs on an agent of its own. It is in the routes from one time until another, in milliseconds.
@@ -32,24 +39,28 @@ type simulatedInstance struct {
 type errorModel func(ms, instance int, i simulatedInstance) float64
 
 // simulatedRelease describes one kind of release. Zero values select 20 requests per second for 10 seconds, one gateway, and two
-// instances of each version. The last two seconds before the candidate starts are simulated too.
+// instances of each version. The last two seconds before the candidate starts are simulated too. A doubt prolongs the release.
 type simulatedRelease struct {
-	name       string
-	errors     errorModel
-	instances  []simulatedInstance
-	rate       float64
-	seconds    int
-	gateways   int
-	lossRate   float64 // fraction of the reports that are lost
-	maxLateMs  int     // longest delay of a report
-	isSwitched bool    // the canary weight is 100, so the stable instances are idle once they have left the routes
-	hasNoPast  bool    // the app had no requests before the release
-	alternates bool    // every second request fails in both versions
+	name          string
+	errors        errorModel
+	instances     []simulatedInstance
+	rate          float64
+	seconds       int
+	gateways      int
+	lossRate      float64         // fraction of the reports that are lost
+	maxLateMs     int             // longest delay of a report
+	isSwitched    bool            // the canary weight is 100, so the stable instances are idle once they have left the routes
+	hasNoPast     bool            // the app had no requests before the release
+	alternates    bool            // every second request fails in both versions
+	rejections    errorModel      // the probability of a 4xx status; may be nil
+	hangsAfter    int             // the number of requests after which each new instance hangs; 0 for never
+	onBrokenAgent core.InstanceID // the index of the instance whose agent is at fault, if any
 	// durationMs returns the time after which a request ends. If it is nil, requests take no time.
 	durationMs func(rnd *rand.Rand, i simulatedInstance, fails bool) int
 
-	minCaught float64 // 0 for a good release
-	withinMs  int     // time in which a bad release must be caught; 0 for its whole duration
+	minCaught  float64 // 0 for a good release
+	withinMs   int     // time in which a bad release must be caught; 0 for its whole duration
+	isPunctual bool    // fewer than 1% of the releases may be delayed
 }
 
 // instancesOf returns stable instances, and a candidate for each start time.
@@ -110,7 +121,29 @@ func takes(candidateMs, stableMs int) func(*rand.Rand, simulatedInstance, bool) 
 	}
 }
 
+// someSlowPages lets a tenth of the requests take up to 20 seconds.
+func someSlowPages(rnd *rand.Rand, _ simulatedInstance, _ bool) int {
+	if rnd.IntN(10) == 0 {
+		return rnd.IntN(20000)
+	}
+	return 20
+}
+
+func failuresHang(_ *rand.Rand, _ simulatedInstance, fails bool) int {
+	if fails {
+		return simulatedTimeoutMs
+	}
+	return 0
+}
+
+// A quiet app gets one page view per second, and a monitor's request every two seconds.
+const (
+	quietRate  = 1.5
+	quietPages = 1 / quietRate
+)
+
 var (
+	noErrors       = steadyErrors(0, 0)
 	canaryOfATenth = instancesOf(9, 0)
 	staggered      = instancesOf(4, 0, 2000, 4000, 6000)
 	growingShare   = []simulatedInstance{{from: -1e6}, {from: -1e6, until: 5000}, {from: -1e6, until: 5000}, {from: -1e6, until: 5000},
@@ -138,7 +171,8 @@ var simulatedKinds = []simulatedRelease{
 	{name: "good, but all fail for 1 s later", errors: candidateBurst(4300, 5300, 0.001), gateways: 3},
 	{name: "good, but all fail for 1 s later, much traffic", errors: candidateBurst(4300, 5300, 0.001), gateways: 3, rate: 200},
 	{name: "good, but all fail for 1 s later, 5% in both", errors: candidateBurst(4300, 5300, 0.05)},
-	{name: "good, one broken agent", errors: errorsWhile(func(_, n int, _ simulatedInstance) bool { return n == 2 }, 1, 0.001)},
+	{name: "good, one broken agent", errors: errorsWhile(func(_, n int, _ simulatedInstance) bool { return n == 2 }, 1, 0.001),
+		onBrokenAgent: "2"},
 	{name: "good, one of two URLs fails in both", errors: steadyErrors(0, 0), alternates: true, instances: instancesOf(1, 0), rate: 4},
 	{name: "good, long polls", errors: steadyErrors(0.3, 0.3), durationMs: longPolls, seconds: 70},
 	{name: "good, long polls while the share grows", errors: steadyErrors(0.3, 0.3), durationMs: longPolls, instances: growingShare,
@@ -156,8 +190,30 @@ var simulatedKinds = []simulatedRelease{
 		seconds: 70},
 	{name: "good, weight 100, one of two URLs fails, no past", errors: steadyErrors(0, 0), alternates: true, instances: switched[2:],
 		isSwitched: true, hasNoPast: true},
-	{name: "no comparison, all fail", errors: steadyErrors(1, 0.001), instances: stopsFirst},
+	{name: "good, stops first, cold start", errors: coldStart(8000, 0.001), instances: stopsFirst},
+	{name: "good, stops first, 20% in both", errors: steadyErrors(0.2, 0.2), instances: stopsFirst},
+	{name: "good, no errors", errors: noErrors, isPunctual: true},
+	{name: "good, no errors, quiet", errors: noErrors, rate: quietRate, isPunctual: true},
+	{name: "good, no errors, some slow pages", errors: noErrors, durationMs: someSlowPages, isPunctual: true},
+	{name: "good, no errors, only slow pages", errors: noErrors, durationMs: takes(3000, 3000), isPunctual: true},
+	{name: "good, 5% in both, quiet", errors: steadyErrors(0.05, 0.05), rate: quietRate},
+	{name: "good, 50% in both, quiet", errors: steadyErrors(0.5, 0.5), rate: quietRate},
+	{name: "good, cold start, quiet", errors: coldStart(2000, 0.001), rate: quietRate},
+	{name: "good, shared outage, quiet", errors: sharedOutage(4000, 40000), rate: quietRate},
+	{name: "good, 4xx for a tenth in both", errors: noErrors, rejections: steadyErrors(0.1, 0.1), isPunctual: true},
+	{name: "good, 4xx for half in both, quiet", errors: noErrors, rejections: steadyErrors(0.5, 0.5), rate: quietRate},
+	{name: "good, a scanner arrives", errors: noErrors, rejections: sharedOutage(2000, 40000)},
+	{name: "good, removes a third of the pages", errors: noErrors, rejections: steadyErrors(0.33, 0.01)},
+	{name: "good, removes a quarter of the pages, quiet", errors: noErrors, rejections: steadyErrors(0.25, 0.01), rate: quietRate},
+	{name: "good, 4xx for 2 s", errors: noErrors, rejections: coldStart(2000, 0)},
 
+	{name: "bad, all pages fail, quiet", errors: steadyErrors(quietPages, 0), rate: quietRate, minCaught: 0.95},
+	{name: "bad, 20% fail, 10 requests per second", errors: steadyErrors(0.2, 0.001), rate: 10, minCaught: 0.99},
+	{name: "bad, each instance hangs after 10 requests", errors: noErrors, hangsAfter: 10, rate: 10, minCaught: 0.99},
+	{name: "bad, all pages hang, quiet", errors: steadyErrors(quietPages, 0), durationMs: failuresHang, rate: quietRate, minCaught: 0.95},
+	{name: "bad, 20% hang", errors: steadyErrors(0.2, 0), durationMs: failuresHang, minCaught: 0.99},
+	{name: "bad, 4xx for all", errors: noErrors, rejections: steadyErrors(1, 0.05), minCaught: 0.99, withinMs: 7000},
+	{name: "bad, 4xx for all pages, quiet", errors: noErrors, rejections: steadyErrors(quietPages, 0), rate: quietRate, minCaught: 0.9},
 	{name: "bad, all fail", errors: steadyErrors(1, 0.001), minCaught: 0.999, withinMs: 4500},
 	{name: "bad, all fail, 5% in the stable version", errors: steadyErrors(1, 0.05), minCaught: 0.99, withinMs: 4500},
 	{name: "bad, all fail, ten gateways", errors: steadyErrors(1, 0.001), gateways: 10, minCaught: 0.99, withinMs: 4500},
@@ -184,30 +240,27 @@ var simulatedKinds = []simulatedRelease{
 
 // simulatedReport holds the responses that one gateway reports at once, by instance.
 type simulatedReport struct {
+	gateway   string
 	arrivesAt int
 	responses []core.InstanceResponses
 }
 
-// simulatedGateway holds the reports of one gateway, in the order in which they are sampled.
-type simulatedGateway struct {
-	sampledAt                []int
-	reports                  []simulatedReport
-	beforeRelease, discarded core.InstanceResponses
+type simulatedRequest struct {
+	instance, startsAt, endsAt int
+	fails, isRejected          bool
 }
 
-// countersAt returns the counters of an instance at a time.
-func (g *simulatedGateway) countersAt(ms, instance int) *core.InstanceResponses {
-	if ms < simulatedStartMs-simulatedBaselineMs {
-		return &g.discarded
-	}
-	if ms < simulatedStartMs {
-		return &g.beforeRelease
-	}
-
-	if n, _ := slices.BinarySearch(g.sampledAt, ms+1); n < len(g.reports) {
-		return &g.reports[n].responses[instance]
-	}
-	return &g.discarded
+// simulatedGateway sends requests at random times, and counts them as the real gateway does.
+type simulatedGateway struct {
+	*simulatedRelease
+	rnd                   *rand.Rand
+	sampleAt              int     // the time of the next report
+	requestAt             float64 // the time of the next request
+	isSecond              bool
+	running               []simulatedRequest
+	slowestMs             int
+	received, respondedAt []int // by instance
+	beforeRelease         core.Requests
 }
 
 // pastMs returns how long the traffic has lasted when the release begins.
@@ -223,109 +276,195 @@ func (k *simulatedRelease) pastMs(rnd *rand.Rand) int {
 	return 500 // The stable version keeps serving, so its past hardly matters.
 }
 
-// generateReports sends requests at random times to random gateways.
-func (k *simulatedRelease) generateReports(rnd *rand.Rand) (reports []simulatedReport) {
-	for range k.gateways {
-		var g simulatedGateway
-		for at := simulatedStartMs + rnd.IntN(simulatedReportMs); at < 1000*k.seconds; at += simulatedReportMs + rnd.IntN(20) {
-			g.sampledAt = append(g.sampledAt, at)
-			g.reports = append(g.reports, simulatedReport{at + rnd.IntN(k.maxLateMs+1), make([]core.InstanceResponses, len(k.instances))})
-		}
+// newGateway returns a gateway that has served the requests before the release.
+func (k *simulatedRelease) newGateway(rnd *rand.Rand) *simulatedGateway {
+	g := &simulatedGateway{simulatedRelease: k, rnd: rnd, sampleAt: simulatedStartMs + rnd.IntN(simulatedReportMs),
+		requestAt: float64(simulatedStartMs - k.pastMs(rnd)), received: make([]int, len(k.instances)),
+		respondedAt: make([]int, len(k.instances))}
 
-		meanGapMs := 1000 * float64(k.gateways) / k.rate
-		isSecond := false
-		for at := float64(simulatedStartMs - k.pastMs(rnd)); at < float64(1000*k.seconds); at += meanGapMs * rnd.ExpFloat64() {
-			isSecond = !isSecond
-			k.serve(rnd, &g, int(at), k.alternates && isSecond)
-		}
+	g.sample(simulatedStartMs - simulatedBaselineMs)
+	for _, r := range g.sample(simulatedStartMs) {
+		g.beforeRelease = g.beforeRelease.Plus(r.Judged())
+	}
+	return g
+}
 
-		for _, report := range g.reports {
-			for n := range report.responses {
-				report.responses[n].BeforeRelease = g.beforeRelease.Judged()
-			}
-			if rnd.Float64() >= k.lossRate {
-				reports = append(reports, report)
-			}
+// sample runs the gateway until the given time, and returns its counts since the previous call.
+func (g *simulatedGateway) sample(ms int) []core.InstanceResponses {
+	counts := make([]core.InstanceResponses, len(g.instances))
+	for ; g.requestAt < float64(ms); g.requestAt += 1000 * float64(g.gateways) / g.rate * g.rnd.ExpFloat64() {
+		g.send(int(g.requestAt), counts)
+	}
+
+	g.running = slices.DeleteFunc(g.running, func(r simulatedRequest) bool {
+		if r.endsAt <= ms {
+			g.conclude(r, &counts[r.instance])
+		}
+		return r.endsAt <= ms
+	})
+
+	sinceResponse := make([]uint64, len(counts))
+	for _, r := range g.running {
+		if r.startsAt < simulatedStartMs || ms < r.startsAt+simulatedPatienceMs {
+			continue
+		}
+		if ms >= r.startsAt+2*g.slowestMs {
+			counts[r.instance].Overdue++
+		}
+		if r.startsAt > g.respondedAt[r.instance] {
+			sinceResponse[r.instance]++
 		}
 	}
 
-	slices.SortStableFunc(reports, func(a, b simulatedReport) int { return cmp.Compare(a.arrivesAt, b.arrivesAt) })
-	return reports
+	for n := range counts {
+		counts[n].BeforeRelease = g.beforeRelease
+		if sinceResponse[n] >= simulatedStuckAfter {
+			counts[n].Overdue = max(counts[n].Overdue, sinceResponse[n])
+		}
+	}
+	return counts
+}
+
+// reports yields the reports of all gateways in the order of their arrival, without an end.
+func (k *simulatedRelease) reports(rnd *rand.Rand) iter.Seq[simulatedReport] {
+	return func(yield func(simulatedReport) bool) {
+		var gateways []*simulatedGateway
+		for range k.gateways {
+			gateways = append(gateways, k.newGateway(rnd))
+		}
+
+		var sent []simulatedReport
+		for ms := simulatedStartMs; ; ms += simulatedReportMs {
+			for n, g := range gateways {
+				for ; g.sampleAt <= ms; g.sampleAt += simulatedReportMs + rnd.IntN(20) {
+					report := simulatedReport{strconv.Itoa(n), g.sampleAt + rnd.IntN(k.maxLateMs+1), g.sample(g.sampleAt)}
+					if rnd.Float64() >= k.lossRate {
+						sent = append(sent, report)
+					}
+				}
+			}
+
+			slices.SortStableFunc(sent, func(a, b simulatedReport) int { return cmp.Compare(a.arrivesAt, b.arrivesAt) })
+			for ; len(sent) > 0 && sent[0].arrivesAt <= ms; sent = sent[1:] {
+				if !yield(sent[0]) {
+					return
+				}
+			}
+		}
+	}
 }
 
 func (i simulatedInstance) isInRoutes(ms int) bool {
 	return ms >= i.from && (i.until == 0 || ms < i.until)
 }
 
-// serve sends a request to a random instance in the routes, and counts it as the gateway does.
-func (k *simulatedRelease) serve(rnd *rand.Rand, g *simulatedGateway, ms int, mustFail bool) {
-	if !slices.ContainsFunc(k.instances, func(i simulatedInstance) bool { return i.isInRoutes(ms) }) {
+// send sends a request to a random instance in the routes.
+func (g *simulatedGateway) send(ms int, counts []core.InstanceResponses) {
+	g.isSecond = !g.isSecond
+	if !slices.ContainsFunc(g.instances, func(i simulatedInstance) bool { return i.isInRoutes(ms) }) {
 		return
 	}
-	n := rnd.IntN(len(k.instances))
-	for !k.instances[n].isInRoutes(ms) {
-		n = rnd.IntN(len(k.instances))
+	n := g.rnd.IntN(len(g.instances))
+	for !g.instances[n].isInRoutes(ms) {
+		n = g.rnd.IntN(len(g.instances))
 	}
 
-	i := k.instances[n]
-	fails := mustFail || rnd.Float64() < k.errors(ms, n, i)
-	endsAt := ms
-	if k.durationMs != nil {
-		endsAt += k.durationMs(rnd, i, fails)
+	i := g.instances[n]
+	r := simulatedRequest{instance: n, startsAt: ms, endsAt: ms}
+	r.fails = (g.alternates && g.isSecond) || g.rnd.Float64() < g.errors(ms, n, i)
+	r.isRejected = g.rejections != nil && g.rnd.Float64() < g.rejections(ms, n, i)
+	if g.durationMs != nil {
+		r.endsAt += g.durationMs(g.rnd, i, r.fails)
 	}
-	haveRoutesChanged := slices.ContainsFunc(k.instances, func(i simulatedInstance) bool {
-		return i.isInRoutes(ms) != i.isInRoutes(endsAt)
-	})
-
-	g.countersAt(ms, n).Sent++
-	r := g.countersAt(endsAt, n)
-	counts := &r.Warm
-	switch {
-	case endsAt > ms+simulatedLongRequestMs && !fails:
-		counts = &r.Slow
-	case haveRoutesChanged:
-		counts = &r.Uncompared
-	case ms < i.from+simulatedWarmUpMs:
-		counts = &r.Cold
+	if i.isCandidate && g.hangsAfter > 0 && g.received[n] >= g.hangsAfter {
+		r.fails, r.endsAt = true, ms+simulatedTimeoutMs
 	}
 
-	if fails {
-		counts.Failed++
-	} else {
-		counts.Succeeded++
-	}
+	g.received[n]++
+	counts[n].Sent++
+	g.running = append(g.running, r)
 }
 
-// isCaught simulates one release, and reports whether it fails by the deadline.
-func (k *simulatedRelease) isCaught(rnd *rand.Rand) bool {
-	log := ResponseLog{IsStableIdle: k.isSwitched}
-	var stalls StallLog
-	for _, report := range k.generateReports(rnd) {
-		if report.arrivesAt > cmp.Or(k.withinMs, 1000*k.seconds) {
-			break
-		}
+// conclude counts the result of a request.
+func (g *simulatedGateway) conclude(r simulatedRequest, counts *core.InstanceResponses) {
+	haveRoutesChanged := slices.ContainsFunc(g.instances, func(i simulatedInstance) bool {
+		return i.isInRoutes(r.startsAt) != i.isInRoutes(r.endsAt)
+	})
 
-		now := core.Timestamp(1e6 + report.arrivesAt)
-		for n, r := range report.responses {
-			r.Instance = core.InstanceID(rune('a' + n))
-			switch {
-			case r.All().Count() == 0:
-			case k.instances[n].isCandidate:
-				log.AddCandidate(now, r, string(r.Instance))
-				stalls.AddCandidate(now, r)
-			default:
-				log.AddStable(now, r)
-				stalls.AddStable(now, r)
-			}
-		}
-		if IsCandidateWorse(&log) || stalls.IsOverdue(now) {
-			return true
-		}
+	results := &counts.Warm
+	switch {
+	case r.endsAt > r.startsAt+simulatedLongRequestMs && !r.fails:
+		results = &counts.Slow
+	case haveRoutesChanged:
+		results = &counts.Uncompared
+	case r.startsAt < g.instances[r.instance].from+simulatedWarmUpMs:
+		results = &counts.Cold
 	}
 
-	// A stalled release does not finish, so a bad version without a deadline has not escaped either.
-	isHeld := stalls.Stalls()[core.AllInstances].IsOngoing(core.Timestamp(1e6 + 1000*k.seconds))
-	return isHeld && k.minCaught > 0 && k.withinMs == 0
+	if r.fails {
+		results.Failed++
+		return
+	}
+
+	results.Succeeded++
+	if r.isRejected {
+		counts.Rejected++
+	}
+	g.slowestMs = max(g.slowestMs, r.endsAt-r.startsAt)
+	g.respondedAt[r.instance] = max(g.respondedAt[r.instance], r.endsAt)
+}
+
+// run simulates one release. It returns whether the release is rolled back, and for how long doubts have prolonged it.
+func (k *simulatedRelease) run(rnd *rand.Rand) (isCaught bool, delayMs int) {
+	const epoch = 1e6
+	log := ResponseLog{IsStableIdle: k.isSwitched}
+	var doubts DoubtLog
+	isHeld := false
+
+	for report := range k.reports(rnd) {
+		isOver := report.arrivesAt > 1000*k.seconds && !isHeld
+		if isOver || (k.withinMs > 0 && report.arrivesAt > k.withinMs) {
+			break
+		}
+		delayMs = max(0, report.arrivesAt-1000*k.seconds)
+
+		now := core.Timestamp(epoch + report.arrivesAt)
+		for n, r := range report.responses {
+			r.Instance = core.InstanceID(strconv.Itoa(n))
+			switch {
+			case r.All().Count()+r.Overdue == 0:
+			case k.instances[n].isCandidate:
+				log.AddCandidate(now, r, string(r.Instance))
+				doubts.AddCandidate(now, report.gateway, r)
+			default:
+				log.AddStable(now, r)
+				doubts.AddStable(now, report.gateway, r)
+			}
+		}
+		if IsCandidateWorse(&log) {
+			return true, delayMs
+		}
+
+		isHeld = false
+		current := doubts.Review(now)
+		for _, d := range current {
+			if IsFinal(d, now) {
+				return !k.isAgentBlamed(current), delayMs
+			}
+			isHeld = isHeld || d.Since <= core.Timestamp(epoch+1000*k.seconds)
+		}
+	}
+	return false, delayMs
+}
+
+// isAgentBlamed reports whether only the instance on the broken agent is in doubt, which the machine then retries elsewhere.
+func (k *simulatedRelease) isAgentBlamed(doubts map[core.InstanceID]core.Doubt) bool {
+	for id, d := range doubts {
+		if d.IsConfirmed && id != core.AllInstances && id != k.onBrokenAgent {
+			return false
+		}
+	}
+	return k.onBrokenAgent != "" && doubts[k.onBrokenAgent].IsConfirmed
 }
 
 // The option -v prints the rates.
@@ -344,15 +483,27 @@ func TestJudgmentOfSimulatedReleases(t *testing.T) {
 		}
 
 		rnd := rand.New(rand.NewPCG(1, uint64(n)))
-		caught := 0
-		for range runs {
-			if kind.isCaught(rnd) {
+		var caught, delayed, totalDelayMs int
+		for n := range runs {
+			isCaught, delayMs := kind.run(rnd)
+			if isCaught {
 				caught++
+			}
+			if delayMs > 0 {
+				delayed++
+				totalDelayMs += delayMs
+			}
+			if totalDelayMs > maxSimulatedDelayMs {
+				runs = n + 1
+				break
 			}
 		}
 
 		share := float64(caught) / float64(runs)
-		t.Logf("%6.2f%% %s", 100*share, kind.name)
+		t.Logf("%6.2f%% rolled back, %5d ms longer: %s", 100*share, totalDelayMs/runs, kind.name)
+		if kind.isPunctual && 100*delayed >= runs {
+			t.Errorf("%s: %d of %d releases are delayed, want under 1%%", kind.name, delayed, runs)
+		}
 		if kind.minCaught == 0 && share >= 0.01 {
 			t.Errorf("%s: %d of %d releases are rolled back, want under 1%%", kind.name, caught, runs)
 		}
@@ -387,13 +538,13 @@ func TestResponseLogIsLimited(t *testing.T) {
 	}
 }
 
-func TestStallLogIsLimited(t *testing.T) {
-	var log StallLog
-	for n := range 2 * maxStallEntries {
-		log.AddCandidate(1, core.InstanceResponses{Instance: "a", Backend: fmt.Sprint(n), Sent: 1})
+func TestDoubtLogIsLimited(t *testing.T) {
+	var log DoubtLog
+	for n := range 2 * maxWatchedPorts {
+		log.AddCandidate(1, "edge", core.InstanceResponses{Instance: "a", Backend: fmt.Sprint(n), Sent: 1})
 	}
 
-	if len(log.stable) != maxStallEntries || len(log.candidates) != maxStallEntries {
-		t.Errorf("the log has %d backends and %d ports, want %d of each", len(log.stable), len(log.candidates), maxStallEntries)
+	if len(log.backends) != maxWatchedPorts || log.candidatePorts != maxWatchedPorts {
+		t.Errorf("the log has %d backends and %d ports, want %d of each", len(log.backends), log.candidatePorts, maxWatchedPorts)
 	}
 }

@@ -66,6 +66,12 @@ func TestLeaderKnowsGateway(t *testing.T) {
 			t.Errorf("GET %s = %s, want it to contain %q", path, body, want)
 		}
 	}
+
+	// The last gateway stays registered, because it would serve its saved routes after a restart.
+	last := c.StartGateway(t)
+	c.AwaitGateways(2)
 	g.Stop()
-	c.AwaitGateways(0)
+	c.AwaitGateways(1)
+	last.Stop()
+	c.AwaitGateways(1)
 }

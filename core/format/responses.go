@@ -10,18 +10,16 @@ func Responses(version string, r core.Responses) string {
 	return version + " failed " + Number(float64(r.Failed)) + " of " + Count(float64(r.Total()), "request")
 }
 
-// Requests is like Responses, but distinguishes a version without requests from one whose requests have no result.
+// Requests is like Responses, but distinguishes a version without requests from one whose requests have no result. It also
+// mentions rejections if they are frequent.
 func Requests(version string, r core.Requests) string {
 	if r.Total() == 0 && r.Sent > 0 {
 		return version + " completed none of its requests"
 	}
-	return Responses(version, r.Responses)
-}
 
-// RequestStall returns a clause such as "v2 does not accept the gateway's connections".
-func RequestStall(subject string, s core.RequestStall) string {
-	if s.IsRefusing {
-		return subject + " does not accept the gateway's connections"
+	text := Responses(version, r.Responses)
+	if 3*r.Rejected > r.Total() {
+		text += " and rejected " + Number(float64(r.Rejected)) + " with a 4xx status"
 	}
-	return subject + " is sent requests and completes none"
+	return text
 }

@@ -122,7 +122,7 @@ func (s *State) countsOf(i *core.Instance) Counts {
 		return c
 	}
 
-	if i.NotReadyStatus() != nil {
+	if i.AwaitsPorts || i.NotReadyStatus() != nil {
 		c.NotReady = 1
 	}
 	status := i.Tasks[0].Status

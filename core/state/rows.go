@@ -15,7 +15,7 @@ type Counts struct {
 	Running     int // last status is TASK_RUNNING
 	Healthy     int // has health results, and all of them are alive
 	Unhealthy   int // has health results, and at least one is not alive
-	NotReady    int // the engine sends it no traffic; see core.Instance.NotReadyStatus
+	NotReady    int // it has yet to open its ports, or the engine sends it no traffic; see core.Instance.NotReadyStatus
 	Terminating int // being killed or terminating; see core.Instance.IsTerminating
 }
 

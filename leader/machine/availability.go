@@ -24,10 +24,14 @@ func (h *healthChecker) recordAvailability(id core.InstanceID, before core.Avail
 		h.machine.putInstance(i)
 	}
 
+	h.publishAvailability(i, after)
+}
+
+func (h *healthChecker) publishAvailability(i *core.Instance, availability core.Availability) {
 	h.publish(core.EventInstanceAvailability, i.Spec, core.AvailabilityChanged{
 		AppID:        i.Spec,
 		InstanceID:   i.ID,
 		TaskID:       i.Tasks[0].ID,
-		Availability: after,
+		Availability: availability,
 	})
 }

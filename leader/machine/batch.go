@@ -5,6 +5,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/observed"
 	"stadion/offers"
 )
 
@@ -121,6 +122,9 @@ type Probe struct {
 	// response is kept.
 	ReadyStatusCodes []int
 	PreserveResponse bool
+	// Ports replaces Host and Port in a readiness probe with the protocol TCP. Reference is the task that they are compared with.
+	Ports     []observed.AwaitedPort
+	Reference core.TaskID
 	// InitialDelayMs is the delay before the first probe. All three values are in milliseconds.
 	IntervalMs, TimeoutMs, InitialDelayMs int64
 }

@@ -79,7 +79,7 @@ func (m *Machine) promote(cmd Promote) error {
 
 	// A promotion stops the stable instances, which may be the only ones that serve users.
 	for _, spec := range candidates {
-		if r := m.state.ReleaseResponses(spec.SpecID()); r.IsCandidateBroken(m.now) && !cmd.Force {
+		if r := m.state.ReleaseResponses(spec.SpecID()); r.IsCandidateBroken() && !cmd.Force {
 			return core.Errorf(core.Conflict, "%s was not promoted, because its canaries do not serve most of their requests: %s. "+
 				"Roll it back, or promote it anyway with --force (force=true in the API).",
 				spec.SpecID(), format.Requests(format.Version(spec), r.Candidate))

@@ -214,6 +214,7 @@ func (m *Machine) runAction(d *core.Deployment, a core.Action) {
 	if decision.RecheckAt != 0 {
 		m.timers.setIfEarlier(timerSpec, string(a.Spec), decision.RecheckAt)
 	}
+	m.reviewExpiredDoubts(a.Spec)
 	m.judgeCandidate(a.Spec)
 	m.publishDeadline(a.Spec)
 }

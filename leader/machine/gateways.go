@@ -38,7 +38,12 @@ type ReportGateway struct {
 }
 
 // RemoveGateway deregisters a gateway, so that no kill waits for it. It has no result.
-type RemoveGateway struct{ ID string }
+type RemoveGateway struct {
+	ID string
+	// KeepLast keeps the registration unless another gateway remains. A gateway that restarts serves its saved routes even if it
+	// cannot reconnect, and only a registration makes releases wait for it.
+	KeepLast bool
+}
 
 func (ReportGateway) command() {}
 func (RemoveGateway) command() {}
@@ -85,6 +90,21 @@ func (h *killHolder) reportGateway(c ReportGateway) error {
 		h.state.PutGateway(&g)
 	}
 	return nil
+}
+
+// isLastGateway reports whether no other registered gateway could serve the clients of a gateway.
+func (h *killHolder) isLastGateway(id string) bool {
+	leaving, isKnown := h.state.Gateway(id)
+	if !isKnown {
+		return false
+	}
+
+	for g := range h.state.Gateways() {
+		if g.ID != id && (leaving.IsLocal || !g.IsLocal) {
+			return false
+		}
+	}
+	return true
 }
 
 func (h *killHolder) removeGateway(id string) {

@@ -141,6 +141,7 @@ func (r *rig) releaseBehindStaleGateways(fields string) (core.InstanceID, *Batch
 	r.offer("a")
 	for _, id := range r.stayingInstances() {
 		r.status(id, "TASK_RUNNING")
+		r.reportPorts(id, true, "")
 	}
 	return old, r.wait(2 * core.GatewayTimeout)
 }

@@ -92,6 +92,11 @@ func HealthProbe(app *core.App, i *core.Instance, n int) Probe {
 
 // startProbes starts the health and readiness checks that the server runs against a running instance.
 func (h *healthChecker) startProbes(i *core.Instance) {
+	if i.AwaitsPorts {
+		h.startPortProbe(i)
+		return
+	}
+
 	app, ok := h.appFor(i)
 	if !ok {
 		return
@@ -139,6 +144,11 @@ func (h *healthChecker) firstProbeDelayMs(i *core.Instance, intervalMs int64) in
 // retargetProbes restarts the probes of an instance whose IP address has changed. This is needed because an agent may
 // report the address only after the task has started running.
 func (h *healthChecker) retargetProbes(i *core.Instance) {
+	if i.AwaitsPorts {
+		h.startPortProbe(i)
+		return
+	}
+
 	app, ok := h.appFor(i)
 	if !ok {
 		return
@@ -188,6 +198,10 @@ func (h *healthChecker) restoreHealth(i *core.Instance) {
 // stopProbes stops all probes of an instance. The last results stay visible while its task is being killed or is
 // unreachable.
 func (h *healthChecker) stopProbes(i *core.Instance) {
+	if i.AwaitsPorts {
+		h.stopProbe(probeKey{instance: i.ID, readiness: true})
+	}
+
 	app, ok := h.appFor(i)
 	if !ok {
 		return

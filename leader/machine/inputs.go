@@ -61,8 +61,9 @@ type ReadinessReport struct {
 	Ready       bool
 	Status      int
 	ContentType string
-	Body        string // set only if the check has preserveLastResponse
-	Cause       string // the status, as in "503 Service Unavailable", or the error; empty if Ready is set
+	Body        string      // set only if the check has preserveLastResponse
+	Cause       string      // the status, as in "503 Service Unavailable", or the error; empty if Ready is set
+	Reference   core.TaskID // see Probe
 }
 
 func (Begin) event()           {}

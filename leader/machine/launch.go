@@ -2,6 +2,7 @@ package machine
 
 import (
 	"stadion/core"
+	"stadion/leader/observed"
 	"stadion/offers"
 )
 
@@ -72,6 +73,7 @@ func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 	placed.Since = m.now
 	placed.Incarnation = res.Incarnation
 	placed.ResetLaunch()
+	placed.AwaitsPorts = observed.MustOpenPorts(&m.state.View, placed)
 	placed.BoundTo = res.BoundTo
 
 	// The results of the previous launch's checks say nothing about this launch.

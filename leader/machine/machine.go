@@ -347,7 +347,9 @@ func (m *Machine) handleRequest(r Request) {
 		m.reportResponses(c)
 		m.reply(r.ID, nil, nil)
 	case RemoveGateway:
-		m.heldKills.removeGateway(c.ID)
+		if !c.KeepLast || !m.heldKills.isLastGateway(c.ID) {
+			m.heldKills.removeGateway(c.ID)
+		}
 		m.reply(r.ID, nil, nil)
 
 	// Events and alerts

@@ -6,6 +6,42 @@ import (
 	"stadion/leader/observed"
 )
 
+// The timing of the probe for an instance's ports.
+const (
+	portProbeIntervalMs = 500
+	portProbeTimeoutMs  = 2000
+)
+
+// startPortProbe starts or replaces the probe that waits for a running instance to open its ports.
+func (h *healthChecker) startPortProbe(i *core.Instance) {
+	ports, reference := observed.AwaitedPorts(&h.state.View, i)
+	h.activeProbes[probeKey{instance: i.ID, readiness: true}] = true
+	h.batch.Probes = append(h.batch.Probes, Probe{
+		Readiness:  true,
+		Instance:   i.ID,
+		Task:       i.Tasks[0].ID,
+		Name:       "ports",
+		Protocol:   "TCP",
+		Ports:      ports,
+		Reference:  reference,
+		IntervalMs: portProbeIntervalMs,
+		TimeoutMs:  portProbeTimeoutMs,
+	})
+}
+
+// hasStoppedServing reports whether the reference of a port probe no longer shows which ports are in use.
+func (h *healthChecker) hasStoppedServing(task core.TaskID) bool {
+	id, _ := task.Instance()
+	i, exists := h.state.Instance(id)
+	return !exists || !isCurrentTask(i, task) || !observed.IsServing(&h.state.View, i)
+}
+
+// hasLostProtection reports whether an instance's version is still wanted, but no longer has a protected release.
+func (h *healthChecker) hasLostProtection(i *core.Instance) bool {
+	spec, exists := h.state.Spec(i.Spec)
+	return exists && spec.SpecVersionInfo().IsUpToDate(i.Version) && !observed.IsProtected(&h.state.View, i.Spec)
+}
+
 // startReadinessProbes starts the readiness checks of a running instance that has not passed them. Unlike in Marathon,
 // the checks do not depend on a deployment, because an instance must not serve just because its deployment is gone.
 func (h *healthChecker) startReadinessProbes(i *core.Instance, app *core.App) {
@@ -52,6 +88,16 @@ func (h *healthChecker) handleReadinessReport(r ReadinessReport) {
 		return
 	}
 
+	if r.Reference != "" && h.hasStoppedServing(r.Reference) {
+		h.startPortProbe(i)
+		return
+	}
+
+	// Without a protected release, no deadline would end the wait for a port.
+	if i.AwaitsPorts && h.hasLostProtection(i) {
+		r.Ready, r.Cause = true, ""
+	}
+
 	h.state.SetReadiness(state.Readiness{
 		Name:        r.Name,
 		Task:        r.Task,
@@ -72,6 +118,7 @@ func (h *healthChecker) handleReadinessReport(r ReadinessReport) {
 	// The result is stored with the instance, so that it keeps serving after a failover without another check.
 	ready := i.Clone()
 	ready.IsReady = true
+	ready.AwaitsPorts = false
 	h.machine.putInstance(ready)
 	h.recordAvailability(i.ID, h.availabilityOf(i))
 }

@@ -226,7 +226,7 @@ func (m *Machine) retryElsewhere(i *core.Instance) {
 	m.setRelease(i.Spec, &r)
 	m.killToRestart(i, deployments.KilledForRetry)
 
-	// The discarded evidence may have shown further stalls, which the next reports must have time to show again.
+	// The discarded evidence may have shown further doubts, which the next reports must have time to show again.
 	if candidate, exists := m.state.Spec(i.Spec); exists && hadEvidence {
 		m.restartHealthyTime(i.Spec, m.evidenceOf(candidate))
 	}

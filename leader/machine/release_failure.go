@@ -96,8 +96,8 @@ func (m *Machine) describeWait(d *core.Deployment, candidate core.RunSpec) strin
 		return "the new instances to become available"
 	}
 
-	if stall := m.state.ReleaseResponses(id).Stalls[core.AllInstances]; stall.IsOngoing(m.now) {
-		return "a response, but " + format.RequestStall(format.Version(candidate), stall)
+	if doubt, exists := m.state.ReleaseResponses(id).Doubts[core.AllInstances]; exists {
+		return "successful requests, but " + format.Version(candidate) + " " + string(doubt.Symptom)
 	}
 	if _, obstacle := observed.LaunchObstacle(&m.state.View, &m.cfg.Offers, candidate); obstacle != "" {
 		return "a launch, but " + obstacle

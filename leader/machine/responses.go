@@ -33,7 +33,7 @@ func (ReportResponses) command() {}
 type releaseEvidence struct {
 	candidate core.ConfigRef
 	log       deployments.ResponseLog
-	stalls    deployments.StallLog
+	doubts    deployments.DoubtLog
 	summary   core.ReleaseResponses
 	sampledAt map[string]core.Timestamp // of the latest report, by the ID of a registered gateway
 
@@ -41,8 +41,6 @@ type releaseEvidence struct {
 	substitutes core.Requests
 	// lastFailing is the instance of the candidate that has most recently failed a request, so its log may show the cause.
 	lastFailing core.InstanceID
-	// healthyFrom is the earliest start of the minimum healthy time, or 0. See restartHealthyTime.
-	healthyFrom core.Timestamp
 }
 
 // reportResponses adds a report to the evidence of the running releases, and fails those whose candidates are worse than
@@ -75,13 +73,33 @@ func (m *Machine) reportResponses(c ReportResponses) {
 
 		weight := release.CanaryWeight()
 		e.log.IsStableIdle = weight != nil && *weight == 100
-		m.addEvidence(e, candidate, stable, reported.Instances)
+		m.addEvidence(e, c.Gateway, candidate, stable, reported.Instances)
 		m.publishEvidence(id, e)
+		m.judgeEvidence(e, candidate, stable)
+	}
+}
 
-		// A policy that tolerates any number of crashes tolerates errors as well.
-		if release.Policy.Failures > 0 {
-			m.judgeEvidence(e, candidate, stable)
-		}
+// reviewExpiredDoubts decides the doubts that have reached their limit. An idle app causes no report that would do so.
+func (m *Machine) reviewExpiredDoubts(id core.PathID) {
+	e := m.evidence[id]
+	if e == nil {
+		return
+	}
+
+	hasExpired := false
+	for _, d := range e.summary.Doubts {
+		hasExpired = hasExpired || m.now >= d.Since+deployments.DoubtLimitMs
+	}
+
+	candidate, exists := m.state.Spec(id)
+	stable := observed.ComparedVersion(&m.state.View, id)
+	if !hasExpired || !exists {
+		return
+	}
+
+	m.publishEvidence(id, e)
+	if stable != nil {
+		m.judgeEvidence(e, candidate, stable)
 	}
 }
 
@@ -106,17 +124,14 @@ func (m *Machine) withPredecessors(specs []SpecResponses) []SpecResponses {
 
 // publishEvidence draws the conclusions from the evidence, and makes them visible to the planner and the API.
 func (m *Machine) publishEvidence(id core.PathID, e *releaseEvidence) {
-	stalls := e.stalls.Stalls()
-	if e.healthyFrom > stalls[core.AllInstances].SeenAt {
-		stalls[core.AllInstances] = core.RequestStall{Since: e.healthyFrom, SeenAt: e.healthyFrom, IsOver: true}
-	}
+	doubts := e.doubts.Review(m.now)
 
-	// A stall moves the time at which an instance counts as available, and so does its end.
-	if !maps.Equal(stalls, e.summary.Stalls) {
+	// The beginning and the end of a doubt decide whether an instance counts as available.
+	if !maps.EqualFunc(doubts, e.summary.Doubts, func(a, b core.Doubt) bool { return a.Since == b.Since }) {
 		m.markDirty(id)
 	}
 
-	e.summary.Stalls = stalls
+	e.summary.Doubts = doubts
 	e.summary.HasComparison = e.log.HasComparison()
 	e.summary.IsCandidateWorse = deployments.IsCandidateWorse(&e.log)
 	e.summary.IsMostlyFailing = e.log.IsFailingMostRequests()
@@ -134,46 +149,56 @@ func (m *Machine) restartHealthyTimeIfUntried(id core.PathID) {
 
 // restartHealthyTime makes the instances of a candidate prove themselves again, because nothing is known about their responses.
 func (m *Machine) restartHealthyTime(id core.PathID, e *releaseEvidence) {
-	e.healthyFrom = m.now
+	e.summary.HealthyFrom = m.now
+	m.markDirty(id)
 	m.publishEvidence(id, e)
 }
 
-// judgeEvidence fails a release whose candidate is worse than the stable version, or has completed no request for too long.
+// judgeEvidence fails a release whose candidate is worse than the stable version, or retries the instances that are.
 func (m *Machine) judgeEvidence(e *releaseEvidence, candidate, stable core.RunSpec) {
-	// A timeout in the policy replaces all other time limits, so it is the remedy for a version that starts slowly.
+	// A policy that tolerates any number of crashes tolerates errors as well.
 	id := candidate.SpecID()
-	isOverdue := m.state.Release(id).Policy.TimeoutSeconds == 0 && e.stalls.IsOverdue(m.now)
-	if !isOverdue && !e.summary.IsCandidateWorse {
+	release := m.state.Release(id)
+	if release == nil || release.Policy.Failures == 0 {
 		return
 	}
 
-	// The reports are trusted, so an operator must be able to trace a rollback to the credentials that caused it.
-	m.log(false, "", "judging the release of %s by the reports of the gateways %v", id, slices.Sorted(maps.Keys(e.sampledAt)))
-	if e.summary.IsCandidateWorse {
+	overall := e.summary.Doubts[core.AllInstances]
+	isFinal := deployments.IsFinal(overall, m.now)
+	if e.summary.IsCandidateWorse || (isFinal && overall.Symptom == core.SymptomRejecting) {
 		m.failForResponses(e, candidate, stable, e.describeFailure(candidate, stable))
 		return
 	}
 
-	// Instances that started a little later share the verdict, but a momentary stall elsewhere does not.
-	isStuck := func(s core.RequestStall) bool {
-		return s.IsOngoing(m.now) && m.now > s.Since+deployments.RequestStallLimitMs/2
-	}
-	if stall := e.summary.Stalls[core.AllInstances]; isStuck(stall) {
-		m.failForResponses(e, candidate, stable, describeStall(format.ComparedVersion(candidate, stable), stall))
+	// A timeout in the policy replaces all other time limits, so it is the remedy for a version that starts slowly.
+	if release.Policy.TimeoutSeconds > 0 || len(e.summary.Doubts) == 0 {
 		return
 	}
 
-	// The version has worked elsewhere or earlier, so the agent may be at fault.
-	var stuck []*core.Instance
-	for i := range m.state.InstancesOf(id) {
-		if i.Goal == core.GoalRunning && i.IsLaunched() && isStuck(e.summary.Stalls[i.ID]) {
-			stuck = append(stuck, i)
+	launched := m.launchedCandidates(id)
+	suspects := slices.DeleteFunc(slices.Clone(launched), func(i *core.Instance) bool {
+		return i.IsTerminating() || !e.summary.Doubts[i.ID].IsConfirmed
+	})
+	isInstanceFinal := func(i *core.Instance) bool { return deployments.IsFinal(e.summary.Doubts[i.ID], m.now) }
+	if !isFinal && !slices.ContainsFunc(suspects, isInstanceFinal) {
+		return
+	}
+
+	// If the version works elsewhere, the agent may be at fault.
+	worksElsewhere := len(suspects) < len(launched) && e.summary.Candidate.Succeeded > 0
+	if retried := m.instancesToRetry(id, suspects); worksElsewhere && len(retried) > 0 {
+		for _, i := range retried {
+			m.retryElsewhere(i)
 		}
+		return
 	}
-	if len(stuck) > 0 {
-		reason := describeStall("an instance of "+format.Version(candidate), e.summary.Stalls[stuck[0].ID])
-		m.retryOrFail(id, stuck, failureCause{reason: reason})
+
+	subject, symptom := format.ComparedVersion(candidate, stable), overall.Symptom
+	if !isFinal {
+		subject, symptom = "an instance of "+subject, e.summary.Doubts[suspects[0].ID].Symptom
 	}
+	m.failForResponses(e, candidate, stable, fmt.Sprintf("%s %s even after %d s: %s", subject, symptom, deployments.DoubtLimitMs/1000,
+		e.describeFailure(candidate, stable)))
 }
 
 // evidenceOf returns the evidence about a candidate. It discards the evidence about an earlier one.
@@ -195,7 +220,7 @@ func (m *Machine) forgetEvidence(id core.PathID) {
 
 // addEvidence records the responses of the candidate and of the stable version. An unfinished earlier release may have replaced
 // the stable instances. Its responses then serve for the comparison, but are otherwise ignored, because it may be broken too.
-func (m *Machine) addEvidence(e *releaseEvidence, candidate, stable core.RunSpec, reported []core.InstanceResponses) {
+func (m *Machine) addEvidence(e *releaseEvidence, gateway string, candidate, stable core.RunSpec, reported []core.InstanceResponses) {
 	isStable := make(map[core.Timestamp]bool) // Many instances share a version, and comparing configurations is expensive.
 	hasStable := false
 	var others []core.InstanceResponses
@@ -211,9 +236,11 @@ func (m *Machine) addEvidence(e *releaseEvidence, candidate, stable core.RunSpec
 
 		if i.Spec == candidate.SpecID() && candidate.SpecVersionInfo().IsUpToDate(r.Version) {
 			e.log.AddCandidate(m.now, r, i.Agent.ID)
-			e.stalls.AddCandidate(m.now, r)
+			if !i.IsTerminating() {
+				e.doubts.AddCandidate(m.now, gateway, r)
+			}
 			e.summary.Candidate = e.summary.Candidate.Plus(r.All())
-			if r.Judged().Failed > 0 {
+			if r.Judged().Failed+r.Overdue+r.Unconnected > 0 {
 				e.lastFailing = i.ID
 			}
 			continue
@@ -230,7 +257,7 @@ func (m *Machine) addEvidence(e *releaseEvidence, candidate, stable core.RunSpec
 
 		hasStable = true
 		e.log.AddStable(m.now, r)
-		e.stalls.AddStable(m.now, r)
+		e.doubts.AddStable(m.now, gateway, r)
 		e.summary.Stable = e.summary.Stable.Plus(r.All())
 	}
 
@@ -239,7 +266,7 @@ func (m *Machine) addEvidence(e *releaseEvidence, candidate, stable core.RunSpec
 	}
 	for _, r := range others {
 		e.log.AddStable(m.now, r)
-		e.stalls.AddStable(m.now, r)
+		e.doubts.AddStable(m.now, gateway, r)
 		e.substitutes = e.substitutes.Plus(r.All())
 	}
 }
@@ -249,6 +276,9 @@ func (m *Machine) addEvidence(e *releaseEvidence, candidate, stable core.RunSpec
 // would be overloaded for the sake of a minority of the requests.
 func (m *Machine) failForResponses(e *releaseEvidence, candidate, stable core.RunSpec, reason string) {
 	id := candidate.SpecID()
+
+	// The reports are trusted, so an operator must be able to trace a rollback to the credentials that caused it.
+	m.log(false, "", "judging the release of %s by the reports of the gateways %v", id, slices.Sorted(maps.Keys(e.sampledAt)))
 
 	var candidates []core.InstanceID
 	othersServing := 0
@@ -266,7 +296,7 @@ func (m *Machine) failForResponses(e *releaseEvidence, candidate, stable core.Ru
 
 	// The minimum is that of the version and the count that the rollback restores.
 	minHealthy, _ := deployments.UpgradeLimits(stable.WithInstances(m.state.Release(id).Count))
-	canSpareCandidates := othersServing >= minHealthy || e.summary.IsCandidateBroken(m.now)
+	canSpareCandidates := othersServing >= minHealthy || e.summary.IsCandidateBroken()
 
 	suspects := slices.DeleteFunc(m.launchedCandidates(id), func(i *core.Instance) bool { return i.ID != e.lastFailing })
 	m.failRelease(id, failureCause{reason: reason, predecessor: m.state.Release(id).Predecessor}, suspects...)
@@ -300,10 +330,4 @@ func (e *releaseEvidence) describeFailure(candidate, stable core.RunSpec) string
 		"--rollback=false)",
 		format.Requests(format.ComparedVersion(candidate, stable), e.summary.Candidate),
 		format.Requests(baseline, e.summary.Stable.Plus(e.substitutes)))
-}
-
-// describeStall returns the reason for a rollback after a stall of the given version or instance.
-func describeStall(subject string, stall core.RequestStall) string {
-	return fmt.Sprintf("%s after %d s, although the stable version served its requests (if it needs time to start, add a readiness check)",
-		format.RequestStall(subject, stall), deployments.RequestStallLimitMs/1000)
 }

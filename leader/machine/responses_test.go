@@ -36,8 +36,8 @@ func (r *trafficRig) serve(seconds int, failed uint64) {
 var (
 	working  = core.InstanceResponses{Sent: 20, Warm: core.Responses{Succeeded: 20}}
 	failing  = core.InstanceResponses{Sent: 20, Warm: core.Responses{Failed: 20}}
-	hanging  = core.InstanceResponses{Sent: 20, Waiting: 20}
-	refusing = core.InstanceResponses{Sent: 1, IsRefusing: true}
+	hanging  = core.InstanceResponses{Sent: 20, Overdue: 20}
+	refusing = core.InstanceResponses{Unconnected: 20}
 )
 
 // report reports the given counts for each running old and new instance once per second. New instances can have several ports.
@@ -159,10 +159,10 @@ func TestCandidateThatCompletesNoRequestReplacesNothingAndFails(t *testing.T) {
 		ports []core.InstanceResponses
 		want  string
 	}{
-		"hangs":                 {[]core.InstanceResponses{hanging}, "v2 is sent requests and completes none"},
+		"hangs":                 {[]core.InstanceResponses{hanging}, "v2 leaves requests without a response"},
 		"refuses":               {[]core.InstanceResponses{refusing}, "v2 does not accept the gateway's connections"},
 		"refuses on one port":   {[]core.InstanceResponses{refusing, working}, "v2 does not accept the gateway's connections"},
-		"fails hashed requests": {[]core.InstanceResponses{hashed}, "v2 is sent requests and completes none"},
+		"fails hashed requests": {[]core.InstanceResponses{hashed}, "v2 fails requests"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newTrafficRig(t, `"instances":2`, protectingPolicy)
@@ -179,14 +179,14 @@ func TestCandidateThatCompletesNoRequestReplacesNothingAndFails(t *testing.T) {
 	}
 }
 
-func TestOnlyALongStallDelaysARelease(t *testing.T) {
+func TestHealthyTimeEndsWithTheDoubt(t *testing.T) {
 	pinned := core.InstanceResponses{Pinned: core.Responses{Failed: 20}}
 	for name, c := range map[string]struct {
 		old, new           core.InstanceResponses
 		seconds, doneAfter int
 	}{
 		"slow first request": {working, hanging, 2, 10},
-		"late start":         {working, refusing, 20, 30},
+		"late start":         {working, refusing, 20, 24},
 		"both versions hang": {hanging, hanging, 9, 10},
 		"shared outage":      {failing, failing, 9, 10},
 		"pinned visitor":     {working, pinned, 9, 10},
@@ -223,7 +223,7 @@ func TestErrorsOfTheStableVersionDoNotProveAStalledCandidate(t *testing.T) {
 func TestCandidateThatHangsAfterItsFirstSuccessReplacesNothing(t *testing.T) {
 	r := newTrafficRig(t, `"instances":2`, protectingPolicy)
 	r.serve(2, 0)
-	r.report(55, core.InstanceResponses{}, core.InstanceResponses{Waiting: 8})
+	r.report(55, core.InstanceResponses{}, core.InstanceResponses{Overdue: 8})
 
 	if r.servingOn("a") != 2 {
 		t.Errorf("%d old instances serve", r.servingOn("a"))
@@ -232,7 +232,7 @@ func TestCandidateThatHangsAfterItsFirstSuccessReplacesNothing(t *testing.T) {
 
 func TestSlowUploadsToAQuietAppFailNoRelease(t *testing.T) {
 	r := newTrafficRig(t, `"instances":2`, protectingPolicy)
-	uploads := core.InstanceResponses{Sent: 3, Waiting: 3, BeforeRelease: working.Judged()}
+	uploads := core.InstanceResponses{Sent: 3, Overdue: 3, BeforeRelease: working.Judged()}
 	r.report(1, uploads, uploads)
 	uploads.Sent = 0
 	r.report(70, uploads, uploads)
@@ -296,8 +296,8 @@ func TestRetryOfOneInstanceDoesNotProveAnotherStalledOne(t *testing.T) {
 	if reason := r.get(candidates[2]).KillReason; reason != deployments.KilledForRetry {
 		t.Fatalf("kill reason of the first stalled instance = %q, want a retry; failure: %q", reason, r.failure())
 	}
-	if n := r.servingOn("a"); n != 2 {
-		t.Errorf("%d old instances serve beside one working new instance, want 2", n)
+	if n := r.servingOn("a"); n != 3 {
+		t.Errorf("%d old instances serve beside a candidate that looks worse, want 3", n)
 	}
 }
 
@@ -313,5 +313,32 @@ func TestInstanceThatIsKilledForARetryProvesNothing(t *testing.T) {
 
 	if n := r.servingOn("a"); n != 1 {
 		t.Errorf("%d old instances serve beside one working new instance, want 1", n)
+	}
+}
+
+func TestDoubtIsDecidedWithoutFurtherReports(t *testing.T) {
+	for seconds, wantFailure := range map[int]bool{1: false, 3: true} {
+		r := newTrafficRig(t, `"instances":1`, protectingPolicy)
+		r.report(seconds, working, core.InstanceResponses{Sent: 1, Warm: core.Responses{Failed: 1}})
+		r.wait(50 * time.Second)
+		if r.servingOn("a") != 1 {
+			t.Fatalf("after %d errors, the old instance has stopped during the doubt", seconds)
+		}
+
+		r.wait(20 * time.Second)
+		if (r.failure() != "") != wantFailure || (r.servingOn("a") == 1) != wantFailure {
+			t.Errorf("after %d errors, %d old instances serve, and the failure is %q", seconds, r.servingOn("a"), r.failure())
+		}
+	}
+}
+
+func TestCandidateThatRejectsMostRequestsFails(t *testing.T) {
+	rejecting := working
+	rejecting.Rejected = rejecting.Sent
+	r := newTrafficRig(t, `"instances":2`, protectingPolicy)
+	r.report(7, working, rejecting)
+
+	if got := r.failure(); !strings.Contains(got, "with a 4xx status") || !strings.Contains(got, "--rollback=false") {
+		t.Errorf("failure = %q, want the rejections and the way to release them on purpose", got)
 	}
 }

@@ -457,6 +457,9 @@ func (m *Machine) updateProbes(old, i *core.Instance, k int) {
 			m.health.restoreHealth(i)
 		}
 		m.health.startProbes(i)
+		if i.AwaitsPorts { // The gateways assume that a running task without checks is available.
+			m.health.publishAvailability(i, core.Unproven)
+		}
 	case i.Condition == core.Running && !slices.Equal(old.Tasks[k].IPs, i.Tasks[k].IPs):
 		m.health.retargetProbes(i)
 	case hasBecomeTerminal(old, i):

@@ -50,6 +50,10 @@ func failedChecks(cluster *state.View, i *core.Instance) (checks []core.FailedCh
 		}
 	}
 
+	if i.AwaitsPorts {
+		r, _ := cluster.Readiness(i.Tasks[0].ID)
+		checks = append(checks, newFailedCheck("the check of its ports", r.Cause))
+	}
 	if status := i.NotReadyStatus(); status != nil {
 		checks = append(checks, newFailedCheck("the engine's readiness check", status.Message))
 	}

@@ -10,8 +10,8 @@ import (
 //
 // Only the time that this leader has observed counts. The period therefore starts again after a failover, a restore, a
 // reconnection to the engine and a jump of the clock. A check that the server runs must have passed at both ends of such
-// a period, because a single result says nothing about the time after it. The time in which an instance completes none of
-// its requests does not count either.
+// a period, because a single result says nothing about the time after it. The period does not end while the instance's
+// requests look worse than those of the stable version.
 func addHealthyTime(cluster *state.View, v *deployments.SpecView) {
 	if v.Release == nil {
 		return
@@ -36,13 +36,28 @@ func addHealthyTime(cluster *state.View, v *deployments.SpecView) {
 		}
 
 		readiness, _ := cluster.Readiness(i.Tasks[0].ID)
-		for _, at := range []core.Timestamp{connection.ObservedSince, i.Since, readiness.At, responses.StalledAt(i.ID)} {
+		for _, at := range []core.Timestamp{connection.ObservedSince, i.Since, readiness.At, responses.HealthyFrom} {
 			if at <= v.Now { // A future time was recorded by a clock that was ahead.
 				since = max(since, at)
 			}
 		}
-		return since, true
+
+		// A later doubt does not revoke the proof. Otherwise, each stray error would make waiting canaries unready.
+		endsAt := max(since, passingSince(cluster.Health(i.ID))) + v.HealthyTimeMs
+		return since, !responses.IsInDoubtSince(i.ID, endsAt)
 	}
+}
+
+// passingSince returns the time since which all health checks have passed, or 0 if there are no results.
+func passingSince(health *state.HealthResults) (since core.Timestamp) {
+	if health == nil {
+		return 0
+	}
+
+	for _, r := range health.Results {
+		since = max(since, r.PassingSince)
+	}
+	return since
 }
 
 // hasPassedChecksFor reports whether the latest consecutive successes of each check that the server runs span durationMs.

@@ -174,9 +174,9 @@ func isPodHealthy(pod *core.Pod, i *core.Instance) bool {
 	return true
 }
 
-// isReady reports whether an instance has passed its readiness check or has none, and its engine sends it traffic.
+// isReady reports whether an instance waits neither for a readiness check nor for its ports, and its engine sends it traffic.
 func isReady(specOf func(*core.Instance) (core.RunSpec, bool), i *core.Instance) bool {
 	s, ok := specOf(i)
 	awaitsCheck := ok && !i.IsReady && s.HasReadinessChecks()
-	return !awaitsCheck && i.NotReadyStatus() == nil
+	return !awaitsCheck && !i.AwaitsPorts && i.NotReadyStatus() == nil
 }

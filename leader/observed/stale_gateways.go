@@ -18,11 +18,7 @@ func KeptForGateways(cluster *state.View, id core.PathID) (kept []core.InstanceI
 		return nil
 	}
 
-	servesAll := false
-	for g := range cluster.Gateways() {
-		servesAll = servesAll || g.ServesAll
-	}
-
+	servesAll := hasGatewayForAllApps(cluster)
 	survivorSince := oldestSurvivorSince(cluster, id)
 	specOf := cachedSpecOf(cluster)
 	for i := range cluster.InstancesOf(id) {

@@ -21,6 +21,9 @@ const (
 
 // runProbe runs one probe and returns its result as a HealthReport or a ReadinessReport.
 func runProbe(ctx context.Context, probe *machine.Probe) machine.Input {
+	if probe.Readiness && probe.Protocol == "TCP" {
+		return probePorts(ctx, probe)
+	}
 	if probe.Readiness {
 		return probeReadiness(ctx, probe)
 	}

@@ -36,6 +36,7 @@ type instanceRow struct {
 	BoundTo     core.TaskID     `json:"bound,omitempty"`
 
 	IsReady      bool `json:"ready,omitempty"`
+	AwaitsPorts  bool `json:"awaitsPorts,omitempty"`
 	WasAvailable bool `json:"avail,omitempty"`
 	IsInherited  bool `json:"inherited,omitempty"`
 }
@@ -122,6 +123,7 @@ func instanceToRow(i *core.Instance) instanceRow {
 		KillReason:   i.KillReason,
 		BoundTo:      i.BoundTo,
 		IsReady:      i.IsReady,
+		AwaitsPorts:  i.AwaitsPorts,
 		WasAvailable: i.WasAvailable,
 		IsInherited:  i.IsInherited,
 	}
@@ -262,6 +264,7 @@ func (r *instanceRow) toInstance(id core.InstanceID) (*core.Instance, error) {
 		KillReason:   r.KillReason,
 		BoundTo:      r.BoundTo,
 		IsReady:      r.IsReady,
+		AwaitsPorts:  r.AwaitsPorts,
 		WasAvailable: r.WasAvailable,
 		IsInherited:  r.IsInherited,
 	}

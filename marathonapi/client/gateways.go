@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"strconv"
 
 	"stadion/marathonapi/types"
 )
@@ -22,7 +23,8 @@ func (c *Client) ReportGateway(ctx context.Context, report types.GatewayReport) 
 	return receipt, err
 }
 
-// RemoveGateway deregisters a gateway. It returns a core.NotFound error if the leader does not know the gateway.
-func (c *Client) RemoveGateway(ctx context.Context, id string) error {
-	return c.Do(ctx, http.MethodDelete, types.GatewaysPath+"/"+url.PathEscape(id), nil, nil)
+// RemoveGateway deregisters a gateway. It returns a core.NotFound error if the leader does not know the gateway. With
+// keepLast, the last gateway stays registered.
+func (c *Client) RemoveGateway(ctx context.Context, id string, keepLast bool) error {
+	return c.Do(ctx, http.MethodDelete, types.GatewaysPath+"/"+url.PathEscape(id)+"?keepLast="+strconv.FormatBool(keepLast), nil, nil)
 }

@@ -307,7 +307,7 @@ func (s *situation) diagnosePromotion() core.Diagnosis {
 		Advice:   append([]core.Advice{{Label: "Promote", Verb: core.AdvicePromote, Target: string(s.Spec)}}, s.rollbackAdvice()...),
 	}
 
-	if r := s.view.ReleaseResponses(s.Spec); r.IsCandidateWorse || r.IsCandidateBroken(s.now) {
+	if r := s.view.ReleaseResponses(s.Spec); r.IsCandidateWorse || r.IsCandidateBroken() {
 		a.Sentence = "The canaries pass their checks, but do not serve most of their requests."
 		if r.IsCandidateWorse {
 			a.Sentence = "The canaries pass their checks, but fail more requests than the stable version."

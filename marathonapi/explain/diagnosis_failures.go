@@ -288,6 +288,9 @@ func (s *situation) diagnoseReadiness(i *core.Instance) core.Diagnosis {
 	}
 
 	text := "its readiness check has not passed"
+	if i.AwaitsPorts {
+		text = "it has not opened its ports"
+	}
 	if r, ok := s.view.Readiness(i.Tasks[0].ID); ok && r.LastStatus != 0 {
 		text = fmt.Sprintf("its readiness check returns %d", r.LastStatus)
 	}

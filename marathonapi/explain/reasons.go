@@ -486,6 +486,10 @@ func (s *situation) notReady() string {
 			cleanEngineMessage(status.Message))
 	}
 
+	if s.unready.first.AwaitsPorts {
+		return fmt.Sprintf("%s have not opened their ports, including %s", s.countOfDesired(&s.unready), describeFirst(&s.unready))
+	}
+
 	text := fmt.Sprintf("%s have not passed their readiness check, including %s", s.countOfDesired(&s.unready),
 		describeFirst(&s.unready))
 	if r, ok := s.view.Readiness(s.unready.first.Tasks[0].ID); ok && r.LastStatus != 0 {

@@ -13,6 +13,9 @@ import (
 // minFailedRequests keeps a few errors of an app with little traffic from needing attention.
 const minFailedRequests = 3
 
+// briefDoubtMs is the time for which a doubt is not reported, because the first requests of a good version can cause one.
+const briefDoubtMs = 5000
+
 // StatusWithRequests returns the status of an app or pod, given its status in the state and its recent requests. The instances of
 // a running spec that fails most requests are unhealthy for its users, whatever their checks say.
 func StatusWithRequests(status core.Status, recent core.Responses) core.Status {
@@ -55,15 +58,15 @@ func (e *Explanation) AddRequests(v *state.View, spec core.RunSpec, recent core.
 	e.Diagnosis.Advice = append(e.Diagnosis.Advice, s.rollbackAdvice()...)
 }
 
-// notServing reports that a release waits for new instances that pass their checks to complete a request.
+// notServing reports that a release waits for new instances that pass their checks, but look worse than the stable version.
 func (s *situation) notServing() string {
 	if !s.inCurrentStep || s.next.Waiting != deployments.ForHealth {
 		return ""
 	}
 
-	stalls := s.view.ReleaseResponses(s.Spec).Stalls
-	for _, id := range slices.Sorted(maps.Keys(stalls)) {
-		if !stalls[id].IsOngoing(s.now) {
+	doubts := s.view.ReleaseResponses(s.Spec).Doubts
+	for _, id := range slices.Sorted(maps.Keys(doubts)) {
+		if s.now < doubts[id].Since+briefDoubtMs {
 			continue
 		}
 
@@ -71,7 +74,7 @@ func (s *situation) notServing() string {
 		if id != core.AllInstances {
 			subject = "instance " + format.ShortID(id)
 		}
-		return "the release waits, because " + format.RequestStall(subject, stalls[id]) + " so far"
+		return "the release waits for more evidence, because " + subject + " " + string(doubts[id].Symptom)
 	}
 	return ""
 }

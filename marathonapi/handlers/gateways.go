@@ -36,7 +36,7 @@ var gatewayRoutes = []Route{
 		Response: schemaOf(reflect.TypeFor[types.GatewayReceipt](), true), Needs: needAny, handle: (*Server).receiveGatewayReport,
 	},
 	{
-		Method: "DELETE", Pattern: types.GatewaysPath + "/{gateway}", IsExtension: true, Success: []int{204},
+		Method: "DELETE", Pattern: types.GatewaysPath + "/{gateway}", Query: []string{"keepLast"}, IsExtension: true, Success: []int{204},
 		Summary: "remove a gateway that no longer runs (extension)", Needs: needAny, handle: (*Server).removeGateway,
 	},
 }
@@ -184,10 +184,12 @@ func (s *Server) removeGateway(r *request) error {
 		return core.Errorf(core.NotFound, "There is no gateway %q. GET /v2/gateways lists the gateways.", id)
 	}
 
-	if _, err := s.loop.Submit(r.Request().Context(), machine.RemoveGateway{ID: id}); err != nil {
+	if _, err := s.loop.Submit(r.Request().Context(), machine.RemoveGateway{ID: id, KeepLast: r.boolParam("keepLast")}); err != nil {
 		return err
 	}
-	s.gateways.forget(id)
+	if _, isKept := s.loop.Snapshot().Gateway(id); !isKept {
+		s.gateways.forget(id)
+	}
 	return r.NoContent(http.StatusNoContent)
 }
 

@@ -25,7 +25,7 @@ const (
 )
 
 // boolParams lists the boolean query parameters of write requests that must be true or false.
-var boolParams = map[string]bool{paramDryRun: true, "partialUpdate": true, "scale": true, "wipe": true,
+var boolParams = map[string]bool{paramDryRun: true, "partialUpdate": true, "scale": true, "wipe": true, "keepLast": true,
 	paramWithTokens: true, paramAnyway: true}
 
 // lenientParams lists the parameters that are read as in Marathon. Every value except "true" is false, and similar names

@@ -20,7 +20,7 @@ func (r *Reader) releaseResponses(spec core.RunSpec) *types.ReleaseResponses {
 		Stable:            types.VersionResponses{Version: format.ComparedVersion(stable, spec), Requests: counts.Stable},
 		HasComparison:     counts.HasComparison,
 		IsCandidateWorse:  counts.IsCandidateWorse,
-		IsCandidateBroken: counts.IsCandidateBroken(r.Now),
+		IsCandidateBroken: counts.IsCandidateBroken(),
 	}
 }
 

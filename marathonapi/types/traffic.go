@@ -43,7 +43,7 @@ type TrafficSample struct {
 	MeanLatencyMs     float64        `json:"meanLatencyMillis"` // 0 without requests
 }
 
-// ReleaseResponses counts the HTTP responses that both versions have sent during a release, under the current leader.
+// ReleaseResponses counts the responses that both versions have sent during a release, under the current leader.
 type ReleaseResponses struct {
 	Candidate VersionResponses `json:"candidate"`
 	Stable    VersionResponses `json:"stable"`
@@ -51,7 +51,7 @@ type ReleaseResponses struct {
 	HasComparison bool `json:"compared,omitempty"`
 	// IsCandidateWorse is set if the candidate clearly and persistently fails more requests than the stable version.
 	IsCandidateWorse bool `json:"candidateIsWorse,omitempty"`
-	// IsCandidateBroken is set if the candidate fails most of its latest requests or completes none. A promotion then needs force.
+	// IsCandidateBroken is set if the candidate does not serve most of its latest requests. A promotion then needs force.
 	IsCandidateBroken bool `json:"candidateIsBroken,omitempty"`
 }
 

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"maps"
+	"slices"
 	"strings"
 
 	"stadion/core"
@@ -29,7 +31,7 @@ func (c *invocation) printRequests(d *types.StatusDetail) {
 }
 
 // printResponses prints the responses that were last seen during the watched releases. It warns about errors that the server has
-// not acted on, because it had no comparison or the release has no rollback policy. It also warns about an untried version.
+// not acted on, because it had no comparison or the release has no rollback policy.
 func (w *changeWatcher) printResponses() {
 	for _, id := range w.ids() {
 		r := w.specs[id].responses
@@ -38,10 +40,6 @@ func (w *changeWatcher) printResponses() {
 		}
 
 		w.log.printLine("%s: %s", id, r)
-		if r.Stable.Count() > 0 && r.Candidate.Count() == 0 {
-			w.log.printLine("warning: %s had traffic, but %s received none of it, so only its checks show that it works.", id,
-				r.Candidate.Version)
-		}
 
 		hasUnjudgedErrors := !r.HasComparison && r.Candidate.Failed > 0
 		if hasUnjudgedErrors || r.IsCandidateWorse || r.Candidate.HaveMostlyFailed() {
@@ -49,4 +47,36 @@ func (w *changeWatcher) printResponses() {
 				"stadion rollback %[2]s", r.Candidate.Version, id, format.Count(float64(r.Candidate.Failed), "request"))
 		}
 	}
+}
+
+// describeProof says how many requests have tested the released versions, and which versions only their checks have tested. It
+// returns "" if none of them is meant to get requests.
+func describeProof(specs map[core.PathID]*watchedSpec) string {
+	var tried, untried []string
+	var sum core.Requests
+	for _, id := range slices.Sorted(maps.Keys(specs)) {
+		switch s := specs[id]; {
+		case s.responses != nil && s.responses.Candidate.Total() > 0:
+			tried = append(tried, string(id))
+			sum = sum.Plus(s.responses.Candidate.Requests)
+		case s.expectsRequests:
+			untried = append(untried, string(id))
+		}
+	}
+
+	subjectOf := func(ids []string) string {
+		if len(specs) == 1 {
+			return "new version"
+		}
+		return "release of " + format.List(ids, 3)
+	}
+
+	var sentences []string
+	if len(tried) > 0 {
+		sentences = append(sentences, format.Requests("The "+subjectOf(tried), sum)+".")
+	}
+	if len(untried) > 0 {
+		sentences = append(sentences, "No gateway saw the "+subjectOf(untried)+" serve a request, so only its checks show that it works.")
+	}
+	return strings.Join(sentences, " ")
 }

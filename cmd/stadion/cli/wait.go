@@ -58,8 +58,9 @@ type watchedSpec struct {
 	servingSince        time.Time     // when all instances began to serve; zero if any is not serving
 	provenFor           time.Duration // the healthy time that the server has required of the new instances
 
-	responses   *types.ReleaseResponses // from the last poll during the release
-	lastFailure string                  // the line that was last printed about a failed instance
+	responses       *types.ReleaseResponses // from the last poll during the release
+	expectsRequests bool                    // the change has had a release of an app or pod that is meant to get requests
+	lastFailure     string                  // the line that was last printed about a failed instance
 }
 
 // isProtected reports whether a release is in progress that returns to the stable version if it fails. The details may be nil.
@@ -371,8 +372,9 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 	}
 
 	s.StatusDetail = d
-	if d.Release != nil && d.Release.Responses != nil {
-		s.responses = d.Release.Responses
+	if d.Release != nil {
+		s.responses = cmp.Or(d.Release.Responses, s.responses)
+		s.expectsRequests = d.Release.HasRoutes || s.responses != nil || schemeFromHealthChecks(d.Definition) != ""
 	}
 	if isProtected(d) {
 		s.provenFor = time.Duration(d.Release.Policy.HealthySeconds) * time.Second
@@ -508,7 +510,7 @@ func (w *changeWatcher) printSuccess() error {
 
 	w.printResponses()
 	if a := w.canaryDiagnosis; a != nil {
-		w.log.printLine("%s: %s", w.title, a.Sentence)
+		w.log.printLine("%s: %s", w.title, joinWords(a.Sentence, describeProof(w.specs)))
 		if len(w.candidates) > 1 {
 			w.suggest("Promote all of %s: stadion promote %s", strings.Join(toStrings(w.candidates), ", "), w.deployment)
 		}
@@ -538,7 +540,7 @@ func (w *changeWatcher) printSuccess() error {
 	if len(unserved) > 0 {
 		text += ", but not everything is served"
 	}
-	w.log.printLine("%s.", text)
+	w.log.printLine("%s", joinWords(text+".", describeProof(w.specs)))
 
 	if len(w.specs) > 1 {
 		w.printHostURLs()

@@ -173,12 +173,14 @@ func (w *changeWatcher) awaitParts() error {
 // printSuccessOfParts prints the result of each deployment that has succeeded or whose canaries are ready.
 func (w *changeWatcher) printSuccessOfParts() error {
 	var deployed, unserved []core.PathID
+	specs := map[core.PathID]*watchedSpec{}
 	for _, part := range w.parts {
 		if part.failure != nil || part.deployment == "" {
 			continue
 		}
 		if part.canaryDiagnosis == nil {
 			part.printResponses()
+			maps.Copy(specs, part.specs)
 			deployed = append(deployed, part.ids()...)
 			unserved = append(unserved, part.unservedIDs()...)
 		} else if err := part.printSuccess(); err != nil {
@@ -187,7 +189,7 @@ func (w *changeWatcher) printSuccessOfParts() error {
 	}
 
 	if len(deployed) > 0 {
-		w.log.printLine("Deployed %s.", format.List(toStrings(deployed), 3))
+		w.log.printLine("Deployed %s", joinWords(format.List(toStrings(deployed), 3)+".", describeProof(specs)))
 	}
 	w.warnAboutUnserved(unserved)
 	return nil

@@ -106,7 +106,7 @@ func (r *run) respond(t *task, i *core.Instance) core.InstanceResponses {
 
 	switch {
 	case t.version.isHanging():
-		reported.Waiting = requestsPerReport
+		reported.Overdue = requestsPerReport
 	case r.now < t.startedAt+warmUpMs:
 		reported.Cold = counts
 	default:

@@ -36,7 +36,8 @@ type backend struct {
 	arrivals      arrivalRate
 	local         counters // requests that were not sent to a target
 
-	isReleasing   atomic.Bool         // the leader is comparing the versions of the app
+	isReleasing   atomic.Bool // the leader is comparing the versions of the app
+	responseTimes responseTimes
 	beforeRelease core.LatestRequests // only TakeResponses uses it
 }
 

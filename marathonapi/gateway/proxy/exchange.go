@@ -47,6 +47,7 @@ type exchange struct {
 
 	selection  selection
 	waitingFor *member // the member that counts this request as waiting, or nil
+	isWatched  bool    // the request is among the waitingRequests of that member
 	outcome    outcome
 
 	body     *requestBody // nil if the request has none
@@ -174,7 +175,7 @@ func (x *exchange) finish() {
 	}
 
 	lastTried := x.waitingFor
-	x.stopWaiting()
+	x.stopWaiting(false)
 	result := result{
 		status:   x.status,
 		failed:   x.outcome == outcomeFailed,

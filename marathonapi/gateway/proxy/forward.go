@@ -204,7 +204,7 @@ func (b *responseBody) Read(buffer []byte) (int, error) {
 
 	// A body without a length may be a stream that never ends. Its client has what it was waiting for.
 	if n > 0 && x.bodyLength < 0 {
-		x.stopWaiting()
+		x.stopWaiting(true)
 	}
 
 	if err == io.EOF {

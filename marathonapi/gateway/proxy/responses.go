@@ -31,11 +31,15 @@ const (
 	// outcomeUnknown means that the request did not reach the app, or that the client ended it for reasons of its own.
 	outcomeUnknown outcome = iota
 	outcomeSucceeded
+	// outcomeRejected is a success with a status from 400 to 499, for which either the client or the app may be at fault.
+	outcomeRejected
 	outcomeFailed
 	// outcomeAbandoned means that the client tired of waiting for the response. It counts as failed where versions are compared.
 	// It is not an error in the statistics, because clients abandon long polls routinely.
 	outcomeAbandoned
 )
+
+func (o outcome) isSuccess() bool { return o == outcomeSucceeded || o == outcomeRejected }
 
 // assignment says how the target of a request was chosen.
 type assignment uint8
@@ -48,8 +52,8 @@ const (
 
 // requestCounters counts the requests of a target since the last call of TakeResponses. See core.InstanceResponses.
 type requestCounters struct {
-	sent                                 atomic.Uint64
-	waiting                              atomic.Int64 // a gauge, which is never reset
+	sent, rejected                       atomic.Uint64
+	waiting                              waitingRequests // never reset
 	cold, warm, uncompared, slow, pinned responseCounters
 }
 
@@ -73,22 +77,35 @@ func (m *member) inheritWarmUp(previous *member) {
 
 // countAttempt records that the request is being sent to m.
 func (x *exchange) countAttempt(m *member) {
-	x.stopWaiting()
+	x.stopWaiting(false)
 	if x.selection.assignment == assignedByClient {
 		return
 	}
 
 	m.requests.sent.Add(1)
-	m.requests.waiting.Add(1)
 	x.waitingFor = m
+
+	// Watching takes a lock, so it is limited to releases.
+	x.isWatched = x.backend.isReleasing.Load()
+	if x.isWatched {
+		m.requests.waiting.add(x, time.Now())
+	}
 }
 
-// stopWaiting records that the request no longer waits for its target.
-func (x *exchange) stopWaiting() {
-	if x.waitingFor != nil {
-		x.waitingFor.requests.waiting.Add(-1)
-		x.waitingFor = nil
+// stopWaiting records that the request no longer waits for its target, and whether it has received a successful response.
+func (x *exchange) stopWaiting(hasResponse bool) {
+	if x.waitingFor == nil {
+		return
 	}
+
+	if x.isWatched {
+		x.waitingFor.requests.waiting.remove(x, hasResponse)
+	}
+	if hasResponse {
+		now := time.Now()
+		x.backend.responseTimes.add(now, now.Sub(x.start))
+	}
+	x.waitingFor = nil
 }
 
 // conclude counts the outcome of the request. Only the first outcome counts.
@@ -97,13 +114,17 @@ func (x *exchange) conclude(o outcome) {
 		return
 	}
 	x.outcome = o
-	x.stopWaiting()
+	x.stopWaiting(o.isSuccess())
 
 	counters := x.chooseCounters(time.Since(x.start))
-	if o == outcomeSucceeded {
-		counters.succeeded.Add(1)
-	} else {
+	if !o.isSuccess() {
 		counters.failed.Add(1)
+		return
+	}
+
+	counters.succeeded.Add(1)
+	if o == outcomeRejected && x.selection.assignment == assignedFreely {
+		x.member.requests.rejected.Add(1)
 	}
 }
 
@@ -114,7 +135,7 @@ func (x *exchange) chooseCounters(duration time.Duration) *responseCounters {
 	case x.selection.assignment == assignedByClient:
 		// A visitor could aim failing requests at either version.
 		return &c.pinned
-	case duration > longRequestTime && x.outcome == outcomeSucceeded:
+	case duration > longRequestTime && x.outcome.isSuccess():
 		return &c.slow
 	case x.selection.assignment == assignedByHash:
 		// One broken URL or one noisy client would always hit the same version.
@@ -146,6 +167,10 @@ func (x *exchange) outcomeOfDeparture() outcome {
 
 // outcomeOfCompleteResponse returns the outcome of a response with a status below 500 whose body and trailers have arrived.
 func outcomeOfCompleteResponse(response *http.Response) outcome {
+	if response.StatusCode >= http.StatusBadRequest {
+		return outcomeRejected
+	}
+
 	variant, isGRPC := strings.CutPrefix(response.Header.Get("Content-Type"), "application/grpc")
 	if !isGRPC || response.StatusCode != http.StatusOK {
 		return outcomeSucceeded
@@ -184,18 +209,20 @@ func (p *Proxy) TakeResponses(releasing map[core.PathID]bool, limit int) map[cor
 		return nil
 	}
 
+	now := time.Now()
 	taken := map[core.PathID][]core.InstanceResponses{}
 	for name, b := range s.backends {
 		isReleasing := false
-		for _, m := range b.pool.Load().members {
-			r := m.takeResponses()
+		members := b.pool.Load().members
+		for n, r := range takeResponsesOf(members, now, b.responseTimes.limit(now)) {
+			m := members[n]
 			if !releasing[m.spec.App] {
 				b.beforeRelease.Add(r.Judged(), core.BaselineRequests)
 				continue
 			}
 			isReleasing = true
 
-			isIdle := r.All().Count() == 0 && r.Waiting == 0
+			isIdle := r.All().Count()+r.Overdue+r.Unconnected == 0
 			if isIdle || r.Instance == "" || limit == 0 {
 				continue
 			}
@@ -211,24 +238,31 @@ func (p *Proxy) TakeResponses(releasing map[core.PathID]bool, limit int) map[cor
 	return taken
 }
 
-// takeResponses returns the member's counters and resets them.
-func (m *member) takeResponses() core.InstanceResponses {
-	c := &m.requests
-	r := core.InstanceResponses{
-		Instance:   m.spec.Instance,
-		Sent:       c.sent.Swap(0),
-		Waiting:    uint64(c.waiting.Load()),
-		IsRefusing: m.failed.Load() && m.spec.State == routing.Up,
-		Cold:       c.cold.take(),
-		Warm:       c.warm.take(),
-		Uncompared: c.uncompared.take(),
-		Slow:       c.slow.take(),
-		Pinned:     c.pinned.take(),
+// takeResponsesOf returns the counters of each member of a backend and resets them.
+func takeResponsesOf(members []*member, now time.Time, overdueAfter time.Duration) []core.InstanceResponses {
+	taken := make([]core.InstanceResponses, len(members))
+	var sent uint64
+	for n, m := range members {
+		c := &m.requests
+		taken[n] = core.InstanceResponses{
+			Instance:   m.spec.Instance,
+			Sent:       c.sent.Swap(0),
+			Overdue:    c.waiting.countOverdue(now, overdueAfter),
+			Rejected:   c.rejected.Swap(0),
+			Cold:       c.cold.take(),
+			Warm:       c.warm.take(),
+			Uncompared: c.uncompared.take(),
+			Slow:       c.slow.take(),
+			Pinned:     c.pinned.take(),
+		}
+		sent += taken[n].Sent
 	}
 
 	// A target in backoff gets no requests. It must not look idle, because only the other targets hide its fault from clients.
-	if r.IsRefusing {
-		r.Sent = max(r.Sent, 1)
+	for n, m := range members {
+		if m.failed.Load() && m.spec.State == routing.Up && !m.spec.Unreachable {
+			taken[n].Unconnected = max(sent/uint64(len(members)), 1)
+		}
 	}
-	return r
+	return taken
 }

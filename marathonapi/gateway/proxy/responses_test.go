@@ -40,12 +40,14 @@ func TestRequestsThatReachTheAppAreCounted(t *testing.T) {
 		expect(t, "status of "+path, f.get("web", path).StatusCode, status)
 	}
 
-	expect(t, "responses", f.take().Compared(), core.Responses{Succeeded: 2, Failed: 3})
+	taken := f.take()
+	expect(t, "responses", taken.Compared(), core.Responses{Succeeded: 2, Failed: 3})
+	expect(t, "rejections", taken.Rejected, 1)
 	expect(t, "apps in the next call", len(f.TakeResponses(webOnly, 1)), 0)
 }
 
 // T-52.
-func TestFailedConnectionIsNotCounted(t *testing.T) {
+func TestFailedConnectionIsCountedSeparately(t *testing.T) {
 	target := targetAt("a", unusedAddress().String())
 	target.Instance = "a"
 	f := start(t, tableOf(backendOf("web", target)))
@@ -57,8 +59,8 @@ func TestFailedConnectionIsNotCounted(t *testing.T) {
 	// The target stays in the reports while the proxy skips it.
 	for range 2 {
 		taken := f.take()
-		expect(t, "requests", taken.All(), core.Requests{Sent: 1})
-		expect(t, "the target refuses", taken.IsRefusing, true)
+		expect(t, "responses", taken.All().Total(), 0)
+		expect(t, "missed requests", taken.Unconnected, 1)
 	}
 }
 
@@ -115,20 +117,24 @@ func TestClientThatLeavesCountsOnlyWithoutAResponse(t *testing.T) {
 		<-r.Context().Done()
 	}))))
 
+	f.TakeResponses(webOnly, 1)
+	waiting := &f.snapshot.Load().backends["web"].pool.Load().members[0].requests.waiting
+	countWaiting := func() uint64 { return waiting.countOverdue(time.Now().Add(minPatience), minPatience) }
+
 	stream := f.dial().sendGet("web", "/stream")
 	readString(stream.readHead().Body, 1)
-	expect(t, "waiting streams", f.TakeResponses(webOnly, 1)["/web"][0].Waiting, 0)
+	expect(t, "waiting streams", countWaiting(), 0)
 
 	page := f.dial().sendGet("web", "/")
 	<-arrived
-	expect(t, "waiting pages", f.TakeResponses(webOnly, 1)["/web"][0].Waiting, 1)
+	expect(t, "waiting pages", countWaiting(), 1)
 
 	time.Sleep(quickRequestTime) // The clients' patience is the input of this test.
 	stream.Close()
 	page.Close()
 	taken := f.take()
 	expect(t, "responses", taken.Compared(), core.Responses{Failed: 1})
-	expect(t, "waiting requests", taken.Waiting, 0)
+	expect(t, "waiting requests", countWaiting(), 0)
 	expect(t, "errors in the statistics", f.targetStats(0).Errors, 0)
 }
 
@@ -211,4 +217,37 @@ func TestWarmUpBeginsWhenAnInstanceComesUp(t *testing.T) {
 	up.warmAt = up.warmAt.Add(-time.Hour)
 	expect(t, "end of the warm-up after an update", update(up, "a", routing.Up).warmAt, up.warmAt)
 	expect(t, "another instance at the address warms up", update(up, "b", routing.Up).warmAt.After(up.warmAt), true)
+}
+
+// T-52.
+func TestTCPConnectionsAreCounted(t *testing.T) {
+	b := backendOf("web", targetAt("dead", unusedAddress().String()), greetingTarget(t, "a"))
+	b.Balance = "first"
+	b.Targets[0].Instance, b.Targets[1].Instance = "dead", "a"
+	table, address := servicePortOf(b, routing.TCP)
+	f := start(t, table)
+	readString(dialRaw(t, address).reader, 1)
+
+	taken := f.TakeResponses(webOnly, 2)["/web"]
+	expect(t, "missed connections", taken[0].Unconnected, 1)
+	expect(t, "opened connections", taken[1].Judged().Succeeded, 1)
+}
+
+// T-52.
+func TestSlowResponsesExcuseOnlyAFewWaitingRequests(t *testing.T) {
+	var usual responseTimes
+	var waiting waitingRequests
+	now := time.Now()
+	overdueAfter := func(d time.Duration) uint64 { return waiting.countOverdue(now.Add(d), usual.limit(now.Add(d))) }
+
+	waiting.add(&exchange{}, now)
+	expect(t, "overdue in a quick app", overdueAfter(minPatience), 1)
+
+	usual.add(now, 20*time.Second)
+	expect(t, "overdue in an app with long polls", overdueAfter(30*time.Second), 0)
+
+	for range stuckAfterRequests - 1 {
+		waiting.add(&exchange{}, now)
+	}
+	expect(t, "overdue at a stuck target", overdueAfter(minPatience), stuckAfterRequests)
 }

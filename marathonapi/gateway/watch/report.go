@@ -96,7 +96,10 @@ func (w *Watcher) sendReports(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 	defer cancel()
-	if err := w.config.Client.RemoveGateway(ctx, w.config.Member.ID); err != nil {
+
+	// The successor of a pod has another ID and no saved routes.
+	mayServeSavedRoutes := w.config.StateDir != "" && !w.config.Member.IsPod
+	if err := w.config.Client.RemoveGateway(ctx, w.config.Member.ID, mayServeSavedRoutes); err != nil {
 		w.config.Log.Debug("cannot deregister from the leader", zap.Error(err))
 	}
 }

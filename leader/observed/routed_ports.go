@@ -1,0 +1,135 @@
+package observed
+
+// This file decides which ports a new instance without checks must open before it is ready.
+
+import (
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/discovery"
+	"stadion/core/state"
+	"stadion/offers"
+)
+
+// AwaitedPort is a TCP port that an instance must open.
+type AwaitedPort struct {
+	Address string // host and port
+	// Reference is the address of the same port of an instance that serves, or "" if there is none. If it accepts no connection
+	// either, the app does not use the port or a firewall rejects the leader, so the port is not awaited.
+	Reference string
+	// MayHaveProxy is set for a mapped port. Docker's proxy accepts connections to it, and closes them if nothing listens.
+	MayHaveProxy bool
+}
+
+// MustOpenPorts reports whether an instance runs the candidate of a protected release that has routes, but no checks.
+func MustOpenPorts(cluster *state.View, i *core.Instance) bool {
+	if !IsProtected(cluster, i.Spec) || ComparedVersion(cluster, i.Spec) == nil {
+		return false
+	}
+
+	spec, exists := cluster.Spec(i.Spec)
+	if !exists || spec.HasHealthChecks() || spec.HasReadinessChecks() {
+		return false
+	}
+	return spec.SpecVersionInfo().IsUpToDate(i.Version) && mayBeRouted(spec, hasGatewayForAllApps(cluster))
+}
+
+// AwaitedPorts returns the ports that a running instance must open, and the task that provides their references, if any.
+func AwaitedPorts(cluster *state.View, i *core.Instance) (awaited []AwaitedPort, referenceTask core.TaskID) {
+	spec, isStored := cluster.SpecOf(i)
+	if !isStored {
+		return nil, ""
+	}
+
+	var referencePorts []offers.TaskPort
+	var referenceNames []string
+	reference := oldestServingInstance(cluster, i.Spec)
+	if reference != nil {
+		referenceSpec, _ := cluster.SpecOf(reference)
+		referencePorts = offers.InstancePorts(referenceSpec, reference)
+		referenceNames = portNames(referenceSpec)
+		referenceTask = reference.Tasks[0].ID
+	}
+
+	ports, names := offers.InstancePorts(spec, i), portNames(spec)
+	for n, port := range ports {
+		p := AwaitedPort{Address: tcpAddressOf(i, port), MayHaveProxy: port.Host != 0 && !usesHostNetwork(spec)}
+		if at := discovery.MatchPort(referenceNames, names, n); at >= 0 {
+			p.Reference = tcpAddressOf(reference, referencePorts[at])
+		}
+
+		// Many workers have a port that they never open, so a port without a reference needs a route of its own.
+		if p.Address != "" && (p.Reference != "" || hasOwnRoute(spec, ports, n)) {
+			awaited = append(awaited, p)
+		}
+	}
+	return awaited, referenceTask
+}
+
+// IsServing reports whether an instance is running, available and not about to stop.
+func IsServing(cluster *state.View, i *core.Instance) bool {
+	return i.Condition == core.Running && !i.IsTerminating() && AvailabilityOf(cluster, i) == core.Available
+}
+
+// oldestServingInstance returns the instance of a spec or its predecessor that has had the most time to open its ports, or nil.
+func oldestServingInstance(cluster *state.View, id core.PathID) (oldest *core.Instance) {
+	if r := cluster.Release(id); r != nil && r.Predecessor != "" {
+		id = r.Predecessor
+	}
+
+	for i := range cluster.InstancesOf(id) {
+		isOlder := oldest == nil || i.ActiveSince < oldest.ActiveSince
+		if isOlder && IsServing(cluster, i) {
+			oldest = i
+		}
+	}
+	return oldest
+}
+
+// tcpAddressOf returns the address of an instance's port, or "" if it has none or does not use TCP.
+func tcpAddressOf(i *core.Instance, port offers.TaskPort) string {
+	switch ips := i.Tasks[0].IPs; {
+	case !slices.Contains(port.Protocols, "tcp"):
+		return ""
+	case port.Host != 0:
+		return net.JoinHostPort(i.Address(), strconv.Itoa(port.Host))
+	case len(ips) > 0 && port.Container != 0:
+		return net.JoinHostPort(ips[0].Address, strconv.Itoa(port.Container))
+	}
+	return ""
+}
+
+func usesHostNetwork(spec core.RunSpec) bool {
+	app, isApp := spec.(*core.App)
+	return isApp && app.HostNetworking()
+}
+
+// hasOwnRoute reports whether a VIP or a label sends traffic to port n in particular.
+func hasOwnRoute(spec core.RunSpec, ports []offers.TaskPort, n int) bool {
+	for name := range spec.SpecLabels() {
+		setting, isOfPort := strings.CutPrefix(name, "HAPROXY_"+strconv.Itoa(n)+"_")
+		if isOfPort && slices.Contains([]string{"VHOST", "PATH", "PORT", "MODE"}, setting) {
+			return true
+		}
+		if len(ports) == 1 && strings.HasPrefix(name, "traefik.") && strings.HasSuffix(name, ".rule") {
+			return true
+		}
+	}
+	return len(discovery.ParseVIPs(ports[n].Labels)) > 0
+}
+
+// HasRoutes reports whether a definition has a port with a VIP or with labels for a load balancer.
+func HasRoutes(spec core.RunSpec) bool { return mayBeRouted(spec, false) }
+
+// hasGatewayForAllApps reports whether a registered gateway also serves the apps without labels.
+func hasGatewayForAllApps(cluster *state.View) bool {
+	for g := range cluster.Gateways() {
+		if g.ServesAll {
+			return true
+		}
+	}
+	return false
+}

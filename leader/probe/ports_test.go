@@ -1,0 +1,48 @@
+package probe
+
+import (
+	"net"
+	"testing"
+
+	"stadion/leader/machine"
+	"stadion/leader/observed"
+)
+
+func TestOnlyAPortThatIsKnownToBeClosedIsNotReady(t *testing.T) {
+	listen := func() net.Listener {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { l.Close() })
+		return l
+	}
+
+	// This listener behaves like Docker's proxy in front of a closed port.
+	proxy := listen()
+	go func() {
+		for conn, err := proxy.Accept(); err == nil; conn, err = proxy.Accept() {
+			conn.Close()
+		}
+	}()
+
+	const closed, unreachable = "127.0.0.1:1", "agent..invalid:80"
+	open := listen().Addr().String()
+	for name, c := range map[string]struct {
+		port      observed.AwaitedPort
+		wantReady bool
+	}{
+		"open":                     {observed.AwaitedPort{Address: open, Reference: open}, true},
+		"closed":                   {observed.AwaitedPort{Address: closed, Reference: open}, false},
+		"closed without reference": {observed.AwaitedPort{Address: closed}, false},
+		"unused by the app":        {observed.AwaitedPort{Address: closed, Reference: closed}, true},
+		"unreachable":              {observed.AwaitedPort{Address: unreachable, Reference: open}, true},
+		"open behind a proxy":      {observed.AwaitedPort{Address: open, MayHaveProxy: true}, true},
+		"closed behind a proxy":    {observed.AwaitedPort{Address: proxy.Addr().String(), MayHaveProxy: true}, false},
+	} {
+		got := probePorts(t.Context(), &machine.Probe{Ports: []observed.AwaitedPort{{Address: open}, c.port}})
+		if got.Ready != c.wantReady {
+			t.Errorf("%s: report = %+v, want ready: %t", name, got, c.wantReady)
+		}
+	}
+}
