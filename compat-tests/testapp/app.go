@@ -52,16 +52,17 @@ type Fault string
 
 // The faults of a version.
 const (
-	Exits     Fault = "exits"      // exits with the code 7 before it listens
-	Crashes   Fault = "crashes"    // exits after it has worked for three seconds
-	Unhealthy Fault = "unhealthy"  // responds with 500, even to its health check
-	Unready   Fault = "unready"    // responds with 500 until /be-ready is requested
-	ColdStart Fault = "cold-start" // responds with 500 for one second after its first request
-	Refuses   Fault = "refuses"    // listens only on its second port
-	Hangs     Fault = "hangs"      // never responds
-	Aborts    Fault = "aborts"     // closes the connection without a response
-	CutsBody  Fault = "cuts-body"  // closes the connection in the middle of the body
-	FailsGRPC Fault = "fails-grpc" // ends gRPC calls with the status INTERNAL
+	Exits      Fault = "exits"       // exits with the code 7 before it listens
+	Crashes    Fault = "crashes"     // exits after it has worked for three seconds
+	Unhealthy  Fault = "unhealthy"   // responds with 500, even to its health check
+	Unready    Fault = "unready"     // responds with 500 until /be-ready is requested
+	ColdStart  Fault = "cold-start"  // responds with 500 for one second after its first request
+	Refuses    Fault = "refuses"     // listens only on its second port
+	Hangs      Fault = "hangs"       // never responds
+	HangsLater Fault = "hangs-later" // stops responding after ten pages
+	Aborts     Fault = "aborts"      // closes the connection without a response
+	CutsBody   Fault = "cuts-body"   // closes the connection in the middle of the body
+	FailsGRPC  Fault = "fails-grpc"  // ends gRPC calls with the status INTERNAL
 )
 
 // Version describes how the instances of one version behave.
@@ -126,6 +127,7 @@ type Instance struct {
 	host           string
 	grpc           *grpc.Server
 	firstRequestAt func() time.Time
+	pages          atomic.Int64
 	isReady        atomic.Bool
 	isDraining     atomic.Bool
 	proxies        sync.RWMutex // read-locked by each registered harness.Load
@@ -230,6 +232,11 @@ func (i *Instance) servePage(w http.ResponseWriter, r *http.Request) {
 	case Hangs:
 		<-r.Context().Done()
 		return
+	case HangsLater:
+		if i.pages.Add(1) > 10 {
+			<-r.Context().Done()
+			return
+		}
 	case Aborts:
 		panic(http.ErrAbortHandler)
 	case CutsBody:

@@ -32,7 +32,7 @@ type candidate struct {
 
 const (
 	failedRequests = `v2 failed [1-9]\d* of \d+ requests`
-	noResponses    = failedRequests + `|v2 is sent requests and completes none`
+	noResponses    = failedRequests + `|v2 leaves requests without a response`
 )
 
 var badCandidates = []candidate{
@@ -94,6 +94,9 @@ var ways = []way{
 	{name: "group", prepare: startNeighbor, release: deployGroup, check: checkNeighbor},
 	{name: "ui", release: submitEditor},
 }
+
+// quietWay is a further column, whose cells can take more than a minute.
+var quietWay = way{name: "quiet", prepare: useQuietTraffic, release: deployFile}
 
 // cells returns a row for each candidate and way. The everyday rows are two diagonals, so that they include each candidate once, and
 // each way with both a bad and a good version.

@@ -15,6 +15,8 @@ const (
 	waitTimeout = 3 * time.Minute
 	// maxTimeInTraffic is how long a version that quickly fails every request may serve.
 	maxTimeInTraffic = 5 * time.Second
+	// maxTimeInQuietTraffic replaces that limit at quietRate, where the evidence can take a minute.
+	maxTimeInQuietTraffic = 65 * time.Second
 )
 
 // await is like harness.Await at a slower pace, because many rows wait at the same time.
@@ -118,8 +120,13 @@ func (s *site) wantBriefFailures() {
 
 	elapsed := failures[len(failures)-1].SentAt.Sub(failures[0].SentAt).Round(time.Millisecond)
 	s.t.Logf("requests failed for %s", elapsed)
-	if *isLong && elapsed > maxTimeInTraffic {
-		s.t.Errorf("the new version stayed in the traffic for %s, want at most %s", elapsed, maxTimeInTraffic)
+
+	limit := maxTimeInTraffic
+	if s.rate == quietRate {
+		limit = maxTimeInQuietTraffic
+	}
+	if *isLong && elapsed > limit {
+		s.t.Errorf("the new version stayed in the traffic for %s, want at most %s", elapsed, limit)
 	}
 }
 

@@ -197,3 +197,20 @@ func (s *site) useStickySessions() {
 		return result
 	}
 }
+
+func halveTraffic(s *site) { s.rate /= 2 }
+
+// useQuietTraffic reduces the clients to one request per second, and adds a monitor that requests /health every two seconds.
+func useQuietTraffic(s *site) {
+	s.rate = quietRate
+	clients := s.clients
+	s.clients = func(s *site) testapp.Sender {
+		send := clients(s)
+		return func(n int) testapp.Result {
+			if n%2 == 0 {
+				s.request("/health").Send(1) // Only the gateway's count of this request matters.
+			}
+			return send(n)
+		}
+	}
+}

@@ -88,9 +88,15 @@ func startKubernetesCluster(t *testing.T) *cluster {
 }
 
 // startDev starts "stadion dev" with its embedded gateway.
-func startDev(t *testing.T) *cluster {
+func startDev(t *testing.T) *cluster { return startDevWith(t) }
+
+func startDevWithServicePorts(t *testing.T) *cluster {
+	return startDevWith(t, "--gateway_service_ports")
+}
+
+func startDevWith(t *testing.T, flags ...string) *cluster {
 	address := fmt.Sprint("127.0.0.1:", harness.NewPorts(t).Next(t))
-	dev := harness.Dev(t, "--gateway_http", address)
+	dev := harness.Dev(t, append(flags, "--gateway_http", address)...)
 	return &cluster{proxyURL: "http://" + address, leader: &harness.Node{API: dev.API}}
 }
 

@@ -8,6 +8,7 @@ raises the sizes and enforces the time limits:
 	make test-long LONG='release-traffic release-kubernetes gateway-traffic'
 	go test ./traffic -v -traffic.long -run TestReleases/cells/canary-hangs
 
-The cells are the gate for safe releases. They combine 7 bad and 7 good versions with 6 ways to change an app.
+The cells are the gate for safe releases. They combine 7 bad and 7 good versions with 6 ways to change an app. The long table
+repeats those versions with one request per second and a monitor, and releases gunicorn, Node, nginx with php-fpm, a JVM and Redis.
 */
 package traffic

@@ -38,13 +38,14 @@ func acceptDespiteErrors(percent int, fault testapp.Fault, clients func(*site) t
 	}
 }
 
-// warnWithoutComparison stops the old version first. The release succeeds with a warning, and the app then needs attention.
+// warnWithoutComparison stops the old version first and tolerates errors. The release succeeds with a warning, and the app then
+// needs attention.
 func warnWithoutComparison(s *site) {
 	s.start(s.define(oldVersion, nil))
 	s.fields = upgradeStrategy(0, 0)
 
-	// A version without any success would be rolled back even without a comparison.
-	output, code := s.deploy(s.define(version{Name: "new", ErrorPercent: 80}, nil))
+	// With the default policy, the version would be rolled back after a minute.
+	output, code := s.deploy(s.define(version{Name: "new", ErrorPercent: 80}, nil), "--rollback=failures=0 timeout=3m")
 	s.wantExitCode(output, code, 0)
 	s.wantMatch("the output of deploy", output, `warning: v2 of /\S+ has failed`)
 
@@ -67,22 +68,32 @@ func showErrorsOfUnprotectedCanary(s *site) {
 	s.wantOutput("promote", onlyNewVersionFailed, "--yes", "--wait=false")
 }
 
-// rejectNineOfTen checks how often a version that fails a fifth of its requests is rolled back.
-func rejectNineOfTen(s *site) {
-	const releases, minCaught = 10, 9
-	var caught atomic.Int32
-	runRows(s.t, s.cluster, repeat(releases, row{"fifth", long, func(s *site) {
-		s.start(s.define(oldVersion, nil))
-		output, code := s.deploy(s.define(version{Name: "new", ErrorPercent: 20}, nil))
-		if code != 1 || !strings.Contains(output, "v2 failed") {
-			s.t.Logf("deploy exits with %d:\n%s", code, output)
-			return
-		}
-		caught.Add(1)
-	}}))
+// These versions give little evidence within the minimum healthy time.
+var (
+	failsFifth = version{Name: "new", ErrorPercent: 20}
+	failsPages = version{Name: "new", ErrorPercent: 100}
+	hangsLater = version{Name: "new", Fault: testapp.HangsLater}
+)
 
-	s.t.Logf("%d of %d releases were rolled back", caught.Load(), releases)
-	if caught.Load() < minCaught {
-		s.t.Errorf("too few releases were rolled back, want at least %d", minCaught)
+// rejectNineOfTen returns a row that checks how often a version is rolled back under some traffic.
+func rejectNineOfTen(v version, setTraffic func(*site)) func(*site) {
+	const releases, minCaught = 10, 9
+	return func(s *site) {
+		var caught atomic.Int32
+		runRows(s.t, s.cluster, repeat(releases, row{"release", long, func(s *site) {
+			setTraffic(s)
+			s.start(s.define(oldVersion, nil))
+			output, code := s.deploy(s.define(v, nil))
+			if code != 1 || !strings.Contains(output, "v2 failed") {
+				s.t.Logf("deploy exits with %d:\n%s", code, output)
+				return
+			}
+			caught.Add(1)
+		}}))
+
+		s.t.Logf("%d of %d releases were rolled back", caught.Load(), releases)
+		if caught.Load() < minCaught {
+			s.t.Errorf("too few releases were rolled back, want at least %d", minCaught)
+		}
 	}
 }

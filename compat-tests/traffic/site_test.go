@@ -14,6 +14,7 @@ import (
 
 // The rates are in requests per second.
 const (
+	quietRate   = 1
 	defaultRate = 20
 	heavyRate   = 1600
 )

@@ -42,6 +42,8 @@ var table = []struct {
 	rows          []row
 }{
 	{name: "cells", start: startSharedCluster, rows: cells(ways, everyday)},
+	{name: "quiet", start: startSharedCluster, rows: cells([]way{quietWay}, long)},
+	{name: "servers", start: startDevWithServicePorts, rows: realServerRows()},
 	{name: "api", start: startSharedCluster, rows: []row{
 		{"rolling-upgrade", everyday, upgradeWithinCapacity},
 		{"canceled", everyday, cancelCrashingVersion},
@@ -70,7 +72,9 @@ var table = []struct {
 		repeat(10, row{"cold-start", long, acceptDespiteErrors(1, testapp.ColdStart, browse)}),
 		repeat(10, row{"outage", long, acceptDespiteErrors(1, "", browseDuringOutage)}),
 	)},
-	{name: "rate", start: startDev, rows: []row{{"fifth-fails", long, rejectNineOfTen}}},
+	{name: "rate", start: startDev, rows: []row{{"fifth-fails", long, rejectNineOfTen(failsFifth, halveTraffic)}}},
+	{name: "rate-quiet", start: startDev, rows: []row{{"pages-fail", long, rejectNineOfTen(failsPages, useQuietTraffic)}}},
+	{name: "rate-hanging", start: startDev, rows: []row{{"hangs-later", long, rejectNineOfTen(hangsLater, halveTraffic)}}},
 	{name: "teams", start: startTeamCluster, rows: []row{{"random-changes", long, makeRandomChanges}}},
 	{name: "blue-green", start: startBlueGreenCluster, rows: []row{{"zdd", everyday, upgradeAndSwitchColors}}},
 	{name: "traefik", start: startTraefikCluster, rows: []row{{"upgrade", everyday, upgradeBehindTraefik}}},
@@ -79,7 +83,7 @@ var table = []struct {
 		{"all-fail", long, rejectByResponses(version{Name: "new", ErrorPercent: 100})},
 		{"outage", long, acceptDespiteErrors(0, "", browseDuringOutage)},
 	})},
-	{name: "kubernetes-rate", start: startKubernetesCluster, rows: []row{{"fifth-fails", long, rejectNineOfTen}}},
+	{name: "kubernetes-rate", start: startKubernetesCluster, rows: []row{{"fifth-fails", long, rejectNineOfTen(failsFifth, halveTraffic)}}},
 }
 
 func TestMain(m *testing.M) {
