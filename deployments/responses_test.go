@@ -13,7 +13,6 @@ import (
 )
 
 const (
-	simulatedReleases = 2000
 	// maxSimulatedDelayMs limits the cost of a kind whose releases are prolonged. It allows at least 300 releases.
 	maxSimulatedDelayMs = 300 * DoubtLimitMs
 	// simulatedStartMs is the start of the release. The first instance of the candidate enters the routes at 0.
@@ -468,7 +467,13 @@ func (k *simulatedRelease) isAgentBlamed(doubts map[core.InstanceID]core.Doubt) 
 }
 
 // The option -v prints the rates.
-func TestJudgmentOfSimulatedReleases(t *testing.T) {
+func TestJudgmentOfSimulatedReleases_Slow(t *testing.T) { judgeSimulatedReleases(t, 2000, 0) }
+
+// A small sample finds only large mistakes.
+func TestJudgmentOfSimulatedReleases(t *testing.T) { judgeSimulatedReleases(t, 120, 2) }
+
+// judgeSimulatedReleases checks the rates of each kind in a sample of releases. It excuses some wrong results as chance.
+func judgeSimulatedReleases(t *testing.T, sampleSize, excused int) {
 	for n, kind := range simulatedKinds {
 		kind.rate = cmp.Or(kind.rate, 20)
 		kind.seconds = cmp.Or(kind.seconds, 10)
@@ -477,7 +482,7 @@ func TestJudgmentOfSimulatedReleases(t *testing.T) {
 			kind.instances = instancesOf(2, 0, 0)
 		}
 
-		runs := simulatedReleases
+		runs := sampleSize
 		if kind.seconds > 60 {
 			runs /= 4
 		}
@@ -504,10 +509,10 @@ func TestJudgmentOfSimulatedReleases(t *testing.T) {
 		if kind.isPunctual && 100*delayed >= runs {
 			t.Errorf("%s: %d of %d releases are delayed, want under 1%%", kind.name, delayed, runs)
 		}
-		if kind.minCaught == 0 && share >= 0.01 {
+		if kind.minCaught == 0 && 100*(caught-excused) >= runs {
 			t.Errorf("%s: %d of %d releases are rolled back, want under 1%%", kind.name, caught, runs)
 		}
-		if share < kind.minCaught {
+		if float64(caught+excused)/float64(runs) < kind.minCaught {
 			t.Errorf("%s: %d of %d releases are rolled back, want at least %.1f%%", kind.name, caught, runs, 100*kind.minCaught)
 		}
 	}

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"stadion/core"
+	"stadion/leader/observed"
 	"stadion/offers"
 )
 
@@ -64,6 +65,8 @@ type ReadinessReport struct {
 	Body        string      // set only if the check has preserveLastResponse
 	Cause       string      // the status, as in "503 Service Unavailable", or the error; empty if Ready is set
 	Reference   core.TaskID // see Probe
+	// NewlyClosed lists the ports that a probe has found closed for the first time.
+	NewlyClosed []observed.AwaitedPort
 }
 
 func (Begin) event()           {}

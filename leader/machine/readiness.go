@@ -15,6 +15,10 @@ const (
 // startPortProbe starts or replaces the probe that waits for a running instance to open its ports.
 func (h *healthChecker) startPortProbe(i *core.Instance) {
 	ports, reference := observed.AwaitedPorts(&h.state.View, i)
+	h.probePorts(i, ports, reference)
+}
+
+func (h *healthChecker) probePorts(i *core.Instance, ports []observed.AwaitedPort, reference core.TaskID) {
 	h.activeProbes[probeKey{instance: i.ID, readiness: true}] = true
 	h.batch.Probes = append(h.batch.Probes, Probe{
 		Readiness:  true,
@@ -88,7 +92,10 @@ func (h *healthChecker) handleReadinessReport(r ReadinessReport) {
 		return
 	}
 
-	if r.Reference != "" && h.hasStoppedServing(r.Reference) {
+	// Once the closed ports are known, neither a timeout nor the end of the reference may pass for readiness.
+	if len(r.NewlyClosed) > 0 {
+		h.probePorts(i, r.NewlyClosed, "")
+	} else if r.Reference != "" && h.hasStoppedServing(r.Reference) {
 		h.startPortProbe(i)
 		return
 	}

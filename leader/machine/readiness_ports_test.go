@@ -79,3 +79,14 @@ func TestUnprotectedChangeAwaitsNoPorts(t *testing.T) {
 		t.Error("the new instance awaits its ports")
 	}
 }
+
+func TestPortThatWasClosedNeedsNoReference(t *testing.T) {
+	r := newTrafficRig(t, routed, protectingPolicy)
+	i := r.get(r.launchedOnAgent("b")[0])
+	closed := observed.AwaitedPort{Address: "b:80", WasClosed: true}
+
+	b := r.do(ReadinessReport{Instance: i.ID, Task: i.Tasks[0].ID, NewlyClosed: []observed.AwaitedPort{closed}})
+	if len(b.Probes) != 1 || b.Probes[0].Reference != "" || b.Probes[0].Ports[0] != closed {
+		t.Errorf("probes = %+v, want one for the closed port", b.Probes)
+	}
+}

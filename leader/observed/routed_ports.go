@@ -22,6 +22,8 @@ type AwaitedPort struct {
 	Reference string
 	// MayHaveProxy is set for a mapped port. Docker's proxy accepts connections to it, and closes them if nothing listens.
 	MayHaveProxy bool
+	// WasClosed is set once a probe has found the port closed. Only an accepted connection then ends the wait.
+	WasClosed bool
 }
 
 // MustOpenPorts reports whether an instance runs the candidate of a protected release that has routes, but no checks.

@@ -29,20 +29,29 @@ func probePorts(ctx context.Context, probe *machine.Probe) machine.ReadinessRepo
 
 	report := machine.ReadinessReport{Instance: probe.Instance, Task: probe.Task, Name: probe.Name, Reference: probe.Reference}
 	for n, port := range probe.Ports {
-		if isClosed[n] {
-			report.Cause = port.Address + " does not accept connections"
-			return report
+		if !isClosed[n] {
+			continue
+		}
+
+		report.Cause = port.Address + " does not accept connections"
+		if !port.WasClosed {
+			port.WasClosed = true
+			report.NewlyClosed = append(report.NewlyClosed, port)
 		}
 	}
 
-	report.Ready = true
+	report.Ready = report.Cause == ""
 	return report
 }
 
 // isPortClosed reports whether a port refuses connections although its reference accepts them. Other errors do not count, because
 // an app without checks does not require that the leader can reach its network.
 func isPortClosed(ctx context.Context, port observed.AwaitedPort) bool {
-	if !isRefusal(tryPort(ctx, port.Address, port.MayHaveProxy)) {
+	err := tryPort(ctx, port.Address, port.MayHaveProxy)
+	if port.WasClosed {
+		return err != nil
+	}
+	if !isRefusal(err) {
 		return false
 	}
 	return port.Reference == "" || tryPort(ctx, port.Reference, port.MayHaveProxy) == nil

@@ -32,13 +32,14 @@ func TestOnlyAPortThatIsKnownToBeClosedIsNotReady(t *testing.T) {
 		port      observed.AwaitedPort
 		wantReady bool
 	}{
-		"open":                     {observed.AwaitedPort{Address: open, Reference: open}, true},
-		"closed":                   {observed.AwaitedPort{Address: closed, Reference: open}, false},
-		"closed without reference": {observed.AwaitedPort{Address: closed}, false},
-		"unused by the app":        {observed.AwaitedPort{Address: closed, Reference: closed}, true},
-		"unreachable":              {observed.AwaitedPort{Address: unreachable, Reference: open}, true},
-		"open behind a proxy":      {observed.AwaitedPort{Address: open, MayHaveProxy: true}, true},
-		"closed behind a proxy":    {observed.AwaitedPort{Address: proxy.Addr().String(), MayHaveProxy: true}, false},
+		"open":                        {observed.AwaitedPort{Address: open, Reference: open}, true},
+		"closed":                      {observed.AwaitedPort{Address: closed, Reference: open}, false},
+		"closed without reference":    {observed.AwaitedPort{Address: closed}, false},
+		"unused by the app":           {observed.AwaitedPort{Address: closed, Reference: closed}, true},
+		"unreachable":                 {observed.AwaitedPort{Address: unreachable, Reference: open}, true},
+		"unreachable after a refusal": {observed.AwaitedPort{Address: unreachable, WasClosed: true}, false},
+		"open behind a proxy":         {observed.AwaitedPort{Address: open, MayHaveProxy: true}, true},
+		"closed behind a proxy":       {observed.AwaitedPort{Address: proxy.Addr().String(), MayHaveProxy: true}, false},
 	} {
 		got := probePorts(t.Context(), &machine.Probe{Ports: []observed.AwaitedPort{{Address: open}, c.port}})
 		if got.Ready != c.wantReady {

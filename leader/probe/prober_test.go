@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"reflect"
 	"strconv"
 	"strings"
 	"sync"
@@ -233,7 +234,7 @@ func TestReadinessResponses(t *testing.T) {
 		p, ch := start(t, 0)
 		p.Apply([]machine.Probe{x})
 		c.want.Instance, c.want.Task, c.want.Name = x.Instance, x.Task, "gate"
-		if got := next(t, ch).(machine.ReadinessReport); got != c.want {
+		if got := next(t, ch).(machine.ReadinessReport); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
 	}
