@@ -3,7 +3,6 @@ package observed
 // This file decides which ports a new instance without checks must open before it is ready.
 
 import (
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -97,11 +96,19 @@ func tcpAddressOf(i *core.Instance, port offers.TaskPort) string {
 	case !slices.Contains(port.Protocols, "tcp"):
 		return ""
 	case port.Host != 0:
-		return net.JoinHostPort(i.Address(), strconv.Itoa(port.Host))
+		return joinHostPort(i.Address(), port.Host)
 	case len(ips) > 0 && port.Container != 0:
-		return net.JoinHostPort(ips[0].Address, strconv.Itoa(port.Container))
+		return joinHostPort(ips[0].Address, port.Container)
 	}
 	return ""
+}
+
+// joinHostPort is like net.JoinHostPort, which a package without I/O must not import.
+func joinHostPort(host string, port int) string {
+	if strings.Contains(host, ":") {
+		host = "[" + host + "]"
+	}
+	return host + ":" + strconv.Itoa(port)
 }
 
 func usesHostNetwork(spec core.RunSpec) bool {
