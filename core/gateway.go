@@ -45,3 +45,10 @@ func (g *Gateway) RefreshInterval() time.Duration {
 	}
 	return time.Hour
 }
+
+// RouteSelection holds the flags with which a gateway selects the routes that it serves.
+type RouteSelection struct {
+	Groups     []string
+	StrictMode bool
+	Traefik    bool // the gateway reads the labels of Traefik 1
+}

@@ -207,6 +207,8 @@ type Instance struct {
 	// IsInherited is set if the current launch was missing from the state, and may run another configuration than Version or
 	// exceed the instance count. Only a user's change replaces such a launch.
 	IsInherited bool
+	// IsKillAnnounced is set when the kill delay of the current launch begins. See ReportedCondition.
+	IsKillAnnounced bool
 }
 
 // ResetLaunch clears the fields that describe the previous launch. Call it only on a clone.
@@ -218,6 +220,16 @@ func (i *Instance) ResetLaunch() {
 	i.AwaitsPorts = false
 	i.WasAvailable = false
 	i.IsInherited = false
+	i.IsKillAnnounced = false
+}
+
+// ReportedCondition returns the condition that Marathon's API and events show for the instance or one of its tasks, given
+// the actual condition. A task that runs during its kill delay is shown as Killing, so that load balancers remove it.
+func (i *Instance) ReportedCondition(actual Condition) Condition {
+	if actual == Running && i.IsKillAnnounced {
+		return Killing
+	}
+	return actual
 }
 
 // Clone returns a copy of the instance that may be modified. The tasks are copied, but the values that they point to

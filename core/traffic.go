@@ -10,7 +10,7 @@ import (
 
 // Labels that control the traffic to the instances of an app or pod.
 const (
-	// LabelKillDelay is the number of seconds between the instance_stopping_event for an instance and its SIGTERM.
+	// LabelKillDelay is the number of seconds for which a task is shown as TASK_KILLING before it receives SIGTERM.
 	LabelKillDelay = "STADION_KILL_DELAY_SECONDS"
 	// LabelCanaryWeight is the percentage of the traffic that new canaries receive. See Canary.Weight.
 	LabelCanaryWeight = "STADION_CANARY_WEIGHT"

@@ -238,9 +238,12 @@ func kubernetesConfig(f *flags.Values) (kubernetes.Config, error) {
 	return c, nil
 }
 
-// serviceStopDelay returns the kill delay of an instance behind a Kubernetes Service. It is --kill_delay, but at least
-// the time that kube-proxy needs to remove an endpoint.
+// serviceStopDelay returns the kill delay of an instance behind a Kubernetes Service. It is the time that kube-proxy needs to
+// remove an endpoint, unless a user has set a longer --kill_delay.
 func serviceStopDelay(f *flags.Values) time.Duration {
+	if !f.Machine.IsKillDelaySet {
+		return f.Kubernetes.StopDelay
+	}
 	return max(f.Kubernetes.StopDelay, time.Duration(f.Machine.KillDelayMs)*time.Millisecond)
 }
 

@@ -31,11 +31,11 @@ func TestAmbiguousIDsKeepGatewayCurrent(t *testing.T) {
 func TestNewGatewaySkipsStoppingPodInstance(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, nil, "--kill_delay=5m")
-	c.OpenEvents("event_type=instance_stopping_event", nil)
 	container := object{"name": "c", "resources": object{"cpus": 0.1, "mem": 32},
 		"exec": object{"command": object{"shell": "sleep 1000"}}, "endpoints": []object{{"name": "http", "hostPort": 0}}}
 	c.Must(http.MethodPost, "/v2/pods", object{"id": "/pod", "containers": []object{container},
-		"labels": object{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": appHost}})
+		"scaling": object{"kind": "fixed", "instances": 2},
+		"labels":  object{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": appHost}})
 	c.awaitDeployments()
 	var status types.PodStatus
 	c.Get("/v2/pods/pod::status", &status)

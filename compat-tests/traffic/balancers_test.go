@@ -142,24 +142,28 @@ func upgradeBehindTraefik(s *site) {
 	s.wantCleanFinish("new")
 }
 
-// startTraefikCluster starts a cluster whose clients connect to Traefik. It has the kill delay of T-71.
+// startTraefikCluster starts a cluster whose clients connect to Traefik.
 func startTraefikCluster(t *testing.T) *cluster {
 	program := findTraefik(t)
-	c := startServers(t, harness.ClusterOptions{ServerFlags: []string{"--kill_delay=2s"}})
+	c := startServers(t, harness.ClusterOptions{})
 	provider, web := c.NextAddress(), c.NextAddress()
 	c.startGateway(t, "--traefik_provider", provider)
 
 	example, err := os.ReadFile("../../cmd/stadion/packaging/traefik.yaml")
 	must(t, err)
-	tlsFile := writeFile(t, "tls.yaml", fmt.Sprintf(
-		"tls: {stores: {default: {defaultCertificate: {certFile: %q, keyFile: %[1]q}}}}",
-		pkitest.New(t).Issue("web.example", time.Hour)))
 	config := strings.NewReplacer(`":80"`, web, `":443"`, c.NextAddress(), "127.0.0.1:9092", provider,
-		"# file:", "file:", "/etc/traefik/tls.yaml", tlsFile).Replace(string(example))
+		"# file:", "file:", "/etc/traefik/tls.yaml", writeTraefikCertificate(t)).Replace(string(example))
 	harness.StartBinary(t, program, nil, "--configFile", writeFile(t, "traefik.yaml", config))
 
 	c.proxyURL = "http://" + web
 	return c
+}
+
+// writeTraefikCertificate returns the path of a configuration with a default certificate. Without one, Traefik generates an RSA key for
+// every change, which can outlast the kill delay on a busy machine.
+func writeTraefikCertificate(t *testing.T) string {
+	return writeFile(t, "tls.yaml", fmt.Sprintf("tls: {stores: {default: {defaultCertificate: {certFile: %q, keyFile: %[1]q}}}}",
+		pkitest.New(t).Issue("web.example", time.Hour)))
 }
 
 // findTraefik returns the path of Traefik in the PATH or in the cache of .ci/setup.

@@ -78,6 +78,10 @@ var table = []struct {
 	{name: "teams", start: startTeamCluster, rows: []row{{"random-changes", long, makeRandomChanges}}},
 	{name: "blue-green", start: startBlueGreenCluster, rows: []row{{"zdd", everyday, upgradeAndSwitchColors}}},
 	{name: "traefik", start: startTraefikCluster, rows: []row{{"upgrade", everyday, upgradeBehindTraefik}}},
+	{name: "traefik2", start: startTraefik2Cluster, rows: []row{
+		{"one-instance", everyday, releaseByPUT(1)},
+		{"three-instances", everyday, releaseByPUT(3)},
+	}},
 	{name: "partitions", start: startLinkedCluster, hasOwnNetwork: true, rows: []row{{"failing-leaders", long, upgradeWhileLeadersFail}}},
 	{name: "kubernetes", start: startKubernetesCluster, rows: slices.Concat(cells(ways[:1], long), []row{
 		{"all-fail", long, rejectByResponses(version{Name: "new", ErrorPercent: 100})},

@@ -25,13 +25,20 @@ type Config struct {
 	LaunchTokenRefreshMs  int64
 	// MaxReplacements is the maximum number of unreachable instances that are replaced per LaunchTokenRefreshMs. 0
 	// means no limit.
-	MaxReplacements     int
-	DeclineMs           int64 // how long the master withholds a declined offer that no instance needs
-	OfferTimeoutMs      int64 // maximum time for which an offer is held
-	MinReviveMs         int64
-	SuppressOffers      bool
-	KillRetryMs         int64
-	KillDelayMs         int64 // time between instance_stopping_event and the kill, unless a label sets it
+	MaxReplacements int
+	DeclineMs       int64 // how long the master withholds a declined offer that no instance needs
+	OfferTimeoutMs  int64 // maximum time for which an offer is held
+	MinReviveMs     int64
+	SuppressOffers  bool
+	KillRetryMs     int64
+	// KillDelayMs is the kill delay of an instance without core.LabelKillDelay. Unless IsKillDelaySet, it applies only to specs
+	// with routing labels for which AreRoutesServed returns false.
+	KillDelayMs    int64
+	IsKillDelaySet bool
+	// AreRoutesServed reports whether the given gateways serve all routes that the labels of a spec request. It is required
+	// if a ReportGateway has Routes.
+	AreRoutesServed func(core.RunSpec, []core.RouteSelection) bool
+
 	EndpointDelayMs     int64 // minimum kill delay of a Mesos task behind a Kubernetes Service; 0 without Kubernetes
 	LaunchConfirmMs     int64 // an instance that stays Provisioned for longer is killed
 	LaunchTimeoutMs     int64 // an instance that stays Staging or Starting for longer is killed

@@ -31,6 +31,8 @@ const (
 type ReportGateway struct {
 	ID, Version, User         string
 	ServesAll, IsPod, IsLocal bool // see core.Gateway
+	// Routes selects the routes whose requests pass through the gateway.
+	Routes core.RouteSelection
 	// Applied is the last event that the gateway's routes reflect. It is nil if the routes are from an earlier term.
 	Applied *core.EventPosition
 	// Draining lists the instances that have left the gateway's routes and are still serving its requests.
@@ -66,6 +68,7 @@ func (h *killHolder) reportGateway(c ReportGateway) error {
 	if c.Applied != nil {
 		h.applied[c.ID] = *c.Applied
 	}
+	h.routes[c.ID] = c.Routes
 	h.draining[c.ID] = slices.Sorted(slices.Values(c.Draining))
 
 	g := core.Gateway{ID: c.ID, Version: c.Version, User: c.User, ServesAll: c.ServesAll, IsPod: c.IsPod, IsLocal: c.IsLocal, SeenAt: h.now}
@@ -109,6 +112,7 @@ func (h *killHolder) isLastGateway(id string) bool {
 
 func (h *killHolder) removeGateway(id string) {
 	h.state.RemoveGateway(id)
+	delete(h.routes, id)
 	delete(h.applied, id)
 	delete(h.draining, id)
 }
@@ -161,6 +165,7 @@ func (h *killHolder) slowestGateway() (slowest core.EventPosition, exists bool) 
 func (h *killHolder) holdKill(i *core.Instance) {
 	h.machine.killQueueOf(i).delayed[i.ID] = true
 	h.timers.cancel(timerKillDelay, string(i.ID))
+	h.timers.cancel(timerKillAnnouncement, string(i.ID))
 	h.announcedAt[i.ID] = h.now
 	h.held = append(h.held, heldKill{instance: i.ID, task: i.Tasks[0].ID, position: h.lastStop})
 }
@@ -180,6 +185,8 @@ func (h *killHolder) settle() {
 	if len(h.kept) > keptBefore || !isRecheckPending {
 		h.releaseUnneededInstances()
 	}
+
+	h.startKillDelays()
 }
 
 // resumeKeptKills holds the kept kills again after a gateway has returned or all have left. The other gateways probably had the same
@@ -221,7 +228,7 @@ func (h *killHolder) releaseUnneededInstances() {
 		if _, isNeeded := slices.BinarySearch(needed[i.Spec], i.ID); isNeeded {
 			remaining = append(remaining, kill)
 		} else {
-			h.releaseKill(kill)
+			h.released = append(h.released, kill)
 		}
 	}
 
@@ -253,10 +260,10 @@ func (h *killHolder) settleHeldKills() {
 			areAllLate = h.state.AreAllGatewaysLate()
 		}
 		h.held = h.held[1:]
-		if isAwaited && !areAllLate {
-			h.releaseKill(next)
-		} else {
+		if areAllLate {
 			h.kept = append(h.kept, next)
+		} else {
+			h.released = append(h.released, next)
 		}
 	}
 
@@ -304,21 +311,6 @@ func (h *killHolder) markLateGateways(position core.EventPosition) {
 		h.log(true, "", "gateway %s has not caught up within %s; releases wait for it only if all gateways are late",
 			g.ID, core.GatewayTimeout)
 	}
-}
-
-// releaseKill starts the kill delay of a held kill, so that the requests that were routed last can finish.
-func (h *killHolder) releaseKill(kill heldKill) {
-	i, exists := h.state.Instance(kill.instance)
-	if !exists || !isCurrentTask(i, kill.task) {
-		return
-	}
-
-	delay := h.killDelayOf(i)
-	if delay == 0 {
-		h.onKillDelayTimer(i.ID)
-		return
-	}
-	h.timers.set(timerKillDelay, string(i.ID), h.now.Add(delay))
 }
 
 // isAwaitingRequests reports whether the kill of an instance must wait, because a gateway has requests in flight to it.

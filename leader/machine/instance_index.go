@@ -174,7 +174,7 @@ func (m *Machine) expunge(i *core.Instance) {
 	m.volumes.forgetInstance(i)
 	m.heldKills.forgetInstance(i.ID)
 
-	for _, k := range []timerKind{timerKillRetry, timerKillDelay, timerUnreachable, timerReconcileUnreachable} {
+	for _, k := range []timerKind{timerKillRetry, timerKillDelay, timerKillAnnouncement, timerUnreachable, timerReconcileUnreachable} {
 		m.timers.cancel(k, string(i.ID))
 	}
 

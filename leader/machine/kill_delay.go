@@ -4,17 +4,17 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/discovery"
+	"stadion/offers"
 )
 
-// assumeSubscribersMs is the time at the start of a term during which kills are delayed even if no event stream
-// subscribes to instance_stopping_event. The gateways may still be reconnecting during this time.
-const assumeSubscribersMs = 30_000
-
-// StoppingSubscribers is the input that tells the machine whether any event stream subscribes to
-// instance_stopping_event.
-type StoppingSubscribers struct{ ArePresent bool }
-
-func (StoppingSubscribers) event() {}
+const (
+	// gatewayMargin is the time that the requests which a gateway has routed last get to reach their instance.
+	gatewayMargin = 200 * time.Millisecond
+	// reconnectTime is the time that other load balancers get to find a new leader. marathon-lb pauses longer after each
+	// failed attempt, and its pauses reach about 20 seconds during an election.
+	reconnectTime = 30 * time.Second
+)
 
 // machineForHeldKills lists the methods of Machine that the killHolder uses.
 type machineForHeldKills interface {
@@ -24,20 +24,25 @@ type machineForHeldKills interface {
 	engineOf(i *core.Instance) core.Engine
 	// killQueueOf returns the queue from which the kill of an instance is sent.
 	killQueueOf(i *core.Instance) *killQueue
+	// putInstance stores an instance.
+	putInstance(i *core.Instance)
+	// publishStatus publishes the status_update_event for task k of an instance.
+	publishStatus(i *core.Instance, k int, u offers.StatusUpdate)
 }
 
 // killHolder postpones the kill of an instance until the instance no longer receives traffic. A kill waits until the
 // gateways have applied its announcement (gateways.go), then for the kill delay, and finally for running requests.
+// Other load balancers confirm nothing. They remove the instance because its tasks are shown as TASK_KILLING during the delay.
 type killHolder struct {
 	*shared
 	machine machineForHeldKills
 
-	hasStoppingSubscribers bool // the last value of StoppingSubscribers
-
-	applied  map[string]core.EventPosition // how far each gateway has followed this term, by gateway ID
-	lastStop core.EventPosition            // the last instance_stopping_event of this term
-	held     []heldKill                    // the kills that wait for gateways, ordered by position
-	kept     []heldKill                    // earlier kills that no gateway has seen; see observed.KeptForGateways
+	routes   map[string]core.RouteSelection // the routes that each gateway serves itself, by gateway ID
+	applied  map[string]core.EventPosition  // how far each gateway has followed this term, by gateway ID
+	lastStop core.EventPosition             // the last instance_stopping_event of this term
+	held     []heldKill                     // the kills that wait for gateways, ordered by position
+	kept     []heldKill                     // earlier kills that no gateway has seen; see observed.KeptForGateways
+	released []heldKill                     // the kills whose delays start at the end of this batch
 
 	draining    map[string][]core.InstanceID       // instances with running requests, by gateway ID; each list is sorted
 	announcedAt map[core.InstanceID]core.Timestamp // when each kill that may wait for running requests was announced
@@ -47,6 +52,7 @@ func newKillHolder(s *shared, machine machineForHeldKills) *killHolder {
 	return &killHolder{
 		shared:      s,
 		machine:     machine,
+		routes:      make(map[string]core.RouteSelection),
 		applied:     make(map[string]core.EventPosition),
 		draining:    make(map[string][]core.InstanceID),
 		announcedAt: make(map[core.InstanceID]core.Timestamp),
@@ -71,21 +77,16 @@ func (h *killHolder) announceStop(old, i *core.Instance) {
 		return
 	}
 
-	if h.state.GatewayCount() > 0 && h.mayReceiveTraffic(i) {
+	if h.mayPostponeKill(i) {
 		h.holdKill(i)
-		return
-	}
-	if delay := h.killDelayOf(i); delay > 0 {
-		h.machine.killQueueOf(i).delayed[i.ID] = true
-		h.timers.set(timerKillDelay, string(i.ID), h.now.Add(delay))
 	}
 }
 
 // announceInheritedStop repeats the announcement of a kill that the previous leader did not complete, because the
-// gateways may have missed it. Without a registered gateway, a new leader kills the instance immediately.
+// load balancers may have missed it.
 func (h *killHolder) announceInheritedStop(i *core.Instance) {
 	hasPendingKill := i.Condition == core.Running && i.IsTerminating() && !i.Spec.IsRun()
-	if hasPendingKill && h.state.GatewayCount() > 0 && h.mayReceiveTraffic(i) {
+	if hasPendingKill && h.mayPostponeKill(i) {
 		h.publishStop(i)
 		h.holdKill(i)
 	}
@@ -101,36 +102,158 @@ func (h *killHolder) publishStop(i *core.Instance) {
 	h.lastStop = core.EventPosition{Batch: h.batch.Seq, Index: uint32(len(h.batch.Events))}
 }
 
-// mayReceiveTraffic reports whether a running instance has ports and is available.
+// mayReceiveTraffic reports whether a running instance is available.
 func (h *killHolder) mayReceiveTraffic(i *core.Instance) bool {
-	if h.availabilityOf(i) != core.Available || i.KillReason == core.KilledUnhealthy {
-		return false
-	}
-	spec, ok := h.machine.specFor(i)
-	return ok && len(core.HostPorts(spec)) > 0
+	return h.availabilityOf(i) == core.Available && i.KillReason != core.KilledUnhealthy
 }
 
-// killDelayOf returns the time between the removal of a running instance from the load balancers and its kill. The delay
-// is 0 if neither a gateway nor a Kubernetes Service sends traffic to the instance. It is also 0 for an instance that
-// runs on Kubernetes, because the pod's preStop hook provides the delay there.
-func (h *killHolder) killDelayOf(i *core.Instance) (delay time.Duration) {
-	if h.machine.engineOf(i) != core.Mesos || !h.mayReceiveTraffic(i) {
-		return 0
+// mayPostponeKill reports whether the kill of a running instance may have to wait for a gateway or for a delay.
+func (h *killHolder) mayPostponeKill(i *core.Instance) bool {
+	spec, isKnown := h.machine.specFor(i)
+	if !isKnown || !h.mayReceiveTraffic(i) {
+		return false
 	}
 
-	spec, _ := h.machine.specFor(i)
-	if h.hasStoppingSubscribers || h.now < h.termStartedAt+assumeSubscribersMs {
-		var isSet bool
-		delay, isSet = core.ParseKillDelay(spec.SpecLabels()[core.LabelKillDelay])
-		if !isSet {
-			delay = ms(h.cfg.KillDelayMs)
-		}
+	// A label can route to a port that the definition does not declare.
+	if labels := spec.SpecLabels(); labels[core.LabelKillDelay] != "" || discovery.HasRoutingLabel(labels) {
+		return true
 	}
 
-	if h.cfg.EndpointDelayMs > 0 && h.mayHaveService(spec) {
-		delay = max(delay, ms(h.cfg.EndpointDelayMs))
+	appliesToAllPorts := h.state.GatewayCount() > 0 || h.cfg.IsKillDelaySet || h.cfg.EndpointDelayMs > 0
+	return appliesToAllPorts && len(core.HostPorts(spec)) > 0
+}
+
+// killDelay describes how long the kills of one version on one engine wait after the gateways have removed the instances.
+type killDelay struct {
+	duration time.Duration
+	// isAnnounced is set if the tasks are shown as TASK_KILLING meanwhile.
+	isAnnounced bool
+	// isUnconfirmed is set if the delay protects a load balancer that does not report its progress.
+	isUnconfirmed bool
+}
+
+// killDelayOf returns the delay for an instance that may receive traffic.
+func (h *killHolder) killDelayOf(i *core.Instance) killDelay {
+	spec, isKnown := h.machine.specFor(i)
+	if !isKnown {
+		return killDelay{}
+	}
+
+	wanted, hasLabel := core.ParseKillDelay(spec.SpecLabels()[core.LabelKillDelay])
+	if !hasLabel {
+		wanted = ms(h.cfg.KillDelayMs)
+	}
+
+	hasGateways := h.state.GatewayCount() > 0
+	hasOtherBalancer := discovery.HasRoutingLabel(spec.SpecLabels()) && !h.areRoutesServed(spec)
+	applies := hasLabel || h.cfg.IsKillDelaySet || hasOtherBalancer
+
+	var delay killDelay
+	switch {
+	case applies && wanted > 0 && !h.isDownUntilKill(i.ID):
+		delay = killDelay{duration: wanted, isAnnounced: true, isUnconfirmed: hasOtherBalancer || !hasGateways}
+	case hasGateways && h.machine.engineOf(i) == core.Mesos:
+		delay.duration = min(wanted, gatewayMargin)
+	}
+
+	var serviceDelay time.Duration
+	if h.mayHaveService(spec) {
+		serviceDelay = ms(h.cfg.EndpointDelayMs)
+	}
+
+	// A pod's preStop hook sleeps for the label's delay, or else for that of its Service, so only the remainder is needed.
+	switch {
+	case h.machine.engineOf(i) == core.Mesos:
+		delay.duration = max(delay.duration, serviceDelay)
+	case hasLabel:
+		delay.duration = 0
+	default:
+		delay.duration = max(delay.duration-serviceDelay, 0)
 	}
 	return delay
+}
+
+// areRoutesServed reports whether the gateways that follow the leader serve all routes of a spec.
+func (h *killHolder) areRoutesServed(spec core.RunSpec) bool {
+	var selections []core.RouteSelection
+	for g := range h.state.Gateways() {
+		if routes := h.routes[g.ID]; len(routes.Groups) > 0 && !g.IsLate {
+			selections = append(selections, routes)
+		}
+	}
+	return len(selections) > 0 && h.cfg.AreRoutesServed(spec, selections)
+}
+
+// startKillDelays starts the delays of the kills that no longer wait for a gateway. It runs after all decisions of a batch,
+// because only then is it known whether an app stops all of its instances at once.
+func (h *killHolder) startKillDelays() {
+	type version struct {
+		spec   core.PathID
+		at     core.Timestamp
+		engine core.Engine
+	}
+
+	// Computing a delay parses labels and may visit all instances of the spec.
+	delays := make(map[version]killDelay)
+	for _, kill := range h.released {
+		i, exists := h.state.Instance(kill.instance)
+		if !exists || !isCurrentTask(i, kill.task) {
+			continue
+		}
+		if i.Condition != core.Running || !h.mayReceiveTraffic(i) {
+			h.onKillDelayTimer(i.ID)
+			continue
+		}
+
+		key := version{i.Spec, i.Version, h.machine.engineOf(i)}
+		if _, isKnown := delays[key]; !isKnown {
+			delays[key] = h.killDelayOf(i)
+		}
+		h.startKillDelay(i, delays[key])
+	}
+	h.released = nil
+}
+
+func (h *killHolder) startKillDelay(i *core.Instance, delay killDelay) {
+	if delay.isAnnounced {
+		h.announceKill(i)
+	}
+
+	// A load balancer that is still reconnecting routes to the instances of earlier terms. Traefik reads the tasks only
+	// after an event, so the announcement is repeated later, and the delay starts then.
+	reconnectedAt := h.termStartedAt.Add(reconnectTime)
+	mayBeMissed := delay.isUnconfirmed && i.ActiveSince < h.termStartedAt && h.now < reconnectedAt
+
+	switch {
+	case mayBeMissed:
+		h.timers.set(timerKillAnnouncement, string(i.ID), reconnectedAt)
+	case delay.duration > 0:
+		h.timers.set(timerKillDelay, string(i.ID), h.now.Add(delay.duration))
+	default:
+		h.onKillDelayTimer(i.ID)
+	}
+}
+
+// announceKill shows the running tasks of an instance as TASK_KILLING, in the API and in events.
+func (h *killHolder) announceKill(i *core.Instance) {
+	if !i.IsKillAnnounced {
+		i = i.Clone()
+		i.IsKillAnnounced = true
+		h.machine.putInstance(i)
+	}
+
+	for k := range i.Tasks {
+		if i.Tasks[k].Condition == core.Running {
+			h.machine.publishStatus(i, k, offers.StatusUpdate{State: core.TaskKilling})
+		}
+	}
+}
+
+// onAnnouncementTimer repeats the announcement of a kill that is still postponed.
+func (h *killHolder) onAnnouncementTimer(id core.InstanceID) {
+	if i, exists := h.state.Instance(id); exists && h.machine.killQueueOf(i).delayed[id] {
+		h.released = append(h.released, heldKill{instance: id, task: i.Tasks[0].ID})
+	}
 }
 
 // mayHaveService reports whether a Kubernetes Service may list the instances of a version. The Service is built from

@@ -1,60 +1,128 @@
 package machine
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"stadion/core"
 )
 
-func withKillDelay(c *Config) { c.KillDelayMs = 200 }
+const routedLabels = `"labels":{"HAPROXY_GROUP":"external"}`
+
+func withKillDelay(c *Config) { c.KillDelayMs, c.IsKillDelaySet = 200, true }
+
+func withDefaultKillDelay(c *Config) {
+	c.KillDelayMs = 5000
+	c.AreRoutesServed = func(spec core.RunSpec, gateways []core.RouteSelection) bool {
+		return gateways[0].Groups[0] == spec.SpecLabels()["HAPROXY_GROUP"]
+	}
+}
+
+// publishedStates returns the task states of a batch's status_update_events.
+func publishedStates(b *Batch) (states []core.TaskState) {
+	for _, e := range b.Events {
+		if body, ok := e.Body.(*core.StatusUpdated); ok {
+			states = append(states, body.TaskStatus)
+		}
+	}
+	return states
+}
+
+// checkKillAfter checks that one kill is sent exactly the given time after a batch.
+func (r *rig) checkKillAfter(b *Batch, delay time.Duration) {
+	r.t.Helper()
+	if delay > 0 {
+		b.add(r.wait(delay - time.Millisecond))
+		r.checkKills("before "+delay.String(), b, 0)
+		b = r.wait(time.Millisecond)
+	}
+	r.checkKills("after "+delay.String(), b, 1)
+}
 
 // TestKillDelay checks T-02: every kill of a running task is announced, and it is delayed only if that can help.
 func TestKillDelay(t *testing.T) {
-	const web = `{"id":"/web"}`
-	outlastStart := func(r *rig, _ core.InstanceID) { r.wait(ms(assumeSubscribersMs)) }
+	const label = `"labels":{"STADION_KILL_DELAY_SECONDS":"7"}`
 	for _, c := range []struct {
-		name, app string
-		prepare   func(*rig, core.InstanceID)
-		want      time.Duration
+		name, fields, gatewayGroup string
+		isFlagSet                  bool
+		want                       time.Duration
 	}{
-		{name: "start of a term", app: web, want: 200 * time.Millisecond},
-		{name: "no subscriber", app: web, prepare: outlastStart},
-		{name: "subscriber", app: web, want: 200 * time.Millisecond, prepare: func(r *rig, id core.InstanceID) {
-			outlastStart(r, id)
-			r.do(StoppingSubscribers{ArePresent: true})
-		}},
-		{name: "label", app: `{"id":"/web","labels":{"STADION_KILL_DELAY_SECONDS":"7"}}`, want: 7 * time.Second},
-		{name: "label of 0", app: `{"id":"/web","labels":{"STADION_KILL_DELAY_SECONDS":"0"}}`},
-		{name: "not healthy yet", app: `{"id":"/web","healthChecks":[{"gracePeriodSeconds":300}]}`},
-		{name: "no ports", app: `{"id":"/web","portDefinitions":[]}`},
-		{name: "unhealthy", app: `{"id":"/web","healthChecks":[{"protocol":"MESOS_HTTP"}]}`, prepare: func(r *rig, id core.InstanceID) {
-			r.status(id, "TASK_RUNNING", health(core.Unhealthy))
-		}},
+		{name: "no routes", fields: `"labels":{}`},
+		{name: "marathon-lb", fields: routedLabels, want: 5 * time.Second},
+		{name: "undeclared port", fields: `"labels":{"traefik.port":"80"},"portDefinitions":[]`, want: 5 * time.Second},
+		{name: "gateway", fields: routedLabels, gatewayGroup: "external", want: gatewayMargin},
+		{name: "gateway of another group", fields: routedLabels, gatewayGroup: "internal", want: 5 * time.Second},
+		{name: "flag", fields: `"labels":{}`, isFlagSet: true, want: 5 * time.Second},
+		{name: "flag and gateway", fields: routedLabels, gatewayGroup: "external", isFlagSet: true, want: 5 * time.Second},
+		{name: "flag without ports", fields: `"portDefinitions":[]`, isFlagSet: true},
+		{name: "label", fields: label, want: 7 * time.Second},
+		{name: "label of 0", fields: `"labels":{"HAPROXY_GROUP":"external","STADION_KILL_DELAY_SECONDS":"0"}`},
+		{name: "not healthy", fields: label + `,"healthChecks":[{"gracePeriodSeconds":300}]`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := newRig(t, withKillDelay)
-			id := r.deployRunning(c.app)[0]
-			if c.prepare != nil {
-				c.prepare(r, id)
+			r := newRig(t, withDefaultKillDelay, func(cfg *Config) { cfg.IsKillDelaySet = c.isFlagSet })
+			ids := r.deployRunning(`{"id":"/web","instances":2,` + c.fields + `}`)[:1]
+			report := ReportGateway{ID: "a", Routes: core.RouteSelection{Groups: []string{c.gatewayGroup}}}
+			if c.gatewayGroup != "" {
+				r.mustRequest(report)
 			}
-			_, b, _ := r.request(KillInstances{IDs: []core.InstanceID{id}})
+
+			_, b, _ := r.request(KillInstances{IDs: ids})
 			if !hasEvent(b, core.EventInstanceStopping) {
 				t.Errorf("KillInstances published %v, want instance_stopping_event", eventTypes(b))
 			}
-			if c.want > 0 {
-				_, repeated, _ := r.request(KillInstances{IDs: []core.InstanceID{id}})
-				b.add(repeated)
-				if b.add(r.wait(c.want - time.Millisecond)); len(kills(b)) > 0 {
-					t.Fatalf("kills before %v = %v, want none", c.want, kills(b))
-				}
-				b = r.wait(time.Millisecond)
+			_, repeated, _ := r.request(KillInstances{IDs: ids})
+			b.add(repeated)
+			if c.gatewayGroup != "" {
+				report.Applied = new(r.m.state.Gauges().LastStop)
+				_, confirmed, _ := r.request(report)
+				b.add(confirmed)
 			}
-			if len(kills(b)) != 1 {
-				t.Errorf("kills after %v = %v, want one", c.want, kills(b))
+
+			isShown := r.get(ids[0]).ReportedCondition(core.Running) == core.Killing
+			isPublished := slices.Contains(publishedStates(b), core.TaskKilling)
+			if want := c.want > gatewayMargin; isShown != want || isPublished != want {
+				t.Errorf("TASK_KILLING is shown: %t, and published: %t; want %t", isShown, isPublished, want)
 			}
+			r.checkKillAfter(b, c.want)
 		})
 	}
+}
+
+func TestKillDelayDoesNotProlongOutage(t *testing.T) {
+	for _, instances := range []int{1, 3} {
+		r := newRig(t, withDefaultKillDelay)
+		ids := r.deployRunning(fmt.Sprintf(`{"id":"/web","instances":%d,%s}`, instances, routedLabels))
+		_, b, _ := r.request(KillInstances{IDs: ids})
+		r.checkKills("when no instance stays", b, instances)
+	}
+}
+
+func TestHealthResultDoesNotWithdrawAnnouncement(t *testing.T) {
+	r := newRig(t, withDefaultKillDelay)
+	ids := r.deployRunning(`{"id":"/web","instances":2,` + routedLabels + `}`)
+	r.mustRequest(KillInstances{IDs: ids[:1]})
+
+	got := publishedStates(r.status(ids[0], "TASK_RUNNING", health(core.Healthy)))
+	if !slices.Equal(got, []core.TaskState{core.TaskKilling}) {
+		t.Errorf("published states = %v, want TASK_KILLING", got)
+	}
+}
+
+func TestNewLeaderRepeatsKillDelay(t *testing.T) {
+	r := newRig(t, withDefaultKillDelay)
+	ids := r.deployRunning(`{"id":"/web","instances":2,` + routedLabels + `}`)
+	r.mustRequest(KillInstances{IDs: ids[:1]})
+	r.wait(time.Second)
+
+	r.checkKills("after a failover", r.crash(), 0)
+	b := r.wait(r.m.termStartedAt.Add(reconnectTime).Sub(r.m.now))
+	if got := publishedStates(b); !slices.Contains(got, core.TaskKilling) {
+		t.Errorf("states published after the load balancers have reconnected = %v, want TASK_KILLING", got)
+	}
+	r.checkKillAfter(b, 5*time.Second)
 }
 
 // TestEndpointDelay checks T-66: a ready endpoint of a Kubernetes Service is killed only after the longer delay.
@@ -66,7 +134,7 @@ func TestEndpointDelay(t *testing.T) {
 		`"labels":{"STADION_SERVICE":"none"}`:         200 * time.Millisecond,
 	} {
 		r := newRig(t, withKillDelay, func(c *Config) { c.EndpointDelayMs = 3000 })
-		_, b, _ := r.request(KillInstances{IDs: r.deployRunning(`{"id":"/web",` + fields + `}`)})
+		_, b, _ := r.request(KillInstances{IDs: r.deployRunning(`{"id":"/web","instances":2,` + fields + `}`)[:1]})
 		if b.add(r.wait(want - time.Millisecond)); len(kills(b)) > 0 {
 			t.Errorf("%s: kills before %v = %v, want none", fields, want, kills(b))
 		}
@@ -76,29 +144,20 @@ func TestEndpointDelay(t *testing.T) {
 	}
 }
 
-// TestInterruptedKillDelay checks that a delayed kill is sent after a failover and after the instance was unreachable.
+// TestInterruptedKillDelay checks that a delayed kill is sent after the instance was unreachable.
 func TestInterruptedKillDelay(t *testing.T) {
-	for name, interrupt := range map[string]func(*rig, core.InstanceID) *Batch{
-		"failover": func(r *rig, _ core.InstanceID) *Batch { return r.crash() },
-		"unreachable": func(r *rig, id core.InstanceID) *Batch {
-			r.status(id, "TASK_UNREACHABLE")
-			r.wait(time.Second)
-			return r.status(id, "TASK_RUNNING")
-		},
-	} {
-		r := newRig(t, withKillDelay)
-		id := r.deployRunning(`{"id":"/web","unreachableStrategy":{"inactiveAfterSeconds":60,"expungeAfterSeconds":600}}`)[0]
-		r.mustRequest(KillInstances{IDs: []core.InstanceID{id}})
-		if got := kills(interrupt(r, id)); len(got) != 1 {
-			t.Errorf("%s: kills = %v, want one", name, got)
-		}
-	}
+	r := newRig(t, withKillDelay)
+	ids := r.deployRunning(`{"id":"/web","instances":2,"unreachableStrategy":{"inactiveAfterSeconds":60,"expungeAfterSeconds":600}}`)
+	r.mustRequest(KillInstances{IDs: ids[:1]})
+	r.status(ids[0], "TASK_UNREACHABLE")
+	r.wait(time.Second)
+	r.checkKills("after the instance has returned", r.status(ids[0], "TASK_RUNNING"), 1)
 }
 
 // TestDelayedKillsAreNotInFlight checks that a waiting instance does not count toward MaxKillsInFlight.
 func TestDelayedKillsAreNotInFlight(t *testing.T) {
 	r := newRig(t, withKillDelay, func(c *Config) { c.MaxKillsInFlight = 1 })
-	r.mustRequest(KillInstances{IDs: r.deployRunning(`{"id":"/web"}`)})
+	r.mustRequest(KillInstances{IDs: r.deployRunning(`{"id":"/web","instances":2}`)[:1]})
 	_, b, _ := r.request(KillInstances{IDs: r.deployRunning(`{"id":"/worker","portDefinitions":[]}`)})
 	if len(kills(b)) != 1 {
 		t.Errorf("kills while another instance waits = %v, want one", kills(b))

@@ -100,8 +100,6 @@ func (m *Machine) Step(now core.Timestamp, ev Input, b *Batch) {
 	case Tick:
 	case CapacityReport:
 		m.state.SetCapacity(state.Capacity(e))
-	case StoppingSubscribers:
-		m.heldKills.hasStoppingSubscribers = e.ArePresent
 	case Request:
 		m.handleRequest(e)
 	case EngineEvent:

@@ -521,6 +521,10 @@ func (m *Machine) publishStatus(i *core.Instance, k int, u offers.StatusUpdate) 
 		Version:     i.Version,
 	}
 
+	// A health result during the kill delay must not return the task to the load balancers.
+	if reported := i.ReportedCondition(t.Condition); reported != t.Condition {
+		body.TaskStatus = reported.TaskState()
+	}
 	if i.Agent != nil {
 		body.Host = i.Address()
 		body.SlaveID = i.Agent.ID

@@ -17,6 +17,7 @@ const (
 	timerUnreachable                           // apply the unreachable strategy; key: instance ID
 	timerKillRetry                             // repeat a kill; key: instance ID
 	timerKillDelay                             // a kill delay has expired; key: instance ID
+	timerKillAnnouncement                      // load balancers have had time to find this leader; key: instance ID
 	timerHeldKills                             // a kill may have waited long enough for the gateways
 	timerKeptKills                             // late gateways may no longer need the instances that are kept for them
 	timerRevive                                // update which roles are revived or suppressed
@@ -154,6 +155,8 @@ func (m *Machine) onTimer(t timer) {
 		m.reconcileUnreachable(core.InstanceID(t.key))
 	case timerKillRetry:
 		m.retryKill(core.InstanceID(t.key))
+	case timerKillAnnouncement:
+		m.heldKills.onAnnouncementTimer(core.InstanceID(t.key))
 	case timerKillDelay:
 		m.heldKills.onKillDelayTimer(core.InstanceID(t.key))
 	case timerReservation:

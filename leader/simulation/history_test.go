@@ -25,6 +25,9 @@ type history struct {
 	unacked map[string]int                     // updates received but not yet acknowledged
 	loaded  map[core.InstanceID]bool           // instances that the term has loaded
 
+	killingSince  map[core.TaskID]core.Timestamp // when this term first published TASK_KILLING, by the server's clock
+	needsNoNotice map[core.TaskID]bool           // see checkKillNotice
+
 	// The following times are true times.
 	prevAt       core.Timestamp                 // when the previous batch was closed
 	watchedMs    map[string]int64               // how long each deployment has run in this term outside safe mode
@@ -36,6 +39,7 @@ func newHistory(l *server, st *state.State) *history {
 	b := &history{prev: st.Snapshot(0, 0, 0), seen: map[core.InstanceID]core.Condition{}, phase: map[string]string{},
 		passing: map[core.TaskID]uint8{}, prevAt: l.w.clock.now, watchedMs: map[string]int64{},
 		unansweredAt: map[core.PathID]core.Timestamp{}, loaded: map[core.InstanceID]bool{},
+		killingSince: map[core.TaskID]core.Timestamp{}, needsNoNotice: map[core.TaskID]bool{},
 		plans: map[string]bool{}, unacked: map[string]int{}}
 
 	for i := range st.Instances() {
@@ -87,6 +91,7 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 		j.checkEvent(l, n)
 	}
 	j.checkWrites(l, b.Writes)
+	j.checkKillNotice(l, b)
 	j.recordLaunchLimits(l)
 
 	// Without a timer, a deployment whose next event is lost would wait forever.

@@ -144,7 +144,6 @@ func (l *server) load() {
 	l.snap = st.Snapshot(l.seq, int64(l.number), l.now())
 
 	l.step(machine.Begin{Seed: w.Seed + uint64(l.number)<<32})
-	l.step(machine.StoppingSubscribers{ArePresent: true})
 	if w.opt.Teams {
 		l.step(machine.CapacityReport{Budget: 100 << 20, UserBudget: teamBudget})
 	}
@@ -181,7 +180,8 @@ func (l *server) machineConfig() machine.Config {
 	cfg.MassLossMin = 5
 	cfg.SafeModeTimeoutMs = safeModeTimeoutMs
 
-	cfg.KillDelayMs = int64(w.Seed%2) * 2000 // half of the seeds delay kills
+	cfg.KillDelayMs = w.killDelayMs()
+	cfg.IsKillDelaySet = true
 	cfg.MaxRunningDeployments = w.deploymentLimit()
 	if w.opt.Retention {
 		cfg.OrphanRetentionMs = retentionMs

@@ -39,6 +39,8 @@ type instanceRow struct {
 	AwaitsPorts  bool `json:"awaitsPorts,omitempty"`
 	WasAvailable bool `json:"avail,omitempty"`
 	IsInherited  bool `json:"inherited,omitempty"`
+
+	IsKillAnnounced bool `json:"announced,omitempty"`
 }
 
 type agentRow struct {
@@ -126,6 +128,8 @@ func instanceToRow(i *core.Instance) instanceRow {
 		AwaitsPorts:  i.AwaitsPorts,
 		WasAvailable: i.WasAvailable,
 		IsInherited:  i.IsInherited,
+
+		IsKillAnnounced: i.IsKillAnnounced,
 	}
 
 	if i.Goal != core.GoalRunning {
@@ -267,6 +271,8 @@ func (r *instanceRow) toInstance(id core.InstanceID) (*core.Instance, error) {
 		AwaitsPorts:  r.AwaitsPorts,
 		WasAvailable: r.WasAvailable,
 		IsInherited:  r.IsInherited,
+
+		IsKillAnnounced: r.IsKillAnnounced,
 	}
 	if i.Spec == "" {
 		return nil, fmt.Errorf("invalid instance ID %q", id)

@@ -37,10 +37,6 @@ func (s *Server) streamEvents(r *request) error {
 	if len(eventTypes) == 0 && req.URL.Path == types.JobEventsPath {
 		eventTypes = core.JobEventTypes
 	}
-	if slices.Contains(eventTypes, core.EventInstanceStopping) {
-		s.stoppingStreams.add(1)
-		defer s.stoppingStreams.add(-1)
-	}
 
 	return s.eventHub.Serve(req.Context(), s.eventWriter(r), events.Subscription{
 		Types:  eventTypes,

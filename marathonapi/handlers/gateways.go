@@ -77,6 +77,9 @@ func (s *Server) receiveGatewayReport(r *request) error {
 	if r.actor != nil {
 		command.User = r.actor.Name
 	}
+	if g := report.Services; g != nil && !g.IsProvider {
+		command.Routes = core.RouteSelection{Groups: g.Groups, StrictMode: g.StrictMode, Traefik: g.Traefik}
+	}
 	term, position, isValid := events.ParsePosition(report.Applied)
 	if isValid && term == r.snap.Term {
 		command.Applied = &position

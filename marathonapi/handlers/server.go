@@ -190,8 +190,7 @@ type Server struct {
 	usage                    func() UsageSource
 	uploadMemory, workMemory *memoryPool // see requestMemory
 
-	stoppingStreams subscriberCount // counts the event streams that request instance_stopping_event
-	gateways        gatewayReports
+	gateways gatewayReports
 }
 
 // New returns a Server. It does not start any goroutines.

@@ -37,7 +37,7 @@ func (s *Server) listAllTasks(r *request) error {
 
 	var keep func(*core.Instance) bool
 	if len(want) > 0 {
-		keep = func(i *core.Instance) bool { return want[i.Condition] }
+		keep = func(i *core.Instance) bool { return want[i.ReportedCondition(i.Condition)] }
 	}
 	return s.respondTasks(r, r.visibleApps(core.Root), keep, true)
 }

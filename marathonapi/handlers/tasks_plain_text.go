@@ -30,7 +30,7 @@ func (r *request) respondTextTasks(list []render.ListedApp) error {
 func (r *request) writeTextApp(e *render.Encoder, a *core.App, networks []string) {
 	var running []*core.Instance
 	for i := range r.snap.InstancesOf(a.ID) {
-		if render.IsListed(i) && render.TaskState(&i.Tasks[0]) == core.TaskRunning {
+		if render.IsListed(i) && render.TaskState(i, &i.Tasks[0]) == core.TaskRunning {
 			running = append(running, i)
 		}
 	}

@@ -151,7 +151,7 @@ func instanceStatus(i *core.Instance, unhealthy bool) (status, message string) {
 		return PodPending, ""
 	}
 
-	switch i.Condition {
+	switch i.ReportedCondition(i.Condition) {
 	case core.Staging, core.Starting:
 		return PodStaging, ""
 	case core.Running:
@@ -172,7 +172,7 @@ func newPodContainer(t *core.Task, i *core.Instance, spec *core.Pod) (c types.Po
 	since := cmp.Or(t.StartedAt, t.StagedAt)
 	c = types.PodContainer{
 		Name:        t.Container,
-		Status:      TaskState(t),
+		Status:      TaskState(i, t),
 		StatusSince: since,
 		Conditions:  []types.PodCondition{},
 		Endpoints:   []types.PodEndpoint{},

@@ -81,7 +81,7 @@ func (e *Encoder) Task(snap *state.Snapshot, i *core.Instance, t *core.Task, opt
 	if i.Agent != nil && i.Agent.ID != "" {
 		e.StrField(`,"slaveId":`, i.Agent.ID)
 	}
-	e.StrField(`,"state":`, string(TaskState(t)))
+	e.StrField(`,"state":`, string(TaskState(i, t)))
 	if active {
 		if t.StagedAt != 0 {
 			e.Raw(`,"stagedAt":`)
@@ -101,12 +101,12 @@ func (e *Encoder) Task(snap *state.Snapshot, i *core.Instance, t *core.Task, opt
 	e.Raw("}")
 }
 
-// TaskState returns the Mesos state for a task's condition. The state is TASK_STAGING until the first status update.
-func TaskState(t *core.Task) core.TaskState {
+// TaskState returns the Mesos state that the API shows for a task. The state is TASK_STAGING until the first status update.
+func TaskState(i *core.Instance, t *core.Task) core.TaskState {
 	if t.Status == nil && !t.Condition.IsTerminal() && t.Condition != core.Killing {
 		return core.TaskStaging
 	}
-	return t.Condition.TaskState()
+	return i.ReportedCondition(t.Condition).TaskState()
 }
 
 func (e *Encoder) faultDomain(a *core.AgentInfo) {

@@ -21,7 +21,7 @@ var LabelGroups = []LabelGroup{
 					"they receive none. Without the label, they receive as much as any other instance. " +
 					"Changing the label replaces no instance."},
 			{"STADION_KILL_DELAY_SECONDS", "Seconds, at most `300`",
-				"The time between removing an instance from the gateways and sending it SIGTERM. It overrides " +
+				"The time for which a task is shown as `TASK_KILLING` before it receives SIGTERM. It overrides " +
 					"`--kill_delay`."},
 			{"STADION_ROLLBACK", "`true`, `false`, or conditions such as `failures=5 timeout=10m`",
 				"The server [rolls a deployment back](deployments.md#roll-back-automatically) when a condition is met. " +

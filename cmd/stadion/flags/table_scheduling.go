@@ -119,7 +119,8 @@ func launchFlags(s *Settings) Group {
 }
 
 func killDelayFlag(s *Settings) Flag {
-	return DurationVar(&s.Machine.KillDelayMs, "kill_delay", "200ms",
-		"Time between removing an instance from the gateways and killing it, or 0 for no delay. An instance "+
-			"behind a Kubernetes Service gets at least 3 seconds")
+	return DurationVar(&s.Machine.KillDelayMs, "kill_delay", "5s",
+		"Time for which a task is shown as TASK_KILLING before it is killed, or 0 for no delay. The default applies only to "+
+			"apps with routing labels that no gateway serves. A value that you set applies to all apps with ports").
+		recordSet(&s.Machine.IsKillDelaySet)
 }

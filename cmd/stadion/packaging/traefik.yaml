@@ -3,8 +3,7 @@
 #   stadion gateway --group external --traefik_provider 127.0.0.1:9092
 #   traefik --configFile traefik.yaml
 #
-# A change reaches Traefik within about 0.7 s. Start the Stadion servers with --kill_delay 2s,
-# so that Traefik stops using an instance before it is killed.
+# A change reaches Traefik within about 0.7 s, which is well within the default kill delay.
 providers:
   providersThrottleDuration: 100ms
   http:

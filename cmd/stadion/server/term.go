@@ -108,7 +108,6 @@ func (t *term) startServing(ctx, leading context.Context) {
 	t.drivers.start(snap, t.opts.Machine.MesosRole)
 
 	go t.watchEtcdSpace(leading)
-	go t.watchSubscribers(leading)
 	go t.fresh.confirmPeriodically(leading, t.lease)
 	go t.reportWaiting(leading)
 	go t.reportReleases(leading)

@@ -314,6 +314,13 @@ func (w *Watcher) onStatusUpdate(e *core.StatusUpdated) {
 		return
 	}
 
+	// Stadion announces a kill as soon as the replacement serves, which only a read may show. See onInstanceStopping.
+	isAnnouncement := e.TaskStatus == core.TaskKilling && tasks != nil && tasks.App().HasVerdicts
+	if isAnnouncement && needsReadBeforeDrain(tasks) && w.readError == nil {
+		w.scheduleRead(e.AppID)
+		return
+	}
+
 	w.applyTaskEvent(e.AppID, func() { w.applyStatus(e) })
 	if needsReadAfterStatus(tasks, e, isTerminal) {
 		w.scheduleRead(e.AppID)

@@ -24,7 +24,7 @@ const StreamTimeout = 30 * time.Second
 const inboxSize = 1024
 
 // A rebuild processes all tasks of the apps that have changed. After a rebuild, the next one waits in proportion to that
-// number, so that the changes of a large app are combined. The maximum is half of the server's default --kill_delay.
+// number, so that the changes of a large app are combined. The maximum is half of the server's margin before a kill.
 const (
 	rebuildPausePerTask = 25 * time.Microsecond
 	maxRebuildPause     = 100 * time.Millisecond
