@@ -116,7 +116,7 @@ func (d Dialer) connect(ctx context.Context, network, address string) (net.Conn,
 	var dialer net.Dialer
 	if d.MaxSilence > 0 {
 		dialer.KeepAliveConfig = keepAliveFor(d.MaxSilence)
-		dialer.Control = DetectDeadMachine(d.MaxSilence)
+		dialer.Control = detectDeadMachine(d.MaxSilence)
 	}
 	return dialer.DialContext(ctx, network, address)
 }

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// DetectDeadMachine returns a function for net.Dialer.Control that makes a connection fail if the peer's machine acknowledges no
+// detectDeadMachine returns a function for net.Dialer.Control that makes a connection fail if the peer's machine acknowledges no
 // data for maxSilence.
-func DetectDeadMachine(maxSilence time.Duration) func(_, _ string, conn syscall.RawConn) error {
+func detectDeadMachine(maxSilence time.Duration) func(_, _ string, conn syscall.RawConn) error {
 	return func(_, _ string, conn syscall.RawConn) error { return maintainUserTimeout(conn, maxSilence) }
 }
 

@@ -1,8 +1,11 @@
 package proxy
 
 import (
+	"errors"
 	"io"
 	"net"
+	"os"
+	"syscall"
 	"testing"
 	"time"
 
@@ -14,7 +17,7 @@ func TestPausedReaderIsNotTakenForDeadMachine(t *testing.T) {
 	t.Parallel()
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	defer listener.Close()
-	conn := must(targetDialer.Dial("tcp", listener.Addr().String())).(*net.TCPConn)
+	conn := must(targetDialer.DialContext(t.Context(), "tcp", listener.Addr().String())).(*net.TCPConn)
 	defer conn.Close()
 	app := must(listener.Accept())
 	defer app.Close()
@@ -35,10 +38,57 @@ func TestPausedReaderIsNotTakenForDeadMachine(t *testing.T) {
 		}
 		t.Fatalf("TCP_USER_TIMEOUT did not become %s", want)
 	}
-	awaitTimeout(tcpUserTimeout)
+	awaitTimeout(targetDialer.MaxSilence)
 	const size = 64 << 20
 	go func() { _, _ = conn.Write(make([]byte, size)) }()
 	awaitTimeout(0)
 	must(io.CopyN(io.Discard, app, size))
-	awaitTimeout(tcpUserTimeout)
+	awaitTimeout(targetDialer.MaxSilence)
+}
+
+// losePackets discards the packets that arrive for a socket during the given time.
+func losePackets(t *testing.T, socket syscall.Conn, duration time.Duration) {
+	raw := must(socket.SyscallConn())
+	dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET}}
+
+	var err error
+	_ = raw.Control(func(fd uintptr) {
+		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll)
+	})
+	if err != nil {
+		t.Skipf("cannot filter packets: %v", err)
+	}
+
+	time.AfterFunc(duration, func() {
+		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0) })
+	})
+}
+
+func TestQuietConnectionSurvivesLostProbe(t *testing.T) {
+	t.Parallel()
+	// The app must send no probes of its own, because they would keep the connection alive.
+	listener := must((&net.ListenConfig{KeepAlive: -1}).Listen(t.Context(), "tcp", "127.0.0.1:0"))
+	defer listener.Close()
+	conn := must(targetDialer.DialContext(t.Context(), "tcp", listener.Addr().String())).(*net.TCPConn)
+	defer conn.Close()
+
+	losePackets(t, conn, 6*time.Second)
+	_ = conn.SetReadDeadline(time.Now().Add(targetDialer.MaxSilence + 2*time.Second))
+	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("Read = %v, want the connection to stay open", err)
+	}
+}
+
+func TestConnectSurvivesLostPacket_Slow(t *testing.T) {
+	var config net.ListenConfig
+	config.SetMultipathTCP(false) // Such a socket ignores filters.
+	listener := must(config.Listen(t.Context(), "tcp", "127.0.0.1:0")).(*net.TCPListener)
+	defer listener.Close()
+
+	losePackets(t, listener, 200*time.Millisecond)
+	conn, err := targetDialer.DialContext(t.Context(), "tcp", listener.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn.Close()
 }

@@ -21,22 +21,21 @@ import (
 )
 
 const (
-	connectTimeout = time.Second
+	// connectTimeout allows for one lost packet, which the kernel sends again after a second.
+	connectTimeout = 1300 * time.Millisecond
 	// idleConnTimeout is shorter than the keep-alive timeout of common app servers, so that the proxy closes an idle
 	// connection before the app does. If the app closed the connection, a request sent at the same moment would be
 	// lost.
 	idleConnTimeout       = time.Second
 	maxIdleConnsPerTarget = 1024
-	// Together, keep-alive probes and TCP_USER_TIMEOUT detect a dead machine within 15 seconds.
-	keepAliveInterval = 5 * time.Second
-	tcpUserTimeout    = 10 * time.Second
 )
 
-var targetDialer = net.Dialer{
-	Timeout:         connectTimeout,
-	KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: keepAliveInterval, Interval: keepAliveInterval, Count: 2},
-	Control:         dial.DetectDeadMachine(tcpUserTimeout),
-}
+var (
+	// targetDialer gives up on a silent machine early, because a client is waiting for a response.
+	targetDialer = dial.Dialer{Timeout: connectTimeout, MaxSilence: 10 * time.Second}
+	// tunnelDialer is patient, because a session with a database should outlast a pause of the network.
+	tunnelDialer = dial.Dialer{Timeout: connectTimeout, MaxSilence: 2 * time.Minute}
+)
 
 // targetKey identifies a target within its backend. It includes every setting that affects connections to the target,
 // so changing such a setting creates a new target.
@@ -98,7 +97,7 @@ func newTarget(p *Proxy, key targetKey) *target {
 func (t *target) newTransport() *http.Transport {
 	transport := &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return t.dial(ctx, ctx.Value(clientConnKey{}).(*clientConn))
+			return t.dial(ctx, targetDialer, ctx.Value(clientConnKey{}).(*clientConn))
 		},
 		TLSClientConfig:        t.tlsConfig(),
 		TLSHandshakeTimeout:    cmp.Or(t.serverTimeout, t.proxy.config.ResponseTimeout),
@@ -149,8 +148,8 @@ type dialError struct{ error }
 func (e *dialError) Unwrap() error { return e.error }
 
 // dial connects to the target on behalf of client. A failure puts the target into backoff.
-func (t *target) dial(ctx context.Context, client *clientConn) (net.Conn, error) {
-	conn, err := targetDialer.DialContext(ctx, "tcp", t.address)
+func (t *target) dial(ctx context.Context, dialer dial.Dialer, client *clientConn) (net.Conn, error) {
+	conn, err := dialer.DialContext(ctx, "tcp", t.address)
 	if err != nil {
 		if ctx.Err() == nil {
 			t.markFailed(err)

@@ -65,7 +65,7 @@ func (p *Proxy) openTunnel(client *clientConn, b *backend, mayEncrypt bool) (*me
 	var upstream net.Conn
 	m, err := b.connect(ctx, pool.selectionFor(source), func(m *member) (err error) {
 		m.requests.sent.Add(1)
-		upstream, err = m.dial(ctx, client)
+		upstream, err = m.dial(ctx, tunnelDialer, client)
 		if err != nil || !mayEncrypt || m.key.scheme != "https" {
 			return err
 		}
