@@ -15,6 +15,7 @@ import (
 	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/events"
+	"stadion/marathonapi/reach"
 	"stadion/marathonapi/types"
 )
 
@@ -73,12 +74,9 @@ func (s *Server) receiveGatewayReport(r *request) error {
 	}
 
 	command := machine.ReportGateway{ID: report.ID, Version: report.Version, ServesAll: report.ServesAll, IsPod: report.IsPod,
-		IsLocal: report.IsLocal, Draining: report.Draining}
+		IsLocal: report.IsLocal, Draining: report.Draining, Routes: reach.RoutesThrough(report.Services)}
 	if r.actor != nil {
 		command.User = r.actor.Name
-	}
-	if g := report.Services; g != nil && !g.IsProvider {
-		command.Routes = core.RouteSelection{Groups: g.Groups, StrictMode: g.StrictMode, Traefik: g.Traefik}
 	}
 	term, position, isValid := events.ParsePosition(report.Applied)
 	if isValid && term == r.snap.Term {

@@ -35,6 +35,17 @@ func routingOptions(g *types.GatewayServices) (options routing.Options, isProxy 
 	return options, isListening && len(g.Groups) > 0
 }
 
+// RoutesThrough selects the routes whose requests pass through a gateway itself. There are none if its services are nil.
+func RoutesThrough(g *types.GatewayServices) core.RouteSelection {
+	if g == nil || g.IsProvider {
+		return core.RouteSelection{}
+	}
+	if _, isProxy := routingOptions(g); !isProxy {
+		return core.RouteSelection{}
+	}
+	return core.RouteSelection{Groups: g.Groups, StrictMode: g.StrictMode, Traefik: g.Traefik}
+}
+
 // proxiesFor returns the gateways that route traffic.
 func (c *Cluster) proxiesFor(state *routing.AppState) (proxies []proxy) {
 	for _, g := range c.Gateways {
