@@ -18,8 +18,8 @@ type Operation struct {
 	// Spec is the definition of the app or pod being launched. Engines other than Mesos need it to build their own
 	// objects.
 	Spec core.RunSpec `json:"-"`
-	// IsUnpromoted is set if Spec has not had the promotion that it needs, so that the launch may have to stay out of the traffic.
-	IsUnpromoted bool `json:"-"`
+	// AwaitsAdmission is set if the launch may have to stay out of the traffic until it is promoted or has opened its ports.
+	AwaitsAdmission bool `json:"-"`
 	// Secrets holds the values of the launch's secrets. The server sets this field after the launch has been committed,
 	// so the scheduler never sees a secret value.
 	Secrets SecretValues `json:"-"`

@@ -142,10 +142,25 @@ func (m planner) ReservationOwner(o *offers.Offer, reservation string) (*core.In
 func (m planner) AddCall(engine core.Engine, call offers.Call) {
 	if accept, isAccept := call.(offers.Accept); isAccept {
 		for n, op := range accept.Operations {
-			accept.Operations[n].IsUnpromoted = m.state.IsUnpromoted(op.Spec)
+			accept.Operations[n].AwaitsAdmission = m.state.IsUnpromoted(op.Spec) || m.awaitsPorts(&op)
 		}
 	}
 	m.batch.AddCall(engine, call)
+}
+
+// awaitsPorts reports whether an operation launches an instance that must open its ports before it is ready.
+func (m planner) awaitsPorts(op *offers.Operation) bool {
+	if op.Spec == nil || m.state.Release(op.Spec.SpecID()) == nil {
+		return false
+	}
+
+	for _, task := range op.Tasks() {
+		id, _ := core.TaskID(task.TaskID).Instance()
+		if i, exists := m.state.Instance(id); exists {
+			return i.AwaitsPorts
+		}
+	}
+	return false
 }
 
 func (m planner) Revive(role string) {

@@ -6,6 +6,7 @@ import (
 
 	"stadion/core"
 	"stadion/leader/observed"
+	"stadion/offers"
 )
 
 // reportPorts reports the result of the probe for an instance's ports.
@@ -88,5 +89,23 @@ func TestPortThatWasClosedNeedsNoReference(t *testing.T) {
 	b := r.do(ReadinessReport{Instance: i.ID, Task: i.Tasks[0].ID, NewlyClosed: []observed.AwaitedPort{closed}})
 	if len(b.Probes) != 1 || b.Probes[0].Reference != "" || b.Probes[0].Ports[0] != closed {
 		t.Errorf("probes = %+v, want one for the closed port", b.Probes)
+	}
+}
+
+func TestInstanceWithClosedPortsStaysOutOfTheTraffic(t *testing.T) {
+	r := newRig(t)
+	r.deployRunning(`{"id":"/web","cmd":"old",` + routed + `}`)
+	r.wait(time.Minute)
+	r.change(core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/web","cmd":"new",`+routed+`}`)}, RollbackPolicy: new(protectingPolicy)})
+
+	launch := calls[offers.Accept](r.offer("b"))[0].Operations[0]
+	if !launch.AwaitsAdmission {
+		t.Error("a Service may select the new instance from its start")
+	}
+
+	id, _ := core.TaskID(launch.Launch.TaskID).Instance()
+	r.status(id, "TASK_RUNNING", reason(core.ReasonNotReady))
+	if b := r.status(id, "TASK_RUNNING"); !hasEvent(b, core.EventInstanceAvailability) {
+		t.Errorf("a second TASK_RUNNING published %v, want the availability too", eventTypes(b))
 	}
 }

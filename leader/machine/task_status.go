@@ -362,6 +362,11 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 		m.health.recordAvailability(i.ID, availability)
 	}
 
+	// After every TASK_RUNNING, the gateways assume that a task without checks is available.
+	if i.AwaitsPorts && i.Condition == core.Running {
+		m.health.publishAvailability(i, core.Unproven)
+	}
+
 	m.handleNewCondition(old, i, spec)
 	if i.Healthy != old.Healthy {
 		m.publishReportedHealth(i, m.batch.Events[published:])
@@ -457,9 +462,6 @@ func (m *Machine) updateProbes(old, i *core.Instance, k int) {
 			m.health.restoreHealth(i)
 		}
 		m.health.startProbes(i)
-		if i.AwaitsPorts { // The gateways assume that a running task without checks is available.
-			m.health.publishAvailability(i, core.Unproven)
-		}
 	case i.Condition == core.Running && !slices.Equal(old.Tasks[k].IPs, i.Tasks[k].IPs):
 		m.health.retargetProbes(i)
 	case hasBecomeTerminal(old, i):

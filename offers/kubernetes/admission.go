@@ -28,7 +28,7 @@ const labelAdmitted = "stadion.io/admitted"
 // setInitialAdmission labels a new pod. It is admitted from the start if its readiness probes are a sufficient guard, so
 // that an ordinary launch needs no second write.
 func setInitialAdmission(pod *corev1.Pod, op *offers.Operation) {
-	isAdmitted := !op.IsUnpromoted && !op.Spec.HasReadinessChecks()
+	isAdmitted := !op.AwaitsAdmission && !op.Spec.HasReadinessChecks()
 	if app, isApp := op.Spec.(*core.App); isApp && app.HasHealthChecks() {
 		isAdmitted = isAdmitted && len(app.HealthChecks) == 1 && pod.Spec.Containers[0].ReadinessProbe != nil
 	}

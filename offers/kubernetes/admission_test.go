@@ -27,7 +27,7 @@ func TestInitialAdmission(t *testing.T) {
 	} {
 		pod := &corev1.Pod{Spec: corev1.PodSpec{Containers: []corev1.Container{{ReadinessProbe: &corev1.Probe{}}}}}
 		pod.Labels = map[string]string{}
-		setInitialAdmission(pod, &offers.Operation{Spec: test.spec, IsUnpromoted: name == "canary"})
+		setInitialAdmission(pod, &offers.Operation{Spec: test.spec, AwaitsAdmission: name == "canary"})
 		if got := pod.Labels[labelAdmitted]; got != test.want {
 			t.Errorf("%s: label = %q, want %q", name, got, test.want)
 		}
