@@ -467,13 +467,7 @@ func (k *simulatedRelease) isAgentBlamed(doubts map[core.InstanceID]core.Doubt) 
 }
 
 // The option -v prints the rates.
-func TestJudgmentOfSimulatedReleases_Slow(t *testing.T) { judgeSimulatedReleases(t, 2000, 0) }
-
-// A small sample finds only large mistakes.
-func TestJudgmentOfSimulatedReleases(t *testing.T) { judgeSimulatedReleases(t, 120, 2) }
-
-// judgeSimulatedReleases checks the rates of each kind in a sample of releases. It excuses some wrong results as chance.
-func judgeSimulatedReleases(t *testing.T, sampleSize, excused int) {
+func TestJudgmentOfSimulatedReleases(t *testing.T) {
 	for n, kind := range simulatedKinds {
 		kind.rate = cmp.Or(kind.rate, 20)
 		kind.seconds = cmp.Or(kind.seconds, 10)
@@ -482,7 +476,7 @@ func judgeSimulatedReleases(t *testing.T, sampleSize, excused int) {
 			kind.instances = instancesOf(2, 0, 0)
 		}
 
-		runs := sampleSize
+		runs := 2000
 		if kind.seconds > 60 {
 			runs /= 4
 		}
@@ -509,10 +503,10 @@ func judgeSimulatedReleases(t *testing.T, sampleSize, excused int) {
 		if kind.isPunctual && 100*delayed >= runs {
 			t.Errorf("%s: %d of %d releases are delayed, want under 1%%", kind.name, delayed, runs)
 		}
-		if kind.minCaught == 0 && 100*(caught-excused) >= runs {
+		if kind.minCaught == 0 && 100*caught >= runs {
 			t.Errorf("%s: %d of %d releases are rolled back, want under 1%%", kind.name, caught, runs)
 		}
-		if float64(caught+excused)/float64(runs) < kind.minCaught {
+		if float64(caught)/float64(runs) < kind.minCaught {
 			t.Errorf("%s: %d of %d releases are rolled back, want at least %.1f%%", kind.name, caught, runs, 100*kind.minCaught)
 		}
 	}
