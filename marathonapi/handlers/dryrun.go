@@ -31,10 +31,11 @@ type preview struct {
 	// rejected unless it is forced.
 	Locks []types.DeploymentRef `json:"lockedBy,omitzero"`
 	Plan  *types.Plan           `json:"plan,omitempty"` // human-readable summary; only with embed=plan
+	// Warnings lists the likely mistakes. With both embed=plan and embed=warnings, they are in Plan instead.
+	Warnings []types.Warning `json:"warnings,omitempty"`
 
-	rolledBack []string        // IDs of the deployments that the change replaces even without force
-	warnings   []types.Warning // copied into Plan
-	unchecked  []core.PathID   // copied into Plan
+	rolledBack []string      // IDs of the deployments that the change replaces even without force
+	unchecked  []core.PathID // copied into Plan
 	groups     status.GroupEffects
 	releases   map[core.PathID]*core.Release // of the changed specs, after the change
 }
@@ -140,12 +141,13 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 	}
 	if r.isStepsOnlyDryRun() {
 		out.Changes, out.Locks = nil, nil
+		return s.respondDryRun(r, out, update.Target)
 	}
 
 	if r.hasEmbed("warnings") {
-		out.warnings, out.unchecked = s.placeInstances(r, ch, update.Target)
-		out.warnings = append(s.findWarnings(r, ch, update.Target), out.warnings...)
+		out.Warnings, out.unchecked = s.placeInstances(r, ch, update.Target)
 	}
+	out.Warnings = append(s.findWarnings(r, ch, update.Target), out.Warnings...)
 	return s.respondDryRun(r, out, update.Target)
 }
 
@@ -236,6 +238,9 @@ func (s *Server) respondDryRun(r *request, out preview, target core.Tree) error 
 	countBoundStops(r.snap, out.Changes)
 	if r.hasEmbed("plan") {
 		out.Plan = s.describePreview(r, &out, target)
+		if r.hasEmbed("warnings") {
+			out.Plan.Warnings, out.Warnings = out.Warnings, nil
+		}
 	}
 
 	if err := r.respond(http.StatusOK, out); err != nil {
@@ -269,7 +274,6 @@ func (s *Server) describePreview(r *request, p *preview, target core.Tree) *type
 	}
 
 	plan := s.statusReader(r).Plan(effects, p.groups, locks, p.rolledBack)
-	plan.Warnings = p.warnings
 	plan.Unchecked = p.unchecked
 	return plan
 }
@@ -299,11 +303,11 @@ func (s *Server) dryRunCancel(r *request, force bool) error {
 
 // isStepsOnlyDryRun reports whether the response to a dry run must contain only the deployment steps. That is the case
 // for group updates, because Marathon supports dryRun for them and returns only the steps. A client can request the
-// full preview with embed=changes or embed=plan.
+// full preview with embed=changes, embed=plan or embed=warnings.
 func (r *request) isStepsOnlyDryRun() bool {
 	req := r.Request()
 	isGroupUpdate := req.Method == http.MethodPut && strings.HasPrefix(req.URL.Path, "/v2/groups")
-	return isGroupUpdate && !r.hasEmbed("changes") && !r.hasEmbed("plan")
+	return isGroupUpdate && !r.hasEmbed("changes") && !r.hasEmbed("plan") && !r.hasEmbed("warnings")
 }
 
 func newSpecPreview(snap *state.Snapshot, target core.Tree, p *deployments.SpecPreview) (specPreview, error) {

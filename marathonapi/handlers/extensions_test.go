@@ -219,6 +219,25 @@ func TestDryRunOfGroups(t *testing.T) {
 	}
 }
 
+func TestDryRunListsFindings(t *testing.T) {
+	r := newRig(t, Config{}, nil)
+	const app = `{"id":"/a","cmd":"run","labels":{"HAPROXY_0_BACKEND_NETWORK_ALLOWED_AC":"10.0.0.0/8"}}`
+	for _, c := range []struct {
+		path, body string
+		want       int
+	}{
+		{"/v2/apps/a?dryRun=true", app, 1},
+		{"/v2/apps/a?dryRun=true&embed=plan", app, 1},
+		{"/v2/apps/a?dryRun=true&embed=plan&embed=warnings", app, 1},
+		{"/v2/groups?dryRun=true", `{"apps":[` + app + `]}`, 0}, // Marathon's response format
+		{"/v2/groups?dryRun=true&embed=warnings", `{"apps":[` + app + `]}`, 1},
+	} {
+		if got := r.must(200, "PUT", c.path, c.body).body; strings.Count(got, `"kind":"routing-label"`) != c.want {
+			t.Errorf("PUT %s = %s, want %d findings", c.path, got, c.want)
+		}
+	}
+}
+
 func TestPromotionNeedsCanaries(t *testing.T) {
 	r := uiRig(t)
 	id := r.deployApps(`{"id":"/web","cmd":"run"}`)
