@@ -12,11 +12,13 @@ package checks
 import (
 	"slices"
 	"strings"
+	"sync"
 
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/observed"
 	"stadion/marathonapi/reach"
+	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )
@@ -33,13 +35,15 @@ type check struct {
 	isForecast bool
 }
 
+const kindRoutingLabel = "routing-label"
+
 var table = []check{
 	{kind: "value", find: findMisleadingValues},
 	{kind: "schedule", find: findAmbiguousSchedule},
 	{kind: "scratch-volume", find: findScratchVolumes},
 	{kind: "secret-variable", find: findSecretVariables},
 	{kind: "invalid-label", find: findInvalidLabels, skipsJobs: true},
-	{kind: "routing-label", find: findRoutingLabels, skipsJobs: true},
+	{kind: kindRoutingLabel, find: findRoutingLabels, skipsJobs: true},
 	{kind: "unserved", find: findUnserved},
 	{kind: "alert-receiver", find: findUnavailableReceivers, needsCluster: true},
 	{kind: "engine-label", find: findOverriddenEngine, needsCluster: true, skipsJobs: true},
@@ -121,10 +125,25 @@ func (ch Change) Run() (findings []types.Warning) {
 		found := k.run(ch.To, ch.After)
 		if len(found) > 0 && ch.From.id != "" && !k.isForecast {
 			markExisting(found, slices.DeleteFunc(k.run(ch.From, ch.Before), ch.editsLabelOf))
+			ch.markLostRoutes(found)
 		}
 		findings = append(findings, distinct(found)...)
 	}
 	return findings
+}
+
+// markLostRoutes marks the mistakes in edited labels that take a route from the app. A deliberate removal has no such finding.
+func (ch Change) markLostRoutes(findings []types.Warning) {
+	losesRoute := sync.OnceValue(func() bool {
+		return routing.LosesRoute(routing.StateWithoutTasks(ch.From.spec), routing.StateWithoutTasks(ch.To.spec))
+	})
+
+	for n, w := range findings {
+		isEditedLabel := w.Kind == kindRoutingLabel && ch.editsLabelOf(w)
+		if isEditedLabel && routing.MayDefineRoute(strings.TrimPrefix(w.Field, "labels.")) && losesRoute() {
+			findings[n].AffectsAccess = true
+		}
+	}
 }
 
 // editsLabelOf reports whether the change gives the label of a finding a new value. A user who narrows a misspelled allow list

@@ -1,6 +1,7 @@
 package checks
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 
@@ -59,6 +60,8 @@ func TestTable(t *testing.T) {
 		{job + `}, "schedules": [{"id": "s", "cron": "0 2 1 1 * 2030"}]}`, ""},
 		{`{"id": "a", "steps": [{"id": "s", ` + run + `}}], "schedule": {"cron": "0 */5 * * * *"}}`, "schedule schedule"},
 
+		{app(volumes(`{"containerPath": "/a", "hostPath": "/srv/${STAGE}", "mode": "RW"}`)), "value container.volumes.0.hostPath"},
+		{app(volumes(`{"containerPath": "/$STAGE", "hostPath": "/mnt/c$", "mode": "RW"}`)), "value container.volumes.0.containerPath"},
 		{app(volumes(uploads)), "scratch-volume container.volumes.0.hostPath"},
 		{app(volumes(`{"containerPath": "/a", "hostPath": "./a.conf", "mode": "RO"}`)), "scratch-volume container.volumes.0.hostPath"},
 		{app(volumes(uploads + `, {"containerPath": "uploads", "mode": "RW", "persistent": {"size": 1}}`)), ""},
@@ -115,6 +118,69 @@ func TestEditOfALabelRepeatsItsMistake(t *testing.T) {
 			if len(got) != 1 || !got[0].AffectsAccess || got[0].IsExisting != isExisting {
 				t.Errorf("%s=%s has the findings %#v, want one about access with IsExisting = %t", label, value, got, isExisting)
 			}
+		}
+	}
+}
+
+func TestLabelChangesThatNeedForce(t *testing.T) {
+	const (
+		group      = "HAPROXY_GROUP=external "
+		host       = group + "HAPROXY_0_VHOST=a "
+		rule       = "traefik.frontend.rule=Host:a "
+		router     = "traefik.http.routers.a."
+		middleware = "traefik.http.middlewares.m."
+	)
+	withLabels := func(list string) Definition {
+		labels := map[string]string{}
+		for pair := range strings.FieldsSeq(list) {
+			key, value, _ := strings.Cut(pair, "=")
+			labels[key] = value
+		}
+		encoded, _ := json.Marshal(labels)
+		return decode(t, app(`"labels": `+string(encoded)))
+	}
+
+	for _, c := range []struct{ from, to, want string }{
+		{"", router + "middleware=m", "force"},
+		{"", middleware + "ipwhitlist.sourcerange=10.0.0.0/8", "force"},
+		{"", middleware + "basicauht.users=a:b", "force"},
+		{"", middleware + "ipwhitelist.sourcerang=10.0.0.0/8", "force"},
+		{"", middleware + "ipAllowList.sourceRange=10.0.0/8", "force"},
+		{"", middleware + "ipWhiteList.sourceRange=10.0.0.0/8,::1", ""},
+		{"", middleware + "plugin.basicauht.user=a " + middleware + "headers.customrequestheaders.user=", ""},
+		{"", router + "tls.domains[0].main=a " + router + "entryPoints=web " + router + "parentrefs=b", ""},
+		{"", router + "priorty=1", "warn"},
+		{rule, rule + "traefik.frontend.whiteList.sourceRange=10.0.0.0/33", "force"},
+
+		{host, host + "HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL=", "force"},
+		{host, host + "HAPROXY_0_AUTH=", "force"},
+		{rule, rule + "traefik.frontend.auth.basic.users=", "force"},
+		{host + "HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL=10.0.0.0/8", host, ""},
+
+		{host, group + "HAPROXY_0_VHOST=${DOMAIN}", "force"},
+		{host, group + "HAPROXY_0_VHSOT=a", "force"},
+		{host, group + "HAPROXY_1_VHOST=a", "force"},
+		{host, group + "HAPROXY_0_DOMAIN=a", "force"},
+		{host, "HAPROXY_GRUOP=external HAPROXY_0_VHOST=a", "force"},
+		{rule, "traefik.frontend.rule=Hots:a", "force"},
+		{router + "rule=Host(`a`)", router + "rul=Host(`a`)", "force"},
+		{group, group + "HAPROXY_0_VHSOT=a", "warn"},
+		{host, group + "HAPROXY_0_VHOST=a,${DOMAIN}", "warn"},
+		{host, group + "HAPROXY_0_VHOST=b HAPROXY_0_STIKY=true", "warn"},
+		{host, group + "HAPROXY_0_VHOST=b", ""},
+		{host, group, ""},
+	} {
+		got := ""
+		findings := Change{From: withLabels(c.from), To: withLabels(c.to)}.Run()
+		for _, w := range findings {
+			if w.AffectsAccess {
+				got += "force"
+			} else if w.Kind == kindRoutingLabel {
+				got += "warn"
+			}
+		}
+		if got != c.want {
+			t.Errorf("the change from %q to %q = %q, want %q; findings: %v", c.from, c.to, got, c.want, findings)
 		}
 	}
 }

@@ -27,10 +27,11 @@ type LabelProblem struct {
 // reports the mistakes that no load balancer accepts. It reports a limit of the gateway only if one of the given gateways reads
 // the label, because marathon-lb or Traefik may serve the app instead.
 func CheckLabels(state *AppState, gateways []Options) (problems []LabelProblem) {
-	isMisnamed := map[string]bool{}
+	isReported := map[string]bool{}
 	for _, label := range slices.Sorted(maps.Keys(state.Labels)) {
-		if p := checkLabelName(state, label); p.Message != "" && len(problems) < maxProblemsPerApp {
-			isMisnamed[label] = true
+		p := cmp.Or(checkLabelName(state, label), checkRestriction(label, state.Labels[label]))
+		if p.Message != "" && len(problems) < maxProblemsPerApp {
+			isReported[label] = true
 			problems = append(problems, p)
 		}
 	}
@@ -40,7 +41,7 @@ func CheckLabels(state *AppState, gateways []Options) (problems []LabelProblem) 
 
 	found, isTraefik2Read := parseForProblems(state, gateways)
 	for _, p := range found {
-		if !isMisnamed[p.Label] {
+		if !isReported[p.Label] {
 			problems = append(problems, p.forDefinition())
 		} else if p.closesRoute {
 			n := slices.IndexFunc(problems, func(other LabelProblem) bool { return other.Label == p.Label })
@@ -116,7 +117,10 @@ var (
 	// looseLabelPattern splits an upper-case label into the parts of HAPROXY_0_NAME, even if they are misspelled.
 	looseLabelPattern = regexp.MustCompile(`^(HA_PROXY|[A-Z]{5,9})[_.-]*(?:(\d{1,5}|O|N|\{N\})[_.-]+)?(.+)$`)
 	// accessNamePattern matches the names of labels that are meant to restrict access.
-	accessNamePattern = regexp.MustCompile(`(?i)auth([^o]|$)|all?ow|deny|(white|black)_?list|passw|network.*acl`)
+	accessNamePattern = regexp.MustCompile(`(?i)auth([^o]|$)|all?ow|deny|(white|black)_?list|passw|network.*acl|\.middlewares$`)
+	// restrictionPattern matches the labels whose values say who has access.
+	restrictionPattern = regexp.MustCompile(`^HAPROXY_\d+_(AUTH|BACKEND_NETWORK_ALLOWED_ACL)$|^traefik\.(?i:.*\.(` +
+		`(ip)?(white|allow)list\.?sourcerange|auth\.basic|(basic|digest)(auth)?\.users|forward(auth)?\.address|middlewares))$`)
 
 	portLabelNames = slices.Concat(slices.Sorted(maps.Keys(portLabels)), slices.Sorted(maps.Keys(templates)))
 	// traefikNames lists the properties whose misspellings are recognized. The gateway does not support all of them.
@@ -142,7 +146,7 @@ func checkLabelName(state *AppState, label string) LabelProblem {
 		}
 		message = fmt.Sprintf("the label %s has no effect, because the app has no port with the index %s", quote(label), m[1])
 		remedy = "count the ports from 0"
-	} else if intended = cmp.Or(suggestPortLabel(label), suggestTraefikLabel(label)); intended != "" {
+	} else if intended = suggestLabel(label); intended != "" {
 		remedy = fmt.Sprintf("did you mean %s?", intended)
 	} else if !strings.HasPrefix(label, labelPrefix) {
 		return LabelProblem{}
@@ -150,6 +154,35 @@ func checkLabelName(state *AppState, label string) LabelProblem {
 
 	return LabelProblem{Label: label, Message: message, Remedy: remedy,
 		AffectsAccess: accessNamePattern.MatchString(cmp.Or(intended, label))}
+}
+
+// checkRestriction returns a problem if a label that restricts access is empty, or if an allow list of Traefik has an invalid
+// network. The parser skips both. Otherwise, it returns the zero value.
+func checkRestriction(label, value string) LabelProblem {
+	if !restrictionPattern.MatchString(label) {
+		return LabelProblem{}
+	}
+	if strings.TrimSpace(value) == "" {
+		return LabelProblem{Label: label, Message: fmt.Sprintf("the label %s is empty", quote(label)),
+			Remedy: "give it a value, or remove it to lift the restriction", AffectsAccess: true}
+	}
+	if !strings.HasSuffix(strings.ToLower(label), "sourcerange") {
+		return LabelProblem{}
+	}
+
+	for entry := range strings.SplitSeq(value, ",") {
+		entry = strings.TrimSpace(entry)
+		if _, err := ParseNetwork(entry); err != nil && entry != "" {
+			return LabelProblem{Label: label, Message: fmt.Sprintf("label %s: %v", quote(label), err),
+				Remedy: "list addresses or networks, separated by commas", AffectsAccess: true}
+		}
+	}
+	return LabelProblem{}
+}
+
+// suggestLabel returns the label of marathon-lb or Traefik that an unknown label resembles, or "" if there is none.
+func suggestLabel(label string) string {
+	return cmp.Or(suggestPortLabel(label), suggestTraefikLabel(label), suggestTraefik2Label(label))
 }
 
 // resemblesPrefix reports whether a prefix is the known one, apart from one edit or a swap of two letters. A more generous rule

@@ -17,7 +17,10 @@ var (
 	// portVariable matches $PORT0 and ${PORT0}, but not a reference with a default, such as ${PORT0:-80}.
 	portVariable   = regexp.MustCompile(`\$(?:(PORT\d{1,5})\b|\{(PORT\d{1,5})\})`)
 	notInVariables = regexp.MustCompile(`\W+`)
+	shellVariable  = regexp.MustCompile(`\$[{(]?[A-Za-z_]`)
 )
+
+const variableAdvice = "the command line replaces only ${var.NAME}, with the value of --var NAME=VALUE"
 
 // MisleadingValue describes a value that probably does not do what the user intends.
 type MisleadingValue struct {
@@ -64,7 +67,7 @@ func imageWarning(name string) (message, remedy string) {
 	}
 	advice := "use the form [REGISTRY/]NAME[:TAG][@DIGEST], with NAME in lower case"
 	if strings.ContainsAny(name, "${") {
-		advice = "the command line replaces only ${var.NAME}, with the value of --var NAME=VALUE"
+		advice = variableAdvice
 	}
 	return subject + " is not a valid image name", advice
 }
@@ -73,6 +76,12 @@ func imageWarning(name string) (message, remedy string) {
 func isImageName(f *Field, path []step) bool {
 	isInImage := len(path) > 1 && path[len(path)-2].name == "image"
 	return f.Name == "image" || (f.Name == "id" && isInImage)
+}
+
+// isVolumePath reports whether the string at a path is the source or the mount point of a volume.
+func isVolumePath(f *Field, path []step) bool {
+	isPodVolume := f.Name == "host" && path[0].name == "volumes"
+	return isPodVolume || f.Name == "hostPath" || f.Name == "containerPath" || f.Name == "mountPath"
 }
 
 // valueReporter returns a function that records a problem of the value at a path, unless its message is empty.
@@ -97,6 +106,8 @@ func (m *Mistakes) checkString(value string, f *Field, path []step) {
 		report(relativeURIWarning(value))
 	case isImageName(f, path):
 		report(imageWarning(value))
+	case isVolumePath(f, path) && shellVariable.MatchString(value):
+		report(fmt.Sprintf("the variable in the path %.100q is not expanded", value), variableAdvice)
 	}
 }
 
