@@ -1,7 +1,7 @@
 package deployments
 
 // This file judges the candidate of a release by its responses. It compares the candidate with the stable version instead of
-// with a threshold, so it needs no configuration. TestJudgmentOfSimulatedReleases_Slow measures how often the result is wrong.
+// with a threshold, so it needs no configuration. TestJudgmentOfSimulatedReleases measures how often the result is wrong.
 
 import (
 	"math"
