@@ -11,6 +11,7 @@ import (
 
 	"stadion/core"
 	"stadion/leader/jobrunner"
+	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/offers"
 )
@@ -50,11 +51,16 @@ func (r *releaseRig) deployDefinition(status int, definition string) {
 	r.must(status, "POST /v2/jobs", fmt.Sprintf(`{"definition":%s,"version":%q,"apps":["/shop/web"]}`, definition, r.version))
 }
 
-// startTasks starts the waiting instances, and confirms the kills that follow.
+// startTasks starts the waiting instances, opens their ports, and confirms the kills that follow.
 func (r *releaseRig) startTasks() {
 	r.wait(time.Second)
 	r.running = append(r.running, r.offer(10)...)
 	r.sendStatus("RUNNING", r.running...)
+	for _, i := range slices.Collect(r.Snapshot().Instances()) {
+		if i.AwaitsPorts {
+			r.step(machine.ReadinessReport{Instance: i.ID, Task: i.Tasks[0].ID, Ready: true})
+		}
+	}
 	r.wait(time.Second)
 
 	r.running = slices.DeleteFunc(r.running, func(task *offers.TaskInfo) bool {
