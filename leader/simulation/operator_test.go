@@ -347,6 +347,12 @@ func (c *client) scaleToFit() {
 			version, _ := l.snap.SpecOf(i)
 			if i.Goal == core.GoalRunning && !i.Condition.IsActive() && isLimitedToTwo(version) {
 				c.scale(l, spec.SpecID(), 2, true)
+
+				// The forced request may override an upgrade, which only the next submission completes (D-58).
+				c.w.clock.after(5000, func() {
+					c.repeats = nil
+					c.resubmitAll()
+				})
 				break
 			}
 		}
