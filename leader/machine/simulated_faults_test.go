@@ -149,3 +149,15 @@ func TestWaitingReleaseDoesNotLowerPriorCount(t *testing.T) {
 		t.Errorf("PriorCount() = %d, want 2", got)
 	}
 }
+
+// A release without a stable version cannot be rolled back, so a doubt about it must not hold the app's lock forever.
+func TestDoubtWithoutWayBackDoesNotBlockRelease(t *testing.T) {
+	r := newTrafficRig(t, `"instances":1`, protectingPolicy)
+	r.m.state.PutStable("/web", core.StableVersions{})
+	r.report(5, working, failing)
+	r.wait(2 * time.Minute)
+
+	if r.servingOn("a") != 0 {
+		t.Error("the release still waits after the limit of its doubt")
+	}
+}

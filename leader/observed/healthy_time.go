@@ -21,9 +21,10 @@ func addHealthyTime(cluster *state.View, v *deployments.SpecView) {
 		return
 	}
 
-	// A policy that tolerates any number of crashes tolerates failed requests as well.
+	// A policy that tolerates any number of crashes tolerates failed requests as well. Without a way back, no rollback could end
+	// a doubt, so the release would wait forever.
 	var responses core.ReleaseResponses
-	if v.Release.Policy.Failures > 0 && v.Target != nil {
+	if v.Release.Policy.Failures > 0 && v.Target != nil && HasWayBack(cluster, v.Target.SpecID()) {
 		responses = cluster.ReleaseResponses(v.Target.SpecID())
 	}
 
