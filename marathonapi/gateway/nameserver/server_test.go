@@ -421,6 +421,7 @@ func TestBindsEachAddress(t *testing.T) {
 	checkAnswers(t, s, map[string]string{"A ns1.mesos": "127.0.53.1"})
 
 	other.Close()
+	awaitFreePort(t, netip.AddrPortFrom(addrs[0], port))
 	s.mu.Lock()
 	addrs = parseAddrs("127.0.0.53", "127.0.53.2")
 	s.mu.Unlock()
@@ -428,6 +429,20 @@ func TestBindsEachAddress(t *testing.T) {
 		t.Fatalf("updating the listeners failed: %v", err)
 	}
 	checkAnswers(t, s, map[string]string{"A ns1.mesos": "127.0.0.53 127.0.53.2"})
+}
+
+// awaitFreePort waits until an address can be bound. The goroutines of a closed server may hold its sockets for a moment.
+func awaitFreePort(t *testing.T, addr netip.AddrPort) {
+	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+		l, err := listen(addr)
+		if err == nil {
+			l.close()
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("the address of the closed server is not free: %v", err)
+		}
+	}
 }
 
 func TestInvalidConfig(t *testing.T) {
