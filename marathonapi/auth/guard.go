@@ -84,6 +84,11 @@ func (g *Guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
+	if identity.Method == MethodAgent && !isForAgents(r) {
+		g.rejectAgent(w, r, identity)
+		return
+	}
+
 	// Only read requests need this check, because every stream is opened with GET.
 	if identity.IsValid != nil && !isWriteMethod(r.Method) {
 		ctx, stop := cancelWhenInvalid(r.Context(), identity.IsValid)

@@ -21,6 +21,7 @@ const (
 	MethodSession    Method = "session"
 	MethodAPIToken   Method = "api-token"
 	MethodController Method = "controller"
+	MethodAgent      Method = "agent" // the machine of a Mesos agent, which is not a user and has no permissions
 )
 
 // Identity describes the sender of a request.
@@ -40,6 +41,8 @@ type Identity struct {
 func (rs *Rules) ActorOf(id Identity) *Actor {
 	a := &Actor{Name: id.Name, Identity: id, allRules: rs}
 	switch {
+	case id.Method == MethodAgent:
+		a.allRules = &Rules{}
 	case rs != nil:
 		for _, r := range rs.rules {
 			if rs.appliesTo(r.subject, id) {

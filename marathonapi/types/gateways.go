@@ -5,6 +5,9 @@ import "stadion/core"
 // GatewaysPath is the path at which gateways report to the leader and at which clients list them.
 const GatewaysPath = "/v2/gateways"
 
+// AgentPath begins every path that the gateway of a Mesos agent may use.
+const AgentPath = "/v2/agent-feed"
+
 // GatewayState summarizes whether a gateway follows the leader and reaches its tasks.
 type GatewayState string
 
