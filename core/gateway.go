@@ -29,8 +29,6 @@ type Gateway struct {
 	ServesAll bool `json:"servesAll,omitempty"`
 	// IsPod is set if the gateway runs in a Kubernetes pod, whose replacement has another ID.
 	IsPod bool `json:"pod,omitempty"`
-	// IsLocal is set if the gateway has no group, and serves only the VIPs and names of the tasks on its own agent.
-	IsLocal bool `json:"local,omitempty"`
 	// SeenAt is the time of a recent report. To save writes, it may be up to RefreshInterval older than the last one.
 	SeenAt Timestamp `json:"seenAt"`
 	// IsLate is set when a kill has waited GatewayTimeout for the gateway. Until it has caught up, kills wait for it only if
@@ -40,7 +38,7 @@ type Gateway struct {
 
 // RefreshInterval returns the time after which a report updates SeenAt.
 func (g *Gateway) RefreshInterval() time.Duration {
-	if g.IsPod || g.IsLocal {
+	if g.IsPod {
 		return time.Minute
 	}
 	return time.Hour

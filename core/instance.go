@@ -197,6 +197,8 @@ type Instance struct {
 	// BoundTo is the target task that was assigned at the last launch if the app is bound (see LabelBoundTo). Otherwise
 	// it is empty.
 	BoundTo TaskID
+	// SecretHosts holds the VIPs and .mesos names in the secrets of the last launch on Mesos, separated by spaces.
+	SecretHosts string
 	// IsReady is set once the current launch has passed its readiness check. It is not used without such a check.
 	IsReady bool
 	// AwaitsPorts is set until the current launch has opened its ports, if a protected release has started it without checks.

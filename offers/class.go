@@ -50,5 +50,8 @@ func (c *Compiled) classKey() string {
 	if c.needsSecretVolumes {
 		b.WriteString(" files")
 	}
+	if c.nameUse != UsesNoNames {
+		fmt.Fprintf(&b, " names=%d", c.nameUse)
+	}
 	return b.String()
 }

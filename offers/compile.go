@@ -92,6 +92,7 @@ type Compiled struct {
 	policy              *Policy         // nil if the operator has set no policy for the spec
 	shortWork           shortWorkRule   // see IsSeparatedFrom
 	needsSecretVolumes  bool            // see NeedsSecretVolumes
+	nameUse             NameUse         // see AgentNames.UseOf
 	launchCost          int             // estimated cost of building a launch, in microseconds
 	cost                *int            // see TakeCost
 }
@@ -153,6 +154,9 @@ func Compile(cfg *Config, spec core.RunSpec) *Compiled {
 	}
 	c.shortWork = cfg.ShortWorkAgents.ruleFor(spec)
 	c.needsSecretVolumes = NeedsSecretVolumes(spec)
+	if cfg.Names != nil {
+		c.nameUse = cfg.Names.UseOf(spec)
+	}
 
 	c.class = c.classKey()
 	c.launchCost = launchCost(spec)

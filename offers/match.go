@@ -12,6 +12,7 @@ import (
 // Config holds the settings that matching and task building depend on.
 type Config struct {
 	FrameworkID          string
+	FrameworkName        string             // --framework_name, which is part of the DNS names of apps
 	Principal            string             // needed for reservations
 	Compat               core.CompatVersion // determines the form of task IDs
 	DefaultExecutor      string             // --executor; "//cmd" by default
@@ -32,6 +33,8 @@ type Config struct {
 
 	// Survey says which Mesos agents can mount files. If it is nil, as in previews, every agent is assumed to.
 	Survey *core.MesosSurvey
+	// Names says on which agents VIPs and .mesos names work. If it is nil, they are assumed to work everywhere.
+	Names AgentNames
 
 	Engines       []Engine                    // configured engines; if empty, any engine matches
 	DefaultEngine core.Engine                 // for definitions that select no engine
@@ -266,6 +269,9 @@ func (t *attempt) allowsAgent() bool {
 		return false
 	}
 	if t.c.needsSecretVolumes && t.cfg.MayDropSecretVolumes(agent) {
+		return false
+	}
+	if t.c.nameUse != UsesNoNames && t.cfg.Names != nil && !t.cfg.Names.Allows(agent, t.c.nameUse) {
 		return false
 	}
 

@@ -253,6 +253,7 @@ func machineConfig(f *flags.Values) (machine.Config, error) {
 	if c.Offers.GPUBehavior == "undefined" { // This was the default before Marathon 1.8.
 		c.Offers.GPUBehavior = "unrestricted"
 	}
+	c.Offers.FrameworkName = f.Mesos.Framework.Name
 	c.Offers.Principal = f.Mesos.Framework.Principal
 	c.Offers.AcceptedRolesDefault = acceptedRolesDefault(f)
 	c.Offers.MaxInstancesPerOffer = max(c.Offers.MaxInstancesPerOffer, 1)

@@ -25,21 +25,14 @@ func (v *View) Gateways() iter.Seq[*core.Gateway] { return valuesWithPrefix(&v.g
 // GatewayCount returns the number of registered gateways.
 func (v *View) GatewayCount() int { return v.gateways.Len() }
 
-// AreAllGatewaysLate reports whether gateways are registered, and none of them follows the leader. The local gateways of agents
-// count only if there are no others, because they cannot serve the clients of those.
+// AreAllGatewaysLate reports whether gateways are registered, and none of them follows the leader.
 func (v *View) AreAllGatewaysLate() bool {
-	var hasShared, isLocalFollowing bool
 	for g := range v.Gateways() {
-		switch {
-		case g.IsLocal:
-			isLocalFollowing = isLocalFollowing || !g.IsLate
-		case g.IsLate:
-			hasShared = true
-		default:
+		if !g.IsLate {
 			return false
 		}
 	}
-	return hasShared || v.GatewayCount() > 0 && !isLocalFollowing
+	return v.GatewayCount() > 0
 }
 
 // PutGateway stores a gateway.

@@ -12,6 +12,7 @@ type SecretStatus struct {
 	Error       string         // why the value is unavailable; empty during the first read
 	IsMissing   bool           // the provider works, but does not have the secret
 	Since       core.Timestamp // when the value became unavailable or was first requested
+	Hosts       string         // the names of apps in the value; see discovery.JoinHosts
 }
 
 // SecretVersion identifies the last known value of a secret without revealing anything about that value.

@@ -65,8 +65,9 @@ type View struct {
 	alertDeliveries ordered.Map[core.Receiver, *core.AlertDelivery]
 	lostAgents      ordered.Map[string, core.Timestamp] // see LostAgents
 
-	gateways  ordered.Map[string, *core.Gateway] // by ID
-	responses ordered.Map[core.PathID, core.ReleaseResponses]
+	gateways      ordered.Map[string, *core.Gateway] // by ID
+	agentGateways agentGatewayTables
+	responses     ordered.Map[core.PathID, core.ReleaseResponses]
 }
 
 // Snapshot is an immutable copy of the state after one batch.
@@ -182,8 +183,9 @@ func (s *State) copyView() View {
 		alertDeliveries: s.alertDeliveries.Copy(),
 		lostAgents:      s.lostAgents.Copy(),
 
-		gateways:  s.gateways.Copy(),
-		responses: s.responses.Copy(),
+		gateways:      s.gateways.Copy(),
+		agentGateways: s.agentGateways.copy(),
+		responses:     s.responses.Copy(),
 	}
 }
 

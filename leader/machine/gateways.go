@@ -12,7 +12,7 @@ import (
 const (
 	// gatewayRetention is how long a gateway stays registered without reporting.
 	gatewayRetention = 24 * time.Hour
-	// shortGatewayRetention replaces gatewayRetention for a pod or a local gateway, as long as another of its kind reports.
+	// shortGatewayRetention replaces gatewayRetention for a pod, as long as another pod reports.
 	shortGatewayRetention = 150 * time.Second
 	// holdStartMs is the time after which the loop is woken to start the timeout of a held kill.
 	holdStartMs = 100
@@ -29,8 +29,8 @@ const (
 // ReportGateway registers a gateway or records its progress. It has no result. It fails with a Conflict error if
 // state.MaxGateways other gateways are registered.
 type ReportGateway struct {
-	ID, Version, User         string
-	ServesAll, IsPod, IsLocal bool // see core.Gateway
+	ID, Version, User string
+	ServesAll, IsPod  bool // see core.Gateway
 	// Routes selects the routes whose requests pass through the gateway.
 	Routes core.RouteSelection
 	// Applied is the last event that the gateway's routes reflect. It is nil if the routes are from an earlier term.
@@ -39,7 +39,7 @@ type ReportGateway struct {
 	Draining []core.InstanceID
 }
 
-// RemoveGateway deregisters a gateway, so that no kill waits for it. It has no result.
+// RemoveGateway deregisters a gateway or the gateway of an agent, so that no kill waits for it. It has no result.
 type RemoveGateway struct {
 	ID string
 	// KeepLast keeps the registration unless another gateway remains. A gateway that restarts serves its saved routes even if it
@@ -71,7 +71,7 @@ func (h *killHolder) reportGateway(c ReportGateway) error {
 	h.routes[c.ID] = c.Routes
 	h.draining[c.ID] = slices.Sorted(slices.Values(c.Draining))
 
-	g := core.Gateway{ID: c.ID, Version: c.Version, User: c.User, ServesAll: c.ServesAll, IsPod: c.IsPod, IsLocal: c.IsLocal, SeenAt: h.now}
+	g := core.Gateway{ID: c.ID, Version: c.Version, User: c.User, ServesAll: c.ServesAll, IsPod: c.IsPod, SeenAt: h.now}
 	if !isKnown {
 		h.log(false, "", "gateway %s has registered", c.ID)
 		h.state.PutGateway(&g)
@@ -95,21 +95,6 @@ func (h *killHolder) reportGateway(c ReportGateway) error {
 	return nil
 }
 
-// isLastGateway reports whether no other registered gateway could serve the clients of a gateway.
-func (h *killHolder) isLastGateway(id string) bool {
-	leaving, isKnown := h.state.Gateway(id)
-	if !isKnown {
-		return false
-	}
-
-	for g := range h.state.Gateways() {
-		if g.ID != id && (leaving.IsLocal || !g.IsLocal) {
-			return false
-		}
-	}
-	return true
-}
-
 func (h *killHolder) removeGateway(id string) {
 	h.state.RemoveGateway(id)
 	delete(h.routes, id)
@@ -120,13 +105,10 @@ func (h *killHolder) removeGateway(id string) {
 // removeSilentGateways deregisters the gateways that have not reported for their retention.
 func (h *killHolder) removeSilentGateways() {
 	gateways := slices.Collect(h.state.Gateways())
-	var lastPodReport, lastLocalReport core.Timestamp
+	var lastPodReport core.Timestamp
 	for _, g := range gateways {
 		if g.IsPod {
 			lastPodReport = max(lastPodReport, g.SeenAt)
-		}
-		if g.IsLocal {
-			lastLocalReport = max(lastLocalReport, g.SeenAt)
 		}
 	}
 
@@ -136,9 +118,9 @@ func (h *killHolder) removeSilentGateways() {
 			continue
 		}
 
-		// Pods and agents come and go. If all of them fall silent together, they may still serve, and their routes need protection.
+		// Pods come and go. If all of them fall silent together, they may still serve, and their routes need protection.
 		dueAt := g.SeenAt.Add(g.RefreshInterval() + core.GatewayTimeout)
-		isOutlived := g.IsPod && lastPodReport > dueAt || g.IsLocal && lastLocalReport > dueAt
+		isOutlived := g.IsPod && lastPodReport > dueAt
 		silence := h.now.Sub(g.SeenAt)
 		if silence > gatewayRetention || (isOutlived && silence > shortGatewayRetention) {
 			h.log(true, "", "removing gateway %s, which has not reported for %s", g.ID, silence.Round(time.Minute))
@@ -186,6 +168,7 @@ func (h *killHolder) settle() {
 		h.releaseUnneededInstances()
 	}
 
+	h.released = h.machine.passAgents(h.released)
 	h.startKillDelays()
 }
 

@@ -248,29 +248,12 @@ func TestGatewayOfAnAgentDoesNotVouchForStaleGateways(t *testing.T) {
 	r := newRig(t)
 	r.releaseBehindStaleGateways(routed)
 
-	_, b, _ := r.request(ReportGateway{ID: "agent", IsLocal: true, Applied: new(r.m.state.Gauges().LastStop)})
-	b.add(r.wait(2 * core.GatewayTimeout))
+	b := r.waitWithAgents(2*core.GatewayTimeout, "agent")
 	r.checkKills("while only an agent's gateway follows", b, 0)
 
 	b = r.catchUp("a")
 	b.add(r.wait(2 * core.GatewayTimeout))
 	if len(kills(b)) == 0 {
 		t.Error("no kill was sent after a gateway had caught up")
-	}
-}
-
-func TestGatewayOfALostAgentIsForgotten(t *testing.T) {
-	r := newRig(t)
-	r.mustRequest(ReportGateway{ID: "pod", IsPod: true})
-	r.mustRequest(ReportGateway{ID: "lost", IsLocal: true})
-	for range 18 {
-		r.mustRequest(ReportGateway{ID: "agent", IsLocal: true})
-		r.wait(10 * time.Second)
-	}
-
-	for id, want := range map[string]bool{"pod": true, "lost": false, "agent": true} {
-		if _, got := r.m.state.Gateway(id); got != want {
-			t.Errorf("the gateway %s is registered: %t, want %t", id, got, want)
-		}
 	}
 }

@@ -121,6 +121,7 @@ func (m *Machine) indexInstance(old, i *core.Instance) {
 	m.queue.UpdateInstance(old, i)
 	m.bindings.indexInstance(old, i)
 	m.volumes.indexInstance(old, i)
+	m.agents.indexInstance(old, i)
 	m.indexLaunch(i)
 	m.indexKill(old, i)
 }
@@ -173,6 +174,7 @@ func (m *Machine) expunge(i *core.Instance) {
 	m.clearKill(i.ID)
 	m.volumes.forgetInstance(i)
 	m.heldKills.forgetInstance(i.ID)
+	m.agents.forgetInstance(i.ID)
 
 	for _, k := range []timerKind{timerKillRetry, timerKillDelay, timerKillAnnouncement, timerUnreachable, timerReconcileUnreachable} {
 		m.timers.cancel(k, string(i.ID))

@@ -24,6 +24,8 @@ type machineForHeldKills interface {
 	engineOf(i *core.Instance) core.Engine
 	// killQueueOf returns the queue from which the kill of an instance is sent.
 	killQueueOf(i *core.Instance) *killQueue
+	// passAgents holds kills until the agents of their callers have seen them, and returns the kills that may proceed.
+	passAgents(kills []heldKill) []heldKill
 	// putInstance stores an instance.
 	putInstance(i *core.Instance)
 	// publishStatus publishes the status_update_event for task k of an instance.
@@ -31,7 +33,7 @@ type machineForHeldKills interface {
 }
 
 // killHolder postpones the kill of an instance until the instance no longer receives traffic. A kill waits until the
-// gateways have applied its announcement (gateways.go), then for the kill delay, and finally for running requests.
+// gateways have applied its announcement (gateways.go, agent_kills.go), then for the kill delay, and finally for running requests.
 // Other load balancers confirm nothing. They remove the instance because its tasks are shown as TASK_KILLING during the delay.
 type killHolder struct {
 	*shared
@@ -119,6 +121,11 @@ func (h *killHolder) mayPostponeKill(i *core.Instance) bool {
 		return true
 	}
 
+	// A VIP can lead to a port that has no host port.
+	if h.state.AgentGatewayCounts().All > 0 && len(offers.DeclaredPorts(spec)) > 0 {
+		return true
+	}
+
 	appliesToAllPorts := h.state.GatewayCount() > 0 || h.cfg.IsKillDelaySet || h.cfg.EndpointDelayMs > 0
 	return appliesToAllPorts && len(core.HostPorts(spec)) > 0
 }
@@ -152,7 +159,7 @@ func (h *killHolder) killDelayOf(i *core.Instance) killDelay {
 	switch {
 	case applies && wanted > 0 && !h.isDownUntilKill(i.ID):
 		delay = killDelay{duration: wanted, isAnnounced: true, isUnconfirmed: hasOtherBalancer || !hasGateways}
-	case hasGateways && h.machine.engineOf(i) == core.Mesos:
+	case (hasGateways || h.state.AgentGatewayCounts().All > 0) && h.machine.engineOf(i) == core.Mesos:
 		delay.duration = min(wanted, gatewayMargin)
 	}
 

@@ -75,6 +75,7 @@ func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 	placed.ResetLaunch()
 	placed.AwaitsPorts = observed.MustOpenPorts(&m.state.View, placed)
 	placed.BoundTo = res.BoundTo
+	m.agents.prepareLaunch(placed, &res.Operations[0])
 
 	// The results of the previous launch's checks say nothing about this launch.
 	for _, t := range i.Tasks {

@@ -19,6 +19,7 @@ type Machine struct {
 	jobs      *jobrunner.Runner // starts the runs of jobs and workflows
 	bindings  *bindingTracker   // ties the instances of bound apps to the tasks of their targets
 	heldKills *killHolder       // postpones kills until the instances receive no traffic
+	agents    *agentTracker     // follows the gateways of agents and their callers
 	budget    *budgetKeeper     // limits the size of the state
 	volumes   *volumeManager    // tracks reservations and persistent volumes
 	health    *healthChecker    // runs health checks and readiness checks
@@ -54,12 +55,16 @@ func New(cfg Config, loaded *state.State) *Machine {
 	}
 	m.limiter.init()
 
+	// The matcher copies its settings, so they must be complete first.
+	m.agents = newAgentTracker(&m.shared, m)
+	m.cfg.Offers.Names = m.agents.names
+
 	for _, e := range cfg.Offers.Engines {
 		m.connection(e.Name)
 	}
 
 	queueConfig := queue.Config{
-		Offers:         cfg.Offers,
+		Offers:         m.cfg.Offers,
 		LaunchTokens:   cfg.LaunchTokens,
 		DeclineMs:      cfg.DeclineMs,
 		OfferTimeoutMs: cfg.OfferTimeoutMs,
@@ -127,6 +132,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	// Decide which instances must start and stop.
 	m.settleCountdowns()
 	m.runTimers()
+	m.settleAgents()
 	m.settleSpecs()
 	m.resumeJobCommands()
 	m.jobs.Settle()
@@ -156,6 +162,16 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	m.updateGauges()
 	b.Writes = append(b.Writes, m.state.Flush()...)
 }
+
+// settleAgents matches the waiting specs again if the agents on which their names work may have changed.
+func (m *Machine) settleAgents() {
+	if m.agents.settle() {
+		m.queue.RebuildAllNeeds()
+		m.recheckUnlaunchable()
+	}
+}
+
+func (m *Machine) passAgents(kills []heldKill) []heldKill { return m.agents.passKills(kills) }
 
 // updateGauges updates the values of the gauge metrics.
 func (m *Machine) updateGauges() {
@@ -344,8 +360,14 @@ func (m *Machine) handleRequest(r Request) {
 	case ReportResponses:
 		m.reportResponses(c)
 		m.reply(r.ID, nil, nil)
+	case ReportAgents:
+		m.agents.handleReports(c)
+		m.reply(r.ID, nil, nil)
 	case RemoveGateway:
-		if !c.KeepLast || !m.heldKills.isLastGateway(c.ID) {
+		if !c.KeepLast {
+			m.agents.remove(c.ID)
+		}
+		if !c.KeepLast || m.state.GatewayCount() > 1 {
 			m.heldKills.removeGateway(c.ID)
 		}
 		m.reply(r.ID, nil, nil)

@@ -47,7 +47,9 @@ type releaseEvidence struct {
 // their stable versions.
 func (m *Machine) reportResponses(c ReportResponses) {
 	// The evidence has an entry for each gateway, and only the number of registered gateways is limited.
-	if _, isRegistered := m.state.Gateway(c.Gateway); !isRegistered {
+	_, isGateway := m.state.Gateway(c.Gateway)
+	_, isAgent := m.state.AgentGateway(c.Gateway)
+	if !isGateway && !isAgent {
 		return
 	}
 

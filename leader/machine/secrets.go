@@ -21,6 +21,7 @@ type SecretReport struct {
 	IsMissing bool   // the provider works, but does not have the secret
 	Version   int64  // see state.SecretVersion
 	Change    SecretChange
+	Hosts     string // see state.SecretStatus
 }
 
 func (SecretReport) event() {}
@@ -46,11 +47,14 @@ func (m *Machine) handleSecretReport(r SecretReport) {
 	case r.Error != "":
 		m.state.SetSecretStatus(source, state.SecretStatus{Error: r.Error, IsMissing: r.IsMissing, Since: cmp.Or(old.Since, m.now)})
 	default:
-		m.state.SetSecretStatus(source, state.SecretStatus{IsAvailable: true})
+		m.state.SetSecretStatus(source, state.SecretStatus{IsAvailable: true, Hosts: r.Hosts})
 		m.storeSecretVersion(source, r)
 	}
 
 	status, _ := m.state.SecretStatus(source)
+	if status.Hosts != old.Hosts && m.state.AgentGatewayCounts().All > 0 {
+		m.agents.hasPlacementChanged = true
+	}
 	if r.IsEvicted || status.IsAvailable != old.IsAvailable {
 		m.queue.RecheckSecrets()
 		m.recheckUnlaunchable()

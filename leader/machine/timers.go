@@ -20,6 +20,7 @@ const (
 	timerKillAnnouncement                      // load balancers have had time to find this leader; key: instance ID
 	timerHeldKills                             // a kill may have waited long enough for the gateways
 	timerKeptKills                             // late gateways may no longer need the instances that are kept for them
+	timerAgentGateways                         // check whether the gateways of agents follow the leader
 	timerRevive                                // update which roles are revived or suppressed
 	timerTokens                                // refill the launch tokens
 	timerReconcile                             // start a full reconciliation; key: engine
@@ -159,6 +160,8 @@ func (m *Machine) onTimer(t timer) {
 		m.heldKills.onAnnouncementTimer(core.InstanceID(t.key))
 	case timerKillDelay:
 		m.heldKills.onKillDelayTimer(core.InstanceID(t.key))
+	case timerAgentGateways:
+		m.agents.onTimer()
 	case timerReservation:
 		m.volumes.onReservationTimer(core.InstanceID(t.key))
 	case timerTokens:

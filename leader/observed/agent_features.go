@@ -89,7 +89,14 @@ func AgentsWithout(survey *core.MesosSurvey, cfg *offers.Config, spec core.RunSp
 	if !slices.ContainsFunc(survey.Agents, func(a core.SurveyedAgent) bool { return a.IsConnected && a.Features&feature == 0 }) {
 		return nil
 	}
+	return onlyLackingAgents(survey, cfg, spec, func(a *core.SurveyedAgent) bool { return a.Features&feature == 0 })
+}
 
+// agentTest reports whether an agent lacks something that a spec needs.
+type agentTest func(*core.SurveyedAgent) bool
+
+// onlyLackingAgents returns the connected agents that the placement rules of a spec allow, provided that all of them lack something.
+func onlyLackingAgents(survey *core.MesosSurvey, cfg *offers.Config, spec core.RunSpec, lacks agentTest) []*core.SurveyedAgent {
 	var lacking []*core.SurveyedAgent
 	isAllowed := cfg.AgentFilter(spec)
 	for n := range survey.Agents {
@@ -97,7 +104,7 @@ func AgentsWithout(survey *core.MesosSurvey, cfg *offers.Config, spec core.RunSp
 		if !a.IsConnected || !isAllowed(a.AgentInfo) {
 			continue
 		}
-		if a.Features&feature != 0 {
+		if !lacks(a) {
 			return nil
 		}
 		lacking = append(lacking, a)
@@ -144,15 +151,20 @@ func CertainFilesObstacle(cluster *state.View, cfg *offers.Config, spec core.Run
 
 // agentsWithoutFiles returns the agents on which a spec depends and that are not known to mount files.
 func agentsWithoutFiles(cluster *state.View, cfg *offers.Config, spec core.RunSpec) []*core.SurveyedAgent {
-	survey := cluster.Connection(core.Mesos).Survey
-	if agents := volumeAgentWithoutFiles(cluster, &survey, spec); len(agents) > 0 {
-		return agents
-	}
-	return AgentsWithout(&survey, cfg, spec, core.FeatureSecretVolumes)
+	return blockingAgents(cluster, cfg, spec, func(a *core.SurveyedAgent) bool { return a.Features&core.FeatureSecretVolumes == 0 })
 }
 
-// volumeAgentWithoutFiles returns the first connected agent that holds volumes of a spec and is not known to mount files.
-func volumeAgentWithoutFiles(cluster *state.View, survey *core.MesosSurvey, spec core.RunSpec) []*core.SurveyedAgent {
+// blockingAgents returns the agents on which a spec depends and that lack something.
+func blockingAgents(cluster *state.View, cfg *offers.Config, spec core.RunSpec, lacks agentTest) []*core.SurveyedAgent {
+	survey := cluster.Connection(core.Mesos).Survey
+	if agents := lackingVolumeAgent(cluster, &survey, spec, lacks); len(agents) > 0 {
+		return agents
+	}
+	return onlyLackingAgents(&survey, cfg, spec, lacks)
+}
+
+// lackingVolumeAgent returns the first connected agent that holds volumes of a spec and lacks something.
+func lackingVolumeAgent(cluster *state.View, survey *core.MesosSurvey, spec core.RunSpec, lacks agentTest) []*core.SurveyedAgent {
 	if !spec.IsResident() {
 		return nil
 	}
@@ -161,7 +173,7 @@ func volumeAgentWithoutFiles(cluster *state.View, survey *core.MesosSurvey, spec
 		if i.Goal != core.GoalRunning || !i.HoldsData() {
 			continue
 		}
-		if a := survey.Agent(i.Agent.ID); a != nil && a.IsConnected && a.Features&core.FeatureSecretVolumes == 0 {
+		if a := survey.Agent(i.Agent.ID); a != nil && a.IsConnected && lacks(a) {
 			return []*core.SurveyedAgent{a}
 		}
 	}

@@ -47,6 +47,9 @@ func LaunchObstacle(cluster *state.View, cfg *offers.Config, spec core.RunSpec) 
 	if problem := FilesObstacle(cluster, cfg, spec); problem != "" {
 		return "isolator", problem
 	}
+	if problem := (AgentNames{Cluster: cluster, Config: cfg}).Obstacle(spec); problem != "" {
+		return "gateway", problem
+	}
 	if IsWaitingForTarget(cluster, spec) {
 		target, _ := core.TargetOf(spec)
 		return "target", fmt.Sprintf("it is bound to %s, which has no running, healthy and ready task", target)

@@ -11,14 +11,32 @@ import (
 	"stadion/offers"
 )
 
-// KeptForGateways returns the replaced instances of a spec that must keep running, because every gateway is late and may not know
-// their replacements. The result is sorted by ID.
-func KeptForGateways(cluster *state.View, id core.PathID) (kept []core.InstanceID) {
-	if !cluster.AreAllGatewaysLate() || !isMeantToServe(cluster, id) {
+// KeptForGateways returns the replaced instances of a spec that must keep running, because every gateway is late, or because the
+// gateway of a caller's agent is outdated. The result is sorted by ID.
+func KeptForGateways(cluster *state.View, id core.PathID) []core.InstanceID {
+	if len(cluster.OutdatedCallers(id)) > 0 {
+		return NeededByOutdatedRoutes(cluster, id)
+	}
+	if !cluster.AreAllGatewaysLate() {
 		return nil
 	}
 
 	servesAll := hasGatewayForAllApps(cluster)
+	specOf := cachedSpecOf(cluster)
+	return slices.DeleteFunc(NeededByOutdatedRoutes(cluster, id), func(id core.InstanceID) bool {
+		i, _ := cluster.Instance(id)
+		spec, isStored := specOf(i)
+		return !isStored || !mayBeRouted(spec, servesAll)
+	})
+}
+
+// NeededByOutdatedRoutes returns the replaced instances of a spec on which a gateway depends if it does not know their
+// replacements. The result is sorted by ID.
+func NeededByOutdatedRoutes(cluster *state.View, id core.PathID) (needed []core.InstanceID) {
+	if !isMeantToServe(cluster, id) {
+		return nil
+	}
+
 	survivorSince := oldestSurvivorSince(cluster, id)
 	specOf := cachedSpecOf(cluster)
 	for i := range cluster.InstancesOf(id) {
@@ -30,11 +48,9 @@ func KeptForGateways(cluster *state.View, id core.PathID) (kept []core.InstanceI
 		if survivorSince != 0 && survivorSince < i.ActiveSince {
 			continue
 		}
-		if spec, isStored := specOf(i); isStored && mayBeRouted(spec, servesAll) {
-			kept = append(kept, i.ID)
-		}
+		needed = append(needed, i.ID)
 	}
-	return kept
+	return needed
 }
 
 // isMeantToServe returns false if a user has suspended or deleted a spec. A deployment that deletes one spec and creates another

@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"stadion/core/discovery"
 	"stadion/leader/machine"
 	"stadion/offers"
 )
@@ -270,7 +271,8 @@ func (c *Cache) checkEntries(now time.Time) {
 		isReportOverdue := !e.reportBy.IsZero() && !now.Before(e.reportBy)
 		if isReportOverdue {
 			e.reportBy = time.Time{}
-			c.cfg.Report(machine.SecretReport{Source: source, Version: e.version, Change: machine.SecretUnchanged})
+			hosts := discovery.JoinHosts(string(c.values[source]))
+			c.cfg.Report(machine.SecretReport{Source: source, Version: e.version, Change: machine.SecretUnchanged, Hosts: hosts})
 		}
 
 		if !e.isPending && !now.Before(e.dueAt) {
@@ -371,7 +373,7 @@ func (c *Cache) isNeeded(source offers.SecretSource) bool {
 
 // store caches a value. It calls Config.Report if the value or its version is new, or if the read was requested.
 func (c *Cache) store(e *entry, value Value) {
-	report := machine.SecretReport{Source: e.source, Version: value.Version}
+	report := machine.SecretReport{Source: e.source, Version: value.Version, Hosts: discovery.JoinHosts(string(value.Data))}
 	if old, hadValue := c.values[e.source]; hadValue && bytes.Equal(old, value.Data) {
 		report.Change = machine.SecretUnchanged
 	} else if hadValue {

@@ -25,6 +25,7 @@ All keys are below "<prefix>/v1/". keys.go builds and parses them.
 	secret-versions/<source>     the version number of a secret and the time of its last change; never its value
 	tokens/<id>  logins/<user>   the hash of an API token or session; the time and groups of a user's last single sign-on
 	gateways/<id>                a gateway that kills wait for
+	agent-gateways/<id>          the gateway of a Mesos agent
 	alerts/<name>:<subject>  alert-deliveries/<receiver>        firing alerts and the messages that were sent about them
 	takeover/record  takeover/baseline/<n>      the takeover from Marathon; not part of the state (takeover.go)
 	kill-records/<task>  unknown-tasks/<task>   tasks without an instance

@@ -34,6 +34,7 @@ type instanceRow struct {
 	Reservation *reservationRow `json:"res,omitempty"`
 	KillReason  string          `json:"why,omitempty"`
 	BoundTo     core.TaskID     `json:"bound,omitempty"`
+	SecretHosts string          `json:"secretHosts,omitempty"`
 
 	IsReady      bool `json:"ready,omitempty"`
 	AwaitsPorts  bool `json:"awaitsPorts,omitempty"`
@@ -124,6 +125,7 @@ func instanceToRow(i *core.Instance) instanceRow {
 		Reservation:  reservationToRow(i.Reservation, i.Since),
 		KillReason:   i.KillReason,
 		BoundTo:      i.BoundTo,
+		SecretHosts:  i.SecretHosts,
 		IsReady:      i.IsReady,
 		AwaitsPorts:  i.AwaitsPorts,
 		WasAvailable: i.WasAvailable,
@@ -267,6 +269,7 @@ func (r *instanceRow) toInstance(id core.InstanceID) (*core.Instance, error) {
 		Reservation:  r.Reservation.toReservation(since),
 		KillReason:   r.KillReason,
 		BoundTo:      r.BoundTo,
+		SecretHosts:  r.SecretHosts,
 		IsReady:      r.IsReady,
 		AwaitsPorts:  r.AwaitsPorts,
 		WasAvailable: r.WasAvailable,

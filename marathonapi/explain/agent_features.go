@@ -2,6 +2,7 @@ package explain
 
 import (
 	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/leader/observed"
@@ -29,17 +30,21 @@ func (x *offerMatcher) relaxIsolator(o *offers.Offer, cfg *offers.Config, spec c
 	return x.relaxAgentRule(o, &unchecked, spec, obstacle, fits)
 }
 
-// describeIsolatorRequirement extends the description of the agents that a spec allows, if its files exclude a candidate.
-func (s *situation) describeIsolatorRequirement(allowed string) string {
+// describeAgentRequirements extends the description of the agents that a spec allows, if its files or names exclude a candidate.
+func (s *situation) describeAgentRequirements(allowed string) string {
+	var needs []string
 	mayDropFiles := func(o *offers.Offer) bool { return s.cfg.MayDropSecretVolumes(o.Agent) }
-	if !offers.NeedsSecretVolumes(s.launchSpec) || !slices.ContainsFunc(s.candidates, mayDropFiles) {
-		return allowed
+	if offers.NeedsSecretVolumes(s.launchSpec) && slices.ContainsFunc(s.candidates, mayDropFiles) {
+		needs = append(needs, observed.FilesRequirement.Flags)
+	}
+	if slices.ContainsFunc(s.candidates, func(o *offers.Offer) bool { return lacksNames(o, &s.cfg, s.launchSpec) }) {
+		needs = append(needs, workingGateway)
 	}
 
-	if allowed == describeConstraints(nil) {
-		return observed.FilesRequirement.Flags
+	if len(needs) == 0 || allowed != describeConstraints(nil) {
+		needs = slices.Insert(needs, 0, allowed)
 	}
-	return allowed + " and " + observed.FilesRequirement.Flags
+	return strings.Join(needs, " and ")
 }
 
 // noteMissingFeatures reports the missing flags of an agent that can explain why a task has not started or is not healthy.

@@ -168,7 +168,7 @@ func (s *situation) describeRequirement(r offers.Reason) string {
 	case offers.UnfulfilledRole:
 		return "resources for an accepted role"
 	case offers.UnfulfilledConstraint:
-		return s.describeIsolatorRequirement(s.describeAllowedAgents())
+		return s.describeAgentRequirements(s.describeAllowedAgents())
 	case offers.NoCorrespondingReservationFound:
 		return "its reservation"
 	case offers.AgentMaintenance:

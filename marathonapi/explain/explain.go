@@ -223,6 +223,10 @@ func (g *instanceGroup) add(i *core.Instance) {
 func inspectSpec(v *state.View, cfg offers.Config, spec core.RunSpec, now core.Timestamp, canView func(core.PathID) bool,
 	brief bool) *situation {
 	cfg.Survey = new(v.Connection(core.Mesos).Survey)
+	cfg.Names = nil
+	if v.AgentGatewayCounts().All > 0 {
+		cfg.Names = observed.AgentNames{Cluster: v, Config: new(cfg)}
+	}
 
 	id := spec.SpecID()
 	counts := v.Counts(id)

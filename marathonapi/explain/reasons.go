@@ -39,6 +39,7 @@ func waitReasons() []waitReason {
 		{"secret", (*situation).exposedSecret},
 		{"secret", (*situation).unavailableSecret},
 		{"isolator", (*situation).missingIsolator},
+		{"gateway", (*situation).missingNames},
 		{"target", (*situation).unavailableTarget},
 		{"admission", (*situation).notAdmitted},
 		{"resize", (*situation).notResized},

@@ -153,6 +153,9 @@ func (x *offerMatcher) relaxConstraints(o *offers.Offer, cfg *offers.Config, spe
 	if cfg.MayDropSecretVolumes(o.Agent) && offers.NeedsSecretVolumes(spec) {
 		return x.relaxIsolator(o, cfg, spec, fits)
 	}
+	if lacksNames(o, cfg, spec) {
+		return x.relaxNames(o, cfg, spec, fits)
+	}
 
 	withAgentRegion := *cfg
 	withAgentRegion.HomeRegion = o.Agent.Region

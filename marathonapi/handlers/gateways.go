@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"stadion/core"
@@ -49,7 +50,8 @@ var (
 
 // listGateways handles GET /v2/gateways.
 func (s *Server) listGateways(r *request) error {
-	return r.respond(http.StatusOK, types.GatewayList{Gateways: s.gateways.describe(r.snap, core.NewTimestamp(s.now()))})
+	gateways := s.gateways.describe(r.snap, core.NewTimestamp(s.now()))
+	return r.respond(http.StatusOK, types.GatewayList{Gateways: withAgentGateways(gateways, r.snap)})
 }
 
 // receiveGatewayReport handles POST /v2/gateways. A client that may not act as a gateway is not registered, but it still
@@ -74,7 +76,7 @@ func (s *Server) receiveGatewayReport(r *request) error {
 	}
 
 	command := machine.ReportGateway{ID: report.ID, Version: report.Version, ServesAll: report.ServesAll, IsPod: report.IsPod,
-		IsLocal: report.IsLocal, Draining: report.Draining, Routes: reach.RoutesThrough(report.Services)}
+		Draining: report.Draining, Routes: reach.RoutesThrough(report.Services)}
 	if r.actor != nil {
 		command.User = r.actor.Name
 	}
@@ -151,7 +153,7 @@ func readGatewayReport(r *request) (*types.GatewayReport, error) {
 // isGatewayOutdated reports whether a report would change the stored row of a gateway.
 func isGatewayOutdated(stored *core.Gateway, report machine.ReportGateway, now core.Timestamp) bool {
 	hasChanged := stored.Version != report.Version || stored.User != report.User
-	hasOtherRole := stored.ServesAll != report.ServesAll || stored.IsPod != report.IsPod || stored.IsLocal != report.IsLocal
+	hasOtherRole := stored.ServesAll != report.ServesAll || stored.IsPod != report.IsPod
 	mayHaveCaughtUp := stored.IsLate && report.Applied != nil
 	isRefreshDue := now.Sub(stored.SeenAt) >= stored.RefreshInterval()
 	return hasChanged || hasOtherRole || mayHaveCaughtUp || isRefreshDue
@@ -180,8 +182,9 @@ func (s *Server) removeGateway(r *request) error {
 	}
 
 	id := r.vars["gateway"]
-	_, isKnown := r.snap.Gateway(id)
-	if !isKnown {
+	_, isGateway := r.snap.Gateway(id)
+	_, isAgent := r.snap.AgentGateway(id)
+	if !isGateway && !isAgent {
 		return core.Errorf(core.NotFound, "There is no gateway %q. GET /v2/gateways lists the gateways.", id)
 	}
 
@@ -209,5 +212,7 @@ func (s *Server) gatewayProblems(snap *state.Snapshot) (problem string, count in
 	if count > 1 {
 		problem = format.Count(count, "gateway") + " need attention. " + problem
 	}
-	return problem, count
+
+	agentProblem, agents := s.agentProblems(snap)
+	return strings.TrimSpace(problem + " " + agentProblem), count + agents
 }

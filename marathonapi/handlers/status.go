@@ -254,7 +254,7 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 		if len(c.MesosNotes) > 0 { // Otherwise, nothing is missing, and the definitions need not be scanned.
 			c.Problems = append(c.Problems, s.mesosProblems(r, reader.Now)...)
 		}
-		c.MesosNotes = append(c.MesosNotes, s.vipNotes(r, reader.Now)...)
+		c.MesosNotes = append(c.MesosNotes, s.agentNotes(r.snap)...)
 	}
 
 	storage := s.storageStatus(r.snap)

@@ -13,7 +13,6 @@ import (
 	"stadion/core/discovery"
 	"stadion/core/format"
 	"stadion/core/state"
-	"stadion/leader/observed"
 	"stadion/marathonapi/checks"
 	"stadion/marathonapi/reach"
 	"stadion/marathonapi/types"
@@ -128,54 +127,16 @@ func (s *Server) reachCluster(r *request) *reach.Cluster {
 		VisibleVIPs:     sync.OnceValue(func() []string { return s.reachCache.namesIn(r.snap).visibleVIPs(r.mayView) }),
 	}
 
-	vipHosts := s.gateways.addServices(c, r.snap, core.NewTimestamp(s.now()))
-	unprepared := sync.OnceValue(func() []*core.AgentInfo { return agentsWithoutVIPs(r.snap, vipHosts) })
-	c.AgentsWithoutVIPs = func(spec core.RunSpec) (hosts []string) {
-		isAllowed := s.cfg.Offers.AgentFilter(spec)
-		for _, a := range unprepared() {
-			if isAllowed(a) {
-				hosts = append(hosts, a.Host)
-			}
-		}
-		return hosts
-	}
+	s.gateways.addServices(c, r.snap, core.NewTimestamp(s.now()))
+	s.addAgentServices(c, r.snap)
 	return c
 }
 
-// agentsWithoutVIPs returns the connected Mesos agents that are not among vipHosts. It returns nil if no machine has VIPs.
-func agentsWithoutVIPs(snap *state.Snapshot, vipHosts observed.HostSet) (agents []*core.AgentInfo) {
-	if len(vipHosts) == 0 {
-		return nil
-	}
-
-	for _, a := range snap.Connection(core.Mesos).Survey.Agents {
-		if a.IsConnected && !vipHosts.Contains(a.Host) && !observed.IsLoopback(a.Host) {
-			agents = append(agents, a.AgentInfo)
-		}
-	}
-	return agents
-}
-
-// vipNotes returns a sentence if only some of the Mesos agents have a gateway for VIPs.
-func (s *Server) vipNotes(r *request, now core.Timestamp) []string {
-	var c reach.Cluster
-	var hosts []string
-	for _, a := range agentsWithoutVIPs(r.snap, s.gateways.addServices(&c, r.snap, now)) {
-		hosts = append(hosts, a.Host)
-	}
-
-	if len(hosts) == 0 || c.IsIncomplete {
-		return nil
-	}
-	return []string{format.Sentence(reach.DescribeAgentsWithoutVIPs(hosts).String())}
-}
-
-// addServices adds the distinct services of the registered gateways to the facts about a cluster. It returns their VIPHosts.
-func (g *gatewayReports) addServices(c *reach.Cluster, snap *state.Snapshot, now core.Timestamp) observed.HostSet {
+// addServices adds the distinct services of the registered gateways to the facts about a cluster.
+func (g *gatewayReports) addServices(c *reach.Cluster, snap *state.Snapshot, now core.Timestamp) {
 	g.lock(snap)
 	defer g.mu.Unlock()
 
-	vipHosts := observed.HostSet{}
 	for stored := range snap.Gateways() {
 		report := cmp.Or(g.byID[stored.ID], &gatewayReport{})
 
@@ -185,17 +146,13 @@ func (g *gatewayReports) addServices(c *reach.Cluster, snap *state.Snapshot, now
 		case report.services == nil:
 			c.IsIncomplete = true
 		default:
-			services := *report.services
-			vipHosts.Add(services.VIPHosts...)
-
-			services.VIPHosts = nil // The gateways of all agents then count as one.
-			if !slices.ContainsFunc(c.Gateways, func(other *types.GatewayServices) bool { return reflect.DeepEqual(other, &services) }) {
-				c.Gateways = append(c.Gateways, &services)
+			isSame := func(other *types.GatewayServices) bool { return reflect.DeepEqual(other, report.services) }
+			if !slices.ContainsFunc(c.Gateways, isSame) {
+				c.Gateways = append(c.Gateways, report.services)
 			}
 		}
 	}
 	c.AreAllSilent = snap.GatewayCount() > 0 && len(c.Gateways) == 0 && !c.IsIncomplete
-	return vipHosts
 }
 
 func hasServicePort(spec core.RunSpec, port int) bool {

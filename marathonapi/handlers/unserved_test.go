@@ -42,13 +42,16 @@ func surveyOf(features core.AgentFeatures, hosts ...string) core.MesosSurvey {
 }
 
 func TestAgentWithoutVIPsIsReported(t *testing.T) {
-	const id, problem = "/group-0/app-0", "serves VIPs on the agent b.example;"
+	const id, problem = "/group-0/app-0", "on agent b.example (it has no gateway)"
 	st := populatedState(1, 1)
 	stored, _ := st.Spec(id)
 	app := *stored.(*core.App)
 	app.Args = []string{"db.marathon.l4lb.thisdcos.directory:5432"}
+	app.Constraints = []core.Constraint{{Field: "hostname", Operator: "IS", Value: "b.example"}}
 	st.PutSpec(&app)
 	st.PutGateway(&core.Gateway{ID: "a"})
+	st.PutAgentGateway(&core.AgentGateway{ID: "a.example", AgentHost: "a.example"})
+	st.AddCallersOn("b.example", 1)
 	st.SetConnection(core.Mesos, true, "", "")
 	st.SetSurvey(core.Mesos, surveyOf(0, "a.example", "b.example"))
 	s, loop := staticServer(st)
@@ -63,10 +66,10 @@ func TestAgentWithoutVIPsIsReported(t *testing.T) {
 	s.gateways.record(loop.snap, &types.GatewayReport{ID: "a"}, nil, core.NewTimestamp(s.now()))
 	expect("/v2/status/apps"+id, "were not checked")
 
-	services := &types.GatewayServices{DNSDomain: "mesos", HasVIPs: true, VIPHosts: []string{"a"}}
+	services := &types.GatewayServices{}
 	s.gateways.record(loop.snap, &types.GatewayReport{ID: "a", Services: services}, nil, core.NewTimestamp(s.now()))
 	expect("/v2/status/apps"+id, problem)
-	expect("/v2/status?embed=details", problem)
+	expect("/v2/status?embed=details", problem+". Tasks there use these names.")
 	expect("/v2/status/apps", `"attention":[{"id":"`+id)
 	expect("/v2/status/apps", id+" may not work")
 }

@@ -74,6 +74,10 @@ func (k *check) checkOwnVIPs() {
 
 // checkMentionedNames reports the names of Mesos-DNS and DC/OS that the definition uses and that its tasks cannot resolve.
 func (k *check) checkMentionedNames() {
+	if problem, remedy := k.ProblemOfAgents(k.spec); problem != "" {
+		k.report("", problem, remedy)
+	}
+
 	servers := k.nameServers()
 	domain := discovery.DefaultDomain
 	if len(servers) > 0 {
@@ -202,14 +206,5 @@ func (k *check) findObstacle(host string, servers []*types.GatewayServices) (rea
 	if !slices.ContainsFunc(k.Gateways, hasVIPs) {
 		return "no gateway serves VIPs", agentRemedy
 	}
-	if hosts := k.AgentsWithoutVIPs(k.spec); len(hosts) > 0 {
-		p := DescribeAgentsWithoutVIPs(hosts)
-		return p.Message, p.Remedy
-	}
 	return "", ""
-}
-
-// DescribeAgentsWithoutVIPs returns the problem of the agents with the given hosts.
-func DescribeAgentsWithoutVIPs(hosts []string) Problem {
-	return Problem{Message: "no gateway serves VIPs on the " + describe("agent", hosts), Remedy: agentRemedy}
 }

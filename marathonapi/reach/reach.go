@@ -40,8 +40,8 @@ type Cluster struct {
 	HasName func(name string) bool
 	// VisibleVIPs returns the named VIPs that the caller may see, sorted and in the form /NAME:PORT.
 	VisibleVIPs func() []string
-	// AgentsWithoutVIPs returns the hosts of the Mesos agents that a definition may use and that have no gateway for VIPs.
-	AgentsWithoutVIPs func(core.RunSpec) []string
+	// ProblemOfAgents describes the agents that a definition needs and on which its names do not work. It returns "" if there are none.
+	ProblemOfAgents func(core.RunSpec) (problem, remedy string)
 }
 
 // Problem is a route, port or name that nothing serves.

@@ -28,7 +28,7 @@ func newCluster(engine core.Engine, gateways ...*services) *Cluster {
 		HasName:         func(name string) bool { return name == "db-shop" || name == "/db" || name == "/db:5432" },
 		VisibleVIPs:     func() []string { return []string{"/db:5432"} },
 
-		AgentsWithoutVIPs: func(core.RunSpec) []string { return nil },
+		ProblemOfAgents: func(core.RunSpec) (string, string) { return "", "" },
 	}
 }
 

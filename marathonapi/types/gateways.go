@@ -25,7 +25,8 @@ const (
 type Gateway struct {
 	ID      string       `json:"id"` // HOST:PORT or HOST:ADDRESS:PORT, from the gateway's first listener
 	Version string       `json:"version"`
-	User    string       `json:"user,omitempty"` // the user as which the gateway is authenticated
+	User    string       `json:"user,omitempty"`  // the user as which the gateway is authenticated
+	Agent   string       `json:"agent,omitempty"` // the host of the Mesos agent, for the gateway of an agent
 	State   GatewayState `json:"state"`
 	// LagSeconds is the time since the gateway's routes were last known to be current. It is 0 for a current gateway.
 	LagSeconds int `json:"lagSeconds"`

@@ -1,0 +1,140 @@
+package state
+
+import (
+	"iter"
+
+	"stadion/core"
+	"stadion/core/ordered"
+)
+
+// MaxAgentGateways is the maximum number of registered gateways of agents.
+const MaxAgentGateways = 20_000
+
+// TableAgentGateway holds the gateways of agents, by ID.
+var TableAgentGateway = declareTable("agent-gateways", schema[*core.AgentGateway]{
+	key:  func(g *core.AgentGateway) string { return g.ID },
+	load: func(s *State, _ string, g *core.AgentGateway) { s.agentGateways.put(g) },
+	rows: func(v *View, add func(string, *core.AgentGateway)) { addAll(&v.agentGateways.byID, add) },
+})
+
+// AgentGatewayCounts counts the gateways of agents.
+type AgentGatewayCounts struct {
+	All, Outdated int
+	WithMesosDNS  int // see core.AgentNames.HasMesosDNS
+}
+
+func (c *AgentGatewayCounts) add(g *core.AgentGateway, delta int) {
+	c.All += delta
+	if g.IsOutdated {
+		c.Outdated += delta
+	}
+	if g.HasMesosDNS {
+		c.WithMesosDNS += delta
+	}
+}
+
+// agentGatewayTables holds the gateways of agents, and the volatile facts about their callers.
+type agentGatewayTables struct {
+	byID    ordered.Map[string, *core.AgentGateway]
+	byAgent ordered.Map[string, *core.AgentGateway] // by AgentHost
+	counts  AgentGatewayCounts
+
+	callers         ordered.Map[string, int]      // see CallersOn
+	awaited         map[string]core.EventPosition // replaced, never modified
+	outdatedCallers map[core.PathID][]string      // replaced, never modified
+}
+
+func (t *agentGatewayTables) copy() agentGatewayTables {
+	return agentGatewayTables{
+		byID:            t.byID.Copy(),
+		byAgent:         t.byAgent.Copy(),
+		counts:          t.counts,
+		callers:         t.callers.Copy(),
+		awaited:         t.awaited,
+		outdatedCallers: t.outdatedCallers,
+	}
+}
+
+func (t *agentGatewayTables) put(g *core.AgentGateway) {
+	t.remove(g.ID)
+
+	t.byID.Set(g.ID, g)
+	t.counts.add(g, 1)
+	if g.AgentHost != "" {
+		t.byAgent.Set(g.AgentHost, g)
+	}
+}
+
+func (t *agentGatewayTables) remove(id string) bool {
+	old, had := t.byID.Delete(id)
+	if !had {
+		return false
+	}
+
+	t.counts.add(old, -1)
+	if indexed, _ := t.byAgent.Get(old.AgentHost); indexed == old {
+		t.byAgent.Delete(old.AgentHost)
+	}
+	return true
+}
+
+// AgentGateway returns the gateway of an agent by the gateway's ID.
+func (v *View) AgentGateway(id string) (*core.AgentGateway, bool) {
+	return v.agentGateways.byID.Get(id)
+}
+
+// GatewayOnAgent returns the gateway that serves the Mesos agent with the given host.
+func (v *View) GatewayOnAgent(host string) (*core.AgentGateway, bool) {
+	return v.agentGateways.byAgent.Get(host)
+}
+
+// AgentGateways iterates over the gateways of agents, ordered by ID.
+func (v *View) AgentGateways() iter.Seq[*core.AgentGateway] {
+	return valuesWithPrefix(&v.agentGateways.byID, "")
+}
+
+// AgentGatewayCounts returns the numbers of the gateways of agents.
+func (v *View) AgentGatewayCounts() AgentGatewayCounts { return v.agentGateways.counts }
+
+// CallersOn returns the number of launched instances on a Mesos agent that use VIPs or .mesos names, including unreachable
+// ones. It is 0 if no agent has a gateway.
+func (v *View) CallersOn(host string) int {
+	count, _ := v.agentGateways.callers.Get(host)
+	return count
+}
+
+// AwaitedAgents returns the latest event that a kill needs each gateway of an agent to confirm, by the gateway's ID. The caller
+// must not modify the result.
+func (v *View) AwaitedAgents() map[string]core.EventPosition { return v.agentGateways.awaited }
+
+// OutdatedCallers returns the sorted hosts of the agents that run callers of a spec, and whose outdated gateways have missed one of
+// its pending kills. The caller must not modify the result.
+func (v *View) OutdatedCallers(id core.PathID) []string { return v.agentGateways.outdatedCallers[id] }
+
+// PutAgentGateway stores the gateway of an agent.
+func (s *State) PutAgentGateway(g *core.AgentGateway) {
+	s.agentGateways.put(g)
+	s.record(TableAgentGateway, g.ID, g)
+}
+
+// RemoveAgentGateway deletes the gateway of an agent, if it exists.
+func (s *State) RemoveAgentGateway(id string) {
+	if s.agentGateways.remove(id) {
+		s.record(TableAgentGateway, id, nil)
+	}
+}
+
+// AddCallersOn changes the result of CallersOn.
+func (s *State) AddCallersOn(host string, delta int) {
+	if count := s.CallersOn(host) + delta; count > 0 {
+		s.agentGateways.callers.Set(host, count)
+	} else {
+		s.agentGateways.callers.Delete(host)
+	}
+}
+
+// SetAgentWaits replaces the results of AwaitedAgents and OutdatedCallers. The maps must not be modified afterwards.
+func (s *State) SetAgentWaits(awaited map[string]core.EventPosition, outdatedCallers map[core.PathID][]string) {
+	s.agentGateways.awaited = awaited
+	s.agentGateways.outdatedCallers = outdatedCallers
+}

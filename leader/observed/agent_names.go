@@ -1,0 +1,220 @@
+package observed
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/discovery"
+	"stadion/core/state"
+	"stadion/offers"
+)
+
+// AgentNames says which tasks depend on the gateways of agents, and on which agents their names work. Placement, releases and the
+// cluster's status all use it. It implements offers.AgentNames.
+type AgentNames struct {
+	Cluster *state.View
+	Config  *offers.Config
+}
+
+// Domain returns the domain of Mesos-DNS that the gateways of agents serve, or "" if no agent has a gateway.
+func (n AgentNames) Domain() string {
+	if n.Cluster.AgentGatewayCounts().All == 0 {
+		return ""
+	}
+
+	for g := range n.Cluster.AgentGateways() {
+		return cmp.Or(g.Domain, discovery.DefaultDomain)
+	}
+	return ""
+}
+
+// SecretHosts returns the names in the current values of a spec's secrets, in the form of discovery.JoinHosts.
+func (n AgentNames) SecretHosts(spec core.RunSpec) string {
+	secrets := offers.SecretsOf(spec)
+	if len(secrets) == 0 {
+		return ""
+	}
+
+	var hosts []string
+	for _, source := range n.Config.Secrets.ReadSources(secrets) {
+		status, _ := n.Cluster.SecretStatus(source.String())
+		hosts = append(hosts, status.Hosts)
+	}
+	return discovery.JoinHosts(strings.Join(hosts, " "))
+}
+
+// Callees returns the sorted targets of the names that a definition, its files and its secrets mention. It returns nil if no agent
+// has a gateway. See discovery.Mention.Callee.
+func (n AgentNames) Callees(spec core.RunSpec, secretHosts string) (callees []string) {
+	domain := n.Domain()
+	if domain == "" {
+		return nil
+	}
+
+	inSecrets := discovery.Setting{Value: secretHosts}.Mentions(domain)
+	for _, m := range append(discovery.FindMentions(spec, domain), inSecrets...) {
+		callees = append(callees, m.Callee(n.Config.FrameworkName, domain))
+	}
+
+	slices.Sort(callees)
+	return slices.Compact(callees)
+}
+
+// CalledAs returns the results of AgentNames.Callees that can lead to a definition.
+func CalledAs(spec core.RunSpec) []string {
+	callees := append(discovery.Spellings(spec.SpecID().Hostname()), discovery.AnyApp)
+	for _, port := range offers.DeclaredPorts(spec) {
+		for _, vip := range discovery.ParseVIPs(port.Labels) {
+			callees = append(callees, "/"+vip.Name, discovery.AnyVIP)
+		}
+	}
+	return callees
+}
+
+// UseOf implements offers.AgentNames.
+func (n AgentNames) UseOf(spec core.RunSpec) offers.NameUse {
+	if n.Cluster.AgentGatewayCounts().All == 0 {
+		return offers.UsesNoNames
+	}
+
+	callees := n.Callees(spec, n.SecretHosts(spec))
+	switch {
+	case slices.ContainsFunc(callees, discovery.IsVIPCallee):
+		return offers.UsesVIPs
+	case len(callees) > 0:
+		return offers.UsesMesosNames
+	}
+	return offers.UsesNoNames
+}
+
+// Problem returns a clause that says why some names are not known to work on an agent, as in "it has no gateway". It returns "" if
+// they work, or if no gateway is responsible for them.
+func (n AgentNames) Problem(agent *core.AgentInfo, use offers.NameUse) string {
+	counts := n.Cluster.AgentGatewayCounts()
+	if use == offers.UsesNoNames || agent.Engine != core.Mesos || counts.All == 0 {
+		return ""
+	}
+
+	g, hasGateway := n.Cluster.GatewayOnAgent(agent.Host)
+	if !hasGateway {
+		// Preparing the first agent of a cluster with Mesos-DNS must not confine the existing callers to that agent.
+		if use == offers.UsesMesosNames && counts.WithMesosDNS > 0 {
+			return ""
+		}
+		return "it has no gateway"
+	}
+
+	switch {
+	case g.Problem != "":
+		return "its gateway reports that " + g.Problem
+	case g.IsOutdated:
+		return "its gateway does not follow the leader"
+	}
+	return ""
+}
+
+// Allows implements offers.AgentNames.
+func (n AgentNames) Allows(agent *core.AgentInfo, use offers.NameUse) bool {
+	if n.Problem(agent, use) == "" {
+		return true
+	}
+
+	// If no gateway follows the leader, the fault is probably the leader's, and the gateways serve their last routes. A caller
+	// that crashes must then still be replaced.
+	counts := n.Cluster.AgentGatewayCounts()
+	g, hasGateway := n.Cluster.GatewayOnAgent(agent.Host)
+	return hasGateway && g.Problem == "" && counts.Outdated == counts.All
+}
+
+// Describe returns the problem of some agents and its remedy, as clauses. It gives the reason for only the first agent. Both results
+// are empty if there are no agents.
+func (n AgentNames) Describe(agents []*core.SurveyedAgent) (problem, remedy string) {
+	if len(agents) == 0 {
+		return "", ""
+	}
+
+	first := agents[0]
+	reason := n.Problem(first.AgentInfo, offers.UsesVIPs)
+	if len(agents) > 1 {
+		reason = first.Host + ": " + reason
+	}
+	problem = "the names of apps may not work on " + NameAgents(agents) + " (" + reason + ")"
+
+	if _, hasGateway := n.Cluster.GatewayOnAgent(first.Host); hasGateway {
+		return problem, "check the log of stadion-gateway there and its connection to the servers, or drain the agent"
+	}
+	return problem, `run "sudo stadion setup --agent" there, with the agent's name in Mesos as --hostname`
+}
+
+// Obstacle explains why the names that a spec uses work on none of the agents that it may use, or not on an agent that holds its
+// volumes. It returns "" if there is no such obstacle.
+func (n AgentNames) Obstacle(spec core.RunSpec) string {
+	problem, remedy := n.Describe(n.blockingAgents(spec, n.UseOf(spec)))
+	if problem == "" {
+		return ""
+	}
+	return problem + "; " + remedy
+}
+
+func (n AgentNames) blockingAgents(spec core.RunSpec, use offers.NameUse) []*core.SurveyedAgent {
+	if use == offers.UsesNoNames || LaunchEngine(n.Cluster, n.Config, spec) != core.Mesos {
+		return nil
+	}
+	return blockingAgents(n.Cluster, n.Config, spec, func(a *core.SurveyedAgent) bool { return !n.Allows(a.AgentInfo, use) })
+}
+
+// AffectedAgents returns the connected agents on which instances of a spec run although its names do not work there. If there are
+// none, it returns the agents that Obstacle describes.
+func (n AgentNames) AffectedAgents(spec core.RunSpec) (agents []*core.SurveyedAgent) {
+	use := n.UseOf(spec)
+	if use == offers.UsesNoNames {
+		return nil
+	}
+
+	survey := n.Cluster.Connection(core.Mesos).Survey
+	for i := range n.Cluster.InstancesOf(spec.SpecID()) {
+		if i.Condition != core.Running || n.Problem(i.Agent, use) == "" {
+			continue
+		}
+		if a := survey.Agent(i.Agent.ID); a != nil && a.IsConnected && !slices.Contains(agents, a) {
+			agents = append(agents, a)
+		}
+	}
+
+	if len(agents) == 0 {
+		return n.blockingAgents(spec, use)
+	}
+	return agents
+}
+
+// AgentsByName finds the connected agents of a survey by the names that their machines know.
+type AgentsByName map[string][]string
+
+// NewAgentsByName indexes the connected agents of a survey.
+func NewAgentsByName(survey *core.MesosSurvey) AgentsByName {
+	index := AgentsByName{}
+	for _, a := range survey.Agents {
+		if name, _ := splitHost(a.Host); a.IsConnected {
+			index[name] = append(index[name], a.Host)
+		}
+	}
+	return index
+}
+
+// Find returns the hosts of the agents that may run on a machine, in the order of the machine's names and addresses.
+func (index AgentsByName) Find(machineHosts []string) (agentHosts []string) {
+	for _, host := range machineHosts {
+		own := HostSet{}
+		own.Add(host)
+
+		name, _ := splitHost(host)
+		for _, candidate := range index[name] {
+			if own.Contains(candidate) {
+				agentHosts = append(agentHosts, candidate)
+			}
+		}
+	}
+	return agentHosts
+}

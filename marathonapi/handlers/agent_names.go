@@ -1,0 +1,102 @@
+package handlers
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/leader/observed"
+	"stadion/marathonapi/reach"
+	"stadion/marathonapi/types"
+	"stadion/offers"
+)
+
+func (s *Server) agentNames(snap *state.Snapshot) observed.AgentNames {
+	return observed.AgentNames{Cluster: &snap.View, Config: &s.cfg.Offers}
+}
+
+// addAgentServices adds the gateways of agents to the facts about a cluster. They count as one, because they have the same settings.
+func (s *Server) addAgentServices(c *reach.Cluster, snap *state.Snapshot) {
+	names := s.agentNames(snap)
+	c.ProblemOfAgents = func(spec core.RunSpec) (problem, remedy string) { return names.Describe(names.AffectedAgents(spec)) }
+
+	for g := range snap.AgentGateways() {
+		services := types.GatewayServices{DNSDomain: names.Domain(), HasMesosDNS: g.HasMesosDNS, HasVIPs: true, VIPNetwork: g.VIPNetwork}
+		c.Gateways = append(c.Gateways, &services)
+		break
+	}
+}
+
+// agentsByNames groups the connected Mesos agents by whether their names work.
+type agentsByNames struct {
+	working int
+	failing []*core.SurveyedAgent // the names do not work, and tasks on the agent use them
+	avoided []*core.SurveyedAgent // the names do not work, and callers start elsewhere
+}
+
+func (s *Server) groupAgentsByNames(snap *state.Snapshot) (groups agentsByNames) {
+	if snap.AgentGatewayCounts().All == 0 {
+		return groups
+	}
+
+	names := s.agentNames(snap)
+	agents := snap.Connection(core.Mesos).Survey.Agents
+	for n := range agents {
+		switch a := &agents[n]; {
+		case !a.IsConnected:
+			// A lost agent is reported as such.
+		case names.Problem(a.AgentInfo, offers.UsesVIPs) == "":
+			groups.working++
+		case snap.CallersOn(a.Host) > 0 && names.Problem(a.AgentInfo, offers.UsesMesosNames) != "":
+			groups.failing = append(groups.failing, a)
+		default:
+			groups.avoided = append(groups.avoided, a)
+		}
+	}
+	return groups
+}
+
+// agentProblems returns a sentence about the agents that run callers although their names do not work, or "" if there are none.
+func (s *Server) agentProblems(snap *state.Snapshot) (sentence string, count int) {
+	failing := s.groupAgentsByNames(snap).failing
+	if len(failing) == 0 {
+		return "", 0
+	}
+
+	problem, remedy := s.agentNames(snap).Describe(failing)
+	return format.Sentence(problem) + " Tasks there use these names. " + format.Sentence(remedy), len(failing)
+}
+
+// agentNotes returns sentences that say on which agents callers can start. It returns none if no agent has a gateway.
+func (s *Server) agentNotes(snap *state.Snapshot) (notes []string) {
+	groups := s.groupAgentsByNames(snap)
+	if groups.working > 0 {
+		notes = append(notes, fmt.Sprintf("The names of apps work on %s.", format.Count(groups.working, "agent")))
+	}
+	if problem, remedy := s.agentNames(snap).Describe(groups.avoided); problem != "" {
+		notes = append(notes, format.Sentence(problem+"; "+remedy))
+	}
+	return notes
+}
+
+// withAgentGateways adds the gateways of agents to a list of gateways, and sorts it by ID.
+func withAgentGateways(gateways []types.Gateway, snap *state.Snapshot) []types.Gateway {
+	for stored := range snap.AgentGateways() {
+		g := types.Gateway{ID: stored.ID, Version: stored.Version, Agent: stored.AgentHost, State: types.GatewayCurrent}
+		switch {
+		case stored.Problem != "":
+			g.State = types.GatewayCutOff
+			g.Problem = format.Sentence("the gateway reports that " + stored.Problem)
+		case stored.IsOutdated:
+			g.State = types.GatewayStale
+			g.Problem = "The gateway does not follow the leader."
+		}
+		gateways = append(gateways, g)
+	}
+
+	slices.SortFunc(gateways, func(a, b types.Gateway) int { return cmp.Compare(a.ID, b.ID) })
+	return gateways
+}
