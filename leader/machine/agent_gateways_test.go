@@ -53,7 +53,7 @@ func newAgentRig(t *testing.T, prepared ...string) *rig {
 func (r *rig) runCaller(name string) core.InstanceID {
 	r.put(`{"id":"/api",` + withAPIVIP + `}`)
 	r.launchAndRun("/api", "a")
-	r.put(`{"id":"/front","env":{"API":"` + name + `"}}`)
+	r.put(`{"id":"/front","unreachableStrategy":"disabled","env":{"API":"` + name + `"}}`)
 	return r.launchAndRun("/front", "b")[0]
 }
 
@@ -273,8 +273,8 @@ func TestAgentGatewayLimit(t *testing.T) {
 
 func TestNameInSecretMakesACaller(t *testing.T) {
 	r := newAgentRig(t, "a", "b")
-	r.enableSecrets()
 	r.deployRunning(`{"id":"/api",` + withAPIVIP + `}`)
+	r.enableSecrets()
 	r.put(appWithSecret)
 	r.do(SecretReport{Source: dbSecret, Hosts: apiVIP})
 	if r.offer("c"); len(r.launchedOnAgent("c")) > 0 {
@@ -291,7 +291,7 @@ func TestNameInSecretMakesACaller(t *testing.T) {
 
 func TestAgentJudgesOnlyTheAppsThatItCalls(t *testing.T) {
 	for name, wantsFailure := range map[string]bool{"web.marathon.mesos": true, "other.marathon.mesos": false} {
-		r := newTrafficRig(t, `"instances":1`, core.RollbackPolicy{})
+		r := newTrafficRig(t, `"instances":1`, protectingPolicy)
 		r.survey(surveyedAgent("c", 0))
 		r.reportAgent(r.agentReport("c"))
 		r.put(`{"id":"/front","cmd":"curl ` + name + `"}`)

@@ -15,6 +15,7 @@ type agent struct {
 	total         []offers.Resource
 	tasks         []*Task // tasks that hold resources, in launch order
 	offer         *sentOffer
+	gateway       agentGateway
 	filteredUntil map[string]core.Timestamp // expiry of the decline filters, by role
 	partitioned   bool                      // partitioned off from the network
 	lost          bool                      // the master reports it as unreachable

@@ -135,6 +135,9 @@ func (c *client) app(id core.PathID, instances int) *core.App {
 	if c.w.opt.PoolLoss == poolAbandoned { // such an app would wait forever for its lost instances
 		a.UnreachableStrategy.Disabled = false
 	}
+	if c.w.opt.Callers {
+		c.addCallee(a)
+	}
 	if c.w.opt.Engines {
 		a.Labels[offers.LabelEngine] = c.w.masters[r.IntN(len(c.w.masters))].engine.String()
 	}

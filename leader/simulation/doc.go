@@ -94,6 +94,7 @@ people with the tasks and volumes on the agents, and they measure true time inst
 	R6               Every kill has a stored reason, and every reason has a cause. (checker.checkKill, isKillJustified)
 	T-02             A task that serves beside others is shown as TASK_KILLING for the kill delay, also after a failover.
 	                 (checker.checkKillNotice)
+	T-02             An upgrade strands no caller whose agent has outdated routes. (checker.checkCallers)
 	R8               Only the holder of the fence commits, and the master accepts no invalid call from other servers.
 	                 (server.commit, master.handleCall)
 	R9, I11          Every deployment has a pending trigger, and all have finished after convergence.

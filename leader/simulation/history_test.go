@@ -27,6 +27,7 @@ type history struct {
 
 	killingSince  map[core.TaskID]core.Timestamp // when this term first published TASK_KILLING, by the server's clock
 	needsNoNotice map[core.TaskID]bool           // see checkKillNotice
+	callerClaims  map[core.TaskID][]string       // see checkCallers
 
 	// The following times are true times.
 	prevAt       core.Timestamp                 // when the previous batch was closed
@@ -92,6 +93,7 @@ func (j *checker) checkBatch(l *server, b *machine.Batch) {
 	}
 	j.checkWrites(l, b.Writes)
 	j.checkKillNotice(l, b)
+	j.checkCallers(l, b)
 	j.recordLaunchLimits(l)
 
 	// Without a timer, a deployment whose next event is lost would wait forever.

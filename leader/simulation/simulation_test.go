@@ -37,6 +37,7 @@ var worlds = map[string]Options{
 		Zombies: true, Losses: true, Network: true, Updates: true, Failing: true},
 	"short-work": {Agents: 4 + dedicatedAgents, Actions: 12, Span: 300_000, Quiet: 300_000, Jobs: true, ShortWork: true,
 		Crashes: true, Losses: true, Network: true, Failing: true},
+	"callers": {Agents: 4, Actions: 50, Span: 300_000, Quiet: 300_000, Callers: true, Crashes: true, Losses: true, Failing: true},
 	"jobs-clocks": {Agents: 4, Actions: 2, Span: 300_000, Quiet: 300_000, Jobs: true, Crashes: true, Store: true,
 		Zombies: true, Losses: true, Clocks: true},
 	// All faults at once, which the swarm rarely chooses
@@ -73,6 +74,9 @@ func TestWorlds(t *testing.T) {
 			}
 			if opt.PoolLoss != noPoolLoss {
 				sum.wantSeen(t, seenSafeMode+"mass-loss", seenSafeMode+"health-checks")
+			}
+			if opt.Callers {
+				sum.wantSeen(t, seenKeptForAgent)
 			}
 			if opt.ShortWork {
 				sum.wantSeen(t, seenDedicatedRun)

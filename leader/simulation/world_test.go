@@ -36,6 +36,7 @@ type Options struct {
 	Bindings   bool     // apps are bound to other apps
 	Kubernetes bool     // the second engine is Kubernetes, with the faults of kubernetes_test.go
 	Drains     bool     // clients drain agents (U-25)
+	Callers    bool     // apps call each other through the gateways of their agents, which freeze
 	ShortWork  bool     // some agents are dedicated to runs
 	PoolLoss   poolLoss // most agents of each engine are lost permanently
 
@@ -268,6 +269,10 @@ func (w *World) planFaults() {
 	if o.PoolLoss != noPoolLoss {
 		w.planPoolLoss()
 	}
+	if o.Callers {
+		w.clock.after(0, w.runAgentGateways)
+	}
+	w.scheduleRandomly(o.Callers, 6, w.freezeAgentGateway)
 	w.scheduleRandomly(o.Drains, 8, w.client.drain)
 	w.scheduleRandomly(o.Drains, 8, w.client.cordon)
 	w.scheduleRandomly(o.Drains, 8, w.client.changeGateway)
