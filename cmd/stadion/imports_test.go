@@ -51,7 +51,7 @@ var onlyIn = map[string][]string{
 	"github.com/docker":              {"offers/minimesos/agent", "offers/kubernetes/...", "marathonapi/ui"},
 	"github.com/prometheus/procfs":   {"offers/minimesos/agent"},
 	"github.com/moby":                {"offers/minimesos/agent", "cmd/stadion/relay"},
-	"github.com/coder/websocket":     {"marathonapi/handlers", "marathonapi/client"},
+	"github.com/coder/websocket":     {"marathonapi/handlers", "marathonapi/client", "marathonapi/agentfeed"},
 	"github.com/segmentio/encoding":  {"marathonapi/client"},
 	"github.com/dlclark/regexp2":     {"core"},
 	"github.com/netresearch/go-cron": {"core/calendar"},

@@ -54,6 +54,9 @@ func TestAgentsServeVIPs_Slow(t *testing.T) {
 	agent.Run("busybox httpd -p 31000 -h /run/db; busybox httpd -p 8080 -h /run/other")
 	agent.PowerOn()
 
+	// A reload of the firewall may remove only the rules that containers need.
+	server.Run("iptables -t nat -F PREROUTING; iptables -t mangle -F")
+
 	server.Await("ip netns exec task getent hosts " + vipName)
 	address := server.Run("ip netns exec task getent hosts " + vipName + " | cut -d' ' -f1")
 	for _, m := range []*harness.Machine{server, agent} {

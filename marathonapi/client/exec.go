@@ -29,12 +29,10 @@ func (c *Client) Exec(ctx context.Context, task TaskRef, p core.Process) (int, e
 		"rows":    {fmt.Sprint(p.Size.Rows)},
 		"columns": {fmt.Sprint(p.Size.Columns)},
 	})
-	conn, res, err := websocket.Dial(ctx, c.currentServers()[0]+path,
-		&websocket.DialOptions{HTTPClient: &http.Client{Transport: handshakeTransport{c, path}}})
+	conn, err := dialWebSocket(ctx, func(r *http.Request) (*http.Response, error) {
+		return c.send(r.Context(), c.streamHTTP, r.Method, path, r.Header, nil)
+	})
 	if err != nil {
-		if res != nil && res.StatusCode != http.StatusSwitchingProtocols {
-			err = responseError(res)
-		}
 		return 0, err
 	}
 	defer conn.CloseNow()
@@ -43,17 +41,6 @@ func (c *Client) Exec(ctx context.Context, task TaskRef, p core.Process) (int, e
 	go sendInput(ctx, conn, p.Stdin)
 	go sendSizes(ctx, conn, p.Resize)
 	return receiveOutput(ctx, conn, map[byte]io.Writer{types.ExecStdout: p.Stdout, types.ExecStderr: p.Stderr})
-}
-
-// handshakeTransport sends the WebSocket upgrade request through Client.send, so that it gets the same credentials and
-// server failover as other requests.
-type handshakeTransport struct {
-	c    *Client
-	path string
-}
-
-func (h handshakeTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	return h.c.send(r.Context(), h.c.streamHTTP, r.Method, h.path, r.Header, nil)
 }
 
 // sendInput copies the process's standard input to the connection and then signals EOF. It ignores errors, because

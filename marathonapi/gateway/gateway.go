@@ -49,6 +49,8 @@ type Gateway struct {
 	reach     reachability
 	partition partition
 	hasTable  chan struct{} // closed once table is set
+
+	names atomic.Pointer[core.AgentNames] // nil unless the gateway is an agent's
 }
 
 // New creates a gateway and opens the listeners that do not depend on the routing table. The caller must call Run,
@@ -63,6 +65,7 @@ func New(config Config, log *zap.Logger) (*Gateway, error) {
 		Publish:   g.update,
 		Log:       log,
 		Member:    g.newMember(),
+		Agent:     g.newAgent(),
 	})
 
 	if err := g.open(); err != nil {
@@ -107,7 +110,9 @@ func (g *Gateway) open() (err error) {
 // adminSources returns the components that the admin port reports on.
 func (g *Gateway) adminSources() admin.Sources {
 	sources := admin.Sources{Proxy: g.proxy, Watcher: g.watcher, StatusAs: g.config.Client.StatusAs}
-	if !g.config.IsEmbedded { // An embedded gateway shares its machine with the tasks.
+
+	// An embedded gateway shares its machine with the tasks, and an agent has no load balancer that could avoid it.
+	if !g.config.IsEmbedded && !g.config.isAgentOnly() {
 		sources.Proxy = probedProxy{g.proxy, g}
 	}
 	if g.dns != nil {
@@ -200,9 +205,18 @@ func (g *Gateway) Run(ctx context.Context) {
 
 	watchCtx, stopWatching := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopWatching()
-	go tuneGarbageCollector(watchCtx)
-	go g.probeTasks(watchCtx)
-	go g.probePartition(watchCtx)
+
+	if g.config.isAgent() {
+		g.setNamesProblem("it has no routes yet")
+		go g.testNames(ctx)
+	}
+	if g.config.isAgentOnly() {
+		keepHeapSmall()
+	} else {
+		go tuneGarbageCollector(watchCtx)
+		go g.probeTasks(watchCtx)
+		go g.probePartition(watchCtx)
+	}
 	if g.traefik != nil {
 		go g.traefik.Run(watchCtx)
 	}

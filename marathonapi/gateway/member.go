@@ -55,9 +55,13 @@ type trafficTotals struct {
 	latency          time.Duration
 }
 
-// newMember returns the identity under which the gateway registers.
+// newMember returns the identity under which the gateway registers as a public one, or nil if it serves only an agent.
 func (g *Gateway) newMember() *watch.Member {
 	c := &g.config
+	if c.isAgentOnly() {
+		return nil
+	}
+
 	hostname, _ := os.Hostname() // identify replaces an unknown name.
 	id, host := identify(cmp.Or(c.Hostname, hostname), cmp.Or(c.Proxy.HTTP, c.Proxy.HTTPS, c.AdminAddr, c.DNS.Addr, c.TraefikAddr))
 

@@ -12,6 +12,16 @@ import (
 // live heap is often only a few megabytes, so Go's default would collect every few hundred requests.
 const heapHeadroom = 32 << 20
 
+// agentGCPercent is the GOGC of an agent's gateway. Every agent pays for its memory, and its tunnels produce little garbage.
+const agentGCPercent = 25
+
+// keepHeapSmall applies agentGCPercent, unless GOGC is set.
+func keepHeapSmall() {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(agentGCPercent)
+	}
+}
+
 // tuneGarbageCollector derives GOGC from the size of the live heap until ctx is canceled, unless GOGC is set.
 func tuneGarbageCollector(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {

@@ -156,7 +156,7 @@ func (r *reachability) err(api watch.Status) error {
 // probeTasks keeps g.reach current until ctx is canceled.
 func (g *Gateway) probeTasks(ctx context.Context) {
 	currentTargets := sampleOf(g, listTargets)
-	g.repeatProbe(ctx, func() {
+	g.repeatProbe(ctx, probeInterval, func() {
 		if g.reach.probe(ctx, currentTargets()) {
 			g.watcher.RequestReport()
 		}
@@ -167,7 +167,7 @@ func (g *Gateway) probeTasks(ctx context.Context) {
 // delay those of probeTasks.
 func (g *Gateway) probePartition(ctx context.Context) {
 	currentBackends := sampleOf(g, listWatched)
-	g.repeatProbe(ctx, func() {
+	g.repeatProbe(ctx, probeInterval, func() {
 		var servers []string
 		if g.watcher.Status().Error != "" {
 			servers = g.config.Client.Addresses()
@@ -189,15 +189,15 @@ func sampleOf[T any](g *Gateway, list func([]*routing.Backend) []T) func() []T {
 	}
 }
 
-// repeatProbe waits for the first table, and then calls probe once per probeInterval until ctx is canceled.
-func (g *Gateway) repeatProbe(ctx context.Context, probe func()) {
+// repeatProbe waits for the first table, and then calls probe once per interval until ctx is canceled.
+func (g *Gateway) repeatProbe(ctx context.Context, interval time.Duration, probe func()) {
 	select {
 	case <-g.hasTable:
 	case <-ctx.Done():
 		return
 	}
 
-	ticker := time.NewTicker(probeInterval)
+	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	for ctx.Err() == nil {
 		probe()

@@ -215,6 +215,7 @@ var routeRights = map[string][2]string{
 	"GET /v2/autoscalers":               {"nvwoa", "nvwoa"}, // filtered
 	"POST /v2/volumes/switch":           {"woa", "oa"},
 	"DELETE /v2/volumes/{id}":           {"wa", "a"},
+	"GET /v2/agent-feed":                {"a", "a"},
 	"GET /v2/gateways":                  {"voa", "voa"},
 	"POST /v2/gateways":                 {"vwoa", "vwoa"}, // registers only gateways; see TestIsGateway
 	"DELETE /v2/gateways/{gateway}":     {"a", "a"},
@@ -386,6 +387,8 @@ func isExpectedError(route string, status int) bool {
 		return status == http.StatusNotImplemented
 	case strings.Contains(route, "/secrets/"): // with a value and a key: TestSecretPermissions
 		return status == http.StatusNotFound || status == http.StatusUnprocessableEntity
+	case route == "GET /v2/agent-feed": // The request is not for a WebSocket.
+		return status == http.StatusBadRequest
 	case route == "POST /v2/secret-keys": // The server has no key.
 		return status == http.StatusConflict
 	case route == "GET /v2/assessment": // with the Kubernetes engine: TestAssessmentRespectsPermissions

@@ -41,6 +41,10 @@ var gatewayRoutes = []Route{
 		Method: "DELETE", Pattern: types.GatewaysPath + "/{gateway}", Query: []string{"keepLast"}, IsExtension: true, Success: []int{204},
 		Summary: "remove a gateway that no longer runs (extension)", Needs: needAny, handle: (*Server).removeGateway,
 	},
+	{
+		Method: "GET", Pattern: types.AgentPath, Query: []string{"id", "onlyReports"}, IsExtension: true, Exact: true, Success: []int{101},
+		Summary: "connect the gateway of an agent over a WebSocket (extension)", Needs: needNothing, handle: (*Server).serveAgentFeed,
+	},
 }
 
 var (
@@ -60,8 +64,8 @@ func (s *Server) receiveGatewayReport(r *request) error {
 	audit := auth.AuditRecordFrom(r.Request().Context())
 	audit.SetRoutine(true)
 
-	if s.etcd().UnresponsiveSeconds > 0 {
-		return core.Errorf(core.Unavailable, "This server cannot reach etcd, so it may no longer be the leader.")
+	if err := s.checkLeadership(); err != nil {
+		return err
 	}
 	if !r.actor.IsGateway() {
 		return r.respond(http.StatusOK, types.GatewayReceipt{

@@ -26,6 +26,7 @@ const (
 
 // boolParams lists the boolean query parameters of write requests that must be true or false.
 var boolParams = map[string]bool{paramDryRun: true, "partialUpdate": true, "scale": true, "wipe": true, "keepLast": true,
+	"onlyReports":   true,
 	paramWithTokens: true, paramAnyway: true}
 
 // lenientParams lists the parameters that are read as in Marathon. Every value except "true" is false, and similar names

@@ -167,12 +167,8 @@ func (r *request) podStatus(p *core.Pod) types.PodStatus {
 		status.Serving = render.Serving(r.snap, p)
 	}
 
-	if !r.hasEmbed("stopping") {
-		return status
-	}
-	for n := range status.Instances {
-		i, exists := r.snap.Instance(status.Instances[n].ID)
-		status.Instances[n].Stopping = exists && i.IsTerminating()
+	if r.hasEmbed("stopping") {
+		render.MarkStopping(r.snap, &status)
 	}
 	return status
 }

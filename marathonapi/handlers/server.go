@@ -17,6 +17,7 @@ import (
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/leader/machine"
+	"stadion/marathonapi/agentfeed"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/compat"
 	"stadion/marathonapi/definitions"
@@ -161,6 +162,7 @@ type Server struct {
 	names         ownership.Index
 	reachCache    reachCache
 	eventHub      *events.Hub
+	agentFeed     *agentfeed.Hub
 	callbacks     callbackSenders
 	inspectors    func() map[core.Engine]inspect.Engine
 	agents        sync.Map // maps each engine to its *agentCache
@@ -236,6 +238,7 @@ func New(cfg Config, deps Deps) *Server {
 	s.dialectRouter = newRouter(dialectRoutes(cfg.Chronos))
 	s.caches = render.NewCache(render.DefaultCacheLimits, func() time.Time { return s.now() })
 	s.eventHub = events.NewHub(events.Config{MaxStreams: cfg.MaxStreams, Backlog: cfg.EventBacklog, Now: s.now})
+	s.agentFeed = s.newAgentFeed()
 
 	e := echo.New()
 	e.HideBanner, e.HidePort = true, true
@@ -299,5 +302,6 @@ func (s *Server) EndTerm() { s.CloseStreams("leadership ended") }
 // CloseStreams closes all event, log and exec streams and sends the reason to their clients. Clients may reconnect.
 func (s *Server) CloseStreams(reason string) {
 	s.eventHub.CloseStreams(reason)
+	s.agentFeed.DisconnectUsers()
 	s.taskStreams.closeAll(reason)
 }

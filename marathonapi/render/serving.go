@@ -1,6 +1,8 @@
 package render
 
 import (
+	"slices"
+
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/observed"
@@ -38,4 +40,35 @@ func Serving(snap *state.Snapshot, spec core.RunSpec) *types.Serving {
 		})
 	}
 	return out
+}
+
+// MarkStopping marks the instances of a pod that are about to be killed.
+func MarkStopping(snap *state.Snapshot, status *types.PodStatus) {
+	for n := range status.Instances {
+		i, exists := snap.Instance(status.Instances[n].ID)
+		status.Instances[n].Stopping = exists && i.IsTerminating()
+	}
+}
+
+// TaskAddresses returns the tasks of an app that may be running, with those fields of Encoder.Task that routes depend on.
+func TaskAddresses(snap *state.Snapshot, app core.PathID) (tasks []types.Task) {
+	for i := range snap.InstancesOf(app) {
+		if !IsListed(i) || !mayBeRunning(&i.Tasks[0]) {
+			continue
+		}
+
+		t := &i.Tasks[0]
+		tasks = append(tasks, types.Task{
+			ID:          t.ID,
+			SlaveID:     i.Agent.ID,
+			Host:        i.Address(),
+			IPAddresses: t.Addresses(),
+			Ports:       slices.DeleteFunc(slices.Clone(t.HostPorts), func(port int) bool { return port == 0 }),
+			State:       string(TaskState(i, t)),
+			Stopping:    i.IsTerminating(),
+			StartedAt:   t.StartedAt,
+			Version:     i.Version,
+		})
+	}
+	return tasks
 }

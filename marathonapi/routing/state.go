@@ -13,23 +13,24 @@ import (
 
 // AppState holds all the data about an app or pod that is needed to build the table. The gateway can safely save it to
 // disk, because it contains no environment variables. It must not be modified after it has been passed to a Builder.
+// Its JSON form is also part of the agents' feed, so fields must keep their names.
 //
 // Version, ConfigChangedAt, Labels and Definition describe the version that governs the routes.
 type AppState struct {
 	ID              core.PathID
-	IsPod           bool
+	IsPod           bool `json:",omitempty"`
 	Version         core.Timestamp
 	ConfigChangedAt core.Timestamp // the first version with the current configuration
-	ScaledAt        core.Timestamp
+	ScaledAt        core.Timestamp `json:",omitempty"`
 	Instances       int
-	Labels          map[string]string
+	Labels          map[string]string `json:",omitempty"`
 	Definition      *Definition
 	// OldDefinitions holds the definitions of the tasks that run other configurations, by version.
-	OldDefinitions map[core.Timestamp]*Definition
-	Tasks          []TaskState // sorted by ID
-	HasDeployment  bool
-	Canary         *Canary // set while a weighted canary is waiting for promotion
-	ClusterIPs     []netip.Addr
+	OldDefinitions map[core.Timestamp]*Definition `json:",omitempty"`
+	Tasks          []TaskState                    // sorted by ID
+	HasDeployment  bool                           `json:",omitempty"`
+	Canary         *Canary                        `json:",omitempty"` // set while a weighted canary is waiting for promotion
+	ClusterIPs     []netip.Addr                   `json:",omitempty"`
 	// HasVerdicts is set if the server decides which tasks may serve. Marathon does not.
 	HasVerdicts bool `json:",omitempty"`
 	// IsNew, MayBeNewUntil and Predecessor are the fields of types.Serving.
@@ -42,23 +43,23 @@ type AppState struct {
 
 // Definition holds the ports and checks of one version of an app or pod.
 type Definition struct {
-	HasContainerNetwork bool
+	HasContainerNetwork bool `json:",omitempty"`
 	Ports               []PortDefinition
-	HealthChecks        int
-	HasReadinessChecks  bool
+	HealthChecks        int  `json:",omitempty"`
+	HasReadinessChecks  bool `json:",omitempty"`
 }
 
 // PortDefinition is a port definition, port mapping or pod endpoint.
 type PortDefinition struct {
 	Name          string
 	TCP, UDP      bool
-	ServicePort   uint16 // 0 if none is assigned
-	ContainerPort uint16 // 0 if it equals the host port
+	ServicePort   uint16 `json:",omitempty"` // 0 if none is assigned
+	ContainerPort uint16 `json:",omitempty"` // 0 if it equals the host port
 	HasHostPort   bool
-	CheckProtocol string // protocol of the first health check that applies to the port; "" if there is none
-	HasHTTPCheck  bool   // the port's health check makes HTTP the default mode
-	Labels        map[string]string
-	Route         string `json:",omitempty"` // the hosts and paths in the port's marathon-lb labels
+	CheckProtocol string            `json:",omitempty"` // protocol of the first health check that applies to the port; "" if there is none
+	HasHTTPCheck  bool              `json:",omitempty"` // the port's health check makes HTTP the default mode
+	Labels        map[string]string `json:",omitempty"`
+	Route         string            `json:",omitempty"` // the hosts and paths in the port's marathon-lb labels
 }
 
 // Health summarizes the health check results of a task.
@@ -79,9 +80,9 @@ type TaskState struct {
 	Host       string
 	State      core.TaskState
 	Version    core.Timestamp
-	StartedAt  core.Timestamp // 0 if the task has never run
-	IPs        []netip.Addr
-	HostPorts  []int // one for each port that has a host port
+	StartedAt  core.Timestamp `json:",omitempty"` // 0 if the task has never run
+	IPs        []netip.Addr   `json:",omitempty"`
+	HostPorts  []int          // one for each port that has a host port
 	// EndpointPorts holds the host ports of a pod instance by endpoint name.
 	EndpointPorts map[string]int `json:",omitempty"`
 	// Launch distinguishes the launches of a pod instance, which all have the same ID.
@@ -92,13 +93,13 @@ type TaskState struct {
 	IsCanary     bool              `json:",omitempty"`
 	IsWithheld   bool              `json:",omitempty"`
 
-	Health     Health // used only without a verdict, like WasHealthy
-	WasHealthy bool   // the task has passed its health checks at some time
+	Health     Health `json:",omitempty"` // used only without a verdict, like WasHealthy
+	WasHealthy bool   `json:",omitempty"` // the task has passed its health checks at some time
 	IsReady    bool   // the task waits neither for a readiness check of Marathon nor for a read of its verdict
-	IsStopping bool   // the server has announced that it will kill the task
+	IsStopping bool   `json:",omitempty"` // the server has announced that it will kill the task
 	// IsRetained marks a task that was missing from the last app list, but is kept because that list was implausibly
 	// incomplete. Such a task is used only while it accepts connections.
-	IsRetained bool
+	IsRetained bool `json:",omitempty"`
 }
 
 // SetHealth records the latest health check results.

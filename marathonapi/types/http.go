@@ -22,7 +22,7 @@ var taskStreamPath = regexp.MustCompile(`^/v2/tasks/+[^/]+/(logs|files|exec)(/|$
 // IsStreamPath reports whether the response for a URL path can stay open and idle indefinitely. The timeouts and limits
 // for ordinary requests do not apply to such a stream.
 func IsStreamPath(path string) bool {
-	return strings.HasPrefix(path, EventsPath) || path == JobEventsPath || taskStreamPath.MatchString(path)
+	return strings.HasPrefix(path, EventsPath) || path == JobEventsPath || path == AgentPath || taskStreamPath.MatchString(path)
 }
 
 // BodyTimeoutMessage is the message of a 408 response. The leader and the standbys use the same message.

@@ -12,3 +12,8 @@ var ServerUnit string
 //
 //go:embed vip-network.sh
 var VIPNetworkScript string
+
+// KeepVIPNetworkScript is the shell script that runs VIPNetworkScript again whenever the route or the rules have changed.
+//
+//go:embed keep-vip-network.sh
+var KeepVIPNetworkScript string

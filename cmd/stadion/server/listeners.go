@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"golang.org/x/net/netutil"
 
 	"stadion/marathonapi/handlers"
 )
@@ -165,7 +164,7 @@ func (l *Listeners) listen(flag, address string, port int, tlsConfig *tls.Config
 	}
 
 	if limit := l.options.MaxConnections; limit > 0 {
-		listener = netutil.LimitListener(listener, limit)
+		listener = newLimitListener(listener, limit)
 	}
 	if tlsConfig != nil {
 		listener = tls.NewListener(listener, tlsConfig)
@@ -205,6 +204,7 @@ func (l *Listeners) serve(h http.Handler, log *zap.Logger) {
 			IdleTimeout:       idleTimeout,
 			MaxHeaderBytes:    l.options.MaxHeaderBytes,
 			ErrorLog:          errorLog,
+			ConnState:         releaseWebSocket,
 		}
 		if listener.Addr().(*net.TCPAddr).Port == l.options.ChronosPort {
 			s.Handler = handlers.WithChronosCORS(h)

@@ -391,3 +391,21 @@ func TestHeaderAndConnectionLimits(t *testing.T) { // F25, F26
 		t.Errorf("many headers: %d %s", status, text)
 	}
 }
+
+func TestWebSocketsDoNotCountAsConnections(t *testing.T) {
+	o := loopbackOptions()
+	o.MaxConnections = 1
+	l := startListeners(t, o, func(w http.ResponseWriter, _ *http.Request) {
+		conn, _, err := http.NewResponseController(w).Hijack()
+		if err == nil {
+			t.Cleanup(func() { conn.Close() })
+			_, _ = conn.Write([]byte("HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n"))
+		}
+	})
+
+	for range 2 {
+		if status, _ := get(l.addr(0), nil); status != http.StatusNoContent {
+			t.Fatalf("status %d, want 204", status)
+		}
+	}
+}

@@ -23,6 +23,9 @@ const (
 
 	vipNetworkScript = installation.GatewayDir + "/vip-network.sh"
 	agentDropIn      = unitDir + "/" + installation.GatewayUnit + ".d/agent.conf"
+
+	keepVIPNetworkScript = installation.GatewayDir + "/keep-vip-network.sh"
+	vipNetworkUnit       = "stadion-vip-network.service"
 )
 
 const agentDropInText = `# Created by "stadion setup", which keeps your changes to this file.
@@ -30,6 +33,29 @@ const agentDropInText = `# Created by "stadion setup", which keeps your changes 
 Environment=MARATHON_VIP_NETWORK=` + agentVIPNetwork + `
 Environment=MARATHON_VIP_PORT=` + agentVIPPort + `
 ExecStartPre=+/bin/sh ` + vipNetworkScript + `
+`
+
+// vipNetworkUnitText is a unit of its own, because the gateway parses untrusted traffic and must not control the firewall.
+const vipNetworkUnitText = `# Created by "stadion setup", which keeps your changes to this file.
+[Unit]
+Description=Firewall rules of Stadion's VIP network
+After=` + installation.GatewayUnit + `
+PartOf=` + installation.GatewayUnit + `
+StartLimitIntervalSec=0
+
+[Service]
+Environment=MARATHON_VIP_NETWORK=` + agentVIPNetwork + `
+Environment=MARATHON_VIP_PORT=` + agentVIPPort + `
+EnvironmentFile=` + installation.GatewayEnvFile + `
+ExecStart=/bin/sh ` + keepVIPNetworkScript + `
+RuntimeDirectory=stadion-vip-network
+Restart=always
+RestartSec=5
+ProtectSystem=full
+ProtectHome=yes
+
+[Install]
+WantedBy=` + installation.GatewayUnit + `
 `
 
 // isAgentOnly reports whether the flags request a gateway for the machine's own tasks, but none for other clients.
@@ -71,6 +97,8 @@ func agentOnlySettings(host string) installation.Environment {
 }
 
 func (r *run) planAgentFiles() {
+	r.add(file{name: keepVIPNetworkScript, access: installation.RootOnly, contents: []byte(packaging.KeepVIPNetworkScript)},
+		file{name: unitDir + "/" + vipNetworkUnit, access: installation.Public, contents: []byte(vipNetworkUnitText)})
 	r.add(file{name: vipNetworkScript, access: installation.RootOnly, contents: []byte(packaging.VIPNetworkScript)},
 		file{name: agentDropIn, access: installation.Public, contents: []byte(agentDropInText)})
 }
@@ -111,6 +139,10 @@ func (r *run) startAgentGateway(ctx context.Context) error {
 		return err
 	}
 	checkResolver := func(ctx context.Context) error { return dial(ctx, resolverAddress(settings)+":53") }
+
+	if err := installation.Systemctl(ctx, "enable", "--now", vipNetworkUnit); err != nil {
+		return err
+	}
 
 	// A gateway that was already running has not read agentDropIn.
 	if r.IsAgent && checkResolver(ctx) != nil {

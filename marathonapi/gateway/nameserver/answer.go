@@ -71,7 +71,7 @@ func (s *Server) respond(request *dns.Msg, client netip.Addr, isUDP bool) *dns.M
 		}
 	}
 
-	mayRecurse := s.resolvers != nil && (s.config.InCluster || isPrivate(client))
+	mayRecurse := s.resolvers.Load() != nil && (s.config.InCluster || isPrivate(client))
 	var response *dns.Msg
 	if rcode := validateRequest(request); rcode != dns.RcodeSuccess {
 		response = newResponse(rcode)
@@ -131,6 +131,10 @@ func newResponse(rcode int) *dns.Msg { return &dns.Msg{MsgHdr: dns.MsgHdr{Rcode:
 func (s *Server) resolve(ctx context.Context, q query, mayRecurse bool, limit int) *dns.Msg {
 	name := strings.ToLower(q.Name)
 	r := s.index.lookup(name)
+	if name == s.testName {
+		r = result{addrs: []netip.Addr{netip.IPv4Unspecified()}}
+	}
+
 	zone := dcosZone
 	if isWithin(name, s.index.zone.name()) {
 		zone = s.index.zone.name()
@@ -141,17 +145,18 @@ func (s *Server) resolve(ctx context.Context, q query, mayRecurse bool, limit in
 		mayRecurse = false
 	}
 
+	mesosDNS := s.otherFrameworks()
 	switch {
 	case r.outcome == notLoaded:
 		return newResponse(dns.RcodeServerFailure)
-	case r.outcome == foreign && zone == s.index.zone.name() && s.mesosDNS != nil:
-		forwarded := s.mesosDNS.forward(ctx, q)
+	case r.outcome == foreign && zone == s.index.zone.name() && mesosDNS != nil:
+		forwarded := mesosDNS.forward(ctx, q)
 		if r.isParent && forwarded.Rcode == dns.RcodeNameError {
 			forwarded.Rcode = dns.RcodeSuccess
 		}
 		return forwarded
 	case r.outcome == foreign && zone != s.index.zone.name() && mayRecurse:
-		return s.resolvers.forward(ctx, q)
+		return s.resolvers.Load().forward(ctx, q)
 	case r.outcome == foreign && zone != s.index.zone.name():
 		return newResponse(dns.RcodeRefused)
 	}

@@ -153,9 +153,9 @@ func TestResolversKeepTheirOrder(t *testing.T) {
 	fallback := startUpstream(t, func(request *dns.Msg) *dns.Msg { return new(dns.Msg).SetRcode(request, dns.RcodeNameError) })
 	s := startServer(t, Config{Resolvers: []string{internal, fallback}}, nil)
 	for _, name := range []string{"failing.example", "silent.example"} {
-		s.resolvers.timeout = upstreamTimeout
+		s.resolvers.Load().timeout = upstreamTimeout
 		s.respond(newRequest("A "+name), loopback, true)
-		s.resolvers.timeout = silentDivisor * testTimeout
+		s.resolvers.Load().timeout = silentDivisor * testTimeout
 		if got := summarize(s.respond(newRequest("A db.corp.test"), loopback, true)); got != "192.0.2.1" {
 			t.Errorf("after a query for %s, the internal name resolves to %q, want 192.0.2.1", name, got)
 		}
@@ -221,7 +221,7 @@ func TestResolvConf(t *testing.T) {
 	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	got := startServer(t, Config{Addr: own, ResolvConf: path}, nil).resolvers.servers
+	got := startServer(t, Config{Addr: own, ResolvConf: path}, nil).resolvers.Load().servers
 	if want := []netip.AddrPort{netip.MustParseAddrPort("192.0.2.53:53")}; !slices.Equal(got, want) {
 		t.Errorf("resolvers = %v, want %v", got, want)
 	}
@@ -232,7 +232,7 @@ func TestPendingForwardsAreLimited(t *testing.T) {
 	received := make(chan struct{}, limit+1)
 	resolver := startUpstream(t, func(*dns.Msg) *dns.Msg { received <- struct{}{}; return nil })
 	s := startServer(t, Config{Resolvers: []string{resolver}}, newTestTable())
-	s.resolvers.pending, s.resolvers.timeout = make(chan struct{}, limit), time.Hour
+	s.resolvers.Load().pending, s.resolvers.Load().timeout = make(chan struct{}, limit), time.Hour
 	var waiting sync.WaitGroup
 	for i := range limit {
 		waiting.Go(func() { s.respond(newRequest(fmt.Sprintf("A %d.example", i)), loopback, true) })

@@ -90,8 +90,8 @@ func (s *Server) serveConfig(w http.ResponseWriter, r *http.Request) {
 	}
 
 	resolvers := []string{}
-	if s.resolvers != nil {
-		for _, server := range s.resolvers.servers {
+	if upstream := s.resolvers.Load(); upstream != nil {
+		for _, server := range upstream.servers {
 			resolvers = append(resolvers, server.String())
 		}
 	}
@@ -103,8 +103,8 @@ func (s *Server) serveConfig(w http.ResponseWriter, r *http.Request) {
 		"SOASerial":  s.index.lookup(s.index.zone.name()).serial,
 		"SOARefresh": soaRefresh, "SOARetry": soaRetry, "SOAExpire": soaExpire, "SOAMinttl": s.ttl,
 		"Resolvers": resolvers, "ZoneResolvers": struct{}{}, "Timeout": upstreamTimeout.Seconds(),
-		"DnsOn": s.config.Addr != "", "HttpOn": true, "ExternalOn": s.resolvers != nil,
-		"RecurseOn": s.resolvers != nil, "EnumerationOn": true,
+		"DnsOn": s.config.Addr != "", "HttpOn": true, "ExternalOn": len(resolvers) > 0,
+		"RecurseOn": len(resolvers) > 0, "EnumerationOn": true,
 		"SetTruncateBit": true, "EnforceRFC952": false, "IPSources": []string{"netinfo", "host"},
 		"Masters": []string{}, "Zk": "", "ZkDetectionTimeout": 0, "StateTimeoutSeconds": 0, "File": "",
 		"MesosHTTPSOn": false, "CACertFile": "", "CertFile": "", "KeyFile": "", "IAMConfigFile": "",

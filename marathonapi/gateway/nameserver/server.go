@@ -5,10 +5,12 @@ package nameserver
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"math"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -32,7 +34,7 @@ type Config struct {
 	// TTL is the lifetime of the gateway's own records, in whole seconds. Zero tells clients not to cache them.
 	TTL time.Duration
 	// Resolvers lists the upstream servers for names that the gateway does not serve. Each entry is an IP address with
-	// an optional port. If the list is empty, the servers are read from the file ResolvConf. The gateway's own
+	// an optional port. If the list is empty, the servers follow the file ResolvConf. The gateway's own
 	// addresses are always skipped. If no server remains, queries that would be forwarded get REFUSED.
 	Resolvers  []string
 	ResolvConf string // usually "/etc/resolv.conf"
@@ -48,13 +50,17 @@ type Config struct {
 // Server is a DNS server. Until the first call of Update, it returns SERVFAIL for the gateway's names, so that clients
 // try their next server. Its methods are safe for concurrent use.
 type Server struct {
-	config              Config
-	ttl                 uint32 // seconds
-	log                 *zap.Logger
-	index               *index
-	resolvers, mesosDNS *forwarder // nil if there are no such servers
-	local               *listener  // nil without Config.LocalAddr
-	listAddrs           func() ([]netip.Addr, error)
+	config    Config
+	ttl       uint32 // seconds
+	log       *zap.Logger
+	index     *index
+	local     *listener // nil without Config.LocalAddr
+	listAddrs func() ([]netip.Addr, error)
+
+	resolvers         atomic.Pointer[forwarder] // nil if there are no such servers, like mesosDNS
+	mesosDNS          *forwarder
+	resolversHaveZone atomic.Bool // see detectMesosDNS
+	testName          string      // a name that only this server resolves
 
 	ctx        context.Context // canceled by Close
 	cancel     context.CancelFunc
@@ -86,6 +92,7 @@ func newServer(config Config, listMachineAddrs func() ([]netip.Addr, error)) (*S
 		index:     newIndex(mesosZone(cmp.Or(config.Domain, discovery.DefaultDomain)+"."), config.InCluster),
 		listeners: map[netip.Addr]*listener{},
 	}
+	s.testName = "gateway-" + strings.ToLower(rand.Text()) + "." + s.index.zone.name()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if err := s.start(listMachineAddrs); err != nil {
 		s.Close()
@@ -94,6 +101,13 @@ func newServer(config Config, listMachineAddrs func() ([]netip.Addr, error)) (*S
 	if err := s.startLocalListener(); err != nil {
 		s.Close()
 		return nil, fmt.Errorf("serve DNS queries on %s for --vip_port: %w", config.LocalAddr, err)
+	}
+
+	if len(config.Resolvers) == 0 && config.ResolvConf != "" {
+		s.background.Go(func() { s.repeat(resolvConfInterval, s.reloadResolvConf) })
+	}
+	if config.LocalAddr.IsValid() && s.mesosDNS == nil {
+		s.background.Go(func() { s.repeat(mesosDNSInterval, s.detectMesosDNS) })
 	}
 	return s, nil
 }
@@ -144,14 +158,11 @@ func (s *Server) start(listMachineAddrs func() ([]netip.Addr, error)) error {
 }
 
 func (s *Server) createForwarders() error {
-	own := append(s.Addrs(), netip.AddrPortFrom(s.config.LocalAddr.Addr(), 53))
-	isOwn := func(server netip.AddrPort) bool { return slices.Contains(own, server) }
-
 	mesosDNS, err := parseServers(s.config.MesosDNS)
 	if err != nil {
 		return fmt.Errorf("--mesos_dns: %w", err)
 	}
-	if i := slices.IndexFunc(mesosDNS, isOwn); i >= 0 {
+	if i := slices.IndexFunc(mesosDNS, s.isOwn); i >= 0 {
 		return fmt.Errorf("--mesos_dns: %s is the gateway's own address; name the address of Mesos-DNS", mesosDNS[i])
 	}
 	s.mesosDNS = newForwarder(mesosDNS, s.log)
@@ -167,8 +178,8 @@ func (s *Server) createForwarders() error {
 	if len(resolvers) == 0 {
 		resolvers, err = readResolvConf(s.config.ResolvConf)
 	}
-	s.resolvers = newForwarder(slices.DeleteFunc(resolvers, isOwn), s.log)
-	if s.resolvers == nil {
+	s.resolvers.Store(newForwarder(slices.DeleteFunc(resolvers, s.isOwn), s.log))
+	if s.resolvers.Load() == nil {
 		s.log.Warn("No upstream DNS server is known, so queries for other names are refused; set --resolvers",
 			zap.Error(err))
 	}
@@ -235,7 +246,7 @@ func (s *Server) Stats() Stats {
 		}
 	}
 
-	for _, f := range []*forwarder{s.resolvers, s.mesosDNS} {
+	for _, f := range []*forwarder{s.resolvers.Load(), s.mesosDNS} {
 		if f != nil {
 			stats.CacheHits += f.hits.Load()
 			stats.CacheMisses += f.misses.Load()

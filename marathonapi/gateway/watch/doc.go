@@ -12,4 +12,7 @@
 // (staleness.go), and the leader kills a serving task only after all registered gateways have passed its
 // instance_stopping_event. The response names an event that the stream must have reached. If it has not, the stream
 // belongs to a frozen or replaced server, and the gateway abandons it together with the running read.
+//
+// The gateway of an agent neither reads the API nor follows events. It receives the state and reports over one connection
+// (agent_feed.go), and shares everything else with a public gateway.
 package watch

@@ -12,6 +12,8 @@ import (
 const (
 	maxLookups    = 32 // the maximum number of concurrent lookups
 	lookupTimeout = 5 * time.Second
+	// agentLookupSpacing limits the rate at which an agent repeats lookups, because every agent resolves every other one.
+	agentLookupSpacing = 500 * time.Millisecond
 )
 
 // hostState tracks the DNS resolution of a host name that the table uses.
@@ -67,7 +69,7 @@ func (w *Watcher) startLookups(ctx context.Context, now time.Time) {
 func (w *Watcher) finishLookup(name string, host *hostState, addrs []netip.Addr, err error) {
 	w.lookups--
 	host.isRunning = false
-	host.lookupAt = time.Now().Add(jitter(w.intervals.lookup))
+	host.lookupAt = time.Now().Add(jitter(w.spaceLookups(w.intervals.lookup)))
 
 	switch {
 	case w.hosts[name] != host:
@@ -76,13 +78,25 @@ func (w *Watcher) finishLookup(name string, host *hostState, addrs []netip.Addr,
 		if !host.hasFailed {
 			w.config.Log.Warn("cannot resolve a host name", zap.String("host", name), zap.Error(err))
 		}
-		host.lookupAt = time.Now().Add(jitter(w.intervals.maxRetry))
+		retry := w.intervals.maxRetry
+		if len(host.addrs) > 0 {
+			retry = w.spaceLookups(retry)
+		}
+		host.lookupAt = time.Now().Add(jitter(retry))
 	case !slices.Equal(addrs, host.addrs):
 		host.addrs = addrs
 		w.isChanged = true
 		w.builder.SetHost(name, addrs)
 	}
 	host.hasFailed = err != nil
+}
+
+// spaceLookups returns the time until a resolved name is looked up again, which is at least the given interval.
+func (w *Watcher) spaceLookups(interval time.Duration) time.Duration {
+	if !w.config.usesFeed() {
+		return interval
+	}
+	return max(interval, time.Duration(len(w.hosts))*agentLookupSpacing)
 }
 
 // lookUp returns the addresses of a host in a stable order, with IPv4 first.

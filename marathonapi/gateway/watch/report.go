@@ -106,9 +106,11 @@ func (w *Watcher) sendReports(ctx context.Context) {
 
 // RequestReport makes the gateway report without waiting for the next interval. It is safe for concurrent use.
 func (w *Watcher) RequestReport() {
-	select {
-	case w.reportNow <- struct{}{}:
-	default:
+	for _, requests := range []chan struct{}{w.reportNow, w.reportAsAgentNow} {
+		select {
+		case requests <- struct{}{}:
+		default:
+		}
 	}
 }
 
@@ -136,7 +138,7 @@ func (r *reporter) send(ctx context.Context) time.Duration {
 	case err == nil:
 		r.needsURLs = receipt.NeedsURLs
 		r.setRejection(receipt.Rejection)
-		r.setReleasing(receipt.Releasing)
+		r.releasing = setOf(receipt.Releasing)
 		w.post(ctx, func() { w.onReceipt(receipt, sentAt) })
 		if receipt.IsReachedElsewhere {
 			w.config.Member.OnReachedElsewhere(ctx)
@@ -182,11 +184,12 @@ func (r *reporter) intervalAfter(report types.GatewayReport) time.Duration {
 	return interval
 }
 
-func (r *reporter) setReleasing(apps []core.PathID) {
-	r.releasing = make(map[core.PathID]bool, len(apps))
+func setOf(apps []core.PathID) map[core.PathID]bool {
+	set := make(map[core.PathID]bool, len(apps))
 	for _, id := range apps {
-		r.releasing[id] = true
+		set[id] = true
 	}
+	return set
 }
 
 func (r *reporter) build() types.GatewayReport {

@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -28,7 +29,7 @@ const (
 type savedState struct {
 	Format  int
 	Cluster routing.Cluster
-	Apps    []*routing.AppState
+	Apps    []*routing.AppState `json:",omitempty"`
 	Hosts   map[string][]netip.Addr
 }
 
@@ -141,12 +142,32 @@ func (w *Watcher) snapshot() *savedState {
 // writeStateFile replaces the state file atomically. Only the owner can read the file, because labels contain password
 // hashes.
 func writeStateFile(dir string, saved *savedState) error {
-	data, err := json.Marshal(saved)
-	if err != nil {
-		return err
-	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	return atomicfile.Write(filepath.Join(dir, stateFile), data)
+	return atomicfile.Replace(filepath.Join(dir, stateFile), saved.writeTo)
+}
+
+// writeTo writes the state as JSON. It encodes one app at a time, because a buffer for all would be a third of the heap.
+func (s savedState) writeTo(file *os.File) error {
+	apps := s.Apps
+	s.Apps = nil
+	others, err := json.Marshal(s)
+	if err != nil {
+		return err
+	}
+
+	out := bufio.NewWriter(file)
+	encoder := json.NewEncoder(out)
+	out.WriteString(`{"Apps":[`)
+	for n, app := range apps {
+		if n > 0 {
+			out.WriteByte(',')
+		}
+		if err := encoder.Encode(app); err != nil {
+			return err
+		}
+	}
+	out.WriteString("]," + string(others[1:]))
+	return out.Flush()
 }

@@ -19,7 +19,7 @@ var (
 // checkpoint is a point in the event stream.
 type checkpoint struct {
 	eventID string
-	stops   uint64 // increases with each instance_stopping_event, and with each list that replaces events
+	stops   uint64 // increases with each instance_stopping_event, list that replaces events, and request for a report
 }
 
 // isListDue reports whether the next read must be a full listing.
@@ -32,7 +32,9 @@ func (w *Watcher) acknowledge(now time.Time) {
 
 	// Most events need no read, so no finishRead would cover them. They count as soon as nothing is left to read.
 	hasPendingRead := len(r.pending.apps) > 0 || r.isListDue(now) || r.scaledApp != ""
-	if !r.isRunning && !r.hasGap && !hasPendingRead {
+	isRead := !r.isRunning && !r.hasGap && !hasPendingRead
+	isFromFeed := w.config.usesFeed() && w.apiCtx == nil
+	if isRead || isFromFeed {
 		r.covered = w.stream.received
 	}
 

@@ -106,7 +106,8 @@ type Config struct {
 	// LookupHost resolves a host name. The default is the system's resolver.
 	LookupHost func(ctx context.Context, host string) ([]netip.Addr, error)
 	Log        *zap.Logger
-	Member     *Member // if nil, the Watcher does not report to the leader
+	Member     *Member // if nil, the Watcher does not report as a public gateway
+	Agent      *Agent  // if nil, the Watcher does not connect to the agents' feed
 }
 
 // Status describes the connection to the API.
@@ -136,6 +137,8 @@ type Watcher struct {
 	workers   sync.WaitGroup
 	published atomic.Pointer[Status]
 
+	reportAsAgentNow chan struct{}
+
 	// Only the goroutine of Run uses the remaining fields.
 	builder    *routing.Builder
 	table      *routing.Table // the last table that was built
@@ -145,6 +148,11 @@ type Watcher struct {
 	status     Status
 	readError  error
 	streamErr  error
+
+	// apiCtx is the context of the reads and the event stream. It is nil while the routes come from the agents' feed.
+	apiCtx    context.Context
+	cancelAPI context.CancelFunc
+	feed      feedState
 
 	stream      streamState
 	reports     reportState
@@ -188,6 +196,8 @@ func New(config Config) *Watcher {
 		builder:   routing.NewBuilder(config.Routing),
 		hosts:     make(map[string]*hostState),
 		reportNow: make(chan struct{}, 1),
+
+		reportAsAgentNow: make(chan struct{}, 1),
 	}
 	w.setCluster(routing.Cluster{Framework: defaultFramework})
 	w.published.Store(&Status{})
@@ -209,7 +219,12 @@ func (w *Watcher) Refresh() {
 func (w *Watcher) Run(ctx context.Context) {
 	w.loadState()
 	w.holdUntil = time.Now().Add(w.intervals.firstList)
-	w.scheduleList(0)
+	if !w.config.usesFeed() {
+		w.startReadingAPI(ctx)
+	}
+	if w.config.Agent != nil {
+		w.workers.Go(func() { w.followFeed(ctx) })
+	}
 	if w.config.Member != nil {
 		w.workers.Go(func() { w.sendReports(ctx) })
 	}
@@ -217,7 +232,10 @@ func (w *Watcher) Run(ctx context.Context) {
 	ticker := time.NewTicker(w.intervals.tick)
 	defer ticker.Stop()
 	for {
-		batchAt := w.startRead(ctx)
+		var batchAt time.Time
+		if w.apiCtx != nil {
+			batchAt = w.startRead(w.apiCtx)
+		}
 		w.publish(ctx)
 
 		var batch, rebuild <-chan time.Time
@@ -252,10 +270,35 @@ func (w *Watcher) Run(ctx context.Context) {
 	}
 }
 
-// post queues a function to be called on the Run goroutine.
+// startReadingAPI makes the Watcher list the apps and follow the event stream.
+func (w *Watcher) startReadingAPI(ctx context.Context) {
+	w.apiCtx, w.cancelAPI = context.WithCancel(ctx)
+	w.scheduleList(0)
+}
+
+// stopReadingAPI undoes startReadingAPI, if that was called.
+func (w *Watcher) stopReadingAPI() {
+	if w.apiCtx == nil {
+		return
+	}
+
+	w.cancelAPI()
+	w.apiCtx = nil
+	w.reads = readState{}
+	w.readError = nil
+	w.handBack = handBack{}
+}
+
+// post queues a function to be called on the Run goroutine, unless ctx is canceled first.
 func (w *Watcher) post(ctx context.Context, handle func()) {
+	handleIfActive := func() {
+		if ctx.Err() == nil {
+			handle()
+		}
+	}
+
 	select {
-	case w.inbox <- handle:
+	case w.inbox <- handleIfActive:
 	case <-ctx.Done():
 	}
 }

@@ -1,0 +1,194 @@
+package agentfeed
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/marathonapi/events"
+)
+
+const (
+	pollInterval = 25 * time.Millisecond
+	// After an update, the next one waits in proportion to the number of agents and to the time that it took to build. Changes
+	// are thus combined, and the feed takes a limited share of the leader's CPU time.
+	pausePerAgent = 100 * time.Microsecond
+	pauseFactor   = 4
+	maxPause      = time.Second
+
+	// An agent that falls further behind than the backlog is disconnected, and starts over with a full update.
+	maxBacklogBytes   = 8 << 20
+	maxBacklogUpdates = 1024
+	// fullUpdateInterval is the shortest time between two encodings of all apps.
+	fullUpdateInterval = 500 * time.Millisecond
+)
+
+// edition is the state of the feed after an update. It is immutable.
+type edition struct {
+	number   int // counts the updates; 0 before the first one
+	changed  int // the number of the last update that was more than a heartbeat
+	header   Update
+	apps     catalog
+	awaited  map[string]core.EventPosition
+	backlog  [][]byte      // the latest messages, ending with this edition's
+	replaced chan struct{} // closed when the next edition exists
+}
+
+// since returns the messages after the edition with the given number, or false if the backlog no longer has them all.
+func (e *edition) since(number int) ([][]byte, bool) {
+	start := len(e.backlog) - (e.number - number)
+	if start < 0 {
+		return nil, false
+	}
+	return e.backlog[start:], true
+}
+
+// extendBacklog returns a copy of a backlog with another message, and without the oldest ones that exceed the limits.
+func extendBacklog(backlog [][]byte, message []byte) [][]byte {
+	start, size := len(backlog), len(message)
+	for start > 0 && len(backlog)-start+1 < maxBacklogUpdates && size+len(backlog[start-1]) <= maxBacklogBytes {
+		start--
+		size += len(backlog[start])
+	}
+	return slices.Concat(backlog[start:], [][]byte{message})
+}
+
+// broadcast produces the updates of one term. It never waits for an agent.
+type broadcast struct {
+	hub    *Hub
+	term   int64
+	ctx    context.Context // canceled when the term has ended or the last agent has left
+	stop   context.CancelFunc
+	latest atomic.Pointer[edition]
+
+	fullMu     sync.Mutex // guards the following fields
+	full       []byte
+	fullNumber int // the edition that full describes
+	fullAt     time.Time
+}
+
+func startBroadcast(h *Hub, term int64) *broadcast {
+	b := &broadcast{hub: h, term: term}
+	b.ctx, b.stop = context.WithCancel(context.Background())
+	b.latest.Store(&edition{replaced: make(chan struct{})})
+	go b.run()
+	return b
+}
+
+func (b *broadcast) run() {
+	defer b.stop()
+
+	var previous *state.Snapshot
+	var publishedAt time.Time
+	for {
+		snap := b.hub.config.Loop.Snapshot()
+		if snap == nil || snap.Term != b.term {
+			return
+		}
+
+		// Without heartbeats, the agents soon look for another leader.
+		startedAt := time.Now()
+		needsHeartbeat := startedAt.Sub(publishedAt) >= heartbeatInterval && b.hub.config.CheckLeadership() == nil
+
+		pause := pollInterval
+		if (snap != previous || needsHeartbeat) && b.publish(snap, needsHeartbeat) {
+			publishedAt = startedAt
+			pause = max(pause, time.Duration(b.hub.count())*pausePerAgent)
+		}
+		previous = snap
+
+		if !sleep(b.ctx, min(max(pause, pauseFactor*time.Since(startedAt)), maxPause)) {
+			return
+		}
+	}
+}
+
+// publish brings the latest edition up to date with a snapshot. It reports whether there is an update for the agents.
+func (b *broadcast) publish(snap *state.Snapshot, needsHeartbeat bool) bool {
+	last := b.latest.Load()
+	next := *last
+
+	var changes []Change
+	next.apps, changes = last.apps.advance(snap)
+	next.awaited = snap.AwaitedAgents()
+	lastStop := snap.Gauges().LastStop
+	next.header = Update{
+		Cluster:   b.hub.config.Cluster(snap),
+		Position:  events.ID(snap.Term, lastStop.Batch, lastStop.Index),
+		Releasing: slices.DeleteFunc(b.hub.config.Releasing(snap), func(id core.PathID) bool { return !next.apps.hasVIP(id) }),
+	}
+
+	hasChanged := len(changes) > 0 || !reflect.DeepEqual(next.header, last.header)
+	if !hasChanged && !needsHeartbeat {
+		b.latest.Store(&next)
+		return false
+	}
+
+	next.number++
+	if hasChanged {
+		next.changed = next.number
+	}
+	if last.number > 0 { // Agents receive the first edition only as a full update.
+		next.backlog = extendBacklog(last.backlog, next.header.encode(changes))
+	}
+
+	next.replaced = make(chan struct{})
+	b.latest.Store(&next)
+	close(last.replaced)
+	return true
+}
+
+// await returns the latest edition as soon as it is later than the given number. It returns nil if ctx is canceled first.
+func (b *broadcast) await(ctx context.Context, number int) *edition {
+	for {
+		e := b.latest.Load()
+		if e.number > number {
+			return e
+		}
+
+		select {
+		case <-e.replaced:
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// fullUpdate returns a message with all apps, and the number of its edition. It is never older than e, because an agent that
+// reconnects must not return to earlier routes.
+func (b *broadcast) fullUpdate(e *edition) (message []byte, number int) {
+	b.fullMu.Lock()
+	defer b.fullMu.Unlock()
+	if b.fullNumber >= e.changed {
+		return b.full, max(b.fullNumber, e.number)
+	}
+
+	sleep(b.ctx, fullUpdateInterval-time.Since(b.fullAt))
+	e = b.latest.Load()
+	changes := make([]Change, len(e.apps))
+	for n, entry := range e.apps {
+		changes[n].App = entry.app
+	}
+
+	header := e.header
+	header.IsFull = true
+	b.full = header.encode(changes)
+	b.fullNumber = e.number
+	b.fullAt = time.Now()
+	return b.full, b.fullNumber
+}
+
+// sleep waits for d and reports whether ctx is still active.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

@@ -1,0 +1,121 @@
+package agentfeed
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/coder/websocket"
+
+	"stadion/marathonapi/client"
+)
+
+const (
+	// maxSilence is the time without data after which an agent takes its server for frozen or cut off.
+	maxSilence     = 3*heartbeatInterval + time.Second
+	dialTimeout    = 5 * time.Second
+	minBackoff     = 200 * time.Millisecond
+	maxBackoff     = 2 * time.Second
+	maxUpdateBytes = 256 << 20
+)
+
+var errSilent = errors.New("the server has stopped sending updates")
+
+// Subscription describes an agent to the leader.
+type Subscription struct {
+	// ID is the name of the machine. The leader ignores it if the credentials name a machine.
+	ID string
+	// OnlyReports is set for a public gateway, which gets its routes from the API. It receives only empty updates.
+	OnlyReports bool
+}
+
+// Conn is an agent's connection to the leader. Receive and Send may run concurrently.
+type Conn struct{ socket *websocket.Conn }
+
+// Follow calls serve with one connection after another until ctx is canceled, and passes each failure to onError. It tries
+// the servers in turn, because a standby forwards the connection.
+func Follow(ctx context.Context, api *client.Client, s Subscription, serve func(*Conn) error, onError func(error)) {
+	query := url.Values{"id": {s.ID}, "onlyReports": {strconv.FormatBool(s.OnlyReports)}}
+	backoff := minBackoff
+	for server := 0; ; server++ {
+		dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
+		socket, err := api.DialAgentFeed(dialCtx, server, query)
+		cancel()
+
+		if err == nil {
+			openedAt := time.Now()
+			socket.SetReadLimit(maxUpdateBytes)
+			err = serve(&Conn{socket})
+			_ = socket.CloseNow()
+			if time.Since(openedAt) > maxBackoff {
+				backoff = minBackoff
+			}
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		onError(err)
+
+		select {
+		case <-time.After(backoff/2 + rand.N(backoff/2)):
+			backoff = min(2*backoff, maxBackoff)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Receive waits for the next update. After an error, the connection is no longer usable.
+func (c *Conn) Receive(ctx context.Context) (*Update, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silence := time.AfterFunc(maxSilence, func() { cancel(errSilent) })
+	defer silence.Stop()
+
+	message, err := c.read(ctx, silence)
+	if cause := context.Cause(ctx); cause != nil {
+		return nil, cause
+	}
+	if err != nil {
+		return nil, err
+	}
+	return decodeUpdate(message)
+}
+
+func (c *Conn) read(ctx context.Context, silence *time.Timer) ([]byte, error) {
+	_, message, err := c.socket.Reader(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(progressReader{message, silence})
+}
+
+// progressReader restarts a timer at each read, so that a large update can cross a slow network.
+type progressReader struct {
+	io.Reader
+	silence *time.Timer
+}
+
+func (r progressReader) Read(p []byte) (int, error) {
+	r.silence.Reset(maxSilence)
+	return r.Reader.Read(p)
+}
+
+// Send sends a report. It omits responses that exceed the size limit, because kills may be waiting for the report.
+func (c *Conn) Send(ctx context.Context, report Report) error {
+	message, err := json.Marshal(report)
+	if err != nil {
+		return err
+	}
+
+	if len(message) > maxReportBytes && report.Responses != nil {
+		report.Responses = nil
+		return c.Send(ctx, report)
+	}
+	return c.socket.Write(ctx, websocket.MessageText, message)
+}
