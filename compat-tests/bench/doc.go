@@ -13,6 +13,7 @@
 //	STADION_BINARY   path of the binary (default ../bin/stadion)
 //	BENCH=full       use the full sizes
 //	BENCH_INSTANCES  number of instances in the large launches and failovers
+//	BENCH_AGENTS     number of agents with a gateway
 //	BENCH_ROUNDS     number of rounds of a comparison
 //	BENCH_DIR        directory for the databases
 //	BENCH_OUT        file that receives one JSON line per measurement

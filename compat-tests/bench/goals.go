@@ -196,6 +196,16 @@ var suites = []suite{
 		{name: "gateway-cpu-scale-down", target: 1.3,
 			description: "CPU time of scaling a large app to zero in stadion dev with a gateway, relative to none"},
 	}},
+	{local, (*bench).measureAgents, []goal{
+		{name: "agents-cpu", target: 5,
+			description: "The leader's CPU time for restarting 100 apps with a gateway on every agent, relative to none"},
+		{name: "agents-gateway-memory", target: 36, unit: "MiB",
+			description: "Private memory of an agent's gateway with 1,000 apps of 5 instances"},
+		{name: "agents-failover", target: 15, unit: "s",
+			description: "Time from the leader's crash until the gateways of all agents are current"},
+		{name: "agents-failover-latency", target: 2000, unit: "ms",
+			description: "Slowest response of the new leader while the agents reconnect"},
+	}},
 	{kubernetesAPI, (*bench).measurePodCreation, []goal{
 		{name: "kubernetes-launch-rate", target: 0.6, isMinimum: true,
 			description: "Rate of creating pods with direct binding, relative to a minimal client"},

@@ -17,6 +17,7 @@ type sizes struct {
 	appCount       int   // apps with instancesPerApp instances each
 	routedApps     int   // apps that are launched with and without a gateway
 	agentCounts    []int // agents that send offers
+	agentGateways  int   // agents that follow the feed
 	pending        []int // waiting apps
 	unplaced       int   // instances that fit on no agent
 	replaced       int   // instances of the large rolling restart
@@ -38,7 +39,7 @@ type sizes struct {
 
 func smallSizes() sizes {
 	return sizes{rounds: 3, instances: 20_000, agents: 5000, instanceCounts: []int{1000, 4000, 16_000},
-		apps: []int{10, 100, 1000}, appCount: 1000, routedApps: 500,
+		apps: []int{10, 100, 1000}, appCount: 1000, routedApps: 500, agentGateways: 1000,
 		agentCounts: []int{10, 100, 1000}, pending: []int{1, 10, 100, 1000}, unplaced: 10_000, replaced: 10_000,
 		checked: 10_000, posts: 60, seconds: 5,
 		storedCounts: []int{1000, 10_000, 50_000}, groupApps: 2000, lostTasks: 10_000,
@@ -48,7 +49,7 @@ func smallSizes() sizes {
 
 func fullSizes() sizes {
 	return sizes{rounds: 7, instances: 100_000, agents: 5000, instanceCounts: []int{1000, 10_000, 100_000},
-		apps: []int{10, 100, 1000, 10_000}, appCount: 10_000, routedApps: 2000,
+		apps: []int{10, 100, 1000, 10_000}, appCount: 10_000, routedApps: 2000, agentGateways: 5000,
 		agentCounts: []int{10, 100, 1000, 10_000}, pending: []int{1, 10, 100, 1000, 10_000}, unplaced: 10_000,
 		replaced: 10_000, checked: 10_000, posts: 200, seconds: 20,
 		storedCounts: []int{1000, 10_000, 100_000, 1_000_000}, groupApps: 10_000, lostTasks: 10_000,
@@ -65,6 +66,9 @@ func selectSizes(isFull bool) sizes {
 
 	if n, err := strconv.Atoi(os.Getenv("BENCH_ROUNDS")); err == nil {
 		s.rounds = n
+	}
+	if n, err := strconv.Atoi(os.Getenv("BENCH_AGENTS")); err == nil {
+		s.agentGateways = n
 	}
 	if n, err := strconv.Atoi(os.Getenv("BENCH_INSTANCES")); err == nil {
 		s.instances, s.pods = n, n

@@ -135,13 +135,16 @@ func cpuOf(pid int) time.Duration {
 }
 
 // rss returns the resident memory in KiB.
-func (p *process) rss() float64 {
+func (p *process) rss() float64 { return p.memory("VmRSS") }
+
+// memory returns a field of /proc/PID/status in KiB.
+func (p *process) memory(field string) float64 {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
 	if err != nil {
 		return 0
 	}
 	for line := range strings.Lines(string(b)) {
-		if v, ok := strings.CutPrefix(line, "VmRSS:"); ok {
+		if v, ok := strings.CutPrefix(line, field+":"); ok {
 			n, err := strconv.ParseFloat(strings.TrimSuffix(strings.TrimSpace(v), " kB"), 64)
 			if err == nil {
 				return n
