@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/leader/hostnames"
 	"stadion/marathonapi/gateway/proxy"
 	"stadion/marathonapi/gateway/watch"
 	"stadion/marathonapi/routing"
@@ -41,7 +40,6 @@ type describer struct {
 	totals    map[trafficKey]trafficTotals // the counters at sampledAt
 
 	tcpPorts, udpPorts types.PortRanges // see types.GatewayServices
-	vipHosts           []string
 }
 
 type trafficKey struct {
@@ -75,16 +73,12 @@ func (g *Gateway) newMember() *watch.Member {
 
 	d := &describer{gateway: g, host: host, sampledAt: time.Now()}
 	d.tcpPorts, d.udpPorts = d.servicePortRanges(routing.TCP), d.servicePortRanges(routing.UDP)
-	if c.Proxy.VIPs {
-		d.vipHosts = hostnames.Own(c.Hostname)
-	}
 
 	return &watch.Member{
 		ID:        id,
 		Version:   c.DNS.Version,
 		ServesAll: slices.Contains(c.Routing.Groups, routing.AllGroups),
 		IsPod:     c.DNS.InCluster,
-		IsLocal:   len(c.Routing.Groups) == 0 && !c.DNS.InCluster,
 		Services:  d.services,
 		Describe:  d.describe,
 		Draining:  func() []core.InstanceID { return g.proxy.DrainingInstances() },

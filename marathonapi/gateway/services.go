@@ -92,7 +92,6 @@ func (d *describer) services() *types.GatewayServices {
 		HasVIPs:     c.Proxy.VIPs,
 		IsInCluster: c.DNS.InCluster,
 		IsEmbedded:  c.IsEmbedded,
-		VIPHosts:    d.vipHosts,
 	}
 	if c.Proxy.VIPPort != 0 {
 		s.VIPNetwork = c.Proxy.VIPNetwork.String()

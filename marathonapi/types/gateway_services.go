@@ -25,8 +25,7 @@ type GatewayServices struct {
 	IsInCluster bool   `json:"inCluster,omitempty"` // the gateway runs in Kubernetes and serves DNS to pods
 	IsEmbedded  bool   `json:"embedded,omitempty"`  // the gateway is part of "stadion dev"
 
-	VIPNetwork string   `json:"vipNetwork,omitempty"` // set if the gateway serves no VIP outside this network
-	VIPHosts   []string `json:"vipHosts,omitempty"`   // the names and addresses of the machine whose tasks get the VIPs
+	VIPNetwork string `json:"vipNetwork,omitempty"` // set if the gateway serves no VIP outside this network
 }
 
 // PortRange is an inclusive range of port numbers.

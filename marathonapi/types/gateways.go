@@ -50,8 +50,6 @@ type GatewayReport struct {
 	ServesAll bool `json:"servesAll,omitempty"`
 	// IsPod is set if the gateway runs in a Kubernetes pod, whose replacement has another ID.
 	IsPod bool `json:"pod,omitempty"`
-	// IsLocal is set if the gateway has no group, and serves only the tasks on its own agent.
-	IsLocal bool `json:"local,omitempty"`
 	// Services is null until the gateway has opened its ports, and for a gateway of an earlier version.
 	Services *GatewayServices `json:"services,omitempty"`
 	// StartedAt is the start of the gateway's process. It distinguishes processes that use the same ID.

@@ -31,7 +31,6 @@ type Member struct {
 	ID, Version string
 	ServesAll   bool // see types.GatewayReport
 	IsPod       bool // see types.GatewayReport
-	IsLocal     bool // see types.GatewayReport
 	// Services returns the routes and names that the gateway provides, or nil if they are not known yet.
 	Services func() *types.GatewayServices
 	// Describe returns the URLs and the recent traffic of the apps. The URLs may be nil if they have not changed since the
@@ -201,7 +200,6 @@ func (r *reporter) build() types.GatewayReport {
 		Version:   member.Version,
 		ServesAll: member.ServesAll,
 		IsPod:     member.IsPod,
-		IsLocal:   member.IsLocal,
 		Services:  member.Services(),
 		StartedAt: core.NewTimestamp(r.startedAt),
 		Applied:   status.Applied,
