@@ -118,6 +118,8 @@ type Probe struct {
 	Port      int    // 0 if the task has no such port, which fails the probe
 	Path      string
 	Ignore1xx bool
+	// BehindProxy is the address to which Docker's proxy forwards a TCP check, or "" if the check does not pass the proxy.
+	BehindProxy string
 	// ReadyStatusCodes lists the HTTP status codes that indicate readiness. If PreserveResponse is set, the last
 	// response is kept.
 	ReadyStatusCodes []int

@@ -87,6 +87,9 @@ func HealthProbe(app *core.App, i *core.Instance, n int) Probe {
 	if hc.Path != nil {
 		p.Path = *hc.Path
 	}
+	if hc.Protocol == "TCP" {
+		p.BehindProxy = observed.AddressBehindProxy(app, i, host, port)
+	}
 	return p
 }
 

@@ -3,6 +3,7 @@ package observed
 // This file decides which ports a new instance without checks must open before it is ready.
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -99,6 +100,26 @@ func tcpAddressOf(i *core.Instance, port offers.TaskPort) string {
 		return joinHostPort(i.Address(), port.Host)
 	case len(ips) > 0 && port.Container != 0:
 		return joinHostPort(ips[0].Address, port.Container)
+	}
+	return ""
+}
+
+// AddressBehindProxy returns the container's own address for a mapped port on the loopback interface, and "" for any other port.
+// Docker's proxy serves such a port, and accepts connections even if the container does not listen.
+func AddressBehindProxy(app *core.App, i *core.Instance, host string, hostPort int) string {
+	if !IsLoopback(host) || app.HostNetworking() || len(core.Images(app)) == 0 {
+		return ""
+	}
+
+	ips := i.Tasks[0].IPs
+	if len(ips) == 0 || IsLoopback(ips[0].Address) {
+		return ""
+	}
+
+	for _, port := range offers.InstancePorts(app, i) {
+		if port.Host == hostPort {
+			return joinHostPort(ips[0].Address, cmp.Or(port.Container, hostPort))
+		}
 	}
 	return ""
 }

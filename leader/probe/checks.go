@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"stadion/core/dial"
 	"stadion/leader/machine"
@@ -18,6 +19,9 @@ const (
 	noAddressMessage = "UnsupportedOperationException: Health check failed: unable to get the task's effective IP address"
 	noPortMessage    = "UnsupportedOperationException: Health check failed: unable to get the task's effectivePort"
 )
+
+// containerDialTimeout is half of the shortest timeout that a check can have.
+const containerDialTimeout = 500 * time.Millisecond
 
 // runProbe runs one probe and returns its result as a HealthReport or a ReadinessReport.
 func runProbe(ctx context.Context, probe *machine.Probe) machine.Input {
@@ -56,16 +60,28 @@ func CheckHealth(ctx context.Context, probe *machine.Probe) machine.HealthReport
 }
 
 func probeTCP(ctx context.Context, probe *machine.Probe) (machine.ProbeOutcome, string) {
-	c, err := dial.Dialer{}.DialContext(ctx, "tcp", addressOf(probe))
+	err := tryTask(ctx, probe)
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return machine.ProbeFailed, "ConnectException: Connection refused (Connection refused)" // Marathon's message
 	}
 	if err != nil {
 		return outcomeOfError(err), "ConnectException: " + err.Error()
 	}
-
-	_ = c.Close()
 	return machine.ProbeHealthy, ""
+}
+
+// tryTask opens and closes a connection. It bypasses Docker's proxy unless the container's network is out of reach, as it is
+// if Docker runs in a virtual machine.
+func tryTask(ctx context.Context, probe *machine.Probe) error {
+	if probe.BehindProxy != "" {
+		direct, cancel := context.WithTimeout(ctx, containerDialTimeout)
+		defer cancel()
+
+		if err := tryPort(direct, probe.BehindProxy, false); err == nil || isRefusal(err) {
+			return err
+		}
+	}
+	return tryPort(ctx, addressOf(probe), false)
 }
 
 // outcomeOfError classifies an error that occurred before a connection was established. A refusal or a reset proves

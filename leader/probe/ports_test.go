@@ -47,3 +47,22 @@ func TestOnlyAPortThatIsKnownToBeClosedIsNotReady(t *testing.T) {
 		}
 	}
 }
+
+func TestTCPCheckBypassesProxy(t *testing.T) {
+	proxy, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer proxy.Close()
+
+	for container, want := range map[string]machine.ProbeOutcome{
+		proxy.Addr().String():     machine.ProbeHealthy,
+		"127.0.0.1:1":             machine.ProbeFailed,
+		"unreachable..invalid:80": machine.ProbeHealthy,
+	} {
+		probe := machine.Probe{Protocol: "TCP", Host: "127.0.0.1", Port: proxy.Addr().(*net.TCPAddr).Port, BehindProxy: container}
+		if got := CheckHealth(t.Context(), &probe); got.Outcome != want {
+			t.Errorf("CheckHealth() with the container at %s = %+v, want %v", container, got, want)
+		}
+	}
+}
