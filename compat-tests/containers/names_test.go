@@ -14,7 +14,8 @@ import (
 // start first, and two VIPs share a port that differs from the container's.
 func TestDockerNames(t *testing.T) {
 	needDocker(t)
-	s := harness.Dev(t, "--gateway_dns", "127.0.0.1:0")
+	resources := harness.NewPorts(t).Resources()
+	s := harness.Dev(t, "--gateway_dns", "127.0.0.1:0", "--resources", resources)
 	hostPort := harness.NewPorts(t).Next(t)
 
 	const vipZone = ".marathon.l4lb.thisdcos.directory"
@@ -43,11 +44,23 @@ func TestDockerNames(t *testing.T) {
 	}
 	awaitFiles(t, s.Dir, "one\ntwo\none\n", len(callers)+1)
 
+	caller := docker(t, "ps", "-q", "--filter", "label=MESOS_TASK_ID="+s.RunningTasks(t, "/bridge", 1)[0].ID)
+	address := docker(t, "exec", caller, "sh", "-c", "wget -O /dev/null http://two"+vipZone+"/name 2>&1 | grep -o '[0-9.]*:80'")
+
 	s.Kill()
 	harness.Await(t, startLimit, "the helper containers exit with the server", func() (bool, string) {
 		left := docker(t, "ps", "-aq", "--filter", "label=stadion.relay="+filepath.Join(s.Dir, "data"))
 		return left == "", left
 	})
+
+	// The callers have survived. The first request uses an address that was resolved earlier, as nginx does.
+	harness.Dev(t, "--gateway_dns", "127.0.0.1:0", "--data_dir", filepath.Join(s.Dir, "data"), "--resources", resources)
+	for _, host := range []string{address, "two" + vipZone} {
+		harness.Await(t, rollLimit, "a surviving container reaches "+host, func() (bool, string) {
+			seen := docker(t, "exec", caller, "sh", "-c", "timeout 2 wget -qO- http://"+host+"/name 2>&1 || true")
+			return seen == "two", seen
+		})
+	}
 }
 
 // awaitFiles waits until n files with the name "seen" below dir have the wanted content.

@@ -26,6 +26,8 @@ const (
 	maxConnections = 1000
 	// acceptRetryDelay is the pause after a failed accept, for example when the file descriptors have run out.
 	acceptRetryDelay = 50 * time.Millisecond
+	// tablePollInterval is the time between checks for the gateway's first routing table.
+	tablePollInterval = 100 * time.Millisecond
 )
 
 // relay serves DNS and VIPs in one Docker network.
@@ -143,6 +145,22 @@ func (r *relay) findVIPs(name string) (vips []*routing.VIP) {
 		}
 	}
 	return vips
+}
+
+// openExistingVIPs opens all VIPs once the gateway has read the apps. A container that has outlived an earlier relay may never
+// resolve their names again.
+func (r *relay) openExistingVIPs() {
+	for ; r.isAlive(); time.Sleep(tablePollInterval) {
+		table := r.gateway.Table()
+		if table == nil {
+			continue
+		}
+
+		for _, vip := range table.VIPs {
+			r.openVIP(discovery.VIPHost(vip.Name, table.Cluster.Framework) + ".")
+		}
+		return
+	}
 }
 
 // openVIP opens the ports of a VIP name and returns their address. It returns false for other names.

@@ -68,6 +68,7 @@ func (s *Set) NameServer(ctx context.Context, networkName, image string) (netip.
 		return netip.Addr{}, false
 	}
 	s.relays[networkName] = r
+	go r.openExistingVIPs()
 	return r.nameServer, true
 }
 

@@ -112,13 +112,28 @@ func (a *Agent) setNameServer(ctx context.Context, s *containerSpec) {
 		return
 	}
 
-	name := mode.NetworkName()
-	if mode.IsHost() { // The host is a member of the default bridge.
-		name = network.NetworkBridge
-	}
-	if addr, ok := a.cfg.NameServer(ctx, name, s.config.Image); ok {
+	if addr, ok := a.cfg.NameServer(ctx, nameServerNetwork(mode), s.config.Image); ok {
 		s.host.DNS = append(s.host.DNS, addr)
 	}
+}
+
+// restoreNameServer requests the name server of a container that has outlived the previous agent.
+func (a *Agent) restoreNameServer(containerID string) {
+	if a.cfg.NameServer == nil {
+		return
+	}
+
+	c, err := a.inspectContainer(a.ctx, containerName(containerID))
+	if err == nil && c.State.Running && len(c.HostConfig.DNS) > 0 {
+		a.cfg.NameServer(a.ctx, nameServerNetwork(c.HostConfig.NetworkMode), c.Image)
+	}
+}
+
+func nameServerNetwork(mode container.NetworkMode) string {
+	if mode.IsHost() { // The host is a member of the default bridge.
+		return network.NetworkBridge
+	}
+	return mode.NetworkName()
 }
 
 // connectAndStart connects a created container to its additional networks and starts it. The error lists every network
@@ -154,6 +169,11 @@ func (t *task) findContainer() (r *dockerRunner, exited bool) {
 	} else {
 		exited = !state.Running
 		r.unstarted = state.Status == container.StateCreated
+	}
+
+	t.agent.restoreNameServer(t.containerID)
+	if t.group != nil { // The pause container owns the networks of a pod.
+		t.agent.restoreNameServer(t.group.exec.containerID)
 	}
 
 	r.logs = r.copyLogs(true)
