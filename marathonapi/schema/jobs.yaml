@@ -81,6 +81,10 @@ job:
                 forcePull: *forcePull
                 id: *image
                 kind: The format of the image, of which only docker can be run.
+                pullConfig:
+                  doc: The registry configuration, which Metronome does not support.
+                  fields:
+                    secret: The name of the entry in secrets that holds a Docker config.json.
             privileged: A setting of Metronome that has no effect.
         user: &user The Unix user that runs the task.
         volumes:

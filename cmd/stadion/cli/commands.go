@@ -136,7 +136,9 @@ files moves nothing back. New apps in a moved group start on its engine.`},
 
 With --from, the arguments are a command. It runs once with the image,
 environment, secrets, networks and resources of an app, and its log is printed.
-Ctrl-C and --timeout stop it. A file allows a migration before its release:
+One quoted argument, such as 'ls /app', bypasses the image's entry point.
+Ctrl-C and --timeout stop the command. A file allows a migration before its
+release:
 
   stadion run --from web.yaml --var tag=2.1 -- ./manage.py migrate`},
 	{use: "exec ID [COMMAND…]", short: "Run a command or a shell in a running task", bind: withOptions((*invocation).exec),

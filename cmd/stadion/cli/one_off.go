@@ -103,6 +103,9 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 			e.Code = exitFailed
 		}
 		err = e.withHint("") // The hint would refer to the deleted job.
+		if usesEntryPoint(app) && isShellLine(command) {
+			err = e.withHint("A quoted command bypasses the image's entry point. If it needs the entry point, write: -- sh -c 'COMMAND'")
+		}
 	}
 
 	c.deleteOneOffJob(key)
@@ -165,17 +168,37 @@ func namesFile(arg string) bool {
 	return err == nil && !info.IsDir()
 }
 
-// buildOneOffJob returns a Metronome job that runs a command once with the settings of an app. A single argument is a shell
-// command. The job is named after the app, which gives it the app's permissions and secrets. The second result describes
-// the settings that a job cannot have.
-func buildOneOffJob(app *core.App, command []string) (job definition, omitted []string) {
-	words := slices.Clone(command)
-	if len(words) > 1 {
-		for n := range words {
-			words[n] = format.ShellQuote(words[n])
-		}
-	}
+// usesEntryPoint reports whether an app starts through its image's entry point, as with "docker run IMAGE ARGS".
+func usesEntryPoint(app *core.App) bool {
+	hasCmd := app.Cmd != nil && *app.Cmd != ""
+	return !hasCmd && app.Container != nil && app.Container.Type == "DOCKER"
+}
 
+// isShellLine reports whether a command is a single argument with spaces or other shell syntax.
+func isShellLine(command []string) bool {
+	return len(command) == 1 && format.ShellQuote(command[0]) != command[0]
+}
+
+// setCommand sets the command in the run object of a job. A shell line bypasses the entry point, which is the only way to run
+// another program if the entry point is the app itself.
+func setCommand(run *definition, app *core.App, command []string) {
+	switch {
+	case isShellLine(command):
+		run.Set("cmd", command[0])
+	case usesEntryPoint(app):
+		run.Set("args", command)
+	default:
+		words := make([]string, len(command))
+		for n, word := range command {
+			words[n] = format.ShellQuote(word)
+		}
+		run.Set("cmd", strings.Join(words, " "))
+	}
+}
+
+// buildOneOffJob returns a Metronome job that runs a command once with the settings of an app. The job is named after the app,
+// which gives it the app's permissions and secrets. The second result describes the settings that a job cannot have.
+func buildOneOffJob(app *core.App, command []string) (job definition, omitted []string) {
 	job.Set("id", core.JobNameOf(app.ID.Child("run-"+strings.ToLower(rand.Text()[:6]))))
 	job.Set("description", "One-off command of "+app.ID)
 	job.Set("labels."+core.LabelAlert, "none")
@@ -187,7 +210,7 @@ func buildOneOffJob(app *core.App, command []string) (job definition, omitted []
 	}
 
 	var run definition
-	run.Set("cmd", strings.Join(words, " "))
+	setCommand(&run, app, command)
 	run.Set("cpus", max(app.CPUs, minJobCPUs))
 	run.Set("mem", max(app.Mem, minJobMem))
 	run.Set("disk", app.Disk)
@@ -212,7 +235,7 @@ func buildOneOffJob(app *core.App, command []string) (job definition, omitted []
 	}
 
 	secrets := map[string]core.Secret{} // Metronome's API rejects a secret that nothing refers to.
-	for _, name := range slices.Concat(run.List("env.@values.#.secret"), run.List("volumes.#.secret")) {
+	for _, name := range slices.Concat(run.List("env.@values.#.secret"), run.List("volumes.#.secret"), run.List("ucr.image.pullConfig.@values")) {
 		secrets[name.Str] = app.Secrets[name.Str]
 	}
 	run.Set("secrets", secrets)
@@ -249,14 +272,17 @@ func copyContainer(container *core.Container, run *definition) (omitted []string
 	if d == nil {
 		return omitted
 	}
-	if d.PullConfig != nil || d.Credential != nil {
-		omitted = append(omitted, "the credentials of the registry")
+	if d.Credential != nil {
+		omitted = append(omitted, "the deprecated field credential")
 	}
 	if container.Type == "DOCKER" {
 		run.Set("docker", map[string]any{"image": d.Image, "forcePullImage": d.ForcePullImage, "privileged": d.Privileged})
 		run.Set("docker.parameters", d.Parameters)
 	} else {
 		run.Set("ucr.image", map[string]any{"id": d.Image, "forcePull": d.ForcePullImage})
+	}
+	if d.PullConfig != nil {
+		run.Set("ucr.image.pullConfig", d.PullConfig)
 	}
 	return omitted
 }

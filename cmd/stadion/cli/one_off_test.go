@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"stadion/core"
 	"stadion/marathonapi/jobs/jobfile"
 	"stadion/marathonapi/schema"
 )
@@ -24,10 +25,47 @@ func TestOneOffJobOfADockerApp(t *testing.T) {
 		t.Fatalf("Decode(%s) = %v", def, toError(err))
 	}
 	task := job.Task
-	got := fmt.Sprint([]any{*task.Cmd, task.Container.Docker.Image, task.Networks[0].Mode, task.Secrets, task.Constraints,
+	got := fmt.Sprint([]any{task.Args, task.Container.Docker.Image, task.Networks[0].Mode, task.Secrets, task.Constraints,
 		len(task.Fetch), len(task.Container.Volumes), task.Retry.MaxAttempts, omitted})
-	want := "[echo 'a b' web:2 container/bridge map[db:{shop/db}] [{rack IS r1 true}] 1 1 1 [the volume /data]]"
+	want := "[[echo a b] web:2 container/bridge map[db:{shop/db}] [{rack IS r1 true}] 1 1 1 [the volume /data]]"
 	if got != want {
+		t.Errorf("the job has %s, want %s", got, want)
+	}
+}
+
+func TestOneOffCommandStartsLikeItsApp(t *testing.T) {
+	for _, c := range []struct {
+		containerType, cmd string
+		command            []string
+		want               definition
+	}{
+		{"DOCKER", "", []string{"migrate"}, `{"args":["migrate"]}`},
+		{"DOCKER", "", []string{"ls /"}, `{"cmd":"ls /"}`},
+		{"DOCKER", "serve", []string{"echo", "a b"}, `{"cmd":"echo 'a b'"}`},
+		{"MESOS", "", []string{"migrate"}, `{"cmd":"migrate"}`},
+	} {
+		var got definition
+		setCommand(&got, &core.App{Cmd: &c.cmd, Container: &core.Container{Type: c.containerType}}, c.command)
+		if got != c.want {
+			t.Errorf("setCommand() for %+v = %s", c, got)
+		}
+	}
+}
+
+func TestOneOffJobHasRegistryCredentials(t *testing.T) {
+	d := document{schemaKind: schema.App, definition: `{"id":"/web","secrets":{"login":{"source":"registry"}},
+		"container":{"type":"MESOS","docker":{"image":"web:2","pullConfig":{"secret":"login"}}}}`}
+	app, err := d.offlineConfig().CreateApp(d.JSON(), emptyTree{})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	def, _ := buildOneOffJob(app, []string{"true"})
+	job, err := jobfile.Decode(def, d.offlineConfig(), 1)
+	if err != nil {
+		t.Fatalf("Decode(%s) = %v", def, toError(err))
+	}
+	if got, want := fmt.Sprint(job.Task.Container.Docker.PullConfig, job.Task.Secrets), "&{login} map[login:{registry}]"; got != want {
 		t.Errorf("the job has %s, want %s", got, want)
 	}
 }

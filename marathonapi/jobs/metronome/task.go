@@ -80,6 +80,8 @@ type ucr struct {
 		ID        string `json:"id" need:"value" min:"1"`
 		Kind      string `json:"kind" default:"docker" enum:"docker|appc"`
 		ForcePull bool   `json:"forcePull"`
+
+		PullConfig *core.PullConfig `json:"pullConfig,omitempty"` // an extension of Stadion
 	} `json:"image" need:"value"`
 	Privileged bool `json:"privileged"`
 }
@@ -263,7 +265,7 @@ func (r *RunSpec) container() *core.Container {
 		c.Type = "DOCKER"
 		c.Docker = &core.Docker{Image: d.Image, ForcePullImage: d.ForcePullImage, Privileged: d.Privileged, Parameters: d.Parameters}
 	case r.UCR != nil:
-		c.Docker = &core.Docker{Image: r.UCR.Image.ID, ForcePullImage: r.UCR.Image.ForcePull}
+		c.Docker = &core.Docker{Image: r.UCR.Image.ID, ForcePullImage: r.UCR.Image.ForcePull, PullConfig: r.UCR.Image.PullConfig}
 	case len(c.Volumes) == 0:
 		return nil
 	}
@@ -327,6 +329,9 @@ func (r *RunSpec) unmatchedSecrets() (msg string) {
 	}
 	for _, v := range r.Volumes {
 		used[v.Secret] = secret{}
+	}
+	if r.UCR != nil && r.UCR.Image.PullConfig != nil {
+		used[r.UCR.Image.PullConfig.Secret] = secret{}
 	}
 	delete(used, "")
 
