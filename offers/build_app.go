@@ -82,7 +82,7 @@ func (t *attempt) launchApp(m *Match, taken consumedScalars, ports, volumes []Re
 	id := t.inst.NextTaskID(core.AppContainer, t.cfg.Compat)
 	taskPorts := appPorts(a, host)
 
-	custom := t.customExecutor(a)
+	custom := customExecutor(a, t.cfg.DefaultExecutor)
 	taskRes := m.Consumed
 	var executorRes []Resource
 	if custom != "" {
@@ -143,10 +143,10 @@ func ExecutorIDs(id core.TaskID) (ids []string, group bool) {
 }
 
 // customExecutor returns the path of the app's custom executor, or "" if the app uses the command executor.
-func (t *attempt) customExecutor(a *core.App) string {
+func customExecutor(a *core.App, defaultExecutor string) string {
 	e := a.Executor
 	if e == "" {
-		e = t.cfg.DefaultExecutor
+		e = defaultExecutor
 	}
 	if e == commandExecutor {
 		return ""

@@ -23,6 +23,8 @@ type Operation struct {
 	// Secrets holds the values of the launch's secrets. The server sets this field after the launch has been committed,
 	// so the scheduler never sees a secret value.
 	Secrets SecretValues `json:"-"`
+	// FetchesVariables is set if the agent downloads the secret variables, so that the launch must not contain them.
+	FetchesVariables bool `json:"-"`
 }
 
 // Tasks returns the tasks that the operation launches.

@@ -4,6 +4,7 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 
 	"stadion/core"
 )
@@ -12,10 +13,11 @@ const (
 	// SandboxMountPoint is the path at which the sandbox is mounted in a container that has an image.
 	SandboxMountPoint = "/mnt/mesos/sandbox"
 
-	// FetchedSecretsDir is the directory in a sandbox that holds the secret volumes of a DOCKER container. It outlives the
+	// FetchedSecretsDir is the directory in a sandbox that holds the secrets of a DOCKER container. It outlives the
 	// task and its definition, so its name alone must identify the files that are secret.
 	FetchedSecretsDir = ".stadion-secrets"
 	fetchedConfigDir  = ".stadion-files"
+	fetchedVariables  = FetchedSecretsDir + "/env"
 )
 
 // ReasonFilesNotDownloaded is the status reason of a task whose agent could not download its DockerFiles.
@@ -29,11 +31,23 @@ func AbsoluteContainerPath(name string) string {
 	return path.Join(SandboxMountPoint, name)
 }
 
+// IsScript reports whether a configuration file is made executable.
+func IsScript(content string) bool { return strings.HasPrefix(content, "#!") }
+
+// asDockerApp returns nil unless a spec is an app with the container type DOCKER.
+func asDockerApp(spec core.RunSpec) *core.App {
+	app, isApp := spec.(*core.App)
+	if !isApp || app.Container == nil || app.Container.Type != "DOCKER" || app.Container.Docker == nil {
+		return nil
+	}
+	return app
+}
+
 // DockerFiles returns the configuration files and secret volumes of an app with the container type DOCKER. Mesos ignores
 // secret volumes in such a container, so the agent must download these files instead.
 func DockerFiles(spec core.RunSpec) (files []core.AppVolume) {
-	app, isApp := spec.(*core.App)
-	if !isApp || app.Container == nil || app.Container.Type != "DOCKER" || app.Container.Docker == nil {
+	app := asDockerApp(spec)
+	if app == nil {
 		return nil
 	}
 
@@ -43,6 +57,48 @@ func DockerFiles(spec core.RunSpec) (files []core.AppVolume) {
 		}
 	}
 	return files
+}
+
+// FetchedVariables returns the secret variables that a Mesos agent downloads as a file, which keeps them out of the arguments
+// of "docker run". It maps the name of each variable to the name of its secret. The policy may be nil.
+func (p *SecretPolicy) FetchedVariables(spec core.RunSpec) map[string]string {
+	app := asDockerApp(spec)
+	if p == nil || app == nil {
+		return nil
+	}
+
+	// The operator's flag keeps Marathon's way, which needs no prepared agents and allows any value.
+	usesArguments := p.AllowsProcessArguments && !p.WarnsOfProcessArguments
+
+	// Docker reads the file from its working directory, which is the sandbox only under the built-in executor.
+	if usesArguments || customExecutor(app, p.DefaultExecutor) != "" {
+		return nil
+	}
+	return secretVariables(app.Env)
+}
+
+// NeedsDownload reports whether a Mesos agent must download files or variables of a spec from the leader. The policy may be nil.
+func (p *SecretPolicy) NeedsDownload(spec core.RunSpec) bool {
+	return len(DockerFiles(spec)) > 0 || len(p.FetchedVariables(spec)) > 0
+}
+
+// WithFetchedVariables returns a copy of a launch that downloads its FetchedVariables from a URL, as a file for --env-file.
+func (o *Operation) WithFetchedVariables(variables map[string]string, url string) Operation {
+	task := *o.Launch
+	task.Command = new(*task.Command)
+	task.Command.URIs = slices.Concat([]URI{{Value: url, OutputFile: fetchedVariables}}, task.Command.URIs)
+
+	// An argument with the same name would override the file.
+	task.Command.Env = slices.DeleteFunc(slices.Clone(task.Command.Env), func(v EnvVar) bool { return variables[v.Name] != "" })
+
+	docker := *task.Container.DockerInfo
+	docker.Parameters = slices.Concat(docker.Parameters, []Label{{"env-file", fetchedVariables}})
+	task.Container = new(*task.Container)
+	task.Container.DockerInfo = &docker
+
+	launch := *o
+	launch.Launch, launch.FetchesVariables = &task, true
+	return launch
 }
 
 // WithFetchedFiles returns a copy of a task that downloads files[n] from urls[n] into its sandbox, and mounts it from there.
@@ -55,7 +111,7 @@ func (t TaskInfo) WithFetchedFiles(files []core.AppVolume, urls []string) *TaskI
 			dir = FetchedSecretsDir
 		}
 		name := path.Join(dir, strconv.Itoa(n))
-		uris = append(uris, URI{Value: urls[n], OutputFile: name})
+		uris = append(uris, URI{Value: urls[n], OutputFile: name, Executable: file.Content != nil && IsScript(*file.Content)})
 
 		// Mesos rejects a volume whose two paths are both relative.
 		mounts = append(mounts, VolumeInfo{HostPath: &name, ContainerPath: AbsoluteContainerPath(file.ContainerPath), Mode: "RO"})

@@ -176,7 +176,7 @@ type attempt struct {
 func (t *attempt) prepare() {
 	// The total of a pod includes its executor. An app needs resources for an executor only if it has a custom one.
 	t.required = t.c.total
-	if t.c.app != nil && t.customExecutor(t.c.app) != "" {
+	if t.c.app != nil && customExecutor(t.c.app, t.cfg.DefaultExecutor) != "" {
 		t.required = t.required.plus(t.c.executor)
 	}
 

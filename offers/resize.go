@@ -13,7 +13,7 @@ func (c *Config) SizeOf(spec core.RunSpec) core.Size {
 	w := core.WorkloadOf(spec)
 
 	total := scalarsOf(w.Executor)
-	if app, isApp := spec.(*core.App); isApp && t.customExecutor(app) != "" {
+	if app, isApp := spec.(*core.App); isApp && customExecutor(app, t.cfg.DefaultExecutor) != "" {
 		total = Compile(c, spec).executor
 	}
 	for _, task := range w.Tasks {

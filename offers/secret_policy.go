@@ -23,11 +23,13 @@ const MaxSecretBytes = 256 << 10
 type SecretPolicy struct {
 	Providers []string // the configured providers
 	Default   string   // provider to use if a source does not name one
-	// AllowsProcessArguments allows apps on Mesos to use secrets in environment variables. Mesos passes these variables
-	// as command-line arguments, which other users of the agent can see.
+	// AllowsProcessArguments puts the secret variables of apps into their launches. Mesos passes these variables as
+	// command-line arguments, which other users of the agent can see. Without it, apps can have only FetchedVariables.
 	AllowsProcessArguments bool
 	// WarnsOfProcessArguments is set if such variables are allowed only because the server is stadion dev.
 	WarnsOfProcessArguments bool
+	// DefaultExecutor equals Config.DefaultExecutor.
+	DefaultExecutor string
 	// AllowsOpenMesos allows sending secrets to a Mesos that responds without credentials. The master shows secret
 	// volumes and pull configurations, even of terminated tasks. An agent also shows secret variables.
 	AllowsOpenMesos bool
@@ -137,7 +139,7 @@ func (p *SecretPolicy) check(owner core.PathID, spec core.RunSpec, isOnMesos, is
 // even if the policy allows such variables.
 func (p *SecretPolicy) CheckVariablesOnMesos(spec core.RunSpec) (v core.Violations) {
 	app, isApp := spec.(*core.App)
-	if !isApp {
+	if !isApp || len(p.FetchedVariables(app)) > 0 {
 		return nil
 	}
 
@@ -149,7 +151,7 @@ func (p *SecretPolicy) CheckVariablesOnMesos(spec core.RunSpec) (v core.Violatio
 	for _, name := range slices.Sorted(maps.Keys(app.Env)) {
 		if app.Env[name].Secret != "" {
 			v.Add("/env/"+name, "Mesos passes the variables of an app as command-line arguments, which every user on the "+
-				"agent can see; use a secret volume or a pod, or start the servers with "+flags)
+				"agent can see; use a secret volume, a DOCKER container or a pod, or start the servers with "+flags)
 		}
 	}
 	return v

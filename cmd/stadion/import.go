@@ -65,7 +65,8 @@ func runImport(ctx context.Context, f *flags.Values) error {
 	}
 	for spec := range imported.SpecsBelow(core.Root) {
 		if len(offers.SecretsOf(spec)) > 0 {
-			report.Unsupported.Add("", spec.SpecID(), "no new task starts until the servers find its secrets in --secrets_dir or Vault")
+			report.Unsupported.Add("", spec.SpecID(), "no new task starts until the servers find its secrets in "+
+				"--secrets_dir or Vault; to pass secret variables as Marathon does, add --secrets_in_process_arguments")
 		}
 	}
 

@@ -18,6 +18,7 @@ import (
 // the same policy. Without --secrets_provider, its default provider is empty until the server has chosen one.
 func secretPolicy(f *flags.Values) (*offers.SecretPolicy, error) {
 	p := &f.SecretPolicy
+	p.DefaultExecutor = f.Machine.Offers.DefaultExecutor
 	p.Providers = nil
 	if secretsKeyFile(f) != "" {
 		p.Providers = append(p.Providers, offers.ProviderStadion)

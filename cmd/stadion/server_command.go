@@ -23,7 +23,8 @@ var inheritedFlags = []string{"master", "framework_name", "mesos_role", "mesos_u
 	"webui_url", "enable_features", "default_network_name", "mesos_bridge_name", "env_vars_prefix", "executor",
 	"local_port_min", "local_port_max", "new_group_enforce_role", "maintenance_mode", "access_control_allow_origin",
 	"decline_offer_duration", "reconciliation_interval", "scale_apps_interval", "task_launch_confirm_timeout",
-	"task_launch_timeout", "task_reservation_timeout", "zk_max_versions", "gpu_scheduling_behavior", "event_subscriber"}
+	"task_launch_timeout", "task_reservation_timeout", "zk_max_versions", "gpu_scheduling_behavior", "event_subscriber",
+	"secrets_in_process_arguments"}
 
 // unreportedFlagsNote asks about the flags that affect scheduling and that a version of Marathon omits from /v2/info.
 func unreportedFlagsNote(marathonVersion string) string {
@@ -77,6 +78,8 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCo
 			value = c.withoutMasterCredentials(cmp.Or(rehearsal.Mesos.Master, value, r.Info.MesosURL))
 		case "event_subscriber":
 			value = info.Subscriber.Type
+		case "secrets_in_process_arguments": // Marathon's agents are not prepared to download the variables.
+			value = strconv.FormatBool(r.HasSecretVariables)
 		case "new_group_enforce_role":
 			value = strings.ToLower(value)
 		case "enable_features":

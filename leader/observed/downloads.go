@@ -16,7 +16,8 @@ func DownloadObstacle(cluster *state.View, cfg *offers.Config, spec core.RunSpec
 	}
 
 	hasSecretFile := slices.ContainsFunc(offers.DockerFiles(spec), func(v core.AppVolume) bool { return v.Secret != nil })
-	if !hasSecretFile || LaunchEngine(cluster, cfg, spec) != core.Mesos {
+	downloadsSecret := hasSecretFile || len(cfg.Secrets.FetchedVariables(spec)) > 0
+	if !downloadsSecret || LaunchEngine(cluster, cfg, spec) != core.Mesos {
 		return ""
 	}
 
@@ -55,15 +56,15 @@ func requiredRemoteHost(cluster *state.View, cfg *offers.Config, spec core.RunSp
 
 // UntriedDownloadHost returns a Mesos agent on which a release would stop an instance with volumes to give it its first files,
 // although no running task proves that the agent can download files. It returns "" if there is none.
-func UntriedDownloadHost(cluster *state.View, spec core.RunSpec) string {
-	if !spec.IsResident() || len(offers.DockerFiles(spec)) == 0 {
+func UntriedDownloadHost(cluster *state.View, policy *offers.SecretPolicy, spec core.RunSpec) string {
+	if !spec.IsResident() || !policy.NeedsDownload(spec) {
 		return ""
 	}
-	if stored, exists := cluster.Spec(spec.SpecID()); !exists || len(offers.DockerFiles(stored)) > 0 {
+	if stored, exists := cluster.Spec(spec.SpecID()); !exists || policy.NeedsDownload(stored) {
 		return ""
 	}
 
-	proven := agentsWithDownloads(cluster)
+	proven := agentsWithDownloads(cluster, policy)
 	for i := range cluster.InstancesOf(spec.SpecID()) {
 		if i.Condition == core.Running && i.Agent.Engine == core.Mesos && !proven[i.Agent.ID] && !IsLoopback(i.Agent.Host) {
 			return i.Agent.Host
@@ -73,10 +74,10 @@ func UntriedDownloadHost(cluster *state.View, spec core.RunSpec) string {
 }
 
 // agentsWithDownloads returns the IDs of the agents that run a DOCKER container with files.
-func agentsWithDownloads(cluster *state.View) map[string]bool {
+func agentsWithDownloads(cluster *state.View, policy *offers.SecretPolicy) map[string]bool {
 	ids := map[string]bool{}
 	for spec := range cluster.SpecsBelow(core.Root) {
-		if len(offers.DockerFiles(spec)) == 0 {
+		if !policy.NeedsDownload(spec) {
 			continue
 		}
 

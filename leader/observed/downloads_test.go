@@ -69,7 +69,7 @@ func TestRunningTaskProvesThatFilesArrive(t *testing.T) {
 		st.PutInstance(&core.Instance{ID: core.NewInstanceID(id, "0ab6b7c1-9a3b-11ea-8d8e-000000000009"), Spec: id,
 			Condition: core.Running, Agent: &core.AgentInfo{ID: "a", Host: "a"}})
 
-		if got := UntriedDownloadHost(&st.View, next); got != step.want {
+		if got := UntriedDownloadHost(&st.View, nil, next); got != step.want {
 			t.Errorf("UntriedDownloadHost() = %q after the start of %s, want %q", got, id, step.want)
 		}
 	}

@@ -1,9 +1,11 @@
 /*
-Package taskfiles delivers configuration files and secret volumes to containers of the type DOCKER on Mesos.
+Package taskfiles delivers configuration files, secret volumes and secret variables to containers of the type DOCKER on Mesos.
 
 The Docker containerizer ignores secret volumes, but it runs the fetcher and can mount a file from the sandbox. After a
 launch has been committed, [Server.Attach] therefore adds a URL and a mount for each file. The definition, the state and the
 machine never see them. A failed download fails the launch, so a task never starts without its files.
+
+Mesos passes variables to "docker run" as arguments, so the secret ones become one more file, for Docker's --env-file.
 
 # URLs
 

@@ -30,8 +30,8 @@ const (
 
 // Server serves the files of the tasks that are being launched. It is safe for concurrent use.
 type Server struct {
-	baseURL         string
-	allowsPlainHTTP bool
+	baseURL string
+	policy  *offers.SecretPolicy
 
 	mu       sync.Mutex
 	launches map[core.TaskID]*launch
@@ -47,38 +47,51 @@ type launch struct {
 // file shares its content with the definition or with the cache of secrets, so many launches need little memory.
 type file struct {
 	token  string
-	text   *string // nil for a secret
-	secret []byte
+	text   *string  // nil for a secret
+	secret [][]byte // the parts of the content
 }
 
 func (f file) isSecret() bool { return f.text == nil }
 
-// NewServer returns a Server that the agents reach at a URL such as https://host:8443. Unless allowsPlainHTTP is set, it sends
-// a secret to another machine only with TLS.
-func NewServer(baseURL string, allowsPlainHTTP bool) *Server {
-	return &Server{baseURL: baseURL, allowsPlainHTTP: allowsPlainHTTP, launches: make(map[core.TaskID]*launch)}
+// NewServer returns a Server that the agents reach at a URL such as https://host:8443. Unless the policy allows an open Mesos,
+// it sends a secret to another machine only with TLS. The policy may be nil.
+func NewServer(baseURL string, policy *offers.SecretPolicy) *Server {
+	return &Server{baseURL: baseURL, policy: policy, launches: make(map[core.TaskID]*launch)}
 }
 
+// Serves reports whether the tasks of a spec download files from s.
+func (s *Server) Serves(spec core.RunSpec) bool { return s.policy.NeedsDownload(spec) }
+
 // Attach returns a copy of an operation whose task downloads its files from s. The operation must have the values of its
-// secrets. An operation without such files is returned unchanged.
+// secrets, which must have passed CheckVariables. An operation without such files is returned unchanged.
 func (s *Server) Attach(op offers.Operation) offers.Operation {
-	volumes := offers.DockerFiles(op.Spec)
-	if op.Launch == nil || len(volumes) == 0 {
+	if op.Launch == nil || !s.Serves(op.Spec) {
 		return op
 	}
 
-	files := make([]file, len(volumes))
+	var files []file
+	publish := func(f file) string {
+		f.token = rand.Text()
+		files = append(files, f)
+		return s.baseURL + Path + url.PathEscape(op.Launch.TaskID) + "/" + f.token
+	}
+
+	volumes := offers.DockerFiles(op.Spec)
 	urls := make([]string, len(volumes))
 	for n, v := range volumes {
-		files[n] = file{token: rand.Text(), text: v.Content}
+		f := file{text: v.Content}
 		if v.Secret != nil {
-			files[n].secret = op.Secrets[*v.Secret]
+			f.secret = [][]byte{op.Secrets[*v.Secret]}
 		}
-		urls[n] = s.baseURL + Path + url.PathEscape(op.Launch.TaskID) + "/" + files[n].token
+		urls[n] = publish(f)
+	}
+	op.Launch = op.Launch.WithFetchedFiles(volumes, urls)
+
+	if variables := s.policy.FetchedVariables(op.Spec); len(variables) > 0 {
+		op = op.WithFetchedVariables(variables, publish(file{secret: formatVariables(variables, op.Secrets)}))
 	}
 
 	s.add(core.TaskID(op.Launch.TaskID), files)
-	op.Launch = op.Launch.WithFetchedFiles(volumes, urls)
 	return op
 }
 
@@ -158,10 +171,11 @@ func (s *Server) Wrap(next http.Handler) http.Handler {
 		// The fetcher logs only the status of a response, so each cause has a status that a proxy is unlikely to send.
 		id, token, _ := strings.Cut(name, "/")
 		f, exists := s.take(core.TaskID(id), token)
+		allowsPlainHTTP := s.policy != nil && s.policy.AllowsOpenMesos
 		switch {
 		case !exists:
 			http.Error(w, "This URL has expired or has already been used.", http.StatusGone)
-		case f.isSecret() && !s.allowsPlainHTTP && !isConfidential(r):
+		case f.isSecret() && !allowsPlainHTTP && !isConfidential(r):
 			http.Error(w, "A secret requires HTTPS.", http.StatusUpgradeRequired)
 		default:
 			f.send(w)
@@ -171,7 +185,7 @@ func (s *Server) Wrap(next http.Handler) http.Handler {
 
 // send writes the response. The fetcher has no checksum, so it needs the length to notice an incomplete transfer.
 func (f file) send(w http.ResponseWriter) {
-	content := string(f.secret)
+	content := string(slices.Concat(f.secret...))
 	if !f.isSecret() {
 		content = *f.text
 	}

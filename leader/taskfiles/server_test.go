@@ -46,7 +46,7 @@ func get(s *Server, url, peer string) string {
 }
 
 func TestFilesAreMountedFromTheSandbox(t *testing.T) {
-	s := NewServer("https://leader", false)
+	s := NewServer("https://leader", nil)
 	plain, custom := newLaunch(), newLaunch()
 	custom.Launch = &offers.TaskInfo{Executor: &offers.ExecutorInfo{Command: plain.Launch.Command, Container: plain.Launch.Container}}
 
@@ -67,7 +67,7 @@ func TestFilesAreMountedFromTheSandbox(t *testing.T) {
 
 func TestURLIsValidOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := NewServer("https://leader", false)
+		s := NewServer("https://leader", nil)
 		want := func(situation, url, want string, isPending bool) {
 			t.Helper()
 			if got := get(s, url, "192.0.2.1"); got != want || s.HasPendingSecret("a task") != isPending {
@@ -99,7 +99,7 @@ func TestSecretsDoNotCrossTheNetworkInPlainText(t *testing.T) {
 		isAllowed bool
 		want      string
 	}{{"192.0.2.1", false, "text426"}, {"192.0.2.1", true, "text\x00\xff"}, {"127.0.0.1", false, "text\x00\xff"}} {
-		s := NewServer("http://leader", c.isAllowed)
+		s := NewServer("http://leader", &offers.SecretPolicy{AllowsOpenMesos: c.isAllowed})
 		config, secret := attach(s)
 		if got := get(s, config, c.peer) + get(s, secret, c.peer); got != c.want {
 			t.Errorf("responses for %+v = %q", c, got)
@@ -130,7 +130,7 @@ func TestOperationsWithoutFilesAreUnchanged(t *testing.T) {
 	withoutLaunch.Launch = nil
 	withoutFiles.Spec = &core.App{}
 
-	s := NewServer("https://leader", false)
+	s := NewServer("https://leader", nil)
 	for _, op := range []offers.Operation{withoutLaunch, withoutFiles} {
 		if got := s.Attach(op); got.Launch != op.Launch || s.Revoke("a task") {
 			t.Errorf("Attach(%+v) has changed or recorded the launch", op)
@@ -139,7 +139,7 @@ func TestOperationsWithoutFilesAreUnchanged(t *testing.T) {
 }
 
 func TestOtherPathsReachTheNextHandler(t *testing.T) {
-	if got := get(NewServer("https://leader", false), "https://leader/v2/apps", "192.0.2.1"); got != "404" {
+	if got := get(NewServer("https://leader", nil), "https://leader/v2/apps", "192.0.2.1"); got != "404" {
 		t.Errorf("response = %q, want the 404 of the next handler", got)
 	}
 }

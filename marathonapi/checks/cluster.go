@@ -101,7 +101,7 @@ func findUnusableOrphans(d Definition, c *Cluster) (findings []types.Warning) {
 
 // findUntriedDownload reports an app with volumes that would be stopped for files that may not arrive.
 func findUntriedDownload(d Definition, c *Cluster) []types.Warning {
-	host := observed.UntriedDownloadHost(c.View, d.spec)
+	host := observed.UntriedDownloadHost(c.View, c.Offers.Secrets, d.spec)
 	if host == "" {
 		return nil
 	}

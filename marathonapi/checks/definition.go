@@ -90,7 +90,7 @@ func findSecretVariables(d Definition, c *Cluster) (findings []types.Warning) {
 		for _, v := range production.CheckVariablesOnMesos(task) {
 			w := d.finding(strings.ReplaceAll(strings.TrimPrefix(v.Path, "/"), "/", "."),
 				"secret variables would be rejected by a production cluster on Mesos, because every user on the agent can see them",
-				"use a secret volume or a pod, or start the servers with --secrets_in_process_arguments")
+				"use a secret volume, a DOCKER container or a pod, or start the servers with --secrets_in_process_arguments")
 			w.IsNote = c == nil // The cluster may have that flag, or run on Kubernetes.
 			findings = append(findings, w)
 		}

@@ -11,7 +11,7 @@ import (
 
 // addSecrets adds the secret values of a launch to the Mesos tasks in op.
 func addSecrets(op *mesos.Offer_Operation, launch *offers.Operation) {
-	if len(launch.Secrets) == 0 {
+	if len(launch.Secrets) == 0 || launch.FetchesVariables {
 		return
 	}
 

@@ -150,8 +150,7 @@ func fromAPIError(apiErr *core.Error) *Error {
 		return exitErrorf(exitUsage, "The definition uses secrets, but the servers have no provider of secrets.").
 			withHint("Start the servers with --secrets_key_file, --secrets_dir or --vault_path, " +
 				"or with --enable_features secrets for Kubernetes Secrets. " +
-				"On Mesos, secret variables also need --secrets_in_process_arguments, and endpoints without authentication " +
-				"need --secrets_on_open_mesos.")
+				"On Mesos, endpoints without authentication also need --secrets_on_open_mesos.")
 	}
 	if strings.Contains(apiErr.Error(), "Persistent volumes can not be changed") {
 		return exitErrorf(exitUsage, "%s", message).

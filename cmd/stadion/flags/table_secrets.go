@@ -14,7 +14,7 @@ func secretFlags(s *Settings) Group {
 		DurationVar(&s.Secrets.Refresh, "secrets_refresh", "5m",
 			"Time after which a secret is read again").atLeastOneSecond(),
 		BoolVar(&s.SecretPolicy.AllowsProcessArguments, "secrets_in_process_arguments", false,
-			"Allow secret variables for apps on Mesos, although every user on the agent can see them"),
+			"Pass secret variables to Mesos as Marathon does, also outside DOCKER containers. Every user on the agent can see them"),
 		BoolVar(&s.SecretPolicy.AllowsOpenMesos, "secrets_on_open_mesos", false,
 			"Send secrets to Mesos even if a master or an agent responds without credentials and so shows them to anyone, "+
 				"and let agents download secret files without TLS"),

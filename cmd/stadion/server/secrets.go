@@ -14,6 +14,7 @@ import (
 	"stadion/leader/machine"
 	"stadion/leader/observed"
 	"stadion/leader/secrets"
+	"stadion/leader/taskfiles"
 	"stadion/offers"
 )
 
@@ -119,6 +120,7 @@ func (t *term) withSecrets(engine core.Engine, next loop.Caller) loop.Caller {
 		return next
 	}
 	return secretCaller{
+		engine: engine,
 		policy: t.opts.Machine.Offers.Secrets,
 		value:  t.secrets.Value,
 		next:   next,
@@ -129,6 +131,7 @@ func (t *term) withSecrets(engine core.Engine, next loop.Caller) loop.Caller {
 // secretCaller is a loop.Caller that adds the values of secrets to launches. It drops a launch if a value is
 // unavailable or invalid.
 type secretCaller struct {
+	engine core.Engine
 	policy *offers.SecretPolicy
 	value  func(offers.SecretSource) ([]byte, bool)
 	report func(offers.StatusUpdate) // receives the status of each dropped task; may block
@@ -197,7 +200,11 @@ func (c secretCaller) addValues(op *offers.Operation) *offers.StatusUpdate {
 		op.Secrets[name] = value
 	}
 
-	if problem := checkSecretValues(op.Spec, op.Secrets); problem != "" {
+	problem := checkSecretValues(op.Spec, op.Secrets)
+	if problem == "" && c.engine == core.Mesos {
+		problem = taskfiles.CheckVariables(c.policy.FetchedVariables(op.Spec), op.Secrets)
+	}
+	if problem != "" {
 		return &offers.StatusUpdate{State: core.TaskError, Reason: "TASK_INVALID", Message: problem}
 	}
 	return nil

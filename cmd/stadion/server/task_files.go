@@ -30,8 +30,7 @@ const (
 
 // newFileServer returns the server for the files of DOCKER containers.
 func newFileServer(o Options, l *Listeners) *taskfiles.Server {
-	policy := o.Machine.Offers.Secrets
-	return taskfiles.NewServer(l.urlForAgents(o.Hostname), policy != nil && policy.AllowsOpenMesos)
+	return taskfiles.NewServer(l.urlForAgents(o.Hostname), o.Machine.Offers.Secrets)
 }
 
 // restrictSecretFiles tells the scheduler if the file server would withhold secrets from other machines.
@@ -162,7 +161,7 @@ func (d *fileDelivery) findLaunchWithFiles(task core.TaskID) (*core.Instance, *c
 	}
 
 	spec, _ := snap.SpecOf(instance)
-	if len(offers.DockerFiles(spec)) == 0 {
+	if !d.files.Serves(spec) {
 		return nil, nil
 	}
 	return instance, spec.(*core.App)

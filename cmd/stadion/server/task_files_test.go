@@ -40,7 +40,7 @@ func TestOnlyFailedDownloadsFromTheServerAreExcused(t *testing.T) {
 
 		reported := make(chan offers.StatusUpdate, 1)
 		d := &fileDelivery{
-			files:    taskfiles.NewServer("https://new", false),
+			files:    taskfiles.NewServer("https://new", nil),
 			snapshot: func() *state.Snapshot { return st.Snapshot(1, 1, 0) },
 			report:   func(u offers.StatusUpdate) { reported <- u },
 			reads:    make(chan struct{}, 1),

@@ -15,6 +15,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
+	"stadion/offers"
 	"stadion/offers/mesos"
 )
 
@@ -26,6 +27,8 @@ type Rehearsal struct {
 	RequiresPassword bool
 	// ForwardsHTTPS is true if Marathon's standbys reach the leader over HTTPS.
 	ForwardsHTTPS bool
+	// HasSecretVariables is true if an app has a secret variable, which Marathon passes in process arguments.
+	HasSecretVariables bool
 	// ZooKeeper is Marathon's ZooKeeper URL. Its Redacted field is true if Marathon uses credentials.
 	ZooKeeper latch.URL
 	// IsVerbose makes the print methods list every object and every difference. The caller sets it.
@@ -69,6 +72,12 @@ func Rehearse(ctx context.Context, s Source, master mesos.Config) (*Rehearsal, e
 		master:        master,
 		risks:         snapshot.risks(info),
 	}
+	for spec := range snapshot.state.SpecsBelow(core.Root) {
+		if !spec.IsPod() && len(offers.SecretsByContainer(spec)[0].Variables) > 0 {
+			r.HasSecretVariables = true
+		}
+	}
+
 	r.obstacles = errors.Join(checkMesos(ctx, master, info.FrameworkID), rehearseFence(ctx, s, info))
 	r.ZooKeeper, _ = latch.ParseURL(info.ZooKeeper.URL) // rehearseFence reports an invalid URL
 	r.RequiresPassword, err = s.requiresPassword(ctx)

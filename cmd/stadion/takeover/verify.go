@@ -82,6 +82,11 @@ func (v *verdict) checkSecrets(ctx context.Context, s *marathonSnapshot, master 
 			continue
 		}
 
+		if len(policy.FetchedVariables(spec)) > 0 {
+			v.findings.Add("secret:download", id, "no new task could start unless its agent can download the secret variables "+
+				"from the servers; add --secrets_in_process_arguments to pass them as Marathon does")
+		}
+
 		for _, source := range policy.ReadSources(offers.SecretsOf(spec)) {
 			if users[source] == nil {
 				sources = append(sources, source)

@@ -171,6 +171,10 @@ func TestRehearsalNamesEachDifference(t *testing.T) {
 		"launch:acceptedResourceRoles":       func(_ *estate, o *Options) { o.Launch.Offers.AcceptedRolesDefault = "reserved" },
 		"launch:resources.mem":               func(e *estate, _ *Options) { e.Mesos.Tasks[0].Resources[1].Scalar.Value++ },
 		"launch:container.hostname":          func(e *estate, _ *Options) { e.Mesos.Tasks[1].Container.Hostname = new("box") },
+		"secret:download secret:env/PASSWORD": func(e *estate, o *Options) {
+			e.replace("/v2/groups", `"env":{"A":"1"}`, `"env":{"A":"1","B":{"secret":"db"}},"secrets":{"db":{"source":"db"}}`)
+			o.Launch.Offers.Secrets.AllowsProcessArguments = false
+		},
 		"launch:env.PASSWORD": func(e *estate, _ *Options) {
 			env := e.Mesos.Executors[0].Command.Environment.Variables
 			env[len(env)-1].Value = new("hunter22")

@@ -168,6 +168,9 @@ func (c *containerBuilder) mountConfigFile(content, target string) {
 
 	field := &corev1.ObjectFieldSelector{FieldPath: "metadata.annotations['" + name + "']"}
 	source := &corev1.DownwardAPIVolumeSource{Items: []corev1.DownwardAPIVolumeFile{{Path: name, FieldRef: field}}}
+	if offers.IsScript(content) {
+		source.Items[0].Mode = new(int32(0o755))
+	}
 	c.mount(c.addVolume("file", name, corev1.VolumeSource{DownwardAPI: source}), target, name, true)
 }
 
