@@ -45,6 +45,11 @@ func (s *shop) deploy(t *testing.T) {
 	s.expect(t, "GET /visits", "Visits: 2")
 	s.placeOrder(t)
 
+	harness.Await(t, requestTimeout, "the worker has handled the order", func() (bool, string) {
+		log, _ := s.try("stadion logs /$STAGE/shop/worker")
+		return strings.Contains(log, "Sent the receipt for order 2"), log
+	})
+
 	if s.laptop != nil {
 		s.laptop.checkPrivateVolumes(t)
 	}
@@ -140,7 +145,7 @@ func (s *shop) placeOrder(t *testing.T) {
 
 func (s *shop) runWithBackupPassword(t *testing.T, command string) string {
 	t.Helper()
-	return s.run(t, `stadion run --from /$STAGE/shop/backup -- "export PGPASSWORD=\$(cat /run/secrets/backup); `+command+`"`)
+	return s.run(t, `stadion run --from /$STAGE/shop/backup -- "export PGPASSWORD=\$POSTGRES_PASSWORD; `+command+`"`)
 }
 
 // databaseTask returns the ID of the database's task.

@@ -86,7 +86,7 @@ func (s *shop) cleanUpAfterFailure(t *testing.T) {
 	}
 
 	output, _ := s.try(`set +e
-		for name in db backup redis web nginx dump restore; do
+		for name in db backup redis web worker nginx dump restore; do
 			stadion why /$STAGE/shop/$name && stadion logs /$STAGE/shop/$name --tail 15
 		done
 		stadion delete /$STAGE --yes --force

@@ -149,9 +149,10 @@ def build_web():
     """Returns the result of the shop's Dockerfile, for test clusters that cannot build images."""
     instructions = dict(re.findall(r"(?m)^([A-Z]+) (.*)", (WEB / "Dockerfile").read_text()))
     layer = Layer()
-    for file in sorted(WEB.glob("*.py")):
+    for file in sorted(WEB.glob("*.*")):
         layer.add(f"{instructions['WORKDIR']}/{file.name}", file.read_bytes(), 0o644)
-    return layer, {"Cmd": json.loads(instructions["CMD"]), "User": instructions["USER"], "WorkingDir": instructions["WORKDIR"]}
+    return layer, {"Entrypoint": json.loads(instructions["ENTRYPOINT"]), "Cmd": json.loads(instructions["CMD"]),
+                   "User": instructions["USER"], "WorkingDir": instructions["WORKDIR"]}
 
 
 class Archive(Layer):
@@ -202,7 +203,7 @@ def encode(value):
 def main():
     path = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "stadion/shop-images.tar")
     path.parent.mkdir(parents=True, exist_ok=True)
-    sources = sorted(HERE.glob("*.*")) + sorted(WEB.glob("*.py")) + [WEB / "Dockerfile", Path("/var/lib/dpkg/status")]
+    sources = sorted(HERE.glob("*.*")) + sorted(WEB.glob("*.*")) + [WEB / "Dockerfile", Path("/var/lib/dpkg/status")]
     checksum = hashlib.sha256(b"".join(file.read_bytes() for file in sources)).hexdigest()
     checksum_file = path.with_suffix(".sources")
 

@@ -6,22 +6,20 @@ id: /${var.stage}/shop/restore
 run:
   cmd: |
     set -e
-    PGPASSWORD=$(cat /run/secrets/backup) pg_dump -h "$BACKUP_HOST" --format custom --file /tmp/dump "$DAY"
-    PGPASSWORD=$(cat /run/secrets/db) pg_restore -h "$DB_HOST" --clean --if-exists --single-transaction --dbname shop /tmp/dump
+    PGPASSWORD=$BACKUP_PASSWORD pg_dump -h "$BACKUP_HOST" --format custom --file /tmp/dump "$DAY"
+    PGPASSWORD=$DB_PASSWORD pg_restore -h "$DB_HOST" --clean --if-exists --single-transaction --dbname shop /tmp/dump
     echo "Restored the dump $DAY"
   cpus: 0.1
   mem: 128
   docker: {image: "postgres:17"}
-  networks:
-    - mode: container/bridge
+  networks: [{mode: container/bridge}]
   env:
     DAY: ${var.day}
     PGUSER: shop
     DB_HOST: ${var.stage}-shop-db.marathon.l4lb.thisdcos.directory
     BACKUP_HOST: ${var.stage}-shop-backup.marathon.l4lb.thisdcos.directory
-  volumes:
-    - {containerPath: /run/secrets/db, secret: db}
-    - {containerPath: /run/secrets/backup, secret: backup}
+    DB_PASSWORD: {secret: db}
+    BACKUP_PASSWORD: {secret: backup}
   secrets:
     db: {source: "${var.stage}/shop/db"}
     backup: {source: "${var.stage}/shop/backup"}

@@ -3,9 +3,9 @@ id: /${var.stage}/shop/dump
 run:
   cmd: |
     set -e
-    PGPASSWORD=$(cat /run/secrets/db) pg_dump -h "$DB_HOST" --format custom --file /tmp/dump shop
+    PGPASSWORD=$DB_PASSWORD pg_dump -h "$DB_HOST" --format custom --file /tmp/dump shop
 
-    export PGHOST="$BACKUP_HOST" PGPASSWORD="$(cat /run/secrets/backup)"
+    export PGHOST="$BACKUP_HOST" PGPASSWORD="$BACKUP_PASSWORD"
     day=$(date -u +%a | tr A-Z a-z)
     sql() { psql -q -v ON_ERROR_STOP=1 -c 'SET client_min_messages = warning' "$@"; }
     sql -c 'DROP DATABASE IF EXISTS incoming' -c 'CREATE DATABASE incoming'
@@ -15,15 +15,13 @@ run:
   cpus: 0.1
   mem: 128
   docker: {image: "postgres:17"}
-  networks:
-    - mode: container/bridge
+  networks: [{mode: container/bridge}]
   env:
     PGUSER: shop
     DB_HOST: ${var.stage}-shop-db.marathon.l4lb.thisdcos.directory
     BACKUP_HOST: ${var.stage}-shop-backup.marathon.l4lb.thisdcos.directory
-  volumes:
-    - {containerPath: /run/secrets/db, secret: db}
-    - {containerPath: /run/secrets/backup, secret: backup}
+    DB_PASSWORD: {secret: db}
+    BACKUP_PASSWORD: {secret: backup}
   secrets:
     db: {source: "${var.stage}/shop/db"}
     backup: {source: "${var.stage}/shop/backup"}

@@ -12,8 +12,7 @@ container:
     # The image fills in the environment variables and writes the result to /etc/nginx/conf.d.
     - containerPath: /etc/nginx/templates/default.conf.template
       content: ${var.nginx_conf}
-networks:
-  - mode: container/bridge
+networks: [{mode: container/bridge}]
 env:
   WEB_HOST: ${var.stage}-shop-web.marathon.l4lb.thisdcos.directory
 labels:

@@ -7,14 +7,12 @@ container:
   docker: {image: "${var.image}:${var.tag}"}
   portMappings:
     - {containerPort: 8000, hostPort: 0, labels: {VIP_0: "/${var.stage}-shop-web:8000"}}
-  volumes:
-    - {containerPath: /run/secrets/db, secret: db}
-    - {containerPath: /run/secrets/redis, secret: redis}
-networks:
-  - mode: container/bridge
+networks: [{mode: container/bridge}]
 env:
-  DB_HOST: ${var.stage}-shop-db.marathon.l4lb.thisdcos.directory
+  PGHOST: ${var.stage}-shop-db.marathon.l4lb.thisdcos.directory
+  PGPASSWORD: {secret: db}
   REDIS_HOST: ${var.stage}-shop-redis.marathon.l4lb.thisdcos.directory
+  REDIS_PASSWORD: {secret: redis}
 secrets:
   db: {source: "${var.stage}/shop/db"}
   redis: {source: "${var.stage}/shop/redis"}

@@ -1,24 +1,19 @@
-"""The web app. It keeps orders in Postgres and counts visits in Redis."""
+"""The web app. It keeps orders in Postgres, and passes them to the worker through Redis."""
 import os
-import pathlib
 
 import psycopg2
 import redis
 
 
-def read_secret(name):
-    return pathlib.Path("/run/secrets", name).read_text().rstrip("\n")
-
-
 def connect():
-    connection = psycopg2.connect(host=os.environ["DB_HOST"], user="shop", password=read_secret("db"), connect_timeout=5)
+    connection = psycopg2.connect(connect_timeout=5)  # It reads PGHOST, PGUSER and PGPASSWORD.
     connection.autocommit = True
     return connection.cursor()
 
 
 # A version that cannot log in exits here, so its release is rolled back.
 db = connect()
-cache = redis.Redis(os.environ["REDIS_HOST"], password=read_secret("redis"), socket_timeout=5)
+cache = redis.from_url(os.environ["REDIS_URL"], password=os.environ["REDIS_PASSWORD"])
 
 
 def query(sql):
@@ -31,11 +26,17 @@ def query(sql):
     return db.fetchone()[0]
 
 
+def place_order():
+    order = query("INSERT INTO orders DEFAULT VALUES RETURNING id")
+    cache.rpush("orders", order)
+    return f"Thank you for order {order}"
+
+
 ROUTES = {
     "GET /health": lambda: "OK",
     "GET /visits": lambda: f"Visits: {cache.incr('visits')}",
     "GET /orders": lambda: f"Orders: {query('SELECT count(*) FROM orders')}",
-    "POST /orders": lambda: f"Thank you for order {query('INSERT INTO orders DEFAULT VALUES RETURNING id')}",
+    "POST /orders": place_order,
 }
 
 

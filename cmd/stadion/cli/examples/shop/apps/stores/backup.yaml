@@ -12,19 +12,12 @@ container:
   volumes:
     - {containerPath: pgdata, mode: RW, persistent: {size: 4096}} # seven copies of db, and the incoming one
     - {containerPath: /var/lib/postgresql/data, hostPath: pgdata, mode: RW}
-    - {containerPath: /run/secrets/backup, secret: backup}
-networks:
-  - mode: container/bridge
+networks: [{mode: container/bridge}]
 env:
   POSTGRES_USER: shop
-  POSTGRES_PASSWORD_FILE: /run/secrets/backup
+  POSTGRES_PASSWORD: {secret: backup}
 secrets:
   backup: {source: "${var.stage}/shop/backup"}
 healthChecks:
-  - protocol: COMMAND
-    command: {value: pg_isready -q -h 127.0.0.1 -U shop}
-    delaySeconds: 2
-    intervalSeconds: 5
-    timeoutSeconds: 4
-    maxConsecutiveFailures: 720
+  - {protocol: TCP, intervalSeconds: 5, timeoutSeconds: 4, maxConsecutiveFailures: 0}
 taskKillGracePeriodSeconds: 60

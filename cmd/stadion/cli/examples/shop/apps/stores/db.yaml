@@ -12,15 +12,13 @@ container:
     - {containerPath: pgdata, mode: RW, persistent: {size: 512}}
     - {containerPath: /var/lib/postgresql/data, hostPath: pgdata, mode: RW}
     - {containerPath: /run/secrets/db, secret: db}
-networks:
-  - mode: container/bridge
+networks: [{mode: container/bridge}]
 env:
   POSTGRES_USER: shop
   POSTGRES_PASSWORD_FILE: /run/secrets/db # The image sets this password only while the volume is empty.
 secrets:
   db: {source: "${var.stage}/shop/db"}
 healthChecks:
-  # Docker accepts TCP connections before Postgres does, so the check runs in the container.
   - protocol: COMMAND
     command: {value: pg_isready -q -h 127.0.0.1 -U shop}
     delaySeconds: 2

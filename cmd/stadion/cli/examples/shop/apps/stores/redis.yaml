@@ -1,4 +1,4 @@
-# Redis only counts visits, so it has no volume.
+# Redis only counts visits and passes orders to the worker, so it has no volume.
 id: /${var.stage}/shop/redis
 # The image has no variable for a password file. Its entry point drops the privileges of root.
 cmd: exec docker-entrypoint.sh redis-server --save "" --requirepass "$(cat /run/secrets/redis)"
@@ -11,14 +11,9 @@ container:
     - {containerPort: 6379, hostPort: 0, labels: {VIP_0: "/${var.stage}-shop-redis:6379"}}
   volumes:
     - {containerPath: /run/secrets/redis, secret: redis}
-networks:
-  - mode: container/bridge
+networks: [{mode: container/bridge}]
 secrets:
   redis: {source: "${var.stage}/shop/redis"}
 healthChecks:
-  - protocol: COMMAND
-    command: {value: redis-cli ping 2>&1 | grep -q NOAUTH} # A running Redis requests the password.
-    delaySeconds: 2
-    intervalSeconds: 5
-    timeoutSeconds: 4
+  - {protocol: TCP, intervalSeconds: 5, timeoutSeconds: 4}
 taskKillGracePeriodSeconds: 10
