@@ -24,8 +24,9 @@ func TestDockerFiles(t *testing.T) {
 	}
 
 	unprivileged := object{"image": image, "parameters": []object{{"key": "user", "value": "999:999"}}}
-	s.Must("POST", "/v2/apps", object{"id": "web", "cpus": 0.1, "mem": 64, "cmd": "/start", "env": object{"PASSWORD": object{"secret": "db"}},
-		"secrets": secrets, "container": object{"type": "DOCKER", "docker": unprivileged, "volumes": volumes}})
+	s.Must("POST", "/v2/apps", object{"id": "web", "cpus": 0.1, "mem": 64, "cmd": "/start",
+		"env": object{"PASSWORD": object{"secret": "db"}}, "secrets": secrets,
+		"container": object{"type": "DOCKER", "docker": unprivileged, "volumes": volumes}})
 	s.Must("POST", "/v1/jobs", object{"id": "dump", "run": object{"cpus": 0.1, "mem": 64, "disk": 0,
 		"cmd":     `[ "$(cat /etc/app.conf $MESOS_SANDBOX/keys/db)" = bluehunter2 ] && ! echo red > /etc/app.conf`,
 		"secrets": secrets, "docker": object{"image": image}, "volumes": volumes}})

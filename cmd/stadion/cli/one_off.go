@@ -235,7 +235,8 @@ func buildOneOffJob(app *core.App, command []string) (job definition, omitted []
 	}
 
 	secrets := map[string]core.Secret{} // Metronome's API rejects a secret that nothing refers to.
-	for _, name := range slices.Concat(run.List("env.@values.#.secret"), run.List("volumes.#.secret"), run.List("ucr.image.pullConfig.@values")) {
+	used := slices.Concat(run.List("env.@values.#.secret"), run.List("volumes.#.secret"), run.List("ucr.image.pullConfig.@values"))
+	for _, name := range used {
 		secrets[name.Str] = app.Secrets[name.Str]
 	}
 	run.Set("secrets", secrets)
