@@ -72,6 +72,7 @@ mount -t tmpfs tmpfs "$0"
 mkdir "$0/upper" "$0/work"
 mount -t overlay overlay -o "lowerdir=/etc,upperdir=$0/upper,workdir=$0/work" /etc
 for dir in /run /var/lib /var/log /usr/local/bin; do mount -t tmpfs -o mode=755 tmpfs $dir; done
+[ ! -d /usr/local/share/ca-certificates ] || mount -t tmpfs -o mode=755 tmpfs /usr/local/share/ca-certificates
 printf %s "$2" >/usr/local/bin/systemctl
 chmod 755 /usr/local/bin/systemctl
 touch /usr/local/bin/stadion
@@ -144,6 +145,11 @@ func (m *Machine) DropPacketsTo(host string) {
 func (m *Machine) Reconnect() {
 	m.t.Helper()
 	m.Run("ip neighbor flush dev eth0 nud all")
+}
+
+// NetworkNamespace returns the path with which nsenter enters the machine's network.
+func (m *Machine) NetworkNamespace() string {
+	return fmt.Sprintf("/proc/%d/ns/net", m.init.Process.Pid)
 }
 
 // Try runs a shell script as root and returns its output.

@@ -10,13 +10,11 @@ import (
 // startAgent starts Docker, a registry and an emulated Mesos that requires credentials. Its argument is the machine's address.
 // The emulator listens only on the loopback interface, so the machine forwards the master's port and the agent's random one.
 const startAgent = `cd /run
-	mount -t tmpfs -o mode=755 tmpfs /usr/local/share/ca-certificates
 	ip route add default via ` + harness.HubHost + `
 	sysctl -q net.ipv4.conf.eth0.route_localnet=1
 	iptables -t nat -A PREROUTING -i eth0 -p tcp -m multiport --dports 5050,32768:60999 -j DNAT --to-destination 127.0.0.1
 
-	mkdir -p units /etc/docker
-	echo '{"dns": ["247.0.0.0"]}' >/etc/docker/daemon.json
+	mkdir -p units
 	(until dockerd; do sleep 1; done) >units/docker.log 2>&1 &
 
 	echo '{version: 0.1, http: {addr: "127.0.0.1:5000"}, storage: {filesystem: {rootdirectory: /var/lib/registry}}}' >registry.yaml

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"strings"
 	"testing"
 
 	"stadion/compat-tests/harness"
@@ -31,6 +32,7 @@ func TestAgentsServeVIPs_Slow(t *testing.T) {
 	harness.StartHub(t)
 	harness.RequireProgram(t, "iptables")
 	harness.RequireProgram(t, "busybox")
+	harness.RequireProgram(t, "update-ca-certificates")
 	server := harness.StartMachine(t)
 	agent := harness.StartMachine(t)
 	stranger := harness.StartMachine(t)
@@ -46,7 +48,7 @@ func TestAgentsServeVIPs_Slow(t *testing.T) {
 
 	join := find(t, output, `sudo (stadion setup --join \S+ --agent)`)
 	agent.ExpectFailure("ip route add 247.1.0.0/16 dev eth0; "+join, "already uses 247.0.0.0/8")
-	find(t, agent.Run("ip route delete 247.1.0.0/16; "+join+"; test ! -e /etc/stadion/ca.key"), `"dns": \["(247.0.0.0)"\]`)
+	agent.Run("ip route delete 247.1.0.0/16; " + join + "; test ! -e /etc/stadion/ca.key")
 
 	// A reboot removes the route and the rules.
 	agent.PowerOff()
@@ -69,4 +71,30 @@ func TestAgentsServeVIPs_Slow(t *testing.T) {
 		stranger.ExpectFailure("ip route replace 247.0.0.0/8 via "+m.Host+"; curl -sS -m 1 "+address, "(28)")
 	}
 	agent.Run(`! ss -Htulpn | grep stadion | grep -v ' 127\.0\.0\.1:\| 247\.'`)
+
+	checkAgentIdentity(server, agent, password, join)
+}
+
+// checkAgentIdentity checks the access and the trust of a prepared agent, and then locks it out.
+func checkAgentIdentity(server, agent *harness.Machine, password, join string) {
+	url := "https://" + server.Host + ":8443"
+	agent.Run("curl -sSf " + url + "/ping") // with the system's CAs, like the fetcher of Mesos
+	server.ExpectFailure(`cd /etc/stadion; openssl req -x509 -CA /var/lib/stadion/ca.crt -CAkey ca.key -key machine.pem \
+		-subj /CN=registry -addext subjectAltName=DNS:registry.example | openssl verify`, "permitted subtree violation")
+
+	// A copy of the agent's disk joins under its own name.
+	agent.Run(join + " --hostname copy")
+	gateways := curl(server, password, "/v2/gateways")
+	server.Await(gateways + ` | grep '"copy"'`)
+	readApps := "curl -sSf -u " + agent.Run("cat /etc/stadion-gateway/credentials") + " " + url + "/v2/apps"
+	server.ExpectFailure(readApps, "403")
+
+	server.Run("stadion setup remove copy; stadion setup remove " + strings.Fields(join)[3])
+	server.Await(gateways + ` >/run/gateways; ! grep '"copy"' /run/gateways`)
+	server.ExpectFailure(readApps, "401")
+
+	agent.Run("systemctl try-restart stadion-machine.service") // The service reports at its start.
+	agent.Await("test ! -e /etc/stadion/machine.json")
+	agent.ExpectFailure("curl -sSf "+url+"/ping", "certificate")
+	agent.ExpectFailure(join+" --hostname copy", "revoked")
 }

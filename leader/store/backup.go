@@ -328,6 +328,8 @@ func (a *Archive) finishRedo() error {
 
 // pairsToRestore returns the keys and values that Restore writes. Tokens, logins and gateways describe the clients that
 // use the cluster now, so they are taken from the current keys. Restoring them would lock out those clients.
+//
+// The agents' gateways are taken from both. An agent that cannot reach the recovered servers still routes to the old tasks.
 func (a *Archive) pairsToRestore(current map[string][]byte) map[string][]byte {
 	pairs := maps.Clone(a.pairs)
 	maps.DeleteFunc(pairs, func(key string, _ []byte) bool {
@@ -336,7 +338,7 @@ func (a *Archive) pairsToRestore(current map[string][]byte) map[string][]byte {
 	})
 
 	for key, value := range current {
-		if isInTable(key, state.TableToken, state.TableLogin, state.TableGateway) {
+		if isInTable(key, state.TableToken, state.TableLogin, state.TableGateway, state.TableAgentGateway) {
 			pairs[key] = value
 		}
 	}

@@ -24,14 +24,22 @@ func TestRestoreKeepsCurrentTokens(t *testing.T) {
 				Account: state.AccountExternal, CreatedAt: stamp, ExpiresAt: stamp + 1}}
 		}
 		st.PutGateway(&core.Gateway{ID: "old"})
+		st.PutAgentGateway(&core.AgentGateway{ID: "old"})
 		apply(1, session("old", "a/b@example.com"))
 		saved := archive(t, backup(t, s))
 		st.RemoveGateway("old")
 		st.PutGateway(&core.Gateway{ID: "new:80"})
+		st.RemoveAgentGateway("old")
+		st.PutAgentGateway(&core.AgentGateway{ID: "new"})
 		apply(2, state.RevokeToken{ID: "old"}, session("new", "other"))
 		saved.WithTokens = withTokens
 		if _, err := s.Restore(t.Context(), saved); err != nil {
 			t.Fatal(err)
+		}
+		for _, id := range []string{"old", "new"} {
+			if gateway, err := s.ReadAgentGateway(t.Context(), id); gateway == nil || err != nil {
+				t.Errorf("Restore() has lost the gateway of the agent %q: %v", id, err)
+			}
 		}
 		restored := load(t, s)
 		_, hasGateway := restored.Gateway("new:80")

@@ -29,7 +29,7 @@ var knownCauses = []struct {
 	{regexp.MustCompile(`(?:code |response ")426`), "a secret is not sent over plain HTTP; give the servers --ssl_cert_file, " +
 		"or accept the risk with --secrets_on_open_mesos"},
 	{regexp.MustCompile(`(?i)peer certificate|CA cert|x509`), "it does not trust the server's certificate; add the cluster's CA " +
-		"to the trusted CAs of every agent, for example with update-ca-certificates"},
+		`to the trusted CAs of every agent, with "stadion setup --agent" or update-ca-certificates`},
 }
 
 // IsFetchFailure reports whether a status update says that the fetcher has failed. It does not say for which URL.

@@ -1,7 +1,7 @@
 package flags
 
 // SetupRemove describes stadion setup remove.
-var SetupRemove = Command{Name: "setup remove", Operand: "HOST", Summary: "Remove a machine from the cluster"}
+var SetupRemove = Command{Name: "setup remove", Operand: "HOST|TOKEN", Summary: "Remove a machine, or revoke the token for agents"}
 
 // SetupReplace describes stadion setup replace.
 var SetupReplace = Command{Name: "setup replace", Operand: "HOST", Summary: "Remove a machine and print the join command for a new one"}

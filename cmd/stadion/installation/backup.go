@@ -34,6 +34,27 @@ type Backup struct {
 	CAKey    []byte            `json:"caKey"`    // the contents of CAKeyFile; encrypted a second time in the backup
 	Files    map[string][]byte `json:"files"`    // the shared files by their base names
 	Gateways []Record          `json:"gateways"` // the machines that run only a gateway
+	// Revocations holds the removed agents and the revoked token for agents, by their keys in etcd.
+	Revocations map[string][]byte `json:"revocations,omitempty"`
+}
+
+// RestoreMachines registers the gateways of a backup and repeats its revocations.
+func (c *Cluster) RestoreMachines(ctx context.Context, b Backup) error {
+	for _, gateway := range b.Gateways {
+		if err := c.Register(ctx, gateway); err != nil {
+			return err
+		}
+	}
+
+	for key, value := range b.Revocations {
+		if !isRevocation(key, value) {
+			continue
+		}
+		if _, err := c.Etcd.Put(ctx, key, string(value)); err != nil {
+			return fmt.Errorf("restore %s: %w", key, err)
+		}
+	}
+	return nil
 }
 
 func (l Layout) createBackupKey() error {
@@ -112,7 +133,7 @@ func BackupReader(etcd *clientv3.Client) func(context.Context, int64) (*store.In
 
 func encryptInstallation(keys *clientv3.GetResponse) (*store.Installation, error) {
 	result := &store.Installation{EtcdCluster: keys.Header.ClusterId}
-	backup := Backup{Files: sharedFilesIn(keys)}
+	backup := Backup{Files: sharedFilesIn(keys), Revocations: map[string][]byte{}}
 	var e escrow
 	for _, kv := range keys.Kvs {
 		var record Record
@@ -122,6 +143,8 @@ func encryptInstallation(keys *clientv3.GetResponse) (*store.Installation, error
 			err = json.Unmarshal(kv.Value, &e)
 		case string(kv.Key) == rotationsKey:
 			result.KeyRotations = parseRotations(kv.Value)
+		case isRevocation(string(kv.Key), kv.Value):
+			backup.Revocations[string(kv.Key)] = kv.Value
 		case strings.HasPrefix(string(kv.Key), machinesPrefix):
 			err = json.Unmarshal(kv.Value, &record)
 		}

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -27,6 +28,11 @@ const (
 	rotationsKey   = keyPrefix + "key-rotations" // how often the key for secrets has been replaced
 	takeoverKey    = keyPrefix + "servers-started"
 	marathonKey    = keyPrefix + "marathon" // the URL that the gateways follow after a revert
+
+	agentsPrefix       = keyPrefix + "agents/"
+	agentRecordsPrefix = agentsPrefix + "hosts/"        // followed by the host of an agentRecord
+	agentSigningKey    = agentsPrefix + "key"           // verifies an agentCredential
+	agentTokenKey      = agentsPrefix + "revoked-token" // the digest of the last revoked token for agents
 )
 
 // Cluster is the connection of a server machine to the cluster's etcd. Its methods wait for a quorum until their context
@@ -34,6 +40,13 @@ const (
 type Cluster struct {
 	Etcd   *clientv3.Client
 	Layout Layout
+
+	// forAgents caches the result of AgentDirectory.
+	forAgents struct {
+		sync.Mutex
+		directory Directory
+		readAt    time.Time
+	}
 }
 
 // Connect connects to the members in EndpointsFile, and follows the changes of that file. It returns an error if no
@@ -111,6 +124,8 @@ type Directory struct {
 	TrustedCAs []byte   `json:"trustedCAs"` // the contents of TrustedCAsFile
 	// Marathon is the URL, with credentials, that replaces the servers for the gateways after a revert. Otherwise it is empty.
 	Marathon string `json:"marathon,omitempty"`
+	// ServersCA is the contents of ServersCAFile. Only the machines of gateways and agents receive it.
+	ServersCA []byte `json:"serversCA,omitempty"`
 }
 
 // Directory returns the current servers.
@@ -186,7 +201,7 @@ func (l Layout) SaveDirectory(m Machine, d Directory) error {
 	return l.Write(GatewayServersFile, []byte(cmp.Or(d.Marathon, strings.Join(d.URLs(), "\n"))+"\n"), ForGateway)
 }
 
-// Record is the latest report of a machine.
+// Record is the latest report of a machine. A machine that is only an agent has none.
 type Record struct {
 	Host       string    `json:"host"`
 	IsServer   bool      `json:"isServer"`
@@ -195,6 +210,8 @@ type Record struct {
 	ReportedAt time.Time `json:"reportedAt"` // by the clock of a server
 	// Problems describes the tasks of the machine's Service that are failing, each with its remedy.
 	Problems []string `json:"problems,omitempty"`
+	// CertifiedNames lists the names and addresses in the certificate of a server.
+	CertifiedNames []string `json:"certifiedNames,omitempty"`
 	// SecretDigest authenticates the reports of a machine that runs only a gateway.
 	SecretDigest string `json:"secretDigest,omitempty"`
 	// Process identifies the process that has sent the report. Earlier lists up to maxEarlierProcesses of its predecessors.

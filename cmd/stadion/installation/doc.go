@@ -35,4 +35,10 @@
 // certificate is signed by the pinned CA. It first sends a check, which changes nothing. It then claims the token, which
 // binds the token to the machine's host, role and own secret. The same machine can repeat the claim until the token
 // expires, so an interrupted join can continue. The response to a server's claim contains the CA's key.
+//
+// # Agents
+//
+// Mesos agents are many, and they come and go. They share one token, which does not expire, and they are not users. A claim
+// returns credentials that are signed with a key derived from the CA's key. etcd stores only which credentials are revoked, and
+// each server checks them in memory with [Agents]. An agent polls JoinPort for the list of servers, which writes nothing.
 package installation

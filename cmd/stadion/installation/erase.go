@@ -25,7 +25,7 @@ func (c *Cluster) setRemoved(ctx context.Context, host string, isRemoved bool) e
 	if _, err := c.Etcd.Do(ctx, op); err != nil {
 		return fmt.Errorf("record the membership of %s: %w", host, err)
 	}
-	return nil
+	return c.revokeAgent(ctx, host, isRemoved)
 }
 
 // checkNotRemoved returns errRemoved if an operator has removed the machine on a host.
@@ -54,6 +54,7 @@ func (l Layout) erase(ctx context.Context) error {
 		return fmt.Errorf("erase the keys of this removed machine: %w", err)
 	}
 
+	trustErr := l.withdrawTrust(ctx) // A failure must not keep the keys on the disk.
 	for _, pattern := range erasedFiles {
 		names, _ := filepath.Glob(l.Path(pattern)) // The patterns are valid.
 		for _, name := range names {
@@ -65,7 +66,7 @@ func (l Layout) erase(ctx context.Context) error {
 
 	err = Systemctl(ctx, "disable", "--now", MachineUnit)
 	if ctx.Err() != nil { // Stopping the unit has sent a signal to this process.
-		return nil
+		return trustErr
 	}
-	return err
+	return errors.Join(trustErr, err)
 }

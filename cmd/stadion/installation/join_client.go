@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/url"
@@ -84,12 +85,21 @@ func (c JoinClient) post(ctx context.Context, path string, in, out any) error {
 		return decoder.Decode(out)
 	}
 
-	rejection := errorResponse{Message: response.Status}
+	rejection := rejectionError{Message: response.Status}
 	_ = decoder.Decode(&rejection) // The status remains if the body has no message.
 	if rejection.IsRemoved {
 		return errRemoved
 	}
-	return fmt.Errorf("%s rejected the request: %s", c.Address, rejection.Message)
+	return fmt.Errorf("%s rejected the request: %w", c.Address, rejection)
+}
+
+// IsTemporary reports whether a request of a JoinClient that has failed may succeed later, or on another server.
+func IsTemporary(err error) bool {
+	rejection, isRejected := errors.AsType[rejectionError](err)
+	if isRejected {
+		return rejection.IsTemporary
+	}
+	return !errors.Is(err, errWrongCA)
 }
 
 // verifyServer accepts a server whose certificate names its host and is signed by the pinned CA. Merely presenting the CA
@@ -133,8 +143,14 @@ func (l Layout) ReportGateway(ctx context.Context, record Record) (Directory, er
 		return d, err
 	}
 
+	urls := strings.Fields(string(servers))
+	if credentials := l.AgentCredentials(); credentials != "" {
+		secret = []byte(credentials)
+		rand.Shuffle(len(urls), func(a, b int) { urls[a], urls[b] = urls[b], urls[a] }) // All servers share the load.
+	}
+
 	err = fmt.Errorf("%s lists no server", GatewayServersFile)
-	for _, server := range strings.Fields(string(servers)) {
+	for _, server := range urls {
 		parsed, parseErr := url.Parse(server)
 		if parseErr != nil {
 			continue

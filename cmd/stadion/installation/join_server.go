@@ -20,6 +20,7 @@ import (
 	"time"
 	"unicode"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"golang.org/x/net/netutil"
@@ -50,6 +51,9 @@ type JoinRequest struct {
 	MachineSecret string `json:"machineSecret"` // the contents of SecretFile
 	Host          string `json:"host"`
 	IsServer      bool   `json:"isServer"`
+	// IsAgent is true if the machine will only be an agent. AgentCredentials are those of its earlier join, if it has any.
+	IsAgent          bool   `json:"isAgent,omitempty"`
+	AgentCredentials string `json:"agentCredentials,omitempty"`
 }
 
 // claimant identifies the machine and its role, so that a gateway cannot use its token again to get the CA's key.
@@ -63,12 +67,16 @@ type JoinResponse struct {
 	CA        []byte    `json:"ca"`
 	CAKey     []byte    `json:"caKey,omitempty"`     // only in the response to a server's claim
 	BackupKey []byte    `json:"backupKey,omitempty"` // only in the response to a server's claim
+	// AgentCredentials has the form USER:PASSWORD. It is only in the response to an agent's claim.
+	AgentCredentials string `json:"agentCredentials,omitempty"`
 	// IsMember is true if the cluster already has a voting member on the request's host.
 	IsMember bool `json:"isMember"`
 	// Listeners holds the settings that select the ports of a server.
 	Listeners Environment `json:"listeners"`
 	// ReplacesMarathon is true if the cluster was set up for a takeover.
 	ReplacesMarathon bool `json:"replacesMarathon"`
+	// AwaitsTakeover tells an agent that no server runs yet.
+	AwaitsTakeover bool `json:"awaitsTakeover,omitempty"`
 	// NeedsOwnCertificate is true if the responding server uses a certificate of the operator for its API.
 	NeedsOwnCertificate bool     `json:"needsOwnCertificate"`
 	SharedFiles         []string `json:"sharedFiles"` // base names
@@ -76,15 +84,19 @@ type JoinResponse struct {
 
 // reportRequest is the periodic report of a machine that runs only a gateway. The response is a Directory.
 type reportRequest struct {
-	MachineSecret string `json:"machineSecret"`
+	MachineSecret string `json:"machineSecret"` // an agent sends its credentials instead
 	Record        Record `json:"record"`
 }
 
-// errorResponse is the body of every response other than 200.
-type errorResponse struct {
+// rejectionError is the body of every response other than 200.
+type rejectionError struct {
 	Message   string `json:"message"`
 	IsRemoved bool   `json:"isRemoved,omitempty"` // the error is errRemoved
+	// IsTemporary is true if the same request may succeed later, or on another server.
+	IsTemporary bool `json:"isTemporary,omitempty"`
 }
+
+func (e rejectionError) Error() string { return e.Message }
 
 var errUnknownMachine = errors.New(`the cluster does not know this machine; add it again with "stadion setup --join"`)
 
@@ -155,7 +167,12 @@ func handleJSON[Request, Response any](logger *zap.Logger, handle func(context.C
 		if err != nil {
 			logger.Warn("rejected a request", zap.String("path", r.URL.Path), zap.String("from", r.RemoteAddr), zap.Error(err))
 			w.WriteHeader(http.StatusForbidden)
-			response = errorResponse{Message: err.Error(), IsRemoved: errors.Is(err, errRemoved)}
+			_, isFromEtcd := errors.AsType[rpctypes.EtcdError](err)
+			response = rejectionError{
+				Message:     err.Error(),
+				IsRemoved:   errors.Is(err, errRemoved),
+				IsTemporary: isFromEtcd || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errNameInUse),
+			}
 		}
 		_ = json.NewEncoder(w).Encode(response) // The client repeats a request whose response is lost.
 	})
@@ -163,6 +180,10 @@ func handleJSON[Request, Response any](logger *zap.Logger, handle func(context.C
 
 // check returns the description of the cluster if the machine could join. It changes nothing.
 func (c *Cluster) check(ctx context.Context, r JoinRequest) (JoinResponse, error) {
+	if r.IsAgent {
+		return c.describeToAgent(ctx, r)
+	}
+
 	response, err := c.describe(ctx, r)
 	if err != nil || !r.IsServer || response.IsMember {
 		return response, err
@@ -238,6 +259,10 @@ func (c *Cluster) describe(ctx context.Context, r JoinRequest) (JoinResponse, er
 // claim binds the token to the machine. A server receives the CA's key and does the rest itself. A gateway has no access to
 // etcd, so claim registers it.
 func (c *Cluster) claim(ctx context.Context, r JoinRequest) (JoinResponse, error) {
+	if r.IsAgent {
+		return c.admitAgent(ctx, r)
+	}
+
 	response, err := c.describe(ctx, r)
 	if err != nil {
 		return response, err
@@ -290,6 +315,14 @@ func (c *Cluster) addServerKeys(response *JoinResponse) error {
 // acceptReport stores the report of a machine that runs only a gateway, and returns the current servers. Such a machine is
 // exposed to the internet, so it can neither fill etcd, nor choose its role or the time, nor control an operator's terminal.
 func (c *Cluster) acceptReport(ctx context.Context, r reportRequest) (Directory, error) {
+	// Agents are too many to store their reports, and their silence is not a problem.
+	if strings.HasPrefix(r.MachineSecret, agentUserPrefix) {
+		if err := c.authenticateAgent(ctx, r.Record.Host, r.MachineSecret); err != nil {
+			return Directory{}, err
+		}
+		return c.AgentDirectory(ctx)
+	}
+
 	record := Record{
 		Host:         r.Record.Host,
 		HasGateway:   true,
@@ -325,7 +358,7 @@ func (c *Cluster) acceptReport(ctx context.Context, r reportRequest) (Directory,
 	if err != nil {
 		return Directory{}, err
 	}
-	return c.Directory(ctx)
+	return c.AgentDirectory(ctx) // The machine may also be an agent.
 }
 
 // printable returns the beginning of a string without control characters.

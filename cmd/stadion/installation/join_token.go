@@ -2,15 +2,14 @@ package installation
 
 import (
 	"context"
-	"crypto/hmac"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -33,19 +32,19 @@ const NewTokenAdvice = `run "stadion setup" on a server of the cluster to get a 
 var (
 	errWrongToken   = errors.New("the cluster does not know this join token; check that it was copied completely, or " + NewTokenAdvice)
 	errUsedToken    = errors.New("the join token has already been used for another machine or role; " + NewTokenAdvice)
-	errGatewayToken = errors.New("the join token admits only a gateway; add --gateway_only or --agent, or " + NewTokenAdvice)
+	errGatewayToken = errors.New("the join token admits only a gateway; add --gateway_only, or " + NewTokenAdvice)
 	errExpiredToken = errors.New("the join token has expired; " + NewTokenAdvice)
 )
 
-// Token allows one machine to join a cluster.
+// Token allows one machine to join a cluster, or any number of agents.
 type Token struct {
-	Host   string // the server to connect to
-	Pin    string // see Layout.Pin
+	Hosts  []string // the servers to connect to
+	Pin    string   // see Layout.Pin
 	Secret string
 }
 
 // String returns the token in the form that ParseToken reads.
-func (t Token) String() string { return t.Host + "/" + t.Pin + "/" + t.Secret }
+func (t Token) String() string { return strings.Join(t.Hosts, ",") + "/" + t.Pin + "/" + t.Secret }
 
 var (
 	tokenFormat = regexp.MustCompile(`^([^/]+)/([0-9a-f]{64})/([A-Z2-7]{26,})$`)
@@ -55,10 +54,11 @@ var (
 // ParseToken parses a token. The error does not quote it.
 func ParseToken(s string) (Token, error) {
 	match := tokenFormat.FindStringSubmatch(strings.TrimSpace(s))
-	if match == nil || !IsValidHost(match[1]) {
+	isInvalid := func(host string) bool { return !IsValidHost(host) }
+	if match == nil || slices.ContainsFunc(strings.Split(match[1], ","), isInvalid) {
 		return Token{}, errors.New("the join token does not have the form HOST/CA-DIGEST/SECRET; check that it was copied completely")
 	}
-	return Token{Host: match[1], Pin: match[2], Secret: match[3]}, nil
+	return Token{Hosts: strings.Split(match[1], ","), Pin: match[2], Secret: match[3]}, nil
 }
 
 // IsValidHost reports whether s is an IP address or a DNS name in lower case.
@@ -78,10 +78,7 @@ func (c *Cluster) tokenKey(secret string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-
-	mac := hmac.New(sha256.New, caKey)
-	mac.Write([]byte(secret))
-	return tokensPrefix + hex.EncodeToString(mac.Sum(nil)), nil
+	return tokensPrefix + hex.EncodeToString(sign(caKey, secret)), nil
 }
 
 // CreateToken returns a token with which one machine can join through the server on host, until TokenLifetime after now.
@@ -96,7 +93,7 @@ func (c *Cluster) CreateToken(ctx context.Context, host string, isGatewayOnly bo
 		return Token{}, fmt.Errorf("create a join token: %w", err)
 	}
 
-	token := Token{Host: host, Pin: pin, Secret: rand.Text()}
+	token := Token{Hosts: []string{host}, Pin: pin, Secret: rand.Text()}
 	if isGatewayOnly {
 		token.Secret = gatewayPrefix + token.Secret
 	}
@@ -116,6 +113,8 @@ func (c *Cluster) CreateToken(ctx context.Context, host string, isGatewayOnly bo
 func claimedRecord(stored []byte, r JoinRequest) ([]byte, error) {
 	var record tokenRecord
 	switch {
+	case stored == nil && strings.HasPrefix(r.TokenSecret, agentPrefix):
+		return nil, errAgentToken
 	case json.Unmarshal(stored, &record) != nil:
 		return nil, errWrongToken
 	case r.IsServer && strings.HasPrefix(r.TokenSecret, gatewayPrefix):

@@ -63,6 +63,11 @@ const (
 	syncPositionFile = PrivateDir + "/position.json" // the Position of SharedDir
 	syncLockFile     = PrivateDir + "/sync.lock"
 
+	// ServersCAFile is the CA's certificate with a limit to the names of the servers. Agents add it to the system's CAs.
+	ServersCAFile      = StateDir + "/servers-ca.crt"
+	installedTrustFile = PrivateDir + "/installed-trust" // the signed part of the ServersCAFile that the system's bundle has
+	trustLockFile      = PrivateDir + "/trust.lock"
+
 	// SetupLockFile is locked by the process that sets up, recovers or erases the machine.
 	SetupLockFile = "/run/stadion-setup.lock"
 
@@ -188,6 +193,10 @@ type Machine struct {
 	IsFounder  bool   `json:"isFounder"` // created the cluster instead of joining it
 	// IsAgent is true if the gateway serves VIPs and names to the tasks of this machine. It implies HasGateway.
 	IsAgent bool `json:"isAgent,omitempty"`
+	// IsAgentOnly is true if the machine has joined with the token for agents, so that its gateway is not a user.
+	IsAgentOnly bool `json:"isAgentOnly,omitempty"`
+	// SystemName is the kernel's host name at the time when an agent joined. It differs on a copy of the agent's disk.
+	SystemName string `json:"systemName,omitempty"`
 	// IsComplete is true once setup has finished. From then on, the etcd member does not start without its data.
 	IsComplete bool `json:"isComplete"`
 }

@@ -11,14 +11,20 @@ import (
 	"stadion/leader/election"
 )
 
-// RemoveMachine removes a machine's etcd member, its join token, its record and the user of its gateway. It changes nothing and
-// returns an error if the host is unknown or the remaining members would have no quorum. It retries until ctx expires.
+// RemoveMachine removes a machine's etcd member, its join token, its record and the user of its gateway. It returns an error
+// if the host is unknown or the remaining members would have no quorum. It retries until ctx expires.
+//
+// It revokes an agent's credentials even for an unknown host, because the cluster forgets an agent that is offline.
 func (c *Cluster) RemoveMachine(ctx context.Context, host string) error {
 	records, err := c.Records(ctx)
 	if err != nil {
 		return err
 	}
-	isKnown := slices.ContainsFunc(records, func(r Record) bool { return r.Host == host })
+	isAgent, err := c.hasAgent(ctx, host)
+	if err != nil {
+		return err
+	}
+	isKnown := isAgent || slices.ContainsFunc(records, func(r Record) bool { return r.Host == host })
 
 	for {
 		members, err := election.ReadMembers(ctx, c.Etcd, statusTimeout)
@@ -28,7 +34,11 @@ func (c *Cluster) RemoveMachine(ctx context.Context, host string) error {
 
 		n := slices.IndexFunc(members, func(m election.Member) bool { return m.Name == host })
 		if n < 0 && !isKnown {
-			return fmt.Errorf(`the cluster has no machine %q; "stadion cluster" lists the machines`, host)
+			if err := c.revokeAgent(ctx, host, true); err != nil {
+				return err
+			}
+			return fmt.Errorf(`the cluster has no machine %q; "stadion cluster" lists the machines; if a departed agent had exactly `+
+				"this name, it is now locked out", host)
 		}
 		if n < 0 {
 			if err := errors.Join(c.revokeTokens(ctx, host), c.setRemoved(ctx, host, true)); err != nil {

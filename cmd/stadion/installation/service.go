@@ -89,6 +89,8 @@ func (s *Service) tasks(m Machine) []task {
 		{"create the key for secrets", syncInterval, taskTimeout, s.ensureSecretsKey},
 		{"rotate the key for secrets", syncInterval, taskTimeout, s.withCluster(syncSecretsKey)},
 		{"start a confirmed takeover", syncInterval, taskTimeout, s.withCluster(s.startConfirmedTakeover)},
+		{"publish the key for agents", reportInterval, taskTimeout, s.withCluster(publishAgentKey)},
+		{"update the system's trust in the servers", reportInterval, taskTimeout, s.withCluster(updateTrust)},
 		{"remove abandoned learners", time.Minute, taskTimeout, s.withCluster(s.removeAbandonedLearners)},
 		{"report to the cluster", reportInterval, taskTimeout, s.withCluster(s.reportServer)},
 	}
@@ -232,13 +234,14 @@ func (s *Service) record(m Machine) Record {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return Record{
-		Host:       m.Host,
-		IsServer:   m.IsServer,
-		HasGateway: m.HasGateway,
-		Version:    s.Version,
-		ReportedAt: time.Now(),
-		Problems:   slices.Sorted(maps.Values(s.problems)),
-		Process:    processID,
+		Host:           m.Host,
+		IsServer:       m.IsServer,
+		HasGateway:     m.HasGateway,
+		Version:        s.Version,
+		ReportedAt:     time.Now(),
+		Problems:       slices.Sorted(maps.Values(s.problems)),
+		Process:        processID,
+		CertifiedNames: s.Layout.certifiedNames(),
 	}
 }
 
@@ -247,8 +250,26 @@ func (s *Service) reportGateway(ctx context.Context, m Machine) error {
 	if err != nil {
 		return err
 	}
-	return s.Layout.SaveDirectory(m, d)
+	if err := s.Layout.SaveDirectory(m, d); err != nil || !m.IsAgent {
+		return err
+	}
+	return s.Layout.updateTrust(ctx, d.ServersCA)
 }
+
+// updateTrust does nothing unless the server is also an agent.
+func updateTrust(ctx context.Context, c *Cluster, m Machine) error {
+	if !m.IsAgent {
+		return nil
+	}
+
+	d, err := c.AgentDirectory(ctx)
+	if err != nil {
+		return err
+	}
+	return c.Layout.updateTrust(ctx, d.ServersCA)
+}
+
+func publishAgentKey(ctx context.Context, c *Cluster, _ Machine) error { return c.publishAgentKey(ctx) }
 
 func (s *Service) reportServer(ctx context.Context, c *Cluster, m Machine) error {
 	member, err := c.Member(ctx, m.Host)

@@ -154,7 +154,7 @@ func (m *member) rebuild(ctx context.Context, archive *store.Archive) error {
 		if archive.Len() == 0 { // No server has led the cluster.
 			return nil
 		}
-		return setup.RestoreState(ctx, c, archive, nil)
+		return setup.RestoreState(ctx, c, archive)
 	})
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"stadion/cmd/stadion/installation"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs/workflows"
 	"stadion/marathonapi/sso"
@@ -16,6 +17,7 @@ import (
 type accessControl struct {
 	users        *reloadable[*auth.Users]
 	permissions  *reloadable[*auth.Rules]
+	agents       installation.Agents
 	clientSecret *reloadable[string]
 	provider     *sso.Provider // nil without single sign-on
 	audit        *zap.Logger
@@ -122,10 +124,10 @@ func (a *accessControl) guard(o Options, front *frontend) http.Handler {
 func (a *accessControl) authenticator(o Options, front *frontend) auth.Authenticator {
 	passwords := auth.NewBasic(a.users.get(), o.Access.Realm)
 	if front.sso != nil {
-		return auth.Chain(passwords, front.tokens, front.sso)
+		return auth.Chain(&a.agents, passwords, front.tokens, front.sso)
 	}
 	if passwords == nil {
 		return nil
 	}
-	return auth.Chain(passwords, front.tokens)
+	return auth.Chain(&a.agents, passwords, front.tokens)
 }

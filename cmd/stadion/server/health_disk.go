@@ -30,10 +30,14 @@ func (s syncTotals) isSlowSince(earlier syncTotals) bool {
 	return earlier.count > 0 && count >= minSyncs && (s.seconds-earlier.seconds)/count > maxSyncSeconds
 }
 
-// watchEtcdDisk keeps h.hasSlowDisk current until ctx is canceled. It returns at once unless setup or the chart runs an etcd member
-// beside this server.
+// hasLocalMember reports whether setup or the chart runs an etcd member beside this server.
+func (s Store) hasLocalMember() bool {
+	return slices.ContainsFunc(s.Etcd.Endpoints, func(e string) bool { return strings.HasSuffix(e, installation.EndpointsFile) })
+}
+
+// watchEtcdDisk keeps h.hasSlowDisk current until ctx is canceled. It returns at once without a local etcd member.
 func (h *healthCheck) watchEtcdDisk(ctx context.Context) {
-	if !slices.ContainsFunc(h.opts.Store.Etcd.Endpoints, func(e string) bool { return strings.HasSuffix(e, installation.EndpointsFile) }) {
+	if !h.opts.Store.hasLocalMember() {
 		return
 	}
 

@@ -29,7 +29,32 @@ func (t *term) watchRemovedGateways(ctx context.Context) {
 		if err := t.deregisterRemovedGateways(ctx); err != nil {
 			t.log.Debug("cannot deregister the gateways of removed machines", zap.Error(err))
 		}
+		if err := t.forgetAgents(ctx); err != nil {
+			t.log.Debug("cannot forget removed or departed agents", zap.Error(err))
+		}
 	}
+}
+
+// forgetAgents deregisters the agents that an operator has removed, and deletes the records of those that Mesos has removed.
+func (t *term) forgetAgents(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, removedGatewayInterval)
+	defer cancel()
+
+	snap := t.loop.Snapshot()
+	for g := range snap.AgentGateways() {
+		if !t.access.agents.IsRemoved(g.ID) {
+			continue
+		}
+		if _, err := t.loop.Submit(ctx, machine.RemoveGateway{ID: g.ID}); err != nil {
+			return fmt.Errorf("deregister %s: %w", g.ID, err)
+		}
+		t.log.Info("deregistered the gateway of a removed agent", zap.String("agent", g.ID))
+	}
+
+	return t.access.agents.ForgetDeparted(ctx, t.client, func(host string) bool {
+		_, isRegistered := snap.AgentGateway(host)
+		return isRegistered
+	})
 }
 
 // deregisterRemovedGateways deregisters each gateway that has lost both its permissions and the record of its machine. A

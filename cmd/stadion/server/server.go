@@ -103,6 +103,9 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 			[]reloader{access.users, access.permissions, access.clientSecret, queries})
 		watchFiles(backgroundCtx, files, o.Log, health.invalidFiles.Store)
 	})
+	if o.Store.hasLocalMember() {
+		background.Go(func() { access.agents.Follow(backgroundCtx, client) })
+	}
 	if access.provider != nil {
 		background.Go(func() { access.provider.Run(backgroundCtx, o.Log) })
 	}

@@ -100,7 +100,8 @@ func (r *run) planAgentFiles() {
 	r.add(file{name: keepVIPNetworkScript, access: installation.RootOnly, contents: []byte(packaging.KeepVIPNetworkScript)},
 		file{name: unitDir + "/" + vipNetworkUnit, access: installation.Public, contents: []byte(vipNetworkUnitText)})
 	r.add(file{name: vipNetworkScript, access: installation.RootOnly, contents: []byte(packaging.VIPNetworkScript)},
-		file{name: agentDropIn, access: installation.Public, contents: []byte(agentDropInText)})
+		file{name: agentDropIn, access: installation.Public, contents: []byte(agentDropInText)},
+		file{name: trustDropIn, access: installation.Public, contents: []byte(trustDropInText)})
 }
 
 // agentSettings returns the gateway's environment, including the defaults in agentDropIn.
@@ -153,8 +154,8 @@ func (r *run) startAgentGateway(ctx context.Context) error {
 	return r.start(ctx, installation.GatewayUnit, r.HasGateway || r.IsAgent, checkResolver)
 }
 
-// printResolverStep prints the step that setup leaves to the operator of an agent, because it can restart containers.
-func (r *run) printResolverStep() error {
+// printKeptAgentSettings explains why --gateway has had no effect on a gateway that was set up for an agent.
+func (r *run) printKeptAgentSettings() error {
 	if !r.machine.IsAgent {
 		return nil
 	}
@@ -162,11 +163,6 @@ func (r *run) printResolverStep() error {
 	if err != nil {
 		return err
 	}
-
-	fmt.Fprintf(r.Out, "\nContainers on this machine resolve VIPs and .mesos names once their name server is %[1]s.\n"+
-		"Add this setting to /etc/docker/daemon.json and restart Docker, which stops its containers:\n\n  \"dns\": [%[1]q]\n\n"+
-		"\"Prepare the Mesos agents\" in the manual describes a way without a restart, which also covers other tasks.\n",
-		resolverAddress(settings))
 
 	if r.HasGateway && settings.Flag("group") == "" {
 		fmt.Fprintf(r.Out, "\nThe gateway still serves only this machine, because setup keeps existing settings. To change that,\n"+

@@ -67,6 +67,12 @@ func (r *run) planFiles(ctx context.Context) error {
 func (r *run) planGatewayFiles() {
 	header := "# Settings of this machine's gateway. Each flag of \"stadion gateway --help\" can be set as MARATHON_<NAME>=value.\n" +
 		"# Run \"systemctl restart stadion-gateway\" after a change.\n"
+
+	var credentials []byte // An agent receives them when it claims the token.
+	if !r.machine.IsAgentOnly {
+		credentials = installation.GatewayCredentials(r.machine.Host, r.secret)
+	}
+
 	r.add(file{
 		name:     installation.GatewayEnvFile,
 		access:   installation.ForGateway,
@@ -75,7 +81,7 @@ func (r *run) planGatewayFiles() {
 		file{
 			name:     installation.GatewayCredentialsFile,
 			access:   installation.ForGateway,
-			contents: installation.GatewayCredentials(r.machine.Host, r.secret),
+			contents: credentials,
 			preview:  "(the gateway's user and password)",
 		},
 		file{name: installation.GatewayCAsFile, access: installation.ForGateway, preview: "(the CAs of the servers)"},
@@ -83,7 +89,7 @@ func (r *run) planGatewayFiles() {
 }
 
 func (r *run) defaultGatewaySettings() installation.Environment {
-	if r.isAgentOnly() {
+	if r.isAgentOnly() || r.machine.IsAgentOnly {
 		return agentOnlySettings(r.machine.Host)
 	}
 
@@ -207,6 +213,7 @@ func (r *run) makeDirectories() error {
 		{installation.BackupDir, 0o700, server, server, m.IsServer},
 		{installation.EtcdDir, 0o700, server, server, m.IsServer},
 		{path.Dir(serverDropIn), 0o755, "", "", m.IsServer},
+		{path.Dir(trustDropIn), 0o755, "", "", m.IsAgent},
 		{path.Dir(agentDropIn), 0o755, "", "", m.IsAgent},
 		// The machine service can write only to directories that existed at its start, and a gateway can be added later.
 		{installation.GatewayDir, 0o750, "", "", !m.HasGateway},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 
@@ -16,9 +17,37 @@ import (
 
 // join holds a token that the cluster has accepted in a check.
 type join struct {
-	client  installation.JoinClient
+	token   installation.Token
 	request installation.JoinRequest
 	cluster installation.JoinResponse
+}
+
+// joinCall is a method of installation.JoinClient.
+type joinCall func(installation.JoinClient, context.Context, installation.JoinRequest) (installation.JoinResponse, error)
+
+// send returns the response of the first server in the token that accepts the request. An agent may be booting unattended, so it
+// retries temporary failures for agentJoinTimeout.
+func (j *join) send(ctx context.Context, call joinCall) (installation.JoinResponse, error) {
+	for deadline := time.Now().Add(agentJoinTimeout); ; time.Sleep(agentJoinInterval) {
+		var failures []error
+		for _, host := range j.token.Hosts {
+			response, err := call(installation.NewJoinClient(host, j.token.Pin), ctx, j.request)
+			if err == nil {
+				return response, nil
+			}
+			failures = append(failures, err)
+		}
+
+		shouldRetry := j.request.IsAgent && slices.ContainsFunc(failures, installation.IsTemporary)
+		if !shouldRetry || ctx.Err() != nil || time.Now().After(deadline) {
+			return installation.JoinResponse{}, errors.Join(failures...)
+		}
+	}
+}
+
+// report sends a report for a machine that is not a server, and returns the current servers.
+func (r *run) report(ctx context.Context) (installation.Directory, error) {
+	return r.Layout.ReportGateway(ctx, installation.Record{Host: r.machine.Host, Version: r.Version, ReportedAt: time.Now()})
 }
 
 // checkToken sets r.join if the cluster accepts the token.
@@ -40,12 +69,14 @@ func (r *run) checkToken(ctx context.Context) error {
 	}
 
 	j := &join{
-		client: installation.NewJoinClient(token.Host, token.Pin),
+		token: token,
 		request: installation.JoinRequest{
-			TokenSecret:   token.Secret,
-			MachineSecret: r.secret,
-			Host:          r.machine.Host,
-			IsServer:      r.machine.IsServer,
+			TokenSecret:      token.Secret,
+			MachineSecret:    r.secret,
+			Host:             r.machine.Host,
+			IsServer:         r.machine.IsServer,
+			IsAgent:          r.machine.IsAgentOnly,
+			AgentCredentials: r.Layout.AgentCredentials(),
 		},
 	}
 
@@ -55,8 +86,9 @@ func (r *run) checkToken(ctx context.Context) error {
 		defer listener.Close()
 	}
 
-	j.cluster, err = j.client.Check(ctx, j.request)
-	mayHaveJoined := hasCA && !r.hasStaleData
+	j.cluster, err = j.send(ctx, installation.JoinClient.Check)
+	isNewAgent := r.machine.IsAgentOnly && !r.machine.IsComplete
+	mayHaveJoined := hasCA && !r.hasStaleData && !isNewAgent
 	if err != nil && mayHaveJoined && r.Layout.Has(installation.MachineFile) {
 		fmt.Fprintf(r.Out, "Continuing without the token, because this machine has joined before. The token was not accepted: %v\n", err)
 		return nil
@@ -84,7 +116,7 @@ func (r *run) checkToken(ctx context.Context) error {
 }
 
 func (r *run) claimToken(ctx context.Context) error {
-	response, err := r.join.client.Claim(ctx, r.join.request)
+	response, err := r.join.send(ctx, installation.JoinClient.Claim)
 	if err != nil {
 		return err
 	}
@@ -93,6 +125,12 @@ func (r *run) claimToken(ctx context.Context) error {
 		err = errors.Join(r.Layout.Write(installation.CAKeyFile, response.CAKey, installation.RootOnly),
 			r.Layout.Write(installation.BackupKeyFile, response.BackupKey, installation.RootOnly))
 		if err != nil {
+			return err
+		}
+	}
+
+	if r.machine.IsAgentOnly {
+		if err := r.saveAgentCredentials(ctx, response.AgentCredentials); err != nil {
 			return err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -62,8 +63,12 @@ func (m Maintenance) withQuorum(ctx context.Context, change func(context.Context
 }
 
 // Remove removes a machine, which is named by its host or by the address of its server. If shouldReplace is true, it also prints
-// the command that gives a new machine the same roles.
+// the command that gives a new machine the same roles. If the name is the token for agents, Remove revokes that token.
 func (m Maintenance) Remove(ctx context.Context, name string, shouldReplace bool) error {
+	if strings.Contains(name, "/") {
+		return m.revokeAgentToken(ctx, name)
+	}
+
 	host, _, err := net.SplitHostPort(name)
 	if err != nil {
 		host = name
@@ -78,8 +83,22 @@ func (m Maintenance) Remove(ctx context.Context, name string, shouldReplace bool
 		if err != nil {
 			return err
 		}
+		member, err := cluster.Member(ctx, host)
+		if err != nil {
+			return err
+		}
 		if err := cluster.RemoveMachine(ctx, host); err != nil {
 			return err
+		}
+
+		hasOtherRole := member != nil || slices.ContainsFunc(records, func(r installation.Record) bool { return r.Host == host })
+		if !hasOtherRole {
+			fmt.Fprintf(m.Out, "Removed the agent %s. Its gateway no longer receives changes, so drain it if it still runs tasks.\n"+
+				"If it was stolen together with the token for agents, also run \"sudo stadion setup remove TOKEN\".\n", host)
+			if !shouldReplace {
+				return nil
+			}
+			return printAgentCommand(ctx, m.Out, cluster)
 		}
 
 		fmt.Fprintf(m.Out, "Removed %s. It erases its keys when it next reaches the cluster.\nIf a server cannot do that, erase its "+
@@ -89,6 +108,22 @@ func (m Maintenance) Remove(ctx context.Context, name string, shouldReplace bool
 			fmt.Fprintln(m.Out, "Its gateway no longer receives changes, so stop sending traffic to it.")
 		}
 		return m.printNextStep(ctx, cluster, ownHost, shouldReplace, roleFlag)
+	})
+}
+
+// revokeAgentToken revokes the token for agents and prints its successor.
+func (m Maintenance) revokeAgentToken(ctx context.Context, encoded string) error {
+	token, err := installation.ParseToken(encoded)
+	if err != nil {
+		return err
+	}
+
+	return m.withQuorum(ctx, func(ctx context.Context, cluster *installation.Cluster, _ string) error {
+		if err := cluster.RevokeAgentToken(ctx, token); err != nil {
+			return err
+		}
+		fmt.Fprintln(m.Out, "Revoked the token. The agents that have joined with it keep their access until you remove them.")
+		return printAgentCommand(ctx, m.Out, cluster)
 	})
 }
 

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -46,8 +48,7 @@ func (r *run) printPlan() {
 func (r *run) printSummary(ctx context.Context) error {
 	if !r.machine.IsServer {
 		// The report proves that the cluster still accepts this machine.
-		_, err := r.Layout.ReportGateway(ctx, installation.Record{Host: r.machine.Host, Version: r.Version, ReportedAt: time.Now()})
-		if err != nil {
+		if _, err := r.report(ctx); err != nil {
 			return err
 		}
 		fmt.Fprintf(r.Out, "\nThe gateway is running on %s. Its settings are in %s.\n", r.machine.Host, installation.GatewayEnvFile)
@@ -67,6 +68,7 @@ func (r *run) printSummary(ctx context.Context) error {
 		return err
 	}
 
+	r.printStrandedMachines(d)
 	fmt.Fprintf(r.Out, "\nThis machine is set up. Servers: %s\n", strings.Join(d.Hosts, ", "))
 	if len(d.Hosts) < MinServers {
 		fmt.Fprintf(r.Out, "The cluster needs %d servers to survive the loss of a machine.\n", MinServers)
@@ -76,7 +78,6 @@ func (r *run) printSummary(ctx context.Context) error {
 		fmt.Fprintf(r.Out, "\nCopy %s to a safe place outside the cluster. After the loss of all machines,\n"+
 			"a backup restores the CA, users, settings and secrets only with this key.\n", installation.BackupKeyFile)
 	}
-	r.printAgentTrust(d)
 	r.printWeaknesses()
 
 	ownFlags := ""
@@ -88,13 +89,9 @@ func (r *run) printSummary(ctx context.Context) error {
 	fmt.Fprintf(r.Out, "\nFor a machine that runs only a gateway, use this command. Its token cannot add a server.\n\n"+
 		"  sudo stadion setup --join %s%s\n", gatewayToken, gatewayOnlyFlag)
 	if r.settings.Flag("master") != "" {
-		agentToken, err := r.cluster.CreateToken(ctx, r.machine.Host, true, time.Now())
-		if err != nil {
+		if err := printAgentCommand(ctx, r.Out, r.cluster); err != nil {
 			return err
 		}
-		fmt.Fprintf(r.Out, "\nApps find each other by name only on prepared Mesos agents. Run this command on an agent, and run\n"+
-			"\"sudo stadion setup\" here for the next agent's token. An agent that is also a server needs no --join.\n\n"+
-			"  sudo stadion setup --join %s%s\n", agentToken, agentFlag)
 	}
 
 	if r.Layout.Has(installation.TakeoverHoldFile) {
@@ -104,17 +101,47 @@ func (r *run) printSummary(ctx context.Context) error {
 	return nil
 }
 
-// printAgentTrust prints the step without which the agents of Mesos cannot download files from the servers.
-func (r *run) printAgentTrust(d installation.Directory) {
-	hasOwnCertificate := r.settings.Flag("ssl_cert_file") != installation.CertificateFile
-	if !r.machine.IsFounder || r.settings.Flag("master") == "" || hasOwnCertificate {
+// printAgentCommand prints the command that prepares a Mesos agent.
+func printAgentCommand(ctx context.Context, out io.Writer, cluster *installation.Cluster) error {
+	token, err := cluster.AgentToken(ctx)
+	if err != nil {
+		return err
+	}
+
+	fmt.Fprintf(out, "\nRun this command on every Mesos agent, so that apps find each other by name and Docker containers get their\n"+
+		"files. The token works for any number of agents until you revoke it. On a server, omit --join.\n\n"+
+		"  sudo stadion setup --join %s%s\n", token, agentFlag)
+	return nil
+}
+
+// printStrandedMachines prints how to reconnect the gateways and agents of a backup that cannot find the recovered server.
+func (r *run) printStrandedMachines(d installation.Directory) {
+	if r.backup == nil {
 		return
 	}
 
-	fmt.Fprintf(r.Out, "\nMesos agents download the configuration and secret files of Docker containers from port %s of the servers.\n"+
-		"Copy %s to every agent, and make the agent trust it. On Debian and Ubuntu:\n\n"+
-		"  sudo cp ca.crt /usr/local/share/ca-certificates/stadion.crt && sudo update-ca-certificates\n",
-		d.HTTPSPort, installation.CAFile)
+	hosts := r.backup.AgentGateways()
+	for _, gateway := range r.restored.Gateways {
+		hosts = append(hosts, gateway.Host)
+	}
+	servers := serversIn(r.backup)
+	hosts = slices.DeleteFunc(hosts, func(host string) bool { return slices.Contains(servers, host) })
+	slices.Sort(hosts)
+
+	hasSameCA := r.Restore.KeyFile != "" && !r.Restore.HasNewKeys
+	isFound := hasSameCA && slices.Contains(servers, r.machine.Host)
+	if len(hosts) == 0 || isFound {
+		return
+	}
+
+	fmt.Fprintf(r.Out, "\nFirst reconnect the gateways and agents, which still follow the lost servers. The backup lists: %s\n",
+		strings.Join(slices.Compact(hosts), ", "))
+	if !hasSameCA {
+		fmt.Fprintln(r.Out, `The CA is new, so follow "Reset a machine" in the manual on each of them, and run its join command.`)
+		return
+	}
+	fmt.Fprintf(r.Out, "Run this on each of them before you deploy, and put the agents' new join command into your launch templates.\n\n"+
+		"  echo %s | sudo tee %s\n", d.URLs()[0], installation.GatewayServersFile)
 }
 
 func (r *run) printLogin(d installation.Directory) {

@@ -102,10 +102,9 @@ func (r *run) checkFlags() error {
 }
 
 // wantsServer reports whether the flags would make a new machine a server.
-func (o Options) wantsServer() bool {
-	joinsAsAgent := o.Token != "" && o.isAgentOnly()
-	return !o.IsGatewayOnly && !joinsAsAgent
-}
+func (o Options) wantsServer() bool { return !o.IsGatewayOnly && !o.joinsAsAgent() }
+
+func (o Options) joinsAsAgent() bool { return o.Token != "" && o.isAgentOnly() }
 
 // identify sets r.machine from the machine's file and from the flags.
 func (r *run) identify(ctx context.Context) error {
@@ -117,7 +116,7 @@ func (r *run) identify(ctx context.Context) error {
 	host := strings.ToLower(r.ServerFlags["hostname"])
 	// A machine belongs to a cluster once it has the cluster's CA. Before that, a run may choose another role or host.
 	belongsToCluster := err == nil && (m.IsComplete || r.Layout.Has(installation.CAFile))
-	if !belongsToCluster {
+	if !belongsToCluster || r.isRenamedAgent(m, host) {
 		return r.identifyNew(ctx, host)
 	}
 
@@ -126,6 +125,8 @@ func (r *run) identify(ctx context.Context) error {
 		return fmt.Errorf("this machine was set up with --hostname %s, which cannot be changed; %s", m.Host, startOver)
 	case r.IsGatewayOnly && m.IsServer:
 		return errors.New("--gateway_only cannot be used, because this machine was set up as a server; " + startOver)
+	case m.IsAgentOnly && (r.HasGateway || r.IsGatewayOnly):
+		return errors.New("this machine has joined as an agent, whose credentials cannot run a public gateway; " + startOver)
 	case r.Token != "" && r.wantsServer() && !m.IsServer:
 		return errors.New("this machine was set up with --gateway_only or --agent, so that flag is required; " + startOver)
 	}
@@ -168,6 +169,10 @@ func (r *run) identifyNew(ctx context.Context, host string) error {
 		IsServer:   r.wantsServer(),
 		HasGateway: r.HasGateway || r.IsGatewayOnly,
 		IsFounder:  isFounder,
+	}
+	if r.joinsAsAgent() {
+		r.machine.IsAgentOnly = true
+		r.machine.SystemName = systemName()
 	}
 	r.hasStaleData = r.Layout.HasEtcdData()
 	return nil

@@ -51,9 +51,9 @@ func (r Recovery) Approve(out io.Writer, check func() error) error {
 // recoveryPlan holds the data with which the cluster will continue.
 type recoveryPlan struct {
 	source
-	files    map[string][]byte     // the shared files by their base names
-	gateways []installation.Record // from a backup
-	servers  []string              // the hosts of the old cluster's servers, as far as this machine knows them
+	files    map[string][]byte   // the shared files by their base names
+	machines installation.Backup // has the gateways and the revocations of agents
+	servers  []string            // the hosts of the old cluster's servers, as far as this machine knows them
 }
 
 // Recover makes this machine the only server of a cluster that has lost its quorum. It prints a preview first, and changes
@@ -228,7 +228,7 @@ func (m Maintenance) selectFiles(plan *recoveryPlan, newest source) error {
 		saved = &installation.Backup{}
 	}
 
-	plan.gateways = saved.Gateways
+	plan.machines = *saved
 	plan.files, err = m.Layout.NewestFiles(saved.Files, newest.position(), ValidateSharedFile)
 	for _, name := range slices.Sorted(maps.Keys(plan.files)) {
 		if !bytes.Equal(plan.files[name], saved.Files[name]) {
@@ -300,7 +300,10 @@ func (p *recoveryPlan) writeFiles(ctx context.Context, c *installation.Cluster) 
 // writeState restores the plan's state in the recovered cluster.
 func (p *recoveryPlan) writeState(ctx context.Context, c *installation.Cluster) error {
 	if p.name != installation.EtcdDir {
-		return RestoreState(ctx, c, p.archive, p.gateways)
+		if err := c.RestoreMachines(ctx, p.machines); err != nil {
+			return err
+		}
+		return RestoreState(ctx, c, p.archive)
 	}
 
 	// The member's data can be outdated too. Restoring it onto itself applies the precautions for task IDs and volumes. It is
@@ -310,7 +313,7 @@ func (p *recoveryPlan) writeState(ctx context.Context, c *installation.Cluster) 
 		return err
 	}
 	copied.EngineCheck = p.archive.EngineCheck
-	return RestoreState(ctx, c, copied, nil)
+	return RestoreState(ctx, c, copied)
 }
 
 // serversIn returns the hosts of the servers in a backup.

@@ -220,16 +220,17 @@ func (r *run) restoreBackup(ctx context.Context) error {
 		}
 	}
 
+	if err := r.cluster.RestoreMachines(ctx, r.restored); err != nil {
+		return err
+	}
+
 	// The restored settings may name a Marathon, whose takeover was confirmed before the backup.
-	return errors.Join(r.cluster.StartServers(ctx), RestoreState(ctx, r.cluster, r.backup, r.restored.Gateways))
+	return errors.Join(r.cluster.StartServers(ctx), RestoreState(ctx, r.cluster, r.backup))
 }
 
-// RestoreState writes a backup below the prefix that this machine's server uses, and registers the machines of the gateways.
-func RestoreState(ctx context.Context, c *installation.Cluster, archive *store.Archive, gateways []installation.Record) error {
+// RestoreState writes a backup below the prefix that this machine's server uses.
+func RestoreState(ctx context.Context, c *installation.Cluster, archive *store.Archive) error {
 	settings, err := c.Layout.ServerSettings()
-	for _, gateway := range gateways {
-		err = cmp.Or(err, c.Register(ctx, gateway))
-	}
 	if err != nil {
 		return err
 	}

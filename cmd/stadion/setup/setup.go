@@ -82,6 +82,7 @@ type step struct {
 func (r *run) steps() []step {
 	m := r.machine
 	isJoiningServer := m.IsServer && !m.IsFounder && !m.IsComplete
+	expectsRoutes := m.IsAgentOnly && r.join != nil && !r.join.cluster.AwaitsTakeover
 
 	return []step{
 		{"Creating system users and directories", true, r.prepareMachine},
@@ -91,12 +92,14 @@ func (r *run) steps() []step {
 		{"Starting etcd", m.IsServer, r.startEtcd},
 		{"Restoring the backup", r.Restore != nil, r.restoreBackup},
 		{"Sharing users and settings", m.IsServer, r.shareFiles},
+		{"Trusting the servers for downloads", m.IsAgent, r.trustServers},
 		{"Starting the machine service", true, r.startMachineService},
 		{"Starting the server", m.IsServer, r.startServer},
 		{"Waiting for the server to take control of the tasks", r.isRestoring() && !r.Restore.IsForced,
 			func(ctx context.Context) error { return awaitControl(ctx, r.Layout, m.Host) }},
 		{"Routing VIPs to the gateway", m.IsAgent, r.routeVIPs},
 		{"Starting the gateway", m.HasGateway, r.startGateway},
+		{"Waiting for the routes from the leader", expectsRoutes, r.awaitRoutes},
 		{"Promoting the etcd member", isJoiningServer, r.promoteLearner},
 		{"Finishing", true, r.finish},
 	}
@@ -149,7 +152,7 @@ func Run(ctx context.Context, o Options) error {
 	if err := r.printSummary(ctx); err != nil {
 		return err
 	}
-	return r.printResolverStep()
+	return r.printKeptAgentSettings()
 }
 
 // Lock checks that this process can administer the machine, and excludes other runs until the result is closed.

@@ -9,14 +9,19 @@ rm -rf /etc/stadion /etc/stadion-gateway
 if [ -d /var/lib/stadion/setup ] || [ -e /etc/systemd/system/stadion-machine.service ]; then
 	for name in /var/lib/stadion/*; do
 		case $name in
-		*/etcd* | */ca.crt | */exits | */gateway | */recovery | */setup) rm -rf "$name" ;;
+		*/etcd* | */ca.crt | */exits | */gateway | */recovery | */servers-ca.crt | */setup) rm -rf "$name" ;;
 		*/backups) echo "Keeping $name. Delete it when you no longer need it." ;;
 		esac
 	done
 	for name in stadion-etcd.service stadion-gateway.service stadion-machine.service stadion.service.d/setup.conf \
-		stadion-gateway.service.d/agent.conf; do
+		stadion-gateway.service.d/agent.conf stadion-machine.service.d/trust.conf stadion-vip-network.service \
+		stadion-gateway.service.wants/stadion-vip-network.service; do
 		rm -f /etc/systemd/system/$name
 	done
+fi
+if [ -L /usr/local/share/ca-certificates/stadion-servers.crt ]; then
+	rm /usr/local/share/ca-certificates/stadion-servers.crt
+	update-ca-certificates || true
 fi
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload || true
