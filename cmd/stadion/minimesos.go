@@ -199,7 +199,7 @@ func agentConfigs(o minimesosOptions, dir string) ([]minimesos.AgentConfig, erro
 	// Apply --agent_hostname only to the host name. The IP stays a loopback address, because the agents' API has no
 	// authentication.
 	for n := range configs {
-		configs[n].Hostname = cmp.Or(o.Hostname, configs[n].Hostname)
+		configs[n].Hostname = cmp.Or(strings.ReplaceAll(o.Hostname, "%d", strconv.Itoa(n)), configs[n].Hostname)
 	}
 	return configs, nil
 }

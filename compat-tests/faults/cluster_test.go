@@ -53,6 +53,7 @@ type cluster struct {
 
 	// These are the roles before the fault. The witness and the other machine are standbys, and the operator works on the witness.
 	leader, witness, other *machine
+	agents                 []*machine // nil unless the fault has preparedAgents
 
 	history     *harness.History
 	steadyTasks map[string]bool // by task ID
@@ -84,7 +85,13 @@ func startCluster(t *testing.T, f fault) *cluster {
 	c.siteCAs = x509.NewCertPool()
 	c.siteCAs.AddCert(authority.Cert)
 
-	harness.Start(t, "minimesos", "--work_dir", c.dir+"/mesos", "--agents", "3", "--agent_hostname", agentsHost,
+	agentHost := agentsHost
+	if f.preparedAgents > 0 {
+		agentHost = agentHostFormat
+		c.startAgentMachines()
+	}
+
+	harness.Start(t, "minimesos", "--work_dir", c.dir+"/mesos", "--agents", "3", "--agent_hostname", agentHost,
 		"--attributes", "rack:r%d", "--resources", "cpus:16;mem:8192", "--faults_port", mesosFaultsPort).Ready()
 	c.followMaster()
 	c.join(c.join(c.setUpFirstMachine()))
@@ -94,12 +101,19 @@ func startCluster(t *testing.T, f fault) *cluster {
 		c.setSecret(cart.name, cart.name)
 	}
 	c.deploy(shop.definition(c.testBinary, 1), blog.definition(c.testBinary, 1), ledger, c.nextCart())
+	for _, m := range c.agents[:f.preparedAgents] {
+		c.prepareAgent(m)
+	}
+	if f.preparedAgents > 0 {
+		c.deploy(front.callerDefinition(c.testBinary, f.preparedAgents))
+	}
+
 	for id := range c.history.LiveTasks() {
 		if strings.HasPrefix(id, steadyTaskPrefix) {
 			c.steadyTasks[id] = true
 		}
 	}
-	if want := 2*instancesPerSite + 1; len(c.steadyTasks) != want {
+	if want := 2*instancesPerSite + 1 + f.preparedAgents; len(c.steadyTasks) != want {
 		t.Fatalf("Mesos runs the steady tasks %v, want %d", c.steadyTasks, want)
 	}
 

@@ -29,6 +29,11 @@ type fault struct {
 	usesAddresses bool
 	// losesTasks is set if steady tasks have to be replaced.
 	losesTasks bool
+	// preparedAgents is the number of agents that run "stadion setup --agent" and a caller of VIPs. Unless it is 0, each of the three
+	// agents has its own machine.
+	preparedAgents int
+	// hasQuietConnections adds requests that are silent for quietTime. It is set if the fault must close no connection.
+	hasQuietConnections bool
 }
 
 // faults is the fixed list. The longest faults come first, so that they do not run alone at the end.
@@ -39,7 +44,7 @@ var faults = []fault{
 	{name: "rolling_reboot", run: rebootInTurn},
 	{name: "none", run: func(c *cluster) { c.hold(30 * time.Second) }},
 	{name: "latency", run: delayAllPackets},
-	{name: "loss_everywhere", run: losePacketsEverywhere},
+	{name: "loss_everywhere", run: losePacketsEverywhere, hasQuietConnections: true},
 	{name: "leader_has_bad_cable", run: losePacketsOfLeader},
 	{name: "leader_loses_power", run: powerOffLeader},
 	{name: "leader_cut_from_mesos", run: cutLeaderFromMesos},
@@ -73,6 +78,12 @@ var faults = []fault{
 	{name: "snapshot_of_one_machine", run: revertStandbyToSnapshot},
 	{name: "ctrl_c", run: interruptReplacement},
 	{name: "agent_loses_power", run: powerOffAgent, prepare: allowShopOnTwoAgents, losesTasks: true},
+	{name: "agents_lose_packets", run: losePacketsOfAgents, preparedAgents: 3, hasQuietConnections: true},
+	{name: "agent_cut_from_servers", run: cutAgentFromServers, preparedAgents: 3, hasQuietConnections: true},
+	{name: "agent_reloads_firewall", run: reloadFirewallOfAgent, preparedAgents: 3, hasQuietConnections: true},
+	{name: "agent_prepared_late", run: prepareAgentLate, preparedAgents: 2, hasQuietConnections: true},
+	{name: "agent_forgotten", run: forgetAgent, preparedAgents: 3, losesTasks: true},
+	{name: "agents_miss_recovery", run: recoverAtNewAddresses, preparedAgents: 3, stopsAllGateways: true},
 	{name: "master_fails_over_while_server_is_down", run: loseLeaderAndMaster},
 	{name: "failover_in_failing_release", run: loseLeaderInFailingRelease},
 	{name: "secret_rotated_in_failover", run: loseLeaderAfterSecretChange},
@@ -240,7 +251,10 @@ func recoverLostQuorum(c *cluster) {
 	c.join(c.join(c.operate(c.witness, "recover", "--yes")))
 }
 
-func recoverAllLost(c *cluster) {
+func recoverAllLost(c *cluster) { c.join(c.join(recoverFromBackup(c))) }
+
+// recoverFromBackup loses all servers, recovers on a new machine, and returns the output of that command.
+func recoverFromBackup(c *cluster) string {
 	backup, key := c.dir+"/backup.tar.gz", c.dir+"/backup.key"
 	c.leader.Run("cp /etc/stadion/backup.key " + key)
 	workstation := c.startWorkstation()
@@ -256,7 +270,7 @@ func recoverAllLost(c *cluster) {
 	m := c.startMachine()
 	output := c.operate(m, "recover", backup, "--backup_key", key, "--hostname", m.name, "--gateway", "--yes")
 	c.add(m)
-	c.join(c.join(output))
+	return output
 }
 
 func restoreBackup(c *cluster) {

@@ -217,7 +217,7 @@ func (l *load) visitSites(turn int) {
 		l.withoutGateway += requestInterval
 	}
 
-	for _, p := range protocols {
+	for _, p := range l.c.protocols() {
 		s := []site{shop, cart}[rand.IntN(2)]
 		r := request{protocol: p.name, site: s.name, sent: time.Since(l.start)}
 		if len(gateways) == 0 {

@@ -60,7 +60,7 @@ func checkRecovery(c *cluster) string {
 // checkRequests checks the requests through the gateways, and returns their figures.
 func checkRequests(c *cluster, f fault) string {
 	var counts []string
-	for _, p := range protocols {
+	for _, p := range c.protocols() {
 		total, failures := c.load.countRequests(p.name, !f.stopsAllGateways)
 		count := fmt.Sprintf("%s %d/%d", p.name, len(failures), total)
 		if len(failures) > 0 {

@@ -19,7 +19,7 @@ const (
 	domain      = "example.test"
 	masterHost  = "mesos." + domain
 	agentsHost  = "agents." + domain
-	maxMachines = 9
+	maxMachines = 12
 
 	// The load, the master and the tasks run outside the machines. Each has its own address, so that a firewall can separate them.
 	masterAddress = "10.77.0.252"
@@ -134,7 +134,7 @@ var matchedRule = regexp.MustCompile(`(?m)^-A .* -c [1-9]`)
 // repairNetwork removes all rules that discard packets. It fails the test if a machine's rules have had no effect.
 func (c *cluster) repairNetwork() {
 	shell(c.t, "iptables -t raw -F")
-	for _, m := range c.machines() {
+	for _, m := range append(c.machines(), c.agents...) {
 		if !m.dropsPackets {
 			continue
 		}

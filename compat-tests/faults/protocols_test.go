@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -16,11 +17,39 @@ type protocol struct {
 	visit func(gateway *machine, s site) error
 }
 
-var protocols = []protocol{
-	{"HTTP", func(gateway *machine, s site) error { return visitURL(gateway, s, "http") }},
-	{"HTTPS", func(gateway *machine, s site) error { return visitURL(gateway, s, "https") }},
-	{"TCP", visitServicePort},
-	{"DNS", resolveName},
+// quietTime is longer than the gateway needs to detect a dead peer, like the idle time of a pooled database connection.
+const quietTime = 14 * time.Second
+
+// protocols returns the kinds of requests that the load sends during the cluster's fault.
+func (c *cluster) protocols() []protocol {
+	list := []protocol{
+		{"HTTP", func(gateway *machine, s site) error { return visitURL(gateway, s, "http") }},
+		{"HTTPS", func(gateway *machine, s site) error { return visitURL(gateway, s, "https") }},
+		{"TCP", visitServicePort},
+		{"DNS", c.resolveName},
+	}
+	if c.agents != nil {
+		list = append(list, protocol{"VIP", func(gateway *machine, s site) error { return c.visitSlowly(gateway, s, 0) }})
+	}
+	if c.fault.hasQuietConnections {
+		// A release may close the connections of cart.
+		list = append(list, protocol{"quiet", func(gateway *machine, _ site) error { return c.visitSlowly(gateway, shop, quietTime) }})
+	}
+	return list
+}
+
+// visitSlowly makes a site respond after a delay. With prepared agents, the request also passes through front and the site's VIP.
+func (c *cluster) visitSlowly(gateway *machine, s site, delay time.Duration) error {
+	url := fmt.Sprintf("http://%s/?delay=%s", s.host(), delay)
+	if c.agents != nil {
+		url = fmt.Sprintf("http://%s/?delay=%s&call=%s", front.host(), delay, s.vip())
+	}
+
+	body, err := get(&http.Client{Transport: gateway.sites.Transport, Timeout: delay + requestTimeout}, url)
+	if err != nil {
+		return err
+	}
+	return expectResponse(body, s.name)
 }
 
 func visitURL(gateway *machine, s site, scheme string) error {
@@ -50,7 +79,7 @@ func visitServicePort(gateway *machine, s site) error {
 	return expectResponse(string(greeting), s.name)
 }
 
-func resolveName(gateway *machine, s site) error {
+func (c *cluster) resolveName(gateway *machine, s site) error {
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 	resolver := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
@@ -60,6 +89,9 @@ func resolveName(gateway *machine, s site) error {
 	addresses, err := resolver.LookupIP(ctx, "ip4", s.dnsName)
 	if err != nil {
 		return err
+	}
+	if slices.ContainsFunc(c.agents, func(m *machine) bool { return m.Host == addresses[0].String() }) {
+		return nil
 	}
 	return expectResponse(addresses[0].String(), agentsAddress)
 }

@@ -1,10 +1,12 @@
 package faults
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/http"
 	"os"
+	"time"
 )
 
 const (
@@ -33,6 +35,8 @@ var (
 	cart = site{name: "cart", id: "/cart", dnsName: "cart.marathon.mesos.", servicePort: 9003}
 	// till exists only during the faults that need a site without the load.
 	till = site{name: "till", id: "/till", servicePort: 9004}
+	// front calls the VIPs of shop and cart. It exists only during the faults with prepared agents.
+	front = site{name: "front", id: "/steady/front", servicePort: 9005}
 )
 
 // ledger is an app without ports and health checks that must never run twice.
@@ -42,6 +46,7 @@ var ledger = object{
 }
 
 func (s site) host() string { return s.name + "." + domain }
+func (s site) vip() string  { return s.name + ".marathon.l4lb.thisdcos.directory" }
 
 // definition returns a release of the site. Its health check has the timing that the manual recommends.
 func (s site) definition(testBinary string, release int) object {
@@ -53,7 +58,7 @@ func (s site) definition(testBinary string, release int) object {
 		"mem":             256,
 		"instances":       instancesPerSite,
 		"constraints":     [][]string{{"rack", "GROUP_BY", "3"}},
-		"portDefinitions": []object{{"port": 0}, {"port": s.servicePort}},
+		"portDefinitions": []object{{"port": 0, "labels": object{"VIP_0": "/" + s.name + ":80"}}, {"port": s.servicePort}},
 		"healthChecks":    []object{{"protocol": "HTTP", "path": "/", "intervalSeconds": 5, "timeoutSeconds": 3}},
 		"labels":          object{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": s.host(), "HAPROXY_1_MODE": "tcp"},
 	}
@@ -68,6 +73,36 @@ func (s site) definitionWithSecret(testBinary string, release int) object {
 	return app
 }
 
+// callerDefinition returns a site that mentions the VIPs of shop and cart, and runs at most once on each agent.
+func (s site) callerDefinition(testBinary string, instances int) object {
+	app := s.definition(testBinary, 1)
+	app["instances"] = instances
+	app["constraints"] = [][]string{{"hostname", "UNIQUE"}}
+	app["env"].(object)["CALLS"] = shop.vip() + " " + cart.vip()
+	return app
+}
+
+// vipClient uses the name server of the agent's gateway, as a container does. It opens a connection for each request.
+var vipClient = &http.Client{Transport: &http.Transport{
+	DisableKeepAlives: true,
+	DialContext: (&net.Dialer{Resolver: &net.Resolver{
+		PreferGo: true,
+		Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, network, "247.0.0.0:53")
+		},
+	}}).DialContext,
+}}
+
+// callVIP passes a request on to the VIP in its parameter "call".
+func callVIP(w http.ResponseWriter, r *http.Request) {
+	body, err := get(vipClient, "http://"+r.FormValue("call")+"./?delay="+r.FormValue("delay"))
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	fmt.Fprint(w, body)
+}
+
 // serveSite is the program of a site's task. It has no graceful shutdown, so a kill fails the requests that still reach the task.
 func serveSite(name string) error {
 	address := func(portVariable string) string { return net.JoinHostPort(os.Getenv("HOST"), os.Getenv(portVariable)) }
@@ -77,6 +112,13 @@ func serveSite(name string) error {
 	}
 
 	respond := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.FormValue("call") != "" {
+			callVIP(w, r)
+			return
+		}
+
+		delay, _ := time.ParseDuration(r.FormValue("delay")) // Most requests have none.
+		time.Sleep(delay)
 		if os.Getenv(failureVariable) != "" && r.Host != address("PORT0") {
 			w.WriteHeader(http.StatusInternalServerError)
 		}

@@ -1,7 +1,7 @@
 package flags
 
 const agentHostnameHelp = "Host name or IP address that the agents report, so that other machines can reach their tasks " +
-	"(default: a loopback address)"
+	"(default: a loopback address). %d is replaced with the agent's index"
 
 func devFlags(s *Settings) Group {
 	return Group{Name: "Local cluster", Flags: []Flag{
