@@ -5,6 +5,8 @@ func scenario(name string) []string { return []string{explorer + " TestExplore/^
 
 // released lists bugs in the choice of versions and counts. Earlier builds had most of them.
 var released = []mutation{
+	{"strand the callers on an outdated agent", "releases", "leader/machine/agent_kills.go",
+		"isNeeded && lagging.outdated.IsBefore(kill.position)", "isNeeded && false", []string{simulation + " TestWorlds/^callers$"}},
 	{"resume a stopped upgrade when scaling", "releases", "deployments/steps.go",
 		"p.resumesUpgrade(s) && CountOutdated", "CountOutdated", scenario("plain")},
 	{"let a fix wait behind a sick task", "releases", "deployments/restart.go",

@@ -153,14 +153,18 @@ func (a *Archive) Load(ctx context.Context) (*state.State, []Quarantined, error)
 	return st, s.Quarantined(), err
 }
 
-// TakeoverBaseline returns the baseline that was passed to NewImported, or nil if the archive has none.
-func (a *Archive) TakeoverBaseline() ([]byte, error) {
+// TakeoverBaseline returns the baseline that was passed to NewImported, or nil if the store has none.
+func (s *Store) TakeoverBaseline(ctx context.Context) ([]byte, error) {
 	var packed []byte
 	for n := 0; ; n++ {
-		part, ok := a.pairs[baselineKey(n)]
-		if !ok {
+		key := s.root + baselineKey(n)
+		p, err := s.db.scan(ctx, key, key+"\x00", 0, 1)
+		if err != nil {
+			return nil, fmt.Errorf("read the takeover baseline: %w", err)
+		}
+		if len(p.pairs) == 0 {
 			return decompress(packed)
 		}
-		packed = append(packed, part...)
+		packed = append(packed, p.pairs[0].value...)
 	}
 }

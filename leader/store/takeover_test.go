@@ -39,7 +39,7 @@ func TestImportedStateKeepsItsTakeoverKeysThroughARestore(t *testing.T) {
 	if archive, err = s.Archive(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := archive.TakeoverBaseline(); !bytes.Equal(got, baseline) {
+	if got, err := archive.Open().TakeoverBaseline(ctx); !bytes.Equal(got, baseline) {
 		t.Errorf("TakeoverBaseline() returned %d other bytes and %v", len(got), err)
 	}
 	loaded, unreadable, err := archive.Load(ctx)

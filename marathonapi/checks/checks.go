@@ -49,6 +49,7 @@ var table = []check{
 	{kind: "engine-label", find: findOverriddenEngine, needsCluster: true, skipsJobs: true},
 	{kind: "shared-name", find: findSharedNames, needsCluster: true, skipsJobs: true},
 	{kind: types.WarningDependency, find: findMissingDependencies, needsCluster: true, skipsJobs: true},
+	{kind: "revert", find: findRevertObstacles, needsCluster: true, skipsJobs: true},
 	{kind: "unavailable-secret", find: findUnavailableSecrets, needsCluster: true, isForecast: true},
 	{kind: "binding", find: findMissingTarget, needsCluster: true, skipsJobs: true, isForecast: true},
 	{kind: "orphaned-volume", find: findUnusableOrphans, needsCluster: true, skipsJobs: true, isForecast: true},
@@ -70,6 +71,8 @@ type Cluster struct {
 	SharedNames func(core.RunSpec) []types.Warning
 	// UnavailableReceivers describes the alert receivers in the labels to which the server cannot deliver.
 	UnavailableReceivers func(labels map[string]string) []string
+	// RevertObstacles returns a clause for each reason why an app or pod could not be handed back to Marathon.
+	RevertObstacles func(core.RunSpec) []string
 	// SecretProblem returns the reason why a secret cannot be read, or "" if none is known.
 	SecretProblem func(offers.SecretSource) string
 }

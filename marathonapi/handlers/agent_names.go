@@ -70,16 +70,19 @@ func (s *Server) agentProblems(snap *state.Snapshot) (sentence string, count int
 	return format.Sentence(problem) + " Tasks there use these names. " + format.Sentence(remedy), len(failing)
 }
 
-// agentNotes returns sentences that say on which agents callers can start. It returns none if no agent has a gateway.
-func (s *Server) agentNotes(snap *state.Snapshot) (notes []string) {
+// describeAgentNames says on which agents callers can start. It returns "" if no agent has a gateway.
+func (s *Server) describeAgentNames(snap *state.Snapshot) string {
+	if snap.AgentGatewayCounts().All == 0 {
+		return ""
+	}
+
 	groups := s.groupAgentsByNames(snap)
-	if groups.working > 0 {
-		notes = append(notes, fmt.Sprintf("The names of apps work on %s.", format.Count(groups.working, "agent")))
-	}
+	total := groups.working + len(groups.failing) + len(groups.avoided)
+	text := fmt.Sprintf("The names of apps work on %d of %s.", groups.working, format.Count(total, "agent"))
 	if problem, remedy := s.agentNames(snap).Describe(groups.avoided); problem != "" {
-		notes = append(notes, format.Sentence(problem+"; "+remedy))
+		text += " " + format.Sentence(problem+"; "+remedy)
 	}
-	return notes
+	return text
 }
 
 // withAgentGateways adds the gateways of agents to a list of gateways, and sorts it by ID.

@@ -137,6 +137,8 @@ type Deps struct {
 	Installation func(context.Context) types.Installation
 	// ProbeProblem returns a sentence about the agents that the health checks do not reach, or "". It may be nil.
 	ProbeProblem func() string
+	// RevertObstacles may be nil.
+	RevertObstacles RevertObstacles
 	// LastInstallation returns a recent result of Installation without waiting. It may be nil.
 	LastInstallation func() types.Installation
 	Log              *zap.Logger
@@ -179,6 +181,7 @@ type Server struct {
 	installation func(context.Context) types.Installation // may be nil
 
 	lastInstallation func() types.Installation // may be nil
+	revertObstacles  RevertObstacles           // may be nil
 	probeProblem     func() string             // may be nil
 
 	backups    Backups
@@ -217,6 +220,7 @@ func New(cfg Config, deps Deps) *Server {
 		autoscaler:       deps.Autoscaler,
 		installation:     deps.Installation,
 		lastInstallation: deps.LastInstallation,
+		revertObstacles:  deps.RevertObstacles,
 		probeProblem:     deps.ProbeProblem,
 		capacity:         deps.Capacity,
 		etcd:             deps.Etcd,

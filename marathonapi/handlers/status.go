@@ -254,7 +254,10 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 		if len(c.MesosNotes) > 0 { // Otherwise, nothing is missing, and the definitions need not be scanned.
 			c.Problems = append(c.Problems, s.mesosProblems(r, reader.Now)...)
 		}
-		c.MesosNotes = append(c.MesosNotes, s.agentNotes(r.snap)...)
+		c.AgentNames = s.describeAgentNames(r.snap)
+	}
+	if r.hasEmbed("details") {
+		c.RevertObstacles = s.listRevertObstacles(r)
 	}
 
 	storage := s.storageStatus(r.snap)

@@ -39,6 +39,7 @@ func (s *Server) clusterFacts(r *request) *checks.Cluster {
 
 		MayView:              r.mayView,
 		SharedNames:          func(spec core.RunSpec) []types.Warning { return s.sharedNameWarnings(r, spec) },
+		RevertObstacles:      func(spec core.RunSpec) []string { return s.revertObstaclesOf(r, spec) },
 		UnavailableReceivers: s.unavailableReceivers,
 		SecretProblem: func(source offers.SecretSource) string {
 			if _, isChecked := secretProblems[source]; !isChecked {

@@ -397,6 +397,10 @@ type Cluster struct {
 	// MesosNotes has one sentence for each flag or ACL that Mesos lacks. A note is not a problem, because no app may need
 	// the feature. The field is set under the same conditions as Gateways.
 	MesosNotes []string `json:"mesosNotes,omitempty"`
+	// AgentNames says in full sentences on which agents VIPs and .mesos names work. It is empty if no agent has a gateway.
+	AgentNames string `json:"agentNames,omitempty"`
+	// RevertObstacles has a line for each app or pod that could not be handed back to the Marathon that stands by after a takeover.
+	RevertObstacles []string `json:"revertObstacles,omitempty"`
 }
 
 // Health is the response of GET /v2/health.

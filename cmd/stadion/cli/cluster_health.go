@@ -50,6 +50,13 @@ func (c *invocation) showCluster([]string) error {
 	c.out.printSection(serverTable(health.Servers, c.formatAge))
 	c.out.printSection(memberTable(health.Members))
 	c.out.printSection(gatewayTable(health.Cluster))
+	if health.AgentNames != "" {
+		c.out.printLine("\n%s", health.AgentNames)
+	}
+	if len(health.RevertObstacles) > 0 {
+		c.out.printLine("\nThese apps block a revert to Marathon:\n  %s", strings.Join(health.RevertObstacles, "\n  "))
+	}
+
 	c.printMoveProgress(health.Move)
 	if len(health.AppProblems) > 0 {
 		c.out.printLine("\n%s", strings.Join(health.AppProblems, "\n"))

@@ -75,6 +75,7 @@ func newFrontend(o Options, identity string, l *Listeners, e *election.Election,
 		Autoscaler:       &f.autoscaling,
 		Installation:     health.check,
 		LastInstallation: health.lastResult,
+		RevertObstacles:  f.revertObstacles,
 		ProbeProblem:     health.unreachedAgentsProblem,
 	})
 

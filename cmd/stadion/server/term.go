@@ -64,6 +64,7 @@ type term struct {
 	usage         *usage.Collector // nil if collection is disabled
 	delivery      *fileDelivery    // nil without Mesos
 	capacity      *capacity.Controller
+	wayBack       atomic.Pointer[takeover.WayBack] // nil unless a Marathon stands by
 	fatal         chan error
 	abdicate      chan struct{}
 	phases        *phaseTimes

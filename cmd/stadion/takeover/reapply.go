@@ -66,9 +66,13 @@ func (c *converger) reapply(ctx context.Context, m *marathonState) (waiting []st
 		}
 
 		_, isConflict := errors.AsType[conflictError](err)
+		isRejectionAccepted := c.Force && c.record.Progress[it.String()] == progressReported
 		switch {
 		case err == nil:
 			running++
+			c.settle(it)
+		case isRejectionAccepted && (hasKind(err, core.Invalid) || hasKind(err, core.BadRequest) || hasKind(err, core.TooLarge)):
+			c.plan.downgraded = append(c.plan.downgraded, fmt.Sprintf("%s: %v", it, err))
 			c.settle(it)
 		case isConflict, isRefusal(err) && !isDeploymentLimit(err):
 			c.failures[it] = err

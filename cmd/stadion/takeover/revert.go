@@ -3,7 +3,6 @@ package takeover
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -163,13 +162,9 @@ func (rv *reverter) updatePlan(ctx context.Context) error {
 			"To continue anyway, add --force", unreadable[0].Key, unreadable[0].Err)
 	}
 
-	var known baseline
-	encoded, err := archive.TakeoverBaseline()
+	known, err := readBaseline(ctx, rv.Store)
 	if err != nil {
-		return fmt.Errorf("decode the takeover baseline: %w", err)
-	}
-	if err := json.Unmarshal(encoded, &known); err != nil {
-		return fmt.Errorf("decode the takeover baseline: %w", err)
+		return err
 	}
 
 	rv.plan = planRevert(known, &st.View, rv.record)
@@ -333,6 +328,9 @@ func (rv *reverter) run(ctx context.Context) error {
 	if err := rv.record.setPhase(ctx, rv.Store, phaseReverting); err != nil {
 		return err
 	}
+
+	// The next takeover replaces the stored definitions.
+	printList(rv.Out, "Definitions that Marathon does not get (save them if you have no other copy)", rv.plan.withheld)
 	if err := rv.handOver(ctx); err != nil {
 		return fmt.Errorf("%w\nStadion has stopped scheduling; run this command again at once to finish the revert", err)
 	}
@@ -341,7 +339,14 @@ func (rv *reverter) run(ctx context.Context) error {
 	}
 
 	printList(rv.Out, "Tasks that are still running because of --force and have to be stopped by hand", rv.plan.unmanagedTasks)
-	fmt.Fprintln(rv.Out, `Marathon is in charge again and runs every app and pod. To take over again, run "stadion takeover start".`)
+	printList(rv.Out, "Apps and pods that have lost their current version because of --force", rv.plan.downgraded)
+	printList(rv.Out, "Reservations on which Marathon launches no task", rv.plan.shrunk)
+
+	running := "every app and pod"
+	if len(rv.plan.downgraded)+len(rv.plan.shrunk) > 0 {
+		running = "every other app and pod"
+	}
+	fmt.Fprintf(rv.Out, "Marathon is in charge again and runs %s. To take over again, run \"stadion takeover start\".\n", running)
 	return nil
 }
 

@@ -141,7 +141,9 @@ func (c *converger) reportFailures(ctx context.Context) error {
 		return nil
 	}
 
-	errs = append(errs, errors.New("correct these items in Marathon; the next run keeps your changes"), c.saveProgress(ctx))
+	remedy := errors.New("correct these items in Marathon; the next run keeps your changes. With --force, it also keeps " +
+		"Marathon's older version of a rejected item")
+	errs = append(errs, remedy, c.saveProgress(ctx))
 	return errors.Join(errs...)
 }
 
@@ -163,7 +165,9 @@ func (c *converger) runRound(ctx context.Context) (waiting []string, err error) 
 			continue
 		}
 		problem := c.checkSpec(ctx, it, m)
-		if problem != "" {
+
+		// The plan has said that an instance with a shrunk reservation stays down.
+		if problem != "" && !c.plan.isShrunk[it] {
 			waiting = append(waiting, fmt.Sprintf("%s (%s)", it, problem))
 			isServing = isServing && c.isNoWorse(it, m.specs[it])
 		}

@@ -23,6 +23,13 @@ func mustRunOnce(spec core.RunSpec) bool {
 	if spec.IsResident() || spec.SpecLabels()["MARATHON_SINGLE_INSTANCE_APP"] == "true" {
 		return true
 	}
+
+	// This is how the manual defines an app that must never run twice.
+	strategy := spec.UpgradePolicy()
+	if spec.InstanceCount() <= 1 && strategy.MinimumHealthCapacity == 0 && strategy.MaximumOverCapacity == 0 {
+		return true
+	}
+
 	app, isApp := spec.(*core.App)
 	return isApp && slices.ContainsFunc(app.ExternalVolumes(), func(v core.AppVolume) bool { return !v.External.IsShared() })
 }

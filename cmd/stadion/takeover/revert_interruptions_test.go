@@ -9,11 +9,15 @@ import (
 	"stadion/core/state"
 )
 
+// rolling is the default strategy. The zero value would describe an app that must not run twice.
+var rolling = core.UpgradeStrategy{MinimumHealthCapacity: 1, MaximumOverCapacity: 1}
+
 func TestRevertPlanForInterruptions(t *testing.T) {
 	s := state.New()
 	add := func(app *core.App, hosts ...string) {
 		app.Version = 1
 		app.Instances = 1
+		app.UpgradeStrategy = rolling
 		s.PutSpec(app)
 		for _, host := range hosts {
 			id := string(app.ID[1:]) + ".instance-" + host
@@ -57,7 +61,7 @@ func TestRevertPlanForInterruptions(t *testing.T) {
 func TestRevertStopsARelaunchedInstanceFirst(t *testing.T) {
 	const id = "web.instance-6f1c2a9e-0000-11f0-8000-000000000001"
 	s := state.New()
-	s.PutSpec(&core.App{ID: "/web", Version: 1, Instances: 1})
+	s.PutSpec(&core.App{ID: "/web", Version: 1, Instances: 1, UpgradeStrategy: rolling})
 	known := baselineOf(&s.View)
 	known.Tasks[id+"._app.1"] = true
 	s.PutInstance(&core.Instance{ID: id, Spec: "/web", Version: 1, Condition: core.Running, Agent: &core.AgentInfo{Host: "a"},
@@ -89,7 +93,7 @@ func TestRevertPlanNamesRejections(t *testing.T) {
 		{core.Compat1_6, `"mem":1`, is, ""},
 		{core.Compat1_6, `"mem":1`, `"secrets":{"a":{"source":"b"}}`, "--enable_features secrets"},
 		{core.Compat1_6, volume, volume + `,"disk":1`, "differ from those at the takeover"},
-		{core.Compat1_6, volume, volume + `,"mem":1`, "deploy the size from the takeover: cpus=1 mem=128"},
+		{core.Compat1_6, volume, volume + `,"mem":256`, ""},
 		{core.Compat1_6, volume, volume + `,"instances":2`, ""},
 	} {
 		p := planForApp(t, &record{Version: test.version, Identity: Identity{Features: []string{}}}, test.before, test.after)
@@ -103,7 +107,7 @@ func TestRevertPlanNamesRejections(t *testing.T) {
 func TestMarathon14NeedsTheNetworksOfAPod(t *testing.T) {
 	it := item{kindPod, "/pod"}
 	p := &revertPlan{wanted: map[item]core.RunSpec{it: &core.Pod{ID: it.id}}}
-	p.addRejections(it, &record{Version: core.Compat1_4})
+	p.addChangedSpec(it, &record{Version: core.Compat1_4})
 	if !strings.Contains(strings.Join(p.rejected, "\n"), "requires networks") {
 		t.Errorf("rejections = %q, want the missing networks", p.rejected)
 	}
@@ -122,7 +126,7 @@ func TestMasterOfOmitsCredentials(t *testing.T) {
 	}
 }
 
-func TestRevertRejectsAResizedExecutor(t *testing.T) {
+func TestRevertRestoresTheSizeOfAnExecutor(t *testing.T) {
 	it, r := item{kindPod, "/pod"}, &record{Version: core.CompatNewest}
 	podWith := func(mem string) map[item]core.RunSpec {
 		pod, err := r.parseDefinition(it, []byte(`{"id":"/pod","containers":[{"name":"a","resources":{"cpus":1,"mem":64}}],`+
@@ -133,9 +137,9 @@ func TestRevertRejectsAResizedExecutor(t *testing.T) {
 		return map[item]core.RunSpec{it: pod.Spec}
 	}
 
-	p := &revertPlan{before: podWith("32"), wanted: podWith("48")}
-	p.addRejections(it, r)
-	if !strings.Contains(strings.Join(p.rejected, "\n"), "cpus=1 mem=64, cpus=0.1 mem=32 for the executor") {
-		t.Errorf("rejections = %q, want the sizes from the takeover", p.rejected)
+	p := &revertPlan{before: podWith("32"), wanted: podWith("48"), isChanged: map[item]bool{}}
+	p.addChangedSpec(it, r)
+	if !strings.Contains(strings.Join(p.resized, "\n"), "cpus=1 mem=64, cpus=0.1 mem=32 for the executor") {
+		t.Errorf("resized = %q, want the sizes from the takeover", p.resized)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/leader/observed"
 )
@@ -100,6 +101,9 @@ type revertPlan struct {
 	droppedCanaries  []string
 	unfinished       []string // apps and pods with a running deployment
 	rejected         []string // changed definitions that Marathon would reject, each with the reason
+	downgraded       []string // the apps and pods in rejected, each with the version that will run instead
+	withheld         []string // their definitions in Stadion, as JSON
+	resized          []string // apps and pods that return to their size from the takeover
 	shrunk           []string // reservations that are too small for Marathon's definition
 	missingSecrets   []string // apps and pods, each with a source that only Stadion is known to provide
 	doubtfulSecrets  []string // apps and pods, each with another source whose value may be missing or outdated in Marathon
@@ -120,6 +124,7 @@ type revertPlan struct {
 	specs          []item        // the keys of before and wanted, sorted
 	changes        []item        // the items that differ from the baseline, in the order in which they are sent
 	isChanged      map[item]bool // the elements of changes
+	isShrunk       map[item]bool // the apps and pods in shrunk
 	proven         map[item]int  // the number of available instances of the apps and pods in degraded
 }
 
@@ -157,6 +162,7 @@ func planRevert(known baseline, v *state.View, r *record) *revertPlan {
 		wantedGroups: current.Groups,
 		stadionTasks: map[core.TaskID]bool{},
 		isChanged:    map[item]bool{},
+		isShrunk:     map[item]bool{},
 		proven:       map[item]int{},
 		usedVolumes:  map[item][]string{},
 	}
@@ -250,7 +256,17 @@ func (p *revertPlan) addChanges(v *state.View, r *record) {
 		}
 	}
 
+	// Marathon relaunches a stopped task in its old version as soon as it notices, so these changes are the most urgent.
+	var urgent, others []core.RunSpec
 	for spec := range v.SpecsBelow(core.Root) {
+		if mustRunOnce(spec) {
+			urgent = append(urgent, spec)
+		} else {
+			others = append(others, spec)
+		}
+	}
+
+	for _, spec := range slices.Concat(urgent, others) {
 		it := itemOf(spec)
 		isChanged := p.before[it] == nil || p.before[it].SpecVersion() != spec.SpecVersion()
 		if v.Release(it.id).NeedsPromotion() {
@@ -264,8 +280,7 @@ func (p *revertPlan) addChanges(v *state.View, r *record) {
 
 		p.wanted[it] = spec
 		if isChanged {
-			p.addChange(it)
-			p.addRejections(it, r)
+			p.addChangedSpec(it, r)
 			p.addShrunkReservations(v, it)
 		}
 
@@ -290,11 +305,12 @@ func countProven(v *state.View, id core.PathID) (n int) {
 // accepted lasting damage to the same app, so each kind of that is compared separately.
 func (p *revertPlan) covers(later *revertPlan) bool {
 	interruptions := func(p *revertPlan) []string {
-		return slices.Concat(p.interrupted, p.atRisk, p.killedRuns, p.rejected, p.spareVolumes, p.resumed)
+		return slices.Concat(p.interrupted, p.atRisk, p.killedRuns, p.spareVolumes, p.resumed)
 	}
 
 	return namesAll(interruptions(p), interruptions(later)) &&
 		namesAll(p.destroyedVolumes, later.destroyedVolumes) &&
+		namesAll(p.downgraded, later.downgraded) &&
 		namesAll(p.shrunk, later.shrunk) &&
 		namesAll(p.missingSecrets, later.missingSecrets)
 }
@@ -384,7 +400,7 @@ func ignoresTask(version core.CompatVersion, id core.TaskID) bool {
 func (p *revertPlan) check() error {
 	var losses []string
 	if n := len(p.destroyedVolumes); n > 0 {
-		losses = append(losses, fmt.Sprintf("destroy %d persistent volumes (copy their data first)", n))
+		losses = append(losses, "destroy "+format.Count(n, "persistent volume")+" (copy the data first)")
 	}
 	if n := len(p.outdatedVolumes); n > 0 {
 		losses = append(losses, fmt.Sprintf("use the outdated data of %d volumes (copy the current data from Kubernetes first)", n))
@@ -399,7 +415,7 @@ func (p *revertPlan) check() error {
 		losses = append(losses, fmt.Sprintf("start duplicates of %d tasks (scale their apps to 0 first)", n))
 	}
 	if len(p.rejected) > 0 {
-		losses = append(losses, "reject the definitions that are listed above (change them first)")
+		losses = append(losses, "reject the definitions that are listed above (change them first, if a server is running)")
 	}
 	if len(p.shrunk) > 0 {
 		losses = append(losses, "never launch tasks on the reservations that have shrunk (see above)")
@@ -420,17 +436,23 @@ func (p *revertPlan) print(out io.Writer) {
 	for _, it := range p.changes {
 		_, hasGroup := p.wantedGroups[it.id]
 		isWantedGroup := it.kind == kindGroup && hasGroup
-		if p.wanted[it] != nil || isWantedGroup {
+		switch wanted := p.wanted[it]; {
+		case wanted != nil && wanted.SpecVersionInfo().Number > 0:
+			changed = append(changed, it.String()+": "+format.VersionName(wanted))
+		case wanted != nil || isWantedGroup:
 			changed = append(changed, it.String())
-		} else {
+		default:
 			deleted = append(deleted, it.String())
 		}
 	}
 
 	printList(out, "Definitions that Marathon would reject", p.rejected)
+	printList(out, "Apps and pods that lose their current version with --force", p.downgraded)
+	printList(out, "Apps and pods that keep their current version, but return to their size from the takeover", p.resized)
 	printList(out, "Reservations that are too small for Marathon", p.shrunk)
 	if len(p.shrunk) > 0 {
-		fmt.Fprint(out, "Deploy the size from the takeover, and scale up until these instances run. You can then scale down again.\n\n")
+		fmt.Fprint(out, "Deploy the size from the takeover, and scale up until these instances run. You can then scale down again.\n"+
+			"With --force, these instances keep their data, but stay down until the next takeover.\n\n")
 	}
 
 	p.printSecrets(out)

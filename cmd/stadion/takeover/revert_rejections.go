@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/marathonapi/compat"
 	"stadion/marathonapi/definitions"
@@ -15,18 +16,82 @@ import (
 
 const maxFetchURILength = 1024 // Marathon's limit since 1.5
 
-// addRejections lists the parts of a changed definition that Marathon would reject or ignore. Marathon cannot be asked,
-// because it forwards all requests to Stadion.
-func (p *revertPlan) addRejections(it item, r *record) {
-	spec := p.wanted[it]
-	reject := func(reason string) { p.rejected = append(p.rejected, it.String()+": "+reason) }
+// addChangedSpec decides which definition Marathon gets for an app or pod that has changed in Stadion.
+func (p *revertPlan) addChangedSpec(it item, r *record) {
+	before, current := p.before[it], p.wanted[it]
+	spec := withSizeOf(before, current)
+
+	rejections, droppedFields := listRejections(before, spec, r)
+	if len(rejections) > 0 {
+		for _, reason := range rejections {
+			p.rejected = append(p.rejected, it.String()+": "+reason)
+		}
+		p.withholdDefinition(it, r)
+		return
+	}
+
+	for _, field := range droppedFields {
+		p.droppedFields = append(p.droppedFields, string(it.id)+": "+field)
+	}
+	if sizes := listSizes(spec); !slices.Equal(sizes, listSizes(current)) {
+		p.resized = append(p.resized, it.String()+": "+strings.Join(sizes, ", "))
+	}
+
+	p.wanted[it] = spec
+	p.addChange(it)
+}
+
+// withholdDefinition leaves Marathon with its own definition of an app or pod, if it has one. Only the number of instances is
+// sent, so an app that was suspended in Stadion does not return in an old version.
+func (p *revertPlan) withholdDefinition(it item, r *record) {
+	before, current := p.before[it], p.wanted[it]
+	p.withheld = append(p.withheld, string(compat.Definition(current, r.Version)))
+	if before == nil {
+		delete(p.wanted, it)
+		p.downgraded = append(p.downgraded, it.String()+": will not run, because it did not exist at the takeover")
+		return
+	}
+
+	line := fmt.Sprintf("%s: will run the version from the takeover (%s) instead of %s", it, before.SpecVersion(), format.VersionName(current))
+	if app, isApp := before.(*core.App); before.IsResident() || isApp && len(app.ExternalVolumes()) > 0 {
+		line += ", on the current data of its volumes; back that up first"
+	}
+	p.downgraded = append(p.downgraded, line)
+
+	p.wanted[it] = before.WithInstances(current.InstanceCount())
+	if before.InstanceCount() != current.InstanceCount() {
+		p.addChange(it)
+	}
+}
+
+// withSizeOf gives an app or pod with persistent volumes the CPUs and memory that it had at the takeover, because Marathon rejects
+// any other size. Marathon does launch a task on a larger reservation. The before argument is nil for a new app or pod.
+func withSizeOf(before, spec core.RunSpec) core.RunSpec {
+	if before == nil || !before.IsResident() || slices.Equal(listSizes(before), listSizes(spec)) {
+		return spec
+	}
+
+	old := core.WorkloadOf(before)
+	return core.WithWorkload(spec, func(w *core.Workload) {
+		for n := range min(len(w.Tasks), len(old.Tasks)) {
+			w.Tasks[n].CPUs = old.Tasks[n].CPUs
+			w.Tasks[n].Mem = old.Tasks[n].Mem
+		}
+		w.Executor = old.Executor
+	})
+}
+
+// listRejections returns a clause for each reason why Marathon would reject a changed definition, and the fields that it would
+// ignore. Marathon cannot be asked, because it forwards all requests to Stadion. The before argument is nil for a new app or pod.
+func listRejections(before, spec core.RunSpec, r *record) (rejections, droppedFields []string) {
+	reject := func(reason string) { rejections = append(rejections, reason) }
 
 	for _, field := range compat.Unsupported(spec, r.Version, r.role()) {
 		// compat.Definition leaves out unknown fields, but no definition works without its networks and volumes.
 		if field == "networks" || strings.Contains(field, "volumes") {
-			reject(field)
+			reject("Marathon does not support its " + field)
 		} else {
-			p.droppedFields = append(p.droppedFields, string(it.id)+": "+field)
+			droppedFields = append(droppedFields, field)
 		}
 	}
 
@@ -50,13 +115,9 @@ func (p *revertPlan) addRejections(it item, r *record) {
 		}
 	}
 
-	before := p.before[it]
 	involvesVolumes := before != nil && (before.IsResident() || spec.IsResident())
 	if involvesVolumes && !reflect.DeepEqual(reservationOf(before), reservationOf(spec)) {
 		reject("the persistent volumes, disk, GPUs, host ports or role differ from those at the takeover")
-	}
-	if involvesVolumes && !slices.Equal(listSizes(before), listSizes(spec)) {
-		reject("Marathon cannot resize a reservation; deploy the size from the takeover: " + strings.Join(listSizes(before), ", "))
 	}
 
 	if app, isApp := spec.(*core.App); isApp && r.Version.AtLeast(core.Compat1_5) {
@@ -66,6 +127,7 @@ func (p *revertPlan) addRejections(it item, r *record) {
 			}
 		}
 	}
+	return rejections, droppedFields
 }
 
 // requiredFeatures returns the values of Marathon's --enable_features that a definition depends on.
@@ -131,6 +193,7 @@ func (p *revertPlan) addShrunkReservations(v *state.View, it item) {
 	for i := range v.InstancesOf(it.id) {
 		isKept := i.HoldsData() && !i.IsOrphaned() && i.Goal != core.GoalDecommissioned
 		if isKept && i.Reservation.Size != nil && !i.Reservation.Size.Covers(needed) {
+			p.isShrunk[it] = true
 			p.shrunk = append(p.shrunk, fmt.Sprintf("%s: the reservation of %s on %s", it, i.ID, i.Agent.Host))
 		}
 	}

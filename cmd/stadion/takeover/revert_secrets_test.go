@@ -10,7 +10,7 @@ import (
 
 func TestRevertPlanNamesSecrets(t *testing.T) {
 	stateWith := func(source string, instances int) *state.View {
-		app := &core.App{ID: "/a", Secrets: map[string]core.Secret{"password": {Source: source}}}
+		app := &core.App{ID: "/a", UpgradeStrategy: rolling, Secrets: map[string]core.Secret{"password": {Source: source}}}
 		s := state.New()
 		s.PutSpec(app.WithInstances(instances))
 		s.PutSecret(&state.Secret{Path: "a/stored"})
@@ -46,7 +46,7 @@ func TestConfirmedInterruptionCoversNoDamage(t *testing.T) {
 	if !confirmed.covers(&revertPlan{atRisk: lines}) {
 		t.Error("another interruption of the same app needs a new confirmation")
 	}
-	for _, later := range []*revertPlan{{destroyedVolumes: lines}, {shrunk: lines}, {missingSecrets: lines}} {
+	for _, later := range []*revertPlan{{destroyedVolumes: lines}, {downgraded: lines}, {shrunk: lines}, {missingSecrets: lines}} {
 		if confirmed.covers(later) {
 			t.Errorf("the interruption covers %+v", later)
 		}

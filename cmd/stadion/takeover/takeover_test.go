@@ -106,7 +106,7 @@ func TestRevertPlanForNewInstances(t *testing.T) {
 		"new ID in 1.8":          {version: core.Compat1_8, task: newID, killed: 1},
 		"on Kubernetes":          {task: newID, engine: "kubernetes", volume: "new", want: "duplicates"},
 		"relaunch, known volume": {task: newID, volume: "known", killed: 1},
-		"new volume":             {task: newID, volume: "new", killed: 1, want: "destroy 1 persistent volumes"},
+		"new volume":             {task: newID, volume: "new", killed: 1, want: "destroy 1 persistent volume "},
 	} {
 		i := &core.Instance{Agent: &core.AgentInfo{Engine: test.engine},
 			Tasks: []core.Task{{ID: test.task, Condition: core.Running}}}
@@ -139,7 +139,7 @@ func TestRevertPlanForRetainedVolume(t *testing.T) {
 		t.Errorf("the plan is\n%s\nwant\n%s", &got, want)
 	}
 	s.RemoveSpec("/db")
-	expectError(t, "check() without the app", planRevert(known, &s.View, &record{}).check(), "destroy 1 persistent volumes")
+	expectError(t, "check() without the app", planRevert(known, &s.View, &record{}).check(), "destroy 1 persistent volume ")
 }
 
 func TestRevertPlanForDefinitions(t *testing.T) {

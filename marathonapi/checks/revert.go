@@ -1,0 +1,12 @@
+package checks
+
+import "stadion/marathonapi/types"
+
+// findRevertObstacles reports why an app or pod could not be handed back to a Marathon that still stands by.
+func findRevertObstacles(d Definition, c *Cluster) (findings []types.Warning) {
+	for _, obstacle := range c.RevertObstacles(d.spec) {
+		findings = append(findings, d.statement("", "blocks a revert of the takeover, because "+obstacle,
+			"do without that until Marathon is retired, or accept that a revert needs --force"))
+	}
+	return findings
+}
