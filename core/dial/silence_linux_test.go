@@ -7,24 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"stadion/core/dial/dialtest"
 )
-
-// dropIncoming discards all packets that arrive for a connection, like a firewall that has forgotten it.
-func dropIncoming(t *testing.T, conn net.Conn) {
-	raw, err := conn.(*net.TCPConn).SyscallConn()
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET}}
-	_ = raw.Control(func(fd uintptr) {
-		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll)
-	})
-	if err != nil {
-		t.Skipf("cannot filter packets: %v", err)
-	}
-}
 
 func TestForgottenConnectionsFail(t *testing.T) {
 	const maxSilence = 2 * time.Second
@@ -39,7 +23,7 @@ func TestForgottenConnectionsFail(t *testing.T) {
 		}
 
 		for owner, conn := range map[string]net.Conn{"Dialer": ownConn, "library": foreignConn} {
-			dropIncoming(t, conn)
+			dialtest.DropIncoming(t, conn.(*net.TCPConn))
 			_, _ = conn.Write([]byte(data))
 			conns[owner+" "+data] = conn
 		}

@@ -5,11 +5,12 @@ import (
 	"io"
 	"net"
 	"os"
-	"syscall"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"stadion/core/dial/dialtest"
 )
 
 // T-41: The timeout for dead machines is off while the app does not read, and applies again afterwards.
@@ -46,24 +47,6 @@ func TestPausedReaderIsNotTakenForDeadMachine(t *testing.T) {
 	awaitTimeout(targetDialer.MaxSilence)
 }
 
-// losePackets discards the packets that arrive for a socket during the given time.
-func losePackets(t *testing.T, socket syscall.Conn, duration time.Duration) {
-	raw := must(socket.SyscallConn())
-	dropAll := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET}}
-
-	var err error
-	_ = raw.Control(func(fd uintptr) {
-		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &dropAll)
-	})
-	if err != nil {
-		t.Skipf("cannot filter packets: %v", err)
-	}
-
-	time.AfterFunc(duration, func() {
-		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_DETACH_FILTER, 0) })
-	})
-}
-
 func TestQuietConnectionSurvivesLostProbe(t *testing.T) {
 	t.Parallel()
 	// The app must send no probes of its own, because they would keep the connection alive.
@@ -72,7 +55,7 @@ func TestQuietConnectionSurvivesLostProbe(t *testing.T) {
 	conn := must(targetDialer.DialContext(t.Context(), "tcp", listener.Addr().String())).(*net.TCPConn)
 	defer conn.Close()
 
-	losePackets(t, conn, 6*time.Second)
+	time.AfterFunc(6*time.Second, dialtest.DropIncoming(t, conn))
 	_ = conn.SetReadDeadline(time.Now().Add(targetDialer.MaxSilence + 2*time.Second))
 	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("Read = %v, want the connection to stay open", err)
@@ -85,7 +68,7 @@ func TestConnectSurvivesLostPacket_Slow(t *testing.T) {
 	listener := must(config.Listen(t.Context(), "tcp", "127.0.0.1:0")).(*net.TCPListener)
 	defer listener.Close()
 
-	losePackets(t, listener, 200*time.Millisecond)
+	time.AfterFunc(200*time.Millisecond, dialtest.DropIncoming(t, listener))
 	conn, err := targetDialer.DialContext(t.Context(), "tcp", listener.Addr().String())
 	if err != nil {
 		t.Fatal(err)
