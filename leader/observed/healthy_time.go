@@ -7,46 +7,73 @@ import (
 )
 
 // addHealthyTime sets the fields of v for the minimum healthy time, if its release has one.
-//
-// Only the time that this leader has observed counts. The period therefore starts again after a failover, a restore, a
-// reconnection to the engine and a jump of the clock. A check that the server runs must have passed at both ends of such
-// a period, because a single result says nothing about the time after it. The period does not end while the instance's
-// requests look worse than those of the stable version.
 func addHealthyTime(cluster *state.View, v *deployments.SpecView) {
-	if v.Release == nil {
+	if v.Release == nil || v.Release.Policy.HealthySeconds == 0 {
 		return
 	}
+
+	h := healthyTime{cluster: cluster, view: v}
+	if isJudgedByRequests(cluster, v) {
+		h.responses = cluster.ReleaseResponses(v.Target.SpecID())
+	}
+
 	v.HealthyTimeMs = 1000 * core.Timestamp(v.Release.Policy.HealthySeconds)
-	if v.HealthyTimeMs == 0 {
-		return
+	v.HealthySince = h.since
+}
+
+// isJudgedByRequests reports whether failed requests can delay the release in v.
+func isJudgedByRequests(cluster *state.View, v *deployments.SpecView) bool {
+	// A policy that tolerates any number of crashes tolerates failed requests as well.
+	if v.Release.Policy.Failures == 0 {
+		return false
 	}
 
-	// A policy that tolerates any number of crashes tolerates failed requests as well. Without a way back, no rollback could end
-	// a doubt, so the release would wait forever.
-	var responses core.ReleaseResponses
-	if v.Release.Policy.Failures > 0 && v.Target != nil && HasWayBack(cluster, v.Target.SpecID()) {
-		responses = cluster.ReleaseResponses(v.Target.SpecID())
+	// Without a way back, no rollback could end a doubt, so the release would wait forever.
+	return v.Target != nil && HasWayBack(cluster, v.Target.SpecID())
+}
+
+// healthyTime measures the minimum healthy time of the instances of one release.
+type healthyTime struct {
+	cluster   *state.View
+	view      *deployments.SpecView
+	responses core.ReleaseResponses // zero if requests cannot delay the release
+}
+
+// since returns the start of an instance's healthy time. It returns false while that time cannot end.
+func (h healthyTime) since(i *core.Instance) (start core.Timestamp, isKnown bool) {
+	isObserved := h.cluster.Connection(i.Agent.Engine).Connected && !h.cluster.IsUnconfirmed(i.Tasks[0].ID)
+	if !isObserved {
+		return 0, false
 	}
 
-	v.HealthySince = func(i *core.Instance) (since core.Timestamp, isKnown bool) {
-		connection := cluster.Connection(i.Agent.Engine)
-		spec, _ := v.SpecOf(i)
-		isObserved := connection.Connected && !cluster.IsUnconfirmed(i.Tasks[0].ID)
-		if !isObserved || !hasPassedChecksFor(spec, cluster.Health(i.ID), v.HealthyTimeMs) {
-			return 0, false
+	// A check must have passed at both ends of the period, because a single result says nothing about the time after it.
+	spec, _ := h.view.SpecOf(i)
+	health := h.cluster.Health(i.ID)
+	if !hasPassedChecksFor(spec, health, h.view.HealthyTimeMs) {
+		return 0, false
+	}
+
+	start = h.latestStart(i)
+	end := max(start, passingSince(health)) + h.view.HealthyTimeMs
+
+	// A doubt that begins after the end does not revoke the proof. Otherwise, each stray error would make waiting canaries unready.
+	isInDoubt := h.responses.IsInDoubtSince(i.ID, end)
+	return start, !isInDoubt
+}
+
+// latestStart returns the time of the last event that has started the period. Only the time that this leader has observed counts,
+// so the period starts again after a failover, a restore, a reconnection to the engine and a jump of the clock.
+func (h healthyTime) latestStart(i *core.Instance) (start core.Timestamp) {
+	connection := h.cluster.Connection(i.Agent.Engine)
+	readiness, _ := h.cluster.Readiness(i.Tasks[0].ID)
+
+	for _, at := range []core.Timestamp{connection.ObservedSince, i.Since, readiness.At, h.responses.HealthyFrom} {
+		// A future time was recorded by a clock that was ahead.
+		if at <= h.view.Now {
+			start = max(start, at)
 		}
-
-		readiness, _ := cluster.Readiness(i.Tasks[0].ID)
-		for _, at := range []core.Timestamp{connection.ObservedSince, i.Since, readiness.At, responses.HealthyFrom} {
-			if at <= v.Now { // A future time was recorded by a clock that was ahead.
-				since = max(since, at)
-			}
-		}
-
-		// A later doubt does not revoke the proof. Otherwise, each stray error would make waiting canaries unready.
-		endsAt := max(since, passingSince(cluster.Health(i.ID))) + v.HealthyTimeMs
-		return since, !responses.IsInDoubtSince(i.ID, endsAt)
 	}
+	return start
 }
 
 // passingSince returns the time since which all health checks have passed, or 0 if there are no results.
