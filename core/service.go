@@ -1,6 +1,9 @@
 package core
 
-import "regexp"
+import (
+	"regexp"
+	"time"
+)
 
 // Labels that control how an app or pod is represented on Kubernetes.
 const (
@@ -30,4 +33,23 @@ func RequestedServiceName(spec RunSpec) string {
 		return ""
 	}
 	return name
+}
+
+// WantsService reports whether a spec needs a Service.
+func WantsService(spec RunSpec) bool { return spec.SpecLabels()[LabelService] != ServiceNone }
+
+// PreStopDelay returns the whole seconds for which a Kubernetes pod keeps running after its deletion, so that proxies can stop
+// sending it traffic first. Behind a Service, that is serviceDelay. LabelKillDelay overrides it, and needs no Service.
+func PreStopDelay(spec RunSpec, serviceDelay time.Duration) time.Duration {
+	if len(HostPorts(spec)) == 0 {
+		return 0
+	}
+
+	if delay, hasLabel := ParseKillDelay(spec.SpecLabels()[LabelKillDelay]); hasLabel {
+		return delay
+	}
+	if WantsService(spec) {
+		return serviceDelay.Truncate(time.Second)
+	}
+	return 0
 }

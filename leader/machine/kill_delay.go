@@ -163,19 +163,12 @@ func (h *killHolder) killDelayOf(i *core.Instance) killDelay {
 		delay.duration = min(wanted, gatewayMargin)
 	}
 
-	var serviceDelay time.Duration
-	if h.mayHaveService(spec) {
-		serviceDelay = ms(h.cfg.EndpointDelayMs)
-	}
-
-	// A pod's preStop hook sleeps for the label's delay, or else for that of its Service, so only the remainder is needed.
-	switch {
-	case h.machine.engineOf(i) == core.Mesos:
+	serviceDelay := ms(h.cfg.EndpointDelayMs)
+	if h.machine.engineOf(i) != core.Mesos {
+		// The pod's preStop hook sleeps too, so only the remainder is needed.
+		delay.duration = max(delay.duration-core.PreStopDelay(spec, serviceDelay), 0)
+	} else if h.mayHaveService(spec) {
 		delay.duration = max(delay.duration, serviceDelay)
-	case hasLabel:
-		delay.duration = 0
-	default:
-		delay.duration = max(delay.duration-serviceDelay, 0)
 	}
 	return delay
 }
@@ -267,10 +260,7 @@ func (h *killHolder) onAnnouncementTimer(id core.InstanceID) {
 // that version or from a later one.
 func (h *killHolder) mayHaveService(spec core.RunSpec) bool {
 	current, ok := h.state.Spec(spec.SpecID())
-	if !ok {
-		return false
-	}
-	return current.SpecLabels()[core.LabelService] != core.ServiceNone || spec.SpecLabels()[core.LabelService] != core.ServiceNone
+	return ok && (core.WantsService(current) || core.WantsService(spec))
 }
 
 // forgetInstance discards the data about an instance that has been expunged.

@@ -111,7 +111,7 @@ func (c *Config) sampleObjects(api *clientset, spec core.RunSpec, pod *corev1.Po
 		objects = append(objects, sampleObject{api.policy.RESTClient(), "PodDisruptionBudget", budget})
 	}
 
-	if translate.WantsService(spec) && len(translate.PortsOfService(spec)) > 0 {
+	if core.WantsService(spec) && len(translate.PortsOfService(spec)) > 0 {
 		name := d.planServices([]core.RunSpec{spec}, nil)[0].name
 		slice := &discoveryv1.EndpointSlice{ObjectMeta: meta, AddressType: discoveryv1.AddressTypeIPv4}
 		objects = append(objects, sampleObject{v1, "Service", d.buildService(name, spec)},

@@ -119,7 +119,7 @@ func (c *serviceController) reconcile(ctx context.Context) {
 	var specs []core.RunSpec
 	for spec := range c.d.cfg.Specs() {
 		spec = c.d.cfg.RouteDefinition(spec)
-		if translate.WantsService(spec) && len(translate.PortsOfService(spec)) > 0 {
+		if core.WantsService(spec) && len(translate.PortsOfService(spec)) > 0 {
 			specs = append(specs, spec)
 		}
 	}

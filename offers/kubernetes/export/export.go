@@ -324,7 +324,7 @@ func (m *manifest) buildApp(op *offers.Operation) {
 
 	m.ports = m.exportedPorts()
 	ingresses := m.ingresses(&m.template.Spec, &m.ports)
-	servesPorts := len(m.ports) > 0 && translate.WantsService(m.spec)
+	servesPorts := len(m.ports) > 0 && core.WantsService(m.spec)
 	m.hasService = servesPorts || len(ingresses) > 0
 	if m.hasService {
 		m.objects = append(m.objects, m.service())

@@ -375,5 +375,5 @@ func (m *manifest) hasManagedService() bool {
 	if m.isExported || m.job != nil {
 		return false
 	}
-	return translate.WantsService(m.spec) && len(translate.PortsOfService(m.spec)) > 0
+	return core.WantsService(m.spec) && len(translate.PortsOfService(m.spec)) > 0
 }

@@ -184,26 +184,18 @@ func (t *translation) addLabel(key, value string) {
 	}
 }
 
-// setTermination configures the pod's termination. An instance behind a Service keeps running for StopDelay, so that
-// proxies can stop sending it traffic first. The label core.LabelKillDelay overrides that delay, and applies even if
-// the app has no Service.
+// setTermination configures the pod's grace period and its preStop hook.
 func (t *translation) setTermination(spec core.RunSpec, tasks []offers.TaskInfo) {
 	var grace time.Duration
-	hasPorts := false
 	for i := range tasks {
 		grace = max(grace, gracePeriod(tasks[i].KillGraceMillis))
-		hasPorts = hasPorts || len(tasks[i].Ports) > 0
 	}
 
-	stopDelay, hasLabel := core.ParseKillDelay(spec.SpecLabels()[core.LabelKillDelay])
-	if !hasLabel && WantsService(spec) {
-		stopDelay = t.StopDelay
-	}
-	if delay := int64(stopDelay.Seconds()); hasPorts && delay > 0 {
+	if stopDelay := core.PreStopDelay(spec, t.StopDelay); stopDelay > 0 {
 		grace += stopDelay
 		for i := range t.pod.Spec.Containers {
 			t.pod.Spec.Containers[i].Lifecycle = &corev1.Lifecycle{
-				PreStop: &corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: delay}}}
+				PreStop: &corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: int64(stopDelay.Seconds())}}}
 		}
 	}
 

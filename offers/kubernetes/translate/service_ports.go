@@ -79,11 +79,6 @@ func (c *Options) ServicePorts(spec core.RunSpec) (out []*applycorev1.ServicePor
 	return out
 }
 
-// WantsService reports whether a spec needs a Service.
-func WantsService(spec core.RunSpec) bool {
-	return spec.SpecLabels()[core.LabelService] != core.ServiceNone
-}
-
 // IsHeadless reports whether the Service of a spec has no cluster IP.
 func IsHeadless(spec core.RunSpec) bool {
 	return spec.SpecLabels()[core.LabelService] == core.ServiceHeadless
