@@ -65,6 +65,13 @@ func (t tally) rate(count uint64) errorRate {
 	return rateOf(core.Responses{Failed: count, Succeeded: t.results() - count})
 }
 
+// problemRate returns the share of the problems among the requests that were sent. The results would be an unfair sample, because
+// the old instances still complete earlier long polls and streams, while those of a new instance have only had time to fail.
+func (t tally) problemRate() errorRate {
+	assigned := max(t.sent+t.unconnected, t.problems())
+	return rateOf(core.Responses{Failed: t.problems(), Succeeded: assigned - t.problems()})
+}
+
 // successShare returns the fraction of the requests that have succeeded. A stable version without requests is assumed to work.
 func (t tally) successShare() float64 {
 	if t.requests() == 0 {
@@ -192,7 +199,7 @@ func (c *candidatePort) review(now core.Timestamp, stable portReview) {
 
 // findSymptom returns the way in which the latest requests look worse than those of the stable version, or "" if they do not.
 func (c *candidatePort) findSymptom(own, stable tally) core.Symptom {
-	problems, usualProblems := own.rate(own.problems()), stable.rate(stable.problems())
+	problems, usualProblems := own.problemRate(), stable.problemRate()
 	rejections := own.rate(own.rejected)
 	mayRejectMost := rejections.wilsonBound(clearly.z) > 0.5
 
@@ -202,10 +209,10 @@ func (c *candidatePort) findSymptom(own, stable tally) core.Symptom {
 		hasMoreProblems = clearly.isHigher(problems, usualProblems)
 	case !c.hasSucceeded: // The stable version would probably have completed one of these requests.
 		hasMoreProblems = float64(own.requests())*stable.successShare() >= 0.5
-	case mayRejectMost && rejections.exceeds(stable.rate(stable.rejected), 2):
+	case mayRejectMost && rejections.exceeds(stable.rate(stable.rejected)):
 		return core.SymptomRejecting
 	default:
-		hasMoreProblems = problems.exceeds(usualProblems, 1)
+		hasMoreProblems = problems.exceeds(usualProblems)
 	}
 
 	if !hasMoreProblems {
@@ -214,9 +221,9 @@ func (c *candidatePort) findSymptom(own, stable tally) core.Symptom {
 	return own.symptom()
 }
 
-// exceeds reports whether r is more than z standard deviations above the usual rate. If that is 0, one error is enough.
-func (r errorRate) exceeds(usual errorRate, z float64) bool {
-	return r.fraction > usual.fraction+z*math.Sqrt(usual.fraction*(1-usual.fraction)/max(r.samples, 1))
+// exceeds reports whether r is more than two standard deviations above the usual rate. If that is 0, one error is enough.
+func (r errorRate) exceeds(usual errorRate) bool {
+	return r.fraction > usual.fraction+2*math.Sqrt(usual.fraction*(1-usual.fraction)/max(r.samples, 1))
 }
 
 // judge decides whether the requests during the doubt confirm it.

@@ -60,6 +60,7 @@ type simulatedRelease struct {
 	minCaught  float64 // 0 for a good release
 	withinMs   int     // time in which a bad release must be caught; 0 for its whole duration
 	isPunctual bool    // fewer than 1% of the releases may be delayed
+	maxDelayMs int     // limit of the mean delay; 0 for none
 }
 
 // instancesOf returns stable instances, and a candidate for each start time.
@@ -108,6 +109,14 @@ func longPolls(rnd *rand.Rand, _ simulatedInstance, fails bool) int {
 		return 2000
 	}
 	return 15000 + rnd.IntN(10000)
+}
+
+// pollsAndStreams lets half of the successes outlast the minimum healthy time. Failures are polls that their clients abandon.
+func pollsAndStreams(rnd *rand.Rand, _ simulatedInstance, fails bool) int {
+	if fails {
+		return 2000
+	}
+	return 4000 + 8000*rnd.IntN(2)
 }
 
 // takes returns durations that depend only on the version.
@@ -176,6 +185,7 @@ var simulatedKinds = []simulatedRelease{
 	{name: "good, long polls", errors: steadyErrors(0.3, 0.3), durationMs: longPolls, seconds: 70},
 	{name: "good, long polls while the share grows", errors: steadyErrors(0.3, 0.3), durationMs: longPolls, instances: growingShare,
 		seconds: 70},
+	{name: "good, polls and streams", errors: steadyErrors(0.25, 0.25), durationMs: pollsAndStreams, rate: 10, maxDelayMs: 250},
 	{name: "good, slow by design", errors: steadyErrors(0.01, 0.01), durationMs: takes(15000, 15000), seconds: 70},
 	{name: "good, slower than before", errors: steadyErrors(0.001, 0.001), durationMs: takes(8000, 0), seconds: 70},
 	{name: "good, longer polls than before", errors: steadyErrors(0, 0), durationMs: takes(35000, 25000), seconds: 70, rate: 2},
@@ -235,6 +245,8 @@ var simulatedKinds = []simulatedRelease{
 		minCaught: 0.999, withinMs: 65000},
 	{name: "bad, 20% fail", errors: steadyErrors(0.2, 0.001), minCaught: 0.95},
 	{name: "bad canary, 5% fail", errors: steadyErrors(0.05, 0.001), instances: canaryOfATenth, seconds: 300, minCaught: 0.95},
+	{name: "bad, 30% fail, 5% in the stable version", errors: steadyErrors(0.3, 0.05), rate: 10, minCaught: 0.95},
+	{name: "bad, all pages fail, 5% in the stable version, quiet", errors: steadyErrors(quietPages, 0.05), rate: quietRate, minCaught: 0.9},
 }
 
 // simulatedReport holds the responses that one gateway reports at once, by instance.
@@ -469,46 +481,53 @@ func (k *simulatedRelease) isAgentBlamed(doubts map[core.InstanceID]core.Doubt) 
 // The option -v prints the rates.
 func TestJudgmentOfSimulatedReleases(t *testing.T) {
 	for n, kind := range simulatedKinds {
-		kind.rate = cmp.Or(kind.rate, 20)
-		kind.seconds = cmp.Or(kind.seconds, 10)
-		kind.gateways = cmp.Or(kind.gateways, 1)
-		if kind.instances == nil {
-			kind.instances = instancesOf(2, 0, 0)
-		}
+		t.Run(kind.name, func(t *testing.T) { checkJudgment(t, kind, rand.New(rand.NewPCG(1, uint64(n)))) })
+	}
+}
 
-		runs := 2000
-		if kind.seconds > 60 {
-			runs /= 4
-		}
+// checkJudgment simulates many releases of one kind, and checks how many are rolled back or delayed.
+func checkJudgment(t *testing.T, kind simulatedRelease, rnd *rand.Rand) {
+	kind.rate = cmp.Or(kind.rate, 20)
+	kind.seconds = cmp.Or(kind.seconds, 10)
+	kind.gateways = cmp.Or(kind.gateways, 1)
+	if kind.instances == nil {
+		kind.instances = instancesOf(2, 0, 0)
+	}
 
-		rnd := rand.New(rand.NewPCG(1, uint64(n)))
-		var caught, delayed, totalDelayMs int
-		for n := range runs {
-			isCaught, delayMs := kind.run(rnd)
-			if isCaught {
-				caught++
-			}
-			if delayMs > 0 {
-				delayed++
-				totalDelayMs += delayMs
-			}
-			if totalDelayMs > maxSimulatedDelayMs {
-				runs = n + 1
-				break
-			}
-		}
+	runs := 2000
+	if kind.seconds > 60 {
+		runs /= 4
+	}
 
-		share := float64(caught) / float64(runs)
-		t.Logf("%6.2f%% rolled back, %5d ms longer: %s", 100*share, totalDelayMs/runs, kind.name)
-		if kind.isPunctual && 100*delayed >= runs {
-			t.Errorf("%s: %d of %d releases are delayed, want under 1%%", kind.name, delayed, runs)
+	var caught, delayed, totalDelayMs int
+	for n := range runs {
+		isCaught, delayMs := kind.run(rnd)
+		if isCaught {
+			caught++
 		}
-		if kind.minCaught == 0 && 100*caught >= runs {
-			t.Errorf("%s: %d of %d releases are rolled back, want under 1%%", kind.name, caught, runs)
+		if delayMs > 0 {
+			delayed++
+			totalDelayMs += delayMs
 		}
-		if float64(caught)/float64(runs) < kind.minCaught {
-			t.Errorf("%s: %d of %d releases are rolled back, want at least %.1f%%", kind.name, caught, runs, 100*kind.minCaught)
+		if totalDelayMs > maxSimulatedDelayMs {
+			runs = n + 1
+			break
 		}
+	}
+
+	share := float64(caught) / float64(runs)
+	t.Logf("%6.2f%% rolled back, %5d ms longer: %s", 100*share, totalDelayMs/runs, kind.name)
+	if kind.isPunctual && 100*delayed >= runs {
+		t.Errorf("%s: %d of %d releases are delayed, want under 1%%", kind.name, delayed, runs)
+	}
+	if kind.maxDelayMs > 0 && totalDelayMs/runs > kind.maxDelayMs {
+		t.Errorf("%s: the mean delay is %d ms, want at most %d ms", kind.name, totalDelayMs/runs, kind.maxDelayMs)
+	}
+	if kind.minCaught == 0 && 100*caught >= runs {
+		t.Errorf("%s: %d of %d releases are rolled back, want under 1%%", kind.name, caught, runs)
+	}
+	if float64(caught)/float64(runs) < kind.minCaught {
+		t.Errorf("%s: %d of %d releases are rolled back, want at least %.1f%%", kind.name, caught, runs, 100*kind.minCaught)
 	}
 }
 
