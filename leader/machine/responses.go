@@ -39,6 +39,8 @@ type releaseEvidence struct {
 
 	// substitutes counts the responses of unfinished versions that were compared in place of those of the stable version.
 	substitutes core.Requests
+	// beforeRelease holds the latest requests before the release, on the port that had the most.
+	beforeRelease core.Requests
 	// lastFailing is the instance of the candidate that has most recently failed a request, so its log may show the cause.
 	lastFailing core.InstanceID
 }
@@ -236,6 +238,10 @@ func (m *Machine) addEvidence(e *releaseEvidence, gateway string, candidate, sta
 			continue
 		}
 
+		if r.BeforeRelease.Total() > e.beforeRelease.Total() {
+			e.beforeRelease = r.BeforeRelease
+		}
+
 		if i.Spec == candidate.SpecID() && candidate.SpecVersionInfo().IsUpToDate(r.Version) {
 			e.log.AddCandidate(m.now, r, i.Agent.ID)
 			if !i.IsTerminating() {
@@ -323,13 +329,22 @@ func (m *Machine) stopWithdrawn(ids []core.InstanceID) {
 // describeFailure returns the reason for a rollback. It names the remedies for a version that is not broken: one that starts
 // slowly, and one that fails requests on purpose, such as a maintenance page.
 func (e *releaseEvidence) describeFailure(candidate, stable core.RunSpec) string {
-	baseline := format.ComparedVersion(stable, candidate)
-	if e.substitutes.Total() > 0 {
-		baseline = "the earlier versions"
-	}
-
 	return fmt.Sprintf("%s, and %s (if it needs time to start, add a readiness check; if the errors are intended, deploy with "+
 		"--rollback=false)",
 		format.Requests(format.ComparedVersion(candidate, stable), e.summary.Candidate),
-		format.Requests(baseline, e.summary.Stable.Plus(e.substitutes)))
+		e.describeBaseline(format.ComparedVersion(stable, candidate)))
+}
+
+// describeBaseline describes the requests with which the candidate was compared. The stable version has had none during the release
+// if it stopped first.
+func (e *releaseEvidence) describeBaseline(stableName string) string {
+	switch {
+	case e.substitutes.Total() > 0:
+		return format.Requests("the earlier versions", e.summary.Stable.Plus(e.substitutes))
+	case e.summary.Stable.Count() > 0:
+		return format.Requests(stableName, e.summary.Stable)
+	case e.beforeRelease.Total() > 0:
+		return format.Requests(stableName, e.beforeRelease) + " before the release"
+	}
+	return stableName + " received no requests during the release"
 }

@@ -104,6 +104,24 @@ func TestFailedRequestsFailOnlyReleasesThatCrashesWouldFail(t *testing.T) {
 	}
 }
 
+func TestStoppedVersionIsDescribedByItsEarlierRequests(t *testing.T) {
+	for want, succeeded := range map[string]uint64{
+		"v1 failed 0 of 200 requests before the release": 200,
+		"v1 received no requests during the release":     0,
+	} {
+		r := newTrafficRig(t, `"upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0}`, protectingPolicy)
+		r.status(r.launchedOnAgent("a")[0], "TASK_KILLED")
+		r.launchAndRun("/web", "b")
+
+		counts := failing
+		counts.BeforeRelease.Succeeded = succeeded
+		r.report(62, working, counts)
+		if got := r.failure(); !strings.Contains(got, want) {
+			t.Errorf("failure = %q, want it to contain %q", got, want)
+		}
+	}
+}
+
 func TestRepeatedReportIsNoEvidence(t *testing.T) {
 	r := newTrafficRig(t, `"instances":2`, protectingPolicy)
 	r.serve(1, 20)
