@@ -104,8 +104,12 @@ func (h *killHolder) publishStop(i *core.Instance) {
 	h.lastStop = core.EventPosition{Batch: h.batch.Seq, Index: uint32(len(h.batch.Events))}
 }
 
-// mayReceiveTraffic reports whether a running instance is available.
+// mayReceiveTraffic reports whether a running instance may be in the routes of a load balancer.
 func (h *killHolder) mayReceiveTraffic(i *core.Instance) bool {
+	// Only gateways and Services wait for the ports. The load balancers that need an announcement see a running task without checks.
+	if i.AwaitsPorts {
+		return h.killDelayOf(i).isAnnounced
+	}
 	return h.availabilityOf(i) == core.Available && i.KillReason != core.KilledUnhealthy
 }
 

@@ -51,6 +51,7 @@ func TestKillDelay(t *testing.T) {
 	}{
 		{name: "no routes", fields: `"labels":{}`},
 		{name: "marathon-lb", fields: routedLabels, want: 5 * time.Second},
+		{name: "hidden from Traefik", fields: `"labels":{"traefik.enable":"false","traefik.port":"80"}`},
 		{name: "undeclared port", fields: `"labels":{"traefik.port":"80"},"portDefinitions":[]`, want: 5 * time.Second},
 		{name: "gateway", fields: routedLabels, gatewayGroup: "external", want: gatewayMargin},
 		{name: "gateway of another group", fields: routedLabels, gatewayGroup: "internal", want: 5 * time.Second},
@@ -89,6 +90,19 @@ func TestKillDelay(t *testing.T) {
 			r.checkKillAfter(b, c.want)
 		})
 	}
+}
+
+func TestInstanceThatAwaitsItsPortsGetsKillDelay(t *testing.T) {
+	r := newRig(t, withDefaultKillDelay)
+	r.deployRunning(`{"id":"/web","cmd":"old",` + routedLabels + `}`)
+	r.wait(time.Minute)
+
+	candidate := testApp(t, `{"id":"/web","cmd":"new",`+routedLabels+`}`)
+	r.change(core.Change{Put: []core.RunSpec{candidate}, RollbackPolicy: new(protectingPolicy)})
+	r.launchAndRun("/web", "b")
+
+	_, b, _ := r.request(KillInstances{IDs: r.launchedOnAgent("b")})
+	r.checkKillAfter(b, 5*time.Second)
 }
 
 func TestKillDelayDoesNotProlongOutage(t *testing.T) {

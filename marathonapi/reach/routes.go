@@ -73,7 +73,7 @@ func fromLabel(p routing.LabelProblem) Problem {
 // find returns the gateway's version of a requested entrance, or nil if the gateway does not serve it.
 func (p proxy) find(requested routing.Entrance) *routing.Entrance {
 	for n, e := range p.entrances {
-		if e.Name == requested.Name && e.IsTraefik == requested.IsTraefik {
+		if e.IsSame(requested) {
 			return &p.entrances[n]
 		}
 	}

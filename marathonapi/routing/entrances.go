@@ -24,6 +24,11 @@ type Entrance struct {
 	HasOwnLabels bool          // the port has any marathon-lb label of its own
 }
 
+// IsSame reports whether other is the same entrance of an app, possibly at another gateway.
+func (e Entrance) IsSame(other Entrance) bool {
+	return e.Name == other.Name && e.IsTraefik == other.IsTraefik
+}
+
 // FindEntrances returns the entrances that a gateway with the given options has for an app, without its VIPs.
 func FindEntrances(state *AppState, options Options) []Entrance {
 	a := &portableApp{state: state}

@@ -4,12 +4,13 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/discovery"
 )
 
 // AreRoutesServed reports whether the given gateways serve everything that the routing labels of a spec request. If they do
 // not, another load balancer may send requests to its tasks.
 func AreRoutesServed(spec core.RunSpec, gateways []core.RouteSelection) bool {
-	if FindTraefik2Label(spec.SpecLabels()) != "" {
+	if labels := spec.SpecLabels(); FindTraefik2Label(labels) != "" && !discovery.IsTraefikDisabled(labels) {
 		return false
 	}
 
@@ -28,10 +29,13 @@ func AreRoutesServed(spec core.RunSpec, gateways []core.RouteSelection) bool {
 		}
 	}
 
-	isTraefik := func(e Entrance) bool { return e.IsTraefik }
-	requested := FindEntrances(state, Options{Groups: []string{AllGroups}, Traefik: true})
-	if slices.ContainsFunc(requested, isTraefik) {
-		return slices.ContainsFunc(served, isTraefik)
+	for _, e := range FindEntrances(state, Options{Groups: []string{AllGroups}, Traefik: true}) {
+		// In strict mode, a port without a route or a number of its own is usually left out on purpose.
+		hasOwnRoute := e.HasOwnLabels && len(e.Routes) > 0
+		isRequested := e.IsTraefik || hasOwnRoute || e.HasPortLabel
+		if isRequested && !slices.ContainsFunc(served, e.IsSame) {
+			return false
+		}
 	}
 	return len(served) > 0
 }
