@@ -57,6 +57,28 @@ func warnWithoutComparison(s *site) {
 	s.wantMatch("the page", s.call("GET", "/ui/apps"+s.id, nil), `(?s)id="url" href="http://`+s.host+`.*>v2</text>`)
 }
 
+// deployFirstVersion returns a row that deploys an app without checks while its clients are already sending requests.
+func deployFirstVersion(v version, wantCode int, flags ...string) func(*site) {
+	return func(s *site) {
+		checkAdminPort(s)
+		s.fields["healthChecks"] = []object{}
+		s.load = testapp.StartLoad(s.t, s.rate, browse(s))
+
+		output, code := s.deploy(s.define(v, nil), flags...)
+		s.wantExitCode(output, code, wantCode)
+		if wantCode != 0 {
+			s.wantMatch("the output of deploy", output, `(?s)failed \d+ of \d+ requests.*The change stays in effect`)
+		}
+		s.awaitDeployments()
+	}
+}
+
+// rejectWithoutStableVersion replaces a version that has never worked with one that fails every request.
+func rejectWithoutStableVersion(s *site) {
+	s.put(s.define(version{Name: "old", Fault: testapp.Exits}, nil), "")
+	deployFirstVersion(version{Name: "new", ErrorPercent: 100}, 1, "--rollback", "--force")(s)
+}
+
 // showErrorsOfUnprotectedCanary checks that a canary without a rollback policy stays, and that the commands that lead to its
 // promotion show its errors.
 func showErrorsOfUnprotectedCanary(s *site) {

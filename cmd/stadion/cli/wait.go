@@ -61,6 +61,9 @@ type watchedSpec struct {
 	responses       *types.ReleaseResponses // from the last poll during the release
 	expectsRequests bool                    // the change has had a release of an app or pod that is meant to get requests
 	lastFailure     string                  // the line that was last printed about a failed instance
+
+	needsVerdict bool           // the change starts a version that the server does not roll back
+	failure      requestFailure // set only if needsVerdict is
 }
 
 // isProtected reports whether a release is in progress that returns to the stable version if it fails. The details may be nil.
@@ -89,20 +92,20 @@ func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *change
 		kills:         ch.kills,
 	}
 
+	isRetry := w.unchanged && len(ch.documents) > 0 && slices.ContainsFunc(ch.ids, c.isUnproven)
 	for _, id := range ch.ids {
-		w.specs[id] = &watchedSpec{}
+		w.specs[id] = &watchedSpec{needsVerdict: isRetry}
 	}
 
 	startsInstances := false
 	for _, s := range p.Changes {
-		w.specs[s.ID] = &watchedSpec{}
+		w.specs[s.ID] = &watchedSpec{needsVerdict: s.Change == "create" || s.Restart}
 		startsInstances = startsInstances || s.Start > 0 || s.Change == "create"
 		if s.Change == "remove" {
 			w.deletes = append(w.deletes, string(s.ID))
 		}
 	}
 
-	isRetry := w.unchanged && len(ch.documents) > 0 && slices.ContainsFunc(ch.ids, c.isUnproven)
 	hasNothingToProve := p.raw != nil && !startsInstances && !isRetry
 	if hasNothingToProve && !c.command.Flags().Changed("steady") {
 		w.steady = 0
@@ -378,7 +381,9 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 	}
 	if isProtected(d) {
 		s.provenFor = time.Duration(d.Release.Policy.HealthySeconds) * time.Second
+		s.needsVerdict = false
 	}
+	w.watchRequests(s, w.now())
 
 	isKilling, err := w.hasTasksToKill(id)
 	if err != nil {
@@ -494,6 +499,8 @@ func (w *changeWatcher) steadyProgress(s *watchedSpec) *progress {
 			reason:  s.Sentence,
 			fix:     suggestionOf(s.Diagnosis.FindAdvice(core.AdviceRollback)),
 		}
+	case s.failure.since != 0:
+		return &progress{subject: s.ID, text: "the instances are running, but their requests fail"}
 	case s.Desired > 0 && s.provenFor < w.steady && time.Since(s.servingSince) < w.steady:
 		return &progress{text: "all instances have started and must stay up for " + format.Duration(w.steady),
 			isSettling: true}

@@ -63,7 +63,10 @@ func lacksStability(d *types.StatusDetail) bool {
 	if d.Kind == types.KindGroup || d.Desired <= 0 {
 		return false
 	}
-	return d.Stable == nil || d.Stable.Version != d.Version
+
+	// A first version becomes stable by its checks alone.
+	isBrokenFirstVersion := d.Previous == nil && failsMostRequests(d)
+	return d.Stable == nil || d.Stable.Version != d.Version || isBrokenFirstVersion
 }
 
 // hasPreviousVersion reports whether an app or pod has had another configuration. It returns true if that is unknown.
@@ -106,8 +109,15 @@ func (w *changeWatcher) hasTasksToKill(id core.PathID) (bool, error) {
 // checkObstacles returns an error if the server reports that more time is unlikely to help a change that it does not roll back.
 func (w *changeWatcher) checkObstacles() error {
 	for _, id := range w.ids() {
-		d := w.specs[id].StatusDetail
-		if d == nil || d.Obstacle == "" {
+		d, failure := w.specs[id].StatusDetail, w.specs[id].failure
+
+		var cause string
+		switch {
+		case d != nil && d.Obstacle != "":
+			cause = joinWords(d.Obstacle+".", d.Sentence)
+		case failure.isFinal(w.now()):
+			cause = "its requests keep failing. " + failure.evidence
+		default:
 			continue
 		}
 
@@ -115,7 +125,7 @@ func (w *changeWatcher) checkObstacles() error {
 		if a := d.Diagnosis.FindAdvice(core.AdviceRollback); a != nil {
 			rollbackHint = suggestionOf(a) + "   "
 		}
-		return exitErrorf(exitFailed, "%s", joinWords(string(id)+":", d.Obstacle+".", d.Sentence)).
+		return exitErrorf(exitFailed, "%s: %s", id, cause).
 			withHint("The change stays in effect. %sDetails: stadion why %s", rollbackHint, id).about(id)
 	}
 	return nil
