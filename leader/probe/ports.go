@@ -14,8 +14,9 @@ import (
 	"stadion/leader/observed"
 )
 
-// proxyCloseTime is the time in which a proxy on the agent closes a connection that it cannot forward.
-const proxyCloseTime = 250 * time.Millisecond
+// proxyCloseTime is the time in which a proxy on the agent closes a connection that it cannot forward. It allows for an
+// overloaded agent, because a single late close would send traffic to a closed port.
+const proxyCloseTime = time.Second
 
 // probePorts reports an instance as ready unless one of its awaited ports is known to be closed.
 func probePorts(ctx context.Context, probe *machine.Probe) machine.ReadinessReport {

@@ -3,6 +3,7 @@ package probe
 import (
 	"net"
 	"testing"
+	"time"
 
 	"stadion/leader/machine"
 	"stadion/leader/observed"
@@ -18,11 +19,11 @@ func TestOnlyAPortThatIsKnownToBeClosedIsNotReady(t *testing.T) {
 		return l
 	}
 
-	// This listener behaves like Docker's proxy in front of a closed port.
+	// This listener behaves like Docker's proxy in front of a closed port, on a busy agent.
 	proxy := listen()
 	go func() {
 		for conn, err := proxy.Accept(); err == nil; conn, err = proxy.Accept() {
-			conn.Close()
+			time.AfterFunc(300*time.Millisecond, func() { conn.Close() })
 		}
 	}()
 
