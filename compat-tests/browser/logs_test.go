@@ -15,6 +15,9 @@ func TestLogsOfAllInstances_Slow(t *testing.T) { // U-51
 	v.auditAccessibility("app-logs")
 	v.click("stderr")
 	v.until(logsWith + `("listening on port") === 0 && ` + logsWith + `("42% full") === 3`)
+	v.visitPath("apps/shop/web?tab=logs&find=42%25")
+	v.click("Full log")
+	v.until(`document.querySelector("#log :target")?.innerText.includes("42% full") === true`)
 	v.visitPath("apps/shop/web?tab=logs&find=LISTENING")
 	v.until(logsWith + `("listening on port") === 3 && ` + logsWith + `("42% full") === 0`)
 

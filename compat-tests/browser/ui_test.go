@@ -215,7 +215,7 @@ func TestFromTheFormToTheShell(t *testing.T) {
 	v.until(`log.scrollTop > 0 && log.scrollHeight - log.scrollTop - log.clientHeight < 8`)
 	v.fill("Find in the log", "42")
 	v.press("Enter")
-	v.expectText("42 142 42th")
+	v.until(`[...document.querySelectorAll("#log mark")].map(e => e.innerText).join(" ").includes("42 142 42th")`)
 	v.auditAccessibility("log")
 
 	v.visitPath("apps/hello")

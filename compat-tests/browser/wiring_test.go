@@ -37,7 +37,10 @@ func TestWiring_Slow(t *testing.T) {
 	v.until(`document.querySelector("#secret-value")?.value === "" && !history.state`)
 	v.awaitRunning("/shop/web", 1)
 	v.visitPath("apps/shop/web?tab=logs")
-	v.expectText("color = blue first line second line", "web.marathon.l4lb.thisdcos.directory:80", "Hosts shop.example", "Files app.conf")
+	v.expectText("color = blue first line second line")
+	v.expectNoText("Files app.conf")
+	v.click("Overview")
+	v.expectText("web.marathon.l4lb.thisdcos.directory:80", "shop.example", "Files app.conf")
 	v.expectNoText("old value")
 
 	v.click("Set shop/key")

@@ -10,14 +10,14 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-var rewrite = flag.Bool("rewrite", false, "regenerate the recording in the CLI's README")
+var rewrite = flag.Bool("rewrite", false, "regenerate the recording in the CLI's README, and the transcripts in testdata")
 
 const readme = "../../cmd/stadion/cli/README.md"
 
 // These patterns match the output that varies between runs: times, ports, random IDs and the resulting column widths.
 var (
 	varying = regexp.MustCompile(`(?i)just now|\d+ (s|min)\b( ago)?|\d+ \w{3} \d\d:\d\d:\d\d|\b[0-9a-f]{5}([0-9a-f]{3})?\b|` +
-		`:\d+\b|\d{4}-\d\d-\d\dT[\d:.]+Z`)
+		`instance-[0-9a-f-]+|:\d+\b|\d{4}-\d\d-\d\dT[\d:.]+Z`)
 	blanks = regexp.MustCompile(` +`)
 )
 

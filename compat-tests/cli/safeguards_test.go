@@ -66,7 +66,7 @@ func TestWaitDoesNotJudgeLaterVersion(t *testing.T) {
 	waitForFirst := "stadion deployment wait --steady 0s " + s.run("stadion deploy web.json -o name"+wait, 0)
 	s.run("stadion scale /web 2"+wait+" && "+waitForFirst, 0)
 	s.until("stadion logs /web", `up$`)
-	deletion := s.start("stadion delete /web --yes --wait").await("waiting for the instances of /web to stop")
+	deletion := s.start("stadion delete /web --yes --wait").await("/web: stopping")
 	s.write("stop", "")
 	deletion.expectExit(0, `!Waiting for old instances`)
 	s.run(waitForFirst, 1, `/web has been changed since`)

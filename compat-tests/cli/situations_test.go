@@ -53,7 +53,8 @@ var situations = map[string]func(*follower){
 	"release that refuses connections": func(f *follower) {
 		f.deploy(wait, app("/deaf", ""))
 		f.deploy(noWait, app("/deaf", `,"healthChecks":[{"intervalSeconds":2,"timeoutSeconds":1,"delaySeconds":0}]`))
-		f.until("stadion list /deaf", `Deploying .* connection refused at 127.0.0.\d+:\d+ .* listen on \$HOST:\$PORT0`)
+		f.until("stadion list /deaf", `Deploying .* connection refused at 127.0.0.\d+:\d+`)
+		f.run("stadion why /deaf", 0, `listen on \$HOST:\$PORT0`)
 		f.run("stadion rollback /deaf --dry-run 2>&1", 0, `Stops 1 unavailable instance and keeps 1 available instance`)
 		f.run("stadion set deaf mem=17", 5, `^Wait for .* Override it: stadion set deaf mem=17 --force`)
 		f.run("stadion deployment show deaf", 0, `connection refused`, `!Roll back`)

@@ -152,7 +152,7 @@ func TestTasks(t *testing.T) {
 	s.run("echo in | stadion exec /shop/web sh -c 'tee note; exit 7'", 7, `\Ain\n\z`)
 	s.run("stadion exec web true", 2, `stadion exec /shop/web`)
 	s.run("stadion task files "+task+" && stadion task download "+task+" note", 0, `^note +3 `, `^in$`)
-	s.terminal("stadion exec /shop/web").press("stty size\n").await("40 110").press("exit 3\n").expectExit(3)
+	s.terminal("stadion exec -it /shop/web").press("stty size\n").await("40 110").press("exit 3\n").expectExit(3)
 
 	logs := s.terminal("exec stadion logs web -f").await("I am " + task)
 	events := s.terminal("exec stadion history --follow").await("event_stream_attached")

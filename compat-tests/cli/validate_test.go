@@ -50,8 +50,7 @@ func TestJobFiles(t *testing.T) {
 		`the job /reports/daily is valid`)
 	s.run(`echo '{"id":"a","cmd":"date","run":{}}' | stadion deploy -`, 2, `did you mean "run.cmd"`)
 	s.write("jobs.yaml", threeDialects)
-	s.run("stadion validate jobs.yaml --strict", 2, `huge fits no agent`, `Found 1 warning`,
-		`workflow /flow is valid`, `Chronos job /after is valid`)
+	s.run("stadion validate jobs.yaml --strict", 2, `huge fits no agent`, `Found 1 warning`, `^5 definitions are valid`)
 	s.write("child.yaml", "id: child\nrun: {cmd: date, cpus: 0.01, mem: 32}\ndependencies: [{id: reports.daily}]\n")
 	s.run("stadion validate child.yaml --strict", 2,
 		`child.yaml:3: /child depends on the job /reports/daily, which does not`)

@@ -34,7 +34,8 @@ func acceptDespiteErrors(percent int, fault testapp.Fault, clients func(*site) t
 
 		output, code := s.deploy(s.define(version{Name: "new", Fault: fault, ErrorPercent: percent}, nil))
 		s.wantExitCode(output, code, 0)
-		s.wantMatch("the output of deploy", output, `In this release, v2 failed \d+ of \d+ requests, and v1 failed \d+ of`)
+		s.wantMatch("the output of deploy", output,
+			`In this release, v2 failed \d+ of \d+ requests, and v1 failed \d+ of|The new version failed \d+ of`)
 	}
 }
 

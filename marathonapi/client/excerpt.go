@@ -6,13 +6,16 @@ import (
 	"context"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
+
+	"stadion/marathonapi/types"
 )
 
 const (
 	maxExcerptBytes = 16 << 20
-	// maxExcerptReads limits the attempts to get past Mesos's lines, which it writes before and after a task's output.
-	maxExcerptReads = 3
+	// examinedLines is the number of lines of each stream from which an excerpt is chosen. A JVM prints up to 1,024 frames.
+	examinedLines = 2000
 )
 
 // mesosLinePattern matches the informational lines that Mesos writes to a task's log, and its notices about deprecated
@@ -22,38 +25,54 @@ var mesosLinePattern = regexp.MustCompile(`^(?:I\d+ [\d:.]+ +\d+ ` +
 	`|W\d+ [\d:.]+ +\d+ openssl\.cpp:\d+\] Usage of \w+ is deprecated` +
 	`|Marked '/' as rslave|Preparing rootfs at '?/|Changing root to /|Executing pre-exec command '\{)`)
 
-// LogExcerpt returns about the given number of lines from the end of each stream of a task's log, without the
-// informational lines of Mesos. If the transfer fails, it returns the text that it has read together with the error.
-func (c *Client) LogExcerpt(ctx context.Context, task TaskRef, lines int) (excerpt string, err error) {
-	tail := lines
-	for range maxExcerptReads {
-		var omitted int
-		excerpt, omitted, err = c.readWithoutMesosLines(ctx, task, tail)
-		if err != nil || lines+omitted <= tail {
-			break
-		}
-		tail = lines + omitted
+// LogExcerpt returns the lines of a task's log that are most likely to explain a failure: the end of each stream and the last
+// exceptions, with shortened stack traces. If a transfer fails, it returns the text that it has read together with the error.
+func (c *Client) LogExcerpt(ctx context.Context, task TaskRef) (excerpt string, err error) {
+	streams, err := c.LogStreams(ctx, task, examinedLines)
+	for _, s := range streams {
+		excerpt += summarizeLog(s.Text)
 	}
 	return excerpt, err
 }
 
-func (c *Client) readWithoutMesosLines(ctx context.Context, task TaskRef, tail int) (text string, omitted int, err error) {
-	log, err := c.Logs(ctx, task, LogOptions{Tail: tail})
+// LogStream is the end of one stream of a task's log.
+type LogStream struct {
+	Name string // stdout or stderr; empty for a combined log
+	Text string
+}
+
+// LogStreams returns the last lines of each stream that has any, without the informational lines of Mesos. If a transfer fails,
+// it returns the text that it has read together with the error.
+func (c *Client) LogStreams(ctx context.Context, task TaskRef, tail int) (streams []LogStream, err error) {
+	for _, name := range []string{"stdout", "stderr"} {
+		text, isCombined, err := c.readStream(ctx, task, LogOptions{Stream: name, Tail: tail})
+		if isCombined {
+			name = ""
+		}
+		if text != "" {
+			streams = append(streams, LogStream{name, text})
+		}
+		if err != nil || isCombined {
+			return streams, err
+		}
+	}
+	return streams, nil
+}
+
+func (c *Client) readStream(ctx context.Context, task TaskRef, o LogOptions) (text string, isCombined bool, err error) {
+	log, err := c.Logs(ctx, task, o)
 	if err != nil {
-		return "", 0, err
+		return "", false, err
 	}
 	defer log.Close()
 
-	data, err := io.ReadAll(io.LimitReader(log, maxExcerptBytes))
-	var kept strings.Builder
-	for line := range strings.Lines(string(data)) {
-		if mesosLinePattern.MatchString(line) {
-			omitted++
-		} else {
-			kept.WriteString(line)
-		}
+	if body, ok := log.(trailerBody); ok {
+		isCombined = body.res.Header.Get(types.HeaderCombinedLog) != ""
 	}
-	return kept.String(), omitted, err
+
+	data, err := io.ReadAll(io.LimitReader(log, maxExcerptBytes))
+	lines := slices.DeleteFunc(slices.Collect(strings.Lines(string(data))), mesosLinePattern.MatchString)
+	return strings.Join(lines, ""), isCombined, err
 }
 
 // partialHeaderPattern matches an incomplete header of a line that Mesos may have logged.

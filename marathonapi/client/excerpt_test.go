@@ -3,9 +3,11 @@ package client
 import (
 	"fmt"
 	"net/http"
-	"strconv"
+	"os"
 	"strings"
 	"testing"
+
+	"stadion/marathonapi/types"
 )
 
 // The log is what Mesos 1.11.0 writes to stderr. The date has four or eight digits, depending on the version of glog.
@@ -22,15 +24,38 @@ func TestLogExcerptOmitsLinesOfMesos(t *testing.T) {
 		"I20261227 19:59:38.525090  7411 v0_v1executor.cpp:172] Implicitly connecting the executor to shut it down",
 		"I1227 09:18:04.873296    11 process.cpp:935] Stopped the socket accept loop",
 	}
-	web := serve(t, func(w http.ResponseWriter, r *http.Request) {
-		tail, _ := strconv.Atoi(r.FormValue("tail"))
-		fmt.Fprintln(w, strings.Join(log[max(0, len(log)-tail):], "\n"))
+	web := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set(types.HeaderCombinedLog, "true") // The log must not be quoted once for each stream.
+		fmt.Fprintln(w, strings.Join(log, "\n"))
 	})
-	want := strings.Join(log[4:7], "\n") + "\n"
-	for _, lines := range []int{3, 20} {
-		got, err := newClient(t, Options{}, web.URL).LogExcerpt(t.Context(), TaskRef{ID: "t"}, lines)
-		if got != want || err != nil {
-			t.Errorf("LogExcerpt(%d) = %q, %v; want %q", lines, got, err, want)
+
+	got, err := newClient(t, Options{}, web.URL).LogExcerpt(t.Context(), TaskRef{ID: "t"})
+	if want := strings.Join(log[4:7], "\n") + "\n"; got != want || err != nil {
+		t.Errorf("LogExcerpt() = %q, %v; want %q", got, err, want)
+	}
+}
+
+// The files hold the output of real programs.
+func TestExcerptShowsException(t *testing.T) {
+	for name, want := range map[string]struct{ exception, frame string }{
+		"gunicorn": {"KeyError: 'DATABASE_URL'", `wsgi.py", line 2`},
+		"node":     {"Error: Cannot find module 'pg'", "server.js"},
+		"java":     {"ConnectException: Connection refused", "Shop.java:3"},
+		"go":       {"panic: assignment to entry in nil map", "main.go:2"},
+	} {
+		log, err := os.ReadFile("testdata/" + name + ".txt")
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		if got := summarizeLog(string(log)); !strings.Contains(got, want.frame) {
+			t.Errorf("the excerpt of %s lacks %q:\n%s", name, want.frame, got)
+		}
+		for _, laterLines := range []int{0, 100} {
+			got := summarizeLog(string(log) + strings.Repeat("shutting down\n", laterLines))
+			if strings.Count(got, want.exception) != 1 || strings.Count(got, "\n") > 20 {
+				t.Errorf("the excerpt of %s is too long, or does not have %q once:\n%s", name, want.exception, got)
+			}
 		}
 	}
 }

@@ -273,10 +273,10 @@ func (s *situation) diagnoseHealth(i *core.Instance) core.Diagnosis {
 	text, since := DescribeFailingCheck(s.view, i)
 	a := s.diagnoseCheck(i, text, since)
 	if c, ok := findFailingCheck(s.view, i); ok {
-		if c.suggestsWrongPort() && c.result.LastSuccess == 0 {
-			a.Sentence += " " + c.listenHint()
-		}
 		a.Outlook = c.gracePeriodNote(s.now)
+		if c.suggestsWrongPort() && c.result.LastSuccess == 0 {
+			a.Outlook = strings.TrimSpace(c.listenHint() + " " + a.Outlook)
+		}
 	}
 	a.Advice = append(a.Advice, s.newAdvice("Edit health check", core.AdviceEdit, "healthChecks"))
 	return a

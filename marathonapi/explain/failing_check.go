@@ -64,8 +64,10 @@ func findFailingCheck(v *state.View, i *core.Instance) (failingCheck, bool) {
 
 func (c failingCheck) cause() string { return cmp.Or(c.result.GraceCause, c.result.LastFailureCause) }
 
-func (c failingCheck) isRefused() bool {
-	return strings.Contains(strings.ToLower(c.cause()), "connection refused")
+func (c failingCheck) isRefused() bool { return isRefusal(c.cause()) }
+
+func isRefusal(cause string) bool {
+	return strings.Contains(strings.ToLower(cause), "connection refused")
 }
 
 func (c failingCheck) isClosed() bool { return closedPattern.MatchString(c.cause()) }

@@ -31,7 +31,13 @@ func describeEvidence(f *core.ReleaseFailure) string {
 	case check.Name != "":
 		clauses = append(clauses, check.Name+" does not pass")
 	}
-	return strings.Join(clauses, ", and ")
+	text := strings.Join(clauses, ", and ")
+
+	hasCrashed := f.Launch != nil && f.Launch.Failed() && !wasKilledByCheck(f.Launch)
+	if !hasCrashed && (isRefusal(f.Check.Error) || closedPattern.MatchString(f.Check.Error)) {
+		text += ". The app must listen on 0.0.0.0 and on the checked port, such as its containerPort or $PORT0"
+	}
+	return text
 }
 
 // DescribeRollback returns the reason and the evidence for an automatic rollback, without a final period. The caller must check

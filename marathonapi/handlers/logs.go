@@ -43,6 +43,10 @@ func (s *Server) taskLog(ctx context.Context, r *request, box sandbox) (err erro
 		opts.Since = core.NewTimestamp(t)
 	}
 
+	if box.agent.Engine != core.Mesos {
+		r.Response().Header().Set(types.HeaderCombinedLog, "true")
+	}
+
 	out := &taskOutput{r: r, contentType: typeText + "; charset=utf-8"}
 	if r.boolParam("follow") && r.Request().Method == http.MethodGet {
 		opts.Follow = func() bool { return !s.taskCondition(box).IsTerminal() }

@@ -140,8 +140,13 @@ func statusRoute[T any](path, summary string, read func(*Server, *request, *stat
 
 // advertisedURLs returns the values of StatusDetail.URL and StatusDetail.URLs. It omits the HTTP URLs of an app such as a database.
 func (s *Server) advertisedURLs(snap *state.Snapshot, id core.PathID, now core.Timestamp) (embedded string, reported []string) {
+	spec, exists := snap.Spec(id)
+	if exists && routing.HasOnlyUnusedPort(spec) {
+		return "", nil
+	}
+
 	reported = s.gateways.urlsOf(snap, id, now)
-	if spec, exists := snap.Spec(id); exists && !routing.MaySpeakHTTP(spec) {
+	if exists && !routing.MaySpeakHTTP(spec) {
 		return "", slices.DeleteFunc(reported, func(url string) bool { return strings.HasPrefix(url, "http") })
 	}
 

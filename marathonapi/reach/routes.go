@@ -17,8 +17,6 @@ const (
 	labelsField = "labels"
 	// internalGroup is the group for which the chart has a second gateway.
 	internalGroup = "internal"
-	// implicitPortName is the name of the port that an app gets if its definition mentions no ports.
-	implicitPortName = "default"
 )
 
 // proxy is a gateway that routes traffic, together with the entrances that it has for one app.
@@ -236,7 +234,7 @@ func (k *check) hasUsableHost(requested []routing.Entrance, proxies []proxy) boo
 
 		for _, p := range proxies {
 			// Outside a laptop, a host below localhost is good only for a first trial.
-			isUsable := p.Domain != "localhost" || p.IsEmbedded || port.Name == implicitPortName
+			isUsable := p.Domain != "localhost" || p.IsEmbedded || port.Name == routing.ImplicitPortName
 			if own := p.find(e); own != nil && len(own.Routes) > 0 && isUsable {
 				return true
 			}

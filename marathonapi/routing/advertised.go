@@ -9,6 +9,9 @@ import (
 	"stadion/core/discovery"
 )
 
+// ImplicitPortName is the name of the port that an app gets if its definition mentions no ports.
+const ImplicitPortName = "default"
+
 var (
 	// webPorts are the usual ports of web servers and frameworks.
 	webPorts = []uint16{80, 3000, 5000, 8000, 8080}
@@ -40,9 +43,35 @@ func listRoutes(spec core.RunSpec, isWanted func(Match) bool) (routes []string) 
 	return slices.Compact(routes)
 }
 
+// HasOnlyUnusedPort reports whether an app has only the implicit port, and nothing in its definition refers to it. That is usual
+// for a worker. The result is a guess, so it must not influence any route.
+func HasOnlyUnusedPort(spec core.RunSpec) bool {
+	app, isApp := spec.(*core.App)
+	ports := StateWithoutTasks(spec).Definition.Ports
+	if !isApp || len(ports) != 1 {
+		return false
+	}
+
+	port := ports[0]
+	command := strings.Join(app.Args, " ")
+	if app.Cmd != nil {
+		command = *app.Cmd
+	}
+
+	isImplicit := port.Name == ImplicitPortName && port.ContainerPort == 0
+	isRouted := len(port.Labels) > 0 || discovery.HasRoutingLabel(app.SpecLabels())
+	isChecked := port.HasHTTPCheck || strings.Contains(port.CheckProtocol, "TCP") || app.HasReadinessChecks()
+	isUsed := isRouted || isChecked || strings.Contains(command, "PORT")
+	return isImplicit && !isUsed
+}
+
 // MaySpeakHTTP reports whether an HTTP URL is worth showing for an app or pod. A gateway with --domain gives a host to every app with
 // a TCP port, including databases. The result is a guess, so it must not influence any route.
 func MaySpeakHTTP(spec core.RunSpec) bool {
+	if HasOnlyUnusedPort(spec) {
+		return false
+	}
+
 	state := StateWithoutTasks(spec)
 	if hasVHostLabel(state) || HasTraefikLabels(state.Labels) {
 		return true

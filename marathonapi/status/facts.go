@@ -9,6 +9,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/leader/observed"
+	"stadion/marathonapi/routing"
 	"stadion/marathonapi/specdiff"
 	"stadion/marathonapi/types"
 )
@@ -56,6 +57,9 @@ func appFacts(a *core.App) []types.Fact {
 		all = append(all,
 			listFactFunc("Service port", c.PortMappings, describePort),
 			listFactFunc("Volumes", slices.DeleteFunc(slices.Clone(c.Volumes), isInWiring), describeVolume))
+	}
+	if routing.HasOnlyUnusedPort(a) {
+		all = slices.DeleteFunc(all, func(f types.Fact) bool { return f.Name == "Service port" })
 	}
 	return append(all, listFactFunc("Health", a.HealthChecks, func(h core.HealthCheck) string {
 		return fmt.Sprintf("%s every %d s", observed.DescribeCheck(h), h.IntervalSeconds)

@@ -52,9 +52,9 @@ type planTotals struct {
 	// specs that change their engine; interrupted lists those that must stop first
 	moved, interrupted               []string
 	replaced, started, stopped, kept int
-	stoppedServing                   int  // serving instances that stop without a replacement
-	minServing                       int  // minimum number of serving instances during the upgrade
-	hasUncheckedReplacements         bool // some replacements have no health check
+	stoppedServing                   int // serving instances that stop without a replacement
+	minServing                       int // minimum number of serving instances during the upgrade
+	unchecked                        int // replacements that have no health check
 	destroyed, orphaned, boundStops  int
 	// instances that were already waiting to start and that the change keeps
 	waiting int
@@ -204,6 +204,9 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 		t.addRollingUpgrade(e, isMove, serving+kept)
 	}
 
+	if replaced > 0 && !e.To.HasHealthChecks() {
+		t.unchecked += replaced
+	}
 	if e.Start > replaced {
 		t.waiting += waiting
 	}
@@ -228,7 +231,6 @@ func (t *planTotals) addRollingUpgrade(e Effect, isMove bool, serving int) {
 	besideCanaries := deployments.OldInstancesKept(e.To, canaries)
 
 	t.minServing += min(minimum, serving)
-	t.hasUncheckedReplacements = t.hasUncheckedReplacements || !e.To.HasHealthChecks()
 	if e.Release.NeedsPromotion() {
 		t.needsPromotion = true
 		t.canaries += canaries
@@ -244,9 +246,12 @@ func (t *planTotals) sentences() (all []string) {
 	}
 
 	replaceNote := ""
-	if t.hasUncheckedReplacements {
+	switch {
+	case t.unchecked == t.replaced:
 		replaceNote = ", without a health check"
-	} else if t.minServing > 0 {
+	case t.unchecked > 0:
+		replaceNote = fmt.Sprintf(", %d of them without a health check", t.unchecked)
+	case t.minServing > 0:
 		replaceNote = fmt.Sprintf(", keeping at least %d available", t.minServing)
 	}
 	fields := slices.DeleteFunc(slices.Clone(t.fields), func(f types.Field) bool {

@@ -41,7 +41,6 @@ func (r *Reader) addRelease(d *types.StatusDetail, spec core.RunSpec) {
 			MaxFailures:   release.Policy.Failures,
 			Policy:        release.Policy,
 			IsReplacement: release.IsReplacement,
-			HasRoutes:     observed.HasRoutes(spec),
 			Responses:     r.releaseResponses(spec),
 			WaitsFor:      slices.DeleteFunc(slices.Clone(release.WaitsFor), func(id core.PathID) bool { return !r.CanView(id) }),
 		}

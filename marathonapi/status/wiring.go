@@ -8,6 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/discovery"
+	"stadion/leader/observed"
 	"stadion/marathonapi/explain"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
@@ -18,7 +19,7 @@ import (
 func (r *Reader) wiringOf(spec core.RunSpec) types.Wiring {
 	ports := routing.StateWithoutTasks(spec).Definition.Ports
 	return types.Wiring{
-		HasPorts:  len(ports) > 0,
+		HasRoutes: observed.HasRoutes(spec),
 		Addresses: r.vipAddresses(ports),
 		Hosts:     routing.DeclaredHosts(spec),
 		Files:     configFilePaths(spec),

@@ -41,3 +41,6 @@ type ExecResult struct {
 // ExecDisabledMessage is the message of the error that rejects all commands in tasks. Errors of Marathon's API have no code,
 // so clients compare the whole message.
 const ExecDisabledMessage = "Running commands in tasks is disabled. Start the servers with --task_exec."
+
+// HeaderCombinedLog is set on a log that contains both streams, whichever stream the request has selected.
+const HeaderCombinedLog = "X-Stadion-Combined-Log"

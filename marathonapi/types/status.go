@@ -195,8 +195,6 @@ type ReleaseStatus struct {
 	Reason      string            `json:"reason,omitempty"`      // why the release failed
 
 	Policy core.RollbackPolicy `json:"policy,omitzero"` // zero without an automatic rollback, and after a failure
-	// HasRoutes is set if the candidate has a VIP or labels for a load balancer.
-	HasRoutes bool `json:"routed,omitempty"`
 	// Responses is set while the release runs, once a gateway has reported a response.
 	Responses *ReleaseResponses `json:"responses,omitempty"`
 }

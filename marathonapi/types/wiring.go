@@ -15,7 +15,7 @@ const MaxNamedInstances = 3
 
 // Wiring describes the names, files and secrets that a definition declares. It does not say whether anything serves the names.
 type Wiring struct {
-	HasPorts  bool        `json:"hasPorts,omitempty"`
+	HasRoutes bool        `json:"routed,omitempty"`    // it has a VIP or labels for a load balancer
 	Addresses []string    `json:"addresses,omitempty"` // the VIPs as host:port, named VIPs first
 	Hosts     []string    `json:"hosts,omitempty"`     // the hosts and paths of its routes
 	Files     []string    `json:"files,omitempty"`     // the paths of its configuration files

@@ -169,10 +169,25 @@ func (a *appPage) MainAddress() string {
 	return cmp.Or(slices.Concat([]string{a.WebURL()}, a.Wiring.Addresses, a.URLs)...)
 }
 
-// HasWiring reports whether the app has a port, a route, a file or a secret.
-func (a *appPage) HasWiring() bool {
-	w := a.Wiring
-	return w.HasPorts || len(a.URLs)+len(w.Hosts)+len(w.Files)+len(w.Secrets) > 0
+// OtherAddresses returns the URLs, hosts and VIPs for the details. It lists each route once, and omits that of MainAddress.
+func (a *appPage) OtherAddresses() (addresses []string) {
+	secure := slices.DeleteFunc(slices.Clone(a.URLs), func(u string) bool { return !strings.HasPrefix(u, "https:") })
+	isListed := map[string]bool{"": true, routeOf(a.MainAddress()): true}
+	for _, address := range slices.Concat(a.Wiring.Addresses, secure, a.URLs, []string{a.HostURL}, a.Wiring.Hosts) {
+		if route := routeOf(address); !isListed[route] {
+			isListed[route] = true
+			addresses = append(addresses, address)
+		}
+	}
+	return addresses[:min(len(addresses), maxAddresses)]
+}
+
+// routeOf returns the host and the path of an HTTP URL. It returns any other address unchanged.
+func routeOf(address string) string {
+	if u, err := url.Parse(address); err == nil && (u.Scheme == "http" || u.Scheme == "https") {
+		address = u.Hostname() + u.Path
+	}
+	return strings.TrimSuffix(address, "/")
 }
 
 // ListedSecrets returns the secrets for which the summary has room.
@@ -180,32 +195,21 @@ func (a *appPage) ListedSecrets() []types.SecretUse {
 	return a.Wiring.Secrets[:min(len(a.Wiring.Secrets), maxSecrets)]
 }
 
-// keyFacts names the facts that start the summary of every app, so that they are always in the same place.
-var keyFacts = []string{"Version", "Per instance", "Health"}
-
-// KeyFacts returns one fact for each name in keyFacts.
-func (a *appPage) KeyFacts() (facts []types.Fact) {
-	for _, name := range keyFacts {
-		fact := types.Fact{Name: name, Text: "–"}
-		n := slices.IndexFunc(a.Facts, func(f types.Fact) bool { return f.Name == name })
-		if n >= 0 {
-			fact = a.Facts[n]
-		}
-		facts = append(facts, fact)
-	}
-	return facts
-}
-
-// OtherFacts returns the facts that KeyFacts omits.
-func (a *appPage) OtherFacts() []types.Fact {
-	return slices.DeleteFunc(slices.Clone(a.Facts), func(f types.Fact) bool { return slices.Contains(keyFacts, f.Name) })
+// namesHost reports whether the value of a label contains one of the app's hosts, which the page already shows.
+func (a *appPage) namesHost(value string) bool {
+	words := strings.FieldsFunc(value, func(r rune) bool { return strings.ContainsRune(" ,;:`\"()", r) })
+	return slices.ContainsFunc(a.Wiring.Hosts, func(route string) bool {
+		host, _, _ := strings.Cut(route, "/")
+		return slices.Contains(words, host)
+	})
 }
 
 // Limits on the settings, labels and secrets that an app's page lists. The JSON tab shows all of them.
 const (
-	maxSettings = 50 // per section
-	maxLabels   = 10
-	maxSecrets  = 5
+	maxSettings  = 50 // per section
+	maxLabels    = 10
+	maxSecrets   = 5
+	maxAddresses = 20
 )
 
 func (p *page) serveApp(d types.StatusDetail) (err error) {
@@ -216,17 +220,12 @@ func (p *page) serveApp(d types.StatusDetail) (err error) {
 		return err
 	}
 
-	a := &appPage{StatusDetail: d, Panel: p.newDiagnosisPanel(d.ID, d.Status, d.Diagnosis, d.Cause), Tab: p.Query.Get("tab")}
-	for name, value := range gjson.GetBytes(d.Definition, "labels").ForEach {
-		if text := value.Str; len(a.Labels) < maxLabels && specdiff.DisplayValue(p.Secret, name.Str, text) == text {
-			a.Labels = append(a.Labels, types.Fact{Name: name.Str, Text: text})
-		}
+	a := &appPage{StatusDetail: d, Tab: p.Query.Get("tab")}
+	if a.Tab != "" && a.Diagnosis != nil { // Only the first tab shows the log of a diagnosis.
+		a.Diagnosis.Task = ""
 	}
-
-	p.suggestMissingSecret(a.Panel, d.Wiring.Secrets)
-	if d.RolledBackTask != "" && a.Panel == nil {
-		a.RolledBackLog = p.readExcerpt(client.TaskRef{ID: string(d.RolledBackTask)}, diagnosisLogLines)
-	}
+	a.Panel = p.newDiagnosisPanel(a.ID, a.Status, a.Diagnosis, a.Cause)
+	p.suggestMissingSecret(a.Panel, a.Wiring.Secrets)
 
 	switch a.Tab {
 	case "logs":
@@ -237,14 +236,30 @@ func (p *page) serveApp(d types.StatusDetail) (err error) {
 		err = p.getPage("/v2/status/history"+string(d.ID), &a.History)
 	default:
 		a.Tab = ""
-		err = p.getPage("/v2/status/instances", &a.Instances, "app", string(d.ID), "embed", "usage")
-		a.UsagePanel = p.loadUsage(d.ID, "")
-		a.TrafficCharts = newTrafficCharts(&d, p.Cluster.Now)
+		err = p.loadOverview(a)
 	}
 	if err != nil {
 		return err
 	}
 	return p.render("app", string(d.ID), a)
+}
+
+// loadOverview loads the first tab of an app's page.
+func (p *page) loadOverview(a *appPage) error {
+	for name, value := range gjson.GetBytes(a.Definition, "labels").ForEach {
+		isSecret := specdiff.DisplayValue(p.Secret, name.Str, value.Str) != value.Str
+		if len(a.Labels) < maxLabels && !isSecret && !a.namesHost(value.Str) {
+			a.Labels = append(a.Labels, types.Fact{Name: name.Str, Text: value.Str})
+		}
+	}
+
+	if a.RolledBackTask != "" && a.Panel == nil {
+		a.RolledBackLog = p.readExcerpt(client.TaskRef{ID: string(a.RolledBackTask)})
+	}
+
+	a.UsagePanel = p.loadUsage(a.ID, "")
+	a.TrafficCharts = newTrafficCharts(&a.StatusDetail, p.Cluster.Now)
+	return p.getPage("/v2/status/instances", &a.Instances, "app", string(a.ID), "embed", "usage")
 }
 
 // indentJSON formats JSON for display. It returns invalid JSON unchanged.

@@ -25,9 +25,6 @@ type button struct {
 	Post       bool
 }
 
-// diagnosisLogLines is the number of log lines from each stream that a diagnosis shows.
-const diagnosisLogLines = 6
-
 func (p *page) newDiagnosisPanel(id core.PathID, state core.Status, a *core.Diagnosis,
 	cause *types.HistoryEvent) *diagnosisPanel {
 	if a == nil {
@@ -41,7 +38,7 @@ func (p *page) newDiagnosisPanel(id core.PathID, state core.Status, a *core.Diag
 
 	panel.Cause = cause
 	if a.Task != "" {
-		panel.Lines = p.readExcerpt(client.TaskRef{ID: string(a.Task)}, diagnosisLogLines)
+		panel.Lines = p.readExcerpt(client.TaskRef{ID: string(a.Task)})
 	}
 
 	for _, advice := range a.Advice {

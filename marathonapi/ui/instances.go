@@ -60,7 +60,7 @@ func (p *page) serveInstanceTab(i *instancePage) error {
 	case "shell": // The page's script opens the connection, so there is nothing to load.
 	default:
 		i.Tab = ""
-		i.Lines = p.readExcerpt(i.Ref, 2*diagnosisLogLines)
+		i.Lines = p.readExcerpt(i.Ref)
 		if i.Status != core.StatusEnded {
 			i.UsagePanel = p.loadUsage(i.Spec, i.ID)
 		}

@@ -54,7 +54,7 @@ func (p *page) serveJob(j *jobPage) error {
 	if ended >= 0 && j.LastResult == core.StateFailed && p.offset() == 0 {
 		j.Run = j.Runs[ended]
 		if len(j.Run.Tasks) > 0 {
-			j.Lines = p.readExcerpt(client.TaskRef{ID: lastTaskID(j.Run.Tasks)}, diagnosisLogLines)
+			j.Lines = p.readExcerpt(client.TaskRef{ID: lastTaskID(j.Run.Tasks)})
 		}
 	}
 

@@ -6,6 +6,7 @@ import (
 	"hash/crc32"
 	"html/template"
 	"io"
+	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
@@ -21,14 +22,38 @@ const (
 	maxLineLength = 2000            // characters per line
 	bytesPerLine  = 300             // average size of the HTML that is allowed per requested line
 	agentTimeout  = 2 * time.Second // keeps an unresponsive agent from blocking the page
+
+	excerptLines  = 50  // of a diagnosis
+	contextLines  = 3   // before and after a match
+	maxStackLines = 100 // indented lines after a match
 )
 
 // logExcerpt holds the last lines of a log.
 type logExcerpt struct {
 	Task    string
 	Lines   []logLine
-	Cut     bool   // earlier lines may exist
-	Problem string // why the log could not be read
+	Stream  string      // empty if the lines can be from both streams
+	Match   logPosition // of the last match of a search
+	Cut     bool        // earlier lines may exist
+	Problem string      // why the log could not be read
+}
+
+// logPosition identifies a line on the page of a log.
+type logPosition struct {
+	Lines int // the number of lines that the page must show
+	ID    string
+}
+
+// URL returns the page of the whole log. After a search, the page opens at the last match.
+func (e *logExcerpt) URL() string {
+	query := url.Values{}
+	if e.Stream != "" {
+		query.Set("stream", e.Stream)
+	}
+	if e.Match.Lines > defaultLogLines {
+		query.Set("lines", strconv.Itoa(e.Match.Lines))
+	}
+	return (&url.URL{Path: "/ui/instances/" + e.Task + "/log", RawQuery: query.Encode(), Fragment: e.Match.ID}).String()
 }
 
 // logLine is a log line. Its line number is unknown, so its ID is a hash of its text.
@@ -37,8 +62,7 @@ type logLine struct {
 	HTML template.HTML
 }
 
-// readLog reads the last lines of a stream, or of both streams if stream is empty. If the search string is not empty,
-// it returns only the lines that contain that string.
+// readLog reads the last lines of a stream. If the search string is not empty, it returns the last matches and their context.
 func (p *page) readLog(task client.TaskRef, stream string, lines int, search string) *logExcerpt {
 	ctx, cancel := context.WithTimeout(p.r.Context(), agentTimeout)
 	defer cancel()
@@ -49,15 +73,16 @@ func (p *page) readLog(task client.TaskRef, stream string, lines int, search str
 	}
 	text, err := p.downloadLog(ctx, task, o)
 
-	if stream == "" {
-		lines *= 2
-	}
 	e := newLogExcerpt(string(text), lines, search)
-	e.Task = task.ID
-	if err != nil {
-		e.Problem = format.Sentence("cannot read the log: " + err.Error())
-	}
+	e.Task, e.Stream, e.Problem = task.ID, stream, describeLogError(err)
 	return e
+}
+
+func describeLogError(err error) string {
+	if err == nil {
+		return ""
+	}
+	return format.Sentence("cannot read the log: " + err.Error())
 }
 
 // downloadLog returns a log. If the transfer fails, it returns the text that it has read together with the error.
@@ -70,50 +95,112 @@ func (p *page) downloadLog(ctx context.Context, task client.TaskRef, o client.Lo
 	return io.ReadAll(body)
 }
 
-// readExcerpt reads the last lines of both streams for a diagnosis. It omits the informational lines of Mesos.
-func (p *page) readExcerpt(task client.TaskRef, lines int) *logExcerpt {
+// readExcerpt reads the lines that are shown with a diagnosis.
+func (p *page) readExcerpt(task client.TaskRef) *logExcerpt {
 	ctx, cancel := context.WithTimeout(p.r.Context(), agentTimeout)
 	defer cancel()
 
-	text, err := p.api.LogExcerpt(ctx, task, lines)
-	e := newLogExcerpt(text, 2*lines, "")
-	e.Task = task.ID
-	if err != nil {
-		e.Problem = format.Sentence("cannot read the log: " + err.Error())
-	}
+	text, err := p.api.LogExcerpt(ctx, task)
+	e := newLogExcerpt(text, excerptLines, "")
+	e.Task, e.Problem = task.ID, describeLogError(err)
 	return e
 }
 
+// newLogExcerpt returns the last lines of a text, or about that many lines around the last matches of a search.
 func newLogExcerpt(text string, limit int, search string) *logExcerpt {
-	e := &logExcerpt{}
-	budget := limit*bytesPerLine + maxLineLength
-	lines := slices.Collect(strings.Lines(strings.ToValidUTF8(text, "�")))
+	var lines []string
+	for line := range strings.Lines(strings.ToValidUTF8(text, "�")) {
+		lines = append(lines, strings.TrimRight(line, "\r\n"))
+	}
 
-	for _, l := range slices.Backward(lines) {
-		l = strings.TrimRight(l, "\r\n")
-		if strings.Contains(strings.ToLower(l), strings.ToLower(search)) {
-			// Progress bars overwrite themselves with carriage returns, so keep only the final state.
-			html := colorize(format.Truncate(l[strings.LastIndexByte(l, '\r')+1:], maxLineLength))
-			e.Lines = append(e.Lines, logLine{fmt.Sprintf("L%x", crc32.ChecksumIEEE([]byte(l))), html})
-			budget -= len(html)
+	e := &logExcerpt{}
+	isMatch := func(line string) bool {
+		return search != "" && strings.Contains(strings.ToLower(line), strings.ToLower(search))
+	}
+	if search == "" {
+		e.Cut = len(lines) >= limit
+		lines = lines[max(0, len(lines)-limit):]
+	} else {
+		e.Match = findLastMatch(lines, isMatch)
+		lines, e.Cut = selectMatches(lines, limit, isMatch)
+	}
+
+	budget := max(limit, len(lines))*bytesPerLine + maxLineLength
+	ids := lineIDs(lines)
+	for n, l := range slices.Backward(lines) {
+		// Progress bars overwrite themselves with carriage returns, so keep only the final state.
+		html := colorize(format.Truncate(l[strings.LastIndexByte(l, '\r')+1:], maxLineLength))
+		if isMatch(l) {
+			html = "<mark>" + html + "</mark>"
 		}
-		e.Cut = len(e.Lines) == limit || budget < 0
-		if e.Cut {
+		e.Lines = append(e.Lines, logLine{ids[n], html})
+
+		if budget -= len(html); budget < 0 {
+			e.Cut = true
 			break
 		}
 	}
 
 	slices.Reverse(e.Lines)
+	return e
+}
 
-	// Equal lines have the same hash, so number them to keep the IDs unique.
+// lineIDs returns the ID of each line. Equal lines have the same hash, so they are numbered.
+func lineIDs(lines []string) (ids []string) {
 	seen := map[string]int{}
-	for n, l := range e.Lines {
-		seen[l.ID]++
-		if seen[l.ID] > 1 {
-			e.Lines[n].ID += "-" + strconv.Itoa(seen[l.ID])
+	for _, line := range lines {
+		id := fmt.Sprintf("L%x", crc32.ChecksumIEEE([]byte(line)))
+		if seen[id]++; seen[id] > 1 {
+			id += "-" + strconv.Itoa(seen[id])
+		}
+		ids = append(ids, id)
+	}
+	return ids
+}
+
+// findLastMatch returns the position of the last match, or the zero value. It leaves room for the log to grow.
+func findLastMatch(lines []string, isMatch func(string) bool) logPosition {
+	for n, line := range slices.Backward(lines) {
+		if isMatch(line) {
+			shown := min(max(defaultLogLines, 2*(len(lines)-n)), maxLogLines)
+			ids := lineIDs(lines[min(n, max(0, len(lines)-shown)) : n+1])
+			return logPosition{shown, ids[len(ids)-1]}
 		}
 	}
-	return e
+	return logPosition{}
+}
+
+// selectMatches returns the last matches with the lines around them, and reports whether the limit has excluded a match. The context
+// includes the indented lines after a match, so that a stack trace is complete.
+func selectMatches(lines []string, limit int, isMatch func(string) bool) (selected []string, isCut bool) {
+	isIndented := func(line string) bool { return strings.HasPrefix(line, " ") || strings.HasPrefix(line, "\t") }
+
+	first := len(lines) // the earliest selected line
+	for n, line := range slices.Backward(lines) {
+		if !isMatch(line) {
+			continue
+		}
+		if isCut = len(selected) >= limit; isCut {
+			break
+		}
+
+		end := n + 1
+		for end < min(first, n+maxStackLines) && isIndented(lines[end]) {
+			end++
+		}
+		end = min(end+contextLines, first)
+		if end < first && len(selected) > 0 {
+			selected = append(selected, "…")
+		}
+
+		first = max(0, n-contextLines)
+		for _, l := range slices.Backward(lines[first:end]) {
+			selected = append(selected, l)
+		}
+	}
+
+	slices.Reverse(selected)
+	return selected, isCut
 }
 
 // escapePattern matches terminal control sequences (ECMA-48). The capture group holds the parameters of SGR sequences,

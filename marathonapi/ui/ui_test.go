@@ -43,12 +43,29 @@ func TestExcerpt(t *testing.T) { // U-53
 		e.Lines[0].ID == e.Lines[3].ID || e.Cut {
 		t.Errorf("excerpt = %+v, want 5 escaped lines, distinct IDs for equal lines, and nothing cut", e)
 	}
-	if e := newLogExcerpt("one\nTwo\nthree\n", 10, "tw"); len(e.Lines) != 1 {
-		t.Errorf("found %v", e.Lines)
-	}
 	e = newLogExcerpt(strings.Repeat(strings.Repeat("<", 3*maxLineLength)+"\n", defaultLogLines), defaultLogLines, "")
 	if size := len(fmt.Sprint(e.Lines)); size > 110_000 || !e.Cut {
 		t.Errorf("%d bytes", size)
+	}
+}
+
+func TestMatchHasContextAndLink(t *testing.T) {
+	const trace = "1\n2\n3\n4\nTraceback\n a\n b\n c\n d\nKeyError\n5\n6\n7\n"
+	const shown = "2,3,4,<mark>Traceback</mark>, a, b, c, d,KeyError,5,6,"
+	e := newLogExcerpt(trace+trace, 20, "traceback")
+	e.Task, e.Stream = "t", "stderr"
+
+	got := ""
+	for _, l := range e.Lines {
+		got += string(l.HTML) + ","
+	}
+	if want := shown + "…," + shown; got != want {
+		t.Errorf("the search shows %s, want %s", got, want)
+	}
+
+	page := newLogExcerpt(trace+trace, defaultLogLines, "")
+	if want := "/ui/instances/t/log?stream=stderr#" + page.Lines[17].ID; e.URL() != want {
+		t.Errorf("URL() = %s, want %s", e.URL(), want)
 	}
 }
 

@@ -21,10 +21,10 @@ const (
 	reachTimeout = 2 * time.Second
 )
 
-// printAddresses prints the VIP and URL of an app or pod, if it has them, and the addresses of its up-to-date instances. If they are
-// inside a Kubernetes cluster and out of reach, it prints a way through the API server instead.
+// printAddresses prints the URL of an app or pod. For a new one, it also prints the VIP and the addresses of the instances. If they
+// are inside a Kubernetes cluster and out of reach, it prints a way through the API server instead.
 func (w *changeWatcher) printAddresses(s *watchedSpec) {
-	if vips := s.Wiring.Addresses; len(vips) > 0 {
+	if vips := s.Wiring.Addresses; len(vips) > 0 && s.isCreated {
 		w.log.printLine("Its address for other apps is %s", vips[0])
 	}
 
@@ -33,6 +33,10 @@ func (w *changeWatcher) printAddresses(s *watchedSpec) {
 		if url != "" {
 			w.out.printLine("%s", url)
 		}
+	}
+
+	if !s.isCreated {
+		return
 	}
 
 	addresses := w.listAddresses(s.ID)

@@ -19,7 +19,7 @@ var helpSections = []struct {
 
 var inspectCommands = []command{
 	{use: "list [WORD…]", short: "List apps and pods, once or live", bind: withOptions((*invocation).list),
-		hasOutput: true, complete: completeFilters, suggestFor: []string{"status", "ps", "apps", "ls", "get"},
+		hasOutput: true, complete: completeFilters, suggestFor: []string{"status", "ps", "apps", "ls", "get", "top"},
 		long: `Each WORD filters the list. A plain word matches any part of an ID, and
 team:shop matches a label. You can also filter by status (is:failing), kind
 (is:pod), image (image:web), agent (host:node-07) or user (by:ben). Jobs
@@ -54,7 +54,7 @@ group, it prints the logs of its apps and pods and the latest run of each job.`}
 
 var changeCommands = []command{
 	{use: "deploy FILE…|DIR|-", short: "Create or update apps and jobs from files", bind: withOptions((*invocation).deploy),
-		hasOutput: true, needs: manualConnect,
+		hasOutput: true, needs: manualConnect, suggestFor: []string{"up", "apply"},
 		long: `The files contain apps, pods and jobs, or a single group, in JSON or YAML. The
 server accepts all apps and pods or none. Apps without a dependency or a common
 new image are rolled back separately. Omitted fields are reset, except the
@@ -96,7 +96,7 @@ An index selects an element of a list. The next unused index adds an element:
 
   stadion set /shop/web 'healthChecks[0].path=/healthz' 'constraints[1]-'`},
 	{use: "scale ID… N", short: "Change the number of instances (0 suspends)", bind: withOptions((*invocation).scale),
-		hasOutput: true, complete: completeApps,
+		hasOutput: true, complete: completeApps, suggestFor: []string{"stop", "start", "suspend"},
 		long: "N is a count (30), a difference (+5 or -2) or a factor (3x)."},
 	{use: "restart ID…", short: "Replace all instances with a rolling restart", bind: withOptions((*invocation).restart),
 		hasOutput: true, complete: completeApps},

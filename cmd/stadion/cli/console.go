@@ -25,6 +25,8 @@ type stream struct {
 	ansi          bool // use colors and redraw lines in place
 	liveLines     int  // the number of lines drawn by redraw, which the next write erases
 	timestamps    bool // prefix each line with the time
+
+	printed progressLog // the progress that was written as permanent lines
 }
 
 func newStream(w io.Writer) *stream {

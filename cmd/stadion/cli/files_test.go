@@ -18,7 +18,7 @@ func TestDirectoriesAreReadCompletely(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"/x is valid", "/y is valid", "nor YAML: apps/z.jsn."} {
+	for _, want := range []string{"2 definitions are valid", "nor YAML: apps/z.jsn."} {
 		expectOutput(t, "", "validate --offline --strict apps apps/a", 0, want)
 	}
 	expectOutput(t, "", "deploy apps copy.json", exitUsage, "/x is defined in both")
@@ -58,7 +58,7 @@ func TestUnusedVariableCausesAWarning(t *testing.T) {
 	expectOutput(t, app, validate+" --var TAG=2", exitUsage, `no definition contains ${var.TAG}; did you mean "tag"?`)
 	expectOutput(t, app, validate+" --var REGION=2", exitUsage, "no definition contains ${var.REGION}\n")
 	expectOutput(t, app, validate+" --var literal=2", exitUsage, "no definition contains ${var.literal}")
-	expectOutput(t, `{"id": "b", "cmd": "run"}`+app, validate, 0, "is valid")
+	expectOutput(t, `{"id": "b", "cmd": "run"}`+app, validate, 0, "are valid")
 }
 
 func TestUnquotedPlaceholderGetsAdvice(t *testing.T) {

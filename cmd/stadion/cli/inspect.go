@@ -271,7 +271,8 @@ func (c *invocation) printDiagnosis(a *core.Diagnosis, cause *types.HistoryEvent
 	}
 
 	c.out.printLine("%s", joinWords(a.Headline, a.Sentence))
-	for _, line := range c.logExcerpt(a.Task) {
+	excerpt := c.logExcerpt(a.Task)
+	for _, line := range excerpt {
 		c.out.printLine("%s", line)
 	}
 
@@ -293,7 +294,8 @@ func (c *invocation) printDiagnosis(a *core.Diagnosis, cause *types.HistoryEvent
 		c.out.printLine("%s", a.Outlook)
 	}
 	for _, advice := range a.Advice {
-		if line := commandForAdvice(advice); line != "" {
+		isInExcerpt := advice.Verb == core.AdviceShowLog && len(excerpt) > 0
+		if line := commandForAdvice(advice); line != "" && !isInExcerpt {
 			c.out.printLine("%s", c.addServerFlags(advice.Label+": "+line))
 		}
 	}

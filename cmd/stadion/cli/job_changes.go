@@ -385,7 +385,7 @@ func (c *invocation) runProgress(key core.JobKey, id string) (*progress, error) 
 
 	lines := []string{joinWords(text, format.Sentence(run.Message))}
 	for _, a := range firstN(append(stepTasks(run), lastAttempt(run.Tasks)...), 1) {
-		lines = append(lines, c.logExcerpt(a.TaskID)...)
+		lines = append(lines, c.quoteLog(a.TaskID)...)
 	}
 	return nil, exitErrorf(exitFailed, "%s", strings.Join(lines, "\n")).
 		withHint("Show the logs: stadion logs %s %s", format.ShellQuote(c.jobName(key)), id)

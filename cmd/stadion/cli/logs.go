@@ -27,14 +27,22 @@ import (
 const (
 	maxLogs           = 10       // the maximum number of logs to read at once
 	maxLineBytes      = 16 << 20 // longer lines are split to limit memory use
-	logExcerptLines   = 5        // lines from each stream
 	logExcerptWidth   = 2000     // characters per line
 	logExcerptTimeout = 5 * time.Second
 )
 
-// logExcerpt returns the last lines of a task's log, to be shown with a diagnosis. It returns nil if the log is
+// logExcerpt returns the result of quoteLog, followed by the command that prints the whole log.
+func (c *invocation) logExcerpt(task core.TaskID) []string {
+	lines := c.quoteLog(task)
+	if len(lines) == 0 {
+		return nil
+	}
+	return append(lines, c.addServerFlags("Show log: stadion logs "+format.ShellQuote(string(task))+" --tail 0"))
+}
+
+// quoteLog returns an excerpt of a task's log, to be shown with a diagnosis. It returns nil if the log is
 // unavailable, because the diagnosis is useful without it.
-func (c *invocation) logExcerpt(task core.TaskID) (lines []string) {
+func (c *invocation) quoteLog(task core.TaskID) (lines []string) {
 	if task == "" {
 		return nil
 	}
@@ -43,7 +51,7 @@ func (c *invocation) logExcerpt(task core.TaskID) (lines []string) {
 	defer cancel()
 
 	// Ignore errors, because a partial excerpt is still useful.
-	excerpt, _ := c.api.LogExcerpt(ctx, client.TaskRef{ID: string(task)}, logExcerptLines)
+	excerpt, _ := c.api.LogExcerpt(ctx, client.TaskRef{ID: string(task)})
 	for line := range strings.Lines(excerpt) {
 		lines = append(lines, "  | "+format.Truncate(redact.String(strings.TrimRight(line, "\r\n")), logExcerptWidth))
 	}
@@ -191,8 +199,7 @@ func (r *logReader) copyLog(i types.InstanceStatus, tail int, withPrefix bool) e
 	})
 }
 
-// reportEmptyLog tells the user that an instance's log is empty. If the instance is starting or unhealthy, it also
-// suggests running the health check's command in the task.
+// reportEmptyLog tells the user that an instance's log is empty, and where else the cause of a problem may be.
 func (r *logReader) reportEmptyLog(i types.InstanceStatus) {
 	owner := ""
 	if i.ID != "" { // Only the task is known for a job run.
@@ -203,9 +210,21 @@ func (r *logReader) reportEmptyLog(i types.InstanceStatus) {
 		state = "has no lines in that period."
 	}
 	r.log.printLine("%s", joinWords("The", r.stream, "log", owner, state))
-	if i.Status == core.StatusStarting || i.Status == core.StatusUnhealthy {
+
+	if r.hasEarlierFailure(i) {
+		r.suggest("Show the log of the last failed instance: stadion logs %s --ended", i.Spec)
+	} else if i.Status == core.StatusStarting || i.Status == core.StatusUnhealthy {
 		r.suggest("If a health check fails, try its command in the task: stadion exec %s COMMAND", taskName(i))
 	}
+}
+
+// hasEarlierFailure reports whether the last launch of an active instance's app or pod has failed.
+func (r *logReader) hasEarlierFailure(i types.InstanceStatus) bool {
+	if i.Spec == "" || i.Status == core.StatusEnded {
+		return false
+	}
+	list, err := r.backend.listInstances(i.Spec, "", 1)
+	return err == nil && len(list.Ended) > 0 && list.Ended[0].Failed
 }
 
 // forEachLine calls f with each line of r, without its line break. It splits lines that exceed maxLineBytes.
@@ -313,8 +332,20 @@ func (r *logReader) launchedSince(id core.PathID, start core.Timestamp) []types.
 	})
 }
 
+type execOptions struct{ containerOptions }
+
+func (o *execOptions) addFlags(f *pflag.FlagSet) {
+	o.containerOptions.addFlags(f)
+
+	// Users of Docker and kubectl type -it from habit. The command always passes its input on, and detects a terminal.
+	for _, name := range []string{"interactive", "tty"} {
+		f.BoolP(name, name[:1], false, "Has no effect")
+		f.Lookup(name).Hidden = true
+	}
+}
+
 // exec runs a command in a task and exits with that command's exit code.
-func (c *invocation) exec(o *containerOptions, args []string) error {
+func (c *invocation) exec(o *execOptions, args []string) error {
 	if d, err := c.resolveExisting(args[0]); err == nil && string(d.ID) != "/"+strings.Trim(args[0], "/") {
 		return exitErrorf(exitUsage, "This command requires the full ID.").withHint("Use the full ID: stadion exec %s", d.ID)
 	}

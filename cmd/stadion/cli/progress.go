@@ -2,10 +2,12 @@ package cli
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 	"unicode"
+	"unicode/utf8"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -18,37 +20,49 @@ const (
 	maxOutage             = 2 * time.Minute // how long a wait tolerates an unreachable server
 )
 
-// progress describes the current state of an operation that a command is waiting for.
+// progress describes the current state of an operation that a command is waiting for, or of one of its apps.
 type progress struct {
-	subject  core.PathID // the app or pod that text is about; may be empty
-	text     string
-	withBars string // the same text with progress bars, for terminals; may be empty
+	subject core.PathID // the app or pod that text is about; may be empty
+	text    string
+	// state identifies the progress in a log, which gets one line for each state of a subject. It defaults to text.
+	state    string
+	bar      string // the instances as cells, for terminals; may be empty
 	reason   string // the server's explanation of the wait
 	fix      string // suggested command that solves the problem; may be empty
 	deadline string // a sentence about the server's deadline; may be empty
+	outlook  string // further advice, which only the error of a timeout includes
 	// isSettling is set if all instances are ready and the command is only waiting for the --steady period.
 	isSettling bool
+
+	rows []*progress // the progress of each app and pod, which is displayed instead of this summary
 }
 
-// progressLog decides which progress is worth a new line in a log.
-type progressLog struct {
-	headline    string
-	hasDeadline bool
-	reasons     []string // printed since the other fields have changed, without their digits
+// displayedRows returns at least one row.
+func (p *progress) displayedRows() []*progress {
+	if len(p.rows) == 0 {
+		return []*progress{p}
+	}
+	return p.rows
+}
+
+// progressLog decides which progress is worth a new line in a log. It holds the printed reasons, without their digits.
+type progressLog map[progressKey][]string
+
+type progressKey struct {
+	subject core.PathID
+	state   string
 }
 
 // add records a progress, and reports whether it says anything new. Clocks and counters in a reason change all the time, so
 // a reason is new only if it has new words.
-func (l *progressLog) add(p *progress, hasDeadline bool) (isNew bool) {
-	if p.headline() != l.headline || hasDeadline != l.hasDeadline {
-		*l = progressLog{headline: p.headline(), hasDeadline: hasDeadline}
-	}
-
+func (l progressLog) add(p *progress) (isNew bool) {
+	key := progressKey{p.subject, cmp.Or(p.state, p.text)}
 	reason := strings.Join(strings.FieldsFunc(p.reason, unicode.IsDigit), "")
-	if slices.ContainsFunc(l.reasons, func(printed string) bool { return strings.HasPrefix(printed, reason) }) {
+	if slices.ContainsFunc(l[key], func(printed string) bool { return strings.HasPrefix(printed, reason) }) {
 		return false
 	}
-	l.reasons = append(l.reasons, reason)
+
+	l[key] = append(l[key], reason)
 	return true
 }
 
@@ -72,23 +86,18 @@ func (c *invocation) waitTimeout(timeout time.Duration) time.Duration {
 
 // timeoutError returns the error for a wait that timed out with the progress p.
 func timeoutError(timeout time.Duration, p *progress, resumeCommand string) *Error {
-	return exitErrorf(exitTimeout, "Timed out after %s: %s", format.Duration(timeout), p).
+	return exitErrorf(exitTimeout, "Timed out after %s: %s", format.Duration(timeout), strings.TrimSpace(p.String()+" "+p.outlook)).
 		withHint("The operation continues. %s", strings.TrimSpace(p.fix+"   Follow it: "+resumeCommand)).about(p.subject)
 }
 
 // poll calls check repeatedly and prints the progress that it returns. It stops when check returns nil progress or an
 // error, or when the timeout expires. It tolerates a server outage of up to maxOutage, for example during a leader
 // change. After a timeout or Ctrl-C, it suggests resumeCommand to the user.
-//
-// On a terminal, poll redraws the progress in place. Otherwise, it prints a line whenever the progress changes, and
-// prints each suggested fix only once.
 func (c *invocation) poll(timeout time.Duration, resumeCommand string, check func() (*progress, error)) error {
 	defer c.log.redraw()
 
 	start := time.Now()
 	lastResponse, lastPrinted := start, start
-	var printed progressLog
-	var lastFix string
 
 	for {
 		requestStart := time.Now()
@@ -108,27 +117,15 @@ func (c *invocation) poll(timeout time.Duration, resumeCommand string, check fun
 			return timeoutError(timeout, p, resumeCommand)
 		}
 
-		// Without a reason, the operation is progressing, and its deadline would only distract.
-		deadline := p.deadline
-		if p.reason == "" {
-			deadline = ""
-		}
-
-		if c.log.ansi {
-			lines := []string{"  " + cmp.Or(p.withBars, p.headline()) + "   " + format.Duration(time.Since(start)), "  " + p.reason}
-			if deadline != "" {
-				lines = append(lines, "  "+deadline)
-			}
-			if p.fix != "" {
-				lines = append(lines, "  "+c.addServerFlags(p.fix))
-			}
-			c.log.redraw(append(lines, "Press Ctrl-C to stop waiting. The operation will continue.")...)
-		} else if printed.add(p, deadline != "") || time.Since(lastPrinted) >= heartbeatInterval {
-			c.log.printLine("%s", joinWords(p.String(), deadline))
-			if p.fix != "" && p.fix != lastFix {
-				c.suggest("%s", p.fix)
-				lastFix = p.fix
-			}
+		rows, elapsed := p.displayedRows(), format.Duration(time.Since(start))
+		switch {
+		case c.log.ansi:
+			c.drawProgress(rows, elapsed)
+		case c.logProgress(rows):
+			lastPrinted = time.Now()
+		case time.Since(lastPrinted) >= heartbeatInterval:
+			row := slices.MinFunc(rows, urgentFirst)
+			c.log.printLine("%s (still waiting after %s)", row.headline(), elapsed)
 			lastPrinted = time.Now()
 		}
 
@@ -136,4 +133,63 @@ func (c *invocation) poll(timeout time.Duration, resumeCommand string, check fun
 		// handles Ctrl-C.
 		_ = c.sleep(min(max(pollInterval, 4*time.Since(requestStart)), 5*time.Second))
 	}
+}
+
+// logProgress prints the rows and fixes that it has not printed before, and reports whether there were such rows.
+func (c *invocation) logProgress(rows []*progress) (hasPrinted bool) {
+	if c.log.printed == nil {
+		c.log.printed = progressLog{}
+	}
+
+	for _, row := range rows {
+		if c.log.printed.add(row) {
+			c.log.printLine("%s", joinWords(row.String(), row.deadline))
+			hasPrinted = true
+		}
+		if row.fix != "" && c.log.printed.add(&progress{text: row.fix}) {
+			c.suggest("%s", row.fix)
+		}
+	}
+	return hasPrinted
+}
+
+// drawProgress updates the rows on a terminal in place.
+func (c *invocation) drawProgress(rows []*progress, elapsed string) {
+	if len(rows) > c.log.rows/2 { // The last rows may not fit on the screen.
+		rows = slices.SortedStableFunc(slices.Values(rows), urgentFirst)
+	}
+
+	var subjectWidth, barWidth int
+	for _, row := range rows {
+		subjectWidth = max(subjectWidth, len(row.subject))
+		barWidth = max(barWidth, utf8.RuneCountInString(row.bar))
+	}
+
+	var lines []string
+	for _, row := range rows {
+		columns := fmt.Sprintf("%-*s  %-*s  %s", subjectWidth, row.subject, barWidth, row.bar, row.text)
+		lines = append(lines, "  "+strings.TrimSpace(columns))
+
+		for _, line := range wrapWords(joinWords(row.reason, row.deadline), c.log.columns-len(detailIndent)-1) {
+			lines = append(lines, detailIndent+line)
+		}
+		if row.fix != "" {
+			lines = append(lines, detailIndent+c.addServerFlags(row.fix))
+		}
+	}
+	c.log.redraw(append(lines, elapsed+"   Press Ctrl-C to stop waiting. The operation will continue.")...)
+}
+
+// urgentFirst orders progress with an explanation first, and progress with only ready instances last.
+func urgentFirst(a, b *progress) int {
+	rank := func(p *progress) int {
+		switch {
+		case p.reason != "":
+			return 0
+		case p.isSettling:
+			return 2
+		}
+		return 1
+	}
+	return rank(a) - rank(b)
 }

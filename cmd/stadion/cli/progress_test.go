@@ -10,6 +10,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/types"
 )
 
 // U-31, U-32: without a terminal, a wait times out after 15 minutes and prints one line per minute. A message is not
@@ -67,21 +68,32 @@ func TestPollDoesNotRepeatACauseForEachRetry(t *testing.T) {
 	})
 }
 
-func TestDeadlineIsHiddenAtTheStartOfARelease(t *testing.T) {
+func TestOnlyUnusualWaitsAreExplained(t *testing.T) {
 	for _, c := range []struct {
-		elapsed, remaining time.Duration
-		isShown            bool
-	}{{0, 5 * time.Minute, false}, {2 * time.Minute, 3 * time.Minute, true}, {0, 5 * time.Second, true}} {
-		w := &changeWatcher{invocation: &invocation{}}
-		w.since = w.now().Add(-c.elapsed)
-		if got := w.describeDeadline(core.ReleaseDeadline{At: w.now().Add(c.remaining)}); (got != "") != c.isShown {
-			t.Errorf("describeDeadline() = %q after %v with %v left, want a sentence: %t", got, c.elapsed, c.remaining, c.isShown)
-		}
+		reason         string
+		deadline, want time.Duration
+	}{{"health", time.Hour, longWait}, {"resources", time.Hour, briefProblem}, {"health", deadlineNotice + time.Second, time.Second}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := new(invocation).newWatcher(&changeOptions{}, change{ids: []core.PathID{"/web"}}, &preview{})
+			w.specs["/web"].StatusDetail = &types.StatusDetail{
+				Diagnosis: &core.Diagnosis{Reason: c.reason, Sentence: "It fails.", HasProblem: true},
+				Release:   &types.ReleaseStatus{Policy: core.RollbackPolicy{Failures: 1}},
+				Stable:    &types.VersionRef{},
+			}
+
+			start, deadline := time.Now(), core.ReleaseDeadline{At: w.now().Add(c.deadline)}
+			for w.progressRow(types.DeploymentStep{Spec: "/web", Desired: 1}, deadline).reason == "" {
+				time.Sleep(time.Second)
+			}
+			if got := time.Since(start); got != c.want {
+				t.Errorf("%+v: the wait was explained after %v", c, got)
+			}
+		})
 	}
 }
 
 func TestProgressLogShowsNewCountsAndCauses(t *testing.T) {
-	var log progressLog
+	log := progressLog{}
 	for _, c := range []struct {
 		text, reason string
 		isNew        bool
@@ -92,7 +104,7 @@ func TestProgressLogShowsNewCountsAndCauses(t *testing.T) {
 		{"0 of 2", "The check fails.", true},
 		{"1 of 2", "The check fails.", true},
 	} {
-		if got := log.add(&progress{text: c.text, reason: c.reason}, false); got != c.isNew {
+		if got := log.add(&progress{text: c.text, reason: c.reason}); got != c.isNew {
 			t.Errorf("add(%q, %q) = %t, want %t", c.text, c.reason, got, c.isNew)
 		}
 	}

@@ -3,6 +3,8 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -97,9 +99,31 @@ func (r *release) deployApps() error {
 	if len(r.apps) == 1 {
 		err = r.apps[0].explain(err)
 	}
-	rejection := toError(err)
+	rejection := toError(nameDocuments(err, r.apps))
 	return rejection.withHint("%s %s", joinWords("Nothing was changed.", rejection.Hint, "Fix the definition and try again:"),
 		r.commandLine())
+}
+
+// nameDocuments replaces Marathon's positions in a rejection, such as "/app(1)", with the file and the ID of the definition.
+func nameDocuments(err error, docs []document) error {
+	rejection, ok := errors.AsType[*core.Error](err)
+	if !ok {
+		return err
+	}
+
+	counts := map[string]int{}
+	for _, d := range docs {
+		kind := string(d.schemaKind)
+		position := fmt.Sprintf("/%s(%d)", kind, counts[kind])
+		counts[kind]++
+
+		for n, detail := range rejection.Details {
+			if field, found := strings.CutPrefix(detail.Path, position); found {
+				rejection.Details[n].Path = joinWords(d.file+":", d.title(), field)
+			}
+		}
+	}
+	return err
 }
 
 func (r *release) onAppsAccepted(w *changeWatcher, p *preview, version core.Timestamp) {
@@ -180,6 +204,7 @@ func (r *release) reportJobs(appsErr error) error {
 	for _, job := range r.jobs {
 		switch {
 		case appsErr != nil && !job.isChanged():
+		case len(r.apps) > 0 && !job.isChanged() && job.is(types.JobSaved): // The result of the apps stays the last line.
 		case job.is(types.JobSaved):
 			r.printSavedJob(job, "is")
 		case r.dryRun && appsErr == nil:

@@ -1,9 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/tidwall/gjson"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -30,8 +33,8 @@ func (c *invocation) printRequests(d *types.StatusDetail) {
 	}
 }
 
-// printResponses prints the responses that were last seen during the watched releases. It warns about errors that the server has
-// not acted on, because it had no comparison or the release has no rollback policy.
+// printResponses compares the versions of the watched releases in which requests have failed. It warns about errors
+// that the server has not acted on, because it had no comparison or the release has no rollback policy.
 func (w *changeWatcher) printResponses() {
 	for _, id := range w.ids() {
 		r := w.specs[id].responses
@@ -39,7 +42,10 @@ func (w *changeWatcher) printResponses() {
 			continue
 		}
 
-		w.log.printLine("%s: %s", id, r)
+		isUnanswered := r.Candidate.Sent > 0 && r.Candidate.Total() == 0
+		if r.Candidate.Failed+r.Stable.Failed > 0 || r.IsCandidateWorse || isUnanswered {
+			w.log.printLine("%s: %s", id, r)
+		}
 
 		hasUnjudgedErrors := !r.HasComparison && r.Candidate.Failed > 0
 		if hasUnjudgedErrors || r.IsCandidateWorse || r.Candidate.HaveMostlyFailed() {
@@ -49,18 +55,47 @@ func (w *changeWatcher) printResponses() {
 	}
 }
 
-// describeProof says how many requests have tested the released versions, and which versions only their checks have tested. It
+// testedRequests returns requests that the new version has completed. The server counts them only during a release that has a
+// stable version, so the recent traffic serves for a first deployment, and for a release that ends before the command does.
+func (s *watchedSpec) testedRequests() (counted core.Requests) {
+	if s.responses != nil {
+		counted = s.responses.Candidate.Requests
+	}
+
+	// The two periods can overlap, so they cannot be added. The one with more failures must not be hidden.
+	for _, v := range s.Traffic {
+		saysMore := cmp.Or(cmp.Compare(v.Requests.Failed, counted.Failed), cmp.Compare(v.Requests.Total(), counted.Total())) > 0
+		if v.Name == s.Version && saysMore {
+			counted.Responses = v.Requests
+		}
+	}
+	return counted
+}
+
+func (s *watchedSpec) expectsRequests() bool {
+	return s.Wiring.HasRoutes || s.responses != nil || schemeFromHealthChecks(s.Definition) != ""
+}
+
+// describeProof says how many requests have tested the released versions, and which versions no request has tested. It
 // returns "" if none of them is meant to get requests.
 func describeProof(specs map[core.PathID]*watchedSpec) string {
-	var tried, untried []string
+	var tried, untried, unchecked []string
 	var sum core.Requests
 	for _, id := range slices.Sorted(maps.Keys(specs)) {
-		switch s := specs[id]; {
-		case s.responses != nil && s.responses.Candidate.Total() > 0:
+		s := specs[id]
+		if !s.isReleased || s.StatusDetail == nil || s.Desired == 0 {
+			continue
+		}
+
+		switch requests := s.testedRequests(); {
+		case requests.Total() > 0:
 			tried = append(tried, string(id))
-			sum = sum.Plus(s.responses.Candidate.Requests)
-		case s.expectsRequests:
+			sum = sum.Plus(requests)
+		case !s.expectsRequests():
+		case hasHealthCheck(s.Definition) || gjson.GetBytes(s.Definition, "readinessChecks.0").Exists():
 			untried = append(untried, string(id))
+		default:
+			unchecked = append(unchecked, string(id))
 		}
 	}
 
@@ -77,6 +112,9 @@ func describeProof(specs map[core.PathID]*watchedSpec) string {
 	}
 	if len(untried) > 0 {
 		sentences = append(sentences, "No gateway saw the "+subjectOf(untried)+" serve a request, so only its checks show that it works.")
+	}
+	if len(unchecked) > 0 {
+		sentences = append(sentences, "No gateway saw the "+subjectOf(unchecked)+" serve a request, and no check has tested it.")
 	}
 	return strings.Join(sentences, " ")
 }

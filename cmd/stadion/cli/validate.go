@@ -95,8 +95,10 @@ func (c *invocation) validate(o *validateOptions, args []string) error {
 	problems = append(problems, rejections...)
 	c.printFindings(true)
 
-	for _, d := range valid {
-		c.out.printLine("%s: the %s is valid", d.file, d.title())
+	if len(valid) == 1 {
+		c.out.printLine("%s: the %s is valid", valid[0].file, valid[0].title())
+	} else if len(valid) > 1 {
+		c.out.printLine("%d definitions are valid", len(valid))
 	}
 	if len(problems) > 0 {
 		return exitErrorf(exitUsage, "%s", strings.Join(problems, "\n")).withHint("Print an example: stadion init")

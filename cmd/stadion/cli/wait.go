@@ -32,6 +32,7 @@ type changeWatcher struct {
 	rollbackID string // the deployment that rolls the change back, if any
 	since      core.Timestamp
 	unchanged  bool
+	isRollback bool // the deployment is the rollback of the change that the user has requested
 	// isObserver is set for "deployment wait", which waits for no rollback and has no limit except for its timeout.
 	isObserver bool
 	kills      []core.TaskID // the tasks that must have terminated
@@ -58,12 +59,17 @@ type watchedSpec struct {
 	servingSince        time.Time     // when all instances began to serve; zero if any is not serving
 	provenFor           time.Duration // the healthy time that the server has required of the new instances
 
-	responses       *types.ReleaseResponses // from the last poll during the release
-	expectsRequests bool                    // the change has had a release of an app or pod that is meant to get requests
-	lastFailure     string                  // the line that was last printed about a failed instance
+	responses   *types.ReleaseResponses // from the last poll during the release
+	isCreated   bool
+	isReleased  bool   // the change creates the app or pod, or replaces its instances
+	lastFailure string // the line that was last printed about a failed instance
 
 	needsVerdict bool           // the change starts a version that the server does not roll back
 	failure      requestFailure // set only if needsVerdict is
+
+	mostReady    int       // the highest number of ready instances so far
+	advancedAt   time.Time // when mostReady last grew
+	problemSince time.Time // zero unless the last poll has found a problem
 }
 
 // isProtected reports whether a release is in progress that returns to the stable version if it fails. The details may be nil.
@@ -99,7 +105,8 @@ func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *change
 
 	startsInstances := false
 	for _, s := range p.Changes {
-		w.specs[s.ID] = &watchedSpec{needsVerdict: s.Change == "create" || s.Restart}
+		isReleased := s.Change == "create" || s.Restart
+		w.specs[s.ID] = &watchedSpec{isCreated: s.Change == "create", isReleased: isReleased, needsVerdict: isReleased}
 		startsInstances = startsInstances || s.Start > 0 || s.Change == "create"
 		if s.Change == "remove" {
 			w.deletes = append(w.deletes, string(s.ID))
@@ -195,6 +202,7 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 		return w.checkParts()
 	}
 
+	var running *types.DeploymentStatus
 	ids := w.ids()
 	w.canaryDiagnosis = nil
 	if w.deployment != "" {
@@ -207,7 +215,7 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 		w.running = err == nil && d.Ended == 0
 		if w.running {
 			current = progressOf(d)
-			current.deadline = w.describeDeadline(d.Deadline)
+			running = d
 			ids = w.watchSteps(d)
 			if w.stopsAtCanaries && d.Status == core.StatusCanary {
 				w.canaryDiagnosis = d.Diagnosis
@@ -238,9 +246,13 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 		}
 	}
 
-	isUnfinished := current != nil && !current.isSettling
+	if current == nil {
+		return nil, nil
+	}
+	current.rows = w.progressRows(running)
+
 	hasDefaultLimits := !w.isObserver && w.timeout == 0
-	if isUnfinished && hasDefaultLimits {
+	if !current.isSettling && hasDefaultLimits {
 		if err := w.checkObstacles(); err != nil {
 			return nil, err
 		}
@@ -258,7 +270,12 @@ func (w *changeWatcher) canaryProgress() *progress {
 	if !slices.ContainsFunc(w.candidates, isUnproven) || time.Since(w.canariesReadyAt) >= w.steady {
 		return nil
 	}
-	return &progress{text: "the canaries are ready and must stay up for " + format.Duration(w.steady), isSettling: true}
+
+	p := &progress{text: "the canaries are ready and must stay up for " + format.Duration(w.steady), isSettling: true}
+	for _, id := range w.candidates {
+		p.rows = append(p.rows, &progress{subject: id, text: p.text, isSettling: true})
+	}
+	return p
 }
 
 // watchSteps adds the apps and pods in a deployment's steps to the watch and returns their IDs.
@@ -283,28 +300,6 @@ func (c *invocation) explainIncomplete(d *types.DeploymentStatus) error {
 	return e
 }
 
-// A good release also waits for its checks. Its deadline is therefore hidden for deadlineQuietPeriod, unless it is as close as
-// deadlineNotice.
-const (
-	deadlineQuietPeriod = time.Minute
-	deadlineNotice      = 30 * time.Second
-)
-
-// describeDeadline says when the server stops waiting for a release, or returns "" if the deadline is zero or still hidden.
-func (w *changeWatcher) describeDeadline(deadline core.ReleaseDeadline) string {
-	remaining := deadline.At.Sub(w.now())
-	isEarly := w.now().Sub(w.since) < deadlineQuietPeriod && remaining > deadlineNotice
-	if deadline.At == 0 || isEarly {
-		return ""
-	}
-
-	consequence := "rolled back"
-	if deadline.WillRetry {
-		consequence = "retried on another agent"
-	}
-	return fmt.Sprintf("If this continues, the release is %s by its deadline in %s.", consequence, format.Duration(remaining))
-}
-
 func incompleteError(d *types.DeploymentStatus) error {
 	reason := "it was " + strings.ToLower(string(d.Status))
 	n := slices.IndexFunc(d.Events, func(e types.HistoryEvent) bool { return e.At == d.Ended && e.By != "" })
@@ -313,42 +308,6 @@ func incompleteError(d *types.DeploymentStatus) error {
 	}
 	return exitErrorf(exitFailed, "Deployment %s of %s did not complete: %s.", shortID(d.ID), d.Title, reason).
 		withHint("Show details: stadion deployment show %s", shortID(d.ID)).about(d.Title)
-}
-
-func progressOf(d *types.DeploymentStatus) *progress {
-	p := &progress{text: d.Text}
-	if d.Desired > 0 {
-		var updated, old core.Tally
-		wanted := 0
-		for _, s := range d.Steps {
-			updated = updated.Plus(s.New)
-			old = old.Plus(s.Old)
-			wanted += s.Desired
-		}
-
-		p.text = fmt.Sprintf("%d of %d new instances ready", d.Ready, d.Desired)
-		p.withBars = fmt.Sprintf("new %s %d of %d ready", instanceBar(updated, wanted), d.Ready, d.Desired)
-		if old.Total() > 0 {
-			p.text += fmt.Sprintf(", %s available", format.Count(old.Serving, "old instance"))
-			p.withBars += fmt.Sprintf("   old %s %d available", instanceBar(old, 0), old.Serving)
-		}
-	} else {
-		p.text = "waiting for the instances of " + string(d.Title) + " to stop"
-	}
-	if d.Diagnosis == nil {
-		return p
-	}
-
-	isWaitingForChecks := d.Diagnosis.Reason == "health" || d.Diagnosis.Reason == "readiness"
-	if d.Diagnosis.HasProblem || isWaitingForChecks {
-		p.reason = d.Diagnosis.Sentence
-	} else if d.Diagnosis.Reason == "kill" && d.Desired > 0 { // Without new instances, p.text already says this.
-		p.reason = "Waiting for old instances to finish their requests and stop."
-	}
-	if d.Diagnosis.HasProblem {
-		p.fix = suggestionOf(cmp.Or(d.Diagnosis.FindAdvice(core.AdvicePromote), d.Diagnosis.FindAdvice(core.AdviceRollback)))
-	}
-	return p
 }
 
 // refresh fetches the current state of an app or pod. It returns an error if the change can no longer succeed.
@@ -377,7 +336,7 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 	s.StatusDetail = d
 	if d.Release != nil {
 		s.responses = cmp.Or(d.Release.Responses, s.responses)
-		s.expectsRequests = d.Release.HasRoutes || s.responses != nil || schemeFromHealthChecks(d.Definition) != ""
+		s.isReleased = true
 	}
 	if isProtected(d) {
 		s.provenFor = time.Duration(d.Release.Policy.HealthySeconds) * time.Second
@@ -451,7 +410,7 @@ func (w *changeWatcher) checkFailures(s *watchedSpec) error {
 		w.canariesReadyAt = time.Time{}
 
 		// A crash loop would bury the rest of the output. The progress counts the repetitions.
-		if line := fmt.Sprintf("%s on %s %s", shortName(i), i.Host, i.Note); line != s.lastFailure {
+		if line := fmt.Sprintf("%s: instance %s on %s %s", s.ID, shortName(i), i.Host, i.Note); line != s.lastFailure {
 			w.log.printLine("%s", line)
 			s.lastFailure = line
 		}
@@ -472,7 +431,7 @@ func (w *changeWatcher) startFailureError(d *types.StatusDetail, last types.Inst
 	text := fmt.Sprintf("%s: an instance %s.", d.ID, last.Note)
 	// The instance may already have been relaunched, in which case the diagnosis no longer describes the failure.
 	if a := d.Diagnosis; a != nil && d.Status.NeedsAttention() {
-		text = joinWords(string(d.ID)+":", a.Headline, a.Sentence)
+		text = joinWords(string(d.ID)+":", a.Headline, a.Sentence, a.Outlook)
 	}
 	lines := append([]string{text}, w.logExcerpt(last.Tasks[0])...)
 
@@ -484,32 +443,8 @@ func (w *changeWatcher) startFailureError(d *types.StatusDetail, last types.Inst
 		withHint("The server keeps retrying. %sDetails: stadion why %s", rollbackHint, d.ID).about(d.ID)
 }
 
-// steadyProgress describes what an app or pod is still waiting for. It returns nil once all instances have served for the
-// duration given by --steady.
-func (w *changeWatcher) steadyProgress(s *watchedSpec) *progress {
-	switch {
-	case s.StatusDetail == nil:
-		return &progress{text: "checking the members of " + w.title}
-	case isStartingBesideCanaries(s.StatusDetail):
-		return &progress{subject: s.ID, text: format.Count(s.Tally.Starting, "instance") + " starting"}
-	case s.servingSince.IsZero():
-		return &progress{
-			subject: s.ID,
-			text:    fmt.Sprintf("%d of %d instances available", s.Serving, s.Desired),
-			reason:  s.Sentence,
-			fix:     suggestionOf(s.Diagnosis.FindAdvice(core.AdviceRollback)),
-		}
-	case s.failure.since != 0:
-		return &progress{subject: s.ID, text: "the instances are running, but their requests fail"}
-	case s.Desired > 0 && s.provenFor < w.steady && time.Since(s.servingSince) < w.steady:
-		return &progress{text: "all instances have started and must stay up for " + format.Duration(w.steady),
-			isSettling: true}
-	}
-	return nil
-}
-
 // printSuccess prints the success message, which states what was checked and for how long. If the change affected a
-// single app or pod, it also prints the instance addresses and, in stadion dev, the app's URL.
+// single app or pod, it also says how to reach it.
 func (w *changeWatcher) printSuccess() error {
 	if slices.ContainsFunc(w.parts, func(part *watchedPart) bool { return part.canaryDiagnosis != nil }) {
 		return w.printSuccessOfParts()

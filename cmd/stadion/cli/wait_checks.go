@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -114,7 +115,7 @@ func (w *changeWatcher) checkObstacles() error {
 		var cause string
 		switch {
 		case d != nil && d.Obstacle != "":
-			cause = joinWords(d.Obstacle+".", d.Sentence)
+			cause = joinWords(d.Obstacle+".", d.Sentence, cmp.Or(d.Diagnosis, &core.Diagnosis{}).Outlook)
 		case failure.isFinal(w.now()):
 			cause = "its requests keep failing. " + failure.evidence
 		default:

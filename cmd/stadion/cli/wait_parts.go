@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -69,65 +68,58 @@ func (w *changeWatcher) deploymentIDs() (ids []string) {
 	return ids
 }
 
-// checkParts returns the progress of the first unfinished part that has a problem, or else of the first unfinished part.
-// It returns nil once every part has succeeded or failed.
+// checkParts returns the rows of all parts, or nil once every part has succeeded or failed.
 func (w *changeWatcher) checkParts() (*progress, error) {
-	var shown *watchedPart
-	unfinished := 0
+	combined := &progress{}
+	isDone := true
 	for _, part := range w.parts {
-		if part.isDone {
-			continue
-		}
-
-		current, err := part.checkProgress()
-		if err != nil && toError(err).Code != exitFailed {
+		if err := part.check(); err != nil {
 			return nil, err
 		}
-
-		part.progress = current
-		part.isDone = current == nil
-		if err != nil {
-			part.failure = toError(err)
-		}
-		if part.isDone {
-			continue
-		}
-
-		unfinished++
-		if shown == nil || urgencyOf(current) > urgencyOf(shown.progress) {
-			shown = part
-		}
+		combined.rows = append(combined.rows, part.rows()...)
+		isDone = isDone && part.isDone
 	}
 
-	if shown == nil {
+	if isDone {
 		return nil, nil
 	}
-
-	combined := *shown.progress
-	if !combined.isSettling {
-		prefix := shown.title + ": "
-		if unfinished > 1 {
-			prefix = fmt.Sprintf("%s (and %d more): ", shown.title, unfinished-1)
-		}
-
-		text := combined.headline()
-		if string(combined.subject) == shown.title {
-			text = combined.text
-		}
-		combined.subject, combined.text = "", prefix+text
-		combined.withBars = prefix + cmp.Or(combined.withBars, text)
-	}
-	return &combined, nil
+	return combined, nil
 }
 
-func urgencyOf(p *progress) int {
-	switch {
-	case p.isSettling:
-		return 0
-	case p.reason == "":
-		return 1
+// check updates an unfinished part. It records the failure of the part, and returns any other error.
+func (p *watchedPart) check() error {
+	if p.isDone {
+		return nil
 	}
-	return 2
+
+	current, err := p.checkProgress()
+	if err != nil && toError(err).Code != exitFailed {
+		return err
+	}
+
+	p.progress, p.isDone = current, current == nil
+	if err != nil {
+		p.failure = toError(err)
+	}
+	return nil
+}
+
+// rows returns the rows of the part's apps and pods, which stay on a terminal until all parts are done.
+func (p *watchedPart) rows() (rows []*progress) {
+	if !p.isDone {
+		return p.progress.displayedRows()
+	}
+
+	for _, id := range p.ids() {
+		row := &progress{subject: id, text: "done", state: p.deployment + " ready", isSettling: true}
+		if p.failure != nil {
+			row.text, row.state = "its deployment has failed", ""
+		} else if p.canaryDiagnosis != nil {
+			row.text = "waiting for a promotion"
+		}
+		rows = append(rows, row)
+	}
+	return rows
 }
 
 // awaitParts waits until every part has succeeded, failed or timed out, and then waits for the rollbacks. The error

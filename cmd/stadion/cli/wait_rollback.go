@@ -18,7 +18,8 @@ func (w *changeWatcher) awaitRollback(cause *Error) error {
 	rollback := w.newWatcher(&changeOptions{}, change{}, &preview{})
 	rollback.deployment = w.rollbackID
 	rollback.stopsAtCanaries = true
-	w.log.printLine("Rolling back. %s", rollback.deploymentLabel())
+	rollback.isRollback = true
+	w.log.printLine("Rolling back the release of %s. %s", w.title, rollback.deploymentLabel())
 	if err := w.poll(0, rollback.resumeCommand(), rollback.checkProgress); err != nil {
 		return cause.withHint("The rollback has not finished: %v\nCheck the deployments: stadion deployment list", toError(err).Err)
 	}
