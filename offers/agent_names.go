@@ -34,13 +34,14 @@ func (t *TaskInfo) SetNameServer(address string) {
 	}
 
 	docker := t.Container.DockerInfo
-	if !slices.ContainsFunc(docker.Parameters, choosesNameServer) {
+	if !slices.ContainsFunc(docker.Parameters, func(p Label) bool { return ChoosesNameServer(core.Parameter(p)) }) {
 		docker.Parameters = append(docker.Parameters, Label{"dns", address})
 	}
 }
 
-func choosesNameServer(parameter Label) bool {
-	p := discovery.NormalizeParameter(core.Parameter(parameter))
+// ChoosesNameServer reports whether a Docker parameter determines the name servers of its container.
+func ChoosesNameServer(parameter core.Parameter) bool {
+	p := discovery.NormalizeParameter(parameter)
 
 	// Docker rejects a name server for a container that joins the network of another.
 	joinsContainer := (p.Key == "net" || p.Key == "network") && strings.HasPrefix(p.Value, "container:")

@@ -193,6 +193,8 @@ func (c *serverCommand) addNotes(r *takeover.Rehearsal, rehearsal *flags.Values)
 	note(r.Identity.Principal == nil, "Mesos did not report Marathon's principal. If Marathon has one, add "+
 		"--mesos_authentication_principal.")
 	note(rehearsal.IsSet("mesos_authentication_secret"), "Add the Mesos secret with --mesos_authentication_secret_file.")
+	note(r.HasSecretVariables, "As under Marathon, secret variables are visible in the arguments of processes on the agents. To end "+
+		"that for DOCKER containers, prepare the agents and remove --secrets_in_process_arguments.")
 	note(os.Getenv("LIBPROCESS_SSL_ENABLED") != "", "Give the servers the same LIBPROCESS_SSL_* variables as this command.")
 
 	c.notes = append(c.notes, rehearsal.Warnings()...)

@@ -101,7 +101,7 @@ func TestForbiddenSecretsAreRejected(t *testing.T) {
 		{"/v1/jobs", `{"id":"shop.report","run":{"cmd":"true","cpus":1,"mem":32,"disk":0,` + bank +
 			`,"volumes":[{"containerPath":"f","secret":"s"}]}}`, "/shop/report can use only"},
 		{"/v2/apps", `{"id":"/web","cmd":"true","secrets":{"s":{"source":"vault:db"}}}`, "is not configured"},
-		{"/v2/apps", `{"id":"/web","cmd":"true",` + own + `,"env":{"A":{"secret":"s"}}}`, "use a secret volume or a pod"},
+		{"/v2/apps", `{"id":"/web","cmd":"true",` + own + `,"env":{"A":{"secret":"s"}}}`, "use a secret volume, a DOCKER container or a pod"},
 		{"/v2/apps", `{"id":"/web","cmd":"true","labels":{"STADION_SECRETS_CHANGED":"yes"}}`, "/labels/STADION_SECRETS_CHANGED"},
 		{"/v2/pods", `{"id":"/pod",` + containers + `,"labels":{"STADION_SECRETS_CHANGED":"restart"}}`, "only for apps"},
 	} {

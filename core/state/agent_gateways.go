@@ -28,9 +28,23 @@ func (c *AgentGatewayCounts) add(g *core.AgentGateway, delta int) {
 	if g.IsOutdated {
 		c.Outdated += delta
 	}
-	if g.HasMesosDNS {
+	if g.HasMesosDNS && g.AgentHost != "" {
 		c.WithMesosDNS += delta
 	}
+}
+
+// NameSettings holds the fields of core.AgentNames that must be the same on all agents.
+type NameSettings struct{ Resolver, Domain string }
+
+// NameSettingsOf returns the settings that a gateway has reported.
+func NameSettingsOf(g *core.AgentGateway) NameSettings { return NameSettings{g.Resolver, g.Domain} }
+
+func (s NameSettings) key() string { return s.Resolver + " " + s.Domain }
+
+// settingsVote counts the gateways that serve an agent and have the same settings.
+type settingsVote struct {
+	settings NameSettings
+	count    int
 }
 
 // agentGatewayTables holds the gateways of agents, and the volatile facts about their callers.
@@ -38,6 +52,8 @@ type agentGatewayTables struct {
 	byID    ordered.Map[string, *core.AgentGateway]
 	byAgent ordered.Map[string, *core.AgentGateway] // by AgentHost
 	counts  AgentGatewayCounts
+	votes   ordered.Map[string, settingsVote] // by NameSettings.key
+	common  NameSettings                      // see CommonNameSettings
 
 	callers         ordered.Map[string, int]      // see CallersOn
 	awaited         map[string]core.EventPosition // replaced, never modified
@@ -49,6 +65,8 @@ func (t *agentGatewayTables) copy() agentGatewayTables {
 		byID:            t.byID.Copy(),
 		byAgent:         t.byAgent.Copy(),
 		counts:          t.counts,
+		votes:           t.votes.Copy(),
+		common:          t.common,
 		callers:         t.callers.Copy(),
 		awaited:         t.awaited,
 		outdatedCallers: t.outdatedCallers,
@@ -63,6 +81,33 @@ func (t *agentGatewayTables) put(g *core.AgentGateway) {
 	if g.AgentHost != "" {
 		t.byAgent.Set(g.AgentHost, g)
 	}
+	t.addVote(g, 1)
+	t.electSettings()
+}
+
+func (t *agentGatewayTables) addVote(g *core.AgentGateway, delta int) {
+	if g.AgentHost == "" {
+		return
+	}
+
+	settings := NameSettingsOf(g)
+	vote, _ := t.votes.Get(settings.key())
+	if count := vote.count + delta; count > 0 {
+		t.votes.Set(settings.key(), settingsVote{settings, count})
+	} else {
+		t.votes.Delete(settings.key())
+	}
+}
+
+// electSettings updates t.common. A tie changes nothing.
+func (t *agentGatewayTables) electSettings() {
+	best, _ := t.votes.Get(t.common.key())
+	for vote := range valuesWithPrefix(&t.votes, "") {
+		if vote.count > best.count {
+			best = vote
+		}
+	}
+	t.common = best.settings
 }
 
 func (t *agentGatewayTables) remove(id string) bool {
@@ -72,6 +117,7 @@ func (t *agentGatewayTables) remove(id string) bool {
 	}
 
 	t.counts.add(old, -1)
+	t.addVote(old, -1)
 	if indexed, _ := t.byAgent.Get(old.AgentHost); indexed == old {
 		t.byAgent.Delete(old.AgentHost)
 	}
@@ -95,6 +141,10 @@ func (v *View) AgentGateways() iter.Seq[*core.AgentGateway] {
 
 // AgentGatewayCounts returns the numbers of the gateways of agents.
 func (v *View) AgentGatewayCounts() AgentGatewayCounts { return v.agentGateways.counts }
+
+// CommonNameSettings returns the settings of most gateways that serve an agent, or the zero value if there are none. A single
+// misconfigured or stolen machine therefore chooses neither the domain of the cluster nor the name server of any container.
+func (v *View) CommonNameSettings() NameSettings { return v.agentGateways.common }
 
 // CallersOn returns the number of launched instances on a Mesos agent that use VIPs or .mesos names, including unreachable
 // ones. It is 0 if no agent has a gateway.
@@ -120,6 +170,7 @@ func (s *State) PutAgentGateway(g *core.AgentGateway) {
 // RemoveAgentGateway deletes the gateway of an agent, if it exists.
 func (s *State) RemoveAgentGateway(id string) {
 	if s.agentGateways.remove(id) {
+		s.agentGateways.electSettings()
 		s.record(TableAgentGateway, id, nil)
 	}
 }

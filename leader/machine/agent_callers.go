@@ -143,8 +143,8 @@ func (t *agentTracker) prepareLaunch(i *core.Instance, op *offers.Operation) {
 	// The secret may have another value by the time that a kill needs to know.
 	i.SecretHosts = t.names.SecretHosts(op.Spec)
 
-	g, hasGateway := t.state.GatewayOnAgent(i.Agent.Host)
+	_, hasGateway := t.state.GatewayOnAgent(i.Agent.Host)
 	if hasGateway && op.Launch != nil && len(t.calleesOf(op.Spec, i.SecretHosts)) > 0 {
-		op.Launch.SetNameServer(g.Resolver)
+		op.Launch.SetNameServer(t.state.CommonNameSettings().Resolver)
 	}
 }

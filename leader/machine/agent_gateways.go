@@ -131,8 +131,10 @@ func (t *agentTracker) passResponses(g *core.AgentGateway, r AgentReport) {
 
 func (t *agentTracker) put(g *core.AgentGateway) {
 	t.state.PutAgentGateway(g)
-	t.haveWaitsChanged = true
-	t.hasPlacementChanged = true
+	if g.AgentHost != "" {
+		t.haveWaitsChanged = true
+		t.hasPlacementChanged = true
+	}
 }
 
 // remove forgets the gateway of an agent, if it exists.
@@ -158,6 +160,7 @@ func (t *agentTracker) markOutdated(g *core.AgentGateway) {
 func (t *agentTracker) settle() (hasPlacementChanged bool) {
 	if domain := t.names.Domain(); domain != t.callers.domain {
 		t.rebuildCallers(domain)
+		t.hasPlacementChanged = true
 	}
 
 	if t.state.AgentGatewayCounts().All > 0 {
@@ -234,7 +237,7 @@ func (t *agentTracker) forgetIfUnused(g *core.AgentGateway) {
 	}
 
 	// The last row records that the cluster uses these gateways, so that callers wait for the gateway of the next agent.
-	if t.state.AgentGatewayCounts().All > 1 {
+	if t.state.AgentGatewayCounts().All > 1 || g.AgentHost == "" {
 		t.remove(g.ID)
 	}
 }

@@ -113,6 +113,8 @@ func TestOnlyCallersDependOnTheGateway(t *testing.T) {
 		"Mesos-DNS":                {callsName, "c", asBefore, hasMesosDNS},
 		"Mesos-DNS lacks VIPs":     {callsVIP, "c", notStarted, hasMesosDNS},
 		"failed test":              {callsVIP, "a", notStarted, failsTest},
+		"foreign name server":      {callsVIP, "a", notStarted, report(func(n *core.AgentNames) { n.Resolver = "10.6.6.6" })},
+		"domain of another agent":  {callsName, "b", viaGateway, report(func(n *core.AgentNames) { n.Domain = "x" })},
 		"silent gateway":           {callsVIP, "a", notStarted, func(r *rig) { r.waitWithAgents(time.Minute, "b") }},
 		"all gateways are silent":  {callsVIP, "a", viaGateway, func(r *rig) { r.wait(time.Minute) }},
 		"failover":                 {callsVIP, "a", viaGateway, func(r *rig) { r.crash() }},

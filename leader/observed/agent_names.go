@@ -23,11 +23,7 @@ func (n AgentNames) Domain() string {
 	if n.Cluster.AgentGatewayCounts().All == 0 {
 		return ""
 	}
-
-	for g := range n.Cluster.AgentGateways() {
-		return cmp.Or(g.Domain, discovery.DefaultDomain)
-	}
-	return ""
+	return cmp.Or(n.Cluster.CommonNameSettings().Domain, discovery.DefaultDomain)
 }
 
 // SecretHosts returns the names in the current values of a spec's secrets, in the form of discovery.JoinHosts.
@@ -78,8 +74,11 @@ func (n AgentNames) UseOf(spec core.RunSpec) offers.NameUse {
 	if n.Cluster.AgentGatewayCounts().All == 0 {
 		return offers.UsesNoNames
 	}
+	return UseOfCallees(n.Callees(spec, n.SecretHosts(spec)))
+}
 
-	callees := n.Callees(spec, n.SecretHosts(spec))
+// UseOfCallees returns the kind of names in a result of AgentNames.Callees.
+func UseOfCallees(callees []string) offers.NameUse {
 	switch {
 	case slices.ContainsFunc(callees, discovery.IsVIPCallee):
 		return offers.UsesVIPs
@@ -87,6 +86,11 @@ func (n AgentNames) UseOf(spec core.RunSpec) offers.NameUse {
 		return offers.UsesMesosNames
 	}
 	return offers.UsesNoNames
+}
+
+// NeedsGateway reports whether some names resolve only on agents with a gateway.
+func (n AgentNames) NeedsGateway(use offers.NameUse) bool {
+	return use == offers.UsesVIPs || (use == offers.UsesMesosNames && n.Cluster.AgentGatewayCounts().WithMesosDNS == 0)
 }
 
 // Problem returns a clause that says why some names are not known to work on an agent, as in "it has no gateway". It returns "" if
@@ -100,7 +104,7 @@ func (n AgentNames) Problem(agent *core.AgentInfo, use offers.NameUse) string {
 	g, hasGateway := n.Cluster.GatewayOnAgent(agent.Host)
 	if !hasGateway {
 		// Preparing the first agent of a cluster with Mesos-DNS must not confine the existing callers to that agent.
-		if use == offers.UsesMesosNames && counts.WithMesosDNS > 0 {
+		if !n.NeedsGateway(use) {
 			return ""
 		}
 		return "it has no gateway"
@@ -109,6 +113,8 @@ func (n AgentNames) Problem(agent *core.AgentInfo, use offers.NameUse) string {
 	switch {
 	case g.Problem != "":
 		return "its gateway reports that " + g.Problem
+	case state.NameSettingsOf(g) != n.Cluster.CommonNameSettings():
+		return "its gateway has another --vip_network or --dns_domain than most others"
 	case g.IsOutdated:
 		return "its gateway does not follow the leader"
 	}

@@ -48,6 +48,17 @@ func (e *edition) since(number int) ([][]byte, bool) {
 	return e.backlog[start:], true
 }
 
+// awaitsMoreThan reports whether an agent must be asked for a confirmation that an earlier edition did not need. A kill begins to
+// wait for agents only after the public gateways have confirmed it, so that can be the only change.
+func (e *edition) awaitsMoreThan(earlier *edition) bool {
+	for id, position := range e.awaited {
+		if earlier.awaited[id].IsBefore(position) {
+			return true
+		}
+	}
+	return false
+}
+
 // extendBacklog returns a copy of a backlog with another message, and without the oldest ones that exceed the limits.
 func extendBacklog(backlog [][]byte, message []byte) [][]byte {
 	start, size := len(backlog), len(message)
@@ -124,7 +135,7 @@ func (b *broadcast) publish(snap *state.Snapshot, needsHeartbeat bool) bool {
 	}
 
 	hasChanged := len(changes) > 0 || !reflect.DeepEqual(next.header, last.header)
-	if !hasChanged && !needsHeartbeat {
+	if !hasChanged && !needsHeartbeat && !next.awaitsMoreThan(last) {
 		b.latest.Store(&next)
 		return false
 	}

@@ -131,6 +131,8 @@ func (h *Hub) add(s *session) error {
 	switch {
 	case snap == nil:
 		return core.Errorf(core.Unavailable, "The leader has changed.")
+	case previous != nil && s.isUser && !previous.isUser:
+		return core.Errorf(core.Conflict, "The agent %s is already connected. Choose another --hostname.", s.ID)
 	case previous != nil:
 		previous.close()
 	case len(h.sessions) >= h.maxAgents:

@@ -165,9 +165,7 @@ func (c *converger) runRound(ctx context.Context) (waiting []string, err error) 
 			continue
 		}
 		problem := c.checkSpec(ctx, it, m)
-
-		// The plan has said that an instance with a shrunk reservation stays down.
-		if problem != "" && !c.plan.isShrunk[it] {
+		if problem != "" {
 			waiting = append(waiting, fmt.Sprintf("%s (%s)", it, problem))
 			isServing = isServing && c.isNoWorse(it, m.specs[it])
 		}
@@ -252,6 +250,13 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 			c.isKilled[id] = true
 		}
 		return "replacing terminated instances"
+	}
+
+	// The plan has said that the instances with shrunk reservations stay down, so their deployment never finishes.
+	if down := c.plan.shrunkCounts[it]; down > 0 {
+		if _, healthy, _ := c.countInstances(it, spec); healthy >= spec.desired-down {
+			return c.plan.checkVolumes(it, spec)
+		}
 	}
 
 	if d != nil {

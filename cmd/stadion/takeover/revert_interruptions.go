@@ -76,7 +76,8 @@ func (p *revertPlan) addInterruptions(v *state.View) {
 		}
 
 		launched, isKnown := v.SpecOf(i)
-		isExclusive := isKnown && mustRunOnce(launched)
+		current, exists := v.Spec(i.Spec)
+		isExclusive := isKnown && mustRunOnce(launched) || exists && mustRunOnce(current)
 		if knownInstances[i.ID] || i.Reservation != nil || isExclusive {
 			for _, task := range i.Tasks {
 				p.stoppedFirst = append(p.stoppedFirst, task.ID)

@@ -104,6 +104,7 @@ type revertPlan struct {
 	downgraded       []string // the apps and pods in rejected, each with the version that will run instead
 	withheld         []string // their definitions in Stadion, as JSON
 	resized          []string // apps and pods that return to their size from the takeover
+	callers          []string // apps that get the name server as a Docker parameter
 	shrunk           []string // reservations that are too small for Marathon's definition
 	missingSecrets   []string // apps and pods, each with a source that only Stadion is known to provide
 	doubtfulSecrets  []string // apps and pods, each with another source whose value may be missing or outdated in Marathon
@@ -124,7 +125,7 @@ type revertPlan struct {
 	specs          []item        // the keys of before and wanted, sorted
 	changes        []item        // the items that differ from the baseline, in the order in which they are sent
 	isChanged      map[item]bool // the elements of changes
-	isShrunk       map[item]bool // the apps and pods in shrunk
+	shrunkCounts   map[item]int  // the number of lines in shrunk for each app or pod
 	proven         map[item]int  // the number of available instances of the apps and pods in degraded
 }
 
@@ -162,7 +163,7 @@ func planRevert(known baseline, v *state.View, r *record) *revertPlan {
 		wantedGroups: current.Groups,
 		stadionTasks: map[core.TaskID]bool{},
 		isChanged:    map[item]bool{},
-		isShrunk:     map[item]bool{},
+		shrunkCounts: map[item]int{},
 		proven:       map[item]int{},
 		usedVolumes:  map[item][]string{},
 	}
@@ -280,6 +281,7 @@ func (p *revertPlan) addChanges(v *state.View, r *record) {
 
 		p.wanted[it] = spec
 		if isChanged {
+			p.addNameServer(v, it, r)
 			p.addChangedSpec(it, r)
 			p.addShrunkReservations(v, it)
 		}
@@ -474,6 +476,7 @@ func (p *revertPlan) print(out io.Writer) {
 	printList(out, "Deleted volumes that Marathon will wait for until their instances are wiped", p.missingVolumes)
 	printList(out, "Scheduled jobs that will not run until the next takeover", p.stoppedJobs)
 	printList(out, "Definitions that will be reapplied", changed)
+	printList(out, "Apps that get the Docker parameter dns, and resolve names only on agents with a gateway", p.callers)
 	printList(out, "Fields that this version of Marathon does not support", p.droppedFields)
 	printList(out, "Definitions that will be deleted again", deleted)
 

@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
+	"stadion/leader/observed"
 	"stadion/marathonapi/compat"
 	"stadion/marathonapi/definitions"
 	"stadion/offers"
@@ -26,7 +28,7 @@ func (p *revertPlan) addChangedSpec(it item, r *record) {
 		for _, reason := range rejections {
 			p.rejected = append(p.rejected, it.String()+": "+reason)
 		}
-		p.withholdDefinition(it, r)
+		p.withholdDefinition(it)
 		return
 	}
 
@@ -41,11 +43,42 @@ func (p *revertPlan) addChangedSpec(it item, r *record) {
 	p.addChange(it)
 }
 
+// addNameServer writes the name server of a DOCKER app that has been reconfigured into its definition. Stadion adds it at each
+// launch, and Marathon would start the app without it.
+func (p *revertPlan) addNameServer(v *state.View, it item, r *record) {
+	app, isApp := p.wanted[it].(*core.App)
+	if !isApp || app.Container == nil || app.Container.Type != "DOCKER" || (p.before[it] != nil && !p.isReconfigured(it)) {
+		return
+	}
+
+	resolver := v.CommonNameSettings().Resolver
+	if resolver == "" || slices.ContainsFunc(app.Container.Docker.Parameters, offers.ChoosesNameServer) {
+		return
+	}
+
+	secretHosts := ""
+	for i := range v.InstancesOf(it.id) {
+		secretHosts = cmp.Or(secretHosts, i.SecretHosts)
+	}
+	names := observed.AgentNames{Cluster: v, Config: &offers.Config{FrameworkName: *cmp.Or(r.Identity.FrameworkName, new(""))}}
+	if !names.NeedsGateway(observed.UseOfCallees(names.Callees(app, secretHosts))) {
+		return
+	}
+
+	changed, container, docker := *app, *app.Container, *app.Container.Docker
+	docker.Parameters = append(slices.Clone(docker.Parameters), core.Parameter{Key: "dns", Value: resolver})
+	container.Docker = &docker
+	changed.Container = &container
+
+	p.wanted[it] = &changed
+	p.callers = append(p.callers, it.String())
+}
+
 // withholdDefinition leaves Marathon with its own definition of an app or pod, if it has one. Only the number of instances is
 // sent, so an app that was suspended in Stadion does not return in an old version.
-func (p *revertPlan) withholdDefinition(it item, r *record) {
+func (p *revertPlan) withholdDefinition(it item) {
 	before, current := p.before[it], p.wanted[it]
-	p.withheld = append(p.withheld, string(compat.Definition(current, r.Version)))
+	p.withheld = append(p.withheld, string(compat.Definition(current, core.CompatNewest)))
 	if before == nil {
 		delete(p.wanted, it)
 		p.downgraded = append(p.downgraded, it.String()+": will not run, because it did not exist at the takeover")
@@ -193,7 +226,7 @@ func (p *revertPlan) addShrunkReservations(v *state.View, it item) {
 	for i := range v.InstancesOf(it.id) {
 		isKept := i.HoldsData() && !i.IsOrphaned() && i.Goal != core.GoalDecommissioned
 		if isKept && i.Reservation.Size != nil && !i.Reservation.Size.Covers(needed) {
-			p.isShrunk[it] = true
+			p.shrunkCounts[it]++
 			p.shrunk = append(p.shrunk, fmt.Sprintf("%s: the reservation of %s on %s", it, i.ID, i.Agent.Host))
 		}
 	}

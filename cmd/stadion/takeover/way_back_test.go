@@ -97,3 +97,20 @@ func TestSingletonMustRunOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestRevertKeepsTheNameServerOfCallers(t *testing.T) {
+	for host, want := range map[string]string{"db.marathon.l4lb.thisdcos.directory": "[{dns 247.0.0.0}]", "db.example": "[]"} {
+		it, r := item{kindApp, "/a"}, &record{Version: core.CompatNewest}
+		app, err := r.parseDefinition(it, []byte(`{"id":"/a","env":{"DB":"`+host+`"},"container":{"type":"DOCKER","docker":{"image":"x"}}}`))
+		expectError(t, host, err, "")
+
+		s := state.New()
+		s.PutSpec(app.Spec)
+		s.PutAgentGateway(&core.AgentGateway{ID: "a", AgentHost: "a", AgentNames: core.AgentNames{Resolver: "247.0.0.0"}})
+
+		sent := planRevert(baseline{}, &s.View, r).wanted[it].(*core.App)
+		if got := fmt.Sprint(sent.Container.Docker.Parameters); got != want {
+			t.Errorf("the parameters of a caller of %s are %s, want %s", host, got, want)
+		}
+	}
+}
