@@ -29,8 +29,8 @@ type Warning struct {
 	IsExisting bool `json:"existing,omitempty"`
 	// AffectsAccess is set if a label closes a route, or if it is meant to restrict access and has no effect.
 	AffectsAccess bool `json:"affectsAccess,omitempty"`
-	// IsNote is set if only a server could decide whether this is a mistake. A note does not count for --strict.
-	IsNote bool `json:"-"`
+	// IsNote is set if the finding may be intended, or if only a server could decide that. A note does not count for --strict.
+	IsNote bool `json:"note,omitempty"`
 
 	// Dependency is set if the warning is about a missing dependency. It is the ID that does not exist.
 	Dependency core.PathID `json:"dependency,omitempty"`
