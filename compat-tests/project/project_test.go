@@ -21,6 +21,7 @@ func TestProject(t *testing.T) {
 	}{
 		{"deploy and migrate", s.deploy},
 		{"change the configuration file", s.changeConfiguration},
+		{"release a new tag", s.releaseTag},
 		{"rotate the password", s.rotatePassword},
 		{"grow the database", s.grow},
 		{"shrink the database", s.shrink},
@@ -63,6 +64,22 @@ func (s *shop) changeConfiguration(t *testing.T) {
 	if after := s.databaseTask(t); after != before {
 		t.Errorf("the release replaced the database's task %s with %s", before, after)
 	}
+}
+
+// releaseTag checks that a good release of the web app and the worker is quiet.
+func (s *shop) releaseTag(t *testing.T) {
+	const maxLines = 15
+	if s.laptop == nil {
+		t.Skip("the test cannot push a tag to the registry of an existing cluster")
+	}
+
+	s.run(t, "docker tag $IMAGE:$TAG $IMAGE:next")
+	output := s.run(t, "stadion deploy apps --prune /$STAGE/shop --yes --var-file environments/$STAGE.yaml --var tag=next "+
+		"--var nginx_conf=@nginx.conf --steady 2s")
+	if strings.Count(strings.TrimSpace(output), "\n") >= maxLines || strings.Contains(output, "warning") {
+		t.Errorf("the release printed more than %d lines or a warning:\n%s", maxLines, output)
+	}
+	s.placeOrder(t)
 }
 
 func (s *shop) rotatePassword(t *testing.T) {

@@ -61,7 +61,7 @@ func newShop(t *testing.T) *shop {
 		image = s.stage + ":1.0"
 		loadImages(t)
 		s.follow(t, "stadion init", "shop-web:1.0", image)
-		t.Cleanup(func() { harness.Run(t, "", "docker", "rmi", "--force", image) })
+		t.Cleanup(func() { harness.Run(t, "", "docker", "rmi", "--force", image, s.stage+":next") })
 
 		s.laptop = startLaptop(t)
 		server = s.laptop.process.Ready()

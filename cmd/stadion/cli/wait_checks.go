@@ -117,7 +117,7 @@ func (w *changeWatcher) checkObstacles() error {
 		case d != nil && d.Obstacle != "":
 			cause = joinWords(d.Obstacle+".", d.Sentence, cmp.Or(d.Diagnosis, &core.Diagnosis{}).Outlook)
 		case failure.isFinal(w.now()):
-			cause = "its requests keep failing. " + failure.evidence
+			cause = "its requests have failed, and no later ones have shown a recovery. " + failure.evidence
 		default:
 			continue
 		}
