@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"stadion/marathonapi/types"
 )
@@ -27,10 +28,11 @@ func TestAgentIsConfinedToItsFeed(t *testing.T) {
 	}
 
 	for _, rules := range []*Rules{nil, file} {
+		audit, entries := observer.New(zap.InfoLevel)
 		guard := &Guard{
 			Authenticator: func() Authenticator { return agentNamed("admin") },
 			Rules:         func() *Rules { return rules },
-			Audit:         zap.NewNop(),
+			Audit:         zap.New(audit),
 			Next: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 				if actor := ActorFromContext(r.Context()); actor.HasAny() || actor.AgentName() != "admin" {
 					t.Errorf("the agent %q has the permissions %v, want admin without any", actor.AgentName(), actor.Grants())
@@ -48,6 +50,10 @@ func TestAgentIsConfinedToItsFeed(t *testing.T) {
 			if response.Code != want {
 				t.Errorf("GET %s returned %d, want %d", path, response.Code, want)
 			}
+		}
+
+		if entries.FilterField(zap.String("user", "agent:admin")).Len() != 2 {
+			t.Errorf("the audit log has %v, want two entries of agent:admin", entries.All())
 		}
 	}
 }

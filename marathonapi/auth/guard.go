@@ -256,6 +256,9 @@ func (g *Guard) rejectUnauthorized(w http.ResponseWriter, r *http.Request, claim
 // writeAudit writes the audit log entry for one request. It omits the body and the query, which may contain secrets.
 func (g *Guard) writeAudit(r *http.Request, sender Identity, status int, deployment string, record *AuditRecord) {
 	user, path := MaskTokens(sender.Name), MaskTokens(r.URL.Path)
+	if sender.Method == MethodAgent {
+		user = "agent:" + user // An agent may have chosen the name of a user.
+	}
 	if record.rejection != nil {
 		user, path = truncateUnverified(user), truncateUnverified(path)
 	}
