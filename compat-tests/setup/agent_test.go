@@ -20,6 +20,8 @@ const (
 		echo database >/run/db/index.html; busybox httpd -p 31000 -h /run/db
 		echo other >/run/other/index.html; busybox httpd -p 8080 -h /run/other
 		echo nameserver 247.0.0.0 >/etc/netns/task/resolv.conf
+		rm -f /etc/ca-certificates/update.d/* /etc/ssl/certs/*.*
+		sed -i '/^mozilla/q' /etc/ca-certificates.conf # With only one public CA, updates are fast.
 		ip route add default via ` + harness.HubHost + `
 		ip netns add task
 		ip link add docker0 type veth peer name eth0 netns task
