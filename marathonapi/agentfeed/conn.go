@@ -17,11 +17,13 @@ import (
 
 const (
 	// maxSilence is the time without data after which an agent takes its server for frozen or cut off.
-	maxSilence     = 3*heartbeatInterval + time.Second
-	dialTimeout    = 5 * time.Second
-	minBackoff     = 200 * time.Millisecond
-	maxBackoff     = 2 * time.Second
-	maxUpdateBytes = 256 << 20
+	maxSilence  = 3*heartbeatInterval + time.Second
+	dialTimeout = 5 * time.Second
+	minBackoff  = 200 * time.Millisecond
+	maxBackoff  = 2 * time.Second
+	// maxOverloadPause limits the additional pause after handshakes that have timed out.
+	maxOverloadPause = 30 * time.Second
+	maxUpdateBytes   = 256 << 20
 )
 
 var errSilent = errors.New("the server has stopped sending updates")
@@ -41,10 +43,11 @@ type Conn struct{ socket *websocket.Conn }
 // the servers in turn, because a standby forwards the connection.
 func Follow(ctx context.Context, api *client.Client, s Subscription, serve func(*Conn) error, onError func(error)) {
 	query := url.Values{"id": {s.ID}, "onlyReports": {strconv.FormatBool(s.OnlyReports)}}
-	backoff := minBackoff
+	var retries backoff
 	for server := 0; ; server++ {
 		dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
 		socket, err := api.DialAgentFeed(dialCtx, server, query)
+		hasTimedOut := err != nil && dialCtx.Err() != nil
 		cancel()
 
 		if err == nil {
@@ -53,7 +56,7 @@ func Follow(ctx context.Context, api *client.Client, s Subscription, serve func(
 			err = serve(&Conn{socket})
 			_ = socket.CloseNow()
 			if time.Since(openedAt) > maxBackoff {
-				backoff = minBackoff
+				retries = backoff{}
 			}
 		}
 		if ctx.Err() != nil {
@@ -61,13 +64,25 @@ func Follow(ctx context.Context, api *client.Client, s Subscription, serve func(
 		}
 		onError(err)
 
-		select {
-		case <-time.After(backoff/2 + rand.N(backoff/2)):
-			backoff = min(2*backoff, maxBackoff)
-		case <-ctx.Done():
+		if !sleep(ctx, retries.next(hasTimedOut)) {
 			return
 		}
 	}
+}
+
+// backoff spaces the attempts to connect. The zero value is ready to use.
+type backoff struct{ base, overload time.Duration }
+
+// next returns the pause after a failure. It is short, because an agent without a leader holds up releases. However, repeated
+// timeouts suggest that the agents overload the servers, which would then spend all their time on abandoned handshakes.
+func (b *backoff) next(hasTimedOut bool) time.Duration {
+	b.base = min(max(2*b.base, minBackoff), maxBackoff)
+	pause := b.base/2 + rand.N(b.base/2)
+	if hasTimedOut {
+		pause += rand.N(b.overload + 1)
+		b.overload = min(max(2*b.overload, dialTimeout), maxOverloadPause)
+	}
+	return pause
 }
 
 // Receive waits for the next update. After an error, the connection is no longer usable.

@@ -241,3 +241,16 @@ func TestInvalidReportsEndTheConnection(t *testing.T) {
 		<-l.served
 	}
 }
+
+func TestOnlyRepeatedTimeoutsSlowDownAnAgent(t *testing.T) {
+	var b backoff
+	first := b.next(true)
+	var longest time.Duration
+	for range 100 {
+		longest = max(longest, b.next(true))
+	}
+
+	if refused := b.next(false); first > minBackoff || longest < maxOverloadPause/2 || refused > maxBackoff {
+		t.Errorf("pauses: %s after one timeout, up to %s after many, and %s after a refusal", first, longest, refused)
+	}
+}

@@ -221,7 +221,7 @@ func (p *Handler) serveByLeader(w http.ResponseWriter, r *http.Request, local ht
 		return
 	}
 
-	leader, ok := p.awaitLeader(r.Context())
+	leader, ok := p.awaitLeader(r)
 	switch {
 	case !ok:
 		http.Error(w, msgNoLeader, http.StatusBadGateway)
@@ -278,7 +278,7 @@ func isLocalMetricsRequest(r *http.Request) bool {
 
 // awaitLeader waits briefly for a leader and returns its address, or "" if this server is the leader. ok is false if no
 // leader was found in time.
-func (p *Handler) awaitLeader(ctx context.Context) (leader string, ok bool) {
+func (p *Handler) awaitLeader(r *http.Request) (leader string, ok bool) {
 	for range leaderPolls {
 		if p.leader.Leading() {
 			return "", true
@@ -286,8 +286,14 @@ func (p *Handler) awaitLeader(ctx context.Context) (leader string, ok bool) {
 		if address, known := p.leader.Leader(); known && address != "" && address != p.cfg.Self {
 			return address, true
 		}
+
+		// Agents retry by themselves, and thousands of polling requests would slow down the election.
+		if r.URL.Path == types.AgentPath {
+			break
+		}
+
 		select {
-		case <-ctx.Done():
+		case <-r.Context().Done():
 			return "", false
 		case <-time.After(leaderPollInterval):
 		}

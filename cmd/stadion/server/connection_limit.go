@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"net"
 	"net/http"
+	"runtime"
 	"sync"
 )
 
@@ -63,4 +64,22 @@ func releaseWebSocket(conn net.Conn, state http.ConnState) {
 	if limited, isLimited := conn.(*limitedConn); isLimited {
 		limited.release()
 	}
+}
+
+// acceptsPerTurn is the number of connections that a yieldingListener accepts before other goroutines run.
+const acceptsPerTurn = 8
+
+// yieldingListener leaves a burst of connections in the kernel's backlog while the process is busy. After a failover, thousands
+// of simultaneous TLS handshakes would otherwise delay the renewal of the new leader's lease. Only one goroutine may call Accept.
+type yieldingListener struct {
+	net.Listener
+	accepted int
+}
+
+func (l *yieldingListener) Accept() (net.Conn, error) {
+	l.accepted++
+	if l.accepted%acceptsPerTurn == 0 {
+		runtime.Gosched()
+	}
+	return l.Listener.Accept()
 }

@@ -167,7 +167,7 @@ func (l *Listeners) listen(flag, address string, port int, tlsConfig *tls.Config
 		listener = newLimitListener(listener, limit)
 	}
 	if tlsConfig != nil {
-		listener = tls.NewListener(listener, tlsConfig)
+		listener = tls.NewListener(&yieldingListener{Listener: listener}, tlsConfig)
 	}
 	l.listeners = append(l.listeners, listener)
 	return nil
