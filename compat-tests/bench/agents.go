@@ -38,8 +38,9 @@ func (b *bench) measureAgents() error {
 	}
 	leaderTLS, standbyTLS, standbyPlain, vipPort := ports[0], ports[1], ports[2], ports[3]
 
-	c, err := newCluster(b.agentGateways, "--max_running_deployments", "10000", "--ssl_cert_file", certificate,
-		"--ssl_key_file", certificate, "--https_address", "127.0.0.1", "--https_port", leaderTLS)
+	// The random placement puts callers on most agents.
+	c, err := newCluster(b.agentGateways, "--max_running_deployments", "10000", "--placement_strategy", "random",
+		"--ssl_cert_file", certificate, "--ssl_key_file", certificate, "--https_address", "127.0.0.1", "--https_port", leaderTLS)
 	if err != nil {
 		return err
 	}
@@ -169,6 +170,7 @@ func (b *bench) measureFailoverWithAgents(c, standby *cluster, agents *fleet) er
 
 	var slowest time.Duration
 	err := standby.await("all agents are current again", func() (bool, error) {
+		time.Sleep(fleetPollInterval / 5)
 		sentAt := time.Now()
 		if _, err := standby.runningCount("/app0"); err != nil {
 			return false, err

@@ -36,13 +36,14 @@ func startFleet(ctx context.Context, c *cluster, servers []string, certificate s
 	if err != nil {
 		return nil, err
 	}
-	api, err := client.New(servers, client.Options{CAFile: certificate, IsInCluster: true})
-	if err != nil {
-		return nil, err
-	}
 
 	f := &fleet{servers: servers, certificate: certificate, hosts: hosts}
 	for _, host := range hosts {
+		api, err := client.New(servers, client.Options{CAFile: certificate, IsInCluster: true})
+		if err != nil {
+			return nil, err
+		}
+
 		play := func(conn *agentfeed.Conn) error { return f.play(ctx, conn, host) }
 		go agentfeed.Follow(ctx, api, agentfeed.Subscription{ID: host}, play, func(error) {})
 	}

@@ -49,7 +49,7 @@ func smallSizes() sizes {
 
 func fullSizes() sizes {
 	return sizes{rounds: 7, instances: 100_000, agents: 5000, instanceCounts: []int{1000, 10_000, 100_000},
-		apps: []int{10, 100, 1000, 10_000}, appCount: 10_000, routedApps: 2000, agentGateways: 5000,
+		apps: []int{10, 100, 1000, 10_000}, appCount: 10_000, routedApps: 2000, agentGateways: 1000,
 		agentCounts: []int{10, 100, 1000, 10_000}, pending: []int{1, 10, 100, 1000, 10_000}, unplaced: 10_000,
 		replaced: 10_000, checked: 10_000, posts: 200, seconds: 20,
 		storedCounts: []int{1000, 10_000, 100_000, 1_000_000}, groupApps: 10_000, lostTasks: 10_000,
