@@ -111,6 +111,8 @@ func (w *changeWatcher) progressRow(step types.DeploymentStep, deadline core.Rel
 		row.text, row.isSettling = "stopped", true
 	case step.Desired == 0:
 		row.text = "stopping"
+	case ready < step.Desired && s.StatusDetail != nil && s.Diagnosis.FindAdvice(core.AdvicePromote) != nil:
+		row.state = w.deployment + " canaries " + row.text // The number stays until the promotion.
 	case ready < step.Desired:
 		row.state = w.deployment + " starting"
 	case s.failure.since != 0:
