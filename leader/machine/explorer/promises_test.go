@@ -156,6 +156,9 @@ func (r *run) recordWorkingVersions() {
 		switch {
 		case a.count == 0 || !r.runsDefinition(a) || r.releaseOf(a.version).needsPromotion:
 			a.workingSince = 0
+		case r.isInOutage && r.releaseOf(a.version).isProtected:
+			// The candidate fails every request, and no other version runs to show that it is not the cause.
+			a.workingSince = 0
 		case a.workingSince == 0:
 			a.workingSince = r.now
 		case r.now > a.workingSince+provenAfterMs:
