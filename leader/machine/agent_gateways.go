@@ -209,7 +209,8 @@ func (t *agentTracker) matchAgents() {
 	}
 
 	t.needsMatching = false
-	unmatched := slices.DeleteFunc(slices.Collect(t.state.AgentGateways()), func(g *core.AgentGateway) bool { return isListed[g.AgentHost] })
+	hasAgent := func(g *core.AgentGateway) bool { return isListed[g.AgentHost] }
+	unmatched := slices.DeleteFunc(slices.Collect(t.state.AgentGateways()), hasAgent)
 	if len(unmatched) == 0 {
 		return
 	}

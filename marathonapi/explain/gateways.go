@@ -23,7 +23,8 @@ func (s *situation) keptForGateways() string {
 
 	if hosts := s.view.OutdatedCallers(s.Spec); len(hosts) > 0 {
 		return fmt.Sprintf("%s %s kept running for callers whose agent has outdated routes: %s. Repair stadion-gateway there, or "+
-			`run "stadion agent drain %s"`, format.Count(kept, "old instance"), format.IsAre(kept), format.List(hosts, maxListedGateways), hosts[0])
+			`run "stadion agent drain %s"`,
+			format.Count(kept, "old instance"), format.IsAre(kept), format.List(hosts, maxListedGateways), hosts[0])
 	}
 
 	var ids []string
