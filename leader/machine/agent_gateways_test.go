@@ -97,6 +97,10 @@ func TestOnlyCallersDependOnTheGateway(t *testing.T) {
 	}
 	hasMesosDNS := report(func(n *core.AgentNames) { n.HasMesosDNS = true })
 	failsTest := report(func(n *core.AgentNames) { n.Problem = "its rules are missing" })
+	silenceOnlyGateway := func(r *rig) {
+		r.mustRequest(RemoveGateway{ID: "b"})
+		r.wait(time.Minute)
+	}
 	removeAll := func(r *rig) {
 		r.mustRequest(RemoveGateway{ID: "a"})
 		r.mustRequest(RemoveGateway{ID: "b"})
@@ -117,6 +121,7 @@ func TestOnlyCallersDependOnTheGateway(t *testing.T) {
 		"domain of another agent":  {callsName, "b", viaGateway, report(func(n *core.AgentNames) { n.Domain = "x" })},
 		"silent gateway":           {callsVIP, "a", notStarted, func(r *rig) { r.waitWithAgents(time.Minute, "b") }},
 		"all gateways are silent":  {callsVIP, "a", viaGateway, func(r *rig) { r.wait(time.Minute) }},
+		"only gateway is silent":   {callsVIP, "a", notStarted, silenceOnlyGateway},
 		"failover":                 {callsVIP, "a", viaGateway, func(r *rig) { r.crash() }},
 		"cluster without gateways": {callsVIP, "a", asBefore, removeAll},
 	} {

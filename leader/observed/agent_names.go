@@ -127,11 +127,11 @@ func (n AgentNames) Allows(agent *core.AgentInfo, use offers.NameUse) bool {
 		return true
 	}
 
-	// If no gateway follows the leader, the fault is probably the leader's, and the gateways serve their last routes. A caller
-	// that crashes must then still be replaced.
+	// If none of several gateways follows the leader, the fault is probably the leader's, and they serve their last routes. A
+	// caller that crashes must then still be replaced.
 	counts := n.Cluster.AgentGatewayCounts()
 	g, hasGateway := n.Cluster.GatewayOnAgent(agent.Host)
-	return hasGateway && g.Problem == "" && counts.Outdated == counts.All
+	return hasGateway && g.Problem == "" && counts.All > 1 && counts.Outdated == counts.All
 }
 
 // Describe returns the problem of some agents and its remedy, as clauses. It gives the reason for only the first agent. Both results
@@ -149,7 +149,7 @@ func (n AgentNames) Describe(agents []*core.SurveyedAgent) (problem, remedy stri
 	problem = "the names of apps may not work on " + NameAgents(agents) + " (" + reason + ")"
 
 	if _, hasGateway := n.Cluster.GatewayOnAgent(first.Host); hasGateway {
-		return problem, "check the log of stadion-gateway there and its connection to the servers, or drain the agent"
+		return problem, "check that stadion-gateway runs there and reaches the servers, read its log, or drain the agent"
 	}
 	return problem, `run "sudo stadion setup --agent" there, with the agent's name in Mesos as --hostname`
 }
