@@ -31,6 +31,13 @@ func startNodePools(t *testing.T) *nodePools {
 	return p
 }
 
+// registerNode creates a node with the label for its host name, as a kubelet does. Without that label, anti-affinity would not keep
+// two pods off the node.
+func (s *simulation) registerNode(name string, labels object) {
+	labels["kubernetes.io/hostname"] = name
+	s.create("/api/v1/nodes", simulatedNode(name, labels))
+}
+
 // podsOf returns the pods of a top-level app.
 func (s *simulation) podsOf(name string) []resource {
 	return s.list(s.podsPath() + "?labelSelector=app.kubernetes.io/name=" + name)
@@ -88,8 +95,8 @@ func constraint(fields ...string) object { return object{"constraints": [][]stri
 // K-16, K-17, K-30: the real scheduler finds another node for a pod exactly if Stadion would use that node.
 func TestPodSpecsDescribeUsableNodes(t *testing.T) {
 	p := startNodePools(t)
-	p.create("/api/v1/nodes", simulatedNode("one", object{}))
-	p.create("/api/v1/nodes", simulatedNode("two", object{}))
+	p.registerNode("one", object{})
+	p.registerNode("two", object{})
 
 	// These apps have as many instances as two nodes allow.
 	apps := map[string]object{
@@ -138,7 +145,7 @@ func TestPodSpecsDescribeUsableNodes(t *testing.T) {
 		}
 	}
 
-	p.create("/api/v1/nodes", simulatedNode("three", object{"pool": "highmem"}))
+	p.registerNode("three", object{"pool": "highmem"})
 	p.awaitDesiredState()
 	p.awaitPlaceholders(0)
 	for name := range apps {
@@ -152,7 +159,7 @@ func TestPodSpecsDescribeUsableNodes(t *testing.T) {
 func TestPodOnAnotherNodeThanChosen_Slow(t *testing.T) {
 	s := startServer(t)
 	nodes := simulateKubelets(t, s.namespace)
-	nodes.create("/api/v1/nodes", simulatedNode("decoy", object{}))
+	nodes.registerNode("decoy", object{})
 	harness.Await(t, quietLimit, "the decoy is ready", func() (bool, string) {
 		all := nodes.nodes()
 		return len(all) == 1 && all[0].hasCondition("Ready", "True") && all[0].Spec["taints"] == nil, fmt.Sprint(all)
