@@ -140,14 +140,12 @@ func New(cfg Config, leadership Leadership, local http.Handler) *Handler {
 	return p
 }
 
+// dial connects to the leader. Writes have no deadline, because the leader reads the input of a task only as fast as the task does.
+// If the leader hangs, cancelIfLeaderDies ends them.
 func (p *Handler) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	// Without MaxSilence, each idle connection that a firewall has forgotten would fail one request.
 	dialer := dial.Dialer{Timeout: p.cfg.ConnectTimeout, MaxSilence: max(p.cfg.ConnectTimeout, DefaultConnectTimeout)}
-	c, err := dialer.DialContext(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	return &deadlineConn{c, p.cfg.ReadTimeout}, nil
+	return dialer.DialContext(ctx, network, address)
 }
 
 // dialTLS connects with the current TLS configuration, because the trusted CAs can change while the server runs.
@@ -496,19 +494,6 @@ func (p *Handler) logFailure(err error) {
 		fields = append(fields, zap.String("hint", "set --ssl_ca_file to the CA that signed the leader's certificate"))
 	}
 	p.cfg.Log.Warn("cannot forward requests to the leader", fields...)
-}
-
-// deadlineConn applies a timeout to each write to the leader. Reads have separate timeouts.
-type deadlineConn struct {
-	net.Conn
-	timeout time.Duration
-}
-
-func (c *deadlineConn) Write(b []byte) (int, error) {
-	if err := c.SetWriteDeadline(time.Now().Add(c.timeout)); err != nil {
-		return 0, err
-	}
-	return c.Conn.Write(b)
 }
 
 // deadlineBody cancels a response if the leader stops sending data. The timer runs only during a read, so a slow client

@@ -190,6 +190,34 @@ func TestProxyStreamsResponses(t *testing.T) { // D-55
 	}
 }
 
+// A task may stop reading its input for longer than the read timeout, for example while a database builds an index.
+func TestProxyLetsUpgradedConnectionPause(t *testing.T) {
+	const size = 32 << 20 // more than the buffers of the connection hold
+	received := make(chan int64, 1)
+	base, _ := standby(t, leaderAt(t, func(w http.ResponseWriter, _ *http.Request) {
+		conn, _, _ := http.NewResponseController(w).Hijack()
+		defer conn.Close()
+		_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+
+		time.Sleep(2 * time.Second)
+		n, _ := io.CopyN(io.Discard, conn, size)
+		received <- n
+	}), func(c *Config) { c.ReadTimeout = time.Second })
+
+	req, _ := http.NewRequest(http.MethodGet, base+"/v2/tasks/db/exec", nil)
+	req.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}}
+	res, err := http.DefaultClient.Do(req)
+	if err != nil || res.StatusCode != http.StatusSwitchingProtocols {
+		t.Fatalf("the upgrade returned %v, %v", res, err)
+	}
+	defer res.Body.Close()
+
+	_, err = res.Body.(io.Writer).Write(make([]byte, size))
+	if got := <-received; got != size {
+		t.Errorf("the leader received %d of %d bytes, and the write returned %v", got, size, err)
+	}
+}
+
 func TestProxyErrors(t *testing.T) { // behaviour 9.3, D-55, F29
 	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections and never responds
 	if err != nil {
