@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"sync"
 	"syscall"
 
 	"github.com/google/uuid"
@@ -53,7 +54,10 @@ func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int,
 	}
 	defer output.Close()
 
-	go s.attachInput(ctx, p)
+	hasOutput := make(chan struct{})
+	p.Stdout = announcingWriter{p.Stdout, sync.OnceFunc(func() { close(hasOutput) })}
+	go s.attachInput(ctx, p, hasOutput)
+
 	if s.isInDocker {
 		return s.finishInDocker(ctx, output, p)
 	}
@@ -172,10 +176,10 @@ func copyOutput(output io.Reader, p core.Process) error {
 // attachInput streams the process's stdin and terminal size changes to the agent. It uses one request that lasts as
 // long as the process. That request fails harmlessly if the process has already exited, so attachInput ignores all
 // errors except 403 Forbidden.
-func (s nestedSession) attachInput(ctx context.Context, p core.Process) {
+func (s nestedSession) attachInput(ctx context.Context, p core.Process, hasOutput <-chan struct{}) {
 	body, pipe := io.Pipe()
 	context.AfterFunc(ctx, func() { _ = pipe.Close() })
-	go inputStream{pipe}.run(ctx, &s.id, p)
+	go inputStream{pipe}.run(ctx, &s.id, p, hasOutput)
 
 	header := http.Header{
 		"Content-Type":         {contentTypeRecordIO},
@@ -194,17 +198,38 @@ func (s nestedSession) attachInput(ctx context.Context, p core.Process) {
 // never interleaved.
 type inputStream struct{ pipe *io.PipeWriter }
 
-func (in inputStream) run(ctx context.Context, id *mesos.ContainerID, p core.Process) {
-	err := in.send(agent.Call_AttachContainerInput{Type: agent.Call_AttachContainerInput_CONTAINER_ID, ContainerID: id})
-	if err == nil && p.TTY { // Apache Mesos ignores the terminal size in the launch call
-		err = in.resize(p.Size)
+// run sends the input and the terminal's sizes until ctx is done. The caller closes hasOutput at the process's first output.
+func (in inputStream) run(ctx context.Context, id *mesos.ContainerID, p core.Process, hasOutput <-chan struct{}) {
+	if in.send(agent.Call_AttachContainerInput{Type: agent.Call_AttachContainerInput_CONTAINER_ID, ContainerID: id}) != nil {
+		return
+	}
+	if !p.TTY {
+		copyInput(in, p.Stdin)
+		return
 	}
 
-	go func() {
-		if _, err := io.Copy(in, p.Stdin); err == nil {
-			_, _ = in.Write([]byte{}) // an empty record signals EOF
+	hasInput, hasSize := make(chan struct{}), make(chan struct{})
+	awaitFirstSize := sync.OnceFunc(func() {
+		close(hasInput)
+		<-hasSize
+	})
+	go copyInput(announcingWriter{in, awaitFirstSize}, p.Stdin)
+
+	// Apache Mesos ignores the size in the launch call, so it is sent again. But a new size raises SIGWINCH, and the launcher of
+	// Mesos exits on any signal that arrives before the command has started. Sizes are therefore held until the terminal is in use.
+	size := p.Size
+	for isInUse := false; !isInUse && ctx.Err() == nil; {
+		select {
+		case size = <-p.Resize:
+		case <-hasOutput:
+			isInUse = true
+		case <-hasInput:
+			isInUse = true
+		case <-ctx.Done():
 		}
-	}()
+	}
+	err := in.resize(size)
+	close(hasSize)
 
 	for err == nil {
 		select {
@@ -214,6 +239,24 @@ func (in inputStream) run(ctx context.Context, id *mesos.ContainerID, p core.Pro
 			return
 		}
 	}
+}
+
+// copyInput copies stdin to w, and then signals EOF with an empty record.
+func copyInput(w io.Writer, stdin io.Reader) {
+	if _, err := io.Copy(w, stdin); err == nil {
+		_, _ = w.Write([]byte{})
+	}
+}
+
+// announcingWriter calls announce before each write.
+type announcingWriter struct {
+	next     io.Writer
+	announce func()
+}
+
+func (w announcingWriter) Write(data []byte) (int, error) {
+	w.announce()
+	return w.next.Write(data)
 }
 
 func (in inputStream) resize(size core.TerminalSize) error {

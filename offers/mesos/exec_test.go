@@ -21,22 +21,49 @@ func TestFirstTerminalSize(t *testing.T) {
 		body, pipe := io.Pipe()
 		defer body.Close()
 		p := core.Process{TTY: tty, Size: size, Stdin: strings.NewReader("x")}
-		go inputStream{pipe}.run(t.Context(), &mesos.ContainerID{}, p)
-		records := newRecordReader(body, maxOutputFrame)
-		var call agent.Call
-		for call.AttachContainerInput.GetProcessIO() == nil {
-			record, err := records.next()
-			if err == nil {
-				err = call.Unmarshal(record)
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
-		if got := call.AttachContainerInput.ProcessIO.Control.GetTTYInfo(); !got.Equal(want) {
+		go inputStream{pipe}.run(t.Context(), &mesos.ContainerID{}, p, nil)
+		if got := readFirstSize(t, body); !got.Equal(want) {
 			t.Errorf("tty %v: the input begins with the size %v, want %v", tty, got, want)
 		}
 	}
+}
+
+// The launcher of Mesos exits if the size changes before the command has started.
+func TestTerminalSizeWaitsForOutput(t *testing.T) {
+	body, pipe := io.Pipe()
+	defer body.Close()
+	stdin, _ := io.Pipe()
+	defer stdin.Close()
+
+	sizes, hasOutput := make(chan core.TerminalSize), make(chan struct{})
+	latest := core.TerminalSize{Rows: 50, Columns: 132}
+	p := core.Process{TTY: true, Size: core.TerminalSize{Rows: 11, Columns: 99}, Stdin: stdin, Resize: sizes}
+	go inputStream{pipe}.run(t.Context(), &mesos.ContainerID{}, p, hasOutput)
+	go func() {
+		sizes <- core.TerminalSize{Rows: 20, Columns: 100}
+		sizes <- latest
+		close(hasOutput)
+	}()
+
+	if got := readFirstSize(t, body); !got.Equal(ttyInfo(latest)) {
+		t.Errorf("the input begins with the size %v, want the size at the first output, %v", got, latest)
+	}
+}
+
+// readFirstSize returns the terminal size with which an input stream begins, or nil if it begins with data.
+func readFirstSize(t *testing.T, body io.Reader) *mesos.TTYInfo {
+	records := newRecordReader(body, maxOutputFrame)
+	var call agent.Call
+	for call.AttachContainerInput.GetProcessIO() == nil {
+		record, err := records.next()
+		if err == nil {
+			err = call.Unmarshal(record)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	return call.AttachContainerInput.ProcessIO.Control.GetTTYInfo()
 }
 
 // ClusterD rejects exec unless the agent has a certain flag. The error names that flag instead of blaming the ACLs.
