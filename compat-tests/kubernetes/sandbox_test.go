@@ -44,3 +44,32 @@ func TestSandbox(t *testing.T) {
 		t.Errorf("ending it: %v", err)
 	}
 }
+
+// pausingWriter counts bytes. It pauses before each mebibyte for longer than the interval of Kubernetes's pings.
+type pausingWriter struct{ bytes, pauses int }
+
+func (w *pausingWriter) Write(data []byte) (int, error) {
+	if w.bytes>>20 >= w.pauses {
+		w.pauses++
+		time.Sleep(6 * time.Second)
+	}
+	w.bytes += len(data)
+	return len(data), nil
+}
+
+// The command exits long before the reader has received its output, as with a database dump over a slow link.
+func TestExecDeliversOutputToPausingReader_Slow(t *testing.T) {
+	s := dev(t)
+	s.Must("POST", "/v2/apps", object{"id": "/db", "cpus": 0.25, "mem": 64, "cmd": "exec sleep 1000"})
+	task := s.RunningTasks(t, "/db", 1)[0]
+
+	const size = 16 << 20
+	var output pausingWriter
+	code, err := s.Client().Exec(t.Context(), task, core.Process{
+		Command: []string{"head", "-c", fmt.Sprint(size), "/dev/zero"},
+		Stdout:  &output,
+	})
+	if code != 0 || err != nil || output.bytes != size {
+		t.Errorf("Exec() = %d, %v with %d of %d bytes", code, err, output.bytes, size)
+	}
+}

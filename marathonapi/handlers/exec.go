@@ -69,8 +69,12 @@ func (s *Server) taskExec(ctx context.Context, r *request, box sandbox) error {
 		result.ExitCode = &code
 	}
 
-	resultCtx, cancel := context.WithTimeout(context.Background(), execResultTimeout)
+	// Like the output, the result waits for a client that has paused. The timeout begins when the request is canceled.
+	resultCtx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(execResultTimeout, cancel) })
+	defer stop()
+
 	_ = wsjson.Write(resultCtx, conn, result) // fails only if the client has disconnected
 	_ = conn.Close(websocket.StatusNormalClosure, "")
 	return nil

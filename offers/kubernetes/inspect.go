@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"path"
 	"strings"
 	"syscall"
@@ -152,12 +151,8 @@ func (d *Driver) Exec(ctx context.Context, t inspect.Task, p core.Process) (int,
 	if err != nil {
 		return 0, err
 	}
-	executor, err := remotecommand.NewWebSocketExecutor(config, http.MethodGet, execURL.String())
-	if err != nil {
-		return 0, err
-	}
 
-	err = executor.StreamWithContext(ctx, remotecommand.StreamOptions{
+	err = streamExec(ctx, config, execURL, remotecommand.StreamOptions{
 		Stdin:             p.Stdin,
 		Stdout:            p.Stdout,
 		Stderr:            p.Stderr,
