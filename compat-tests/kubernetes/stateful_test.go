@@ -153,7 +153,9 @@ func TestMovePersistentVolumes_Slow(t *testing.T) {
 	})
 
 	p.run(suspend)
-	p.run("stadion volume move /shop/db --to mesos --yes")
+	if out := p.run("stadion volume rollback /shop/db --yes"); !strings.Contains(out, "loses all data") {
+		t.Errorf("the rollback printed %q, want a warning about the newer data", out)
+	}
 	p.start("/shop/db", 2)
 	for _, dir := range originals {
 		awaitStarts(t, dir, "mesos mesos mesos")

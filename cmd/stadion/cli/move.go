@@ -267,6 +267,10 @@ func (m *mover) planMove(ctx context.Context, p *movePlan) error {
 		return nil
 	case p.member.Move != "" && p.member.Engine == m.target:
 		return nil
+	case p.IsResident() && m.target != kubernetesEngine:
+		p.blocker = fmt.Sprintf("its persistent volumes cannot be copied to Mesos; to return to its old data and lose the newer "+
+			"data, suspend it and run: stadion volume rollback %s", p.SpecID())
+		return nil
 	case p.IsResident():
 		p.blocker = fmt.Sprintf("its persistent volumes must be copied; suspend it and run: stadion volume move %s --to %s",
 			p.SpecID(), m.target)

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -87,19 +88,22 @@ func (b *messageBuffer) Write(p []byte) (int, error) {
 
 func (b *messageBuffer) text() string { return string(bytes.TrimSpace(b.data)) }
 
+// permissionBits selects the part of a file's mode that chmod sets.
+const permissionBits = 0o7777
+
 // fileEntry holds the properties of a file, directory or link that a copy must preserve.
 type fileEntry struct {
 	kind     byte // a type flag of package tar
 	mode     int64
 	uid, gid int
-	size     int64 // bytes
+	size     int64 // bytes; 0 unless it is a regular file
 	link     string
-	checksum [sha256.Size]byte
+	checksum string // SHA-256 in hexadecimal; empty unless it is a regular file
 }
 
 func (e fileEntry) String() string {
-	return fmt.Sprintf("type %c, mode %04o, owner %d:%d, %d bytes, SHA-256 %x, link %q", e.kind, e.mode, e.uid, e.gid, e.size,
-		e.checksum[:4], e.link)
+	return fmt.Sprintf("type %c, mode %04o, owner %d:%d, %d bytes, SHA-256 %.8q, link %q", e.kind, e.mode, e.uid, e.gid, e.size,
+		e.checksum, e.link)
 }
 
 // fileList maps the relative path of each entry in a directory tree to its properties. The root has the path ".".
@@ -111,7 +115,6 @@ type fileList map[string]fileEntry
 // A hard link gets the same properties as the file that it links to. The order of the directory entries determines
 // which name tar stores as the file and which as the link, and that order can differ between the original and the copy.
 func readFileList(r io.Reader) (fileList, error) {
-	const permissionBits = 0o7777
 	list := fileList{}
 	archive := tar.NewReader(r)
 	for {
@@ -131,15 +134,17 @@ func readFileList(r io.Reader) (fileList, error) {
 		}
 
 		e := fileEntry{
-			kind:     h.Typeflag,
-			mode:     h.Mode & permissionBits,
-			uid:      h.Uid,
-			gid:      h.Gid,
-			size:     size,
-			link:     h.Linkname,
-			checksum: [sha256.Size]byte(hash.Sum(nil)),
+			kind: h.Typeflag,
+			mode: h.Mode & permissionBits,
+			uid:  h.Uid,
+			gid:  h.Gid,
+			size: size,
+			link: h.Linkname,
 		}
-		if h.Typeflag == tar.TypeLink {
+		switch h.Typeflag {
+		case tar.TypeReg:
+			e.checksum = hex.EncodeToString(hash.Sum(nil))
+		case tar.TypeLink:
 			e = list[path.Clean(h.Linkname)]
 		}
 		list[path.Clean(h.Name)] = e
@@ -173,8 +178,7 @@ const extractScript = "find . -mindepth 1 -maxdepth 1 -exec rm -rf {} +; tar --n
 // copyDirectory replaces the contents of target with the contents of source, and returns the list of the copied files.
 // It does not modify source.
 //
-// After copying, it reads the copy back and compares it with the original. The data of both transfers is also written
-// to progress.
+// After copying, it compares the target's own listing with the original. The transferred data is also written to progress.
 func copyDirectory(ctx context.Context, source, target remoteDir, progress io.Writer) (fileList, error) {
 	// A failure cancels only the reading side. The extraction exits at the end of its input, whereas canceling it could
 	// leave tar running and writing to the target.
@@ -206,9 +210,9 @@ func copyDirectory(ctx context.Context, source, target remoteDir, progress io.Wr
 		return nil, fmt.Errorf("finish the copy: %w", err)
 	}
 
-	copied, err := target.archive(ctx, progress)
+	copied, err := target.list(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("read the copy back: %w", err)
+		return nil, fmt.Errorf("list the copy: %w", err)
 	}
 	return original, compareFileLists(original, copied)
 }

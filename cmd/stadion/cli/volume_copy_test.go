@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"os"
@@ -53,6 +54,35 @@ func TestCopyDirectory(t *testing.T) {
 				t.Errorf("copyDirectory() = %d entries, %v, want 6 entries and no error", len(list), err)
 			case c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)):
 				t.Errorf("copyDirectory() returned %v, want an error that contains %q", err, c.want)
+			}
+		})
+	}
+}
+
+// The copy is verified where it arrives, with the tools of either kind of image. Only a listing returns.
+func TestCopyDirectoryReadsNoContentsBack(t *testing.T) {
+	source := localDir(t.TempDir(), "", "")
+	fill := "head -c 3000000 /dev/urandom >large; mkfifo pipe; mkdir ' .d'; echo a >' .d/two\nlines\n'; echo b >'back\\n'; ln -s a//b/ link"
+	if err := source.runInside(t.Context(), fill, nil, nil); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, tools := range []string{"env", "busybox"} {
+		t.Run(tools, func(t *testing.T) {
+			if _, err := exec.LookPath(tools); err != nil {
+				t.Skipf("%s is not installed", tools)
+			}
+
+			var returned strings.Builder
+			target := localDir(t.TempDir(), "-exec sha256sum", "-exec "+tools+" sha256sum")
+			run := target.run
+			target.run = func(ctx context.Context, script string, in io.Reader, out io.Writer) error {
+				return run(ctx, script, in, io.MultiWriter(cmp.Or(out, io.Discard), &returned))
+			}
+
+			list, err := copyDirectory(t.Context(), source, target, io.Discard)
+			if err != nil || len(list) != 7 || returned.Len() > 1000 {
+				t.Errorf("copyDirectory() = %d entries, %v, and read %d bytes back; want 7 entries", len(list), err, returned.Len())
 			}
 		})
 	}

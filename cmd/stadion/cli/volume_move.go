@@ -29,7 +29,7 @@ type volumeMoveOptions struct {
 }
 
 func (o *volumeMoveOptions) addFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.to, "to", "", "Target `ENGINE`: mesos or kubernetes")
+	f.StringVar(&o.to, "to", "", "Target `ENGINE`, which must be kubernetes")
 	f.BoolVar(&o.dryRun, "dry-run", false, "Check that the volumes can be moved without moving them")
 	f.StringSliceVar(&o.workDirs, "work-dir", []string{"/var/lib/mesos", "/var/lib/mesos/slave"},
 		"Work `DIRS` of the Mesos agents, and the roots of their path disks")
@@ -37,11 +37,15 @@ func (o *volumeMoveOptions) addFlags(f *pflag.FlagSet) {
 	o.copyOptions.addFlags(f)
 }
 
-// moveVolumes moves a suspended app or pod to another engine together with its persistent volumes. Every step can be
+// moveVolumes moves a suspended app or pod to Kubernetes together with its persistent volumes. Every step can be
 // repeated, so running the command again completes an interrupted move.
 func (c *invocation) moveVolumes(o *volumeMoveOptions, args []string) error {
-	if o.to != kubernetesEngine && o.to != core.Mesos.String() {
-		return exitErrorf(exitUsage, "--to must be kubernetes or mesos.")
+	if o.to == core.Mesos.String() {
+		return exitErrorf(exitUsage, "Volumes cannot be moved to Mesos.").
+			withHint("Return to the old volumes and lose the newer data: stadion volume rollback %s", args[0])
+	}
+	if o.to != kubernetesEngine {
+		return exitErrorf(exitUsage, "--to must be kubernetes.")
 	}
 
 	spec, err := c.findSpec(args[0])
@@ -64,27 +68,24 @@ func (c *invocation) moveVolumes(o *volumeMoveOptions, args []string) error {
 		return err
 	}
 
-	switch {
-	case len(leaving) == 0:
+	if len(leaving) == 0 {
 		c.log.printLine("%s uses no volumes on another engine.", id)
-	case o.to == kubernetesEngine:
+	} else {
 		err = c.copyVolumes(o, spec, leaving)
-	default:
-		err = c.returnToRetainedVolumes(o, spec)
 	}
 	if err != nil || o.dryRun {
 		return err
 	}
-	return c.finishVolumeMove(o, id)
+	return c.finishVolumeSwitch(id, o.to)
 }
 
-// finishVolumeMove removes the copy app. It also stores the target engine for the app or pod, so that any additional
+// finishVolumeSwitch removes the copy app. It also stores the target engine for the app or pod, so that any additional
 // instances start on that engine too.
-func (c *invocation) finishVolumeMove(o *volumeMoveOptions, id core.PathID) error {
+func (c *invocation) finishVolumeSwitch(id core.PathID, engine string) error {
 	if err := c.deleteCopyApp(id); err != nil {
 		return err
 	}
-	if err := c.storeEngine(id, o.to); err != nil {
+	if err := c.storeEngine(id, engine); err != nil {
 		return err
 	}
 
@@ -92,7 +93,7 @@ func (c *invocation) finishVolumeMove(o *volumeMoveOptions, id core.PathID) erro
 	if err != nil {
 		return err
 	}
-	c.out.printLine("%s is on %s with %s. Its previous volumes are retained.", id, o.to, format.Count(len(used), "volume"))
+	c.out.printLine("%s is on %s with %s. Its previous volumes are retained.", id, engine, format.Count(len(used), "volume"))
 	c.suggest("Start it: stadion scale %s %d --wait", id, max(1, len(instancesOf(used))))
 	return nil
 }
@@ -112,27 +113,40 @@ func instancesOf(volumes []volume) (ids []core.InstanceID) {
 	return slices.Compact(ids)
 }
 
-// returnToRetainedVolumes switches a spec back to the volumes that were retained on the target engine.
-func (c *invocation) returnToRetainedVolumes(o *volumeMoveOptions, spec core.RunSpec) error {
-	id := spec.SpecID()
-	retained, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.State == volumeRetained && v.Engine == o.to })
+// rollBackVolumes returns a suspended app or pod to the volumes that its move has retained on Mesos. Running the command again
+// completes an interrupted rollback.
+func (c *invocation) rollBackVolumes(o *confirmation, args []string) error {
+	spec, err := c.findSpec(args[0])
 	if err != nil {
 		return err
 	}
-	if len(retained) == 0 {
-		return exitErrorf(exitUsage, "%s has no retained volumes on %s, and data is not copied in this direction.", id, o.to)
+
+	id, mesos := spec.SpecID(), core.Mesos.String()
+	onMesos, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.Engine == mesos && v.State != volumeOrphaned })
+	if err != nil {
+		return err
+	}
+	if len(onMesos) == 0 {
+		return exitErrorf(exitUsage, "%s has no retained volumes on Mesos.", id).withHint("List its volumes: stadion volume list %s", id)
+	}
+	if err := c.checkSuspended(spec); err != nil {
+		return err
 	}
 
-	c.log.printLine("%s returns to %s with the data of %s UTC. Data that was written since then is not copied back.",
-		id, format.Count(len(retained), "volume"), retained[0].Since.Time().UTC().Format("2 Jan 2006 15:04:05"))
-	if o.dryRun {
-		return nil
+	if slices.ContainsFunc(onMesos, func(v volume) bool { return v.State == volumeUsed }) {
+		c.log.printLine("%s already uses its volumes on Mesos.", id)
+		return c.finishVolumeSwitch(id, mesos)
 	}
 
+	c.log.printLine("%s loses all data that it has written since %s UTC. That data remains only in its claims on Kubernetes.",
+		id, onMesos[0].Since.Time().UTC().Format("2 Jan 2006 15:04:05"))
 	if err := o.confirm(c, "Return to the old data", string(id)); err != nil {
 		return err
 	}
-	return c.api.Do(c.ctx, http.MethodPost, "/v2/volumes/switch", types.VolumeSwitch{ID: id, Engine: o.to}, nil)
+	if err := c.api.Do(c.ctx, http.MethodPost, "/v2/volumes/switch", types.VolumeSwitch{ID: id, Engine: mesos}, nil); err != nil {
+		return err
+	}
+	return c.finishVolumeSwitch(id, mesos)
 }
 
 // copyVolumes copies each volume of a spec into the corresponding volume of the spec's copy app. Once all copies are

@@ -18,15 +18,14 @@ var volumeCommand = command{use: "volume", short: "List persistent volumes and m
 	subcommands: []command{
 		{use: "list [ID]", short: "List all volumes, or those of an app or group", run: (*invocation).listVolumes,
 			hasOutput: true, complete: completeApps},
-		{use: "move ID --to ENGINE", short: "Move a suspended app and its persistent volumes",
+		{use: "move ID --to kubernetes", short: "Move a suspended app and its persistent volumes",
 			bind: withOptions((*invocation).moveVolumes), complete: completeApps,
-			long: `With --to kubernetes, the command copies each volume into a new claim, verifies
-the copies, and then switches the app to them. The Mesos volumes are retained.
-If the command fails or is interrupted, run it again. It needs a root shell on
-the agents (see --agent-shell), and servers that run with --task_exec.
-
-With --to mesos, the app returns to its retained volumes. Data that was written
-on Kubernetes is not copied back. It stays in the claims, which are retained.`},
+			long: `The command copies each volume into a new claim, verifies the copies, and then
+switches the app to them. The Mesos volumes are retained. If the command fails
+or is interrupted, run it again. It needs a root shell on the agents (see
+--agent-shell), and servers that run with --task_exec.`},
+		{use: "rollback ID", short: "Return to the Mesos volumes and lose newer data",
+			bind: withOptions((*invocation).rollBackVolumes), complete: completeApps},
 		{use: "copy ID HOST:DIR CLAIM", short: "Copy a directory of an agent into a claim",
 			bind: withOptions((*invocation).copyToClaim), complete: completeApps,
 			long: `Use this command for the host volumes and external volumes of the suspended app
@@ -167,7 +166,7 @@ type copyOptions struct {
 
 func (o *copyOptions) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.agentShell, "agent-shell", "ssh {host} sudo", "`COMMAND` that runs a program as root on the agent {host}")
-	f.StringVar(&o.copyImage, "copy-image", defaultCopyImage, "`IMAGE` with sh and tar that receives the data on Kubernetes")
+	f.StringVar(&o.copyImage, "copy-image", defaultCopyImage, "`IMAGE` with the tools of BusyBox that receives the data on Kubernetes")
 	f.DurationVar(&o.timeout, "timeout", copyAppTimeout, "Maximum `TIME` for the temporary app to start or stop")
 }
 
@@ -253,7 +252,7 @@ func (p *transferProgress) Write(data []byte) (int, error) {
 	p.bytes += len(data)
 	if time.Since(p.printedAt) >= transferProgressInterval {
 		p.printedAt = time.Now()
-		p.log.printLine("%s transferred. The data is transferred twice, to copy it and to verify it.", format.Bytes(p.bytes))
+		p.log.printLine("%s transferred.", format.Bytes(p.bytes))
 	}
 	return len(data), nil
 }
