@@ -38,7 +38,8 @@ func IsLocalError(err error) bool {
 // Dialer opens TCP connections. If it cannot resolve a host, it uses the last addresses that any Dialer of this process has found.
 // The zero value is ready to use.
 type Dialer struct {
-	Timeout time.Duration // for the lookup and the connection together; 0 means no limit
+	// Timeout limits the lookup, and then the wait for the peer to accept the connection. With 0, there is no limit.
+	Timeout time.Duration
 	// MaxSilence is the time after which a connection fails if the peer's machine acknowledges nothing. A slow program does not cause
 	// that. With 0, the system takes several minutes.
 	MaxSilence time.Duration
@@ -46,18 +47,19 @@ type Dialer struct {
 
 // DialContext is like the method of net.Dialer.
 func (d Dialer) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	if d.Timeout > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, d.Timeout)
-		defer cancel()
-	}
-
 	host, port, _ := net.SplitHostPort(address) // net.Dialer reports an invalid address.
 	if _, err := netip.ParseAddr(host); err == nil || host == "" {
 		return d.connect(ctx, network, address)
 	}
 
-	ips, err := knownHosts.resolve(ctx, host)
+	lookupCtx := ctx
+	if d.Timeout > 0 {
+		var cancel context.CancelFunc
+		lookupCtx, cancel = context.WithTimeout(ctx, d.Timeout)
+		defer cancel()
+	}
+
+	ips, err := knownHosts.resolve(lookupCtx, host)
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
@@ -113,12 +115,42 @@ func (d Dialer) connectToAny(ctx context.Context, network string, ips []string, 
 
 // connect opens a connection to an address that needs no lookup.
 func (d Dialer) connect(ctx context.Context, network, address string) (net.Conn, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+
 	var dialer net.Dialer
 	if d.MaxSilence > 0 {
 		dialer.KeepAliveConfig = keepAliveFor(d.MaxSilence)
-		dialer.Control = detectDeadMachine(d.MaxSilence)
 	}
-	return dialer.DialContext(ctx, network, address)
+	dialer.Control = func(_, _ string, socket syscall.RawConn) error {
+		if d.Timeout > 0 {
+			limitHandshake(ctx, socket, d.Timeout, cancel)
+		}
+		if d.MaxSilence > 0 {
+			return detectDeadMachine(socket, d.MaxSilence)
+		}
+		return nil
+	}
+
+	conn, err := dialer.DialContext(ctx, network, address)
+	if failure, isDial := errors.AsType[*net.OpError](err); isDial && errors.Is(context.Cause(ctx), os.ErrDeadlineExceeded) {
+		failure.Err = os.ErrDeadlineExceeded
+	}
+	return conn, err
+}
+
+// limitHandshake cancels a connection attempt if the peer has not responded after the timeout. It asks the kernel, because a process
+// that lacks CPU time can miss a deadline although the peer has responded at once.
+func limitHandshake(ctx context.Context, socket syscall.RawConn, timeout time.Duration, cancel context.CancelCauseFunc) {
+	time.AfterFunc(timeout, func() {
+		switch {
+		case ctx.Err() != nil: // The attempt has finished.
+		case isAwaitingPeer(socket):
+			cancel(os.ErrDeadlineExceeded)
+		default:
+			limitHandshake(ctx, socket, timeout, cancel)
+		}
+	})
 }
 
 // keepAliveFor returns the keep-alive probes that end an idle connection after maxSilence.

@@ -10,18 +10,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// detectDeadMachine returns a function for net.Dialer.Control that makes a connection fail if the peer's machine acknowledges no
-// data for maxSilence.
-func detectDeadMachine(maxSilence time.Duration) func(_, _ string, conn syscall.RawConn) error {
-	return func(_, _ string, conn syscall.RawConn) error { return maintainUserTimeout(conn, maxSilence) }
+// isAwaitingPeer reports whether a socket has requested a connection and received no response. It assumes so if the state is unknown.
+func isAwaitingPeer(socket syscall.RawConn) bool {
+	const synSent = 2 // TCP_SYN_SENT
+	isAwaiting := true
+	_ = socket.Control(func(fd uintptr) {
+		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			isAwaiting = info.State == synSent
+		}
+	})
+	return isAwaiting
 }
 
-// maintainUserTimeout calls setUserTimeout often enough to notice a full receive window in time.
-func maintainUserTimeout(conn syscall.RawConn, timeout time.Duration) error {
+// detectDeadMachine makes a connection fail if the peer's machine acknowledges no data for the timeout. It calls setUserTimeout
+// often enough to notice a full receive window in time.
+func detectDeadMachine(conn syscall.RawConn, timeout time.Duration) error {
 	// Control fails once the connection is closed, which stops the checks.
 	return conn.Control(func(fd uintptr) {
 		setUserTimeout(int(fd), timeout)
-		time.AfterFunc(timeout/3, func() { _ = maintainUserTimeout(conn, timeout) })
+		time.AfterFunc(timeout/3, func() { _ = detectDeadMachine(conn, timeout) })
 	})
 }
 
