@@ -49,4 +49,5 @@ type RouteSelection struct {
 	Groups     []string
 	StrictMode bool
 	Traefik    bool // the gateway reads the labels of Traefik 1
+	NeedsRoute bool // the gateway has neither service ports nor a default domain, so it serves only the ports that have a route
 }

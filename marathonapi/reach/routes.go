@@ -41,7 +41,9 @@ func RoutesThrough(g *types.GatewayServices) core.RouteSelection {
 	if _, isProxy := routingOptions(g); !isProxy {
 		return core.RouteSelection{}
 	}
-	return core.RouteSelection{Groups: g.Groups, StrictMode: g.StrictMode, Traefik: g.Traefik}
+
+	needsRoute := len(g.TCPPorts) == 0 && g.Domain == ""
+	return core.RouteSelection{Groups: g.Groups, StrictMode: g.StrictMode, Traefik: g.Traefik, NeedsRoute: needsRoute}
 }
 
 // proxiesFor returns the gateways that route traffic.

@@ -18,7 +18,11 @@ func AreRoutesServed(spec core.RunSpec, gateways []core.RouteSelection) bool {
 	var served []Entrance
 	var combined Options
 	for _, g := range gateways {
-		served = append(served, FindEntrances(state, Options{Groups: g.Groups, StrictMode: g.StrictMode, Traefik: g.Traefik})...)
+		for _, e := range FindEntrances(state, Options{Groups: g.Groups, StrictMode: g.StrictMode, Traefik: g.Traefik}) {
+			if len(e.Routes) > 0 || !g.NeedsRoute {
+				served = append(served, e)
+			}
+		}
 		combined.Groups = append(combined.Groups, g.Groups...)
 	}
 

@@ -14,6 +14,7 @@ func TestAreRoutesServed(t *testing.T) {
 	external := core.RouteSelection{Groups: []string{"external"}}
 	internal := core.RouteSelection{Groups: []string{"internal"}}
 	strict := core.RouteSelection{Groups: []string{"external"}, StrictMode: true}
+	hostsOnly := core.RouteSelection{Groups: []string{"external"}, NeedsRoute: true}
 	all := core.RouteSelection{Groups: []string{AllGroups}}
 	traefik := core.RouteSelection{Groups: []string{AllGroups}, Traefik: true}
 
@@ -25,6 +26,9 @@ func TestAreRoutesServed(t *testing.T) {
 		{labels{"HAPROXY_GROUP": "external"}, gateways{external}, true},
 		{labels{"HAPROXY_GROUP": "external"}, gateways{internal}, false},
 		{labels{"HAPROXY_GROUP": "external"}, gateways{strict}, false},
+		{labels{"HAPROXY_GROUP": "external"}, gateways{hostsOnly}, false},
+		{labels{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "a"}, gateways{hostsOnly}, true},
+		{labels{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "a", "HAPROXY_1_PORT": "5432"}, gateways{hostsOnly}, false},
 		{labels{"HAPROXY_GROUP": "external", "traefik.enable": "false"}, gateways{external}, true},
 		{labels{"HAPROXY_GROUP": "external", "traefik.enable": "false", "traefik.http.routers.a.tls": "true"}, gateways{external}, true},
 		{labels{"HAPROXY_GROUP": "external", "HAPROXY_0_ENABLED": "true"}, gateways{strict}, true},
