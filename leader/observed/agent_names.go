@@ -109,7 +109,11 @@ func (n AgentNames) Problem(agent *core.AgentInfo, use offers.NameUse) string {
 		}
 		return "it has no gateway"
 	}
+	return n.GatewayProblem(g)
+}
 
+// GatewayProblem is like Problem for an agent that has a gateway.
+func (n AgentNames) GatewayProblem(g *core.AgentGateway) string {
 	switch {
 	case g.Problem != "":
 		return "its gateway reports that " + g.Problem

@@ -18,12 +18,16 @@ func (s *Server) agentNames(snap *state.Snapshot) observed.AgentNames {
 	return observed.AgentNames{Cluster: &snap.View, Config: &s.cfg.Offers}
 }
 
-// addAgentServices adds the gateways of agents to the facts about a cluster. They count as one, because they have the same settings.
+// addAgentServices adds the gateways of agents to the facts about a cluster. Those with the most common settings count as one.
 func (s *Server) addAgentServices(c *reach.Cluster, snap *state.Snapshot) {
 	names := s.agentNames(snap)
 	c.ProblemOfAgents = func(spec core.RunSpec) (problem, remedy string) { return names.Describe(names.AffectedAgents(spec)) }
 
 	for g := range snap.AgentGateways() {
+		if state.NameSettingsOf(g) != snap.CommonNameSettings() {
+			continue
+		}
+
 		services := types.GatewayServices{DNSDomain: names.Domain(), HasMesosDNS: g.HasMesosDNS, HasVIPs: true, VIPNetwork: g.VIPNetwork}
 		c.Gateways = append(c.Gateways, &services)
 		break
@@ -86,16 +90,15 @@ func (s *Server) describeAgentNames(snap *state.Snapshot) string {
 }
 
 // withAgentGateways adds the gateways of agents to a list of gateways, and sorts it by ID.
-func withAgentGateways(gateways []types.Gateway, snap *state.Snapshot) []types.Gateway {
+func (s *Server) withAgentGateways(gateways []types.Gateway, snap *state.Snapshot) []types.Gateway {
 	for stored := range snap.AgentGateways() {
 		g := types.Gateway{ID: stored.ID, Version: stored.Version, Agent: stored.AgentHost, State: types.GatewayCurrent}
-		switch {
-		case stored.Problem != "":
+		if problem := s.agentNames(snap).GatewayProblem(stored); problem != "" {
+			g.Problem = format.Sentence("names may not work on this agent, because " + problem)
 			g.State = types.GatewayCutOff
-			g.Problem = format.Sentence("the gateway reports that " + stored.Problem)
-		case stored.IsOutdated:
-			g.State = types.GatewayStale
-			g.Problem = "The gateway does not follow the leader."
+			if stored.IsOutdated && stored.Problem == "" {
+				g.State = types.GatewayStale
+			}
 		}
 		gateways = append(gateways, g)
 	}

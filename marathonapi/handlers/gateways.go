@@ -55,7 +55,7 @@ var (
 // listGateways handles GET /v2/gateways.
 func (s *Server) listGateways(r *request) error {
 	gateways := s.gateways.describe(r.snap, core.NewTimestamp(s.now()))
-	return r.respond(http.StatusOK, types.GatewayList{Gateways: withAgentGateways(gateways, r.snap)})
+	return r.respond(http.StatusOK, types.GatewayList{Gateways: s.withAgentGateways(gateways, r.snap)})
 }
 
 // receiveGatewayReport handles POST /v2/gateways. A client that may not act as a gateway is not registered, but it still

@@ -74,6 +74,18 @@ func TestAgentWithoutVIPsIsReported(t *testing.T) {
 	expect("/v2/status/apps", id+" may not work")
 }
 
+func TestAgentWithOtherSettingsIsListed(t *testing.T) {
+	st := populatedState(1, 1)
+	for id, domain := range map[string]string{"a": "other", "b": "mesos", "c": "mesos"} {
+		st.PutAgentGateway(&core.AgentGateway{ID: id, AgentHost: id, AgentNames: core.AgentNames{Domain: domain}})
+	}
+
+	s, _ := staticServer(st)
+	if body := get(s, "GET", "/v2/gateways").Body.String(); strings.Count(body, "--dns_domain") != 1 {
+		t.Errorf("GET /v2/gateways = %s, want a problem for the one agent with another domain", body)
+	}
+}
+
 func TestOnlyVisibleVIPsAreSuggested(t *testing.T) {
 	names := nameOwners{"/db": {"/mine"}, "/db:5432": {"/other", "/mine"}, "/hidden:80": {"/other"}}
 	if got := names.visibleVIPs(func(id core.PathID) bool { return id == "/mine" }); len(got) != 1 || got[0] != "/db:5432" {
