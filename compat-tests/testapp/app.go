@@ -10,6 +10,8 @@
 //	/ready           fails until /be-ready is requested
 //	/hello and /bye  register and deregister a harness.Load
 //
+// On a UDP port with the name "echo", the app replies to each datagram with its version and that datagram.
+//
 // SIGTERM aborts the running requests, unless a harness.Load is registered. Like gunicorn, the app closes idle connections after 2 s.
 package testapp
 
@@ -145,6 +147,14 @@ func (i *Instance) run() {
 	terminated := make(chan os.Signal, 1)
 	signal.Notify(terminated, syscall.SIGTERM)
 
+	if port := os.Getenv("PORT_ECHO"); port != "" {
+		socket, err := net.ListenPacket("udp", net.JoinHostPort(i.host, port))
+		if err != nil {
+			log.Fatal(err)
+		}
+		go i.echo(socket)
+	}
+
 	server := &http.Server{Handler: i, IdleTimeout: 2 * time.Second, Protocols: new(http.Protocols)}
 	server.Protocols.SetHTTP1(true)
 	server.Protocols.SetUnencryptedHTTP2(true)
@@ -184,6 +194,18 @@ func (i *Instance) listen(server *http.Server, port string) {
 		log.Fatal(err)
 	}
 	go func() { log.Print(server.Serve(listener)) }()
+}
+
+func (i *Instance) echo(socket net.PacketConn) {
+	for buffer := make([]byte, 512); ; {
+		n, client, err := socket.ReadFrom(buffer)
+		if err != nil {
+			log.Fatal(err)
+		}
+
+		reply := fmt.Appendf(nil, "%s %s", i.version.Name, buffer[:n])
+		time.AfterFunc(latency, func() { _, _ = socket.WriteTo(reply, client) }) // The client notices a lost reply.
+	}
 }
 
 // ServeHTTP serves the paths that the package comment lists.

@@ -81,7 +81,14 @@ var table = []struct {
 	{name: "rate-hanging", start: startDev, rows: []row{{"hangs-later", long, rejectNineOfTen(hangsLater, halveTraffic)}}},
 	{name: "teams", start: startTeamCluster, rows: []row{{"random-changes", long, makeRandomChanges}}},
 	{name: "blue-green", start: startBlueGreenCluster, rows: []row{{"zdd", everyday, upgradeAndSwitchColors}}},
-	{name: "traefik", start: startTraefikCluster, rows: []row{{"upgrade", everyday, upgradeBehindTraefik}}},
+	{name: "traefik", start: startTraefikCluster, rows: []row{
+		{"upgrade", everyday, upgradeBehindTraefik},
+		{"failover", long, releaseAcrossFailover(useSlowTenth)},
+	}},
+	{name: "routes", start: startClusterWithServicePorts, rows: []row{
+		{"udp", long, releaseAcrossFailover(useUDP)},
+		{"templates", long, releaseAcrossFailover(useTemplates)},
+	}},
 	{name: "traefik2", start: startTraefik2Cluster, rows: []row{
 		{"one-instance", everyday, releaseByPUT(1)},
 		{"three-instances", everyday, releaseByPUT(3)},

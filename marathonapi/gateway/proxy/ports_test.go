@@ -236,6 +236,33 @@ func TestUDPSessions(t *testing.T) {
 	expect(t, "reply after the target has left", first.exchangeDatagram(""), otherName)
 }
 
+// T-45: a client leaves a target that is stopping or unhealthy, and still receives the reply that the target owes it.
+func TestUDPClientLeavesUnavailableTarget(t *testing.T) {
+	for _, state := range []routing.TargetState{routing.Draining, routing.Down} {
+		socket := must(net.ListenPacket("udp", "127.0.0.1:0"))
+		defer socket.Close()
+		old := targetAt("old", socket.LocalAddr().String())
+		table, address := servicePortOf(backendOf("dns", old), routing.UDP)
+		f := start(t, table)
+
+		client := dialUDP(t, address).send("1")
+		buffer := make([]byte, 8)
+		_, session, err := socket.ReadFrom(buffer)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		old.State = state
+		port := table.ServicePorts[0]
+		port.Backend = backendOf("dns", old, udpTarget(t, "new"))
+		f.Update(&routing.Table{ServicePorts: []routing.ServicePort{port}})
+		expect(t, "reply after the update", client.exchangeDatagram("2"), "new2")
+
+		must(socket.WriteTo([]byte("old1"), session))
+		expect(t, "late reply", string(buffer[:must(client.Read(buffer))]), "old1")
+	}
+}
+
 // T-45.
 func TestUDPSessionLimit(t *testing.T) {
 	table, address := servicePortOf(backendOf("dns", udpTarget(t, "a")), routing.UDP)

@@ -13,7 +13,11 @@ import (
 	"golang.org/x/net/ipv6"
 )
 
-const maxDatagramSize = 1 << 16
+const (
+	maxDatagramSize = 1 << 16
+	// lateReplyTimeout is how long a target can still reply to a client that has moved to another target.
+	lateReplyTimeout = 2 * time.Second
+)
 
 var datagramBuffers = sync.Pool{New: func() any { return new([maxDatagramSize]byte) }}
 
@@ -40,6 +44,13 @@ type udpSession struct {
 	member   *member
 	upstream *net.UDPConn
 	bytesIn  atomic.Int64
+	pool     *pool // the latest pool in which the target could receive traffic; guarded by the relay's mutex
+}
+
+// canStayIn reports whether the session's target still receives traffic. A UDP client cannot notice that its target has exited, so
+// unlike a TCP connection, it must leave as soon as the target is stopping or unhealthy.
+func (s *udpSession) canStayIn(p *pool) bool {
+	return p == s.pool || p.pinnedMember(s.member.target, func(*member) bool { return true }) != nil
 }
 
 func (p *Proxy) listenUDP(e endpoint) (*socket, error) {
@@ -105,10 +116,11 @@ func (r *udpRelay) sessionFor(flow udpFlow) *udpSession {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if session := r.sessions[flow]; session != nil {
-		if session.backend == b && !session.member.retired.Load() {
+		if session.canStayIn(pool) {
+			session.pool = pool
 			return session
 		}
-		_ = session.upstream.Close()
+		time.AfterFunc(lateReplyTimeout, func() { _ = session.upstream.Close() })
 		delete(r.sessions, flow)
 	}
 
