@@ -356,7 +356,31 @@ func (h *jobHandover) shouldDelayDisabling(j *movingJob, d definition, activity 
 	if activity != activityIdle && j.waited() < handoverPatience {
 		return true
 	}
+	if hasPlannedRun(d, h.old.now()) && j.waited() < chronos2Horizon+2*handoverPatience {
+		return true
+	}
 	return isAboutToStart(d, h.old.now()) && j.waited() < 2*handoverPatience
+}
+
+// hasPlannedRun reports whether Chronos 2 has removed a time from a job's schedule, and may not have launched that run yet.
+// Disabling the job would drop the run.
+func hasPlannedRun(d definition, now core.Timestamp) bool {
+	s := scheduleOf(d, now)
+	if s == nil || !rulesOf(d).HasEpsilon {
+		return false
+	}
+
+	last := lastConsumedTime(s)
+	return last > now.Add(-handoverPatience) && last <= now.Add(chronos2Horizon+timerTolerance)
+}
+
+// lastConsumedTime returns the time that Chronos has last removed from a schedule, or 0 if it has not advanced the schedule.
+func lastConsumedTime(s *core.Schedule) core.Timestamp {
+	interval, isInterval := s.Calendar.(*calendar.Interval)
+	if !isInterval || !strings.Contains(s.Interval, interval.Start.Format(calendar.StartLayout)) {
+		return 0
+	}
+	return core.NewTimestamp(interval.Occurrence(-1))
 }
 
 // isAboutToStart reports whether the old scheduler may start a scheduled run while a request is in progress.
@@ -435,13 +459,10 @@ func (j *jobCopy) findRunsWithoutResult(s *core.Schedule, since, until core.Time
 		return s.Next(max(known, since)), last
 	}
 
-	if !isInterval || !strings.Contains(s.Interval, interval.Start.Format(calendar.StartLayout)) {
-		return 0, 0 // Chronos has not advanced the schedule
-	}
 	if rules.HasEpsilon {
 		until = until.Add(chronos2Horizon)
 	}
-	last = core.NewTimestamp(interval.Occurrence(-1))
+	last = lastConsumedTime(s)
 	if last <= known || last > until {
 		return 0, 0
 	}
