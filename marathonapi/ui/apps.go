@@ -20,7 +20,21 @@ import (
 
 // serveHome redirects to the list of apps. A user with permissions on only one group is sent to that group.
 func (p *page) serveHome(string) error {
-	return p.redirect("apps" + strings.TrimSuffix(string(p.actor.VisibleRoot()), "/"))
+	home := p.actor.VisibleRoot()
+	if home == core.Root {
+		return p.redirect("apps")
+	}
+
+	var d types.StatusDetail
+	if err := p.get("/v2/status/apps"+string(home), &d); err != nil {
+		return err
+	}
+
+	// A new team has no group until it deploys an app, and its first page must not be an error.
+	if d.Kind == types.KindNone {
+		return p.redirect("apps")
+	}
+	return p.redirect("apps" + string(home))
 }
 
 // serveApps shows the app, pod or group with the given ID. If nothing has that ID, it shows a "not found" page.
