@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"stadion/core"
@@ -124,7 +123,7 @@ func (w *changeWatcher) listAddresses(id core.PathID) (addresses []string) {
 func isReachable(address string) bool {
 	conn, err := net.DialTimeout("tcp", address, reachTimeout)
 	if err != nil {
-		return errors.Is(err, syscall.ECONNREFUSED)
+		return errors.Is(err, errConnectionRefused)
 	}
 
 	_ = conn.Close()

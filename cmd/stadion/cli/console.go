@@ -35,7 +35,7 @@ func newStream(w io.Writer) *stream {
 		columns, rows, _ := term.GetSize(fd)
 		s.columns = cmp.Or(columns, 80)
 		s.rows = cmp.Or(rows, 24)
-		s.ansi = os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
+		s.ansi = enableEscapes(fd) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 	}
 	return s
 }
