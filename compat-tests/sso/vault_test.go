@@ -25,11 +25,15 @@ type vault struct {
 	caFile string
 }
 
-func startVault(t *testing.T) vault {
+func requireVault(t *testing.T) {
 	cache, err := os.UserCacheDir()
 	must(t, err)
 	t.Setenv("PATH", os.Getenv("PATH")+":"+filepath.Join(cache, "stadion", "vault", "bin"))
 	harness.RequireProgram(t, "vault")
+}
+
+func startVault(t *testing.T) vault {
+	requireVault(t)
 	dir := t.TempDir()
 	address := fmt.Sprintf("127.0.0.1:%d", harness.NewPorts(t).Next(t))
 	cmd := exec.Command("vault", "server", "-dev-tls", "-dev-tls-cert-dir", dir, "-dev-root-token-id", "root",
@@ -47,13 +51,30 @@ func startVault(t *testing.T) vault {
 	})
 	client := &http.Client{Timeout: timeout, Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	v := vault{&browser{client, t, "https://" + address + "/v1"}, filepath.Join(dir, "vault-ca.pem")}
-	harness.Await(t, timeout, "Vault listens", func() (bool, string) {
-		res, err := client.Get(v.base + "/sys/health")
-		return err == nil && res.Body.Close() == nil, fmt.Sprint(err)
-	})
+	v.awaitListening()
 	v.await(200, "", `POST /secret/data/ready {"data": {}}`, asVaultRoot)
 	return v
 }
+
+func (v vault) awaitListening() {
+	harness.Await(v.t, timeout, "Vault listens", func() (bool, string) {
+		res, err := v.Get(v.base + "/sys/health")
+		return err == nil && res.Body.Close() == nil, fmt.Sprint(err)
+	})
+}
+
+// createAppRole creates the policy and the role of the manual, and returns the server's flags for them.
+func (v vault) createAppRole(tokenTTL string) []string {
+	v.call(`POST /sys/policies/acl/stadion {"policy": "path \"secret/data/stadion/*\" { capabilities = [\"read\"] }"}`)
+	v.call(`POST /sys/auth/approle {"type": "approle"}`)
+	v.call(`POST /auth/approle/role/stadion {"token_policies": ["stadion"], "token_ttl": "` + tokenTTL + `"}`)
+
+	return []string{"--vault_path", "secret/stadion",
+		"--vault_role_id_file", writeFile(v.t, v.call("GET /auth/approle/role/stadion/role-id", "data", "role_id")),
+		"--vault_secret_id_file", writeFile(v.t, v.call("POST /auth/approle/role/stadion/secret-id", "data", "secret_id"))}
+}
+
+func hash(value string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(value))) }
 
 // call sends a request as root, and returns the string at a path in the response, or "" without a path.
 func (v vault) call(request string, path ...string) string {
@@ -87,11 +108,6 @@ func writeFile(t *testing.T, content string) string {
 func TestRealVault(t *testing.T) {
 	v := startVault(t)
 	v.call(`POST /secret/data/stadion/shop/db {"data": {"value": "first", "user": "shop"}}`)
-	v.call(`POST /sys/policies/acl/stadion {"policy": "path \"secret/data/stadion/*\" { capabilities = [\"read\"] }"}`)
-	v.call(`POST /sys/auth/approle {"type": "approle"}`)
-	v.call(`POST /auth/approle/role/stadion {"token_policies": ["stadion"], "token_ttl": "1h"}`)
-	roleID := v.call("GET /auth/approle/role/stadion/role-id", "data", "role_id")
-	secretID := v.call("POST /auth/approle/role/stadion/secret-id", "data", "secret_id")
 
 	lb := startBalancer(t, "")
 	v.call(`POST /sys/auth/userpass {"type": "userpass"}`)
@@ -115,12 +131,10 @@ func TestRealVault(t *testing.T) {
 	t.Setenv("VAULT_ADDR", strings.TrimSuffix(v.base, "/v1"))
 	t.Setenv("VAULT_CACERT", v.caFile)
 	t.Setenv("SSL_CERT_FILE", v.caFile)
-	s := harness.Dev(t, "--vault_path", "secret/stadion", "--vault_role_id_file", writeFile(t, roleID),
-		"--vault_secret_id_file", writeFile(t, secretID), "--oidc_issuer", v.base+"/identity/oidc/provider/default",
+	s := harness.Dev(t, append(v.createAppRole("1h"), "--oidc_issuer", v.base+"/identity/oidc/provider/default",
 		"--oidc_client_id="+clientID, "--oidc_client_secret_file", writeFile(t, clientSecret), "--oidc_username_claim", "username",
-		"--oidc_groups_claim", "access.groups", "--http_permissions_file", writeFile(t, permissions), "--http_credentials", "root:pw")
+		"--oidc_groups_claim", "access.groups", "--http_permissions_file", writeFile(t, permissions), "--http_credentials", "root:pw")...)
 	lb.target.Store(s.URL)
-	plainBrowser(t, s.URL).expect(201, "", `POST /v2/groups {"id": "/shop"}`, asRoot)
 
 	// Vault's login page passes the query to this endpoint, and redirects the browser with the code that it returns.
 	b := lb.newBrowser(t)
@@ -134,7 +148,6 @@ func TestRealVault(t *testing.T) {
 	b.expect(201, "", "POST /v2/apps "+string(app), ownPage)
 
 	root := harness.NewAPI(t, strings.Replace(s.URL, "//", "//root:pw@", 1))
-	hash := func(value string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(value))) }
 	root.AwaitHashes(t, root.RunningTasks(t, "/shop/web", 1)[0], hash("first"), hash("shop"))
 	if strings.Contains(s.Stderr(), "cannot log in") {
 		t.Errorf("a login to Vault failed:\n%s", s.Stderr())
