@@ -5,17 +5,18 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
 )
 
-// readServerFile returns the URLs in a file, without trailing slashes.
+// readServerFile returns the URLs in a file, without trailing slashes. It skips the URLs that are disabled by a leading "#".
 func readServerFile(file string) ([]string, error) {
 	contents, err := os.ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("read the server URLs: %w", err)
 	}
 
-	urls := strings.Fields(string(contents))
+	urls := slices.DeleteFunc(strings.Fields(string(contents)), func(u string) bool { return strings.HasPrefix(u, "#") })
 	if len(urls) == 0 {
 		return nil, fmt.Errorf("%s contains no server URL; write one URL per line", file)
 	}

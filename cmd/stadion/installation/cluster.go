@@ -198,7 +198,24 @@ func (l Layout) SaveDirectory(m Machine, d Directory) error {
 	if err := l.Write(GatewayCAsFile, d.TrustedCAs, ForGateway); err != nil {
 		return err
 	}
-	return l.Write(GatewayServersFile, []byte(cmp.Or(d.Marathon, strings.Join(d.URLs(), "\n"))+"\n"), ForGateway)
+	return l.Write(GatewayServersFile, d.gatewayServers(), ForGateway)
+}
+
+// gatewayServers returns the contents of GatewayServersFile. After a revert, the servers stay in the file with a leading "#". The
+// gateway then skips them, but the machine keeps reporting to them, and so learns of the next takeover.
+func (d Directory) gatewayServers() []byte {
+	if d.Marathon == "" {
+		return []byte(strings.Join(d.URLs(), "\n") + "\n")
+	}
+	return []byte(d.Marathon + "\n#" + strings.Join(d.URLs(), "\n#") + "\n")
+}
+
+// parseGatewayServers returns the URLs of Stadion's servers in the contents of GatewayServersFile.
+func parseGatewayServers(contents string) []string {
+	if _, disabled, isHandedBack := strings.Cut(contents, "\n#"); isHandedBack {
+		contents = strings.ReplaceAll(disabled, "#", "")
+	}
+	return strings.Fields(contents)
 }
 
 // Record is the latest report of a machine. A machine that is only an agent has none.

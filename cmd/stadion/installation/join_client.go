@@ -14,7 +14,6 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"strings"
 )
 
 const maxResponseBytes = 2 << 20
@@ -143,7 +142,7 @@ func (l Layout) ReportGateway(ctx context.Context, record Record) (Directory, er
 		return d, err
 	}
 
-	urls := strings.Fields(string(servers))
+	urls := parseGatewayServers(string(servers))
 	if credentials := l.AgentCredentials(); credentials != "" {
 		secret = []byte(credentials)
 		rand.Shuffle(len(urls), func(a, b int) { urls[a], urls[b] = urls[b], urls[a] }) // All servers share the load.
