@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 
 	"stadion/core"
@@ -15,6 +16,9 @@ import (
 	"stadion/core/state"
 	"stadion/marathonapi/handlers"
 )
+
+// volatileField matches the fields that change with every health check or request, and therefore differ in any cluster.
+var volatileField = regexp.MustCompile(`\]\.(firstSuccess|lastSuccess|lastFailure|lastFailureCause|lastUpdated)$`)
 
 // PrintComparison prints the fields in which Marathon's responses differ from Stadion's. Stadion's responses are
 // computed for a server with the given configuration, immediately after the takeover. Unless r.IsVerbose, it only
@@ -115,11 +119,14 @@ type absent struct{}
 // compare records the differences between two decoded values. The owner argument is the ID of the closest enclosing
 // object.
 func (d differences) compare(field, owner string, marathon, stadion any) {
+	if volatileField.MatchString(field) {
+		return
+	}
+
 	a, b := members(marathon), members(stadion)
 	if a == nil || b == nil || reflect.TypeOf(marathon) != reflect.TypeOf(stadion) {
 		if !reflect.DeepEqual(marathon, stadion) {
-			d.add(field,
-				fmt.Sprintf("%s has %s in Marathon and %s in Stadion", owner, formatValue(marathon), formatValue(stadion)))
+			d.add(field, owner+" has "+describeValues(marathon, stadion))
 		}
 		return
 	}
@@ -178,6 +185,15 @@ func idOf(v any) string {
 	object, _ := v.(map[string]any)
 	id, _ := object["id"].(string)
 	return id
+}
+
+// describeValues describes two values that differ.
+func describeValues(marathon, stadion any) string {
+	a, b := formatValue(marathon), formatValue(stadion)
+	if a == b {
+		return "different values, which are hidden because they may be secret"
+	}
+	return a + " in Marathon and " + b + " in Stadion"
 }
 
 // formatValue describes a decoded JSON value. It hides strings and the contents of objects and lists, which may be secret.

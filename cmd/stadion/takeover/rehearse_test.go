@@ -50,6 +50,9 @@ func TestRehearsalShowsHealthyAppsAndPodsAsHealthy(t *testing.T) {
 	if got := out.String(); !strings.Contains(got, "GET /v2/apps: identical") || strings.Contains(got, "[].status (") {
 		t.Errorf("the comparison reports a loss of health:\n%s", got)
 	}
+	if got := out.String(); strings.Contains(got, "lastSuccess") || strings.Contains(got, "a string in Marathon and a string") {
+		t.Errorf("the comparison reports differences that mean nothing:\n%s", got)
+	}
 }
 
 func TestRehearsalOfALargeClusterIsShort(t *testing.T) {
