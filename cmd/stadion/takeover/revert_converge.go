@@ -24,9 +24,11 @@ const (
 	// reconciliationTime is the time that Marathon gets to process the results of its first reconciliation.
 	reconciliationTime = 10 * time.Second
 	// stalledRounds is the number of rounds for which an app must be wrong without a deployment before it is restarted.
-	stalledRounds  = 10
-	maxRestarts    = 3 // per app and run
-	maxListedItems = 5 // per list in a message
+	stalledRounds = 10
+	// lostLaunchRounds is the number of rounds for which a deployment must have no instance before it is replaced by a restart.
+	lostLaunchRounds = 3 * stalledRounds
+	maxRestarts      = 3 // per app and run
+	maxListedItems   = 5 // per list in a message
 )
 
 // converger makes Marathon catch up with Stadion. Each round compares the baseline, Stadion's state and Marathon's current
@@ -260,13 +262,7 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 	}
 
 	if d != nil {
-		blocking := c.listBlocking(it, spec)
-		if len(blocking) > 0 && stalled < stalledRounds {
-			c.stalled[it] = stalled
-			blocking = nil
-		}
-		err := killInstances(ctx, c.marathon, it, blocking)
-		if err != nil {
+		if err := c.unblockDeployment(ctx, it, spec, d, stalled); err != nil {
 			return err.Error()
 		}
 		return "deployment " + d.ID
@@ -284,7 +280,9 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 
 	// A forced change cancels the deployments of other apps too, and Marathon does not resume them. A wrong number of instances
 	// is left to Marathon's periodic scaling if a restart would be harmful.
-	hasWrongCount := launched != spec.desired && !c.isUntouched(it, spec)
+	_, wasDegraded := c.plan.proven[it]
+	hasGoneDown := launched == 0 && !wasDegraded
+	hasWrongCount := launched != spec.desired && (hasGoneDown || !c.isUntouched(it, spec))
 	needsRescaling := hasWrongCount && (launched == 0 || c.isRestartHarmless(it, spec))
 	isAbandoned := outdated > 0 || needsRescaling
 	if isAbandoned && it.kind == kindApp && c.restarts[it] < maxRestarts {
@@ -292,16 +290,46 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 	}
 
 	if c.stalled[it] >= stalledRounds {
-		err := c.marathon.Do(ctx, http.MethodPost, it.path()+"/restart", nil, nil)
-		if err != nil {
+		if err := c.restart(ctx, it, ""); err != nil {
 			return err.Error()
 		}
-		c.printf("Restarting %s, because no deployment is correcting its instances.\n", it)
-		c.restarts[it]++
-		delete(c.verified, it)
-		delete(c.stalled, it)
 	}
 	return fmt.Sprintf("%d desired, %d healthy, %d in an old version", spec.desired, healthy, outdated)
+}
+
+// unblockDeployment repairs a deployment that would never finish. The stalled argument is the number of rounds for which the
+// deployment has looked stuck, if it does so in this round.
+func (c *converger) unblockDeployment(ctx context.Context, it item, spec *marathonSpec, d *marathonDeployment, stalled int) error {
+	blocking := c.listBlocking(it, spec)
+
+	// A busy Marathon 1.4 can drop a launch from its queue. Forcing a restart harms nothing if the app has no instance and the
+	// deployment changes no other app.
+	isOwn := c.plan.isChanged[it] && len(d.AffectedApps) == 1 && len(d.AffectedPods) == 0
+	isDown := spec.desired > 0 && len(spec.instances) == 0
+	mayHaveLostLaunch := isOwn && isDown && c.restarts[it] < maxRestarts
+
+	switch {
+	case len(blocking) > 0 && stalled >= stalledRounds:
+		return killInstances(ctx, c.marathon, it, blocking)
+	case mayHaveLostLaunch && stalled >= lostLaunchRounds:
+		return c.restart(ctx, it, "?force=true")
+	case len(blocking) > 0 || mayHaveLostLaunch:
+		c.stalled[it] = stalled
+	}
+	return nil
+}
+
+// restart asks Marathon to restart an app. The query is appended to the request's path.
+func (c *converger) restart(ctx context.Context, it item, query string) error {
+	if err := c.marathon.Do(ctx, http.MethodPost, it.path()+"/restart"+query, nil, nil); err != nil {
+		return err
+	}
+
+	c.printf("Restarting %s, because no deployment is correcting its instances.\n", it)
+	c.restarts[it]++
+	delete(c.verified, it)
+	delete(c.stalled, it)
+	return nil
 }
 
 // countInstances counts the reachable instances of an app or pod. An outdated instance does not count as healthy.
@@ -332,7 +360,8 @@ func (c *converger) isRestartHarmless(it item, spec *marathonSpec) bool {
 }
 
 // listBlocking returns the instances that keep the deployment of a reapplied definition from starting. Without spare capacity,
-// Marathon waits forever for old instances that are unhealthy. Tasks that have run since the takeover are never returned.
+// Marathon waits forever for old instances that were unhealthy when the deployment began, even if they recover.
+// Tasks that have run since the takeover are never returned.
 func (c *converger) listBlocking(it item, spec *marathonSpec) (ids []string) {
 	if !c.plan.isReconfigured(it) || !mustRunOnce(c.plan.wanted[it]) {
 		return nil
@@ -344,7 +373,7 @@ func (c *converger) listBlocking(it item, spec *marathonSpec) (ids []string) {
 		}
 
 		hasRunSinceTakeover := c.plan.known.Tasks[i.task] && !c.plan.terminatedTasks[i.task]
-		if !i.isHealthy && !i.isUnreachable && !hasRunSinceTakeover {
+		if !i.isUnreachable && !hasRunSinceTakeover {
 			ids = append(ids, i.id)
 		}
 	}

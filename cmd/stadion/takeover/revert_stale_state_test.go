@@ -119,3 +119,30 @@ func TestRevertKillsAnOldInstanceThatBlocksItsDeployment(t *testing.T) {
 		}
 	}
 }
+
+// A real Marathon abandons launches and deployments when it is short of CPU time.
+func TestRevertRepairsWhatASlowMarathonAbandons(t *testing.T) {
+	const (
+		single = `,"labels":{"MARATHON_SINGLE_INSTANCE_APP":"true"}`
+		own    = `{"id":"new","affectedApps":["/a"]}`
+	)
+	for name, test := range map[string]struct {
+		release, tasks, deployments string
+		version                     core.Timestamp
+		want                        string
+	}{
+		"recovered old instance": {newRelease, runningTask("t", 1), own, 3, "POST /v2/tasks/delete"},
+		"lost launch":            {newRelease, "", own, 3, "POST /v2/apps/a/restart?force=true"},
+		"shared deployment":      {newRelease, "", `{"id":"new","affectedApps":["/a","/b"]}`, 3, ""},
+		"lost relaunch":          {oldRelease + withVolumes(fileVolume), "", "", 1, "POST /v2/apps/a/restart "},
+	} {
+		m := &fakeMarathon{app: test.release + single + `,"tasks":[` + test.tasks + "]", version: test.version, deployments: test.deployments}
+		rv := newTestReverter(t, m, oldRelease+single, test.release+single)
+		clear(rv.plan.proven)
+
+		_, _ = runRounds(t, rv, lostLaunchRounds+2)
+		if got := strings.Join(m.writes, "\n"); !strings.HasPrefix(got, test.want) || (got == "") != (test.want == "") {
+			t.Errorf("%s: the revert sent %q, want %q", name, got, test.want)
+		}
+	}
+}
