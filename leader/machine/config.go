@@ -54,6 +54,9 @@ type Config struct {
 	// UnreadableSpecs are the apps and pods whose stored definitions could not be decoded. Although they are missing
 	// from the tree, their instances and volumes are not treated as orphaned.
 	UnreadableSpecs map[core.PathID]bool
+	// KeptSizes holds the size below which the reservation of a volume does not shrink, by persistence ID. A Marathon that stands by
+	// after a takeover could not launch a task on less.
+	KeptSizes map[string]core.Size
 	// OrphanRetentionMs is how long orphaned volumes are kept. If it is 0, they are kept until a user destroys them.
 	OrphanRetentionMs int64
 	// MassLossMin is the minimum number of instances that an engine must lose within a minute to enter safe mode. The

@@ -73,6 +73,11 @@ func (vm *volumeManager) sizeLimitsOf(i *core.Instance) (limits sizeLimits) {
 		limits.keep = limits.keep.Max(own)
 	}
 
+	// The revert of a takeover must find its room too.
+	for _, volume := range i.Reservation.Volumes {
+		limits.keep = limits.keep.Max(vm.cfg.KeptSizes[volume.ID])
+	}
+
 	// The size of an inherited task is unknown, so the idle resources may not be a surplus.
 	if i.IsInherited && i.IsLaunched() {
 		limits.keep = limits.keep.Max(vm.reservedSize(i))

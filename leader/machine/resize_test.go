@@ -159,6 +159,16 @@ func TestShrinkKeepsRoomUntilNewSizeWorks(t *testing.T) {
 	r.want(core.GoalRunning, 64, 64)
 }
 
+func TestShrinkKeepsRoomForMarathon(t *testing.T) {
+	r := newResizeRig(t, 128)
+	r.m.volumes.cfg.KeptSizes = map[string]core.Size{r.get(r.id).Reservation.Volumes[0].ID: {MilliMem: 96_000}}
+
+	r.put(dbWithMem(64))
+	r.relaunch("TASK_KILLED")
+	r.offerFor(30)
+	r.want(core.GoalRunning, 64, 96)
+}
+
 func TestResizeWhileSuspended(t *testing.T) {
 	r := newResizeRig(t, 1000)
 	r.put(`{"id":"/db","instances":0,` + volume + `}`)

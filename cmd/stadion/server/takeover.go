@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -14,8 +13,6 @@ import (
 	"stadion/leader/store"
 	"stadion/offers"
 )
-
-const wayBackRetryInterval = 30 * time.Second
 
 // TakeoverError adds an exit code to an error from package takeover. It returns nil if err is nil. Errors that only the
 // operator can resolve get the code ExitFlag, so that a supervisor does not restart the process.
@@ -57,10 +54,9 @@ func (t *term) takeoverServer() takeover.Server {
 }
 
 // startTakeoverMaintenance keeps the fence in ZooKeeper pointing at this server until ctx is canceled, so that Marathon's
-// standbys forward requests here. It also reads the rules of a revert, and ends the term when an operator starts one.
+// standbys forward requests here. It also ends the term when an operator starts one.
 func (t *term) startTakeoverMaintenance(ctx context.Context) {
 	go takeover.MaintainFence(ctx, t.takeoverServer(), t.opts.Takeover, t.lease.Confirm)
-	go t.loadWayBack(ctx)
 	go func() {
 		t.reclaimGateways(ctx)
 		if err := takeover.WatchRecord(ctx, t.store); err != nil {
@@ -72,21 +68,18 @@ func (t *term) startTakeoverMaintenance(ctx context.Context) {
 	}()
 }
 
-// loadWayBack reads what Marathon knew at the takeover. It retries until etcd responds or ctx is canceled.
-func (t *term) loadWayBack(ctx context.Context) {
-	for {
-		wayBack, err := takeover.ReadWayBack(ctx, t.store, t.opts.Takeover)
-		if err == nil || ctx.Err() != nil {
-			t.wayBack.Store(wayBack)
-			return
-		}
-
-		t.log.Warn("cannot check whether changes block a revert of the takeover", zap.Error(err))
-		select {
-		case <-time.After(wayBackRetryInterval):
-		case <-ctx.Done():
-		}
+// loadWayBack reads what Marathon knew at the takeover. It returns an error only if etcd does not respond, because a damaged record
+// must not keep the server from scheduling.
+func (t *term) loadWayBack(ctx context.Context) (err error) {
+	t.wayBack, err = takeover.ReadWayBack(ctx, t.store, t.opts.Takeover)
+	if errors.Is(err, store.ErrUnavailable) || ctx.Err() != nil {
+		return TakeoverError(err)
 	}
+
+	if err != nil {
+		t.log.Warn("cannot check whether changes block a revert of the takeover", zap.Error(err))
+	}
+	return nil
 }
 
 // revertObstacles implements handlers.RevertObstacles.
@@ -95,7 +88,7 @@ func (f *frontend) revertObstacles(v *state.View, cfg *offers.Config, spec core.
 	if leading == nil {
 		return nil
 	}
-	return leading.wayBack.Load().Obstacles(v, cfg, spec)
+	return leading.wayBack.Obstacles(v, cfg, spec)
 }
 
 // reclaimGateways makes the gateways follow the servers again after a second takeover. If that fails, Marathon's standbys

@@ -64,7 +64,7 @@ type term struct {
 	usage         *usage.Collector // nil if collection is disabled
 	delivery      *fileDelivery    // nil without Mesos
 	capacity      *capacity.Controller
-	wayBack       atomic.Pointer[takeover.WayBack] // nil unless a Marathon stands by
+	wayBack       *takeover.WayBack // nil unless a Marathon stands by
 	fatal         chan error
 	abdicate      chan struct{}
 	phases        *phaseTimes
@@ -329,7 +329,12 @@ func (t *term) prepare(serving context.Context) error {
 	}
 	t.front.metrics.Time("debug.persistence.operations.get.duration.timer.seconds", time.Since(start))
 
+	if err := t.loadWayBack(ctx); err != nil {
+		return err
+	}
+
 	cfg := t.opts.Machine
+	cfg.KeptSizes = t.wayBack.KeptSizes(&cfg.Offers)
 	cfg.UnreadableInstances = make(map[core.InstanceID]bool)
 	cfg.UnreadableSpecs = make(map[core.PathID]bool)
 	for _, row := range t.store.Quarantined() {

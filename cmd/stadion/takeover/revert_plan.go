@@ -40,6 +40,16 @@ func (b *baseline) specs() map[item]core.RunSpec {
 	return specs
 }
 
+// volumesByOwner returns the sorted persistence IDs of each app and pod.
+func (b *baseline) volumesByOwner() map[core.PathID][]string {
+	volumes := map[core.PathID][]string{}
+	for _, id := range slices.Sorted(maps.Keys(b.Volumes)) {
+		owner := b.Volumes[id]
+		volumes[owner] = append(volumes[owner], id)
+	}
+	return volumes
+}
+
 func baselineOf(v *state.View) baseline {
 	b := baseline{
 		Groups:      map[core.PathID]core.Group{},
@@ -153,23 +163,28 @@ func (it item) String() string { return it.kind + " " + string(it.id) }
 // path returns the item's path in Marathon's API.
 func (it item) path() string { return "/v2/" + it.kind + "s" + string(it.id) }
 
-// planRevert compares the current state with the baseline.
-func planRevert(known baseline, v *state.View, r *record) *revertPlan {
-	current := baselineOf(v)
-	p := &revertPlan{
+func newRevertPlan(known baseline, before, wanted map[item]core.RunSpec) *revertPlan {
+	return &revertPlan{
 		known:        known,
-		before:       known.specs(),
-		wanted:       current.specs(),
-		wantedGroups: current.Groups,
+		before:       before,
+		wanted:       wanted,
 		stadionTasks: map[core.TaskID]bool{},
 		isChanged:    map[item]bool{},
 		shrunkCounts: map[item]int{},
 		proven:       map[item]int{},
 		usedVolumes:  map[item][]string{},
 	}
+}
+
+// planRevert compares the current state with the baseline.
+func planRevert(known baseline, v *state.View, r *record) *revertPlan {
+	current := baselineOf(v)
+	p := newRevertPlan(known, known.specs(), current.specs())
+	p.wantedGroups = current.Groups
 
 	for i := range v.Instances() {
-		p.addInstance(known, i, r.Version)
+		p.addTasks(i, r.Version)
+		p.addDestroyedVolumes(i)
 		if !i.IsRetained() {
 			continue
 		}
@@ -199,8 +214,12 @@ func planRevert(known baseline, v *state.View, r *record) *revertPlan {
 
 	p.addChanges(v, r)
 	p.addInterruptions(v)
-	p.addStaleState(v)
 	p.addSecrets(v)
+
+	volumes := known.volumesByOwner()
+	for _, it := range p.specs {
+		p.addStaleState(v, it, volumes[it.id])
+	}
 
 	if p.safeDelay > 0 {
 		p.safeDelay = p.safeDelay*time.Duration(1+len(p.changes)/maxDeployments) + time.Duration(len(p.changes))*writeTime
@@ -352,15 +371,15 @@ func findTerminatedTasks(known baseline, v *state.View) map[core.TaskID]bool {
 
 func enforcesRole(g core.Group) bool { return g.EnforceRole != nil && *g.EnforceRole }
 
-// addInstance adds an instance's tasks and volumes to the plan if they are not in the baseline.
-func (p *revertPlan) addInstance(known baseline, i *core.Instance, version core.CompatVersion) {
+// addTasks adds an instance's tasks to the plan if they are not in the baseline.
+func (p *revertPlan) addTasks(i *core.Instance, version core.CompatVersion) {
 	if i.Agent == nil {
 		return
 	}
 
 	isOnMesos := i.Agent.Engine == core.Mesos
 	for _, task := range i.Tasks {
-		if task.Condition.IsTerminal() || known.Tasks[task.ID] {
+		if task.Condition.IsTerminal() || p.known.Tasks[task.ID] {
 			continue
 		}
 
@@ -376,7 +395,11 @@ func (p *revertPlan) addInstance(known baseline, i *core.Instance, version core.
 			p.stadionTasks[task.ID] = true
 		}
 	}
+}
 
+// addDestroyedVolumes adds the volumes of an instance that Marathon would destroy.
+func (p *revertPlan) addDestroyedVolumes(i *core.Instance) {
+	isOnMesos := i.Agent != nil && i.Agent.Engine == core.Mesos
 	if !isOnMesos || i.Reservation == nil || i.Goal == core.GoalDecommissioned {
 		return
 	}
@@ -384,7 +407,7 @@ func (p *revertPlan) addInstance(known baseline, i *core.Instance, version core.
 	// Deleting an app in Marathon also destroys the volumes that Stadion has kept as orphans.
 	isDeleted := i.IsOrphaned() && p.wanted[item{kindApp, i.Spec}] == nil && p.wanted[item{kindPod, i.Spec}] == nil
 	for _, volume := range i.Reservation.Volumes {
-		if _, isKnown := known.Volumes[volume.ID]; (!isKnown || isDeleted) && !volume.DeleteRequested {
+		if _, isKnown := p.known.Volumes[volume.ID]; (!isKnown || isDeleted) && !volume.DeleteRequested {
 			p.destroyedVolumes = append(p.destroyedVolumes, fmt.Sprintf("%s on %s", volume.ID, i.Agent.Host))
 		}
 	}
@@ -405,7 +428,7 @@ func (p *revertPlan) check() error {
 		losses = append(losses, "destroy "+format.Count(n, "persistent volume")+" (copy the data first)")
 	}
 	if n := len(p.outdatedVolumes); n > 0 {
-		losses = append(losses, fmt.Sprintf("use the outdated data of %d volumes (copy the current data from Kubernetes first)", n))
+		losses = append(losses, "use the outdated data of "+format.Count(n, "volume")+" (copy the current data from Kubernetes first)")
 	}
 	if len(p.spareVolumes) > 0 {
 		losses = append(losses, "choose between current and outdated volumes (see above)")
@@ -414,7 +437,7 @@ func (p *revertPlan) check() error {
 		losses = append(losses, "resume work that was unfinished at the takeover (see above)")
 	}
 	if n := len(p.unmanagedTasks); n > 0 {
-		losses = append(losses, fmt.Sprintf("start duplicates of %d tasks (scale their apps to 0 first)", n))
+		losses = append(losses, "start duplicates of "+format.Count(n, "task")+" (scale the apps to 0 first)")
 	}
 	if len(p.rejected) > 0 {
 		losses = append(losses, "reject the definitions that are listed above (change them first, if a server is running)")
@@ -440,7 +463,7 @@ func (p *revertPlan) print(out io.Writer) {
 		isWantedGroup := it.kind == kindGroup && hasGroup
 		switch wanted := p.wanted[it]; {
 		case wanted != nil && wanted.SpecVersionInfo().Number > 0:
-			changed = append(changed, it.String()+": "+format.VersionName(wanted))
+			changed = append(changed, it.String()+": "+format.Version(wanted))
 		case wanted != nil || isWantedGroup:
 			changed = append(changed, it.String())
 		default:
@@ -487,9 +510,11 @@ func (p *revertPlan) print(out io.Writer) {
 	printList(out, "Apps and pods that will be interrupted, because their instances cannot run twice", p.interrupted)
 	if len(p.interrupted) > 0 {
 		fmt.Fprint(out, "These instances stop, and Marathon then starts them again.\n"+
-			"Unless a remedy is listed, choose a time at which they may be down.\n"+
-			"Marathon starts their version from the takeover if it reconciles before it has received the changes,\n"+
-			"so give every Marathon standby a --reconciliation_initial_delay of at least a minute.\n\n")
+			"Unless a remedy is listed, choose a time at which they may be down. Behind a load balancer, that can\n"+
+			"last until Marathon's first reconciliation, before which it may list an outdated health result.\n"+
+			"Marathon starts their version from the takeover if its own health check or its reconciliation notices\n"+
+			"the stop before the changes arrive, so give every Marathon standby a --reconciliation_initial_delay\n"+
+			"of at least a minute, and back up any data that the old version could damage.\n\n")
 	}
 
 	printList(out, "Apps and pods that will be interrupted unless Marathon delays its first reconciliation", p.atRisk)
@@ -511,17 +536,19 @@ func (p *revertPlan) print(out io.Writer) {
 // printRouting explains how to keep the routes until Marathon's instances are healthy.
 func (p *revertPlan) printRouting(out io.Writer, isManaged bool) {
 	printList(out, "Gateways that will keep their routes until Marathon's instances are healthy", p.gateways)
+	if isManaged {
+		fmt.Fprint(out, "The gateways and agents of \"stadion setup\" will follow Marathon. If its URL has a password, they get it,\n"+
+			"and so can anyone who has the join token for agents.\n\n")
+	}
 	if len(p.gateways) > 0 {
-		if isManaged {
-			fmt.Fprint(out, "The gateways of \"stadion setup\" will follow Marathon, and get the password in its URL if there is one.\n")
-		}
 		fmt.Fprint(out, "A gateway that you have started yourself needs Marathon's address in --marathon, and credentials\n"+
 			"that Marathon accepts. Otherwise it keeps routing to Stadion's tasks after they have been killed.\n\n")
 	}
 
 	fmt.Fprint(out, "At first, Marathon lists its old tasks without health results. Before you continue, pause every other\n"+
 		"load balancer that reads Marathon's API, and the deployments of its apps. For marathon-lb, stop\n"+
-		"marathon_lb.py and leave HAProxy running. This command prints when to resume them.\n\n")
+		"marathon_lb.py and leave HAProxy running. This command prints when to resume them. Send marathon_lb.py\n"+
+		"SIGHUP then and again at the end, because it can take five minutes to reconnect to Marathon.\n\n")
 }
 
 // printList prints a heading and one indented line per item. It prints nothing for an empty list.

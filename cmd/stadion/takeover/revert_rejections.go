@@ -86,7 +86,7 @@ func (p *revertPlan) withholdDefinition(it item) {
 	}
 
 	line := fmt.Sprintf("%s: will run the version from the takeover (%s) instead of %s",
-		it, before.SpecVersion(), format.VersionName(current))
+		it, before.SpecVersion(), format.Version(current))
 	if app, isApp := before.(*core.App); before.IsResident() || isApp && len(app.ExternalVolumes()) > 0 {
 		line += ", on the current data of its volumes; back that up first"
 	}

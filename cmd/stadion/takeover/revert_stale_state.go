@@ -2,7 +2,6 @@ package takeover
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -79,39 +78,32 @@ func (p *revertPlan) isReconfigured(it item) bool {
 	return p.before[it] != nil && p.wanted[it] != nil && !p.wanted[it].SameConfig(p.before[it])
 }
 
-// addStaleState lists the effects of Marathon's outdated state that the revert cannot prevent.
-func (p *revertPlan) addStaleState(v *state.View) {
-	volumes := map[core.PathID][]string{}
-	for _, id := range slices.Sorted(maps.Keys(p.known.Volumes)) {
-		owner := p.known.Volumes[id]
-		volumes[owner] = append(volumes[owner], id)
+// addStaleState lists the effects of Marathon's outdated state on an app or pod that the revert cannot prevent. The volumes are those
+// that it had at the takeover.
+func (p *revertPlan) addStaleState(v *state.View, it item, volumes []string) {
+	before := p.before[it]
+	if before == nil || p.wanted[it] == nil {
+		return
 	}
 
-	for _, it := range p.specs {
-		before := p.before[it]
-		if before == nil || p.wanted[it] == nil {
-			continue
-		}
+	instances := slices.Collect(v.InstancesOf(it.id))
+	p.addVolumeChoice(it, instances, volumes)
+	p.hasUnreachable = p.hasUnreachable ||
+		slices.ContainsFunc(instances, func(i *core.Instance) bool { return p.isInherited(i) && i.Condition.IsUnreachable() })
+	if !p.known.Unsettled[it.id] {
+		return
+	}
 
-		instances := slices.Collect(v.InstancesOf(it.id))
-		p.addVolumeChoice(it, instances, volumes[it.id])
-		p.hasUnreachable = p.hasUnreachable ||
-			slices.ContainsFunc(instances, func(i *core.Instance) bool { return p.isInherited(i) && i.Condition.IsUnreachable() })
-		if !p.known.Unsettled[it.id] {
-			continue
-		}
-
-		isSuperseded := before.InstanceCount() > 0 && (p.isReconfigured(it) || p.wanted[it].InstanceCount() == 0)
-		switch {
-		case mustRunOnce(before) && isSuperseded:
-			p.resumed = append(p.resumed, fmt.Sprintf("%s: Marathon may run version %s or an earlier one on the current data; "+
-				"this cannot be prevented, so back up the data, resolve the other items, and add --force", it, before.SpecVersion()))
-		case !mustRunOnce(before) && slices.ContainsFunc(instances, p.isReplacedByMarathon):
-			p.resumed = append(p.resumed, fmt.Sprintf("%s: Marathon may kill the serving instances at once; "+
-				`finish or roll back any deployment, and then run "stadion restart %s"`, it, it.id))
-		case isSuperseded:
-			p.superseded = append(p.superseded, it.String())
-		}
+	isSuperseded := before.InstanceCount() > 0 && (p.isReconfigured(it) || p.wanted[it].InstanceCount() == 0)
+	switch {
+	case mustRunOnce(before) && isSuperseded:
+		p.resumed = append(p.resumed, fmt.Sprintf("%s: Marathon may run version %s or an earlier one on the current data; "+
+			"this cannot be prevented, so back up the data, resolve the other items, and add --force", it, before.SpecVersion()))
+	case !mustRunOnce(before) && slices.ContainsFunc(instances, p.isReplacedByMarathon):
+		p.resumed = append(p.resumed, fmt.Sprintf("%s: Marathon may kill the serving instances at once; "+
+			`finish or roll back any deployment, and then run "stadion restart %s"`, it, it.id))
+	case isSuperseded:
+		p.superseded = append(p.superseded, it.String())
 	}
 }
 

@@ -101,8 +101,8 @@ func TestRevertPlanForNewInstances(t *testing.T) {
 		"known task":             {version: core.Compat1_6, task: "known"},
 		"old ID":                 {version: core.Compat1_6, task: oldID, killed: 1},
 		"new ID in 1.5":          {version: core.Compat1_5, task: newID, killed: 1},
-		"new ID in 1.6":          {version: core.Compat1_6, task: newID, want: "duplicates of 1 tasks"},
-		"new ID in 1.7":          {version: core.Compat1_7, task: newID, want: "duplicates of 1 tasks"},
+		"new ID in 1.6":          {version: core.Compat1_6, task: newID, want: "duplicates of 1 task ("},
+		"new ID in 1.7":          {version: core.Compat1_7, task: newID, want: "duplicates of 1 task ("},
 		"new ID in 1.8":          {version: core.Compat1_8, task: newID, killed: 1},
 		"on Kubernetes":          {task: newID, engine: "kubernetes", volume: "new", want: "duplicates"},
 		"relaunch, known volume": {task: newID, volume: "known", killed: 1},
@@ -113,9 +113,9 @@ func TestRevertPlanForNewInstances(t *testing.T) {
 		if test.volume != "" {
 			i.Reservation = &core.Reservation{Volumes: []core.Volume{{ID: test.volume}}}
 		}
-		p := &revertPlan{stadionTasks: map[core.TaskID]bool{}}
-		p.addInstance(baseline{Tasks: map[core.TaskID]bool{"known": true},
-			Volumes: map[string]core.PathID{"known": "/db"}}, i, test.version)
+		p := newRevertPlan(baseline{Tasks: map[core.TaskID]bool{"known": true}, Volumes: map[string]core.PathID{"known": "/db"}}, nil, nil)
+		p.addTasks(i, test.version)
+		p.addDestroyedVolumes(i)
 		if expectError(t, name, p.check(), test.want); len(p.killedTasks) != test.killed {
 			t.Errorf("%s: Marathon kills %q, want %d tasks", name, p.killedTasks, test.killed)
 		}
@@ -132,7 +132,7 @@ func TestRevertPlanForRetainedVolume(t *testing.T) {
 		Reservation: &core.Reservation{Volumes: []core.Volume{{ID: "data"}}, OrphanedAt: 1, IsRetained: true}})
 
 	p := planRevert(known, &s.View, &record{Version: core.CompatNewest})
-	expectError(t, "check()", p.check(), "outdated data of 1 volumes")
+	expectError(t, "check()", p.check(), "outdated data of 1 volume (")
 	var got strings.Builder
 	p.print(&got)
 	if want := "Volumes with outdated data that Marathon will use again (1):\n  data on node-1\n\n"; got.String() != want {

@@ -15,11 +15,10 @@ import (
 // It is immutable.
 type WayBack struct {
 	record  *record
+	known   baseline
 	before  map[item]core.RunSpec
-	volumes map[string]core.PathID
-	// volumeCounts holds the number of volumes that each app or pod had at the takeover.
-	volumeCounts map[core.PathID]int
-	secrets      map[string]bool
+	volumes map[core.PathID][]string // see baseline.volumesByOwner
+	secrets map[string]bool
 }
 
 // ReadWayBack reads what Marathon knew at the takeover. It returns nil if no Marathon stands by, because there was no takeover or
@@ -53,12 +52,23 @@ func readBaseline(ctx context.Context, s *store.Store) (known baseline, err erro
 }
 
 func newWayBack(known baseline, r *record) *WayBack {
-	w := &WayBack{record: r, before: known.specs(), volumes: known.Volumes, volumeCounts: map[core.PathID]int{}}
-	w.secrets = secretSources(w.before)
-	for _, owner := range known.Volumes {
-		w.volumeCounts[owner]++
+	before := known.specs()
+	return &WayBack{record: r, known: known, before: before, volumes: known.volumesByOwner(), secrets: secretSources(before)}
+}
+
+// KeptSizes returns the CPUs and memory that Marathon needs beside each of its volumes, by persistence ID. The receiver may be nil.
+func (w *WayBack) KeptSizes(cfg *offers.Config) map[string]core.Size {
+	if w == nil {
+		return nil
 	}
-	return w
+
+	sizes := map[string]core.Size{}
+	for it, spec := range w.before {
+		for _, id := range w.volumes[it.id] {
+			sizes[id] = cfg.SizeOf(spec)
+		}
+	}
+	return sizes
 }
 
 // Obstacles returns a clause for each reason why a revert would need --force because of an app or pod. The receiver may be nil.
@@ -79,32 +89,36 @@ func (w *WayBack) Obstacles(v *state.View, cfg *offers.Config, spec core.RunSpec
 		clauses = append(clauses, "Marathon cannot read the secret "+source)
 	}
 
+	if cfg.EngineOf(spec) != core.Mesos {
+		return append(clauses, "Marathon cannot manage its tasks on Kubernetes")
+	}
+
+	// The plan sees only existing volumes, and a change that has not been applied has created none yet.
+	p := w.planInstances(v, spec)
+	needsNewVolumes := spec.InstanceCount()*len(core.PersistentVolumes(spec)) > len(w.volumes[spec.SpecID()])
+
 	switch {
-	case cfg.EngineOf(spec) != core.Mesos:
-		clauses = append(clauses, "Marathon cannot manage its tasks on Kubernetes")
-	case w.hasNewVolumes(v, spec):
+	case len(p.destroyedVolumes) > 0 || needsNewVolumes:
 		clauses = append(clauses, "Marathon would destroy the persistent volumes that it does not know")
-	case before != nil && before.IsResident() && !cfg.SizeOf(spec).Covers(cfg.SizeOf(before)):
+	case len(p.shrunk) > 0:
 		clauses = append(clauses, "Marathon cannot launch it on a smaller reservation than at the takeover")
+	case len(p.spareVolumes) > 0:
+		clauses = append(clauses, "Marathon may start it on the outdated volume of a stopped instance")
+	case len(p.resumed) > 0 && mustRunOnce(before): // For other apps, the release itself removes this obstacle.
+		clauses = append(clauses, "Marathon would resume its unfinished deployment or launch with an old version")
 	}
 	return clauses
 }
 
-// hasNewVolumes reports whether an app or pod has, or will get, a persistent volume that did not exist at the takeover.
-func (w *WayBack) hasNewVolumes(v *state.View, spec core.RunSpec) bool {
-	if !spec.IsResident() {
-		return false
-	}
+// planInstances returns the part of a revert's plan that depends on the volumes and instances of one app or pod.
+func (w *WayBack) planInstances(v *state.View, spec core.RunSpec) *revertPlan {
+	it := itemOf(spec)
+	p := newRevertPlan(w.known, w.before, map[item]core.RunSpec{it: withSizeOf(w.before[it], spec)})
 
-	for i := range v.InstancesOf(spec.SpecID()) {
-		if !i.HoldsData() {
-			continue
-		}
-		for _, volume := range i.Reservation.Volumes {
-			if _, isKnown := w.volumes[volume.ID]; !isKnown && !volume.DeleteRequested {
-				return true
-			}
-		}
+	for i := range v.InstancesOf(it.id) {
+		p.addDestroyedVolumes(i)
 	}
-	return spec.InstanceCount()*len(core.PersistentVolumes(spec)) > w.volumeCounts[spec.SpecID()]
+	p.addShrunkReservations(v, it)
+	p.addStaleState(v, it, w.volumes[it.id])
+	return p
 }

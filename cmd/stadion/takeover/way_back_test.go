@@ -27,7 +27,7 @@ func TestWayBackNamesObstacles(t *testing.T) {
 		"file":             {oldRelease, oldRelease + withVolumes(fileVolume), "container.volumes.content"},
 		"secret":           {oldRelease, oldRelease + `,"secrets":{"a":{"source":"vault:b"}}`, "cannot read the secret vault:b"},
 		"larger database":  {database, database + `,"mem":256`, ""},
-		"smaller database": {database, database + `,"mem":64`, "smaller reservation"},
+		"smaller database": {database, database + `,"mem":64`, ""},
 		"second volume":    {database, `"instances":2` + withVolumes(dataVolume), "would destroy"},
 	} {
 		r := &record{Version: core.CompatNewest}
@@ -39,6 +39,35 @@ func TestWayBackNamesObstacles(t *testing.T) {
 		got := strings.Join(newWayBack(known, r).Obstacles(&state.New().View, &offers.Config{}, after.Spec), "\n")
 		if (got == "") != (test.want == "") || !strings.Contains(got, test.want) {
 			t.Errorf("%s: obstacles = %q, want %q", name, got, test.want)
+		}
+	}
+}
+
+func TestWayBackAgreesWithThePlan(t *testing.T) {
+	r := &record{Version: core.CompatNewest}
+	for _, launches := range [][2]string{{"1", "2"}, {"1", "1-"}, {"11", "1-"}, {"11", "2-"}, {"1-", "-2"}} {
+		known, after := baselineOf(&stateWithTasks(t, true, 1, launches[0]).View), stateWithTasks(t, true, 1, launches[1])
+		spec, _ := after.Spec("/a")
+
+		obstacles := newWayBack(known, r).Obstacles(&after.View, &offers.Config{}, spec)
+		if err := planRevert(known, &after.View, r).check(); (err == nil) != (len(obstacles) == 0) {
+			t.Errorf("%q: the obstacles are %q, but the revert returns %v", launches, obstacles, err)
+		}
+	}
+}
+
+func TestPlanNamesVersionsWithoutAnImage(t *testing.T) {
+	r := &record{Version: core.CompatNewest}
+	for want, fields := range map[string]string{"app /a: v7\n": newRelease, "instead of v7\n": newRelease + withVolumes(fileVolume)} {
+		app, err := r.parseDefinition(item{kindApp, "/a"}, []byte(`{"id":"/a",`+fields+`}`))
+		expectError(t, fields, err, "")
+		s := state.New()
+		s.PutSpec(app.Spec.WithVersion(2, core.VersionInfo{Number: 7}))
+
+		var plan strings.Builder
+		planRevert(planForApp(t, r, oldRelease, "").known, &s.View, r).print(&plan)
+		if !strings.Contains(plan.String(), want) {
+			t.Errorf("the plan lacks %q:\n%s", want, &plan)
 		}
 	}
 }
