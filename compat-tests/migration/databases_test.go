@@ -54,7 +54,7 @@ func databaseContents(t *testing.T, api *harness.API, dir string, n int) (out ma
 		}
 		api.Get("/v2/tasks", &apps)
 		for _, task := range apps.Tasks {
-			if task.State == "TASK_RUNNING" {
+			if task.State == "TASK_RUNNING" && len(task.LocalVolumes) > 0 {
 				running[task.ID] = task.LocalVolumes
 			}
 		}
