@@ -163,6 +163,11 @@ func rolloutLimits(v *SpecView) (minHealthy, maxCap int) {
 	if v.IsDraining != nil && v.Target.UpgradePolicy().MaximumOverCapacity > 0 {
 		minHealthy = desired
 	}
+
+	// Like a move, a drain takes the instance to another machine, which cannot mount an external volume that is still in use.
+	if v.IsDraining != nil && core.StopsBeforeMoving(v.Target) {
+		minHealthy, maxCap = MoveLimits(v.Target)
+	}
 	return max(minHealthy, min(v.minHealthy, desired)), maxCap
 }
 

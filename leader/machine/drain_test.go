@@ -67,6 +67,19 @@ func TestDrainOfSingleton(t *testing.T) {
 	r.replacement("b")
 }
 
+// An external volume must be free before the replacement mounts it, although the default strategy keeps one instance healthy.
+func TestDrainReleasesExternalVolumeFirst(t *testing.T) {
+	r := newRig(t)
+	old := r.deployRunning(`{"id":"/db","upgradeStrategy":{"minimumHealthCapacity":0.5,"maximumOverCapacity":0},
+		"container":{"volumes":[{"containerPath":"data","external":{"name":"orders"},"mode":"RW"}]}}`)[0]
+	if b := r.drain("a"); len(kills(b)) != 1 || len(launches(r.offer("b"))) > 0 {
+		t.Fatalf("the drain kills %v and leaves %v, want one kill and no launch", kills(b), r.ids("/db"))
+	}
+
+	r.status(old, "TASK_KILLED")
+	r.replacement("b")
+}
+
 func TestDrainAwaitsReadiness(t *testing.T) {
 	r := newRig(t)
 	ready := func(id core.InstanceID) *Batch {
