@@ -186,6 +186,9 @@ func (s nestedSession) attachInput(ctx context.Context, p core.Process, hasOutpu
 		"Message-Content-Type": {contentTypeProtobuf},
 		"Accept":               {contentTypeProtobuf},
 	}
+
+	// The agent can respond before the input has ended, so the connection is not safe to reuse. This client keeps none.
+	s.agent.client = s.agent.client.withoutTimeout()
 	resp, err := s.agent.open(ctx, http.MethodPost, operatorPath, header, body)
 	if err == nil {
 		_ = resp.Close()

@@ -85,3 +85,23 @@ func TestExecDisabledOnAgent(t *testing.T) {
 		t.Errorf("launch() = %v, want an error that ends with %q", err, response)
 	}
 }
+
+// An agent can respond before the input has ended, so no other request may follow on that connection.
+func TestExecInputHasItsOwnConnection(t *testing.T) {
+	isClosing := make(chan bool, 1)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		isClosing <- r.Close
+		_, _ = io.Copy(w, r.Body)
+	}))
+	t.Cleanup(server.Close)
+
+	d := New(Config{}, nil)
+	defer d.client.close()
+	target, _ := url.Parse(server.URL)
+	s := nestedSession{agent: endpoint{client: d.client, url: *target}}
+
+	go s.attachInput(t.Context(), core.Process{Stdin: strings.NewReader("")}, nil)
+	if !<-isClosing {
+		t.Error("the connection of the input may be reused, want it to be closed")
+	}
+}
