@@ -20,7 +20,7 @@ list needs no more memory than a short one.
 routes.go lists the translated routes. Definition renders a stored app or pod for a request to a real Marathon, and
 Warnings reports the features of an old Marathon that Stadion does not support.
 
-The formats of the old releases come from the recordings in compat-tests/recorded/versions. The formats of 1.7, 1.9
+The formats of the old releases come from the recordings in compat-tests/recorded/versions. The formats of 1.9
 and 1.10 come from Marathon's source code.
 */
 package compat
