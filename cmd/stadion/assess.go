@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"stadion/cmd/stadion/cli"
@@ -43,7 +42,6 @@ func runAssess(ctx context.Context, f *flags.Values, connection cli.Connection) 
 		return exitWith(exitFlag, "invalid value of --kubeconfig or a related flag: %w", err)
 	}
 
-	installed, _ := estate.Settings["move_assumes"].(string)
 	env := assess.Environment{
 		Remarks:          estate.Remarks,
 		LacksPullSecrets: cfg.Kubeconfig != "" && len(cfg.ImagePullSecrets) == 0,
@@ -52,7 +50,6 @@ func runAssess(ctx context.Context, f *flags.Values, connection cli.Connection) 
 			HasGateway: f.Assess.HasGateway,
 			IsRouted:   f.Assess.IsRouted,
 		},
-		Installed:      assumedNetwork(strings.Fields(strings.ReplaceAll(installed, ",", " "))),
 		HasPullSecrets: len(cfg.ImagePullSecrets) > 0,
 		HasFetchImage:  cfg.HelperImage != "",
 	}
@@ -86,26 +83,10 @@ func runAssess(ctx context.Context, f *flags.Values, connection cli.Connection) 
 // server that is being assessed.
 func assessDefaults(estate *cli.Estate) map[string]string {
 	defaults := flags.TranslationDefaults(estate.Settings)
-	list, _ := estate.Settings["move_assumes"].(string)
-	assumed := assumedNetwork(strings.Fields(strings.ReplaceAll(list, ",", " ")))
-	defaults["routed_containers"] = fmt.Sprint(assumed.IsRouted)
-
-	if assumed.HasGateway {
-		defaults["gateway"] = "true"
-	}
-
 	if estate.Framework != "" {
 		defaults["framework_name"] = estate.Framework
 	}
 	return defaults
-}
-
-// assumedNetwork returns the network that the elements of --move_assumes describe.
-func assumedNetwork(assumptions []string) assess.Network {
-	return assess.Network{
-		HasGateway: slices.Contains(assumptions, "gateway"),
-		IsRouted:   slices.Contains(assumptions, "routed_containers"),
-	}
 }
 
 // assumedSecretPolicy returns a policy that allows all secret providers. The default provider, which serves the secrets
@@ -192,8 +173,6 @@ func moveConfig(f *flags.Values, patches *translate.PodPatches) (*handlers.Move,
 	cfg.Patches = patches
 
 	survey := cfg.NewSurvey()
-	network := assumedNetwork(f.MoveAssumptions)
-	network.Framework = f.Mesos.Framework.Name
 	return &handlers.Move{
 		Engine: translate.EngineName,
 		Environment: assess.Environment{
@@ -201,8 +180,8 @@ func moveConfig(f *flags.Values, patches *translate.PodPatches) (*handlers.Move,
 			Warnings:       cfg.Warnings,
 			PolicyOf:       patches.PolicyOf,
 			Secrets:        cfg.Secrets,
-			Network:        network,
-			Installed:      network,
+			Network:        assess.Network{Framework: f.Mesos.Framework.Name},
+			Installed:      assess.Installed{HasPodDNS: cfg.DNSService != ""},
 			HasPullSecrets: len(cfg.ImagePullSecrets) > 0,
 			HasFetchImage:  cfg.HelperImage != "",
 		},

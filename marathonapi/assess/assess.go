@@ -100,12 +100,18 @@ type Network struct {
 	IsRouted   bool   // Mesos containers and pods can reach each other's addresses
 }
 
+// Installed lists the parts of the network that a server knows to be in place, as opposed to planned.
+type Installed struct {
+	HasGateway bool // gateways serve names on both engines
+	HasVIPs    bool // gateways serve VIPs to the tasks on Mesos
+	HasPodDNS  bool // the servers make the gateway the name server of the pods that use its names
+}
+
 // Environment describes the Kubernetes cluster to which the definitions would move. The zero value means that nothing
 // is known about the cluster.
 type Environment struct {
 	Network
-	// Installed is the part of Network that the operator has declared to be in place, as opposed to planned.
-	Installed      Network
+	Installed      Installed
 	HasPullSecrets bool // the servers have image pull Secrets
 	HasFetchImage  bool // the servers have an image that downloads artifacts
 	// Unsupported returns the settings that prevent a spec from being translated to a Kubernetes pod. Warnings returns

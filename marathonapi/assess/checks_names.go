@@ -13,7 +13,7 @@ import (
 	"stadion/offers"
 )
 
-const installGateway = "Install the gateway on both engines, as described under Service discovery in the manual."
+const installGateway = `Install the gateway on both engines, as described under "Migrate from Mesos to Kubernetes" in the manual.`
 
 // checkNames returns a check that examines the DNS names of the given kinds that the subject calls. Pods can resolve
 // such a name only if the cluster's DNS forwards the name's zone.
@@ -320,7 +320,7 @@ func checkContainerAddresses(in *inspection) {
 	// A job has no callers.
 	case isCutOffByBaseline && (mayBeCalled || in.loadBalancerLabel() != ""):
 		in.report(attention, "", "The Pod Security level baseline forbids host ports, so load balancers and callers on Mesos "+
-			"would have to reach its pod address."+callers, "Route the pod network to them, and add routed_containers to --move_assumes.")
+			"would have to reach its pod address."+callers, "Route the pod network to them, and then move it with --anyway.")
 	case in.isOverlay:
 		report("networks", "It leaves its container network and gets a pod address, which callers on Mesos "+
 			"may not be able to reach."+callers)

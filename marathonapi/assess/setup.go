@@ -15,7 +15,7 @@ var (
 	}
 	stepDNSForward = types.SetupStep{
 		Name:   "dns-forward",
-		Action: "Forward the zones mesos and thisdcos.directory to the gateway in the Corefile of CoreDNS.",
+		Action: "Start the servers with --kubernetes_dns_service, or let CoreDNS forward mesos and thisdcos.directory to the gateway.",
 	}
 	stepVIPNetwork = types.SetupStep{
 		Name:   "vip-network",
@@ -63,13 +63,34 @@ func (in *inspection) advise(field, reason, remedy string, steps ...types.SetupS
 	}
 }
 
-// isDone reports whether the servers' flags show that a setup step has been done.
+// AddGateways records the services that the running gateways report.
+func (env *Environment) AddGateways(gateways []*types.GatewayServices) {
+	var servesPods, servesTasks bool
+	for _, g := range gateways {
+		switch {
+		case g.DNSDomain == "":
+			// Callers cannot use a gateway that serves no names.
+		case g.IsInCluster:
+			servesPods = true
+		default:
+			servesTasks = true
+			env.Installed.HasVIPs = env.Installed.HasVIPs || g.HasVIPs
+		}
+	}
+
+	env.HasGateway = servesPods && servesTasks
+	env.Installed.HasGateway = env.HasGateway
+}
+
+// isDone reports whether the servers' flags or the gateways' reports show that a setup step has been done.
 func (env *Environment) isDone(step types.SetupStep) bool {
 	switch step {
-	case stepGateway, stepDNSForward, stepVIPNetwork:
+	case stepGateway:
 		return env.Installed.HasGateway
-	case stepRoutes:
-		return env.Installed.IsRouted
+	case stepDNSForward:
+		return env.Installed.HasPodDNS
+	case stepVIPNetwork:
+		return env.Installed.HasVIPs
 	case stepPullSecret:
 		return env.HasPullSecrets
 	case stepFetchImage:

@@ -12,6 +12,32 @@ import (
 	"stadion/marathonapi/types"
 )
 
+var allInstalled = Installed{HasGateway: true, HasVIPs: true, HasPodDNS: true}
+
+func TestGatewayReportsDecideTheVerdict(t *testing.T) {
+	inCluster := &types.GatewayServices{DNSDomain: "mesos", IsInCluster: true}
+	onAgents := &types.GatewayServices{DNSDomain: "mesos", HasVIPs: true}
+
+	for name, c := range map[string]struct {
+		gateways []*types.GatewayServices
+		verdict  types.Verdict
+		steps    int
+	}{
+		"only on the agents": {[]*types.GatewayServices{onAgents}, types.NeedsAttention, 0},
+		"no names on Mesos":  {[]*types.GatewayServices{inCluster, {HTTPPort: 80}}, types.NeedsAttention, 0},
+		"no VIPs on Mesos":   {[]*types.GatewayServices{inCluster, {DNSDomain: "mesos"}}, types.Moves, 1},
+		"on both engines":    {[]*types.GatewayServices{inCluster, onAgents}, types.Moves, 0},
+	} {
+		env := Environment{Installed: Installed{HasPodDNS: true}}
+		env.AddGateways(c.gateways)
+
+		item := itemOf(Assess([]Definition{app(t, "/web", vip("/web:80"))}, env), "/web")
+		if item.Verdict != c.verdict || len(item.Requires) != c.steps {
+			t.Errorf("%s: Assess() = %q after %v, want %q after %d steps", name, item.Verdict, item.Requires, c.verdict, c.steps)
+		}
+	}
+}
+
 func TestRequiredSetup(t *testing.T) {
 	const servicePort = `"container": {"portMappings": [{"containerPort": 80, "hostPort": 0, "servicePort": 10001}]}`
 	routed, resolved := withGateway, withGateway
@@ -22,7 +48,7 @@ func TestRequiredSetup(t *testing.T) {
 		want          string
 	}{
 		{"", "", routed, ""},
-		{vip("/web:80"), "", Environment{Network: withGateway.Network, Installed: withGateway.Network}, ""},
+		{vip("/web:80"), "", Environment{Network: withGateway.Network, Installed: allInstalled}, ""},
 		{variable("db.marathon.mesos"), "", withGateway, "gateway dns-forward"},
 		{variable("db.marathon.mesos db.service.consul"), "", resolved, "gateway"},
 		{noPorts, variable("web.marathon.mesos"), routed, "gateway container-routes"},
@@ -78,7 +104,7 @@ func TestAdviceIsNotRepeated(t *testing.T) {
 			t.Errorf("the advice does not contain %q exactly once:\n%s", once, advice)
 		}
 	}
-	env.Installed = env.Network
+	env.Installed = allInstalled
 	items = Assess(definitions, env).Items
 	advice = FormatNotes(items) + FormatSetup(items)
 	if strings.Contains(advice, "gateway") || strings.Contains(advice, "name") {

@@ -18,7 +18,7 @@ import (
 // Move holds the information that the server needs to assess whether definitions can move to Kubernetes.
 type Move struct {
 	Engine      core.Engine
-	Environment assess.Environment // has no nodes; they are queried from the running engine for each request
+	Environment assess.Environment // has no nodes and no gateways; each request adds the current ones
 	// Objects looks up the Kubernetes Secrets and PersistentVolumeClaims that a definition uses.
 	Objects func(context.Context, core.RunSpec) []inspect.Object
 	// IsBaseline queries the cluster for assess.Environment.IsBaseline. It may be nil.
@@ -65,6 +65,7 @@ func (s *Server) getAssessment(r *request) error {
 	}
 
 	env := m.Environment
+	env.AddGateways(s.reachCluster(r).Gateways)
 	env.IsBaseline = m.IsBaseline != nil && m.IsBaseline(r.Request().Context())
 	if engine := s.inspectors()[m.Engine]; engine != nil && r.snap.Connection(m.Engine).Connected {
 		if nodes, err := s.cachedAgents(m.Engine, engine); err == nil {

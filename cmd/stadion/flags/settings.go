@@ -52,7 +52,6 @@ type Settings struct {
 	KeystorePath         string
 	Kubeconfig           string // a file; empty disables Kubernetes
 	LoggingLevel         string
-	MoveAssumptions      []string
 	NewGroupEnforceRole  string
 	IsDemo               bool // stadion dev runs the example shop
 	PluginConf           string

@@ -50,11 +50,6 @@ func engineFlags(s *Settings) Group {
 			"Engine for apps that do not select one: mesos or kubernetes (default: the one that the cluster has used "+
 				"so far, at first mesos if --master is set). A list can also set it for groups, as in "+
 				"mesos,/team=kubernetes,/team/db=mesos"),
-		ListVar(&s.MoveAssumptions, "move_assumes", "",
-			"Comma-separated facts about the network that a move assumes, as with the flags of stadion assess: "+
-				"gateway (it serves names, VIPs and service ports on both engines) and "+
-				"routed_containers (Mesos containers and pods reach each other)").
-			OneOf("gateway", "routed_containers"),
 	}}
 }
 

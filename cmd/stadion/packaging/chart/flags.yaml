@@ -20,7 +20,6 @@ server:
   env_vars_prefix: a string
   webui_url: a string
   default_engine: a string
-  move_assumes: a list of gateway, routed_containers
   kubeconfig: a string
   kubernetes_namespace: a string
   kubernetes_waiting_namespace: a string
@@ -322,7 +321,6 @@ patterns:
   a duration: '^([0-9]+|([0-9.]+(ms|s|m|h))+)$'
   a duration with a unit: '^(0|([0-9.]+(ms|s|m|h))+)$'
   a list of cpu, disk: '^[ ,]*((cpu|disk) *(,[ ,]*|$))*$'
-  a list of gateway, routed_containers: '^[ ,]*((gateway|routed_containers) *(,[ ,]*|$))*$'
   a list of vips, task_killing, external_volumes, secrets, gpu_resources, maintenance_mode: '^[ ,]*((vips|task_killing|external_volumes|secrets|gpu_resources|maintenance_mode) *(,[ ,]*|$))*$'
   a number: '^[0-9]*\.?[0-9]+$'
   a string: ''
