@@ -196,11 +196,24 @@ func (m *mover) run(ctx context.Context, id core.PathID) error {
 		return exitErrorf(exitFailed, "Some apps, pods or jobs cannot be moved to %s as they are. Apply the remedies above, "+
 			"and then run the command again.", m.target)
 	case !m.dryRun && remaining > 0:
+		m.printGatewayProblem(ctx)
 		return exitErrorf(exitFailed, "Some apps, pods or jobs are not on %s. Run the command again to resume.", m.target)
 	case m.dryRun:
 		return nil
 	}
 	return m.storeEngine(ctx, id)
+}
+
+// printGatewayProblem prints the problem of the first gateway that has one. A firewall between the engines also cuts off the
+// gateway in Kubernetes, and the log of a failed instance then shows only that a name did not resolve.
+func (m *mover) printGatewayProblem(ctx context.Context) {
+	gateways, _ := m.api.Gateways(ctx) // The user may lack the permission, and the failure has already been reported.
+	for _, g := range gateways {
+		if g.Problem != "" {
+			fmt.Fprintln(m.log, "Warning:", g.Problem)
+			return
+		}
+	}
 }
 
 // storeEngine stores the target engine for an ID whose members have all moved.
