@@ -4,7 +4,7 @@
 apiVersion: v1
 kind: Service
 metadata: {{- include "stadion.metadata" (list . "-dns" "gateway") | nindent 2 }}
-  {{- if and .Values.replicas (not .Values.gateway.dnsClusterIP) }}
+  {{- if not .Values.gateway.dnsClusterIP }}
   # Running pods have this Service's address in their resolv.conf, so it must survive a reinstallation.
   annotations:
     helm.sh/resource-policy: keep

@@ -20,6 +20,15 @@ metadata: {{- include "stadion.metadata" (list . "" "server") | nindent 2 }}
   {{- with (.Values.serviceAccount).annotations }}
   annotations: {{ toJson . }}
   {{- end }}
+{{- if not .Values.replicas }}
+---
+# Servers outside the cluster need a token that does not expire. Kubernetes fills it in, and revokes it when the servers move in.
+apiVersion: v1
+kind: Secret
+type: kubernetes.io/service-account-token
+metadata: {{- include "stadion.metadata" (list . "-token" "server") | nindent 2 }}
+  annotations: {kubernetes.io/service-account.name: {{ $name }}}
+{{- end }}
 ---
 # The free capacity of a node depends on the pods of all namespaces.
 apiVersion: rbac.authorization.k8s.io/v1
