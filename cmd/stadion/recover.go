@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -138,6 +139,9 @@ func recoverStore(ctx context.Context, f *flags.Values) (err error) {
 	// The operator may have removed a key since the backup. The keys of setup and of the chart are derived again.
 	if target.isUnrelated || archive.Installation == nil {
 		printUnreadableSecrets(os.Stdout, restored, secretsKeyFile(f))
+	}
+	if target.isInPod && target.isUnrelated {
+		printOutsideGateways(os.Stdout, restored)
 	}
 	if target.isUnused {
 		fmt.Println("This cluster has no definitions, so its servers may keep running. They will restart with the selected data.")
@@ -307,6 +311,22 @@ func printUnreadableSecrets(out io.Writer, restored *state.View, keyFile string)
 		fmt.Fprintf(out, "Warning: this cluster's key cannot decrypt %d of the secrets, so no task that needs them will start until "+
 			"you set them again. To keep them, recover with the lost cluster's key; see \"A new cluster is already running\" in "+
 			"the manual.\n", unreadable)
+	}
+}
+
+// printOutsideGateways warns about the gateways in a state that the Helm chart does not run. A recovery forgets them, so no release
+// would wait for one that cannot find the new servers.
+func printOutsideGateways(out io.Writer, restored *state.View) {
+	var ids []string
+	for g := range restored.Gateways() {
+		if !g.IsPod {
+			ids = append(ids, g.ID)
+		}
+	}
+
+	if len(ids) > 0 {
+		fmt.Fprintf(out, "Warning: these gateways belong to the old servers and will no longer follow the apps: %s. "+
+			"Send their traffic to the chart's gateway before the next release.\n", strings.Join(ids, ", "))
 	}
 }
 

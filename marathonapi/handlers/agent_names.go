@@ -82,6 +82,10 @@ func (s *Server) describeAgentNames(snap *state.Snapshot) string {
 
 	groups := s.groupAgentsByNames(snap)
 	total := groups.working + len(groups.failing) + len(groups.avoided)
+	if total == 0 { // The last gateway stays registered after Mesos has been switched off.
+		return ""
+	}
+
 	text := fmt.Sprintf("The names of apps work on %d of %s.", groups.working, format.Count(total, "agent"))
 	if problem, remedy := s.agentNames(snap).Describe(groups.avoided); problem != "" {
 		text += " " + format.Sentence(problem+"; "+remedy)
