@@ -1,6 +1,7 @@
 package export
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,6 +13,10 @@ import (
 	"stadion/offers"
 	"stadion/offers/kubernetes/translate"
 )
+
+// annotationKeys on a Secret without values maps each of its keys to the key that has the value in the server's Secrets, as JSON.
+// The API never reveals a stored secret, so an operator copies it from there.
+const annotationKeys = "stadion.io/keys"
 
 // secretName returns the name of the exported Secret. The prefix is reserved, so no definition that Stadion still runs
 // can refer to the Secret.
@@ -64,6 +69,7 @@ func (m *manifest) useOwnSecret() {
 func (m *manifest) newSecret(read func(offers.SecretSource) ([]byte, error)) (*corev1.Secret, error) {
 	secret := &corev1.Secret{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Secret"}, ObjectMeta: m.metadata(m.secretName())}
 	if read == nil {
+		secret.Annotations = map[string]string{annotationKeys: m.encodeServerKeys()}
 		return secret, nil
 	}
 
@@ -76,6 +82,17 @@ func (m *manifest) newSecret(read func(offers.SecretSource) ([]byte, error)) (*c
 		secret.Data[key] = value
 	}
 	return secret, nil
+}
+
+// encodeServerKeys returns the value of annotationKeys.
+func (m *manifest) encodeServerKeys() string {
+	keys := make(map[string]string)
+	for key, source := range m.secretKeys {
+		keys[key] = translate.ShortHash(source.String())
+	}
+
+	encoded, _ := json.Marshal(keys) // Strings can always be encoded.
+	return string(encoded)
 }
 
 // addSecret adds the exported Secret to the objects if the definition needs it.
