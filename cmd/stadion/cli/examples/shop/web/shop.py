@@ -1,12 +1,13 @@
 """The web app. It keeps orders in Postgres, and passes them to the worker through Redis."""
 import os
+import time
 
 import psycopg2
 import redis
 
 
 def connect():
-    connection = psycopg2.connect(connect_timeout=5)  # It reads PGHOST, PGUSER and PGPASSWORD.
+    connection = psycopg2.connect(connect_timeout=3)  # It reads PGHOST, PGUSER and PGPASSWORD.
     connection.autocommit = True
     return connection.cursor()
 
@@ -14,14 +15,21 @@ def connect():
 # A version that cannot log in exits here, so its release is rolled back.
 db = connect()
 cache = redis.from_url(os.environ["REDIS_URL"], password=os.environ["REDIS_PASSWORD"])
+reconnect_at = 0
 
 
 def query(sql):
-    global db
+    global db, reconnect_at
     try:
         db.execute("SELECT 1")
     except psycopg2.Error:  # The database has restarted, or an idle connection was closed.
-        db = connect()
+        # If every request waited for a stopped database, the health check would find no free worker.
+        if time.monotonic() < reconnect_at:
+            raise
+        try:
+            db = connect()
+        finally:
+            reconnect_at = time.monotonic() + 2
     db.execute(sql)
     return db.fetchone()[0]
 
