@@ -51,8 +51,8 @@ func busyboxDefinition(id, command, fields string) string {
 // idle is a command that runs until it gets SIGTERM.
 const idle = "trap exit TERM; sleep 100000 & wait"
 
-// sharedValues returns the arguments of Helm that all installations have. The pods of /own-dns follow the manual's advice for a
-// cluster whose Corefile cannot be edited.
+// sharedValues returns the arguments of Helm that all installations have. The pods of /own-dns get the gateway as their
+// name server from a patch.
 func (r *row) sharedValues() string {
 	return "--values " + r.writeFile("shared.yaml", fmt.Sprintf(`
 flags: {task_exec: true, backup_interval: %s, backup_retention: %d}

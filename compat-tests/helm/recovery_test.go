@@ -143,7 +143,7 @@ func (r *row) expectNoNewBackups() {
 	}
 }
 
-// recoverFromOwnBackups destroys etcd's data on all volumes, but not the backups beside it. Row 14 checks the recovered defaults.
+// recoverFromOwnBackups destroys etcd's data on all volumes, but not the backups beside it.
 func recoverFromOwnBackups(r *row) {
 	r.needShop()
 	traffic := r.startTraffic(viaGateway, viaService)

@@ -41,7 +41,6 @@ var rows = []struct {
 	{"12_waiting_servers", recoverFromOwnBackups},
 	{"11_reinstallation", reinstall},
 	{"13_new_cluster", recoverInNewCluster},
-	{"14_move_from_machines", moveFromMachine},
 	{"15_renewed_certificates", renewCertificates},
 	{"29_key_rotation_and_s3", rotateKeyAndRecoverFromS3},
 	{"03_argo_cd", installWithArgoCD},

@@ -96,7 +96,7 @@ func startComparison(t *testing.T) *comparison {
 		strings.Replace(kubectl(t, "config", "view", "--raw"), "127.0.0.1", nodeAddress, 1))
 	startOnMesosSide(t, "server", "--etcd_endpoints", "http://127.0.0.1:2379", "--etcd_lease_ttl", "60s",
 		"--hostname", mesosAddress, "--http_address", mesosAddress, "--master", "127.0.0.1:5050",
-		"--kubeconfig", kubeconfig, "--kubernetes_namespace", c.namespace, "--move_assumes", "gateway")
+		"--kubeconfig", kubeconfig, "--kubernetes_namespace", c.namespace)
 	startOnMesosSide(t, "gateway", "--marathon", url, "--group", "internal", "--dns", mesosAddress+":53", "--http=",
 		"--https=", "--appid=", "--service_ports=false", "--state_dir=", "--vip_network", vipNetwork,
 		"--unroutable_networks", podNetwork, "--admin", ":8122") // leaves the port 9090 to marathon-lb

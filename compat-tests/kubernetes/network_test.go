@@ -30,9 +30,8 @@ const (
 var corefileBlock = regexp.MustCompile(`(?s)mesos:53.*?}`)
 
 // startClusterNetwork runs kube-proxy and CoreDNS until the test finishes. CoreDNS resolves the names of Services, and
-// forwards queries to the gateway as the manual describes. It returns the path of the Corefile, which CoreDNS
-// reloads.
-func startClusterNetwork(t *testing.T) string {
+// forwards queries to the gateway as the manual describes.
+func startClusterNetwork(t *testing.T) {
 	t.Helper()
 	if os.Getenv("KUBERNETES_TESTS") != "required" {
 		t.Skip("needs a cluster: make test-e2e E2E=kubernetes")
@@ -41,7 +40,7 @@ func startClusterNetwork(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return harness.StartClusterNetwork(t, corefileBlock.FindString(string(instructions))).Corefile
+	harness.StartClusterNetwork(t, corefileBlock.FindString(string(instructions)))
 }
 
 // writeFile writes a file that all users can read, and returns its path.
@@ -71,7 +70,7 @@ func startBothSides(t *testing.T, flags ...string) *harness.Server {
 		"--gateway_dns=", "--http_address", mesosAddress, "--hostname", mesosAddress, "--agent_hostname", mesosAddress,
 		"--resources", "cpus:16;mem:8192;ports:[8000-8999,31000-31999]", "--default_engine", "mesos",
 		"--kubeconfig", kubeconfig, "--kubernetes_namespace", namespace, "--kubernetes_default_image", "busybox",
-		"--move_assumes", "gateway", "--kill_delay", "6s"}, flags...)...)
+		"--kill_delay", "6s"}, flags...)...)
 	server.Ready()
 	url := "http://" + mesosAddress + ":8080"
 	// .ci/kubernetes names 127.0.0.1 in /etc/resolv.conf, so Mesos tasks send their queries to this gateway.
@@ -102,7 +101,7 @@ func startOnMesosSide(t *testing.T, args ...string) *harness.Process {
 	return harness.StartBinary(t, "nsenter", nil, append([]string{enterMesosNetwork, harness.Binary(t)}, args...)...)
 }
 
-// installGateway installs the shipped gateway with the commands of the manual, and waits until it is ready.
+// installGateway installs the shipped gateway, and waits until it is ready.
 func installGateway(t *testing.T, serverURL string) {
 	t.Helper()
 	importImage(t, "docker.io/library/stadion:latest", harness.Binary(t), "stadion", "65532:65532")

@@ -34,12 +34,11 @@ const (
 
 // shop is an installation with two servers, an etcd, a gateway and an emulated Mesos, all on the Mesos side of the network.
 type shop struct {
-	page
-	dir         string
-	mesos       *harness.Process
-	servers     [2]*harness.Process
-	gateway     *harness.Process
-	hasPolicies bool // the namespace has the Pod Security level baseline, a quota and an injected sidecar
+	*testing.T
+	dir     string
+	mesos   *harness.Process
+	servers [2]*harness.Process
+	gateway *harness.Process
 }
 
 // startSecondNode adds a node to the cluster until the test finishes, and gives the Mesos side a route to it.
@@ -50,32 +49,24 @@ func startSecondNode(t *testing.T) {
 }
 
 // startShop starts the network, the second node, etcd and the gateway. The caller starts the servers.
-func startShop(t *testing.T, hasPolicies bool) *shop {
+func startShop(t *testing.T) *shop {
 	startClusterNetwork(t)
 	createMesosNetwork(t)
 	startSecondNode(t)
-	s := &shop{page: openPage(t, &harness.Server{API: &harness.API{URL: shopServers}}), dir: t.TempDir()}
-	s.hasPolicies = hasPolicies
-	unroutable := podNetwork
-	if hasPolicies { // Without host ports, the Mesos side needs routes to the pods of both nodes.
-		unroutable = ""
-		run(t, "", "sh", "-ec", `for pods in "$0" 10.87.0.0/16; do ip -n mesos route add "$pods" via 10.90.0.1; done`, podNetwork)
-	}
+	s := &shop{T: t, dir: t.TempDir()}
+
+	// Without host ports, the Mesos side needs routes to the pods of both nodes.
+	run(t, "", "sh", "-ec", `for pods in "$0" 10.87.0.0/16; do ip -n mesos route add "$pods" via 10.90.0.1; done`, podNetwork)
+
 	err := os.Mkdir(s.dir+"/secrets", 0o755)
 	if err != nil {
 		t.Fatal(err)
 	}
 	writeFile(t, s.dir, "secrets/token", shopSecret)
-	guide, err := os.ReadFile("../../cmd/stadion/docs/kubernetes.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.text += string(guide)
 	harness.StartBinary(t, "nsenter", nil, enterMesosNetwork, os.Getenv("KUBERNETES_ETCD"), "--data-dir", s.dir+"/etcd",
 		"--unsafe-no-fsync", "--log-level", "error")
 	s.gateway = startOnMesosSide(t, "gateway", "--marathon", shopServers, "--group", "external", "--dns", mesosAddress+":53",
-		"--http", shopFrontEnd, "--https=", "--appid=", "--service_ports=false", "--state_dir=", "--vip_network", vipNetwork,
-		"--unroutable_networks="+unroutable)
+		"--http", shopFrontEnd, "--https=", "--appid=", "--service_ports=false", "--state_dir=", "--vip_network", vipNetwork)
 	return s
 }
 
@@ -175,13 +166,17 @@ func (s *shop) deploy() {
 	}
 }
 
-// expect runs a command of the manual, and checks whether it succeeds and that its output contains a string. Repeated spaces
+// expect runs a command, and checks whether it succeeds and that its output contains a string. Repeated spaces
 // in the output count as one.
 func (s *shop) expect(command string, shouldSucceed bool, want string, flags ...string) {
 	s.Helper()
 	s.Log(time.Now().Format(time.TimeOnly))
-	out, err := s.try(command, flags, "~/.kube/config", os.Getenv("KUBECONFIG"), "shop.json", s.dir+"/shop.json")
-	if (err == nil) != shouldSucceed || !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
+	cmd := exec.Command(harness.Binary(s), append(strings.Fields(command)[1:], flags...)...)
+	cmd.Dir, cmd.Env = s.dir, append(os.Environ(), "STADION_URL="+shopServers)
+	out, err := cmd.CombinedOutput()
+	s.Logf("$ %s\n%s", command, out)
+
+	if (err == nil) != shouldSucceed || !strings.Contains(strings.Join(strings.Fields(string(out)), " "), want) {
 		s.Errorf("%s returned %v, want success: %t and the output %q", command, err, shouldSucceed, want)
 	}
 }
@@ -205,13 +200,12 @@ func (s *shop) prepareCluster() string {
 	kubectl(s.T, "delete", "namespace", shopNamespace, "--ignore-not-found", "--timeout=5m") // waits for an earlier test's cleanup
 	kubectl(s.T, "create", "namespace", shopNamespace)
 	s.Cleanup(func() { kubectl(s.T, "delete", "namespace", shopNamespace, "--wait=false") })
-	kubectl(s.T, "label", "namespace", shopNamespace, "pod-security.kubernetes.io/enforce=privileged")
-	if s.hasPolicies {
-		policies := &namespacePolicies{s.T, shopNamespace}
-		policies.enforce("baseline")
-		policies.limit("pods=30,requests.cpu=8,requests.memory=4Gi,services=30,persistentvolumeclaims=3")
-		policies.injectNativeSidecar()
-	}
+
+	policies := &namespacePolicies{s.T, shopNamespace}
+	policies.enforce("baseline")
+	policies.limit("pods=30,requests.cpu=8,requests.memory=4Gi,services=30,persistentvolumeclaims=3")
+	policies.injectNativeSidecar()
+
 	const rolesNamespace = "shop-servers"
 	run(s.T, "", "helm", "install", "stadion", chart, "-n", rolesNamespace, "--create-namespace", "--set", onlyRoles,
 		"--set", "apps.namespace="+shopNamespace)
@@ -221,14 +215,9 @@ func (s *shop) prepareCluster() string {
 	).Replace(kubectl(s.T, "config", "view", "--raw")))
 }
 
-// requestShop sends a request to the shop's gateway.
+// requestShop sends a request to the shop's gateway, and returns the body of a successful response.
 func requestShop(method, path string) (string, error) {
-	return requestFrontEnd(shopFrontEnd, method, path)
-}
-
-// requestFrontEnd sends a request for shop.example to an address, and returns the body of a successful response.
-func requestFrontEnd(address, method, path string) (string, error) {
-	request, err := http.NewRequest(method, "http://"+address+path, nil)
+	request, err := http.NewRequest(method, "http://"+shopFrontEnd+path, nil)
 	if err != nil {
 		return "", err
 	}
@@ -269,7 +258,7 @@ type customers struct {
 }
 
 // startCustomers requests the front page and writes rows continuously. The front page does not need the database.
-func startCustomers(t *testing.T, request func(method, path string) (string, error)) *customers {
+func startCustomers(t *testing.T) *customers {
 	c, done := &customers{pages: make(map[string]int)}, make(chan struct{})
 	var group sync.WaitGroup
 	repeat := func(interval time.Duration, send func(n int)) {
@@ -285,7 +274,7 @@ func startCustomers(t *testing.T, request func(method, path string) (string, err
 		})
 	}
 	repeat(50*time.Millisecond, func(int) {
-		if body, err := request("GET", "/"); err != nil {
+		if body, err := requestShop("GET", "/"); err != nil {
 			c.failedPages = append(c.failedPages, time.Now().Format("15:04:05.000 ")+err.Error())
 		} else {
 			c.pages[body]++
@@ -293,7 +282,7 @@ func startCustomers(t *testing.T, request func(method, path string) (string, err
 	})
 	repeat(250*time.Millisecond, func(n int) {
 		row := fmt.Sprint("order", n)
-		if _, err := request("POST", "/rows/"+row); err != nil {
+		if _, err := requestShop("POST", "/rows/"+row); err != nil {
 			c.rejectedOrders++
 		} else {
 			c.orders = append(c.orders, row)
@@ -336,12 +325,9 @@ func (s *shop) moveDatabase() {
 
 // deleteMesosVolume deletes the retained volume of the database, and waits until Mesos has destroyed it.
 func (s *shop) deleteMesosVolume() {
-	for line := range strings.Lines(s.run("stadion volume list /shop/db")) {
-		if !strings.Contains(line, "retained") {
-			continue
-		}
-		if _, err := s.try("stadion volume delete VOLUME --yes", nil, "VOLUME", strings.Fields(line)[0]); err != nil {
-			s.Errorf("deleting the retained volume failed: %v", err)
+	for line := range strings.Lines(run(s.T, "", harness.Binary(s), "volume", "list", "--server", shopServers)) {
+		if strings.Contains(line, "retained") {
+			s.expect("stadion volume delete --yes", true, "", strings.Fields(line)[0])
 		}
 	}
 	harness.Await(s, moveLimit, "the Mesos volume is destroyed", func() (bool, string) {
@@ -358,41 +344,32 @@ func (s *shop) listPods() []string {
 	return slices.DeleteFunc(strings.Fields(list), func(pod string) bool { return strings.Contains(pod, "report") })
 }
 
-// A shop moves from Mesos to Kubernetes under traffic, by the commands of kubernetes.md. It is then deployed again from its
-// unchanged files, Mesos is switched off, and apps are restarted. No request to a stateless service fails, and
-// no row is lost.
-func TestLongShopMigration(t *testing.T) { migrateShop(t, false) }
-
-// The same journey succeeds in a namespace with the Pod Security level baseline, a quota and an injected sidecar.
-func TestLongShopMigrationUnderPolicies(t *testing.T) { migrateShop(t, true) }
-
-func migrateShop(t *testing.T, hasPolicies bool) {
+// A shop with a pod and .mesos names moves under traffic into a namespace with the Pod Security level baseline, a quota and an
+// injected sidecar. No request to a stateless service fails, and no row is lost. TestLeaveMesos in ../project follows the manual.
+func TestLongShopMigrationUnderPolicies(t *testing.T) {
 	needLong(t)
-	s := startShop(t, hasPolicies)
+	s := startShop(t)
 	s.startMesos()
 	s.restartServers("--master", "127.0.0.1:5050")
 	createVolumes(t, 1)
 	s.writeDefinitions()
 	s.deploy()
 	s.awaitResponse("/", "web@mesos api@mesos api@mesos cache@mesos")
-	traffic := startCustomers(t, requestShop)
+	traffic := startCustomers(t)
 
-	s.expect("stadion assess --gateway --kubeconfig ~/.kube/config", true, "0 cannot move")
+	s.expect("stadion assess --gateway --kubeconfig", true, "0 cannot move", os.Getenv("KUBECONFIG"))
 	master := []string{"--master", "127.0.0.1:5050"}
-	flags := []string{"--kubeconfig", s.prepareCluster(), "--kubernetes_namespace", shopNamespace, "--task_exec"}
+	flags := []string{"--kubeconfig", s.prepareCluster(), "--kubernetes_namespace", shopNamespace, "--task_exec", "--kill_delay", "6s"}
 	installGateway(t, shopServers)
 	t.Cleanup(traffic.stop) // before the gateway is removed
-	assumed := "gateway"
-	if hasPolicies {
-		assumed += ",routed_containers"
-	}
-	flags = append(flags, "--move_assumes", assumed, "--kill_delay", "6s")
 	s.restartServers(slices.Concat(master, flags)...)
 	s.awaitResponse("/rows", "report@mesos")
 
-	s.expect("stadion move /shop --to kubernetes --dry-run", false, "1 cannot be moved, 4 remaining")
-	s.expect("stadion move /shop/api --to kubernetes", true, "/shop/api is on kubernetes")
-	s.expect("stadion move /shop --to kubernetes", false, "3 moved, 1 already on the engine, 1 cannot be moved")
+	// The servers cannot know that the pod network is routed.
+	s.expect("stadion move /shop/api --to kubernetes", false, "baseline forbids host ports")
+	s.expect("stadion move /shop --to kubernetes --anyway --dry-run", false, "1 cannot be moved, 4 remaining")
+	s.expect("stadion move /shop/api --to kubernetes --anyway", true, "/shop/api is on kubernetes")
+	s.expect("stadion move /shop --to kubernetes --anyway", false, "3 moved, 1 already on the engine, 1 cannot be moved")
 	s.moveDatabase()
 	s.expect("stadion run /shop/report", true, "Succeeded")
 	s.expect("stadion move /shop --to kubernetes", true, "5 already on the engine")

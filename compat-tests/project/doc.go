@@ -1,7 +1,8 @@
 // Package project takes the shop of "stadion init --example shop" through its life. The test deploys and migrates it, writes and
 // reads through the gateway and nginx, changes the configuration file, rotates the password, resizes and restarts the database,
 // dumps it and deletes everything. It reads its commands from the first part of the manual's page project.md. TestProduction_Slow runs
-// the second part on machines in Linux namespaces, which requires root.
+// the second part on machines in Linux namespaces, which requires root. TestLeaveMesos continues from there with the page
+// kubernetes.md. "make test-long LONG=leave-mesos" runs it. Both use a real Mesos if STADION_MESOS is set.
 //
 // To run the first test on your cluster, build and push the image in the shop's directory web, and name the server and a gateway:
 //

@@ -12,7 +12,7 @@ const (
 	clusterHeading = "\n## Set up the cluster\n"
 )
 
-var codeBlock = regexp.MustCompile("(?ms)^```\\w*\n(.*?)\n```$")
+var codeBlock = regexp.MustCompile("(?ms)^```\\w*(?: title=\"(\\S+)\")?\n(.*?)\n```$")
 
 // guide holds the code blocks of a part of the manual's page that a test has not run yet.
 type guide struct {
@@ -21,8 +21,9 @@ type guide struct {
 
 // block is a code block of the page.
 type block struct {
-	script string
-	output []string // the lines of output that the page shows
+	script   string
+	commands int      // the number of commands in the script, including those in a loop
+	output   []string // the lines of output that the page shows
 }
 
 // readGuide returns the parts of the page about the laptop and about production.
@@ -40,24 +41,41 @@ func readGuide(t *testing.T) (onLaptop, inProduction *guide) {
 func parseGuide(markdown string) *guide {
 	g := &guide{}
 	for _, match := range codeBlock.FindAllStringSubmatch(markdown, -1) {
-		var commands, output []string
-		for line := range strings.SplitSeq(strings.ReplaceAll(match[1], "\\\n", ""), "\n") {
-			if command, isCommand := strings.CutPrefix(line, "$ "); isCommand {
-				commands = append(commands, command)
-			} else {
-				output = append(output, line)
-			}
+		if file := match[1]; file != "" {
+			g.blocks = append(g.blocks, block{script: "cat >" + file + " <<'EOF'\n" + match[2] + "\nEOF"})
+		} else {
+			g.blocks = append(g.blocks, parseCommands(match[2]))
 		}
-		g.blocks = append(g.blocks, block{strings.Join(commands, "\n"), output})
 	}
 	return g
+}
+
+// parseCommands separates the commands of a block, which start with "$ " and continue on indented lines, from their output.
+func parseCommands(contents string) block {
+	var b block
+	var lines []string
+	for line := range strings.SplitSeq(strings.ReplaceAll(contents, "\\\n", ""), "\n") {
+		command, isCommand := strings.CutPrefix(line, "$ ")
+		if isCommand || strings.HasSuffix(line, "&&") {
+			b.commands++
+		}
+
+		if isCommand || strings.HasPrefix(line, " ") {
+			lines = append(lines, command)
+		} else {
+			b.output = append(b.output, line)
+		}
+	}
+
+	b.script = strings.Join(lines, "\n")
+	return b
 }
 
 // next removes and returns the next block. The block must contain the phrase, which keeps the test in step with the page.
 func (g *guide) next(t *testing.T, phrase string) block {
 	t.Helper()
 	if len(g.blocks) == 0 || !strings.Contains(g.blocks[0].script, phrase) {
-		t.Fatalf("the next block of %s lacks %q; the remaining blocks are %q", guidePath, phrase, g.blocks)
+		t.Fatalf("the next block of the page lacks %q; the remaining blocks are %v", phrase, g.blocks)
 	}
 
 	b := g.blocks[0]
@@ -68,7 +86,7 @@ func (g *guide) next(t *testing.T, phrase string) block {
 func (g *guide) checkFinished(t *testing.T) {
 	t.Helper()
 	if len(g.blocks) > 0 {
-		t.Errorf("these blocks of %s did not run: %q", guidePath, g.blocks)
+		t.Errorf("these blocks of the page did not run: %v", g.blocks)
 	}
 }
 

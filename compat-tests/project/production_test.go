@@ -2,28 +2,38 @@ package project
 
 import (
 	"fmt"
+	"os"
 	"testing"
 
 	"stadion/compat-tests/harness"
 )
 
-// startAgent starts Docker, a registry and an emulated Mesos that requires credentials. Its argument is the machine's address.
-// The emulator listens only on the loopback interface, so the machine forwards the master's port and the agent's random one.
-const startAgent = `cd /run
+// startDocker starts Docker and a registry.
+const startDocker = `cd /run
 	ip route add default via ` + harness.HubHost + `
-	sysctl -q net.ipv4.conf.eth0.route_localnet=1
-	iptables -t nat -A PREROUTING -i eth0 -p tcp -m multiport --dports 5050,32768:60999 -j DNAT --to-destination 127.0.0.1
-
 	mkdir -p units
 	(until dockerd; do sleep 1; done) >units/docker.log 2>&1 &
 
 	echo '{version: 0.1, http: {addr: "127.0.0.1:5000"}, storage: {filesystem: {rootdirectory: /var/lib/registry}}}' >registry.yaml
-	docker-registry serve registry.yaml >units/registry.log 2>&1 &
+	docker-registry serve registry.yaml >units/registry.log 2>&1 &`
 
+// startEmulator starts an emulated Mesos that requires credentials. It listens only on the loopback interface, so the machine forwards
+// the master's port and the agent's random one.
+const startEmulator = `sysctl -q net.ipv4.conf.eth0.route_localnet=1
+	iptables -t nat -A PREROUTING -i eth0 -p tcp -m multiport --dports 5050,32768:60999 -j DNAT --to-destination 127.0.0.1
 	echo 'stadion secret' >credentials
-	(until docker version; do sleep 1; done
-		stadion minimesos --work_dir /var/lib/mesos --agent_hostname %s --credentials credentials --authenticate_http_readonly \
-			--resources 'cpus:4;mem:4096;disk:10000;ports:[31000-31999]') >units/mesos.log 2>&1 &`
+	stadion minimesos --work_dir $work --agent_hostname $host --credentials credentials --authenticate_http_readonly \
+		--resources "$resources" >units/mesos.log 2>&1 &`
+
+// startRealMesos starts the master and the agent in STADION_MESOS, with the flags that the manual lists for ClusterD.
+const startRealMesos = `mkdir cni
+	echo '{"credentials": [{"principal": "stadion", "secret": "secret"}]}' >credentials
+	! mountpoint -q /sys/fs/cgroup/unified || umount /sys/fs/cgroup/unified
+	$programs/mesos-master --ip=$host --hostname=$host --work_dir=/var/lib/master --registry=in_memory --credentials=/run/credentials \
+		--authenticate_http_readonly --authenticate_http_frameworks --http_framework_authenticators=basic >units/master.log 2>&1 &
+	$programs/mesos-agent --ip=$host --hostname=$host --master=$host:5050 --work_dir=$work --resources="$resources" \
+		--launcher_dir=$programs --isolation=posix/cpu,cgroups/mem --cgroups_root=shop --containerizers=docker,mesos \
+		--no-systemd_enable_support --network_cni_config_dir=/run/cni --network_cni_plugins_dir=/run/cni >units/agent.log 2>&1 &`
 
 // forwardToAgent lets a server read logs, although the emulated agent reports a loopback address. Its argument is the real address.
 const forwardToAgent = `sysctl -q net.ipv4.conf.eth0.route_localnet=1
@@ -46,10 +56,7 @@ func TestProduction_Slow(t *testing.T) {
 	}
 	onLaptop, g := readGuide(t)
 
-	agent := harness.StartMachine(t)
-	agent.Run(fmt.Sprintf(startAgent, agent.Host))
-	agent.Await("ss -tln | grep -q :5050")
-	agent.Run("docker load --input " + harness.Run(t, "", "images/build.py"))
+	agent := startAgent(t, "/var/lib/mesos", harness.Run(t, "", "images/build.py"))
 	runBlock(t, agent, "/run", onLaptop.next(t, "stadion init"))
 
 	setUpCluster(t, g, agent)
@@ -60,18 +67,38 @@ func TestProduction_Slow(t *testing.T) {
 	g.checkFinished(t)
 }
 
-// setUpCluster sets up three servers, prepares the agent and logs in from there.
-func setUpCluster(t *testing.T, g *guide, agent *harness.Machine) {
+// startAgent starts a machine with a Mesos master, an agent, and a Docker daemon that has the images of an archive.
+func startAgent(t *testing.T, workDir, images string) *harness.Machine {
+	agent := harness.StartMachine(t)
+	agent.Run(startDocker)
+	agent.Await("docker version")
+	agent.Run("docker load --input " + images)
+
+	programs, start := os.Getenv("STADION_MESOS"), startEmulator
+	if programs != "" {
+		start = startRealMesos
+	}
+	agent.Run(fmt.Sprintf(`cd /run
+		host=%s work=%s programs=%s resources='cpus:4;mem:4096;disk:10000;ports:[31000-31999]'
+		%s`, agent.Host, workDir, programs, start))
+
+	agent.Await("ss -tln | grep -q :5050")
+	return agent
+}
+
+// setUpCluster sets up three servers, prepares the agent and logs in from there. It also returns the password of admin.
+func setUpCluster(t *testing.T, g *guide, agent *harness.Machine) (servers []*harness.Machine, password string) {
 	first, second, third := harness.StartMachine(t), harness.StartMachine(t), harness.StartMachine(t)
-	for _, server := range []*harness.Machine{first, second, third} {
+	servers = []*harness.Machine{first, second, third}
+	for _, server := range servers {
 		server.Run(fmt.Sprintf(forwardToAgent, agent.Host))
 	}
 	first.Run("echo secret >/run/mesos-secret")
 
-	// Only the emulator's master checks credentials, so the servers would withhold the secrets from its agent.
+	// Only the master checks credentials, so the servers would withhold the secrets from its agent.
 	master := agent.Host + ":5050 --secrets_on_open_mesos"
 	output := runBlock(t, first, "/run", g.next(t, "--master"), "zk://mesos1:2181,mesos2:2181,mesos3:2181/mesos", master)
-	password := requireOutput(t, output, `Password +(\w+)`)[1]
+	password = requireOutput(t, output, `Password +(\w+)`)[1]
 
 	join := g.next(t, "--join")
 	for _, server := range []*harness.Machine{second, third} {
@@ -84,6 +111,7 @@ func setUpCluster(t *testing.T, g *guide, agent *harness.Machine) {
 
 	runBlock(t, agent, "/run/shop", g.next(t, "stadion login"), "stadion login", "echo "+password+" | stadion login",
 		"stadion1", first.Host, "stadion2", second.Host, "stadion3", third.Host)
+	return servers, password
 }
 
 // runBlock runs a block as root in a directory of a machine. It checks and returns the output.

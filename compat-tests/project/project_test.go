@@ -22,6 +22,8 @@ func TestProject(t *testing.T) {
 		{"deploy and migrate", s.deploy},
 		{"change the configuration file", s.changeConfiguration},
 		{"release a new tag", s.releaseTag},
+		{"stop a faulty release", s.stopFaultyRelease},
+		{"prune a removed file", s.prune},
 		{"rotate the password", s.rotatePassword},
 		{"grow the database", s.grow},
 		{"shrink the database", s.shrink},
@@ -74,10 +76,39 @@ func (s *shop) releaseTag(t *testing.T) {
 	}
 
 	s.run(t, "docker tag $IMAGE:$TAG $IMAGE:next")
+	s.env = append(s.env, "TAG=next")
 	output := s.run(t, "stadion deploy apps --prune /$STAGE/shop --yes --var-file environments/$STAGE.yaml --var tag=next "+
 		"--var nginx_conf=@nginx.conf --steady 2s")
 	if strings.Count(strings.TrimSpace(output), "\n") >= maxLines || strings.Contains(output, "warning") {
 		t.Errorf("the release printed more than %d lines or a warning:\n%s", maxLines, output)
+	}
+	s.placeOrder(t)
+}
+
+// stopFaultyRelease checks that a missing variable and a failed migration each stop the release script before it changes an app.
+func (s *shop) stopFaultyRelease(t *testing.T) {
+	for fault, want := range map[string]string{
+		`sed -i /^domain:/d environments/$STAGE.yaml`:  `(?s)nginx.yaml.*domain`,
+		`sed -i 's/migrate.py/missing.py/' release.sh`: `can't open file .*missing.py`,
+	} {
+		requireOutput(t, s.run(t, `rm -rf ../faulty; cp -r . ../faulty; cd ../faulty
+			sed -i 's/Everything must go/Closed/' nginx.conf; `+fault+`
+			! sh release.sh $STAGE $TAG`), want)
+		s.expect(t, "GET /", "Everything must go")
+	}
+}
+
+// prune checks that an app is deleted when its file is removed, but not while its file is unreadable.
+func (s *shop) prune(t *testing.T) {
+	const deploy = "stadion deploy apps --prune /$STAGE/shop --yes --var-file environments/$STAGE.yaml --var tag=$TAG " +
+		"--var nginx_conf=@nginx.conf"
+
+	requireOutput(t, s.run(t, "echo '{' >>apps/worker.yaml; ! "+deploy), "worker.yaml")
+	requireOutput(t, s.run(t, "stadion list /$STAGE"), "/shop/worker")
+
+	s.run(t, "rm apps/worker.yaml; "+deploy)
+	if apps := s.run(t, "stadion list /$STAGE"); strings.Contains(apps, "/shop/worker") {
+		t.Error("the worker still exists without its file")
 	}
 	s.placeOrder(t)
 }
