@@ -138,3 +138,18 @@ func TestHandOverMetronomeJobs(t *testing.T) {
 	s.run("stadion job handover --to "+url+" && stadion job list | grep -c paused", 0, `^2$`)
 	old.run("stadion job list", 0, `!paused`)
 }
+
+// A live Metronome 0.6 with 13 dependent jobs started 13 extra runs of the job whose schedule a handover had changed last.
+func TestMetronomeWithDependenciesIsNotChanged(t *testing.T) {
+	s, _ := startServerAndShell(t, "--simulated")
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /v1/jobs", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `[{"id":"parent","run":{"cmd":"true"}},{"id":"child","run":{"cmd":"true"},"dependencies":[{"id":"parent"}]}]`)
+	})
+	old := httptest.NewServer(mux)
+	defer old.Close()
+
+	for _, direction := range []string{"--from ", "--to "} {
+		s.run("stadion job handover "+direction+old.URL, 1, `/child has dependencies`, `stadion job import`)
+	}
+}

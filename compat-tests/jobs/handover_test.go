@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -48,12 +49,6 @@ func (s *liveScheduler) create(j liveJob) {
 	case s.chronosPrefix != "":
 		schedule := fmt.Sprintf("R%d/%s/PT2M", liveRounds, j.first.Format(time.RFC3339))
 		s.Must("POST", s.chronosPrefix+"/iso8601", object{"name": j.name, "command": command, "schedule": schedule})
-	case j.parents != nil:
-		var dependencies []object
-		for _, parent := range j.parents {
-			dependencies = append(dependencies, object{"id": parent})
-		}
-		s.Must("POST", "/v1/jobs", object{"id": j.name, "run": run(command), "dependencies": dependencies})
 	default:
 		var minutes []string
 		for round := range liveRounds {
@@ -94,6 +89,9 @@ func TestLiveHandover(t *testing.T) {
 	s := harness.Dev(t)
 	start := time.Now().UTC().Add(75 * time.Second).Truncate(time.Minute)
 	jobs := planLiveJobs(start, precision)
+	if old.chronosPrefix == "" { // The handover rejects a Metronome with dependent jobs.
+		jobs = slices.DeleteFunc(jobs, func(j liveJob) bool { return j.parents != nil })
+	}
 	for _, j := range jobs {
 		old.create(j)
 	}
@@ -128,7 +126,8 @@ func TestLiveHandover(t *testing.T) {
 	complete("--to")
 	t.Log(&output)
 
-	time.Sleep(time.Until(start.Add(liveRounds*livePeriod + time.Minute)))
+	latest := slices.MaxFunc(jobs, func(a, b liveJob) int { return a.first.Compare(b.first) })
+	time.Sleep(time.Until(latest.dueAt(liveRounds - 1).Add(time.Minute)))
 	old.checkRuns(t, jobs, output.String())
 }
 

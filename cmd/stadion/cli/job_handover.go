@@ -84,6 +84,9 @@ func (c *invocation) handOverJobs(o *jobHandoverOptions, _ []string) error {
 	if err != nil {
 		return err
 	}
+	if err := h.old.checkDependencies(); err != nil {
+		return err
+	}
 	if skew := h.old.now().Sub(c.now()).Abs(); skew > maxHandoverSkew {
 		return exitErrorf(exitFailed, "The clocks of the schedulers differ by %s. Correct them first.", format.Duration(skew))
 	}
@@ -94,6 +97,23 @@ func (c *invocation) handOverJobs(o *jobHandoverOptions, _ []string) error {
 	}
 	if err != nil {
 		return toError(err).withHint("The handover is incomplete. Fix the problem and try again: stadion job handover %s URL", flag)
+	}
+	return nil
+}
+
+// checkDependencies rejects a Metronome with dependent jobs. After a job has been changed, Metronome 0.6 starts that job once more
+// for each dependent job that becomes due, so disabling or enabling the schedules would repeat work.
+func (o *oldScheduler) checkDependencies() error {
+	if o.chronosPrefix != "" { // Chronos, or another Stadion
+		return nil
+	}
+
+	for _, key := range o.keys {
+		if len(jobfile.Parents(o.jobs[key])) > 0 {
+			return exitErrorf(exitFailed, "%s has dependencies, so a handover would make Metronome start the wrong jobs. "+
+				"Nothing was changed.", key.ID()).
+				withHint(`Follow "Import without a handover" in the manual: stadion job import --from URL`)
+		}
 	}
 	return nil
 }
