@@ -155,6 +155,12 @@ func isWaitingForLaunch(instance object) bool {
 }
 
 func (t *Translator) podInstance(instance *object) {
+	// Before 1.8, a stopped instance with volumes was a reservation that waited for its next launch.
+	if t.Version.Before(core.Compat1_8) && instance.str("status") == "TERMINAL" && !instance.isEmpty("localVolumes") {
+		instance.set("status", encode("PENDING"))
+		instance.edit("containers", func(container *object) { container.set("status", encode(core.TaskStaging)) })
+	}
+
 	if t.Version.Before(core.Compat1_9) {
 		instance.remove("role")
 	}
