@@ -15,15 +15,14 @@ import (
 
 const (
 	eventRate         = 1000            // events per second
-	eventLoadDuration = 4 * time.Second // duration of the measurement for each number of streams
+	eventLoadDuration = 4 * time.Second // duration of the measurement
 	eventProducers    = 32              // concurrent clients; each waits for its writes, so a few would not reach eventRate
 	readBuffer        = 64 << 10        // bytes per read from a stream
 	timestampLength   = len("2006-01-02T15:04:05.000Z")
 	minRateFraction   = 0.9 // fraction of eventRate that must be reached for the lag to be valid
 )
 
-// measureStreams sends the same steady flow of events to a growing number of streams. The CPU time per event covers
-// the whole server, including the changes that cause the events.
+// measureStreams sends a steady flow of events to many streams, and measures their delay.
 func (b *bench) measureStreams() error {
 	w, err := newCluster(1)
 	if err != nil {
@@ -38,22 +37,17 @@ func (b *bench) measureStreams() error {
 		return err
 	}
 
-	var x, y []float64
-	var result eventLoadResult
-	for _, n := range b.streamCounts {
-		if result, err = w.generateEvents(n, sample.perChange); err != nil {
-			return err
-		}
-		x, y = append(x, float64(n)), append(y, result.cpu*1e6)
+	result, err := w.generateEvents(b.streams, sample.perChange)
+	if err != nil {
+		return err
 	}
-	b.record("event-cpu-growth", formatPoints(x, "subscribers", y, "µs"), slope(x, y))
 
 	lag := result.readers.lag(0.99)
 	if result.rate < minRateFraction*eventRate {
 		return fmt.Errorf("reached only %.0f of %d events per second, with a delay of %s ms", result.rate, eventRate, formatNumber(lag))
 	}
 	b.record("event-delay", fmt.Sprintf("%d subscribers and %.0f events of %.0f bytes per second; the server used %.0f%% of a core",
-		b.streamCounts[len(b.streamCounts)-1], result.rate, sample.bytes, result.coreFraction*100), lag)
+		b.streams, result.rate, sample.bytes, result.coreFraction*100), lag)
 	return nil
 }
 
@@ -98,7 +92,6 @@ func (w *cluster) updateApp(app, k int) error {
 // eventLoadResult holds the measurements of one flow of events.
 type eventLoadResult struct {
 	rate         float64 // events per second
-	cpu          float64 // server CPU seconds per event
 	coreFraction float64 // fraction of a core that the server used
 	readers      *streamReaders
 }
@@ -130,7 +123,7 @@ func (w *cluster) generateEvents(streams int, perChange float64) (result eventLo
 	close(failed)
 	events, seconds, cpu := float64(updates.Load())*perChange, time.Since(began).Seconds(),
 		(w.server.cpu() - startCPU).Seconds()
-	result.rate, result.cpu, result.coreFraction = events/seconds, cpu/events, cpu/seconds
+	result.rate, result.coreFraction = events/seconds, cpu/seconds
 	return result, <-failed
 }
 

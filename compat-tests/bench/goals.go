@@ -5,10 +5,8 @@ type goal struct {
 	name        string
 	description string
 	unit        string  // empty for a ratio, a growth or a count
-	target      float64 // 0 if there is none
+	target      float64 // applies at every size
 	isMinimum   bool    // the value must be at least the target instead of at most
-	// needsFullSize is set if fixed costs distort the value at the small sizes. The target then applies only with BENCH=full.
-	needsFullSize bool
 }
 
 // environment is the kind of cluster that runs next to the benchmark. Each kind needs a run of its own, because
@@ -35,18 +33,12 @@ var suites = []suite{
 			description: "Launch rate of one large app, relative to a framework that does nothing but launch"},
 		{name: "launch-cpu", target: 2,
 			description: "CPU time of that launch, relative to the same framework"},
-		{name: "launch-time", target: 60, unit: "s", needsFullSize: true,
+		{name: "launch-time", target: 40, unit: "s",
 			description: "Time from the POST until all instances run, per 100,000 instances"},
-		{name: "scale-down-time", target: 60, unit: "s", needsFullSize: true,
+		{name: "scale-down-time", target: 40, unit: "s",
 			description: "Time to scale an app to zero, per 100,000 instances"},
-		{name: "memory-per-instance", target: 2, unit: "KiB", needsFullSize: true,
-			description: "Resident memory per running instance"},
 		{name: "idle-cpu", target: 2, unit: "% of a core",
 			description: "CPU use while nothing changes"},
-	}},
-	{local, (*bench).growthOfLaunch, []goal{
-		{name: "launch-time-growth", target: 1.05,
-			description: "Growth of the launch time with the number of instances"},
 	}},
 	{local, (*bench).measureDuringLaunch, []goal{
 		{name: "small-launch-delay", target: 5,
@@ -73,16 +65,12 @@ var suites = []suite{
 			description: "CPU time per HTTP health check, relative to a client that only sends the requests"},
 	}},
 	{local, (*bench).measureMemory, []goal{
-		{name: "memory-many-apps", target: 400, unit: "MiB", needsFullSize: true,
-			description: "Resident memory with many apps of ten instances each"},
+		{name: "memory-per-app", target: 30, unit: "KiB",
+			description: "Live heap that each further app of ten instances adds"},
 	}},
 	{local, (*bench).measureUnplaceable, []goal{
 		{name: "unplaceable-cpu", target: 20, unit: "% of a core",
 			description: "CPU use while instances fit on no agent and each agent sends an offer per second"},
-	}},
-	{local, (*bench).growthOfAgents, []goal{
-		{name: "offer-cpu-growth-agents", target: 0.1,
-			description: "Growth of the CPU time per offer with the number of agents"},
 	}},
 	{local, (*bench).growthOfPending, []goal{
 		{name: "offer-cpu-growth-waiting", target: 0.3,
@@ -95,10 +83,6 @@ var suites = []suite{
 			description: "Time to list all apps, relative to a plain HTTP handler with the same bytes"},
 		{name: "list-apps-unchanged", target: 1, unit: "ms",
 			description: "Latency of a conditional request for the unchanged list of apps"},
-	}},
-	{local, (*bench).growthOfList, []goal{
-		{name: "list-apps-growth", target: 0.05,
-			description: "Growth of the CPU time per byte of the list with the number of apps"},
 	}},
 	{local, (*bench).measureScrape, []goal{
 		{name: "scrape-cpu", target: 2,
@@ -121,26 +105,24 @@ var suites = []suite{
 	{local, (*bench).measureStreams, []goal{
 		{name: "event-delay", target: 500, unit: "ms",
 			description: "p99 delay of events with many subscribers"},
-		{name: "event-cpu-growth", target: 1,
-			description: "Growth of the CPU time per event with the number of subscribers"},
 	}},
 	{local, (*bench).deploymentEvents, []goal{
 		{name: "deployment-event-bytes", target: 1024, unit: "B",
 			description: "Size of the deployment events per launched instance"},
 	}},
 	{local, (*bench).measureStoredState, []goal{
-		{name: "memory-growth", target: 1,
-			description: "Growth of the resident memory with the number of instances"},
+		{name: "memory-per-instance", target: 2, unit: "KiB",
+			description: "Live heap that each further running instance adds"},
 		{name: "etcd-bytes-per-instance", target: 600, unit: "B",
 			description: "Space in etcd per running instance"},
 		{name: "failover-load", target: 5,
 			description: "Time for a new leader to load the state, relative to only reading its keys"},
-		{name: "reconciliation-time", target: 30, unit: "s",
+		{name: "reconciliation-time", target: 6, unit: "s",
 			description: "Time for a new leader to reconcile all tasks, per 100,000 tasks"},
 		{name: "reconciliation-stall", target: 200, unit: "ms",
 			description: "Slowest API response during that reconciliation"},
-		{name: "memory-after-failover", target: 3072, unit: "MiB", needsFullSize: true,
-			description: "Resident memory of the new leader once it is idle"},
+		{name: "memory-after-failover", target: 1.25,
+			description: "Live heap of the new leader, relative to the leader that launched the instances"},
 	}},
 	{local, (*bench).measureAgedFailover, []goal{
 		{name: "failover-with-history", target: 3,
@@ -171,9 +153,9 @@ var suites = []suite{
 			description: "Time of a deployment while many runs fit on no agent, relative to an idle server"},
 	}},
 	{local, (*bench).compareProxies, []goal{
-		{name: "proxy-rate-traefik",
+		{name: "proxy-rate-traefik", target: 0.8, isMinimum: true,
 			description: "Request rate of the gateway's proxy, relative to Traefik 3"},
-		{name: "proxy-rate-haproxy",
+		{name: "proxy-rate-haproxy", target: 0.25, isMinimum: true,
 			description: "Request rate of the gateway's proxy, relative to HAProxy"},
 	}},
 	{local, (*bench).measureGatewayTable, []goal{
@@ -211,12 +193,12 @@ var suites = []suite{
 			description: "Rate of creating pods with direct binding, relative to a minimal client"},
 	}},
 	{kubernetesAPI, (*bench).largeCluster, []goal{
-		{name: "kubernetes-memory", target: 4, unit: "KiB", needsFullSize: true,
-			description: "Resident memory per pod beyond that of a task on Mesos"},
-		{name: "kubernetes-idle-cpu", unit: "% of a core",
+		{name: "kubernetes-memory", target: 4, unit: "KiB",
+			description: "Live heap per pod beyond that of a task on Mesos"},
+		{name: "kubernetes-idle-cpu", target: 2, unit: "% of a core",
 			description: "CPU use while nothing changes in a large cluster"},
-		{name: "kubernetes-start-time", unit: "s",
-			description: "Time from the start of a server until it knows all nodes and pods"},
+		{name: "kubernetes-start-time", target: 6, unit: "s",
+			description: "Time from the start of a server until it knows all nodes and pods, per 10,000 pods"},
 	}},
 	{kubernetesNode, (*bench).compareWithDeployment, []goal{
 		{name: "versus-deployment-update", target: 1.2,

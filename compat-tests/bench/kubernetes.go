@@ -93,13 +93,13 @@ func (b *bench) largeCluster() error {
 		return err
 	}
 	defer w.close()
-	rss, cpu, err := b.measureIdle(w)
+	heap, cpu, err := b.measureIdle(w)
 	if err != nil {
 		return err
 	}
 	size := fmt.Sprintf("%d pods on %d nodes", b.pods, nodes)
-	details := fmt.Sprintf("%s; %.0f MiB versus %.0f MiB", size, rss/1024, base/1024)
-	b.record("kubernetes-memory", details, (rss-base)/float64(b.pods))
+	details := fmt.Sprintf("%s; %.0f MiB versus %.0f MiB", size, heap/1024, base/1024)
+	b.recordMemory("kubernetes-memory", details, (heap-base)/float64(b.pods))
 	b.record("kubernetes-idle-cpu", size, cpu)
 
 	w.server.stop()
@@ -115,12 +115,12 @@ func (b *bench) largeCluster() error {
 	if n, err := w.runningCount("/large"); n != b.pods || strings.Contains(w.server.output(), "killing") {
 		return errors.Join(err, fmt.Errorf("%d pods run under the next leader: %s", n, w.server.stderrTail()))
 	}
-	b.record("kubernetes-start-time", size, took.Seconds())
+	b.record("kubernetes-start-time", size, took.Seconds()*1e4/float64(b.pods))
 	return nil
 }
 
-// measureIdle runs one large app and returns the server's idle memory in KiB and its idle CPU use in percent.
-func (b *bench) measureIdle(w *cluster) (rss, cpu float64, err error) {
+// measureIdle runs one large app and returns the server's live heap in KiB and its idle CPU use in percent.
+func (b *bench) measureIdle(w *cluster) (heap, cpu float64, err error) {
 	_, err = w.do("POST", "/v2/apps", app("/large", b.pods))
 	if err == nil {
 		err = w.await("the instances run", w.isIdle)
@@ -129,5 +129,8 @@ func (b *bench) measureIdle(w *cluster) (rss, cpu float64, err error) {
 	time.Sleep(3 * idleTime) // unused memory is released at most once a minute
 	before := w.server.cpu()
 	time.Sleep(idleTime)
-	return w.server.rss(), 100 * (w.server.cpu() - before).Seconds() / idleTime.Seconds(), err
+	cpu = 100 * (w.server.cpu() - before).Seconds() / idleTime.Seconds()
+
+	heap, heapErr := w.liveHeap()
+	return heap, cpu, errors.Join(err, heapErr)
 }

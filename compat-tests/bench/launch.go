@@ -14,7 +14,6 @@ import (
 type launchResult struct {
 	seconds     float64
 	cpu         float64 // CPU seconds of the process under test
-	memory      float64 // memory growth of the process under test, in KiB per instance
 	killSeconds float64 // seconds to kill all instances
 	idleCPU     float64 // percentage of a core used while idle
 }
@@ -43,8 +42,9 @@ func (b *bench) launchWithNoop(n int) (l launchResult, err error) {
 	return l, err
 }
 
-// launchWithServer posts one app with n instances to a new server and waits until all of them are running.
-func (b *bench) launchWithServer(n int, afterLaunch func(w *cluster, l *launchResult) error) (l launchResult, err error) {
+// launchWithServer posts one app with n instances to a new server and waits until all of them are running. It then calls
+// afterLaunch.
+func (b *bench) launchWithServer(n int) (l launchResult, err error) {
 	w, err := newCluster(b.agents)
 	if err != nil {
 		return l, err
@@ -56,11 +56,10 @@ func (b *bench) launchWithServer(n int, afterLaunch func(w *cluster, l *launchRe
 	if err := w.launch("/warm", 1000); err != nil { // warm up, to exclude one-time allocations
 		return l, err
 	}
-	rss := w.server.rss()
-	if l, err = w.timed(func() error { return w.launch("/big", n) }); err == nil && afterLaunch != nil {
-		l.memory = rss
-		err = afterLaunch(w, &l)
+	if l, err = w.timed(func() error { return w.launch("/big", n) }); err != nil {
+		return l, err
 	}
+	err = w.afterLaunch(&l)
 	return l, err
 }
 
@@ -92,16 +91,16 @@ func (w *cluster) launch(id string, n int) error {
 }
 
 // measureLaunch compares the launch of one large app with the no-op framework. It then uses the same server to measure the
-// memory, the idle CPU use and scaling down.
+// idle CPU use and scaling down.
 func (b *bench) measureLaunch() error {
 	per100k := 1e5 / float64(b.instances)
-	var rate, cpu, seconds, killSeconds, memory, idleCPU []float64
+	var rate, cpu, seconds, killSeconds, idleCPU []float64
 	for range b.rounds {
 		baseline, err := b.launchWithNoop(b.instances)
 		if err != nil {
 			return err
 		}
-		own, err := b.launchWithServer(b.instances, b.afterLaunch)
+		own, err := b.launchWithServer(b.instances)
 		if err != nil {
 			return err
 		}
@@ -110,7 +109,6 @@ func (b *bench) measureLaunch() error {
 		cpu = append(cpu, own.cpu/baseline.cpu)
 		seconds = append(seconds, own.seconds*per100k)
 		killSeconds = append(killSeconds, own.killSeconds*per100k)
-		memory = append(memory, own.memory)
 		idleCPU = append(idleCPU, own.idleCPU)
 	}
 
@@ -119,7 +117,6 @@ func (b *bench) measureLaunch() error {
 	b.record("launch-cpu", size, cpu...)
 	b.record("launch-time", size, seconds...)
 	b.record("scale-down-time", size, killSeconds...)
-	b.record("memory-per-instance", size, memory...)
 	b.record("idle-cpu", size, idleCPU...)
 	return nil
 }
@@ -138,14 +135,13 @@ func (w *cluster) idleCPUPercent() float64 {
 	return 100 * (w.server.cpu() - before).Seconds() / idlePeriod.Seconds()
 }
 
-// afterLaunch measures memory and idle CPU while all instances are running, and then the time to scale to zero.
-func (b *bench) afterLaunch(w *cluster, l *launchResult) error {
+// afterLaunch measures the idle CPU use while all instances are running, and then the time to scale to zero.
+func (w *cluster) afterLaunch(l *launchResult) error {
 	if err := w.await("no deployment runs", w.isIdle); err != nil {
 		return err
 	}
 
 	time.Sleep(settleTime)
-	l.memory = (w.server.rss() - l.memory) / float64(b.instances)
 	l.idleCPU = w.idleCPUPercent()
 
 	began := time.Now()
@@ -156,24 +152,6 @@ func (b *bench) afterLaunch(w *cluster, l *launchResult) error {
 		return err
 	}
 	l.killSeconds = time.Since(began).Seconds()
-	return nil
-}
-
-// growthOfLaunch measures the launch time as the number of instances grows.
-func (b *bench) growthOfLaunch() error {
-	var x, y []float64
-	for _, n := range b.instanceCounts {
-		var took []float64
-		for range max(b.rounds/2, 1) {
-			l, err := b.launchWithServer(n, nil)
-			if err != nil {
-				return err
-			}
-			took = append(took, l.seconds)
-		}
-		x, y = append(x, float64(n)), append(y, median(took))
-	}
-	b.record("launch-time-growth", formatPoints(x, "instances", y, "s"), slope(x, y))
 	return nil
 }
 

@@ -9,51 +9,49 @@ import (
 
 // sizes holds the workload sizes of a run. The slices hold the steps of a growth measurement.
 type sizes struct {
-	rounds         int   // rounds of a comparison
-	instances      int   // instances of a large launch
-	agents         int   // simulated agents
-	instanceCounts []int // launched instances
-	apps           []int // apps without instances
-	appCount       int   // apps with instancesPerApp instances each
-	routedApps     int   // apps that are launched with and without a gateway
-	agentCounts    []int // agents that send offers
-	agentGateways  int   // agents that follow the feed
-	pending        []int // waiting apps
-	unplaced       int   // instances that fit on no agent
-	replaced       int   // instances of the large rolling restart
-	checked        int   // instances with health checks
-	posts          int   // timed POST requests per step
-	seconds        int   // duration of a measurement of CPU use
-	storedCounts   []int // stored instances; the failovers use the last value
-	groupApps      int   // apps in the largest group
-	lostTasks      int   // tasks on lost agents
-	deployments    int   // running deployments
-	streamCounts   []int // event streams
-	versions       []int // versions of an app
-	samples        int   // timed reads or updates per step
-	changes        int   // status changes before each of two measurements of etcd
-	jobs           int   // scheduled jobs
-	racePods       int   // pods that are created by the server and by a minimal client
-	pods           int   // pods of the large Kubernetes cluster, ten per node
+	rounds        int   // rounds of a comparison
+	instances     int   // instances of a large launch
+	agents        int   // simulated agents
+	apps          []int // apps without instances
+	appCount      int   // apps with instancesPerApp instances each
+	routedApps    int   // apps that are launched with and without a gateway
+	agentGateways int   // agents that follow the feed
+	pending       []int // waiting apps
+	unplaced      int   // instances that fit on no agent
+	replaced      int   // instances of the large rolling restart
+	checked       int   // instances with health checks
+	posts         int   // timed POST requests per step
+	seconds       int   // duration of a measurement of CPU use
+	storedCounts  []int // stored instances; the failovers use the last value
+	groupApps     int   // apps in the largest group
+	lostTasks     int   // tasks on lost agents
+	deployments   int   // running deployments
+	streams       int   // event streams
+	versions      []int // versions of an app
+	samples       int   // timed reads or updates per step
+	changes       int   // status changes before each of two measurements of etcd
+	jobs          int   // scheduled jobs
+	racePods      int   // pods that are created by the server and by a minimal client
+	pods          int   // pods of the large Kubernetes cluster, ten per node
 }
 
 func smallSizes() sizes {
-	return sizes{rounds: 3, instances: 20_000, agents: 5000, instanceCounts: []int{1000, 4000, 16_000},
+	return sizes{rounds: 3, instances: 20_000, agents: 5000,
 		apps: []int{10, 100, 1000}, appCount: 1000, routedApps: 500, agentGateways: 1000,
-		agentCounts: []int{10, 100, 1000}, pending: []int{1, 10, 100, 1000}, unplaced: 10_000, replaced: 10_000,
+		pending: []int{1, 10, 100, 1000}, unplaced: 10_000, replaced: 10_000,
 		checked: 10_000, posts: 60, seconds: 5,
 		storedCounts: []int{1000, 10_000, 50_000}, groupApps: 2000, lostTasks: 10_000,
-		deployments: 1000, streamCounts: []int{1, 10, 100, 1000}, versions: []int{1, 10, 100, 1000}, samples: 40,
+		deployments: 1000, streams: 1000, versions: []int{1, 10, 100, 1000}, samples: 40,
 		changes: 150_000, jobs: 10_000, racePods: 1000, pods: 5000}
 }
 
 func fullSizes() sizes {
-	return sizes{rounds: 7, instances: 100_000, agents: 5000, instanceCounts: []int{1000, 10_000, 100_000},
+	return sizes{rounds: 7, instances: 100_000, agents: 5000,
 		apps: []int{10, 100, 1000, 10_000}, appCount: 10_000, routedApps: 2000, agentGateways: 1000,
-		agentCounts: []int{10, 100, 1000, 10_000}, pending: []int{1, 10, 100, 1000, 10_000}, unplaced: 10_000,
+		pending: []int{1, 10, 100, 1000, 10_000}, unplaced: 10_000,
 		replaced: 10_000, checked: 10_000, posts: 200, seconds: 20,
 		storedCounts: []int{1000, 10_000, 100_000, 1_000_000}, groupApps: 10_000, lostTasks: 10_000,
-		deployments: 1000, streamCounts: []int{1, 10, 100, 1000}, versions: []int{1, 10, 100, 1000}, samples: 120,
+		deployments: 1000, streams: 1000, versions: []int{1, 10, 100, 1000}, samples: 120,
 		changes: 500_000, jobs: 100_000, racePods: 3000, pods: 50_000}
 }
 

@@ -189,21 +189,3 @@ func plainServer(text []byte) (url string, stop func(), err error) {
 	go func() { _ = s.Serve(l) }()
 	return "http://" + l.Addr().String() + "/", func() { _ = s.Close() }, nil
 }
-
-// measureMemory measures the resident memory with many apps and instances.
-func (b *bench) measureMemory() error {
-	w, err := newCluster(b.agents, "--max_running_deployments", "1000000")
-	if err != nil {
-		return err
-	}
-	defer w.close()
-	if err := w.postMany("/m", b.appCount, instancesPerApp, clients); err != nil {
-		return err
-	}
-	if err := w.await("all apps run", w.isIdle); err != nil {
-		return err
-	}
-	time.Sleep(settleTime)
-	b.record("memory-many-apps", fmt.Sprintf("%d apps on %d agents", b.appCount, b.agents), w.server.rss()/1024)
-	return nil
-}

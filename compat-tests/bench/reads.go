@@ -67,33 +67,3 @@ func (l *listTimer) read(w *cluster) error {
 	l.decodeMs = append(l.decodeMs, time.Since(began).Seconds()*1000)
 	return nil
 }
-
-const minCPUTime = 300 * time.Millisecond // enough server CPU time to hide the 10 ms resolution
-
-// growthOfList measures the CPU time per byte of the app list as the list grows.
-func (b *bench) growthOfList() error {
-	w, err := newCluster(1)
-	if err != nil {
-		return err
-	}
-	defer w.close()
-	var x, y []float64
-	have := 0
-	for _, n := range b.apps {
-		if err := w.postMany(fmt.Sprintf("/g%d", n), n-have, 0, clients); err != nil {
-			return err
-		}
-		have = n
-		spent, bytes := w.server.cpu(), 0
-		for reads := 0; reads < b.samples || w.server.cpu()-spent < minCPUTime; reads++ {
-			text, err := w.do(http.MethodGet, "/v2/apps", nil)
-			if err != nil {
-				return err
-			}
-			bytes += len(text)
-		}
-		x, y = append(x, float64(n)), append(y, float64((w.server.cpu()-spent).Nanoseconds())/float64(bytes))
-	}
-	b.record("list-apps-growth", formatPoints(x, "apps", y, "ns"), slope(x, y))
-	return nil
-}

@@ -17,10 +17,9 @@ import (
 
 // The verdicts on a measurement.
 const (
-	verdictOK       = "ok"
-	verdictMissed   = "MISSED"
-	verdictError    = "ERROR"
-	verdictUnjudged = "info" // there is no target, or the target applies only to the full sizes
+	verdictOK     = "ok"
+	verdictMissed = "MISSED"
+	verdictError  = "ERROR"
 )
 
 // measurement is the result for one goal.
@@ -35,16 +34,13 @@ type measurement struct {
 }
 
 // judge compares a value with the goal's target.
-func (g goal) judge(value float64, isFullSize bool) string {
+func (g goal) judge(value float64) string {
 	isMet := value <= g.target
 	if g.isMinimum {
 		isMet = value >= g.target
 	}
 
-	switch {
-	case g.target == 0, g.needsFullSize && !isFullSize:
-		return verdictUnjudged
-	case isMet:
+	if isMet {
 		return verdictOK
 	}
 	return verdictMissed
@@ -52,19 +48,11 @@ func (g goal) judge(value float64, isFullSize bool) string {
 
 // describeTarget returns the goal's target in words.
 func (g goal) describeTarget() string {
-	if g.target == 0 {
-		return "no target"
-	}
-
 	text := "target: at most "
 	if g.isMinimum {
 		text = "target: at least "
 	}
-	text += formatQuantity(g.target, g.unit)
-	if g.needsFullSize {
-		text += " with BENCH=full"
-	}
-	return text
+	return text + formatQuantity(g.target, g.unit)
 }
 
 func formatQuantity(value float64, unit string) string {
@@ -182,7 +170,7 @@ func (r *report) record(name, details string, rounds ...float64) {
 		panic("no suite lists the measurement " + name)
 	}
 	value := median(rounds)
-	verdict := g.judge(value, r.full)
+	verdict := g.judge(value)
 	r.write(measurement{Name: name, Verdict: verdict, Value: value, Unit: g.unit, Target: g.target, Rounds: rounds, Details: details})
 
 	if len(rounds) > 1 {
@@ -190,6 +178,15 @@ func (r *report) record(name, details string, rounds ...float64) {
 	}
 	fmt.Printf("%-7s %s: %s (%s)\n", verdict, name, formatQuantity(value, g.unit), g.describeTarget())
 	fmt.Printf("        %s\n        %s\n", g.description, details)
+}
+
+// recordMemory is like record for a difference of heaps. If the difference is not positive, noise has hidden the cost.
+func (r *report) recordMemory(name, details string, kib float64) {
+	if kib <= 0 {
+		r.recordError(name, errors.New("the heap has not grown: "+details))
+		return
+	}
+	r.record(name, details, kib)
 }
 
 // recordError prints why the named goal has no result.

@@ -9,6 +9,8 @@ import (
 	"time"
 )
 
+const minCPUTime = 600 * time.Millisecond // enough server CPU time to hide the 10 ms resolution
+
 const (
 	scrapedApps = 10_000
 	scrapePath  = "/metrics/prometheus?local=true"
@@ -94,7 +96,7 @@ func (w *cluster) cpuPerRead(path, encoding string) (float64, error) {
 	request.Header.Set("Accept-Encoding", encoding)
 
 	before, reads := w.server.cpu(), 0
-	for ; w.server.cpu()-before < 2*minCPUTime; reads++ {
+	for ; w.server.cpu()-before < minCPUTime; reads++ {
 		response, err := w.client.Do(request)
 		if err != nil {
 			return 0, err

@@ -65,7 +65,10 @@ func (b *bench) measureStoredState() error {
 		return err
 	}
 	defer db.Close()
-	var x, rss, bytes []float64
+	var x, heaps, bytes []float64
+	if err := w.awaitQuiet(); err != nil {
+		return err
+	}
 	if err := w.launch("/big", 1); err != nil {
 		return err
 	}
@@ -78,13 +81,20 @@ func (b *bench) measureStoredState() error {
 		if err != nil {
 			return err
 		}
-		x, rss, bytes = append(x, float64(n)), append(rss, w.server.rss()/1024), append(bytes, size)
+		heap, err := w.liveHeap()
+		if err != nil {
+			return err
+		}
+		x, heaps, bytes = append(x, float64(n)), append(heaps, heap), append(bytes, size)
 	}
+
+	// The last step is the one with the smallest share of fixed costs.
 	last := len(x) - 1
-	b.record("memory-growth", formatPoints(x, "instances", rss, "MiB"), slope(x, rss))
+	b.recordMemory("memory-per-instance", formatPoints(x, "instances", scaled(heaps, 1.0/1024), "MiB"),
+		(heaps[last]-heaps[last-1])/(x[last]-x[last-1]))
 	b.record("etcd-bytes-per-instance", formatPoints(x, "instances", scaled(bytes, 1.0/(1<<20)), "MiB"),
 		(bytes[last]-bytes[0])/(x[last]-x[0]))
-	return b.measureFailover(w, db)
+	return b.measureFailover(w, db, heaps[last])
 }
 
 func scaled(v []float64, by float64) (out []float64) {
@@ -161,7 +171,8 @@ func (w *cluster) loadSeconds() (s float64, err error) {
 }
 
 // measureFailover measures loading and reconciliation over several failovers, and then the memory of the last server.
-func (b *bench) measureFailover(w *cluster, db *clientv3.Client) error {
+// firstHeap is the live heap of the first server in KiB.
+func (b *bench) measureFailover(w *cluster, db *clientv3.Client, firstHeap float64) error {
 	n := b.storedCounts[len(b.storedCounts)-1]
 	if _, err := w.do(http.MethodPost, "/v2/apps", app("/probe", 0)); err != nil {
 		return err
@@ -198,7 +209,12 @@ func (b *bench) measureFailover(w *cluster, db *clientv3.Client) error {
 	b.record("reconciliation-stall", size, stall...)
 
 	time.Sleep(steadyTime)
-	b.record("memory-after-failover", size, w.server.rss()/1024)
+	heap, err := w.liveHeap()
+	if err != nil {
+		return err
+	}
+	details = fmt.Sprintf("%s; %.0f MiB are live and %.0f MiB resident", size, heap/1024, w.server.rss()/1024)
+	b.record("memory-after-failover", details, heap/firstHeap)
 	return nil
 }
 

@@ -79,34 +79,6 @@ func (w *cluster) processedOffers(id string) (int, error) {
 	return 0, fmt.Errorf("%s is not in the launch queue", id)
 }
 
-// growthOfAgents measures the CPU time per offer for one waiting app as the number of agents grows.
-func (b *bench) growthOfAgents() error {
-	var x, y []float64
-	for _, n := range b.agentCounts {
-		w, err := newCluster(n, reofferFlags...)
-		if err != nil {
-			return err
-		}
-		if _, err = w.do(http.MethodPost, "/v2/apps", unplaceableApp("/never", 1, 0)); err == nil {
-			var share, offers float64
-			// CPU time has a resolution of 10 ms, so measure for longer when there are few offers.
-			d := time.Duration(b.seconds) * time.Second
-			if n < 1000 {
-				d *= 2
-			}
-			if share, offers, err = w.cpuPerOffer("/never", d); err == nil && offers > 0 {
-				x, y = append(x, float64(n)), append(y, max(share*d.Seconds(), clockTick.Seconds())/offers*1e6)
-			}
-		}
-		w.close()
-		if err != nil {
-			return err
-		}
-	}
-	b.record("offer-cpu-growth-agents", formatPoints(x, "agents", y, "µs"), slope(x, y))
-	return nil
-}
-
 const (
 	shapes         = 20
 	agentsForQueue = 1000
