@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/google/uuid"
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
@@ -24,6 +25,9 @@ const (
 	contentTypeRecordIO = "application/recordio"
 	signalExitBase      = 128     // added to a signal number to form the exit code, as in shells
 	maxOutputFrame      = 1 << 20 // bytes
+
+	// silentCommandDelay is the time after which a command counts as started although it has printed nothing.
+	silentCommandDelay = 5 * time.Second
 )
 
 // nestedSession is a container that is nested inside a task's container. The agent destroys the nested container when
@@ -206,33 +210,18 @@ func (in inputStream) run(ctx context.Context, id *mesos.ContainerID, p core.Pro
 	if in.send(agent.Call_AttachContainerInput{Type: agent.Call_AttachContainerInput_CONTAINER_ID, ContainerID: id}) != nil {
 		return
 	}
-	if !p.TTY {
-		copyInput(in, p.Stdin)
-		return
+
+	// Apache Mesos ignores the terminal's size in the launch call.
+	var err error
+	if p.TTY {
+		err = in.resize(awaitCommand(ctx, p, hasOutput))
 	}
 
-	hasInput, hasSize := make(chan struct{}), make(chan struct{})
-	awaitFirstSize := sync.OnceFunc(func() {
-		close(hasInput)
-		<-hasSize
-	})
-	go copyInput(announcingWriter{in, awaitFirstSize}, p.Stdin)
-
-	// Apache Mesos ignores the size in the launch call, so it is sent again. But a new size raises SIGWINCH, and the launcher of
-	// Mesos exits on any signal that arrives before the command has started. Sizes are therefore held until the terminal is in use.
-	size := p.Size
-	for isInUse := false; !isInUse && ctx.Err() == nil; {
-		select {
-		case size = <-p.Resize:
-		case <-hasOutput:
-			isInUse = true
-		case <-hasInput:
-			isInUse = true
-		case <-ctx.Done():
+	go func() {
+		if _, err := io.Copy(in, p.Stdin); err == nil {
+			_, _ = in.Write([]byte{}) // an empty record signals EOF
 		}
-	}
-	err := in.resize(size)
-	close(hasSize)
+	}()
 
 	for err == nil {
 		select {
@@ -244,10 +233,21 @@ func (in inputStream) run(ctx context.Context, id *mesos.ContainerID, p core.Pro
 	}
 }
 
-// copyInput copies stdin to w, and then signals EOF with an empty record.
-func copyInput(w io.Writer, stdin io.Reader) {
-	if _, err := io.Copy(w, stdin); err == nil {
-		_, _ = w.Write([]byte{})
+// awaitCommand waits until the command of a terminal has started, and returns the terminal's latest size. A new size raises SIGWINCH,
+// and the launcher of Mesos exits on any signal that arrives earlier. Input must wait too, because its echo would look like output.
+func awaitCommand(ctx context.Context, p core.Process, hasOutput <-chan struct{}) core.TerminalSize {
+	ctx, cancel := context.WithTimeout(ctx, silentCommandDelay)
+	defer cancel()
+
+	size := p.Size
+	for {
+		select {
+		case size = <-p.Resize:
+		case <-hasOutput:
+			return size
+		case <-ctx.Done():
+			return size
+		}
 	}
 }
 

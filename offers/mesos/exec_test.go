@@ -16,6 +16,7 @@ import (
 
 // U-21: a terminal gets its size before any input, and a process without one gets none.
 func TestFirstTerminalSize(t *testing.T) {
+	t.Parallel()
 	size := core.TerminalSize{Rows: 11, Columns: 99}
 	for tty, want := range map[bool]*mesos.TTYInfo{true: ttyInfo(size), false: nil} {
 		body, pipe := io.Pipe()
@@ -32,8 +33,7 @@ func TestFirstTerminalSize(t *testing.T) {
 func TestTerminalSizeWaitsForOutput(t *testing.T) {
 	body, pipe := io.Pipe()
 	defer body.Close()
-	stdin, _ := io.Pipe()
-	defer stdin.Close()
+	stdin := strings.NewReader("typed ahead")
 
 	sizes, hasOutput := make(chan core.TerminalSize), make(chan struct{})
 	latest := core.TerminalSize{Rows: 50, Columns: 132}
