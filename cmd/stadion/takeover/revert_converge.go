@@ -304,9 +304,9 @@ func (c *converger) unblockDeployment(ctx context.Context, it item, spec *marath
 
 	// A busy Marathon 1.4 can drop a launch from its queue. Forcing a restart harms nothing if the app has no instance and the
 	// deployment changes no other app.
-	isOwn := c.plan.isChanged[it] && len(d.AffectedApps) == 1 && len(d.AffectedPods) == 0
+	isSeparate := c.plan.isChanged[it] && len(d.AffectedApps) == 1 && len(d.AffectedPods) == 0
 	isDown := spec.desired > 0 && len(spec.instances) == 0
-	mayHaveLostLaunch := isOwn && isDown && c.restarts[it] < maxRestarts
+	mayHaveLostLaunch := isSeparate && isDown && c.restarts[it] < maxRestarts
 
 	switch {
 	case len(blocking) > 0 && stalled >= stalledRounds:
@@ -373,7 +373,9 @@ func (c *converger) listBlocking(it item, spec *marathonSpec) (ids []string) {
 		}
 
 		hasRunSinceTakeover := c.plan.known.Tasks[i.task] && !c.plan.terminatedTasks[i.task]
-		if !i.isUnreachable && !hasRunSinceTakeover {
+		// A healthy instance is returned only if it is the first, so that a replicated database does not lose all nodes at once.
+		mayStop := !i.isHealthy || len(ids) == 0
+		if mayStop && !i.isUnreachable && !hasRunSinceTakeover {
 			ids = append(ids, i.id)
 		}
 	}

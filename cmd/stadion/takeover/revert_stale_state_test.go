@@ -146,3 +146,14 @@ func TestRevertRepairsWhatASlowMarathonAbandons(t *testing.T) {
 		}
 	}
 }
+
+func TestRevertKillsOneHealthyInstanceAtATime(t *testing.T) {
+	const single = `,"labels":{"MARATHON_SINGLE_INSTANCE_APP":"true"}`
+	tasks := `,"tasks":[` + runningTask("node1", 1) + "," + runningTask("node2", 1) + "]"
+	m := &fakeMarathon{app: newRelease + single + tasks, version: 3, deployments: `{"id":"new","affectedApps":["/a"]}`}
+
+	_, _ = runRounds(t, newTestReverter(t, m, oldRelease+single, newRelease+single), stalledRounds+2)
+	if len(m.writes) == 0 || strings.Count(m.writes[0], "node") != 1 {
+		t.Errorf("the revert sent %q, want the kill of one instance", m.writes)
+	}
+}
