@@ -50,6 +50,7 @@ func runAssess(ctx context.Context, f *flags.Values, connection cli.Connection) 
 			HasGateway: f.Assess.HasGateway,
 			IsRouted:   f.Assess.IsRouted,
 		},
+		Installed:      assess.Installed{HasPodDNS: cfg.DNSService != ""},
 		HasPullSecrets: len(cfg.ImagePullSecrets) > 0,
 		HasFetchImage:  cfg.HelperImage != "",
 	}

@@ -30,6 +30,9 @@ type Move struct {
 // looked up by then are reported as unknown.
 const objectLookupTimeout = 10 * time.Second
 
+// gatewayReportPollInterval is the time between two checks for the first reports of the gateways.
+const gatewayReportPollInterval = 100 * time.Millisecond
+
 var assessmentRoutes = []Route{{
 	Method: "GET", Pattern: "/v2/assessment", Query: []string{"id"}, Produces: jsonOnly, IsExtension: true,
 	Summary:  "check whether apps, pods and jobs can move to Kubernetes (extension)",
@@ -65,7 +68,7 @@ func (s *Server) getAssessment(r *request) error {
 	}
 
 	env := m.Environment
-	env.AddGateways(s.reachCluster(r).Gateways)
+	env.AddGateways(s.awaitGatewayServices(ctx, r))
 	env.IsBaseline = m.IsBaseline != nil && m.IsBaseline(r.Request().Context())
 	if engine := s.inspectors()[m.Engine]; engine != nil && r.snap.Connection(m.Engine).Connected {
 		if nodes, err := s.cachedAgents(m.Engine, engine); err == nil {
@@ -74,6 +77,18 @@ func (s *Server) getAssessment(r *request) error {
 	}
 
 	return r.respond(http.StatusOK, assess.Assess(definitions, env))
+}
+
+// awaitGatewayServices returns the services of the gateways. A new leader waits for their first reports until ctx is done, because
+// a move would otherwise skip the apps that need them.
+func (s *Server) awaitGatewayServices(ctx context.Context, r *request) []*types.GatewayServices {
+	for {
+		cluster := s.reachCluster(r)
+		if !cluster.IsIncomplete || ctx.Err() != nil {
+			return cluster.Gateways
+		}
+		time.Sleep(gatewayReportPollInterval)
+	}
 }
 
 // assessedIDs parses the id parameters. If the request has no id parameter, it returns the ID of the root group.
