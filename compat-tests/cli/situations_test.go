@@ -219,8 +219,10 @@ var situations = map[string]func(*follower){
 	"moving volumes": func(f *follower) {
 		f.deploy(wait, app("/stateless", ""), app("/stateful/db",
 			`,"role":"stateful","container":{"type":"MESOS","volumes":[{"containerPath":"data","mode":"RW","persistent":{"size":1}}]}`))
-		f.follow("stadion volume rollback /stateless", "List its volumes")
+		f.follow("stadion volume rollback /stateless", "List the volumes")
+		f.follow("stadion volume move /stateless --to mesos", "Move it")
 		f.follow("stadion volume rollback /stateful/db", "Stop it")
+		f.follow("stadion volume move /stateful/db --to mesos", "Return to the old volumes and lose the newer data")
 		f.follow("stadion volume delete nothing", "List all volumes")
 	},
 	"Marathon server": func(f *follower) {

@@ -40,11 +40,7 @@ func (o *volumeMoveOptions) addFlags(f *pflag.FlagSet) {
 // moveVolumes moves a suspended app or pod to Kubernetes together with its persistent volumes. Every step can be
 // repeated, so running the command again completes an interrupted move.
 func (c *invocation) moveVolumes(o *volumeMoveOptions, args []string) error {
-	if o.to == core.Mesos.String() {
-		return exitErrorf(exitUsage, "Volumes cannot be moved to Mesos.").
-			withHint("Return to the old volumes and lose the newer data: stadion volume rollback %s", args[0])
-	}
-	if o.to != kubernetesEngine {
+	if o.to != kubernetesEngine && o.to != core.Mesos.String() {
 		return exitErrorf(exitUsage, "--to must be kubernetes.")
 	}
 
@@ -55,6 +51,10 @@ func (c *invocation) moveVolumes(o *volumeMoveOptions, args []string) error {
 	id := spec.SpecID()
 	if !spec.IsResident() {
 		return exitErrorf(exitUsage, "%s has no persistent volumes.", id).withHint("Move it: stadion move %s --to %s", id, o.to)
+	}
+	if o.to != kubernetesEngine {
+		return exitErrorf(exitUsage, "Volumes cannot be moved to Mesos.").
+			withHint("Return to the old volumes and lose the newer data: stadion volume rollback %s", id)
 	}
 
 	if !o.dryRun {
@@ -122,24 +122,28 @@ func (c *invocation) rollBackVolumes(o *confirmation, args []string) error {
 	}
 
 	id, mesos := spec.SpecID(), core.Mesos.String()
-	onMesos, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.Engine == mesos && v.State != volumeOrphaned })
+	volumes, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id })
 	if err != nil {
 		return err
 	}
-	if len(onMesos) == 0 {
-		return exitErrorf(exitUsage, "%s has no retained volumes on Mesos.", id).withHint("List its volumes: stadion volume list %s", id)
+
+	hasMoved := slices.ContainsFunc(volumes, func(v volume) bool { return v.State == volumeUsed && v.Engine != mesos })
+	isBack := !hasMoved && slices.ContainsFunc(volumes, func(v volume) bool { return v.State == volumeUsed })
+	retained := slices.IndexFunc(volumes, func(v volume) bool { return v.State == volumeRetained && v.Engine == mesos })
+	if retained < 0 && !isBack {
+		return exitErrorf(exitUsage, "%s has no retained volumes on Mesos.", id).withHint("List the volumes: stadion volume list %s", id)
 	}
 	if err := c.checkSuspended(spec); err != nil {
 		return err
 	}
 
-	if slices.ContainsFunc(onMesos, func(v volume) bool { return v.State == volumeUsed }) {
+	if isBack {
 		c.log.printLine("%s already uses its volumes on Mesos.", id)
 		return c.finishVolumeSwitch(id, mesos)
 	}
 
 	c.log.printLine("%s loses all data that it has written since %s UTC. That data remains only in its claims on Kubernetes.",
-		id, onMesos[0].Since.Time().UTC().Format("2 Jan 2006 15:04:05"))
+		id, volumes[retained].Since.Time().UTC().Format("2 Jan 2006 15:04:05"))
 	if err := o.confirm(c, "Return to the old data", string(id)); err != nil {
 		return err
 	}
