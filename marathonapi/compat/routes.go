@@ -116,7 +116,7 @@ func (t *Translator) TranslateError(err error) error {
 // port. It returns "" if the list omits the mapping. The receiver may be nil.
 func (t *Translator) AddressWithoutHostPort(instance *core.Instance, mapping core.PortMapping) string {
 	switch ips := instance.Tasks[0].IPs; {
-	case t == nil || t.Version.AtLeast(core.Compat1_7):
+	case t == nil || (t.Version.AtLeast(core.Compat1_7) && t.Version != core.Compat1_9): // 1.9.109 behaves like 1.6.
 		return ""
 	case t.Version == core.Compat1_4 && len(ips) > 0:
 		return ips[0].Address + ":" + strconv.Itoa(mapping.ContainerPort)
@@ -129,7 +129,8 @@ func (t *Translator) AddressWithoutHostPort(instance *core.Instance, mapping cor
 func groupShape(s *stream) {
 	embeds := s.Query["embed"]
 	isOld := s.Version.Before(core.Compat1_9)
-	s.members(func(key string) shape {
+	hasEnforceRole := false
+	s.openMembers(func(key string) shape {
 		var element shape
 		switch key {
 		case "apps":
@@ -139,6 +140,7 @@ func groupShape(s *stream) {
 		case "groups":
 			element = groupShape
 		case "enforceRole":
+			hasEnforceRole = true
 			if isOld {
 				return nil
 			}
@@ -152,6 +154,12 @@ func groupShape(s *stream) {
 		}
 		return listOf(element)
 	})
+
+	// 1.9 and 1.10 show the field for every group, including the root.
+	if !isOld && !hasEnforceRole {
+		s.write(`,"enforceRole":false`)
+	}
+	s.write("}")
 }
 
 // RemovedRouteError returns the error for a route that existed only in Marathon 1.4 and that Stadion does not support.

@@ -56,6 +56,12 @@ func (s *stream) write(text string) {
 
 // members translates an object member by member. shapeOf returns the shape of a member, or nil to omit the member.
 func (s *stream) members(shapeOf func(key string) shape) {
+	s.openMembers(shapeOf)
+	s.write("}")
+}
+
+// openMembers is like members, but leaves the object open so that the caller can add a member.
+func (s *stream) openMembers(shapeOf func(key string) shape) {
 	s.token()
 	s.write("{")
 	for separator := ""; s.more(); {
@@ -70,7 +76,6 @@ func (s *stream) members(shapeOf func(key string) shape) {
 		separator = ","
 	}
 	s.token()
-	s.write("}")
 }
 
 // copyValue copies a value.

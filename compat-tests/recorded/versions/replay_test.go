@@ -107,7 +107,7 @@ var ignoredFacts = regexp.MustCompile(strings.Join([]string{
 }, "|"))
 
 func TestRecordedVersions(t *testing.T) {
-	for _, version := range []string{"1.4", "1.5", "1.6", "1.7", "1.8", "1.11"} {
+	for _, version := range []string{"1.4", "1.5", "1.6", "1.7", "1.8", "1.9", "1.10", "1.11"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			recorded, c := load(t, version), startCluster(t, version)
