@@ -2,6 +2,7 @@ package kubernetes
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"net/url"
@@ -106,7 +107,7 @@ type statusStream struct {
 func (s *statusStream) Read(data []byte) (int, error) {
 	n, err := s.Stream.Read(data)
 	s.hasData = s.hasData || n > 0
-	if err == io.EOF && !s.hasData {
+	if errors.Is(err, io.EOF) && !s.hasData {
 		return 0, errOutputCut
 	}
 	return n, err
