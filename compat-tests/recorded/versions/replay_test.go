@@ -186,8 +186,8 @@ func (c cluster) replayText(path string, want exchange) {
 	}
 	got := harness.ReadAll(res.Body, nil)
 	var text string
-	if json.Unmarshal(want.Body, &text) != nil {
-		return // Marathon 1.11 no longer has this form, and Stadion keeps it.
+	if want.Status == http.StatusNotAcceptable || json.Unmarshal(want.Body, &text) != nil {
+		return // Marathon 1.10 and 1.11 reject this form; see the difference plain-text-task-lists.
 	}
 	lines := func(s string) (all []string) {
 		for line := range strings.Lines(addressPattern.ReplaceAllString(s, "ADDRESS")) {
