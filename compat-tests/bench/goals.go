@@ -65,7 +65,7 @@ var suites = []suite{
 			description: "CPU time per HTTP health check, relative to a client that only sends the requests"},
 	}},
 	{local, (*bench).measureMemory, []goal{
-		{name: "memory-per-app", target: 30, unit: "KiB",
+		{name: "memory-per-app", target: 15, unit: "KiB",
 			description: "Live heap that each further app of ten instances adds"},
 	}},
 	{local, (*bench).measureUnplaceable, []goal{
@@ -111,7 +111,7 @@ var suites = []suite{
 			description: "Size of the deployment events per launched instance"},
 	}},
 	{local, (*bench).measureStoredState, []goal{
-		{name: "memory-per-instance", target: 2, unit: "KiB",
+		{name: "memory-per-instance", target: 1, unit: "KiB",
 			description: "Live heap that each further running instance adds"},
 		{name: "etcd-bytes-per-instance", target: 600, unit: "B",
 			description: "Space in etcd per running instance"},
