@@ -5,23 +5,34 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"slices"
 	"strings"
 )
 
-// readServerFile returns the URLs in a file, without trailing slashes. It skips the URLs that are disabled by a leading "#".
+// ParseServerFile returns the URLs in the contents of a file of servers, without trailing slashes. A word that begins with "#"
+// starts a comment, which ends with its line.
+func ParseServerFile(contents string) []string {
+	var urls []string
+	for line := range strings.Lines(contents) {
+		for word := range strings.FieldsSeq(line) {
+			if strings.HasPrefix(word, "#") {
+				break
+			}
+			urls = append(urls, strings.TrimSuffix(word, "/"))
+		}
+	}
+	return urls
+}
+
+// readServerFile returns the URLs in a file, or an error if there are none.
 func readServerFile(file string) ([]string, error) {
 	contents, err := os.ReadFile(file)
 	if err != nil {
 		return nil, fmt.Errorf("read the server URLs: %w", err)
 	}
 
-	urls := slices.DeleteFunc(strings.Fields(string(contents)), func(u string) bool { return strings.HasPrefix(u, "#") })
+	urls := ParseServerFile(string(contents))
 	if len(urls) == 0 {
 		return nil, fmt.Errorf("%s contains no server URL; write one URL per line", file)
-	}
-	for n := range urls {
-		urls[n] = strings.TrimSuffix(urls[n], "/")
 	}
 	return urls, nil
 }

@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"stadion/leader/election"
+	"stadion/marathonapi/client"
 )
 
 // The keys of the installation in etcd. They have no leading slash, so they are outside of every --etcd_prefix.
@@ -201,21 +202,24 @@ func (l Layout) SaveDirectory(m Machine, d Directory) error {
 	return l.Write(GatewayServersFile, d.gatewayServers(), ForGateway)
 }
 
-// gatewayServers returns the contents of GatewayServersFile. After a revert, the servers stay in the file with a leading "#". The
-// gateway then skips them, but the machine keeps reporting to them, and so learns of the next takeover.
+// standbyComment begins the line of GatewayServersFile that lists Stadion's servers after a revert. The gateway skips that line,
+// but the machine keeps reporting to those servers, and so learns of the next takeover.
+const standbyComment = "# Stadion's servers, which stand by: "
+
+// gatewayServers returns the contents of GatewayServersFile.
 func (d Directory) gatewayServers() []byte {
 	if d.Marathon == "" {
 		return []byte(strings.Join(d.URLs(), "\n") + "\n")
 	}
-	return []byte(d.Marathon + "\n#" + strings.Join(d.URLs(), "\n#") + "\n")
+	return []byte(d.Marathon + "\n" + standbyComment + strings.Join(d.URLs(), " ") + "\n")
 }
 
 // parseGatewayServers returns the URLs of Stadion's servers in the contents of GatewayServersFile.
 func parseGatewayServers(contents string) []string {
-	if _, disabled, isHandedBack := strings.Cut(contents, "\n#"); isHandedBack {
-		contents = strings.ReplaceAll(disabled, "#", "")
+	if _, standbys, isHandedBack := strings.Cut(contents, standbyComment); isHandedBack {
+		return client.ParseServerFile(standbys)
 	}
-	return strings.Fields(contents)
+	return client.ParseServerFile(contents)
 }
 
 // Record is the latest report of a machine. A machine that is only an agent has none.

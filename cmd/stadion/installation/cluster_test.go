@@ -1,6 +1,7 @@
 package installation
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,23 @@ func TestCloneIsDistinguishedFromRestart(t *testing.T) {
 		}
 		if stored.ClonedAt.IsZero() == wantClone || len(stored.Earlier) > maxEarlierProcesses {
 			t.Errorf("after reports of %s, the record is %+v, want a clone: %t", processes, stored, wantClone)
+		}
+	}
+}
+
+func TestMachineReportsToTheServersInItsFile(t *testing.T) {
+	servers := Directory{Hosts: []string{"a", "b"}, HTTPSPort: "8443"}
+	reverted := servers
+	reverted.Marathon = "http://marathon:8080"
+
+	for _, contents := range []string{
+		string(servers.gatewayServers()),
+		string(reverted.gatewayServers()),
+		string(reverted.gatewayServers()) + "# a comment\n",
+		"https://a:8443\n#https://lost:8443\nhttps://b:8443 # since the recovery\n",
+	} {
+		if got := parseGatewayServers(contents); !slices.Equal(got, servers.URLs()) {
+			t.Errorf("parseGatewayServers(%q) = %q, want %q", contents, got, servers.URLs())
 		}
 	}
 }
