@@ -28,6 +28,16 @@ func TestDrainWaitsForRuns(t *testing.T) {
 	waiting.expectExit(0, `is drained`)
 }
 
+// An app that stops first leaves the agent before its replacement runs.
+func TestDrainNamesAppsThatLackInstances(t *testing.T) {
+	s, _ := startServerAndShell(t)
+	s.write("app.yaml", "{id: single, cmd: sleep 600, cpus: 0.01, mem: 32, "+
+		"upgradeStrategy: {minimumHealthCapacity: 0, maximumOverCapacity: 0}}")
+	s.run("stadion deploy app.yaml --wait --steady 1s", 0)
+
+	s.run("stadion agent drain 127.0.0.1 -y --wait", 0, `is drained`, `/single serves with 0 of 1 instance`)
+}
+
 // F16: when most machines never return, failed instances on the remaining machines are still replaced, the commands
 // explain safe mode, and the lost instances are replaced after the timeout without operator action.
 func TestSafeModeAfterLosingMachines(t *testing.T) {

@@ -129,9 +129,35 @@ func (c *invocation) drain(o *drainOptions, args []string) error {
 		return nil
 	}
 
-	return c.poll(c.waitTimeout(o.timeout), c.commandLine(), func() (*progress, error) {
+	err = c.poll(c.waitTimeout(o.timeout), c.commandLine(), func() (*progress, error) {
 		return c.drainProgress(plan.Agent.ID)
 	})
+	if err != nil {
+		return err
+	}
+
+	c.reportMissingInstances(plan.Agent.Apps)
+	return nil
+}
+
+// reportMissingInstances names the apps that lack instances after a drain, which happens if they stop first. The drain does not wait
+// for them, because a replacement may have no room until the maintenance is over.
+func (c *invocation) reportMissingInstances(apps []types.AgentApp) {
+	for _, app := range apps {
+		if app.Stays || app.ID.IsRun() {
+			continue
+		}
+
+		d, err := c.backend.getDetail(app.ID, "")
+		switch {
+		case isKind(err, core.NotFound):
+		case err != nil:
+			c.log.printLine("Cannot check whether %s is serving: %v", app.ID, err)
+		case d.Serving < d.Desired:
+			c.log.printLine("%s serves with %d of %s so far. Details: stadion why %[1]s",
+				app.ID, d.Serving, format.Count(d.Desired, "instance"))
+		}
+	}
 }
 
 func (c *invocation) drainProgress(id string) (*progress, error) {
