@@ -80,6 +80,6 @@ func TestWindowsClient(t *testing.T) {
 	s.run("stadion rollback /shop/web --yes"+wait+" && stadion show web --definition", 0, `"PRICE": "twelve"`)
 	s.run("stadion scale /shop/web 2"+wait+" && stadion history web", 0, `ben`)
 	s.run(`stadion backup 'my project\backup' && test -s 'my project/backup'`, 0)
-	s.run("stadion delete /shop --yes --force && stadion context logout", 0)
+	s.run("stadion delete /shop --yes --force && stadion context delete default", 0)
 	s.run("stadion list", 4)
 }

@@ -89,17 +89,16 @@ func TestLoopbackLoginAndLogout(t *testing.T) {
 	}
 	c.expectExit(c.start("list"), 0, "")
 
-	c.expectExit(c.start("context", "logout"), 0, "Logged out")
+	c.expectExit(c.start("context", "delete", "default"), 0, "Logged out")
 	b.expect(401, "", "GET /v2/apps", bearer(token))
 	if got := c.savedToken(); got != "" {
 		t.Errorf("the saved token after the logout = %q, want none", got)
 	}
-	c.expectExit(c.start("list"), 4, "stadion login")
-	c.expectExit(c.start("context", "logout"), 0, "no saved credentials")
+	c.expectExit(c.start("list", "--server", s.URL), 4, "Log in: ")
 
 	provider.IsDown.Store(true)
 	b.await(503, "", "POST /auth/device {}")
-	c.expectExit(c.start("login"), 6, "maintenance")
+	c.expectExit(c.start("login", s.URL), 6, "maintenance")
 }
 
 func TestDeviceLoginWithGlewlwyd(t *testing.T) {

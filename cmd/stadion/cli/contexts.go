@@ -404,20 +404,34 @@ func (c *invocation) useContext(args []string) error {
 	return c.setCurrentContext(cfg, args[0])
 }
 
+// deleteContext deletes a context and ends its session.
 func (c *invocation) deleteContext(args []string) error {
 	cfg, err := readConfig()
 	if err != nil {
 		return err
 	}
-	if _, err := cfg.lookup(args[0]); err != nil {
+	saved, err := cfg.lookup(args[0])
+	if err != nil {
 		return err
 	}
 
+	// The context is deleted first, because its server may be gone for good.
 	delete(cfg.Contexts, args[0])
 	if cfg.Current == args[0] {
 		cfg.Current = ""
 	}
-	return cfg.write()
+	if err := cfg.write(); err != nil {
+		return err
+	}
+
+	if saved.Token == "" {
+		return nil
+	}
+	if err := c.revokeSession(saved); err != nil {
+		return toError(err).withHint("The context is deleted, but its token is still valid. " +
+			"To revoke it, log in again and find it with: stadion token list")
+	}
+	return nil
 }
 
 func (c *invocation) listContexts([]string) error {

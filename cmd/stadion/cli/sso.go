@@ -220,43 +220,10 @@ func (c *invocation) openLoginPage(instruction, page string) {
 	}
 }
 
-// logout revokes the session of a context and removes the context's credentials.
-func (c *invocation) logout([]string) error {
-	cfg, err := readConfig()
-	if err != nil {
-		return err
-	}
-
-	selected, err := c.servers.resolve()
-	if err != nil {
-		return err
-	}
-
-	name := cmp.Or(c.servers.context, cfg.nameForServer(selected.Server))
-	c.endpoint = cfg.Contexts[name]
-	if c.endpoint.Token == "" && c.endpoint.Password == "" {
-		c.log.printLine("There are no saved credentials for %s.", selected.Server)
-		return nil
-	}
-
-	if c.endpoint.Token != "" {
-		if err := c.revokeSession(selected.CAFile); err != nil {
-			return err
-		}
-	}
-
-	cfg.Contexts[name] = endpoint{Server: c.endpoint.Server, CAFile: c.endpoint.CAFile}
-	if err := cfg.write(); err != nil {
-		return err
-	}
-	c.log.printLine("Logged out of %s (%s).", name, c.endpoint.Server)
-	return nil
-}
-
-// revokeSession revokes the endpoint's session on the server. An API token is not revoked, because it may be in use
+// revokeSession revokes the session of a saved context on its server. An API token is not revoked, because it may be in use
 // elsewhere.
-func (c *invocation) revokeSession(caFile string) error {
-	api, err := endpoint{Server: c.endpoint.Server, Token: c.endpoint.Token, CAFile: caFile}.newClient()
+func (c *invocation) revokeSession(saved endpoint) error {
+	api, err := saved.newClient()
 	if err != nil {
 		return err
 	}
@@ -264,9 +231,11 @@ func (c *invocation) revokeSession(caFile string) error {
 	err = api.Do(c.ctx, http.MethodPost, types.LogoutPath, nil, nil)
 	switch {
 	case isKind(err, core.Conflict, core.NotFound): // A server without single sign-on accepts only API tokens.
-		c.log.printLine("The saved token is an API token, which stays valid until it is revoked.")
-	case err != nil && !isKind(err, core.Unauthorized):
-		return toError(err).withHint("The session is still valid. Repeat the command when the server is available.")
+		c.log.printLine("The saved token was an API token, which stays valid until it is revoked.")
+	case err == nil, isKind(err, core.Unauthorized):
+		c.log.printLine("Logged out of %s.", saved.Server)
+	default:
+		return err
 	}
 	return nil
 }

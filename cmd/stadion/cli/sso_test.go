@@ -35,15 +35,27 @@ func serveDeviceLogin(t *testing.T) (logoutStatus *atomic.Int32) {
 }
 
 func TestDeviceLoginSurvivesFailover(t *testing.T) {
-	logoutStatus := serveDeviceLogin(t)
+	serveDeviceLogin(t)
 	text, code := run(t, "", "login")
 	if code != 0 || !strings.Contains(text, "Logged in as ann@example.com") || strings.Contains(text, "\x1b") {
 		t.Fatalf("stadion login = exit code %d with %q, want a login without control characters", code, text)
 	}
-	logoutStatus.Store(http.StatusServiceUnavailable)
-	expectOutput(t, "", "context logout", exitNoServer, "The session is still valid")
+}
+
+func TestDeletingContextEndsItsSession(t *testing.T) {
+	logoutStatus := serveDeviceLogin(t)
+
 	logoutStatus.Store(http.StatusNoContent)
-	expectOutput(t, "", "context logout", 0, "Logged out")
+	expectOutput(t, "", "login", 0, "Logged in")
+	expectOutput(t, "", "context delete default", 0, "Logged out")
+
+	// The context of a server that is gone for good must not stay forever.
+	logoutStatus.Store(http.StatusServiceUnavailable)
+	expectOutput(t, "", "login", 0, "Logged in")
+	expectOutput(t, "", "context delete default", exitNoServer, "its token is still valid")
+	if cfg, err := readConfig(); err != nil || len(cfg.Contexts) > 0 {
+		t.Errorf("readConfig() = %v, %v; want no context", cfg, err)
+	}
 }
 
 func TestLoginPrefersGivenCredentials(t *testing.T) {
