@@ -263,6 +263,20 @@ func TestUDPClientLeavesUnavailableTarget(t *testing.T) {
 	}
 }
 
+// T-45: the stable version serves if the canary has all the weight but no target.
+func TestUDPClientKeepsFallbackTarget(t *testing.T) {
+	b := backendOf("dns", udpTarget(t, "a"), udpTarget(t, "b"))
+	b.Canary = &routing.Canary{Percent: 100}
+	table, address := servicePortOf(b, routing.UDP)
+	start(t, table)
+
+	client := dialUDP(t, address)
+	first := client.exchangeDatagram("")
+	for range 4 {
+		expect(t, "target of a later datagram", client.exchangeDatagram(""), first)
+	}
+}
+
 // T-45.
 func TestUDPSessionLimit(t *testing.T) {
 	table, address := servicePortOf(backendOf("dns", udpTarget(t, "a")), routing.UDP)

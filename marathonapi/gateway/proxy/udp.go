@@ -140,7 +140,7 @@ func (r *udpRelay) sessionFor(flow udpFlow) *udpSession {
 		return nil
 	}
 
-	session := &udpSession{backend: b, member: m, upstream: upstream}
+	session := &udpSession{backend: b, pool: pool, member: m, upstream: upstream}
 	r.sessions[flow] = session
 	go r.forwardReplies(flow, session)
 	return session
