@@ -20,6 +20,7 @@ const (
 	readBuffer        = 64 << 10        // bytes per read from a stream
 	timestampLength   = len("2006-01-02T15:04:05.000Z")
 	minRateFraction   = 0.9 // fraction of eventRate that must be reached for the lag to be valid
+	minDeliveredShare = 0.8 // fraction of the events that must have arrived when the load ends
 )
 
 // measureStreams sends a steady flow of events to many streams, and measures their delay.
@@ -46,6 +47,13 @@ func (b *bench) measureStreams() error {
 	if result.rate < minRateFraction*eventRate {
 		return fmt.Errorf("reached only %.0f of %d events per second, with a delay of %s ms", result.rate, eventRate, formatNumber(lag))
 	}
+
+	// A dropped subscriber would improve the delay. The events of the last moment may still have been on their way.
+	sent := result.rate * eventLoadDuration.Seconds() * float64(b.streams)
+	if received := float64(result.readers.events.Load()); received < minDeliveredShare*sent {
+		return fmt.Errorf("the subscribers received only %.0f of %.0f events", received, sent)
+	}
+
 	b.record("event-delay", fmt.Sprintf("%d subscribers and %.0f events of %.0f bytes per second; the server used %.0f%% of a core",
 		b.streams, result.rate, sample.bytes, result.coreFraction*100), lag)
 	return nil
@@ -130,6 +138,7 @@ func (w *cluster) generateEvents(streams int, perChange float64) (result eventLo
 // streamReaders is a set of event stream readers.
 type streamReaders struct {
 	bytes    atomic.Int64
+	events   atomic.Int64
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 	mu       sync.Mutex
@@ -202,7 +211,9 @@ func (c *streamReaders) read(body io.ReadCloser, keep bool) {
 	for {
 		n, err := body.Read(buf)
 		now, got := time.Now(), buf[:n]
+		events := int64(bytes.Count(got, eventMarker))
 		c.bytes.Add(int64(n))
+		c.events.Add(events)
 		if keep {
 			c.mu.Lock()
 			c.received = append(c.received, got...)
@@ -212,7 +223,7 @@ func (c *streamReaders) read(body io.ReadCloser, keep bool) {
 			at, parseErr := time.Parse(time.RFC3339Nano, string(got[i+len(timestampMarker):][:timestampLength]))
 			if parseErr == nil {
 				c.mu.Lock()
-				c.lags = append(c.lags, lagSample{now.Sub(at).Milliseconds(), int64(bytes.Count(got, eventMarker))})
+				c.lags = append(c.lags, lagSample{now.Sub(at).Milliseconds(), events})
 				c.mu.Unlock()
 			}
 		}
@@ -233,7 +244,7 @@ func (b *bench) deploymentEvents() error {
 	for _, k := range []string{"info", "success", "failed", "step_success", "step_failure"} {
 		kinds = append(kinds, "event_type=deployment_"+k)
 	}
-	eventBytes := func(launch func() error) (float64, error) {
+	eventBytes := func(deployments int, launch func() error) (float64, error) {
 		c, err := w.openStreams(1, "?"+strings.Join(kinds, "&"), false)
 		if err != nil {
 			return 0, err
@@ -243,14 +254,18 @@ func (b *bench) deploymentEvents() error {
 		}
 		time.Sleep(time.Second) // wait for the last events to arrive
 		c.stop()
+
+		if events := c.events.Load(); err == nil && events < int64(deployments) {
+			err = fmt.Errorf("%d deployments produced only %d events", deployments, events)
+		}
 		return float64(c.bytes.Load()), err
 	}
 	apps := b.appCount / instancesPerApp
-	one, err := eventBytes(func() error { return w.launch("/big", b.appCount) })
+	one, err := eventBytes(1, func() error { return w.launch("/big", b.appCount) })
 	if err != nil {
 		return err
 	}
-	many, err := eventBytes(func() error { return w.postMany("/m", apps, instancesPerApp, clients) })
+	many, err := eventBytes(apps, func() error { return w.postMany("/m", apps, instancesPerApp, clients) })
 	if err != nil {
 		return err
 	}

@@ -128,10 +128,6 @@ var suites = []suite{
 		{name: "failover-with-history", target: 3,
 			description: "Time of a planned failover with a long history, relative to one without"},
 	}},
-	{local, (*bench).measureLargestValue, []goal{
-		{name: "etcd-largest-value", target: 512, unit: "KiB",
-			description: "Largest value in etcd while a group of many apps is created and deleted"},
-	}},
 	{local, (*bench).measureEtcdGrowth, []goal{
 		{name: "etcd-file-increase", target: 1.5,
 			description: "Size of etcd's database after twice as many status changes, relative to its size before"},

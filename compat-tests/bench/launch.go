@@ -194,11 +194,11 @@ func (b *bench) measureDuringLaunch() error {
 	reader.Go(func() { reads, pings, failed = w.timeReads(stop) })
 	k := 0
 	for ; k < b.instances*9/10 && err == nil; k, err = w.runningCount("/big") {
-		s, err := w.timeSmall(fmt.Sprintf("/busy-%d", len(busy)))
-		if err != nil {
+		var seconds float64
+		if seconds, err = w.timeSmall(fmt.Sprintf("/busy-%d", len(busy))); err != nil {
 			break
 		}
-		busy = append(busy, s)
+		busy = append(busy, seconds)
 	}
 	rate := float64(k) / time.Since(began).Seconds()
 	close(stop)

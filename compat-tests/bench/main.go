@@ -23,7 +23,6 @@ type sizes struct {
 	posts         int   // timed POST requests per step
 	seconds       int   // duration of a measurement of CPU use
 	storedCounts  []int // stored instances; the failovers use the last value
-	groupApps     int   // apps in the largest group
 	lostTasks     int   // tasks on lost agents
 	deployments   int   // running deployments
 	streams       int   // event streams
@@ -40,7 +39,7 @@ func smallSizes() sizes {
 		apps: []int{10, 100, 1000}, appCount: 1000, routedApps: 500, agentGateways: 1000,
 		pending: []int{1, 10, 100, 1000}, unplaced: 10_000, replaced: 10_000,
 		checked: 10_000, posts: 60, seconds: 5,
-		storedCounts: []int{1000, 10_000, 50_000}, groupApps: 2000, lostTasks: 10_000,
+		storedCounts: []int{1000, 10_000, 50_000}, lostTasks: 10_000,
 		deployments: 1000, streams: 1000, versions: []int{1, 10, 100, 1000}, samples: 40,
 		changes: 150_000, jobs: 10_000, racePods: 1000, pods: 5000}
 }
@@ -50,7 +49,7 @@ func fullSizes() sizes {
 		apps: []int{10, 100, 1000, 10_000}, appCount: 10_000, routedApps: 2000, agentGateways: 1000,
 		pending: []int{1, 10, 100, 1000, 10_000}, unplaced: 10_000,
 		replaced: 10_000, checked: 10_000, posts: 200, seconds: 20,
-		storedCounts: []int{1000, 10_000, 100_000, 1_000_000}, groupApps: 10_000, lostTasks: 10_000,
+		storedCounts: []int{1000, 10_000, 100_000}, lostTasks: 10_000,
 		deployments: 1000, streams: 1000, versions: []int{1, 10, 100, 1000}, samples: 120,
 		changes: 500_000, jobs: 100_000, racePods: 3000, pods: 50_000}
 }

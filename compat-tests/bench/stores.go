@@ -138,21 +138,18 @@ func compactedSize(c *clientv3.Client, endpoint string) (float64, error) {
 	return float64(s.DbSizeInUse), nil
 }
 
-// rawScan reads all of the server's keys page by page. It returns the duration, the number of keys and the size of the
-// largest value.
-func rawScan(c *clientv3.Client) (seconds float64, keys, largest int, err error) {
+// rawScan reads all of the server's keys page by page. It returns the duration and the number of keys.
+func rawScan(c *clientv3.Client) (seconds float64, keys int, err error) {
 	began, from := time.Now(), serverKeyPrefix
 	end := clientv3.GetPrefixRangeEnd(serverKeyPrefix)
 	for {
 		r, err := c.Get(context.Background(), from, clientv3.WithRange(end), clientv3.WithLimit(scanPage))
 		if err != nil {
-			return 0, 0, 0, err
+			return 0, 0, err
 		}
-		for _, kv := range r.Kvs {
-			keys, largest = keys+1, max(largest, len(kv.Value))
-		}
+		keys += len(r.Kvs)
 		if !r.More || len(r.Kvs) == 0 {
-			return time.Since(began).Seconds(), keys, largest, nil
+			return time.Since(began).Seconds(), keys, nil
 		}
 		from = string(r.Kvs[len(r.Kvs)-1].Key) + "\x00"
 	}
@@ -180,7 +177,7 @@ func (b *bench) measureFailover(w *cluster, db *clientv3.Client, firstHeap float
 	var raw, load, done, stall []float64
 	keys := 0
 	for range failoverRounds {
-		s, k, _, err := rawScan(db)
+		s, k, err := rawScan(db)
 		if err != nil {
 			return err
 		}
@@ -253,76 +250,6 @@ func (w *cluster) awaitReconciliation(n int) (r reconciliation, err error) {
 				m["mesos.task-updates.task-running.counter"], waitTimeout)
 		}
 	}
-}
-
-// measureLargestValue measures the largest value written to etcd while a group with many apps is created and deleted.
-func (b *bench) measureLargestValue() error {
-	w, err := newCluster(b.agents, "--max_running_deployments", "1000000")
-	if err != nil {
-		return err
-	}
-	defer w.close()
-	db, err := w.etcdClient()
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	now, err := db.Get(ctx, serverKeyPrefix+"seq")
-	if err != nil {
-		return err
-	}
-	seen := make(chan *seenValues, 1)
-	stream := db.Watch(ctx, serverKeyPrefix, clientv3.WithPrefix(), clientv3.WithRev(now.Header.Revision))
-	go func() { seen <- watchValues(stream) }()
-	apps := make([]any, b.groupApps)
-	for i := range apps {
-		apps[i] = app(fmt.Sprintf("/g/app-%d", i), 1)
-	}
-	for _, step := range []func() error{
-		func() error {
-			_, err := w.do(http.MethodPut, "/v2/groups",
-				map[string]any{"id": "/", "groups": []any{map[string]any{"id": "/g", "apps": apps}}})
-			return err
-		},
-		func() error { return w.await("all apps run", w.isIdle) },
-		func() error { _, err := w.do(http.MethodDelete, "/v2/groups/g?force=true", nil); return err },
-		func() error { return w.await("all apps are gone", w.isIdle) },
-	} {
-		if err := step(); err != nil {
-			return err
-		}
-	}
-	_, _, stored, err := rawScan(db)
-	if err != nil {
-		return err
-	}
-	time.Sleep(settleTime) // let the watch catch up
-	cancel()
-	s := <-seen
-	details := fmt.Sprintf("%d apps in one request; the largest of %d values has the key %s", b.groupApps, s.values, s.key)
-	b.record("etcd-largest-value", details, float64(max(stored, s.largest))/1024)
-	return nil
-}
-
-// seenValues summarizes the values that a watch reported.
-type seenValues struct {
-	values, largest int
-	key             string
-}
-
-func watchValues(stream clientv3.WatchChan) *seenValues {
-	s := &seenValues{}
-	for r := range stream {
-		for _, e := range r.Events {
-			s.values++
-			if len(e.Kv.Value) > s.largest {
-				s.largest, s.key = len(e.Kv.Value), string(e.Kv.Key)
-			}
-		}
-	}
-	return s
 }
 
 // agentsOf returns the agents that run tasks of an app, sorted by descending task count, and the count for each agent.

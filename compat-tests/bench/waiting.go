@@ -31,6 +31,11 @@ func (b *bench) measureUnplaceable() error {
 	if err != nil {
 		return err
 	}
+
+	// A server that receives few offers would meet any target.
+	if expected := float64(b.agents * b.seconds); offers < expected/4 {
+		return fmt.Errorf("the server evaluated only %.0f of about %.0f offers", offers, expected)
+	}
 	b.record("unplaceable-cpu", fmt.Sprintf("%d instances and %.0f offers per second", b.unplaced, offers/float64(b.seconds)), share*100)
 	return nil
 }
