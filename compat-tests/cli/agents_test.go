@@ -36,6 +36,7 @@ func TestDrainNamesAppsThatLackInstances(t *testing.T) {
 	s.run("stadion deploy app.yaml --wait --steady 1s", 0)
 
 	s.run("stadion agent drain 127.0.0.1 -y --wait", 0, `is drained`, `/single serves with 0 of 1 instance`)
+	s.run("stadion agent drain 127.0.0.1 --end --dry-run", 0, `Nothing was changed`)
 }
 
 // F16: when most machines never return, failed instances on the remaining machines are still replaced, the commands

@@ -111,6 +111,7 @@ func (c *invocation) drain(o *drainOptions, args []string) error {
 
 	if o.dryRun {
 		c.out.printLine("%s: %s", c.clusterName(), plan.Sentence)
+		c.log.printLine("Nothing was changed.")
 		return nil
 	}
 

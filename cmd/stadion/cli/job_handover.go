@@ -112,7 +112,7 @@ func (o *oldScheduler) checkDependencies() error {
 		if len(jobfile.Parents(o.jobs[key])) > 0 {
 			return exitErrorf(exitFailed, "%s has dependencies, so a handover would make Metronome start the wrong jobs. "+
 				"Nothing was changed.", key.ID()).
-				withHint(`Use "stadion job import" instead. To go back, pause the jobs in Stadion and enable them in Metronome.`)
+				withHint(`Use "stadion job import" instead. To go back, pause the jobs in Stadion before you start Metronome.`)
 		}
 	}
 	return nil
