@@ -102,6 +102,11 @@ func launch(t *testing.T, addr string, args ...string) *process {
 	t.Cleanup(func() {
 		_ = s.cmd.Process.Kill()
 		<-s.exited
+
+		// A killed process cannot report a race through its exit code.
+		if strings.Contains(s.log(), "WARNING: DATA RACE") {
+			t.Errorf("the server %s has a data race", addr)
+		}
 		if t.Failed() {
 			t.Logf("log of %s:\n%s", addr, s.log())
 		}

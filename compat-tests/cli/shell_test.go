@@ -37,7 +37,7 @@ func newShell(t *testing.T, server string) *shell {
 		t.Fatal(err)
 	}
 	return &shell{t, t.TempDir(), []string{"PATH=" + home + ":" + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=" + home,
-		"TERM=xterm", "STADION_URL=" + server}}
+		"TERM=xterm", "STADION_URL=" + server, "GORACE=" + os.Getenv("GORACE")}}
 }
 
 // startServerAndShell starts a server and returns its URL and a shell that is logged in to it as ben.

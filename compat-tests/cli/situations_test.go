@@ -200,6 +200,11 @@ var situations = map[string]func(*follower){
 		f.deploy(noWait, app("/limited", `,"instances":2,"fetch":[{"uri":"`+artifacts.URL+`/file"}]`))
 		f.follow("stadion why /limited", "Show history")
 	},
+	"unknown token": func(f *follower) {
+		server := harness.Dev(f.T, "--simulated", "--http_credentials", "ben:s3cret")
+		f.useServer(strings.Replace(server.URL, "//", "//ben:s3cret@", 1))
+		f.follow("stadion token revoke ci", "List them")
+	},
 	"restore with an unknown result": func(f *follower) {
 		target, _ := url.Parse(harness.Dev(f.T, "--simulated").URL)
 		proxy := httputil.NewSingleHostReverseProxy(target)

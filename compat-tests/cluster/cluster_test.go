@@ -48,7 +48,7 @@ func app(cmd string, instances int, generation int) map[string]any {
 // only F2 at full length, run:
 //
 //	go test ./cluster -run 'TestCluster$' -v -timeout 2h -cluster.for 1h \
-//		-cluster.faults 'kill -9' -cluster.every 3s -cluster.availability 0.6
+//		-cluster.faults 'kill -9' -cluster.every 3s -cluster.available 0.6
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	if *seed == 0 {

@@ -28,7 +28,7 @@ const (
 	caught outcome = iota
 	hung           // the tests timed out, which counts as caught
 	survived
-	void // the mutation does not match the source or does not build
+	void // the mutation does not match the source or does not build, or its tests never finish in time
 )
 
 func (o outcome) String() string { return [...]string{"caught", "hung", "SURVIVED", "VOID"}[o] }
@@ -163,13 +163,17 @@ func (m mutation) run(ctx context.Context, root string) (outcome, string) {
 	defer clean()
 	for _, selection := range m.tests {
 		p, pattern, _ := strings.Cut(selection, " ")
-		out, err := goTool(ctx, root, "test", "-vet=off", "-ldflags=-s -w", "-count=1", "-failfast", "-timeout",
-			testTimeout.String(), "-overlay", overlay, "-run", pattern, p)
+		test := []string{"test", "-vet=off", "-ldflags=-s -w", "-count=1", "-failfast", "-timeout", testTimeout.String(), "-run", pattern}
+		out, err := goTool(ctx, root, append(test, "-overlay", overlay, p)...)
 		if strings.Contains(out, "[build failed]") || strings.Contains(out, "[setup failed]") {
 			return void, "does not build: " + out
 		}
 		switch {
 		case err != nil && strings.Contains(out, "panic: test timed out"):
+			// On a slow machine, every mutation would seem to hang.
+			if _, err := goTool(ctx, root, append(test, p)...); err != nil {
+				return void, p + " does not pass without the mutation either"
+			}
 			return hung, p + " does not end: " + firstRunning(out)
 		case err != nil:
 			return caught, p + " " + firstFailure(out)

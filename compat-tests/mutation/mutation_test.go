@@ -50,6 +50,7 @@ func TestOutcomes(t *testing.T) {
 	root := t.TempDir()
 	for name, text := range map[string]string{"go.mod": "module stadion\n\ngo 1.24\n",
 		"a/a.go":      "package a\n\nfunc Two() int { return 2 }\n\nfunc Three() int { return 3 }\n",
+		"b/b_test.go": "package b\n\nimport \"testing\"\n\nfunc TestSlow(*testing.T) { select {} }\n",
 		"a/a_test.go": "package a\n\nimport \"testing\"\n\nfunc TestTwo(t *testing.T) {\n\tif Two() != 2 {\n\t\tt.Fatal()\n\t}\n}\n"} {
 		if err := os.MkdirAll(filepath.Dir(filepath.Join(root, name)), 0o700); err != nil {
 			t.Fatal(err)
@@ -78,6 +79,10 @@ func TestOutcomes(t *testing.T) {
 	m := mutation{file: "a/a.go", old: "return 2", new: "select {}", tests: []string{"./a"}}
 	if got, detail := m.run(t.Context(), root); got != hung || detail != "./a does not end: TestTwo" {
 		t.Errorf("result of a mutation that hangs = %v: %s; want hung", got, detail)
+	}
+	m.tests = []string{"./b"}
+	if got, detail := m.run(t.Context(), root); got != void {
+		t.Errorf("result if the unchanged tests time out too = %v: %s; want void", got, detail)
 	}
 	testTimeout = limit
 	m = mutation{file: "a/a.go", old: "return 2", new: "return nobody", tests: []string{"./a"}}
