@@ -81,5 +81,5 @@ func TestWindowsClient(t *testing.T) {
 	s.run("stadion scale /shop/web 2"+wait+" && stadion history web", 0, `ben`)
 	s.run(`stadion backup 'my project\backup' && test -s 'my project/backup'`, 0)
 	s.run("stadion delete /shop --yes --force && stadion context delete default", 0)
-	s.run("stadion list", 4)
+	s.run("stadion list --server "+server.URL, 4)
 }
