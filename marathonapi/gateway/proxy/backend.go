@@ -382,7 +382,8 @@ func (p *pool) pinnedMember(t *target, isCandidate func(*member) bool) *member {
 	return nil
 }
 
-// isVersionExcluded reports whether the member's version is set to receive 0% of the traffic.
+// isVersionExcluded reports whether the member's version is set to receive 0% of the traffic. The stable version is not excluded
+// while no canary is up, because it then serves as the fallback.
 func (p *pool) isVersionExcluded(m *member) bool {
 	if p.Canary == nil {
 		return false
@@ -390,7 +391,7 @@ func (p *pool) isVersionExcluded(m *member) bool {
 	if m.spec.IsCanary {
 		return p.Canary.Percent == 0
 	}
-	return p.Canary.Percent == 100
+	return p.Canary.Percent == 100 && len(p.groups[canaryGroup].members) > 0
 }
 
 // selectionFor returns the selection for a TCP connection or UDP session. These have no path or headers, so "source" is

@@ -268,13 +268,25 @@ func TestUDPClientKeepsFallbackTarget(t *testing.T) {
 	b := backendOf("dns", udpTarget(t, "a"), udpTarget(t, "b"))
 	b.Canary = &routing.Canary{Percent: 100}
 	table, address := servicePortOf(b, routing.UDP)
-	start(t, table)
+	f := start(t, table)
+	updateTargets := func(targets ...routing.Target) {
+		port := table.ServicePorts[0]
+		port.Backend = backendOf("dns", targets...)
+		port.Backend.Canary = b.Canary
+		f.Update(&routing.Table{ServicePorts: []routing.ServicePort{port}})
+	}
 
 	client := dialUDP(t, address)
 	first := client.exchangeDatagram("")
 	for range 4 {
 		expect(t, "target of a later datagram", client.exchangeDatagram(""), first)
+		updateTargets(b.Targets...)
 	}
+
+	canary := udpTarget(t, "canary")
+	canary.IsCanary = true
+	updateTargets(append(b.Targets, canary)...)
+	expect(t, "target once the canary is up", client.exchangeDatagram(""), "canary")
 }
 
 // T-45.
