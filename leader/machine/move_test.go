@@ -414,3 +414,28 @@ func TestMoveCanceledBetweenInstancesLeavesNoRelease(t *testing.T) {
 		t.Errorf("release = %+v, want none", release)
 	}
 }
+
+// K-40: the rollback of a move does not end a release that an unlocked member has begun meanwhile.
+func TestRolledBackMoveKeepsLaterRelease(t *testing.T) {
+	r := newMoveRig(t)
+	r.deployRunning(`{"id":"/shop/web"}`)
+	r.force(`{"id":"/shop/idle","instances":0}`)
+	r.finishDeployments(nil)
+	ch := moveChange("/shop/web", "kubernetes")
+	ch.Engines["/shop/idle"] = "kubernetes"
+	move, _ := r.change(ch)
+
+	r.force(`{"id":"/shop/idle","instances":1}`)
+	r.advance()
+	policy := &core.RollbackPolicy{Failures: 1, HealthySeconds: 60}
+	release, _ := r.change(core.Change{Restart: []core.PathID{"/shop/idle"}, RollbackPolicy: policy})
+	r.failOnKubernetes("/shop/web")
+	r.finishDeployments(nil)
+
+	r.expectRollbackReason(move.Deployment, "new instances failed")
+	if ended, _ := r.m.state.EndedDeployment(release.Deployment); ended.Result != core.ResultDone {
+		t.Errorf("the later release has the result %q, want %q", ended.Result, core.ResultDone)
+	}
+	r.expect("/shop/web", "", 1, 0)
+	r.expect("/shop/idle", "kubernetes", 0, 1)
+}
