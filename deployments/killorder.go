@@ -35,6 +35,7 @@ const (
 	rankUnhealthy  // has never been available
 	rankUnready    // healthy, but not ready yet
 	rankExited     // was available, and is waiting for its relaunch
+	rankWarmingUp  // not ready yet, but runs the stable version, so it will serve sooner than a relaunch
 	rankLapsed     // was available, and may still serve if no other instance is available
 	rankWithdrawn  // a withdrawn canary, which would exceed its weight if another instance stopped first
 	rankUnproven   // healthy, but its release is unfinished, so it may be about to crash
@@ -103,6 +104,7 @@ func stagedAt(i *core.Instance) (latest core.Timestamp) {
 //   - instances that are not running, in Marathon's order of conditions
 //   - instances that have never passed their health checks, and then their readiness check
 //   - instances that have served and are waiting for a relaunch
+//   - instances of the stable version that only lack their readiness check
 //   - instances that have become unhealthy
 //   - instances whose removal keeps GROUP_BY constraints balanced
 //   - all other instances

@@ -58,3 +58,24 @@ func TestScaleCheckKeepsAnExitedInstanceThatHasServed(t *testing.T) {
 		t.Errorf("stops = %v, want only %s", d.Stop, sick.ID)
 	}
 }
+
+func TestScaleCheckKeepsAStableInstanceThatIsGettingReady(t *testing.T) {
+	for _, isStable := range []bool{true, false} {
+		k := newCluster(upgrade(1, 1, 1))
+		exited := k.add(1, core.Failed)
+		exited.WasAvailable = true
+		unready := k.add(2, core.Running)
+		k.unready[unready.ID] = true
+		v := k.view()
+		v.Stable = k.target
+		v.IsStable = func(i *core.Instance) bool { return i == exited || isStable }
+
+		want := unready.ID
+		if isStable {
+			want = exited.ID
+		}
+		if d := ScaleCheck(1, v); !slices.Equal(d.Stop, []core.InstanceID{want}) {
+			t.Errorf("stable %t: stops = %v, want only %s", isStable, d.Stop, want)
+		}
+	}
+}

@@ -148,6 +148,9 @@ func rankCandidate(v *SpecView, i *core.Instance, killRequested func(core.Instan
 		c.rank = rankKillRequested
 	case c.rank == rankHealthy && !v.isReady(i):
 		c.rank = rankUnready
+		if v.Stable != nil && v.isStable(i) {
+			c.rank = rankWarmingUp
+		}
 	case c.rank == rankHealthy && byConstraint[i.ID]:
 		c.rank = rankConstraint
 	}
