@@ -6,6 +6,7 @@ import (
 	"stadion/core"
 	"stadion/deployments"
 	"stadion/leader/machine"
+	"stadion/leader/observed"
 )
 
 const (
@@ -153,12 +154,19 @@ func (j *checker) checkWaitingCanaries() {
 		if canaries == 0 || spec.InstanceCount() == 0 {
 			continue
 		}
-		if _, isDeploying := st.DeploymentOf(id); isDeploying && !isRestarting(&st.View, id) {
+		d, isDeploying := st.DeploymentOf(id)
+		if isDeploying && !isRestarting(&st.View, id) {
 			continue // an earlier step of the deployment waits
 		}
 
 		w.Seen[seenWaitingGate]++
 		want := oldInstancesKept(spec, canaries)
+
+		// A release that waits for an app in another deployment keeps its stable count, and must not start any canary.
+		if r := st.Release(id); r.Is(core.ReleaseWaiting) && observed.UnfinishedDependency(&st.View, d, id) != "" {
+			want, canaries = r.Count, 0
+		}
+
 		unpromoted := j.countServing(id, func(t *Task) bool { return t.command == commandOf(spec) })
 		old := j.countServing(id, func(*Task) bool { return true }) - unpromoted
 		if old < want || unpromoted > canaries {
