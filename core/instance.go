@@ -199,6 +199,9 @@ type Instance struct {
 	BoundTo TaskID
 	// SecretHosts holds the VIPs and .mesos names in the secrets of the last launch on Mesos, separated by spaces.
 	SecretHosts string
+	// IsRelaunched is set if the current launch is not the first, or if the instance was created in place of a relaunch.
+	// Incarnation does not show this, because a restore raises it.
+	IsRelaunched bool
 	// IsReady is set once the current launch has passed its readiness check. It is not used without such a check.
 	IsReady bool
 	// AwaitsPorts is set until the current launch has opened its ports, if a protected release has started it without checks.

@@ -140,6 +140,7 @@ func (c *cluster) setCondition(i *core.Instance, to core.Condition) {
 	i.Condition, i.Since = to, c.now
 	switch to {
 	case core.Provisioned:
+		i.IsRelaunched = i.Incarnation > 0
 		i.Incarnation++
 		i.Tasks = []core.Task{{StagedAt: c.now}}
 		if c.target.IsResident() {

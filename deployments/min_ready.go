@@ -49,7 +49,7 @@ func (t *minReady) add(i *core.Instance, ready bool) {
 		return
 	}
 
-	relaunched := IsRelaunched(i) && i.Reservation == nil // every upgrade relaunches a resident instance
+	relaunched := i.IsRelaunched && i.Reservation == nil // every upgrade relaunches a resident instance
 	switch {
 	case !ready:
 		if relaunched || i.Condition.IncreasesBackoff() {
@@ -90,15 +90,4 @@ func (t *minReady) stableCount(ready int) int {
 		return t.stable + t.unstable
 	}
 	return t.stable
-}
-
-// IsRelaunched reports whether an instance has been launched more than once. A restore raises the Incarnation of every
-// instance, so the number in the ID of its task takes precedence.
-func IsRelaunched(i *core.Instance) bool {
-	if i.Incarnation <= 1 || len(i.Tasks) == 0 {
-		return i.Incarnation > 1
-	}
-
-	name, err := core.ParseTaskID(i.Tasks[0].ID)
-	return err != nil || name.Incarnation > 1
 }

@@ -265,7 +265,7 @@ func hasHadItsChance(v *SpecView, i *core.Instance) bool {
 		return true
 	}
 
-	hasFailed := IsRelaunched(i) || i.IsScheduled()
+	hasFailed := i.IsRelaunched || i.IsScheduled()
 	isSlow := i.ActiveSince != 0 && v.Now >= i.ActiveSince+slowStartMs
 	return hasFailed || isSlow
 }

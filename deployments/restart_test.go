@@ -525,7 +525,7 @@ func TestUptimeCountsWithoutChecks(t *testing.T) {
 	})
 	t.Run("one launched again has to run ten times as long, the others do not wait for it", func(t *testing.T) {
 		k := fresh(4, 2)
-		k.insts[4].Incarnation = 2
+		k.insts[4].IsRelaunched = true
 		k.insts[4].ActiveSince = 2500
 		k.addMany(2, 2, core.Staging)
 		stops(t, at(k, 3000), 1)
@@ -549,7 +549,7 @@ func TestUptimeCountsWithoutChecks(t *testing.T) {
 		k.target.(*core.App).BackoffSeconds = 1
 		k.add(1, core.Running)
 		i := k.add(2, core.Running)
-		i.ActiveSince, i.Incarnation = 2000, 7
+		i.ActiveSince, i.IsRelaunched = 2000, true
 		stops(t, at(k, 3000), 1)
 	})
 	t.Run("a canary is to be judged only once it has proven itself", func(t *testing.T) {

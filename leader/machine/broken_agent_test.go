@@ -237,3 +237,24 @@ func TestPenaltiesAreLimited(t *testing.T) {
 		t.Errorf("the queue has %d penalties, want 1", got)
 	}
 }
+
+// A relaunch that runs briefly must not cost an old instance, whatever the form of its task ID.
+func TestRelaunchMustRunLongerUnderEveryCompatVersion(t *testing.T) {
+	for _, version := range []core.CompatVersion{core.Compat1_4, core.Compat1_7, core.Compat1_11} {
+		r := newRig(t)
+		r.mustRequest(SetCompatVersion{Version: version, Force: true})
+		r.deployRunning(`{"id":"/web"}`)
+		old := r.ids("/web")[0]
+		r.put(`{"id":"/web","cmd":"new"}`)
+		r.offerAgents("x")
+		r.failAllOn("x")
+		r.wait(2 * time.Second)
+		r.offerAgents("y")
+		r.status(r.launchedOnAgent("y")[0], "TASK_RUNNING")
+		r.wait(3 * time.Second)
+
+		if i, _ := r.m.state.Instance(old); i.Goal != core.GoalRunning {
+			t.Errorf("version %s: the old instance is stopped after the relaunch has run for 3 s", version)
+		}
+	}
+}

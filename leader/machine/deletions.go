@@ -28,6 +28,7 @@ func (m *Machine) scheduleReplacement(i *core.Instance) {
 		Version:      i.Version,
 		Role:         i.Role,
 		Incarnation:  i.Incarnation,
+		IsRelaunched: true,
 		WasAvailable: i.WasAvailable,
 		Goal:         core.GoalRunning,
 		Condition:    core.Scheduled,

@@ -73,6 +73,7 @@ func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 	placed.Since = m.now
 	placed.Incarnation = res.Incarnation
 	placed.ResetLaunch()
+	placed.IsRelaunched = i.IsRelaunched || len(i.Tasks) > 0
 	placed.AwaitsPorts = observed.MustOpenPorts(&m.state.View, placed)
 	placed.BoundTo = res.BoundTo
 	m.agents.prepareLaunch(placed, &res.Operations[0])

@@ -215,7 +215,7 @@ func (m *Machine) respondsWithError(i *core.Instance) bool { return m.failedChec
 
 // mayRetryElsewhere reports whether an instance is in its first launch, and its next launch could use another agent.
 func (m *Machine) mayRetryElsewhere(i *core.Instance) bool {
-	return !deployments.IsRelaunched(i) && i.Reservation == nil && !m.queue.IsOnlyAgent(i.Agent)
+	return !i.IsRelaunched && i.Reservation == nil && !m.queue.IsOnlyAgent(i.Agent)
 }
 
 // retryElsewhere kills an instance of a candidate without counting a failure, and restarts the progress deadline.
@@ -311,7 +311,7 @@ func (m *Machine) hasLaunchElsewhere(failed *core.Instance, candidate core.RunSp
 			continue
 		}
 
-		if !deployments.IsRelaunched(failed) || candidate.SpecVersionInfo().IsUpToDate(other.Version) {
+		if !failed.IsRelaunched || candidate.SpecVersionInfo().IsUpToDate(other.Version) {
 			return true
 		}
 	}

@@ -7,7 +7,6 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/deployments"
 )
 
 // AvailabilityOf decides whether an instance may serve. All its evidence is stored, so the decision depends neither on
@@ -108,7 +107,7 @@ func RouteDefinition(cluster *state.View, current core.RunSpec) core.RunSpec {
 
 		// Every upgrade relaunches a resident instance, so its relaunch does not indicate a failure.
 		hasWorked := i.IsLaunched() && availabilityOf(cluster, specOf, i) != core.Unproven
-		if hasWorked && (i.Reservation != nil || !deployments.IsRelaunched(i)) {
+		if hasWorked && (i.Reservation != nil || !i.IsRelaunched) {
 			return current
 		}
 	}

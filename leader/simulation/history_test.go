@@ -375,7 +375,7 @@ func (j *checker) isKillJustified(l *server, old, i *core.Instance) bool {
 		}
 
 		isServing := l.history.isHealthy(now, old) && (!s.HasReadinessChecks() || old.IsReady)
-		return !isServing && !deployments.IsRelaunched(old) && old.Reservation == nil
+		return !isServing && !old.IsRelaunched && old.Reservation == nil
 
 	case "ReservationTimeout":
 		if old.Reservation == nil || !old.Reservation.IsUnused {

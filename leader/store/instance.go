@@ -36,6 +36,7 @@ type instanceRow struct {
 	BoundTo     core.TaskID     `json:"bound,omitempty"`
 	SecretHosts string          `json:"secretHosts,omitempty"`
 
+	IsRelaunched bool `json:"relaunched,omitempty"`
 	IsReady      bool `json:"ready,omitempty"`
 	AwaitsPorts  bool `json:"awaitsPorts,omitempty"`
 	WasAvailable bool `json:"avail,omitempty"`
@@ -126,6 +127,7 @@ func instanceToRow(i *core.Instance) instanceRow {
 		KillReason:   i.KillReason,
 		BoundTo:      i.BoundTo,
 		SecretHosts:  i.SecretHosts,
+		IsRelaunched: i.IsRelaunched,
 		IsReady:      i.IsReady,
 		AwaitsPorts:  i.AwaitsPorts,
 		WasAvailable: i.WasAvailable,
@@ -270,6 +272,7 @@ func (r *instanceRow) toInstance(id core.InstanceID) (*core.Instance, error) {
 		KillReason:   r.KillReason,
 		BoundTo:      r.BoundTo,
 		SecretHosts:  r.SecretHosts,
+		IsRelaunched: r.IsRelaunched,
 		IsReady:      r.IsReady,
 		AwaitsPorts:  r.AwaitsPorts,
 		WasAvailable: r.WasAvailable,
