@@ -29,14 +29,25 @@ func TestDrainWaitsForRuns(t *testing.T) {
 }
 
 // An app that stops first leaves the agent before its replacement runs.
-func TestDrainNamesAppsThatLackInstances(t *testing.T) {
-	s, _ := startServerAndShell(t)
-	s.write("app.yaml", "{id: single, cmd: sleep 600, cpus: 0.01, mem: 32, "+
-		"upgradeStrategy: {minimumHealthCapacity: 0, maximumOverCapacity: 0}}")
-	s.run("stadion deploy app.yaml --wait --steady 1s", 0)
+func TestDrainWaitsForReplacements(t *testing.T) {
+	t.Parallel()
+	s := newShell(t, harness.Dev(t, "--simulated", "--agents", "2").URL)
+	const stopsFirst = `,"upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0}`
+	s.write("single.json", app("/single", stopsFirst))
+	s.run("stadion agent drain 127.0.0.2 -y && stadion deploy single.json"+wait, 0)
 
-	s.run("stadion agent drain 127.0.0.1 -y --wait", 0, `is drained`, `/single serves with 0 of 1 instance`)
+	s.run("stadion agent drain 127.0.0.1 -y --timeout 4s", 3, `/single.* 0 of 1`, `Follow it: stadion why /single`, `!is drained`)
 	s.run("stadion agent drain 127.0.0.1 --end --dry-run", 0, `Nothing was changed`)
+	s.run("stadion agent drain 127.0.0.1 --end", 0)
+	s.until("stadion list /single", `1 of 1`)
+
+	// An app that already lacks an instance does not delay the command.
+	s.write("short.json", app("/short", stopsFirst+`,"instances":2,"constraints":[["hostname","UNIQUE"]]`))
+	s.run("stadion agent drain 127.0.0.2 --end && stadion deploy short.json"+wait, 0)
+	s.run("stadion scale /short 3"+noWait, 0)
+	s.run(`stadion cluster api DELETE "/v2/deployments/$(stadion deployment list -o name | head -1)?force=true"`, 0)
+	s.run("stadion agent drain 127.0.0.1 -y --timeout 20s", 0, `Not waiting for /short`, `is drained`)
+	s.run("stadion list /single", 0, `1 of 1`)
 }
 
 // F16: when most machines never return, failed instances on the remaining machines are still replaced, the commands

@@ -2,9 +2,11 @@ package cli
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -123,45 +125,83 @@ func (c *invocation) drain(o *drainOptions, args []string) error {
 		}
 	}
 
-	if _, err := setDrain(c.ctx, plan.Agent.ID, false); err != nil {
+	if o.endDrain || !o.wait {
+		_, err := setDrain(c.ctx, plan.Agent.ID, false)
 		return err
 	}
-	if o.endDrain || !o.wait {
-		return nil
-	}
+	return c.drainAndWait(plan.Agent, c.waitTimeout(o.timeout))
+}
 
-	err = c.poll(c.waitTimeout(o.timeout), c.commandLine(), func() (*progress, error) {
-		return c.drainProgress(plan.Agent.ID)
-	})
+// drainAndWait drains an agent, and waits until its instances have left and their replacements serve.
+func (c *invocation) drainAndWait(agent types.Agent, timeout time.Duration) error {
+	awaited, err := c.findAwaitedApps(agent)
 	if err != nil {
 		return err
 	}
+	if _, err := c.api.Drain(c.ctx, agent.ID, false); err != nil {
+		return err
+	}
 
-	c.reportMissingInstances(plan.Agent.Apps)
-	return nil
+	var unreplaced core.PathID
+	err = c.poll(timeout, c.commandLine(), func() (*progress, error) {
+		p, err := c.drainProgress(agent.ID, awaited)
+		if p != nil {
+			unreplaced = p.subject
+		}
+		return p, err
+	})
+	if err != nil && unreplaced != "" { // Repeating the command would succeed at once, because the app has left the agent.
+		return toError(err).withHint("The instances have left %s, but a replacement is missing. Follow it: stadion why %s",
+			agent.Host, unreplaced)
+	}
+	return err
 }
 
-// reportMissingInstances names the apps that lack instances after a drain, which happens if they stop first. The drain does not wait
-// for them, because a replacement may have no room until the maintenance is over.
-func (c *invocation) reportMissingInstances(apps []types.AgentApp) {
-	for _, app := range apps {
-		if app.Stays || app.ID.IsRun() {
-			continue
-		}
+// findAwaitedApps returns the number of serving instances of each app and pod that a drain moves. It omits degraded apps, which may
+// never recover and must not block the maintenance.
+func (c *invocation) findAwaitedApps(agent types.Agent) (map[core.PathID]int, error) {
+	isMoving := map[core.PathID]bool{}
+	for _, app := range agent.Apps {
+		isMoving[app.ID] = !app.Stays
+	}
 
-		d, err := c.backend.getDetail(app.ID, "")
+	list, err := c.backend.listApps("", "", 0)
+	if err != nil {
+		return nil, err
+	}
+
+	awaited := map[core.PathID]int{}
+	for _, row := range list.Rows {
 		switch {
-		case isKind(err, core.NotFound):
-		case err != nil:
-			c.log.printLine("Cannot check whether %s is serving: %v", app.ID, err)
-		case d.Serving < d.Desired:
-			c.log.printLine("%s serves with %d of %s so far. Details: stadion why %[1]s",
-				app.ID, d.Serving, format.Count(d.Desired, "instance"))
+		case !isMoving[row.ID]:
+		case row.Serving < row.Desired, row.Status.Tone() == core.ToneBroken:
+			c.suggest("Not waiting for %s to recover, because it is already degraded. Details: stadion why %[1]s", row.ID)
+		default:
+			awaited[row.ID] = row.Serving
 		}
 	}
+	return awaited, nil
 }
 
-func (c *invocation) drainProgress(id string) (*progress, error) {
+// replacementProgress returns the progress of an app that has not regained its awaited number of serving instances, or nil if there
+// is none. An app that stops first leaves the agent before its replacement runs.
+func (c *invocation) replacementProgress(awaited map[core.PathID]int) (*progress, error) {
+	list, err := c.backend.listApps("", "", 0)
+	if err != nil {
+		return nil, err
+	}
+
+	for _, row := range list.Rows {
+		if wanted := min(awaited[row.ID], row.Desired); row.Serving < wanted {
+			text := fmt.Sprintf("%d of %s ready", row.Serving, format.Count(wanted, "instance"))
+			return &progress{subject: row.ID, text: text, reason: row.Sentence}, nil
+		}
+	}
+	return nil, nil
+}
+
+// drainProgress returns the progress of an agent's drain, or nil if the drain is complete.
+func (c *invocation) drainProgress(id string, awaited map[core.PathID]int) (*progress, error) {
 	agent, err := c.api.Agent(c.ctx, id)
 	switch {
 	case err != nil:
@@ -170,6 +210,10 @@ func (c *invocation) drainProgress(id string) (*progress, error) {
 		return nil, exitErrorf(exitFailed, "The drain of %s was canceled.", agent.Host).
 			withHint("Show the agent: stadion agent show %s", agent.Host)
 	case agent.Drain.Moving == 0:
+		if p, err := c.replacementProgress(awaited); p != nil || err != nil {
+			return p, err
+		}
+
 		c.log.printLine("%s is %s.", agent.Host, strings.ToLower(agent.State))
 		if n := agent.Drain.Staying; n > 0 {
 			c.log.printLine("Still running on the agent because of persistent volumes: %s.", format.Count(n, "instance"))
