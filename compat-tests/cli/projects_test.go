@@ -49,6 +49,7 @@ func TestPruningReplacesDeploymentsOfObsoleteApps(t *testing.T) {
 	s.write("shared.json", `[{"id":"/shop/shared",`+starting+`},{"id":"/blog/web",`+starting+`}]`)
 	s.run("stadion cluster api PUT /v2/apps alone.json; stadion cluster api PUT /v2/apps shared.json", 0)
 
+	s.run("stadion deploy web.json --prune /shop --dry-run", 0, "Creates /shop/web.* then deletes .*/shop/alone")
 	s.run("stadion deploy web.json --prune /shop --yes", 0, "/shop/shared is not pruned.* /blog/web")
 	s.run("stadion list", 0, "/shop/web", "/shop/shared", "!/shop/alone")
 	s.run("stadion cluster api /v2/deployments", 0, "/blog/web")

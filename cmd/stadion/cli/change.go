@@ -112,6 +112,7 @@ type change struct {
 	isStrict          bool          // warnings about the documents are errors
 	mayChangeOnlyJobs bool          // the command has changed jobs, so it is not a rerun even if no app changes
 	kills             []core.TaskID // the tasks that the change kills
+	deletesLater      []string      // the apps, pods and jobs that the command deletes in a second request
 
 	// onAccepted is called with the version of the accepted change, before the wait begins. It may be nil.
 	onAccepted func(w *changeWatcher, p *preview, version core.Timestamp)
@@ -155,6 +156,9 @@ func (c *invocation) fetchPreview(ch change) (*preview, error) {
 	p.Plan.Title = cmp.Or(p.Plan.Title, title)
 	p.Plan.Conflicts = slices.DeleteFunc(p.Plan.Conflicts,
 		func(o types.Conflict) bool { return o.Deployment == ch.cancels })
+	if len(ch.deletesLater) > 0 {
+		p.Plan.Summary += " A separate step then deletes " + format.List(ch.deletesLater, maxNamedChanges) + "."
+	}
 
 	for _, s := range p.Changes {
 		if s.Unsupported != "" && ch.documents != nil {

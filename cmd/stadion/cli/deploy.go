@@ -56,6 +56,8 @@ func (c *invocation) deploy(o *deployOptions, args []string) error {
 	if err != nil {
 		return err
 	}
+
+	r.deletesLater = obsolete.names()
 	if err := r.run(); err != nil {
 		return err
 	}

@@ -31,6 +31,8 @@ type release struct {
 	apps    []document
 	jobs    []plannedJob // parents first
 	deletes []string     // the obsolete apps and pods, whose deletion the user has confirmed
+	// deletesLater holds the obsolete apps, pods and jobs that are pruned after the release.
+	deletesLater []string
 
 	version core.Timestamp // identifies the release; 0 until the server has accepted it
 	watcher *changeWatcher // nil until the server has accepted the apps
@@ -88,6 +90,7 @@ func (r *release) deployApps() error {
 	}
 
 	r.yes = r.yes || len(r.deletes) > 0
+	ch.deletesLater = r.deletesLater
 	ch.isStrict = r.strict
 	ch.mayChangeOnlyJobs = slices.ContainsFunc(r.jobs, plannedJob.isChanged)
 	ch.onAccepted = r.onAppsAccepted
