@@ -170,7 +170,7 @@ func (m *Machine) judgeEvidence(e *releaseEvidence, candidate, stable core.RunSp
 	overall := e.summary.Doubts[core.AllInstances]
 	isFinal := deployments.IsFinal(overall, m.now)
 	if e.summary.IsCandidateWorse || (isFinal && overall.Symptom == core.SymptomRejecting) {
-		m.failForResponses(e, candidate, stable, e.describeFailure(candidate, stable, remedyForErrors))
+		m.failForResponses(e, candidate, stable, e.describeFailure(candidate, stable, overall.Symptom))
 		return
 	}
 
@@ -202,12 +202,8 @@ func (m *Machine) judgeEvidence(e *releaseEvidence, candidate, stable core.RunSp
 		subject, symptom = "an instance of "+subject, e.summary.Doubts[suspects[0].ID].Symptom
 	}
 
-	remedy := remedyForErrors
-	if symptom == core.SymptomUnconnected {
-		remedy = remedyForConnections
-	}
 	m.failForResponses(e, candidate, stable, fmt.Sprintf("%s %s even after %d s: %s", subject, symptom, deployments.DoubtLimitMs/1000,
-		e.describeFailure(candidate, stable, remedy)))
+		e.describeFailure(candidate, stable, symptom)))
 }
 
 // evidenceOf returns the evidence about a candidate. It discards the evidence about an earlier one.
@@ -331,14 +327,14 @@ func (m *Machine) stopWithdrawn(ids []core.InstanceID) {
 	}
 }
 
-// The remedies for a version that is not broken. It may fail requests on purpose, as a maintenance page does, or run behind a firewall.
-const (
-	remedyForErrors      = "if the errors are intended, deploy with --rollback=false"
-	remedyForConnections = "if it listens on its port, check the firewalls between the gateways and its hosts"
-)
+// describeFailure returns the reason for a rollback, with the remedies for a version that is not broken. Such a version may start
+// slowly, fail requests on purpose, as a maintenance page does, or run behind a firewall.
+func (e *releaseEvidence) describeFailure(candidate, stable core.RunSpec, symptom core.Symptom) string {
+	remedy := "if the errors are intended, deploy with --rollback=false"
+	if symptom == core.SymptomUnconnected {
+		remedy = "if it listens on its port, check the firewalls between the gateways and its hosts"
+	}
 
-// describeFailure returns the reason for a rollback. Besides the given remedy, it names the one for a version that starts slowly.
-func (e *releaseEvidence) describeFailure(candidate, stable core.RunSpec, remedy string) string {
 	return fmt.Sprintf("%s, and %s (if it needs time to start, add a readiness check; %s)",
 		format.Requests(format.ComparedVersion(candidate, stable), e.summary.Candidate),
 		e.describeBaseline(format.ComparedVersion(stable, candidate)), remedy)

@@ -104,6 +104,19 @@ func TestFailedRequestsFailOnlyReleasesThatCrashesWouldFail(t *testing.T) {
 	}
 }
 
+func TestRemedyForWorseCandidateMatchesItsSymptom(t *testing.T) {
+	for want, unconnected := range map[string]uint64{"--rollback=false": 0, "check the firewalls": 100} {
+		r := newTrafficRig(t, `"instances":2`, protectingPolicy)
+		counts := failing
+		counts.Unconnected = unconnected
+
+		r.report(4, working, counts)
+		if got := r.failure(); !strings.Contains(got, want) {
+			t.Errorf("failure = %q, want it to contain %q", got, want)
+		}
+	}
+}
+
 func TestStoppedVersionIsDescribedByItsEarlierRequests(t *testing.T) {
 	for want, succeeded := range map[string]uint64{
 		"v1 failed 0 of 200 requests before the release": 200,
