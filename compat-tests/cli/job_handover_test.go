@@ -153,3 +153,22 @@ func TestMetronomeWithDependenciesIsNotChanged(t *testing.T) {
 		s.run("stadion job handover "+direction+old.URL, 1, `/child has dependencies`, `stadion job import`)
 	}
 }
+
+func TestHandoverNeedsChronos25(t *testing.T) {
+	s, _ := startServerAndShell(t, "--simulated")
+	serve := func(fields string) string {
+		mux := http.NewServeMux()
+		mux.HandleFunc("GET /scheduler/jobs", func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, `[{"name":"report","command":"true","epsilon":"PT60S","schedule":"soon"%s}]`, fields)
+		})
+		mux.HandleFunc("GET /scheduler/graph/csv", func(http.ResponseWriter, *http.Request) {})
+		old := httptest.NewServer(mux)
+		t.Cleanup(old.Close)
+		return old.URL
+	}
+
+	s.run("stadion job handover --from "+serve(""), 1, `older than 2\.5`, `stadion job import`)
+
+	// The job of a newer Chronos gets as far as its validation.
+	s.run("stadion job handover --from "+serve(`,"taskInfoData":""`), 1, `/report: .*soon`)
+}

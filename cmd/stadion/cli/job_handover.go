@@ -84,6 +84,9 @@ func (c *invocation) handOverJobs(o *jobHandoverOptions, _ []string) error {
 	if err != nil {
 		return err
 	}
+	if err := h.old.checkChronosVersion(); err != nil {
+		return err
+	}
 	if err := h.old.checkDependencies(); err != nil {
 		return err
 	}
@@ -99,6 +102,18 @@ func (c *invocation) handOverJobs(o *jobHandoverOptions, _ []string) error {
 		return toError(err).withHint("The handover is incomplete. Fix the problem and try again: stadion job handover %s URL", flag)
 	}
 	return nil
+}
+
+// checkChronosVersion rejects a Chronos before 2.5, with which the handover has never run. Chronos does not report its version, but
+// every job has the field taskInfoData from 2.5 on.
+func (o *oldScheduler) checkChronosVersion() error {
+	isChronos2 := o.chronosPrefix == chronos2Prefix && !o.isMetronome
+	if !isChronos2 || o.jobs[o.keys[0]].Get("taskInfoData").Exists() {
+		return nil
+	}
+
+	return exitErrorf(exitFailed, "This Chronos is older than 2.5, so the handover does not support it. Nothing was changed.").
+		withHint(`Upgrade Chronos, or use "stadion job import" instead.`)
 }
 
 // checkDependencies rejects a Metronome with dependent jobs. After a job has been changed, Metronome 0.6 starts that job once more
