@@ -15,7 +15,7 @@ func unplaceableApp(id string, instances, shape int) map[string]any {
 }
 
 // reofferFlags holds the server flags that make the master offer all resources again in each round.
-var reofferFlags = []string{"--decline_offer_duration", "1", "--max_running_deployments", "1000000"}
+var reofferFlags = []string{"--decline_offer_duration", "0", "--max_running_deployments", "1000000"}
 
 // measureUnplaceable measures the CPU use while instances cannot be placed.
 func (b *bench) measureUnplaceable() error {
@@ -33,7 +33,7 @@ func (b *bench) measureUnplaceable() error {
 	}
 
 	// A server that receives few offers would meet any target.
-	if expected := float64(b.agents * b.seconds); offers < expected/4 {
+	if expected := float64(b.agents * b.seconds); offers < expected*0.7 {
 		return fmt.Errorf("the server evaluated only %.0f of about %.0f offers", offers, expected)
 	}
 	b.record("unplaceable-cpu", fmt.Sprintf("%d instances and %.0f offers per second", b.unplaced, offers/float64(b.seconds)), share*100)
