@@ -36,7 +36,7 @@ func TestDrainWaitsForReplacements(t *testing.T) {
 	s.write("single.json", app("/single", stopsFirst))
 	s.run("stadion agent drain 127.0.0.2 -y && stadion deploy single.json"+wait, 0)
 
-	s.run("stadion agent drain 127.0.0.1 -y --timeout 4s", 3, `/single.* 0 of 1`, `Follow it: stadion why /single`, `!is drained`)
+	s.run("stadion agent drain 127.0.0.1 -y --timeout 4s", 3, `/single.* 0 of 1`, `Details: stadion why /single`, `!is drained`)
 	s.run("stadion agent drain 127.0.0.1 --end --dry-run", 0, `Nothing was changed`)
 	s.run("stadion agent drain 127.0.0.1 --end", 0)
 	s.until("stadion list /single", `1 of 1`)

@@ -150,8 +150,11 @@ func (c *invocation) drainAndWait(agent types.Agent, timeout time.Duration) erro
 		}
 		return p, err
 	})
-	if err != nil && unreplaced != "" { // Repeating the command would succeed at once, because the app has left the agent.
-		return toError(err).withHint("The instances have left %s, but a replacement is missing. Follow it: stadion why %s",
+
+	// Repeating the command would succeed at once, because the app has left the agent.
+	hasStoppedWaiting := err != nil && (toError(err).Code == exitTimeout || toError(err).Code == exitInterrupt)
+	if hasStoppedWaiting && unreplaced != "" {
+		return toError(err).withHint("The instances have left %s, but a replacement is not ready. Details: stadion why %s",
 			agent.Host, unreplaced)
 	}
 	return err

@@ -104,7 +104,7 @@ func (c *invocation) handOverJobs(o *jobHandoverOptions, _ []string) error {
 	return nil
 }
 
-// checkChronosVersion rejects a Chronos before 2.5, with which the handover has never run. Chronos does not report its version, but
+// checkChronosVersion rejects Chronos versions before 2.5, which are untested. Chronos does not report its version, but
 // every job has the field taskInfoData from 2.5 on.
 func (o *oldScheduler) checkChronosVersion() error {
 	isChronos2 := o.chronosPrefix == chronos2Prefix && !o.isMetronome
