@@ -316,7 +316,7 @@ func (m *Machine) storeLaunch(c *connection, old *core.Instance, spec core.RunSp
 	i := old.Clone()
 	i.ResetLaunch()
 	i.IsInherited = isInherited
-	i.IsRelaunched = l.name.Incarnation > 1
+	i.IsRelaunched = old.IsRelaunched || l.name.Incarnation > 1
 	i.Goal = core.GoalRunning
 	i.Condition = core.Staging
 	i.Since = m.now

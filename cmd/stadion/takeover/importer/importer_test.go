@@ -101,7 +101,7 @@ func TestBuildKeepsVersionsAndTasks(t *testing.T) { // UP3
 	for n, want := range []core.Condition{core.Running, core.Running, core.Unreachable} {
 		i := instances[n]
 		if task := i.Tasks[0]; i.Condition != want || i.Goal != core.GoalRunning || task.ID != webTask(n+1) ||
-			task.HostPorts[0] != 31001+n || task.IPs[0].Address != "10.0.0.1" || i.Incarnation != n+1 {
+			task.HostPorts[0] != 31001+n || task.IPs[0].Address != "10.0.0.1" || i.Incarnation != n+1 || i.IsRelaunched != (n > 0) {
 			t.Errorf("instance: %+v", i)
 		}
 		attributes := []core.Attribute{{Name: "num", Value: "1.5"}, {Name: "rack", Value: "r1"}}

@@ -124,6 +124,7 @@ func (b *builder) addAppInstance(t *taskJSON) error {
 
 	i := b.newInstance(name.Instance, spec, t.Version, t.Role, []core.Task{task})
 	i.Incarnation = name.Incarnation
+	i.IsRelaunched = name.Incarnation > 1
 	i.Agent = b.agent(t.Agent, t.Host, t.Region, t.Zone)
 	i.Reservation = b.reservation(reservationLabel(t.ID, name), t.Volumes)
 	if launchedSpec, ok := b.state.SpecOf(i); ok {
