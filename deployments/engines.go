@@ -79,8 +79,8 @@ func (p *preparer) needsMove(old, target core.RunSpec) bool {
 }
 
 // PreviousEngines returns the earlier stored engine of each spec and group whose engine a deployment has changed or
-// removed. It omits a spec if a later change has set its engine again, or is releasing the spec beside a move. The result
-// has the form of core.Change.Engines, and is nil if it would be empty.
+// removed. It omits a spec if a later change has set its engine again, or if another deployment is releasing it during a move.
+// The result has the form of core.Change.Engines, and is nil if it would be empty.
 func PreviousEngines(d *core.Deployment, tree Cluster) (engines map[core.PathID]string) {
 	restore := func(id core.PathID, from, to string) {
 		if from == to {
@@ -103,7 +103,7 @@ func PreviousEngines(d *core.Deployment, tree Cluster) (engines map[core.PathID]
 		current, exists := tree.Spec(c.ID)
 		isSetAgain := exists && current.SpecVersionInfo().Engine != to
 
-		// A move does not lock a spec that has no instance to replace. Taking that spec back would end a release that has not failed.
+		// A move does not lock a spec that has no instance to replace. Restoring its engine would cancel a release that has not failed.
 		holder, isLocked := tree.DeploymentOf(c.ID)
 		hasOwnRelease := d.IsMove() && isLocked && holder.ID != d.ID && tree.Release(c.ID) != nil
 

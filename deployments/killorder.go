@@ -104,7 +104,7 @@ func stagedAt(i *core.Instance) (latest core.Timestamp) {
 //   - instances that are not running, in Marathon's order of conditions
 //   - instances that have never passed their health checks, and then their readiness check
 //   - instances that have served and are waiting for a relaunch
-//   - instances of the stable version that only lack their readiness check
+//   - instances of the stable version that are healthy but not ready
 //   - instances that have become unhealthy
 //   - instances whose removal keeps GROUP_BY constraints balanced
 //   - all other instances

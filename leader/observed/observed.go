@@ -75,6 +75,7 @@ func SpecView(cluster *state.View, id core.PathID, target core.RunSpec, killRequ
 		return v
 	}
 
+	addStable(cluster, v)
 	v.MayOverlap = func(i *core.Instance) bool {
 		current, ok := specOf(i)
 		return ok && deployments.MayOverlap(current, target)

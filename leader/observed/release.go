@@ -108,14 +108,9 @@ func PriorCount(cluster *state.View, id core.PathID) (n int) {
 	return min(n, spec.InstanceCount())
 }
 
-// addRelease sets the fields of v that describe the stable version and the release of its target.
-func addRelease(cluster *state.View, v *deployments.SpecView) {
-	id := v.Target.SpecID()
-	v.Release = cluster.Release(id)
-	v.Stable = Fallback(cluster, id)
-	if v.Release != nil { // Unlike an action, a release follows later scaling.
-		v.PriorCount = v.Release.Count
-	}
+// addStable sets the fields of v that describe the stable version of its target.
+func addStable(cluster *state.View, v *deployments.SpecView) {
+	v.Stable = Fallback(cluster, v.Target.SpecID())
 
 	// Many instances share a version, so the configurations are compared only once per version.
 	byVersion := make(map[core.Timestamp]bool)
@@ -124,6 +119,15 @@ func addRelease(cluster *state.View, v *deployments.SpecView) {
 			byVersion[i.Version] = hasStableConfig(v, i)
 		}
 		return byVersion[i.Version]
+	}
+}
+
+// addRelease sets the fields of v that describe the release of its target.
+func addRelease(cluster *state.View, v *deployments.SpecView) {
+	id := v.Target.SpecID()
+	v.Release = cluster.Release(id)
+	if v.Release != nil { // Unlike an action, a release follows later scaling.
+		v.PriorCount = v.Release.Count
 	}
 
 	if v.Release == nil || v.Release.Is(core.ReleaseRolling) {
