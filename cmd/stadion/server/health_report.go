@@ -6,12 +6,14 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"stadion/cmd/stadion/installation"
@@ -115,8 +117,10 @@ func (h *healthCheck) writeReport(ctx context.Context, lease clientv3.LeaseID, r
 
 	if lease != clientv3.NoLease {
 		_, err := h.client.KeepAliveOnce(ctx, lease)
-		if err != nil {
+		if errors.Is(err, rpctypes.ErrLeaseNotFound) {
 			lease = clientv3.NoLease
+		} else if err != nil {
+			return lease, err // The stored report still has this lease, which a shutdown must revoke.
 		}
 	}
 	if lease == clientv3.NoLease {
