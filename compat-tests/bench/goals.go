@@ -133,8 +133,8 @@ var suites = []suite{
 			description: "Size of etcd's database after twice as many status changes, relative to its size before"},
 	}},
 	{local, (*bench).manyJobs, []goal{
-		{name: "jobs-idle-cpu", target: 0.5, unit: "% of a core",
-			description: "CPU use that many jobs add while none is due"},
+		{name: "jobs-idle-cpu", target: 1.5,
+			description: "CPU use with many jobs of which none is due, relative to an empty server"},
 		{name: "jobs-list", target: 0.5, unit: "s",
 			description: "Time to list the jobs with all embed options, per 10,000 jobs"},
 		{name: "jobs-create-slowdown", target: 1.5,

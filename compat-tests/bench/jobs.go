@@ -75,7 +75,7 @@ func (b *bench) manyJobs() error {
 	}
 
 	size := fmt.Sprint(b.jobs, " jobs")
-	b.record("jobs-idle-cpu", fmt.Sprintf("%s; %.2f%% versus %.2f%%", size, withJobs, withoutJobs), withJobs-withoutJobs)
+	b.record("jobs-idle-cpu", fmt.Sprintf("%s; %.2f%% versus %.2f%%", size, withJobs, withoutJobs), withJobs/withoutJobs)
 	b.record("jobs-list", size, median(lists)*10_000/float64(b.jobs))
 	b.record("jobs-create-slowdown", size, quantile(many, 0.99)/quantile(few, 0.99))
 	return b.measureJobBurst(w)
