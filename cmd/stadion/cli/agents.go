@@ -132,7 +132,7 @@ func (c *invocation) drain(o *drainOptions, args []string) error {
 	return c.drainAndWait(plan.Agent, c.waitTimeout(o.timeout))
 }
 
-// drainAndWait drains an agent, and waits until its instances have left and their replacements serve.
+// drainAndWait drains an agent, and waits until its instances have left and their apps serve again.
 func (c *invocation) drainAndWait(agent types.Agent, timeout time.Duration) error {
 	awaited, err := c.findAwaitedApps(agent)
 	if err != nil {
@@ -186,8 +186,8 @@ func (c *invocation) findAwaitedApps(agent types.Agent) (map[core.PathID]int, er
 	return awaited, nil
 }
 
-// replacementProgress returns the progress of an app that has not regained its awaited number of serving instances, or nil if there
-// is none. An app that stops first leaves the agent before its replacement runs.
+// replacementProgress returns the progress of an awaited app that is down, or nil if there is none. An app that stops first leaves the
+// agent before its replacement runs. An app that still serves is only named, because it may have no room until the drain ends.
 func (c *invocation) replacementProgress(awaited map[core.PathID]int) (*progress, error) {
 	list, err := c.backend.listApps("", "", 0)
 	if err != nil {
@@ -195,9 +195,15 @@ func (c *invocation) replacementProgress(awaited map[core.PathID]int) (*progress
 	}
 
 	for _, row := range list.Rows {
-		if wanted := min(awaited[row.ID], row.Desired); row.Serving < wanted {
+		if wanted := min(awaited[row.ID], row.Desired); wanted > 0 && row.Serving == 0 {
 			text := fmt.Sprintf("%d of %s ready", row.Serving, format.Count(wanted, "instance"))
 			return &progress{subject: row.ID, text: text, reason: row.Sentence}, nil
+		}
+	}
+
+	for _, row := range list.Rows {
+		if row.Serving < min(awaited[row.ID], row.Desired) {
+			c.log.printLine("%s has only %d of %d instances ready. Details: stadion why %[1]s", row.ID, row.Serving, row.Desired)
 		}
 	}
 	return nil, nil
