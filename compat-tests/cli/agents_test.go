@@ -41,13 +41,17 @@ func TestDrainWaitsForReplacements(t *testing.T) {
 	s.run("stadion agent drain 127.0.0.1 --end", 0)
 	s.until("stadion list /single", `1 of 1`)
 
-	// An app that already lacks an instance does not delay the command.
+	// An app that still has an instance does not delay the command.
 	s.write("short.json", app("/short", stopsFirst+`,"instances":2,"constraints":[["hostname","UNIQUE"]]`))
 	s.run("stadion agent drain 127.0.0.2 --end && stadion deploy short.json"+wait, 0)
 	s.run("stadion scale /short 3"+noWait, 0)
 	s.run(`stadion cluster api DELETE "/v2/deployments/$(stadion deployment list -o name | head -1)?force=true"`, 0)
-	s.run("stadion agent drain 127.0.0.1 -y --timeout 20s", 0, `Not waiting for /short`, `is drained`)
+	s.run("stadion agent drain 127.0.0.1 -y --timeout 20s", 0, `/short has only 1 of 3 instances ready`, `is drained`)
 	s.run("stadion list /single", 0, `1 of 1`)
+
+	// The loss of its last instance does, although the app lacked instances before.
+	s.run("stadion delete /single -y", 0)
+	s.run("stadion agent drain 127.0.0.2 -y --timeout 4s", 3, `Details: stadion why /short`, `!is drained`)
 }
 
 // F16: when most machines never return, failed instances on the remaining machines are still replaced, the commands

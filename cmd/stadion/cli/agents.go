@@ -160,8 +160,8 @@ func (c *invocation) drainAndWait(agent types.Agent, timeout time.Duration) erro
 	return err
 }
 
-// findAwaitedApps returns the number of serving instances of each app and pod that a drain moves. It omits degraded apps, which may
-// never recover and must not block the maintenance.
+// findAwaitedApps returns the number of serving instances of each app and pod that a drain moves. It omits the apps that are already
+// down, which may never recover and must not block the maintenance.
 func (c *invocation) findAwaitedApps(agent types.Agent) (map[core.PathID]int, error) {
 	isMoving := map[core.PathID]bool{}
 	for _, app := range agent.Apps {
@@ -176,9 +176,9 @@ func (c *invocation) findAwaitedApps(agent types.Agent) (map[core.PathID]int, er
 	awaited := map[core.PathID]int{}
 	for _, row := range list.Rows {
 		switch {
-		case !isMoving[row.ID]:
-		case row.Serving < row.Desired, row.Status.Tone() == core.ToneBroken:
-			c.suggest("Not waiting for %s to recover, because it is already degraded. Details: stadion why %[1]s", row.ID)
+		case !isMoving[row.ID], row.Desired == 0:
+		case row.Serving == 0:
+			c.suggest("Not waiting for %s to recover, because it is already down. Details: stadion why %[1]s", row.ID)
 		default:
 			awaited[row.ID] = row.Serving
 		}
@@ -187,26 +187,30 @@ func (c *invocation) findAwaitedApps(agent types.Agent) (map[core.PathID]int, er
 }
 
 // replacementProgress returns the progress of an awaited app that is down, or nil if there is none. An app that stops first leaves the
-// agent before its replacement runs. An app that still serves is only named, because it may have no room until the drain ends.
-func (c *invocation) replacementProgress(awaited map[core.PathID]int) (*progress, error) {
-	list, err := c.backend.listApps("", "", 0)
-	if err != nil {
-		return nil, err
-	}
-
-	for _, row := range list.Rows {
+// agent before its replacement runs.
+func replacementProgress(apps []types.Row, awaited map[core.PathID]int) *progress {
+	for _, row := range apps {
 		if wanted := min(awaited[row.ID], row.Desired); wanted > 0 && row.Serving == 0 {
-			text := fmt.Sprintf("%d of %s ready", row.Serving, format.Count(wanted, "instance"))
-			return &progress{subject: row.ID, text: text, reason: row.Sentence}, nil
+			text := fmt.Sprintf("0 of %s ready", format.Count(wanted, "instance"))
+			return &progress{subject: row.ID, text: text, reason: row.Sentence}
 		}
 	}
+	return nil
+}
 
-	for _, row := range list.Rows {
+// printDrained prints the result of a drain. An app that has lost only some instances is named instead of awaited, because it may
+// have no room until the drain ends.
+func (c *invocation) printDrained(agent types.Agent, apps []types.Row, awaited map[core.PathID]int) {
+	for _, row := range apps {
 		if row.Serving < min(awaited[row.ID], row.Desired) {
 			c.log.printLine("%s has only %d of %d instances ready. Details: stadion why %[1]s", row.ID, row.Serving, row.Desired)
 		}
 	}
-	return nil, nil
+
+	c.log.printLine("%s is %s.", agent.Host, strings.ToLower(agent.State))
+	if n := agent.Drain.Staying; n > 0 {
+		c.log.printLine("Still running on the agent because of persistent volumes: %s.", format.Count(n, "instance"))
+	}
 }
 
 // drainProgress returns the progress of an agent's drain, or nil if the drain is complete.
@@ -219,14 +223,15 @@ func (c *invocation) drainProgress(id string, awaited map[core.PathID]int) (*pro
 		return nil, exitErrorf(exitFailed, "The drain of %s was canceled.", agent.Host).
 			withHint("Show the agent: stadion agent show %s", agent.Host)
 	case agent.Drain.Moving == 0:
-		if p, err := c.replacementProgress(awaited); p != nil || err != nil {
-			return p, err
+		list, err := c.backend.listApps("", "", 0)
+		if err != nil {
+			return nil, err
+		}
+		if p := replacementProgress(list.Rows, awaited); p != nil {
+			return p, nil
 		}
 
-		c.log.printLine("%s is %s.", agent.Host, strings.ToLower(agent.State))
-		if n := agent.Drain.Staying; n > 0 {
-			c.log.printLine("Still running on the agent because of persistent volumes: %s.", format.Count(n, "instance"))
-		}
+		c.printDrained(agent, list.Rows, awaited)
 		return nil, nil
 	}
 
