@@ -13,8 +13,12 @@ import (
 
 // failOnce launches the waiting instance of /web and makes it fail after 2 s.
 func (r *rig) failOnce(more ...func(*offers.StatusUpdate)) {
-	id := slices.Collect(r.m.state.WaitingOf("/web"))[0].ID
 	r.offer("a")
+
+	// Before compatibility version 1.8, a relaunch has a new instance ID.
+	ids := r.ids("/web")
+	id := ids[slices.IndexFunc(ids, func(id core.InstanceID) bool { return r.get(id).Condition == core.Provisioned })]
+
 	r.status(id, "TASK_RUNNING")
 	r.wait(2 * time.Second)
 	r.status(id, "TASK_FAILED", more...)
@@ -170,7 +174,15 @@ func TestStatusNamesTheCause(t *testing.T) {
 // TestStatusInACrashLoop checks that the status stays Failing until the next attempt has run longer than the previous
 // one (U-19).
 func TestStatusInACrashLoop(t *testing.T) {
+	// Before 1.8, each relaunch is a new instance.
+	for _, version := range []core.CompatVersion{core.Compat1_4, core.Compat1_11} {
+		t.Run(version.String(), func(t *testing.T) { testStatusInACrashLoop(t, version) })
+	}
+}
+
+func testStatusInACrashLoop(t *testing.T, version core.CompatVersion) {
 	r := newRig(t)
+	r.mustRequest(SetCompatVersion{Version: version, Force: true})
 	is := func(want core.Status) {
 		t.Helper()
 		if e := r.explain(core.PathID("/web")); e.Status != want || (e.Diagnosis == nil) != (want == core.StatusRunning) {

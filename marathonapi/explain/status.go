@@ -173,7 +173,7 @@ func (c *Classifier) Failure(i *core.Instance) *core.EndedInstance {
 	}
 
 	runTime := e.RunTime()
-	isCrashLoop := i.Incarnation >= 2 && e.Failures >= 2 && runTime <= crashLoopWindow
+	isCrashLoop := i.IsRelaunched && e.Failures >= 2 && runTime <= crashLoopWindow
 	if !isCrashLoop || len(i.Tasks) == 0 {
 		return nil
 	}
@@ -196,8 +196,7 @@ func (c *Classifier) isFailingCheck(i *core.Instance) bool {
 	}
 
 	e, _ := c.lastFailedLaunch(i)
-	isRelaunched := i.Incarnation > 1 && i.IsLaunched()
-	if e != nil && wasKilledByCheck(e) && isRelaunched {
+	if e != nil && wasKilledByCheck(e) && i.IsRelaunched && i.IsLaunched() {
 		return true
 	}
 	return observed.HasFailedCheck(c.view, i, c.now)
