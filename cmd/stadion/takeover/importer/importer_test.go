@@ -338,5 +338,8 @@ func TestStoppedResidentPodKeepsItsVolume(t *testing.T) {
 			t.Errorf("%s: instance = %+v, want it stopped, with volume pod#data#u and an incarnation of at least 1e6",
 				state, i)
 		}
+		if i.IsRelaunched {
+			t.Errorf("%s: the instance counts as relaunched, although no task ID shows that", state)
+		}
 	}
 }

@@ -165,7 +165,7 @@ func (b *builder) addPodInstance(id core.PathID, status *podInstanceJSON) error 
 	i := b.newInstance(status.ID, spec, status.version(), status.Role, tasks)
 	i.Since = max(i.Since, status.Since)
 	i.Incarnation = incarnation
-	i.IsRelaunched = incarnation > 1
+	i.IsRelaunched = incarnation > 1 && slices.ContainsFunc(status.Containers, func(c containerJSON) bool { return c.Task != "" })
 	i.Healthy = core.AggregateHealth(tasks)
 	i.Agent = b.agent(status.Agent, status.Host, status.Region, status.Zone)
 	i.Reservation = b.reservation(string(status.ID), status.Volumes)
