@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"stadion/core"
+	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/leader/machine"
 	"stadion/leader/observed"
@@ -139,6 +140,17 @@ func (j *checker) checkCanaryLaunch(t *Task) {
 	}
 }
 
+// dependsOnOtherDeployment reports whether the definitions make an app depend on one that another deployment than own changes.
+func dependsOnOtherDeployment(v *state.View, id core.PathID, own *core.Deployment) bool {
+	var changing []core.PathID
+	for spec := range v.SpecsBelow(core.Root) {
+		if d, isHeld := v.HolderOf(spec.SpecID()); isHeld && d.ID != own.ID {
+			changing = append(changing, spec.SpecID())
+		}
+	}
+	return dependsOnAny(v, id, changing, map[core.PathID]bool{})
+}
+
 // checkWaitingCanaries checks the counts of both versions after canaries have waited for a long time without
 // faults (I16).
 func (j *checker) checkWaitingCanaries() {
@@ -163,7 +175,10 @@ func (j *checker) checkWaitingCanaries() {
 		want := oldInstancesKept(spec, canaries)
 
 		// A release that waits for an app in another deployment keeps its stable count, and must not start any canary.
-		if r := st.Release(id); r.Is(core.ReleaseWaiting) && observed.UnfinishedDependency(&st.View, d, id) != "" {
+		// The definitions must justify the wait, so that the scheduler cannot excuse itself.
+		r := st.Release(id)
+		isHeld := r.Is(core.ReleaseWaiting) && observed.UnfinishedDependency(&st.View, d, id) != ""
+		if isHeld && dependsOnOtherDeployment(&st.View, id, d) {
 			want, canaries = r.Count, 0
 		}
 
