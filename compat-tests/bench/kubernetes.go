@@ -98,7 +98,7 @@ func (b *bench) largeCluster() error {
 		return err
 	}
 	size := fmt.Sprintf("%d pods on %d nodes", b.pods, nodes)
-	details := fmt.Sprintf("%s; %.0f MiB versus %.0f MiB", size, heap/1024, base/1024)
+	details := fmt.Sprintf("%s; %.0f MiB versus %.0f MiB, and %.0f MiB resident", size, heap/1024, base/1024, w.server.rss()/1024)
 	b.recordMemory("kubernetes-memory", details, (heap-base)/float64(b.pods))
 	b.record("kubernetes-idle-cpu", size, cpu)
 

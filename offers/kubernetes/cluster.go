@@ -52,6 +52,7 @@ type cluster struct {
 
 	nodes         map[string]*node
 	pods          map[string]*pod // this framework's pods, by name
+	startingPods  map[string]*pod // those that are pending or have not appeared in the watch; only they can be stuck
 	dirtyNodes    map[string]bool // nodes whose offers must be recomputed
 	nodeByOffer   map[string]*node
 	cordons       map[string]bool // names of the cordoned nodes
@@ -88,6 +89,7 @@ func newCluster(cfg *Config, emit func(offers.Event), framework string, roles, s
 		framework:         framework,
 		nodes:             make(map[string]*node),
 		pods:              make(map[string]*pod),
+		startingPods:      make(map[string]*pod),
 		dirtyNodes:        make(map[string]bool),
 		nodeByOffer:       make(map[string]*node),
 		cordons:           make(map[string]bool),
@@ -406,7 +408,7 @@ func (c *cluster) tick(now time.Time) {
 		c.reviewReservations()
 	}
 
-	for _, p := range c.pods {
+	for _, p := range c.startingPods {
 		c.checkStuckPod(p, now)
 	}
 

@@ -408,6 +408,33 @@ func TestTimedOutPodIsFetchedAgain(t *testing.T) {
 	}
 }
 
+func TestOnlyStartingPodsAreCheckedForTimeouts(t *testing.T) {
+	s := newFakeCluster(t, "web")
+	s.onNodeUpdate(aNode("n1", "4"))
+	s.markConnected("")
+	pod := s.launchApp(oneCPU)
+	pod.UID = "u1"
+	s.onCreateResult(pod.Name, pod, nil)
+
+	s.tick(time.Now().Add(maxWatchLag))
+	if !slices.Equal(s.deleted, []string{pod.Name + "?"}) {
+		t.Errorf("requests = %q, want a read of the pod that the watch has missed", s.deleted)
+	}
+
+	for _, phase := range []corev1.PodPhase{corev1.PodRunning, corev1.PodPending} {
+		pod.Status.Phase = phase
+		s.onPodUpdate(packPod(pod))
+		if got, want := len(s.startingPods) > 0, phase == corev1.PodPending; got != want {
+			t.Errorf("a pod in the phase %s is checked: %t, want %t", phase, got, want)
+		}
+	}
+
+	s.onPodDelete(pod)
+	if len(s.startingPods) > 0 {
+		t.Error("a deleted pod is still checked")
+	}
+}
+
 // K-18: the API server's reason for rejecting a malformed pod becomes the task's final status message.
 func TestRejectedPod(t *testing.T) {
 	s := newFakeCluster(t, "web")

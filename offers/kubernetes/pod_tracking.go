@@ -174,6 +174,7 @@ func (c *cluster) accept(now time.Time, a offers.Accept) {
 		p := &pod{name: wanted.Name, node: a.AgentID, tasks: ids, usage: c.cfg.usageOf(wanted)}
 		p.claims = translate.ClaimsOf(wanted)
 		c.pods[p.name] = p
+		c.startingPods[p.name] = p
 		n.ownPods[p.name] = p
 		c.setClaimsInUse(p, true)
 		c.writer.create(wanted, op.Spec.SpecVersionInfo().LastConfigChangeAt)
@@ -226,6 +227,12 @@ func (c *cluster) onPodUpdate(observed *packedPod) {
 			p.reported = nil
 			p.deleting = false
 		}
+	}
+
+	if observed.pending {
+		c.startingPods[p.name] = p
+	} else {
+		delete(c.startingPods, p.name)
 	}
 
 	if stage := startStageOf(o); p.observed == nil || stage != p.stage {
@@ -306,6 +313,7 @@ func (c *cluster) onPodDelete(o *corev1.Pod) {
 func (c *cluster) removePod(p *pod) {
 	c.setClaimsInUse(p, false)
 	delete(c.pods, p.name)
+	delete(c.startingPods, p.name)
 	if n := c.nodes[p.node]; n != nil {
 		delete(n.ownPods, p.name)
 		c.dirtyNodes[p.node] = true
@@ -463,7 +471,7 @@ func (c *cluster) kill(k offers.Kill) {
 	c.deletePod(p, k.GraceMillis)
 }
 
-// checkStuckPod reads a pod from the API server if the pod seems to be stuck, or if it was created but has not appeared
+// checkStuckPod reads a starting pod from the API server if the pod seems to be stuck, or if it was created but has not appeared
 // in the watch.
 func (c *cluster) checkStuckPod(p *pod, now time.Time) {
 	if p.observed == nil && !p.createdAt.IsZero() && now.Sub(p.createdAt) >= maxWatchLag {
@@ -471,7 +479,7 @@ func (c *cluster) checkStuckPod(p *pod, now time.Time) {
 		c.writer.fetchPod(p.name)
 	}
 
-	if p.observed == nil || p.deleting || !p.observed.pending {
+	if p.observed == nil || p.deleting {
 		return
 	}
 	if now.Sub(p.lastFetched) >= scheduleTimeout && len(timedOutStatuses(p.observed.unpack(), now.Sub(p.stageSince))) > 0 {
