@@ -74,6 +74,21 @@ func deployFirstVersion(v version, wantCode int, flags ...string) func(*site) {
 	}
 }
 
+// deployHangingFirstVersion deploys an app whose clients all leave without a response. They might be long polls, so the
+// deployment succeeds, but they must not count as evidence that the version works.
+func deployHangingFirstVersion(s *site) {
+	s.load = testapp.StartLoad(s.t, s.rate, browseImpatiently(s))
+
+	output, code := s.deploy(s.define(version{Name: "new", Fault: testapp.Hangs}, nil))
+	s.wantExitCode(output, code, 0)
+	s.wantMatch("the output of deploy", output, `No gateway saw the new version serve a request`)
+
+	await(s.t, "stadion why reports the unanswered requests", func() (bool, string) {
+		output, _ := s.run("", "why", s.id)
+		return strings.Contains(output, "v1 completed none of its requests"), output
+	})
+}
+
 // rejectWithoutStableVersion replaces a version that has never worked with one that fails every request.
 func rejectWithoutStableVersion(s *site) {
 	s.put(s.define(version{Name: "old", Fault: testapp.Exits}, nil), "")

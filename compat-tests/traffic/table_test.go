@@ -68,6 +68,7 @@ var table = []struct {
 		{"stops-first", everyday, warnWithoutComparison},
 		{"first-fails", long, deployFirstVersion(version{Name: "new", ErrorPercent: 100}, 1)},
 		{"first-refuses", long, deployFirstVersion(version{Name: "new", Fault: testapp.Refuses}, 1)},
+		{"first-hangs", long, deployHangingFirstVersion},
 		{"first-cold", long, deployFirstVersion(version{Name: "new", Fault: testapp.ColdStart}, 0)},
 		{"no-stable-version", long, rejectWithoutStableVersion},
 		{"unprotected-canary", everyday, showErrorsOfUnprotectedCanary},

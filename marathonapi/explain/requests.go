@@ -18,16 +18,19 @@ const briefDoubtMs = 5000
 
 // StatusWithRequests returns the status of an app or pod, given its status in the state and its recent requests. The instances of
 // a running spec that fails most requests are unhealthy for its users, whatever their checks say.
-func StatusWithRequests(status core.Status, recent core.Responses) core.Status {
+func StatusWithRequests(status core.Status, recent core.Requests) core.Status {
 	isRunning := status == core.StatusRunning || status == core.StatusUnstable
-	if isRunning && recent.Failed >= minFailedRequests && recent.HaveMostlyFailed() {
+
+	// Requests without a result count in the spec's favor, because clients abandon long polls routinely.
+	failsMost := recent.Failed >= minFailedRequests && 2*recent.Failed > recent.Count()
+	if isRunning && failsMost {
 		return core.StatusUnhealthy
 	}
 	return status
 }
 
 // AddRequests completes the explanation of a spec with its recent requests, which are not part of the state.
-func (e *Explanation) AddRequests(v *state.View, spec core.RunSpec, recent core.Responses) {
+func (e *Explanation) AddRequests(v *state.View, spec core.RunSpec, recent core.Requests) {
 	status := StatusWithRequests(e.Status, recent)
 	if status == e.Status {
 		return
@@ -38,8 +41,8 @@ func (e *Explanation) AddRequests(v *state.View, spec core.RunSpec, recent core.
 	}
 
 	e.Status = status
-	e.Cause = "In the last 10 seconds, " + format.Responses(format.Version(spec), recent) + ", although its instances are running."
-	e.Text = format.Responses("it", recent) + " in the last 10 seconds; check its logs and the services that it depends on"
+	e.Cause = "In the last 10 seconds, " + format.Requests(format.Version(spec), recent) + ", although its instances are running."
+	e.Text = format.Requests("it", recent) + " in the last 10 seconds; check its logs and the services that it depends on"
 	e.Diagnosis = &core.Diagnosis{
 		Headline:   "Most requests are failing.",
 		Sentence:   e.Cause,

@@ -49,8 +49,12 @@ type trafficKey struct {
 }
 
 type trafficTotals struct {
-	requests, errors uint64
-	latency          time.Duration
+	requests, successes, errors uint64
+	latency                     time.Duration
+}
+
+func totalsOf(c *proxy.Counts) trafficTotals {
+	return trafficTotals{requests: c.Total(), successes: c.Successes, errors: c.Errors, latency: c.LatencySum}
 }
 
 // newMember returns the identity under which the gateway registers as a public one, or nil if it serves only an agent.
@@ -220,29 +224,31 @@ func (d *describer) sampleTraffic(backends []proxy.BackendStats, now time.Time) 
 	totals := map[trafficKey]trafficTotals{}
 	for n := range backends {
 		b := &backends[n]
-		totals[trafficKey{b.Backend.Name, b.Backend.App, ""}] = trafficTotals{b.Local.Total(), b.Local.Errors, b.Local.LatencySum}
+		totals[trafficKey{b.Backend.Name, b.Backend.App, ""}] = totalsOf(&b.Local)
 		for _, v := range b.Versions {
-			totals[trafficKey{b.Backend.Name, v.App, v.Version}] = trafficTotals{v.Total(), v.Errors, v.LatencySum}
+			totals[trafficKey{b.Backend.Name, v.App, v.Version}] = totalsOf(&v.Counts)
 		}
 	}
 
 	traffic := map[core.PathID][]types.VersionTraffic{}
 	for key, total := range totals {
 		previous := d.totals[key]
-		if total.requests < previous.requests || total.errors < previous.errors {
+		if total.requests < previous.requests || total.successes < previous.successes || total.errors < previous.errors {
 			previous = trafficTotals{} // The backend was removed and added again, which resets its counters.
 		}
 		if key.app == "" || total.requests == previous.requests {
 			continue
 		}
 
-		// The counters are read one by one, so the errors can be ahead of the requests.
+		// The counters are read one by one, so the results can be ahead of the requests.
 		requests := total.requests - previous.requests
 		errors := min(total.errors-previous.errors, requests)
+		successes := min(total.successes-previous.successes, requests-errors)
+
 		version, _ := core.ParseTimestamp(key.version) // The empty version becomes 0.
 		traffic[key.app] = append(traffic[key.app], types.VersionTraffic{
 			Version:           version,
-			Requests:          core.Responses{Succeeded: requests - errors, Failed: errors},
+			Requests:          core.Requests{Sent: requests, Responses: core.Responses{Succeeded: successes, Failed: errors}},
 			RequestsPerSecond: float64(requests) / seconds,
 			ErrorsPerSecond:   float64(errors) / seconds,
 			MeanLatencyMs:     1000 * (total.latency - previous.latency).Seconds() / float64(requests),

@@ -12,18 +12,22 @@ import (
 )
 
 func trafficOf(version core.Timestamp, succeeded, failed uint64, latencyMs float64) []types.VersionTraffic {
-	return []types.VersionTraffic{{Version: version, Requests: core.Responses{Succeeded: succeeded, Failed: failed},
+	return []types.VersionTraffic{{Version: version, Requests: core.Requests{Responses: core.Responses{Succeeded: succeeded, Failed: failed}},
 		RequestsPerSecond: float64(succeeded+failed) / 10, ErrorsPerSecond: float64(failed) / 10, MeanLatencyMs: latencyMs}}
 }
 
 func TestAppThatFailsMostRequestsNeedsAttention(t *testing.T) {
 	const id = "/group-0/app-0"
+	longPolls := trafficOf(start, 0, 6, 1)
+	longPolls[0].Requests.Sent = 100
+
 	for name, c := range map[string]struct {
 		traffic []types.VersionTraffic
 		age     time.Duration
 		want    bool
 	}{
 		"most fail":                 {trafficOf(start, 4, 6, 1), 0, true},
+		"most have no result":       {longPolls, 0, false},
 		"half fail":                 {trafficOf(start, 5, 5, 1), 0, false},
 		"the only two fail":         {trafficOf(start, 0, 2, 1), 0, false},
 		"an earlier version failed": {trafficOf(1, 0, 10, 1), 0, false},

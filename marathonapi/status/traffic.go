@@ -26,7 +26,7 @@ func (r *Reader) releaseResponses(spec core.RunSpec) *types.ReleaseResponses {
 
 // RecentRequests returns the recent requests that the current configuration of a spec has served. Those of earlier
 // configurations do not count, so that a fix or a rollback takes effect at once.
-func (r *Reader) RecentRequests(spec core.RunSpec) (sum core.Responses) {
+func (r *Reader) RecentRequests(spec core.RunSpec) (sum core.Requests) {
 	for _, v := range r.Traffic[spec.SpecID()] {
 		if v.Version != 0 && spec.SpecVersionInfo().IsUpToDate(v.Version) {
 			sum = sum.Plus(v.Requests)

@@ -6,12 +6,13 @@ import (
 )
 
 // VersionTraffic is the traffic of one version of an app or pod in about the last 10 seconds. A TCP connection or UDP session
-// counts as a request. Errors are server errors in HTTP and gRPC, incomplete responses and failed connections.
+// counts as a request. Errors are server errors in HTTP and gRPC, incomplete responses and failed connections. A request whose
+// client has left before the response began has no result.
 type VersionTraffic struct {
 	// Version is 0 for the requests that reached no instance, such as redirects and requests for an app that is down.
 	Version           core.Timestamp `json:"version,omitzero"`
 	Name              string         `json:"name,omitempty"` // the version's number, such as v3; set only by the server
-	Requests          core.Responses `json:"requests"`
+	Requests          core.Requests  `json:"requests"`
 	RequestsPerSecond float64        `json:"requestsPerSecond"`
 	ErrorsPerSecond   float64        `json:"errorsPerSecond"`
 	MeanLatencyMs     float64        `json:"meanLatencyMillis"` // time until the response headers arrive

@@ -23,7 +23,7 @@ func (c *invocation) printRequests(d *types.StatusDetail) {
 	var clauses []string
 	for _, v := range d.Traffic {
 		if v.Version != 0 {
-			clauses = append(clauses, format.Responses(v.Name, v.Requests))
+			clauses = append(clauses, format.Requests(v.Name, v.Requests))
 		}
 	}
 
@@ -66,7 +66,7 @@ func (s *watchedSpec) testedRequests() (counted core.Requests) {
 	for _, v := range s.Traffic {
 		saysMore := cmp.Or(cmp.Compare(v.Requests.Failed, counted.Failed), cmp.Compare(v.Requests.Total(), counted.Total())) > 0
 		if v.Name == s.Version && saysMore {
-			counted.Responses = v.Requests
+			counted.Responses = v.Requests.Responses
 		}
 	}
 	return counted

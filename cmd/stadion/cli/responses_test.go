@@ -13,8 +13,8 @@ func TestDescribeProof(t *testing.T) {
 		d.Version, d.Desired = "v2", 1
 		return &watchedSpec{StatusDetail: d, isReleased: true}
 	}
-	old := types.VersionTraffic{Name: "v1", Requests: core.Responses{Succeeded: 99}}
-	recent := types.VersionTraffic{Name: "v2", Requests: core.Responses{Succeeded: 5, Failed: 2}}
+	old := types.VersionTraffic{Name: "v1", Requests: core.Requests{Responses: core.Responses{Succeeded: 99}}}
+	recent := types.VersionTraffic{Name: "v2", Requests: core.Requests{Responses: core.Responses{Succeeded: 5, Failed: 2}}}
 
 	tried, untried, worker := released(true, ""), released(true, `{"healthChecks":[{}]}`, old), released(false, "")
 	tried.responses = &types.ReleaseResponses{}

@@ -30,7 +30,7 @@ func TestFailedRequestsFailAChangeWithoutWayBack(t *testing.T) {
 		s.Diagnosis = &core.Diagnosis{Reason: core.ReasonRequests, Sentence: "v1 failed 9 of 9 requests."}
 		w.watchRequests(s, 1)
 
-		s.Diagnosis, s.Traffic = nil, []types.VersionTraffic{{Requests: c.later}}
+		s.Diagnosis, s.Traffic = nil, []types.VersionTraffic{{Requests: core.Requests{Responses: c.later}}}
 		w.watchRequests(s, 2)
 
 		if got := s.failure.isFinal(1 + deployments.DoubtLimitMs); got != c.wantFailure {

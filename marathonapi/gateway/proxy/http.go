@@ -161,6 +161,7 @@ func (x *exchange) fail(status int, reason string) {
 
 	x.Header().Set("Cache-Control", "no-store")
 	x.reason = reason
+	x.isUnanswered = true
 	http.Error(x, strconv.Itoa(status)+" "+http.StatusText(status)+": "+reason, status)
 }
 

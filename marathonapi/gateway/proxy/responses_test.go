@@ -136,6 +136,7 @@ func TestClientThatLeavesCountsOnlyWithoutAResponse(t *testing.T) {
 	expect(t, "responses", taken.Compared(), core.Responses{Failed: 1})
 	expect(t, "waiting requests", countWaiting(), 0)
 	expect(t, "errors in the statistics", f.targetStats(0).Errors, 0)
+	expect(t, "successes in the statistics", f.targetStats(0).Successes, 1) // Only the stream has received a response.
 }
 
 // T-52.

@@ -24,6 +24,7 @@ var LatencyBounds = [...]time.Duration{
 type result struct {
 	status            int  // 0 for TCP and UDP
 	failed            bool // the app failed an HTTP request, or a TCP connection or UDP session did not reach a target
+	isUnanswered      bool // the proxy ended an HTTP request before the app had responded
 	latency           time.Duration
 	bytesIn, bytesOut int64
 }
@@ -32,6 +33,7 @@ type result struct {
 type counters struct {
 	byClass           [6]atomic.Uint64
 	errors            atomic.Uint64
+	successes         atomic.Uint64
 	connectFailures   atomic.Uint64
 	bytesIn, bytesOut atomic.Int64
 	latencySum        atomic.Int64
@@ -42,6 +44,8 @@ func (c *counters) record(r result) {
 	c.byClass[min(r.status/100, 5)].Add(1)
 	if r.failed || r.status >= http.StatusInternalServerError {
 		c.errors.Add(1)
+	} else if !r.isUnanswered {
+		c.successes.Add(1)
 	}
 
 	c.bytesIn.Add(r.bytesIn)
@@ -54,6 +58,7 @@ func (c *counters) record(r result) {
 func (c *counters) load() Counts {
 	counts := Counts{
 		Errors:          c.errors.Load(),
+		Successes:       c.successes.Load(),
 		ConnectFailures: c.connectFailures.Load(),
 		BytesIn:         c.bytesIn.Load(),
 		BytesOut:        c.bytesOut.Load(),
@@ -74,6 +79,8 @@ type Counts struct {
 	ByClass [6]uint64
 	// Errors counts server errors in HTTP and gRPC, responses that the app cut short, and connections that reached no target.
 	Errors uint64
+	// Successes omits the errors, and the requests that were rejected by the proxy or abandoned before the app had responded.
+	Successes uint64
 	// ConnectFailures counts failed connection attempts, including retried ones. It is set only in TargetStats.
 	ConnectFailures   uint64
 	BytesIn, BytesOut int64 // payload bytes received from and sent to clients
@@ -101,6 +108,7 @@ func (c *Counts) Add(other Counts) {
 		c.LatencyBuckets[i] += n
 	}
 	c.Errors += other.Errors
+	c.Successes += other.Successes
 	c.ConnectFailures += other.ConnectFailures
 	c.BytesIn += other.BytesIn
 	c.BytesOut += other.BytesOut
