@@ -21,7 +21,9 @@ func TestReplaceRenewAndRecover(t *testing.T) {
 	cli := "STADION_URL=https://" + first.Host + ":8443 STADION_USER=admin STADION_PASSWORD=" + password + " stadion "
 	const trust = " --ca-file /var/lib/stadion/ca.crt"
 	const asJSON = " -H 'Content-Type: application/json' -d "
-	first.Await(curl(first, password, "/v2/apps") + asJSON + `'{"id":"/web","cmd":"sleep 1000","cpus":0.1,"mem":16}'`)
+
+	// The request must be repeatable, because an attempt that times out may have created the app.
+	first.Await(curl(first, password, "/v2/apps/web?force=true") + " -X PUT" + asJSON + `'{"cmd":"sleep 1000","cpus":0.1,"mem":16}'`)
 	first.Await(cli + "task list -o name" + trust + " >/run/tasks; test -s /run/tasks")
 	first.Run(`(n=0; until [ -e /run/stop ]; do n=$((n + 1)); sleep 0.2; ` + curl(first, password, "/v2/groups") + asJSON +
 		`'{"id":"/g'$n'"}' && echo '"/g'$n'"' >>/run/acknowledged; done; touch /run/stopped) >/dev/null 2>&1 &`)
