@@ -183,6 +183,5 @@ const (
 	AdviceShowCluster AdviceVerb = "cluster"
 	AdviceRevert      AdviceVerb = "revert"  // deployment (rolls back all of its changes)
 	AdvicePromote     AdviceVerb = "promote" // app or pod
-	AdviceKill        AdviceVerb = "kill"    // instance
 	AdviceWipe        AdviceVerb = "wipe"    // instance (expunges it and destroys its volumes)
 )

@@ -124,10 +124,10 @@ var situations = map[string]func(*follower){
 	},
 	"task that ignores SIGTERM": func(f *follower) {
 		f.deploy(wait, `{"id":"/stubborn","cmd":"trap '' TERM; echo up; sleep 1000","cpus":0.01,"mem":16,
-			"taskKillGracePeriodSeconds":20}`)
+			"taskKillGracePeriodSeconds":600}`)
 		f.until("stadion logs /stubborn", `^up`)
 		f.run("stadion scale /stubborn 0"+noWait, 0)
-		f.follow("stadion why /stubborn", "Kill now")
+		f.follow("stadion why /stubborn", "Show log")
 	},
 	"deleted app": func(f *follower) {
 		f.write("apps.json", app("/deleted", ""))

@@ -120,7 +120,7 @@ func TestDiagnoses(t *testing.T) {
 		{"canary", situationNamed("a canary"), "1 canary instance is ready to promote. [Promote]"},
 		{"another one", situationNamed("an earlier step"), "Waiting for /db: No offers have been received"},
 		{"will not die", situationNamed("a task that does not end, upgraded"),
-			"asked to stop but is still running. [Kill now]"},
+			"asked to stop but is still running. [Show log]"},
 		{"agent lost", func(r *rig) { r.status(r.deployRunning(`{"id":"/web",` + waitLong + `}`)[0], "TASK_UNREACHABLE") },
 			"Unhealthy: No instances are available. Agent a has been unreachable for 2 s. " +
 				"Its instances will be replaced in 9 min. [Replace now]"},

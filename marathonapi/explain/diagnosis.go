@@ -254,8 +254,7 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 				format.ShortID(i.ID), i.Agent.Host),
 			Outlook: "Stadion holds a kill until the gateways have removed the instance, its requests have finished " +
 				"and the kill delay has passed. The agent will kill it when its grace period expires.",
-			Advice: append([]core.Advice{{Label: "Kill now", Verb: core.AdviceKill, Target: string(i.ID)}},
-				logAdvice(i)...),
+			Advice: logAdvice(i), // Another kill would not shorten the grace period.
 		}
 	case reason == "update" && s.hasInherited():
 		return core.Diagnosis{

@@ -314,7 +314,6 @@ var adviceCommands = map[core.AdviceVerb]string{
 	core.AdviceShowAgent:   "agent show TARGET",
 	core.AdviceShowCluster: "cluster",
 	core.AdvicePromote:     "promote TARGET",
-	core.AdviceKill:        "task kill TARGET",
 	core.AdviceWipe:        "task kill TARGET --wipe",
 	core.AdviceRevert:      "rollback TARGET",
 }
