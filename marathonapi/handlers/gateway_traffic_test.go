@@ -12,7 +12,8 @@ import (
 )
 
 func trafficOf(version core.Timestamp, succeeded, failed uint64, latencyMs float64) []types.VersionTraffic {
-	return []types.VersionTraffic{{Version: version, Requests: core.Requests{Responses: core.Responses{Succeeded: succeeded, Failed: failed}},
+	requests := core.Requests{Responses: core.Responses{Succeeded: succeeded, Failed: failed}}
+	return []types.VersionTraffic{{Version: version, Requests: requests,
 		RequestsPerSecond: float64(succeeded+failed) / 10, ErrorsPerSecond: float64(failed) / 10, MeanLatencyMs: latencyMs}}
 }
 
