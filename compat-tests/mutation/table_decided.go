@@ -46,7 +46,7 @@ var decided = []mutation{
 	{"leave the row of an ended deployment", "E.1.14", "leader/machine/deploy.go",
 		"\tm.state.RemoveDeployment(id)\n\tm.forgetDeployment(d)\n", "\tm.forgetDeployment(d)\n", []string{machine, simulation}},
 	{"leave a step when one action is done", "R7", "leader/machine/deploy.go",
-		"if len(m.deploys.completedActions[id]) < len(d.CurrentActions()) {", "if len(m.deploys.completedActions[id]) == 0 {", []string{machine, simulation}},
+		"if len(m.completedActions[id]) < len(d.CurrentActions()) {", "if len(m.completedActions[id]) == 0 {", []string{machine, simulation}},
 	{"look at a running action only when something happens", "I11 R9", "leader/machine/deploy.go",
 		"m.timers.setIfEarlier(timerSpec, string(a.Spec), m.now+actionRecheckMs)", "_ = actionRecheckMs", []string{machine, simulation}},
 	{"lose touched specs when a batch is full", "I11 R9", "leader/machine/deploy.go",

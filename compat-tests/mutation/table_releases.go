@@ -32,7 +32,7 @@ var released = []mutation{
 	{"remove a failed deployment from the list", "releases", "leader/machine/cancel.go",
 		"m.state.PutFailedDeployment(failed)", "", scenario("pod")},
 	{"blame a release for its agent", "releases", "leader/machine/release.go",
-		"&& !m.queue.IsOnlyAgent(i.Agent)", "&& m.queue.IsOnlyAgent(i.Agent)", []string{explorer + " Agent"}},
+		"&& !m.machine.isOnlyAgent(i.Agent)", "&& m.machine.isOnlyAgent(i.Agent)", []string{explorer + " Agent"}},
 	{"protect a minimum that the app never had", "releases", "deployments/room.go",
 		"return v.PriorCount", "return r.minHealthy", []string{explorer + " Growing"}},
 	{"fail a release that will find room", "releases", "leader/observed/judge.go",

@@ -82,7 +82,7 @@ func (m *Machine) stopDeployment(d *core.Deployment, by core.Author) error {
 
 	m.abandonDeployment(d.ID, deploymentOutcome{result: core.ResultStopped, by: by})
 	for _, a := range d.AffectedSpecs() {
-		m.setRelease(a.Spec, nil)
+		m.releases.setRelease(a.Spec, nil)
 		if _, exists := m.state.Spec(a.Spec); exists {
 			m.specs.surplusKeptUntil[a.Spec] = m.now.Add(ms(m.cfg.ScaleIntervalMs))
 		}

@@ -59,19 +59,6 @@ func newSpecWork() specWork {
 	}
 }
 
-// deploymentProgress holds the progress of the current step of each running deployment.
-type deploymentProgress struct {
-	completedActions map[string]map[core.PathID]bool // by deployment ID and spec
-	stalls           map[stallKey]*actionProgress    // the last progress of each action, for detecting stalls
-}
-
-func newDeploymentProgress() deploymentProgress {
-	return deploymentProgress{
-		completedActions: make(map[string]map[core.PathID]bool),
-		stalls:           make(map[stallKey]*actionProgress),
-	}
-}
-
 // reachedCreateLimit reports whether this Settle has reached its limit of new instances, and if so requests another
 // batch. New instances are not stored, so the row limit does not apply to them. Without a separate limit, creating a
 // million instances at once could block the loop until the leader's lease expires.
@@ -148,9 +135,9 @@ func (m *Machine) settleSpec(id core.PathID) {
 
 	d, isHeld := m.state.HolderOf(id)
 	if isHeld && m.state.Release(id) != nil {
-		m.settleRelease(id, d)
+		m.releases.settleRelease(id, d)
 	}
-	m.advanceStable(id, false)
+	m.releases.advanceStable(id, false)
 	m.settleOutdated(id, isHeld)
 
 	if isHeld {
@@ -187,7 +174,7 @@ func (m *Machine) maintainStableVersion(id core.PathID, d *core.Deployment) {
 // runAction starts and stops the instances that one action of the current step requires, and records when the action is
 // complete.
 func (m *Machine) runAction(d *core.Deployment, a core.Action) {
-	if m.deploys.completedActions[d.ID][a.Spec] {
+	if m.completedActions[d.ID][a.Spec] {
 		return
 	}
 	m.moveUnprovenInstances(a.Spec)
@@ -195,14 +182,14 @@ func (m *Machine) runAction(d *core.Deployment, a core.Action) {
 	view := m.specView(a, d)
 	decision := m.nextDecision(m.actionWithInherited(d, a), view)
 	m.applyDecision(a, view, decision)
-	m.trackProgress(d, a, view, decision)
+	m.releases.trackProgress(d, a, view, decision)
 
 	// A start action completes at once, so it proves nothing about the version.
 	hasDelivered := decision.Done || decision.IsDelivered
 	if hasDelivered && a.Kind != core.ActionStart {
 		change, _ := d.ChangeOf(a.Spec)
 		isNewConfiguration := a.Kind == core.ActionRestart || change.From == 0
-		m.advanceStable(a.Spec, isNewConfiguration)
+		m.releases.advanceStable(a.Spec, isNewConfiguration)
 	}
 
 	if decision.Done {
@@ -215,9 +202,9 @@ func (m *Machine) runAction(d *core.Deployment, a core.Action) {
 	if decision.RecheckAt != 0 {
 		m.timers.setIfEarlier(timerSpec, string(a.Spec), decision.RecheckAt)
 	}
-	m.reviewExpiredDoubts(a.Spec)
-	m.judgeCandidate(a.Spec)
-	m.publishDeadline(a.Spec)
+	m.releases.reviewExpiredDoubts(a.Spec)
+	m.releases.judgeCandidate(a.Spec)
+	m.releases.publishDeadline(a.Spec)
 }
 
 // completeIdleActions completes the actions of a step that has just begun, up to the first one that has work. Otherwise, the
@@ -268,10 +255,10 @@ func hasLaterAction(d *core.Deployment, id core.PathID) bool {
 
 // completeAction records that an action of the current step is complete.
 func (m *Machine) completeAction(d *core.Deployment, a core.Action) {
-	if m.deploys.completedActions[d.ID] == nil {
-		m.deploys.completedActions[d.ID] = make(map[core.PathID]bool)
+	if m.completedActions[d.ID] == nil {
+		m.completedActions[d.ID] = make(map[core.PathID]bool)
 	}
-	m.deploys.completedActions[d.ID][a.Spec] = true
+	m.completedActions[d.ID][a.Spec] = true
 }
 
 // nextDecision returns the decision of deployments.Next, which stops no instance whose replacement cannot launch.
@@ -387,7 +374,7 @@ func (m *Machine) beginStep(d *core.Deployment, n int) {
 	updated.StepStartedAt = m.now
 	m.removeDueSpecs(&updated)
 	m.state.PutDeployment(&updated)
-	delete(m.deploys.completedActions, d.ID)
+	delete(m.completedActions, d.ID)
 
 	m.publishDeployment("deployment_info", &updated, stepEventBody(&updated))
 	m.health.publishCheckEvents(&updated)
@@ -427,7 +414,7 @@ func (m *Machine) finishStep(id string) bool {
 	}
 
 	// Comparing the counts is enough, because a step has at most one action per spec.
-	if len(m.deploys.completedActions[id]) < len(d.CurrentActions()) {
+	if len(m.completedActions[id]) < len(d.CurrentActions()) {
 		return false
 	}
 
@@ -457,11 +444,17 @@ func (m *Machine) finishStep(id string) bool {
 	return false
 }
 
+// forgetDeployment discards the in-memory state of a deployment that has finished.
+func (m *Machine) forgetDeployment(d *core.Deployment) {
+	delete(m.completedActions, d.ID)
+	m.releases.forgetProgress(d)
+}
+
 // finishEarly lets a deployment succeed without waiting for its stopping instances. See observed.GivesWay. If the batch has no room
 // for the removal of all volumes, the deployment remains, so that the change replaces it and the other volumes are kept.
 func (m *Machine) finishEarly(d *core.Deployment) {
 	for _, a := range d.CurrentActions() {
-		if !m.deploys.completedActions[d.ID][a.Spec] {
+		if !m.completedActions[d.ID][a.Spec] {
 			m.finishAction(d, a)
 		}
 	}

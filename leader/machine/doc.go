@@ -20,6 +20,7 @@ subjects to parts, each of which owns its data:
 	queue.Queue       offers/queue      matches waiting instances with offers
 	jobrunner.Runner  leader/jobrunner  starts the runs of jobs and workflows
 	bindingTracker    bindings.go       ties the instances of bound apps to the tasks of their targets
+	releaseManager    release.go        judges releases, and records the stable versions
 	killHolder        kill_delay.go     postpones kills until the instances receive no traffic
 	startHider        hidden_starts.go  keeps new tasks from other load balancers until they can serve
 	agentTracker      agent_gateways.go follows the gateways of agents, and holds kills for their callers

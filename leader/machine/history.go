@@ -82,7 +82,7 @@ func (m *Machine) recordEndedInstance(i *core.Instance) {
 		isOnlyAgent := previous == nil || (previous.IsAgentSuspected && previous.AgentID == ended.AgentID)
 		isRecent := m.now < ended.FailingSince+observed.ProgressDeadlineMs
 		mayBeFailover := ended.Reason == offers.ReasonFilesNotDownloaded && m.now < ended.FailingSince+downloadGraceMs
-		ended.IsAgentSuspected = mayBeFailover || (isOnlyAgent && isRecent && m.mayBlameAgent(i, spec))
+		ended.IsAgentSuspected = mayBeFailover || (isOnlyAgent && isRecent && m.releases.mayBlameAgent(i, spec))
 	}
 	m.state.AddEndedInstance(ended)
 }

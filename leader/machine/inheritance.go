@@ -272,7 +272,7 @@ func (m *Machine) stopOutdatedDeployment(d *core.Deployment) {
 	ch.By = core.Author{Client: core.ClientServer}
 	if len(ch.Put) > 0 {
 		withdrawal, err := m.applyChange(ch, nil, rollback{deploymentID: d.ID, isStop: true})
-		m.logRollback(d, outcome.reason, err)
+		m.releases.logRollback(d, outcome.reason, err)
 
 		// Only the restored definitions are needed. The deployment of the withdrawal would stop the inherited instances.
 		m.abandonDeployment(withdrawal.Deployment, outcome)
@@ -280,7 +280,7 @@ func (m *Machine) stopOutdatedDeployment(d *core.Deployment) {
 
 	m.abandonDeployment(d.ID, outcome)
 	for _, a := range d.AffectedSpecs() {
-		m.setRelease(a.Spec, nil)
+		m.releases.setRelease(a.Spec, nil)
 	}
 }
 

@@ -281,7 +281,7 @@ func (m *Machine) killInstances(requestID uint64, cmd KillInstances) {
 			continue
 		}
 		wipe.result.Instances = append(wipe.result.Instances, i)
-		m.recordRequestedKill(i)
+		m.releases.recordRequestedKill(i)
 
 		if !cmd.Wipe {
 			m.killToRestart(i, core.KilledByUser)

@@ -3,6 +3,7 @@ package machine
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -19,18 +20,18 @@ type Machine struct {
 	jobs      *jobrunner.Runner // starts the runs of jobs and workflows
 	bindings  *bindingTracker   // ties the instances of bound apps to the tasks of their targets
 	heldKills *killHolder       // postpones kills until the instances receive no traffic
-	starts    *startHider
-	agents    *agentTracker  // follows the gateways of agents and their callers
-	budget    *budgetKeeper  // limits the size of the state
-	volumes   *volumeManager // tracks reservations and persistent volumes
-	health    *healthChecker // runs health checks and readiness checks
+	starts    *startHider       // keeps new tasks from other load balancers until they can serve
+	releases  *releaseManager   // judges releases, and records the stable versions
+	agents    *agentTracker     // follows the gateways of agents and their callers
+	budget    *budgetKeeper     // limits the size of the state
+	volumes   *volumeManager    // tracks reservations and persistent volumes
+	health    *healthChecker    // runs health checks and readiness checks
 
 	connections []*connection // one for each engine
 
 	// The following fields belong to the lifecycle of instances and deployments. The comment of each field names the file
 	// that maintains it.
 	specs              specWork             // deploy.go
-	deploys            deploymentProgress   // deploy.go
 	launches           launchTracker        // unreachable.go
 	limiter            replacementLimiter   // replacement_limit.go
 	stranded           strandedInstances    // disabled_engine.go
@@ -41,18 +42,17 @@ type Machine struct {
 	loggedTaskIDs      map[core.TaskID]bool // task_status.go: unparsable task IDs that have been logged
 	rolesSweptAt       core.Timestamp       // roles.go: time of the last check for unused roles
 
-	evidence map[core.PathID]*releaseEvidence // responses.go
+	completedActions map[string]map[core.PathID]bool // deploy.go: of the current step, by deployment ID and spec
 }
 
 // New returns a Machine for a loaded state. The first input must be Begin.
 func New(cfg Config, loaded *state.State) *Machine {
 	m := &Machine{
-		shared:        newShared(cfg, loaded),
-		specs:         newSpecWork(),
-		deploys:       newDeploymentProgress(),
-		heirs:         make(map[core.PathID]bool),
-		loggedTaskIDs: make(map[core.TaskID]bool),
-		evidence:      make(map[core.PathID]*releaseEvidence),
+		shared:           newShared(cfg, loaded),
+		specs:            newSpecWork(),
+		completedActions: make(map[string]map[core.PathID]bool),
+		heirs:            make(map[core.PathID]bool),
+		loggedTaskIDs:    make(map[core.TaskID]bool),
 	}
 	m.limiter.init()
 
@@ -76,6 +76,7 @@ func New(cfg Config, loaded *state.State) *Machine {
 	m.bindings = newBindingTracker(&m.shared, m)
 	m.heldKills = newKillHolder(&m.shared, m)
 	m.starts = &startHider{shared: &m.shared, machine: m}
+	m.releases = newReleaseManager(&m.shared, m)
 	m.volumes = newVolumeManager(&m.shared, m)
 	m.health = newHealthChecker(&m.shared, m)
 
@@ -173,7 +174,21 @@ func (m *Machine) settleAgents() {
 	}
 }
 
+// The following methods connect one part to another. The parts' interfaces describe them.
+
 func (m *Machine) passAgents(kills []heldKill) []heldKill { return m.agents.passKills(kills) }
+
+func (m *Machine) reportResponses(c ReportResponses) { m.releases.reportResponses(c) }
+
+func (m *Machine) markJobsDirty(id core.PathID) { m.jobs.MarkSpecDirty(id) }
+
+func (m *Machine) isOnlyAgent(agent *core.AgentInfo) bool { return m.queue.IsOnlyAgent(agent) }
+
+func (m *Machine) checkStoreSpace(size int) error { return m.budget.CheckStoreSpace(m.scope, size) }
+
+func (m *Machine) reconnectWaitOf(id core.PathID) time.Duration {
+	return m.heldKills.reconnectWaitOf(id)
+}
 
 // updateGauges updates the values of the gauge metrics.
 func (m *Machine) updateGauges() {
@@ -331,9 +346,9 @@ func (m *Machine) handleRequest(r Request) {
 		result, err := m.cancelDeployment(c)
 		m.reply(r.ID, result, err)
 	case Promote:
-		m.reply(r.ID, nil, m.promote(c))
+		m.reply(r.ID, nil, m.releases.promote(c))
 	case SetCanaryWeight:
-		m.reply(r.ID, nil, m.setCanaryWeight(c))
+		m.reply(r.ID, nil, m.releases.setCanaryWeight(c))
 	case Restore:
 		result, err := m.restore(c)
 		m.reply(r.ID, result, err)
@@ -360,7 +375,7 @@ func (m *Machine) handleRequest(r Request) {
 	case ReportGateway:
 		m.reply(r.ID, nil, m.heldKills.reportGateway(c))
 	case ReportResponses:
-		m.reportResponses(c)
+		m.releases.reportResponses(c)
 		m.reply(r.ID, nil, nil)
 	case ReportAgents:
 		m.agents.handleReports(c)

@@ -3,6 +3,7 @@ package machine
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -10,10 +11,51 @@ import (
 	"stadion/leader/observed"
 )
 
+// machineForReleases lists the methods of Machine that the releaseManager uses.
+type machineForReleases interface {
+	// applyChange stores a change of the tree and starts its deployment. On an error, it changes nothing.
+	applyChange(ch core.Change, origin *RequestOrigin, reverts rollback) (UpdateResult, error)
+	// stopInstance kills an instance, and does not launch it again.
+	stopInstance(i *core.Instance, reason string, permanent bool)
+	// killToRestart kills an instance, which is then launched again.
+	killToRestart(i *core.Instance, reason string)
+	// describeLaunch returns the record of an instance's latest launch.
+	describeLaunch(i *core.Instance) *core.EndedInstance
+	// markDirty queues a spec for reconciliation.
+	markDirty(id core.PathID)
+	// markJobsDirty queues the jobs that wait for a spec for reconciliation.
+	markJobsDirty(id core.PathID)
+	// isOnlyAgent reports whether an agent's engine has no other agent.
+	isOnlyAgent(agent *core.AgentInfo) bool
+	// checkStoreSpace returns an error if the current request may not write that many bytes.
+	checkStoreSpace(size int) error
+	// reconnectWaitOf returns for how much longer the kills of a spec may wait for load balancers to find this leader.
+	reconnectWaitOf(id core.PathID) time.Duration
+}
+
+// releaseManager decides whether a new version works. It runs the deadlines of releases, judges their failures and responses,
+// promotes canaries, starts rollbacks and records the stable versions. The planner decides which instances start and stop.
+type releaseManager struct {
+	*shared
+	machine machineForReleases
+
+	evidence map[core.PathID]*releaseEvidence // the responses during each running release
+	stalls   map[stallKey]*actionProgress     // the last progress of each running action
+}
+
+func newReleaseManager(s *shared, machine machineForReleases) *releaseManager {
+	return &releaseManager{
+		shared:   s,
+		machine:  machine,
+		evidence: make(map[core.PathID]*releaseEvidence),
+		stalls:   make(map[stallKey]*actionProgress),
+	}
+}
+
 // setRelease stores a new release of a spec, or ends the release if r is nil. The deadlines start again.
-func (m *Machine) setRelease(id core.PathID, r *core.Release) {
+func (m *releaseManager) setRelease(id core.PathID, r *core.Release) {
 	m.state.PutRelease(id, r)
-	m.jobs.MarkSpecDirty(id) // The new definition of a job may be waiting for this release.
+	m.machine.markJobsDirty(id) // The new definition of a job may be waiting for this release.
 	m.forgetEvidence(id)
 	m.state.SetReleaseDeadline(id, core.ReleaseDeadline{})
 	m.cancelCountdown(timerDeadline, string(id))
@@ -22,7 +64,7 @@ func (m *Machine) setRelease(id core.PathID, r *core.Release) {
 
 // storeReleases stores the releases and stable versions that result from an update, before its definitions are stored. It
 // returns the releases that the update replaces.
-func (m *Machine) storeReleases(ch core.Change, u *deployments.Update) (before map[core.PathID]*core.Release) {
+func (m *releaseManager) storeReleases(ch core.Change, u *deployments.Update) (before map[core.PathID]*core.Release) {
 	before = make(map[core.PathID]*core.Release)
 	actions := deployments.ActionsIn(u.Steps)
 	for _, c := range u.Changes {
@@ -38,7 +80,7 @@ func (m *Machine) storeReleases(ch core.Change, u *deployments.Update) (before m
 		} else {
 			m.setRelease(c.ID, u.Releases[c.ID])
 		}
-		m.markDirty(c.ID)
+		m.machine.markDirty(c.ID)
 
 		if old, existed := m.state.Spec(c.ID); existed && exists {
 			m.carryStable(old, s, ch.Kind.RejectsCurrent())
@@ -52,7 +94,7 @@ func (m *Machine) storeReleases(ch core.Change, u *deployments.Update) (before m
 }
 
 // dismissFailuresOf removes the failed deployments of the specs that a user changes. Scaling does so only with force.
-func (m *Machine) dismissFailuresOf(ch core.Change) {
+func (m *releaseManager) dismissFailuresOf(ch core.Change) {
 	isPlainScaling := ch.Kind == core.ChangeScaling && !ch.Force
 	if ch.By.IsAutomatic() || isPlainScaling {
 		return
@@ -67,13 +109,13 @@ func (m *Machine) dismissFailuresOf(ch core.Change) {
 }
 
 // settleRelease starts the timeout of a spec's release, and lets a Waiting release begin when its turn has come in d.
-func (m *Machine) settleRelease(id core.PathID, d *core.Deployment) {
+func (m *releaseManager) settleRelease(id core.PathID, d *core.Deployment) {
 	r := *m.state.Release(id)
 
 	// The timeout includes all waiting, so it runs even before the release's turn has come. Only a new leader's wait for the
 	// load balancers is added, because no user can plan for it.
 	if r.Policy.TimeoutSeconds > 0 {
-		timeoutMs := 1000*int64(r.Policy.TimeoutSeconds) + m.heldKills.reconnectWaitOf(id).Milliseconds()
+		timeoutMs := 1000*int64(r.Policy.TimeoutSeconds) + m.machine.reconnectWaitOf(id).Milliseconds()
 		m.startCountdown(timerDeadline, string(id), timeoutMs, m.appendEnginesOf(nil, id)...)
 	}
 
@@ -87,7 +129,7 @@ func (m *Machine) settleRelease(id core.PathID, d *core.Deployment) {
 		r.State = core.ReleaseCanary
 	}
 	m.state.PutRelease(id, &r)
-	delete(m.deploys.stalls, stallKey{d.ID, id}) // The time spent waiting does not count toward a stall.
+	delete(m.stalls, stallKey{d.ID, id}) // The time spent waiting does not count toward a stall.
 
 	if r.Fallback == 0 && !r.IsReplacement { // A new spec has nothing to return to.
 		m.setRelease(id, nil)
@@ -96,7 +138,7 @@ func (m *Machine) settleRelease(id core.PathID, d *core.Deployment) {
 
 // watchProgress runs the progress deadline of a release. The deadline allows for the launch timeout and for the grace periods
 // of the health checks. It does not run while the release waits for a user, a dependency, the gateways or a slow shutdown.
-func (m *Machine) watchProgress(v *deployments.SpecView, decision deployments.Decision, hasProgressed bool) {
+func (m *releaseManager) watchProgress(v *deployments.SpecView, decision deployments.Decision, hasProgressed bool) {
 	if v.Release == nil || !v.Release.Policy.IsEnabled() || v.Release.Policy.TimeoutSeconds > 0 {
 		return
 	}
@@ -116,7 +158,7 @@ func (m *Machine) watchProgress(v *deployments.SpecView, decision deployments.De
 
 // judgeCandidate fails a protected release whose new instances do not fit, or stay unhealthy after their grace period. A timeout
 // in the policy replaces both conditions.
-func (m *Machine) judgeCandidate(id core.PathID) {
+func (m *releaseManager) judgeCandidate(id core.PathID) {
 	view := &m.state.View
 	r := view.Release(id)
 	if !observed.IsProtected(view, id) || r.Policy.TimeoutSeconds > 0 || r.Is(core.ReleaseWaiting) {
@@ -143,7 +185,7 @@ func (m *Machine) judgeCandidate(id core.PathID) {
 }
 
 // requestedCount returns the number of instances of a candidate that must fit. Later scaling is not the fault of the candidate.
-func (m *Machine) requestedCount(candidate core.RunSpec, r *core.Release) int {
+func (m *releaseManager) requestedCount(candidate core.RunSpec, r *core.Release) int {
 	if r.NeedsPromotion() {
 		return deployments.PlannedCanaries(candidate, r)
 	}
@@ -153,17 +195,17 @@ func (m *Machine) requestedCount(candidate core.RunSpec, r *core.Release) int {
 }
 
 // handleTimeout fails a release that has exceeded the timeout of its policy.
-func (m *Machine) handleTimeout(id core.PathID) {
+func (m *releaseManager) handleTimeout(id core.PathID) {
 	m.failRelease(id, failureCause{reason: observed.ReasonTimeout, isOverdue: true}, m.stuckCandidates(id)...)
 }
 
 // handleProgressDeadline fails a release that has stopped making progress, unless a single agent may be the cause.
-func (m *Machine) handleProgressDeadline(id core.PathID) {
+func (m *releaseManager) handleProgressDeadline(id core.PathID) {
 	m.retryOrFail(id, m.stuckCandidates(id), failureCause{reason: observed.ReasonNoProgress, isOverdue: true})
 }
 
 // launchedCandidates returns the launched instances of a spec's current definition that are meant to run.
-func (m *Machine) launchedCandidates(id core.PathID) (launched []*core.Instance) {
+func (m *releaseManager) launchedCandidates(id core.PathID) (launched []*core.Instance) {
 	spec, exists := m.state.Spec(id)
 	if !exists {
 		return nil
@@ -178,12 +220,12 @@ func (m *Machine) launchedCandidates(id core.PathID) (launched []*core.Instance)
 }
 
 // stuckCandidates returns those of the launchedCandidates that have never been available.
-func (m *Machine) stuckCandidates(id core.PathID) []*core.Instance {
+func (m *releaseManager) stuckCandidates(id core.PathID) []*core.Instance {
 	return slices.DeleteFunc(m.launchedCandidates(id), func(i *core.Instance) bool { return m.availabilityOf(i) != core.Unproven })
 }
 
 // retryOrFail launches the stuck instances of a candidate again if one agent may be the cause, and fails the release otherwise.
-func (m *Machine) retryOrFail(id core.PathID, stuck []*core.Instance, cause failureCause) {
+func (m *releaseManager) retryOrFail(id core.PathID, stuck []*core.Instance, cause failureCause) {
 	retried := m.instancesToRetry(id, stuck)
 	if len(retried) == 0 {
 		m.failRelease(id, cause, stuck...)
@@ -197,7 +239,7 @@ func (m *Machine) retryOrFail(id core.PathID, stuck []*core.Instance, cause fail
 
 // instancesToRetry returns the stuck instances of a candidate that may work on another agent. It returns none if the candidate
 // is stuck or has failed on several agents, or if one of the instances responds.
-func (m *Machine) instancesToRetry(id core.PathID, stuck []*core.Instance) []*core.Instance {
+func (m *releaseManager) instancesToRetry(id core.PathID, stuck []*core.Instance) []*core.Instance {
 	r := m.state.Release(id)
 
 	hasFailedOnSeveralAgents := r.FailedOn == "" && r.Failures > 0
@@ -213,20 +255,22 @@ func (m *Machine) instancesToRetry(id core.PathID, stuck []*core.Instance) []*co
 
 // respondsWithError reports whether an instance fails a check with an HTTP status. Its agent has started it and its network
 // works, so the failure is not the fault of the agent.
-func (m *Machine) respondsWithError(i *core.Instance) bool { return m.failedCheckOf(i).Status != 0 }
+func (m *releaseManager) respondsWithError(i *core.Instance) bool {
+	return m.failedCheckOf(i).Status != 0
+}
 
 // mayRetryElsewhere reports whether an instance is in its first launch, and its next launch could use another agent.
-func (m *Machine) mayRetryElsewhere(i *core.Instance) bool {
-	return !i.IsRelaunched && i.Reservation == nil && !m.queue.IsOnlyAgent(i.Agent)
+func (m *releaseManager) mayRetryElsewhere(i *core.Instance) bool {
+	return !i.IsRelaunched && i.Reservation == nil && !m.machine.isOnlyAgent(i.Agent)
 }
 
 // retryElsewhere kills an instance of a candidate without counting a failure, and restarts the progress deadline.
-func (m *Machine) retryElsewhere(i *core.Instance) {
+func (m *releaseManager) retryElsewhere(i *core.Instance) {
 	r := *m.state.Release(i.Spec)
 	r.FailedOn = i.Agent.ID // If the candidate is also stuck on another agent, this one was not the cause.
 	hadEvidence := m.evidence[i.Spec] != nil
 	m.setRelease(i.Spec, &r)
-	m.killToRestart(i, deployments.KilledForRetry)
+	m.machine.killToRestart(i, deployments.KilledForRetry)
 
 	// The discarded evidence may have shown further doubts, which the next reports must have time to show again.
 	if candidate, exists := m.state.Spec(i.Spec); exists && hadEvidence {
@@ -236,7 +280,7 @@ func (m *Machine) retryElsewhere(i *core.Instance) {
 
 // appendEnginesOf appends the engines that run the tasks of a spec or are selected for its new instances. It skips
 // duplicates, and engines that the server is not configured for.
-func (m *Machine) appendEnginesOf(engines []core.Engine, id core.PathID) []core.Engine {
+func (m *releaseManager) appendEnginesOf(engines []core.Engine, id core.PathID) []core.Engine {
 	add := func(e core.Engine) {
 		if !slices.Contains(engines, e) && m.cfg.Offers.HasEngine(e) {
 			engines = append(engines, e)
@@ -257,7 +301,7 @@ func (m *Machine) appendEnginesOf(engines []core.Engine, id core.PathID) []core.
 
 // countFailure counts a failed instance of the current definition against its trial or its release. Failures on a single agent
 // may be the fault of that agent. They fail a release only after a retry, and only if no candidate is launched elsewhere.
-func (m *Machine) countFailure(i *core.Instance) {
+func (m *releaseManager) countFailure(i *core.Instance) {
 	spec, exists := m.state.Spec(i.Spec)
 	if !exists || !spec.SpecVersionInfo().IsUpToDate(i.Version) {
 		return
@@ -298,7 +342,7 @@ func (m *Machine) countFailure(i *core.Instance) {
 
 // mayBlameAgent reports whether the failure of an instance may be the fault of its agent, given that its configuration has failed
 // on no other agent. That is the case until another agent has had its chance.
-func (m *Machine) mayBlameAgent(failed *core.Instance, spec core.RunSpec) bool {
+func (m *releaseManager) mayBlameAgent(failed *core.Instance, spec core.RunSpec) bool {
 	if m.respondsWithError(failed) {
 		return false
 	}
@@ -307,7 +351,7 @@ func (m *Machine) mayBlameAgent(failed *core.Instance, spec core.RunSpec) bool {
 
 // hasLaunchElsewhere reports whether the spec of a failed instance has a launch on another agent. Once the failed instance
 // has been retried, only a launch of the candidate counts.
-func (m *Machine) hasLaunchElsewhere(failed *core.Instance, candidate core.RunSpec) bool {
+func (m *releaseManager) hasLaunchElsewhere(failed *core.Instance, candidate core.RunSpec) bool {
 	for other := range m.state.InstancesOf(failed.Spec) {
 		if !other.IsLaunched() || other.Agent.ID == failed.Agent.ID {
 			continue
@@ -322,7 +366,7 @@ func (m *Machine) hasLaunchElsewhere(failed *core.Instance, candidate core.RunSp
 }
 
 // recordRequestedKill records in a Rolling release that a user has killed one of the instances that it replaces.
-func (m *Machine) recordRequestedKill(i *core.Instance) {
+func (m *releaseManager) recordRequestedKill(i *core.Instance) {
 	spec, _ := m.state.Spec(i.Spec)
 	current := m.state.Release(i.Spec)
 	if current.Is(core.ReleaseRolling) && !spec.SpecVersionInfo().IsUpToDate(i.Version) {
@@ -335,9 +379,9 @@ func (m *Machine) recordRequestedKill(i *core.Instance) {
 // failRelease withdraws the release of a spec and the changes that fail with it. No other function fails a release.
 // A spec without a way back keeps retrying.
 // The suspects are the launched or just terminated instances that caused the failure, if they are known.
-func (m *Machine) failRelease(id core.PathID, cause failureCause, suspects ...*core.Instance) {
+func (m *releaseManager) failRelease(id core.PathID, cause failureCause, suspects ...*core.Instance) {
 	d, isHeld := m.state.HolderOf(id)
-	if !isHeld || !observed.HasWayBack(&m.state.View, id) {
+	if !isHeld || !observed.CanRollBack(&m.state.View, id) {
 		return
 	}
 
@@ -346,7 +390,7 @@ func (m *Machine) failRelease(id core.PathID, cause failureCause, suspects ...*c
 	// A deleted spec cannot return if another request has taken its volume, for example. The release must still end.
 	for _, ch := range deployments.Undo(d, &m.state.View, id) {
 		ch.By = core.Author{Client: core.ClientServer}
-		_, err := m.applyChange(ch, nil, reverts)
+		_, err := m.machine.applyChange(ch, nil, reverts)
 		m.logRollback(d, cause.reason, err)
 		if err == nil {
 			return
@@ -355,7 +399,7 @@ func (m *Machine) failRelease(id core.PathID, cause failureCause, suspects ...*c
 }
 
 // logRollback logs the result of an automatic rollback.
-func (m *Machine) logRollback(d *core.Deployment, reason string, err error) {
+func (m *releaseManager) logRollback(d *core.Deployment, reason string, err error) {
 	if err != nil {
 		m.log(true, "", "failed to roll back deployment %s (%s): %v", d.ID, reason, err)
 		return

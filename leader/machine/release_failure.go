@@ -21,7 +21,9 @@ type failureCause struct {
 }
 
 // collectFailure returns the evidence for the failure of a spec's release in d. See failRelease for the other arguments.
-func (m *Machine) collectFailure(d *core.Deployment, id core.PathID, cause failureCause, suspects []*core.Instance) core.ReleaseFailure {
+func (m *releaseManager) collectFailure(
+	d *core.Deployment, id core.PathID, cause failureCause, suspects []*core.Instance,
+) core.ReleaseFailure {
 	candidate, _ := m.state.Spec(id)
 	f := core.ReleaseFailure{Spec: id, Candidate: candidate.SpecVersionInfo().LastConfigChangeAt, Predecessor: cause.predecessor}
 
@@ -34,7 +36,7 @@ func (m *Machine) collectFailure(d *core.Deployment, id core.PathID, cause failu
 	}
 	if len(suspects) > 0 {
 		witness := m.pickWitness(suspects)
-		f.Launch = m.describeLaunch(witness)
+		f.Launch = m.machine.describeLaunch(witness)
 		f.Check = m.failedCheckOf(witness)
 	}
 
@@ -56,14 +58,14 @@ func (m *Machine) collectFailure(d *core.Deployment, id core.PathID, cause failu
 }
 
 // pickWitness returns the instance that has run longest, because its checks and its log have had the most time to show the fault.
-func (m *Machine) pickWitness(suspects []*core.Instance) *core.Instance {
+func (m *releaseManager) pickWitness(suspects []*core.Instance) *core.Instance {
 	startOf := func(i *core.Instance) core.Timestamp { return cmp.Or(i.ActiveSince, m.now+1) }
 	return slices.MinFunc(suspects, func(a, b *core.Instance) int { return cmp.Compare(startOf(a), startOf(b)) })
 }
 
 // failedCheckOf returns the check that an instance fails or was killed for. A task that has not started or has exited passes no
 // check either, but the check is not the cause.
-func (m *Machine) failedCheckOf(i *core.Instance) core.FailedCheck {
+func (m *releaseManager) failedCheckOf(i *core.Instance) core.FailedCheck {
 	wasKilledByEngine := i.Condition == core.Killed && i.KillReason == ""
 	if i.Condition != core.Running && i.KillReason != core.KilledUnhealthy && !wasKilledByEngine {
 		return core.FailedCheck{}
@@ -80,7 +82,7 @@ var waitDescriptions = map[deployments.WaitReason]string{
 }
 
 // describeWait returns core.ReleaseFailure.WaitingFor for the release of a candidate in d.
-func (m *Machine) describeWait(d *core.Deployment, candidate core.RunSpec) string {
+func (m *releaseManager) describeWait(d *core.Deployment, candidate core.RunSpec) string {
 	id := candidate.SpecID()
 	if m.state.Release(id).Is(core.ReleaseWaiting) {
 		return "a dependency or an earlier step of its deployment"
@@ -110,7 +112,7 @@ func (m *Machine) describeWait(d *core.Deployment, candidate core.RunSpec) strin
 	}
 
 	var waiting deployments.WaitReason
-	if progress := m.deploys.stalls[stallKey{d.ID, id}]; progress != nil {
+	if progress := m.stalls[stallKey{d.ID, id}]; progress != nil {
 		waiting = progress.waiting
 	}
 	return cmp.Or(waitDescriptions[waiting], string(waiting), "the new instances")
@@ -129,7 +131,7 @@ var agentRequirements = map[offers.Reason]string{
 }
 
 // describeLaunchWait is describeWait for a candidate whose instances are in the launch queue.
-func (m *Machine) describeLaunchWait(candidate core.RunSpec) string {
+func (m *releaseManager) describeLaunchWait(candidate core.RunSpec) string {
 	if delay, isDelayed := m.state.Delay(core.ConfigRefOf(candidate)); isDelayed && m.now < delay.Deadline() {
 		return "the next launch after a failure"
 	}
@@ -153,14 +155,14 @@ func (m *Machine) describeLaunchWait(candidate core.RunSpec) string {
 }
 
 // publishDeadline makes the deadline of a protected release visible to the clients that wait for it.
-func (m *Machine) publishDeadline(id core.PathID) {
+func (m *releaseManager) publishDeadline(id core.PathID) {
 	if observed.IsProtected(&m.state.View, id) {
 		m.state.SetReleaseDeadline(id, m.deadlineOf(id))
 	}
 }
 
 // deadlineOf returns the deadline of a protected release. It is zero while the countdowns stand still.
-func (m *Machine) deadlineOf(id core.PathID) core.ReleaseDeadline {
+func (m *releaseManager) deadlineOf(id core.PathID) core.ReleaseDeadline {
 	if m.state.Release(id).Policy.TimeoutSeconds > 0 {
 		return core.ReleaseDeadline{At: m.timers.due[timer{kind: timerDeadline, key: string(id)}]}
 	}

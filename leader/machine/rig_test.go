@@ -82,7 +82,7 @@ func (r *rig) checkNoPendingWork() {
 			continue // the scale check covers specs without a deployment
 		}
 		for _, a := range d.CurrentActions() {
-			if a.Spec != id || r.m.deploys.completedActions[d.ID][id] {
+			if a.Spec != id || r.m.completedActions[d.ID][id] {
 				continue
 			}
 			dec := r.m.nextDecision(r.m.actionWithInherited(d, a), r.m.specView(a, d))

@@ -418,7 +418,7 @@ func (m *Machine) recordTermination(old, i *core.Instance, k int, u offers.Statu
 
 	status := i.Tasks[k].Status
 	if countsAsFailure(i) && !wasNeverLaunched(old, status) {
-		m.countFailure(i)
+		m.releases.countFailure(i)
 	}
 }
 

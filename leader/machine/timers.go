@@ -194,9 +194,9 @@ func (m *Machine) onTimer(t timer) {
 	case timerDropStats:
 		m.queue.DropStats(core.PathID(t.key))
 	case timerDeadline:
-		m.handleTimeout(core.PathID(t.key))
+		m.releases.handleTimeout(core.PathID(t.key))
 	case timerProgress:
-		m.handleProgressDeadline(core.PathID(t.key))
+		m.releases.handleProgressDeadline(core.PathID(t.key))
 	case timerUnreserve:
 		m.volumes.onUnreserveTimer(t.key)
 	case timerResize:

@@ -60,7 +60,7 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	// Store the new definitions.
 	remaining := m.supersedeDeployments(ch, admitted.preparedChange, reverts, d.ID)
 	isCreation := createsOnly(ch, admitted.Update)
-	releasesBefore := m.storeReleases(ch, update)
+	releasesBefore := m.releases.storeReleases(ch, update)
 	m.storeTree(update, ch.NoPlan)
 	m.budget.watchUsage(admitted.payer.scope)
 	m.recordAutoscaledSpecs(d)
@@ -73,13 +73,13 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 		result.Deployment = d.ID
 		result.Created = isCreation
 	}
-	m.stopRequestedInstances(ch.KillRequested)
+	m.releases.stopRequestedInstances(ch.KillRequested)
 	for _, rest := range remaining {
 		m.beginStep(rest, rest.CurrentStep)
 	}
 
 	for _, c := range update.Changes {
-		m.publishWeightChange(c.ID, releasesBefore[c.ID])
+		m.releases.publishWeightChange(c.ID, releasesBefore[c.ID])
 		m.applyChangeToUnknownTasks(c, ch.By)
 	}
 
@@ -116,7 +116,7 @@ func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange,
 	payer := m.budget.payerOf(ch, reverts)
 	m.recordPriorCounts(update)
 	d := m.newDeployment(ch, update, reverts, payer)
-	joinedID := m.joinedDeployment(ch, update)
+	joinedID := m.releases.joinedDeployment(ch, update)
 
 	// A change that joins a running deployment starts none of its own, so it needs neither a slot nor a lock.
 	if joinedID == "" {
@@ -359,7 +359,7 @@ func (m *Machine) removeDueSpecs(d *core.Deployment) {
 		}
 	}
 
-	m.storeReleases(core.Change{}, update)
+	m.releases.storeReleases(core.Change{}, update)
 	m.storeTree(update, false)
 	for _, c := range update.Changes {
 		m.applyChangeToUnknownTasks(c, d.By)

@@ -29,7 +29,7 @@ func isJudgedByRequests(cluster *state.View, v *deployments.SpecView) bool {
 	}
 
 	// Without a way back, no rollback could end a doubt, so the release would wait forever.
-	return v.Target != nil && HasWayBack(cluster, v.Target.SpecID())
+	return v.Target != nil && CanRollBack(cluster, v.Target.SpecID())
 }
 
 // healthyTime measures the minimum healthy time of the instances of one release.

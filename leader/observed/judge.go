@@ -39,11 +39,11 @@ const (
 // IsProtected reports whether a spec has a release that the server withdraws if it fails.
 func IsProtected(cluster *state.View, id core.PathID) bool {
 	r := cluster.Release(id)
-	return r != nil && r.Policy.IsEnabled() && HasWayBack(cluster, id)
+	return r != nil && r.Policy.IsEnabled() && CanRollBack(cluster, id)
 }
 
-// HasWayBack reports whether undoing the release of a spec returns to something that has worked, or to its previous engine.
-func HasWayBack(cluster *state.View, id core.PathID) bool {
+// CanRollBack reports whether undoing the release of a spec returns to something that has worked, or to its previous engine.
+func CanRollBack(cluster *state.View, id core.PathID) bool {
 	if d, isHeld := cluster.HolderOf(id); isHeld && d.IsMove() {
 		return true
 	}

@@ -47,7 +47,7 @@ type releaseEvidence struct {
 
 // reportResponses adds a report to the evidence of the running releases, and fails those whose candidates are worse than
 // their stable versions.
-func (m *Machine) reportResponses(c ReportResponses) {
+func (m *releaseManager) reportResponses(c ReportResponses) {
 	// The evidence has an entry for each gateway, and only the number of registered gateways is limited.
 	_, isGateway := m.state.Gateway(c.Gateway)
 	_, isAgent := m.state.AgentGateway(c.Gateway)
@@ -84,7 +84,7 @@ func (m *Machine) reportResponses(c ReportResponses) {
 }
 
 // reviewExpiredDoubts decides the doubts that have reached their limit. An idle app causes no report that would do so.
-func (m *Machine) reviewExpiredDoubts(id core.PathID) {
+func (m *releaseManager) reviewExpiredDoubts(id core.PathID) {
 	e := m.evidence[id]
 	if e == nil {
 		return
@@ -108,7 +108,7 @@ func (m *Machine) reviewExpiredDoubts(id core.PathID) {
 }
 
 // withPredecessors returns the reported responses, with those of each predecessor added to the spec that replaces it.
-func (m *Machine) withPredecessors(specs []SpecResponses) []SpecResponses {
+func (m *releaseManager) withPredecessors(specs []SpecResponses) []SpecResponses {
 	byID := make(map[core.PathID][]core.InstanceResponses, len(specs))
 	for _, reported := range specs {
 		byID[reported.ID] = reported.Instances
@@ -127,12 +127,12 @@ func (m *Machine) withPredecessors(specs []SpecResponses) []SpecResponses {
 }
 
 // publishEvidence draws the conclusions from the evidence, and makes them visible to the planner and the API.
-func (m *Machine) publishEvidence(id core.PathID, e *releaseEvidence) {
+func (m *releaseManager) publishEvidence(id core.PathID, e *releaseEvidence) {
 	doubts := e.doubts.Review(m.now)
 
 	// The beginning and the end of a doubt decide whether an instance counts as available.
 	if !maps.EqualFunc(doubts, e.summary.Doubts, func(a, b core.Doubt) bool { return a.Since == b.Since }) {
-		m.markDirty(id)
+		m.machine.markDirty(id)
 	}
 
 	e.summary.Doubts = doubts
@@ -144,7 +144,7 @@ func (m *Machine) publishEvidence(id core.PathID, e *releaseEvidence) {
 
 // restartHealthyTimeIfUntried starts the minimum healthy time of promoted canaries again if the app has had requests and they
 // have received none. They would otherwise replace the stable instances before any response could be compared.
-func (m *Machine) restartHealthyTimeIfUntried(id core.PathID) {
+func (m *releaseManager) restartHealthyTimeIfUntried(id core.PathID) {
 	e := m.evidence[id]
 	if e != nil && e.summary.Stable.Count() > 0 && e.summary.Candidate.Count() == 0 {
 		m.restartHealthyTime(id, e)
@@ -152,14 +152,14 @@ func (m *Machine) restartHealthyTimeIfUntried(id core.PathID) {
 }
 
 // restartHealthyTime makes the instances of a candidate prove themselves again, because nothing is known about their responses.
-func (m *Machine) restartHealthyTime(id core.PathID, e *releaseEvidence) {
+func (m *releaseManager) restartHealthyTime(id core.PathID, e *releaseEvidence) {
 	e.summary.HealthyFrom = m.now
-	m.markDirty(id)
+	m.machine.markDirty(id)
 	m.publishEvidence(id, e)
 }
 
 // judgeEvidence fails a release whose candidate is worse than the stable version, or retries the instances that are.
-func (m *Machine) judgeEvidence(e *releaseEvidence, candidate, stable core.RunSpec) {
+func (m *releaseManager) judgeEvidence(e *releaseEvidence, candidate, stable core.RunSpec) {
 	// A policy that tolerates any number of crashes tolerates errors as well.
 	id := candidate.SpecID()
 	release := m.state.Release(id)
@@ -207,7 +207,7 @@ func (m *Machine) judgeEvidence(e *releaseEvidence, candidate, stable core.RunSp
 }
 
 // evidenceOf returns the evidence about a candidate. It discards the evidence about an earlier one.
-func (m *Machine) evidenceOf(candidate core.RunSpec) *releaseEvidence {
+func (m *releaseManager) evidenceOf(candidate core.RunSpec) *releaseEvidence {
 	id, ref := candidate.SpecID(), core.ConfigRefOf(candidate)
 	if e := m.evidence[id]; e == nil || e.candidate != ref {
 		m.evidence[id] = &releaseEvidence{candidate: ref, sampledAt: make(map[string]core.Timestamp)}
@@ -216,7 +216,7 @@ func (m *Machine) evidenceOf(candidate core.RunSpec) *releaseEvidence {
 }
 
 // forgetEvidence discards the responses of a spec's release.
-func (m *Machine) forgetEvidence(id core.PathID) {
+func (m *releaseManager) forgetEvidence(id core.PathID) {
 	if m.evidence[id] != nil {
 		delete(m.evidence, id)
 		m.state.SetReleaseResponses(id, core.ReleaseResponses{})
@@ -225,7 +225,9 @@ func (m *Machine) forgetEvidence(id core.PathID) {
 
 // addEvidence records the responses of the candidate and of the stable version. An unfinished earlier release may have replaced
 // the stable instances. Its responses then serve for the comparison, but are otherwise ignored, because it may be broken too.
-func (m *Machine) addEvidence(e *releaseEvidence, gateway string, candidate, stable core.RunSpec, reported []core.InstanceResponses) {
+func (m *releaseManager) addEvidence(
+	e *releaseEvidence, gateway string, candidate, stable core.RunSpec, reported []core.InstanceResponses,
+) {
 	isStable := make(map[core.Timestamp]bool) // Many instances share a version, and comparing configurations is expensive.
 	hasStable := false
 	var others []core.InstanceResponses
@@ -283,7 +285,7 @@ func (m *Machine) addEvidence(e *releaseEvidence, gateway string, candidate, sta
 // failForResponses fails a release whose candidate is worse than the stable version. The candidate's instances pass their checks,
 // so the rollback would keep them in the routes until they are replaced. They therefore stop at once, unless the other instances
 // would be overloaded for the sake of a minority of the requests.
-func (m *Machine) failForResponses(e *releaseEvidence, candidate, stable core.RunSpec, reason string) {
+func (m *releaseManager) failForResponses(e *releaseEvidence, candidate, stable core.RunSpec, reason string) {
 	id := candidate.SpecID()
 
 	// The reports are trusted, so an operator must be able to trace a rollback to the credentials that caused it.
@@ -319,10 +321,10 @@ func (m *Machine) failForResponses(e *releaseEvidence, candidate, stable core.Ru
 }
 
 // stopWithdrawn stops the instances of a withdrawn candidate. The rollback stops those that exceed the limit of one batch.
-func (m *Machine) stopWithdrawn(ids []core.InstanceID) {
+func (m *releaseManager) stopWithdrawn(ids []core.InstanceID) {
 	for _, id := range ids[:min(len(ids), maxStopsPerBatch)] {
 		if i, exists := m.state.Instance(id); exists {
-			m.stopInstance(i, deployments.KilledForUpgrade, false)
+			m.machine.stopInstance(i, deployments.KilledForUpgrade, false)
 		}
 	}
 }

@@ -19,7 +19,7 @@ type SetCanaryWeight struct {
 
 func (SetCanaryWeight) command() {}
 
-func (m *Machine) setCanaryWeight(cmd SetCanaryWeight) error {
+func (m *releaseManager) setCanaryWeight(cmd SetCanaryWeight) error {
 	candidates, err := m.candidatesOf(cmd.ID, cmd.App)
 	if err != nil {
 		return err
@@ -37,7 +37,7 @@ func (m *Machine) setCanaryWeight(cmd SetCanaryWeight) error {
 }
 
 // candidatesOf returns the candidates that a command for a deployment modifies. On an error, it returns none.
-func (m *Machine) candidatesOf(deployment string, app core.PathID) ([]core.RunSpec, error) {
+func (m *releaseManager) candidatesOf(deployment string, app core.PathID) ([]core.RunSpec, error) {
 	d, isListed := m.state.ListedDeployment(deployment)
 	if !isListed {
 		return nil, DeploymentNotFound(deployment)
@@ -52,7 +52,7 @@ func (m *Machine) candidatesOf(deployment string, app core.PathID) ([]core.RunSp
 	for _, spec := range candidates {
 		size += state.RowSize(m.state.Release(spec.SpecID()))
 	}
-	if err := m.budget.CheckStoreSpace(m.scope, size); err != nil {
+	if err := m.machine.checkStoreSpace(size); err != nil {
 		return nil, err
 	}
 
@@ -71,7 +71,7 @@ func noCandidatesError(d *core.Deployment, app core.PathID) error {
 
 // promote releases the candidates in the current step of a deployment. No other function releases a candidate. On an
 // error, it changes nothing.
-func (m *Machine) promote(cmd Promote) error {
+func (m *releaseManager) promote(cmd Promote) error {
 	candidates, err := m.candidatesOf(cmd.ID, cmd.App)
 	if err != nil {
 		return err
@@ -97,7 +97,7 @@ func (m *Machine) promote(cmd Promote) error {
 		release.State = core.ReleaseRolling
 		release.Canary = nil
 		m.state.PutRelease(id, &release)
-		m.markDirty(id)
+		m.machine.markDirty(id)
 		m.publishWeightChange(id, before)
 	}
 
@@ -106,7 +106,7 @@ func (m *Machine) promote(cmd Promote) error {
 
 // recordPromotion adds the promotion of a candidate to the history. It also applies to the earlier candidates with the same
 // configuration whose instances the candidate has kept.
-func (m *Machine) recordPromotion(candidate core.RunSpec, by core.Author) {
+func (m *releaseManager) recordPromotion(candidate core.RunSpec, by core.Author) {
 	promoted := []core.EndedCanary{*m.endedCanaryOf(candidate)}
 	for _, version := range candidate.SpecVersionInfo().SameConfigAs {
 		if earlier, isStored := m.state.SpecAt(candidate.SpecID(), version); isStored && m.state.AbandonedCanary(earlier) != nil {
@@ -123,7 +123,7 @@ func (m *Machine) recordPromotion(candidate core.RunSpec, by core.Author) {
 
 // recordAbandonedCanary adds the waiting canaries of a spec to the history if its next definition, which may be nil, has another
 // configuration. It must be called before that definition and its release are stored.
-func (m *Machine) recordAbandonedCanary(id core.PathID, next core.RunSpec) {
+func (m *releaseManager) recordAbandonedCanary(id core.PathID, next core.RunSpec) {
 	candidate, exists := m.state.Spec(id)
 	if !exists || !m.state.Release(id).NeedsPromotion() {
 		return
@@ -134,7 +134,7 @@ func (m *Machine) recordAbandonedCanary(id core.PathID, next core.RunSpec) {
 }
 
 // endedCanaryOf returns the history record for the current definition of a spec whose release needs a promotion.
-func (m *Machine) endedCanaryOf(candidate core.RunSpec) *core.EndedCanary {
+func (m *releaseManager) endedCanaryOf(candidate core.RunSpec) *core.EndedCanary {
 	r := m.state.Release(candidate.SpecID())
 	return &core.EndedCanary{
 		Canary:        *r.Canary,
@@ -147,7 +147,7 @@ func (m *Machine) endedCanaryOf(candidate core.RunSpec) *core.EndedCanary {
 // publishWeightChange publishes deployment_weight_event if the canary weight of a spec differs from the weight of its
 // release before, which may be nil. Each spec gets a separate event, so that the event streams can filter the events
 // by permission.
-func (m *Machine) publishWeightChange(id core.PathID, before *core.Release) {
+func (m *releaseManager) publishWeightChange(id core.PathID, before *core.Release) {
 	weight := m.state.Release(id).CanaryWeight()
 	d, isHeld := m.state.DeploymentOf(id)
 	if !isHeld || equalPtr(before.CanaryWeight(), weight) {
@@ -162,7 +162,7 @@ func (m *Machine) publishWeightChange(id core.PathID, before *core.Release) {
 }
 
 // joinedDeployment returns the ID of the deployment whose releases carry out a restart without steps, or "" if there is none.
-func (m *Machine) joinedDeployment(ch core.Change, u *deployments.Update) string {
+func (m *releaseManager) joinedDeployment(ch core.Change, u *deployments.Update) string {
 	if len(u.Steps) == 0 && len(ch.Restart) > 0 {
 		if d, isHeld := m.state.HolderOf(ch.Restart[0]); isHeld {
 			return d.ID
@@ -173,10 +173,10 @@ func (m *Machine) joinedDeployment(ch core.Change, u *deployments.Update) string
 
 // stopRequestedInstances stops the instances that a kill-and-scale request names if their spec has a release.
 // Such a request starts no action that could stop them.
-func (m *Machine) stopRequestedInstances(ids []core.InstanceID) {
+func (m *releaseManager) stopRequestedInstances(ids []core.InstanceID) {
 	for _, id := range ids {
 		if i, ok := m.state.Instance(id); ok && m.state.Release(i.Spec) != nil {
-			m.stopInstance(i, "DeploymentScaling", false)
+			m.machine.stopInstance(i, "DeploymentScaling", false)
 		}
 	}
 }

@@ -161,7 +161,7 @@ func TestEvidenceEndsWithItsRelease(t *testing.T) {
 	}
 
 	r.change(core.Change{Remove: []core.PathID{"/web"}, Force: true})
-	if len(r.m.evidence) > 0 || !r.m.state.ReleaseResponses("/web").IsZero() {
+	if len(r.m.releases.evidence) > 0 || !r.m.state.ReleaseResponses("/web").IsZero() {
 		t.Error("the evidence remains after the deletion of the app")
 	}
 }
@@ -296,7 +296,7 @@ func TestPromotionOfABrokenCandidateNeedsForce(t *testing.T) {
 		r.report(2, working, counts)
 		d, _ := r.m.state.HolderOf("/web")
 
-		if err := r.m.promote(Promote{ID: d.ID}); err == nil || !strings.Contains(err.Error(), "--force") {
+		if err := r.m.releases.promote(Promote{ID: d.ID}); err == nil || !strings.Contains(err.Error(), "--force") {
 			t.Fatalf("with the counts %+v, the promotion returned %v", counts, err)
 		}
 		r.mustRequest(Promote{ID: d.ID, Force: true})

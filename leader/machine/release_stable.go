@@ -13,7 +13,7 @@ const stableAfterMs = 10000
 // advanceStable makes the current definition of a spec stable if it has worked. No other function does that. The isDelivered
 // argument is set if a deployment has just brought up all instances. That ends a release, and proves its candidate if it
 // had a healthy time. Any other version is on trial at first.
-func (m *Machine) advanceStable(id core.PathID, isDelivered bool) {
+func (m *releaseManager) advanceStable(id core.PathID, isDelivered bool) {
 	release := m.state.Release(id)
 	if release != nil && !isDelivered {
 		return
@@ -48,7 +48,7 @@ func (m *Machine) advanceStable(id core.PathID, isDelivered bool) {
 
 // timeOfProof returns the time at which the first instance of a spec has worked for stableAfterMs. It returns 0 if no instance
 // works, or if an instance of another configuration remains.
-func (m *Machine) timeOfProof(spec core.RunSpec) core.Timestamp {
+func (m *releaseManager) timeOfProof(spec core.RunSpec) core.Timestamp {
 	info := spec.SpecVersionInfo()
 
 	var earliest core.Timestamp
@@ -72,7 +72,7 @@ func (m *Machine) timeOfProof(spec core.RunSpec) core.Timestamp {
 }
 
 // stableVersionsWith returns the stable versions that result if a definition becomes stable.
-func (m *Machine) stableVersionsWith(spec core.RunSpec, before core.StableVersions) core.StableVersions {
+func (m *releaseManager) stableVersionsWith(spec core.RunSpec, before core.StableVersions) core.StableVersions {
 	stable, isStored := m.state.StableSpec(spec.SpecID())
 	isRestart := isStored && deployments.HasSameConfig(stable, spec)
 	isRollback := spec.SpecVersionInfo().RestoredFrom != 0
@@ -85,7 +85,7 @@ func (m *Machine) stableVersionsWith(spec core.RunSpec, before core.StableVersio
 }
 
 // hasConfigurationFailed reports whether the history has a failed instance of a spec's current configuration.
-func (m *Machine) hasConfigurationFailed(spec core.RunSpec) bool {
+func (m *releaseManager) hasConfigurationFailed(spec core.RunSpec) bool {
 	configuration := spec.SpecVersionInfo().LastConfigChangeAt
 	return slices.ContainsFunc(m.state.EndedInstances(spec.SpecID()), func(e *core.EndedInstance) bool {
 		return e.Failed() && e.ConfigVersion == configuration
@@ -94,7 +94,7 @@ func (m *Machine) hasConfigurationFailed(spec core.RunSpec) bool {
 
 // carryStable updates the stable versions of a spec whose definition changes from old to s. A new configuration ends the trial
 // of its predecessor. A copy of the stable version is stable at once, and so is a rollback to the previous version.
-func (m *Machine) carryStable(old, s core.RunSpec, isRollback bool) {
+func (m *releaseManager) carryStable(old, s core.RunSpec, isRollback bool) {
 	if core.ConfigRefOf(old) == core.ConfigRefOf(s) {
 		return
 	}

@@ -40,7 +40,7 @@ func (best *actionProgress) record(current actionProgress) (hasProgressed bool) 
 
 // trackProgress updates the progress of an action. It marks the deployment as stalled after StallTimeoutMs without
 // progress, or immediately if the deployment is waiting for a user to promote it.
-func (m *Machine) trackProgress(d *core.Deployment, a core.Action, v *deployments.SpecView, decision deployments.Decision) {
+func (m *releaseManager) trackProgress(d *core.Deployment, a core.Action, v *deployments.SpecView, decision deployments.Decision) {
 	current := actionProgress{step: d.CurrentStep, since: m.now}
 	for _, i := range v.Instances {
 		switch {
@@ -55,10 +55,10 @@ func (m *Machine) trackProgress(d *core.Deployment, a core.Action, v *deployment
 	}
 
 	key := stallKey{d.ID, a.Spec}
-	best := m.deploys.stalls[key]
+	best := m.stalls[key]
 	if best == nil || current.step != best.step {
 		best = &current
-		m.deploys.stalls[key] = best
+		m.stalls[key] = best
 	}
 	hasProgressed := best.record(current)
 	best.waiting = decision.Waiting
@@ -71,7 +71,7 @@ func (m *Machine) trackProgress(d *core.Deployment, a core.Action, v *deployment
 }
 
 // reportStall reports or withdraws the stall of one action. A deployment reports only the action that has waited longest.
-func (m *Machine) reportStall(stall state.Stall, isStalled bool) {
+func (m *releaseManager) reportStall(stall state.Stall, isStalled bool) {
 	reported, hasReport := m.state.Stall(stall.Deployment)
 	isOwnReport := hasReport && reported.Spec == stall.Spec
 	if !isStalled {
@@ -87,10 +87,9 @@ func (m *Machine) reportStall(stall state.Stall, isStalled bool) {
 	}
 }
 
-// forgetDeployment discards the in-memory state of a deployment that has finished.
-func (m *Machine) forgetDeployment(d *core.Deployment) {
-	delete(m.deploys.completedActions, d.ID)
+// forgetProgress discards the progress of a deployment's actions.
+func (m *releaseManager) forgetProgress(d *core.Deployment) {
 	for _, a := range d.AffectedSpecs() {
-		delete(m.deploys.stalls, stallKey{d.ID, a.Spec})
+		delete(m.stalls, stallKey{d.ID, a.Spec})
 	}
 }
