@@ -377,11 +377,14 @@ func (i *Instance) HoldsData() bool {
 	return hasVolumes && (!i.Reservation.IsUnused || i.IsLaunched())
 }
 
+// HasEverLaunched reports whether the instance has or had tasks. Incarnation does not show this, because a restore raises it.
+func (i *Instance) HasEverLaunched() bool { return len(i.Tasks) > 0 }
+
 // IsDurable reports whether the instance must be stored. An instance that has never had an agent is not stored, because
 // a new leader can recreate it from the spec's instance count. Storing it would double the number of writes per launch.
 func (i *Instance) IsDurable() bool {
-	wasLaunched := i.Incarnation > 0 || len(i.Tasks) > 0
-	return wasLaunched || i.Agent != nil || i.Reservation != nil
+	mayHaveUsedTaskIDs := i.Incarnation > 0 || i.HasEverLaunched()
+	return mayHaveUsedTaskIDs || i.Agent != nil || i.Reservation != nil
 }
 
 // TaskFailure is the record that the API returns as an app's lastTaskFailure.

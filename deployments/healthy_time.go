@@ -6,15 +6,17 @@ import (
 	"stadion/core"
 )
 
+// PlannedWaitMs returns the longest time for which the planner deliberately makes no progress. The machine adds it to the
+// progress deadline of a release and to the stall timeout of a deployment.
+func (v *SpecView) PlannedWaitMs() core.Timestamp {
+	// A new instance replaces no old one during its minimum healthy time.
+	return v.HealthyTimeMs
+}
+
 // hasStayedHealthy reports whether a healthy and ready instance has completed the minimum healthy time.
 func (v *SpecView) hasStayedHealthy(i *core.Instance) bool {
 	if v.HealthyTimeMs == 0 {
 		return true
-	}
-
-	// An instance that is being killed gets no requests, so the absence of errors proves nothing.
-	if i.IsTerminating() {
-		return false
 	}
 
 	since, isKnown := v.HealthySince(i)

@@ -82,9 +82,10 @@ func occupiesAgent(i *core.Instance) bool {
 	return i.Condition.IsActive() && i.Condition != core.Unreachable
 }
 
-// isHealthy reports whether an instance is running and healthy, and is not just waiting for a postponed kill.
+// isHealthy reports whether an instance is running and healthy, and its kill has not been decided.
 func (v *SpecView) isHealthy(i *core.Instance) bool {
-	if i.IsKillPostponed {
+	// The checks keep passing during a kill delay, but the instance receives no requests.
+	if i.IsTerminating() {
 		return false
 	}
 	return i.Condition == core.Running && (v.Healthy == nil || v.Healthy(i))

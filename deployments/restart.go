@@ -258,7 +258,7 @@ func (r *rolloutCounts) countNew(v *SpecView, i *core.Instance) {
 // does not work. A release needs only a launch. A plain upgrade waits for a failure or a slow start, because Marathon
 // relaunches no old instance, and an upgrade that works should behave as it does there.
 func hasHadItsChance(v *SpecView, i *core.Instance) bool {
-	if i.Incarnation <= 0 {
+	if !i.HasEverLaunched() {
 		return false
 	}
 	if v.Release != nil {

@@ -43,7 +43,7 @@ func firstWithoutRoom(v *SpecView) *core.Instance {
 	info := v.Target.SpecVersionInfo()
 	for _, i := range v.Instances {
 		// A relaunch may be waiting for its backoff, which says nothing about room.
-		awaitsFirstLaunch := i.IsScheduled() && i.Incarnation == 0
+		awaitsFirstLaunch := i.IsScheduled() && !i.HasEverLaunched()
 		if awaitsFirstLaunch && info.IsUpToDate(i.Version) && v.Now >= i.QueuedAt+roomTimeoutMs {
 			return i
 		}

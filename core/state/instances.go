@@ -25,7 +25,7 @@ func (s *State) RemoveInstance(id core.InstanceID) {
 	if id.IsLegacy() {
 		s.legacyIDs--
 	}
-	s.updateCounts(old.Spec, s.countsOf(old), Counts{})
+	s.updateCounts(old.Spec, s.CountsOf(old), Counts{})
 	s.markChanged(old.Spec)
 
 	s.health.Delete(id)
@@ -40,7 +40,7 @@ func (s *State) setInstance(i *core.Instance) *core.Instance {
 
 	var before Counts
 	if had {
-		before = s.countsOf(old)
+		before = s.CountsOf(old)
 		s.countRunning(old, -1)
 	} else if i.ID.IsLegacy() {
 		s.legacyIDs++
@@ -64,7 +64,7 @@ func (s *State) setInstance(i *core.Instance) *core.Instance {
 		s.waiting.Delete(i.ID)
 	}
 
-	s.updateCounts(i.Spec, before, s.countsOf(i))
+	s.updateCounts(i.Spec, before, s.CountsOf(i))
 	if !had {
 		return nil
 	}
@@ -78,13 +78,13 @@ func (s *State) PutHealth(id core.InstanceID, results *HealthResults) {
 		return
 	}
 	s.markChanged(i.Spec)
-	before := s.countsOf(i)
+	before := s.CountsOf(i)
 	if results == nil {
 		s.health.Delete(id)
 	} else {
 		s.health.Set(id, results)
 	}
-	s.updateCounts(i.Spec, before, s.countsOf(i))
+	s.updateCounts(i.Spec, before, s.CountsOf(i))
 }
 
 // SetLastAlive stores whether an instance passed its last health checks, so that the information survives a failover.
@@ -103,28 +103,8 @@ func (s *State) DropLastAlive(id core.InstanceID) {
 	}
 }
 
-// ReportedCounts returns the counters of a spec as Marathon's API shows them. A task that Marathon would already have killed counts
-// neither as running nor as healthy, because scripts compare these numbers with the instance count.
-func (v *View) ReportedCounts(spec core.PathID) Counts {
-	counts := v.Counts(spec)
-	if counts.Terminating == 0 {
-		return counts
-	}
-
-	for i := range v.InstancesOf(spec) {
-		// A replaced instance that still waits for a gateway may be the only one that users reach.
-		isWithdrawn := i.IsKillAnnounced || i.IsKillUrgent
-		if i.IsKillPostponed && isWithdrawn {
-			own := v.countsOf(i)
-			counts.Running -= own.Running
-			counts.Healthy -= own.Healthy
-		}
-	}
-	return counts
-}
-
-// countsOf returns an instance's contribution to the counters of its spec.
-func (v *View) countsOf(i *core.Instance) Counts {
+// CountsOf returns an instance's contribution to the counters of its spec.
+func (v *View) CountsOf(i *core.Instance) Counts {
 	c := Counts{Instances: 1}
 	if i.IsScheduled() {
 		c.Waiting = 1

@@ -45,8 +45,11 @@ func (m *Machine) cancelDeployment(c CancelDeployment) (UpdateResult, error) {
 	case d.Failure != "":
 		return m.dismissFailedDeployment(d, c.By)
 	case c.Force && !d.IsMove():
+		if err := m.stopDeployment(d, c.By); err != nil {
+			return UpdateResult{}, err
+		}
 		m.heldKills.hurryKillsFor(core.Change{By: c.By, IsNative: c.IsNative}, d)
-		return UpdateResult{}, m.stopDeployment(d, c.By)
+		return UpdateResult{}, nil
 	default:
 		return m.revertDeployment(d, c)
 	}

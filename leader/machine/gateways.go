@@ -172,8 +172,7 @@ func (h *killHolder) slowestGateway() (slowest core.EventPosition, exists bool) 
 // holdKill postpones the kill of an instance until the gateways have applied the last instance_stopping_event.
 func (h *killHolder) holdKill(i *core.Instance) {
 	h.machine.killQueueOf(i).delayed[i.ID] = true
-	h.timers.cancel(timerKillDelay, string(i.ID))
-	h.timers.cancel(timerKillAnnouncement, string(i.ID))
+	h.cancelKillDelay(i.ID)
 	h.timers.set(timerKillPostponed, string(i.ID), h.now.Add(h.configuredDelayOf(i)+noticeableWait))
 	h.announcedAt[i.ID] = h.now
 	h.held = append(h.held, heldKill{instance: i.ID, task: i.Tasks[0].ID, position: h.lastStop})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/leader/observed"
 	"stadion/offers"
 )
 
@@ -85,7 +86,7 @@ func TestUpgradeGivesWayAfterItsLastWave(t *testing.T) {
 
 			r.launchAndRun("/web", "b")
 			c.pause(r)
-			if got := r.m.state.ReportedCounts("/web").Running; got != 2 {
+			if got := observed.ReportedCounts(&r.m.state.View, "/web").Running; got != 2 {
 				t.Errorf("tasksRunning = %d, want only the 2 new tasks", got)
 			}
 
@@ -271,6 +272,30 @@ func TestStoppedGatewayIsAwaitedForARestart(t *testing.T) {
 		r.wait(gatewayRestartTime)
 		if got := r.m.state.GatewayCount(); got != c.want {
 			t.Errorf("%s: %d gateways are registered, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestInstanceThatStaleGatewaysNeedStaysInTheCounts(t *testing.T) {
+	r := newRig(t, withDefaultKillDelay)
+	r.releaseBehindStaleGateways(routedLabels)
+	r.force(routedApp("v3", 1))
+
+	if got := observed.ReportedCounts(&r.m.state.View, "/web").Running; got != 2 {
+		t.Errorf("tasksRunning = %d, want the new task and the old one that users reach", got)
+	}
+}
+
+func TestKilledInstanceIsNoCapacityDuringItsDelay(t *testing.T) {
+	const oneByOne = `"upgradeStrategy":{"minimumHealthCapacity":0.5,"maximumOverCapacity":0}`
+	for _, killed := range []int{0, 1} {
+		r := newRig(t, withDefaultKillDelay, func(c *Config) { c.IsKillDelaySet = true })
+		ids := r.deployRunning(routedApp("v1", 2, oneByOne))
+		r.mustRequest(KillInstances{IDs: ids[killed : killed+1]})
+
+		r.put(routedApp("v2", 2, oneByOne))
+		if r.get(ids[1-killed]).IsTerminating() {
+			t.Errorf("the upgrade stops the only instance that serves after a kill of instance %d", killed)
 		}
 	}
 }

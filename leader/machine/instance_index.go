@@ -64,7 +64,7 @@ func (m *Machine) isLaunchProgress(old, i *core.Instance) bool {
 	// version. After any other launch, an upgrade may have to stop other instances.
 	if old.Condition == core.Scheduled {
 		spec, known := m.state.Spec(i.Spec)
-		isFirstLaunch := i.Condition == core.Provisioned && i.Incarnation == 1
+		isFirstLaunch := i.Condition == core.Provisioned && !i.IsRelaunched
 		return isFirstLaunch && known && spec.SpecVersion() == i.Version
 	}
 

@@ -185,7 +185,8 @@ func (h *killHolder) allowsDefaultDelay(i *core.Instance) bool {
 	action, _ := d.CurrentActionOn(i.Spec)
 	switch {
 	case action.Kind == core.ActionStop:
-		// A deleted app has nowhere to send its traffic, unless a protected release has first started its successor.
+		// A deleted app has nowhere to send its traffic, unless a protected release has deferred the removal. The earlier steps
+		// may then have given its routes to a new app or to an existing one.
 		return slices.ContainsFunc(d.Steps[:d.CurrentStep], func(s core.Step) bool { return !isRemoval(s) })
 	case action.Kind == core.ActionScale && d.CurrentStep < len(d.Steps) && !d.IsNative:
 		// A deployment with further steps cannot give way, and scripts expect scaling down to take no time.
@@ -396,8 +397,7 @@ func (h *killHolder) announceKill(i *core.Instance) {
 
 // restartKillDelay computes and announces the delay of a waiting kill again at the end of the batch.
 func (h *killHolder) restartKillDelay(id core.InstanceID) {
-	h.timers.cancel(timerKillDelay, string(id))
-	h.timers.cancel(timerKillAnnouncement, string(id))
+	h.cancelKillDelay(id)
 
 	if i, exists := h.state.Instance(id); exists && h.machine.killQueueOf(i).delayed[id] {
 		h.released = append(h.released, heldKill{instance: id, task: i.Tasks[0].ID})
@@ -414,9 +414,14 @@ func (h *killHolder) mayHaveService(spec core.RunSpec) bool {
 // forgetInstance discards the data about an instance that has been expunged.
 func (h *killHolder) forgetInstance(id core.InstanceID) {
 	delete(h.announcedAt, id)
-	for _, kind := range []timerKind{timerKillDelay, timerKillAnnouncement, timerKillPostponed} {
-		h.timers.cancel(kind, string(id))
-	}
+	h.cancelKillDelay(id)
+	h.timers.cancel(timerKillPostponed, string(id))
+}
+
+// cancelKillDelay cancels the timers of a delay that has begun, without sending the kill.
+func (h *killHolder) cancelKillDelay(id core.InstanceID) {
+	h.timers.cancel(timerKillDelay, string(id))
+	h.timers.cancel(timerKillAnnouncement, string(id))
 }
 
 // onKillDelayTimer queues the kill of an instance whose delay has expired, once its running requests have finished.

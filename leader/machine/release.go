@@ -151,9 +151,8 @@ func (m *releaseManager) watchProgress(v *deployments.SpecView, decision deploym
 		m.cancelCountdown(timerProgress, string(id))
 	}
 
-	// An instance replaces no old one during its minimum healthy time, so that time is added.
 	deadlineMs := max(observed.ProgressDeadlineMs, m.cfg.LaunchTimeoutMs, 1000*int64(core.LongestGraceSeconds(v.Target)))
-	m.startCountdown(timerProgress, string(id), deadlineMs+int64(v.HealthyTimeMs), m.appendEnginesOf(nil, id)...)
+	m.startCountdown(timerProgress, string(id), deadlineMs+int64(v.PlannedWaitMs()), m.appendEnginesOf(nil, id)...)
 }
 
 // judgeCandidate fails a protected release whose new instances do not fit, or stay unhealthy after their grace period. A timeout

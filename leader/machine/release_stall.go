@@ -64,8 +64,7 @@ func (m *releaseManager) trackProgress(d *core.Deployment, a core.Action, v *dep
 	best.waiting = decision.Waiting
 	m.watchProgress(v, decision, hasProgressed)
 
-	// The counts are not expected to improve while new instances wait out their minimum healthy time.
-	stallsAt := best.since.Add(ms(m.cfg.StallTimeoutMs)) + v.HealthyTimeMs
+	stallsAt := best.since.Add(ms(m.cfg.StallTimeoutMs)) + v.PlannedWaitMs()
 	isStalled := !decision.Done && (m.now >= stallsAt || decision.Waiting == deployments.ForPromotion)
 	m.reportStall(state.Stall{Deployment: d.ID, Since: best.since, Spec: a.Spec, Missing: decision.Missing}, isStalled)
 }

@@ -51,8 +51,8 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 	update, d := admitted.WithoutDeferred(), admitted.deployment
 
 	// Nothing can fail from here on. The deployments that Marathon would have finished succeed, even if the change is forced.
-	for _, id := range admitted.conflicts {
-		if other, isRunning := m.state.Deployment(id); isRunning && observed.GivesWay(&m.state.View, m.now, other, ch) {
+	for _, id := range admitted.givingWay {
+		if other, isRunning := m.state.Deployment(id); isRunning {
 			m.finishEarly(other)
 		}
 	}
@@ -99,7 +99,8 @@ type admittedChange struct {
 	preparedChange
 	deployment *core.Deployment
 	payer      payer
-	joinedID   string // the running deployment that carries out the change instead of a new one, or ""
+	joinedID   string   // the running deployment that carries out the change instead of a new one, or ""
+	givingWay  []string // the running deployments that succeed early instead of blocking the change
 }
 
 // admitChange plans a change, and checks it against the running deployments and the limits. It stores nothing.
@@ -117,10 +118,14 @@ func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange,
 	m.recordPriorCounts(update)
 	d := m.newDeployment(ch, update, reverts, payer)
 	joinedID := m.releases.joinedDeployment(ch, update)
+	givingWay := slices.DeleteFunc(slices.Clone(prepared.conflicts), func(id string) bool {
+		other, _ := m.state.Deployment(id)
+		return !observed.GivesWay(&m.state.View, m.now, other, ch)
+	})
 
 	// A change that joins a running deployment starts none of its own, so it needs neither a slot nor a lock.
 	if joinedID == "" {
-		if err := m.admitDeployment(ch, d, payer, m.conflictsOf(ch, update.Steps, update.Unlocked)); err != nil {
+		if err := m.admitDeployment(ch, d, payer, m.conflictsOf(ch, update.Steps, update.Unlocked), givingWay); err != nil {
 			return admittedChange{}, err
 		}
 	}
@@ -131,7 +136,7 @@ func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange,
 		return admittedChange{}, err
 	}
 
-	return admittedChange{preparedChange: prepared, deployment: d, payer: payer, joinedID: joinedID}, nil
+	return admittedChange{preparedChange: prepared, deployment: d, payer: payer, joinedID: joinedID, givingWay: givingWay}, nil
 }
 
 // recordPriorCounts sets PriorCount in the restart actions of an update.
@@ -199,12 +204,12 @@ func (m *Machine) publishFailedChange(group core.PathID, reason string) {
 // admitDeployment returns an error if a change exceeds the limit on running deployments, or if it conflicts with a
 // running deployment and is not forced. Rollbacks and an operator's forced changes are exempt from the limit, because
 // they are needed to clear stuck deployments once the limit is reached.
-func (m *Machine) admitDeployment(ch core.Change, d *core.Deployment, p payer, conflicts []string) error {
+func (m *Machine) admitDeployment(ch core.Change, d *core.Deployment, p payer, conflicts, givingWay []string) error {
 	var replaced, blocking []string
 	for _, id := range conflicts {
 		other, _ := m.state.Deployment(id)
 		isOverridden := ch.Force || ch.Kind == core.ChangeRevert || slices.Contains(ch.Replaces, id)
-		if isOverridden || other.YieldsTo(ch.By) || observed.GivesWay(&m.state.View, m.now, other, ch) {
+		if isOverridden || other.YieldsTo(ch.By) || slices.Contains(givingWay, id) {
 			replaced = append(replaced, id)
 		} else {
 			blocking = append(blocking, id)

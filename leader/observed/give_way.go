@@ -29,7 +29,7 @@ func GivesWay(cluster *state.View, now core.Timestamp, d *core.Deployment, ch co
 		}
 	}
 
-	// The last of those instances may have terminated in the same batch as the request, so none has to be left.
+	// No postponed kill has to be left, because the last instance may have terminated in the same batch as the request.
 	if d.IsMove() || !isStepDoneWithoutDelays(cluster, now, d) {
 		return false
 	}
@@ -77,6 +77,29 @@ func isDoneWithoutDelays(cluster *state.View, now core.Timestamp, d *core.Deploy
 // isStoppingLate reports whether an instance is stopping for good, and terminates later than it would under Marathon.
 func isStoppingLate(i *core.Instance) bool {
 	return i.IsKillPostponed && i.Goal != core.GoalRunning && i.IsTerminating()
+}
+
+// ReportedCounts returns the counters of a spec as Marathon's API shows them. A task that Marathon would already have killed counts
+// neither as running nor as healthy, because scripts compare these numbers with the instance count.
+func ReportedCounts(cluster *state.View, id core.PathID) state.Counts {
+	counts := cluster.Counts(id)
+	if counts.Terminating == 0 {
+		return counts
+	}
+
+	// Users may reach only these instances, so the counts must not suggest that the upgrade is over.
+	kept := KeptForGateways(cluster, id)
+
+	for i := range cluster.InstancesOf(id) {
+		_, isKept := slices.BinarySearch(kept, i.ID)
+		isWithdrawn := i.IsKillAnnounced || (i.IsKillUrgent && !isKept)
+		if i.IsKillPostponed && isWithdrawn {
+			own := cluster.CountsOf(i)
+			counts.Running -= own.Running
+			counts.Healthy -= own.Healthy
+		}
+	}
+	return counts
 }
 
 // hasInstance reports whether an instance of a spec satisfies a predicate.

@@ -96,7 +96,7 @@ func PriorCount(cluster *state.View, id core.PathID) (n int) {
 	specOf := cachedSpecOf(cluster)
 	for i := range cluster.InstancesOf(id) {
 		isUseless := mayBeUnproven && i.Version > versions.Stable && availabilityOf(cluster, specOf, i) == core.Unproven
-		if i.Goal == core.GoalRunning && i.Incarnation > 0 && !isUseless {
+		if i.Goal == core.GoalRunning && i.HasEverLaunched() && !isUseless {
 			n++
 		}
 	}

@@ -137,10 +137,8 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 	}
 
 	for _, id := range slices.Sorted(maps.Keys(locks)) {
-		// A snapshot follows a complete batch, so a deployment without a postponed kill is still running for another reason.
 		d, _ := r.snap.Deployment(id)
-		givesWay := observed.IsStepPostponed(&r.snap.View, r.snap.At, d) && observed.GivesWay(&r.snap.View, r.snap.At, d, ch)
-		if !givesWay {
+		if !observed.GivesWay(&r.snap.View, r.snap.At, d, ch) {
 			out.Locks = append(out.Locks, types.DeploymentRef{ID: id})
 		}
 	}

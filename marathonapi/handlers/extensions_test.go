@@ -169,7 +169,8 @@ func compareChange(t *testing.T, p preview, before, after map[core.PathID]map[st
 // A dry run reports the total instances to start and stop, and any conflicting deployments.
 func TestDryRunCounts(t *testing.T) {
 	st := populatedState(1, 3)
-	st.PutDeployment(&core.Deployment{ID: "d", Steps: []core.Step{{Actions: []core.Action{{Spec: "/group-0/app-0"}}}}})
+	unfinished := core.Action{Kind: core.ActionStop, Spec: "/group-0/app-0"}
+	st.PutDeployment(&core.Deployment{ID: "d", CurrentStep: 1, Steps: []core.Step{{Actions: []core.Action{unfinished}}}})
 	s, l := staticServer(st)
 	s.cfg.Plan = deployments.Flags{PortMin: 10000, PortMax: 20000}
 	for _, c := range []struct {

@@ -44,7 +44,7 @@ func (c *Cache) encodeApp(e *Encoder, snap *state.Snapshot, a *core.App, embed E
 	}
 
 	if embed.Counts {
-		e.counts(snap.ReportedCounts(a.ID))
+		e.counts(observed.ReportedCounts(&snap.View, a.ID))
 	}
 	if embed.Deployments {
 		e.Raw(`,"deployments":`)
