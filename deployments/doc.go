@@ -55,5 +55,26 @@ The tests verify these properties:
   - An upgrade never starts instances beyond the maximum capacity. The exception is a spec whose minimum and maximum are
     equal, which may get one extra instance.
   - An action never waits for something that does not exist, and every action finishes once failures stop.
+
+# Adding a rule for upgrades
+
+The steps use a pause between batches as their example.
+
+ 1. Decide where the rule applies. nextRestart serves upgrades, rollbacks, moves, drains and restarts beside a canary, and it
+    cannot recognize a rollback. Give SpecView a field for the rule's input, and set it in observed.ActionView, which has the
+    deployment. A drain has no deployment. Deployment.Kind.GoesBack identifies a rollback, and Deployment.IsMove a move. A rule
+    that slows an upgrade must not slow those, because they end an outage or a maintenance. Also clear the field where canary.go
+    derives the view of the stable version.
+ 2. Derive times from stored fields, such as Instance.Since, so that a new leader reaches the same decision. Set
+    Decision.RecheckAt to the end of a wait, because no event will report it.
+ 3. Add a deliberate wait to SpecView.PlannedWaitMs. Otherwise, the wait is reported as a stall, and the progress deadline rolls
+    back a good release. A timeout in the rollback policy includes all waiting, so say that in the manual.
+ 4. Give the wait a WaitReason. It needs entries in waitReasons (marathonapi/explain/reasons.go), waitDescriptions
+    (leader/machine/release_failure.go) and TestReasons (leader/machine), and a heading in the manual's troubleshooting.md.
+ 5. Test the rule with the machine, starting from a test in leader/machine/drain_test.go. Cover a drain, a rollback, a failover,
+    and a wait that is longer than the progress deadline. Then add a scenario to leader/machine/explorer/scenarios_test.go.
+
+A rule that is on by default changes the timing for existing scripts. It must pass compat-tests/recorded/sequences and
+compat-tests/recorded/impatient.
 */
 package deployments

@@ -2,13 +2,15 @@ package status
 
 import (
 	"cmp"
-	"math"
 
 	"stadion/core"
 	"stadion/leader/observed"
 	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 )
+
+// sumDecimals is the precision of totals. It hides the rounding errors of sums, such as 0.30000000000000004.
+const sumDecimals = 6
 
 const reasonUsageDisabled = "Usage collection is disabled by --usage_interval 0."
 
@@ -79,7 +81,7 @@ func (r *Reader) instanceUsage(i *core.Instance) (types.Usage, bool) {
 	usage := types.Usage{Running: 1, Reason: reasonUsageDisabled}
 	if spec, ok := r.View.SpecOf(i); ok {
 		requested := core.RequestedResources(spec)
-		usage.Requested = roundAmount(types.Amount{CPUs: requested.CPUs, Mem: requested.Mem})
+		usage.Requested = types.Amount{CPUs: requested.CPUs, Mem: requested.Mem}.Round(sumDecimals)
 	}
 
 	if r.Usage != nil {
@@ -119,18 +121,13 @@ func addUsage(total *types.Usage, part types.Usage) {
 		total.Requested = part.Requested
 		total.At = part.At
 	case part.Used != nil:
-		*total.Used = roundAmount(total.Used.Plus(*part.Used))
+		*total.Used = total.Used.Plus(*part.Used).Round(sumDecimals)
 		total.At = min(total.At, part.At)
-		total.Requested = roundAmount(total.Requested.Plus(part.Requested))
+		total.Requested = total.Requested.Plus(part.Requested).Round(sumDecimals)
 	case total.Used == nil:
-		total.Requested = roundAmount(total.Requested.Plus(part.Requested))
+		total.Requested = total.Requested.Plus(part.Requested).Round(sumDecimals)
 	}
 	total.Measured += part.Measured
-}
-
-// roundAmount removes the rounding errors of sums, such as 0.30000000000000004.
-func roundAmount(a types.Amount) types.Amount {
-	return types.Amount{CPUs: math.Round(a.CPUs*1e6) / 1e6, Mem: math.Round(a.Mem*1e6) / 1e6}
 }
 
 // usedAmount returns the used resources of a row for sorting. Unknown usage is less than any measured usage.

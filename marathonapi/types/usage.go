@@ -1,8 +1,13 @@
 package types
 
-import "stadion/core"
+import (
+	"math"
 
-// Amount is a quantity of CPU and memory.
+	"stadion/core"
+)
+
+// Amount is a quantity of CPU and memory. Its methods use literals without field names, so that they do not compile until they
+// handle a new field.
 type Amount struct {
 	CPUs float64 `json:"cpus"` // cores
 	Mem  float64 `json:"mem"`  // MiB
@@ -10,6 +15,24 @@ type Amount struct {
 
 // Plus returns the sum of two amounts.
 func (a Amount) Plus(b Amount) Amount { return Amount{a.CPUs + b.CPUs, a.Mem + b.Mem} }
+
+// Round rounds each field to the given number of decimals.
+func (a Amount) Round(decimals int) Amount {
+	scale := math.Pow10(decimals)
+	return Amount{math.Round(a.CPUs*scale) / scale, math.Round(a.Mem*scale) / scale}
+}
+
+// Average is the mean of several amounts. It takes half the memory of an Amount.
+type Average struct{ cpus, mem float32 }
+
+// With returns the mean of count amounts, of which sample is the last and a is the mean of the others.
+func (a Average) With(sample Amount, count int) Average {
+	n := float32(count)
+	return Average{a.cpus + (float32(sample.CPUs)-a.cpus)/n, a.mem + (float32(sample.Mem)-a.mem)/n}
+}
+
+// Amount returns the mean as an Amount.
+func (a Average) Amount() Amount { return Amount{float64(a.cpus), float64(a.mem)} }
 
 // Usage is the measured resource usage of one instance, or the total of several.
 type Usage struct {

@@ -199,7 +199,7 @@ func (c *Collector) storeReport(report inspect.UsageReport) {
 		if !ok {
 			continue
 		}
-		r.latest = roundedAmount(u.CPUs, u.MemoryBytes/(1<<20))
+		r.latest = types.Amount{CPUs: u.CPUs, Mem: u.MemoryBytes / (1 << 20)}.Round(sampleDecimals)
 		r.measuredAt = core.NewTimestamp(u.At)
 		r.incarnation = i.Incarnation
 		r.windowStart = r.measuredAt.Add(-u.Window)

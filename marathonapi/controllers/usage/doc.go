@@ -13,4 +13,14 @@
 //
 // The drivers take the measurements (usage.go in offers/mesos and offers/kubernetes). The Mesos driver skips a sample if a
 // value is absent or the CPU time has decreased, and looks up an agent's address again after a failed query.
+//
+// # Adding a measurement
+//
+//  1. Add the field to the sample in offers/inspect/usage.go, and fill it in usage.go of offers/mesos and offers/kubernetes.
+//     The emulator must report it too (offers/minimesos/agent/usage.go).
+//  2. Add the field to types.Amount. The compiler then names the arithmetic that must handle it.
+//  3. Copy the value from the sample in collector.go. If a definition requests the resource, copy the request there and in
+//     marathonapi/status/usage.go.
+//  4. Show the value in usage.go of cmd/stadion/cli and marathonapi/ui, in the UI's templates, and in
+//     marathonapi/handlers/metrics_series.go. Then run "make docs".
 package usage

@@ -1,7 +1,6 @@
 package usage
 
 import (
-	"math"
 	"time"
 
 	"stadion/core"
@@ -10,10 +9,13 @@ import (
 
 const historyMinutes = 60
 
+// sampleDecimals is the precision of samples in cores and MiB, which equals that of Mesos resources.
+const sampleDecimals = 3
+
 // history holds the one-minute averages of the last hour in a fixed amount of memory. The zero value is empty.
 type history struct {
-	averages [historyMinutes]struct{ cpus, mem float32 } // indexed by the minute modulo historyMinutes
-	counts   [historyMinutes]uint16                      // number of samples in each average; 0 if there are none
+	averages [historyMinutes]types.Average // indexed by the minute modulo historyMinutes
+	counts   [historyMinutes]uint16        // number of samples in each average; 0 if there are none
 	// the latest minute that has a sample, in minutes since the Unix epoch
 	newest int64
 }
@@ -31,11 +33,10 @@ func (h *history) add(at core.Timestamp, used types.Amount) {
 
 	average, count := &h.averages[minute%historyMinutes], &h.counts[minute%historyMinutes]
 	if *count == 0 {
-		average.cpus, average.mem = 0, 0
+		*average = types.Average{}
 	}
 	*count++
-	average.cpus += (float32(used.CPUs) - average.cpus) / float32(*count)
-	average.mem += (float32(used.Mem) - average.mem) / float32(*count)
+	*average = average.With(used, int(*count))
 }
 
 // lastHour returns the averages of the hour before now, oldest first. It omits the minutes without samples. h may be nil.
@@ -47,14 +48,9 @@ func (h *history) lastHour(now core.Timestamp) (samples []types.UsageSample) {
 		if average := h.averages[m%historyMinutes]; h.counts[m%historyMinutes] > 0 {
 			samples = append(samples, types.UsageSample{
 				At:     core.NewTimestamp(time.Unix(m*60, 0)),
-				Amount: roundedAmount(float64(average.cpus), float64(average.mem)),
+				Amount: average.Amount().Round(sampleDecimals),
 			})
 		}
 	}
 	return samples
-}
-
-// roundedAmount rounds cores and MiB to three decimals, which is the precision of Mesos resources.
-func roundedAmount(cpus, mem float64) types.Amount {
-	return types.Amount{CPUs: math.Round(cpus*1000) / 1000, Mem: math.Round(mem*1000) / 1000}
 }
