@@ -80,7 +80,8 @@ test: test-unit build ## Run the quick tests, including a deployment and a failo
 	$(GO_TEST) -p 4 $$($(GO) list ./... | grep -vxF $(addprefix -e ,$(SIMULATIONS) $(E2E_PACKAGES)))
 	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO_TEST) -count=1 -p 4 $(QUICK_BLACK_BOX)
 
-test-simulation: ## Run the fault simulation and the explorer of releases; needs only Go
+test-simulation: ## Run the fault simulation, the explorer of releases and the statistical tests; needs only Go
+	$(GO_TEST) ./deployments -statistical
 	$(GO_TEST) -timeout 90m $(SIMULATIONS)
 
 E2E ?= tools containers race

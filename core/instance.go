@@ -377,13 +377,14 @@ func (i *Instance) HoldsData() bool {
 	return hasVolumes && (!i.Reservation.IsUnused || i.IsLaunched())
 }
 
-// HasEverLaunched reports whether the instance has or had tasks. Incarnation does not show this, because a restore raises it.
-func (i *Instance) HasEverLaunched() bool { return len(i.Tasks) > 0 }
+// HasEverLaunched reports whether the instance has been launched, or was created in place of a relaunch. Incarnation does not show
+// this, because a restore raises it.
+func (i *Instance) HasEverLaunched() bool { return len(i.Tasks) > 0 || i.IsRelaunched }
 
 // IsDurable reports whether the instance must be stored. An instance that has never had an agent is not stored, because
 // a new leader can recreate it from the spec's instance count. Storing it would double the number of writes per launch.
 func (i *Instance) IsDurable() bool {
-	mayHaveUsedTaskIDs := i.Incarnation > 0 || i.HasEverLaunched()
+	mayHaveUsedTaskIDs := i.Incarnation > 0 || len(i.Tasks) > 0
 	return mayHaveUsedTaskIDs || i.Agent != nil || i.Reservation != nil
 }
 

@@ -6,12 +6,22 @@ import (
 	"testing"
 )
 
-// schedules is the default number of random schedules per property, which -rapid.checks overrides. Together with the
-// worlds of leader/simulation, each test run covers more than ten thousand.
-const schedules = "5000"
+var isStatistical = flag.Bool("statistical", false, "Also run the statistical tests, and try more random schedules")
+
+// These are the numbers of random schedules per property, unless -rapid.checks overrides them.
+const (
+	quickSchedules       = "1000"
+	statisticalSchedules = "5000"
+)
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+
+	schedules := quickSchedules
+	if *isStatistical {
+		schedules = statisticalSchedules
+	}
+
 	asked := false
 	flag.Visit(func(f *flag.Flag) { asked = asked || f.Name == "rapid.checks" })
 	if !asked {

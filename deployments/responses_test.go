@@ -480,6 +480,10 @@ func (k *simulatedRelease) isAgentBlamed(doubts map[core.InstanceID]core.Doubt) 
 
 // The option -v prints the rates.
 func TestJudgmentOfSimulatedReleases(t *testing.T) {
+	if !*isStatistical {
+		t.Skip("takes half a minute; run \"make test-simulation\", or pass -statistical")
+	}
+
 	for n, kind := range simulatedKinds {
 		t.Run(kind.name, func(t *testing.T) { checkJudgment(t, kind, rand.New(rand.NewPCG(1, uint64(n)))) })
 	}

@@ -73,7 +73,7 @@ func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 	placed.Since = m.now
 	placed.Incarnation = res.Incarnation
 	placed.ResetLaunch()
-	placed.IsRelaunched = i.IsRelaunched || i.HasEverLaunched()
+	placed.IsRelaunched = i.HasEverLaunched()
 	placed.AwaitsPorts = observed.MustOpenPorts(&m.state.View, placed)
 	placed.IsStartHidden = m.starts.shouldHide(placed)
 	placed.BoundTo = res.BoundTo

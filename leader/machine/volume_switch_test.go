@@ -44,15 +44,15 @@ func (r *rig) scheduledVolume() (id string) {
 // K-45: after a switch, the app starts on the copy. Its previous volume outlives the retention period of orphans and a
 // failover, is not used by a scale-up, and is used again after the switch back.
 func TestSwitchVolumes(t *testing.T) {
-	r := newRig(t)
+	r := newRig(t, withShortRetention)
 	cmd := r.prepareSwitch()
 	source := cmd.Copies[0].Source
 	original, copied := r.get(source).Reservation.Volumes[0].ID, r.get(cmd.Copies[0].Target).Reservation.Volumes[0].ID
 	r.mustRequest(cmd)
 	r.change(deletion("/copy"))
-	r.wait(2 * week)
+	r.wait(2 * shortRetention)
 	r.crash()
-	r.wait(2 * week)
+	r.wait(2 * shortRetention)
 	if destroyed, unreserved := countReleased(r.sendOffers(r.dbOffer("a", source))); destroyed+unreserved > 0 ||
 		!r.get(source).IsRetained() || r.m.state.Gauges().OrphanedVolumes != 0 {
 		t.Fatalf("previous instance = %+v with %d volumes destroyed, want it retained and not counted", r.get(source), destroyed)

@@ -14,6 +14,11 @@ import (
 
 const week = 7 * 24 * time.Hour
 
+// shortRetention lets a test show that a volume outlasts the retention of orphans, without firing the timers of several weeks.
+const shortRetention = 2 * time.Hour
+
+func withShortRetention(c *Config) { c.OrphanRetentionMs = shortRetention.Milliseconds() }
+
 // loseState simulates a new leader that has no record of the current apps and instances, as after losing etcd or restoring
 // an old backup.
 func (r *rig) loseState() {
@@ -39,7 +44,7 @@ func hasLogLine(b *Batch, words string) bool {
 func TestOrphanedVolume(t *testing.T) {
 	for name, later := range map[string]bool{"the app comes first": false, "the volume is found first": true} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
+			r := newRig(t, withShortRetention)
 			id := r.resident(db)
 			offer := r.dbOffer("a", id)
 			r.loseState()
@@ -79,7 +84,7 @@ func TestOrphanedVolume(t *testing.T) {
 			r.status(id, "TASK_RUNNING")
 			r.force(`{"id":"/db","instances":0,` + volume + `}`)
 			r.status(id, "TASK_KILLED")
-			if r.wait(2 * week); r.get(id).Goal != core.GoalStopped {
+			if r.wait(2 * shortRetention); r.get(id).Goal != core.GoalStopped {
 				t.Errorf("instance = %+v, want goal Stopped", r.get(id))
 			}
 		})

@@ -125,6 +125,22 @@ func steadyState(c *cluster, deploy func()) {
 	deploy()
 }
 
+// besideGateway registers a gateway, so that every kill also waits for its confirmation.
+func besideGateway(c *cluster, deploy func()) {
+	steadyState(c, deploy)
+
+	api := c.leader.Load()
+	address := func() string { return "127.0.0.1:" + strconv.Itoa(c.ports.Next(c.t)) }
+	harness.Start(c.t, "gateway", "--marathon", api.URL, "--group", "external", "--http", address(), "--admin", address(),
+		"--https=", "--appid=", "--disable_service_ports", "--dns=", "--dns_http=", "--state_dir", c.t.TempDir())
+
+	harness.Await(c.t, startTimeout, "the gateway has registered", func() (bool, string) {
+		body, _ := api.Must(http.MethodGet, "/v2/gateways", nil).JSON().(object)
+		gateways, _ := body["gateways"].([]any)
+		return len(gateways) == 1, fmt.Sprint(body)
+	})
+}
+
 func afterFailover(c *cluster, deploy func()) {
 	etcd := c.startEtcd()
 	first := c.startStadion(etcd)

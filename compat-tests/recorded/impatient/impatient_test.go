@@ -31,6 +31,15 @@ type result struct {
 type situation func(c *cluster, deploy func())
 
 func TestScriptsEndAsWithMarathon(t *testing.T) {
+	compareWithMarathon(t, map[string]situation{"steady": steadyState, "failover": afterFailover, "takeover": afterTakeover})
+}
+
+func TestScriptsEndAsWithMarathonBesideGateway_Slow(t *testing.T) {
+	compareWithMarathon(t, map[string]situation{"gateway": besideGateway})
+}
+
+// compareWithMarathon runs all scripts in each of the named situations.
+func compareWithMarathon(t *testing.T, situations map[string]situation) {
 	data, err := os.ReadFile(recordingFile)
 	must(t, err)
 
@@ -45,7 +54,7 @@ func TestScriptsEndAsWithMarathon(t *testing.T) {
 
 	// The scripts mostly wait, so they all run at once. t.Parallel would allow only one for each core.
 	var running sync.WaitGroup
-	for name, prepare := range map[string]situation{"steady": steadyState, "failover": afterFailover, "takeover": afterTakeover} {
+	for name, prepare := range situations {
 		for stopTime := range scriptsByStopTime {
 			running.Go(func() {
 				t.Run(name+"_"+stopTime.String(), func(t *testing.T) { runScripts(t, stopTime, prepare, compare) })
