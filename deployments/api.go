@@ -17,7 +17,7 @@ type Cluster interface {
 	FreeServicePort(from int) int // returns the lowest unused service port at or above from
 	Stable(core.PathID) core.StableVersions
 	Releases() iter.Seq2[core.PathID, *core.Release]
-	// AbandonedCanary returns the record of a version that never had its promotion and is no longer a candidate, or nil.
+	// AbandonedCanary returns the record of a version that was never promoted and is no longer a candidate, or nil.
 	AbandonedCanary(core.RunSpec) *core.EndedCanary
 }
 
@@ -99,7 +99,8 @@ type SpecView struct {
 	Release *core.Release
 	// PriorCount is the number of instances that the spec had before its upgrade, or 0 if that is unknown. See killFloor.
 	PriorCount int
-	// Stable is the definition that runs where the target must not or does not work. It is nil if there is none.
+	// Stable is the last definition that worked, or nil if there is none. It runs beside canaries, and keeps the minimum health
+	// capacity while the target fails.
 	Stable core.RunSpec
 	// IsStable reports whether an instance has the configuration of Stable. If it is nil, all instances count as stable.
 	IsStable func(*core.Instance) bool
@@ -115,8 +116,9 @@ type SpecView struct {
 	Move *core.Move
 	// HealthyTimeMs is the minimum healthy time of new instances, or 0 if there is none.
 	HealthyTimeMs core.Timestamp
-	// HealthySince returns the time since which a healthy instance has been observed without a failure. It returns false
-	// while evidence is missing. It is called only if HealthyTimeMs is set.
+	// HealthySince returns the time since which a healthy instance has been observed without a failure. It returns false if the
+	// instance cannot be trusted yet, for example because its engine is disconnected or its requests are failing. It is called only
+	// if HealthyTimeMs is set.
 	HealthySince func(*core.Instance) (core.Timestamp, bool)
 
 	// minHealthy raises the number of instances that a rolling upgrade keeps healthy. It is set in a view that covers only
@@ -131,7 +133,7 @@ type Decision struct {
 	// StartStable is the number of instances of the stable version to schedule. It is 0 without a release.
 	StartStable int
 	Done        bool
-	IsDelivered bool           // all new instances count, and all old ones are stopping or gone
+	IsDelivered bool           // all new instances are ready, and all old ones are stopping or gone
 	Waiting     WaitReason     // what the action waits for if there is nothing to start or stop
 	Missing     int            // number of instances that Waiting applies to
 	RecheckAt   core.Timestamp // time at which the decision changes even without an event; 0 for never

@@ -18,7 +18,8 @@ func (p *preparer) withScalingInfo(s core.RunSpec) core.RunSpec {
 		info.ReleasedInstances = old.SpecVersionInfo().ReleasedInstances
 		info.ManuallyScaledAt = old.SpecVersionInfo().ManuallyScaledAt
 
-		// The candidate's count is remembered, and takes effect when the candidate is released.
+		// The candidate turns autoscaling off, but the autoscaler stays in charge until the promotion. The spec therefore keeps its
+		// current count, and ReleasedInstances stores the requested count for later.
 		kept := s.WithInstances(old.InstanceCount())
 		if !core.IsAutoscaled(s) && !kept.SameDefinition(old) {
 			info.ReleasedInstances = s.InstanceCount()

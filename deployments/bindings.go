@@ -47,9 +47,10 @@ func (p *preparer) checkTargets(v *core.Violations, hasCycle bool) {
 	}
 }
 
-// CheckRemovedTargets returns a Conflict error if an update deletes the previous target of one of the apps before the app's
-// instances have left that target. They would all stop before their replacements serve. Rollbacks are exempt because they must
-// not fail, and an app that the author cannot view does not block the deletion.
+// CheckRemovedTargets returns a Conflict error if an update deletes an app to which instances are still bound. For example, one
+// request binds /proxy to /b instead of /a, and deletes /a. All instances of /proxy would stop together with /a, before their
+// replacements serve. Rollbacks are exempt because they must not fail, and an app that the author cannot view does not block the
+// deletion.
 func CheckRemovedTargets(current Cluster, ch core.Change, u *Update, apps iter.Seq[core.RunSpec]) error {
 	if ch.Kind == core.ChangeRevert || len(u.Removed) == 0 {
 		return nil

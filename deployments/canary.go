@@ -54,7 +54,7 @@ func OldInstancesKept(spec core.RunSpec, canaries int) int {
 func nextCanary(v *SpecView) Decision {
 	c := newCanaryRollout(v)
 
-	// Each version is sized in turn, and the canaries get the room that is left.
+	// The stable and obsolete instances are decided first, and the canaries get the capacity that is left.
 	stableCount := c.stableCount()
 	obsoleteStops, obsoleteKept := c.retireObsolete()
 	stableDecision := c.decideStable(stableCount, obsoleteKept)
@@ -150,8 +150,8 @@ func (c *canaryRollout) retireObsolete() (stop []core.InstanceID, kept int) {
 	isServing := func(i *core.Instance) bool { return isLive(i) && v.isAvailable(i) }
 	stableServing := countInstances(c.stable, isServing)
 
-	// The gateway cannot limit the traffic of an earlier candidate. If there is a weight, such an instance may therefore
-	// serve only as the last resort. The weight still applies to a current canary on a drained agent.
+	// The gateway cannot limit the traffic of an earlier candidate. If there is a weight, such an instance may therefore serve only
+	// if no stable instance does. The weight still applies to a current canary on a drained agent.
 	weight := v.Canary.Weight
 	isLastResort := weight != nil && *weight > 0 && stableServing == 0
 	mayServe := func(i *core.Instance) bool {
@@ -222,9 +222,10 @@ func nextWaiting(v *SpecView) (d Decision) {
 	return d
 }
 
-// withdrawnCanaries returns the canaries of a release that was rolled back, if they must stop before their replacements
-// are ready. The gateway now treats them like any other instance, so that is the case if they would get more traffic
-// than their weight allowed. As before the rollback, canaries with a positive weight serve if no other instance can.
+// withdrawnCanaries returns the canaries of a release that was rolled back, if they must stop before their replacements are ready.
+// The gateway now treats them like any other instance, so that is the case if they would get more traffic than their weight
+// allowed. For example, one canary beside three stable instances would get 25% of the requests, so it stops at once if its weight
+// was 5%. As before the rollback, canaries with a positive weight serve if no other instance can.
 func withdrawnCanaries(v *SpecView) (withdrawn []core.InstanceID) {
 	if v.WithdrawnWeight == nil {
 		return nil
@@ -291,7 +292,8 @@ func (v *SpecView) splitByRelease() (stable, canaries, obsolete *SpecView) {
 // maintainStable returns the decision that brings the stable instances in v to the given count. Instances on drained
 // agents are replaced as in a rolling upgrade. So are those that predate a requested restart, if mayRestart is set.
 func maintainStable(v *SpecView, count int, mayRestart bool) Decision {
-	// The version of a restart is ahead of the time if the clock has gone back. Every replacement would then predate it.
+	// If the clock has gone back, the time of the restart lies in the future. The restart must wait for that time, or each
+	// replacement would look older than the restart and be replaced again.
 	restartedAt := v.Release.RestartedAt
 	isRestartDue := mayRestart && restartedAt <= v.Now
 

@@ -7,9 +7,9 @@ import (
 	"stadion/core"
 )
 
-// canaryFor returns the canary that the release of a new version s needs, or nil if the version needs no promotion. Every new
-// version passes through this function. A version that follows an unpromoted version is therefore unpromoted too, unless it
-// returns to the stable version or restores a released one.
+// canaryFor returns the canary that the release of a new version s needs, or nil if the version needs no promotion. While canaries
+// wait, any further change needs a promotion too, so that scaling or a small edit cannot roll out the candidate by accident. The
+// exception is a return to the stable version or to another released one.
 func (p *preparer) canaryFor(s core.RunSpec) *core.Canary {
 	id := s.SpecID()
 	old, exists := p.current.Spec(id)
@@ -41,7 +41,7 @@ func (p *preparer) canaryFor(s core.RunSpec) *core.Canary {
 		return &c
 	}
 
-	// A new candidate has not earned a weight that its predecessor was raised to.
+	// If the label says 5% and a user has raised the previous candidate to 50%, a new candidate starts at 5% again.
 	isUnearned := isNewDefinition && c.Weight != nil && *weight < *c.Weight
 	isLabelChanged := old.SpecLabels()[core.LabelCanaryWeight] != s.SpecLabels()[core.LabelCanaryWeight]
 	if isLabelChanged || c.Weight == nil || isUnearned {

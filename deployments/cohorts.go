@@ -22,7 +22,8 @@ func (p *preparer) planCohorts(u *Update) {
 		}
 	}
 
-	// The images of a pod can connect several sets of users. The order in which sets are joined does not affect their roots.
+	// A pod with two new images merges the cohorts of both. A cohort is named after its lowest ID, so the result does not depend on
+	// the iteration order of the map.
 	canFail := func(id core.PathID) bool { return u.Releases[id] != nil && u.Releases[id].Policy.IsEnabled() }
 	cohorts := disjointSets{}
 	for _, ids := range users {
@@ -74,7 +75,8 @@ func failingWith(d *core.Deployment, current Cluster, failed core.PathID) []core
 		return c.ID != failed && !isSameRename && !hasFailed[c.Cohort]
 	}
 
-	// A withdrawn dependent takes its own cohort with it, which may have dependents too.
+	// The failure spreads until no cohort is added. For example, /api fails, so /web, which waits for it, is withdrawn. That fails
+	// /worker, which shares the new image of /web, and then the releases that wait for /worker.
 	for {
 		undone := slices.DeleteFunc(slices.Clone(d.Specs), survives)
 		var ids []core.PathID

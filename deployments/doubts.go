@@ -1,7 +1,13 @@
 package deployments
 
-// This file keeps a release from finishing while its candidate looks worse than the stable version. Such a doubt needs little
-// evidence, because it only postpones the end of the minimum healthy time. The requests that arrive during the doubt then decide.
+// This file keeps a release from finishing while its candidate looks worse than the stable version. That suspicion is called a
+// doubt. It needs little evidence, because it only postpones the end of the minimum healthy time.
+//
+// For example, the candidate fails one request while the stable version fails none, so a doubt begins. If the following requests
+// succeed, the doubt ends and the release continues. If the candidate is clearly worse for DoubtLimitMs, the release fails.
+//
+// A "problem" is a request that has failed, has waited unusually long, or could not connect. A "rejection" is a response with a 4xx
+// status.
 
 import (
 	"maps"
@@ -27,7 +33,7 @@ const (
 )
 
 var (
-	// throughoutDoubt applies to the requests of a doubt that has reached its limit.
+	// throughoutDoubt is the evidence that confirms a doubt. It applies to all requests since the doubt began.
 	throughoutDoubt = standardOfProof{minErrors: 5, z: 2, margin: 0.05}
 	// mostlyRejected applies to rejections. A good version may have removed some pages, so the difference must be large.
 	mostlyRejected = standardOfProof{minErrors: 10, z: 2, margin: 0.2}
@@ -60,13 +66,14 @@ func (t tally) problems() uint64 { return t.failed + t.overdue + t.unconnected }
 func (t tally) results() uint64  { return t.succeeded + t.problems() }
 func (t tally) requests() uint64 { return max(t.sent, t.results()) }
 
-// rate returns the share of some of the results.
+// rate returns count as a share of the requests that have a result.
 func (t tally) rate(count uint64) errorRate {
 	return rateOf(core.Responses{Failed: count, Succeeded: t.results() - count})
 }
 
-// problemRate returns the share of the problems among the requests that were sent. The results would be an unfair sample, because
-// the old instances still complete earlier long polls and streams, while those of a new instance have only had time to fail.
+// problemRate returns the share of the problems among the requests that were sent. Dividing by the finished requests would be
+// unfair to a new instance. If long polls take 20 seconds, the only ones that finish there in the first seconds are failures, while
+// the old instances keep completing earlier polls.
 func (t tally) problemRate() errorRate {
 	assigned := max(t.sent+t.unconnected, t.problems())
 	return rateOf(core.Responses{Failed: t.problems(), Succeeded: assigned - t.problems()})
@@ -93,7 +100,7 @@ func (t tally) symptom() core.Symptom {
 
 // portRequests holds the latest requests on a port of one version or instance.
 type portRequests struct {
-	older, newer tally // a window that slides by the number of requests
+	older, newer tally // the window of recent requests; newer replaces older once it has windowRequests results
 	unreviewed   tally
 	overdue      map[reporter]overdueCount
 }
@@ -165,13 +172,13 @@ func (c *candidatePort) review(now core.Timestamp, stable portReview) {
 		c.problemAt = now
 	}
 
-	// The problems before the first success belong to the start of the instances.
+	// Problems before the first success are not held against the candidate, because its instances were still starting.
 	if own.added.succeeded > 0 && !c.hasSucceeded {
 		c.hasSucceeded = true
 		c.own, c.stable = tally{}, tally{}
 	}
 
-	// Only a success ends a doubt. An outage of the stable version must not prove the candidate.
+	// Only a success ends a doubt. Otherwise, a broken candidate would pass as soon as the stable version failed just as often.
 	symptom := c.findSymptom(own.latest, stable.latest)
 	if symptom == "" && (c.doubt.Since == 0 || own.added.succeeded > 0) {
 		c.doubt = core.Doubt{}
@@ -189,7 +196,8 @@ func (c *candidatePort) review(now core.Timestamp, stable portReview) {
 	}
 	c.doubt.IsSevere = !c.hasSucceeded || 2*(own.latest.problems()+own.latest.rejected) > own.latest.results()
 
-	// The stable version may get few requests or none. Its earlier ones count too, unless they could hide a shared outage.
+	// The stable version may get few requests or none. Its requests from before the doubt therefore count too, but only if it has
+	// had no errors since. During a database outage, those earlier successes would make it look better than the candidate.
 	baseline := c.stable.plus(stable.pending)
 	if baseline.problems()+baseline.rejected == 0 {
 		baseline = stable.latest
@@ -249,7 +257,7 @@ func (c *candidatePort) judge(now core.Timestamp, own, stable tally) {
 func rejectsMost(own, stable tally, durationMs core.Timestamp) bool {
 	rejections, usual := own.rate(own.rejected), stable.rate(stable.rejected)
 
-	// Until the limit, there is time to make sure.
+	// Before DoubtLimitMs, more requests can still arrive, so the decision uses a cautious lower estimate of the share.
 	share := rejections.fraction
 	if durationMs < DoubtLimitMs {
 		share = rejections.wilsonBound(-3)
@@ -273,7 +281,7 @@ type backendLog struct {
 }
 
 // backendOf returns the log of a port. It begins with the requests from before the release, because the stable version may get no
-// more. Beyond the limit of the log, the result is not retained.
+// more. If maxWatchedPorts are already watched, it returns a temporary log, so the port is not judged.
 func (l *DoubtLog) backendOf(r core.InstanceResponses) *backendLog {
 	if b := l.backends[r.Backend]; b != nil {
 		return b
@@ -294,7 +302,7 @@ func (l *DoubtLog) backendOf(r core.InstanceResponses) *backendLog {
 func (l *DoubtLog) AddStable(now core.Timestamp, gateway string, r core.InstanceResponses) {
 	stable := &l.backendOf(r).stable
 	stable.add(now, gateway, r)
-	stable.unreviewed.overdue += r.Slow.Succeeded // The candidate cannot be expected to repeat these within the limit.
+	stable.unreviewed.overdue += r.Slow.Succeeded // Equally slow requests would look overdue on the candidate.
 }
 
 // AddCandidate records requests of a candidate's instance that a gateway has reported at the given time.
@@ -342,7 +350,8 @@ func (l *DoubtLog) Review(now core.Timestamp) map[core.InstanceID]core.Doubt {
 	return doubts
 }
 
-// IsFinal reports whether a doubt has become a verdict at the given time.
+// IsFinal reports whether a doubt is strong enough to act on at the given time. A confirmed doubt about rejections is final at
+// once, and any other confirmed doubt after DoubtLimitMs.
 func IsFinal(d core.Doubt, now core.Timestamp) bool {
 	return d.IsConfirmed && (d.Symptom == core.SymptomRejecting || now >= d.Since+DoubtLimitMs)
 }

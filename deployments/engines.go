@@ -65,7 +65,8 @@ func (p *preparer) needsMove(old, target core.RunSpec) bool {
 		return false
 	}
 
-	// Only an action ends a release, even if the spec is between its old and its new instance.
+	// A release needs an action to finish. That holds even if the spec has no instance to move at the moment, because the old one
+	// has stopped and the new one has not started.
 	if p.current.Release(old.SpecID()) != nil {
 		return true
 	}

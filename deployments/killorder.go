@@ -116,7 +116,8 @@ func compareVictims(a, b candidate, selection core.KillSelection) int {
 		return cmp.Compare(a.rank, b.rank)
 	}
 
-	// An unproven restart may have picked up a wrong secret, and the earlier value exists only in the earlier instances.
+	// Instances from an unfinished restart stop first. They may have read a wrong new value of a secret, and only the older
+	// instances still have the value that worked.
 	if a.restartedAt != b.restartedAt {
 		return cmp.Compare(b.restartedAt, a.restartedAt)
 	}

@@ -402,8 +402,8 @@ func (p *preparer) buildUpdate() *Update {
 		u.GroupChanges = append(u.GroupChanges, c)
 	}
 
-	// Any other request gets a new version even if it changes nothing. Clients recognize such a request by a version that
-	// their app does not have.
+	// A change without a plan keeps the tree's version if it has no effect. Any other request gets a new version even then. A
+	// client can tell that its PUT changed nothing, because the version in the response differs from the version of its app.
 	if p.change.NoPlan && len(u.Changes)+len(u.GroupChanges) == 0 && p.current.TreeVersion() != 0 {
 		u.Version = p.current.TreeVersion()
 	}

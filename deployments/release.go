@@ -27,7 +27,8 @@ func (p *preparer) baselineOf(current core.RunSpec) core.Baseline {
 	return b
 }
 
-// Withdraw adds the return of a spec from its release to its baseline to a change. A new spec is removed.
+// Withdraw extends ch so that it undoes the release of a spec. The spec returns to its baseline, which is the version and instance
+// count from before the release, except for later scaling. A spec that the release has created is removed.
 func Withdraw(current Cluster, id core.PathID, ch *core.Change) {
 	r := current.Release(id)
 	if stable, isStored := current.SpecAt(id, r.Fallback); isStored {
@@ -65,9 +66,9 @@ func WaitingFor(current Cluster, ids []core.PathID) []core.PathID {
 	return slices.Compact(slices.Sorted(slices.Values(found)))
 }
 
-// addWithdrawals finds the unfinished versions that the change abandons, by a return to an earlier version, a deletion or a
-// suspension. It withdraws the releases that wait for them, unless the change has a definition for them too. It returns
-// the definitions in puts, which must have their service ports, together with the restored ones.
+// addWithdrawals withdraws the releases that wait for a version which the change abandons. For example, the new /web waits for the
+// new /api. If the change rolls back, deletes or suspends /api, /web returns to its baseline too, unless the change has its own
+// definition of /web. It returns the definitions in puts, which must have their service ports, together with the restored ones.
 func (p *preparer) addWithdrawals(puts []core.RunSpec) []core.RunSpec {
 	ch := &p.change
 	abandoned := slices.Clone(ch.Remove)
@@ -148,8 +149,9 @@ func (p *preparer) predates(s core.RunSpec, version core.Timestamp) bool {
 	})
 }
 
-// keepsRelease reports whether the new version s needs no action, because the spec's release carries it out. A release follows
-// the instance count. Until it is Rolling, it also restarts the versions that it maintains.
+// keepsRelease reports whether the new version s needs no action, because the spec's release carries it out. For example, if a user
+// scales an app during its release, the release starts the additional instances. In the states Waiting and Canary, it also carries
+// out a restart.
 func (p *preparer) keepsRelease(old, s core.RunSpec) bool {
 	release := p.current.Release(s.SpecID())
 	if release == nil {
@@ -177,20 +179,21 @@ func (p *preparer) policyFor(s core.RunSpec) (policy core.RollbackPolicy, isStat
 	labeled, _ := ParseRollbackPolicy(label)
 	labeled.IsDefault = false
 
-	// A client's default yields to the label. It also does not apply without a stable version to return to, or to a
-	// resident spec, whose new version may have migrated the data.
+	// The command line and the web UI request a default policy, which the label overrides. That default also does not apply without
+	// a stable version to return to, or to a resident spec, whose new version may have migrated the data.
 	rejectsDefault := hasLabel || s.IsResident() || p.current.Stable(s.SpecID()).Stable == 0
-	if p.mayReplace(s) { // It has no data yet, and the deleted specs are its way back.
+	if p.mayReplace(s) { // A new spec has no data yet, and a rollback can return to the specs that it replaces.
 		rejectsDefault = hasLabel
 	}
-	if p.change.Move != nil { // It runs the same code, so the previous engine is always a safe way back.
+	if p.change.Move != nil { // A move does not change the code, so returning to the previous engine is safe.
 		rejectsDefault = labeled.IsEnabled()
 	}
 	if requested == nil || (requested.IsDefault && rejectsDefault) {
 		return labeled, hasLabel
 	}
 
-	// A timeout includes the wait for a promotion, which a client that only limits its own wait does not intend.
+	// With "stadion deploy --canary 1 --timeout 2m", the user only limits how long the command waits. As part of the policy, that
+	// timeout would roll back healthy canaries that are not promoted within two minutes.
 	policy = *requested
 	if policy.IsDefault && p.canaryAfter(s.SpecID()) != nil {
 		policy.TimeoutSeconds = 0
@@ -330,8 +333,9 @@ func (p *preparer) adjustRelease(r core.Release, old, s core.RunSpec) *core.Rele
 	return &r
 }
 
-// nearestDependencies returns a function that lists the matching apps that a spec depends on, directly or through apps that do
-// not match. A group represents its matching apps, so that the lists stay short. The results must not be modified.
+// nearestDependencies returns a function that lists the matching apps that a spec depends on, directly or through apps that do not
+// match. For a dependency on a group, the list has the group's ID instead of each matching app in it. The results must not be
+// modified.
 func nearestDependencies(tree core.Tree, matches func(core.PathID) bool) (list func(core.PathID) []core.PathID) {
 	known := make(map[core.PathID][]core.PathID)
 	return func(id core.PathID) []core.PathID {

@@ -25,8 +25,8 @@ func RemainingMove(d *core.Deployment, changes []core.SpecChange) *core.Deployme
 	return rest
 }
 
-// Remaining returns the part of a deployment that continues when a change takes some of its specs. It may have no steps. A
-// plain upgrade that depends on a taken spec is abandoned, because nothing would make it wait. The caller must set the ID.
+// Remaining returns the part of a deployment that continues when a newer change takes over some of its specs. It may have no steps.
+// A plain upgrade that depends on a taken spec is abandoned, because nothing would make it wait. The caller must set the ID.
 func Remaining(d *core.Deployment, current Cluster, isTaken, isUnfinished func(core.PathID) bool) *core.Deployment {
 	waitsFor := nearestDependencies(current, func(id core.PathID) bool { return isTaken(id) && isUnfinished(id) })
 	mayFail := make(map[core.PathID]bool) // by cohort
@@ -43,7 +43,8 @@ func Remaining(d *core.Deployment, current Cluster, isTaken, isUnfinished func(c
 			return false
 		}
 
-		// A finished spec stays while it may have to be undone, unless repeating its action would reset the autoscaler's count.
+		// A finished spec stays in the deployment while another member of its cohort can still fail, so that both are rolled back.
+		// The exception is an autoscaled spec, because repeating its action would reset the autoscaler's count.
 		if !isUnfinished(id) {
 			return mayFail[c.Cohort] && !slices.Contains(d.Autoscaled, id)
 		}

@@ -6,8 +6,12 @@ import (
 	"stadion/core"
 )
 
-// Marathon stops the specs that a request deletes before it starts anything. A protected release deletes them last, so that
-// they keep serving if it fails. Until then, they stay in the tree, and their stop actions lock them.
+// Marathon stops the specs that a request deletes before it starts anything. A protected release deletes them last, so that they
+// keep serving if it fails. Until then, they stay in the tree, and their stop actions lock them.
+//
+// For example, a group update renames /shop/web to /shop/site. The new /shop/site is a "replacement", and the removal of /shop/web
+// is "deferred". If both have the same route, /shop/web is also the "predecessor" with which the responses of /shop/site are
+// compared.
 
 // findReplacedSpecs returns the specs that a request with new definitions deletes, if they have ever worked.
 func (p *preparer) findReplacedSpecs(u *Update) (replaced []core.RunSpec) {
@@ -121,7 +125,7 @@ func (p *preparer) removesLast(u *Update) bool {
 		return false
 	}
 
-	// Only a group keeps Marathon's order when it is unprotected. Separate definitions never come from Marathon's API.
+	// Marathon's API cannot deploy several separate definitions in one request, so no script expects Marathon's order here.
 	if p.change.Separately {
 		return true
 	}
@@ -138,7 +142,7 @@ func (p *preparer) removesLast(u *Update) bool {
 
 // mustStopFirst reports whether a removed spec cannot remain during the deployment.
 func (p *preparer) mustStopFirst(id core.PathID, createsSpecs bool) bool {
-	// Its unproven candidate would remain without a release.
+	// The removal ends the spec's own release, so its candidate would keep running without the protection of a rollback.
 	if p.current.Release(id) != nil {
 		return true
 	}
@@ -153,8 +157,8 @@ func (p *preparer) mustStopFirst(id core.PathID, createsSpecs bool) bool {
 		}
 	}
 
-	// Any other spec of the request may take over a host port or an external volume. That possibility alone does not justify
-	// the loss of persistent volumes.
+	// Another spec of the request may need this spec's host port or external volume, and could not start beside it. Stopping first
+	// would lose persistent volumes, so a resident spec gives up its port only if another spec really requests it.
 	old, _ := p.current.Spec(id)
 	app, isApp := old.(*core.App)
 	hasExternalVolumes := isApp && len(app.ExternalVolumes()) > 0
@@ -163,8 +167,9 @@ func (p *preparer) mustStopFirst(id core.PathID, createsSpecs bool) bool {
 		return true
 	}
 
-	// A spec that must never run twice would do so under its new name. A resident spec has that strategy only because of its
-	// volumes, which no other spec shares, and which must survive a failed release.
+	// With a maximumOverCapacity of 0, a spec must never run twice, and a new spec may be the same program under another name. A
+	// resident spec has that strategy only because of its volumes, which no other spec shares, and which must survive a failed
+	// release.
 	return createsSpecs && !old.IsResident() && old.UpgradePolicy().MaximumOverCapacity == 0
 }
 
@@ -201,9 +206,10 @@ func (p *preparer) checkVolumesSurvive(u *Update) error {
 	return nil
 }
 
-// CheckRenames rejects a change that separates an unproven replacement from the deferred removals of its deployment. Nothing
-// would keep the old name until the new one works. A change that supersedes such a deployment must either delete the
-// replacement, or deploy it again together with a removal. Cancellations, automatic rollbacks and restores are never rejected.
+// CheckRenames rejects a change that would interrupt a rename halfway. For example, while /site is replacing /web, a forced update
+// of only /site would cancel the deployment that keeps /web until /site works and then deletes it. A change that supersedes such a
+// deployment must either delete the replacement, or deploy it again together with a removal. Cancellations, automatic rollbacks and
+// restores are never rejected.
 func CheckRenames(current Cluster, ch core.Change, u *Update) error {
 	if ch.Kind == core.ChangeRevert || ch.Kind == core.ChangeRestore || ch.By.IsAutoscaler() {
 		return nil

@@ -44,9 +44,10 @@ type standardOfProof struct {
 }
 
 var (
-	// clearly applies to all responses together.
+	// clearly is the standard for comparing all responses of two versions.
 	clearly = standardOfProof{minErrors: 5, z: 2, margin: 0.02}
-	// The others apply to the responses that remain after some have been excused. They are lower, because few responses may remain.
+	// These standards apply after IsCandidateWorse has left out the responses of cold instances or of the worst burst. They are
+	// lower, because few responses may remain.
 	afterWarmUp    = standardOfProof{minErrors: 3, z: 2}
 	besidesBurst   = standardOfProof{minErrors: 3, z: 1.85, margin: 0.005}
 	withoutSuccess = standardOfProof{minErrors: 2, z: 1.9}
@@ -143,7 +144,7 @@ func (l *ResponseLog) periodAt(now core.Timestamp) *period {
 			return last
 		}
 
-		// A period without a comparison must not displace those that have one.
+		// A period in which one version had no responses allows no comparison, so it must not use up one of the maxPeriods.
 		if last.candidate.Total() == 0 || last.stableRate().samples == 0 {
 			l.periods = l.periods[:n-1]
 		}
@@ -170,7 +171,7 @@ func (l *ResponseLog) HasComparison() bool {
 }
 
 // IsFailingMostRequests reports whether the candidate has clearly failed more than half of its latest requests. Unlike the
-// comparison, it includes the requests that clients have pinned.
+// comparison, it includes the requests that were tied to an instance, for example by a sticky cookie.
 func (l *ResponseLog) IsFailingMostRequests() bool {
 	latest := l.latestCandidate.Sum()
 	rate := rateOf(core.Responses{Failed: latest.Failed, Succeeded: latest.Count() - latest.Failed})
@@ -188,7 +189,8 @@ func IsCandidateWorse(l *ResponseLog) bool {
 
 	warm := func(p period) core.Responses { return p.warm }
 
-	// A burst interrupts a version that works. Errors from the very start can only be excused as a cold start.
+	// If the candidate has never succeeded, its errors are not a passing burst. Only the errors of cold instances are then left
+	// out.
 	if l.HasComparison() && !l.hasCandidateSucceeded {
 		return withoutSuccess.isHigher(compareRates(l.periods, warm))
 	}
@@ -262,7 +264,8 @@ func (r errorRate) wilsonBound(z float64) float64 {
 	return (errors + z*z/2 + spread) / (r.samples + z*z)
 }
 
-// withoutWorstBurst returns the periods without those of the burst in which the candidate is furthest behind.
+// withoutWorstBurst returns the periods without those of the burst in which the candidate's errors exceed the stable version's the
+// most.
 func withoutWorstBurst(periods []period) []period {
 	var worstFirst, worstEnd int
 	highest := math.Inf(-1)

@@ -79,8 +79,8 @@ type rolloutCounts struct {
 	// stopping is the number of old and new instances that are being stopped and still count against maxCap.
 	stopping int
 
-	// hasTried is set once the target has had its chance. In a release, a new instance must have been launched. In a
-	// plain upgrade, that instance must also have failed, or have started slowStartMs ago.
+	// hasTried is set once stable instances may be launched in place of new ones that do not work. In a release, a new instance
+	// must have been launched. In a plain upgrade, that instance must also have failed, or have started slowStartMs ago.
 	hasTried bool
 	// isBlocked is set by dropAbsent if there are absent instances and the target cannot launch to replace them.
 	isBlocked bool
@@ -343,7 +343,7 @@ func (r *rolloutCounts) keepsAbsent(v *SpecView, i *core.Instance, needsStable b
 		return false
 	}
 
-	// The target may need an instance that a user has killed to stay away.
+	// The user may have killed the instance to free something that the target needs, such as a host port or a lock.
 	if i.KillReason == core.KilledByUser {
 		return false
 	}
@@ -364,7 +364,7 @@ func (r *rolloutCounts) stableGap(v *SpecView) int {
 		return 0
 	}
 
-	// Instances with the target's configuration would be new ones.
+	// If the stable version has the target's configuration, the added instances would count as new ones and fill no gap.
 	if v.Stable == nil || r.versionInfo.IsUpToDate(v.Stable.SpecVersion()) {
 		return 0
 	}

@@ -61,9 +61,10 @@ func nextRoomTimeout(v *SpecView) (next core.Timestamp) {
 	return next
 }
 
-// killFloor returns the number of available instances that kills must leave. If an upgrade also raises the count, the new
-// minimum may be more than fits beside the old instances. Once the new version works and lacks room, the upgrade therefore
-// protects no more instances than the spec had before.
+// killFloor returns the number of available instances that kills must leave. If an upgrade also raises the count, the new minimum
+// may be more than fits beside the old instances. Once the new version works and lacks room, the upgrade therefore protects no more
+// instances than the spec had before. For example, an app that grows from 2 to 6 instances with a minimumHealthCapacity of 1 then
+// keeps 2 available instead of 6.
 func (r *rolloutCounts) killFloor(v *SpecView) int {
 	hasGrown := 0 < v.PriorCount && v.PriorCount < r.minHealthy
 	if !hasGrown || !v.isUpgrade() {

@@ -40,11 +40,11 @@ func nextScale(v *SpecView) Decision {
 	return d
 }
 
-// ScaleCheck returns the starts and stops that bring a spec to the target count outside of a deployment. It is called
-// periodically and after an instance has terminated. Unlike a scale action, it waits only for the instances that an
-// abandoned upgrade without spare capacity has stopped, so that a singleton does not run twice. Instances that are waiting
-// for an offer are canceled before running ones are killed. New instances get the version in v.Target, which must be
-// the newest. Decision.Done is set if there is nothing to do.
+// ScaleCheck returns the starts and stops that bring a spec to the target count outside of a deployment. It is called periodically
+// and after an instance has terminated. Unlike a scale action, it normally does not wait for terminating instances. The exception
+// is a spec with a maximumOverCapacity of 0 whose canceled upgrade has stopped an instance. That instance must exit first, so that
+// the spec does not run twice. Instances that are waiting for an offer are canceled before running ones are killed. New instances
+// get the version in v.Target, which must be the newest. Decision.Done is set if there is nothing to do.
 func ScaleCheck(target int, v *SpecView) Decision {
 	plan := planScale(target, v, nil, noVersion)
 	d := Decision{

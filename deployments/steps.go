@@ -18,7 +18,8 @@ func (p *preparer) planSteps(deps *layerResolver) []core.Step {
 	var starts []core.Action
 
 	add := func(kind core.ActionKind, s core.RunSpec) {
-		// Only a restart action follows a release through later scaling.
+		// A replacement gets a restart action although it is new, because a scale action would not follow later scaling of its
+		// release.
 		if p.hasUnfinishedUpgrade(s) || (kind != "" && p.isReplacement(s)) {
 			kind = core.ActionRestart
 		}
@@ -51,8 +52,9 @@ func (p *preparer) planSteps(deps *layerResolver) []core.Step {
 		add(kind, s)
 	}
 
-	// A rollback needs an action for every spec that it restores, in order to take over the spec's lock. A fix that repeats
-	// the other specs of the deployment that it replaces takes over their work. A scale action to the current count is harmless.
+	// A rollback needs an action for every spec that it restores, in order to take over the spec's lock. So does a change that
+	// replaces a deployment to correct one spec and repeats the others, because it must finish their work. A scale action to the
+	// current count is harmless.
 	planned := appendLayers(nil, stops, true)
 	planned = appendLayers(planned, layers, false)
 	replaced := Conflicts(planned, p.current.DeploymentOf)
@@ -91,8 +93,9 @@ func (p *preparer) hasUnfinishedUpgrade(s core.RunSpec) bool {
 	return s.InstanceCount() > 0 && p.resumesUpgrade(s) && CountOutdated(s, p.current.InstancesOf(s.SpecID())) > 0
 }
 
-// resumesUpgrade reports whether the change asks for the outdated instances of s to be replaced, even if s keeps its
-// configuration. Deploying the definition again does. Scaling and its cancellation only continue a return to the stable version.
+// resumesUpgrade reports whether the change asks for the outdated instances of s to be replaced, even if s keeps its configuration.
+// For example, after a canceled upgrade from v1 to v2, deploying v2 again replaces the remaining instances of v1. Scaling, or
+// canceling a scaling, does not. Those changes only continue an unfinished return to the stable version.
 func (p *preparer) resumesUpgrade(s core.RunSpec) bool {
 	id := s.SpecID()
 

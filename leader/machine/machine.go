@@ -20,9 +20,9 @@ type Machine struct {
 	jobs      *jobrunner.Runner // starts the runs of jobs and workflows
 	bindings  *bindingTracker   // ties the instances of bound apps to the tasks of their targets
 	heldKills *killHolder       // postpones kills until the instances receive no traffic
-	starts    *startHider       // keeps new tasks from other load balancers until they can serve
+	starts    *startHider       // hides new tasks from marathon-lb and Traefik until they can serve
 	releases  *releaseManager   // judges releases, and records the stable versions
-	agents    *agentTracker     // follows the gateways of agents and their callers
+	agents    *agentTracker     // tracks the gateways on agents, and the tasks that resolve names through them
 	budget    *budgetKeeper     // limits the size of the state
 	volumes   *volumeManager    // tracks reservations and persistent volumes
 	health    *healthChecker    // runs health checks and readiness checks
@@ -42,7 +42,7 @@ type Machine struct {
 	loggedTaskIDs      map[core.TaskID]bool // task_status.go: unparsable task IDs that have been logged
 	rolesSweptAt       core.Timestamp       // roles.go: time of the last check for unused roles
 
-	completedActions map[string]map[core.PathID]bool // deploy.go: of the current step, by deployment ID and spec
+	completedActions map[string]map[core.PathID]bool // deploy.go: finished actions of the current step, by deployment ID and spec
 }
 
 // New returns a Machine for a loaded state. The first input must be Begin.
@@ -166,7 +166,8 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	b.Writes = append(b.Writes, m.state.Flush()...)
 }
 
-// settleAgents matches the waiting specs again if the agents on which their names work may have changed.
+// settleAgents matches the waiting specs with offers again after a change of the agents' gateways. For example, an app that calls a
+// VIP can start on an agent as soon as the gateway there works.
 func (m *Machine) settleAgents() {
 	if m.agents.settle() {
 		m.queue.RebuildAllNeeds()
@@ -436,6 +437,7 @@ func (m *Machine) markDirty(spec core.PathID) {
 	m.specs.dirty.Insert(spec)
 }
 
+// toSignedBytes converts data to the signed bytes of Java, which Marathon's JSON shows as an array of numbers.
 func toSignedBytes(data []byte) []int8 {
 	out := make([]int8, len(data))
 	for i, c := range data {

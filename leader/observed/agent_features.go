@@ -95,7 +95,8 @@ func AgentsWithout(survey *core.MesosSurvey, cfg *offers.Config, spec core.RunSp
 // agentTest reports whether an agent lacks something that a spec needs.
 type agentTest func(*core.SurveyedAgent) bool
 
-// onlyLackingAgents returns the connected agents that the placement rules of a spec allow, provided that all of them lack something.
+// onlyLackingAgents returns the connected agents that the placement rules of a spec allow, if lacks is true for all of them. It
+// returns nil if any of them can run the spec.
 func onlyLackingAgents(survey *core.MesosSurvey, cfg *offers.Config, spec core.RunSpec, lacks agentTest) []*core.SurveyedAgent {
 	var lacking []*core.SurveyedAgent
 	isAllowed := cfg.AgentFilter(spec)
@@ -136,7 +137,8 @@ func FilesObstacle(cluster *state.View, cfg *offers.Config, spec core.RunSpec) s
 	return FilesRequirement.Describe(agents...) + "; add filesystem/linux,volume/secret to --isolation there"
 }
 
-// CertainFilesObstacle returns the result of DownloadObstacle or FilesObstacle, unless it is due to a lack of information.
+// CertainFilesObstacle returns the result of DownloadObstacle or FilesObstacle, but returns "" if the agents or their flags are not
+// known yet.
 func CertainFilesObstacle(cluster *state.View, cfg *offers.Config, spec core.RunSpec) string {
 	if !offers.NeedsSecretVolumes(spec) {
 		return DownloadObstacle(cluster, cfg, spec)
@@ -149,12 +151,13 @@ func CertainFilesObstacle(cluster *state.View, cfg *offers.Config, spec core.Run
 	return FilesObstacle(cluster, cfg, spec)
 }
 
-// agentsWithoutFiles returns the agents on which a spec depends and that are not known to mount files.
+// agentsWithoutFiles returns the blockingAgents of a spec that are not known to have the isolator for files.
 func agentsWithoutFiles(cluster *state.View, cfg *offers.Config, spec core.RunSpec) []*core.SurveyedAgent {
 	return blockingAgents(cluster, cfg, spec, func(a *core.SurveyedAgent) bool { return a.Features&core.FeatureSecretVolumes == 0 })
 }
 
-// blockingAgents returns the agents on which a spec depends and that lack something.
+// blockingAgents returns the agents that keep a spec from launching because lacks is true for them. The result is either one agent
+// that holds the spec's volumes, or all agents that the spec may use. It is nil if the spec is not blocked.
 func blockingAgents(cluster *state.View, cfg *offers.Config, spec core.RunSpec, lacks agentTest) []*core.SurveyedAgent {
 	survey := cluster.Connection(core.Mesos).Survey
 	if agents := lackingVolumeAgent(cluster, &survey, spec, lacks); len(agents) > 0 {
@@ -163,7 +166,7 @@ func blockingAgents(cluster *state.View, cfg *offers.Config, spec core.RunSpec, 
 	return onlyLackingAgents(&survey, cfg, spec, lacks)
 }
 
-// lackingVolumeAgent returns the first connected agent that holds volumes of a spec and lacks something.
+// lackingVolumeAgent returns the first connected agent that holds volumes of a spec and for which lacks is true, or nil.
 func lackingVolumeAgent(cluster *state.View, survey *core.MesosSurvey, spec core.RunSpec, lacks agentTest) []*core.SurveyedAgent {
 	if !spec.IsResident() {
 		return nil

@@ -11,8 +11,9 @@ import (
 	"stadion/offers"
 )
 
-// AgentNames says which tasks depend on the gateways of agents, and on which agents their names work. Placement, releases and the
-// cluster's status all use it. It implements offers.AgentNames.
+// AgentNames decides on which agents a task can reach other apps by name. For example, an app with DB_HOST=db.marathon.mesos is a
+// "caller", and /db is its "callee". The gateway on the caller's agent resolves that name, so the caller should start only where
+// that gateway works. Placement, releases and the cluster's status all use this type. It implements offers.AgentNames.
 type AgentNames struct {
 	Cluster *state.View
 	Config  *offers.Config
@@ -26,7 +27,7 @@ func (n AgentNames) Domain() string {
 	return cmp.Or(n.Cluster.CommonNameSettings().Domain, discovery.DefaultDomain)
 }
 
-// SecretHosts returns the names in the current values of a spec's secrets, in the form of discovery.JoinHosts.
+// SecretHosts returns the host names of apps in the current values of a spec's secrets, in the form of discovery.JoinHosts.
 func (n AgentNames) SecretHosts(spec core.RunSpec) string {
 	secrets := offers.SecretsOf(spec)
 	if len(secrets) == 0 {
@@ -41,8 +42,8 @@ func (n AgentNames) SecretHosts(spec core.RunSpec) string {
 	return discovery.JoinHosts(strings.Join(hosts, " "))
 }
 
-// Callees returns the sorted targets of the names that a definition, its files and its secrets mention. It returns nil if no agent
-// has a gateway. See discovery.Mention.Callee.
+// Callees returns a sorted key for each app or VIP whose host name appears in a definition, its files or its secrets. It returns
+// nil if no agent has a gateway. See discovery.Mention.Callee.
 func (n AgentNames) Callees(spec core.RunSpec, secretHosts string) (callees []string) {
 	domain := n.Domain()
 	if domain == "" {
@@ -58,7 +59,7 @@ func (n AgentNames) Callees(spec core.RunSpec, secretHosts string) (callees []st
 	return slices.Compact(callees)
 }
 
-// CalledAs returns the results of AgentNames.Callees that can lead to a definition.
+// CalledAs returns the keys under which a spec appears in the AgentNames.Callees of its callers.
 func CalledAs(spec core.RunSpec) []string {
 	callees := append(discovery.Spellings(spec.SpecID().Hostname()), discovery.AnyApp)
 	for _, port := range offers.DeclaredPorts(spec) {
@@ -88,13 +89,13 @@ func UseOfCallees(callees []string) offers.NameUse {
 	return offers.UsesNoNames
 }
 
-// NeedsGateway reports whether some names resolve only on agents with a gateway.
+// NeedsGateway reports whether the given kind of names resolves only on agents with a gateway.
 func (n AgentNames) NeedsGateway(use offers.NameUse) bool {
 	return use == offers.UsesVIPs || (use == offers.UsesMesosNames && n.Cluster.AgentGatewayCounts().WithMesosDNS == 0)
 }
 
-// Problem returns a clause that says why some names are not known to work on an agent, as in "it has no gateway". It returns "" if
-// they work, or if no gateway is responsible for them.
+// Problem returns a clause that says why names of the given kind are not known to work on an agent, as in "it has no gateway". It
+// returns "" if they work, or if no gateway is responsible for them.
 func (n AgentNames) Problem(agent *core.AgentInfo, use offers.NameUse) string {
 	counts := n.Cluster.AgentGatewayCounts()
 	if use == offers.UsesNoNames || agent.Engine != core.Mesos || counts.All == 0 {
@@ -115,7 +116,8 @@ func (n AgentNames) Problem(agent *core.AgentInfo, use offers.NameUse) string {
 	return n.GatewayProblem(g)
 }
 
-// nameGateway returns the subject of a clause about an agent's gateway. An operator needs its ID to recognize and remove a stranger.
+// nameGateway returns the subject of a clause about an agent's gateway. It includes the gateway's ID if that differs from the
+// agent's host, so that an operator can recognize and remove a gateway that only claims to run there.
 func nameGateway(g *core.AgentGateway) string {
 	if g.AgentHost == "" || g.AgentHost == g.ID {
 		return "its gateway"

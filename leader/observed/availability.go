@@ -9,8 +9,9 @@ import (
 	"stadion/core/state"
 )
 
-// AvailabilityOf decides whether an instance may serve. All its evidence is stored, so the decision depends neither on
-// a deployment nor on the leader's term. An unreachable instance keeps its last availability.
+// AvailabilityOf decides whether an instance may serve. The instance is Available if it runs and passes its checks, Lapsed if it
+// did so earlier, and Unproven otherwise. The decision rests on stored results, so it survives a failover and the end of a
+// deployment. An unreachable instance keeps its last availability.
 func AvailabilityOf(cluster *state.View, i *core.Instance) core.Availability {
 	return availabilityOf(cluster, cluster.SpecOf, i)
 }
@@ -83,9 +84,9 @@ func releaseVerdict(cluster *state.View, i *core.Instance) (v Verdict) {
 	return v
 }
 
-// RouteDefinition returns the definition that governs the hosts, ports and access restrictions of all instances of a
-// spec, given its current definition. The stable version governs until a release has ended. A plain upgrade takes over as soon
-// as a new instance works at its first launch, or when no old instance is left, because it may never finish.
+// RouteDefinition returns the definition that governs the hosts, ports and access restrictions of all instances of a spec, given
+// its current definition. The stable version governs until a release has ended. A plain upgrade may never finish, so its definition
+// governs as soon as a new instance works at its first launch, or no old instance is left.
 func RouteDefinition(cluster *state.View, current core.RunSpec) core.RunSpec {
 	id := current.SpecID()
 	stable := cmp.Or(Fallback(cluster, id), current)

@@ -29,7 +29,8 @@ func DownloadObstacle(cluster *state.View, cfg *offers.Config, spec core.RunSpec
 		"or accept the risk by starting them with --secrets_on_open_mesos"
 }
 
-// requiredRemoteHost returns an agent of a spec on another machine, or "" if the spec can do without such agents.
+// requiredRemoteHost returns the host of an agent that would download the spec's files over the network, because it is not on the
+// server's machine. It returns "" if the spec can run on a local agent and has no volumes on a remote one.
 func requiredRemoteHost(cluster *state.View, cfg *offers.Config, spec core.RunSpec) (host string) {
 	own := HostSet{}
 	own.Add(cfg.Secrets.DownloadHosts...)
@@ -54,8 +55,9 @@ func requiredRemoteHost(cluster *state.View, cfg *offers.Config, spec core.RunSp
 	return host
 }
 
-// UntriedDownloadHost returns a Mesos agent on which a release would stop an instance with volumes to give it its first files,
-// although no running task proves that the agent can download files. It returns "" if there is none.
+// UntriedDownloadHost returns a Mesos agent on which adding the first file to a resident spec is risky, or "" if there is none. For
+// example, a database gets a configuration file. Its instance must stop before the new one downloads that file, so the database
+// stays down if the agent cannot reach the servers. An agent is safe if one of its running tasks has downloaded files.
 func UntriedDownloadHost(cluster *state.View, policy *offers.SecretPolicy, spec core.RunSpec) string {
 	if !spec.IsResident() || !policy.NeedsDownload(spec) {
 		return ""

@@ -9,7 +9,11 @@ import (
 )
 
 // GivesWay reports whether a running deployment succeeds early instead of blocking a change. It does so if it waits only for
-// instances whose kills Stadion has postponed by default, because Marathon may have finished by now, and scripts rely on its timing.
+// instances whose kills Stadion has postponed by default, because Marathon may have finished by now, and scripts rely on its
+// timing.
+//
+// For example, a script scales an app down, sleeps for two seconds and scales it up. The first deployment is still in its kill
+// delay of five seconds, so the second request would otherwise get a 409.
 func GivesWay(cluster *state.View, now core.Timestamp, d *core.Deployment, ch core.Change) bool {
 	// Controllers retry after a conflict, and a deployment that is being undone has not succeeded.
 	isUndone := ch.Kind == core.ChangeRevert || slices.Contains(ch.Replaces, d.ID)
@@ -59,7 +63,7 @@ func isStepDoneWithoutDelays(cluster *state.View, now core.Timestamp, d *core.De
 
 // isDoneWithoutDelays reports whether an action would be complete if the instances with postponed kills had terminated.
 func isDoneWithoutDelays(cluster *state.View, now core.Timestamp, d *core.Deployment, a core.Action) bool {
-	// A release has yet to be judged, and a stale gateway sends no user to the new instances.
+	// Success must not be reported while a release can still be rolled back, or while a stale gateway knows only the old instances.
 	if cluster.Release(a.Spec) != nil || len(KeptForGateways(cluster, a.Spec)) > 0 {
 		return false
 	}

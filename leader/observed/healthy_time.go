@@ -28,7 +28,7 @@ func isJudgedByRequests(cluster *state.View, v *deployments.SpecView) bool {
 		return false
 	}
 
-	// Without a way back, no rollback could end a doubt, so the release would wait forever.
+	// If there is no version to roll back to, failing requests would delay the release forever.
 	return v.Target != nil && CanRollBack(cluster, v.Target.SpecID())
 }
 
@@ -39,7 +39,8 @@ type healthyTime struct {
 	responses core.ReleaseResponses // zero if requests cannot delay the release
 }
 
-// since returns the start of an instance's healthy time. It returns false while that time cannot end.
+// since returns the start of an instance's healthy time. It returns false if the instance must not count as proven yet, because the
+// leader cannot observe it, its checks have not passed for long enough, or its responses are in doubt.
 func (h healthyTime) since(i *core.Instance) (start core.Timestamp, isKnown bool) {
 	isObserved := h.cluster.Connection(i.Agent.Engine).Connected && !h.cluster.IsUnconfirmed(i.Tasks[0].ID)
 	if !isObserved {
@@ -56,7 +57,8 @@ func (h healthyTime) since(i *core.Instance) (start core.Timestamp, isKnown bool
 	start = h.latestStart(i)
 	end := max(start, passingSince(health)) + h.view.HealthyTimeMs
 
-	// A doubt that begins after the end does not revoke the proof. Otherwise, each stray error would make waiting canaries unready.
+	// An instance that has completed its healthy time still counts if a doubt begins later. Otherwise, each stray error would make
+	// waiting canaries unready.
 	isInDoubt := h.responses.IsInDoubtSince(i.ID, end)
 	return start, !isInDoubt
 }

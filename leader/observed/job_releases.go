@@ -6,8 +6,9 @@ import (
 	"stadion/deployments"
 )
 
-// AwaitedConfigs returns the configurations for which a job has to wait, if it is deployed together with the given apps and pods
-// in the given version of the tree. These are the configurations of that version, and those of unfinished earlier releases.
+// AwaitedConfigs returns the configurations for which a job has to wait, if it is deployed together with the given apps and pods in
+// the given version of the tree. These are the configurations of that version, and those of unfinished earlier releases. For
+// example, a job that is deployed with a new /web keeps its old definition until that version of /web is stable.
 func AwaitedConfigs(v *state.View, ids []core.PathID, version core.Timestamp) (awaited []core.ConfigRef) {
 	for _, id := range ids {
 		var deployed core.RunSpec
@@ -35,7 +36,7 @@ func AwaitedConfigs(v *state.View, ids []core.PathID, version core.Timestamp) (a
 type JobVerdict struct {
 	Rejection string         // why the definition must be discarded
 	WaitsFor  []core.PathID  // the apps and pods that are not stable yet
-	RecheckAt core.Timestamp // when the last trial of a version ends
+	RecheckAt core.Timestamp // the latest future core.StableVersions.TrialEndsAt among them, or 0
 }
 
 // JudgePendingJob returns the verdict on a pending definition of a job.
@@ -47,7 +48,7 @@ func JudgePendingJob(v *state.View, p *core.PendingJob, now core.Timestamp) (ver
 			return JobVerdict{Rejection: string(id) + " was deleted"}
 		}
 
-		// A restart changes the ConfigRef too.
+		// A restart changes the ConfigRef although the definition stays the same, so it must not discard the job's definition.
 		deployed, isStored := v.SpecAt(id, config.ConfigChange)
 		isRestarted := isStored && deployments.HasSameConfig(deployed, current)
 		if core.ConfigRefOf(current) != config && !isRestarted {

@@ -22,8 +22,8 @@ const (
 	// time after which an upgrade stops old instances to make room.
 	patienceMs = 10000
 
-	// After its grace period, a check may fail extraCheckRounds times more than maxConsecutiveFailures allows, so that the kill
-	// comes first. It gets at most maxCheckRounds.
+	// After its grace period, a check may fail extraCheckRounds times more than maxConsecutiveFailures allows, so that the health
+	// check normally kills the instance before this rule applies. The total is limited to maxCheckRounds intervals.
 	extraCheckRounds = 3
 	maxCheckRounds   = 10
 )
@@ -165,7 +165,8 @@ func observedSince(cluster *state.View, engine core.Engine) (core.Timestamp, boo
 // FindMisfit returns a reason if the wanted number of instances of a spec's current definition would not fit, even after all
 // running deployments and job runs have freed their resources. If it is too early to tell, it returns the time to ask again.
 //
-// If the engine has an autoscaler, only a reservation can lack room. The progress deadline limits the wait for new agents.
+// If the engine has an autoscaler, new agents may provide room. The only misfit is then an instance that must grow on the agent
+// that holds its volumes. The progress deadline limits the wait for new agents.
 func FindMisfit(cluster *state.View, cfg *offers.Config, spec core.RunSpec, wanted int, now core.Timestamp) (string, core.Timestamp) {
 	if lacksRoomToGrow(cluster, cfg, spec, now) {
 		return reasonCannotGrow, 0

@@ -9,7 +9,8 @@ import (
 	"stadion/core/state"
 )
 
-// ListedAgents decides which gateway may speak for which agent of a survey. It identifies agents by their hosts.
+// ListedAgents matches gateways with the agents that the Mesos master lists. A gateway's reports decide whether callers may start
+// on its agent, so a gateway must not be able to claim another machine's agent. Agents are identified by their hosts.
 type ListedAgents struct {
 	ids         map[string][]string // sorted, by host
 	isConnected map[string]bool     // by host
@@ -81,7 +82,8 @@ func (l *ListedAgents) findByAddress(g *core.AgentGateway) (hosts []string) {
 	return hosts
 }
 
-// isAt reports whether a gateway has the address of an agent. The holder of the token for agents can choose a name, but not that.
+// isAt reports whether a gateway has the address of an agent. The address is better evidence than the name, because anyone with the
+// join token for agents can choose a name.
 func (l *ListedAgents) isAt(g *core.AgentGateway, host string) bool {
 	return slices.Contains(l.findByAddress(g), host)
 }
@@ -93,12 +95,13 @@ func (l *ListedAgents) IsOnAnotherAgent(g *core.AgentGateway, host string) bool 
 	return len(hosts) > 0 && !slices.Contains(hosts, host)
 }
 
-// mayBeGone reports whether a new machine may have replaced that of a gateway.
+// mayBeGone reports whether a gateway's machine may have been replaced, because an agent has registered on the same host since the
+// gateway's last report.
 func (l *ListedAgents) mayBeGone(g *core.AgentGateway) bool {
 	return slices.ContainsFunc(l.ids[g.AgentHost], g.Predates)
 }
 
-// MayReplace reports whether a gateway may take one of the agents that Find returns for it from the gateway that holds it.
+// MayReplace reports whether g may replace holder as the gateway of holder's agent. That agent must be in the result of Find for g.
 func (l *ListedAgents) MayReplace(g, holder *core.AgentGateway) bool {
 	host := holder.AgentHost
 	switch {
@@ -110,7 +113,8 @@ func (l *ListedAgents) MayReplace(g, holder *core.AgentGateway) bool {
 		return true
 	}
 
-	// The machine has joined again under another name. Its tasks have the same address, so the agent's own name is not replaced.
+	// Both gateways have the agent's address. Either the machine has joined again under another name, or g is a task on that agent
+	// that poses as its gateway. Only an outdated holder is therefore replaced, and never one that has the agent's own name.
 	return holder.IsOutdated && !strings.EqualFold(holder.ID, host)
 }
 

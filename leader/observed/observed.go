@@ -1,7 +1,8 @@
 // Package observed derives decisions from the state, so that deployments, load balancers and marathonapi/explain agree on them.
 //
-// It decides which instances may serve and which definition governs their routes, judges releases, and describes the obstacles
-// that prevent a launch. It also builds the view of a spec's instances that deployments.Next uses.
+// It decides which instances may serve and which definition governs their routes, judges releases, and describes the obstacles that
+// prevent a launch. It also builds the view of a spec's instances that deployments.Next uses. All its functions only read the
+// state.
 package observed
 
 import (
@@ -41,8 +42,8 @@ func ActionView(cluster *state.View, now core.Timestamp, a core.Action, d *core.
 	return v
 }
 
-// actionTarget returns the current definition of an action's spec, or nil if there is none. A scale action recognizes its
-// instances by their version, so it keeps its own version for as long as that is equivalent.
+// actionTarget returns the current definition of an action's spec, or nil if there is none. A scale action recognizes its instances
+// by their version, so it keeps the version that it was planned for while the count and the configuration are unchanged.
 func actionTarget(cluster *state.View, a core.Action) core.RunSpec {
 	current, exists := cluster.Spec(a.Spec)
 	planned, isStored := cluster.SpecAt(a.Spec, a.Version)

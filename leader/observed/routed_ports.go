@@ -67,7 +67,8 @@ func AwaitedPorts(cluster *state.View, i *core.Instance, requestedPorts func(cor
 			p.Reference = tcpAddressOf(reference, referencePorts[at])
 		}
 
-		// Many workers have a port that they never open. If no port is requested, only a reference shows which ones are in use.
+		// Many workers have a port that they never open. If no port is requested, a port counts only if it can be compared with the
+		// same port of a serving instance. See AwaitedPort.Reference.
 		mayBeInUse := len(requested) == 0 && p.Reference != ""
 		if p.Address != "" && (mayBeInUse || slices.Contains(requested, n)) {
 			awaited = append(awaited, p)

@@ -10,7 +10,7 @@ import (
 )
 
 // An external provider may return a new value for every read, and each restart reads it again. These limits slow that loop down,
-// and still allow for a certificate, its key and one correction.
+// but still allow three quick changes, such as a new certificate, then its key, and then a correction.
 const (
 	maxSecretRestarts   = 3
 	secretRestartWindow = 10 * time.Minute

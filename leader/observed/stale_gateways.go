@@ -11,8 +11,9 @@ import (
 	"stadion/offers"
 )
 
-// KeptForGateways returns the replaced instances of a spec that must keep running, because every gateway is late, or because the
-// gateway of a caller's agent is outdated. The result is sorted by ID.
+// KeptForGateways returns the replaced instances of a spec that must keep running, because gateways may not know their
+// replacements. That is the case if no gateway follows the leader, or if the gateway is outdated on an agent whose tasks call the
+// spec. The result is sorted by ID.
 func KeptForGateways(cluster *state.View, id core.PathID) []core.InstanceID {
 	if len(cluster.OutdatedCallers(id)) > 0 {
 		return NeededByOutdatedRoutes(cluster, id)
@@ -44,7 +45,8 @@ func NeededByOutdatedRoutes(cluster *state.View, id core.PathID) (needed []core.
 			continue
 		}
 
-		// A gateway that knows this instance knows the older one too. A rollback can therefore stop its candidate.
+		// An older instance stays, and any gateway that knows this instance can use that one too. For example, a rollback can stop
+		// the candidate, because the stable instances were in the routes before it.
 		if survivorSince != 0 && survivorSince < i.ActiveSince {
 			continue
 		}

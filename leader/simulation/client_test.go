@@ -23,9 +23,11 @@ type client struct {
 	w       *World
 	request uint64
 	last    map[core.PathID]uint64 // latest request that touches a spec
-	// known holds what the client read after that request was answered. It has no entry while the outcome is unknown.
+	// known holds the state of each spec that the client read after the response to its latest request. A spec has no entry while
+	// the outcome of that request is unknown.
 	known map[core.PathID]expectedSpec
-	// withdrawn holds the baselines to which waiting releases may have returned, by the request that changed a dependency.
+	// withdrawn holds further states that a spec may have, by spec and request. For example, a request that rolls back /api also
+	// returns /web to its baseline if the release of /web waits for /api.
 	withdrawn     map[core.PathID]map[uint64]expectedSpec
 	killRequested map[core.InstanceID]bool
 	commands      int           // number of commands that newCommand has returned
@@ -33,7 +35,7 @@ type client struct {
 	hasTraffic    bool          // a gateway has begun to report responses
 }
 
-// expectedSpec is the state of a spec that the client read after its last change was answered (R1, R11).
+// expectedSpec is the state of a spec that the client read after the response to its last change (R1, R11).
 type expectedSpec struct {
 	exists    bool
 	instances int
@@ -442,7 +444,8 @@ func (c *client) resubmit(l *server, id core.PathID, force bool) {
 	}
 }
 
-// cleanUp does what a person must do before the cluster can converge.
+// cleanUp sends the requests that an operator would send after the faults, so that the cluster can converge. It restores the
+// targets of bound apps, or else deploys all definitions again.
 func (c *client) cleanUp() {
 	c.repeats = nil
 	if c.w.opt.Bindings {
@@ -487,8 +490,8 @@ func isScalingOutdated(l *server, s core.RunSpec) bool {
 	return isLocked && deployments.ActionsIn(d.Steps)[id] == core.ActionScale && deployments.CountOutdated(s, l.snap.InstancesOf(id)) > 0
 }
 
-// submit sends a command to a server. The state of a spec is unknown while its latest request is pending (R2). After
-// the response, the client must read what it requested (R11).
+// submit sends a command to a server. The state of a spec is unknown while its latest request is pending (R2). After the response,
+// a read must return the requested state (R11).
 func (c *client) submit(l *server, cmd machine.Command, touched []core.PathID, want map[core.PathID]expectedSpec) {
 	w := c.w
 	c.request++
@@ -539,7 +542,7 @@ func (c *client) checkRead(l *server, id core.PathID, want map[core.PathID]expec
 	read := readSpec(s, exists)
 	asked, isChecked := want[id]
 
-	// While the stable version is autoscaled, the count of a candidate without a policy is only recorded.
+	// If a candidate turns autoscaling off, its count takes effect only at the promotion. Until then, it is in ReleasedInstances.
 	dropsAutoscaling := exists && !core.IsAutoscaled(s) && core.IsAutoscaled(core.PromotedVersion(l.snap, s))
 	if dropsAutoscaling && s.SpecVersionInfo().ReleasedInstances == asked.instances {
 		asked.instances = read.instances
@@ -579,8 +582,8 @@ func (c *client) recordDependents(l *server, request uint64, touched []core.Path
 	}
 }
 
-// dependsOnAny reports whether an app depends on one of the targets, directly or through other apps. It reads only the
-// definitions. It includes the earlier ones, because a release keeps waiting for the dependencies of the candidates before it.
+// dependsOnAny reports whether an app depends on one of the targets, directly or through other apps. It reads all stored versions
+// of the app, because a release keeps waiting for the dependencies of the candidates before it.
 func dependsOnAny(v *state.View, id core.PathID, targets []core.PathID, isVisited map[core.PathID]bool) bool {
 	if isVisited[id] {
 		return false

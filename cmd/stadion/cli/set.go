@@ -19,10 +19,11 @@ import (
 // fieldEdit is one argument of stadion set: FIELD=VALUE, or FIELD- to remove the field.
 type fieldEdit struct {
 	name  string   // the path as the user wrote it
-	path  []string // names of the nested objects, list indexes, and the name of the field
+	path  []string // the parts of the name, such as ["healthChecks", "0", "path"]
 	value any      // nil removes the field
 }
 
+// setOptions holds the flags of "stadion set".
 type setOptions struct {
 	releaseOptions
 	edit bool
@@ -123,6 +124,7 @@ func parseEdit(d definition, argument string) (fieldEdit, error) {
 
 	isWellFormed := field != "" && (isAssignment || isRemoval)
 	if isWellFormed && !isKnown {
+		// Validate a definition that has only this field, so that a misspelled name gets the same message as in a file.
 		var probe definition
 		probe.SetField(field, []byte(`""`))
 		if unknown := unknownFields(schema.App, probe); len(unknown) > 0 {

@@ -5,10 +5,10 @@ state continues where Marathon stopped: it uses the same framework ID and keeps 
 	fetcher, err := importer.NewFetcher(importer.Options{From: "http://marathon:8080"})
 	src, err := fetcher.Fetch(ctx)         // GET requests to Marathon and its Mesos master
 	st, report, err := importer.Build(src) // no I/O
-	err = report.Err()                     // what would be lost; only --force overrides it
+	err = report.Err()                     // fails if a definition, task or volume would be lost
 
-Fetch reads the history once, within a budget. To follow a Marathon that keeps changing, continue with FetchCurrent and
-BuildUpdate, which handle only the current state.
+Fetch also reads the earlier versions of all definitions, up to a limit on time and size. That can take minutes, during
+which users may change apps. To catch up with those changes, call FetchCurrent and BuildUpdate, which skip the history.
 
 # Rules of the package
 
@@ -20,7 +20,7 @@ BuildUpdate, which handle only the current state.
   - The report lists every app, pod, running task and volume. If anything cannot be taken over, its item in the report
     says so.
 
-Marathon keeps working between Fetch and the server's first subscription. The scheduler then inherits the tasks that
-Marathon has launched in the meantime, and leaves all other unknown tasks running.
+Marathon keeps working between Fetch and the server's first subscription. For example, it may replace a task that has
+crashed. The scheduler adds such a task to its app when Mesos reports it, and leaves all other unknown tasks running.
 */
 package importer
