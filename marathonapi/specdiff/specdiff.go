@@ -38,45 +38,73 @@ func Definition(spec core.RunSpec) json.RawMessage {
 // Values flattens a definition into its individual values. Each value is named by its path, and the values are in the
 // same order as in the JSON.
 func Values(definition []byte) (values []types.Fact) {
-	var walk func(path string, v gjson.Result)
-	walk = func(path string, v gjson.Result) {
+	for _, v := range flatten(definition, nil) {
+		values = append(values, v.Fact)
+	}
+	return values
+}
+
+// flatValue is a value of a definition.
+type flatValue struct {
+	types.Fact
+	nextName string // the name in the next definition, whose list indexes can differ
+}
+
+// flatten returns the values of a definition. The next definition may be nil.
+func flatten(definition, next []byte) (values []flatValue) {
+	add := func(name, nextName, text string) {
+		values = append(values, flatValue{Fact: types.Fact{Name: name, Text: text}, nextName: nextName})
+	}
+
+	var walk func(path, nextPath string, v, next gjson.Result)
+	walk = func(path, nextPath string, v, next gjson.Result) {
 		switch {
 		case v.IsObject():
+			nextFields := next.Map()
 			for name, inner := range v.ForEach {
-				walk(strings.TrimPrefix(path+"."+name.Str, "."), inner)
+				walk(joinPath(path, name.Str), joinPath(nextPath, name.Str), inner, nextFields[name.Str])
 			}
 		case path == "environmentVariables": // A secret of a Chronos job is recognized only if its name is in the path.
 			for _, variable := range v.Array() {
-				walk(path+"."+variable.Get("name").Str, variable.Get("value"))
+				name := joinPath(path, variable.Get("name").Str)
+				walk(name, name, variable.Get("value"), gjson.Result{})
 			}
 		case v.IsArray() && v.Get("0").Type == gjson.JSON:
-			for n, inner := range v.Array() {
-				walk(fmt.Sprintf("%s[%d]", path, n), inner)
+			elements, nextElements := v.Array(), next.Array()
+			for n, k := range pairElements(elements, nextElements) {
+				var partner gjson.Result
+				if k != removed {
+					partner = nextElements[k]
+				}
+				walk(fmt.Sprintf("%s[%d]", path, n), fmt.Sprintf("%s[%d]", nextPath, k), elements[n], partner)
 			}
 		case path == "id", v.Raw == "[]", v.Type == gjson.Null:
 			return // The ID and empty values are not listed.
 		case path == "container.docker.image":
-			values = append(values, types.Fact{Name: "image", Text: v.Str})
+			add("image", "image", v.Str)
 		case v.Type == gjson.Number && (path == "mem" || path == "disk"):
-			values = append(values, types.Fact{Name: path, Text: format.Number(v.Num) + " MiB"})
+			add(path, nextPath, format.Number(v.Num)+" MiB")
 		default:
-			values = append(values, types.Fact{Name: path, Text: cmp.Or(v.String(), `""`)})
+			add(path, nextPath, cmp.Or(v.String(), `""`))
 		}
 	}
 
-	walk("", gjson.ParseBytes(definition))
+	walk("", "", gjson.ParseBytes(definition), gjson.ParseBytes(next))
 	return values
 }
 
-// DiffFields returns the values that differ between two definitions.
+func joinPath(path, name string) string { return strings.TrimPrefix(path+"."+name, ".") }
+
+// DiffFields returns the values that differ between two definitions. An element of a list is unchanged if it has only shifted
+// because others were added or removed. The name of a removed value has its old index, and all other names have the new index.
 func DiffFields(from, to []byte) (fields []types.Field) {
-	before := Values(from)
+	before := flatten(from, to)
 	remaining := make(map[string]string, len(before))
 	for _, v := range before {
-		remaining[v.Name] = v.Text
+		remaining[v.nextName] = v.Text
 	}
 
-	for _, v := range Values(to) {
+	for _, v := range flatten(to, nil) {
 		if remaining[v.Name] != v.Text {
 			fields = append(fields, types.Field{Name: v.Name, From: remaining[v.Name], To: v.Text})
 		}
@@ -84,7 +112,7 @@ func DiffFields(from, to []byte) (fields []types.Field) {
 	}
 
 	for _, v := range before {
-		if remaining[v.Name] != "" {
+		if remaining[v.nextName] != "" {
 			fields = append(fields, types.Field{Name: v.Name, From: v.Text})
 		}
 	}
