@@ -19,6 +19,11 @@ func TestUnknownFieldsGetSuggestions(t *testing.T) {
 		text, field, end string
 	}{
 		{App, `{"memory": 1}`, "memory", `did you mean "mem"?`},
+		{App, `{"command": "serve", "container": {}}`, "command", `did you mean "args"?`},
+		{App, `{"command": ["serve"]}`, "command", `did you mean "args"?`},
+		{App, `{"command": "sleep 9"}`, "command", `"cmd" for a shell command?`},
+		{App, `{"container": {"docker": {"command": "serve"}}}`, "container.docker.command", `"args", outside of "container"?`},
+		{Job, `{"run": {"command": "serve", "docker": {}}}`, "run.command", `did you mean "args"?`},
 		{App, `{"cpu": 1}`, "cpu", `did you mean "cpus"?`},
 		{App, `{"healthcheck": {}}`, "healthcheck", `did you mean "healthChecks"?`},
 		{App, `{"health_checks": []}`, "health_checks", `did you mean "healthChecks"?`},

@@ -88,6 +88,12 @@ func (f *Field) isSuggestible() bool { return !f.Deprecated && !f.ReadOnly }
 // suggest returns advice for an unknown field of an object, or "" if no known field resembles it. The first element of
 // scopes is the object itself, followed by the objects that enclose it.
 func suggest(name string, object map[string]any, scopes []scope) string {
+	if isSameWord(name, "command") {
+		if advice := suggestForCommand(object[name], object, scopes); advice != "" {
+			return advice
+		}
+	}
+
 	siblings := func(matches matcher) (names []string) {
 		for _, f := range scopes[0].field.Fields {
 			// Do not suggest a synonym that the object already has. For example, "name" probably does not mean "id" if
@@ -137,6 +143,27 @@ func suggest(name string, object map[string]any, scopes []scope) string {
 		}
 	}
 	return ""
+}
+
+// suggestForCommand returns advice for the field "command" in an app, in a job's run or in their container, and "" elsewhere.
+// Compose passes that field to the image's entry point, as "args" does, whereas "cmd" bypasses the entry point.
+func suggestForCommand(value any, object map[string]any, scopes []scope) string {
+	imageFields := []string{"container", "docker", "ucr", "image"}
+	n := slices.IndexFunc(scopes, func(s scope) bool { return !slices.Contains(imageFields, s.field.Name) })
+	if n < 0 || scopes[n].field.Field("args") == nil {
+		return ""
+	}
+
+	if n > 0 {
+		return fmt.Sprintf("did you mean %q, outside of %q?", "args", scopes[n-1].field.Name)
+	}
+
+	_, isList := value.([]any)
+	hasImage := slices.ContainsFunc(imageFields, func(name string) bool { return object[name] != nil })
+	if isList || hasImage {
+		return `did you mean "args"?`
+	}
+	return `did you mean "args", or "cmd" for a shell command?`
 }
 
 // commandSuffix returns the suffix to append to a suggested field so that the suggestion names a command line. For
