@@ -83,3 +83,14 @@ func TestWarningAboutDedicatedAgents(t *testing.T) {
 		}
 	}
 }
+
+func TestWrongTypeInVariableIsReportedOnce(t *testing.T) {
+	s := newShell(t, "http://127.0.0.1:1")
+	s.write("a.json", app("/a", `,"env":"${var.env}"`))
+	s.write("b.json", app("/b", `,"env":"${var.env}"`))
+	s.write("staging.yaml", "env: {WORKERS: 4}")
+	for _, command := range []string{"validate", "deploy"} {
+		s.run("stadion "+command+" a.json b.json --var-file staging.yaml", 2,
+			`staging.yaml: env.WORKERS must be a string`, `!(?s)WORKERS.*WORKERS`)
+	}
+}

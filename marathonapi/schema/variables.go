@@ -86,9 +86,45 @@ func (v Variables) Substitute(kind Kind, definition string) (string, error) {
 	return result, nil
 }
 
+// WrongType describes a part of a variable's value that does not have the type of the field that receives it.
+type WrongType struct {
+	Variable string
+	Message  string // such as "env.WORKERS must be a string, not a number; put it in quotes"
+}
+
+// FindWrongTypes checks the variables that fill whole fields of a definition.
+func (v Variables) FindWrongTypes(kind Kind, definition string) (found []WrongType) {
+	s := &substitution{variables: v}
+	s.replaceInValue(gjson.Parse(definition), Of(kind))
+
+	for _, use := range s.filled {
+		var value any
+		decoder := json.NewDecoder(strings.NewReader(v[use.variable]))
+		decoder.UseNumber()
+		if decoder.Decode(&value) != nil {
+			continue
+		}
+
+		m := &Mistakes{kind: kind}
+		m.checkValue(value, use.field, []step{{name: use.variable}}, nil)
+		for _, d := range m.wrongTypes {
+			path := strings.ReplaceAll(strings.TrimPrefix(d.Path, "/"), "/", ".")
+			found = append(found, WrongType{Variable: use.variable, Message: path + " " + d.Errors[0]})
+		}
+	}
+	return found
+}
+
 type substitution struct {
 	variables Variables
 	problems  []string
+	filled    []filledField
+}
+
+// filledField is a field that receives the value of a variable as JSON.
+type filledField struct {
+	variable string
+	field    *Field
 }
 
 // replaceInValue returns the JSON of a value after the substitution. The field is nil if it is unknown.
@@ -120,6 +156,9 @@ func (s *substitution) replaceInValue(value gjson.Result, f *Field) string {
 	isFreeText := f.allows(typeString) && f.Enum == nil
 	needsString := len(f.Types) == 0 || isFreeText
 	if !needsString && json.Valid([]byte(replaced)) {
+		if names := ReferencedNames(value.Str); len(names) == 1 && s.variables[names[0]] == replaced {
+			s.filled = append(s.filled, filledField{variable: names[0], field: f})
+		}
 		return replaced
 	}
 	quoted, _ := core.EncodeJSON(replaced) // A string can always be encoded.

@@ -49,7 +49,7 @@ type Sources struct {
 func ReadEstate(ctx context.Context, sources Sources, connection Connection) (*Estate, error) {
 	c := &invocation{ctx: ctx, in: os.Stdin, log: newStream(os.Stderr)}
 	options := variableOptions{sources.Variables, sources.VariableFiles}
-	variables, err := c.readVariables(options)
+	variables, _, err := c.readVariables(options)
 	if err != nil {
 		return nil, err
 	}

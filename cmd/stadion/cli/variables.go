@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -25,26 +24,29 @@ func (o *variableOptions) addVariableFlags(f *pflag.FlagSet) {
 }
 
 // readVariables returns the variables that the flags define. Later files override earlier ones, and --var overrides all files.
-func (c *invocation) readVariables(o variableOptions) (schema.Variables, error) {
-	all := schema.Variables{}
+// The origins hold the file or flag that has defined each variable.
+func (c *invocation) readVariables(o variableOptions) (all schema.Variables, origins map[string]string, err error) {
+	all, origins = schema.Variables{}, map[string]string{}
 	for _, file := range o.variableFiles {
 		data, err := c.readFile(file)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		variables, err := schema.ParseVariables(data)
 		if err != nil {
-			return nil, exitErrorf(exitUsage, "%s: %w", file, err)
+			return nil, nil, exitErrorf(exitUsage, "%s: %w", file, err)
 		}
-		maps.Copy(all, variables)
+		for name, value := range variables {
+			all[name], origins[name] = value, file
+		}
 	}
 
 	for _, assignment := range o.assignments {
 		name, value, _ := strings.Cut(assignment, "=")
 		if name == "" || value == "" { // An empty value usually comes from an unset shell variable.
-			return nil, exitErrorf(exitUsage, "--var %s must have the form NAME=VALUE. For an empty value, use --var-file.", assignment)
+			return nil, nil, exitErrorf(exitUsage, "--var %s must have the form NAME=VALUE. For an empty value, use --var-file.", assignment)
 		}
-		all[name] = value
+		all[name], origins[name] = value, "--var "+name
 
 		file, isFile := strings.CutPrefix(value, "@")
 		if !isFile {
@@ -52,20 +54,20 @@ func (c *invocation) readVariables(o variableOptions) (schema.Variables, error) 
 		}
 		data, err := c.readFile(file)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		all[name] = string(data)
+		all[name], origins[name] = string(data), file
 		if len(data) > maxVariableFileBytes || !utf8.Valid(data) || strings.ContainsRune(all[name], 0) {
-			return nil, exitErrorf(exitUsage, "%s must be UTF-8 text of at most %d KiB. Download other files with the field fetch.",
+			return nil, nil, exitErrorf(exitUsage, "%s must be UTF-8 text of at most %d KiB. Download other files with the field fetch.",
 				file, maxVariableFileBytes>>10)
 		}
 	}
-	return all, nil
+	return all, origins, nil
 }
 
 // readWithVariables is like readDocuments, but also substitutes the variables.
 func (c *invocation) readWithVariables(o variableOptions, names []string) ([]document, error) {
-	variables, err := c.readVariables(o)
+	variables, origins, err := c.readVariables(o)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +92,29 @@ func (c *invocation) readWithVariables(o variableOptions, names []string) ([]doc
 		return nil, exitErrorf(exitUsage, "%s", strings.Join(problems, "\n")).
 			withHint("Nothing was changed. Pass --var NAME=VALUE or --var-file FILE, or write $${var.NAME} for the literal string.")
 	}
-	return docs, nil
+	return docs, checkVariableTypes(docs, variables, origins)
+}
+
+// checkVariableTypes returns an error if a value of the wrong type in a variable makes a definition invalid. Many definitions can
+// share the variable, so the error names each value once, together with its origin.
+func checkVariableTypes(docs []document, variables schema.Variables, origins map[string]string) error {
+	var problems []string
+	for _, d := range docs {
+		found := variables.FindWrongTypes(d.schemaKind, d.source)
+		if len(found) == 0 || d.validate() == nil { // The API converts some values.
+			continue
+		}
+
+		for _, w := range found {
+			problems = append(problems, origins[w.Variable]+": "+w.Message)
+		}
+	}
+	if len(problems) == 0 {
+		return nil
+	}
+
+	slices.Sort(problems)
+	return exitErrorf(exitUsage, "%s", strings.Join(slices.Compact(problems), "\n")).withHint("Nothing was changed.")
 }
 
 // warnAboutUnusedVariables warns about each --var whose name is not referenced. A --var-file may have unused names, because
