@@ -234,6 +234,12 @@ func TestFromTheFormToTheShell(t *testing.T) {
 	v.click("Overwrite their changes", "Configuration")
 	v.expectText("Resources", "mem 64 MiB", "Environment env.PASSWORD (hidden)", "Redeploy…")
 	v.auditAccessibility("configuration")
+	v.click("History")
+	v.expectText("Roll back to v1…")
+	v.auditAccessibility("history-rollback")
+	v.click("Roll back to v1…")
+	v.expectText("a copy of v1")
+	v.visitPath("apps/hello")
 	v.click("More actions", "Copy as a new app")
 	v.expectText("Creates /hello-copy.")
 }
@@ -344,4 +350,14 @@ func TestJobPages_Slow(t *testing.T) { // U-57
 	v.auditAccessibility("run")
 	v.click("Stop…", "Stop in production")
 	v.expectText("Stopped")
+}
+
+func TestGroupListsURLs(t *testing.T) {
+	v := visitDev(t, "--simulated", "--gateway_http", fmt.Sprint("127.0.0.1:", harness.NewPorts(t).Next(t)))
+	v.put("/shop/web", sleeps+`,"labels":{"HAPROXY_GROUP":"external","HAPROXY_0_VHOST":"shop.localhost"}`)
+	v.put("/shop/worker", sleeps+`,"portDefinitions":[]`)
+	v.awaitRunning("/shop/web", 1)
+	v.visitPath("apps/shop")
+	v.until(`document.querySelectorAll("tbody a[href*='shop.localhost']").length === 1`)
+	v.auditAccessibility("group-urls")
 }

@@ -16,6 +16,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/reach"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/status"
 	"stadion/marathonapi/types"
@@ -32,8 +33,9 @@ var statusRoutes = []Route{
 				return nil, err
 			}
 
-			in.Reach = listCheck{cluster: s.reachCluster(r), cache: &s.reachCache, now: s.now()}
-			return in.List(status.Query{
+			cluster := s.reachCluster(r)
+			in.Reach = listCheck{cluster: cluster, cache: &s.reachCache, now: s.now()}
+			list, err := in.List(status.Query{
 				Group:        cmp.Or(group, core.Root),
 				Search:       r.QueryParam("q"),
 				Members:      r.hasEmbed("members"),
@@ -41,6 +43,10 @@ var statusRoutes = []Route{
 				Flat:         r.boolParam("flat"),
 				Dependencies: r.hasEmbed("dependencies"),
 			})
+			if err == nil && r.hasEmbed("urls") {
+				s.addMainURLs(list.Rows, r.snap, cluster, in.Now)
+			}
+			return list, err
 		}, "group", "q", "sort", "flat", "embed", "offset", "limit"),
 	statusRoute("/apps/{id+}", "get the status and diagnosis of an app, pod or group",
 		func(s *Server, r *request, in *status.Reader) (*types.StatusDetail, error) {
@@ -135,6 +141,20 @@ func statusRoute[T any](path, summary string, read func(*Server, *request, *stat
 			}
 			return r.respond(http.StatusOK, result)
 		},
+	}
+}
+
+// addMainURLs gives the row of each app and pod the URL that its own page shows.
+func (s *Server) addMainURLs(rows []types.Row, snap *state.Snapshot, cluster *reach.Cluster, now core.Timestamp) {
+	for n, row := range rows {
+		spec, exists := snap.Spec(row.ID)
+		if !exists || row.Kind == types.KindGroup {
+			continue
+		}
+
+		d := types.StatusDetail{HostURL: cluster.URL(spec)}
+		d.URL, d.URLs = s.advertisedURLs(snap, row.ID, now)
+		rows[n].MainURL = d.WebURL()
 	}
 }
 

@@ -58,6 +58,8 @@ type Row struct {
 	Promote  *core.Advice `json:"promote,omitempty"`  // set if canary instances are ready to promote
 	Changed  ChangeInfo   `json:"changed"`
 	Usage    *Usage       `json:"usage,omitempty"` // with embed=usage
+	// MainURL is the result of StatusDetail.WebURL. It is set in lists with embed=urls.
+	MainURL string `json:"mainUrl,omitempty"`
 	// Unserved has a sentence for each route, port and DNS name of the definition that nothing serves.
 	Unserved []string `json:"unserved,omitempty"`
 	// Versions is set while some instances are outdated. It is sorted by age, and ends with the current definition.

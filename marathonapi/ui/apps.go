@@ -71,7 +71,7 @@ type listPage struct {
 
 func (p *page) serveList(group core.PathID) error {
 	l := &listPage{Group: group, Search: strings.TrimSpace(p.Query.Get("q"))}
-	query := url.Values{"embed": {"usage"}}
+	query := url.Values{"embed": {"usage", "urls"}}
 	if l.Search == "" {
 		query.Add("embed", "dependencies")
 		query.Add("embed", "members")
@@ -175,6 +175,19 @@ type appPage struct {
 	RolledBackLog *logExcerpt // the log of RolledBackTask; nil if there is no such task or the page has a diagnosis
 	UsagePanel    *usagePanel
 	TrafficCharts []chart
+}
+
+// RollbackURL returns the URL of the dialog that restores the version of an event in an app's history. It returns "" if the event
+// has no version or the current one, or if the user may not update the app.
+func (p *page) RollbackURL(e types.HistoryEvent) string {
+	a, isApp := p.Data.(*appPage)
+	if !isApp || e.Stamp == 0 {
+		return ""
+	}
+	if e.Version == a.Version || !p.May("update", a.ID) {
+		return ""
+	}
+	return p.URLWith("ask", "rollback", "id", string(a.ID), "value", e.Stamp.String())
 }
 
 // MainAddress returns the URL or address to show at the top of the page, or "" if the app has none. It prefers a URL for browsers

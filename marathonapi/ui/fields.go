@@ -43,7 +43,9 @@ var sections = []formSection{
 		textField("id", "ID", "/shop/web"),
 		{Name: "image", Label: "Image", Hint: "nginx:1.27", paths: []string{"/container/docker"},
 			read: stringReader("container.docker.image"), write: writeImage},
-		textField("cmd", "Command", "optional if an image is set")}},
+		{Name: "args", Label: "Arguments for the image's entry point, one per line", Hint: "optional", Lines: true,
+			paths: errorPath("args"), read: readArguments, write: writeArguments},
+		textField("cmd", "Command for a shell, which bypasses the entry point", "optional if an image is set")}},
 	{"Resources", []field{numberField("instances", "Instances", ""), numberField("cpus", "CPUs", "each"),
 		numberField("mem", "Memory", "MiB")}},
 	{"Ports", []field{{Name: "ports", Label: "One port per line, with an optional name. " +
@@ -120,6 +122,37 @@ func writeImage(d *definition, image string) error {
 	if len(d.Get("container").Map()) == 2 && len(d.Get("container.docker").Map()) == 0 {
 		d.Set("container", nil)
 	}
+	return nil
+}
+
+// readArguments returns one line for each argument. It quotes an argument that writeArguments would otherwise change, such as an
+// empty one or a script with several lines.
+func readArguments(d *definition) string {
+	var lines []string
+	for _, arg := range d.List("args") {
+		line := arg.String()
+		isPlain := line != "" && line == strings.TrimSpace(line) && !strings.ContainsAny(line, "\r\n")
+		if !isPlain || line[0] == '"' {
+			line = arg.Raw
+		}
+		lines = append(lines, line)
+	}
+	return strings.Join(lines, "\n")
+}
+
+func writeArguments(d *definition, text string) error {
+	args := nonEmptyLines(text)
+	if len(args) == 0 {
+		d.Set("args", nil)
+		return nil
+	}
+
+	for n, line := range args {
+		if line[0] == '"' && gjson.Valid(line) {
+			args[n] = gjson.Parse(line).Str
+		}
+	}
+	d.Set("args", args)
 	return nil
 }
 

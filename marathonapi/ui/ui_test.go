@@ -151,3 +151,12 @@ func TestDeletedHostLeavesNoNewGroup(t *testing.T) {
 		sameJSON(t, d, string(stored))
 	}
 }
+
+func TestEditKeepsOtherArguments(t *testing.T) {
+	const args = `"-c","a b","a\nb",""," a","\"a\"","null"`
+	d := definition(`{"args":[` + args + `]}`)
+	err := writeArguments(&d, readArguments(&d)+"\nnew")
+	if got, want := d.Get("args").Raw, `[`+args+`,"new"]`; err != nil || got != want {
+		t.Errorf("args = %s, %v, want %s", got, err, want)
+	}
+}
