@@ -27,3 +27,23 @@ func TestPrintedIDsAreAccepted(t *testing.T) {
 	run := s.run("stadion run report --wait", 0)
 	s.run("stadion logs $(stadion show report "+run+" | tail -1 | cut -d' ' -f1)", 0, `Hello from report`)
 }
+
+func TestHistoryNamesTheLaunchThatCrashed(t *testing.T) {
+	s, _ := startServerAndShell(t)
+	s.write("web.json", `{"id":"/web","cpus":0.01,"mem":16,
+		"cmd":"case $MESOS_TASK_ID in *.1) echo crashed; exit 1;; esac; seq 200; sleep 1000"}`)
+	s.run("stadion deploy web.json"+noWait, 0)
+	s.until("stadion logs /web", `^200`)
+
+	const launch = `ID=$(stadion history /web | sed -n 's/.* \([^ ]*\) on .*/\1/p'); `
+	s.run(launch+"stadion logs $ID", 0, `^crashed`)
+	s.run(launch+"stadion cluster api /v2/tasks/$ID/logs", 0, `^crashed`)
+	s.run(launch+"stadion logs ${ID%.1}", 0, `^200`, `previous task: stadion logs \w{5}\.1$`)
+	s.run(launch+"stadion logs ${ID%.1} --ended", 0, `^crashed`)
+	s.run(launch+"stadion logs ${ID%.1}.2", 0, `^200`, `!^1$`)
+	s.run(launch+"stadion logs ${ID%.1}.3", 2)
+
+	s.run("stadion logs /web --tail 0", 0, `!.`)
+	s.run("stadion logs /web --tail all", 0, `^1$`)
+	s.run("stadion logs /web --tail -1", 0, `^1$`)
+}

@@ -16,7 +16,7 @@ const readme = "../../cmd/stadion/cli/README.md"
 
 // These patterns match the output that varies between runs: times, ports, random IDs and the resulting column widths.
 var (
-	varying = regexp.MustCompile(`(?i)just now|\d+ (s|min)\b( ago)?|\d+ \w{3} \d\d:\d\d:\d\d|\b[0-9a-f]{5}([0-9a-f]{3})?\b|` +
+	varying = regexp.MustCompile(`(?i)just now|\d+ (s|min)\b( ago)?|\d+ \w{3} \d\d:\d\d:\d\d|\b[0-9a-f]{5}([0-9a-f]{3}|\.\d+)?\b|` +
 		`instance-[0-9a-f-]+|:\d+\b|\d{4}-\d\d-\d\dT[\d:.]+Z`)
 	blanks = regexp.MustCompile(` +`)
 )

@@ -31,7 +31,7 @@ func TestDefaultWaitFailsHopelessChanges(t *testing.T) {
 	misfit.expectExit(1, `^error: /nowhere: no agent can take 1 new instance`)
 	slow.expectExit(3, `The operation continues`, `!Done`)
 	sick.expectExit(1, `/sick: a new instance is unhealthy after its grace period`)
-	large.expectExit(1, `/web fits no agent`, `^error: .*no agent can take 1 new instance`, `was rolled back`)
+	large.expectExit(1, `/web fits no agent`, `failed: no agent can take 1 new instance`, `was rolled back`)
 	s.run("stadion deploy web.json --diff", 0)
 
 	// The verdict is the server's, so it does not depend on a waiting command.

@@ -24,6 +24,35 @@ func TestWaitSeesLateCrash(t *testing.T) {
 	s.run("stadion deploy web.json --diff", 0)
 }
 
+// The cause of a failed release does not wait for the rollback, which here lasts until the test creates a file.
+func TestCauseIsPrintedBeforeRollback(t *testing.T) {
+	s, _ := startServerAndShell(t)
+	gate := t.TempDir() + "/open"
+	s.write("web.json", app("/web", `,"upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0},
+		"healthChecks":[{"protocol":"COMMAND","command":{"value":"test -e `+gate+`"},"intervalSeconds":2,"timeoutSeconds":1}]`))
+	s.run("touch "+gate+" && stadion deploy web.json"+wait, 0)
+
+	release := s.start(`stadion set /web cmd='rm -f ` + gate + `; echo no config; exit 9' --rollback=failures=1`).await("| no config")
+	s.run("touch "+gate, 0)
+	release.expectExit(1, `failed: .*code 9`, `stadion logs \w{5}\.1 --tail all$`, `was rolled back`, `!(?is)roll\w+ back.*roll\w+ back`)
+}
+
+func TestDeployNamesSuspendedApps(t *testing.T) {
+	s, _ := startServerAndShell(t, "--simulated")
+	s.write("db.json", app("/shop/db", ""))
+	s.write("web.json", app("/shop/web", ""))
+	s.run("stadion deploy ."+wait+" && stadion scale /shop 0"+wait, 0, `!is suspended`)
+	s.run("stadion deploy db.json"+wait, 0, `/shop/db is suspended`)
+	s.run("stadion deploy ."+wait, 0, `/shop/db, /shop/web are suspended`)
+	s.run("stadion set /shop/db env.A=1"+wait, 0, `/shop/db is suspended`)
+
+	s.write("web.json", app("/shop/web", `,"instances":1`))
+	s.run("stadion deploy ."+wait, 0, `/shop/db is suspended`)
+
+	s.write("shop.json", `{"id":"/shop","apps":[`+app("db", "")+","+app("web", "")+`]}`)
+	s.run("stadion deploy shop.json"+wait, 0, `/shop/db is suspended`)
+}
+
 // Every command explains a rollback without a crash, even if an earlier release has crashed.
 func TestCommandsShowWhyReleaseFailed(t *testing.T) {
 	s, _ := startServerAndShell(t)
@@ -92,7 +121,7 @@ func TestIndependentAppsAreDeployedSeparately(t *testing.T) {
 	s.run("stadion deploy a.json --diff", 1)
 
 	s.write("c.json", app("/c", ""))
-	s.run("stadion deploy . --steady 0s --timeout 5s", 1, `Deployed /a\.`, `of /b did not .*deadline`, `was rolled back`)
+	s.run("stadion deploy . --steady 0s --timeout 5s", 1, `Deployed /a\.`, `of /b failed: .*deadline`, `was rolled back`)
 	s.run("stadion deploy a.json c.json --diff && ! stadion deploy b.json --diff", 0)
 
 	s.write("a.json", app("/a", `,"env":{"V":"3"}`))

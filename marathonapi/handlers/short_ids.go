@@ -1,11 +1,13 @@
 package handlers
 
 import (
+	"cmp"
 	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/status"
+	"stadion/marathonapi/types"
 )
 
 // expandShortIDs replaces the short IDs that the command line and the web UI print by full IDs in the variables of a
@@ -26,9 +28,12 @@ func (s *Server) expandShortIDs(route *Route, r *request) {
 	}
 }
 
-// expandTaskID expands the short ID of an instance to the ID of its task. A pod's instance can have several tasks, and
-// the result is then the ID of the instance.
+// expandTaskID expands the short ID of an instance or a launch to the ID of its task. A pod's instance can have several tasks,
+// and the result is then the ID of the instance.
 func (s *Server) expandTaskID(r *request, ref string) string {
+	if types.IsShortTaskID(ref) {
+		return cmp.Or(string(s.statusReader(r).FindShortTask(ref)), ref)
+	}
 	if !format.IsShortID(ref) {
 		return ref
 	}

@@ -205,12 +205,13 @@ func (r *Reader) lastFailureEvents(group core.PathID) (events []types.HistoryEve
 }
 
 func terminationEvent(e *core.EndedInstance) types.HistoryEvent {
-	event := types.HistoryEvent{
-		ChangeInfo: types.ChangeInfo{At: e.EndedAt},
-		Text:       fmt.Sprintf("%s on %s %s", format.ShortID(e.ID), e.Host, explain.DescribeTermination(e)),
-	}
+	event := types.HistoryEvent{ChangeInfo: types.ChangeInfo{At: e.EndedAt}}
+	name := format.ShortID(e.ID)
 	if len(e.Tasks) > 0 {
 		event.Task = e.Tasks[0]
+		name = types.ShortTaskID(event.Task)
 	}
+
+	event.Text = fmt.Sprintf("%s on %s %s", name, e.Host, explain.DescribeTermination(e))
 	return event
 }

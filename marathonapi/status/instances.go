@@ -189,8 +189,12 @@ func (r *Reader) FindInstance(ref string) (*core.Instance, bool) {
 }
 
 // Instance returns the details of a current instance, or of an earlier launch that has terminated. It accepts the same
-// names as FindInstance, and returns a NotFound error if nothing matches.
+// names as FindInstance and a types.ShortTaskID, and returns a NotFound error if nothing matches.
 func (r *Reader) Instance(ref string) (*types.InstanceStatus, error) {
+	if types.IsShortTaskID(ref) {
+		ref = cmp.Or(string(r.FindShortTask(ref)), ref)
+	}
+
 	e, terminated := r.View.EndedTask(core.TaskID(ref))
 	i, exists := r.FindInstance(ref)
 	if !terminated && !exists {
@@ -223,6 +227,45 @@ func (r *Reader) Instance(ref string) (*types.InstanceStatus, error) {
 		out.Env = r.environment(spec)
 	}
 	return &out, nil
+}
+
+// FindShortTask returns the first task of the launch that a types.ShortTaskID names, or "" if that ID is unknown or ambiguous.
+func (r *Reader) FindShortTask(ref string) core.TaskID {
+	short, _, _ := strings.Cut(ref, ".")
+	var found core.TaskID
+	instances := map[core.InstanceID]bool{}
+	consider := func(id core.InstanceID, task core.TaskID) {
+		// The first condition avoids parsing every task ID.
+		if strings.Contains(string(task), short) && types.ShortTaskID(task) == ref && r.canViewTask(task) {
+			found, instances[id] = task, true
+		}
+	}
+
+	for i := range r.View.Instances() {
+		if len(i.Tasks) > 0 {
+			consider(i.ID, i.Tasks[0].ID)
+		}
+	}
+
+	for spec := range r.View.SpecsBelow(core.Root) {
+		for _, e := range r.View.EndedInstances(spec.SpecID()) {
+			if len(e.Tasks) > 0 {
+				consider(e.ID, e.Tasks[0])
+			}
+		}
+	}
+
+	// The record of a failed release outlasts the history of its instances.
+	for d := range r.View.EndedDeployments() {
+		if f := d.Failure; f != nil && f.Launch != nil && len(f.Launch.Tasks) > 0 {
+			consider(f.Launch.ID, f.Launch.Tasks[0])
+		}
+	}
+
+	if len(instances) > 1 {
+		return ""
+	}
+	return found
 }
 
 // findEndedInstance returns the latest terminated launch of an instance, given the instance's ID or its short name. A short

@@ -150,7 +150,8 @@ is part of COMMAND. The exit code is that of COMMAND.`},
 var clusterCommands = []command{
 	{use: "task", short: "Inspect and kill tasks", subcommands: taskCommands,
 		long: `TASK is a task ID, an instance ID, or the five-character short ID that
-"stadion show" prints.`},
+"stadion show" prints. A suffix, as in 3c735.1, selects one launch of that
+instance.`},
 	{use: "deployment", short: "Inspect and control deployments", subcommands: deploymentCommands,
 		long: `DEPLOYMENT is a prefix of a deployment ID, or the full ID of an app that the
 deployment affects, such as /shop/web. To continue or undo a deployment, give

@@ -294,8 +294,15 @@ func (c *invocation) printDiagnosis(a *core.Diagnosis, cause *types.HistoryEvent
 		c.out.printLine("%s", a.Outlook)
 	}
 	for _, advice := range a.Advice {
-		isInExcerpt := advice.Verb == core.AdviceShowLog && len(excerpt) > 0
-		if line := commandForAdvice(advice); line != "" && !isInExcerpt {
+		line := commandForAdvice(advice)
+		if advice.Verb == core.AdviceShowLog {
+			if len(excerpt) > 0 { // The excerpt ends with the same advice.
+				continue
+			}
+			line = strings.Replace(line, format.ShellQuote(advice.Target), c.taskArguments(core.TaskID(advice.Target)), 1)
+		}
+
+		if line != "" {
 			c.out.printLine("%s", c.addServerFlags(advice.Label+": "+line))
 		}
 	}

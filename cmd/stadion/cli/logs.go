@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -37,7 +38,27 @@ func (c *invocation) logExcerpt(task core.TaskID) []string {
 	if len(lines) == 0 {
 		return nil
 	}
-	return append(lines, c.addServerFlags("Show log: stadion logs "+format.ShellQuote(string(task))+" --tail 0"))
+	return append(lines, c.addServerFlags("Show log: stadion logs "+c.taskArguments(task)+" --tail all"))
+}
+
+// taskArguments returns the arguments that select a task in a suggested command. They contain its short ID, unless the server
+// cannot resolve that ID, for example because it is ambiguous.
+func (c *invocation) taskArguments(task core.TaskID) string {
+	short, full := types.ShortTaskID(task), format.ShellQuote(string(task))
+	if !types.IsShortTaskID(short) {
+		return full
+	}
+
+	i, err := c.backend.getInstance(short)
+	if err != nil || !slices.Contains(i.Tasks, task) {
+		return full
+	}
+
+	if len(i.Tasks) > 1 {
+		name, _ := core.ParseTaskID(task) // ShortTaskID has parsed it.
+		return "-c " + format.ShellQuote(name.Container) + " " + short
+	}
+	return short
 }
 
 // quoteLog returns an excerpt of a task's log, to be shown with a diagnosis. It returns nil if the log is
@@ -69,10 +90,47 @@ type logReader struct {
 	isPromoted map[core.InstanceID]bool
 }
 
+// tailLength is the value of --tail, in the form of client.LogOptions.Tail. Users write it as for Docker and kubectl, where 0 means
+// no lines, and "all" or a negative number means all lines.
+type tailLength int
+
+const (
+	allLines    tailLength = 0
+	noLines     tailLength = -1
+	defaultTail tailLength = 100
+)
+
+// Set implements pflag.Value.
+func (t *tailLength) Set(value string) error {
+	n, err := strconv.Atoi(value)
+	switch {
+	case value == "all" || n < 0:
+		*t = allLines
+	case err != nil:
+		return errors.New(`must be a number or "all"`)
+	case n == 0:
+		*t = noLines
+	default:
+		*t = tailLength(n)
+	}
+	return nil
+}
+
+// String implements pflag.Value.
+func (t *tailLength) String() string {
+	if *t == allLines {
+		return "all"
+	}
+	return strconv.Itoa(max(int(*t), 0))
+}
+
+// Type implements pflag.Value.
+func (t *tailLength) Type() string { return "lines" }
+
 type logOptions struct {
 	sandboxOptions
 	followLogs bool
-	tail       int
+	tail       tailLength
 	stream     string
 	since      string
 	sinceTime  core.Timestamp // the time that since names, on the server's clock
@@ -80,7 +138,8 @@ type logOptions struct {
 
 func (o *logOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVarP(&o.followLogs, "follow", "f", false, "Keep printing new log lines")
-	f.IntVarP(&o.tail, "tail", "n", 100, "Print the last `N` lines of each stream, or 0 for all lines")
+	o.tail = defaultTail
+	f.VarP(&o.tail, "tail", "n", "Print the last `N` lines of each stream, or the whole log with --tail all")
 	f.StringVar(&o.since, "since", "", "Print the lines since a `TIME`, such as 10m or 2026-01-31T12:00:00Z (only on Kubernetes)")
 	f.StringVar(&o.stream, "stream", "", "Print only this `STREAM`, including the lines of Mesos: stdout or stderr")
 	o.sandboxOptions.addFlags(f)
@@ -104,7 +163,7 @@ func (c *invocation) logs(o *logOptions, args []string) (err error) {
 			return err
 		}
 		if !c.command.Flags().Changed("tail") {
-			o.tail = 0
+			o.tail = allLines
 		}
 	}
 
@@ -124,7 +183,7 @@ func (c *invocation) logs(o *logOptions, args []string) (err error) {
 	instances, err := c.resolveInstances(args[0], maxLogs, o.ended)
 	if id, ok := errors.AsType[neverLaunchedError](err); ok && o.followLogs {
 		c.suggest("Waiting for the first instance of %s. Check its status: stadion why %[1]s", string(id))
-		o.tail = 0 // Print the whole log, because the instance starts after this command.
+		o.tail = allLines // Print the whole log, because the instance starts after this command.
 		return r.followApp(core.PathID(id), nil)
 	}
 	if err != nil {
@@ -163,8 +222,8 @@ func (r *logReader) printContainerHint(i types.InstanceStatus) {
 }
 
 // copyLog writes the log of one instance to stdout. If withPrefix is set, it prefixes each line with the instance's name.
-func (r *logReader) copyLog(i types.InstanceStatus, tail int, withPrefix bool) error {
-	selection := client.LogOptions{Stream: r.stream, Tail: tail, Since: r.sinceTime, Follow: r.followLogs}
+func (r *logReader) copyLog(i types.InstanceStatus, tail tailLength, withPrefix bool) error {
+	selection := client.LogOptions{Stream: r.stream, Tail: int(tail), Since: r.sinceTime, Follow: r.followLogs}
 	body, err := r.api.Logs(r.ctx, r.taskRef(i), selection)
 	if err != nil {
 		return err
@@ -180,7 +239,7 @@ func (r *logReader) copyLog(i types.InstanceStatus, tail int, withPrefix bool) e
 	log := bufio.NewReader(source)
 	_, err = log.Peek(1)
 	if errors.Is(err, io.EOF) {
-		if !r.followLogs && !r.isGroup {
+		if !r.followLogs && !r.isGroup && tail != noLines {
 			r.reportEmptyLog(i)
 		}
 		return nil
@@ -214,7 +273,7 @@ func (r *logReader) reportEmptyLog(i types.InstanceStatus) {
 	if r.hasEarlierFailure(i) {
 		r.suggest("Show the log of the last failed instance: stadion logs %s --ended", i.Spec)
 	} else if i.Status == core.StatusStarting || i.Status == core.StatusUnhealthy {
-		r.suggest("If a health check fails, try its command in the task: stadion exec %s COMMAND", taskName(i))
+		r.suggest("If a health check fails, try its command in the task: stadion exec %s COMMAND", r.taskArguments(core.TaskID(r.taskRef(i).ID)))
 	}
 }
 
@@ -265,9 +324,9 @@ func (r *logReader) followApp(id core.PathID, instances []types.InstanceStatus) 
 			if task := slices.Min(i.Tasks); !started[task] && active < r.limit() {
 				tail := r.tail
 				if resumed[task] {
-					tail = -1
+					tail = noLines
 				} else if i.Since > start {
-					tail = 0
+					tail = allLines
 				}
 				started[task] = true
 				active++

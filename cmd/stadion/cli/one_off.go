@@ -54,6 +54,10 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 			withHint(droppedInputHint)
 	}
 
+	if c.isInteractive() { // A shell would otherwise exit at once, without an explanation.
+		c.suggest("The command cannot read from this terminal. If it is interactive, use: stadion exec %s COMMAND", app.ID)
+	}
+
 	job, omitted := buildOneOffJob(app, command)
 	if len(omitted) > 0 {
 		c.log.printLine("warning: the command runs without these settings of %s: %s.", app.ID, strings.Join(omitted, ", "))
@@ -341,7 +345,7 @@ func (c *invocation) copyOutput(copies *sync.WaitGroup, attempt core.Attempt) {
 		r := &logReader{invocation: &copier, logOptions: &logOptions{followLogs: true, stream: name}, isOneOff: true}
 
 		copies.Go(func() {
-			err := r.copyLog(types.InstanceStatus{Tasks: []core.TaskID{attempt.TaskID}}, 0, false)
+			err := r.copyLog(types.InstanceStatus{Tasks: []core.TaskID{attempt.TaskID}}, allLines, false)
 			if err != nil && r.ctx.Err() == nil {
 				r.log.printLine("warning: %s may be incomplete: %v", cmp.Or(name, "the log"), toError(err).Err)
 			}

@@ -17,6 +17,14 @@ import (
 // shortName returns the abbreviated ID of an instance.
 func shortName(i types.InstanceStatus) string { return format.ShortID(i.ID) }
 
+// launchName returns the abbreviated ID of a terminated launch, which differs from those of the instance's later launches.
+func launchName(i types.InstanceStatus) string {
+	if len(i.Tasks) == 0 {
+		return shortName(i)
+	}
+	return types.ShortTaskID(i.Tasks[0])
+}
+
 // taskName returns the full ID that identifies an instance in commands. This is the task ID if the instance has a
 // single task or has terminated, and the instance ID otherwise.
 func taskName(i types.InstanceStatus) string {
@@ -288,10 +296,7 @@ func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]typ
 	d, err := c.resolveExisting(name)
 	if err != nil && !strings.Contains(name, "/") {
 		if i, lookupErr := c.backend.getInstance(name); lookupErr == nil {
-			if slices.Contains(i.Tasks, core.TaskID(name)) {
-				i.Tasks = []core.TaskID{core.TaskID(name)}
-			}
-			return []types.InstanceStatus{*i}, nil
+			return c.selectLaunch(i, name, ended)
 		}
 	}
 	if err != nil {
@@ -317,13 +322,41 @@ func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]typ
 		return firstN(launched, limit), nil
 	case len(list.Ended) > 0:
 		i := c.pickEnded(d, list.Ended)
-		c.log.printLine("%s on %s %s, %s.", shortName(i), i.Host, i.Note, c.formatAge(i.Since))
+		c.log.printLine("%s on %s %s, %s.", launchName(i), i.Host, i.Note, c.formatAge(i.Since))
 		return []types.InstanceStatus{i}, nil
 	case ended:
 		return nil, exitErrorf(exitFailed, "No instance of %s has terminated.", d.ID).
 			withHint("Show details: stadion show %s", d.ID)
 	}
 	return nil, exitErrorf(exitFailed, "%w", neverLaunchedError(d.ID)).withHint("Find out why: stadion why %s", d.ID)
+}
+
+// selectLaunch returns the result of resolveInstances for the name of a task or an instance. An instance keeps its ID when it is
+// launched again, so that ID selects the current launch, or the previous one if ended is set.
+func (c *invocation) selectLaunch(i *types.InstanceStatus, name string, ended bool) ([]types.InstanceStatus, error) {
+	if slices.Contains(i.Tasks, core.TaskID(name)) {
+		i.Tasks = []core.TaskID{core.TaskID(name)}
+	}
+
+	namesInstance := name == shortName(*i) || name == string(i.ID)
+	n := slices.IndexFunc(i.Timeline, func(e types.HistoryEvent) bool { return e.Task != "" })
+	if !namesInstance || n < 0 {
+		return []types.InstanceStatus{*i}, nil
+	}
+
+	previous := i.Timeline[n]
+	if ended || len(i.Tasks) == 0 {
+		launch, err := c.backend.getInstance(string(previous.Task))
+		if err != nil {
+			return nil, err
+		}
+		return []types.InstanceStatus{*launch}, nil
+	}
+
+	if !slices.Contains(i.Tasks, previous.Task) {
+		c.suggest("Using the current task of %s. Show the log of its previous task: stadion logs %s", name, c.taskArguments(previous.Task))
+	}
+	return []types.InstanceStatus{*i}, nil
 }
 
 // pickEnded returns the instance that failed most recently, which includes the one that caused an automatic rollback. If none has

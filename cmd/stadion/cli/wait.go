@@ -39,6 +39,9 @@ type changeWatcher struct {
 
 	deletes []string // the apps and pods that the change deletes
 
+	isEdit    bool          // the user has written the new definitions or fields
+	suspended []core.PathID // the apps and pods that are not watched because they are unchanged, and that are suspended
+
 	stopsAtCanaries bool            // the wait ends when canaries are ready to promote
 	canaryDiagnosis *core.Diagnosis // set while the deployment waits for a promotion
 	candidates      []core.PathID   // the apps and pods that need a promotion
@@ -62,7 +65,7 @@ type watchedSpec struct {
 	responses   *types.ReleaseResponses // from the last poll during the release
 	isCreated   bool
 	isReleased  bool   // the change creates the app or pod, or replaces its instances
-	lastFailure string // the line that was last printed about a failed instance
+	lastFailure string // the instance, host and cause of the failure that was printed last
 
 	needsVerdict bool           // the change starts a version that the server does not roll back
 	failure      requestFailure // set only if needsVerdict is
@@ -96,6 +99,7 @@ func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *change
 		reported:      map[core.TaskID]bool{},
 		unchanged:     p.raw != nil && len(p.Changes) == 0,
 		kills:         ch.kills,
+		isEdit:        ch.isEdit,
 	}
 
 	isRetry := w.unchanged && len(ch.documents) > 0 && slices.ContainsFunc(ch.ids, c.isUnproven)
@@ -152,6 +156,10 @@ func (w *changeWatcher) ids() []core.PathID { return slices.Sorted(maps.Keys(w.s
 
 // follow runs after the change has been accepted. It waits for the result, unless the user has set --wait=false.
 func (w *changeWatcher) follow() error {
+	if w.isEdit {
+		defer w.reportSuspended()
+	}
+
 	if len(w.specs) == 0 {
 		return nil
 	}
@@ -222,10 +230,7 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 				w.candidates = d.Candidates
 			}
 		} else if err == nil && d.Status != core.Status(core.ResultDone) {
-			if d.Status == core.Status(core.ResultRolledBack) {
-				w.rollbackID = d.Successor
-			}
-			return nil, w.explainIncomplete(d)
+			return nil, w.handleIncomplete(d)
 		}
 	}
 
@@ -300,13 +305,17 @@ func (c *invocation) explainIncomplete(d *types.DeploymentStatus) error {
 	return e
 }
 
-func incompleteError(d *types.DeploymentStatus) error {
-	reason := "it was " + strings.ToLower(string(d.Status))
+// describeEnd returns a clause such as "ben stopped the deployment".
+func describeEnd(d *types.DeploymentStatus) string {
 	n := slices.IndexFunc(d.Events, func(e types.HistoryEvent) bool { return e.At == d.Ended && e.By != "" })
-	if n >= 0 {
-		reason = d.Events[n].By + " " + d.Events[n].Text
+	if n < 0 {
+		return "it was " + strings.ToLower(string(d.Status))
 	}
-	return exitErrorf(exitFailed, "Deployment %s of %s did not complete: %s.", shortID(d.ID), d.Title, reason).
+	return d.Events[n].By + " " + d.Events[n].Text
+}
+
+func incompleteError(d *types.DeploymentStatus) error {
+	return exitErrorf(exitFailed, "Deployment %s of %s did not complete: %s.", shortID(d.ID), d.Title, describeEnd(d)).
 		withHint("Show details: stadion deployment show %s", shortID(d.ID)).about(d.Title)
 }
 
@@ -410,9 +419,9 @@ func (w *changeWatcher) checkFailures(s *watchedSpec) error {
 		w.canariesReadyAt = time.Time{}
 
 		// A crash loop would bury the rest of the output. The progress counts the repetitions.
-		if line := fmt.Sprintf("%s: instance %s on %s %s", s.ID, shortName(i), i.Host, i.Note); line != s.lastFailure {
-			w.log.printLine("%s", line)
-			s.lastFailure = line
+		if failure := joinWords(string(i.ID), i.Host, i.Note); failure != s.lastFailure {
+			w.log.printLine("%s: instance %s on %s %s", s.ID, launchName(i), i.Host, i.Note)
+			s.lastFailure = failure
 		}
 
 		if !isProtected(s.StatusDetail) && !i.IsAgentSuspected {

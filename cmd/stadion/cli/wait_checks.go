@@ -42,6 +42,9 @@ func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
 		}
 
 		delete(w.specs, id)
+		if err == nil && d.Status == core.StatusSuspended {
+			w.suspended = append(w.suspended, id)
+		}
 		if err == nil && (d.Status.NeedsAttention() || d.Deployment != "") {
 			w.suggest("warning: %s is unchanged, but its status is %s. Details: stadion why %[1]s", id, d.Status)
 		}
@@ -50,6 +53,25 @@ func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
 	isDeleted := func(id string) bool { return slices.Contains(w.deletes, id) }
 	if deployed := slices.DeleteFunc(toStrings(w.ids()), isDeleted); len(deployed) > 0 {
 		w.title = format.List(deployed, 3)
+	}
+}
+
+// reportSuspended names the deployed apps and pods that do not run. A file without a number of instances keeps the current number
+// even if that is 0, and such a release succeeds without starting anything.
+func (w *changeWatcher) reportSuspended() {
+	ids := slices.Clone(w.suspended)
+	for id, s := range w.specs {
+		if s.StatusDetail != nil && s.Status == core.StatusSuspended {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+
+	if len(ids) == 1 {
+		w.suggest("%s is suspended, so it does not run. Start it: stadion scale %[1]s 1", ids[0])
+	} else if len(ids) > 1 {
+		w.suggest("%s are suspended, so they do not run. Start the first: stadion scale %s 1",
+			format.List(toStrings(ids), maxNamedChanges), ids[0])
 	}
 }
 

@@ -2,16 +2,37 @@ package cli
 
 import (
 	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/types"
 )
 
+// handleIncomplete returns the error for a watched deployment that did not complete. If the command is going to wait for a
+// rollback, which can take minutes, the cause is printed at once instead of being a part of the error.
+func (w *changeWatcher) handleIncomplete(d *types.DeploymentStatus) error {
+	hasRollback := d.Status == core.Status(core.ResultRolledBack) && d.Successor != ""
+	if !hasRollback || w.isObserver || w.isRollback {
+		return w.explainIncomplete(d)
+	}
+
+	w.rollbackID = d.Successor
+	if f := d.Failure; f != nil {
+		w.log.printLine("The release of %s %s.", d.Title, strings.TrimSuffix("failed: "+f.Cause, ": "))
+		for _, line := range w.logExcerpt(f.Task) {
+			w.log.printLine("%s", line)
+		}
+	} else {
+		w.log.printLine("%s: %s.", d.Title, describeEnd(d))
+	}
+	return exitErrorf(exitFailed, "Deployment %s of %s did not complete.", shortID(d.ID), d.Title).about(d.Title)
+}
+
 // awaitRollback waits for the rollback of a failed change, if there is one. It returns cause with the outcome as its hint, so the
 // command fails in any case.
 func (w *changeWatcher) awaitRollback(cause *Error) error {
-	if w.isObserver || w.rollbackID == "" {
+	if w.rollbackID == "" {
 		return cause
 	}
 
@@ -19,7 +40,6 @@ func (w *changeWatcher) awaitRollback(cause *Error) error {
 	rollback.deployment = w.rollbackID
 	rollback.stopsAtCanaries = true
 	rollback.isRollback = true
-	w.log.printLine("Rolling back the release of %s. %s", w.title, rollback.deploymentLabel())
 	if err := w.poll(0, rollback.resumeCommand(), rollback.checkProgress); err != nil {
 		return cause.withHint("The rollback has not finished: %v\nCheck the deployments: stadion deployment list", toError(err).Err)
 	}
