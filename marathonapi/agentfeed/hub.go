@@ -33,7 +33,7 @@ var (
 // Loop is the part of the scheduler loop that a Hub uses.
 type Loop interface {
 	Submit(ctx context.Context, cmd machine.Command) (any, error)
-	// Snapshot returns nil unless this server leads.
+	// Snapshot may keep returning the final state of a term that has ended. If it returns nil, the feed closes.
 	Snapshot() *state.Snapshot
 }
 
@@ -78,8 +78,9 @@ func NewHub(config Config) *Hub {
 	}
 }
 
-// Serve serves an authorized WebSocket request until the connection or the term ends. It replaces an earlier connection with the
-// same ID. isUser is set unless the credentials are those of an agent. Serve returns an error only if it has not responded.
+// Serve serves an authorized WebSocket request until the connection ends. The caller must cancel the request at the end of the term.
+// The connection replaces an earlier one with the same ID. isUser is set unless the credentials are those of an agent.
+// Serve returns an error only if it has not responded.
 func (h *Hub) Serve(w http.ResponseWriter, r *http.Request, subscription Subscription, isUser bool) error {
 	if err := h.config.CheckLeadership(); err != nil {
 		return err

@@ -82,6 +82,7 @@ type Handler struct {
 	leader         Leadership
 	local          http.Handler
 	reverse        *httputil.ReverseProxy
+	transport      leaderTransport
 	slots          chan struct{}
 	lastFailureLog atomic.Int64 // time of the last logged forwarding failure, in Unix milliseconds
 }
@@ -123,6 +124,8 @@ func New(cfg Config, leadership Leadership, local http.Handler) *Handler {
 		// Leave compression to the client and the leader, which negotiate it with each other.
 		DisableCompression: true,
 	}
+	p.transport = newLeaderTransport(transport)
+
 	newBuffer := func() any {
 		b := make([]byte, proxyBufferSize)
 		return &b
@@ -133,11 +136,17 @@ func New(cfg Config, leadership Leadership, local http.Handler) *Handler {
 		ErrorHandler:   p.handleError,
 		FlushInterval:  -1,
 		BufferPool:     &bufferPool{sync.Pool{New: newBuffer}},
-		Transport:      newLeaderTransport(transport),
+		Transport:      p.transport,
 		// Discard the proxy's error log. It only reports truncated responses, which the client notices anyway.
 		ErrorLog: log.New(io.Discard, "", 0),
 	}
 	return p
+}
+
+// CloseIdleConnections closes the connections to the leader that no request uses.
+func (p *Handler) CloseIdleConnections() {
+	p.transport.standard.CloseIdleConnections()
+	p.transport.backups.CloseIdleConnections()
 }
 
 // dial connects to the leader. Writes have no deadline, because the leader reads the input of a task only as fast as the task does.
@@ -392,7 +401,7 @@ func (p *Handler) isAlive(ctx context.Context, server string) bool {
 		return false
 	}
 
-	res, err := p.reverse.Transport.RoundTrip(req)
+	res, err := p.transport.RoundTrip(req)
 	if err != nil {
 		return false
 	}

@@ -58,23 +58,23 @@ func (o *Options) loadAlerts() ([]reloader, error) {
 
 // startAlerts starts the alert controller. If alerts are disabled, it instead deletes the alerts that earlier leaders
 // have stored.
-func (t *term) startAlerts(ctx context.Context) {
+func (t *term) startAlerts() {
 	loop := t.loop
 	t.front.metrics.SetGauge("stadion.alerts.active.gauge", func() float64 { return float64(loop.Snapshot().AlertCount()) })
 
 	if t.opts.Alerts.config.reloadable == nil {
-		go func() {
+		t.scope.start(func(ctx context.Context) {
 			if err := alerts.Clear(ctx, loop); err != nil && ctx.Err() == nil {
 				t.log.Warn("cannot delete the stored alerts", zap.Error(err))
 			}
-		}()
+		})
 		return
 	}
 
 	o := t.alertOptions()
 	o.API = t.controllerClient(alertsUser, auth.View)
 	o.Store = loop
-	go alerts.New(o, core.NewTimestamp(time.Now())).Run(ctx)
+	t.scope.start(alerts.New(o, core.NewTimestamp(time.Now())).Run)
 }
 
 // alertOptions returns the settings for the delivery of alerts, which must be enabled.

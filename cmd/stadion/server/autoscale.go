@@ -48,8 +48,8 @@ func (a *autoscaling) Status(id core.PathID) types.AutoscalerStatus {
 	return types.AutoscalerStatus{}
 }
 
-// startAutoscaler starts the term's autoscaler, which runs until ctx is canceled.
-func (t *term) startAutoscaler(ctx context.Context) {
+// startAutoscaler starts the term's autoscaler.
+func (t *term) startAutoscaler() {
 	if t.opts.Autoscale.Interval == 0 {
 		return
 	}
@@ -65,7 +65,7 @@ func (t *term) startAutoscaler(ctx context.Context) {
 
 	t.front.autoscaling.controller.Store(c)
 	t.front.metrics.SetGauge("stadion.autoscale.blocked.gauge", func() float64 { return float64(c.BlockedCount()) })
-	go c.Run(ctx, t.opts.Autoscale.Interval)
+	t.scope.start(func(ctx context.Context) { c.Run(ctx, t.opts.Autoscale.Interval) })
 }
 
 // hasAutoscaleLabels reports whether any definition has the label that requests autoscaling.

@@ -73,8 +73,8 @@ func (t *term) newCapacityController() *capacity.Controller {
 	})
 }
 
-// startCapacity starts the term's capacity controller, which stops when ctx is canceled.
-func (t *term) startCapacity(ctx context.Context) {
+// startCapacity starts the term's capacity controller.
+func (t *term) startCapacity() {
 	setGauge := func(name string, value func(types.CapacitySignal) int) {
 		t.front.metrics.SetGauge(name, func() (sum float64) {
 			for _, signal := range t.front.current.CapacityReport().Signals {
@@ -89,7 +89,7 @@ func (t *term) startCapacity(ctx context.Context) {
 	t.front.metrics.SetGauge("stadion.capacity.problems.gauge",
 		func() float64 { return float64(len(t.front.current.CapacityReport().Problems)) })
 
-	go t.capacity.Run(ctx)
+	t.scope.start(t.capacity.Run)
 }
 
 // withCapacity wraps an engine's loop.Caller so that launches are also reported to the capacity controller. It returns

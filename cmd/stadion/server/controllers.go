@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"net/http"
 
 	"stadion/marathonapi/auth"
@@ -12,18 +11,18 @@ import (
 // maxControllerResponse is the maximum size in bytes of one API response that a controller reads.
 const maxControllerResponse = 256 << 20
 
-// startControllers starts the term's controllers, which run until ctx is canceled.
-func (t *term) startControllers(ctx context.Context) {
-	go t.watchQuotas(ctx)
-	go t.watchMesosAccess(ctx)
-	go t.watchMesosAgents(ctx)
-	go t.watchRemovedGateways(ctx)
-	go t.front.api.StartEventCallbacks(ctx)
+// startControllers starts the term's controllers.
+func (t *term) startControllers() {
+	t.scope.start(t.watchQuotas)
+	t.scope.start(t.watchMesosAccess)
+	t.scope.start(t.watchMesosAgents)
+	t.scope.start(t.watchRemovedGateways)
+	t.scope.start(t.front.api.StartEventCallbacks)
 
-	t.startCapacity(ctx)
-	t.startSecrets(ctx)
-	t.startAlerts(ctx)
-	t.startAutoscaler(ctx)
+	t.startCapacity()
+	t.startSecrets()
+	t.startAlerts()
+	t.startAutoscaler()
 }
 
 // controllerClient returns an API client that acts as the given controller, with at most the given permissions. Its

@@ -330,7 +330,7 @@ func (t *term) onEvent(engine core.Engine, e offers.Event) {
 	if subscribed, ok := e.(offers.Subscribed); ok {
 		e = t.withRunningTasks(engine, subscribed)
 		if engine == core.Mesos {
-			go t.reportKnownAgents(subscribed.MasterURL)
+			t.scope.start(func(ctx context.Context) { t.reportKnownAgents(ctx, subscribed.MasterURL) })
 		}
 	}
 
@@ -342,14 +342,14 @@ func (t *term) onEvent(engine core.Engine, e offers.Event) {
 const knownAgentsDelay = 2 * time.Second
 
 // reportKnownAgents sends the scheduler the agents of the Mesos master to which it has just subscribed.
-func (t *term) reportKnownAgents(masterURL string) {
+func (t *term) reportKnownAgents(ctx context.Context, masterURL string) {
 	select {
-	case <-t.finished:
+	case <-ctx.Done():
 		return
 	case <-time.After(knownAgentsDelay):
 	}
 
-	agents, err := t.drivers[core.Mesos].Agents(context.Background())
+	agents, err := t.drivers[core.Mesos].Agents(ctx)
 	if err != nil {
 		t.log.Debug("cannot list the agents, so only an offer or a status update can confirm the master", zap.Error(err))
 		return

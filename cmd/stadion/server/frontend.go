@@ -89,7 +89,7 @@ func newFrontend(o Options, identity string, l *Listeners, e *election.Election,
 	o.Proxy.Scheme = l.scheme
 	o.Proxy.TLS = l.leaderTLS
 	o.Proxy.Log = o.Log
-	f.standby = forward.New(o.Proxy, f.current, f.api.Handler())
+	f.standby = forward.New(o.Proxy, f.current, http.HandlerFunc(f.serveAPI))
 	f.sso = a.newSSOService(f)
 	return f
 }
@@ -100,10 +100,21 @@ func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet || r.Method == http.MethodHead {
 			leading.fresh.setStaleHeaders(w.Header())
 		}
-		f.api.Handler().ServeHTTP(w, r)
+		f.serveAPI(w, r)
 		return
 	}
 	f.standby.ServeHTTP(w, r)
+}
+
+// serveAPI serves a request on this server. A WebSocket ends with the term, even if it opens during the handover. An agent would
+// otherwise keep following the term's final state. Other requests may finish until the listeners stop.
+func (f *frontend) serveAPI(w http.ResponseWriter, r *http.Request) {
+	if t := f.current.latest.Load(); t != nil && auth.IsWebSocket(r) {
+		ctx, release := t.scope.bind(r.Context())
+		defer release()
+		r = r.WithContext(ctx)
+	}
+	f.api.Handler().ServeHTTP(w, r)
 }
 
 // startLeading starts serving the API as the leader and registers the gauges of the term.

@@ -57,6 +57,8 @@ type Listeners struct {
 	leaderTLS    func() *tls.Config // used by a standby to connect to the leader
 	servers      []*http.Server
 	serveErrs    chan error
+
+	cancelRequests context.CancelFunc
 }
 
 // Listen reads the certificates and opens the ports. Call it first, so that the process fails early if a port is in
@@ -196,6 +198,9 @@ func (l *Listeners) serve(h http.Handler, log *zap.Logger) {
 		errorLog = zap.NewStdLog(zap.NewNop())
 	}
 
+	requests, cancel := context.WithCancel(context.Background())
+	l.cancelRequests = cancel
+
 	l.serveErrs = make(chan error, len(l.listeners))
 	for _, listener := range l.listeners {
 		s := &http.Server{
@@ -204,6 +209,7 @@ func (l *Listeners) serve(h http.Handler, log *zap.Logger) {
 			IdleTimeout:       idleTimeout,
 			MaxHeaderBytes:    l.options.MaxHeaderBytes,
 			ErrorLog:          errorLog,
+			BaseContext:       func(net.Listener) context.Context { return requests },
 			ConnState:         releaseWebSocket,
 		}
 		if listener.Addr().(*net.TCPAddr).Port == l.options.ChronosPort {
@@ -216,6 +222,9 @@ func (l *Listeners) serve(h http.Handler, log *zap.Logger) {
 
 // stop stops accepting connections, and waits until the requests in progress have finished or the timeout expires.
 func (l *Listeners) stop(timeout time.Duration) {
+	// Shutdown and Close ignore WebSockets, such as those that this server forwards to the leader.
+	defer l.cancelRequests()
+
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for _, s := range l.servers {

@@ -92,18 +92,17 @@ func (t *term) newSecretCache() *secrets.Cache {
 	})
 }
 
-// startSecrets starts the term's secret cache and the controllers that react to a changed secret and to a new key. They
-// stop when ctx is canceled.
-func (t *term) startSecrets(ctx context.Context) {
+// startSecrets starts the term's secret cache and the controllers that react to a changed secret and to a new key.
+func (t *term) startSecrets() {
 	cache := t.secrets
 	if cache == nil {
 		return
 	}
 
 	t.front.metrics.SetGauge("stadion.secrets.stale.gauge", func() float64 { return float64(cache.StaleCount()) })
-	go cache.Run(ctx)
-	go t.newRotation().run(ctx)
-	go t.maintainEncryption(ctx)
+	t.scope.start(cache.Run)
+	t.scope.start(t.newRotation().run)
+	t.scope.start(t.maintainEncryption)
 }
 
 // sourcesInUse returns the sources of the secrets that the stored definitions may use.

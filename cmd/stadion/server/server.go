@@ -81,6 +81,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	health := newHealthCheck(o, identity, client, l, elector, backups)
 	front := newFrontend(o, identity, l, elector, access, health)
 	front.autoscaling.queries = queries
+	defer front.standby.CloseIdleConnections()
 
 	registerProcessGauges(front.metrics)
 	reportMetrics(ctx, o.Metrics, front.metrics, o.Log)

@@ -53,11 +53,13 @@ func (t *term) takeoverServer() takeover.Server {
 	}
 }
 
-// startTakeoverMaintenance keeps the fence in ZooKeeper pointing at this server until ctx is canceled, so that Marathon's
+// startTakeoverMaintenance keeps the fence in ZooKeeper pointing at this server during the term, so that Marathon's
 // standbys forward requests here. It also ends the term when an operator starts one.
-func (t *term) startTakeoverMaintenance(ctx context.Context) {
-	go takeover.MaintainFence(ctx, t.takeoverServer(), t.opts.Takeover, t.lease.Confirm)
-	go func() {
+func (t *term) startTakeoverMaintenance() {
+	t.scope.start(func(ctx context.Context) {
+		takeover.MaintainFence(ctx, t.takeoverServer(), t.opts.Takeover, t.lease.Confirm)
+	})
+	t.scope.start(func(ctx context.Context) {
 		t.reclaimGateways(ctx)
 		if err := takeover.WatchRecord(ctx, t.store); err != nil {
 			select {
@@ -65,7 +67,7 @@ func (t *term) startTakeoverMaintenance(ctx context.Context) {
 			default: // The term is already ending.
 			}
 		}
-	}()
+	})
 }
 
 // loadWayBack reads what Marathon knew at the takeover. It returns an error only if etcd does not respond, because a damaged record

@@ -76,7 +76,7 @@ func (t *term) newFileDelivery(driver Driver) *fileDelivery {
 		report:   func(u offers.StatusUpdate) { t.loop.Post(machine.EngineEvent{Engine: core.Mesos, Event: u}) },
 		reads:    make(chan struct{}, maxFetcherLogs),
 		readLog: func(task inspect.Task) (string, error) {
-			ctx, cancel := context.WithTimeout(context.Background(), fetcherLogTimeout)
+			ctx, cancel := context.WithTimeout(t.scope.ctx, fetcherLogTimeout)
 			defer cancel()
 
 			var log strings.Builder

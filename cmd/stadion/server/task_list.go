@@ -35,10 +35,10 @@ func (t *term) listTasks(engine core.Engine) []offers.RunningTask {
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), listTasksTimeout)
+	ctx, cancel := context.WithTimeout(t.scope.ctx, listTasksTimeout)
 	defer cancel()
 	running, err := lister.RunningTasks(ctx)
-	if err != nil {
+	if err != nil && t.scope.ctx.Err() == nil {
 		t.log.Warn("cannot list the running tasks; tasks that the state lacks remain unknown", zap.Error(err))
 	}
 	return running
@@ -67,10 +67,10 @@ func (c listingCaller) Send(calls []offers.Call) {
 	n := slices.Index(calls, offers.Call(offers.ListTasks{}))
 	if n >= 0 {
 		calls = slices.Concat(calls[:n], calls[n+1:])
-		go func() {
+		c.term.scope.start(func(context.Context) {
 			list := offers.TaskList{Running: c.term.listTasks(c.engine)}
 			c.term.loop.Post(machine.EngineEvent{Engine: c.engine, Event: list})
-		}()
+		})
 	}
 	c.next.Send(calls)
 }

@@ -35,13 +35,15 @@ const (
 	minCompactionInterval = 5 * time.Second
 	loadRetryInterval     = 500 * time.Millisecond // interval between attempts to load the state
 	drainTimeout          = time.Second            // time for changes in progress to finish during a handover
+	scopeTimeout          = time.Second            // time for the goroutines of a term to return after the handover
 	// maxClockStep is the largest step of the system clock that the scheduler follows gradually, which takes 20 times as long.
 	maxClockStep = 10 * time.Second
 )
 
 // term is one term of leadership.
 type term struct {
-	id            int64 // unique among all terms
+	id            int64  // unique among all terms
+	scope         *scope // owns the term's goroutines and WebSockets
 	opts          Options
 	failpoint     *failpoint // nil except in tests
 	client        *clientv3.Client
@@ -72,9 +74,8 @@ type term struct {
 	fresh         freshness
 	space         atomic.Pointer[store.Space] // etcd's disk usage, as last read by watchEtcdSpace
 
-	isFailover       bool          // the server was a standby for longer than the lease of a dead leader lasts
-	hasOutdatedTasks bool          // the state comes from a recovery, so its tasks may have been replaced
-	finished         chan struct{} // closed when run returns
+	isFailover       bool // the server was a standby for longer than the lease of a dead leader lasts
+	hasOutdatedTasks bool // the state comes from a recovery, so its tasks may have been replaced
 
 	compactedAt time.Time // time of the last compaction
 	// compactAgain requests an early compaction. Each compaction removes only the revisions that are older than the
@@ -85,48 +86,53 @@ type term struct {
 // run serves as the leader until ctx is canceled, the lease is lost, the server abdicates, or an engine reports a fatal
 // error. It then hands over the leadership.
 func (t *term) run(ctx context.Context) error {
-	t.finished = make(chan struct{})
-	defer close(t.finished)
+	t.scope = newScope()
+	defer func() {
+		if !t.scope.stopAndWait(scopeTimeout) {
+			t.log.Warn("background work is still running after the end of the leadership")
+		}
+	}()
 
 	if err := t.prepare(ctx); err != nil {
 		t.resign()
 		return err
 	}
 
-	leading, stop := context.WithCancel(ctx)
+	// A signal stops the loop at once. The rest of the term stops only after the streams have told their clients the reason.
+	leading, release := t.scope.bind(ctx)
+	defer release()
 	loopDone := make(chan error, 1)
-	go func() { loopDone <- t.loop.Run(leading) }()
+	t.scope.start(func(context.Context) { loopDone <- t.loop.Run(leading) })
 	<-t.loop.Ready()
 
-	t.startServing(ctx, leading)
-	return t.superviseUntilHandover(ctx, stop, loopDone)
+	t.startServing(ctx)
+	return t.superviseUntilHandover(ctx, loopDone)
 }
 
-// startServing connects to the engines, starts the term's goroutines, and opens the API. The goroutines stop when leading is
-// canceled.
-func (t *term) startServing(ctx, leading context.Context) {
+// startServing connects to the engines, starts the term's goroutines, and opens the API.
+func (t *term) startServing(ctx context.Context) {
 	snap := t.loop.Snapshot()
 	t.drivers.start(snap, t.opts.Machine.MesosRole)
 
-	go t.watchEtcdSpace(leading)
-	go t.fresh.confirmPeriodically(leading, t.lease)
-	go t.reportWaiting(leading)
-	go t.reportReleases(leading)
-	go t.seekSecondOpinions(leading)
-	go logPrivilegedDefinitions(&snap.View, t.access.permissions.get(), t.log)
-	go logSharedNames(&snap.View, t.access.permissions.get(), t.log)
+	t.scope.start(t.watchEtcdSpace)
+	t.scope.start(func(ctx context.Context) { t.fresh.confirmPeriodically(ctx, t.lease) })
+	t.scope.start(t.reportWaiting)
+	t.scope.start(t.reportReleases)
+	t.scope.start(t.seekSecondOpinions)
+	t.scope.start(func(context.Context) { logPrivilegedDefinitions(&snap.View, t.access.permissions.get(), t.log) })
+	t.scope.start(func(context.Context) { logSharedNames(&snap.View, t.access.permissions.get(), t.log) })
 	t.usage = t.newUsageCollector()
 	if t.usage != nil {
-		go t.usage.Run(leading)
+		t.scope.start(t.usage.Run)
 	}
 
 	if t.hasOutdatedTasks {
-		t.awaitInheritance(leading)
+		t.awaitInheritance(ctx)
 	}
 	t.front.startLeading(t)
-	go t.finishRecovery(leading)
-	t.startControllers(leading)
-	t.startTakeoverMaintenance(leading)
+	t.scope.start(t.finishRecovery)
+	t.startControllers()
+	t.startTakeoverMaintenance()
 
 	t.phases.endPhase("start")
 	t.log.Info("leading", t.phases.fields...)
@@ -144,7 +150,7 @@ func (t *term) startServing(ctx, leading context.Context) {
 
 // superviseUntilHandover runs the periodic checks of the term until it must end. It then hands over the leadership and returns
 // the reason, which is nil if ctx was canceled.
-func (t *term) superviseUntilHandover(ctx context.Context, stop func(), loopDone chan error) error {
+func (t *term) superviseUntilHandover(ctx context.Context, loopDone chan error) error {
 	leadingSince := time.Now()
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
@@ -196,7 +202,7 @@ func (t *term) superviseUntilHandover(ctx context.Context, stop func(), loopDone
 			}
 		}
 
-		t.handOver(stop, loopDone, lost)
+		t.handOver(loopDone, lost)
 		return err
 	}
 }
@@ -257,8 +263,8 @@ func (o Store) isCompactionDue(age, interval time.Duration, hasGrown bool) bool 
 }
 
 // handOver ends the term gracefully and resigns.
-func (t *term) handOver(stop func(), loopDone <-chan error, leaseLost bool) {
-	phases := t.stopScheduling(stop, loopDone, leaseLost)
+func (t *term) handOver(loopDone <-chan error, leaseLost bool) {
+	phases := t.stopScheduling(loopDone, leaseLost)
 	t.failpoint.hit("before resigning")
 	t.resign()
 	phases.endPhase("resign")
@@ -268,7 +274,7 @@ func (t *term) handOver(stop func(), loopDone <-chan error, leaseLost bool) {
 
 // stopScheduling rejects new changes, waits until the changes in progress are durable, and sends the resulting calls to
 // the engines. If the lease is lost, it does not wait, because the changes can no longer be committed.
-func (t *term) stopScheduling(stop func(), loopDone <-chan error, leaseLost bool) *phaseTimes {
+func (t *term) stopScheduling(loopDone <-chan error, leaseLost bool) *phaseTimes {
 	phases := newPhaseTimes()
 	t.front.stopLeading()
 	if !leaseLost {
@@ -276,7 +282,7 @@ func (t *term) stopScheduling(stop func(), loopDone <-chan error, leaseLost bool
 	}
 	phases.endPhase("drain")
 
-	stop()
+	t.scope.stop()
 	<-loopDone
 	phases.endPhase("stopLoop")
 	t.drivers.stop()
