@@ -7,24 +7,31 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"stadion/compat-tests/harness"
 )
 
-// agentHostFormat gives each emulated agent the name of its own machine.
-const agentHostFormat = "agent%d." + domain
+const (
+	// agentHostFormat gives each emulated agent the name of its own machine.
+	agentHostFormat = "agent%d." + domain
+	// maxAgents includes one agent that a fault may add, and the agent that joins after every fault.
+	maxAgents = instancesPerSite + 2
+)
 
 var (
-	agentJoinArguments = regexp.MustCompile(`stadion setup --join (\S+ --agent)`)
-	reconnectCommand   = regexp.MustCompile(`echo \S+ \| sudo tee \S+`)
+	agentJoinToken   = regexp.MustCompile(`stadion setup --join (\S+) --agent`)
+	reconnectCommand = regexp.MustCompile(`echo \S+ \| sudo tee \S+`)
 )
 
 // startAgentMachines boots a machine for each emulated agent, and makes the sites run in the networks of those machines.
 func (c *cluster) startAgentMachines() {
-	for n := range instancesPerSite {
+	for n := range maxAgents {
 		m := c.startMachine()
 		m.name = fmt.Sprintf(agentHostFormat, n)
 		c.dns.addresses[m.name] = m.Host
+		m.Run("rm -r /etc/ssl/certs; mkdir /etc/ssl/certs; echo >/etc/ca-certificates.conf") // Indexing the public CAs takes seconds.
 		must(c.t, os.Symlink(m.NetworkNamespace(), c.dir+"/net-"+m.name))
-		c.agents = append(c.agents, m)
+		c.agentMachines = append(c.agentMachines, m)
 	}
 	c.dns.publish()
 
@@ -33,9 +40,48 @@ func (c *cluster) startAgentMachines() {
 	must(c.t, os.WriteFile(c.testBinary, script, 0o755))
 }
 
+// startMesos starts the emulator, and takes the spare agents out of it.
+func (c *cluster) startMesos() {
+	c.startAgentMachines()
+	must(c.t, os.WriteFile(c.dir+"/credentials", []byte(mesosPrincipal+" "+mesosSecret), 0o600))
+	harness.Start(c.t, "minimesos", "--work_dir", c.dir+"/mesos", "--agents", fmt.Sprint(maxAgents), "--agent_hostname", agentHostFormat,
+		"--attributes", "rack:r%d", "--resources", "cpus:16;mem:8192", "--faults_port", mesosFaultsPort,
+		"--credentials", c.dir+"/credentials", "--authenticate_http_readonly").Ready()
+
+	c.agents = c.agentMachines[:instancesPerSite]
+	for _, m := range c.agentMachines[instancesPerSite:] {
+		c.disturbMesos("/unregister_agent?host=" + m.name)
+	}
+	c.followMaster()
+}
+
+// addAgent registers a spare agent with Mesos. It has no gateway yet.
+func (c *cluster) addAgent() *machine {
+	m := c.agentMachines[len(c.agents)]
+	c.agents = c.agentMachines[:len(c.agents)+1]
+	m.install(c.binary)
+	c.disturbMesos("/return_agent?host=" + m.name)
+	return m
+}
+
+// updateBootScript saves the token for agents that a server prints now. A fault calls it only where the manual says so.
+func (c *cluster) updateBootScript(server *machine) {
+	c.agentToken = agentJoinToken.FindStringSubmatch(server.Run("stadion setup"))[1]
+}
+
+// prepareAgent runs the boot script of an agent.
 func (c *cluster) prepareAgent(m *machine) {
-	arguments := agentJoinArguments.FindStringSubmatch(c.witness.Run("stadion setup"))[1]
-	c.operate(m, "setup --join", arguments, "--hostname", m.name)
+	m.Run("timeout 240 stadion setup --join " + c.agentToken + " --agent --hostname " + m.name)
+}
+
+// reconnectAgents follows the advice in the output of a recovery at a new address.
+func (c *cluster) reconnectAgents(output string) {
+	for _, m := range c.agents {
+		if !strings.Contains(output, m.name) {
+			c.t.Errorf("the recovery does not name %s:\n%s", m.name, output)
+		}
+		m.Run(strings.Replace(reconnectCommand.FindString(output), "sudo ", "", 1))
+	}
 }
 
 // listsGatewayOf reports whether the cluster has registered the gateway of an agent.
@@ -68,7 +114,7 @@ func reloadFirewallOfAgent(c *cluster) {
 
 // prepareAgentLate deploys a caller that needs all agents, of which the last has no gateway yet.
 func prepareAgentLate(c *cluster) {
-	late := c.agents[len(c.agents)-1]
+	late := c.addAgent()
 	c.await("the cluster accepts the caller", func() bool { return c.put(c.witness, till.callerDefinition(c.testBinary, len(c.agents))) })
 	c.hold(30 * time.Second)
 
@@ -99,8 +145,8 @@ func forgetAgent(c *cluster) {
 	c.await("the agent's gateway returns", func() bool { return c.listsGatewayOf(agent) })
 
 	// All agents are listed again, so a revocation must not disturb them.
-	arguments := agentJoinArguments.FindStringSubmatch(c.witness.Run("stadion setup"))[1]
-	c.operate(c.witness, "setup remove", strings.Fields(arguments)[0])
+	c.operate(c.witness, "setup remove", c.agentToken)
+	c.updateBootScript(c.witness)
 	c.hold(time.Minute)
 }
 
@@ -113,10 +159,6 @@ func recoverAtNewAddresses(c *cluster) {
 	c.expectProblem(server, c.agents[0].name)
 	time.Sleep(20 * time.Second) // The release would strand the agents in this time.
 
-	for _, m := range c.agents {
-		if !strings.Contains(output, m.name) {
-			c.t.Errorf("the recovery does not name %s:\n%s", m.name, output)
-		}
-		m.Run(strings.Replace(reconnectCommand.FindString(output), "sudo ", "", 1))
-	}
+	c.reconnectAgents(output)
+	c.updateBootScript(server)
 }

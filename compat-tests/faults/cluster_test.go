@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,6 +34,9 @@ const (
 	pollInterval    = time.Second
 	apiPort         = ":8443"
 	mesosFaultsPort = "5049"
+	tokenFile       = "/run/shop.token" // on the workstation
+	mesosPrincipal  = "stadion"
+	mesosSecret     = "password-of-mesos"
 )
 
 // cluster is the installation that one fault runs in. Only the test's goroutine may use its methods that can fail the test.
@@ -50,14 +54,20 @@ type cluster struct {
 	apiCAs          *x509.CertPool
 	api             *http.Client
 	password        string
+	releaseToken    string // an API token that is limited to releasedGroup
+	agentToken      string // the join token in the agents' boot script
 
 	// These are the roles before the fault. The witness and the other machine are standbys, and the operator works on the witness.
 	leader, witness, other *machine
-	agents                 []*machine // nil unless the fault has preparedAgents
+
+	workstation   *machine
+	agentMachines []*machine // includes the spare agents, and never changes
+	agents        []*machine // the agents that have registered with Mesos
 
 	history     *harness.History
 	steadyTasks map[string]bool // by task ID
 	releases    int             // the number of cart's releases
+	lastWrite   atomic.Int64    // the number in the ID of the last app that a load has created
 	load        *load           // nil during the preparation
 	notes       []string        // the observations that follow the figures
 
@@ -65,7 +75,7 @@ type cluster struct {
 	members []*machine // the servers, including those that are switched off but will return
 }
 
-// startCluster follows the manual's page on production, deploys the apps, and waits until the cluster is healthy.
+// startCluster follows project.md in the manual, deploys the apps, and waits until the cluster is healthy.
 func startCluster(t *testing.T, f fault) *cluster {
 	c := &cluster{t: t, dir: t.TempDir(), fault: f, dns: startNetwork(t), binary: harness.Binary(t), steadyTasks: map[string]bool{}}
 	var err error
@@ -85,35 +95,30 @@ func startCluster(t *testing.T, f fault) *cluster {
 	c.siteCAs = x509.NewCertPool()
 	c.siteCAs.AddCert(authority.Cert)
 
-	agentHost := agentsHost
-	if f.preparedAgents > 0 {
-		agentHost = agentHostFormat
-		c.startAgentMachines()
-	}
-
-	harness.Start(t, "minimesos", "--work_dir", c.dir+"/mesos", "--agents", "3", "--agent_hostname", agentHost,
-		"--attributes", "rack:r%d", "--resources", "cpus:16;mem:8192", "--faults_port", mesosFaultsPort).Ready()
-	c.followMaster()
+	c.startMesos()
 	c.join(c.join(c.setUpFirstMachine()))
 	c.assignRoles()
-
-	if f.hasSecret {
-		c.setSecret(cart.name, cart.name)
-	}
-	c.deploy(shop.definition(c.testBinary, 1), blog.definition(c.testBinary, 1), ledger, c.nextCart())
-	for _, m := range c.agents[:f.preparedAgents] {
+	c.updateBootScript(c.witness)
+	for _, m := range c.agents {
 		c.prepareAgent(m)
 	}
-	if f.preparedAgents > 0 {
-		c.deploy(front.callerDefinition(c.testBinary, f.preparedAgents))
-	}
+
+	c.workstation = c.startMachine()
+	c.logIn()
+	c.workstation.Run(fmt.Sprintf("umask 077; stadion token create shop --permission 'view,create,update,delete,force %s' >%s",
+		releasedGroup, tokenFile))
+	c.releaseToken = c.workstation.Run("cat " + tokenFile)
+
+	c.setSecret(cart.secret(), cart.name)
+	c.deploy(shop.definition(c.testBinary, 1), blog.definition(c.testBinary, 1), ledger, c.nextCart(),
+		front.callerDefinition(c.testBinary, len(c.agents)))
 
 	for id := range c.history.LiveTasks() {
 		if strings.HasPrefix(id, steadyTaskPrefix) {
 			c.steadyTasks[id] = true
 		}
 	}
-	if want := 2*instancesPerSite + 1 + f.preparedAgents; len(c.steadyTasks) != want {
+	if want := 3*instancesPerSite + 1; len(c.steadyTasks) != want {
 		t.Fatalf("Mesos runs the steady tasks %v, want %d", c.steadyTasks, want)
 	}
 
@@ -131,7 +136,7 @@ func (c *cluster) followMaster() {
 	if c.fault.losesTasks {
 		protected = ""
 	}
-	c.history = harness.FollowMaster(c.t, "127.0.0.1:5050", protected)
+	c.history = harness.FollowMaster(c.t, mesosPrincipal+":"+mesosSecret+"@127.0.0.1:5050", protected)
 }
 
 func (c *cluster) awaitHealthy() {
@@ -188,7 +193,11 @@ func (c *cluster) newMachine(booted *harness.Machine) *machine {
 // setUpFirstMachine creates the cluster and the client of its API, and returns the output of setup.
 func (c *cluster) setUpFirstMachine() string {
 	m := c.startMachine()
+	m.Run("echo " + mesosSecret + " >/run/mesos-secret")
+
+	// The emulated agents check no credentials, and the sites run without Docker, so their secrets need the last two flags.
 	output := c.operate(m, "setup", "--hostname", m.name, "--master", masterHost+":5050", "--mesos_user", "root", "--gateway",
+		"--mesos_authentication --mesos_authentication_principal", mesosPrincipal, "--mesos_authentication_secret_file /run/mesos-secret",
 		"--secrets_on_open_mesos", "--secrets_in_process_arguments")
 	c.password = m.Run("cat /etc/stadion/admin-password")
 
@@ -224,16 +233,22 @@ func (c *cluster) joinArguments(m *machine, output string) string {
 	return match[1] + " --hostname " + m.name + " --gateway"
 }
 
-// startWorkstation boots a machine whose command line is logged in to all servers.
-func (c *cluster) startWorkstation() *machine {
+// logIn points the workstation's command line to the current servers.
+func (c *cluster) logIn() {
 	var urls []string
 	for _, m := range c.machines() {
 		urls = append(urls, "https://"+m.name+apiPort)
 	}
 
-	m := c.startMachine()
-	m.Run(fmt.Sprintf("echo %s | stadion login %s --user admin --ca-file %s/ca.crt", c.password, strings.Join(urls, ","), c.dir))
-	return m
+	c.workstation.Run(fmt.Sprintf("echo %s | stadion login %s --context default --user admin --ca-file %s/ca.crt",
+		c.password, strings.Join(urls, ","), c.dir))
+}
+
+// releaseCommand saves a definition, and returns the command with which a pipeline on the workstation releases it.
+func (c *cluster) releaseCommand(app object) string {
+	definition, _ := json.Marshal(app) // It consists of plain values.
+	must(c.t, os.WriteFile(c.dir+"/app.json", definition, 0o644))
+	return "STADION_TOKEN_FILE=" + tokenFile + " timeout 150 stadion deploy " + c.dir + "/app.json"
 }
 
 // operate runs a command of stadion that must succeed, notes how long it took, and returns its output.
@@ -342,7 +357,7 @@ func (c *cluster) watchLeaderLease() (awaitEnd func() time.Time) {
 }
 
 // call sends a request to a server's API, and decodes a successful response into out unless that is nil. It returns the status, or 0
-// if there is no valid response.
+// if there is no valid response. Requests for the apps in releasedGroup use the limited token.
 func (c *cluster) call(m *machine, method, path string, in, out any) int {
 	body, isRaw := in.([]byte)
 	if in != nil && !isRaw {
@@ -352,7 +367,11 @@ func (c *cluster) call(m *machine, method, path string, in, out any) int {
 	if err != nil {
 		return 0
 	}
-	req.SetBasicAuth("admin", c.password)
+	if strings.HasPrefix(path, "/v2/apps"+releasedGroup) {
+		req.Header.Set("Authorization", "Bearer "+c.releaseToken)
+	} else {
+		req.SetBasicAuth("admin", c.password)
+	}
 	req.Header.Set("Content-Type", "application/json")
 
 	res, err := c.api.Do(req)
@@ -376,13 +395,10 @@ func (c *cluster) put(m *machine, app object) bool {
 	return status == http.StatusOK || status == http.StatusCreated
 }
 
-// nextCart returns a new release of cart.
+// nextCart returns a new release of cart. Each launch needs its secret.
 func (c *cluster) nextCart() object {
 	c.releases++
-	if c.fault.hasSecret {
-		return cart.definitionWithSecret(c.testBinary, c.releases)
-	}
-	return cart.definition(c.testBinary, c.releases)
+	return cart.definitionWithSecret(c.testBinary, c.releases)
 }
 
 // deploy deploys apps through the witness, and waits until they run.

@@ -6,4 +6,6 @@
 //	the test process                     three machines (harness.Machine)           stadion minimesos
 //	  writes and reads         --------> server and etcd member           --------> the master
 //	  HTTP, HTTPS, TCP and DNS --------> gateway                          --------> tasks on three agents
+//
+// Each agent also has a machine, whose gateway serves the VIPs that its tasks call.
 package faults

@@ -23,15 +23,10 @@ type fault struct {
 	startsFromOlderBuild bool
 	// stopsAllGateways is set if no machine runs for a while. Otherwise, a request that finds no healthy gateway has failed.
 	stopsAllGateways bool
-	// hasSecret is set if cart responds with the value of a stored secret, so that each of its releases has to decrypt that secret.
-	hasSecret bool
 	// usesAddresses is set if the machines are set up with their IP addresses instead of names.
 	usesAddresses bool
 	// losesTasks is set if steady tasks have to be replaced.
 	losesTasks bool
-	// preparedAgents is the number of agents that run "stadion setup --agent" and a caller of VIPs. Unless it is 0, each of the three
-	// agents has its own machine.
-	preparedAgents int
 	// hasQuietConnections adds requests that are silent for quietTime. It is set if the fault must close no connection.
 	hasQuietConnections bool
 }
@@ -63,8 +58,8 @@ var faults = []fault{
 	{name: "machine_replaced", run: replaceLeader},
 	{name: "recover_lost_quorum", run: recoverLostQuorum},
 	{name: "recover_all_lost", run: recoverAllLost, stopsAllGateways: true},
-	{name: "upgrade", run: upgrade, startsFromOlderBuild: true, hasSecret: true},
-	{name: "downgrade", run: downgrade, prepare: upgrade, startsFromOlderBuild: true, hasSecret: true},
+	{name: "upgrade", run: upgrade, startsFromOlderBuild: true},
+	{name: "downgrade", run: downgrade, prepare: upgrade, startsFromOlderBuild: true},
 	{name: "restore", run: restoreBackup},
 	{name: "dns_fails", run: silenceDNS},
 	{name: "firewall_forgets_connections", run: forgetAllConnections},
@@ -78,23 +73,23 @@ var faults = []fault{
 	{name: "snapshot_of_one_machine", run: revertStandbyToSnapshot},
 	{name: "ctrl_c", run: interruptReplacement},
 	{name: "agent_loses_power", run: powerOffAgent, prepare: allowShopOnTwoAgents, losesTasks: true},
-	{name: "agents_lose_packets", run: losePacketsOfAgents, preparedAgents: 3, hasQuietConnections: true},
-	{name: "agent_cut_from_servers", run: cutAgentFromServers, preparedAgents: 3, hasQuietConnections: true},
-	{name: "agent_reloads_firewall", run: reloadFirewallOfAgent, preparedAgents: 3, hasQuietConnections: true},
-	{name: "agent_prepared_late", run: prepareAgentLate, preparedAgents: 2, hasQuietConnections: true},
-	{name: "agent_forgotten", run: forgetAgent, preparedAgents: 3, losesTasks: true},
-	{name: "agents_miss_recovery", run: recoverAtNewAddresses, preparedAgents: 3, stopsAllGateways: true},
+	{name: "agents_lose_packets", run: losePacketsOfAgents, hasQuietConnections: true},
+	{name: "agent_cut_from_servers", run: cutAgentFromServers, hasQuietConnections: true},
+	{name: "agent_reloads_firewall", run: reloadFirewallOfAgent, hasQuietConnections: true},
+	{name: "agent_prepared_late", run: prepareAgentLate, hasQuietConnections: true},
+	{name: "agent_forgotten", run: forgetAgent, losesTasks: true},
+	{name: "agents_miss_recovery", run: recoverAtNewAddresses, stopsAllGateways: true},
 	{name: "master_fails_over_while_server_is_down", run: loseLeaderAndMaster},
 	{name: "failover_in_failing_release", run: loseLeaderInFailingRelease},
 	{name: "secret_rotated_in_failover", run: loseLeaderAfterSecretChange},
-	{name: "secrets_key_differs", run: giveLeaderWrongKey, hasSecret: true},
-	{name: "secrets_key_rotated", run: rotateKeyAndLoseAll, hasSecret: true, stopsAllGateways: true},
+	{name: "secrets_key_differs", run: giveLeaderWrongKey},
+	{name: "secrets_key_rotated", run: rotateKeyAndLoseAll, stopsAllGateways: true},
 }
 
 func cutLeaderFromAgents(c *cluster) {
 	const safeModeTimeout = 5 * time.Minute // the default of --safe_mode_timeout
 
-	c.leader.cutFromHost(agentsAddress, allPorts)
+	c.leader.cutFrom(c.agents...)
 	c.hold(time.Minute)
 	time.Sleep(safeModeTimeout + 20*time.Second)
 	c.noteHealth(c.witness)
@@ -140,7 +135,7 @@ func powerOffLeader(c *cluster) {
 }
 
 func cutLeaderFromMesos(c *cluster) {
-	c.leader.cutFromHost(masterAddress, allPorts)
+	c.leader.cutFromMaster()
 	c.hold(time.Minute)
 }
 
@@ -164,18 +159,18 @@ func blockPortsOfLeader(c *cluster) {
 
 func cutAllFromMesos(c *cluster) {
 	for _, m := range c.machines() {
-		m.cutFromHost(masterAddress, allPorts)
+		m.cutFromMaster()
 	}
 	c.hold(90 * time.Second)
 }
 
 func cutGatewayFromTasks(c *cluster) {
-	c.other.cutFromHost(agentsAddress, allPorts)
+	c.other.cutFrom(c.agents...)
 	c.hold(time.Minute)
 }
 
 func cutLeaderFromOneAgent(c *cluster) {
-	c.leader.cutFromHost(agentsAddress, firstAgentPorts)
+	c.leader.cutFrom(c.agents[0])
 	c.hold(time.Minute)
 }
 
@@ -251,16 +246,20 @@ func recoverLostQuorum(c *cluster) {
 	c.join(c.join(c.operate(c.witness, "recover", "--yes")))
 }
 
-func recoverAllLost(c *cluster) { c.join(c.join(recoverFromBackup(c))) }
+func recoverAllLost(c *cluster) {
+	output := recoverFromBackup(c)
+	c.reconnectAgents(output)
+	c.join(c.join(output))
+	c.updateBootScript(c.machines()[0])
+}
 
 // recoverFromBackup loses all servers, recovers on a new machine, and returns the output of that command.
 func recoverFromBackup(c *cluster) string {
 	backup, key := c.dir+"/backup.tar.gz", c.dir+"/backup.key"
 	c.leader.Run("cp /etc/stadion/backup.key " + key)
-	workstation := c.startWorkstation()
 
 	backupStart := time.Now()
-	c.operate(workstation, "backup", backup)
+	c.operate(c.workstation, "backup", backup)
 	c.deploy(c.nextCart())
 	for _, m := range c.machines() {
 		c.lose(m)
@@ -275,12 +274,11 @@ func recoverFromBackup(c *cluster) string {
 
 func restoreBackup(c *cluster) {
 	const backup = "/run/backup.tar.gz"
-	workstation := c.startWorkstation()
 
 	backupStart := time.Now()
-	c.operate(workstation, "backup", backup)
+	c.operate(c.workstation, "backup", backup)
 	c.deploy(c.nextCart())
-	c.operate(workstation, "restore", backup, "--yes")
+	c.operate(c.workstation, "restore", backup, "--yes")
 	c.load.allowLoss(backupStart, time.Now())
 }
 
@@ -310,7 +308,14 @@ func installOnAll(c *cluster, binary string) {
 		c.noteHealth(m)
 	}
 
+	// The package leaves the agents' gateways running, so they keep the build that has set up the cluster.
+	for _, m := range c.agents {
+		m.installPackage(binary)
+	}
+	c.workstation.install(binary)
+	c.binary = binary
+
 	// The installed build must be able to read the secret that the other one has stored.
 	c.deploy(c.nextCart())
-	c.setSecret(cart.name, cart.name)
+	c.setSecret(cart.secret(), cart.name)
 }

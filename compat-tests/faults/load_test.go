@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -30,10 +29,10 @@ const (
 // so that a request that hangs does not hide an outage.
 type load struct {
 	c          *cluster
+	protocols  []protocol
 	start, end time.Time
 	cancel     context.CancelFunc
 	running    sync.WaitGroup
-	lastID     atomic.Int64 // the number in the ID of the last write
 
 	// Writes between these times may be lost, because the operator has returned to a backup.
 	lossFrom, lossUntil time.Time
@@ -63,11 +62,18 @@ type request struct {
 	failure        string        // empty if the request succeeded
 }
 
-func startLoad(c *cluster) *load {
+func startLoad(c *cluster, protocols []protocol) *load {
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &load{c: c, start: time.Now(), cancel: cancel, leaders: []string{c.leader.shortName()}, excluded: map[string]time.Duration{}}
+	l := &load{
+		c:         c,
+		protocols: protocols,
+		start:     time.Now(),
+		cancel:    cancel,
+		leaders:   []string{c.leader.shortName()},
+		excluded:  map[string]time.Duration{},
+	}
 	for _, m := range c.machines() {
-		m.passesCheck.Store(true) // startCluster has just checked the gateways.
+		m.passesCheck.Store(true) // The caller has just checked the gateways.
 	}
 
 	l.repeat(ctx, writeInterval, l.useAPI)
@@ -117,7 +123,7 @@ func (l *load) useAPI(turn int) {
 }
 
 func (l *load) write(server *machine) {
-	w := write{id: fmt.Sprint(writesGroup, "/app", l.lastID.Add(1)), server: server, sent: time.Now()}
+	w := write{id: fmt.Sprint(writesGroup, "/app", l.c.lastWrite.Add(1)), server: server, sent: time.Now()}
 	app := object{"id": w.id, "cmd": "true", "instances": 0, "portDefinitions": []object{}}
 	if l.c.call(server, http.MethodPost, "/v2/apps", app, nil) != http.StatusCreated {
 		return
@@ -217,7 +223,7 @@ func (l *load) visitSites(turn int) {
 		l.withoutGateway += requestInterval
 	}
 
-	for _, p := range l.c.protocols() {
+	for _, p := range l.protocols {
 		s := []site{shop, cart}[rand.IntN(2)]
 		r := request{protocol: p.name, site: s.name, sent: time.Since(l.start)}
 		if len(gateways) == 0 {

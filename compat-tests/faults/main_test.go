@@ -17,7 +17,7 @@ import (
 )
 
 var (
-	isLong      = flag.Bool("faults.long", false, "run the list of faults, which takes about half an hour")
+	isLong      = flag.Bool("faults.long", false, "run the list of faults, which takes about an hour")
 	clusters    = flag.Int("faults.clusters", 3, "number of faults that run at the same time, each in its own cluster")
 	olderBinary = flag.String("faults.from", "", "absolute path of the older build for the faults upgrade and downgrade")
 	logDir      = flag.String("faults.logs", "", "absolute path of a directory in which to save the logs of all machines")
@@ -74,7 +74,7 @@ func TestFaults(t *testing.T) {
 
 func checkPrerequisites(t *testing.T) {
 	if !*isLong {
-		t.Skip("this test takes half an hour; run it with -faults.long, or with make test-long LONG=faults")
+		t.Skip("this test takes an hour; run it with -faults.long, or with make test-long LONG=faults")
 	}
 	if os.Getuid() != 0 {
 		t.Fatal("only root can create the namespaces of the machines")
@@ -85,7 +85,7 @@ func checkPrerequisites(t *testing.T) {
 
 	cache, _ := os.UserCacheDir() // Without it, CoreDNS has to be in the PATH.
 	t.Setenv("PATH", os.Getenv("PATH")+":"+cache+"/stadion/coredns/bin")
-	for _, program := range []string{"ip", "iptables", "openssl", "curl", "coredns", "strace"} {
+	for _, program := range []string{"ip", "iptables", "openssl", "curl", "coredns", "strace", "update-ca-certificates"} {
 		harness.RequireProgram(t, program)
 	}
 }

@@ -23,7 +23,12 @@ func measure(t *testing.T, f fault) {
 	var figures []string
 	defer func() { fmt.Println(figuresPrefix + strings.Join(append(figures, c.notes...), "; ")) }()
 
-	c.load = startLoad(c)
+	protocols := c.protocols()
+	if f.hasQuietConnections {
+		protocols = append(protocols, quietProtocol)
+	}
+
+	c.load = startLoad(c, protocols)
 	defer c.load.stop()
 	time.Sleep(margin)
 	f.run(c)
@@ -34,6 +39,60 @@ func measure(t *testing.T, f fault) {
 
 	figures = append(figures, c.load.describeOutages(), checkRequests(c, f), recovery, c.load.describeLeaders(), checkTasks(c))
 	figures = append(figures, checkWrites(c))
+	figures = append(figures, checkEverydayWork(c))
+}
+
+// checkEverydayWork releases cart and adds an agent, because a cluster can look healthy until its next change. It has a load of its own,
+// of which no request may fail. It returns the durations as figures.
+func checkEverydayWork(c *cluster) string {
+	c.assignRoles()
+	c.logIn()
+	l := startLoad(c, c.protocols())
+	defer l.stop()
+
+	c.workstation.Run(c.releaseCommand(c.nextCart()))
+	checkCallers(c, front, instancesPerSite)
+	released := time.Now()
+
+	agent := c.addAgent()
+	c.prepareAgent(agent)
+	caller := till.callerDefinition(c.testBinary, 1)
+	caller["constraints"] = [][]string{{"hostname", "IS", agent.name}}
+	c.deploy(caller)
+	checkCallers(c, till, 1)
+	joined := time.Now()
+
+	c.awaitHealthy()
+	l.stop()
+	c.history.Verify(c.t)
+	for _, p := range l.protocols {
+		if total, failures := l.countRequests(p.name, true); total == 0 || len(failures) > 0 {
+			c.t.Errorf("%d of %d %s requests failed after the fault, want none:\n%s", len(failures), total, p.name, describeFailures(failures))
+		}
+	}
+	return fmt.Sprintf("the last release took %s, and a new agent %s", seconds(released.Sub(l.start)), seconds(joined.Sub(released)))
+}
+
+// checkCallers checks that each task of a caller reaches cart. It bypasses the public gateways, which could avoid a failing task.
+func checkCallers(c *cluster, caller site, instances int) {
+	var list struct {
+		Tasks []struct {
+			Host  string
+			Ports []int
+		}
+	}
+	c.call(c.witness, http.MethodGet, "/v2/apps"+caller.id+"/tasks", nil, &list)
+	if len(list.Tasks) != instances {
+		c.t.Errorf("%s has the tasks %v, want %d", caller.name, list.Tasks, instances)
+	}
+
+	client := &http.Client{Timeout: requestTimeout}
+	for _, task := range list.Tasks {
+		body, err := get(client, fmt.Sprintf("http://%s:%d/?call=%s", task.Host, task.Ports[0], cart.vip()))
+		if err != nil || body != cart.name {
+			c.t.Errorf("%s on %s gets %q and the error %v from the VIP of cart", caller.name, task.Host, body, err)
+		}
+	}
 }
 
 // checkRecovery waits until the cluster is healthy and every server accepts writes. It returns the time until healthy as a figure.
@@ -60,7 +119,7 @@ func checkRecovery(c *cluster) string {
 // checkRequests checks the requests through the gateways, and returns their figures.
 func checkRequests(c *cluster, f fault) string {
 	var counts []string
-	for _, p := range c.protocols() {
+	for _, p := range c.load.protocols {
 		total, failures := c.load.countRequests(p.name, !f.stopsAllGateways)
 		count := fmt.Sprintf("%s %d/%d", p.name, len(failures), total)
 		if len(failures) > 0 {

@@ -1,10 +1,8 @@
 package faults
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 	"sync"
 	"syscall"
@@ -231,19 +229,18 @@ func allowShopOnTwoAgents(c *cluster) {
 
 func powerOffAgent(c *cluster) {
 	launches := c.history.Launches()
-	for _, m := range c.machines() {
-		m.cutFromHost(agentsAddress, firstAgentPorts)
-	}
-	c.disturbMesos("/lose_agent?host=" + agentsHost)
+	agent := c.agents[0]
+	agent.powerOff()
+	c.disturbMesos("/lose_agent?host=" + agent.name)
 	lost := time.Now()
 
-	c.expectProblem(c.witness, agentsHost)
+	c.expectProblem(c.witness, agent.name)
 	c.await("the agent's tasks are replaced", func() bool { return c.history.Launches() > launches })
 	c.note("the first replacement started after %s", seconds(time.Since(lost)))
 	c.hold(30 * time.Second)
 
-	c.repairNetwork()
-	c.disturbMesos("/return_agent?host=" + agentsHost)
+	agent.powerOn()
+	c.disturbMesos("/return_agent?host=" + agent.name)
 	c.deploy(c.nextCart())
 }
 
@@ -265,19 +262,17 @@ func loseLeaderAndMaster(c *cluster) {
 
 // loseLeaderInFailingRelease switches the leader off at the first error of a version that passes its health check.
 func loseLeaderInFailingRelease(c *cluster) {
-	workstation := c.startWorkstation()
 	c.deploy(till.definition(c.testBinary, 1))
 	awaitTill(c, till.name)
 
 	failing := till.definition(c.testBinary, 2)
 	failing["env"].(object)[failureVariable] = "true"
-	definition, _ := json.Marshal(failing) // It consists of plain values.
-	must(c.t, os.WriteFile(c.dir+"/till.json", definition, 0o644))
+	release := c.releaseCommand(failing)
 
 	outputs := make(chan string, 1)
 	go func() {
 		// The release is judged against the earlier responses.
-		output, _ := workstation.Try("sleep 12; timeout 150 stadion deploy " + c.dir + "/till.json || echo exit code $?")
+		output, _ := c.workstation.Try("sleep 12; " + release + " || echo exit code $?")
 		outputs <- output
 	}()
 
@@ -312,10 +307,10 @@ func awaitTill(c *cluster, want string) {
 }
 
 func loseLeaderAfterSecretChange(c *cluster) {
-	c.setSecret(till.name, "old")
+	c.setSecret(till.secret(), "old")
 	c.deploy(till.definitionWithSecret(c.testBinary, 1))
 
-	c.setSecret(till.name, "new")
+	c.setSecret(till.secret(), "new")
 	c.leader.powerOff()
 	awaitTill(c, "new")
 
@@ -326,7 +321,7 @@ func loseLeaderAfterSecretChange(c *cluster) {
 func giveLeaderWrongKey(c *cluster) {
 	c.leader.Run("cd /etc/stadion; cp secrets.key /run/right.key; openssl rand -base64 32 >secrets.key")
 	changed := time.Now()
-	if status := c.call(c.leader, http.MethodPut, "/v2/secrets/"+cart.name, []byte(cart.name), nil); status != http.StatusConflict {
+	if status := c.call(c.leader, http.MethodPut, "/v2/secrets/"+cart.secret(), []byte(cart.name), nil); status != http.StatusConflict {
 		c.t.Errorf("a leader with a wrong key responds to a new value with %d, want %d", status, http.StatusConflict)
 	}
 
@@ -341,7 +336,7 @@ func giveLeaderWrongKey(c *cluster) {
 // rotateKeyAndLoseAll checks that a rotation restarts nothing, and that the backup key alone still recovers the secrets afterwards.
 func rotateKeyAndLoseAll(c *cluster) {
 	launches := c.history.Launches()
-	c.operate(c.startWorkstation(), "secret rotate-key")
+	c.operate(c.workstation, "secret rotate-key")
 	c.leader.Run("grep 'encrypted a secret with a new key' /run/units/stadion.service.log")
 
 	time.Sleep(margin)

@@ -18,28 +18,20 @@ import (
 const (
 	domain      = "example.test"
 	masterHost  = "mesos." + domain
-	agentsHost  = "agents." + domain
-	maxMachines = 12
+	maxMachines = 20
 
-	// The load, the master and the tasks run outside the machines. Each has its own address, so that a firewall can separate them.
+	// The load and the master run outside the machines. Each has its own address, so that a firewall can separate them.
 	masterAddress = "10.77.0.252"
-	agentsAddress = "10.77.0.253"
 	notFromClient = "! -s " + harness.HubHost
-
-	// The emulated agents share one address, so a firewall has to select an agent by the ports of its tasks.
-	firstAgentPorts = "31000:31665"
-	allPorts        = "1:65535"
 )
 
-// networkScript adds the addresses of Mesos to the hub. The kernel forwards to the master's loopback port, because a relay would
-// hide a dead connection. It must not do so while a frame only crosses a bridge. Outgoing connections avoid the agents' ports.
+// networkScript adds the address of Mesos to the hub. The kernel forwards to the master's loopback port, because a relay would
+// hide a dead connection. It must not do so while a frame only crosses a bridge.
 const networkScript = `
 ip address add ` + masterAddress + `/24 dev hub
-ip address add ` + agentsAddress + `/24 dev hub
 echo 1 >/proc/sys/net/ipv4/conf/all/route_localnet
 iptables -t nat -A PREROUTING -d ` + masterAddress + ` -j DNAT --to 127.0.0.1
 [ ! -d /proc/sys/net/bridge ] || echo 0 >/proc/sys/net/bridge/bridge-nf-call-iptables
-echo 34000 60000 >/proc/sys/net/ipv4/ip_local_port_range
 `
 
 // shell runs a script outside the machines.
@@ -61,7 +53,7 @@ func startNetwork(t *testing.T) *nameServer {
 	harness.StartHub(t)
 	shell(t, networkScript)
 
-	addresses := map[string]string{masterHost: masterAddress, agentsHost: agentsAddress}
+	addresses := map[string]string{masterHost: masterAddress}
 	for n := 1; n <= maxMachines; n++ {
 		address := fmt.Sprint("10.77.0.", n)
 		addresses[machineName(address)] = address
@@ -70,8 +62,9 @@ func startNetwork(t *testing.T) *nameServer {
 }
 
 // dropIncoming silently discards the packets to the machine that match arguments of iptables, until repairNetwork is called.
+// All faults use the table raw, because an agent's gateway has its rules in the other tables.
 func (m *machine) dropIncoming(match string) {
-	m.Run("iptables -A INPUT -i eth0 " + match + " -j DROP")
+	m.Run("iptables -t raw -A PREROUTING -i eth0 " + match + " -j DROP")
 	m.dropsPackets = true
 }
 
@@ -80,17 +73,24 @@ func (m *machine) losePackets(share float64) {
 	m.dropIncoming(fmt.Sprint(notFromClient, " -m statistic --mode random --probability ", share))
 }
 
-// cutFrom discards all packets between two machines.
-func (m *machine) cutFrom(peer *machine) {
-	m.dropIncoming("-s " + peer.Host)
-	peer.dropIncoming("-s " + m.Host)
+// cutFrom discards all packets between the machine and its peers.
+func (m *machine) cutFrom(peers ...*machine) {
+	for _, peer := range peers {
+		m.dropPacketsFrom(peer.Host)
+		peer.dropIncoming("-s " + m.Host)
+	}
 }
 
-// cutFromHost discards all packets between the machine and a range of TCP ports of the master or the agents.
-func (m *machine) cutFromHost(address, ports string) {
-	m.Run(fmt.Sprintf("iptables -A OUTPUT -d %s -p tcp --dport %s", address, ports)) // only counts the packets
-	m.dropIncoming(fmt.Sprintf("-s %s -p tcp --sport %s", address, ports))
-	shell(m.t, fmt.Sprintf("iptables -t raw -A PREROUTING -s %s -d %s -p tcp --dport %s -j DROP", m.Host, address, ports))
+// cutFromMaster discards all packets between the machine and the Mesos master.
+func (m *machine) cutFromMaster() {
+	m.dropPacketsFrom(masterAddress)
+	shell(m.t, fmt.Sprintf("iptables -t raw -A PREROUTING -s %s -d %s -j DROP", m.Host, masterAddress))
+}
+
+// dropPacketsFrom also counts the packets to the address, because a peer that receives nothing may send nothing.
+func (m *machine) dropPacketsFrom(address string) {
+	m.Run("iptables -t raw -A OUTPUT -d " + address)
+	m.dropIncoming("-s " + address)
 }
 
 // connectionEnds matches the local port, the remote address and the remote port in a line of "ss".
@@ -101,12 +101,12 @@ func (m *machine) forgetConnections() {
 	var incoming, outgoing string
 	for _, ends := range connectionEnds.FindAllStringSubmatch(m.Run("ss -Htn state established"), -1) {
 		if port, peer, peerPort := ends[1], ends[2], ends[3]; peer != harness.HubHost && peer != m.Host {
-			incoming += fmt.Sprintf("-A INPUT -s %s -p tcp --sport %s --dport %s -j DROP\n", peer, peerPort, port)
+			incoming += fmt.Sprintf("-A PREROUTING -s %s -p tcp --sport %s --dport %s -j DROP\n", peer, peerPort, port)
 			outgoing += fmt.Sprintf("-A PREROUTING -s %s -p tcp --sport %s --dport %s -j DROP\n", m.Host, port, peerPort)
 		}
 	}
 
-	m.Run("printf '*filter\n" + incoming + "COMMIT\n' | iptables-restore --noflush")
+	m.Run("printf '*raw\n" + incoming + "COMMIT\n' | iptables-restore --noflush")
 	shell(m.t, "printf '*raw\n"+outgoing+"COMMIT\n' | iptables-restore --noflush")
 	m.dropsPackets = true
 }
@@ -139,7 +139,7 @@ func (c *cluster) repairNetwork() {
 			continue
 		}
 		m.dropsPackets = false
-		if rules := m.Run("iptables -S -v; iptables -F"); !matchedRule.MatchString(rules) {
+		if rules := m.Run("iptables -t raw -S -v; iptables -t raw -F"); !matchedRule.MatchString(rules) {
 			c.t.Errorf("the fault has affected no packet of %s:\n%s", m.name, rules)
 		}
 	}

@@ -20,31 +20,23 @@ type protocol struct {
 // quietTime is longer than the gateway needs to detect a dead peer, like the idle time of a pooled database connection.
 const quietTime = 14 * time.Second
 
-// protocols returns the kinds of requests that the load sends during the cluster's fault.
+// protocols returns the kinds of requests that every load sends.
 func (c *cluster) protocols() []protocol {
-	list := []protocol{
+	return []protocol{
 		{"HTTP", func(gateway *machine, s site) error { return visitURL(gateway, s, "http") }},
 		{"HTTPS", func(gateway *machine, s site) error { return visitURL(gateway, s, "https") }},
 		{"TCP", visitServicePort},
 		{"DNS", c.resolveName},
+		{"VIP", func(gateway *machine, s site) error { return visitVIP(gateway, s, 0) }},
 	}
-	if c.agents != nil {
-		list = append(list, protocol{"VIP", func(gateway *machine, s site) error { return c.visitSlowly(gateway, s, 0) }})
-	}
-	if c.fault.hasQuietConnections {
-		// A release may close the connections of cart.
-		list = append(list, protocol{"quiet", func(gateway *machine, _ site) error { return c.visitSlowly(gateway, shop, quietTime) }})
-	}
-	return list
 }
 
-// visitSlowly makes a site respond after a delay. With prepared agents, the request also passes through front and the site's VIP.
-func (c *cluster) visitSlowly(gateway *machine, s site, delay time.Duration) error {
-	url := fmt.Sprintf("http://%s/?delay=%s", s.host(), delay)
-	if c.agents != nil {
-		url = fmt.Sprintf("http://%s/?delay=%s&call=%s", front.host(), delay, s.vip())
-	}
+// quietProtocol always visits shop, because a release may close the connections of cart.
+var quietProtocol = protocol{"quiet", func(gateway *machine, _ site) error { return visitVIP(gateway, shop, quietTime) }}
 
+// visitVIP makes front call the VIP of a site, which responds after a delay.
+func visitVIP(gateway *machine, s site, delay time.Duration) error {
+	url := fmt.Sprintf("http://%s/?delay=%s&call=%s", front.host(), delay, s.vip())
 	body, err := get(&http.Client{Transport: gateway.sites.Transport, Timeout: delay + requestTimeout}, url)
 	if err != nil {
 		return err
@@ -90,10 +82,10 @@ func (c *cluster) resolveName(gateway *machine, s site) error {
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(c.agents, func(m *machine) bool { return m.Host == addresses[0].String() }) {
+	if slices.ContainsFunc(c.agentMachines, func(m *machine) bool { return m.Host == addresses[0].String() }) {
 		return nil
 	}
-	return expectResponse(addresses[0].String(), agentsAddress)
+	return fmt.Errorf("%s is not the address of an agent", addresses[0])
 }
 
 // get returns the body of a response with the status 200, or an error.

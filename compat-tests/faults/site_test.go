@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"strings"
 	"time"
 )
 
@@ -17,6 +18,8 @@ const (
 	instancesPerSite = 3 // one on each agent
 	// steadyTaskPrefix starts the IDs of the tasks that no fault may kill.
 	steadyTaskPrefix = "steady_"
+	// releasedGroup contains the apps that the limited token may change.
+	releasedGroup = "/production"
 )
 
 type object = map[string]any
@@ -32,10 +35,10 @@ var (
 	shop = site{name: "shop", id: "/steady/shop", dnsName: "shop-steady.marathon.mesos.", servicePort: 9001}
 	blog = site{name: "blog", id: "/steady/blog", dnsName: "blog-steady.marathon.mesos.", servicePort: 9002}
 	// cart gets a release during each fault.
-	cart = site{name: "cart", id: "/cart", dnsName: "cart.marathon.mesos.", servicePort: 9003}
-	// till exists only during the faults that need a site without the load.
-	till = site{name: "till", id: "/till", servicePort: 9004}
-	// front calls the VIPs of shop and cart. It exists only during the faults with prepared agents.
+	cart = site{name: "cart", id: releasedGroup + "/cart", dnsName: "cart-production.marathon.mesos.", servicePort: 9003}
+	// till exists only while a fault or a check needs a site without the load.
+	till = site{name: "till", id: releasedGroup + "/till", servicePort: 9004}
+	// front calls the VIPs of shop and cart.
 	front = site{name: "front", id: "/steady/front", servicePort: 9005}
 )
 
@@ -45,8 +48,9 @@ var ledger = object{
 	"upgradeStrategy": object{"minimumHealthCapacity": 0, "maximumOverCapacity": 0},
 }
 
-func (s site) host() string { return s.name + "." + domain }
-func (s site) vip() string  { return s.name + ".marathon.l4lb.thisdcos.directory" }
+func (s site) host() string   { return s.name + "." + domain }
+func (s site) secret() string { return strings.TrimPrefix(s.id, "/") }
+func (s site) vip() string    { return s.name + ".marathon.l4lb.thisdcos.directory" }
 
 // definition returns a release of the site. Its health check has the timing that the manual recommends.
 func (s site) definition(testBinary string, release int) object {
@@ -64,10 +68,10 @@ func (s site) definition(testBinary string, release int) object {
 	}
 }
 
-// definitionWithSecret returns a release that responds with the value of the secret that has the site's name.
+// definitionWithSecret returns a release that responds with the value of the site's secret.
 func (s site) definitionWithSecret(testBinary string, release int) object {
 	app := s.definition(testBinary, release)
-	app["secrets"] = object{"name": object{"source": "stadion:" + s.name}}
+	app["secrets"] = object{"name": object{"source": s.secret()}}
 	app["env"].(object)[siteVariable] = object{"secret": "name"}
 	app["labels"].(object)["STADION_SECRETS_CHANGED"] = "restart"
 	return app
