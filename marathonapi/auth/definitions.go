@@ -55,7 +55,7 @@ func (a *Actor) CheckJob(old, job *core.Job, ownerOf VolumeOwner) error {
 	if err := a.checkRequirements(path, core.PathInGroup(path), previous, needs, ownerOf); err != nil {
 		return err
 	}
-	return a.checkSecretsOfJob(Create|Update, path, needs)
+	return a.checkReferencesOfJob(Create|Update, path, needs)
 }
 
 // CheckJobCommand checks that the actor has a permission on a job, and may use it to run arbitrary commands in the job's task.
@@ -63,7 +63,7 @@ func (a *Actor) CheckJobCommand(perm Permission, job core.PathID, task *core.App
 	if err := a.CheckOnJob(perm, job); err != nil {
 		return err
 	}
-	if err := a.CheckJobSecrets(perm, job, task); err != nil {
+	if err := a.CheckJobReferences(perm, job, task); err != nil {
 		return err
 	}
 
@@ -73,18 +73,18 @@ func (a *Actor) CheckJobCommand(perm Permission, job core.PathID, task *core.App
 	return a.CheckCommand(core.PathInGroup(job), task)
 }
 
-// CheckJobSecrets returns a core.Forbidden error if a job's task has a secret that is beyond the actor's permission.
-func (a *Actor) CheckJobSecrets(perm Permission, job core.PathID, task *core.App) error {
-	return a.checkSecretsOfJob(perm, job, specRequirements(task))
+// CheckJobReferences returns a core.Forbidden error if a job's task has a secret or volume that is beyond the actor's permission.
+func (a *Actor) CheckJobReferences(perm Permission, job core.PathID, task *core.App) error {
+	return a.checkReferencesOfJob(perm, job, specRequirements(task))
 }
 
-// checkSecretsOfJob requires the permission on the path through which a job gets each secret. Otherwise, a permission on
-// /jobs would expose the secrets of every group.
-func (a *Actor) checkSecretsOfJob(perm Permission, job core.PathID, needs requirements) error {
+// checkReferencesOfJob requires the permission on the path through which a job gets each secret and volume. Otherwise, a
+// permission on /jobs would expose those of every group.
+func (a *Actor) checkReferencesOfJob(perm Permission, job core.PathID, needs requirements) error {
 	for _, id := range []core.PathID{job, core.PathInGroup(job)} {
 		for _, ref := range needs.references {
-			if !ref.isVolume && !a.Allowed(perm, id) && a.allRules.mayBelongTo(id.TopLevel(), ref.name) {
-				return Denied(perm, fmt.Sprintf("the owner of the secret %q, which is %s", ref.name, id))
+			if !a.Allowed(perm, id) && a.allRules.mayBelongTo(id.TopLevel(), ref) {
+				return Denied(perm, fmt.Sprintf("the owner of the secret or volume %q, which is %s", ref.name, id))
 			}
 		}
 	}
@@ -114,7 +114,7 @@ func (rs *Rules) PrivilegedJobFields(job *core.Job) []string {
 func (rs *Rules) privilegedFields(id, inGroup core.PathID, needs requirements) []string {
 	fields := needs.privileged
 	for _, ref := range needs.references {
-		if !rs.isInScope(id, ref) && (ref.isVolume || !rs.isInScope(inGroup, ref)) {
+		if !rs.isInScope(id, ref) && !rs.isInScope(inGroup, ref) {
 			fields = append(fields, ref.field)
 		}
 	}
@@ -135,23 +135,17 @@ func (a *Actor) checkRequirements(id, inGroup core.PathID, previous, needs requi
 	var violations core.Violations
 	for _, ref := range needs.references {
 		same := func(old reference) bool { return old.name == ref.name && old.isVolume == ref.isVolume }
-		keepsStoredReference := isPrivileged && slices.ContainsFunc(previous.references, same)
-		isSecretOfGroup := !ref.isVolume && a.allRules.isInScope(inGroup, ref)
-		if keepsStoredReference || isSecretOfGroup {
+		if isPrivileged && slices.ContainsFunc(previous.references, same) {
 			continue
 		}
 
-		allowed, err := a.allRules.mayUse(id, ref, ownerOf)
+		allowed, err := a.allRules.mayUse(id, inGroup, ref, ownerOf)
 		if err != nil {
 			return err
 		}
 		if !allowed {
-			directoryOwner := inGroup
-			if ref.isVolume { // A job shares only the secrets of its group.
-				directoryOwner = id
-			}
 			violations.Add(ref.field, fmt.Sprintf("%q belongs to another group; %s can use shared names and names in its own "+
-				"or a parent directory, such as %s.NAME on Kubernetes", ref.name, inGroup, flattenID(ownDirectory(directoryOwner), ".")))
+				"or a parent directory, such as %s.NAME on Kubernetes", ref.name, inGroup, flattenID(ownDirectory(inGroup), ".")))
 		}
 	}
 	return violations.Err(core.ValidationFailedMessage)

@@ -185,6 +185,34 @@ func TestSecretsOfAJobsGroup(t *testing.T) {
 	}
 }
 
+// A job must not give a user a volume that the user could not put into an app.
+func TestVolumesOfAJobsGroup(t *testing.T) {
+	rules, err := ReadRules(writeTempFile(t, "alice * /shop\nbatch * /jobs\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ownerOf := func(name string) (core.PathID, error) {
+		return map[string]core.PathID{"claim": "/bank/db", "shop-claim": "/shop-eu/db"}[name], nil
+	}
+
+	for name, users := range map[string]string{"shop.uploads": "alice", "shop-uploads": "alice", "shop-Up_loads": "alice",
+		"jobs.cache": "batch", "shared": "alice batch", "bank.uploads": "", "shop.web.uploads": "", "claim": "", "shop-claim": ""} {
+		app := parseSpec(t, parameter("volume "+name+":/data")).(*core.App)
+		job := &core.Job{Key: "metronome/shop.report", Task: &core.JobTask{Container: app.Container}}
+
+		for _, user := range []string{"alice", "batch"} {
+			actor := rules.ActorFor(user)
+			want := strings.Contains(users, user)
+			if err := actor.CheckJob(nil, job, ownerOf); (err == nil) != want {
+				t.Errorf("CheckJob() for %s with %s = %v, want it to be allowed: %t", user, name, err, want)
+			}
+			if err := actor.CheckJobCommand(Exec, job.Key.Path(), job.Apps()[0]); users != "" && (err == nil) != want {
+				t.Errorf("CheckJobCommand() for %s with %s = %v, want it to be allowed: %t", user, name, err, want)
+			}
+		}
+	}
+}
+
 func TestLookalikeGroupGetsNoVolumeOfAnotherTeam(t *testing.T) {
 	rules := teamRules(t)
 	err := rules.parseLine("bob * /shop.eu")

@@ -52,17 +52,25 @@ func (rs *Rules) isWithinOwner(id core.PathID, separator, name string) bool {
 	})
 }
 
-// mayBelongTo reports whether any provider could take a secret's source for a secret of a top-level group.
-func (rs *Rules) mayBelongTo(group core.PathID, source string) bool {
+// mayBelongTo reports whether a volume belongs to a top-level group, or any provider could take a secret for one of that group.
+func (rs *Rules) mayBelongTo(group core.PathID, ref reference) bool {
+	if ref.isVolume {
+		return rs.isNameOfGroup(group, ref.name)
+	}
+
+	source := ref.name
 	if provider, rest, ok := strings.Cut(source, ":"); ok && !strings.ContainsAny(provider, "/@") {
 		source = rest
 	}
 	name, _ := core.KubernetesSecret("kubernetes:" + source)
 	sourcePath := strings.ReplaceAll(strings.TrimLeft(source, "/"), "@", "/")
 
-	isPathOfGroup := strings.HasPrefix(sourcePath, group.Name()+"/")
-	isNameOfGroup := strings.HasPrefix(name, group.Name()+".")
-	return isPathOfGroup || isNameOfGroup || strings.HasPrefix(rs.longestOwnerPrefix("-", name)+"-", group.Name()+"-")
+	return strings.HasPrefix(sourcePath, group.Name()+"/") || rs.isNameOfGroup(group, name)
+}
+
+// isNameOfGroup is like mayBelongTo for the name of a volume or of a Kubernetes Secret.
+func (rs *Rules) isNameOfGroup(group core.PathID, name string) bool {
+	return strings.HasPrefix(name, group.Name()+".") || strings.HasPrefix(rs.longestOwnerPrefix("-", name)+"-", group.Name()+"-")
 }
 
 // parseSecretSource parses the source of a secret. If the source has the form NAME/KEY, it returns NAME, which is the
@@ -114,10 +122,12 @@ func flattenID(id core.PathID, separator string) string {
 }
 
 // mayUse reports whether the definition with this ID may use a secret or volume. An app's persistent volume may be used
-// by all definitions in the app's group. If the app is directly below the root, only the app itself may use the volume.
-func (rs *Rules) mayUse(id core.PathID, ref reference, ownerOf VolumeOwner) (bool, error) {
+// by all apps and pods in the app's group. If the app is directly below the root, only the app itself may use the volume.
+// See checkRequirements for inGroup.
+func (rs *Rules) mayUse(id, inGroup core.PathID, ref reference, ownerOf VolumeOwner) (bool, error) {
+	isInScope := rs.isInScope(id, ref) || rs.isInScope(inGroup, ref)
 	if !ref.isVolume {
-		return rs.isInScope(id, ref), nil
+		return isInScope, nil
 	}
 
 	owner, err := ownerOf(ref.name)
@@ -126,7 +136,7 @@ func (rs *Rules) mayUse(id core.PathID, ref reference, ownerOf VolumeOwner) (boo
 		return false, core.Errorf(core.Unavailable, "Cannot determine the owner of volume %s: %v. Try again later.",
 			ref.name, err)
 	case owner == "":
-		return rs.isInScope(id, ref), nil
+		return isInScope, nil
 	case owner.Parent() == core.Root:
 		return id == owner, nil
 	}

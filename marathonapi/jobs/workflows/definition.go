@@ -208,7 +208,7 @@ func checkStepJob(c *dialect.Call, key core.JobKey) error {
 	}
 
 	// The workflow's parameters become variables of the job's task.
-	return c.Actor.CheckJobSecrets(auth.Update, key.Path(), job.Apps()[0])
+	return c.Actor.CheckJobReferences(auth.Update, key.Path(), job.Apps()[0])
 }
 
 // sortSteps sorts the steps so that each comes after its dependencies. It removes the steps that are in a cycle or
