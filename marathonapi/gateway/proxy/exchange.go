@@ -54,14 +54,13 @@ type exchange struct {
 	body     *requestBody // nil if the request has none
 	watchdog watchdog
 
-	status       int
-	latency      time.Duration // the time until the response headers were written
-	reason       string        // why the proxy sent its own response or aborted the request
-	isUnanswered bool          // see result
-	closeAfter   bool          // the connection is closed after the response
-	bodyLength   int64         // the Content-Length of the app's response, or -1
-	bytesOut     atomic.Int64
-	bytesIn      atomic.Int64
+	status     int
+	latency    time.Duration // the time until the response headers were written
+	reason     string        // why the proxy sent its own response or aborted the request
+	closeAfter bool          // the connection is closed after the response
+	bodyLength int64         // the Content-Length of the app's response, or -1
+	bytesOut   atomic.Int64
+	bytesIn    atomic.Int64
 }
 
 type exchangeKey struct{}
@@ -179,12 +178,11 @@ func (x *exchange) finish() {
 	lastTried := x.waitingFor
 	x.stopWaiting(false)
 	result := result{
-		status:       x.status,
-		failed:       x.outcome == outcomeFailed,
-		isUnanswered: x.isUnanswered,
-		latency:      x.latency,
-		bytesIn:      x.bytesIn.Load(),
-		bytesOut:     x.bytesOut.Load(),
+		status:   x.status,
+		outcome:  x.outcome,
+		latency:  x.latency,
+		bytesIn:  x.bytesIn.Load(),
+		bytesOut: x.bytesOut.Load(),
 	}
 	switch {
 	case x.backend == nil:

@@ -159,25 +159,26 @@ func (x *exchange) failForward(out *http.Request, err error) {
 	case errors.Is(cause, errClientTimeout):
 		x.fail(http.StatusRequestTimeout, cause.Error())
 	case errors.Is(cause, errServerTimeout):
-		x.fail(http.StatusGatewayTimeout, cause.Error())
 		x.conclude(outcomeOfError(err))
+		x.fail(http.StatusGatewayTimeout, cause.Error())
 	case errors.Is(bodyErr, errBodyTooLarge):
 		x.fail(http.StatusRequestEntityTooLarge, bodyErr.Error())
 	case bodyErr != nil:
 		x.fail(http.StatusBadRequest, bodyErr.Error())
 	case cause != nil:
-		x.fail(statusClientClosed, "the client closed the connection")
 		x.conclude(x.outcomeOfDeparture())
+		x.fail(statusClientClosed, "the client closed the connection")
 	case !isPrintable(x.request.Header.Get("Upgrade")):
 		x.fail(http.StatusBadRequest, "the Upgrade header is malformed")
 	case isNetErr && netErr.Timeout():
 		x.fail(http.StatusGatewayTimeout, errServerTimeout.Error())
 		x.reason = err.Error()
 	default:
+		x.conclude(outcomeOfError(err))
+
 		// The error contains internal addresses, so write it to the access log but do not send it to the client.
 		x.fail(http.StatusBadGateway, "the connection to the app failed")
 		x.reason = err.Error()
-		x.conclude(outcomeOfError(err))
 	}
 }
 

@@ -28,8 +28,10 @@ const (
 type outcome uint8
 
 const (
-	// outcomeUnknown means that the request did not reach the app, or that the client ended it for reasons of its own.
+	// outcomeUnknown means that the request says nothing about the app, as when the proxy redirects it or a client leaves a stream.
 	outcomeUnknown outcome = iota
+	// outcomeUnanswered means that the proxy has sent an error of its own, which does not count where versions are compared.
+	outcomeUnanswered
 	outcomeSucceeded
 	// outcomeRejected is a success with a status from 400 to 499, for which either the client or the app may be at fault.
 	outcomeRejected
@@ -40,6 +42,14 @@ const (
 )
 
 func (o outcome) isSuccess() bool { return o == outcomeSucceeded || o == outcomeRejected }
+
+// failedIf returns the outcome of a TCP connection or UDP session.
+func failedIf(hasFailed bool) outcome {
+	if hasFailed {
+		return outcomeFailed
+	}
+	return outcomeSucceeded
+}
 
 // assignment says how the target of a request was chosen.
 type assignment uint8

@@ -20,11 +20,10 @@ var LatencyBounds = [...]time.Duration{
 	time.Second, 2500 * time.Millisecond, 10 * time.Second, time.Minute,
 }
 
-// result is the outcome of an HTTP request, a TCP connection or a UDP session.
+// result describes a finished HTTP request, TCP connection or UDP session.
 type result struct {
-	status            int  // 0 for TCP and UDP
-	failed            bool // the app failed an HTTP request, or a TCP connection or UDP session did not reach a target
-	isUnanswered      bool // the proxy ended an HTTP request before the app had responded
+	status            int     // 0 for TCP and UDP
+	outcome           outcome // a TCP connection or UDP session has failed if it did not reach a target
 	latency           time.Duration
 	bytesIn, bytesOut int64
 }
@@ -42,9 +41,9 @@ type counters struct {
 
 func (c *counters) record(r result) {
 	c.byClass[min(r.status/100, 5)].Add(1)
-	if r.failed || r.status >= http.StatusInternalServerError {
+	if r.outcome == outcomeFailed || r.status >= http.StatusInternalServerError {
 		c.errors.Add(1)
-	} else if !r.isUnanswered {
+	} else if r.outcome != outcomeUnanswered && r.outcome != outcomeAbandoned {
 		c.successes.Add(1)
 	}
 

@@ -27,7 +27,7 @@ func (p *Proxy) serveTunnel(client *clientConn, stream net.Conn, b *backend, may
 	start := time.Now()
 	pool := b.pool.Load()
 	m, upstream, err := p.openTunnel(client, b, mayEncrypt)
-	result := result{latency: time.Since(start), failed: err != nil}
+	result := result{latency: time.Since(start), outcome: failedIf(err != nil)}
 	if err == nil {
 		m.requests.uncompared.succeeded.Add(1) // The proxy cannot judge the data, and the connection may last for days.
 		result.bytesIn, result.bytesOut, err = p.relay(stream, upstream, m,

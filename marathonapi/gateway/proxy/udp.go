@@ -125,18 +125,18 @@ func (r *udpRelay) sessionFor(flow udpFlow) *udpSession {
 	}
 
 	if len(r.sessions) >= r.proxy.limits.udpSessionsPerPort || !b.rateLimiter.allow(source, pool.RateLimit) {
-		b.finish(nil, result{failed: true})
+		b.finish(nil, result{outcome: outcomeFailed})
 		return nil
 	}
 
 	m, err := b.tryAcquire(pool.selectionFor(source))
 	if err != nil {
-		b.finish(nil, result{failed: true})
+		b.finish(nil, result{outcome: outcomeFailed})
 		return nil
 	}
 	upstream, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(m.key.addr))
 	if err != nil {
-		b.finish(m, result{failed: true})
+		b.finish(m, result{outcome: outcomeFailed})
 		return nil
 	}
 
@@ -167,7 +167,7 @@ func (r *udpRelay) forwardReplies(flow udpFlow, session *udpSession) {
 	r.mu.Unlock()
 	_ = session.upstream.Close()
 	session.backend.finish(session.member,
-		result{bytesIn: session.bytesIn.Load(), bytesOut: bytesOut, failed: errors.Is(err, syscall.ECONNREFUSED)})
+		result{bytesIn: session.bytesIn.Load(), bytesOut: bytesOut, outcome: failedIf(errors.Is(err, syscall.ECONNREFUSED))})
 }
 
 // readDatagram waits for a datagram and passes it to handle. It takes a buffer only when the socket is readable,
