@@ -22,7 +22,8 @@ func (r Responses) Plus(other Responses) Responses {
 type Requests struct {
 	Sent uint64 `json:"sent,omitempty"`
 	Responses
-	// Rejected counts the successes with a status from 400 to 499. It omits the requests that a client could aim at a version.
+	// Rejected counts the successes with a status from 400 to 499, and the redirects to the same URL. It omits the requests that a
+	// client could aim at a version.
 	Rejected uint64 `json:"rejected,omitempty"`
 }
 
@@ -128,7 +129,7 @@ const (
 	SymptomFailing     Symptom = "fails requests"
 	SymptomHanging     Symptom = "leaves requests without a response"
 	SymptomUnconnected Symptom = "does not accept the gateway's connections"
-	SymptomRejecting   Symptom = "rejects requests with a 4xx status"
+	SymptomRejecting   Symptom = "rejects requests with a 4xx status or a redirect loop"
 )
 
 // IsZero reports whether nothing is known about the requests of the release.

@@ -14,7 +14,7 @@ func Requests(version string, r core.Requests) string {
 
 	text := version + " failed " + Number(float64(r.Failed)) + " of " + Count(float64(r.Total()), "request")
 	if 3*r.Rejected > r.Total() {
-		text += " and rejected " + Number(float64(r.Rejected)) + " with a 4xx status"
+		text += " and rejected " + Number(float64(r.Rejected)) + " with a 4xx status or a redirect loop"
 	}
 	return text
 }

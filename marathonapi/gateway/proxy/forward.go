@@ -209,7 +209,7 @@ func (b *responseBody) Read(buffer []byte) (int, error) {
 	}
 
 	if err == io.EOF {
-		x.conclude(outcomeOfCompleteResponse(b.response))
+		x.conclude(x.outcomeOfCompleteResponse(b.response))
 	} else if err != nil {
 		x.member.backOffIfHostDown(err)
 		x.reason = cmp.Or(context.Cause(x.request.Context()), err).Error()

@@ -185,11 +185,13 @@ func (x *exchange) redirect(location string) {
 
 // isHTTPS reports whether the client uses TLS, either to this proxy or to a trusted proxy in front of it.
 func (x *exchange) isHTTPS() bool {
-	if x.request.TLS != nil {
-		return true
-	}
+	return x.request.TLS != nil || (x.trusted && x.claimsHTTPS())
+}
+
+// claimsHTTPS reports whether the peer says that its own client uses TLS. Any peer can say so.
+func (x *exchange) claimsHTTPS() bool {
 	first, _, _ := strings.Cut(x.request.Header.Get("X-Forwarded-Proto"), ",")
-	return x.trusted && strings.EqualFold(strings.TrimSpace(first), "https")
+	return strings.EqualFold(strings.TrimSpace(first), "https")
 }
 
 // httpsURL returns the request's URL with the scheme https. If the Host header has a port other than 80, the URL uses

@@ -5,6 +5,7 @@ package proxy
 import (
 	"errors"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -33,7 +34,8 @@ const (
 	// outcomeUnanswered means that the proxy has sent an error of its own, which does not count where versions are compared.
 	outcomeUnanswered
 	outcomeSucceeded
-	// outcomeRejected is a success with a status from 400 to 499, for which either the client or the app may be at fault.
+	// outcomeRejected is a success with a status from 400 to 499, or a redirect to the same URL. Either the client or the app
+	// may be at fault.
 	outcomeRejected
 	outcomeFailed
 	// outcomeAbandoned means that the client tired of waiting for the response. It counts as failed where versions are compared.
@@ -176,8 +178,8 @@ func (x *exchange) outcomeOfDeparture() outcome {
 }
 
 // outcomeOfCompleteResponse returns the outcome of a response with a status below 500 whose body and trailers have arrived.
-func outcomeOfCompleteResponse(response *http.Response) outcome {
-	if response.StatusCode >= http.StatusBadRequest {
+func (x *exchange) outcomeOfCompleteResponse(response *http.Response) outcome {
+	if response.StatusCode >= http.StatusBadRequest || x.isRedirectLoop(response) {
 		return outcomeRejected
 	}
 
@@ -198,6 +200,49 @@ func outcomeOfCompleteResponse(response *http.Response) outcome {
 		return outcomeFailed
 	}
 	return outcomeSucceeded
+}
+
+// isRedirectLoop reports whether a response makes the client repeat its request. An app does that if it insists on HTTPS, but does
+// not recognize HTTPS behind a proxy.
+func (x *exchange) isRedirectLoop(response *http.Response) bool {
+	if !isRedirectWithSameMethod(response.StatusCode, x.request.Method) {
+		return false
+	}
+
+	// A load balancer that is not trusted is a common cause of the loop, so its header counts here. That grants no access.
+	own := *x.request.URL
+	own.Scheme, own.Host = "http", x.request.Host
+	if x.request.TLS != nil || x.claimsHTTPS() {
+		own.Scheme = "https"
+	}
+
+	location := response.Header.Get("Location")
+	target, err := own.Parse(location)
+	if location == "" || err != nil {
+		return false
+	}
+	return originOf(target) == originOf(&own) && target.RequestURI() == own.RequestURI()
+}
+
+// isRedirectWithSameMethod reports whether a client follows a response with the method of its request. After posting a form, a
+// browser is often redirected to the same URL, which it then reads with GET.
+func isRedirectWithSameMethod(status int, method string) bool {
+	switch status {
+	case http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther:
+		return method == http.MethodGet || method == http.MethodHead
+	case http.StatusTemporaryRedirect, http.StatusPermanentRedirect:
+		return true
+	}
+	return false
+}
+
+// originOf returns the scheme and the host of a URL in lowercase, without a default port.
+func originOf(u *url.URL) string {
+	defaultPort := ":80"
+	if u.Scheme == "https" {
+		defaultPort = ":443"
+	}
+	return u.Scheme + "://" + strings.TrimSuffix(strings.ToLower(u.Host), defaultPort)
 }
 
 // grpcServerErrors holds the gRPC status codes that google.rpc.Code maps to an HTTP status of 500 or higher.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -251,4 +252,37 @@ func TestSlowResponsesExcuseOnlyAFewWaitingRequests(t *testing.T) {
 		waiting.add(&exchange{}, now)
 	}
 	expect(t, "overdue at a stuck target", overdueAfter(minPatience), stuckAfterRequests)
+}
+
+// T-52.
+func TestRedirectToTheSameURLIsARejection(t *testing.T) {
+	f := start(t, tableOf(backendOf("web", instanceTarget(t, "a", func(w http.ResponseWriter, r *http.Request) {
+		status, _ := strconv.Atoi(r.Header.Get("Status"))
+		w.Header().Set("Location", r.Header.Get("Target"))
+		w.WriteHeader(status)
+	}))))
+
+	for _, c := range []struct {
+		method, scheme, location string
+		status                   int
+		want                     uint64
+	}{
+		{"GET", "http", "/a?b", 302, 1},
+		{"GET", "http", "a?b#c", 303, 1},
+		{"HEAD", "http", "http://WEB:80/a?b", 301, 1},
+		{"GET", "https", "https://web/a?b", 301, 1},
+		{"POST", "http", "/a?b", 308, 1},
+		{"POST", "http", "/a?b", 302, 0},
+		{"GET", "http", "https://web/a?b", 301, 0},
+		{"GET", "http", "//www.web/a?b", 301, 0},
+		{"GET", "http", "//web:81/a?b", 301, 0},
+		{"GET", "http", "/a/?b", 301, 0},
+		{"GET", "http", "/a", 302, 0},
+		{"GET", "http", "/a?b", 304, 0},
+		{"PUT", "http", "", 308, 0},
+	} {
+		const request = "%s /a?b HTTP/1.1\r\nHost: web\r\nConnection: close\r\nX-Forwarded-Proto: %s\r\nTarget: %s\r\nStatus: %d\r\n\r\n"
+		f.dial().send(fmt.Sprintf(request, c.method, c.scheme, c.location, c.status)).readUntilClosed(t)
+		expect(t, fmt.Sprintf("rejections for %+v", c), f.take().Rejected, c.want)
+	}
 }
