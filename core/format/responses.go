@@ -18,3 +18,15 @@ func Requests(version string, r core.Requests) string {
 	}
 	return text
 }
+
+// FinishedRequests is like Requests for counts that include no running request. It also counts the requests without a result, such as
+// long polls, because the few that fail would otherwise look like all of the traffic.
+func FinishedRequests(version string, r core.Requests) string {
+	unanswered := r.Count() - r.Total()
+	if unanswered == 0 || r.Total() == 0 {
+		return Requests(version, r)
+	}
+
+	return version + " failed " + Number(float64(r.Failed)) + " of " + Count(float64(r.Count()), "request") +
+		" (clients abandoned " + Number(float64(unanswered)) + ")"
+}

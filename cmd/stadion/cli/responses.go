@@ -23,7 +23,7 @@ func (c *invocation) printRequests(d *types.StatusDetail) {
 	var clauses []string
 	for _, v := range d.Traffic {
 		if v.Version != 0 {
-			clauses = append(clauses, format.Requests(v.Name, v.Requests))
+			clauses = append(clauses, format.FinishedRequests(v.Name, v.Requests))
 		}
 	}
 
