@@ -17,6 +17,7 @@ const (
 	AlertAppRestarting     AlertName = "AppRestarting"
 	AlertAppWaiting        AlertName = "AppWaiting"
 	AlertDeploymentStuck   AlertName = "DeploymentStuck"
+	AlertDeploymentFailed  AlertName = "DeploymentFailed"
 	AlertAutoscalerBlocked AlertName = "AutoscalerBlocked"
 	AlertJobFailed         AlertName = "JobFailed"
 	AlertJobMissed         AlertName = "JobMissed"

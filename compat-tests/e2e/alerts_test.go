@@ -243,8 +243,10 @@ func TestLosing500AgentsProducesOneMessage_Slow(t *testing.T) {
 		cluster.faults.Must("POST", "/lose_agent?host="+task.Host, nil)
 		cluster.faults.Must("POST", "/expire_agent?host="+task.Host, nil)
 	}
-	// AppWaiting starts long after a message about AppDegraded would be due.
-	awaitResponse(t, s, "/v2/alerts?id=/expunged", `AppWaiting.*AppDegraded|AppDegraded.*AppWaiting`)
+	awaitResponse(t, s, "/v2/alerts?id=/expunged", `AppDegraded`)
+	// The alert of a new app starts long after a message about the first one would be due.
+	s.Must("POST", "/v2/apps", `{"id":"/next","cmd":"true","cpus":1000,"labels":{"STADION_ALERT":"webhook:team"}}`)
+	awaitResponse(t, s, "/v2/alerts?id=/next", `AppDegraded`)
 	awaitResponse(t, s, "/v2/alerts", `Lost 500 of 1,?100 agents`)
 	// An overloaded machine can cause brief outages before the loss, each with a firing and a resolved message.
 	harness.Await(t, alertTimeout, "one message about an outage is unresolved", func() (bool, string) {

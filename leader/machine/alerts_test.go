@@ -164,14 +164,14 @@ func TestRollbackConditionLastsUntilTheNextDeployment(t *testing.T) {
 	r.put(`{"id":"/web","instances":1,"mem":50,"labels":{"STADION_ROLLBACK":"failures=0 timeout=60s"}}`)
 	r.wait(2 * time.Minute)
 	r.crash()
-	r.wantCondition(core.AlertDeploymentStuck, "warning: The latest deployment was rolled back automatically.")
+	r.wantCondition(core.AlertDeploymentFailed, "warning: The latest deployment was rolled back automatically.")
 	r.putBy(core.Author{User: core.AutoscaleUser}, `{"id":"/web","instances":2}`)
-	r.wantCondition(core.AlertDeploymentStuck, "warning: The latest deployment was rolled back automatically.")
+	r.wantCondition(core.AlertDeploymentFailed, "warning: The latest deployment was rolled back automatically.")
 	r.launchAndRun("/web", "a")
-	r.wantCondition(core.AlertDeploymentStuck, "warning: The latest deployment was rolled back automatically.")
+	r.wantCondition(core.AlertDeploymentFailed, "warning: The latest deployment was rolled back automatically.")
 	r.put(`{"id":"/web","instances":3}`)
 	r.launchAndRun("/web", "a")
-	r.wantCondition(core.AlertDeploymentStuck, "")
+	r.wantCondition(core.AlertDeploymentFailed, "")
 }
 
 // An agent counts as lost although its instances are expunged at once, until it returns or half an hour has passed.

@@ -71,3 +71,28 @@ func TestAppIsUnstableUntilItsAlertResolves(t *testing.T) {
 	r.wantCondition(core.AlertAppRestarting, "")
 	r.wantCrashReport(core.StatusRunning, 0)
 }
+
+func TestLargeAppToleratesMoreFailures(t *testing.T) {
+	r := newRig(t)
+	ids := r.deployRunning(`{"id":"/web","instances":300,"cpus":0.001,"mem":1,"portDefinitions":[]}`)
+	for range 2 { // An offer launches at most 100 instances.
+		r.launchAndRun("/web", "a")
+	}
+
+	crash := func(ids []core.InstanceID) {
+		r.wait(2 * time.Minute)
+		for _, id := range ids {
+			r.status(id, "TASK_FAILED", exit1)
+		}
+		r.wait(time.Minute)
+		r.launchAndRun("/web", "a")
+	}
+
+	crash(ids[:14])
+	r.wantCrashReport(core.StatusRunning, 1)
+	r.wantCondition(core.AlertAppRestarting, "")
+
+	crash(ids[14:15])
+	r.wantCrashReport(core.StatusUnstable, 1)
+	r.wantCondition(core.AlertAppRestarting, "warning")
+}

@@ -13,15 +13,22 @@ import (
 const (
 	// failureWindow is how long a failure is recent, unless an alert prolongs that time.
 	failureWindow = 10 * time.Minute
-	// unstableFailures is the number of failures, in a row or within failureWindow, that make a running spec Unstable.
+	// unstableFailures is the number of failures, in a row or within failureWindow, that make a small running spec Unstable.
 	unstableFailures = 3
+	// alertFailures is the number of failures within failureWindow that raise an alert for a small spec.
+	alertFailures = 5
+	// A large spec needs one failure per instancesPerFailure for both, because some of its tasks always fail. It needs at most
+	// maxNeededFailures, because the history is short and also holds the tasks that were stopped.
+	instancesPerFailure = 10
+	maxNeededFailures   = state.MaxEndedInstances * 3 / 4
 )
 
 // RecentFailures describes the failures of an app or pod that users should still know about. Statuses, notes, advice, alerts and
 // metrics all use it, so that they agree. The zero value means that there are no such failures.
 type RecentFailures struct {
-	Last  *core.EndedInstance // the latest failed launch, or nil
-	Count int                 // failures of the current configuration in the last 10 minutes
+	Last       *core.EndedInstance // the latest failed launch, or nil
+	Count      int                 // failures of the current configuration in the last 10 minutes
+	NeedsAlert bool                // Count is high for the number of instances
 
 	isUnstable bool         // the failures are repeated or have raised an alert
 	failedSpec core.RunSpec // the definition that Last ran
@@ -58,7 +65,11 @@ func FindRecentFailures(v *state.View, spec core.RunSpec, now core.Timestamp) Re
 		return RecentFailures{}
 	}
 
-	f.isUnstable = hasAlert || max(f.Count, f.Last.Failures) >= unstableFailures
+	isSignificant := f.Count >= min(spec.InstanceCount()/instancesPerFailure, maxNeededFailures)
+	isRepeated := max(f.Count, f.Last.Failures) >= unstableFailures
+	f.isUnstable = hasAlert || (isSignificant && isRepeated)
+	f.NeedsAlert = isSignificant && f.Count >= alertFailures
+
 	if failed, isStored := v.SpecAt(spec.SpecID(), f.Last.Version); isStored {
 		f.failedSpec = failed
 	}

@@ -18,7 +18,6 @@ import (
 const (
 	degradedShare, criticalShare = 0.75, 0.5 // thresholds for the fraction of desired instances that are serving
 	degradedSeconds              = 300
-	restartFailures              = 5
 	waitingSeconds               = 600
 	stuckSeconds                 = 600
 	outageSeconds                = 30
@@ -212,7 +211,7 @@ func (r *Reader) relapseCondition(spec core.RunSpec, firing *core.Alert) *types.
 // several recent failures of the current configuration. Once it is firing, it lasts until the spec has recovered.
 func (r *Reader) restartingCondition(spec core.RunSpec, isFiring bool) *types.AlertCondition {
 	failures := explain.FindRecentFailures(r.View, spec, r.Now)
-	if failures.Last == nil || (failures.Count < restartFailures && !isFiring) {
+	if failures.Last == nil || (!failures.NeedsAlert && !isFiring) {
 		return nil
 	}
 
@@ -285,7 +284,7 @@ func (r *Reader) rollbackCondition(spec core.RunSpec) *types.AlertCondition {
 		if d.Failure.Spec == spec.SpecID() { // The receivers of this alert may not be allowed to view another app.
 			summary += " " + format.Sentence(explain.DescribeRollback(d))
 		}
-		return newCondition(core.AlertDeploymentStuck, 0, "%s", summary)
+		return newCondition(core.AlertDeploymentFailed, 0, "%s", summary)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func (c *Controller) evaluate(cfg *Config, conditions []types.AlertCondition, is
 		case isStale && key != outageKey:
 			continue
 		case isHandled[key]:
-			continue // DeploymentStuck has two conditions, and the first one that is due provides the summary.
+			continue // If an alert has several conditions, the first one that is due provides the summary.
 		case isDue && c.firing[key] == nil:
 			isHandled[key] = true
 			starting = append(starting, &a)
@@ -72,7 +72,29 @@ func (c *Controller) evaluate(cfg *Config, conditions []types.AlertCondition, is
 		}
 	}
 
-	c.startAlerts(starting, now)
+	c.startAlerts(c.withoutRedundant(starting), now)
+}
+
+// coveredBy lists the alerts that make another alert of the same app redundant, because they report the same cause.
+var coveredBy = map[core.AlertName][]core.AlertName{
+	core.AlertAppWaiting:      {core.AlertAppDegraded},
+	core.AlertDeploymentStuck: {core.AlertAppDegraded, core.AlertAppRestarting, core.AlertAppWaiting},
+}
+
+// withoutRedundant removes the starting alerts that another alert covers. An alert that already fires is never removed for that
+// reason, because its receivers would read that the problem is resolved.
+func (c *Controller) withoutRedundant(starting []*core.Alert) []*core.Alert {
+	isStarting := make(map[string]bool, len(starting))
+	for _, a := range starting {
+		isStarting[a.Key()] = true
+	}
+
+	return slices.DeleteFunc(starting, func(a *core.Alert) bool {
+		return slices.ContainsFunc(coveredBy[a.Name], func(name core.AlertName) bool {
+			key := (&core.Alert{Name: name, Path: a.Path}).Key()
+			return isStarting[key] || c.firing[key] != nil
+		})
+	})
 }
 
 // updateAlert replaces a firing alert if its severity, receivers or summary have changed.

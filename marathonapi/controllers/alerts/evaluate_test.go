@@ -168,3 +168,23 @@ func TestSlackURLDefaultsToFlag(t *testing.T) {
 		}
 	}
 }
+
+func TestRedundantAlertsDoNotStart(t *testing.T) {
+	r := newRig(t, Flags{})
+	degraded := condition(core.AlertAppDegraded, "/web")
+	waiting := condition(core.AlertAppWaiting, "/web")
+	stuck := condition(core.AlertDeploymentStuck, "/web")
+
+	r.set(stuck, waiting, degraded, condition(core.AlertDeploymentStuck, "/other"))
+	r.wait(time.Minute)
+	r.wantStored("AppDegraded:/web[]", "DeploymentStuck:/other[]")
+
+	r.set(stuck, waiting)
+	r.wait(time.Minute)
+	r.wantStored("AppWaiting:/web[]")
+
+	// A problem that gets worse is reported, and resolves nothing.
+	r.set(stuck, waiting, degraded)
+	r.wait(time.Minute)
+	r.wantStored("AppDegraded:/web[]", "AppWaiting:/web[]")
+}
