@@ -16,22 +16,48 @@ const minFailedRequests = 3
 // briefDoubtMs is the time for which a doubt is not reported, because the first requests of a good version can cause one.
 const briefDoubtMs = 5000
 
-// StatusWithRequests returns the status of an app or pod, given its status in the state and its recent requests. The instances of
-// a running spec that fails most requests are unhealthy for its users, whatever their checks say.
-func StatusWithRequests(status core.Status, recent core.Requests) core.Status {
-	isRunning := status == core.StatusRunning || status == core.StatusUnstable
+// FailingRequests is the evidence that an app or pod fails most of its requests. Statuses and alerts both use it, so that they agree.
+type FailingRequests struct {
+	Since core.Timestamp // 0 if only the last 10 seconds are known
 
-	// Requests without a result count in the spec's favor, because clients abandon long polls routinely.
-	failsMost := recent.Failed >= minFailedRequests && 2*recent.Failed > recent.Count()
-	if isRunning && failsMost {
+	requests core.Requests
+	period   string // the time that requests covers, such as "10 seconds"
+}
+
+// FindFailingRequests returns nil unless the current configuration of a spec fails most of its requests. The recent requests are those
+// of the last 10 seconds.
+func FindFailingRequests(spec core.RunSpec, recent core.Requests, streak FailureStreak, now core.Timestamp) *FailingRequests {
+	switch {
+	case streak.showsOutage(spec, now):
+		return &FailingRequests{Since: streak.firstAt, requests: streak.requests, period: format.Duration(now.Sub(streak.firstAt))}
+	case failsMost(recent):
+		return &FailingRequests{requests: recent, period: "10 seconds"}
+	}
+	return nil
+}
+
+// failsMost reports whether most requests have failed. Those without a result have not, because clients abandon long polls routinely.
+func failsMost(r core.Requests) bool { return r.Failed >= minFailedRequests && 2*r.Failed > r.Count() }
+
+// Describe returns a sentence with the counts.
+func (f *FailingRequests) Describe(spec core.RunSpec) string {
+	counts := format.FinishedRequests(format.Version(spec), f.requests)
+	return "In the last " + f.period + ", " + counts + ", although its instances are running."
+}
+
+// StatusWithRequests returns the status of an app or pod, given its status in the state and its failing requests. The instances of
+// a running spec that fails most requests are unhealthy for its users, whatever their checks say.
+func StatusWithRequests(status core.Status, failing *FailingRequests) core.Status {
+	isRunning := status == core.StatusRunning || status == core.StatusUnstable
+	if isRunning && failing != nil {
 		return core.StatusUnhealthy
 	}
 	return status
 }
 
-// AddRequests completes the explanation of a spec with its recent requests, which are not part of the state.
-func (e *Explanation) AddRequests(v *state.View, spec core.RunSpec, recent core.Requests) {
-	status := StatusWithRequests(e.Status, recent)
+// AddRequests completes the explanation of a spec with its failing requests, which are not part of the state.
+func (e *Explanation) AddRequests(v *state.View, spec core.RunSpec, failing *FailingRequests) {
+	status := StatusWithRequests(e.Status, failing)
 	if status == e.Status {
 		return
 	}
@@ -41,8 +67,9 @@ func (e *Explanation) AddRequests(v *state.View, spec core.RunSpec, recent core.
 	}
 
 	e.Status = status
-	e.Cause = "In the last 10 seconds, " + format.Requests(format.Version(spec), recent) + ", although its instances are running."
-	e.Text = format.Requests("it", recent) + " in the last 10 seconds; check its logs and the services that it depends on"
+	e.Cause = failing.Describe(spec)
+	e.Text = format.FinishedRequests("it", failing.requests) + " in the last " + failing.period +
+		"; check its logs and the services that it depends on"
 	e.Diagnosis = &core.Diagnosis{
 		Headline:   "Most requests are failing.",
 		Sentence:   e.Cause,

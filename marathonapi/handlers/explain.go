@@ -61,7 +61,7 @@ func (s *Server) describeMissing(r *request, notFoundErr error) error {
 func (s *Server) explainSpec(r *request, spec core.RunSpec) error {
 	explanation := explain.Explain(&r.snap.View, s.cfg.Offers, spec, core.NewTimestamp(s.now()), r.mayView)
 	explanation.AddAgentsNeeded(s.agentsNeeded)
-	explanation.AddRequests(&r.snap.View, spec, s.statusReader(r).RecentRequests(spec))
+	explanation.AddRequests(&r.snap.View, spec, s.statusReader(r).FailingRequests(spec))
 
 	facts := s.clusterFacts(r)
 	warnings := checks.Run(checks.Spec(spec), facts)

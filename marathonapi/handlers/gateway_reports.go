@@ -11,6 +11,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/leader/machine"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 )
 
@@ -34,6 +35,7 @@ type gatewayReports struct {
 	sum      trafficBySpec // the cached result of recentTraffic, or nil
 	summedAt core.Timestamp
 	history  trafficHistory
+	streaks  map[core.PathID]explain.FailureStreak // at most one for each app and pod
 }
 
 type gatewayReport struct {
@@ -65,6 +67,7 @@ func (g *gatewayReports) lock(snap *state.Snapshot) {
 	if g.byID == nil || g.term != snap.Term {
 		g.term = snap.Term
 		g.byID = map[string]*gatewayReport{}
+		g.streaks = map[core.PathID]explain.FailureStreak{}
 		g.detailBytes = 0
 		g.sum = nil
 	}
@@ -176,6 +179,7 @@ func (g *gatewayReports) record(snap *state.Snapshot, report *types.GatewayRepor
 			entry.traffic = report.Traffic
 		}
 
+		g.updateStreaks(snap, report.Traffic, now)
 		g.sum = nil
 		if g.history.isSampleDue(now) {
 			g.history.addSample(g.sumTraffic(now), now)

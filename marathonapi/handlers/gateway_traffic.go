@@ -11,6 +11,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/leader/machine"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/status"
 	"stadion/marathonapi/types"
 )
@@ -117,6 +118,33 @@ func (g *gatewayReports) sumTraffic(now core.Timestamp) trafficBySpec {
 		}
 	}
 	return g.sum
+}
+
+// updateStreaks adds the traffic in one report to the failure streaks, and removes those that are over. The caller must hold g.mu.
+func (g *gatewayReports) updateStreaks(snap *state.Snapshot, reported trafficBySpec, now core.Timestamp) {
+	for id, versions := range reported {
+		spec, exists := snap.Spec(id)
+		if !exists {
+			continue
+		}
+
+		requests := status.CurrentRequests(spec, versions)
+		if streak, hasStreak := g.streaks[id]; hasStreak || requests.Failed > 0 {
+			g.streaks[id] = streak.Plus(spec, requests, now)
+		}
+	}
+
+	maps.DeleteFunc(g.streaks, func(id core.PathID, streak explain.FailureStreak) bool {
+		_, exists := snap.Spec(id)
+		return !exists || streak.IsOver(now)
+	})
+}
+
+// failureStreaks returns a copy of the failure streaks.
+func (g *gatewayReports) failureStreaks(snap *state.Snapshot) map[core.PathID]explain.FailureStreak {
+	g.lock(snap)
+	defer g.mu.Unlock()
+	return maps.Collect(maps.All(g.streaks))
 }
 
 // byName returns the traffic of an app or pod by the names of its versions, newest first.

@@ -49,6 +49,49 @@ func TestAppThatFailsMostRequestsNeedsAttention(t *testing.T) {
 	}
 }
 
+func TestStatusAndAlertAgreeOnFailingRequests(t *testing.T) {
+	const id = "/group-0/app-0"
+	traffic := map[rune][]types.VersionTraffic{
+		'f': trafficOf(start, 0, 1, 1), 'F': trafficOf(start, 0, 100, 1),
+		's': trafficOf(start, 1, 0, 1), 'S': trafficOf(start, 100, 0, 1),
+	}
+
+	// Each character is the report of one minute: one failure or success, many of them, or no requests.
+	for reports, want := range map[string]bool{
+		"F":                  true,
+		"fff.":               true,
+		"f....f....f....":    true,
+		"ffsfffsffs":         true,
+		"SSSSfff":            true,
+		"f.":                 false,
+		"f.f":                false,
+		"F.":                 false,
+		"FF..":               false,
+		"fsfsfsfsf":          false,
+		"FFFFFFFS":           false,
+		"FFFFFFFsssss":       false,
+		"ff...............f": false,
+	} {
+		st := populatedState(1, 1)
+		st.PutGateway(&core.Gateway{ID: "edge"})
+		s, loop := staticServer(st)
+		for n, kind := range reports {
+			at := s.now().Add(time.Duration(n+1-len(reports)) * time.Minute)
+			report := &types.GatewayReport{ID: "edge", Traffic: trafficBySpec{id: traffic[kind]}}
+			s.gateways.record(loop.snap, report, nil, core.NewTimestamp(at))
+		}
+
+		for path, text := range map[string]string{
+			"/v2/status/apps?flat=true": `"status":"Unhealthy"`,
+			"/v2/alerts/conditions":     `"AppDegraded","path":"` + id + `","severity":"critical","summary":"In the last `,
+		} {
+			if body := get(s, "GET", path).Body.String(); strings.Contains(body, text) != want {
+				t.Errorf("%s: GET %s = %s, want an outage: %t", reports, path, body, want)
+			}
+		}
+	}
+}
+
 func TestReportWithAnAbsurdRateIsRejected(t *testing.T) {
 	newRig(t, Config{}, nil).must(422, "POST", types.GatewaysPath, `{"id":"edge","traffic":{"/web":[{"requestsPerSecond":1e308}]}}`).expectText(t, "/traffic")
 }

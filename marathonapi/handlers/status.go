@@ -189,6 +189,7 @@ func (s *Server) statusReader(r *request) *status.Reader {
 		IsStoreUnavailable: etcd.UnresponsiveSeconds > 0 || etcd.WriteError != "",
 		Usage:              s.usage(),
 		Traffic:            s.gateways.recentTraffic(r.snap, now),
+		FailureStreaks:     s.gateways.failureStreaks(r.snap),
 		EmbedUsage:         r.hasEmbed("usage"),
 		AgentsNeeded:       s.agentsNeeded,
 		CanView:            r.mayView,

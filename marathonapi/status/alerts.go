@@ -161,14 +161,42 @@ func (r *Reader) withCause(c *types.AlertCondition, spec core.RunSpec) *types.Al
 	return c
 }
 
-// degradedCondition returns a condition if too few instances of a spec are available, and nil otherwise. If the alert is
-// already firing, an instance that runs between two crashes does not resolve it.
+// degradedCondition returns a condition if a spec has too few available instances or fails most requests, and nil otherwise. If
+// the alert is already firing, an instance that runs between two crashes does not resolve it.
 func (r *Reader) degradedCondition(spec core.RunSpec, firing *core.Alert) *types.AlertCondition {
-	row := r.specRow(spec)
-	if row.Desired == 0 {
+	if spec.InstanceCount() == 0 {
 		return nil
 	}
 
+	c := r.capacityCondition(spec)
+	if c == nil || c.Severity != core.SeverityCritical {
+		c = cmp.Or(r.requestsCondition(spec), c, r.relapseCondition(spec, firing))
+	}
+
+	// A change of the symptom must not resolve the alert for the length of another delay.
+	if c != nil && firing != nil {
+		c.ForSeconds = 0
+	}
+	return c
+}
+
+// requestsCondition returns a condition if a spec fails most of its requests, and nil otherwise. It also applies if the spec's
+// status shows something else, such as a deployment or one waiting instance.
+func (r *Reader) requestsCondition(spec core.RunSpec) *types.AlertCondition {
+	failing := r.FailingRequests(spec)
+	if failing == nil {
+		return nil
+	}
+
+	c := newCondition(core.AlertAppDegraded, degradedSeconds, "%s", failing.Describe(spec))
+	c.Severity = core.SeverityCritical
+	c.Since = failing.Since
+	return c
+}
+
+// capacityCondition returns a condition if too few instances of a spec are available, and nil otherwise.
+func (r *Reader) capacityCondition(spec core.RunSpec) *types.AlertCondition {
+	row := r.specRow(spec)
 	threshold := degradedShare
 	if _, isDeploying := r.View.HolderOf(row.ID); isDeploying {
 		threshold = float64(spec.UpgradePolicy().MinimumHealthCapacity)
@@ -176,7 +204,7 @@ func (r *Reader) degradedCondition(spec core.RunSpec, firing *core.Alert) *types
 
 	share := float64(row.Serving) / float64(max(1, row.Desired))
 	if share >= threshold {
-		return r.relapseCondition(spec, firing)
+		return nil
 	}
 
 	good := "running"

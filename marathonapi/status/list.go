@@ -140,7 +140,7 @@ func (r *Reader) specRow(spec core.RunSpec) types.Row {
 	return types.Row{
 		ID:      spec.SpecID(),
 		Kind:    kindOf(spec),
-		Status:  explain.StatusWithRequests(status, r.RecentRequests(spec)),
+		Status:  explain.StatusWithRequests(status, r.FailingRequests(spec)),
 		Apps:    1,
 		Serving: min(tally.Serving, desired),
 		Desired: desired,

@@ -34,7 +34,8 @@ type Reader struct {
 	Usage              UsageSource // nil if usage collection is disabled
 	EmbedUsage         bool        // adds the measured usage to rows and instances
 
-	Traffic map[core.PathID][]types.VersionTraffic // the recent traffic through all gateways; must not be modified
+	Traffic        map[core.PathID][]types.VersionTraffic // the recent traffic through all gateways; must not be modified
+	FailureStreaks map[core.PathID]explain.FailureStreak
 
 	offersMatched int // offers matched so far
 	fieldBytes    int // bytes of changed fields returned so far, without their lines
@@ -101,7 +102,7 @@ func (r *Reader) explain(spec core.RunSpec, canView func(core.PathID) bool) *exp
 	}
 
 	e := explainFunc(r.View, r.Offers, spec, r.Now, canView)
-	e.AddRequests(r.View, spec, r.RecentRequests(spec))
+	e.AddRequests(r.View, spec, r.FailingRequests(spec))
 	r.offersMatched += e.Agents
 	return e
 }

@@ -4,6 +4,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/leader/observed"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 )
 
@@ -24,10 +25,16 @@ func (r *Reader) releaseResponses(spec core.RunSpec) *types.ReleaseResponses {
 	}
 }
 
-// RecentRequests returns the recent requests that the current configuration of a spec has served. Those of earlier
+// FailingRequests returns the evidence that a spec fails most of its requests, or nil if it does not.
+func (r *Reader) FailingRequests(spec core.RunSpec) *explain.FailingRequests {
+	id := spec.SpecID()
+	return explain.FindFailingRequests(spec, CurrentRequests(spec, r.Traffic[id]), r.FailureStreaks[id], r.Now)
+}
+
+// CurrentRequests returns the requests that the current configuration of a spec has served. Those of earlier
 // configurations do not count, so that a fix or a rollback takes effect at once.
-func (r *Reader) RecentRequests(spec core.RunSpec) (sum core.Requests) {
-	for _, v := range r.Traffic[spec.SpecID()] {
+func CurrentRequests(spec core.RunSpec, traffic []types.VersionTraffic) (sum core.Requests) {
+	for _, v := range traffic {
 		if v.Version != 0 && spec.SpecVersionInfo().IsUpToDate(v.Version) {
 			sum = sum.Plus(v.Requests)
 		}

@@ -54,7 +54,8 @@ func (w *changeWatcher) toleratesErrors(d *types.StatusDetail) bool {
 
 // describeFailedRequests returns the server's evidence that the current version fails its requests, or "" if it has none.
 func (s *watchedSpec) describeFailedRequests() string {
-	if failsMostRequests(s.StatusDetail) {
+	// The status of a quiet app needs several requests to recover, which can take longer than the command waits.
+	if failsMostRequests(s.StatusDetail) && !servesMostRequests(s.StatusDetail) {
 		return s.Diagnosis.Sentence
 	}
 
