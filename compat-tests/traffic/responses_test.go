@@ -79,7 +79,8 @@ func deployFirstVersion(v version, wantCode int, flags ...string) func(*site) {
 func deployHangingFirstVersion(s *site) {
 	s.load = testapp.StartLoad(s.t, s.rate, browseImpatiently(s))
 
-	output, code := s.deploy(s.define(version{Name: "new", Fault: testapp.Hangs}, nil))
+	// Without a release, the gateway reports its requests only every 10 seconds.
+	output, code := s.deploy(s.define(version{Name: "new", Fault: testapp.Hangs}, nil), "--steady", "20s")
 	s.wantExitCode(output, code, 0)
 	s.wantMatch("the output of deploy", output, `No gateway saw the new version serve a request`)
 

@@ -55,7 +55,7 @@ func (w *changeWatcher) printResponses() {
 	}
 }
 
-// testedRequests returns requests that the new version has completed. The server counts them only during a release that has a
+// testedRequests returns requests that the new version has received. The server counts them only during a release that has a
 // stable version, so the recent traffic serves for a first deployment, and for a release that ends before the command does.
 func (s *watchedSpec) testedRequests() (counted core.Requests) {
 	if s.responses != nil {
@@ -64,9 +64,12 @@ func (s *watchedSpec) testedRequests() (counted core.Requests) {
 
 	// The two periods can overlap, so they cannot be added. The one with more failures must not be hidden.
 	for _, v := range s.Traffic {
-		saysMore := cmp.Or(cmp.Compare(v.Requests.Failed, counted.Failed), cmp.Compare(v.Requests.Total(), counted.Total())) > 0
+		saysMore := cmp.Or(
+			cmp.Compare(v.Requests.Failed, counted.Failed),
+			cmp.Compare(v.Requests.Total(), counted.Total()),
+			cmp.Compare(v.Requests.Sent, counted.Sent)) > 0
 		if v.Name == s.Version && saysMore {
-			counted.Responses = v.Requests.Responses
+			counted.Sent, counted.Responses = v.Requests.Sent, v.Requests.Responses
 		}
 	}
 	return counted
@@ -76,10 +79,10 @@ func (s *watchedSpec) expectsRequests() bool {
 	return s.Wiring.HasRoutes || s.responses != nil || schemeFromHealthChecks(s.Definition) != ""
 }
 
-// describeProof says how many requests have tested the released versions, and which versions no request has tested. It
-// returns "" if none of them is meant to get requests.
+// describeProof says how many requests have tested the released versions, and which versions lack such a test although
+// they need it. The checks suffice for a version that has received no requests, such as a database or a quiet site.
 func describeProof(specs map[core.PathID]*watchedSpec) string {
-	var tried, untried, unchecked []string
+	var tried, unanswered, unchecked []string
 	var sum core.Requests
 	for _, id := range slices.Sorted(maps.Keys(specs)) {
 		s := specs[id]
@@ -93,7 +96,9 @@ func describeProof(specs map[core.PathID]*watchedSpec) string {
 			sum = sum.Plus(requests)
 		case !s.expectsRequests():
 		case hasHealthCheck(s.Definition) || gjson.GetBytes(s.Definition, "readinessChecks.0").Exists():
-			untried = append(untried, string(id))
+			if requests.Sent > 0 {
+				unanswered = append(unanswered, string(id))
+			}
 		default:
 			unchecked = append(unchecked, string(id))
 		}
@@ -110,8 +115,8 @@ func describeProof(specs map[core.PathID]*watchedSpec) string {
 	if len(tried) > 0 {
 		sentences = append(sentences, format.Requests("The "+subjectOf(tried), sum)+".")
 	}
-	if len(untried) > 0 {
-		sentences = append(sentences, "No gateway saw the "+subjectOf(untried)+" serve a request, so only its checks show that it works.")
+	if len(unanswered) > 0 {
+		sentences = append(sentences, "No gateway saw the "+subjectOf(unanswered)+" serve a request, so only its checks show that it works.")
 	}
 	if len(unchecked) > 0 {
 		sentences = append(sentences, "No gateway saw the "+subjectOf(unchecked)+" serve a request, and no check has tested it.")

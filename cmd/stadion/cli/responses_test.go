@@ -17,19 +17,20 @@ func TestDescribeProof(t *testing.T) {
 	recent := types.VersionTraffic{Name: "v2", Requests: core.Requests{Responses: core.Responses{Succeeded: 5, Failed: 2}}}
 
 	tried, untried, worker := released(true, ""), released(true, `{"healthChecks":[{}]}`, old), released(false, "")
+	hanging := released(true, `{"healthChecks":[{}]}`, types.VersionTraffic{Name: "v2", Requests: core.Requests{Sent: 9}})
 	tried.responses = &types.ReleaseResponses{}
 	tried.responses.Candidate.Succeeded = 48
 
 	const checksOnly = " serve a request, so only its checks show that it works."
 	for want, specs := range map[string]map[core.PathID]*watchedSpec{
-		"": {"/a": worker},
+		"": {"/a": worker, "/b": untried},
 		"The new version failed 0 of 48 requests.":    {"/a": tried},
-		"No gateway saw the new version" + checksOnly: {"/a": untried},
+		"No gateway saw the new version" + checksOnly: {"/a": hanging},
 		"The new version failed 2 of 7 requests.":     {"/a": released(true, "", recent, old)},
 
 		"No gateway saw the new version serve a request, and no check has tested it.": {"/a": released(true, "")},
 
-		"The release of /a failed 0 of 48 requests. No gateway saw the release of /b" + checksOnly: {"/a": tried, "/b": untried},
+		"The release of /a failed 0 of 48 requests. No gateway saw the release of /b" + checksOnly: {"/a": tried, "/b": hanging},
 	} {
 		if got := describeProof(specs); got != want {
 			t.Errorf("describeProof() = %q, want %q", got, want)
