@@ -36,7 +36,7 @@ func MustOpenPorts(cluster *state.View, i *core.Instance) bool {
 	if !exists || spec.HasHealthChecks() || spec.HasReadinessChecks() {
 		return false
 	}
-	return spec.SpecVersionInfo().IsUpToDate(i.Version) && mayBeRouted(spec, hasGatewayForAllApps(cluster))
+	return spec.SpecVersionInfo().IsUpToDate(i.Version) && MayGetRequests(cluster, spec)
 }
 
 // AwaitedPorts returns the ports that a running instance must open, and the task that provides their references, if any.
@@ -145,6 +145,11 @@ func usesHostNetwork(spec core.RunSpec) bool {
 
 // HasRoutes reports whether a definition has a port with a VIP or with labels for a load balancer.
 func HasRoutes(spec core.RunSpec) bool { return mayBeRouted(spec, false) }
+
+// MayGetRequests is like HasRoutes, but also considers the gateways that serve the apps without labels.
+func MayGetRequests(cluster *state.View, spec core.RunSpec) bool {
+	return mayBeRouted(spec, hasGatewayForAllApps(cluster))
+}
 
 // hasGatewayForAllApps reports whether a registered gateway also serves the apps without labels.
 func hasGatewayForAllApps(cluster *state.View) bool {

@@ -262,3 +262,20 @@ func TestOnlyRepeatedTimeoutsSlowDownAnAgent(t *testing.T) {
 		t.Errorf("pauses: %s after one timeout, up to %s after many, and %s after a refusal", first, longest, refused)
 	}
 }
+
+func TestAgentFollowsUntilItsReportIsOverdue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &testLeader{State: state.New(), batches: make(chan []machine.AgentReport, 1)}
+		l.commit(1)
+		hub := &Hub{reports: reportQueue{loop: l}}
+		hub.reports.add(1, machine.AgentReport{ID: "current", Applied: &core.EventPosition{}}, 0, false)
+		hub.reports.add(1, machine.AgentReport{ID: "outdated"}, 0, false)
+
+		for _, want := range []bool{true, false} {
+			time.Sleep(ReportInterval)
+			if current, outdated := hub.IsFollowing("current"), hub.IsFollowing("outdated"); current != want || outdated {
+				t.Errorf("IsFollowing() = %t with current routes and %t without, want %t and false", current, outdated, want)
+			}
+		}
+	})
+}

@@ -13,6 +13,7 @@ import (
 	"unicode"
 
 	"stadion/core/format"
+	"stadion/core/state"
 	"stadion/leader/machine"
 	"stadion/marathonapi/events"
 )
@@ -21,6 +22,9 @@ const (
 	// The times for which a report waits for others, so that the scheduler handles them in one batch.
 	urgentDelay  = 20 * time.Millisecond
 	routineDelay = 500 * time.Millisecond
+
+	// maxReportGap is the time after which the report of an agent is overdue.
+	maxReportGap = ReportInterval + 2*time.Second
 
 	submitTimeout = 5 * time.Second
 	// maxQueuedBytes limits the reports that wait for the scheduler. Further ones are dropped, and their agents report again.
@@ -94,6 +98,8 @@ type reportQueue struct {
 	reports []machine.AgentReport
 	bytes   int
 	dueAt   time.Time // zero if no flush is scheduled
+
+	followedAt map[string]time.Time // by gateway ID; see Hub.IsFollowing
 }
 
 // add queues a report whose message had the given size in bytes.
@@ -113,6 +119,9 @@ func (q *reportQueue) add(term int64, report machine.AgentReport, size int, isUr
 	}
 	q.reports = append(q.reports, report)
 	q.bytes += size
+	if report.Applied != nil {
+		q.recordFollower(report.ID)
+	}
 
 	delay := routineDelay
 	if isUrgent {
@@ -122,6 +131,23 @@ func (q *reportQueue) add(term int64, report machine.AgentReport, size int, isUr
 		q.dueAt = dueAt
 		time.AfterFunc(delay, q.flush)
 	}
+}
+
+// recordFollower records that a gateway has reported routes of this term. The caller must hold q.mu.
+func (q *reportQueue) recordFollower(id string) {
+	// The map also has the gateways that are gone. Those that still exist return with their next reports.
+	if q.followedAt == nil || len(q.followedAt) >= 2*state.MaxAgentGateways {
+		q.followedAt = map[string]time.Time{}
+	}
+	q.followedAt[id] = time.Now()
+}
+
+// IsFollowing reports whether the gateway of an agent has reported routes from this leader on schedule. It notices a silent gateway
+// long before the scheduler marks that gateway as outdated.
+func (h *Hub) IsFollowing(id string) bool {
+	h.reports.mu.Lock()
+	defer h.reports.mu.Unlock()
+	return time.Since(h.reports.followedAt[id]) < maxReportGap
 }
 
 func (q *reportQueue) flush() {

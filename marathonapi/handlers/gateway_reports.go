@@ -47,6 +47,7 @@ type gatewayReport struct {
 	draining   []core.InstanceID  // the draining instances that the scheduler knows
 	startedAt  core.Timestamp     // the start of the process that sent the last report
 	sharedAt   core.Timestamp     // when an older process last reported after a newer one; 0 if never
+	gapEndedAt core.Timestamp     // the end of the latest time about which the gateway's reports say nothing; 0 if there is none
 
 	reached      string         // see types.GatewayReach
 	failingSince core.Timestamp // since when the gateway has reached no task; 0 if it reaches one or has none
@@ -142,6 +143,10 @@ func (g *gatewayReports) record(snap *state.Snapshot, report *types.GatewayRepor
 	g.lock(snap)
 	defer g.mu.Unlock()
 	entry := g.entry(snap, report.ID)
+	if entry.isOverdue(snap, report.ID, now) || isIncompleteReport(report) {
+		entry.gapEndedAt = now
+	}
+
 	entry.receivedAt = now
 	entry.problem = report.Error
 	entry.services = report.Services

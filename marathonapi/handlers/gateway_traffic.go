@@ -60,9 +60,9 @@ func checkReportedNumbers(report *types.GatewayReport) error {
 }
 
 // submitResponses passes the responses in a report to the scheduler.
-func (s *Server) submitResponses(ctx context.Context, report *types.GatewayReport) {
+func (s *Server) submitResponses(ctx context.Context, report *types.GatewayReport) error {
 	if len(report.Responses) == 0 {
-		return
+		return nil
 	}
 
 	command := machine.ReportResponses{Gateway: report.ID, SampledAt: report.SampledAt}
@@ -80,7 +80,8 @@ func (s *Server) submitResponses(ctx context.Context, report *types.GatewayRepor
 
 	ctx, cancel := context.WithTimeout(ctx, gatewaySubmitTimeout)
 	defer cancel()
-	_, _ = s.loop.Submit(ctx, command) // A lost report is only missing evidence.
+	_, err := s.loop.Submit(ctx, command)
+	return err
 }
 
 // trafficBySpec holds the recent traffic of each app and pod that has any, by version. It is never modified once it is built.

@@ -104,7 +104,10 @@ func (s *Server) receiveGatewayReport(r *request) error {
 		return r.respond(http.StatusOK, receipt)
 	}
 
-	s.submitResponses(r.Request().Context(), report)
+	if err := s.submitResponses(r.Request().Context(), report); err != nil {
+		report.HasLostResponses = true
+	}
+
 	receipt.Releasing = releasingSpecs(r.snap)
 	receipt.NeedsURLs = s.gateways.record(r.snap, report, command.Applied, now)
 	receipt.IsReachedElsewhere = s.isReachedElsewhere(r.Request().Context(), r.snap, report, now)

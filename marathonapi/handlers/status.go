@@ -63,6 +63,7 @@ var statusRoutes = []Route{
 				detail.Tunnel = s.tunnelTo(service)
 				detail.Autoscaler = s.autoscalerOf(r, id)
 				detail.URL, detail.URLs = s.advertisedURLs(r.snap, id, in.Now)
+				detail.Unobserved = s.describeUnobserved(r.snap, id, in.Now)
 				detail.Traffic = s.gateways.recentTraffic(r.snap, in.Now).byName(r.snap, id)
 				if r.hasEmbed("traffic") {
 					detail.TrafficHistory = s.gateways.historyOf(r.snap, id, in.Now)

@@ -68,6 +68,8 @@ type GatewayReport struct {
 	Reach   GatewayReach                     `json:"reach,omitzero"`
 	// Responses holds the responses since the previous report, for the apps in GatewayReceipt.Releasing.
 	Responses map[core.PathID][]core.InstanceResponses `json:"responses,omitempty"`
+	// HasLostResponses is set if the gateway has dropped responses since the last report that the leader has confirmed.
+	HasLostResponses bool `json:"lostResponses,omitempty"`
 	// SampledAt increases with each report of a gateway. The leader ignores the responses in a report that it has already seen.
 	SampledAt core.Timestamp `json:"sampledAt,omitzero"`
 }

@@ -153,6 +153,9 @@ type StatusDetail struct {
 	// TrafficHistory is set with embed=traffic if there were requests in the last hour.
 	TrafficHistory *TrafficHistory `json:"trafficHistory,omitempty"`
 
+	// Unobserved has sentences about the missing reports of gateways, which qualify the success of the latest release.
+	Unobserved []string `json:"unobserved,omitempty"`
+
 	// RolledBackTask is a task of the version whose automatic rollback Notes reports.
 	RolledBackTask core.TaskID `json:"rolledBackTask,omitempty"`
 	// Failure describes the latest automatic rollback, until another configuration is deployed.

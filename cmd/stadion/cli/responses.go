@@ -80,9 +80,10 @@ func (s *watchedSpec) expectsRequests() bool {
 }
 
 // describeProof says how many requests have tested the released versions, and which versions lack such a test although
-// they need it. The checks suffice for a version that has received no requests, such as a database or a quiet site.
+// they need it. The checks suffice for a version that has received no requests, such as a database or a quiet site. The result
+// ends with the reports that the server has missed.
 func describeProof(specs map[core.PathID]*watchedSpec) string {
-	var tried, unanswered, unchecked []string
+	var tried, untried, unchecked, unobserved []string
 	var sum core.Requests
 	for _, id := range slices.Sorted(maps.Keys(specs)) {
 		s := specs[id]
@@ -90,6 +91,7 @@ func describeProof(specs map[core.PathID]*watchedSpec) string {
 			continue
 		}
 
+		unobserved = append(unobserved, s.Unobserved...)
 		switch requests := s.testedRequests(); {
 		case requests.Total() > 0:
 			tried = append(tried, string(id))
@@ -97,7 +99,7 @@ func describeProof(specs map[core.PathID]*watchedSpec) string {
 		case !s.expectsRequests():
 		case hasHealthCheck(s.Definition) || gjson.GetBytes(s.Definition, "readinessChecks.0").Exists():
 			if requests.Sent > 0 {
-				unanswered = append(unanswered, string(id))
+				untried = append(untried, string(id))
 			}
 		default:
 			unchecked = append(unchecked, string(id))
@@ -115,11 +117,13 @@ func describeProof(specs map[core.PathID]*watchedSpec) string {
 	if len(tried) > 0 {
 		sentences = append(sentences, format.Requests("The "+subjectOf(tried), sum)+".")
 	}
-	if len(unanswered) > 0 {
-		sentences = append(sentences, "No gateway saw the "+subjectOf(unanswered)+" serve a request, so only its checks show that it works.")
+	if len(untried) > 0 {
+		sentences = append(sentences, "No gateway saw the "+subjectOf(untried)+" serve a request, so only its checks show that it works.")
 	}
 	if len(unchecked) > 0 {
 		sentences = append(sentences, "No gateway saw the "+subjectOf(unchecked)+" serve a request, and no check has tested it.")
 	}
-	return strings.Join(sentences, " ")
+
+	slices.Sort(unobserved)
+	return strings.Join(append(sentences, slices.Compact(unobserved)...), " ")
 }

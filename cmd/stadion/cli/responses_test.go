@@ -21,9 +21,13 @@ func TestDescribeProof(t *testing.T) {
 	tried.responses = &types.ReleaseResponses{}
 	tried.responses.Candidate.Succeeded = 48
 
+	unobserved := released(true, `{"healthChecks":[{}]}`)
+	unobserved.Unobserved = []string{"Reports are missing."}
+
 	const checksOnly = " serve a request, so only its checks show that it works."
 	for want, specs := range map[string]map[core.PathID]*watchedSpec{
-		"": {"/a": worker, "/b": untried},
+		"":                     {"/a": worker, "/b": untried},
+		"Reports are missing.": {"/a": unobserved, "/b": unobserved},
 		"The new version failed 0 of 48 requests.":    {"/a": tried},
 		"No gateway saw the new version" + checksOnly: {"/a": hanging},
 		"The new version failed 2 of 7 requests.":     {"/a": released(true, "", recent, old)},

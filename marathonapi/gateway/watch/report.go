@@ -71,7 +71,8 @@ type reporter struct {
 	omitUntil  time.Time // before this time, the reports include no URLs, rates and responses
 	rejection  string    // the reason why the last report did not register the gateway
 
-	releasing map[core.PathID]bool // the apps whose responses the leader has requested
+	releasing        map[core.PathID]bool // the apps whose responses the leader has requested
+	hasLostResponses bool                 // see types.GatewayReport
 }
 
 // sendReports reports to the leader periodically, and whenever a stopping instance has been removed from the routes. When
@@ -135,6 +136,7 @@ func (r *reporter) send(ctx context.Context) time.Duration {
 	reportCtx, cancel := context.WithTimeout(ctx, w.intervals.reportTimeout)
 	defer cancel()
 	receipt, err := w.config.Client.ReportGateway(reportCtx, report)
+	r.hasLostResponses = err != nil && (report.HasLostResponses || len(report.Responses) > 0)
 
 	switch {
 	case ctx.Err() != nil:
@@ -222,7 +224,9 @@ func (r *reporter) build() types.GatewayReport {
 	// Responses are taken even if they are not sent, because a comparison needs counts that cover a short time.
 	responses := member.TakeResponses(r.releasing)
 	now := time.Now()
-	if r.rejection != "" || now.Before(r.omitUntil) {
+	omitsDetails := r.rejection != "" || now.Before(r.omitUntil)
+	report.HasLostResponses = r.hasLostResponses || (omitsDetails && len(responses) > 0)
+	if omitsDetails {
 		return report
 	}
 

@@ -98,3 +98,29 @@ func TestTooLargeReportIsRepeatedWithoutDetails(t *testing.T) {
 	})
 	w.waitUntil("the report is repeated", func() bool { return api.count(types.GatewaysPath) == 2 })
 }
+
+func TestLostResponsesAreReported(t *testing.T) {
+	api := newFakeAPI(t, newApp("/a", 1))
+	w := startWatcher(t, api, asMember, func(w *Watcher) {
+		w.config.Member.TakeResponses = func(map[core.PathID]bool) map[core.PathID][]core.InstanceResponses {
+			return map[core.PathID][]core.InstanceResponses{"/a": {{Sent: 1}}}
+		}
+	})
+
+	r := &reporter{watcher: w.Watcher}
+	for n, step := range []struct {
+		response any
+		want     bool
+	}{
+		{http.StatusBadGateway, true},
+		{object{}, false},
+		{http.StatusRequestEntityTooLarge, true},
+		{object{}, true}, // The reports still omit the responses.
+	} {
+		api.change(func() { api.responses[types.GatewaysPath] = step.response })
+		r.send(t.Context())
+		if got := r.build().HasLostResponses; got != step.want {
+			t.Errorf("HasLostResponses after report %d = %t, want %t", n, got, step.want)
+		}
+	}
+}
