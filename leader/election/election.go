@@ -14,6 +14,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
+
+	"stadion/core/ctxtime"
 )
 
 // Defaults and timeouts of an election.
@@ -400,7 +402,7 @@ func (t *Term) awaitRemoval(ctx context.Context) {
 	for ctx.Err() == nil {
 		own, err := t.election.get(ctx, t.Key)
 		if err != nil {
-			sleep(ctx, retryDelay)
+			ctxtime.Sleep(ctx, retryDelay)
 			continue
 		}
 		if !t.holdsKey(own) {
@@ -408,16 +410,8 @@ func (t *Term) awaitRemoval(ctx context.Context) {
 		}
 
 		if err := t.election.awaitChange(ctx, t.Key, own.Header.Revision+1); err != nil {
-			sleep(ctx, retryDelay)
+			ctxtime.Sleep(ctx, retryDelay)
 		}
-	}
-}
-
-// sleep waits for the given time or until ctx is done.
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
 	}
 }
 
@@ -589,7 +583,7 @@ func (e *Election) awaitChange(ctx context.Context, key string, rev int64, opts 
 	for resp := range e.client.Watch(ctx, key, append(opts, clientv3.WithRev(rev))...) {
 		err := resp.Err()
 		if isNoLeader(err) {
-			sleep(ctx, noLeaderRetryDelay)
+			ctxtime.Sleep(ctx, noLeaderRetryDelay)
 			return ctx.Err()
 		}
 		if err != nil {

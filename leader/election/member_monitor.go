@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
+
+	"stadion/core/ctxtime"
 )
 
 // The client sends requests to all of its endpoints in turn. A member that is frozen, has lost power, or hears the Raft leader
@@ -93,7 +95,7 @@ func (m *memberMonitor) run(c *clientv3.Client) {
 	defer m.setMembers(nil)
 
 	configured := m.config.Endpoints
-	for sleep(c.Ctx(), monitorInterval); c.Ctx().Err() == nil; sleep(c.Ctx(), monitorInterval) {
+	for ctxtime.Sleep(c.Ctx(), monitorInterval); c.Ctx().Err() == nil; ctxtime.Sleep(c.Ctx(), monitorInterval) {
 		if listed, err := readEndpoints(m.file); err == nil {
 			configured = listed
 		}

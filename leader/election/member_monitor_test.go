@@ -8,6 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"stadion/core/ctxtime"
 	"stadion/leader/store/etcdtest"
 )
 
@@ -24,7 +25,7 @@ func TestSilentMemberIsExcluded(t *testing.T) {
 	defer c.Close()
 
 	// The monitor connects during its first round, and no event announces that.
-	sleep(ctx, 4*monitorInterval)
+	ctxtime.Sleep(ctx, 4*monitorInterval)
 	proxy.DropResponses()
 
 	// gRPC itself needs at least 10 seconds to close a silent connection.

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"stadion/core/ctxtime"
 )
 
 // Observe keeps the result of Current up to date until ctx is done. While etcd is unreachable, Current keeps returning
@@ -17,7 +19,7 @@ func (e *Election) Observe(ctx context.Context) {
 		resp, err := e.get(readCtx, e.dir, clientv3.WithFirstCreate()...)
 		stop()
 		if err != nil {
-			sleep(ctx, retryDelay)
+			ctxtime.Sleep(ctx, retryDelay)
 			continue
 		}
 
@@ -34,7 +36,7 @@ func (e *Election) Observe(ctx context.Context) {
 		hasFailed := err != nil && watchCtx.Err() == nil
 		cancel()
 		if hasFailed {
-			sleep(ctx, retryDelay)
+			ctxtime.Sleep(ctx, retryDelay)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/state"
 	"stadion/marathonapi/events"
 )
@@ -113,7 +114,7 @@ func (b *broadcast) run() {
 		}
 		previous = snap
 
-		if !sleep(b.ctx, min(max(pause, pauseFactor*time.Since(startedAt)), maxPause)) {
+		if !ctxtime.Sleep(b.ctx, min(max(pause, pauseFactor*time.Since(startedAt)), maxPause)) {
 			return
 		}
 	}
@@ -179,7 +180,7 @@ func (b *broadcast) fullUpdate(e *edition) (message []byte, number int) {
 		return b.full, max(b.fullNumber, e.number)
 	}
 
-	sleep(b.ctx, fullUpdateInterval-time.Since(b.fullAt))
+	ctxtime.Sleep(b.ctx, fullUpdateInterval-time.Since(b.fullAt))
 	e = b.latest.Load()
 	changes := make([]Change, len(e.apps))
 	for n, entry := range e.apps {
@@ -192,14 +193,4 @@ func (b *broadcast) fullUpdate(e *edition) (message []byte, number int) {
 	b.fullNumber = e.number
 	b.fullAt = time.Now()
 	return b.full, b.fullNumber
-}
-
-// sleep waits for d and reports whether ctx is still active.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/coder/websocket"
 
+	"stadion/core/ctxtime"
 	"stadion/marathonapi/client"
 )
 
@@ -66,7 +67,7 @@ func Follow(ctx context.Context, api *client.Client, s Subscription, serve func(
 		}
 		onError(err)
 
-		if !sleep(ctx, retries.next(hasTimedOut)) {
+		if !ctxtime.Sleep(ctx, retries.next(hasTimedOut)) {
 			return
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/coder/websocket"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/state"
 	"stadion/leader/machine"
 )
@@ -256,6 +257,6 @@ func (s *session) receiveReports(ctx context.Context, queue *reportQueue) {
 		if hasNewNames {
 			pause += pausePerChange
 		}
-		sleep(ctx, pause)
+		ctxtime.Sleep(ctx, pause)
 	}
 }

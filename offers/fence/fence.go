@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"stadion/core/ctxtime"
 )
 
 const (
@@ -200,8 +202,8 @@ func (g *Gate) Enter(ctx context.Context, verify func() error) error {
 		return nil
 	}
 
-	if err := sleep(ctx, probationPeriod); err != nil {
-		return err
+	if !ctxtime.Sleep(ctx, probationPeriod) {
+		return context.Cause(ctx)
 	}
 	if err := verify(); err != nil {
 		return err

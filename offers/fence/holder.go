@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"stadion/core/ctxtime"
 )
 
 // Key is the name of the framework label and of the Lease annotation that hold a Claim.
@@ -138,8 +140,8 @@ func CheckVacant(ctx context.Context, read Reader) (Holder, error) {
 	start := time.Now()
 	h := first
 	for readAt := start; readAt.Sub(start) < h.timeout(); {
-		if err := sleep(ctx, pollInterval); err != nil {
-			return h, err
+		if !ctxtime.Sleep(ctx, pollInterval) {
+			return h, context.Cause(ctx)
 		}
 
 		readAt = time.Now()
@@ -156,13 +158,4 @@ func CheckVacant(ctx context.Context, read Reader) (Holder, error) {
 		return h, h.occupiedError()
 	}
 	return h, nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

@@ -18,6 +18,7 @@ import (
 
 	"stadion/cmd/stadion/s3"
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/format"
 	"stadion/core/redact"
 	"stadion/marathonapi/client"
@@ -177,10 +178,7 @@ func (c *invocation) clusterName() string {
 
 // sleep sleeps for d. It returns early with an error if the user presses Ctrl-C.
 func (c *invocation) sleep(d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-c.ctx.Done():
-	}
+	ctxtime.Sleep(c.ctx, d)
 	return c.ctx.Err()
 }
 

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/schema"
@@ -153,7 +154,7 @@ func (s *Shop) awaitApps(ctx context.Context, api *client.Client) bool {
 	defer cancel()
 
 	for !s.isReady(ctx, api, "/shop/web", webHost) || !s.isReady(ctx, api, "/shop/db", dbHost) {
-		if !sleep(ctx, pollInterval) {
+		if !ctxtime.Sleep(ctx, pollInterval) {
 			return false
 		}
 	}
@@ -179,21 +180,11 @@ func (s *Shop) isReady(ctx context.Context, api *client.Client, id core.PathID, 
 
 // sendVisitors requests the shop's page through the gateway and sometimes buys a ticket, until ctx is canceled.
 func (s *Shop) sendVisitors(ctx context.Context) {
-	for visit := 0; sleep(ctx, visitInterval); visit++ {
+	for visit := 0; ctxtime.Sleep(ctx, visitInterval); visit++ {
 		method := http.MethodGet
 		if visit%visitsPerSale == 0 {
 			method = http.MethodPost
 		}
 		_, _ = call(ctx, s.Gateway, method, webHost, "/") // The gateway counts the failures, and the web UI shows them.
-	}
-}
-
-// sleep waits for d and reports whether ctx is still active.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }

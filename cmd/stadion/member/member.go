@@ -19,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/installation"
+	"stadion/core/ctxtime"
 	"stadion/leader/election"
 )
 
@@ -80,7 +81,7 @@ func Run(ctx context.Context, c Config) error {
 	}
 
 	for m.report("cannot prepare the credentials; retrying", m.prepareCredentials(ctx)) != nil {
-		if !sleep(ctx, retryInterval) {
+		if !ctxtime.Sleep(ctx, retryInterval) {
 			return nil
 		}
 	}
@@ -156,7 +157,7 @@ func (m *member) runUntilRecovery(ctx context.Context) {
 			if err := m.runEtcd(etcdCtx); etcdCtx.Err() == nil {
 				_ = m.report("the etcd member is not running; retrying", err)
 			}
-			sleep(etcdCtx, retryInterval)
+			ctxtime.Sleep(etcdCtx, retryInterval)
 		}
 	})
 
@@ -376,14 +377,4 @@ func (m *member) report(message string, err error) error {
 		m.Log.Warn(message, zap.Error(err))
 	}
 	return err
-}
-
-// sleep waits for a duration. It returns false if ctx is canceled first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"stadion/cmd/stadion/installation"
+	"stadion/core/ctxtime"
 )
 
 const (
@@ -22,7 +23,7 @@ func (m *member) startTasks(ctx context.Context, local *installation.Cluster) (w
 	var running sync.WaitGroup
 	repeat := func(failure string, interval, timeout time.Duration, run func(context.Context) error) {
 		running.Go(func() {
-			for sleep(ctx, interval) {
+			for ctxtime.Sleep(ctx, interval) {
 				runCtx, cancel := context.WithTimeout(ctx, timeout)
 				err := run(runCtx)
 				cancel()

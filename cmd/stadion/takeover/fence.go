@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"stadion/core/ctxtime"
 )
 
 const maxFenceRetryInterval = 30 * time.Second
@@ -38,7 +40,7 @@ func MaintainFence(ctx context.Context, server Server, o Options, confirmLeaders
 			server.Log.Warn("cannot update the fence in ZooKeeper, so Marathon's standbys may forward requests to "+
 				"another server; if Marathon has been retired, set --disable_takeover_fence_updates", zap.Error(err))
 		}
-		if sleep(ctx, interval) != nil {
+		if !ctxtime.Sleep(ctx, interval) {
 			return
 		}
 		interval = min(2*interval, maxFenceRetryInterval)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"stadion/cmd/stadion/takeover/latch"
+	"stadion/core/ctxtime"
 )
 
 // awaitExit waits for Marathon's leader to leave the election. It returns errChanged if Marathon has stored a change
@@ -46,8 +47,8 @@ func (t *takeover) awaitExit(ctx context.Context, l *latch.Latch, r *record) err
 			}
 		}
 
-		if err := sleep(ctx, pollInterval); err != nil {
-			return err
+		if !ctxtime.Sleep(ctx, pollInterval) {
+			return ctx.Err()
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"stadion/cmd/stadion/takeover/importer"
 	"stadion/cmd/stadion/takeover/latch"
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/state"
 	"stadion/leader/store"
 )
@@ -274,7 +275,7 @@ func WatchRecord(ctx context.Context, s *store.Store) error {
 				return err
 			}
 		}
-		if sleep(ctx, time.Second) != nil {
+		if !ctxtime.Sleep(ctx, time.Second) {
 			return nil
 		}
 	}
@@ -308,14 +309,4 @@ func storeBaseline(ctx context.Context, s *store.Store, v *state.View) error {
 		return err
 	}
 	return s.SetTakeoverBaseline(ctx, encoded)
-}
-
-// sleep waits for d and returns the error of ctx if it is canceled first.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"stadion/cmd/stadion/takeover/latch"
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/format"
 	"stadion/leader/store"
 	"stadion/marathonapi/client"
@@ -423,8 +424,8 @@ func (rv *reverter) awaitMarathon(ctx context.Context) (marathonInfo, error) {
 				fmt.Errorf("no Marathon became the leader within %s; restart every Marathon", electionTimeout), err)
 		}
 
-		if err := sleep(ctx, pollInterval); err != nil {
-			return info, err
+		if !ctxtime.Sleep(ctx, pollInterval) {
+			return info, ctx.Err()
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/format"
 	"stadion/marathonapi/compat"
 	"stadion/offers/mesos"
@@ -110,8 +111,8 @@ func (c *converger) converge(ctx context.Context, delay time.Duration) error {
 			lastPrinted, printedAt = status, time.Now()
 		}
 
-		if err := sleep(ctx, roundInterval); err != nil {
-			return errors.Join(err, c.reportFailures(ctx))
+		if !ctxtime.Sleep(ctx, roundInterval) {
+			return errors.Join(ctx.Err(), c.reportFailures(ctx))
 		}
 	}
 }

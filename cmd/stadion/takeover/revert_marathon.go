@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/marathonapi/client"
 )
 
@@ -102,7 +103,7 @@ func getWithRetries(ctx context.Context, marathon *client.Client, path string, o
 	for range attempts {
 		err = marathon.Get(ctx, path, out)
 		isServerError := hasKind(err, core.Internal) || hasKind(err, core.Unavailable)
-		if !isServerError || sleep(ctx, pollInterval) != nil {
+		if !isServerError || !ctxtime.Sleep(ctx, pollInterval) {
 			break
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"stadion/cmd/stadion/takeover/latch"
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/leader/store"
 	"stadion/marathonapi/client"
 	"stadion/offers/mesos"
@@ -105,8 +106,8 @@ func Run(ctx context.Context, server Server, o Options) error {
 		}
 
 		// A fixed interval could keep every attempt in step with a periodic client.
-		if err := sleep(ctx, retryInterval/2+rand.N(retryInterval)); err != nil {
-			return err
+		if !ctxtime.Sleep(ctx, retryInterval/2+rand.N(retryInterval)) {
+			return ctx.Err()
 		}
 	}
 }

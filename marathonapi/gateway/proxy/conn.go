@@ -18,6 +18,7 @@ import (
 	"github.com/pires/go-proxyproto"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/fair"
 	"stadion/marathonapi/routing"
 )
@@ -276,7 +277,7 @@ func (s *connectionSet) waitUntilEmpty(ctx context.Context) error {
 		if open, _ := s.counts(); open == 0 {
 			return nil
 		}
-		if !sleep(ctx, 10*time.Millisecond) {
+		if !ctxtime.Sleep(ctx, 10*time.Millisecond) {
 			return ctx.Err()
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/marathonapi/routing"
 )
 
@@ -291,7 +292,7 @@ func (p *Proxy) Problems() []routing.Problem {
 // connections and returns the context's error.
 func (p *Proxy) Shutdown(ctx context.Context) error {
 	p.shuttingDown.Store(true)
-	sleep(ctx, p.config.ShutdownDelay)
+	ctxtime.Sleep(ctx, p.config.ShutdownDelay)
 
 	// The tasks of this machine have no other gateway, so their VIPs stay open during the drain.
 	p.closing.Store(true)
@@ -310,18 +311,6 @@ func (p *Proxy) Shutdown(ctx context.Context) error {
 	p.stop()
 	p.accessLog.close(ctx)
 	return err
-}
-
-// sleep waits for d and reports whether ctx is still active.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
-	}
 }
 
 func containsAddr(networks []netip.Prefix, addr netip.Addr) bool {

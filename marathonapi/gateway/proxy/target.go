@@ -16,6 +16,7 @@ import (
 	"github.com/pires/go-proxyproto"
 	"go.uber.org/zap"
 
+	"stadion/core/ctxtime"
 	"stadion/core/dial"
 	"stadion/marathonapi/routing"
 )
@@ -226,7 +227,7 @@ func (t *target) cancelProbe() {
 // probe connects to the target repeatedly, for as long as the target is in backoff or is marked as unreachable.
 func (t *target) probe(ctx context.Context, delay time.Duration) {
 	limits := &t.proxy.limits
-	for sleep(ctx, delay) {
+	for ctxtime.Sleep(ctx, delay) {
 		conn, err := targetDialer.DialContext(ctx, "tcp", t.address)
 		if err == nil {
 			_ = conn.Close()

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"stadion/core/ctxtime"
 )
 
 // diskWatchPauseFactor limits the time spent measuring disk usage. The pause after a measurement is at least diskWatchPauseFactor
@@ -82,7 +84,7 @@ func (t *task) watchDisk(ctx context.Context, wg *sync.WaitGroup, out chan<- dis
 	wg.Go(func() {
 		wait := t.agent.cfg.DiskWatchInterval
 		for {
-			sleep(ctx, wait)
+			ctxtime.Sleep(ctx, wait)
 			if ctx.Err() != nil {
 				return
 			}

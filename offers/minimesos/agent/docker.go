@@ -8,6 +8,8 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
+
+	"stadion/core/ctxtime"
 )
 
 const (
@@ -71,7 +73,7 @@ func (a *Agent) inspectContainer(ctx context.Context, name string) (container.In
 func (a *Agent) sweepOrphans() {
 	for a.ctx.Err() == nil {
 		a.removeOrphans()
-		sleep(a.ctx, orphanInterval)
+		ctxtime.Sleep(a.ctx, orphanInterval)
 	}
 }
 

@@ -15,6 +15,8 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
+
+	"stadion/core/ctxtime"
 )
 
 const (
@@ -133,7 +135,7 @@ func (c *logCopier) finish(ctx context.Context) {
 		if !errors.Is(err, errLogInterrupted) && !client.IsErrConnectionFailed(err) {
 			break
 		}
-		sleep(ctx, dockerRetryInterval)
+		ctxtime.Sleep(ctx, dockerRetryInterval)
 	}
 
 	for _, f := range c.files {

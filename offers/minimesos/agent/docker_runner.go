@@ -22,6 +22,8 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
 	"golang.org/x/sys/unix"
+
+	"stadion/core/ctxtime"
 )
 
 // notFoundStatus is the exit code for a command that does not exist.
@@ -283,7 +285,7 @@ func (r *dockerRunner) awaitExit(ctx context.Context) (exitRecord, error) {
 			return rec, nil
 		}
 		if err != nil {
-			sleep(ctx, dockerRetryInterval)
+			ctxtime.Sleep(ctx, dockerRetryInterval)
 			continue
 		}
 
@@ -369,7 +371,7 @@ func (r *dockerRunner) awaitOutOfMemory(ctx context.Context) bool {
 
 // watchMemory kills the whole container when one of its processes is OOM-killed, as the Mesos containerizer does.
 func (r *dockerRunner) watchMemory(ctx context.Context) {
-	for ; ctx.Err() == nil; sleep(ctx, dockerRetryInterval) {
+	for ; ctx.Err() == nil; ctxtime.Sleep(ctx, dockerRetryInterval) {
 		if r.awaitOutOfMemory(ctx) {
 			r.killedForMemory.Store(true)
 			r.signal(syscall.SIGKILL)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"stadion/core/ctxtime"
 )
 
 // RunningTask is a task found by Recover whose terminal status has not been emitted yet.
@@ -391,16 +393,6 @@ func (t *task) awaitProcess() {
 	defer cancel()
 	for r.proc.PID == 0 && r.shim.isAlive() && ctx.Err() == nil {
 		_, _ = readJSON(filepath.Join(t.checkpointDir, processFile), &r.proc)
-		sleep(ctx, pollInterval)
-	}
-}
-
-// sleep sleeps for d or until ctx is canceled.
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-	case <-t.C:
+		ctxtime.Sleep(ctx, pollInterval)
 	}
 }

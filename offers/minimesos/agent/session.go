@@ -12,6 +12,8 @@ import (
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
 	"github.com/moby/moby/api/pkg/stdcopy"
 	"github.com/moby/moby/client"
+
+	"stadion/core/ctxtime"
 )
 
 // lastOutputTimeout is how long to wait for more output after a session's process has exited. The timeout is needed
@@ -198,7 +200,7 @@ func (t *task) awaitExec(ctx context.Context, id string) (int, error) {
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(dockerTimeout, cancel) })()
 
-	for ; ; sleep(pollCtx, pollInterval) {
+	for ; ; ctxtime.Sleep(pollCtx, pollInterval) {
 		state, err := t.agent.docker.ExecInspect(pollCtx, id, client.ExecInspectOptions{})
 		if err != nil || !state.Running {
 			return state.ExitCode << 8, err

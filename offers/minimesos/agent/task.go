@@ -9,6 +9,8 @@ import (
 	"time"
 
 	mesos "github.com/mesos/mesos-go/api/v1/lib"
+
+	"stadion/core/ctxtime"
 )
 
 // defaultGrace is the time between SIGTERM and SIGKILL for a task without a kill policy.
@@ -215,7 +217,7 @@ func (t *task) addMounts(spec processSpec, err error) (processSpec, error) {
 // the agent stops.
 func (t *task) awaitExecutorStart() {
 	if left := time.Until(t.launchedAt.Add(t.agent.cfg.ExecutorStartDelay)); left > 0 && t.custom == nil {
-		sleep(t.launchCtx, left)
+		ctxtime.Sleep(t.launchCtx, left)
 	}
 }
 
