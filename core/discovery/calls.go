@@ -2,7 +2,10 @@ package discovery
 
 import (
 	"slices"
+	"strconv"
 	"strings"
+
+	"stadion/core"
 )
 
 // A callee identifies the target of a call. It is the DNS name of an app without its domain, such as "db-shop", the name of a VIP
@@ -12,6 +15,9 @@ const (
 	AnyVIP = "/*" // a placeholder hides which VIP is called
 	NoApp  = "."  // the name belongs to Mesos or to another framework
 )
+
+// VIPPrefix begins each callee that is a VIP.
+const VIPPrefix = "/"
 
 // maxSecretHostsBytes limits the result of JoinHosts, which is stored with each instance.
 const maxSecretHostsBytes = 1024
@@ -26,15 +32,34 @@ func (m Mention) Callee(framework, domain string) string {
 		return AnyVIP
 	}
 
-	switch {
-	case isIncomplete:
+	if isIncomplete {
 		return AnyApp
-	case name.Kind == VIPName:
-		return "/" + name.Short
-	case name.Kind == AppName && name.Short != "":
-		return name.Short
 	}
-	return NoApp
+	return name.Callee()
+}
+
+// Callee returns the app or VIP that a complete name refers to, or NoApp.
+func (n Name) Callee() string {
+	switch {
+	case n.Short == "":
+		return NoApp
+	case n.Kind == VIPName:
+		return VIPPrefix + n.Short
+	}
+	return n.Short
+}
+
+// CalledAs returns the callees that can lead to an app or pod, including AnyApp and, if it has a VIP, AnyVIP. A named VIP also
+// appears with its port, as in "/db:5432".
+func CalledAs(spec core.RunSpec) []string {
+	callees := append(Spellings(spec.SpecID().Hostname()), AnyApp)
+	for _, vip := range VIPsOf(spec) {
+		callees = append(callees, AnyVIP)
+		if vip.Name != "" {
+			callees = append(callees, VIPPrefix+vip.Name, VIPPrefix+vip.Name+":"+strconv.Itoa(int(vip.Port)))
+		}
+	}
+	return callees
 }
 
 // isIncomplete reports whether a shell or a program supplies the beginning of the name.
@@ -44,7 +69,7 @@ func (m Mention) isIncomplete() bool {
 }
 
 // IsVIPCallee reports whether a result of Mention.Callee is a VIP.
-func IsVIPCallee(callee string) bool { return strings.HasPrefix(callee, "/") }
+func IsVIPCallee(callee string) bool { return strings.HasPrefix(callee, VIPPrefix) }
 
 // JoinHosts returns the names of Mesos-DNS and DC/OS in a text such as a secret, separated by spaces. The result contains nothing
 // else of the text. If it would be long, it consists of incomplete names that stand for all apps and VIPs.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"stadion/core"
 )
 
 // VIPLabelPrefix is the prefix of the port labels that define VIPs, such as VIP_0.
@@ -58,6 +60,29 @@ func ParseVIPs(labels map[string]string) (vips []VIP) {
 		}
 		if vip, err := ParseVIP(labels[name]); err == nil {
 			vips = append(vips, vip)
+		}
+	}
+	return vips
+}
+
+// VIPsOf returns the VIPs of all ports of an app or pod.
+func VIPsOf(spec core.RunSpec) (vips []VIP) {
+	switch s := spec.(type) {
+	case *core.App:
+		if s.HostNetworking() {
+			for _, port := range s.PortDefinitions {
+				vips = append(vips, ParseVIPs(port.Labels)...)
+			}
+		} else if s.Container != nil {
+			for _, port := range s.Container.PortMappings {
+				vips = append(vips, ParseVIPs(port.Labels)...)
+			}
+		}
+	case *core.Pod:
+		for _, c := range s.Containers {
+			for _, endpoint := range c.Endpoints {
+				vips = append(vips, ParseVIPs(endpoint.Labels)...)
+			}
 		}
 	}
 	return vips

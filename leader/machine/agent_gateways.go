@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/core/state"
 	"stadion/leader/observed"
 )
@@ -148,7 +149,7 @@ func (t *agentTracker) recordReport(r AgentReport) *core.AgentGateway {
 func (t *agentTracker) passResponses(g *core.AgentGateway, r AgentReport) {
 	var accepted []SpecResponses
 	for _, reported := range r.Responses {
-		if spec, exists := t.state.Spec(reported.ID); exists && t.callers.isCalledFrom(g.AgentHost, observed.CalledAs(spec)) {
+		if spec, exists := t.state.Spec(reported.ID); exists && t.callers.isCalledFrom(g.AgentHost, discovery.CalledAs(spec)) {
 			accepted = append(accepted, reported)
 		}
 	}

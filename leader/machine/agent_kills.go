@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/leader/observed"
 )
 
@@ -57,7 +58,7 @@ func (t *agentTracker) holdForCallers(kill heldKill) bool {
 		return false
 	}
 
-	callees := observed.CalledAs(spec)
+	callees := discovery.CalledAs(spec)
 	if !slices.ContainsFunc(callees, func(callee string) bool { return t.callers.byCallee[callee] != nil }) {
 		return false
 	}

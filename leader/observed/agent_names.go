@@ -59,17 +59,6 @@ func (n AgentNames) Callees(spec core.RunSpec, secretHosts string) (callees []st
 	return slices.Compact(callees)
 }
 
-// CalledAs returns the keys under which a spec appears in the AgentNames.Callees of its callers.
-func CalledAs(spec core.RunSpec) []string {
-	callees := append(discovery.Spellings(spec.SpecID().Hostname()), discovery.AnyApp)
-	for _, port := range offers.DeclaredPorts(spec) {
-		for _, vip := range discovery.ParseVIPs(port.Labels) {
-			callees = append(callees, "/"+vip.Name, discovery.AnyVIP)
-		}
-	}
-	return callees
-}
-
 // UseOf implements offers.AgentNames.
 func (n AgentNames) UseOf(spec core.RunSpec) offers.NameUse {
 	if n.Cluster.AgentGatewayCounts().All == 0 {

@@ -45,7 +45,7 @@ type reachCache struct {
 	queriedAt     time.Time
 }
 
-// nameOwners maps each result of reach.NamesOf to the apps and pods that have it.
+// nameOwners maps each result of discovery.CalledAs to the apps and pods that have it.
 type nameOwners map[string][]core.PathID
 
 // visibleVIPs implements reach.Cluster.VisibleVIPs.
@@ -70,11 +70,11 @@ func (c *reachCache) namesIn(snap *state.Snapshot) nameOwners {
 	return c.names
 }
 
-// collectNames returns the DNS names of all apps and pods, in the form of reach.NamesOf.
+// collectNames returns the DNS names of all apps and pods, in the form of discovery.CalledAs.
 func collectNames(tree core.Tree) nameOwners {
 	names := nameOwners{}
 	for spec := range tree.SpecsBelow(core.Root) {
-		for _, name := range reach.NamesOf(spec) {
+		for _, name := range discovery.CalledAs(spec) {
 			names[name] = append(names[name], spec.SpecID())
 		}
 	}

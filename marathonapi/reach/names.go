@@ -8,38 +8,15 @@ import (
 
 	"stadion/core"
 	"stadion/core/discovery"
-	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 )
 
 const (
-	// vipPrefix distinguishes the name of a VIP from that of an app in the result of NamesOf.
-	vipPrefix = "/"
-
 	maxTypoEdits    = 2
 	maxComparedVIPs = 500 // for one missing name
 
 	agentRemedy = `unless DC/OS does, run "sudo stadion setup --agent" on each agent`
 )
-
-// NamesOf returns the names under which DNS knows an app or pod, without their domains. The name of a VIP starts with a slash,
-// and appears both with and without its port.
-func NamesOf(spec core.RunSpec) []string {
-	names := discovery.Spellings(spec.SpecID().Hostname())
-	for _, vip := range vipsOf(routing.StateWithoutTasks(spec)) {
-		if vip.Name != "" {
-			names = append(names, vipPrefix+vip.Name, fmt.Sprintf("%s%s:%d", vipPrefix, vip.Name, vip.Port))
-		}
-	}
-	return names
-}
-
-func vipsOf(state *routing.AppState) (vips []discovery.VIP) {
-	for _, port := range state.Definition.Ports {
-		vips = append(vips, discovery.ParseVIPs(port.Labels)...)
-	}
-	return vips
-}
 
 // nameServers returns the gateways that serve DNS to the tasks of the definition.
 func (k *check) nameServers() []*types.GatewayServices {
@@ -60,7 +37,7 @@ func (k *check) checkOwnVIPs() {
 		return
 	}
 
-	for _, vip := range vipsOf(k.state) {
+	for _, vip := range discovery.VIPsOf(k.spec) {
 		servesVIP := func(g *types.GatewayServices) bool {
 			network, err := netip.ParsePrefix(g.VIPNetwork)
 			return g.HasVIPs && (err != nil || network.Contains(vip.Addr))
@@ -85,8 +62,9 @@ func (k *check) checkMentionedNames() {
 	}
 
 	for _, m := range discovery.FindMentions(k.spec, domain) {
-		name := k.shortName(m.Name, domain)
-		isDoubtful := name == "" && !m.IsHost()
+		parsed, _ := discovery.ParseName(m.Name, k.Framework, domain)
+		name := parsed.Callee()
+		isDoubtful := name == discovery.NoApp && !m.IsHost()
 		if isDoubtful || !m.IsLiteral() {
 			continue
 		}
@@ -98,12 +76,12 @@ func (k *check) checkMentionedNames() {
 		}
 
 		// The name of the framework itself leads to the servers.
-		isOfOtherFramework := name == "" && m.Name != k.Framework+"."+domain
+		isOfOtherFramework := name == discovery.NoApp && m.Name != k.Framework+"."+domain
 		if isOfOtherFramework && !k.HasMesos && !slices.ContainsFunc(servers, hasMesosDNS) {
 			k.report(field, "the name "+m.Name+" belongs to Mesos or to another framework, which this cluster does not have", "replace it")
 		}
 
-		if name != "" && len(servers) > 0 {
+		if name != discovery.NoApp && len(servers) > 0 {
 			k.checkDefined(field, name, m)
 		}
 	}
@@ -120,7 +98,7 @@ func (k *check) checkDefined(field, name string, m discovery.Mention) {
 
 	calledPort := m.LiteralPort()
 	address := name + ":" + calledPort
-	if !strings.HasPrefix(name, vipPrefix) || calledPort == "" || k.HasName(address) {
+	if !discovery.IsVIPCallee(name) || calledPort == "" || k.HasName(address) {
 		return
 	}
 
@@ -159,11 +137,11 @@ func (k *check) findSimilarVIP(name string) string {
 	if edits > min(maxTypoEdits, len(name)/3) {
 		return ""
 	}
-	return strings.TrimPrefix(nearest, vipPrefix)
+	return strings.TrimPrefix(nearest, discovery.VIPPrefix)
 }
 
 func (k *check) describeMissingName(name string) (reason, remedy string) {
-	if !strings.HasPrefix(name, vipPrefix) {
+	if !discovery.IsVIPCallee(name) {
 		return "no app has that name", "deploy the app, or correct the name"
 	}
 
@@ -172,15 +150,6 @@ func (k *check) describeMissingName(name string) (reason, remedy string) {
 		remedy = "use the similar name " + discovery.VIPHost(similar, k.Framework) + ", or " + remedy
 	}
 	return "no app has that VIP", remedy
-}
-
-// shortName converts a DNS name to the form that NamesOf returns. It returns "" if it names no app or VIP of this framework.
-func (k *check) shortName(host, domain string) string {
-	name, _ := discovery.ParseName(host, k.Framework, domain)
-	if name.Kind == discovery.VIPName && name.Short != "" {
-		return vipPrefix + name.Short
-	}
-	return name.Short
 }
 
 // findObstacle returns the reason why the tasks of the definition cannot resolve any name like host, with its remedy. It

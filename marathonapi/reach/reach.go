@@ -36,7 +36,7 @@ type Cluster struct {
 	HasPrivatePorts func(core.RunSpec) bool
 	// IsChosenPort reports whether a user, and not the server, is known to have chosen the number of a service port.
 	IsChosenPort func(port int) bool
-	// HasName reports whether NamesOf returns a name for any app or pod.
+	// HasName reports whether discovery.CalledAs returns a name for any app or pod.
 	HasName func(name string) bool
 	// VisibleVIPs returns the named VIPs that the caller may see, sorted and in the form /NAME:PORT.
 	VisibleVIPs func() []string
@@ -48,7 +48,7 @@ type Cluster struct {
 type Problem struct {
 	Field           string // the responsible field, such as "labels"
 	Message, Remedy string // clauses without a final period
-	// MissingName is set if another definition could solve the problem. It is the name that NamesOf would have to return.
+	// MissingName is set if another definition could solve the problem. It is the name that discovery.CalledAs would have to return.
 	MissingName string
 	// AffectsAccess is copied from routing.LabelProblem.
 	AffectsAccess bool

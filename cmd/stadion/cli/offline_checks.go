@@ -4,10 +4,10 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/marathonapi/checks"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/jobs/jobfile"
-	"stadion/marathonapi/reach"
 	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
 )
@@ -43,12 +43,12 @@ func (d document) decodeSpecs() (specs []decodedSpec) {
 	return specs
 }
 
-// definedNames returns the DNS names that the documents would create, in the form of reach.NamesOf.
+// definedNames returns the DNS names that the documents would create, in the form of discovery.CalledAs.
 func definedNames(all []document) map[string]bool {
 	names := map[string]bool{}
 	for _, d := range all {
 		for _, s := range d.decodeSpecs() {
-			for _, name := range reach.NamesOf(s.spec) {
+			for _, name := range discovery.CalledAs(s.spec) {
 				names[name] = true
 			}
 		}
