@@ -28,6 +28,16 @@ func TestDrainWaitsForRuns(t *testing.T) {
 	waiting.expectExit(0, `is drained`)
 }
 
+func TestDrainDoesNotWaitForAppThatIsDown(t *testing.T) {
+	s, _ := startServerAndShell(t)
+	s.write("sick.json", app("/sick", `,"upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0},
+		"healthChecks":[{"protocol":"COMMAND","command":{"value":"false"}}]`))
+	s.run("stadion deploy sick.json"+noWait, 0)
+	s.until("stadion cluster api /v2/tasks", `TASK_RUNNING`)
+	s.run("stadion deployment stop /sick", 0)
+	s.run("stadion agent drain 127.0.0.1 -y --timeout 30s", 0, `Not waiting for /sick to recover`, `is drained`)
+}
+
 // An app that stops first leaves the agent before its replacement runs.
 func TestDrainWaitsForReplacements(t *testing.T) {
 	t.Parallel()
@@ -37,6 +47,8 @@ func TestDrainWaitsForReplacements(t *testing.T) {
 	s.run("stadion agent drain 127.0.0.2 -y && stadion deploy single.json"+wait, 0)
 
 	s.run("stadion agent drain 127.0.0.1 -y --timeout 4s", 3, `/single.* 0 of 1`, `Details: stadion why /single`, `!is drained`)
+	s.run("stadion agent drain 127.0.0.1 -y --timeout 1s", 3, `Details: stadion why /single`, `!is drained`)
+	s.run("stadion agent drain 127.0.0.2 -y --timeout 20s", 0, `is drained`, `!/single`)
 	s.run("stadion agent drain 127.0.0.1 --end --dry-run", 0, `Nothing was changed`)
 	s.run("stadion agent drain 127.0.0.1 --end", 0)
 	s.until("stadion list /single", `1 of 1`)

@@ -151,7 +151,6 @@ func (c *invocation) drainAndWait(agent types.Agent, timeout time.Duration) erro
 		return p, err
 	})
 
-	// Repeating the command would succeed at once, because the app has left the agent.
 	hasStoppedWaiting := err != nil && (toError(err).Code == exitTimeout || toError(err).Code == exitInterrupt)
 	if hasStoppedWaiting && unreplaced != "" {
 		return toError(err).withHint("The instances have left %s, but a replacement is not ready. Details: stadion why %s",
@@ -161,7 +160,7 @@ func (c *invocation) drainAndWait(agent types.Agent, timeout time.Duration) erro
 }
 
 // findAwaitedApps returns the number of serving instances of each app and pod that a drain moves. It omits the apps that are already
-// down, which may never recover and must not block the maintenance.
+// down, which may never recover and must not block the maintenance, unless an earlier run of the command has stopped them.
 func (c *invocation) findAwaitedApps(agent types.Agent) (map[core.PathID]int, error) {
 	isMoving := map[core.PathID]bool{}
 	for _, app := range agent.Apps {
@@ -173,10 +172,25 @@ func (c *invocation) findAwaitedApps(agent types.Agent) (map[core.PathID]int, er
 		return nil, err
 	}
 
+	// The argument comes from a dry run, so it has a drain even at the first attempt.
+	current, err := c.api.Agent(c.ctx, agent.ID)
+	if err != nil {
+		return nil, err
+	}
+
 	awaited := map[core.PathID]int{}
 	for _, row := range list.Rows {
+		wasStopped, err := c.isDownSinceDrain(row, current)
+		if err != nil {
+			return nil, err
+		}
+
+		isAffected := isMoving[row.ID] || wasStopped
+		isBroken := row.Status == core.StatusFailing || row.Status == core.StatusUnhealthy
 		switch {
-		case !isMoving[row.ID], row.Desired == 0:
+		case !isAffected, row.Desired == 0:
+		case wasStopped && !isBroken:
+			awaited[row.ID] = 1
 		case row.Serving == 0:
 			c.suggest("Not waiting for %s to recover, because it is already down. Details: stadion why %[1]s", row.ID)
 		default:
@@ -184,6 +198,25 @@ func (c *invocation) findAwaitedApps(agent types.Agent) (map[core.PathID]int, er
 		}
 	}
 	return awaited, nil
+}
+
+// isDownSinceDrain reports whether an app or pod is down, and an instance of it has been stopped on an agent during its drain.
+func (c *invocation) isDownSinceDrain(row types.Row, agent types.Agent) (bool, error) {
+	isDown := row.Serving == 0 && row.Desired > 0
+	if !isDown || agent.Drain == nil || agent.Drain.Since == 0 {
+		return false, nil
+	}
+
+	list, err := c.backend.listInstances(row.ID, agent.Host, 0)
+	if err != nil {
+		return false, err
+	}
+
+	isStopping := func(i types.InstanceStatus) bool { return i.Status == core.StatusStopping }
+	wasStopped := func(i types.InstanceStatus) bool {
+		return i.Host == agent.Host && !i.Failed && i.Since >= agent.Drain.Since
+	}
+	return slices.ContainsFunc(list.Rows, isStopping) || slices.ContainsFunc(list.Ended, wasStopped), nil
 }
 
 // replacementProgress returns the progress of an awaited app that is down, or nil if there is none. An app that stops first leaves the
