@@ -424,6 +424,13 @@ func (c *invocation) deleteContext(args []string) error {
 		return err
 	}
 
+	// The context may have been the user's only record of the URL and the CA file.
+	arguments := format.ShellQuote(saved.Server) + " --context " + format.ShellQuote(args[0])
+	if saved.CAFile != "" {
+		arguments += " --ca-file " + format.ShellQuote(saved.CAFile)
+	}
+	c.log.printLine("The context is deleted. Create it again: stadion login %s", arguments)
+
 	if saved.Token == "" {
 		return nil
 	}

@@ -48,6 +48,8 @@ func TestDeletingContextEndsItsSession(t *testing.T) {
 	logoutStatus.Store(http.StatusNoContent)
 	expectOutput(t, "", "login", 0, "Logged in")
 	expectOutput(t, "", "context delete default", 0, "Logged out")
+	expectOutput(t, "", "login", 0, "Logged in")
+	expectOutput(t, "", "context delete default", 0, "stadion login http://127.0.0.1:")
 
 	// The context of a server that is gone for good must not stay forever.
 	logoutStatus.Store(http.StatusServiceUnavailable)
