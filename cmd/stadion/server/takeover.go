@@ -75,7 +75,7 @@ func (t *term) startTakeoverMaintenance() {
 func (t *term) loadWayBack(ctx context.Context) (err error) {
 	t.wayBack, err = takeover.ReadWayBack(ctx, t.store, t.opts.Takeover)
 	if errors.Is(err, store.ErrUnavailable) || ctx.Err() != nil {
-		return TakeoverError(err)
+		return err
 	}
 
 	if err != nil {

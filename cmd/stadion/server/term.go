@@ -335,10 +335,6 @@ func (t *term) prepare(serving context.Context) error {
 	}
 	t.front.metrics.Time("debug.persistence.operations.get.duration.timer.seconds", time.Since(start))
 
-	if err := t.loadWayBack(ctx); err != nil {
-		return err
-	}
-
 	cfg := t.opts.Machine
 	cfg.KeptSizes = t.wayBack.KeptSizes(&cfg.Offers)
 	cfg.UnreadableInstances = make(map[core.InstanceID]bool)
@@ -428,10 +424,13 @@ func (t *term) load(ctx context.Context) (*state.State, error) {
 	}
 }
 
-// tryLoad makes one attempt to read the state and to create the fence.
+// tryLoad makes one attempt to read the state and the record of the takeover, and to create the fence.
 func (t *term) tryLoad(ctx context.Context) (*state.State, error) {
 	loaded, err := t.store.LoadWith(ctx, t.preloader)
 	if err != nil {
+		return nil, err
+	}
+	if err := t.loadWayBack(ctx); err != nil {
 		return nil, err
 	}
 	return loaded, t.beginFence(ctx, loaded)
