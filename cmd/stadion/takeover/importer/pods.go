@@ -132,7 +132,7 @@ func (b *builder) addPodInstance(id core.PathID, status *podInstanceJSON) error 
 		return fmt.Errorf("the instance ID %s does not belong to pod %s", status.ID, id)
 	}
 
-	incarnation, err := b.podIncarnation(status)
+	incarnation, isKnown, err := b.podIncarnation(status)
 	if err != nil {
 		return err
 	}
@@ -165,7 +165,7 @@ func (b *builder) addPodInstance(id core.PathID, status *podInstanceJSON) error 
 	i := b.newInstance(status.ID, spec, status.version(), status.Role, tasks)
 	i.Since = max(i.Since, status.Since)
 	i.Incarnation = incarnation
-	i.IsRelaunched = incarnation > 1 && slices.ContainsFunc(status.Containers, func(c containerJSON) bool { return c.Task != "" })
+	i.IsRelaunched = isKnown && incarnation > 1
 	i.Healthy = core.AggregateHealth(tasks)
 	i.Agent = b.agent(status.Agent, status.Host, status.Region, status.Zone)
 	i.Reservation = b.reservation(string(status.ID), status.Volumes)
@@ -177,24 +177,23 @@ func (b *builder) addPodInstance(id core.PathID, status *podInstanceJSON) error 
 	return err
 }
 
-// podIncarnation returns the incarnation number of the instance's tasks. If Marathon shows no task ID, it returns a
-// number so high that new task IDs cannot collide with earlier ones.
-func (b *builder) podIncarnation(status *podInstanceJSON) (int, error) {
-	incarnation := 0
+// podIncarnation returns the incarnation number of the instance's tasks. If Marathon shows no task ID, isKnown is false,
+// and the number is so high that new task IDs cannot collide with earlier ones.
+func (b *builder) podIncarnation(status *podInstanceJSON) (incarnation int, isKnown bool, err error) {
 	for _, c := range status.Containers {
 		if c.Task == "" {
 			continue
 		}
 		name, err := core.ParseTaskID(c.Task)
 		if err != nil || name.Instance != status.ID {
-			return 0, fmt.Errorf("task %s does not belong to instance %s", c.Task, status.ID)
+			return 0, false, fmt.Errorf("task %s does not belong to instance %s", c.Task, status.ID)
 		}
 		incarnation = max(incarnation, name.Incarnation, 1)
 	}
 	if incarnation == 0 {
-		return int(b.newestVersion / msPerMinute), nil
+		return int(b.newestVersion / msPerMinute), false, nil
 	}
-	return incarnation, nil
+	return incarnation, true, nil
 }
 
 // hostPorts returns the container's host ports in the order in which the pod defines the endpoints. Marathon lists the
