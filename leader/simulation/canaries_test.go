@@ -140,7 +140,7 @@ func (j *checker) checkCanaryLaunch(t *Task) {
 	}
 }
 
-// dependsOnOtherDeployment reports whether the definitions make an app depend on one that another deployment than own changes.
+// dependsOnOtherDeployment reports whether an app depends on an app that is being deployed. It ignores the deployment own.
 func dependsOnOtherDeployment(v *state.View, id core.PathID, own *core.Deployment) bool {
 	var changing []core.PathID
 	for spec := range v.SpecsBelow(core.Root) {
