@@ -95,7 +95,7 @@ func (m *memberMonitor) run(c *clientv3.Client) {
 	defer m.setMembers(nil)
 
 	configured := m.config.Endpoints
-	for ctxtime.Sleep(c.Ctx(), monitorInterval); c.Ctx().Err() == nil; ctxtime.Sleep(c.Ctx(), monitorInterval) {
+	for ctxtime.Sleep(c.Ctx(), monitorInterval) {
 		if listed, err := readEndpoints(m.file); err == nil {
 			configured = listed
 		}
