@@ -273,7 +273,8 @@ func (r *logReader) reportEmptyLog(i types.InstanceStatus) {
 	if r.hasEarlierFailure(i) {
 		r.suggest("Show the log of the last failed instance: stadion logs %s --ended", i.Spec)
 	} else if i.Status == core.StatusStarting || i.Status == core.StatusUnhealthy {
-		r.suggest("If a health check fails, try its command in the task: stadion exec %s COMMAND", r.taskArguments(core.TaskID(r.taskRef(i).ID)))
+		r.suggest("If a health check fails, try its command in the task: stadion exec %s COMMAND",
+			r.taskArguments(core.TaskID(r.taskRef(i).ID)))
 	}
 }
 

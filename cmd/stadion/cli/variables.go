@@ -44,7 +44,8 @@ func (c *invocation) readVariables(o variableOptions) (all schema.Variables, ori
 	for _, assignment := range o.assignments {
 		name, value, _ := strings.Cut(assignment, "=")
 		if name == "" || value == "" { // An empty value usually comes from an unset shell variable.
-			return nil, nil, exitErrorf(exitUsage, "--var %s must have the form NAME=VALUE. For an empty value, use --var-file.", assignment)
+			return nil, nil, exitErrorf(exitUsage, "--var %s must have the form NAME=VALUE. For an empty value, use --var-file.",
+				assignment)
 		}
 		all[name], origins[name] = value, "--var "+name
 
