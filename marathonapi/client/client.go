@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,7 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"stadion/core/cafile"
 	"stadion/core/dial"
 	"stadion/core/envproxy"
 	"stadion/marathonapi/types"
@@ -36,7 +34,7 @@ type Options struct {
 	// password. See StaticToken and TokenFromFile.
 	Token         func() (string, error)
 	TokenPrefix   string // precedes the token in the Authorization header; default: "Bearer "
-	CAFile        string // PEM file with CAs to trust in addition to the system's CAs
+	CAFile        string // PEM file with CAs to trust in addition to the system's CAs; reloaded when it changes
 	UserAgent     string // default: Go's user agent
 	CompatVersion string // value of CompatVersionHeader; default: the cluster's version
 	// HTTP replaces the default HTTP client, which has a timeout of one minute. If HTTP is set, CAFile and Dialer are
@@ -116,14 +114,16 @@ func New(urls []string, opts Options) (*Client, error) {
 	}
 
 	if c.http == nil {
-		transport, err := newTransport(opts.CAFile)
+		base := http.DefaultTransport.(*http.Transport).Clone()
+		if opts.IsInCluster {
+			base.Proxy = envproxy.Never
+		}
+		base.DialContext = cmp.Or(opts.Dialer, defaultDialer).DialContext
+
+		transport, err := trustCAFile(base, opts.CAFile)
 		if err != nil {
 			return nil, err
 		}
-		if opts.IsInCluster {
-			transport.Proxy = envproxy.Never
-		}
-		transport.DialContext = cmp.Or(opts.Dialer, defaultDialer).DialContext
 		c.http = &http.Client{Timeout: responseTimeout, Transport: transport, CheckRedirect: c.checkRedirect}
 	}
 	c.streamHTTP = &http.Client{Transport: c.http.Transport, Jar: c.http.Jar, CheckRedirect: c.checkRedirect}
@@ -142,20 +142,6 @@ func parseServerURL(rawURL string) (*url.URL, error) {
 		return nil, errors.New("invalid server URL: expected http(s)://host:port")
 	}
 	return u, nil
-}
-
-func newTransport(caFile string) (*http.Transport, error) {
-	transport := http.DefaultTransport.(*http.Transport).Clone()
-	if caFile == "" {
-		return transport, nil
-	}
-
-	roots := cafile.SystemPool()
-	if err := cafile.Append(roots, caFile); err != nil {
-		return nil, err
-	}
-	transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}
-	return transport, nil
 }
 
 // Response is an HTTP response with its complete body. Its status may indicate an error.
