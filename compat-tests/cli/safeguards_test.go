@@ -1,6 +1,9 @@
 package cli
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // failingCheck is a health check that always fails and never kills the task. The grace period must be appended.
 const failingCheck = `,"healthChecks":[{"protocol":"HTTP","intervalSeconds":2,` +
@@ -87,7 +90,8 @@ func TestErrorsNameTheRemedy(t *testing.T) {
 	s.run("stadion job schedule report never", 2, `/docs/jobs#change-the-schedule$`)
 	s.run("stadion backup b.tgz && head -c 100 b.tgz > cut.tgz && stadion restore cut.tgz --yes", 2, `/docs/backup$`)
 	s.run("echo s3cret | stadion login -u ben "+url, 0)
-	s.run("echo s3cret | stadion login -u ben "+url+"/,"+url, 2, `Replace it: stadion login URL --context production`)
+	s.run("echo s3cret | stadion login -u ben "+strings.Replace(url, "127.0.0.1", "localhost", 1), 2,
+		`Replace it: stadion login URL --context production`)
 }
 
 func TestFailedRestoreCanBeRolledBack(t *testing.T) {

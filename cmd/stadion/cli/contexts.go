@@ -233,6 +233,12 @@ func (cfg *config) nameForServer(server string) string {
 	return ""
 }
 
+// sharesServerWith reports whether two endpoints have a server in common, as they do before and after the replacement of another one.
+func (e endpoint) sharesServerWith(other endpoint) bool {
+	servers := strings.Split(other.Server, ",")
+	return slices.ContainsFunc(strings.Split(e.Server, ","), func(server string) bool { return slices.Contains(servers, server) })
+}
+
 type loginOptions struct {
 	user         string
 	callbackPort int
@@ -354,7 +360,7 @@ func (c *invocation) saveContext() error {
 	name := cmp.Or(c.servers.context, cfg.nameForServer(c.endpoint.Server))
 	if name == "" {
 		name = cmp.Or(c.cluster.Name, "default")
-		if existing, exists := cfg.Contexts[name]; exists {
+		if existing, exists := cfg.Contexts[name]; exists && !existing.sharesServerWith(c.endpoint) {
 			return exitErrorf(exitUsage, "Context %s already exists and refers to %s.", name, existing.Server).
 				withHint("Replace it: stadion login URL --context %s   "+
 					"Choose another name: stadion login URL --context NAME", format.ShellQuote(name))

@@ -67,6 +67,17 @@ func TestLoginReportsReplacedUser(t *testing.T) {
 	expectOutput(t, "secret", "login --user admin", 0, "replaced the login of alice")
 }
 
+func TestLoginFollowsAReplacedServer(t *testing.T) {
+	serveByPath(t, nil)
+	otherCluster := serverFromEnv()
+	serveByPath(t, nil)
+	remaining := serverFromEnv()
+
+	expectOutput(t, "", "login "+remaining+",http://127.0.0.1:1", 0, "127.0.0.1:1)")
+	expectOutput(t, "", "login "+remaining+",http://127.0.0.1:2", 0, "127.0.0.1:2)")
+	expectOutput(t, "", "login "+otherCluster, exitUsage, "already exists")
+}
+
 func TestLoginSuggestsScheme(t *testing.T) {
 	isolateConfig(t)
 	expectOutput(t, "", "login 127.0.0.1:28080", exitUsage, "stadion login http://127.0.0.1:28080\n")
