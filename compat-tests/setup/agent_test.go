@@ -48,7 +48,7 @@ func TestAgentsServeVIPs_Slow(t *testing.T) {
 	server.Await(curl(server, password, "/v2/apps/db?force=true") + " -X PUT -H 'Content-Type: application/json' -d '" + vipApp + "'")
 	server.Run("stadion setup --agent")
 
-	join := find(t, output, `sudo (stadion setup --join \S+ --agent)`)
+	join := agentCommand(t, output)
 	agent.ExpectFailure("ip route add 247.1.0.0/16 dev eth0; "+join, "already uses 247.0.0.0/8")
 	agent.Run("ip route delete 247.1.0.0/16; " + join + "; test ! -e /etc/stadion/ca.key")
 

@@ -63,6 +63,8 @@ func TestReplaceRenewAndRecover(t *testing.T) {
 	first.Run("rm -r /var/lib/stadion/etcd; stadion recover /run/backup --yes")
 	expectNoLoss()
 	first.Run("curl -fsS --cacert /var/lib/stadion/ca.crt -u alice:newer https://127.0.0.1:8443/v2/apps")
+
+	restartEverything(t, password, first)
 }
 
 // TestLostMachinesReturnAfterARecovery checks that two machines of the old cluster cannot control the tasks again. One of
@@ -94,6 +96,8 @@ func TestLostMachinesReturnAfterARecovery(t *testing.T) {
 	disconnected.Run(joinCommand(t, rebooted.Run(joinCommand(t, output))))
 	survivor.Await("STADION_USER=admin STADION_PASSWORD=" + password + " stadion cluster --ca-file /var/lib/stadion/ca.crt " +
 		"--server https://" + survivor.Host + ":8443")
+
+	restartEverything(t, password, survivor, rebooted, disconnected)
 }
 
 func TestRemovedAndPurgedMachinesStartOver(t *testing.T) {
@@ -118,6 +122,8 @@ func TestRemovedAndPurgedMachinesStartOver(t *testing.T) {
 
 	// The machines form another cluster, in other roles.
 	second.Run(joinCommand(t, first.Run(joinCommand(t, edge.Run(create)))) + " --gateway_only")
+
+	restartEverything(t, edge.Run("cat /etc/stadion/admin-password"), edge, first, second)
 }
 
 func TestRecoveryRemovesOnlyTheGatewaysOfLostServers(t *testing.T) {
@@ -139,6 +145,8 @@ func TestRecoveryRemovesOnlyTheGatewaysOfLostServers(t *testing.T) {
 	survivor.Await(gateways + "! grep " + lost.Host + ": /run/gateways")
 	edge.Run("stadion setup")
 	edge.Await("curl -fsS http://127.0.0.1:9090/ready")
+
+	restartEverything(t, password, survivor, edge)
 }
 
 // TestUpgradeCreatesMissingFiles removes files that an older build might not have created, and restarts the machine service.

@@ -136,6 +136,8 @@ func TestRecoverAfterLosingAllMachines(t *testing.T) {
 
 	// Another run must not return to the backup.
 	fresh.Run(inSaved + restore + "; " + curl(fresh, password, "/v2/apps/new"))
+
+	restartEverything(t, password, fresh, edge)
 }
 
 func TestLockOutAStolenMachine(t *testing.T) {
@@ -181,6 +183,8 @@ func TestLockOutAStolenMachine(t *testing.T) {
 	password = find(t, output, `Password +(\w+)`)
 	find(t, output, `The backup lists: (`+edge.Host+`)`)
 	second.Run(joinCommand(t, output))
+	edge.Run(strings.NewReplacer(" stadion.service", "", " stadion-etcd.service", "").Replace(reset))
+	edge.Run(find(t, output, `sudo (stadion setup --join \S+ --gateway_only)`))
 
 	expectTasks(t, web, deployApp(t, second, password, "new"))
 	for _, attack := range attacks {
@@ -188,6 +192,8 @@ func TestLockOutAStolenMachine(t *testing.T) {
 	}
 	second.ExpectFailure(`grep -F "`+stolen.Run("cat /etc/stadion/backup.key")+`" /etc/stadion/backup.key`, "")
 	second.ExpectFailure(`grep -F "`+stolen.Run("grep = /etc/stadion/secrets.key")+`" /etc/stadion/secrets.key`, "")
+
+	restartEverything(t, password, first, second, edge)
 	expectReadableSecret(second, password)
 	second.Run(`echo "` + stolen.Run("cat /var/lib/stadion/ca.crt") + `" >/etc/stadion/shared/trusted-cas.crt`)
 	second.ExpectFailure("echo secret | stadion setup user alice", "must contain the cluster's CA")

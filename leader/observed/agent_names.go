@@ -157,7 +157,8 @@ func (n AgentNames) Describe(agents []*core.SurveyedAgent) (problem, remedy stri
 	if _, hasGateway := n.Cluster.GatewayOnAgent(first.Host); hasGateway {
 		return problem, "check that stadion-gateway runs there and reaches the servers, read its log, or drain the agent"
 	}
-	return problem, `run "sudo stadion setup --agent" there, with the agent's name in Mesos as --hostname`
+	return problem, `run "sudo stadion setup --agent --join TOKEN" there, with the agent's name in Mesos as --hostname ` +
+		`and the token that "sudo stadion setup" prints on a server`
 }
 
 // Obstacle explains why the names that a spec uses work on none of the agents that it may use, or not on an agent that holds its

@@ -40,9 +40,24 @@ func (j *join) send(ctx context.Context, call joinCall) (installation.JoinRespon
 
 		shouldRetry := j.request.IsAgent && slices.ContainsFunc(failures, installation.IsTemporary)
 		if !shouldRetry || ctx.Err() != nil || time.Now().After(deadline) {
-			return installation.JoinResponse{}, errors.Join(failures...)
+			return installation.JoinResponse{}, j.explainFailures(failures)
 		}
 	}
+}
+
+// explainFailures combines the errors of all servers in the token. Only the token for agents lives long enough to outlast them.
+func (j *join) explainFailures(failures []error) error {
+	hasResponded := func(err error) bool {
+		_, isNetworkError := errors.AsType[*net.OpError](err)
+		return !isNetworkError
+	}
+
+	err := errors.Join(failures...)
+	if !j.request.IsAgent || slices.ContainsFunc(failures, hasResponded) {
+		return err
+	}
+	return fmt.Errorf("no server in the token responds; if they have been replaced, run \"sudo stadion setup\" on a current server, "+
+		"and put its command for agents into your launch templates:\n%w", err)
 }
 
 // report sends a report for a machine that is not a server, and returns the current servers.

@@ -164,8 +164,8 @@ func gatewayFlagOf(records []installation.Record, host string) string {
 	return ""
 }
 
-// printNextStep warns if the cluster is too small to survive a failure, and optionally prints a join command that
-// ends with roleFlag.
+// printNextStep warns if the cluster is too small to survive a failure or if the agents' join command has changed. It optionally
+// prints a join command that ends with roleFlag.
 func (m Maintenance) printNextStep(ctx context.Context, cluster *installation.Cluster, host string, shouldInvite bool,
 	roleFlag string) error {
 	d, err := cluster.Directory(ctx)
@@ -176,6 +176,16 @@ func (m Maintenance) printNextStep(ctx context.Context, cluster *installation.Cl
 	if len(d.Hosts) < MinServers {
 		fmt.Fprintf(m.Out, "The cluster needs %d servers to survive the loss of one, and now has %d.\n", MinServers, len(d.Hosts))
 	}
+
+	settings, err := cluster.Settings(ctx)
+	if err != nil {
+		return err
+	}
+	haveServersChanged := roleFlag != gatewayOnlyFlag
+	if haveServersChanged && settings.Flag("master") != "" {
+		fmt.Fprintln(m.Out, "\nThe agents' join command names the servers, so the boot script of new agents must change.\n"+bootScriptAdvice)
+	}
+
 	if !shouldInvite {
 		return nil
 	}

@@ -17,6 +17,9 @@ import (
 // MinServers is the number of servers with which a cluster survives the loss of a machine.
 const MinServers = 3
 
+// bootScriptAdvice follows a sentence that says why the agents' join command will not last.
+const bootScriptAdvice = "When all servers have joined, put the agents' command from the last one into your launch templates."
+
 // printPlan prints the files and steps of a dry run.
 func (r *run) printPlan() {
 	for _, f := range r.files {
@@ -116,6 +119,9 @@ func printAgentCommand(ctx context.Context, out io.Writer, cluster *installation
 	fmt.Fprintf(out, "\nRun this command on every Mesos agent, so that apps find each other by name and Docker containers get their\n"+
 		"files. The token works for any number of agents until you revoke it. On a server, omit --join.\n\n"+
 		"  sudo stadion setup --join %s%s\n", token, agentFlag)
+	if len(token.Hosts) < MinServers {
+		fmt.Fprintln(out, "\nThat command names only the current servers.\n"+bootScriptAdvice)
+	}
 	return nil
 }
 
