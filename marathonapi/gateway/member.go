@@ -90,9 +90,26 @@ func (g *Gateway) newMember() *watch.Member {
 			return g.proxy.TakeResponses(apps, types.MaxReportedInstances)
 		},
 
+		ExpiringCertificate: func() *types.GatewayCertificate { return firstExpiring(g.proxy.Certificates(), time.Now()) },
+
 		Reach:              g.reach.report,
 		OnReachedElsewhere: g.reach.onReachedElsewhere,
 	}
+}
+
+// firstExpiring returns the expiring certificate that expires first, or nil if there is none.
+func firstExpiring(certificates []proxy.CertificateInfo, now time.Time) (first *types.GatewayCertificate) {
+	for _, c := range certificates {
+		if !types.IsCertificateExpiring(c.NotBefore, c.NotAfter, now) {
+			continue
+		}
+
+		expiresAt := core.NewTimestamp(c.NotAfter)
+		if first == nil || expiresAt < first.ExpiresAt {
+			first = &types.GatewayCertificate{Source: c.Source, ExpiresAt: expiresAt}
+		}
+	}
+	return first
 }
 
 // identify returns the ID of a gateway with the given first listener, and the host at which clients reach it. The ID stays

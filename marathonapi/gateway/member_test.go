@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"stadion/core"
+	"stadion/marathonapi/gateway/proxy"
 	"stadion/marathonapi/routing"
 )
 
@@ -52,5 +54,22 @@ func TestClosedServicePortHasNoURL(t *testing.T) {
 	open := listURLs(table, "edge", 80, 0, d.servesPort)
 	if len(closed) != 0 || len(open) != 1 {
 		t.Errorf("listURLs() = %v for a closed port and %v for an open one, want only the latter", closed, open)
+	}
+}
+
+func TestOnlyOverdueCertificatesAreReported(t *testing.T) {
+	now := time.Now()
+	certificate := func(source string, days, daysLeft int) proxy.CertificateInfo {
+		return proxy.CertificateInfo{Source: source, NotBefore: now.AddDate(0, 0, daysLeft-days), NotAfter: now.AddDate(0, 0, daysLeft)}
+	}
+
+	certificates := []proxy.CertificateInfo{certificate("due", 90, 29), certificate("short", 6, 2), certificate("yearly", 365, 40)}
+	if got := firstExpiring(certificates, now); got != nil {
+		t.Errorf("firstExpiring() = %+v, want nil", got)
+	}
+
+	certificates = append(certificates, certificate("later", 365, 29), certificate("first", 90, 22))
+	if got := firstExpiring(certificates, now); got == nil || got.Source != "first" {
+		t.Errorf("firstExpiring() = %+v, want the certificate first", got)
 	}
 }

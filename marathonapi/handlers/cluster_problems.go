@@ -28,8 +28,7 @@ func (s *Server) ClusterStatus(ctx context.Context, embed string) (*types.Cluste
 // problemsOf returns the current problems that one of the alerts in types.ProblemGauges reports. It reads the same sources as
 // "stadion cluster", so every problem that the command learns to report also gets a metric and an alert.
 func (s *Server) problemsOf(alert core.AlertName) []string {
-	switch {
-	case alert == types.AlertClusterProblem && s.leader.Leading():
+	if alert == types.AlertClusterProblem && s.leader.Leading() {
 		// The details would add only the problems of gateways and tokens, which have their own alerts.
 		cluster, err := s.ClusterStatus(context.Background(), "")
 		if err != nil {
@@ -37,10 +36,16 @@ func (s *Server) problemsOf(alert core.AlertName) []string {
 		}
 		// No other alert reports a running app or a job that could not start its next task.
 		return slices.Concat(cluster.Problems, cluster.AppProblems)
-	case s.lastInstallation != nil:
-		return s.lastInstallation().ByAlert[alert]
 	}
-	return nil
+
+	var problems []string
+	if s.lastInstallation != nil {
+		problems = s.lastInstallation().ByAlert[alert]
+	}
+	if alert == types.AlertCertificateExpiring && s.leader.Leading() {
+		return slices.Concat(problems, s.gateways.certificateProblems(s.loop.Snapshot(), core.NewTimestamp(s.now())))
+	}
+	return problems
 }
 
 // appendProblemConditions adds the problems of the cluster for a user who may view the root group. It omits ClusterProblem

@@ -53,7 +53,8 @@ type gatewayReport struct {
 	failingSince core.Timestamp // since when the gateway has reached no task; 0 if it reaches one or has none
 	isCutOff     bool
 
-	services *types.GatewayServices // nil if they are unknown
+	services *types.GatewayServices    // nil if they are unknown
+	expiring *types.GatewayCertificate // nil if no certificate expires soon
 
 	urls         map[core.PathID][]string
 	hasURLs      bool // the gateway has sent its URLs, even if they were dropped
@@ -150,6 +151,7 @@ func (g *gatewayReports) record(snap *state.Snapshot, report *types.GatewayRepor
 	entry.receivedAt = now
 	entry.problem = report.Error
 	entry.services = report.Services
+	entry.expiring = report.ExpiringCertificate
 	if report.StartedAt < entry.startedAt {
 		entry.sharedAt = now
 	}

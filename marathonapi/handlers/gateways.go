@@ -144,6 +144,9 @@ func readGatewayReport(r *request) (*types.GatewayReport, error) {
 	if report.Services != nil && core.Footprint(report.Services) > maxGatewayServicesBytes {
 		report.Services = nil
 	}
+	if cert := report.ExpiringCertificate; cert != nil {
+		cert.Source = format.Truncate(cert.Source, maxGatewayFieldRunes)
+	}
 
 	report.Draining = slices.Clone(report.Draining[:min(len(report.Draining), types.MaxDrainingInstances)])
 	report.Draining = slices.DeleteFunc(report.Draining, func(id core.InstanceID) bool {

@@ -163,3 +163,22 @@ func TestGatewayIsReportedOnlyIfLeaderReachesItsTask(t *testing.T) {
 		t.Errorf("problem = %q, want a gateway that reaches no task", problem)
 	}
 }
+
+func TestExpiringCertificateOfAGatewayIsAProblem(t *testing.T) {
+	st := twoTeams()
+	st.PutGateway(&core.Gateway{ID: "edge:80"})
+	s, _ := staticServer(st)
+	h := guardedServer(t, s)
+
+	for _, certificate := range []string{`{"source": "shop.pem", "expiresAt": "2099-01-01T00:00:00.000Z"}`, "null"} {
+		requestAs(h, "admin", "POST", types.GatewaysPath, `{"id": "edge:80", "expiringCertificate": `+certificate+`}`)
+
+		alert := strings.Join(s.problemsOf(types.AlertCertificateExpiring), " ")
+		status := requestAs(h, "admin", "GET", "/v2/status?embed=details", "").Body.String()
+		for _, got := range []string{alert, status} {
+			if want := certificate != "null"; strings.Contains(got, "edge:80 expires at 2099") != want {
+				t.Errorf("after a report of %s, got %q; want the certificate: %t", certificate, got, want)
+			}
+		}
+	}
+}

@@ -276,6 +276,7 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 		for _, condition := range s.clientConditions(r) {
 			c.Problems = append(c.Problems, condition.Summary)
 		}
+		c.Problems = append(c.Problems, s.gateways.certificateProblems(r.snap, reader.Now)...)
 
 		c.MesosNotes = mesosNotes(r.snap.Connection(core.Mesos).Survey)
 		if len(c.MesosNotes) > 0 { // Otherwise, nothing is missing, and the definitions need not be scanned.

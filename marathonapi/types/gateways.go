@@ -52,6 +52,8 @@ type GatewayReport struct {
 	IsPod bool `json:"pod,omitempty"`
 	// Services is null until the gateway has opened its ports, and for a gateway of an earlier version.
 	Services *GatewayServices `json:"services,omitempty"`
+	// ExpiringCertificate is the first to expire among the certificates for which IsCertificateExpiring holds, or null.
+	ExpiringCertificate *GatewayCertificate `json:"expiringCertificate,omitempty"`
 	// StartedAt is the start of the gateway's process. It distinguishes processes that use the same ID.
 	StartedAt core.Timestamp `json:"startedAt,omitzero"`
 	// Applied is the ID of the last event that the gateway's routes reflect. It is empty until the apps have been read.

@@ -8,10 +8,9 @@ import (
 	"os"
 	"slices"
 	"time"
-)
 
-// A certificate is reported when less than expiryWarning and less than a quarter of its lifetime remain.
-const expiryWarning = 30 * 24 * time.Hour
+	"stadion/marathonapi/types"
+)
 
 // checkCertificateFiles returns the problems that checkExpiry finds in the files. It ignores empty and repeated names.
 func checkCertificateFiles(files []string, now time.Time) (problems []string) {
@@ -67,7 +66,7 @@ func certificateProblem(cert *x509.Certificate, name string, now time.Time) stri
 			subject, cert.NotBefore.UTC().Format(time.RFC3339))
 	case now.After(cert.NotAfter):
 		return fmt.Sprintf("%s expired at %s, unless the clock is wrong. %s", subject, expiry, remedy)
-	case cert.NotAfter.Sub(now) <= min(expiryWarning, cert.NotAfter.Sub(cert.NotBefore)/4):
+	case types.IsCertificateExpiring(cert.NotBefore, cert.NotAfter, now):
 		return fmt.Sprintf("%s expires at %s. %s", subject, expiry, remedy)
 	}
 	return ""

@@ -42,8 +42,8 @@ func (g *fakeGateway) Problems() []routing.Problem {
 
 func (g *fakeGateway) Certificates() []proxy.CertificateInfo {
 	return []proxy.CertificateInfo{
-		{Source: "soon.pem", Names: []string{"shop.example"}, NotAfter: time.Now().AddDate(0, 0, 20)},
-		{Source: "later.pem", Names: []string{"other.example"}, NotAfter: time.Now().AddDate(0, 0, 22)},
+		{Source: "soon.pem", Names: []string{"shop.example"}, NotAfter: time.Now().AddDate(0, 0, 29)},
+		{Source: "later.pem", Names: []string{"other.example"}, NotAfter: time.Now().AddDate(0, 0, 31)},
 	}
 }
 

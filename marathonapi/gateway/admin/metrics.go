@@ -55,7 +55,7 @@ var (
 	problemsMetric    = newGauge("problems", "Labels, routes, ports and certificates that do not work.", "app")
 	expiryMetric      = newGauge("certificate_expiry_timestamp_seconds", "Time at which a certificate expires.",
 		"source")
-	expiringMetric = newGauge("certificates_expiring", "Certificates that expire within 21 days or have expired.")
+	expiringMetric = newGauge("certificates_expiring", "Certificates that expire soon or have expired.")
 
 	apiCurrentMetric  = newGauge("api_current", "Whether the routing table follows the API.")
 	apiStaleMetric    = newGauge("api_stale", "Whether the routes have been out of date for 20 seconds, or the credentials are rejected.")

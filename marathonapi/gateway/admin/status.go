@@ -16,10 +16,8 @@ import (
 	"stadion/core/format"
 	"stadion/marathonapi/gateway/proxy"
 	"stadion/marathonapi/routing"
+	"stadion/marathonapi/types"
 )
-
-// A certificate is reported as expiring if it expires within expiryWarning.
-const expiryWarning = 21 * 24 * time.Hour
 
 // These limits keep the page small. Users can find the omitted rows by searching.
 const (
@@ -55,7 +53,9 @@ var (
 		"style-src 'sha256-" + base64.StdEncoding.EncodeToString(stylesheetHash[:]) + "'"
 )
 
-func isExpiring(cert proxy.CertificateInfo) bool { return time.Until(cert.NotAfter) < expiryWarning }
+func isExpiring(cert proxy.CertificateInfo) bool {
+	return types.IsCertificateExpiring(cert.NotBefore, cert.NotAfter, time.Now())
+}
 
 func targetState(t *proxy.TargetStats) string {
 	switch {

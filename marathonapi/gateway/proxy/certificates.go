@@ -358,9 +358,10 @@ func (p *Proxy) chooseCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate,
 
 // CertificateInfo describes a certificate that the proxy serves.
 type CertificateInfo struct {
-	Source   string // the file, "HAPROXY_SSL_CERT" or "self-signed"
-	Names    []string
-	NotAfter time.Time
+	Source    string // the file, "HAPROXY_SSL_CERT" or "self-signed"
+	Names     []string
+	NotBefore time.Time
+	NotAfter  time.Time
 }
 
 // Certificates lists the loaded certificates, sorted by source.
@@ -368,7 +369,7 @@ func (p *Proxy) Certificates() []CertificateInfo {
 	set := p.certificates.current.Load()
 	var infos []CertificateInfo
 	for _, c := range slices.AppendSeq(slices.Clone(set.defaults), maps.Values(set.byPath)) {
-		infos = append(infos, CertificateInfo{Source: c.source, Names: c.names(), NotAfter: c.Leaf.NotAfter})
+		infos = append(infos, CertificateInfo{Source: c.source, Names: c.names(), NotBefore: c.Leaf.NotBefore, NotAfter: c.Leaf.NotAfter})
 	}
 	slices.SortFunc(infos, func(a, b CertificateInfo) int { return cmp.Compare(a.Source, b.Source) })
 	return slices.CompactFunc(infos, func(a, b CertificateInfo) bool { return a.Source == b.Source })

@@ -10,10 +10,11 @@ import (
 
 func asMember(w *Watcher) {
 	w.config.Member = &Member{ID: "edge:80", Draining: func() []core.InstanceID { return nil },
-		Services:      func() *types.GatewayServices { return nil },
-		TakeResponses: func(map[core.PathID]bool) map[core.PathID][]core.InstanceResponses { return nil },
-		Reach:         func() types.GatewayReach { return types.GatewayReach{} },
-		Describe:      func(bool) (map[core.PathID][]string, map[core.PathID][]types.VersionTraffic) { return nil, nil }}
+		ExpiringCertificate: func() *types.GatewayCertificate { return nil },
+		Services:            func() *types.GatewayServices { return nil },
+		TakeResponses:       func(map[core.PathID]bool) map[core.PathID][]core.InstanceResponses { return nil },
+		Reach:               func() types.GatewayReach { return types.GatewayReach{} },
+		Describe:            func(bool) (map[core.PathID][]string, map[core.PathID][]types.VersionTraffic) { return nil, nil }}
 }
 
 // The stream of a frozen leader stays open, so only a receipt from another term reveals the failover.

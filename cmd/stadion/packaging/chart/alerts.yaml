@@ -184,7 +184,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: 'A certificate of a server expires soon or has expired. Run "stadion cluster".'
+          summary: 'A certificate of a server or a gateway expires soon or has expired. Run "stadion cluster".'
           runbook: /docs/troubleshooting#stadioncertificateexpiring
       - alert: StadionServersDiffer
         expr: max by (job) (marathon_stadion_problems_configuration_gauge) > 0
@@ -239,7 +239,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} certificates of the gateway {{ $labels.instance }} expire within 21 days or have expired."
+          summary: "{{ $value }} certificates of the gateway {{ $labels.instance }} expire soon or have expired."
           runbook: /docs/troubleshooting#stadiongatewaycertificateexpiring
       - alert: StadionWritesSlow
         # The duration exceeds the range, so that one slow write in a quiet cluster does not fire the alert.
