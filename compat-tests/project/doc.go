@@ -3,6 +3,7 @@
 // dumps it and deletes everything. It reads its commands from the first part of the manual's page project.md. TestProduction_Slow runs
 // the second part on machines in Linux namespaces, which requires root. TestLeaveMesos continues from there with the page
 // kubernetes.md. "make test-long LONG=leave-mesos" runs it. Both use a real Mesos if STADION_MESOS is set.
+// TestGoLive continues with the page go-live.md instead, and is the long test go-live.
 //
 // To run the first test on your cluster, build and push the image in the shop's directory web, and name the server and a gateway:
 //

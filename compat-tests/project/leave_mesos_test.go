@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	isLong    = flag.Bool("project.long", false, "run TestLeaveMesos, which takes about 20 minutes")
+	isLong    = flag.Bool("project.long", false, "run TestLeaveMesos and TestGoLive, which take about 20 minutes each")
 	volumeMiB = flag.Int("project.volume", 1024, "MiB of random data in the volume that moves over 50 Mbit/s")
 )
 

@@ -50,21 +50,27 @@ func TestProduction_Slow(t *testing.T) {
 		return
 	}
 
+	releaseToProduction(t)
+}
+
+// releaseToProduction starts the machines and runs the second part of the page.
+func releaseToProduction(t *testing.T) (agent *harness.Machine, servers []*harness.Machine) {
 	harness.StartHub(t)
 	for _, program := range []string{"dockerd", "docker-registry", "openssl", "update-ca-certificates"} {
 		harness.RequireProgram(t, program)
 	}
 	onLaptop, g := readGuide(t)
 
-	agent := startAgent(t, "/var/lib/mesos", harness.Run(t, "", "images/build.py"))
+	agent = startAgent(t, "/var/lib/mesos", harness.Run(t, "", "images/build.py"))
 	runBlock(t, agent, "/run", onLaptop.next(t, "stadion init"))
 
-	setUpCluster(t, g, agent)
+	servers, _ = setUpCluster(t, g, agent)
 
 	for _, phrase := range []string{"docker tag", "release.sh production", "stadion token create"} {
 		runBlock(t, agent, "/run/shop", g.next(t, phrase), "registry.example.com", "127.0.0.1:5000")
 	}
 	g.checkFinished(t)
+	return agent, servers
 }
 
 // startAgent starts a machine with a Mesos master, an agent, and a Docker daemon that has the images of an archive.
@@ -79,7 +85,7 @@ func startAgent(t *testing.T, workDir, images string) *harness.Machine {
 		start = startRealMesos
 	}
 	agent.Run(fmt.Sprintf(`cd /run
-		host=%s work=%s programs=%s resources='cpus:4;mem:4096;disk:10000;ports:[31000-31999]'
+		host=%s work=%s programs=%s resources='cpus:4;mem:4096;disk:20000;ports:[31000-31999]'
 		%s`, agent.Host, workDir, programs, start))
 
 	agent.Await("ss -tln | grep -q :5050")

@@ -11,7 +11,7 @@ var questions = [][2]string{
 	{"How do I run a Docker container?", "containers containers#deploy-a-docker-image"},
 	{"How do I pull an image from a private registry?", "containers#private-registries"},
 	{"How do I give my app time to shut down gracefully?", "health-checks#graceful-shutdown health-checks#give-an-app-time-to-shut-down"},
-	{"letsencrypt", "load-balancing#serve-apps-with-https-certificates"},
+	{"letsencrypt", "go-live#get-certificates-that-renew-themselves"},
 	{"How long are logs kept?", "alerts#how-long-logs-and-history-are-kept"},
 	{"How much memory does the server need?", "budgets budgets#how-much-memory-cpu-and-disk-a-server-needs"},
 	{"How do I roll back a bad deployment?", "deployments deployments#roll-back"},
