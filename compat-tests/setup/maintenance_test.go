@@ -112,6 +112,7 @@ func TestRemovedAndPurgedMachinesStartOver(t *testing.T) {
 	first.Run("stadion setup remove " + edge.Host + "; stadion setup remove " + second.Host)
 	second.Await(erased)
 	edge.Await(erased)
+	edge.Run("systemctl disable --now stadion-gateway") // A removed gateway serves its last routes until the operator stops it.
 
 	purge, err := filepath.Abs("../../cmd/stadion/packaging/scripts/postremove.sh")
 	if err != nil {

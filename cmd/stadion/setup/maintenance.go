@@ -183,7 +183,8 @@ func (m Maintenance) printNextStep(ctx context.Context, cluster *installation.Cl
 	}
 	haveServersChanged := roleFlag != gatewayOnlyFlag
 	if haveServersChanged && settings.Flag("master") != "" {
-		fmt.Fprintln(m.Out, "\nThe agents' join command names the servers, so the boot script of new agents must change.\n"+bootScriptAdvice)
+		fmt.Fprintln(m.Out, "\nThe agents' join command names the servers, so the boot script of new agents must change.")
+		fmt.Fprintln(m.Out, bootScriptAdvice)
 	}
 
 	if !shouldInvite {
