@@ -299,3 +299,16 @@ func TestKilledInstanceIsNoCapacityDuringItsDelay(t *testing.T) {
 		}
 	}
 }
+
+func TestUpgradeDoesNotTakeOverRequestedKill(t *testing.T) {
+	const oneByOne = `"upgradeStrategy":{"minimumHealthCapacity":0.5,"maximumOverCapacity":0}`
+	r := newRig(t, withDefaultKillDelay)
+	ids := r.deployRunning(routedApp("v1", 2, oneByOne))
+	r.catchUp("a")
+	r.mustRequest(KillInstances{IDs: ids[:1]})
+	r.put(routedApp("v2", 2, oneByOne))
+
+	if killed := kills(r.wait(2 * core.GatewayTimeout)); len(killed) == 0 {
+		t.Error("the task that a user has killed is kept for a stale gateway")
+	}
+}

@@ -137,6 +137,12 @@ func (m *Machine) stopInstance(i *core.Instance, reason string, permanent bool) 
 		goal = core.GoalStopped
 	}
 
+	// A replaced instance may be kept for a stale gateway, which must not undo a kill that a user has already requested.
+	isKilledByUser := i.Condition == core.Running && i.KillReason == core.KilledByUser
+	if isKilledByUser && !permanent {
+		reason = core.KilledByUser
+	}
+
 	m.setGoal(i, goal, reason)
 }
 
