@@ -25,7 +25,7 @@ var routed = []mutation{
 	{"serve clients outside the allowed networks", "gateway", "marathonapi/gateway/proxy/http.go",
 		"case !x.isClientAllowed():", "case false:", []string{proxy}},
 	{"trust X-Forwarded-Proto from every client", "gateway", "marathonapi/gateway/proxy/http.go",
-		"return x.trusted && strings.EqualFold(", "return strings.EqualFold(", []string{proxy}},
+		"(x.trusted && x.claimsHTTPS())", "x.claimsHTTPS()", []string{proxy}},
 	{"serve a route whose restriction cannot be applied", "gateway", "marathonapi/routing/labels.go",
 		"s.backend.DenyAll = true", "s.backend.DenyAll = false", []string{routing}},
 	{"let Traefik's labels bypass a restriction", "gateway", "marathonapi/routing/labels.go",
