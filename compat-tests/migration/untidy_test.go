@@ -6,11 +6,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"stadion/compat-tests/harness"
 )
 
-// testUntidyEstate takes over and hands back a cluster with a crash loop, stuck deployments and a lost agent.
+// testUntidyEstate takes over and hands back a cluster with a crash loop, stuck deployments, a lost agent and a writer.
 func testUntidyEstate(t *testing.T, zooKeeper string) {
 	faultsPort := fmt.Sprint(harness.NewPorts(t).Next(t))
 	c := &cluster{T: t, version: newVersion, zooKeeper: zooKeeper, mesosFlags: []string{"--agents", "2", "--faults_port", faultsPort}}
@@ -20,6 +21,12 @@ func testUntidyEstate(t *testing.T, zooKeeper string) {
 	m := c.startMarathon()
 	c.deployUntidyEstate(m.API, harness.NewAPI(t, "http://127.0.0.1:"+faultsPort))
 	kept := c.awaitNewTask("kept")
+
+	w := &writer{marathon: m}
+	w.write()
+	stopWriter := w.writeEvery(2 * time.Second)
+	defer stopWriter()
+
 	api := harness.NewAPI(c, harness.Start(c, c.serverArgs(c.ports.Next(c), "--takeover_from", "http://"+m.address)...).Ready())
 
 	// The cluster's status names the reason for which the revert refuses.
@@ -30,7 +37,13 @@ func testUntidyEstate(t *testing.T, zooKeeper string) {
 	c.awaitResponse(api, "/v2/apps/two", `"deployments":[]`)
 	stadions := slices.Concat(c.tasksOf("one"), c.tasksOf("two"))
 
+	w.write()
+	w.expectWrites(api)
+
 	output := c.expectExit(0, c.revertArgs("--force"), "Marathon is in charge again")
+	stopWriter()
+	w.expectLastWrite(m.API)
+
 	_, broken, _ := strings.Cut(output, "were already unhealthy")
 	c.expectPhrases(broken, "app /crashing", "app /huge", "app /stranded", "app /stuck")
 	if strings.Contains(output, "The cluster has changed") || strings.Contains(output, "Restarting") {

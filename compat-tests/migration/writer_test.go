@@ -29,7 +29,7 @@ func (w *writer) write() {
 	defer w.mu.Unlock()
 
 	w.writes++
-	cmd := fmt.Sprint("sleep ", w.writes)
+	cmd := fmt.Sprintf("sleep %06d", w.writes) // Later commands sort last.
 	res, err := w.marathon.Try(http.MethodPut, "/v2/apps"+writtenApp+"?force=true", sleeper(writtenApp, 0, object{"cmd": cmd}))
 	if err == nil && res.Status/100 == 2 {
 		w.acknowledged = append(w.acknowledged, cmd)
@@ -55,6 +55,9 @@ func (w *writer) writeEvery(interval time.Duration) (stop func()) {
 
 // expectWrites checks that the history behind api has every acknowledged write, and that the newest one is current.
 func (w *writer) expectWrites(api *harness.API) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
 	var list struct{ Versions []string }
 	api.Get("/v2/apps"+writtenApp+"/versions", &list)
 	isStored := map[string]bool{}
@@ -75,6 +78,15 @@ func (w *writer) expectWrites(api *harness.API) {
 	api.Get("/v2/apps"+writtenApp, &current)
 	if current.App.Version != list.Versions[0] {
 		c.Errorf("the current version is %s, want the first of %s", current.App.Version, list.Versions)
+	}
+}
+
+// expectLastWrite checks that the current definition is not older than the last acknowledged write. A revert returns no history.
+func (w *writer) expectLastWrite(api *harness.API) {
+	var current struct{ App struct{ Cmd string } }
+	api.Get("/v2/apps"+writtenApp, &current)
+	if last := w.acknowledged[len(w.acknowledged)-1]; current.App.Cmd < last {
+		w.marathon.cluster.Errorf("the command is %q, although %q was acknowledged", current.App.Cmd, last)
 	}
 }
 
