@@ -50,15 +50,23 @@ func (c *converger) reapply(ctx context.Context, m *marathonState) (waiting []st
 		return nil, err
 	}
 
+	c.updateLaunching(m)
 	for _, batch := range c.plan.batches {
 		if err := c.reapplyBatch(ctx, batch, m, obstacles); err != nil {
 			return nil, err
 		}
 	}
 
-	if err := c.reapplyEach(ctx, c.plan.changes, m, obstacles); err != nil {
+	awaitWipe := c.startWipe(ctx, m)
+	err = c.reapplyEach(ctx, c.plan.changes, m, obstacles)
+	wipeErr := awaitWipe()
+	if err != nil {
 		return nil, err
 	}
+	if wipeErr != nil {
+		waiting = append(waiting, fmt.Sprintf("the removal of terminated instances (%v)", wipeErr))
+	}
+
 	if len(obstacles) == 0 {
 		c.reapplyRejected(ctx)
 	}

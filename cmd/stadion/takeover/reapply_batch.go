@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
 	"slices"
+	"time"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -17,6 +19,17 @@ import (
 
 // maxBatchAttempts is the number of failed requests after which an app is sent alone.
 const maxBatchAttempts = 3
+
+// Since 1.8, Marathon adds instances to its launch queue for one app at a time. A deployment repeats an addition that has waited
+// for some seconds, and every repetition takes effect. One request for 1,200 instances has thus created over 6,000.
+const (
+	// maxLaunching limits the instances of the apps that have been sent in batches and have no new task yet.
+	maxLaunching = 150
+	// launchTimeout is how long an app counts against maxLaunching, because it may never find an agent.
+	launchTimeout = 20 * time.Second
+)
+
+var errLaunching = errors.New("earlier changes are still being launched")
 
 // isUrgent reports whether an item must precede the batches. An old version does the most damage on a volume, and groups decide
 // the roles and dependencies of their apps.
@@ -30,7 +43,7 @@ func (p *revertPlan) isUrgent(it item) bool {
 	return isExclusive(p.before[it]) || isExclusive(p.wanted[it])
 }
 
-// addBatches groups the new and released stateless apps into as few requests as possible. One request starts one deployment.
+// addBatches groups the new and released stateless apps that may share a request. One request starts one deployment.
 //
 // A deployment handles one layer of dependencies at a time, and Marathon would meanwhile relaunch the old versions of the later
 // layers. A degraded app may never finish its deployment, and would keep the healthy apps locked.
@@ -71,6 +84,13 @@ func (c *converger) reapplyBatch(ctx context.Context, batch []item, m *marathonS
 		}
 		return m.deploymentOf(it.id) != nil || c.isOnlyScaled(it, c.plan.wanted[it])
 	})
+
+	admitted := c.countAdmitted(apps)
+	for _, it := range apps[admitted:] {
+		obstacles[it] = errLaunching
+	}
+	apps = apps[:admitted]
+
 	if len(apps) < 2 {
 		return c.reapplyEach(ctx, apps, m, obstacles)
 	}
@@ -92,6 +112,41 @@ func (c *converger) reapplyBatch(ctx context.Context, batch []item, m *marathonS
 		obstacles[it] = err
 	}
 	return nil
+}
+
+// countAdmitted returns how many of the first apps can be sent now. The last of them may exceed maxLaunching, so that an app of
+// any size gets its turn.
+func (c *converger) countAdmitted(apps []item) int {
+	if c.record.Version.Before(core.Compat1_8) {
+		return len(apps)
+	}
+
+	instances := 0
+	for it := range c.launching {
+		instances += c.plan.wanted[it].InstanceCount()
+	}
+	if instances > maxLaunching/2 { // Filling every small gap would use up Marathon's limit on deployments.
+		return 0
+	}
+
+	for n, it := range apps {
+		if instances >= maxLaunching {
+			return n
+		}
+		instances += c.plan.wanted[it].InstanceCount()
+	}
+	return len(apps)
+}
+
+// updateLaunching forgets the apps whose additions to the launch queue Marathon has processed.
+func (c *converger) updateLaunching(m *marathonState) {
+	maps.DeleteFunc(c.launching, func(it item, sentAt time.Time) bool {
+		if m.specs[it] == nil || m.deploymentOf(it.id) == nil || time.Since(sentAt) >= launchTimeout {
+			return true
+		}
+		launched, _, outdated := c.countInstances(it, m.specs[it])
+		return launched > outdated
+	})
 }
 
 // reapplyRejected sends all rejected apps in one request, because apps that have swapped their service ports are valid only
@@ -141,6 +196,7 @@ func (c *converger) putApps(ctx context.Context, apps []item) error {
 
 	for _, it := range untouched {
 		c.settle(it)
+		c.launching[it] = time.Now()
 	}
 
 	// A failed attempt can leave a version behind, which would look like a user's change.

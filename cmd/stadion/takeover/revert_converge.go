@@ -46,6 +46,9 @@ type converger struct {
 	restarted []string       // the apps that this round has restarted
 	unchecked []batchWrite   // the batches of this round that checkBatchWrites has not seen
 
+	launching    map[item]time.Time       // when each app that counts against maxLaunching was sent
+	terminatedOf map[core.PathID][]string // see revertPlan.groupTerminatedTasks
+
 	hasReapplied     bool // every change has had its first attempt
 	hasProgressed    bool // an item has been settled in this round
 	hasTriedTogether bool // reapplyRejected has run since the last item was settled
@@ -67,6 +70,9 @@ func newConverger(rv *reverter) *converger {
 		verified: map[item]core.Timestamp{},
 		stalled:  map[item]int{},
 		restarts: map[item]int{},
+
+		launching:    map[item]time.Time{},
+		terminatedOf: rv.plan.groupTerminatedTasks(),
 	}
 }
 
@@ -160,7 +166,7 @@ func (c *converger) reportFailures(ctx context.Context) error {
 // runRound compares the three states once, sends the necessary requests, and describes everything that has not finished.
 // It returns an error only if further rounds are useless.
 func (c *converger) runRound(ctx context.Context) (waiting []string, err error) {
-	m, err := readMarathon(ctx, c.marathon)
+	m, err := c.readState(ctx)
 	if isDenied(err) {
 		return nil, err
 	}
@@ -168,17 +174,14 @@ func (c *converger) runRound(ctx context.Context) (waiting []string, err error) 
 		return []string{"a response (" + err.Error() + ")"}, nil
 	}
 
-	// The checks come before the writes, because m is outdated afterwards. In the first round, their repairs must not delay the
-	// changes, which have to arrive before Marathon's reconciliation.
-	checksOnlyUrgent := !c.hasReapplied && len(c.plan.batches) > 0
-	waiting, isServing := c.checkSpecs(ctx, m, checksOnlyUrgent)
-
+	// The checks come before the writes, because m is outdated afterwards.
+	waiting, isServing := c.checkSpecs(ctx, m)
 	c.cancelIdleDeployments(ctx, m)
 
 	c.hasProgressed = false
 	unsent, err := c.reapply(ctx, m)
 	c.hasReapplied = true
-	if c.hasProgressed || checksOnlyUrgent {
+	if c.hasProgressed || m.isPartial {
 		unsent = append(unsent, "Marathon to deploy the changes")
 	}
 
@@ -199,13 +202,41 @@ func (c *converger) runRound(ctx context.Context) (waiting []string, err error) 
 	return c.checkStadionTasks(ctx, m), nil
 }
 
+// readState reads Marathon for one round. A newly elected Marathon needs seconds to list all tasks, and the batches have to arrive
+// before its reconciliation. The very first round therefore reads only the items that cannot run twice and are waiting for a relaunch.
+func (c *converger) readState(ctx context.Context) (*marathonState, error) {
+	isFirstRound := !c.hasReapplied && len(c.record.Progress) == 0
+	if !isFirstRound || len(c.plan.batches) == 0 {
+		return readMarathon(ctx, c.marathon)
+	}
+
+	m := &marathonState{specs: map[item]*marathonSpec{}, isPartial: true}
+	for _, it := range c.plan.specs {
+		awaitsRelaunch := !c.plan.isChanged[it] && len(c.terminatedOf[it.id]) > 0
+		if !awaitsRelaunch || !c.plan.isUrgent(it) {
+			continue
+		}
+
+		spec, err := readSpec(ctx, c.marathon, it)
+		if err != nil {
+			return nil, fmt.Errorf("read %s in Marathon: %w", it, err)
+		}
+		m.specs[it] = spec
+	}
+
+	if err := getWithRetries(ctx, c.marathon, "/v2/deployments", &m.deployments); err != nil {
+		return nil, fmt.Errorf("read Marathon: %w", err)
+	}
+	return m, nil
+}
+
 // checkSpecs checks the apps and pods whose definitions Marathon has. It returns their problems, and whether all can serve.
-func (c *converger) checkSpecs(ctx context.Context, m *marathonState, onlyUrgent bool) (problems []string, isServing bool) {
+func (c *converger) checkSpecs(ctx context.Context, m *marathonState) (problems []string, isServing bool) {
 	c.broken, c.restarted = nil, nil
 	isServing = true
 	for _, it := range c.plan.specs {
 		isUnsent := c.plan.isChanged[it] && !c.isSettled(it)
-		if isUnsent || (onlyUrgent && !c.plan.isUrgent(it)) {
+		if isUnsent {
 			continue
 		}
 
@@ -278,11 +309,8 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 	terminated := c.listTerminated(spec)
 	launched, healthy, outdated := c.countInstances(it, spec)
 
-	// Marathon relaunches a killed instance in that instance's version, so a release whose deployment was canceled needs a restart.
-	isStatelessRelease := it.kind == kindApp && c.plan.isReconfigured(it) && !c.plan.isUrgent(it)
-	wasCanceled := d == nil && outdated > 0 && len(terminated) > 0
-	if isStatelessRelease && wasCanceled && c.restarts[it] < maxRestarts {
-		return c.resumeRelease(ctx, it, stalled)
+	if len(terminated) > 0 && c.needsWipe(it) {
+		return "removing terminated instances"
 	}
 
 	// Marathon resolves a task ID to its instance, so naming a task that it has already replaced would kill the replacement.
@@ -356,18 +384,6 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 		return err.Error()
 	}
 	return fmt.Sprintf("%d desired, %d healthy, %d in an old version", spec.desired, healthy, outdated)
-}
-
-// resumeRelease restarts an app whose deployment has been canceled, and returns its status. It waits for a second round, because
-// a deployment can also finish between the reads of one round.
-func (c *converger) resumeRelease(ctx context.Context, it item, stalled int) string {
-	c.stalled[it] = stalled
-	if stalled > 1 {
-		if err := c.restart(ctx, it, ""); err != nil {
-			return err.Error()
-		}
-	}
-	return "old instances without a deployment"
 }
 
 // unblockDeployment repairs a deployment that would never finish. The stalled argument is the number of rounds for which the

@@ -48,6 +48,9 @@ type estateMarathon struct {
 func (m *estateMarathon) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	switch p := r.URL.Path; {
+	case p == "/v2/tasks/delete":
+	case p == "/v2/apps" && r.Method == http.MethodGet && !r.URL.Query().Has("id"):
+		w.WriteHeader(http.StatusForbidden) // The first round has no time to list all tasks.
 	case r.Method != http.MethodGet:
 		m.write(w, r)
 	case p == "/v2/apps", p == "/v2/groups":
@@ -120,15 +123,62 @@ func TestRevertSendsReleasesTogether(t *testing.T) {
 	}
 }
 
-func TestCanceledReleaseIsRestartedWithoutRelaunchingOldInstances(t *testing.T) {
-	m := &fakeMarathon{app: newRelease + `,"tasks":[` + runningTask("dead", 1) + "]", version: 3}
-	rv := newTestReverter(t, m, oldRelease, newRelease)
-	rv.plan.terminatedTasks = map[core.TaskID]bool{"dead": true}
+func TestRevertWipesOnlyTheTerminatedInstancesOfStatelessReleases(t *testing.T) {
+	const (
+		dead   = "a.instance-1._app.1"
+		volume = `,"container":{"type":"MESOS","volumes":[{"containerPath":"d","mode":"RW","persistent":{"size":1}}]}`
+	)
+	for name, test := range map[string]struct {
+		before, after string
+		version       core.CompatVersion
+		deployments   string
+		wipes         int
+	}{
+		"released":     {oldRelease, newRelease, core.Compat1_8, "", 2},
+		"locked":       {oldRelease, newRelease, core.Compat1_8, `{"affectedApps":["/a"]}`, 0},
+		"scaled":       {oldRelease, `"cmd":"v1","instances":2`, core.Compat1_8, "", 0},
+		"resident":     {oldRelease + volume, newRelease + volume, core.Compat1_8, "", 0},
+		"was resident": {oldRelease + volume, newRelease, core.Compat1_8, "", 0},
+		"old Marathon": {oldRelease, newRelease, core.Compat1_6, "", 0},
+	} {
+		tasks := `,"tasks":[` + runningTask(dead, 1) + "," + runningTask("a.instance-2._app.1", 1) + "]"
+		m := &fakeMarathon{app: test.before + tasks, version: 1, deployments: test.deployments}
+		rv := newTestReverter(t, m, test.before, test.after)
+		rv.record.Version = test.version
+		rv.plan.terminatedTasks = map[core.TaskID]bool{dead: true}
 
-	_, _ = runRounds(t, rv, 3)
-	if got := strings.Join(m.writes, "\n"); got != "POST /v2/apps/a/restart { 0 []}" {
-		t.Errorf("the revert sent %q, want only a restart", got)
+		// The fake keeps listing the instance, so the second round repeats the wipe.
+		_, _ = runRounds(t, rv, 2)
+		got := strings.Join(m.writes, "\n")
+		if strings.Count(got, "wipe") != test.wipes || strings.Count(got, "wipe=true { 0 ["+dead+"]}") != test.wipes {
+			t.Errorf("%s: the revert sent %q, want %d wipes of %s", name, got, test.wipes, dead)
+		}
 	}
+}
+
+func TestRevertLimitsTheInstancesThatMarathonHasToQueue(t *testing.T) {
+	c := newConverger(newTestReverter(t, &estateMarathon{}, "", ""))
+	c.plan = planForEstate(estateAt(3, 4))
+	m := &marathonState{specs: map[item]*marathonSpec{}}
+	for it, spec := range c.plan.wanted {
+		c.plan.wanted[it] = spec.WithInstances(maxLaunching / 2)
+		m.specs[it] = &marathonSpec{}
+	}
+
+	expectWaiting := func(when string, want int) {
+		t.Helper()
+		if waiting, err := c.reapply(t.Context(), m); err != nil || len(waiting) != want {
+			t.Fatalf("%s, the revert waits for %q (%v), want %d apps", when, waiting, err, want)
+		}
+	}
+	expectWaiting("at first", 2)
+
+	m.deployments = []marathonDeployment{{AffectedApps: []core.PathID{"/0", "/1"}}}
+	expectWaiting("before any launch", 2)
+
+	m.specs[item{kindApp, "/0"}].instances = []marathonInstance{{version: 5}}
+	c.launching[item{kindApp, "/1"}] = time.Now().Add(-launchTimeout)
+	expectWaiting("after a launch and a timeout", 0)
 }
 
 // A starved Marathon 1.11 launched the instances of two apps twice, and never finished the deployment of their batch.

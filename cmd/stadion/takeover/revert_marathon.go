@@ -21,6 +21,7 @@ import (
 type marathonState struct {
 	specs       map[item]*marathonSpec
 	deployments []marathonDeployment
+	isPartial   bool // specs lacks the stateless apps and pods; see converger.readState
 }
 
 // marathonSpec is an app or pod in Marathon.

@@ -137,7 +137,7 @@ type revertPlan struct {
 	wantedGroups   map[core.PathID]core.Group
 	specs          []item        // the keys of before and wanted, sorted
 	changes        []item        // the items that differ from the baseline
-	batches        [][]item      // the changes that share a request
+	batches        [][]item      // the changes that may share a request
 	isChanged      map[item]bool // the elements of changes
 	shrunkCounts   map[item]int  // the number of lines in shrunk for each app or pod
 	proven         map[item]int  // the number of available instances of the apps and pods in degraded and unfinished

@@ -65,10 +65,10 @@ func (p *revertPlan) printWarnings(out io.Writer) {
 func (p *revertPlan) printLosses(out io.Writer) {
 	printExamples(out, "Apps and pods that will be interrupted unless Marathon delays its first reconciliation", p.atRisk,
 		"Marathon kills these instances at that reconciliation, by default 15 seconds after its election, and runs the",
-		"version from the takeover if a change has not arrived by then. To avoid both, restart every Marathon standby",
-		fmt.Sprintf("with --reconciliation_initial_delay %d before the revert, or with a higher value if these apps need",
+		"version from the takeover until it has processed an app's change. That takes minutes for hundreds of apps.",
+		fmt.Sprintf("To avoid both, restart every Marathon standby with --reconciliation_initial_delay %d before the revert,",
 			p.safeDelay.Milliseconds()),
-		"longer to start. The agents need room for both sets of instances.")
+		"or with a higher value if these apps need longer to start. The agents need room for both sets of instances.")
 	printList(out, `Apps and pods whose relaunched instances stop at once (run "stadion restart" for them first)`, p.relaunched)
 	printList(out, "Job runs that will be killed (suspend their jobs and let the runs finish to avoid this)", p.killedRuns)
 	printList(out, "Unknown tasks that Marathon will kill without replacing them", p.unknownTasks)
