@@ -38,8 +38,12 @@ func (c *converger) startWipe(ctx context.Context, m *marathonState) (wait func(
 // needsWipe reports whether the terminated instances of an item are wiped instead of killed. A wipe destroys volumes, so this
 // never applies to an app that is or was resident.
 func (c *converger) needsWipe(it item) bool {
-	isStatelessRelease := it.kind == kindApp && c.plan.isReconfigured(it) && !c.plan.isUrgent(it)
-	return isStatelessRelease && c.isSettled(it) && c.record.Version.AtLeast(core.Compat1_8)
+	return c.plan.isStatelessRelease(it) && c.isSettled(it) && c.record.Version.AtLeast(core.Compat1_8)
+}
+
+// isStatelessRelease reports whether an item is an app that may run twice and has a new configuration.
+func (p *revertPlan) isStatelessRelease(it item) bool {
+	return it.kind == kindApp && p.isReconfigured(it) && !p.isUrgent(it)
 }
 
 // groupTerminatedTasks returns the sorted IDs of the terminated tasks of each app and pod.

@@ -391,6 +391,9 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 func (c *converger) unblockDeployment(ctx context.Context, it item, m *marathonState, stalled int) error {
 	spec := m.specs[it]
 	blocking := c.listBlocking(it, spec)
+	if len(blocking) == 0 && !m.deploymentOf(it.id).awaitsReadiness() {
+		blocking = c.listOverlooked(it, spec)
+	}
 
 	// A busy Marathon 1.4 can drop a launch from its queue. Forcing a restart harms nothing if no app of the deployment is half done.
 	isDownOrComplete := func(it item, spec *marathonSpec) bool { return len(spec.instances) == 0 || c.isNoWorse(it, spec) }
@@ -503,6 +506,22 @@ func (c *converger) listBlocking(it item, spec *marathonSpec) (ids []string) {
 		// A healthy instance is returned only if it is the first, so that a replicated database does not lose all nodes at once.
 		mayStop := !i.isHealthy || len(ids) == 0
 		if mayStop && !i.isUnreachable && !hasRunSinceTakeover {
+			ids = append(ids, i.id)
+		}
+	}
+	return ids
+}
+
+// listOverlooked returns the old instances of a released stateless app that already has enough healthy new ones. Before 1.8,
+// a deployment never kills an old instance that was launched just after the deployment had begun.
+func (c *converger) listOverlooked(it item, spec *marathonSpec) (ids []string) {
+	_, healthy, _ := c.countInstances(it, spec)
+	if !c.plan.isStatelessRelease(it) || healthy < spec.desired || c.record.Version.AtLeast(core.Compat1_8) {
+		return nil
+	}
+
+	for _, i := range spec.instances {
+		if c.isOutdated(it, spec, i) && !i.isUnreachable && !c.plan.known.Tasks[i.task] {
 			ids = append(ids, i.id)
 		}
 	}

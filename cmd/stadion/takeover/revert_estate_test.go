@@ -181,6 +181,20 @@ func TestRevertLimitsTheInstancesThatMarathonHasToQueue(t *testing.T) {
 	expectWaiting("after a launch and a timeout", 0)
 }
 
+func TestRevertKillsAnOldInstanceThatTheDeploymentHasOverlooked(t *testing.T) {
+	for replacement, want := range map[string]string{"": "", "," + runningTask("new", 3): "POST /v2/tasks/delete { 0 [old]}"} {
+		m := &fakeMarathon{app: newRelease + `,"tasks":[` + runningTask("old", 1) + replacement + "]",
+			version: 3, deployments: `{"id":"d","affectedApps":["/a"]}`}
+		rv := newTestReverter(t, m, oldRelease, newRelease)
+		rv.record.Version = core.CompatOldest
+
+		_, _ = runRounds(t, rv, stalledRounds+2)
+		if got := strings.Join(m.writes, "\n"); got != want {
+			t.Errorf("the revert sent %q, want %q", got, want)
+		}
+	}
+}
+
 // A starved Marathon 1.11 launched the instances of two apps twice, and never finished the deployment of their batch.
 func TestRevertRepairsADoubleLaunch(t *testing.T) {
 	const two = `"cmd":"v2","instances":2`
