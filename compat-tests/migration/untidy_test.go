@@ -24,10 +24,11 @@ func testUntidyEstate(t *testing.T, zooKeeper string) {
 
 	w := &writer{marathon: m}
 	w.write()
-	stopWriter := w.writeEvery(2 * time.Second)
-	defer stopWriter()
-
+	m.afterRead.Store(new(w.write)) // A periodic writer would spoil every attempt on a busy machine.
 	api := harness.NewAPI(c, harness.Start(c, c.serverArgs(c.ports.Next(c), "--takeover_from", "http://"+m.address)...).Ready())
+
+	stopWriter := w.writeEvery(5 * time.Second)
+	defer stopWriter()
 
 	// The cluster's status names the reason for which the revert refuses.
 	c.expectExit(exitFlag, c.revertArgs(), "app /stuck: Marathon may kill the serving instances")
