@@ -42,7 +42,7 @@ apps are interrupted:
  2. Remove the fence.
  3. Compare each app, pod and group in the baseline, in Stadion and in Marathon. Send Stadion's change only if Marathon
     still has the baseline, and record the item as settled. Apps that cannot run twice come first. The released
-    stateless apps follow in a few batches, because Marathon relaunches the old version of any app that arrives late.
+    stateless apps follow in batches, because Marathon relaunches the old version of any app that arrives late.
  4. Name the terminated tasks that Marathon believes to be running, so that it starts their replacements at once.
  5. Repeat steps 3 and 4 until no app or pod is worse off than under Stadion, and Marathon has killed Stadion's remaining tasks.
 
