@@ -67,7 +67,8 @@ func checkEverydayWork(c *cluster) string {
 	c.history.Verify(c.t)
 	for _, p := range l.protocols {
 		if total, failures := l.countRequests(p.name, true); total == 0 || len(failures) > 0 {
-			c.t.Errorf("%d of %d %s requests failed after the fault, want none:\n%s", len(failures), total, p.name, describeFailures(failures))
+			c.t.Errorf("%d of %d %s requests failed after the fault, want none:\n%s",
+				len(failures), total, p.name, describeFailures(failures))
 		}
 	}
 	return fmt.Sprintf("the last release took %s, and a new agent %s", seconds(released.Sub(l.start)), seconds(joined.Sub(released)))
