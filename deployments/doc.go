@@ -62,17 +62,24 @@ The steps use a pause between batches as their example.
 
  1. Decide where the rule applies. nextRestart serves upgrades, rollbacks, moves, drains and restarts beside a canary, and it
     cannot recognize a rollback. Give SpecView a field for the rule's input, and set it in observed.ActionView, which has the
-    deployment. A drain has no deployment. Deployment.Kind.GoesBack identifies a rollback, and Deployment.IsMove a move. A rule
-    that slows an upgrade must not slow those, because they end an outage or a maintenance. Also clear the field where canary.go
-    derives the view of the stable version.
- 2. Derive times from stored fields, such as Instance.Since, so that a new leader reaches the same decision. Set
+    deployment. Deployment.Kind.GoesBack identifies a rollback, and Deployment.IsMove a move. A rule that slows an upgrade must
+    not slow those. Also clear the field where canary.go derives the view of the stable version.
+ 2. Do not delay a maintenance. A drain has no deployment, but it waits for the deployment that locks the spec. Disable the rule
+    while state.View.MustLeaveAgent is true for an instance of the spec.
+ 3. Apply the rule in restart.go. The planner has no batches, only budgets that it computes for each decision. To delay kills,
+    lower the quota in makeRoom after breakDeadlock, which would otherwise take the wait for a deadlock and exceed a budget.
+ 4. Derive times from stored fields, so that a new leader reaches the same decision. Ignore times after SpecView.Now, which come
+    from another leader's clock. Instance.Since does not change when a health check that the server runs begins to pass. To
+    measure from that moment, follow leader/observed/healthy_time.go, whose period starts again after a failover. Set
     Decision.RecheckAt to the end of a wait, because no event will report it.
- 3. Add a deliberate wait to SpecView.PlannedWaitMs. Otherwise, the wait is reported as a stall, and the progress deadline rolls
+ 5. Add a deliberate wait to SpecView.PlannedWaitMs. Otherwise, the wait is reported as a stall, and the progress deadline rolls
     back a good release. A timeout in the rollback policy includes all waiting, so say that in the manual.
- 4. Give the wait a WaitReason. It needs entries in waitReasons (marathonapi/explain/reasons.go), waitDescriptions
-    (leader/machine/release_failure.go) and TestReasons (leader/machine), and a heading in the manual's troubleshooting.md.
- 5. Test the rule with the machine, starting from a test in leader/machine/drain_test.go. Cover a drain, a rollback, a failover,
-    and a wait that is longer than the progress deadline. Then add a scenario to leader/machine/explorer/scenarios_test.go.
+ 6. Report the wait with a WaitReason in progress.setWaitReason. It needs entries in waitReasons (marathonapi/explain/reasons.go),
+    waitDescriptions (leader/machine/release_failure.go) and inDeployments (leader/machine/reasons_test.go), and a heading in the
+    manual's troubleshooting.md.
+ 7. Test the rule in leader/machine, starting from healthy_time_test.go and drain_test.go. Cover a drain with and without a
+    running upgrade, a rollback, a move, a failover, an HTTP health check that passes late, and a wait that is longer than the
+    progress deadline and the stall timeout. Then add a scenario to leader/machine/explorer/scenarios_test.go.
 
 A rule that is on by default changes the timing for existing scripts. It must pass compat-tests/recorded/sequences and
 compat-tests/recorded/impatient.

@@ -478,7 +478,9 @@ func TestReasons(t *testing.T) {
 				want) {
 				t.Errorf("log: %q, explain: %q", got, want)
 			}
-			r.m.cfg.StallTimeoutMs = 0
+
+			// A negative timeout also turns a planned wait into a stall.
+			r.m.cfg.StallTimeoutMs = -24 * 60 * 60 * 1000
 			for d := range r.m.state.Deployments() {
 				for _, a := range d.CurrentActions() {
 					r.m.markDirty(a.Spec)
