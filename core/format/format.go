@@ -9,6 +9,8 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/google/uuid"
+
 	"stadion/core"
 )
 
@@ -92,7 +94,8 @@ const ShortIDLength = 5
 // IsShortID reports whether id has the form of a ShortID.
 func IsShortID(id string) bool { return len(id) == ShortIDLength }
 
-// ShortID returns the short name of an instance or a task, which is the first five characters of its UUID.
+// ShortID returns the short name of an instance or a task, which is five characters of its UUID. These are the first five,
+// except in the time-based UUIDs of instances that Marathon has launched.
 func ShortID[ID ~string](id ID) string {
 	instance, isInstance := core.ParseInstanceID(string(id))
 	if !isInstance {
@@ -101,6 +104,12 @@ func ShortID[ID ~string](id ID) string {
 	}
 
 	text := cmp.Or(instance.UUID(), string(id))
+
+	// The first field of a time-based UUID is a clock, so instances that start together differ only at its end.
+	if parsed, err := uuid.Parse(instance.UUID()); err == nil && parsed.Version() == 1 {
+		clock, _, _ := strings.Cut(text, "-")
+		return clock[len(clock)-ShortIDLength:]
+	}
 	return text[:min(len(text), ShortIDLength)]
 }
 

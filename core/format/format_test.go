@@ -54,3 +54,17 @@ func TestShellQuote(t *testing.T) {
 		}
 	}
 }
+
+// Marathon creates the instances of an app within one millisecond, and numbers them in the low bits of the UUID's time.
+func TestShortIDsOfMarathonsInstancesDiffer(t *testing.T) {
+	for id, want := range map[string]string{
+		"web.instance-05249d56-0720-11f2-b978-06c616bbf949._app.1": "49d56",
+		"web.instance-05249d57-0720-11f2-b978-06c616bbf949":        "49d57",
+		"web.05249d58-0720-11f2-b978-06c616bbf949":                 "49d58",
+		"web.instance-05249d59-0720-41f2-b978-06c616bbf949":        "05249",
+	} {
+		if got := ShortID(id); got != want {
+			t.Errorf("ShortID(%q) = %q, want %q", id, got, want)
+		}
+	}
+}
