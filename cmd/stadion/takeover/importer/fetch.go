@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/tidwall/gjson"
@@ -56,6 +57,7 @@ type Source struct {
 	// Changed lists the apps and pods that were created, changed or deleted since the Fetcher's previous read.
 	Changed []core.PathID
 
+	groups      []groupJSON         // the result of decodeGroups; nil until it is called
 	tasks       []taskJSON          // the result of decodeTasks; nil until it is called
 	inUse       map[versionRef]bool // the versions that tasks run
 	omission    string              // see history.omission
@@ -143,7 +145,12 @@ func (f *Fetcher) FetchCurrent(ctx context.Context, before MesosTasks) (*Source,
 	src.ReadAt = core.NewTimestamp(time.Now())
 	src.ReadDuration = time.Since(started)
 
+	// Marathon must not change in the meantime, so the two large responses are decoded in parallel. Build reports their errors.
+	var decoding sync.WaitGroup
+	decoding.Go(func() { _, _ = src.decodeTasks() })
 	current := f.addDefinitions(src)
+	decoding.Wait()
+
 	active, inUse := src.scanTasks(current)
 	src.inUse = inUse
 	src.Mesos, src.MesosErr = f.master.view(ctx, before, active)
@@ -231,25 +238,22 @@ func (r specRef) versionsPath() string {
 // responses, because Build reports them later.
 func (f *Fetcher) addDefinitions(src *Source) map[specRef]core.Timestamp {
 	current := map[specRef]core.Timestamp{}
-	add := func(definitions gjson.Result, pod bool) {
-		for _, definition := range definitions.ForEach {
-			if v := identify(definition, pod); v.id != "" {
-				current[v.specRef] = v.version
-				f.history.add(v, definition.Raw)
-			}
+	add := func(definition gjson.Result, pod bool) {
+		if v := identify(definition, pod); v.id != "" {
+			current[v.specRef] = v.version
+			f.history.add(v, definition.Raw)
 		}
 	}
 
-	var addGroup func(gjson.Result)
-	addGroup = func(group gjson.Result) {
-		fields := group.Map()
-		add(fields["apps"], false)
-		for _, child := range fields["groups"].ForEach {
-			addGroup(child)
+	groups, _ := src.decodeGroups()
+	for _, g := range groups {
+		for _, app := range g.Apps {
+			add(gjson.ParseBytes(app), false)
 		}
 	}
-	addGroup(gjson.ParseBytes(src.Groups))
-	add(gjson.ParseBytes(src.Pods), true)
+	for _, pod := range gjson.ParseBytes(src.Pods).ForEach {
+		add(pod, true)
+	}
 	return current
 }
 

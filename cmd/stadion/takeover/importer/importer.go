@@ -183,14 +183,28 @@ func (g groupJSON) group() *core.Group {
 	}
 }
 
-func (b *builder) readGroups() error {
+// decodeGroups returns the root group of a source and all groups below it. It decodes the response only once.
+func (src *Source) decodeGroups() ([]groupJSON, error) {
+	if src.groups != nil {
+		return src.groups, nil
+	}
+
 	var root groupJSON
-	if err := decode("/v2/groups", b.src.Groups, &root); err != nil {
+	if err := decode("/v2/groups", src.Groups, &root); err != nil {
+		return nil, err
+	}
+	src.groups = root.flatten()
+	return src.groups, nil
+}
+
+func (b *builder) readGroups() error {
+	groups, err := b.src.decodeGroups()
+	if err != nil {
 		return err
 	}
 
 	b.reportUnknownGroupFields(gjson.ParseBytes(b.src.Groups))
-	for _, g := range root.flatten() {
+	for _, g := range groups {
 		b.newestVersion = max(b.newestVersion, g.Version)
 		b.groups[g.ID] = g.group()
 		b.state.PutGroup(b.groups[g.ID])
