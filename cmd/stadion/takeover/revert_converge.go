@@ -263,13 +263,17 @@ func (c *converger) isNoWorse(it item, spec *marathonSpec) bool {
 	}
 
 	for _, i := range spec.instances {
+		if i.isUnreachable {
+			continue
+		}
+
 		isStale := c.plan.terminatedTasks[i.task] || c.isOutdated(it, spec, i)
 		isExcused := wasDegraded && c.plan.known.Tasks[i.task]
 		if isStale && !isExcused {
 			return false
 		}
 
-		if i.isHealthy && !i.isUnreachable && !c.plan.terminatedTasks[i.task] {
+		if i.isHealthy && !c.plan.terminatedTasks[i.task] {
 			missing--
 		}
 	}
@@ -285,7 +289,9 @@ func (c *converger) mayNeverFinish(d *marathonDeployment) bool {
 // listTerminated returns the IDs of the instances that Marathon believes to be alive, although they terminated under Stadion.
 func (c *converger) listTerminated(spec *marathonSpec) (ids []string) {
 	for _, i := range spec.instances {
-		if c.plan.terminatedTasks[i.task] {
+		// Marathon 1.4 ignores the kill of an unreachable task that it has replaced, so waiting for that task is useless.
+		isAbandoned := i.isUnreachable && c.isKilled[i.id]
+		if c.plan.terminatedTasks[i.task] && !isAbandoned {
 			ids = append(ids, i.id)
 		}
 	}

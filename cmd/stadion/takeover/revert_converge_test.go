@@ -288,3 +288,23 @@ func TestSlowMarathonDoesNotDelayTheRoutes(t *testing.T) {
 		}
 	})
 }
+
+// Marathon 1.4 keeps listing the task of a lost agent after it has replaced that task, and ignores requests to kill it.
+func TestRevertWaitsOnlyForReplacementOfUnreachableTask(t *testing.T) {
+	const definition = `"cmd":"a","instances":1`
+	lost := fmt.Sprintf(`{"id":"lost","state":"TASK_UNREACHABLE","version":"%s"}`, core.Timestamp(1))
+	replacement := fmt.Sprintf(`{"id":"new","state":"TASK_RUNNING","version":"%s"}`, core.Timestamp(1))
+
+	for tasks, wantFinished := range map[string]bool{lost: false, lost + "," + replacement: true} {
+		m := &fakeMarathon{app: definition + `,"tasks":[` + tasks + `]`, version: 1}
+		rv := newTestReverter(t, m, definition, definition)
+		rv.record.Version = core.Compat1_4
+		rv.plan.terminatedTasks = map[core.TaskID]bool{"lost": true}
+
+		waiting, err := runRounds(t, rv, 3)
+		expectError(t, "revert", err, "")
+		if isFinished := len(waiting) == 0; isFinished != wantFinished {
+			t.Errorf("with the tasks %s, the revert waits for %q; want finished = %t", tasks, waiting, wantFinished)
+		}
+	}
+}
