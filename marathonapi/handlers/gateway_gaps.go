@@ -22,6 +22,8 @@ const (
 	maxReportGap = 4 * time.Second
 	// maxUnobservedNames limits the gateways or agents in one sentence.
 	maxUnobservedNames = 3
+	// recentReleaseTime is how long after a release the notes of an app mention missing reports.
+	recentReleaseTime = 10 * time.Minute
 )
 
 // describeUnobserved returns the value of types.StatusDetail.Unobserved.
@@ -42,6 +44,26 @@ func (s *Server) describeUnobserved(snap *state.Snapshot, id core.PathID, now co
 			format.Count(len(hosts), "agent")+" ("+format.List(hosts, maxUnobservedNames)+").")
 	}
 	return sentences
+}
+
+// hasRecentRelease reports whether the configuration of a spec is being released, or was deployed within recentReleaseTime.
+func hasRecentRelease(snap *state.Snapshot, id core.PathID, now core.Timestamp) bool {
+	spec, exists := snap.Spec(id)
+	if !exists {
+		return false
+	}
+
+	changedAt := spec.SpecVersionInfo().LastConfigChangeAt
+	if snap.Release(id) != nil || now.Sub(changedAt) < recentReleaseTime {
+		return true
+	}
+
+	for d := range snap.EndedDeploymentsOf(id) {
+		if c, _ := d.ChangeOf(id); c.To == changedAt {
+			return now.Sub(d.EndedAt) < recentReleaseTime
+		}
+	}
+	return false
 }
 
 // silentAgentsOf returns the sorted hosts on which instances of a spec depend on a gateway that is not reporting.

@@ -60,3 +60,22 @@ func TestStatusOfCallerNamesSilentAgents(t *testing.T) {
 		}
 	}
 }
+
+func TestAppPageNamesSilentGatewayOnlyAfterRecentRelease(t *testing.T) {
+	for age, want := range map[time.Duration]bool{time.Minute: true, time.Hour: false} {
+		st := populatedState(1, 1)
+		st.PutGateway(&core.Gateway{ID: "edge", ServesAll: true})
+
+		endedAt := start.Add(time.Hour)
+		st.AddEndedDeployment(&core.EndedDeployment{ID: "d", Version: start, EndedAt: endedAt, Result: core.ResultDone,
+			Specs: []core.SpecChange{{ID: "/group-0/app-0", To: start}}})
+
+		s, _ := staticServer(st)
+		s.now = endedAt.Add(age).Time
+
+		page := get(s, "GET", "/ui/apps/group-0/app-0").Body.String()
+		if got := strings.Contains(page, "were incomplete (edge)"); got != want {
+			t.Errorf("%s after the release, the page names the gateway: %t, want %t", age, got, want)
+		}
+	}
+}
