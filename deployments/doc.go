@@ -68,18 +68,23 @@ The steps use a pause between batches as their example.
     while state.View.MustLeaveAgent is true for an instance of the spec.
  3. Apply the rule in restart.go. The planner has no batches, only budgets that it computes for each decision. To delay kills,
     lower the quota in makeRoom after breakDeadlock, which would otherwise take the wait for a deadlock and exceed a budget.
- 4. Derive times from stored fields, so that a new leader reaches the same decision. Ignore times after SpecView.Now, which come
-    from another leader's clock. Instance.Since does not change when a health check that the server runs begins to pass. To
-    measure from that moment, follow leader/observed/healthy_time.go, whose period starts again after a failover. Set
-    Decision.RecheckAt to the end of a wait, because no event will report it.
- 5. Add a deliberate wait to SpecView.PlannedWaitMs. Otherwise, the wait is reported as a stall, and the progress deadline rolls
-    back a good release. A timeout in the rollback policy includes all waiting, so say that in the manual.
+    The quota does not delay starts. With a maximumOverCapacity of 1, all new instances start at once unless you limit startBudget.
+ 4. Prefer stored times, so that a new leader reaches the same decision. Ignore times after SpecView.Now, which come from another
+    leader's clock. The time at which a health check of the server began to pass is not stored, and Instance.Since does not show
+    it. Use the later of latestStart and passingSince (leader/observed/healthy_time.go) instead. The wait then starts again after
+    a failover, a reconnection to the engine, a clock jump or a failed check. Set Decision.RecheckAt to the end of a wait,
+    because no event will report it.
+ 5. Keep a deliberate wait from counting as a stall and against the progress deadline, which would roll back a good release. In
+    trackProgress (leader/machine/release_stall.go), set hasProgressed and reset best.since if the current or the previous
+    decision has the wait's reason. Use SpecView.PlannedWaitMs instead only if a wait that starts again should fail the release.
+    A timeout in the rollback policy includes all waiting, so say that in the manual.
  6. Report the wait with a WaitReason in progress.setWaitReason. It needs entries in waitReasons (marathonapi/explain/reasons.go),
     waitDescriptions (leader/machine/release_failure.go) and inDeployments (leader/machine/reasons_test.go), and a heading in the
     manual's troubleshooting.md.
  7. Test the rule in leader/machine, starting from healthy_time_test.go and drain_test.go. Cover a drain with and without a
     running upgrade, a rollback, a move, a failover, an HTTP health check that passes late, and a wait that is longer than the
-    progress deadline and the stall timeout. Then add a scenario to leader/machine/explorer/scenarios_test.go.
+    progress deadline and the stall timeout. Late in that wait, reconnect the engine and fail one health check. Check that a
+    broken release is rolled back as early as without the rule. Then add a scenario to leader/machine/explorer/scenarios_test.go.
 
 A rule that is on by default changes the timing for existing scripts. It must pass compat-tests/recorded/sequences and
 compat-tests/recorded/impatient.
