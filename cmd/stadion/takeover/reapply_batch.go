@@ -21,12 +21,15 @@ import (
 const maxBatchAttempts = 3
 
 // Since 1.8, Marathon adds instances to its launch queue for one app at a time. A deployment repeats an addition that has waited
-// for some seconds, and every repetition takes effect. One request for 1,200 instances has thus created over 6,000.
+// for some seconds, and every repetition takes effect. One request for 1,200 instances has thus created 2,300, and over 6,000
+// on an overloaded machine. The batches are therefore paced for as long as there is time.
 const (
 	// maxLaunching limits the instances of the apps that have been sent in batches and have no new task yet.
 	maxLaunching = 150
 	// launchTimeout is how long an app counts against maxLaunching, because it may never find an agent.
 	launchTimeout = 20 * time.Second
+	// lastBatchMargin is how long before Marathon's first reconciliation all remaining apps are sent.
+	lastBatchMargin = 30 * time.Second
 )
 
 var errLaunching = errors.New("earlier changes are still being launched")
@@ -117,7 +120,9 @@ func (c *converger) reapplyBatch(ctx context.Context, batch []item, m *marathonS
 // countAdmitted returns how many of the first apps can be sent now. The last of them may exceed maxLaunching, so that an app of
 // any size gets its turn.
 func (c *converger) countAdmitted(apps []item) int {
-	if c.record.Version.Before(core.Compat1_8) {
+	// The reconciliation relaunches the old version of every app that has not been sent, which is worse than surplus instances.
+	isOutOfTime := time.Until(c.reconcilesAt) < lastBatchMargin
+	if isOutOfTime || c.record.Version.Before(core.Compat1_8) {
 		return len(apps)
 	}
 

@@ -42,10 +42,11 @@ type converger struct {
 	verified  map[item]core.Timestamp // the version in which each app or pod has run as defined
 	stalled   map[item]int            // consecutive rounds with wrong instances that no deployment is replacing
 	restarts  map[item]int
-	idle      map[string]int // consecutive rounds in which a deployment has had nothing left to do, by ID
-	restarted []string       // the apps that this round has restarted
-	unchecked []batchWrite   // the batches of this round that checkBatchWrites has not seen
+	idle      map[idleDeployment]int // consecutive rounds without progress
+	restarted []string               // the apps that this round has restarted
+	unchecked []batchWrite           // the batches of this round that checkBatchWrites has not seen
 
+	reconcilesAt time.Time                // when Marathon's first reconciliation is due
 	launching    map[item]time.Time       // when each app that counts against maxLaunching was sent
 	terminatedOf map[core.PathID][]string // see revertPlan.groupTerminatedTasks
 
@@ -80,6 +81,8 @@ func newConverger(rv *reverter) *converger {
 // The delay argument is Marathon's --reconciliation_initial_delay.
 func (c *converger) converge(ctx context.Context, delay time.Duration) error {
 	start := time.Now()
+	c.reconcilesAt = start.Add(delay)
+
 	defer c.routeNotice.Do(func() {
 		c.printf("A paused load balancer must be running again before Marathon's reconciliation delay is over.\n")
 	})
@@ -417,27 +420,64 @@ func (c *converger) unblockDeployment(ctx context.Context, it item, m *marathonS
 	return nil
 }
 
-// cancelIdleDeployments removes the deployments of reapplied apps that have done their work, without rolling them back. A busy
+// idleDeployment identifies a deployment for as long as it makes no progress.
+type idleDeployment struct {
+	id      string
+	missing int // the healthy instances that its apps lack
+}
+
+// cancelIdleDeployments removes the deployments of reapplied apps that can do no more, without rolling them back. A busy
 // Marathon can launch an app's instances twice. It then waits forever for the exact number, and keeps the whole batch locked.
+// In a full cluster, the surplus also takes the room of the other apps, whose launches stay queued after the removal.
 func (c *converger) cancelIdleDeployments(ctx context.Context, m *marathonState) {
-	isComplete := func(it item, spec *marathonSpec) bool {
-		_, healthy, outdated := c.countInstances(it, spec)
+	isReplaced := func(it item, spec *marathonSpec) bool {
+		_, _, outdated := c.countInstances(it, spec)
 		isReleased := c.plan.before[it] == nil || c.plan.isReconfigured(it)
-		return isReleased && healthy >= spec.desired && outdated == 0
+		return isReleased && outdated == 0
 	}
 
-	idle := map[string]int{}
+	idle := map[idleDeployment]int{}
 	for _, d := range m.deployments {
-		if d.awaitsReadiness() || !c.hasOnly(&d, m, isComplete) {
+		if d.awaitsReadiness() || !c.hasOnly(&d, m, isReplaced) {
 			continue
 		}
 
-		idle[d.ID] = c.idle[d.ID] + 1
-		if idle[d.ID] >= stalledRounds {
-			_ = c.marathon.Do(ctx, http.MethodDelete, "/v2/deployments/"+d.ID+"?force=true", nil, nil) // The next round tries again.
+		missing, oversized := c.compareCounts(&d, m)
+		if missing > 0 && len(oversized) == 0 {
+			continue
+		}
+
+		key := idleDeployment{d.ID, missing}
+		idle[key] = c.idle[key] + 1
+		if idle[key] < stalledRounds {
+			continue
+		}
+
+		_ = c.marathon.Do(ctx, http.MethodDelete, "/v2/deployments/"+d.ID+"?force=true", nil, nil) // The next round tries again.
+
+		// The surplus must free its room before checkSpec restarts the apps that lack instances.
+		for _, it := range oversized {
+			c.stalled[it] = stalledRounds
 		}
 	}
 	c.idle = idle
+}
+
+// compareCounts returns the number of healthy instances that the apps of a deployment lack, and the apps that have too many.
+// All of its apps must be in m.
+func (c *converger) compareCounts(d *marathonDeployment, m *marathonState) (missing int, oversized []item) {
+	for _, id := range d.AffectedApps {
+		it := item{kindApp, id}
+		spec := m.specs[it]
+
+		_, healthy, _ := c.countInstances(it, spec)
+		if healthy > spec.desired {
+			oversized = append(oversized, it)
+		} else {
+			missing += spec.desired - healthy
+		}
+	}
+	return missing, oversized
 }
 
 // hasOnly reports whether a deployment consists of reapplied apps that have Stadion's number of instances and meet a condition.

@@ -159,6 +159,7 @@ func TestRevertWipesOnlyTheTerminatedInstancesOfStatelessReleases(t *testing.T) 
 func TestRevertLimitsTheInstancesThatMarathonHasToQueue(t *testing.T) {
 	c := newConverger(newTestReverter(t, &estateMarathon{}, "", ""))
 	c.plan = planForEstate(estateAt(3, 4))
+	c.reconcilesAt = time.Now().Add(time.Hour)
 	m := &marathonState{specs: map[item]*marathonSpec{}}
 	for it, spec := range c.plan.wanted {
 		c.plan.wanted[it] = spec.WithInstances(maxLaunching / 2)
@@ -179,6 +180,49 @@ func TestRevertLimitsTheInstancesThatMarathonHasToQueue(t *testing.T) {
 	m.specs[item{kindApp, "/0"}].instances = []marathonInstance{{version: 5}}
 	c.launching[item{kindApp, "/1"}] = time.Now().Add(-launchTimeout)
 	expectWaiting("after a launch and a timeout", 0)
+}
+
+// With paced batches and the default delay, Marathon 1.11 relaunched the old versions of 144 of 200 apps.
+func TestRevertSendsAllAppsBeforeTheReconciliation(t *testing.T) {
+	marathon := &estateMarathon{}
+	c := newConverger(newTestReverter(t, marathon, "", ""))
+	c.plan = planForEstate(estateAt(3, 4))
+	c.reconcilesAt = time.Now().Add(15 * time.Second)
+	for it, spec := range c.plan.wanted {
+		c.plan.wanted[it] = spec.WithInstances(maxLaunching / 2)
+	}
+
+	_, err := c.runRound(t.Context())
+	expectError(t, "runRound", err, "")
+	if got := strings.Join(marathon.writes, " "); got != "/0/1/2/3" {
+		t.Errorf("the first round sent %q, want all apps in one request", got)
+	}
+}
+
+// In a full cluster, the surplus instances of one app take the room that another app of the deployment needs.
+func TestRevertCancelsADeploymentThatItsSurplusBlocks(t *testing.T) {
+	for instances, wantCancellations := range map[int]int{1: 0, 2: 1} {
+		marathon := &fakeMarathon{}
+		c := newConverger(newTestReverter(t, marathon, "", ""))
+		c.plan = planForEstate(estateAt(3, 2))
+		m := &marathonState{
+			specs: map[item]*marathonSpec{
+				{kindApp, "/0"}: {desired: 1, instances: slices.Repeat([]marathonInstance{{isHealthy: true}}, instances)},
+				{kindApp, "/1"}: {desired: 1},
+			},
+			deployments: []marathonDeployment{{ID: "d", AffectedApps: []core.PathID{"/0", "/1"}}},
+		}
+		for it := range m.specs {
+			c.settle(it)
+		}
+
+		for range stalledRounds {
+			c.cancelIdleDeployments(t.Context(), m)
+		}
+		if len(marathon.writes) != wantCancellations {
+			t.Errorf("with %d instances, the revert sent %q, want %d cancellations", instances, marathon.writes, wantCancellations)
+		}
+	}
 }
 
 func TestRevertKillsAnOldInstanceThatTheDeploymentHasOverlooked(t *testing.T) {
@@ -204,7 +248,7 @@ func TestRevertRepairsADoubleLaunch(t *testing.T) {
 	} {
 		m := &fakeMarathon{app: two + `,"tasks":[` + runningTask("t", 3) + "," + runningTask("v", 3) + "," + runningTask("u", 3) + "]",
 			version: 3, deployments: `{"id":"d","affectedApps":["/a"]` + fields + "}"}
-		_, _ = runRounds(t, newTestReverter(t, m, oldRelease, two), 2*stalledRounds+2)
+		_, _ = runRounds(t, newTestReverter(t, m, oldRelease, two), stalledRounds+3)
 		if got := strings.Join(m.writes, "\n"); got != want {
 			t.Errorf("the revert sent %q, want %q", got, want)
 		}
