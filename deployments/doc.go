@@ -77,14 +77,17 @@ The steps use a pause between batches as their example.
  5. Keep a deliberate wait from counting as a stall and against the progress deadline, which would roll back a good release. In
     trackProgress (leader/machine/release_stall.go), set hasProgressed and reset best.since if the current or the previous
     decision has the wait's reason. Use SpecView.PlannedWaitMs instead only if a wait that starts again should fail the release.
+    Limit the total wait of a batch, or an instance that keeps failing its check holds the upgrade forever without a report.
     A timeout in the rollback policy includes all waiting, so say that in the manual.
- 6. Report the wait with a WaitReason in progress.setWaitReason. It needs entries in waitReasons (marathonapi/explain/reasons.go),
+ 6. Report the wait with a WaitReason in progress.setWaitReason, after the other reasons, so that it hides no real stall.
+    The reason needs entries in waitReasons (marathonapi/explain/reasons.go),
     waitDescriptions (leader/machine/release_failure.go) and inDeployments (leader/machine/reasons_test.go), and a heading in the
     manual's troubleshooting.md.
  7. Test the rule in leader/machine, starting from healthy_time_test.go and drain_test.go. Cover a drain with and without a
     running upgrade, a rollback, a move, a failover, an HTTP health check that passes late, and a wait that is longer than the
     progress deadline and the stall timeout. Late in that wait, reconnect the engine and fail one health check. Check that a
-    broken release is rolled back as early as without the rule. Then add a scenario to leader/machine/explorer/scenarios_test.go.
+    broken release is rolled back as early as without the rule, and that repeated failures cannot prolong the wait forever.
+    Then add a scenario to leader/machine/explorer/scenarios_test.go.
 
 A rule that is on by default changes the timing for existing scripts. It must pass compat-tests/recorded/sequences and
 compat-tests/recorded/impatient.
