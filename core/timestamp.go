@@ -41,8 +41,13 @@ func (t Timestamp) MarshalJSON() ([]byte, error) {
 	return append(t.Append(b), '"'), nil
 }
 
-// UnmarshalJSON reads any form that ParseTimestamp accepts.
+// UnmarshalJSON reads any form that ParseTimestamp accepts. Like time.Time, it ignores null, which Marathon 1.4 sends as the start
+// time of a staging task.
 func (t *Timestamp) UnmarshalJSON(b []byte) error {
+	if string(b) == "null" {
+		return nil
+	}
+
 	s, err := strconv.Unquote(string(b))
 	if err != nil {
 		return fmt.Errorf("timestamp %s must be a string", b)

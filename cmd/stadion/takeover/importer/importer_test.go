@@ -343,3 +343,16 @@ func TestStoppedResidentPodKeepsItsVolume(t *testing.T) {
 		}
 	}
 }
+
+// Marathon 1.4 shows the start time of a staging task as null.
+func TestBuildKeepsTasksThatHaveNotStarted(t *testing.T) {
+	st, report := mustBuild(t, newSource(`"2020-05-07T09:00:02.000Z"`, "null", `"state":"TASK_RUNNING"`, `"state":"TASK_STAGING"`))
+	if err := report.Err(); err != nil {
+		t.Fatal(err)
+	}
+
+	i, exists := st.Instance(core.NewInstanceID("/team/web", uuid(1)))
+	if !exists || i.Condition != core.Staging || i.Tasks[0].StartedAt != 0 {
+		t.Errorf("instance = %+v, want a staging one without a start time", i)
+	}
+}
