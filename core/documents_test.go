@@ -101,6 +101,18 @@ func sectionsOf(text string) map[string]bool {
 	return out
 }
 
+// keepCandidateLines returns the lines that have a number or the name of a source file. No other line can have a reference, and
+// the regular expressions are slow.
+func keepCandidateLines(text string) string {
+	var kept strings.Builder
+	for line := range strings.Lines(text) {
+		if strings.ContainsAny(line, "0123456789") || strings.Contains(line, ".go") {
+			kept.WriteString(line)
+		}
+	}
+	return kept.String()
+}
+
 // TestReferencesExist checks that every referenced rule, section and source file exists.
 func TestReferencesExist(t *testing.T) {
 	all := repositoryFiles(t)
@@ -119,6 +131,8 @@ func TestReferencesExist(t *testing.T) {
 		if path.Ext(file) == ".json" {
 			continue
 		}
+
+		text = keepCandidateLines(text)
 		for _, m := range rule.FindAllStringSubmatch(text, -1) {
 			if !rules[m[2]] {
 				t.Errorf("%s names the rule %s, which no document states", file, m[2])

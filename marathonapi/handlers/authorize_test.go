@@ -335,6 +335,13 @@ func routePath(r *Route, team string) string {
 // TestRoutePermissions calls every route as every user, on objects of both teams (S5).
 func TestRoutePermissions(t *testing.T) {
 	table := Routes()
+
+	// The loop only records commands, so all requests see the same state and can share a server.
+	h := guardedServer(t, New(Config{HostPort: "127.0.0.1:8080", Offers: machine.DefaultConfig().Offers},
+		Deps{Loop: &staticLoop{snap: twoTeams().Snapshot(17, 3, start)},
+			Leadership: alwaysLeader{make(chan string, 2*len(testUsers)*len(table))},
+			Now:        func() time.Time { return (start + 13000).Time() }}))
+
 	seen := map[string]bool{}
 	for i := range table {
 		r := &table[i]
@@ -347,11 +354,7 @@ func TestRoutePermissions(t *testing.T) {
 			t.Errorf("routeRights has no entry for %s", key)
 			continue
 		}
-		// The loop only records commands, so all requests to a route see the same state and can share a server.
-		h := guardedServer(t, New(Config{HostPort: "127.0.0.1:8080", Offers: machine.DefaultConfig().Offers},
-			Deps{Loop: &staticLoop{snap: twoTeams().Snapshot(17, 3, start)},
-				Leadership: alwaysLeader{make(chan string, 2*len(testUsers))},
-				Now:        func() time.Time { return (start + 13000).Time() }}))
+
 		for n, team := range []string{"team", "other"} {
 			for letter, user := range testUsers {
 				w := requestAs(h, user, r.Method, routePath(r, team), routeBody(key, team))

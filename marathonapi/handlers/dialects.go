@@ -181,12 +181,12 @@ func (s *Server) placeJob(r *request, v *state.View, job *core.Job, engine strin
 func (s *Server) findRoute(r *http.Request) (*Route, map[string]string, []string) {
 	switch dialectOf(r.URL.Path) {
 	case core.Chronos:
-		return s.dialectRouter.find(r.Method, r.URL.Path)
+		return s.dialectRouter().find(r.Method, r.URL.Path)
 	case core.Metronome:
 		if strings.HasSuffix(r.URL.Path, "/") {
 			return nil, nil, nil
 		}
-		route, vars, _ := s.dialectRouter.find(r.Method, strings.ReplaceAll(r.URL.Path, "//", "/"))
+		route, vars, _ := s.dialectRouter().find(r.Method, strings.ReplaceAll(r.URL.Path, "//", "/"))
 		return route, vars, nil
 	}
 	return s.router.findURL(r.Method, r.URL)

@@ -160,7 +160,7 @@ type Server struct {
 	now           func() time.Time
 	started       time.Time
 	router        *router
-	dialectRouter *router // routes of the job APIs
+	dialectRouter func() *router // routes of the job APIs, which are compiled on first use
 	caches        *render.Cache
 	names         ownership.Index
 	reachCache    reachCache
@@ -242,7 +242,7 @@ func New(cfg Config, deps Deps) *Server {
 	s.setProblemGauges()
 
 	s.router = apiRouter()
-	s.dialectRouter = newRouter(dialectRoutes(cfg.Chronos))
+	s.dialectRouter = sync.OnceValue(func() *router { return newRouter(dialectRoutes(cfg.Chronos)) })
 	s.caches = render.NewCache(render.DefaultCacheLimits, func() time.Time { return s.now() })
 	s.eventHub = events.NewHub(events.Config{MaxStreams: cfg.MaxStreams, Backlog: cfg.EventBacklog, Now: s.now})
 	s.agentFeed = s.newAgentFeed()
