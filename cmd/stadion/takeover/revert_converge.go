@@ -46,7 +46,7 @@ type converger struct {
 	restarted []string               // the apps that this round has restarted
 	unchecked []batchWrite           // the batches of this round that checkBatchWrites has not seen
 
-	reconcilesAt time.Time                // when Marathon's first reconciliation is due
+	reconcilesAt time.Time                // when Marathon's first reconciliation is due; zero if a resumed run cannot know
 	launching    map[item]time.Time       // when each app that counts against maxLaunching was sent
 	terminatedOf map[core.PathID][]string // see revertPlan.groupTerminatedTasks
 
@@ -81,7 +81,9 @@ func newConverger(rv *reverter) *converger {
 // The delay argument is Marathon's --reconciliation_initial_delay.
 func (c *converger) converge(ctx context.Context, delay time.Duration) error {
 	start := time.Now()
-	c.reconcilesAt = start.Add(delay)
+	if isResumed := len(c.record.Progress) > 0; !isResumed {
+		c.reconcilesAt = start.Add(delay)
+	}
 
 	defer c.routeNotice.Do(func() {
 		c.printf("A paused load balancer must be running again before Marathon's reconciliation delay is over.\n")
@@ -311,7 +313,7 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 		return ""
 	}
 	// A release that follows a successful check does not belong to the revert. A busy pipeline would otherwise block it.
-	if c.verified[it] != 0 && c.verified[it] != spec.version {
+	if c.isReleasedAgain(it, spec) {
 		return ""
 	}
 
@@ -385,7 +387,8 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 		// Marathon may keep the replacement instead of a running instance, which an app with one instance cannot afford.
 		c.restarts[it]++
 		delete(c.stalled, it)
-		err = killInstances(ctx, c.marathon, it, []string{spec.instances[0].id})
+		reachable := slices.IndexFunc(spec.instances, func(i marathonInstance) bool { return !i.isUnreachable })
+		err = killInstances(ctx, c.marathon, it, []string{spec.instances[reachable].id})
 	default:
 		err = c.restart(ctx, it, "")
 	}
@@ -393,6 +396,11 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 		return err.Error()
 	}
 	return fmt.Sprintf("%d desired, %d healthy, %d in an old version", spec.desired, healthy, outdated)
+}
+
+// isReleasedAgain reports whether a user has changed an app or pod after the revert had verified it.
+func (c *converger) isReleasedAgain(it item, spec *marathonSpec) bool {
+	return c.verified[it] != 0 && c.verified[it] != spec.version
 }
 
 // unblockDeployment repairs a deployment that would never finish. The stalled argument is the number of rounds for which the
@@ -433,7 +441,11 @@ func (c *converger) cancelIdleDeployments(ctx context.Context, m *marathonState)
 	isReplaced := func(it item, spec *marathonSpec) bool {
 		_, _, outdated := c.countInstances(it, spec)
 		isReleased := c.plan.before[it] == nil || c.plan.isReconfigured(it)
-		return isReleased && outdated == 0
+		return isReleased && outdated == 0 && !c.isReleasedAgain(it, spec)
+	}
+	isLaunched := func(it item, spec *marathonSpec) bool {
+		launched, _, _ := c.countInstances(it, spec)
+		return launched >= spec.desired
 	}
 
 	idle := map[idleDeployment]int{}
@@ -443,7 +455,8 @@ func (c *converger) cancelIdleDeployments(ctx context.Context, m *marathonState)
 		}
 
 		missing, oversized := c.compareCounts(&d, m)
-		if missing > 0 && len(oversized) == 0 {
+		isBlockedBySurplus := len(oversized) > 0 && !c.hasOnly(&d, m, isLaunched)
+		if missing > 0 && !isBlockedBySurplus {
 			continue
 		}
 

@@ -201,14 +201,24 @@ func TestRevertSendsAllAppsBeforeTheReconciliation(t *testing.T) {
 
 // In a full cluster, the surplus instances of one app take the room that another app of the deployment needs.
 func TestRevertCancelsADeploymentThatItsSurplusBlocks(t *testing.T) {
-	for instances, wantCancellations := range map[int]int{1: 0, 2: 1} {
+	for name, test := range map[string]struct {
+		healthy, starting int            // instances of the first and of the second app
+		verified          core.Timestamp // an earlier version of the first app that the revert has checked
+		cancellations     int
+	}{
+		"blocked":          {healthy: 2, cancellations: 1},
+		"without surplus":  {healthy: 1},
+		"slow start":       {healthy: 2, starting: 1},
+		"a user's release": {healthy: 2, verified: 3},
+	} {
 		marathon := &fakeMarathon{}
 		c := newConverger(newTestReverter(t, marathon, "", ""))
 		c.plan = planForEstate(estateAt(3, 2))
+		c.verified[item{kindApp, "/0"}] = test.verified
 		m := &marathonState{
 			specs: map[item]*marathonSpec{
-				{kindApp, "/0"}: {desired: 1, instances: slices.Repeat([]marathonInstance{{isHealthy: true}}, instances)},
-				{kindApp, "/1"}: {desired: 1},
+				{kindApp, "/0"}: {desired: 1, instances: slices.Repeat([]marathonInstance{{isHealthy: true}}, test.healthy)},
+				{kindApp, "/1"}: {desired: 1, instances: make([]marathonInstance, test.starting)},
 			},
 			deployments: []marathonDeployment{{ID: "d", AffectedApps: []core.PathID{"/0", "/1"}}},
 		}
@@ -219,8 +229,8 @@ func TestRevertCancelsADeploymentThatItsSurplusBlocks(t *testing.T) {
 		for range stalledRounds {
 			c.cancelIdleDeployments(t.Context(), m)
 		}
-		if len(marathon.writes) != wantCancellations {
-			t.Errorf("with %d instances, the revert sent %q, want %d cancellations", instances, marathon.writes, wantCancellations)
+		if len(marathon.writes) != test.cancellations {
+			t.Errorf("%s: the revert sent %q, want %d cancellations", name, marathon.writes, test.cancellations)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func (p *revertPlan) printWarnings(out io.Writer) {
 func (p *revertPlan) printLosses(out io.Writer) {
 	printExamples(out, "Apps and pods that will be interrupted unless Marathon delays its first reconciliation", p.atRisk,
 		"Marathon kills these instances at that reconciliation, by default 15 seconds after its election, and runs the",
-		"version from the takeover until it has processed an app's change. That takes minutes for hundreds of apps.",
+		"version from the takeover until it has processed an app's change. With hundreds of apps, expect a minute.",
 		fmt.Sprintf("To avoid both, restart every Marathon standby with --reconciliation_initial_delay %d before the revert,",
 			p.safeDelay.Milliseconds()),
 		"or with a higher value if these apps need longer to start. The agents need room for both sets of instances.")
