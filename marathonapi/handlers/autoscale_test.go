@@ -228,6 +228,7 @@ func TestScaleWithOutdatedVersionIsRejected(t *testing.T) {
 	r := newAutoscaleRig(t)
 	scale := fmt.Sprintf(`{"verb":"scale","ids":["/shop/web"],"value":"5","ifVersion":"%s"}`, r.scaledSpec().SpecVersion())
 	r.must(422, "POST", "/v2/changes", strings.Replace(scale, "scale", "restart", 1))
+	r.must(422, "POST", "/v2/changes", `{"verb":"scale","ids":["/shop/web"],"value":"5","ifVersion":null}`)
 	r.must(200, "POST", "/v2/changes", scale)
 	r.must(409, "POST", "/v2/changes?force=true", scale)
 }

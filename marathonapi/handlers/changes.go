@@ -38,6 +38,11 @@ func (s *Server) applyChange(r *request) error {
 		return err
 	}
 
+	// A script that failed to read the version must not lose its precondition.
+	if gjson.GetBytes(body, "ifVersion").Raw == "null" {
+		return core.NewValidationError("/ifVersion", "must be a timestamp; omit the field to scale any version")
+	}
+
 	var action changeFunc
 	switch c.Verb {
 	case "kill", "kill-scale", "wipe":

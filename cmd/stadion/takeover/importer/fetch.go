@@ -145,7 +145,7 @@ func (f *Fetcher) FetchCurrent(ctx context.Context, before MesosTasks) (*Source,
 	src.ReadAt = core.NewTimestamp(time.Now())
 	src.ReadDuration = time.Since(started)
 
-	// Marathon must not change in the meantime, so the two large responses are decoded in parallel. Build reports their errors.
+	// Decoding the two large responses in parallel shortens the time in which Marathon must not change. Build reports their errors.
 	var decoding sync.WaitGroup
 	decoding.Go(func() { _, _ = src.decodeTasks() })
 	current := f.addDefinitions(src)
