@@ -2,8 +2,9 @@ package deployments
 
 import "stadion/core"
 
-// withScalingInfo returns the new version s with the fields of its VersionInfo that concern autoscaling. Until a
-// promotion, the policy of the stable version applies, so a candidate without a policy does not set the instance count.
+// withScalingInfo returns the new version s with the fields of its VersionInfo that concern autoscaling. Until a candidate is
+// promoted, the autoscaling policy of the stable version applies. A candidate that removes the policy therefore does not change the
+// instance count yet.
 func (p *preparer) withScalingInfo(s core.RunSpec) core.RunSpec {
 	info := s.SpecVersionInfo()
 	info.ReleasedInstances = 0

@@ -110,7 +110,8 @@ func newCanaryRollout(v *SpecView) canaryRollout {
 	c.stable, c.canaries, c.obsolete = v.splitByRelease()
 	c.counts = countRollout(c.canaries)
 
-	// A candidate with fewer instances may need fewer because they are larger, so the stable version keeps its count.
+	// A lower count applies only after the promotion. For example, a candidate may replace ten small instances with four large ones,
+	// and four small instances could not carry the load.
 	c.desired = max(v.Target.InstanceCount(), v.Release.Count)
 
 	// Until the candidate has begun, the stable version's upgrade strategy applies.
@@ -182,7 +183,8 @@ func (c *canaryRollout) decideStable(count, obsoleteKept int) Decision {
 		c.stable.minHealthy = c.oldNeeded - obsoleteKept
 	}
 
-	// Only the canaries are judged, so they must survive a protected restart before it reaches the stable instances.
+	// Only failures of the canaries can roll a release back. With a rollback policy, a requested restart therefore replaces the
+	// stable instances only after all canaries are available.
 	mayRestart := !c.view.Release.Policy.IsEnabled() || c.counts.available >= c.wantCanaries
 	d := maintainStable(c.stable, count, mayRestart)
 

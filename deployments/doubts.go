@@ -43,8 +43,8 @@ var (
 type tally struct {
 	sent, succeeded              uint64
 	failed, overdue, unconnected uint64 // the problems
-	rejected                     uint64 // part of succeeded
-	uncompared                   uint64 // part of failed
+	rejected                     uint64 // responses with a 4xx status, which also count as succeeded
+	uncompared                   uint64 // the part of failed that is not a fair sample of the traffic
 }
 
 func tallyOf(r core.Requests) tally {
@@ -330,7 +330,8 @@ func (l *DoubtLog) Review(now core.Timestamp) map[core.InstanceID]core.Doubt {
 		b := l.backends[name]
 		stable := b.stable.advance(now)
 
-		// An idle version still finishes its slowest requests, which are not typical.
+		// If the stable version gets almost no new requests, its latest results come from slow requests that were sent earlier. They
+		// are not typical, so the requests from before the release are used instead.
 		if 2*stable.latest.sent < stable.latest.succeeded {
 			stable.latest = b.beforeRelease
 		}

@@ -106,11 +106,13 @@ func stagedAt(i *core.Instance) (latest core.Timestamp) {
 //   - instances that have served and are waiting for a relaunch
 //   - instances of the stable version that are healthy but not ready
 //   - instances that have become unhealthy
+//   - in an upgrade, the canaries of a withdrawn release, and then other old instances that do not run the stable version
 //   - instances whose removal keeps GROUP_BY constraints balanced
 //   - all other instances
 //
-// Ties are broken by killSelection and then by ID. An instance whose candidate.at is zero comes first, regardless of
-// killSelection. The age of an instance with persistent volumes is that of its volumes, which a restart does not change.
+// Within a rank, the instances of an unfinished restart come first. Other ties are broken by killSelection and then by ID. An
+// instance whose candidate.at is zero comes first, regardless of killSelection. The age of an instance with persistent volumes is
+// that of its volumes, which a restart does not change.
 func compareVictims(a, b candidate, selection core.KillSelection) int {
 	if a.rank != b.rank {
 		return cmp.Compare(a.rank, b.rank)

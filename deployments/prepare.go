@@ -344,7 +344,8 @@ func (p *preparer) versionInfoFor(old, s core.RunSpec) (info core.VersionInfo, c
 	case p.change.Kind == core.ChangeRevert:
 		restartedAt = s.SpecVersionInfo().RestartedAt
 	case p.returning[old.SpecID()] && p.current.Release(old.SpecID()) != nil:
-		// The stable instances keep their version through a restart, so they must stay if the change returns to it.
+		// The change returns to the stable version, so it takes that version's RestartedAt. A later time would make the stable
+		// instances look outdated, and they would be replaced.
 		stable, _ := p.current.SpecAt(old.SpecID(), p.baselineOf(old).Fallback)
 		restartedAt = stable.SpecVersionInfo().RestartedAt
 	}
@@ -402,8 +403,9 @@ func (p *preparer) buildUpdate() *Update {
 		u.GroupChanges = append(u.GroupChanges, c)
 	}
 
-	// A change without a plan keeps the tree's version if it has no effect. Any other request gets a new version even then. A
-	// client can tell that its PUT changed nothing, because the version in the response differs from the version of its app.
+	// A change with NoPlan keeps the tree's version if it has no effect. Any other request gets a new version even if it has no
+	// effect. A client can tell that its PUT changed nothing, because the version in the response differs from the version of its
+	// app.
 	if p.change.NoPlan && len(u.Changes)+len(u.GroupChanges) == 0 && p.current.TreeVersion() != 0 {
 		u.Version = p.current.TreeVersion()
 	}

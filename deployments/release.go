@@ -149,9 +149,9 @@ func (p *preparer) predates(s core.RunSpec, version core.Timestamp) bool {
 	})
 }
 
-// keepsRelease reports whether the new version s needs no action, because the spec's release carries it out. For example, if a user
-// scales an app during its release, the release starts the additional instances. In the states Waiting and Canary, it also carries
-// out a restart.
+// keepsRelease reports whether the new version s needs no action, because the spec's running release applies the change. For example,
+// if a user scales an app during its release, the release starts the additional instances. A release in the state Waiting or Canary
+// also performs a requested restart.
 func (p *preparer) keepsRelease(old, s core.RunSpec) bool {
 	release := p.current.Release(s.SpecID())
 	if release == nil {

@@ -26,7 +26,8 @@ func RemainingMove(d *core.Deployment, changes []core.SpecChange) *core.Deployme
 }
 
 // Remaining returns the part of a deployment that continues when a newer change takes over some of its specs. It may have no steps.
-// A plain upgrade that depends on a taken spec is abandoned, because nothing would make it wait. The caller must set the ID.
+// A plain upgrade is dropped from the result if it depends on an unfinished spec that was taken over. Only a release can wait for a
+// spec in another deployment, so the upgrade would start too early. The caller must set the ID.
 func Remaining(d *core.Deployment, current Cluster, isTaken, isUnfinished func(core.PathID) bool) *core.Deployment {
 	waitsFor := nearestDependencies(current, func(id core.PathID) bool { return isTaken(id) && isUnfinished(id) })
 	mayFail := make(map[core.PathID]bool) // by cohort

@@ -125,12 +125,13 @@ func (p *preparer) removesLast(u *Update) bool {
 		return false
 	}
 
-	// Marathon's API cannot deploy several separate definitions in one request, so no script expects Marathon's order here.
+	// Marathon has no request that deploys several definitions separately, so no existing script expects the removals to come first.
 	if p.change.Separately {
 		return true
 	}
 
-	// The requested policy may apply to none of the upgrades, but the deletion should still wait for them.
+	// If the request has a rollback policy, the removals wait even for upgrades that get no release. For example, the default policy
+	// does not apply to a resident spec.
 	requestsProtection := p.change.RollbackPolicy != nil && p.change.RollbackPolicy.IsEnabled()
 	for id, action := range ActionsIn(u.Steps) {
 		if action == core.ActionRestart && (requestsProtection || u.Releases[id] != nil) {

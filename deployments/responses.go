@@ -19,11 +19,12 @@ const (
 	maxPeriods = 300
 	// maxLoggedAgents limits the agents whose responses are counted separately.
 	maxLoggedAgents = 1000
-	// burstMs is the time over which the reports of several gateways spread one second of errors.
+	// burstMs is the length of one burst of errors in the log. Errors that occur within one second can be logged over this longer
+	// time, because the gateways report at different moments.
 	burstMs = 1500
 	// minComparisonMs is the time that the periods must span to make a comparison.
 	minComparisonMs = 3000
-	// recentRequests is the number of requests that describe the present.
+	// recentRequests is the size of the window of the candidate's latest requests, which IsFailingMostRequests examines.
 	recentRequests = 20
 
 	// An idle stable version is credited with assumedSuccesses, because it has worked. Without other evidence, a candidate must
@@ -90,7 +91,7 @@ func (l *ResponseLog) AddStable(now core.Timestamp, r core.InstanceResponses) {
 	p.stable = p.stable.Plus(r.Compared())
 	l.stable = l.stable.Plus(r.Compared())
 
-	// An idle version still finishes its slowest requests, which are not typical.
+	// A report without new requests contains only the results of slow requests that were sent earlier, which are not typical.
 	if r.Sent > 0 {
 		l.latestStable.Add(r.Judged(), core.BaselineRequests)
 	}
@@ -284,7 +285,8 @@ func withoutWorstBurst(periods []period) []period {
 	return slices.Concat(periods[:worstFirst], periods[worstEnd:])
 }
 
-// endOfBurst returns the index of the first period that a burst cannot reach, even if it begins at the end of periods[first].
+// endOfBurst returns the index of the first period after a burst that begins in periods[first]. It assumes that the burst begins at
+// the very end of that period and lasts burstMs.
 func endOfBurst(periods []period, first int) int {
 	end := first + 1
 	for end < len(periods) && periods[end].startedAt < periods[first+1].startedAt+burstMs {

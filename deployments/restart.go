@@ -508,8 +508,8 @@ func (r *rolloutCounts) breakDeadlock(v *SpecView, quota *stopQuota, d *Decision
 	}
 }
 
-// limitToReplaced lowers the quota to the old instances that have already been replaced if the target cannot launch. The
-// room that any other instance left would stay empty.
+// limitToReplaced lowers the quota to the old instances that have already been replaced if the target cannot launch. Stopping more
+// instances would only lose capacity, because no new instance could take their place.
 func (r *rolloutCounts) limitToReplaced(v *SpecView, quota *stopQuota) {
 	// Unlike r.old, this count leaves out the instances that only keep their places, because they do not serve.
 	onAgents := r.oldHealthy + r.oldUnhealthy
@@ -548,8 +548,8 @@ func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequeste
 	return appendIDs(newVictims.sorted(), out)
 }
 
-// rankInRollout returns the position of an instance in the kill order of a rolling upgrade. A restart keeps the configuration, so
-// only its time distinguishes its instances from those of the stable version.
+// rankInRollout returns the position of an instance in the kill order of a rolling upgrade. The instances that a requested restart
+// has launched have the same configuration as the stable version, so they are recognized by their later RestartedAt.
 func rankInRollout(v *SpecView, i *core.Instance, killRequested func(core.InstanceID) bool) candidate {
 	victim := rankCandidate(v, i, killRequested, nil)
 	if v.Stable == nil || v.SpecOf == nil {

@@ -52,9 +52,10 @@ func (p *preparer) planSteps(deps *layerResolver) []core.Step {
 		add(kind, s)
 	}
 
-	// A rollback needs an action for every spec that it restores, in order to take over the spec's lock. So does a change that
-	// replaces a deployment to correct one spec and repeats the others, because it must finish their work. A scale action to the
-	// current count is harmless.
+	// A rollback needs an action for every spec that it restores, in order to take over the spec's lock. The same applies to the
+	// unchanged specs of a change that replaces a running deployment. For example, a user corrects /web and deploys it again together
+	// with an unchanged /api, whose unfinished work the new deployment must complete. A scale action to the current count is
+	// harmless.
 	planned := appendLayers(nil, stops, true)
 	planned = appendLayers(planned, layers, false)
 	replaced := Conflicts(planned, p.current.DeploymentOf)
@@ -95,7 +96,8 @@ func (p *preparer) hasUnfinishedUpgrade(s core.RunSpec) bool {
 
 // resumesUpgrade reports whether the change asks for the outdated instances of s to be replaced, even if s keeps its configuration.
 // For example, after a canceled upgrade from v1 to v2, deploying v2 again replaces the remaining instances of v1. Scaling, or
-// canceling a scaling, does not. Those changes only continue an unfinished return to the stable version.
+// canceling a scaling, does not. The exception is a running rollback to the stable version, which any change that keeps the stable
+// configuration continues.
 func (p *preparer) resumesUpgrade(s core.RunSpec) bool {
 	id := s.SpecID()
 

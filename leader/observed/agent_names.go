@@ -93,7 +93,8 @@ func (n AgentNames) Problem(agent *core.AgentInfo, use offers.NameUse) string {
 
 	g, hasGateway := n.Cluster.GatewayOnAgent(agent.Host)
 	if !hasGateway {
-		// Preparing the first agent of a cluster with Mesos-DNS must not confine the existing callers to that agent.
+		// If Mesos-DNS resolves the names, the agent needs no gateway. Otherwise, adding a gateway to the first agent of such a
+		// cluster would confine all callers to that agent.
 		if !n.NeedsGateway(use) {
 			return ""
 		}
@@ -133,8 +134,8 @@ func (n AgentNames) Allows(agent *core.AgentInfo, use offers.NameUse) bool {
 		return true
 	}
 
-	// If none of several gateways follows the leader, the fault is probably the leader's, and they serve their last routes. A
-	// caller that crashes must then still be replaced.
+	// If there are several gateways and none of them follows the leader, the fault probably lies with the leader. The gateways keep
+	// serving their last routes, so the agent is allowed, and a caller that crashes can still be replaced.
 	counts := n.Cluster.AgentGatewayCounts()
 	g, hasGateway := n.Cluster.GatewayOnAgent(agent.Host)
 	return hasGateway && g.Problem == "" && counts.All > 1 && counts.Outdated == counts.All

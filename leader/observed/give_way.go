@@ -21,8 +21,9 @@ func GivesWay(cluster *state.View, now core.Timestamp, d *core.Deployment, ch co
 		return false
 	}
 
-	// A removal finishes early only if its data is lost anyway. A forced change would rescue the volumes of an unfinished deletion, and
-	// a new app cannot reuse an orphaned volume whose task still runs.
+	// A deployment that deletes a spec with data finishes early only if that data would be destroyed in any case. The data can
+	// survive in two ways. A forced change or a rollback cancels the unfinished deletion, which saves the volumes. Or the deletion
+	// keeps the volumes as orphans, and a new app cannot reuse them while their tasks still run.
 	mayKeepData := func(i *core.Instance) bool {
 		isRescued := ch.Force || ch.Kind.GoesBack()
 		return i.HoldsData() && (isRescued || !d.DestroyRequest.Destroys(i))
@@ -33,7 +34,8 @@ func GivesWay(cluster *state.View, now core.Timestamp, d *core.Deployment, ch co
 		}
 	}
 
-	// No postponed kill has to be left, because the last instance may have terminated in the same batch as the request.
+	// Unlike IsStepPostponed, this check also passes if no postponed kill remains. The last instance may have terminated in the same
+	// batch of events as the request, before the deployment could finish.
 	if d.IsMove() || !isStepDoneWithoutDelays(cluster, now, d) {
 		return false
 	}
@@ -68,7 +70,7 @@ func isDoneWithoutDelays(cluster *state.View, now core.Timestamp, d *core.Deploy
 		return false
 	}
 
-	// The action may have to replace inherited instances, although its kind does not say so.
+	// An inherited instance may run another configuration, so even an action that is not a restart may still have to replace it.
 	if hasInstance(cluster, a.Spec, func(i *core.Instance) bool { return i.IsInherited && i.Goal == core.GoalRunning }) {
 		return false
 	}

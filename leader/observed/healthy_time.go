@@ -63,8 +63,8 @@ func (h healthyTime) since(i *core.Instance) (start core.Timestamp, isKnown bool
 	return start, !isInDoubt
 }
 
-// latestStart returns the time of the last event that has started the period. Only the time that this leader has observed counts,
-// so the period starts again after a failover, a restore, a reconnection to the engine and a jump of the clock.
+// latestStart returns the time at which the minimum healthy time of an instance last began. Only the time that this leader has
+// observed counts, so the period starts again after a failover, a restore, a reconnection to the engine and a jump of the clock.
 func (h healthyTime) latestStart(i *core.Instance) (start core.Timestamp) {
 	connection := h.cluster.Connection(i.Agent.Engine)
 	readiness, _ := h.cluster.Readiness(i.Tasks[0].ID)

@@ -125,8 +125,9 @@ type Join struct {
 	Serial    int64    // higher for a later join
 }
 
-// NamesInUse returns the names whose credentials the listed agents need, which is one for each host. If no gateway is known to
-// serve an agent, it selects the latest join from the agent's address, or else the latest one with its name. It sorts the joins.
+// NamesInUse returns the names of the joined machines whose credentials must not be revoked, because a listed agent needs them. It
+// selects at most one name for each host. If no gateway is known to serve an agent, it selects the latest join from the agent's
+// address, or else the latest one with its name. It sorts the joins.
 func (l *ListedAgents) NamesInUse(cluster *state.View, joins []Join) map[string]bool {
 	slices.SortFunc(joins, func(a, b Join) int { return cmp.Compare(a.Serial, b.Serial) })
 

@@ -72,8 +72,8 @@ func WithdrawalsOfStop(cluster *state.View, d *core.Deployment) core.Change {
 	return ch
 }
 
-// hasOldName reports whether r is a replacement in d for a spec that still exists. Without a predecessor, it may replace any of
-// the specs that d deletes.
+// hasOldName reports whether the release r belongs to an unfinished rename in d, which means that the spec with the old ID still
+// exists. If r has no predecessor, the old spec may be any of the specs that d deletes.
 func hasOldName(cluster *state.View, d *core.Deployment, r *core.Release) bool {
 	if r.Predecessor != "" {
 		return cluster.AwaitsRemoval(r.Predecessor)

@@ -45,8 +45,9 @@ func NeededByOutdatedRoutes(cluster *state.View, id core.PathID) (needed []core.
 			continue
 		}
 
-		// An older instance stays, and any gateway that knows this instance can use that one too. For example, a rollback can stop
-		// the candidate, because the stable instances were in the routes before it.
+		// The instance is not needed if an older available instance keeps running, because a gateway that knows the younger instance
+		// also knows the older one. For example, a rollback can stop the candidate, because the stable instances were in the routes
+		// before it.
 		if survivorSince != 0 && survivorSince < i.ActiveSince {
 			continue
 		}
