@@ -37,6 +37,9 @@ var errLaunching = errors.New("earlier changes are still being launched")
 // isUrgent reports whether an item must precede the batches. An old version does the most damage on a volume, and groups decide
 // the roles and dependencies of their apps.
 func (p *revertPlan) isUrgent(it item) bool {
+	if p.isInTheWay[it] {
+		return true
+	}
 	if it.kind == kindGroup {
 		_, isWanted := p.wantedGroups[it.id]
 		return isWanted
@@ -44,6 +47,42 @@ func (p *revertPlan) isUrgent(it item) bool {
 
 	isExclusive := func(spec core.RunSpec) bool { return spec != nil && mustRunOnce(spec) }
 	return isExclusive(p.before[it]) || isExclusive(p.wanted[it])
+}
+
+// addDeletionsInTheWay finds the deleted items whose ID or service port an app needs, for example after a rename. Marathon would
+// reject the whole batch of that app. The other deletions can follow the batches, for which there are only seconds.
+func (p *revertPlan) addDeletionsInTheWay() {
+	isPortWanted := map[int]bool{}
+	for _, spec := range p.wanted {
+		if app, isApp := spec.(*core.App); isApp {
+			for _, port := range app.ServicePorts() {
+				isPortWanted[port] = port != 0
+			}
+		}
+	}
+
+	for _, it := range p.changes {
+		_, isWantedGroup := p.wantedGroups[it.id]
+		isKept := p.wanted[it] != nil || (it.kind == kindGroup && isWantedGroup)
+		if isKept {
+			continue
+		}
+
+		app, isApp := p.before[it].(*core.App)
+		holdsPort := isApp && slices.ContainsFunc(app.ServicePorts(), func(port int) bool { return isPortWanted[port] })
+		holdsID := isWantedGroup || p.isWithinWantedApp(it.id)
+		p.isInTheWay[it] = holdsPort || holdsID
+	}
+}
+
+// isWithinWantedApp reports whether Stadion has an app with the given ID, or with the ID of a group that contained it.
+func (p *revertPlan) isWithinWantedApp(id core.PathID) bool {
+	for ; id != core.Root; id = id.Parent() {
+		if p.wanted[item{kindApp, id}] != nil {
+			return true
+		}
+	}
+	return false
 }
 
 // addBatches groups the new and released stateless apps that may share a request. One request starts one deployment.

@@ -97,7 +97,7 @@ const slowRead = 2 * time.Second
 func listTimingWarnings(src *importer.Source) (warnings []string) {
 	if src.ReadDuration > slowRead {
 		warnings = append(warnings, "Marathon took "+format.Duration(src.ReadDuration)+" to send its current state; the takeover "+
-			"needs up to three times as long without a change of any definition")
+			"needs several times as long without a change of any definition")
 	}
 	if len(src.Changed) > 0 {
 		warnings = append(warnings, "clients changed "+listChanging(src.Changed)+" during the rehearsal; the takeover waits "+

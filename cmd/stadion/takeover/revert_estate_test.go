@@ -306,6 +306,53 @@ func TestCrashLoopIsDegradedAndNeedsNoSecondConfirmation(t *testing.T) {
 	}
 }
 
+// With maxConsecutiveFailures 0, the tasks of an app whose database has died keep running and never become healthy again.
+func TestAppThatHasBecomeUnhealthyIsDegraded(t *testing.T) {
+	for _, isAlive := range []bool{true, false} {
+		s := estateAt(2, 1)
+		spec, _ := s.Spec("/0")
+		spec.(*core.App).HealthChecks = []core.HealthCheck{{Protocol: "HTTP"}}
+		i, _ := s.Instance("0.instance-2")
+		i.WasAvailable = true
+		s.SetLastAlive(i.ID, isAlive)
+
+		if degraded := planForEstate(s).degraded; (len(degraded) == 0) != isAlive {
+			t.Errorf("with the last health result %t, the degraded apps are %q", isAlive, degraded)
+		}
+	}
+}
+
+// Marathon rejects a whole batch if one of its apps needs a service port or an ID that a deleted app still has.
+func TestRevertDeletesARenamedAppBeforeTheBatch(t *testing.T) {
+	for name, test := range map[string]struct {
+		id     core.PathID
+		port   int
+		writes string
+	}{
+		"unrelated":         {"/new", 10001, "/0/1/2/new /3"},
+		"same service port": {"/new", 10000, "/3 /0/1/2/new"},
+		"now a group":       {"/3/web", 10001, "/3 /0/1/2/3/web"},
+	} {
+		before := estateAt(1, 4)
+		old, _ := before.Spec("/3")
+		old.(*core.App).PortDefinitions = []core.PortDefinition{{Port: 10000}}
+
+		s := estateAt(3, 3)
+		s.PutGroup(&core.Group{ID: test.id.Parent()})
+		s.PutSpec(&core.App{ID: test.id, UpgradeStrategy: rolling, PortDefinitions: []core.PortDefinition{{Port: test.port}}})
+
+		marathon := &estateMarathon{}
+		rv := newTestReverter(t, marathon, "", "")
+		rv.plan = planRevert(baselineOf(&before.View), &s.View, rv.record)
+
+		_, failures := runRounds(t, rv, 1)
+		expectError(t, name, failures, "")
+		if got := strings.Join(marathon.writes, " "); got != test.writes {
+			t.Errorf("%s: the revert sent %q, want %q", name, got, test.writes)
+		}
+	}
+}
+
 func TestPlanOfALargeEstate(t *testing.T) {
 	p := planForEstate(estateAt(2, 1000))
 	p.destroyedVolumes = strings.Fields("a b c d e f g")

@@ -138,6 +138,7 @@ type revertPlan struct {
 	specs          []item        // the keys of before and wanted, sorted
 	changes        []item        // the items that differ from the baseline
 	batches        [][]item      // the changes that may share a request
+	isInTheWay     map[item]bool // the deleted items whose ID or service port another app needs
 	isChanged      map[item]bool // the elements of changes
 	shrunkCounts   map[item]int  // the number of lines in shrunk for each app or pod
 	proven         map[item]int  // the number of available instances of the apps and pods in degraded and unfinished
@@ -173,6 +174,7 @@ func newRevertPlan(known baseline, before, wanted map[item]core.RunSpec) *revert
 		before:       before,
 		wanted:       wanted,
 		stadionTasks: map[core.TaskID]bool{},
+		isInTheWay:   map[item]bool{},
 		isChanged:    map[item]bool{},
 		shrunkCounts: map[item]int{},
 		proven:       map[item]int{},
@@ -211,6 +213,7 @@ func planRevert(known baseline, v *state.View, r *record) *revertPlan {
 	}
 
 	p.addChanges(v, r)
+	p.addDeletionsInTheWay()
 	p.addBatches(v)
 	p.addInterruptions(v)
 	p.addSecrets(v)
@@ -327,14 +330,14 @@ func (p *revertPlan) isDegraded(it item) bool {
 	return isDegraded
 }
 
-// countProven returns the number of instances of an app or pod that have passed their checks and are not in a crash loop.
+// countProven returns the number of instances of an app or pod that pass their checks and are not in a crash loop.
 func countProven(v *state.View, id core.PathID, now core.Timestamp) (n int) {
 	// The servers may have stopped a moment ago, so the absence of a recent crash does not show that a loop has ended.
 	const unobservedMs = 60_000
 	classifier := explain.NewClassifier(v, &offers.Config{}, id, now-unobservedMs)
 
 	for i := range v.InstancesOf(id) {
-		if i.Condition == core.Running && observed.AvailabilityOf(v, i) != core.Unproven && classifier.Failure(i) == nil {
+		if i.Condition == core.Running && observed.AvailabilityOf(v, i) == core.Available && classifier.Failure(i) == nil {
 			n++
 		}
 	}

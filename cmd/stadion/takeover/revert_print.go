@@ -57,7 +57,7 @@ func (p *revertPlan) printWarnings(out io.Writer) {
 	printList(out, "Unfinished deployments that can cause an outage (let them finish or roll them back first)", p.unfinished)
 	printList(out, "Apps and pods whose replacements need other agents, because their host ports are fixed", p.fixedPorts)
 	printList(out, "Apps and pods that Marathon may briefly start in their version from the takeover", p.superseded)
-	printExamples(out, "Apps and pods that run their version from the takeover if Marathon notices its lost tasks before their change",
+	printExamples(out, "Apps and pods that run their version from the takeover if Marathon notices a lost task before replacing it",
 		p.relapsing)
 }
 
@@ -75,8 +75,8 @@ func (p *revertPlan) printLosses(out io.Writer) {
 	printList(out, "Apps and pods that will be interrupted, because their instances cannot run twice", p.interrupted,
 		"These instances stop, and Marathon starts them again. A load balancer may skip them until Marathon's first",
 		"reconciliation. Their version from the takeover starts if that reconciliation or Marathon's own health check",
-		"notices the stop before the changes arrive. Give every Marathon standby a --reconciliation_initial_delay of",
-		"at least a minute, and back up any data that the old version could damage.")
+		"notices the stop before a deployment has replaced the instance. Give every Marathon standby a",
+		"--reconciliation_initial_delay of at least a minute, and back up any data that the old version could damage.")
 	printList(out, "Deleted volumes that Marathon will wait for until their instances are wiped", p.missingVolumes)
 
 	printList(out, "Tasks that will keep running without a scheduler", p.unmanagedTasks)
