@@ -22,14 +22,14 @@ const (
 	maxReportGap = 4 * time.Second
 	// maxUnobservedNames limits the gateways or agents in one sentence.
 	maxUnobservedNames = 3
-	// recentReleaseTime is how long after a release the notes of an app mention missing reports.
+	// recentReleaseTime is how long after a release the status of an app mentions missing reports.
 	recentReleaseTime = 10 * time.Minute
 )
 
 // describeUnobserved returns the value of types.StatusDetail.Unobserved.
 func (s *Server) describeUnobserved(snap *state.Snapshot, id core.PathID, now core.Timestamp) (sentences []string) {
 	spec, exists := snap.Spec(id)
-	if !exists {
+	if !exists || !hasRecentRelease(snap, spec, now) {
 		return nil
 	}
 
@@ -47,12 +47,8 @@ func (s *Server) describeUnobserved(snap *state.Snapshot, id core.PathID, now co
 }
 
 // hasRecentRelease reports whether the configuration of a spec is being released, or was deployed within recentReleaseTime.
-func hasRecentRelease(snap *state.Snapshot, id core.PathID, now core.Timestamp) bool {
-	spec, exists := snap.Spec(id)
-	if !exists {
-		return false
-	}
-
+func hasRecentRelease(snap *state.Snapshot, spec core.RunSpec, now core.Timestamp) bool {
+	id := spec.SpecID()
 	changedAt := spec.SpecVersionInfo().LastConfigChangeAt
 	if snap.Release(id) != nil || now.Sub(changedAt) < recentReleaseTime {
 		return true

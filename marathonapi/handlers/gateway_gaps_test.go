@@ -42,6 +42,24 @@ func TestStatusNamesGatewaysWithIncompleteReports(t *testing.T) {
 	}
 }
 
+// A gateway that crashes loses the responses that it has not reported, even if it returns before its next report is overdue.
+func TestStatusNamesRestartedGateway(t *testing.T) {
+	st := populatedState(1, 1)
+	st.PutGateway(&core.Gateway{ID: "edge", ServesAll: true})
+	s, loop := staticServer(st)
+
+	report := types.GatewayReport{ID: "edge", StartedAt: start.Add(-time.Hour)}
+	for _, second := range []time.Duration{-1, 2, 5, 8} {
+		s.gateways.record(loop.snap, &report, nil, start.Add(second*time.Second))
+	}
+	report.StartedAt = start.Add(10 * time.Second)
+	s.gateways.record(loop.snap, &report, nil, start.Add(11*time.Second))
+
+	if body := get(s, "GET", "/v2/status/apps/group-0/app-0").Body.String(); !strings.Contains(body, "were incomplete (edge)") {
+		t.Errorf("the status does not name the gateway: %s", body)
+	}
+}
+
 func TestStatusOfCallerNamesSilentAgents(t *testing.T) {
 	for cmd, want := range map[string]bool{"curl db.marathon.l4lb.thisdcos.directory": true, "sleep 60": false} {
 		app := testApp("/web", 1)
@@ -61,7 +79,7 @@ func TestStatusOfCallerNamesSilentAgents(t *testing.T) {
 	}
 }
 
-func TestAppPageNamesSilentGatewayOnlyAfterRecentRelease(t *testing.T) {
+func TestStatusNamesSilentGatewayOnlyAfterRecentRelease(t *testing.T) {
 	for age, want := range map[time.Duration]bool{time.Minute: true, time.Hour: false} {
 		st := populatedState(1, 1)
 		st.PutGateway(&core.Gateway{ID: "edge", ServesAll: true})
@@ -73,9 +91,10 @@ func TestAppPageNamesSilentGatewayOnlyAfterRecentRelease(t *testing.T) {
 		s, _ := staticServer(st)
 		s.now = endedAt.Add(age).Time
 
-		page := get(s, "GET", "/ui/apps/group-0/app-0").Body.String()
-		if got := strings.Contains(page, "were incomplete (edge)"); got != want {
-			t.Errorf("%s after the release, the page names the gateway: %t, want %t", age, got, want)
+		for _, path := range []string{"/ui/apps/group-0/app-0", "/v2/status/apps/group-0/app-0"} {
+			if got := strings.Contains(get(s, "GET", path).Body.String(), "were incomplete (edge)"); got != want {
+				t.Errorf("%s after the release, %s names the gateway: %t, want %t", age, path, got, want)
+			}
 		}
 	}
 }

@@ -144,7 +144,10 @@ func (g *gatewayReports) record(snap *state.Snapshot, report *types.GatewayRepor
 	g.lock(snap)
 	defer g.mu.Unlock()
 	entry := g.entry(snap, report.ID)
-	if entry.isOverdue(snap, report.ID, now) || isIncompleteReport(report) {
+
+	// A gateway that has crashed has lost the responses since its last report.
+	hasRestarted := entry.startedAt != 0 && report.StartedAt > entry.startedAt
+	if hasRestarted || entry.isOverdue(snap, report.ID, now) || isIncompleteReport(report) {
 		entry.gapEndedAt = now
 	}
 

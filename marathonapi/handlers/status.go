@@ -64,9 +64,7 @@ var statusRoutes = []Route{
 				detail.Autoscaler = s.autoscalerOf(r, id)
 				detail.URL, detail.URLs = s.advertisedURLs(r.snap, id, in.Now)
 				detail.Unobserved = s.describeUnobserved(r.snap, id, in.Now)
-				if len(detail.Unobserved) > 0 && hasRecentRelease(r.snap, id, in.Now) {
-					detail.Notes = append(detail.Notes, detail.Unobserved...)
-				}
+				detail.Notes = append(detail.Notes, detail.Unobserved...)
 
 				detail.Traffic = s.gateways.recentTraffic(r.snap, in.Now).byName(r.snap, id)
 				if r.hasEmbed("traffic") {

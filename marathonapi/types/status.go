@@ -153,7 +153,7 @@ type StatusDetail struct {
 	// TrafficHistory is set with embed=traffic if there were requests in the last hour.
 	TrafficHistory *TrafficHistory `json:"trafficHistory,omitempty"`
 
-	// Unobserved has sentences about the missing reports of gateways, which qualify the success of the latest release.
+	// Unobserved has sentences about the missing reports of gateways, which qualify the success of a release in the last 10 minutes.
 	Unobserved []string `json:"unobserved,omitempty"`
 
 	// RolledBackTask is a task of the version whose automatic rollback Notes reports.

@@ -87,11 +87,16 @@ func describeProof(specs map[core.PathID]*watchedSpec) string {
 	var sum core.Requests
 	for _, id := range slices.Sorted(maps.Keys(specs)) {
 		s := specs[id]
-		if !s.isReleased || s.StatusDetail == nil || s.Desired == 0 {
+		if s.StatusDetail == nil || s.Desired == 0 {
 			continue
 		}
 
+		// The missing reports also matter to a command that has started to wait after the end of the release.
 		unobserved = append(unobserved, s.Unobserved...)
+		if !s.isReleased {
+			continue
+		}
+
 		switch requests := s.testedRequests(); {
 		case requests.Total() > 0:
 			tried = append(tried, string(id))

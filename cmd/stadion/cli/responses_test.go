@@ -24,10 +24,15 @@ func TestDescribeProof(t *testing.T) {
 	unobserved := released(true, `{"healthChecks":[{}]}`)
 	unobserved.Unobserved = []string{"Reports are missing."}
 
+	// "stadion deployment wait" can start after the release has finished.
+	finished := &watchedSpec{StatusDetail: &types.StatusDetail{Unobserved: []string{"Reports were missing."}}}
+	finished.Desired = 1
+
 	const checksOnly = " serve a request, so only its checks show that it works."
 	for want, specs := range map[string]map[core.PathID]*watchedSpec{
-		"":                     {"/a": worker, "/b": untried},
-		"Reports are missing.": {"/a": unobserved, "/b": unobserved},
+		"":                      {"/a": worker, "/b": untried},
+		"Reports are missing.":  {"/a": unobserved, "/b": unobserved},
+		"Reports were missing.": {"/a": finished},
 		"The new version failed 0 of 48 requests.":    {"/a": tried},
 		"No gateway saw the new version" + checksOnly: {"/a": hanging},
 		"The new version failed 2 of 7 requests.":     {"/a": released(true, "", recent, old)},
