@@ -37,7 +37,8 @@ rules:
   - An instance that is being stopped occupies capacity until it has terminated or is unreachable, and new instances
     wait for that capacity. The capacity may be released earlier if the engine has accepted the deletion of the
     instance. See MayOverlap.
-  - Deployments and the scale check choose the instances to stop in the same order. See KillOrder.
+  - Scale actions and the scale check choose the instances to stop in the same order. See KillOrder. A rolling upgrade
+    adjusts that order in rankInRollout.
   - If a spec has no health or readiness checks, new instances count as replacements only after the first of them has
     run for a while. See minReady.
   - A version that needs a promotion has no rolling upgrade. Next maintains its canaries and its stable version instead.

@@ -140,7 +140,7 @@ func (j *checker) checkCanaryLaunch(t *Task) {
 	}
 }
 
-// dependsOnOtherDeployment reports whether an app depends on an app that is being deployed. It ignores the deployment own.
+// dependsOnOtherDeployment reports whether an app depends on an app that a deployment other than the given one is changing.
 func dependsOnOtherDeployment(v *state.View, id core.PathID, own *core.Deployment) bool {
 	var changing []core.PathID
 	for spec := range v.SpecsBelow(core.Root) {
