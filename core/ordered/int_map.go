@@ -35,7 +35,7 @@ func (m *IntMap[K, V]) Set(key K, value V) (V, bool) {
 func (m *IntMap[K, V]) Delete(key K) (V, bool) { return m.entries.Delete(encodeInt(int64(key))) }
 
 // Copy returns an independent copy in constant time. It counts as a modification of m.
-func (m *IntMap[K, V]) Copy() IntMap[K, V] { return IntMap[K, V]{m.entries.Copy()} }
+func (m *IntMap[K, V]) Copy() IntMap[K, V] { return IntMap[K, V]{Copy(&m.entries)} }
 
 // Scan calls visit for all entries in ascending order, until visit returns false.
 func (m *IntMap[K, V]) Scan(visit func(K, V) bool) {

@@ -37,21 +37,21 @@ func (m *Map[K, V]) Delete(key K) (V, bool) {
 	return previous, existed
 }
 
+// Scan calls visit for all entries in ascending order, until visit returns false.
+func (m *Map[K, V]) Scan(visit func(K, V) bool) { Ascend(m, "", visit) }
+
+// The following operations are functions instead of methods, so that they are compiled only where they are called.
+
 // Copy returns an independent copy in constant time. It counts as a modification of m.
-func (m *Map[K, V]) Copy() Map[K, V] { return Map[K, V]{*m.tree.Copy()} }
+func Copy[K ~string, V any](m *Map[K, V]) Map[K, V] { return Map[K, V]{*m.tree.Copy()} }
 
 // Ascend calls visit for the entries whose keys are at least from, in ascending order, until visit returns false.
-func (m *Map[K, V]) Ascend(from K, visit func(K, V) bool) {
+func Ascend[K ~string, V any](m *Map[K, V], from K, visit func(K, V) bool) {
 	m.tree.Ascend(string(from), func(key string, stored any) bool {
 		value, _ := stored.(V)
 		return visit(K(key), value)
 	})
 }
-
-// Scan calls visit for all entries in ascending order, until visit returns false.
-func (m *Map[K, V]) Scan(visit func(K, V) bool) { m.Ascend("", visit) }
-
-// The following operations are functions instead of methods, so that they are compiled only where they are called.
 
 // Descend calls visit for the entries whose keys are at most from, in descending order, until visit returns false.
 func Descend[K ~string, V any](m *Map[K, V], from K, visit func(K, V) bool) {

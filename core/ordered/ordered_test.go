@@ -16,7 +16,7 @@ func TestCopyKeepsItsEntries(t *testing.T) {
 	current := map[string]int{}
 	for step := range 4000 {
 		if step == 2000 {
-			snapshot = m.Copy()
+			snapshot = Copy(&m)
 			want = maps.Clone(current)
 		}
 		key := strconv.Itoa(random.IntN(500))

@@ -62,12 +62,12 @@ type agentGatewayTables struct {
 
 func (t *agentGatewayTables) copy() agentGatewayTables {
 	return agentGatewayTables{
-		byID:            t.byID.Copy(),
-		byAgent:         t.byAgent.Copy(),
+		byID:            ordered.Copy(&t.byID),
+		byAgent:         ordered.Copy(&t.byAgent),
 		counts:          t.counts,
-		votes:           t.votes.Copy(),
+		votes:           ordered.Copy(&t.votes),
 		common:          t.common,
-		callers:         t.callers.Copy(),
+		callers:         ordered.Copy(&t.callers),
 		awaited:         t.awaited,
 		outdatedCallers: t.outdatedCallers,
 	}

@@ -31,7 +31,7 @@ type history struct {
 }
 
 func (h *history) copy() history {
-	return history{h.deployments.Copy(), h.changes.Copy(), h.instances.Copy()}
+	return history{h.deployments.Copy(), ordered.Copy(&h.changes), ordered.Copy(&h.instances)}
 }
 
 // changeKey returns a key that sorts the deployments of a spec in the order in which they finished.

@@ -65,8 +65,17 @@ type JobTotals struct {
 }
 
 func (t *jobTables) copy() jobTables {
-	return jobTables{t.entries.Copy(), t.children.Copy(), t.byPath.Copy(), t.live.Copy(), t.steps.Copy(),
-		t.elements.Copy(), t.releases.Copy(), t.awaiting.Copy(), t.totals}
+	return jobTables{
+		entries:  ordered.Copy(&t.entries),
+		children: ordered.Copy(&t.children),
+		byPath:   ordered.Copy(&t.byPath),
+		live:     ordered.Copy(&t.live),
+		steps:    ordered.Copy(&t.steps),
+		elements: ordered.Copy(&t.elements),
+		releases: ordered.Copy(&t.releases),
+		awaiting: ordered.Copy(&t.awaiting),
+		totals:   t.totals,
+	}
 }
 
 // JobTotals returns the counts over all jobs.

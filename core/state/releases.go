@@ -20,7 +20,14 @@ type releaseTables struct {
 }
 
 func (t *releaseTables) copy() releaseTables {
-	return releaseTables{t.stable.Copy(), t.active.Copy(), t.failed.Copy(), t.failedOf.Copy(), t.endedCanaries.Copy(), t.deadlines.Copy()}
+	return releaseTables{
+		stable:        ordered.Copy(&t.stable),
+		active:        ordered.Copy(&t.active),
+		failed:        ordered.Copy(&t.failed),
+		failedOf:      ordered.Copy(&t.failedOf),
+		endedCanaries: ordered.Copy(&t.endedCanaries),
+		deadlines:     ordered.Copy(&t.deadlines),
+	}
 }
 
 // TableStable holds the stable and previous version of each spec, by safe path.

@@ -130,42 +130,42 @@ func (s *State) Snapshot(seq uint64, term int64, at core.Timestamp) *Snapshot {
 // copyView returns an independent copy of the view. It lists every field, in the order of the declaration.
 func (s *State) copyView() View {
 	return View{
-		specs:            s.specs.Copy(),
-		versions:         s.versions.Copy(),
-		groups:           s.groups.Copy(),
+		specs:            ordered.Copy(&s.specs),
+		versions:         ordered.Copy(&s.versions),
+		groups:           ordered.Copy(&s.groups),
 		roots:            s.roots.Copy(),
-		instances:        s.instances.Copy(),
-		waiting:          s.waiting.Copy(),
-		deployments:      s.deployments.Copy(),
-		locks:            s.locks.Copy(),
-		finished:         s.finished.Copy(),
-		failures:         s.failures.Copy(),
-		drains:           s.drains.Copy(),
-		cordons:          s.cordons.Copy(),
-		counts:           s.counts.Copy(),
-		health:           s.health.Copy(),
-		lastAlive:        s.lastAlive.Copy(),
-		delays:           s.delays.Copy(),
-		stats:            s.stats.Copy(),
-		classStats:       s.classStats.Copy(),
-		readiness:        s.readiness.Copy(),
-		stalls:           s.stalls.Copy(),
-		outdated:         s.outdated.Copy(),
-		unconfirmedTasks: s.unconfirmedTasks.Copy(),
-		unknownTasks:     s.unknownTasks.Copy(),
-		preflights:       s.preflights.Copy(),
-		secrets:          s.secrets.Copy(),
-		secretStatuses:   s.secretStatuses.Copy(),
-		secretVersions:   s.secretVersions.Copy(),
-		killRecords:      s.killRecords.Copy(),
+		instances:        ordered.Copy(&s.instances),
+		waiting:          ordered.Copy(&s.waiting),
+		deployments:      ordered.Copy(&s.deployments),
+		locks:            ordered.Copy(&s.locks),
+		finished:         ordered.Copy(&s.finished),
+		failures:         ordered.Copy(&s.failures),
+		drains:           ordered.Copy(&s.drains),
+		cordons:          ordered.Copy(&s.cordons),
+		counts:           ordered.Copy(&s.counts),
+		health:           ordered.Copy(&s.health),
+		lastAlive:        ordered.Copy(&s.lastAlive),
+		delays:           ordered.Copy(&s.delays),
+		stats:            ordered.Copy(&s.stats),
+		classStats:       ordered.Copy(&s.classStats),
+		readiness:        ordered.Copy(&s.readiness),
+		stalls:           ordered.Copy(&s.stalls),
+		outdated:         ordered.Copy(&s.outdated),
+		unconfirmedTasks: ordered.Copy(&s.unconfirmedTasks),
+		unknownTasks:     ordered.Copy(&s.unknownTasks),
+		preflights:       ordered.Copy(&s.preflights),
+		secrets:          ordered.Copy(&s.secrets),
+		secretStatuses:   ordered.Copy(&s.secretStatuses),
+		secretVersions:   ordered.Copy(&s.secretVersions),
+		killRecords:      ordered.Copy(&s.killRecords),
 		releases:         s.releases.copy(),
-		tokens:           s.tokens.Copy(),
-		logins:           s.logins.Copy(),
+		tokens:           ordered.Copy(&s.tokens),
+		logins:           ordered.Copy(&s.logins),
 		ports:            s.ports.Copy(),
 		portsFrom:        s.portsFrom,
 		portsTo:          s.portsTo,
-		revisions:        s.revisions.Copy(),
-		usage:            s.usage.Copy(),
+		revisions:        ordered.Copy(&s.revisions),
+		usage:            ordered.Copy(&s.usage),
 		capacity:         s.capacity,
 		history:          s.history.copy(),
 		jobs:             s.jobs.copy(),
@@ -174,25 +174,25 @@ func (s *State) copyView() View {
 		gauges:           s.gauges,
 		compat:           s.compat,
 		safeModes:        s.safeModes,
-		massLosses:       s.massLosses.Copy(),
+		massLosses:       ordered.Copy(&s.massLosses),
 		legacyIDs:        s.legacyIDs,
 		staged:           s.staged,
 		running:          s.running,
 
-		alerts:          s.alerts.Copy(),
-		alertDeliveries: s.alertDeliveries.Copy(),
-		lostAgents:      s.lostAgents.Copy(),
+		alerts:          ordered.Copy(&s.alerts),
+		alertDeliveries: ordered.Copy(&s.alertDeliveries),
+		lostAgents:      ordered.Copy(&s.lostAgents),
 
-		gateways:      s.gateways.Copy(),
+		gateways:      ordered.Copy(&s.gateways),
 		agentGateways: s.agentGateways.copy(),
-		responses:     s.responses.Copy(),
+		responses:     ordered.Copy(&s.responses),
 	}
 }
 
 // entriesWithPrefix iterates over the entries of a map whose keys begin with prefix, in order.
 func entriesWithPrefix[K ~string, V any](m *ordered.Map[K, V], prefix string) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
-		m.Ascend(K(prefix), func(k K, v V) bool {
+		ordered.Ascend(m, K(prefix), func(k K, v V) bool {
 			return strings.HasPrefix(string(k), prefix) && yield(k, v)
 		})
 	}
@@ -222,7 +222,7 @@ func ascendInstances[V any](v *View, m *ordered.Map[core.InstanceID, V], spec co
 	visit func(core.InstanceID, V) bool) {
 	more := true
 	ascend := func(prefix core.InstanceID) {
-		m.Ascend(prefix, func(id core.InstanceID, value V) bool {
+		ordered.Ascend(m, prefix, func(id core.InstanceID, value V) bool {
 			if !strings.HasPrefix(string(id), string(prefix)) {
 				return false
 			}
@@ -326,7 +326,7 @@ func (v *View) Instances() iter.Seq[*core.Instance] { return valuesWithPrefix(&v
 // InstancesFrom iterates over the instances whose ID is at least id, ordered by ID.
 func (v *View) InstancesFrom(id core.InstanceID) iter.Seq[*core.Instance] {
 	return func(yield func(*core.Instance) bool) {
-		v.instances.Ascend(id, func(_ core.InstanceID, i *core.Instance) bool { return yield(i) })
+		ordered.Ascend(&v.instances, id, func(_ core.InstanceID, i *core.Instance) bool { return yield(i) })
 	}
 }
 

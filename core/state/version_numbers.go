@@ -37,7 +37,7 @@ func (s *State) numberVersions() {
 // version.
 func (s *State) saveNumberAfter(id core.PathID, deletedKey string) {
 	delete(s.unsavedNumbers, deletedKey)
-	s.versions.Ascend(deletedKey, func(key string, next core.RunSpec) bool {
+	ordered.Ascend(&s.versions, deletedKey, func(key string, next core.RunSpec) bool {
 		if next.SpecID() == id && s.unsavedNumbers[key] {
 			delete(s.unsavedNumbers, key)
 			s.record(TableVersion, key, next)

@@ -4,9 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/core/state"
 )
 
@@ -76,7 +75,7 @@ func (jr *Runner) SettleHistory() {
 
 // evictionQueue orders jobs by the end time of their oldest run that may be evicted. It holds each job at most once.
 type evictionQueue struct {
-	byAge   *btree.BTreeG[evictableRun]
+	byAge   ordered.Tree[evictableRun]
 	endedAt map[core.JobKey]core.Timestamp
 }
 
@@ -90,7 +89,7 @@ func newEvictionQueue() evictionQueue {
 		return cmp.Or(cmp.Compare(a.endedAt, b.endedAt), cmp.Compare(a.job, b.job)) < 0
 	}
 	return evictionQueue{
-		byAge:   btree.NewBTreeGOptions(isOlder, btree.Options{NoLocks: true}),
+		byAge:   ordered.NewTree(isOlder),
 		endedAt: make(map[core.JobKey]core.Timestamp),
 	}
 }

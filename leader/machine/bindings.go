@@ -6,8 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"stadion/core"
 	"stadion/core/ordered"
 	"stadion/core/state"
@@ -64,7 +62,7 @@ func newBindingTracker(s *shared, machine machineForBindings) *bindingTracker {
 type targetApp struct {
 	boundApps ordered.Set[core.PathID]
 	available map[core.TaskID]targetChoice
-	ranking   *btree.BTreeG[targetChoice] // the tasks of available, ordered by isBetterChoice
+	ranking   ordered.Tree[targetChoice] // the tasks of available, ordered by isBetterChoice
 }
 
 // targetChoice is an available task together with the values that determine its rank.
@@ -125,7 +123,7 @@ func (b *bindingTracker) rankTargetTasks(id core.PathID, t *targetApp) (hasNewTa
 
 	before := t.available
 	t.available = make(map[core.TaskID]targetChoice, len(before))
-	t.ranking = btree.NewBTreeGOptions(isBetterChoice, btree.Options{NoLocks: true})
+	t.ranking = ordered.NewTree(isBetterChoice)
 
 	spec, isDefined := b.state.Spec(id)
 	for i, task := range observed.AvailableTargets(&b.state.View, id) {

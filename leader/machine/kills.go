@@ -61,7 +61,7 @@ func (q *killQueue) next() (core.InstanceID, bool) {
 	agent, found := "", false
 
 	// The zero byte yields the smallest key after the agent that was served last.
-	q.byAgent.Ascend(q.lastServedAgent+"\x00", func(a string, _ *ordered.Set[core.InstanceID]) bool {
+	ordered.Ascend(&q.byAgent, q.lastServedAgent+"\x00", func(a string, _ *ordered.Set[core.InstanceID]) bool {
 		agent, found = a, true
 		return false
 	})

@@ -186,7 +186,7 @@ func (m *Machine) requestPendingTasks(c *connection) (done bool) {
 	sent := 0
 	done = true
 
-	r.pending.Ascend(r.nextTask, func(t core.TaskID, agent string) bool {
+	ordered.Ascend(&r.pending, r.nextTask, func(t core.TaskID, agent string) bool {
 		if sent == reconcileBatchSize {
 			r.nextTask = t
 			done = false

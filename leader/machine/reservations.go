@@ -225,7 +225,7 @@ func (vm *volumeManager) recordRelease(r offers.Released) {
 // reservations in the offer.
 func (vm *volumeManager) checkMissingReservations(o *offers.Offer, offered []string) {
 	var gone []*core.Instance
-	vm.reservations.pendingUnreserve.Ascend(o.Agent.ID+"/", func(key string, release *pendingRelease) bool {
+	ordered.Ascend(&vm.reservations.pendingUnreserve, o.Agent.ID+"/", func(key string, release *pendingRelease) bool {
 		if !strings.HasPrefix(key, o.Agent.ID+"/") {
 			return false
 		}

@@ -3,9 +3,8 @@ package machine
 import (
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // timerKind identifies the purpose of a timer. The timer's key identifies its subject.
@@ -56,13 +55,13 @@ type timer struct {
 
 // timerSet is a set of timers ordered by due time. There is at most one timer for each kind and key.
 type timerSet struct {
-	byDue *btree.BTreeG[timer]
+	byDue ordered.Tree[timer]
 	due   map[timer]core.Timestamp // due times, keyed by timers whose due field is zero
 }
 
 func newTimerSet() timerSet {
 	return timerSet{
-		byDue: btree.NewBTreeGOptions(func(a, b timer) bool {
+		byDue: ordered.NewTree(func(a, b timer) bool {
 			if a.due != b.due {
 				return a.due < b.due
 			}
@@ -72,7 +71,7 @@ func newTimerSet() timerSet {
 				return a.kind < b.kind
 			}
 			return a.key < b.key
-		}, btree.Options{NoLocks: true}),
+		}),
 		due: make(map[timer]core.Timestamp),
 	}
 }

@@ -140,7 +140,7 @@ func (m *Memory) applyLocked(g guard, ops []op) txnResult {
 // deletePrefix deletes all keys with a prefix. The caller must hold m.mu.
 func (m *Memory) deletePrefix(prefix string) {
 	var keys []string
-	m.data.Ascend(prefix, func(k string, _ []byte) bool {
+	ordered.Ascend(&m.data, prefix, func(k string, _ []byte) bool {
 		if !strings.HasPrefix(k, prefix) {
 			return false
 		}
@@ -159,7 +159,7 @@ func (m *Memory) scan(_ context.Context, from, end string, _ int64, limit int) (
 	defer m.mu.Unlock()
 
 	p := page{rev: m.rev}
-	m.data.Ascend(from, func(k string, v []byte) bool {
+	ordered.Ascend(&m.data, from, func(k string, v []byte) bool {
 		if k >= end {
 			return false
 		}

@@ -191,7 +191,7 @@ func (q *Queue) unclassedAfter(after core.PathID) *pendingSpec {
 
 // nextEntry returns the first entry whose key is greater than the given ID, or zero values if there is none.
 func nextEntry(specs *ordered.Map[core.PathID, *pendingSpec], afterID core.PathID) (id core.PathID, pending *pendingSpec) {
-	specs.Ascend(afterID, func(next core.PathID, x *pendingSpec) bool {
+	ordered.Ascend(specs, afterID, func(next core.PathID, x *pendingSpec) bool {
 		if next == afterID {
 			return true
 		}
@@ -263,7 +263,7 @@ func (t *turn) advance() bool {
 // strategy are included only if includeScored is true.
 func (q *Queue) roundRobin(role string, includeScored bool) turnHeap {
 	t := q.turns[:0]
-	q.classes.Ascend(role+"\x00", func(_ string, class *schedulingClass) bool {
+	ordered.Ascend(&q.classes, role+"\x00", func(_ string, class *schedulingClass) bool {
 		if class.role != role {
 			return false
 		}

@@ -357,7 +357,7 @@ func (q *Queue) WantsOffers(role string) bool {
 	q.Classify()
 
 	found := false
-	q.classes.Ascend(role+"\x00", func(key string, _ *schedulingClass) bool {
+	ordered.Ascend(&q.classes, role+"\x00", func(key string, _ *schedulingClass) bool {
 		found = strings.HasPrefix(key, role+"\x00")
 		return false
 	})
