@@ -24,8 +24,8 @@ E2E_PACKAGES    = $(addprefix stadion/,leader/election marathonapi/jobs cmd/stad
 QUICK_BLACK_BOX = $(addprefix stadion/compat-tests/,cluster scenarios)
 
 # A test whose name ends in _Slow runs only in "make test-long". Packages compile in parallel anyway, and the compiler needs a third
-# less CPU time with one thread and fewer garbage collections. The tests keep the defaults, because some of them measure memory.
-GO_TEST = $(GO) test -toolexec 'env GOGC=600 GOMEMLIMIT=1500MiB GOMAXPROCS=1' -skip _Slow -timeout 30m
+# less CPU time with one thread and no garbage collection below 1.5 GiB. The tests keep the defaults, because some measure memory.
+GO_TEST = $(GO) test -toolexec 'env GOGC=off GOMEMLIMIT=1500MiB GOMAXPROCS=1' -skip _Slow -timeout 30m
 
 .PHONY: run help build install release image check-clients docs test-unit test test-simulation test-e2e test-long compat lint vulncheck bench clean FORCE
 
