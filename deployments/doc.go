@@ -64,7 +64,8 @@ The steps use a pause between batches as their example.
  1. Decide where the rule applies. nextRestart serves upgrades, rollbacks, moves, drains and restarts beside a canary, and it
     cannot recognize a rollback. Give SpecView a field for the rule's input, and set it in observed.ActionView, which has the
     deployment. Deployment.Kind.GoesBack identifies a rollback, and Deployment.IsMove a move. A rule that slows an upgrade must
-    not slow those. Also clear the field where canary.go derives the view of the stable version.
+    not slow those. Also clear the field where canary.go derives the view of the stable version. If the input is a label, add it
+    to serverLabels, or changing it restarts the app.
  2. Do not delay a maintenance. A drain has no deployment, but it waits for the deployment that locks the spec. Disable the rule
     while state.View.MustLeaveAgent is true for an instance of the spec.
  3. Apply the rule in restart.go. The planner has no batches, only budgets that it computes for each decision. To delay kills,
@@ -79,8 +80,10 @@ The steps use a pause between batches as their example.
     trackProgress (leader/machine/release_stall.go), set hasProgressed and reset best.since if the current or the previous
     decision has the wait's reason. Use SpecView.PlannedWaitMs instead only if a wait that starts again should fail the release.
     Limit the total wait of a batch, or an instance that keeps failing its check holds the upgrade forever without a report.
+    Measure that limit from Instance.ActiveSince, which is stored and does not start again.
     A timeout in the rollback policy includes all waiting, so say that in the manual.
- 6. Report the wait with a WaitReason in progress.setWaitReason, after the other reasons, so that it hides no real stall.
+ 6. Report the wait with a WaitReason in progress.setWaitReason. Make it the last case before the default, and require that no
+    instance is stopping, so that it hides no real stall.
     The reason needs entries in waitReasons (marathonapi/explain/reasons.go),
     waitDescriptions (leader/machine/release_failure.go) and inDeployments (leader/machine/reasons_test.go), and a heading in the
     manual's troubleshooting.md.

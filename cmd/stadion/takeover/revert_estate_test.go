@@ -63,6 +63,8 @@ func (m *estateMarathon) RoundTrip(r *http.Request) (*http.Response, error) {
 		fmt.Fprintf(w, `{"versions":["%s"]}`, m.racing)
 	case path.Dir(p) == "/v2/groups/versions":
 		fmt.Fprintf(w, `{"apps":[{"id":"/1","version":"%s"}]}`, m.besideRacing)
+	case path.Dir(p) == "/v2/groups":
+		w.WriteHeader(http.StatusNotFound)
 	case p == "/v2/deployments":
 		fmt.Fprint(w, "["+m.deployments+"]")
 	default:
@@ -331,7 +333,7 @@ func TestRevertDeletesARenamedAppBeforeTheBatch(t *testing.T) {
 	}{
 		"unrelated":         {"/new", 10001, "/0/1/2/new /3"},
 		"same service port": {"/new", 10000, "/3 /0/1/2/new"},
-		"now a group":       {"/3/web", 10001, "/3 /0/1/2/3/web"},
+		"now a group":       {"/3/web", 10001, "/3 /v2/groups /0/1/2/3/web"},
 	} {
 		before := estateAt(1, 4)
 		old, _ := before.Spec("/3")
