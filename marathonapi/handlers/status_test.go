@@ -63,6 +63,23 @@ func TestSearch(t *testing.T) { // U-65, U-50
 	}
 }
 
+func TestPlanSaysHowManyAppsItHasNotCompared(t *testing.T) {
+	r := shopRig(t)
+	change := func(cmd string) string {
+		var apps []string
+		for n := range status.MaxSteps + 2 {
+			apps = append(apps, fmt.Sprintf(`{"id":"/many/a%d","cmd":%q,"instances":0}`, n, cmd))
+		}
+		return `{"verb":"deploy","definitions":[` + strings.Join(apps, ",") + `]}`
+	}
+	r.apply(200, change("old"))
+
+	summary := gjson.Get(r.must(200, "POST", "/v2/changes?dryRun=true&embed=plan", change("new")).body, "plan.summary").Str
+	if !strings.HasSuffix(summary, "Omits the changed fields of 2 other apps.") {
+		t.Errorf("the summary is %q, want the number of omitted apps", summary)
+	}
+}
+
 // Each verb applies to apps, pods and groups in a single deployment (U-35).
 func TestChanges(t *testing.T) {
 	r := shopRig(t)

@@ -75,6 +75,7 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 	var t planTotals
 	var title core.PathID
 	var earlierCandidates []string
+	var uncompared int
 	touched := map[core.PathID]bool{}
 	digest := sha256.New()
 	for _, e := range effects {
@@ -84,8 +85,10 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 		fmt.Fprintln(digest, e.digestInput(from))
 
 		p.Title = string(e.ID)
-		isUpdate := exists && e.To != nil
-		if isUpdate && r.CanView(e.ID) && len(p.Differences) < MaxSteps {
+		isVisibleUpdate := exists && e.To != nil && r.CanView(e.ID)
+		if isVisibleUpdate && len(p.Differences) == MaxSteps {
+			uncompared++
+		} else if isVisibleUpdate {
 			if earlier := r.describeEarlierCandidate(from, e); earlier != "" {
 				earlierCandidates = append(earlierCandidates, earlier)
 			}
@@ -104,6 +107,9 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 	p.Stops = t.replaced + t.stopped
 	p.Destroys = t.destroyed
 	p.Effects = append(t.sentences(), earlierCandidates...)
+	if uncompared > 0 {
+		p.Effects = append(p.Effects, "Omits the changed fields of "+format.Count(uncompared, "other app")+".")
+	}
 	p.Subjects = listedIDs(t.created, t.restored, t.deleted)
 	if len(p.Effects) == 0 {
 		p.Effects, p.Subjects = r.groupSentences(groups)

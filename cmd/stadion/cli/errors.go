@@ -135,10 +135,17 @@ func expiryHint(cert *x509.Certificate) string {
 		`"stadion cluster" names the file if root runs it.`
 }
 
+// maxListedViolations limits the invalid fields in an error, because one mistake in a template can affect hundreds of apps.
+const maxListedViolations = 30
+
 // fromAPIError converts an error response from the API to an Error.
 func fromAPIError(apiErr *core.Error) *Error {
 	message := strings.TrimSuffix(apiErr.Message+": "+apiErr.DetailText, ": ")
-	for _, d := range apiErr.Details {
+	for n, d := range apiErr.Details {
+		if n == maxListedViolations {
+			message += fmt.Sprintf("\n  and %d more", len(apiErr.Details)-n)
+			break
+		}
 		message += "\n  " + strings.TrimPrefix(d.Path+": ", ": ") + format.Violation(strings.Join(d.Errors, "; "))
 	}
 

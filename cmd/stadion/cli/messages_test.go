@@ -6,6 +6,7 @@ import (
 	"log"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"stadion/core"
 	"stadion/marathonapi/types"
 )
 
@@ -141,5 +143,15 @@ func TestDefinitionsThatCannotRunFailTheCheck(t *testing.T) {
 		for _, want := range []string{"/a cannot run: no image", "/b cannot run: no GPU", "2 definitions cannot run in prod: /a, /b."} {
 			expectOutput(t, apps, line+" --server "+server.URL, exitUsage, want)
 		}
+	}
+}
+
+// One mistake in a template can make every app of a large group invalid.
+func TestLongListOfInvalidFieldsIsShortened(t *testing.T) {
+	details := slices.Repeat([]core.Detail{{Path: "/cpus", Errors: []string{"is too small"}}}, 500)
+	message := fromAPIError(&core.Error{Kind: core.Invalid, Message: "Object is not valid", Details: details}).Err.Error()
+
+	if lines := strings.Split(message, "\n"); len(lines) != 32 || lines[31] != "  and 470 more" {
+		t.Errorf("the message has %d lines and ends with %q, want 30 fields and a count", len(lines), lines[len(lines)-1])
 	}
 }
