@@ -402,6 +402,39 @@ func TestMoveIsJudgedByResponses(t *testing.T) {
 	r.expect("/web", "", 1, 0)
 }
 
+// A move keeps the instances that already run on its engine, and so does its rollback. Stopping them would leave one instance.
+func TestRollbackForResponsesKeepsTheInstancesThatAMoveHasKept(t *testing.T) {
+	r := newMoveRig(t)
+	r.catchUp("edge")
+	r.deployRunning(`{"id":"/web","instances":3}`)
+	away, _ := r.change(moveChange("/web", "kubernetes"))
+	r.advance()
+	r.mustRequest(CancelDeployment{ID: away.Deployment})
+
+	back := moveChange("/web", "mesos")
+	back.Force = true
+	res, _ := r.change(back)
+
+	for range 5 {
+		r.wait(time.Second)
+		reported := SpecResponses{ID: "/web"}
+		for i := range r.m.state.InstancesOf("/web") {
+			counts := working
+			if i.Agent != nil && i.Agent.Engine == core.Mesos {
+				counts = failing
+			}
+			counts.Instance, counts.Version = i.ID, i.Version
+			reported.Instances = append(reported.Instances, counts)
+		}
+		r.mustRequest(ReportResponses{Gateway: "edge", SampledAt: r.now, Specs: []SpecResponses{reported}})
+	}
+
+	r.expectRollbackReason(res.Deployment, "requests")
+	if live := r.liveOn("/web", core.Mesos); len(live) < 2 {
+		t.Errorf("%d instances still run on Mesos, want at least 2", len(live))
+	}
+}
+
 func TestMoveCanceledBetweenInstancesLeavesNoRelease(t *testing.T) {
 	r := newMoveRig(t)
 	r.deployRunning(`{"id":"/web","upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0}}`)

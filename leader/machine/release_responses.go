@@ -323,9 +323,18 @@ func (m *releaseManager) failForResponses(e *releaseEvidence, candidate, stable 
 // stopWithdrawn stops the instances of a withdrawn candidate. The rollback stops those that exceed the limit of one batch.
 func (m *releaseManager) stopWithdrawn(ids []core.InstanceID) {
 	for _, id := range ids[:min(len(ids), maxStopsPerBatch)] {
-		if i, exists := m.state.Instance(id); exists {
-			m.machine.stopInstance(i, deployments.KilledForUpgrade, false)
+		i, exists := m.state.Instance(id)
+		if !exists {
+			continue
 		}
+
+		// A move keeps the instances that already run on its engine, so they can belong to both versions.
+		restored, isDefined := m.state.Spec(i.Spec)
+		if isDefined && restored.SpecVersionInfo().IsUpToDate(i.Version) {
+			continue
+		}
+
+		m.machine.stopInstance(i, deployments.KilledForUpgrade, false)
 	}
 }
 
