@@ -485,3 +485,16 @@ func TestPreviousTargetStaysUntilItsWorkersHaveLeft(t *testing.T) {
 	r.converge("b", "/worker")
 	r.change(core.Change{Remove: remove})
 }
+
+// The upgrade replaces an old worker that is being killed with its target, but it has not caused that kill.
+func TestUpgradeKeepsTheKillReasonOfABoundInstance(t *testing.T) {
+	r := newRig(t)
+	server, pool := r.runPool(plainServer, 1)
+	r.put(strings.Replace(workers(1), `"mem":1`, `"mem":2,"upgradeStrategy":{"minimumHealthCapacity":1}`, 1))
+	r.status(server, "TASK_FAILED")
+
+	r.m.stopInstance(r.get(pool[0]), deployments.KilledForUpgrade, false)
+	if worker := r.get(pool[0]); worker.Goal == core.GoalRunning || worker.KillReason != core.KilledWithTarget {
+		t.Errorf("the worker has the goal %s and the kill reason %q, want it stopped with its target", worker.Goal, worker.KillReason)
+	}
+}

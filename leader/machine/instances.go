@@ -137,10 +137,11 @@ func (m *Machine) stopInstance(i *core.Instance, reason string, permanent bool) 
 		goal = core.GoalStopped
 	}
 
-	// A replaced instance may be kept for a stale gateway, which must not undo a kill that a user has already requested.
-	isKilledByUser := i.Condition == core.Running && i.KillReason == core.KilledByUser
-	if isKilledByUser && !permanent {
-		reason = core.KilledByUser
+	// A replaced instance may be kept for a stale gateway, which must not undo a kill that a user has already requested, or that the
+	// loss of a bound instance's target has caused.
+	hasOtherCause := i.KillReason == core.KilledByUser || i.KillReason == core.KilledWithTarget
+	if i.Condition == core.Running && hasOtherCause && !permanent {
+		reason = i.KillReason
 	}
 
 	m.setGoal(i, goal, reason)
