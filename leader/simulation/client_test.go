@@ -374,7 +374,9 @@ func (c *client) kill(l *server, id core.PathID) {
 	var ids []core.InstanceID
 	wipe := c.w.rnd.IntN(3) == 0
 	for i := range l.snap.InstancesOf(id) {
-		if c.w.rnd.IntN(2) == 0 {
+		// The scheduler rejects the wipe of an orphaned volume with a conflict, which only a world with an operator expects.
+		isProtected := wipe && i.IsOrphaned() && c.w.opt.Operations == 0
+		if c.w.rnd.IntN(2) == 0 && !isProtected {
 			ids = append(ids, i.ID)
 			c.killRequested[i.ID] = true
 		}
