@@ -17,6 +17,7 @@ const (
 	clients         = 64 // concurrent clients that create apps
 	instancesPerApp = 10
 	listReads       = 200 // timed reads of the list of apps, and as many of its baseline
+	maxTagChanges   = 3   // tolerated during the conditional reads
 )
 
 // postMany posts apps to a group from several concurrent clients.
@@ -137,8 +138,15 @@ func (b *bench) measureLists(w *cluster) error {
 	if tag == "" {
 		return errors.New("the list has no ETag")
 	}
+
+	// The tag identifies a batch of the scheduler, so a periodic timer changes it even though the list stays the same.
+	changes := 0
 	took, err := timings(10*listReads, func(int) error {
 		_, _, err := w.fetch(w.url+"/v2/apps", tag)
+		if errors.Is(err, errChanged) && changes < maxTagChanges {
+			changes++
+			_, tag, err = w.fetch(w.url+"/v2/apps", "")
+		}
 		return err
 	})
 	if err != nil {
