@@ -62,12 +62,11 @@ func (p *revertPlan) addDeletionsInTheWay() {
 	}
 
 	for _, it := range p.changes {
-		_, isWantedGroup := p.wantedGroups[it.id]
-		isKept := p.wanted[it] != nil || (it.kind == kindGroup && isWantedGroup)
-		if isKept {
+		if !p.isDeleted(it) {
 			continue
 		}
 
+		_, isWantedGroup := p.wantedGroups[it.id]
 		app, isApp := p.before[it].(*core.App)
 		holdsPort := isApp && slices.ContainsFunc(app.ServicePorts(), func(port int) bool { return isPortWanted[port] })
 		holdsID := isWantedGroup || p.isWithinWantedApp(it.id)

@@ -42,6 +42,7 @@ type converger struct {
 	verified  map[item]core.Timestamp // the version in which each app or pod has run as defined
 	stalled   map[item]int            // consecutive rounds with wrong instances that no deployment is replacing
 	restarts  map[item]int
+	isFailing map[item]bool          // Marathon has reported a failed health check of the current version
 	idle      map[idleDeployment]int // consecutive rounds without progress
 	restarted []string               // the apps that this round has restarted
 	unchecked []batchWrite           // the batches of this round that checkBatchWrites has not seen
@@ -72,6 +73,7 @@ func newConverger(rv *reverter) *converger {
 		stalled:  map[item]int{},
 		restarts: map[item]int{},
 
+		isFailing:    map[item]bool{},
 		launching:    map[item]time.Time{},
 		terminatedOf: rv.plan.groupTerminatedTasks(),
 	}
@@ -263,6 +265,10 @@ func (c *converger) checkSpecs(ctx context.Context, m *marathonState) (problems 
 func (c *converger) isNoWorse(it item, spec *marathonSpec) bool {
 	missing := spec.desired
 	proven, wasDegraded := c.plan.proven[it]
+	if !c.isFailing[it] {
+		// Stadion's checks may have been at fault, so its lapsed instances count as serving until Marathon's checks fail too.
+		proven += c.plan.lapsed[it]
+	}
 	if wasDegraded {
 		missing = min(missing, proven)
 	}
@@ -283,6 +289,16 @@ func (c *converger) isNoWorse(it item, spec *marathonSpec) bool {
 		}
 	}
 	return missing <= 0 && c.plan.checkVolumes(it, spec) == ""
+}
+
+// recordFailedChecks remembers a failed health check, because Marathon soon replaces the instance with one that has no result.
+func (c *converger) recordFailedChecks(it item, spec *marathonSpec) {
+	for _, i := range spec.instances {
+		isCurrent := !c.plan.terminatedTasks[i.task] && !c.isOutdated(it, spec, i)
+		if i.isFailing && isCurrent {
+			c.isFailing[it] = true
+		}
+	}
 }
 
 // mayNeverFinish reports whether a deployment includes an app or pod that was degraded under Stadion.
@@ -317,6 +333,7 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 		return ""
 	}
 
+	c.recordFailedChecks(it, spec)
 	terminated := c.listTerminated(spec)
 	launched, healthy, outdated := c.countInstances(it, spec)
 

@@ -318,8 +318,43 @@ func TestAppThatHasBecomeUnhealthyIsDegraded(t *testing.T) {
 		i.WasAvailable = true
 		s.SetLastAlive(i.ID, isAlive)
 
-		if degraded := planForEstate(s).degraded; (len(degraded) == 0) != isAlive {
-			t.Errorf("with the last health result %t, the degraded apps are %q", isAlive, degraded)
+		plan := planForEstate(s)
+		if lapsed := plan.lapsed[item{kindApp, "/0"}]; (len(plan.degraded) == 0) != isAlive || (lapsed == 0) != isAlive {
+			t.Errorf("with the last health result %t, %d instances have lapsed, and %q are degraded", isAlive, lapsed, plan.degraded)
+		}
+	}
+}
+
+// If only Stadion's checks have failed, the app still serves, and the revert must not give it up before Marathon has checked it.
+func TestRevertWaitsForMarathonsCheckOfALapsedApp(t *testing.T) {
+	const checked = newRelease + `,"healthChecks":[{"protocol":"HTTP"}]`
+	withResult := func(id string, version core.Timestamp, isAlive bool) string {
+		return strings.TrimSuffix(runningTask(id, version), "}") + fmt.Sprintf(`,"healthCheckResults":[{"alive":%t}]}`, isAlive)
+	}
+
+	for name, test := range map[string]struct {
+		rounds []string // Marathon's tasks
+		isDone bool
+	}{
+		"not launched":        {[]string{""}, false},
+		"no result":           {[]string{runningTask("t", 3)}, false},
+		"healthy":             {[]string{withResult("t", 3, true)}, true},
+		"failing":             {[]string{withResult("t", 3, false)}, true},
+		"failed and replaced": {[]string{withResult("t", 3, false), runningTask("u", 3)}, true},
+		"old version failed":  {[]string{withResult("t", 1, false), runningTask("u", 3)}, false},
+	} {
+		m := &fakeMarathon{version: 3}
+		rv := newTestReverter(t, m, oldRelease, checked)
+		rv.plan.proven[item{kindApp, "/a"}], rv.plan.lapsed[item{kindApp, "/a"}] = 0, 1
+
+		c := newConverger(rv)
+		var waiting []string
+		for _, tasks := range slices.Concat(test.rounds[:1], test.rounds) { // The first round only sends the change.
+			m.app = checked + `,"tasks":[` + tasks + "]"
+			waiting, _ = c.runRound(t.Context())
+		}
+		if (len(waiting) == 0) != test.isDone {
+			t.Errorf("%s: the revert waits for %q", name, waiting)
 		}
 	}
 }

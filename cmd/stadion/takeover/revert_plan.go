@@ -142,6 +142,7 @@ type revertPlan struct {
 	isChanged      map[item]bool // the elements of changes
 	shrunkCounts   map[item]int  // the number of lines in shrunk for each app or pod
 	proven         map[item]int  // the number of available instances of the apps and pods in degraded and unfinished
+	lapsed         map[item]int  // the number of their further instances that had been available and only failed Stadion's checks
 }
 
 // item identifies an app, a pod or a group.
@@ -178,6 +179,7 @@ func newRevertPlan(known baseline, before, wanted map[item]core.RunSpec) *revert
 		isChanged:    map[item]bool{},
 		shrunkCounts: map[item]int{},
 		proven:       map[item]int{},
+		lapsed:       map[item]int{},
 		usedVolumes:  map[item][]string{},
 	}
 }
@@ -317,11 +319,20 @@ func (p *revertPlan) addChanges(v *state.View, r *record) {
 			p.addShrunkReservations(v, it)
 		}
 
-		if proven := countProven(v, it.id, r.PlannedAt); proven < spec.InstanceCount() {
-			p.proven[it] = proven
+		if proven, lapsed := countStable(v, it.id, r.PlannedAt); proven < spec.InstanceCount() {
+			p.proven[it], p.lapsed[it] = proven, lapsed
 			p.degraded = append(p.degraded, fmt.Sprintf("%s: %d of %d instances", it, proven, spec.InstanceCount()))
 		}
 	}
+}
+
+// isDeleted reports whether Stadion no longer has an app, pod or group.
+func (p *revertPlan) isDeleted(it item) bool {
+	if it.kind == kindGroup {
+		_, exists := p.wantedGroups[it.id]
+		return !exists
+	}
+	return p.wanted[it] == nil
 }
 
 // isDegraded reports whether an app or pod lacked healthy instances or had an unfinished deployment under Stadion.
@@ -330,18 +341,26 @@ func (p *revertPlan) isDegraded(it item) bool {
 	return isDegraded
 }
 
-// countProven returns the number of instances of an app or pod that pass their checks and are not in a crash loop.
-func countProven(v *state.View, id core.PathID, now core.Timestamp) (n int) {
+// countStable counts the running instances of an app or pod that are not in a crash loop. The proven ones pass their checks,
+// and the lapsed ones did so earlier.
+func countStable(v *state.View, id core.PathID, now core.Timestamp) (proven, lapsed int) {
 	// The servers may have stopped a moment ago, so the absence of a recent crash does not show that a loop has ended.
 	const unobservedMs = 60_000
 	classifier := explain.NewClassifier(v, &offers.Config{}, id, now-unobservedMs)
 
 	for i := range v.InstancesOf(id) {
-		if i.Condition == core.Running && observed.AvailabilityOf(v, i) == core.Available && classifier.Failure(i) == nil {
-			n++
+		if i.Condition != core.Running || classifier.Failure(i) != nil {
+			continue
+		}
+
+		switch observed.AvailabilityOf(v, i) {
+		case core.Available:
+			proven++
+		case core.Lapsed:
+			lapsed++
 		}
 	}
-	return n
+	return proven, lapsed
 }
 
 // findTerminatedTasks returns the tasks that were in the baseline and have terminated since, or nil if there are none.

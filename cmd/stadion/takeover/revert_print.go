@@ -29,15 +29,13 @@ func (p *revertPlan) print(out io.Writer) {
 func (p *revertPlan) printSummary(out io.Writer) {
 	var deleted, changed []string
 	for _, it := range p.changes {
-		_, hasGroup := p.wantedGroups[it.id]
-		isWantedGroup := it.kind == kindGroup && hasGroup
 		switch wanted := p.wanted[it]; {
+		case p.isDeleted(it):
+			deleted = append(deleted, it.String())
 		case wanted != nil && wanted.SpecVersionInfo().Number > 0:
 			changed = append(changed, it.String()+": "+format.Version(wanted))
-		case wanted != nil || isWantedGroup:
-			changed = append(changed, it.String())
 		default:
-			deleted = append(deleted, it.String())
+			changed = append(changed, it.String())
 		}
 	}
 
