@@ -153,7 +153,7 @@ func fromAPIError(apiErr *core.Error) *Error {
 		return exitErrorf(exitNoServer, "The server requires HTTPS, but its URL starts with http://.").
 			withHint("Use a URL that starts with https://.")
 	}
-	if strings.Contains(message, "Feature secrets is not enabled") { // Marathon's message names a flag that is not sufficient.
+	if strings.Contains(apiErr.Error(), "Feature secrets is not enabled") { // Marathon's message names a flag that is not sufficient.
 		return exitErrorf(exitUsage, "The definition uses secrets, but the servers have no provider of secrets.").
 			withHint("Start the servers with --secrets_key_file, --secrets_dir or --vault_path, " +
 				"or with --enable_features secrets for Kubernetes Secrets. " +

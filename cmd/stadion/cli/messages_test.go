@@ -155,3 +155,13 @@ func TestLongListOfInvalidFieldsIsShortened(t *testing.T) {
 		t.Errorf("the message has %d lines and ends with %q, want 30 fields and a count", len(lines), lines[len(lines)-1])
 	}
 }
+
+func TestRemedyIsFoundInAnOmittedField(t *testing.T) {
+	details := slices.Repeat([]core.Detail{{Path: "/cpus", Errors: []string{"is too small"}}}, maxListedViolations)
+	details = append(details, core.Detail{Path: "/secrets", Errors: []string{"Feature secrets is not enabled."}})
+
+	message := fromAPIError(&core.Error{Kind: core.Invalid, Message: "Object is not valid", Details: details}).Err.Error()
+	if !strings.Contains(message, "no provider of secrets") {
+		t.Errorf("the message does not explain the missing provider:\n%s", message)
+	}
+}
