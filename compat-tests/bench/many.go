@@ -145,7 +145,7 @@ func (b *bench) measureLists(w *cluster) error {
 		_, _, err := w.fetch(w.url+"/v2/apps", tag)
 		if errors.Is(err, errChanged) && changes < maxTagChanges {
 			changes++
-			_, tag, err = w.fetch(w.url+"/v2/apps", "")
+			tag, err = w.renewTag(text)
 		}
 		return err
 	})
@@ -154,6 +154,20 @@ func (b *bench) measureLists(w *cluster) error {
 	}
 	b.record("list-apps-unchanged", size, median(took)*1000)
 	return nil
+}
+
+// renewTag returns the current ETag of the app list. It returns errChanged unless the list still equals text.
+func (w *cluster) renewTag(text []byte) (string, error) {
+	_, tag, err := w.fetch(w.url+"/v2/apps", "")
+	if err != nil {
+		return "", err
+	}
+
+	current, err := w.do(http.MethodGet, "/v2/apps", nil)
+	if err == nil && !bytes.Equal(current, text) {
+		err = errChanged
+	}
+	return tag, err
 }
 
 var errChanged = errors.New("the list changed between two reads")
