@@ -291,7 +291,7 @@ func (m *releaseManager) failForResponses(e *releaseEvidence, candidate, stable 
 	// The reports are trusted, so an operator must be able to trace a rollback to the credentials that caused it.
 	m.log(false, "", "judging the release of %s by the reports of the gateways %v", id, slices.Sorted(maps.Keys(e.sampledAt)))
 
-	var candidates []core.InstanceID
+	var candidates []*core.Instance
 	othersServing := 0
 	for i := range m.state.InstancesOf(id) {
 		if i.Goal != core.GoalRunning {
@@ -299,7 +299,7 @@ func (m *releaseManager) failForResponses(e *releaseEvidence, candidate, stable 
 		}
 
 		if candidate.SpecVersionInfo().IsUpToDate(i.Version) {
-			candidates = append(candidates, i.ID)
+			candidates = append(candidates, i)
 		} else if !i.IsTerminating() && m.availabilityOf(i) == core.Available {
 			othersServing++
 		}
@@ -316,25 +316,22 @@ func (m *releaseManager) failForResponses(e *releaseEvidence, candidate, stable 
 	// stopping the candidates would fail the remaining requests too.
 	isWithdrawn := m.state.Release(id) == nil
 	if isWithdrawn && othersServing > 0 && canSpareCandidates {
-		m.stopWithdrawn(candidates)
+		m.stopWithdrawn(id, candidates)
 	}
 }
 
 // stopWithdrawn stops the instances of a withdrawn candidate. The rollback stops those that exceed the limit of one batch.
-func (m *releaseManager) stopWithdrawn(ids []core.InstanceID) {
-	for _, id := range ids[:min(len(ids), maxStopsPerBatch)] {
-		i, exists := m.state.Instance(id)
-		if !exists {
-			continue
-		}
+func (m *releaseManager) stopWithdrawn(id core.PathID, candidates []*core.Instance) {
+	// A move keeps the instances that already run on its engine, so they can belong to both versions.
+	if restored, exists := m.state.Spec(id); exists {
+		candidates = slices.DeleteFunc(candidates, func(i *core.Instance) bool { return restored.SpecVersionInfo().IsUpToDate(i.Version) })
+	}
 
-		// A move keeps the instances that already run on its engine, so they can belong to both versions.
-		restored, isDefined := m.state.Spec(i.Spec)
-		if isDefined && restored.SpecVersionInfo().IsUpToDate(i.Version) {
-			continue
+	for _, candidate := range candidates[:min(len(candidates), maxStopsPerBatch)] {
+		// The rollback may have changed the instance.
+		if i, exists := m.state.Instance(candidate.ID); exists {
+			m.machine.stopInstance(i, deployments.KilledForUpgrade, false)
 		}
-
-		m.machine.stopInstance(i, deployments.KilledForUpgrade, false)
 	}
 }
 
