@@ -198,7 +198,7 @@ func (j *checker) checkVersion(wr state.Write) {
 }
 
 // checkRejection checks that an error response has an expected kind.
-func (j *checker) checkRejection(err error) {
+func (j *checker) checkRejection(cmd machine.Command, err error) {
 	var e *core.Error
 	if !errors.As(err, &e) {
 		j.w.fail("a reply has an error that is not a core.Error: %v", err)
@@ -208,13 +208,23 @@ func (j *checker) checkRejection(err error) {
 	switch e.Kind {
 	case core.Locked, core.NotFound, core.Unavailable, core.Invalid:
 	case core.Conflict, core.LimitReached, core.NoStorage:
-		// Only the operator uses the features that can cause these errors.
-		if j.w.opt.Operations == 0 {
+		// Apart from a wipe, only the operator uses the features that can cause these errors.
+		isRefusedWipe := e.Kind == core.Conflict && j.wipesOrphan(cmd)
+		if j.w.opt.Operations == 0 && !isRefusedWipe {
 			j.w.fail("a client got %v of kind %d", err, e.Kind)
 		}
 	default:
 		j.w.fail("a client got %v of kind %d", err, e.Kind)
 	}
+}
+
+// wipesOrphan reports whether a command wipes an instance whose volumes are orphaned in the store.
+func (j *checker) wipesOrphan(cmd machine.Command) bool {
+	kill, isKill := cmd.(machine.KillInstances)
+	return isKill && kill.Wipe && slices.ContainsFunc(kill.IDs, func(id core.InstanceID) bool {
+		i := j.w.durable.instance(id)
+		return i != nil && i.IsOrphaned()
+	})
 }
 
 // checkLaunch checks that the launch of a task was stored first (R3, I2).

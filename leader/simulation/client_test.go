@@ -374,9 +374,7 @@ func (c *client) kill(l *server, id core.PathID) {
 	var ids []core.InstanceID
 	wipe := c.w.rnd.IntN(3) == 0
 	for i := range l.snap.InstancesOf(id) {
-		// The scheduler rejects the wipe of an orphaned volume with a conflict, which only a world with an operator expects.
-		isProtected := wipe && i.IsOrphaned() && c.w.opt.Operations == 0
-		if c.w.rnd.IntN(2) == 0 && !isProtected {
+		if c.w.rnd.IntN(2) == 0 {
 			ids = append(ids, i.ID)
 			c.killRequested[i.ID] = true
 		}
@@ -508,7 +506,7 @@ func (c *client) submit(l *server, cmd machine.Command, touched []core.PathID, w
 	l.waiting[id] = func(r machine.Reply) {
 		w.tracef("answer %d %v", id, r.Err)
 		if r.Err != nil {
-			w.checker.checkRejection(r.Err)
+			w.checker.checkRejection(cmd, r.Err)
 			want = nil
 			withdraw()
 			forgetDependents()
