@@ -75,7 +75,7 @@ func TestPlanSaysHowManyAppsItHasNotCompared(t *testing.T) {
 	r.apply(200, change("old"))
 
 	summary := gjson.Get(r.must(200, "POST", "/v2/changes?dryRun=true&embed=plan", change("new")).body, "plan.summary").Str
-	if !strings.HasSuffix(summary, "Omits the changed fields of 2 other apps.") {
+	if !strings.HasSuffix(summary, "Does not compare the fields of 2 other apps.") {
 		t.Errorf("the summary is %q, want the number of omitted apps", summary)
 	}
 }

@@ -108,7 +108,7 @@ func (r *Reader) Plan(effects []Effect, groups GroupEffects, conflictIDs, rolled
 	p.Destroys = t.destroyed
 	p.Effects = append(t.sentences(), earlierCandidates...)
 	if uncompared > 0 {
-		p.Effects = append(p.Effects, "Omits the changed fields of "+format.Count(uncompared, "other app")+".")
+		p.Effects = append(p.Effects, "Does not compare the fields of "+format.Count(uncompared, "other app")+".")
 	}
 	p.Subjects = listedIDs(t.created, t.restored, t.deleted)
 	if len(p.Effects) == 0 {
