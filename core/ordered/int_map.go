@@ -21,25 +21,25 @@ func decodeInt(encoded string) int64 {
 }
 
 // Len returns the number of entries.
-func (m *IntMap[K, V]) Len() int { return m.entries.Len() }
+func (m *IntMap[K, V]) Len() int { return Len(&m.entries) }
 
 // Get returns the value of a key, and whether the key exists.
-func (m *IntMap[K, V]) Get(key K) (V, bool) { return m.entries.Get(encodeInt(int64(key))) }
+func (m *IntMap[K, V]) Get(key K) (V, bool) { return Get(&m.entries, encodeInt(int64(key))) }
 
 // Set stores a value. It returns the previous value, and whether the key existed.
 func (m *IntMap[K, V]) Set(key K, value V) (V, bool) {
-	return m.entries.Set(encodeInt(int64(key)), value)
+	return Put(&m.entries, encodeInt(int64(key)), value)
 }
 
 // Delete removes a key. It returns the previous value, and whether the key existed.
-func (m *IntMap[K, V]) Delete(key K) (V, bool) { return m.entries.Delete(encodeInt(int64(key))) }
+func (m *IntMap[K, V]) Delete(key K) (V, bool) { return Delete(&m.entries, encodeInt(int64(key))) }
 
 // Copy returns an independent copy in constant time. It counts as a modification of m.
 func (m *IntMap[K, V]) Copy() IntMap[K, V] { return IntMap[K, V]{Copy(&m.entries)} }
 
 // Scan calls visit for all entries in ascending order, until visit returns false.
 func (m *IntMap[K, V]) Scan(visit func(K, V) bool) {
-	m.entries.Scan(func(key string, value V) bool { return visit(K(decodeInt(key)), value) })
+	Ascend(&m.entries, "", func(key string, value V) bool { return visit(K(decodeInt(key)), value) })
 }
 
 // Reverse calls visit for all entries in descending order, until visit returns false.

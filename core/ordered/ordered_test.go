@@ -21,32 +21,42 @@ func TestCopyKeepsItsEntries(t *testing.T) {
 		}
 		key := strconv.Itoa(random.IntN(500))
 		if random.IntN(3) == 0 {
-			m.Delete(key)
+			Delete(&m, key)
 			delete(current, key)
 			continue
 		}
-		previous, _ := m.Set(key, step)
+		previous, _ := Put(&m, key, step)
 		if previous != current[key] {
 			t.Fatalf("Set(%q) returned %d, want %d", key, previous, current[key])
 		}
 		current[key] = step
 	}
-	if !maps.Equal(maps.Collect(snapshot.Scan), want) || !maps.Equal(maps.Collect(m.Scan), current) {
+	if !maps.Equal(maps.Collect(All(&snapshot)), want) || !maps.Equal(maps.Collect(All(&m)), current) {
 		t.Error("the map or its copy has wrong entries")
 	}
-	cursor := NewCursor(&snapshot, "")
+	lookUp := NewCursor(&snapshot, "")
 	for _, key := range Keys(&m) {
-		got := cursor.Get(key)
+		got := lookUp(key)
 		if got != want[key] {
-			t.Errorf("cursor.Get(%q) = %d, want %d", key, got, want[key])
+			t.Errorf("the cursor returns %q = %d, want %d", key, got, want[key])
 		}
+	}
+}
+
+func TestCopiesOfAnEmptyMapAreIndependent(t *testing.T) {
+	var m Map[string, int]
+	first, second := Copy(&m), Copy(&m)
+	Put(&first, "a", 1)
+
+	if Len(&first) != 1 || Len(&second) != 0 || Len(&m) != 0 {
+		t.Errorf("the changed copy, the other copy and the original have %d, %d and %d entries", Len(&first), Len(&second), Len(&m))
 	}
 }
 
 func TestNilInterfaceIsAValue(t *testing.T) {
 	var m Map[string, error]
-	_, _ = m.Set("a", nil)
-	value, exists := m.Get("a")
+	_, _ = Put(&m, "a", nil)
+	value, exists := Get(&m, "a")
 	if value != nil || !exists || len(Values(&m)) != 1 {
 		t.Errorf("Get = %v, %v, want nil, true", value, exists)
 	}

@@ -6,17 +6,17 @@ type Set[K ~string] struct {
 }
 
 // Len returns the number of keys.
-func (s *Set[K]) Len() int { return s.members.Len() }
+func (s *Set[K]) Len() int { return Len(&s.members) }
 
 // Insert adds a key, unless it exists.
-func (s *Set[K]) Insert(key K) { s.members.Set(key, struct{}{}) }
+func (s *Set[K]) Insert(key K) { Put(&s.members, key, struct{}{}) }
 
 // Delete removes a key, if it exists.
-func (s *Set[K]) Delete(key K) { s.members.Delete(key) }
+func (s *Set[K]) Delete(key K) { Delete(&s.members, key) }
 
 // Contains reports whether a key exists.
 func (s *Set[K]) Contains(key K) bool {
-	_, exists := s.members.Get(key)
+	_, exists := Get(&s.members, key)
 	return exists
 }
 
@@ -28,8 +28,11 @@ func (s *Set[K]) Min() (K, bool) {
 
 // PopMin removes and returns the lowest key, or returns false if the set is empty.
 func (s *Set[K]) PopMin() (K, bool) {
-	key, _, exists := s.members.tree.PopMin()
-	return K(key), exists
+	key, exists := s.Min()
+	if exists {
+		s.Delete(key)
+	}
+	return key, exists
 }
 
 // Keys returns a new slice with the keys in ascending order.

@@ -76,10 +76,10 @@ func (t *agentGatewayTables) copy() agentGatewayTables {
 func (t *agentGatewayTables) put(g *core.AgentGateway) {
 	t.remove(g.ID)
 
-	t.byID.Set(g.ID, g)
+	ordered.Put(&t.byID, g.ID, g)
 	t.counts.add(g, 1)
 	if g.AgentHost != "" {
-		t.byAgent.Set(g.AgentHost, g)
+		ordered.Put(&t.byAgent, g.AgentHost, g)
 	}
 	t.addVote(g, 1)
 	t.electSettings()
@@ -91,17 +91,17 @@ func (t *agentGatewayTables) addVote(g *core.AgentGateway, delta int) {
 	}
 
 	settings := NameSettingsOf(g)
-	vote, _ := t.votes.Get(settings.key())
+	vote, _ := ordered.Get(&t.votes, settings.key())
 	if count := vote.count + delta; count > 0 {
-		t.votes.Set(settings.key(), settingsVote{settings, count})
+		ordered.Put(&t.votes, settings.key(), settingsVote{settings, count})
 	} else {
-		t.votes.Delete(settings.key())
+		ordered.Delete(&t.votes, settings.key())
 	}
 }
 
 // electSettings updates t.common. A tie changes nothing.
 func (t *agentGatewayTables) electSettings() {
-	best, _ := t.votes.Get(t.common.key())
+	best, _ := ordered.Get(&t.votes, t.common.key())
 	for vote := range valuesWithPrefix(&t.votes, "") {
 		if vote.count > best.count {
 			best = vote
@@ -111,27 +111,27 @@ func (t *agentGatewayTables) electSettings() {
 }
 
 func (t *agentGatewayTables) remove(id string) bool {
-	old, had := t.byID.Delete(id)
+	old, had := ordered.Delete(&t.byID, id)
 	if !had {
 		return false
 	}
 
 	t.counts.add(old, -1)
 	t.addVote(old, -1)
-	if indexed, _ := t.byAgent.Get(old.AgentHost); indexed == old {
-		t.byAgent.Delete(old.AgentHost)
+	if indexed, _ := ordered.Get(&t.byAgent, old.AgentHost); indexed == old {
+		ordered.Delete(&t.byAgent, old.AgentHost)
 	}
 	return true
 }
 
 // AgentGateway returns the gateway of an agent by the gateway's ID.
 func (v *View) AgentGateway(id string) (*core.AgentGateway, bool) {
-	return v.agentGateways.byID.Get(id)
+	return ordered.Get(&v.agentGateways.byID, id)
 }
 
 // GatewayOnAgent returns the gateway that serves the Mesos agent with the given host.
 func (v *View) GatewayOnAgent(host string) (*core.AgentGateway, bool) {
-	return v.agentGateways.byAgent.Get(host)
+	return ordered.Get(&v.agentGateways.byAgent, host)
 }
 
 // AgentGateways iterates over the gateways of agents, ordered by ID.
@@ -149,7 +149,7 @@ func (v *View) CommonNameSettings() NameSettings { return v.agentGateways.common
 // CallersOn returns the number of launched instances on a Mesos agent that use VIPs or .mesos names, including unreachable
 // ones. It is 0 if no agent has a gateway.
 func (v *View) CallersOn(host string) int {
-	count, _ := v.agentGateways.callers.Get(host)
+	count, _ := ordered.Get(&v.agentGateways.callers, host)
 	return count
 }
 
@@ -178,9 +178,9 @@ func (s *State) RemoveAgentGateway(id string) {
 // AddCallersOn changes the result of CallersOn.
 func (s *State) AddCallersOn(host string, delta int) {
 	if count := s.CallersOn(host) + delta; count > 0 {
-		s.agentGateways.callers.Set(host, count)
+		ordered.Put(&s.agentGateways.callers, host, count)
 	} else {
-		s.agentGateways.callers.Delete(host)
+		ordered.Delete(&s.agentGateways.callers, host)
 	}
 }
 

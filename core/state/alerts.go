@@ -11,14 +11,14 @@ import (
 // TableAlert holds the firing alerts. The alert controller limits their number.
 var TableAlert = declareTable("alerts", schema[*core.Alert]{
 	key:  (*core.Alert).Key,
-	load: func(s *State, key string, a *core.Alert) { s.alerts.Set(key, a) },
+	load: func(s *State, key string, a *core.Alert) { ordered.Put(&s.alerts, key, a) },
 	rows: func(v *View, add func(string, *core.Alert)) { addAll(&v.alerts, add) },
 })
 
 // TableAlertDelivery holds the delivery state of alerts, by receiver. The alert controller limits the number of rows.
 var TableAlertDelivery = declareTable("alert-deliveries", schema[*core.AlertDelivery]{
 	key:  func(d *core.AlertDelivery) string { return string(d.Receiver) },
-	load: func(s *State, _ string, d *core.AlertDelivery) { s.alertDeliveries.Set(d.Receiver, d) },
+	load: func(s *State, _ string, d *core.AlertDelivery) { ordered.Put(&s.alertDeliveries, d.Receiver, d) },
 	rows: func(v *View, add func(string, *core.AlertDelivery)) { addAll(&v.alertDeliveries, add) },
 })
 
@@ -27,22 +27,22 @@ func (v *View) Alerts() iter.Seq[*core.Alert] { return valuesWithPrefix(&v.alert
 
 // Alert returns the firing alert of an app or pod with the given name.
 func (v *View) Alert(name core.AlertName, spec core.PathID) (*core.Alert, bool) {
-	return v.alerts.Get((&core.Alert{Name: name, Path: spec}).Key())
+	return ordered.Get(&v.alerts, (&core.Alert{Name: name, Path: spec}).Key())
 }
 
 // AlertCount returns the number of firing alerts.
-func (v *View) AlertCount() int { return v.alerts.Len() }
+func (v *View) AlertCount() int { return ordered.Len(&v.alerts) }
 
 // PutAlert stores a firing alert, and reports whether it is new.
 func (s *State) PutAlert(a *core.Alert) (isNew bool) {
-	_, isReplaced := s.alerts.Set(a.Key(), a)
+	_, isReplaced := ordered.Put(&s.alerts, a.Key(), a)
 	s.record(TableAlert, a.Key(), a)
 	return !isReplaced
 }
 
 // RemoveAlert deletes the alert with the given key and returns it. It returns false if the alert was not firing.
 func (s *State) RemoveAlert(key string) (*core.Alert, bool) {
-	a, wasFiring := s.alerts.Delete(key)
+	a, wasFiring := ordered.Delete(&s.alerts, key)
 	if wasFiring {
 		s.record(TableAlert, key, nil)
 	}
@@ -56,13 +56,13 @@ func (v *View) AlertDeliveries() iter.Seq[*core.AlertDelivery] {
 
 // PutAlertDelivery stores the delivery state of a receiver.
 func (s *State) PutAlertDelivery(d *core.AlertDelivery) {
-	s.alertDeliveries.Set(d.Receiver, d)
+	ordered.Put(&s.alertDeliveries, d.Receiver, d)
 	s.record(TableAlertDelivery, string(d.Receiver), d)
 }
 
 // RemoveAlertDelivery deletes the delivery state of a receiver.
 func (s *State) RemoveAlertDelivery(receiver core.Receiver) {
-	if _, had := s.alertDeliveries.Delete(receiver); had {
+	if _, had := ordered.Delete(&s.alertDeliveries, receiver); had {
 		s.record(TableAlertDelivery, string(receiver), nil)
 	}
 }
@@ -82,23 +82,23 @@ func (v *View) LostAgents() iter.Seq2[string, core.Timestamp] {
 
 // SetAgentLost records that an agent was lost, unless the limit of lost agents has been reached.
 func (s *State) SetAgentLost(agentID string, at core.Timestamp) {
-	if s.lostAgents.Len() < maxLostAgents {
-		s.lostAgents.Set(agentID, at)
+	if ordered.Len(&s.lostAgents) < maxLostAgents {
+		ordered.Put(&s.lostAgents, agentID, at)
 	}
 }
 
 // DropLostAgent stops counting an agent as lost.
 func (s *State) DropLostAgent(agentID string) {
-	if _, isLost := s.lostAgents.Get(agentID); isLost {
-		s.lostAgents.Delete(agentID)
+	if _, isLost := ordered.Get(&s.lostAgents, agentID); isLost {
+		ordered.Delete(&s.lostAgents, agentID)
 	}
 }
 
 // ExpireLostAgents drops the agents that have been lost for LostAgentRetention.
 func (s *State) ExpireLostAgents(now core.Timestamp) {
 	for _, id := range ordered.Keys(&s.lostAgents) {
-		if at, _ := s.lostAgents.Get(id); now.Sub(at) >= LostAgentRetention {
-			s.lostAgents.Delete(id)
+		if at, _ := ordered.Get(&s.lostAgents, id); now.Sub(at) >= LostAgentRetention {
+			ordered.Delete(&s.lostAgents, id)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // TableEndedCanary holds the candidates that no longer wait for a promotion, by "<safe path>@<configuration>".
@@ -26,7 +27,7 @@ func endedCanaryKey(c *core.EndedCanary) string {
 
 // EndedCanaries returns the ended canaries of a spec, oldest first. The result must not be modified.
 func (v *View) EndedCanaries(id core.PathID) []*core.EndedCanary {
-	all, _ := v.releases.endedCanaries.Get(id)
+	all, _ := ordered.Get(&v.releases.endedCanaries, id)
 	return all
 }
 
@@ -69,7 +70,7 @@ func (s *State) setEndedCanary(c *core.EndedCanary) {
 	} else {
 		all = slices.Insert(all, n, c)
 	}
-	s.releases.endedCanaries.Set(c.Spec, all)
+	ordered.Put(&s.releases.endedCanaries, c.Spec, all)
 }
 
 // dropEndedCanaryOf deletes the record of a dropped version, unless another version of that configuration is stored.
@@ -85,9 +86,9 @@ func (s *State) dropEndedCanaryOf(dropped core.RunSpec) {
 
 	s.record(TableEndedCanary, endedCanaryKey(all[n]), nil)
 	if len(all) == 1 {
-		s.releases.endedCanaries.Delete(config.Spec)
+		ordered.Delete(&s.releases.endedCanaries, config.Spec)
 	} else {
-		s.releases.endedCanaries.Set(config.Spec, slices.Concat(all[:n], all[n+1:]))
+		ordered.Put(&s.releases.endedCanaries, config.Spec, slices.Concat(all[:n], all[n+1:]))
 	}
 }
 

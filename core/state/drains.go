@@ -9,7 +9,7 @@ import (
 
 // Drain returns the drain of an agent, or nil if the agent is not being drained.
 func (v *View) Drain(agentID string) *core.Drain {
-	d, _ := v.drains.Get(agentID)
+	d, _ := ordered.Get(&v.drains, agentID)
 	return d
 }
 
@@ -17,17 +17,17 @@ func (v *View) Drain(agentID string) *core.Drain {
 func (v *View) Drains() iter.Seq[*core.Drain] { return valuesWithPrefix(&v.drains, "") }
 
 // DrainCount returns the number of drains.
-func (v *View) DrainCount() int { return v.drains.Len() }
+func (v *View) DrainCount() int { return ordered.Len(&v.drains) }
 
 // Cordon returns the cordon of an agent, or nil if it has none. A cordon is set in the engine, and acts as a drain for
 // the specs that core.LeavesCordonedAgent selects.
 func (v *View) Cordon(agentID string) *core.Drain {
-	d, _ := v.cordons.Get(agentID)
+	d, _ := ordered.Get(&v.cordons, agentID)
 	return d
 }
 
 // HasDrains reports whether any agent is drained or cordoned. If not, DrainOf returns nil for every instance.
-func (v *View) HasDrains() bool { return v.drains.Len() > 0 || v.cordons.Len() > 0 }
+func (v *View) HasDrains() bool { return ordered.Len(&v.drains) > 0 || ordered.Len(&v.cordons) > 0 }
 
 // IsMovable reports whether an instance would be replaced if its agent were drained. Instances with persistent volumes
 // and job runs are never replaced.
@@ -67,13 +67,13 @@ func (v *View) IsPlaced(i *core.Instance) bool { return i.IsPlaced() && v.DrainO
 
 // PutDrain stores a drain.
 func (s *State) PutDrain(d *core.Drain) {
-	s.drains.Set(d.AgentID, d)
+	ordered.Put(&s.drains, d.AgentID, d)
 	s.record(TableDrain, d.AgentID, d)
 }
 
 // RemoveDrain deletes the drain of an agent.
 func (s *State) RemoveDrain(agentID string) {
-	if _, had := s.drains.Delete(agentID); had {
+	if _, had := ordered.Delete(&s.drains, agentID); had {
 		s.record(TableDrain, agentID, nil)
 	}
 }
@@ -85,14 +85,14 @@ func (s *State) SetCordons(engine core.Engine, agentIDs []string, now core.Times
 	for _, id := range agentIDs {
 		isCordoned[id] = true
 		if s.Cordon(id) == nil {
-			s.cordons.Set(id, &core.Drain{AgentID: id, Engine: engine, Since: now})
+			ordered.Put(&s.cordons, id, &core.Drain{AgentID: id, Engine: engine, Since: now})
 			changed[id] = true
 		}
 	}
 
 	for _, d := range ordered.Values(&s.cordons) {
 		if d.Engine == engine && !isCordoned[d.AgentID] {
-			s.cordons.Delete(d.AgentID)
+			ordered.Delete(&s.cordons, d.AgentID)
 			changed[d.AgentID] = true
 		}
 	}

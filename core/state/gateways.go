@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // MaxGateways is the maximum number of registered gateways.
@@ -12,18 +13,18 @@ const MaxGateways = 2000
 // TableGateway holds the registered gateways, by ID.
 var TableGateway = declareTable("gateways", schema[*core.Gateway]{
 	key:  func(g *core.Gateway) string { return g.ID },
-	load: func(s *State, key string, g *core.Gateway) { s.gateways.Set(key, g) },
+	load: func(s *State, key string, g *core.Gateway) { ordered.Put(&s.gateways, key, g) },
 	rows: func(v *View, add func(string, *core.Gateway)) { addAll(&v.gateways, add) },
 })
 
 // Gateway returns the registered gateway with the given ID.
-func (v *View) Gateway(id string) (*core.Gateway, bool) { return v.gateways.Get(id) }
+func (v *View) Gateway(id string) (*core.Gateway, bool) { return ordered.Get(&v.gateways, id) }
 
 // Gateways iterates over the registered gateways, ordered by ID.
 func (v *View) Gateways() iter.Seq[*core.Gateway] { return valuesWithPrefix(&v.gateways, "") }
 
 // GatewayCount returns the number of registered gateways.
-func (v *View) GatewayCount() int { return v.gateways.Len() }
+func (v *View) GatewayCount() int { return ordered.Len(&v.gateways) }
 
 // AreAllGatewaysLate reports whether gateways are registered, and none of them follows the leader.
 func (v *View) AreAllGatewaysLate() bool {
@@ -37,13 +38,13 @@ func (v *View) AreAllGatewaysLate() bool {
 
 // PutGateway stores a gateway.
 func (s *State) PutGateway(g *core.Gateway) {
-	s.gateways.Set(g.ID, g)
+	ordered.Put(&s.gateways, g.ID, g)
 	s.record(TableGateway, g.ID, g)
 }
 
 // RemoveGateway deletes a gateway, if it exists.
 func (s *State) RemoveGateway(id string) {
-	_, had := s.gateways.Delete(id)
+	_, had := ordered.Delete(&s.gateways, id)
 	if had {
 		s.record(TableGateway, id, nil)
 	}

@@ -128,7 +128,7 @@ func (v *View) DeletedSpec(spec core.PathID) (core.RunSpec, *core.EndedDeploymen
 
 // EndedInstances returns the most recent terminations of a spec's instances, newest first.
 func (v *View) EndedInstances(spec core.PathID) []*core.EndedInstance {
-	list, _ := v.history.instances.Get(spec)
+	list, _ := ordered.Get(&v.history.instances, spec)
 	return list
 }
 
@@ -155,7 +155,7 @@ func (s *State) AddEndedDeployment(d *core.EndedDeployment) {
 	for {
 		n, oldest, ok := s.history.deployments.Min()
 		isRecent := n > d.Number-MaxEndedDeployments
-		hasRoom := s.history.changes.Len()+len(d.Specs) <= MaxEndedChanges
+		hasRoom := ordered.Len(&s.history.changes)+len(d.Specs) <= MaxEndedChanges
 		if !ok || (isRecent && hasRoom) {
 			break
 		}
@@ -170,7 +170,7 @@ func (s *State) AddEndedDeployment(d *core.EndedDeployment) {
 func (s *State) setEndedDeployment(d *core.EndedDeployment) {
 	s.history.deployments.Set(d.Number, d)
 	for _, c := range d.Specs {
-		s.history.changes.Set(changeKey(c.ID, d), d)
+		ordered.Put(&s.history.changes, changeKey(c.ID, d), d)
 		if c.To == 0 {
 			s.addHistoryRef(versionRef{c.ID, c.From}, 1)
 		}
@@ -180,7 +180,7 @@ func (s *State) setEndedDeployment(d *core.EndedDeployment) {
 func (s *State) unsetEndedDeployment(d *core.EndedDeployment) {
 	s.history.deployments.Delete(d.Number)
 	for _, c := range d.Specs {
-		s.history.changes.Delete(changeKey(c.ID, d))
+		ordered.Delete(&s.history.changes, changeKey(c.ID, d))
 		if c.To == 0 {
 			s.addHistoryRef(versionRef{c.ID, c.From}, -1)
 		}
@@ -208,7 +208,7 @@ func (s *State) setEndedInstance(e *core.EndedInstance) {
 	}
 
 	slices.SortFunc(list, func(a, b *core.EndedInstance) int { return cmp.Compare(b.Number, a.Number) })
-	s.history.instances.Set(e.Spec, list)
+	ordered.Put(&s.history.instances, e.Spec, list)
 	s.markChanged(e.Spec)
 }
 
@@ -218,8 +218,8 @@ func (s *State) DropEndedInstance(spec core.PathID) {
 	last := len(list) - 1
 	s.record(TableEndedInstance, EndedInstanceKey(list[last]), nil)
 	if last == 0 {
-		s.history.instances.Delete(spec)
+		ordered.Delete(&s.history.instances, spec)
 	} else {
-		s.history.instances.Set(spec, list[:last])
+		ordered.Put(&s.history.instances, spec, list[:last])
 	}
 }

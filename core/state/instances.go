@@ -1,6 +1,9 @@
 package state
 
-import "stadion/core"
+import (
+	"stadion/core"
+	"stadion/core/ordered"
+)
 
 // PutInstance stores an instance and updates the counters. It returns the previous row, or nil if there was none.
 func (s *State) PutInstance(i *core.Instance) (old *core.Instance) {
@@ -14,13 +17,13 @@ func (s *State) PutInstance(i *core.Instance) (old *core.Instance) {
 
 // RemoveInstance deletes an instance and its health results.
 func (s *State) RemoveInstance(id core.InstanceID) {
-	old, ok := s.instances.Delete(id)
+	old, ok := ordered.Delete(&s.instances, id)
 	if !ok {
 		return
 	}
 
 	s.addRef(old.Spec, old.Version, -1)
-	s.waiting.Delete(id)
+	ordered.Delete(&s.waiting, id)
 	s.countRunning(old, -1)
 	if id.IsLegacy() {
 		s.legacyIDs--
@@ -28,7 +31,7 @@ func (s *State) RemoveInstance(id core.InstanceID) {
 	s.updateCounts(old.Spec, s.CountsOf(old), Counts{})
 	s.markChanged(old.Spec)
 
-	s.health.Delete(id)
+	ordered.Delete(&s.health, id)
 	s.DropLastAlive(id)
 	if old.IsDurable() {
 		s.record(TableInstance, string(id), nil)
@@ -36,7 +39,7 @@ func (s *State) RemoveInstance(id core.InstanceID) {
 }
 
 func (s *State) setInstance(i *core.Instance) *core.Instance {
-	old, had := s.instances.Set(i.ID, i)
+	old, had := ordered.Put(&s.instances, i.ID, i)
 
 	var before Counts
 	if had {
@@ -59,9 +62,9 @@ func (s *State) setInstance(i *core.Instance) *core.Instance {
 	isWaiting := i.IsScheduled()
 	switch {
 	case isWaiting && !wasWaiting:
-		s.waiting.Set(i.ID, struct{}{})
+		ordered.Put(&s.waiting, i.ID, struct{}{})
 	case wasWaiting && !isWaiting:
-		s.waiting.Delete(i.ID)
+		ordered.Delete(&s.waiting, i.ID)
 	}
 
 	s.updateCounts(i.Spec, before, s.CountsOf(i))
@@ -73,32 +76,32 @@ func (s *State) setInstance(i *core.Instance) *core.Instance {
 
 // PutHealth sets the volatile health results of an instance and updates the counters. A nil value deletes the results.
 func (s *State) PutHealth(id core.InstanceID, results *HealthResults) {
-	i, ok := s.instances.Get(id)
+	i, ok := ordered.Get(&s.instances, id)
 	if !ok {
 		return
 	}
 	s.markChanged(i.Spec)
 	before := s.CountsOf(i)
 	if results == nil {
-		s.health.Delete(id)
+		ordered.Delete(&s.health, id)
 	} else {
-		s.health.Set(id, results)
+		ordered.Put(&s.health, id, results)
 	}
 	s.updateCounts(i.Spec, before, s.CountsOf(i))
 }
 
 // SetLastAlive stores whether an instance passed its last health checks, so that the information survives a failover.
 func (s *State) SetLastAlive(id core.InstanceID, alive bool) {
-	if was, known := s.lastAlive.Get(id); known && was == alive {
+	if was, known := ordered.Get(&s.lastAlive, id); known && was == alive {
 		return
 	}
-	s.lastAlive.Set(id, alive)
+	ordered.Put(&s.lastAlive, id, alive)
 	s.record(TableHealth, string(id), alive)
 }
 
 // DropLastAlive deletes the stored health status of an instance whose tasks have terminated.
 func (s *State) DropLastAlive(id core.InstanceID) {
-	if _, had := s.lastAlive.Delete(id); had {
+	if _, had := ordered.Delete(&s.lastAlive, id); had {
 		s.record(TableHealth, string(id), nil)
 	}
 }
@@ -137,7 +140,7 @@ func (v *View) CountsOf(i *core.Instance) Counts {
 		c.Running = 1
 	}
 
-	if results, ok := v.health.Get(i.ID); ok {
+	if results, ok := ordered.Get(&v.health, i.ID); ok {
 		if reported, alive := results.Summary(); reported && alive {
 			c.Healthy = 1
 		} else if reported {
@@ -152,7 +155,7 @@ func (s *State) updateCounts(spec core.PathID, before, after Counts) {
 		return
 	}
 
-	c, _ := s.counts.Get(spec)
+	c, _ := ordered.Get(&s.counts, spec)
 	c.Instances += after.Instances - before.Instances
 	c.Waiting += after.Waiting - before.Waiting
 	c.Provisioned += after.Provisioned - before.Provisioned
@@ -173,8 +176,8 @@ func (s *State) updateCounts(spec core.PathID, before, after Counts) {
 	}
 
 	if c.Instances == 0 {
-		s.counts.Delete(spec)
+		ordered.Delete(&s.counts, spec)
 		return
 	}
-	s.counts.Set(spec, c)
+	ordered.Put(&s.counts, spec, c)
 }

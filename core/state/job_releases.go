@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // TableJobRelease holds the pending and the previous definitions of jobs, by job key.
@@ -33,7 +34,7 @@ func checkJobRelease(r *core.JobRelease) error {
 
 // JobRelease returns a copy of the release record of a job. Only its key is set if there is no such record.
 func (v *View) JobRelease(key core.JobKey) core.JobRelease {
-	if r, exists := v.jobs.releases.Get(key); exists {
+	if r, exists := ordered.Get(&v.jobs.releases, key); exists {
 		return *r
 	}
 	return core.JobRelease{Key: key}
@@ -46,7 +47,7 @@ func (v *View) JobReleases() iter.Seq[*core.JobRelease] {
 
 // JobsAwaiting iterates over the jobs whose pending definitions wait for an app or pod.
 func (v *View) JobsAwaiting(id core.PathID) iter.Seq[core.JobKey] {
-	if v.jobs.awaiting.Len() == 0 { // The scheduler calls this for every spec that it reconciles.
+	if ordered.Len(&v.jobs.awaiting) == 0 { // The scheduler calls this for every spec that it reconciles.
 		return func(func(core.JobKey) bool) {}
 	}
 	return valuesWithPrefix(&v.jobs.awaiting, awaitingKey(id, ""))
@@ -56,10 +57,10 @@ func awaitingKey(id core.PathID, job core.JobKey) string { return string(id) + "
 
 // PutJobRelease stores the release record of a job, or deletes it if only its key is set.
 func (s *State) PutJobRelease(r core.JobRelease) {
-	old, existed := s.jobs.releases.Delete(r.Key)
+	old, existed := ordered.Delete(&s.jobs.releases, r.Key)
 	if existed && old.Pending != nil {
 		for _, config := range old.Pending.Awaits {
-			s.jobs.awaiting.Delete(awaitingKey(config.Spec, r.Key))
+			ordered.Delete(&s.jobs.awaiting, awaitingKey(config.Spec, r.Key))
 		}
 	}
 
@@ -72,10 +73,10 @@ func (s *State) PutJobRelease(r core.JobRelease) {
 }
 
 func (s *State) setJobRelease(r *core.JobRelease) {
-	s.jobs.releases.Set(r.Key, r)
+	ordered.Put(&s.jobs.releases, r.Key, r)
 	if r.Pending != nil {
 		for _, config := range r.Pending.Awaits {
-			s.jobs.awaiting.Set(awaitingKey(config.Spec, r.Key), r.Key)
+			ordered.Put(&s.jobs.awaiting, awaitingKey(config.Spec, r.Key), r.Key)
 		}
 	}
 }

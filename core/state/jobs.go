@@ -81,12 +81,12 @@ func (t *jobTables) copy() jobTables {
 // JobTotals returns the counts over all jobs.
 func (v *View) JobTotals() JobTotals {
 	t := v.jobs.totals
-	t.Jobs = v.jobs.entries.Len()
+	t.Jobs = ordered.Len(&v.jobs.entries)
 	return t
 }
 
 // Job returns one job.
-func (v *View) Job(key core.JobKey) (*JobEntry, bool) { return v.jobs.entries.Get(key) }
+func (v *View) Job(key core.JobKey) (*JobEntry, bool) { return ordered.Get(&v.jobs.entries, key) }
 
 // Jobs iterates over the jobs of a dialect, ordered by key. An empty dialect selects all jobs.
 func (v *View) Jobs(d core.Dialect) iter.Seq[*JobEntry] {
@@ -230,7 +230,7 @@ func (e *JobEntry) isReleasedBy(key core.JobKey, parent *JobEntry) bool {
 }
 
 // LiveRun returns the live run or element with the given path.
-func (v *View) LiveRun(path core.PathID) (*core.Run, bool) { return v.jobs.live.Get(path) }
+func (v *View) LiveRun(path core.PathID) (*core.Run, bool) { return ordered.Get(&v.jobs.live, path) }
 
 // LiveRunsBelow iterates over the live runs and elements below a path.
 func (v *View) LiveRunsBelow(path core.PathID) iter.Seq[*core.Run] {
@@ -257,7 +257,7 @@ func (v *View) Attempts(r *core.Run) []core.Attempt {
 
 // Step returns the state of a step in the run of a workflow. A step that has no stored row is waiting.
 func (v *View) Step(r *core.Run, id string) *core.StepRun {
-	if s, ok := v.jobs.steps.Get(r.Key() + "/" + id); ok {
+	if s, ok := ordered.Get(&v.jobs.steps, r.Key()+"/"+id); ok {
 		return s
 	}
 	return &core.StepRun{Run: r.Key(), ID: id, State: core.StateWaiting}
@@ -265,7 +265,7 @@ func (v *View) Step(r *core.Run, id string) *core.StepRun {
 
 // Element returns the element with the given index, or false if the step has not started it in its current generation.
 func (v *View) Element(s *core.StepRun, index int) (*core.Run, bool) {
-	r, ok := v.jobs.elements.Get(core.ElementKey(s.Key(), index))
+	r, ok := ordered.Get(&v.jobs.elements, core.ElementKey(s.Key(), index))
 	return r, ok && r.Element.Generation == s.Generation
 }
 

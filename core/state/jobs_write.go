@@ -14,7 +14,7 @@ import (
 // entry.
 func (s *State) mutableEntry(key core.JobKey) *JobEntry {
 	e := &JobEntry{}
-	if old, had := s.jobs.entries.Set(key, e); had {
+	if old, had := ordered.Put(&s.jobs.entries, key, e); had {
 		*e = *old
 	}
 	return e
@@ -55,16 +55,16 @@ func (e *JobEntry) usesVersion(j *core.Job) bool {
 }
 
 func (s *State) indexJob(j *core.Job) {
-	s.jobs.byPath.Set(string(j.Key.Path())+" "+string(j.Key), j.Key)
+	ordered.Put(&s.jobs.byPath, string(j.Key.Path())+" "+string(j.Key), j.Key)
 	for _, p := range j.Parents {
-		s.jobs.children.Set(childKey(p, j.Key), j.Key)
+		ordered.Put(&s.jobs.children, childKey(p, j.Key), j.Key)
 	}
 }
 
 func (s *State) unindexJob(j *core.Job) {
-	s.jobs.byPath.Delete(string(j.Key.Path()) + " " + string(j.Key))
+	ordered.Delete(&s.jobs.byPath, string(j.Key.Path())+" "+string(j.Key))
 	for _, p := range j.Parents {
-		s.jobs.children.Delete(childKey(p, j.Key))
+		ordered.Delete(&s.jobs.children, childKey(p, j.Key))
 	}
 }
 
@@ -76,7 +76,7 @@ func (s *State) PutJobState(key core.JobKey, st core.JobState) {
 
 // RemoveJob deletes a job with its runs and versions. SweepRun deletes the steps and finished elements later.
 func (s *State) RemoveJob(key core.JobKey) {
-	e, ok := s.jobs.entries.Delete(key)
+	e, ok := ordered.Delete(&s.jobs.entries, key)
 	if !ok {
 		return
 	}
@@ -98,7 +98,7 @@ func (s *State) RemoveJob(key core.JobKey) {
 func (s *State) PutRun(r *core.Run) {
 	var old *core.Run
 	if r.Element != nil {
-		old, _ = s.jobs.elements.Set(r.Key(), r)
+		old, _ = ordered.Put(&s.jobs.elements, r.Key(), r)
 	} else {
 		e := s.mutableEntry(r.Job)
 		old, _ = e.Run(r.ID)
@@ -124,7 +124,7 @@ func (s *State) dropRun(r *core.Run) {
 
 	switch {
 	case r.Element != nil:
-		s.jobs.elements.Delete(r.Key())
+		ordered.Delete(&s.jobs.elements, r.Key())
 	case r.Job.Dialect() == core.Workflows:
 		for _, element := range slices.Collect(s.LiveRunsBelow(r.Path())) {
 			s.dropRun(element)
@@ -174,9 +174,9 @@ func withRun(list []*core.Run, r *core.Run, order func(a, b *core.Run) int) []*c
 // countRun updates the index of live runs and the totals. A delta of 1 adds the run, and a delta of -1 removes it.
 func (s *State) countRun(r *core.Run, delta int) {
 	if r.IsLive() && delta > 0 {
-		s.jobs.live.Set(r.Path(), r)
+		ordered.Put(&s.jobs.live, r.Path(), r)
 	} else if r.IsLive() {
-		s.jobs.live.Delete(r.Path())
+		ordered.Delete(&s.jobs.live, r.Path())
 	}
 	if r.IsLive() && r.Element != nil {
 		s.countWaitingElements(r.Path(), delta)
@@ -226,7 +226,7 @@ func (s *State) countStep(step *core.StepRun, delta int) {
 
 // PutStep stores the state of a step.
 func (s *State) PutStep(step *core.StepRun) {
-	if old, had := s.jobs.steps.Set(step.Key(), step); had {
+	if old, had := ordered.Put(&s.jobs.steps, step.Key(), step); had {
 		s.countStep(old, -1)
 	}
 	s.countStep(step, 1)
@@ -244,7 +244,7 @@ func (s *State) SweepRun() {
 	if r, ok := first(valuesWithPrefix(&s.jobs.elements, key+"/")); ok {
 		s.dropRun(r)
 	} else if step, ok := first(valuesWithPrefix(&s.jobs.steps, key+"/")); ok {
-		s.jobs.steps.Delete(step.Key())
+		ordered.Delete(&s.jobs.steps, step.Key())
 		s.countStep(step, -1)
 		s.record(TableStep, step.Key(), nil)
 	} else {
@@ -271,7 +271,7 @@ func (s *State) entryForLoad(key core.JobKey) *JobEntry {
 func (s *State) loadRun(key string, r *core.Run) {
 	s.countRun(r, 1)
 	if r.Element != nil {
-		s.jobs.elements.Set(key, r)
+		ordered.Put(&s.jobs.elements, key, r)
 		return
 	}
 
@@ -306,7 +306,7 @@ func (s *State) finishLoadingJobs() {
 		slices.SortFunc(e.Live, byCreation)
 		slices.SortFunc(e.History, byEnd)
 		if e.Job == nil {
-			s.jobs.entries.Delete(keys[n])
+			ordered.Delete(&s.jobs.entries, keys[n])
 			s.strayRuns[keys[n]] = append(e.Active(), e.History...)
 		}
 		if keys[n].Dialect() == core.Workflows {

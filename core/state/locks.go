@@ -1,6 +1,9 @@
 package state
 
-import "stadion/core"
+import (
+	"stadion/core"
+	"stadion/core/ordered"
+)
 
 // A deployment locks all of its specs until it ends, as in Marathon. It holds a spec only until that spec has finished
 // its part. A spec that is locked but not held is maintained like any other spec, and the autoscaler may start a second
@@ -9,19 +12,19 @@ import "stadion/core"
 // DeploymentOf returns the deployment that locks a spec, so that a user's change of the spec conflicts with it. The spec
 // may have finished its part of that deployment.
 func (v *View) DeploymentOf(spec core.PathID) (*core.Deployment, bool) {
-	if id, hasFinished := v.finished.Get(spec); hasFinished {
-		return v.deployments.Get(id)
+	if id, hasFinished := ordered.Get(&v.finished, spec); hasFinished {
+		return ordered.Get(&v.deployments, id)
 	}
 	return v.HolderOf(spec)
 }
 
 // HolderOf returns the deployment that still has work to do on a spec, in its current step or in a later one.
 func (v *View) HolderOf(spec core.PathID) (*core.Deployment, bool) {
-	id, isHeld := v.locks.Get(spec)
+	id, isHeld := ordered.Get(&v.locks, spec)
 	if !isHeld {
 		return nil, false
 	}
-	return v.deployments.Get(id)
+	return ordered.Get(&v.deployments, id)
 }
 
 // DeploymentAgainstAutoscaler returns the deployment that an automatic scaling of a spec conflicts with. That is the holder of
@@ -46,7 +49,7 @@ func (v *View) AwaitsRemoval(spec core.PathID) bool {
 
 // HasFinished reports whether a spec has finished its part of a running deployment.
 func (v *View) HasFinished(d *core.Deployment, spec core.PathID) bool {
-	id, _ := v.finished.Get(spec)
+	id, _ := ordered.Get(&v.finished, spec)
 	return id == d.ID
 }
 
@@ -57,10 +60,10 @@ func (s *State) FinishSpec(d *core.Deployment, last core.Action) {
 		return
 	}
 
-	if holder, _ := s.locks.Get(last.Spec); holder == d.ID {
-		s.locks.Delete(last.Spec)
+	if holder, _ := ordered.Get(&s.locks, last.Spec); holder == d.ID {
+		ordered.Delete(&s.locks, last.Spec)
 	}
-	s.finished.Set(last.Spec, d.ID)
+	ordered.Put(&s.finished, last.Spec, d.ID)
 	s.markChanged(last.Spec)
 }
 
@@ -77,14 +80,14 @@ func (s *State) lockSpecs(d *core.Deployment) {
 				s.markChanged(a.Spec) // The API shows readiness results only during the spec's step.
 			}
 
-			if holder, _ := s.locks.Get(a.Spec); holder == d.ID {
+			if holder, _ := ordered.Get(&s.locks, a.Spec); holder == d.ID {
 				continue
 			}
 			if n < d.CurrentStep {
 				s.FinishSpec(d, a)
 			}
 			if !s.HasFinished(d, a.Spec) {
-				s.locks.Set(a.Spec, d.ID)
+				ordered.Put(&s.locks, a.Spec, d.ID)
 				s.markChanged(a.Spec)
 			}
 		}
@@ -94,12 +97,12 @@ func (s *State) lockSpecs(d *core.Deployment) {
 // unlockSpecs releases the locks that a removed deployment still has.
 func (s *State) unlockSpecs(d *core.Deployment) {
 	for _, a := range d.AffectedSpecs() {
-		if holder, _ := s.locks.Get(a.Spec); holder == d.ID {
-			s.locks.Delete(a.Spec)
+		if holder, _ := ordered.Get(&s.locks, a.Spec); holder == d.ID {
+			ordered.Delete(&s.locks, a.Spec)
 			s.markChanged(a.Spec)
 		}
 		if s.HasFinished(d, a.Spec) {
-			s.finished.Delete(a.Spec)
+			ordered.Delete(&s.finished, a.Spec)
 			s.markChanged(a.Spec)
 		}
 	}

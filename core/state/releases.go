@@ -32,7 +32,9 @@ func (t *releaseTables) copy() releaseTables {
 
 // TableStable holds the stable and previous version of each spec, by safe path.
 var TableStable = declareTable("stable", schema[*core.StableVersions]{
-	load: func(s *State, key string, v *core.StableVersions) { s.releases.stable.Set(core.FromSafePath(key), v) },
+	load: func(s *State, key string, v *core.StableVersions) {
+		ordered.Put(&s.releases.stable, core.FromSafePath(key), v)
+	},
 	rows: func(v *View, add func(string, *core.StableVersions)) {
 		for id, versions := range entriesWithPrefix(&v.releases.stable, "") {
 			add(id.SafePath(), versions)
@@ -42,7 +44,9 @@ var TableStable = declareTable("stable", schema[*core.StableVersions]{
 
 // TableRelease holds the unfinished releases, by the safe path of their spec.
 var TableRelease = declareTable("releases", schema[*core.Release]{
-	load: func(s *State, key string, r *core.Release) { s.releases.active.Set(core.FromSafePath(key), r) },
+	load: func(s *State, key string, r *core.Release) {
+		ordered.Put(&s.releases.active, core.FromSafePath(key), r)
+	},
 	rows: func(v *View, add func(string, *core.Release)) {
 		for id, r := range v.Releases() {
 			add(id.SafePath(), r)
@@ -59,7 +63,7 @@ var TableFailedDeployment = declareTable("failed-deployments", schema[*core.Depl
 
 // Stable returns the versions of a spec that worked. The result is zero if there are none.
 func (v *View) Stable(id core.PathID) core.StableVersions {
-	if versions, exists := v.releases.stable.Get(id); exists {
+	if versions, exists := ordered.Get(&v.releases.stable, id); exists {
 		return *versions
 	}
 	return core.StableVersions{}
@@ -81,10 +85,10 @@ func (s *State) PutStable(id core.PathID, versions core.StableVersions) {
 	case versions == s.Stable(id):
 		return
 	case versions.Stable == 0:
-		s.releases.stable.Delete(id)
+		ordered.Delete(&s.releases.stable, id)
 		s.record(TableStable, id.SafePath(), nil)
 	default:
-		s.releases.stable.Set(id, &versions)
+		ordered.Put(&s.releases.stable, id, &versions)
 		s.record(TableStable, id.SafePath(), &versions)
 	}
 
@@ -94,7 +98,7 @@ func (s *State) PutStable(id core.PathID, versions core.StableVersions) {
 
 // Release returns the unfinished release of a spec, or nil if it has none.
 func (v *View) Release(id core.PathID) *core.Release {
-	r, _ := v.releases.active.Get(id)
+	r, _ := ordered.Get(&v.releases.active, id)
 	return r
 }
 
@@ -109,11 +113,11 @@ func (s *State) PutRelease(id core.PathID, r *core.Release) {
 	case s.Release(id):
 		return
 	case nil:
-		s.releases.active.Delete(id)
-		s.releases.deadlines.Delete(id)
+		ordered.Delete(&s.releases.active, id)
+		ordered.Delete(&s.releases.deadlines, id)
 		s.record(TableRelease, id.SafePath(), nil)
 	default:
-		s.releases.active.Set(id, r)
+		ordered.Put(&s.releases.active, id, r)
 		s.record(TableRelease, id.SafePath(), r)
 	}
 
@@ -122,14 +126,14 @@ func (s *State) PutRelease(id core.PathID, r *core.Release) {
 
 // ReleaseDeadline returns the deadline of a spec's release. The result is zero if no deadline is approaching.
 func (v *View) ReleaseDeadline(id core.PathID) core.ReleaseDeadline {
-	deadline, _ := v.releases.deadlines.Get(id)
+	deadline, _ := ordered.Get(&v.releases.deadlines, id)
 	return deadline
 }
 
 // SetReleaseDeadline records the deadline of an unfinished release. The value is volatile, and is deleted with the release.
 func (s *State) SetReleaseDeadline(id core.PathID, deadline core.ReleaseDeadline) {
 	if deadline != s.ReleaseDeadline(id) {
-		s.releases.deadlines.Set(id, deadline)
+		ordered.Put(&s.releases.deadlines, id, deadline)
 	}
 }
 
@@ -140,12 +144,12 @@ func (v *View) FailedDeployments() iter.Seq[*core.Deployment] {
 
 // FailedDeploymentOf returns the deployment in which the last release of a spec failed, unless a request has removed it.
 func (v *View) FailedDeploymentOf(id core.PathID) (*core.Deployment, bool) {
-	return v.releases.failedOf.Get(id)
+	return ordered.Get(&v.releases.failedOf, id)
 }
 
 // ListedDeployment returns the running or failed deployment with the given ID.
 func (v *View) ListedDeployment(id string) (*core.Deployment, bool) {
-	if d, hasFailed := v.releases.failed.Get(id); hasFailed {
+	if d, hasFailed := ordered.Get(&v.releases.failed, id); hasFailed {
 		return d, true
 	}
 	return v.Deployment(id)
@@ -167,10 +171,10 @@ func (s *State) PutFailedDeployment(d *core.Deployment) {
 }
 
 func (s *State) setFailedDeployment(d *core.Deployment) {
-	s.releases.failed.Set(d.ID, d)
+	ordered.Put(&s.releases.failed, d.ID, d)
 	s.addRefs(refsOfDeployment(d), 1)
 	for _, c := range d.Specs {
-		s.releases.failedOf.Set(c.ID, d)
+		ordered.Put(&s.releases.failedOf, c.ID, d)
 		s.markChanged(c.ID)
 	}
 }
@@ -182,10 +186,10 @@ func (s *State) RemoveFailedDeploymentOf(id core.PathID) {
 		return
 	}
 
-	s.releases.failed.Delete(d.ID)
+	ordered.Delete(&s.releases.failed, d.ID)
 	s.addRefs(refsOfDeployment(d), -1)
 	for _, c := range d.Specs {
-		s.releases.failedOf.Delete(c.ID)
+		ordered.Delete(&s.releases.failedOf, c.ID)
 		s.markChanged(c.ID)
 	}
 	s.record(TableFailedDeployment, d.ID, nil)

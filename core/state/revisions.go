@@ -14,7 +14,7 @@ import (
 // may be cached while its revision stays the same. Revisions are up to date only in snapshots. The result is 0 for an
 // unknown spec.
 func (v *View) Revision(spec core.PathID) uint64 {
-	n, _ := v.revisions.Get(spec)
+	n, _ := ordered.Get(&v.revisions, spec)
 	return n
 }
 
@@ -32,14 +32,14 @@ func (s *State) bumpRevisions() {
 
 	s.revision++
 	for _, spec := range slices.Sorted(maps.Keys(s.changed)) { // sorting improves cache locality
-		_, exists := s.counts.Get(spec)
+		_, exists := ordered.Get(&s.counts, spec)
 		if !exists {
-			_, exists = s.specs.Get(spec)
+			_, exists = ordered.Get(&s.specs, spec)
 		}
 		if exists {
-			s.revisions.Set(spec, s.revision)
+			ordered.Put(&s.revisions, spec, s.revision)
 		} else {
-			s.revisions.Delete(spec)
+			ordered.Delete(&s.revisions, spec)
 		}
 	}
 	clear(s.changed)
@@ -49,9 +49,9 @@ func (s *State) bumpRevisions() {
 // spec.
 func (v *View) SpecRevisions(group core.PathID) iter.Seq2[core.RunSpec, uint64] {
 	return func(yield func(core.RunSpec, uint64) bool) {
-		revisions := ordered.NewCursor(&v.revisions, core.PathID(groupPrefix(group)))
+		revisionOf := ordered.NewCursor(&v.revisions, core.PathID(groupPrefix(group)))
 		for id, spec := range entriesWithPrefix(&v.specs, groupPrefix(group)) {
-			if !yield(spec, revisions.Get(id)) {
+			if !yield(spec, revisionOf(id)) {
 				return
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // SafeModeCause is the condition that put an engine into safe mode.
@@ -96,7 +97,7 @@ func (v *View) MustLeaveAgent(i *core.Instance) bool {
 
 // MassLoss returns the mass loss that keeps an engine in safe mode, or nil.
 func (v *View) MassLoss(e core.Engine) *MassLoss {
-	l, _ := v.massLosses.Get(massLossKey(e))
+	l, _ := ordered.Get(&v.massLosses, massLossKey(e))
 	return l
 }
 
@@ -105,13 +106,13 @@ func (s *State) SetSafeModes(modes []SafeMode) { s.safeModes = modes }
 
 // PutMassLoss stores the mass loss of an engine.
 func (s *State) PutMassLoss(l *MassLoss) {
-	s.massLosses.Set(massLossKey(l.Engine), l)
+	ordered.Put(&s.massLosses, massLossKey(l.Engine), l)
 	s.record(TableSafeMode, massLossKey(l.Engine), l)
 }
 
 // RemoveMassLoss deletes the mass loss of an engine, if it has one.
 func (s *State) RemoveMassLoss(e core.Engine) {
-	if _, had := s.massLosses.Delete(massLossKey(e)); had {
+	if _, had := ordered.Delete(&s.massLosses, massLossKey(e)); had {
 		s.record(TableSafeMode, massLossKey(e), nil)
 	}
 }

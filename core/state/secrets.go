@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // SecretStatus records whether the leader's cache holds the value of a secret. It is kept only in memory.
@@ -26,13 +27,15 @@ type SecretVersion struct {
 
 // TableSecretVersion holds the versions of the secrets in use, by source.
 var TableSecretVersion = declareTable("secret-versions", schema[*SecretVersion]{
-	load: func(s *State, key string, v *SecretVersion) { s.secretVersions.Set(key, v) },
+	load: func(s *State, key string, v *SecretVersion) { ordered.Put(&s.secretVersions, key, v) },
 	rows: func(v *View, add func(string, *SecretVersion)) { addAll(&v.secretVersions, add) },
 })
 
 // SecretStatus returns the status of a secret, or false if the secret has not been requested. The source must be in
 // canonical form.
-func (v *View) SecretStatus(source string) (SecretStatus, bool) { return v.secretStatuses.Get(source) }
+func (v *View) SecretStatus(source string) (SecretStatus, bool) {
+	return ordered.Get(&v.secretStatuses, source)
+}
 
 // HasFailedSecret reports whether any secret's status has an error.
 func (v *View) HasFailedSecret() bool {
@@ -46,15 +49,15 @@ func (v *View) HasFailedSecret() bool {
 
 // SetSecretStatus records the status of a secret.
 func (s *State) SetSecretStatus(source string, status SecretStatus) {
-	s.secretStatuses.Set(source, status)
+	ordered.Put(&s.secretStatuses, source, status)
 }
 
 // DropSecretStatus deletes the status of a secret.
-func (s *State) DropSecretStatus(source string) { s.secretStatuses.Delete(source) }
+func (s *State) DropSecretStatus(source string) { ordered.Delete(&s.secretStatuses, source) }
 
 // SecretVersion returns the stored version of a secret, or false if it has never been read.
 func (v *View) SecretVersion(source string) (*SecretVersion, bool) {
-	return v.secretVersions.Get(source)
+	return ordered.Get(&v.secretVersions, source)
 }
 
 // SecretVersions iterates over the stored versions, ordered by source.
@@ -64,13 +67,13 @@ func (v *View) SecretVersions() iter.Seq2[string, *SecretVersion] {
 
 // PutSecretVersion stores the version of a secret.
 func (s *State) PutSecretVersion(source string, version *SecretVersion) {
-	s.secretVersions.Set(source, version)
+	ordered.Put(&s.secretVersions, source, version)
 	s.record(TableSecretVersion, source, version)
 }
 
 // RemoveSecretVersion deletes the stored version of a secret.
 func (s *State) RemoveSecretVersion(source string) {
-	if _, had := s.secretVersions.Delete(source); had {
+	if _, had := ordered.Delete(&s.secretVersions, source); had {
 		s.record(TableSecretVersion, source, nil)
 	}
 }

@@ -116,7 +116,7 @@ func New() *State {
 	s.charges = make(map[rowKey]charge)
 
 	s.StartWritePeriod()
-	s.groups.Set(core.Root, &core.Group{ID: core.Root})
+	ordered.Put(&s.groups, core.Root, &core.Group{ID: core.Root})
 	return s
 }
 
@@ -254,10 +254,10 @@ func versionKey(id core.PathID, v core.Timestamp) string {
 func (v *View) TreeVersion() core.Timestamp { return v.treeVersion }
 
 // Spec returns the current definition of an app or pod.
-func (v *View) Spec(id core.PathID) (core.RunSpec, bool) { return v.specs.Get(id) }
+func (v *View) Spec(id core.PathID) (core.RunSpec, bool) { return ordered.Get(&v.specs, id) }
 
 // SpecCount returns the number of apps and pods.
-func (v *View) SpecCount() int { return v.specs.Len() }
+func (v *View) SpecCount() int { return ordered.Len(&v.specs) }
 
 // SpecsBelow iterates over the specs below a group, ordered by ID.
 func (v *View) SpecsBelow(group core.PathID) iter.Seq[core.RunSpec] {
@@ -266,7 +266,7 @@ func (v *View) SpecsBelow(group core.PathID) iter.Seq[core.RunSpec] {
 
 // SpecAt returns one stored version of a spec.
 func (v *View) SpecAt(id core.PathID, version core.Timestamp) (core.RunSpec, bool) {
-	return v.versions.Get(versionKey(id, version))
+	return ordered.Get(&v.versions, versionKey(id, version))
 }
 
 // SpecVersions lists the stored versions of a spec, oldest first.
@@ -280,7 +280,7 @@ func (v *View) SpecVersions(id core.PathID) []core.RunSpec {
 
 // Group returns the group with the given ID. The root group always exists.
 func (v *View) Group(id core.PathID) (core.Group, bool) {
-	g, ok := v.groups.Get(id)
+	g, ok := ordered.Get(&v.groups, id)
 	if !ok {
 		return core.Group{}, false
 	}
@@ -299,7 +299,7 @@ func (v *View) GroupsBelow(group core.PathID) iter.Seq[core.Group] {
 }
 
 // GroupCount returns the number of groups, including the root.
-func (v *View) GroupCount() int { return v.groups.Len() }
+func (v *View) GroupCount() int { return ordered.Len(&v.groups) }
 
 // Roots lists the stored root versions, oldest first.
 func (v *View) Roots() iter.Seq[*core.RootVersion] {
@@ -309,7 +309,9 @@ func (v *View) Roots() iter.Seq[*core.RootVersion] {
 }
 
 // Instance returns one instance.
-func (v *View) Instance(id core.InstanceID) (*core.Instance, bool) { return v.instances.Get(id) }
+func (v *View) Instance(id core.InstanceID) (*core.Instance, bool) {
+	return ordered.Get(&v.instances, id)
+}
 
 // InstancesOf iterates over the instances of a spec, ordered by ID.
 func (v *View) InstancesOf(spec core.PathID) iter.Seq[*core.Instance] {
@@ -331,19 +333,19 @@ func (v *View) InstancesFrom(id core.InstanceID) iter.Seq[*core.Instance] {
 }
 
 // InstanceCount returns the number of instances.
-func (v *View) InstanceCount() int { return v.instances.Len() }
+func (v *View) InstanceCount() int { return ordered.Len(&v.instances) }
 
 // Totals returns the numbers of staged and running instances of all apps and pods.
 func (v *View) Totals() (staged, running int) { return v.staged, v.running }
 
 // WaitingCount returns the number of scheduled instances of all apps and pods.
-func (v *View) WaitingCount() int { return v.waiting.Len() - v.jobs.totals.Waiting }
+func (v *View) WaitingCount() int { return ordered.Len(&v.waiting) - v.jobs.totals.Waiting }
 
 // WaitingOf iterates over the scheduled instances of a spec, ordered by ID.
 func (v *View) WaitingOf(spec core.PathID) iter.Seq[*core.Instance] {
 	return func(yield func(*core.Instance) bool) {
 		ascendInstances(v, &v.waiting, spec, func(id core.InstanceID, _ struct{}) bool {
-			i, ok := v.instances.Get(id)
+			i, ok := ordered.Get(&v.instances, id)
 			return !ok || i.Spec != spec || yield(i)
 		})
 	}
@@ -351,13 +353,13 @@ func (v *View) WaitingOf(spec core.PathID) iter.Seq[*core.Instance] {
 
 // HasWaiting reports whether any instance of the spec is scheduled.
 func (v *View) HasWaiting(spec core.PathID) bool {
-	c, _ := v.counts.Get(spec)
+	c, _ := ordered.Get(&v.counts, spec)
 	return c.Waiting > 0
 }
 
 // Counts returns the counters of a spec.
 func (v *View) Counts(spec core.PathID) Counts {
-	c, _ := v.counts.Get(spec)
+	c, _ := ordered.Get(&v.counts, spec)
 	return c
 }
 
@@ -367,46 +369,50 @@ func (v *View) AllCounts() iter.Seq2[core.PathID, Counts] { return entriesWithPr
 // SpecCounts iterates over all specs with their counters, ordered by ID. It is faster than calling Counts for each spec.
 func (v *View) SpecCounts() iter.Seq2[core.RunSpec, Counts] {
 	return func(yield func(core.RunSpec, Counts) bool) {
-		counts := ordered.NewCursor(&v.counts, "")
-		v.specs.Scan(func(id core.PathID, spec core.RunSpec) bool { return yield(spec, counts.Get(id)) })
+		countsOf := ordered.NewCursor(&v.counts, "")
+		ordered.Ascend(&v.specs, "", func(id core.PathID, spec core.RunSpec) bool { return yield(spec, countsOf(id)) })
 	}
 }
 
 // Deployment returns one running deployment.
-func (v *View) Deployment(id string) (*core.Deployment, bool) { return v.deployments.Get(id) }
+func (v *View) Deployment(id string) (*core.Deployment, bool) { return ordered.Get(&v.deployments, id) }
 
 // Deployments iterates over all running deployments, ordered by ID.
 func (v *View) Deployments() iter.Seq[*core.Deployment] { return valuesWithPrefix(&v.deployments, "") }
 
 // DeploymentCount returns the number of running deployments.
-func (v *View) DeploymentCount() int { return v.deployments.Len() }
+func (v *View) DeploymentCount() int { return ordered.Len(&v.deployments) }
 
 // Failure returns the last task failure of a spec.
-func (v *View) Failure(spec core.PathID) (*core.TaskFailure, bool) { return v.failures.Get(spec) }
+func (v *View) Failure(spec core.PathID) (*core.TaskFailure, bool) {
+	return ordered.Get(&v.failures, spec)
+}
 
 // Health returns the health results of an instance, or nil if it has none.
 func (v *View) Health(id core.InstanceID) *HealthResults {
-	results, _ := v.health.Get(id)
+	results, _ := ordered.Get(&v.health, id)
 	return results
 }
 
 // LastAlive returns the stored health status of an instance, which survives failovers.
-func (v *View) LastAlive(id core.InstanceID) (alive, known bool) { return v.lastAlive.Get(id) }
+func (v *View) LastAlive(id core.InstanceID) (alive, known bool) {
+	return ordered.Get(&v.lastAlive, id)
+}
 
 // Delay returns the launch delay of a configuration.
-func (v *View) Delay(ref core.ConfigRef) (Delay, bool) { return v.delays.Get(delayKey(ref)) }
+func (v *View) Delay(ref core.ConfigRef) (Delay, bool) { return ordered.Get(&v.delays, delayKey(ref)) }
 
 // HasDelays reports whether any configuration has a launch delay.
-func (v *View) HasDelays() bool { return v.delays.Len() > 0 }
+func (v *View) HasDelays() bool { return ordered.Len(&v.delays) > 0 }
 
 // Delays iterates over all launch delays and their keys.
 func (v *View) Delays() iter.Seq2[string, Delay] { return entriesWithPrefix(&v.delays, "") }
 
 // Stats returns the offer statistics of a spec, including those of its scheduling class, or nil if there are none.
 func (v *View) Stats(spec core.PathID) *QueueStats {
-	s, _ := v.stats.Get(spec)
+	s, _ := ordered.Get(&v.stats, spec)
 	if s != nil && s.Class != "" {
-		if class, ok := v.classStats.Get(s.Class); ok {
+		if class, ok := ordered.Get(&v.classStats, s.Class); ok {
 			return s.withClass(class)
 		}
 	}
@@ -414,13 +420,13 @@ func (v *View) Stats(spec core.PathID) *QueueStats {
 }
 
 // Readiness returns the last readiness result of a task.
-func (v *View) Readiness(t core.TaskID) (Readiness, bool) { return v.readiness.Get(t) }
+func (v *View) Readiness(t core.TaskID) (Readiness, bool) { return ordered.Get(&v.readiness, t) }
 
 // Stall returns the stall of a deployment, if it is stalled.
-func (v *View) Stall(deployment string) (Stall, bool) { return v.stalls.Get(deployment) }
+func (v *View) Stall(deployment string) (Stall, bool) { return ordered.Get(&v.stalls, deployment) }
 
 // HasStalls reports whether any deployment is stalled.
-func (v *View) HasStalls() bool { return v.stalls.Len() > 0 }
+func (v *View) HasStalls() bool { return ordered.Len(&v.stalls) > 0 }
 
 // RoleRejection reports whether all engines have rejected a role. If so, it also returns the error message of one
 // engine.
@@ -437,30 +443,29 @@ func (v *View) RoleRejection(role string) (reason string, rejected bool) {
 // OutdatedCount returns the number of a spec's instances that run an old configuration although no deployment is
 // replacing them.
 func (v *View) OutdatedCount(spec core.PathID) int {
-	n, _ := v.outdated.Get(spec)
+	n, _ := ordered.Get(&v.outdated, spec)
 	return n
 }
 
 // OutdatedTotal returns the sum of OutdatedCount over all specs.
 func (v *View) OutdatedTotal() (n int) {
-	v.outdated.Scan(func(_ core.PathID, count int) bool {
+	for _, count := range ordered.All(&v.outdated) {
 		n += count
-		return true
-	})
+	}
 	return n
 }
 
 // IsUnconfirmed reports whether the master has reported a task as unknown, but the scheduler does not trust that report
 // yet.
 func (v *View) IsUnconfirmed(t core.TaskID) bool {
-	_, ok := v.unconfirmedTasks.Get(t)
+	_, ok := ordered.Get(&v.unconfirmedTasks, t)
 	return ok
 }
 
 // UnconfirmedTasks iterates over the tasks for which IsUnconfirmed is true.
 func (v *View) UnconfirmedTasks() iter.Seq[core.TaskID] {
 	return func(yield func(core.TaskID) bool) {
-		v.unconfirmedTasks.Scan(func(t core.TaskID, _ struct{}) bool { return yield(t) })
+		ordered.Ascend(&v.unconfirmedTasks, "", func(t core.TaskID, _ struct{}) bool { return yield(t) })
 	}
 }
 

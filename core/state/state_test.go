@@ -293,8 +293,8 @@ func TestSnapshotCopiesEveryMap(t *testing.T) {
 	seen := 0
 	var walk func(path string, v reflect.Value)
 	walk = func(path string, v reflect.Value) {
-		if strings.HasSuffix(v.Type().PkgPath(), "/btree") {
-			if seen++; v.IsZero() { // even an empty copy has an ID
+		if strings.HasSuffix(v.Type().PkgPath(), "/ordered") {
+			if seen++; v.IsZero() { // Even the copy of an empty map is not the zero value.
 				t.Errorf("%s is not copied", path)
 			}
 		} else if v.Kind() == reflect.Struct {

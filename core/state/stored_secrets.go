@@ -5,6 +5,7 @@ import (
 	"path"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // Secret is a secret that was set through the API. The state has only its encrypted value.
@@ -23,25 +24,25 @@ func SecretDirectory(secretPath string) core.PathID { return core.PathID(path.Di
 // TableSecret holds the encrypted secrets, by path.
 var TableSecret = declareTable("secrets", schema[*Secret]{
 	key:  func(secret *Secret) string { return secret.Path },
-	load: func(s *State, key string, secret *Secret) { s.secrets.Set(key, secret) },
+	load: func(s *State, key string, secret *Secret) { ordered.Put(&s.secrets, key, secret) },
 	rows: func(v *View, add func(string, *Secret)) { addAll(&v.secrets, add) },
 })
 
 // Secret returns the stored secret with the given path.
-func (v *View) Secret(secretPath string) (*Secret, bool) { return v.secrets.Get(secretPath) }
+func (v *View) Secret(secretPath string) (*Secret, bool) { return ordered.Get(&v.secrets, secretPath) }
 
 // Secrets iterates over the stored secrets whose paths begin with a prefix, ordered by path.
 func (v *View) Secrets(prefix string) iter.Seq[*Secret] { return valuesWithPrefix(&v.secrets, prefix) }
 
 // PutSecret stores a secret.
 func (s *State) PutSecret(secret *Secret) {
-	s.secrets.Set(secret.Path, secret)
+	ordered.Put(&s.secrets, secret.Path, secret)
 	s.record(TableSecret, secret.Path, secret)
 }
 
 // RemoveSecret deletes a stored secret, if it exists.
 func (s *State) RemoveSecret(secretPath string) {
-	if _, had := s.secrets.Delete(secretPath); had {
+	if _, had := ordered.Delete(&s.secrets, secretPath); had {
 		s.record(TableSecret, secretPath, nil)
 	}
 }

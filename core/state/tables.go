@@ -11,7 +11,7 @@ import (
 // TableSpec holds the current version of each spec, by spec ID.
 var TableSpec = declareTable("specs", schema[core.Timestamp]{
 	load: func(s *State, key string, version core.Timestamp) {
-		s.specs.Set(core.PathID(key), pendingSpec{id: core.PathID(key), version: version})
+		ordered.Put(&s.specs, core.PathID(key), core.RunSpec(pendingSpec{id: core.PathID(key), version: version}))
 	},
 	rows: func(v *View, add func(string, core.Timestamp)) {
 		for spec := range valuesWithPrefix(&v.specs, "") {
@@ -23,14 +23,14 @@ var TableSpec = declareTable("specs", schema[core.Timestamp]{
 // TableVersion holds the definitions of apps and pods, by "<ID>@<version>".
 var TableVersion = declareTable("versions", schema[core.RunSpec]{
 	load: func(s *State, _ string, r core.RunSpec) {
-		s.versions.Set(versionKey(r.SpecID(), r.SpecVersion()), r)
+		ordered.Put(&s.versions, versionKey(r.SpecID(), r.SpecVersion()), r)
 	},
 	rows: func(v *View, add func(string, core.RunSpec)) { addAll(&v.versions, add) },
 })
 
 // TableGroup holds the current groups, by ID.
 var TableGroup = declareTable("groups", schema[*core.Group]{
-	load: func(s *State, _ string, g *core.Group) { s.groups.Set(g.ID, g) },
+	load: func(s *State, _ string, g *core.Group) { ordered.Put(&s.groups, g.ID, g) },
 	rows: func(v *View, add func(string, *core.Group)) { addAll(&v.groups, add) },
 })
 
@@ -59,7 +59,7 @@ var TableInstance = declareTable("instances", schema[*core.Instance]{
 
 // TableHealth holds whether each instance was alive at its last health check, by instance ID.
 var TableHealth = declareTable("health", schema[bool]{
-	load: func(s *State, key string, alive bool) { s.lastAlive.Set(core.InstanceID(key), alive) },
+	load: func(s *State, key string, alive bool) { ordered.Put(&s.lastAlive, core.InstanceID(key), alive) },
 	rows: func(v *View, add func(string, bool)) { addAll(&v.lastAlive, add) },
 })
 
@@ -73,7 +73,7 @@ var TableDeployment = declareTable("deployments", schema[*core.Deployment]{
 // TableFailure holds the last task failure of each spec, by spec ID.
 var TableFailure = declareTable("failures", schema[*core.TaskFailure]{
 	load: func(s *State, key string, f *core.TaskFailure) {
-		s.failures.Set(core.PathID(key), f)
+		ordered.Put(&s.failures, core.PathID(key), f)
 		s.markChanged(core.PathID(key))
 	},
 	rows: func(v *View, add func(string, *core.TaskFailure)) { addAll(&v.failures, add) },
@@ -82,14 +82,14 @@ var TableFailure = declareTable("failures", schema[*core.TaskFailure]{
 // TableDrain holds the drains, by agent ID.
 var TableDrain = declareTable("drains", schema[*core.Drain]{
 	key:  func(d *core.Drain) string { return d.AgentID },
-	load: func(s *State, key string, d *core.Drain) { s.drains.Set(key, d) },
+	load: func(s *State, key string, d *core.Drain) { ordered.Put(&s.drains, key, d) },
 	rows: func(v *View, add func(string, *core.Drain)) { addAll(&v.drains, add) },
 })
 
 // TableSafeMode holds the mass losses, one per engine. A new leader detects the other causes of safe mode by itself.
 var TableSafeMode = declareTable("safe-mode", schema[*MassLoss]{
 	key:  func(l *MassLoss) string { return massLossKey(l.Engine) },
-	load: func(s *State, key string, l *MassLoss) { s.massLosses.Set(key, l) },
+	load: func(s *State, key string, l *MassLoss) { ordered.Put(&s.massLosses, key, l) },
 	rows: func(v *View, add func(string, *MassLoss)) { addAll(&v.massLosses, add) },
 })
 
@@ -193,7 +193,7 @@ var TableRun = declareTable("runs", schema[*core.Run]{
 var TableStep = declareTable("steps", schema[*core.StepRun]{
 	key: (*core.StepRun).Key,
 	load: func(s *State, key string, step *core.StepRun) {
-		s.jobs.steps.Set(key, step)
+		ordered.Put(&s.jobs.steps, key, step)
 		s.countStep(step, 1)
 	},
 	rows: func(v *View, add func(string, *core.StepRun)) { addAll(&v.jobs.steps, add) },

@@ -58,24 +58,24 @@ type Login struct {
 // TableToken holds the API tokens and sessions, by ID.
 var TableToken = declareTable("tokens", schema[*Token]{
 	key:  func(t *Token) string { return t.ID },
-	load: func(s *State, key string, t *Token) { s.tokens.Set(key, t) },
+	load: func(s *State, key string, t *Token) { ordered.Put(&s.tokens, key, t) },
 	rows: func(v *View, add func(string, *Token)) { addAll(&v.tokens, add) },
 })
 
 // TableLogin holds the last login of each user of the identity provider, by user name.
 var TableLogin = declareTable("logins", schema[*Login]{
-	load: func(s *State, key string, l *Login) { s.logins.Set(key, l) },
+	load: func(s *State, key string, l *Login) { ordered.Put(&s.logins, key, l) },
 	rows: func(v *View, add func(string, *Login)) { addAll(&v.logins, add) },
 })
 
 // Token returns the token with the given ID. The token may have expired.
-func (v *View) Token(id string) (*Token, bool) { return v.tokens.Get(id) }
+func (v *View) Token(id string) (*Token, bool) { return ordered.Get(&v.tokens, id) }
 
 // Tokens iterates over all tokens, ordered by ID. The result may include expired tokens.
 func (v *View) Tokens() iter.Seq[*Token] { return valuesWithPrefix(&v.tokens, "") }
 
 // Login returns the last login of a user of the identity provider.
-func (v *View) Login(user string) (*Login, bool) { return v.logins.Get(user) }
+func (v *View) Login(user string) (*Login, bool) { return ordered.Get(&v.logins, user) }
 
 // TokenChange is an AddToken, a RevokeToken or a RecordTokenUse.
 type TokenChange interface {
@@ -136,7 +136,7 @@ func (c AddToken) Apply(s *State) error {
 	s.putToken(&t)
 	if t.IsSession {
 		login := &Login{At: t.CreatedAt, Groups: c.Groups}
-		s.logins.Set(t.Owner, login)
+		ordered.Put(&s.logins, t.Owner, login)
 		s.record(TableLogin, t.Owner, login)
 	}
 	return nil
@@ -177,19 +177,19 @@ func (s *State) RemoveExpiredTokens(now core.Timestamp) {
 }
 
 func (s *State) putToken(t *Token) {
-	s.tokens.Set(t.ID, t)
+	ordered.Put(&s.tokens, t.ID, t)
 	s.record(TableToken, t.ID, t)
 }
 
 func (s *State) removeToken(id string) {
-	if _, had := s.tokens.Delete(id); had {
+	if _, had := ordered.Delete(&s.tokens, id); had {
 		s.record(TableToken, id, nil)
 	}
 }
 
 // removeUnusedLogins deletes the logins of users who have no token.
 func (s *State) removeUnusedLogins() {
-	hasToken := make(map[string]bool, s.logins.Len())
+	hasToken := make(map[string]bool, ordered.Len(&s.logins))
 	for t := range s.Tokens() {
 		if t.Account == AccountExternal {
 			hasToken[t.Owner] = true
@@ -198,7 +198,7 @@ func (s *State) removeUnusedLogins() {
 
 	for _, user := range ordered.Keys(&s.logins) {
 		if !hasToken[user] {
-			s.logins.Delete(user)
+			ordered.Delete(&s.logins, user)
 			s.record(TableLogin, user, nil)
 		}
 	}
@@ -212,7 +212,7 @@ func (s *State) AddMissingTokens(backup *View) {
 		}
 		login, hasLogin := backup.Login(t.Owner)
 		if _, exists := s.Login(t.Owner); hasLogin && !exists {
-			s.logins.Set(t.Owner, login)
+			ordered.Put(&s.logins, t.Owner, login)
 			s.record(TableLogin, t.Owner, login)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 func TestTokenLimits(t *testing.T) {
@@ -25,8 +26,8 @@ func TestTokenLimits(t *testing.T) {
 	for range MaxSessionsPerOwner + 1 {
 		expect(newToken("ann", true), "")
 	}
-	if _, hasOldest := s.Token("1"); hasOldest || s.tokens.Len() != MaxSessionsPerOwner {
-		t.Errorf("%d sessions, oldest kept: %t; want %d without the oldest", s.tokens.Len(), hasOldest, MaxSessionsPerOwner)
+	if _, hasOldest := s.Token("1"); hasOldest || ordered.Len(&s.tokens) != MaxSessionsPerOwner {
+		t.Errorf("%d sessions, oldest kept: %t; want %d without the oldest", ordered.Len(&s.tokens), hasOldest, MaxSessionsPerOwner)
 	}
 	for range MaxTokensPerOwner {
 		expect(newToken("ann", false), "")
@@ -46,8 +47,8 @@ func TestTokenLimits(t *testing.T) {
 	late := newToken("bob", false)
 	late.CreatedAt, late.ExpiresAt = 1e6, 2e6
 	expect(late, "")
-	if _, hasLogin := s.Login("ann"); s.tokens.Len() != 1 || hasLogin {
-		t.Errorf("after the expiry: %d tokens, login kept: %t; want 1 token and no login", s.tokens.Len(), hasLogin)
+	if _, hasLogin := s.Login("ann"); ordered.Len(&s.tokens) != 1 || hasLogin {
+		t.Errorf("after the expiry: %d tokens, login kept: %t; want 1 token and no login", ordered.Len(&s.tokens), hasLogin)
 	}
 }
 
@@ -61,7 +62,7 @@ func TestRecordingUseDoesNotRestoreRevokedToken(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if s.tokens.Len()+s.logins.Len() != 0 {
-		t.Errorf("%d tokens and %d logins remain, want none", s.tokens.Len(), s.logins.Len())
+	if ordered.Len(&s.tokens)+ordered.Len(&s.logins) != 0 {
+		t.Errorf("%d tokens and %d logins remain, want none", ordered.Len(&s.tokens), ordered.Len(&s.logins))
 	}
 }

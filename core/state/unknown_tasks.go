@@ -5,40 +5,43 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // TableKillRecord holds the tasks that the scheduler has abandoned although they may be alive, by task ID.
 var TableKillRecord = declareTable("kill-records", schema[*core.UnknownTask]{
 	key:  func(t *core.UnknownTask) string { return string(t.ID) },
-	load: func(s *State, _ string, t *core.UnknownTask) { s.killRecords.Set(t.ID, t) },
+	load: func(s *State, _ string, t *core.UnknownTask) { ordered.Put(&s.killRecords, t.ID, t) },
 	rows: func(v *View, add func(string, *core.UnknownTask)) { addAll(&v.killRecords, add) },
 })
 
 // TableUnknownTask holds the unknown tasks that were left running, by task ID.
 var TableUnknownTask = declareTable("unknown-tasks", schema[*core.UnknownTask]{
 	key:  func(t *core.UnknownTask) string { return string(t.ID) },
-	load: func(s *State, _ string, t *core.UnknownTask) { s.unknownTasks.Set(t.ID, t) },
+	load: func(s *State, _ string, t *core.UnknownTask) { ordered.Put(&s.unknownTasks, t.ID, t) },
 	rows: func(v *View, add func(string, *core.UnknownTask)) { addAll(&v.unknownTasks, add) },
 })
 
 // KillRecord returns the kill record of a task.
-func (v *View) KillRecord(id core.TaskID) (*core.UnknownTask, bool) { return v.killRecords.Get(id) }
+func (v *View) KillRecord(id core.TaskID) (*core.UnknownTask, bool) {
+	return ordered.Get(&v.killRecords, id)
+}
 
 // KillRecords iterates over the kill records in order of their IDs.
 func (v *View) KillRecords() iter.Seq[*core.UnknownTask] { return valuesWithPrefix(&v.killRecords, "") }
 
 // KillRecordCount returns the number of kill records.
-func (v *View) KillRecordCount() int { return v.killRecords.Len() }
+func (v *View) KillRecordCount() int { return ordered.Len(&v.killRecords) }
 
 // PutKillRecord stores a kill record.
 func (s *State) PutKillRecord(t core.UnknownTask) {
-	s.killRecords.Set(t.ID, &t)
+	ordered.Put(&s.killRecords, t.ID, &t)
 	s.record(TableKillRecord, string(t.ID), &t)
 }
 
 // RemoveKillRecord removes the kill record of a task, if it has one.
 func (s *State) RemoveKillRecord(id core.TaskID) {
-	_, had := s.killRecords.Delete(id)
+	_, had := ordered.Delete(&s.killRecords, id)
 	if had {
 		s.record(TableKillRecord, string(id), nil)
 	}
@@ -51,7 +54,9 @@ func (v *View) UnknownTasksOf(spec core.PathID) []*core.UnknownTask {
 }
 
 // UnknownTask returns one unknown task.
-func (v *View) UnknownTask(id core.TaskID) (*core.UnknownTask, bool) { return v.unknownTasks.Get(id) }
+func (v *View) UnknownTask(id core.TaskID) (*core.UnknownTask, bool) {
+	return ordered.Get(&v.unknownTasks, id)
+}
 
 // UnknownTasks iterates over the unknown tasks in order of their IDs.
 func (v *View) UnknownTasks() iter.Seq[*core.UnknownTask] {
@@ -80,17 +85,17 @@ func (v *View) UnknownVolumeUsers(i *core.Instance) (tasks []*core.UnknownTask) 
 }
 
 // UnknownTaskCount returns the number of unknown tasks.
-func (v *View) UnknownTaskCount() int { return v.unknownTasks.Len() }
+func (v *View) UnknownTaskCount() int { return ordered.Len(&v.unknownTasks) }
 
 // PutUnknownTask stores an unknown task.
 func (s *State) PutUnknownTask(t core.UnknownTask) {
-	s.unknownTasks.Set(t.ID, &t)
+	ordered.Put(&s.unknownTasks, t.ID, &t)
 	s.record(TableUnknownTask, string(t.ID), &t)
 }
 
 // RemoveUnknownTask removes the record of an unknown task.
 func (s *State) RemoveUnknownTask(id core.TaskID) {
-	if _, had := s.unknownTasks.Delete(id); had {
+	if _, had := ordered.Delete(&s.unknownTasks, id); had {
 		s.record(TableUnknownTask, string(id), nil)
 	}
 }

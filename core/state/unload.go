@@ -17,7 +17,7 @@ func HistoryTables() []Table {
 func (s *State) Unload(w Write) {
 	switch row := w.Value.(type) {
 	case core.RunSpec:
-		s.versions.Delete(versionKey(row.SpecID(), row.SpecVersion()))
+		ordered.Delete(&s.versions, versionKey(row.SpecID(), row.SpecVersion()))
 	case *core.RootVersion:
 		s.roots.Delete(row.Version)
 		s.addRootRefs(row, -1)
@@ -28,7 +28,7 @@ func (s *State) Unload(w Write) {
 	case *core.Run:
 		s.unloadRun(row)
 	case *core.StepRun:
-		s.jobs.steps.Delete(w.Key)
+		ordered.Delete(&s.jobs.steps, w.Key)
 		s.countStep(row, -1)
 	default:
 		panic(fmt.Sprintf("table %s is not a history table", w.Table))
@@ -41,17 +41,17 @@ func (s *State) Unload(w Write) {
 func (s *State) unloadEndedInstance(e *core.EndedInstance) {
 	remaining := without(s.EndedInstances(e.Spec), e)
 	if len(remaining) > 0 {
-		s.history.instances.Set(e.Spec, remaining)
+		ordered.Put(&s.history.instances, e.Spec, remaining)
 		return
 	}
-	s.history.instances.Delete(e.Spec)
+	ordered.Delete(&s.history.instances, e.Spec)
 	delete(s.changed, e.Spec)
 }
 
 func (s *State) unloadRun(r *core.Run) {
 	s.countRun(r, -1)
 	if r.Element != nil {
-		s.jobs.elements.Delete(r.Key())
+		ordered.Delete(&s.jobs.elements, r.Key())
 		return
 	}
 
@@ -59,6 +59,6 @@ func (s *State) unloadRun(r *core.Run) {
 	e.Live = without(e.Live, r)
 	e.History = without(e.History, r)
 	if len(e.Live)+len(e.History) == 0 {
-		s.jobs.entries.Delete(r.Job)
+		ordered.Delete(&s.jobs.entries, r.Job)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // These constants estimate the memory, in bytes, of data that core.Footprint does not count.
@@ -165,10 +166,10 @@ func (s *State) setCharge(k rowKey, c charge) {
 // addUsage adds bytes to a path and to all its ancestors.
 func (s *State) addUsage(path core.PathID, bytes int) {
 	for ; bytes != 0; path = path.Parent() {
-		if n, _ := s.usage.Get(path); n+bytes == 0 {
-			s.usage.Delete(path)
+		if n, _ := ordered.Get(&s.usage, path); n+bytes == 0 {
+			ordered.Delete(&s.usage, path)
 		} else {
-			s.usage.Set(path, n+bytes)
+			ordered.Put(&s.usage, path, n+bytes)
 		}
 		if path == core.Root {
 			return
@@ -189,7 +190,7 @@ func (s *State) addWritten(path core.PathID, bytes int) {
 // Usage returns the bytes that the rows in a scope count against the state budget.
 func (v *View) Usage(scope core.Scope) (bytes int) {
 	for path := range scope.Paths() {
-		n, _ := v.usage.Get(path)
+		n, _ := ordered.Get(&v.usage, path)
 		bytes += n
 	}
 	return bytes

@@ -25,7 +25,7 @@ func (s *State) numberVersions() {
 
 			spec = spec.WithVersion(spec.SpecVersion(), info)
 			key := versionKey(spec.SpecID(), spec.SpecVersion())
-			s.versions.Set(key, spec)
+			ordered.Put(&s.versions, key, spec)
 			s.unsavedNumbers[key] = true
 		}
 		previous = spec

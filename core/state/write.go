@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // Write is one changed row for the store to commit. A nil Value deletes the row.
@@ -116,28 +117,27 @@ func (s *State) FinishLoad() (broken []core.PathID) {
 // resolvePendingSpecs replaces each pendingSpec with its definition. Its result is that of FinishLoad.
 func (s *State) resolvePendingSpecs() (broken []core.PathID) {
 	var pending []pendingSpec
-	s.specs.Scan(func(_ core.PathID, r core.RunSpec) bool {
+	for _, r := range ordered.All(&s.specs) {
 		if p, ok := r.(pendingSpec); ok {
 			pending = append(pending, p)
 		}
-		return true
-	})
+	}
 
 	for _, p := range pending {
 		id := p.id
 		s.markChanged(id)
 		if full, ok := s.SpecAt(id, p.version); ok {
-			s.specs.Set(id, full)
+			ordered.Put(&s.specs, id, full)
 			s.countPorts(full, 1)
 			continue
 		}
 
 		broken = append(broken, id)
 		if all := s.SpecVersions(id); len(all) > 0 {
-			s.specs.Set(id, all[len(all)-1])
+			ordered.Put(&s.specs, id, all[len(all)-1])
 			s.countPorts(all[len(all)-1], 1)
 		} else {
-			s.specs.Delete(id)
+			ordered.Delete(&s.specs, id)
 		}
 	}
 	return broken
@@ -168,7 +168,7 @@ func (s *State) DropRoot(v core.Timestamp) {
 // PutSpec stores a version of a spec and makes it the current one.
 func (s *State) PutSpec(spec core.RunSpec) {
 	s.PutVersion(spec)
-	old, _ := s.specs.Set(spec.SpecID(), spec)
+	old, _ := ordered.Put(&s.specs, spec.SpecID(), spec)
 	s.markChanged(spec.SpecID())
 
 	// Count the new ports first. If a port that stays in use were briefly free, the range of used ports would have to
@@ -226,14 +226,14 @@ func (s *State) WatchServicePorts(from int) {
 // PutVersion stores a version of a spec without making it current.
 func (s *State) PutVersion(spec core.RunSpec) {
 	k := versionKey(spec.SpecID(), spec.SpecVersion())
-	s.versions.Set(k, spec)
+	ordered.Put(&s.versions, k, spec)
 	s.garbage.Insert(spec.SpecID())
 	s.record(TableVersion, k, spec)
 }
 
 // RemoveSpec removes a spec from the tree. Its versions remain until they are garbage collected.
 func (s *State) RemoveSpec(id core.PathID) {
-	if old, ok := s.specs.Delete(id); ok {
+	if old, ok := ordered.Delete(&s.specs, id); ok {
 		s.markChanged(id)
 		s.garbage.Insert(id)
 		s.countPorts(old, -1)
@@ -245,7 +245,7 @@ func (s *State) RemoveSpec(id core.PathID) {
 // DropVersion deletes a version of a spec.
 func (s *State) DropVersion(id core.PathID, v core.Timestamp) {
 	k := versionKey(id, v)
-	if dropped, wasStored := s.versions.Delete(k); wasStored {
+	if dropped, wasStored := ordered.Delete(&s.versions, k); wasStored {
 		s.dropEndedCanaryOf(dropped)
 	}
 	s.saveNumberAfter(id, k)
@@ -254,7 +254,7 @@ func (s *State) DropVersion(id core.PathID, v core.Timestamp) {
 
 // PutGroup stores a group.
 func (s *State) PutGroup(g *core.Group) {
-	s.groups.Set(g.ID, g)
+	ordered.Put(&s.groups, g.ID, g)
 	s.record(TableGroup, string(g.ID), g)
 }
 
@@ -263,7 +263,7 @@ func (s *State) RemoveGroup(id core.PathID) {
 	if id == core.Root {
 		return
 	}
-	s.groups.Delete(id)
+	ordered.Delete(&s.groups, id)
 	s.record(TableGroup, string(id), nil)
 }
 
@@ -279,7 +279,7 @@ func (s *State) PutDeployment(d *core.Deployment) {
 
 func (s *State) setDeployment(d *core.Deployment) (isNew bool) {
 	s.addRefs(refsOfDeployment(d), 1)
-	old, had := s.deployments.Set(d.ID, d)
+	old, had := ordered.Put(&s.deployments, d.ID, d)
 	if had {
 		s.addRefs(refsOfDeployment(old), -1)
 	}
@@ -289,7 +289,7 @@ func (s *State) setDeployment(d *core.Deployment) (isNew bool) {
 
 // RemoveDeployment removes a deployment and releases the locks that it still holds.
 func (s *State) RemoveDeployment(id string) {
-	d, ok := s.deployments.Delete(id)
+	d, ok := ordered.Delete(&s.deployments, id)
 	if !ok {
 		return
 	}
@@ -297,15 +297,15 @@ func (s *State) RemoveDeployment(id string) {
 	s.countRemovedPorts(d, -1)
 	s.addRefs(refsOfDeployment(d), -1)
 	s.unlockSpecs(d)
-	s.stalls.Delete(id)
+	ordered.Delete(&s.stalls, id)
 	s.record(TableDeployment, id, nil)
 }
 
 // SetStall marks a deployment as stalled. The value is volatile.
-func (s *State) SetStall(r Stall) { s.stalls.Set(r.Deployment, r) }
+func (s *State) SetStall(r Stall) { ordered.Put(&s.stalls, r.Deployment, r) }
 
 // DropStall marks a deployment as no longer stalled.
-func (s *State) DropStall(deployment string) { s.stalls.Delete(deployment) }
+func (s *State) DropStall(deployment string) { ordered.Delete(&s.stalls, deployment) }
 
 // SetConnection records whether an engine is connected, and the details that it reported. The values are volatile.
 func (s *State) SetConnection(e core.Engine, connected bool, masterURL, homeRegion string) {
@@ -383,31 +383,31 @@ func (s *State) mutableConnection(e core.Engine) *Connection {
 // SetOutdated sets the count that OutdatedCount returns. The value is volatile.
 func (s *State) SetOutdated(spec core.PathID, n int) {
 	if n == 0 {
-		s.outdated.Delete(spec)
+		ordered.Delete(&s.outdated, spec)
 	} else {
-		s.outdated.Set(spec, n)
+		ordered.Put(&s.outdated, spec, n)
 	}
 }
 
 // SetUnconfirmed sets the flag that IsUnconfirmed returns. The value is volatile.
 func (s *State) SetUnconfirmed(t core.TaskID, unconfirmed bool) {
 	if unconfirmed {
-		s.unconfirmedTasks.Set(t, struct{}{})
-	} else if s.unconfirmedTasks.Len() > 0 {
-		s.unconfirmedTasks.Delete(t)
+		ordered.Put(&s.unconfirmedTasks, t, struct{}{})
+	} else if ordered.Len(&s.unconfirmedTasks) > 0 {
+		ordered.Delete(&s.unconfirmedTasks, t)
 	}
 }
 
 // PutFailure stores the last task failure of a spec.
 func (s *State) PutFailure(f *core.TaskFailure) {
-	s.failures.Set(f.AppID, f)
+	ordered.Put(&s.failures, f.AppID, f)
 	s.markChanged(f.AppID)
 	s.record(TableFailure, string(f.AppID), f)
 }
 
 // RemoveFailure deletes the last task failure of a spec.
 func (s *State) RemoveFailure(spec core.PathID) {
-	if _, ok := s.failures.Delete(spec); ok {
+	if _, ok := ordered.Delete(&s.failures, spec); ok {
 		s.markChanged(spec)
 		s.record(TableFailure, string(spec), nil)
 	}
@@ -423,41 +423,41 @@ func (s *State) SetFrameworkID(e core.Engine, id string) {
 func (s *State) SetGauges(g Gauges) { s.gauges = g }
 
 // SetDelay sets the launch delay of a configuration. The value is volatile.
-func (s *State) SetDelay(ref core.ConfigRef, d Delay) { s.delays.Set(delayKey(ref), d) }
+func (s *State) SetDelay(ref core.ConfigRef, d Delay) { ordered.Put(&s.delays, delayKey(ref), d) }
 
 // DropDelay deletes the launch delay of a configuration.
-func (s *State) DropDelay(ref core.ConfigRef) { s.delays.Delete(delayKey(ref)) }
+func (s *State) DropDelay(ref core.ConfigRef) { ordered.Delete(&s.delays, delayKey(ref)) }
 
 // DropDelayKey deletes the launch delay with the given key, which must come from Delays.
-func (s *State) DropDelayKey(key string) { s.delays.Delete(key) }
+func (s *State) DropDelayKey(key string) { ordered.Delete(&s.delays, key) }
 
 // SetStats sets the volatile offer statistics of a spec. A nil value deletes them.
 func (s *State) SetStats(spec core.PathID, q *QueueStats) {
 	if q == nil {
-		s.stats.Delete(spec)
+		ordered.Delete(&s.stats, spec)
 		return
 	}
-	s.stats.Set(spec, q)
+	ordered.Put(&s.stats, spec, q)
 }
 
 // SetClassStats sets the volatile offer statistics of a scheduling class. A nil value deletes them.
 func (s *State) SetClassStats(key string, stats *ClassStats) {
 	if stats == nil {
-		s.classStats.Delete(key)
+		ordered.Delete(&s.classStats, key)
 		return
 	}
-	s.classStats.Set(key, stats)
+	ordered.Put(&s.classStats, key, stats)
 }
 
 // SetReadiness sets the readiness result of a task. The value is volatile.
 func (s *State) SetReadiness(r Readiness) {
-	s.readiness.Set(r.Task, r)
+	ordered.Put(&s.readiness, r.Task, r)
 	s.markChanged(r.Instance.Spec())
 }
 
 // DropReadiness deletes the readiness result of a task.
 func (s *State) DropReadiness(t core.TaskID) {
-	if r, had := s.readiness.Delete(t); had {
+	if r, had := ordered.Delete(&s.readiness, t); had {
 		s.markChanged(r.Instance.Spec())
 	}
 }

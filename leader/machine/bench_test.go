@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/core/state"
 	"stadion/offers"
 )
@@ -166,8 +167,8 @@ func BenchmarkTakeOver(b *testing.B) {
 			_, took := turn(m, evs...)
 			longest["answers-ms"] = max(longest["answers-ms"], took)
 		}
-		if m.connections[0].reconciling.pending.Len() > 0 {
-			b.Fatalf("%d tasks are still pending reconciliation, want 0", m.connections[0].reconciling.pending.Len())
+		if ordered.Len(&m.connections[0].reconciling.pending) > 0 {
+			b.Fatalf("%d tasks are still pending reconciliation, want 0", ordered.Len(&m.connections[0].reconciling.pending))
 		}
 	}
 	for name, d := range longest {

@@ -67,7 +67,7 @@ func (m *Machine) deferMissingTask(c *connection, i *core.Instance, u *offers.St
 	}
 
 	// The engine must report the task again after the list has arrived, because this update is ignored.
-	c.reconciling.pending.Set(u.TaskID, u.AgentID)
+	ordered.Put(&c.reconciling.pending, u.TaskID, u.AgentID)
 	return true
 }
 
@@ -330,7 +330,7 @@ func (m *Machine) storeLaunch(c *connection, old *core.Instance, spec core.RunSp
 		id := l.tasks[name].ID
 		i.Tasks = append(i.Tasks, core.Task{ID: id, Container: name, Condition: core.Staging, StagedAt: m.now, HostPorts: ports[name]})
 		m.state.RemoveUnknownTask(id)
-		c.reconciling.pending.Set(id, l.agent.ID)
+		ordered.Put(&c.reconciling.pending, id, l.agent.ID)
 	}
 
 	m.putInstance(i)

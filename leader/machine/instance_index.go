@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // eventPool holds preallocated bodies for the most frequent events.
@@ -130,12 +131,12 @@ func (m *Machine) indexInstance(old, i *core.Instance) {
 func (m *Machine) indexLaunch(i *core.Instance) {
 	if i.Condition.IsLaunching() {
 		if len(i.Tasks) > 0 {
-			m.launches.stagedAt.Set(i.ID, i.Tasks[0].StagedAt)
+			ordered.Put(&m.launches.stagedAt, i.ID, i.Tasks[0].StagedAt)
 		}
 		return
 	}
 
-	m.launches.stagedAt.Delete(i.ID)
+	ordered.Delete(&m.launches.stagedAt, i.ID)
 	if i.Condition.IsUnreachable() {
 		m.timers.setIfEarlier(timerReconcileUnreachable, string(i.ID), m.nextUnreachableReconcileTime())
 	}
@@ -170,7 +171,7 @@ func (m *Machine) expunge(i *core.Instance) {
 
 	m.queue.RemoveInstance(i)
 	m.bindings.indexInstance(i, nil)
-	m.launches.stagedAt.Delete(i.ID)
+	ordered.Delete(&m.launches.stagedAt, i.ID)
 	m.clearKill(i.ID)
 	m.volumes.forgetInstance(i)
 	m.heldKills.forgetInstance(i.ID)

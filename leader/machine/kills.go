@@ -46,10 +46,10 @@ func (q *killQueue) add(i *core.Instance) {
 	if i.Agent != nil {
 		agent = i.Agent.ID
 	}
-	queued, ok := q.byAgent.Get(agent)
+	queued, ok := ordered.Get(&q.byAgent, agent)
 	if !ok {
 		queued = &ordered.Set[core.InstanceID]{}
-		q.byAgent.Set(agent, queued)
+		ordered.Put(&q.byAgent, agent, queued)
 	}
 
 	queued.Insert(i.ID)
@@ -72,7 +72,7 @@ func (q *killQueue) next() (core.InstanceID, bool) {
 		return "", false
 	}
 
-	queued, _ := q.byAgent.Get(agent)
+	queued, _ := ordered.Get(&q.byAgent, agent)
 	id, _ := queued.Min()
 	q.lastServedAgent = agent
 	q.dequeue(id)
@@ -89,10 +89,10 @@ func (q *killQueue) dequeue(id core.InstanceID) {
 
 	delete(q.agents, id)
 
-	queued, _ := q.byAgent.Get(agent)
+	queued, _ := ordered.Get(&q.byAgent, agent)
 	queued.Delete(id)
 	if queued.Len() == 0 {
-		q.byAgent.Delete(agent)
+		ordered.Delete(&q.byAgent, agent)
 	}
 }
 
@@ -114,8 +114,8 @@ func (q *killQueue) remove(id core.InstanceID) (wasSent bool) {
 	q.dequeue(id)
 	delete(q.delayed, id)
 
-	attempts, wasInFlight := q.inFlight.Delete(id)
-	retries, wasRetrying := q.retrying.Delete(id)
+	attempts, wasInFlight := ordered.Delete(&q.inFlight, id)
+	retries, wasRetrying := ordered.Delete(&q.retrying, id)
 	q.attempts -= attempts + retries
 	return wasInFlight || wasRetrying
 }
@@ -123,8 +123,8 @@ func (q *killQueue) remove(id core.InstanceID) (wasSent bool) {
 // isPending reports whether a kill of the instance is delayed, is queued or has been sent.
 func (q *killQueue) isPending(id core.InstanceID) bool {
 	_, isQueued := q.agents[id]
-	_, isInFlight := q.inFlight.Get(id)
-	_, isRetrying := q.retrying.Get(id)
+	_, isInFlight := ordered.Get(&q.inFlight, id)
+	_, isRetrying := ordered.Get(&q.retrying, id)
 
 	return q.delayed[id] || isQueued || isInFlight || isRetrying
 }
@@ -146,7 +146,7 @@ func (c *connection) canKill() bool { return c.connected && !c.master.unconfirme
 
 // settleKills sends queued kills until Config.MaxKillsInFlight kills are in flight.
 func (m *Machine) settleKills(c *connection) {
-	for c.canKill() && c.kills.inFlight.Len() < m.cfg.MaxKillsInFlight {
+	for c.canKill() && ordered.Len(&c.kills.inFlight) < m.cfg.MaxKillsInFlight {
 		id, ok := c.kills.next()
 		if !ok {
 			return
@@ -157,7 +157,7 @@ func (m *Machine) settleKills(c *connection) {
 			continue
 		}
 
-		c.kills.inFlight.Set(id, 1)
+		ordered.Put(&c.kills.inFlight, id, 1)
 		c.kills.attempts++
 		m.sendKill(c, i)
 	}
@@ -189,15 +189,15 @@ func (m *Machine) retryKill(id core.InstanceID) {
 	}
 
 	c := m.connectionOf(i)
-	n, ok := c.kills.inFlight.Delete(id)
+	n, ok := ordered.Delete(&c.kills.inFlight, id)
 	if !ok {
-		n, ok = c.kills.retrying.Get(id)
+		n, ok = ordered.Get(&c.kills.retrying, id)
 	}
 	if !ok {
 		return
 	}
 
-	c.kills.retrying.Set(id, n+1)
+	ordered.Put(&c.kills.retrying, id, n+1)
 	c.kills.attempts++
 	if c.canKill() {
 		m.sendKill(c, i)

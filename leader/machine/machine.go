@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/core/state"
 	"stadion/leader/jobrunner"
 	"stadion/offers/queue"
@@ -208,7 +209,7 @@ func (m *Machine) updateGauges() {
 	}
 
 	for _, c := range m.connections {
-		g.Kills += c.kills.inFlight.Len() + c.kills.retrying.Len()
+		g.Kills += ordered.Len(&c.kills.inFlight) + ordered.Len(&c.kills.retrying)
 		g.KillAttempts += c.kills.attempts
 	}
 	if m.cfg.LaunchTokens > 0 && size.Tokens == 0 {

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/leader/observed"
 	"stadion/offers"
 )
@@ -45,7 +46,7 @@ func (m *Machine) canLaunch(spec core.RunSpec) bool {
 // isRetryingRole reports whether the rejected role of a spec has just been sent again, so that the master may not have
 // responded yet.
 func (m *Machine) isRetryingRole(spec core.RunSpec) bool {
-	s, isKnown := m.connection(m.cfg.Offers.EngineOf(spec)).roles.Get(spec.SpecRole())
+	s, isKnown := ordered.Get(&m.connection(m.cfg.Offers.EngineOf(spec)).roles, spec.SpecRole())
 	return isKnown && s.retryAfter <= m.now && m.now < s.retryAfter+confirmTimeoutMs
 }
 

@@ -32,7 +32,7 @@ type reconciliation struct {
 
 // markReconciled records that the engine has reported a task's state.
 func (m *Machine) markReconciled(c *connection, t core.TaskID) {
-	c.reconciling.pending.Delete(t)
+	ordered.Delete(&c.reconciling.pending, t)
 	m.state.SetUnconfirmed(t, false)
 	m.markEngineResponded(c)
 }
@@ -73,7 +73,7 @@ func (m *Machine) deferUnknownStatus(c *connection, i *core.Instance, t *core.Ta
 	if isRunning && !c.losses.accepted {
 		m.recordLoss(c, i)
 	}
-	c.reconciling.pending.Set(u.TaskID, u.AgentID)
+	ordered.Put(&c.reconciling.pending, u.TaskID, u.AgentID)
 	m.state.SetUnconfirmed(u.TaskID, true)
 	m.timers.setIfEarlier(timerReconcileRetry, string(c.engine), m.now+reconcileRetryMs)
 
@@ -120,7 +120,7 @@ func (m *Machine) settleReconciliation(c *connection) {
 		r.restartRequests()
 
 		// Without a task to request, the engine may never send a response.
-		if r.pending.Len() == 0 {
+		if ordered.Len(&r.pending) == 0 {
 			m.markEngineResponded(c)
 		}
 	}
@@ -142,7 +142,7 @@ func (m *Machine) settleReconciliation(c *connection) {
 		r.implicitDue = false
 	}
 
-	if r.pending.Len() > 0 {
+	if ordered.Len(&r.pending) > 0 {
 		m.timers.set(timerReconcileRetry, string(c.engine), m.now.Add(ms(r.retryMs)))
 		r.retryMs = min(2*r.retryMs, maxReconcileRetryMs)
 	}
@@ -170,7 +170,7 @@ func (m *Machine) collectPendingTasks(c *connection) bool {
 		isStoppedOnVolumes := !i.IsLaunched() && !i.Reservation.IsUnused
 		for _, t := range i.Tasks {
 			if !t.Condition.IsTerminal() || isStoppedOnVolumes {
-				r.pending.Set(t.ID, i.Agent.ID)
+				ordered.Put(&r.pending, t.ID, i.Agent.ID)
 			}
 		}
 	}

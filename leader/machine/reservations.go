@@ -125,7 +125,7 @@ func (vm *volumeManager) forgetInstance(i *core.Instance) {
 	vm.forgetResize(i.ID)
 
 	key := unreserveKey(i)
-	vm.reservations.pendingUnreserve.Delete(key)
+	ordered.Delete(&vm.reservations.pendingUnreserve, key)
 	vm.timers.cancel(timerUnreserve, key)
 	vm.cancelCountdown(timerReservation, string(i.ID))
 }
@@ -135,17 +135,17 @@ func (vm *volumeManager) needsOffers(role string) bool {
 	if vm.isSearchingVolumes(role) || vm.hasPendingResize(role) {
 		return true
 	}
-	return vm.reservations.pendingUnreserve.Len() > 0 && vm.hasPendingRelease(role)
+	return ordered.Len(&vm.reservations.pendingUnreserve) > 0 && vm.hasPendingRelease(role)
 }
 
 // startUnreserve starts tracking the release of an instance's reservation.
 func (vm *volumeManager) startUnreserve(i *core.Instance) {
 	key := unreserveKey(i)
-	if _, known := vm.reservations.pendingUnreserve.Get(key); known {
+	if _, known := ordered.Get(&vm.reservations.pendingUnreserve, key); known {
 		return
 	}
 
-	vm.reservations.pendingUnreserve.Set(key, &pendingRelease{id: i.ID, role: i.Role, since: vm.now})
+	ordered.Put(&vm.reservations.pendingUnreserve, key, &pendingRelease{id: i.ID, role: i.Role, since: vm.now})
 	// Revive offers, because a filter from an earlier decline may otherwise suppress the agent's offers for minutes.
 	vm.machine.reviveOffers(vm.machine.engineOf(i), i.Role)
 	if i.Reservation.IsUnused || i.Reservation.OrphanedAt != 0 {
@@ -162,12 +162,13 @@ func unreserveKey(i *core.Instance) string {
 }
 
 // hasPendingRelease reports whether a reservation of the role is waiting for an offer in order to be released.
-func (vm *volumeManager) hasPendingRelease(role string) (found bool) {
-	vm.reservations.pendingUnreserve.Scan(func(_ string, release *pendingRelease) bool {
-		found = release.role == role
-		return !found
-	})
-	return found
+func (vm *volumeManager) hasPendingRelease(role string) bool {
+	for _, release := range ordered.All(&vm.reservations.pendingUnreserve) {
+		if release.role == role {
+			return true
+		}
+	}
+	return false
 }
 
 // inspectOffer returns the IDs of this scheduler's reservations in an offer, and the operations that release the unneeded
@@ -207,7 +208,7 @@ func (vm *volumeManager) releaseReservations(o *offers.Offer) []offers.Operation
 // recordRelease records that all or part of an instance's reservation is being released.
 func (vm *volumeManager) recordRelease(r offers.Released) {
 	i := r.Instance
-	release, ok := vm.reservations.pendingUnreserve.Get(unreserveKey(i))
+	release, ok := ordered.Get(&vm.reservations.pendingUnreserve, unreserveKey(i))
 	if !ok || i.Agent == nil {
 		vm.machine.expunge(i)
 		return
@@ -260,7 +261,7 @@ func (vm *volumeManager) checkMissingReservations(o *offers.Offer, offered []str
 // onUnreserveTimer revives offers in order to learn whether a reservation is gone. If a released or unused reservation
 // has not been offered for unofferedTimeoutMs, its instance is expunged.
 func (vm *volumeManager) onUnreserveTimer(key string) {
-	release, ok := vm.reservations.pendingUnreserve.Get(key)
+	release, ok := ordered.Get(&vm.reservations.pendingUnreserve, key)
 	if !ok {
 		return
 	}

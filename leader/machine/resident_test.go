@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/core/state"
 	"stadion/offers"
 )
@@ -468,7 +469,7 @@ func TestOldReservation(t *testing.T) {
 
 // offersWanted reports whether offers for the role are currently requested from the master.
 func (r *rig) offersWanted(role string) bool {
-	s, ok := r.m.connections[0].roles.Get(role)
+	s, ok := ordered.Get(&r.m.connections[0].roles, role)
 	return ok && s.revived
 }
 

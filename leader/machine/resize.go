@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/leader/observed"
 	"stadion/offers"
 )
@@ -118,10 +119,10 @@ func (vm *volumeManager) settleSizes(id core.PathID) {
 
 // trackResize returns the pendingResize of an instance, and creates it if necessary.
 func (vm *volumeManager) trackResize(i *core.Instance) *pendingResize {
-	resize, isTracked := vm.resizes.Get(i.ID)
+	resize, isTracked := ordered.Get(&vm.resizes, i.ID)
 	if !isTracked {
 		resize = &pendingResize{role: i.Role}
-		vm.resizes.Set(i.ID, resize)
+		ordered.Put(&vm.resizes, i.ID, resize)
 	}
 
 	resize.agent = i.Agent.ID // A volume on Kubernetes can move to another node.
@@ -129,7 +130,7 @@ func (vm *volumeManager) trackResize(i *core.Instance) *pendingResize {
 }
 
 func (vm *volumeManager) forgetResize(id core.InstanceID) {
-	vm.resizes.Delete(id)
+	ordered.Delete(&vm.resizes, id)
 	vm.timers.cancel(timerResize, string(id))
 }
 
@@ -149,12 +150,13 @@ func (vm *volumeManager) onResizeTimer(id core.InstanceID) {
 }
 
 // hasPendingResize reports whether a reservation of the role is waiting for an offer in order to be resized.
-func (vm *volumeManager) hasPendingResize(role string) (found bool) {
-	vm.resizes.Scan(func(_ core.InstanceID, resize *pendingResize) bool {
-		found = resize.role == role
-		return !found
-	})
-	return found
+func (vm *volumeManager) hasPendingResize(role string) bool {
+	for _, resize := range ordered.All(&vm.resizes) {
+		if resize.role == role {
+			return true
+		}
+	}
+	return false
 }
 
 // measuredReservation is an instance with the size of its reservation according to one offer.
@@ -171,12 +173,11 @@ func (vm *volumeManager) measureReservations(cfg *offers.Config, o *offers.Offer
 			ids = append(ids, i.ID)
 		}
 	}
-	vm.resizes.Scan(func(id core.InstanceID, resize *pendingResize) bool {
+	for id, resize := range ordered.All(&vm.resizes) {
 		if resize.agent == o.Agent.ID {
 			ids = append(ids, id)
 		}
-		return true
-	})
+	}
 	slices.Sort(ids)
 
 	for _, id := range slices.Compact(ids) {
@@ -212,14 +213,14 @@ func (vm *volumeManager) storeSize(i *core.Instance, size core.Size, isResizing 
 
 // resizeReservations returns the operations that bring the reservations on an offer's agent within their limits.
 func (vm *volumeManager) resizeReservations(cfg *offers.Config, o *offers.Offer) (all []offers.Operation) {
-	if vm.resizes.Len() == 0 {
+	if ordered.Len(&vm.resizes) == 0 {
 		return nil
 	}
 
 	remaining := o.Resources
 	for _, m := range vm.measureReservations(cfg, o) {
 		i := m.instance
-		resize, isTracked := vm.resizes.Get(i.ID)
+		resize, isTracked := ordered.Get(&vm.resizes, i.ID)
 		if !isTracked || o.ReceivedAt < resize.pausedUntil {
 			continue
 		}

@@ -41,10 +41,10 @@ func (k *subscription) role(role string) *roleState {
 		role = "*"
 	}
 
-	s, ok := k.roles.Get(role)
+	s, ok := ordered.Get(&k.roles, role)
 	if !ok {
 		s = &roleState{}
-		k.roles.Set(role, s)
+		ordered.Put(&k.roles, role, s)
 	}
 	return s
 }
@@ -58,13 +58,12 @@ func (s *roleState) nextReviveAt(interval core.Timestamp) core.Timestamp {
 
 // resetRoles resets the state of all roles for a new connection.
 func (k *subscription) resetRoles() {
-	k.roles.Scan(func(_ string, s *roleState) bool {
+	for _, s := range ordered.All(&k.roles) {
 		s.revived = false
 		s.needsRevive = true
 		s.rateLimitUntil = 0
 		s.repeatReviveAt = 0
-		return true
-	})
+	}
 }
 
 // addRole adds a role to the framework on all engines.
@@ -91,19 +90,18 @@ func (m *Machine) suspendRejectedRoles(c *connection, roles []string, reason str
 
 // retryRejectedRoles enables the rejected roles whose retry time has come.
 func (m *Machine) retryRejectedRoles(c *connection) {
-	c.roles.Scan(func(role string, s *roleState) bool {
+	for role, s := range ordered.All(&c.roles) {
 		if s.rejected && m.now >= s.retryAfter {
 			s.rejected = false
 			s.needsRevive = true
 			m.state.SetRoleRejection(c.engine, role, "")
 		}
-		return true
-	})
+	}
 }
 
 // sweepRoles removes the roles that no spec, instance or reservation has used for roleIdleMs.
 func (m *Machine) sweepRoles() {
-	if m.connections[0].roles.Len() < 2 || m.now < m.rolesSweptAt+roleSweepIntervalMs {
+	if ordered.Len(&m.connections[0].roles) < 2 || m.now < m.rolesSweptAt+roleSweepIntervalMs {
 		return
 	}
 	m.rolesSweptAt = m.now
@@ -118,14 +116,14 @@ func (m *Machine) sweepRoles() {
 
 	for _, c := range m.connections {
 		for _, role := range ordered.Keys(&c.roles) {
-			s, _ := c.roles.Get(role)
+			s, _ := ordered.Get(&c.roles, role)
 			switch {
 			case used[role]:
 				s.idleSince = 0
 			case s.idleSince == 0:
 				s.idleSince = m.now
 			case m.now >= s.idleSince+roleIdleMs:
-				c.roles.Delete(role)
+				ordered.Delete(&c.roles, role)
 				m.state.SetRoleRejection(c.engine, role, "")
 			}
 		}
@@ -153,9 +151,9 @@ func (m *Machine) updateRoles(c *connection) {
 	m.retryRejectedRoles(c)
 
 	var roles, idleRoles, revive, suppress []string
-	c.roles.Scan(func(role string, s *roleState) bool {
+	for role, s := range ordered.All(&c.roles) {
 		if s.rejected {
-			return true
+			continue
 		}
 		roles = append(roles, role)
 
@@ -163,7 +161,7 @@ func (m *Machine) updateRoles(c *connection) {
 			if m.reviveIfDue(s) {
 				revive = append(revive, role)
 			}
-			return true
+			continue
 		}
 
 		idleRoles = append(idleRoles, role)
@@ -173,8 +171,7 @@ func (m *Machine) updateRoles(c *connection) {
 			s.repeatReviveAt = 0
 			suppress = append(suppress, role)
 		}
-		return true
-	})
+	}
 
 	// An update of the framework also suppresses the idle roles.
 	if !c.rolesSent || !slices.Equal(roles, c.sentRoles) {

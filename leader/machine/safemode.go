@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/core/state"
 	"stadion/offers"
 )
@@ -242,10 +243,9 @@ func (m *Machine) resumeAfterSafeMode(c *connection) {
 	}
 
 	c.reconciling.restartRequests()
-	c.roles.Scan(func(_ string, s *roleState) bool {
+	for _, s := range ordered.All(&c.roles) {
 		s.needsRevive = true
-		return true
-	})
+	}
 }
 
 // expireSafeMode ends those causes of safe mode on an engine that have timed out.

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/offers"
 )
 
@@ -173,7 +174,7 @@ func (m *Machine) updateUnknownTask(c *connection, u offers.StatusUpdate) bool {
 	switch {
 	case cond == core.Unknown && (c.master.unconfirmed || m.now < c.registeredAt.Add(ms(m.cfg.UnknownGraceMs))):
 		// The task's agent may not have registered with this master yet.
-		c.reconciling.pending.Set(t.ID, t.AgentID)
+		ordered.Put(&c.reconciling.pending, t.ID, t.AgentID)
 		m.timers.setIfEarlier(timerReconcileRetry, string(c.engine), m.now+reconcileRetryMs)
 	case cond.IsTerminal():
 		m.state.RemoveUnknownTask(t.ID)
@@ -197,14 +198,14 @@ func (m *Machine) updateUnknownTask(c *connection, u offers.StatusUpdate) bool {
 func (m *Machine) reconcileUnknownTasks(c *connection) {
 	for t := range m.state.KillRecords() {
 		if t.Engine == c.engine {
-			c.reconciling.pending.Set(t.ID, t.AgentID)
+			ordered.Put(&c.reconciling.pending, t.ID, t.AgentID)
 		}
 	}
 
 	count := 0
 	for t := range m.state.UnknownTasks() {
 		if t.Engine == c.engine {
-			c.reconciling.pending.Set(t.ID, t.AgentID)
+			ordered.Put(&c.reconciling.pending, t.ID, t.AgentID)
 			count++
 		}
 	}

@@ -68,7 +68,7 @@ func (m *Machine) reconcileUnreachable(id core.InstanceID) {
 
 	for _, t := range i.Tasks {
 		if !t.Condition.IsTerminal() {
-			c.reconciling.pending.Set(t.ID, i.Agent.ID)
+			ordered.Put(&c.reconciling.pending, t.ID, i.Agent.ID)
 		}
 	}
 	c.reconciling.restartRequests()
@@ -210,18 +210,17 @@ func (m *Machine) onUnreachableTimer(id core.InstanceID) {
 // killOverdue kills the instances that have not started running in time. They are then relaunched.
 func (m *Machine) killOverdue() {
 	var overdue []core.InstanceID
-	m.launches.stagedAt.Scan(func(id core.InstanceID, since core.Timestamp) bool {
+	for id, since := range ordered.All(&m.launches.stagedAt) {
 		if m.now >= since+core.Timestamp(min(m.cfg.LaunchConfirmMs, m.cfg.LaunchTimeoutMs)) {
 			overdue = append(overdue, id)
 		}
-		return true
-	})
+	}
 
 	m.launches.overdue = 0
 	for _, id := range overdue {
 		i, ok := m.state.Instance(id)
 		if !ok {
-			m.launches.stagedAt.Delete(id)
+			ordered.Delete(&m.launches.stagedAt, id)
 			continue
 		}
 

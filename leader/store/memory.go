@@ -64,11 +64,10 @@ func (m *Memory) Fence() {
 func (m *Memory) Keys() map[string]int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	out := make(map[string]int, m.data.Len())
-	m.data.Scan(func(k string, v []byte) bool {
+	out := make(map[string]int, ordered.Len(&m.data))
+	for k, v := range ordered.All(&m.data) {
 		out[k] = len(v)
-		return true
-	})
+	}
 	return out
 }
 
@@ -77,10 +76,10 @@ func (m *Memory) Set(key string, value []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if value == nil {
-		m.data.Delete(key)
+		ordered.Delete(&m.data, key)
 		return
 	}
-	m.data.Set(key, value)
+	ordered.Put(&m.data, key, value)
 }
 
 func (m *Memory) apply(_ context.Context, g guard, ops []op) (txnResult, error) {
@@ -115,7 +114,7 @@ func (m *Memory) apply(_ context.Context, g guard, ops []op) (txnResult, error) 
 func (m *Memory) applyLocked(g guard, ops []op) txnResult {
 	res := txnResult{fenced: g.fence.Rev != m.term, rev: m.rev}
 	if g.key != "" {
-		found, _ := m.data.Get(g.key)
+		found, _ := ordered.Get(&m.data, g.key)
 		res.found = string(found)
 	}
 	hasOtherValue := g.key != "" && res.found != g.want
@@ -127,9 +126,9 @@ func (m *Memory) applyLocked(g guard, ops []op) txnResult {
 	for _, o := range ops {
 		switch o.kind {
 		case opPut:
-			m.data.Set(o.key, o.value)
+			ordered.Put(&m.data, o.key, o.value)
 		case opDelete:
-			m.data.Delete(o.key)
+			ordered.Delete(&m.data, o.key)
 		case opDeletePrefix:
 			m.deletePrefix(o.key)
 		}
@@ -149,7 +148,7 @@ func (m *Memory) deletePrefix(prefix string) {
 	})
 
 	for _, k := range keys {
-		m.data.Delete(k)
+		ordered.Delete(&m.data, k)
 	}
 }
 

@@ -1,6 +1,9 @@
 package queue
 
-import "stadion/core"
+import (
+	"stadion/core"
+	"stadion/core/ordered"
+)
 
 // minRetainedCount is the number of placed instances from which a spec keeps its agentCounts while it has no waiting
 // instance. Counting all instances again for every relaunch would be too slow for such a spec.
@@ -92,7 +95,7 @@ func (q *Queue) releaseAgentCounts(id core.PathID) {
 	if c := q.agentCounts[id]; c == nil || c.total >= minRetainedCount {
 		return
 	}
-	if _, isWaiting := q.waiting.Get(id); !isWaiting {
+	if _, isWaiting := ordered.Get(&q.waiting, id); !isWaiting {
 		delete(q.agentCounts, id)
 	}
 }

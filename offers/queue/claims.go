@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/offers"
 )
 
@@ -51,7 +52,7 @@ type offerClaims struct {
 
 // unclaimed returns the resources of an offer that runs may use.
 func (q *Queue) unclaimed(held *heldOffer) []offers.Resource {
-	if q.services.Len() == 0 {
+	if ordered.Len(&q.services) == 0 {
 		return held.free
 	}
 
@@ -122,13 +123,12 @@ func (u *claimUse) record(agent string, hasRoom bool, now core.Timestamp) {
 func (q *Queue) collectClaimants() {
 	q.claimants.delayed = make(map[string][]claimant)
 	hasClaimant := make(map[*schedulingClass]bool)
-	q.services.Scan(func(_ core.PathID, p *pendingSpec) bool {
+	for _, p := range ordered.All(&q.services) {
 		if p.class == nil || !hasClaimant[p.class] {
 			hasClaimant[p.class] = true
 			q.addClaimants(p)
 		}
-		return true
-	})
+	}
 }
 
 // addClaimants adds the instances of a spec that lack only resources, or whose launch delay is about to expire.

@@ -86,7 +86,7 @@ func (q *Queue) assignClass(pending *pendingSpec) {
 	scored := offers.IsScored(pending.strategy)
 	if name == "" {
 		q.leaveClass(pending)
-		q.unclassed.Set(pending.spec, pending)
+		ordered.Put(&q.unclassed, pending.spec, pending)
 		return
 	}
 
@@ -102,13 +102,13 @@ func (q *Queue) assignClass(pending *pendingSpec) {
 	if pending.spec.IsRun() {
 		key += "\x00runs"
 	}
-	class, ok := q.classes.Get(key)
+	class, ok := ordered.Get(&q.classes, key)
 	if !ok {
 		class = &schedulingClass{key: key, name: name, role: role, scored: scored, jobRuns: pending.spec.IsRun()}
-		q.classes.Set(key, class)
+		ordered.Put(&q.classes, key, class)
 	}
 
-	class.members.Set(pending.rank, pending)
+	ordered.Put(&class.members, pending.rank, pending)
 	pending.class = class
 	pending.stats.Class = key
 	pending.stats.Base = class.stats.OfferTally
@@ -124,13 +124,13 @@ func (c *schedulingClass) is(role, name string, scored bool) bool {
 // leaveClass removes a spec from its class. The rejections that the class has counted since the spec joined it are
 // added to the spec's own statistics.
 func (q *Queue) leaveClass(p *pendingSpec) {
-	q.unclassed.Delete(p.spec)
+	ordered.Delete(&q.unclassed, p.spec)
 	class := p.class
 	if class == nil {
 		return
 	}
 
-	class.members.Delete(p.rank)
+	ordered.Delete(&class.members, p.rank)
 
 	isFinishedRun := class.jobRuns && p.removed // The statistics of such a run can no longer be queried.
 	if class.rejections > p.stats.Since && !isFinishedRun {
@@ -148,8 +148,8 @@ func (q *Queue) leaveClass(p *pendingSpec) {
 	p.stats.Since = 0
 	q.markStatsDirty(p)
 
-	if class.members.Len() == 0 {
-		q.classes.Delete(class.key)
+	if ordered.Len(&class.members) == 0 {
+		ordered.Delete(&q.classes, class.key)
 		q.state.SetClassStats(class.key, nil)
 	}
 }
@@ -273,12 +273,11 @@ func (q *Queue) roundRobin(role string, includeScored bool) turnHeap {
 		return true
 	})
 
-	q.unclassed.Scan(func(_ core.PathID, pending *pendingSpec) bool {
+	for _, pending := range ordered.All(&q.unclassed) {
 		if slices.Contains(pending.roles, role) && (includeScored || !offers.IsScored(pending.strategy)) {
 			t = q.appendTurn(t, turn{single: pending})
 		}
-		return true
-	})
+	}
 	q.turns = t
 	return t
 }
@@ -362,7 +361,7 @@ func (q *Queue) offerToClass(t *turn, held *heldOffer) bool {
 		return false
 	}
 
-	pending, isMember := class.members.Get(t.spec)
+	pending, isMember := ordered.Get(&class.members, t.spec)
 	if !isMember {
 		return t.advance()
 	}
@@ -380,7 +379,7 @@ func (q *Queue) offerToClass(t *turn, held *heldOffer) bool {
 
 	// The member passed over the offer for a reason of its own, so the other members still get their turns.
 	t.rejected++
-	return t.rejected < class.members.Len() && t.advance()
+	return t.rejected < ordered.Len(&class.members) && t.advance()
 }
 
 // firstRunRank sorts after all spec IDs.

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/offers"
 )
 
@@ -140,7 +141,7 @@ func (q *Queue) launchReserved(held *heldOffer) {
 			continue
 		}
 
-		pending, ok := q.waiting.Get(inst.Spec)
+		pending, ok := ordered.Get(&q.waiting, inst.Spec)
 		if !ok {
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/offers"
 )
 
@@ -42,15 +43,14 @@ func (q *Queue) specsWithStrategy() (scored []*pendingSpec, hasUnscored bool) {
 		}
 		return true
 	}
-	q.classes.Scan(func(_ string, class *schedulingClass) bool {
+	for _, class := range ordered.All(&q.classes) {
 		if !class.scored {
 			hasUnscored = true
-			return true
+			continue
 		}
-		class.members.Scan(add)
-		return true
-	})
-	q.unclassed.Scan(add)
+		ordered.Ascend(&class.members, "", add)
+	}
+	ordered.Ascend(&q.unclassed, "", add)
 
 	slices.SortFunc(scored, func(a, b *pendingSpec) int {
 		if a.spec.IsRun() || b.spec.IsRun() {

@@ -125,8 +125,8 @@ type Size struct {
 func (q *Queue) Size() Size {
 	return Size{
 		Ready:     q.ready,
-		Classes:   q.classes.Len(),
-		Unclassed: q.unclassed.Len(),
+		Classes:   ordered.Len(&q.classes),
+		Unclassed: ordered.Len(&q.unclassed),
 		Held:      len(q.held),
 		Tokens:    q.tokens,
 		Penalties: q.penaltyCount,
@@ -190,7 +190,7 @@ func (q *Queue) updateWaiting(old, inst *core.Instance) {
 	q.countRun(inst, inst.IsLaunched())
 
 	isWaiting := inst.IsScheduled() || q.state.HasWaiting(inst.Spec)
-	pending, queued := q.waiting.Get(inst.Spec)
+	pending, queued := ordered.Get(&q.waiting, inst.Spec)
 	switch {
 	case isWaiting && !queued:
 		pending = q.enqueue(inst.Spec)
@@ -214,9 +214,9 @@ func (q *Queue) updateWaiting(old, inst *core.Instance) {
 func (q *Queue) enqueue(id core.PathID) *pendingSpec {
 	pending := newPendingSpec(id, q.strategyOf(id))
 	pending.rank = q.rank(id)
-	q.waiting.Set(id, pending)
+	ordered.Put(&q.waiting, id, pending)
 	if !id.IsRun() {
-		q.services.Set(id, pending)
+		ordered.Put(&q.services, id, pending)
 	}
 
 	// A new launch attempt starts with empty statistics.
@@ -244,8 +244,8 @@ func (q *Queue) addWaitingInstance(pending *pendingSpec, inst *core.Instance) {
 
 // remove takes a spec out of the queue. Its statistics remain visible for statsRetentionMs.
 func (q *Queue) remove(pending *pendingSpec) {
-	q.waiting.Delete(pending.spec)
-	q.services.Delete(pending.spec)
+	ordered.Delete(&q.waiting, pending.spec)
+	ordered.Delete(&q.services, pending.spec)
 	pending.removed = true
 	q.releaseAgentCounts(pending.spec)
 	q.releaseTemplate(pending)
@@ -276,7 +276,7 @@ func (d *pendingSpec) recount(i *core.Instance, placed bool) {
 // Recount updates the constraint tallies for an instance. Call it if the result of State.IsPlaced may have changed
 // although the instance itself has not.
 func (q *Queue) Recount(i *core.Instance) {
-	if pending, ok := q.waiting.Get(i.Spec); ok {
+	if pending, ok := ordered.Get(&q.waiting, i.Spec); ok {
 		pending.recount(i, q.state.IsPlaced(i))
 	}
 }
@@ -287,7 +287,7 @@ func (q *Queue) RemoveInstance(i *core.Instance) {
 
 	q.updateWaiting(nil, i)
 	q.countRun(i, false)
-	if pending, ok := q.waiting.Get(i.Spec); ok {
+	if pending, ok := ordered.Get(&q.waiting, i.Spec); ok {
 		pending.scoredUpTo = 0
 		pending.recount(i, false)
 	}
@@ -295,7 +295,7 @@ func (q *Queue) RemoveInstance(i *core.Instance) {
 
 // RebuildNeeds discards the cached Needs of a spec, so that they are rebuilt on the next match.
 func (q *Queue) RebuildNeeds(id core.PathID) {
-	if pending, ok := q.waiting.Get(id); ok {
+	if pending, ok := ordered.Get(&q.waiting, id); ok {
 		clear(pending.needs)
 		clear(pending.counts)
 		q.markForClassification(pending)
@@ -319,7 +319,7 @@ func (q *Queue) markDelayed(pending *pendingSpec) {
 
 // RequestOffers marks a waiting spec as ready and requests offers for its roles from all engines.
 func (q *Queue) RequestOffers(id core.PathID) {
-	pending, ok := q.waiting.Get(id)
+	pending, ok := ordered.Get(&q.waiting, id)
 	if !ok {
 		return
 	}

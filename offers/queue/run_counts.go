@@ -30,7 +30,7 @@ func (a *agentRuns) count() int {
 	if a == nil {
 		return 0
 	}
-	return a.runs.Len()
+	return ordered.Len(&a.runs)
 }
 
 // countRun updates the runs of an agent after an instance has changed or has been removed.
@@ -45,7 +45,7 @@ func (q *Queue) countRun(inst *core.Instance, isLaunched bool) {
 	switch {
 	case isCounted && !isLaunched:
 		a := c.onAgent[agent]
-		run, _ := a.runs.Delete(inst.ID)
+		run, _ := ordered.Delete(&a.runs, inst.ID)
 		a.longestMs = max(a.longestMs, q.planner.Now()-run.instance.Tasks[0].StagedAt)
 		delete(c.agentOf, inst.ID)
 		if a.count() == 0 {
@@ -57,7 +57,7 @@ func (q *Queue) countRun(inst *core.Instance, isLaunched bool) {
 			c.onAgent[agent] = &agentRuns{}
 		}
 		c.agentOf[inst.ID] = agent
-		c.onAgent[agent].runs.Set(inst.ID, &launchedRun{instance: inst})
+		ordered.Put(&c.onAgent[agent].runs, inst.ID, &launchedRun{instance: inst})
 	}
 }
 
@@ -70,9 +70,9 @@ func (q *Queue) expectedFromRuns(agent string) (sum core.Resources) {
 	}
 
 	oldest := q.planner.Now() - max(minRunPatienceMs, 2*a.longestMs)
-	a.runs.Scan(func(_ core.InstanceID, run *launchedRun) bool {
+	for _, run := range ordered.All(&a.runs) {
 		if run.instance.Tasks[0].StagedAt < oldest {
-			return true
+			continue
 		}
 
 		if run.resources == (core.Resources{}) {
@@ -80,7 +80,6 @@ func (q *Queue) expectedFromRuns(agent string) (sum core.Resources) {
 			run.resources = core.RequestedResources(spec)
 		}
 		sum = sum.Plus(run.resources)
-		return true
-	})
+	}
 	return sum
 }

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/offers"
 )
 
@@ -27,7 +28,7 @@ func (q *Queue) RecheckSecrets() { q.haveSecretsChanged = true }
 func (q *Queue) applySecretChanges() {
 	q.haveSecretsChanged = false
 
-	q.waiting.Scan(func(id core.PathID, p *pendingSpec) bool {
+	for id, p := range ordered.All(&q.waiting) {
 		switch {
 		case p.needWithoutSecrets != nil:
 			p.needWithoutSecrets = nil
@@ -35,16 +36,14 @@ func (q *Queue) applySecretChanges() {
 		case p.usesSecrets:
 			q.markForClassification(p)
 		}
-		return true
-	})
+	}
 }
 
 // RequestOffersForFiles requests offers for the waiting specs that need secret volumes.
 func (q *Queue) RequestOffersForFiles() {
-	q.waiting.Scan(func(id core.PathID, p *pendingSpec) bool {
+	for id, p := range ordered.All(&q.waiting) {
 		if p.usesSecretVolumes {
 			q.RequestOffers(id)
 		}
-		return true
-	})
+	}
 }

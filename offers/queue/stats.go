@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/core/state"
 	"stadion/offers"
 )
@@ -113,22 +114,20 @@ func (q *Queue) PublishStats() (nextCall core.Timestamp) {
 		return false
 	}
 
-	q.classes.Scan(func(key string, class *schedulingClass) bool {
-		if due(class.dirty, class.publishedAt, q.classes.Len(), len(class.stats.LastOffers)) {
+	for key, class := range ordered.All(&q.classes) {
+		if due(class.dirty, class.publishedAt, ordered.Len(&q.classes), len(class.stats.LastOffers)) {
 			stats := &state.ClassStats{OfferTally: class.stats.OfferTally, LastOffers: maps.Clone(class.stats.LastOffers)}
 			q.state.SetClassStats(key, stats)
 			class.dirty = false
 			class.publishedAt = q.planner.Now()
 		}
-		return true
-	})
+	}
 
-	q.waiting.Scan(func(id core.PathID, pending *pendingSpec) bool {
-		if due(pending.dirty, pending.publishedAt, q.waiting.Len(), len(pending.stats.LastOffers)) {
+	for id, pending := range ordered.All(&q.waiting) {
+		if due(pending.dirty, pending.publishedAt, ordered.Len(&q.waiting), len(pending.stats.LastOffers)) {
 			q.state.SetStats(id, pending.publish(q.planner.Now()))
 		}
-		return true
-	})
+	}
 
 	q.publishAt = max(next, q.planner.Now()+statsScanIntervalMs)
 	if q.dirty {
