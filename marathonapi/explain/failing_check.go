@@ -160,7 +160,7 @@ func (c failingCheck) gracePeriodNote(now core.Timestamp) string {
 		return ""
 	}
 	return "Failed checks do not count during the task's first " + format.Duration(grace) +
-		" (gracePeriodSeconds), because the app may still be starting. The grace period ends in " + format.Duration(remaining) + "."
+		" (gracePeriodSeconds), which gives the app time to start. The grace period ends in " + format.Duration(remaining) + "."
 }
 
 // joinHostPort formats an address like net.JoinHostPort. It exists because deterministic packages such as this one must
