@@ -23,7 +23,7 @@ E2E_PACKAGES    = $(addprefix stadion/,leader/election marathonapi/jobs cmd/stad
 	marathonapi/gateway offers/minimesos offers/minimesos/agent)
 QUICK_BLACK_BOX = $(addprefix stadion/compat-tests/,cluster scenarios)
 
-# A test whose name ends in _Slow runs only in "make test-long". Packages compile in parallel anyway, and the compiler needs a third
+# A test whose name ends in _Slow runs only in "make test-long". Packages compile in parallel anyway, and the compiler needs
 # less CPU time with one thread and no garbage collection below 1.5 GiB. The tests keep the defaults, because some measure memory.
 GO_TEST = $(GO) test -toolexec 'env GOGC=off GOMEMLIMIT=1500MiB GOMAXPROCS=1' -skip _Slow -timeout 30m
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"io/fs"
 	"os"
 	"regexp"
@@ -12,8 +13,12 @@ import (
 // TestProxyIsDecidedForEveryClient finds the clients that would use the proxy of the environment by default. Tests on loopback
 // cannot find them, because no proxy applies to loopback. Package envproxy has the rule.
 func TestProxyIsDecidedForEveryClient(t *testing.T) {
-	readsEnvironment := regexp.MustCompile(`http\.(DefaultClient|DefaultTransport|ProxyFromEnvironment|(Get|Head|Post)\()|` +
-		`clientv3\.New\(|\bclient\.New\(|BuildConfigFromFlags|api\.DefaultConfig\(`)
+	// A regular expression with these alternatives needs seconds for all files. The search for "client.New(" also finds longer names.
+	readers := []string{"http.DefaultClient", "http.DefaultTransport", "http.ProxyFromEnvironment", "http.Get(", "http.Head(", "http.Post(",
+		"clientv3.New(", "client.New(", "BuildConfigFromFlags", "api.DefaultConfig("}
+	readsEnvironment := func(source []byte) bool {
+		return slices.ContainsFunc(readers, func(reader string) bool { return bytes.Contains(source, []byte(reader)) })
+	}
 	optsOut := regexp.MustCompile(`envproxy\.Never|grpc\.WithNoProxy|IsInCluster: +true`)
 	outside := []string{"cmd/stadion/cli/contexts.go", "marathonapi/controllers/autoscale/queries.go",
 		"leader/secrets/vault.go", "leader/store/etcdtest/etcd.go",
@@ -29,8 +34,10 @@ func TestProxyIsDecidedForEveryClient(t *testing.T) {
 			return nil
 		}
 		source, err := fs.ReadFile(root, name)
-		source = comments.ReplaceAll(source, nil)
-		usesProxy := readsEnvironment.Match(source) && !optsOut.Match(source)
+		if readsEnvironment(source) {
+			source = comments.ReplaceAll(source, nil)
+		}
+		usesProxy := readsEnvironment(source) && !optsOut.Match(source)
 		if usesProxy != slices.Contains(outside, name) {
 			t.Errorf("%s uses the proxy of the environment: %t, want %t", name, usesProxy, !usesProxy)
 		}

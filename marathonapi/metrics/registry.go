@@ -3,10 +3,10 @@ package metrics
 import (
 	"cmp"
 	"context"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -105,12 +105,18 @@ func (r *Registry) add(row Metric, age func() time.Duration) entry {
 	return t
 }
 
-var invalidNameChars = regexp.MustCompile(`[^a-zA-Z0-9_]`)
+func replaceInvalidChar(c rune) rune {
+	isValid := c < unicode.MaxASCII && (unicode.IsLetter(c) || unicode.IsDigit(c))
+	if isValid {
+		return c
+	}
+	return '_'
+}
 
 // prometheusName returns the Prometheus name of a metric. It replaces invalid characters with underscores, and prepends
 // an underscore if the name would start with a digit.
 func (r *Registry) prometheusName(name string) string {
-	name = invalidNameChars.ReplaceAllString(r.prefix+"."+name, "_")
+	name = strings.Map(replaceInvalidChar, r.prefix+"."+name)
 	if name[0] >= '0' && name[0] <= '9' {
 		return "_" + name
 	}
