@@ -13,7 +13,7 @@ import (
 // TestProxyIsDecidedForEveryClient finds the clients that would use the proxy of the environment by default. Tests on loopback
 // cannot find them, because no proxy applies to loopback. Package envproxy has the rule.
 func TestProxyIsDecidedForEveryClient(t *testing.T) {
-	// A regular expression with these alternatives needs seconds for all files. The search for "client.New(" also finds longer names.
+	// A regular expression with these alternatives needs seconds for all files.
 	readers := []string{"http.DefaultClient", "http.DefaultTransport", "http.ProxyFromEnvironment", "http.Get(", "http.Head(", "http.Post(",
 		"clientv3.New(", "client.New(", "BuildConfigFromFlags", "api.DefaultConfig("}
 	readsEnvironment := func(source []byte) bool {
@@ -34,6 +34,7 @@ func TestProxyIsDecidedForEveryClient(t *testing.T) {
 			return nil
 		}
 		source, err := fs.ReadFile(root, name)
+		source = bytes.ReplaceAll(source, []byte("v3client.New("), nil) // This client calls an embedded etcd without a connection.
 		if readsEnvironment(source) {
 			source = comments.ReplaceAll(source, nil)
 		}
