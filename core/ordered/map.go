@@ -45,6 +45,14 @@ func All[K ~string, V any](m *Map[K, V]) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) { Ascend(m, "", yield) }
 }
 
+// Backward yields the entries in descending order.
+func Backward[K ~string, V any](m *Map[K, V]) iter.Seq2[K, V] {
+	return func(yield func(K, V) bool) {
+		highest, _, _ := Max(m)
+		Descend(m, highest, yield)
+	}
+}
+
 // Ascend calls visit for the entries whose keys are at least from, in ascending order, until visit returns false.
 func Ascend[K ~string, V any](m *Map[K, V], from K, visit func(K, V) bool) {
 	m.entries.ascend(string(from), func(key string, stored any) bool {
@@ -64,6 +72,13 @@ func Descend[K ~string, V any](m *Map[K, V], from K, visit func(K, V) bool) {
 // Min returns the entry with the lowest key, or false if the map is empty.
 func Min[K ~string, V any](m *Map[K, V]) (K, V, bool) {
 	key, stored, exists := m.entries.first()
+	value, _ := stored.(V)
+	return K(key), value, exists
+}
+
+// Max returns the entry with the highest key, or false if the map is empty.
+func Max[K ~string, V any](m *Map[K, V]) (K, V, bool) {
+	key, stored, exists := m.entries.last()
 	value, _ := stored.(V)
 	return K(key), value, exists
 }

@@ -62,17 +62,17 @@ func TestNilInterfaceIsAValue(t *testing.T) {
 	}
 }
 
-func TestIntMapSortsNumerically(t *testing.T) {
+func TestIntKeysSortNumerically(t *testing.T) {
 	want := []int64{math.MaxInt64, 256, 255, 0, -1, math.MinInt64}
-	var m IntMap[int64, bool]
+	var m Map[IntKey, int64]
 	for _, key := range want {
-		m.Set(key, true)
+		Put(&m, KeyOf(key), key)
 	}
 	var got []int64
-	for key := range m.Reverse {
+	for _, key := range Backward(&m) {
 		got = append(got, key)
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("Reverse yields %v, want %v", got, want)
+		t.Errorf("Backward yields %v, want %v", got, want)
 	}
 }

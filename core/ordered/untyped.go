@@ -30,6 +30,9 @@ func (m *untypedMap) get(key string) (value any, exists bool) { return treeOf(m)
 func (m *untypedMap) first() (key string, value any, exists bool) { return treeOf(m).Min() }
 
 //go:noinline
+func (m *untypedMap) last() (key string, value any, exists bool) { return treeOf(m).Max() }
+
+//go:noinline
 func (m *untypedMap) ascend(from string, visit func(string, any) bool) { treeOf(m).Ascend(from, visit) }
 
 //go:noinline

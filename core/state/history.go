@@ -25,13 +25,13 @@ const (
 
 // history holds the tables of finished deployments and terminated instances.
 type history struct {
-	deployments ordered.IntMap[int, *core.EndedDeployment]      // by number
-	changes     ordered.Map[string, *core.EndedDeployment]      // by changeKey
-	instances   ordered.Map[core.PathID, []*core.EndedInstance] // newest first
+	deployments ordered.Map[ordered.IntKey, *core.EndedDeployment] // by number
+	changes     ordered.Map[string, *core.EndedDeployment]         // by changeKey
+	instances   ordered.Map[core.PathID, []*core.EndedInstance]    // newest first
 }
 
 func (h *history) copy() history {
-	return history{h.deployments.Copy(), ordered.Copy(&h.changes), ordered.Copy(&h.instances)}
+	return history{ordered.Copy(&h.deployments), ordered.Copy(&h.changes), ordered.Copy(&h.instances)}
 }
 
 // changeKey returns a key that sorts the deployments of a spec in the order in which they finished.
@@ -52,7 +52,11 @@ func EndedInstanceKey(e *core.EndedInstance) string {
 // EndedDeployments iterates over the finished deployments, newest first.
 func (v *View) EndedDeployments() iter.Seq[*core.EndedDeployment] {
 	return func(yield func(*core.EndedDeployment) bool) {
-		v.history.deployments.Reverse(func(_ int, d *core.EndedDeployment) bool { return yield(d) })
+		for _, d := range ordered.Backward(&v.history.deployments) {
+			if !yield(d) {
+				return
+			}
+		}
 	}
 }
 
@@ -149,12 +153,14 @@ func (v *View) EndedTask(task core.TaskID) (*core.EndedInstance, bool) {
 
 // AddEndedDeployment assigns d.Number and adds d to the history, dropping the oldest entries that exceed the limits.
 func (s *State) AddEndedDeployment(d *core.EndedDeployment) {
-	newest, _, _ := s.history.deployments.Max()
-	d.Number = newest + 1
+	d.Number = 1
+	if _, newest, exists := ordered.Max(&s.history.deployments); exists {
+		d.Number = newest.Number + 1
+	}
 
 	for {
-		n, oldest, ok := s.history.deployments.Min()
-		isRecent := n > d.Number-MaxEndedDeployments
+		_, oldest, ok := ordered.Min(&s.history.deployments)
+		isRecent := ok && oldest.Number > d.Number-MaxEndedDeployments
 		hasRoom := ordered.Len(&s.history.changes)+len(d.Specs) <= MaxEndedChanges
 		if !ok || (isRecent && hasRoom) {
 			break
@@ -168,7 +174,7 @@ func (s *State) AddEndedDeployment(d *core.EndedDeployment) {
 }
 
 func (s *State) setEndedDeployment(d *core.EndedDeployment) {
-	s.history.deployments.Set(d.Number, d)
+	ordered.Put(&s.history.deployments, ordered.KeyOf(d.Number), d)
 	for _, c := range d.Specs {
 		ordered.Put(&s.history.changes, changeKey(c.ID, d), d)
 		if c.To == 0 {
@@ -178,7 +184,7 @@ func (s *State) setEndedDeployment(d *core.EndedDeployment) {
 }
 
 func (s *State) unsetEndedDeployment(d *core.EndedDeployment) {
-	s.history.deployments.Delete(d.Number)
+	ordered.Delete(&s.history.deployments, ordered.KeyOf(d.Number))
 	for _, c := range d.Specs {
 		ordered.Delete(&s.history.changes, changeKey(c.ID, d))
 		if c.To == 0 {

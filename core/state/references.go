@@ -4,6 +4,7 @@ import (
 	"iter"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // versionRef identifies one version of a spec.
@@ -151,10 +152,10 @@ func (s *State) NextGarbage() (core.PathID, bool) { return s.garbage.PopMin() }
 func (s *State) RequeueGarbage(spec core.PathID) { s.garbage.Insert(spec) }
 
 // RootCount returns the number of stored root versions.
-func (v *View) RootCount() int { return v.roots.Len() }
+func (v *View) RootCount() int { return ordered.Len(&v.roots) }
 
 // OldestRoot returns the oldest stored root version.
 func (v *View) OldestRoot() (*core.RootVersion, bool) {
-	_, r, ok := v.roots.Min()
+	_, r, ok := ordered.Min(&v.roots)
 	return r, ok
 }

@@ -15,7 +15,7 @@ type View struct {
 	specs            ordered.Map[core.PathID, core.RunSpec]
 	versions         ordered.Map[string, core.RunSpec]
 	groups           ordered.Map[core.PathID, *core.Group]
-	roots            ordered.IntMap[core.Timestamp, *core.RootVersion]
+	roots            ordered.Map[ordered.IntKey, *core.RootVersion]
 	instances        ordered.Map[core.InstanceID, *core.Instance]
 	waiting          ordered.Map[core.InstanceID, struct{}]
 	deployments      ordered.Map[string, *core.Deployment]
@@ -41,11 +41,11 @@ type View struct {
 	secretVersions   ordered.Map[string, *SecretVersion] // by source
 	killRecords      ordered.Map[core.TaskID, *core.UnknownTask]
 	releases         releaseTables
-	tokens           ordered.Map[string, *Token] // by ID
-	logins           ordered.Map[string, *Login] // by user name
-	ports            ordered.IntMap[int, int]    // number of specs that use each service port
-	portsFrom        int                         // start of a range in which all service ports are used
-	portsTo          int                         // end of that range, exclusive
+	tokens           ordered.Map[string, *Token]      // by ID
+	logins           ordered.Map[string, *Login]      // by user name
+	ports            ordered.Map[ordered.IntKey, int] // number of specs that use each service port
+	portsFrom        int                              // start of a range in which all service ports are used
+	portsTo          int                              // end of that range, exclusive
 	revisions        ordered.Map[core.PathID, uint64]
 	usage            ordered.Map[core.PathID, int] // bytes by path, including everything below it; see Usage
 	capacity         Capacity
@@ -133,7 +133,7 @@ func (s *State) copyView() View {
 		specs:            ordered.Copy(&s.specs),
 		versions:         ordered.Copy(&s.versions),
 		groups:           ordered.Copy(&s.groups),
-		roots:            s.roots.Copy(),
+		roots:            ordered.Copy(&s.roots),
 		instances:        ordered.Copy(&s.instances),
 		waiting:          ordered.Copy(&s.waiting),
 		deployments:      ordered.Copy(&s.deployments),
@@ -161,7 +161,7 @@ func (s *State) copyView() View {
 		releases:         s.releases.copy(),
 		tokens:           ordered.Copy(&s.tokens),
 		logins:           ordered.Copy(&s.logins),
-		ports:            s.ports.Copy(),
+		ports:            ordered.Copy(&s.ports),
 		portsFrom:        s.portsFrom,
 		portsTo:          s.portsTo,
 		revisions:        ordered.Copy(&s.revisions),
@@ -303,9 +303,7 @@ func (v *View) GroupCount() int { return ordered.Len(&v.groups) }
 
 // Roots lists the stored root versions, oldest first.
 func (v *View) Roots() iter.Seq[*core.RootVersion] {
-	return func(yield func(*core.RootVersion) bool) {
-		v.roots.Scan(func(_ core.Timestamp, r *core.RootVersion) bool { return yield(r) })
-	}
+	return valuesWithPrefix(&v.roots, "")
 }
 
 // Instance returns one instance.
@@ -471,7 +469,7 @@ func (v *View) UnconfirmedTasks() iter.Seq[core.TaskID] {
 
 // ServicePortUsed reports whether any app uses the service port.
 func (v *View) ServicePortUsed(port int) bool {
-	n, _ := v.ports.Get(port)
+	n, _ := ordered.Get(&v.ports, ordered.KeyOf(port))
 	return n > 0
 }
 

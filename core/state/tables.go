@@ -39,7 +39,7 @@ var TableRoot = declareTable("roots", schema[*core.RootVersion]{
 	key:  func(r *core.RootVersion) string { return r.Version.String() },
 	load: func(s *State, _ string, r *core.RootVersion) { s.setRoot(r) },
 	rows: func(v *View, add func(string, *core.RootVersion)) {
-		for _, r := range v.roots.Scan {
+		for _, r := range ordered.All(&v.roots) {
 			add(r.Version.String(), r)
 		}
 	},
@@ -110,7 +110,7 @@ var TableEndedDeployment = declareTable("ended-deployments", schema[*core.EndedD
 	key:  EndedDeploymentKey,
 	load: func(s *State, _ string, d *core.EndedDeployment) { s.setEndedDeployment(d) },
 	rows: func(v *View, add func(string, *core.EndedDeployment)) {
-		for _, d := range v.history.deployments.Scan {
+		for _, d := range ordered.All(&v.history.deployments) {
 			add(EndedDeploymentKey(d), d)
 		}
 	},

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/ordered"
 )
 
 // oldTree is the tree at an earlier root version, represented as the current tree with all later changes undone.
@@ -19,7 +20,7 @@ type oldTree struct {
 // VisibleVersion returns the version that clients see for a stored version of the tree. The two differ if the stored
 // version amends an earlier version (see core.RootVersion.Amends).
 func (v *View) VisibleVersion(version core.Timestamp) core.Timestamp {
-	if r, ok := v.roots.Get(version); ok && r.Amends != 0 {
+	if r, ok := ordered.Get(&v.roots, ordered.KeyOf(version)); ok && r.Amends != 0 {
 		return r.Amends
 	}
 	return version
@@ -28,7 +29,7 @@ func (v *View) VisibleVersion(version core.Timestamp) core.Timestamp {
 // RootAt returns the tree at a stored root version, including the updates that amend that version. It is rebuilt by
 // undoing every later update, newest first.
 func (v *View) RootAt(version core.Timestamp) (core.Tree, bool) {
-	if _, ok := v.roots.Get(version); !ok {
+	if _, ok := ordered.Get(&v.roots, ordered.KeyOf(version)); !ok {
 		return nil, false
 	}
 	return v.TreeAsOf(version), true
@@ -38,13 +39,14 @@ func (v *View) RootAt(version core.Timestamp) (core.Tree, bool) {
 // the tree from just before that version, with a zero TreeVersion.
 func (v *View) TreeAsOf(time core.Timestamp) core.Tree {
 	t := &oldTree{current: v, specs: map[core.PathID]core.Timestamp{}, groups: map[core.PathID]*core.Group{}}
-	v.roots.Reverse(func(at core.Timestamp, r *core.RootVersion) bool {
+	for _, r := range ordered.Backward(&v.roots) {
+		at := r.Version
 		if r.Amends != 0 && r.Amends <= time && at > time {
 			at = r.Amends // the update counts as part of the version that it amends
 		}
 		if at <= time {
 			t.version = at
-			return false
+			break
 		}
 
 		for _, c := range r.Specs {
@@ -53,8 +55,7 @@ func (v *View) TreeAsOf(time core.Timestamp) core.Tree {
 		for _, c := range r.Groups {
 			t.groups[c.ID] = c.From
 		}
-		return true
-	})
+	}
 	return t
 }
 

@@ -19,7 +19,7 @@ func (s *State) Unload(w Write) {
 	case core.RunSpec:
 		ordered.Delete(&s.versions, versionKey(row.SpecID(), row.SpecVersion()))
 	case *core.RootVersion:
-		s.roots.Delete(row.Version)
+		ordered.Delete(&s.roots, ordered.KeyOf(row.Version))
 		s.addRootRefs(row, -1)
 	case *core.EndedDeployment:
 		s.unsetEndedDeployment(row)

@@ -106,8 +106,8 @@ func (s *State) FinishLoad() (broken []core.PathID) {
 	for d := range s.Deployments() {
 		s.countRemovedPorts(d, 1)
 	}
-	if newest, _, exists := s.roots.Max(); exists {
-		s.treeVersion = newest
+	if _, newest, exists := ordered.Max(&s.roots); exists {
+		s.treeVersion = newest.Version
 	}
 
 	s.finishLoadingJobs()
@@ -152,14 +152,14 @@ func (s *State) SetRoot(r *core.RootVersion) {
 
 func (s *State) setRoot(r *core.RootVersion) {
 	s.addRootRefs(r, 1)
-	if old, had := s.roots.Set(r.Version, r); had {
+	if old, had := ordered.Put(&s.roots, ordered.KeyOf(r.Version), r); had {
 		s.addRootRefs(old, -1)
 	}
 }
 
 // DropRoot deletes an old root version.
 func (s *State) DropRoot(v core.Timestamp) {
-	if old, had := s.roots.Delete(v); had {
+	if old, had := ordered.Delete(&s.roots, ordered.KeyOf(v)); had {
 		s.addRootRefs(old, -1)
 	}
 	s.record(TableRoot, v.String(), nil)
@@ -187,10 +187,10 @@ func (s *State) countPorts(spec core.RunSpec, delta int) {
 	}
 
 	for _, p := range app.ServicePorts() {
-		if n, _ := s.ports.Get(p); n+delta > 0 {
-			s.ports.Set(p, n+delta)
+		if n, _ := ordered.Get(&s.ports, ordered.KeyOf(p)); n+delta > 0 {
+			ordered.Put(&s.ports, ordered.KeyOf(p), n+delta)
 		} else {
-			s.ports.Delete(p)
+			ordered.Delete(&s.ports, ordered.KeyOf(p))
 			if s.portsFrom <= p && p < s.portsTo {
 				s.portsTo = p
 			}
