@@ -20,6 +20,9 @@ const (
 	// finishTimeout is how long the revert waits for Marathon after Marathon's first reconciliation is due.
 	finishTimeout = 15 * time.Minute
 	roundInterval = time.Second
+	// lapsedTimeout is how long the revert waits for instances that had begun to fail Stadion's health checks. It equals Marathon's
+	// default grace period. Marathon's results cannot end the wait, because an app that crashes or cannot be placed gets none.
+	lapsedTimeout = 5 * time.Minute
 	// resumeMargin is the time that the operator gets to resume the load balancers before Marathon kills Stadion's tasks.
 	resumeMargin = 15 * time.Second
 	// reconciliationTime is the time that Marathon gets to process the results of its first reconciliation.
@@ -42,7 +45,7 @@ type converger struct {
 	verified  map[item]core.Timestamp // the version in which each app or pod has run as defined
 	stalled   map[item]int            // consecutive rounds with wrong instances that no deployment is replacing
 	restarts  map[item]int
-	isFailing map[item]bool          // Marathon has reported a failed health check of the current version
+	checkedAt map[item]time.Time     // when each app or pod was first checked in this run
 	idle      map[idleDeployment]int // consecutive rounds without progress
 	restarted []string               // the apps that this round has restarted
 	unchecked []batchWrite           // the batches of this round that checkBatchWrites has not seen
@@ -73,7 +76,7 @@ func newConverger(rv *reverter) *converger {
 		stalled:  map[item]int{},
 		restarts: map[item]int{},
 
-		isFailing:    map[item]bool{},
+		checkedAt:    map[item]time.Time{},
 		launching:    map[item]time.Time{},
 		terminatedOf: rv.plan.groupTerminatedTasks(),
 	}
@@ -247,6 +250,10 @@ func (c *converger) checkSpecs(ctx context.Context, m *marathonState) (problems 
 			continue
 		}
 
+		if c.checkedAt[it].IsZero() {
+			c.checkedAt[it] = time.Now()
+		}
+
 		if problem := c.checkSpec(ctx, it, m); problem != "" {
 			problems = append(problems, fmt.Sprintf("%s (%s)", it, problem))
 			isServing = isServing && c.isNoWorse(it, m.specs[it])
@@ -265,8 +272,8 @@ func (c *converger) checkSpecs(ctx context.Context, m *marathonState) (problems 
 func (c *converger) isNoWorse(it item, spec *marathonSpec) bool {
 	missing := spec.desired
 	proven, wasDegraded := c.plan.proven[it]
-	if !c.isFailing[it] {
-		// Stadion's checks may have been at fault, so its lapsed instances count as serving until Marathon's checks fail too.
+	if time.Since(c.checkedAt[it]) < lapsedTimeout {
+		// Stadion's checks may have been at fault, so the app gets time to show in Marathon that its lapsed instances were serving.
 		proven += c.plan.lapsed[it]
 	}
 	if wasDegraded {
@@ -289,16 +296,6 @@ func (c *converger) isNoWorse(it item, spec *marathonSpec) bool {
 		}
 	}
 	return missing <= 0 && c.plan.checkVolumes(it, spec) == ""
-}
-
-// recordFailedChecks remembers a failed health check, because Marathon soon replaces the instance with one that has no result.
-func (c *converger) recordFailedChecks(it item, spec *marathonSpec) {
-	for _, i := range spec.instances {
-		isCurrent := !c.plan.terminatedTasks[i.task] && !c.isOutdated(it, spec, i)
-		if i.isFailing && isCurrent {
-			c.isFailing[it] = true
-		}
-	}
 }
 
 // mayNeverFinish reports whether a deployment includes an app or pod that was degraded under Stadion.
@@ -333,7 +330,6 @@ func (c *converger) checkSpec(ctx context.Context, it item, m *marathonState) st
 		return ""
 	}
 
-	c.recordFailedChecks(it, spec)
 	terminated := c.listTerminated(spec)
 	launched, healthy, outdated := c.countInstances(it, spec)
 

@@ -325,36 +325,35 @@ func TestAppThatHasBecomeUnhealthyIsDegraded(t *testing.T) {
 	}
 }
 
-// If only Stadion's checks have failed, the app still serves, and the revert must not give it up before Marathon has checked it.
-func TestRevertWaitsForMarathonsCheckOfALapsedApp(t *testing.T) {
+// If only Stadion's checks have failed, the app still serves, and the revert must not give it up at once.
+func TestRevertGivesALapsedAppTimeToBecomeHealthy(t *testing.T) {
 	const checked = newRelease + `,"healthChecks":[{"protocol":"HTTP"}]`
-	withResult := func(id string, version core.Timestamp, isAlive bool) string {
-		return strings.TrimSuffix(runningTask(id, version), "}") + fmt.Sprintf(`,"healthCheckResults":[{"alive":%t}]}`, isAlive)
+	withResult := func(isAlive bool) string {
+		return strings.TrimSuffix(runningTask("t", 3), "}") + fmt.Sprintf(`,"healthCheckResults":[{"alive":%t}]}`, isAlive)
 	}
 
 	for name, test := range map[string]struct {
-		rounds []string // Marathon's tasks
-		isDone bool
+		tasks     string
+		isHealthy bool
 	}{
-		"not launched":        {[]string{""}, false},
-		"no result":           {[]string{runningTask("t", 3)}, false},
-		"healthy":             {[]string{withResult("t", 3, true)}, true},
-		"failing":             {[]string{withResult("t", 3, false)}, true},
-		"failed and replaced": {[]string{withResult("t", 3, false), runningTask("u", 3)}, true},
-		"old version failed":  {[]string{withResult("t", 1, false), runningTask("u", 3)}, false},
+		"not launched":        {"", false},
+		"no result":           {runningTask("t", 3), false},
+		"in its grace period": {withResult(false), false},
+		"healthy":             {withResult(true), true},
 	} {
-		m := &fakeMarathon{version: 3}
-		rv := newTestReverter(t, m, oldRelease, checked)
-		rv.plan.proven[item{kindApp, "/a"}], rv.plan.lapsed[item{kindApp, "/a"}] = 0, 1
+		it := item{kindApp, "/a"}
+		rv := newTestReverter(t, &fakeMarathon{app: checked + `,"tasks":[` + test.tasks + "]", version: 3}, oldRelease, checked)
+		rv.plan.proven[it], rv.plan.lapsed[it] = 0, 1
 
 		c := newConverger(rv)
-		var waiting []string
-		for _, tasks := range slices.Concat(test.rounds[:1], test.rounds) { // The first round only sends the change.
-			m.app = checked + `,"tasks":[` + tasks + "]"
-			waiting, _ = c.runRound(t.Context())
+		_, _ = c.runRound(t.Context()) // The first round only finds that Marathon has the change.
+		if waiting, _ := c.runRound(t.Context()); (len(waiting) == 0) != test.isHealthy {
+			t.Errorf("%s: at first, the revert waits for %q", name, waiting)
 		}
-		if (len(waiting) == 0) != test.isDone {
-			t.Errorf("%s: the revert waits for %q", name, waiting)
+
+		c.checkedAt[it] = c.checkedAt[it].Add(-lapsedTimeout)
+		if waiting, _ := c.runRound(t.Context()); len(waiting) > 0 || len(rv.broken) != 1 {
+			t.Errorf("%s: after the timeout, the revert waits for %q and names %q", name, waiting, rv.broken)
 		}
 	}
 }

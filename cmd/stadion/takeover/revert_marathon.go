@@ -39,7 +39,6 @@ type marathonInstance struct {
 	task          core.TaskID // for a pod, one of its tasks
 	version       core.Timestamp
 	isHealthy     bool // the instance runs and has passed all of its health checks
-	isFailing     bool // a health check has failed; an instance without a result is neither healthy nor failing
 	isUnreachable bool
 	volumes       []marathonVolume
 }
@@ -172,8 +171,7 @@ func (m *marathonState) readApps(ctx context.Context, marathon *client.Client, f
 			configChangedAt: cmp.Or(app.VersionInfo.LastConfigChangeAt, app.Version),
 		}
 		for _, t := range app.Tasks {
-			hasFailed := slices.Contains(t.HealthCheckResults, result{Alive: false})
-			hasPassed := len(t.HealthCheckResults) >= len(app.HealthChecks) && !hasFailed
+			hasPassed := len(t.HealthCheckResults) >= len(app.HealthChecks) && !slices.Contains(t.HealthCheckResults, result{})
 			isOnlyReserved := t.State == core.TaskStaging && t.Version == 0 // as Marathon 1.4 shows a stopped resident instance
 			if isAlive(t.State) && !isOnlyReserved {
 				spec.instances = append(spec.instances, marathonInstance{
@@ -181,7 +179,6 @@ func (m *marathonState) readApps(ctx context.Context, marathon *client.Client, f
 					task:          t.ID,
 					version:       t.Version,
 					isHealthy:     t.State == core.TaskRunning && hasPassed,
-					isFailing:     hasFailed,
 					isUnreachable: t.State == core.TaskUnreachable,
 					volumes:       t.LocalVolumes,
 				})
@@ -230,7 +227,6 @@ func (m *marathonState) readPods(ctx context.Context, marathon *client.Client) e
 						task:          c.ContainerID,
 						version:       version,
 						isHealthy:     i.Status == "STABLE",
-						isFailing:     i.Status == "DEGRADED",
 						isUnreachable: c.Status == core.TaskUnreachable,
 						volumes:       i.LocalVolumes,
 					})
