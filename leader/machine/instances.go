@@ -137,9 +137,11 @@ func (m *Machine) stopInstance(i *core.Instance, reason string, permanent bool) 
 		goal = core.GoalStopped
 	}
 
-	// A replaced instance may be kept for a stale gateway, which must not undo a kill that has already been decided for another reason.
-	isBeingKilled := i.Condition == core.Running && i.KillReason != ""
-	if isBeingKilled && !permanent {
+	// A replaced instance may be kept for a stale gateway, which must not undo a kill that a user has already requested, or that the
+	// loss of a bound instance's target has caused. Other reasons are replaced, because the planner recognizes the instances that an
+	// upgrade has stopped by their reason, and an upgrade stops the unhealthy ones first.
+	hasOtherCause := i.KillReason == core.KilledByUser || i.KillReason == core.KilledWithTarget
+	if i.Condition == core.Running && hasOtherCause && !permanent {
 		reason = i.KillReason
 	}
 

@@ -9,6 +9,7 @@ import (
 	"stadion/core"
 	"stadion/core/ordered"
 	"stadion/core/state"
+	"stadion/deployments"
 	"stadion/offers"
 )
 
@@ -58,6 +59,19 @@ func (r *rig) resident(text string) core.InstanceID {
 	r.sendOffers(r.dbOffer("a", id))
 	r.status(id, "TASK_RUNNING")
 	return id
+}
+
+// The planner prefers the volume of an instance that an upgrade has stopped to the outdated volumes that scaling has left behind.
+func TestUpgradeClaimsAnUnhealthyResidentInstance(t *testing.T) {
+	r := newRig(t)
+	id := r.resident(db)
+	unhealthy := r.get(id).Clone()
+	unhealthy.KillReason = core.KilledUnhealthy
+
+	r.m.stopInstance(unhealthy, deployments.KilledForUpgrade, false)
+	if reason := r.get(id).KillReason; reason != deployments.KilledForUpgrade {
+		t.Errorf("the kill reason is %q, want that of the upgrade", reason)
+	}
 }
 
 // TestRollbackDuringKillKeepsVolumes checks that an instance keeps its volumes if its deletion or scale-down is reverted before
