@@ -27,7 +27,7 @@ func TestCopyKeepsItsEntries(t *testing.T) {
 		}
 		previous, _ := Put(&m, key, step)
 		if previous != current[key] {
-			t.Fatalf("Set(%q) returned %d, want %d", key, previous, current[key])
+			t.Fatalf("Put(%q) returned %d, want %d", key, previous, current[key])
 		}
 		current[key] = step
 	}
