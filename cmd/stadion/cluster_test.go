@@ -29,6 +29,9 @@ func TestMain(m *testing.M) {
 	if os.Getenv(beMain) != "" {
 		main()
 	}
+
+	// The servers tune their garbage collection only if GOGC is not set, and "make test" sets it.
+	_ = os.Unsetenv("GOGC")
 	os.Exit(m.Run())
 }
 

@@ -54,12 +54,15 @@ func TestEveryFlagAcceptsHyphensAndUnderscores(t *testing.T) {
 		})
 	}
 	for _, c := range flags.Commands {
+		// The parser stops at the first unknown flag, so it reaches --help only if it has accepted all of them.
+		var args []string
 		for _, f := range c.Flags() {
 			for _, name := range spellings(f.Name) {
-				if _, err := c.Parse([]string{"--" + name + "=" + f.Default, "--help"}, nil); !errors.Is(err, flags.ErrHelp) {
-					t.Errorf("stadion %s --%s: %v", c.Name, name, err)
-				}
+				args = append(args, "--"+name+"="+f.Default)
 			}
+		}
+		if _, err := c.Parse(append(args, "--help"), nil); !errors.Is(err, flags.ErrHelp) {
+			t.Errorf("stadion %s: %v", c.Name, err)
 		}
 	}
 	if directEtcdCommand([]string{"backup", "--etcd-endpoints=a:1", "file"}) == nil {

@@ -47,6 +47,7 @@ func checkOwnFields(t *testing.T, command Command) {
 		operand = "operand"
 	}
 	withoutField := []string{"mesos_leader_ui_url", "zk_session_timeout"} // The server only reports their values.
+	unchanged := mustParse(t, command, operand)
 	for _, f := range command.Flags() {
 		if f.Support == NoEffect || slices.Contains(withoutField, f.Name) {
 			continue
@@ -65,7 +66,6 @@ func checkOwnFields(t *testing.T, command Command) {
 				other.assign("4321")
 			}
 		}
-		unchanged := mustParse(t, command, operand)
 		unchanged.Kubernetes.Log = changed.Kubernetes.Log
 		if reflect.DeepEqual(changed.Settings, unchanged.Settings) {
 			t.Errorf("--%s changes no field", f.Name)
