@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/core/state"
 	"stadion/leader/store/etcdtest"
 )
@@ -307,8 +308,8 @@ func TestBackupKeepsUnknownData(t *testing.T) { // UP4, F14
 		t.Fatal(err)
 	}
 	for _, key := range []string{"/marathon/v1/specs/x", "/marathon/v1/foreign/key"} {
-		have, _ := to.data.Get(key)
-		want, _ := m.data.Get(key)
+		have, _ := ordered.Get(&to.data, key)
+		want, _ := ordered.Get(&m.data, key)
 		if !bytes.Equal(have, want) {
 			t.Errorf("%s: %q, want %q", key, have, want)
 		}

@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/leader/store/etcdtest"
 )
 
@@ -352,7 +353,7 @@ func TestCompactionIsDueAfterWrites(t *testing.T) {
 
 // storedValue returns the stored value of a key.
 func storedValue(m *Memory, key string) string {
-	v, _ := m.data.Get("/marathon/v1/" + key)
+	v, _ := ordered.Get(&m.data, "/marathon/v1/"+key)
 	return string(v)
 }
 
