@@ -85,7 +85,7 @@ func TestPrometheusSeesAppsAndFiresTheRules_Slow(t *testing.T) {
 	m.awaitOne(`marathon_stadion_app_instances_desired{app="/web"}`)
 }
 
-// startMonitored starts a cluster that has an old backup and a certificate that expires tomorrow.
+// startMonitored starts a cluster that has an old backup and a certificate in the last quarter of its lifetime.
 func startMonitored(t *testing.T) *monitored {
 	m := &monitored{run: &run{T: t}, backupDir: t.TempDir()}
 	m.placeBackup(30 * time.Hour)
@@ -103,7 +103,7 @@ func startMonitored(t *testing.T) *monitored {
 	harness.Await(t, limit, "a server leads", func() (bool, string) { return m.cluster.FindLeader() != nil, "" })
 	m.API = m.cluster.FindLeader().API
 
-	certificate := pkitest.New(t).Issue("web.example.com", 24*time.Hour)
+	certificate := pkitest.New(t).Issue("web.example.com", 30*time.Minute) // It has been valid for two hours.
 	m.gateway = m.cluster.StartGateway(t, "--https", m.cluster.NextAddress(), "--ssl_certs", certificate)
 	return m
 }
