@@ -75,9 +75,12 @@ func control(name string) string {
 // themselves.
 func (p *page) click(names ...string) {
 	p.t.Helper()
+
+	// The Back button can restore a page with its variables, and that page is no longer leaving.
+	const trackLeaving = `addEventListener("submit", s => window.leaving = !s.defaultPrevented),
+		addEventListener("pageshow", () => window.leaving = false)`
 	for _, name := range names {
-		p.until(`(e => e && (addEventListener("submit", s => window.leaving = !s.defaultPrevented), e.click(), true))(` +
-			control(name) + `)`)
+		p.until(`(e => e && (` + trackLeaving + `, e.click(), true))(` + control(name) + `)`)
 	}
 }
 
