@@ -136,7 +136,10 @@ class PatientSequence(Patient, Sequence):
 
 
 class PatientVariedSequence(Patient, VariedSequence):
-    pass
+    def __init__(self, *args):
+        super().__init__(*args)
+        # On a full cluster, the delay of an old instance's kill begins only after the wait for room.
+        self.patience += KILL_DELAY_SECONDS
 
 
 class ImpatientSequence(Impatient, Sequence):

@@ -48,6 +48,7 @@ class VariedSequence(Sequence):
         self.setup = SETUP | self.setup | {"agents": 1} | case["setup"]
         self.listens = self.setup["http"] or self.setup["readiness"]
         self.quiet += CHECK_SECONDS * self.listens
+        self.patience = PATIENCE_SECONDS
         self.hosts, self.versions, self.selector = {}, {}, selectors.DefaultSelector()
         self.warmed, self.flaked, self.stopped, self.is_over = set(), set(), 0, False
         for _ in range(self.setup["agents"]):
@@ -127,7 +128,7 @@ class VariedSequence(Sequence):
         return True
 
     def settle(self, seconds, is_pending=lambda: False):
-        """Also waits for PATIENCE_SECONDS while a deployment runs or a count is wrong."""
+        """Also waits for self.patience while a deployment runs or a count is wrong."""
         idle, is_patient = 0, False
         for _ in range(int(seconds) + 400):
             self.round += 1
@@ -135,7 +136,7 @@ class VariedSequence(Sequence):
             progress += [self.advance_task(task) for task in list(self.tasks.values())]
             if any(progress):
                 is_patient = False
-            elif idle >= max(seconds, PATIENCE_SECONDS * is_patient):
+            elif idle >= max(seconds, self.patience * is_patient):
                 if is_patient or self.is_complete():
                     return
                 is_patient = True
