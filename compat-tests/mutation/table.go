@@ -86,7 +86,7 @@ var durable = []mutation{
 	{"show the snapshot before the commit", "R13", "leader/loop/run.go",
 		"\tl.inFlight = c\n\tl.commits <- c\n", "\tl.snapshot.Store(c.snapshot)\n\tl.inFlight = c\n\tl.commits <- c\n", []string{loop}},
 	{"publish events before the commit", "R10", "leader/loop/run.go",
-		"\tl.inFlight = c\n\tl.commits <- c\n", "\tif l.cfg.Publisher != nil {\n\t\tl.cfg.Publisher.Publish(c.Seq, c.Events)\n\t}\n\tl.inFlight = c\n\tl.commits <- c\n", []string{loop}},
+		"\tl.inFlight = c\n\tl.commits <- c\n", "\tif l.cfg.Publisher != nil {\n\t\tl.cfg.Publisher.Publish(l.cfg.Term, c.Seq, c.Events)\n\t}\n\tl.inFlight = c\n\tl.commits <- c\n", []string{loop}},
 	{"answer before the snapshot shows it", "R11", "leader/loop/run.go",
 		"func (l *Loop) release(c *closedBatch) {\n\tl.snapshot.Store(c.snapshot)\n", "func (l *Loop) release(c *closedBatch) {\n\tdefer l.snapshot.Store(c.snapshot)\n", []string{loop}},
 	{"kill without asking the fence", "R8 F3", "leader/machine/batch.go",

@@ -53,7 +53,7 @@ type Caller interface{ Send([]offers.Call) }
 
 // Publisher receives the events of each batch. Publish must not wait for subscribers.
 type Publisher interface {
-	Publish(seq uint64, notices []core.Event)
+	Publish(term int64, seq uint64, notices []core.Event)
 }
 
 // Prober starts and stops health and readiness probes. Apply must not wait for the probes.

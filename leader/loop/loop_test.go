@@ -121,7 +121,7 @@ func (e *outputRecorder) add(format string, args ...any) {
 }
 
 func (e *outputRecorder) Send(calls []offers.Call) { e.add("calls %d", len(calls)) }
-func (e *outputRecorder) Publish(seq uint64, ns []core.Event) {
+func (e *outputRecorder) Publish(_ int64, seq uint64, ns []core.Event) {
 	e.add("notices %d of %d", len(ns), seq)
 }
 func (e *outputRecorder) Apply(ps []machine.Probe) { e.add("probes %d", len(ps)) }
@@ -264,7 +264,7 @@ func TestSnapshotPrecedesEvents(t *testing.T) {
 
 type publisher func(seq uint64)
 
-func (p publisher) Publish(seq uint64, _ []core.Event) { p(seq) }
+func (p publisher) Publish(_ int64, seq uint64, _ []core.Event) { p(seq) }
 
 // A command that is still in the inbox when the store becomes unavailable is rejected (R13).
 func TestQueuedCommandsAreRejectedDuringStoreOutage(t *testing.T) {

@@ -241,7 +241,7 @@ func (l *Loop) release(c *closedBatch) {
 		l.cfg.Secrets.Request(c.Secrets)
 	}
 	if len(c.Events) > 0 && l.cfg.Publisher != nil {
-		l.cfg.Publisher.Publish(c.Seq, c.Events)
+		l.cfg.Publisher.Publish(l.cfg.Term, c.Seq, c.Events)
 	}
 
 	l.cfg.Meter.Released(c.Batch, time.Since(c.closedAt))

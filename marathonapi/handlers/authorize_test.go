@@ -524,7 +524,7 @@ func TestEventsAreFiltered(t *testing.T) {
 		}
 		return p
 	}
-	s.Publish(18, []core.Event{
+	s.Publish(3, 18, []core.Event{
 		{Type: "scheduler_registered_event", At: start, Body: core.SchedulerRegistered{Master: "m"}},
 		{Type: "app_terminated_event", At: start, Spec: "/other/web", Body: core.AppTerminated{AppID: "/other/web"}},
 		{Type: "status_update_event", At: start, Spec: "/team/web", Body: core.StatusUpdated{AppID: "/team/web"}},

@@ -13,10 +13,10 @@ import (
 )
 
 // Publish passes the events of a batch to the event streams. It never waits for a subscriber.
-func (s *Server) Publish(seq uint64, batch []core.Event) {
-	term := int64(0)
+//
+// A new leader publishes its first batches before it serves the API, so their term can differ from that of the API's snapshot.
+func (s *Server) Publish(term int64, seq uint64, batch []core.Event) {
 	if snap := s.loop.Snapshot(); snap != nil {
-		term = snap.Term
 		s.samples.record(snap, core.NewTimestamp(s.now()))
 	}
 

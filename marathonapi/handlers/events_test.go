@@ -141,8 +141,8 @@ func testEvents(n int) []core.Event {
 func TestReplay(t *testing.T) {
 	s, _ := staticServer(populatedState(1, 0))
 	web := streamServer(t, s)
-	s.Publish(18, testEvents(2))
-	s.Publish(19, testEvents(1))
+	s.Publish(3, 18, testEvents(2))
+	s.Publish(3, 19, testEvents(1))
 	for _, c := range []struct {
 		last string
 		want []string // IDs before the stream's own attach event
@@ -166,7 +166,7 @@ func TestReplay(t *testing.T) {
 func TestReplayOfANewTerm(t *testing.T) {
 	s, _ := staticServer(populatedState(1, 0))
 	web := streamServer(t, s)
-	s.Publish(18, testEvents(2))
+	s.Publish(3, 18, testEvents(2))
 	for _, last := range []string{"2-17", "4-1", "nonsense", "3-"} {
 		l := listen(t, web, "", "Last-Event-ID", last)
 		if f := l.frame(); len(f) != 3 || f[0] != "id: 3-17" || f[1] != "event: scheduler_reregistered_event" ||
@@ -183,12 +183,28 @@ func TestReplayOfANewTerm(t *testing.T) {
 	}
 }
 
+// A new leader announces the inherited kills before it serves the API. A gateway that missed them would never catch up.
+func TestEventsBeforeTheAPIOpensAreReplayed(t *testing.T) {
+	st := populatedState(1, 0)
+	s, l := staticServer(st)
+	web := streamServer(t, s)
+
+	s.Publish(4, 1, testEvents(1))
+	l.snap = st.Snapshot(1, 4, start)
+	s.Publish(4, 2, testEvents(1))
+
+	stream := listen(t, web, "?event_type=app_terminated_event", "Last-Event-ID", "3-17")
+	if f := stream.frame(); len(f) != 3 || f[0] != "id: 4-1.1" {
+		t.Errorf("the stream starts with %q, want the first event of the new term", f)
+	}
+}
+
 // Event types that Marathon does not have are sent only to streams that request them by name.
 func TestEventsThatMarathonLacks(t *testing.T) {
 	s, _ := staticServer(populatedState(1, 0))
 	web := streamServer(t, s)
 	all, named := listen(t, web, ""), listen(t, web, "?event_type=new_event")
-	s.Publish(18, []core.Event{{Type: "new_event", At: start}, testEvents(1)[0]})
+	s.Publish(3, 18, []core.Event{{Type: "new_event", At: start}, testEvents(1)[0]})
 	if kinds, _ := all.until("app_terminated_event"); slices.Contains(kinds, "new_event") {
 		t.Errorf("a stream without event_type got %v", kinds)
 	}
@@ -233,7 +249,7 @@ func TestStreamLimit(t *testing.T) {
 	if c := listen(t, web, ""); c.res.StatusCode != 503 {
 		t.Errorf("third stream: %d", c.res.StatusCode)
 	}
-	s.Publish(2, testEvents(1))
+	s.Publish(1, 2, testEvents(1))
 	a.until("app_terminated_event")
 }
 

@@ -52,7 +52,7 @@ type rig struct {
 // loop.
 type latePublisher struct{ s *Server }
 
-func (l *latePublisher) Publish(seq uint64, n []core.Event) { l.s.Publish(seq, n) }
+func (l *latePublisher) Publish(term int64, seq uint64, n []core.Event) { l.s.Publish(term, seq, n) }
 
 func newRig(t *testing.T, cfg Config, change func(*machine.Config)) *rig {
 	t.Helper()

@@ -182,9 +182,9 @@ type failpointPublisher struct {
 	*failpoint
 }
 
-func (p failpointPublisher) Publish(seq uint64, events []core.Event) {
+func (p failpointPublisher) Publish(term int64, seq uint64, events []core.Event) {
 	p.hit("before the events")
-	p.next.Publish(seq, events)
+	p.next.Publish(term, seq, events)
 }
 
 // failpointKV adds failpoints to the etcd client.

@@ -159,9 +159,9 @@ func (f *frontend) stopLeading() {
 }
 
 // Publish passes the events of a batch to the event streams, the metrics, the debug log and the job notifier.
-func (f *frontend) Publish(seq uint64, events []core.Event) {
+func (f *frontend) Publish(term int64, seq uint64, events []core.Event) {
 	start := time.Now()
-	f.api.Publish(seq, events)
+	f.api.Publish(term, seq, events)
 	meter{registry: f.metrics}.recordPublished(events, time.Since(start))
 	debugLog{f.log}.logPublished(events)
 	chronos.NotifyOwners(f.notifier, events)
