@@ -271,13 +271,14 @@ func (c *converger) checkSpecs(ctx context.Context, m *marathonState) (problems 
 // Marathon may keep for minutes, do no harm.
 func (c *converger) isNoWorse(it item, spec *marathonSpec) bool {
 	missing := spec.desired
-	proven, wasDegraded := c.plan.proven[it]
+	counts, wasDegraded := c.plan.health[it]
+	expected := counts.available
 	if time.Since(c.checkedAt[it]) < lapsedTimeout {
 		// Stadion's checks may have been at fault, so the app gets time to show in Marathon that its lapsed instances were serving.
-		proven += c.plan.lapsed[it]
+		expected += counts.lapsed
 	}
 	if wasDegraded {
-		missing = min(missing, proven)
+		missing = min(missing, expected)
 	}
 
 	for _, i := range spec.instances {

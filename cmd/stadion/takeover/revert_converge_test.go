@@ -91,7 +91,7 @@ func newTestReverter(t *testing.T, m http.RoundTripper, before, after string) *r
 	}
 	r := &record{Phase: phaseReverting, Version: core.CompatNewest}
 	plan := planForApp(t, r, before, after)
-	clear(plan.proven) // The app was healthy under Stadion.
+	clear(plan.health) // The app was healthy under Stadion.
 	return &reverter{RevertOptions: RevertOptions{Store: store.NewMemory().Open(store.Options{}), Out: io.Discard},
 		record: r, marathon: marathon, plan: plan}
 }

@@ -270,7 +270,7 @@ func TestRevertRepairsADoubleLaunch(t *testing.T) {
 func TestRevertWaitsUntilADegradedAppIsNoWorse(t *testing.T) {
 	const stuck = `{"id":"new","affectedApps":["/a"]}`
 	for name, test := range map[string]struct {
-		proven             int
+		available          int
 		tasks, deployments string
 		isDone             bool
 	}{
@@ -282,7 +282,7 @@ func TestRevertWaitsUntilADegradedAppIsNoWorse(t *testing.T) {
 	} {
 		m := &fakeMarathon{app: newRelease + `,"tasks":[` + test.tasks + "]", version: 3, deployments: test.deployments}
 		rv := newTestReverter(t, m, oldRelease, newRelease)
-		rv.plan.proven[item{kindApp, "/a"}] = test.proven
+		rv.plan.health[item{kindApp, "/a"}] = healthCounts{available: test.available}
 		rv.plan.known.Tasks["inherited"] = true
 
 		waiting, _ := runRounds(t, rv, stalledRounds+2)
@@ -319,8 +319,14 @@ func TestAppThatHasBecomeUnhealthyIsDegraded(t *testing.T) {
 		s.SetLastAlive(i.ID, isAlive)
 
 		plan := planForEstate(s)
-		if lapsed := plan.lapsed[item{kindApp, "/0"}]; (len(plan.degraded) == 0) != isAlive || (lapsed == 0) != isAlive {
+		if lapsed := plan.health[item{kindApp, "/0"}].lapsed; (len(plan.degraded) == 0) != isAlive || (lapsed == 0) != isAlive {
 			t.Errorf("with the last health result %t, %d instances have lapsed, and %q are degraded", isAlive, lapsed, plan.degraded)
+		}
+
+		var printed strings.Builder
+		plan.print(&printed)
+		if announcesWait := strings.Contains(printed.String(), "up to 5 minutes"); announcesWait == isAlive {
+			t.Errorf("with the last health result %t, the plan is:\n%s", isAlive, &printed)
 		}
 	}
 }
@@ -343,7 +349,7 @@ func TestRevertGivesALapsedAppTimeToBecomeHealthy(t *testing.T) {
 	} {
 		it := item{kindApp, "/a"}
 		rv := newTestReverter(t, &fakeMarathon{app: checked + `,"tasks":[` + test.tasks + "]", version: 3}, oldRelease, checked)
-		rv.plan.proven[it], rv.plan.lapsed[it] = 0, 1
+		rv.plan.health[it] = healthCounts{lapsed: 1}
 
 		c := newConverger(rv)
 		_, _ = c.runRound(t.Context()) // The first round only finds that Marathon has the change.

@@ -141,8 +141,14 @@ type revertPlan struct {
 	isInTheWay     map[item]bool // the deleted items whose ID or service port another app needs
 	isChanged      map[item]bool // the elements of changes
 	shrunkCounts   map[item]int  // the number of lines in shrunk for each app or pod
-	proven         map[item]int  // the number of available instances of the apps and pods in degraded and unfinished
-	lapsed         map[item]int  // the number of their further instances that had been available and only failed Stadion's checks
+
+	health map[item]healthCounts // has only the apps and pods in degraded and unfinished
+}
+
+// healthCounts counts the instances of an app or pod that were running under Stadion and were not in a crash loop.
+type healthCounts struct {
+	available int // instances that passed their checks
+	lapsed    int // instances that had been available, but had begun to fail Stadion's checks
 }
 
 // item identifies an app, a pod or a group.
@@ -178,8 +184,7 @@ func newRevertPlan(known baseline, before, wanted map[item]core.RunSpec) *revert
 		isInTheWay:   map[item]bool{},
 		isChanged:    map[item]bool{},
 		shrunkCounts: map[item]int{},
-		proven:       map[item]int{},
-		lapsed:       map[item]int{},
+		health:       map[item]healthCounts{},
 		usedVolumes:  map[item][]string{},
 	}
 }
@@ -306,7 +311,7 @@ func (p *revertPlan) addChanges(v *state.View, r *record) {
 			p.droppedCanaries = append(p.droppedCanaries, it.String())
 		} else if _, isDeploying := v.HolderOf(it.id); isDeploying {
 			p.unfinished = append(p.unfinished, it.String())
-			p.proven[it] = spec.InstanceCount()
+			p.health[it] = healthCounts{available: spec.InstanceCount()}
 		}
 
 		// Marathon has no canaries, so it would put an unpromoted version on every instance.
@@ -319,9 +324,9 @@ func (p *revertPlan) addChanges(v *state.View, r *record) {
 			p.addShrunkReservations(v, it)
 		}
 
-		if proven, lapsed := countStable(v, it.id, r.PlannedAt); proven < spec.InstanceCount() {
-			p.proven[it], p.lapsed[it] = proven, lapsed
-			p.degraded = append(p.degraded, fmt.Sprintf("%s: %d of %d instances", it, proven, spec.InstanceCount()))
+		if counts := countByHealth(v, it.id, r.PlannedAt); counts.available < spec.InstanceCount() {
+			p.health[it] = counts
+			p.degraded = append(p.degraded, fmt.Sprintf("%s: %d of %d instances", it, counts.available, spec.InstanceCount()))
 		}
 	}
 }
@@ -337,13 +342,22 @@ func (p *revertPlan) isDeleted(it item) bool {
 
 // isDegraded reports whether an app or pod lacked healthy instances or had an unfinished deployment under Stadion.
 func (p *revertPlan) isDegraded(it item) bool {
-	_, isDegraded := p.proven[it]
+	_, isDegraded := p.health[it]
 	return isDegraded
 }
 
-// countStable counts the running instances of an app or pod that are not in a crash loop. The proven ones pass their checks,
-// and the lapsed ones did so earlier.
-func countStable(v *state.View, id core.PathID, now core.Timestamp) (proven, lapsed int) {
+// hasLapsedInstances reports whether an instance of a degraded app or pod is running, but has begun to fail Stadion's checks.
+func (p *revertPlan) hasLapsedInstances() bool {
+	for _, counts := range p.health {
+		if counts.lapsed > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// countByHealth counts the running instances of an app or pod that are not in a crash loop.
+func countByHealth(v *state.View, id core.PathID, now core.Timestamp) (counts healthCounts) {
 	// The servers may have stopped a moment ago, so the absence of a recent crash does not show that a loop has ended.
 	const unobservedMs = 60_000
 	classifier := explain.NewClassifier(v, &offers.Config{}, id, now-unobservedMs)
@@ -355,12 +369,12 @@ func countStable(v *state.View, id core.PathID, now core.Timestamp) (proven, lap
 
 		switch observed.AvailabilityOf(v, i) {
 		case core.Available:
-			proven++
+			counts.available++
 		case core.Lapsed:
-			lapsed++
+			counts.lapsed++
 		}
 	}
-	return proven, lapsed
+	return counts
 }
 
 // findTerminatedTasks returns the tasks that were in the baseline and have terminated since, or nil if there are none.

@@ -42,7 +42,13 @@ func (p *revertPlan) printSummary(out io.Writer) {
 	printExamples(out, "Definitions that will be reapplied", changed)
 	printExamples(out, "Definitions that will be deleted again", deleted)
 	printExamples(out, "Apps that get the Docker parameter dns, and resolve names only on agents with a gateway", p.callers)
-	printExamples(out, "Apps and pods that already lack healthy instances, and need not recover", p.degraded)
+
+	advice := []string{"The revert can finish although these do not recover, so check them afterwards."}
+	if p.hasLapsedInstances() {
+		advice = append(advice, fmt.Sprintf("It waits up to %.0f minutes for those whose running instances have begun to fail their checks.",
+			lapsedTimeout.Minutes()))
+	}
+	printExamples(out, "Apps and pods that already lack healthy instances", p.degraded, advice...)
 }
 
 // printWarnings lists the consequences that may need preparation.
