@@ -16,7 +16,7 @@ import (
 //
 // A new leader publishes its first batches before it serves the API, so their term can differ from that of the API's snapshot.
 func (s *Server) Publish(term int64, seq uint64, batch []core.Event) {
-	if snap := s.loop.Snapshot(); snap != nil {
+	if snap := s.loop.Snapshot(); snap != nil && snap.Term == term {
 		s.samples.record(snap, core.NewTimestamp(s.now()))
 	}
 
