@@ -13,18 +13,14 @@ import (
 // TestProxyIsDecidedForEveryClient finds the clients that would use the proxy of the environment by default. Tests on loopback
 // cannot find them, because no proxy applies to loopback. Package envproxy has the rule.
 func TestProxyIsDecidedForEveryClient(t *testing.T) {
-	// A regular expression with these alternatives needs seconds for all files.
 	readers := []string{"http.DefaultClient", "http.DefaultTransport", "http.ProxyFromEnvironment", "http.Get(", "http.Head(", "http.Post(",
 		"clientv3.New(", "client.New(", "BuildConfigFromFlags", "api.DefaultConfig("}
-	readsEnvironment := func(source []byte) bool {
-		return slices.ContainsFunc(readers, func(reader string) bool { return bytes.Contains(source, []byte(reader)) })
-	}
 	optsOut := regexp.MustCompile(`envproxy\.Never|grpc\.WithNoProxy|IsInCluster: +true`)
 	outside := []string{"cmd/stadion/cli/contexts.go", "marathonapi/controllers/autoscale/queries.go",
 		"leader/secrets/vault.go", "leader/store/etcdtest/etcd.go",
 		"marathonapi/metrics/report.go", "marathonapi/sso/provider.go", "offers/fetch/fetch.go", "offers/minimesos/agent/docker.go",
 		"cmd/stadion/relay/set.go"}
-	comments := regexp.MustCompile(`(?m)^\s*//.*`)
+
 	root := os.DirFS("../..")
 	err := fs.WalkDir(root, ".", func(name string, _ fs.DirEntry, _ error) error {
 		if slices.Contains([]string{".ci", "bin", "compat-tests"}, name) {
@@ -33,12 +29,9 @@ func TestProxyIsDecidedForEveryClient(t *testing.T) {
 		if !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
 			return nil
 		}
+
 		source, err := fs.ReadFile(root, name)
-		source = bytes.ReplaceAll(source, []byte("v3client.New("), nil) // This client calls an embedded etcd without a connection.
-		if readsEnvironment(source) {
-			source = comments.ReplaceAll(source, nil)
-		}
-		usesProxy := readsEnvironment(source) && !optsOut.Match(source)
+		usesProxy := mentionsAny(source, readers) && !optsOut.Match(source)
 		if usesProxy != slices.Contains(outside, name) {
 			t.Errorf("%s uses the proxy of the environment: %t, want %t", name, usesProxy, !usesProxy)
 		}
@@ -47,4 +40,21 @@ func TestProxyIsDecidedForEveryClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// mentionsAny reports whether a word that starts with one of the prefixes occurs outside the comment lines of source.
+func mentionsAny(source []byte, prefixes []string) bool {
+	for line := range bytes.Lines(source) {
+		if bytes.HasPrefix(bytes.TrimSpace(line), []byte("//")) {
+			continue
+		}
+
+		for _, prefix := range prefixes {
+			// The regular expression alone would need seconds for all files.
+			if bytes.Contains(line, []byte(prefix)) && regexp.MustCompile(`\b`+regexp.QuoteMeta(prefix)).Match(line) {
+				return true
+			}
+		}
+	}
+	return false
 }
