@@ -1,7 +1,7 @@
 // Package ordered provides sorted maps and sets that can be copied in constant time, and a queue without duplicates.
 //
 // The maps and sets are thin wrappers around tidwall/btree. Go compiles all methods of a generic type again for each type
-// argument, in every package that can reach the type. With the 70 maps of state.View, that took a second in each of 45 packages.
+// argument, in every package that can reach the type. state.View has dozens of maps, and dozens of packages reach it.
 // Map therefore has functions instead of methods, and hides the generic B-tree; see untyped.go.
 package ordered
 
