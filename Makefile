@@ -17,18 +17,15 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off -gcflags=all=-dwarf=false
 
 # "make test" leaves out the simulations and E2E_PACKAGES, which start etcd, run the emulator or replay recordings. Of the black-box
-# tests, it runs only QUICK_BLACK_BOX, without the random faults of TestCluster. "make test-e2e" runs E2E_PACKAGES and the other
-# black-box tests.
+# tests, it runs only QUICK_BLACK_BOX. "make test-e2e" runs E2E_PACKAGES and the other black-box tests.
 SIMULATIONS     = stadion/leader/machine/explorer stadion/leader/simulation
 E2E_PACKAGES    = $(addprefix stadion/,leader/election marathonapi/jobs cmd/stadion/member cmd/stadion/installation leader/store \
 	marathonapi/gateway offers/minimesos offers/minimesos/agent)
 QUICK_BLACK_BOX = $(addprefix stadion/compat-tests/,cluster scenarios)
 
-# A test whose name ends in _Slow runs only in "make test-long". Packages compile in parallel anyway, and the compiler needs less CPU
-# time with one thread and no garbage collection below 1.5 GiB. The go command and the unit tests also collect garbage less often.
-# The black-box tests keep the default, because GOGC would turn off the server's own tuning.
-GO_TEST   = $(GO) test -toolexec 'env GOGC=off GOMEMLIMIT=1500MiB GOMAXPROCS=1' -skip _Slow -timeout 30m
-UNIT_TEST = GOGC=400 $(GO_TEST)
+# A test whose name ends in _Slow runs only in "make test-long". Packages compile in parallel anyway, and the compiler needs
+# less CPU time with one thread and no garbage collection below 1.5 GiB. The tests keep the defaults, because some measure memory.
+GO_TEST = $(GO) test -toolexec 'env GOGC=off GOMEMLIMIT=1500MiB GOMAXPROCS=1' -skip _Slow -timeout 30m
 
 .PHONY: run help build install release image check-clients docs test-unit test test-simulation test-e2e test-long compat lint vulncheck bench clean FORCE
 
@@ -75,14 +72,14 @@ docs: ## Regenerate the reference pages of the manual and the chart's list of fl
 	$(GO) test ./cmd/stadion -run 'TestReferencePagesAreCurrent|TestChartKnowsAllFlags' -rewrite
 
 test-unit: ## Run the unit tests of the scheduling logic
-	$(UNIT_TEST) ./core ./core/calendar ./marathonapi/explain ./core/fair ./leader/machine ./core/state \
+	$(GO_TEST) ./core ./core/calendar ./marathonapi/explain ./core/fair ./leader/machine ./core/state \
 		./deployments ./offers ./offers/queue ./marathonapi/definitions ./leader/jobrunner
 
 # The unit tests use the same flags in both targets, so that "go test" reuses their cached results. Its cache
 # does not know that the black-box tests depend on the binary, hence -count=1. Many packages mostly wait, hence -p.
 test: test-unit build ## Run the quick tests, including a deployment and a failover with the binary; needs only Go
-	$(UNIT_TEST) -p 4 $$($(GO) list -find ./... | grep -vxF $(addprefix -e ,$(SIMULATIONS) $(E2E_PACKAGES)))
-	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO_TEST) -count=1 -p 4 -skip '_Slow|^TestCluster$$' $(QUICK_BLACK_BOX)
+	$(GO_TEST) -p 4 $$($(GO) list -find ./... | grep -vxF $(addprefix -e ,$(SIMULATIONS) $(E2E_PACKAGES)))
+	cd compat-tests && STADION_BINARY=$(CURDIR)/bin/stadion $(GO_TEST) -count=1 -p 4 $(QUICK_BLACK_BOX)
 
 test-simulation: ## Run the fault simulation, the explorer of releases and the statistical tests; needs only Go
 	$(GO_TEST) ./deployments -statistical

@@ -29,9 +29,6 @@ func TestMain(m *testing.M) {
 	if os.Getenv(beMain) != "" {
 		main()
 	}
-
-	// The servers tune their garbage collection only if GOGC is not set, and "make test" sets it.
-	_ = os.Unsetenv("GOGC")
 	os.Exit(m.Run())
 }
 
