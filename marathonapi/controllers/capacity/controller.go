@@ -186,11 +186,6 @@ func (c *Controller) runRound(ctx context.Context) time.Duration {
 	cluster, r := c.evaluate(ctx, rules, agents)
 	duration := c.cfg.Now().Sub(start)
 
-	// The evaluation of a large cluster can outlast the term, and its events would then displace those of the next term.
-	if ctx.Err() != nil {
-		return minInterval
-	}
-
 	// Store the result first, because the receivers of the event and the webhook may read the report immediately.
 	c.storeResult(r)
 	c.publishChanges(cluster, r.report.Signals)

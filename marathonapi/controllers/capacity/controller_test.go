@@ -1,7 +1,6 @@
 package capacity
 
 import (
-	"context"
 	"errors"
 	"slices"
 	"strconv"
@@ -235,23 +234,5 @@ func TestRecordedLaunchesAreLimited(t *testing.T) {
 	}
 	if got := len(c.takeLaunches()); got != maxRecordedLaunches {
 		t.Errorf("takeLaunches returned %d agents, want %d", got, maxRecordedLaunches)
-	}
-}
-
-// An event of a finished term would make the event hub discard the events of the next term.
-func TestRoundThatOutlastsItsTermPublishesNothing(t *testing.T) {
-	r := newRig(t, "m: {minSize: 4}")
-	r.addBusyAgent("m", 4)
-	r.runFor(idleAfter)
-	r.checkSignals("up 3")
-
-	r.events = nil
-	r.setRules("m: {minSize: 5}")
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-
-	r.controller.runRound(ctx)
-	if len(r.events) > 0 {
-		t.Errorf("the controller published %+v after the end of its term", r.events)
 	}
 }
