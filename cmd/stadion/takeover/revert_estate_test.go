@@ -325,8 +325,10 @@ func TestAppThatHasBecomeUnhealthyIsDegraded(t *testing.T) {
 
 		var printed strings.Builder
 		plan.print(&printed)
-		if announcesWait := strings.Contains(printed.String(), "up to 5 minutes"); announcesWait == isAlive {
-			t.Errorf("with the last health result %t, the plan is:\n%s", isAlive, &printed)
+		for _, announcement := range []string{"0 of 1 instances, and 1 with failing checks", "up to 5 minutes"} {
+			if strings.Contains(printed.String(), announcement) == isAlive {
+				t.Errorf("with the last health result %t, the plan is:\n%s", isAlive, &printed)
+			}
 		}
 	}
 }

@@ -325,10 +325,20 @@ func (p *revertPlan) addChanges(v *state.View, r *record) {
 		}
 
 		if counts := countByHealth(v, it.id, r.PlannedAt); counts.available < spec.InstanceCount() {
-			p.health[it] = counts
-			p.degraded = append(p.degraded, fmt.Sprintf("%s: %d of %d instances", it, counts.available, spec.InstanceCount()))
+			p.addDegraded(it, counts, spec.InstanceCount())
 		}
 	}
+}
+
+// addDegraded adds an app or pod that lacks available instances under Stadion.
+func (p *revertPlan) addDegraded(it item, counts healthCounts, desired int) {
+	line := fmt.Sprintf("%s: %d of %d instances", it, counts.available, desired)
+	if counts.lapsed > 0 {
+		line += fmt.Sprintf(", and %d with failing checks", counts.lapsed)
+	}
+
+	p.health[it] = counts
+	p.degraded = append(p.degraded, line)
 }
 
 // isDeleted reports whether Stadion no longer has an app, pod or group.

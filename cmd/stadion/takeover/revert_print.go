@@ -45,7 +45,7 @@ func (p *revertPlan) printSummary(out io.Writer) {
 
 	advice := []string{"The revert can finish although these do not recover, so check them afterwards."}
 	if p.hasLapsedInstances() {
-		advice = append(advice, fmt.Sprintf("It waits up to %.0f minutes for those whose running instances have begun to fail their checks.",
+		advice = append(advice, fmt.Sprintf("It waits up to %.0f minutes for instances with failing checks, which may still serve.",
 			lapsedTimeout.Minutes()))
 	}
 	printExamples(out, "Apps and pods that already lack healthy instances", p.degraded, advice...)
