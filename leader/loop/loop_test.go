@@ -121,8 +121,8 @@ func (e *outputRecorder) add(format string, args ...any) {
 }
 
 func (e *outputRecorder) Send(calls []offers.Call) { e.add("calls %d", len(calls)) }
-func (e *outputRecorder) Publish(_ int64, seq uint64, ns []core.Event) {
-	e.add("notices %d of %d", len(ns), seq)
+func (e *outputRecorder) Publish(term int64, seq uint64, ns []core.Event) {
+	e.add("notices %d of %d in term %d", len(ns), seq, term)
 }
 func (e *outputRecorder) Apply(ps []machine.Probe) { e.add("probes %d", len(ps)) }
 func (e *outputRecorder) seen() (out []string) {
@@ -243,7 +243,7 @@ func TestNoOutputBeforeCommit(t *testing.T) { // design 2.3, R1, R11, D-14: no l
 	}
 	await(t, "the second batch", func() bool { return b.Snapshot().Seq == 13 })
 	await(t, "its call", func() bool { return len(b.output.seen()) == 2 })
-	if got := b.output.seen(); got[0] != "notices 1 of 12" || got[1] != "calls 1" {
+	if got := b.output.seen(); got[0] != "notices 1 of 12 in term 7" || got[1] != "calls 1" {
 		t.Errorf("released %v", got)
 	}
 }
