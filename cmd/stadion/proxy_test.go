@@ -14,7 +14,7 @@ import (
 // cannot find them, because no proxy applies to loopback. Package envproxy has the rule.
 func TestProxyIsDecidedForEveryClient(t *testing.T) {
 	readers := []string{"http.DefaultClient", "http.DefaultTransport", "http.ProxyFromEnvironment", "http.Get(", "http.Head(", "http.Post(",
-		"clientv3.New(", "client.New(", "BuildConfigFromFlags", "api.DefaultConfig("}
+		"clientv3.New(", " client.New(", "(client.New(", "BuildConfigFromFlags", "api.DefaultConfig("}
 	optsOut := regexp.MustCompile(`envproxy\.Never|grpc\.WithNoProxy|IsInCluster: +true`)
 	outside := []string{"cmd/stadion/cli/contexts.go", "marathonapi/controllers/autoscale/queries.go",
 		"leader/secrets/vault.go", "leader/store/etcdtest/etcd.go",
@@ -42,16 +42,16 @@ func TestProxyIsDecidedForEveryClient(t *testing.T) {
 	}
 }
 
-// mentionsAny reports whether a word that starts with one of the prefixes occurs outside the comment lines of source.
-func mentionsAny(source []byte, prefixes []string) bool {
+// mentionsAny reports whether one of the parts occurs outside the comment lines of source. A regular expression would need
+// seconds for all files.
+func mentionsAny(source []byte, parts []string) bool {
 	for line := range bytes.Lines(source) {
 		if bytes.HasPrefix(bytes.TrimSpace(line), []byte("//")) {
 			continue
 		}
 
-		for _, prefix := range prefixes {
-			// The regular expression alone would need seconds for all files.
-			if bytes.Contains(line, []byte(prefix)) && regexp.MustCompile(`\b`+regexp.QuoteMeta(prefix)).Match(line) {
+		for _, part := range parts {
+			if bytes.Contains(line, []byte(part)) {
 				return true
 			}
 		}
