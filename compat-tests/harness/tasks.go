@@ -93,15 +93,19 @@ func hasOpenFileUnder(procDir, dir string) bool {
 }
 
 // readCommandAndEnv reads the arguments and the environment of a process. Both are empty during an exec, which can happen at any
-// time, even after the task was reported as running, so program retries in that case. It returns false for zombies,
+// time, even after the task was reported as running, so it retries in that case. It returns false for zombies,
 // kernel threads, processes that have exited and processes of other users.
 func readCommandAndEnv(procDir string) (command, environ []byte, ok bool) {
 	for {
+		// This comes first, because it rules out most processes with one system call.
+		if _, err := os.Readlink(procDir + "exe"); err != nil {
+			return nil, nil, false
+		}
+
 		before := execAddresses(procDir)
-		var errs [3]error
+		var errs [2]error
 		command, errs[0] = os.ReadFile(procDir + "cmdline")
 		environ, errs[1] = os.ReadFile(procDir + "environ")
-		_, errs[2] = os.Readlink(procDir + "exe")
 		if errors.Join(errs[:]...) != nil {
 			return nil, nil, false
 		}
