@@ -199,14 +199,14 @@ func TestEventsBeforeTheAPIOpensAreReplayed(t *testing.T) {
 	}
 }
 
-// Until a new leader serves the API, the API's snapshot is empty or old, and would appear as an outage in the cluster's chart.
+// Until a new leader serves the API, the API's snapshot is empty, and would appear as an outage in the cluster's chart.
 func TestEventsBeforeTheAPIOpensRecordNoSample(t *testing.T) {
 	st := populatedState(1, 0)
 	s, l := staticServer(st)
 
 	s.Publish(4, 1, testEvents(1))
 	if len(s.samples.list) != 0 {
-		t.Errorf("the snapshot of the previous term was recorded as %+v", s.samples.list)
+		t.Errorf("the snapshot of another term was recorded as %+v", s.samples.list)
 	}
 
 	l.snap = st.Snapshot(1, 4, start)

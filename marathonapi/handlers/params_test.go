@@ -34,8 +34,9 @@ func stateWithDeployment() (*Server, *staticLoop) {
 
 // A dry run changes nothing on any route. The route either supports it or rejects the request.
 func TestNoChangeIgnoresDryRun(t *testing.T) { // http-api.md 18
+	s, l := stateWithDeployment()
 	for path, route := range changeRoutes() {
-		s, l := stateWithDeployment()
+		l.commands = nil
 		method, path, _ := strings.Cut(path, " ")
 		w := send(s, method, path+"?dryRun=true", "")
 		if len(l.commands) != 0 {
@@ -51,6 +52,7 @@ func TestNoChangeIgnoresDryRun(t *testing.T) { // http-api.md 18
 // A safety parameter that is misspelled or is neither true nor false causes a rejection instead of being ignored.
 func TestInvalidSafetyParametersAreRejected(t *testing.T) {
 	refused := regexp.MustCompile(`Nothing was changed\.`)
+	s, l := stateWithDeployment()
 	for path, route := range changeRoutes() {
 		method, path, _ := strings.Cut(path, " ")
 		queries := []string{"dryRun=1", "dryRun", "dryRun=", "dryRun=yes", "dryRun=true%20", "dryrun=true",
@@ -72,7 +74,7 @@ func TestInvalidSafetyParametersAreRejected(t *testing.T) {
 				queries = append(queries, known+"=1", known+"=yes", known+"=true;x", known+"=true&"+known+"=false")
 			}
 		}
-		s, l := stateWithDeployment()
+
 		for _, q := range queries {
 			l.commands = nil
 			w := send(s, method, path+"?"+q, "")
@@ -97,16 +99,17 @@ func TestUnknownNameIsCorrected(t *testing.T) { // http-api.md 1.8
 
 // Parameters that existing Marathon clients send are still accepted (http-api.md 1.8).
 func TestParametersOfMarathonsClients(t *testing.T) {
+	s, l := stateWithDeployment()
 	for _, q := range []string{"force=True", "force=False", "force=false", "force=", "force", "partialUpdate=false",
 		"dryRun=false", "_=1589000000", "force=0", "force=1", "force=None", "forceUpdate=true",
 		"embed=x&Embed=y", "scale=2", "unknown=1", "force=true&force=true", "r=1", "v=2", "on=1"} {
-		s, l := stateWithDeployment()
+		l.commands = nil
 		if w := send(s, "PUT", "/v2/apps/group-0/app-0?"+q, `{"id":"/group-0/app-0","cmd":"true"}`); w.Code != 200 ||
 			len(l.commands) != 1 {
 			t.Errorf("query %s: response = %d %s, want 200 and one command", q, w.Code, w.Body)
 		}
 	}
-	s, _ := stateWithDeployment()
+
 	if w := send(s, "GET", "/v2/apps?dryRun=1&EMBED=x&Force=2", ""); w.Code != 200 {
 		t.Errorf("a read: %d %s", w.Code, w.Body)
 	}
