@@ -194,6 +194,9 @@ type Instance struct {
 	Tasks       []Task
 	Reservation *Reservation
 	KillReason  string // why Stadion is killing it; empty otherwise
+	// SpareSince is the time at which the spec first had all its instances without this stopped one, so that the data on its volumes
+	// may be outdated. It is 0 before that time and after the next launch.
+	SpareSince Timestamp
 	// BoundTo is the target task that was assigned at the last launch if the app is bound (see LabelBoundTo). Otherwise
 	// it is empty.
 	BoundTo TaskID
@@ -230,6 +233,7 @@ func (i *Instance) ResetLaunch() {
 	i.Healthy = HealthUnknown
 	i.ActiveSince = 0
 	i.KillReason = ""
+	i.SpareSince = 0
 	i.IsReady = false
 	i.AwaitsPorts = false
 	i.WasAvailable = false

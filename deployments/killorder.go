@@ -169,20 +169,31 @@ func volumeTime(i *core.Instance) uuid.Time {
 	return id.Time()
 }
 
-// SortForRestart sorts stopped instances in the order in which their volumes are used again. Those that an upgrade has
-// stopped come first, because the volumes that scaling left behind are out of date. Otherwise, the order is the reverse
-// of the kill order, so that scaling up and rolling back returns to the original volumes.
+// SortForRestart sorts stopped instances in the order in which their volumes are used again, with the most recent data first and
+// orphans last. Among instances that were needed equally long, those that an upgrade has stopped precede those that scaling has
+// removed. Otherwise, the order is the reverse of the kill order, so that scaling up and rolling back returns to the original volumes.
 func SortForRestart(stopped []*core.Instance, selection core.KillSelection) {
-	rank := func(i *core.Instance) int {
-		if i.KillReason == KilledForUpgrade && !i.IsOrphaned() {
-			return 0
-		}
-		return 1
-	}
+	neededUntil := func(i *core.Instance) core.Timestamp { return cmp.Or(i.SpareSince, math.MaxInt64) }
 
 	slices.SortStableFunc(stopped, func(a, b *core.Instance) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), compareVolumeAges(b, a, selection))
+		return cmp.Or(
+			trueFirst(!a.IsOrphaned(), !b.IsOrphaned()),
+			cmp.Compare(neededUntil(b), neededUntil(a)),
+			trueFirst(a.KillReason == KilledForUpgrade, b.KillReason == KilledForUpgrade),
+			compareVolumeAges(b, a, selection),
+		)
 	})
+}
+
+// trueFirst compares two conditions so that true sorts before false.
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
 }
 
 // KillOrder returns a copy of the instances, sorted in the order in which they would be stopped. The healthy function

@@ -352,6 +352,10 @@ func (m *Machine) scaleCheck(id core.PathID) {
 
 	action := core.Action{Kind: core.ActionScale, Spec: id, Pod: spec.IsPod(), Version: spec.SpecVersion()}
 	decision := deployments.ScaleCheck(desired, m.specView(action, nil))
+	if decision.Done {
+		m.markSpares(spec)
+	}
+
 	if until := m.specs.surplusKeptUntil[id]; m.now < until {
 		m.timers.setIfEarlier(timerSpec, string(id), until)
 		decision.Stop = nil

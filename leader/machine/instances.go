@@ -1,6 +1,8 @@
 package machine
 
 import (
+	"slices"
+
 	"stadion/core"
 	"stadion/deployments"
 )
@@ -22,8 +24,9 @@ func (m *Machine) scheduleInstances(spec core.RunSpec, n int) {
 
 	// A new instance would start on empty volumes, so a place is kept for each instance that is still stopping on its data.
 	if spec.IsResident() {
-		n -= m.restartStopped(spec, n)
-		n -= m.countStoppingResidents(spec.SpecID())
+		stopping, stoppingCurrent := m.countStoppingResidents(spec.SpecID())
+		n -= m.restartStopped(spec, n, stoppingCurrent)
+		n -= stopping
 	}
 
 	nextUUID := m.uuidGenerator(spec.InstanceCount())
@@ -64,20 +67,45 @@ func (m *Machine) uuidGenerator(instances int) func() string {
 }
 
 // countStoppingResidents returns the number of stopped instances of a spec that will be restarted on their volumes once
-// their tasks have terminated.
-func (m *Machine) countStoppingResidents(id core.PathID) (n int) {
+// their tasks have terminated, and how many of them have current data.
+func (m *Machine) countStoppingResidents(id core.PathID) (all, current int) {
 	for i := range m.state.InstancesOf(id) {
 		isStopping := i.Goal == core.GoalStopped && i.IsLaunched()
-		if isStopping && i.HoldsData() && !i.IsOrphaned() {
-			n++
+		if !isStopping || !i.HoldsData() || i.IsOrphaned() {
+			continue
+		}
+
+		all++
+		if hasCurrentData(i) {
+			current++
 		}
 	}
-	return n
+	return all, current
+}
+
+// hasCurrentData reports whether a stopped instance is neither a spare nor an orphan.
+func hasCurrentData(i *core.Instance) bool { return i.SpareSince == 0 && !i.IsOrphaned() }
+
+// markSpares records that a spec has all its instances without the stopped ones. See core.Instance.SpareSince.
+func (m *Machine) markSpares(spec core.RunSpec) {
+	// A suspended spec writes no newer data, so its volumes stay current.
+	if !spec.IsResident() || spec.InstanceCount() == 0 {
+		return
+	}
+
+	for _, i := range slices.Collect(m.state.InstancesOf(spec.SpecID())) {
+		if i.Goal == core.GoalStopped && hasCurrentData(i) {
+			spare := i.Clone()
+			spare.SpareSince = m.now
+			m.putInstance(spare)
+		}
+	}
 }
 
 // restartStopped reschedules up to n stopped instances that hold a reservation, and returns how many it rescheduled.
-// They keep their ID, reservation, agent and role.
-func (m *Machine) restartStopped(spec core.RunSpec, n int) int {
+// They keep their ID, reservation, agent and role. The awaited argument is the number of instances with current data that are
+// still terminating.
+func (m *Machine) restartStopped(spec core.RunSpec, n, awaited int) (restarted int) {
 	var stopped []*core.Instance
 	for i := range m.state.InstancesOf(spec.SpecID()) {
 		if canRestartOnReservation(spec, i) {
@@ -86,9 +114,18 @@ func (m *Machine) restartStopped(spec core.RunSpec, n int) int {
 	}
 
 	deployments.SortForRestart(stopped, spec.KillPolicy())
-	stopped = stopped[:min(n, len(stopped))]
 
 	for _, i := range stopped {
+		// An outdated volume must not take the place of a current one whose task is about to terminate.
+		places := n
+		if !hasCurrentData(i) {
+			places -= awaited
+		}
+		if restarted >= places {
+			break
+		}
+		restarted++
+
 		updated := m.volumes.withVersionForRestart(i, spec)
 		updated.Goal = core.GoalRunning
 		updated.Condition = core.Scheduled
@@ -109,7 +146,7 @@ func (m *Machine) restartStopped(spec core.RunSpec, n int) int {
 		m.publishInstanceChanged(updated)
 	}
 
-	return len(stopped)
+	return restarted
 }
 
 // canRestartOnReservation reports whether an instance has stopped and holds a reservation that a spec may use again.

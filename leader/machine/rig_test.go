@@ -86,7 +86,8 @@ func (r *rig) checkNoPendingWork() {
 				continue
 			}
 			dec := r.m.nextDecision(r.m.actionWithInherited(d, a), r.m.specView(a, d))
-			if dec.Done || dec.Start > r.m.countStoppingResidents(id) || len(dec.Stop) > 0 {
+			stopping, _ := r.m.countStoppingResidents(id)
+			if dec.Done || dec.Start > stopping || len(dec.Stop) > 0 {
 				r.t.Errorf("%s is not scheduled for a check, but its deployment needs %+v", id, dec)
 			}
 		}

@@ -132,7 +132,8 @@ func (vm *volumeManager) findCopies(spec core.RunSpec, cmd SwitchVolumes, leavin
 		}
 
 		target, exists := vm.state.Instance(cmd.Copies[n].Target)
-		if !exists || !canHoldCopy(target, cmd) || slices.Contains(targets, target) {
+		isTarget := func(i *core.Instance) bool { return i.ID == target.ID }
+		if !exists || !canHoldCopy(target, cmd) || slices.ContainsFunc(targets, isTarget) {
 			return nil, core.Errorf(core.Conflict, "Instance %s has no volumes on %s that %s can take over.",
 				cmd.Copies[n].Target, cmd.Engine, cmd.Spec)
 		}
@@ -147,7 +148,11 @@ func (vm *volumeManager) findCopies(spec core.RunSpec, cmd SwitchVolumes, leavin
 			return nil, core.Errorf(core.Conflict, "The volumes, resources or agent of instance %s do not suit %s.", target.ID,
 				cmd.Spec)
 		}
-		targets = append(targets, target)
+
+		// The data of a copy is as old as that of its source.
+		copied := target.Clone()
+		copied.SpareSince = source.SpareSince
+		targets = append(targets, copied)
 	}
 	return targets, nil
 }

@@ -46,6 +46,8 @@ type instanceRow struct {
 	IsKillPostponed bool `json:"postponed,omitempty"`
 	IsKillUrgent    bool `json:"urgent,omitempty"`
 	IsStartHidden   bool `json:"hidden,omitempty"`
+
+	SpareSince int64 `json:"spare,omitempty"` // milliseconds since the epoch
 }
 
 type agentRow struct {
@@ -123,6 +125,7 @@ func instanceToRow(i *core.Instance) instanceRow {
 		Cond:         i.Condition.String(),
 		Active:       toOffset(i.ActiveSince, i.Since),
 		Queued:       toOffset(i.QueuedAt, i.Since),
+		SpareSince:   int64(i.SpareSince),
 		Healthy:      i.Healthy,
 		Incarnation:  i.Incarnation,
 		Agent:        agentToRow(i.Agent),
@@ -271,6 +274,7 @@ func (r *instanceRow) toInstance(id core.InstanceID) (*core.Instance, error) {
 		Since:        since,
 		ActiveSince:  fromOffset(r.Active, since),
 		QueuedAt:     fromOffset(r.Queued, since),
+		SpareSince:   core.Timestamp(r.SpareSince),
 		Healthy:      r.Healthy,
 		Incarnation:  r.Incarnation,
 		Agent:        r.Agent.toAgent(),

@@ -32,6 +32,7 @@ func fill(st *state.State) {
 	full.Pod, full.Goal, full.Condition, full.KillReason, full.Healthy = true, core.GoalStopped, core.Unreachable,
 		"scaled", core.Unhealthy
 	full.QueuedAt = stamp - 7
+	full.SpareSince = stamp + 3
 	full.Agent.Region, full.Agent.Zone, full.Agent.Attributes = "r", "z", []core.Attribute{{Name: "rack", Value: "1"}}
 	full.Tasks = append(full.Tasks, core.Task{ID: full.ID.TaskID("c2", 4), Container: "c2", Condition: core.Failed,
 		Status: &core.TaskStatus{State: "TASK_UNREACHABLE", Reason: "AGENT_REMOVED", Message: "gone", At: stamp,

@@ -37,6 +37,7 @@ type task struct {
 	version   version
 	agent     *agent
 	resources []offers.Resource
+	volumeID  string         // empty unless the app is resident
 	startedAt core.Timestamp // 0 while the task is staging
 	fault     fault          // the fault that its agent had at the launch
 
@@ -252,7 +253,8 @@ func (c *cluster) launch(a *agent, op offers.Operation) *task {
 
 	for _, r := range t.resources {
 		if r.Disk != nil {
-			c.usedVolumes = append(c.usedVolumes, r.Disk.PersistenceID)
+			t.volumeID = r.Disk.PersistenceID
+			c.usedVolumes = append(c.usedVolumes, t.volumeID)
 		}
 	}
 

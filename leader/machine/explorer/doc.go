@@ -20,6 +20,7 @@
 //	agents_test.go      releases beside a broken agent
 //	growth_test.go      releases whose higher count fills the cluster
 //	rename_test.go      releases that also rename an app
+//	volumes_test.go     the choice between current and outdated volumes
 //	traffic_test.go     a gateway that reports the responses of the tasks
 //	routes_test.go      a gateway whose routes become stale
 //	delays_test.go      the default kill delay, which must never cost a client its request

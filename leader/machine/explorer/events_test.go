@@ -46,6 +46,8 @@ var events = map[string]func(*run) bool{
 		return r.scale(r.db, r.db.count+1, core.Change{By: core.Author{User: core.AutoscaleUser}})
 	},
 	"kill-scale": (*run).killAndScale,
+	"resume":     func(r *run) bool { return r.db.count == 0 && r.scale(r.db, 1, core.Change{}) },
+	"cycle":      (*run).suspendAndResume,
 
 	// Deployments
 	"cancel": func(r *run) bool { return r.cancel(r.deploymentOf(r.db), false) },
@@ -66,6 +68,7 @@ var events = map[string]func(*run) bool{
 
 	// Tasks, agents and servers
 	"kill":         (*run).killWorkingTasks,
+	"kill-good":    func(r *run) bool { return r.killWorkingTasks() && r.deploy(proposal{behavior: "good"}) },
 	"kill-delayed": (*run).killDelayedTask,
 	"exit":         func(r *run) bool { return r.exitWorkingTasks(r.db) },
 	"web-exit":     func(r *run) bool { return r.exitWorkingTasks(r.web) },

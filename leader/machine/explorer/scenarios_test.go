@@ -85,6 +85,8 @@ var scenarios = []scenario{
 	{name: "pod", events: basicEvents + "up rollback", isPod: true, hasSilentChecks: true, policy: defaultPolicy},
 	{name: "resident", events: basicEvents + "down suspend replace", isResident: true, strategy: inPlace, room: 2},
 	{name: "protected-resident", events: basicEvents + "up down rollback", isResident: true, strategy: inPlace, policy: defaultPolicy},
+	{name: "spare-volume", events: "kill-scale down suspend resume cycle kill-good kill-delayed good sick cancel stop wait",
+		isResident: true, strategy: inPlace},
 	{name: "new-resident", events: "cancel-new good wait", isResident: true, strategy: inPlace},
 	{name: "autoscaled", events: basicEvents + "autoscale down", isAutoscaled: true, policy: defaultPolicy},
 
