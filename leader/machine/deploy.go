@@ -145,6 +145,9 @@ func (m *Machine) settleSpec(id core.PathID) {
 	} else {
 		m.scaleCheck(id)
 	}
+
+	// This comes last, so that the instances that have just been stopped no longer count.
+	m.markSpares(id)
 }
 
 // settleHeldSpec performs the work that a deployment has for one of its specs now.
@@ -352,10 +355,6 @@ func (m *Machine) scaleCheck(id core.PathID) {
 
 	action := core.Action{Kind: core.ActionScale, Spec: id, Pod: spec.IsPod(), Version: spec.SpecVersion()}
 	decision := deployments.ScaleCheck(desired, m.specView(action, nil))
-	if decision.Done {
-		m.markSpares(spec)
-	}
-
 	if until := m.specs.surplusKeptUntil[id]; m.now < until {
 		m.timers.setIfEarlier(timerSpec, string(id), until)
 		decision.Stop = nil

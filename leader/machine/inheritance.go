@@ -366,10 +366,6 @@ func (m *Machine) isAwaitingTaskList(id core.PathID) bool {
 func (m *Machine) scaleWithoutKills(spec core.RunSpec) {
 	action := core.Action{Kind: core.ActionScale, Spec: spec.SpecID(), Pod: spec.IsPod(), Version: spec.SpecVersion()}
 	decision := deployments.ScaleCheck(spec.InstanceCount(), m.specView(action, nil))
-	if decision.Done {
-		m.markSpares(spec)
-	}
-
 	waiting := slices.DeleteFunc(decision.Stop, func(id core.InstanceID) bool {
 		i, _ := m.state.Instance(id)
 		return i.IsLaunched()

@@ -1,8 +1,6 @@
 package machine
 
 import (
-	"slices"
-
 	"stadion/core"
 	"stadion/deployments"
 )
@@ -86,19 +84,37 @@ func (m *Machine) countStoppingResidents(id core.PathID) (all, current int) {
 // hasCurrentData reports whether a stopped instance is neither a spare nor an orphan.
 func hasCurrentData(i *core.Instance) bool { return i.SpareSince == 0 && !i.IsOrphaned() }
 
-// markSpares records that a spec has all its instances without the stopped ones. See core.Instance.SpareSince.
-func (m *Machine) markSpares(spec core.RunSpec) {
-	// A suspended spec writes no newer data, so its volumes stay current.
-	if !spec.IsResident() || spec.InstanceCount() == 0 {
+// markSpares marks the stopped instances of a resident spec that has all its instances without them. See core.Instance.SpareSince.
+func (m *Machine) markSpares(id core.PathID) {
+	spec, exists := m.state.Spec(id)
+	if !exists || !spec.IsResident() {
 		return
 	}
 
-	for _, i := range slices.Collect(m.state.InstancesOf(spec.SpecID())) {
-		if i.Goal == core.GoalStopped && hasCurrentData(i) {
-			spare := i.Clone()
-			spare.SpareSince = m.now
-			m.putInstance(spare)
+	// A suspended spec writes no newer data, so its volumes stay current.
+	desired := spec.InstanceCount()
+	if desired == 0 || m.state.Counts(id).Instances <= desired {
+		return
+	}
+
+	wanted := 0
+	var stopped []*core.Instance
+	for i := range m.state.InstancesOf(id) {
+		switch {
+		case i.Goal == core.GoalRunning:
+			wanted++
+		case i.Goal == core.GoalStopped && hasCurrentData(i):
+			stopped = append(stopped, i)
 		}
+	}
+	if wanted != desired {
+		return
+	}
+
+	for _, i := range stopped {
+		spare := i.Clone()
+		spare.SpareSince = m.now
+		m.putInstance(spare)
 	}
 }
 

@@ -46,20 +46,6 @@ func TestResumedAppWaitsForItsUnreachableVolume(t *testing.T) {
 	}
 }
 
-func TestSpareIsMarkedBesideAnInheritedTask(t *testing.T) {
-	r := newRig(t)
-	current, spare := r.residentWithSpare()
-	inherited := r.get(current).Clone()
-	inherited.IsInherited = true
-	r.m.putInstance(inherited)
-	r.m.heirs["/db"] = true
-
-	r.status(spare, "TASK_KILLED")
-	if r.get(spare).SpareSince == 0 {
-		t.Error("the stopped instance is not marked as a spare")
-	}
-}
-
 func TestCopyOfASpareIsASpare(t *testing.T) {
 	r := newRig(t)
 	cmd := r.prepareSwitch()

@@ -66,6 +66,7 @@ type expectations struct {
 	rollbacks       []core.RunSpec // the definitions that automatic rollbacks have installed
 	requestedKills  []*task
 	servingVolumes  []string     // see recordServingVolumes
+	hasGrown        bool         // the count of /db has exceeded the number of servingVolumes since they were recorded
 	rejectedChange  *core.Change // the change that the current event could not send without force during a kill delay, or nil
 	expectedVersion version      // the good version that the last request must deliver to /db, or empty
 }
@@ -142,8 +143,6 @@ func (r *run) keepSupersededInstances() {
 // recordWorkingVersions derives the stable versions from the tasks. A crashing version can pass for a working one only
 // in a plain change, which has no minimum healthy time.
 func (r *run) recordWorkingVersions() {
-	r.recordServingVolumes()
-
 	for _, a := range r.apps {
 		if r.hasReplacedPredecessors(a) && !slices.Contains(a.stableVersions, a.version) {
 			a.stableVersions = append(a.stableVersions, a.version)

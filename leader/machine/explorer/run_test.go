@@ -204,6 +204,7 @@ func (r *run) runTicks(ticks int) {
 		r.reportResponses()
 
 		r.recordWorkingVersions()
+		r.recordServingVolumes()
 	}
 }
 

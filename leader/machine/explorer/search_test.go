@@ -41,15 +41,16 @@ func TestExplore(t *testing.T) {
 // TestLongerSequences runs sequences that are beyond the default depth and have exposed a fault.
 func TestLongerSequences(t *testing.T) {
 	sequences := map[string]string{
-		"plain":            "sick wait wait wait wait kill",
-		"timeout":          "resize good exit crash",
-		"plain-pair":       "both-good again cancel web-up",
-		"requested":        "crash exit plain-good up",
-		"routes":           "stale kill up down",
-		"protected-pair":   "good wait both-good original",
-		"canary-pair":      "good promote both-good original",
-		"canary-traffic":   "good wait promote errors",
-		"resident-traffic": "good wait outage errors",
+		"plain":              "sick wait wait wait wait kill",
+		"timeout":            "resize good exit crash",
+		"plain-pair":         "both-good again cancel web-up",
+		"requested":          "crash exit plain-good up",
+		"routes":             "stale kill up down",
+		"protected-pair":     "good wait both-good original",
+		"canary-pair":        "good promote both-good original",
+		"canary-traffic":     "good wait promote errors",
+		"protected-resident": "good wait down good",
+		"resident-traffic":   "good wait outage errors",
 	}
 	for _, s := range scenarios {
 		if sequences[s.name] != "" {

@@ -17,14 +17,15 @@ func (r *run) suspendAndResume() bool {
 	return r.scale(r.db, count, core.Change{})
 }
 
-// recordServingVolumes records the volumes that hold the current data of /db, whenever it runs exactly its definition. A suspension
-// does not change them.
+// recordServingVolumes records the volumes that hold the current data of /db, if it runs exactly its definition at the end of a
+// tick. A suspension does not change them.
 func (r *run) recordServingVolumes() {
+	r.hasGrown = r.hasGrown || r.db.count > len(r.servingVolumes)
 	if !r.isResident || r.db.count == 0 || !r.runsDefinition(r.db) {
 		return
 	}
 
-	r.servingVolumes = nil
+	r.servingVolumes, r.hasGrown = nil, false
 	for _, t := range r.tasks {
 		if t.app == dbID && !t.isStopping {
 			r.servingVolumes = append(r.servingVolumes, t.volumeID)
@@ -32,10 +33,10 @@ func (r *run) recordServingVolumes() {
 	}
 }
 
-// checkVolume checks that a new task gets a volume with the current data. Only scaling up may use a volume that an earlier
-// scale-down has left behind.
+// checkVolume checks that a new task gets a volume with the current data. Only scaling up may add another volume. The check
+// does not judge which instance a later scale-down removes.
 func (r *run) checkVolume(t *task) {
-	hasGrown := r.db.count > len(r.servingVolumes)
+	hasGrown := r.hasGrown || r.db.count > len(r.servingVolumes)
 	if t.app != dbID || hasGrown || slices.Contains(r.servingVolumes, t.volumeID) {
 		return
 	}
