@@ -21,7 +21,7 @@ var released = []mutation{
 	{"restart on an outdated volume", "releases", "leader/machine/instances.go",
 		"spare.SpareSince = m.now", "continue", scenario("spare-volume")},
 	{"let a spare overtake a stopping instance", "releases", "leader/machine/instances.go",
-		"places -= awaited", "", scenario("spare-volume")},
+		"places -= awaited", "", []string{machine + " TestResumedAppWaits"}},
 	{"relaunch an old task that a user killed", "releases", "deployments/restart.go",
 		"i.KillReason == core.KilledByUser", "false", []string{explorer + " TestLongerSequences"}},
 	{"roll back to the preceding candidate", "releases", "deployments/release.go",
