@@ -1,6 +1,8 @@
 package types
 
 import (
+	"time"
+
 	"stadion/core"
 	"stadion/core/format"
 )
@@ -16,9 +18,39 @@ type VersionTraffic struct {
 	RequestsPerSecond float64        `json:"requestsPerSecond"`
 	ErrorsPerSecond   float64        `json:"errorsPerSecond"`
 	MeanLatencyMs     float64        `json:"meanLatencyMillis"` // time until the response headers arrive
+	Slow              SlowRequests   `json:"slow,omitzero"`
+	// Maintenance counts the failed requests to which the app has responded with a maintenance page: the status 503, and a
+	// Retry-After header of at least a minute.
+	Maintenance uint64 `json:"maintenance,omitempty"`
+	// Instances holds the part of each instance that had requests. Only a source's report has it, and a large report may omit it.
+	Instances []InstanceTraffic `json:"instances,omitempty"`
 }
 
-// Add adds the traffic of other to t.
+// InstanceTraffic is the part of a VersionTraffic that one instance has received.
+type InstanceTraffic struct {
+	Instance      core.InstanceID `json:"instance"`
+	Requests      core.Requests   `json:"requests"`
+	MeanLatencyMs float64         `json:"meanLatencyMillis"`
+	Slow          SlowRequests    `json:"slow,omitzero"`
+	Maintenance   uint64          `json:"maintenance,omitempty"`
+}
+
+// SlowBounds holds the latencies that SlowRequests distinguishes.
+var SlowBounds = [...]time.Duration{100 * time.Millisecond, 250 * time.Millisecond, time.Second, 2500 * time.Millisecond, 10 * time.Second}
+
+// SlowRequests counts, for each of SlowBounds, the requests whose clients have waited longer than that for a response. It includes
+// the clients that have left.
+type SlowRequests [len(SlowBounds)]uint64
+
+// Plus returns the sum of s and other.
+func (s SlowRequests) Plus(other SlowRequests) SlowRequests {
+	for n := range s {
+		s[n] += other[n]
+	}
+	return s
+}
+
+// Add adds the traffic of other to t, without that of single instances.
 func (t *VersionTraffic) Add(other VersionTraffic) {
 	rate := t.RequestsPerSecond + other.RequestsPerSecond
 	if rate > 0 {
@@ -28,6 +60,8 @@ func (t *VersionTraffic) Add(other VersionTraffic) {
 	t.Requests = t.Requests.Plus(other.Requests)
 	t.RequestsPerSecond = rate
 	t.ErrorsPerSecond += other.ErrorsPerSecond
+	t.Slow = t.Slow.Plus(other.Slow)
+	t.Maintenance += other.Maintenance
 }
 
 // TrafficHistory is the traffic of an app or pod in the last hour, as far as the current leader has seen it.
