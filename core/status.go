@@ -118,6 +118,7 @@ type Diagnosis struct {
 	Headline string      `json:"headline"`          // the impact
 	Sentence string      `json:"sentence"`          // the cause
 	Outlook  string      `json:"outlook,omitempty"` // what happens without intervention
+	Onset    *Onset      `json:"onset,omitempty"`   // nil if the beginning of the problem is not known
 	Task     TaskID      `json:"task,omitempty"`    // task whose log should be shown
 	Funnel   []AgentFit  `json:"funnel,omitempty"`
 	Nearest  []NearAgent `json:"nearest,omitempty"` // at most explain.MaxNearestAgents
@@ -127,6 +128,17 @@ type Diagnosis struct {
 	// HasProblem is set if the status needs attention or a check has failed. Otherwise the diagnosis describes normal
 	// progress.
 	HasProblem bool `json:"hasProblem,omitempty"`
+}
+
+// Onset says when a problem began, and what changed just before.
+type Onset struct {
+	Since    Timestamp `json:"since"`
+	Sentence string    `json:"sentence"` // "The problem began 25 s ago, 3 days after v2 was deployed."
+	// BeganWithVersion is set if the times point to the current version as the cause.
+	BeganWithVersion bool `json:"beganWithVersion,omitempty"`
+	// Changes holds sentences such as "/db was suspended by ana 4 s earlier.", oldest first. They are facts, and not causes.
+	Changes        []string `json:"changes,omitempty"`
+	OmittedChanges int      `json:"omittedChanges,omitempty"` // number of earlier changes that are not listed
 }
 
 // FindAdvice returns the first advice with the given verb, or nil if there is none. The receiver may be nil.

@@ -18,10 +18,15 @@ type Mention struct {
 // The result includes doubtful and incomplete names, because a task fails if it lacks a name server for one of them. A caller
 // that reports a name as wrong must check IsLiteral first.
 func FindMentions(spec core.RunSpec, domain string) (mentions []Mention) {
-	for _, s := range append(TaskSettings(spec), configFileLines(spec)...) {
+	for _, s := range SettingsWithFiles(spec) {
 		mentions = append(mentions, s.Mentions(domain)...)
 	}
 	return mentions
+}
+
+// SettingsWithFiles returns TaskSettings and the lines of the definition's configuration files.
+func SettingsWithFiles(spec core.RunSpec) []Setting {
+	return append(TaskSettings(spec), configFileLines(spec)...)
 }
 
 // Mentions is FindMentions for a single value, such as that of a secret.

@@ -82,7 +82,8 @@ func TestDiagnoses(t *testing.T) {
 		{"memory of a Docker container", func(r *rig) {
 			r.put(`{"id":"/web","mem":64,"container":{"type":"DOCKER","docker":{"image":"shop/web:9"}}}`)
 			r.failOnce(message("Container exited with status 137"))
-		}, "was killed with exit code 137, probably for exceeding its memory limit of 64 MiB. [Set memory to 128 MiB]"},
+		}, "was killed with exit code 137 after 2 s. " +
+			"Mesos does not say whether it exceeded its memory limit of 64 MiB or was killed for another reason. [Edit]"},
 		{"drained agent", func(r *rig) {
 			r.status(r.deployRunning(`{"id":"/web","constraints":[["hostname","IS","a"]]}`)[0], "TASK_KILLED", reason("AGENT_DRAINING"))
 			r.offer("b")

@@ -76,6 +76,8 @@ func TestRetryLeavesBrokenAgent(t *testing.T) {
 				r.offerAgents("bad")
 				r.offerAgents("bad", "good")
 				r.wantLaunchedOn("good", 2)
+
+				r.wait(25 * time.Minute) // The agent is named only when the version has run much longer elsewhere.
 				if notes := strings.Join(r.explain("/web").Notes, " "); !strings.Contains(notes, "on agent bad") {
 					t.Errorf("the notes do not name the agent: %q", notes)
 				}

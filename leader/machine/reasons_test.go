@@ -126,7 +126,7 @@ var inDeployments = []situationCase{
 		r.put(`{"id":"/web"}`)
 		r.offer("a")
 		r.status(r.ids("/web")[0], "TASK_STAGING")
-	}, "start", "(Staging for 2s): it may be fetching"},
+	}, "start", "(Staging for 2s)"},
 	{"the next try of one that failed", func(r *rig) {
 		r.put(`{"id":"/web"}`)
 		r.offer("a")
@@ -192,8 +192,8 @@ var inLaunching = []situationCase{
 	{"volumes that were destroyed", func(r *rig) {
 		r.status(r.resident(db), "TASK_KILLED")
 		r.sendOffers(r.dbOffer("a"))
-	}, "reservation", "agent a no longer has its reservation; if this persists, its volumes were destroyed, " +
-		"and you can start it with orphaned or new volumes using DELETE /v2/apps/db/tasks/db.instance-"},
+	}, "reservation", "agent a no longer has its reservation; if its volumes were destroyed, " +
+		"you can start it with orphaned or new volumes using DELETE /v2/apps/db/tasks/db.instance-"},
 	{"volumes that an unknown task uses", func(r *rig) {
 		r.status(r.resident(db), "TASK_KILLED")
 		r.m.state.PutUnknownTask(core.UnknownTask{ID: "db.newer", Spec: "/db"})
@@ -209,7 +209,7 @@ var inLaunching = []situationCase{
 		r.sendOffers(r.dbOffer("a"))
 		r.sendOffers(r.dbOffer("a"))
 	}, "reservation", "requested on a but has not been offered; if this persists, " +
-		"the master is rejecting RESERVE or CREATE for role db"},
+		"check the master's log for a rejected RESERVE or CREATE of role db"},
 	{"a volume whose id would be too long", func(r *rig) {
 		r.put(strings.Replace(db, `"containerPath":"data"`, `"containerPath":"`+strings.Repeat("d", 250)+`"`, 1))
 		r.sendOffers(r.dbOffer("a"))

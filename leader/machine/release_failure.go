@@ -104,7 +104,7 @@ func (m *releaseManager) describeWait(d *core.Deployment, candidate core.RunSpec
 	if _, obstacle := observed.LaunchObstacle(&m.state.View, &m.cfg.Offers, candidate); obstacle != "" {
 		return "a launch, but " + obstacle
 	}
-	if obstacle := observed.ResizeObstacle(&m.state.View, &m.cfg.Offers, candidate); obstacle != "" {
+	if obstacle := observed.ResizeObstacle(&m.state.View, &m.cfg.Offers, candidate, m.now); obstacle != "" {
 		return "room: " + obstacle
 	}
 	if m.state.HasWaiting(id) {

@@ -169,6 +169,9 @@ func observedSince(cluster *state.View, engine core.Engine) (core.Timestamp, boo
 // that holds its volumes. The progress deadline limits the wait for new agents.
 func FindMisfit(cluster *state.View, cfg *offers.Config, spec core.RunSpec, wanted int, now core.Timestamp) (string, core.Timestamp) {
 	if lacksRoomToGrow(cluster, cfg, spec, now) {
+		if outage := OutageOf(cluster, cfg, FindUndersized(cluster, cfg, spec), now); outage != "" {
+			return "its agent is " + outage.Phrase(), 0
+		}
 		return reasonCannotGrow, 0
 	}
 

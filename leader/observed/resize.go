@@ -39,7 +39,7 @@ func FindUndersized(cluster *state.View, cfg *offers.Config, spec core.RunSpec) 
 
 // ResizeObstacle explains why a reservation of a spec is still too small for the given definition. The result is a clause that
 // starts in lower case, or "" if all reservations are large enough.
-func ResizeObstacle(cluster *state.View, cfg *offers.Config, spec core.RunSpec) string {
+func ResizeObstacle(cluster *state.View, cfg *offers.Config, spec core.RunSpec, now core.Timestamp) string {
 	i := FindUndersized(cluster, cfg, spec)
 	if i == nil {
 		return ""
@@ -55,12 +55,14 @@ func ResizeObstacle(cluster *state.View, cfg *offers.Config, spec core.RunSpec) 
 	}
 
 	return fmt.Sprintf("the new size needs another %s on agent %s, which holds the volumes, but %s",
-		strings.Join(amounts, " and "), i.Agent.Host, describeResizeWait(cluster, cfg, i, missing))
+		strings.Join(amounts, " and "), i.Agent.Host, describeResizeWait(cluster, cfg, i, missing, now))
 }
 
 // describeResizeWait explains why the missing resources have not been added to an instance's reservation.
-func describeResizeWait(cluster *state.View, cfg *offers.Config, i *core.Instance, missing core.Resources) string {
-	switch {
+func describeResizeWait(cluster *state.View, cfg *offers.Config, i *core.Instance, missing core.Resources, now core.Timestamp) string {
+	switch outage := OutageOf(cluster, cfg, i, now); {
+	case outage != "": // Such an agent offers nothing, however much room it has.
+		return "the agent is " + outage.Phrase() + "; put it back into service in Mesos"
 	case i.Condition.IsUnreachable():
 		return "the agent is unreachable"
 	case i.Agent.Engine == core.Mesos && cfg.Principal == "":
@@ -75,6 +77,20 @@ func describeResizeWait(cluster *state.View, cfg *offers.Config, i *core.Instanc
 		}
 	}
 	return "the agent has offered no room for that; choose a smaller size, roll back, or move other tasks away if the agent is large enough"
+}
+
+// OutageOf returns why Mesos has taken the agent of an instance out of service, or "" if it has not. The instance may be nil.
+func OutageOf(cluster *state.View, cfg *offers.Config, i *core.Instance, now core.Timestamp) core.OutageState {
+	if i == nil || i.Agent == nil {
+		return ""
+	}
+
+	survey := cluster.Connection(core.Mesos).Survey
+	agent := survey.Agent(i.Agent.ID)
+	if agent == nil {
+		return ""
+	}
+	return cfg.OutageState(agent.Outage, now)
 }
 
 // lacksRoomToGrow reports whether a deployment has waited too long for a reservation to grow. It is false while a task on the

@@ -52,7 +52,11 @@ func (s *situation) diagnose() {
 		a = s.diagnoseFailure(classifier, firstByStatus[core.StatusFailing])
 		reason = "delay"
 	case firstByStatus[core.StatusUnreachable] != nil:
-		a = s.diagnoseUnreachable(firstByStatus[core.StatusUnreachable])
+		i := firstByStatus[core.StatusUnreachable]
+		a = s.diagnoseUnreachable(i)
+		if i.Condition.IsUnreachable() && !isUnobserved(s.view, i) {
+			s.describeOnset(&a, onset{since: i.UnreachableSince(), hasOtherCause: true})
+		}
 		reason = "agent"
 	case firstByStatus[core.StatusUnhealthy] != nil && classifier.isHealthy(firstByStatus[core.StatusUnhealthy]):
 		a = s.diagnoseReadiness(firstByStatus[core.StatusUnhealthy])
@@ -79,6 +83,10 @@ func (s *situation) diagnose() {
 
 	keepsFailingCheck := failedCheck != nil && s.now.Sub(failedCheck.ActiveSince) >= usualStartTime
 	a.HasProblem = s.Status.NeedsAttention() || keepsFailingCheck
+
+	if a.Onset == nil && s.Status.NeedsAttention() {
+		s.addOnset(&a, s.findWaitTime())
+	}
 
 	a.Headline = s.headline(tally.Serving, oldServing)
 
@@ -194,6 +202,7 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 		return core.Diagnosis{Sentence: format.Sentence(s.Text), Advice: a}
 	}
 
+	undersized := observed.FindUndersized(s.view, &s.cfg, s.spec)
 	switch reason := s.WaitingFor; {
 	case reason == "connection", reason == "safe-mode", reason == "gateway", reason == "isolator":
 		return withReasonText(core.Advice{Label: "Show cluster", Verb: core.AdviceShowCluster})
@@ -209,10 +218,14 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 		return withReasonText()
 	case reason == "definition", reason == "secret", reason == "quota":
 		return withReasonText(s.newAdvice("Edit", core.AdviceEdit, ""))
+	case reason == "resize" && observed.OutageOf(s.view, &s.cfg, undersized, s.now) != "":
+		return withReasonText(core.Advice{Label: "Show " + undersized.Agent.Host, Verb: core.AdviceShowAgent, Target: undersized.Agent.Host})
 	case reason == "resize" && s.Status == core.StatusDeploying:
 		return core.Diagnosis{Sentence: "Reserving room for the new size."}
-	case reason == "resize", reason == "resources" && s.NearestMiss != nil && s.firstWaiting.HoldsData():
+	case reason == "resize":
 		return withReasonText(append([]core.Advice{s.newAdvice("Edit", core.AdviceEdit, "")}, s.rollbackAdvice()...)...)
+	case reason == "resources" && s.NearestMiss != nil && s.firstWaiting.HoldsData():
+		return withReasonText(append([]core.Advice{s.newAdvice("Edit", core.AdviceEdit, "")}, s.rollbackAdviceSince(s.findWaitTime())...)...)
 	case reason == "resources":
 		return s.withDrainNote(s.withOutages(s.diagnosePlacement()))
 	case reason == "offers" && s.Status == core.StatusDeploying:
@@ -352,13 +365,13 @@ func (s *situation) rollbackAdvice() []core.Advice {
 	return advice
 }
 
-// rollbackAdviceFor is like rollbackAdvice for the problem of one instance. The problem of an outdated instance is no reason to
-// abandon the current version.
-func (s *situation) rollbackAdviceFor(i *core.Instance) []core.Advice {
-	if s.isOutdated(i) {
+// rollbackAdviceFor is rollbackAdviceAfter for the problem of one instance. The problem of an outdated instance is no reason to
+// abandon the current version, and neither is one that occurs only on some agents.
+func (s *situation) rollbackAdviceFor(i *core.Instance, o onset) []core.Advice {
+	if failing, _ := s.findFailingAgents(); s.isOutdated(i) || len(failing) > 0 {
 		return nil
 	}
-	return s.rollbackAdvice()
+	return s.rollbackAdviceAfter(o)
 }
 
 // versionArgument returns the argument that selects a stored version in a rollback. This is normally the version's
@@ -385,7 +398,7 @@ func (s *situation) diagnoseUnreachable(i *core.Instance) core.Diagnosis {
 	if engine := i.Agent.Engine; !s.view.Connection(engine).Connected {
 		return core.Diagnosis{
 			Sentence: "There is no connection to " + engine.String() + ".",
-			Outlook:  "Its instances are probably still running, but cannot be started or stopped until it reconnects.",
+			Outlook:  "Its instances cannot be observed, started or stopped until it reconnects.",
 			Advice:   []core.Advice{{Label: "Show cluster", Verb: core.AdviceShowCluster}},
 		}
 	}

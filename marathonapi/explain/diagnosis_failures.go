@@ -26,8 +26,9 @@ var (
 )
 
 const (
-	reasonOutOfMemory = "CONTAINER_LIMITATION_MEMORY"
-	maxMessageLength  = 300 // maximum characters quoted from an engine's message
+	reasonOutOfMemory   = "CONTAINER_LIMITATION_MEMORY"
+	reasonAgentDraining = "AGENT_DRAINING"
+	maxMessageLength    = 300 // maximum characters quoted from an engine's message
 )
 
 // cleanEngineMessage prepares an engine's message for display by removing secrets and boilerplate. It shortens a long
@@ -58,7 +59,7 @@ func DescribeTermination(e *core.EndedInstance) string {
 		return "was killed because it did not start in time (--task_launch_timeout)"
 	case !e.Failed() && killCauses[e.KillReason] != "":
 		return "was stopped" + after + " because " + killCauses[e.KillReason]
-	case e.Reason == "AGENT_DRAINING":
+	case e.Reason == reasonAgentDraining:
 		return "was stopped" + after + " because Mesos drained its agent"
 	case isAgentShutdown(e.Message):
 		return "was stopped" + after + " because its agent was shut down"
@@ -66,8 +67,8 @@ func DescribeTermination(e *core.EndedInstance) string {
 		return "was stopped" + after
 	case e.Reason == reasonOutOfMemory:
 		return "was killed for using too much memory" + after + container
-	case isSuspectedOutOfMemory(e):
-		return describeKill(e) + after + container + ", probably for using too much memory"
+	case isUnexplainedKill(e) && code != nil:
+		return "was killed with exit code 137" + after + container
 	case code != nil:
 		return "exited with code " + code[1] + after + container
 	case signal != nil:
@@ -87,19 +88,11 @@ func isAgentShutdown(message string) bool {
 	return strings.HasSuffix(message, "removed: the agent unregistered")
 }
 
-// isSuspectedOutOfMemory reports whether a task on Mesos has failed by SIGKILL, for which the memory limit is the usual cause.
-// The Docker containerizer never reports that cause, and the report of the Mesos containerizer can lose a race with the executor's.
-func isSuspectedOutOfMemory(e *core.EndedInstance) bool {
+// isUnexplainedKill reports whether a task on Mesos has failed by SIGKILL. The memory limit is only one of the possible causes. The
+// Docker containerizer never reports that cause, and the report of the Mesos containerizer can lose a race with the executor's.
+func isUnexplainedKill(e *core.EndedInstance) bool {
 	wasKilled := e.Message == "Container exited with status 137" || e.Message == "Command terminated with signal Killed"
 	return e.Engine == core.Mesos && e.Condition == core.Failed && wasKilled
-}
-
-// describeKill says how a task ended for which isSuspectedOutOfMemory is true.
-func describeKill(e *core.EndedInstance) string {
-	if exitSignalPattern.MatchString(e.Message) {
-		return "was terminated by a signal (Killed)"
-	}
-	return "was killed with exit code 137"
 }
 
 // hasMemoryLimit reports whether resourceLimits, and not mem, decides when a task of an app is killed.
@@ -124,8 +117,8 @@ func ociHint(e *core.EndedInstance) string {
 	if !strings.Contains(e.Message, "'404 Not Found' when trying to get the manifest") {
 		return ""
 	}
-	return " If the name and tag are correct, the image probably has the OCI format, which MESOS containers and pods cannot pull. " +
-		"Use the container type DOCKER, or convert the image."
+	return " A registry responds in this way to a wrong name or tag, and also if the image has the OCI format. " +
+		"Only the container type DOCKER can pull that format."
 }
 
 // containerSuffix returns a suffix that names the failed container of a pod. It returns "" unless the pod has several
@@ -141,10 +134,6 @@ func containerSuffix(e *core.EndedInstance) string {
 	return " (container " + name.Container + ")"
 }
 
-func isOutOfMemory(e *core.EndedInstance) bool {
-	return e.Reason == reasonOutOfMemory || isSuspectedOutOfMemory(e)
-}
-
 func isPullFailure(spec core.RunSpec, e *core.EndedInstance) bool {
 	if e.Reason == offers.ReasonFilesNotDownloaded { // The message contains a host name, which may match the pattern.
 		return false
@@ -155,12 +144,8 @@ func isPullFailure(spec core.RunSpec, e *core.EndedInstance) bool {
 // describeFailure returns a sentence with the cause of a failed launch of spec. The subject is a phrase such as "the
 // task".
 func describeFailure(subject string, spec core.RunSpec, e *core.EndedInstance) string {
-	if app, ok := spec.(*core.App); ok && isOutOfMemory(e) {
-		cause := " was killed for"
-		if e.Reason != reasonOutOfMemory {
-			cause = " " + describeKill(e) + ", probably for"
-		}
-		return format.Sentence(subject + cause + " exceeding " + describeMemoryLimit(app))
+	if app, ok := spec.(*core.App); ok && e.Reason == reasonOutOfMemory {
+		return format.Sentence(subject + " was killed for exceeding " + describeMemoryLimit(app))
 	}
 
 	if isPullFailure(spec, e) {
@@ -173,6 +158,9 @@ func describeFailure(subject string, spec core.RunSpec, e *core.EndedInstance) s
 	}
 
 	sentence := format.Sentence(subject + " " + DescribeTermination(e))
+	if app, ok := spec.(*core.App); ok && isUnexplainedKill(e) {
+		sentence += " Mesos does not say whether it exceeded " + describeMemoryLimit(app) + " or was killed for another reason."
+	}
 	if e.StartedAt == 0 && missingSecretPattern.MatchString(e.Message) {
 		sentence += " " + offers.MissingKubernetesSecretAdvice
 	}
@@ -186,7 +174,7 @@ var missingSecretPattern = regexp.MustCompile(`secret "[^"]+" not found|find key
 func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagnosis {
 	failure := c.Failure(i)
 	if failure == nil {
-		failure = &core.EndedInstance{Message: launchError(i), Failures: 1}
+		failure = &core.EndedInstance{Message: launchError(i), Failures: 1, EndedAt: i.Since, FailingSince: i.Since}
 	}
 	spec, _ := s.view.SpecOf(i)
 	return s.diagnoseFailedLaunch(failure, cmp.Or(spec, s.spec), i)
@@ -194,33 +182,39 @@ func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagno
 
 // diagnoseFailedLaunch returns the diagnosis for a failed launch of spec. The version of the instance decides whether a rollback helps.
 func (s *situation) diagnoseFailedLaunch(failure *core.EndedInstance, spec core.RunSpec, i *core.Instance) core.Diagnosis {
-	a := core.Diagnosis{Advice: append(s.rollbackAdviceFor(i), s.newAdvice("Edit", core.AdviceEdit, ""))}
-	if len(failure.Tasks) > 0 {
-		a.Task = failure.Tasks[0]
+	o := s.findFailureOnset(failure)
+	rollback := s.rollbackAdviceFor(i, o)
+
+	// A definition that has worked needs no correction.
+	suspectsDefinition := !s.hasRunWell(o)
+
+	a := core.Diagnosis{Advice: rollback}
+	if suspectsDefinition {
+		a.Advice = append(a.Advice, s.newAdvice("Edit", core.AdviceEdit, ""))
 	}
+	s.describeOnset(&a, o)
+	a.Task = findLoggedTask(spec, failure)
 	a.Sentence = describeFailure(s.describeTask(i), spec, failure)
 
-	if isPullFailure(spec, failure) {
-		a.Task = ""
-		a.Advice = append([]core.Advice{s.newAdvice("Edit image", core.AdviceEdit, "image")}, s.rollbackAdviceFor(i)...)
+	if isPullFailure(spec, failure) && suspectsDefinition {
+		a.Advice = append([]core.Advice{s.newAdvice("Edit image", core.AdviceEdit, "image")}, rollback...)
 	}
-	if app, ok := spec.(*core.App); ok && isOutOfMemory(failure) {
-		a.Advice = append([]core.Advice{s.resizeAdvice("mem", 2*float64(app.Mem))}, s.rollbackAdviceFor(i)...)
+	if app, ok := spec.(*core.App); ok && failure.Reason == reasonOutOfMemory {
+		a.Advice = append([]core.Advice{s.resizeAdvice("mem", 2*float64(app.Mem))}, rollback...)
 		if hasMemoryLimit(app) && !app.ResourceLimits.Mem.Unlimited { // A larger mem would leave the limit unchanged.
 			a.Advice[0] = s.newAdvice("Raise the memory limit", core.AdviceEdit, "resourceLimits")
 		}
 	}
 
-	if failure.Reason == offers.ReasonFilesNotDownloaded { // Neither the log nor an edit of the definition would help.
-		a.Task = ""
-		a.Advice = s.rollbackAdviceFor(i)
+	if failure.Reason == offers.ReasonFilesNotDownloaded { // An edit of the definition would not help.
+		a.Advice = rollback
 	}
 
 	if failure.Failures > 1 {
 		a.Sentence += fmt.Sprintf(" It has failed %d times in %s.", failure.Failures, s.elapsedSince(failure.FailingSince))
 	}
 
-	if failure.Condition == core.Finished {
+	if failure.Condition == core.Finished && suspectsDefinition {
 		a.Outlook = "An app must keep running. Use a job for a command that is meant to exit."
 		if app, ok := spec.(*core.App); ok && app.Cmd != nil && startsInBackground(*app.Cmd) {
 			a.Outlook = "The command starts a process in the background, and the task ends when the shell exits. " +
@@ -232,6 +226,14 @@ func (s *situation) diagnoseFailedLaunch(failure *core.EndedInstance, spec core.
 		a.Advice = append(a.Advice, s.newAdvice("Retry now", core.AdviceRetry, ""))
 	}
 	return a
+}
+
+// findLoggedTask returns the task whose log may explain a failed launch of spec, or "" if the launch did not get as far as a log.
+func findLoggedTask(spec core.RunSpec, failure *core.EndedInstance) core.TaskID {
+	if len(failure.Tasks) == 0 || isPullFailure(spec, failure) || failure.Reason == offers.ReasonFilesNotDownloaded {
+		return ""
+	}
+	return failure.Tasks[0]
 }
 
 var (
@@ -254,11 +256,11 @@ func (s *situation) resizeAdvice(field string, amount float64) core.Advice {
 }
 
 // DescribeFailingCheck describes the health check that an instance has not passed, such as "GET /health returns 503".
-// It also returns the time of the check's last success, or the instance's start time if the check has never passed.
+// It also returns the time at which the check began to fail, or the instance's start time if the check has never passed.
 func DescribeFailingCheck(v *state.View, i *core.Instance) (text string, since core.Timestamp) {
 	since = cmp.Or(i.ActiveSince, i.Since)
 	if c, ok := findFailingCheck(v, i); ok {
-		return observed.DescribeCheck(c.check) + " " + c.describeResult(), max(since, c.result.LastSuccess)
+		return observed.DescribeCheck(c.check) + " " + c.describeResult(), findCheckFailureTime(v, i)
 	}
 
 	for _, t := range i.Tasks {
@@ -272,13 +274,19 @@ func DescribeFailingCheck(v *state.View, i *core.Instance) (text string, since c
 func (s *situation) diagnoseHealth(i *core.Instance) core.Diagnosis {
 	text, since := DescribeFailingCheck(s.view, i)
 	a := s.diagnoseCheck(i, text, since)
+
+	// A check that this version has passed has the right port and path.
+	suspectsCheck := !i.WasAvailable && !s.hasRunWell(s.findCheckOnset(i))
 	if c, ok := findFailingCheck(s.view, i); ok {
 		a.Outlook = c.gracePeriodNote(s.now)
-		if c.suggestsWrongPort() && c.result.LastSuccess == 0 {
+		suspectsCheck = suspectsCheck && c.result.LastSuccess == 0
+		if c.suggestsWrongPort() && suspectsCheck {
 			a.Outlook = strings.TrimSpace(c.listenHint() + " " + a.Outlook)
 		}
 	}
-	a.Advice = append(a.Advice, s.newAdvice("Edit health check", core.AdviceEdit, "healthChecks"))
+	if suspectsCheck {
+		a.Advice = append(a.Advice, s.newAdvice("Edit health check", core.AdviceEdit, "healthChecks"))
+	}
 	return a
 }
 
@@ -308,10 +316,13 @@ func (s *situation) diagnoseCheck(i *core.Instance, text string, since core.Time
 		return a
 	}
 
+	o := s.findCheckOnset(i)
+	s.describeOnset(&a, o)
+
 	// Suggest a rollback only if a new configuration may be at fault. If the last change was scaling or a rollback, the
 	// instance is probably still starting.
 	if s.isStoppedRelease(i) || s.isDeployingNewConfig() {
-		a.Advice = append(s.rollbackAdviceFor(i), a.Advice...)
+		a.Advice = append(s.rollbackAdviceFor(i, o), a.Advice...)
 	}
 	return a
 }

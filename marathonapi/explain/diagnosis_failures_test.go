@@ -59,7 +59,7 @@ func TestFailuresOnRealAgents(t *testing.T) {
 		"OCI format":              {Message: "Unexpected HTTP response '404 Not Found' when trying to get the manifest"},
 		"--agent_subsystems":      {Failures: 1, Message: "Failed to enable controller 'memory' in cgroup 'mesos/25fa7189'"},
 		"limit of 256 MiB":        {Reason: reasonOutOfMemory},
-		"probably for exceeding":  {Condition: core.Failed, Message: "Command terminated with signal Killed"},
+		"does not say whether":    {Condition: core.Failed, Message: "Command terminated with signal Killed"},
 		"Mesos drained its agent": {Condition: core.Killed, Reason: "AGENT_DRAINING"},
 		"its agent was shut down": {Condition: core.Unreachable, Message: "Agent a removed: the agent unregistered"},
 	} {

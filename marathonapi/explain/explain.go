@@ -67,9 +67,12 @@ type Explanation struct {
 	// Cause is the sentence of the Diagnosis without the countdown to the next launch. It is meant for alerts, which are
 	// read later.
 	Cause string `json:"-"`
+	// FailedTask is the task of the latest recent failure. It is empty if there is none, or if it has no log.
+	FailedTask core.TaskID `json:"-"`
 	// RolledBackTask is a task of the version whose automatic rollback Notes reports. It may be empty.
 	RolledBackTask core.TaskID `json:"-"`
 
+	situation  *situation  // the facts behind the explanation
 	nearMisses []*NearMiss // at most MaxNearestAgents, closest first
 	tainted    []*NearMiss // agents on which the instance would fit if it tolerated their taints
 }
@@ -247,6 +250,7 @@ func inspectSpec(v *state.View, cfg offers.Config, spec core.RunSpec, now core.T
 		},
 	}
 
+	s.situation = s
 	s.LastFailure, _ = v.Failure(id)
 	s.OrphanedVolumes = v.OrphanedVolumes(id)
 	for i := range v.WaitingOf(id) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -12,41 +13,78 @@ import (
 
 const maxAgentNotes = 3
 
-// noteFailingAgents names the agents on which the current configuration fails although it works on other agents.
+// agentFailure describes a launch that has failed on an agent.
+type agentFailure struct {
+	host, text string // text is a phrase such as "exited with code 1 after 2 s"
+	launchedAt core.Timestamp
+	run        time.Duration // how long the launch worked
+}
+
+// findFailingAgents returns the latest failure of the current configuration on each agent, by host, if the configuration has run much
+// longer on another agent. It also returns that time. A replacement that has merely not crashed yet is no evidence against an agent.
+func (s *situation) findFailingAgents() (latest map[string]agentFailure, goodRun time.Duration) {
+	failures := s.listAgentFailures()
+	latest = map[string]agentFailure{}
+	for _, f := range failures {
+		latest[f.host] = f
+	}
+	if len(latest) == 0 || len(latest) > maxAgentNotes {
+		return nil, 0
+	}
+
+	var failingRun time.Duration
+	for _, f := range latest {
+		failingRun = max(failingRun, f.run)
+	}
+	first := failures[slices.IndexFunc(failures, func(f agentFailure) bool { return f.run <= goodRunFactor*failingRun })]
+
+	classifier := NewClassifier(s.view, &s.cfg, s.Spec, s.now)
+	for i := range s.view.InstancesOf(s.Spec) {
+		isAvailable := observed.AvailabilityOf(s.view, i) == core.Available && classifier.Failure(i) == nil
+		if !isAvailable || i.Agent == nil || s.isOutdated(i) {
+			continue
+		}
+		delete(latest, i.Agent.Host)
+
+		// An old launch does not show that the version can still start. Its image, secret or database may have changed since.
+		if i.ActiveSince >= first.launchedAt.Add(-usualStartTime) {
+			goodRun = max(goodRun, s.now.Sub(i.ActiveSince))
+		}
+	}
+
+	if goodRun <= max(minGoodRun, goodRunFactor*failingRun) {
+		return nil, 0
+	}
+	return latest, goodRun
+}
+
+// listAgentFailures returns the failures of the current configuration in the last hour, oldest first.
+func (s *situation) listAgentFailures() (failures []agentFailure) {
+	for _, e := range slices.Backward(s.view.EndedInstances(s.Spec)) {
+		if e.Failed() && s.spec.SpecVersionInfo().IsUpToDate(e.Version) && s.now.Sub(e.EndedAt) <= killNoteWindow {
+			text := fmt.Sprintf("%s (%s)", DescribeTermination(e), format.Ago(e.EndedAt, s.now))
+			failures = append(failures, agentFailure{e.Host, text, e.StagedAt, e.RunTime()})
+		}
+	}
+
+	// An instance that has just started is expected to fail its checks.
+	i := FirstWithFailedCheck(s.view, s.Spec, s.now)
+	if i != nil && i.Agent != nil && !s.isOutdated(i) && s.now.Sub(i.ActiveSince) >= usualStartTime {
+		run := max(0, findCheckFailureTime(s.view, i).Sub(i.ActiveSince))
+		failures = append(failures, agentFailure{i.Agent.Host, "does not pass its checks", i.ActiveSince, run})
+	}
+	return failures
+}
+
+// noteFailingAgents reports the result of findFailingAgents.
 func (s *situation) noteFailingAgents() {
 	if !s.isDefined() {
 		return
 	}
 
-	failures := map[string]string{} // description of the latest failure, by host
-	for _, e := range slices.Backward(s.view.EndedInstances(s.Spec)) {
-		if e.Failed() && s.spec.SpecVersionInfo().IsUpToDate(e.Version) && s.now.Sub(e.EndedAt) <= killNoteWindow {
-			failures[e.Host] = fmt.Sprintf("%s (%s)", DescribeTermination(e), format.Ago(e.EndedAt, s.now))
-		}
-	}
-	if i := FirstWithFailedCheck(s.view, s.Spec, s.now); i != nil && i.Agent != nil && !s.isOutdated(i) {
-		failures[i.Agent.Host] = "does not pass its checks"
-	}
-	if len(failures) == 0 {
-		return
-	}
-
-	worksElsewhere := false
-	classifier := NewClassifier(s.view, &s.cfg, s.Spec, s.now)
-	for i := range s.view.InstancesOf(s.Spec) {
-		if i.Agent == nil || s.isOutdated(i) {
-			continue
-		}
-		if observed.AvailabilityOf(s.view, i) == core.Available && classifier.Failure(i) == nil {
-			worksElsewhere = true
-			delete(failures, i.Agent.Host)
-		}
-	}
-	if !worksElsewhere || len(failures) > maxAgentNotes {
-		return
-	}
-
+	failures, goodRun := s.findFailingAgents()
 	for _, host := range slices.Sorted(maps.Keys(failures)) {
-		s.addNote(fmt.Sprintf("the last task on agent %s %s, but the same version works on other agents", host, failures[host]))
+		s.addNote(fmt.Sprintf("the last task on agent %s %s, but the same version has run for %s on another agent", host,
+			failures[host].text, format.Duration(goodRun)))
 	}
 }

@@ -19,7 +19,7 @@ const maxNamedAgents = 3
 // Such an agent sends no offers, and may have been shut down since.
 func wasDrained(i *core.Instance) bool {
 	return i != nil && i.Agent != nil &&
-		slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.Status != nil && t.Status.Reason == "AGENT_DRAINING" })
+		slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.Status != nil && t.Status.Reason == reasonAgentDraining })
 }
 
 // withDrainNote adds to a diagnosis that a drain is the reason why the first waiting instance needs another agent.
@@ -137,12 +137,7 @@ func (s *situation) volumeAgentOutage() core.OutageState {
 	if s.ReservedOn == "" {
 		return ""
 	}
-
-	a := s.cfg.Survey.Agent(s.firstWaiting.Agent.ID)
-	if a == nil {
-		return ""
-	}
-	return s.cfg.OutageState(a.Outage, s.now)
+	return observed.OutageOf(s.view, &s.cfg, s.firstWaiting, s.now)
 }
 
 // volumeAgentOutOfService precedes the reasons that suggest abandoning the volumes, because the agent is expected to return.

@@ -192,7 +192,7 @@ func (s *situation) notResized() string {
 		return ""
 	}
 
-	obstacle := observed.ResizeObstacle(s.view, &s.cfg, s.spec)
+	obstacle := observed.ResizeObstacle(s.view, &s.cfg, s.spec, s.now)
 	if obstacle != "" && s.firstWaiting == nil && s.Running > 0 {
 		return "it keeps running at its old size: " + obstacle
 	}
@@ -205,7 +205,7 @@ func (s *situation) stoppedResize() string {
 		return ""
 	}
 
-	if obstacle := observed.ResizeObstacle(s.view, &s.cfg, s.spec); obstacle != "" {
+	if obstacle := observed.ResizeObstacle(s.view, &s.cfg, s.spec, s.now); obstacle != "" {
 		return "it keeps running at its old size: " + obstacle
 	}
 	return ""
@@ -252,7 +252,7 @@ func (s *situation) delayed() string {
 	if s.firstWaiting == nil || s.DelayLeftMs == 0 {
 		return ""
 	}
-	return fmt.Sprintf("its tasks keep exiting, so the next launch is delayed for another %v%s; "+
+	return fmt.Sprintf("its last launch failed, so the next launch is delayed for another %v%s; "+
 		"to retry now, use DELETE /v2/queue%s/delay", millis(s.DelayLeftMs), s.lastFailureClause(), s.Spec)
 }
 
@@ -262,7 +262,7 @@ func (s *situation) betweenAttempts() string {
 	if !isRetrying || hasOtherReason {
 		return ""
 	}
-	return "its tasks keep exiting, and the next launch is waiting for an agent" + s.lastFailureClause()
+	return "its last launch failed, and the next one is waiting for an agent" + s.lastFailureClause()
 }
 
 func (s *situation) rateLimited() string {
@@ -302,8 +302,8 @@ func (s *situation) volumesGone() string {
 	if s.firstWaiting == nil || !s.reservationGone {
 		return ""
 	}
-	return fmt.Sprintf("agent %s no longer has its reservation; if this persists, its volumes were destroyed, "+
-		"and you can start it with orphaned or new volumes using %s", s.ReservedOn, state.WipeRequest(s.firstWaiting))
+	return fmt.Sprintf("agent %s no longer has its reservation; if its volumes were destroyed, "+
+		"you can start it with orphaned or new volumes using %s", s.ReservedOn, state.WipeRequest(s.firstWaiting))
 }
 
 // notReserved reports a requested reservation that has not appeared in an offer. This is the only sign that Mesos has
@@ -313,7 +313,7 @@ func (s *situation) notReserved() string {
 		return ""
 	}
 	return fmt.Sprintf("a reservation was requested on %s but has not been offered; if this persists, "+
-		"the master is rejecting RESERVE or CREATE for role %s; check the master's log", s.ReservedOn, s.Role)
+		"check the master's log for a rejected RESERVE or CREATE of role %s", s.ReservedOn, s.Role)
 }
 
 func (s *situation) invalidDefinition() string {
@@ -419,7 +419,7 @@ func (s *situation) notStarted() string {
 	if cause := launchError(i); cause != "" {
 		return text + ": " + cause
 	}
-	return text + ": it may be fetching its image or files" + s.lastFailureClause()
+	return text + s.lastFailureClause()
 }
 
 func (s *situation) agentUnreachable() string {

@@ -128,8 +128,13 @@ func (f RecentFailures) Describe(now core.Timestamp) string {
 // noteRecentFailure reports the last failure, unless the diagnosis or noteRecentKills does.
 func (s *situation) noteRecentFailure() {
 	f := FindRecentFailures(s.view, s.spec, s.now)
+	if f.Last == nil {
+		return
+	}
+	s.FailedTask = findLoggedTask(f.failedSpec, f.Last)
+
 	isDiagnosed := s.Status == core.StatusFailing || s.Status == core.StatusUnstable
-	if f.Last != nil && !isDiagnosed && !f.Last.WasKillRequested() {
+	if !isDiagnosed && !f.Last.WasKillRequested() {
 		s.Notes = append(s.Notes, f.Describe(s.now))
 	}
 }
@@ -147,16 +152,16 @@ func (s *situation) diagnoseUnstable() {
 	s.Cause = d.Sentence
 }
 
-// RollbackAfterFailure returns advice to roll back if a task of the current configuration has failed recently, or else nil. Unlike a
-// diagnosis, the advice remains when the task has restarted after a single failure.
-func RollbackAfterFailure(v *state.View, spec core.RunSpec, now core.Timestamp) *core.Advice {
-	if FindRecentFailures(v, spec, now).Count == 0 {
+// RollbackAfterFailure returns advice to roll back if the tasks of the current configuration have failed recently, and have done so
+// from its start. It returns nil otherwise. Unlike a diagnosis, the advice remains when the task has restarted after a single failure.
+func (e *Explanation) RollbackAfterFailure() *core.Advice {
+	s := e.situation
+	f := FindRecentFailures(s.view, s.spec, s.now)
+	if f.Count == 0 {
 		return nil
 	}
 
-	s := situation{Explanation: &Explanation{Spec: spec.SpecID()}, view: v, spec: spec}
-	s.deployment, _ = v.HolderOf(s.Spec)
-	if advice := s.rollbackAdvice(); len(advice) > 0 {
+	if advice := s.rollbackAdviceFor(&core.Instance{Version: f.Last.Version}, s.findFailureOnset(f.Last)); len(advice) > 0 {
 		return &advice[0]
 	}
 	return nil

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -84,8 +85,10 @@ func (e *Explanation) AddRequests(v *state.View, spec core.RunSpec, failing *Fai
 			break
 		}
 	}
-	s := situation{Explanation: e, view: v, spec: spec}
-	e.Diagnosis.Advice = append(e.Diagnosis.Advice, s.rollbackAdvice()...)
+	s := e.situation
+	since := cmp.Or(failing.Since, s.now)
+	s.addOnset(e.Diagnosis, since)
+	e.Diagnosis.Advice = append(e.Diagnosis.Advice, s.rollbackAdviceSince(since)...)
 }
 
 // notServing reports that a release waits for new instances that pass their checks, but look worse than the stable version.

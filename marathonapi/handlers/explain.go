@@ -62,6 +62,7 @@ func (s *Server) explainSpec(r *request, spec core.RunSpec) error {
 	explanation := explain.Explain(&r.snap.View, s.cfg.Offers, spec, core.NewTimestamp(s.now()), r.mayView)
 	explanation.AddAgentsNeeded(s.agentsNeeded)
 	explanation.AddRequests(&r.snap.View, spec, s.statusReader(r).FailingRequests(spec))
+	explanation.AddPrecedingChanges()
 
 	facts := s.clusterFacts(r)
 	warnings := checks.Run(checks.Spec(spec), facts)

@@ -22,14 +22,22 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 	}
 
 	e := r.explain(spec, r.CanView)
+	e.AddPrecedingChanges()
 	d := &types.StatusDetail{Row: r.specRow(spec), Diagnosis: r.diagnosisOf(e), Notes: e.Notes, Resident: spec.IsResident()}
 	d.RolledBackTask = e.RolledBackTask
 	d.Version = format.Version(spec)
 	d.Versions = r.countVersions(spec)
 	if d.Diagnosis != nil {
 		d.Sentence = d.Diagnosis.Sentence
+	}
+	if d.Diagnosis != nil && mayConcernVersion(d.Diagnosis) {
 		d.Cause = r.lastConfigChange(spec)
 	}
+	if d.Diagnosis == nil || d.Diagnosis.Task != e.FailedTask {
+		d.FailedTask = e.FailedTask
+	}
+	d.Rollback = e.RollbackAfterFailure()
+
 	if active, ok := r.View.DeploymentOf(id); ok {
 		d.Deployment = active.ID
 	}
@@ -46,6 +54,11 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 	d.Stamp = spec.SpecVersion()
 	d.Definition = specdiff.Definition(spec)
 	return d, nil
+}
+
+// mayConcernVersion reports whether the differences of the last release belong beside a diagnosis. Users take them for its cause.
+func mayConcernVersion(d *core.Diagnosis) bool {
+	return d.Onset == nil || d.Onset.BeganWithVersion || d.FindAdvice(core.AdviceRollback) != nil
 }
 
 func (r *Reader) groupOrMissingDetail(id core.PathID) *types.StatusDetail {

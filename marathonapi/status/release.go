@@ -18,7 +18,6 @@ func (r *Reader) addRelease(d *types.StatusDetail, spec core.RunSpec) {
 	id := spec.SpecID()
 	d.Stable = versionRefOf(r.View.StableSpec(id))
 	d.Previous = versionRefOf(r.View.SpecAt(id, r.View.Stable(id).Previous))
-	d.Rollback = cmp.Or(d.Rollback, explain.RollbackAfterFailure(r.View, spec, r.Now))
 	if ended, exists := r.View.LastRolledBack(spec); exists {
 		d.Failure = r.failureOf(ended)
 	}

@@ -156,6 +156,8 @@ type StatusDetail struct {
 	// Unobserved has sentences about the missing reports of gateways, which qualify the success of a release in the last 10 minutes.
 	Unobserved []string `json:"unobserved,omitempty"`
 
+	// FailedTask is the task of the latest recent failure, unless the diagnosis names that task.
+	FailedTask core.TaskID `json:"failedTask,omitempty"`
 	// RolledBackTask is a task of the version whose automatic rollback Notes reports.
 	RolledBackTask core.TaskID `json:"rolledBackTask,omitempty"`
 	// Failure describes the latest automatic rollback, until another configuration is deployed.

@@ -172,7 +172,7 @@ type appPage struct {
 	JSON      string
 	Logs      *appLogs
 
-	RolledBackLog *logExcerpt // the log of RolledBackTask; nil if there is no such task or the page has a diagnosis
+	FailedLog     *logExcerpt // the log of FailedTask, or of RolledBackTask if the page has no diagnosis; nil if there is no such task
 	UsagePanel    *usagePanel
 	TrafficCharts []chart
 }
@@ -280,8 +280,10 @@ func (p *page) loadOverview(a *appPage) error {
 		}
 	}
 
-	if a.RolledBackTask != "" && a.Panel == nil {
-		a.RolledBackLog = p.readExcerpt(client.TaskRef{ID: string(a.RolledBackTask)})
+	if a.FailedTask != "" {
+		a.FailedLog = p.readExcerpt(client.TaskRef{ID: string(a.FailedTask)})
+	} else if a.RolledBackTask != "" && a.Panel == nil {
+		a.FailedLog = p.readExcerpt(client.TaskRef{ID: string(a.RolledBackTask)})
 	}
 
 	a.UsagePanel = p.loadUsage(a.ID, "")

@@ -250,7 +250,7 @@ func (c *invocation) why(args []string) error {
 	for _, note := range d.Notes {
 		c.out.printLine("%s", note)
 	}
-	if excerpt := c.logExcerpt(d.RolledBackTask); len(excerpt) > 0 {
+	if excerpt := c.logExcerpt(cmp.Or(d.FailedTask, d.RolledBackTask)); len(excerpt) > 0 {
 		c.out.printLine("The failed instance logged:")
 		for _, line := range excerpt {
 			c.out.printLine("%s", line)
@@ -285,6 +285,7 @@ func (c *invocation) printDiagnosis(a *core.Diagnosis, cause *types.HistoryEvent
 		c.out.printLine("  %s %s", n.Host, n.Text)
 	}
 
+	c.printOnset(a.Onset)
 	if cause != nil {
 		c.out.printLine("%s", format.Sentence(joinWords(c.formatAge(cause.At), cmp.Or(cause.By, "an unknown user"), cause.Text)))
 		c.out.printTable(fieldTable(cause.Fields))
@@ -305,6 +306,25 @@ func (c *invocation) printDiagnosis(a *core.Diagnosis, cause *types.HistoryEvent
 		if line != "" {
 			c.out.printLine("%s", c.addServerFlags(advice.Label+": "+line))
 		}
+	}
+}
+
+// printOnset prints when a problem began, and the changes before it. The onset may be nil.
+func (c *invocation) printOnset(o *core.Onset) {
+	if o == nil {
+		return
+	}
+	if len(o.Changes) == 0 {
+		c.out.printLine("%s", o.Sentence)
+		return
+	}
+
+	c.out.printLine("%s Just before:", o.Sentence)
+	if o.OmittedChanges > 0 {
+		c.out.printLine("  (%s not shown)", format.Count(o.OmittedChanges, "earlier change"))
+	}
+	for _, change := range o.Changes {
+		c.out.printLine("  %s", change)
 	}
 }
 

@@ -1,0 +1,284 @@
+package explain
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/deployments"
+)
+
+const (
+	// A launch has run well if it has lasted for minGoodRun, and goodRunFactor times as long as the launches that fail.
+	minGoodRun    = time.Minute
+	goodRunFactor = 4
+	// minUncomparedRun replaces minGoodRun while no further launch has failed, so that there is nothing to compare with.
+	minUncomparedRun = 2 * time.Minute
+	// minUnprovenRun replaces both for a version whose deployment has not succeeded. Its launches may never have been healthy, and
+	// Marathon's default health check tolerates that for 8 minutes.
+	minUnprovenRun = 10 * time.Minute
+)
+
+// onset is the evidence about the beginning of a problem.
+type onset struct {
+	since core.Timestamp
+	// failingRun is the longest run among the launches that have failed again and again. It is 0 if there are none.
+	failingRun time.Duration
+	// hasOtherCause is set if an agent is lost, or if the version that a rollback would restore has had the same problem.
+	hasOtherCause bool
+}
+
+// addOnset records in a diagnosis when its problem began. AddPrecedingChanges then lists the changes before that time.
+func (s *situation) addOnset(d *core.Diagnosis, since core.Timestamp) {
+	s.describeOnset(d, onset{since: since})
+}
+
+// describeOnset is addOnset for a caller that has further evidence.
+func (s *situation) describeOnset(d *core.Diagnosis, o onset) {
+	if o.since == 0 || !s.isDefined() {
+		return
+	}
+
+	text := "The problem began " + format.Ago(o.since, s.now)
+	version, releasedAt := format.Version(s.spec), s.findReleaseTime()
+	if s.predatesRelease(o) {
+		text += ", before " + version + " was deployed"
+	} else if s.hasRunWell(o) {
+		text += fmt.Sprintf(", %s after %s was deployed", format.Duration(o.since.Sub(releasedAt)), version)
+	}
+	d.Onset = &core.Onset{Since: o.since, Sentence: text + ".", BeganWithVersion: s.beganWithVersion(o)}
+}
+
+// rollbackAdviceSince returns rollbackAdvice if a problem that began at the given time began with the current version, or else nil.
+func (s *situation) rollbackAdviceSince(since core.Timestamp) []core.Advice {
+	return s.rollbackAdviceAfter(onset{since: since})
+}
+
+// rollbackAdviceAfter is rollbackAdviceSince for a caller that has further evidence.
+func (s *situation) rollbackAdviceAfter(o onset) []core.Advice {
+	if !s.beganWithVersion(o) {
+		return nil
+	}
+	return s.rollbackAdvice()
+}
+
+// beganWithVersion reports whether the times point to the current configuration, and to nothing else.
+func (s *situation) beganWithVersion(o onset) bool {
+	if o.hasOtherCause || s.predatesRelease(o) || s.hasRunWell(o) || s.hasAlertOfGoodVersion() {
+		return false
+	}
+
+	// The version has worked until something else changed. Earlier changes, such as those of the same deployment, do not excuse it.
+	run := s.findLongestRun(o.since)
+	return run == 0 || !s.hasRivalChange(o.since.Add(-run), o.since)
+}
+
+// predatesRelease reports whether a problem is older than the current configuration. Versions are unique, so they can be slightly
+// ahead of the clock.
+func (s *situation) predatesRelease(o onset) bool {
+	return s.findReleaseTime().Sub(o.since) > time.Second
+}
+
+// findReleaseTime returns when the current configuration was deployed. Unlike LastConfigChangeAt, it ignores restarts.
+func (s *situation) findReleaseTime() core.Timestamp {
+	info := s.spec.SpecVersionInfo()
+	at := info.LastConfigChangeAt
+	for _, earlier := range slices.Backward(s.view.SpecVersions(s.Spec)) {
+		if earlier.SpecVersion() >= at {
+			continue
+		}
+
+		isSame := deployments.HasSameConfig(earlier, s.spec) && earlier.SpecVersionInfo().Engine == info.Engine
+		if !isSame || earlier.SpecVersion() < info.RecreatedAt {
+			break
+		}
+		at = earlier.SpecVersionInfo().LastConfigChangeAt
+	}
+	return at
+}
+
+// isProven reports whether a deployment of the current configuration has succeeded.
+func (s *situation) isProven() bool {
+	stable := s.view.Stable(s.Spec).Stable
+	return stable != 0 && stable >= s.findReleaseTime()
+}
+
+// hasRunWell reports whether the current configuration ran for a good while before a problem began.
+func (s *situation) hasRunWell(o onset) bool {
+	return s.findLongestRun(o.since) > s.goodRunTime(o.failingRun)
+}
+
+// goodRunTime returns the time that a launch must outlast to have run well, given how long the failing launches run.
+func (s *situation) goodRunTime(failingRun time.Duration) time.Duration {
+	switch {
+	case !s.isProven():
+		return max(minUnprovenRun, goodRunFactor*failingRun)
+	case failingRun == 0:
+		return minUncomparedRun
+	}
+	return max(minGoodRun, goodRunFactor*failingRun)
+}
+
+// findLongestRun returns the longest time for which a launch of the current configuration had run at the given time. It does not
+// count from the release, because a launch may have waited long for an agent or an image.
+func (s *situation) findLongestRun(until core.Timestamp) (longest time.Duration) {
+	releasedAt := s.findReleaseTime()
+	ended := s.view.EndedInstances(s.Spec)
+
+	// A crash loop soon pushes the launches that ran well out of the history.
+	isHistoryCut := len(ended) == state.MaxEndedInstances && ended[len(ended)-1].EndedAt > releasedAt
+	if isHistoryCut && s.isProven() {
+		return max(0, until.Sub(releasedAt))
+	}
+
+	hasConfig := func(version core.Timestamp) bool {
+		return version >= releasedAt || s.spec.SpecVersionInfo().IsUpToDate(version)
+	}
+	for _, e := range ended {
+		if e.StartedAt != 0 && hasConfig(e.Version) {
+			longest = max(longest, min(e.EndedAt, until).Sub(e.StartedAt))
+		}
+	}
+	for i := range s.view.InstancesOf(s.Spec) {
+		if i.IsLaunched() && i.ActiveSince != 0 && hasConfig(i.Version) {
+			longest = max(longest, until.Sub(i.ActiveSince))
+		}
+	}
+	return longest
+}
+
+// hasAlertOfGoodVersion reports whether an alert has been firing since the time of the version that a rollback would restore.
+func (s *situation) hasAlertOfGoodVersion() bool {
+	good, exists := LastGoodVersion(s.view, s.spec)
+	if !exists || s.view.AlertCount() == 0 {
+		return false
+	}
+
+	versions := s.view.SpecVersions(s.Spec)
+	successor := slices.IndexFunc(versions, func(v core.RunSpec) bool {
+		return v.SpecVersion() > good.SpecVersion() && !deployments.HasSameConfig(good, v)
+	})
+	if successor < 0 {
+		return false
+	}
+
+	return slices.ContainsFunc([]core.AlertName{core.AlertAppDegraded, core.AlertAppRestarting}, func(name core.AlertName) bool {
+		alert, isFiring := s.view.Alert(name, s.Spec)
+		return isFiring && alert.StartedAt < versions[successor].SpecVersion()
+	})
+}
+
+// findFailureOnset returns the beginning of the series of failures that ends with last.
+func (s *situation) findFailureOnset(last *core.EndedInstance) onset {
+	series := []*core.EndedInstance{last}
+	for _, e := range s.view.EndedInstances(s.Spec) {
+		if e.Failed() && e.ConfigVersion == last.ConfigVersion && e.FailingSince == last.FailingSince && e.Number != last.Number {
+			series = append(series, e)
+		}
+	}
+
+	// The longest run is compared with the launches before and after it. Those that ran beside it have shared its fate.
+	longest := slices.MaxFunc(series, func(a, b *core.EndedInstance) int { return cmp.Compare(a.RunTime(), b.RunTime()) })
+	middle := longest.EndedAt.Add(-longest.RunTime() / 2)
+	o := onset{since: longest.EndedAt}
+	for _, e := range series {
+		if e == longest || (e.StartedAt != 0 && e.StartedAt <= middle && middle < e.EndedAt) {
+			o.since = min(o.since, e.EndedAt)
+		} else {
+			o.failingRun = max(o.failingRun, e.RunTime(), time.Millisecond)
+		}
+	}
+
+	// A good run separates the problem from earlier failures, such as one during the release.
+	if longest.RunTime() <= s.goodRunTime(o.failingRun) {
+		o.since = last.FailingSince
+	}
+
+	if earlier := s.findSameFailureOfGoodVersion(last, o.since); earlier != nil {
+		o.since = min(o.since, earlier.FailingSince)
+		o.hasOtherCause = true
+	}
+	return o
+}
+
+// findSameFailureOfGoodVersion returns a repeated failure like the given one, shortly before or after the given time, of the version
+// that a rollback would restore. It returns nil if there is none.
+func (s *situation) findSameFailureOfGoodVersion(failure *core.EndedInstance, since core.Timestamp) *core.EndedInstance {
+	good, exists := LastGoodVersion(s.view, s.spec)
+	if !exists || good.SpecVersionInfo().LastConfigChangeAt == failure.ConfigVersion {
+		return nil
+	}
+
+	for _, e := range s.view.EndedInstances(s.Spec) {
+		isAlike := e.Message == failure.Message && e.KillReason == failure.KillReason
+		isRepeated := e.Failures > 1 && since.Sub(e.EndedAt) <= failureWindow
+		if isAlike && isRepeated && e.ConfigVersion == good.SpecVersionInfo().LastConfigChangeAt {
+			return e
+		}
+	}
+	return nil
+}
+
+// findCheckOnset returns the beginning of the failed checks of an instance, and of the other instances that fail theirs.
+func (s *situation) findCheckOnset(i *core.Instance) onset {
+	c := NewClassifier(s.view, &s.cfg, s.Spec, s.now)
+	o := onset{since: findCheckFailureTime(s.view, i)}
+
+	// A relaunch after a kill continues the problem of its predecessor.
+	if last, _ := c.lastFailedLaunch(i); last != nil && i.IsRelaunched && o.since.Sub(last.EndedAt) <= failureWindow {
+		earlier := s.findFailureOnset(last)
+		earlier.since = min(earlier.since, o.since)
+		o = earlier
+	}
+
+	good, hasGood := LastGoodVersion(s.view, s.spec)
+	for other := range s.view.InstancesOf(s.Spec) {
+		if other.Goal != core.GoalRunning || c.Status(other) != core.StatusUnhealthy {
+			continue
+		}
+
+		isOfGoodVersion := false
+		if spec, isStored := s.view.SpecOf(other); isStored && hasGood && s.isOutdated(other) {
+			isOfGoodVersion = deployments.HasSameConfig(good, spec)
+		}
+		if isOfGoodVersion || !s.isOutdated(other) {
+			o.since = min(o.since, findCheckFailureTime(s.view, other))
+			o.hasOtherCause = o.hasOtherCause || isOfGoodVersion
+		}
+	}
+	return o
+}
+
+// findCheckFailureTime returns when a launch began to fail its checks. For a launch that has never passed them, that is its start.
+func findCheckFailureTime(v *state.View, i *core.Instance) core.Timestamp {
+	c, _ := findFailingCheck(v, i)
+	r := c.result
+	interval := time.Duration(c.check.IntervalSeconds) * time.Second
+
+	switch {
+	case r.LastSuccess == 0 && !i.WasAvailable:
+		return cmp.Or(i.ActiveSince, i.Since)
+	case r.LastFailure == 0 || !c.check.IsRunByServer(): // An engine reports only changes, so its last success can be days old.
+		return i.Since
+	case r.LastSuccess == 0: // An earlier leader saw the successes.
+		return r.LastFailure.Add(-time.Duration(max(r.ConsecutiveFailures-1, 0)) * interval)
+	}
+	return min(r.LastFailure, r.LastSuccess.Add(interval+time.Second))
+}
+
+// findWaitTime returns when the wait of a spec began, or 0 if that is not known.
+func (s *situation) findWaitTime() core.Timestamp {
+	if s.firstWaiting == nil || s.blocker != nil {
+		return 0
+	}
+
+	since := s.now
+	for i := range s.view.WaitingOf(s.Spec) {
+		since = min(since, i.QueuedAt)
+	}
+	return since
+}
