@@ -136,7 +136,7 @@ type Onset struct {
 	Sentence string    `json:"sentence"` // "The problem began 25 s ago, 3 days after v2 was deployed."
 	// BeganWithVersion is set if the times point to the current version as the cause.
 	BeganWithVersion bool `json:"beganWithVersion,omitempty"`
-	// Changes holds sentences such as "/db was suspended by ana 4 s earlier.", oldest first. They are facts, and not causes.
+	// Changes holds sentences such as "/db was suspended by ana (4 s earlier).", oldest first. They are facts, and not causes.
 	Changes        []string `json:"changes,omitempty"`
 	OmittedChanges int      `json:"omittedChanges,omitempty"` // number of earlier changes that are not listed
 }

@@ -141,7 +141,7 @@ func TestRollbackIsAdvisedOnlyIfCrashesBeganWithVersion(t *testing.T) {
 func TestDiagnosisListsPrecedingChanges(t *testing.T) {
 	const (
 		byDependency = `,"dependencies":["/db"]`
-		suspended    = "/db was suspended by ana 4 s earlier."
+		suspended    = "/db was suspended by ana (4 s earlier)."
 	)
 	suspend := func(id core.PathID) func(*rig) {
 		return func(r *rig) { r.scale(id, 0, core.Author{User: "ana"}) }
@@ -154,7 +154,7 @@ func TestDiagnosisListsPrecedingChanges(t *testing.T) {
 		want         string
 	}{
 		{"dependency", byDependency, suspend("/db"), suspended},
-		{"group", `,"dependencies":["/data"]`, suspend("/data/cache"), "/data/cache was suspended by ana 4 s earlier."},
+		{"group", `,"dependencies":["/data"]`, suspend("/data/cache"), "/data/cache was suspended by ana (4 s earlier)."},
 		{"name", env("db.marathon.mesos"), suspend("/db"), suspended},
 		{"VIP", env("postgres://pg.marathon.l4lb.thisdcos.directory:5432/shop"), suspend("/db"), suspended},
 		{"host", env("https://db.example.com/query"), suspend("/db"), suspended},
@@ -168,15 +168,15 @@ func TestDiagnosisListsPrecedingChanges(t *testing.T) {
 		}, ""},
 		{"deletion", env("db.marathon.mesos"), func(r *rig) {
 			r.change(core.Change{Remove: []core.PathID{"/db"}, By: core.Author{User: "ana"}})
-		}, "/db was deleted by ana 4 s earlier."},
-		{"crash", byDependency, func(r *rig) { r.status(r.ids("/db")[0], "TASK_FAILED") }, "An instance of /db failed 4 s earlier."},
+		}, "/db was deleted by ana (4 s earlier)."},
+		{"crash", byDependency, func(r *rig) { r.status(r.ids("/db")[0], "TASK_FAILED") }, "An instance of /db failed (4 s earlier)."},
 		{"lost agent", byDependency, func(r *rig) { r.status(r.ids("/db")[0], "TASK_UNREACHABLE") },
-			"Agent b, which ran /db, became unreachable 4 s earlier."},
+			"Agent b, which ran /db, became unreachable (4 s earlier)."},
 		{"drained agent", "", func(r *rig) { r.mustRequest(BeginDrain{Drain: core.Drain{AgentID: r.agent("a").ID}}) },
-			"Agent a, which ran /web, was drained 4 s earlier."},
+			"Agent a, which ran /web, was drained (4 s earlier)."},
 		{"secret", `,"secrets":{"pw":{"source":"db@password"}}`, func(r *rig) {
 			r.do(SecretReport{Source: dbSecret, Version: 2, Change: SecretChanged})
-		}, `The secret "pw" of /web changed 4 s earlier.`},
+		}, `The secret "pw" of /web changed (4 s earlier).`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(t)
@@ -205,6 +205,21 @@ func TestDiagnosisListsPrecedingChanges(t *testing.T) {
 	}
 }
 
+// Mesos declares an agent unreachable long after its tasks have stopped responding.
+func TestDiagnosisListsLossThatWasDetectedLater(t *testing.T) {
+	r := newRig(t)
+	r.put(`{"id":"/db"}`)
+	database := r.launchAndRun("/db", "b")[0]
+	r.releaseWeb(`,"dependencies":["/db"]`)
+	r.crashAfter(time.Hour, 30*time.Second, 41*time.Second)
+	r.status(database, "TASK_UNREACHABLE")
+
+	want := "[Agent b, which ran /db, became unreachable (detected 75 s later).]"
+	if got := fmt.Sprint(r.detail().Diagnosis.Onset.Changes); got != want {
+		t.Errorf("changes = %s, want %s", got, want)
+	}
+}
+
 func TestPrecedingChangesAreLimited(t *testing.T) {
 	r := newRig(t)
 	r.deployRunning(`{"id":"/db"}`)
@@ -217,7 +232,7 @@ func TestPrecedingChangesAreLimited(t *testing.T) {
 	r.crashAfter(time.Second)
 
 	o := r.detail().Diagnosis.Onset
-	if len(o.Changes) != 6 || o.OmittedChanges != 4 || o.Changes[5] != "/db was scaled from 10 to 11 1 s earlier." {
+	if len(o.Changes) != 6 || o.OmittedChanges != 4 || o.Changes[5] != "/db was scaled from 10 to 11 (1 s earlier)." {
 		t.Errorf("onset = %+v, want the last 6 of 10 changes", o)
 	}
 }
@@ -236,7 +251,7 @@ func TestFailedCheckOfOldVersionListsChangeAndSuggestsNoEdit(t *testing.T) {
 	r.wait(time.Second)
 
 	d := r.detail().Diagnosis
-	if got := fmt.Sprint(d.Onset.Changes); got != "[/db was suspended 7 s earlier.]" || d.FindAdvice(core.AdviceEdit) != nil {
+	if got := fmt.Sprint(d.Onset.Changes); got != "[/db was suspended (7 s earlier).]" || d.FindAdvice(core.AdviceEdit) != nil {
 		t.Errorf("changes = %s, advice = %v, want the suspension and no edit", got, d.Advice)
 	}
 }

@@ -84,7 +84,7 @@ func (s *situation) diagnose() {
 	keepsFailingCheck := failedCheck != nil && s.now.Sub(failedCheck.ActiveSince) >= usualStartTime
 	a.HasProblem = s.Status.NeedsAttention() || keepsFailingCheck
 
-	if a.Onset == nil && s.Status.NeedsAttention() {
+	if a.Onset == nil {
 		s.addOnset(&a, s.findWaitTime())
 	}
 

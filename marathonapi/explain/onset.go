@@ -272,7 +272,8 @@ func findCheckFailureTime(v *state.View, i *core.Instance) core.Timestamp {
 
 // findWaitTime returns when the wait of a spec began, or 0 if that is not known.
 func (s *situation) findWaitTime() core.Timestamp {
-	if s.firstWaiting == nil || s.blocker != nil {
+	isWaiting := s.Status == core.StatusWaiting || s.Status == core.StatusBlocked
+	if !isWaiting || s.firstWaiting == nil || s.blocker != nil {
 		return 0
 	}
 

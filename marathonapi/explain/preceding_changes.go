@@ -17,6 +17,10 @@ const (
 	// changeWindow is how long before a problem a change is listed. It covers the time in which Marathon's default health check
 	// kills a task.
 	changeWindow = 5 * time.Minute
+	// The server learns of some events only after their effects. A status update needs up to reportDelay, and Mesos takes 75 seconds
+	// by default to declare an agent unreachable.
+	reportDelay = 2 * time.Second
+	lossDelay   = 2 * time.Minute
 	// maxPrecedingChanges is the number of changes that a diagnosis lists.
 	maxPrecedingChanges = 6
 )
@@ -67,8 +71,10 @@ func (e *Explanation) AddPrecedingChanges() {
 		distance := "at the same time"
 		if d := o.Since.Sub(c.at); d >= time.Second {
 			distance = format.Duration(d) + " earlier"
+		} else if -d > reportDelay {
+			distance = "detected " + format.Duration(-d) + " later"
 		}
-		o.Changes = append(o.Changes, format.Sentence(c.text+" "+distance))
+		o.Changes = append(o.Changes, format.Sentence(c.text+" ("+distance+")"))
 	}
 }
 
@@ -93,8 +99,11 @@ func (s *situation) hasRivalChange(start, since core.Timestamp) bool {
 
 func (f *changeFinder) covers(at core.Timestamp) bool { return f.from <= at && at <= f.until }
 
-func (f *changeFinder) add(at core.Timestamp, text string) {
-	if f.covers(at) {
+func (f *changeFinder) add(at core.Timestamp, text string) { f.addReported(at, 0, text) }
+
+// addReported adds an event that may have happened up to delay before the server recorded it.
+func (f *changeFinder) addReported(at core.Timestamp, delay time.Duration, text string) {
+	if f.from <= at && at <= f.until.Add(delay) {
 		f.changes = append(f.changes, change{at, text})
 	}
 }
@@ -200,16 +209,16 @@ func (f *changeFinder) addSecrets(spec core.RunSpec, from core.Timestamp) {
 func (f *changeFinder) addFailure(spec core.RunSpec) {
 	id := spec.SpecID()
 	for _, e := range slices.Backward(f.view.EndedInstances(id)) {
-		if !f.covers(e.EndedAt) {
+		if e.EndedAt < f.from {
 			continue
 		}
 
 		if e.Failed() {
-			f.add(e.EndedAt, "an instance of "+string(id)+" failed")
+			f.addReported(e.EndedAt, reportDelay, "an instance of "+string(id)+" failed")
 			return
 		}
 		if e.KillReason == core.KilledByUser {
-			f.add(e.EndedAt, "a user killed an instance of "+string(id))
+			f.addReported(e.EndedAt, reportDelay, "a user killed an instance of "+string(id))
 			return
 		}
 	}
@@ -253,10 +262,10 @@ func (f *changeFinder) addAgents(spec core.RunSpec, includeLosses bool) {
 			drainedAt[agent] = drain.Since
 		}
 		if at, isDrained := drainedAt[agent]; isDrained {
-			f.add(at, subject+"was drained")
+			f.addReported(at, reportDelay, subject+"was drained")
 		}
 		if at, isLost := lostAt[agent]; isLost && includeLosses {
-			f.add(at, subject+"became unreachable")
+			f.addReported(at, lossDelay, subject+"became unreachable")
 		}
 	}
 }
