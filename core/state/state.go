@@ -28,6 +28,7 @@ type View struct {
 	health           ordered.Map[core.InstanceID, *HealthResults]
 	lastAlive        ordered.Map[core.InstanceID, bool]
 	delays           ordered.Map[string, Delay]
+	pendingKills     ordered.Map[core.InstanceID, core.Timestamp] // see KillPendingSince
 	stats            ordered.Map[core.PathID, *QueueStats]
 	classStats       ordered.Map[string, *ClassStats]
 	readiness        ordered.Map[core.TaskID, Readiness]
@@ -146,6 +147,7 @@ func (s *State) copyView() View {
 		health:           ordered.Copy(&s.health),
 		lastAlive:        ordered.Copy(&s.lastAlive),
 		delays:           ordered.Copy(&s.delays),
+		pendingKills:     ordered.Copy(&s.pendingKills),
 		stats:            ordered.Copy(&s.stats),
 		classStats:       ordered.Copy(&s.classStats),
 		readiness:        ordered.Copy(&s.readiness),

@@ -30,6 +30,18 @@ func (v *View) KillRecord(id core.TaskID) (*core.UnknownTask, bool) {
 // KillRecords iterates over the kill records in order of their IDs.
 func (v *View) KillRecords() iter.Seq[*core.UnknownTask] { return valuesWithPrefix(&v.killRecords, "") }
 
+// KillRecordsOf iterates over the kill records of a spec in order of their IDs.
+func (v *View) KillRecordsOf(spec core.PathID) iter.Seq[*core.UnknownTask] {
+	return func(yield func(*core.UnknownTask) bool) {
+		// The prefix also matches the specs whose names continue after a period.
+		for t := range valuesWithPrefix(&v.killRecords, spec.SafePath()+".") {
+			if t.Spec == spec && !yield(t) {
+				return
+			}
+		}
+	}
+}
+
 // KillRecordCount returns the number of kill records.
 func (v *View) KillRecordCount() int { return ordered.Len(&v.killRecords) }
 

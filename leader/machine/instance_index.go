@@ -149,6 +149,13 @@ func (m *Machine) indexKill(old, i *core.Instance) {
 		if m.clearKill(i.ID) {
 			m.timers.cancel(timerKillRetry, string(i.ID))
 		}
+
+		// An accepted deletion is not repeated, but the engine can still fail to complete it.
+		if i.IsBeingDeleted() {
+			m.state.SetKillPending(i.ID, m.now)
+		} else {
+			m.state.DropPendingKill(i.ID)
+		}
 		return
 	}
 
@@ -173,6 +180,7 @@ func (m *Machine) expunge(i *core.Instance) {
 	m.bindings.indexInstance(i, nil)
 	ordered.Delete(&m.launches.stagedAt, i.ID)
 	m.clearKill(i.ID)
+	m.state.DropPendingKill(i.ID)
 	m.volumes.forgetInstance(i)
 	m.heldKills.forgetInstance(i.ID)
 	m.agents.forgetInstance(i.ID)

@@ -101,6 +101,7 @@ func (m *Machine) resendKills(c *connection) {
 	for _, q := range []*ordered.Map[core.InstanceID, int]{&c.kills.inFlight, &c.kills.retrying} {
 		for _, id := range ordered.Keys(q) {
 			c.kills.remove(id)
+			m.state.DropPendingKill(id) // The agent may never have received the kill.
 			m.timers.cancel(timerKillRetry, string(id))
 			if i, ok := m.state.Instance(id); ok {
 				c.kills.add(i)
@@ -197,6 +198,7 @@ func (m *Machine) retryKill(id core.InstanceID) {
 		return
 	}
 
+	m.state.SetKillPending(id, m.now.Add(-ms(m.cfg.KillRetryMs)))
 	ordered.Put(&c.kills.retrying, id, n+1)
 	c.kills.attempts++
 	if c.canKill() {

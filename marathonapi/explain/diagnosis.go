@@ -261,14 +261,7 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 	case reason == "readiness":
 		return s.diagnoseReadiness(s.unready.first)
 	case reason == "kill":
-		i := s.terminating.first
-		return core.Diagnosis{
-			Sentence: fmt.Sprintf("Instance %s on %s was asked to stop but is still running.",
-				format.ShortID(i.ID), i.Agent.Host),
-			Outlook: "Stadion holds a kill until the gateways have removed the instance, its requests have finished " +
-				"and the kill delay has passed. The agent will kill it when its grace period expires.",
-			Advice: logAdvice(i), // Another kill would not shorten the grace period.
-		}
+		return s.diagnoseKill()
 	case reason == "update" && s.hasInherited():
 		return core.Diagnosis{
 			Sentence: "Stadion inherited tasks that were launched after its state was saved, so they may be newer.",
@@ -416,7 +409,7 @@ func (s *situation) diagnoseUnreachable(i *core.Instance) core.Diagnosis {
 		Advice: []core.Advice{{Label: "Show " + i.Agent.Host, Verb: core.AdviceShowAgent, Target: i.Agent.Host}},
 	}
 
-	if len(i.Tasks) > 0 && i.Tasks[0].Status != nil && isAgentShutdown(i.Tasks[0].Status.Message) {
+	if wasAgentShutDown(i) {
 		a.Sentence = fmt.Sprintf("Agent %s was shut down %s ago.", i.Agent.Host, s.elapsedSince(i.UnreachableSince()))
 	}
 

@@ -40,7 +40,7 @@ func (s *situation) addNotes() {
 	}
 	s.addNote(s.describeHeldDeadline())
 
-	for _, describe := range []func(*core.Instance) string{s.describeHeldKill, s.describeStop, s.describePostponedOld} {
+	for _, describe := range []func(*core.Instance) string{s.describeHeldKill, s.describeStop, s.noteIgnoredKill, s.describePostponedOld} {
 		for i := range s.view.InstancesOf(s.Spec) {
 			if text := describe(i); text != "" {
 				s.addNote(text)

@@ -16,6 +16,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/reach"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/status"
@@ -254,6 +255,9 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 
 	if g := r.snap.Gauges(); g.Stranded > 0 {
 		c.Problems = append(c.Problems, format.StrandedInstances(g.Stranded, g.StrandedOn))
+	}
+	if problem := explain.DescribeIgnoredKills(&r.snap.View, reader.Now, r.mayView); problem != "" {
+		c.Problems = append(c.Problems, problem)
 	}
 	if r.hasEmbed("details") {
 		c.Move = s.moveProgress(r)

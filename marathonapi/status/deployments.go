@@ -139,7 +139,37 @@ func (r *Reader) Deployment(id string, app core.PathID) (*types.DeploymentStatus
 	r.setProgress(d)
 	d.Steps = r.deploymentSteps(d)
 	d.Events = r.deploymentEvents(d)
+	d.UnconfirmedStops = r.unconfirmedStops(d)
 	return &d.DeploymentStatus, nil
+}
+
+// unconfirmedStops returns the value of types.DeploymentStatus.UnconfirmedStops.
+func (r *Reader) unconfirmedStops(d *deployment) map[core.PathID]string {
+	stops := map[core.PathID]string{}
+	for _, c := range d.changes {
+		if len(stops) == MaxSteps {
+			break
+		}
+		if r.latestDeploymentOf(c.ID) != d.ID {
+			continue
+		}
+
+		if text := explain.DescribeUnconfirmedStops(r.View, c.ID, r.Now); text != "" {
+			stops[c.ID] = text
+		}
+	}
+	return stops
+}
+
+// latestDeploymentOf returns the ID of the running or last finished deployment of a spec, or "" if there is none.
+func (r *Reader) latestDeploymentOf(id core.PathID) string {
+	if d, isRunning := r.View.DeploymentOf(id); isRunning {
+		return d.ID
+	}
+	for d := range r.View.EndedDeploymentsOf(id) {
+		return d.ID
+	}
+	return ""
 }
 
 // lastKnownSpec returns the current definition of an app or pod, or its last definition if it is being deleted.

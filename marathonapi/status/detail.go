@@ -8,6 +8,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
+	"stadion/marathonapi/explain"
 	"stadion/marathonapi/specdiff"
 	"stadion/marathonapi/types"
 )
@@ -43,6 +44,11 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 	}
 	r.addRelease(d, spec)
 
+	d.UnconfirmedStops = explain.DescribeUnconfirmedStops(r.View, id, r.Now)
+	if d.UnconfirmedStops != "" {
+		d.Notes = append(d.Notes, d.UnconfirmedStops)
+	}
+
 	if version != "" {
 		var err error
 		if spec, err = FindVersion(r.View, id, version); err != nil {
@@ -71,6 +77,7 @@ func (r *Reader) groupOrMissingDetail(id core.PathID) *types.StatusDetail {
 		return d
 	}
 
+	d.UnconfirmedStops = explain.DescribeUnconfirmedStops(r.View, id, r.Now)
 	if active, ok := r.View.DeploymentOf(id); ok {
 		d.Deployment = active.ID
 		d.Deleted = new(changedBy(active.StartedAt, active.By))

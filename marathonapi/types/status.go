@@ -156,6 +156,10 @@ type StatusDetail struct {
 	// Unobserved has sentences about the missing reports of gateways, which qualify the success of a release in the last 10 minutes.
 	Unobserved []string `json:"unobserved,omitempty"`
 
+	// UnconfirmedStops names the instances that should have stopped, but may still run on an unreachable agent. It qualifies the
+	// success of any change, and is also set after a deletion.
+	UnconfirmedStops string `json:"unconfirmedStops,omitempty"`
+
 	// FailedTask is the task of the latest recent failure, unless the diagnosis names that task.
 	FailedTask core.TaskID `json:"failedTask,omitempty"`
 	// RolledBackTask is a task of the version whose automatic rollback Notes reports.
@@ -314,6 +318,9 @@ type DeploymentStatus struct {
 	// that then follow without a promotion of their own.
 	Candidates []core.PathID `json:"candidates,omitempty"`
 	Held       []core.PathID `json:"held,omitempty"`
+	// UnconfirmedStops holds StatusDetail.UnconfirmedStops for up to 30 apps and pods that no later deployment has changed. It is
+	// omitted in lists of deployments.
+	UnconfirmedStops map[core.PathID]string `json:"unconfirmedStops,omitempty"`
 	// Steps has at most 30 entries, chosen around the entry for WaitsOn. It is omitted in lists of deployments.
 	Steps  []DeploymentStep `json:"steps,omitempty"`
 	Events []HistoryEvent   `json:"events,omitempty"` // omitted in lists; newest first

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"maps"
 	"net/http"
 	"regexp"
 	"slices"
@@ -132,6 +133,9 @@ func (c *invocation) showDeployment(args []string) error {
 	summary.Diagnosis = nil
 	c.out.printTable(c.deploymentTable(summary))
 	c.printDiagnosis(d.Diagnosis, nil)
+	for _, id := range slices.Sorted(maps.Keys(d.UnconfirmedStops)) {
+		c.out.printLine("%s", d.UnconfirmedStops[id])
+	}
 	c.out.printSection(stepTable(d))
 	c.out.printSection(c.eventTable(d.Events))
 	return nil

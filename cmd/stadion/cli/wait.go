@@ -54,6 +54,8 @@ type changeWatcher struct {
 	running  bool // the deployment was running at the last poll
 	specs    map[core.PathID]*watchedSpec
 	reported map[core.TaskID]bool // failures that were already printed
+
+	deploymentStops map[core.PathID]string // the UnconfirmedStops of the finished deployment
 }
 
 // watchedSpec is an app, pod or group that the change affects.
@@ -231,6 +233,8 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 			}
 		} else if err == nil && d.Status != core.Status(core.ResultDone) {
 			return nil, w.handleIncomplete(d)
+		} else if err == nil {
+			w.deploymentStops = d.UnconfirmedStops
 		}
 	}
 
@@ -488,9 +492,8 @@ func (w *changeWatcher) printSuccess() error {
 			describeCheck(serving, unchecked, w.steady))
 	}
 	unserved := w.unservedIDs()
-	if len(unserved) > 0 {
-		text += ", but not everything is served"
-	}
+	stops := w.unconfirmedStops()
+	text += describeReservations(len(unserved) > 0, len(stops) > 0)
 	w.log.printLine("%s", joinWords(text+".", describeProof(w.specs)))
 
 	if len(w.specs) > 1 {
@@ -500,6 +503,7 @@ func (w *changeWatcher) printSuccess() error {
 		w.printAddresses(w.specs[w.ids()[0]])
 	}
 	w.warnAboutUnserved(unserved)
+	w.warnAboutStops(stops)
 	return nil
 }
 

@@ -165,6 +165,7 @@ func (w *changeWatcher) awaitParts() error {
 // printSuccessOfParts prints the result of each deployment that has succeeded or whose canaries are ready.
 func (w *changeWatcher) printSuccessOfParts() error {
 	var deployed, unserved []core.PathID
+	var stops []string
 	specs := map[core.PathID]*watchedSpec{}
 	for _, part := range w.parts {
 		if part.failure != nil || part.deployment == "" {
@@ -175,6 +176,7 @@ func (w *changeWatcher) printSuccessOfParts() error {
 			maps.Copy(specs, part.specs)
 			deployed = append(deployed, part.ids()...)
 			unserved = append(unserved, part.unservedIDs()...)
+			stops = append(stops, part.unconfirmedStops()...)
 		} else if err := part.printSuccess(); err != nil {
 			return err
 		}
@@ -184,5 +186,6 @@ func (w *changeWatcher) printSuccessOfParts() error {
 		w.log.printLine("Deployed %s", joinWords(format.List(toStrings(deployed), 3)+".", describeProof(specs)))
 	}
 	w.warnAboutUnserved(unserved)
+	w.warnAboutStops(stops)
 	return nil
 }
