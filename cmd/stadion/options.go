@@ -16,7 +16,9 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/manual"
+	"stadion/cmd/stadion/member"
 	"stadion/cmd/stadion/server"
 	"stadion/cmd/stadion/version"
 	"stadion/core"
@@ -47,6 +49,7 @@ func serverOptions(f *flags.Values, log *zap.Logger) (server.Options, error) {
 			"because client certificates need TLS")
 	}
 	o.Certificates = []string{serverCert, f.HTTP.LeaderCAs, f.EtcdTLS.Cert, f.EtcdTLS.CA}
+	o.SidecarProblemsFile = installation.Layout{Root: member.Root}.Path(installation.SidecarProblemsFile)
 
 	if err := checkBackupFlags(f); err != nil {
 		return o, err

@@ -78,6 +78,7 @@ var alwaysZero = map[string]string{
 	"stadion.problems.clone.gauge":                      "the cluster has no such problem",
 	"stadion.problems.configuration.gauge":              "the cluster has no such problem",
 	"stadion.problems.disk.gauge":                       "the cluster has no such problem",
+	"stadion.problems.gateway.gauge":                    "the cluster has no such problem",
 	"stadion.problems.machine.gauge":                    "the cluster has no such problem",
 	"stadion.problems.redundancy.gauge":                 "the cluster has no such problem",
 	"stadion.problems.scheduler.gauge":                  "the cluster has no such problem",

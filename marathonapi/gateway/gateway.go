@@ -48,6 +48,7 @@ type Gateway struct {
 
 	reach     reachability
 	partition partition
+	problems  problemTracker
 	hasTable  chan struct{} // closed once table is set
 
 	names atomic.Pointer[core.AgentNames] // nil unless the gateway is an agent's
@@ -57,6 +58,7 @@ type Gateway struct {
 // which closes the listeners before it returns.
 func New(config Config, log *zap.Logger) (*Gateway, error) {
 	g := &Gateway{config: config, log: log, reach: reachability{log: log}, partition: partition{log: log}, hasTable: make(chan struct{})}
+	g.problems.log = log
 	g.watcher = watch.New(watch.Config{
 		Client:    config.Client,
 		Routing:   config.Routing,
@@ -198,6 +200,7 @@ func (g *Gateway) Run(ctx context.Context) {
 	if g.config.IsEmbedded {
 		defer g.close(g.config.DrainTimeout)
 		if g.waitForServer(ctx) {
+			go g.watchProblems(ctx)
 			g.watcher.Run(ctx)
 		}
 		return
@@ -216,6 +219,7 @@ func (g *Gateway) Run(ctx context.Context) {
 		go tuneGarbageCollector(watchCtx)
 		go g.probeTasks(watchCtx)
 		go g.probePartition(watchCtx)
+		go g.watchProblems(ctx)
 	}
 	if g.traefik != nil {
 		go g.traefik.Run(watchCtx)

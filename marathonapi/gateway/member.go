@@ -92,6 +92,7 @@ func (g *Gateway) newMember() *watch.Member {
 
 		ExpiringCertificate: func() *types.GatewayCertificate { return firstExpiring(g.proxy.Certificates(), time.Now()) },
 
+		Problems:           g.problems.report,
 		Reach:              g.reach.report,
 		OnReachedElsewhere: g.reach.onReachedElsewhere,
 	}

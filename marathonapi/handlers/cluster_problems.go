@@ -38,6 +38,10 @@ func (s *Server) problemsOf(alert core.AlertName) []string {
 		return slices.Concat(cluster.Problems, cluster.AppProblems)
 	}
 
+	if alert == types.AlertGatewayProblem && s.leader.Leading() {
+		return s.gateways.problemsForAlert(s.loop.Snapshot(), core.NewTimestamp(s.now()))
+	}
+
 	var problems []string
 	if s.lastInstallation != nil {
 		problems = s.lastInstallation().ByAlert[alert]

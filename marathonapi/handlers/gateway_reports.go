@@ -55,6 +55,7 @@ type gatewayReport struct {
 
 	services *types.GatewayServices    // nil if they are unknown
 	expiring *types.GatewayCertificate // nil if no certificate expires soon
+	problems []types.GatewayProblem
 
 	urls         map[core.PathID][]string
 	hasURLs      bool // the gateway has sent its URLs, even if they were dropped
@@ -155,6 +156,7 @@ func (g *gatewayReports) record(snap *state.Snapshot, report *types.GatewayRepor
 	entry.problem = report.Error
 	entry.services = report.Services
 	entry.expiring = report.ExpiringCertificate
+	entry.problems = report.Problems
 	if report.StartedAt < entry.startedAt {
 		entry.sharedAt = now
 	}

@@ -148,6 +148,13 @@ func readGatewayReport(r *request) (*types.GatewayReport, error) {
 		cert.Source = format.Truncate(cert.Source, maxGatewayFieldRunes)
 	}
 
+	report.Problems = types.LimitGatewayProblems(report.Problems, types.MaxGatewayProblems)
+	for n, p := range report.Problems {
+		if _, exists := r.snap.Spec(p.App); !exists {
+			report.Problems[n].App = ""
+		}
+	}
+
 	report.Draining = slices.Clone(report.Draining[:min(len(report.Draining), types.MaxDrainingInstances)])
 	report.Draining = slices.DeleteFunc(report.Draining, func(id core.InstanceID) bool {
 		_, exists := r.snap.Instance(id)

@@ -194,6 +194,7 @@ func (s *Server) statusReader(r *request) *status.Reader {
 		Usage:              s.usage(),
 		Traffic:            s.gateways.recentTraffic(r.snap, now),
 		FailureStreaks:     s.gateways.failureStreaks(r.snap),
+		GatewayOutages:     s.gateways.outagesBySpec(r.snap, now),
 		EmbedUsage:         r.hasEmbed("usage"),
 		AgentsNeeded:       s.agentsNeeded,
 		CanView:            r.mayView,
@@ -282,6 +283,7 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 		for _, condition := range s.clientConditions(r) {
 			c.Problems = append(c.Problems, condition.Summary)
 		}
+		c.Problems = append(c.Problems, describeGatewayProblems(s.gateways.sharedProblems(r.snap, reader.Now))...)
 		c.Problems = append(c.Problems, s.gateways.certificateProblems(r.snap, reader.Now)...)
 
 		c.MesosNotes = mesosNotes(r.snap.Connection(core.Mesos).Survey)

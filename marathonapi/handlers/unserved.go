@@ -177,7 +177,7 @@ func (s *Server) addFindings(r *request, d *types.StatusDetail) {
 
 	facts := s.clusterFacts(r)
 	d.HostURL = facts.Reach.URL(spec)
-	d.Unserved = describeUnserved(facts.Reach, spec)
+	d.Unserved = append(d.Unserved, describeUnserved(facts.Reach, spec)...)
 
 	var findings []string
 	for _, w := range checks.Run(checks.Spec(spec), facts) {

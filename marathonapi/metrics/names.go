@@ -190,6 +190,7 @@ var table = []Metric{
 	{"stadion.problems.configuration.gauge", GaugeKind, "Number of differences between the servers, and of invalid configuration files."},
 	{"stadion.problems.machine.gauge", GaugeKind, "Number of problems of machine services."},
 	{"stadion.problems.vault.gauge", GaugeKind, "Number of problems of this server's connection to Vault."},
+	{"stadion.problems.gateway.gauge", GaugeKind, "Number of problems with the gateways' certificates, ports and files, up to 6."},
 	{"stadion.problems.scheduler.gauge", GaugeKind, "Number of problems of the leader's engines, tasks and storage."},
 }
 

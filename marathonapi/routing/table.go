@@ -239,6 +239,9 @@ type Problem struct {
 	// IsNote marks a label that works, but behaves differently than in marathon-lb.
 	IsNote bool `json:"isNote,omitempty"`
 
+	// Impact is set for the problems that only a running gateway can find.
+	Impact Impact `json:"-"`
+
 	// These fields classify the problem for CheckLabels.
 	isMistake    bool // the label does not work in marathon-lb or Traefik either
 	closesRoute  bool // all clients are denied
@@ -246,3 +249,18 @@ type Problem struct {
 
 	cause, remedy string // the parts of Message as clauses; set only with closesRoute
 }
+
+// Impact says whom a Problem harms, and therefore whether the gateway reports it to the leader.
+type Impact int
+
+// The values of Impact.
+const (
+	// Unreported problems are those that the leader finds in the definition, and those that may harm no client.
+	Unreported Impact = iota
+	// NeedsOperator means that clients may be harmed now or after a restart of the gateway.
+	NeedsOperator
+	// RejectsClients means that the gateway turns the clients of the app away.
+	RejectsClients
+	// LacksCertificate is like RejectsClients, but is normal for a short time after a site has been deployed.
+	LacksCertificate
+)

@@ -44,6 +44,9 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 	}
 	r.addRelease(d, spec)
 
+	if outage := r.GatewayOutages[id]; outage != "" {
+		d.Unserved = []string{outage}
+	}
 	d.UnconfirmedStops = explain.DescribeUnconfirmedStops(r.View, id, r.Now)
 	if d.UnconfirmedStops != "" {
 		d.Notes = append(d.Notes, d.UnconfirmedStops)

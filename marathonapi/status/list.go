@@ -135,12 +135,13 @@ func kindOf(spec core.RunSpec) types.Kind {
 
 func (r *Reader) specRow(spec core.RunSpec) types.Row {
 	status, tally := explain.StatusOf(r.View, &r.Offers, spec, r.Now)
+	status = explain.StatusWithRequests(status, r.FailingRequests(spec))
 	desired := spec.InstanceCount()
 	perInstance := core.RequestedResources(spec)
 	return types.Row{
 		ID:      spec.SpecID(),
 		Kind:    kindOf(spec),
-		Status:  explain.StatusWithRequests(status, r.FailingRequests(spec)),
+		Status:  explain.StatusWithGatewayOutage(status, r.GatewayOutages[spec.SpecID()]),
 		Apps:    1,
 		Serving: min(tally.Serving, desired),
 		Desired: desired,

@@ -37,6 +37,9 @@ type Reader struct {
 	Traffic        map[core.PathID][]types.VersionTraffic // the recent traffic through all gateways; must not be modified
 	FailureStreaks map[core.PathID]explain.FailureStreak
 
+	// GatewayOutages holds sentences for each app and pod whose clients a gateway turns away.
+	GatewayOutages map[core.PathID]string
+
 	offersMatched int // offers matched so far
 	fieldBytes    int // bytes of changed fields returned so far, without their lines
 	lineBytes     int // bytes of line-by-line differences returned so far
@@ -103,6 +106,7 @@ func (r *Reader) explain(spec core.RunSpec, canView func(core.PathID) bool) *exp
 
 	e := explainFunc(r.View, r.Offers, spec, r.Now, canView)
 	e.AddRequests(r.View, spec, r.FailingRequests(spec))
+	e.AddGatewayOutage(r.GatewayOutages[spec.SpecID()])
 	r.offersMatched += e.Agents
 	return e
 }

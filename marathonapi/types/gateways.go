@@ -54,6 +54,8 @@ type GatewayReport struct {
 	Services *GatewayServices `json:"services,omitempty"`
 	// ExpiringCertificate is the first to expire among the certificates for which IsCertificateExpiring holds, or null.
 	ExpiringCertificate *GatewayCertificate `json:"expiringCertificate,omitempty"`
+	// Problems lists the problems that need an operator. It has at most MaxGatewayProblems entries.
+	Problems []GatewayProblem `json:"problems,omitempty"`
 	// StartedAt is the start of the gateway's process. It distinguishes processes that use the same ID.
 	StartedAt core.Timestamp `json:"startedAt,omitzero"`
 	// Applied is the ID of the last event that the gateway's routes reflect. It is empty until the apps have been read.

@@ -34,6 +34,7 @@ const (
 	AlertServersDiffer       core.AlertName = "ServersDiffer"
 	AlertMachineProblem      core.AlertName = "MachineProblem"
 	AlertVaultUnavailable    core.AlertName = "VaultUnavailable"
+	AlertGatewayProblem      core.AlertName = "GatewayProblem"
 	AlertClusterProblem      core.AlertName = "ClusterProblem"
 )
 
@@ -48,6 +49,7 @@ var ProblemGauges = map[core.AlertName]string{
 	AlertServersDiffer:       "stadion.problems.configuration.gauge",
 	AlertMachineProblem:      "stadion.problems.machine.gauge",
 	AlertVaultUnavailable:    "stadion.problems.vault.gauge",
+	AlertGatewayProblem:      "stadion.problems.gateway.gauge",
 	AlertClusterProblem:      "stadion.problems.scheduler.gauge",
 }
 

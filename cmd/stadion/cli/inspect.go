@@ -192,7 +192,9 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 	c.printTitle(d)
 	c.printDiagnosis(d.Diagnosis, d.Cause)
 	for _, sentence := range d.Unserved {
-		c.out.printLine("%s", sentence)
+		if sentence != d.Sentence {
+			c.out.printLine("%s", sentence)
+		}
 	}
 	c.out.printSection(factTable(slices.Concat(d.Facts, wiringFacts(d))))
 	c.printAutoscaler(d.Autoscaler)

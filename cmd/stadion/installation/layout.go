@@ -29,6 +29,8 @@ const (
 	ServiceNamesFile = ConfigDir + "/service-names"
 	// PeersFile lists the hosts of the other servers, whether or not they are members. Only a pod of the Helm chart has it.
 	PeersFile = ConfigDir + "/peers"
+	// SidecarProblemsFile describes the failing tasks of the sidecar, for the server to report. Only a pod of the Helm chart has it.
+	SidecarProblemsFile = ConfigDir + "/sidecar-problems"
 	// OwnCertificateFile and OwnKeyFile are the copies of the operator's own certificate for the API.
 	OwnCertificateFile = ConfigDir + "/api.crt"
 	OwnKeyFile         = ConfigDir + "/api.key"

@@ -69,6 +69,7 @@ type member struct {
 	recoveries chan recovery
 	local      atomic.Pointer[installation.Cluster] // connected only to this pod's etcd; nil while that is stopped
 	failures   sync.Map                             // the last logged error by its message
+	problems   problemFile
 }
 
 // Run runs the sidecar until ctx is canceled. It retries after all errors of etcd and of the API server, and returns an error only

@@ -29,6 +29,7 @@ func (m *member) startTasks(ctx context.Context, local *installation.Cluster) (w
 				cancel()
 				if ctx.Err() == nil {
 					_ = m.report(failure, err)
+					_ = m.report("cannot pass the problems to the server", m.problems.record(m.Layout, failure, err, time.Now()))
 				}
 			}
 		})

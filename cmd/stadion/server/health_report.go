@@ -165,6 +165,9 @@ func (h *healthCheck) ownReport(now time.Time) serverReport {
 	report.Secrets, problem = h.opts.Secrets.report()
 	add(types.AlertMachineProblem, problem)
 
+	if problems, err := os.ReadFile(h.opts.SidecarProblemsFile); err == nil {
+		add(types.AlertMachineProblem, string(problems))
+	}
 	if h.hasSlowDisk.Load() {
 		add(types.AlertMachineProblem, fmt.Sprintf("The disk of its etcd member takes more than %v s per write, which delays changes. "+
 			"Stop other programs that use the disk, or replace it.", maxSyncSeconds))

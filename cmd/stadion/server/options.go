@@ -26,23 +26,25 @@ type Options struct {
 	// OnReady is called with the local URL when the server starts to lead. If it is nil, the server prints "ready: URL".
 	OnReady func(url string)
 
-	Store         Store
-	Budget        Budget
-	Backups       BackupSchedule
-	Certificates  []string // PEM files whose expiry the health check reports
-	Access        Access
-	Metrics       Metrics
-	Secrets       Secrets
-	Capacity      CapacityFile
-	Alerts        Alerts
-	Autoscale     Autoscale
-	Takeover      takeover.Options
-	Machine       machine.Config
-	Engines       []Engine // cluster managers that run tasks
-	API           handlers.Config
-	Notifications notify.Config
-	Proxy         forward.Config  // used while this server is a standby
-	Manual        *manual.Handler // serves /docs, with or without a leader
+	Store        Store
+	Budget       Budget
+	Backups      BackupSchedule
+	Certificates []string // PEM files whose expiry the health check reports
+	// SidecarProblemsFile holds further problems for the health check. It need not exist.
+	SidecarProblemsFile string
+	Access              Access
+	Metrics             Metrics
+	Secrets             Secrets
+	Capacity            CapacityFile
+	Alerts              Alerts
+	Autoscale           Autoscale
+	Takeover            takeover.Options
+	Machine             machine.Config
+	Engines             []Engine // cluster managers that run tasks
+	API                 handlers.Config
+	Notifications       notify.Config
+	Proxy               forward.Config  // used while this server is a standby
+	Manual              *manual.Handler // serves /docs, with or without a leader
 
 	MaxProbes      int           // the maximum number of concurrent health and readiness checks
 	PrepareTimeout time.Duration // maximum time from winning the election to being ready

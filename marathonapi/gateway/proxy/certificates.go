@@ -9,6 +9,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"maps"
@@ -53,6 +54,7 @@ type certificateSet struct {
 	defaults []*certificate          // certificates that are not from labels; the first is served if no name matches
 	byName   map[string]*certificate // the default certificates by DNS name, which may be a wildcard
 	problems []routing.Problem
+	unusable []*x509.Certificate // the certificates in the files that have never loaded, for example because of a wrong key
 }
 
 func newCertificateStore(config Config) (*certificateStore, error) {
@@ -121,6 +123,25 @@ func loadCertificate(path string, previous *certificate) (*certificate, error) {
 
 	loaded, err := parseCertificate(path, pem)
 	return cmp.Or(loaded, previous), err
+}
+
+// readLeaf returns the first certificate in a PEM file, or nil if there is none.
+func readLeaf(path string) *x509.Certificate {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxCertFileBytes {
+		return nil
+	}
+
+	rest, _ := os.ReadFile(path) // loadCertificate has reported the error.
+	for {
+		var block *pem.Block
+		block, rest = pem.Decode(rest)
+		if block == nil {
+			return nil
+		}
+		if leaf, err := x509.ParseCertificate(block.Bytes); err == nil {
+			return leaf
+		}
+	}
 }
 
 // keyFileNames maps the names that Kubernetes and Certbot give to a certificate chain to the name of its key.
@@ -192,13 +213,16 @@ func (s *certificateStore) reload() {
 		loaded, err := loadCertificate(path, old.byPath[path])
 		if err != nil {
 			next.problems = append(next.problems, routing.Problem{
-				App: app,
+				App:    app,
+				Impact: routing.NeedsOperator,
 				Message: fmt.Sprintf(
 					"Cannot load the certificate %s: %v. Correct the file; the gateway will read it again.", path, err),
 			})
 		}
 		if loaded != nil {
 			next.byPath[path] = loaded
+		} else if leaf := readLeaf(path); leaf != nil {
+			next.unusable = append(next.unusable, leaf)
 		}
 		return loaded
 	}
@@ -336,24 +360,27 @@ func (p *Proxy) newTLSConfig(protocols ...string) *tls.Config {
 	return &tls.Config{NextProtos: protocols, GetCertificate: p.chooseCertificate}
 }
 
-// chooseCertificate returns the certificate for a TLS handshake. If an app label sets a certificate for the port or
-// host, that certificate takes precedence. Otherwise, the result is the default certificate that matches the server
-// name, or else the first default certificate.
+// chooseCertificate returns the certificate for a TLS handshake.
 func (p *Proxy) chooseCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	conn := hello.Conn.(*clientConn)
-	name := routing.NormalizeHost(hello.ServerName)
 	s := p.snapshot.Load()
-	set := p.certificates.current.Load()
+	f := s.frontendFor(conn.socket, conn.localIP)
+	return p.certificates.current.Load().choose(s, f, routing.NormalizeHost(hello.ServerName)).Certificate, nil
+}
 
+// choose returns the certificate for a server name on a frontend, which may be nil. If an app label sets a certificate for the
+// port or host, that certificate takes precedence. Otherwise, the result is the default certificate that matches the server
+// name, or else the first default certificate.
+func (s *certificateSet) choose(routes *snapshot, f *frontend, name string) *certificate {
 	var file string
-	if f := s.frontendFor(conn.socket, conn.localIP); f != nil && f.certFile != "" {
+	if f != nil && f.certFile != "" {
 		file = f.certFile
-	} else if i := s.certHosts.find(name); i >= 0 {
-		file = s.certHostFiles[i]
+	} else if i := routes.certHosts.find(name); i >= 0 {
+		file = routes.certHostFiles[i]
 	}
 
 	_, parent, _ := strings.Cut(name, ".")
-	return cmp.Or(set.byLabel[file], set.byName[name], set.byName["*."+parent], set.defaults[0]).Certificate, nil
+	return cmp.Or(s.byLabel[file], s.byName[name], s.byName["*."+parent], s.defaults[0])
 }
 
 // CertificateInfo describes a certificate that the proxy serves.

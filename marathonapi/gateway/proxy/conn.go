@@ -163,6 +163,7 @@ func (p *Proxy) serveConnection(c *clientConn) {
 	if f.kind == KindHTTPS || f.certFile != "" {
 		secured := tls.Server(c, p.tlsConfig(f))
 		if secured.Handshake() != nil {
+			p.tlsEvidence.recordFailedHandshake(secured.ConnectionState().ServerName)
 			_ = c.Close()
 			return
 		}

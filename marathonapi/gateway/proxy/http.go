@@ -23,6 +23,10 @@ func (p *Proxy) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	x := p.newExchange(w, r)
 	defer x.finish()
 
+	if x.trusted && x.claimsHTTPS() {
+		p.tlsEvidence.recordProxiedRequest(x.host)
+	}
+
 	s := p.snapshot.Load()
 	f := s.frontendFor(x.conn.socket, x.conn.localIP)
 	switch {

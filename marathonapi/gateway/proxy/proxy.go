@@ -116,6 +116,7 @@ type Proxy struct {
 	forwarder          *httputil.ReverseProxy
 	connections        connectionSet
 	certificates       *certificateStore
+	tlsEvidence        tlsEvidence
 	httpTLS, streamTLS *tls.Config
 	accessLog          *accessLog // nil if disabled
 	passwordCheckSlots chan struct{}
@@ -260,30 +261,53 @@ func (p *Proxy) Addr(kind Kind) net.Addr {
 	return nil
 }
 
-// Problems lists the ports that could not be opened, and the certificates and passwords that cannot be used. The list
-// is sorted by app. The App field is empty for a problem with the gateway's own configuration.
+// Problems lists the ports that could not be opened, the certificates and passwords that cannot be used, and the hosts whose
+// certificate clients reject. The list is sorted by app. The App field is empty for a problem with the gateway's own configuration.
 func (p *Proxy) Problems() []routing.Problem {
-	p.socketsMu.Lock()
-	defer p.socketsMu.Unlock()
 	s := p.snapshot.Load()
 	if s == nil {
 		return nil
 	}
 
-	problems := slices.Concat(s.problems, p.certificates.problems())
-	for _, f := range s.frontends {
-		if err := p.listenFailure[s.socketFor(f.endpoint)]; err != nil && f.shouldListen() {
-			problems = append(problems, routing.Problem{
-				App: f.app,
-				Message: fmt.Sprintf(
-					"Cannot open the port: %v. %s The gateway keeps trying.", err, listenRemedy(err)),
-			})
-		}
-	}
-
+	problems := slices.Concat(s.problems, p.certificates.problems(), p.coverageProblems(s, time.Now()), p.portProblems(s))
 	slices.SortFunc(problems, func(a, b routing.Problem) int {
 		return cmp.Or(cmp.Compare(a.App, b.App), cmp.Compare(a.Message, b.Message))
 	})
+	return slices.Compact(problems)
+}
+
+// portProblems returns a problem for each port that could not be opened.
+func (p *Proxy) portProblems(s *snapshot) (problems []routing.Problem) {
+	p.socketsMu.Lock()
+	failures := p.listenFailure // The map is replaced and never modified.
+	p.socketsMu.Unlock()
+	if len(failures) == 0 {
+		return nil
+	}
+
+	hasRoute := map[string]bool{}
+	for _, route := range slices.Concat(s.table.Routes, s.table.Passthroughs) {
+		hasRoute[route.Backend.Name] = true
+	}
+
+	for _, f := range s.frontends {
+		err := failures[s.socketFor(f.endpoint)]
+		if err == nil || !f.shouldListen() {
+			continue
+		}
+
+		problem := routing.Problem{
+			App:     f.app,
+			Message: fmt.Sprintf("Cannot open the port: %v. %s The gateway keeps trying.", err, listenRemedy(err)),
+		}
+
+		// Most apps with a host never use their service port, and few clusters use --appid.
+		isOnlyEntrance := f.backend != nil && !hasRoute[f.backend.pool.Load().Name]
+		if isOnlyEntrance || f.kind == KindHTTP || f.kind == KindHTTPS {
+			problem.Impact = routing.NeedsOperator
+		}
+		problems = append(problems, problem)
+	}
 	return problems
 }
 

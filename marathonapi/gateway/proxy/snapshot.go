@@ -207,7 +207,8 @@ func (b snapshotBuilder) addPasswords() {
 
 		if v.err != nil {
 			b.problems = append(b.problems, routing.Problem{
-				App: password.App,
+				App:    password.App,
+				Impact: routing.RejectsClients,
 				Message: fmt.Sprintf(
 					"All requests for %s%s are denied: %v.", password.Host, password.Path, v.err),
 			})

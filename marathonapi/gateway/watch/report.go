@@ -21,6 +21,9 @@ const drainReportInterval = 250 * time.Millisecond
 // releaseReportInterval is the time between reports while the leader judges a release by its responses.
 const releaseReportInterval = 500 * time.Millisecond
 
+// maxBriefProblems limits the problems in a report that omits its details.
+const maxBriefProblems = 3
+
 var (
 	errStreamBehind = errors.New("the event stream does not deliver the leader's events")
 	errLate         = errors.New("this gateway has missed the time limit for a kill, and has not caught up yet")
@@ -42,6 +45,8 @@ type Member struct {
 	Draining func() []core.InstanceID
 	// TakeResponses returns the responses that the instances of some apps have sent since the last call.
 	TakeResponses func(apps map[core.PathID]bool) map[core.PathID][]core.InstanceResponses
+	// Problems returns the field of that name in types.GatewayReport.
+	Problems func() []types.GatewayProblem
 	// Reach returns whether the gateway reaches its tasks.
 	Reach func() types.GatewayReach
 	// OnReachedElsewhere is called for each receipt in which IsReachedElsewhere is set.
@@ -177,7 +182,7 @@ func (r *reporter) send(ctx context.Context) time.Duration {
 
 // hasDetails reports whether a report has parts whose size grows with the number of apps.
 func hasDetails(report types.GatewayReport) bool {
-	return report.URLs != nil || report.Traffic != nil || len(report.Responses) > 0
+	return report.URLs != nil || report.Traffic != nil || len(report.Responses) > 0 || len(report.Problems) > maxBriefProblems
 }
 
 // intervalAfter returns the time from a report that has succeeded to the next one.
@@ -214,6 +219,7 @@ func (r *reporter) build() types.GatewayReport {
 		Applied:   status.Applied,
 		Error:     status.Error,
 		Reach:     member.Reach(),
+		Problems:  member.Problems(),
 
 		ExpiringCertificate: member.ExpiringCertificate(),
 	}
@@ -231,6 +237,7 @@ func (r *reporter) build() types.GatewayReport {
 	omitsDetails := r.rejection != "" || now.Before(r.omitUntil)
 	report.HasLostResponses = r.hasLostResponses || (omitsDetails && len(responses) > 0)
 	if omitsDetails {
+		report.Problems = types.LimitGatewayProblems(report.Problems, maxBriefProblems)
 		return report
 	}
 

@@ -37,7 +37,6 @@ type savedState struct {
 type saveProgress struct {
 	isDirty   bool
 	isRunning bool
-	hasFailed bool
 	saveAt    time.Time
 }
 
@@ -117,13 +116,18 @@ func (w *Watcher) saveBeforeExit() {
 
 func (w *Watcher) finishSave(err error) {
 	s := &w.saving
-	if err != nil && !s.hasFailed {
-		w.config.Log.Warn("cannot save the state; check --state_dir", zap.Error(err))
+	s.isRunning = false
+	if err == nil {
+		w.status.SaveError = ""
+		return
 	}
 
-	s.isRunning = false
-	s.hasFailed = err != nil
-	s.isDirty = s.isDirty || s.hasFailed
+	// The first error is kept, because later ones may differ only in the name of a temporary file.
+	s.isDirty = true
+	if w.status.SaveError == "" {
+		w.status.SaveError = err.Error()
+		w.config.Log.Warn("cannot save the state; check --state_dir", zap.Error(err))
+	}
 }
 
 func (w *Watcher) snapshot() *savedState {

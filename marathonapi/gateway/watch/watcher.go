@@ -121,6 +121,8 @@ type Status struct {
 	// been out of date for longer than a failover takes.
 	IsStale bool
 	Applied string // ID of the last event that the published table reflects
+	// SaveError is the error of the last write of the state file, or "" if that write has succeeded.
+	SaveError string
 	// RetainedTargets counts the targets that are kept although the last list omitted them.
 	RetainedTargets int
 	Failures        uint64 // failed reads and broken streams since the start

@@ -207,6 +207,13 @@ groups:
         annotations:
           summary: 'Vault is sealed or unreachable, or rejects the login. Run "stadion cluster".'
           runbook: /docs/troubleshooting#stadionvaultunavailable
+      - alert: StadionGatewayProblem
+        expr: max by (job) (marathon_stadion_problems_gateway_gauge) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A gateway cannot use a certificate, a port or a file, so sites may be down. Run "stadion cluster".'
+          runbook: /docs/troubleshooting#stadiongatewayproblem
       - alert: StadionClusterProblem
         expr: max by (job) (marathon_stadion_problems_scheduler_gauge) > 0
         for: 1m

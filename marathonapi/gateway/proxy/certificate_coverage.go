@@ -1,0 +1,194 @@
+package proxy
+
+// This file finds the sites whose certificate clients reject. A definition does not say where its TLS ends, because another load
+// balancer may terminate it. The check therefore also uses the evidence of the traffic.
+
+import (
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"stadion/core"
+	"stadion/marathonapi/routing"
+)
+
+// tlsEvidenceLifetime is how long a request or handshake shows where TLS ends. It is long, so that it also covers quiet sites.
+const tlsEvidenceLifetime = 24 * time.Hour
+
+// lastSeen is the time of the latest event of some kind. It is safe for concurrent use.
+type lastSeen struct{ unixSeconds atomic.Int64 }
+
+func (l *lastSeen) record() {
+	// Most calls only read, so that the requests on different cores do not compete for the value.
+	if now := time.Now().Unix(); l.unixSeconds.Load() != now {
+		l.unixSeconds.Store(now)
+	}
+}
+
+func (l *lastSeen) isRecent(now time.Time) bool {
+	return now.Sub(time.Unix(l.unixSeconds.Load(), 0)) < tlsEvidenceLifetime
+}
+
+// hostEvidence shows where the TLS of one host ends.
+type hostEvidence struct {
+	proxied  lastSeen // a trusted proxy has forwarded an HTTPS request
+	rejected lastSeen // a client has abandoned a handshake with this gateway
+}
+
+// tlsEvidence shows where TLS ends. It is safe for concurrent use.
+type tlsEvidence struct {
+	proxied lastSeen // as in hostEvidence, for any host
+	// hosts maps each host of the routing table that lacks a valid certificate to its *hostEvidence. Clients cannot add entries.
+	hosts sync.Map
+}
+
+func (e *tlsEvidence) recordProxiedRequest(host string) {
+	e.proxied.record()
+	if h, isWatched := e.hosts.Load(host); isWatched {
+		h.(*hostEvidence).proxied.record()
+	}
+}
+
+func (e *tlsEvidence) recordFailedHandshake(serverName string) {
+	if h, isWatched := e.hosts.Load(routing.NormalizeHost(serverName)); isWatched {
+		h.(*hostEvidence).rejected.record()
+	}
+}
+
+// endsHere reports whether clients make their TLS connections for a host with this gateway. It also starts to collect the
+// evidence about that host.
+func (e *tlsEvidence) endsHere(host string, hasCertificates bool, now time.Time) bool {
+	stored, _ := e.hosts.LoadOrStore(host, &hostEvidence{})
+	h := stored.(*hostEvidence)
+
+	switch {
+	case h.proxied.isRecent(now):
+		return false
+	case h.rejected.isRecent(now):
+		return true
+	}
+
+	// A gateway listens for HTTPS by default, so only its certificates show that it is meant to terminate TLS.
+	return hasCertificates && !e.proxied.isRecent(now)
+}
+
+// keepOnly forgets all other hosts.
+func (e *tlsEvidence) keepOnly(hosts map[string]bool) {
+	for host := range e.hosts.Range {
+		if !hosts[host.(string)] {
+			e.hosts.Delete(host)
+		}
+	}
+}
+
+// coverageProblems returns a problem for each app and host whose certificate clients reject.
+func (p *Proxy) coverageProblems(s *snapshot, now time.Time) (problems []routing.Problem) {
+	set := p.certificates.current.Load()
+	for _, f := range s.frontends {
+		if c := set.byLabel[f.certFile]; c != nil && !isCurrent(c.Leaf, now) {
+			problems = append(problems, outdatedProblem(f.app, fmt.Sprint("the port ", f.port), c, now))
+		}
+	}
+
+	if p.config.HTTPS == "" {
+		return problems
+	}
+
+	hasDefaultCertificates := len(p.config.CertPaths) > 0 || len(p.config.CertPEM) > 0
+	suspects := map[string]bool{}
+	for _, route := range s.table.Routes {
+		problem, isRejected := set.checkRoute(s, route, now)
+		if !isRejected {
+			continue
+		}
+
+		suspects[route.Host] = true
+		if p.tlsEvidence.endsHere(route.Host, hasDefaultCertificates || route.Backend.CertFile != "", now) {
+			problems = append(problems, problem)
+		}
+	}
+
+	p.tlsEvidence.keepOnly(suspects)
+	return problems
+}
+
+// checkRoute reports whether a route is meant for HTTPS and gets a certificate that clients reject, and describes that problem.
+func (s *certificateSet) checkRoute(routes *snapshot, route *routing.Route, now time.Time) (routing.Problem, bool) {
+	host, app := route.Host, route.Backend.App
+	if host == "" || app == "" || !isOnPort(route, true) || routes.passthroughs.find(host) >= 0 {
+		return routing.Problem{}, false
+	}
+
+	served := s.choose(routes, nil, host)
+	if covers(served.Leaf, host) {
+		if isCurrent(served.Leaf, now) {
+			return routing.Problem{}, false
+		}
+		return outdatedProblem(app, host, served, now), true
+	}
+
+	// A certificate that was installed for the host shows that its clients use HTTPS, even if no label says so.
+	if slices.ContainsFunc(s.unusable, func(leaf *x509.Certificate) bool { return covers(leaf, host) }) {
+		message := fmt.Sprintf("Browsers reject %s, because its certificate does not load. Correct the certificate's file.", host)
+		return routing.Problem{App: app, Impact: routing.RejectsClients, Message: message}, true
+	}
+
+	if !routes.requiresHTTPS(route) || s.coversPartOf(host) {
+		return routing.Problem{}, false
+	}
+	message := fmt.Sprintf("Browsers reject %s, because no certificate covers that host. Add its certificate to --ssl_certs.", host)
+	return routing.Problem{App: app, Impact: routing.LacksCertificate, Message: message}, true
+}
+
+// requiresHTTPS reports whether the labels of a route make its clients use HTTPS.
+func (s *snapshot) requiresHTTPS(route *routing.Route) bool {
+	b := route.Backend
+	hasTLSSettings := b.HTTPSRedirect != 0 || b.HSTS || b.CertFile != ""
+	if hasTLSSettings || route.Scheme == routing.SchemeHTTPS {
+		return true
+	}
+
+	for i := range s.redirects.onHost(route.Host) {
+		if s.table.Redirects[i].Covers(route.Match) {
+			return true
+		}
+	}
+	return false
+}
+
+// coversPartOf reports whether a host is a wildcard, and some of its names have a certificate. The others may not be in use.
+func (s *certificateSet) coversPartOf(host string) bool {
+	suffix, isWildcard := strings.CutPrefix(host, "*")
+	if !isWildcard {
+		return false
+	}
+
+	for name := range s.byName {
+		if strings.HasSuffix(name, suffix) {
+			return true
+		}
+	}
+	return false
+}
+
+// covers reports whether a certificate has the name of a host. The host may be a wildcard.
+func covers(leaf *x509.Certificate, host string) bool { return leaf.VerifyHostname(host) == nil }
+
+func isCurrent(leaf *x509.Certificate, now time.Time) bool {
+	return !now.Before(leaf.NotBefore) && !now.After(leaf.NotAfter)
+}
+
+// outdatedProblem describes a host or port whose certificate has expired or is not valid yet.
+func outdatedProblem(app core.PathID, site string, c *certificate, now time.Time) routing.Problem {
+	cause := "expired at " + c.Leaf.NotAfter.UTC().Format(time.RFC3339) + ". Renew it."
+	if now.Before(c.Leaf.NotBefore) {
+		cause = "is not valid before " + c.Leaf.NotBefore.UTC().Format(time.RFC3339) + ". Check the clocks."
+	}
+
+	message := fmt.Sprintf("Clients reject %s, because the certificate %s %s", site, c.source, cause)
+	return routing.Problem{App: app, Impact: routing.RejectsClients, Message: message}
+}

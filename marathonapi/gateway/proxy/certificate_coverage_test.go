@@ -1,0 +1,78 @@
+package proxy
+
+import (
+	"crypto/tls"
+	"encoding/pem"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"stadion/core/pkitest"
+	"stadion/marathonapi/routing"
+)
+
+// redirectedTable is like tableOf, but redirects each host to HTTPS.
+func redirectedTable(hosts ...string) *routing.Table {
+	table := &routing.Table{}
+	for _, host := range hosts {
+		table.Routes = append(table.Routes, tableOf(backendOf(host)).Routes...)
+		table.Redirects = append(table.Redirects, routing.Match{Host: host})
+	}
+	return table
+}
+
+// rejectedApps returns the apps whose clients the proxy turns away, separated by spaces.
+func (f *fixture) rejectedApps() string {
+	var apps []string
+	for _, p := range f.Problems() {
+		if p.Impact == routing.RejectsClients || p.Impact == routing.LacksCertificate {
+			apps = append(apps, string(p.App))
+		}
+	}
+	return strings.Join(apps, " ")
+}
+
+func TestSitesWithRejectedCertificates(t *testing.T) {
+	ca, dir := pkitest.New(t), t.TempDir()
+	chain, _ := pem.Decode(must(os.ReadFile(ca.Issue("wrong-key.example", time.Hour))))
+	_, otherKey := pem.Decode(must(os.ReadFile(ca.Issue("other.example", time.Hour))))
+	_ = os.WriteFile(filepath.Join(dir, "broken.pem"), append(pem.EncodeToMemory(chain), otherKey...), 0o600)
+
+	table := redirectedTable("a.shop.example", "*.shop.example", "a.b.shop.example", "passed.example", "*.users.example", "*.none.example")
+	table.Routes = append(table.Routes, tableOf(backendOf("plain.example"), backendOf("expired.example"), backendOf("wrong-key.example")).Routes...)
+	table.Passthroughs = tableOf(backendOf("passed.example")).Routes
+	withCertificates := func(c *Config, _ *limits) {
+		c.CertPaths = []string{dir, ca.Issue("*.shop.example", time.Hour), ca.Issue("ann.users.example", time.Hour),
+			ca.Issue("expired.example", -time.Hour)}
+	}
+
+	expect(t, "rejected apps", start(t, table, withCertificates).rejectedApps(),
+		"/*.none.example /a.b.shop.example /expired.example /wrong-key.example")
+	expect(t, "rejected apps without certificates", start(t, table).rejectedApps(), "")
+	expect(t, "rejected apps without HTTPS", start(t, table, withCertificates, func(c *Config, _ *limits) { c.HTTPS = "" }).rejectedApps(), "")
+}
+
+func TestTrafficShowsWhereTLSEnds(t *testing.T) {
+	f := start(t, redirectedTable("direct.example", "proxied.example"), trustLoopback, func(c *Config, _ *limits) {
+		c.CertPaths = []string{pkitest.New(t).Issue("other.example", time.Hour)}
+	})
+	expect(t, "rejected apps without traffic", f.rejectedApps(), "/direct.example /proxied.example")
+
+	f.get("proxied.example", "/", "X-Forwarded-Proto: https")
+	expect(t, "rejected apps behind a proxy", f.rejectedApps(), "")
+
+	for _, name := range []string{"proxied.example", "unknown.example", "direct.example"} {
+		if _, err := tls.Dial("tcp", f.Addr(KindHTTPS).String(), &tls.Config{ServerName: name}); err == nil {
+			t.Fatalf("a client has accepted the certificate for %s", name)
+		}
+	}
+	eventually(t, "only the direct host is reported", func() bool { return f.rejectedApps() == "/direct.example" })
+
+	f.Update(tableOf())
+	expect(t, "rejected apps without routes", f.rejectedApps(), "")
+	for host := range f.tlsEvidence.hosts.Range {
+		t.Errorf("the evidence about %s is kept without a route", host)
+	}
+}

@@ -1,0 +1,107 @@
+package handlers
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/marathonapi/types"
+)
+
+const (
+	// maxListedGatewayProblems limits the problems that are described for the cluster and for one app.
+	maxListedGatewayProblems = 5
+	maxGatewaysPerProblem    = 3
+)
+
+// sharedProblem is a problem together with the gateways that report it.
+type sharedProblem struct {
+	types.GatewayProblem
+	gateways []string // sorted
+}
+
+// String returns sentences that begin with the gateways.
+func (p *sharedProblem) String() string {
+	noun := "Gateway"
+	if len(p.gateways) > 1 {
+		noun = "Gateways"
+	}
+	return fmt.Sprintf("%s %s: %s", noun, format.List(p.gateways, maxGatewaysPerProblem), p.Message)
+}
+
+// sharedProblems returns the distinct problems of the gateways that are reporting. The problems that are no outage come first,
+// because they are often the cause of the others.
+func (g *gatewayReports) sharedProblems(snap *state.Snapshot, now core.Timestamp) []*sharedProblem {
+	g.lock(snap)
+	defer g.mu.Unlock()
+
+	byText := map[types.GatewayProblem]*sharedProblem{}
+	for stored := range snap.Gateways() {
+		report := g.byID[stored.ID]
+		if report == nil || now.Sub(report.receivedAt) >= core.GatewayTimeout {
+			continue
+		}
+
+		for _, p := range report.problems {
+			key := types.GatewayProblem{App: p.App, Message: p.Message}
+			shared := byText[key]
+			if shared == nil {
+				shared = &sharedProblem{GatewayProblem: p}
+				byText[key] = shared
+			}
+			shared.gateways = append(shared.gateways, stored.ID)
+			shared.IsExpected = shared.IsExpected && p.IsExpected
+		}
+	}
+
+	return slices.SortedFunc(maps.Values(byText), func(a, b *sharedProblem) int {
+		switch {
+		case a.IsOutage == b.IsOutage:
+			return cmp.Or(cmp.Compare(a.App, b.App), cmp.Compare(a.Message, b.Message))
+		case a.IsOutage:
+			return 1
+		}
+		return -1
+	})
+}
+
+// describeGatewayProblems returns the problems for a user who may view all apps.
+func describeGatewayProblems(problems []*sharedProblem) (sentences []string) {
+	for _, p := range problems[:min(len(problems), maxListedGatewayProblems)] {
+		text := p.String()
+		if p.App != "" {
+			text += " This affects " + string(p.App) + "."
+		}
+		sentences = append(sentences, text)
+	}
+
+	if more := len(problems) - len(sentences); more > 0 {
+		sentences = append(sentences, "The logs of the gateways list "+format.Count(more, "further problem")+".")
+	}
+	return sentences
+}
+
+// problemsForAlert returns the problems that the alert GatewayProblem reports.
+func (g *gatewayReports) problemsForAlert(snap *state.Snapshot, now core.Timestamp) []string {
+	return describeGatewayProblems(slices.DeleteFunc(g.sharedProblems(snap, now), func(p *sharedProblem) bool { return p.IsExpected }))
+}
+
+// outagesBySpec returns the value of status.Reader.GatewayOutages.
+func (g *gatewayReports) outagesBySpec(snap *state.Snapshot, now core.Timestamp) map[core.PathID]string {
+	outages := map[core.PathID]string{}
+	counts := map[core.PathID]int{}
+	for _, p := range g.sharedProblems(snap, now) {
+		if !p.IsOutage || counts[p.App] == maxListedGatewayProblems {
+			continue
+		}
+
+		outages[p.App] = strings.TrimSpace(outages[p.App] + " " + p.String())
+		counts[p.App]++
+	}
+	return outages
+}

@@ -1,0 +1,52 @@
+package handlers
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"stadion/core"
+	"stadion/marathonapi/types"
+)
+
+func TestGatewayProblemsReachTheOperatorAndTheirTeam(t *testing.T) {
+	st := twoTeams()
+	st.PutGateway(&core.Gateway{ID: "a:80"})
+	st.PutGateway(&core.Gateway{ID: "b:80"})
+	site := testApp("/team/site", 1)
+	site.HealthChecks = nil
+	st.PutSpec(site)
+	st.PutInstance(runningInstance(site, 3))
+
+	s, _ := staticServer(st)
+	h := guardedServer(t, s)
+	report := func(problems string) {
+		for _, id := range []string{"a:80", "b:80"} {
+			requestAs(h, "admin", "POST", types.GatewaysPath, fmt.Sprintf(`{"id": %q, "problems": [%s]}`, id, problems))
+		}
+	}
+	check := func(user, path, text string, want bool) {
+		t.Helper()
+		if body := requestAs(h, user, "GET", path, "").Body.String(); strings.Contains(body, text) != want {
+			t.Errorf("GET %s as %s = %s; want %q: %t", path, user, body, text, want)
+		}
+	}
+
+	report(`{"message": "Bad file."}, {"app": "/other/web", "message": "Bad other.", "outage": true},
+		{"app": "/team/site", "message": "Bad site.", "outage": true, "expected": true}`)
+	for _, text := range []string{"Gateways a:80, b:80: Bad file.", "Bad other. This affects /other/web.", "Bad site."} {
+		check("admin", "/v2/status?embed=details", text, true)
+		check("admin", "/v2/alerts/conditions", text, text != "Bad site.")
+	}
+
+	check("owner", "/v2/status/apps/team/site", `"unserved":["Gateways a:80, b:80: Bad site."]`, true)
+	check("owner", "/v2/status/apps?q=site", `"status":"Unhealthy","sentence":"Gateways a:80, b:80: Bad site."`, true)
+	for _, path := range []string{"/v2/status?embed=details", "/v2/status/apps", "/v2/status/apps/other/web", "/v2/alerts/conditions"} {
+		check("owner", path, "Bad other.", false)
+		check("owner", path, "Bad file.", false)
+	}
+
+	report("")
+	check("admin", "/v2/status?embed=details", "Bad", false)
+	check("owner", "/v2/status/apps/team/site", `"status":"Running"`, true)
+}
