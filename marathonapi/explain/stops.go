@@ -20,6 +20,8 @@ const (
 	killTolerance = 90 * time.Second
 	// maxListedStops limits the instances or agents in one sentence.
 	maxListedStops = 10
+
+	ignoredKillRemedy = "Check the agent's connection and its container runtime, and look for processes that are blocked on a disk."
 )
 
 // killGracePeriod returns the longest time between SIGTERM and SIGKILL that a definition sets, or 0 if it sets none.
@@ -80,8 +82,6 @@ func DescribeIgnoredKills(v *state.View, now core.Timestamp, canView func(core.P
 		format.Duration(longest), format.Count(len(hosts), "agent"), format.List(slices.Sorted(maps.Keys(hosts)), maxListedStops),
 		format.Count(count, "instance"), format.IsAre(count), ignoredKillRemedy)
 }
-
-const ignoredKillRemedy = "Check the agent's connection and its container runtime, and look for processes that are blocked on a disk or mount."
 
 // describeIgnoredKill returns a sentence about an instance whose agent does not complete its kill, or "" for any other instance.
 func (s *situation) describeIgnoredKill(i *core.Instance) string {

@@ -41,7 +41,8 @@ func TestSitesWithRejectedCertificates(t *testing.T) {
 	_ = os.WriteFile(filepath.Join(dir, "broken.pem"), append(pem.EncodeToMemory(chain), otherKey...), 0o600)
 
 	table := redirectedTable("a.shop.example", "*.shop.example", "a.b.shop.example", "passed.example", "*.users.example", "*.none.example")
-	table.Routes = append(table.Routes, tableOf(backendOf("plain.example"), backendOf("expired.example"), backendOf("wrong-key.example")).Routes...)
+	unlabeled := tableOf(backendOf("plain.example"), backendOf("expired.example"), backendOf("wrong-key.example"))
+	table.Routes = append(table.Routes, unlabeled.Routes...)
 	table.Passthroughs = tableOf(backendOf("passed.example")).Routes
 	withCertificates := func(c *Config, _ *limits) {
 		c.CertPaths = []string{dir, ca.Issue("*.shop.example", time.Hour), ca.Issue("ann.users.example", time.Hour),
@@ -51,7 +52,9 @@ func TestSitesWithRejectedCertificates(t *testing.T) {
 	expect(t, "rejected apps", start(t, table, withCertificates).rejectedApps(),
 		"/*.none.example /a.b.shop.example /expired.example /wrong-key.example")
 	expect(t, "rejected apps without certificates", start(t, table).rejectedApps(), "")
-	expect(t, "rejected apps without HTTPS", start(t, table, withCertificates, func(c *Config, _ *limits) { c.HTTPS = "" }).rejectedApps(), "")
+
+	withoutHTTPS := func(c *Config, _ *limits) { c.HTTPS = "" }
+	expect(t, "rejected apps without HTTPS", start(t, table, withCertificates, withoutHTTPS).rejectedApps(), "")
 }
 
 func TestTrafficShowsWhereTLSEnds(t *testing.T) {
