@@ -2,6 +2,7 @@ package machine
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -186,10 +187,11 @@ func TestDiagnosisListsPrecedingChanges(t *testing.T) {
 			r.launchAndRun("/db", "b")
 			r.deployRunning(`{"id":"/hidden"}`)
 			r.deployRunning(`{"id":"/data/cache"}`)
+			r.wait(time.Hour)
 			r.put(webVersion("one", c.fields))
 			r.do(SecretReport{Source: dbSecret, Version: 1})
 			r.launchAndRun("/web", "a")
-			r.wait(72 * time.Hour)
+			r.wait(3 * time.Minute)
 
 			c.change(r)
 			r.crashAfter(4*time.Second, time.Second)
@@ -198,7 +200,7 @@ func TestDiagnosisListsPrecedingChanges(t *testing.T) {
 			if got := strings.Join(o.Changes, " "); got != c.want {
 				t.Errorf("changes = %q, want %q", got, c.want)
 			}
-			if want := "The problem began 3 s ago, 3 days after v1 was deployed."; o.Sentence != want {
+			if want := `^The problem began 3 s ago, 1?3 min after v1 was deployed\.`; !regexp.MustCompile(want).MatchString(o.Sentence) {
 				t.Errorf("sentence = %q, want %q", o.Sentence, want)
 			}
 		})

@@ -219,13 +219,15 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 	case reason == "definition", reason == "secret", reason == "quota":
 		return withReasonText(s.newAdvice("Edit", core.AdviceEdit, ""))
 	case reason == "resize" && observed.OutageOf(s.view, &s.cfg, undersized, s.now) != "":
-		return withReasonText(core.Advice{Label: "Show " + undersized.Agent.Host, Verb: core.AdviceShowAgent, Target: undersized.Agent.Host})
+		host := undersized.Agent.Host
+		return withReasonText(core.Advice{Label: "Show " + host, Verb: core.AdviceShowAgent, Target: host})
 	case reason == "resize" && s.Status == core.StatusDeploying:
 		return core.Diagnosis{Sentence: "Reserving room for the new size."}
 	case reason == "resize":
 		return withReasonText(append([]core.Advice{s.newAdvice("Edit", core.AdviceEdit, "")}, s.rollbackAdvice()...)...)
 	case reason == "resources" && s.NearestMiss != nil && s.firstWaiting.HoldsData():
-		return withReasonText(append([]core.Advice{s.newAdvice("Edit", core.AdviceEdit, "")}, s.rollbackAdviceSince(s.findWaitTime())...)...)
+		rollback := s.rollbackAdviceSince(s.firstWaiting.QueuedAt)
+		return withReasonText(append([]core.Advice{s.newAdvice("Edit", core.AdviceEdit, "")}, rollback...)...)
 	case reason == "resources":
 		return s.withDrainNote(s.withOutages(s.diagnosePlacement()))
 	case reason == "offers" && s.Status == core.StatusDeploying:

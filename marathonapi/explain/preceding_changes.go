@@ -48,6 +48,13 @@ func (e *Explanation) AddPrecedingChanges() {
 	o := e.Diagnosis.Onset
 	f := &changeFinder{situation: e.situation, from: o.Since.Add(-changeWindow), until: o.Since}
 	f.addVersions(f.spec)
+
+	// A release that has run well would be a false lead, and the sentence already gives its age.
+	if f.hasRunWell(onset{since: o.Since}) {
+		releasedAt := f.findReleaseTime()
+		f.changes = slices.DeleteFunc(f.changes, func(c change) bool { return c.at <= releasedAt })
+	}
+
 	f.addOwnSecrets()
 	f.addAgents(f.spec, e.Diagnosis.Reason != "agent") // That diagnosis is about the loss of the agent.
 
@@ -65,8 +72,11 @@ func (e *Explanation) AddPrecedingChanges() {
 	slices.SortFunc(f.changes, func(a, b change) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.text, b.text)) })
 	changes := slices.Compact(f.changes)
 
+	if len(changes) == 0 {
+		o.Sentence += " Stadion knows of no related change just before."
+	}
+
 	o.OmittedChanges = max(0, len(changes)-maxPrecedingChanges)
-	o.Changes = nil
 	for _, c := range changes[o.OmittedChanges:] {
 		distance := "at the same time"
 		if d := o.Since.Sub(c.at); d >= time.Second {
