@@ -1,6 +1,6 @@
 package core
 
-// ReasonRequests is the Diagnosis.Reason of an app that fails most of its requests. Unlike most reasons, it is not a wait.
+// ReasonRequests is the Diagnosis.Reason of an app whose requests fail, hang or are slow. Unlike most reasons, it is not a wait.
 const ReasonRequests = "requests"
 
 // ReasonCrashes is the Diagnosis.Reason of an app whose status is Unstable.

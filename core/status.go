@@ -12,7 +12,7 @@ type Status string
 // Package explain decides them, and the table in cmd/stadion/docs/concepts.md documents them.
 const (
 	StatusFailing   Status = "Failing"   // an instance has crashed or cannot be launched
-	StatusUnhealthy Status = "Unhealthy" // an instance fails its health check or is unreachable, or most requests fail
+	StatusUnhealthy Status = "Unhealthy" // an instance fails its health check or is unreachable, or its requests have a trouble
 	StatusUnknown   Status = "Unknown"   // the engine is disconnected or may be the wrong cluster
 	StatusWaiting   Status = "Waiting"   // no agent can take an instance
 	StatusStalled   Status = "Stalled"   // the deployment has stopped making progress on this app or pod
@@ -23,6 +23,8 @@ const (
 	StatusDeploying Status = "Deploying"
 	StatusRunning   Status = "Running"
 	StatusSuspended Status = "Suspended"
+
+	StatusMaintenance Status = "Maintenance" // the instances run, and respond with a maintenance page
 )
 
 // Additional statuses of instances. The status of a finished deployment is its result.
@@ -36,7 +38,7 @@ const (
 
 // Statuses lists the statuses of apps and pods from worst to best.
 var Statuses = []Status{StatusFailing, StatusUnhealthy, StatusUnknown, StatusWaiting, StatusStalled, StatusBlocked,
-	StatusOutdated, StatusUnstable, StatusCanary, StatusDeploying, StatusRunning, StatusSuspended}
+	StatusOutdated, StatusUnstable, StatusCanary, StatusDeploying, StatusMaintenance, StatusRunning, StatusSuspended}
 
 // Tone is the category of a status. It selects the color and the symbol in the web UI and on the command line.
 type Tone string

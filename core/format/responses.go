@@ -1,6 +1,10 @@
 package format
 
-import "stadion/core"
+import (
+	"math"
+
+	"stadion/core"
+)
 
 // Requests returns a clause such as "v2 failed 3 of 120 requests", which counts only the requests with a result. It also mentions
 // rejections if they are frequent.
@@ -29,4 +33,20 @@ func FinishedRequests(version string, r core.Requests) string {
 
 	return version + " failed " + Number(float64(r.Failed)) + " of " + Count(float64(r.Count()), "request") +
 		" (clients abandoned " + Number(float64(unanswered)) + ")"
+}
+
+// Share returns a percentage such as "33%" or "0.4%". It rounds neither a few to 0% nor almost all to 100%.
+func Share(part, whole uint64) string {
+	percent := 100 * float64(part) / float64(max(whole, 1))
+	switch {
+	case part == 0:
+		return "0%"
+	case percent < 0.1:
+		return "<0.1%"
+	case percent < 1:
+		return Number(math.Round(10*percent)/10) + "%"
+	case part < whole:
+		return Number(min(math.Round(percent), 99)) + "%"
+	}
+	return "100%"
 }

@@ -1,94 +1,175 @@
 package explain
 
+// This file puts the verdict of package traffic into words.
+
 import (
-	"cmp"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/core/state"
 	"stadion/deployments"
+	"stadion/marathonapi/traffic"
 )
 
-// minFailedRequests keeps a few errors of an app with little traffic from needing attention.
-const minFailedRequests = 3
+const (
+	// briefDoubtMs is the time for which a doubt is not reported, because the first requests of a good version can cause one.
+	briefDoubtMs = 5000
+	// maxNamedOutliers limits the instances that a diagnosis describes. The table of instances has all of them.
+	maxNamedOutliers = 3
+)
 
-// briefDoubtMs is the time for which a doubt is not reported, because the first requests of a good version can cause one.
-const briefDoubtMs = 5000
-
-// FailingRequests is the evidence that an app or pod fails most of its requests. Statuses and alerts both use it, so that they agree.
-type FailingRequests struct {
-	Since core.Timestamp // 0 if only the last 10 seconds are known
-
-	requests core.Requests
-	period   string // the time that requests covers, such as "10 seconds"
-}
-
-// FindFailingRequests returns nil unless the current configuration of a spec fails most of its requests. The recent requests are those
-// of the last 10 seconds.
-func FindFailingRequests(spec core.RunSpec, recent core.Requests, streak FailureStreak, now core.Timestamp) *FailingRequests {
-	switch {
-	case streak.showsOutage(spec, now):
-		return &FailingRequests{Since: streak.firstAt, requests: streak.requests, period: format.Duration(now.Sub(streak.firstAt))}
-	case failsMost(recent):
-		return &FailingRequests{requests: recent, period: "10 seconds"}
-	}
-	return nil
-}
-
-// failsMost reports whether most requests have failed. Those without a result have not, because clients abandon long polls routinely.
-func failsMost(r core.Requests) bool { return r.Failed >= minFailedRequests && 2*r.Failed > r.Count() }
-
-// Describe returns a sentence with the counts.
-func (f *FailingRequests) Describe(spec core.RunSpec) string {
-	counts := format.FinishedRequests(format.Version(spec), f.requests)
-	return "In the last " + f.period + ", " + counts + ", although its instances are running."
-}
-
-// StatusWithRequests returns the status of an app or pod, given its status in the state and its failing requests. The instances of
-// a running spec that fails most requests are unhealthy for its users, whatever their checks say.
-func StatusWithRequests(status core.Status, failing *FailingRequests) core.Status {
+// StatusWithRequests returns the status of an app or pod, given its status in the state and the verdict about its requests. A running
+// spec whose requests have a trouble is unhealthy for its users, whatever its checks say.
+func StatusWithRequests(status core.Status, verdict traffic.Verdict) core.Status {
 	isRunning := status == core.StatusRunning || status == core.StatusUnstable
-	if isRunning && failing != nil {
+	switch {
+	case isRunning && verdict.Trouble != nil:
 		return core.StatusUnhealthy
+	case status == core.StatusRunning && verdict.IsInMaintenance:
+		return core.StatusMaintenance
 	}
 	return status
 }
 
-// AddRequests completes the explanation of a spec with its failing requests, which are not part of the state.
-func (e *Explanation) AddRequests(v *state.View, spec core.RunSpec, failing *FailingRequests) {
-	status := StatusWithRequests(e.Status, failing)
-	if status == e.Status {
+// AddRequests completes the explanation of a spec with the verdict about its requests, which is not part of the state.
+func (e *Explanation) AddRequests(verdict traffic.Verdict) {
+	s, trouble := e.situation, verdict.Trouble
+	earlierStatus := e.Status
+	e.Status = StatusWithRequests(e.Status, verdict)
+
+	if verdict.IsOmitted {
+		e.Notes = append(e.Notes, "Its requests are not judged, because too many apps have requests.")
+	}
+	if verdict.IsInMaintenance {
+		e.Notes = append(e.Notes, "It responds with a maintenance page (status 503 with Retry-After), which does not count as an error.")
+	}
+	if trouble == nil {
 		return
 	}
 
-	if e.Status == core.StatusUnstable { // The new diagnosis would hide the crashes.
+	// Another problem or a deployment keeps its diagnosis, but must not hide what happens to users meanwhile.
+	evidence := DescribeTrouble(s.spec, trouble)
+	if e.Status == earlierStatus {
+		e.Notes = append(e.Notes, evidence)
+		return
+	}
+	if earlierStatus == core.StatusUnstable { // The new diagnosis would hide the crashes.
 		e.Notes = append(e.Notes, e.Cause)
 	}
 
-	e.Status = status
-	e.Cause = failing.Describe(spec)
-	e.Text = format.FinishedRequests("it", failing.requests) + " in the last " + failing.period +
-		"; check its logs and the services that it depends on"
-	e.Diagnosis = &core.Diagnosis{
-		Headline:   "Most requests are failing.",
-		Sentence:   e.Cause,
-		Outlook:    "Stadion does not restart instances for failed requests. Check the logs and the services that the app depends on.",
+	e.Cause = evidence
+	e.Text = strings.ToLower(evidence[:1]) + strings.TrimSuffix(evidence[1:], ".")
+	e.Diagnosis = s.diagnoseTrouble(trouble, evidence)
+}
+
+func (s *situation) diagnoseTrouble(trouble *traffic.Trouble, evidence string) *core.Diagnosis {
+	d := &core.Diagnosis{
+		Headline:   troubleHeadline(trouble),
+		Sentence:   evidence,
+		Outlook:    "Stadion does not restart instances because of their requests.",
 		Reason:     core.ReasonRequests,
 		HasProblem: true,
 	}
 
-	for i := range v.InstancesOf(spec.SpecID()) {
-		if i.Condition == core.Running {
-			e.Diagnosis.Advice = logAdvice(i)
-			break
+	// A version that works on some of its instances is not what fails on the others.
+	hasWorkingInstance := false
+	for i := range s.view.InstancesOf(s.Spec) {
+		if i.Condition != core.Running || i.Goal != core.GoalRunning {
+			continue
+		}
+
+		isAffected := trouble.Affects(i.ID)
+		if isAffected && d.Advice == nil {
+			d.Advice = logAdvice(i)
+		}
+		if !isAffected && len(trouble.Outliers) > 0 && !s.isOutdated(i) {
+			hasWorkingInstance = true
 		}
 	}
-	s := e.situation
-	since := cmp.Or(failing.Since, s.now)
-	s.addOnset(e.Diagnosis, since)
-	e.Diagnosis.Advice = append(e.Diagnosis.Advice, s.rollbackAdviceSince(since)...)
+
+	o := onset{since: trouble.Since, hasOtherCause: hasWorkingInstance || !trouble.HasBegunWithVersion}
+	s.describeOnset(d, o)
+	d.Advice = append(d.Advice, s.rollbackAdviceAfter(o)...)
+	return d
+}
+
+func troubleHeadline(trouble *traffic.Trouble) string {
+	switch {
+	case trouble.Symptom == traffic.Hanging:
+		return "Requests get no response."
+	case trouble.Symptom == traffic.Rejecting:
+		return "Requests are being rejected."
+	case trouble.Symptom == traffic.Slow && trouble.Affected == 0:
+		return "Some requests are slow."
+	case trouble.Symptom == traffic.Slow:
+		return "Requests have become slow."
+	case trouble.IsSevere:
+		return "Most requests are failing."
+	}
+	return "Some requests are failing."
+}
+
+// DescribeTrouble returns sentences with the evidence of a trouble. They name no other app.
+func DescribeTrouble(spec core.RunSpec, trouble *traffic.Trouble) string {
+	var sentences []string
+	if trouble.Affected > 0 {
+		sentences = append(sentences, "In the last "+format.Duration(trouble.Period)+", "+describeAffected(spec, trouble)+".")
+	}
+
+	for n := range min(len(trouble.Outliers), maxNamedOutliers) {
+		o := &trouble.Outliers[n]
+		sentences = append(sentences, fmt.Sprintf("Instance %s on %s %s.", format.ShortID(o.Instance.ID), o.Instance.Agent.Host,
+			DescribeOutlier(o)))
+	}
+	if more := len(trouble.Outliers) - maxNamedOutliers; more > 0 {
+		sentences = append(sentences, format.Count(more, "more instance")+" "+format.IsAre(more)+" affected.")
+	}
+	return strings.Join(sentences, " ")
+}
+
+// describeAffected returns a clause such as "v2 failed 30 of 90 requests (33%)".
+func describeAffected(spec core.RunSpec, trouble *traffic.Trouble) string {
+	// The counts include earlier versions if the trouble is older than the current one.
+	subject := "it"
+	if spec.SpecVersionInfo().LastConfigChangeAt <= trouble.Since {
+		subject = format.Version(spec)
+	}
+
+	requests := describeShare(trouble.Affected, trouble.Counts.Sent)
+	switch trouble.Symptom {
+	case traffic.Hanging:
+		return subject + " left " + requests + " without a response, which it did not do before"
+	case traffic.Rejecting:
+		return subject + " rejected " + requests + " with a 4xx status or a redirect loop, and its good requests have become rare"
+	case traffic.Slow:
+		return subject + " needed more than a second for " + requests + ", which it did not do before"
+	}
+	return subject + " failed " + requests
+}
+
+// DescribeOutlier returns a phrase that compares an instance with its peers, such as "failed 30 of 30 requests (100%), while its peers
+// failed 0 of 60".
+func DescribeOutlier(o *traffic.Outlier) string {
+	if o.Symptom == traffic.Slow {
+		return fmt.Sprintf("needs %s per request, while its peers need %s", formatLatency(o.Own), formatLatency(o.Peers))
+	}
+	return fmt.Sprintf("failed %s, while its peers failed %s of %s", describeShare(o.Own.Failed, o.Own.Sent),
+		format.Number(float64(o.Peers.Failed)), format.Number(float64(o.Peers.Sent)))
+}
+
+func describeShare(part, requests uint64) string {
+	return format.Number(float64(part)) + " of " + format.Count(float64(requests), "request") + " (" + format.Share(part, requests) + ")"
+}
+
+func formatLatency(c traffic.Counts) string {
+	ms := c.MeanLatencyMs()
+	if ms >= 1000 {
+		return fmt.Sprintf("%.1f s", ms/1000)
+	}
+	return fmt.Sprintf("%.0f ms", max(ms, 1))
 }
 
 // notServing reports that a release waits for new instances that pass their checks, but look worse than the stable version.

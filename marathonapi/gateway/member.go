@@ -33,28 +33,12 @@ var invalidHostCharacters = regexp.MustCompile(`^\W+|[^\w.:-]+`)
 
 // describer produces the URLs and rates that the gateway reports to the leader. It is not safe for concurrent use.
 type describer struct {
-	gateway   *Gateway
-	host      string         // this machine's name, or the address on which the gateway listens
-	table     *routing.Table // the table whose URLs were returned last
-	sampledAt time.Time
-	totals    map[trafficKey]trafficTotals // the counters at sampledAt
+	gateway *Gateway
+	host    string         // this machine's name, or the address on which the gateway listens
+	table   *routing.Table // the table whose URLs were returned last
+	sampler trafficSampler
 
 	tcpPorts, udpPorts types.PortRanges // see types.GatewayServices
-}
-
-type trafficKey struct {
-	backend string
-	app     core.PathID
-	version string // empty for the requests that reached no target
-}
-
-type trafficTotals struct {
-	requests, successes, errors uint64
-	latency                     time.Duration
-}
-
-func totalsOf(c *proxy.Counts) trafficTotals {
-	return trafficTotals{requests: c.Total(), successes: c.Successes, errors: c.Errors, latency: c.LatencySum}
 }
 
 // newMember returns the identity under which the gateway registers as a public one, or nil if it serves only an agent.
@@ -75,7 +59,7 @@ func (g *Gateway) newMember() *watch.Member {
 		host = cmp.Or(c.Published.Host, host)
 	}
 
-	d := &describer{gateway: g, host: host, sampledAt: time.Now()}
+	d := &describer{gateway: g, host: host, sampler: trafficSampler{sampledAt: time.Now()}}
 	d.tcpPorts, d.udpPorts = d.servicePortRanges(routing.TCP), d.servicePortRanges(routing.UDP)
 
 	return &watch.Member{
@@ -143,7 +127,7 @@ func (d *describer) describe(needsURLs bool) (urls map[core.PathID][]string, tra
 		httpPort, httpsPort := d.clientPorts()
 		urls = listURLs(stats.Table, d.host, httpPort, httpsPort, d.servesPort)
 	}
-	return urls, d.sampleTraffic(stats.Backends, time.Now())
+	return urls, d.sampler.sample(stats.Backends, time.Now())
 }
 
 // servesPort reports whether clients reach a service port through the gateway, or through a Traefik that it configures.
@@ -230,50 +214,4 @@ func listURLs(table *routing.Table, host string, httpPort, httpsPort int,
 		add(port.Backend.App, scheme, address, int(port.Port), "")
 	}
 	return urls
-}
-
-// sampleTraffic returns the rates since the last sample. It returns nil if that sample is too recent for meaningful rates.
-func (d *describer) sampleTraffic(backends []proxy.BackendStats, now time.Time) map[core.PathID][]types.VersionTraffic {
-	seconds := now.Sub(d.sampledAt).Seconds()
-	if seconds < 1 {
-		return nil
-	}
-
-	totals := map[trafficKey]trafficTotals{}
-	for n := range backends {
-		b := &backends[n]
-		totals[trafficKey{b.Backend.Name, b.Backend.App, ""}] = totalsOf(&b.Local)
-		for _, v := range b.Versions {
-			totals[trafficKey{b.Backend.Name, v.App, v.Version}] = totalsOf(&v.Counts)
-		}
-	}
-
-	traffic := map[core.PathID][]types.VersionTraffic{}
-	for key, total := range totals {
-		previous := d.totals[key]
-		if total.requests < previous.requests || total.successes < previous.successes || total.errors < previous.errors {
-			previous = trafficTotals{} // The backend was removed and added again, which resets its counters.
-		}
-		if key.app == "" || total.requests == previous.requests {
-			continue
-		}
-
-		// The counters are read one by one, so the results can be ahead of the requests.
-		requests := total.requests - previous.requests
-		errors := min(total.errors-previous.errors, requests)
-		successes := min(total.successes-previous.successes, requests-errors)
-
-		version, _ := core.ParseTimestamp(key.version) // The empty version becomes 0.
-		traffic[key.app] = append(traffic[key.app], types.VersionTraffic{
-			Version:           version,
-			Requests:          core.Requests{Sent: requests, Responses: core.Responses{Succeeded: successes, Failed: errors}},
-			RequestsPerSecond: float64(requests) / seconds,
-			ErrorsPerSecond:   float64(errors) / seconds,
-			MeanLatencyMs:     1000 * (total.latency - previous.latency).Seconds() / float64(requests),
-		})
-	}
-
-	d.totals = totals
-	d.sampledAt = now
-	return traffic
 }

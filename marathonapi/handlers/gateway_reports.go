@@ -11,7 +11,6 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/leader/machine"
-	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 )
 
@@ -19,23 +18,18 @@ const (
 	// gatewaySilence is the time without a report after which a gateway no longer counts as current. It allows for one
 	// lost report.
 	gatewaySilence = 7 * time.Second
-	// maxGatewayDetailBytes limits the memory for the URLs and rates of all gateways. Further details are dropped.
-	maxGatewayDetailBytes = 64 << 20
-	maxURLsPerApp         = 20
+	// maxGatewayURLBytes limits the memory for the URLs of all gateways. Further URLs are dropped.
+	maxGatewayURLBytes = 64 << 20
+	maxURLsPerApp      = 20
 )
 
 // gatewayReports holds the last report of each registered gateway in the current term. Reports are kept out of the
 // scheduler's state, because they arrive every few seconds and most of them change nothing. The zero value is ready to use.
 type gatewayReports struct {
-	mu          sync.Mutex
-	term        int64
-	byID        map[string]*gatewayReport
-	detailBytes int // sum of urlBytes and trafficBytes of all reports
-
-	sum      trafficBySpec // the cached result of recentTraffic, or nil
-	summedAt core.Timestamp
-	history  trafficHistory
-	streaks  map[core.PathID]explain.FailureStreak // at most one for each app and pod
+	mu       sync.Mutex
+	term     int64
+	byID     map[string]*gatewayReport
+	urlBytes int // in all reports
 }
 
 type gatewayReport struct {
@@ -57,11 +51,9 @@ type gatewayReport struct {
 	expiring *types.GatewayCertificate // nil if no certificate expires soon
 	problems []types.GatewayProblem
 
-	urls         map[core.PathID][]string
-	hasURLs      bool // the gateway has sent its URLs, even if they were dropped
-	urlBytes     int
-	traffic      map[core.PathID][]types.VersionTraffic
-	trafficBytes int
+	urls     map[core.PathID][]string
+	hasURLs  bool // the gateway has sent its URLs, even if they were dropped
+	urlBytes int
 }
 
 // lock locks the reports, and discards them if they belong to another term than snap. The caller must unlock g.mu.
@@ -70,9 +62,7 @@ func (g *gatewayReports) lock(snap *state.Snapshot) {
 	if g.byID == nil || g.term != snap.Term {
 		g.term = snap.Term
 		g.byID = map[string]*gatewayReport{}
-		g.streaks = map[core.PathID]explain.FailureStreak{}
-		g.detailBytes = 0
-		g.sum = nil
+		g.urlBytes = 0
 	}
 }
 
@@ -99,7 +89,7 @@ func (g *gatewayReports) entry(snap *state.Snapshot, id string) *gatewayReport {
 func (g *gatewayReports) remove(id string) {
 	report := g.byID[id]
 	if report != nil {
-		g.detailBytes -= report.urlBytes + report.trafficBytes
+		g.urlBytes -= report.urlBytes
 		delete(g.byID, id)
 	}
 }
@@ -140,7 +130,6 @@ func (g *gatewayReports) recordSubmitted(snap *state.Snapshot, report machine.Re
 func (g *gatewayReports) record(snap *state.Snapshot, report *types.GatewayReport, applied *core.EventPosition,
 	now core.Timestamp) (needsURLs bool) {
 	urlBytes := core.Footprint(report.URLs)
-	trafficBytes := core.Footprint(report.Traffic)
 
 	g.lock(snap)
 	defer g.mu.Unlock()
@@ -185,31 +174,18 @@ func (g *gatewayReports) record(snap *state.Snapshot, report *types.GatewayRepor
 		}
 	}
 
-	if report.Traffic != nil {
-		entry.traffic = nil
-		if g.reserve(&entry.trafficBytes, trafficBytes) {
-			entry.traffic = report.Traffic
-		}
-
-		g.updateStreaks(snap, report.Traffic, now)
-		g.sum = nil
-		if g.history.isSampleDue(now) {
-			g.history.addSample(g.sumTraffic(now), now)
-		}
-	}
-
 	return !entry.hasURLs
 }
 
 // reserve releases the bytes in *held, and reserves new ones unless that would exceed the limit. The caller must hold g.mu.
 func (g *gatewayReports) reserve(held *int, bytes int) bool {
-	g.detailBytes -= *held
+	g.urlBytes -= *held
 	*held = 0
-	if g.detailBytes+bytes > maxGatewayDetailBytes {
+	if g.urlBytes+bytes > maxGatewayURLBytes {
 		return false
 	}
 
-	g.detailBytes += bytes
+	g.urlBytes += bytes
 	*held = bytes
 	return true
 }

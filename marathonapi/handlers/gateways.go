@@ -108,6 +108,10 @@ func (s *Server) receiveGatewayReport(r *request) error {
 		report.HasLostResponses = true
 	}
 
+	if report.Traffic != nil {
+		s.traffic.Add(&r.snap.View, report.ID, report.Traffic, now)
+	}
+
 	receipt.Releasing = releasingSpecs(r.snap)
 	receipt.NeedsURLs = s.gateways.record(r.snap, report, command.Applied, now)
 	receipt.IsReachedElsewhere = s.isReachedElsewhere(r.Request().Context(), r.snap, report, now)

@@ -59,8 +59,8 @@ func TestSilentGatewayIsUnreachable(t *testing.T) {
 func TestGatewayDetailsAreLimited(t *testing.T) {
 	var reports gatewayReports
 	var first, second int
-	if !reports.reserve(&first, maxGatewayDetailBytes) || reports.reserve(&second, 1) {
-		t.Error("reserve() did not accept exactly maxGatewayDetailBytes")
+	if !reports.reserve(&first, maxGatewayURLBytes) || reports.reserve(&second, 1) {
+		t.Error("reserve() did not accept exactly maxGatewayURLBytes")
 	}
 	if !reports.reserve(&first, 1) || !reports.reserve(&second, 1) {
 		t.Error("reserve() did not release the bytes of a replaced report")

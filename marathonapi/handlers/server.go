@@ -26,6 +26,7 @@ import (
 	"stadion/marathonapi/metrics"
 	"stadion/marathonapi/ownership"
 	"stadion/marathonapi/render"
+	"stadion/marathonapi/traffic"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 	"stadion/offers/inspect"
@@ -198,6 +199,7 @@ type Server struct {
 	uploadMemory, workMemory *memoryPool // see requestMemory
 
 	gateways gatewayReports
+	traffic  traffic.Evidence
 }
 
 // New returns a Server. It does not start any goroutines.

@@ -66,10 +66,8 @@ var statusRoutes = []Route{
 				detail.URL, detail.URLs = s.advertisedURLs(r.snap, id, in.Now)
 				detail.Unobserved = s.describeUnobserved(r.snap, id, in.Now)
 				detail.Notes = append(detail.Notes, detail.Unobserved...)
-
-				detail.Traffic = s.gateways.recentTraffic(r.snap, in.Now).byName(r.snap, id)
 				if r.hasEmbed("traffic") {
-					detail.TrafficHistory = s.gateways.historyOf(r.snap, id, in.Now)
+					detail.TrafficHistory = in.TrafficHistory(id)
 				}
 			}
 			return detail, nil
@@ -192,8 +190,7 @@ func (s *Server) statusReader(r *request) *status.Reader {
 		SecretPattern:      s.cfg.SecretPattern,
 		IsStoreUnavailable: etcd.UnresponsiveSeconds > 0 || etcd.WriteError != "",
 		Usage:              s.usage(),
-		Traffic:            s.gateways.recentTraffic(r.snap, now),
-		FailureStreaks:     s.gateways.failureStreaks(r.snap),
+		Traffic:            &s.traffic,
 		GatewayOutages:     s.gateways.outagesBySpec(r.snap, now),
 		EmbedUsage:         r.hasEmbed("usage"),
 		AgentsNeeded:       s.agentsNeeded,

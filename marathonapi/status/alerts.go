@@ -6,10 +6,12 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
+	"stadion/leader/observed"
 	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 )
@@ -161,8 +163,8 @@ func (r *Reader) withCause(c *types.AlertCondition, spec core.RunSpec) *types.Al
 	return c
 }
 
-// degradedCondition returns a condition if a spec has too few available instances or fails most requests, and nil otherwise. If
-// the alert is already firing, an instance that runs between two crashes does not resolve it.
+// degradedCondition returns a condition if a spec has too few available instances or its requests have a trouble, and nil
+// otherwise. If the alert is already firing, an instance that runs between two crashes does not resolve it.
 func (r *Reader) degradedCondition(spec core.RunSpec, firing *core.Alert) *types.AlertCondition {
 	if spec.InstanceCount() == 0 {
 		return nil
@@ -170,7 +172,7 @@ func (r *Reader) degradedCondition(spec core.RunSpec, firing *core.Alert) *types
 
 	c := r.capacityCondition(spec)
 	if c == nil || c.Severity != core.SeverityCritical {
-		c = cmp.Or(r.requestsCondition(spec), c, r.relapseCondition(spec, firing))
+		c = cmp.Or(r.requestsCondition(spec, firing), c, r.relapseCondition(spec, firing), r.unobservedCondition(spec, firing))
 	}
 
 	// A change of the symptom must not resolve the alert for the length of another delay.
@@ -180,17 +182,41 @@ func (r *Reader) degradedCondition(spec core.RunSpec, firing *core.Alert) *types
 	return c
 }
 
-// requestsCondition returns a condition if a spec fails most of its requests, and nil otherwise. It also applies if the spec's
+// requestsCondition returns a condition if the requests of a spec have a trouble, and nil otherwise. It also applies if the spec's
 // status shows something else, such as a deployment or one waiting instance.
-func (r *Reader) requestsCondition(spec core.RunSpec) *types.AlertCondition {
-	failing := r.FailingRequests(spec)
-	if failing == nil {
+func (r *Reader) requestsCondition(spec core.RunSpec, firing *core.Alert) *types.AlertCondition {
+	trouble := r.verdict(spec).Trouble
+	if trouble == nil || (!trouble.IsConfirmed && firing == nil) {
 		return nil
 	}
 
-	c := newCondition(core.AlertAppDegraded, degradedSeconds, "%s", failing.Describe(spec))
-	c.Severity = core.SeverityCritical
-	c.Since = failing.Since
+	// The delay counts from the beginning, and not from the time when the evidence sufficed. The busy and the quiet apps that one
+	// cause affects therefore share one message.
+	c := newCondition(core.AlertAppDegraded, degradedSeconds, "%s", explain.DescribeTrouble(spec, trouble))
+	c.Since = trouble.Since
+	if trouble.IsSevere {
+		c.Severity = core.SeverityCritical
+	}
+	return c
+}
+
+// unobservedCondition keeps a firing AppDegraded alert while too little is known about the requests of a spec to call it recovered,
+// as after a failover or while no gateway reports. It returns nil if there is no such alert.
+func (r *Reader) unobservedCondition(spec core.RunSpec, firing *core.Alert) *types.AlertCondition {
+	const observationTime = degradedSeconds * time.Second
+	if firing == nil || r.Traffic.IsObserving(observationTime, r.Now) {
+		return nil
+	}
+
+	// An alert that has started during the observation rests on what this leader knows, and so does its end.
+	isOlder := !r.Traffic.IsObserving(r.Now.Sub(firing.StartedAt), r.Now)
+	mayHaveRequests := r.verdict(spec).Summary.Requests > 0 || (r.View.GatewayCount() > 0 && observed.MayGetRequests(r.View, spec))
+	if !isOlder || !mayHaveRequests {
+		return nil
+	}
+
+	c := newCondition(core.AlertAppDegraded, degradedSeconds, "Its requests have not been observed for long enough to show a recovery.")
+	c.Severity = firing.Severity
 	return c
 }
 

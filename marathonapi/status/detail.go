@@ -43,6 +43,8 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 		d.Deployment = active.ID
 	}
 	r.addRelease(d, spec)
+	d.Trouble = r.requestTrouble(spec)
+	d.Traffic = r.recentTraffic(id)
 
 	if outage := r.GatewayOutages[id]; outage != "" {
 		d.Unserved = []string{outage}

@@ -45,7 +45,7 @@ func (r *Reader) Instances(id core.PathID, host string) *types.InstanceList {
 			classifier = explain.NewClassifier(r.View, &r.Offers, i.Spec, r.Now)
 		}
 
-		n := 2 * slices.Index(instanceStatusOrder, classifier.Status(i))
+		n := 2 * slices.Index(instanceStatusOrder, r.instanceStatus(classifier, i))
 		if id == "" || !r.isCanary(id, i.Version) {
 			n++
 		}
@@ -108,7 +108,7 @@ func (r *Reader) currentInstance(i *core.Instance) types.InstanceStatus {
 		out.OldSecrets = append(out.OldSecrets, old.Declared)
 	}
 
-	out.Status = c.Status(i)
+	out.Status = r.instanceStatus(c, i)
 	out.Since = cmp.Or(i.ActiveSince, i.Since)
 	if i.IsScheduled() {
 		out.Since = i.QueuedAt
@@ -146,6 +146,8 @@ func (r *Reader) currentInstance(i *core.Instance) types.InstanceStatus {
 		out.Note = explain.DescribeTermination(failure)
 	case out.Status == core.StatusStarting && c.IsAwaitingReadiness(i):
 		out.Note = "its readiness check has not passed yet"
+	case out.Status == core.StatusUnhealthy && c.Status(i).IsServing():
+		out.Note = r.describeRequestsOf(i)
 	case out.Status == core.StatusUnhealthy, out.Status == core.StatusStarting && i.Condition == core.Running:
 		out.Note, _ = explain.DescribeFailingCheck(r.View, i)
 	}

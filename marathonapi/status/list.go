@@ -135,21 +135,30 @@ func kindOf(spec core.RunSpec) types.Kind {
 
 func (r *Reader) specRow(spec core.RunSpec) types.Row {
 	status, tally := explain.StatusOf(r.View, &r.Offers, spec, r.Now)
-	status = explain.StatusWithRequests(status, r.FailingRequests(spec))
 	desired := spec.InstanceCount()
 	perInstance := core.RequestedResources(spec)
+	serving := min(tally.Serving, desired)
+
+	// The number of serving instances stays as the scheduler sees it, because commands wait for it.
+	verdict := r.verdict(spec)
+	status = explain.StatusWithRequests(status, verdict)
+	if verdict.Trouble != nil {
+		tally = r.tallyWithRequests(spec.SpecID())
+	}
+
 	return types.Row{
-		ID:      spec.SpecID(),
-		Kind:    kindOf(spec),
-		Status:  explain.StatusWithGatewayOutage(status, r.GatewayOutages[spec.SpecID()]),
-		Apps:    1,
-		Serving: min(tally.Serving, desired),
-		Desired: desired,
-		Tally:   tally,
-		CPUs:    perInstance.CPUs * float64(desired),
-		Mem:     perInstance.Mem * float64(desired),
-		Changed: changedBy(spec.SpecVersion(), spec.SpecVersionInfo().By),
-		Usage:   r.embeddedSpecUsage(spec.SpecID()),
+		ID:       spec.SpecID(),
+		Kind:     kindOf(spec),
+		Status:   explain.StatusWithGatewayOutage(status, r.GatewayOutages[spec.SpecID()]),
+		Apps:     1,
+		Serving:  serving,
+		Desired:  desired,
+		Tally:    tally,
+		CPUs:     perInstance.CPUs * float64(desired),
+		Mem:      perInstance.Mem * float64(desired),
+		Changed:  changedBy(spec.SpecVersion(), spec.SpecVersionInfo().By),
+		Usage:    r.embeddedSpecUsage(spec.SpecID()),
+		Requests: verdict.Summary,
 	}
 }
 
@@ -171,6 +180,10 @@ func (r *Reader) completeRow(e *listEntry) types.Row {
 			e.Rollback = a.FindAdvice(core.AdviceRollback)
 			e.Promote = a.FindAdvice(core.AdvicePromote)
 		}
+	}
+
+	if trouble := r.verdict(e.spec).Trouble; trouble != nil && e.Sentence == "" {
+		e.Sentence = explain.DescribeTrouble(e.spec, trouble)
 	}
 
 	// The app is usually healthy again, so nothing else in the list reveals that its release has failed.
@@ -204,6 +217,7 @@ func addRow(sum, row *types.Row) {
 	sum.CPUs += row.CPUs
 	sum.Mem += row.Mem
 	sum.Tally = sum.Tally.Plus(row.Tally)
+	sum.Requests = sum.Requests.Plus(row.Requests)
 	if row.Usage != nil {
 		if sum.Usage == nil {
 			sum.Usage = &types.Usage{}
@@ -220,7 +234,7 @@ func addRow(sum, row *types.Row) {
 
 // needsAttention reports whether an app or pod is unlikely to recover without a user's intervention, or was just rolled back.
 func (r *Reader) needsAttention(e *listEntry) bool {
-	if e.Status == core.StatusDeploying && explain.KeepsFailingCheck(r.View, e.ID, r.Now) {
+	if e.Status == core.StatusDeploying && (explain.KeepsFailingCheck(r.View, e.ID, r.Now) || r.verdict(e.spec).Trouble != nil) {
 		return true
 	}
 	_, wasRolledBack := explain.RecentRollback(r.View, e.spec, r.Now)
@@ -311,7 +325,7 @@ func (r *Reader) countVersions(spec core.RunSpec) []types.VersionTally {
 	classifier := explain.NewClassifier(r.View, &r.Offers, spec.SpecID(), r.Now)
 	for i := range r.View.InstancesOf(spec.SpecID()) {
 		if spec.SpecVersionInfo().IsUpToDate(i.Version) {
-			current.Tally.Count(classifier.Status(i))
+			current.Tally.Count(r.instanceStatus(classifier, i))
 			continue
 		}
 
@@ -320,7 +334,7 @@ func (r *Reader) countVersions(spec core.RunSpec) []types.VersionTally {
 		}
 		name := VersionName(r.View, spec.SpecID(), i.Version)
 		entry := cmp.Or(outdated[name], types.VersionTally{Version: name, Stamp: i.Version})
-		entry.Tally.Count(classifier.Status(i))
+		entry.Tally.Count(r.instanceStatus(classifier, i))
 		if entry.Tally.Total() > 0 {
 			outdated[name] = entry
 		}

@@ -8,6 +8,7 @@ import (
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/marathonapi/explain"
+	"stadion/marathonapi/traffic"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )
@@ -31,11 +32,9 @@ type Reader struct {
 	Limit         int
 	// IsStoreUnavailable is set while etcd accepts no writes. The scheduler does not process offers during that time.
 	IsStoreUnavailable bool
-	Usage              UsageSource // nil if usage collection is disabled
-	EmbedUsage         bool        // adds the measured usage to rows and instances
-
-	Traffic        map[core.PathID][]types.VersionTraffic // the recent traffic through all gateways; must not be modified
-	FailureStreaks map[core.PathID]explain.FailureStreak
+	Usage              UsageSource       // nil if usage collection is disabled
+	EmbedUsage         bool              // adds the measured usage to rows and instances
+	Traffic            *traffic.Evidence // may be nil
 
 	// GatewayOutages holds sentences for each app and pod whose clients a gateway turns away.
 	GatewayOutages map[core.PathID]string
@@ -45,6 +44,9 @@ type Reader struct {
 	lineBytes     int // bytes of line-by-line differences returned so far
 
 	alertExplanations map[core.PathID]*explain.Explanation // at most maxExplainedSpecs
+
+	judgedSpec  core.PathID // the subject of lastVerdict
+	lastVerdict traffic.Verdict
 }
 
 // paginate returns the requested page of all.
@@ -105,7 +107,7 @@ func (r *Reader) explain(spec core.RunSpec, canView func(core.PathID) bool) *exp
 	}
 
 	e := explainFunc(r.View, r.Offers, spec, r.Now, canView)
-	e.AddRequests(r.View, spec, r.FailingRequests(spec))
+	e.AddRequests(r.verdict(spec))
 	e.AddGatewayOutage(r.GatewayOutages[spec.SpecID()])
 	r.offersMatched += e.Agents
 	return e

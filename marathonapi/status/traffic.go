@@ -1,10 +1,16 @@
 package status
 
 import (
+	"cmp"
+	"maps"
+	"slices"
+
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/deployments"
 	"stadion/leader/observed"
 	"stadion/marathonapi/explain"
+	"stadion/marathonapi/traffic"
 	"stadion/marathonapi/types"
 )
 
@@ -25,19 +31,131 @@ func (r *Reader) releaseResponses(spec core.RunSpec) *types.ReleaseResponses {
 	}
 }
 
-// FailingRequests returns the evidence that a spec fails most of its requests, or nil if it does not.
-func (r *Reader) FailingRequests(spec core.RunSpec) *explain.FailingRequests {
-	id := spec.SpecID()
-	return explain.FindFailingRequests(spec, CurrentRequests(spec, r.Traffic[id]), r.FailureStreaks[id], r.Now)
+// verdict returns the verdict about the requests of a spec. It keeps the last one, because the parts of a response that describe one
+// spec must agree although samples arrive meanwhile.
+func (r *Reader) verdict(spec core.RunSpec) traffic.Verdict {
+	if id := spec.SpecID(); r.judgedSpec != id {
+		r.judgedSpec, r.lastVerdict = id, r.Traffic.Verdict(r.View, spec, r.Now)
+	}
+	return r.lastVerdict
 }
 
-// CurrentRequests returns the requests that the current configuration of a spec has served. Those of earlier
-// configurations do not count, so that a fix or a rollback takes effect at once.
-func CurrentRequests(spec core.RunSpec, traffic []types.VersionTraffic) (sum core.Requests) {
-	for _, v := range traffic {
-		if v.Version != 0 && spec.SpecVersionInfo().IsUpToDate(v.Version) {
-			sum = sum.Plus(v.Requests)
+// troubleOf returns the trouble in the requests of an app or pod, or nil if it has none or does not exist.
+func (r *Reader) troubleOf(id core.PathID) *traffic.Trouble {
+	spec, exists := r.View.Spec(id)
+	if !exists {
+		return nil
+	}
+	return r.verdict(spec).Trouble
+}
+
+// instanceStatus returns the status of an instance. One whose requests have a trouble is unhealthy, whatever its checks say.
+func (r *Reader) instanceStatus(c *explain.Classifier, i *core.Instance) core.Status {
+	status := c.Status(i)
+	if status.IsServing() && r.troubleOf(i.Spec).Affects(i.ID) {
+		return core.StatusUnhealthy
+	}
+	return status
+}
+
+// describeRequestsOf returns the note of an instance that is unhealthy only because of its requests.
+func (r *Reader) describeRequestsOf(i *core.Instance) string {
+	trouble := r.troubleOf(i.Spec)
+	if o := trouble.Outlier(i.ID); o != nil {
+		return explain.DescribeOutlier(o)
+	}
+
+	switch trouble.Symptom {
+	case traffic.Hanging:
+		return "requests get no response"
+	case traffic.Rejecting:
+		return "requests are being rejected"
+	case traffic.Slow:
+		return "requests have become slow"
+	}
+	return "requests are failing"
+}
+
+// tallyWithRequests counts the instances of a spec by the result of instanceStatus.
+func (r *Reader) tallyWithRequests(id core.PathID) (tally core.Tally) {
+	c := explain.NewClassifier(r.View, &r.Offers, id, r.Now)
+	for i := range r.View.InstancesOf(id) {
+		tally.Count(r.instanceStatus(c, i))
+	}
+	return tally
+}
+
+// requestTrouble returns the value of StatusDetail.Trouble.
+func (r *Reader) requestTrouble(spec core.RunSpec) *types.RequestTrouble {
+	trouble := r.verdict(spec).Trouble
+	if trouble == nil {
+		return nil
+	}
+
+	// A slow version serves its users, and may be meant to be slow.
+	result := &types.RequestTrouble{Since: trouble.Since, Sentence: explain.DescribeTrouble(spec, trouble)}
+	if !trouble.HasBegunWithVersion || trouble.IsEasing || trouble.Symptom == traffic.Slow {
+		return result
+	}
+
+	result.HasVersionFailed = true
+	result.Deployment = r.findReleasingDeployment(spec)
+	result.IsFinal = r.Now >= trouble.Since+deployments.DoubtLimitMs && !observed.IsProtected(r.View, spec.SpecID())
+	return result
+}
+
+// findReleasingDeployment returns the ID of the deployment that has released the current configuration of a spec, or "" if it is no
+// longer stored.
+func (r *Reader) findReleasingDeployment(spec core.RunSpec) string {
+	id, changedAt := spec.SpecID(), spec.SpecVersionInfo().LastConfigChangeAt
+	if d, isDeploying := r.View.DeploymentOf(id); isDeploying {
+		if change, _ := d.ChangeOf(id); change.To == changedAt {
+			return d.ID
 		}
 	}
-	return sum
+
+	for d := range r.View.EndedDeploymentsOf(id) {
+		if change, _ := d.ChangeOf(id); change.To == changedAt {
+			return d.ID
+		}
+	}
+	return ""
+}
+
+// recentTraffic returns the value of StatusDetail.Traffic.
+func (r *Reader) recentTraffic(id core.PathID) []types.VersionTraffic {
+	sums := map[string]types.VersionTraffic{}
+	for _, v := range r.Traffic.Recent(id, r.Now) {
+		name := ""
+		if v.Version != 0 {
+			name = VersionName(r.View, id, v.Version)
+		}
+
+		sum := sums[name]
+		sum.Name = name
+		sum.Version = max(sum.Version, v.Version)
+		sum.Add(v)
+		sums[name] = sum
+	}
+
+	newestFirst := func(a, b types.VersionTraffic) int { return cmp.Compare(b.Version, a.Version) }
+	return slices.SortedFunc(maps.Values(sums), newestFirst)
+}
+
+// TrafficHistory returns the traffic and the releases of an app or pod in the last hour, or nil if it has had no requests. The caller
+// must check that the client may view it.
+func (r *Reader) TrafficHistory(id core.PathID) *types.TrafficHistory {
+	samples := r.Traffic.History(id, r.Now)
+	if samples == nil {
+		return nil
+	}
+
+	history := &types.TrafficHistory{Samples: samples}
+	for _, spec := range r.View.SpecVersions(id) {
+		isNewConfiguration := spec.SpecVersionInfo().LastConfigChangeAt == spec.SpecVersion()
+		if isNewConfiguration && r.Now.Sub(spec.SpecVersion()) < traffic.HistoryLength {
+			history.Releases = append(history.Releases, types.VersionRef{Version: format.Version(spec), Stamp: spec.SpecVersion()})
+		}
+	}
+	return history
 }

@@ -67,7 +67,7 @@ type GatewayReport struct {
 	ErrorSeconds int    `json:"errorSeconds,omitempty"`
 	// URLs holds the URLs of each app. If it is null, the URLs of the previous report still apply.
 	URLs map[core.PathID][]string `json:"urls,omitzero"`
-	// Traffic holds the rates of each app that has traffic. If it is null, the rates of the previous report still apply.
+	// Traffic holds the requests of each app since the previous report that had this field. Not every report has it.
 	Traffic map[core.PathID][]VersionTraffic `json:"traffic,omitzero"`
 	Reach   GatewayReach                     `json:"reach,omitzero"`
 	// Responses holds the responses since the previous report, for the apps in GatewayReceipt.Releasing.

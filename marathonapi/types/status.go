@@ -58,6 +58,8 @@ type Row struct {
 	Promote  *core.Advice `json:"promote,omitempty"`  // set if canary instances are ready to promote
 	Changed  ChangeInfo   `json:"changed"`
 	Usage    *Usage       `json:"usage,omitempty"` // with embed=usage
+	// Requests is zero if no gateway has reported recent requests.
+	Requests RequestSummary `json:"requests,omitzero"`
 	// MainURL is the result of StatusDetail.WebURL. It is set in lists with embed=urls.
 	MainURL string `json:"mainUrl,omitempty"`
 	// Unserved has a sentence for each route, port and DNS name of the definition that nothing serves.
@@ -150,6 +152,8 @@ type StatusDetail struct {
 	URLs    []string         `json:"urls,omitempty"`
 	Traffic []VersionTraffic `json:"traffic,omitempty"`
 	Tunnel  *Tunnel          `json:"tunnel,omitempty"` // set if the app or pod has a Kubernetes Service with a TCP port
+	// Trouble is set while the requests show that users are harmed, whatever the status is.
+	Trouble *RequestTrouble `json:"trouble,omitempty"`
 	// TrafficHistory is set with embed=traffic if there were requests in the last hour.
 	TrafficHistory *TrafficHistory `json:"trafficHistory,omitempty"`
 

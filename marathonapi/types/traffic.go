@@ -1,14 +1,17 @@
 package types
 
 import (
+	"math"
 	"time"
 
 	"stadion/core"
 	"stadion/core/format"
 )
 
-// VersionTraffic is the traffic of one version of an app or pod in about the last 10 seconds. A TCP connection or UDP session
-// counts as a request. Errors are server errors in HTTP and gRPC, incomplete responses and failed connections. A request whose
+// VersionTraffic is the traffic of one version of an app or pod in about the last 10 seconds, or in a report since the previous
+// one. A TCP connection or UDP session counts as a request.
+//
+// Errors are server errors in HTTP and gRPC, incomplete responses and failed connections. A request whose
 // client has left before the response began has no result.
 type VersionTraffic struct {
 	// Version is 0 for the requests that reached no instance, such as redirects and requests for an app that is down.
@@ -62,6 +65,49 @@ func (t *VersionTraffic) Add(other VersionTraffic) {
 	t.ErrorsPerSecond += other.ErrorsPerSecond
 	t.Slow = t.Slow.Plus(other.Slow)
 	t.Maintenance += other.Maintenance
+}
+
+// RequestSummary describes the requests of the last minute, or of up to five minutes if there were few.
+type RequestSummary struct {
+	Requests  uint64  `json:"requests"`
+	Failed    uint64  `json:"failed"`
+	PerSecond float64 `json:"perSecond"`
+}
+
+// Plus returns the sum of s and other.
+func (s RequestSummary) Plus(other RequestSummary) RequestSummary {
+	return RequestSummary{Requests: s.Requests + other.Requests, Failed: s.Failed + other.Failed, PerSecond: s.PerSecond + other.PerSecond}
+}
+
+// DescribeRate returns a string such as "12/s" or "3/min", or "" if no requests are known.
+func (s RequestSummary) DescribeRate() string {
+	switch {
+	case s.Requests == 0:
+		return ""
+	case s.PerSecond < 1:
+		return format.Number(max(1, math.Round(60*s.PerSecond))) + "/min"
+	}
+	return format.Number(math.Round(s.PerSecond)) + "/s"
+}
+
+// DescribeErrors returns the share of failed requests, such as "5%", or "" if no requests are known.
+func (s RequestSummary) DescribeErrors() string {
+	if s.Requests == 0 {
+		return ""
+	}
+	return format.Share(s.Failed, s.Requests)
+}
+
+// RequestTrouble says that the requests of an app or pod show that its users are harmed.
+type RequestTrouble struct {
+	Since    core.Timestamp `json:"since"`
+	Sentence string         `json:"sentence"` // the evidence
+	// HasVersionFailed is set if the trouble has begun with the current version, and the latest requests still have it. A command that
+	// waits for that version, or for the Deployment that has released it, must not succeed.
+	HasVersionFailed bool   `json:"versionFailed,omitempty"`
+	Deployment       string `json:"deployment,omitempty"`
+	// IsFinal is set if the version has failed for longer than a slow start explains, and the server does not roll it back.
+	IsFinal bool `json:"final,omitempty"`
 }
 
 // TrafficHistory is the traffic of an app or pod in the last hour, as far as the current leader has seen it.

@@ -23,10 +23,21 @@ const (
 
 func formatRatio(n, total int) string { return fmt.Sprintf("%d of %d", n, total) }
 
+// appTable returns the table of a list. It has columns for requests only if some are known.
 func (c *invocation) appTable(rows []types.Row) *table {
+	hasRequests := slices.ContainsFunc(rows, func(r types.Row) bool { return r.Requests.Requests > 0 })
+
 	t := &table{header: "APP STATUS INSTANCES VERSION CHANGED WHY"}
+	if hasRequests {
+		t.header = "APP STATUS INSTANCES VERSION CHANGED REQUESTS ERRORS WHY"
+	}
+
 	for _, r := range rows {
-		t.addRow(r.ID, r.Status, formatRatio(r.Serving, r.Desired), r.DescribeVersion(), c.formatChanged(r.Changed), r.Sentence)
+		cells := []any{r.ID, r.Status, formatRatio(r.Serving, r.Desired), r.DescribeVersion(), c.formatChanged(r.Changed)}
+		if hasRequests {
+			cells = append(cells, cmp.Or(r.Requests.DescribeRate(), "-"), cmp.Or(r.Requests.DescribeErrors(), "-"))
+		}
+		t.addRow(append(cells, r.Sentence)...)
 	}
 	return t
 }

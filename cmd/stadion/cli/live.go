@@ -123,10 +123,11 @@ func (c *invocation) printTop(o *listOptions, out *stream, search []string, rows
 		out.printLine("%s", note)
 	}
 
-	t := &table{header: "APP STATUS INSTANCES CPUS MEMORY WHY"}
+	t := &table{header: "APP STATUS INSTANCES CPUS MEMORY REQUESTS ERRORS WHY"}
 	for _, r := range list.Rows {
 		cpus, mem := formatUsage(r.Usage)
-		t.addRow(r.ID, r.Status, joinWords(formatRatio(r.Serving, r.Desired), instanceBar(r.Tally, r.Desired)), cpus, mem, r.Sentence)
+		t.addRow(r.ID, r.Status, joinWords(formatRatio(r.Serving, r.Desired), instanceBar(r.Tally, r.Desired)), cpus, mem,
+			cmp.Or(r.Requests.DescribeRate(), "-"), cmp.Or(r.Requests.DescribeErrors(), "-"), r.Sentence)
 	}
 	out.printSection(t)
 	return nil

@@ -33,9 +33,12 @@ type changeWatcher struct {
 	since      core.Timestamp
 	unchanged  bool
 	isRollback bool // the deployment is the rollback of the change that the user has requested
-	// isObserver is set for "deployment wait", which waits for no rollback and has no limit except for its timeout.
+	// isObserver is set for "deployment wait", which waits for no rollback and outwaits every obstacle.
 	isObserver bool
 	kills      []core.TaskID // the tasks that must have terminated
+
+	// awaitsVersions is set if the command changes nothing, but waits for the versions that an earlier one has deployed.
+	awaitsVersions bool
 
 	deletes []string // the apps and pods that the change deletes
 
@@ -68,9 +71,6 @@ type watchedSpec struct {
 	isCreated   bool
 	isReleased  bool   // the change creates the app or pod, or replaces its instances
 	lastFailure string // the instance, host and cause of the failure that was printed last
-
-	needsVerdict bool           // the change starts a version that the server does not roll back
-	failure      requestFailure // set only if needsVerdict is
 
 	mostReady    int       // the highest number of ready instances so far
 	advancedAt   time.Time // when mostReady last grew
@@ -106,13 +106,14 @@ func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *change
 
 	isRetry := w.unchanged && len(ch.documents) > 0 && slices.ContainsFunc(ch.ids, c.isUnproven)
 	for _, id := range ch.ids {
-		w.specs[id] = &watchedSpec{needsVerdict: isRetry}
+		w.specs[id] = &watchedSpec{}
 	}
+	w.awaitsVersions = isRetry || p.raw == nil
 
 	startsInstances := false
 	for _, s := range p.Changes {
 		isReleased := s.Change == "create" || s.Restart
-		w.specs[s.ID] = &watchedSpec{isCreated: s.Change == "create", isReleased: isReleased, needsVerdict: isReleased}
+		w.specs[s.ID] = &watchedSpec{isCreated: s.Change == "create", isReleased: isReleased}
 		startsInstances = startsInstances || s.Start > 0 || s.Change == "create"
 		if s.Change == "remove" {
 			w.deletes = append(w.deletes, string(s.ID))
@@ -260,13 +261,16 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 	}
 	current.rows = w.progressRows(running)
 
-	hasDefaultLimits := !w.isObserver && w.timeout == 0
-	if !current.isSettling && hasDefaultLimits {
+	// A timeout replaces the default limits.
+	if current.isSettling || w.timeout != 0 {
+		return current, nil
+	}
+	if !w.isObserver {
 		if err := w.checkObstacles(); err != nil {
 			return nil, err
 		}
 	}
-	return current, nil
+	return current, w.checkRequests()
 }
 
 // canaryProgress returns the progress of the canaries, or nil once they have been ready for the --steady duration.
@@ -353,9 +357,7 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 	}
 	if isProtected(d) {
 		s.provenFor = time.Duration(d.Release.Policy.HealthySeconds) * time.Second
-		s.needsVerdict = false
 	}
-	w.watchRequests(s, w.now())
 
 	isKilling, err := w.hasTasksToKill(id)
 	if err != nil {
@@ -491,9 +493,8 @@ func (w *changeWatcher) printSuccess() error {
 		text += fmt.Sprintf(": %s of %s %s", format.Count(serving, "instance"), w.title,
 			describeCheck(serving, unchecked, w.steady))
 	}
-	unserved := w.unservedIDs()
-	stops := w.unconfirmedStops()
-	text += describeReservations(len(unserved) > 0, len(stops) > 0)
+	unserved, troubled, stops := w.unservedIDs(), w.troubledIDs(), w.unconfirmedStops()
+	text += describeReservations(len(unserved)+len(troubled) > 0, len(stops) > 0)
 	w.log.printLine("%s", joinWords(text+".", describeProof(w.specs)))
 
 	if len(w.specs) > 1 {
@@ -503,6 +504,7 @@ func (w *changeWatcher) printSuccess() error {
 		w.printAddresses(w.specs[w.ids()[0]])
 	}
 	w.warnAboutUnserved(unserved)
+	w.warnAboutTroubles(troubled)
 	w.warnAboutStops(stops)
 	return nil
 }

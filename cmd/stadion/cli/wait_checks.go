@@ -87,9 +87,8 @@ func lacksStability(d *types.StatusDetail) bool {
 		return false
 	}
 
-	// A first version becomes stable by its checks alone.
-	isBrokenFirstVersion := d.Previous == nil && failsMostRequests(d)
-	return d.Stable == nil || d.Stable.Version != d.Version || isBrokenFirstVersion
+	// A version that the server cannot roll back becomes stable by its checks alone.
+	return d.Stable == nil || d.Stable.Version != d.Version || hasVersionFailed(d)
 }
 
 // hasPreviousVersion reports whether an app or pod has had another configuration. It returns true if that is unknown.
@@ -132,26 +131,21 @@ func (w *changeWatcher) hasTasksToKill(id core.PathID) (bool, error) {
 // checkObstacles returns an error if the server reports that more time is unlikely to help a change that it does not roll back.
 func (w *changeWatcher) checkObstacles() error {
 	for _, id := range w.ids() {
-		d, failure := w.specs[id].StatusDetail, w.specs[id].failure
-
-		var cause string
-		switch {
-		case d != nil && d.Obstacle != "":
-			cause = joinWords(d.Obstacle+".", d.Sentence, cmp.Or(d.Diagnosis, &core.Diagnosis{}).Outlook)
-		case failure.isFinal(w.now()):
-			cause = "its requests have failed, and no later ones have shown a recovery. " + failure.evidence
-		default:
-			continue
+		if d := w.specs[id].StatusDetail; d != nil && d.Obstacle != "" {
+			return changeStaysError(d, joinWords(d.Obstacle+".", d.Sentence, cmp.Or(d.Diagnosis, &core.Diagnosis{}).Outlook))
 		}
-
-		rollbackHint := ""
-		if a := d.Diagnosis.FindAdvice(core.AdviceRollback); a != nil {
-			rollbackHint = suggestionOf(a) + "   "
-		}
-		return exitErrorf(exitFailed, "%s: %s", id, cause).
-			withHint("The change stays in effect. %sDetails: stadion why %s", rollbackHint, id).about(id)
 	}
 	return nil
+}
+
+// changeStaysError returns the error for a change that has failed and that the server does not roll back.
+func changeStaysError(d *types.StatusDetail, cause string) error {
+	rollbackHint := ""
+	if a := d.Diagnosis.FindAdvice(core.AdviceRollback); a != nil {
+		rollbackHint = suggestionOf(a) + "   "
+	}
+	return exitErrorf(exitFailed, "%s: %s", d.ID, cause).
+		withHint("The change stays in effect. %sDetails: stadion why %s", rollbackHint, d.ID).about(d.ID)
 }
 
 // checkNotSuperseded returns an error if an app or pod has been reconfigured or deleted since the given deployment

@@ -62,7 +62,7 @@ func (w *changeWatcher) steadyProgress(s *watchedSpec) *progress {
 	case s.servingSince.IsZero():
 		p := &progress{subject: s.ID, text: formatRatio(s.Serving, s.Desired) + " instances available"}
 		return p.explain(s.Diagnosis)
-	case s.failure.since != 0:
+	case w.failsRequests(s.StatusDetail):
 		return &progress{subject: s.ID, text: failingRequestsText}
 	case s.Desired > 0 && s.provenFor < w.steady && time.Since(s.servingSince) < w.steady:
 		return &progress{text: "all instances have started and must stay up for " + format.Duration(w.steady), isSettling: true}
@@ -82,6 +82,8 @@ func (w *changeWatcher) progressRows(d *types.DeploymentStatus) (rows []*progres
 	for _, id := range w.ids() {
 		if s := w.specs[id]; s.StatusDetail != nil {
 			step := types.DeploymentStep{Spec: id, State: "Done", Desired: s.Desired, New: s.Tally}
+			step.New.Serving = max(step.New.Serving, s.Serving) // An instance whose requests fail is still ready.
+			step.New.Failing -= step.New.Serving - s.Tally.Serving
 			rows = append(rows, w.progressRow(step, core.ReleaseDeadline{}))
 		}
 	}
@@ -115,7 +117,7 @@ func (w *changeWatcher) progressRow(step types.DeploymentStep, deadline core.Rel
 		row.state = w.deployment + " canaries " + row.text // The number stays until the promotion.
 	case ready < step.Desired:
 		row.state = w.deployment + " starting"
-	case s.failure.since != 0:
+	case w.failsRequests(s.StatusDetail):
 		row.text = failingRequestsText
 	default:
 		row.state, row.isSettling = w.deployment+" ready", true

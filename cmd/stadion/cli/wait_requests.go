@@ -1,83 +1,65 @@
 package cli
 
-// This file keeps a command from reporting success for a version that fails its requests, but that the server cannot roll back.
-// The server finishes such a deployment, because waiting would only lock the app against a fix.
+// This file keeps a command from reporting success for a version whose requests fail. The server finishes such a deployment if it
+// cannot roll it back, because waiting would only lock the app against a fix. Its verdict is in StatusDetail.Trouble.
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
-	"stadion/core/format"
 	"stadion/deployments"
 	"stadion/marathonapi/types"
 )
 
-// requestFailure describes a time in which a version fails its requests. It is zero if there is none.
-type requestFailure struct {
-	since    core.Timestamp
-	evidence string // a sentence with the latest counts
+// failsRequests reports whether the watched change has brought an app or pod a trouble that keeps the command from succeeding. An older
+// trouble does not, so that a team can release and scale during an incident. The details may be nil.
+func (w *changeWatcher) failsRequests(d *types.StatusDetail) bool {
+	if !hasVersionFailed(d) || w.toleratesErrors(d) {
+		return false
+	}
+	if w.deployment == "" {
+		return w.awaitsVersions
+	}
+	return d.Trouble.Deployment == w.deployment
 }
 
-// isFinal reports whether the failure has lasted for as long as a release would wait for a slow start.
-func (f requestFailure) isFinal(now core.Timestamp) bool {
-	return f.since != 0 && now >= f.since+deployments.DoubtLimitMs
-}
-
-// watchRequests updates s.failure from the last poll.
-func (w *changeWatcher) watchRequests(s *watchedSpec, now core.Timestamp) {
-	if !s.needsVerdict || w.toleratesErrors(s.StatusDetail) {
-		return
-	}
-
-	evidence := s.describeFailedRequests()
-	switch {
-	case evidence != "" && s.failure.since == 0:
-		s.failure = requestFailure{since: now, evidence: evidence}
-	case evidence != "":
-		s.failure.evidence = evidence
-	case servesMostRequests(s.StatusDetail): // Clients that have left prove no recovery.
-		s.failure = requestFailure{}
-	}
+func hasVersionFailed(d *types.StatusDetail) bool {
+	return d != nil && d.Trouble != nil && d.Trouble.HasVersionFailed
 }
 
 // toleratesErrors reports whether the rollback policy of the command or of the definition accepts failed requests.
 func (w *changeWatcher) toleratesErrors(d *types.StatusDetail) bool {
-	// An invalid policy is disabled, as on the server.
-	policy, _ := deployments.ParseRollbackPolicy(w.changeOptions.rollback)
+	// A command that only waits has no policy of its own. An invalid policy is disabled, as on the server.
+	policy, _ := deployments.ParseRollbackPolicy(cmp.Or(w.changeOptions.rollback, types.DefaultRollback))
 	if label := gjson.GetBytes(d.Definition, "labels."+deployments.LabelRollback); label.Exists() && policy.IsDefault {
 		policy, _ = deployments.ParseRollbackPolicy(label.Str)
 	}
 	return policy.Failures == 0 || w.steady == 0
 }
 
-// describeFailedRequests returns the server's evidence that the current version fails its requests, or "" if it has none.
-func (s *watchedSpec) describeFailedRequests() string {
-	// The status of a quiet app needs several requests to recover, which can take longer than the command waits.
-	if failsMostRequests(s.StatusDetail) && !servesMostRequests(s.StatusDetail) {
-		return s.Diagnosis.Sentence
+// checkRequests returns an error if the server's verdict about the requests of the change is final.
+func (w *changeWatcher) checkRequests() error {
+	for _, id := range w.ids() {
+		if d := w.specs[id].StatusDetail; w.failsRequests(d) && d.Trouble.IsFinal {
+			return changeStaysError(d, "its requests have failed, and no later ones have shown a recovery. "+d.Trouble.Sentence)
+		}
 	}
-
-	r := s.responses
-	if r == nil {
-		return ""
-	}
-
-	// A version that is only starting slowly looks broken too, so that finding expires with the release.
-	isBroken := r.IsCandidateBroken && s.Release != nil
-	if r.IsCandidateWorse || isBroken {
-		return "In this release, " + format.Requests(r.Candidate.Version, r.Candidate.Requests) + "."
-	}
-	return ""
+	return nil
 }
 
-func failsMostRequests(d *types.StatusDetail) bool {
-	return d.Diagnosis != nil && d.Diagnosis.Reason == core.ReasonRequests
+// troubledIDs returns the watched apps and pods whose requests have a trouble.
+func (w *changeWatcher) troubledIDs() []core.PathID {
+	return slices.DeleteFunc(w.ids(), func(id core.PathID) bool { return w.specs[id].StatusDetail == nil || w.specs[id].Trouble == nil })
 }
 
-func servesMostRequests(d *types.StatusDetail) bool {
-	return slices.ContainsFunc(d.Traffic, func(v types.VersionTraffic) bool {
-		return v.Name == d.Version && v.Requests.Succeeded > 0 && !v.Requests.HaveMostlyFailed()
-	})
+// warnAboutTroubles prints the troubles for which the command does not fail.
+func (w *changeWatcher) warnAboutTroubles(ids []core.PathID) {
+	for _, id := range ids {
+		trouble := w.specs[id].Trouble
+		w.log.printLine("warning: %s has had a problem with its requests since %s. %s Details: stadion why %[1]s", id,
+			w.formatAge(trouble.Since), trouble.Sentence)
+	}
 }

@@ -5,36 +5,33 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/deployments"
 	"stadion/marathonapi/types"
 )
 
-func TestFailedRequestsFailAChangeWithoutWayBack(t *testing.T) {
+func TestOnlyTheChangeThatBroughtATroubleFailsForIt(t *testing.T) {
+	broken := types.RequestTrouble{HasVersionFailed: true, Deployment: "release", IsFinal: true}
 	for name, c := range map[string]struct {
-		rollback, labels string
-		later            core.Responses
-		wantFailure      bool
+		trouble                      types.RequestTrouble
+		deployment, rollback, labels string
+		awaitsVersions, wantFailure  bool
 	}{
-		"keeps failing": {rollback: types.DefaultRollback, later: core.Responses{Failed: 2, Succeeded: 1}, wantFailure: true},
-		"clients leave": {rollback: types.DefaultRollback, wantFailure: true},
-		"recovers":      {rollback: types.DefaultRollback, later: core.Responses{Succeeded: 1}},
-		"flag":          {rollback: "false"},
-		"label":         {rollback: types.DefaultRollback, labels: `"STADION_ROLLBACK":"false"`},
-		"not a release": {},
+		"deploy":                 {trouble: broken, deployment: "release", rollback: types.DefaultRollback, wantFailure: true},
+		"deployment wait ID":     {trouble: broken, deployment: "release", awaitsVersions: true, wantFailure: true},
+		"deployment wait APP":    {trouble: broken, awaitsVersions: true, wantFailure: true},
+		"a later scale-up":       {trouble: broken, deployment: "scale", rollback: types.DefaultRollback},
+		"a wait for a scale-up":  {trouble: broken, deployment: "scale", awaitsVersions: true},
+		"a kill":                 {trouble: broken},
+		"an older trouble":       {deployment: "release", rollback: types.DefaultRollback},
+		"tolerated by the flag":  {trouble: broken, deployment: "release", rollback: "false"},
+		"tolerated by the label": {trouble: broken, deployment: "release", labels: `"STADION_ROLLBACK":"false"`},
 	} {
-		w := &changeWatcher{changeOptions: &changeOptions{rollback: c.rollback}}
+		d := &types.StatusDetail{Trouble: &c.trouble, Definition: []byte(`{"labels":{` + c.labels + `}}`)}
+		w := &changeWatcher{changeOptions: &changeOptions{rollback: c.rollback}, deployment: c.deployment, awaitsVersions: c.awaitsVersions}
 		w.steady = time.Second
+		w.specs = map[core.PathID]*watchedSpec{"/web": {StatusDetail: d}}
 
-		s := &watchedSpec{StatusDetail: &types.StatusDetail{}, needsVerdict: true}
-		s.Definition = []byte(`{"labels":{` + c.labels + `}}`)
-		s.Diagnosis = &core.Diagnosis{Reason: core.ReasonRequests, Sentence: "v1 failed 9 of 9 requests."}
-		w.watchRequests(s, 1)
-
-		s.Diagnosis, s.Traffic = nil, []types.VersionTraffic{{Requests: core.Requests{Responses: c.later}}}
-		w.watchRequests(s, 2)
-
-		if got := s.failure.isFinal(1 + deployments.DoubtLimitMs); got != c.wantFailure {
-			t.Errorf("%s: the change fails: %t, want %t", name, got, c.wantFailure)
+		if err := w.checkRequests(); (err != nil) != c.wantFailure {
+			t.Errorf("%s: checkRequests() = %v, want an error: %t", name, err, c.wantFailure)
 		}
 	}
 }

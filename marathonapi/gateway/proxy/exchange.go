@@ -51,6 +51,8 @@ type exchange struct {
 	isWatched  bool    // the request is among the waitingRequests of that member
 	outcome    outcome
 
+	isMaintenance bool // the app has responded with a maintenance page
+
 	body     *requestBody // nil if the request has none
 	watchdog watchdog
 
@@ -183,6 +185,8 @@ func (x *exchange) finish() {
 		latency:  x.latency,
 		bytesIn:  x.bytesIn.Load(),
 		bytesOut: x.bytesOut.Load(),
+
+		isMaintenance: x.isMaintenance,
 	}
 	switch {
 	case x.backend == nil:

@@ -116,6 +116,7 @@ func (x *exchange) acceptResponse(response *http.Response) error {
 	x.rewriteResponse(response.Header)
 	x.watchdog.setResponding()
 	if response.StatusCode >= http.StatusInternalServerError {
+		x.isMaintenance = isMaintenancePage(response)
 		x.conclude(outcomeFailed)
 	}
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -23,6 +24,8 @@ const (
 	// longRequestTime is the duration beyond which a release does not wait for a request to succeed. It is half of the time that
 	// the leader gives a new version to complete its first request.
 	longRequestTime = 30 * time.Second
+	// minMaintenanceTime distinguishes a maintenance page from an overloaded app, which asks its clients to retry within seconds.
+	minMaintenanceTime = time.Minute
 )
 
 // outcome is what a finished request says about the app.
@@ -200,6 +203,20 @@ func (x *exchange) outcomeOfCompleteResponse(response *http.Response) outcome {
 		return outcomeFailed
 	}
 	return outcomeSucceeded
+}
+
+// isMaintenancePage reports whether a response announces planned downtime, with the status 503 and the header Retry-After (RFC 9110).
+func isMaintenancePage(response *http.Response) bool {
+	if response.StatusCode != http.StatusServiceUnavailable {
+		return false
+	}
+
+	retryAfter := response.Header.Get("Retry-After")
+	if seconds, err := strconv.Atoi(retryAfter); err == nil {
+		return float64(seconds) >= minMaintenanceTime.Seconds()
+	}
+	endsAt, err := http.ParseTime(retryAfter)
+	return err == nil && time.Until(endsAt) >= minMaintenanceTime
 }
 
 // isRedirectLoop reports whether a response makes the client repeat its request. An app does that if it insists on HTTPS, but does

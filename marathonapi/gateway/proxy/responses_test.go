@@ -286,3 +286,17 @@ func TestRedirectToTheSameURLIsARejection(t *testing.T) {
 		expect(t, fmt.Sprintf("rejections for %+v", c), f.take().Rejected, c.want)
 	}
 }
+
+func TestIsMaintenancePage(t *testing.T) {
+	inAnHour := time.Now().Add(time.Hour).UTC().Format(http.TimeFormat)
+	for _, c := range []struct {
+		status     int
+		retryAfter string
+		want       bool
+	}{{503, "300", true}, {503, inAnHour, true}, {503, "5", false}, {503, "", false}, {503, "soon", false}, {500, "300", false}} {
+		response := &http.Response{StatusCode: c.status, Header: http.Header{"Retry-After": {c.retryAfter}}}
+		if got := isMaintenancePage(response); got != c.want {
+			t.Errorf("isMaintenancePage() = %t for %+v", got, c)
+		}
+	}
+}

@@ -24,6 +24,7 @@ var LatencyBounds = [...]time.Duration{
 type result struct {
 	status            int     // 0 for TCP and UDP
 	outcome           outcome // a TCP connection or UDP session has failed if it did not reach a target
+	isMaintenance     bool    // the app has responded with a maintenance page
 	latency           time.Duration
 	bytesIn, bytesOut int64
 }
@@ -33,6 +34,8 @@ type counters struct {
 	byClass           [6]atomic.Uint64
 	errors            atomic.Uint64
 	successes         atomic.Uint64
+	rejections        atomic.Uint64
+	maintenancePages  atomic.Uint64
 	connectFailures   atomic.Uint64
 	bytesIn, bytesOut atomic.Int64
 	latencySum        atomic.Int64
@@ -46,6 +49,12 @@ func (c *counters) record(r result) {
 	} else if r.outcome != outcomeUnanswered && r.outcome != outcomeAbandoned {
 		c.successes.Add(1)
 	}
+	if r.outcome == outcomeRejected {
+		c.rejections.Add(1)
+	}
+	if r.isMaintenance {
+		c.maintenancePages.Add(1)
+	}
 
 	c.bytesIn.Add(r.bytesIn)
 	c.bytesOut.Add(r.bytesOut)
@@ -56,12 +65,14 @@ func (c *counters) record(r result) {
 
 func (c *counters) load() Counts {
 	counts := Counts{
-		Errors:          c.errors.Load(),
-		Successes:       c.successes.Load(),
-		ConnectFailures: c.connectFailures.Load(),
-		BytesIn:         c.bytesIn.Load(),
-		BytesOut:        c.bytesOut.Load(),
-		LatencySum:      time.Duration(c.latencySum.Load()),
+		Errors:           c.errors.Load(),
+		Successes:        c.successes.Load(),
+		Rejections:       c.rejections.Load(),
+		MaintenancePages: c.maintenancePages.Load(),
+		ConnectFailures:  c.connectFailures.Load(),
+		BytesIn:          c.bytesIn.Load(),
+		BytesOut:         c.bytesOut.Load(),
+		LatencySum:       time.Duration(c.latencySum.Load()),
 	}
 	for i := range c.byClass {
 		counts.ByClass[i] = c.byClass[i].Load()
@@ -80,6 +91,10 @@ type Counts struct {
 	Errors uint64
 	// Successes omits the errors, and the requests that were rejected by the proxy or abandoned before the app had responded.
 	Successes uint64
+	// Rejections counts the successes with a status from 400 to 499, and the redirects to the same URL.
+	Rejections uint64
+	// MaintenancePages counts the errors for which isMaintenancePage holds.
+	MaintenancePages uint64
 	// ConnectFailures counts failed connection attempts, including retried ones. It is set only in TargetStats.
 	ConnectFailures   uint64
 	BytesIn, BytesOut int64 // payload bytes received from and sent to clients
@@ -98,6 +113,15 @@ func (c *Counts) Total() uint64 {
 	return total
 }
 
+// SlowerThan returns the number of requests whose latency was above one of LatencyBounds.
+func (c *Counts) SlowerThan(bound time.Duration) (slower uint64) {
+	bucket, _ := slices.BinarySearch(LatencyBounds[:], bound)
+	for _, n := range c.LatencyBuckets[bucket+1:] {
+		slower += n
+	}
+	return slower
+}
+
 // Add adds other to c.
 func (c *Counts) Add(other Counts) {
 	for i, n := range other.ByClass {
@@ -108,6 +132,8 @@ func (c *Counts) Add(other Counts) {
 	}
 	c.Errors += other.Errors
 	c.Successes += other.Successes
+	c.Rejections += other.Rejections
+	c.MaintenancePages += other.MaintenancePages
 	c.ConnectFailures += other.ConnectFailures
 	c.BytesIn += other.BytesIn
 	c.BytesOut += other.BytesOut

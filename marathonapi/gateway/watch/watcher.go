@@ -90,7 +90,7 @@ var defaultIntervals = intervals{
 	prune:         2 * time.Second,
 	report:        2 * time.Second,
 	reportTimeout: 3 * time.Second,
-	describe:      10 * time.Second,
+	describe:      5 * time.Second,
 	stale:         core.GatewayTimeout,
 }
 

@@ -1,0 +1,235 @@
+package traffic
+
+import (
+	"time"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/leader/observed"
+	"stadion/marathonapi/types"
+)
+
+const (
+	// appPeriods and instancePeriods limit the periods of a series. Those of a busy app cover four minutes.
+	appPeriods      = 25
+	instancePeriods = 12
+
+	// provingRequests is the number of good requests after which a version gets the benefit of the doubt for a burst.
+	provingRequests = 10
+	// A trouble can have begun with a version only if the version's first requests came soon after its release. A version that nobody
+	// has visited for hours may have worked all that time.
+	maxFirstRequestDelay = 10 * time.Minute
+	// servingEvidence is the relief that shows that a version has worked before its trouble. Before an outage, three requests do.
+	servingEvidence = 4
+
+	// maxSampleDelay is the longest time between a request and the arrival of its sample.
+	maxSampleDelay = 15 * time.Second
+)
+
+// app holds the evidence about one app or pod. Its series has the requests of all versions, as users experience them.
+type app struct {
+	series
+	usual     usual
+	version   version
+	instances map[core.InstanceID]*instance
+	minutes   minuteRates
+
+	// troubleVersion is the configuration with which the trouble has begun, or 0.
+	troubleVersion core.Timestamp
+	unavailableAt  core.Timestamp // when a sample with errors of the proxy last found no available instance
+	maintenanceAt  core.Timestamp // when a sample last consisted mostly of maintenance pages; 0 after another sample
+}
+
+// version holds the requests of the current configuration of an app.
+type version struct {
+	changedAt core.Timestamp // identifies the configuration
+	firstAt   core.Timestamp // when its first request was reported; 0 until then
+	counts    Counts
+	outdated  Counts // the requests of earlier configurations since firstAt
+	// isNew is set if the evidence has covered the configuration from its release on.
+	isNew bool
+	// hasServed is set once the configuration has served requests without a trouble.
+	hasServed bool
+}
+
+// addSample adds the traffic in one sample of a source, and updates the trouble. The evidence has had no gap since observedSince.
+func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.VersionTraffic, observedSince, now core.Timestamp) {
+	info := spec.SpecVersionInfo()
+	if a.version.changedAt != info.LastConfigChangeAt {
+		a.version = version{changedAt: info.LastConfigChangeAt}
+	}
+
+	var current, outdated, ofProxy Counts
+	var maintenance uint64
+	for _, v := range versions {
+		c := countsOf(v.Requests, v.Maintenance, v.Slow, v.MeanLatencyMs)
+		maintenance += v.Maintenance
+		switch {
+		case v.Version == 0:
+			// The proxy's redirects and rejections say nothing about the app, and would hide its errors.
+			ofProxy.Requests = ofProxy.Plus(core.Requests{Sent: c.Failed, Responses: core.Responses{Failed: c.Failed}})
+		case info.IsUpToDate(v.Version):
+			current = current.plus(c)
+		default:
+			outdated = outdated.plus(c)
+		}
+	}
+
+	sample := current.plus(outdated)
+	if maintenance > sample.Sent {
+		a.maintenanceAt = now
+	} else if now.Sub(a.maintenanceAt) > maxSampleDelay && sample.Succeeded > sample.Rejected {
+		a.maintenanceAt = 0
+	}
+
+	var unjudged uint64
+	if ofProxy.Sent > 0 && a.wasUnavailable(view, spec.SpecID(), now) {
+		unjudged = ofProxy.Sent
+	} else {
+		sample = sample.plus(ofProxy)
+	}
+	if sample.Sent+unjudged == 0 {
+		return
+	}
+
+	if a.trouble != nil && a.hasTroubleExpired(now) {
+		a.endTrouble(startOfPeriod(now))
+	}
+
+	a.add(sample, now).unjudged += unjudged
+	a.usual.add(sample, now)
+	a.countVersion(current, outdated, view.Release(spec.SpecID()) != nil, observedSince, now)
+	a.judge(sample, now)
+}
+
+// wasUnavailable reports whether an app may have had no available instance during the sample that has just arrived.
+func (a *app) wasUnavailable(view *state.View, id core.PathID, now core.Timestamp) bool {
+	for i := range view.InstancesOf(id) {
+		if i.Goal == core.GoalRunning && observed.AvailabilityOf(view, i) == core.Available {
+			return now.Sub(a.unavailableAt) < maxSampleDelay
+		}
+	}
+
+	a.unavailableAt = now
+	return true
+}
+
+// countVersion adds the requests of a sample to those of the current configuration.
+func (a *app) countVersion(current, outdated Counts, isReleasing bool, observedSince, now core.Timestamp) {
+	v := &a.version
+	if v.firstAt == 0 && current.Sent == 0 {
+		return
+	}
+
+	if v.firstAt == 0 {
+		// A source sends its first sample only after some time, so the first deployment of a new cluster precedes it.
+		wasObserved := observedSince.Sub(v.changedAt) < time.Minute
+		v.firstAt = now
+		v.isNew = isReleasing || (wasObserved && now.Sub(v.changedAt) < maxFirstRequestDelay)
+	}
+
+	v.counts = v.counts.plus(current)
+	v.outdated = v.outdated.plus(outdated)
+	if v.counts.Succeeded >= provingRequests && !a.isVersionFailing(now) {
+		v.hasServed = true
+	}
+}
+
+// isVersionFailing reports whether the current configuration has failed too many of all its requests.
+func (a *app) isVersionFailing(now core.Timestamp) bool {
+	v := &a.version
+	return failures.share(v.counts) >= a.usual.minShare(v.counts, now.Sub(v.firstAt))
+}
+
+// hasTroubleExpired reports whether the trouble of an app no longer counts, although no requests have shown a recovery.
+func (a *app) hasTroubleExpired(now core.Timestamp) bool {
+	isNewBehavior := a.trouble.symptom != Failing && now.Sub(a.trouble.since) > maxShiftTime
+	return isNewBehavior || a.trouble.hasExpired(now)
+}
+
+// judge starts, updates or ends the trouble after a sample.
+func (a *app) judge(sample Counts, now core.Timestamp) {
+	if a.trouble == nil {
+		m, periods := a.findTrouble(sample, now)
+		if periods == nil {
+			return
+		}
+
+		a.startTrouble(m, periods, now)
+		a.troubleVersion = 0
+		if a.hasTroubleBegunWithVersion() {
+			a.troubleVersion = a.version.changedAt
+		}
+	}
+
+	a.followTrouble(sample, &a.usual, now)
+	if a.trouble == nil && a.version.counts.Succeeded > 0 {
+		a.version.hasServed = true
+	}
+}
+
+// findTrouble returns the symptom of a new trouble and its periods. The periods are nil if there is none.
+func (a *app) findTrouble(sample Counts, now core.Timestamp) (measure, []period) {
+	if sample.Failed > 0 {
+		if periods := a.findErrors(&a.usual, now); periods != nil {
+			return failures, periods
+		}
+		if periods := a.findErrorsOfUnprovenVersion(now); periods != nil {
+			return failures, periods
+		}
+	}
+
+	v := &a.version
+	hasNoGoodRequest := v.isNew && v.counts.Succeeded == v.counts.Rejected
+	for _, m := range shifts {
+		// A new version may be slow while it warms up.
+		isUnproven := hasNoGoodRequest && m.symptom != Slow && m.count(v.counts) > 0
+		if periods := a.findShift(m, isUnproven, now); m.count(sample) > 0 && periods != nil {
+			return m, periods
+		}
+	}
+	return measure{}, nil
+}
+
+// findErrorsOfUnprovenVersion is like findErrors for a version that has failed from its first requests on. Nothing suggests that its
+// errors are a burst, and a command may be about to call it a success.
+func (a *app) findErrorsOfUnprovenVersion(now core.Timestamp) []period {
+	v := &a.version
+	if v.hasServed || a.usual.surprise(v.counts, now.Sub(v.firstAt)) < outageEvidence {
+		return nil
+	}
+
+	periods := a.from(a.judgedFrom)
+	onset, _ := findOnset(periods, &a.usual, now)
+	if onset == len(periods) {
+		return nil
+	}
+	return periods[onset:]
+}
+
+// hasTroubleBegunWithVersion reports whether the trouble that has just been found is as old as the current configuration, and spares
+// the earlier ones.
+func (a *app) hasTroubleBegunWithVersion() bool {
+	t, v := a.trouble, &a.version
+	if !v.isNew || t.count(v.counts) == 0 {
+		return false
+	}
+
+	isOlder := t.since < startOfPeriod(v.firstAt)
+	affectsEarlierVersions := t.share(v.outdated) > t.share(v.counts)/2
+	hasRecoveredBefore := a.judgedFrom > v.firstAt
+	if isOlder || affectsEarlierVersions || hasRecoveredBefore {
+		return false
+	}
+
+	// If the version were the cause, its earlier requests would have had the trouble too. The first period of the trouble can have
+	// such requests as well, so the share of the later periods is the reference.
+	later := a.from(t.since)
+	if len(later) > 1 {
+		later = later[1:]
+	}
+	reference := sumOf(later)
+
+	earlier := v.counts.minus(reference)
+	return t.relief(earlier, min(t.share(reference), maxTroubleShare)) < servingEvidence
+}

@@ -1,0 +1,18 @@
+/*
+Package traffic holds the evidence about the requests of apps and pods, and decides whether they serve their users. Lists, diagnoses,
+alerts and waiting commands only present its Verdict. The verdict never changes what runs. The comparison of two versions, which can
+roll a release back, is in package deployments. The manual describes the behavior (docs/troubleshooting.md).
+
+A source, such as a gateway, sends a sample of its counters every few seconds. Evidence adds the samples of all sources to a series of
+short periods for each app and each instance. It lives in the leader's memory, so a new leader starts without evidence.
+
+A series is in trouble from the time when one of these rules finds it, until later requests show a recovery (series.go):
+
+  - More requests fail than is usual for the app, and one burst does not explain them (errors.go, usual.go).
+  - The good requests suddenly give way to slow, unanswered or rejected ones (shifts.go).
+  - An instance fails more requests than its peers, or is much slower (peers.go).
+
+The rules weigh the number of requests, so they need no configuration for quiet or busy sites. TestHealthyAppsRaiseNoAlert measures
+how often they are wrong.
+*/
+package traffic

@@ -1,0 +1,85 @@
+package traffic
+
+// This file finds the errors that are neither usual for an app nor a single burst.
+
+import (
+	"slices"
+	"time"
+
+	"stadion/core"
+)
+
+const (
+	// burstPeriods is the number of periods in which the sources can report one burst of ten seconds.
+	burstPeriods = 3
+
+	// These constants are values of measure.surprise. Three requests that all fail reach outageEvidence.
+	outageEvidence = 12
+	errorEvidence  = 14
+	// lastingEvidence applies to the requests that remain without the worst burst. It is lower, because they may be few.
+	lastingEvidence = 6
+)
+
+// findErrors returns the latest periods from the one in which lasting errors have begun, or nil if there are none.
+func (s *series) findErrors(u *usual, now core.Timestamp) []period {
+	periods := s.from(s.judgedFrom)
+	onset, surprise := findOnset(periods, u, now)
+
+	// An outage needs no statistics about bursts. It must only outlast one.
+	run := s.trailingRun(failures)
+	if len(run) >= burstPeriods && u.surprise(sumOf(run), now.Sub(run[0].startedAt)) >= outageEvidence {
+		return periods[min(onset, len(periods)-len(run)):]
+	}
+
+	if surprise < errorEvidence {
+		return nil
+	}
+	periods = periods[onset:]
+	if u.surprise(withoutWorstBurst(periods), now.Sub(periods[0].startedAt)) < lastingEvidence {
+		return nil
+	}
+	return periods
+}
+
+// findOnset returns the index of the period from which the errors are most surprising, and their surprise. The index is
+// len(periods) if no errors are surprising.
+func findOnset(periods []period, u *usual, now core.Timestamp) (onset int, surprise float64) {
+	onset = len(periods)
+
+	var sum Counts
+	for n, p := range slices.Backward(periods) {
+		sum = sum.plus(p.Counts)
+		if p.Failed == 0 {
+			continue
+		}
+
+		if candidate := u.surprise(sum, now.Sub(p.startedAt)); candidate > surprise {
+			onset, surprise = n, candidate
+		}
+	}
+	return onset, surprise
+}
+
+// withoutWorstBurst returns the sum of the periods, except for those of the burst with the most errors.
+func withoutWorstBurst(periods []period) Counts {
+	var worstFirst, worstEnd int
+	var mostErrors uint64
+	for first := range periods {
+		end := endOfBurst(periods, first)
+		if errors := sumOf(periods[first:end]).Failed; errors > mostErrors {
+			worstFirst, worstEnd, mostErrors = first, end, errors
+		}
+	}
+	return sumOf(periods[:worstFirst]).plus(sumOf(periods[worstEnd:]))
+}
+
+// endOfBurst returns the index of the first period after a burst that begins at the very end of periods[first].
+func endOfBurst(periods []period, first int) int {
+	const rest = time.Duration(burstPeriods-1) * periodLength
+
+	end := first + 1
+	for end < len(periods) && periods[end].startedAt.Sub(periods[first+1].startedAt) < rest {
+		end++
+	}
+	return end
+}

@@ -1,0 +1,170 @@
+package traffic
+
+import (
+	"maps"
+	"sync"
+	"time"
+	"unsafe"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/marathonapi/types"
+)
+
+const (
+	// These constants limit the memory of the evidence. They hold about 8,000 apps and 35,000 instances with requests. Further apps get
+	// no verdict and say so, and further instances are not compared with their peers.
+	maxAppBytes      = 32 << 20
+	maxInstanceBytes = 48 << 20
+	maxSampleBytes   = 48 << 20
+
+	// entryOverhead covers the slot in a map, the key, a trouble and the rounding of the allocator.
+	entryOverhead = 256
+	appBytes      = int(unsafe.Sizeof(app{})+appPeriods*unsafe.Sizeof(period{})) + 2*entryOverhead
+	instanceBytes = int(unsafe.Sizeof(instance{})+instancePeriods*unsafe.Sizeof(period{})) + entryOverhead
+
+	// sweepInterval is the time between two searches for the apps and instances that no longer exist.
+	sweepInterval = time.Minute
+	// maxSilence is the time without any sample after which the evidence has a gap.
+	maxSilence = time.Minute
+)
+
+// Sample holds the requests that a source has seen since its previous sample, for each app and pod that had any.
+type Sample = map[core.PathID][]types.VersionTraffic
+
+// Evidence holds what the sources have reported about requests. It is safe for concurrent use, and the zero value is ready to use.
+// The methods that only read also accept a nil receiver.
+type Evidence struct {
+	mu        sync.RWMutex
+	apps      map[core.PathID]*app
+	instances int // in all apps
+
+	sources     map[string]*source
+	sampleBytes int // in all sources
+	history     history
+
+	observedSince core.Timestamp // the first sample after the last gap
+	sampledAt     core.Timestamp // the latest sample
+	sweptAt       core.Timestamp
+	omittedAt     core.Timestamp // when an app last did not fit
+}
+
+// Add adds a sample that has arrived at the given time. A source must send one every few seconds, even if it is empty, and must
+// count each request only once. Add ignores the apps and instances that the view does not have, and does not keep the sample.
+func (e *Evidence) Add(view *state.View, source string, sample Sample, now core.Timestamp) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	if e.apps == nil {
+		e.apps = map[core.PathID]*app{}
+	}
+	if now.Sub(e.sampledAt) > maxSilence {
+		e.observedSince = now
+	}
+	e.sampledAt = now
+
+	if now.Sub(e.sweptAt).Abs() >= sweepInterval {
+		e.sweep(view, now)
+	}
+
+	for id, versions := range sample {
+		spec, exists := view.Spec(id)
+		if !exists || len(versions) == 0 {
+			continue
+		}
+
+		if a := e.admitApp(id, now); a != nil {
+			a.addSample(view, spec, versions, e.observedSince, now)
+			e.addInstances(view, id, a, versions, now)
+		}
+	}
+
+	e.keepSample(source, sample, now)
+	e.recordHistory(now)
+}
+
+// admitApp returns the evidence about an app, and creates it if necessary. It returns nil if the limit is reached.
+func (e *Evidence) admitApp(id core.PathID, now core.Timestamp) *app {
+	if a := e.apps[id]; a != nil {
+		return a
+	}
+	if (len(e.apps)+1)*appBytes > maxAppBytes {
+		e.omittedAt = now
+		return nil
+	}
+
+	a := &app{series: series{periods: make([]period, 0, appPeriods)}}
+	a.minutes.knownSince = e.omittedAt
+	e.apps[id] = a
+	return a
+}
+
+// addInstances adds the requests of single instances to the evidence about their app.
+func (e *Evidence) addInstances(view *state.View, id core.PathID, a *app, versions []types.VersionTraffic, now core.Timestamp) {
+	for _, v := range versions {
+		for _, reported := range v.Instances {
+			sample := countsOf(reported.Requests, reported.Maintenance, reported.Slow, reported.MeanLatencyMs)
+			if sample.Sent == 0 {
+				continue
+			}
+
+			if i := e.admitInstance(view, id, a, reported.Instance); i != nil {
+				i.add(sample, now)
+				i.judge(sample, &a.usual, !a.version.hasServed, now)
+			}
+		}
+	}
+	a.findOutliers()
+}
+
+// admitInstance returns the evidence about an instance, and creates it if necessary. It returns nil if the app has no such instance,
+// or if the limit is reached.
+func (e *Evidence) admitInstance(view *state.View, id core.PathID, a *app, instanceID core.InstanceID) *instance {
+	if i := a.instances[instanceID]; i != nil {
+		return i
+	}
+
+	stored, exists := view.Instance(instanceID)
+	if !exists || stored.Spec != id || (e.instances+1)*instanceBytes > maxInstanceBytes {
+		return nil
+	}
+
+	if a.instances == nil {
+		a.instances = map[core.InstanceID]*instance{}
+	}
+	i := &instance{series: series{periods: make([]period, 0, instancePeriods)}}
+	a.instances[stored.ID] = i // The stored ID shares its memory with the state.
+	e.instances++
+	return i
+}
+
+// sweep removes the evidence about the apps and instances that no longer exist, and about idle instances.
+func (e *Evidence) sweep(view *state.View, now core.Timestamp) {
+	e.sweptAt = now
+	e.instances = 0
+
+	for id, a := range e.apps {
+		if _, exists := view.Spec(id); !exists {
+			delete(e.apps, id)
+			continue
+		}
+
+		maps.DeleteFunc(a.instances, func(instanceID core.InstanceID, i *instance) bool {
+			_, exists := view.Instance(instanceID)
+			return !exists || now.Sub(i.latest().startedAt) > maxPeriodAge
+		})
+		e.instances += len(a.instances)
+	}
+}
+
+// IsObserving reports whether sources have reported throughout the given time until now. Otherwise, the absence of a trouble
+// proves no recovery.
+func (e *Evidence) IsObserving(length time.Duration, now core.Timestamp) bool {
+	if e == nil {
+		return false
+	}
+
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	return now.Sub(e.sampledAt) <= maxSilence && now.Sub(e.observedSince) >= length
+}

@@ -1,0 +1,152 @@
+package traffic
+
+// This file compares each instance with its peers.
+
+import (
+	"time"
+
+	"stadion/core"
+	"stadion/marathonapi/types"
+)
+
+const (
+	// A failing instance is named if it has failed minOutlierErrors requests and minOutlierShare of all, and if that is clearly more than
+	// peerErrorFactor times the share of its peers.
+	minOutlierErrors = 5
+	minOutlierShare  = 0.1
+	peerErrorFactor  = 2
+
+	// A slow instance is named if its median latency is above one of types.SlowBounds, the median of its peers is below the previous
+	// bound, and its mean is peerLatencyFactor times theirs. It must have been slow for longer than most programs need to warm up.
+	peerLatencyFactor = 4
+	minSlowTime       = time.Minute
+
+	// outlierEvidence is the surprise at which an instance differs from its peers. An instance that has been named needs only
+	// keptOutlierEvidence, so that its status does not flap.
+	outlierEvidence     = 6
+	keptOutlierEvidence = 2
+)
+
+// instance holds the evidence about one instance.
+type instance struct {
+	series
+	isOutlier bool   // the trouble is the instance's own, because its peers do not have it
+	peers     Counts // the requests with which it was last compared
+}
+
+// judge updates the trouble of an instance after a sample. A slow instance has a trouble even if all its peers are as slow, so the
+// trouble harms users only if the instance is an outlier.
+func (i *instance) judge(sample Counts, u *usual, isUnproven bool, now core.Timestamp) {
+	if i.trouble != nil && i.trouble.hasExpired(now) {
+		i.endTrouble(startOfPeriod(now))
+	}
+
+	// Errors matter more than latency, so they replace the trouble of a slow instance.
+	if sample.Failed > 0 && (i.trouble == nil || i.trouble.symptom != Failing) {
+		if periods := i.findInstanceErrors(u, isUnproven, now); periods != nil {
+			i.startTrouble(failures, periods, now)
+		}
+	}
+
+	// A higher bound replaces a lower one, which the peers may exceed too.
+	if i.trouble == nil || (i.trouble.symptom == Slow && !i.isOutlier) {
+		if m, periods := i.findSlowness(now); periods != nil && (i.trouble == nil || i.trouble.bound != m.bound) {
+			i.startTrouble(m, periods, now)
+		}
+	}
+
+	if i.trouble != nil {
+		i.followTrouble(sample, u, now)
+	}
+}
+
+// findInstanceErrors is like findErrors. While the version is unproven, it also accepts errors that may be a burst, as the rule
+// for the whole app does. A new instance on a bad machine is then named as early as its errors are noticed.
+func (i *instance) findInstanceErrors(u *usual, isUnproven bool, now core.Timestamp) []period {
+	if !isUnproven {
+		return i.findErrors(u, now)
+	}
+
+	periods := i.from(i.judgedFrom)
+	if onset, surprise := findOnset(periods, u, now); surprise >= outageEvidence {
+		return periods[onset:]
+	}
+	return nil
+}
+
+// findSlowness returns the highest bound that most requests of an instance have exceeded for some time, and the periods of that time.
+// The periods are nil if there is no such bound.
+func (i *instance) findSlowness(now core.Timestamp) (measure, []period) {
+	for bound := len(types.SlowBounds) - 1; bound > 0; bound-- {
+		m := measure{symptom: Slow, bound: bound}
+		run := i.trailingRun(m)
+
+		isLasting := len(run) > burstPeriods && now.Sub(run[0].startedAt) >= minSlowTime
+		if isLasting && m.surprise(sumOf(run), majority) >= outlierEvidence {
+			return m, run
+		}
+	}
+	return measure{}, nil
+}
+
+// findOutliers updates isOutlier in all instances of an app.
+func (a *app) findOutliers() {
+	type reference struct {
+		measure
+		since core.Timestamp
+	}
+	peers := map[reference]Counts{} // Without this cache, the work would grow with the square of the instances.
+
+	for _, i := range a.instances {
+		if i.trouble == nil {
+			i.isOutlier = false
+			continue
+		}
+
+		key := reference{i.trouble.measure, i.comparedSince()}
+		if _, isKnown := peers[key]; !isKnown {
+			peers[key] = a.sumPeers(key.measure, key.since)
+		}
+		i.peers = peers[key]
+		i.isOutlier = i.differsFromPeers()
+	}
+}
+
+// comparedSince returns the start of the time in which an instance with a trouble is compared with its peers.
+func (i *instance) comparedSince() core.Timestamp {
+	return max(i.trouble.since, i.periods[0].startedAt)
+}
+
+// sumPeers returns the requests since the given time of the instances that do not have the given trouble themselves.
+func (a *app) sumPeers(m measure, since core.Timestamp) (sum Counts) {
+	for _, peer := range a.instances {
+		// An instance that fails is no reference for latency either, because errors are often quick.
+		t := peer.trouble
+		isAffected := t != nil && (t.symptom == Failing || (m.symptom == Slow && t.bound >= m.bound))
+		if !isAffected {
+			sum = sum.plus(sumOf(peer.from(since)))
+		}
+	}
+	return sum
+}
+
+// differsFromPeers reports whether the trouble of an instance is clearly absent from its peers.
+func (i *instance) differsFromPeers() bool {
+	t, peers := i.trouble, i.peers
+	own := sumOf(i.from(t.since))
+
+	evidence := float64(outlierEvidence)
+	if i.isOutlier {
+		evidence = keptOutlierEvidence
+	}
+
+	if t.symptom == Slow {
+		lower := measure{symptom: Slow, bound: t.bound - 1}
+		return lower.relief(peers, majority) >= evidence && own.MeanLatencyMs() >= peerLatencyFactor*peers.MeanLatencyMs()
+	}
+
+	// Two assumed errors keep a few lucky requests of the peers from proving anything.
+	peerShare := float64(peers.Failed+2) / float64(peers.Sent+2)
+	isHarmful := t.counts.Failed >= minOutlierErrors && t.shareAtLast >= minOutlierShare
+	return isHarmful && failures.surprise(own, peerErrorFactor*peerShare) >= evidence
+}

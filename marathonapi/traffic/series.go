@@ -1,0 +1,210 @@
+package traffic
+
+import (
+	"slices"
+	"time"
+
+	"stadion/core"
+)
+
+const (
+	periodLength = 10 * time.Second
+	// maxPeriodAge limits how far back the evidence of a quiet site reaches.
+	maxPeriodAge = 3 * time.Hour
+	// A full series merges two quiet periods instead of dropping the oldest, so that it always covers enough requests to show a small
+	// share of errors. The latest periods stay as they are, because they date the start of a trouble.
+	maxMergedRequests = 60
+	unmergedPeriods   = 6
+
+	// recoveryEvidence is the relief that ends a trouble. After an outage, it takes five good requests. One is too few, because a
+	// site that has lost its database still serves some files.
+	recoveryEvidence = 9
+	maxTroubleShare  = 0.85
+	// maxRecoveryTime limits how long a trouble that comes in waves must stay away. The periods of a busy app cover that time.
+	maxRecoveryTime = 3 * time.Minute
+	// maxMemory is how long a trouble counts after its last sign, if too few requests follow to show a recovery. Clients that have left
+	// prove nothing, and a quiet site has long gaps between its requests.
+	maxMemory = 15 * time.Minute
+)
+
+// period holds the requests that were reported from its start until the start of the next period.
+type period struct {
+	startedAt  core.Timestamp
+	reportedAt core.Timestamp // when its last sample arrived
+	Counts
+	// unjudged counts the requests that the proxy has failed because no instance was available. The state already shows that
+	// problem, and they say nothing about the instances that start later.
+	unjudged uint64
+}
+
+func sumOf(periods []period) (sum Counts) {
+	for n := range periods {
+		sum = sum.plus(periods[n].Counts)
+	}
+	return sum
+}
+
+func startOfPeriod(at core.Timestamp) core.Timestamp {
+	return core.NewTimestamp(at.Time().Truncate(periodLength))
+}
+
+// series holds the latest requests of an app or an instance.
+type series struct {
+	periods []period // oldest first, without those that had no requests; the capacity is the limit
+	trouble *trouble // nil if the requests are served
+	// judgedFrom is the end of the last trouble. Earlier periods cannot start another one.
+	judgedFrom core.Timestamp
+}
+
+// trouble is a time in which too many requests show a symptom.
+type trouble struct {
+	measure
+	since core.Timestamp // the start of its first period
+	// firstAt is the time that users see as its beginning. It is the end of the first period, so that a change that has caused the
+	// trouble never seems to follow it.
+	firstAt      core.Timestamp
+	lastAt       core.Timestamp // the latest sign
+	counts       Counts         // all requests since the first sign
+	shareAtLast  float64        // the share of the affected requests until lastAt
+	longestPause time.Duration  // the longest time of good requests between two signs
+}
+
+// add adds requests that were reported at the given time, and returns their period.
+func (s *series) add(c Counts, now core.Timestamp) *period {
+	// If the clock has gone back, the requests join the latest period, so that the periods stay in order.
+	startedAt := startOfPeriod(now)
+	if len(s.periods) == 0 || s.latest().startedAt < startedAt {
+		s.makeRoom(now)
+		s.periods = append(s.periods, period{startedAt: startedAt})
+	}
+
+	p := s.latest()
+	p.Counts, p.reportedAt = p.plus(c), now
+	if s.trouble != nil {
+		s.trouble.counts = s.trouble.counts.plus(c)
+	}
+	return p
+}
+
+// latest returns the last period. The series must not be empty.
+func (s *series) latest() *period { return &s.periods[len(s.periods)-1] }
+
+// makeRoom removes the expired periods, and makes sure that one more fits.
+func (s *series) makeRoom(now core.Timestamp) {
+	s.periods = slices.DeleteFunc(s.periods, func(p period) bool { return now.Sub(p.startedAt) > maxPeriodAge })
+	if len(s.periods) < cap(s.periods) {
+		return
+	}
+
+	quietest, fewest := -1, uint64(maxMergedRequests)
+	for n := range len(s.periods) - unmergedPeriods - 1 {
+		first, second := &s.periods[n], &s.periods[n+1]
+		spansRecovery := first.startedAt < s.judgedFrom && second.startedAt >= s.judgedFrom
+		if requests := first.Sent + second.Sent; requests < fewest && !spansRecovery {
+			quietest, fewest = n, requests
+		}
+	}
+	if quietest < 0 {
+		s.periods = slices.Delete(s.periods, 0, 1)
+		return
+	}
+
+	first, second := &s.periods[quietest], &s.periods[quietest+1]
+	first.Counts = first.plus(second.Counts)
+	first.reportedAt = second.reportedAt
+	first.unjudged += second.unjudged
+	s.periods = slices.Delete(s.periods, quietest+1, quietest+2)
+}
+
+// from returns the periods that have started at or after the given time.
+func (s *series) from(at core.Timestamp) []period {
+	n := len(s.periods)
+	for n > 0 && s.periods[n-1].startedAt >= at {
+		n--
+	}
+	return s.periods[n:]
+}
+
+// trailingRun returns the latest periods in each of which most requests show a symptom.
+func (s *series) trailingRun(m measure) []period {
+	periods := s.from(s.judgedFrom)
+	n := len(periods)
+	for n > 0 && m.isMajority(periods[n-1].Counts) {
+		n--
+	}
+	return periods[n:]
+}
+
+// startTrouble starts a trouble that covers the given periods, which must be the latest ones.
+func (s *series) startTrouble(m measure, periods []period, now core.Timestamp) {
+	counts := sumOf(periods)
+	s.trouble = &trouble{
+		measure:     m,
+		since:       periods[0].startedAt,
+		firstAt:     periods[0].reportedAt,
+		lastAt:      now,
+		counts:      counts,
+		shareAtLast: m.share(counts),
+	}
+}
+
+// followTrouble updates the trouble after a sample, and ends it if the latest requests show a recovery.
+func (s *series) followTrouble(sample Counts, u *usual, now core.Timestamp) {
+	t := s.trouble
+
+	// The errors can turn out to be usual after all.
+	if t.symptom == Failing && t.share(t.counts) <= u.toleratedShare(t.counts, now.Sub(t.since)) {
+		s.endTrouble(startOfPeriod(now))
+		return
+	}
+
+	minShare := t.minShare(u, now)
+	if t.count(sample) > 0 && t.share(s.latest().Counts) >= minShare {
+		t.lastAt = now
+		t.shareAtLast = t.share(t.counts)
+	}
+
+	periods := s.from(t.since)
+	var pausedAt core.Timestamp
+	for _, p := range periods {
+		isSign := t.share(p.Counts) >= minShare
+		switch {
+		case !isSign && pausedAt == 0:
+			pausedAt = p.startedAt
+		case isSign && pausedAt != 0:
+			t.longestPause = max(t.longestPause, p.startedAt.Sub(pausedAt))
+			pausedAt = 0
+		}
+	}
+
+	// A trouble that comes in waves is over only when it has stayed away for longer than before. One whole period is always needed,
+	// because the sources report one after another, and only some of them may see the trouble.
+	calmTime := min(max(2*t.longestPause, periodLength), maxRecoveryTime)
+	troubleShare := min(max(t.shareAtLast, minShare), maxTroubleShare)
+
+	var calm Counts
+	for _, p := range slices.Backward(periods) {
+		calm = calm.plus(p.Counts)
+		isLongEnough := now.Sub(p.startedAt) >= calmTime
+		if isLongEnough && t.share(calm) < minShare && t.relief(calm, troubleShare) >= recoveryEvidence {
+			s.endTrouble(p.startedAt)
+			return
+		}
+	}
+}
+
+func (s *series) endTrouble(at core.Timestamp) {
+	s.trouble = nil
+	s.judgedFrom = at
+}
+
+// hasExpired reports whether a trouble no longer counts, although no requests have shown a recovery.
+func (t *trouble) hasExpired(now core.Timestamp) bool { return now.Sub(t.lastAt) > maxMemory }
+
+// minShare returns the share of affected requests from which a period is a sign of the trouble.
+func (t *trouble) minShare(u *usual, now core.Timestamp) float64 {
+	if t.symptom != Failing {
+		return majority
+	}
+	return u.minShare(t.counts, now.Sub(t.since))
+}

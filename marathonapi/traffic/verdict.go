@@ -1,0 +1,213 @@
+package traffic
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/marathonapi/types"
+)
+
+const (
+	// The summary covers minSummaryTime. It reaches back up to maxSummaryTime until it has minSummaryRequests.
+	minSummaryTime     = time.Minute
+	maxSummaryTime     = 5 * time.Minute
+	minSummaryRequests = 20
+
+	// A trouble is confirmed by minConfirmingRequests affected requests, the last of which came minConfirmingTime after the first.
+	minConfirmingRequests = 4
+	minConfirmingTime     = 2 * time.Minute
+)
+
+// Verdict says whether an app or pod serves its requests. The zero value means that no requests are known.
+type Verdict struct {
+	Summary types.RequestSummary
+	Trouble *Trouble // nil unless the requests show that users are harmed
+	// IsInMaintenance is set if the app responds with a maintenance page.
+	IsInMaintenance bool
+	// IsOmitted is set if the app may have requests that did not fit into the evidence.
+	IsOmitted bool
+}
+
+// Trouble describes the requests that harm the users of an app or pod.
+type Trouble struct {
+	Symptom Symptom
+	Since   core.Timestamp // up to 15 seconds after the first affected request
+	// Counts holds the requests of the whole app in the last Period, of which Affected show the symptom. All three are zero if only
+	// Outliers are affected, and the app as a whole is not.
+	Counts   Counts
+	Period   time.Duration
+	Affected uint64
+	Outliers []Outlier // the instances that are affected while their peers are not, oldest trouble first
+
+	IsSevere bool // most of the latest requests are affected
+	// IsConfirmed is set if the trouble has had enough signs, over enough time, to justify an alert.
+	IsConfirmed bool
+	// IsEasing is set if most requests were affected, but the latest ones are not. They are still too few for a recovery.
+	IsEasing bool
+	// HasBegunWithVersion is set if the current configuration has had the trouble from its first requests on, and the earlier one has not.
+	HasBegunWithVersion bool
+
+	spared map[core.InstanceID]bool // the instances that have had requests, but no affected ones
+}
+
+// Outlier is an instance whose requests are clearly worse than those of its peers.
+type Outlier struct {
+	Instance   *core.Instance
+	Symptom    Symptom // Failing or Slow
+	Since      core.Timestamp
+	Own, Peers Counts // the requests of about the last two minutes of the trouble
+
+	isConfirmed bool
+}
+
+// Outlier returns the entry of an instance in Outliers, or nil. The receiver may be nil.
+func (t *Trouble) Outlier(id core.InstanceID) *Outlier {
+	if t == nil {
+		return nil
+	}
+
+	if n := slices.IndexFunc(t.Outliers, func(o Outlier) bool { return o.Instance.ID == id }); n >= 0 {
+		return &t.Outliers[n]
+	}
+	return nil
+}
+
+// Affects reports whether the requests of an instance have the trouble, as far as that is known. The receiver may be nil.
+func (t *Trouble) Affects(id core.InstanceID) bool {
+	if t == nil {
+		return false
+	}
+	if len(t.Outliers) > 0 {
+		return t.Outlier(id) != nil
+	}
+	return !t.spared[id]
+}
+
+// Verdict returns the verdict about the current definition of an app or pod.
+func (e *Evidence) Verdict(view *state.View, spec core.RunSpec, now core.Timestamp) Verdict {
+	if e == nil {
+		return Verdict{}
+	}
+
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	a := e.apps[spec.SpecID()]
+	if a == nil {
+		return Verdict{IsOmitted: now.Sub(e.omittedAt) < maxSummaryTime}
+	}
+
+	// The visitors of a suspended app get errors, but its owner knows that.
+	verdict := Verdict{Summary: a.summarize(now)}
+	if spec.InstanceCount() == 0 {
+		return verdict
+	}
+
+	verdict.IsInMaintenance = a.maintenanceAt >= spec.SpecVersionInfo().LastConfigChangeAt && now.Sub(a.maintenanceAt) < maxMemory
+	verdict.Trouble = a.describeTrouble(view, spec, now)
+	return verdict
+}
+
+// summarize returns the latest requests of an app.
+func (a *app) summarize(now core.Timestamp) (summary types.RequestSummary) {
+	from := now.Add(-minSummaryTime)
+	for _, p := range slices.Backward(a.periods) {
+		age := now.Sub(p.startedAt)
+		if age > maxSummaryTime || (age > minSummaryTime+periodLength && summary.Requests >= minSummaryRequests) {
+			break
+		}
+
+		summary.Requests += p.Sent + p.unjudged
+		summary.Failed += p.Failed + p.unjudged
+		from = min(from, p.startedAt)
+	}
+
+	summary.PerSecond = float64(summary.Requests) / now.Sub(from).Seconds()
+	return summary
+}
+
+// describeTrouble returns the value of Verdict.Trouble.
+func (a *app) describeTrouble(view *state.View, spec core.RunSpec, now core.Timestamp) *Trouble {
+	outliers := a.listOutliers(view, now)
+	if !a.hasCurrentTrouble(view, spec, now) {
+		if len(outliers) == 0 {
+			return nil
+		}
+
+		isConfirmed := slices.ContainsFunc(outliers, func(o Outlier) bool { return o.isConfirmed })
+		return &Trouble{Symptom: outliers[0].Symptom, Since: outliers[0].Since, Outliers: outliers, IsConfirmed: isConfirmed}
+	}
+
+	t := a.trouble
+	latest := a.from(t.since)
+	latest = latest[max(0, len(latest)-burstPeriods):]
+	result := &Trouble{
+		Symptom:             t.symptom,
+		Since:               t.firstAt,
+		Period:              max(now.Sub(t.since), periodLength),
+		Counts:              t.counts,
+		Affected:            t.count(t.counts),
+		Outliers:            outliers,
+		IsSevere:            t.symptom != Slow && t.isMajority(sumOf(latest)),
+		IsConfirmed:         t.isConfirmed(),
+		IsEasing:            t.shareAtLast > majority && a.latest().Sent > 0 && !t.isMajority(a.latest().Counts),
+		HasBegunWithVersion: a.troubleVersion == spec.SpecVersionInfo().LastConfigChangeAt,
+		spared:              map[core.InstanceID]bool{},
+	}
+
+	for id, i := range a.instances {
+		own := sumOf(i.from(t.since))
+		result.spared[id] = own.Sent > 0 && t.count(own) == 0
+	}
+	return result
+}
+
+// hasCurrentTrouble reports whether the app as a whole has a trouble that still counts.
+func (a *app) hasCurrentTrouble(view *state.View, spec core.RunSpec, now core.Timestamp) bool {
+	t := a.trouble
+	if t == nil || a.hasTroubleExpired(now) {
+		return false
+	}
+
+	// A fix or a rollback takes effect as soon as it has replaced all instances, unless its own requests have the trouble too.
+	changedAt := spec.SpecVersionInfo().LastConfigChangeAt
+	isReplaced := changedAt > t.since && a.troubleVersion != changedAt && view.OutdatedCount(spec.SpecID()) == 0
+	if !isReplaced {
+		return true
+	}
+	return a.version.changedAt == changedAt && t.share(a.version.counts) >= t.minShare(&a.usual, now)
+}
+
+// listOutliers returns the value of Trouble.Outliers. It omits the instances that no longer run the task that had the trouble.
+func (a *app) listOutliers(view *state.View, now core.Timestamp) (outliers []Outlier) {
+	for id, i := range a.instances {
+		if !i.isOutlier || i.trouble.hasExpired(now) {
+			continue
+		}
+
+		stored, exists := view.Instance(id)
+		if !exists || stored.Condition != core.Running || stored.Goal != core.GoalRunning || stored.ActiveSince > i.trouble.lastAt {
+			continue
+		}
+
+		outliers = append(outliers, Outlier{
+			Instance:    stored,
+			Symptom:     i.trouble.symptom,
+			Since:       i.trouble.firstAt,
+			Own:         sumOf(i.from(i.trouble.since)),
+			Peers:       i.peers,
+			isConfirmed: i.trouble.isConfirmed(),
+		})
+	}
+
+	slices.SortFunc(outliers, func(a, b Outlier) int {
+		return cmp.Or(cmp.Compare(a.Since, b.Since), cmp.Compare(a.Instance.ID, b.Instance.ID))
+	})
+	return outliers
+}
+
+func (t *trouble) isConfirmed() bool {
+	return t.count(t.counts) >= minConfirmingRequests && t.lastAt.Sub(t.since) >= minConfirmingTime
+}
