@@ -194,9 +194,12 @@ type Instance struct {
 	Tasks       []Task
 	Reservation *Reservation
 	KillReason  string // why Stadion is killing it; empty otherwise
-	// SpareSince is the time at which the spec first had all its instances without this stopped one, so that the data on its volumes
-	// may be outdated. It is 0 before that time and after the next launch.
+	// SpareSince is the time at which a resident spec gave up this instance because it had more volumes than its count, so that the
+	// data may be outdated. The instance is stopped, or is about to be. The time is 0 while the spec needs the instance.
 	SpareSince Timestamp
+	// AddedAt is the time at which a resident spec added this instance, on new volumes or those of a spare or an orphan. It is 0 once
+	// the spec has worked with all its instances outside of a deployment. Until then, a lower count removes this instance first.
+	AddedAt Timestamp
 	// BoundTo is the target task that was assigned at the last launch if the app is bound (see LabelBoundTo). Otherwise
 	// it is empty.
 	BoundTo TaskID
@@ -370,6 +373,16 @@ func (i *Instance) IsExpunged() bool {
 // resident instance that was scaled down, so scaling up can reuse it.
 func (i *Instance) IsOrphaned() bool {
 	return i.Goal == GoalStopped && i.Reservation != nil && i.Reservation.OrphanedAt != 0
+}
+
+// IsSpare reports whether the instance is stopped, and its spec has continued without its volumes.
+func (i *Instance) IsSpare() bool {
+	return i.Goal == GoalStopped && i.SpareSince != 0 && !i.IsOrphaned()
+}
+
+// AwaitsRestart reports whether the instance is stopped, by an upgrade or a suspension for example, but its volumes are still current.
+func (i *Instance) AwaitsRestart() bool {
+	return i.Goal == GoalStopped && i.Reservation != nil && i.SpareSince == 0 && !i.IsOrphaned()
 }
 
 // IsRetained reports whether the record holds volumes that are kept so that the spec can return to their engine.

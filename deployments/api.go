@@ -124,12 +124,17 @@ type SpecView struct {
 	// minHealthy raises the number of instances that a rolling upgrade keeps healthy. It is set in a view that covers only
 	// one version of a spec, because the minimum health capacity applies to all versions together.
 	minHealthy int
+	// spares holds the instances that a resident spec gives up. See withSpares.
+	spares map[core.InstanceID]bool
 }
 
 // Decision is the work that an action requires at the moment.
 type Decision struct {
 	Start int               // number of instances of Target to schedule
 	Stop  []core.InstanceID // instances to stop, in order
+	// Spares holds the instances that a resident spec gives up, whether they stop now, later or have stopped. The caller must store
+	// that in core.Instance.SpareSince. It omits the stopped instances for which that is stored already.
+	Spares map[core.InstanceID]bool
 	// StartStable is the number of instances of the stable version to schedule. It is 0 without a release.
 	StartStable int
 	Done        bool

@@ -39,6 +39,7 @@ rules:
     instance. See MayOverlap.
   - Scale actions and the scale check choose the instances to stop in the same order. See KillOrder. A rolling upgrade
     adjusts that order in rankInRollout.
+  - A resident spec with more volumes than its count first selects the volumes to give up. See withSpares.
   - If a spec has no health or readiness checks, new instances count as replacements only after the first of them has
     run for a while. See minReady.
   - A version that needs a promotion has no rolling upgrade. Next maintains its canaries and its stable version instead.

@@ -37,6 +37,7 @@ const (
 	rankExited     // was available, and is waiting for its relaunch
 	rankWarmingUp  // not ready yet, but runs the stable version, so it will serve sooner than a relaunch
 	rankLapsed     // was available, and may still serve if no other instance is available
+	rankSpare      // healthy, but on volumes that the spec gives up
 	rankWithdrawn  // a withdrawn canary, which would exceed its weight if another instance stopped first
 	rankUnproven   // healthy, but its release is unfinished, so it may be about to crash
 	rankConstraint // removing it keeps a GROUP_BY constraint balanced
@@ -106,13 +107,13 @@ func stagedAt(i *core.Instance) (latest core.Timestamp) {
 //   - instances that have served and are waiting for a relaunch
 //   - instances of the stable version that are healthy but not ready
 //   - instances that have become unhealthy
-//   - in an upgrade, the canaries of a withdrawn release, and then other old instances that do not run the stable version
+//   - in an upgrade, spares, the canaries of a withdrawn release, and then other old instances that do not run the stable version
 //   - instances whose removal keeps GROUP_BY constraints balanced
 //   - all other instances
 //
 // Within a rank, the instances of an unfinished restart come first. Other ties are broken by killSelection and then by ID. An
 // instance whose candidate.at is zero comes first, regardless of killSelection. The age of an instance with persistent volumes is
-// that of its volumes, which a restart does not change.
+// that of its volumes, which a restart does not change. See compareSpareCandidates for the surplus of a resident spec.
 func compareVictims(a, b candidate, selection core.KillSelection) int {
 	if a.rank != b.rank {
 		return cmp.Compare(a.rank, b.rank)
@@ -167,33 +168,6 @@ func volumeTime(i *core.Instance) uuid.Time {
 		return 0
 	}
 	return id.Time()
-}
-
-// SortForRestart sorts stopped instances in the order in which their volumes are used again, with the most recent data first and
-// orphans last. Among instances that were needed equally long, those that an upgrade has stopped precede those that scaling has
-// removed. Otherwise, the order is the reverse of the kill order, so that scaling up and rolling back returns to the original volumes.
-func SortForRestart(stopped []*core.Instance, selection core.KillSelection) {
-	neededUntil := func(i *core.Instance) core.Timestamp { return cmp.Or(i.SpareSince, math.MaxInt64) }
-
-	slices.SortStableFunc(stopped, func(a, b *core.Instance) int {
-		return cmp.Or(
-			trueFirst(!a.IsOrphaned(), !b.IsOrphaned()),
-			cmp.Compare(neededUntil(b), neededUntil(a)),
-			trueFirst(a.KillReason == KilledForUpgrade, b.KillReason == KilledForUpgrade),
-			compareVolumeAges(b, a, selection),
-		)
-	})
-}
-
-// trueFirst compares two conditions so that true sorts before false.
-func trueFirst(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return -1
-	}
-	return 1
 }
 
 // KillOrder returns a copy of the instances, sorted in the order in which they would be stopped. The healthy function

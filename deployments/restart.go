@@ -59,6 +59,7 @@ type rolloutCounts struct {
 	// The definition of "old". See isOld.
 	versionInfo core.VersionInfo          // of the target
 	isDraining  func(*core.Instance) bool // selects the instances to replace in a drain; nil in an upgrade
+	spares      map[core.InstanceID]bool  // must stop, whatever their version is
 
 	// Old instances with the goal Running. Each belongs to exactly one of these five sets.
 	oldHealthy   int               // on an agent and available
@@ -135,6 +136,7 @@ func countRollout(v *SpecView) *rolloutCounts {
 		desired:     v.Target.InstanceCount(),
 		versionInfo: v.Target.SpecVersionInfo(),
 		isDraining:  v.IsDraining,
+		spares:      v.spares,
 	}
 	r.minHealthy, r.maxCap = rolloutLimits(v)
 	r.minReady.init(v)
@@ -185,12 +187,13 @@ func (r *rolloutCounts) count(v *SpecView, i *core.Instance) {
 
 // isOld reports whether an instance must be replaced. In a drain, an instance is old if its agent is being drained. In
 // an upgrade, it is old if its configuration differs from the target's, or is unknown because the instance is inherited.
-// Scaling and other changes that require no restart do not change the configuration.
+// Scaling and other changes that require no restart do not change the configuration. A spare is old too, so that it
+// stops within the same budgets.
 func (r *rolloutCounts) isOld(i *core.Instance) bool {
 	if r.isDraining != nil {
 		return r.isDraining(i)
 	}
-	return i.IsInherited || !r.versionInfo.IsUpToDate(i.Version)
+	return i.IsInherited || r.spares[i.ID] || !r.versionInfo.IsUpToDate(i.Version)
 }
 
 // countStopping adds an instance that was stopped earlier, unless it has terminated or is unreachable.
@@ -393,7 +396,8 @@ func (r *rolloutCounts) makeRoom(v *SpecView, d *Decision) {
 	r.applyKillRequest(v, &quota)
 
 	// If the target cannot launch, exceeding a limit would not help.
-	canProgress := quota.old > 0 || quota.surplus > 0 || d.Start != 0
+	stopsSpare := slices.ContainsFunc(d.Stop, func(id core.InstanceID) bool { return r.spares[id] })
+	canProgress := quota.old > 0 || quota.surplus > 0 || d.Start != 0 || stopsSpare
 	if !canProgress && !r.isBlocked && r.isStuck() {
 		r.breakDeadlock(v, &quota, d)
 	}
@@ -576,6 +580,10 @@ func rankOldCandidate(v *SpecView, i *core.Instance, killRequested func(core.Ins
 	// A withdrawn canary would exceed its traffic weight if another instance stopped first.
 	if v.WithdrawnWeight != nil && v.WithdrawnWeight(i) != nil {
 		victim.rank = min(victim.rank, rankWithdrawn)
+	}
+
+	if v.spares[i.ID] {
+		victim.rank = min(victim.rank, rankSpare)
 	}
 	return victim
 }

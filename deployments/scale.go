@@ -20,6 +20,7 @@ import (
 func nextScale(v *SpecView) Decision {
 	target := v.Target.InstanceCount()
 	plan := planScale(target, v, v.KillRequested, v.Target.SpecVersion())
+	plan.keepNeededSpares(v)
 
 	// The instances that this decision stops keep their room until they terminate, as do those that were stopped earlier.
 	staying := plan.live - len(plan.stop)
@@ -46,11 +47,13 @@ func nextScale(v *SpecView) Decision {
 // the spec does not run twice. Instances that are waiting for an offer are canceled before running ones are killed. New instances
 // get the version in v.Target, which must be the newest. Decision.Done is set if there is nothing to do.
 func ScaleCheck(target int, v *SpecView) Decision {
+	v = v.withSpares(target, false)
 	plan := planScale(target, v, nil, noVersion)
 	d := Decision{
-		Start: plan.start,
-		Stop:  plan.stop,
-		Done:  plan.start == 0 && len(plan.stop) == 0,
+		Spares: v.spares,
+		Start:  plan.start,
+		Stop:   plan.stop,
+		Done:   plan.start == 0 && len(plan.stop) == 0,
 	}
 
 	if d.Start > 0 && v.Target != nil && v.Target.UpgradePolicy().MaximumOverCapacity == 0 {
@@ -79,6 +82,12 @@ const noVersion core.Timestamp = -1
 // are any. Progress is counted for the instances of the given version.
 func planScale(target int, v *SpecView, killRequested func(core.InstanceID) bool, version core.Timestamp) (plan scalePlan) {
 	target = max(0, target)
+
+	// The spares of a resident spec are its whole surplus, so they are stopped as if a request had named them.
+	if v.spares != nil {
+		isNamed := killRequested
+		killRequested = func(id core.InstanceID) bool { return v.spares[id] || (isNamed != nil && isNamed(id)) }
+	}
 
 	requested := 0
 	for _, i := range v.Instances {

@@ -143,11 +143,9 @@ func (m *Machine) settleSpec(id core.PathID) {
 	if isHeld {
 		m.settleHeldSpec(id, d)
 	} else {
+		m.confirmAddedInstances(id)
 		m.scaleCheck(id)
 	}
-
-	// This comes last, so that the instances that have just been stopped no longer count.
-	m.markSpares(id)
 }
 
 // settleHeldSpec performs the work that a deployment has for one of its specs now.
@@ -273,6 +271,8 @@ func (m *Machine) nextDecision(a core.Action, v *deployments.SpecView) deploymen
 // applyDecision stops and schedules instances as a decision specifies. A decision assumes that all of its instances are
 // stopped, so nothing is scheduled while some of them remain for the next batch.
 func (m *Machine) applyDecision(a core.Action, v *deployments.SpecView, decision deployments.Decision) {
+	m.storeSpares(v, decision.Spares)
+
 	isPermanent := a.Kind == core.ActionStop
 	hasStoppedAll := m.stopInstances(a.Spec, decision.Stop, killReasonOfAction[a.Kind], isPermanent)
 	if !hasStoppedAll {
@@ -354,7 +354,10 @@ func (m *Machine) scaleCheck(id core.PathID) {
 	}
 
 	action := core.Action{Kind: core.ActionScale, Spec: id, Pod: spec.IsPod(), Version: spec.SpecVersion()}
-	decision := deployments.ScaleCheck(desired, m.specView(action, nil))
+	view := m.specView(action, nil)
+	decision := deployments.ScaleCheck(desired, view)
+	m.storeSpares(view, decision.Spares)
+
 	if until := m.specs.surplusKeptUntil[id]; m.now < until {
 		m.timers.setIfEarlier(timerSpec, string(id), until)
 		decision.Stop = nil

@@ -365,7 +365,16 @@ func (m *Machine) isAwaitingTaskList(id core.PathID) bool {
 // scaleWithoutKills is the scale check of a spec with inherited instances. Its instance count may be outdated.
 func (m *Machine) scaleWithoutKills(spec core.RunSpec) {
 	action := core.Action{Kind: core.ActionScale, Spec: spec.SpecID(), Pod: spec.IsPod(), Version: spec.SpecVersion()}
-	decision := deployments.ScaleCheck(spec.InstanceCount(), m.specView(action, nil))
+	view := m.specView(action, nil)
+	decision := deployments.ScaleCheck(spec.InstanceCount(), view)
+
+	// The instances that keep running are not given up.
+	maps.DeleteFunc(decision.Spares, func(id core.InstanceID, _ bool) bool {
+		i, _ := m.state.Instance(id)
+		return i.Goal == core.GoalRunning && i.IsLaunched()
+	})
+	m.storeSpares(view, decision.Spares)
+
 	waiting := slices.DeleteFunc(decision.Stop, func(id core.InstanceID) bool {
 		i, _ := m.state.Instance(id)
 		return i.IsLaunched()

@@ -20,11 +20,10 @@ func (m *Machine) scheduleInstances(spec core.RunSpec, n int) {
 	}
 	m.specs.scheduledInSettle += n
 
-	// A new instance would start on empty volumes, so a place is kept for each instance that is still stopping on its data.
+	var addedAt core.Timestamp
 	if spec.IsResident() {
-		stopping, stoppingCurrent := m.countStoppingResidents(spec.SpecID())
-		n -= m.restartStopped(spec, n, stoppingCurrent)
-		n -= stopping
+		n -= m.restartStopped(spec, n)
+		addedAt = m.now
 	}
 
 	nextUUID := m.uuidGenerator(spec.InstanceCount())
@@ -39,6 +38,7 @@ func (m *Machine) scheduleInstances(spec core.RunSpec, n int) {
 			Condition: core.Scheduled,
 			Since:     m.now,
 			QueuedAt:  m.now,
+			AddedAt:   addedAt,
 		}
 		m.putInstance(i)
 		m.publishInstanceChanged(i)
@@ -64,64 +64,9 @@ func (m *Machine) uuidGenerator(instances int) func() string {
 	}
 }
 
-// countStoppingResidents returns the number of stopped instances of a spec that will be restarted on their volumes once
-// their tasks have terminated, and how many of them have current data.
-func (m *Machine) countStoppingResidents(id core.PathID) (all, current int) {
-	for i := range m.state.InstancesOf(id) {
-		isStopping := i.Goal == core.GoalStopped && i.IsLaunched()
-		if !isStopping || !i.HoldsData() || i.IsOrphaned() {
-			continue
-		}
-
-		all++
-		if hasCurrentData(i) {
-			current++
-		}
-	}
-	return all, current
-}
-
-// hasCurrentData reports whether a stopped instance is neither a spare nor an orphan.
-func hasCurrentData(i *core.Instance) bool { return i.SpareSince == 0 && !i.IsOrphaned() }
-
-// markSpares marks the stopped instances of a resident spec that has all its instances without them. See core.Instance.SpareSince.
-func (m *Machine) markSpares(id core.PathID) {
-	spec, exists := m.state.Spec(id)
-	if !exists || !spec.IsResident() {
-		return
-	}
-
-	// A suspended spec writes no newer data, so its volumes stay current.
-	desired := spec.InstanceCount()
-	if desired == 0 || m.state.Counts(id).Instances <= desired {
-		return
-	}
-
-	wanted := 0
-	var stopped []*core.Instance
-	for i := range m.state.InstancesOf(id) {
-		switch {
-		case i.Goal == core.GoalRunning:
-			wanted++
-		case i.Goal == core.GoalStopped && hasCurrentData(i):
-			stopped = append(stopped, i)
-		}
-	}
-	if wanted != desired {
-		return
-	}
-
-	for _, i := range stopped {
-		spare := i.Clone()
-		spare.SpareSince = m.now
-		m.putInstance(spare)
-	}
-}
-
-// restartStopped reschedules up to n stopped instances that hold a reservation, and returns how many it rescheduled.
-// They keep their ID, reservation, agent and role. The awaited argument is the number of instances with current data that are
-// still terminating.
-func (m *Machine) restartStopped(spec core.RunSpec, n, awaited int) (restarted int) {
+// restartStopped gives up to n places to stopped instances that hold a reservation, and returns the number of those places. The
+// instances keep their ID, reservation, agent and role.
+func (m *Machine) restartStopped(spec core.RunSpec, n int) (places int) {
 	var stopped []*core.Instance
 	for i := range m.state.InstancesOf(spec.SpecID()) {
 		if canRestartOnReservation(spec, i) {
@@ -130,17 +75,13 @@ func (m *Machine) restartStopped(spec core.RunSpec, n, awaited int) (restarted i
 	}
 
 	deployments.SortForRestart(stopped, spec.KillPolicy())
+	stopped = stopped[:min(n, len(stopped))]
 
 	for _, i := range stopped {
-		// An outdated volume must not take the place of a current one whose task is about to terminate.
-		places := n
-		if !hasCurrentData(i) {
-			places -= awaited
+		// An instance that is still terminating keeps its place, or another one would start on empty or outdated volumes.
+		if i.IsLaunched() {
+			continue
 		}
-		if restarted >= places {
-			break
-		}
-		restarted++
 
 		updated := m.volumes.withVersionForRestart(i, spec)
 		updated.Goal = core.GoalRunning
@@ -148,6 +89,7 @@ func (m *Machine) restartStopped(spec core.RunSpec, n, awaited int) (restarted i
 		updated.Since = m.now
 		updated.QueuedAt = m.now
 		updated.KillReason = ""
+		updated.SpareSince = 0
 
 		if i.IsOrphaned() {
 			reservation := *updated.Reservation
@@ -155,6 +97,7 @@ func (m *Machine) restartStopped(spec core.RunSpec, n, awaited int) (restarted i
 			reservation.Resources = core.Resources{}
 			updated.Reservation = &reservation
 			updated.Pod = spec.IsPod()
+			updated.AddedAt = m.now
 			m.log(false, i.Spec, "instance %s is reusing its orphaned volumes on agent %s", i.ID, i.Agent.Host)
 		}
 
@@ -162,18 +105,17 @@ func (m *Machine) restartStopped(spec core.RunSpec, n, awaited int) (restarted i
 		m.publishInstanceChanged(updated)
 	}
 
-	return restarted
+	return len(stopped)
 }
 
-// canRestartOnReservation reports whether an instance has stopped and holds a reservation that a spec may use again.
+// canRestartOnReservation reports whether an instance is stopped and holds a reservation that a spec may use again.
 func canRestartOnReservation(spec core.RunSpec, i *core.Instance) bool {
-	hasStopped := i.Goal == core.GoalStopped && !i.IsLaunched()
-	if !hasStopped || i.Reservation == nil {
+	if i.Goal != core.GoalStopped || i.Reservation == nil {
 		return false
 	}
 
 	if i.IsOrphaned() {
-		return !i.IsRetained() && canRestartOrphan(spec, i)
+		return !i.IsLaunched() && !i.IsRetained() && canRestartOrphan(spec, i)
 	}
 	return true
 }

@@ -17,6 +17,8 @@ type machineForReleases interface {
 	applyChange(ch core.Change, origin *RequestOrigin, reverts rollback) (UpdateResult, error)
 	// stopInstance kills an instance, and does not launch it again.
 	stopInstance(i *core.Instance, reason string, permanent bool)
+	// setSpare records whether an instance is a spare, and returns the stored instance.
+	setSpare(i *core.Instance, isSpare bool) *core.Instance
 	// killToRestart kills an instance, which is then launched again.
 	killToRestart(i *core.Instance, reason string)
 	// describeLaunch returns the record of an instance's latest launch.

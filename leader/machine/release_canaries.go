@@ -176,7 +176,7 @@ func (m *releaseManager) joinedDeployment(ch core.Change, u *deployments.Update)
 func (m *releaseManager) stopRequestedInstances(ids []core.InstanceID) {
 	for _, id := range ids {
 		if i, ok := m.state.Instance(id); ok && m.state.Release(i.Spec) != nil {
-			m.machine.stopInstance(i, "DeploymentScaling", false)
+			m.machine.stopInstance(m.machine.setSpare(i, true), "DeploymentScaling", false)
 		}
 	}
 }

@@ -61,7 +61,7 @@ func (r *rig) resident(text string) core.InstanceID {
 	return id
 }
 
-// The planner prefers the volume of an instance that an upgrade has stopped to the outdated volumes that scaling has left behind.
+// The scale check waits for an instance that an upgrade has stopped, and recognizes it by its kill reason.
 func TestUpgradeClaimsAnUnhealthyResidentInstance(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)

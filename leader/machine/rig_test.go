@@ -86,7 +86,12 @@ func (r *rig) checkNoPendingWork() {
 				continue
 			}
 			dec := r.m.nextDecision(r.m.actionWithInherited(d, a), r.m.specView(a, d))
-			stopping, _ := r.m.countStoppingResidents(id)
+			stopping := 0
+			for i := range r.m.state.InstancesOf(id) {
+				if i.Goal == core.GoalStopped && i.IsLaunched() && i.HoldsData() && !i.IsOrphaned() {
+					stopping++
+				}
+			}
 			if dec.Done || dec.Start > stopping || len(dec.Stop) > 0 {
 				r.t.Errorf("%s is not scheduled for a check, but its deployment needs %+v", id, dec)
 			}

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"slices"
 	"testing"
 
 	"stadion/core"
@@ -43,6 +44,45 @@ func TestResumedAppWaitsForItsUnreachableVolume(t *testing.T) {
 	r.status(current, "TASK_KILLED")
 	if r.get(current).Goal != core.GoalRunning {
 		t.Error("the app did not resume when its current volume became free")
+	}
+}
+
+func TestWipeEndsTheWaitForAnUnreachableVolume(t *testing.T) {
+	r := newRig(t)
+	current, spare := r.residentWithSpare()
+	r.status(spare, "TASK_KILLED")
+
+	r.status(current, "TASK_UNREACHABLE")
+	r.scaleResident("/db", "0")
+	r.scaleResident("/db", "1")
+
+	r.mustRequest(KillInstances{IDs: []core.InstanceID{current}, Wipe: true})
+	if r.get(spare).Goal != core.GoalRunning {
+		t.Error("the app did not resume on its spare")
+	}
+}
+
+// An added instance stops first only until its deployment has finished. After that, killSelection decides, as in Marathon.
+func TestAddedInstanceBecomesAnOrdinaryOne(t *testing.T) {
+	for state, keepsOriginal := range map[string]bool{"TASK_STAGING": true, "TASK_RUNNING": false} {
+		t.Run(state, func(t *testing.T) {
+			definition := func(count string) string {
+				return `{"id":"/db","killSelection":"OLDEST_FIRST","instances":` + count + `,` + volume + `}`
+			}
+			r := newRig(t)
+			original := r.resident(definition("1"))
+
+			r.force(definition("2"))
+			added := slices.DeleteFunc(r.ids("/db"), func(id core.InstanceID) bool { return id == original })[0]
+			r.sendOffers(r.dbOffer("b"))
+			r.sendOffers(r.dbOffer("b", added))
+			r.status(added, state)
+
+			r.force(definition("1"))
+			if r.get(added).IsSpare() != keepsOriginal || r.get(original).IsSpare() == keepsOriginal {
+				t.Errorf("the original instance has the goal %s, and the added one %s", r.get(original).Goal, r.get(added).Goal)
+			}
+		})
 	}
 }
 

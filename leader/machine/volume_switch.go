@@ -152,6 +152,7 @@ func (vm *volumeManager) findCopies(spec core.RunSpec, cmd SwitchVolumes, leavin
 		// The data of a copy is as old as that of its source.
 		copied := target.Clone()
 		copied.SpareSince = source.SpareSince
+		copied.AddedAt = source.AddedAt
 		targets = append(targets, copied)
 	}
 	return targets, nil

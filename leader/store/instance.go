@@ -48,6 +48,7 @@ type instanceRow struct {
 	IsStartHidden   bool `json:"hidden,omitempty"`
 
 	SpareSince int64 `json:"spare,omitempty"` // milliseconds since the epoch
+	AddedAt    int64 `json:"added,omitempty"` // milliseconds since the epoch
 }
 
 type agentRow struct {
@@ -126,6 +127,7 @@ func instanceToRow(i *core.Instance) instanceRow {
 		Active:       toOffset(i.ActiveSince, i.Since),
 		Queued:       toOffset(i.QueuedAt, i.Since),
 		SpareSince:   int64(i.SpareSince),
+		AddedAt:      int64(i.AddedAt),
 		Healthy:      i.Healthy,
 		Incarnation:  i.Incarnation,
 		Agent:        agentToRow(i.Agent),
@@ -275,6 +277,7 @@ func (r *instanceRow) toInstance(id core.InstanceID) (*core.Instance, error) {
 		ActiveSince:  fromOffset(r.Active, since),
 		QueuedAt:     fromOffset(r.Queued, since),
 		SpareSince:   core.Timestamp(r.SpareSince),
+		AddedAt:      core.Timestamp(r.AddedAt),
 		Healthy:      r.Healthy,
 		Incarnation:  r.Incarnation,
 		Agent:        r.Agent.toAgent(),

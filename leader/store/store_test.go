@@ -33,6 +33,7 @@ func fill(st *state.State) {
 		"scaled", core.Unhealthy
 	full.QueuedAt = stamp - 7
 	full.SpareSince = stamp + 3
+	full.AddedAt = stamp - 9
 	full.Agent.Region, full.Agent.Zone, full.Agent.Attributes = "r", "z", []core.Attribute{{Name: "rack", Value: "1"}}
 	full.Tasks = append(full.Tasks, core.Task{ID: full.ID.TaskID("c2", 4), Container: "c2", Condition: core.Failed,
 		Status: &core.TaskStatus{State: "TASK_UNREACHABLE", Reason: "AGENT_REMOVED", Message: "gone", At: stamp,

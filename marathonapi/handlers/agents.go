@@ -11,6 +11,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/core/ordered"
 	"stadion/core/state"
 	"stadion/leader/machine"
 	"stadion/marathonapi/types"
@@ -101,7 +102,7 @@ func (s *Server) agentRows(snap *state.Snapshot) (rows []*agentRow, problems []s
 	}
 
 	slices.SortFunc(rows, func(a, b *agentRow) int {
-		return cmp.Or(compareTrueFirst(!a.isReady(), !b.isReady()), cmp.Compare(a.Host, b.Host), cmp.Compare(a.ID, b.ID))
+		return cmp.Or(ordered.TrueFirst(!a.isReady(), !b.isReady()), cmp.Compare(a.Host, b.Host), cmp.Compare(a.ID, b.ID))
 	})
 	return rows, problems
 }
@@ -343,7 +344,7 @@ func findAgent(rows []*agentRow, name string) (*agentRow, error) {
 		}
 	}
 
-	slices.SortStableFunc(found, func(a, b *agentRow) int { return compareTrueFirst(!a.Unreachable, !b.Unreachable) })
+	slices.SortStableFunc(found, func(a, b *agentRow) int { return ordered.TrueFirst(!a.Unreachable, !b.Unreachable) })
 	switch {
 	case len(found) == 0:
 		return nil, doesNotExist("Agent", name)

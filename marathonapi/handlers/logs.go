@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/ordered"
 	"stadion/marathonapi/types"
 	"stadion/offers/inspect"
 )
@@ -96,7 +97,7 @@ func (s *Server) taskFiles(ctx context.Context, r *request, box sandbox) error {
 	}
 
 	slices.SortFunc(files, func(a, b core.File) int {
-		return cmp.Or(compareTrueFirst(a.Dir, b.Dir), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(ordered.TrueFirst(a.Dir, b.Dir), cmp.Compare(a.Name, b.Name))
 	})
 	return r.respond(http.StatusOK, types.Directory{
 		Task:  box.ID,
@@ -104,16 +105,6 @@ func (s *Server) taskFiles(ctx context.Context, r *request, box sandbox) error {
 		Total: len(files),
 		Files: append([]core.File{}, files[:min(len(files), maxFiles)]...),
 	})
-}
-
-func compareTrueFirst(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return -1
-	}
-	return 1
 }
 
 // taskDownload handles GET /v2/tasks/{id}/files/{path}.

@@ -20,7 +20,8 @@ const (
 )
 
 // version is the command of a task. It consists of a behavior and a one-digit release number, as in "crash 2". A good
-// task becomes healthy, a crashing task becomes healthy and then exits, and a sick task never becomes healthy.
+// task becomes healthy, a crashing task becomes healthy and then exits, and a sick task never becomes healthy. A picky task
+// becomes healthy only on an empty volume.
 type version string
 
 const firstVersion version = "good 0"
@@ -28,6 +29,7 @@ const firstVersion version = "good 0"
 func (v version) isGood() bool     { return strings.HasPrefix(string(v), "good") }
 func (v version) isCrashing() bool { return strings.HasPrefix(string(v), "crash") }
 func (v version) isSick() bool     { return strings.HasPrefix(string(v), "sick") }
+func (v version) isPicky() bool    { return strings.HasPrefix(string(v), "picky") }
 func (v version) number() int      { return int(v[len(v)-1] - '0') }
 
 // task is the task of an app, or the task group of a pod.
@@ -254,6 +256,9 @@ func (c *cluster) launch(a *agent, op offers.Operation) *task {
 	for _, r := range t.resources {
 		if r.Disk != nil {
 			t.volumeID = r.Disk.PersistenceID
+			if t.version.isPicky() && slices.Contains(c.usedVolumes, t.volumeID) {
+				t.fault = failsCheck
+			}
 			c.usedVolumes = append(c.usedVolumes, t.volumeID)
 		}
 	}

@@ -26,6 +26,8 @@ var events = map[string]func(*run) bool{
 	"both-good":   func(r *run) bool { return r.deploy(proposal{behavior: "good", includesWeb: true}) },
 	"both-crash":  func(r *run) bool { return r.deploy(proposal{behavior: "crash", includesWeb: true}) },
 	"resize":      func(r *run) bool { return r.db.count > 1 && r.deploy(proposal{behavior: "crash", countChange: -1}) },
+	"grow-good":   func(r *run) bool { return r.deploy(proposal{behavior: "good", countChange: 1}) },
+	"grow-picky":  func(r *run) bool { return r.deploy(proposal{behavior: "picky", countChange: 1}) },
 	"cancel-new":  (*run).cancelNewApp,
 	"delete":      (*run).deleteApp,
 	"replace":     (*run).replaceApp,
@@ -33,6 +35,8 @@ var events = map[string]func(*run) bool{
 	// Known versions
 	"again":       func(r *run) bool { return !r.isConverged() && r.resend(r.db.version) },
 	"original":    func(r *run) bool { return r.db.version != firstVersion && r.resend(firstVersion) },
+	"previous":    func(r *run) bool { return r.db.version != firstVersion && r.resendWithFewer(firstVersion) },
+	"fewer":       func(r *run) bool { return r.resendWithFewer(r.db.version) },
 	"restart":     func(r *run) bool { return r.restart(r.db) },
 	"web-restart": func(r *run) bool { return r.restart(r.web) },
 	"rollback":    (*run).rollBack,
@@ -241,7 +245,7 @@ func (r *run) scale(a *app, count int, ch core.Change) bool {
 	return true
 }
 
-// isReturning reports whether a rollback to the first version has yet to replace any task of an app.
+// isReturning reports whether a rollback to the first version has yet to replace any task of an app, or some task of a resident app.
 func (r *run) isReturning(a *app) bool {
 	d, isLocked := r.view().DeploymentOf(a.id)
 	if !isLocked || a.version != firstVersion {
@@ -252,7 +256,10 @@ func (r *run) isReturning(a *app) bool {
 	if !d.Kind.GoesBack() && !a.mustReturn {
 		return false
 	}
-	return r.countTasks(a.id, a.isOutdated) >= a.count
+
+	// A resident rollback stops its first task at once.
+	outdated := r.countTasks(a.id, a.isOutdated)
+	return outdated >= a.count || (r.isResident && outdated > 0)
 }
 
 // markWorkingTasksAsKilled returns the instances of up to limit working tasks, and exempts their kills from the checks.
@@ -269,7 +276,12 @@ func (r *run) markWorkingTasksAsKilled(limit int) (ids []core.InstanceID) {
 
 func (r *run) killAndScale() bool {
 	ids := r.markWorkingTasksAsKilled(1)
-	return len(ids) > 0 && r.db.count > 0 && r.scale(r.db, r.db.count-1, core.Change{KillRequested: ids})
+	if len(ids) == 0 || r.db.count == 0 {
+		return false
+	}
+
+	r.dismissVolume(r.requestedKills[len(r.requestedKills)-1])
+	return r.scale(r.db, r.db.count-1, core.Change{KillRequested: ids})
 }
 
 func (r *run) killWorkingTasks() bool {

@@ -66,7 +66,6 @@ type expectations struct {
 	rollbacks       []core.RunSpec // the definitions that automatic rollbacks have installed
 	requestedKills  []*task
 	servingVolumes  []string     // see recordServingVolumes
-	hasGrown        bool         // the count of /db has exceeded the number of servingVolumes since they were recorded
 	rejectedChange  *core.Change // the change that the current event could not send without force during a kill delay, or nil
 	expectedVersion version      // the good version that the last request must deliver to /db, or empty
 }
@@ -143,6 +142,8 @@ func (r *run) keepSupersededInstances() {
 // recordWorkingVersions derives the stable versions from the tasks. A crashing version can pass for a working one only
 // in a plain change, which has no minimum healthy time.
 func (r *run) recordWorkingVersions() {
+	r.recordServingVolumes()
+
 	for _, a := range r.apps {
 		if r.hasReplacedPredecessors(a) && !slices.Contains(a.stableVersions, a.version) {
 			a.stableVersions = append(a.stableVersions, a.version)
@@ -392,9 +393,12 @@ func (r *run) checkKill(t *task) {
 		minHealthy = min(minHealthy, a.count-1) // The replacement needs the volume.
 	}
 
-	// The counts already exclude the killed task. A drain continues beside scaling, and must keep only the minimum.
+	// A drain continues beside scaling, and must keep only the minimum. An added volume must yield to one whose task is restarting.
+	mustLeave := t.agent.isDrained || r.isInPlaceOfData(t)
+
+	// The counts already exclude the killed task.
 	switch {
-	case a.isOnlyScaling && !t.agent.isDrained && r.countTasks(a.id, anyTask) < a.count:
+	case a.isOnlyScaling && !mustLeave && r.countTasks(a.id, anyTask) < a.count:
 		r.fail("scaling-replaces", "scaling killed a healthy task of %q below the count", t.version)
 	case t.isWorking() && r.countTasks(a.id, (*task).isHealthy) < minHealthy:
 		r.fail("below-minimum", "killing %q left fewer than %d healthy tasks of %s", t.version, minHealthy, a.id)

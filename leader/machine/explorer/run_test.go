@@ -63,7 +63,7 @@ func newRun(s *scenario) *run {
 
 	var ch core.Change
 	for _, a := range r.apps {
-		ch.Put = append(ch.Put, s.definition(a.id, firstVersion, initialCount))
+		ch.Put = append(ch.Put, s.definition(a.id, firstVersion, cmp.Or(s.count, initialCount)))
 	}
 	r.submit(ch)
 	r.finishBatch()
@@ -204,7 +204,6 @@ func (r *run) runTicks(ticks int) {
 		r.reportResponses()
 
 		r.recordWorkingVersions()
-		r.recordServingVolumes()
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"stadion/deployments"
 )
 
-// scenario is a starting state with the events to try in it. The app /db runs two instances of firstVersion.
+// scenario is a starting state with the events to try in it. The app /db runs firstVersion.
 type scenario struct {
 	name   string
 	events string // keys of the map events, separated by spaces
@@ -29,6 +29,7 @@ type scenario struct {
 	isAutoscaled bool
 	strategy     *core.UpgradeStrategy // nil for Marathon's default
 
+	count      int // instances of /db at the start; 0 for initialCount
 	agentCount int // 0 for one agent
 	room       int // instances per agent; 0 for more than any sequence needs
 }
@@ -41,6 +42,8 @@ const (
 	appEvents     = basicEvents + "again original restart up down suspend rollback kill "
 	pairEvents    = "both-good both-crash good crash original again up cancel stop wait web-up web-exit "
 	trafficEvents = "good errors outage silence repeat cancel wait "
+	// undoEvents holds releases that add an instance, and every way to undo them.
+	undoEvents = "grow-good grow-picky cancel rollback previous down fewer wait "
 
 	defaultPolicy = "true"
 	// timeoutPolicy replaces the progress deadline and the verdicts on unhealthy instances and missing room.
@@ -84,9 +87,13 @@ var scenarios = []scenario{
 
 	{name: "pod", events: basicEvents + "up rollback", isPod: true, hasSilentChecks: true, policy: defaultPolicy},
 	{name: "resident", events: basicEvents + "down suspend replace", isResident: true, strategy: inPlace, room: 2},
-	{name: "protected-resident", events: basicEvents + "up down rollback", isResident: true, strategy: inPlace, policy: defaultPolicy},
+	{name: "protected-resident", events: basicEvents + "up down rollback kill-scale", isResident: true, strategy: inPlace,
+		policy: defaultPolicy},
 	{name: "spare-volume", events: "kill-scale down suspend resume cycle kill-good kill-delayed good sick cancel stop wait",
 		isResident: true, strategy: inPlace},
+	{name: "undone-resident", events: undoEvents + "stop kill-scale suspend resume", isResident: true, strategy: inPlace, count: 1},
+	{name: "protected-undone-resident", events: undoEvents, isResident: true, strategy: inPlace, count: 1, policy: defaultPolicy},
+	{name: "undone-resident-pair", events: undoEvents + "up", isResident: true, strategy: inPlace},
 	{name: "new-resident", events: "cancel-new good wait", isResident: true, strategy: inPlace},
 	{name: "autoscaled", events: basicEvents + "autoscale down", isAutoscaled: true, policy: defaultPolicy},
 

@@ -41,20 +41,21 @@ func TestExplore(t *testing.T) {
 // TestLongerSequences runs sequences that are beyond the default depth and have exposed a fault.
 func TestLongerSequences(t *testing.T) {
 	sequences := map[string]string{
-		"plain":              "sick wait wait wait wait kill",
-		"timeout":            "resize good exit crash",
-		"plain-pair":         "both-good again cancel web-up",
-		"requested":          "crash exit plain-good up",
-		"routes":             "stale kill up down",
-		"protected-pair":     "good wait both-good original",
-		"canary-pair":        "good promote both-good original",
-		"canary-traffic":     "good wait promote errors",
-		"protected-resident": "good wait down good",
-		"resident-traffic":   "good wait outage errors",
+		"plain":                "sick wait wait wait wait kill",
+		"timeout":              "resize good exit crash",
+		"plain-pair":           "both-good again cancel web-up",
+		"requested":            "crash exit plain-good up",
+		"routes":               "stale kill up down",
+		"protected-pair":       "good wait both-good original",
+		"canary-pair":          "good promote both-good original",
+		"canary-traffic":       "good wait promote errors",
+		"protected-resident":   "good wait down good, good down up kill-scale",
+		"undone-resident-pair": "grow-good grow-good failover wait down",
+		"resident-traffic":     "good wait outage errors",
 	}
 	for _, s := range scenarios {
-		if sequences[s.name] != "" {
-			t.Run(s.name, func(t *testing.T) { replaySequence(t, &s, strings.Fields(sequences[s.name])) })
+		for sequence := range strings.FieldsFuncSeq(sequences[s.name], func(r rune) bool { return r == ',' }) {
+			t.Run(s.name, func(t *testing.T) { replaySequence(t, &s, strings.Fields(sequence)) })
 		}
 	}
 }

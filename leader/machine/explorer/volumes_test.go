@@ -17,28 +17,85 @@ func (r *run) suspendAndResume() bool {
 	return r.scale(r.db, count, core.Change{})
 }
 
-// recordServingVolumes records the volumes that hold the current data of /db, if it runs exactly its definition at the end of a
-// tick. A suspension does not change them.
+// resendWithFewer sends the definition of a known version with one instance less, as a whole file and not as a scaling request.
+func (r *run) resendWithFewer(v version) bool {
+	if r.db.count < 2 {
+		return false
+	}
+
+	isChange := v != r.db.version
+	r.submit(core.Change{Put: []core.RunSpec{r.definition(dbID, v, r.db.count-1)}})
+	if isChange {
+		r.expectDelivery(v)
+	} else {
+		r.db.keepCount()
+	}
+	return true
+}
+
+// volumesInUse returns the volumes of the tasks of /db that are not being killed, and how many of them are not serving volumes.
+func (r *run) volumesInUse() (volumes []string, added int) {
+	for _, t := range r.tasks {
+		if t.app != dbID || t.isStopping {
+			continue
+		}
+
+		volumes = append(volumes, t.volumeID)
+		if !slices.Contains(r.servingVolumes, t.volumeID) {
+			added++
+		}
+	}
+	return volumes, added
+}
+
+// recordServingVolumes records the volumes that hold the current data of /db, whenever it runs exactly its definition. A suspension
+// does not change them, and an added volume joins them only when no deployment is left.
 func (r *run) recordServingVolumes() {
-	r.hasGrown = r.hasGrown || r.db.count > len(r.servingVolumes)
-	if !r.isResident || r.db.count == 0 || !r.runsDefinition(r.db) {
+	if !r.isResident || r.db.id != dbID || r.db.count == 0 || !r.runsDefinition(r.db) {
 		return
 	}
 
-	r.servingVolumes, r.hasGrown = nil, false
-	for _, t := range r.tasks {
-		if t.app == dbID && !t.isStopping {
-			r.servingVolumes = append(r.servingVolumes, t.volumeID)
-		}
+	volumes, added := r.volumesInUse()
+	if _, isDeploying := r.view().DeploymentOf(dbID); isDeploying && added > 0 {
+		return
+	}
+
+	r.checkAddedVolumes()
+	r.servingVolumes = volumes
+}
+
+// checkVolume checks that a new task gets a volume with the current data, unless the count leaves room for another volume.
+func (r *run) checkVolume(t *task) {
+	if t.app == dbID && !slices.Contains(r.servingVolumes, t.volumeID) {
+		r.checkAddedVolumes()
 	}
 }
 
-// checkVolume checks that a new task gets a volume with the current data. Only scaling up may add another volume. The check
-// does not judge which instance a later scale-down removes.
-func (r *run) checkVolume(t *task) {
-	hasGrown := r.hasGrown || r.db.count > len(r.servingVolumes)
-	if t.app != dbID || hasGrown || slices.Contains(r.servingVolumes, t.volumeID) {
-		return
+// checkAddedVolumes checks that no empty or outdated volume has taken the place of a serving one.
+func (r *run) checkAddedVolumes() {
+	volumes, added := r.volumesInUse()
+	if added > max(0, r.db.count-len(r.servingVolumes)) {
+		r.fail("outdated-volume", "the tasks use the volumes %q, but the data is on %q", volumes, r.servingVolumes)
 	}
-	r.fail("outdated-volume", "%q was launched on the volume %s, want one of %q", t.version, t.volumeID, r.servingVolumes)
+}
+
+// isInPlaceOfData reports whether a task runs on an added volume, although the serving volumes and those that were used before it
+// fill the count.
+func (r *run) isInPlaceOfData(t *task) bool {
+	if t.volumeID == "" || slices.Contains(r.servingVolumes, t.volumeID) {
+		return false
+	}
+
+	others, _ := r.volumesInUse()
+	earlier := r.usedVolumes[:slices.Index(r.usedVolumes, t.volumeID)]
+	preferred := slices.Concat(r.servingVolumes, earlier, others)
+	slices.Sort(preferred)
+	return len(slices.Compact(preferred)) >= r.db.count
+}
+
+// dismissVolume records that the user has removed a task with a kill-and-scale request, and therefore prefers the other volumes.
+func (r *run) dismissVolume(t *task) {
+	if r.db.count > 1 {
+		r.servingVolumes = slices.DeleteFunc(r.servingVolumes, func(id string) bool { return id == t.volumeID })
+	}
 }

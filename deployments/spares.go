@@ -1,0 +1,132 @@
+package deployments
+
+// This file decides which volumes a resident spec keeps when it has more of them than its count. The decision precedes those about
+// starts and stops, and is stored, so it does not depend on the order in which an upgrade later stops the instances.
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/ordered"
+)
+
+// withSpares returns a view in which the instances of a resident spec beyond the count are spares. The isUpgrade argument is set if
+// the old instances are being replaced. A suspension selects no spares, because a suspended spec writes no newer data.
+func (v *SpecView) withSpares(count int, isUpgrade bool) *SpecView {
+	if v.Target == nil || !v.Target.IsResident() || count <= 0 {
+		return v
+	}
+
+	holders := slices.DeleteFunc(slices.Clone(v.Instances), func(i *core.Instance) bool { return !isLive(i) && !i.AwaitsRestart() })
+	if len(holders) <= count {
+		return v
+	}
+
+	byConstraint := constraintVictims(v, countInstances(v, isLive)-count, v.KillRequested, v.Target.KillPolicy())
+	candidates := make([]candidate, len(holders))
+	for n, i := range holders {
+		candidates[n] = rankSpareCandidate(v, i, isUpgrade, byConstraint)
+	}
+	slices.SortFunc(candidates, v.compareSpareCandidates)
+
+	out := *v
+	out.spares = make(map[core.InstanceID]bool)
+	for _, c := range candidates[:len(holders)-count] {
+		out.spares[c.inst.ID] = true
+	}
+	return &out
+}
+
+// rankSpareCandidate returns the position of an instance in the kill order, as far as its state says anything about its volumes.
+func rankSpareCandidate(v *SpecView, i *core.Instance, isUpgrade bool, byConstraint map[core.InstanceID]bool) candidate {
+	c := rankCandidate(v, i, nil, byConstraint)
+
+	// The health of a task that is replaced anyway does not count. Often, only the instances with data fail under a bad version.
+	isReplaced := i.Goal != core.GoalRunning || (isUpgrade && !v.Target.SpecVersionInfo().IsUpToDate(i.Version))
+	if isReplaced && c.rank != rankUnreachable {
+		c.rank = rankUnproven
+	}
+	return c
+}
+
+// compareSpareCandidates defines the order in which instances become spares:
+//
+//   - instances named in a kill request, and those that were selected earlier but still run
+//   - instances without data
+//   - instances that an unfinished change has added, the most recent first, so that undoing the change returns to the earlier volumes
+//   - instances that are stopped already
+//   - all other instances, in kill order
+func (v *SpecView) compareSpareCandidates(x, y candidate) int {
+	a, b := x.inst, y.inst
+	return cmp.Or(
+		ordered.TrueFirst(v.isKillRequested(a), v.isKillRequested(b)),
+		ordered.TrueFirst(a.SpareSince != 0, b.SpareSince != 0),
+		ordered.TrueFirst(!a.HoldsData(), !b.HoldsData()),
+		cmp.Compare(b.AddedAt, a.AddedAt),
+		ordered.TrueFirst(a.Goal != core.GoalRunning, b.Goal != core.GoalRunning),
+		compareVictims(x, y, v.Target.KillPolicy()),
+	)
+}
+
+// keepNeededSpares postpones the stops of the spares that provide the minimum health capacity while the other instances restart, for
+// example after an interrupted upgrade. It waits for at most slowStartMs, because scaling must finish even if they never recover.
+func (plan *scalePlan) keepNeededSpares(v *SpecView) {
+	if v.spares == nil {
+		return
+	}
+
+	minHealthy, _ := UpgradeLimits(v.Target)
+	isServing := func(i *core.Instance) bool { return isLive(i) && v.isAvailable(i) }
+	missing := minHealthy - countInstances(v, func(i *core.Instance) bool { return isServing(i) && !v.spares[i.ID] })
+
+	isKeeping := false
+	for _, i := range v.Instances {
+		mayStay := !v.isKillRequested(i) && (i.SpareSince == 0 || v.Now < i.SpareSince+slowStartMs)
+		if missing <= 0 || !v.spares[i.ID] || !isServing(i) || !mayStay {
+			continue
+		}
+
+		missing--
+		plan.stop = slices.DeleteFunc(plan.stop, func(id core.InstanceID) bool { return id == i.ID })
+		plan.stopsOnAgents--
+		isKeeping = true
+	}
+
+	// The action now also waits for the instances of earlier versions.
+	for _, i := range v.Instances {
+		if isKeeping && isLive(i) && !v.spares[i.ID] && i.Version != v.Target.SpecVersion() {
+			plan.progress.add(v, i)
+		}
+	}
+}
+
+func (v *SpecView) isKillRequested(i *core.Instance) bool {
+	return v.KillRequested != nil && v.KillRequested(i.ID)
+}
+
+// IsComplete reports whether a spec runs exactly its count of instances, and all of them are available. An unreachable instance
+// counts as available, because no deployment waits for it and the other instances have to manage without it.
+func (v *SpecView) IsComplete() bool {
+	isWorking := func(i *core.Instance) bool { return isLive(i) && (v.isAvailable(i) || i.Condition == core.Unreachable) }
+	count := v.Target.InstanceCount()
+	return countInstances(v, isLive) == count && countInstances(v, isWorking) == count
+}
+
+// SortForRestart sorts stopped instances in the order in which their volumes are used again: those with current data, then the
+// spares, and then the orphans. In each group, the instances that have terminated come first, and then those that were needed most
+// recently. Otherwise, the order is the reverse of the kill order.
+func SortForRestart(stopped []*core.Instance, selection core.KillSelection) {
+	neededUntil := func(i *core.Instance) core.Timestamp { return cmp.Or(i.SpareSince, math.MaxInt64) }
+
+	slices.SortStableFunc(stopped, func(a, b *core.Instance) int {
+		return cmp.Or(
+			ordered.TrueFirst(!a.IsOrphaned(), !b.IsOrphaned()),
+			ordered.TrueFirst(a.AwaitsRestart(), b.AwaitsRestart()),
+			ordered.TrueFirst(!a.IsLaunched(), !b.IsLaunched()),
+			cmp.Compare(neededUntil(b), neededUntil(a)),
+			compareVolumeAges(b, a, selection),
+		)
+	})
+}
