@@ -145,6 +145,24 @@ func TestRollbackKeepsData(t *testing.T) {
 	s.run("stadion volume list", 0, `/db .* used`)
 }
 
+// A command says so if an app uses other volumes afterwards.
+func TestVolumeChangesAreReported(t *testing.T) {
+	t.Parallel()
+	s := newShell(t, harness.Dev(t).URL)
+	s.write("db.json", app("/stateful/db", `,"role":"stateful",`+
+		`"container":{"type":"MESOS","volumes":[{"containerPath":"data","mode":"RW","persistent":{"size":1}}]}`))
+	const flags = " --wait --steady 0s --yes"
+	s.run("stadion deploy db.json"+flags, 0)
+	s.run("stadion scale /stateful/db 2"+flags, 0)
+
+	s.run("stadion scale /stateful/db 1"+flags, 0, `continues with the volume data on .* no longer uses the volume data on `)
+	s.run("stadion volume list", 0, `/db .* used`, `/db .* spare`)
+	s.run("stadion scale /stateful/db 2"+flags, 0, `now uses older data from a spare`)
+
+	s.run("stadion scale /stateful/db 1"+flags, 0)
+	s.run("stadion deployment wait --steady 0s $(stadion deployment list --ended --limit 1 -o name)", 0, `no longer uses the volume`)
+}
+
 // U-31, U-34, U-35: every exit code, including when other users interfere with a deployment that a command is waiting
 // for.
 func TestExitCodes(t *testing.T) {

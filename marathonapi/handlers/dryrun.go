@@ -191,7 +191,7 @@ func (s *Server) previewVolumes(snap *state.Snapshot, i *core.Instance, request 
 		switch {
 		case request.Destroys(i):
 			c.Destroyed = append(c.Destroyed, v)
-		case v.State == volumeUsed:
+		case v.State == volumeUsed, v.State == volumeSpare:
 			c.Orphaned = append(c.Orphaned, v)
 		}
 		return true

@@ -13,7 +13,8 @@ import (
 
 // The states of a volume.
 const (
-	volumeUsed     = "used"     // belongs to an instance, which may be stopped because its app was scaled down
+	volumeUsed     = "used"     // belongs to an instance, which may be stopped for an upgrade or a suspension
+	volumeSpare    = "spare"    // left behind by a scale-down, and used again by a scale-up
 	volumeOrphaned = "orphaned" // no longer belongs to a known instance, but is kept
 	volumeRetained = "retained" // left behind by a move to another engine, and kept so that the move can be undone
 	volumeFreeing  = "freeing"  // deletion was requested; it happens when the volume's agent sends its next offer
@@ -34,7 +35,7 @@ type volumeInfo struct {
 	ContainerPath string          `json:"containerPath"`
 	Size          core.Num        `json:"size"` // MiB
 	State         string          `json:"state"`
-	// Since is the time at which the volume was orphaned. If it is not orphaned, Since is its creation time.
+	// Since is the time at which the volume was orphaned or became a spare. Otherwise, Since is its creation time.
 	Since core.Timestamp `json:"since,omitzero"`
 	// FreedAt is the earliest time at which an orphaned volume is deleted, unless its app reuses the volume before then.
 	// It is zero unless a retention is configured.
@@ -74,6 +75,9 @@ func (s *Server) eachVolume(snap *state.Snapshot, i *core.Instance, yield func(v
 		switch {
 		case i.Goal == core.GoalDecommissioned, v.DeleteRequested:
 			info.State = volumeFreeing
+		case i.IsSpare():
+			info.State = volumeSpare
+			info.Since = i.SpareSince
 		case i.IsRetained():
 			info.State = volumeRetained
 		case i.IsOrphaned():

@@ -241,6 +241,10 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 
 	w := c.newWatcher(o, ch, p)
 	w.stopsAtCanaries = ch.cancels == ""
+	if o.wait {
+		w.volumesBefore = c.readVolumeBaseline(0)
+	}
+
 	force := ch.cancels == "" && (o.force || p.Plan.NeedsForce())
 	res, err := c.send(ch.request, fmt.Sprint("force=", force))
 	if err != nil {

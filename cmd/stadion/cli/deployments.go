@@ -191,6 +191,7 @@ func (c *invocation) awaitDeployment(wait waitOptions, ref string, stopsAtCanari
 		if target, err := c.resolveExisting(name); err == nil && target.Deployment == "" {
 			w := c.newWatcher(o, change{ids: []core.PathID{target.ID}}, &preview{})
 			w.isObserver = !stopsAtCanaries
+			w.volumesBefore = c.readVolumeBaseline(0)
 			return w.await()
 		}
 	}
@@ -213,6 +214,7 @@ func (c *invocation) awaitDeployment(wait waitOptions, ref string, stopsAtCanari
 	w.deployment = d.ID
 	w.stopsAtCanaries = stopsAtCanaries
 	w.isObserver = !stopsAtCanaries
+	w.volumesBefore = c.readVolumeBaseline(d.Started.At)
 	w.watchSteps(d)
 	return w.await()
 }

@@ -63,7 +63,7 @@ func (c *invocation) moveVolumes(o *volumeMoveOptions, args []string) error {
 		}
 	}
 
-	leaving, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.State == volumeUsed && v.Engine != o.to })
+	leaving, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.isOwned() && v.Engine != o.to })
 	if err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (c *invocation) finishVolumeSwitch(id core.PathID, engine string) error {
 		return err
 	}
 
-	used, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.State == volumeUsed })
+	used, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.isOwned() })
 	if err != nil {
 		return err
 	}
@@ -127,8 +127,8 @@ func (c *invocation) rollBackVolumes(o *confirmation, args []string) error {
 		return err
 	}
 
-	hasMoved := slices.ContainsFunc(volumes, func(v volume) bool { return v.State == volumeUsed && v.Engine != mesos })
-	isBack := !hasMoved && slices.ContainsFunc(volumes, func(v volume) bool { return v.State == volumeUsed })
+	hasMoved := slices.ContainsFunc(volumes, func(v volume) bool { return v.isOwned() && v.Engine != mesos })
+	isBack := !hasMoved && slices.ContainsFunc(volumes, func(v volume) bool { return v.isOwned() })
 	retained := slices.IndexFunc(volumes, func(v volume) bool { return v.State == volumeRetained && v.Engine == mesos })
 	if retained < 0 && !isBack {
 		return exitErrorf(exitUsage, "%s has no retained volumes on Mesos.", id).withHint("List the volumes: stadion volume list %s", id)

@@ -37,6 +37,8 @@ ID. The PersistentVolumeClaim CLAIM must exist in the namespace of the apps.`},
 // The states of a volume that the commands distinguish.
 const (
 	volumeUsed     = "used"
+	volumeSpare    = "spare"
+	volumeFreeing  = "freeing"
 	volumeRetained = "retained"
 	volumeOrphaned = "orphaned"
 )
@@ -56,6 +58,9 @@ type volume struct {
 	State         string          `json:"state"`
 	Since         core.Timestamp  `json:"since,omitzero"`
 }
+
+// isOwned reports whether the volume belongs to an instance of its app or pod, which may be stopped.
+func (v volume) isOwned() bool { return v.State == volumeUsed || v.State == volumeSpare }
 
 // fetchVolumes returns the volumes for which isWanted returns true.
 func (c *invocation) fetchVolumes(isWanted func(volume) bool) ([]volume, error) {

@@ -52,6 +52,8 @@ type changeWatcher struct {
 
 	onlyApp core.PathID // set if the other apps of the deployment keep waiting for a promotion
 
+	volumesBefore *volumeBaseline // nil if the change cannot affect the volumes in use
+
 	parts []*watchedPart // set if the change consists of several independent parts
 
 	running  bool // the deployment was running at the last poll
@@ -176,6 +178,8 @@ func (w *changeWatcher) follow() error {
 }
 
 func (w *changeWatcher) await() error {
+	defer w.reportVolumeChanges()
+
 	if w.parts != nil {
 		return w.awaitParts()
 	}

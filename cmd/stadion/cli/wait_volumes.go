@@ -1,0 +1,131 @@
+package cli
+
+// This file reports that a change has moved an app or pod to other persistent volumes. The instances look healthy in any case, so
+// nothing else shows that they serve different data.
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/tidwall/gjson"
+
+	"stadion/core"
+	"stadion/core/format"
+)
+
+// maxNamedVolumes is the maximum number of volumes in one list of a message.
+const maxNamedVolumes = 3
+
+// volumeBaseline is the state of the volumes before a change.
+type volumeBaseline struct {
+	volumes []volume
+	err     error // set if the volumes could not be listed
+	// startedAt is set if the change began before the volumes were listed. The volumes that became spares since then were in use before.
+	startedAt core.Timestamp
+}
+
+// readVolumeBaseline returns the current state of the volumes. A failure must not prevent the change, and is reported after it.
+func (c *invocation) readVolumeBaseline(startedAt core.Timestamp) *volumeBaseline {
+	volumes, err := c.fetchVolumes(func(volume) bool { return true })
+	return &volumeBaseline{volumes: volumes, err: err, startedAt: startedAt}
+}
+
+// reportVolumeChanges prints a message for each watched app or pod that uses other volumes than before the change.
+func (w *changeWatcher) reportVolumeChanges() {
+	ids := slices.DeleteFunc(w.ids(), func(id core.PathID) bool {
+		d := w.specs[id].StatusDetail
+		return d == nil || !hasPersistentVolumes(d.Definition)
+	})
+	if w.volumesBefore == nil || len(ids) == 0 || w.ctx.Err() != nil {
+		return
+	}
+
+	after, err := w.fetchVolumes(func(v volume) bool { return slices.Contains(ids, v.Spec) })
+	if err != nil || w.volumesBefore.err != nil {
+		w.log.printLine("Could not check whether the persistent volumes in use have changed. List them: stadion volume list")
+		return
+	}
+
+	for _, id := range ids {
+		if text := w.volumesBefore.describeChange(id, after); text != "" {
+			w.log.printLine("%s", text)
+			w.suggest("List the volumes: stadion volume list %s", id)
+		}
+	}
+}
+
+// describeChange returns the sentences about the volumes that an app or pod has given up or taken back, or "" if there are none.
+// A new volume beside the earlier ones needs no message.
+func (b *volumeBaseline) describeChange(id core.PathID, after []volume) string {
+	statesBefore, statesAfter := statesOf(b.volumes), statesOf(after)
+
+	var used, reused, created []string
+	for _, v := range after {
+		if v.Spec != id || v.State != volumeUsed {
+			continue
+		}
+
+		used = append(used, v.label())
+		switch statesBefore[v.ID] {
+		case volumeUsed:
+		case "":
+			created = append(created, v.label())
+		default:
+			reused = append(reused, v.label())
+		}
+	}
+
+	var kept, destroyed []string
+	for _, v := range b.volumes {
+		wasUsed := v.State == volumeUsed || (v.State == volumeSpare && b.startedAt != 0 && v.Since >= b.startedAt)
+		if v.Spec != id || !wasUsed {
+			continue
+		}
+
+		switch statesAfter[v.ID] {
+		case volumeUsed:
+		case "", volumeFreeing:
+			destroyed = append(destroyed, v.label())
+		default:
+			kept = append(kept, v.label())
+		}
+	}
+
+	hasGivenUp := len(kept)+len(destroyed) > 0
+	if len(used) == 0 || (!hasGivenUp && len(reused) == 0) {
+		return ""
+	}
+
+	var sentences []string
+	add := func(labels []string, template string) {
+		if len(labels) > 0 {
+			sentences = append(sentences, fmt.Sprintf(template, id, format.List(labels, maxNamedVolumes)))
+		}
+	}
+	add(reused, "%s now uses older data from a spare or orphaned volume: %s.")
+	add(created, "%s now uses a new, empty volume: %s.")
+	if len(reused)+len(created) == 0 {
+		add(used, "%s continues with the volume %s.")
+	}
+	add(kept, "%s no longer uses the volume %s, whose data is kept.")
+	add(destroyed, "%s no longer has the volume %s.")
+	return joinWords(sentences...)
+}
+
+// statesOf returns the state of each volume by its ID.
+func statesOf(volumes []volume) map[string]string {
+	states := make(map[string]string, len(volumes))
+	for _, v := range volumes {
+		states[v.ID] = v.State
+	}
+	return states
+}
+
+// label returns a name such as "data on agent1 (0ab6b7c1)".
+func (v volume) label() string { return fmt.Sprintf("%s on %s (%s)", v.Name, v.Host, shortID(v.ID)) }
+
+// hasPersistentVolumes reports whether the definition of an app or pod has a persistent volume.
+func hasPersistentVolumes(definition []byte) bool {
+	return gjson.GetBytes(definition, "container.volumes.#.persistent|0").Exists() ||
+		gjson.GetBytes(definition, "volumes.#.persistent|0").Exists()
+}
