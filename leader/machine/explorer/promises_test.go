@@ -66,6 +66,7 @@ type expectations struct {
 	rollbacks       []core.RunSpec // the definitions that automatic rollbacks have installed
 	requestedKills  []*task
 	servingVolumes  []string     // see recordServingVolumes
+	addedVolumes    []string     // the other volumes that tasks have used since then, in order
 	rejectedChange  *core.Change // the change that the current event could not send without force during a kill delay, or nil
 	expectedVersion version      // the good version that the last request must deliver to /db, or empty
 }

@@ -50,7 +50,8 @@ func TestLongerSequences(t *testing.T) {
 		"canary-pair":          "good promote both-good original",
 		"canary-traffic":       "good wait promote errors",
 		"protected-resident":   "good wait down good, good down up kill-scale",
-		"undone-resident-pair": "grow-good grow-good failover wait down",
+		"undone-resident-pair": "grow-good grow-good failover wait down, grow-good down down cancel",
+		"undone-resident":      "grow-picky kill-scale grow-good down",
 		"resident-traffic":     "good wait outage errors",
 	}
 	for _, s := range scenarios {

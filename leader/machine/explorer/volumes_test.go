@@ -61,14 +61,19 @@ func (r *run) recordServingVolumes() {
 	}
 
 	r.checkAddedVolumes()
-	r.servingVolumes = volumes
+	r.servingVolumes, r.addedVolumes = volumes, nil
 }
 
 // checkVolume checks that a new task gets a volume with the current data, unless the count leaves room for another volume.
 func (r *run) checkVolume(t *task) {
-	if t.app == dbID && !slices.Contains(r.servingVolumes, t.volumeID) {
-		r.checkAddedVolumes()
+	if t.app != dbID || slices.Contains(r.servingVolumes, t.volumeID) {
+		return
 	}
+
+	if !slices.Contains(r.addedVolumes, t.volumeID) {
+		r.addedVolumes = append(r.addedVolumes, t.volumeID)
+	}
+	r.checkAddedVolumes()
 }
 
 // checkAddedVolumes checks that no empty or outdated volume has taken the place of a serving one.
@@ -79,16 +84,16 @@ func (r *run) checkAddedVolumes() {
 	}
 }
 
-// isInPlaceOfData reports whether a task runs on an added volume, although the serving volumes and those that were used before it
+// isInPlaceOfData reports whether a task runs on an added volume, although the serving volumes and those that were added before it
 // fill the count.
 func (r *run) isInPlaceOfData(t *task) bool {
-	if t.volumeID == "" || slices.Contains(r.servingVolumes, t.volumeID) {
+	n := slices.Index(r.addedVolumes, t.volumeID)
+	if n < 0 {
 		return false
 	}
 
 	others, _ := r.volumesInUse()
-	earlier := r.usedVolumes[:slices.Index(r.usedVolumes, t.volumeID)]
-	preferred := slices.Concat(r.servingVolumes, earlier, others)
+	preferred := slices.Concat(r.servingVolumes, r.addedVolumes[:n], others)
 	slices.Sort(preferred)
 	return len(slices.Compact(preferred)) >= r.db.count
 }
@@ -96,6 +101,8 @@ func (r *run) isInPlaceOfData(t *task) bool {
 // dismissVolume records that the user has removed a task with a kill-and-scale request, and therefore prefers the other volumes.
 func (r *run) dismissVolume(t *task) {
 	if r.db.count > 1 {
-		r.servingVolumes = slices.DeleteFunc(r.servingVolumes, func(id string) bool { return id == t.volumeID })
+		isDismissed := func(id string) bool { return id == t.volumeID }
+		r.servingVolumes = slices.DeleteFunc(r.servingVolumes, isDismissed)
+		r.addedVolumes = slices.DeleteFunc(r.addedVolumes, isDismissed)
 	}
 }
