@@ -23,6 +23,12 @@ func deploymentGroup(state *AppState) string {
 	return strings.TrimPrefix(strings.TrimSpace(state.Labels[labelDeploymentGroup]), "/")
 }
 
+// MarathonLBName returns the name that marathon-lb gives to the backends of an app in its statistics, without the service port.
+func MarathonLBName(spec core.RunSpec) string {
+	group := deploymentGroup(&AppState{Labels: spec.SpecLabels()})
+	return backendName(cmp.Or(group, string(spec.SpecID())))
+}
+
 // sortOldestFirst sorts the members of a deployment group from oldest to newest. The input must be sorted by ID, so
 // that members of the same age stay in that order.
 func sortOldestFirst(members []*entry) {

@@ -121,6 +121,13 @@ func Groups(labels map[string]string) []string {
 	return groups
 }
 
+// HasMarathonLBGroup reports whether the labels assign an app, or one of its ports, to a group of marathon-lb.
+func HasMarathonLBGroup(labels map[string]string) bool {
+	labels = maps.Clone(labels)
+	delete(labels, labelTraefikTags)
+	return len(Groups(labels)) > 0
+}
+
 // parseMarathonLB parses the labels of the ports that the gateway serves.
 func (p *parser) parseMarathonLB() []*portConfig {
 	var configs []*portConfig

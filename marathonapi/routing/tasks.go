@@ -212,10 +212,15 @@ func sortTargets(targets []Target) []Target {
 
 // serverName returns the name that marathon-lb gives to a target.
 func serverName(host string, addr netip.AddrPort) string {
-	if ip := addr.Addr().String(); ip != host {
+	return MarathonLBHost(host, addr.Addr().String()) + "_" + strconv.Itoa(int(addr.Port()))
+}
+
+// MarathonLBHost returns the name that marathon-lb gives to the servers of a task in its statistics, without the port.
+func MarathonLBHost(host, ip string) string {
+	if ip != host {
 		host += "_" + ip
 	}
-	return sanitizeName(host) + "_" + strconv.Itoa(int(addr.Port()))
+	return sanitizeName(host)
 }
 
 // sanitizeName replaces all characters other than letters, digits and "-" with "_".

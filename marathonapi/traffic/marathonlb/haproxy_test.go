@@ -1,0 +1,119 @@
+package marathonlb
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"stadion/core"
+)
+
+// haproxyConfig has the options of marathon-lb's templates. HAProxy inherits its two listeners.
+const haproxyConfig = `defaults
+  mode http
+  retries 3
+  timeout connect 3s
+  timeout client 30s
+  timeout server 30s
+  option redispatch
+  option http-server-close
+listen stats
+  bind fd@3
+  stats enable
+frontend web_10000
+  bind fd@4
+  use_backend web_10000
+backend web_10000
+  balance roundrobin
+`
+
+// TestRealHAProxy counts the requests of two successive processes.
+func TestRealHAProxy(t *testing.T) {
+	if _, err := exec.LookPath("haproxy"); err != nil {
+		t.Skip("needs haproxy")
+	}
+
+	statsAddress, statsSocket := listen(t)
+	webAddress, webSocket := listen(t)
+	r := newRig(t, statsAddress)
+	r.cfg.Now = time.Now
+	r.addApp("/web", nil)
+
+	config := haproxyConfig
+	for name, handler := range map[string]http.HandlerFunc{
+		"a": func(http.ResponseWriter, *http.Request) {},
+		"b": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) },
+		"c": func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
+	} {
+		server := httptest.NewServer(handler)
+		t.Cleanup(server.Close)
+		port := server.Listener.Addr().(*net.TCPAddr).Port
+		config += fmt.Sprintf("  server 127_0_0_1_%d 127.0.0.1:%[1]d\n", port)
+		r.addInstance("/web", name, "127.0.0.1", port)
+	}
+	file := filepath.Join(t.TempDir(), "haproxy.cfg")
+	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	// serve starts a process, and stops it once the reader has counted its requests and has seen it reach the given age.
+	serve := func(age time.Duration) {
+		haproxy := exec.Command("haproxy", "-db", "-f", file)
+		haproxy.ExtraFiles = []*os.File{statsSocket, webSocket}
+		if err := haproxy.Start(); err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _, _ = haproxy.Process.Kill(), haproxy.Wait() }()
+
+		if r.sources == nil {
+			r.pollAfter(0)
+		}
+		client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
+		for range 6 {
+			response, err := client.Get("http://" + webAddress)
+			if err != nil {
+				t.Fatal(err)
+			}
+			response.Body.Close()
+		}
+
+		var got core.Responses
+		for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
+			r.pollAfter(0)
+			for _, v := range r.sample["/web"] {
+				got = got.Plus(v.Requests.Responses)
+			}
+			if last := r.sources[statsAddress].last; got.Total() >= 6 && last.uptime >= age {
+				break
+			}
+		}
+		if want := (core.Responses{Succeeded: 2, Failed: 4}); got != want {
+			t.Errorf("responses = %+v, want %+v; last error: %v", got, want, r.sources[statsAddress].err)
+		}
+	}
+
+	serve(3 * time.Second)
+	serve(0)
+}
+
+// listen returns the address and the file of a new listener.
+func listen(t *testing.T) (string, *os.File) {
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+
+	file, err := listener.File()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { file.Close() })
+	return listener.Addr().String(), file
+}
