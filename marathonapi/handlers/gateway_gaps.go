@@ -29,8 +29,15 @@ const (
 // describeUnobserved returns the value of types.StatusDetail.Unobserved.
 func (s *Server) describeUnobserved(snap *state.Snapshot, id core.PathID, now core.Timestamp) (sentences []string) {
 	spec, exists := snap.Spec(id)
-	if !exists || !hasRecentRelease(snap, spec, now) {
+	if !exists {
 		return nil
+	}
+
+	if sentence := s.marathonLB.Load().DescribeUnobserved(spec); sentence != "" {
+		sentences = append(sentences, sentence)
+	}
+	if !hasRecentRelease(snap, spec, now) {
+		return sentences
 	}
 
 	gateways := s.gateways.withGapSince(snap, spec.SpecVersionInfo().LastConfigChangeAt, now)

@@ -217,7 +217,7 @@ func (s *Server) removeGateway(r *request) error {
 	return r.NoContent(http.StatusNoContent)
 }
 
-// gatewayProblems returns a sentence about the gateways that need attention, or "" if there are none.
+// gatewayProblems returns a sentence about the gateways and the marathon-lbs that need attention, or "" if there are none.
 func (s *Server) gatewayProblems(snap *state.Snapshot) (problem string, count int) {
 	for _, g := range s.gateways.describe(snap, core.NewTimestamp(s.now())) {
 		if g.Problem == "" {
@@ -234,5 +234,8 @@ func (s *Server) gatewayProblems(snap *state.Snapshot) (problem string, count in
 	}
 
 	agentProblem, agents := s.agentProblems(snap)
-	return strings.TrimSpace(problem + " " + agentProblem), count + agents
+	problem = strings.TrimSpace(problem + " " + agentProblem)
+
+	statisticsProblem, addresses := s.marathonLBProblems()
+	return strings.TrimSpace(problem + " " + statisticsProblem), count + agents + addresses
 }

@@ -27,6 +27,7 @@ import (
 	"stadion/marathonapi/ownership"
 	"stadion/marathonapi/render"
 	"stadion/marathonapi/traffic"
+	"stadion/marathonapi/traffic/marathonlb"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 	"stadion/offers/inspect"
@@ -92,6 +93,8 @@ type Config struct {
 	RenderGateway func(query string) (template.HTML, error)
 	// AlertReceivers checks the alert receivers that labels name. It is nil if alerts are disabled.
 	AlertReceivers AlertReceivers
+	// MarathonLB holds the elements of --marathon_lb.
+	MarathonLB []string
 	// OrphanRetention is how long orphaned volumes are kept, or 0 for no limit. GET /v2/volumes reports when they expire.
 	OrphanRetention time.Duration
 	HostPort        string      // host:port of this server
@@ -178,6 +181,8 @@ type Server struct {
 	inflight      atomic.Int64
 	handler       http.Handler
 	ui            http.Handler
+
+	marathonLB atomic.Pointer[marathonlb.Reader] // nil unless this server leads and has --marathon_lb
 
 	autoscaler   Autoscaler                               // may be nil
 	installation func(context.Context) types.Installation // may be nil

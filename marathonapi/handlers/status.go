@@ -192,6 +192,7 @@ func (s *Server) statusReader(r *request) *status.Reader {
 		Usage:              s.usage(),
 		Traffic:            &s.traffic,
 		GatewayOutages:     s.gateways.outagesBySpec(r.snap, now),
+		ReadsMarathonLB:    len(s.cfg.MarathonLB) > 0,
 		EmbedUsage:         r.hasEmbed("usage"),
 		AgentsNeeded:       s.agentsNeeded,
 		CanView:            r.mayView,

@@ -210,7 +210,8 @@ func (r *Reader) unobservedCondition(spec core.RunSpec, firing *core.Alert) *typ
 
 	// An alert that has started during the observation rests on what this leader knows, and so does its end.
 	isOlder := !r.Traffic.IsObserving(r.Now.Sub(firing.StartedAt), r.Now)
-	mayHaveRequests := r.verdict(spec).Summary.Requests > 0 || (r.View.GatewayCount() > 0 && observed.MayGetRequests(r.View, spec))
+	hasSources := r.View.GatewayCount() > 0 || r.ReadsMarathonLB
+	mayHaveRequests := r.verdict(spec).Summary.Requests > 0 || (hasSources && observed.MayGetRequests(r.View, spec))
 	if !isOlder || !mayHaveRequests {
 		return nil
 	}

@@ -35,6 +35,7 @@ type Reader struct {
 	Usage              UsageSource       // nil if usage collection is disabled
 	EmbedUsage         bool              // adds the measured usage to rows and instances
 	Traffic            *traffic.Evidence // may be nil
+	ReadsMarathonLB    bool              // Traffic has a source even without a gateway
 
 	// GatewayOutages holds sentences for each app and pod whose clients a gateway turns away.
 	GatewayOutages map[core.PathID]string

@@ -98,6 +98,11 @@ func (r *Reader) requestTrouble(spec core.RunSpec) *types.RequestTrouble {
 		return result
 	}
 
+	// The counters of marathon-lb never decide a release.
+	if !trouble.IsSeenByGateways {
+		return result
+	}
+
 	result.HasVersionFailed = true
 	result.Deployment = r.findReleasingDeployment(spec)
 	result.IsFinal = r.Now >= trouble.Since+deployments.DoubtLimitMs && !observed.IsProtected(r.View, spec.SpecID())

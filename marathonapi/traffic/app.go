@@ -42,10 +42,11 @@ type app struct {
 
 // version holds the requests of the current configuration of an app.
 type version struct {
-	changedAt core.Timestamp // identifies the configuration
-	firstAt   core.Timestamp // when its first request was reported; 0 until then
-	counts    Counts
-	outdated  Counts // the requests of earlier configurations since firstAt
+	changedAt  core.Timestamp // identifies the configuration
+	firstAt    core.Timestamp // when its first request was reported; 0 until then
+	counts     Counts
+	outdated   Counts // the requests of earlier configurations since firstAt
+	ofGateways Counts // the part of counts that gateways have reported
 	// isNew is set if the evidence has covered the configuration from its release on.
 	isNew bool
 	// hasServed is set once the configuration has served requests without a trouble.
@@ -53,7 +54,8 @@ type version struct {
 }
 
 // addSample adds the traffic in one sample of a source, and updates the trouble. The evidence has had no gap since observedSince.
-func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.VersionTraffic, observedSince, now core.Timestamp) {
+func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.VersionTraffic, isGateway bool,
+	observedSince, now core.Timestamp) {
 	info := spec.SpecVersionInfo()
 	if a.version.changedAt != info.LastConfigChangeAt {
 		a.version = version{changedAt: info.LastConfigChangeAt}
@@ -99,6 +101,9 @@ func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.Ve
 	a.add(sample, now).unjudged += unjudged
 	a.usual.add(sample, now)
 	a.countVersion(current, outdated, view.Release(spec.SpecID()) != nil, observedSince, now)
+	if isGateway {
+		a.version.ofGateways = a.version.ofGateways.plus(current)
+	}
 	a.judge(sample, now)
 }
 

@@ -52,6 +52,15 @@ type Evidence struct {
 // Add adds a sample that has arrived at the given time. A source must send one every few seconds, even if it is empty, and must
 // count each request only once. Add ignores the apps and instances that the view does not have, and does not keep the sample.
 func (e *Evidence) Add(view *state.View, source string, sample Sample, now core.Timestamp) {
+	e.add(view, source, sample, true, now)
+}
+
+// AddCounters is like Add for a source that is not a gateway, and whose counters are too coarse to decide a release.
+func (e *Evidence) AddCounters(view *state.View, source string, sample Sample, now core.Timestamp) {
+	e.add(view, source, sample, false, now)
+}
+
+func (e *Evidence) add(view *state.View, source string, sample Sample, isGateway bool, now core.Timestamp) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
@@ -74,7 +83,7 @@ func (e *Evidence) Add(view *state.View, source string, sample Sample, now core.
 		}
 
 		if a := e.admitApp(id, now); a != nil {
-			a.addSample(view, spec, versions, e.observedSince, now)
+			a.addSample(view, spec, versions, isGateway, e.observedSince, now)
 			e.addInstances(view, id, a, versions, now)
 		}
 	}

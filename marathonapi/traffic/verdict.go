@@ -49,6 +49,8 @@ type Trouble struct {
 	IsEasing bool
 	// HasBegunWithVersion is set if the current configuration has had the trouble from its first requests on, and the earlier one has not.
 	HasBegunWithVersion bool
+	// IsSeenByGateways is set if the gateways' reports about the current configuration show the trouble without any other source.
+	IsSeenByGateways bool
 
 	spared map[core.InstanceID]bool // the instances that have had requests, but no affected ones
 }
@@ -154,6 +156,7 @@ func (a *app) describeTrouble(view *state.View, spec core.RunSpec, now core.Time
 		IsConfirmed:         t.isConfirmed(),
 		IsEasing:            t.shareAtLast > majority && a.latest().Sent > 0 && !t.isMajority(a.latest().Counts),
 		HasBegunWithVersion: a.troubleVersion == spec.SpecVersionInfo().LastConfigChangeAt,
+		IsSeenByGateways:    t.count(a.version.ofGateways) > 0 && t.share(a.version.ofGateways) >= t.share(a.version.counts)/2,
 		spared:              map[core.InstanceID]bool{},
 	}
 

@@ -158,6 +158,7 @@ type StatusDetail struct {
 	TrafficHistory *TrafficHistory `json:"trafficHistory,omitempty"`
 
 	// Unobserved has sentences about the missing reports of gateways, which qualify the success of a release in the last 10 minutes.
+	// It mentions unreadable statistics of marathon-lb even without a release.
 	Unobserved []string `json:"unobserved,omitempty"`
 
 	// UnconfirmedStops names the instances that should have stopped, but may still run on an unreachable agent. It qualifies the

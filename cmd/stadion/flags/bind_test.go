@@ -86,6 +86,7 @@ func TestInvalidValuesAreRejected(t *testing.T) {
 		"--alertmanager_url=http://user:s3cr3t@am": "alertmanagerCredentials",
 		"--external_url=stadion.example.com":       "expected a URL",
 		"--slack_url=hooks.example.com/s3cr3t":     "expected http://",
+		"--marathon_lb=/lb,http://lb:9090":         `invalid value "http://lb:9090" of --marathon_lb: expected an app ID`,
 		"--mail_server=smtp":                       "expected host:port",
 		"--test_settings=speed=1":                  "alerts_speedup",
 	} {

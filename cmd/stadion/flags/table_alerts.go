@@ -1,5 +1,7 @@
 package flags
 
+import "stadion/marathonapi/traffic/marathonlb"
+
 func alertFlags(s *Settings) Group {
 	return Group{Name: "Alerts and notifications", Flags: []Flag{
 		ListVar(&s.Alerts.AlertmanagerURLs, "alertmanager_url", "",
@@ -8,6 +10,9 @@ func alertFlags(s *Settings) Group {
 		StringVar(&s.Alerts.File, "alerts_file", "",
 			"YAML file with the webhooks, mail domains and default receivers of alerts. It enables alerts and is "+
 				"reloaded when it changes"),
+		ListVar(&s.API.MarathonLB, "marathon_lb", "",
+			"Comma-separated app IDs or hosts of marathon-lb, such as /marathon-lb or lb1,lb2:9090. The leader reads HAProxy's "+
+				"statistics there, and shows the requests and errors of apps").Check(marathonlb.CheckTarget),
 		StringVar(&s.Notifications.MailServer, "mail_server", "",
 			"SMTP server (host:port) for alerts and for the notifications of Chronos jobs").Check(checkHostPort),
 		StringVar(&s.Notifications.MailFrom, "mail_from", "", "Sender address of notification emails"),

@@ -18,6 +18,7 @@ func (t *term) startControllers() {
 	t.scope.start(t.watchMesosAgents)
 	t.scope.start(t.watchRemovedGateways)
 	t.scope.start(t.front.api.StartEventCallbacks)
+	t.scope.start(t.front.api.ReadMarathonLB)
 
 	t.startCapacity()
 	t.startSecrets()

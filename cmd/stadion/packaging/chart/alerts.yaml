@@ -136,7 +136,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: 'A gateway has outdated routes, has rejected credentials or reaches no task. Run "stadion cluster" and see its log.'
+          summary: 'A gateway has outdated routes, has rejected credentials or reaches no task, or marathon-lb is unreadable. Run "stadion cluster".'
           runbook: /docs/troubleshooting#stadiongatewaystale
       - alert: StadionTokenExpiring
         expr: marathon_stadion_tokens_expiring_gauge > 0

@@ -132,6 +132,7 @@ server:
   vault_auth_path: a string
   alertmanager_url: a string
   alerts_file: a string
+  marathon_lb: a string
   mail_server: a string
   mail_from: a string
   mail_user: a string

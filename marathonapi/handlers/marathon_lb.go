@@ -1,0 +1,38 @@
+package handlers
+
+import (
+	"context"
+
+	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/marathonapi/traffic/marathonlb"
+)
+
+// ReadMarathonLB adds the requests that pass through marathon-lb to the evidence until ctx is canceled. The leader calls it in each term.
+func (s *Server) ReadMarathonLB(ctx context.Context) {
+	if len(s.cfg.MarathonLB) == 0 {
+		return
+	}
+
+	reader := marathonlb.New(marathonlb.Config{
+		Targets: s.cfg.MarathonLB,
+		View:    func() *state.View { return &s.loop.Snapshot().View },
+		Now:     s.now,
+		Add:     s.traffic.AddCounters,
+	})
+	s.marathonLB.Store(reader)
+	defer s.marathonLB.CompareAndSwap(reader, nil)
+	reader.Run(ctx)
+}
+
+// marathonLBProblems returns the first problem with the statistics of marathon-lb, or "" if there is none.
+func (s *Server) marathonLBProblems() (problem string, count int) {
+	problems := s.marathonLB.Load().Problems()
+	switch len(problems) {
+	case 0:
+		return "", 0
+	case 1:
+		return problems[0], 1
+	}
+	return "The statistics of marathon-lb have " + format.Count(len(problems), "problem") + ". " + problems[0], len(problems)
+}
