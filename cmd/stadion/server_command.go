@@ -195,6 +195,7 @@ func (c *serverCommand) addNotes(r *takeover.Rehearsal, rehearsal *flags.Values)
 	note(rehearsal.IsSet("mesos_authentication_secret"), "Add the Mesos secret with --mesos_authentication_secret_file.")
 	note(r.HasSecretVariables, "As under Marathon, secret variables are visible in the arguments of processes on the agents. To end "+
 		"that for DOCKER containers, prepare the agents and remove --secrets_in_process_arguments.")
+	note(r.MarathonLBNote != "", r.MarathonLBNote)
 	note(os.Getenv("LIBPROCESS_SSL_ENABLED") != "", "Give the servers the same LIBPROCESS_SSL_* variables as this command.")
 
 	c.notes = append(c.notes, rehearsal.Warnings()...)

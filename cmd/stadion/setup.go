@@ -196,6 +196,9 @@ func inspectMarathon(ctx context.Context, f *flags.Values) (*setup.Marathon, err
 	if f.Takeover.TokenFile != "" {
 		notes = append(notes, tokenNote)
 	}
+	if r.MarathonLBNote != "" && len(f.API.MarathonLB) == 0 {
+		notes = append(notes, r.MarathonLBNote)
+	}
 	fmt.Printf("The rehearsal found no problems.\n%s\n\n", strings.Join(notes, "\n"))
 
 	marathon := &setup.Marathon{Flags: inherited.Given(), RequiresPassword: r.RequiresPassword, ForwardsHTTPS: r.ForwardsHTTPS}

@@ -30,6 +30,8 @@ type Rehearsal struct {
 	ForwardsHTTPS bool
 	// HasSecretVariables is true if an app has a secret variable, which Marathon passes in process arguments.
 	HasSecretVariables bool
+	// MarathonLBNote suggests --marathon_lb. It is empty if the cluster shows no sign of marathon-lb.
+	MarathonLBNote string
 	// ZooKeeper is Marathon's ZooKeeper URL. Its Redacted field is true if Marathon uses credentials.
 	ZooKeeper latch.URL
 	// IsVerbose makes the print methods list every object and every difference. The caller sets it.
@@ -70,13 +72,14 @@ func Rehearse(ctx context.Context, s Source, master mesos.Config) (*Rehearsal, e
 	snapshot.report.Warnings = append(listTimingWarnings(snapshot.source), snapshot.report.Warnings...)
 
 	r := &Rehearsal{
-		Info:          snapshot.report.Info,
-		Identity:      snapshot.identity,
-		ForwardsHTTPS: info.forwardingScheme() == "https",
-		snapshot:      snapshot,
-		marathon:      marathon,
-		master:        master,
-		risks:         snapshot.risks(info),
+		Info:           snapshot.report.Info,
+		Identity:       snapshot.identity,
+		ForwardsHTTPS:  info.forwardingScheme() == "https",
+		MarathonLBNote: suggestMarathonLB(&snapshot.state.View),
+		snapshot:       snapshot,
+		marathon:       marathon,
+		master:         master,
+		risks:          snapshot.risks(info),
 	}
 	for spec := range snapshot.state.SpecsBelow(core.Root) {
 		if !spec.IsPod() && len(offers.SecretsByContainer(spec)[0].Variables) > 0 {
