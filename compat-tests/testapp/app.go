@@ -8,6 +8,7 @@
 //	/?stream=3s      sends parts of its body for that time
 //	/health          the health check, which is also served on the second port if there is one
 //	/ready           fails until /be-ready is requested
+//	/be-broken       makes this instance respond with 500 from now on, except to its health check
 //	/hello and /bye  register and deregister a harness.Load
 //
 // On a UDP port with the name "echo", the app replies to each datagram with its version and that datagram.
@@ -133,6 +134,7 @@ type Instance struct {
 	firstRequestAt func() time.Time
 	pages          atomic.Int64
 	isReady        atomic.Bool
+	isBroken       atomic.Bool
 	isDraining     atomic.Bool
 	proxies        sync.RWMutex // read-locked by each registered harness.Load
 }
@@ -232,6 +234,8 @@ func (i *Instance) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 	case "/be-ready":
 		i.isReady.Store(true)
+	case "/be-broken":
+		i.isBroken.Store(true)
 	case "/hello":
 		if !i.proxies.TryRLock() {
 			w.WriteHeader(http.StatusServiceUnavailable)
@@ -299,5 +303,5 @@ func (i *Instance) isFailing() bool {
 			return true
 		}
 	}
-	return rand.IntN(100) < i.version.ErrorPercent
+	return i.isBroken.Load() || rand.IntN(100) < i.version.ErrorPercent
 }

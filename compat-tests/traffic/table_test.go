@@ -17,6 +17,8 @@ var (
 	isLong  = flag.Bool("traffic.long", false, "Run all rows at their full sizes, and enforce time limits")
 	seed    = flag.Uint64("traffic.seed", 1, "Seed of the teams' random actions")
 	zddPath = flag.String("traffic.zdd", "", "Path of marathon-lb's zdd.py, which then runs the blue/green deployment")
+
+	marathonLBPath = flag.String("traffic.marathon-lb", "", "Absolute path of a checkout of marathon-lb, which enables its row")
 )
 
 // row is one test of the table.
@@ -96,6 +98,7 @@ var table = []struct {
 		{"binds-late", long, releaseByPUT(3, testapp.BindsLate)},
 		{"warms-up", long, releaseByPUT(3, testapp.WarmsUp)},
 	}},
+	{name: "marathon-lb", start: startMarathonLBCluster, hasOwnNetwork: true, rows: []row{{"verdict", long, observeThroughMarathonLB}}},
 	{name: "partitions", start: startLinkedCluster, hasOwnNetwork: true, rows: []row{{"failing-leaders", long, upgradeWhileLeadersFail}}},
 	{name: "kubernetes", start: startKubernetesCluster, rows: slices.Concat(cells(ways[:1], long), []row{
 		{"all-fail", long, rejectByResponses(version{Name: "new", ErrorPercent: 100})},
@@ -123,7 +126,8 @@ func TestReleases(t *testing.T) {
 			}
 
 			t.Parallel()
-			if entry.hasOwnNetwork && harness.RerunInOwnNetwork(t, fmt.Sprint("-traffic.long=", *isLong)) {
+			flags := []string{fmt.Sprint("-traffic.long=", *isLong), "-traffic.marathon-lb=" + *marathonLBPath}
+			if entry.hasOwnNetwork && harness.RerunInOwnNetwork(t, flags...) {
 				return
 			}
 			runRows(t, entry.start(t), rows)
