@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -8,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,14 +29,18 @@ func startMarathonLBCluster(t *testing.T) *cluster {
 		t.Skip("needs -traffic.marathon-lb")
 	}
 
-	var alerts atomic.Int64
-	alertmanager := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { alerts.Add(1) }))
-	t.Cleanup(func() {
-		alertmanager.Close()
-		if n := alerts.Load(); n > 0 {
-			t.Errorf("Alertmanager has received %d requests, want none", n)
+	alertmanager := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var alerts []struct{ Labels map[string]string }
+		if err := json.NewDecoder(r.Body).Decode(&alerts); err != nil {
+			t.Error(err)
 		}
-	})
+		for _, alert := range alerts {
+			if alert.Labels["alertname"] != "Watchdog" {
+				t.Errorf("Alertmanager has received %v, want only Watchdog", alert.Labels)
+			}
+		}
+	}))
+	t.Cleanup(alertmanager.Close)
 
 	c := startServers(t, harness.ClusterOptions{
 		Servers: 2, ServerFlags: []string{"--marathon_lb=/marathon-lb", "--alertmanager_url", alertmanager.URL},
@@ -106,9 +110,12 @@ func observeThroughMarathonLB(s *site) {
 		wantNoProblems()
 	}
 	awaitRequests()
+	s.t.Logf("after the restart of marathon-lb: %s", s.load.Results())
 
 	task := s.readApp(s.id).Tasks[0]
-	must(s.t, requestTask(task, "/be-broken").Err)
+	if result := requestTask(task, "/be-broken"); result.Status != http.StatusOK {
+		s.t.Fatalf("break the instance: %v", result.Err)
+	}
 	brokenAt := time.Now()
 	await(s.t, "stadion why names the instance", func() (bool, string) {
 		output, _ := s.run("", "why", s.id)
