@@ -93,7 +93,7 @@ var impure = []string{"context", "net", "net/http", "os", "sync", "crypto/rand",
 
 // withoutIO lists the other packages that a pure package may import. They may use locks or mention network types.
 var withoutIO = []string{"core/calendar", "core/fair", "core/format", "core/ordered", "core/redact",
-	"marathonapi/checks/mounts", "marathonapi/types", "offers/inspect"}
+	"marathonapi/checks/mounts", "marathonapi/traffic", "marathonapi/types", "offers/inspect"}
 
 // labelReaders lists the packages that may spell the names of route labels. A second parser would disagree with the gateway.
 var labelReaders = []string{"core/discovery", "marathonapi/routing", "marathonapi/schema"}
