@@ -2,9 +2,12 @@ package machine
 
 import (
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"stadion/core"
+	"stadion/core/state"
 )
 
 // residentWithSpare runs /db with two instances and scales it to one.
@@ -56,6 +59,10 @@ func TestWipeEndsTheWaitForAnUnreachableVolume(t *testing.T) {
 	r.scaleResident("/db", "0")
 	r.scaleResident("/db", "1")
 
+	if text := r.explain("/db").Text; !strings.Contains(text, state.WipeRequest(r.get(current))) {
+		t.Errorf("the explanation does not name the remedy: %s", text)
+	}
+
 	r.mustRequest(KillInstances{IDs: []core.InstanceID{current}, Wipe: true})
 	if r.get(spare).Goal != core.GoalRunning {
 		t.Error("the app did not resume on its spare")
@@ -64,19 +71,20 @@ func TestWipeEndsTheWaitForAnUnreachableVolume(t *testing.T) {
 
 // An added instance stops first only until its deployment has finished. After that, killSelection decides, as in Marathon.
 func TestAddedInstanceBecomesAnOrdinaryOne(t *testing.T) {
-	for state, keepsOriginal := range map[string]bool{"TASK_STAGING": true, "TASK_RUNNING": false} {
-		t.Run(state, func(t *testing.T) {
+	for taskState, keepsOriginal := range map[string]bool{"TASK_STAGING": true, "TASK_RUNNING": false} {
+		t.Run(taskState, func(t *testing.T) {
 			definition := func(count string) string {
 				return `{"id":"/db","killSelection":"OLDEST_FIRST","instances":` + count + `,` + volume + `}`
 			}
 			r := newRig(t)
 			original := r.resident(definition("1"))
 
+			r.wait(time.Second)
 			r.force(definition("2"))
 			added := slices.DeleteFunc(r.ids("/db"), func(id core.InstanceID) bool { return id == original })[0]
 			r.sendOffers(r.dbOffer("b"))
 			r.sendOffers(r.dbOffer("b", added))
-			r.status(added, state)
+			r.status(added, taskState)
 
 			r.force(definition("1"))
 			if r.get(added).IsSpare() != keepsOriginal || r.get(original).IsSpare() == keepsOriginal {
