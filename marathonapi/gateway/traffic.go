@@ -40,7 +40,8 @@ type trafficTotals struct {
 
 func totalsOf(c *proxy.Counts) trafficTotals {
 	totals := trafficTotals{maintenance: c.MaintenancePages, latency: c.LatencySum}
-	totals.requests = core.Requests{Sent: c.Total(), Responses: core.Responses{Succeeded: c.Successes, Failed: c.Errors}, Rejected: c.Rejections}
+	responses := core.Responses{Succeeded: c.Successes, Failed: c.Errors}
+	totals.requests = core.Requests{Sent: c.Total(), Responses: responses, Rejected: c.Rejections}
 	for n, bound := range types.SlowBounds {
 		totals.slow[n] = c.SlowerThan(bound)
 	}

@@ -48,20 +48,31 @@ type tlsEvidence struct {
 
 func (e *tlsEvidence) recordProxiedRequest(host string) {
 	e.proxied.record()
-	if h, isWatched := e.hosts.Load(host); isWatched {
-		h.(*hostEvidence).proxied.record()
+	if h := e.find(host); h != nil {
+		h.proxied.record()
 	}
 }
 
 func (e *tlsEvidence) recordFailedHandshake(serverName string) {
-	if h, isWatched := e.hosts.Load(routing.NormalizeHost(serverName)); isWatched {
-		h.(*hostEvidence).rejected.record()
+	if h := e.find(routing.NormalizeHost(serverName)); h != nil {
+		h.rejected.record()
 	}
 }
 
+// find returns the evidence about a name or about the wildcard that covers it. It returns nil if neither is in hosts.
+func (e *tlsEvidence) find(name string) *hostEvidence {
+	stored, isWatched := e.hosts.Load(name)
+	if _, parent, hasParent := strings.Cut(name, "."); !isWatched && hasParent {
+		stored, _ = e.hosts.Load("*." + parent)
+	}
+
+	h, _ := stored.(*hostEvidence)
+	return h
+}
+
 // endsHere reports whether clients make their TLS connections for a host with this gateway. It also starts to collect the
-// evidence about that host.
-func (e *tlsEvidence) endsHere(host string, hasCertificates bool, now time.Time) bool {
+// evidence about that host. The isInstalled argument is set if the gateway has been given a certificate for the host.
+func (e *tlsEvidence) endsHere(host string, isInstalled bool, now time.Time) bool {
 	stored, _ := e.hosts.LoadOrStore(host, &hostEvidence{})
 	h := stored.(*hostEvidence)
 
@@ -72,8 +83,8 @@ func (e *tlsEvidence) endsHere(host string, hasCertificates bool, now time.Time)
 		return true
 	}
 
-	// A gateway listens for HTTPS by default, so only its certificates show that it is meant to terminate TLS.
-	return hasCertificates && !e.proxied.isRecent(now)
+	// The certificates of other hosts prove nothing, and a gateway that has just started has seen no proxy yet.
+	return isInstalled && !e.proxied.isRecent(now)
 }
 
 // keepOnly forgets all other hosts.
@@ -98,7 +109,6 @@ func (p *Proxy) coverageProblems(s *snapshot, now time.Time) (problems []routing
 		return problems
 	}
 
-	hasDefaultCertificates := len(p.config.CertPaths) > 0 || len(p.config.CertPEM) > 0
 	suspects := map[string]bool{}
 	for _, route := range s.table.Routes {
 		problem, isRejected := set.checkRoute(s, route, now)
@@ -107,7 +117,8 @@ func (p *Proxy) coverageProblems(s *snapshot, now time.Time) (problems []routing
 		}
 
 		suspects[route.Host] = true
-		if p.tlsEvidence.endsHere(route.Host, hasDefaultCertificates || route.Backend.CertFile != "", now) {
+		isInstalled := problem.Impact != routing.LacksCertificate || route.Backend.CertFile != ""
+		if p.tlsEvidence.endsHere(route.Host, isInstalled, now) {
 			problems = append(problems, problem)
 		}
 	}

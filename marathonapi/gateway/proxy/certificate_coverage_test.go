@@ -34,6 +34,14 @@ func (f *fixture) rejectedApps() string {
 	return strings.Join(apps, " ")
 }
 
+// abandonHandshake connects like a browser that does not accept the certificate.
+func (f *fixture) abandonHandshake(t *testing.T, serverName string) {
+	t.Helper()
+	if _, err := tls.Dial("tcp", f.Addr(KindHTTPS).String(), &tls.Config{ServerName: serverName}); err == nil {
+		t.Fatalf("a client has accepted the certificate for %s", serverName)
+	}
+}
+
 func TestSitesWithRejectedCertificates(t *testing.T) {
 	ca, dir := pkitest.New(t), t.TempDir()
 	chain, _ := pem.Decode(must(os.ReadFile(ca.Issue("wrong-key.example", time.Hour))))
@@ -49,8 +57,15 @@ func TestSitesWithRejectedCertificates(t *testing.T) {
 			ca.Issue("expired.example", -time.Hour)}
 	}
 
-	expect(t, "rejected apps", start(t, table, withCertificates).rejectedApps(),
-		"/*.none.example /a.b.shop.example /expired.example /wrong-key.example")
+	f := start(t, table, withCertificates)
+	expect(t, "rejected apps without traffic", f.rejectedApps(), "/expired.example /wrong-key.example")
+
+	for _, name := range []string{"a.shop.example", "a.b.shop.example", "plain.example", "bob.users.example", "a.none.example"} {
+		f.abandonHandshake(t, name)
+	}
+	eventually(t, "the uncovered hosts are reported", func() bool {
+		return f.rejectedApps() == "/*.none.example /a.b.shop.example /expired.example /wrong-key.example"
+	})
 	expect(t, "rejected apps without certificates", start(t, table).rejectedApps(), "")
 
 	withoutHTTPS := func(c *Config, _ *limits) { c.HTTPS = "" }
@@ -61,15 +76,13 @@ func TestTrafficShowsWhereTLSEnds(t *testing.T) {
 	f := start(t, redirectedTable("direct.example", "proxied.example"), trustLoopback, func(c *Config, _ *limits) {
 		c.CertPaths = []string{pkitest.New(t).Issue("other.example", time.Hour)}
 	})
-	expect(t, "rejected apps without traffic", f.rejectedApps(), "/direct.example /proxied.example")
+	expect(t, "rejected apps without traffic", f.rejectedApps(), "")
 
 	f.get("proxied.example", "/", "X-Forwarded-Proto: https")
 	expect(t, "rejected apps behind a proxy", f.rejectedApps(), "")
 
 	for _, name := range []string{"proxied.example", "unknown.example", "direct.example"} {
-		if _, err := tls.Dial("tcp", f.Addr(KindHTTPS).String(), &tls.Config{ServerName: name}); err == nil {
-			t.Fatalf("a client has accepted the certificate for %s", name)
-		}
+		f.abandonHandshake(t, name)
 	}
 	eventually(t, "only the direct host is reported", func() bool { return f.rejectedApps() == "/direct.example" })
 
