@@ -48,10 +48,17 @@ func (w *changeWatcher) printResponses() {
 		}
 
 		hasUnjudgedErrors := !r.HasComparison && r.Candidate.Failed > 0
-		if hasUnjudgedErrors || r.IsCandidateWorse || r.Candidate.HaveMostlyFailed() {
-			w.log.printLine("warning: %s of %s has failed %s and was not rolled back. Details: stadion why %[2]s. To undo the release: "+
-				"stadion rollback %[2]s", r.Candidate.Version, id, format.Count(float64(r.Candidate.Failed), "request"))
+		if !hasUnjudgedErrors && !r.IsCandidateWorse && !r.Candidate.HaveMostlyFailed() {
+			continue
 		}
+
+		// The errors may have another cause, such as an incident that the release is meant to fix.
+		rollbackHint := ""
+		if d := w.specs[id].StatusDetail; r.IsCandidateWorse || (d != nil && d.Diagnosis.FindAdvice(core.AdviceRollback) != nil) {
+			rollbackHint = ". To undo the release: stadion rollback " + string(id)
+		}
+		w.log.printLine("warning: %s of %s has failed %s and was not rolled back. Details: stadion why %[2]s%[4]s",
+			r.Candidate.Version, id, format.Count(float64(r.Candidate.Failed), "request"), rollbackHint)
 	}
 }
 

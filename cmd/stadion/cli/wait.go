@@ -497,8 +497,8 @@ func (w *changeWatcher) printSuccess() error {
 		text += fmt.Sprintf(": %s of %s %s", format.Count(serving, "instance"), w.title,
 			describeCheck(serving, unchecked, w.steady))
 	}
-	unserved, troubled, stops := w.unservedIDs(), w.troubledIDs(), w.unconfirmedStops()
-	text += describeReservations(len(unserved)+len(troubled) > 0, len(stops) > 0)
+	unserved, troubles, stops := w.unservedIDs(), w.describeTroubles(), w.unconfirmedStops()
+	text += describeReservations(len(unserved)+len(troubles) > 0, len(stops) > 0)
 	w.log.printLine("%s", joinWords(text+".", describeProof(w.specs)))
 
 	if len(w.specs) > 1 {
@@ -508,8 +508,7 @@ func (w *changeWatcher) printSuccess() error {
 		w.printAddresses(w.specs[w.ids()[0]])
 	}
 	w.warnAboutUnserved(unserved)
-	w.warnAboutTroubles(troubled)
-	w.warnAboutStops(stops)
+	w.printWarnings(append(troubles, stops...))
 	return nil
 }
 

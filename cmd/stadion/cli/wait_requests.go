@@ -5,11 +5,10 @@ package cli
 
 import (
 	"cmp"
-	"slices"
+	"fmt"
 
 	"github.com/tidwall/gjson"
 
-	"stadion/core"
 	"stadion/deployments"
 	"stadion/marathonapi/types"
 )
@@ -50,16 +49,13 @@ func (w *changeWatcher) checkRequests() error {
 	return nil
 }
 
-// troubledIDs returns the watched apps and pods whose requests have a trouble.
-func (w *changeWatcher) troubledIDs() []core.PathID {
-	return slices.DeleteFunc(w.ids(), func(id core.PathID) bool { return w.specs[id].StatusDetail == nil || w.specs[id].Trouble == nil })
-}
-
-// warnAboutTroubles prints the troubles for which the command does not fail.
-func (w *changeWatcher) warnAboutTroubles(ids []core.PathID) {
-	for _, id := range ids {
-		trouble := w.specs[id].Trouble
-		w.log.printLine("warning: %s has had a problem with its requests since %s. %s Details: stadion why %[1]s", id,
-			w.formatAge(trouble.Since), trouble.Sentence)
+// describeTroubles returns a warning for each watched app or pod whose requests have a trouble.
+func (w *changeWatcher) describeTroubles() (warnings []string) {
+	for _, id := range w.ids() {
+		if d := w.specs[id].StatusDetail; d != nil && d.Trouble != nil {
+			warnings = append(warnings, fmt.Sprintf("warning: %s has had a problem with its requests since %s. %s Details: stadion why %[1]s",
+				id, w.formatAge(d.Trouble.Since), d.Trouble.Sentence))
+		}
 	}
+	return warnings
 }

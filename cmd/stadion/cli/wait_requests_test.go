@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"stadion/core"
 	"stadion/marathonapi/types"
@@ -32,6 +35,50 @@ func TestOnlyTheChangeThatBroughtATroubleFailsForIt(t *testing.T) {
 
 		if err := w.checkRequests(); (err != nil) != c.wantFailure {
 			t.Errorf("%s: checkRequests() = %v, want an error: %t", name, err, c.wantFailure)
+		}
+	}
+}
+
+func newRecordedWatcher(t *testing.T, output *strings.Builder, spec *watchedSpec) *changeWatcher {
+	return &changeWatcher{
+		invocation:    &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &stream{Writer: output}},
+		changeOptions: &changeOptions{},
+		deployment:    "release",
+		specs:         map[core.PathID]*watchedSpec{"/web": spec},
+	}
+}
+
+func TestSuccessOfSeveralPartsMentionsTroubles(t *testing.T) {
+	var output strings.Builder
+	spec := &watchedSpec{StatusDetail: &types.StatusDetail{Trouble: &types.RequestTrouble{Sentence: "It fails."}}}
+	w := newRecordedWatcher(t, &output, nil)
+	w.parts = []*watchedPart{{changeWatcher: *newRecordedWatcher(t, &output, spec)}}
+
+	err := w.printSuccessOfParts()
+	if got := output.String(); err != nil || !strings.Contains(got, "but not everything is served") || !strings.Contains(got, "It fails.") {
+		t.Errorf("printSuccessOfParts() = %v and printed %q, want the trouble", err, got)
+	}
+}
+
+func TestRollbackIsSuggestedOnlyWithEvidence(t *testing.T) {
+	failing := types.VersionResponses{Requests: core.Requests{Sent: 9, Responses: core.Responses{Failed: 9}}}
+	advised := &core.Diagnosis{Advice: []core.Advice{{Verb: core.AdviceRollback}}}
+	for name, c := range map[string]struct {
+		responses types.ReleaseResponses
+		diagnosis *core.Diagnosis
+		want      bool
+	}{
+		"both versions fail":    {responses: types.ReleaseResponses{Candidate: failing, Stable: failing, HasComparison: true}},
+		"no comparison":         {responses: types.ReleaseResponses{Candidate: failing}},
+		"the server advises it": {responses: types.ReleaseResponses{Candidate: failing}, diagnosis: advised, want: true},
+		"clearly worse":         {responses: types.ReleaseResponses{Candidate: failing, IsCandidateWorse: true}, want: true},
+	} {
+		var output strings.Builder
+		spec := &watchedSpec{StatusDetail: &types.StatusDetail{Diagnosis: c.diagnosis}, responses: &c.responses}
+		newRecordedWatcher(t, &output, spec).printResponses()
+
+		if got := output.String(); !strings.Contains(got, "warning:") || strings.Contains(got, "stadion rollback") != c.want {
+			t.Errorf("%s: printed %q, want a warning, and a rollback: %t", name, got, c.want)
 		}
 	}
 }

@@ -24,8 +24,8 @@ func (w *changeWatcher) unconfirmedStops() (sentences []string) {
 	return sentences
 }
 
-// warnAboutStops prints the result of unconfirmedStops. It comes last, because many users read only the last line.
-func (w *changeWatcher) warnAboutStops(sentences []string) {
+// printWarnings prints the sentences that qualify a success. They come last, because many users read only the last line.
+func (w *changeWatcher) printWarnings(sentences []string) {
 	for _, sentence := range sentences {
 		w.log.printLine("%s", sentence)
 	}
