@@ -100,11 +100,18 @@ func (s *situation) hasRivalChange(start, since core.Timestamp) bool {
 		// An autoscaler scales all the time, and an app that still has instances is no less available for it.
 		hasChanged := other.SpecVersionInfo().LastConfigChangeAt >= f.from
 		wasSuspended := other.InstanceCount() == 0 && other.SpecVersion() >= f.from
-		if (hasChanged || wasSuspended) && uses(other) {
-			f.addVersions(other)
+
+		// The usage test parses a definition, and most apps have changed since a problem that is days old.
+		if (hasChanged || wasSuspended) && f.coversVersionOf(other) && uses(other) {
+			return true
 		}
 	}
 	return len(f.changes) > 0
+}
+
+// coversVersionOf reports whether a version of an app or pod was created in the period.
+func (f *changeFinder) coversVersionOf(spec core.RunSpec) bool {
+	return slices.ContainsFunc(f.view.SpecVersions(spec.SpecID()), func(v core.RunSpec) bool { return f.covers(v.SpecVersion()) })
 }
 
 func (f *changeFinder) covers(at core.Timestamp) bool { return f.from <= at && at <= f.until }
