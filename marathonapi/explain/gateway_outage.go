@@ -26,6 +26,7 @@ func (e *Explanation) AddGatewayOutage(outage string) {
 
 	e.Status = status
 	e.Cause = outage
+	e.Text = asClause(outage)
 	e.Diagnosis = &core.Diagnosis{
 		Headline:   "Its instances are running, but not everything is served.",
 		Sentence:   outage,

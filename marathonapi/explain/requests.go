@@ -61,8 +61,13 @@ func (e *Explanation) AddRequests(verdict traffic.Verdict) {
 	}
 
 	e.Cause = evidence
-	e.Text = strings.ToLower(evidence[:1]) + strings.TrimSuffix(evidence[1:], ".")
+	e.Text = asClause(evidence)
 	e.Diagnosis = s.diagnoseTrouble(trouble, evidence)
+}
+
+// asClause returns sentences in the form of Explanation.Text. They must not be empty.
+func asClause(sentences string) string {
+	return strings.ToLower(sentences[:1]) + strings.TrimSuffix(sentences[1:], ".")
 }
 
 func (s *situation) diagnoseTrouble(trouble *traffic.Trouble, evidence string) *core.Diagnosis {

@@ -59,10 +59,8 @@ func (s *Server) describeMissing(r *request, notFoundErr error) error {
 }
 
 func (s *Server) explainSpec(r *request, spec core.RunSpec) error {
-	explanation := explain.Explain(&r.snap.View, s.cfg.Offers, spec, core.NewTimestamp(s.now()), r.mayView)
+	explanation := s.statusReader(r).Explain(spec)
 	explanation.AddAgentsNeeded(s.agentsNeeded)
-	explanation.AddRequests(s.traffic.Verdict(&r.snap.View, spec, core.NewTimestamp(s.now())))
-	explanation.AddPrecedingChanges()
 
 	facts := s.clusterFacts(r)
 	warnings := checks.Run(checks.Spec(spec), facts)

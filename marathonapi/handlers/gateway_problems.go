@@ -10,6 +10,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
+	"stadion/marathonapi/status"
 	"stadion/marathonapi/types"
 )
 
@@ -92,15 +93,20 @@ func (g *gatewayReports) problemsForAlert(snap *state.Snapshot, now core.Timesta
 }
 
 // outagesBySpec returns the value of status.Reader.GatewayOutages.
-func (g *gatewayReports) outagesBySpec(snap *state.Snapshot, now core.Timestamp) map[core.PathID]string {
-	outages := map[core.PathID]string{}
+func (g *gatewayReports) outagesBySpec(snap *state.Snapshot, now core.Timestamp) map[core.PathID]status.GatewayOutage {
+	outages := map[core.PathID]status.GatewayOutage{}
 	counts := map[core.PathID]int{}
 	for _, p := range g.sharedProblems(snap, now) {
-		if !p.IsOutage || counts[p.App] == maxListedGatewayProblems {
+		if !p.IsOutage {
 			continue
 		}
 
-		outages[p.App] = strings.TrimSpace(outages[p.App] + " " + p.String())
+		outage := outages[p.App]
+		outage.NeedsAlert = outage.NeedsAlert || !p.IsExpected
+		if counts[p.App] < maxListedGatewayProblems {
+			outage.Sentences = strings.TrimSpace(outage.Sentences + " " + p.String())
+		}
+		outages[p.App] = outage
 		counts[p.App]++
 	}
 	return outages

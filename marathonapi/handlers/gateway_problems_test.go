@@ -2,8 +2,10 @@ package handlers
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"stadion/core"
 	"stadion/marathonapi/types"
@@ -49,4 +51,44 @@ func TestGatewayProblemsReachTheOperatorAndTheirTeam(t *testing.T) {
 	report("")
 	check("admin", "/v2/status?embed=details", "Bad", false)
 	check("owner", "/v2/status/apps/team/site", `"status":"Running"`, true)
+}
+
+// staticSite returns a handler whose state has the running app /team/site, which the gateway a:80 routes.
+func staticSite(t *testing.T) (*Server, http.Handler) {
+	st := twoTeams()
+	st.PutGateway(&core.Gateway{ID: "a:80", SeenAt: start})
+	site := testApp("/team/site", 1)
+	site.HealthChecks = nil
+	site.Labels = map[string]string{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "site.example"}
+	st.PutSpec(site)
+	st.PutInstance(runningInstance(site, 3))
+
+	s, _ := staticServer(st)
+	return s, guardedServer(t, s)
+}
+
+func TestRejectedSiteAlertsItsTeam(t *testing.T) {
+	_, h := staticSite(t)
+	for _, isExpected := range []bool{true, false} {
+		requestAs(h, "admin", "POST", types.GatewaysPath,
+			fmt.Sprintf(`{"id": "a:80", "problems": [{"app": "/team/site", "message": "Bad site.", "outage": true, "expected": %t}]}`, isExpected))
+
+		if body := requestAs(h, "owner", "GET", "/v2/alerts/conditions", "").Body.String(); strings.Contains(body, "Bad site.") == isExpected {
+			t.Errorf("conditions for a problem with expected=%t: %s", isExpected, body)
+		}
+		if body := requestAs(h, "owner", "GET", "/v2/apps/team/site/explain", "").Body.String(); !strings.Contains(body, "Bad site.") {
+			t.Errorf("the explanation lacks the problem: %s", body)
+		}
+	}
+}
+
+func TestRoutedAppNeedsAttentionWhileNoGatewayReports(t *testing.T) {
+	s, h := staticSite(t)
+	s.now = func() time.Time { return start.Add(2 * core.GatewayTimeout).Time() }
+
+	for _, path := range []string{"/v2/status/apps?q=site", "/v2/status/apps/team/site"} {
+		if body := requestAs(h, "owner", "GET", path, "").Body.String(); !strings.Contains(body, "no registered gateway is reporting") {
+			t.Errorf("GET %s = %s, want the silence of the gateways", path, body)
+		}
+	}
 }

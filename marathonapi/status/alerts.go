@@ -163,7 +163,7 @@ func (r *Reader) withCause(c *types.AlertCondition, spec core.RunSpec) *types.Al
 	return c
 }
 
-// degradedCondition returns a condition if a spec has too few available instances or its requests have a trouble, and nil
+// degradedCondition returns a condition if a spec has too few available instances or does not serve its clients, and nil
 // otherwise. If the alert is already firing, an instance that runs between two crashes does not resolve it.
 func (r *Reader) degradedCondition(spec core.RunSpec, firing *core.Alert) *types.AlertCondition {
 	if spec.InstanceCount() == 0 {
@@ -172,13 +172,27 @@ func (r *Reader) degradedCondition(spec core.RunSpec, firing *core.Alert) *types
 
 	c := r.capacityCondition(spec)
 	if c == nil || c.Severity != core.SeverityCritical {
-		c = cmp.Or(r.requestsCondition(spec, firing), c, r.relapseCondition(spec, firing), r.unobservedCondition(spec, firing))
+		c = cmp.Or(r.gatewayCondition(spec), r.requestsCondition(spec, firing), c,
+			r.relapseCondition(spec, firing), r.unobservedCondition(spec, firing))
 	}
 
 	// A change of the symptom must not resolve the alert for the length of another delay.
 	if c != nil && firing != nil {
 		c.ForSeconds = 0
 	}
+	return c
+}
+
+// gatewayCondition returns a condition if gateways turn the clients of a spec away, and nil otherwise. The alert GatewayProblem
+// reaches only the operators, so the spec's team needs its own.
+func (r *Reader) gatewayCondition(spec core.RunSpec) *types.AlertCondition {
+	outage := r.GatewayOutages[spec.SpecID()]
+	if !outage.NeedsAlert {
+		return nil
+	}
+
+	c := newCondition(core.AlertAppDegraded, degradedSeconds, "%s", outage.Sentences)
+	c.Severity = core.SeverityCritical
 	return c
 }
 

@@ -22,8 +22,7 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 		return r.groupOrMissingDetail(id), nil
 	}
 
-	e := r.explain(spec, r.CanView)
-	e.AddPrecedingChanges()
+	e := r.Explain(spec)
 	d := &types.StatusDetail{Row: r.specRow(spec), Diagnosis: r.diagnosisOf(e), Notes: e.Notes, Resident: spec.IsResident()}
 	d.RolledBackTask = e.RolledBackTask
 	d.Version = format.Version(spec)
@@ -46,7 +45,7 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 	d.Trouble = r.requestTrouble(spec)
 	d.Traffic = r.recentTraffic(id)
 
-	if outage := r.GatewayOutages[id]; outage != "" {
+	if outage := r.GatewayOutages[id].Sentences; outage != "" {
 		d.Unserved = []string{outage}
 	}
 	d.UnconfirmedStops = explain.DescribeUnconfirmedStops(r.View, id, r.Now)

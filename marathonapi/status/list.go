@@ -149,7 +149,7 @@ func (r *Reader) specRow(spec core.RunSpec) types.Row {
 	return types.Row{
 		ID:       spec.SpecID(),
 		Kind:     kindOf(spec),
-		Status:   explain.StatusWithGatewayOutage(status, r.GatewayOutages[spec.SpecID()]),
+		Status:   explain.StatusWithGatewayOutage(status, r.GatewayOutages[spec.SpecID()].Sentences),
 		Apps:     1,
 		Serving:  serving,
 		Desired:  desired,

@@ -37,8 +37,8 @@ type Reader struct {
 	Traffic            *traffic.Evidence // may be nil
 	ReadsMarathonLB    bool              // Traffic has a source even without a gateway
 
-	// GatewayOutages holds sentences for each app and pod whose clients a gateway turns away.
-	GatewayOutages map[core.PathID]string
+	// GatewayOutages has an entry for each app and pod whose clients a gateway turns away.
+	GatewayOutages map[core.PathID]GatewayOutage
 
 	offersMatched int // offers matched so far
 	fieldBytes    int // bytes of changed fields returned so far, without their lines
@@ -48,6 +48,12 @@ type Reader struct {
 
 	judgedSpec  core.PathID // the subject of lastVerdict
 	lastVerdict traffic.Verdict
+}
+
+// GatewayOutage says why gateways turn the clients of an app or pod away.
+type GatewayOutage struct {
+	Sentences  string // they mention no other app
+	NeedsAlert bool   // false while a new site waits for its first certificate
 }
 
 // paginate returns the requested page of all.
@@ -100,6 +106,13 @@ func (r *Reader) hasGroup(id core.PathID) bool {
 	return false
 }
 
+// Explain returns the explanation of a spec, including what the gateways have reported and the changes that preceded its problem.
+func (r *Reader) Explain(spec core.RunSpec) *explain.Explanation {
+	e := r.explain(spec, r.CanView)
+	e.AddPrecedingChanges()
+	return e
+}
+
 // explain returns the explanation of a spec. It mentions only other specs for which canView returns true.
 func (r *Reader) explain(spec core.RunSpec, canView func(core.PathID) bool) *explain.Explanation {
 	explainFunc := explain.Explain
@@ -109,7 +122,7 @@ func (r *Reader) explain(spec core.RunSpec, canView func(core.PathID) bool) *exp
 
 	e := explainFunc(r.View, r.Offers, spec, r.Now, canView)
 	e.AddRequests(r.verdict(spec))
-	e.AddGatewayOutage(r.GatewayOutages[spec.SpecID()])
+	e.AddGatewayOutage(r.GatewayOutages[spec.SpecID()].Sentences)
 	r.offersMatched += e.Agents
 	return e
 }
