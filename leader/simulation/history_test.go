@@ -530,12 +530,13 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 		wanted = deployments.PlannedCanaries(s, now.Release(id))
 	}
 
-	// An upgrade gains nothing by stopping an up-to-date instance that it would have to launch again.
+	// An upgrade gains nothing by stopping an up-to-date instance that it would have to launch again. A spare is not launched again,
+	// because another instance has the data.
 	d, _ := now.DeploymentOf(id)
 	areAllSurplus, areAllRequested := true, true
 	for _, i := range victims {
 		isRequested := d != nil && slices.Contains(d.KillRequested, i.ID)
-		isNeeded := isCurrent(i) && current < wanted
+		isNeeded := isCurrent(i) && current < wanted && !i.IsSpare()
 		if isNeeded && !isLeaving(&now.View, i) && !isRequested {
 			j.w.fail("D-58: an upgrade of %s stops %s, which already runs the target version", id, describeInstance(i))
 		}
