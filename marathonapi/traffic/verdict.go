@@ -52,7 +52,7 @@ type Trouble struct {
 	// IsSeenByGateways is set if the gateways' reports about the current configuration show the trouble without any other source.
 	IsSeenByGateways bool
 
-	spared map[core.InstanceID]bool // the instances that have had requests, but no affected ones
+	spared map[core.InstanceID]bool // the instances whose requests are not affected, and those of a fix that have had none
 }
 
 // Outlier is an instance whose requests are clearly worse than those of its peers.
@@ -164,6 +164,15 @@ func (a *app) describeTrouble(view *state.View, spec core.RunSpec, now core.Time
 		own := sumOf(i.from(t.since))
 		result.spared[id] = own.Sent > 0 && t.count(own) == 0
 	}
+
+	// The instances of a fix are not blamed for an older trouble before they have had requests.
+	if info := spec.SpecVersionInfo(); a.isTroubleOlder(info.LastConfigChangeAt) {
+		for i := range view.InstancesOf(spec.SpecID()) {
+			if a.instances[i.ID] == nil && info.IsUpToDate(i.Version) {
+				result.spared[i.ID] = true
+			}
+		}
+	}
 	return result
 }
 
@@ -176,11 +185,27 @@ func (a *app) hasCurrentTrouble(view *state.View, spec core.RunSpec, now core.Ti
 
 	// A fix or a rollback takes effect as soon as it has replaced all instances, unless its own requests have the trouble too.
 	changedAt := spec.SpecVersionInfo().LastConfigChangeAt
-	isReplaced := changedAt > t.since && a.troubleVersion != changedAt && view.OutdatedCount(spec.SpecID()) == 0
+	isReplaced := a.isTroubleOlder(changedAt) && !runsEarlierVersion(view, spec)
 	if !isReplaced {
 		return true
 	}
 	return a.version.changedAt == changedAt && t.share(a.version.counts) >= t.minShare(&a.usual, now)
+}
+
+// isTroubleOlder reports whether the trouble of an app, which must exist, began before the given configuration.
+func (a *app) isTroubleOlder(changedAt core.Timestamp) bool {
+	return changedAt > a.trouble.since && a.troubleVersion != changedAt
+}
+
+// runsEarlierVersion reports whether an instance with an earlier configuration may still get requests. Unlike View.OutdatedCount, it
+// includes the instances that a deployment has yet to replace.
+func runsEarlierVersion(view *state.View, spec core.RunSpec) bool {
+	for i := range view.InstancesOf(spec.SpecID()) {
+		if i.Goal == core.GoalRunning && i.Condition == core.Running && !spec.SpecVersionInfo().IsUpToDate(i.Version) {
+			return true
+		}
+	}
+	return false
 }
 
 // listOutliers returns the value of Trouble.Outliers. It omits the instances that no longer run the task that had the trouble.

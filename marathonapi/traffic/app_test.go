@@ -1,0 +1,110 @@
+package traffic
+
+import (
+	"testing"
+	"time"
+
+	"stadion/core"
+	"stadion/marathonapi/types"
+)
+
+// playInstances reports the same requests for each instance of a site every five seconds.
+func (r *rig) playInstances(s *site, length time.Duration, trafficOf func(instance int) types.InstanceTraffic) {
+	for end := r.now.Add(length); r.now < end; {
+		r.now = r.now.Add(5 * time.Second)
+
+		v := types.VersionTraffic{Version: s.instances[0].Version}
+		for n, i := range s.instances {
+			own := trafficOf(n)
+			own.Instance = i.ID
+			v.Add(types.VersionTraffic{Requests: own.Requests, Maintenance: own.Maintenance})
+			v.Instances = append(v.Instances, own)
+		}
+		r.evidence.Add(r.currentView(), "a", Sample{s.app.ID: {v}}, r.now)
+	}
+}
+
+var (
+	allServed = types.InstanceTraffic{Requests: core.Requests{Sent: 10, Responses: core.Responses{Succeeded: 10}}}
+	allFailed = types.InstanceTraffic{Requests: core.Requests{Sent: 10, Responses: core.Responses{Failed: 10}}}
+)
+
+func TestTroubleLastsWhileItsFixIsBeingDeployed(t *testing.T) {
+	r := newRig(1)
+	s := r.addSite(2, nil)
+	failing := func(int) types.InstanceTraffic { return allFailed }
+	r.playInstances(s, time.Minute, failing)
+
+	// The instances of the fix cannot start.
+	fix := *s.app
+	fix.Version, fix.VersionInfo = r.now, &core.VersionInfo{LastConfigChangeAt: r.now}
+	s.app, r.view = &fix, nil
+	r.state.PutSpec(s.app)
+
+	r.playInstances(s, time.Minute, failing)
+	if r.verdict(s).Trouble == nil {
+		t.Fatal("the trouble has ended, although the old instances still fail all requests")
+	}
+
+	canary := *s.instances[0]
+	canary.ID, canary.Version = core.NewInstanceID(fix.ID, "0ab6b7c1-9a3b-11ea-8d8e-000000000009"), fix.Version
+	s.instances, r.view = append(s.instances, &canary), nil
+	r.state.PutInstance(&canary)
+	if trouble := r.verdict(s).Trouble; trouble.Affects(canary.ID) || !trouble.Affects(s.instances[0].ID) {
+		t.Errorf("trouble = %+v, want it to affect only the old instances", trouble)
+	}
+
+	r.release(s)
+	if trouble := r.verdict(s).Trouble; trouble != nil {
+		t.Errorf("trouble = %+v after the fix has replaced all instances", trouble)
+	}
+}
+
+func TestInstanceThatStaysInMaintenanceIsNamed(t *testing.T) {
+	page := allFailed
+	page.Maintenance = page.Requests.Failed
+
+	r := newRig(1)
+	s := r.addSite(3, nil)
+	r.playInstances(s, 3*time.Minute, func(int) types.InstanceTraffic { return allServed })
+
+	r.playInstances(s, 3*time.Minute, func(int) types.InstanceTraffic { return page })
+	if verdict := r.verdict(s); verdict.Trouble != nil || !verdict.IsInMaintenance {
+		t.Fatalf("verdict = %+v while all instances are in maintenance", verdict)
+	}
+
+	r.playInstances(s, 3*time.Minute, func(n int) types.InstanceTraffic {
+		if n == 0 {
+			return page
+		}
+		return allServed
+	})
+	if trouble := r.verdict(s).Trouble; trouble.Outlier(s.instances[0].ID) == nil || len(trouble.Outliers) != 1 {
+		t.Fatalf("trouble = %+v, want only the first instance", trouble)
+	}
+
+	r.playInstances(s, time.Minute, func(int) types.InstanceTraffic { return allServed })
+	if trouble := r.verdict(s).Trouble; trouble != nil {
+		t.Errorf("trouble = %+v after the maintenance", trouble)
+	}
+}
+
+func TestReleaseOfAMaintenancePageIsHarmless(t *testing.T) {
+	page := allFailed
+	page.Maintenance = page.Requests.Failed
+
+	r := newRig(1)
+	s := r.addSite(2, nil)
+	r.now = startOfPeriod(r.now).Add(periodLength / 2)
+	r.playInstances(s, 65*time.Second, func(int) types.InstanceTraffic { return allServed })
+
+	// The last requests of the old instance share a period with the first ones of its replacement.
+	r.release(s)
+	s.instances = s.instances[:1]
+	for range 20 {
+		r.playInstances(s, 5*time.Second, func(int) types.InstanceTraffic { return page })
+		if trouble := r.verdict(s).Trouble; trouble != nil {
+			t.Fatalf("trouble = %+v", trouble)
+		}
+	}
+}
