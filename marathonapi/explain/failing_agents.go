@@ -11,7 +11,11 @@ import (
 	"stadion/leader/observed"
 )
 
-const maxAgentNotes = 3
+const (
+	maxAgentNotes = 3
+	// minFailuresOnAgent is the number of failures from which it is worth a note that they all happened on one agent.
+	minFailuresOnAgent = 3
+)
 
 // agentFailure describes a launch that has failed on an agent.
 type agentFailure struct {
@@ -83,8 +87,34 @@ func (s *situation) noteFailingAgents() {
 	}
 
 	failures, goodRun := s.findFailingAgents()
+	if len(failures) == 0 {
+		s.noteOnlyAgentWithFailures()
+	}
 	for _, host := range slices.Sorted(maps.Keys(failures)) {
 		s.addNote(fmt.Sprintf("the last task on agent %s %s, but the same version has run for %s on another agent", host,
 			failures[host].text, format.Duration(goodRun)))
+	}
+}
+
+// noteOnlyAgentWithFailures states where the failures happen, if that is a single agent and instances keep working on others. That is
+// a fact, but no evidence against the agent, because a new launch might fail everywhere.
+func (s *situation) noteOnlyAgentWithFailures() {
+	failures := s.listAgentFailures()
+	if len(failures) < minFailuresOnAgent {
+		return
+	}
+
+	host := failures[0].host
+	if slices.ContainsFunc(failures, func(f agentFailure) bool { return f.host != host }) {
+		return
+	}
+
+	for i := range s.view.InstancesOf(s.Spec) {
+		isElsewhere := i.Agent != nil && i.Agent.Host != host
+		if isElsewhere && observed.AvailabilityOf(s.view, i) == core.Available {
+			s.addNote(fmt.Sprintf("all %d recent failures happened on %s; whether a new task would work on a different agent is not known",
+				len(failures), host))
+			return
+		}
 	}
 }

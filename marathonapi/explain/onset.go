@@ -112,6 +112,9 @@ func (s *situation) hasRunWell(o onset) bool {
 	return s.findLongestRun(o.since) > s.goodRunTime(o.failingRun)
 }
 
+// HasRunWell reports whether the current configuration has run for a good while by now.
+func (e *Explanation) HasRunWell() bool { return e.situation.hasRunWell(onset{since: e.situation.now}) }
+
 // goodRunTime returns the time that a launch must outlast to have run well, given how long the failing launches run.
 func (s *situation) goodRunTime(failingRun time.Duration) time.Duration {
 	switch {

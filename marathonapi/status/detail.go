@@ -30,7 +30,7 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 	if d.Diagnosis != nil {
 		d.Sentence = d.Diagnosis.Sentence
 	}
-	if d.Diagnosis != nil && mayConcernVersion(d.Diagnosis) {
+	if d.Diagnosis != nil && mayConcernVersion(e) {
 		d.Cause = r.lastConfigChange(spec)
 	}
 	if d.Diagnosis == nil || d.Diagnosis.Task != e.FailedTask {
@@ -67,8 +67,15 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 }
 
 // mayConcernVersion reports whether the differences of the last release belong beside a diagnosis. Users take them for its cause.
-func mayConcernVersion(d *core.Diagnosis) bool {
-	return d.Onset == nil || d.Onset.BeganWithVersion || d.FindAdvice(core.AdviceRollback) != nil
+func mayConcernVersion(e *explain.Explanation) bool {
+	d := e.Diagnosis
+	switch {
+	case d.FindAdvice(core.AdviceRollback) != nil:
+		return true
+	case d.Onset != nil:
+		return d.Onset.BeganWithVersion
+	}
+	return !e.HasRunWell()
 }
 
 func (r *Reader) groupOrMissingDetail(id core.PathID) *types.StatusDetail {
