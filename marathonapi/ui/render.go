@@ -139,6 +139,11 @@ var otherTones = map[string]core.Tone{
 
 // statusClass returns the CSS class that sets the color and shape of a status, or "" for a neutral status.
 func statusClass(status any) string {
+	// The maintenance of an app is neutral, unlike that of an agent.
+	if status == core.StatusMaintenance {
+		return ""
+	}
+
 	word := fmt.Sprint(status)
 	return string(cmp.Or(core.Status(word).Tone(), otherTones[word]))
 }
