@@ -24,6 +24,8 @@ const (
 	stuckSeconds                 = 600
 	outageSeconds                = 30
 	lostAgentsPercent            = 10
+	// maxOnsetSpread is the longest time between the beginnings of troubles that alert together.
+	maxOnsetSpread = 2 * time.Minute
 	// maxExplainedSpecs limits the number of apps and pods that are diagnosed for one response.
 	maxExplainedSpecs = 500
 )
@@ -89,6 +91,8 @@ func (r *Reader) AlertConditions() []types.AlertCondition {
 			r.rollbackCondition(spec))
 	}
 
+	alignOnsets(conditions)
+
 	for d := range r.View.Deployments() {
 		for _, action := range d.CurrentActions() {
 			if r.View.HasFinished(d, action.Spec) {
@@ -103,6 +107,26 @@ func (r *Reader) AlertConditions() []types.AlertCondition {
 	}
 
 	return append(conditions, r.orphanConditions()...)
+}
+
+// alignOnsets gives the AppDegraded conditions that began at about the same time the earliest of their times. They probably have one
+// cause, which quiet apps show at different moments, and then share one message.
+func alignOnsets(conditions []types.AlertCondition) {
+	var degraded []*types.AlertCondition
+	for n := range conditions {
+		if c := &conditions[n]; c.Name == core.AlertAppDegraded && c.Since != 0 && c.ForSeconds > 0 {
+			degraded = append(degraded, c)
+		}
+	}
+	slices.SortFunc(degraded, func(a, b *types.AlertCondition) int { return cmp.Compare(a.Since, b.Since) })
+
+	var first core.Timestamp
+	for _, c := range degraded {
+		if c.Since.Sub(first) > maxOnsetSpread {
+			first = c.Since
+		}
+		c.Since = first
+	}
 }
 
 // orphanConditions returns one condition for each app or pod that has orphaned volumes. The app or pod may have been
@@ -208,7 +232,10 @@ func (r *Reader) requestsCondition(spec core.RunSpec, firing *core.Alert) *types
 	// cause affects therefore share one message.
 	c := newCondition(core.AlertAppDegraded, degradedSeconds, "%s", explain.DescribeTrouble(spec, trouble))
 	c.Since = trouble.Since
-	if trouble.IsSevere {
+
+	// Each change of the severity sends a message, so a trouble that comes in waves keeps its highest one.
+	wasCritical := firing != nil && firing.Severity == core.SeverityCritical
+	if trouble.IsSevere || wasCritical {
 		c.Severity = core.SeverityCritical
 	}
 	return c

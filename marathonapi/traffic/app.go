@@ -160,10 +160,12 @@ func (a *app) judge(sample Counts, now core.Timestamp) {
 			return
 		}
 
-		a.startTrouble(m, periods, now)
-		a.troubleVersion = 0
-		if a.hasTroubleBegunWithVersion() {
-			a.troubleVersion = a.version.changedAt
+		if !a.resumeTrouble(m, periods, a.version.changedAt, now) {
+			a.startTrouble(m, periods, now)
+			a.troubleVersion = 0
+			if a.hasTroubleBegunWithVersion() {
+				a.troubleVersion = a.version.changedAt
+			}
 		}
 	}
 

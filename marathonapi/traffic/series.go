@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -52,6 +53,8 @@ func startOfPeriod(at core.Timestamp) core.Timestamp {
 type series struct {
 	periods []period // oldest first, without those that had no requests; the capacity is the limit
 	trouble *trouble // nil if the requests are served
+	// ended is the last trouble that has ended, or nil. Its counts keep growing, because its next wave may follow.
+	ended *trouble
 	// judgedFrom is the end of the last trouble. Earlier periods cannot start another one.
 	judgedFrom core.Timestamp
 }
@@ -80,8 +83,8 @@ func (s *series) add(c Counts, now core.Timestamp) *period {
 
 	p := s.latest()
 	p.Counts, p.reportedAt = p.plus(c), now
-	if s.trouble != nil {
-		s.trouble.counts = s.trouble.counts.plus(c)
+	if t := cmp.Or(s.trouble, s.ended); t != nil {
+		t.counts = t.counts.plus(c)
 	}
 	return p
 }
@@ -138,6 +141,7 @@ func (s *series) trailingRun(m measure) []period {
 // startTrouble starts a trouble that covers the given periods, which must be the latest ones.
 func (s *series) startTrouble(m measure, periods []period, now core.Timestamp) {
 	counts := sumOf(periods)
+	s.ended = nil
 	s.trouble = &trouble{
 		measure:     m,
 		since:       periods[0].startedAt,
@@ -155,6 +159,7 @@ func (s *series) followTrouble(sample Counts, u *usual, now core.Timestamp) {
 	// The errors can turn out to be usual after all.
 	if t.symptom == Failing && t.share(t.counts) <= u.toleratedShare(t.counts, now.Sub(t.since)) {
 		s.endTrouble(startOfPeriod(now))
+		s.ended = nil
 		return
 	}
 
@@ -194,8 +199,27 @@ func (s *series) followTrouble(sample Counts, u *usual, now core.Timestamp) {
 }
 
 func (s *series) endTrouble(at core.Timestamp) {
-	s.trouble = nil
+	s.trouble, s.ended = nil, s.trouble
 	s.judgedFrom = at
+}
+
+// resumeTrouble continues the last trouble if the given periods are its next wave, and reports whether they are. Waves that are
+// judged one by one would never last long enough for an alert. A change of the configuration separates two troubles.
+func (s *series) resumeTrouble(m measure, periods []period, changedAt, now core.Timestamp) bool {
+	t := s.ended
+	if t == nil || t.measure != m || changedAt > t.since {
+		return false
+	}
+
+	pause := periods[0].startedAt.Sub(t.lastAt)
+	if pause > maxRecoveryTime {
+		return false
+	}
+
+	t.longestPause = max(t.longestPause, pause)
+	t.lastAt = now
+	s.trouble, s.ended = t, nil
+	return true
 }
 
 // hasExpired reports whether a trouble no longer counts, although no requests have shown a recovery.

@@ -12,7 +12,7 @@ import (
 const (
 	// minReferenceTime is the time for which an app must have had good requests before a shift.
 	minReferenceTime = 2 * time.Minute
-	// minShiftedRequests is the least number of affected requests, and of good requests that are missing.
+	// minShiftedRequests is the least number of additional affected requests, and of good requests that are missing.
 	minShiftedRequests = 15
 	// In a shift, the rate of good requests falls by goodRateDivisor, and the rate of affected ones grows by affectedRateFactor.
 	goodRateDivisor    = 4
@@ -51,7 +51,10 @@ func (s *series) findShift(m measure, isUnproven bool, now core.Timestamp) []per
 	expectedAffected := scale * float64(m.count(before))
 
 	haveGoodVanished := expectedGood >= minShiftedRequests && goodRateDivisor*float64(m.countGood(after)) < expectedGood
-	haveAffectedGrown := float64(m.count(after)) >= max(minShiftedRequests, affectedRateFactor*expectedAffected)
+
+	// Only the additional requests count, because those of a scanner vary by chance while the visitors go to bed.
+	affected := float64(m.count(after))
+	haveAffectedGrown := affected >= max(expectedAffected+minShiftedRequests, affectedRateFactor*expectedAffected)
 	if !haveGoodVanished || !haveAffectedGrown {
 		return nil
 	}

@@ -152,7 +152,7 @@ func (a *app) describeTrouble(view *state.View, spec core.RunSpec, now core.Time
 		Counts:              t.counts,
 		Affected:            t.count(t.counts),
 		Outliers:            outliers,
-		IsSevere:            t.symptom != Slow && t.isMajority(sumOf(latest)),
+		IsSevere:            t.isSevere(sumOf(latest)),
 		IsConfirmed:         t.isConfirmed(),
 		IsEasing:            t.shareAtLast > majority && a.latest().Sent > 0 && !t.isMajority(a.latest().Counts),
 		HasBegunWithVersion: a.troubleVersion == spec.SpecVersionInfo().LastConfigChangeAt,
@@ -189,7 +189,15 @@ func (a *app) hasCurrentTrouble(view *state.View, spec core.RunSpec, now core.Ti
 	if !isReplaced {
 		return true
 	}
-	return a.version.changedAt == changedAt && t.share(a.version.counts) >= t.minShare(&a.usual, now)
+
+	var own Counts
+	if a.version.changedAt == changedAt {
+		own = a.version.counts
+	}
+
+	// Nothing suggests that a new version helps against a trouble that no version has brought, so it must show that.
+	isUnproven := a.troubleVersion == 0 && t.relief(own, min(t.shareAtLast, maxTroubleShare)) < servingEvidence
+	return isUnproven || t.share(own) >= t.minShare(&a.usual, now)
 }
 
 // isTroubleOlder reports whether the trouble of an app, which must exist, began before the given configuration.
@@ -234,6 +242,14 @@ func (a *app) listOutliers(view *state.View, now core.Timestamp) (outliers []Out
 		return cmp.Or(cmp.Compare(a.Since, b.Since), cmp.Compare(a.Instance.ID, b.Instance.ID))
 	})
 	return outliers
+}
+
+// isSevere reports whether most of the latest requests are affected, and not only by chance. A quiet site has very few of them.
+func (t *trouble) isSevere(latest Counts) bool {
+	if t.symptom == Slow || !t.isMajority(latest) {
+		return false
+	}
+	return t.isMajority(t.counts) || t.surprise(latest, majority) >= lastingEvidence
 }
 
 func (t *trouble) isConfirmed() bool {
