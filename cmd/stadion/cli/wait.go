@@ -359,6 +359,10 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 		s.responses = cmp.Or(d.Release.Responses, s.responses)
 		s.isReleased = true
 	}
+	// A command that only waits has no preview, and an unprotected change has no Release.
+	if d.Deployment != "" && d.Deployment == w.deployment && len(d.Versions) > 1 {
+		s.isReleased = true
+	}
 	if isProtected(d) {
 		s.provenFor = time.Duration(d.Release.Policy.HealthySeconds) * time.Second
 	}
