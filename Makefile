@@ -18,7 +18,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off -gcflags=all=-dw
 
 # "make test" leaves out the simulations and E2E_PACKAGES, which start etcd, run the emulator or replay recordings. Of the black-box
 # tests, it runs only QUICK_BLACK_BOX. "make test-e2e" runs E2E_PACKAGES and the other black-box tests.
-SIMULATIONS     = stadion/leader/machine/explorer stadion/leader/simulation stadion/marathonapi/traffic
+SIMULATIONS     = stadion/leader/machine/explorer stadion/leader/simulation stadion/marathonapi/traffic stadion/cmd/stadion/incidents
 E2E_PACKAGES    = $(addprefix stadion/,leader/election marathonapi/jobs cmd/stadion/member cmd/stadion/installation leader/store \
 	marathonapi/gateway offers/minimesos offers/minimesos/agent)
 QUICK_BLACK_BOX = $(addprefix stadion/compat-tests/,cluster scenarios)
