@@ -14,6 +14,8 @@ const (
 	minReferenceTime = 2 * time.Minute
 	// minShiftedRequests is the least number of additional affected requests, and of good requests that are missing.
 	minShiftedRequests = 15
+	// minUnprovenRequests replaces it for a version without a single good request, which is as unlikely to happen by chance.
+	minUnprovenRequests = 8
 	// In a shift, the rate of good requests falls by goodRateDivisor, and the rate of affected ones grows by affectedRateFactor.
 	goodRateDivisor    = 4
 	affectedRateFactor = 2
@@ -50,11 +52,15 @@ func (s *series) findShift(m measure, isUnproven bool, now core.Timestamp) []per
 	expectedGood := scale * float64(m.countGood(before))
 	expectedAffected := scale * float64(m.count(before))
 
-	haveGoodVanished := expectedGood >= minShiftedRequests && goodRateDivisor*float64(m.countGood(after)) < expectedGood
+	least := float64(minShiftedRequests)
+	if isUnproven {
+		least = minUnprovenRequests
+	}
+	haveGoodVanished := expectedGood >= least && goodRateDivisor*float64(m.countGood(after)) < expectedGood
 
 	// Only the additional requests count, because those of a scanner vary by chance while the visitors go to bed.
 	affected := float64(m.count(after))
-	haveAffectedGrown := affected >= max(expectedAffected+minShiftedRequests, affectedRateFactor*expectedAffected)
+	haveAffectedGrown := affected >= max(expectedAffected+least, affectedRateFactor*expectedAffected)
 	if !haveGoodVanished || !haveAffectedGrown {
 		return nil
 	}
