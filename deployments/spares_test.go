@@ -73,8 +73,8 @@ func TestSpares(t *testing.T) {
 
 			for n, changes := range test.instances {
 				i := &core.Instance{ID: core.InstanceID(rune('a' + n)), Version: oldVersion, Goal: core.GoalRunning,
-					Condition: core.Running,
-					ActiveSince: core.Timestamp(n + 1), Reservation: &core.Reservation{Volumes: []core.Volume{{}}}}
+					Condition: core.Running, ActiveSince: core.Timestamp(n + 1),
+					Reservation: &core.Reservation{Volumes: []core.Volume{{}}}}
 				for _, apply := range changes {
 					apply(i)
 				}

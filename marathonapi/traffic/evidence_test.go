@@ -117,7 +117,8 @@ func TestMaintenancePageIsNeitherServedNorATrouble(t *testing.T) {
 		return r.verdict(s)
 	}
 
-	if verdict := play(types.VersionTraffic{Requests: requestsOf(1, 20), Maintenance: 20}); !verdict.IsInMaintenance || verdict.Trouble != nil {
+	pages := types.VersionTraffic{Requests: requestsOf(1, 20), Maintenance: 20}
+	if verdict := play(pages); !verdict.IsInMaintenance || verdict.Trouble != nil {
 		t.Errorf("during the maintenance, Verdict() = %+v", verdict)
 	}
 	if verdict := play(types.VersionTraffic{Requests: requestsOf(20, 0)}); verdict.IsInMaintenance || verdict.Trouble != nil {

@@ -130,7 +130,8 @@ func TestIncidentsAreFoundAndEnd(t *testing.T) {
 
 		slices.Sort(delays)
 		if len(delays) > 0 {
-			t.Logf("%s: found after %v, at most %v; %d of %d runs have a lapse", name, delays[len(delays)/2], slices.Max(delays), lapses, seeds)
+			t.Logf("%s: found after %v, at most %v; %d of %d runs have a lapse",
+				name, delays[len(delays)/2], slices.Max(delays), lapses, seeds)
 		}
 		if len(delays) > 0 && delays[len(delays)/2] > c.within {
 			t.Errorf("%s: found after %v, want at most %v in the median", name, delays, c.within)
