@@ -86,6 +86,7 @@ func TestRollbackIsAdvisedOnlyIfCrashesBeganWithVersion(t *testing.T) {
 		{"first crash after days", func(r *rig) { r.crashAfter(days) }, false},
 		{"crash loop after days", func(r *rig) { r.crashAfter(days, second, second) }, false},
 		{"crash loop after 80 s", func(r *rig) { r.crashAfter(80*second, second, second) }, false},
+		{"slow crash loop after a few minutes", func(r *rig) { r.crashAfter(150*second, 45*second, 45*second) }, false},
 		{"crash loop after a bad start and a good run", func(r *rig) { r.crashAfter(second, 9*minute, second, second) }, false},
 		{"long crash loop after days", func(r *rig) {
 			r.wait(days)

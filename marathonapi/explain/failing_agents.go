@@ -11,6 +11,10 @@ import (
 	"stadion/leader/observed"
 )
 
+// otherAgentFactor is how much longer a version must have run elsewhere before an agent is named. It exceeds goodRunFactor, because a good
+// run elsewhere blames the agent, whereas an earlier good run only withholds the advice to roll back.
+const otherAgentFactor = 4
+
 const (
 	maxAgentNotes = 3
 	// minFailuresOnAgent is the number of failures from which it is worth a note that they all happened on one agent.
@@ -40,7 +44,7 @@ func (s *situation) findFailingAgents() (latest map[string]agentFailure, goodRun
 	for _, f := range latest {
 		failingRun = max(failingRun, f.run)
 	}
-	first := failures[slices.IndexFunc(failures, func(f agentFailure) bool { return f.run <= goodRunFactor*failingRun })]
+	first := failures[slices.IndexFunc(failures, func(f agentFailure) bool { return f.run <= otherAgentFactor*failingRun })]
 
 	classifier := NewClassifier(s.view, &s.cfg, s.Spec, s.now)
 	for i := range s.view.InstancesOf(s.Spec) {
@@ -56,7 +60,7 @@ func (s *situation) findFailingAgents() (latest map[string]agentFailure, goodRun
 		}
 	}
 
-	if goodRun <= max(minGoodRun, goodRunFactor*failingRun) {
+	if goodRun <= max(minGoodRun, otherAgentFactor*failingRun) {
 		return nil, 0
 	}
 	return latest, goodRun

@@ -15,7 +15,7 @@ import (
 const (
 	// A launch has run well if it has lasted for minGoodRun, and goodRunFactor times as long as the launches that fail.
 	minGoodRun    = time.Minute
-	goodRunFactor = 4
+	goodRunFactor = 2
 	// minUncomparedRun replaces minGoodRun while no further launch has failed, so that there is nothing to compare with.
 	minUncomparedRun = 2 * time.Minute
 	// minUnprovenRun replaces both for a version whose deployment has not succeeded. Its launches may never have been healthy, and
