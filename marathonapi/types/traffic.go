@@ -11,8 +11,8 @@ import (
 // VersionTraffic is the traffic of one version of an app or pod in about the last 10 seconds, or in a report since the previous
 // one. A TCP connection or UDP session counts as a request.
 //
-// Errors are server errors in HTTP and gRPC, incomplete responses and failed connections. A request whose
-// client has left before the response began has no result.
+// Errors are server errors in HTTP and gRPC, incomplete responses and failed connections. A request has no result if its client has
+// left before the response began, or before a body of known length was complete.
 type VersionTraffic struct {
 	// Version is 0 for the requests that reached no instance, such as redirects and requests for an app that is down.
 	Version           core.Timestamp `json:"version,omitzero"`

@@ -52,6 +52,7 @@ type exchange struct {
 	outcome    outcome
 
 	isMaintenance bool // the app has responded with a maintenance page
+	isIncomplete  bool // the response has ended before its announced length
 
 	body     *requestBody // nil if the request has none
 	watchdog watchdog
@@ -187,6 +188,7 @@ func (x *exchange) finish() {
 		bytesOut: x.bytesOut.Load(),
 
 		isMaintenance: x.isMaintenance,
+		isIncomplete:  x.isIncomplete,
 	}
 	switch {
 	case x.backend == nil:

@@ -214,6 +214,7 @@ func (b *responseBody) Read(buffer []byte) (int, error) {
 	} else if err != nil {
 		x.member.backOffIfHostDown(err)
 		x.reason = cmp.Or(context.Cause(x.request.Context()), err).Error()
+		x.isIncomplete = x.bodyLength >= 0
 		x.conclude(b.outcomeOfInterruption(err))
 	}
 	return n, err

@@ -105,6 +105,25 @@ func TestResponseCountsAsItsClientReceivedIt(t *testing.T) {
 	}
 }
 
+func TestClientThatLeavesAStalledBodyHasNoSuccess(t *testing.T) {
+	f := start(t, tableOf(backendOf("web", instanceTarget(t, "a", func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Length", "5000")
+		_, _ = io.WriteString(w, "a")
+		_ = http.NewResponseController(w).Flush()
+		<-r.Context().Done()
+	}))))
+
+	page := f.dial().sendGet("web", "/")
+	readString(page.readHead().Body, 1)
+	page.Close()
+
+	// A release must not count it, because a visitor could leave only after recognizing the new version.
+	taken := f.take()
+	expect(t, "compared responses", taken.Compared(), core.Responses{})
+	stats := f.targetStats(0)
+	expect(t, "requests, successes and errors", fmt.Sprint(stats.Total(), stats.Successes, stats.Errors), "1 0 0")
+}
+
 // T-52.
 func TestClientThatLeavesCountsOnlyWithoutAResponse(t *testing.T) {
 	arrived := make(chan struct{}, 1)

@@ -25,6 +25,7 @@ type result struct {
 	status            int     // 0 for TCP and UDP
 	outcome           outcome // a TCP connection or UDP session has failed if it did not reach a target
 	isMaintenance     bool    // the app has responded with a maintenance page
+	isIncomplete      bool    // the response has ended before its announced length
 	latency           time.Duration
 	bytesIn, bytesOut int64
 }
@@ -46,7 +47,7 @@ func (c *counters) record(r result) {
 	c.byClass[min(r.status/100, 5)].Add(1)
 	if r.outcome == outcomeFailed || r.status >= http.StatusInternalServerError {
 		c.errors.Add(1)
-	} else if r.outcome != outcomeUnanswered && r.outcome != outcomeAbandoned {
+	} else if r.outcome != outcomeUnanswered && r.outcome != outcomeAbandoned && !r.isIncomplete {
 		c.successes.Add(1)
 	}
 	if r.outcome == outcomeRejected {
@@ -89,7 +90,7 @@ type Counts struct {
 	ByClass [6]uint64
 	// Errors counts server errors in HTTP and gRPC, responses that the app cut short, and connections that reached no target.
 	Errors uint64
-	// Successes omits the errors, and the requests that were rejected by the proxy or abandoned before the app had responded.
+	// Successes omits the errors, and the requests that were rejected by the proxy or abandoned before their response was complete.
 	Successes uint64
 	// Rejections counts the successes with a status from 400 to 499, and the redirects to the same URL.
 	Rejections uint64
