@@ -71,6 +71,10 @@ func (s *watchedSpec) testedRequests() (counted core.Requests) {
 
 	// The two periods can overlap, so they cannot be added. The one with more failures must not be hidden.
 	for _, v := range s.Traffic {
+		if v.Maintenance > 0 { // Such a version is not meant to serve.
+			continue
+		}
+
 		saysMore := cmp.Or(
 			cmp.Compare(v.Requests.Failed, counted.Failed),
 			cmp.Compare(v.Requests.Total(), counted.Total()),

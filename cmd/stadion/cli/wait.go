@@ -265,11 +265,12 @@ func (w *changeWatcher) checkProgress() (current *progress, err error) {
 	}
 	current.rows = w.progressRows(running)
 
-	// A timeout replaces the default limits.
-	if current.isSettling || w.timeout != 0 {
+	// The user's timeout replaces the default limits. The one that "deployment wait" has without a terminal does not.
+	hasOwnTimeout := w.timeout != 0 && w.command.Flags().Changed("timeout")
+	if current.isSettling || hasOwnTimeout {
 		return current, nil
 	}
-	if !w.isObserver {
+	if !w.isObserver && w.timeout == 0 {
 		if err := w.checkObstacles(); err != nil {
 			return nil, err
 		}
