@@ -45,6 +45,12 @@ func (s *situation) describeOnset(d *core.Diagnosis, o onset) {
 
 	text := "The problem began " + format.Ago(o.since, s.now)
 	version, releasedAt := format.Version(s.spec), s.findReleaseTime()
+
+	// A restart has a number of its own, but is not the release that the times refer to.
+	if released, isStored := s.view.SpecAt(s.Spec, releasedAt); isStored {
+		version = format.Version(released)
+	}
+
 	if s.predatesRelease(o) {
 		text += ", before " + version + " was deployed"
 	} else if s.hasRunWell(o) {

@@ -73,7 +73,7 @@ func (e *Explanation) AddPrecedingChanges() {
 	changes := slices.Compact(f.changes)
 
 	if len(changes) == 0 {
-		o.Sentence += " Stadion knows of no related change just before."
+		o.Sentence += " Stadion can show you no related change just before."
 	}
 
 	o.OmittedChanges = max(0, len(changes)-maxPrecedingChanges)

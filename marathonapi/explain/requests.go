@@ -111,8 +111,10 @@ func troubleHeadline(trouble *traffic.Trouble) string {
 		return "Some requests are slow."
 	case trouble.Symptom == traffic.Slow:
 		return "Requests have become slow."
-	case trouble.IsSevere:
+	case trouble.IsSevere && 2*trouble.Affected > trouble.Counts.Sent:
 		return "Most requests are failing."
+	case trouble.IsSevere:
+		return "Most of the latest requests are failing."
 	}
 	return "Some requests are failing."
 }
