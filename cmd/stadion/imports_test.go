@@ -96,7 +96,8 @@ var withoutIO = []string{"core/calendar", "core/fair", "core/format", "core/orde
 	"marathonapi/checks/mounts", "marathonapi/traffic", "marathonapi/types", "offers/inspect"}
 
 // labelReaders lists the packages that may spell the names of route labels. A second parser would disagree with the gateway.
-var labelReaders = []string{"core/discovery", "marathonapi/routing", "marathonapi/schema"}
+// Package incidents only writes definitions for tests, as a user would.
+var labelReaders = []string{"core/discovery", "marathonapi/routing", "marathonapi/schema", "cmd/stadion/incidents"}
 
 // routeLabel matches a string literal that is the name of a route label, or a prefix, path or pattern of one. It matches neither
 // a sentence nor a list of Docker parameters.
