@@ -135,7 +135,7 @@ func TestFindingAndComparing_Slow(t *testing.T) {
 	v.expectText("/production/web Running 1 of 1 v1 (2.0)", "/staging/web Running 1 of 1 v1 (2.1)")
 	v.until(`location.search === "?q=image%3Acheckout"`) // U-05
 	search("wab")
-	v.expectText("No app matches wab.", "Did you mean: /production/web", "Clear filters")
+	v.expectText("No app or job matches wab.", "Did you mean: /production/web", "Clear filters")
 	search("averylong")
 	v.press("Enter")
 	v.expectText("Matching agents", "None of the 2 agents has rack r9")

@@ -87,7 +87,7 @@ func diff(old, app *routing.AppState) Change {
 
 // describe returns the part of an app's state that agents may know. It names each field, so that a new one stays private.
 func describe(snap *state.Snapshot, spec core.RunSpec) *routing.AppState {
-	full := routingState(snap, spec)
+	full := RoutingState(snap, spec)
 	app := &routing.AppState{
 		ID:              full.ID,
 		IsPod:           full.IsPod,
@@ -114,8 +114,8 @@ func describe(snap *state.Snapshot, spec core.RunSpec) *routing.AppState {
 	return app
 }
 
-// routingState returns the state that a public gateway derives from the API.
-func routingState(snap *state.Snapshot, spec core.RunSpec) *routing.AppState {
+// RoutingState returns the state that a public gateway derives from the API.
+func RoutingState(snap *state.Snapshot, spec core.RunSpec) *routing.AppState {
 	if pod, isPod := spec.(*core.Pod); isPod {
 		status := render.PodStatus(snap, pod)
 		status.Serving = render.Serving(snap, pod)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/marathonapi/gateway/proxy"
 	"stadion/marathonapi/gateway/watch"
 	"stadion/marathonapi/routing"
@@ -27,6 +28,8 @@ const (
 	// These limits keep the labels of a team from making the reports too large or too slow. Further URLs are omitted.
 	maxURLBytes      = 500
 	maxTotalURLBytes = 4 << 20
+	// maxCertificateHosts limits the names of a certificate in a report.
+	maxCertificateHosts = 3
 )
 
 var invalidHostCharacters = regexp.MustCompile(`^\W+|[^\w.:-]+`)
@@ -75,6 +78,7 @@ func (g *Gateway) newMember() *watch.Member {
 		},
 
 		ExpiringCertificate: func() *types.GatewayCertificate { return firstExpiring(g.proxy.Certificates(), time.Now()) },
+		Certificates:        func() []types.GatewayCertificate { return listSiteCertificates(g.proxy.Certificates()) },
 
 		Problems:           g.problems.report,
 		Reach:              g.reach.report,
@@ -95,6 +99,20 @@ func firstExpiring(certificates []proxy.CertificateInfo, now time.Time) (first *
 		}
 	}
 	return first
+}
+
+// listSiteCertificates returns the value of types.GatewayReport.Certificates, which is never nil.
+func listSiteCertificates(certificates []proxy.CertificateInfo) []types.GatewayCertificate {
+	// No browser accepts the generated certificate, so its date means nothing.
+	certificates = slices.DeleteFunc(certificates, func(c proxy.CertificateInfo) bool { return c.Source == proxy.SelfSigned })
+	slices.SortStableFunc(certificates, func(a, b proxy.CertificateInfo) int { return a.NotAfter.Compare(b.NotAfter) })
+
+	list := []types.GatewayCertificate{}
+	for _, c := range certificates[:min(len(certificates), types.MaxReportedCertificates)] {
+		hosts := format.List(c.Names, maxCertificateHosts)
+		list = append(list, types.GatewayCertificate{Source: c.Source, Hosts: hosts, ExpiresAt: core.NewTimestamp(c.NotAfter)})
+	}
+	return list
 }
 
 // identify returns the ID of a gateway with the given first listener, and the host at which clients reach it. The ID stays

@@ -9,6 +9,7 @@ import (
 	"stadion/core"
 	"stadion/marathonapi/gateway/proxy"
 	"stadion/marathonapi/routing"
+	"stadion/marathonapi/types"
 )
 
 func TestReportedURLsAreLimited(t *testing.T) {
@@ -71,5 +72,22 @@ func TestOnlyOverdueCertificatesAreReported(t *testing.T) {
 	certificates = append(certificates, certificate("later", 365, 29), certificate("first", 90, 22))
 	if got := firstExpiring(certificates, now); got == nil || got.Source != "first" {
 		t.Errorf("firstExpiring() = %+v, want the certificate first", got)
+	}
+}
+
+func TestSoonestSiteCertificatesAreReported(t *testing.T) {
+	now := time.Now()
+	certificates := []proxy.CertificateInfo{{Source: proxy.SelfSigned, NotAfter: now}}
+	for days := 2 * types.MaxReportedCertificates; days > 0; days-- {
+		certificates = append(certificates, proxy.CertificateInfo{Names: []string{"a", "b", "c", "d"}, NotAfter: now.AddDate(0, 0, days)})
+	}
+
+	got := listSiteCertificates(certificates)
+	want := types.GatewayCertificate{Hosts: "a, b, c and 1 more", ExpiresAt: core.NewTimestamp(now.AddDate(0, 0, 1))}
+	if len(got) != types.MaxReportedCertificates || got[0] != want {
+		t.Errorf("listSiteCertificates() = %+v, want %d that begin with %+v", got, types.MaxReportedCertificates, want)
+	}
+	if listSiteCertificates(nil) == nil {
+		t.Error("listSiteCertificates(nil) = nil, which the leader takes for unknown certificates")
 	}
 }

@@ -94,6 +94,9 @@ func (d *describer) services() *types.GatewayServices {
 
 		OnlyNeededPorts: c.Routing.OnlyNeededPorts,
 	}
+	for _, r := range c.Routing.Reservations {
+		s.Reservations = append(s.Reservations, string(r.Owner)+"="+r.Host)
+	}
 	if c.Proxy.VIPPort != 0 {
 		s.VIPNetwork = c.Proxy.VIPNetwork.String()
 	}

@@ -126,7 +126,7 @@ func BenchmarkPages(b *testing.B) {
 		st.SetConnection(core.Mesos, connected, "", "")
 		s, _ := staticServer(st)
 		for _, path := range []string{"apps", "apps/group-1", "apps?q=app&sort=mem", "apps?q=host:x", "apps/ap-1",
-			"apps/group-1/app-1", "cluster", "diff?a=/&b=/"} {
+			"apps?q=https://shop.example/", "apps/group-1/app-1", "cluster", "diff?a=/&b=/"} {
 			b.Run(fmt.Sprintf("connected=%v/%s", connected, path), func(b *testing.B) {
 				size := 0
 				for b.Loop() {

@@ -12,7 +12,6 @@ import (
 	"stadion/leader/jobrunner"
 	"stadion/leader/machine"
 	"stadion/leader/observed"
-	"stadion/marathonapi/auth"
 	"stadion/marathonapi/checks"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/chronos"
@@ -89,7 +88,7 @@ func dialectHandler(handle func(*dialect.Call) error) func(*Server, *request) er
 				Offers:       s.cfg.Offers,
 				Now:          core.NewTimestamp(s.now()),
 				CanView:      r.mayView,
-				CanViewJob:   func(key core.JobKey) bool { return r.actor.AllowedOnJob(auth.View, key.Path()) },
+				CanViewJob:   r.mayViewJobKey,
 				AgentsNeeded: s.agentsNeeded,
 			},
 			Definitions:   &s.definitions,

@@ -51,6 +51,8 @@ type gatewayReport struct {
 	expiring *types.GatewayCertificate // nil if no certificate expires soon
 	problems []types.GatewayProblem
 
+	certificates []types.GatewayCertificate // nil if they are unknown
+
 	urls     map[core.PathID][]string
 	hasURLs  bool // the gateway has sent its URLs, even if they were dropped
 	urlBytes int
@@ -145,6 +147,7 @@ func (g *gatewayReports) record(snap *state.Snapshot, report *types.GatewayRepor
 	entry.problem = report.Error
 	entry.services = report.Services
 	entry.expiring = report.ExpiringCertificate
+	entry.certificates = report.Certificates
 	entry.problems = report.Problems
 	if report.StartedAt < entry.startedAt {
 		entry.sharedAt = now

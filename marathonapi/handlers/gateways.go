@@ -152,6 +152,13 @@ func readGatewayReport(r *request) (*types.GatewayReport, error) {
 		cert.Source = format.Truncate(cert.Source, maxGatewayFieldRunes)
 	}
 
+	report.Certificates = slices.Clone(report.Certificates[:min(len(report.Certificates), types.MaxReportedCertificates)])
+	for n := range report.Certificates {
+		cert := &report.Certificates[n]
+		cert.Source = format.Truncate(cert.Source, maxGatewayFieldRunes)
+		cert.Hosts = format.Truncate(cert.Hosts, maxGatewayFieldRunes)
+	}
+
 	report.Problems = types.LimitGatewayProblems(report.Problems, types.MaxGatewayProblems)
 	for n, p := range report.Problems {
 		if _, exists := r.snap.Spec(p.App); !exists {

@@ -16,6 +16,7 @@ import (
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/dialect"
 	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/search"
 	"stadion/marathonapi/types"
 )
 
@@ -105,6 +106,11 @@ func withJob(perm auth.Permission, h jobHandler) func(*Server, *request) error {
 	})
 }
 
+// mayViewJobKey reports whether the client may view a job, which need not exist yet.
+func (r *request) mayViewJobKey(key core.JobKey) bool {
+	return r.actor.AllowedOnJob(auth.View, key.Path())
+}
+
 func listJobs(c *dialect.Call) error {
 	page, err := c.Page(dialect.DefaultLimit, dialect.MaxLimit)
 	if err != nil {
@@ -116,7 +122,12 @@ func listJobs(c *dialect.Call) error {
 		return badRequest("The query parameter dialect must be metronome, chronos or workflow.")
 	}
 
-	filter := jobs.Filter{Dialect: d, Search: c.Query("q")}
+	query, err := search.Parse(c.Query("q"), search.Scope{View: c.View, CanView: c.CanView, CanViewJob: c.CanViewJob})
+	if err != nil {
+		return err
+	}
+
+	filter := jobs.Filter{Dialect: d, Search: query}
 	if within := c.Query("within"); within != "" {
 		filter.Within, err = core.ParsePath(within, core.Root)
 		if err != nil {

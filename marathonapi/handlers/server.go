@@ -168,6 +168,7 @@ type Server struct {
 	caches        *render.Cache
 	names         ownership.Index
 	reachCache    reachCache
+	searchCache   searchCache
 	eventHub      *events.Hub
 	agentFeed     *agentfeed.Hub
 	callbacks     callbackSenders

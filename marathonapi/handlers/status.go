@@ -36,9 +36,14 @@ var statusRoutes = []Route{
 
 			cluster := s.reachCluster(r)
 			in.Reach = listCheck{cluster: cluster, cache: &s.reachCache, now: s.now()}
+			query, err := s.parseSearch(r, cluster)
+			if err != nil {
+				return nil, err
+			}
+
 			list, err := in.List(status.Query{
 				Group:        cmp.Or(group, core.Root),
-				Search:       r.QueryParam("q"),
+				Search:       query,
 				Members:      r.hasEmbed("members"),
 				Sort:         r.QueryParam("sort"),
 				Flat:         r.boolParam("flat"),
@@ -292,6 +297,7 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 	}
 	if r.hasEmbed("details") {
 		c.RevertObstacles = s.listRevertObstacles(r)
+		c.Expiries = s.listExpiries(r, reader.Now)
 	}
 
 	storage := s.storageStatus(r.snap)

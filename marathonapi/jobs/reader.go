@@ -5,11 +5,11 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
-	"strings"
 
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/explain"
+	"stadion/marathonapi/search"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )
@@ -37,26 +37,48 @@ func Paginate[T any](list []T, p Page) []T {
 	return list[:min(p.Limit, len(list))]
 }
 
-// Filter selects jobs. Its zero value selects all jobs.
+// Filter selects jobs.
 type Filter struct {
-	Dialect core.Dialect
-	Search  string      // space-separated words that the job's ID or its name in its API must contain
-	Within  core.PathID // the job's ID, or a group that contains the job
+	Dialect core.Dialect // "" for all dialects
+	Search  *search.Query
+	Within  core.PathID // the job's ID, or a group that contains the job; "" for all jobs
 }
 
-// matcher returns a function that reports whether a job passes the filter, and whether the client may view it.
-func (r *Reader) matcher(f Filter) func(core.JobKey) bool {
-	terms := strings.Fields(strings.ToLower(f.Search))
-	return func(key core.JobKey) bool {
-		id := key.ID()
-		isMissing := func(word string) bool {
-			return !strings.Contains(string(id), word) && !strings.Contains(strings.ToLower(key.Name()), word)
-		}
+// passes reports whether a job passes a filter, and whether the client may view it.
+func (r *Reader) passes(f Filter, job *core.Job) bool {
+	hasDialect := f.Dialect == "" || job.Key.Dialect() == f.Dialect
+	isWithin := job.Key.ID().IsWithin(cmp.Or(f.Within, core.Root))
+	if !hasDialect || !isWithin || !r.CanViewJob(job.Key) {
+		return false
+	}
 
-		hasDialect := f.Dialect == "" || key.Dialect() == f.Dialect
-		isWithin := id.IsWithin(cmp.Or(f.Within, core.Root))
-		isSelected := hasDialect && isWithin && !slices.ContainsFunc(terms, isMissing)
-		return isSelected && r.CanViewJob(key)
+	hasStatus := func(s core.Status) bool { return r.hasStatus(job.Key, s) }
+	if len(f.Search.Statuses) > 0 && !slices.ContainsFunc(f.Search.Statuses, hasStatus) {
+		return false
+	}
+
+	_, isMatch := f.Search.MatchJob(job)
+	return isMatch
+}
+
+// hasStatus reports whether a job is in the state that corresponds to the status of an app.
+func (r *Reader) hasStatus(key core.JobKey, status core.Status) bool {
+	e, exists := r.View.Job(key)
+	if !exists {
+		return false
+	}
+
+	switch status {
+	case core.StatusFailing:
+		return LastResult(e) == core.StateFailed
+	case core.StatusSuspended:
+		return e.Paused
+	case core.StatusWaiting:
+		return slices.ContainsFunc(e.Active(), r.View.IsWaiting)
+	case core.StatusRunning:
+		return slices.ContainsFunc(e.Active(), func(run *core.Run) bool { return !r.View.IsWaiting(run) })
+	default:
+		return false
 	}
 }
 
@@ -69,9 +91,9 @@ func (r *Reader) List(f Filter, p Page) types.JobList {
 	}
 
 	var failed, others []*state.JobEntry
-	matches := r.matcher(f)
+	matches := func(job *core.Job) bool { return r.passes(f, job) }
 	for job := range candidates {
-		if !matches(job.Key) {
+		if !matches(job.Job) {
 			continue
 		}
 		if LastResult(job) == core.StateFailed {
@@ -87,7 +109,10 @@ func (r *Reader) List(f Filter, p Page) types.JobList {
 
 	list := types.JobList{Total: len(failed) + len(others), Failed: len(failed), Jobs: []types.JobSummary{}}
 	for _, job := range Paginate(append(failed, others...), p) {
-		list.Jobs = append(list.Jobs, r.Summary(job))
+		summary := r.Summary(job)
+		match, _ := f.Search.MatchJob(job.Job)
+		summary.Match = match.Reason
+		list.Jobs = append(list.Jobs, summary)
 	}
 	list.Pending = r.pendingJobs(matches)
 	return list

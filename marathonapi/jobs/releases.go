@@ -53,9 +53,9 @@ func describePending(job types.JobRelease, exists bool) string {
 }
 
 // pendingJobs returns the first jobs that match and have a pending definition.
-func (r *Reader) pendingJobs(matches func(core.JobKey) bool) (pending []types.JobRelease) {
+func (r *Reader) pendingJobs(matches func(*core.Job) bool) (pending []types.JobRelease) {
 	for release := range r.View.JobReleases() {
-		if release.Pending != nil && len(pending) < types.MaxLimit && matches(release.Key) {
+		if release.Pending != nil && len(pending) < types.MaxLimit && matches(release.Pending.Job) {
 			pending = append(pending, r.ReleaseOf(release.Key))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/explain"
+	"stadion/marathonapi/search"
 	"stadion/marathonapi/types"
 )
 
@@ -18,9 +19,9 @@ const MaxListedProblems = 10
 // Query selects and orders the rows of a list.
 type Query struct {
 	Group  core.PathID
-	Search string // search terms, separated by spaces
-	Sort   string // column name; a leading "-" reverses the order
-	Flat   bool   // list all descendants instead of the children; implied by Search
+	Search *search.Query // may be nil
+	Sort   string        // column name; a leading "-" reverses the order
+	Flat   bool          // list all descendants instead of the children; implied by Search
 	// Dependencies requests the graph of the dependencies within the group.
 	Dependencies bool
 	// Members requests that each subgroup is followed by its apps and pods, if all rows then fit on the first page.
@@ -65,13 +66,9 @@ var sortOrders = map[string]func(a, b *listEntry) int{
 }
 
 // List returns a page of the contents of a group, or of the search results within that group. It returns a BadRequest
-// error for an invalid search or sort column.
+// error for an invalid sort column.
 func (r *Reader) List(q Query) (*types.StatusList, error) {
-	filter, err := parseSearch(q.Search)
-	if err != nil {
-		return nil, err
-	}
-
+	q.Search = cmp.Or(q.Search, &search.Query{})
 	column, reverse := strings.CutPrefix(cmp.Or(q.Sort, "name"), "-")
 	order := sortOrders[column]
 	if order == nil {
@@ -83,19 +80,21 @@ func (r *Reader) List(q Query) (*types.StatusList, error) {
 		Sum:    types.Row{ID: q.Group, Kind: types.KindGroup},
 		Counts: map[core.Status]int{},
 		Rows:   []types.Row{},
+		Notes:  q.Search.Notes,
 	}
 	var found []*listEntry
 	for _, spec := range r.specsBelow(q.Group) {
-		if rank, ok := r.matchRank(filter, spec); ok {
-			e := &listEntry{Row: r.specRow(spec), spec: spec, rank: rank}
+		if match, ok := q.Search.MatchSpec(spec); ok {
+			e := &listEntry{Row: r.specRow(spec), spec: spec, rank: match.Rank}
+			e.Match = match.Reason
 			addRow(&list.Sum, &e.Row)
 			list.Counts[e.Status]++
-			if len(filter.statuses) == 0 || slices.Contains(filter.statuses, e.Status) {
+			if len(q.Search.Statuses) == 0 || slices.Contains(q.Search.Statuses, e.Status) {
 				found = append(found, e)
 			}
 		}
 	}
-	if !q.Flat && strings.TrimSpace(q.Search) == "" {
+	if !q.Flat && q.Search.IsEmpty() {
 		list.Attention = r.attentionRows(found, list.Counts)
 		found = r.children(q.Group, found)
 	}
@@ -120,8 +119,8 @@ func (r *Reader) List(q Query) (*types.StatusList, error) {
 	if q.Dependencies {
 		list.Dependencies = r.dependencyGraph(q.Group)
 	}
-	if list.Sum.Apps == 0 && len(filter.words) > 0 {
-		list.Similar = r.similarIDs(core.PathID(filter.words[0]).Name())
+	if word := q.Search.FirstWord(); list.Sum.Apps == 0 && word != "" {
+		list.Similar = r.similarIDs(core.PathID(word).Name())
 	}
 	return list, nil
 }

@@ -9,6 +9,8 @@ type GatewayServices struct {
 	StrictMode bool     `json:"strictMode,omitempty"`
 	Traefik    bool     `json:"traefik,omitempty"`
 	Domain     string   `json:"domain,omitempty"`
+	// Reservations lists the hosts that are reserved for groups, in the form /team=*.team.example.
+	Reservations []string `json:"reservations,omitempty"`
 
 	// HTTPPort and HTTPSPort are the ports at which clients reach the hosts of the apps, or 0 if they cannot.
 	HTTPPort  int `json:"httpPort,omitempty"`

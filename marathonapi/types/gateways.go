@@ -54,6 +54,8 @@ type GatewayReport struct {
 	Services *GatewayServices `json:"services,omitempty"`
 	// ExpiringCertificate is the first to expire among the certificates for which IsCertificateExpiring holds, or null.
 	ExpiringCertificate *GatewayCertificate `json:"expiringCertificate,omitempty"`
+	// Certificates lists the MaxReportedCertificates that expire first. It is null for a gateway of an earlier version.
+	Certificates []GatewayCertificate `json:"certificates,omitzero"`
 	// Problems lists the problems that need an operator. It has at most MaxGatewayProblems entries.
 	Problems []GatewayProblem `json:"problems,omitempty"`
 	// StartedAt is the start of the gateway's process. It distinguishes processes that use the same ID.

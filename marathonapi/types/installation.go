@@ -70,6 +70,8 @@ type ServerStatus struct {
 	Role       string         `json:"role"`
 	Version    string         `json:"version,omitempty"`
 	LastBackup core.Timestamp `json:"lastBackup,omitzero"` // time of the server's newest scheduled backup
+	// Certificates is nil if the server has not reported them. Clients find them in Cluster.Expiries.
+	Certificates []Expiry `json:"-"`
 }
 
 // MemberStatus describes one etcd member.

@@ -73,6 +73,8 @@ type JobSummary struct {
 	LastMessage string         `json:"lastMessage,omitempty"`
 	core.JobCounters
 	Recent []RunSummary `json:"recent"` // active runs, then finished runs, newest first
+	// Match names the image or secret because of which a search has found the job.
+	Match string `json:"match,omitempty"`
 }
 
 // Key returns the key of the job.

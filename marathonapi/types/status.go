@@ -60,6 +60,8 @@ type Row struct {
 	Usage    *Usage       `json:"usage,omitempty"` // with embed=usage
 	// Requests is zero if no gateway has reported recent requests.
 	Requests RequestSummary `json:"requests,omitzero"`
+	// Match names the route, image or secret because of which a search has found the app or pod.
+	Match string `json:"match,omitempty"`
 	// MainURL is the result of StatusDetail.WebURL. It is set in lists with embed=urls.
 	MainURL string `json:"mainUrl,omitempty"`
 	// Unserved has a sentence for each route, port and DNS name of the definition that nothing serves.
@@ -102,6 +104,8 @@ type StatusList struct {
 	Counts    map[core.Status]int `json:"counts"` // the rows that Sum covers, counted by status
 	Attention []Row               `json:"attention,omitempty"`
 	Similar   []core.PathID       `json:"similar,omitempty"` // suggestions if nothing matches
+	// Notes says in full sentences why the result of a search may be incomplete.
+	Notes []string `json:"notes,omitempty"`
 	// Dependencies is set with embed=dependencies if an app or group within the group has dependencies.
 	Dependencies *DependencyGraph `json:"dependencies,omitempty"`
 }
@@ -418,6 +422,8 @@ type Cluster struct {
 	AgentNames string `json:"agentNames,omitempty"`
 	// RevertObstacles has a line for each app or pod that could not be handed back to the Marathon that stands by after a takeover.
 	RevertObstacles []string `json:"revertObstacles,omitempty"`
+	// Expiries is set with embed=details.
+	Expiries Expiries `json:"expiries,omitzero"`
 }
 
 // Health is the response of GET /v2/health.

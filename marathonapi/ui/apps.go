@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -65,6 +66,8 @@ type listPage struct {
 	Jobs   types.JobList // the first jobs of the group that match the search
 	Graph  *graph        // nil if the group has no dependencies
 
+	SearchError string // the reason why the search is invalid
+
 	FailedJobs        []types.JobSummary // the first jobs of the group whose last run failed; empty during a search
 	HasMoreFailedJobs bool
 }
@@ -77,7 +80,14 @@ func (p *page) serveList(group core.PathID) error {
 		query.Add("embed", "members")
 	}
 	params := []string{"group", string(group), "q", l.Search, "sort", p.Query.Get("sort"), "offset", strconv.Itoa(p.offset())}
-	if err := p.api.Get(p.r.Context(), "/v2/status/apps"+encodeQuery(query, params), &l.StatusList); err != nil {
+	err := p.api.Get(p.r.Context(), "/v2/status/apps"+encodeQuery(query, params), &l.StatusList)
+
+	// The page must remain a list, because only a list follows the search field while the user corrects the search.
+	if rejection, ok := errors.AsType[*core.Error](err); ok && rejection.Kind == core.BadRequest && l.Search != "" {
+		l.SearchError = rejection.Message
+		return p.render("list", cmp.Or(group.Name(), "Apps"), l)
+	}
+	if err != nil {
 		return err
 	}
 
@@ -92,11 +102,14 @@ func (p *page) serveList(group core.PathID) error {
 	return p.render("list", cmp.Or(group.Name(), "Apps"), l)
 }
 
-// redirectToResult redirects a submitted search to its result. If a search term matches exactly one app or job, that
-// is its page. A search with a filter, such as is:failing, always shows a list, so that its URL can be bookmarked.
+// redirectToResult redirects a submitted search to its result. If a search term matches exactly one app or job by its ID, that
+// is its page. A search with a filter, such as is:failing, always shows a list, so that its URL can be bookmarked. So does a
+// match of a route, image or secret, because the list explains it.
 func (p *page) redirectToResult(l *listPage) error {
 	isPlainTerm := l.Search != "" && !strings.Contains(l.Search, ":")
-	isSingleMatch := isPlainTerm && len(l.Rows)+l.Jobs.Total == 1
+	hasReason := slices.ContainsFunc(l.Rows, func(r types.Row) bool { return r.Match != "" }) ||
+		slices.ContainsFunc(l.Jobs.Jobs, func(j types.JobSummary) bool { return j.Match != "" })
+	isSingleMatch := isPlainTerm && !hasReason && len(l.Rows)+l.Jobs.Total == 1
 
 	switch {
 	case !isSingleMatch:

@@ -75,13 +75,9 @@ const maxListedJobs = 50
 // maxFailedJobs is the number of failed jobs that are named above the list of apps.
 const maxFailedJobs = 3
 
-// addJobs adds the first jobs that match the search to a list of apps. It adds none if the search uses a filter. The plain list of
-// the root group gets only the failed jobs, because all jobs have their own page.
+// addJobs adds the first jobs that match the search to a list of apps. The plain list of the root group gets only the failed jobs,
+// because all jobs have their own page.
 func (p *page) addJobs(l *listPage) error {
-	if strings.Contains(l.Search, ":") {
-		return nil
-	}
-
 	var list types.JobList
 	if err := p.get("/v2/jobs", &list, "q", l.Search, "within", string(l.Group), "limit", fmt.Sprint(maxListedJobs)); err != nil {
 		return err

@@ -50,6 +50,10 @@ func (c *invocation) showCluster([]string) error {
 	c.out.printSection(serverTable(health.Servers, c.formatAge))
 	c.out.printSection(memberTable(health.Members))
 	c.out.printSection(gatewayTable(health.Cluster))
+	c.out.printSection(expiryTable(health.Expiries.Items, health.Now))
+	if notes := health.Expiries.Notes; len(notes) > 0 {
+		c.out.printLine("\n%s", strings.Join(notes, "\n"))
+	}
 	if health.AgentNames != "" {
 		c.out.printLine("\n%s", health.AgentNames)
 	}
@@ -97,6 +101,16 @@ func gatewayTable(cluster types.Cluster) *table {
 			state += " for " + format.Duration(time.Duration(g.LagSeconds)*time.Second)
 		}
 		t.addRow(g.ID, state, g.Version)
+	}
+	return t
+}
+
+func expiryTable(items []types.Expiry, now core.Timestamp) *table {
+	const maxHolders = 2
+
+	t := &table{header: "EXPIRES KIND NAME HOLDER FILE"}
+	for _, e := range items {
+		t.addRow(e.DescribeDate()+" ("+e.DescribeRemaining(now)+")", e.Kind, cmp.Or(e.Name, "-"), format.List(e.Holders, maxHolders), e.File)
 	}
 	return t
 }

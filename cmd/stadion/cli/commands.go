@@ -18,12 +18,13 @@ var helpSections = []struct {
 }
 
 var inspectCommands = []command{
-	{use: "list [WORD…]", short: "List apps and pods, once or live", bind: withOptions((*invocation).list),
-		hasOutput: true, complete: completeFilters, suggestFor: []string{"status", "ps", "apps", "ls", "get", "top"},
-		long: `Each WORD filters the list. A plain word matches any part of an ID, and
-team:shop matches a label. You can also filter by status (is:failing), kind
-(is:pod), image (image:web), agent (host:node-07) or user (by:ben). Jobs
-that match the plain words are listed too.
+	{use: "list [WORD…]", short: "List apps, or search by name, URL, image or secret", bind: withOptions((*invocation).list),
+		hasOutput: true, complete: completeFilters, suggestFor: []string{"status", "ps", "apps", "ls", "get", "top", "search", "find"},
+		long: `Each WORD filters the apps, pods and jobs. A plain word matches any part of an
+ID, image, secret name or host name. A URL finds the app that serves it, and its
+agents. team:shop matches a label. You can also filter by status (is:failing),
+kind (is:pod, is:job), image (image:node:18), secret (secret:db-password), agent
+(host:node-07) or user (by:ben). An unknown filter is an error.
 
 With --watch, CPUS and MEMORY show the measured usage and the amount that the
 running instances request. --sort cpus and --sort mem list the largest users
@@ -166,11 +167,13 @@ its ID to "stadion promote" or "stadion rollback".`},
 	}},
 	volumeCommand,
 	autoscaleCommand,
-	{use: "cluster", short: "Check the health of servers, etcd and gateways", run: (*invocation).showCluster, hasOutput: true,
-		needs: manualConnect,
+	{use: "cluster", short: "Check the cluster's health and expiry dates", run: (*invocation).showCluster, hasOutput: true,
+		needs: manualConnect, suggestFor: []string{"certificates", "certs", "expiry"},
 		long: `The command names each problem and its remedy, and exits with code 1 if there is
 one. The servers and the etcd members are shown only with the system permission.
-On a server, "sudo stadion cluster" needs neither a login nor a quorum.`,
+On a server, "sudo stadion cluster" needs neither a login nor a quorum.
+
+It also lists the certificates and API tokens that expire next.`,
 		subcommands: []command{
 			alertsCommand,
 			capacityCommand,

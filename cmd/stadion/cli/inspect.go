@@ -32,14 +32,32 @@ func (c *invocation) appTable(rows []types.Row) *table {
 		t.header = "APP STATUS INSTANCES VERSION CHANGED REQUESTS ERRORS WHY"
 	}
 
+	var matches []string
 	for _, r := range rows {
 		cells := []any{r.ID, r.Status, formatRatio(r.Serving, r.Desired), r.DescribeVersion(), c.formatChanged(r.Changed)}
 		if hasRequests {
 			cells = append(cells, cmp.Or(r.Requests.DescribeRate(), "-"), cmp.Or(r.Requests.DescribeErrors(), "-"))
 		}
 		t.addRow(append(cells, r.Sentence)...)
+		matches = append(matches, r.Match)
 	}
+
+	addMatchColumn(t, matches)
 	return t
+}
+
+// addMatchColumn inserts the reasons why a search has found each row before the last column, unless all of them are empty.
+func addMatchColumn(t *table, matches []string) {
+	if cmp.Or(matches...) == "" {
+		return
+	}
+
+	columns := strings.Fields(t.header)
+	last := len(columns) - 1
+	t.header = strings.Join(slices.Insert(columns, last, "MATCH"), " ")
+	for n, row := range t.rows {
+		t.rows[n] = slices.Insert(row, last, any(cmp.Or(matches[n], "-")))
+	}
 }
 
 type listOptions struct {
@@ -83,17 +101,28 @@ func (c *invocation) listApps(o *listOptions, args []string) error {
 
 	emptyMessage := "There are no apps yet. Deploy an example: stadion init | stadion " + c.servers.commandArgs() + "deploy -"
 	if search != "" {
-		emptyMessage = joinWords("No app matches "+search+".", didYouMean(list.Similar), "List all apps: stadion list")
+		emptyMessage = joinWords("No app or job matches "+search+".", didYouMean(list.Similar), "List all apps: stadion list")
 	}
 
-	for _, problem := range c.cluster.Problems {
-		c.log.printLine("%s", problem)
+	for _, note := range slices.Concat(c.cluster.Problems, list.Notes) {
+		c.log.printLine("%s", note)
+	}
+	if more := list.Total - len(list.Rows); more > 0 {
+		c.log.printLine("%s not shown because of --limit.", format.Count(more, "more app"))
+	}
+
+	jobs, err := c.matchingJobs(search)
+	if err != nil {
+		c.log.printLine("Jobs are missing from this list: %v", err)
 	}
 	if c.output != "" {
+		// Scripts pass this output to commands for apps, so it must not contain jobs.
+		if note := describeOmittedJobs(jobs, search); note != "" {
+			c.suggest("%s", note)
+		}
 		return c.printList(list, c.appTable(list.Rows), "")
 	}
 
-	jobs := c.matchingJobs(search)
 	c.out.printTable(c.appTable(list.Rows))
 	if len(list.Rows) > 0 {
 		c.out.printSection(c.jobTable(jobs.Jobs...))
@@ -108,6 +137,14 @@ func (c *invocation) listApps(o *listOptions, args []string) error {
 	}
 	c.suggestReleaseActions(list.Rows)
 	return nil
+}
+
+// describeOmittedJobs returns the note for an output that has no room for the jobs that match a search, or "" if there are none.
+func describeOmittedJobs(jobs types.JobList, search string) string {
+	if search == "" || jobs.Total == 0 {
+		return ""
+	}
+	return "The search also matches " + format.Count(jobs.Total, "job") + ". List the jobs: stadion job list " + format.ShellQuote(search)
 }
 
 // suggestReleaseActions prints the promote and rollback commands for the first few apps whose latest release has a

@@ -42,23 +42,23 @@ func (c *invocation) printExampleJob(o *initOptions, name string) error {
 	return err
 }
 
-// matchingJobs returns the first page of jobs whose names contain all words of a search, or the failed jobs if the search is
-// empty. The result is only an addition to other output, so it returns an empty list if the request fails.
-func (c *invocation) matchingJobs(search string) (list types.JobList) {
-	if c.api.Get(c.ctx, "/v2/jobs?q="+url.QueryEscape(search), &list) != nil {
-		return types.JobList{}
+// matchingJobs returns the first page of the jobs that match a search, or the failed jobs if the search is empty.
+func (c *invocation) matchingJobs(search string) (list types.JobList, err error) {
+	if err := c.api.Get(c.ctx, "/v2/jobs?q="+url.QueryEscape(search), &list); err != nil {
+		return types.JobList{}, err
 	}
 
 	if search == "" {
 		failed := list.FailedJobs()
-		return types.JobList{Total: len(failed), Jobs: failed}
+		return types.JobList{Total: len(failed), Jobs: failed}, nil
 	}
-	return list
+	return list, nil
 }
 
 // similarJobs returns the names of the first jobs that have the same last segment as an ID.
 func (c *invocation) similarJobs(id core.PathID) (names []string) {
-	for _, job := range c.matchingJobs(id.Name()).Jobs {
+	list, _ := c.matchingJobs(id.Name()) // The names only improve the message of another error.
+	for _, job := range list.Jobs {
 		if job.Key().ID().Name() == id.Name() {
 			names = append(names, job.ID)
 		}

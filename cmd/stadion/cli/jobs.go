@@ -70,6 +70,7 @@ var runSymbols = map[core.RunState]string{core.StateSucceeded: "■", core.State
 
 func (c *invocation) jobTable(summaries ...types.JobSummary) *table {
 	t := &table{header: "JOB LAST RUNS NEXT SCHEDULE WHY"}
+	var matches []string
 	for _, j := range summaries {
 		runs := ""
 		for _, run := range firstN(j.Recent, maxBarWidth) {
@@ -94,7 +95,10 @@ func (c *invocation) jobTable(summaries ...types.JobSummary) *table {
 		}
 
 		t.addRow(j.ID, runStatus(j.LastResult), runs, next, schedule, reason)
+		matches = append(matches, j.Match)
 	}
+
+	addMatchColumn(t, matches)
 	return t
 }
 

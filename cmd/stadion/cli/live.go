@@ -123,6 +123,19 @@ func (c *invocation) printTop(o *listOptions, out *stream, search []string, rows
 		out.printLine("%s", note)
 	}
 
+	for _, note := range list.Notes {
+		out.printLine("%s", note)
+	}
+	if words := strings.Join(search, " "); words != "" {
+		jobs, err := c.matchingJobs(words)
+		if err != nil {
+			return err
+		}
+		if note := describeOmittedJobs(jobs, words); note != "" {
+			out.printLine("%s", note)
+		}
+	}
+
 	t := &table{header: "APP STATUS INSTANCES CPUS MEMORY REQUESTS ERRORS WHY"}
 	for _, r := range list.Rows {
 		cpus, mem := formatUsage(r.Usage)

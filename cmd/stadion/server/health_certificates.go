@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"stadion/core"
 	"stadion/marathonapi/types"
 )
 
@@ -22,15 +23,41 @@ func checkCertificateFiles(files []string, now time.Time) (problems []string) {
 	return problems
 }
 
-// checkExpiry returns a problem if the certificate in a PEM file is not valid now or expires soon, and otherwise "". In a file
-// that holds only CAs, the CA that is valid longest counts, because an old CA is often kept beside its successor.
+// listCertificates returns the dates of the certificates in the files. The result is never nil.
+func listCertificates(files []string) []types.Expiry {
+	list := []types.Expiry{}
+	for _, file := range slices.Compact(slices.Sorted(slices.Values(files))) {
+		cert := readRelevantCertificate(file)
+		if cert == nil {
+			continue
+		}
+
+		kind := types.ExpiryCluster
+		if cert.IsCA {
+			kind = types.ExpiryCA
+		}
+		list = append(list, types.Expiry{Kind: kind, Name: cert.Subject.CommonName, File: file, ExpiresAt: core.NewTimestamp(cert.NotAfter)})
+	}
+	return list
+}
+
+// checkExpiry returns a problem if the certificate in a PEM file is not valid now or expires soon, and otherwise "".
 func checkExpiry(file string, now time.Time) string {
-	data, err := os.ReadFile(file)
-	if err != nil {
+	cert := readRelevantCertificate(file)
+	if cert == nil {
 		return ""
 	}
+	return certificateProblem(cert, file, now)
+}
 
-	var relevant *x509.Certificate
+// readRelevantCertificate returns the first certificate in a PEM file, or nil if there is none. In a file that holds only CAs,
+// it returns the CA that is valid longest, because an old CA is often kept beside its successor.
+func readRelevantCertificate(file string) (relevant *x509.Certificate) {
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return nil
+	}
+
 	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
@@ -41,11 +68,7 @@ func checkExpiry(file string, now time.Time) string {
 			relevant = cert
 		}
 	}
-
-	if relevant == nil {
-		return ""
-	}
-	return certificateProblem(relevant, file, now)
+	return relevant
 }
 
 // certificateProblem returns the problem and its remedy if a certificate is not valid now or expires soon, and otherwise "".

@@ -214,6 +214,7 @@ func (o observations) diagnoseServers(out *types.Installation) {
 		if s.report != nil {
 			status.Version = s.report.Version
 			status.LastBackup = s.report.LastBackup
+			status.Certificates = s.report.Certificates
 		}
 		if s.report != nil && s.err == nil {
 			for _, alert := range slices.Sorted(maps.Keys(s.report.Problems)) {

@@ -46,6 +46,8 @@ type serverReport struct {
 	Secrets     secretsReport     `json:"secrets,omitzero"`
 	LastBackup  core.Timestamp    `json:"lastBackup,omitzero"`
 	Reach       *reachability     `json:"reach,omitempty"`
+	// Certificates is null in the report of an earlier version.
+	Certificates []types.Expiry `json:"certificates"`
 	// Key is a random secret of the process. It lets a reader of etcd request the cluster's status; see serveLocalChecks.
 	Key      string                    `json:"key"`
 	Problems map[core.AlertName]string `json:"problems,omitempty"`
@@ -145,6 +147,8 @@ func (h *healthCheck) ownReport(now time.Time) serverReport {
 		Reach:       h.reach.Load(),
 		Users:       digestOf(h.credentials() + significantLines(h.opts.Access.CredentialsFile)),
 		Permissions: digestOf(significantLines(h.opts.Access.PermissionsFile)),
+
+		Certificates: listCertificates(h.opts.Certificates),
 	}
 
 	newest, problem := h.backups.status(now)

@@ -184,7 +184,7 @@ func newSelfSignedCertificate() (*certificate, error) {
 
 	leaf, err := x509.ParseCertificate(der)
 	pair := &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key, Leaf: leaf}
-	return &certificate{source: "self-signed", Certificate: pair}, err
+	return &certificate{source: SelfSigned, Certificate: pair}, err
 }
 
 // setLabelFiles sets the certificate files referenced by app labels, and reloads the store if they have changed.
@@ -383,9 +383,12 @@ func (s *certificateSet) choose(routes *snapshot, f *frontend, name string) *cer
 	return cmp.Or(s.byLabel[file], s.byName[name], s.byName["*."+parent], s.defaults[0])
 }
 
+// SelfSigned is the source of the certificate that the proxy generates if it has no default certificate.
+const SelfSigned = "self-signed"
+
 // CertificateInfo describes a certificate that the proxy serves.
 type CertificateInfo struct {
-	Source    string // the file, "HAPROXY_SSL_CERT" or "self-signed"
+	Source    string // the file, "HAPROXY_SSL_CERT" or SelfSigned
 	Names     []string
 	NotBefore time.Time
 	NotAfter  time.Time

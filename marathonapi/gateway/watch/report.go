@@ -36,8 +36,9 @@ type Member struct {
 	IsPod       bool // see types.GatewayReport
 	// Services returns the routes and names that the gateway provides, or nil if they are not known yet.
 	Services func() *types.GatewayServices
-	// ExpiringCertificate returns the field of that name in types.GatewayReport.
+	// ExpiringCertificate and Certificates return the fields of those names in types.GatewayReport.
 	ExpiringCertificate func() *types.GatewayCertificate
+	Certificates        func() []types.GatewayCertificate
 	// Describe returns the URLs and the recent traffic of the apps. The URLs may be nil if they have not changed since the
 	// last call, unless needsURLs is set. Describe is never called concurrently.
 	Describe func(needsURLs bool) (map[core.PathID][]string, map[core.PathID][]types.VersionTraffic)
@@ -222,6 +223,7 @@ func (r *reporter) build() types.GatewayReport {
 		Problems:  member.Problems(),
 
 		ExpiringCertificate: member.ExpiringCertificate(),
+		Certificates:        member.Certificates(),
 	}
 
 	// The list is read after the status, so that it covers every instance that the report acknowledges.

@@ -12,6 +12,7 @@ func asMember(w *Watcher) {
 	w.config.Member = &Member{ID: "edge:80", Draining: func() []core.InstanceID { return nil },
 		Problems:            func() []types.GatewayProblem { return nil },
 		ExpiringCertificate: func() *types.GatewayCertificate { return nil },
+		Certificates:        func() []types.GatewayCertificate { return nil },
 		Services:            func() *types.GatewayServices { return nil },
 		TakeResponses:       func(map[core.PathID]bool) map[core.PathID][]core.InstanceResponses { return nil },
 		Reach:               func() types.GatewayReach { return types.GatewayReach{} },
