@@ -6,10 +6,6 @@ import (
 	"context"
 	"io"
 	"regexp"
-	"slices"
-	"strings"
-
-	"stadion/marathonapi/types"
 )
 
 const (
@@ -28,35 +24,14 @@ var mesosLinePattern = regexp.MustCompile(`^(?:I\d+ [\d:.]+ +\d+ ` +
 // LogExcerpt returns the lines of a task's log that are most likely to explain a failure: the end of each stream and the last
 // exceptions, with shortened stack traces. If a transfer fails, it returns the text that it has read together with the error.
 func (c *Client) LogExcerpt(ctx context.Context, task TaskRef) (excerpt string, err error) {
-	streams, err := c.LogStreams(ctx, task, examinedLines)
-	for _, s := range streams {
-		excerpt += summarizeLog(s.Text)
-	}
-	return excerpt, err
-}
-
-// LogStream is the end of one stream of a task's log.
-type LogStream struct {
-	Name string // stdout or stderr; empty for a combined log
-	Text string
-}
-
-// LogStreams returns the last lines of each stream that has any, without the informational lines of Mesos. If a transfer fails,
-// it returns the text that it has read together with the error.
-func (c *Client) LogStreams(ctx context.Context, task TaskRef, tail int) (streams []LogStream, err error) {
 	for _, name := range []string{"stdout", "stderr"} {
-		text, isCombined, err := c.readStream(ctx, task, LogOptions{Stream: name, Tail: tail})
-		if isCombined {
-			name = ""
-		}
-		if text != "" {
-			streams = append(streams, LogStream{name, text})
-		}
+		text, isCombined, err := c.readStream(ctx, task, LogOptions{Stream: name, Tail: examinedLines})
+		excerpt += summarizeLog(text)
 		if err != nil || isCombined {
-			return streams, err
+			return excerpt, err
 		}
 	}
-	return streams, nil
+	return excerpt, nil
 }
 
 func (c *Client) readStream(ctx context.Context, task TaskRef, o LogOptions) (text string, isCombined bool, err error) {
@@ -66,13 +41,8 @@ func (c *Client) readStream(ctx context.Context, task TaskRef, o LogOptions) (te
 	}
 	defer log.Close()
 
-	if body, ok := log.(trailerBody); ok {
-		isCombined = body.res.Header.Get(types.HeaderCombinedLog) != ""
-	}
-
-	data, err := io.ReadAll(io.LimitReader(log, maxExcerptBytes))
-	lines := slices.DeleteFunc(slices.Collect(strings.Lines(string(data))), mesosLinePattern.MatchString)
-	return strings.Join(lines, ""), isCombined, err
+	data, err := io.ReadAll(WithoutMesosLines(io.LimitReader(log, maxExcerptBytes)))
+	return string(data), IsCombinedLog(log), err
 }
 
 // partialHeaderPattern matches an incomplete header of a line that Mesos may have logged.
@@ -86,6 +56,21 @@ type mesosLineFilter struct {
 	log        *bufio.Reader
 	isMidLine  bool // the last read has ended within a line
 	isOmitting bool // the current line belongs to Mesos
+	isInTree   bool // the current line is part of a process tree, which is not yet closed
+}
+
+// isMesosLine reports whether the line that begins with the given bytes belongs to Mesos. When the executor stops a command, its
+// message continues with the command's process trees, between a line "[ " and a line "]".
+func (f *mesosLineFilter) isMesosLine(start []byte) bool {
+	switch {
+	case f.isInTree:
+		f.isInTree = start[0] != ']'
+	case f.isOmitting && bytes.HasPrefix(start, []byte("[ \n")):
+		f.isInTree = true
+	default:
+		return mesosLinePattern.Match(start)
+	}
+	return true
 }
 
 func (f *mesosLineFilter) Read(data []byte) (n int, err error) {
@@ -96,7 +81,7 @@ func (f *mesosLineFilter) Read(data []byte) (n int, err error) {
 		}
 
 		if !f.isMidLine {
-			f.isOmitting = mesosLinePattern.Match(line)
+			f.isOmitting = f.isMesosLine(line)
 		}
 		if !f.isOmitting {
 			copied := copy(data[n:], line)
@@ -121,7 +106,10 @@ func (f *mesosLineFilter) peekLine() ([]byte, error) {
 		if end := bytes.IndexByte(line, '\n'); end >= 0 {
 			return line[:end+1], nil
 		}
-		if err != nil || f.isMidLine || !partialHeaderPattern.Match(line) {
+
+		mayOpenTree := f.isOmitting && bytes.HasPrefix([]byte("[ "), line)
+		isUndecided := mayOpenTree || partialHeaderPattern.Match(line)
+		if err != nil || f.isMidLine || !isUndecided {
 			return line, err
 		}
 	}

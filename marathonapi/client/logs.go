@@ -34,6 +34,8 @@ type LogOptions struct {
 	Tail   int            // number of trailing lines per stream; 0 for all, negative for none (use with Follow)
 	Since  core.Timestamp // omits earlier lines unless it is zero; only Kubernetes supports it
 	Follow bool           // keep reading until the task terminates
+	// Timestamps puts the time in RFC 3339 and a space before each line of a combined log. Other logs are unchanged.
+	Timestamps bool
 }
 
 // Logs opens a task's log. The caller must close the result. A read returns an error if the transfer is interrupted,
@@ -49,7 +51,16 @@ func (c *Client) Logs(ctx context.Context, task TaskRef, o LogOptions) (io.ReadC
 	if o.Since != 0 {
 		q.Set("since", o.Since.String())
 	}
+	if o.Timestamps {
+		q.Set("timestamps", "true")
+	}
 	return c.openBody(ctx, task.path("logs", q))
+}
+
+// IsCombinedLog reports whether a result of Logs contains both streams, whichever stream was selected.
+func IsCombinedLog(log io.ReadCloser) bool {
+	body, ok := log.(trailerBody)
+	return ok && body.res.Header.Get(types.HeaderCombinedLog) != ""
 }
 
 // Files lists a directory in a task's sandbox. An empty dir lists the root of the sandbox.

@@ -28,7 +28,7 @@ var logStreams = map[string][]string{"": {"stdout", "stderr"}, "stdout": {"stdou
 
 // taskLog handles GET /v2/tasks/{id}/logs. A task that is still launching has an empty log.
 func (s *Server) taskLog(ctx context.Context, r *request, box sandbox) (err error) {
-	opts := inspect.LogOptions{Streams: logStreams[r.QueryParam("stream")]}
+	opts := inspect.LogOptions{Streams: logStreams[r.QueryParam("stream")], Timestamps: r.boolParam("timestamps")}
 	if opts.Streams == nil {
 		return badRequest("The query parameter stream must be stdout or stderr. Omit it to get both.")
 	}

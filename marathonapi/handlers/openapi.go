@@ -96,7 +96,7 @@ func openAPIPath(r Route) (string, []object) {
 
 func querySchema(name string) object {
 	switch {
-	case boolParams[name], slices.Contains([]string{"all", "flat", "follow", "tty", "stopCurrentJobRuns"}, name):
+	case boolParams[name], slices.Contains([]string{"all", "flat", "follow", "timestamps", "tty", "stopCurrentJobRuns"}, name):
 		return object{"type": "boolean"}
 	case slices.Contains([]string{paramCanary, "offset", "limit", "tail", "rows", "columns"}, name):
 		return object{"type": "integer", "minimum": 0}

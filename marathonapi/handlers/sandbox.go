@@ -23,7 +23,7 @@ const maxTaskStreams = 512
 
 var sandboxRoutes = []Route{
 	{
-		Method: "GET", Pattern: "/v2/tasks/{task}/logs", Query: []string{"container", "stream", "tail", "since", "follow"},
+		Method: "GET", Pattern: "/v2/tasks/{task}/logs", Query: []string{"container", "stream", "tail", "since", "timestamps", "follow"},
 		IsExtension: true, Summary: "get a task's log as plain text (extension)", Needs: needAny,
 		handle: withSandbox(auth.View, (*Server).taskLog),
 	},

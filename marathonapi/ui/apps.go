@@ -73,6 +73,10 @@ type listPage struct {
 }
 
 func (p *page) serveList(group core.PathID) error {
+	if p.Query.Get("tab") == "logs" {
+		return p.serveGroupLog(group)
+	}
+
 	l := &listPage{Group: group, Search: strings.TrimSpace(p.Query.Get("q"))}
 	query := url.Values{"embed": {"usage", "urls"}}
 	if l.Search == "" {
@@ -183,7 +187,7 @@ type appPage struct {
 	Settings  []settingsSection
 	Labels    []types.Fact
 	JSON      string
-	Logs      *appLogs
+	Logs      *mergedLog
 
 	FailedLog     *logExcerpt // the log of FailedTask, or of RolledBackTask if the page has no diagnosis; nil if there is no such task
 	UsagePanel    *usagePanel
@@ -269,7 +273,7 @@ func (p *page) serveApp(d types.StatusDetail) (err error) {
 
 	switch a.Tab {
 	case "logs":
-		a.Logs, err = p.appLogs(d.ID)
+		a.Logs, err = p.loadMergedLog(d.ID, false)
 	case "configuration", "json", "history":
 		a.Settings = p.settings(d.Definition)
 		a.JSON = indentJSON(d.Definition)

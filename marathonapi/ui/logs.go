@@ -6,7 +6,6 @@ import (
 	"hash/crc32"
 	"html/template"
 	"io"
-	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 
 	"stadion/core/format"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/logs"
 )
 
 // Limits for showing a log on a page.
@@ -32,28 +32,8 @@ const (
 type logExcerpt struct {
 	Task    string
 	Lines   []logLine
-	Stream  string      // empty if the lines can be from both streams
-	Match   logPosition // of the last match of a search
-	Cut     bool        // earlier lines may exist
-	Problem string      // why the log could not be read
-}
-
-// logPosition identifies a line on the page of a log.
-type logPosition struct {
-	Lines int // the number of lines that the page must show
-	ID    string
-}
-
-// URL returns the page of the whole log. After a search, the page opens at the last match.
-func (e *logExcerpt) URL() string {
-	query := url.Values{}
-	if e.Stream != "" {
-		query.Set("stream", e.Stream)
-	}
-	if e.Match.Lines > defaultLogLines {
-		query.Set("lines", strconv.Itoa(e.Match.Lines))
-	}
-	return (&url.URL{Path: "/ui/instances/" + e.Task + "/log", RawQuery: query.Encode(), Fragment: e.Match.ID}).String()
+	Cut     bool   // earlier lines may exist
+	Problem string // why the log could not be read
 }
 
 // logLine is a log line. Its line number is unknown, so its ID is a hash of its text.
@@ -74,7 +54,7 @@ func (p *page) readLog(task client.TaskRef, stream string, lines int, search str
 	text, err := p.downloadLog(ctx, task, o)
 
 	e := newLogExcerpt(string(text), lines, search)
-	e.Task, e.Stream, e.Problem = task.ID, stream, describeLogError(err)
+	e.Task, e.Problem = task.ID, describeLogError(err)
 	return e
 }
 
@@ -108,31 +88,20 @@ func (p *page) readExcerpt(task client.TaskRef) *logExcerpt {
 
 // newLogExcerpt returns the last lines of a text, or about that many lines around the last matches of a search.
 func newLogExcerpt(text string, limit int, search string) *logExcerpt {
-	var lines []string
-	for line := range strings.Lines(strings.ToValidUTF8(text, "�")) {
-		lines = append(lines, strings.TrimRight(line, "\r\n"))
-	}
-
+	lines := splitLines(text)
 	e := &logExcerpt{}
-	isMatch := func(line string) bool {
-		return search != "" && strings.Contains(strings.ToLower(line), strings.ToLower(search))
-	}
+	isMatch := (&logs.Query{Search: search}).Matches
 	if search == "" {
 		e.Cut = len(lines) >= limit
 		lines = lines[max(0, len(lines)-limit):]
 	} else {
-		e.Match = findLastMatch(lines, isMatch)
 		lines, e.Cut = selectMatches(lines, limit, isMatch)
 	}
 
 	budget := max(limit, len(lines))*bytesPerLine + maxLineLength
 	ids := lineIDs(lines)
 	for n, l := range slices.Backward(lines) {
-		// Progress bars overwrite themselves with carriage returns, so keep only the final state.
-		html := colorize(format.Truncate(l[strings.LastIndexByte(l, '\r')+1:], maxLineLength))
-		if isMatch(l) {
-			html = "<mark>" + html + "</mark>"
-		}
+		html := renderLogLine(l, search)
 		e.Lines = append(e.Lines, logLine{ids[n], html})
 
 		if budget -= len(html); budget < 0 {
@@ -143,6 +112,24 @@ func newLogExcerpt(text string, limit int, search string) *logExcerpt {
 
 	slices.Reverse(e.Lines)
 	return e
+}
+
+// splitLines returns the lines of a text in valid UTF-8, without their line breaks.
+func splitLines(text string) (lines []string) {
+	for line := range strings.Lines(strings.ToValidUTF8(text, "�")) {
+		lines = append(lines, strings.TrimRight(line, "\r\n"))
+	}
+	return lines
+}
+
+// renderLogLine converts a line to HTML, and highlights it if it contains the search string.
+func renderLogLine(line, search string) template.HTML {
+	// Progress bars overwrite themselves with carriage returns, so keep only the final state.
+	html := colorize(format.Truncate(line[strings.LastIndexByte(line, '\r')+1:], maxLineLength))
+	if (&logs.Query{Search: search}).Matches(line) {
+		return "<mark>" + html + "</mark>"
+	}
+	return html
 }
 
 // lineIDs returns the ID of each line. Equal lines have the same hash, so they are numbered.
@@ -156,18 +143,6 @@ func lineIDs(lines []string) (ids []string) {
 		ids = append(ids, id)
 	}
 	return ids
-}
-
-// findLastMatch returns the position of the last match, or the zero value. It leaves room for the log to grow.
-func findLastMatch(lines []string, isMatch func(string) bool) logPosition {
-	for n, line := range slices.Backward(lines) {
-		if isMatch(line) {
-			shown := min(max(defaultLogLines, 2*(len(lines)-n)), maxLogLines)
-			ids := lineIDs(lines[min(n, max(0, len(lines)-shown)) : n+1])
-			return logPosition{shown, ids[len(ids)-1]}
-		}
-	}
-	return logPosition{}
 }
 
 // selectMatches returns the last matches with the lines around them, and reports whether the limit has excluded a match. The context

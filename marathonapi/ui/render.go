@@ -191,19 +191,16 @@ type pager struct {
 }
 
 // Pager returns the pagination footer of a list, or nil if all rows fit on one page.
-func (p *page) Pager(total int) *pager { return p.pagerWithSize(total, types.DefaultLimit) }
-
-// pagerWithSize is like Pager for a list with size items per page.
-func (p *page) pagerWithSize(total, size int) *pager {
+func (p *page) Pager(total int) *pager {
 	from := min(p.offset(), total)
-	to := min(from+size, total)
+	to := min(from+types.DefaultLimit, total)
 	if to-from == total {
 		return nil
 	}
 
 	out := &pager{Text: fmt.Sprintf("%d to %d of %s", min(from+1, to), to, format.Number(float64(total)))}
 	if from > 0 {
-		out.Previous = p.URLWith("offset", strconv.Itoa(max(0, from-size)))
+		out.Previous = p.URLWith("offset", strconv.Itoa(max(0, from-types.DefaultLimit)))
 	}
 	if to < total {
 		out.Next = p.URLWith("offset", strconv.Itoa(to))

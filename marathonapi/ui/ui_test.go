@@ -9,6 +9,9 @@ import (
 
 	"github.com/tidwall/gjson"
 	"pgregory.net/rapid"
+
+	"stadion/marathonapi/client"
+	"stadion/marathonapi/logs"
 )
 
 // A status bar has one cell per item if they fit and never exceeds its width. Even a single failing item gets a cell
@@ -53,7 +56,6 @@ func TestMatchHasContextAndLink(t *testing.T) {
 	const trace = "1\n2\n3\n4\nTraceback\n a\n b\n c\n d\nKeyError\n5\n6\n7\n"
 	const shown = "2,3,4,<mark>Traceback</mark>, a, b, c, d,KeyError,5,6,"
 	e := newLogExcerpt(trace+trace, 20, "traceback")
-	e.Task, e.Stream = "t", "stderr"
 
 	got := ""
 	for _, l := range e.Lines {
@@ -63,9 +65,11 @@ func TestMatchHasContextAndLink(t *testing.T) {
 		t.Errorf("the search shows %s, want %s", got, want)
 	}
 
-	page := newLogExcerpt(trace+trace, defaultLogLines, "")
-	if want := "/ui/instances/t/log?stream=stderr#" + page.Lines[17].ID; e.URL() != want {
-		t.Errorf("URL() = %s, want %s", e.URL(), want)
+	page := newLogExcerpt(trace, defaultLogLines, "")
+	source := &logs.Source{Task: client.TaskRef{ID: "t"}}
+	match := mergedEntry{Entry: &logs.Entry{Source: source, Stream: "stderr", Lines: []string{"Traceback\n", " a\n"}}}
+	if want := "/ui/instances/t/log?lines=10000&stream=stderr#" + page.Lines[4].ID; match.URL(true) != want {
+		t.Errorf("URL() = %s, want %s", match.URL(true), want)
 	}
 }
 

@@ -84,6 +84,9 @@ type Agent struct {
 // AllLines is the value of Tail that selects the whole log.
 const AllLines = -1
 
+// MaxTailBytes is the number of bytes at the end of a stream in which Mesos's driver looks for the last lines.
+const MaxTailBytes = 4 << 20
+
 // LogOptions selects a part of a log.
 type LogOptions struct {
 	Streams []string // stdout, stderr or both
@@ -91,6 +94,8 @@ type LogOptions struct {
 	// Since, unless it is zero, omits the lines that were written earlier. An engine that does not know the times of the
 	// lines returns an error of the kind core.BadRequest.
 	Since core.Timestamp
+	// Timestamps makes an engine that knows the times of the lines put each time and a space before its line.
+	Timestamps bool
 	// Follow, if set, reports whether the task may still produce output. The log is streamed until Follow returns
 	// false.
 	Follow func() bool

@@ -102,7 +102,7 @@ func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, 
 		return err
 	}
 
-	options := &corev1.PodLogOptions{Container: c.Name, Follow: o.Follow != nil}
+	options := &corev1.PodLogOptions{Container: c.Name, Follow: o.Follow != nil, Timestamps: o.Timestamps}
 	if o.Tail != inspect.AllLines {
 		options.TailLines = new(int64(o.Tail))
 	}

@@ -18,7 +18,6 @@ import (
 
 const (
 	maxReadBytes = 64 << 10               // maximum number of bytes that an agent returns per read
-	maxTailBytes = 4 << 20                // bytes at the end of a log that are searched for its last lines
 	pollInterval = 250 * time.Millisecond // interval for polling a log; agents do not report file growth
 )
 
@@ -122,7 +121,7 @@ func (s sandbox) tailOffset(ctx context.Context, file string, lines int) (int64,
 		return size, nil
 	}
 
-	first := max(0, size-maxTailBytes)
+	first := max(0, size-inspect.MaxTailBytes)
 	// Skip the file's last byte, because a newline at the very end does not start another line.
 	for end := size - 1; end > first; end -= maxReadBytes {
 		begin := max(first, end-maxReadBytes)

@@ -43,9 +43,13 @@ and 2 or higher if the comparison fails:
 		complete: completeAppsAndJobs},
 	{use: "logs ID [RUN]", short: "Print the logs of an app, pod, group, task or job", bind: withOptions((*invocation).logs),
 		complete: completeAppsAndJobs, suggestFor: []string{"task logs", "job logs"},
-		long: `For an app, this prints the logs of up to 10 instances, least healthy first.
-With -f, it waits for the first instance and also follows those that start
-later. Use --ended to read the logs of a task that has terminated.
+		long: `For an app or a group, this merges the lines of up to 50 tasks by time. With -f,
+it waits for the first instance and also follows those that start later. Notes
+on stderr say which lines are omitted or cannot be ordered.
+
+--grep, --since and --until examine the last 4 MiB of each stream, and include
+terminated tasks. With --tail all, they examine whole logs. Use --ended to read
+only the task that failed or terminated last.
 
 For a job, this prints the logs of RUN. The default is the latest run. For a
 group, it prints the logs of its apps and pods and the latest run of each job.`},

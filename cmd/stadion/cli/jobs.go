@@ -11,6 +11,7 @@ import (
 	"stadion/core/format"
 	"stadion/marathonapi/editable"
 	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/logs"
 	"stadion/marathonapi/types"
 )
 
@@ -327,17 +328,21 @@ func (c *invocation) jobLogs(o *logOptions, key core.JobKey, runID string) error
 		return err
 	}
 
-	tasks := firstN(append(stepTasks(run), lastAttempt(run.Tasks)...), maxLogs)
+	tasks := append(stepTasks(run), lastAttempt(run.Tasks)...)
 	if len(tasks) == 0 {
 		return exitErrorf(exitFailed, "Run %s has no tasks.", run.ID).withHint("Find out why: stadion why %s", d.ID)
 	}
 
-	for _, a := range tasks {
+	if len(tasks) > maxLogs {
+		c.suggest("Using %d of %d tasks. List all tasks: stadion show %s %s", maxLogs, len(tasks), d.ID, run.ID)
+	}
+
+	for _, a := range firstN(tasks, maxLogs) {
 		if len(tasks) > 1 {
 			fmt.Fprintf(c.log, "==> %s\n", a.TaskID)
 		}
 		r := &logReader{invocation: c, logOptions: o}
-		err = cmp.Or(r.copyLog(types.InstanceStatus{Tasks: []core.TaskID{a.TaskID}}, o.tail, false), err)
+		err = cmp.Or(r.printTask(logs.NewRunSource(a)), err)
 	}
 	return err
 }

@@ -2,17 +2,14 @@ package cli
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -22,13 +19,13 @@ import (
 	"stadion/core/format"
 	"stadion/core/redact"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/logs"
 	"stadion/marathonapi/types"
 )
 
 const (
-	maxLogs           = 10       // the maximum number of logs to read at once
-	maxLineBytes      = 16 << 20 // longer lines are split to limit memory use
-	logExcerptWidth   = 2000     // characters per line
+	maxLogs           = 10   // the maximum number of logs of a run to print
+	logExcerptWidth   = 2000 // characters per line
 	logExcerptTimeout = 5 * time.Second
 )
 
@@ -79,15 +76,13 @@ func (c *invocation) quoteLog(task core.TaskID) (lines []string) {
 	return lines
 }
 
-// logReader interleaves the logs of several tasks line by line.
+// logReader prints the logs of one or several tasks.
 type logReader struct {
 	*invocation
 	*logOptions
-	isGroup  bool // the tasks belong to several apps, pods and jobs
-	isOneOff bool // the task runs the command of "run --from"
-	mu       sync.Mutex
-	// isPromoted holds the instances that were not canaries in the latest list. A followed log can outlast a promotion.
-	isPromoted map[core.InstanceID]bool
+	isGroup     bool // the tasks belong to several apps, pods and jobs
+	isOneOff    bool // the task runs the command of "run --from"
+	hasPrefixes bool // each line is preceded by the name of its task
 }
 
 // tailLength is the value of --tail, in the form of client.LogOptions.Tail. Users write it as for Docker and kubectl, where 0 means
@@ -132,39 +127,27 @@ type logOptions struct {
 	followLogs bool
 	tail       tailLength
 	stream     string
-	since      string
-	sinceTime  core.Timestamp // the time that since names, on the server's clock
+	search     string
+
+	since, until         string
+	sinceTime, untilTime core.Timestamp // the times that since and until name, on the server's clock
 }
 
 func (o *logOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVarP(&o.followLogs, "follow", "f", false, "Keep printing new log lines")
 	o.tail = defaultTail
 	f.VarP(&o.tail, "tail", "n", "Print the last `N` lines of each stream, or the whole log with --tail all")
-	f.StringVar(&o.since, "since", "", "Print the lines since a `TIME`, such as 10m or 2026-01-31T12:00:00Z (only on Kubernetes)")
+	f.StringVar(&o.search, "grep", "", "Print the lines that contain `TEXT` in any case, with their stack traces")
+	f.StringVar(&o.since, "since", "", "Print the lines since a `TIME`, such as 10m, 2d or 2026-01-31T12:00:00Z")
+	f.StringVar(&o.until, "until", "", "Print the lines until a `TIME`")
 	f.StringVar(&o.stream, "stream", "", "Print only this `STREAM`, including the lines of Mesos: stdout or stderr")
 	o.sandboxOptions.addFlags(f)
 }
 
-// parseSince returns the time that a value of --since names. The value is a timestamp, or a duration that ends now.
-func parseSince(value string, now core.Timestamp) (core.Timestamp, error) {
-	if age, err := time.ParseDuration(value); err == nil && age > 0 {
-		return core.NewTimestamp(now.Time().Add(-age)), nil
-	}
-	if t, err := time.Parse(time.RFC3339, value); err == nil {
-		return core.NewTimestamp(t), nil
-	}
-	return 0, exitErrorf(exitUsage, "--since must be a duration such as 90s, 10m or 24h, or a time such as 2026-01-31T12:00:00Z.")
-}
-
 // logs prints or follows the logs of an app, pod, group, task or job.
-func (c *invocation) logs(o *logOptions, args []string) (err error) {
-	if o.since != "" {
-		if o.sinceTime, err = parseSince(o.since, c.now()); err != nil {
-			return err
-		}
-		if !c.command.Flags().Changed("tail") {
-			o.tail = allLines
-		}
+func (c *invocation) logs(o *logOptions, args []string) error {
+	if err := o.parsePeriod(c.now()); err != nil {
+		return err
 	}
 
 	key, err := c.resolveJobWithRun(args)
@@ -175,41 +158,68 @@ func (c *invocation) logs(o *logOptions, args []string) (err error) {
 		return c.jobLogs(o, key, optionalArg(args, 1))
 	}
 
-	if d, err := c.resolveExisting(args[0]); err == nil && d.Kind == types.KindGroup {
-		return c.groupLogs(o, d.ID)
+	r := &logReader{invocation: c, logOptions: o}
+	d, err := c.resolveExisting(args[0])
+	switch {
+	case err == nil && d.Kind == types.KindGroup:
+		if err := c.rejectFlags("with a group", "container", "ended"); err != nil {
+			return err
+		}
+		return r.printSelection(logs.Selection{ID: d.ID, IsGroup: true})
+	case err == nil && !o.ended:
+		return r.printApp(d.ID)
 	}
 
-	r := &logReader{invocation: c, logOptions: o}
-	instances, err := c.resolveInstances(args[0], maxLogs, o.ended)
-	if id, ok := errors.AsType[neverLaunchedError](err); ok && o.followLogs {
-		c.suggest("Waiting for the first instance of %s. Check its status: stadion why %[1]s", string(id))
-		o.tail = allLines // Print the whole log, because the instance starts after this command.
-		return r.followApp(core.PathID(id), nil)
+	instances, err := c.resolveInstances(args[0], 1, o.ended)
+	if err != nil {
+		return err
 	}
+	return r.printInstance(instances[0])
+}
+
+// printApp prints or follows the logs of the instances of an app or pod.
+func (r *logReader) printApp(id core.PathID) error {
+	selection := logs.Selection{ID: id, Container: r.container}
+	if r.isFiltered() { // A search covers all containers.
+		return r.printSelection(selection)
+	}
+
+	list, err := r.backend.listInstances(id, "", maxMergedLogs)
 	if err != nil {
 		return err
 	}
 
-	if len(instances) > 0 {
-		r.printContainerHint(instances[0])
-	}
-	if o.followLogs && !o.ended {
-		if d, err := c.resolveExisting(args[0]); err == nil {
-			return r.followApp(d.ID, instances)
-		}
+	hasTask := func(i types.InstanceStatus) bool { return logs.IsLaunched(i) || i.Status == core.StatusUnreachable }
+	if n := slices.IndexFunc(list.Rows, hasTask); n >= 0 {
+		selection.Container = cmp.Or(r.container, r.printContainerHint(list.Rows[n]))
+		return r.printSelection(selection)
 	}
 
-	for _, i := range instances { // Continue after an error, so that one unresponsive agent does not hide the other logs.
-		err = cmp.Or(r.copyLog(i, o.tail, len(instances) > 1), err)
+	if r.followLogs {
+		if len(list.Ended) == 0 {
+			r.suggest("Waiting for the first instance of %s. Check its status: stadion why %[1]s", id)
+		}
+		return r.printSelection(selection)
 	}
-	return err
+
+	// Nothing runs, so the last failure is of most interest.
+	instances, err := r.resolveInstances(string(id), 1, false)
+	if err != nil {
+		return err
+	}
+	return r.printInstance(instances[0])
+}
+
+func (r *logReader) printInstance(i types.InstanceStatus) error {
+	r.printContainerHint(i)
+	return r.printTask(logs.NewSource(i, r.taskRef(i)))
 }
 
 // printContainerHint prints the name of the container whose log is shown. It does so only if the pod has several
-// containers and --container is not set.
-func (r *logReader) printContainerHint(i types.InstanceStatus) {
+// containers and --container is not set, and then returns that name.
+func (r *logReader) printContainerHint(i types.InstanceStatus) string {
 	if r.container != "" || len(i.Tasks) < 2 {
-		return
+		return ""
 	}
 
 	var names []string
@@ -219,12 +229,12 @@ func (r *logReader) printContainerHint(i types.InstanceStatus) {
 	}
 	r.log.printLine("Showing the log of container %s. Use --container to select %s.", names[0],
 		strings.Join(names[1:], " or "))
+	return names[0]
 }
 
-// copyLog writes the log of one instance to stdout. If withPrefix is set, it prefixes each line with the instance's name.
-func (r *logReader) copyLog(i types.InstanceStatus, tail tailLength, withPrefix bool) error {
-	selection := client.LogOptions{Stream: r.stream, Tail: int(tail), Since: r.sinceTime, Follow: r.followLogs}
-	body, err := r.api.Logs(r.ctx, r.taskRef(i), selection)
+// copyLog writes the log of one task to stdout as it arrives.
+func (r *logReader) copyLog(task *logs.Source, tail tailLength) error {
+	body, err := r.api.Logs(r.ctx, task.Task, client.LogOptions{Stream: r.stream, Tail: int(tail), Follow: r.followLogs})
 	if err != nil {
 		return err
 	}
@@ -240,7 +250,7 @@ func (r *logReader) copyLog(i types.InstanceStatus, tail tailLength, withPrefix 
 	_, err = log.Peek(1)
 	if errors.Is(err, io.EOF) {
 		if !r.followLogs && !r.isGroup && tail != noLines {
-			r.reportEmptyLog(i)
+			r.reportEmptyLog(task.Instance)
 		}
 		return nil
 	}
@@ -248,14 +258,10 @@ func (r *logReader) copyLog(i types.InstanceStatus, tail tailLength, withPrefix 
 		return err
 	}
 
-	if !withPrefix {
+	if !r.hasPrefixes {
 		return r.out.copyUntrusted(log)
 	}
-	return forEachLine(log, func(line []byte) error {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		return r.out.copyUntrusted(bytes.NewReader(fmt.Appendf(nil, "%s %s\n", r.prefixOf(i), line)))
-	})
+	return logs.ForEachLine(log, func(line string) error { return r.printLines(r.out, task, []string{line}, true) })
 }
 
 // reportEmptyLog tells the user that an instance's log is empty, and where else the cause of a problem may be.
@@ -264,11 +270,7 @@ func (r *logReader) reportEmptyLog(i types.InstanceStatus) {
 	if i.ID != "" { // Only the task is known for a job run.
 		owner = "of " + shortName(i)
 	}
-	state := "is empty."
-	if r.since != "" {
-		state = "has no lines in that period."
-	}
-	r.log.printLine("%s", joinWords("The", r.stream, "log", owner, state))
+	r.log.printLine("%s", joinWords("The", r.stream, "log", owner, "is empty."))
 
 	if r.hasEarlierFailure(i) {
 		r.suggest("Show the log of the last failed instance: stadion logs %s --ended", i.Spec)
@@ -285,111 +287,6 @@ func (r *logReader) hasEarlierFailure(i types.InstanceStatus) bool {
 	}
 	list, err := r.backend.listInstances(i.Spec, "", 1)
 	return err == nil && len(list.Ended) > 0 && list.Ended[0].Failed
-}
-
-// forEachLine calls f with each line of r, without its line break. It splits lines that exceed maxLineBytes.
-func forEachLine(r io.Reader, f func(line []byte) error) error {
-	lines := bufio.NewScanner(r)
-	lines.Buffer(nil, maxLineBytes)
-	lines.Split(func(data []byte, atEOF bool) (int, []byte, error) {
-		advance, line, err := bufio.ScanLines(data, atEOF)
-		if advance == 0 && len(data) >= maxLineBytes {
-			return len(data), data, nil
-		}
-		return advance, line, err
-	})
-
-	for lines.Scan() {
-		if err := f(lines.Bytes()); err != nil {
-			return err
-		}
-	}
-	return lines.Err()
-}
-
-// followApp follows the logs of an app or pod until the user presses Ctrl-C. If an instance starts after the command,
-// its log is printed from the beginning. followApp reconnects if a log stream is interrupted.
-func (r *logReader) followApp(id core.PathID, instances []types.InstanceStatus) error {
-	type result struct {
-		types.InstanceStatus
-		err error
-	}
-	start := r.now()
-	active := 0
-	results := make(chan result, r.limit())
-	started := map[core.TaskID]bool{}
-	resumed := map[core.TaskID]bool{}
-
-	for {
-		for _, i := range instances {
-			if task := slices.Min(i.Tasks); !started[task] && active < r.limit() {
-				tail := r.tail
-				if resumed[task] {
-					tail = noLines
-				} else if i.Since > start {
-					tail = allLines
-				}
-				started[task] = true
-				active++
-				go func() { results <- result{i, r.copyLog(i, tail, true)} }()
-			}
-		}
-
-		if r.sleep(time.Second) != nil {
-			return &Error{Code: exitInterrupt}
-		}
-
-		for ; len(results) > 0; active-- {
-			res := <-results
-			task := slices.Min(res.Tasks)
-			switch {
-			case isKind(res.err, core.Unauthorized, core.Forbidden, core.BadRequest, core.Invalid):
-				return res.err
-			case res.err != nil:
-				// Do not warn if the log was not found, because an instance that has just been placed has no log yet.
-				if !resumed[task] && !isNotFound(res.err) {
-					resumed[task] = true
-					r.log.printLine("The log of %s was interrupted, so lines may be missing: %v",
-						shortName(res.InstanceStatus), res.err)
-				}
-				delete(started, task)
-			}
-		}
-
-		instances = r.launchedSince(id, start)
-		r.recordPromotions(instances)
-		if r.isGroup {
-			instances = append(instances, r.recentJobTasks(id)...)
-		}
-	}
-}
-
-// recordPromotions updates r.isPromoted. It ignores an empty list, which a failed request returns.
-func (r *logReader) recordPromotions(instances []types.InstanceStatus) {
-	if len(instances) == 0 {
-		return
-	}
-
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.isPromoted = map[core.InstanceID]bool{}
-	for _, i := range instances {
-		r.isPromoted[i.ID] = !i.IsCanary
-	}
-}
-
-// launchedSince returns the currently launched instances, plus those that terminated after the given start time. It
-// returns nil if the request fails.
-func (r *logReader) launchedSince(id core.PathID, start core.Timestamp) []types.InstanceStatus {
-	list, err := r.backend.listInstances(id, "", types.MaxLimit)
-	if err != nil {
-		return nil
-	}
-
-	ended := slices.DeleteFunc(list.Ended, func(i types.InstanceStatus) bool { return i.Since < start })
-	return slices.DeleteFunc(append(list.Rows, ended...), func(i types.InstanceStatus) bool {
-		return i.Host == "" || len(i.Tasks) == 0
-	})
 }
 
 type execOptions struct{ containerOptions }

@@ -3,32 +3,25 @@ package cli
 import (
 	"fmt"
 	"net/http"
-	"net/url"
-	"slices"
+	"path"
 	"strings"
 	"testing"
 )
 
-func TestForEachLineSplitsOnlyAboveTheLimit(t *testing.T) {
-	var lengths []int
-	text := strings.Repeat("x", maxLineBytes-1) + "\n" + strings.Repeat("y", maxLineBytes+5) + "\r\n\nlast"
-	err := forEachLine(strings.NewReader(text), func(line []byte) error {
-		lengths = append(lengths, len(line))
-		return nil
-	})
-	if want := []int{maxLineBytes - 1, maxLineBytes, 5, 0, 4}; err != nil || !slices.Equal(lengths, want) {
-		t.Errorf("forEachLine() = %v with line lengths %v, want nil and %v", err, lengths, want)
+func TestLogsAreMergedAndFiltered(t *testing.T) {
+	logs := map[string]string{
+		"a": "2026-01-31T11:00:00.1Z old r7\n2026-01-31T12:01:00.1Z first r7\n2026-01-31T12:03:00.1Z third r7\n" +
+			strings.Repeat("2026-01-31T12:04:00.1Z noise\n", 150),
+		"b": "2026-01-31T13:02:00.1+01:00 second R7\n\tat Shop.pay\n",
 	}
-}
-
-func TestSinceSelectsAllLinesOfThePeriod(t *testing.T) {
-	var query url.Values
 	startFakeServer(t, `{"now": "2026-01-31T12:10:00.000Z"}`, func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case strings.HasSuffix(r.URL.Path, "/logs"):
-			query = r.URL.Query()
+			if r.URL.Query().Get("stream") == "stdout" {
+				fmt.Fprint(w, logs[path.Base(path.Dir(r.URL.Path))])
+			}
 		case strings.HasSuffix(r.URL.Path, "/instances"):
-			fmt.Fprint(w, `{"rows": [{"id": "i", "host": "a", "tasks": ["t"]}]}`)
+			fmt.Fprint(w, `{"rows": [{"id": "i", "host": "a", "tasks": ["a"]}, {"id": "j", "host": "a", "tasks": ["b"]}]}`)
 		case r.URL.Path == "/v2/jobs":
 			fmt.Fprint(w, `{}`)
 		case r.URL.Path == "/v2/status/apps/web":
@@ -38,15 +31,11 @@ func TestSinceSelectsAllLinesOfThePeriod(t *testing.T) {
 		}
 	})
 
-	expectOutput(t, "", "logs /web --since 2026-01-31T13:00:00+01:00", 0, "no lines in that period")
-	if query.Get("since") != "2026-01-31T12:00:00.000Z" || query.Has("tail") {
-		t.Errorf("query = %v, want the time in UTC and no limit of lines", query)
-	}
-
-	expectOutput(t, "", "logs /web --since 10m --tail 5", 0, "no lines in that period")
-	if !strings.HasPrefix(query.Get("since"), "2026-01-31T12:00:") || query.Get("tail") != "5" {
-		t.Errorf("query = %v, want 5 lines of the last 10 minutes on the server's clock", query)
-	}
-
+	expectOutput(t, "", "logs /web", 0, "Some lines of i before 31 Jan 12:04:00 UTC are omitted. Search them with --grep")
+	expectOutput(t, "", "logs /web --grep r7 --since 10m", 0,
+		"i 2026-01-31T12:01:00.1Z first r7\nj 2026-01-31T13:02:00.1+01:00 second R7\nj \tat Shop.pay\ni 2026-01-31T12:03:00.1Z third r7\n")
+	expectOutput(t, "", "logs /web --grep old --since 10m", 0, `No line matches "old"`)
+	expectOutput(t, "", "logs /web --until 2026-01-31T11:00:00+01:00", 0, "no lines in that period")
 	expectOutput(t, "", "logs /web --since 10", exitUsage, "must be a duration such as")
+	expectOutput(t, "", "logs /web --since 1h --until 2h", exitUsage, "later time than --since")
 }

@@ -20,6 +20,7 @@ import (
 	"stadion/core/format"
 	"stadion/marathonapi/jobs/jobfile"
 	"stadion/marathonapi/jobs/metronome"
+	"stadion/marathonapi/logs"
 	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
 )
@@ -345,7 +346,7 @@ func (c *invocation) copyOutput(copies *sync.WaitGroup, attempt core.Attempt) {
 		r := &logReader{invocation: &copier, logOptions: &logOptions{followLogs: true, stream: name}, isOneOff: true}
 
 		copies.Go(func() {
-			err := r.copyLog(types.InstanceStatus{Tasks: []core.TaskID{attempt.TaskID}}, allLines, false)
+			err := r.copyLog(logs.NewRunSource(attempt), allLines)
 			if err != nil && r.ctx.Err() == nil {
 				r.log.printLine("warning: %s may be incomplete: %v", cmp.Or(name, "the log"), toError(err).Err)
 			}

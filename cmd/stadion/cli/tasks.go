@@ -11,6 +11,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/logs"
 	"stadion/marathonapi/types"
 )
 
@@ -312,7 +313,7 @@ func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]typ
 	if err != nil {
 		return nil, err
 	}
-	launched := slices.DeleteFunc(list.Rows, func(i types.InstanceStatus) bool { return !isLaunched(i) })
+	launched := slices.DeleteFunc(list.Rows, func(i types.InstanceStatus) bool { return !logs.IsLaunched(i) })
 
 	switch {
 	case len(launched) > 0 && !ended:
@@ -328,7 +329,7 @@ func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]typ
 		return nil, exitErrorf(exitFailed, "No instance of %s has terminated.", d.ID).
 			withHint("Show details: stadion show %s", d.ID)
 	}
-	return nil, exitErrorf(exitFailed, "%w", neverLaunchedError(d.ID)).withHint("Find out why: stadion why %s", d.ID)
+	return nil, exitErrorf(exitFailed, "No instance of %s has run yet.", d.ID).withHint("Find out why: stadion why %s", d.ID)
 }
 
 // selectLaunch returns the result of resolveInstances for the name of a task or an instance. An instance keeps its ID when it is
@@ -381,21 +382,6 @@ func (c *invocation) pickEnded(d *types.StatusDetail, ended []types.InstanceStat
 	recorded.Tasks = append([]core.TaskID{f.Task}, others...)
 	return *recorded
 }
-
-// isLaunched reports whether an instance has a task on a reachable agent.
-func isLaunched(i types.InstanceStatus) bool {
-	switch i.Status {
-	case core.StatusEnded, core.StatusUnreachable, core.StatusWaiting, core.StatusBlocked:
-		return false
-	}
-	return i.Host != "" && len(i.Tasks) > 0
-}
-
-// neverLaunchedError is the error for an app or pod that has neither a launched nor a terminated instance. Its value is
-// the ID of the app or pod.
-type neverLaunchedError core.PathID
-
-func (id neverLaunchedError) Error() string { return "No instance of " + string(id) + " has run yet." }
 
 // containerOptions holds the flag that selects a task of a pod's instance.
 type containerOptions struct{ container string }

@@ -105,6 +105,11 @@ async function refresh(userRequested) {
   const isReading = () => log && !isScrolledToEnd(log) || !getSelection().isCollapsed && main.contains(getSelection().anchorNode);
   clearTimeout(timer);
   if (document.hidden) return;
+  // A search of logs reads megabytes from each agent, so it is not repeated.
+  if (!userRequested && find("[data-still]")) {
+    live.hidden = true;
+    return;
+  }
   try {
     const page = await fetchPage(main.dataset.live);
     if (request !== latestRequest) return;

@@ -1,0 +1,167 @@
+package logs
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"stadion/core"
+	"stadion/core/format"
+)
+
+const (
+	maxNamedSources = 3 // in one note
+	maxFailureNotes = 5
+)
+
+// NoteKind classifies a Note, so that each interface can add its own remedy.
+type NoteKind int
+
+// The kinds of notes.
+const (
+	Unordered  NoteKind = iota // the order or the period is uncertain
+	Unread                     // a log could not be read
+	Shortened                  // earlier lines exceed the requested number or size
+	Unsearched                 // only the end of a log was examined
+	Terminated                 // the logs of terminated tasks were not selected
+	TooMany                    // more tasks exist than can be read at once
+)
+
+// Note says in which way a merged log is incomplete or out of order.
+type Note struct {
+	Kind NoteKind
+	Text string // full sentences
+}
+
+func notef(kind NoteKind, text string, args ...any) Note {
+	return Note{kind, fmt.Sprintf(text, args...)}
+}
+
+// listNames returns the first names of a list, and the number of the others.
+func listNames(names []string) string {
+	if len(names) <= maxNamedSources {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamedSources], ", "), len(names)-maxNamedSources)
+}
+
+// nameSources lists the tasks of the streams that satisfy a condition. It returns "" if there are none.
+func nameSources(streams []*stream, isAffected func(*stream) bool) string {
+	var names []string
+	for _, s := range streams {
+		if isAffected(s) {
+			names = append(names, s.source.Name)
+		}
+	}
+	return listNames(slices.Compact(names))
+}
+
+// describeFailures returns a note for each reason why logs could not be read.
+func describeFailures(sources []*Source, results []sourceLog) (notes []Note) {
+	var reasons []string
+	names := map[string][]string{}
+	for n, result := range results {
+		if result.err == nil {
+			continue
+		}
+
+		reason := format.Sentence(result.err.Error())
+		if names[reason] == nil && len(reasons) >= maxFailureNotes {
+			reason = "The reasons differ."
+		}
+		if names[reason] == nil {
+			reasons = append(reasons, reason)
+		}
+		names[reason] = append(names[reason], sources[n].Name)
+	}
+
+	for _, reason := range reasons {
+		notes = append(notes, notef(Unread, "Cannot read the log of %s. %s", listNames(names[reason]), reason))
+	}
+	return notes
+}
+
+// describeCuts returns the notes about earlier lines that are missing.
+func describeCuts(streams []*stream, q *Query) (notes []Note) {
+	// A busy stream is cut at a later time than a quiet one, so the merged log has gaps before the latest cut.
+	var completeFrom time.Time
+	isKnown := true
+	isShortened := func(s *stream) bool { return s.isShortened || (s.isPartlyRead && !q.IsFiltered()) }
+	for _, s := range streams {
+		if !isShortened(s) || len(s.entries) == 0 {
+			continue
+		}
+		isKnown = isKnown && s.hasTimes()
+		if s.entries[0].order.After(completeFrom) {
+			completeFrom = s.entries[0].order
+		}
+	}
+
+	if names := nameSources(streams, isShortened); names != "" {
+		note := notef(Shortened, "Earlier lines of %s are omitted.", names)
+		if isKnown && !completeFrom.IsZero() {
+			note = notef(Shortened, "Some lines of %s before %s UTC are omitted.", names, format.Time(core.NewTimestamp(completeFrom)))
+		}
+		notes = append(notes, note)
+	}
+
+	isUnsearched := func(s *stream) bool {
+		coversPeriod := q.isBeforePeriod(stamp{Time: s.first})
+		return s.isPartlyRead && q.IsFiltered() && !coversPeriod
+	}
+	if names := nameSources(streams, isUnsearched); names != "" {
+		notes = append(notes, notef(Unsearched, "The log of %s is long, so only its end was searched.", names))
+	}
+	return notes
+}
+
+// describeOrder returns the notes about lines whose position or period is uncertain.
+func describeOrder(streams []*stream, entries []*Entry, q *Query) (notes []Note) {
+	withLines := slices.DeleteFunc(slices.Clone(streams), func(s *stream) bool { return s.lines == 0 })
+	if len(withLines) < 2 && !q.hasPeriod() {
+		return nil
+	}
+
+	consequence := "may be out of order"
+	if q.hasPeriod() {
+		consequence += " or outside the period"
+	}
+
+	hasUntimedEntry := func(s *stream) bool {
+		return slices.ContainsFunc(s.entries, func(e *Entry) bool { return e.stamp.IsZero() })
+	}
+	if names := nameSources(withLines, hasUntimedEntry); names != "" {
+		notes = append(notes, notef(Unordered, "Lines of %s have no timestamps, so they %s.", names, consequence))
+	}
+
+	// A wrong zone can move all lines of a stream out of the period, so streams without selected lines count too.
+	if !q.hasPeriod() {
+		streams = withLines
+	}
+	if names := nameSources(streams, func(s *stream) bool { return s.isTimeDoubted }); names != "" {
+		notes = append(notes, notef(Unordered, "Timestamps of %s lie outside the life of the task, so its lines %s. "+
+			"Check its time zone and clock.", names, consequence))
+	}
+	if names := nameSources(streams, func(s *stream) bool { return s.isZoneAssumed && !s.isTimeDoubted }); names != "" {
+		notes = append(notes, notef(Unordered, "Timestamps of %s have no time zone and are read as UTC.", names))
+	}
+
+	if hasTies(entries) {
+		notes = append(notes, notef(Unordered, "Some timestamps have only whole seconds, so lines within a second may be out of order."))
+	}
+	return notes
+}
+
+// hasTies reports whether the timestamps of neighboring entries from different streams are too coarse to order them.
+func hasTies(entries []*Entry) bool {
+	for n := 1; n < len(entries); n++ {
+		a, b := entries[n-1], entries[n]
+		isSameStream := a.Source == b.Source && a.Stream == b.Stream
+		isCoarse := a.stamp.isCoarse || b.stamp.isCoarse
+		if !isSameStream && isCoarse && a.stamp.Unix() == b.stamp.Unix() {
+			return true
+		}
+	}
+	return false
+}

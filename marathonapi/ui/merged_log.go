@@ -1,0 +1,158 @@
+package ui
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"hash/crc32"
+	"html/template"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/marathonapi/logs"
+)
+
+// The latest lines are read from the agents on every refresh, so they have lower limits than a search, which is not refreshed.
+const (
+	maxLiveTasks     = 30
+	maxSearchedTasks = 100
+	searchTimeout    = 15 * time.Second
+	maxMergedBytes   = 32 << 20
+)
+
+// mergedLog is the template data for the log of an app, pod or group.
+type mergedLog struct {
+	Entries    []mergedEntry
+	Notes      []string
+	Problem    string // why the form cannot be used
+	IsFiltered bool
+	HasTasks   bool
+	MoreLines  string // the value of the parameter "lines" that shows earlier lines; empty if it would show no more
+}
+
+// mergedEntry is a line of a mergedLog, together with its stack trace.
+type mergedEntry struct {
+	*logs.Entry
+	Key   string // stays the same across refreshes
+	Color int    // distinguishes the sources
+	HTML  template.HTML
+}
+
+// URL returns the page of the task's own log, at this entry. The result of a search can lie far back, so that page is longer.
+func (e mergedEntry) URL(isFiltered bool) string {
+	lines := ""
+	if isFiltered {
+		lines = strconv.Itoa(maxLogLines)
+	}
+
+	query := encodeQuery(url.Values{}, []string{"stream", e.Stream, "lines", lines})
+	return escapePath("/ui/instances/"+e.Source.Task.ID+"/log") + query + "#" + lineIDs(splitLines(e.Lines[0]))[0]
+}
+
+// serveGroupLog shows the log of the apps, pods and jobs of a group.
+func (p *page) serveGroupLog(group core.PathID) error {
+	log, err := p.loadMergedLog(group, true)
+	if err != nil {
+		return err
+	}
+	return p.render("group_log", cmp.Or(group.Name(), "Apps"), map[string]any{"Group": group, "Log": log})
+}
+
+// loadMergedLog reads the log of an app, pod or group, as the parameters of the page select it.
+func (p *page) loadMergedLog(id core.PathID, isGroup bool) (*mergedLog, error) {
+	q, err := p.logQuery()
+	if err != nil {
+		return &mergedLog{Problem: format.Sentence(err.Error()), IsFiltered: true}, nil
+	}
+
+	selection := logs.Selection{ID: id, IsGroup: isGroup, Limit: maxLiveTasks, Since: q.Since}
+	if q.IsFiltered() {
+		selection.Limit, selection.WithTerminated = maxSearchedTasks, true
+	}
+
+	ctx, cancel := context.WithTimeout(p.r.Context(), searchTimeout)
+	defer cancel()
+	sources, notes, err := logs.Find(ctx, p.api, selection)
+	if err != nil {
+		return nil, err
+	}
+	log, err := logs.Read(ctx, p.api, sources, q)
+	if err != nil {
+		return nil, err
+	}
+
+	m := &mergedLog{IsFiltered: q.IsFiltered(), HasTasks: len(sources) > 0}
+	isCut := m.addEntries(log.Entries, sources, &q)
+	if isCut {
+		notes = append(notes, logs.Note{Kind: logs.Shortened, Text: "Earlier lines are omitted, because the page would be too large."})
+	}
+	for _, note := range slices.Concat(log.Notes, notes) {
+		m.Notes = append(m.Notes, strings.TrimSpace(note.Text+" "+logRemedies[note.Kind]))
+		if note.Kind == logs.Shortened && q.MaxLines < maxLogLines {
+			m.MoreLines = strconv.Itoa(4 * q.MaxLines)
+		}
+	}
+	return m, nil
+}
+
+var logRemedies = map[logs.NoteKind]string{
+	logs.Unsearched: `"stadion logs --tail all" searches whole logs.`,
+	logs.Terminated: "A search or a period includes terminated tasks.",
+	logs.TooMany:    "Open an app, a job or an instance to read the others.",
+}
+
+func (p *page) logQuery() (q logs.Query, err error) {
+	lines, _ := strconv.Atoi(p.Query.Get("lines")) // An invalid number selects the default.
+	lines = min(max(lines, defaultLogLines), maxLogLines)
+
+	q = logs.Query{
+		Search: p.Query.Get("find"), Stream: p.Query.Get("stream"), Tail: lines,
+		MaxLines: lines, MaxBytes: maxMergedBytes, Timeout: agentTimeout, Now: func() core.Timestamp { return p.Cluster.Now },
+	}
+	if q.Since, err = logs.ParseTime(strings.TrimSpace(p.Query.Get("since")), p.Cluster.Now, time.UTC); err != nil {
+		return q, fmt.Errorf("the start of the period %w", err)
+	}
+	if q.Until, err = logs.ParseTime(strings.TrimSpace(p.Query.Get("until")), p.Cluster.Now, time.UTC); err != nil {
+		return q, fmt.Errorf("the end of the period %w", err)
+	}
+
+	if q.IsFiltered() {
+		q.Timeout = searchTimeout / 2
+	}
+	return q, nil
+}
+
+// addEntries renders the newest entries that fit into the page, and reports whether others are left.
+func (m *mergedLog) addEntries(entries []*logs.Entry, sources []*logs.Source, q *logs.Query) (isCut bool) {
+	const firstColor, colors = 2, 5 // The first color is red, which would suggest an error.
+	budget := 2 * max(q.MaxLines, len(entries)) * bytesPerLine
+	seen := map[uint32]int{}
+
+	for _, e := range slices.Backward(entries) {
+		if isCut = budget < 0; isCut {
+			break
+		}
+
+		var lines []string
+		for _, line := range splitLines(strings.Join(e.Lines, "")) {
+			lines = append(lines, string(renderLogLine(line, q.Search)))
+		}
+		html := strings.Join(lines, "\n")
+		budget -= len(html)
+
+		hash := crc32.ChecksumIEEE([]byte(e.Source.Task.ID + html))
+		seen[hash]++
+		m.Entries = append(m.Entries, mergedEntry{
+			Entry: e, Key: fmt.Sprintf("%x-%d", hash, seen[hash]), Color: firstColor + slices.Index(sources, e.Source)%colors,
+			HTML: template.HTML(html),
+		})
+	}
+
+	slices.Reverse(m.Entries)
+	return isCut
+}
