@@ -23,7 +23,7 @@ func TestCanaryAndUnhealthyRelease(t *testing.T) {
 	v.auditAccessibility("app-canary")
 	v.until(`document.querySelector(".tabs").getBoundingClientRect().bottom < 600`)
 	v.click("Logs")
-	v.until(`document.querySelector("#log")?.innerText.includes("(canary)")`)
+	v.until(`document.querySelector("#log-notes")?.innerText.includes("(canary)")`)
 	v.auditAccessibility("logs-canary")
 	v.click("Promote…", "Promote in production")
 	v.awaitRunning("/web", 2)

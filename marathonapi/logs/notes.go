@@ -46,15 +46,24 @@ func listNames(names []string) string {
 	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamedSources], ", "), len(names)-maxNamedSources)
 }
 
-// nameSources lists the tasks of the streams that satisfy a condition. It returns "" if there are none.
-func nameSources(streams []*stream, isAffected func(*stream) bool) string {
+// ListSources returns the names of the first sources, and the number of the others.
+func ListSources(sources []*Source) string {
 	var names []string
-	for _, s := range streams {
-		if isAffected(s) {
-			names = append(names, s.source.Name)
-		}
+	for _, s := range sources {
+		names = append(names, s.Name)
 	}
 	return listNames(slices.Compact(names))
+}
+
+// nameSources lists the tasks of the streams that satisfy a condition. It returns "" if there are none.
+func nameSources(streams []*stream, isAffected func(*stream) bool) string {
+	var sources []*Source
+	for _, s := range streams {
+		if isAffected(s) {
+			sources = append(sources, s.source)
+		}
+	}
+	return ListSources(sources)
 }
 
 // describeFailures returns a note for each reason why logs could not be read.

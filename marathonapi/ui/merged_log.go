@@ -97,6 +97,11 @@ func (p *page) loadMergedLog(id core.PathID, isGroup bool) (*mergedLog, error) {
 			m.MoreLines = strconv.Itoa(4 * q.MaxLines)
 		}
 	}
+
+	// A silent canary would otherwise be invisible among the other instances.
+	if len(log.Empty) > 0 && !q.IsFiltered() {
+		m.Notes = append(m.Notes, "No lines from "+logs.ListSources(log.Empty)+".")
+	}
 	return m, nil
 }
 
