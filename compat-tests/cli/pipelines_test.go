@@ -21,7 +21,7 @@ func TestDirectoryWithAppsAndJobs(t *testing.T) {
 	s.run("stadion deploy apps && stadion deploy apps --diff", 0)
 	s.run("stadion run metronome/report", 1)
 	s.run("stadion why metronome/report", 0, `\ARun \w+ failed.* 7(?s:.*)\| broken(?s:.*)ben changed`)
-	s.run("stadion history metronome/report", 0, `Failed`, edit, `ben, command +created it`)
+	s.run("stadion history metronome/report", 0, `Failed`, edit, `ben via the CLI +created it`)
 	s.run("stadion show metronome/report --diff huge", 1, `run.mem +32 →`)
 
 	s.write("apps/web.json", app("/web", `,"instances":2`))

@@ -73,7 +73,7 @@ func TestTenTasks(t *testing.T) {
 	s.run("stadion logs checkout --ended", 0, `^fatal: PAYMENTS_URL is not set`)
 	s.run("stadion rollback /shop/checkout"+wait, 0, `→ v3 \(2.7.4\), a copy of v1`, `ben is deploying .* replaces deployment`)
 	s.run("stadion scale /shop/web 3x"+wait, 0, `3 instances of /shop/web running`)
-	s.run("stadion history /shop/web", 0, `ben, command .*scaled from 1 to 3`)
+	s.run("stadion history /shop/web", 0, `ben via the CLI .*scaled from 1 to 3`)
 	s.run("stadion list image:checkout", 0, `^/batch +Suspended +0 of 0 +v1 \(1.5\)`, `!/shop`)
 	s.run("stadion list team:shop -o name", 0, `\A/shop/checkout\n\z`)
 

@@ -256,6 +256,6 @@ func TestLeaderDies(t *testing.T) {
 	s.run("stadion backup --etcd_endpoints "+etcd.Endpoint+" b.tgz && stadion recover --etcd_endpoints "+other.Endpoint+" b.tgz", 0)
 	_, url = server(other)
 	s = newShell(t, url)
-	s.until("stadion history web", `127.0.0.1, command .*restarted it`)
+	s.until("stadion history web", `127.0.0.1 via the CLI .*restarted it`)
 	s.run("stadion task list web --ended && stadion show old", 2, `Ended`, `deleted .* by 127.0.0.1`)
 }

@@ -80,6 +80,12 @@ func (v *View) LostAgents() iter.Seq2[string, core.Timestamp] {
 	return entriesWithPrefix(&v.lostAgents, "")
 }
 
+// IsAgentLost reports whether an agent is among the LostAgents.
+func (v *View) IsAgentLost(agentID string) bool {
+	_, isLost := ordered.Get(&v.lostAgents, agentID)
+	return isLost
+}
+
 // SetAgentLost records that an agent was lost, unless the limit of lost agents has been reached.
 func (s *State) SetAgentLost(agentID string, at core.Timestamp) {
 	if ordered.Len(&s.lostAgents) < maxLostAgents {

@@ -23,15 +23,16 @@ const (
 	MaxEndedInstances = 20
 )
 
-// history holds the tables of finished deployments and terminated instances.
+// history holds the tables of finished deployments, terminated instances and history records.
 type history struct {
 	deployments ordered.Map[ordered.IntKey, *core.EndedDeployment] // by number
 	changes     ordered.Map[string, *core.EndedDeployment]         // by changeKey
 	instances   ordered.Map[core.PathID, []*core.EndedInstance]    // newest first
+	records     ordered.Map[string, *core.HistoryRecord]           // by recordOrder
 }
 
 func (h *history) copy() history {
-	return history{ordered.Copy(&h.deployments), ordered.Copy(&h.changes), ordered.Copy(&h.instances)}
+	return history{ordered.Copy(&h.deployments), ordered.Copy(&h.changes), ordered.Copy(&h.instances), ordered.Copy(&h.records)}
 }
 
 // changeKey returns a key that sorts the deployments of a spec in the order in which they finished.

@@ -35,6 +35,8 @@ type JobChange struct {
 	// definitions before their last release.
 	Release    *Release
 	IsRollback bool
+
+	By core.Author // recorded for the deletion of a job; the other changes have their authors in core.Job.Edits
 }
 
 // StartRun starts a run manually. The result is the *core.Run, or nil if the run was skipped because of SkipIfBusy.
@@ -141,8 +143,19 @@ func (edit EditJobs) apply(jr *Runner) (any, error) {
 	}
 	if change.Remove != nil {
 		jr.removeJob(change.Remove.Key)
+		jr.recordDeletion(change.Remove, change.By)
 	}
 	return change, nil
+}
+
+// recordDeletion adds the deletion of a job to the history, unless it is the temporary job of a one-off command.
+func (jr *Runner) recordDeletion(j *core.Job, by core.Author) {
+	if j.OneOff != nil {
+		return
+	}
+	jr.state.AddHistoryRecord(core.HistoryRecord{
+		Topic: core.TopicJobs, At: jr.now(), By: by, Action: core.RecordDeleted, Name: string(j.Key),
+	})
 }
 
 // putJob creates or updates one job of a change. It stores no new version if the job is unchanged.

@@ -17,6 +17,7 @@ func (m *Machine) updateAlerts(c UpdateAlerts) {
 	for _, key := range c.Remove {
 		if a, wasFiring := m.state.RemoveAlert(key); wasFiring {
 			m.publish(core.EventAlertEnded, a.Path, a)
+			m.recordResolvedAlert(*a)
 		}
 	}
 
@@ -35,10 +36,26 @@ func (m *Machine) updateAlerts(c UpdateAlerts) {
 	}
 }
 
+// recordResolvedAlert keeps an alert for the history.
+func (m *Machine) recordResolvedAlert(a core.Alert) {
+	a.Summary, a.Receivers = truncateMiddle(a.Summary), nil
+	m.state.AddHistoryRecord(core.HistoryRecord{Topic: core.TopicAlerts, At: m.now, Action: core.RecordResolved, Alert: &a})
+}
+
 // recordLostAgent records that an agent was lost, unless the agent is drained. A drained agent is expected to be shut
 // down, so it is normal for its remaining instances to become unreachable.
-func (m *Machine) recordLostAgent(agentID string) {
-	if m.state.Drain(agentID) == nil {
-		m.state.SetAgentLost(agentID, m.now)
+func (m *Machine) recordLostAgent(id, host string) {
+	if m.state.Drain(id) != nil {
+		return
 	}
+
+	// Each instance on the agent reports the loss.
+	if !m.state.IsAgentLost(id) {
+		m.recordAgentEvent(id, host, core.RecordLost, core.Author{})
+	}
+	m.state.SetAgentLost(id, m.now)
+}
+
+func (m *Machine) recordAgentEvent(id, host string, action core.RecordAction, by core.Author) {
+	m.state.AddHistoryRecord(core.HistoryRecord{Topic: core.TopicAgents, At: m.now, By: by, Action: action, Name: host, AgentID: id})
 }

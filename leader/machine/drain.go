@@ -20,6 +20,7 @@ type BeginDrain struct{ Drain core.Drain }
 type EndDrain struct {
 	AgentID       string
 	OnlyAutomatic bool // fail with a conflict if an operator started the drain
+	By            core.Author
 }
 
 func (BeginDrain) command() {}
@@ -38,15 +39,20 @@ func (m *Machine) beginDrain(d core.Drain) error {
 
 	d.Since = m.now
 	m.state.PutDrain(&d)
+	m.recordAgentEvent(d.AgentID, d.Host, core.RecordDrained, d.By)
 	m.handleDrainChange(d.AgentID)
 	return nil
 }
 
 func (m *Machine) endDrain(c EndDrain) error {
-	if d := m.state.Drain(c.AgentID); d != nil && c.OnlyAutomatic && !d.IsAutomatic() {
+	d := m.state.Drain(c.AgentID)
+	if d != nil && c.OnlyAutomatic && !d.IsAutomatic() {
 		return core.Errorf(core.Conflict, "An operator is draining %s, so only an operator can end the drain.", d.Host)
 	}
 
+	if d != nil {
+		m.recordAgentEvent(d.AgentID, d.Host, core.RecordUndrained, c.By)
+	}
 	m.state.RemoveDrain(c.AgentID)
 	m.handleDrainChange(c.AgentID)
 

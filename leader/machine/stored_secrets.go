@@ -16,10 +16,16 @@ const (
 )
 
 // PutSecret creates or replaces an encrypted secret. The machine sets its UpdatedAt, and the result is the stored *state.Secret.
-type PutSecret struct{ Secret state.Secret }
+type PutSecret struct {
+	Secret state.Secret
+	By     core.Author
+}
 
 // DeleteSecret deletes a stored secret, if it exists. It has no result.
-type DeleteSecret struct{ Path string }
+type DeleteSecret struct {
+	Path string
+	By   core.Author
+}
 
 // ReencryptSecret stores the same value of a secret under another key, so it restarts no app. It does nothing if the secret has
 // been changed or deleted since its UpdatedAt. It has no result.
@@ -30,12 +36,14 @@ func (PutSecret) command()       {}
 func (DeleteSecret) command()    {}
 
 // putSecret handles a PutSecret command.
-func (m *Machine) putSecret(secret state.Secret) (*state.Secret, error) {
+func (m *Machine) putSecret(secret state.Secret, by core.Author) (*state.Secret, error) {
+	action := core.RecordCreated
 	secret.UpdatedAt = m.now
 	size := state.RowSize(&secret)
 	demand := storageDemand{growth: size, written: size, percent: requestPercent}
 
 	if old, exists := m.state.Secret(secret.Path); exists {
+		action = core.RecordReplaced
 		secret.UpdatedAt = max(m.now, old.UpdatedAt+1) // It is also the version of the value, so it must increase.
 		demand.growth -= state.RowSize(old)
 		demand.percent = recoveryPercent // A full budget must not prevent the replacement of a leaked value.
@@ -49,6 +57,7 @@ func (m *Machine) putSecret(secret state.Secret) (*state.Secret, error) {
 	}
 
 	m.storeSecret(&secret)
+	m.state.AddHistoryRecord(core.HistoryRecord{Topic: core.TopicSecrets, At: secret.UpdatedAt, By: by, Action: action, Name: secret.Path})
 	return &secret, nil
 }
 
@@ -91,7 +100,11 @@ func (m *Machine) reencryptSecret(secret state.Secret) {
 }
 
 // deleteSecret handles a DeleteSecret command.
-func (m *Machine) deleteSecret(path string) {
+func (m *Machine) deleteSecret(path string, by core.Author) {
+	if _, exists := m.state.Secret(path); exists {
+		m.state.AddHistoryRecord(core.HistoryRecord{Topic: core.TopicSecrets, At: m.now, By: by, Action: core.RecordDeleted, Name: path})
+	}
+
 	m.state.RemoveSecret(path)
 	m.rereadStoredSecret(path)
 }

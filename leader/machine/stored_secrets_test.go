@@ -5,12 +5,13 @@ import (
 	"slices"
 	"testing"
 
+	"stadion/core"
 	"stadion/core/state"
 	"stadion/offers"
 )
 
 func secretOfSize(path string, size int) PutSecret {
-	return PutSecret{state.Secret{Path: path, Ciphertext: make([]byte, size)}}
+	return PutSecret{Secret: state.Secret{Path: path, Ciphertext: make([]byte, size)}}
 }
 
 // No task may start with the previous value after a change has been acknowledged.
@@ -38,8 +39,8 @@ func TestLaunchesWaitForAChangedSecret(t *testing.T) {
 // A new leader detects a rotation by the version, even if both values were set within one millisecond.
 func TestEachValueOfASecretHasAHigherVersion(t *testing.T) {
 	r := newRig(t)
-	first, _ := r.m.putSecret(state.Secret{Path: "db"})
-	second, _ := r.m.putSecret(state.Secret{Path: "db"})
+	first, _ := r.m.putSecret(state.Secret{Path: "db"}, core.Author{})
+	second, _ := r.m.putSecret(state.Secret{Path: "db"}, core.Author{})
 	if second.UpdatedAt <= first.UpdatedAt {
 		t.Errorf("the versions are %d and %d, want an increase", first.UpdatedAt, second.UpdatedAt)
 	}
@@ -53,7 +54,7 @@ func TestLimitsOfSecretsApplyToEachGroup(t *testing.T) {
 		}
 
 		for path, isAccepted := range map[string]bool{"shop/new": false, "shop/eu/0": true, "shop-eu/new": true, "shop": true} {
-			if _, err := r.m.putSecret(secretOfSize(path, size).Secret); (err == nil) != isAccepted {
+			if _, err := r.m.putSecret(secretOfSize(path, size).Secret, core.Author{}); (err == nil) != isAccepted {
 				t.Errorf("putSecret(%s) beside %d secrets = %v, want success: %t", path, count, err, isAccepted)
 			}
 		}

@@ -345,7 +345,7 @@ func (m *Machine) updateInstance(old, i *core.Instance, k int, u offers.StatusUp
 	}
 	if old.Condition == core.Running && i.Condition == core.Unreachable {
 		m.recordLoss(m.connectionOf(i), i)
-		m.recordLostAgent(i.Agent.ID)
+		m.recordLostAgent(i.Agent.ID, i.Agent.Host)
 	}
 
 	// Update the checks and their results.

@@ -31,6 +31,7 @@ const (
 
 	dirEndedDeployments = "ended/deployments/"
 	dirEndedInstances   = "ended/instances/"
+	dirHistoryRecords   = "history-records/"
 )
 
 // reservedKeys lists the keys and directories that hold bookkeeping data rather than state rows.

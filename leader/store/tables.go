@@ -36,6 +36,7 @@ var tables = withDefaultTables([]table{
 	{state.TableHealth, dirHealth, infallibleKey(instanceName), nil, decodeHealth},
 	ringTable(state.TableEndedDeployment, dirEndedDeployments),
 	ringTable(state.TableEndedInstance, dirEndedInstances),
+	ringTable(state.TableHistoryRecord, dirHistoryRecords),
 	{state.TableFramework, keyFramework, engineKey, nil, decodeFrameworkID},
 })
 

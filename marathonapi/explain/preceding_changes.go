@@ -9,7 +9,6 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
-	"stadion/deployments"
 	"stadion/offers"
 )
 
@@ -130,30 +129,11 @@ func (f *changeFinder) addVersions(spec core.RunSpec) {
 	var previous core.RunSpec
 	for _, v := range f.view.SpecVersions(spec.SpecID()) {
 		if f.covers(v.SpecVersion()) {
-			f.add(v.SpecVersion(), fmt.Sprintf("%s was %s%s", v.SpecID(), describeVersion(previous, v), byAuthor(v.SpecVersionInfo().By)))
+			participle := DescribeVersion(previous, v).Of("")
+			f.add(v.SpecVersion(), fmt.Sprintf("%s was %s%s", v.SpecID(), participle, byAuthor(v.SpecVersionInfo().By)))
 		}
 		previous = v
 	}
-}
-
-// describeVersion returns the participle for the change that created a version. The previous version is nil if none is stored.
-func describeVersion(previous, v core.RunSpec) string {
-	info := v.SpecVersionInfo()
-	switch {
-	case previous == nil, info.RecreatedAt == v.SpecVersion():
-		return "deployed as " + format.Version(v)
-	case v.InstanceCount() == 0 && previous.InstanceCount() > 0:
-		return "suspended"
-	case info.RestoredFrom != 0:
-		return "rolled back to " + format.VersionNumber(info.RestoredFrom)
-	case !deployments.HasSameConfig(previous, v):
-		return "updated to " + format.Version(v)
-	case info.LastConfigChangeAt == v.SpecVersion():
-		return "restarted"
-	case previous.InstanceCount() != v.InstanceCount():
-		return fmt.Sprintf("scaled from %d to %d", previous.InstanceCount(), v.InstanceCount())
-	}
-	return "updated"
 }
 
 func byAuthor(author core.Author) string {

@@ -375,7 +375,7 @@ func (s *Server) setDrain(r *request) error {
 	}
 
 	var drain *core.Drain
-	var command machine.Command = machine.EndDrain{AgentID: a.ID, OnlyAutomatic: r.author().User == core.CapacityUser}
+	var command machine.Command = machine.EndDrain{AgentID: a.ID, OnlyAutomatic: r.author().User == core.CapacityUser, By: r.author()}
 	if r.Request().Method == http.MethodPost {
 		drain = &core.Drain{
 			AgentID: a.ID,

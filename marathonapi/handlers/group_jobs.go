@@ -27,6 +27,7 @@ type memberChanges struct {
 	restoredSpecs []core.RunSpec
 	removedSpecs  []core.PathID
 	keptSpecs     []core.PathID // new apps and pods that a rollback must not delete
+	lostSpecs     []core.PathID // deleted apps and pods that have no definition to return to
 	undoneGroups  []core.GroupChange
 
 	discardedJobs []core.JobKey // jobs that lose their pending definition
@@ -34,6 +35,7 @@ type memberChanges struct {
 	pausedJobs    []core.JobKey // new jobs that the client may not delete
 	deletedJobs   []core.JobKey
 	keptJobs      []core.JobKey // jobs that were released with an app that is rolled back alone
+	lostJobs      []core.JobKey // jobs that were deleted with a group, or since
 }
 
 func (m *memberChanges) deletesJobsBelow(group core.PathID) bool {
@@ -61,6 +63,7 @@ func (m *memberChanges) describe(v *state.View) (sentences []string) {
 	add("Pauses %s, which the release has created and which you may not delete.", m.pausedJobs)
 	add("Deletes %s, including all active and past runs.", m.deletedJobs)
 	add("Does not roll back %s, which the same release has changed. The rollback of a group includes its jobs.", m.keptJobs)
+	add("Cannot restore %s, because deleted jobs are not kept. Deploy the job files again.", m.lostJobs)
 
 	var emptied []core.PathID
 	for _, s := range m.restoredSpecs {
@@ -70,6 +73,10 @@ func (m *memberChanges) describe(v *state.View) (sentences []string) {
 	}
 	if len(emptied) > 0 {
 		sentences = append(sentences, "Cannot restore the data in the deleted volumes of "+listIDs(emptied)+".")
+	}
+
+	if len(m.lostSpecs) > 0 {
+		sentences = append(sentences, "Cannot restore "+listIDs(m.lostSpecs)+", because no promoted version is stored.")
 	}
 
 	if len(m.keptSpecs) > 0 {

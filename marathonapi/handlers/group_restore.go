@@ -86,6 +86,57 @@ func (c *changeBuilder) planRestorations(deletions []deletion, versions []core.T
 	return nil
 }
 
+// planGroupRestoration restores the apps and pods that were deleted with a group, except those that have already been restored.
+func (c *changeBuilder) planGroupRestoration(group core.PathID, deleted state.GroupDeletion) error {
+	view, m := &c.r.snap.View, &c.members
+	visible := slices.DeleteFunc(slices.Clone(deleted.Specs), func(s core.SpecChange) bool { return !c.r.mayView(s.ID) })
+	if len(visible) == 0 {
+		return notFound(string(group) + " has no release to roll back.")
+	}
+
+	for _, change := range visible {
+		if _, exists := view.Spec(change.ID); exists {
+			continue
+		}
+
+		if spec, isKnown := c.definitionBeforeDeletion(change); isKnown {
+			m.restoredSpecs = append(m.restoredSpecs, spec)
+		} else {
+			m.lostSpecs = append(m.lostSpecs, change.ID)
+		}
+	}
+
+	for _, g := range deleted.Groups {
+		isRelated := g.ID.IsWithin(group) || group.IsWithin(g.ID)
+		if _, exists := view.Group(g.ID); isRelated && !exists && c.r.actor.Allowed(auth.Update, g.ID) {
+			m.undoneGroups = append(m.undoneGroups, g)
+		}
+	}
+
+	for record := range view.HistoryRecords(core.TopicJobs) {
+		key := core.JobKey(record.Name)
+		_, exists := view.Job(key)
+		isLost := record.At >= deleted.At && !exists && key.ID().IsBelow(group)
+		if isLost && c.r.actor.AllowedOnJob(auth.View, key.Path()) && !slices.Contains(m.lostJobs, key) {
+			m.lostJobs = append(m.lostJobs, key)
+		}
+	}
+	return nil
+}
+
+// definitionBeforeDeletion returns the definition with which a deleted app or pod returns. If the spec was deleted during a
+// release of its own, that is the version before the release.
+func (c *changeBuilder) definitionBeforeDeletion(change core.SpecChange) (core.RunSpec, bool) {
+	if change.Undo != nil {
+		if spec, isStored := c.r.snap.SpecAt(change.ID, change.Undo.Fallback); isStored {
+			return spec, true
+		}
+	}
+
+	spec, err := c.rollbackTarget(change.ID, nil)
+	return spec, err == nil
+}
+
 // checkRemovalsAreSafe returns an error if the rollback would delete an app without restoring the app that it has replaced.
 func (c *changeBuilder) checkRemovalsAreSafe(h deletionHistory) error {
 	view := &c.r.snap.View

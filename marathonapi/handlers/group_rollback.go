@@ -63,7 +63,7 @@ func lastReleaseOf(v *state.View, current core.RunSpec) specRelease {
 	return r
 }
 
-// isGroupOrJob reports whether an ID is that of a job, or of a group that may have only jobs.
+// isGroupOrJob reports whether an ID is that of a job, or of a group that may have only jobs or may have been deleted.
 func (c *changeBuilder) isGroupOrJob(id core.PathID) bool {
 	if _, isSpec := c.r.snap.Spec(id); isSpec {
 		return false
@@ -80,7 +80,10 @@ func (c *changeBuilder) isGroupOrJob(id core.PathID) bool {
 			return true
 		}
 	}
-	return false
+
+	// The stored versions of a deleted app or pod take precedence over an earlier group with its ID.
+	_, wasDeleted := c.r.snap.DeletedGroup(id)
+	return wasDeleted && len(c.r.snap.SpecVersions(id)) == 0
 }
 
 // planGroupRollbacks plans the rollback of each group and job that the request names.
@@ -123,6 +126,10 @@ func (c *changeBuilder) findJobsReleasedWith(id core.PathID) {
 
 func (c *changeBuilder) planGroupRollback(group core.PathID) error {
 	view := &c.r.snap.View
+	if deleted, wasDeleted := view.DeletedGroup(group); wasDeleted && c.Value == "" {
+		return c.planGroupRestoration(group, deleted)
+	}
+
 	var specs []specRelease
 	for spec := range view.SpecsBelow(group) {
 		if c.r.actor.Allowed(auth.Update, spec.SpecID()) {

@@ -89,8 +89,8 @@ var statusRoutes = []Route{
 		func(_ *Server, r *request, in *status.Reader) (*types.InstanceStatus, error) {
 			return in.Instance(r.vars["instance"])
 		}, "embed"),
-	statusRoute("/history", "list all changes and their authors", getHistory, "offset", "limit"),
-	statusRoute("/history/{id+}", "list the changes to an app, pod or group", getHistory, "offset", "limit"),
+	statusRoute("/history", "list the events in the cluster and their authors", getHistory, "since", "offset", "limit"),
+	statusRoute("/history/{id+}", "list the events of an app, pod or group", getHistory, "since", "offset", "limit"),
 	statusRoute("/deployments", "list running and finished deployments",
 		func(_ *Server, _ *request, in *status.Reader) (*types.DeploymentList, error) {
 			return in.Deployments(), nil
@@ -232,8 +232,17 @@ func (r *request) idParam(name string) (core.PathID, error) {
 }
 
 func getHistory(_ *Server, r *request, reader *status.Reader) (*types.History, error) {
+	var since core.Timestamp
+	if value := r.QueryParam("since"); value != "" {
+		t, err := time.Parse(time.RFC3339, value)
+		if err != nil {
+			return nil, badRequest("The query parameter since must be a time such as 2026-01-31T12:00:00Z.")
+		}
+		since = core.NewTimestamp(t)
+	}
+
 	id, _ := r.id()
-	return reader.History(id)
+	return reader.History(id, since)
 }
 
 // getCluster returns the cluster summary that appears at the top of every UI page. With embed=details, it adds the data

@@ -111,7 +111,7 @@ func (s *Server) putSecret(r *request) error {
 		return core.Errorf(core.Conflict, `Cannot store the secret: %v. "stadion cluster" shows the problems of the servers.`, err)
 	}
 
-	stored, err := submit[*state.Secret](s, r, machine.PutSecret{Secret: *encrypted})
+	stored, err := submit[*state.Secret](s, r, machine.PutSecret{Secret: *encrypted, By: r.author()})
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (s *Server) deleteSecret(r *request) error {
 		}
 	}
 
-	if _, err := submit[any](s, r, machine.DeleteSecret{Path: path}); err != nil {
+	if _, err := submit[any](s, r, machine.DeleteSecret{Path: path, By: r.author()}); err != nil {
 		return err
 	}
 	return r.respond(http.StatusOK, described)

@@ -317,7 +317,7 @@ func describeTransition(from, to core.RunSpec) string {
 		return fmt.Sprintf("%s → %s, a copy of %s", format.Version(from), format.Version(to),
 			format.VersionNumber(to.SpecVersionInfo().RestoredFrom))
 	case from.SameConfig(to) && from.SpecVersionInfo().Engine != to.SpecVersionInfo().Engine:
-		return "move to " + describeStoredEngine(to)
+		return "move to " + explain.DescribeStoredEngine(to)
 	case !from.SameConfig(to):
 		return format.Version(from) + " → " + format.Version(to)
 	case from.InstanceCount() != to.InstanceCount():
@@ -328,11 +328,6 @@ func describeTransition(from, to core.RunSpec) string {
 	return format.Version(to)
 }
 
-// describeStoredEngine names the engine that a version of a spec was moved to.
-func describeStoredEngine(spec core.RunSpec) string {
-	return cmp.Or(spec.SpecVersionInfo().Engine, "its default engine")
-}
-
 // describeDeployment returns the text of a deployment's history entry.
 func (r *Reader) describeDeployment(d *deployment) string {
 	isRollback := d.ended != nil && d.ended.IsRollback
@@ -340,28 +335,47 @@ func (r *Reader) describeDeployment(d *deployment) string {
 		isRollback = d.running.Kind.RejectsCurrent()
 	}
 
+	allAre := func(is func(core.SpecChange) bool) bool {
+		return !slices.ContainsFunc(d.changes, func(c core.SpecChange) bool { return !is(c) })
+	}
+	apps := fmt.Sprintf("%s in %s", format.Count(d.Apps, "app"), d.Title)
+
 	var text string
-	switch c := d.changes[0]; {
-	case isRollback && d.Apps > 1:
-		text = fmt.Sprintf("rolled back %s in %s", format.Count(d.Apps, "app"), d.Title)
-	case isRollback && c.From == 0:
-		text = "restored " + string(c.ID)
-	case isRollback && c.To != 0:
-		text = fmt.Sprintf("rolled back %s: %s", c.ID, r.describeChange(c))
-	case d.Apps > 1:
-		text = fmt.Sprintf("deployed %s in %s", format.Count(d.Apps, "app"), d.Title)
-	case c.From == 0:
-		text = "created " + string(c.ID)
-	case c.To == 0:
-		text = "deleted " + string(c.ID)
+	switch {
+	case d.Apps == 1:
+		text = r.describeSpecChange(d.changes[0])
+	case isRollback && allAre(func(c core.SpecChange) bool { return c.From == 0 }):
+		text = "restored " + apps
+	case isRollback:
+		text = "rolled back " + apps
+	case allAre(core.SpecChange.HasRemoved):
+		text = "deleted " + apps
 	default:
-		text = fmt.Sprintf("deployed %s: %s", c.ID, r.describeChange(c))
+		text = r.findCommonVerb(d.changes) + " " + apps
 	}
 
 	if d.ended != nil && d.ended.Result != core.ResultDone {
 		text += " (" + strings.ToLower(string(d.ended.Result)) + ")"
 	}
 	return text
+}
+
+// findCommonVerb returns a verb such as "scaled" if it describes all changes, and otherwise "deployed".
+func (r *Reader) findCommonVerb(changes []core.SpecChange) (verb string) {
+	for _, c := range changes {
+		from, hasFrom := r.View.SpecAt(c.ID, c.From)
+		to, hasTo := r.View.SpecAt(c.ID, c.To)
+		if !hasFrom || !hasTo {
+			return "deployed"
+		}
+
+		own := explain.DescribeVersion(from, to).Verb
+		if own == "updated" || own != cmp.Or(verb, own) {
+			return "deployed"
+		}
+		verb = own
+	}
+	return verb
 }
 
 // deploymentSteps returns one DeploymentStep per spec. The specs are ordered by the last step of the deployment that

@@ -84,6 +84,11 @@ func (r *Reader) groupOrMissingDetail(id core.PathID) *types.StatusDetail {
 	}
 
 	d := &types.StatusDetail{Row: types.Row{ID: id, Kind: types.KindNone}, Similar: r.similarIDs(id.Name())}
+	if deletion, wasDeleted := r.View.DeletedGroup(id); wasDeleted {
+		if slices.ContainsFunc(deletion.Specs, func(c core.SpecChange) bool { return r.CanView(c.ID) }) {
+			d.Deleted = new(changedBy(deletion.At, deletion.By))
+		}
+	}
 	if !r.CanView(id) {
 		return d
 	}

@@ -7,82 +7,224 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/deployments"
 	"stadion/marathonapi/explain"
 	"stadion/marathonapi/types"
 )
 
-// History returns a page of events, newest first. For an app or pod, the events are its changes and failures. For a
-// group, they are its deployments, the edits of its jobs and the latest failure of each of its apps and pods. History
-// returns a NotFound error for an unknown ID.
-func (r *Reader) History(id core.PathID) (*types.History, error) {
-	h := &types.History{}
-	if r.hasGroup(id) {
-		var events []types.HistoryEvent
-		for _, d := range r.deploymentsIn(id) {
-			events = append(events, types.HistoryEvent{ChangeInfo: d.Started, Text: r.describeDeployment(d), Deployment: d.ID})
-			if d.ended != nil && d.ended.Failure != nil {
-				events = append(events, r.deploymentEndEvent(d.ended, "the deployment of "+string(d.Title)))
-			}
+// historyBuilder collects the history of an app, a pod, a group or the cluster from the records in the state.
+type historyBuilder struct {
+	*Reader
+	timeline
+	id      core.PathID
+	isGroup bool
+	specs   []core.RunSpec    // the visible apps and pods that exist
+	jobs    []*state.JobEntry // the visible jobs of a group
+}
+
+// History returns a page of the events since the given time, which may be 0, newest first. The ID is that of an app, a pod or a
+// group, which may have been deleted, or core.Root for the cluster. History returns a NotFound error for an unknown ID.
+func (r *Reader) History(id core.PathID, since core.Timestamp) (*types.History, error) {
+	h := &historyBuilder{Reader: r, timeline: timeline{since: since}, id: id}
+	exists := r.hasGroup(id)
+	versions := r.View.SpecVersions(id)
+	h.isGroup = exists || len(versions) == 0 || !r.CanView(id)
+
+	if h.isGroup {
+		h.specs, h.jobs = r.specsBelow(id), slices.Collect(r.jobsBelow(id))
+		h.addGroupChanges()
+		h.addJobs()
+	} else {
+		if spec, isDefined := r.View.Spec(id); isDefined {
+			h.specs = append(h.specs, spec)
 		}
-		events = slices.Concat(events, r.jobEvents(id), r.lastFailureEvents(id))
-		h.Events, h.Page = paginate(r, sortNewestFirst(events))
-		return h, nil
+		h.addSpecChanges(versions)
 	}
 
-	versions := r.View.SpecVersions(id)
-	if len(versions) == 0 || !r.CanView(id) {
+	// A deleted group is known only by its events.
+	if !exists && h.isGroup && h.oldest == 0 {
 		return nil, notFound("There is no app, pod or group " + string(id) + ".")
 	}
 
-	events := append(r.failureEvents(id), r.canaryEvents(id)...)
-	for n, spec := range slices.Backward(versions) {
-		e := types.HistoryEvent{
-			ChangeInfo: changedBy(spec.SpecVersion(), spec.SpecVersionInfo().By),
-			Text:       "deployed it",
-			Version:    format.Version(spec),
-			Stamp:      spec.SpecVersion(),
-		}
-		if n > 0 {
-			e = r.changeEvent(versions[n-1], spec)
-		}
-		events = append(events, e)
+	for _, spec := range h.specs {
+		h.addTerminations(spec.SpecID())
 	}
-
-	for d := range r.View.EndedDeploymentsOf(id) {
-		if c, _ := d.ChangeOf(id); c.HasRemoved() {
-			events = append(events, types.HistoryEvent{ChangeInfo: changedBy(d.StartedAt, d.By), Text: "deleted it"})
-		}
-		if d.Result == core.ResultRolledBack || d.Result == core.ResultStopped || d.Reason != "" {
-			events = append(events, r.deploymentEndEvent(d, "the deployment"))
-		}
-	}
-
-	h.Events, h.Page = paginate(r, sortNewestFirst(events))
-	return h, nil
+	h.addSecrets()
+	h.addAgents()
+	h.addAlerts()
+	return h.page(r), nil
 }
 
-// jobEvents returns the edits of the jobs in a group.
-func (r *Reader) jobEvents(group core.PathID) (events []types.HistoryEvent) {
-	for job := range r.jobsBelow(group) {
-		name := r.View.JobName(job.Key)
-		for _, edit := range job.Edits {
-			text := "created the job " + name
-			if len(edit.Fields) > 0 {
-				text = edit.Text + " of the job " + name
+// addSpecChanges adds the versions, canaries, deletions and unsuccessful deployments of one app or pod.
+func (h *historyBuilder) addSpecChanges(versions []core.RunSpec) {
+	for _, e := range h.canaryEvents(h.id) {
+		h.addEvent(e)
+	}
+
+	for n, spec := range slices.Backward(versions) {
+		h.add(spec.SpecVersion(), func() types.HistoryEvent {
+			if n > 0 {
+				return h.changeEvent(versions[n-1], spec)
 			}
-			events = append(events, types.HistoryEvent{ChangeInfo: changedBy(edit.At, edit.By), Text: text})
+			return types.HistoryEvent{
+				ChangeInfo: changedBy(spec.SpecVersion(), spec.SpecVersionInfo().By),
+				Text:       describeOldestVersion(spec).Verb + " it",
+				Version:    format.Version(spec),
+				Stamp:      spec.SpecVersion(),
+			}
+		})
+	}
+	if !isCreation(versions[0]) {
+		h.addGap("Changes", "", versions[0].SpecVersion())
+	}
+
+	for d := range h.View.EndedDeploymentsOf(h.id) {
+		c, _ := d.ChangeOf(h.id)
+		if c.HasRemoved() {
+			h.addEvent(types.HistoryEvent{ChangeInfo: changedBy(d.StartedAt, d.By), Text: "deleted it"})
+			h.addGap("Crashes", "", d.StartedAt)
+		}
+		if d.Result == core.ResultRolledBack || d.Result == core.ResultStopped || d.Reason != "" {
+			h.addEvent(h.deploymentEndEvent(d, "the deployment"))
+		}
+
+		// An old version that is still in use outlasts later ones.
+		if _, isStored := h.View.SpecAt(h.id, c.To); c.To != 0 && !isStored {
+			h.addGap("Changes", "", c.To)
 		}
 	}
-	return events
+}
+
+// isCreation reports whether a version is the first one of its app or pod.
+func isCreation(v core.RunSpec) bool {
+	info := v.SpecVersionInfo()
+	return info.Number <= 1 && info.LastConfigChangeAt == v.SpecVersion() && info.RestartedAt == 0
+}
+
+// describeOldestVersion describes a version whose predecessor is not stored.
+func describeOldestVersion(v core.RunSpec) explain.VersionChange {
+	if v.SpecVersionInfo().LastConfigChangeAt != v.SpecVersion() {
+		return explain.VersionChange{Verb: "scaled", Detail: fmt.Sprintf("to %d", v.InstanceCount())}
+	}
+	return explain.DescribeVersion(nil, v)
+}
+
+// addGroupChanges adds the deployments and the canaries in a group.
+func (h *historyBuilder) addGroupChanges() {
+	isListed := map[core.Timestamp]bool{} // by version
+	for _, d := range h.deploymentsIn(h.id) {
+		hasFailed := d.ended != nil && (d.ended.Failure != nil || d.ended.Result == core.ResultStopped)
+		if hasFailed {
+			h.add(d.Ended, func() types.HistoryEvent { return h.deploymentEndEvent(d.ended, "the deployment of "+string(d.Title)) })
+		}
+
+		h.add(d.Started.At, func() types.HistoryEvent { return h.deploymentEvent(d) })
+		for _, c := range d.changes {
+			isListed[c.To] = true
+		}
+		if slices.ContainsFunc(d.changes, core.SpecChange.HasRemoved) {
+			h.addGap("Crashes of deleted apps", "", d.Started.At)
+		}
+	}
+
+	// All apps share the retention of deployments, so an autoscaler can push out the releases of others. Their versions remain.
+	for _, spec := range h.specs {
+		h.addUnlistedVersions(spec.SpecID(), isListed)
+		for _, e := range h.canaryEvents(spec.SpecID()) {
+			e.Text += " for " + string(spec.SpecID())
+			h.addEvent(e)
+		}
+	}
+
+	var oldest *core.EndedDeployment
+	for d := range h.View.EndedDeployments() {
+		oldest = d
+	}
+	if oldest != nil && oldest.Number > 1 {
+		h.addGap("Deployments and deletions", "", oldest.EndedAt)
+	}
+}
+
+// addUnlistedVersions adds the versions of an app or pod whose deployments are not in the history.
+func (h *historyBuilder) addUnlistedVersions(id core.PathID, isListed map[core.Timestamp]bool) {
+	versions := h.View.SpecVersions(id)
+	for n, v := range slices.Backward(versions) {
+		if isListed[v.SpecVersion()] || !h.admits(v.SpecVersion()) {
+			continue
+		}
+
+		c := core.SpecChange{ID: id, From: versions[max(n-1, 0)].SpecVersion(), To: v.SpecVersion()}
+		h.add(c.To, func() types.HistoryEvent {
+			e := types.HistoryEvent{ChangeInfo: changedBy(c.To, v.SpecVersionInfo().By), Text: describeOldestVersion(v).Of(string(id))}
+			if n > 0 {
+				e.Text, e.Fields = h.describeSpecChange(c), h.configDifferences(c)
+			}
+			return e
+		})
+	}
+}
+
+// deploymentEvent returns the event for the start of a deployment. It names the apps and pods that the deployment changes.
+func (r *Reader) deploymentEvent(d *deployment) types.HistoryEvent {
+	e := types.HistoryEvent{ChangeInfo: d.Started, Text: r.describeDeployment(d), Deployment: d.ID}
+	if d.Apps == 1 {
+		e.Fields = r.configDifferences(d.changes[0])
+		return e
+	}
+
+	for _, c := range d.changes[:min(d.Apps, MaxSteps)] {
+		e.Details = append(e.Details, r.describeSpecChange(c))
+	}
+	if d.Apps > MaxSteps {
+		e.Details = append(e.Details, fmt.Sprintf("and %d more", d.Apps-MaxSteps))
+	}
+	return e
+}
+
+// describeSpecChange returns a clause that names an app or pod and its change, such as "scaled /web from 3 to 9".
+func (r *Reader) describeSpecChange(c core.SpecChange) string {
+	id := string(c.ID)
+	from, hasFrom := r.View.SpecAt(c.ID, c.From)
+	to, hasTo := r.View.SpecAt(c.ID, c.To)
+
+	switch {
+	case c.IsDeferred:
+		return "planned to delete " + id
+	case c.To == 0:
+		return "deleted " + id
+	case c.From == 0 && hasTo && to.SpecVersionInfo().RestoredFrom != 0:
+		return "restored " + id
+	case c.From == 0:
+		return "created " + id
+	case !hasTo:
+		return "changed " + id
+	case !hasFrom:
+		return describeOldestVersion(to).Of(id)
+	}
+	return explain.DescribeVersion(from, to).Of(id)
+}
+
+// configDifferences returns the changed fields if a change has a new configuration and both versions are stored.
+func (r *Reader) configDifferences(c core.SpecChange) []types.Field {
+	from, hasFrom := r.View.SpecAt(c.ID, c.From)
+	to, hasTo := r.View.SpecAt(c.ID, c.To)
+	if !hasFrom || !hasTo || from.SameConfig(to) {
+		return nil
+	}
+	return r.changedFields(from, to, summaryLines)
 }
 
 // canaryEvents returns the promotions of an app or pod, and the last request that set the canary weight of each candidate.
 func (r *Reader) canaryEvents(id core.PathID) (events []types.HistoryEvent) {
-	versions := r.View.SpecVersions(id)
 	canaries := slices.Clone(r.View.EndedCanaries(id))
 	if release := r.View.Release(id); release.NeedsPromotion() {
 		canaries = append(canaries, &core.EndedCanary{Canary: *release.Canary})
 	}
+	if len(canaries) == 0 {
+		return nil
+	}
+	versions := r.View.SpecVersions(id)
 
 	// A candidate inherits the weight of the one that it replaces, and a promotion can apply to several candidates.
 	isWeightListed := map[core.Timestamp]bool{0: true}
@@ -123,10 +265,12 @@ func (r *Reader) changeEvent(from, to core.RunSpec) types.HistoryEvent {
 		Fields:     r.changedFields(from, to, summaryLines),
 	}
 	switch {
+	case to.SpecVersionInfo().RecreatedAt == to.SpecVersion():
+		e.Text = explain.DescribeVersion(from, to).Verb + " it"
 	case to.SpecVersionInfo().RestoredFrom != 0:
 		e.Text = "rolled back to " + format.VersionNumber(to.SpecVersionInfo().RestoredFrom)
 	case len(e.Fields) == 0 && from.SpecVersionInfo().Engine != to.SpecVersionInfo().Engine:
-		e.Text = "moved it to " + describeStoredEngine(to)
+		e.Text = "moved it to " + explain.DescribeStoredEngine(to)
 	case len(e.Fields) == 0 && to.SpecVersionInfo().RestartedAt == to.SpecVersion():
 		e.Text = "restarted it"
 	case len(e.Fields) == 0:
@@ -166,42 +310,56 @@ func (r *Reader) lastConfigChange(spec core.RunSpec) *types.HistoryEvent {
 	return nil
 }
 
-// failureEvents returns the failures of an app or pod. Consecutive failures are merged into one event.
-func (r *Reader) failureEvents(id core.PathID) (events []types.HistoryEvent) {
-	reported := map[core.Timestamp]bool{}
-	for _, e := range r.View.EndedInstances(id) {
-		if !e.Failed() || reported[e.FailingSince] {
+// addTerminations adds the terminations of instances that no deployment explains. Consecutive failures are merged into one event.
+func (h *historyBuilder) addTerminations(id core.PathID) {
+	ended := h.View.EndedInstances(id)
+	var listedSeries []core.Timestamp
+	for _, e := range ended {
+		if e.Failed() && slices.Contains(listedSeries, e.FailingSince) {
 			continue
 		}
-		reported[e.FailingSince] = true
-		event := terminationEvent(e)
-		if e.Failures > 1 {
-			event.Text += fmt.Sprintf("; %d failures in %s", e.Failures, format.Duration(e.EndedAt.Sub(e.FailingSince)))
+		if e.Failed() {
+			listedSeries = append(listedSeries, e.FailingSince)
 		}
-		events = append(events, event)
+
+		if (e.Failed() || isInterruption(e)) && h.admits(e.EndedAt) {
+			h.add(e.EndedAt, func() types.HistoryEvent { return h.describeTermination(e) })
+		}
 	}
-	return events
+
+	if n := len(ended); n > 0 && ended[n-1].Number > 1 {
+		subject := ""
+		if h.isGroup {
+			subject = string(id)
+		}
+		h.addGap("Crashes", subject, ended[n-1].EndedAt)
+	}
 }
 
-// lastFailureEvents returns the latest failure of each app and pod in a group. It returns at most
-// MaxListedProblems failures, newest first.
-func (r *Reader) lastFailureEvents(group core.PathID) (events []types.HistoryEvent) {
-	var last []*core.EndedInstance
-	for _, spec := range r.specsBelow(group) {
-		ended := r.View.EndedInstances(spec.SpecID())
-		if n := slices.IndexFunc(ended, (*core.EndedInstance).Failed); n >= 0 {
-			last = append(last, ended[n])
-		}
+// isInterruption reports whether an instance was stopped although its app still wanted it.
+func isInterruption(e *core.EndedInstance) bool {
+	switch e.KillReason {
+	case "", core.KilledByUser, core.KilledWithTarget, deployments.KilledForDrain:
+		return true
+	}
+	return e.Condition.IsUnreachable()
+}
+
+func (h *historyBuilder) describeTermination(e *core.EndedInstance) types.HistoryEvent {
+	event := terminationEvent(e)
+	switch {
+	case e.Failures > 1:
+		event.Text += fmt.Sprintf("; %d failures in %s", e.Failures, format.Duration(e.EndedAt.Sub(e.FailingSince)))
+	case e.KillReason == core.KilledByUser:
+		event.Text += " at a user's request"
+	case e.Condition.IsUnreachable():
+		event.Text += " while it was unreachable"
 	}
 
-	slices.SortStableFunc(last, func(a, b *core.EndedInstance) int { return cmp.Compare(b.EndedAt, a.EndedAt) })
-
-	for _, e := range last[:min(len(last), MaxListedProblems)] {
-		event := terminationEvent(e)
+	if h.isGroup {
 		event.Text = string(e.Spec) + ": " + event.Text
-		events = append(events, event)
 	}
-	return events
+	return event
 }
 
 func terminationEvent(e *core.EndedInstance) types.HistoryEvent {

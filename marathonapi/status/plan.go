@@ -171,7 +171,7 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 
 	isMove := from != nil && e.To != nil && from.SpecVersionInfo().Engine != e.To.SpecVersionInfo().Engine
 	if isMove {
-		t.moved = append(t.moved, fmt.Sprintf("%s to %s", e.ID, describeStoredEngine(e.To)))
+		t.moved = append(t.moved, fmt.Sprintf("%s to %s", e.ID, explain.DescribeStoredEngine(e.To)))
 		if len(e.Stopped) > 0 && core.StopsBeforeMoving(e.To) {
 			t.interrupted = append(t.interrupted, string(e.ID))
 		}

@@ -40,6 +40,18 @@ type ChangeInfo struct {
 	Reason string `json:"reason,omitempty"`
 }
 
+// Via names the client of a change, as in "via the CLI". It returns "" for any client except the web UI and the command line.
+func (c ChangeInfo) Via() string {
+	switch core.Client(c.With) {
+	case core.ClientBrowser:
+		return "via the web UI"
+	case core.ClientCommand:
+		return "via the CLI"
+	default:
+		return ""
+	}
+}
+
 // Row is an entry in a list. It describes an app or a pod, or holds the totals of a group.
 type Row struct {
 	ID       core.PathID  `json:"id"`
@@ -277,12 +289,25 @@ type HistoryEvent struct {
 	Fields     []Field        `json:"fields,omitempty"`
 	Task       core.TaskID    `json:"task,omitempty"` // for a failure, the task that failed last
 	Deployment string         `json:"deployment,omitempty"`
+	Details    []string       `json:"details,omitempty"` // for a deployment of several apps, the change of each
+	Job        core.JobKey    `json:"job,omitempty"`     // set if the event concerns a job that still exists
+	Run        string         `json:"run,omitempty"`     // ID of the job's failed run
+}
+
+// HistoryGap says that the older records of one kind of event have been dropped.
+type HistoryGap struct {
+	Events string         `json:"events"` // such as "Crashes of /web"
+	Before core.Timestamp `json:"before"` // events up to this time may be missing
 }
 
 // History is the response of GET /v2/status/history/{id}. Its events are ordered newest first.
 type History struct {
 	Page
 	Events []HistoryEvent `json:"events"`
+	// Oldest is the time of the oldest event that can be listed, even if it is older than the requested period.
+	Oldest core.Timestamp `json:"oldest,omitzero"`
+	IsCut  bool           `json:"cut,omitempty"`  // the period has more events than Total
+	Gaps   []HistoryGap   `json:"gaps,omitempty"` // only those in the requested period
 }
 
 // Field is a value that differs between two definitions. An empty From or To means that the value is not set.

@@ -274,7 +274,9 @@ func (p *page) serveApp(d types.StatusDetail) (err error) {
 	switch a.Tab {
 	case "logs":
 		a.Logs, err = p.loadMergedLog(d.ID, false)
-	case "configuration", "json", "history":
+	case "history":
+		err = p.loadHistory(d.ID, &a.History)
+	case "configuration", "json":
 		a.Settings = p.settings(d.Definition)
 		a.JSON = indentJSON(d.Definition)
 		err = p.getPage("/v2/status/history"+string(d.ID), &a.History)

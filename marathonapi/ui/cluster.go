@@ -91,7 +91,7 @@ func (p *page) serveCluster(string) error {
 	if err := p.get("/v2/status/apps", &data.Apps, "flat", "true", "limit", "1"); err != nil {
 		return err
 	}
-	if err := p.getPage("/v2/status/history", &data.History); err != nil {
+	if err := p.get("/v2/status/history", &data.History, "limit", "10"); err != nil {
 		return err
 	}
 

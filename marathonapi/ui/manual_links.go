@@ -14,6 +14,7 @@ var manualLinks = map[string][]manualLink{
 	"deployments": {{"Releases and rollbacks", "/docs/deployments"}},
 	"jobs":        {{"Jobs", "/docs/jobs"}, {"Workflows", "/docs/jobs#workflows"}},
 	"alerts":      {{"Alerts", "/docs/alerts#alerts"}},
+	"history":     {{"History", "/docs/troubleshooting#find-out-what-changed"}},
 	"tokens":      {{"API tokens", "/docs/security#api-tokens"}},
 	"secrets":     {{"Secrets", "/docs/secrets"}},
 	"agents":      {{"Placement", "/docs/placement"}},

@@ -42,6 +42,7 @@ var pages = map[string]func(p *page, rest string) error{
 	"apps":        (*page).serveApps,
 	"instances":   (*page).serveInstance,
 	"alerts":      (*page).serveAlerts,
+	"history":     (*page).serveHistory,
 	"new":         (*page).serveCreate,
 	"edit":        (*page).serveEdit,
 	"diff":        (*page).serveDiff,

@@ -87,8 +87,13 @@ func (s backend) getInstance(id string) (*types.InstanceStatus, error) {
 	return getAs[types.InstanceStatus](s, "/v2/status/instances/"+url.PathEscape(id), url.Values{"embed": {"usage"}})
 }
 
-func (s backend) getHistory(id core.PathID, limit int) (*types.History, error) {
-	return getAllPages(s, urlPath("/v2/status/history", id), url.Values{}, limit,
+// getHistory returns the events since the given time, or all events if it is 0.
+func (s backend) getHistory(id core.PathID, since core.Timestamp, limit int) (*types.History, error) {
+	query := url.Values{}
+	if since != 0 {
+		query.Set("since", since.String())
+	}
+	return getAllPages(s, urlPath("/v2/status/history", id), query, limit,
 		func(h *types.History) *[]types.HistoryEvent { return &h.Events })
 }
 

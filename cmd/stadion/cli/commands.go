@@ -53,8 +53,11 @@ only the task that failed or terminated last.
 
 For a job, this prints the logs of RUN. The default is the latest run. For a
 group, it prints the logs of its apps and pods and the latest run of each job.`},
-	{use: "history [ID]", short: "Show past changes and runs, or follow events", bind: withOptions((*invocation).history),
-		hasOutput: true, complete: completeAppsAndJobs},
+	{use: "history [ID]", short: "Show what happened and who did it, or follow events", bind: withOptions((*invocation).history),
+		hasOutput: true, complete: completeAppsAndJobs,
+		long: `The history of an app, a group or the whole cluster lists releases, scaling,
+deletions, crashes, jobs, secrets, agents and alerts, newest first. It ends by
+saying how far back it reaches. For a job, it lists the runs and the changes.`},
 }
 
 var changeCommands = []command{
@@ -114,7 +117,8 @@ not ready. The jobs of the release are saved when all of its apps succeed.`},
 		bind: withOptions((*invocation).rollback), hasOutput: true, complete: completeApps,
 		long: `For an app or pod, VERSION is a number (v3), a name or a timestamp. The default
 is the last healthy version. A rollback replaces a running deployment of the app
-and keeps the current number of instances. It can also restore a deleted app.
+and keeps the current number of instances. It can also restore a deleted app
+or a deleted group.
 
 For a group, the command undoes the running deployments, or else the latest
 release, for all apps, pods and jobs. VERSION selects a release by the timestamp

@@ -257,7 +257,7 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 		c.suggest("%d more not shown. List all tasks: stadion task list %s", more, d.ID)
 	}
 
-	h, err := c.backend.getHistory(d.ID, maxShownEvents)
+	h, err := c.backend.getHistory(d.ID, 0, maxShownEvents)
 	if err != nil {
 		return err
 	}
@@ -414,81 +414,6 @@ func commandForAdvice(a core.Advice) string {
 
 	arguments := strings.NewReplacer("TARGET", format.ShellQuote(a.Target), "VALUE", format.ShellQuote(a.Value))
 	return "stadion " + arguments.Replace(template)
-}
-
-func (c *invocation) historyTable(events []types.HistoryEvent) *table {
-	t := &table{header: "WHEN BY VERSION EVENT"}
-	for _, e := range events {
-		text := e.Text
-		if e.Reason != "" {
-			text = joinWords(text, "(reason: "+e.Reason+")")
-		}
-		t.addRow(c.formatAge(e.At), strings.Trim(e.By+", "+e.With, ", "), e.Version, text)
-		for _, f := range e.Fields {
-			// Omit the "instances" field of a scaling event, because the event's text already gives the instance
-			// counts.
-			if f.Name != "instances" || len(e.Fields) > 1 || e.Text == "" {
-				t.addRow("", "", "", "  "+f.Name+" "+formatFieldChange(f))
-				t.addDetails(f.Lines)
-			}
-		}
-	}
-	return t
-}
-
-type historyOptions struct {
-	maxRows    int
-	follow     bool
-	eventTypes []string
-}
-
-func (o *historyOptions) addFlags(f *pflag.FlagSet) {
-	f.IntVar(&o.maxRows, "limit", 0, "Show at most `N` changes or runs")
-	f.BoolVarP(&o.follow, "follow", "f", false, "Print events as they happen instead of past changes")
-	f.StringSliceVar(&o.eventTypes, "type", nil, "Follow only these event `TYPES`, such as deployment_success")
-}
-
-// history implements "stadion history".
-func (c *invocation) history(o *historyOptions, args []string) error {
-	flagErr := c.rejectFlags("without --follow", "type")
-	if o.follow {
-		flagErr = c.rejectFlags("with --follow", "limit")
-	}
-	if flagErr != nil {
-		return flagErr
-	}
-
-	ref := cmp.Or(optionalArg(args, 0), "/")
-	key, err := c.resolveJob(ref)
-	switch {
-	case err != nil:
-		return err
-	case key != "" && o.follow:
-		return c.rejectFlags("with a job", "follow")
-	case key != "":
-		return c.jobHistory(key, o.maxRows)
-	case o.follow:
-		return c.followEvents(ref, o.eventTypes)
-	}
-
-	d, err := c.resolve(ref)
-	if err != nil {
-		return err
-	}
-	h, err := c.backend.getHistory(d.ID, o.maxRows)
-	if err != nil {
-		return err
-	}
-
-	if c.output == "name" {
-		for _, e := range h.Events {
-			if e.Stamp != 0 {
-				c.out.printLine("%s", e.Stamp)
-			}
-		}
-		return nil
-	}
-	return c.printList(h, c.historyTable(h.Events), "The history is empty.")
 }
 
 // storageFacts describes the usage of the state budget and of etcd. It omits any values that the server did not report.

@@ -268,19 +268,6 @@ func editEvents(d *types.JobDetail) (events []types.HistoryEvent) {
 	return events
 }
 
-func (c *invocation) jobHistory(key core.JobKey, maxRuns int) error {
-	_, d, err := c.findJob(string(key), maxRuns)
-	if err != nil {
-		return err
-	}
-
-	err = c.printList(d.Runs, c.runTable(d.Runs...), "The job has not run yet. Run it now: stadion run "+d.ID)
-	if c.output == "" {
-		c.out.printSection(c.historyTable(firstN(editEvents(d), maxRuns)))
-	}
-	return err
-}
-
 func (c *invocation) jobQueue(args []string) error {
 	list, err := c.fetchJobs(strings.Join(args, " "))
 	if err != nil {

@@ -93,7 +93,7 @@ func lacksStability(d *types.StatusDetail) bool {
 
 // hasPreviousVersion reports whether an app or pod has had another configuration. It returns true if that is unknown.
 func (w *changeWatcher) hasPreviousVersion(id core.PathID) bool {
-	h, err := w.backend.getHistory(id, 0)
+	h, err := w.backend.getHistory(id, 0, 0)
 	if err != nil {
 		return true
 	}
@@ -160,7 +160,7 @@ func (c *invocation) checkNotSuperseded(d *types.DeploymentStatus) error {
 
 		isSuperseded := current.Deleted != nil && current.Deleted.At > d.Ended
 		if current.Kind != types.KindNone && current.Stamp > d.Ended {
-			h, err := c.backend.getHistory(step.Spec, 0)
+			h, err := c.backend.getHistory(step.Spec, 0, 0)
 			if err != nil {
 				return err
 			}

@@ -55,7 +55,7 @@ func (c *Call) withEdit(v *state.View, j core.Job, now core.Timestamp) *core.Job
 		if len(fields) == 0 {
 			return &j
 		}
-		edit.Text = "changed " + format.Count(len(fields), "field")
+		edit.Text = describeEdit(old.Job, &j, len(fields))
 		edit.Fields = c.maskFields(fields[:min(len(fields), maxEditFields)])
 
 		remaining := maxEditLineBytes
@@ -66,6 +66,17 @@ func (c *Call) withEdit(v *state.View, j core.Job, now core.Timestamp) *core.Job
 
 	j.Edits = append([]core.JobEdit{edit}, j.Edits[:min(len(j.Edits), maxEdits-1)]...)
 	return &j
+}
+
+// describeEdit returns the text of an edit that has changed the given number of fields. The text begins with a verb.
+func describeEdit(old, j *core.Job, fields int) string {
+	switch {
+	case old.Paused == j.Paused || fields > 1:
+		return "changed " + format.Count(fields, "field")
+	case j.Paused:
+		return "paused it"
+	}
+	return "resumed it"
 }
 
 // maskFields hides secret values. It copies the strings, which would otherwise keep both definitions in memory.

@@ -27,7 +27,7 @@ func (c *Call) Edit(edit jobrunner.EditJobs) (jobrunner.JobChange, error) {
 			return ch, err
 		}
 
-		ch.Release = c.Release
+		ch.Release, ch.By = c.Release, c.Author
 		if !c.DryRun {
 			for n, j := range ch.Put {
 				ch.Put[n] = c.withEdit(v, *j, now)

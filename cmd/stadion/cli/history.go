@@ -1,0 +1,173 @@
+package cli
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/marathonapi/logs"
+	"stadion/marathonapi/types"
+)
+
+type historyOptions struct {
+	maxRows    int
+	since      string
+	follow     bool
+	eventTypes []string
+}
+
+func (o *historyOptions) addFlags(f *pflag.FlagSet) {
+	f.IntVar(&o.maxRows, "limit", 0, "Show at most `N` events or runs")
+	f.StringVar(&o.since, "since", "", "Show what happened since a `TIME`, such as 12h or 2026-01-31T12:00:00Z")
+	f.BoolVarP(&o.follow, "follow", "f", false, "Print events as they happen instead of past changes")
+	f.StringSliceVar(&o.eventTypes, "type", nil, "Follow only these event `TYPES`, such as deployment_success")
+}
+
+// history implements "stadion history".
+func (c *invocation) history(o *historyOptions, args []string) error {
+	flagErr := c.rejectFlags("without --follow", "type")
+	if o.follow {
+		flagErr = c.rejectFlags("with --follow", "limit", "since")
+	}
+	if flagErr != nil {
+		return flagErr
+	}
+
+	ref := cmp.Or(optionalArg(args, 0), "/")
+	key, err := c.resolveJob(ref)
+	switch {
+	case err != nil:
+		return err
+	case key != "" && o.follow:
+		return c.rejectFlags("with a job", "follow")
+	case o.follow:
+		return c.followEvents(ref, o.eventTypes)
+	}
+
+	since, err := logs.ParseTime(o.since, c.now(), time.Local)
+	if err != nil {
+		return exitErrorf(exitUsage, "--since %v.", err)
+	}
+	if key != "" {
+		return c.jobHistory(key, since, o.maxRows)
+	}
+
+	h, err := c.fetchHistory(ref, since, o.maxRows)
+	if err != nil {
+		return err
+	}
+	return c.printHistory(h, since)
+}
+
+// fetchHistory returns the history of an app, pod or group, which may have been deleted.
+func (c *invocation) fetchHistory(ref string, since core.Timestamp, limit int) (*types.History, error) {
+	d, resolveErr := c.resolve(ref)
+	if resolveErr == nil {
+		return c.backend.getHistory(d.ID, since, limit)
+	}
+
+	// Only the history knows a group whose members were deleted one by one.
+	if id, err := parseID(ref); err == nil {
+		if h, err := c.backend.getHistory(id, since, limit); err == nil {
+			return h, nil
+		}
+	}
+	return nil, resolveErr
+}
+
+func (c *invocation) printHistory(h *types.History, since core.Timestamp) error {
+	if c.output == "name" {
+		for _, e := range h.Events {
+			if e.Stamp != 0 {
+				c.out.printLine("%s", e.Stamp)
+			}
+		}
+		return nil
+	}
+
+	emptyMessage := "The history is empty."
+	if since != 0 {
+		emptyMessage = "The history has no events since " + formatClock(since) + "."
+	}
+	if err := c.printList(h, c.historyTable(h.Events), emptyMessage); err != nil || c.output != "" {
+		return err
+	}
+
+	c.printHistoryReach(h)
+	if n := slices.IndexFunc(h.Events, func(e types.HistoryEvent) bool { return e.Task != "" }); n >= 0 {
+		c.suggest("Read the log of the last task that terminated: stadion logs %s", types.ShortTaskID(h.Events[n].Task))
+	}
+	return nil
+}
+
+// printHistoryReach says how far back a history reaches, and which events it lacks.
+func (c *invocation) printHistoryReach(h *types.History) {
+	if more := h.Total - len(h.Events); more > 0 {
+		c.suggest("--limit hides %s.", format.Count(more, "older event"))
+	}
+	if h.IsCut {
+		c.suggest("Only the newest %s are listed. The history of a group or an app reaches further back.", format.Count(h.Total, "event"))
+	}
+	if h.Oldest != 0 {
+		c.suggest("This history reaches back to %s (%s).", formatClock(h.Oldest), c.formatAge(h.Oldest))
+	}
+	for _, gap := range h.Gaps {
+		c.suggest("%s before %s may be missing.", gap.Events, formatClock(gap.Before))
+	}
+}
+
+// formatClock returns the date and the time of day in the user's time zone.
+func formatClock(t core.Timestamp) string { return t.Time().Local().Format("2 Jan 15:04:05 MST") }
+
+func (c *invocation) historyTable(events []types.HistoryEvent) *table {
+	t := &table{header: "WHEN TIME BY VERSION EVENT"}
+	addDetail := func(text string) { t.addRow("", "", "", "", "  "+text) }
+
+	for _, e := range events {
+		text := e.Text
+		if len(e.Details) > 0 {
+			text += " (deployment " + shortID(e.Deployment) + ")"
+		}
+		if e.Reason != "" {
+			text = joinWords(text, "(reason: "+e.Reason+")")
+		}
+		t.addRow(c.formatAge(e.At), formatClock(e.At), joinWords(e.By, e.Via()), e.Version, text)
+
+		for _, detail := range e.Details {
+			addDetail(detail)
+		}
+		for _, f := range e.Fields {
+			// The text of a scaling event already gives the instance counts.
+			if f.Name != "instances" || len(e.Fields) > 1 || e.Text == "" {
+				addDetail(f.Name + " " + formatFieldChange(f))
+				t.addDetails(f.Lines)
+			}
+		}
+	}
+	return t
+}
+
+// jobHistory prints the runs and the changes of a job.
+func (c *invocation) jobHistory(key core.JobKey, since core.Timestamp, maxRuns int) error {
+	_, d, err := c.findJob(string(key), maxRuns)
+	if err != nil {
+		return err
+	}
+
+	emptyMessage := "The job has not run yet. Run it now: stadion run " + d.ID
+	if len(d.Runs) > 0 {
+		emptyMessage = "The job has no stored runs since " + formatClock(since) + "."
+	}
+	runs := slices.DeleteFunc(d.Runs, func(r types.Run) bool { return r.EndedAt != 0 && r.EndedAt < since })
+	edits := slices.DeleteFunc(editEvents(d), func(e types.HistoryEvent) bool { return e.At < since })
+
+	err = c.printList(runs, c.runTable(runs...), emptyMessage)
+	if c.output == "" {
+		c.out.printSection(c.historyTable(firstN(edits, maxRuns)))
+	}
+	return err
+}
