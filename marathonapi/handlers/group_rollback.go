@@ -126,10 +126,6 @@ func (c *changeBuilder) findJobsReleasedWith(id core.PathID) {
 
 func (c *changeBuilder) planGroupRollback(group core.PathID) error {
 	view := &c.r.snap.View
-	if deleted, wasDeleted := view.DeletedGroup(group); wasDeleted && c.Value == "" {
-		return c.planGroupRestoration(group, deleted)
-	}
-
 	var specs []specRelease
 	for spec := range view.SpecsBelow(group) {
 		if c.r.actor.Allowed(auth.Update, spec.SpecID()) {
@@ -142,6 +138,11 @@ func (c *changeBuilder) planGroupRollback(group core.PathID) error {
 		if selectsJob(view, group, r.Key) && c.r.actor.AllowedOnJob(auth.Update, r.Key.Path()) {
 			jobs = append(jobs, r)
 		}
+	}
+
+	deleted, wasDeleted := view.DeletedGroup(group)
+	if wasDeleted && c.Value == "" && !hasJobReleaseAfter(jobs, deleted.Version) {
+		return c.planGroupRestoration(group, deleted)
 	}
 
 	history := readDeletionHistory(view)
@@ -174,6 +175,14 @@ func (c *changeBuilder) planGroupRollback(group core.PathID) error {
 		}
 	}
 	return c.checkRemovalsAreSafe(history)
+}
+
+// hasJobReleaseAfter reports whether a later release than the given one has replaced a job or is about to. Such a release needs no
+// deployment, so state.View.DeletedGroup does not see it. New jobs do not count, because users redeploy the jobs of a deleted group.
+func hasJobReleaseAfter(jobs []*core.JobRelease, version core.Timestamp) bool {
+	return slices.ContainsFunc(jobs, func(r *core.JobRelease) bool {
+		return (r.Previous != nil && r.Version > version) || (r.Pending != nil && r.Pending.Version > version)
+	})
 }
 
 // selectsJob reports whether an ID selects a job. As in state.View.JobName, a group of the tree takes precedence over a job with

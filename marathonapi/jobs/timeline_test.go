@@ -148,3 +148,27 @@ func TestRollbackCompletesRestorationOfGroup(t *testing.T) {
 	r.complete("POST /v2/changes", rollBackShop)
 	r.expectField("/v2/apps", "apps.#.id", `["/shop/cart","/shop/web"]`)
 }
+
+func TestRollbackUndoesReleaseOfJobsAfterDeletionOfGroup(t *testing.T) {
+	for name, isRestored := range map[string]bool{"deleted": false, "restored": true} {
+		t.Run(name, func(t *testing.T) {
+			r := newReleaseRig(t)
+			r.complete("DELETE /v2/groups/shop", "")
+			apps := "0"
+			if isRestored {
+				r.complete("POST /v2/changes", rollBackShop)
+				apps = "1"
+			}
+
+			definition := job("/shop/report", `,"description":"two"`, "")
+			r.must(200, "POST /v2/jobs", fmt.Sprintf(`{"definition":%s,"version":%q}`, definition, r.now))
+			r.expectJob("two")
+
+			for range 2 {
+				r.must(200, "POST /v2/changes", rollBackShop)
+				r.expectJob("one")
+				r.expectField("/v2/apps", "apps.#", apps)
+			}
+		})
+	}
+}
