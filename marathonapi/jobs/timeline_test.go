@@ -172,3 +172,17 @@ func TestRollbackUndoesReleaseOfJobsAfterDeletionOfGroup(t *testing.T) {
 		})
 	}
 }
+
+func TestReasonOfDrainIsHiddenFromTeams(t *testing.T) {
+	r := &releaseRig{rig: newRig(t)}
+	r.deploySite("/shop/web")
+	for i := range r.Snapshot().Instances() {
+		by := core.Author{User: "ana", Reason: "make room for /blog/db"}
+		r.submit(machine.BeginDrain{Drain: core.Drain{AgentID: i.Agent.ID, Host: i.Agent.Host, By: by}})
+	}
+
+	const reasons = `events.#(text%"drained*")#.[by,reason]`
+	r.expectField("/v2/status/history/shop", reasons, `[["ana","make room for /blog/db"]]`)
+	r.actor = r.readRules("bob view /shop\n").ActorFor("bob")
+	r.expectField("/v2/status/history/shop", reasons, `[["ana"]]`)
+}

@@ -200,7 +200,13 @@ func (h *historyBuilder) addAgents() {
 		if record.Action == core.RecordLost {
 			text = "the agent " + host + " became unreachable"
 		}
-		h.addEvent(types.HistoryEvent{ChangeInfo: changedBy(record.At, record.By), Text: text})
+
+		// Every user can see who drains an agent, but the operator's reason may name the apps of other teams.
+		info := changedBy(record.At, record.By)
+		if !h.CanView(core.Root) {
+			info.Reason = ""
+		}
+		h.addEvent(types.HistoryEvent{ChangeInfo: info, Text: text})
 	}
 }
 
