@@ -137,6 +137,10 @@ func TestRead(t *testing.T) {
 			logs:  map[string]string{"a": at(1, "r7 1") + at(2, "r7 2") + at(3, "r7 3")},
 			query: Query{Search: "r7", MaxBytes: 800}, want: "2 3", notes: []string{"Some lines of a before"},
 		},
+		"limits the memory of one entry": {
+			logs:  map[string]string{"a": at(1, "1") + "\tat trace " + strings.Repeat(" ", 2*minEntryBytes) + "end\n\tat more\n"},
+			query: Query{MaxBytes: 800}, want: "1 trace", notes: []string{"A line or stack trace of a is too long"},
+		},
 		"reports the end of a long log": {
 			logs: map[string]string{"a": long}, query: Query{Search: "r7"}, want: "end", notes: []string{"only its end was searched"},
 		},

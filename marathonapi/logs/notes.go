@@ -23,6 +23,7 @@ const (
 	Unordered  NoteKind = iota // the order or the period is uncertain
 	Unread                     // a log could not be read
 	Shortened                  // earlier lines exceed the requested number or size
+	Truncated                  // the end of a line or stack trace exceeds the memory limit
 	Unsearched                 // only the end of a log was examined
 	Terminated                 // the logs of terminated tasks were not selected
 	TooMany                    // more tasks exist than can be read at once
@@ -91,7 +92,7 @@ func describeFailures(sources []*Source, results []sourceLog) (notes []Note) {
 	return notes
 }
 
-// describeCuts returns the notes about earlier lines that are missing.
+// describeCuts returns the notes about lines that are missing or truncated.
 func describeCuts(streams []*stream, q *Query) (notes []Note) {
 	// A busy stream is cut at a later time than a quiet one, so the merged log has gaps before the latest cut.
 	var completeFrom time.Time
@@ -113,6 +114,10 @@ func describeCuts(streams []*stream, q *Query) (notes []Note) {
 			note = notef(Shortened, "Some lines of %s before %s UTC are omitted.", names, format.Time(core.NewTimestamp(completeFrom)))
 		}
 		notes = append(notes, note)
+	}
+
+	if names := nameSources(streams, func(s *stream) bool { return s.isTruncated }); names != "" {
+		notes = append(notes, notef(Truncated, "A line or stack trace of %s is too long, so its end is omitted.", names))
 	}
 
 	isUnsearched := func(s *stream) bool {

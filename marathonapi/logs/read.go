@@ -269,6 +269,11 @@ func (s *stream) enforceLimits(maxBytes int) error {
 		s.dropFirst()
 		s.isShortened = true
 	}
+
+	// One line can have megabytes, such as a progress bar that never ends its line.
+	if limit := max(maxBytes, minEntryBytes); s.size > limit {
+		s.truncateEntry(s.entries[0], limit)
+	}
 	return nil
 }
 

@@ -16,6 +16,7 @@ import (
 const (
 	maxLineBytes  = 16 << 20 // longer lines are split to limit memory use
 	maxEntryBytes = 1 << 20  // a longer stack trace continues in a new entry
+	minEntryBytes = 4 << 10  // the least that a memory limit leaves of an entry
 	lineOverhead  = 160      // bytes of memory that a line needs in addition to its text
 	// clockTolerance is the time by which a line may lie outside the life of its task before its timestamp is doubted.
 	clockTolerance = 10 * time.Minute
@@ -57,6 +58,7 @@ type stream struct {
 	isZoneAssumed bool
 	isTimeDoubted bool // a timestamp lies outside the life of the task
 	isShortened   bool // selected entries have been dropped
+	isTruncated   bool // the end of a selected entry has been dropped
 	isPartlyRead  bool // the beginning of the stream has not been read
 }
 
@@ -195,6 +197,30 @@ func (s *stream) keepLastLines(limit int) {
 		e.Lines = e.Lines[excess:]
 		s.lines = limit
 	}
+}
+
+// truncateEntry drops the text of an entry that follows its first maxBytes bytes of memory.
+func (s *stream) truncateEntry(e *Entry, maxBytes int) {
+	var kept []string
+	size := 0
+	for _, line := range e.Lines {
+		room := maxBytes - size - lineOverhead
+		if room <= 1 {
+			s.isTruncated = true
+			break
+		}
+
+		// The concatenation copies the string, which frees the long line.
+		if len(line) > room {
+			line, s.isTruncated = line[:room-1]+"\n", true
+		}
+		kept = append(kept, line)
+		size += len(line) + lineOverhead
+	}
+
+	s.count(e, -1)
+	e.Lines, e.size = kept, size
+	s.count(e, 1)
 }
 
 func (s *stream) hasTimes() bool { return !s.first.IsZero() }
