@@ -320,6 +320,10 @@ func (c *invocation) jobLogs(o *logOptions, key core.JobKey, runID string) error
 		return exitErrorf(exitFailed, "Run %s has no tasks.", run.ID).withHint("Find out why: stadion why %s", d.ID)
 	}
 
+	// The search of an app or a group includes terminated tasks, so users expect the same of a job.
+	if o.isFiltered() && runID == "" {
+		c.suggest("Only the latest run, %s, is searched. List the other runs: stadion history %s", run.ID, d.ID)
+	}
 	if len(tasks) > maxLogs {
 		c.suggest("Using %d of %d tasks. List all tasks: stadion show %s %s", maxLogs, len(tasks), d.ID, run.ID)
 	}
