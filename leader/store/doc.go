@@ -68,6 +68,10 @@ Unreadable rows are quarantined: they are reported and left out of the state, bu
 this version does not recognize are remembered per row and written back when the row is rewritten. This covers only
 top-level fields. Unknown fields that are nested in a definition survive too, because a stored definition is immutable.
 
+An older version quarantines the rows of a table that it does not know. It rejects a backup with such rows in a restore,
+and accepts it in a recovery. A new table therefore needs a new minReaderVersion only if scheduling without its rows is
+unsafe, which is not the case for history.
+
 # The in-memory store
 
 NewMemory runs the same Store on a map instead of etcd, with the same keys, codec and redo log. It needs no clock, and
