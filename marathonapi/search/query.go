@@ -192,8 +192,9 @@ func (q *Query) addFilter(key, value string) error {
 			return nil
 		}
 		if !slices.Contains(kinds, value) {
-			return core.Errorf(core.BadRequest, "Unknown filter %q. The values of is: are %s.", format.Truncate("is:"+value, maxQuotedRunes),
-				strings.Join(slices.Concat(slices.Sorted(maps.Keys(statusFilters)), kinds), ", "))
+			valid := slices.Concat(slices.Sorted(maps.Keys(statusFilters)), kinds)
+			return core.Errorf(core.BadRequest, "Unknown filter %q. The values of is: are %s.",
+				format.Truncate("is:"+value, maxQuotedRunes), strings.Join(valid, ", "))
 		}
 	case filterLabel:
 		t.label, t.labelValue, _ = cutKey(value)

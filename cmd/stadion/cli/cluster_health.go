@@ -110,7 +110,8 @@ func expiryTable(items []types.Expiry, now core.Timestamp) *table {
 
 	t := &table{header: "EXPIRES KIND NAME HOLDER FILE"}
 	for _, e := range items {
-		t.addRow(e.DescribeDate()+" ("+e.DescribeRemaining(now)+")", e.Kind, cmp.Or(e.Name, "-"), format.List(e.Holders, maxHolders), e.File)
+		date := e.DescribeDate() + " (" + e.DescribeRemaining(now) + ")"
+		t.addRow(date, e.Kind, cmp.Or(e.Name, "-"), format.List(e.Holders, maxHolders), e.File)
 	}
 	return t
 }

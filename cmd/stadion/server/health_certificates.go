@@ -36,7 +36,8 @@ func listCertificates(files []string) []types.Expiry {
 		if cert.IsCA {
 			kind = types.ExpiryCA
 		}
-		list = append(list, types.Expiry{Kind: kind, Name: cert.Subject.CommonName, File: file, ExpiresAt: core.NewTimestamp(cert.NotAfter)})
+		expiresAt := core.NewTimestamp(cert.NotAfter)
+		list = append(list, types.Expiry{Kind: kind, Name: cert.Subject.CommonName, File: file, ExpiresAt: expiresAt})
 	}
 	return list
 }
