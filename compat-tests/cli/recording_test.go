@@ -14,11 +14,12 @@ var rewrite = flag.Bool("rewrite", false, "regenerate the recording in the CLI's
 
 const readme = "../../cmd/stadion/cli/README.md"
 
-// These patterns match the output that varies between runs: times, ports, random IDs and the resulting column widths.
+// These patterns match the output that varies between runs: times, ports, random IDs, and the resulting column widths and line wraps.
 var (
-	varying = regexp.MustCompile(`(?i)just now|\d+ (s|min)\b( ago)?|\d+ \w{3} \d\d:\d\d:\d\d|\b[0-9a-f]{5}([0-9a-f]{3}|\.\d+)?\b|` +
+	varying = regexp.MustCompile(`(?i)just now|at the same time|\d+ (s|min)\b( ago| earlier)?|` +
+		`\d+ \w{3} \d\d:\d\d:\d\d|\b[0-9a-f]{5}([0-9a-f]{3}|\.\d+)?\b|` +
 		`instance-[0-9a-f-]+|:\d+\b|\d{4}-\d\d-\d\dT[\d:.]+Z`)
-	blanks = regexp.MustCompile(` +`)
+	blanks = regexp.MustCompile(` *\n? +`)
 )
 
 func stableOutput(text string) string {
