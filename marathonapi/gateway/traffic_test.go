@@ -42,7 +42,8 @@ func TestSampleHasTheRequestsSinceThePreviousOne(t *testing.T) {
 	requests := core.Requests{Sent: 5, Responses: core.Responses{Succeeded: 1, Failed: 3}, Rejected: 1}
 	slow := types.SlowRequests{2, 1, 1}
 	want := []types.VersionTraffic{{
-		Version: sampledVersion, Requests: requests, RequestsPerSecond: 1, ErrorsPerSecond: 0.6, MeanLatencyMs: 1000, Slow: slow, Maintenance: 2,
+		Version: sampledVersion, Requests: requests, RequestsPerSecond: 1, ErrorsPerSecond: 0.6, MeanLatencyMs: 1000,
+		Slow: slow, Maintenance: 2,
 		Instances: []types.InstanceTraffic{{Instance: "i1", Requests: requests, MeanLatencyMs: 1000, Slow: slow, Maintenance: 2}},
 	}}
 	if !reflect.DeepEqual(got["/web"], want) {

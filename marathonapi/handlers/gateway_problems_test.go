@@ -73,7 +73,8 @@ func TestRejectedSiteAlertsItsTeam(t *testing.T) {
 		requestAs(h, "admin", "POST", types.GatewaysPath,
 			fmt.Sprintf(`{"id": "a:80", "problems": [{"app": "/team/site", "message": "Bad site.", "outage": true, "expected": %t}]}`, isExpected))
 
-		if body := requestAs(h, "owner", "GET", "/v2/alerts/conditions", "").Body.String(); strings.Contains(body, "Bad site.") == isExpected {
+		body := requestAs(h, "owner", "GET", "/v2/alerts/conditions", "").Body.String()
+		if strings.Contains(body, "Bad site.") == isExpected {
 			t.Errorf("conditions for a problem with expected=%t: %s", isExpected, body)
 		}
 		if body := requestAs(h, "owner", "GET", "/v2/apps/team/site/explain", "").Body.String(); !strings.Contains(body, "Bad site.") {

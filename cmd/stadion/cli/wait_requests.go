@@ -53,7 +53,8 @@ func (w *changeWatcher) checkRequests() error {
 func (w *changeWatcher) describeTroubles() (warnings []string) {
 	for _, id := range w.ids() {
 		if d := w.specs[id].StatusDetail; d != nil && d.Trouble != nil {
-			warnings = append(warnings, fmt.Sprintf("warning: %s has had a problem with its requests since %s. %s Details: stadion why %[1]s",
+			warnings = append(warnings, fmt.Sprintf(
+				"warning: %s has had a problem with its requests since %s. %s Details: stadion why %[1]s",
 				id, w.formatAge(d.Trouble.Since), d.Trouble.Sentence))
 		}
 	}

@@ -183,7 +183,9 @@ func (p *play) nextVersion() string {
 		app := object{
 			"id": id, "cmd": p.world.Program(p.group), "instances": cmp.Or(p.Shop.Instances, 3), "cpus": 0.01, "mem": 128,
 			"env": env, "labels": labels, "dependencies": []string{p.db}, "portDefinitions": []object{{"port": 0, "name": "web"}},
-			"healthChecks": []object{{"protocol": "HTTP", "path": HealthPath, "intervalSeconds": 5, "timeoutSeconds": 4, "delaySeconds": 0}},
+			"healthChecks": []object{
+				{"protocol": "HTTP", "path": HealthPath, "intervalSeconds": 5, "timeoutSeconds": 4, "delaySeconds": 0},
+			},
 		}
 
 		if p.Shop.TLS != "" {
