@@ -98,6 +98,11 @@ func (r *Reader) requestTrouble(spec core.RunSpec) *types.RequestTrouble {
 		return result
 	}
 
+	// A protected release has its own verdict, which leaves out the requests that a hostile visitor can aim at the new version.
+	if trouble.WasProtected {
+		return result
+	}
+
 	// The counters of marathon-lb never decide a release.
 	if !trouble.IsSeenByGateways {
 		return result

@@ -49,6 +49,8 @@ type version struct {
 	ofGateways Counts // the part of counts that gateways have reported
 	// isNew is set if the evidence has covered the configuration from its release on.
 	isNew bool
+	// wasProtected is set if the configuration has had requests during a release that could have rolled it back.
+	wasProtected bool
 	// hasServed is set once the configuration has served requests without a trouble.
 	hasServed bool
 }
@@ -101,6 +103,9 @@ func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.Ve
 	a.add(sample, now).unjudged += unjudged
 	a.usual.add(sample, now)
 	a.countVersion(current, outdated, view.Release(spec.SpecID()) != nil, observedSince, now)
+	if current.Sent > 0 && observed.IsProtected(view, spec.SpecID()) {
+		a.version.wasProtected = true
+	}
 	if isGateway {
 		a.version.ofGateways = a.version.ofGateways.plus(current)
 	}

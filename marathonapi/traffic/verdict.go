@@ -51,6 +51,8 @@ type Trouble struct {
 	HasBegunWithVersion bool
 	// IsSeenByGateways is set if the gateways' reports about the current configuration show the trouble without any other source.
 	IsSeenByGateways bool
+	// WasProtected is set if the current configuration has had requests during a release that could have rolled it back.
+	WasProtected bool
 
 	spared map[core.InstanceID]bool // the instances whose requests are not affected, and those of a fix that have had none
 }
@@ -156,6 +158,7 @@ func (a *app) describeTrouble(view *state.View, spec core.RunSpec, now core.Time
 		IsConfirmed:         t.isConfirmed(),
 		IsEasing:            t.shareAtLast > majority && a.latest().Sent > 0 && !t.isMajority(a.latest().Counts),
 		HasBegunWithVersion: a.troubleVersion == spec.SpecVersionInfo().LastConfigChangeAt,
+		WasProtected:        a.version.wasProtected,
 		IsSeenByGateways:    t.count(a.version.ofGateways) > 0 && t.share(a.version.ofGateways) >= t.share(a.version.counts)/2,
 		spared:              map[core.InstanceID]bool{},
 	}
