@@ -112,9 +112,10 @@ func (g *gatewayReports) addCertificates(list *types.Expiries, snap *state.Snaps
 			continue
 		}
 
+		// Only a problem names the file, so that a script that searches the cluster's report for it finds nothing else.
 		for _, cert := range report.certificates {
 			list.Items = append(list.Items, types.Expiry{
-				Kind: types.ExpirySite, Name: cert.Hosts, File: cert.Source, Holders: []string{stored.ID}, ExpiresAt: cert.ExpiresAt,
+				Kind: types.ExpirySite, Name: cmp.Or(cert.Hosts, cert.Source), Holders: []string{stored.ID}, ExpiresAt: cert.ExpiresAt,
 			})
 		}
 	}
