@@ -14,6 +14,13 @@ const (
 	day       = 24 * time.Hour
 )
 
+// skipIfShort leaves a simulation out of the run with the race detector, which finds nothing in a single goroutine.
+func skipIfShort(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates hours of requests; run it without -short")
+	}
+}
+
 // situation returns the load of one of three instances, given its usual load and the time since the situation has begun.
 type situation func(usual load, instance int, since time.Duration) load
 
@@ -58,6 +65,8 @@ func newSituationRig(seed uint64, perSecond float64, s situation, length time.Du
 }
 
 func TestIncidentsAreFoundAndEnd(t *testing.T) {
+	skipIfShort(t)
+
 	hang := func(l load, _ int, _ time.Duration) load { return load{perSecond: l.perSecond / 5, hanging: 1} }
 	reject := func(l load, _ int, _ time.Duration) load { return load{perSecond: l.perSecond, rejected: 1} }
 
@@ -143,6 +152,8 @@ func TestIncidentsAreFoundAndEnd(t *testing.T) {
 }
 
 func TestHarmlessSituationsAreNoTrouble(t *testing.T) {
+	skipIfShort(t)
+
 	// The additional requests come on top of the usual ones.
 	add := func(factor float64, share func(*load) *float64) situation {
 		return func(l load, _ int, _ time.Duration) load {
@@ -209,6 +220,8 @@ func TestTroubleBeginsWithAVersionOnlyIfTheTimesSaySo(t *testing.T) {
 }
 
 func TestUsualErrorsAlertOnlyAtFirst(t *testing.T) {
+	skipIfShort(t)
+
 	visitors := func(at time.Duration) float64 { return max(0, math.Sin(2*math.Pi*at.Hours()/24)) }
 	for name, usual := range map[string]func(at time.Duration) load{
 		"a share by day and night": func(time.Duration) load { return load{perSecond: 1, failed: 0.3} },
@@ -247,6 +260,8 @@ func TestUsualErrorsAlertOnlyAtFirst(t *testing.T) {
 }
 
 func TestOutageNeverBecomesUsual(t *testing.T) {
+	skipIfShort(t)
+
 	r, s := newSituationRig(1, 1, failShare(0.6), 2*day)
 	r.run(10 * time.Minute)
 	if r.runUntil(day+12*time.Hour, func() bool { return r.verdict(s).Trouble == nil }) {
@@ -261,6 +276,8 @@ func TestHealthyAppsRaiseNoAlert_Slow(t *testing.T) { playHealthyDays(t, 1000) }
 // playHealthyDays plays each day with another app and a new leader, which knows no usual errors. The apps get between one request in
 // ten minutes and 300 per second, and have one release a day. Every second app fails exactly 1% of its requests, and the others less.
 func playHealthyDays(t *testing.T, days uint64) {
+	skipIfShort(t)
+
 	var alerts, troubles int
 	for seed := range days {
 		r := newRig(seed)
