@@ -12,7 +12,7 @@ type Status string
 // Package explain decides them, and the table in cmd/stadion/docs/concepts.md documents them.
 const (
 	StatusFailing   Status = "Failing"   // an instance has crashed or cannot be launched
-	StatusUnhealthy Status = "Unhealthy" // an instance fails its health check or is unreachable, or its requests have a trouble
+	StatusUnhealthy Status = "Unhealthy" // an instance fails its health check or is unreachable, or its requests are degraded
 	StatusUnknown   Status = "Unknown"   // the engine is disconnected or may be the wrong cluster
 	StatusWaiting   Status = "Waiting"   // no agent can take an instance
 	StatusStalled   Status = "Stalled"   // the deployment has stopped making progress on this app or pod

@@ -22,11 +22,11 @@ const (
 )
 
 // StatusWithRequests returns the status of an app or pod, given its status in the state and the verdict about its requests. A running
-// spec whose requests have a trouble is unhealthy for its users, whatever its checks say.
+// spec whose requests are degraded is unhealthy for its users, whatever its checks say.
 func StatusWithRequests(status core.Status, verdict traffic.Verdict) core.Status {
 	isRunning := status == core.StatusRunning || status == core.StatusUnstable
 	switch {
-	case isRunning && verdict.Trouble != nil:
+	case isRunning && verdict.Degradation != nil:
 		return core.StatusUnhealthy
 	case status == core.StatusRunning && verdict.IsInMaintenance:
 		return core.StatusMaintenance
@@ -36,7 +36,7 @@ func StatusWithRequests(status core.Status, verdict traffic.Verdict) core.Status
 
 // AddRequests completes the explanation of a spec with the verdict about its requests, which is not part of the state.
 func (e *Explanation) AddRequests(verdict traffic.Verdict) {
-	s, trouble := e.situation, verdict.Trouble
+	s, degradation := e.situation, verdict.Degradation
 	earlierStatus := e.Status
 	e.Status = StatusWithRequests(e.Status, verdict)
 
@@ -46,12 +46,12 @@ func (e *Explanation) AddRequests(verdict traffic.Verdict) {
 	if verdict.IsInMaintenance {
 		e.Notes = append(e.Notes, "It responds with a maintenance page (status 503 with Retry-After), which does not count as an error.")
 	}
-	if trouble == nil {
+	if degradation == nil {
 		return
 	}
 
 	// Another problem or a deployment keeps its diagnosis, but must not hide what happens to users meanwhile.
-	evidence := DescribeTrouble(s.spec, trouble)
+	evidence := DescribeDegradation(s.spec, degradation)
 	if e.Status == earlierStatus {
 		e.Notes = append(e.Notes, evidence)
 		return
@@ -62,7 +62,7 @@ func (e *Explanation) AddRequests(verdict traffic.Verdict) {
 
 	e.Cause = evidence
 	e.Text = asClause(evidence)
-	e.Diagnosis = s.diagnoseTrouble(trouble, evidence)
+	e.Diagnosis = s.diagnoseDegradation(degradation, evidence)
 }
 
 // asClause returns sentences in the form of Explanation.Text. They must not be empty.
@@ -70,9 +70,9 @@ func asClause(sentences string) string {
 	return strings.ToLower(sentences[:1]) + strings.TrimSuffix(sentences[1:], ".")
 }
 
-func (s *situation) diagnoseTrouble(trouble *traffic.Trouble, evidence string) *core.Diagnosis {
+func (s *situation) diagnoseDegradation(degradation *traffic.Degradation, evidence string) *core.Diagnosis {
 	d := &core.Diagnosis{
-		Headline:   troubleHeadline(trouble),
+		Headline:   degradationHeadline(degradation),
 		Sentence:   evidence,
 		Outlook:    "Stadion does not restart instances because of their requests.",
 		Reason:     core.ReasonRequests,
@@ -86,67 +86,67 @@ func (s *situation) diagnoseTrouble(trouble *traffic.Trouble, evidence string) *
 			continue
 		}
 
-		isAffected := trouble.Affects(i.ID)
+		isAffected := degradation.Affects(i.ID)
 		if isAffected && d.Advice == nil {
 			d.Advice = logAdvice(i)
 		}
-		if !isAffected && len(trouble.Outliers) > 0 && !s.isOutdated(i) {
+		if !isAffected && len(degradation.Outliers) > 0 && !s.isOutdated(i) {
 			hasWorkingInstance = true
 		}
 	}
 
-	o := onset{since: trouble.Since, hasOtherCause: hasWorkingInstance || !trouble.HasBegunWithVersion}
+	o := onset{since: degradation.Since, hasOtherCause: hasWorkingInstance || !degradation.HasBegunWithVersion}
 	s.describeOnset(d, o)
 	d.Advice = append(d.Advice, s.rollbackAdviceAfter(o)...)
 	return d
 }
 
-func troubleHeadline(trouble *traffic.Trouble) string {
+func degradationHeadline(degradation *traffic.Degradation) string {
 	switch {
-	case trouble.Symptom == traffic.Hanging:
+	case degradation.Symptom == traffic.Hanging:
 		return "Requests get no response."
-	case trouble.Symptom == traffic.Rejecting:
+	case degradation.Symptom == traffic.Rejecting:
 		return "Requests are being rejected."
-	case trouble.Symptom == traffic.Slow && trouble.Affected == 0:
+	case degradation.Symptom == traffic.Slow && degradation.Affected == 0:
 		return "Some requests are slow."
-	case trouble.Symptom == traffic.Slow:
+	case degradation.Symptom == traffic.Slow:
 		return "Requests have become slow."
-	case trouble.IsSevere && 2*trouble.Affected > trouble.Counts.Sent:
+	case degradation.IsSevere && 2*degradation.Affected > degradation.Counts.Sent:
 		return "Most requests are failing."
-	case trouble.IsSevere:
+	case degradation.IsSevere:
 		return "Most of the latest requests are failing."
 	}
 	return "Some requests are failing."
 }
 
-// DescribeTrouble returns sentences with the evidence of a trouble. They name no other app.
-func DescribeTrouble(spec core.RunSpec, trouble *traffic.Trouble) string {
+// DescribeDegradation returns sentences with the evidence of a degradation. They name no other app.
+func DescribeDegradation(spec core.RunSpec, degradation *traffic.Degradation) string {
 	var sentences []string
-	if trouble.Affected > 0 {
-		sentences = append(sentences, "In the last "+format.Duration(trouble.Period)+", "+describeAffected(spec, trouble)+".")
+	if degradation.Affected > 0 {
+		sentences = append(sentences, "In the last "+format.Duration(degradation.Period)+", "+describeAffected(spec, degradation)+".")
 	}
 
-	for n := range min(len(trouble.Outliers), maxNamedOutliers) {
-		o := &trouble.Outliers[n]
+	for n := range min(len(degradation.Outliers), maxNamedOutliers) {
+		o := &degradation.Outliers[n]
 		sentences = append(sentences, fmt.Sprintf("Instance %s on %s %s.", format.ShortID(o.Instance.ID), o.Instance.Agent.Host,
 			DescribeOutlier(o)))
 	}
-	if more := len(trouble.Outliers) - maxNamedOutliers; more > 0 {
+	if more := len(degradation.Outliers) - maxNamedOutliers; more > 0 {
 		sentences = append(sentences, format.Count(more, "more instance")+" "+format.IsAre(more)+" affected.")
 	}
 	return strings.Join(sentences, " ")
 }
 
 // describeAffected returns a clause such as "v2 failed 30 of 90 requests (33%)".
-func describeAffected(spec core.RunSpec, trouble *traffic.Trouble) string {
-	// The counts include earlier versions if the trouble is older than the current one.
+func describeAffected(spec core.RunSpec, degradation *traffic.Degradation) string {
+	// The counts include earlier versions if the degradation is older than the current one.
 	subject := "it"
-	if spec.SpecVersionInfo().LastConfigChangeAt <= trouble.Since {
+	if spec.SpecVersionInfo().LastConfigChangeAt <= degradation.Since {
 		subject = format.Version(spec)
 	}
 
-	requests := describeShare(trouble.Affected, trouble.Counts.Sent)
-	switch trouble.Symptom {
+	requests := describeShare(degradation.Affected, degradation.Counts.Sent)
+	switch degradation.Symptom {
 	case traffic.Hanging:
 		return subject + " left " + requests + " without a response, which it did not do before"
 	case traffic.Rejecting:

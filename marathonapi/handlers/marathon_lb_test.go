@@ -61,8 +61,8 @@ func TestOnlyGatewaysFailAVersion(t *testing.T) {
 		}
 
 		body := get(s, "GET", "/v2/status/apps/team/web").Body.String()
-		if !strings.Contains(body, `"trouble"`) || strings.Contains(body, `"versionFailed"`) != isGateway {
-			t.Errorf("gateway %t: status = %s, want a trouble, and a failed version only with a gateway", isGateway, body)
+		if !strings.Contains(body, `"degradation"`) || strings.Contains(body, `"versionFailed"`) != isGateway {
+			t.Errorf("gateway %t: status = %s, want a degradation, and a failed version only with a gateway", isGateway, body)
 		}
 	}
 }

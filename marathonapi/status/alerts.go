@@ -24,7 +24,7 @@ const (
 	stuckSeconds                 = 600
 	outageSeconds                = 30
 	lostAgentsPercent            = 10
-	// maxOnsetSpread is the longest time between the beginnings of troubles that alert together.
+	// maxOnsetSpread is the longest time between the beginnings of degradations that alert together.
 	maxOnsetSpread = 2 * time.Minute
 	// maxExplainedSpecs limits the number of apps and pods that are diagnosed for one response.
 	maxExplainedSpecs = 500
@@ -220,22 +220,22 @@ func (r *Reader) gatewayCondition(spec core.RunSpec) *types.AlertCondition {
 	return c
 }
 
-// requestsCondition returns a condition if the requests of a spec have a trouble, and nil otherwise. It also applies if the spec's
+// requestsCondition returns a condition if the requests of a spec are degraded, and nil otherwise. It also applies if the spec's
 // status shows something else, such as a deployment or one waiting instance.
 func (r *Reader) requestsCondition(spec core.RunSpec, firing *core.Alert) *types.AlertCondition {
-	trouble := r.verdict(spec).Trouble
-	if trouble == nil || (!trouble.IsConfirmed && firing == nil) {
+	degradation := r.verdict(spec).Degradation
+	if degradation == nil || (!degradation.IsConfirmed && firing == nil) {
 		return nil
 	}
 
 	// The delay counts from the beginning, and not from the time when the evidence sufficed. The busy and the quiet apps that one
 	// cause affects therefore share one message.
-	c := newCondition(core.AlertAppDegraded, degradedSeconds, "%s", explain.DescribeTrouble(spec, trouble))
-	c.Since = trouble.Since
+	c := newCondition(core.AlertAppDegraded, degradedSeconds, "%s", explain.DescribeDegradation(spec, degradation))
+	c.Since = degradation.Since
 
-	// Each change of the severity sends a message, so a trouble that comes in waves keeps its highest one.
+	// Each change of the severity sends a message, so a degradation that comes in waves keeps its highest one.
 	wasCritical := firing != nil && firing.Severity == core.SeverityCritical
-	if trouble.IsSevere || wasCritical {
+	if degradation.IsSevere || wasCritical {
 		c.Severity = core.SeverityCritical
 	}
 	return c

@@ -42,7 +42,7 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 		d.Deployment = active.ID
 	}
 	r.addRelease(d, spec)
-	d.Trouble = r.requestTrouble(spec)
+	d.Degradation = r.requestDegradation(spec)
 	d.Traffic = r.recentTraffic(id)
 
 	if outage := r.GatewayOutages[id].Sentences; outage != "" {

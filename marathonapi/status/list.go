@@ -141,7 +141,7 @@ func (r *Reader) specRow(spec core.RunSpec) types.Row {
 	// The number of serving instances stays as the scheduler sees it, because commands wait for it.
 	verdict := r.verdict(spec)
 	status = explain.StatusWithRequests(status, verdict)
-	if verdict.Trouble != nil {
+	if verdict.Degradation != nil {
 		tally = r.tallyWithRequests(spec.SpecID())
 	}
 
@@ -181,8 +181,8 @@ func (r *Reader) completeRow(e *listEntry) types.Row {
 		}
 	}
 
-	if trouble := r.verdict(e.spec).Trouble; trouble != nil && e.Sentence == "" {
-		e.Sentence = explain.DescribeTrouble(e.spec, trouble)
+	if degradation := r.verdict(e.spec).Degradation; degradation != nil && e.Sentence == "" {
+		e.Sentence = explain.DescribeDegradation(e.spec, degradation)
 	}
 
 	// The app is usually healthy again, so nothing else in the list reveals that its release has failed.
@@ -233,7 +233,7 @@ func addRow(sum, row *types.Row) {
 
 // needsAttention reports whether an app or pod is unlikely to recover without a user's intervention, or was just rolled back.
 func (r *Reader) needsAttention(e *listEntry) bool {
-	if e.Status == core.StatusDeploying && (explain.KeepsFailingCheck(r.View, e.ID, r.Now) || r.verdict(e.spec).Trouble != nil) {
+	if e.Status == core.StatusDeploying && (explain.KeepsFailingCheck(r.View, e.ID, r.Now) || r.verdict(e.spec).Degradation != nil) {
 		return true
 	}
 	_, wasRolledBack := explain.RecentRollback(r.View, e.spec, r.Now)

@@ -40,19 +40,19 @@ func (r *Reader) verdict(spec core.RunSpec) traffic.Verdict {
 	return r.lastVerdict
 }
 
-// troubleOf returns the trouble in the requests of an app or pod, or nil if it has none or does not exist.
-func (r *Reader) troubleOf(id core.PathID) *traffic.Trouble {
+// degradationOf returns the degradation in the requests of an app or pod, or nil if it has none or does not exist.
+func (r *Reader) degradationOf(id core.PathID) *traffic.Degradation {
 	spec, exists := r.View.Spec(id)
 	if !exists {
 		return nil
 	}
-	return r.verdict(spec).Trouble
+	return r.verdict(spec).Degradation
 }
 
-// instanceStatus returns the status of an instance. One whose requests have a trouble is unhealthy, whatever its checks say.
+// instanceStatus returns the status of an instance. One whose requests are degraded is unhealthy, whatever its checks say.
 func (r *Reader) instanceStatus(c *explain.Classifier, i *core.Instance) core.Status {
 	status := c.Status(i)
-	if status.IsServing() && r.troubleOf(i.Spec).Affects(i.ID) {
+	if status.IsServing() && r.degradationOf(i.Spec).Affects(i.ID) {
 		return core.StatusUnhealthy
 	}
 	return status
@@ -60,12 +60,12 @@ func (r *Reader) instanceStatus(c *explain.Classifier, i *core.Instance) core.St
 
 // describeRequestsOf returns the note of an instance that is unhealthy only because of its requests.
 func (r *Reader) describeRequestsOf(i *core.Instance) string {
-	trouble := r.troubleOf(i.Spec)
-	if o := trouble.Outlier(i.ID); o != nil {
+	degradation := r.degradationOf(i.Spec)
+	if o := degradation.Outlier(i.ID); o != nil {
 		return explain.DescribeOutlier(o)
 	}
 
-	switch trouble.Symptom {
+	switch degradation.Symptom {
 	case traffic.Hanging:
 		return "requests get no response"
 	case traffic.Rejecting:
@@ -85,32 +85,32 @@ func (r *Reader) tallyWithRequests(id core.PathID) (tally core.Tally) {
 	return tally
 }
 
-// requestTrouble returns the value of StatusDetail.Trouble.
-func (r *Reader) requestTrouble(spec core.RunSpec) *types.RequestTrouble {
-	trouble := r.verdict(spec).Trouble
-	if trouble == nil {
+// requestDegradation returns the value of StatusDetail.Degradation.
+func (r *Reader) requestDegradation(spec core.RunSpec) *types.RequestDegradation {
+	degradation := r.verdict(spec).Degradation
+	if degradation == nil {
 		return nil
 	}
 
 	// A slow version serves its users, and may be meant to be slow.
-	result := &types.RequestTrouble{Since: trouble.Since, Sentence: explain.DescribeTrouble(spec, trouble)}
-	if !trouble.HasBegunWithVersion || trouble.IsEasing || trouble.Symptom == traffic.Slow {
+	result := &types.RequestDegradation{Since: degradation.Since, Sentence: explain.DescribeDegradation(spec, degradation)}
+	if !degradation.HasBegunWithVersion || degradation.IsEasing || degradation.Symptom == traffic.Slow {
 		return result
 	}
 
 	// A protected release has its own verdict, which leaves out the requests that a hostile visitor can aim at the new version.
-	if trouble.WasProtected {
+	if degradation.WasProtected {
 		return result
 	}
 
 	// The counters of marathon-lb never decide a release.
-	if !trouble.IsSeenByGateways {
+	if !degradation.IsSeenByGateways {
 		return result
 	}
 
 	result.HasVersionFailed = true
 	result.Deployment = r.findReleasingDeployment(spec)
-	result.IsFinal = r.Now >= trouble.Since+deployments.DoubtLimitMs && !observed.IsProtected(r.View, spec.SpecID())
+	result.IsFinal = r.Now >= degradation.Since+deployments.DoubtLimitMs && !observed.IsProtected(r.View, spec.SpecID())
 	return result
 }
 

@@ -16,10 +16,10 @@ const (
 
 	// provingRequests is the number of good requests after which a version gets the benefit of the doubt for a burst.
 	provingRequests = 10
-	// A trouble can have begun with a version only if the version's first requests came soon after its release. A version that nobody
+	// A degradation can have begun with a version only if the version's first requests came soon after its release. A version that nobody
 	// has visited for hours may have worked all that time.
 	maxFirstRequestDelay = 10 * time.Minute
-	// servingEvidence is the relief that shows that a version has worked before its trouble. Before an outage, three requests do.
+	// servingEvidence is the evidence that shows that a version has worked before its degradation. Before an outage, three requests do.
 	servingEvidence = 4
 
 	// maxSampleDelay is the longest time between a request and the arrival of its sample.
@@ -34,10 +34,10 @@ type app struct {
 	instances map[core.InstanceID]*instance
 	minutes   minuteRates
 
-	// troubleVersion is the configuration with which the trouble has begun, or 0.
-	troubleVersion core.Timestamp
-	unavailableAt  core.Timestamp // when a sample with errors of the proxy last found no available instance
-	maintenanceAt  core.Timestamp // when a sample last consisted mostly of maintenance pages; 0 after another sample
+	// degradationVersion is the configuration with which the degradation has begun, or 0.
+	degradationVersion core.Timestamp
+	unavailableAt      core.Timestamp // when a sample with errors of the proxy last found no available instance
+	maintenanceAt      core.Timestamp // when a sample last consisted mostly of maintenance pages; 0 after another sample
 }
 
 // version holds the requests of the current configuration of an app.
@@ -51,11 +51,11 @@ type version struct {
 	isNew bool
 	// wasProtected is set if the configuration has had requests during a release that could have rolled it back.
 	wasProtected bool
-	// hasServed is set once the configuration has served requests without a trouble.
+	// hasServed is set once the configuration has served requests without a degradation.
 	hasServed bool
 }
 
-// addSample adds the traffic in one sample of a source, and updates the trouble. The evidence has had no gap since observedSince.
+// addSample adds the traffic in one sample of a source, and updates the degradation. The evidence has had no gap since observedSince.
 func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.VersionTraffic, isGateway bool,
 	observedSince, now core.Timestamp) {
 	info := spec.SpecVersionInfo()
@@ -96,8 +96,8 @@ func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.Ve
 		return
 	}
 
-	if a.trouble != nil && a.hasTroubleExpired(now) {
-		a.endTrouble(startOfPeriod(now))
+	if a.degradation != nil && a.hasDegradationExpired(now) {
+		a.endDegradation(startOfPeriod(now))
 	}
 
 	a.add(sample, now).unjudged += unjudged
@@ -151,37 +151,37 @@ func (a *app) isVersionFailing(now core.Timestamp) bool {
 	return failures.share(v.counts) >= a.usual.minShare(v.counts, now.Sub(v.firstAt))
 }
 
-// hasTroubleExpired reports whether the trouble of an app no longer counts, although no requests have shown a recovery.
-func (a *app) hasTroubleExpired(now core.Timestamp) bool {
-	isNewBehavior := a.trouble.symptom != Failing && now.Sub(a.trouble.since) > maxShiftTime
-	return isNewBehavior || a.trouble.hasExpired(now)
+// hasDegradationExpired reports whether the degradation of an app no longer counts, although no requests have shown a recovery.
+func (a *app) hasDegradationExpired(now core.Timestamp) bool {
+	isNewBehavior := a.degradation.symptom != Failing && now.Sub(a.degradation.since) > maxShiftTime
+	return isNewBehavior || a.degradation.hasExpired(now)
 }
 
-// judge starts, updates or ends the trouble after a sample.
+// judge starts, updates or ends the degradation after a sample.
 func (a *app) judge(sample Counts, now core.Timestamp) {
-	if a.trouble == nil {
-		m, periods := a.findTrouble(sample, now)
+	if a.degradation == nil {
+		m, periods := a.findDegradation(sample, now)
 		if periods == nil {
 			return
 		}
 
-		if !a.resumeTrouble(m, periods, a.version.changedAt, now) {
-			a.startTrouble(m, periods, now)
-			a.troubleVersion = 0
-			if a.hasTroubleBegunWithVersion() {
-				a.troubleVersion = a.version.changedAt
+		if !a.resumeDegradation(m, periods, a.version.changedAt, now) {
+			a.startDegradation(m, periods, now)
+			a.degradationVersion = 0
+			if a.hasDegradationBegunWithVersion() {
+				a.degradationVersion = a.version.changedAt
 			}
 		}
 	}
 
-	a.followTrouble(sample, &a.usual, now)
-	if a.trouble == nil && a.version.counts.Succeeded > 0 {
+	a.followDegradation(sample, &a.usual, now)
+	if a.degradation == nil && a.version.counts.Succeeded > 0 {
 		a.version.hasServed = true
 	}
 }
 
-// findTrouble returns the symptom of a new trouble and its periods. The periods are nil if there is none.
-func (a *app) findTrouble(sample Counts, now core.Timestamp) (measure, []period) {
+// findDegradation returns the symptom of a new degradation and its periods. The periods are nil if there is none.
+func (a *app) findDegradation(sample Counts, now core.Timestamp) (measure, []period) {
 	if sample.Failed > 0 {
 		if periods := a.findErrors(&a.usual, now); periods != nil {
 			return failures, periods
@@ -207,7 +207,7 @@ func (a *app) findTrouble(sample Counts, now core.Timestamp) (measure, []period)
 // errors are a burst, and a command may be about to call it a success.
 func (a *app) findErrorsOfUnprovenVersion(now core.Timestamp) []period {
 	v := &a.version
-	if v.hasServed || a.usual.surprise(v.counts, now.Sub(v.firstAt)) < outageEvidence {
+	if v.hasServed || a.usual.evidenceOfErrors(v.counts, now.Sub(v.firstAt)) < outageEvidence {
 		return nil
 	}
 
@@ -219,10 +219,10 @@ func (a *app) findErrorsOfUnprovenVersion(now core.Timestamp) []period {
 	return periods[onset:]
 }
 
-// hasTroubleBegunWithVersion reports whether the trouble that has just been found is as old as the current configuration, and spares
-// the earlier ones.
-func (a *app) hasTroubleBegunWithVersion() bool {
-	t, v := a.trouble, &a.version
+// hasDegradationBegunWithVersion reports whether the degradation that has just been found is as old as the current configuration, and
+// spares the earlier ones.
+func (a *app) hasDegradationBegunWithVersion() bool {
+	t, v := a.degradation, &a.version
 	if !v.isNew || t.count(v.counts) == 0 {
 		return false
 	}
@@ -234,7 +234,7 @@ func (a *app) hasTroubleBegunWithVersion() bool {
 		return false
 	}
 
-	// If the version were the cause, its earlier requests would have had the trouble too. The first period of the trouble can have
+	// If the version were the cause, its earlier requests would have had the degradation too. The first period of the degradation can have
 	// such requests as well, so the share of the later periods is the reference.
 	later := a.from(t.since)
 	if len(later) > 1 {
@@ -243,5 +243,5 @@ func (a *app) hasTroubleBegunWithVersion() bool {
 	reference := sumOf(later)
 
 	earlier := v.counts.minus(reference)
-	return t.relief(earlier, min(t.share(reference), maxTroubleShare)) < servingEvidence
+	return t.evidenceBelow(earlier, min(t.share(reference), maxDegradationShare)) < servingEvidence
 }

@@ -29,7 +29,7 @@ var (
 	allFailed = types.InstanceTraffic{Requests: core.Requests{Sent: 10, Responses: core.Responses{Failed: 10}}}
 )
 
-func TestTroubleLastsWhileItsFixIsBeingDeployed(t *testing.T) {
+func TestDegradationLastsWhileItsFixIsBeingDeployed(t *testing.T) {
 	r := newRig(1)
 	s := r.addSite(2, nil)
 	failing := func(int) types.InstanceTraffic { return allFailed }
@@ -42,21 +42,21 @@ func TestTroubleLastsWhileItsFixIsBeingDeployed(t *testing.T) {
 	r.state.PutSpec(s.app)
 
 	r.playInstances(s, time.Minute, failing)
-	if r.verdict(s).Trouble == nil {
-		t.Fatal("the trouble has ended, although the old instances still fail all requests")
+	if r.verdict(s).Degradation == nil {
+		t.Fatal("the degradation has ended, although the old instances still fail all requests")
 	}
 
 	canary := *s.instances[0]
 	canary.ID, canary.Version = core.NewInstanceID(fix.ID, "0ab6b7c1-9a3b-11ea-8d8e-000000000009"), fix.Version
 	s.instances, r.view = append(s.instances, &canary), nil
 	r.state.PutInstance(&canary)
-	if trouble := r.verdict(s).Trouble; trouble.Affects(canary.ID) || !trouble.Affects(s.instances[0].ID) {
-		t.Errorf("trouble = %+v, want it to affect only the old instances", trouble)
+	if degradation := r.verdict(s).Degradation; degradation.Affects(canary.ID) || !degradation.Affects(s.instances[0].ID) {
+		t.Errorf("degradation = %+v, want it to affect only the old instances", degradation)
 	}
 
 	r.release(s)
-	if trouble := r.verdict(s).Trouble; trouble != nil {
-		t.Errorf("trouble = %+v after the fix has replaced all instances", trouble)
+	if degradation := r.verdict(s).Degradation; degradation != nil {
+		t.Errorf("degradation = %+v after the fix has replaced all instances", degradation)
 	}
 }
 
@@ -69,7 +69,7 @@ func TestInstanceThatStaysInMaintenanceIsNamed(t *testing.T) {
 	r.playInstances(s, 3*time.Minute, func(int) types.InstanceTraffic { return allServed })
 
 	r.playInstances(s, 3*time.Minute, func(int) types.InstanceTraffic { return page })
-	if verdict := r.verdict(s); verdict.Trouble != nil || !verdict.IsInMaintenance {
+	if verdict := r.verdict(s); verdict.Degradation != nil || !verdict.IsInMaintenance {
 		t.Fatalf("verdict = %+v while all instances are in maintenance", verdict)
 	}
 
@@ -79,13 +79,13 @@ func TestInstanceThatStaysInMaintenanceIsNamed(t *testing.T) {
 		}
 		return allServed
 	})
-	if trouble := r.verdict(s).Trouble; trouble.Outlier(s.instances[0].ID) == nil || len(trouble.Outliers) != 1 {
-		t.Fatalf("trouble = %+v, want only the first instance", trouble)
+	if degradation := r.verdict(s).Degradation; degradation.Outlier(s.instances[0].ID) == nil || len(degradation.Outliers) != 1 {
+		t.Fatalf("degradation = %+v, want only the first instance", degradation)
 	}
 
 	r.playInstances(s, time.Minute, func(int) types.InstanceTraffic { return allServed })
-	if trouble := r.verdict(s).Trouble; trouble != nil {
-		t.Errorf("trouble = %+v after the maintenance", trouble)
+	if degradation := r.verdict(s).Degradation; degradation != nil {
+		t.Errorf("degradation = %+v after the maintenance", degradation)
 	}
 }
 
@@ -103,8 +103,8 @@ func TestReleaseOfAMaintenancePageIsHarmless(t *testing.T) {
 	s.instances = s.instances[:1]
 	for range 20 {
 		r.playInstances(s, 5*time.Second, func(int) types.InstanceTraffic { return page })
-		if trouble := r.verdict(s).Trouble; trouble != nil {
-			t.Fatalf("trouble = %+v", trouble)
+		if degradation := r.verdict(s).Degradation; degradation != nil {
+			t.Fatalf("degradation = %+v", degradation)
 		}
 	}
 }

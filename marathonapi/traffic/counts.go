@@ -86,17 +86,17 @@ func (m measure) share(c Counts) float64 { return float64(m.count(c)) / float64(
 // isMajority reports whether more than half of the requests show the symptom.
 func (m measure) isMajority(c Counts) bool { return 2*m.count(c) > c.Sent }
 
-// surprise returns the evidence that more than the given share of the requests show the symptom. The result is a log-likelihood
-// ratio: if that share is the true one, a surprise of x has a probability of less than e^-x. It is 0 for a lower share.
-func (m measure) surprise(c Counts, share float64) float64 {
+// evidenceAbove returns the evidence that more than the given share of the requests show the symptom. The result is a log-likelihood
+// ratio: if that share is the true one, evidence of x has a probability of less than e^-x. It is 0 for a lower share.
+func (m measure) evidenceAbove(c Counts, share float64) float64 {
 	if m.share(c) <= share {
 		return 0
 	}
 	return m.logLikelihood(c, m.share(c)) - m.logLikelihood(c, share)
 }
 
-// relief is like surprise, but returns the evidence that less than the given share of the requests show the symptom.
-func (m measure) relief(c Counts, share float64) float64 {
+// evidenceBelow is like evidenceAbove, but returns the evidence that less than the given share of the requests show the symptom.
+func (m measure) evidenceBelow(c Counts, share float64) float64 {
 	if m.share(c) >= share {
 		return 0
 	}

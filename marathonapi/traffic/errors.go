@@ -13,7 +13,7 @@ const (
 	// burstPeriods is the number of periods in which the sources can report one burst of ten seconds.
 	burstPeriods = 3
 
-	// These constants are values of measure.surprise. Three requests that all fail reach outageEvidence.
+	// These constants are values of measure.evidenceAbove. Three requests that all fail reach outageEvidence.
 	outageEvidence = 12
 	errorEvidence  = 14
 	// lastingEvidence applies to the requests that remain without the worst burst. It is lower, because they may be few.
@@ -23,27 +23,27 @@ const (
 // findErrors returns the latest periods from the one in which lasting errors have begun, or nil if there are none.
 func (s *series) findErrors(u *usual, now core.Timestamp) []period {
 	periods := s.from(s.judgedFrom)
-	onset, surprise := findOnset(periods, u, now)
+	onset, evidence := findOnset(periods, u, now)
 
 	// An outage needs no statistics about bursts. It must only outlast one.
 	run := s.trailingRun(failures)
-	if len(run) >= burstPeriods && u.surprise(sumOf(run), now.Sub(run[0].startedAt)) >= outageEvidence {
+	if len(run) >= burstPeriods && u.evidenceOfErrors(sumOf(run), now.Sub(run[0].startedAt)) >= outageEvidence {
 		return periods[min(onset, len(periods)-len(run)):]
 	}
 
-	if surprise < errorEvidence {
+	if evidence < errorEvidence {
 		return nil
 	}
 	periods = periods[onset:]
-	if u.surprise(withoutWorstBurst(periods), now.Sub(periods[0].startedAt)) < lastingEvidence {
+	if u.evidenceOfErrors(withoutWorstBurst(periods), now.Sub(periods[0].startedAt)) < lastingEvidence {
 		return nil
 	}
 	return periods
 }
 
-// findOnset returns the index of the period from which the errors are most surprising, and their surprise. The index is
-// len(periods) if no errors are surprising.
-func findOnset(periods []period, u *usual, now core.Timestamp) (onset int, surprise float64) {
+// findOnset returns the index of the period from which the evidence of too many errors is strongest, and that evidence. The index is
+// len(periods) if there is no such evidence.
+func findOnset(periods []period, u *usual, now core.Timestamp) (onset int, evidence float64) {
 	onset = len(periods)
 
 	var sum Counts
@@ -53,11 +53,11 @@ func findOnset(periods []period, u *usual, now core.Timestamp) (onset int, surpr
 			continue
 		}
 
-		if candidate := u.surprise(sum, now.Sub(p.startedAt)); candidate > surprise {
-			onset, surprise = n, candidate
+		if candidate := u.evidenceOfErrors(sum, now.Sub(p.startedAt)); candidate > evidence {
+			onset, evidence = n, candidate
 		}
 	}
-	return onset, surprise
+	return onset, evidence
 }
 
 // withoutWorstBurst returns the sum of the periods, except for those of the burst with the most errors.

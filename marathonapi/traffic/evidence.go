@@ -19,7 +19,7 @@ const (
 	maxInstanceBytes = 48 << 20
 	maxSampleBytes   = 48 << 20
 
-	// entryOverhead covers the slot in a map, the key, a trouble and the rounding of the allocator.
+	// entryOverhead covers the slot in a map, the key, a degradation and the rounding of the allocator.
 	entryOverhead = 256
 	appBytes      = int(unsafe.Sizeof(app{})+appPeriods*unsafe.Sizeof(period{})) + 2*entryOverhead
 	instanceBytes = int(unsafe.Sizeof(instance{})+instancePeriods*unsafe.Sizeof(period{})) + entryOverhead
@@ -176,7 +176,7 @@ func (e *Evidence) sweep(view *state.View, now core.Timestamp) {
 	}
 }
 
-// IsObserving reports whether sources have reported throughout the given time until now. Otherwise, the absence of a trouble
+// IsObserving reports whether sources have reported throughout the given time until now. Otherwise, the absence of a degradation
 // proves no recovery.
 func (e *Evidence) IsObserving(length time.Duration, now core.Timestamp) bool {
 	if e == nil {

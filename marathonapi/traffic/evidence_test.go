@@ -99,13 +99,13 @@ func TestErrorsOfTheProxyCountOnlyWhileAnInstanceIsAvailable(t *testing.T) {
 		}
 
 		verdict := r.verdict(s)
-		if (verdict.Trouble != nil) != (condition == core.Running) || verdict.Summary.DescribeErrors() != "100%" {
+		if (verdict.Degradation != nil) != (condition == core.Running) || verdict.Summary.DescribeErrors() != "100%" {
 			t.Errorf("with an instance that is %v, Verdict() = %+v", condition, verdict)
 		}
 	}
 }
 
-func TestMaintenancePageIsNeitherServedNorATrouble(t *testing.T) {
+func TestMaintenancePageIsNeitherServedNorADegradation(t *testing.T) {
 	r := newRig(1)
 	s := r.addSite(1, nil)
 	play := func(v types.VersionTraffic) Verdict {
@@ -118,10 +118,10 @@ func TestMaintenancePageIsNeitherServedNorATrouble(t *testing.T) {
 	}
 
 	pages := types.VersionTraffic{Requests: requestsOf(1, 20), Maintenance: 20}
-	if verdict := play(pages); !verdict.IsInMaintenance || verdict.Trouble != nil {
+	if verdict := play(pages); !verdict.IsInMaintenance || verdict.Degradation != nil {
 		t.Errorf("during the maintenance, Verdict() = %+v", verdict)
 	}
-	if verdict := play(types.VersionTraffic{Requests: requestsOf(20, 0)}); verdict.IsInMaintenance || verdict.Trouble != nil {
+	if verdict := play(types.VersionTraffic{Requests: requestsOf(20, 0)}); verdict.IsInMaintenance || verdict.Degradation != nil {
 		t.Errorf("after the maintenance, Verdict() = %+v", verdict)
 	}
 }

@@ -21,7 +21,7 @@ const (
 	peerLatencyFactor = 4
 	minSlowTime       = time.Minute
 
-	// outlierEvidence is the surprise at which an instance differs from its peers. An instance that has been named needs only
+	// outlierEvidence is the evidence at which an instance differs from its peers. An instance that has been named needs only
 	// keptOutlierEvidence, so that its status does not flap.
 	outlierEvidence     = 6
 	keptOutlierEvidence = 2
@@ -30,33 +30,33 @@ const (
 // instance holds the evidence about one instance.
 type instance struct {
 	series
-	isOutlier bool   // the trouble is the instance's own, because its peers do not have it
+	isOutlier bool   // the degradation is the instance's own, because its peers do not have it
 	peers     Counts // the requests with which it was last compared
 }
 
-// judge updates the trouble of an instance after a sample. A slow instance has a trouble even if all its peers are as slow, so the
-// trouble harms users only if the instance is an outlier.
+// judge updates the degradation of an instance after a sample. A slow instance has a degradation even if all its peers are as slow, so the
+// degradation harms users only if the instance is an outlier.
 func (i *instance) judge(sample Counts, u *usual, isUnproven bool, now core.Timestamp) {
-	if i.trouble != nil && i.trouble.hasExpired(now) {
-		i.endTrouble(startOfPeriod(now))
+	if i.degradation != nil && i.degradation.hasExpired(now) {
+		i.endDegradation(startOfPeriod(now))
 	}
 
-	// Errors matter more than latency, so they replace the trouble of a slow instance.
-	if sample.Failed > 0 && (i.trouble == nil || i.trouble.symptom != Failing) {
+	// Errors matter more than latency, so they replace the degradation of a slow instance.
+	if sample.Failed > 0 && (i.degradation == nil || i.degradation.symptom != Failing) {
 		if periods := i.findInstanceErrors(u, isUnproven, now); periods != nil {
-			i.startTrouble(failures, periods, now)
+			i.startDegradation(failures, periods, now)
 		}
 	}
 
 	// A higher bound replaces a lower one, which the peers may exceed too.
-	if i.trouble == nil || (i.trouble.symptom == Slow && !i.isOutlier) {
-		if m, periods := i.findSlowness(now); periods != nil && (i.trouble == nil || i.trouble.bound != m.bound) {
-			i.startTrouble(m, periods, now)
+	if i.degradation == nil || (i.degradation.symptom == Slow && !i.isOutlier) {
+		if m, periods := i.findSlowness(now); periods != nil && (i.degradation == nil || i.degradation.bound != m.bound) {
+			i.startDegradation(m, periods, now)
 		}
 	}
 
-	if i.trouble != nil {
-		i.followTrouble(sample, u, now)
+	if i.degradation != nil {
+		i.followDegradation(sample, u, now)
 	}
 }
 
@@ -68,7 +68,7 @@ func (i *instance) findInstanceErrors(u *usual, isUnproven bool, now core.Timest
 	}
 
 	periods := i.from(i.judgedFrom)
-	if onset, surprise := findOnset(periods, u, now); surprise >= outageEvidence {
+	if onset, evidence := findOnset(periods, u, now); evidence >= outageEvidence {
 		return periods[onset:]
 	}
 	return nil
@@ -82,7 +82,7 @@ func (i *instance) findSlowness(now core.Timestamp) (measure, []period) {
 		run := i.trailingRun(m)
 
 		isLasting := len(run) > burstPeriods && now.Sub(run[0].startedAt) >= minSlowTime
-		if isLasting && m.surprise(sumOf(run), majority) >= outlierEvidence {
+		if isLasting && m.evidenceAbove(sumOf(run), majority) >= outlierEvidence {
 			return m, run
 		}
 	}
@@ -98,12 +98,12 @@ func (a *app) findOutliers() {
 	peers := map[reference]Counts{} // Without this cache, the work would grow with the square of the instances.
 
 	for _, i := range a.instances {
-		if i.trouble == nil {
+		if i.degradation == nil {
 			i.isOutlier = false
 			continue
 		}
 
-		key := reference{i.trouble.measure, i.comparedSince()}
+		key := reference{i.degradation.measure, i.comparedSince()}
 		if _, isKnown := peers[key]; !isKnown {
 			peers[key] = a.sumPeers(key.measure, key.since)
 		}
@@ -112,16 +112,16 @@ func (a *app) findOutliers() {
 	}
 }
 
-// comparedSince returns the start of the time in which an instance with a trouble is compared with its peers.
+// comparedSince returns the start of the time in which an instance with a degradation is compared with its peers.
 func (i *instance) comparedSince() core.Timestamp {
-	return max(i.trouble.since, i.periods[0].startedAt)
+	return max(i.degradation.since, i.periods[0].startedAt)
 }
 
-// sumPeers returns the requests since the given time of the instances that do not have the given trouble themselves.
+// sumPeers returns the requests since the given time of the instances that do not have the given degradation themselves.
 func (a *app) sumPeers(m measure, since core.Timestamp) (sum Counts) {
 	for _, peer := range a.instances {
 		// An instance that fails is no reference for latency either, because errors are often quick.
-		t := peer.trouble
+		t := peer.degradation
 		isAffected := t != nil && (t.symptom == Failing || (m.symptom == Slow && t.bound >= m.bound))
 		if !isAffected {
 			sum = sum.plus(sumOf(peer.from(since)))
@@ -130,9 +130,9 @@ func (a *app) sumPeers(m measure, since core.Timestamp) (sum Counts) {
 	return sum
 }
 
-// differsFromPeers reports whether the trouble of an instance is clearly absent from its peers.
+// differsFromPeers reports whether the degradation of an instance is clearly absent from its peers.
 func (i *instance) differsFromPeers() bool {
-	t, peers := i.trouble, i.peers
+	t, peers := i.degradation, i.peers
 	own := sumOf(i.from(t.since))
 
 	evidence := float64(outlierEvidence)
@@ -142,11 +142,11 @@ func (i *instance) differsFromPeers() bool {
 
 	if t.symptom == Slow {
 		lower := measure{symptom: Slow, bound: t.bound - 1}
-		return lower.relief(peers, majority) >= evidence && own.MeanLatencyMs() >= peerLatencyFactor*peers.MeanLatencyMs()
+		return lower.evidenceBelow(peers, majority) >= evidence && own.MeanLatencyMs() >= peerLatencyFactor*peers.MeanLatencyMs()
 	}
 
 	// Two assumed errors keep a few lucky requests of the peers from proving anything.
 	peerShare := float64(peers.Failed+2) / float64(peers.Sent+2)
 	isHarmful := t.counts.Failed >= minOutlierErrors && t.shareAtLast >= minOutlierShare
-	return isHarmful && failures.surprise(own, peerErrorFactor*peerShare) >= evidence
+	return isHarmful && failures.evidenceAbove(own, peerErrorFactor*peerShare) >= evidence
 }

@@ -91,8 +91,8 @@ func (r *rig) currentView() *state.View {
 
 func (r *rig) verdict(s *site) Verdict { return r.evidence.Verdict(r.currentView(), s.app, r.now) }
 
-// isAlerting reports whether a trouble has lasted for long enough to raise an alert.
-func (r *rig) isAlerting(t *Trouble) bool {
+// isAlerting reports whether a degradation has lasted for long enough to raise an alert.
+func (r *rig) isAlerting(t *Degradation) bool {
 	return t != nil && t.IsConfirmed && r.now.Sub(t.Since) >= alertDelay
 }
 

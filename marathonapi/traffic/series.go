@@ -13,17 +13,17 @@ const (
 	// maxPeriodAge limits how far back the evidence of a quiet site reaches.
 	maxPeriodAge = 3 * time.Hour
 	// A full series merges two quiet periods instead of dropping the oldest, so that it always covers enough requests to show a small
-	// share of errors. The latest periods stay as they are, because they date the start of a trouble.
+	// share of errors. The latest periods stay as they are, because they date the start of a degradation.
 	maxMergedRequests = 60
 	unmergedPeriods   = 6
 
-	// recoveryEvidence is the relief that ends a trouble. After an outage, it takes five good requests. One is too few, because a
+	// recoveryEvidence is the evidence that ends a degradation. After an outage, it takes five good requests. One is too few, because a
 	// site that has lost its database still serves some files.
-	recoveryEvidence = 9
-	maxTroubleShare  = 0.85
-	// maxRecoveryTime limits how long a trouble that comes in waves must stay away. The periods of a busy app cover that time.
+	recoveryEvidence    = 9
+	maxDegradationShare = 0.85
+	// maxRecoveryTime limits how long a degradation that comes in waves must stay away. The periods of a busy app cover that time.
 	maxRecoveryTime = 3 * time.Minute
-	// maxMemory is how long a trouble counts after its last sign, if too few requests follow to show a recovery. Clients that have left
+	// maxMemory is how long a degradation counts after its last sign, if too few requests follow to show a recovery. Clients that have left
 	// prove nothing, and a quiet site has long gaps between its requests.
 	maxMemory = 15 * time.Minute
 )
@@ -51,20 +51,20 @@ func startOfPeriod(at core.Timestamp) core.Timestamp {
 
 // series holds the latest requests of an app or an instance.
 type series struct {
-	periods []period // oldest first, without those that had no requests; the capacity is the limit
-	trouble *trouble // nil if the requests are served
-	// ended is the last trouble that has ended, or nil. Its counts keep growing, because its next wave may follow.
-	ended *trouble
-	// judgedFrom is the end of the last trouble. Earlier periods cannot start another one.
+	periods     []period     // oldest first, without those that had no requests; the capacity is the limit
+	degradation *degradation // nil if the requests are served
+	// ended is the last degradation that has ended, or nil. Its counts keep growing, because its next wave may follow.
+	ended *degradation
+	// judgedFrom is the end of the last degradation. Earlier periods cannot start another one.
 	judgedFrom core.Timestamp
 }
 
-// trouble is a time in which too many requests show a symptom.
-type trouble struct {
+// degradation is a time in which too many requests show a symptom.
+type degradation struct {
 	measure
 	since core.Timestamp // the start of its first period
 	// firstAt is the time that users see as its beginning. It is the end of the first period, so that a change that has caused the
-	// trouble never seems to follow it.
+	// degradation never seems to follow it.
 	firstAt      core.Timestamp
 	lastAt       core.Timestamp // the latest sign
 	counts       Counts         // all requests since the first sign
@@ -83,7 +83,7 @@ func (s *series) add(c Counts, now core.Timestamp) *period {
 
 	p := s.latest()
 	p.Counts, p.reportedAt = p.plus(c), now
-	if t := cmp.Or(s.trouble, s.ended); t != nil {
+	if t := cmp.Or(s.degradation, s.ended); t != nil {
 		t.counts = t.counts.plus(c)
 	}
 	return p
@@ -138,11 +138,11 @@ func (s *series) trailingRun(m measure) []period {
 	return periods[n:]
 }
 
-// startTrouble starts a trouble that covers the given periods, which must be the latest ones.
-func (s *series) startTrouble(m measure, periods []period, now core.Timestamp) {
+// startDegradation starts a degradation that covers the given periods, which must be the latest ones.
+func (s *series) startDegradation(m measure, periods []period, now core.Timestamp) {
 	counts := sumOf(periods)
 	s.ended = nil
-	s.trouble = &trouble{
+	s.degradation = &degradation{
 		measure:     m,
 		since:       periods[0].startedAt,
 		firstAt:     periods[0].reportedAt,
@@ -152,13 +152,13 @@ func (s *series) startTrouble(m measure, periods []period, now core.Timestamp) {
 	}
 }
 
-// followTrouble updates the trouble after a sample, and ends it if the latest requests show a recovery.
-func (s *series) followTrouble(sample Counts, u *usual, now core.Timestamp) {
-	t := s.trouble
+// followDegradation updates the degradation after a sample, and ends it if the latest requests show a recovery.
+func (s *series) followDegradation(sample Counts, u *usual, now core.Timestamp) {
+	t := s.degradation
 
 	// The errors can turn out to be usual after all.
 	if t.symptom == Failing && t.share(t.counts) <= u.toleratedShare(t.counts, now.Sub(t.since)) {
-		s.endTrouble(startOfPeriod(now))
+		s.endDegradation(startOfPeriod(now))
 		s.ended = nil
 		return
 	}
@@ -182,30 +182,30 @@ func (s *series) followTrouble(sample Counts, u *usual, now core.Timestamp) {
 		}
 	}
 
-	// A trouble that comes in waves is over only when it has stayed away for longer than before. One whole period is always needed,
-	// because the sources report one after another, and only some of them may see the trouble.
+	// A degradation that comes in waves is over only when it has stayed away for longer than before. One whole period is always needed,
+	// because the sources report one after another, and only some of them may see the degradation.
 	calmTime := min(max(2*t.longestPause, periodLength), maxRecoveryTime)
-	troubleShare := min(max(t.shareAtLast, minShare), maxTroubleShare)
+	degradationShare := min(max(t.shareAtLast, minShare), maxDegradationShare)
 
 	var calm Counts
 	for _, p := range slices.Backward(periods) {
 		calm = calm.plus(p.Counts)
 		isLongEnough := now.Sub(p.startedAt) >= calmTime
-		if isLongEnough && t.share(calm) < minShare && t.relief(calm, troubleShare) >= recoveryEvidence {
-			s.endTrouble(p.startedAt)
+		if isLongEnough && t.share(calm) < minShare && t.evidenceBelow(calm, degradationShare) >= recoveryEvidence {
+			s.endDegradation(p.startedAt)
 			return
 		}
 	}
 }
 
-func (s *series) endTrouble(at core.Timestamp) {
-	s.trouble, s.ended = nil, s.trouble
+func (s *series) endDegradation(at core.Timestamp) {
+	s.degradation, s.ended = nil, s.degradation
 	s.judgedFrom = at
 }
 
-// resumeTrouble continues the last trouble if the given periods are its next wave, and reports whether they are. Waves that are
-// judged one by one would never last long enough for an alert. A change of the configuration separates two troubles.
-func (s *series) resumeTrouble(m measure, periods []period, changedAt, now core.Timestamp) bool {
+// resumeDegradation continues the last degradation if the given periods are its next wave, and reports whether they are. Waves that are
+// judged one by one would never last long enough for an alert. A change of the configuration separates two degradations.
+func (s *series) resumeDegradation(m measure, periods []period, changedAt, now core.Timestamp) bool {
 	t := s.ended
 	if t == nil || t.measure != m || changedAt > t.since {
 		return false
@@ -218,15 +218,15 @@ func (s *series) resumeTrouble(m measure, periods []period, changedAt, now core.
 
 	t.longestPause = max(t.longestPause, pause)
 	t.lastAt = now
-	s.trouble, s.ended = t, nil
+	s.degradation, s.ended = t, nil
 	return true
 }
 
-// hasExpired reports whether a trouble no longer counts, although no requests have shown a recovery.
-func (t *trouble) hasExpired(now core.Timestamp) bool { return now.Sub(t.lastAt) > maxMemory }
+// hasExpired reports whether a degradation no longer counts, although no requests have shown a recovery.
+func (t *degradation) hasExpired(now core.Timestamp) bool { return now.Sub(t.lastAt) > maxMemory }
 
-// minShare returns the share of affected requests from which a period is a sign of the trouble.
-func (t *trouble) minShare(u *usual, now core.Timestamp) float64 {
+// minShare returns the share of affected requests from which a period is a sign of the degradation.
+func (t *degradation) minShare(u *usual, now core.Timestamp) float64 {
 	if t.symptom != Failing {
 		return majority
 	}

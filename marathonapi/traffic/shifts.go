@@ -1,7 +1,7 @@
 package traffic
 
 // This file finds the harm that causes no errors. Slow, abandoned and rejected requests are normal on their own: they are long
-// polls, visitors who leave, and scanners. They are a trouble only if they suddenly take the place of the good requests.
+// polls, visitors who leave, and scanners. They are a degradation only if they suddenly take the place of the good requests.
 
 import (
 	"time"

@@ -12,7 +12,7 @@ const (
 	// harmlessShare is the share of errors that every app may have. It leaves a margin above 1%.
 	harmlessShare = 0.015
 	// minExcessShare is the least amount by which a share of errors must exceed the tolerated one. An app without usual errors is
-	// therefore in trouble from 4% on, so that a share of 5% is found although it varies.
+	// therefore degraded from 4% on, so that a share of 5% is found although it varies.
 	minExcessShare = 0.025
 
 	// The usual errors are those of the best of the last usualBlocks blocks, which together cover at least a day. An incident can
@@ -72,15 +72,15 @@ func (u *usual) toleratedShare(c Counts, length time.Duration) float64 {
 	return max(harmlessShare, usualFactor*max(u.share, byRate))
 }
 
-// minShare returns the lowest share of errors that is a trouble among the requests of the given time. It can exceed 1.
+// minShare returns the lowest share of errors that is a degradation among the requests of the given time. It can exceed 1.
 func (u *usual) minShare(c Counts, length time.Duration) float64 {
 	return u.toleratedShare(c, length) + minExcessShare
 }
 
-// surprise returns the evidence that the requests of the given time have too many errors.
-func (u *usual) surprise(c Counts, length time.Duration) float64 {
+// evidenceOfErrors returns the evidence that the requests of the given time have too many errors.
+func (u *usual) evidenceOfErrors(c Counts, length time.Duration) float64 {
 	if failures.share(c) < u.minShare(c, length) {
 		return 0
 	}
-	return failures.surprise(c, u.toleratedShare(c, length))
+	return failures.evidenceAbove(c, u.toleratedShare(c, length))
 }

@@ -16,23 +16,23 @@ const (
 	maxSummaryTime     = 5 * time.Minute
 	minSummaryRequests = 20
 
-	// A trouble is confirmed by minConfirmingRequests affected requests, the last of which came minConfirmingTime after the first.
+	// A degradation is confirmed by minConfirmingRequests affected requests, the last of which came minConfirmingTime after the first.
 	minConfirmingRequests = 4
 	minConfirmingTime     = 2 * time.Minute
 )
 
 // Verdict says whether an app or pod serves its requests. The zero value means that no requests are known.
 type Verdict struct {
-	Summary types.RequestSummary
-	Trouble *Trouble // nil unless the requests show that users are harmed
+	Summary     types.RequestSummary
+	Degradation *Degradation // nil unless the requests show that users are harmed
 	// IsInMaintenance is set if the app responds with a maintenance page.
 	IsInMaintenance bool
 	// IsOmitted is set if the app may have requests that did not fit into the evidence.
 	IsOmitted bool
 }
 
-// Trouble describes the requests that harm the users of an app or pod.
-type Trouble struct {
+// Degradation describes the requests that harm the users of an app or pod.
+type Degradation struct {
 	Symptom Symptom
 	Since   core.Timestamp // up to 15 seconds after the first affected request
 	// Counts holds the requests of the whole app in the last Period, of which Affected show the symptom. All three are zero if only
@@ -40,16 +40,17 @@ type Trouble struct {
 	Counts   Counts
 	Period   time.Duration
 	Affected uint64
-	Outliers []Outlier // the instances that are affected while their peers are not, oldest trouble first
+	Outliers []Outlier // the instances that are affected while their peers are not, oldest degradation first
 
 	IsSevere bool // most of the latest requests are affected
-	// IsConfirmed is set if the trouble has had enough signs, over enough time, to justify an alert.
+	// IsConfirmed is set if the degradation has had enough signs, over enough time, to justify an alert.
 	IsConfirmed bool
 	// IsEasing is set if most requests were affected, but the latest ones are not. They are still too few for a recovery.
 	IsEasing bool
-	// HasBegunWithVersion is set if the current configuration has had the trouble from its first requests on, and the earlier one has not.
+	// HasBegunWithVersion is set if the current configuration has had the degradation from its first requests on, and the earlier one has
+	// not.
 	HasBegunWithVersion bool
-	// IsSeenByGateways is set if the gateways' reports about the current configuration show the trouble without any other source.
+	// IsSeenByGateways is set if the gateways' reports about the current configuration show the degradation without any other source.
 	IsSeenByGateways bool
 	// WasProtected is set if the current configuration has had requests during a release that could have rolled it back.
 	WasProtected bool
@@ -62,13 +63,13 @@ type Outlier struct {
 	Instance   *core.Instance
 	Symptom    Symptom // Failing or Slow
 	Since      core.Timestamp
-	Own, Peers Counts // the requests of about the last two minutes of the trouble
+	Own, Peers Counts // the requests of about the last two minutes of the degradation
 
 	isConfirmed bool
 }
 
 // Outlier returns the entry of an instance in Outliers, or nil. The receiver may be nil.
-func (t *Trouble) Outlier(id core.InstanceID) *Outlier {
+func (t *Degradation) Outlier(id core.InstanceID) *Outlier {
 	if t == nil {
 		return nil
 	}
@@ -79,8 +80,8 @@ func (t *Trouble) Outlier(id core.InstanceID) *Outlier {
 	return nil
 }
 
-// Affects reports whether the requests of an instance have the trouble, as far as that is known. The receiver may be nil.
-func (t *Trouble) Affects(id core.InstanceID) bool {
+// Affects reports whether the requests of an instance have the degradation, as far as that is known. The receiver may be nil.
+func (t *Degradation) Affects(id core.InstanceID) bool {
 	if t == nil {
 		return false
 	}
@@ -110,7 +111,7 @@ func (e *Evidence) Verdict(view *state.View, spec core.RunSpec, now core.Timesta
 	}
 
 	verdict.IsInMaintenance = a.maintenanceAt >= spec.SpecVersionInfo().LastConfigChangeAt && now.Sub(a.maintenanceAt) < maxMemory
-	verdict.Trouble = a.describeTrouble(view, spec, now)
+	verdict.Degradation = a.describeDegradation(view, spec, now)
 	return verdict
 }
 
@@ -132,22 +133,22 @@ func (a *app) summarize(now core.Timestamp) (summary types.RequestSummary) {
 	return summary
 }
 
-// describeTrouble returns the value of Verdict.Trouble.
-func (a *app) describeTrouble(view *state.View, spec core.RunSpec, now core.Timestamp) *Trouble {
+// describeDegradation returns the value of Verdict.Degradation.
+func (a *app) describeDegradation(view *state.View, spec core.RunSpec, now core.Timestamp) *Degradation {
 	outliers := a.listOutliers(view, now)
-	if !a.hasCurrentTrouble(view, spec, now) {
+	if !a.hasCurrentDegradation(view, spec, now) {
 		if len(outliers) == 0 {
 			return nil
 		}
 
 		isConfirmed := slices.ContainsFunc(outliers, func(o Outlier) bool { return o.isConfirmed })
-		return &Trouble{Symptom: outliers[0].Symptom, Since: outliers[0].Since, Outliers: outliers, IsConfirmed: isConfirmed}
+		return &Degradation{Symptom: outliers[0].Symptom, Since: outliers[0].Since, Outliers: outliers, IsConfirmed: isConfirmed}
 	}
 
-	t := a.trouble
+	t := a.degradation
 	latest := a.from(t.since)
 	latest = latest[max(0, len(latest)-burstPeriods):]
-	result := &Trouble{
+	result := &Degradation{
 		Symptom:             t.symptom,
 		Since:               t.firstAt,
 		Period:              max(now.Sub(t.since), periodLength),
@@ -157,7 +158,7 @@ func (a *app) describeTrouble(view *state.View, spec core.RunSpec, now core.Time
 		IsSevere:            t.isSevere(sumOf(latest)),
 		IsConfirmed:         t.isConfirmed(),
 		IsEasing:            t.shareAtLast > majority && a.latest().Sent > 0 && !t.isMajority(a.latest().Counts),
-		HasBegunWithVersion: a.troubleVersion == spec.SpecVersionInfo().LastConfigChangeAt,
+		HasBegunWithVersion: a.degradationVersion == spec.SpecVersionInfo().LastConfigChangeAt,
 		WasProtected:        a.version.wasProtected,
 		IsSeenByGateways:    t.count(a.version.ofGateways) > 0 && t.share(a.version.ofGateways) >= t.share(a.version.counts)/2,
 		spared:              map[core.InstanceID]bool{},
@@ -168,8 +169,8 @@ func (a *app) describeTrouble(view *state.View, spec core.RunSpec, now core.Time
 		result.spared[id] = own.Sent > 0 && t.count(own) == 0
 	}
 
-	// The instances of a fix are not blamed for an older trouble before they have had requests.
-	if info := spec.SpecVersionInfo(); a.isTroubleOlder(info.LastConfigChangeAt) {
+	// The instances of a fix are not blamed for an older degradation before they have had requests.
+	if info := spec.SpecVersionInfo(); a.isDegradationOlder(info.LastConfigChangeAt) {
 		for i := range view.InstancesOf(spec.SpecID()) {
 			if a.instances[i.ID] == nil && info.IsUpToDate(i.Version) {
 				result.spared[i.ID] = true
@@ -179,16 +180,16 @@ func (a *app) describeTrouble(view *state.View, spec core.RunSpec, now core.Time
 	return result
 }
 
-// hasCurrentTrouble reports whether the app as a whole has a trouble that still counts.
-func (a *app) hasCurrentTrouble(view *state.View, spec core.RunSpec, now core.Timestamp) bool {
-	t := a.trouble
-	if t == nil || a.hasTroubleExpired(now) {
+// hasCurrentDegradation reports whether the app as a whole has a degradation that still counts.
+func (a *app) hasCurrentDegradation(view *state.View, spec core.RunSpec, now core.Timestamp) bool {
+	t := a.degradation
+	if t == nil || a.hasDegradationExpired(now) {
 		return false
 	}
 
-	// A fix or a rollback takes effect as soon as it has replaced all instances, unless its own requests have the trouble too.
+	// A fix or a rollback takes effect as soon as it has replaced all instances, unless its own requests have the degradation too.
 	changedAt := spec.SpecVersionInfo().LastConfigChangeAt
-	isReplaced := a.isTroubleOlder(changedAt) && !runsEarlierVersion(view, spec)
+	isReplaced := a.isDegradationOlder(changedAt) && !runsEarlierVersion(view, spec)
 	if !isReplaced {
 		return true
 	}
@@ -198,14 +199,14 @@ func (a *app) hasCurrentTrouble(view *state.View, spec core.RunSpec, now core.Ti
 		own = a.version.counts
 	}
 
-	// Nothing suggests that a new version helps against a trouble that no version has brought, so it must show that.
-	isUnproven := a.troubleVersion == 0 && t.relief(own, min(t.shareAtLast, maxTroubleShare)) < servingEvidence
+	// Nothing suggests that a new version helps against a degradation that no version has brought, so it must show that.
+	isUnproven := a.degradationVersion == 0 && t.evidenceBelow(own, min(t.shareAtLast, maxDegradationShare)) < servingEvidence
 	return isUnproven || t.share(own) >= t.minShare(&a.usual, now)
 }
 
-// isTroubleOlder reports whether the trouble of an app, which must exist, began before the given configuration.
-func (a *app) isTroubleOlder(changedAt core.Timestamp) bool {
-	return changedAt > a.trouble.since && a.troubleVersion != changedAt
+// isDegradationOlder reports whether the degradation of an app, which must exist, began before the given configuration.
+func (a *app) isDegradationOlder(changedAt core.Timestamp) bool {
+	return changedAt > a.degradation.since && a.degradationVersion != changedAt
 }
 
 // runsEarlierVersion reports whether an instance with an earlier configuration may still get requests. Unlike View.OutdatedCount, it
@@ -219,25 +220,25 @@ func runsEarlierVersion(view *state.View, spec core.RunSpec) bool {
 	return false
 }
 
-// listOutliers returns the value of Trouble.Outliers. It omits the instances that no longer run the task that had the trouble.
+// listOutliers returns the value of Degradation.Outliers. It omits the instances that no longer run the task that had the degradation.
 func (a *app) listOutliers(view *state.View, now core.Timestamp) (outliers []Outlier) {
 	for id, i := range a.instances {
-		if !i.isOutlier || i.trouble.hasExpired(now) {
+		if !i.isOutlier || i.degradation.hasExpired(now) {
 			continue
 		}
 
 		stored, exists := view.Instance(id)
-		if !exists || stored.Condition != core.Running || stored.Goal != core.GoalRunning || stored.ActiveSince > i.trouble.lastAt {
+		if !exists || stored.Condition != core.Running || stored.Goal != core.GoalRunning || stored.ActiveSince > i.degradation.lastAt {
 			continue
 		}
 
 		outliers = append(outliers, Outlier{
 			Instance:    stored,
-			Symptom:     i.trouble.symptom,
-			Since:       i.trouble.firstAt,
-			Own:         sumOf(i.from(i.trouble.since)),
+			Symptom:     i.degradation.symptom,
+			Since:       i.degradation.firstAt,
+			Own:         sumOf(i.from(i.degradation.since)),
 			Peers:       i.peers,
-			isConfirmed: i.trouble.isConfirmed(),
+			isConfirmed: i.degradation.isConfirmed(),
 		})
 	}
 
@@ -248,13 +249,13 @@ func (a *app) listOutliers(view *state.View, now core.Timestamp) (outliers []Out
 }
 
 // isSevere reports whether most of the latest requests are affected, and not only by chance. A quiet site has very few of them.
-func (t *trouble) isSevere(latest Counts) bool {
+func (t *degradation) isSevere(latest Counts) bool {
 	if t.symptom == Slow || !t.isMajority(latest) {
 		return false
 	}
-	return t.isMajority(t.counts) || t.surprise(latest, majority) >= lastingEvidence
+	return t.isMajority(t.counts) || t.evidenceAbove(latest, majority) >= lastingEvidence
 }
 
-func (t *trouble) isConfirmed() bool {
+func (t *degradation) isConfirmed() bool {
 	return t.count(t.counts) >= minConfirmingRequests && t.lastAt.Sub(t.since) >= minConfirmingTime
 }

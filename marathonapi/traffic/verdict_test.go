@@ -99,27 +99,27 @@ func TestIncidentsAreFoundAndEnd(t *testing.T) {
 		for seed := range uint64(seeds) {
 			r, s := newSituationRig(seed, c.perSecond, c.situation, length)
 			isFound := func() bool {
-				trouble := r.verdict(s).Trouble
-				return trouble != nil && trouble.Symptom == c.symptom && (len(trouble.Outliers) > 0) == c.isNamed
+				degradation := r.verdict(s).Degradation
+				return degradation != nil && degradation.Symptom == c.symptom && (len(degradation.Outliers) > 0) == c.isNamed
 			}
 			if !r.runUntil(4*c.within, isFound) {
-				t.Errorf("%s, seed %d: Trouble = %+v after %v", name, seed, r.verdict(s).Trouble, 4*c.within)
+				t.Errorf("%s, seed %d: Degradation = %+v after %v", name, seed, r.verdict(s).Degradation, 4*c.within)
 				continue
 			}
 			delays = append(delays, r.elapsed()-onsetTime)
 
 			hasAlerted, hasLapsed := false, false
 			r.runUntil(onsetTime+length-r.elapsed(), func() bool {
-				trouble := r.verdict(s).Trouble
-				hasAlerted = hasAlerted || r.isAlerting(trouble)
-				hasLapsed = hasLapsed || trouble == nil
-				if trouble == nil {
+				degradation := r.verdict(s).Degradation
+				hasAlerted = hasAlerted || r.isAlerting(degradation)
+				hasLapsed = hasLapsed || degradation == nil
+				if degradation == nil {
 					return false
 				}
 
 				isWrongInstance := func(o Outlier) bool { return !c.isNamed || o.Instance.ID != s.instances[0].ID }
-				if slices.ContainsFunc(trouble.Outliers, isWrongInstance) || trouble.HasBegunWithVersion {
-					t.Errorf("%s, seed %d: wrong cause after %v: %+v", name, seed, r.elapsed(), trouble)
+				if slices.ContainsFunc(degradation.Outliers, isWrongInstance) || degradation.HasBegunWithVersion {
+					t.Errorf("%s, seed %d: wrong cause after %v: %+v", name, seed, r.elapsed(), degradation)
 					return true
 				}
 				return false
@@ -132,8 +132,8 @@ func TestIncidentsAreFoundAndEnd(t *testing.T) {
 			}
 
 			recovery := max(5*time.Minute, time.Duration(100/c.perSecond)*time.Second)
-			if !r.runUntil(recovery, func() bool { return r.verdict(s).Trouble == nil }) {
-				t.Errorf("%s, seed %d: no recovery after %v: %+v", name, seed, recovery, r.verdict(s).Trouble)
+			if !r.runUntil(recovery, func() bool { return r.verdict(s).Degradation == nil }) {
+				t.Errorf("%s, seed %d: no recovery after %v: %+v", name, seed, recovery, r.verdict(s).Degradation)
 			}
 		}
 
@@ -146,12 +146,12 @@ func TestIncidentsAreFoundAndEnd(t *testing.T) {
 			t.Errorf("%s: found after %v, want at most %v in the median", name, delays, c.within)
 		}
 		if lapses > seeds/10 {
-			t.Errorf("%s: the trouble has ended too early in %d of %d runs", name, lapses, seeds)
+			t.Errorf("%s: the degradation has ended too early in %d of %d runs", name, lapses, seeds)
 		}
 	}
 }
 
-func TestHarmlessSituationsAreNoTrouble(t *testing.T) {
+func TestHarmlessSituationsAreNotDegraded(t *testing.T) {
 	skipIfShort(t)
 
 	// The additional requests come on top of the usual ones.
@@ -178,15 +178,16 @@ func TestHarmlessSituationsAreNoTrouble(t *testing.T) {
 		for _, perSecond := range []float64{0.05, 3, 100} {
 			for seed := range uint64(seeds) {
 				r, site := newSituationRig(seed, perSecond, s, day)
-				if r.runUntil(10*time.Minute, func() bool { return r.verdict(site).Trouble != nil }) {
-					t.Errorf("%s, %v/s, seed %d: Trouble = %+v after %v", name, perSecond, seed, r.verdict(site).Trouble, r.elapsed())
+				if r.runUntil(10*time.Minute, func() bool { return r.verdict(site).Degradation != nil }) {
+					t.Errorf("%s, %v/s, seed %d: Degradation = %+v after %v",
+						name, perSecond, seed, r.verdict(site).Degradation, r.elapsed())
 				}
 			}
 		}
 	}
 }
 
-func TestTroubleBeginsWithAVersionOnlyIfTheTimesSaySo(t *testing.T) {
+func TestDegradationBeginsWithAVersionOnlyIfTheTimesSaySo(t *testing.T) {
 	for name, c := range map[string]struct {
 		share         float64
 		beforeRelease time.Duration // the time from the first error to the release
@@ -212,8 +213,8 @@ func TestTroubleBeginsWithAVersionOnlyIfTheTimesSaySo(t *testing.T) {
 			r.release(s)
 			r.run(3 * time.Minute)
 
-			if trouble := r.verdict(s).Trouble; trouble == nil || trouble.HasBegunWithVersion != c.want {
-				t.Errorf("%s, seed %d: Trouble = %+v, want HasBegunWithVersion %t", name, seed, trouble, c.want)
+			if degradation := r.verdict(s).Degradation; degradation == nil || degradation.HasBegunWithVersion != c.want {
+				t.Errorf("%s, seed %d: Degradation = %+v, want HasBegunWithVersion %t", name, seed, degradation, c.want)
 			}
 		}
 	}
@@ -240,13 +241,13 @@ func TestUsualErrorsAlertOnlyAtFirst(t *testing.T) {
 			return usual(at)
 		})
 
-		isAlerting := func() bool { return r.isAlerting(r.verdict(s).Trouble) }
+		isAlerting := func() bool { return r.isAlerting(r.verdict(s).Degradation) }
 		if !r.runUntil(day, isAlerting) {
 			t.Errorf("%s: no alert on the first day, when the errors could be an incident", name)
 		}
 		r.run(day + 9*time.Hour - r.elapsed())
 		if r.runUntil(day+21*time.Hour, isAlerting) {
-			t.Errorf("%s: an alert after %v: %+v", name, r.elapsed(), r.verdict(s).Trouble)
+			t.Errorf("%s: an alert after %v: %+v", name, r.elapsed(), r.verdict(s).Degradation)
 		}
 		if summary := r.verdict(s).Summary; summary.Failed == 0 {
 			t.Errorf("%s: Summary = %+v, want the usual errors", name, summary)
@@ -264,8 +265,8 @@ func TestOutageNeverBecomesUsual(t *testing.T) {
 
 	r, s := newSituationRig(1, 1, failShare(0.6), 2*day)
 	r.run(10 * time.Minute)
-	if r.runUntil(day+12*time.Hour, func() bool { return r.verdict(s).Trouble == nil }) {
-		t.Errorf("the trouble has ended after %v", r.elapsed())
+	if r.runUntil(day+12*time.Hour, func() bool { return r.verdict(s).Degradation == nil }) {
+		t.Errorf("the degradation has ended after %v", r.elapsed())
 	}
 }
 
@@ -278,7 +279,7 @@ func TestHealthyAppsRaiseNoAlert_Slow(t *testing.T) { playHealthyDays(t, 1000) }
 func playHealthyDays(t *testing.T, days uint64) {
 	skipIfShort(t)
 
-	var alerts, troubles int
+	var alerts, degradations int
 	for seed := range days {
 		r := newRig(seed)
 		peak := math.Pow(10, -2.8+5.3*r.random.Float64())
@@ -295,7 +296,7 @@ func playHealthyDays(t *testing.T, days uint64) {
 		})
 
 		releaseAt := time.Duration(r.random.Float64() * float64(day))
-		var hadTrouble, wasAlerting bool
+		var hadDegradation, wasAlerting bool
 		r.runUntil(day, func() bool {
 			if r.random.IntN(100) == 0 {
 				surge = math.Exp(r.random.NormFloat64()/2) * (0.55 + 0.45*math.Sin(2*math.Pi*r.elapsed().Hours()/24))
@@ -305,21 +306,21 @@ func playHealthyDays(t *testing.T, days uint64) {
 				releaseAt = 2 * day
 			}
 
-			trouble := r.verdict(s).Trouble
-			if trouble != nil && !hadTrouble {
-				troubles++
-				t.Logf("day %d, %.3g/s: needs attention after %v: %+v", seed, peak, r.elapsed(), trouble)
+			degradation := r.verdict(s).Degradation
+			if degradation != nil && !hadDegradation {
+				degradations++
+				t.Logf("day %d, %.3g/s: needs attention after %v: %+v", seed, peak, r.elapsed(), degradation)
 			}
-			if r.isAlerting(trouble) && !wasAlerting {
+			if r.isAlerting(degradation) && !wasAlerting {
 				alerts++
 			}
-			hadTrouble, wasAlerting = trouble != nil, r.isAlerting(trouble)
+			hadDegradation, wasAlerting = degradation != nil, r.isAlerting(degradation)
 			return false
 		})
 	}
 
-	t.Logf("%d days: %d false alerts, and %d times an app needed attention", days, alerts, troubles)
-	if alerts > int(days/1000) || troubles > int(days/100) {
-		t.Errorf("%d false alerts and %d troubles in %d days, want at most 1 and 10 in 1,000 days", alerts, troubles, days)
+	t.Logf("%d days: %d false alerts, and %d times an app needed attention", days, alerts, degradations)
+	if alerts > int(days/1000) || degradations > int(days/100) {
+		t.Errorf("%d false alerts and %d degradations in %d days, want at most 1 and 10 in 1,000 days", alerts, degradations, days)
 	}
 }

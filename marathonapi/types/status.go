@@ -168,8 +168,8 @@ type StatusDetail struct {
 	URLs    []string         `json:"urls,omitempty"`
 	Traffic []VersionTraffic `json:"traffic,omitempty"`
 	Tunnel  *Tunnel          `json:"tunnel,omitempty"` // set if the app or pod has a Kubernetes Service with a TCP port
-	// Trouble is set while the requests show that users are harmed, whatever the status is.
-	Trouble *RequestTrouble `json:"trouble,omitempty"`
+	// Degradation is set while the requests show that users are harmed, whatever the status is.
+	Degradation *RequestDegradation `json:"degradation,omitempty"`
 	// TrafficHistory is set with embed=traffic if there were requests in the last hour.
 	TrafficHistory *TrafficHistory `json:"trafficHistory,omitempty"`
 

@@ -98,11 +98,11 @@ func (s RequestSummary) DescribeErrors() string {
 	return format.Share(s.Failed, s.Requests)
 }
 
-// RequestTrouble says that the requests of an app or pod show that its users are harmed.
-type RequestTrouble struct {
+// RequestDegradation says that the requests of an app or pod show that its users are harmed.
+type RequestDegradation struct {
 	Since    core.Timestamp `json:"since"`
 	Sentence string         `json:"sentence"` // the evidence
-	// HasVersionFailed is set if the trouble has begun with the current version, and the latest requests still have it. A command that
+	// HasVersionFailed is set if the degradation has begun with the current version, and the latest requests still have it. A command that
 	// waits for that version, or for the Deployment that has released it, must not succeed.
 	HasVersionFailed bool   `json:"versionFailed,omitempty"`
 	Deployment       string `json:"deployment,omitempty"`

@@ -502,8 +502,8 @@ func (w *changeWatcher) printSuccess() error {
 		text += fmt.Sprintf(": %s of %s %s", format.Count(serving, "instance"), w.title,
 			describeCheck(serving, unchecked, w.steady))
 	}
-	unserved, troubles, stops := w.unservedIDs(), w.describeTroubles(), w.unconfirmedStops()
-	text += describeReservations(len(unserved)+len(troubles) > 0, len(stops) > 0)
+	unserved, degradations, stops := w.unservedIDs(), w.describeDegradations(), w.unconfirmedStops()
+	text += describeReservations(len(unserved)+len(degradations) > 0, len(stops) > 0)
 	w.log.printLine("%s", joinWords(text+".", describeProof(w.specs)))
 
 	if len(w.specs) > 1 {
@@ -513,7 +513,7 @@ func (w *changeWatcher) printSuccess() error {
 		w.printAddresses(w.specs[w.ids()[0]])
 	}
 	w.warnAboutUnserved(unserved)
-	w.printWarnings(append(troubles, stops...))
+	w.printWarnings(append(degradations, stops...))
 	return nil
 }
 

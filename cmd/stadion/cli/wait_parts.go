@@ -165,7 +165,7 @@ func (w *changeWatcher) awaitParts() error {
 // printSuccessOfParts prints the result of each deployment that has succeeded or whose canaries are ready.
 func (w *changeWatcher) printSuccessOfParts() error {
 	var deployed, unserved []core.PathID
-	var stops, troubles []string
+	var stops, degradations []string
 	specs := map[core.PathID]*watchedSpec{}
 	for _, part := range w.parts {
 		if part.failure != nil || part.deployment == "" {
@@ -176,7 +176,7 @@ func (w *changeWatcher) printSuccessOfParts() error {
 			maps.Copy(specs, part.specs)
 			deployed = append(deployed, part.ids()...)
 			unserved = append(unserved, part.unservedIDs()...)
-			troubles = append(troubles, part.describeTroubles()...)
+			degradations = append(degradations, part.describeDegradations()...)
 			stops = append(stops, part.unconfirmedStops()...)
 		} else if err := part.printSuccess(); err != nil {
 			return err
@@ -184,10 +184,10 @@ func (w *changeWatcher) printSuccessOfParts() error {
 	}
 
 	if len(deployed) > 0 {
-		text := format.List(toStrings(deployed), 3) + describeReservations(len(unserved)+len(troubles) > 0, len(stops) > 0)
+		text := format.List(toStrings(deployed), 3) + describeReservations(len(unserved)+len(degradations) > 0, len(stops) > 0)
 		w.log.printLine("Deployed %s", joinWords(text+".", describeProof(specs)))
 	}
 	w.warnAboutUnserved(unserved)
-	w.printWarnings(append(troubles, stops...))
+	w.printWarnings(append(degradations, stops...))
 	return nil
 }

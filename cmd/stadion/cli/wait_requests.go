@@ -1,7 +1,7 @@
 package cli
 
 // This file keeps a command from reporting success for a version whose requests fail. The server finishes such a deployment if it
-// cannot roll it back, because waiting would only lock the app against a fix. Its verdict is in StatusDetail.Trouble.
+// cannot roll it back, because waiting would only lock the app against a fix. Its verdict is in StatusDetail.Degradation.
 
 import (
 	"cmp"
@@ -13,8 +13,8 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// failsRequests reports whether the watched change has brought an app or pod a trouble that keeps the command from succeeding. An older
-// trouble does not, so that a team can release and scale during an incident. The details may be nil.
+// failsRequests reports whether the watched change has brought an app or pod a degradation that keeps the command from succeeding. An older
+// degradation does not, so that a team can release and scale during an incident. The details may be nil.
 func (w *changeWatcher) failsRequests(d *types.StatusDetail) bool {
 	if !hasVersionFailed(d) || w.toleratesErrors(d) {
 		return false
@@ -22,11 +22,11 @@ func (w *changeWatcher) failsRequests(d *types.StatusDetail) bool {
 	if w.deployment == "" {
 		return w.awaitsVersions
 	}
-	return d.Trouble.Deployment == w.deployment
+	return d.Degradation.Deployment == w.deployment
 }
 
 func hasVersionFailed(d *types.StatusDetail) bool {
-	return d != nil && d.Trouble != nil && d.Trouble.HasVersionFailed
+	return d != nil && d.Degradation != nil && d.Degradation.HasVersionFailed
 }
 
 // toleratesErrors reports whether the rollback policy of the command or of the definition accepts failed requests.
@@ -42,20 +42,20 @@ func (w *changeWatcher) toleratesErrors(d *types.StatusDetail) bool {
 // checkRequests returns an error if the server's verdict about the requests of the change is final.
 func (w *changeWatcher) checkRequests() error {
 	for _, id := range w.ids() {
-		if d := w.specs[id].StatusDetail; w.failsRequests(d) && d.Trouble.IsFinal {
-			return changeStaysError(d, "its requests have failed, and no later ones have shown a recovery. "+d.Trouble.Sentence)
+		if d := w.specs[id].StatusDetail; w.failsRequests(d) && d.Degradation.IsFinal {
+			return changeStaysError(d, "its requests have failed, and no later ones have shown a recovery. "+d.Degradation.Sentence)
 		}
 	}
 	return nil
 }
 
-// describeTroubles returns a warning for each watched app or pod whose requests have a trouble.
-func (w *changeWatcher) describeTroubles() (warnings []string) {
+// describeDegradations returns a warning for each watched app or pod whose requests are degraded.
+func (w *changeWatcher) describeDegradations() (warnings []string) {
 	for _, id := range w.ids() {
-		if d := w.specs[id].StatusDetail; d != nil && d.Trouble != nil {
+		if d := w.specs[id].StatusDetail; d != nil && d.Degradation != nil {
 			warnings = append(warnings, fmt.Sprintf(
 				"warning: %s has had a problem with its requests since %s. %s Details: stadion why %[1]s",
-				id, w.formatAge(d.Trouble.Since), d.Trouble.Sentence))
+				id, w.formatAge(d.Degradation.Since), d.Degradation.Sentence))
 		}
 	}
 	return warnings

@@ -11,24 +11,24 @@ import (
 	"stadion/marathonapi/types"
 )
 
-func TestOnlyTheChangeThatBroughtATroubleFailsForIt(t *testing.T) {
-	broken := types.RequestTrouble{HasVersionFailed: true, Deployment: "release", IsFinal: true}
+func TestOnlyTheChangeThatBroughtADegradationFailsForIt(t *testing.T) {
+	broken := types.RequestDegradation{HasVersionFailed: true, Deployment: "release", IsFinal: true}
 	for name, c := range map[string]struct {
-		trouble                      types.RequestTrouble
+		degradation                  types.RequestDegradation
 		deployment, rollback, labels string
 		awaitsVersions, wantFailure  bool
 	}{
-		"deploy":                 {trouble: broken, deployment: "release", rollback: types.DefaultRollback, wantFailure: true},
-		"deployment wait ID":     {trouble: broken, deployment: "release", awaitsVersions: true, wantFailure: true},
-		"deployment wait APP":    {trouble: broken, awaitsVersions: true, wantFailure: true},
-		"a later scale-up":       {trouble: broken, deployment: "scale", rollback: types.DefaultRollback},
-		"a wait for a scale-up":  {trouble: broken, deployment: "scale", awaitsVersions: true},
-		"a kill":                 {trouble: broken},
-		"an older trouble":       {deployment: "release", rollback: types.DefaultRollback},
-		"tolerated by the flag":  {trouble: broken, deployment: "release", rollback: "false"},
-		"tolerated by the label": {trouble: broken, deployment: "release", labels: `"STADION_ROLLBACK":"false"`},
+		"deploy":                 {degradation: broken, deployment: "release", rollback: types.DefaultRollback, wantFailure: true},
+		"deployment wait ID":     {degradation: broken, deployment: "release", awaitsVersions: true, wantFailure: true},
+		"deployment wait APP":    {degradation: broken, awaitsVersions: true, wantFailure: true},
+		"a later scale-up":       {degradation: broken, deployment: "scale", rollback: types.DefaultRollback},
+		"a wait for a scale-up":  {degradation: broken, deployment: "scale", awaitsVersions: true},
+		"a kill":                 {degradation: broken},
+		"an older degradation":   {deployment: "release", rollback: types.DefaultRollback},
+		"tolerated by the flag":  {degradation: broken, deployment: "release", rollback: "false"},
+		"tolerated by the label": {degradation: broken, deployment: "release", labels: `"STADION_ROLLBACK":"false"`},
 	} {
-		d := &types.StatusDetail{Trouble: &c.trouble, Definition: []byte(`{"labels":{` + c.labels + `}}`)}
+		d := &types.StatusDetail{Degradation: &c.degradation, Definition: []byte(`{"labels":{` + c.labels + `}}`)}
 		w := &changeWatcher{changeOptions: &changeOptions{rollback: c.rollback}, deployment: c.deployment, awaitsVersions: c.awaitsVersions}
 		w.steady = time.Second
 		w.specs = map[core.PathID]*watchedSpec{"/web": {StatusDetail: d}}
@@ -48,15 +48,15 @@ func newRecordedWatcher(t *testing.T, output *strings.Builder, spec *watchedSpec
 	}
 }
 
-func TestSuccessOfSeveralPartsMentionsTroubles(t *testing.T) {
+func TestSuccessOfSeveralPartsMentionsDegradations(t *testing.T) {
 	var output strings.Builder
-	spec := &watchedSpec{StatusDetail: &types.StatusDetail{Trouble: &types.RequestTrouble{Sentence: "It fails."}}}
+	spec := &watchedSpec{StatusDetail: &types.StatusDetail{Degradation: &types.RequestDegradation{Sentence: "It fails."}}}
 	w := newRecordedWatcher(t, &output, nil)
 	w.parts = []*watchedPart{{changeWatcher: *newRecordedWatcher(t, &output, spec)}}
 
 	err := w.printSuccessOfParts()
 	if got := output.String(); err != nil || !strings.Contains(got, "but not everything is served") || !strings.Contains(got, "It fails.") {
-		t.Errorf("printSuccessOfParts() = %v and printed %q, want the trouble", err, got)
+		t.Errorf("printSuccessOfParts() = %v and printed %q, want the degradation", err, got)
 	}
 }
 

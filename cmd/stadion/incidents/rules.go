@@ -176,7 +176,7 @@ func (p *play) judgeDetails(v views) {
 	}
 
 	if p.HarmedPercent > 0 {
-		p.require(sinceWhen.MatchString(why), DetailIsShown, columnWhy, "the start of the trouble is missing", why)
+		p.require(sinceWhen.MatchString(why), DetailIsShown, columnWhy, "the start of the degradation is missing", why)
 		p.require(strings.Contains(v.listPage, "Needs attention"), DetailIsShown, columnUI, "the app does not need attention",
 			plainText(p.rowInListPage(v)))
 	}
