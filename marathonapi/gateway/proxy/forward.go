@@ -202,6 +202,7 @@ type responseBody struct {
 func (b *responseBody) Read(buffer []byte) (int, error) {
 	x := b.exchange
 	x.armServerTimeout()
+	waitingSince := time.Now()
 	n, err := b.ReadCloser.Read(buffer)
 
 	// A body without a length may be a stream that never ends. Its client has what it was waiting for.
@@ -215,13 +216,14 @@ func (b *responseBody) Read(buffer []byte) (int, error) {
 		x.member.backOffIfHostDown(err)
 		x.reason = cmp.Or(context.Cause(x.request.Context()), err).Error()
 		x.isIncomplete = x.bodyLength >= 0
-		x.conclude(b.outcomeOfInterruption(err))
+		x.conclude(b.outcomeOfInterruption(err, time.Since(waitingSince)))
 	}
 	return n, err
 }
 
-// outcomeOfInterruption returns the outcome of a response whose body has ended with an error.
-func (b *responseBody) outcomeOfInterruption(err error) outcome {
+// outcomeOfInterruption returns the outcome of a response whose body has ended with an error, after the app has been silent for
+// the given time.
+func (b *responseBody) outcomeOfInterruption(err error, silence time.Duration) outcome {
 	x := b.exchange
 	cause := context.Cause(b.response.Request.Context())
 	isClientAtFault := x.body != nil && x.body.failure.Load() != nil
@@ -232,8 +234,17 @@ func (b *responseBody) outcomeOfInterruption(err error) outcome {
 		return outcomeOfError(err)
 	}
 
-	// Leaving is the normal end of a stream. A visitor could also leave only after recognizing the new version.
-	return outcomeUnknown
+	// Leaving is the normal end of a stream.
+	hasWaitedForApp := x.bodyLength >= 0 && silence >= quickRequestTime && !x.hasUnreadBody()
+	if !hasWaitedForApp || !x.isWatched {
+		return outcomeUnknown
+	}
+
+	// A visitor could leave a slow download only after recognizing the new version, so the target must have stalled as a whole.
+	if x.member.requests.waiting.hasRespondedSince(x.start) {
+		return outcomeUnknown
+	}
+	return outcomeAbandoned
 }
 
 // upgradedStream is the connection to the app after a switch of protocols, for example to WebSocket.

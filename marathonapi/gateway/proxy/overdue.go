@@ -44,7 +44,7 @@ func (p *responseTimes) add(now time.Time, duration time.Duration) {
 type waitingRequests struct {
 	mu          sync.Mutex
 	requests    map[*exchange]waitingRequest
-	respondedAt time.Time // the latest successful response
+	respondedAt time.Time // the latest successful response that was not a rejection
 }
 
 type waitingRequest struct {
@@ -70,6 +70,12 @@ func (w *waitingRequests) remove(x *exchange, hasResponse bool) {
 	if hasResponse {
 		w.respondedAt = time.Now()
 	}
+}
+
+func (w *waitingRequests) hasRespondedSince(at time.Time) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.respondedAt.After(at)
 }
 
 // countOverdue returns the number of requests that have waited for longer than limit, or for a target that no longer responds at all.

@@ -114,7 +114,8 @@ func (x *exchange) stopWaiting(hasResponse bool) {
 	}
 
 	if x.isWatched {
-		x.waitingFor.requests.waiting.remove(x, hasResponse)
+		// A target whose pages all hang may still reject the requests of a scanner.
+		x.waitingFor.requests.waiting.remove(x, hasResponse && x.outcome != outcomeRejected)
 	}
 	if hasResponse {
 		now := time.Now()
