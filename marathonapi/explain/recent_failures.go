@@ -144,7 +144,11 @@ func (s *situation) diagnoseUnstable() {
 	f := FindRecentFailures(s.view, s.spec, s.now)
 
 	d := s.diagnoseFailedLaunch(f.Last, f.failedSpec, &core.Instance{Spec: s.Spec, Version: f.Last.Version})
-	d.Headline = "Its instances are running, but the last failure was " + format.Ago(f.Last.EndedAt, s.now) + "."
+	activity := "running"
+	if _, tally := StatusOf(s.view, &s.cfg, s.spec, s.now); tally.Serving < s.spec.InstanceCount() {
+		activity = "starting again"
+	}
+	d.Headline = "Its instances are " + activity + ", but the last failure was " + format.Ago(f.Last.EndedAt, s.now) + "."
 	d.Reason = core.ReasonCrashes
 	d.HasProblem = true
 

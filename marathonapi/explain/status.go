@@ -292,6 +292,7 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 	}
 
 	d, isDeploying := v.HolderOf(id)
+	isUnstable := func() bool { return !id.IsRun() && FindRecentFailures(v, spec, now).isUnstable }
 	switch {
 	case isFailing:
 		return core.StatusFailing, tally
@@ -316,13 +317,15 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 		return core.StatusBlocked, tally
 	case v.OutdatedCount(id) > 0:
 		return core.StatusOutdated, tally
-	case isDeploying, tally.Serving < desired:
+	case isDeploying:
+		return core.StatusDeploying, tally
+	case tally.Serving < desired && !isUnstable(): // The relaunch in a crash loop is no progress.
 		return core.StatusDeploying, tally
 	case blockingRejection(v, cfg, spec) != "":
 		return core.StatusBlocked, tally
 	case desired == 0:
 		return core.StatusSuspended, tally
-	case !id.IsRun() && FindRecentFailures(v, spec, now).isUnstable:
+	case isUnstable():
 		return core.StatusUnstable, tally
 	}
 	return core.StatusRunning, tally
