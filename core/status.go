@@ -13,12 +13,12 @@ type Status string
 const (
 	StatusFailing   Status = "Failing"   // an instance has crashed or cannot be launched
 	StatusUnhealthy Status = "Unhealthy" // an instance fails its health check or is unreachable, or its requests are degraded
-	StatusUnknown   Status = "Unknown"   // the engine is disconnected or may be the wrong cluster
+	StatusUnknown   Status = "Unknown"   // the engine is disconnected or may be the wrong cluster, or no gateway reports
 	StatusWaiting   Status = "Waiting"   // no agent can take an instance
 	StatusStalled   Status = "Stalled"   // the deployment has stopped making progress on this app or pod
 	StatusBlocked   Status = "Blocked"   // another app, a secret or the engine must allow it first
 	StatusOutdated  Status = "Outdated"  // instances run an old version, and no deployment is replacing them
-	StatusUnstable  Status = "Unstable"  // all instances run, but tasks have recently failed several times
+	StatusUnstable  Status = "Unstable"  // all instances run or start, but tasks have recently failed several times
 	StatusCanary    Status = "Canary"    // the canaries are ready to promote
 	StatusDeploying Status = "Deploying"
 	StatusRunning   Status = "Running"
@@ -136,6 +136,8 @@ type Diagnosis struct {
 type Onset struct {
 	Since    Timestamp `json:"since"`
 	Sentence string    `json:"sentence"` // "The problem began 25 s ago, 3 days after v2 was deployed."
+	// Earliest is set if the problem may have begun as early as this time, because only periodic reports show it.
+	Earliest Timestamp `json:"earliest,omitzero"`
 	// BeganWithVersion is set if the times point to the current version as the cause.
 	BeganWithVersion bool `json:"beganWithVersion,omitempty"`
 	// Changes holds sentences such as "/db was suspended by ana (4 s earlier).", oldest first. They are facts, and not causes.

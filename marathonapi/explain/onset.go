@@ -26,6 +26,8 @@ const (
 // onset is the evidence about the beginning of a problem.
 type onset struct {
 	since core.Timestamp
+	// earliest is set if the problem may have begun as early as this time. See core.Onset.
+	earliest core.Timestamp
 	// failingRun is the longest run among the launches that have failed again and again. It is 0 if there are none.
 	failingRun time.Duration
 	// hasOtherCause is set if an agent is lost, or if the version that a rollback would restore has had the same problem.
@@ -56,7 +58,7 @@ func (s *situation) describeOnset(d *core.Diagnosis, o onset) {
 	} else if s.hasRunWell(o) {
 		text += fmt.Sprintf(", %s after %s was deployed", format.Duration(o.since.Sub(releasedAt)), version)
 	}
-	d.Onset = &core.Onset{Since: o.since, Sentence: text + ".", BeganWithVersion: s.beganWithVersion(o)}
+	d.Onset = &core.Onset{Since: o.since, Earliest: o.earliest, Sentence: text + ".", BeganWithVersion: s.beganWithVersion(o)}
 }
 
 // rollbackAdviceSince returns rollbackAdvice if a problem that began at the given time began with the current version, or else nil.

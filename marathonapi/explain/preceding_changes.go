@@ -45,7 +45,7 @@ func (e *Explanation) AddPrecedingChanges() {
 	}
 
 	o := e.Diagnosis.Onset
-	f := &changeFinder{situation: e.situation, from: o.Since.Add(-changeWindow), until: o.Since}
+	f := &changeFinder{situation: e.situation, from: cmp.Or(o.Earliest, o.Since).Add(-changeWindow), until: o.Since}
 	f.addVersions(f.spec)
 
 	// A release that has run well would be a false lead, and the sentence already gives its age.
@@ -77,14 +77,21 @@ func (e *Explanation) AddPrecedingChanges() {
 
 	o.OmittedChanges = max(0, len(changes)-maxPrecedingChanges)
 	for _, c := range changes[o.OmittedChanges:] {
-		distance := "at the same time"
-		if d := o.Since.Sub(c.at); d >= time.Second {
-			distance = format.Duration(d) + " earlier"
-		} else if -d > reportDelay {
-			distance = "detected " + format.Duration(-d) + " later"
-		}
-		o.Changes = append(o.Changes, format.Sentence(c.text+" ("+distance+")"))
+		o.Changes = append(o.Changes, format.Sentence(c.text+" ("+describeDistance(c.at, o)+")"))
 	}
+}
+
+// describeDistance returns a phrase such as "4 s earlier" for a change at the given time.
+func describeDistance(at core.Timestamp, o *core.Onset) string {
+	switch d := o.Since.Sub(at); {
+	case -d > reportDelay:
+		return "detected " + format.Duration(-d) + " later"
+	case o.Earliest != 0 && at >= o.Earliest:
+		return "at about the same time, possibly later"
+	case d >= time.Second:
+		return format.Duration(d) + " earlier"
+	}
+	return "at the same time"
 }
 
 // hasRivalChange reports whether one of the spec's secrets or an app that it uses was changed shortly before a problem began, and

@@ -43,7 +43,7 @@ func (e *Explanation) AddRequests(verdict traffic.Verdict) {
 	if verdict.IsOmitted {
 		e.Notes = append(e.Notes, "Its requests are not judged, because too many apps have requests.")
 	}
-	if verdict.IsInMaintenance {
+	if verdict.IsInMaintenance && degradation == nil {
 		e.Notes = append(e.Notes, "It responds with a maintenance page (status 503 with Retry-After), which does not count as an error.")
 	}
 	if degradation == nil {
@@ -95,7 +95,8 @@ func (s *situation) diagnoseDegradation(degradation *traffic.Degradation, eviden
 		}
 	}
 
-	o := onset{since: degradation.Since, hasOtherCause: hasWorkingInstance || !degradation.HasBegunWithVersion}
+	o := onset{since: degradation.Since, earliest: degradation.Earliest}
+	o.hasOtherCause = hasWorkingInstance || !degradation.HasBegunWithVersion
 	s.describeOnset(d, o)
 	d.Advice = append(d.Advice, s.rollbackAdviceAfter(o)...)
 	return d
@@ -139,20 +140,19 @@ func DescribeDegradation(spec core.RunSpec, degradation *traffic.Degradation) st
 
 // describeAffected returns a clause such as "v2 failed 30 of 90 requests (33%)".
 func describeAffected(spec core.RunSpec, degradation *traffic.Degradation) string {
-	// The counts include earlier versions if the degradation is older than the current one.
 	subject := "it"
-	if spec.SpecVersionInfo().LastConfigChangeAt <= degradation.Since {
+	if degradation.IsOfCurrentVersion {
 		subject = format.Version(spec)
 	}
 
 	requests := describeShare(degradation.Affected, degradation.Counts.Sent)
 	switch degradation.Symptom {
 	case traffic.Hanging:
-		return subject + " left " + requests + " without a response, which it did not do before"
+		return subject + " left " + requests + " without a response, and its good responses have become rare"
 	case traffic.Rejecting:
-		return subject + " rejected " + requests + " with a 4xx status or a redirect loop, and its good requests have become rare"
+		return subject + " rejected " + requests + " with a 4xx status or a redirect loop, and its good responses have become rare"
 	case traffic.Slow:
-		return subject + " needed more than a second for " + requests + ", which it did not do before"
+		return subject + " needed more than a second for " + requests + ", and its quick responses have become rare"
 	}
 	return subject + " failed " + requests
 }

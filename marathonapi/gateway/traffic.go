@@ -32,14 +32,16 @@ type counterKey struct {
 }
 
 type trafficTotals struct {
-	requests    core.Requests
-	maintenance uint64
-	slow        types.SlowRequests
-	latency     time.Duration
+	requests     core.Requests
+	maintenance  uint64
+	pinned       uint64
+	pinnedErrors uint64
+	slow         types.SlowRequests
+	latency      time.Duration
 }
 
 func totalsOf(c *proxy.Counts) trafficTotals {
-	totals := trafficTotals{maintenance: c.MaintenancePages, latency: c.LatencySum}
+	totals := trafficTotals{maintenance: c.MaintenancePages, pinned: c.Pinned, pinnedErrors: c.PinnedErrors, latency: c.LatencySum}
 	responses := core.Responses{Succeeded: c.Successes, Failed: c.Errors}
 	totals.requests = core.Requests{Sent: c.Total(), Responses: responses, Rejected: c.Rejections}
 	for n, bound := range types.SlowBounds {
@@ -64,6 +66,8 @@ func (t trafficTotals) since(earlier trafficTotals) trafficTotals {
 	d.requests.Succeeded = increase(now.Succeeded, before.Succeeded, d.requests.Sent-d.requests.Failed)
 	d.requests.Rejected = increase(now.Rejected, before.Rejected, d.requests.Succeeded)
 	d.maintenance = increase(t.maintenance, earlier.maintenance, d.requests.Failed)
+	d.pinned = increase(t.pinned, earlier.pinned, d.requests.Sent)
+	d.pinnedErrors = increase(t.pinnedErrors, earlier.pinnedErrors, d.requests.Failed)
 	for n := range d.slow {
 		d.slow[n] = increase(t.slow[n], earlier.slow[n], d.requests.Sent)
 	}
@@ -139,6 +143,8 @@ func listTraffic(versions map[versionKey]trafficTotals, instances map[versionKey
 			MeanLatencyMs:     d.meanLatencyMs(),
 			Slow:              d.slow,
 			Maintenance:       d.maintenance,
+			Pinned:            d.pinned,
+			PinnedErrors:      d.pinnedErrors,
 		}
 
 		// The order of the map is random, so the apps take turns if not all instances fit.

@@ -36,14 +36,14 @@ func TestSampleHasTheRequestsSinceThePreviousOne(t *testing.T) {
 
 	later := earlier
 	later.Add(proxy.Counts{ByClass: [6]uint64{4: 2, 5: 3}, Successes: 1, Rejections: 1, Errors: 3, MaintenancePages: 2,
-		LatencySum: 5 * time.Second, LatencyBuckets: [10]uint64{3: 3, 4: 1, 6: 1}})
+		Pinned: 2, PinnedErrors: 1, LatencySum: 5 * time.Second, LatencyBuckets: [10]uint64{3: 3, 4: 1, 6: 1}})
 	got := s.sample([]proxy.BackendStats{backendWith("/web", earlier, later)}, now.Add(10*time.Second))
 
 	requests := core.Requests{Sent: 5, Responses: core.Responses{Succeeded: 1, Failed: 3}, Rejected: 1}
 	slow := types.SlowRequests{2, 1, 1}
 	want := []types.VersionTraffic{{
 		Version: sampledVersion, Requests: requests, RequestsPerSecond: 1, ErrorsPerSecond: 0.6, MeanLatencyMs: 1000,
-		Slow: slow, Maintenance: 2,
+		Slow: slow, Maintenance: 2, Pinned: 2, PinnedErrors: 1,
 		Instances: []types.InstanceTraffic{{Instance: "i1", Requests: requests, MeanLatencyMs: 1000, Slow: slow, Maintenance: 2}},
 	}}
 	if !reflect.DeepEqual(got["/web"], want) {

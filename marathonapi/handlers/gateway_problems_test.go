@@ -70,8 +70,8 @@ func staticSite(t *testing.T) (*Server, http.Handler) {
 func TestRejectedSiteAlertsItsTeam(t *testing.T) {
 	_, h := staticSite(t)
 	for _, isExpected := range []bool{true, false} {
-		requestAs(h, "admin", "POST", types.GatewaysPath,
-			fmt.Sprintf(`{"id": "a:80", "problems": [{"app": "/team/site", "message": "Bad site.", "outage": true, "expected": %t}]}`, isExpected))
+		problem := fmt.Sprintf(`{"app": "/team/site", "message": "Bad site.", "outage": true, "expected": %t}`, isExpected)
+		requestAs(h, "admin", "POST", types.GatewaysPath, `{"id": "a:80", "problems": [`+problem+`]}`)
 
 		body := requestAs(h, "owner", "GET", "/v2/alerts/conditions", "").Body.String()
 		if strings.Contains(body, "Bad site.") == isExpected {
@@ -88,8 +88,9 @@ func TestRoutedAppNeedsAttentionWhileNoGatewayReports(t *testing.T) {
 	s.now = func() time.Time { return start.Add(2 * core.GatewayTimeout).Time() }
 
 	for _, path := range []string{"/v2/status/apps?q=site", "/v2/status/apps/team/site"} {
-		if body := requestAs(h, "owner", "GET", path, "").Body.String(); !strings.Contains(body, "no registered gateway is reporting") {
-			t.Errorf("GET %s = %s, want the silence of the gateways", path, body)
+		body := requestAs(h, "owner", "GET", path, "").Body.String()
+		if !strings.Contains(body, `"status":"Unknown"`) || !strings.Contains(body, "no registered gateway is reporting") {
+			t.Errorf("GET %s = %s, want an unknown status and the silence of the gateways", path, body)
 		}
 	}
 }

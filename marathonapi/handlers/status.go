@@ -197,6 +197,7 @@ func (s *Server) statusReader(r *request) *status.Reader {
 		Usage:              s.usage(),
 		Traffic:            &s.traffic,
 		GatewayOutages:     s.gateways.outagesBySpec(r.snap, now),
+		AreGatewaysSilent:  s.gateways.areAllSilent(r.snap, now),
 		ReadsMarathonLB:    len(s.cfg.MarathonLB) > 0,
 		EmbedUsage:         r.hasEmbed("usage"),
 		AgentsNeeded:       s.agentsNeeded,

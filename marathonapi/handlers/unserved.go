@@ -134,6 +134,8 @@ func (s *Server) reachCluster(r *request) *reach.Cluster {
 
 // addServices adds the distinct services of the registered gateways to the facts about a cluster.
 func (g *gatewayReports) addServices(c *reach.Cluster, snap *state.Snapshot, now core.Timestamp) {
+	c.AreAllSilent = g.areAllSilent(snap, now)
+
 	g.lock(snap)
 	defer g.mu.Unlock()
 
@@ -152,7 +154,20 @@ func (g *gatewayReports) addServices(c *reach.Cluster, snap *state.Snapshot, now
 			}
 		}
 	}
-	c.AreAllSilent = snap.GatewayCount() > 0 && len(c.Gateways) == 0 && !c.IsIncomplete
+}
+
+// areAllSilent reports whether gateways are registered, but none of them reports.
+func (g *gatewayReports) areAllSilent(snap *state.Snapshot, now core.Timestamp) bool {
+	g.lock(snap)
+	defer g.mu.Unlock()
+
+	for stored := range snap.Gateways() {
+		report := cmp.Or(g.byID[stored.ID], &gatewayReport{})
+		if describeGateway(stored, report, snap.Gauges().TermStartedAt, now).State != types.GatewayUnreachable {
+			return false
+		}
+	}
+	return snap.GatewayCount() > 0
 }
 
 func hasServicePort(spec core.RunSpec, port int) bool {

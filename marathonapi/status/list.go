@@ -148,7 +148,7 @@ func (r *Reader) specRow(spec core.RunSpec) types.Row {
 	return types.Row{
 		ID:       spec.SpecID(),
 		Kind:     kindOf(spec),
-		Status:   explain.StatusWithGatewayOutage(status, r.GatewayOutages[spec.SpecID()].Sentences),
+		Status:   explain.StatusWithGatewayOutage(status, r.gatewayOutageOf(spec)),
 		Apps:     1,
 		Serving:  serving,
 		Desired:  desired,

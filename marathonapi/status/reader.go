@@ -7,6 +7,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/deployments"
+	"stadion/leader/observed"
 	"stadion/marathonapi/explain"
 	"stadion/marathonapi/traffic"
 	"stadion/marathonapi/types"
@@ -39,21 +40,32 @@ type Reader struct {
 
 	// GatewayOutages has an entry for each app and pod whose clients a gateway turns away.
 	GatewayOutages map[core.PathID]GatewayOutage
+	// AreGatewaysSilent is set if gateways are registered, but none of them reports.
+	AreGatewaysSilent bool
 
 	offersMatched int // offers matched so far
 	fieldBytes    int // bytes of changed fields returned so far, without their lines
 	lineBytes     int // bytes of line-by-line differences returned so far
 
 	alertExplanations map[core.PathID]*explain.Explanation // at most maxExplainedSpecs
-
-	judgedSpec  core.PathID // the subject of lastVerdict
-	lastVerdict traffic.Verdict
+	verdicts          map[core.PathID]traffic.Verdict      // at most one for each spec in View
 }
 
 // GatewayOutage says why gateways turn the clients of an app or pod away.
 type GatewayOutage struct {
 	Sentences  string // they mention no other app
 	NeedsAlert bool   // false while a new site waits for its first certificate
+}
+
+// gatewayOutageOf returns the reason why the gateways may not serve the clients of a spec.
+func (r *Reader) gatewayOutageOf(spec core.RunSpec) explain.GatewayOutage {
+	if outage := r.GatewayOutages[spec.SpecID()]; outage.Sentences != "" {
+		return explain.GatewayOutage{Status: core.StatusUnhealthy, Sentences: outage.Sentences}
+	}
+	if r.AreGatewaysSilent && spec.InstanceCount() > 0 && observed.MayGetRequests(r.View, spec) {
+		return explain.SilentGateways
+	}
+	return explain.GatewayOutage{}
 }
 
 // paginate returns the requested page of all.
@@ -122,7 +134,7 @@ func (r *Reader) explain(spec core.RunSpec, canView func(core.PathID) bool) *exp
 
 	e := explainFunc(r.View, r.Offers, spec, r.Now, canView)
 	e.AddRequests(r.verdict(spec))
-	e.AddGatewayOutage(r.GatewayOutages[spec.SpecID()].Sentences)
+	e.AddGatewayOutage(r.gatewayOutageOf(spec))
 	r.offersMatched += e.Agents
 	return e
 }

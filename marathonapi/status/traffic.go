@@ -31,13 +31,24 @@ func (r *Reader) releaseResponses(spec core.RunSpec) *types.ReleaseResponses {
 	}
 }
 
-// verdict returns the verdict about the requests of a spec. It keeps the last one, because the parts of a response that describe one
-// spec must agree although samples arrive meanwhile.
+// verdict returns the verdict about the requests of a spec. It keeps the result, because the parts of a response must agree although
+// samples arrive meanwhile.
 func (r *Reader) verdict(spec core.RunSpec) traffic.Verdict {
-	if id := spec.SpecID(); r.judgedSpec != id {
-		r.judgedSpec, r.lastVerdict = id, r.Traffic.Verdict(r.View, spec, r.Now)
+	if verdict, isKnown := r.verdicts[spec.SpecID()]; isKnown {
+		return verdict
 	}
-	return r.lastVerdict
+
+	// Most apps of a large cluster have no requests, and that verdict is cheaper to repeat than to keep.
+	verdict := r.Traffic.Verdict(r.View, spec, r.Now)
+	if verdict == (traffic.Verdict{}) {
+		return verdict
+	}
+
+	if r.verdicts == nil {
+		r.verdicts = map[core.PathID]traffic.Verdict{}
+	}
+	r.verdicts[spec.SpecID()] = verdict
+	return verdict
 }
 
 // degradationOf returns the degradation in the requests of an app or pod, or nil if it has none or does not exist.
@@ -95,11 +106,6 @@ func (r *Reader) requestDegradation(spec core.RunSpec) *types.RequestDegradation
 	// A slow version serves its users, and may be meant to be slow.
 	result := &types.RequestDegradation{Since: degradation.Since, Sentence: explain.DescribeDegradation(spec, degradation)}
 	if !degradation.HasBegunWithVersion || degradation.IsEasing || degradation.Symptom == traffic.Slow {
-		return result
-	}
-
-	// A protected release has its own verdict, which leaves out the requests that a hostile visitor can aim at the new version.
-	if degradation.WasProtected {
 		return result
 	}
 

@@ -47,21 +47,33 @@ type version struct {
 	counts     Counts
 	outdated   Counts // the requests of earlier configurations since firstAt
 	ofGateways Counts // the part of counts that gateways have reported
+	pinned     Counts // the part of counts whose clients have chosen the instance; only Sent and Failed are known
+	// earlierSeenAt is the latest time at which requests of an earlier configuration may have been reported, or 0.
+	earlierSeenAt core.Timestamp
+	// Both the current and the earlier configurations may respond with maintenance pages.
+	pages, outdatedPages maintenancePages
 	// isNew is set if the evidence has covered the configuration from its release on.
 	isNew bool
-	// wasProtected is set if the configuration has had requests during a release that could have rolled it back.
-	wasProtected bool
 	// hasServed is set once the configuration has served requests without a degradation.
 	hasServed bool
+}
+
+// followConfiguration starts the evidence about a configuration if it is not the current one.
+func (a *app) followConfiguration(changedAt core.Timestamp) {
+	if a.version.changedAt == changedAt {
+		return
+	}
+
+	a.version = version{changedAt: changedAt}
+	if len(a.periods) > 0 {
+		a.version.earlierSeenAt = a.latest().reportedAt
+	}
 }
 
 // addSample adds the traffic in one sample of a source, and updates the degradation. The evidence has had no gap since observedSince.
 func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.VersionTraffic, isGateway bool,
 	observedSince, now core.Timestamp) {
 	info := spec.SpecVersionInfo()
-	if a.version.changedAt != info.LastConfigChangeAt {
-		a.version = version{changedAt: info.LastConfigChangeAt}
-	}
 
 	var current, outdated, ofProxy Counts
 	var maintenance uint64
@@ -74,6 +86,8 @@ func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.Ve
 			ofProxy.Requests = ofProxy.Plus(core.Requests{Sent: c.Failed, Responses: core.Responses{Failed: c.Failed}})
 		case info.IsUpToDate(v.Version):
 			current = current.plus(c)
+			a.version.pinned.Sent += v.Pinned
+			a.version.pinned.Failed += v.PinnedErrors
 		default:
 			outdated = outdated.plus(c)
 		}
@@ -103,9 +117,6 @@ func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.Ve
 	a.add(sample, now).unjudged += unjudged
 	a.usual.add(sample, now)
 	a.countVersion(current, outdated, view.Release(spec.SpecID()) != nil, observedSince, now)
-	if current.Sent > 0 && observed.IsProtected(view, spec.SpecID()) {
-		a.version.wasProtected = true
-	}
 	if isGateway {
 		a.version.ofGateways = a.version.ofGateways.plus(current)
 	}
@@ -127,6 +138,9 @@ func (a *app) wasUnavailable(view *state.View, id core.PathID, now core.Timestam
 // countVersion adds the requests of a sample to those of the current configuration.
 func (a *app) countVersion(current, outdated Counts, isReleasing bool, observedSince, now core.Timestamp) {
 	v := &a.version
+	if outdated.Sent > 0 {
+		v.earlierSeenAt = now
+	}
 	if v.firstAt == 0 && current.Sent == 0 {
 		return
 	}
@@ -194,9 +208,13 @@ func (a *app) findDegradation(sample Counts, now core.Timestamp) (measure, []per
 	v := &a.version
 	hasNoGoodRequest := v.isNew && v.counts.Succeeded == v.counts.Rejected
 	for _, m := range shifts {
+		if m.count(sample) == 0 {
+			continue
+		}
+
 		// A new version may be slow while it warms up.
 		isUnproven := hasNoGoodRequest && m.symptom != Slow && m.count(v.counts) > 0
-		if periods := a.findShift(m, isUnproven, now); m.count(sample) > 0 && periods != nil {
+		if periods := a.findShift(m, isUnproven, now); periods != nil {
 			return m, periods
 		}
 	}
@@ -224,6 +242,12 @@ func (a *app) findErrorsOfUnprovenVersion(now core.Timestamp) []period {
 func (a *app) hasDegradationBegunWithVersion() bool {
 	t, v := a.degradation, &a.version
 	if !v.isNew || t.count(v.counts) == 0 {
+		return false
+	}
+
+	// A hostile visitor can aim requests for a page that is broken in every version at the new one. The other symptoms need no such
+	// check, because they require that the good requests vanish.
+	if t.symptom == Failing && t.share(v.counts.minus(v.pinned)) < t.share(v.counts)/2 {
 		return false
 	}
 

@@ -108,3 +108,50 @@ func TestReleaseOfAMaintenancePageIsHarmless(t *testing.T) {
 		}
 	}
 }
+
+func TestAimedErrorsDoNotBlameAVersion(t *testing.T) {
+	for name, c := range map[string]struct {
+		failed, pinnedErrors uint64 // of 100 requests, half of which are pinned
+		want                 bool
+	}{
+		"only pinned requests fail": {25, 25, false},
+		"all requests fail alike":   {40, 20, true},
+	} {
+		r := newRig(1)
+		s := r.addSite(1, nil)
+		requests := core.Requests{Sent: 100, Responses: core.Responses{Succeeded: 100 - c.failed, Failed: c.failed}}
+		for range 10 {
+			r.now = r.now.Add(5 * time.Second)
+			v := types.VersionTraffic{Version: s.app.Version, Requests: requests, Pinned: 50, PinnedErrors: c.pinnedErrors}
+			r.evidence.Add(r.currentView(), "a", Sample{s.app.ID: {v}}, r.now)
+		}
+
+		if d := r.verdict(s).Degradation; d == nil || d.HasBegunWithVersion != c.want {
+			t.Errorf("%s: Degradation = %+v, want HasBegunWithVersion %t", name, d, c.want)
+		}
+	}
+}
+
+func TestSwitchesToAndFromMaintenanceAreHarmless(t *testing.T) {
+	page := allFailed
+	page.Maintenance = page.Requests.Failed
+
+	for _, length := range []time.Duration{time.Minute, time.Hour} {
+		r := newRig(1)
+		s := r.addSite(2, nil)
+		play := func(length time.Duration, instances ...types.InstanceTraffic) {
+			for range length / (5 * time.Second) {
+				r.playInstances(s, 5*time.Second, func(n int) types.InstanceTraffic { return instances[n] })
+				if d := r.verdict(s).Degradation; d != nil {
+					t.Fatalf("Degradation = %+v after %v", d, r.elapsed())
+				}
+			}
+		}
+
+		play(3*time.Minute, allServed, allServed)
+		play(10*time.Second, page, allServed)
+		play(length, page, page)
+		play(10*time.Second, allServed, page)
+		play(time.Minute, allServed, allServed)
+	}
+}

@@ -2,7 +2,6 @@ package traffic
 
 import (
 	"maps"
-	"slices"
 	"sync"
 	"time"
 	"unsafe"
@@ -84,6 +83,8 @@ func (e *Evidence) add(view *state.View, source string, sample Sample, isGateway
 		}
 
 		if a := e.admitApp(id, now); a != nil {
+			a.followConfiguration(spec.SpecVersionInfo().LastConfigChangeAt)
+			versions = a.version.countSheddingAsErrors(spec, versions, now)
 			a.addSample(view, spec, versions, isGateway, e.observedSince, now)
 			e.addInstances(view, id, a, versions, now)
 		}
@@ -112,16 +113,7 @@ func (e *Evidence) admitApp(id core.PathID, now core.Timestamp) *app {
 // addInstances adds the requests of single instances to the evidence about their app.
 func (e *Evidence) addInstances(view *state.View, id core.PathID, a *app, versions []types.VersionTraffic, now core.Timestamp) {
 	for _, v := range versions {
-		// A maintenance page is not intended if a peer of the same version serves its requests, so it then counts against its instance.
-		hasServingPeer := slices.ContainsFunc(v.Instances, func(i types.InstanceTraffic) bool {
-			return i.Maintenance == 0 && i.Requests.Succeeded > i.Requests.Rejected
-		})
-
 		for _, reported := range v.Instances {
-			if hasServingPeer {
-				reported.Maintenance = 0
-			}
-
 			sample := countsOf(reported.Requests, reported.Maintenance, reported.Slow, reported.MeanLatencyMs)
 			if sample.Sent == 0 {
 				continue

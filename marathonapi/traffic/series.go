@@ -63,13 +63,12 @@ type series struct {
 type degradation struct {
 	measure
 	since core.Timestamp // the start of its first period
-	// firstAt is the time that users see as its beginning. It is the end of the first period, so that a change that has caused the
-	// degradation never seems to follow it.
-	firstAt      core.Timestamp
-	lastAt       core.Timestamp // the latest sign
-	counts       Counts         // all requests since the first sign
-	shareAtLast  float64        // the share of the affected requests until lastAt
-	longestPause time.Duration  // the longest time of good requests between two signs
+	// The first affected request was sent between earliestAt and firstAt, when the last sample of the first period arrived.
+	earliestAt, firstAt core.Timestamp
+	lastAt              core.Timestamp // the latest sign
+	counts              Counts         // all requests since the first sign
+	shareAtLast         float64        // the share of the affected requests until lastAt
+	longestPause        time.Duration  // the longest time of good requests between two signs
 }
 
 // add adds requests that were reported at the given time, and returns their period.
@@ -142,9 +141,13 @@ func (s *series) trailingRun(m measure) []period {
 func (s *series) startDegradation(m measure, periods []period, now core.Timestamp) {
 	counts := sumOf(periods)
 	s.ended = nil
+
+	// A request is reported when it has finished, which takes long if it hangs.
+	latency := time.Duration(periods[0].MeanLatencyMs()) * time.Millisecond
 	s.degradation = &degradation{
 		measure:     m,
 		since:       periods[0].startedAt,
+		earliestAt:  periods[0].startedAt.Add(-maxSampleDelay - latency),
 		firstAt:     periods[0].reportedAt,
 		lastAt:      now,
 		counts:      counts,

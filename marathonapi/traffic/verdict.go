@@ -34,7 +34,8 @@ type Verdict struct {
 // Degradation describes the requests that harm the users of an app or pod.
 type Degradation struct {
 	Symptom Symptom
-	Since   core.Timestamp // up to 15 seconds after the first affected request
+	// The first affected request was sent between Earliest and Since. They are usually about 20 seconds apart.
+	Earliest, Since core.Timestamp
 	// Counts holds the requests of the whole app in the last Period, of which Affected show the symptom. All three are zero if only
 	// Outliers are affected, and the app as a whole is not.
 	Counts   Counts
@@ -42,7 +43,9 @@ type Degradation struct {
 	Affected uint64
 	Outliers []Outlier // the instances that are affected while their peers are not, oldest degradation first
 
-	IsSevere bool // most of the latest requests are affected
+	// IsOfCurrentVersion is set if Counts holds no requests of an earlier configuration.
+	IsOfCurrentVersion bool
+	IsSevere           bool // most of the latest requests are affected
 	// IsConfirmed is set if the degradation has had enough signs, over enough time, to justify an alert.
 	IsConfirmed bool
 	// IsEasing is set if most requests were affected, but the latest ones are not. They are still too few for a recovery.
@@ -52,10 +55,9 @@ type Degradation struct {
 	HasBegunWithVersion bool
 	// IsSeenByGateways is set if the gateways' reports about the current configuration show the degradation without any other source.
 	IsSeenByGateways bool
-	// WasProtected is set if the current configuration has had requests during a release that could have rolled it back.
-	WasProtected bool
 
-	spared map[core.InstanceID]bool // the instances whose requests are not affected, and those of a fix that have had none
+	outlierByID map[core.InstanceID]*Outlier
+	spared      map[core.InstanceID]bool // the instances whose requests are not affected, and those of a fix that have had none
 }
 
 // Outlier is an instance whose requests are clearly worse than those of its peers.
@@ -65,6 +67,7 @@ type Outlier struct {
 	Since      core.Timestamp
 	Own, Peers Counts // the requests of about the last two minutes of the degradation
 
+	earliest    core.Timestamp // see Degradation.Earliest
 	isConfirmed bool
 }
 
@@ -73,11 +76,7 @@ func (t *Degradation) Outlier(id core.InstanceID) *Outlier {
 	if t == nil {
 		return nil
 	}
-
-	if n := slices.IndexFunc(t.Outliers, func(o Outlier) bool { return o.Instance.ID == id }); n >= 0 {
-		return &t.Outliers[n]
-	}
-	return nil
+	return t.outlierByID[id]
 }
 
 // Affects reports whether the requests of an instance have the degradation, as far as that is known. The receiver may be nil.
@@ -142,7 +141,15 @@ func (a *app) describeDegradation(view *state.View, spec core.RunSpec, now core.
 		}
 
 		isConfirmed := slices.ContainsFunc(outliers, func(o Outlier) bool { return o.isConfirmed })
-		return &Degradation{Symptom: outliers[0].Symptom, Since: outliers[0].Since, Outliers: outliers, IsConfirmed: isConfirmed}
+		first := &outliers[0]
+		return &Degradation{
+			Symptom:     first.Symptom,
+			Earliest:    first.earliest,
+			Since:       first.Since,
+			Outliers:    outliers,
+			IsConfirmed: isConfirmed,
+			outlierByID: indexOutliers(outliers),
+		}
 	}
 
 	t := a.degradation
@@ -150,6 +157,7 @@ func (a *app) describeDegradation(view *state.View, spec core.RunSpec, now core.
 	latest = latest[max(0, len(latest)-burstPeriods):]
 	result := &Degradation{
 		Symptom:             t.symptom,
+		Earliest:            t.earliestAt,
 		Since:               t.firstAt,
 		Period:              max(now.Sub(t.since), periodLength),
 		Counts:              t.counts,
@@ -159,9 +167,18 @@ func (a *app) describeDegradation(view *state.View, spec core.RunSpec, now core.
 		IsConfirmed:         t.isConfirmed(),
 		IsEasing:            t.shareAtLast > majority && a.latest().Sent > 0 && !t.isMajority(a.latest().Counts),
 		HasBegunWithVersion: a.degradationVersion == spec.SpecVersionInfo().LastConfigChangeAt,
-		WasProtected:        a.version.wasProtected,
 		IsSeenByGateways:    t.count(a.version.ofGateways) > 0 && t.share(a.version.ofGateways) >= t.share(a.version.counts)/2,
+		outlierByID:         indexOutliers(outliers),
 		spared:              map[core.InstanceID]bool{},
+	}
+
+	// The good requests of the stable version would understate the errors of a release.
+	v := &a.version
+	result.IsOfCurrentVersion = v.changedAt == spec.SpecVersionInfo().LastConfigChangeAt && v.earlierSeenAt < t.since
+	if result.HasBegunWithVersion && !result.IsOfCurrentVersion {
+		result.IsOfCurrentVersion = true
+		result.Counts, result.Affected = v.counts, t.count(v.counts)
+		result.Period = max(now.Sub(startOfPeriod(v.firstAt)), periodLength)
 	}
 
 	for id, i := range a.instances {
@@ -238,6 +255,7 @@ func (a *app) listOutliers(view *state.View, now core.Timestamp) (outliers []Out
 			Since:       i.degradation.firstAt,
 			Own:         sumOf(i.from(i.degradation.since)),
 			Peers:       i.peers,
+			earliest:    i.degradation.earliestAt,
 			isConfirmed: i.degradation.isConfirmed(),
 		})
 	}
@@ -246,6 +264,14 @@ func (a *app) listOutliers(view *state.View, now core.Timestamp) (outliers []Out
 		return cmp.Or(cmp.Compare(a.Since, b.Since), cmp.Compare(a.Instance.ID, b.Instance.ID))
 	})
 	return outliers
+}
+
+func indexOutliers(outliers []Outlier) map[core.InstanceID]*Outlier {
+	byID := make(map[core.InstanceID]*Outlier, len(outliers))
+	for n := range outliers {
+		byID[outliers[n].Instance.ID] = &outliers[n]
+	}
+	return byID
 }
 
 // isSevere reports whether most of the latest requests are affected, and not only by chance. A quiet site has very few of them.

@@ -25,6 +25,10 @@ type VersionTraffic struct {
 	// Maintenance counts the failed requests to which the app has responded with a maintenance page: the status 503, and a
 	// Retry-After header of at least a minute.
 	Maintenance uint64 `json:"maintenance,omitempty"`
+	// Pinned counts the requests whose client has chosen the instance, with a sticky cookie or a private connection. PinnedErrors
+	// counts those that have failed.
+	Pinned       uint64 `json:"pinned,omitempty"`
+	PinnedErrors uint64 `json:"pinnedErrors,omitempty"`
 	// Instances holds the part of each instance that had requests. Only a source's report has it, and a large report may omit it.
 	Instances []InstanceTraffic `json:"instances,omitempty"`
 }
@@ -65,6 +69,8 @@ func (t *VersionTraffic) Add(other VersionTraffic) {
 	t.ErrorsPerSecond += other.ErrorsPerSecond
 	t.Slow = t.Slow.Plus(other.Slow)
 	t.Maintenance += other.Maintenance
+	t.Pinned += other.Pinned
+	t.PinnedErrors += other.PinnedErrors
 }
 
 // RequestSummary describes the requests of the last minute, or of up to five minutes if there were few.

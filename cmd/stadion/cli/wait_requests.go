@@ -54,7 +54,7 @@ func (w *changeWatcher) describeDegradations() (warnings []string) {
 	for _, id := range w.ids() {
 		if d := w.specs[id].StatusDetail; d != nil && d.Degradation != nil {
 			warnings = append(warnings, fmt.Sprintf(
-				"warning: %s has had a problem with its requests since %s. %s Details: stadion why %[1]s",
+				"warning: %s has a problem with its requests, which began %s. %s Details: stadion why %[1]s",
 				id, w.formatAge(d.Degradation.Since), d.Degradation.Sentence))
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"stadion/core"
@@ -37,6 +38,8 @@ type gateways struct {
 	world *simulation
 	row   *Row
 	all   [3]*gateway
+
+	areDead atomic.Bool
 
 	mu          sync.Mutex
 	random      *rand.Rand
@@ -146,7 +149,7 @@ func (g *gateways) send(app core.PathID, r Request) int {
 	g.updateRoutes()
 	targets, isRouted := g.routes[app]
 	isRejectedByBrowser := r.TLS == AtGateway && g.certificate != ""
-	if !isRouted || isRejectedByBrowser {
+	if !isRouted || isRejectedByBrowser || g.areDead.Load() {
 		return 0
 	}
 
@@ -189,7 +192,7 @@ func (g *gateways) run(ctx context.Context, n int) {
 	wait := time.Duration(n+1) * 1300 * time.Millisecond // The gateways are not in step.
 	time.Sleep(wait)
 
-	for {
+	for !g.areDead.Load() {
 		body, _ := json.Marshal(g.buildReport(n))
 		request := httptest.NewRequest(http.MethodPost, types.GatewaysPath, bytes.NewReader(body))
 		request.Header.Set("Content-Type", "application/json")

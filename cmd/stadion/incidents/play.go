@@ -124,7 +124,10 @@ func Play(t testing.TB, w World, row *Row, o Options) []Finding {
 	p.begin()
 	var results []result
 	var command sync.WaitGroup
-	command.Go(func() { results = p.runCommand(row.Command) })
+	command.Go(func() {
+		time.Sleep(row.CommandDelay)
+		results = p.runCommand(row.Command)
+	})
 	p.watch(p.watchTime())
 	command.Wait()
 

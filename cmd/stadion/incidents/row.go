@@ -30,8 +30,10 @@ type Row struct {
 	Scope   Scope // the instances that have the Fault
 	Event   Event
 	Command Command
-	Crowd   Crowd
-	Later   Step // follows once the alert is due
+	// CommandDelay is the time from the start to the Command. A delayed command cannot be the cause.
+	CommandDelay time.Duration
+	Crowd        Crowd
+	Later        Step // follows once the alert is due
 
 	OnlyBusy bool // the row is not played with the other sites
 	OnBinary bool // the row is also played on the binary
@@ -57,6 +59,7 @@ const (
 	Memory      Cause = "the memory limit"
 	Agent       Cause = "one agent"
 	Certificate Cause = "the certificate"
+	Gateways    Cause = "the gateways"
 )
 
 // Shop describes how a row's apps differ from the default.
@@ -100,6 +103,7 @@ const (
 	AgentIsCutOff      Event = "an agent loses its connection to Mesos, but keeps serving"
 	AgentIgnoresKills  Event = "an agent stops killing tasks"
 	LeaderFails        Event = "the leader fails, and a standby takes over"
+	GatewaysDie        Event = "all gateways stop"
 	KeyIsWrong         Event = "the certificate gets the wrong key, and the gateways restart"
 	CertificateIsOther Event = "the certificate is replaced with one for another host"
 	CertificateExpires Event = "the certificate expires"

@@ -122,7 +122,7 @@ func (p *play) judgeHarmfulViews(v views) {
 	}
 
 	// The command describes the installation, so it need not fail for the fault of an app.
-	if p.Cause == Certificate || p.Event == AgentIgnoresKills {
+	if p.Cause == Certificate || p.Cause == Gateways || p.Event == AgentIgnoresKills {
 		p.require(v.cluster.code != 0, HarmIsShown, columnCluster, "the command succeeds", v.cluster.output)
 	}
 }
@@ -168,6 +168,8 @@ func (p *play) judgeDetails(v views) {
 		requireInWhy("memory", "the memory limit is not named")
 	case p.Cause == Certificate:
 		requireInWhy("ertificate", "the certificate is not named")
+	case p.Cause == Gateways:
+		requireInWhy("gateway", "the gateways are not named")
 	case p.Cause == Agent:
 		requireInWhy(p.victim.Host, "the agent is not named")
 	}
@@ -197,7 +199,7 @@ func (p *play) claims() []claim {
 	// A list of recent changes is a fact, but an old change is only shown as a suspect.
 	areChangesRecent := p.warmUp() < 10*time.Minute
 	hasReleased := strings.HasPrefix(string(p.Command), "deploy") || p.releases > 2
-	mayHaveLostDatabase := p.Event == AgentDies || p.Event == AgentIsCutOff
+	mayHaveLostDatabase := p.Event == AgentDies || p.Event == AgentIsCutOff || p.CommandDelay > 0
 
 	all := []claim{
 		{"a rollback", `stadion (--server \S+ )?rollback|Roll back`, p.Cause == Release},
@@ -208,6 +210,7 @@ func (p *play) claims() []claim {
 		{"a secret", `(?i)\bsecret\b`, p.Cause == Secret},
 		{"a certificate", `(?i)certificate`, p.Cause == Certificate},
 		{"the database", `[^\n]` + p.db + `\b`, p.Cause == Dependency || areChangesRecent || mayHaveLostDatabase},
+		{"a change after the start", `was suspended[^.]*(earlier|\(at the same time)`, p.CommandDelay == 0},
 		{"another team's app", p.bystander, false},
 	}
 
@@ -242,7 +245,7 @@ func (p *play) appsWithoutAlert() []string {
 		}
 	}
 
-	isFaultOfCluster := p.Cause == Certificate || p.Cause == Agent
+	isFaultOfCluster := p.Cause == Certificate || p.Cause == Gateways || p.Cause == Agent
 	if isFaultOfCluster && hasFired[""] {
 		return nil
 	}

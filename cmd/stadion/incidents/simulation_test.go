@@ -146,6 +146,8 @@ func (s *simulation) Cause(e Event, host string) {
 	case LeaderFails:
 		s.leader.Load().stop()
 		s.elect()
+	case GatewaysDie:
+		s.gateways.areDead.Store(true)
 	case KeyIsWrong, CertificateIsOther, CertificateExpires:
 		s.gateways.breakCertificate(e)
 	default:

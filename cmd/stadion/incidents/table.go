@@ -95,6 +95,13 @@ var Table = []Row{
 		Fault: Behavior{FailPercent: 100, For: 20 * time.Second, Every: 100 * time.Second},
 	},
 	{
+		Name:   "load-shedding",
+		Story:  "An overloaded app turns a third of its requests away, with the status and the Retry-After header of a maintenance page.",
+		Source: "Amazon DynamoDB, 2015-09-20, https://aws.amazon.com/message/5467D2/",
+		Cause:  Outside, HarmedPercent: 33, Within: minute, OnBinary: true,
+		Fault: Behavior{FailPercent: 33, Status: http.StatusServiceUnavailable, RetryAfter: 2 * minute},
+	},
+	{
 		Name:   "all-404",
 		Story:  "The app loads a broken configuration from outside, and responds to every page with 404.",
 		Source: "Google Cloud Load Balancing, https://status.cloud.google.com/incidents/6PM5mNd43NbMqjCZ5REh",
@@ -144,6 +151,13 @@ var Table = []Row{
 		Source: "Amazon S3, 2017-02-28, https://aws.amazon.com/message/41926/",
 		Cause:  Dependency, Start: 3 * minute, HarmedPercent: 100, Within: minute, OnBinary: true,
 		Command: "scale DB 0 --yes", Fault: Behavior{FailPercent: 100},
+	},
+	{
+		Name:   "database-suspended-too-late",
+		Story:  "An external service fails. Three seconds later, an operator happens to stop the database, which is not the cause.",
+		Source: "Sentry, 2015-07, https://blog.sentry.io/2015/07/23/transaction-id-wraparound-in-postgres",
+		Cause:  Outside, HarmedPercent: 100, Within: minute, OnlyBusy: true,
+		Command: "scale DB 0 --yes", CommandDelay: 3 * time.Second, Fault: Behavior{FailPercent: 100},
 	},
 	{
 		Name:   "secret-rotated",
@@ -234,7 +248,14 @@ var Table = []Row{
 		Shop:   Shop{Instances: 1, IsPinned: true}, Event: AgentIsCutOff, Command: "scale APP 0 --yes --timeout 2m",
 	},
 
-	// Incidents in which browsers reject the site, so that no request arrives.
+	// Incidents in which no request arrives.
+	{
+		Name:   "all-gateways-die",
+		Story:  "A bad rule crashes every machine at the edge.",
+		Source: "Cloudflare, 2013-03, https://blog.cloudflare.com/todays-outage-post-mortem-82515/",
+		Cause:  Gateways, Within: minute,
+		Event: GatewaysDie,
+	},
 	{
 		Name:   "certificate-with-wrong-key",
 		Story:  "A renewal installs a certificate that cannot be used.",

@@ -188,6 +188,7 @@ func (x *exchange) finish() {
 		bytesOut: x.bytesOut.Load(),
 
 		isMaintenance: x.isMaintenance,
+		isPinned:      x.selection.assignment == assignedByClient,
 		isIncomplete:  x.isIncomplete,
 	}
 	switch {

@@ -124,6 +124,34 @@ func TestClientThatLeavesAStalledBodyHasNoSuccess(t *testing.T) {
 	expect(t, "requests, successes and errors", fmt.Sprint(stats.Total(), stats.Successes, stats.Errors), "1 0 0")
 }
 
+// The 404s of a scanner would otherwise be the only results of a version whose pages stall, and would be blamed for its rollback.
+func TestStalledBodyFailsUnlessTheInstanceServesOtherPages(t *testing.T) {
+	for otherPath, want := range map[string]core.Responses{"/missing": {Succeeded: 1, Failed: 1}, "/good": {Succeeded: 1}} {
+		f := start(t, tableOf(backendOf("web", instanceTarget(t, "a", func(w http.ResponseWriter, r *http.Request) {
+			switch r.URL.Path {
+			case "/missing":
+				w.WriteHeader(http.StatusNotFound)
+			case "/":
+				w.Header().Set("Content-Length", "5000")
+				_, _ = io.WriteString(w, "a")
+				_ = http.NewResponseController(w).Flush()
+				<-r.Context().Done()
+			}
+		}))))
+		f.TakeResponses(webOnly, 1)
+
+		page := f.dial().sendGet("web", "/")
+		readString(page.readHead().Body, 1)
+		f.get("web", otherPath)
+		eventually(t, "the other request has finished", func() bool { return f.targetStats(0).Successes == 1 })
+
+		time.Sleep(2 * quickRequestTime) // The client's patience is the input of this test.
+		page.Close()
+		expect(t, "responses beside "+otherPath, f.take().Compared(), want)
+		expect(t, "errors in the statistics", f.targetStats(0).Errors, 0)
+	}
+}
+
 // T-52.
 func TestClientThatLeavesCountsOnlyWithoutAResponse(t *testing.T) {
 	arrived := make(chan struct{}, 1)
@@ -173,6 +201,7 @@ func TestRequestsThatAVisitorCanAimAreNotCompared(t *testing.T) {
 	taken := f.take()
 	expect(t, "judged requests", taken.Judged(), core.Requests{Sent: 1, Responses: core.Responses{Succeeded: 1}})
 	expect(t, "pinned requests", taken.Pinned, core.Responses{Succeeded: 5})
+	expect(t, "pinned requests in the statistics", f.targetStats(0).Pinned, 5)
 
 	hashed := backendOf("web", b.Targets...)
 	hashed.Balance = "uri"

@@ -25,6 +25,7 @@ type result struct {
 	status            int     // 0 for TCP and UDP
 	outcome           outcome // a TCP connection or UDP session has failed if it did not reach a target
 	isMaintenance     bool    // the app has responded with a maintenance page
+	isPinned          bool    // the client has chosen the target
 	isIncomplete      bool    // the response has ended before its announced length
 	latency           time.Duration
 	bytesIn, bytesOut int64
@@ -37,6 +38,8 @@ type counters struct {
 	successes         atomic.Uint64
 	rejections        atomic.Uint64
 	maintenancePages  atomic.Uint64
+	pinned            atomic.Uint64
+	pinnedErrors      atomic.Uint64
 	connectFailures   atomic.Uint64
 	bytesIn, bytesOut atomic.Int64
 	latencySum        atomic.Int64
@@ -45,7 +48,9 @@ type counters struct {
 
 func (c *counters) record(r result) {
 	c.byClass[min(r.status/100, 5)].Add(1)
-	if r.outcome == outcomeFailed || r.status >= http.StatusInternalServerError {
+
+	isError := r.outcome == outcomeFailed || r.status >= http.StatusInternalServerError
+	if isError {
 		c.errors.Add(1)
 	} else if r.outcome != outcomeUnanswered && r.outcome != outcomeAbandoned && !r.isIncomplete {
 		c.successes.Add(1)
@@ -55,6 +60,12 @@ func (c *counters) record(r result) {
 	}
 	if r.isMaintenance {
 		c.maintenancePages.Add(1)
+	}
+	if r.isPinned {
+		c.pinned.Add(1)
+	}
+	if r.isPinned && isError {
+		c.pinnedErrors.Add(1)
 	}
 
 	c.bytesIn.Add(r.bytesIn)
@@ -70,6 +81,8 @@ func (c *counters) load() Counts {
 		Successes:        c.successes.Load(),
 		Rejections:       c.rejections.Load(),
 		MaintenancePages: c.maintenancePages.Load(),
+		Pinned:           c.pinned.Load(),
+		PinnedErrors:     c.pinnedErrors.Load(),
 		ConnectFailures:  c.connectFailures.Load(),
 		BytesIn:          c.bytesIn.Load(),
 		BytesOut:         c.bytesOut.Load(),
@@ -96,6 +109,8 @@ type Counts struct {
 	Rejections uint64
 	// MaintenancePages counts the errors for which isMaintenancePage holds.
 	MaintenancePages uint64
+	// Pinned counts the requests whose client has chosen the target, and PinnedErrors counts the errors among them.
+	Pinned, PinnedErrors uint64
 	// ConnectFailures counts failed connection attempts, including retried ones. It is set only in TargetStats.
 	ConnectFailures   uint64
 	BytesIn, BytesOut int64 // payload bytes received from and sent to clients
@@ -135,6 +150,8 @@ func (c *Counts) Add(other Counts) {
 	c.Successes += other.Successes
 	c.Rejections += other.Rejections
 	c.MaintenancePages += other.MaintenancePages
+	c.Pinned += other.Pinned
+	c.PinnedErrors += other.PinnedErrors
 	c.ConnectFailures += other.ConnectFailures
 	c.BytesIn += other.BytesIn
 	c.BytesOut += other.BytesOut
