@@ -266,6 +266,7 @@ func (v *SpecView) splitByRelease() (stable, canaries, obsolete *SpecView) {
 		part.Target = target
 		part.Instances = nil
 		part.KillRequested = nil
+		part.spares = nil // Each part has a count of its own, and stops only the instances beyond it.
 		return &part
 	}
 

@@ -13,10 +13,8 @@ import (
 // there is nothing to start or stop and the action is not done, Waiting and Missing describe what the action is waiting
 // for.
 func Next(a core.Action, v *SpecView) Decision {
-	// A release that waits for a dependency keeps its earlier count.
-	if v.Target != nil && !v.Release.Is(core.ReleaseWaiting) {
-		v = v.withSpares(v.Target.InstanceCount(), a.Kind == core.ActionRestart)
-	}
+	isUpgrade := a.Kind == core.ActionRestart && !v.Release.Is(core.ReleaseWaiting)
+	v = v.withSpares(v.NeededVolumes(), isUpgrade)
 
 	d := decideAction(a, v)
 	d.Spares = v.spares

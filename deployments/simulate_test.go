@@ -345,6 +345,21 @@ func TestUpgradeProperties(t *testing.T) {
 	})
 }
 
+// An earlier canary that provides the minimum must stay, even if the spec as a whole would give up its volumes first.
+func TestSpareProvidesMinimumBesideCanaries(t *testing.T) {
+	spec := persistent(upgrade(2, 0.1, 0))
+	spec.Version = 3
+
+	c := newCluster(spec)
+	c.hold = 1
+	c.addMany(3, stableVersion, core.Scheduled)
+	serving := c.add(2, core.Running)
+
+	if d := Next(core.Action{Kind: core.ActionRestart}, c.view()); slices.Contains(d.Stop, serving.ID) {
+		t.Errorf("got the stops %v, which include the only available instance", d.Stop)
+	}
+}
+
 // A version without checks that always crashes within backoffSeconds never takes the healthy old instances below the
 // minimum, and the action reports why it waits (R7, R9). Once the version is stable, the upgrade completes.
 func TestCrashingVersionProperty(t *testing.T) {

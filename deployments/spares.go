@@ -12,6 +12,18 @@ import (
 	"stadion/core/ordered"
 )
 
+// NeededVolumes returns the number of instances whose volumes a resident spec needs now. It is 0 for any other spec.
+func (v *SpecView) NeededVolumes() int {
+	switch {
+	case v.Target == nil || !v.Target.IsResident():
+		return 0
+	case v.Release.Is(core.ReleaseWaiting):
+		// The count of the candidate does not apply until its dependencies have finished.
+		return v.Release.Count
+	}
+	return v.Target.InstanceCount()
+}
+
 // withSpares returns a view in which the instances of a resident spec beyond the count are spares. The isUpgrade argument is set if
 // the old instances are being replaced. A suspension selects no spares, because a suspended spec writes no newer data.
 func (v *SpecView) withSpares(count int, isUpgrade bool) *SpecView {
