@@ -12,11 +12,11 @@ import (
 // storeSpares records the spares that a decision has selected, and takes back as many earlier spares as a higher count needs. It must
 // precede the starts of that decision.
 func (m *Machine) storeSpares(v *deployments.SpecView, selected map[core.InstanceID]bool) {
-	if v.Target == nil || !v.Target.IsResident() || v.Target.InstanceCount() == 0 {
+	missing := v.NeededVolumes()
+	if missing == 0 {
 		return
 	}
 
-	missing := v.Target.InstanceCount()
 	var spares []*core.Instance
 	for _, i := range slices.Collect(m.state.InstancesOf(v.Target.SpecID())) {
 		switch {
@@ -54,11 +54,16 @@ func (m *Machine) setSpare(i *core.Instance, isSpare bool) *core.Instance {
 	return updated
 }
 
-// confirmAddedInstances makes the added instances of a spec equal to its others once the spec works with all of them. It is called
-// only outside of deployments. See core.Instance.AddedAt.
+// confirmAddedInstances makes the added instances of a spec equal to its others once the spec works with all of them. See
+// core.Instance.AddedAt.
 func (m *Machine) confirmAddedInstances(id core.PathID) {
 	spec, exists := m.state.Spec(id)
 	if !exists || !spec.IsResident() {
+		return
+	}
+
+	// Canceling a deployment also undoes the changes of the specs that have finished their parts.
+	if _, isLocked := m.state.DeploymentOf(id); isLocked {
 		return
 	}
 

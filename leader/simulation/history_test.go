@@ -531,12 +531,13 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 	}
 
 	// An upgrade gains nothing by stopping an up-to-date instance that it would have to launch again. A spare is not launched again,
-	// because another instance has the data.
+	// provided that the other instances have all the volumes that the spec needs.
 	d, _ := now.DeploymentOf(id)
 	areAllSurplus, areAllRequested := true, true
 	for _, i := range victims {
 		isRequested := d != nil && slices.Contains(d.KillRequested, i.ID)
-		isNeeded := isCurrent(i) && current < wanted && !i.IsSpare()
+		isReplacedSpare := i.IsSpare() && countCurrentVolumes(now, id) >= wanted
+		isNeeded := isCurrent(i) && current < wanted && !isReplacedSpare
 		if isNeeded && !isLeaving(&now.View, i) && !isRequested {
 			j.w.fail("D-58: an upgrade of %s stops %s, which already runs the target version", id, describeInstance(i))
 		}
@@ -560,6 +561,16 @@ func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.In
 	if available < least {
 		j.w.fail("R7: an upgrade of %s leaves %d healthy instances, at least %d must stay", id, available, least)
 	}
+}
+
+// countCurrentVolumes returns the number of instances of a spec that run on their reservations, or will run on them again.
+func countCurrentVolumes(now *state.State, id core.PathID) (n int) {
+	for i := range now.InstancesOf(id) {
+		if i.Reservation != nil && (i.Goal == core.GoalRunning || i.AwaitsRestart()) {
+			n++
+		}
+	}
+	return n
 }
 
 // withoutExemptVictims deletes the victims that an upgrade to target may stop regardless of the minimum capacity.

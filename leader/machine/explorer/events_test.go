@@ -28,6 +28,7 @@ var events = map[string]func(*run) bool{
 	"resize":      func(r *run) bool { return r.db.count > 1 && r.deploy(proposal{behavior: "crash", countChange: -1}) },
 	"grow-good":   func(r *run) bool { return r.deploy(proposal{behavior: "good", countChange: 1}) },
 	"grow-picky":  func(r *run) bool { return r.deploy(proposal{behavior: "picky", countChange: 1}) },
+	"both-grow":   func(r *run) bool { return r.deploy(proposal{behavior: "good", countChange: 1, includesWeb: true}) },
 	"cancel-new":  (*run).cancelNewApp,
 	"delete":      (*run).deleteApp,
 	"replace":     (*run).replaceApp,
@@ -42,10 +43,11 @@ var events = map[string]func(*run) bool{
 	"rollback":    (*run).rollBack,
 
 	// Scaling
-	"up":      func(r *run) bool { return r.scale(r.db, r.db.count+1, core.Change{}) },
-	"web-up":  func(r *run) bool { return r.scale(r.web, r.web.count+1, core.Change{}) },
-	"down":    func(r *run) bool { return r.db.count > 1 && r.scale(r.db, r.db.count-1, core.Change{}) },
-	"suspend": func(r *run) bool { return r.db.count > 0 && r.scale(r.db, 0, core.Change{}) },
+	"up":       func(r *run) bool { return r.scale(r.db, r.db.count+1, core.Change{}) },
+	"web-up":   func(r *run) bool { return r.scale(r.web, r.web.count+1, core.Change{}) },
+	"down":     func(r *run) bool { return r.db.count > 1 && r.scale(r.db, r.db.count-1, core.Change{}) },
+	"web-down": func(r *run) bool { return r.web.count > 1 && r.scale(r.web, r.web.count-1, core.Change{}) },
+	"suspend":  func(r *run) bool { return r.db.count > 0 && r.scale(r.db, 0, core.Change{}) },
 	"autoscale": func(r *run) bool {
 		return r.scale(r.db, r.db.count+1, core.Change{By: core.Author{User: core.AutoscaleUser}})
 	},
@@ -125,16 +127,17 @@ func (r *run) nextVersion(behavior string) version {
 
 func (r *run) deploy(p proposal) bool {
 	v := r.nextVersion(p.behavior)
-	ch := core.Change{Put: []core.RunSpec{r.definition(r.db.id, v, r.db.count+p.countChange)}}
+	count := r.db.count + p.countChange
+	ch := core.Change{Put: []core.RunSpec{r.definition(r.db.id, v, count)}}
 	if p.includesWeb {
-		ch.Put = append(ch.Put, r.definition(webID, r.nextVersion("good"), r.web.count))
+		ch.Put = append(ch.Put, r.definition(webID, r.nextVersion("good"), r.web.count+p.countChange))
 	}
 	if r.isRequested && !p.isPlain {
 		ch.RollbackPolicy = r.requestedPolicy()
 	}
 
 	// A suspended app has no instances to protect.
-	isProtected := r.isProtected() && !p.isPlain && r.db.count > 0
+	isProtected := r.isProtected() && !p.isPlain && count > 0
 	r.startRelease(ch, &release{version: v, isProtected: isProtected, needsPromotion: isProtected && r.hasCanary})
 	return true
 }

@@ -38,6 +38,9 @@ type app struct {
 	workingSince   core.Timestamp  // since when the app has run exactly its definition, or 0
 	restoredCounts map[version]int // the count that a failed release must leave if it installs a version
 
+	servingVolumes []string // see recordServingVolumes
+	addedVolumes   []string // the other volumes that tasks have used since then, in order
+
 	countBeforeGrowth int // set only if a release raises the count so far that it fills the cluster
 
 	// The next request resets these fields.
@@ -65,8 +68,6 @@ type expectations struct {
 	releases        []*release     // by release number
 	rollbacks       []core.RunSpec // the definitions that automatic rollbacks have installed
 	requestedKills  []*task
-	servingVolumes  []string     // see recordServingVolumes
-	addedVolumes    []string     // the other volumes that tasks have used since then, in order
 	rejectedChange  *core.Change // the change that the current event could not send without force during a kill delay, or nil
 	expectedVersion version      // the good version that the last request must deliver to /db, or empty
 }
@@ -143,9 +144,9 @@ func (r *run) keepSupersededInstances() {
 // recordWorkingVersions derives the stable versions from the tasks. A crashing version can pass for a working one only
 // in a plain change, which has no minimum healthy time.
 func (r *run) recordWorkingVersions() {
-	r.recordServingVolumes()
-
 	for _, a := range r.apps {
+		r.recordServingVolumes(a)
+
 		if r.hasReplacedPredecessors(a) && !slices.Contains(a.stableVersions, a.version) {
 			a.stableVersions = append(a.stableVersions, a.version)
 			a.workedVersions = append(a.workedVersions, a.version)
@@ -337,7 +338,7 @@ func (r *run) checkLaunch(t *task) {
 	}
 
 	if r.isResident {
-		r.checkVolume(t)
+		r.checkVolume(a, t)
 	}
 
 	rel := r.releaseOf(t.version)
@@ -385,17 +386,23 @@ func (r *run) checkKill(t *task) {
 		return
 	}
 
-	minHealthy := int(math.Ceil(float64(r.upgradeStrategy().MinimumHealthCapacity) * float64(a.count)))
+	// If a release raises the count of /web, the earlier count applies while that release waits for /db and launches nothing.
+	count := a.count
+	if a == r.web && r.isResident && r.countTasks(a.id, a.isOutdated) == r.countTasks(a.id, anyTask) {
+		count = min(count, a.restoredCounts[a.stableVersions[0]])
+	}
+
+	minHealthy := int(math.Ceil(float64(r.upgradeStrategy().MinimumHealthCapacity) * float64(count)))
 	if a.countBeforeGrowth > 0 {
 		// On a full cluster, a minimum based on the new count would leave no room to replace the old tasks.
 		minHealthy = min(minHealthy, a.countBeforeGrowth)
 	}
 	if r.isResident {
-		minHealthy = min(minHealthy, a.count-1) // The replacement needs the volume.
+		minHealthy = min(minHealthy, count-1) // The replacement needs the volume.
 	}
 
 	// A drain continues beside scaling, and must keep only the minimum. An added volume must yield to one whose task is restarting.
-	mustLeave := t.agent.isDrained || r.isInPlaceOfData(t)
+	mustLeave := t.agent.isDrained || r.isInPlaceOfData(a, t)
 
 	// The counts already exclude the killed task.
 	switch {

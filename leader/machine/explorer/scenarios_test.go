@@ -24,10 +24,11 @@ type scenario struct {
 
 	hasSilentChecks bool // the checks of sick tasks have no result, so only the progress deadline ends their release
 
-	isPod        bool
-	isResident   bool
-	isAutoscaled bool
-	strategy     *core.UpgradeStrategy // nil for Marathon's default
+	isPod         bool
+	isResident    bool
+	isAutoscaled  bool
+	strategy      *core.UpgradeStrategy // nil for Marathon's default
+	killSelection core.KillSelection
 
 	count      int // instances of /db at the start; 0 for initialCount
 	agentCount int // 0 for one agent
@@ -92,8 +93,11 @@ var scenarios = []scenario{
 	{name: "spare-volume", events: "kill-scale down suspend resume cycle kill-good kill-delayed good sick cancel stop wait",
 		isResident: true, strategy: inPlace},
 	{name: "undone-resident", events: undoEvents + "stop kill-scale suspend resume", isResident: true, strategy: inPlace, count: 1},
-	{name: "protected-undone-resident", events: undoEvents, isResident: true, strategy: inPlace, count: 1, policy: defaultPolicy},
+	{name: "protected-undone-resident", events: undoEvents + "kill-scale", isResident: true, strategy: inPlace, count: 1,
+		policy: defaultPolicy},
 	{name: "undone-resident-pair", events: undoEvents + "up", isResident: true, strategy: inPlace},
+	{name: "waiting-resident", events: "both-grow both-good web-up web-down web-exit web-restart cancel wait", hasWeb: true,
+		isResident: true, killSelection: core.OldestFirst, strategy: inPlace, count: 1, policy: defaultPolicy},
 	{name: "new-resident", events: "cancel-new good wait", isResident: true, strategy: inPlace},
 	{name: "autoscaled", events: basicEvents + "autoscale down", isAutoscaled: true, policy: defaultPolicy},
 
@@ -150,6 +154,7 @@ func (s *scenario) definition(id core.PathID, v version, count int) core.RunSpec
 	app.Cmd = new(string(v))
 	app.Instances = count
 	app.Labels = s.labels(id)
+	app.KillSelection = cmp.Or(s.killSelection, app.KillSelection)
 	app.UpgradeStrategy = s.upgradeStrategy()
 	if !s.isWorker {
 		app.PortDefinitions = []core.PortDefinition{{Protocol: "tcp"}}

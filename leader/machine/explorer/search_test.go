@@ -52,6 +52,7 @@ func TestLongerSequences(t *testing.T) {
 		"protected-resident":   "good wait down good, good down up kill-scale",
 		"undone-resident-pair": "grow-good grow-good failover wait down, grow-good down down cancel",
 		"undone-resident":      "grow-picky kill-scale grow-good down",
+		"waiting-resident":     "both-grow wait wait cancel",
 		"resident-traffic":     "good wait outage errors",
 	}
 	for _, s := range scenarios {

@@ -2,9 +2,34 @@ package explorer
 
 import (
 	"slices"
+	"testing"
 
 	"stadion/core"
 )
+
+// A release that waits for its dependency returns to the count from before the release that it has superseded. A restart during that
+// wait must use the volume with the data. The check of each launch cannot see this, because the waiting definition has two instances.
+func TestWaitingReleaseKeepsData(t *testing.T) {
+	r := newRun(&scenarios[slices.IndexFunc(scenarios, func(s scenario) bool { return s.name == "waiting-resident" })])
+	r.play([]string{"both-grow"})
+	for n := 0; !r.runsDefinition(r.web) && n < maxSettleTicks; n++ {
+		r.runTicks(1)
+	}
+
+	r.play([]string{"both-good", "web-restart"})
+	r.runTicks(waitTicks)
+	if !r.view().Release(webID).Is(core.ReleaseWaiting) {
+		t.Fatalf("got %s, want a waiting release of /web", r.describe())
+	}
+	if volumes, _ := r.volumesInUse(r.web); !slices.Equal(volumes, r.web.servingVolumes) {
+		t.Errorf("got the volumes %q, want %q", volumes, r.web.servingVolumes)
+	}
+
+	r.checkOutcome()
+	if r.violation != nil {
+		t.Errorf("%s: %s", r.violation.kind, r.violation.detail)
+	}
+}
 
 // suspendAndResume scales /db to zero, and back to its count while its tasks are still terminating.
 func (r *run) suspendAndResume() bool {
@@ -33,76 +58,83 @@ func (r *run) resendWithFewer(v version) bool {
 	return true
 }
 
-// volumesInUse returns the volumes of the tasks of /db that are not being killed, and how many of them are not serving volumes.
-func (r *run) volumesInUse() (volumes []string, added int) {
+// volumesInUse returns the volumes of an app's tasks that are not being killed, and how many of them are not serving volumes.
+func (r *run) volumesInUse(a *app) (volumes []string, added int) {
 	for _, t := range r.tasks {
-		if t.app != dbID || t.isStopping {
+		if t.app != a.id || t.isStopping {
 			continue
 		}
 
 		volumes = append(volumes, t.volumeID)
-		if !slices.Contains(r.servingVolumes, t.volumeID) {
+		if !slices.Contains(a.servingVolumes, t.volumeID) {
 			added++
 		}
 	}
 	return volumes, added
 }
 
-// recordServingVolumes records the volumes that hold the current data of /db, whenever it runs exactly its definition. A suspension
-// does not change them, and an added volume joins them only when no deployment is left.
-func (r *run) recordServingVolumes() {
-	if !r.isResident || r.db.id != dbID || r.db.count == 0 || !r.runsDefinition(r.db) {
+// recordServingVolumes records the volumes that hold the current data of an app, whenever it runs exactly its definition. A
+// suspension does not change them, and an added volume joins them only when no deployment is left.
+func (r *run) recordServingVolumes(a *app) {
+	if !r.isResident || a.count == 0 || !r.runsDefinition(a) {
 		return
 	}
 
-	volumes, added := r.volumesInUse()
-	if _, isDeploying := r.view().DeploymentOf(dbID); isDeploying && added > 0 {
+	volumes, added := r.volumesInUse(a)
+	if _, isDeploying := r.view().DeploymentOf(a.id); isDeploying && added > 0 {
 		return
 	}
 
-	r.checkAddedVolumes()
-	r.servingVolumes, r.addedVolumes = volumes, nil
+	r.checkAddedVolumes(a)
+	a.servingVolumes, a.addedVolumes = volumes, nil
 }
 
 // checkVolume checks that a new task gets a volume with the current data, unless the count leaves room for another volume.
-func (r *run) checkVolume(t *task) {
-	if t.app != dbID || slices.Contains(r.servingVolumes, t.volumeID) {
+func (r *run) checkVolume(a *app, t *task) {
+	if slices.Contains(a.servingVolumes, t.volumeID) {
 		return
 	}
 
-	if !slices.Contains(r.addedVolumes, t.volumeID) {
-		r.addedVolumes = append(r.addedVolumes, t.volumeID)
+	if !slices.Contains(a.addedVolumes, t.volumeID) {
+		a.addedVolumes = append(a.addedVolumes, t.volumeID)
 	}
-	r.checkAddedVolumes()
+	r.checkAddedVolumes(a)
 }
 
 // checkAddedVolumes checks that no empty or outdated volume has taken the place of a serving one.
-func (r *run) checkAddedVolumes() {
-	volumes, added := r.volumesInUse()
-	if added > max(0, r.db.count-len(r.servingVolumes)) {
-		r.fail("outdated-volume", "the tasks use the volumes %q, but the data is on %q", volumes, r.servingVolumes)
+func (r *run) checkAddedVolumes(a *app) {
+	volumes, added := r.volumesInUse(a)
+	if added > max(0, a.count-len(a.servingVolumes)) {
+		r.fail("outdated-volume", "the tasks of %s use the volumes %q, but the data is on %q", a.id, volumes, a.servingVolumes)
 	}
 }
 
 // isInPlaceOfData reports whether a task runs on an added volume, although the serving volumes and those that were added before it
 // fill the count.
-func (r *run) isInPlaceOfData(t *task) bool {
-	n := slices.Index(r.addedVolumes, t.volumeID)
+func (r *run) isInPlaceOfData(a *app, t *task) bool {
+	n := slices.Index(a.addedVolumes, t.volumeID)
 	if n < 0 {
 		return false
 	}
 
-	others, _ := r.volumesInUse()
-	preferred := slices.Concat(r.servingVolumes, r.addedVolumes[:n], others)
+	others, _ := r.volumesInUse(a)
+	preferred := slices.Concat(a.servingVolumes, a.addedVolumes[:n], others)
 	slices.Sort(preferred)
-	return len(slices.Compact(preferred)) >= r.db.count
+	return len(slices.Compact(preferred)) >= a.count
 }
 
-// dismissVolume records that the user has removed a task with a kill-and-scale request, and therefore prefers the other volumes.
+// dismissVolume records that the user has removed a task of /db with a kill-and-scale request, and therefore prefers the other volumes.
 func (r *run) dismissVolume(t *task) {
-	if r.db.count > 1 {
-		isDismissed := func(id string) bool { return id == t.volumeID }
-		r.servingVolumes = slices.DeleteFunc(r.servingVolumes, isDismissed)
-		r.addedVolumes = slices.DeleteFunc(r.addedVolumes, isDismissed)
+	if r.db.count == 1 {
+		return // The request suspends the app.
+	}
+
+	isDismissed := func(id string) bool { return id == t.volumeID }
+	r.db.servingVolumes = slices.DeleteFunc(r.db.servingVolumes, isDismissed)
+	r.db.addedVolumes = slices.DeleteFunc(r.db.addedVolumes, isDismissed)
+
+	// A picky version works on the empty volumes that are left, so there is no reason to withdraw it.
+	if r.db.version.isPicky() && len(r.db.servingVolumes) == 0 {
+		r.releaseOf(r.db.version).isProtected = false
 	}
 }
