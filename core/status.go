@@ -66,6 +66,18 @@ func (s Status) Tone() Tone {
 	return ""
 }
 
+// ToneWithHarm returns the tone of an app, pod or group with this status. Only harm to users makes it ToneBroken, so a new version
+// that fails beside a complete old one is ToneHeld.
+func (s Status) ToneWithHarm(harmsUsers bool) Tone {
+	switch {
+	case harmsUsers:
+		return ToneBroken
+	case s.NeedsAttention():
+		return ToneHeld
+	}
+	return s.Tone()
+}
+
 // NeedsAttention reports whether the status is unlikely to improve without a user's intervention.
 func (s Status) NeedsAttention() bool { return s.Tone() == ToneBroken || s.Tone() == ToneHeld }
 

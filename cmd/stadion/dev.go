@@ -144,7 +144,6 @@ func runDev(ctx context.Context, f *flags.Values) error {
 
 	if embedded != nil {
 		o.API.AppURL = embedded.AppURL
-		o.API.RenderGateway = embedded.RenderStatus
 	}
 
 	// The default kill delay protects other load balancers. The embedded gateway confirms each removal instead.

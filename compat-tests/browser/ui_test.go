@@ -70,6 +70,7 @@ func TestAnAppThatDoesNotStart_Slow(t *testing.T) {
 	}
 	release()
 	v.auditAccessibility("apps")
+	v.until(`document.querySelector(".verdict.wait") && !document.querySelector(".status.bad")`) // U-60
 	v.click("/shop/checkout")
 	v.expectText("The new version fails to start. The old version is still available.", "no 42", "Last change")        // U-09, U-51
 	v.awaitResponse("/v2/apps/shop/checkout/explain", `"status":"Failing"`, `"sentence":"The task exited with code 1`) // U-10
@@ -132,7 +133,8 @@ func TestFindingAndComparing_Slow(t *testing.T) {
 		v.write(words)
 	}
 	search("image:checkout") // U-65
-	v.expectText("/production/web Running 1 of 1 v1 (2.0)", "/staging/web Running 1 of 1 v1 (2.1)")
+	v.expectText("/production/web Matches image checkout:2.0 Running 1 of 1 v1 (2.0)",
+		"/staging/web Matches image checkout:2.1 Running 1 of 1 v1 (2.1)")
 	v.until(`location.search === "?q=image%3Acheckout"`) // U-05
 	search("wab")
 	v.expectText("No app or job matches wab.", "Did you mean: /production/web", "Clear filters")
@@ -360,4 +362,19 @@ func TestGroupListsURLs(t *testing.T) {
 	v.visitPath("apps/shop")
 	v.until(`document.querySelectorAll("tbody a[href*='shop.localhost']").length === 1`)
 	v.auditAccessibility("group-urls")
+	v.click("web")
+	v.expectText("The instance is available.", "Traffic No recent requests")
+	v.auditAccessibility("app-routed")
+
+	v.visitPath("apps/shop")
+	v.click("History")
+	v.expectText("Overview Logs History", "created /shop/worker")
+	v.auditAccessibility("group-history")
+	v.click("History of the cluster")
+	v.expectText("History All", "created /shop/worker")
+	v.auditAccessibility("cluster-history")
+
+	v.visitPath("apps?q=http://shop.localhost/cart")
+	v.expectText("Matches route shop.localhost")
+	v.auditAccessibility("search")
 }

@@ -46,27 +46,6 @@ $ stadion scale /team/pair/a 2 # exits with 5`, link+"troubleshooting#deployment
 	runConsole(t, sh, `$ curl -so /dev/null -w '%{http_code}' 127.0.0.1:8080/docs/`, "^401$")
 }
 
-func TestGatewayPageIsPartOfTheWebUI(t *testing.T) {
-	t.Parallel()
-	server := harness.Dev(t, "--gateway_http", "127.0.0.1:0")
-	runConsole(t, startShell(t, t.TempDir(), server.URL), "$ curl -s 127.0.0.1:8080/ui/gateway",
-		`(?s)>Apps</a>.*aria-current="page">Gateway</a>.*<h2>Routes`)
-}
-
-// T-50: The gateway's status page lists all apps, so a user who may view only some of them does not get it.
-func TestGatewayPageRequiresViewOfAllApps(t *testing.T) {
-	t.Parallel()
-	for rule, want := range map[string]string{"ana view /": "^1 200$", "ana view /team": "^0 404$"} {
-		permissions := filepath.Join(t.TempDir(), "permissions")
-		must(t, os.WriteFile(permissions, []byte(rule+"\n"), 0o600))
-		server := harness.Dev(t, "--http_credentials", "ana:secret", "--http_permissions_file", permissions,
-			"--gateway_http", "127.0.0.1:0")
-		runConsole(t, startShell(t, t.TempDir(), server.URL), `$ get() { curl -su ana:secret "$@"; }
-$ echo $(get 127.0.0.1:8080/ui/apps | grep -c '>Gateway<') \
-  $(get -o /dev/null -w '%{http_code}' 127.0.0.1:8080/ui/gateway)`, want)
-	}
-}
-
 func TestManualIsServedWithoutALeader(t *testing.T) {
 	t.Parallel()
 	etcd, ports, dir := harness.StartEtcdCluster(t, 1), harness.NewPorts(t), t.TempDir()

@@ -6,14 +6,21 @@ import (
 	"strings"
 )
 
+// IsRoutingLabel reports whether a label's name belongs to marathon-lb or Traefik.
+func IsRoutingLabel(name string) bool {
+	return isTraefikLabel(name) || strings.HasPrefix(name, "HAPROXY_")
+}
+
+func isTraefikLabel(name string) bool { return strings.HasPrefix(name, "traefik.") }
+
 // HasRoutingLabel reports whether any of the labels is meant for marathon-lb or Traefik. Disabled Traefik labels do not count.
 func HasRoutingLabel(labels map[string]string) bool { return FirstRoutingLabel(labels) != "" }
 
 // FirstRoutingLabel returns the alphabetically first label for which HasRoutingLabel is true, or "" if there is none.
 func FirstRoutingLabel(labels map[string]string) (first string) {
 	for name := range labels {
-		isForTraefik := strings.HasPrefix(name, "traefik.") && !IsTraefikDisabled(labels)
-		if isForTraefik || strings.HasPrefix(name, "HAPROXY_") {
+		isDisabled := isTraefikLabel(name) && IsTraefikDisabled(labels)
+		if IsRoutingLabel(name) && !isDisabled {
 			first = min(cmp.Or(first, name), name)
 		}
 	}

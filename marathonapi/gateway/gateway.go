@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"html/template"
 	"io"
 	"net"
 	"net/http"
@@ -124,11 +123,6 @@ func (g *Gateway) adminSources() admin.Sources {
 		sources.TraefikProblems = g.traefik.Problems
 	}
 	return sources
-}
-
-// RenderStatus returns the tables of the status page, filtered by a query, for the page of the web UI.
-func (g *Gateway) RenderStatus(query string) (template.HTML, error) {
-	return g.adminSources().RenderStatus(query)
 }
 
 // Table returns the current routing table, or nil before the gateway has read the apps.

@@ -2,7 +2,6 @@ package handlers
 
 import (
 	"context"
-	"html/template"
 	"math"
 	"net/http"
 	"regexp"
@@ -89,8 +88,6 @@ type Config struct {
 	AppURL func(core.PathID) string
 	// Kubectl starts the kubectl commands that the API suggests. The default is "kubectl".
 	Kubectl string
-	// RenderGateway renders the embedded gateway's status for the web UI. It is nil if there is no embedded gateway.
-	RenderGateway func(query string) (template.HTML, error)
 	// AlertReceivers checks the alert receivers that labels name. It is nil if alerts are disabled.
 	AlertReceivers AlertReceivers
 	// MarathonLB holds the elements of --marathon_lb.

@@ -18,11 +18,10 @@ func (s *Server) newUI() http.Handler {
 	api.Any("/*", s.dispatch)
 
 	return &ui.Handler{
-		API:           api,
-		Secret:        s.cfg.SecretPattern,
-		Exec:          s.cfg.Exec,
-		LogError:      s.handlePageError,
-		RenderGateway: s.cfg.RenderGateway,
+		API:      api,
+		Secret:   s.cfg.SecretPattern,
+		Exec:     s.cfg.Exec,
+		LogError: s.handlePageError,
 	}
 }
 

@@ -77,10 +77,11 @@ func (r *Reader) List(q Query) (*types.StatusList, error) {
 	r.EmbedUsage = r.EmbedUsage || strings.HasPrefix(column, "used-")
 
 	list := &types.StatusList{
-		Sum:    types.Row{ID: q.Group, Kind: types.KindGroup},
-		Counts: map[core.Status]int{},
-		Rows:   []types.Row{},
-		Notes:  q.Search.Notes,
+		Sum:     types.Row{ID: q.Group, Kind: types.KindGroup},
+		Counts:  map[core.Status]int{},
+		Harmful: map[core.Status]int{},
+		Rows:    []types.Row{},
+		Notes:   q.Search.Notes,
 	}
 	var found []*listEntry
 	for _, spec := range r.specsBelow(q.Group) {
@@ -89,13 +90,16 @@ func (r *Reader) List(q Query) (*types.StatusList, error) {
 			e.Match = match.Reason
 			addRow(&list.Sum, &e.Row)
 			list.Counts[e.Status]++
+			if e.HarmsUsers {
+				list.Harmful[e.Status]++
+			}
 			if len(q.Search.Statuses) == 0 || slices.Contains(q.Search.Statuses, e.Status) {
 				found = append(found, e)
 			}
 		}
 	}
 	if !q.Flat && q.Search.IsEmpty() {
-		list.Attention = r.attentionRows(found, list.Counts)
+		list.Attention = r.attentionRows(found)
 		found = r.children(q.Group, found)
 	}
 
@@ -145,10 +149,11 @@ func (r *Reader) specRow(spec core.RunSpec) types.Row {
 		tally = r.tallyWithRequests(spec.SpecID())
 	}
 
-	return types.Row{
+	outage := r.gatewayOutageOf(spec)
+	row := types.Row{
 		ID:       spec.SpecID(),
 		Kind:     kindOf(spec),
-		Status:   explain.StatusWithGatewayOutage(status, r.gatewayOutageOf(spec)),
+		Status:   explain.StatusWithGatewayOutage(status, outage),
 		Apps:     1,
 		Serving:  serving,
 		Desired:  desired,
@@ -159,6 +164,23 @@ func (r *Reader) specRow(spec core.RunSpec) types.Row {
 		Usage:    r.embeddedSpecUsage(spec.SpecID()),
 		Requests: verdict.Summary,
 	}
+	row.HarmsUsers = verdict.Degradation != nil || (outage.Status == core.StatusUnhealthy && desired > 0) || r.lacksInstances(&row)
+	return row
+}
+
+// lacksInstances reports whether a problem leaves the users of an app or pod without the instances that they need.
+func (r *Reader) lacksInstances(row *types.Row) bool {
+	// The instances of an app whose status is unknown may still be serving.
+	if row.Serving >= row.Desired || !row.Status.NeedsAttention() || row.Status == core.StatusUnknown {
+		return false
+	}
+	if row.Status.Tone() == core.ToneBroken {
+		return true
+	}
+
+	// An app that waits for its first start has no users yet.
+	_, hasWorked := r.View.StableSpec(row.ID)
+	return row.Serving == 0 && hasWorked
 }
 
 func (r *Reader) completeRow(e *listEntry) types.Row {
@@ -217,6 +239,7 @@ func addRow(sum, row *types.Row) {
 	sum.Mem += row.Mem
 	sum.Tally = sum.Tally.Plus(row.Tally)
 	sum.Requests = sum.Requests.Plus(row.Requests)
+	sum.HarmsUsers = sum.HarmsUsers || row.HarmsUsers
 	if row.Usage != nil {
 		if sum.Usage == nil {
 			sum.Usage = &types.Usage{}
@@ -233,26 +256,32 @@ func addRow(sum, row *types.Row) {
 
 // needsAttention reports whether an app or pod is unlikely to recover without a user's intervention, or was just rolled back.
 func (r *Reader) needsAttention(e *listEntry) bool {
-	if e.Status == core.StatusDeploying && (explain.KeepsFailingCheck(r.View, e.ID, r.Now) || r.verdict(e.spec).Degradation != nil) {
+	if e.HarmsUsers || (e.Status == core.StatusDeploying && explain.KeepsFailingCheck(r.View, e.ID, r.Now)) {
 		return true
 	}
 	_, wasRolledBack := explain.RecentRollback(r.View, e.spec, r.Now)
 	return wasRolledBack || e.Status.NeedsAttention() || r.isUnserved(e)
 }
 
-// attentionRows returns up to MaxListedProblems rows that need attention, with the worst status first. The counts hold the
-// number of entries with each status.
-func (r *Reader) attentionRows(all []*listEntry, counts map[core.Status]int) (rows []types.Row) {
-	for _, status := range core.Statuses {
-		if counts[status] == 0 {
-			continue
+// attentionRows returns up to MaxListedProblems rows that need attention. Those that harm users come first, and then the worst status.
+func (r *Reader) attentionRows(all []*listEntry) (rows []types.Row) {
+	var problems []*listEntry
+	for _, e := range all {
+		if r.needsAttention(e) {
+			problems = append(problems, e)
 		}
+	}
 
-		for _, e := range all {
-			if e.Status == status && len(rows) < MaxListedProblems && r.needsAttention(e) {
-				rows = append(rows, r.completeRow(e))
-			}
+	urgency := func(e *listEntry) int {
+		if e.HarmsUsers {
+			return severity(e.Status) - len(core.Statuses)
 		}
+		return severity(e.Status)
+	}
+	slices.SortStableFunc(problems, func(a, b *listEntry) int { return urgency(a) - urgency(b) })
+
+	for _, e := range problems[:min(len(problems), MaxListedProblems)] {
+		rows = append(rows, r.completeRow(e))
 	}
 	return rows
 }

@@ -82,7 +82,13 @@ type Row struct {
 	Versions []VersionTally `json:"versions,omitempty"`
 	// WasRolledBack is set in lists if the server has rolled back the latest deployment within the last hour.
 	WasRolledBack bool `json:"rolledBack,omitempty"`
+	// HarmsUsers is set if requests fail or are slow, or if a problem leaves users without the instances that they need. For a group,
+	// it is set if that is true of any member.
+	HarmsUsers bool `json:"harmsUsers,omitempty"`
 }
+
+// Tone returns the color in which the row's status is shown.
+func (r Row) Tone() core.Tone { return r.Status.ToneWithHarm(r.HarmsUsers) }
 
 // VersionTally counts the instances of one configuration of an app or pod.
 type VersionTally struct {
@@ -116,6 +122,8 @@ type StatusList struct {
 	Counts    map[core.Status]int `json:"counts"` // the rows that Sum covers, counted by status
 	Attention []Row               `json:"attention,omitempty"`
 	Similar   []core.PathID       `json:"similar,omitempty"` // suggestions if nothing matches
+	// Harmful is the part of Counts whose rows have HarmsUsers set.
+	Harmful map[core.Status]int `json:"harmful,omitempty"`
 	// Notes says in full sentences why the result of a search may be incomplete.
 	Notes []string `json:"notes,omitempty"`
 	// Dependencies is set with embed=dependencies if an app or group within the group has dependencies.

@@ -14,6 +14,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/specdiff"
 	"stadion/marathonapi/types"
@@ -41,7 +42,7 @@ func (p *page) serveHome(string) error {
 // serveApps shows the app, pod or group with the given ID. If nothing has that ID, it shows a "not found" page.
 func (p *page) serveApps(rest string) error {
 	if rest == "" {
-		return p.serveList(core.Root)
+		return p.serveGroup(types.Row{ID: core.Root})
 	}
 	var d types.StatusDetail
 	if err := p.get("/v2/status/apps/"+rest, &d, "version", p.Query.Get("version"), "embed", "traffic"); err != nil {
@@ -50,7 +51,7 @@ func (p *page) serveApps(rest string) error {
 
 	switch d.Kind {
 	case types.KindGroup:
-		return p.serveList(d.ID)
+		return p.serveGroup(d.Row)
 	case types.KindNone:
 		p.statusCode = http.StatusNotFound
 		return p.render("nothing", string(d.ID), d)
@@ -58,25 +59,42 @@ func (p *page) serveApps(rest string) error {
 	return p.serveApp(d)
 }
 
-// listPage is the template data for the list of apps.
+// listPage is the template data for a group, whose first tab lists its apps.
 type listPage struct {
-	types.StatusList
-	Group  core.PathID
-	Search string
-	Jobs   types.JobList // the first jobs of the group that match the search
-	Graph  *graph        // nil if the group has no dependencies
+	types.StatusList // only Sum is set on the other tabs
+	Group            core.PathID
+	Tab              string // "", "logs" or "history"
+	Search           string
+	Jobs             types.JobList // the first jobs of the group that match the search
+	Graph            *graph        // nil if the group has no dependencies
 
 	SearchError string // the reason why the search is invalid
 
 	FailedJobs        []types.JobSummary // the first jobs of the group whose last run failed; empty during a search
 	HasMoreFailedJobs bool
+
+	Logs    *mergedLog
+	History types.History
+}
+
+// serveGroup shows the selected tab of a group's page.
+func (p *page) serveGroup(group types.Row) (err error) {
+	l := &listPage{StatusList: types.StatusList{Sum: group}, Group: group.ID, Tab: p.Query.Get("tab")}
+	switch l.Tab {
+	case "logs":
+		l.Logs, err = p.loadMergedLog(group.ID, true)
+	case "history":
+		err = p.loadHistory(group.ID, &l.History)
+	default:
+		return p.serveList(group.ID)
+	}
+	if err != nil {
+		return err
+	}
+	return p.render("list", cmp.Or(group.ID.Name(), "Apps"), l)
 }
 
 func (p *page) serveList(group core.PathID) error {
-	if p.Query.Get("tab") == "logs" {
-		return p.serveGroupLog(group)
-	}
-
 	l := &listPage{Group: group, Search: strings.TrimSpace(p.Query.Get("q"))}
 	query := url.Values{"embed": {"usage", "urls"}}
 	if l.Search == "" {
@@ -131,6 +149,17 @@ func (p *page) Scope() string {
 	}
 	return ""
 }
+
+// HarmfulApps returns the number of apps and pods that harm their users.
+func (l *listPage) HarmfulApps() (total int) {
+	for _, n := range l.Harmful {
+		total += n
+	}
+	return total
+}
+
+// ToneOf returns the color of the filter for a status, which is that of its worst row.
+func (l *listPage) ToneOf(s core.Status) core.Tone { return s.ToneWithHarm(l.Harmful[s] > 0) }
 
 // SearchWithStatus returns the current search with its "is:" filters replaced by status s. An empty s removes the
 // filters.
@@ -213,17 +242,36 @@ func (a *appPage) MainAddress() string {
 	return cmp.Or(slices.Concat([]string{a.WebURL()}, a.Wiring.Addresses, a.URLs)...)
 }
 
-// OtherAddresses returns the URLs, hosts and VIPs for the details. It lists each route once, and omits that of MainAddress.
+// OtherAddresses returns the URLs, hosts and VIPs for the details. It lists each route once, and omits that of MainAddress and the
+// service ports.
 func (a *appPage) OtherAddresses() (addresses []string) {
-	secure := slices.DeleteFunc(slices.Clone(a.URLs), func(u string) bool { return !strings.HasPrefix(u, "https:") })
+	routes := slices.DeleteFunc(slices.Clone(a.URLs), a.isServicePort)
+	secure := slices.DeleteFunc(slices.Clone(routes), func(u string) bool { return !strings.HasPrefix(u, "https:") })
 	isListed := map[string]bool{"": true, routeOf(a.MainAddress()): true}
-	for _, address := range slices.Concat(a.Wiring.Addresses, secure, a.URLs, []string{a.HostURL}, a.Wiring.Hosts) {
+	for _, address := range slices.Concat(a.Wiring.Addresses, secure, routes, []string{a.HostURL}, a.Wiring.Hosts) {
 		if route := routeOf(address); !isListed[route] {
 			isListed[route] = true
 			addresses = append(addresses, address)
 		}
 	}
 	return addresses[:min(len(addresses), maxAddresses)]
+}
+
+// ServicePortURLs returns the URLs at which gateways serve the app's service ports.
+func (a *appPage) ServicePortURLs() []string {
+	urls := slices.DeleteFunc(slices.Clone(a.URLs), func(u string) bool { return !a.isServicePort(u) })
+	return urls[:min(len(urls), maxAddresses)]
+}
+
+// isServicePort reports whether the port of a URL is one of the app's service ports.
+func (a *appPage) isServicePort(address string) bool {
+	u, err := url.Parse(address)
+	if err != nil || u.Port() == "" {
+		return false
+	}
+
+	ports := gjson.GetBytes(a.Definition, "[portDefinitions.#.port,container.portMappings.#.servicePort].@flatten").Array()
+	return slices.ContainsFunc(ports, func(port gjson.Result) bool { return port.Raw == u.Port() })
 }
 
 // routeOf returns the host and the path of an HTTP URL. It returns any other address unchanged.
@@ -237,15 +285,6 @@ func routeOf(address string) string {
 // ListedSecrets returns the secrets for which the summary has room.
 func (a *appPage) ListedSecrets() []types.SecretUse {
 	return a.Wiring.Secrets[:min(len(a.Wiring.Secrets), maxSecrets)]
-}
-
-// namesHost reports whether the value of a label contains one of the app's hosts, which the page already shows.
-func (a *appPage) namesHost(value string) bool {
-	words := strings.FieldsFunc(value, func(r rune) bool { return strings.ContainsRune(" ,;:`\"()", r) })
-	return slices.ContainsFunc(a.Wiring.Hosts, func(route string) bool {
-		host, _, _ := strings.Cut(route, "/")
-		return slices.Contains(words, host)
-	})
 }
 
 // Limits on the settings, labels and secrets that an app's page lists. The JSON tab shows all of them.
@@ -268,7 +307,7 @@ func (p *page) serveApp(d types.StatusDetail) (err error) {
 	if a.Tab != "" && a.Diagnosis != nil { // Only the first tab shows the log of a diagnosis.
 		a.Diagnosis.Task = ""
 	}
-	a.Panel = p.newDiagnosisPanel(a.ID, a.Status, a.Diagnosis, a.Cause)
+	a.Panel = p.newDiagnosisPanel(a.ID, a.Status, a.Tone(), a.Diagnosis, a.Cause)
 	p.suggestMissingSecret(a.Panel, a.Wiring.Secrets)
 
 	switch a.Tab {
@@ -294,7 +333,7 @@ func (p *page) serveApp(d types.StatusDetail) (err error) {
 func (p *page) loadOverview(a *appPage) error {
 	for name, value := range gjson.GetBytes(a.Definition, "labels").ForEach {
 		isSecret := specdiff.DisplayValue(p.Secret, name.Str, value.Str) != value.Str
-		if len(a.Labels) < maxLabels && !isSecret && !a.namesHost(value.Str) {
+		if len(a.Labels) < maxLabels && !isSecret && !discovery.IsRoutingLabel(name.Str) {
 			a.Labels = append(a.Labels, types.Fact{Name: name.Str, Text: value.Str})
 		}
 	}
@@ -357,5 +396,5 @@ func (p *page) serveDeployments(id string) error {
 	return p.render("deployment", "Deployment of "+string(d.Title), struct {
 		types.DeploymentStatus
 		Panel *diagnosisPanel
-	}{d, p.newDiagnosisPanel(d.WaitsOn, d.Status, d.Diagnosis, nil)})
+	}{d, p.newDiagnosisPanel(d.WaitsOn, d.Status, d.Status.Tone(), d.Diagnosis, nil)})
 }

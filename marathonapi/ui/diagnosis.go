@@ -14,6 +14,7 @@ import (
 type diagnosisPanel struct {
 	*core.Diagnosis
 	Status  core.Status
+	Tone    core.Tone
 	Lines   *logExcerpt
 	Cause   *types.HistoryEvent
 	Buttons []button
@@ -25,13 +26,13 @@ type button struct {
 	Post       bool
 }
 
-func (p *page) newDiagnosisPanel(id core.PathID, state core.Status, a *core.Diagnosis,
+func (p *page) newDiagnosisPanel(id core.PathID, state core.Status, tone core.Tone, a *core.Diagnosis,
 	cause *types.HistoryEvent) *diagnosisPanel {
 	if a == nil {
 		return nil
 	}
 
-	panel := &diagnosisPanel{Diagnosis: a, Status: state}
+	panel := &diagnosisPanel{Diagnosis: a, Status: state, Tone: tone}
 	if !a.HasProblem {
 		return panel
 	}

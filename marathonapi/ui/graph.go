@@ -199,7 +199,7 @@ func dependencyGraph(group core.PathID, dependencies *types.DependencyGraph) *gr
 		if d.Kind != types.KindNone {
 			n.URL = "/ui/apps" + escapePath(n.ID)
 			n.Status = cmp.Or(string(d.Status), "Empty")
-			n.Tone = statusClass(d.Status)
+			n.Tone = string(d.Tone())
 			n.Detail = fmt.Sprintf("%d of %d", d.Serving, d.Desired)
 		}
 		if d.Kind == types.KindGroup {

@@ -1,7 +1,6 @@
 package ui
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"hash/crc32"
@@ -52,15 +51,6 @@ func (e mergedEntry) URL(isFiltered bool) string {
 
 	query := encodeQuery(url.Values{}, []string{"stream", e.Stream, "lines", lines})
 	return escapePath("/ui/instances/"+e.Source.Task.ID+"/log") + query + "#" + lineIDs(splitLines(e.Lines[0]))[0]
-}
-
-// serveGroupLog shows the log of the apps, pods and jobs of a group.
-func (p *page) serveGroupLog(group core.PathID) error {
-	log, err := p.loadMergedLog(group, true)
-	if err != nil {
-		return err
-	}
-	return p.render("group_log", cmp.Or(group.Name(), "Apps"), map[string]any{"Group": group, "Log": log})
 }
 
 // loadMergedLog reads the log of an app, pod or group, as the parameters of the page select it.

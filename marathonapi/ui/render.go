@@ -131,8 +131,8 @@ var templateFuncs = template.FuncMap{
 
 // otherTones holds the tones of the words that are shown like a status but are not a core.Status.
 var otherTones = map[string]core.Tone{
-	"Failed": core.ToneBroken, "Rolled back": core.ToneBroken, "critical": core.ToneBroken,
-	"Drained": core.ToneHeld, "Deactivated": core.ToneHeld, "Maintenance": core.ToneHeld, "warning": core.ToneHeld,
+	"Failed": core.ToneBroken, "critical": core.ToneBroken,
+	"Rolled back": core.ToneHeld, "Drained": core.ToneHeld, "Deactivated": core.ToneHeld, "Maintenance": core.ToneHeld, "warning": core.ToneHeld,
 	"Now": core.ToneProgress, "Draining": core.ToneProgress,
 	"Done": core.ToneGood, "Ready": core.ToneGood, "Succeeded": core.ToneGood,
 }
@@ -154,6 +154,12 @@ var separatorPattern = regexp.MustCompile(`([./_])(\pL)`)
 // otherwise have to break a long name in the middle of a word.
 func breakable(name any) template.HTML {
 	return template.HTML(separatorPattern.ReplaceAllString(template.HTMLEscapeString(fmt.Sprint(name)), "$1<wbr>$2"))
+}
+
+// isWebURL reports whether a browser can open a URL that a gateway has reported. The URL of a TCP port or of a wildcard
+// host is shown as plain text.
+func isWebURL(url string) bool {
+	return (strings.HasPrefix(url, "http://") || strings.HasPrefix(url, "https://")) && !strings.Contains(url, "*")
 }
 
 // exactTime renders an absolute time, which the script converts to the user's time zone.

@@ -3,7 +3,6 @@ package ui
 import (
 	"cmp"
 	"errors"
-	"html/template"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -31,8 +30,6 @@ type Handler struct {
 	Exec   bool           // whether commands may be run in tasks
 	// LogError logs an error. It returns the HTTP status for the error and the ID that identifies it in the log.
 	LogError func(*http.Request, error) (code int, id string)
-	// RenderGateway renders the status of an embedded gateway, filtered by a query. It may be nil.
-	RenderGateway func(query string) (template.HTML, error)
 }
 
 // pages maps the first segment of the path to its handler, which receives the rest of the path.
@@ -55,7 +52,6 @@ var pages = map[string]func(p *page, rest string) error{
 	"set-secret":  (*page).serveSetSecret,
 	"new-job":     (*page).serveCreateJob,
 	"edit-job":    (*page).serveEditJob,
-	"gateway":     (*page).serveGateway,
 }
 
 // page holds the state of one request. It is passed to the templates, with the page-specific values in Data.

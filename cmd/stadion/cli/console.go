@@ -16,6 +16,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/types"
 )
 
 // stream wraps stdout or stderr and tracks the state of its terminal.
@@ -97,20 +98,29 @@ func (s *stream) redraw(lines ...string) {
 	}
 }
 
-// statusColor returns the ANSI color code of a status or a run state, or 0 if it has no color. The colors match those
-// of the web UI.
-func statusColor(s core.Status) int {
-	switch tone := s.Tone(); {
-	case tone == core.ToneBroken, s == "Failed":
-		return 31
-	case tone == core.ToneGood, s == "Succeeded":
-		return 32
-	case tone == core.ToneHeld:
-		return 33
-	case tone == core.ToneProgress:
-		return 34
+// toneColors holds the ANSI color codes, which match the colors of the web UI.
+var toneColors = map[core.Tone]int{core.ToneBroken: 31, core.ToneGood: 32, core.ToneHeld: 33, core.ToneProgress: 34}
+
+// rowStatus is a table cell with the status of an app, pod or group, whose color follows the harm to its users.
+type rowStatus struct{ types.Row }
+
+// String implements fmt.Stringer.
+func (r rowStatus) String() string { return string(r.Status) }
+
+// cellColor returns the ANSI color code of a cell with a status or a run state, or 0 if it has no color.
+func cellColor(cell any) int {
+	if row, isRow := cell.(rowStatus); isRow {
+		return toneColors[row.Tone()]
 	}
-	return 0
+
+	status, _ := cell.(core.Status)
+	switch status {
+	case "Failed":
+		return toneColors[core.ToneBroken]
+	case "Succeeded":
+		return toneColors[core.ToneGood]
+	}
+	return toneColors[status.Tone()]
 }
 
 // table holds rows of cells. The header field lists the column names, separated by spaces. A table without a header is
@@ -169,8 +179,8 @@ func (s *stream) printTable(t *table) {
 			}
 
 			gap := strings.Repeat(" ", widths[n]-utf8.RuneCountInString(text))
-			if status, _ := cell.(core.Status); s.ansi && statusColor(status) != 0 {
-				text = fmt.Sprintf("\x1b[%dm%s\x1b[0m", statusColor(status), text)
+			if color := cellColor(cell); s.ansi && color != 0 {
+				text = fmt.Sprintf("\x1b[%dm%s\x1b[0m", color, text)
 			}
 			line += text + gap
 			used += widths[n]

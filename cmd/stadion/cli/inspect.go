@@ -34,7 +34,7 @@ func (c *invocation) appTable(rows []types.Row) *table {
 
 	var matches []string
 	for _, r := range rows {
-		cells := []any{r.ID, r.Status, formatRatio(r.Serving, r.Desired), r.DescribeVersion(), c.formatChanged(r.Changed)}
+		cells := []any{r.ID, rowStatus{r}, formatRatio(r.Serving, r.Desired), r.DescribeVersion(), c.formatChanged(r.Changed)}
 		if hasRequests {
 			cells = append(cells, cmp.Or(r.Requests.DescribeRate(), "-"), cmp.Or(r.Requests.DescribeErrors(), "-"))
 		}

@@ -122,13 +122,6 @@ func (s Sources) ServeStatusPage(w http.ResponseWriter, r *http.Request) {
 	_, _ = body.WriteTo(w)
 }
 
-// RenderStatus returns the contents of the status page without its header and stylesheet. The query filters all tables.
-func (s Sources) RenderStatus(query string) (template.HTML, error) {
-	var body strings.Builder
-	err := statusTemplate.ExecuteTemplate(&body, "contents", s.buildStatusPage(strings.TrimSpace(query)))
-	return template.HTML(body.String()), err
-}
-
 func (s Sources) buildStatusPage(query string) *statusPage {
 	stats := s.Proxy.Stats()
 	table := tableOf(stats)
