@@ -3,9 +3,11 @@ package harness
 import (
 	"bufio"
 	_ "embed" // for the script that replaces systemd
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -64,6 +66,8 @@ type Machine struct {
 	HubPort string // the network device that connects the hub to the machine
 	t       *testing.T
 	init    *exec.Cmd
+	// namespaces holds the options with which nsenter enters the machine. It is empty while the machine does not run.
+	namespaces []string
 }
 
 // boot is the first process of a machine. Its arguments are an empty directory, the binary and the text of systemctl.
@@ -88,29 +92,46 @@ var machineCount int
 // StartMachine boots a machine that has the binary in its PATH and is connected to the hub. It runs until the test ends.
 func StartMachine(t *testing.T) *Machine {
 	t.Helper()
+	m := newMachine(t, "--net", "--uts", "bash", "-ec", boot, t.TempDir(), Binary(t), systemctlScript)
+	dir := fmt.Sprintf("/proc/%d/ns/", m.init.Process.Pid)
+	m.namespaces = []string{"--net=" + dir + "net", "--mount=" + dir + "mnt", "--uts=" + dir + "uts", "--pid=" + dir + "pid_for_children"}
+	m.logOnFailure("tail -n 15 /run/units/*.log")
+
+	shell(t, fmt.Sprintf("ip link add %[1]s type veth peer name eth0 netns %[2]d; ip link set %[1]s master hub up",
+		m.HubPort, m.init.Process.Pid))
+	m.Run("ip link set lo up; ip address add " + m.Host + "/24 dev eth0; ip link set eth0 up")
+	return m
+}
+
+// newMachine runs unshare with further arguments, and waits for the first line of its output. All processes in the new namespaces
+// are killed when the test or its process ends.
+func newMachine(t *testing.T, args ...string) *Machine {
+	t.Helper()
 	machineCount++
 	m := &Machine{t: t, Host: fmt.Sprint("10.77.0.", machineCount), HubPort: fmt.Sprint("m", machineCount)}
-	m.init = exec.Command("unshare", "--net", "--mount", "--uts", "--pid", "--mount-proc", "--kill-child",
-		"bash", "-ec", boot, t.TempDir(), Binary(t), systemctlScript)
+
+	m.init = exec.Command("unshare", append([]string{"--mount", "--pid", "--mount-proc", "--kill-child"}, args...)...)
 	m.init.Stderr = os.Stderr
 	m.init.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	output, err := m.init.StdoutPipe()
 	must(t, err)
 	must(t, m.init.Start())
-	t.Cleanup(func() {
-		if t.Failed() {
-			logs, _ := m.Try("tail -n 15 /run/units/*.log")
-			t.Logf("logs of %s:\n%s", m.Host, logs)
-		}
-		m.Destroy()
-	})
+	t.Cleanup(m.Destroy)
+
 	if !bufio.NewScanner(output).Scan() {
 		t.Fatal("the machine did not boot")
 	}
-	shell(t, fmt.Sprintf("ip link add %[1]s type veth peer name eth0 netns %[2]d; ip link set %[1]s master hub up",
-		m.HubPort, m.init.Process.Pid))
-	m.Run("ip link set lo up; ip address add " + m.Host + "/24 dev eth0; ip link set eth0 up")
 	return m
+}
+
+// logOnFailure logs the output of a script at the end of a test that has failed.
+func (m *Machine) logOnFailure(script string) {
+	m.t.Cleanup(func() {
+		if m.t.Failed() {
+			logs, _ := m.Try(script)
+			m.t.Logf("logs of %s:\n%s", m.Host, logs)
+		}
+	})
 }
 
 // Destroy disconnects the machine and kills its processes, so that its peers get no notice, as after a power failure.
@@ -121,6 +142,7 @@ func (m *Machine) Destroy() {
 	_, _ = m.Try("ip link delete eth0")
 	_ = m.init.Process.Kill()
 	_ = m.init.Wait()
+	m.namespaces = nil
 }
 
 // PowerOff kills the machine's processes without notice to its peers. Unlike a real power failure, it loses no unsynced writes.
@@ -154,10 +176,12 @@ func (m *Machine) NetworkNamespace() string {
 
 // Try runs a shell script as root and returns its output.
 func (m *Machine) Try(script string) (string, error) {
-	namespaces := fmt.Sprintf("/proc/%d/ns/", m.init.Process.Pid)
-	output, err := exec.Command("nsenter", "--net="+namespaces+"net", "--mount="+namespaces+"mnt", "--uts="+namespaces+"uts",
-		"--pid="+namespaces+"pid_for_children", "env", "-i", "HOME=/run", "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
-		"bash", "-ec", script).CombinedOutput()
+	if len(m.namespaces) == 0 {
+		return "", errors.New("the machine is not running")
+	}
+
+	command := []string{"env", "-i", "HOME=/run", "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "bash", "-ec", script}
+	output, err := exec.Command("nsenter", slices.Concat(m.namespaces, command)...).CombinedOutput()
 	return strings.TrimSpace(string(output)), err
 }
 
