@@ -178,3 +178,29 @@ func ShellQuote(s string) string {
 	}
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
+
+// ListMembers returns the members of Marathon's leader election as host:port. It omits those that it cannot learn because Marathon
+// or ZooKeeper is unreachable or requires credentials.
+func (s Source) ListMembers(ctx context.Context) (addresses []string) {
+	var info marathonInfo
+	if marathon, err := s.newClient(s.URL); err == nil {
+		info, _ = getInfo(ctx, marathon) // s.ZooKeeper may be sufficient.
+	}
+	if info.Leader != "" {
+		addresses = append(addresses, info.Leader)
+	}
+
+	l, _, err := s.dialLatch(ctx, info.ZooKeeper.URL)
+	if err != nil {
+		return addresses
+	}
+	defer l.Close()
+
+	participants, _ := l.Participants()
+	for _, p := range participants {
+		if p.Address != info.Leader {
+			addresses = append(addresses, p.Address)
+		}
+	}
+	return addresses
+}

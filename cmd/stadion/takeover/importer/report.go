@@ -30,6 +30,12 @@ type Info struct {
 	firstServicePort           int
 }
 
+// IsDCOS reports whether this is the Marathon that is a part of DC/OS. The start scripts of DC/OS 1.10 to 2.2 set all three values.
+// An operator may have changed the principal or the role, and another installation may use the same link to Mesos.
+func (i Info) IsDCOS() bool {
+	return i.Principal == "dcos_marathon" || (i.MesosURL == "/mesos" && i.Role == "slave_public")
+}
+
 // defaultFirstServicePort is the default of --local_port_min.
 const defaultFirstServicePort = 10000
 
