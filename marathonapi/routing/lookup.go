@@ -20,11 +20,27 @@ func (a Address) IsMatchedBy(m Match) bool {
 	return m.Matches(a.Host, a.Path)
 }
 
+// IsOnPort reports whether a route exists on the shared port with or without TLS.
+func (r *Route) IsOnPort(isTLS bool) bool {
+	if isTLS {
+		return r.Scheme != SchemeHTTP
+	}
+	return r.Scheme != SchemeHTTPS
+}
+
+// OverridesPassthrough reports whether an HTTP route keeps the TLS connections for a host from a pass-through route that matches the
+// host. An app's route for the exact host takes precedence over a wildcard.
+func (r *Route) OverridesPassthrough(passthrough *Route, host string) bool {
+	return passthrough.Host != host && r.Host == host && r.Backend.App != ""
+}
+
 // RoutesFor returns the routes of the shared ports that receive the requests for an address. It ignores the address's port.
+//
+// It scans the table. The proxy needs an index instead, but selects among the routes with the same predicates.
 func (t *Table) RoutesFor(a Address) []*Route {
 	var routes []*Route
 	if a.Scheme != SchemeHTTPS {
-		routes = t.httpRoutesFor(a, SchemeHTTP)
+		routes = t.httpRoutesFor(a, false)
 	}
 	if a.Scheme == SchemeHTTP {
 		return routes
@@ -33,7 +49,7 @@ func (t *Table) RoutesFor(a Address) []*Route {
 	if passthrough := t.passthroughFor(a.Host); passthrough != nil {
 		return append(routes, passthrough)
 	}
-	for _, route := range t.httpRoutesFor(a, SchemeHTTPS) {
+	for _, route := range t.httpRoutesFor(a, true) {
 		if !slices.Contains(routes, route) {
 			routes = append(routes, route)
 		}
@@ -41,11 +57,10 @@ func (t *Table) RoutesFor(a Address) []*Route {
 	return routes
 }
 
-// httpRoutesFor returns the routes that receive the requests for an address on the shared port of a scheme.
-func (t *Table) httpRoutesFor(a Address, scheme string) (routes []*Route) {
+// httpRoutesFor returns the routes that receive the requests for an address on the shared port with or without TLS.
+func (t *Table) httpRoutesFor(a Address, isTLS bool) (routes []*Route) {
 	for _, route := range t.Routes {
-		isOnPort := route.Scheme == "" || route.Scheme == scheme
-		if !isOnPort || !a.IsMatchedBy(route.Match) {
+		if !route.IsOnPort(isTLS) || !a.IsMatchedBy(route.Match) {
 			continue
 		}
 		if a.Path != "" {
@@ -69,9 +84,7 @@ func (t *Table) passthroughFor(host string) *Route {
 		return nil
 	}
 
-	// An app's HTTP route for the exact host takes precedence over a wildcard.
-	isOwnRoute := func(r *Route) bool { return r.Host == host && r.Backend.App != "" }
-	if t.Passthroughs[n].Host != host && slices.ContainsFunc(t.Routes, isOwnRoute) {
+	if slices.ContainsFunc(t.Routes, func(r *Route) bool { return r.OverridesPassthrough(t.Passthroughs[n], host) }) {
 		return nil
 	}
 	return t.Passthroughs[n]

@@ -130,7 +130,7 @@ func (p *Proxy) coverageProblems(s *snapshot, now time.Time) (problems []routing
 // checkRoute reports whether a route is meant for HTTPS and gets a certificate that clients reject, and describes that problem.
 func (s *certificateSet) checkRoute(routes *snapshot, route *routing.Route, now time.Time) (routing.Problem, bool) {
 	host, app := route.Host, route.Backend.App
-	if host == "" || app == "" || !isOnPort(route, true) || routes.passthroughs.find(host) >= 0 {
+	if host == "" || app == "" || !route.IsOnPort(true) || routes.findPassthrough(host) != nil {
 		return routing.Problem{}, false
 	}
 

@@ -72,6 +72,14 @@ func TestSitesWithRejectedCertificates(t *testing.T) {
 	expect(t, "rejected apps without HTTPS", start(t, table, withCertificates, withoutHTTPS).rejectedApps(), "")
 }
 
+func TestWildcardPassthroughDoesNotHideARejectedCertificate(t *testing.T) {
+	table := redirectedTable("shop.example")
+	table.Passthroughs = tableOf(backendOf("*.example")).Routes
+
+	f := start(t, table, func(c *Config, _ *limits) { c.CertPaths = []string{pkitest.New(t).Issue("shop.example", -time.Hour)} })
+	expect(t, "rejected apps", f.rejectedApps(), "/shop.example")
+}
+
 func TestTrafficShowsWhereTLSEnds(t *testing.T) {
 	f := start(t, redirectedTable("direct.example", "proxied.example"), trustLoopback, func(c *Config, _ *limits) {
 		c.CertPaths = []string{pkitest.New(t).Issue("other.example", time.Hour)}

@@ -55,7 +55,7 @@ func (s *snapshot) decide(host, path string, isTLS bool) decision {
 			if i == position {
 				break
 			}
-			if other := s.table.Routes[i]; isOnPort(other, isTLS) && s.routes.paths[i].mayMatch(r) {
+			if other := s.table.Routes[i]; other.IsOnPort(isTLS) && s.routes.paths[i].mayMatch(r) {
 				d.leavesRoute = d.leavesRoute || other.Backend.Name != d.route.Backend.Name
 				d.addPasswords(s, other, host, r)
 			}
@@ -118,17 +118,9 @@ func (s *snapshot) isRedirected(host string, r reading) bool {
 // findRoute returns the position of the first route that matches the path as the client sent it, or -1.
 func (s *snapshot) findRoute(host, path string, isTLS bool) int {
 	for i := range s.routes.onHost(host) {
-		if s.routes.paths[i].raw.Matches("", path) && isOnPort(s.table.Routes[i], isTLS) {
+		if s.routes.paths[i].raw.Matches("", path) && s.table.Routes[i].IsOnPort(isTLS) {
 			return i
 		}
 	}
 	return -1
-}
-
-// isOnPort reports whether a route exists on the shared port with or without TLS.
-func isOnPort(route *routing.Route, isTLS bool) bool {
-	if isTLS {
-		return route.Scheme != routing.SchemeHTTP
-	}
-	return route.Scheme != routing.SchemeHTTPS
 }

@@ -334,19 +334,19 @@ func (b snapshotBuilder) addBackend(spec *routing.Backend, protocol routing.Prot
 }
 
 // findPassthrough returns the backend that receives the TLS connections for a server name, or nil if the proxy
-// terminates TLS itself. An app's HTTP route for the exact host takes precedence over a wildcard pass-through route.
+// terminates TLS itself.
 func (s *snapshot) findPassthrough(name string) *backend {
 	i := s.passthroughs.find(name)
 	if i < 0 {
 		return nil
 	}
 
-	isServed := func(position int) bool { return s.table.Routes[position].Backend.App != "" }
-	isWildcard := s.table.Passthroughs[i].Host != name
-	if isWildcard && slices.ContainsFunc(s.routes.byHost[name], isServed) {
+	passthrough := s.table.Passthroughs[i]
+	overrides := func(position int) bool { return s.table.Routes[position].OverridesPassthrough(passthrough, name) }
+	if slices.ContainsFunc(s.routes.byHost[name], overrides) {
 		return nil
 	}
-	return s.backends[s.table.Passthroughs[i].Backend.Name]
+	return s.backends[passthrough.Backend.Name]
 }
 
 // socketFor returns the endpoint of the socket that receives the traffic for e. The kernel does not allow binding both
