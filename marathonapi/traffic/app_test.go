@@ -155,3 +155,22 @@ func TestSwitchesToAndFromMaintenanceAreHarmless(t *testing.T) {
 		play(time.Minute, allServed, allServed)
 	}
 }
+
+func TestFivePercentAreFoundOnAQuietSite(t *testing.T) {
+	r := newRig(1)
+	s := r.addSite(1, nil)
+	r.playInstances(s, time.Minute, func(int) types.InstanceTraffic { return allServed })
+
+	// These are the 20 errors in 400 requests that the table of incidents calls convincing.
+	requests := 0
+	r.playInstances(s, 400*5*time.Second, func(int) types.InstanceTraffic {
+		requests++
+		if requests%20 == 0 {
+			return types.InstanceTraffic{Requests: core.Requests{Sent: 1, Responses: core.Responses{Failed: 1}}}
+		}
+		return types.InstanceTraffic{Requests: core.Requests{Sent: 1, Responses: core.Responses{Succeeded: 1}}}
+	})
+	if r.verdict(s).Degradation == nil {
+		t.Error("the app is not degraded")
+	}
+}

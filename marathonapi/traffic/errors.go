@@ -18,6 +18,11 @@ const (
 	errorEvidence  = 14
 	// lastingEvidence applies to the requests that remain without the worst burst. It is lower, because they may be few.
 	lastingEvidence = 6
+
+	// longErrorEvidence replaces errorEvidence from longErrorRequests on. Among so many requests, the margin in the tolerated share
+	// already makes chance unlikely. A quiet site that fails 5% of its requests reaches it with about 20 errors.
+	longErrorEvidence = 10
+	longErrorRequests = 200
 )
 
 // findErrors returns the latest periods from the one in which lasting errors have begun, or nil if there are none.
@@ -31,10 +36,11 @@ func (s *series) findErrors(u *usual, now core.Timestamp) []period {
 		return periods[min(onset, len(periods)-len(run)):]
 	}
 
-	if evidence < errorEvidence {
+	periods = periods[onset:]
+	isLong := evidence >= longErrorEvidence && sumOf(periods).Sent >= longErrorRequests
+	if evidence < errorEvidence && !isLong {
 		return nil
 	}
-	periods = periods[onset:]
 	if u.evidenceOfErrors(withoutWorstBurst(periods), now.Sub(periods[0].startedAt)) < lastingEvidence {
 		return nil
 	}
