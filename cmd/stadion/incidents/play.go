@@ -81,9 +81,11 @@ type play struct {
 	victim     task // the task that a fault of one instance or agent hits
 	oldNews    int  // the number of messages before the start
 	findings   []Finding
+	// hasJudgedHarm is set once the views have been judged after the limit. A row that never gets there would prove nothing.
+	hasJudgedHarm bool
 
 	mu         sync.Mutex
-	errorTimes []time.Time // the first errors that visitors have got after the start, up to convincingHarm
+	errorTimes []time.Time // the first errors that visitors have got after the start, up to maxConvincingHarm
 }
 
 // task is a task in the response of Marathon's API.
@@ -130,6 +132,10 @@ func Play(t testing.TB, w World, row *Row, o Options) []Finding {
 	})
 	p.watch(p.watchTime())
 	command.Wait()
+
+	if p.harmsVisitors() && !p.hasJudgedHarm && !p.isRolledBack() {
+		t.Error("cannot stage the row: the visitors have got too few errors")
+	}
 
 	p.judgeFirstCommand(results)
 	p.judgeAlertFired()
@@ -253,12 +259,12 @@ func (p *play) visit(ctx context.Context, app string, isExtra bool) {
 func (p *play) recordError() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.hasStarted.Load() && len(p.errorTimes) < convincingHarm {
+	if p.hasStarted.Load() && len(p.errorTimes) < maxConvincingHarm {
 		p.errorTimes = append(p.errorTimes, time.Now())
 	}
 }
 
-// countErrorsUntil returns the number of errors from the start until the given time, but at most convincingHarm.
+// countErrorsUntil returns the number of errors from the start until the given time, but at most maxConvincingHarm.
 func (p *play) countErrorsUntil(end time.Time) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -2,6 +2,7 @@ package incidents
 
 import (
 	"cmp"
+	"net/http"
 	"time"
 )
 
@@ -139,12 +140,25 @@ var (
 )
 
 const (
-	// convincingHarm is the number of harmed requests that no honest observer can attribute to chance. An app that fails 1% of its
-	// requests fails 20 of 400 about once in 100 million tries.
-	convincingHarm = 20
+	// maxConvincingHarm is the highest result of convincingHarm.
+	maxConvincingHarm = 20
 	// alertDelay is the time from the limit to the message: the 5 minutes that the manual promises, and a minute for the delivery.
 	alertDelay = 6 * time.Minute
 )
+
+// convincingHarm returns the number of harmed requests that no honest observer can attribute to chance or to one burst. An app that
+// fails 1% of its requests fails 20 of 400 about once in 100 million tries. The higher shares are at least as unlikely with fewer errors.
+func (r *Row) convincingHarm() int {
+	switch {
+	case !r.failsRequests(): // Slow, abandoned and rejected requests are harmless at much more than 1%.
+		return maxConvincingHarm
+	case r.HarmedPercent == 100:
+		return 6
+	case r.HarmedPercent >= 20 && r.Fault.For == 0:
+		return 12
+	}
+	return maxConvincingHarm
+}
 
 // IsHarmless reports whether the row is not an incident.
 func (r *Row) IsHarmless() bool { return r.Cause == "" }
@@ -156,7 +170,7 @@ func (r *Row) Limit(site Site) time.Duration {
 		return r.Within
 	}
 
-	seconds := convincingHarm / (site.PerSecond * r.HarmedPercent / 100)
+	seconds := float64(r.convincingHarm()) / (site.PerSecond * r.HarmedPercent / 100)
 	return max(r.Within, time.Duration(seconds)*time.Second+time.Minute)
 }
 
@@ -170,4 +184,6 @@ func (r *Row) harmsVisitors() bool { return r.Within > 0 }
 func (r *Row) crashes() bool { return r.Fault.CrashAfter > 0 }
 
 // failsRequests reports whether running instances respond with errors.
-func (r *Row) failsRequests() bool { return r.Fault.FailPercent > 0 && r.Fault.Status == 0 }
+func (r *Row) failsRequests() bool {
+	return r.Fault.FailPercent > 0 && (r.Fault.Status == 0 || r.Fault.Status >= http.StatusInternalServerError)
+}

@@ -81,6 +81,7 @@ func (p *play) judgeViews() {
 	if p.IsHarmless() {
 		p.judgeHarmlessViews(v)
 	} else if isDue && !p.isRolledBack() {
+		p.hasJudgedHarm = true
 		p.judgeHarmfulViews(v)
 		p.judgeDetails(v)
 	}
@@ -95,7 +96,7 @@ func (p *play) judgeViews() {
 
 // lacksEvidence reports whether the visitors of a quiet site have got fewer errors than the limit assumes, as during a slow rollout.
 func (p *play) lacksEvidence() bool {
-	return p.Site == Quiet && p.Fault.FailPercent > 0 && p.countErrorsUntil(time.Now().Add(-reportDelay)) < convincingHarm
+	return p.Site == Quiet && p.Fault.FailPercent > 0 && p.countErrorsUntil(time.Now().Add(-reportDelay)) < p.convincingHarm()
 }
 
 // isRolledBack reports whether a rollback has ended the harm.
@@ -298,8 +299,9 @@ func (p *play) judgeFirstCommand(results []result) {
 			p.require(!hasFailed, HarmlessIsQuiet, columnWait, "the command fails", r.String())
 		case p.Cause == Release:
 			// On a quiet site, the command can finish before any visitor is harmed, or with too little evidence, which it must mention.
-			isBeforeHarm := p.countErrorsUntil(r.endedAt.Add(-reportDelay)) == 0
-			isHonest := p.Site == Quiet && (isBeforeHarm || mentionsErrors.MatchString(r.output))
+			harm := p.countErrorsUntil(r.endedAt.Add(-reportDelay))
+			mentionsDoubt := harm < p.convincingHarm() && mentionsErrors.MatchString(r.output)
+			isHonest := p.Site == Quiet && (harm == 0 || mentionsDoubt)
 			// The pipeline has declared that errors must not stop it, but it must learn of them.
 			isTolerated := strings.Contains(string(p.Command), "--rollback=false") && mentionsErrors.MatchString(r.output)
 			p.require(hasFailed || isHonest || isTolerated, HarmIsShown, columnWait, "the command reports success", r.String())

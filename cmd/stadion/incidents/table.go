@@ -11,6 +11,21 @@ const (
 	forever    = time.Hour // longer than any visitor waits
 )
 
+// Several rows share these values.
+const (
+	herokuSource = "Heroku, https://blog.heroku.com/how-i-broke-git-push-heroku-main"
+	sentrySource = "Sentry, 2015-07, https://blog.sentry.io/2015/07/23/transaction-id-wraparound-in-postgres"
+
+	suspendDatabase Command = "scale DB 0 --yes"
+	stopApp         Command = "scale APP 0 --yes --timeout 2m"
+)
+
+var (
+	outage       = Behavior{FailPercent: 100}
+	missingPages = []Request{{Path: missingPath}}
+	longPolls    = []Request{{Path: pollPath}, {Path: pollPath, Patience: 15 * time.Second}}
+)
+
 // Table lists the incidents and then the harmless situations.
 //
 // The sources come from the lists github.com/danluu/post-mortems and github.com/hjacobs/kubernetes-failure-stories, and were checked
@@ -22,7 +37,7 @@ var Table = []Row{
 		Story:  "One of three instances cannot reach its storage, and fails every request.",
 		Source: "PythonAnywhere, https://blog.pythonanywhere.com/189/",
 		Cause:  Instance, HarmedPercent: 33, Within: minute, OnBinary: true,
-		Fault: Behavior{FailPercent: 100}, Scope: OneInstance,
+		Fault: outage, Scope: OneInstance,
 	},
 	{
 		Name:   "one-bad-instance-of-ten",
@@ -62,9 +77,9 @@ var Table = []Row{
 	{
 		Name:   "all-fail",
 		Story:  "An external database stops accepting writes to protect its transaction IDs.",
-		Source: "Sentry, 2015-07, https://blog.sentry.io/2015/07/23/transaction-id-wraparound-in-postgres",
+		Source: sentrySource,
 		Cause:  Outside, HarmedPercent: 100, Within: minute,
-		Fault: Behavior{FailPercent: 100},
+		Fault: outage,
 	},
 	{
 		Name:   "usual-errors-grow",
@@ -115,7 +130,7 @@ var Table = []Row{
 		Story:  "A new version fails every request. Stadion may roll it back.",
 		Source: "crates.io, 2023-07-20, https://blog.rust-lang.org/inside-rust/2023/07/21/crates-io-postmortem.html",
 		Cause:  Release, HarmedPercent: 100, Within: minute, OnBinary: true,
-		Command: "deploy -", Fault: Behavior{FailPercent: 100}, Scope: NewVersion,
+		Command: "deploy -", Fault: outage, Scope: NewVersion,
 	},
 	{
 		Name:   "bad-release-without-rollback",
@@ -134,44 +149,44 @@ var Table = []Row{
 	{
 		Name:   "bad-first-deployment",
 		Story:  "A new app lacks a configuration variable, and fails every request.",
-		Source: "Heroku, https://blog.heroku.com/how-i-broke-git-push-heroku-main",
+		Source: herokuSource,
 		Cause:  Release, HarmedPercent: 100, Within: minute,
-		Shop: Shop{IsNew: true}, Command: "deploy - --timeout 100s", Fault: Behavior{FailPercent: 100},
+		Shop: Shop{IsNew: true}, Command: "deploy - --timeout 100s", Fault: outage,
 	},
 	{
 		Name:   "bad-first-deployment-awaited-later",
 		Story:  "The same happens to a pipeline that waits with a second command.",
-		Source: "Heroku, https://blog.heroku.com/how-i-broke-git-push-heroku-main",
+		Source: herokuSource,
 		Cause:  Release, HarmedPercent: 100, Within: minute, OnBinary: true,
-		Shop: Shop{IsNew: true}, Command: "deploy - --wait=false", Fault: Behavior{FailPercent: 100},
+		Shop: Shop{IsNew: true}, Command: "deploy - --wait=false", Fault: outage,
 	},
 	{
 		Name:   "database-suspended",
 		Story:  "Three minutes after a good release, an operator stops the database by mistake.",
 		Source: "Amazon S3, 2017-02-28, https://aws.amazon.com/message/41926/",
 		Cause:  Dependency, Start: 3 * minute, HarmedPercent: 100, Within: minute, OnBinary: true,
-		Command: "scale DB 0 --yes", Fault: Behavior{FailPercent: 100},
+		Command: suspendDatabase, Fault: outage,
 	},
 	{
 		Name:   "database-suspended-too-late",
 		Story:  "An external service fails. Three seconds later, an operator happens to stop the database, which is not the cause.",
-		Source: "Sentry, 2015-07, https://blog.sentry.io/2015/07/23/transaction-id-wraparound-in-postgres",
+		Source: sentrySource,
 		Cause:  Outside, HarmedPercent: 100, Within: minute, OnlyBusy: true,
-		Command: "scale DB 0 --yes", CommandDelay: 3 * time.Second, Fault: Behavior{FailPercent: 100},
+		Command: suspendDatabase, CommandDelay: 3 * time.Second, Fault: outage,
 	},
 	{
 		Name:   "secret-rotated",
 		Story:  "A password is rotated, but the running instances keep the old one.",
 		Source: "Travis CI, https://www.traviscistatus.com/incidents/khzk8bg4p9sy",
 		Cause:  Secret, HarmedPercent: 100, Within: minute,
-		Shop: Shop{HasSecret: true}, Command: "secret set SECRET", Fault: Behavior{FailPercent: 100},
+		Shop: Shop{HasSecret: true}, Command: "secret set SECRET", Fault: outage,
 	},
 	{
 		Name:   "many-apps-lose-their-database",
 		Story:  "Six apps share a database, which an operator stops.",
 		Source: "GitLab, 2017-01-31, https://about.gitlab.com/2017/02/10/postmortem-of-database-outage-of-january-31/",
 		Cause:  Dependency, HarmedPercent: 100, Within: minute,
-		Shop: Shop{Apps: 6, Instances: 2}, Command: "scale DB 0 --yes", Fault: Behavior{FailPercent: 100},
+		Shop: Shop{Apps: 6, Instances: 2}, Command: suspendDatabase, Fault: outage,
 	},
 	{
 		Name:   "many-apps-lose-dns",
@@ -238,14 +253,14 @@ var Table = []Row{
 		Story:  "The container runtime of one machine hangs, so an app that must stop keeps running.",
 		Source: "AirMap, 2018, https://www.airmap.com/incident-180719/",
 		Cause:  Agent, Within: 10 * minute,
-		Shop: Shop{IsSpread: true}, Event: AgentIgnoresKills, Command: "scale APP 0 --yes --timeout 2m",
+		Shop: Shop{IsSpread: true}, Event: AgentIgnoresKills, Command: stopApp,
 	},
 	{
 		Name:   "stop-on-unreachable-agent",
 		Story:  "An operator stops an app whose machine is cut off from Mesos. The app keeps accepting writes.",
 		Source: "GitHub, 2018-10-21, https://blog.github.com/2018-10-30-oct21-post-incident-analysis/",
 		Cause:  Agent,
-		Shop:   Shop{Instances: 1, IsPinned: true}, Event: AgentIsCutOff, Command: "scale APP 0 --yes --timeout 2m",
+		Shop:   Shop{Instances: 1, IsPinned: true}, Event: AgentIsCutOff, Command: stopApp,
 	},
 
 	// Incidents in which no request arrives.
@@ -282,12 +297,12 @@ var Table = []Row{
 	{
 		Name:  "scanner",
 		Story: "A scanner requests 20 missing pages per second.",
-		Crowd: Crowd{Extra: []Request{{Path: missingPath}}, PerSecond: 20}, OnBinary: true,
+		Crowd: Crowd{Extra: missingPages, PerSecond: 20}, OnBinary: true,
 	},
 	{
 		Name:  "scanner-at-night",
 		Story: "The visitors go to bed, and only a slow scanner remains.",
-		Crowd: Crowd{Extra: []Request{{Path: missingPath}}, PerSecond: 0.2, IsAlwaysThere: true, FadesIn: 30 * minute},
+		Crowd: Crowd{Extra: missingPages, PerSecond: 0.2, IsAlwaysThere: true, FadesIn: 30 * minute},
 	},
 	{
 		Name:  "malformed-requests",
@@ -317,12 +332,12 @@ var Table = []Row{
 	{
 		Name:  "long-polls",
 		Story: "Most requests have always been long polls, and half of their clients leave before the response.",
-		Crowd: Crowd{Extra: []Request{{Path: pollPath}, {Path: pollPath, Patience: 15 * time.Second}}, Factor: 2, IsAlwaysThere: true},
+		Crowd: Crowd{Extra: longPolls, Factor: 2, IsAlwaysThere: true},
 	},
 	{
 		Name:  "long-polls-begin",
 		Story: "A chat opens, and its clients add long polls to the usual requests.",
-		Crowd: Crowd{Extra: []Request{{Path: pollPath}, {Path: pollPath, Patience: 15 * time.Second}}, Factor: 2}, OnBinary: true,
+		Crowd: Crowd{Extra: longPolls, Factor: 2}, OnBinary: true,
 	},
 	{
 		Name:  "visitors-leave",
