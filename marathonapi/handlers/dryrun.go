@@ -53,6 +53,8 @@ type specPreview struct {
 	Stopped []core.InstanceID    `json:"stopped"` // sorted IDs of the instances to stop
 	// IsProtected is set if the new definition gets a release with a rollback policy.
 	IsProtected bool `json:"protected,omitempty"`
+	// IsResident is set if the app or pod has persistent volumes after the change.
+	IsResident bool `json:"resident,omitempty"`
 	// BoundStop is the number of instances of other apps that would stop because they are bound to the instances in
 	// Stopped.
 	BoundStop int `json:"boundStop,omitempty"`
@@ -115,6 +117,8 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 		change.IsProtected = release != nil && release.Policy.IsEnabled()
 
 		spec, exists := update.Target.Spec(change.ID)
+		change.IsResident = exists && spec.IsResident()
+
 		needsEngineCheck := change.Change == "create" || change.Change == "update" || ch.Move != nil
 		if exists && needsEngineCheck && !r.isStepsOnlyDryRun() {
 			change.Unsupported = s.unsupportedReason(r.Request().Context(), spec)
@@ -209,12 +213,15 @@ func (s *Server) dryRunKill(r *request, instances []*core.Instance, wipe bool) e
 		if !known {
 			n = len(out.Changes)
 			indexBySpec[i.Spec] = n
+			spec, exists := r.snap.Spec(i.Spec)
 			out.Changes = append(out.Changes, specPreview{
 				ID:      i.Spec,
 				Change:  "kill",
 				Fields:  []string{},
 				Diff:    map[string]fieldDiff{},
 				Stopped: []core.InstanceID{},
+
+				IsResident: exists && spec.IsResident(),
 			})
 		}
 

@@ -131,8 +131,19 @@ type preview struct {
 		// Unsupported is the reason why no engine can run the definition, or "".
 		Unsupported string `json:"unsupported"`
 		IsProtected bool   `json:"protected"`
+		IsResident  bool   `json:"resident"`
 	} `json:"changes"`
 	raw json.RawMessage
+}
+
+// affectsResident reports whether the change affects an app or pod with persistent volumes.
+func (p *preview) affectsResident() bool {
+	for _, s := range p.Changes {
+		if s.IsResident {
+			return true
+		}
+	}
+	return false
 }
 
 // send sends r with the additional query parameters. It returns an error if the response is not a success.
@@ -241,7 +252,7 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 
 	w := c.newWatcher(o, ch, p)
 	w.stopsAtCanaries = ch.cancels == ""
-	if o.wait {
+	if o.wait && (w.awaitsVersions || p.affectsResident()) {
 		w.volumesBefore = c.readVolumeBaseline(0)
 	}
 

@@ -191,7 +191,9 @@ func (c *invocation) awaitDeployment(wait waitOptions, ref string, stopsAtCanari
 		if target, err := c.resolveExisting(name); err == nil && target.Deployment == "" {
 			w := c.newWatcher(o, change{ids: []core.PathID{target.ID}}, &preview{})
 			w.isObserver = !stopsAtCanaries
-			w.volumesBefore = c.readVolumeBaseline(0)
+			if target.Resident || target.Kind == types.KindGroup {
+				w.volumesBefore = c.readVolumeBaseline(0)
+			}
 			return w.await()
 		}
 	}

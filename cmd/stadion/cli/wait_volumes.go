@@ -1,7 +1,7 @@
 package cli
 
-// This file reports that a change has moved an app or pod to other persistent volumes. The instances look healthy in any case, so
-// nothing else shows that they serve different data.
+// This file reports when a change has moved an app or pod to other persistent volumes. An instance passes its health checks with
+// any volume, so the user would not otherwise notice that it serves different data.
 
 import (
 	"fmt"
@@ -20,11 +20,12 @@ const maxNamedVolumes = 3
 type volumeBaseline struct {
 	volumes []volume
 	err     error // set if the volumes could not be listed
-	// startedAt is set if the change began before the volumes were listed. The volumes that became spares since then were in use before.
+	// startedAt is the start of the change if the volumes were listed only afterwards, and 0 otherwise. A volume that has become a
+	// spare since that time was still in use before the change.
 	startedAt core.Timestamp
 }
 
-// readVolumeBaseline returns the current state of the volumes. A failure must not prevent the change, and is reported after it.
+// readVolumeBaseline lists the volumes. It keeps an error for reportVolumeChanges, because that error must not prevent the change.
 func (c *invocation) readVolumeBaseline(startedAt core.Timestamp) *volumeBaseline {
 	volumes, err := c.fetchVolumes(func(volume) bool { return true })
 	return &volumeBaseline{volumes: volumes, err: err, startedAt: startedAt}
@@ -54,8 +55,8 @@ func (w *changeWatcher) reportVolumeChanges() {
 	}
 }
 
-// describeChange returns the sentences about the volumes that an app or pod has given up or taken back, or "" if there are none.
-// A new volume beside the earlier ones needs no message.
+// describeChange returns sentences about the volumes that an app or pod has stopped using or uses again. It returns "" if there are
+// none, even if the change has added a new volume.
 func (b *volumeBaseline) describeChange(id core.PathID, after []volume) string {
 	statesBefore, statesAfter := statesOf(b.volumes), statesOf(after)
 
@@ -91,8 +92,8 @@ func (b *volumeBaseline) describeChange(id core.PathID, after []volume) string {
 		}
 	}
 
-	hasGivenUp := len(kept)+len(destroyed) > 0
-	if len(used) == 0 || (!hasGivenUp && len(reused) == 0) {
+	hasReleased := len(kept)+len(destroyed) > 0
+	if len(used) == 0 || (!hasReleased && len(reused) == 0) {
 		return ""
 	}
 
