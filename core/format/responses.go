@@ -35,6 +35,17 @@ func FinishedRequests(version string, r core.Requests) string {
 		" (clients abandoned " + Number(float64(unanswered)) + ")"
 }
 
+// Latency formats milliseconds as "0.4 ms", "35 ms" or "1.5 s".
+func Latency(ms float64) string {
+	switch {
+	case ms < 10:
+		return Number(math.Round(10*ms)/10) + " ms"
+	case math.Round(ms) < 1000:
+		return Number(math.Round(ms)) + " ms"
+	}
+	return Number(math.Round(ms/100)/10) + " s"
+}
+
 // Share returns a percentage such as "33%" or "0.4%". It rounds neither a few to 0% nor almost all to 100%.
 func Share(part, whole uint64) string {
 	percent := 100 * float64(part) / float64(max(whole, 1))

@@ -55,7 +55,7 @@ func (s *situation) diagnose() {
 		i := firstByStatus[core.StatusUnreachable]
 		a = s.diagnoseUnreachable(i)
 		if i.Condition.IsUnreachable() && !isUnobserved(s.view, i) {
-			s.describeOnset(&a, onset{since: i.UnreachableSince(), hasOtherCause: true})
+			s.addOnset(&a, onset{since: i.UnreachableSince(), hasOtherCause: true})
 		}
 		reason = "agent"
 	case firstByStatus[core.StatusUnhealthy] != nil && classifier.isHealthy(firstByStatus[core.StatusUnhealthy]):
@@ -85,7 +85,7 @@ func (s *situation) diagnose() {
 	a.HasProblem = s.Status.NeedsAttention() || keepsFailingCheck
 
 	if a.Onset == nil {
-		s.addOnset(&a, s.findWaitTime())
+		s.addOnset(&a, onset{since: s.findWaitTime()})
 	}
 
 	a.Headline = s.headline(tally.Serving, oldServing)
@@ -226,7 +226,7 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 	case reason == "resize":
 		return withReasonText(append([]core.Advice{s.newAdvice("Edit", core.AdviceEdit, "")}, s.rollbackAdvice()...)...)
 	case reason == "resources" && s.NearestMiss != nil && s.firstWaiting.HoldsData():
-		rollback := s.rollbackAdviceSince(s.firstWaiting.QueuedAt)
+		rollback := s.rollbackAdviceAfter(onset{since: s.firstWaiting.QueuedAt})
 		return withReasonText(append([]core.Advice{s.newAdvice("Edit", core.AdviceEdit, "")}, rollback...)...)
 	case reason == "resources":
 		return s.withDrainNote(s.withOutages(s.diagnosePlacement()))

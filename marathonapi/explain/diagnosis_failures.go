@@ -192,7 +192,7 @@ func (s *situation) diagnoseFailedLaunch(failure *core.EndedInstance, spec core.
 	if suspectsDefinition {
 		a.Advice = append(a.Advice, s.newAdvice("Edit", core.AdviceEdit, ""))
 	}
-	s.describeOnset(&a, o)
+	s.addOnset(&a, o)
 	a.Task = findLoggedTask(spec, failure)
 	a.Sentence = describeFailure(s.describeTask(i), spec, failure)
 
@@ -317,7 +317,7 @@ func (s *situation) diagnoseCheck(i *core.Instance, text string, since core.Time
 	}
 
 	o := s.findCheckOnset(i)
-	s.describeOnset(&a, o)
+	s.addOnset(&a, o)
 
 	// Suggest a rollback only if a new configuration may be at fault. If the last change was scaling or a rollback, the
 	// instance is probably still starting.

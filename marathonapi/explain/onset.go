@@ -35,12 +35,7 @@ type onset struct {
 }
 
 // addOnset records in a diagnosis when its problem began. AddPrecedingChanges then lists the changes before that time.
-func (s *situation) addOnset(d *core.Diagnosis, since core.Timestamp) {
-	s.describeOnset(d, onset{since: since})
-}
-
-// describeOnset is addOnset for a caller that has further evidence.
-func (s *situation) describeOnset(d *core.Diagnosis, o onset) {
+func (s *situation) addOnset(d *core.Diagnosis, o onset) {
 	if o.since == 0 || !s.isDefined() {
 		return
 	}
@@ -61,12 +56,7 @@ func (s *situation) describeOnset(d *core.Diagnosis, o onset) {
 	d.Onset = &core.Onset{Since: o.since, Earliest: o.earliest, Sentence: text + ".", BeganWithVersion: s.beganWithVersion(o)}
 }
 
-// rollbackAdviceSince returns rollbackAdvice if a problem that began at the given time began with the current version, or else nil.
-func (s *situation) rollbackAdviceSince(since core.Timestamp) []core.Advice {
-	return s.rollbackAdviceAfter(onset{since: since})
-}
-
-// rollbackAdviceAfter is rollbackAdviceSince for a caller that has further evidence.
+// rollbackAdviceAfter returns rollbackAdvice if a problem began with the current version, and nil otherwise.
 func (s *situation) rollbackAdviceAfter(o onset) []core.Advice {
 	if !s.beganWithVersion(o) {
 		return nil

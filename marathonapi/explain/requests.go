@@ -1,6 +1,6 @@
 package explain
 
-// This file puts the verdict of package traffic into words.
+// This file turns the verdict of package traffic into a status, a diagnosis and notes.
 
 import (
 	"fmt"
@@ -15,9 +15,10 @@ import (
 )
 
 const (
-	// briefDoubtMs is the time for which a doubt is not reported, because the first requests of a good version can cause one.
+	// briefDoubtMs is the age from which the doubt of a release is reported. The first requests of a good version can cause a
+	// shorter doubt.
 	briefDoubtMs = 5000
-	// maxNamedOutliers limits the instances that a diagnosis describes. The table of instances has all of them.
+	// maxNamedOutliers limits the instances that a diagnosis describes. The table of instances marks all affected instances.
 	maxNamedOutliers = 3
 )
 
@@ -50,13 +51,15 @@ func (e *Explanation) AddRequests(verdict traffic.Verdict) {
 		return
 	}
 
-	// Another problem or a deployment keeps its diagnosis, but must not hide what happens to users meanwhile.
+	// If the spec has another problem or a deployment, the diagnosis remains about that. A note then reports the degradation.
 	evidence := DescribeDegradation(s.spec, degradation)
 	if e.Status == earlierStatus {
 		e.Notes = append(e.Notes, evidence)
 		return
 	}
-	if earlierStatus == core.StatusUnstable { // The new diagnosis would hide the crashes.
+
+	// The degradation replaces the diagnosis of an unstable spec, so a note must report the crashes.
+	if earlierStatus == core.StatusUnstable {
 		e.Notes = append(e.Notes, e.Cause)
 	}
 
@@ -65,11 +68,13 @@ func (e *Explanation) AddRequests(verdict traffic.Verdict) {
 	e.Diagnosis = s.diagnoseDegradation(degradation, evidence)
 }
 
-// asClause returns sentences in the form of Explanation.Text. They must not be empty.
+// asClause converts sentences to the form of Explanation.Text, which has no initial capital and no final period. The argument must
+// not be empty.
 func asClause(sentences string) string {
 	return strings.ToLower(sentences[:1]) + strings.TrimSuffix(sentences[1:], ".")
 }
 
+// diagnoseDegradation returns the diagnosis for a spec whose only problem is a degradation. The evidence becomes its sentence.
 func (s *situation) diagnoseDegradation(degradation *traffic.Degradation, evidence string) *core.Diagnosis {
 	d := &core.Diagnosis{
 		Headline:   degradationHeadline(degradation),
@@ -79,7 +84,7 @@ func (s *situation) diagnoseDegradation(degradation *traffic.Degradation, eviden
 		HasProblem: true,
 	}
 
-	// A version that works on some of its instances is not what fails on the others.
+	// If some instances of the current version serve their requests, the version is not the cause, and a rollback would not help.
 	hasWorkingInstance := false
 	for i := range s.view.InstancesOf(s.Spec) {
 		if i.Condition != core.Running || i.Goal != core.GoalRunning {
@@ -97,30 +102,46 @@ func (s *situation) diagnoseDegradation(degradation *traffic.Degradation, eviden
 
 	o := onset{since: degradation.Since, earliest: degradation.Earliest}
 	o.hasOtherCause = hasWorkingInstance || !degradation.HasBegunWithVersion
-	s.describeOnset(d, o)
+	s.addOnset(d, o)
 	d.Advice = append(d.Advice, s.rollbackAdviceAfter(o)...)
 	return d
 }
 
-func degradationHeadline(degradation *traffic.Degradation) string {
-	switch {
-	case degradation.Symptom == traffic.Hanging:
-		return "Requests get no response."
-	case degradation.Symptom == traffic.Rejecting:
-		return "Requests are being rejected."
-	case degradation.Symptom == traffic.Slow && degradation.Affected == 0:
-		return "Some requests are slow."
-	case degradation.Symptom == traffic.Slow:
-		return "Requests have become slow."
-	case degradation.IsSevere && 2*degradation.Affected > degradation.Counts.Sent:
-		return "Most requests are failing."
-	case degradation.IsSevere:
-		return "Most of the latest requests are failing."
-	}
-	return "Some requests are failing."
+// symptomClauses holds a clause for each symptom, which can describe an app or one of its instances.
+var symptomClauses = map[traffic.Symptom]string{
+	traffic.Failing:   "requests are failing",
+	traffic.Hanging:   "requests get no response",
+	traffic.Rejecting: "requests are being rejected",
+	traffic.Slow:      "requests have become slow",
 }
 
-// DescribeDegradation returns sentences with the evidence of a degradation. They name no other app.
+// degradationHeadline returns a sentence with the symptom of a degradation, and with its extent if that can vary.
+func degradationHeadline(d *traffic.Degradation) string {
+	isFailing := d.Symptom == traffic.Failing
+	affectsOnlyOutliers := d.Affected == 0
+
+	extent := ""
+	switch {
+	case isFailing && d.IsSevere && 2*d.Affected > d.Counts.Sent:
+		extent = "most "
+	case isFailing && d.IsSevere:
+		extent = "most of the latest "
+	case isFailing, affectsOnlyOutliers:
+		extent = "some "
+	}
+	return format.Sentence(extent + symptomClauses[d.Symptom])
+}
+
+// DescribeAffectedInstance returns the note of an instance that a degradation affects, such as "requests are failing".
+func DescribeAffectedInstance(d *traffic.Degradation, id core.InstanceID) string {
+	if o := d.Outlier(id); o != nil {
+		return describeOutlier(o)
+	}
+	return symptomClauses[d.Symptom]
+}
+
+// DescribeDegradation returns sentences with the evidence of a degradation. They name no other app, so every user who may view
+// the spec may read them.
 func DescribeDegradation(spec core.RunSpec, degradation *traffic.Degradation) string {
 	var sentences []string
 	if degradation.Affected > 0 {
@@ -130,7 +151,7 @@ func DescribeDegradation(spec core.RunSpec, degradation *traffic.Degradation) st
 	for n := range min(len(degradation.Outliers), maxNamedOutliers) {
 		o := &degradation.Outliers[n]
 		sentences = append(sentences, fmt.Sprintf("Instance %s on %s %s.", format.ShortID(o.Instance.ID), o.Instance.Agent.Host,
-			DescribeOutlier(o)))
+			describeOutlier(o)))
 	}
 	if more := len(degradation.Outliers) - maxNamedOutliers; more > 0 {
 		sentences = append(sentences, format.Count(more, "more instance")+" "+format.IsAre(more)+" affected.")
@@ -157,11 +178,12 @@ func describeAffected(spec core.RunSpec, degradation *traffic.Degradation) strin
 	return subject + " failed " + requests
 }
 
-// DescribeOutlier returns a phrase that compares an instance with its peers, such as "failed 30 of 30 requests (100%), while its peers
+// describeOutlier returns a phrase that compares an instance with its peers, such as "failed 30 of 30 requests (100%), while its peers
 // failed 0 of 60".
-func DescribeOutlier(o *traffic.Outlier) string {
+func describeOutlier(o *traffic.Outlier) string {
 	if o.Symptom == traffic.Slow {
-		return fmt.Sprintf("needs %s per request, while its peers need %s", formatLatency(o.Own), formatLatency(o.Peers))
+		return fmt.Sprintf("needs %s per request, while its peers need %s",
+			format.Latency(o.Own.MeanLatencyMs()), format.Latency(o.Peers.MeanLatencyMs()))
 	}
 	return fmt.Sprintf("failed %s, while its peers failed %s of %s", describeShare(o.Own.Failed, o.Own.Sent),
 		format.Number(float64(o.Peers.Failed)), format.Number(float64(o.Peers.Sent)))
@@ -171,15 +193,8 @@ func describeShare(part, requests uint64) string {
 	return format.Number(float64(part)) + " of " + format.Count(float64(requests), "request") + " (" + format.Share(part, requests) + ")"
 }
 
-func formatLatency(c traffic.Counts) string {
-	ms := c.MeanLatencyMs()
-	if ms >= 1000 {
-		return fmt.Sprintf("%.1f s", ms/1000)
-	}
-	return fmt.Sprintf("%.0f ms", max(ms, 1))
-}
-
-// notServing reports that a release waits for new instances that pass their checks, but look worse than the stable version.
+// notServing returns a clause if a release waits because its new instances respond worse than the stable version, although they pass
+// their checks. It returns "" otherwise.
 func (s *situation) notServing() string {
 	if !s.inCurrentStep || s.next.Waiting != deployments.ForHealth {
 		return ""

@@ -14,11 +14,14 @@ import (
 )
 
 const (
-	maxHeaderBytes = 200            // the part of a line in which a timestamp is expected
-	maxZoneOffset  = 15 * time.Hour // a time that lies further in the future is data, not the time of its line
+	// maxHeaderBytes is the length of the beginning of a line that is searched for a timestamp.
+	maxHeaderBytes = 200
+	// maxZoneOffset is how far a timestamp without a time zone can be ahead of UTC. A time that is further in the future must be part
+	// of the line's message, and is ignored.
+	maxZoneOffset = 15 * time.Hour
 )
 
-// stamp is the time of a line. The zero value means that the time is unknown.
+// stamp is the time at which a line was logged. The zero value means that the time is unknown.
 type stamp struct {
 	time.Time
 	isZoneAssumed bool // the line names no known time zone, so UTC is assumed
@@ -62,7 +65,8 @@ var timeFields = []string{"time", "timestamp", "ts", `\@timestamp`, `\@t`, "t.$d
 
 var colorPattern = regexp.MustCompile(`\x1b\[[0-9;]*m`)
 
-// parseStamp returns the time that begins a line or lies in its JSON. A date without a year is the latest such date before now.
+// parseStamp returns the timestamp at the beginning of a line, or the one in a field if the line is a JSON object. If the timestamp has
+// no year, parseStamp chooses the latest year that does not put it in the future.
 func parseStamp(line string, now time.Time) stamp {
 	var s stamp
 	if strings.HasPrefix(line, "{") {
@@ -84,7 +88,7 @@ func parseJSONStamp(line string, now time.Time) stamp {
 			continue
 		}
 
-		// The bracket lets the format of access logs match.
+		// The pattern for access logs expects an opening bracket before the timestamp, and most other patterns allow one.
 		if s := cmp.Or(parseEpoch(value.Str), parseEpoch(value.Raw), parseTextStamp("["+value.Str, now)); !s.IsZero() {
 			return s
 		}
@@ -174,8 +178,8 @@ func parseZone(zone string) (offset time.Duration, ok bool) {
 	return time.Duration(seconds) * time.Second, err == nil
 }
 
-// ParseTime parses one end of a period. The value is a duration before now, such as 10m or 2d, or a time. A time without a zone is in
-// the given location. An empty value returns zero.
+// ParseTime parses the start or the end of a period. The value is a duration before now, such as 10m or 2d, or a time. A time without
+// a zone is in the given location. An empty value returns zero.
 func ParseTime(value string, now core.Timestamp, location *time.Location) (core.Timestamp, error) {
 	if value == "" {
 		return 0, nil

@@ -147,7 +147,7 @@ func (r *Reader) currentInstance(i *core.Instance) types.InstanceStatus {
 	case out.Status == core.StatusStarting && c.IsAwaitingReadiness(i):
 		out.Note = "its readiness check has not passed yet"
 	case out.Status == core.StatusUnhealthy && c.Status(i).IsServing():
-		out.Note = r.describeRequestsOf(i)
+		out.Note = explain.DescribeAffectedInstance(r.degradationOf(i.Spec), i.ID)
 	case out.Status == core.StatusUnhealthy, out.Status == core.StatusStarting && i.Condition == core.Running:
 		out.Note, _ = explain.DescribeFailingCheck(r.View, i)
 	}

@@ -69,24 +69,6 @@ func (r *Reader) instanceStatus(c *explain.Classifier, i *core.Instance) core.St
 	return status
 }
 
-// describeRequestsOf returns the note of an instance that is unhealthy only because of its requests.
-func (r *Reader) describeRequestsOf(i *core.Instance) string {
-	degradation := r.degradationOf(i.Spec)
-	if o := degradation.Outlier(i.ID); o != nil {
-		return explain.DescribeOutlier(o)
-	}
-
-	switch degradation.Symptom {
-	case traffic.Hanging:
-		return "requests get no response"
-	case traffic.Rejecting:
-		return "requests are being rejected"
-	case traffic.Slow:
-		return "requests have become slow"
-	}
-	return "requests are failing"
-}
-
 // tallyWithRequests counts the instances of a spec by the result of instanceStatus.
 func (r *Reader) tallyWithRequests(id core.PathID) (tally core.Tally) {
 	c := explain.NewClassifier(r.View, &r.Offers, id, r.Now)

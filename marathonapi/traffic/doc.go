@@ -6,11 +6,14 @@ roll a release back, is in package deployments. The manual describes the behavio
 A source, such as a gateway, sends a sample of its counters every few seconds. Evidence adds the samples of all sources to a series of
 short periods for each app and each instance. It lives in the leader's memory, so a new leader starts without evidence.
 
-A series is degraded from the time when one of these rules finds it, until later requests show a recovery (series.go):
+A degradation is a time in which the requests of an app or an instance harm its users. It begins when one of these rules applies, and
+ends when later requests show a recovery (series.go):
 
   - More requests fail than is usual for the app, and one burst does not explain them (errors.go, usual.go).
   - The good requests suddenly give way to slow, unanswered or rejected ones (shifts.go).
   - An instance fails more requests than its peers, or is much slower (peers.go).
+
+A maintenance page is not an error, but load shedding is (maintenance.go).
 
 The rules weigh the number of requests, so they need no configuration for quiet or busy sites. TestHealthyAppsRaiseNoAlert measures
 how often they are wrong.

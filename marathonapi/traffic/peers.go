@@ -10,19 +10,21 @@ import (
 )
 
 const (
-	// A failing instance is named if it has failed minOutlierErrors requests and minOutlierShare of all, and if that is clearly more than
-	// peerErrorFactor times the share of its peers.
+	// An instance is a failing outlier if it has failed at least minOutlierErrors requests and at least minOutlierShare of its requests.
+	// Its share of errors must also be clearly higher than peerErrorFactor times the share of its peers.
 	minOutlierErrors = 5
 	minOutlierShare  = 0.1
 	peerErrorFactor  = 2
 
-	// A slow instance is named if its median latency is above one of types.SlowBounds, the median of its peers is below the previous
-	// bound, and its mean is peerLatencyFactor times theirs. It must have been slow for longer than most programs need to warm up.
+	// An instance is a slow outlier if all of these conditions hold:
+	//   - Its median latency is above one of types.SlowBounds, and the median of its peers is below the next lower bound.
+	//   - Its mean latency is at least peerLatencyFactor times that of its peers.
+	//   - It has been slow for minSlowTime, which is longer than most programs need to warm up.
 	peerLatencyFactor = 4
 	minSlowTime       = time.Minute
 
-	// outlierEvidence is the evidence at which an instance differs from its peers. An instance that has been named needs only
-	// keptOutlierEvidence, so that its status does not flap.
+	// outlierEvidence is the value of measure.evidenceAbove from which an instance differs from its peers. An instance that is already
+	// an outlier needs only keptOutlierEvidence to remain one, so that its status does not flap.
 	outlierEvidence     = 6
 	keptOutlierEvidence = 2
 )
@@ -30,12 +32,12 @@ const (
 // instance holds the evidence about one instance.
 type instance struct {
 	series
-	isOutlier bool   // the degradation is the instance's own, because its peers do not have it
-	peers     Counts // the requests with which it was last compared
+	isOutlier bool   // the instance is degraded, and its peers are not
+	peers     Counts // the requests of the peers in the latest comparison
 }
 
-// judge updates the degradation of an instance after a sample. A slow instance has a degradation even if all its peers are as slow, so the
-// degradation harms users only if the instance is an outlier.
+// judge starts, updates or ends the degradation of an instance after a sample. It does not consider the peers, so every instance of an
+// app that is always slow is degraded. The verdict therefore reports only the instances that findOutliers selects.
 func (i *instance) judge(sample Counts, u *usual, isUnproven bool, now core.Timestamp) {
 	if i.degradation != nil && i.degradation.hasExpired(now) {
 		i.endDegradation(startOfPeriod(now))
@@ -48,7 +50,7 @@ func (i *instance) judge(sample Counts, u *usual, isUnproven bool, now core.Time
 		}
 	}
 
-	// A higher bound replaces a lower one, which the peers may exceed too.
+	// If the peers exceed the same latency bound, the instance is not an outlier. It can become one by exceeding a higher bound.
 	if i.degradation == nil || (i.degradation.symptom == Slow && !i.isOutlier) {
 		if m, periods := i.findSlowness(now); periods != nil && (i.degradation == nil || i.degradation.bound != m.bound) {
 			i.startDegradation(m, periods, now)
@@ -60,8 +62,9 @@ func (i *instance) judge(sample Counts, u *usual, isUnproven bool, now core.Time
 	}
 }
 
-// findInstanceErrors is like findErrors. While the version is unproven, it also accepts errors that may be a burst, as the rule
-// for the whole app does. A new instance on a bad machine is then named as early as its errors are noticed.
+// findInstanceErrors is like findErrors. If the version has not served requests yet, it also accepts errors that may be a single burst,
+// as findErrorsOfUnprovenVersion does for the whole app. A new instance on a faulty agent then becomes an outlier as soon as its errors
+// degrade the app.
 func (i *instance) findInstanceErrors(u *usual, isUnproven bool, now core.Timestamp) []period {
 	if !isUnproven {
 		return i.findErrors(u, now)
@@ -120,7 +123,7 @@ func (i *instance) comparedSince() core.Timestamp {
 // sumPeers returns the requests since the given time of the instances that do not have the given degradation themselves.
 func (a *app) sumPeers(m measure, since core.Timestamp) (sum Counts) {
 	for _, peer := range a.instances {
-		// An instance that fails is no reference for latency either, because errors are often quick.
+		// A failing instance is also left out of a comparison of latencies, because error responses are often quick.
 		t := peer.degradation
 		isAffected := t != nil && (t.symptom == Failing || (m.symptom == Slow && t.bound >= m.bound))
 		if !isAffected {
@@ -145,7 +148,7 @@ func (i *instance) differsFromPeers() bool {
 		return lower.evidenceBelow(peers, majority) >= evidence && own.MeanLatencyMs() >= peerLatencyFactor*peers.MeanLatencyMs()
 	}
 
-	// Two assumed errors keep a few lucky requests of the peers from proving anything.
+	// A few requests of the peers can all succeed by chance. Two assumed errors keep their share from being underestimated.
 	peerShare := float64(peers.Failed+2) / float64(peers.Sent+2)
 	isHarmful := t.counts.Failed >= minOutlierErrors && t.shareAtLast >= minOutlierShare
 	return isHarmful && failures.evidenceAbove(own, peerErrorFactor*peerShare) >= evidence
