@@ -15,7 +15,8 @@ func TestLogOfGroupHasAllLinesOfRequest(t *testing.T) {
 	s.run("stadion deploy shop.json"+wait, 0)
 	s.until("stadion logs /shop", `(?s)^/shop/\w+ \w+ 150$.*^/shop/\w+ \w+ 150$`)
 
-	s.run("stadion logs /shop | grep r7", 0, `r7 three$`, `!r7 one`, `are omitted\. Search them with --grep`)
+	s.run("stadion logs /shop | grep r7", 0, `r7 one\n/shop/pay .* r7 two\n/shop/web .* r7 three$`, `!omitted`)
+	s.run("stadion logs /shop --tail 100 | grep r7", 0, `r7 three$`, `!r7 one`, `are omitted\. Search them with --grep`)
 	s.run("stadion logs /shop --grep r7", 0, `r7 one\n/shop/pay .* r7 two\n/shop/pay \w+  at Pay.charge\n/shop/web .* r7 three$`,
 		`!omitted`, `!may view`)
 
@@ -26,4 +27,5 @@ func TestLogOfGroupHasAllLinesOfRequest(t *testing.T) {
 	s.run("stadion restart /shop/pay --yes"+wait, 0)
 	s.until("stadion logs /shop/pay", `omits 1 terminated task`)
 	s.run("stadion logs /shop/pay --grep r7", 0, `^\w{5}\.1 .* r7 two$`)
+	s.run("stadion logs /shop | grep r7", 0, `^/shop/pay \w{5}\.1 .* r7 two$`)
 }

@@ -27,7 +27,7 @@ func (r *logReader) query() logs.Query {
 	}
 
 	// The default of --tail must not hide matches.
-	if q.IsFiltered() && !r.command.Flags().Changed("tail") {
+	if (q.IsFiltered() || r.feedsSearch()) && !r.command.Flags().Changed("tail") {
 		q.Tail = 0
 	}
 	if !q.ReadsAll {
@@ -36,10 +36,17 @@ func (r *logReader) query() logs.Query {
 	return q
 }
 
+// feedsSearch reports whether the log of a group goes to a pipe or a file. Its reader probably searches it, as in
+// "stadion logs /shop | grep ID", so it covers the same tasks and lines as --grep does.
+func (r *logReader) feedsSearch() bool {
+	return r.isGroup && r.out.columns == 0 && !r.followLogs && !r.command.Flags().Changed("tail")
+}
+
 // printSelection prints or follows the merged log of an app, pod or group.
 func (r *logReader) printSelection(s logs.Selection) error {
+	r.isGroup = s.IsGroup
 	s.Limit, s.Since = maxMergedLogs, r.sinceTime
-	if r.isFiltered() && !r.followLogs {
+	if (r.isFiltered() && !r.followLogs) || r.feedsSearch() {
 		s.Limit, s.WithTerminated = maxSearchedLogs, true
 	}
 
@@ -48,7 +55,6 @@ func (r *logReader) printSelection(s logs.Selection) error {
 		return err
 	}
 
-	r.isGroup = s.IsGroup
 	r.hasPrefixes = s.IsGroup || r.followLogs || len(sources) > 1
 	switch {
 	case r.followLogs:
