@@ -88,6 +88,10 @@ var suites = []suite{
 		{name: "scrape-cpu", target: 2,
 			description: "CPU time of a scrape by Prometheus, relative to listing the apps, both with gzip"},
 	}},
+	{local, (*bench).measurePages, []goal{
+		{name: "page-cpu", target: 1,
+			description: "CPU time of the slowest page except logs, relative to listing all apps with their tasks, both with gzip"},
+	}},
 	{local, (*bench).deploymentsAndQueue, []goal{
 		{name: "list-deployments", target: 0.6,
 			description: "Time to list the deployments, relative to decoding the response"},

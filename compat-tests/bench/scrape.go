@@ -89,27 +89,32 @@ func (b *bench) compareScrapeWithList(w *cluster, encoding string) (scrapes, lis
 
 // cpuPerRead returns the milliseconds of CPU time that the server needs for one GET request.
 func (w *cluster) cpuPerRead(path, encoding string) (float64, error) {
-	request, err := http.NewRequest(http.MethodGet, w.url+path, nil)
-	if err != nil {
-		return 0, err
-	}
-	request.Header.Set("Accept-Encoding", encoding)
-
 	before, reads := w.server.cpu(), 0
 	for ; w.server.cpu()-before < minCPUTime; reads++ {
-		response, err := w.client.Do(request)
-		if err != nil {
+		if err := w.readAndDiscard(path, encoding); err != nil {
 			return 0, err
-		}
-
-		_, err = io.Copy(io.Discard, response.Body)
-		_ = response.Body.Close()
-		if err != nil {
-			return 0, err
-		}
-		if response.StatusCode != http.StatusOK {
-			return 0, fmt.Errorf("GET %s: %s", path, response.Status)
 		}
 	}
 	return (w.server.cpu() - before).Seconds() * 1000 / float64(reads), nil
+}
+
+// readAndDiscard sends a GET request that accepts an encoding, and reads the response without decoding it.
+func (w *cluster) readAndDiscard(path, encoding string) error {
+	request, err := http.NewRequest(http.MethodGet, w.url+path, nil)
+	if err != nil {
+		return err
+	}
+	request.Header.Set("Accept-Encoding", encoding)
+
+	response, err := w.client.Do(request)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("GET %s: %s", path, response.Status)
+	}
+	_, err = io.Copy(io.Discard, response.Body)
+	return err
 }
