@@ -3,7 +3,6 @@ package handlers
 import (
 	"reflect"
 	"sync"
-	"time"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -14,45 +13,42 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// A resolver is reused for resolverAgeFactor times as long as it took to compute, up to maxResolverAge. A small cluster thus always
-// has current instances in its results, and an open page costs a large cluster little.
-const (
-	resolverAgeFactor = 20
-	maxResolverAge    = 10 * time.Second
-)
-
-// searchCache holds the routes of one version of the tree, which are too slow to compute for each request. It has at most one entry
-// for each app and pod, and one resolver.
+// searchCache holds the routes of the apps and pods, which are too slow to compute for each request. Each map has at most one entry
+// for each of them.
 type searchCache struct {
 	mu          sync.Mutex
 	term        int64
 	treeVersion core.Timestamp
 
-	declared map[core.PathID][]routing.Match
+	declared map[core.PathID][]routing.Match // of treeVersion
 
-	resolver     *reach.Resolver // nil until a search needs it
+	resolver     *reach.Resolver        // nil until a search needs it
+	revisions    map[core.PathID]uint64 // of the apps and pods in resolver
 	gateways     []*types.GatewayServices
 	isIncomplete bool
-	expiresAt    time.Time
 }
 
 // parseSearch parses the parameter q of a list of apps.
 func (s *Server) parseSearch(r *request, cluster *reach.Cluster) (*search.Query, error) {
 	return search.Parse(r.QueryParam("q"), search.Scope{
-		View:           &r.snap.View,
-		CanView:        r.mayView,
-		CanViewJob:     r.mayViewJobKey,
-		Resolver:       sync.OnceValue(func() *reach.Resolver { return s.searchCache.resolverFor(r.snap, cluster) }),
+		View:       &r.snap.View,
+		CanView:    r.mayView,
+		CanViewJob: r.mayViewJobKey,
+		Resolve: func(a routing.Address) ([]reach.Destination, string) {
+			return s.searchCache.resolve(r.snap, cluster, a)
+		},
 		DeclaredRoutes: func(spec core.RunSpec) []routing.Match { return s.searchCache.declaredRoutes(r.snap, spec) },
 	})
 }
 
-// lock locks the cache, and empties it if it belongs to another tree than that of snap. The caller must unlock c.mu.
+// lock locks the cache, and drops the parts that are invalid for snap. The caller must unlock c.mu.
 func (c *searchCache) lock(snap *state.Snapshot) {
 	c.mu.Lock()
-	if c.declared == nil || c.term != snap.Term || c.treeVersion != snap.TreeVersion() {
-		c.term, c.treeVersion = snap.Term, snap.TreeVersion()
-		c.declared, c.resolver = map[core.PathID][]routing.Match{}, nil
+	if c.term != snap.Term { // Each term has its own revisions.
+		c.term, c.declared, c.resolver = snap.Term, nil, nil
+	}
+	if c.declared == nil || c.treeVersion != snap.TreeVersion() {
+		c.treeVersion, c.declared = snap.TreeVersion(), map[core.PathID][]routing.Match{}
 	}
 }
 
@@ -70,23 +66,39 @@ func (c *searchCache) declaredRoutes(snap *state.Snapshot, spec core.RunSpec) []
 	return routes
 }
 
-func (c *searchCache) resolverFor(snap *state.Snapshot, cluster *reach.Cluster) *reach.Resolver {
+// resolve implements search.Scope.Resolve.
+func (c *searchCache) resolve(snap *state.Snapshot, cluster *reach.Cluster, a routing.Address) ([]reach.Destination, string) {
 	c.lock(snap)
 	defer c.mu.Unlock()
 
-	startedAt := time.Now()
 	hasSameGateways := c.isIncomplete == cluster.IsIncomplete && reflect.DeepEqual(c.gateways, cluster.Gateways)
-	if c.resolver != nil && hasSameGateways && startedAt.Before(c.expiresAt) {
-		return c.resolver
+	if c.resolver == nil || !hasSameGateways {
+		c.resolver, c.revisions = cluster.NewResolver(), map[core.PathID]uint64{}
+		c.gateways, c.isIncomplete = cluster.Gateways, cluster.IsIncomplete
 	}
 
-	var apps []*routing.AppState
-	for spec := range snap.SpecsBelow(core.Root) {
-		apps = append(apps, agentfeed.RoutingState(snap, spec))
+	c.updateResolver(snap)
+	return c.resolver.Resolve(a), c.resolver.Caveat
+}
+
+// updateResolver passes the apps and pods that have changed or were deleted to the resolver.
+func (c *searchCache) updateResolver(snap *state.Snapshot) {
+	count := 0
+	for spec, revision := range snap.SpecRevisions(core.Root) {
+		count++
+		if known, exists := c.revisions[spec.SpecID()]; !exists || known != revision {
+			c.resolver.SetApp(agentfeed.RoutingState(snap, spec))
+			c.revisions[spec.SpecID()] = revision
+		}
+	}
+	if count == len(c.revisions) {
+		return
 	}
 
-	c.resolver = cluster.NewResolver(apps)
-	c.gateways, c.isIncomplete = cluster.Gateways, cluster.IsIncomplete
-	c.expiresAt = time.Now().Add(min(resolverAgeFactor*time.Since(startedAt), maxResolverAge))
-	return c.resolver
+	for id := range c.revisions {
+		if _, exists := snap.Spec(id); !exists {
+			c.resolver.RemoveApp(id)
+			delete(c.revisions, id)
+		}
+	}
 }

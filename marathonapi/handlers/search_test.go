@@ -18,6 +18,11 @@ import (
 
 // searchServer returns a server with two teams that share the host shop.example.
 func searchServer(t *testing.T) http.Handler {
+	s, _ := staticServer(searchState())
+	return guardedServer(t, s)
+}
+
+func searchState() *state.State {
 	st := twoTeams()
 	st.PutGateway(&core.Gateway{ID: "edge:80"})
 	site := func(id core.PathID, instances int, host, path string) *core.App {
@@ -50,9 +55,7 @@ func searchServer(t *testing.T) http.Handler {
 			st.PutInstance(instance)
 		}
 	}
-
-	s, _ := staticServer(st)
-	return guardedServer(t, s)
+	return st
 }
 
 func searchAs(h http.Handler, user, text string) gjson.Result {
@@ -142,6 +145,30 @@ func TestSearchFollowsChangedRoutes(t *testing.T) {
 		r.apply(200, `{"verb":"deploy","definitions":[{"id":"/web","cmd":"run","instances":0,"labels":{"HAPROXY_0_VHOST":"`+host+`"}}]}`)
 		r.must(200, "GET", "/v2/status/apps?q=example", "").expectField(t, "rows.0.match", "route "+host)
 	}
+}
+
+func TestSearchFollowsInstancesAndDeletions(t *testing.T) {
+	st := searchState()
+	s, loop := staticServer(st)
+	h := guardedServer(t, s)
+	expect := func(want string) {
+		t.Helper()
+		loop.snap = st.Snapshot(18, loop.snap.Term, start)
+		if got := searchAs(h, "admin", "https://shop.example/api").Get("rows.#.match").Raw; got != want {
+			t.Errorf("matches = %s, want %s", got, want)
+		}
+	}
+	expect(`["route shop.example/api on agent1.test"]`)
+
+	// The new instance has the same port as the first one.
+	api, _ := st.Spec("/other/api")
+	added, first := runningInstance(api.(*core.App), 30), runningInstance(api.(*core.App), 21)
+	added.Agent.Host, added.Tasks[0].HostPorts = "agent9.test", first.Tasks[0].HostPorts
+	st.PutInstance(added)
+	expect(`["route shop.example/api on agent1.test, agent9.test"]`)
+
+	st.RemoveSpec("/other/api")
+	expect(`["route shop.example on agent0.test"]`)
 }
 
 func TestSearchLimitsRoutingTables(t *testing.T) {

@@ -1,6 +1,7 @@
 package reach
 
 import (
+	"crypto/sha256"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -15,9 +16,6 @@ import (
 // maxTables limits the routing tables of a Resolver. Gateways with the same flags share a table.
 const maxTables = 4
 
-// placeholderAddr stands for every agent. A task needs an address to become a target, but no route depends on its value.
-var placeholderAddr = netip.MustParseAddr("192.0.2.1")
-
 // Destination is a route, service port or VIP through which an app or pod receives requests.
 type Destination struct {
 	App       core.PathID
@@ -26,7 +24,8 @@ type Destination struct {
 	Instances []core.InstanceID // the instances that receive the requests
 }
 
-// Resolver finds the apps and pods that serve an address. It computes the same tables as the gateways.
+// Resolver finds the apps and pods that serve an address. It computes the same tables as the gateways, and like them recomputes only
+// the apps that have changed. It is not safe for concurrent use.
 type Resolver struct {
 	// Caveat says in full sentences why the results may be wrong or incomplete. It is empty if all gateways are accounted for.
 	Caveat string
@@ -36,13 +35,14 @@ type Resolver struct {
 }
 
 type gatewayTable struct {
-	*routing.Table
-	options  routing.Options
-	gateways []*types.GatewayServices
+	*routing.Table // nil if an app has changed since it was built
+	builder        *routing.Builder
+	options        routing.Options
+	gateways       []*types.GatewayServices
 }
 
-// NewResolver returns a Resolver for the states of all apps and pods, including those that the caller may not view.
-func (c *Cluster) NewResolver(apps []*routing.AppState) *Resolver {
+// NewResolver returns a Resolver without apps. It needs all apps and pods, including those that the user may not view.
+func (c *Cluster) NewResolver() *Resolver {
 	r := &Resolver{framework: c.Framework}
 	if c.IsIncomplete {
 		r.Caveat = "A gateway has not reported its settings yet, so its routes may be missing."
@@ -57,10 +57,6 @@ func (c *Cluster) NewResolver(apps []*routing.AppState) *Resolver {
 		r.Caveat = "No gateway reports its routes, so addresses were looked up in the labels. Your load balancer may route differently."
 		allPorts := types.PortRanges{{First: 1, Last: 65535}}
 		r.addGateway(&types.GatewayServices{TCPPorts: allPorts}, routing.Options{Groups: []string{routing.AllGroups}, Traefik: true})
-	}
-
-	for n := range r.tables {
-		r.tables[n].Table = buildTable(apps, r.tables[n].options)
 	}
 	return r
 }
@@ -78,33 +74,50 @@ func (r *Resolver) addGateway(g *types.GatewayServices, options routing.Options)
 	case n >= 0:
 		r.tables[n].gateways = append(r.tables[n].gateways, g)
 	case len(r.tables) < maxTables:
-		r.tables = append(r.tables, gatewayTable{options: options, gateways: []*types.GatewayServices{g}})
+		r.tables = append(r.tables, gatewayTable{builder: routing.NewBuilder(options), options: options, gateways: []*types.GatewayServices{g}})
 	default:
 		r.Caveat = "The gateways have more than " + strconv.Itoa(maxTables) + " different settings, so some routes may be missing."
 	}
 }
 
-func buildTable(apps []*routing.AppState, options routing.Options) *routing.Table {
-	builder := routing.NewBuilder(options)
-	hosts := map[string]bool{}
-	for _, app := range apps {
-		for n := range app.Tasks {
-			hosts[app.Tasks[n].Host] = true
+// SetApp adds or replaces an app or pod. It modifies and keeps app.
+func (r *Resolver) SetApp(app *routing.AppState) {
+	for n, task := range app.Tasks {
+		if _, err := netip.ParseAddr(task.Host); err != nil && task.Host != "" {
+			app.Tasks[n].Host = placeholderAddr(task.Host).String()
 		}
 	}
 
-	for host := range hosts {
-		builder.SetHost(host, []netip.Addr{placeholderAddr})
+	for n := range r.tables {
+		r.tables[n].builder.SetApp(app)
+		r.tables[n].Table = nil
 	}
-	for _, app := range apps {
-		builder.SetApp(app)
+}
+
+// placeholderAddr returns an address in the range for documentation that stands for an agent. A task needs an address to become a
+// target, but no route depends on its value. Agents get different addresses, because targets with equal addresses are merged.
+func placeholderAddr(host string) netip.Addr {
+	addr := [16]byte{0x20, 0x01, 0x0d, 0xb8}
+	digest := sha256.Sum256([]byte(host))
+	copy(addr[4:], digest[:])
+	return netip.AddrFrom16(addr)
+}
+
+// RemoveApp removes an app or pod.
+func (r *Resolver) RemoveApp(id core.PathID) {
+	for n := range r.tables {
+		r.tables[n].builder.RemoveApp(id)
+		r.tables[n].Table = nil
 	}
-	return builder.Build()
 }
 
 // Resolve returns the destinations of an address at all gateways. The result may contain duplicates.
 func (r *Resolver) Resolve(a routing.Address) (found []Destination) {
-	for _, t := range r.tables {
+	for n := range r.tables {
+		t := &r.tables[n]
+		if t.Table == nil {
+			t.Table = t.builder.Build()
+		}
 		found = append(found, t.resolve(a, r.framework)...)
 	}
 	return found

@@ -66,9 +66,10 @@ type Scope struct {
 	CanView    func(core.PathID) bool
 	CanViewJob func(core.JobKey) bool
 
-	// These functions are nil in a search for jobs, which have no routes. Resolver is called only for a host name or URL.
+	// These functions are nil in a search for jobs, which have no routes. Resolve is called only for a host name or URL, and also
+	// returns the value of reach.Resolver.Caveat.
 	// DeclaredRoutes returns the routes that the labels of a current definition request from any gateway.
-	Resolver       func() *reach.Resolver
+	Resolve        func(routing.Address) (found []reach.Destination, caveat string)
 	DeclaredRoutes func(core.RunSpec) []routing.Match
 }
 
@@ -161,7 +162,7 @@ func (q *Query) add(word string) error {
 		return unknownFilterError(key, word)
 	}
 
-	if t.address != nil && q.scope.Resolver != nil {
+	if t.address != nil && q.scope.Resolve != nil {
 		q.resolve(&t, hasScheme)
 	}
 	q.terms = append(q.terms, t)
@@ -255,15 +256,15 @@ func (q *Query) resolve(t *term, hasScheme bool) {
 	}
 	mayBeName := !hasScheme && q.hasSubject(isName)
 
-	resolver := q.scope.Resolver()
+	found, caveat := q.scope.Resolve(*t.address)
 	t.destinations = map[core.PathID][]reach.Destination{}
-	for _, d := range resolver.Resolve(*t.address) {
+	for _, d := range found {
 		if !d.IsAnyHost || !mayBeName {
 			t.destinations[d.App] = append(t.destinations[d.App], d)
 		}
 	}
 
 	if !mayBeName {
-		q.addNote(resolver.Caveat)
+		q.addNote(caveat)
 	}
 }
