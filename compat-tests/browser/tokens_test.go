@@ -21,4 +21,9 @@ func TestTokensPage(t *testing.T) {
 	v.expectText("Revoke the token pipeline of ana?")
 	v.click("Revoke")
 	v.expectText("There are no tokens.")
+
+	v.api.Must("POST", "/v2/tokens", `{"name": "dashboard", "days": 9, "permissions": ["view /"]}`)
+	v.click("Cluster")
+	v.expectText("Expiry of certificates and tokens", "dashboard")
+	v.auditAccessibility("expiries")
 }

@@ -158,6 +158,7 @@ func (p *page) auditAccessibility(name string) {
 		found := p.evaluate(`axe.run({preload: false, resultTypes: ["violations"]}).then(r => [
 			...r.violations.filter(v => ["serious", "critical"].includes(v.impact)).map(v => v.id + ": " + v.nodes[0].html),
 			document.documentElement.scrollWidth > innerWidth && "it scrolls sideways",
+			[...document.querySelectorAll(".filters, .tabs")].some(e => e.scrollWidth > e.clientWidth) && "a row of links is cut off",
 			getComputedStyle(document.body).fontSize !== "14px" && "the letters are not 14 px",
 			document.querySelector(".head").offsetWidth > 1360 && "it is too wide"].filter(Boolean).join("\n"))`)
 		if found != "" {

@@ -133,9 +133,15 @@ func (m *mergedLog) addEntries(entries []*logs.Entry, sources []*logs.Source, q 
 			break
 		}
 
+		// Every entry of a search matches, so a mark is useful only within a stack trace.
+		marked := ""
+		if len(e.Lines) > 1 {
+			marked = q.Search
+		}
+
 		var lines []string
 		for _, line := range splitLines(strings.Join(e.Lines, "")) {
-			lines = append(lines, string(renderLogLine(line, q.Search)))
+			lines = append(lines, string(renderLogLine(line, marked)))
 		}
 		html := strings.Join(lines, "\n")
 		budget -= len(html)
