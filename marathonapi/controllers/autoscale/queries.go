@@ -8,7 +8,6 @@ import (
 	"io"
 	"maps"
 	"math"
-	"net/http"
 	"net/url"
 	"os"
 	"regexp"
@@ -16,19 +15,18 @@ import (
 	"strings"
 	"time"
 
-	"github.com/prometheus/client_golang/api"
-	prometheus "github.com/prometheus/client_golang/api/prometheus/v1"
+	v1 "github.com/prometheus/client_golang/api/prometheus/v1"
 	"github.com/prometheus/common/model"
 	"go.yaml.in/yaml/v3"
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/prometheus"
 )
 
 const (
-	appPlaceholder   = "$APP_ID"
-	maxResponseBytes = 1 << 20 // maximum size of the response to one query
-	maxErrorLength   = 300     // maximum number of characters of a Prometheus error that users see
+	appPlaceholder = "$APP_ID"
+	maxErrorLength = 300 // maximum number of characters of a Prometheus error that users see
 )
 
 var (
@@ -40,7 +38,7 @@ var (
 
 // Queries holds the contents of the queries file. It is immutable.
 type Queries struct {
-	api         prometheus.API
+	api         v1.API
 	expressions map[string]string // by name
 }
 
@@ -55,9 +53,8 @@ func ReadQueries(file string) (*Queries, error) {
 	}
 
 	var contents struct {
-		URL         string            `yaml:"url"`
-		BearerToken string            `yaml:"bearerToken"`
-		Queries     map[string]string `yaml:"queries"`
+		prometheus.Connection `yaml:",inline"`
+		Queries               map[string]string `yaml:"queries"`
 	}
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	decoder.KnownFields(true)
@@ -65,9 +62,9 @@ func ReadQueries(file string) (*Queries, error) {
 		return nil, fmt.Errorf("%s: %w; the valid fields are url, bearerToken and queries", file, err)
 	}
 
-	if !isHTTPURL(contents.URL) {
-		// Do not quote the URL, because it may contain a password.
-		return nil, fmt.Errorf("%s: url must be the address of Prometheus, such as http://prometheus:9090", file)
+	api, err := contents.NewAPI()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(contents.Queries)) {
 		if err := checkQuery(name, contents.Queries[name]); err != nil {
@@ -75,25 +72,7 @@ func ReadQueries(file string) (*Queries, error) {
 		}
 	}
 
-	httpClient := &http.Client{
-		Transport: transport{contents.BearerToken},
-		// A redirect could leak the token.
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}
-	c, err := api.NewClient(api.Config{Address: contents.URL, Client: httpClient})
-	if err != nil {
-		return nil, fmt.Errorf("%s: create the Prometheus client: %w", file, err)
-	}
-	return &Queries{api: prometheus.NewAPI(c), expressions: contents.Queries}, nil
-}
-
-// isHTTPURL reports whether a string is an absolute HTTP or HTTPS URL.
-func isHTTPURL(s string) bool {
-	u, err := url.Parse(s)
-	if err != nil {
-		return false
-	}
-	return u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
+	return &Queries{api: api, expressions: contents.Queries}, nil
 }
 
 func checkQuery(name, expression string) error {
@@ -167,29 +146,4 @@ func singleValue(result model.Value) (float64, error) {
 		}
 	}
 	return 0, errors.New("the query must return a single number; aggregate its result with sum()")
-}
-
-// transport adds a bearer token to requests, unless the token is empty, and limits the size of responses.
-type transport struct{ bearerToken string }
-
-// RoundTrip implements http.RoundTripper.
-func (t transport) RoundTrip(req *http.Request) (*http.Response, error) {
-	if t.bearerToken != "" {
-		req = req.Clone(req.Context())
-		req.Header.Set("Authorization", "Bearer "+t.bearerToken)
-	}
-
-	res, err := sharedTransport.RoundTrip(req)
-	if err != nil {
-		return nil, err
-	}
-	res.Body = http.MaxBytesReader(nil, res.Body, maxResponseBytes)
-	return res, nil
-}
-
-// sharedTransport keeps a connection for each concurrent query. It outlives reloads of the queries file.
-var sharedTransport = &http.Transport{
-	Proxy:               http.ProxyFromEnvironment,
-	MaxIdleConnsPerHost: maxConcurrentApps,
-	IdleConnTimeout:     time.Minute,
 }

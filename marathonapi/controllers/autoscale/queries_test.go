@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/marathonapi/prometheus"
 	"stadion/marathonapi/types"
 )
 
@@ -86,7 +87,7 @@ func TestUnusableQueryResults(t *testing.T) {
 		"+Inf":         vector("+Inf"),
 		"returned -1":  vector("-1"),
 		"failed":       "<html>",
-		"too large":    vector("1") + strings.Repeat(" ", maxResponseBytes),
+		"too large":    vector("1") + strings.Repeat(" ", prometheus.MaxResponseBytes),
 	} {
 		q := serveQueries(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, body) })
 		if got, err := q.evaluate(t.Context(), "backlog", testApp); err == nil || !strings.Contains(err.Error(), want) {
