@@ -332,7 +332,7 @@ func apiConfig(f *flags.Values, m machine.Config) handlers.Config {
 const datadogAPI = "https://api.datadoghq.com/api/v1/series"
 
 func metricsOptions(f *flags.Values) server.Metrics {
-	m := server.Metrics{Prefix: f.Metrics.Prefix, Targets: map[string]metrics.Target{}}
+	m := server.Metrics{Prefix: f.Metrics.Prefix, PrometheusFile: f.Metrics.PrometheusFile, Targets: map[string]metrics.Target{}}
 	if f.ResetsHistograms {
 		m.ResetInterval = max(f.Metrics.ResetInterval, time.Second)
 	}

@@ -28,7 +28,7 @@ func checkOutput(t *testing.T, name, output, pattern string) {
 // uses returns a condition that holds if the given number of instances is measured and has the given total.
 func uses(measured int, cpus, mem float64) func(types.SpecUsage) bool {
 	return func(u types.SpecUsage) bool {
-		return u.All.Measured == measured && math.Abs(u.All.Used.CPUs-cpus) < 1e-6 && u.All.Used.Mem == mem && len(u.History) > 0
+		return u.All.Measured == measured && math.Abs(u.All.Used.CPUs-cpus) < 1e-6 && u.All.Used.Mem == mem
 	}
 }
 
@@ -59,8 +59,14 @@ func TestUsageOfSimulatedAgents(t *testing.T) {
 	faults.Must("POST", "/set_usage?cpus=0.4&mem=10&prefix=shop_", nil)
 	s.AwaitUsage(t, "/shop/pod", "is the total of its containers", uses(1, 0.8, 20))
 	u = s.AwaitUsage(t, "/shop/web", "covers both instances", uses(2, 0.65, 110))
-	if u.All.Reason != "" || u.Ready.Measured != 2 || len(u.Instances) != 2 || len(u.Instances[1].History) == 0 {
-		t.Errorf("usage = %+v, want no reason and two ready instances with a history", u)
+	if u.All.Reason != "" || u.Ready.Measured != 2 || len(u.Instances) != 2 {
+		t.Fatalf("usage = %+v, want no reason and two ready instances", u)
+	}
+	for _, query := range []string{"id=/shop/web", "id=/shop/pod", "id=/shop", "instance=" + string(u.Instances[1].ID)} {
+		harness.Await(t, time.Minute, "the charts of "+query+" have a value", func() (bool, string) {
+			body := s.Must("GET", "/v2/status/charts?"+query, nil).Body
+			return regexp.MustCompile(`"quantity":"memory","values":\[(null,)*\d`).Match(body), string(body)
+		})
 	}
 	checkOutput(t, "stadion list --watch --sort cpus",
 		s.Command(t, "list", "--watch", "--sort", "cpus"), `(?s)pod.*0\.8 of 0\.3.*web.*0\.65 of 1 `)

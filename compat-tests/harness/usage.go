@@ -23,12 +23,12 @@ const (
 	busyTaskMiB    = 200
 )
 
-// AwaitUsage waits until the usage of an app or pod, including its history, satisfies a condition. It returns the usage.
+// AwaitUsage waits until the usage of an app or pod satisfies a condition. It returns the usage.
 func (a *API) AwaitUsage(t testing.TB, id core.PathID, description string, done func(types.SpecUsage) bool) (u types.SpecUsage) {
 	t.Helper()
 	Await(t, usageTimeout, fmt.Sprintf("the usage of %s %s", id, description), func() (bool, string) {
 		var err error
-		u, err = a.client.Usage(t.Context(), id, client.UsageQuery{History: true})
+		u, err = a.client.Usage(t.Context(), id, client.UsageQuery{})
 		return err == nil && done(u), fmt.Sprintf("%+v, used %+v, error %v", u, u.All.Used, err)
 	})
 	return u

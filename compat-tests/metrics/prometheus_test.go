@@ -9,13 +9,16 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"stadion/compat-tests/harness"
+	"stadion/core"
 	"stadion/core/pkitest"
+	"stadion/marathonapi/types"
 )
 
 const packaging = "../../cmd/stadion/packaging/"
@@ -39,11 +42,12 @@ type monitored struct {
 	gateway    *harness.Gateway
 	etcdLinks  []*harness.Link
 	backupDir  string
+	chartsFile string // --prometheus_file
 	prometheus *harness.API
 }
 
 // TestPrometheusSeesAppsAndFiresTheRules_Slow causes the faults behind the rules for apps, gateways, writes and backups. It then
-// runs every query of the dashboard.
+// runs every query of the dashboard, and reads the charts after a failover.
 func TestPrometheusSeesAppsAndFiresTheRules_Slow(t *testing.T) {
 	harness.RequireProgram(t, "prometheus")
 	m := startMonitored(t)
@@ -80,9 +84,33 @@ func TestPrometheusSeesAppsAndFiresTheRules_Slow(t *testing.T) {
 	m.awaitOne(`absent({app="/broken"}) and on () absent({job_name="/report"})`)
 
 	leader := m.cluster.FindLeader()
+	stoppedAt := core.NewTimestamp(time.Now())
 	leader.Process().Stop()
 	m.awaitOne(fmt.Sprintf(`marathon_stadion_app_instances_healthy{app="/web", instance!=%q} == 1`, hostOf(leader.URL)))
 	m.awaitOne(`marathon_stadion_app_instances_desired{app="/web"}`)
+
+	m.API = m.cluster.FindLeader().API
+	m.awaitChartsBefore(stoppedAt, "id=/web", types.QuantityRequests, types.QuantityErrors, types.QuantityLatency, types.QuantityMemory)
+	m.awaitChartsBefore(stoppedAt, "", types.QuantityRunning)
+}
+
+// awaitChartsBefore waits until the leader's charts have positive values from before the given time.
+func (m *monitored) awaitChartsBefore(before core.Timestamp, query string, quantities ...types.Quantity) {
+	// A minute is read from Prometheus once it is over, and the result is cached for another minute.
+	harness.Await(m.T, limit+2*time.Minute, "the charts reach across the failover", func() (bool, string) {
+		var data types.Charts
+		body := m.Must(http.MethodGet, "/v2/status/charts?period=1h&"+query, nil).Body
+		m.must(json.Unmarshal(body, &data))
+
+		found := 0
+		for _, chart := range data.Charts {
+			first := slices.IndexFunc(chart.Values, func(v *float64) bool { return v != nil && *v > 0 })
+			if slices.Contains(quantities, chart.Quantity) && first >= 0 && data.TimeOf(first) < before {
+				found++
+			}
+		}
+		return found == len(quantities) && data.Since < before, string(body)
+	})
 }
 
 // startMonitored starts a cluster that has an old backup and a certificate in the last quarter of its lifetime.
@@ -90,10 +118,15 @@ func startMonitored(t *testing.T) *monitored {
 	m := &monitored{run: &run{T: t}, backupDir: t.TempDir()}
 	m.placeBackup(30 * time.Hour)
 
+	// The servers reload the file once Prometheus has an address.
+	m.chartsFile = filepath.Join(t.TempDir(), "prometheus.yaml")
+	m.must(os.WriteFile(m.chartsFile, []byte("url: http://127.0.0.1:1"), 0o600))
+
 	linkPorts := harness.NewPorts(t)
 	m.cluster = harness.StartCluster(t, harness.ClusterOptions{
-		Servers:     2,
-		ServerFlags: []string{"--usage_interval", "1s", "--backup_dir", m.backupDir, "--backup_interval", "100h"},
+		Servers: 2,
+		ServerFlags: []string{"--usage_interval", "1s", "--backup_dir", m.backupDir, "--backup_interval", "100h",
+			"--prometheus_file", m.chartsFile},
 		NodeFlags: func(c *harness.Cluster) []string {
 			link := harness.NewLink(t, linkPorts, hostOf(c.Etcd.Endpoint))
 			m.etcdLinks = append(m.etcdLinks, link)
@@ -129,6 +162,7 @@ func (m *monitored) startPrometheus() {
 	m.must(cmd.Start())
 	m.Cleanup(func() { _ = cmd.Wait() })
 	m.prometheus = harness.NewAPI(m.T, "http://"+address)
+	m.must(os.WriteFile(m.chartsFile, []byte("url: http://"+address), 0o600))
 }
 
 // placeBackup creates a file whose name makes it a scheduled backup of the given age.

@@ -11,7 +11,6 @@ import (
 
 // UsageQuery selects the parts of a usage response. The totals always cover all instances.
 type UsageQuery struct {
-	History       bool            // include the one-minute averages of the last hour
 	Instance      core.InstanceID // if set, only this instance is listed
 	Offset, Limit int             // page of instances; Limit defaults to 50 and is at most 1,000
 }
@@ -19,9 +18,6 @@ type UsageQuery struct {
 // Usage returns the measured CPU and memory usage of an app or pod and of its instances.
 func (c *Client) Usage(ctx context.Context, id core.PathID, q UsageQuery) (usage types.SpecUsage, err error) {
 	v := url.Values{"offset": {strconv.Itoa(q.Offset)}, "limit": {strconv.Itoa(q.Limit)}}
-	if q.History {
-		v.Set("embed", "history")
-	}
 	if q.Instance != "" {
 		v.Set("instance", string(q.Instance))
 	}

@@ -150,6 +150,7 @@ var routeRights = map[string][2]string{
 	"GET /v2/status/history/{id+}":        {"vwoa", "voa"},
 	"GET /v2/status/deployments":          {"vwoa", "vwoa"}, // filtered
 	"GET /v2/status/deployments/{id}":     {"vwoa", "voa"},
+	"GET /v2/status/charts":               {"vwoa", "voa"},
 	"GET /v2/status/diff":                 {"vwoa", "voa"},
 	"POST /v2/changes":                    {"woa", "oa"},
 
@@ -320,6 +321,8 @@ func routePath(r *Route, team string) string {
 		return "/v2/secrets/" + team + "/db"
 	case r.Pattern == "/ui/{file+}":
 		return "/ui/apps"
+	case r.Pattern == "/v2/status/charts":
+		return r.Pattern + "?id=/" + spec
 	case r.Pattern == "/v2/status/diff":
 		return r.Pattern + "?a=/team/web&b=/" + spec
 	}

@@ -13,13 +13,7 @@ import (
 )
 
 // Publish passes the events of a batch to the event streams. It never waits for a subscriber.
-//
-// A new leader publishes its first batches before it serves the API, so their term can differ from that of the API's snapshot.
 func (s *Server) Publish(term int64, seq uint64, batch []core.Event) {
-	if snap := s.loop.Snapshot(); snap != nil && snap.Term == term {
-		s.samples.record(snap, core.NewTimestamp(s.now()))
-	}
-
 	if err := s.eventHub.Publish(term, seq, batch); err != nil {
 		s.log.Error("failed to publish events", zap.Error(err))
 	}

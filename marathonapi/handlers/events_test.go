@@ -199,23 +199,6 @@ func TestEventsBeforeTheAPIOpensAreReplayed(t *testing.T) {
 	}
 }
 
-// Until a new leader serves the API, the API's snapshot is empty, and would appear as an outage in the cluster's chart.
-func TestEventsBeforeTheAPIOpensRecordNoSample(t *testing.T) {
-	st := populatedState(1, 0)
-	s, l := staticServer(st)
-
-	s.Publish(4, 1, testEvents(1))
-	if len(s.samples.list) != 0 {
-		t.Errorf("the snapshot of another term was recorded as %+v", s.samples.list)
-	}
-
-	l.snap = st.Snapshot(1, 4, start)
-	s.Publish(4, 2, testEvents(1))
-	if len(s.samples.list) != 1 {
-		t.Errorf("the new term has %d samples, want 1", len(s.samples.list))
-	}
-}
-
 // Event types that Marathon does not have are sent only to streams that request them by name.
 func TestEventsThatMarathonLacks(t *testing.T) {
 	s, _ := staticServer(populatedState(1, 0))

@@ -18,6 +18,7 @@ import (
 	"stadion/leader/machine"
 	"stadion/marathonapi/agentfeed"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/charts"
 	"stadion/marathonapi/compat"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/events"
@@ -133,6 +134,7 @@ type Deps struct {
 	Etcd        func() types.Etcd              // returns the usage and health of etcd
 	MemoryLimit func() int                     // returns the process's memory limit in bytes; nil means unlimited
 	Usage       func() UsageSource             // returns nil if usage collection is disabled
+	Archive     func() *charts.Archive         // returns nil without --prometheus_file
 	Autoscaler  Autoscaler
 	// Installation checks the servers and the etcd members. If it is nil, types.InstallationPath lists none.
 	Installation func(context.Context) types.Installation
@@ -174,7 +176,6 @@ type Server struct {
 	capacity      CapacitySignals
 	taskStreams   streamSet
 	stats         httpStats
-	samples       clusterSamples
 	standbys      func(context.Context) []string
 	inflight      atomic.Int64
 	handler       http.Handler
@@ -203,6 +204,8 @@ type Server struct {
 
 	gateways gatewayReports
 	traffic  traffic.Evidence
+	figures  charts.Store
+	archive  func() *charts.Archive
 }
 
 // New returns a Server. It does not start any goroutines.
@@ -234,6 +237,7 @@ func New(cfg Config, deps Deps) *Server {
 		etcd:             deps.Etcd,
 		memoryLimit:      deps.MemoryLimit,
 		usage:            deps.Usage,
+		archive:          deps.Archive,
 		inspectors:       deps.Engines,
 		started:          deps.Now(),
 	}
@@ -283,6 +287,9 @@ func (d *Deps) setDefaults() {
 	}
 	if d.Usage == nil {
 		d.Usage = func() UsageSource { return nil }
+	}
+	if d.Archive == nil {
+		d.Archive = func() *charts.Archive { return nil }
 	}
 	if d.Secrets == nil {
 		d.Secrets = noSecrets{}

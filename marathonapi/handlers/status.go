@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"stadion/core"
@@ -71,9 +70,6 @@ var statusRoutes = []Route{
 				detail.URL, detail.URLs = s.advertisedURLs(r.snap, id, in.Now)
 				detail.Unobserved = s.describeUnobserved(r.snap, id, in.Now)
 				detail.Notes = append(detail.Notes, detail.Unobserved...)
-				if r.hasEmbed("traffic") {
-					detail.TrafficHistory = in.TrafficHistory(id)
-				}
 			}
 			return detail, nil
 		}, "version", "embed"),
@@ -91,6 +87,7 @@ var statusRoutes = []Route{
 		}, "embed"),
 	statusRoute("/history", "list the events in the cluster and their authors", getHistory, "since", "offset", "limit"),
 	statusRoute("/history/{id+}", "list the events of an app, pod or group", getHistory, "since", "offset", "limit"),
+	statusRoute("/charts", "get the figures of an app, pod, group, instance or the cluster over time", getCharts, "id", "instance", "period"),
 	statusRoute("/deployments", "list running and finished deployments",
 		func(_ *Server, _ *request, in *status.Reader) (*types.DeploymentList, error) {
 			return in.Deployments(), nil
@@ -196,6 +193,8 @@ func (s *Server) statusReader(r *request) *status.Reader {
 		IsStoreUnavailable: etcd.UnresponsiveSeconds > 0 || etcd.WriteError != "",
 		Usage:              s.usage(),
 		Traffic:            &s.traffic,
+		Figures:            &s.figures,
+		Archive:            s.archive(),
 		GatewayOutages:     s.gateways.outagesBySpec(r.snap, now),
 		AreGatewaysSilent:  s.gateways.areAllSilent(r.snap, now),
 		ReadsMarathonLB:    len(s.cfg.MarathonLB) > 0,
@@ -318,7 +317,6 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 		if r.mayView(core.Root) {
 			storage.Largest = largestUsage(r.snap)
 		}
-		c.Samples = s.samples.lastHour(r.snap, reader.Now)
 		if s.standbys != nil {
 			c.Standbys = s.standbys(r.Request().Context())
 		}
@@ -343,36 +341,6 @@ func (s *Server) addEngines(r *request, c *types.Cluster) {
 			c.Problems = append(c.Problems, format.Sentence(exposure))
 		}
 	}
-}
-
-// clusterSamples records the cluster's instance and deployment counts over time, for the charts in the UI. It keeps the
-// last sample of each minute. A minute without any activity has no sample.
-type clusterSamples struct {
-	mu   sync.Mutex
-	list []types.Sample
-}
-
-const maxSamples = 61
-
-func (s *clusterSamples) record(snap *state.Snapshot, now core.Timestamp) {
-	_, running := snap.Totals()
-	sample := types.Sample{At: now, Running: running, Waiting: snap.WaitingCount(), Deployments: snap.DeploymentCount()}
-
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	minute := func(t core.Timestamp) time.Time { return t.Time().Truncate(time.Minute) }
-	if n := len(s.list); n > 0 && minute(s.list[n-1].At).Equal(minute(now)) {
-		s.list[n-1] = sample
-	} else {
-		s.list = append(s.list[max(0, n+1-maxSamples):], sample)
-	}
-}
-
-func (s *clusterSamples) lastHour(snap *state.Snapshot, now core.Timestamp) []types.Sample {
-	s.record(snap, now)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Clone(s.list)
 }
 
 // rejectionProblems returns at most one sentence about the visible apps and pods whose objects an engine rejects.

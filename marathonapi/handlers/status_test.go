@@ -9,8 +9,6 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"stadion/core"
-	"stadion/core/state"
 	"stadion/marathonapi/status"
 	"stadion/marathonapi/types"
 )
@@ -176,17 +174,6 @@ func TestPagesAreBounded(t *testing.T) {
 		if size := len(r.must(200, "GET", "/ui/"+path, "").body); size > 150_000 {
 			t.Errorf("%s has %d bytes", path, size)
 		}
-	}
-}
-
-func TestSamplesAreBounded(t *testing.T) { // U-58
-	var s clusterSamples
-	snap := state.New().Snapshot(1, 1, 0)
-	for second := range core.Timestamp(3 * 3600) {
-		s.record(snap, 1000*second)
-	}
-	if len(s.list) != maxSamples || s.list[maxSamples-1].At.Sub(s.list[0].At) != time.Hour {
-		t.Errorf("samples = %v, want maxSamples that span one hour", s.list)
 	}
 }
 

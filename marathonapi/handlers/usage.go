@@ -14,7 +14,7 @@ type UsageSource = status.UsageSource
 
 var usageRoutes = []Route{
 	{
-		Method: "GET", Pattern: "/v2/usage/{id+}", Query: []string{"embed", "instance", "offset", "limit"},
+		Method: "GET", Pattern: "/v2/usage/{id+}", Query: []string{"instance", "offset", "limit"},
 		Produces: jsonOnly, IsExtension: true, Summary: "get the measured CPU and memory usage of an app or pod (extension)",
 		Response: schemaOf(reflect.TypeFor[types.SpecUsage](), true), Needs: needView, handle: (*Server).getUsage,
 	},
@@ -30,7 +30,7 @@ func (s *Server) getUsage(r *request) (err error) {
 	}
 
 	id, _ := r.id()
-	usage, err := reader.SpecUsage(id, core.InstanceID(r.QueryParam("instance")), r.hasEmbed("history"))
+	usage, err := reader.SpecUsage(id, core.InstanceID(r.QueryParam("instance")))
 	if err != nil {
 		return err
 	}

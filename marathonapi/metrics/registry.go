@@ -12,6 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 )
 
+const defaultPrefix = "marathon"
+
 // Registry holds all metrics of a process. It is safe for concurrent use.
 type Registry struct {
 	prefix       string
@@ -30,7 +32,7 @@ type Registry struct {
 // Each of the additional engines gets its own copy of the Mesos metrics. Call Run to keep the rates up to date.
 func New(prefix string, engines ...string) *Registry {
 	r := &Registry{
-		prefix:       cmp.Or(prefix, "marathon"),
+		prefix:       cmp.Or(prefix, defaultPrefix),
 		counters:     map[string]counter{},
 		updates:      map[[2]string]counter{},
 		gauges:       map[string]*gauge{},
@@ -115,8 +117,11 @@ func replaceInvalidChar(c rune) rune {
 
 // prometheusName returns the Prometheus name of a metric. It replaces invalid characters with underscores, and prepends
 // an underscore if the name would start with a digit.
-func (r *Registry) prometheusName(name string) string {
-	name = strings.Map(replaceInvalidChar, r.prefix+"."+name)
+func (r *Registry) prometheusName(name string) string { return PrometheusName(r.prefix, name) }
+
+// PrometheusName returns the name under which a registry with the given prefix exports a metric to Prometheus.
+func PrometheusName(prefix, name string) string {
+	name = strings.Map(replaceInvalidChar, cmp.Or(prefix, defaultPrefix)+"."+name)
 	if name[0] >= '0' && name[0] <= '9' {
 		return "_" + name
 	}

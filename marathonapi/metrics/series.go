@@ -73,11 +73,16 @@ var families = [familyCount]FamilyInfo{
 	LastBackup:     {"backup_timestamp_seconds", nil, "Unix time of this server's newest scheduled backup. Absent if there is none."},
 }
 
+// PrometheusName returns the name under which a registry with the given prefix exports the family.
+func (f Family) PrometheusName(prefix string) string {
+	return PrometheusName(prefix, "stadion."+families[f].Name)
+}
+
 // Families describes all families under their exported names, in the order of their constants.
 func (r *Registry) Families() []FamilyInfo {
 	all := families
 	for n := range all {
-		all[n].Name = r.prometheusName("stadion." + all[n].Name)
+		all[n].Name = Family(n).PrometheusName(r.prefix)
 	}
 	return all[:]
 }

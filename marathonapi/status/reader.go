@@ -8,6 +8,7 @@ import (
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/leader/observed"
+	"stadion/marathonapi/charts"
 	"stadion/marathonapi/explain"
 	"stadion/marathonapi/traffic"
 	"stadion/marathonapi/types"
@@ -37,6 +38,9 @@ type Reader struct {
 	EmbedUsage         bool              // adds the measured usage to rows and instances
 	Traffic            *traffic.Evidence // may be nil
 	ReadsMarathonLB    bool              // Traffic has a source even without a gateway
+
+	Figures *charts.Store   // required only for charts
+	Archive *charts.Archive // nil without --prometheus_file
 
 	// GatewayOutages has an entry for each app and pod whose clients a gateway turns away.
 	GatewayOutages map[core.PathID]GatewayOutage

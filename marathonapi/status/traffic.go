@@ -139,21 +139,3 @@ func (r *Reader) recentTraffic(id core.PathID) []types.VersionTraffic {
 	newestFirst := func(a, b types.VersionTraffic) int { return cmp.Compare(b.Version, a.Version) }
 	return slices.SortedFunc(maps.Values(sums), newestFirst)
 }
-
-// TrafficHistory returns the traffic and the releases of an app or pod in the last hour, or nil if it has had no requests. The caller
-// must check that the client may view it.
-func (r *Reader) TrafficHistory(id core.PathID) *types.TrafficHistory {
-	samples := r.Traffic.History(id, r.Now)
-	if samples == nil {
-		return nil
-	}
-
-	history := &types.TrafficHistory{Samples: samples}
-	for _, spec := range r.View.SpecVersions(id) {
-		isNewConfiguration := spec.SpecVersionInfo().LastConfigChangeAt == spec.SpecVersion()
-		if isNewConfiguration && r.Now.Sub(spec.SpecVersion()) < traffic.HistoryLength {
-			history.Releases = append(history.Releases, types.VersionRef{Version: format.Version(spec), Stamp: spec.SpecVersion()})
-		}
-	}
-	return history
-}

@@ -21,16 +21,13 @@ type UsageSource interface {
 	Latest(*core.Instance) (used types.Amount, at core.Timestamp, reason string)
 	// IsStarting reports whether the usage of a running instance may include time from before it first became ready.
 	IsStarting(*core.Instance) bool
-	// InstanceHistory and SpecHistory return the one-minute averages of the last hour, oldest first.
-	InstanceHistory(core.InstanceID) []types.UsageSample
-	SpecHistory(core.PathID) []types.UsageSample
 	// Totals returns the totals of the apps and pods that have measured instances. The caller must not modify the map.
 	Totals() map[core.PathID]types.MeasuredTotal
 }
 
 // SpecUsage returns the usage of an app or pod and a page of its running instances. If an instance ID is given, the
 // page contains at most that instance. SpecUsage returns a NotFound error if the app or pod does not exist.
-func (r *Reader) SpecUsage(id core.PathID, onlyInstance core.InstanceID, withHistory bool) (*types.SpecUsage, error) {
+func (r *Reader) SpecUsage(id core.PathID, onlyInstance core.InstanceID) (*types.SpecUsage, error) {
 	if _, ok := r.visibleSpec(id); !ok {
 		return nil, notFound("There is no app or pod " + string(id) + ".")
 	}
@@ -63,12 +60,6 @@ func (r *Reader) SpecUsage(id core.PathID, onlyInstance core.InstanceID, withHis
 	}
 
 	out.Instances, out.Page = paginate(r, listed)
-	if withHistory && r.Usage != nil {
-		out.History = r.Usage.SpecHistory(id)
-		for n := range out.Instances {
-			out.Instances[n].History = r.Usage.InstanceHistory(out.Instances[n].ID)
-		}
-	}
 	return out, nil
 }
 
@@ -102,12 +93,17 @@ func (r *Reader) embeddedSpecUsage(id core.PathID) *types.Usage {
 	}
 
 	total := &types.Usage{}
+	r.addSpecUsage(total, id)
+	return total
+}
+
+// addSpecUsage adds the usage of the running instances of an app or pod to total.
+func (r *Reader) addSpecUsage(total *types.Usage, id core.PathID) {
 	for i := range r.View.InstancesOf(id) {
 		if usage, ok := r.instanceUsage(i); ok {
 			addUsage(total, usage)
 		}
 	}
-	return total
 }
 
 // addUsage adds the usage in part to total. If any instance has a measurement, total.Requested includes only the

@@ -32,7 +32,6 @@ type app struct {
 	usual     usual
 	version   version
 	instances map[core.InstanceID]*instance
-	minutes   minuteRates
 
 	// degradationVersion is the configuration with which the degradation has begun, or 0.
 	degradationVersion core.Timestamp

@@ -41,7 +41,6 @@ type Evidence struct {
 
 	sources     map[string]*source
 	sampleBytes int // in all sources
-	history     history
 
 	observedSince core.Timestamp // the first sample after the last gap
 	sampledAt     core.Timestamp // the latest sample
@@ -91,7 +90,6 @@ func (e *Evidence) add(view *state.View, source string, sample Sample, isGateway
 	}
 
 	e.keepSample(source, sample, now)
-	e.recordHistory(now)
 }
 
 // admitApp returns the evidence about an app, and creates it if necessary. It returns nil if the limit is reached.
@@ -105,7 +103,6 @@ func (e *Evidence) admitApp(id core.PathID, now core.Timestamp) *app {
 	}
 
 	a := &app{series: series{periods: make([]period, 0, appPeriods)}}
-	a.minutes.knownSince = e.omittedAt
 	e.apps[id] = a
 	return a
 }

@@ -126,30 +126,22 @@ func TestMaintenancePageIsNeitherServedNorADegradation(t *testing.T) {
 	}
 }
 
-func TestHistoryAveragesEachMinuteOfTheLastHour(t *testing.T) {
+func TestRatesAreKnownOnlyWhileASourceReports(t *testing.T) {
 	r := newRig(1)
-	busy, idle := r.addSite(1, nil), r.addSite(1, nil)
-	reportAt := func(at time.Duration, perSecond, errorsPerSecond, latencyMs float64) {
-		r.now = start.Add(at)
-		r.report(busy, types.VersionTraffic{RequestsPerSecond: perSecond, ErrorsPerSecond: errorsPerSecond, MeanLatencyMs: latencyMs})
+	s := r.addSite(1, nil)
+	if _, isComplete := r.evidence.Rates(r.now); isComplete {
+		t.Error("the rates are complete before any report")
 	}
 
-	reportAt(0, 10, 0, 10)
-	reportAt(10*time.Second, 30, 10, 30)
-	reportAt(2*time.Minute, 0, 0, 0)
-	want := []types.TrafficSample{{At: start, RequestsPerSecond: 20, ErrorsPerSecond: 5, MeanLatencyMs: 25}, {At: r.now}}
-	if got := r.evidence.History(busy.app.ID, r.now); !slices.Equal(got, want) {
-		t.Errorf("History() = %+v, want %+v", got, want)
-	}
-	if got := r.evidence.History(idle.app.ID, r.now); got != nil {
-		t.Errorf("History() of an idle app = %+v, want none", got)
+	r.report(s, types.VersionTraffic{RequestsPerSecond: 10, MeanLatencyMs: 10})
+	r.now = r.now.Add(5 * time.Second)
+	r.report(s, types.VersionTraffic{RequestsPerSecond: 30, ErrorsPerSecond: 10, MeanLatencyMs: 30})
+	rates, isComplete := r.evidence.Rates(r.now)
+	if got := rates[s.app.ID]; !isComplete || got.RequestsPerSecond != 20 || got.ErrorsPerSecond != 5 || got.MeanLatencyMs != 25 {
+		t.Errorf("Rates() = %+v, %v, want the complete means of both samples", got, isComplete)
 	}
 
-	for minute := range 100 {
-		reportAt(time.Duration(3+minute)*time.Minute, 1, 0, 1)
-	}
-	got := r.evidence.History(busy.app.ID, r.now)
-	if len(got) != 60 || slices.ContainsFunc(got, func(s types.TrafficSample) bool { return s.RequestsPerSecond != 1 }) {
-		t.Errorf("History() = %+v, want 60 minutes with 1 request per second", got)
+	if rates, isComplete := r.evidence.Rates(r.now.Add(core.GatewayTimeout)); len(rates) > 0 || isComplete {
+		t.Errorf("Rates() = %+v, %v after the source has become silent, want none", rates, isComplete)
 	}
 }

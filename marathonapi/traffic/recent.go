@@ -1,6 +1,6 @@
 package traffic
 
-// This file keeps the figures that pages show: the traffic of the last seconds by version, and that of the last hour by minute.
+// This file keeps the traffic of the last seconds, which pages show and charts record.
 
 import (
 	"slices"
@@ -15,12 +15,6 @@ const (
 	// maxPairGap is the longest time between two samples that together cover about 10 seconds.
 	maxPairGap = 8 * time.Second
 
-	// HistoryLength is how far back History reaches.
-	HistoryLength  = time.Hour
-	historyMinutes = int(HistoryLength / time.Minute)
-	// historyInterval is the shortest time between two of the measurements whose mean is the traffic of a minute.
-	historyInterval = 5 * time.Second
-
 	versionBytes = int(unsafe.Sizeof(types.VersionTraffic{}))
 )
 
@@ -31,8 +25,9 @@ type source struct {
 }
 
 type keptSample struct {
-	traffic Sample
-	bytes   int
+	traffic   Sample
+	bytes     int
+	isPartial bool // an app did not fit
 }
 
 // keepSample makes a sample the latest one of its source, as far as it fits. It also forgets the sources that have become silent.
@@ -57,10 +52,14 @@ func (e *Evidence) keepSample(name string, sample Sample, now core.Timestamp) {
 	}
 	e.dropSamples(s, 1)
 
-	kept := keptSample{traffic: Sample{}}
+	kept := keptSample{traffic: Sample{}, isPartial: e.omittedAt == now}
 	for id, versions := range sample {
 		bytes := len(id) + entryOverhead/2 + len(versions)*versionBytes
-		if e.apps[id] == nil || e.sampleBytes+bytes > maxSampleBytes {
+		if e.apps[id] == nil {
+			continue
+		}
+		if e.sampleBytes+bytes > maxSampleBytes {
+			kept.isPartial = true
 			continue
 		}
 
@@ -105,115 +104,60 @@ func (e *Evidence) Recent(id core.PathID, now core.Timestamp) (versions []types.
 
 		for _, sample := range s.samples {
 			for _, v := range sample.traffic[id] {
-				v.RequestsPerSecond /= float64(len(s.samples))
-				v.ErrorsPerSecond /= float64(len(s.samples))
-				versions = append(versions, v)
+				versions = append(versions, s.weigh(v))
 			}
 		}
 	}
 	return versions
 }
 
-// history describes the minutes of the last hour. It is a ring, as minuteRates is.
-type history struct {
-	minutes [historyMinutes]struct {
-		startedAt    core.Timestamp
-		measurements int
-	}
-	measuredAt core.Timestamp
-}
-
-// minuteRates holds the sums of the measurements of one app, in amounts per second.
-type minuteRates struct {
-	sums       [historyMinutes]rates
-	knownSince core.Timestamp // the app may have had requests before, which did not fit into the evidence
-}
-
-type rates struct{ requests, errors, latencyMs float32 }
-
-// minuteOf returns the start of the minute that contains a time, and its index in the rings.
-func minuteOf(at core.Timestamp) (startedAt core.Timestamp, index int) {
-	start := at.Time().Truncate(time.Minute)
-	return core.NewTimestamp(start), int(uint64(start.Unix()/60) % uint64(historyMinutes))
-}
-
-// recordHistory adds the current rates to those of their minute, unless it has just done so.
-func (e *Evidence) recordHistory(now core.Timestamp) {
-	if now.Sub(e.history.measuredAt).Abs() < historyInterval {
-		return
-	}
-	e.history.measuredAt = now
-
-	startedAt, index := minuteOf(now)
-	minute := &e.history.minutes[index]
-	if minute.startedAt != startedAt {
-		minute.startedAt, minute.measurements = startedAt, 0
-		for _, a := range e.apps {
-			a.minutes.sums[index] = rates{}
-		}
-	}
-	minute.measurements++
-
-	for _, s := range e.sources {
-		for _, sample := range s.samples {
-			e.addRates(sample.traffic, 1/float64(len(s.samples)), index)
-		}
-	}
-}
-
-// addRates adds the weighted rates in a sample to one minute of their apps.
-func (e *Evidence) addRates(sample Sample, weight float64, index int) {
-	for id, versions := range sample {
-		a := e.apps[id]
-		if a == nil {
-			continue
-		}
-
-		sum := &a.minutes.sums[index]
-		for _, v := range versions {
-			sum.requests += float32(weight * v.RequestsPerSecond)
-			sum.errors += float32(weight * v.ErrorsPerSecond)
-			sum.latencyMs += float32(weight * v.RequestsPerSecond * v.MeanLatencyMs)
-		}
-	}
-}
-
-// History returns the averages of an app or pod for each minute of the last hour, oldest first. It omits the minutes in which no
-// source has reported, and returns nil if there were no requests.
-func (e *Evidence) History(id core.PathID, now core.Timestamp) (samples []types.TrafficSample) {
+// HasSource reports whether any source still reports. Otherwise, an empty result of Recent does not mean that there were no requests.
+func (e *Evidence) HasSource(now core.Timestamp) bool {
 	if e == nil {
-		return nil
+		return false
 	}
 
 	e.mu.RLock()
 	defer e.mu.RUnlock()
-	a := e.apps[id]
-	if a == nil {
-		return nil
+	for _, s := range e.sources {
+		if !s.isSilent(now) {
+			return true
+		}
 	}
+	return false
+}
 
-	hasRequests := false
-	for ago := historyMinutes - 1; ago >= 0; ago-- {
-		startedAt, index := minuteOf(now.Add(-time.Duration(ago) * time.Minute))
-		minute, sum := e.history.minutes[index], a.minutes.sums[index]
-		if minute.startedAt != startedAt || startedAt < a.minutes.knownSince {
+// Rates returns the traffic of all apps and pods that have had requests in about the last 10 seconds. If isComplete is set, the others
+// have had none. It is not set while no source reports, or while the samples exceed their limits.
+func (e *Evidence) Rates(now core.Timestamp) (rates map[core.PathID]types.VersionTraffic, isComplete bool) {
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+
+	rates = map[core.PathID]types.VersionTraffic{}
+	hasSource, hasOmission := false, false
+	for _, s := range e.sources {
+		if s.isSilent(now) {
 			continue
 		}
 
-		sample := types.TrafficSample{
-			At:                startedAt,
-			RequestsPerSecond: float64(sum.requests) / float64(minute.measurements),
-			ErrorsPerSecond:   float64(sum.errors) / float64(minute.measurements),
+		hasSource = true
+		for _, sample := range s.samples {
+			hasOmission = hasOmission || sample.isPartial
+			for id, versions := range sample.traffic {
+				sum := rates[id]
+				for _, v := range versions {
+					sum.Add(s.weigh(v))
+				}
+				rates[id] = sum
+			}
 		}
-		if sum.requests > 0 {
-			sample.MeanLatencyMs = float64(sum.latencyMs / sum.requests)
-			hasRequests = true
-		}
-		samples = append(samples, sample)
 	}
+	return rates, hasSource && !hasOmission
+}
 
-	if !hasRequests {
-		return nil
-	}
-	return samples
+// weigh reduces the rates of one sample, so that those of all samples of the source add up to their mean.
+func (s *source) weigh(v types.VersionTraffic) types.VersionTraffic {
+	v.RequestsPerSecond /= float64(len(s.samples))
+	v.ErrorsPerSecond /= float64(len(s.samples))
+	return v
 }

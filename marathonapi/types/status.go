@@ -178,8 +178,6 @@ type StatusDetail struct {
 	Tunnel  *Tunnel          `json:"tunnel,omitempty"` // set if the app or pod has a Kubernetes Service with a TCP port
 	// Degradation is set while the requests show that users are harmed, whatever the status is.
 	Degradation *RequestDegradation `json:"degradation,omitempty"`
-	// TrafficHistory is set with embed=traffic if there were requests in the last hour.
-	TrafficHistory *TrafficHistory `json:"trafficHistory,omitempty"`
 
 	// Unobserved has sentences about the missing reports of gateways, which qualify the success of a release in the last 10 minutes.
 	// It mentions unreadable statistics of marathon-lb even without a release.
@@ -442,7 +440,6 @@ type Cluster struct {
 	Alerts      int            `json:"alerts,omitempty"`   // number of firing alerts that the user may view
 	Standbys    []string       `json:"standbys,omitempty"` // with embed=details
 	Move        MoveProgress   `json:"move,omitempty"`     // with embed=details, if there are several engines
-	Samples     []Sample       `json:"samples,omitempty"`  // with embed=details, for users who may see metrics
 	Storage     *Storage       `json:"storage,omitempty"`  // with embed=details, for users who may see metrics
 	Gateways    []Gateway      `json:"gateways,omitempty"` // with embed=details, for users who may view the root group
 	// AppProblems has sentences about the missing secrets of single apps and jobs. They do not make the cluster unhealthy.
@@ -492,14 +489,6 @@ type Engine struct {
 	Name      string `json:"name"`
 	Connected bool   `json:"connected"`
 	URL       string `json:"url,omitempty"`
-}
-
-// Sample holds the cluster's numbers of instances and deployments at one time within the last hour.
-type Sample struct {
-	At          core.Timestamp `json:"at"`
-	Running     int            `json:"running"`
-	Waiting     int            `json:"waiting"`
-	Deployments int            `json:"deployments"`
 }
 
 // Change is the body of POST /v2/changes. It applies one verb to any number of apps, pods and groups in a single

@@ -116,20 +116,6 @@ type RequestDegradation struct {
 	IsFinal bool `json:"final,omitempty"`
 }
 
-// TrafficHistory is the traffic of an app or pod in the last hour, as far as the current leader has seen it.
-type TrafficHistory struct {
-	Samples  []TrafficSample `json:"samples"`            // oldest first; omits the minutes in which no gateway has reported
-	Releases []VersionRef    `json:"releases,omitempty"` // the changes of the configuration, including rollbacks, oldest first
-}
-
-// TrafficSample holds the averages of one minute.
-type TrafficSample struct {
-	At                core.Timestamp `json:"at"` // start of the minute
-	RequestsPerSecond float64        `json:"requestsPerSecond"`
-	ErrorsPerSecond   float64        `json:"errorsPerSecond"`
-	MeanLatencyMs     float64        `json:"meanLatencyMillis"` // 0 without requests
-}
-
 // ReleaseResponses counts the responses that both versions have sent during a release, under the current leader.
 type ReleaseResponses struct {
 	Candidate VersionResponses `json:"candidate"`

@@ -22,18 +22,6 @@ func (a Amount) Round(decimals int) Amount {
 	return Amount{math.Round(a.CPUs*scale) / scale, math.Round(a.Mem*scale) / scale}
 }
 
-// Average is the mean of several amounts. It takes half the memory of an Amount.
-type Average struct{ cpus, mem float32 }
-
-// With returns the mean of count amounts, of which sample is the last and a is the mean of the others.
-func (a Average) With(sample Amount, count int) Average {
-	n := float32(count)
-	return Average{a.cpus + (float32(sample.CPUs)-a.cpus)/n, a.mem + (float32(sample.Mem)-a.mem)/n}
-}
-
-// Amount returns the mean as an Amount.
-func (a Average) Amount() Amount { return Amount{float64(a.cpus), float64(a.mem)} }
-
 // Usage is the measured resource usage of one instance, or the total of several.
 type Usage struct {
 	Running  int `json:"running"`  // number of instances that are running
@@ -55,19 +43,12 @@ type MeasuredTotal struct {
 	Requested Amount
 }
 
-// UsageSample is the average usage during one minute.
-type UsageSample struct {
-	At core.Timestamp `json:"at"` // start of the minute
-	Amount
-}
-
 // InstanceUsage is the resource usage of one instance.
 type InstanceUsage struct {
 	ID    core.InstanceID `json:"id"`
 	Host  string          `json:"host"`
 	Ready bool            `json:"ready"` // the instance passes its health and readiness checks and is not being stopped
 	Usage
-	History []UsageSample `json:"history,omitempty"` // with embed=history; oldest first; omits unmeasured minutes
 }
 
 // SpecUsage is the response of GET /v2/usage/{id}. It describes an app or a pod.
@@ -77,8 +58,7 @@ type SpecUsage struct {
 	Ready Usage       `json:"ready"` // total of the ready instances, regardless of the page
 	// Started is the total of the instances whose usage reflects their load: those that have been ready, even if they
 	// now fail a health check, and whose sample was taken entirely after they first became ready.
-	Started Usage         `json:"started"`
-	History []UsageSample `json:"history,omitempty"` // history of All.Used; see InstanceUsage.History
+	Started Usage `json:"started"`
 	Page
 	Instances []InstanceUsage `json:"instances"` // one page of the running instances, ordered by ID
 }

@@ -45,7 +45,7 @@ func (p *page) serveApps(rest string) error {
 		return p.serveGroup(types.Row{ID: core.Root})
 	}
 	var d types.StatusDetail
-	if err := p.get("/v2/status/apps/"+rest, &d, "version", p.Query.Get("version"), "embed", "traffic"); err != nil {
+	if err := p.get("/v2/status/apps/"+rest, &d, "version", p.Query.Get("version")); err != nil {
 		return err
 	}
 
@@ -67,6 +67,7 @@ type listPage struct {
 	Search           string
 	Jobs             types.JobList // the first jobs of the group that match the search
 	Graph            *graph        // nil if the group has no dependencies
+	Charts           *chartPanel   // nil during a search, and for the root group
 
 	SearchError string // the reason why the search is invalid
 
@@ -120,6 +121,11 @@ func (p *page) serveList(group core.PathID) error {
 
 	if p.Query.Has("go") {
 		return p.redirectToResult(l)
+	}
+
+	// The root group is the start page, which must not make Prometheus add up every app of the cluster.
+	if group != core.Root && l.Search == "" && l.Sum.Apps > 0 {
+		l.Charts = p.loadCharts(group)
 	}
 	return p.render("list", cmp.Or(group.Name(), "Apps"), l)
 }
@@ -218,9 +224,8 @@ type appPage struct {
 	JSON      string
 	Logs      *mergedLog
 
-	FailedLog     *logExcerpt // the log of FailedTask, or of RolledBackTask if the page has no diagnosis; nil if there is no such task
-	UsagePanel    *usagePanel
-	TrafficCharts []chart
+	FailedLog *logExcerpt // the log of FailedTask, or of RolledBackTask if the page has no diagnosis; nil if there is no such task
+	Charts    *chartPanel
 }
 
 // RollbackURL returns the URL of the dialog that restores the version of an event in an app's history. It returns "" if the event
@@ -344,8 +349,7 @@ func (p *page) loadOverview(a *appPage) error {
 		a.FailedLog = p.readExcerpt(client.TaskRef{ID: string(a.RolledBackTask)})
 	}
 
-	a.UsagePanel = p.loadUsage(a.ID, "")
-	a.TrafficCharts = newTrafficCharts(&a.StatusDetail, p.Cluster.Now)
+	a.Charts = p.loadCharts(a.ID)
 	return p.getPage("/v2/status/instances", &a.Instances, "app", string(a.ID), "embed", "usage")
 }
 

@@ -2,62 +2,353 @@ package ui
 
 import (
 	"fmt"
+	"html/template"
 	"math"
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"stadion/core"
-	"stadion/core/format"
+	"stadion/marathonapi/types"
 )
 
-// chartHeight is the height of a chart's SVG paths. Each minute is one unit wide.
-const chartHeight = 100
+const (
+	// chartHeight is the height of a chart's SVG paths. Each step is one unit wide.
+	chartHeight = 100
+	// labelCharacterWidth is the width of a character in the label of a change, in percent of the narrowest chart's width.
+	labelCharacterWidth = 3.2
 
-// chart shows one quantity during the last hour, with one step per minute.
-type chart struct {
-	Name    string
-	Current string // the latest value
-	Peak    string // empty if there are no samples
-	Minutes int    // length of the time axis
+	day = 24 * time.Hour
+)
 
-	ValueTicks []string // evenly spaced labels, from top to bottom
-	TimeTicks  []string // evenly spaced labels, from left to right
-
-	// These fields are SVG paths. Reference is empty if the chart has no reference line.
-	Line, Area, Reference string
-	Tooltips              []tooltip
-
-	Tone  core.Tone // selects the color; empty for the default
-	Marks []releaseMark
+// chartPeriod is a choice for the parameter period.
+type chartPeriod struct {
+	Label, Value string
+	length       time.Duration
+	tickInterval time.Duration // a narrow chart has room for four clock times or dates, or for seven weekdays
 }
 
-// tooltip is the text that appears while the pointer is over one minute of a chart.
-type tooltip struct {
-	X    int
+var chartPeriods = []chartPeriod{
+	{"15 min", "15m", 15 * time.Minute, 5 * time.Minute},
+	{"1 h", "1h", time.Hour, 15 * time.Minute},
+	{"6 h", "6h", 6 * time.Hour, 2 * time.Hour},
+	{"24 h", "24h", day, 6 * time.Hour},
+	{"7 days", "7d", 7 * day, day},
+	{"30 days", "30d", 30 * day, 7 * day},
+}
+
+// chartPanel is the data of the template "charts".
+type chartPanel struct {
+	*types.Charts
+	Name    string // unique on its page, such as "charts"
+	Problem string // why the charts could not be loaded; the fields below are then empty
+
+	Periods []chartPeriod // empty if there is no choice
+	Chosen  chartPeriod
+	Rows    [][]chart // the traffic and the usage are separate rows
+	Ticks   []axisLabel
+	Marks   []changeMark // newest first
+
+	HasTraffic  bool // the first row has the traffic
+	HasFootnote bool // the note about the usage and the list of the changes follow the charts
+}
+
+// Traffic returns the part with the requests, errors and latency, or nil if there is none. The panel may be nil.
+func (c *chartPanel) Traffic() *chartPanel {
+	if c == nil || !c.HasTraffic {
+		return nil
+	}
+
+	part := *c
+	part.Name, part.Rows, part.HasFootnote = "traffic-charts", c.Rows[:1], len(c.Rows) == 1
+	return &part
+}
+
+// Usage returns the part that Traffic leaves, or nil if there is none. The panel may be nil.
+func (c *chartPanel) Usage() *chartPanel {
+	if c == nil || !c.HasTraffic {
+		return c
+	}
+	if len(c.Rows) == 1 {
+		return nil
+	}
+
+	part := *c
+	part.Rows, part.HasTraffic = c.Rows[1:], false
+	return &part
+}
+
+// chart is the drawing of one quantity.
+type chart struct {
+	types.Chart
+	Peak       string   // empty if no value is known
+	ValueTicks []string // evenly spaced labels, from top to bottom
+	Tone       core.Tone
+
+	// These fields are SVG paths. Reference shows the requested resources, and may be empty. Zero has the steps without errors
+	// if the others are red.
+	Line, Area, Reference, Zero string
+	// Readouts holds the description of each step, separated by "|". The script shows the one under the pointer.
+	Readouts string
+}
+
+// axisLabel is a string at a position of the time axis.
+type axisLabel struct {
+	X    string // percentage of the chart's width
 	Text string
 }
 
-// point is the value of a quantity during one minute.
-type point struct {
-	minutesAgo int // 0 is the current minute
-	value      float64
+// changeMark is a vertical line at the time of a change.
+type changeMark struct {
+	types.ChartChange
+	X      string // percentage of the chart's width
+	Step   int
+	Anchor string // the side of the label that lies at X: start, middle or end; empty if there is no room for the label
 }
 
-func minutesSince(at, now core.Timestamp) int { return max(0, int(now.Sub(at)/time.Minute)) }
-
-// scale formats the values of a chart and chooses the top of its axis.
-type scale struct {
-	format func(float64) string
-	// top returns a round number of at least value. Half of the result is also a round number.
-	top func(value float64) float64
+// loadCharts returns the charts of an app, pod or group in the period that the URL selects, or nil if there are none.
+func (p *page) loadCharts(id core.PathID) *chartPanel {
+	return p.loadChartsWithPeriod("id", string(id))
 }
 
-var (
-	cpuScale    = scale{formatCores, func(v float64) float64 { return roundUpDecimal(max(v, 0.02)) }}
-	countScale  = scale{format.Number, func(v float64) float64 { return roundUpDecimal(max(v, 2)) }}
-	memoryScale = scale{formatMemory, func(v float64) float64 { return math.Exp2(math.Ceil(math.Log2(max(v, 2)))) }}
-)
+// loadClusterCharts returns the charts of the cluster's counts, or nil if the user may not see them.
+func (p *page) loadClusterCharts() *chartPanel {
+	if !p.May("system", "") {
+		return nil
+	}
+	return p.loadChartsWithPeriod()
+}
+
+// loadInstanceCharts returns the usage of an instance in the last hour, or nil if there is none.
+func (p *page) loadInstanceCharts(id core.InstanceID) *chartPanel {
+	return p.loadChartPanel(nil, "instance", string(id))
+}
+
+func (p *page) loadChartsWithPeriod(params ...string) *chartPanel {
+	for _, period := range chartPeriods {
+		if period.Value == p.Query.Get("period") {
+			params = append(params, "period", period.length.String())
+		}
+	}
+	return p.loadChartPanel(chartPeriods, params...)
+}
+
+// loadChartPanel never fails, because the rest of a page matters more than its charts.
+func (p *page) loadChartPanel(periods []chartPeriod, params ...string) *chartPanel {
+	var data types.Charts
+	if err := p.get("/v2/status/charts", &data, params...); err != nil {
+		return &chartPanel{Name: "charts", Problem: err.Error()}
+	}
+
+	// An app that is suspended now may have data in a longer period, so the choice of periods stays unless the app is new.
+	mayHaveOlderData := data.Period() >= day || p.Query.Has("period")
+	if len(data.Charts) == 0 && !mayHaveOlderData {
+		return nil
+	}
+
+	panel := newChartPanel(&data)
+	panel.Periods = periods
+	return panel
+}
+
+func newChartPanel(data *types.Charts) *chartPanel {
+	panel := &chartPanel{Charts: data, Name: "charts", Chosen: chartPeriods[0], HasFootnote: true}
+	for _, period := range chartPeriods {
+		if period.length == data.Period() {
+			panel.Chosen = period
+		}
+	}
+
+	for n, c := range data.Charts {
+		if n == 0 || c.Quantity == types.QuantityCPUs {
+			panel.Rows = append(panel.Rows, nil)
+		}
+		row := &panel.Rows[len(panel.Rows)-1]
+		*row = append(*row, drawChart(c))
+	}
+
+	if len(data.Charts) > 0 {
+		panel.HasTraffic = data.Charts[0].Quantity == types.QuantityRequests
+		panel.Ticks, panel.Marks = panel.timeTicks(), panel.markChanges()
+	}
+	return panel
+}
+
+// Steps returns the number of steps in each chart. The panel must have a chart.
+func (c *chartPanel) Steps() int { return len(c.Charts.Charts[0].Values) }
+
+// TickSeconds returns the time between two labels of the time axis.
+func (c *chartPanel) TickSeconds() int { return int(c.Chosen.tickInterval.Seconds()) }
+
+// IsShort reports whether the data begins after the first step.
+func (c *chartPanel) IsShort() bool { return c.Since >= c.TimeOf(1) }
+
+// ErrorSentences describes when requests have failed.
+func (c *chartPanel) ErrorSentences() (sentences []template.HTML) {
+	if c.Errors == nil || !c.HasTraffic {
+		return nil
+	}
+
+	// A sentence has no user-supplied text, but a share can be "<0.1%".
+	for _, sentence := range c.Errors.Describe(func(t core.Timestamp) string { return string(clockTime(t)) }) {
+		sentences = append(sentences, template.HTML(strings.ReplaceAll(sentence, "<0", "&lt;0")))
+	}
+	return sentences
+}
+
+// clockTime renders a time without seconds, which the script converts to the user's time zone.
+func clockTime(t core.Timestamp) template.HTML {
+	return template.HTML(`<time class="clock" datetime="` + t.String() + `">` + t.Time().Format("Mon 2 Jan 15:04") + ` UTC</time>`)
+}
+
+// percentOf returns the position of a time on the axis.
+func (c *chartPanel) percentOf(t core.Timestamp) float64 {
+	return 100 * float64(t-c.Start) / float64(c.TimeOf(c.Steps())-c.Start)
+}
+
+func formatPercent(x float64) string { return fmt.Sprintf("%.1f%%", x) }
+
+// timeTicks returns the labels of the time axis in UTC. The script replaces them with those of the user's time zone.
+func (c *chartPanel) timeTicks() (ticks []axisLabel) {
+	interval, layout := c.Chosen.tickInterval, "15:04"
+	if interval == day {
+		layout = "Mon"
+	} else if interval > day {
+		layout = "2 Jan"
+	}
+
+	// A label at the right edge would leave its card.
+	const maxPercent = 97
+	for t := core.NewTimestamp(c.Start.Time().Truncate(interval)); c.percentOf(t) <= maxPercent; t = t.Add(interval) {
+		if t >= c.Start {
+			ticks = append(ticks, axisLabel{formatPercent(c.percentOf(t)), t.Time().Format(layout)})
+		}
+	}
+	return ticks
+}
+
+// markChanges returns the marks of the changes. A label is shown whole or not at all. Releases get room before scalings, and later
+// changes before earlier ones.
+func (c *chartPanel) markChanges() (marks []changeMark) {
+	for _, change := range slices.Backward(c.Changes) {
+		step := min(int(change.At.Sub(c.Start)/c.Step()), c.Steps()-1)
+		marks = append(marks, changeMark{ChartChange: change, X: formatPercent(min(c.percentOf(change.At), 100)), Step: step})
+	}
+
+	var taken []labelSpan
+	for _, isScaling := range []bool{false, true} {
+		for n, mark := range marks {
+			anchor, place := placeLabel(mark.Label, min(c.percentOf(mark.At), 100))
+			if mark.IsScaling == isScaling && anchor != "" && !slices.ContainsFunc(taken, place.touches) {
+				marks[n].Anchor = anchor
+				taken = append(taken, place)
+			}
+		}
+	}
+	return marks
+}
+
+// labelSpan is the room that a label takes, in percent of a chart's width.
+type labelSpan struct{ from, to float64 }
+
+// touches reports whether two labels would be less than one character apart.
+func (s labelSpan) touches(other labelSpan) bool {
+	return s.from < other.to+labelCharacterWidth && other.from < s.to+labelCharacterWidth
+}
+
+// placeLabel returns the anchor with which a label at x stays within the chart, or "" if there is none.
+func placeLabel(label string, x float64) (anchor string, place labelSpan) {
+	width := labelCharacterWidth * float64(utf8.RuneCountInString(label))
+	switch {
+	case x-width/2 >= 0 && x+width/2 <= 100:
+		return "middle", labelSpan{x - width/2, x + width/2}
+	case x+width <= 100:
+		return "start", labelSpan{x, x + width}
+	case x-width >= 0:
+		return "end", labelSpan{x - width, x}
+	}
+	return "", labelSpan{}
+}
+
+// drawChart draws one quantity. Steps without a value are left blank, so that they do not look like zero.
+func drawChart(data types.Chart) chart {
+	c, q := chart{Chart: data}, data.Quantity
+
+	peak, peakStep := data.PeakWithLatest()
+	if peakStep >= 0 {
+		c.Peak = q.Format(peak)
+	}
+
+	requested, _ := (&types.Chart{Values: data.Requested}).Peak()
+	top := axisTop(q, max(peak, requested))
+	c.ValueTicks = []string{q.Format(top), q.Format(top / 2), "0"}
+	c.Line, c.Area = drawSteps(data.Values, top)
+	c.Reference, _ = drawSteps(data.Requested, top)
+
+	// Only the steps with errors are red, so that one burst does not color a whole week.
+	if q == types.QuantityErrors && peak > 0 {
+		positives, zeros := splitZeros(data.Values)
+		c.Tone = core.ToneBroken
+		c.Line, c.Area = drawSteps(positives, top)
+		c.Zero, _ = drawSteps(zeros, top)
+	}
+
+	readouts := make([]string, len(data.Values))
+	for step := range readouts {
+		readouts[step] = data.DescribeStep(step)
+	}
+	c.Readouts = strings.Join(readouts, "|")
+	return c
+}
+
+// splitZeros returns two series of the same length, one with the positive values and one with the zeros.
+func splitZeros(values []*float64) (positives, zeros []*float64) {
+	positives, zeros = slices.Clone(values), make([]*float64, len(values))
+	for step, value := range values {
+		if value != nil && *value == 0 {
+			positives[step], zeros[step] = nil, value
+		}
+	}
+	return positives, zeros
+}
+
+// drawSteps returns the SVG paths of a line through the known values, and of the area below it.
+func drawSteps(values []*float64, top float64) (line, area string) {
+	var lines, areas strings.Builder
+	for start := 0; start < len(values); start++ {
+		if values[start] == nil {
+			continue
+		}
+
+		var run strings.Builder
+		fmt.Fprintf(&run, "M%d %.1f", start, chartHeight*(1-*values[start]/top))
+		end := start + 1
+		for ; end < len(values) && values[end] != nil; end++ {
+			if *values[end] != *values[end-1] {
+				fmt.Fprintf(&run, "H%dV%.1f", end, chartHeight*(1-*values[end]/top))
+			}
+		}
+
+		fmt.Fprintf(&lines, "%sH%d", &run, end)
+		fmt.Fprintf(&areas, "%sH%dV%dH%dz", &run, end, chartHeight, start)
+		start = end
+	}
+	return lines.String(), areas.String()
+}
+
+// axisTop returns a round number of at least the given value. Half of the result is also a round number.
+func axisTop(q types.Quantity, value float64) float64 {
+	switch q {
+	case types.QuantityMemory:
+		return math.Exp2(math.Ceil(math.Log2(max(value, 2))))
+	case types.QuantityCPUs:
+		return roundUpDecimal(max(value, 0.02))
+	case types.QuantityRequests, types.QuantityErrors:
+		return roundUpDecimal(max(value, 0.2))
+	}
+	return roundUpDecimal(max(value, 2))
+}
 
 // roundUpDecimal returns the smallest product of 2, 4, 6, 8 or 10 and a power of ten that is at least v. The value v
 // must be positive.
@@ -65,74 +356,4 @@ func roundUpDecimal(v float64) float64 {
 	const tolerance = 1e-9 // for the rounding errors of the division
 	magnitude := math.Pow(10, math.Ceil(math.Log10(v)-tolerance)-1)
 	return 2 * math.Ceil(v/magnitude/2-tolerance) * magnitude
-}
-
-// newChart draws points, which must be ordered oldest first, with at most one point per minute. Minutes without a point
-// are left blank, so that they do not look like zero. If reference is positive, the chart has a line at that value.
-func newChart(name string, points []point, reference float64, s scale) chart {
-	return newChartOver(axisMinutes(points), name, points, reference, s)
-}
-
-// axisMinutes returns the length of a time axis that has room for the points. A short history would be a sliver on an axis of
-// one hour.
-func axisMinutes(points []point) int {
-	minutes := 15
-	for len(points) > 0 && points[0].minutesAgo >= minutes && minutes < 60 {
-		minutes *= 2
-	}
-	return minutes
-}
-
-// includeInPeak raises the peak to the latest value, which can exceed the average of its minute.
-func (c *chart) includeInPeak(latest float64, points []point, s scale) {
-	if !slices.ContainsFunc(points, func(p point) bool { return p.value > latest }) {
-		c.Peak = s.format(latest)
-	}
-}
-
-// newChartOver is like newChart for a time axis of the given length.
-func newChartOver(minutes int, name string, points []point, reference float64, s scale) chart {
-	c := chart{Name: name, Minutes: minutes}
-	peak := 0.0
-	for _, p := range points {
-		peak = max(peak, p.value)
-		c.Peak = s.format(peak)
-	}
-
-	top := s.top(max(peak, reference))
-	y := func(value float64) float64 { return chartHeight * (1 - value/top) }
-	c.ValueTicks = []string{s.format(top), s.format(top / 2), "0"}
-	for n := 3; n > 0; n-- {
-		c.TimeTicks = append(c.TimeTicks, fmt.Sprintf("−%d min", c.Minutes*n/3))
-	}
-	c.TimeTicks = append(c.TimeTicks, "now")
-
-	if reference > 0 {
-		c.Reference = fmt.Sprintf("M0 %.1fH%d", y(reference), c.Minutes)
-	}
-
-	var line, area strings.Builder
-	for n, p := range points {
-		x := c.Minutes - 1 - p.minutesAgo
-		if x < 0 {
-			continue
-		}
-
-		if line.Len() > 0 && points[n-1].minutesAgo == p.minutesAgo+1 {
-			fmt.Fprintf(&line, "V%.1fh1", y(p.value))
-		} else {
-			fmt.Fprintf(&line, "M%d %.1fh1", x, y(p.value))
-		}
-		fmt.Fprintf(&area, "M%d %.1fh1V%dh-1z", x, y(p.value), chartHeight)
-
-		when := "this minute"
-		if p.minutesAgo > 0 {
-			when = fmt.Sprintf("%d min ago", p.minutesAgo)
-		}
-		c.Tooltips = append(c.Tooltips, tooltip{x, s.format(p.value) + ", " + when})
-	}
-
-	c.Line = line.String()
-	c.Area = area.String()
-	return c
 }

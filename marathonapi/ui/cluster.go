@@ -2,7 +2,6 @@ package ui
 
 import (
 	"stadion/core"
-	"stadion/core/format"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
@@ -47,40 +46,12 @@ type agentPage struct {
 // Largest returns the ten apps that use the most memory on the agent.
 func (a *agentPage) Largest() []types.AgentApp { return a.Apps[:min(len(a.Apps), 10)] }
 
-// clusterChart returns the chart of a count. A sample applies until the next one, and each minute shows its highest
-// value, so that a short peak stays visible.
-func clusterChart(name string, samples []types.Sample, now core.Timestamp, value func(types.Sample) int) chart {
-	var points []point
-	current := 0.0
-	extendTo := func(minutesAgo int) {
-		for len(points) > 0 && points[len(points)-1].minutesAgo > minutesAgo {
-			points = append(points, point{points[len(points)-1].minutesAgo - 1, current})
-		}
-	}
-
-	for _, s := range samples {
-		minutesAgo := min(minutesSince(s.At, now), 59)
-		extendTo(minutesAgo + 1)
-		current = float64(value(s))
-		if last := len(points) - 1; last >= 0 && points[last].minutesAgo <= minutesAgo {
-			points[last].value = max(points[last].value, current)
-		} else {
-			points = append(points, point{minutesAgo, current})
-		}
-	}
-	extendTo(0)
-
-	c := newChart(name, points, 0, countScale)
-	c.Current = format.Number(current)
-	return c
-}
-
 // serveCluster shows the cluster overview.
 func (p *page) serveCluster(string) error {
 	var data struct {
 		Apps          types.StatusList
 		History       types.History
-		Plots         []chart
+		Charts        *chartPanel
 		NeedAttention int
 	}
 
@@ -101,12 +72,6 @@ func (p *page) serveCluster(string) error {
 		}
 	}
 
-	if len(c.Samples) > 0 {
-		data.Plots = []chart{
-			clusterChart("Running instances", c.Samples, c.Now, func(s types.Sample) int { return s.Running }),
-			clusterChart("Waiting instances", c.Samples, c.Now, func(s types.Sample) int { return s.Waiting }),
-			clusterChart("Deployments", c.Samples, c.Now, func(s types.Sample) int { return s.Deployments }),
-		}
-	}
+	data.Charts = p.loadClusterCharts()
 	return p.render("cluster", "Cluster", data)
 }

@@ -23,7 +23,7 @@ type instancePage struct {
 	Dir       types.Directory
 	Problem   string
 
-	UsagePanel *usagePanel
+	Charts *chartPanel
 }
 
 func (p *page) serveInstance(rest string) error {
@@ -62,7 +62,7 @@ func (p *page) serveInstanceTab(i *instancePage) error {
 		i.Tab = ""
 		i.Lines = p.readExcerpt(i.Ref)
 		if i.Status != core.StatusEnded {
-			i.UsagePanel = p.loadUsage(i.Spec, i.ID)
+			i.Charts = p.loadInstanceCharts(i.ID)
 		}
 	}
 	return p.render("instance", format.ShortID(i.ID)+" of "+string(i.Spec), i)

@@ -28,7 +28,7 @@ var assets embed.FS
 // parsing them.
 var templates = sync.OnceValue(func() map[string]*template.Template {
 	base := template.Must(template.New("layout.html").Funcs(templateFuncs).
-		ParseFS(assets, "templates/layout.html", "templates/parts.html"))
+		ParseFS(assets, "templates/layout.html", "templates/parts.html", "templates/charts.html"))
 
 	all := map[string]*template.Template{}
 	names, _ := fs.Glob(assets, "templates/*.html")
@@ -105,6 +105,7 @@ var templateFuncs = template.FuncMap{
 	// Keep each number on the same line as its unit.
 	"nowrap":       func(s string) string { return unitPattern.ReplaceAllString(s, "$1\u00a0$2") },
 	"exactTime":    exactTime,
+	"clockTime":    clockTime,
 	"cells":        tallyCells,
 	"progress":     progressCells,
 	"share":        ratioCells,

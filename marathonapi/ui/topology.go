@@ -54,9 +54,9 @@ func resourceBars(a types.Agent) []resourceBar {
 	cpus := newBar("CPUs", func(r types.Resources) float64 { return r.CPUs }, format.Number)
 	memory := newBar("Memory", func(r types.Resources) float64 { return r.Mem }, format.Size)
 	if a.Measured != nil {
-		cpus.Measured = formatCores(a.Measured.CPUs)
+		cpus.Measured = types.QuantityCPUs.Format(a.Measured.CPUs)
 		cpus.MeasuredSpan = newSpan(0, a.Measured.CPUs, a.Total.CPUs)
-		memory.Measured = formatMemory(a.Measured.Mem)
+		memory.Measured = types.QuantityMemory.Format(a.Measured.Mem)
 		memory.MeasuredSpan = newSpan(0, a.Measured.Mem, a.Total.Mem)
 	}
 

@@ -34,6 +34,10 @@ first.`},
 		long: `Use ID@VERSION to show an earlier version, as in /shop/web@v3. Read-only
 commands also accept the last segment of an ID if it is unique, such as web.
 
+For an app, pod or group, the output summarizes the charts of the web UI: the
+requests, errors, latency, CPUs and memory of up to a day. --since selects
+another period. More than a day needs a server with --prometheus_file.
+
 With --diff, the exit code is 0 if there are no differences, 1 if there are any,
 and 2 or higher if the comparison fails:
 

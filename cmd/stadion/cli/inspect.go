@@ -175,17 +175,23 @@ func (c *invocation) printTitle(d *types.StatusDetail) {
 
 type showOptions struct {
 	definition, web bool
-	diff            string
+	diff, since     string
 }
 
 func (o *showOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.definition, "definition", false, "Print only the definition, in deployable form")
 	f.StringVar(&o.diff, "diff", "", "Print only the differences from the app, pod, group or job `OTHER`")
+	f.StringVar(&o.since, "since", "", "Summarize requests, errors and usage since a `TIME`, such as 12h, 7d or 2026-01-31")
 	f.BoolVar(&o.web, "web", false, "Open the page of the web UI in a browser")
 }
 
 // show implements "stadion show".
 func (c *invocation) show(o *showOptions, args []string) error {
+	if o.since != "" {
+		if err := c.rejectFlags("with --since", "definition", "diff", "web", "output"); err != nil {
+			return err
+		}
+	}
 	if o.diff != "" { // Each side of a comparison may select its own server.
 		if len(args) > 1 {
 			return exitErrorf(exitUsage, "--diff cannot compare runs.")
@@ -209,6 +215,9 @@ func (c *invocation) show(o *showOptions, args []string) error {
 			return err
 		}
 		return c.openPage(key, args)
+	case key != "" && o.since != "":
+		return exitErrorf(exitUsage, "--since cannot be used with a job. List its runs with: stadion history %s --since %s",
+			format.ShellQuote(args[0]), format.ShellQuote(o.since))
 	case key != "" && len(args) > 1:
 		return c.showRun(key, args[1])
 	case key != "":
@@ -233,8 +242,16 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 		return c.printResponse(d, string(d.ID))
 	}
 
+	period, err := parseChartPeriod(o.since, c.now())
+	if err != nil {
+		return err
+	}
+
 	if d.Kind == types.KindGroup {
-		return c.showGroup(d, false)
+		if err := c.showGroup(d, false); err != nil {
+			return err
+		}
+		return c.printCharts(d.ID, period)
 	}
 
 	c.printTitle(d)
@@ -255,6 +272,10 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 	c.printInstanceUsage(list.Rows)
 	if more := list.Total - len(list.Rows); more > 0 {
 		c.suggest("%d more not shown. List all tasks: stadion task list %s", more, d.ID)
+	}
+
+	if err := c.printCharts(d.ID, period); err != nil {
+		return err
 	}
 
 	h, err := c.backend.getHistory(d.ID, 0, maxShownEvents)

@@ -20,6 +20,9 @@ func processFlags(s *Settings) Group {
 
 		StringVar(&s.Metrics.Prefix, "metrics_name_prefix", "marathon", "Prefix of metric names"),
 		NegatedBoolVar(&s.API.NoPrometheus, "metrics_prometheus", true, "Serve Prometheus metrics at /metrics/prometheus"),
+		StringVar(&s.Metrics.PrometheusFile, "prometheus_file", "",
+			"YAML file with the URL of a Prometheus that scrapes this cluster. Charts then reach back 30 days and across failovers. "+
+				"It is reloaded when it changes"),
 		BoolVar(&s.StatsD.IsEnabled, "metrics_statsd", false, "Send metrics to StatsD"),
 		StringVar(&s.StatsD.Host, "metrics_statsd_host", "localhost", "Host of the StatsD server"),
 		IntVar(&s.StatsD.Port, "metrics_statsd_port", 8125, "Port of the StatsD server"),

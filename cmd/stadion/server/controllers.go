@@ -19,6 +19,7 @@ func (t *term) startControllers() {
 	t.scope.start(t.watchRemovedGateways)
 	t.scope.start(t.front.api.StartEventCallbacks)
 	t.scope.start(t.front.api.ReadMarathonLB)
+	t.scope.start(t.front.api.RecordCharts)
 
 	t.startCapacity()
 	t.startSecrets()

@@ -11,6 +11,7 @@ import (
 	"stadion/leader/election"
 	"stadion/leader/taskfiles"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/charts"
 	"stadion/marathonapi/forward"
 	"stadion/marathonapi/handlers"
 	"stadion/marathonapi/jobs/chronos"
@@ -36,6 +37,7 @@ type frontend struct {
 	files    *taskfiles.Server
 
 	autoscaling autoscaling
+	archive     *reloadable[*charts.Archive]
 
 	memoryLimit func() int // in bytes
 }
@@ -67,6 +69,7 @@ func newFrontend(o Options, identity string, l *Listeners, e *election.Election,
 		Etcd:             f.current.etcdStatus,
 		MemoryLimit:      f.memoryLimit,
 		Usage:            f.current.usageSource,
+		Archive:          func() *charts.Archive { return f.archive.get() },
 		Logging:          &logLevel{level: o.LogLevel},
 		Log:              o.Log,
 		Metrics:          f.metrics,

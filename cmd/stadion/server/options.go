@@ -92,4 +92,6 @@ type Metrics struct {
 	Prefix        string                    // prefix of all metric names
 	ResetInterval time.Duration             // interval at which samples are cleared; 0 means never
 	Targets       map[string]metrics.Target // keyed by a name for log messages
+
+	PrometheusFile string // says how charts reach Prometheus; may be empty
 }

@@ -49,6 +49,10 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	if err != nil {
 		return err
 	}
+	archive, err := o.loadArchive()
+	if err != nil {
+		return err
+	}
 	failpoint, err := failpointFromEnv()
 	if err != nil {
 		return err
@@ -81,6 +85,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	health := newHealthCheck(o, identity, client, l, elector, backups)
 	front := newFrontend(o, identity, l, elector, access, health)
 	front.autoscaling.queries = queries
+	front.archive = archive
 	defer front.standby.CloseIdleConnections()
 
 	registerProcessGauges(front.metrics)
@@ -101,7 +106,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	background.Go(func() { front.notifier.Run(backgroundCtx) })
 	background.Go(func() {
 		files := slices.Concat(l.files, policies, alertFiles, o.Capacity.reloaders(),
-			[]reloader{access.users, access.permissions, access.clientSecret, queries})
+			[]reloader{access.users, access.permissions, access.clientSecret, queries, archive})
 		watchFiles(backgroundCtx, files, o.Log, health.invalidFiles.Store)
 	})
 	if o.Store.hasLocalMember() {

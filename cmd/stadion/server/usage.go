@@ -23,6 +23,7 @@ func (t *term) newUsageCollector() *usage.Collector {
 	return usage.New(usage.Config{
 		Interval:  t.opts.UsageInterval,
 		Engines:   engines,
+		Figures:   t.front.api.Figures(),
 		Log:       t.log,
 		View:      func() *state.View { return &t.loop.Snapshot().View },
 		Now:       func() core.Timestamp { return core.NewTimestamp(time.Now()) },

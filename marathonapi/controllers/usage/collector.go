@@ -3,7 +3,6 @@ package usage
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +13,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
+	"stadion/marathonapi/charts"
 	"stadion/marathonapi/types"
 	"stadion/offers/inspect"
 )
@@ -29,6 +29,7 @@ const (
 	labelAutoscale     = "STADION_AUTOSCALE"
 	failureLogInterval = time.Hour // minimum time between two log messages about failed queries
 	maxReasonLength    = 300       // limits the reason, because an error may quote an agent's response
+	sampleDecimals     = 3         // precision of samples in cores and MiB, which equals that of Mesos resources
 )
 
 // The reasons for missing usage, apart from failed queries.
@@ -48,7 +49,8 @@ type Config struct {
 	Engines   map[core.Engine]Engine
 	View      func() *state.View // returns the scheduler's latest snapshot
 	Now       func() core.Timestamp
-	OnFailure func() // called for each failed query
+	Figures   *charts.Store // receives the samples for the charts
+	OnFailure func()        // called for each failed query
 	Log       *zap.Logger
 }
 
@@ -58,7 +60,6 @@ type Collector struct {
 
 	mu        sync.RWMutex
 	instances map[core.InstanceID]*record
-	specs     map[core.PathID]*history
 	totals    map[core.PathID]types.MeasuredTotal // replaced, never modified
 	loggedAt  core.Timestamp                      // when a failed query was last logged
 }
@@ -74,12 +75,11 @@ type record struct {
 	windowStart core.Timestamp // time at which the sampling window of latest began
 	incarnation int
 	start       launchStart
-	history     *history // nil until the first sample
 }
 
 // New returns a Collector without samples. Call Run to start collecting.
 func New(cfg Config) *Collector {
-	return &Collector{cfg: cfg, instances: map[core.InstanceID]*record{}, specs: map[core.PathID]*history{}}
+	return &Collector{cfg: cfg, instances: map[core.InstanceID]*record{}}
 }
 
 // Run collects usage until ctx is done. Each engine has its own goroutine, so a slow engine does not delay the others.
@@ -204,10 +204,7 @@ func (c *Collector) storeReport(report inspect.UsageReport) {
 		r.incarnation = i.Incarnation
 		r.windowStart = r.measuredAt.Add(-u.Window)
 		if r.isCurrent(i, now) {
-			if r.history == nil {
-				r.history = &history{}
-			}
-			r.history.add(now, r.latest)
+			c.cfg.Figures.AddInstanceUsage(i.ID, r.latest, now)
 		}
 	}
 }
@@ -222,8 +219,8 @@ func (r *record) isCurrent(i *core.Instance, now core.Timestamp) bool {
 	return r.hasSample(i) && now.Sub(r.measuredAt) <= maxSampleAge
 }
 
-// updateTotals computes the total usage of each app and pod, and adds it to the history. It also deletes the records of
-// the instances, apps and pods that no longer exist.
+// updateTotals computes the total usage of each app and pod, and adds it to the charts. It also deletes the records of
+// the instances that no longer exist.
 func (c *Collector) updateTotals() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -243,16 +240,8 @@ func (c *Collector) updateTotals() {
 	}
 
 	for id, total := range c.totals {
-		if c.specs[id] == nil {
-			c.specs[id] = &history{}
-		}
-		c.specs[id].add(now, total.Used)
+		c.cfg.Figures.AddUsage(id, total, now)
 	}
-
-	maps.DeleteFunc(c.specs, func(id core.PathID, _ *history) bool {
-		_, exists := view.Spec(id)
-		return !exists
-	})
 }
 
 // specVersion identifies one version of an app or pod.
@@ -302,21 +291,4 @@ func (c *Collector) Latest(i *core.Instance) (used types.Amount, at core.Timesta
 		return used, 0, reasonExpired
 	}
 	return used, 0, reasonNotMeasured
-}
-
-// InstanceHistory returns the one-minute averages of an instance's usage in the last hour, oldest first.
-func (c *Collector) InstanceHistory(id core.InstanceID) []types.UsageSample {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	if r := c.instances[id]; r != nil {
-		return r.history.lastHour(c.cfg.Now())
-	}
-	return nil
-}
-
-// SpecHistory returns the one-minute averages of an app's or pod's total usage in the last hour, oldest first.
-func (c *Collector) SpecHistory(id core.PathID) []types.UsageSample {
-	c.mu.RLock()
-	defer c.mu.RUnlock()
-	return c.specs[id].lastHour(c.cfg.Now())
 }

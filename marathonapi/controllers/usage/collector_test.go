@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"runtime"
 	"slices"
 	"testing"
@@ -15,6 +14,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/marathonapi/charts"
 	"stadion/marathonapi/types"
 	"stadion/offers/inspect"
 )
@@ -41,7 +41,7 @@ func newRig() *rig {
 	r.logs = logs
 	r.Collector = New(Config{Engines: map[core.Engine]Engine{core.Mesos: r}, Log: zap.New(logCore),
 		View: func() *state.View { return &r.state.View }, Now: func() core.Timestamp { return r.now },
-		OnFailure: func() { r.failures++ }})
+		OnFailure: func() { r.failures++ }, Figures: &charts.Store{}})
 	return r
 }
 
@@ -132,33 +132,23 @@ func TestOrderOfQueries(t *testing.T) {
 	}
 }
 
-// The history holds one-minute averages of the last hour, with gaps for the minutes without samples.
-func TestHistory(t *testing.T) {
+func TestSamplesReachTheCharts(t *testing.T) {
 	r := newRig()
-	i, start := r.addApp("/web", 2, nil)[0], r.now
-	sample := func(minute int, cpus, mem float64) types.UsageSample {
-		return types.UsageSample{At: start.Add(time.Duration(minute) * time.Minute), Amount: types.Amount{CPUs: cpus, Mem: mem}}
-	}
-	check := func(call string, got []types.UsageSample, want ...types.UsageSample) {
-		t.Helper()
-		if !reflect.DeepEqual(got, want) {
-			t.Errorf("%s = %v, want %v", call, got, want)
-		}
-	}
+	i := r.addApp("/web", 2, nil)[0]
 	r.used = &types.Amount{CPUs: 1, Mem: 100}
 	r.runRound(30 * time.Second)
 	r.used = &types.Amount{CPUs: 2, Mem: 300}
-	r.runRound(10 * time.Minute)
 	r.runRound(0)
-	check("InstanceHistory()", r.InstanceHistory(i.ID), sample(0, 1.5, 200), sample(10, 2, 300))
-	check("SpecHistory()", r.SpecHistory("/web"), sample(0, 3, 400), sample(10, 4, 600))
-	r.now = start.Add(time.Hour)
-	check("InstanceHistory() after an hour", r.InstanceHistory(i.ID), sample(10, 2, 300))
-	r.runRound(0)
-	check("InstanceHistory() after a slot is reused", r.InstanceHistory(i.ID), sample(10, 2, 300), sample(60, 2, 300))
-	r.now = start.Add(20 * time.Minute)
-	r.runRound(0)
-	check("InstanceHistory() after the clock went back", r.InstanceHistory(i.ID), sample(10, 2, 300), sample(20, 2, 300))
+
+	check := func(subject charts.Subject, cpus, mem float64) {
+		t.Helper()
+		series := r.cfg.Figures.Read(subject, time.Minute, nil, r.now).Series
+		if series[charts.CPUs][0] != cpus || series[charts.Memory][0] != mem {
+			t.Errorf("the figures of %+v are %v, want %v CPUs and %v MiB", subject, series, cpus, mem)
+		}
+	}
+	check(charts.Subject{Instance: i.ID}, 1.5, 200)
+	check(charts.Subject{Specs: []core.PathID{"/web"}}, 3, 400)
 }
 
 // A total covers the instances with a current sample, each with the requests of its own version.
@@ -192,23 +182,23 @@ func liveHeapBytes() int {
 	return int(stats.HeapAlloc)
 }
 
-// A full history takes at most 1 KiB per instance, and is deleted together with its instance or app.
+// A record and its charts take at most 1 KiB per instance. The record is deleted together with its instance.
 func TestMemoryIsLimited(t *testing.T) {
 	const n = 2000
 	r := newRig()
-	instances := r.addApp("/web", n, nil)
+	r.addApp("/web", n, nil)
 	r.used = &types.Amount{CPUs: 1, Mem: 100}
 	before := liveHeapBytes()
 	for range 70 {
 		r.runRound(time.Minute)
 	}
-	r.now = r.now.Add(-time.Minute)
-	if perInstance, minutes := (liveHeapBytes()-before)/n, len(r.InstanceHistory(instances[0].ID)); perInstance > 1024 || minutes != 60 {
-		t.Errorf("%d minutes of history take %d bytes per instance, want 60 in at most 1024", minutes, perInstance)
+	if perInstance := (liveHeapBytes() - before) / n; perInstance > 1024 {
+		t.Errorf("an hour takes %d bytes per instance, want at most 1024", perInstance)
 	}
+
 	r.state = state.New()
-	if r.runRound(0); len(r.instances) > 0 || len(r.specs) > 0 {
-		t.Errorf("%d instances and %d apps remain after their deletion, want none", len(r.instances), len(r.specs))
+	if r.runRound(0); len(r.instances) > 0 {
+		t.Errorf("%d instances remain after their deletion, want none", len(r.instances))
 	}
 }
 

@@ -2,7 +2,7 @@
 // The manual describes the behavior (docs/autoscaling.md).
 //
 // The leader runs one Collector per term. The Collector reads the list of instances from the scheduler's snapshot and
-// keeps all samples in its own memory. No sample reaches the scheduler or etcd, so a failover clears the history.
+// keeps the latest samples in its own memory. Package charts keeps their history. No sample reaches the scheduler or etcd.
 //
 // A round of queries stops after a minute, so it starts with the agents that have waited longest. Agents that run
 // autoscaled apps are ordered as if they had waited 2 minutes longer. They normally go first, but cannot starve the others.
@@ -22,5 +22,5 @@
 //  3. Copy the value from the sample in collector.go. If a definition requests the resource, copy the request there and in
 //     marathonapi/status/usage.go.
 //  4. Show the value in usage.go of cmd/stadion/cli and marathonapi/ui, in the UI's templates, and in
-//     marathonapi/handlers/metrics_series.go. Then run "make docs".
+//     marathonapi/handlers/metrics_series.go. Package charts describes how to add a chart. Then run "make docs".
 package usage

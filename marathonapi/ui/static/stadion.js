@@ -32,10 +32,78 @@ function localizeTimes(page) {
     const at = new Date(time.dateTime), today = at.toDateString() === new Date().toDateString();
     time.title = at.toLocaleString();
     if (time.className === "exact") time.textContent = today ? formatTime(at) : `${at.toLocaleDateString()} ${formatTime(at)}`;
+    if (time.className === "clock") time.textContent = formatClock(at);
   }
+  for (const axis of findAll(".time-axis", page)) localizeTimeAxis(axis);
 }
 
 const formatTime = date => date.toLocaleTimeString([], {hourCycle: "h23"});
+
+const formatMinute = date => date.toLocaleTimeString([], {hourCycle: "h23", hour: "2-digit", minute: "2-digit"});
+const formatClock = date => date.toDateString() === new Date().toDateString() ? formatMinute(date) :
+  `${date.toLocaleDateString([], {weekday: "short", day: "numeric", month: "short"})} ${formatMinute(date)}`;
+
+// ---- charts ----
+
+const DAY_MS = 86_400_000, MAX_TICK_PERCENT = 97, MAX_READOUT_CHANGES = 2;
+
+// readAxis returns the times of a chart's axis in milliseconds, and the number of its steps.
+const readAxis = ({dataset: d}) => ({start: Date.parse(d.start), step: 1000 * d.step, steps: +d.steps, tick: 1000 * d.tick});
+
+// localizeTimeAxis moves the labels from round times in UTC to round times in the user's time zone.
+function localizeTimeAxis(axis) {
+  const {start, step, steps, tick} = readAxis(axis), [line, text] = axis.children, end = start + step * steps;
+  const labelOf = at => tick < DAY_MS ? formatMinute(at) :
+    at.toLocaleDateString([], tick === DAY_MS ? {weekday: "short"} : {day: "numeric", month: "short"});
+  axis.replaceChildren();
+  for (let utc = Math.floor((start - DAY_MS) / tick) * tick; utc < end + DAY_MS; utc += tick) {
+    const at = new Date(utc + 60_000 * new Date(utc).getTimezoneOffset()), percent = 100 * (at - start) / (end - start);
+    if (percent < 0 || percent > MAX_TICK_PERCENT) continue;
+    for (const [node, name] of [[line, "x1"], [line, "x2"], [text, "x"]]) node.setAttribute(name, percent.toFixed(1) + "%");
+    text.textContent = labelOf(at);
+    axis.append(line.cloneNode(), text.cloneNode(true));
+  }
+}
+
+// shownStep is the step whose values all charts show, and the plot in which the user has selected it.
+let shownStep = null;
+
+function showStep(selection) {
+  if (!selection && !shownStep) return;
+  shownStep = selection;
+  for (const chart of findAll(".chart")) {
+    const plot = find(".plot", chart), readout = find(".readout", chart), {start, step, steps} = readAxis(find(".time-axis", chart));
+    const n = selection?.step, lines = [];
+    if (selection) {
+      const from = new Date(start + n * step), changes = plot === selection.plot ? findAll(`.chart-panel li[data-step="${n}"]`) : [];
+      lines.push(`${find("figcaption .dim", chart).textContent}: ${plot.dataset.readouts.split("|")[n] || "no data"}`,
+        `${formatClock(from)}–${formatMinute(new Date(+from + step))}`,
+        ...changes.slice(0, MAX_READOUT_CHANGES).map(change => change.lastElementChild.textContent));
+      if (changes.length > MAX_READOUT_CHANGES) lines.push(`and ${changes.length - MAX_READOUT_CHANGES} more`);
+    }
+    // A screen reader announces only the chart that has the focus.
+    readout.ariaLive = plot === document.activeElement ? "polite" : "off";
+    if (readout.textContent !== lines.join("\n")) readout.textContent = lines.join("\n");
+    readout.classList.toggle("long", lines.length > 2);
+    find(".cursor", plot).setAttribute("d", selection ? `M${n + 0.5} 0V100` : "");
+  }
+}
+
+function selectStep(plot, step) {
+  showStep({plot, step: Math.max(0, Math.min(plot.viewBox.baseVal.width - 1, Math.floor(step)))});
+}
+
+function followPointer(e) {
+  const plot = e.target.closest?.(".plot"), box = plot?.getBoundingClientRect();
+  plot ? selectStep(plot, (e.clientX - box.left) / box.width * plot.viewBox.baseVal.width) : showStep(null);
+}
+addEventListener("pointermove", followPointer);
+addEventListener("pointerdown", followPointer);
+addEventListener("focusout", e => e.target === shownStep?.plot && showStep(null));
+addEventListener("keydown", e => {
+  const offset = {ArrowLeft: -1, ArrowRight: 1}[e.key];
+  if (offset && !e.altKey && e.target.matches(".plot")) selectStep(e.target, (shownStep?.step ?? Infinity) + offset);
+});
 
 // ---- updating the page in place ----
 
@@ -136,6 +204,7 @@ function showPage(page, userRequested) {
   const update = {hold: !userRequested && (pointerOverRows || !!find("tbody :focus, tbody :checked")), more: 0};
   morph(find("#sections"), find("#sections", page), {});
   morph(main, find("main", page), update);
+  showStep(shownStep);
   Object.assign(find("#changes"), {hidden: !update.held, textContent: update.more ? `Show ${update.more} more` : "Show changes"});
   find("#log")?.scrollTo(0, 1e9);
 }

@@ -185,6 +185,7 @@ server:
   usage_interval: a duration with a unit
   metrics_name_prefix: a string
   metrics_prometheus: a boolean
+  prometheus_file: a string
   metrics_statsd: a boolean
   metrics_statsd_host: a string
   metrics_statsd_port: a whole number

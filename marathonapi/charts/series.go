@@ -1,0 +1,170 @@
+package charts
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"stadion/core"
+)
+
+// Figure identifies a recorded value.
+type Figure int
+
+// The figures of an app or pod come first, and those of the cluster follow.
+const (
+	Requests   Figure = iota // per second
+	Errors                   // per second
+	LatencySum               // milliseconds that the requests of one second have waited; unlike a mean, it can be added up
+	CPUs
+	CPUsRequested
+	Memory // MiB
+	MemoryRequested
+
+	Running
+	Waiting
+	Deployments
+
+	figureCount
+	specFigures = Running
+)
+
+// resolution is the length and the number of the steps in which a period is shown.
+type resolution struct {
+	step  time.Duration
+	steps int
+}
+
+func (r resolution) length() time.Duration { return time.Duration(r.steps) * r.step }
+
+// numberOf returns the number of the step that contains a time, counted from the Unix epoch.
+func (r resolution) numberOf(at core.Timestamp) int64 { return int64(at) / r.step.Milliseconds() }
+
+// The Store keeps the first storedResolutions. Each step is a multiple of the last stored one, or is stored itself.
+var resolutions = [...]resolution{
+	{time.Minute, 60},
+	{5 * time.Minute, 72},
+	{10 * time.Minute, 144},
+	{time.Hour, 168},
+	{4 * time.Hour, 180},
+}
+
+const storedResolutions = 3
+
+// The periods that the Store keeps for instances and for everything else, and the longest period of an Archive.
+const (
+	InstancePeriod = time.Hour
+	StoredPeriod   = 24 * time.Hour
+	MaxPeriod      = 30 * 24 * time.Hour
+)
+
+// Axis is a series of equal steps. The last one contains the current time.
+type Axis struct {
+	Start core.Timestamp // a multiple of Step
+	Step  time.Duration
+	Steps int
+
+	level int // index in resolutions
+}
+
+// NewAxis returns the finest axis for a period, which must be positive and at most MaxPeriod.
+func NewAxis(period time.Duration, now core.Timestamp) Axis {
+	level := slices.IndexFunc(resolutions[:], func(r resolution) bool { return r.length() >= period })
+	r := resolutions[level]
+
+	steps := int((period + r.step - 1) / r.step)
+	first := r.numberOf(now) - int64(steps-1)
+	return Axis{Start: core.Timestamp(first * r.step.Milliseconds()), Step: r.step, Steps: steps, level: level}
+}
+
+// TimeOf returns the start of a step.
+func (a Axis) TimeOf(step int) core.Timestamp { return a.Start.Add(time.Duration(step) * a.Step) }
+
+// Series holds one value for each step of an axis. NaN stands for an unknown value.
+type Series []float64
+
+func newSeries(steps int) Series { return slices.Repeat(Series{math.NaN()}, steps) }
+
+// IsKnown reports whether a step has a value.
+func (s Series) IsKnown(step int) bool { return !math.IsNaN(s[step]) }
+
+// HasPositive reports whether any value is above 0.
+func (s Series) HasPositive() bool {
+	return slices.ContainsFunc(s, func(v float64) bool { return v > 0 })
+}
+
+// ring holds the latest steps of one resolution. The zero value is empty.
+type ring struct {
+	values []float32 // indexed by the number of a step modulo the length; NaN if the step has no sample
+	newest int64     // number of the step that has the latest sample
+	count  int       // samples in that step
+}
+
+// add includes a sample in the mean of its step, or in its maximum if keepsPeak is set. If the clock has gone back, the newer
+// steps are discarded.
+func (g *ring) add(r resolution, at core.Timestamp, sample float64, keepsPeak bool) {
+	if g.values == nil {
+		g.values = slices.Repeat([]float32{float32(math.NaN())}, r.steps)
+	}
+
+	number, length := r.numberOf(at), int64(r.steps)
+	if number != g.newest {
+		from, to := min(g.newest, number), max(g.newest, number)
+		for n := max(from, to-length) + 1; n <= to; n++ {
+			g.values[n%length] = float32(math.NaN())
+		}
+		g.newest, g.count = number, 0
+	}
+
+	g.count++
+	value := &g.values[number%length]
+	switch {
+	case g.count == 1:
+		*value = float32(sample)
+	case keepsPeak:
+		*value = max(*value, float32(sample))
+	default:
+		*value += (float32(sample) - *value) / float32(g.count)
+	}
+}
+
+// addTo adds the ring's values to a series whose first step has the given number. A sum is known if any of its terms is.
+func (g *ring) addTo(sums Series, first int64) {
+	length := int64(len(g.values))
+	last := min(g.newest, first+int64(len(sums))-1)
+	for number := max(first, g.newest-length+1, 0); number <= last && length > 0; number++ {
+		value, step := float64(g.values[number%length]), int(number-first)
+		switch {
+		case math.IsNaN(value):
+		case sums.IsKnown(step):
+			sums[step] += value
+		default:
+			sums[step] = value
+		}
+	}
+}
+
+// coarsen combines each run of the given number of steps into the mean of its known values, or into their maximum.
+func (s Series) coarsen(factor int, keepsPeak bool) Series {
+	coarse := newSeries(len(s) / factor)
+	for step := range coarse {
+		var sum, peak, known float64
+		for _, value := range s[step*factor : (step+1)*factor] {
+			if !math.IsNaN(value) {
+				sum, peak, known = sum+value, max(peak, value), known+1
+			}
+		}
+
+		switch {
+		case known == 0:
+		case keepsPeak:
+			coarse[step] = peak
+		default:
+			coarse[step] = sum / known
+		}
+	}
+	return coarse
+}
+
+// keepsPeak reports whether a step holds the highest sample instead of the mean. A short peak of a count must stay visible.
+func (f Figure) keepsPeak() bool { return f >= specFigures }
