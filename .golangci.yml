@@ -38,7 +38,7 @@ linters:
     rules:
       # Only the deterministic packages must not read the clock. See the design rules in core/design.md.
       - linters: [forbidigo]
-        path-except: ^(core|core/state|leader/(machine|jobrunner|observed|workflows)|marathonapi/explain|deployments|offers|offers/queue)/[^/]+\.go$
+        path-except: ^(core|core/state|leader/(machine|jobrunner|observed|workflows)|marathonapi/status/explain|deployments|offers|offers/queue)/[^/]+\.go$
       - linters: [forbidigo]
         path: _test\.go$
       # A receive that only waits for a goroutine to exit may discard the goroutine's error.

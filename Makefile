@@ -18,7 +18,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off -gcflags=all=-dw
 
 # "make test" leaves out the simulations and E2E_PACKAGES, which start etcd, run the emulator or replay recordings. Of the black-box
 # tests, it runs only QUICK_BLACK_BOX. "make test-e2e" runs E2E_PACKAGES and the other black-box tests.
-SIMULATIONS     = stadion/leader/machine/explorer stadion/leader/simulation stadion/marathonapi/traffic stadion/cmd/stadion/incidents
+SIMULATIONS     = stadion/leader/machine/explorer stadion/leader/simulation stadion/marathonapi/status/traffic stadion/cmd/stadion/incidents
 E2E_PACKAGES    = $(addprefix stadion/,leader/election marathonapi/jobs cmd/stadion/member cmd/stadion/installation leader/store \
 	marathonapi/gateway offers/minimesos offers/minimesos/agent)
 QUICK_BLACK_BOX = $(addprefix stadion/compat-tests/,cluster scenarios)
@@ -72,7 +72,7 @@ docs: ## Regenerate the reference pages of the manual and the chart's list of fl
 	$(GO) test ./cmd/stadion -run 'TestReferencePagesAreCurrent|TestChartKnowsAllFlags' -rewrite
 
 test-unit: ## Run the unit tests of the scheduling logic
-	$(GO_TEST) ./core ./core/calendar ./marathonapi/explain ./core/fair ./leader/machine ./core/state \
+	$(GO_TEST) ./core ./core/calendar ./marathonapi/status/explain ./core/fair ./leader/machine ./core/state \
 		./deployments ./offers ./offers/queue ./marathonapi/definitions ./leader/jobrunner
 
 # The unit tests use the same flags in both targets, so that "go test" reuses their cached results. Its cache

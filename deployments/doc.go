@@ -85,7 +85,7 @@ The steps use a pause between batches as their example.
     A timeout in the rollback policy includes all waiting, so say that in the manual.
  6. Report the wait with a WaitReason in progress.setWaitReason. Make it the last case before the default, and require that no
     instance is stopping, so that it hides no real stall.
-    The reason needs entries in waitReasons (marathonapi/explain/reasons.go),
+    The reason needs entries in waitReasons (marathonapi/status/explain/reasons.go),
     waitDescriptions (leader/machine/release_failure.go) and inDeployments (leader/machine/reasons_test.go), and a heading in the
     manual's troubleshooting.md.
  7. Test the rule in leader/machine, starting from healthy_time_test.go and drain_test.go. Cover a drain with and without a

@@ -12,7 +12,7 @@ import (
 	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/flags"
 	"stadion/core"
-	"stadion/marathonapi/assess"
+	"stadion/marathonapi/checks/assess"
 	"stadion/marathonapi/handlers"
 	"stadion/marathonapi/types"
 	"stadion/offers"

@@ -18,7 +18,7 @@ import (
 	"stadion/cmd/stadion/flags"
 	"stadion/core"
 	"stadion/leader/secrets"
-	"stadion/marathonapi/assess"
+	"stadion/marathonapi/checks/assess"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"

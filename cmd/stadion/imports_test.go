@@ -58,7 +58,7 @@ var onlyIn = map[string][]string{
 	"github.com/pavlo-v-chernykh":    {"cmd/stadion/takeover/process"},
 	"software.sslmate.com":           {"cmd/stadion/takeover/process"},
 	"github.com/moby":                {"offers/minimesos/agent", "cmd/stadion/relay"},
-	"github.com/coder/websocket":     {"marathonapi/handlers", "marathonapi/client", "marathonapi/agentfeed"},
+	"github.com/coder/websocket":     {"marathonapi/handlers", "marathonapi/client", "marathonapi/gateway/agentfeed"},
 	"github.com/segmentio/encoding":  {"marathonapi/client"},
 	"github.com/dlclark/regexp2":     {"core"},
 	"github.com/netresearch/go-cron": {"core/calendar"},
@@ -75,7 +75,7 @@ var onlyIn = map[string][]string{
 	"github.com/blevesearch":         {"cmd/stadion/manual"},
 	"k8s.io":                         {"offers/kubernetes/..."},
 	"google.golang.org/grpc":         {"leader/election", "cmd/stadion/installation"}, // settings of etcd's client and server
-	"go.uber.org/zap": {"marathonapi/forward", "marathonapi/controllers/alerts",
+	"go.uber.org/zap": {"marathonapi/handlers/forward", "marathonapi/controllers/alerts",
 		"marathonapi/gateway/proxy", "marathonapi/gateway/watch", "marathonapi/gateway",
 		"cmd/stadion", "cmd/stadion/server", "cmd/stadion/relay", "leader/loop", "leader/store", "leader/probe",
 		"offers/remoteclock", "marathonapi/gateway/nameserver", "leader/secrets", "marathonapi/controllers/usage",
@@ -86,20 +86,20 @@ var onlyIn = map[string][]string{
 }
 
 // pure lists the packages that must not use a clock, their own randomness, the network or a context (design.md 2.1).
-var pure = []string{"core", "core/discovery", "core/state", "leader/machine", "leader/observed", "marathonapi/explain",
+var pure = []string{"core", "core/discovery", "core/state", "leader/machine", "leader/observed", "marathonapi/status/explain",
 	"offers", "offers/queue", "deployments", "leader/jobrunner", "leader/workflows", "marathonapi/routing",
-	"marathonapi/assess", "marathonapi/reach"}
+	"marathonapi/checks/assess", "marathonapi/status/reach"}
 
 var impure = []string{"context", "net", "net/http", "os", "sync", "crypto/rand", "math/rand", "log", "log/slog",
 	"go.uber.org/zap"}
 
 // withoutIO lists the other packages that a pure package may import. They may use locks or mention network types.
 var withoutIO = []string{"core/calendar", "core/fair", "core/format", "core/ordered", "core/redact",
-	"marathonapi/checks/mounts", "marathonapi/traffic", "marathonapi/types", "offers/inspect"}
+	"marathonapi/checks/mounts", "marathonapi/status/traffic", "marathonapi/types", "offers/inspect"}
 
 // labelReaders lists the packages that may spell the names of route labels. A second parser would disagree with the gateway.
 // Package incidents only writes definitions for tests, as a user would.
-var labelReaders = []string{"core/discovery", "marathonapi/routing", "marathonapi/schema", "cmd/stadion/incidents"}
+var labelReaders = []string{"core/discovery", "marathonapi/routing", "marathonapi/checks/schema", "cmd/stadion/incidents"}
 
 // routeLabel matches a string literal that is the name of a route label, or a prefix, path or pattern of one. It matches neither
 // a sentence nor a list of Docker parameters.
@@ -114,12 +114,14 @@ type listed struct {
 }
 
 // TestImports enforces the import rules between packages, for external dependencies, and for pure packages. It also
-// keeps the route labels in their packages.
+// keeps the route labels in their packages, and rejects circles between the folders of marathonapi.
 func TestImports(t *testing.T) {
 	out, err := exec.Command("go", "list", "-json=Dir,GoFiles,ImportPath,Imports,Deps", "stadion/...").Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}
+
+	apiImports := map[string][]string{}
 	dec := json.NewDecoder(strings.NewReader(string(out)))
 	for {
 		var p listed
@@ -130,7 +132,51 @@ func TestImports(t *testing.T) {
 		}
 		check(t, p)
 		checkRouteLabels(t, p)
+		addAPIImports(apiImports, p)
 	}
+
+	for folder := range apiImports {
+		if circle := findCircle(apiImports, []string{folder}); circle != nil {
+			t.Fatalf("the folders of marathonapi import each other in a circle: %s", strings.Join(circle, " > "))
+		}
+	}
+}
+
+// apiFolderOf returns the folder directly below marathonapi that holds a package, or "" if the package lies elsewhere.
+func apiFolderOf(importPath string) string {
+	path, isAPI := strings.CutPrefix(importPath, "stadion/marathonapi/")
+	if !isAPI {
+		return ""
+	}
+	return folderOf(path)
+}
+
+// addAPIImports records which other folders of marathonapi a package imports. Go itself rejects only circles between packages.
+func addAPIImports(imports map[string][]string, p listed) {
+	from := apiFolderOf(p.ImportPath)
+	if from == "" {
+		return
+	}
+
+	for _, path := range p.Imports {
+		if to := apiFolderOf(path); to != "" && to != from && !slices.Contains(imports[from], to) {
+			imports[from] = append(imports[from], to)
+		}
+	}
+}
+
+// findCircle extends a path of imports until it reaches one of its own folders again. It returns nil if no extension does.
+func findCircle(imports map[string][]string, path []string) []string {
+	for _, next := range imports[path[len(path)-1]] {
+		longer := append(slices.Clone(path), next)
+		if slices.Contains(path, next) {
+			return longer
+		}
+		if circle := findCircle(imports, longer); circle != nil {
+			return circle
+		}
+	}
+	return nil
 }
 
 func checkRouteLabels(t *testing.T, p listed) {

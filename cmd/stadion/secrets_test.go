@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/marathonapi/assess"
+	"stadion/marathonapi/checks/assess"
 	"stadion/marathonapi/types"
 )
 

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/marathonapi/agentfeed"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/gateway/agentfeed"
 	"stadion/marathonapi/types"
 )
 

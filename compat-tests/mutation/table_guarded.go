@@ -3,7 +3,7 @@ package main
 const (
 	access  = "./marathonapi/auth"
 	command = "./cmd/stadion"
-	forward = "./marathonapi/forward"
+	forward = "./marathonapi/handlers/forward"
 	server  = "./cmd/stadion/server"
 )
 
@@ -38,13 +38,13 @@ var guarded = []mutation{
 		"req.Header.Set(\"Authorization\", c.authorization)", "req.Header.Set(\"X-Authorization\", c.authorization)", []string{"./offers/mesos"}},
 	{"call without the secret", "S4", "offers/mesos/client.go",
 		"b.WriteString(\"Authorization: \"", "b.WriteString(\"X-Authorization: \"", []string{"./offers/mesos"}},
-	{"keep the identity from the leader", "S6", "marathonapi/forward/forward.go",
+	{"keep the identity from the leader", "S6", "marathonapi/handlers/forward/forward.go",
 		"pr.Out.Header.Add(types.ViaHeader, p.via)",
 		"pr.Out.Header.Add(types.ViaHeader, p.via)\n\tpr.Out.Header.Del(\"Authorization\")", []string{forward}},
 	{"let a standby's rules decide", "S6", "marathonapi/auth/guard.go",
 		"if wasLeading || g.IsLeader() ||", "if wasLeading || !g.IsLeader() ||", []string{access}},
-	{"take what comes back to the elected for a loop", "failover D-55", "marathonapi/forward/forward.go",
+	{"take what comes back to the elected for a loop", "failover D-55", "marathonapi/handlers/forward/forward.go",
 		"if p.hasForwarded(r) && !p.isElected() {", "if p.hasForwarded(r) {", []string{forward}},
-	{"let requests go round in a loop", "D-55", "marathonapi/forward/forward.go",
+	{"let requests go round in a loop", "D-55", "marathonapi/handlers/forward/forward.go",
 		"if strings.TrimSpace(v) == p.via {", "if v == p.via+p.via {", []string{forward}},
 }

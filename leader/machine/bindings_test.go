@@ -11,7 +11,7 @@ import (
 	"stadion/core"
 	"stadion/deployments"
 	"stadion/leader/observed"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 	"stadion/offers"
 )
 

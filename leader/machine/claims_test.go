@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 	"stadion/offers"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"stadion/core"
 	"stadion/deployments"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 )
 
 // deploymentEvents returns the types of a batch's deployment events, each with its step if it has one.

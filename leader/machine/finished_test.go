@@ -6,7 +6,7 @@ import (
 
 	"stadion/core"
 	"stadion/leader/observed"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 	"stadion/offers"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 	"stadion/offers"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/leader/observed"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 )
 
 // converge lets the cluster carry out all decisions about the given apps. New instances run on the given agent.

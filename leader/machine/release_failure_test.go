@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 )
 
 const (

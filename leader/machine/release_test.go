@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 )
 
 // newReleaseRig returns a rig in which /web has the given number of stable instances of the command "old" on agent a.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 )
 
 // newRenameRig starts a protected release that renames /web to /front.

@@ -9,7 +9,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/jobrunner"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 	"stadion/offers"
 )
 

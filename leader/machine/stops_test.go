@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/marathonapi/explain"
 	"stadion/marathonapi/status"
+	"stadion/marathonapi/status/explain"
 	"stadion/offers"
 )
 

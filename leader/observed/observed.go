@@ -1,4 +1,4 @@
-// Package observed derives decisions from the state, so that deployments, load balancers and marathonapi/explain agree on them.
+// Package observed derives decisions from the state, so that deployments, load balancers and marathonapi/status/explain agree on them.
 //
 // It decides which instances may serve and which definition governs their routes, judges releases, and describes the obstacles that
 // prevent a launch. It also builds the view of a spec's instances that deployments.Next uses. All its functions only read the

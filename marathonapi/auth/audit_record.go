@@ -11,7 +11,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/redact"
-	"stadion/marathonapi/specdiff"
+	"stadion/marathonapi/definitions/specdiff"
 	"stadion/marathonapi/types"
 )
 

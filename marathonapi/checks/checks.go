@@ -17,8 +17,8 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/observed"
-	"stadion/marathonapi/reach"
 	"stadion/marathonapi/routing"
+	"stadion/marathonapi/status/reach"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )

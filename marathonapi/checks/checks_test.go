@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"stadion/core"
+	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/definitions"
-	"stadion/marathonapi/editable"
-	"stadion/marathonapi/jobs/jobfile"
-	"stadion/marathonapi/schema"
+	"stadion/marathonapi/definitions/editable"
 )
 
 func decode(t *testing.T, text string) Definition {

@@ -5,7 +5,7 @@ import (
 
 	"stadion/core"
 	"stadion/leader/observed"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )

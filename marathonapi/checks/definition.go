@@ -8,11 +8,11 @@ import (
 
 	"stadion/core"
 	"stadion/marathonapi/checks/mounts"
+	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/definitions"
-	"stadion/marathonapi/editable"
-	"stadion/marathonapi/reach"
-	"stadion/marathonapi/schema"
-	"stadion/marathonapi/specdiff"
+	"stadion/marathonapi/definitions/editable"
+	"stadion/marathonapi/definitions/specdiff"
+	"stadion/marathonapi/status/reach"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )

@@ -19,7 +19,7 @@ normalized, so no other package has to handle deprecated fields.
     affects upgrades. Each engine (offers/mesos, offers/kubernetes) must translate a new property of a task. A field that
     affects matching must also be part of the scheduling class (offers/class.go).
  3. Add the field to testdata/every_app.json (or every_pod.json), which all field tests use. Also describe it in
-    marathonapi/schema/apps.yaml.
+    marathonapi/checks/schema/apps.yaml.
 
 # Design rules
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/marathonapi/fixture"
+	"stadion/marathonapi/handlers/fixture"
 )
 
 // needServer lists the fixtures for reads, locks and limits. The server's tests run them.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/marathonapi/fixture"
+	"stadion/marathonapi/handlers/fixture"
 )
 
 // seed adds every fixture body, every definition and the two complete bodies to a corpus.

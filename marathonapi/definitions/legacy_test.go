@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/marathonapi/fixture"
+	"stadion/marathonapi/handlers/fixture"
 )
 
 // TestTranslation checks how legacy and shorthand forms are normalized (http-api.md 4.9 and 4.10).

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/marathonapi/fixture"
+	"stadion/marathonapi/handlers/fixture"
 )
 
 // TestPartialUpdates checks which fields an update keeps, replaces and drops (http-api.md 4.6).

@@ -12,7 +12,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/leader/hostnames"
-	"stadion/marathonapi/agentfeed"
+	"stadion/marathonapi/gateway/agentfeed"
 	"stadion/marathonapi/gateway/watch"
 )
 

@@ -5,8 +5,8 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/marathonapi/agentfeed"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/gateway/agentfeed"
 )
 
 func (s *Server) newAgentFeed() *agentfeed.Hub {

@@ -9,7 +9,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/leader/observed"
-	"stadion/marathonapi/reach"
+	"stadion/marathonapi/status/reach"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/marathonapi/assess"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/checks/assess"
 	"stadion/marathonapi/types"
 	"stadion/offers/inspect"
 )

@@ -14,10 +14,10 @@ import (
 	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/definitions"
-	"stadion/marathonapi/editable"
-	"stadion/marathonapi/explain"
-	"stadion/marathonapi/specdiff"
+	"stadion/marathonapi/definitions/editable"
+	"stadion/marathonapi/definitions/specdiff"
 	"stadion/marathonapi/status"
+	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 )
 

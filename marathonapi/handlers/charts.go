@@ -7,8 +7,8 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/charts"
 	"stadion/marathonapi/status"
+	"stadion/marathonapi/status/charts"
 	"stadion/marathonapi/types"
 )
 

@@ -6,8 +6,8 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/machine"
-	"stadion/marathonapi/explain"
 	"stadion/marathonapi/render"
+	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 )
 

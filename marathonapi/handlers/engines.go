@@ -11,8 +11,8 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/machine"
-	"stadion/marathonapi/assess"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/checks/assess"
 	"stadion/marathonapi/types"
 )
 

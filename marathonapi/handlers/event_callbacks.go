@@ -15,7 +15,7 @@ import (
 	"stadion/core"
 	"stadion/leader/machine"
 	"stadion/marathonapi/compat"
-	"stadion/marathonapi/notify"
+	"stadion/marathonapi/controllers/notify"
 	"stadion/marathonapi/render"
 )
 

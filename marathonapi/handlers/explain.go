@@ -8,7 +8,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/checks"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"stadion/leader/machine"
-	"stadion/marathonapi/fixture"
+	"stadion/marathonapi/handlers/fixture"
 )
 
 // TestFixtures runs every fixture against the real router, machine and loop (http-api.md 16).

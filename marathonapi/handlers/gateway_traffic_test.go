@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/marathonapi/traffic"
+	"stadion/marathonapi/status/traffic"
 	"stadion/marathonapi/types"
 )
 

@@ -13,8 +13,8 @@ import (
 	"stadion/core/state"
 	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/checks/jobfile"
 	"stadion/marathonapi/jobs/dialect"
-	"stadion/marathonapi/jobs/jobfile"
 	"stadion/marathonapi/jobs/metronome"
 )
 

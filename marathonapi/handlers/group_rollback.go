@@ -7,7 +7,7 @@ import (
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 )
 
 // The rollback of a group undoes a release, which consists of everything that one request has changed. The version of the tree

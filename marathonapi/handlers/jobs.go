@@ -12,11 +12,11 @@ import (
 	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/checks"
-	"stadion/marathonapi/editable"
+	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/definitions/editable"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/dialect"
-	"stadion/marathonapi/jobs/jobfile"
-	"stadion/marathonapi/search"
+	"stadion/marathonapi/status/search"
 	"stadion/marathonapi/types"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"stadion/core/format"
 	"stadion/core/state"
-	"stadion/marathonapi/traffic/marathonlb"
+	"stadion/marathonapi/status/traffic/marathonlb"
 )
 
 // ReadMarathonLB adds the requests that pass through marathon-lb to the evidence until ctx is canceled. The leader calls it in each term.

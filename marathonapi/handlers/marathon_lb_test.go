@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/marathonapi/traffic"
+	"stadion/marathonapi/status/traffic"
 )
 
 func TestSilentMarathonLBIsReported(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/leader/observed"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 	"stadion/offers"
 )
 

@@ -6,8 +6,8 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/explain"
 	"stadion/marathonapi/metrics"
+	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 )
 

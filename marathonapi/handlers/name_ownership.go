@@ -8,7 +8,7 @@ import (
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/ownership"
+	"stadion/marathonapi/auth/ownership"
 	"stadion/marathonapi/types"
 )
 

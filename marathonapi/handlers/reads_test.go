@@ -13,7 +13,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/machine"
-	"stadion/marathonapi/fixture"
+	"stadion/marathonapi/handlers/fixture"
 )
 
 // staticLoop is a fake loop with a fixed state. It records the submitted commands.

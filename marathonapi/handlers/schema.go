@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	"stadion/core"
-	"stadion/marathonapi/schema"
+	"stadion/marathonapi/checks/schema"
 )
 
 // requestSchemas maps each kind of definition to the name of its schema in the OpenAPI document.

@@ -6,10 +6,10 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/marathonapi/agentfeed"
-	"stadion/marathonapi/reach"
+	"stadion/marathonapi/gateway/agentfeed"
 	"stadion/marathonapi/routing"
-	"stadion/marathonapi/search"
+	"stadion/marathonapi/status/reach"
+	"stadion/marathonapi/status/search"
 	"stadion/marathonapi/types"
 )
 

@@ -15,10 +15,10 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/explain"
-	"stadion/marathonapi/reach"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/status"
+	"stadion/marathonapi/status/explain"
+	"stadion/marathonapi/status/reach"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )

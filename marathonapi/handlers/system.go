@@ -12,7 +12,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/definitions"
-	"stadion/marathonapi/profiles"
+	"stadion/marathonapi/metrics/profiles"
 	"stadion/marathonapi/render"
 	"stadion/marathonapi/types"
 )

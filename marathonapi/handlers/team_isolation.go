@@ -8,7 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/ownership"
+	"stadion/marathonapi/auth/ownership"
 	"stadion/offers/inspect"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/marathonapi/traffic"
+	"stadion/marathonapi/status/traffic"
 )
 
 func TestPagesPutHarmFirst(t *testing.T) { // U-09, U-60

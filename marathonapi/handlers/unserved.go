@@ -14,7 +14,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/marathonapi/checks"
-	"stadion/marathonapi/reach"
+	"stadion/marathonapi/status/reach"
 	"stadion/marathonapi/types"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/marathonapi/reach"
+	"stadion/marathonapi/status/reach"
 	"stadion/marathonapi/types"
 )
 

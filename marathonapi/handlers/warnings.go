@@ -11,7 +11,7 @@ import (
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/marathonapi/checks"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 	"stadion/offers/inspect"

@@ -8,8 +8,8 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/marathonapi/explain"
-	"stadion/marathonapi/search"
+	"stadion/marathonapi/status/explain"
+	"stadion/marathonapi/status/search"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )

@@ -4,7 +4,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/observed"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 	"stadion/offers"
 )
 

@@ -12,7 +12,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/leader/observed"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 )
 

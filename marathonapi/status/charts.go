@@ -9,8 +9,8 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/charts"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/charts"
+	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 )
 

@@ -10,7 +10,7 @@ import (
 	"stadion/core/format"
 	"stadion/deployments"
 	"stadion/leader/observed"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 )
 

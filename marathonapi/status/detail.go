@@ -8,8 +8,8 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
-	"stadion/marathonapi/explain"
-	"stadion/marathonapi/specdiff"
+	"stadion/marathonapi/definitions/specdiff"
+	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 )
 

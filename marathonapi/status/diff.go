@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/marathonapi/specdiff"
+	"stadion/marathonapi/definitions/specdiff"
 	"stadion/marathonapi/types"
 )
 

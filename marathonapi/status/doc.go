@@ -5,6 +5,6 @@ A Reader serves one request. It returns lists and search results, the details of
 deployments, the preview of a change, and the conditions of alerts.
 
 Every result is a pure function of a snapshot, the current time and the client's permissions. Statuses, explanations and
-advice come from marathonapi/explain. The response types are defined in marathonapi/types.
+advice come from marathonapi/status/explain. The response types are defined in marathonapi/types.
 */
 package status

@@ -9,8 +9,8 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/leader/observed"
+	"stadion/marathonapi/definitions/specdiff"
 	"stadion/marathonapi/routing"
-	"stadion/marathonapi/specdiff"
 	"stadion/marathonapi/types"
 )
 

@@ -9,7 +9,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/deployments"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 )
 

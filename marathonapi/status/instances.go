@@ -8,9 +8,9 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/definitions/specdiff"
 	"stadion/marathonapi/routing"
-	"stadion/marathonapi/specdiff"
+	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 )
 

@@ -10,7 +10,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/deployments"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )

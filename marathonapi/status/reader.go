@@ -8,9 +8,9 @@ import (
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/leader/observed"
-	"stadion/marathonapi/charts"
-	"stadion/marathonapi/explain"
-	"stadion/marathonapi/traffic"
+	"stadion/marathonapi/status/charts"
+	"stadion/marathonapi/status/explain"
+	"stadion/marathonapi/status/traffic"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )

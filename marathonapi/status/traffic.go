@@ -9,8 +9,8 @@ import (
 	"stadion/core/format"
 	"stadion/deployments"
 	"stadion/leader/observed"
-	"stadion/marathonapi/explain"
-	"stadion/marathonapi/traffic"
+	"stadion/marathonapi/status/explain"
+	"stadion/marathonapi/status/traffic"
 	"stadion/marathonapi/types"
 )
 

@@ -9,8 +9,8 @@ import (
 	"stadion/core"
 	"stadion/core/discovery"
 	"stadion/leader/observed"
-	"stadion/marathonapi/explain"
 	"stadion/marathonapi/routing"
+	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )

@@ -16,7 +16,7 @@ import (
 	"stadion/core"
 	"stadion/core/discovery"
 	"stadion/marathonapi/client"
-	"stadion/marathonapi/specdiff"
+	"stadion/marathonapi/definitions/specdiff"
 	"stadion/marathonapi/types"
 )
 

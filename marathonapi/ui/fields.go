@@ -14,7 +14,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
-	"stadion/marathonapi/editable"
+	"stadion/marathonapi/definitions/editable"
 )
 
 // definition is the JSON of an app, pod or job that is being edited.

@@ -12,7 +12,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
-	"stadion/marathonapi/editable"
+	"stadion/marathonapi/definitions/editable"
 	"stadion/marathonapi/routing"
 )
 

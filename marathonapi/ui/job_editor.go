@@ -11,7 +11,7 @@ import (
 
 	"stadion/core"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/checks/jobfile"
 	"stadion/marathonapi/types"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"stadion/core/format"
 	"stadion/marathonapi/client"
-	"stadion/marathonapi/logs"
+	"stadion/marathonapi/client/logs"
 )
 
 // Limits for showing a log on a page.

@@ -13,7 +13,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/logs"
+	"stadion/marathonapi/client/logs"
 )
 
 // The latest lines are read from the agents on every refresh, so they have lower limits than a search, which is not refreshed.

@@ -3,8 +3,8 @@ package ui
 import (
 	"fmt"
 
-	"stadion/marathonapi/editable"
-	"stadion/marathonapi/schema"
+	"stadion/marathonapi/checks/schema"
+	"stadion/marathonapi/definitions/editable"
 )
 
 // parse returns the definition in the editor, or an error unless its JSON is an object.

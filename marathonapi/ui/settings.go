@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"stadion/core/format"
-	"stadion/marathonapi/specdiff"
+	"stadion/marathonapi/definitions/specdiff"
 	"stadion/marathonapi/types"
 )
 

@@ -11,7 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"stadion/marathonapi/client"
-	"stadion/marathonapi/logs"
+	"stadion/marathonapi/client/logs"
 )
 
 // A status bar has one cell per item if they fit and never exceeds its width. Even a single failing item gets a cell

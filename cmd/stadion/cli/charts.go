@@ -9,7 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/charts"
+	"stadion/marathonapi/status/charts"
 	"stadion/marathonapi/types"
 )
 

@@ -20,8 +20,8 @@ import (
 	"stadion/core"
 	"stadion/core/atomicfile"
 	"stadion/core/format"
+	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/client"
-	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
 )
 

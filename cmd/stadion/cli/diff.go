@@ -9,7 +9,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/specdiff"
+	"stadion/marathonapi/definitions/specdiff"
 	"stadion/marathonapi/types"
 )
 

@@ -16,11 +16,11 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
-	"stadion/marathonapi/assess"
+	"stadion/marathonapi/checks/assess"
+	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/client"
-	"stadion/marathonapi/editable"
-	"stadion/marathonapi/jobs/jobfile"
-	"stadion/marathonapi/schema"
+	"stadion/marathonapi/definitions/editable"
 )
 
 // Estate holds the definitions that stadion assess has read.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"stadion/marathonapi/assess"
+	"stadion/marathonapi/checks/assess"
 	"stadion/marathonapi/types"
 )
 

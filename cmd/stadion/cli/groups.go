@@ -8,8 +8,8 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/jobs/jobfile"
-	"stadion/marathonapi/specdiff"
+	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/definitions/specdiff"
 	"stadion/marathonapi/types"
 )
 

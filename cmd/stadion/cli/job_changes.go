@@ -12,9 +12,9 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/editable"
-	"stadion/marathonapi/jobs/jobfile"
-	"stadion/marathonapi/schema"
+	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/checks/schema"
+	"stadion/marathonapi/definitions/editable"
 	"stadion/marathonapi/types"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/checks/jobfile"
 )
 
 // returnJobs moves the jobs that both schedulers know back to the old scheduler.

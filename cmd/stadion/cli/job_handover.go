@@ -13,7 +13,7 @@ import (
 	"stadion/core"
 	"stadion/core/calendar"
 	"stadion/core/format"
-	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/checks/jobfile"
 	"stadion/marathonapi/types"
 )
 

@@ -13,10 +13,10 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
+	"stadion/marathonapi/checks/jobfile"
 	"stadion/marathonapi/client"
-	"stadion/marathonapi/editable"
+	"stadion/marathonapi/definitions/editable"
 	"stadion/marathonapi/jobs/chronos"
-	"stadion/marathonapi/jobs/jobfile"
 	"stadion/marathonapi/types"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/editable"
-	"stadion/marathonapi/jobs/jobfile"
-	"stadion/marathonapi/logs"
+	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/client/logs"
+	"stadion/marathonapi/definitions/editable"
 	"stadion/marathonapi/types"
 )
 

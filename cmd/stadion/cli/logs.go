@@ -19,7 +19,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/redact"
 	"stadion/marathonapi/client"
-	"stadion/marathonapi/logs"
+	"stadion/marathonapi/client/logs"
 	"stadion/marathonapi/types"
 )
 

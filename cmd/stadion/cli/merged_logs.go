@@ -9,7 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/logs"
+	"stadion/marathonapi/client/logs"
 )
 
 const (

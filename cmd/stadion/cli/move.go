@@ -15,7 +15,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/assess"
+	"stadion/marathonapi/checks/assess"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )

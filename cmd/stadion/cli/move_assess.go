@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"stadion/core"
-	"stadion/marathonapi/assess"
+	"stadion/marathonapi/checks/assess"
 	"stadion/marathonapi/types"
 )
 

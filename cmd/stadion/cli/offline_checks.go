@@ -6,9 +6,9 @@ import (
 	"stadion/core"
 	"stadion/core/discovery"
 	"stadion/marathonapi/checks"
+	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/definitions"
-	"stadion/marathonapi/jobs/jobfile"
-	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
 )
 

@@ -18,10 +18,10 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/jobs/jobfile"
+	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/checks/schema"
+	"stadion/marathonapi/client/logs"
 	"stadion/marathonapi/jobs/metronome"
-	"stadion/marathonapi/logs"
-	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
 )
 

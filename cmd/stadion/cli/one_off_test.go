@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/marathonapi/jobs/jobfile"
-	"stadion/marathonapi/schema"
+	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/checks/schema"
 )
 
 func TestOneOffJobOfADockerApp(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"stadion/core"
 	"stadion/core/discovery"
 	"stadion/core/format"
-	"stadion/marathonapi/jobs/jobfile"
-	"stadion/marathonapi/schema"
+	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/types"
 )
 

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"stadion/core"
-	"stadion/marathonapi/jobs/jobfile"
-	"stadion/marathonapi/schema"
+	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/checks/schema"
 )
 
 // dependency records that one definition needs another. Its fields are IDs, or the keys of jobs.

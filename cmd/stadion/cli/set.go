@@ -11,8 +11,8 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/editable"
-	"stadion/marathonapi/schema"
+	"stadion/marathonapi/checks/schema"
+	"stadion/marathonapi/definitions/editable"
 	"stadion/marathonapi/types"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
-	"stadion/marathonapi/editable"
-	"stadion/marathonapi/schema"
+	"stadion/marathonapi/checks/schema"
+	"stadion/marathonapi/definitions/editable"
 )
 
 var listIndexPattern = regexp.MustCompile(`\[(\d+)\]`)

@@ -11,7 +11,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
-	"stadion/marathonapi/logs"
+	"stadion/marathonapi/client/logs"
 	"stadion/marathonapi/types"
 )
 

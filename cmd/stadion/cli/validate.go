@@ -14,10 +14,10 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/definitions"
-	"stadion/marathonapi/editable"
-	"stadion/marathonapi/jobs/jobfile"
-	"stadion/marathonapi/schema"
+	"stadion/marathonapi/definitions/editable"
 	"stadion/marathonapi/types"
 )
 

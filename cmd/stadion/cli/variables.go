@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"stadion/core"
-	"stadion/marathonapi/schema"
+	"stadion/marathonapi/checks/schema"
 )
 
 // maxVariableFileBytes is Linux's limit for an argument or an environment variable, less some room for its name.

@@ -13,8 +13,8 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/definitions"
-	"stadion/marathonapi/schema"
 	"stadion/marathonapi/types"
 )
 

@@ -19,8 +19,8 @@ import (
 	"stadion/core"
 	"stadion/core/ctxtime"
 	"stadion/core/format"
+	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/client"
-	"stadion/marathonapi/schema"
 )
 
 const (

@@ -1,6 +1,6 @@
 package flags
 
-import "stadion/marathonapi/traffic/marathonlb"
+import "stadion/marathonapi/status/traffic/marathonlb"
 
 func alertFlags(s *Settings) Group {
 	return Group{Name: "Alerts and notifications", Flags: []Flag{

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 )
 
 func TestEveryReasonHasASection(t *testing.T) {

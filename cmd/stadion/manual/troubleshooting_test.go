@@ -8,7 +8,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 )
 
 // checkSubheadings checks that a section of troubleshooting.md has exactly the wanted subheadings, in any order.

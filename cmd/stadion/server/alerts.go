@@ -11,7 +11,7 @@ import (
 	"stadion/core"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/controllers/alerts"
-	"stadion/marathonapi/notify"
+	"stadion/marathonapi/controllers/notify"
 )
 
 const alertsUser = auth.Controller("stadion:alerts")

@@ -6,7 +6,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/time/rate"
 
-	"stadion/marathonapi/charts"
+	"stadion/marathonapi/status/charts"
 )
 
 // loadArchive reads the file that connects the charts to Prometheus. Its value is nil if no file is configured.

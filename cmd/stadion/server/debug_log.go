@@ -9,7 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/leader/loop"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 	"stadion/offers"
 )
 

@@ -11,13 +11,13 @@ import (
 	"stadion/leader/election"
 	"stadion/leader/taskfiles"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/charts"
-	"stadion/marathonapi/forward"
+	"stadion/marathonapi/controllers/notify"
 	"stadion/marathonapi/handlers"
+	"stadion/marathonapi/handlers/forward"
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/metrics"
-	"stadion/marathonapi/notify"
 	"stadion/marathonapi/sso"
+	"stadion/marathonapi/status/charts"
 )
 
 // frontend handles HTTP requests. It serves the API while this server is the leader, and forwards requests to the

@@ -11,10 +11,10 @@ import (
 	"stadion/leader/election"
 	"stadion/leader/machine"
 	"stadion/leader/store"
-	"stadion/marathonapi/forward"
+	"stadion/marathonapi/controllers/notify"
 	"stadion/marathonapi/handlers"
+	"stadion/marathonapi/handlers/forward"
 	"stadion/marathonapi/metrics"
-	"stadion/marathonapi/notify"
 )
 
 // Options holds the settings of a server. Machine, API and Proxy are passed on to those components, after the server

@@ -8,7 +8,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/ownership"
+	"stadion/marathonapi/auth/ownership"
 )
 
 // logSharedNames logs every host, service port, VIP or other name that a stored definition shares with another team. It

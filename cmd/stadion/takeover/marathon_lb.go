@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"stadion/core/state"
-	"stadion/marathonapi/traffic/marathonlb"
+	"stadion/marathonapi/status/traffic/marathonlb"
 )
 
 // suggestMarathonLB returns the value of Rehearsal.MarathonLBNote.

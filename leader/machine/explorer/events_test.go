@@ -7,7 +7,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/machine"
-	"stadion/marathonapi/explain"
+	"stadion/marathonapi/status/explain"
 )
 
 // failover is the event that the search inserts between the events of a scenario.

@@ -13,7 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/marathonapi/notify"
+	"stadion/marathonapi/controllers/notify"
 )
 
 const (

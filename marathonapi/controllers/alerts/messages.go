@@ -10,7 +10,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/notify"
+	"stadion/marathonapi/controllers/notify"
 )
 
 // The limits of one message. Discord rejects a message with more than 2,000 characters.

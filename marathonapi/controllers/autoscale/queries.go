@@ -21,7 +21,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/prometheus"
+	"stadion/marathonapi/metrics/prometheus"
 )
 
 const (

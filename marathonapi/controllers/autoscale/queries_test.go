@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/marathonapi/prometheus"
+	"stadion/marathonapi/metrics/prometheus"
 	"stadion/marathonapi/types"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net/url"
 	"sync"
 
-	"stadion/marathonapi/notify"
+	"stadion/marathonapi/controllers/notify"
 	"stadion/marathonapi/types"
 )
 

@@ -13,7 +13,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
-	"stadion/marathonapi/charts"
+	"stadion/marathonapi/status/charts"
 	"stadion/marathonapi/types"
 	"stadion/offers/inspect"
 )

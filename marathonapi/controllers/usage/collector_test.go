@@ -14,7 +14,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/marathonapi/charts"
+	"stadion/marathonapi/status/charts"
 	"stadion/marathonapi/types"
 	"stadion/offers/inspect"
 )

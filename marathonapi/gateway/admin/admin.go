@@ -12,7 +12,7 @@ import (
 	"stadion/marathonapi/gateway/nameserver"
 	"stadion/marathonapi/gateway/proxy"
 	"stadion/marathonapi/gateway/watch"
-	"stadion/marathonapi/profiles"
+	"stadion/marathonapi/metrics/profiles"
 	"stadion/marathonapi/routing"
 )
 

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stadion/core"
-	"stadion/marathonapi/agentfeed"
+	"stadion/marathonapi/gateway/agentfeed"
 	"stadion/marathonapi/routing"
 )
 

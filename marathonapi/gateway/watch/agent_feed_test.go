@@ -12,7 +12,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/machine"
-	"stadion/marathonapi/agentfeed"
+	"stadion/marathonapi/gateway/agentfeed"
 	"stadion/marathonapi/types"
 )
 

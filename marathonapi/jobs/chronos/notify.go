@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/marathonapi/notify"
+	"stadion/marathonapi/controllers/notify"
 )
 
 const maxFieldBytes = 4 << 10 // maximum size of each job field in a notification

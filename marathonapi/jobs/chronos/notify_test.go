@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/marathonapi/notify"
+	"stadion/marathonapi/controllers/notify"
 )
 
 func event(kind string, state core.RunState) core.Event {

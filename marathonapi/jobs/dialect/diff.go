@@ -7,7 +7,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/specdiff"
+	"stadion/marathonapi/definitions/specdiff"
 	"stadion/marathonapi/types"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"stadion/marathonapi/schema"
+	"stadion/marathonapi/checks/schema"
 )
 
 var kindTitles = map[schema.Kind]string{schema.App: "App", schema.Pod: "Pod", schema.Group: "Group",

@@ -1,6 +1,6 @@
 package reference
 
-import "stadion/marathonapi/schema"
+import "stadion/marathonapi/checks/schema"
 
 func writeLabels(d *document) {
 	for _, group := range schema.LabelGroups {

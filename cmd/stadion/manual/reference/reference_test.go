@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"stadion/marathonapi/schema"
+	"stadion/marathonapi/checks/schema"
 )
 
 // namesInSources returns the STADION_* string literals of the product, each with a file that contains it.
@@ -21,7 +21,7 @@ func namesInSources(t *testing.T) map[string]string {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && (file == "compat-tests" || file == "cmd/stadion/manual" || file == "marathonapi/schema" || file == ".git"):
+		case entry.IsDir() && slices.Contains([]string{"compat-tests", "cmd/stadion/manual", "marathonapi/checks/schema", ".git"}, file):
 			return fs.SkipDir
 		case path.Ext(file) != ".go" || strings.HasSuffix(file, "_test.go"):
 			return nil

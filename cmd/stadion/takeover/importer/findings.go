@@ -10,7 +10,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
-	"stadion/marathonapi/schema"
+	"stadion/marathonapi/checks/schema"
 )
 
 // Finding is a way in which Stadion would behave differently from Marathon, or a check that was not possible.

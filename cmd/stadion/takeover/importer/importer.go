@@ -13,9 +13,9 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/compat"
 	"stadion/marathonapi/definitions"
-	"stadion/marathonapi/schema"
 )
 
 // Build creates a state from a source. It returns an error only if the source is unusable. Definitions and tasks that

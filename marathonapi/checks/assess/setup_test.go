@@ -126,7 +126,7 @@ func TestHTMLReportCanBeShared(t *testing.T) {
 }
 
 func TestSetupStepsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../cmd/stadion/docs/assessment.md")
+	page, err := os.ReadFile("../../../cmd/stadion/docs/assessment.md")
 	if err != nil {
 		t.Fatal(err)
 	}

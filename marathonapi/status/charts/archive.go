@@ -23,7 +23,7 @@ import (
 
 	"stadion/core"
 	"stadion/marathonapi/metrics"
-	"stadion/marathonapi/prometheus"
+	"stadion/marathonapi/metrics/prometheus"
 )
 
 const (

@@ -87,12 +87,12 @@ func parseJSON(t *testing.T, text []byte) any {
 // forEachExample calls test with the apps and pods that the tests of the decoders use.
 func forEachExample(t *testing.T, test func(file string, kind Kind, text []byte)) {
 	t.Helper()
-	files, _ := filepath.Glob("../definitions/testdata/definitions/*.json")
+	files, _ := filepath.Glob("../../definitions/testdata/definitions/*.json")
 	if len(files) == 0 {
 		t.Fatal("found no example definitions")
 	}
-	for _, file := range append(files, "../definitions/testdata/every_app.json",
-		"../definitions/testdata/every_pod.json") {
+	for _, file := range append(files, "../../definitions/testdata/every_app.json",
+		"../../definitions/testdata/every_pod.json") {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

@@ -9,13 +9,13 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
+	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/definitions"
-	"stadion/marathonapi/editable"
+	"stadion/marathonapi/definitions/editable"
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/jobs/dialect"
 	"stadion/marathonapi/jobs/metronome"
 	"stadion/marathonapi/jobs/workflows"
-	"stadion/marathonapi/schema"
 )
 
 // apis describes the API of each dialect.

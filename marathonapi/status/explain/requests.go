@@ -11,7 +11,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/deployments"
-	"stadion/marathonapi/traffic"
+	"stadion/marathonapi/status/traffic"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core/dial"
-	"stadion/marathonapi/profiles"
+	"stadion/marathonapi/metrics/profiles"
 	"stadion/marathonapi/types"
 )
 

@@ -8,7 +8,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
-	"stadion/marathonapi/reach"
+	"stadion/marathonapi/status/reach"
 	"stadion/offers"
 )
 

@@ -493,7 +493,7 @@ func TestReportsEscapeDefinitions(t *testing.T) {
 }
 
 func TestChecksAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../cmd/stadion/docs/assessment.md")
+	page, err := os.ReadFile("../../../cmd/stadion/docs/assessment.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,8 +17,8 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
-	"stadion/marathonapi/reach"
 	"stadion/marathonapi/routing"
+	"stadion/marathonapi/status/reach"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 
 // The reasons are read from the planner's source, because a list of them could be forgotten as easily as an explanation.
 func TestEveryReasonOfThePlannerIsExplained(t *testing.T) {
-	source, err := os.ReadFile("../../deployments/api.go")
+	source, err := os.ReadFile("../../../deployments/api.go")
 	if err != nil {
 		t.Fatal(err)
 	}
