@@ -150,15 +150,19 @@ func trimForeignPod(o *corev1.Pod) {
 		meta.Annotations = map[string]string{annotationDaemonPod: "true"}
 	}
 
-	spec := corev1.PodSpec{
-		NodeName:       o.Spec.NodeName,
-		Priority:       o.Spec.Priority,
-		Overhead:       o.Spec.Overhead,
-		Resources:      o.Spec.Resources,
-		InitContainers: trimContainers(o.Spec.InitContainers),
-		Containers:     trimContainers(o.Spec.Containers),
+	o.ObjectMeta, o.Spec, o.Status = meta, trimSpec(&o.Spec), corev1.PodStatus{}
+}
+
+// trimSpec keeps only the fields that determine what a pod takes from its node.
+func trimSpec(s *corev1.PodSpec) corev1.PodSpec {
+	return corev1.PodSpec{
+		NodeName:       s.NodeName,
+		Priority:       s.Priority,
+		Overhead:       s.Overhead,
+		Resources:      s.Resources,
+		InitContainers: trimContainers(s.InitContainers),
+		Containers:     trimContainers(s.Containers),
 	}
-	o.ObjectMeta, o.Spec, o.Status = meta, spec, corev1.PodStatus{}
 }
 
 // trimContainers keeps only the names, ports, restart policies and resource requests of containers.
@@ -187,12 +191,7 @@ func trimPod(o *corev1.Pod) {
 		return name != translate.AnnotationApp && !strings.HasPrefix(name, translate.AnnotationTask)
 	})
 
-	spec := corev1.PodSpec{
-		NodeName:       o.Spec.NodeName,
-		Priority:       o.Spec.Priority,
-		InitContainers: trimContainers(o.Spec.InitContainers),
-		Containers:     trimContainers(o.Spec.Containers),
-	}
+	spec := trimSpec(&o.Spec)
 	for _, v := range o.Spec.Volumes {
 		mayDelayStart := v.Secret != nil && o.Status.Phase == corev1.PodPending
 		if v.PersistentVolumeClaim != nil || mayDelayStart {
