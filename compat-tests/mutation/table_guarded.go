@@ -10,7 +10,7 @@ const (
 // guarded lists bugs in authentication, authorization and auditing.
 var guarded = []mutation{
 	{"let everybody in who gives a name", "S1", "marathonapi/auth/authenticator.go",
-		"!b.users.Check(name, password)", "password == name+name", []string{access}},
+		"!b.users.Check(r.Context(), name, password)", "password == name+name", []string{access}},
 	{"let unknown users in with somebody's password", "S1", "marathonapi/auth/users.go",
 		"\t\treturn exists\n", "\t\treturn true\n", []string{access}},
 	{"give everybody the rights of a user", "S5", "marathonapi/auth/identity.go",

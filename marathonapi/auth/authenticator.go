@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -87,8 +88,9 @@ func (b basicAuthenticator) Authenticate(r *http.Request) (Identity, error) {
 	if !ok {
 		return Identity{}, ErrNoCredentials
 	}
-	if !b.users.Check(name, password) {
-		return Identity{Name: name}, errWrongPassword
+	if !b.users.Check(r.Context(), name, password) {
+		// The password of a client that has left may not have been checked, so the audit log must not call it wrong.
+		return Identity{Name: name}, cmp.Or(r.Context().Err(), errWrongPassword)
 	}
 	return Identity{Name: name, Method: MethodPassword}, nil
 }

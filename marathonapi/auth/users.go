@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"context"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
@@ -97,8 +98,9 @@ func (c *Users) Has(user string) bool {
 }
 
 // Check reports whether the password is correct for the user. It takes the same time for an unknown user as for a wrong
-// password, even if the hashes have different costs, so that timing does not reveal which users exist.
-func (c *Users) Check(user, password string) bool {
+// password, even if the hashes have different costs, so that timing does not reveal which users exist. It returns false if ctx ends
+// while the check waits for its turn.
+func (c *Users) Check(ctx context.Context, user, password string) bool {
 	got := sha256.Sum256([]byte(user + ":" + password))
 	if c.flagUser != "" && subtle.ConstantTimeCompare(got[:], c.flagDigest[:]) == 1 {
 		return true
@@ -114,7 +116,9 @@ func (c *Users) Check(user, password string) bool {
 		return true
 	}
 
-	c.slots <- struct{}{}
+	if !c.takeSlot(ctx) {
+		return false
+	}
 	defer func() { <-c.slots }()
 
 	// Another request with the same credentials may have finished while this one was waiting.
@@ -132,6 +136,24 @@ func (c *Users) Check(user, password string) bool {
 	}
 	c.verified[digest] = true
 	return true
+}
+
+// takeSlot waits until a hash may be computed, and reports false if ctx ends first. Otherwise, clients that give up and retry
+// would keep the queue full, and a correct login would wait behind their abandoned requests.
+func (c *Users) takeSlot(ctx context.Context) bool {
+	// A client that closes its half of the connection after the request has ended ctx, but still expects a response.
+	select {
+	case c.slots <- struct{}{}:
+		return true
+	default:
+	}
+
+	select {
+	case c.slots <- struct{}{}:
+		return true
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // isVerified reports whether the cache has the credentials with the given digest.

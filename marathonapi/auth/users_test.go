@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -54,7 +55,7 @@ func TestCredentials(t *testing.T) { // S1
 			t.Fatal(err)
 		}
 		for range 2 { // the second check is cached
-			if got := users.Check(c.user, c.password); got != c.in {
+			if got := users.Check(t.Context(), c.user, c.password); got != c.in {
 				t.Errorf("%q with a file %v: %s:%s enters: %v", c.single, c.file != "", c.user, c.password, got)
 			}
 		}
@@ -110,7 +111,7 @@ func TestRejectionsTakeEqualTime(t *testing.T) { // S1
 		if in || work != 1<<7 {
 			t.Errorf("%q enters: %v, after %d rounds, want %d", name, in, work, 1<<7)
 		}
-		if name != "" && name != "nobody" && !users.Check(name, "p") {
+		if name != "" && name != "nobody" && !users.Check(t.Context(), name, "p") {
 			t.Errorf("%s does not enter", name)
 		}
 	}
@@ -124,7 +125,7 @@ func TestWaitingCheckUsesCache(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		users.Check("ann", "secret")
+		users.Check(t.Context(), "ann", "secret")
 		verified := users.verified
 		users.verified = map[[sha256.Size]byte]bool{}
 		for range cap(users.slots) {
@@ -132,7 +133,7 @@ func TestWaitingCheckUsesCache(t *testing.T) {
 		}
 
 		isAccepted := make(chan bool)
-		go func() { isAccepted <- users.Check("ann", "secret") }()
+		go func() { isAccepted <- users.Check(t.Context(), "ann", "secret") }()
 		synctest.Wait()
 
 		// Another request verifies the password meanwhile. A further computation would fail.
@@ -142,6 +143,29 @@ func TestWaitingCheckUsesCache(t *testing.T) {
 
 		if !<-isAccepted {
 			t.Error("the waiting check computed the hash again")
+		}
+	})
+}
+
+func TestAbandonedCheckLeavesTheQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		users, err := ReadUsers("", writeTempFile(t, "ann:"+hashed(t, "secret")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range cap(users.slots) {
+			users.slots <- struct{}{}
+		}
+
+		ctx, leave := context.WithCancel(t.Context())
+		leave()
+		if users.Check(ctx, "ann", "secret") {
+			t.Error("a password was accepted without a check")
+		}
+
+		<-users.slots
+		if !users.Check(ctx, "ann", "secret") {
+			t.Error("a client with a half-closed connection was rejected although no check was waiting")
 		}
 	})
 }
