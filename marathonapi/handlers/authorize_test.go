@@ -77,13 +77,16 @@ func twoTeams() *state.State {
 	return st
 }
 
-// guardedServer returns a handler that serves each request as the user named in the X-Actor header. See testActor.
-func guardedServer(t *testing.T, s *Server) http.Handler {
+// guardedServer returns a handler that serves each request as the password user named in the X-Actor header.
+func guardedServer(t *testing.T, s *Server) http.Handler { return withPassword.guard(t, s) }
+
+// guard is like guardedServer, but the user has this kind of credentials.
+func (kind credentials) guard(t *testing.T, s *Server) http.Handler {
 	t.Helper()
 	rules := testRules(t)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s.Handler().ServeHTTP(w, r.WithContext(auth.NewContext(r.Context(), testActor(t, rules, r.Header.Get("X-Actor")),
-			&auth.AuditRecord{})))
+		actor := kind.actorFor(rules, r.Header.Get("X-Actor"))
+		s.Handler().ServeHTTP(w, r.WithContext(auth.NewContext(r.Context(), actor, &auth.AuditRecord{})))
 	})
 }
 
@@ -337,10 +340,14 @@ func routePath(r *Route, team string) string {
 
 // TestRoutePermissions calls every route as every user, on objects of both teams (S5).
 func TestRoutePermissions(t *testing.T) {
+	withAllCredentials(t, testRoutePermissions)
+}
+
+func testRoutePermissions(t *testing.T, kind credentials) {
 	table := Routes()
 
 	// The loop only records commands, so all requests see the same state and can share a server.
-	h := guardedServer(t, New(Config{HostPort: "127.0.0.1:8080", Offers: machine.DefaultConfig().Offers},
+	h := kind.guard(t, New(Config{HostPort: "127.0.0.1:8080", Offers: machine.DefaultConfig().Offers},
 		Deps{Loop: &staticLoop{snap: twoTeams().Snapshot(17, 3, start)},
 			Leadership: alwaysLeader{make(chan string, 2*len(testUsers)*len(table))},
 			Now:        func() time.Time { return (start + 13000).Time() }}))
@@ -405,8 +412,12 @@ func isExpectedError(route string, status int) bool {
 
 // TestListsAreFiltered checks that lists silently omit objects that the client may not view (S5, http-api 1.10).
 func TestListsAreFiltered(t *testing.T) {
+	withAllCredentials(t, testListsAreFiltered)
+}
+
+func testListsAreFiltered(t *testing.T, kind credentials) {
 	s, _ := staticServer(twoTeams())
-	h := guardedServer(t, s)
+	h := kind.guard(t, s)
 	for _, path := range []string{"/v2/apps", "/v2/apps?embed=apps.tasks", "/v2/apps/*", "/v2/apps/*/tasks",
 		"/v2/groups", "/v2/groups?embed=group.groups&embed=group.apps&embed=group.pods",
 		"/v2/groups/apps", "/v2/groups/versions/" + start.String(), "/v2/pods", "/v2/pods/::status", "/v2/deployments",
@@ -433,6 +444,10 @@ func TestListsAreFiltered(t *testing.T) {
 // TestPermissionsFollowAffectedObjects checks that authorization depends on the affected objects, not on the URL path. It covers
 // IDs in bodies, rollbacks, scaling, tasks and force (S5).
 func TestPermissionsFollowAffectedObjects(t *testing.T) {
+	withAllCredentials(t, testPermissionsFollowAffectedObjects)
+}
+
+func testPermissionsFollowAffectedObjects(t *testing.T, kind credentials) {
 	app := func(id string) string { return `{"id": "` + id + `", ` + newApp + `}` }
 	other, team := "other_web.instance-0ab6b7c1-9a3b-11ea-8d8e-000000000000._app.1",
 		"team_web.instance-0ab6b7c1-9a3b-11ea-8d8e-000000000001._app.1"
@@ -471,7 +486,7 @@ func TestPermissionsFollowAffectedObjects(t *testing.T) {
 		{"owner", "POST", "/v2/apps/team/web/restart?force=true", "", false},
 	} {
 		s, l := staticServer(twoTeams())
-		w := requestAs(guardedServer(t, s), c.user, c.method, c.path, c.body)
+		w := requestAs(kind.guard(t, s), c.user, c.method, c.path, c.body)
 		if c.user == "owner" && w.Code == http.StatusForbidden && strings.Contains(w.Body.String(), "other") {
 			t.Errorf("the 403 response exposes a resource that the user may not view: %s", w.Body)
 		}
@@ -483,9 +498,13 @@ func TestPermissionsFollowAffectedObjects(t *testing.T) {
 
 // Deleting an app is forced by default (http-api 4.6), but only for users who have the force permission.
 func TestDefaultForceNeedsThePermission(t *testing.T) { // S5
+	withAllCredentials(t, testDefaultForceNeedsThePermission)
+}
+
+func testDefaultForceNeedsThePermission(t *testing.T, kind credentials) {
 	for user, forced := range map[string]bool{"owner": false, "mate": true} {
 		s, l := staticServer(twoTeams())
-		requestAs(guardedServer(t, s), user, "DELETE", "/v2/apps/team/web", "")
+		requestAs(kind.guard(t, s), user, "DELETE", "/v2/apps/team/web", "")
 		if len(l.commands) != 1 || l.commands[0].(machine.UpdateTree).Change.Force != forced {
 			t.Errorf("user %s: commands = %+v, want one UpdateTree, forced only if the user may force", user, l.commands)
 		}
@@ -494,8 +513,12 @@ func TestDefaultForceNeedsThePermission(t *testing.T) { // S5
 
 // The tree may change between authorizing a request and applying it, so permissions are checked again on the new tree.
 func TestPermissionsAreRecheckedOnNewerTree(t *testing.T) { // S5
+	withAllCredentials(t, testPermissionsAreRecheckedOnNewerTree)
+}
+
+func testPermissionsAreRecheckedOnNewerTree(t *testing.T, kind credentials) {
 	s, l := staticServer(twoTeams())
-	requestAs(guardedServer(t, s), "operator", "PUT", "/v2/apps/team/web", `{"cmd": "sleep 3"}`)
+	requestAs(kind.guard(t, s), "operator", "PUT", "/v2/apps/team/web", `{"cmd": "sleep 3"}`)
 	cmd := l.commands[0].(machine.UpdateTree)
 	if _, err := cmd.Rebase(twoTeams().Snapshot(18, 3, start)); err != nil {
 		t.Fatal(err)
@@ -510,8 +533,12 @@ func TestPermissionsAreRecheckedOnNewerTree(t *testing.T) { // S5
 // TestEventsAreFiltered checks that a subscriber receives only events about objects it may view and about its own
 // stream (S5).
 func TestEventsAreFiltered(t *testing.T) {
+	withAllCredentials(t, testEventsAreFiltered)
+}
+
+func testEventsAreFiltered(t *testing.T, kind credentials) {
 	s, _ := staticServer(twoTeams())
-	web := httptest.NewServer(guardedServer(t, s))
+	web := httptest.NewServer(kind.guard(t, s))
 	t.Cleanup(func() { s.Close(); web.Close() })
 	streams := map[string]*listener{}
 	for _, user := range []string{"none", "owner", "viewer"} {

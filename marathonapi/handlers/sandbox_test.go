@@ -74,7 +74,11 @@ var otherTask = string(runningInstance(testApp("/other/web", 2), 0).Tasks[0].ID)
 // U-20, U-21: sandbox access follows the permissions on the app. Tasks that the user may not view are reported as not
 // found.
 func TestSandboxPermissions(t *testing.T) {
-	h := guardedServer(t, serverWith(twoTeams(), &fakeEngine{}))
+	withAllCredentials(t, testSandboxPermissions)
+}
+
+func testSandboxPermissions(t *testing.T, kind credentials) {
+	h := kind.guard(t, serverWith(twoTeams(), &fakeEngine{}))
 	for request, want := range map[string]int{
 		"viewer logs": 200, "viewer files": 200, "viewer files/a": 200, "viewer exec": 403, "operator exec": 403,
 		"owner logs": 404, "owner files": 404, "owner files/a": 404, "owner exec": 404, "admin exec": 400,

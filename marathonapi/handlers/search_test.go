@@ -188,10 +188,7 @@ func TestSearchLimitsRoutingTables(t *testing.T) {
 	}
 }
 
-// Only a user who has logged in can own tokens.
-func TestExpiries(t *testing.T) { t.Run(withSession, testExpiries) }
-
-func testExpiries(t *testing.T) {
+func TestExpiries(t *testing.T) {
 	inDays := func(n int) core.Timestamp { return start.Add(time.Duration(n) * 24 * time.Hour) }
 	st := twoTeams()
 	for _, id := range []string{"a:80", "b:80", "silent:80"} {
@@ -213,7 +210,7 @@ func testExpiries(t *testing.T) {
 		ca := types.Expiry{Kind: types.ExpiryCA, Name: "ca", ExpiresAt: inDays(4)}
 		return types.Installation{Servers: []types.ServerStatus{{Address: "s1", Certificates: []types.Expiry{ca}}, {Address: "s2"}}}
 	}
-	h := guardedServer(t, s)
+	h := withSession.guard(t, s) // Only a user who has logged in can own tokens.
 	report := func(id string, count int) {
 		var certificates []string
 		for n := range count {

@@ -23,11 +23,15 @@ func (plainSecrets) Encrypt(_ context.Context, _ *state.View, secret state.Secre
 }
 
 func TestSecretPermissions(t *testing.T) {
+	withAllCredentials(t, testSecretPermissions)
+}
+
+func testSecretPermissions(t *testing.T, kind credentials) {
 	r := newRig(t, Config{}, func(c *machine.Config) {
 		c.Offers.Secrets = &offers.SecretPolicy{Providers: []string{offers.ProviderStadion}, Default: offers.ProviderStadion}
 	})
 	r.secrets = plainSecrets{}
-	h := guardedServer(t, r.Server)
+	h := kind.guard(t, r.Server)
 
 	web := testApp("/team/web", 0)
 	web.Secrets = map[string]core.Secret{"a": {Source: "team/db"}, "b": {Source: "shared"}}

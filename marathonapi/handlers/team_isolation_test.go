@@ -44,7 +44,13 @@ const (
 )
 
 func TestEveryRouteChecksPrivilegedDefinitions(t *testing.T) {
+	withAllCredentials(t, testEveryRouteChecksPrivilegedDefinitions)
+}
+
+func testEveryRouteChecksPrivilegedDefinitions(t *testing.T, kind credentials) {
 	r := newIsolationRig(t)
+	r.handler = kind.guard(t, r.Server)
+
 	group := `{"id":"/team","apps":[` + privilegedApp + `]}`
 	for request, body := range map[string]string{"POST /v2/apps": privilegedApp, "POST /v2/pods": privilegedPod,
 		"POST /v2/apps?dryRun=true": privilegedApp, "PUT /v2/apps/team/agent": privilegedApp,
@@ -110,13 +116,17 @@ func TestTakenNamesAreRejected(t *testing.T) {
 }
 
 func TestExecInPrivilegedTaskNeedsThePermission(t *testing.T) {
+	withAllCredentials(t, testExecInPrivilegedTaskNeedsThePermission)
+}
+
+func testExecInPrivilegedTaskNeedsThePermission(t *testing.T, kind credentials) {
 	st := twoTeams()
 	app := testApp("/team/agent", 1)
 	app.Container = &core.Container{Type: "DOCKER", Docker: &core.Docker{Image: "a", Privileged: true}}
 	st.PutSpec(app)
 	instance := runningInstance(app, 3)
 	st.PutInstance(instance)
-	h := guardedServer(t, serverWith(st, &fakeEngine{}))
+	h := kind.guard(t, serverWith(st, &fakeEngine{}))
 	for user, want := range map[string]int{"shell": 403, "admin": 400} { // 400: the request is not a WebSocket
 		if got := requestAs(h, user, "GET", "/v2/tasks/"+string(instance.Tasks[0].ID)+"/exec", ""); got.Code != want {
 			t.Errorf("%s: %d %s, want %d", user, got.Code, got.Body, want)

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,50 +14,39 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// The names of the subtests in which testActor uses API tokens or sessions.
+// credentials is a way to authenticate that must give a user the same permissions as the others (S5).
+type credentials string
+
 const (
-	limitedByOwner = "LimitedByOwner"
-	limitedByToken = "LimitedByToken"
-	withSession    = "WithSession"
+	withPassword   credentials = "Password"
+	limitedByOwner credentials = "LimitedByOwner" // the user's token for all permissions
+	limitedByToken credentials = "LimitedByToken" // the administrator's token for the user's permissions
+	withSession    credentials = "Session"        // the session of a user of an identity provider
 )
 
-// testActor returns an actor with the permissions of a user. It is a password user, except below the subtest
-// limitedByOwner, where it is the user's token for all permissions, and below limitedByToken, where it is the
-// administrator's token for the user's permissions. Below withSession, it is a user of an identity provider.
-func testActor(t *testing.T, rules *auth.Rules, user string) *auth.Actor {
+// actorFor returns an actor with the permissions of a user.
+func (kind credentials) actorFor(rules *auth.Rules, user string) *auth.Actor {
 	withToken := func(owner string, permissions []string) *auth.Actor {
-		a := rules.ActorOf(auth.Identity{Name: owner, Method: auth.MethodAPIToken,
-			Token: &state.Token{Permissions: permissions}})
+		a := rules.ActorOf(auth.Identity{Name: owner, Method: auth.MethodAPIToken, Token: &state.Token{Permissions: permissions}})
 		a.Name = user
 		return a
 	}
-	switch {
-	case strings.Contains(t.Name(), withSession):
+
+	switch kind {
+	case withSession:
 		return rules.ActorOf(auth.Identity{Name: user, Method: auth.MethodSession, Account: state.AccountExternal})
-	case strings.Contains(t.Name(), limitedByOwner):
+	case limitedByOwner:
 		return withToken(user, []string{"* /"})
-	case strings.Contains(t.Name(), limitedByToken):
+	case limitedByToken:
 		return withToken("admin", rules.ActorFor(user).Grants())
 	}
 	return rules.ActorFor(user)
 }
 
-// permissionTests returns the tests that are repeated for each kind of token.
-func permissionTests() map[string]func(*testing.T) {
-	return map[string]func(*testing.T){
-		"routes": TestRoutePermissions, "lists": TestListsAreFiltered, "events": TestEventsAreFiltered,
-		"affected objects": TestPermissionsFollowAffectedObjects, "force": TestDefaultForceNeedsThePermission,
-		"newer tree": TestPermissionsAreRecheckedOnNewerTree, "privileged": TestEveryRouteChecksPrivilegedDefinitions,
-		"exec": TestExecInPrivilegedTaskNeedsThePermission, "sandboxes": TestSandboxPermissions, "secrets": TestSecretPermissions,
-	}
-}
-
-// TestPermissionsWithAPITokens repeats the permission tests with API tokens and sessions (S5).
-func TestPermissionsWithAPITokens(t *testing.T) {
-	for name, test := range permissionTests() {
-		t.Run(limitedByOwner+" "+name, test)
-		t.Run(limitedByToken+" "+name, test)
-		t.Run(withSession+" "+name, test)
+// withAllCredentials runs a test of permissions once for each kind of credentials.
+func withAllCredentials(t *testing.T, test func(*testing.T, credentials)) {
+	for _, kind := range []credentials{withPassword, limitedByOwner, limitedByToken, withSession} {
+		t.Run(string(kind), func(t *testing.T) { test(t, kind) })
 	}
 }
 
