@@ -29,8 +29,13 @@ type proxy struct {
 // to another load balancer.
 func routingOptions(g *types.GatewayServices) (options routing.Options, isProxy bool) {
 	isListening := g.HTTPPort != 0 || g.HTTPSPort != 0 || len(g.TCPPorts)+len(g.UDPPorts) > 0
-	options = routing.Options{Groups: g.Groups, StrictMode: g.StrictMode, Traefik: g.Traefik, Domain: g.Domain}
-	options.OnlyNeededPorts = g.OnlyNeededPorts
+	options = routing.Options{
+		Groups:          g.Groups,
+		StrictMode:      g.StrictMode,
+		Traefik:         g.Traefik,
+		Domain:          g.Domain,
+		OnlyNeededPorts: g.OnlyNeededPorts,
+	}
 	return options, isListening && len(g.Groups) > 0
 }
 
@@ -44,6 +49,7 @@ func (c *Cluster) proxiesFor(state *routing.AppState) (proxies []proxy) {
 	return proxies
 }
 
+// labelProblems returns the route labels of an app that the cluster's gateways would ignore or reject.
 func (c *Cluster) labelProblems(state *routing.AppState) []routing.LabelProblem {
 	var proxies []routing.Options
 	for _, g := range c.Gateways {
@@ -89,15 +95,22 @@ func (p proxy) hasRoutesTo(portIndex int) bool {
 	return slices.ContainsFunc(p.entrances, func(e routing.Entrance) bool { return e.PortIndex == portIndex && len(e.Routes) > 0 })
 }
 
-// remedy returns the advice that fits the way in which the gateway was installed.
-func (p proxy) remedy(chartValue, devFlag, gatewayFlag string) string {
+// setting is one option of a gateway, as it is written for each way to run a gateway.
+type setting struct {
+	chartValue  string
+	devFlag     string // empty if "stadion dev" has no such flag
+	gatewayFlag string
+}
+
+// remedy returns the advice to change a setting, in the form that fits the way in which the gateway was installed.
+func (p proxy) remedy(s setting) string {
 	switch {
 	case p.IsInCluster:
-		return "set the chart's value " + chartValue
-	case p.IsEmbedded && devFlag != "":
-		return `start "stadion dev" with ` + devFlag
+		return "set the chart's value " + s.chartValue
+	case p.IsEmbedded && s.devFlag != "":
+		return `start "stadion dev" with ` + s.devFlag
 	}
-	return "start a gateway with " + gatewayFlag
+	return "start a gateway with " + s.gatewayFlag
 }
 
 // requestedEntrances returns the entrances that the labels of an app request.
@@ -111,6 +124,7 @@ func requestedEntrances(state *routing.AppState) []routing.Entrance {
 	})
 }
 
+// lacksGroup reports whether an entrance needs the label HAPROXY_GROUP and does not have it.
 func lacksGroup(e routing.Entrance) bool { return !e.IsTraefik && len(e.Groups) == 0 }
 
 // describeEntrance returns a phrase such as "host shop.example" or "service port 10001".
@@ -149,6 +163,8 @@ func (k *check) checkRoutes() {
 	}
 
 	requested := requestedEntrances(k.state)
+
+	// The gateway does not read the labels of Traefik 2, so an app that has only those gets no route.
 	k.mayBeClosed = len(requested) == 0 && routing.FindTraefik2Label(k.state.Labels) != ""
 
 	hasHost := k.hasUsableHost(requested, proxies)
@@ -163,7 +179,8 @@ func (k *check) checkRoutes() {
 
 		// Every port has a service port, but most apps with a host never use theirs.
 		isMeantForServicePort := e.HasOwnLabels && len(e.Routes) == 0 && !k.hasUsableHost([]routing.Entrance{e}, serving)
-		k.checkServicePorts(e, serving, !hasHost || e.HasPortLabel || isMeantForServicePort)
+		needsServicePort := !hasHost || e.HasPortLabel || isMeantForServicePort
+		k.checkServicePorts(e, serving, needsServicePort)
 	}
 }
 
@@ -172,19 +189,34 @@ func (k *check) selectProxies(e routing.Entrance, all []proxy) []proxy {
 	serving := slices.DeleteFunc(slices.Clone(all), func(p proxy) bool { return p.find(e) == nil })
 
 	// The gateway of "stadion dev" serves all apps, which would hide the mistake until production.
-	if lacksGroup(e) && !slices.ContainsFunc(serving, func(p proxy) bool { return !p.IsEmbedded }) {
+	isServedInProduction := slices.ContainsFunc(serving, func(p proxy) bool { return !p.IsEmbedded })
+	if lacksGroup(e) && !isServedInProduction {
 		k.reportMissingGroup(e)
 		return nil
 	}
 
 	if e.IsTraefik {
-		if len(serving) == 0 && !hasSameRoutes(e, all) {
-			k.report(labelsField, "no gateway reads the Traefik labels for the "+describeEntrance(e),
-				"unless you run Traefik, check traefik.tags and "+all[0].remedy("gateway.flags.traefik=true", "", "--traefik"))
-		}
-		return serving
+		k.checkTraefikLabels(e, serving, all)
+	} else {
+		k.checkGroups(e, serving, all)
+	}
+	return serving
+}
+
+// checkTraefikLabels reports an entrance with Traefik's labels whose routes no gateway provides.
+func (k *check) checkTraefikLabels(e routing.Entrance, serving, all []proxy) {
+	if len(serving) > 0 || hasSameRoutes(e, all) {
+		return
 	}
 
+	remedy := all[0].remedy(setting{chartValue: "gateway.flags.traefik=true", gatewayFlag: "--traefik"})
+	k.report(labelsField, "no gateway reads the Traefik labels for the "+describeEntrance(e),
+		"unless you run Traefik, check traefik.tags and "+remedy)
+}
+
+// checkGroups reports each group of an entrance that has no gateway. If every group has a gateway and none of them serves the
+// entrance, only strict mode can be the reason.
+func (k *check) checkGroups(e routing.Entrance, serving, all []proxy) {
 	areGroupsServed := true
 	for _, group := range e.Groups {
 		if !slices.ContainsFunc(all, func(p proxy) bool { return p.hasGroup(group) }) {
@@ -192,15 +224,17 @@ func (k *check) selectProxies(e routing.Entrance, all []proxy) []proxy {
 			k.reportUnservedGroup(group, all[0])
 		}
 	}
-
-	// In strict mode, ports are usually left out on purpose.
-	isAppServed := slices.ContainsFunc(all, func(p proxy) bool { return len(p.entrances) > 0 })
-	isExpected := len(e.Routes) > 0 || !isAppServed
-	if len(serving) == 0 && areGroupsServed && isExpected {
-		k.report(labelsField, "no gateway serves the "+describeEntrance(e)+" because of --strict_mode",
-			fmt.Sprintf("add the label HAPROXY_%d_ENABLED=true", e.PortIndex))
+	if !areGroupsServed || len(serving) > 0 {
+		return
 	}
-	return serving
+
+	// An app that enables one port in strict mode leaves the others out on purpose, unless they have a host.
+	isAppServed := slices.ContainsFunc(all, func(p proxy) bool { return len(p.entrances) > 0 })
+	if isAppServed && len(e.Routes) == 0 {
+		return
+	}
+	k.report(labelsField, "no gateway serves the "+describeEntrance(e)+" because of --strict_mode",
+		fmt.Sprintf("add the label HAPROXY_%d_ENABLED=true", e.PortIndex))
 }
 
 // hasSameRoutes reports whether other labels of the app already provide the routes of an entrance.
@@ -216,7 +250,7 @@ func (k *check) reportUnservedGroup(group string, example proxy) {
 		chartValue = "gateway.internal.enabled=true"
 	}
 	k.report(labelsField, "no gateway serves the group "+strconv.Quote(group),
-		"unless another load balancer does, "+example.remedy(chartValue, "", "--group "+group))
+		"unless another load balancer does, "+example.remedy(setting{chartValue: chartValue, gatewayFlag: "--group " + group}))
 }
 
 // hasUsableHost reports whether one of the entrances has a host of its own, or a host below a gateway's domain that clients can use.
@@ -246,13 +280,17 @@ func (k *check) hasUsableHost(requested []routing.Entrance, proxies []proxy) boo
 // checkHosts reports an entrance whose protocol none of its gateways offers.
 func (k *check) checkHosts(e routing.Entrance, serving []proxy) {
 	hasHTTPS := slices.ContainsFunc(serving, func(p proxy) bool { return p.HTTPSPort != 0 })
-	hasHTTP := slices.ContainsFunc(serving, func(p proxy) bool { return p.HTTPPort != 0 })
-	switch {
-	case hasHTTPS || len(e.Routes) == 0:
-	case e.NeedsHTTPS:
-		k.report(labelsField, "no gateway serves HTTPS, which the labels request for the "+describeEntrance(e),
-			serving[0].remedy("gateway.https.enabled=true", "--gateway_https 127.0.0.1:8443", "--https :443"))
-	case !hasHTTP:
+	if hasHTTPS || len(e.Routes) == 0 {
+		return // HTTPS serves every host, whether or not its labels request it.
+	}
+
+	if e.NeedsHTTPS {
+		https := setting{chartValue: "gateway.https.enabled=true", devFlag: "--gateway_https 127.0.0.1:8443", gatewayFlag: "--https :443"}
+		k.report(labelsField, "no gateway serves HTTPS, which the labels request for the "+describeEntrance(e), serving[0].remedy(https))
+		return
+	}
+
+	if !slices.ContainsFunc(serving, func(p proxy) bool { return p.HTTPPort != 0 }) {
 		k.report(labelsField, "no gateway serves HTTP for the "+describeEntrance(e), "check the flag --http and the gateway's log")
 	}
 }
@@ -271,21 +309,29 @@ func (k *check) checkServicePorts(e routing.Entrance, serving []proxy, isNeeded 
 		if port.Protocol == routing.UDP {
 			number += "/udp"
 		}
-		list := "gateway.servicePorts"
-		if slices.Equal(serving[0].Groups, []string{internalGroup}) {
-			list = "gateway.internal.servicePorts"
-		}
-
-		remedy := serving[0].remedy(list+" to a list that includes it",
-			"--gateway_service_ports", "--service_ports, and choose a port that the gateway does not reserve")
-		if serving[0].omitsAsUnneeded(e, port) {
-			remedy = "use the app's host, or start a gateway with --service_ports=true behind a firewall"
-			if !e.HasOwnLabels && !serving[0].hasRoutesTo(e.PortIndex) {
-				remedy = fmt.Sprintf("add the label HAPROXY_%d_MODE=tcp", e.PortIndex)
-			}
-		}
-		k.report(labelsField, "no gateway opens the service port "+number, remedy)
+		k.report(labelsField, "no gateway opens the service port "+number, serving[0].remedyForClosedPort(e, port))
 	}
+}
+
+// remedyForClosedPort returns the advice for a service port that the gateway does not open.
+func (p proxy) remedyForClosedPort(e routing.Entrance, port routing.ServicePort) string {
+	if p.omitsAsUnneeded(e, port) {
+		// A label tells the gateway that the port is needed, which is safer than opening all service ports.
+		if !e.HasOwnLabels && !p.hasRoutesTo(e.PortIndex) {
+			return fmt.Sprintf("add the label HAPROXY_%d_MODE=tcp", e.PortIndex)
+		}
+		return "use the app's host, or start a gateway with --service_ports=true behind a firewall"
+	}
+
+	list := "gateway.servicePorts"
+	if slices.Equal(p.Groups, []string{internalGroup}) {
+		list = "gateway.internal.servicePorts"
+	}
+	return p.remedy(setting{
+		chartValue:  list + " to a list that includes it",
+		devFlag:     "--gateway_service_ports",
+		gatewayFlag: "--service_ports, and choose a port that the gateway does not reserve",
+	})
 }
 
 // URL returns the URL of the first host that the labels of an app or pod name and that a gateway serves, or "" if there is none.
@@ -303,14 +349,19 @@ func (c *Cluster) URL(spec core.RunSpec) string {
 		}
 
 		for _, p := range proxies {
-			scheme, port, defaultPort := "http", p.HTTPPort, ":80"
-			if e.NeedsHTTPS || port == 0 {
-				scheme, port, defaultPort = "https", p.HTTPSPort, ":443"
-			}
-			if port != 0 && p.find(e) != nil {
-				return strings.TrimSuffix(fmt.Sprintf("%s://%s:%d", scheme, e.Routes[n].Host, port), defaultPort) + e.Routes[n].Path
+			origin, isListening := p.originOf(e.Routes[n].Host, e.NeedsHTTPS)
+			if isListening && p.find(e) != nil {
+				return origin + e.Routes[n].Path
 			}
 		}
 	}
 	return ""
+}
+
+// originOf returns a host's URL on the gateway, such as "http://shop.example:8090", and whether the gateway listens there.
+func (p proxy) originOf(host string, needsHTTPS bool) (origin string, isListening bool) {
+	if needsHTTPS || p.HTTPPort == 0 {
+		return strings.TrimSuffix(fmt.Sprintf("https://%s:%d", host, p.HTTPSPort), ":443"), p.HTTPSPort != 0
+	}
+	return strings.TrimSuffix(fmt.Sprintf("http://%s:%d", host, p.HTTPPort), ":80"), true
 }
