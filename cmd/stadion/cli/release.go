@@ -39,31 +39,58 @@ type release struct {
 	jobErr  error          // the error that has stopped the sending of jobs
 }
 
+// run applies the release, reports the fate of its jobs, and returns the command's result.
 func (r *release) run() error {
-	var err error
-	if len(r.apps) > 0 {
-		err = r.deployApps()
-	} else if err = r.enforceStrict(r.strict); err == nil && !r.dryRun {
-		r.version = r.now()
-		r.sendJobs(nil)
-	}
-
+	err := r.apply()
 	if !r.dryRun {
 		r.refreshJobs(err == nil)
 	}
-	err = cmp.Or(r.reportJobs(err), r.jobErr)
 
-	isDirectory := len(r.apps)+len(r.jobs) > 1
-	if err == nil && r.hasSeparateCanaries() && r.group() != core.Root {
+	if err := cmp.Or(r.reportJobs(err), r.jobErr); err != nil {
+		return r.explainFailure(err)
+	}
+
+	if r.hasSeparateCanaries() && r.group() != core.Root {
 		r.suggest("Promote the whole group: stadion promote %s   Undo the release: stadion rollback %[1]s %s", r.group(), r.version)
 	}
-	if err != nil && isDirectory && r.version != 0 {
-		return r.explainPartialRelease(err, r.group(), r.version.String(), r.savedJobs())
+
+	// With --output, a release of apps has already printed the server's response.
+	if r.output != "" && len(r.apps) == 0 {
+		return r.printJobNames()
 	}
-	if err != nil || len(r.apps) > 0 || r.output == "" {
-		return err
+	return nil
+}
+
+// apply sends the definitions and waits for the apps. An error that concerns a job is left in jobErr.
+func (r *release) apply() error {
+	if len(r.apps) > 0 {
+		return r.deployApps() // It sends the jobs through onAppsAccepted.
 	}
 
+	if err := r.enforceStrict(r.strict); err != nil {
+		return err
+	}
+	if r.dryRun {
+		return nil
+	}
+
+	r.version = r.now()
+	r.sendJobs(nil)
+	return nil
+}
+
+// explainFailure adds to an error what the release has changed nevertheless. Only an accepted release of several definitions
+// can be applied in part.
+func (r *release) explainFailure(err error) error {
+	isAccepted := r.version != 0
+	if !isAccepted || len(r.apps)+len(r.jobs) <= 1 {
+		return err
+	}
+	return r.explainPartialRelease(err, r.group(), r.version.String(), r.savedJobs())
+}
+
+// printJobNames prints the names of the release's jobs in the format that --output selects.
+func (r *release) printJobNames() error {
 	var names []string
 	for _, job := range r.jobs {
 		names = append(names, r.jobName(job.jobKey()))
@@ -76,33 +103,51 @@ func (r *release) hasSeparateCanaries() bool {
 	if r.watcher == nil {
 		return false
 	}
-	return len(slices.DeleteFunc(slices.Clone(r.watcher.parts), func(p *watchedPart) bool { return p.canaryDiagnosis == nil })) > 1
+
+	ready := 0
+	for _, part := range r.watcher.parts {
+		if part.canaryDiagnosis != nil {
+			ready++
+		}
+	}
+	return ready > 1
 }
 
+// isChanged reports whether the job is new or differs from its saved definition.
 func (j plannedJob) isChanged() bool { return len(j.differences) > 0 }
 
+// is reports whether the server has received the job and last reported this state for it.
 func (j plannedJob) is(state string) bool { return j.state != nil && j.state.State == state }
 
+// deployApps sends the apps, the pods and the deletions as one change, and waits for its deployments.
 func (r *release) deployApps() error {
 	ch, err := r.buildDeployChange(r.apps, r.deletes...)
 	if err != nil {
 		return err
 	}
 
+	// The user has confirmed the deletions already, and is not prompted twice.
 	r.yes = r.yes || len(r.deletes) > 0
+
 	ch.deletesLater = r.deletesLater
 	ch.prunes = r.deployOptions.prune != ""
 	ch.isStrict = r.strict
 	ch.mayChangeOnlyJobs = slices.ContainsFunc(r.jobs, plannedJob.isChanged)
 	ch.onAccepted = r.onAppsAccepted
-	err = r.applyChange(&r.changeOptions, ch)
-	if !isKind(err, core.Invalid, core.BadRequest) {
-		return err
-	}
 
+	err = r.applyChange(&r.changeOptions, ch)
+	if isKind(err, core.Invalid, core.BadRequest) {
+		return r.explainRejection(err)
+	}
+	return err
+}
+
+// explainRejection rewrites the server's rejection of the apps in terms of the user's files.
+func (r *release) explainRejection(err error) error {
 	if len(r.apps) == 1 {
 		err = r.apps[0].explain(err)
 	}
+
 	rejection := toError(nameDocuments(err, r.apps))
 	return rejection.withHint("%s %s", joinWords("Nothing was changed.", rejection.Hint, "Fix the definition and try again:"),
 		r.commandLine())
@@ -130,10 +175,14 @@ func nameDocuments(err error, docs []document) error {
 	return err
 }
 
+// onAppsAccepted sends the jobs, together with the apps whose success the server must await before it saves them.
 func (r *release) onAppsAccepted(w *changeWatcher, p *preview, version core.Timestamp) {
 	r.watcher = w
 	r.version = version
-	if w.unchanged { // The version is that of an earlier change.
+
+	// If no app has changed, the server has returned the version of an earlier release. The jobs need a later one, or a rollback
+	// of this release would undo that release too.
+	if w.unchanged {
 		r.version = max(r.now(), version+1)
 	}
 
@@ -162,6 +211,7 @@ func (r *release) sendJobs(awaited []core.PathID) {
 	}
 }
 
+// sendJob sends one job and records its state. The server saves the job at once if awaited is empty.
 func (r *release) sendJob(job *plannedJob, version core.Timestamp, awaited []core.PathID) error {
 	body := types.JobDeployment{Definition: job.JSON(), Version: version, Apps: awaited}
 	if err := r.api.Do(r.ctx, http.MethodPost, "/v2/jobs", body, &job.state); err != nil {
@@ -173,22 +223,32 @@ func (r *release) sendJob(job *plannedJob, version core.Timestamp, awaited []cor
 // refreshJobs reads the state of the pending jobs after the wait. The server needs 10 seconds to trust a version without a
 // rollback policy, whereas --steady can be shorter. So refreshJobs saves the jobs whose apps the command has proven itself.
 func (r *release) refreshJobs(hasSucceeded bool) {
-	isUnproven := func(id core.PathID) bool {
-		d, err := r.backend.getDetail(id, "")
-		return err != nil || d.Release != nil || r.watcher.specs[id] == nil
+	if !r.wait {
+		return
 	}
 
 	for n := range r.jobs {
 		job := &r.jobs[n]
-		if !r.wait || !job.is(types.JobPending) {
+		if !job.is(types.JobPending) {
 			continue
 		}
 
 		job.state = r.refreshJobRelease(*job.state)
-		if hasSucceeded && job.is(types.JobPending) && !slices.ContainsFunc(job.state.WaitsFor, isUnproven) {
+		if hasSucceeded && job.is(types.JobPending) && r.hasProven(job.state.WaitsFor) {
 			r.jobErr = cmp.Or(r.jobErr, r.sendJob(job, job.state.Version, nil))
 		}
 	}
+}
+
+// hasProven reports whether the command has watched all of these apps, and the server no longer judges a release of any of them.
+func (r *release) hasProven(ids []core.PathID) bool {
+	for _, id := range ids {
+		detail, err := r.backend.getDetail(id, "")
+		if err != nil || detail.Release != nil || r.watcher.specs[id] == nil {
+			return false
+		}
+	}
+	return true
 }
 
 // refreshJobRelease returns the current state of a deployed job, or the last known state if the request fails.
@@ -206,17 +266,21 @@ func (r *release) reportJobs(appsErr error) error {
 	var notes []string
 	isLost := false
 	for _, job := range r.jobs {
+		// An unchanged job would only push the result of the apps out of the last line.
+		isSavedBesideApps := len(r.apps) > 0 && job.is(types.JobSaved)
+		if !job.isChanged() && (appsErr != nil || isSavedBesideApps) {
+			continue
+		}
+
 		switch {
-		case appsErr != nil && !job.isChanged():
-		case len(r.apps) > 0 && !job.isChanged() && job.is(types.JobSaved): // The result of the apps stays the last line.
 		case job.is(types.JobSaved):
 			r.printSavedJob(job, "is")
 		case r.dryRun && appsErr == nil:
 			r.printSavedJob(job, "would be")
-		case job.state != nil:
+		case job.state != nil: // The server holds the job back, or has discarded it.
 			notes = append(notes, job.state.Text)
 			isLost = isLost || job.is(types.JobDiscarded)
-		case job.isChanged():
+		case job.isChanged(): // The job was never sent.
 			isLost = true
 		}
 	}
@@ -233,6 +297,7 @@ func (r *release) reportJobs(appsErr error) error {
 	return appsErr
 }
 
+// printSavedJob prints a line such as "prod: /backup is replaced.", followed by the changed fields.
 func (r *release) printSavedJob(job plannedJob, verb string) {
 	result := "replaced"
 	if !job.exists {
@@ -282,13 +347,14 @@ func (r *release) group() core.PathID {
 // explainPartialRelease adds the remaining changes of a failed release to its error, and the command that undoes them. It
 // learns the apps from a dry run of that command. The version may be empty for the latest release.
 func (c *invocation) explainPartialRelease(cause error, group core.PathID, version string, savedJobs []string) error {
+	// The release may have failed because of Ctrl-C, which has canceled the command's context.
 	uninterrupted := *c
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), followUpTimeout)
 	defer cancel()
 	uninterrupted.ctx = ctx
 
 	p, err := uninterrupted.fetchPreview(groupRollback(group, version))
-	if isNotFound(err) {
+	if isNotFound(err) { // Nothing of the release is left to undo.
 		return cause
 	}
 
@@ -298,7 +364,9 @@ func (c *invocation) explainPartialRelease(cause error, group core.PathID, versi
 		for _, s := range p.Changes {
 			changed = append(changed, string(s.ID))
 		}
-		if changed = append(changed, savedJobs...); len(changed) == 0 {
+		changed = append(changed, savedJobs...)
+
+		if len(changed) == 0 {
 			return cause
 		}
 		summary = "The release is incomplete, but has changed " + format.List(changed, maxNamedChanges) + "."
