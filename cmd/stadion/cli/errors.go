@@ -140,7 +140,13 @@ const maxListedViolations = 30
 
 // fromAPIError converts an error response from the API to an Error.
 func fromAPIError(apiErr *core.Error) *Error {
-	message := strings.TrimSuffix(apiErr.Message+": "+apiErr.DetailText, ": ")
+	// Marathon also says "Invalid JSON" about a value that has the wrong type or range, and the user may have written no JSON.
+	summary := apiErr.Message
+	if summary == "Invalid JSON" && len(apiErr.Details) > 0 {
+		summary = "Invalid value"
+	}
+
+	message := strings.TrimSuffix(summary+": "+apiErr.DetailText, ": ")
 	for n, d := range apiErr.Details {
 		if n == maxListedViolations {
 			message += fmt.Sprintf("\n  and %d more", len(apiErr.Details)-n)

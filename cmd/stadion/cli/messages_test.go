@@ -41,6 +41,13 @@ func expectOutput(t *testing.T, stdin, line string, wantCode int, want string) {
 	}
 }
 
+func TestInvalidValueIsNotCalledInvalidJSON(t *testing.T) {
+	rejection := &core.Error{Kind: core.Invalid, Message: "Invalid JSON", Details: []core.Detail{{Path: "/mem", Errors: []string{"too low"}}}}
+	if got, want := fromAPIError(rejection).Err.Error(), "Invalid value\n  /mem: too low"; got != want {
+		t.Errorf("message = %q, want %q", got, want)
+	}
+}
+
 func TestClusterFailsWithoutEtcd(t *testing.T) {
 	startFakeServer(t, `{"stale": true}`, http.NotFound)
 	expectOutput(t, "", "cluster", exitFailed, "unknown while etcd is not responding")

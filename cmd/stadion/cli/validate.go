@@ -141,12 +141,6 @@ func (d document) explain(err error) error {
 			explained.Details[n].Errors = explainJobViolations(detail.Errors)
 		}
 	}
-
-	// Marathon also reports "Invalid JSON" if the syntax is valid but a value has the wrong type. Use a less misleading
-	// message.
-	if explained.Message == "Invalid JSON" {
-		explained.Message = core.ValidationFailedMessage
-	}
 	return &explained
 }
 
