@@ -20,7 +20,7 @@ secrets:
   db: {source: "${var.stage}/shop/db"}
 healthChecks:
   - protocol: COMMAND
-    command: {value: pg_isready -q -h 127.0.0.1 -U shop}
+    command: {value: exec pg_isready -q -h 127.0.0.1 -U shop} # Without exec, a timeout leaves a child whose death restarts Postgres.
     delaySeconds: 2
     intervalSeconds: 5
     timeoutSeconds: 4
