@@ -43,7 +43,7 @@ func (p *revertPlan) printSummary(out io.Writer) {
 	printExamples(out, "Definitions that will be deleted again", deleted)
 	printExamples(out, "Apps that get the Docker parameter dns, and resolve names only on agents with a gateway", p.callers)
 
-	advice := []string{"The revert can finish although these do not recover, so check them afterwards."}
+	advice := []string{"The revert can finish even if these apps do not recover, so check them afterwards."}
 	if p.hasLapsedInstances() {
 		advice = append(advice, fmt.Sprintf("It waits up to %.0f minutes for instances with failing checks, which may still serve.",
 			lapsedTimeout.Minutes()))

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/marathonapi/types"
 )
 
@@ -83,7 +83,7 @@ func (b *builder) addDeployment(running deploymentJSON) {
 	b.resetReadiness(d, running)
 
 	b.addItem(Item{Kind: KindDeployment, ID: d.ID, Outcome: Kept, Reason: fmt.Sprintf(
-		"Stadion continues it at step %d of %d for %s", d.CurrentStep, len(d.Steps), summarize(affected))})
+		"Stadion continues it at step %d of %d for %s", d.CurrentStep, len(d.Steps), format.List(affected, 3))})
 }
 
 // resetReadiness marks the instances that a deployment waits for as not ready, unless Marathon reports them as ready.
@@ -109,15 +109,6 @@ func (b *builder) resetReadiness(d *core.Deployment, running deploymentJSON) {
 			}
 		}
 	}
-}
-
-// summarize joins the first few names and counts the others.
-func summarize(names []string) string {
-	const shown = 3
-	if len(names) <= shown {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
 }
 
 // actionOf converts one of Marathon's actions. It returns false for an action that has nothing to do in Stadion, such
