@@ -14,9 +14,9 @@ import (
 // cannot find them, because no proxy applies to loopback. Package envproxy has the rule.
 func TestProxyIsDecidedForEveryClient(t *testing.T) {
 	readers := []string{"http.DefaultClient", "http.DefaultTransport", "http.ProxyFromEnvironment", "http.Get(", "http.Head(", "http.Post(",
-		"clientv3.New(", " client.New(", "(client.New(", "BuildConfigFromFlags", "api.DefaultConfig("}
+		"clientv3.New(", "client.New(", "BuildConfigFromFlags", "api.DefaultConfig("}
 	optsOut := regexp.MustCompile(`envproxy\.Never|grpc\.WithNoProxy|IsInCluster: +true`)
-	outside := []string{"cmd/stadion/cli/contexts.go", "marathonapi/controllers/autoscale/queries.go",
+	outside := []string{"cmd/stadion/cli/contexts.go", "marathonapi/metrics/prometheus/prometheus.go",
 		"leader/secrets/vault.go", "leader/store/etcdtest/etcd.go",
 		"marathonapi/metrics/report.go", "marathonapi/sso/provider.go", "offers/fetch/fetch.go", "offers/minimesos/agent/docker.go",
 		"cmd/stadion/relay/set.go"}
@@ -31,6 +31,7 @@ func TestProxyIsDecidedForEveryClient(t *testing.T) {
 		}
 
 		source, err := fs.ReadFile(root, name)
+		source = bytes.ReplaceAll(source, []byte("v3client.New("), nil) // It calls an embedded etcd without a connection.
 		usesProxy := mentionsAny(source, readers) && !optsOut.Match(source)
 		if usesProxy != slices.Contains(outside, name) {
 			t.Errorf("%s uses the proxy of the environment: %t, want %t", name, usesProxy, !usesProxy)
