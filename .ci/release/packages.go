@@ -69,6 +69,13 @@ func (r *release) packageInfo(b binary, unitPath, noticesPath string) *nfpm.Info
 		}
 	}
 
+	// The distributions disagree on the directory for zsh.
+	zshCompletion := func(packager, directory string) *files.Content {
+		c := content(r.packagingPath("completions/stadion.zsh"), "/usr/share/zsh/"+directory+"/_stadion", files.TypeFile, 0o644)
+		c.Packager = packager
+		return c
+	}
+
 	return nfpm.WithDefaults(&nfpm.Info{
 		Name:            "stadion",
 		Arch:            b.arch,
@@ -89,6 +96,12 @@ func (r *release) packageInfo(b binary, unitPath, noticesPath string) *nfpm.Info
 				content(r.packagingPath("stadion.default"), "/etc/default/stadion", files.TypeConfigNoReplace, 0o600),
 				content(filepath.Join(r.source, "LICENSE"), "/usr/share/doc/stadion/copyright", files.TypeFile, 0o644),
 				content(noticesPath, "/usr/share/doc/stadion/"+noticesFile, files.TypeFile, 0o644),
+				content(r.packagingPath("completions/stadion.bash"), "/usr/share/bash-completion/completions/stadion",
+					files.TypeFile, 0o644),
+				content(r.packagingPath("completions/stadion.fish"), "/usr/share/fish/vendor_completions.d/stadion.fish",
+					files.TypeFile, 0o644),
+				zshCompletion("deb", "vendor-completions"),
+				zshCompletion("rpm", "site-functions"),
 			},
 			Scripts: nfpm.Scripts{
 				PostInstall: r.packagingPath("scripts/postinstall.sh"),

@@ -72,7 +72,7 @@ func TestEveryFlagAcceptsHyphensAndUnderscores(t *testing.T) {
 
 func TestEveryClientCommandHasTheConnectionFlags(t *testing.T) {
 	// These commands do not talk to a Stadion server through its API.
-	offline := []string{"init", "context list", "context use", "context delete", "server", "dev", "minimesos", "import",
+	offline := []string{"init", "completion", "context list", "context use", "context delete", "server", "dev", "minimesos", "import",
 		"setup", "setup remove", "setup replace", "recover", "setup user",
 		"takeover rehearse", "takeover start", "takeover revert"}
 	operands := regexp.MustCompile(`--.*|\[.*`)
@@ -131,11 +131,29 @@ func TestUnknownCommandIsReportedBeforeItsFlags(t *testing.T) {
 	}
 }
 
+func TestCompletionOfServerCommands(t *testing.T) {
+	for line, want := range map[string]string{
+		"server --http_po":     "--http_port",
+		"setup --takeover_f":   "--takeover_from",
+		"setup us":             "user",
+		"setup user --al":      "--allow",
+		"takeover revert --y":  "--yes",
+		"dev --disable_task_e": "--disable_task_exec",
+		"assess --output h":    "html",
+		"completion z":         "zsh",
+	} {
+		output, err := execute(t, rootCommand(), append([]string{"__complete"}, strings.Fields(line)...)...)
+		if err != nil || !slices.Contains(strings.Fields(output), want) {
+			t.Errorf("the completion of %q is %q with error %v, want %s", line, output, err, want)
+		}
+	}
+}
+
 func TestHelpFitsOnOneScreenAndNamesEveryCommand(t *testing.T) {
 	root := rootCommand()
 	help, err := execute(t, root, "--help")
-	if lines := strings.Count(help, "\n"); err != nil || lines > 35 {
-		t.Errorf("stadion --help printed %d lines, want at most 35; error: %v", lines, err)
+	if lines := strings.Count(help, "\n"); err != nil || lines > 38 {
+		t.Errorf("stadion --help printed %d lines, want at most 38; error: %v", lines, err)
 	}
 	full, _ := execute(t, root, "--help-all")
 	for _, c := range slices.DeleteFunc(slices.Clone(root.Commands()), isVersionSynonym) {

@@ -94,10 +94,10 @@ func commandFor(args []string) *cobra.Command {
 // their names, environment variables and errors match Marathon's.
 func rootCommand() *cobra.Command {
 	root := cli.Root(
-		setupCommand(),
+		cli.ListFirst(newCommand(flags.Dev, requireLinux(runtime.GOOS, runDev))),
+		cli.ListFirst(setupCommand()),
 		newCommand(flags.Recover, runRecover),
 		newCommand(flags.Server, requireLinux(runtime.GOOS, runServer)),
-		newCommand(flags.Dev, requireLinux(runtime.GOOS, runDev)),
 		cli.OmitFromShortHelp(newCommand(flags.Minimesos, requireLinux(runtime.GOOS, runMinimesos))),
 		newCommand(flags.Import, runImport),
 		takeoverCommand(),
@@ -119,6 +119,10 @@ func newCommand(spec flags.Command, run runFunc) *cobra.Command {
 		Use:                strings.TrimSpace(name + " " + spec.Operand),
 		Short:              spec.Summary,
 		DisableFlagParsing: true,
+		ValidArgsFunction: func(_ *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
+			// The shell completes file names if there is no candidate.
+			return spec.Complete(args, begun), cobra.ShellCompDirectiveDefault
+		},
 		RunE: func(c *cobra.Command, args []string) error {
 			return parseAndRun(c, spec, args, "", run)
 		},

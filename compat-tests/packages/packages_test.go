@@ -128,6 +128,8 @@ func testLifecycle(t *testing.T, manager packageManager) {
 	}
 	install("1.0.0", "is-active --quiet", "try-restart")
 	m.expect("stat -c '%a %U:%G' /etc/default/stadion /etc/stadion", "600 root:root\n750 root:stadion")
+	m.expect(`bash -c 'source /usr/share/bash-completion/completions/stadion && complete -p stadion'`,
+		"complete -o default -F __start_stadion stadion")
 	// The unit does not restart the server after this exit code.
 	if code := m.startServer().Wait(); code != 112 {
 		t.Errorf("the unconfigured server exited with code %d, want 112", code)

@@ -86,7 +86,7 @@ func TestUsageErrors(t *testing.T) {
 	var all strings.Builder
 	for _, c := range [][2]string{{"lst"}, {"task kil"}, {"scale /web"}, {"why a b"}, {"delete "}, {"list --wide"},
 		{"list -o xml"}, {"list --context="}, {"list --context none"}, {"list --server nowhere"},
-		{"restart /a --timeout 1m --wait=false"}, {"deploy none.json"}, {"deploy testdata"}, {"--completion csh"}, {"init Web"},
+		{"restart /a --timeout 1m --wait=false"}, {"deploy none.json"}, {"deploy testdata"}, {"completion csh"}, {"init Web"},
 		{"deploy -", ""}, {"deploy -", "{\"id\": \"a\"}\n{\n\"id\": \"b\",\n}"}, {"deploy -", `{"id":`},
 		{"deploy -", "id: a\n---\nid: b\nid: c"}, {"deploy -", "[1]"},
 		{"validate -", "id: a\ncmd: run\n---\nid: b\ncmd: run\nmem: -1"},

@@ -1,5 +1,8 @@
 package cli
 
+// startSection is the first section of the help.
+const startSection = "Get started"
+
 // The sections of the help that are meant for operators.
 const (
 	clusterSection = "Manage the cluster"
@@ -11,9 +14,9 @@ var helpSections = []struct {
 	name     string
 	commands []command
 }{
+	{startSection, setupCommands},
 	{"Inspect apps and jobs", inspectCommands},
 	{"Change and run apps and jobs", changeCommands},
-	{"Get started", setupCommands},
 	{clusterSection, clusterCommands},
 }
 
@@ -266,4 +269,12 @@ the file that STADION_CONFIG names. Only you can read the file.`,
 			{use: "delete NAME", short: "Log out, and delete a context with its credentials", run: (*invocation).deleteContext,
 				needs: noServer, complete: completeContexts},
 		}},
+	{use: "completion SHELL", short: "Print the completion script for bash, zsh or fish", run: (*invocation).printCompletion,
+		needs: noServer, complete: completeFrom("bash", "zsh", "fish"),
+		long: `The deb and rpm packages install the completion. Otherwise, add the line for
+your shell to its startup file:
+
+  source <(stadion completion bash)
+  source <(stadion completion zsh)
+  stadion completion fish | source`},
 }

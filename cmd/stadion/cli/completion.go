@@ -126,8 +126,9 @@ var completeAgents = withConnection(func(c *invocation, begun string) (all []str
 	return all, err
 })
 
-// printCompletion writes the completion script for a shell.
-func printCompletion(root *cobra.Command, shell string) error {
+// printCompletion implements "stadion completion".
+func (c *invocation) printCompletion(args []string) error {
+	root, shell := c.command.Root(), args[0]
 	out := root.OutOrStdout()
 	switch shell {
 	case "bash":
@@ -137,5 +138,5 @@ func printCompletion(root *cobra.Command, shell string) error {
 	case "fish":
 		return root.GenFishCompletion(out, true)
 	}
-	return exitErrorf(exitUsage, "Unsupported shell %q. Use bash, zsh or fish.", shell).withHint("See: stadion --help")
+	return exitErrorf(exitUsage, "Unsupported shell %q. Use bash, zsh or fish.", shell)
 }

@@ -23,6 +23,12 @@ func OmitFromShortHelp(c *cobra.Command) *cobra.Command {
 	return c
 }
 
+// ListFirst returns c, marked so that the help lists it at the top, where a beginner looks.
+func ListFirst(c *cobra.Command) *cobra.Command {
+	c.GroupID = startSection
+	return c
+}
+
 // printHelp prints a command's help. It prints one line per subcommand and wraps the flags at 80 columns.
 func printHelp(c *cobra.Command, _ []string) {
 	out := c.OutOrStdout()

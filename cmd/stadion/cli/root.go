@@ -43,7 +43,7 @@ type command struct {
 }
 
 // Root returns the root of the command tree. The serverCommands argument holds the commands that run and maintain a server,
-// which the help lists last.
+// which the help lists last unless they are marked with ListFirst.
 func Root(serverCommands ...*cobra.Command) *cobra.Command {
 	cobra.EnableCommandSorting = false
 	root := &cobra.Command{
@@ -64,6 +64,11 @@ func Root(serverCommands ...*cobra.Command) *cobra.Command {
 		c.GroupID = section
 		root.AddCommand(c)
 	}
+	for _, c := range serverCommands {
+		if c.GroupID == startSection {
+			add(startSection, c)
+		}
+	}
 	for _, section := range helpSections {
 		for _, row := range section.commands {
 			add(section.name, row.build())
@@ -73,18 +78,13 @@ func Root(serverCommands ...*cobra.Command) *cobra.Command {
 		if !c.Runnable() {
 			requireSubcommand(c)
 		}
-		add(serverSection, c)
+		if c.GroupID != startSection {
+			add(serverSection, c)
+		}
 	}
 
 	requireSubcommand(root)
-	shell := root.Flags().String("completion", "", "Print the completion script for a `SHELL`: bash, zsh or fish")
 	root.Flags().Bool(helpAllFlag, false, "Describe all commands and flags")
-	root.RunE = func(c *cobra.Command, args []string) error {
-		if len(args) == 0 && c.Flags().Changed("completion") {
-			return printCompletion(c, *shell)
-		}
-		return runWithoutSubcommand(c, args)
-	}
 	return root
 }
 

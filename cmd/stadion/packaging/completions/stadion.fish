@@ -1,0 +1,1 @@
+stadion completion fish | source
