@@ -187,15 +187,24 @@ func startHAProxy(ports []int) (*proxyUnderTest, error) {
 	return startProxy(address, "haproxy", "-db", "-f", file)
 }
 
-// startTraefik starts the Traefik from the PATH, or the one that .ci/setup has installed. It writes the routes to dir.
-func startTraefik(dir string, ports []int) (*proxyUnderTest, error) {
+// findTraefik returns the path of the Traefik in the PATH, or of the one that .ci/setup has installed.
+func findTraefik() (string, error) {
 	program, err := exec.LookPath("traefik")
 	if err != nil {
 		cache, _ := os.UserCacheDir()
 		program, err = exec.LookPath(filepath.Join(cache, "stadion", "traefik", "bin", "traefik"))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("find Traefik: %w; run .ci/setup", err)
+		return "", fmt.Errorf("find Traefik: %w; run .ci/setup", err)
+	}
+	return program, nil
+}
+
+// startTraefik starts Traefik with a route to the ports. It writes the routes to dir.
+func startTraefik(dir string, ports []int) (*proxyUnderTest, error) {
+	program, err := findTraefik()
+	if err != nil {
+		return nil, err
 	}
 	address, err := freeAddress()
 	if err != nil {

@@ -178,6 +178,14 @@ var suites = []suite{
 		{name: "gateway-cpu-scale-down", target: 1.3,
 			description: "CPU time of scaling a large app to zero in stadion dev with a gateway, relative to none"},
 	}},
+	{local, (*bench).measureEstateGateway, []goal{
+		{name: "gateway-idle-cpu", target: 1, unit: "% of a core",
+			description: "CPU use of a gateway while nothing changes in a company's estate"},
+		{name: "gateway-change-growth", target: 0.3,
+			description: "Growth of a gateway's CPU time for scaling one app with the number of apps"},
+		{name: "gateway-memory-traefik", target: 0.8,
+			description: "Resident memory of a gateway after those changes, relative to Traefik 3 with the same routes"},
+	}},
 	{local, (*bench).measureAgents, []goal{
 		{name: "agents-cpu", target: 5,
 			description: "The leader's CPU time for restarting 100 apps with a gateway on every agent, relative to none"},

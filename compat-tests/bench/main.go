@@ -14,6 +14,7 @@ type sizes struct {
 	agents        int   // simulated agents
 	apps          []int // apps without instances
 	appCount      int   // apps with instancesPerApp instances each
+	estates       []int // apps of a company's estate; a measurement of one size uses the last value
 	routedApps    int   // apps that are launched with and without a gateway
 	agentGateways int   // agents that follow the feed
 	pending       []int // waiting apps
@@ -42,7 +43,8 @@ func smallSizes() sizes {
 		checked: 10_000, posts: 60, seconds: 5,
 		storedCounts: []int{1000, 10_000, 50_000}, lostTasks: 10_000,
 		deployments: 1000, streams: 1000, versions: []int{1, 10, 100, 1000}, samples: 40,
-		changes: 150_000, jobs: 10_000, takeoverApps: 500, racePods: 1000, pods: 5000}
+		changes: 150_000, jobs: 10_000, takeoverApps: 500, racePods: 1000, pods: 5000,
+		estates: []int{100, 1000}}
 }
 
 func fullSizes() sizes {
@@ -52,7 +54,8 @@ func fullSizes() sizes {
 		replaced: 10_000, checked: 10_000, posts: 200, seconds: 20,
 		storedCounts: []int{1000, 10_000, 100_000}, lostTasks: 10_000,
 		deployments: 1000, streams: 1000, versions: []int{1, 10, 100, 1000}, samples: 120,
-		changes: 500_000, jobs: 100_000, takeoverApps: 5000, racePods: 3000, pods: 50_000}
+		changes: 500_000, jobs: 100_000, takeoverApps: 5000, racePods: 3000, pods: 50_000,
+		estates: []int{100, 1000, 5000}}
 }
 
 // selectSizes returns the small or the full sizes, with the changes that the environment variables request.

@@ -51,13 +51,18 @@ func newMaster(dir string, agents int, flags ...string) (*process, error) {
 		"--resources", agentResources, "--work_dir", filepath.Join(dir, "mesos")}, flags...)...)
 }
 
-// newCluster starts etcd, an emulated Mesos and the server.
+// newCluster starts etcd, an emulated Mesos and a server that does not collect the usage of tasks.
 func newCluster(agents int, flags ...string) (*cluster, error) {
 	return newClusterWith(nil, agents, flags...)
 }
 
 // newClusterWith is like newCluster, but passes masterFlags to the emulated Mesos.
-func newClusterWith(masterFlags []string, agents int, flags ...string) (w *cluster, err error) {
+func newClusterWith(masterFlags []string, agents int, flags ...string) (*cluster, error) {
+	return newDefaultCluster(masterFlags, agents, append([]string{"--usage_interval", "0"}, flags...)...)
+}
+
+// newDefaultCluster is like newClusterWith, but the server collects the usage of tasks, as it does by default.
+func newDefaultCluster(masterFlags []string, agents int, flags ...string) (w *cluster, err error) {
 	w = &cluster{client: newHTTPClient()}
 	defer func() {
 		if err != nil {
@@ -76,7 +81,7 @@ func newClusterWith(masterFlags []string, agents int, flags ...string) (w *clust
 	w.serverArguments = append([]string{"server", "--master", strings.TrimPrefix(w.master.readyText, "http://"),
 		"--etcd_endpoints", w.etcd.readyText, "--http_address", "127.0.0.1",
 		"--http_port", "0", "--hostname", "127.0.0.1", "--test_settings", "etcd_max_txn_ops=" + strconv.Itoa(txnOps()),
-		"--etcd_lease_ttl", "5s", "--usage_interval", "0"}, flags...)
+		"--etcd_lease_ttl", "5s"}, flags...)
 	return w, w.startServer()
 }
 

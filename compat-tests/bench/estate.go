@@ -1,0 +1,181 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	estateInstances    = 6 // per app
+	estateVariables    = 10
+	estateAppsPerTeam  = 100
+	estateAppsPerAgent = 5
+	// All agents offer the same ports, which lie above those of the black-box tests. An agent has CPUs for 160 tasks.
+	firstEstatePort, lastEstatePort = 30000, 30199
+)
+
+// estate is a cluster that runs what a company runs. The server has its default flags. Each app has six instances, ten variables,
+// a health check and a virtual host, and the port of every task accepts connections.
+type estate struct {
+	*cluster
+	apps    int
+	targets *http.Server
+}
+
+// newEstate starts the cluster of an estate, whose size must be a multiple of estateAppsPerTeam. Call deploy to launch the apps.
+func newEstate(apps int, serverFlags ...string) (*estate, error) {
+	resources := fmt.Sprintf("cpus:16;mem:65536;disk:100000;ports:[%d-%d]", firstEstatePort, lastEstatePort)
+	c, err := newDefaultCluster([]string{"--resources", resources}, apps/estateAppsPerAgent, serverFlags...)
+	if err != nil {
+		return nil, err
+	}
+
+	respond := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+	e := &estate{cluster: c, apps: apps, targets: &http.Server{Handler: respond, ReadHeaderTimeout: requestTimeout}}
+	if err := e.serveTaskPorts(); err != nil {
+		e.close()
+		return nil, err
+	}
+	return e, nil
+}
+
+func (e *estate) close() {
+	_ = e.targets.Close() // The benchmark has finished with the listeners.
+	e.cluster.close()
+}
+
+// serveTaskPorts responds with 200 in place of the simulated tasks, which open no ports.
+func (e *estate) serveTaskPorts() error {
+	config := net.ListenConfig{Control: bindToLoopback}
+	for port := firstEstatePort; port <= lastEstatePort; port++ {
+		listener, err := config.Listen(context.Background(), "tcp4", fmt.Sprint(":", port))
+		if err != nil {
+			return fmt.Errorf("listen on a port of the simulated tasks: %w", err)
+		}
+		go func() { _ = e.targets.Serve(listener) }() // returns when the server is closed
+	}
+	return nil
+}
+
+// bindToLoopback lets one socket serve the loopback addresses of all agents, without being reachable from other machines. Several
+// estates can share the port.
+func bindToLoopback(_, _ string, conn syscall.RawConn) error {
+	var optionErr error
+	err := conn.Control(func(fd uintptr) {
+		optionErr = errors.Join(unix.BindToDevice(int(fd), "lo"), unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1))
+	})
+	return errors.Join(err, optionErr)
+}
+
+// estateAppID returns the ID of the app with the number n, which starts at 0.
+func estateAppID(n int) string {
+	return fmt.Sprintf("/team%d/app%d", n/estateAppsPerTeam, n%estateAppsPerTeam)
+}
+
+// estateHost returns the virtual host of the app with the number n.
+func estateHost(n int) string {
+	return fmt.Sprintf("app%d.team%d.example.com", n%estateAppsPerTeam, n/estateAppsPerTeam)
+}
+
+// estateApp returns the definition of the app with the number n. Its versions differ in their variables.
+func estateApp(n, instances, version int) object {
+	env := map[string]string{}
+	for k := range estateVariables {
+		env[fmt.Sprint("KEY", k)] = fmt.Sprintf("value-%d-%d", k, version)
+	}
+
+	definition := app(estateAppID(n), instances)
+	definition["env"] = env
+	definition["portDefinitions"] = []object{{"port": 0, "name": "http"}}
+	definition["healthChecks"] = []object{{"protocol": "MESOS_HTTP", "path": "/health"}}
+	definition["labels"] = map[string]string{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": estateHost(n)}
+	return definition
+}
+
+// deploy sets the instances and the version of the first apps, with one request for each team. It waits until all deployments
+// have finished. The number of apps must be a multiple of estateAppsPerTeam.
+func (e *estate) deploy(apps, instances, version int) error {
+	for team := range apps / estateAppsPerTeam {
+		var definitions []object
+		for n := range estateAppsPerTeam {
+			definitions = append(definitions, estateApp(team*estateAppsPerTeam+n, instances, version))
+		}
+
+		id := fmt.Sprint("/team", team)
+		if _, err := e.do(http.MethodPut, "/v2/groups"+id, object{"id": id, "apps": definitions}); err != nil {
+			return err
+		}
+	}
+	return e.awaitDeployments()
+}
+
+// awaitDeployments waits until all deployments have finished. It polls rarely, so that it adds little to the server's CPU time.
+func (e *estate) awaitDeployments() error {
+	return e.await("all deployments have finished", func() (bool, error) {
+		time.Sleep(quietPeriod)
+		return e.isIdle()
+	})
+}
+
+// estateGateway is a gateway of an estate.
+type estateGateway struct {
+	*process
+	address, adminURL string
+}
+
+// startGateway starts a gateway with the listeners and the service ports that "stadion setup" configures, and waits until it is ready.
+func (e *estate) startGateway() (*estateGateway, error) {
+	args := []string{"-c", `echo "ready: "; exec "$@"`, "sh", binary(), "gateway", "--marathon", e.url, "--group=external",
+		"--service_ports=needed", "--appid=", "--state_dir", filepath.Join(e.dir, "gateway"), "--drain_timeout=0"}
+
+	addresses := map[string]string{}
+	for _, flag := range []string{"--http", "--https", "--admin", "--dns", "--dns_http"} {
+		address, err := freeAddress()
+		if err != nil {
+			return nil, err
+		}
+		addresses[flag] = address
+		args = append(args, flag, address)
+	}
+
+	p, err := start(subjectCore, "sh", args...)
+	if err != nil {
+		return nil, err
+	}
+
+	g := &estateGateway{process: p, address: addresses["--http"], adminURL: "http://" + addresses["--admin"]}
+	if err := e.awaitOK(p, g.adminURL+"/_haproxy_health_check", ""); err != nil {
+		p.stop()
+		return nil, err
+	}
+	return g, nil
+}
+
+// awaitOK waits until a process responds with 200. The host is the request's Host header, or "" for the host of the URL.
+func (e *estate) awaitOK(p *process, url, host string) error {
+	request, err := http.NewRequest(http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	request.Host = host
+
+	for deadline := time.Now().Add(readyTimeout); time.Now().Before(deadline); time.Sleep(10 * pollInterval) {
+		response, err := e.client.Do(request)
+		if err != nil {
+			continue // The process has not opened its port yet.
+		}
+		_ = response.Body.Close()
+		if response.StatusCode == http.StatusOK {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s has not responded with 200 for the host %q within %s: %s", url, host, readyTimeout, p.stderrTail())
+}
