@@ -135,7 +135,7 @@ func mesosEngine(cfg mesos.Config) server.Engine {
 		New: func(l server.Leadership, sink func(offers.Event)) server.Driver {
 			cfg := cfg
 			cfg.Log = l.Log
-			cfg.Framework.WebUIURL = cmp.Or(cfg.Framework.WebUIURL, "http://"+l.Address)
+			cfg.Framework.WebUIURL = cmp.Or(cfg.Framework.WebUIURL, l.Scheme+"://"+l.Address)
 			cfg.Gate = l.Gate
 			cfg.IsSandboxHidden = l.HasPendingSecret
 			return mesos.New(cfg, sink)

@@ -40,7 +40,7 @@ func mesosFlags(s *Settings) Group {
 		StringVar(&s.Machine.Offers.EnvPrefix, "env_vars_prefix", "",
 			"Prefix for the PORT… and HOST environment variables of tasks"),
 		StringVar(&s.Mesos.Framework.WebUIURL, "webui_url", "",
-			"Web UI URL to register with Mesos (default: http://hostname:port)"),
+			"Web UI URL to register with Mesos (default: the HTTP port, or else the HTTPS port, at --hostname)"),
 	}}
 }
 

@@ -71,6 +71,7 @@ func nonMesosEngineNames(all []Engine) (names []string) {
 type Leadership struct {
 	Log     *zap.Logger
 	Address string      // host:port of this server
+	Scheme  string      // "http" or "https", whichever Address serves
 	Gate    *fence.Gate // decides whether the driver may take the engine
 	// Extend renews the lease and returns its expiry time. No other server can become the leader before then.
 	Extend func(context.Context) (until time.Time, err error)
@@ -179,6 +180,7 @@ func (t *term) leadershipFor(engine core.Engine) Leadership {
 	return Leadership{
 		Log:          t.log.Named(engine.String()),
 		Address:      t.address,
+		Scheme:       t.listeners.scheme,
 		Gate:         t.gates[engine],
 		Extend:       t.lease.Extend,
 		Specs:        func() iter.Seq[core.RunSpec] { return t.loop.Snapshot().SpecsBelow(core.Root) },
