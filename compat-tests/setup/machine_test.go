@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"fmt"
 	"regexp"
 	"testing"
 
@@ -16,6 +17,15 @@ func startNetwork(t *testing.T) {
 	harness.StartHub(t)
 	_, address := harness.Minimesos(t, t.TempDir(), "--simulated")
 	harness.NewLinkAt(t, master, address)
+}
+
+// takePorts starts other programs that listen on TCP ports of a machine.
+func takePorts(t *testing.T, m *harness.Machine, ports ...int) {
+	t.Helper()
+	harness.RequireProgram(t, "busybox")
+	for _, port := range ports {
+		m.Run(fmt.Sprint("busybox httpd -h /run -p ", port))
+	}
 }
 
 // find returns the first group of a regular expression in the output of setup.

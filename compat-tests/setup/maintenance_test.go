@@ -133,6 +133,7 @@ func TestRecoveryRemovesOnlyTheGatewaysOfLostServers(t *testing.T) {
 	survivor := harness.StartMachine(t)
 	lost := harness.StartMachine(t)
 	edge := harness.StartMachine(t)
+	takePorts(t, survivor, 2379)
 	output := survivor.Run(create)
 	password := find(t, output, `Password +(\w+)`)
 	edge.Run(joinCommand(t, lost.Run(joinCommand(t, output)+" --gateway")) + " --gateway_only")

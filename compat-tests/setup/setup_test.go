@@ -30,6 +30,10 @@ func TestThreeCommandsSurviveTheLossOfAMachine(t *testing.T) {
 	second := harness.StartMachine(t)
 	third := harness.StartMachine(t)
 	edge := harness.StartMachine(t)
+
+	// Each member gets other ports. The two that survive have run another etcd before.
+	takePorts(t, second, 2379, 2380)
+	takePorts(t, third, 2380, 2381)
 	first.Run(create + " --gateway --dry-run >/run/plan; grep -q MARATHON_MASTER=" + master + " /run/plan; " + untouched)
 
 	began := time.Now()
@@ -68,6 +72,7 @@ func TestThreeCommandsSurviveTheLossOfAMachine(t *testing.T) {
 		" stadion cluster --ca-file /var/lib/stadion/ca.crt"
 	third.Await(`test "$(` + cluster + ` | grep -c ':80 *current *[0-9]')" = 2`)
 	first.Run("grep -q 'RESERVED_PORTS=.*22,2379,2380,8444,8443' /etc/stadion-gateway/gateway.env")
+	first.Run("grep -qx https://" + third.Host + ":2383 /etc/stadion/etcd-endpoints")
 
 	second.Run("printf hunter2 | " + localCLI(password) + "secret set shop/db")
 	first.Run("! grep -rq hunter2 /var/lib/stadion /etc/stadion")

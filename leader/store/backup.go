@@ -58,6 +58,8 @@ type Installation struct {
 	EtcdCluster uint64   `json:"etcdCluster"` // the ID of the etcd cluster to which Manifest.Revision refers
 	Servers     []string `json:"servers"`     // hosts
 	Encrypted   []byte   `json:"encrypted"`   // the keys, users and settings, in the format of age
+	// EtcdPorts holds the client ports of the servers' members by host. A missing entry or 0 means the default port.
+	EtcdPorts map[string]int `json:"etcdPorts,omitempty"`
 	// KeyRotations is the number of times that the key for secrets has been replaced.
 	KeyRotations int `json:"keyRotations,omitempty"`
 }

@@ -137,7 +137,7 @@ func BackupReader(etcd *clientv3.Client) func(context.Context, int64) (*store.In
 }
 
 func encryptInstallation(keys *clientv3.GetResponse) (*store.Installation, error) {
-	result := &store.Installation{EtcdCluster: keys.Header.ClusterId}
+	result := &store.Installation{EtcdCluster: keys.Header.ClusterId, EtcdPorts: map[string]int{}}
 	backup := Backup{Files: sharedFilesIn(keys), Revocations: map[string][]byte{}}
 	var e escrow
 	for _, kv := range keys.Kvs {
@@ -159,6 +159,7 @@ func encryptInstallation(keys *clientv3.GetResponse) (*store.Installation, error
 			return nil, fmt.Errorf("decode %s: %w", kv.Key, err)
 		case record.IsServer:
 			result.Servers = append(result.Servers, record.Host)
+			result.EtcdPorts[record.Host] = record.EtcdPort
 		case record.HasGateway:
 			backup.Gateways = append(backup.Gateways, record)
 		}

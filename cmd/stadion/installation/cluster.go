@@ -65,15 +65,22 @@ func (l Layout) Connect(ctx context.Context) (*Cluster, error) {
 	return &Cluster{Etcd: client, Layout: l}, nil
 }
 
-// ServerHosts returns the hosts in EndpointsFile. It returns nil if this machine is not a server, or if the user may not read
+// ServerEndpoints returns the members in EndpointsFile. It returns nil if this machine is not a server, or if the user may not read
 // the file.
-func (l Layout) ServerHosts() (hosts []string) {
-	endpoints, _, _ := l.Endpoints()
-	for _, endpoint := range endpoints {
-		u, err := url.Parse(endpoint)
-		if err == nil {
-			hosts = append(hosts, u.Hostname())
+func (l Layout) ServerEndpoints() (endpoints []Endpoint) {
+	clientURLs, _, _ := l.Endpoints()
+	for _, clientURL := range clientURLs {
+		if e, err := parseClientURL(clientURL); err == nil {
+			endpoints = append(endpoints, e)
 		}
+	}
+	return endpoints
+}
+
+// ServerHosts returns the hosts of ServerEndpoints.
+func (l Layout) ServerHosts() (hosts []string) {
+	for _, e := range l.ServerEndpoints() {
+		hosts = append(hosts, e.Host)
 	}
 	return hosts
 }
@@ -83,8 +90,8 @@ func (c *Cluster) Close() { _ = c.Etcd.Close() }
 
 // Member is a member of etcd.
 type Member struct {
+	Endpoint
 	ID        uint64
-	Host      string
 	IsLearner bool
 }
 
@@ -97,11 +104,11 @@ func (c *Cluster) Members(ctx context.Context) ([]Member, error) {
 
 	var members []Member
 	for _, m := range response.Members {
-		peer, err := url.Parse(m.PeerURLs[0])
+		endpoint, err := parsePeerURL(m.PeerURLs[0])
 		if err != nil {
 			return nil, fmt.Errorf("list the members of etcd: %w", err)
 		}
-		members = append(members, Member{ID: m.ID, Host: peer.Hostname(), IsLearner: m.IsLearner})
+		members = append(members, Member{Endpoint: endpoint, ID: m.ID, IsLearner: m.IsLearner})
 	}
 	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.Host, b.Host) })
 	return members, nil
@@ -124,6 +131,8 @@ type Directory struct {
 	ClusterID  uint64   `json:"clusterId"`  // the ID of the etcd cluster; 0 if it is not known yet
 	HTTPSPort  string   `json:"httpsPort"`  // the port of the API
 	TrustedCAs []byte   `json:"trustedCAs"` // the contents of TrustedCAsFile
+	// EtcdPorts holds Endpoint.Port by host.
+	EtcdPorts map[string]int `json:"etcdPorts,omitempty"`
 	// Marathon is the URL, with credentials, that replaces the servers for the gateways after a revert. Otherwise it is empty.
 	Marathon string `json:"marathon,omitempty"`
 	// LacksPassword is set if the receiver may not have the credentials in Marathon, which have been removed.
@@ -134,7 +143,7 @@ type Directory struct {
 
 // Directory returns the current servers.
 func (c *Cluster) Directory(ctx context.Context) (Directory, error) {
-	var d Directory
+	d := Directory{EtcdPorts: map[string]int{}}
 	members, err := c.Members(ctx)
 	if err != nil {
 		return d, err
@@ -142,6 +151,7 @@ func (c *Cluster) Directory(ctx context.Context) (Directory, error) {
 	for _, m := range members {
 		if !m.IsLearner {
 			d.Hosts = append(d.Hosts, m.Host)
+			d.EtcdPorts[m.Host] = m.Port
 		}
 	}
 
@@ -195,7 +205,7 @@ func (d Directory) URLs() []string {
 func (d Directory) Endpoints() []byte {
 	var lines []byte
 	for _, host := range d.Hosts {
-		lines = append(lines, ClientURL(host)+"\n"...)
+		lines = append(lines, Endpoint{Host: host, Port: d.EtcdPorts[host]}.ClientURL()+"\n"...)
 	}
 	if d.ClusterID != 0 {
 		lines = fmt.Appendf(lines, "%s%x\n", election.ClusterIDPrefix, d.ClusterID)
@@ -247,7 +257,8 @@ type Record struct {
 	IsServer   bool      `json:"isServer"`
 	HasGateway bool      `json:"hasGateway"`
 	Version    string    `json:"version"`
-	ReportedAt time.Time `json:"reportedAt"` // by the clock of a server
+	ReportedAt time.Time `json:"reportedAt"`         // by the clock of a server
+	EtcdPort   int       `json:"etcdPort,omitempty"` // see Machine
 	// Problems describes the tasks of the machine's Service that are failing, each with its remedy.
 	Problems []string `json:"problems,omitempty"`
 	// CertifiedNames lists the names and addresses in the certificate of a server.

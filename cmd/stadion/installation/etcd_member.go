@@ -7,10 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/url"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -35,16 +33,6 @@ var ErrNotMember = errors.New("this machine is not a working member of the clust
 
 var errMemberRemoved = fmt.Errorf(`%w, because it has been removed; add it again with "stadion setup --join"`, ErrNotMember)
 
-// PeerURL returns the URL at which other members reach the member on a host.
-func PeerURL(host string) string { return httpsURL(host, EtcdPeerPort).String() }
-
-// ClientURL returns the URL at which clients reach the member on a host.
-func ClientURL(host string) string { return httpsURL(host, EtcdClientPort).String() }
-
-func httpsURL(host string, port int) *url.URL {
-	return &url.URL{Scheme: "https", Host: net.JoinHostPort(host, strconv.Itoa(port))}
-}
-
 // HasEtcdData reports whether the etcd member has been started before.
 func (l Layout) HasEtcdData() bool { return len(l.etcdLogs()) > 0 }
 
@@ -61,14 +49,14 @@ func EtcdConfig(l Layout, m Machine) *embed.Config {
 	cfg.Name = m.Host
 	cfg.Dir = l.Path(EtcdDir)
 
-	address := "0.0.0.0"
-	if net.ParseIP(m.Host).IsLoopback() { // No other machine can use this member.
-		address = m.Host
+	listened := m.Endpoint()
+	if !net.ParseIP(m.Host).IsLoopback() { // No other machine can use a member with a loopback address.
+		listened.Host = "0.0.0.0"
 	}
-	cfg.ListenClientUrls = []url.URL{*httpsURL(address, EtcdClientPort)}
-	cfg.ListenPeerUrls = []url.URL{*httpsURL(address, EtcdPeerPort)}
-	cfg.AdvertiseClientUrls = []url.URL{*httpsURL(m.Host, EtcdClientPort)}
-	cfg.AdvertisePeerUrls = []url.URL{*httpsURL(m.Host, EtcdPeerPort)}
+	cfg.ListenClientUrls = httpsURLs(listened.ClientAddress())
+	cfg.ListenPeerUrls = httpsURLs(listened.PeerAddress())
+	cfg.AdvertiseClientUrls = httpsURLs(m.Endpoint().ClientAddress())
+	cfg.AdvertisePeerUrls = httpsURLs(m.Endpoint().PeerAddress())
 	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
 	cfg.InitialClusterToken = rand.Text()
 
@@ -127,7 +115,7 @@ func ServeEtcd(ctx context.Context, l Layout, m Machine, existing []Member) erro
 	if len(existing) > 0 {
 		var pairs []string
 		for _, member := range existing {
-			pairs = append(pairs, member.Host+"="+PeerURL(member.Host))
+			pairs = append(pairs, member.Host+"="+member.PeerURL())
 		}
 		cfg.ClusterState = embed.ClusterStateFlagExisting
 		cfg.InitialCluster = strings.Join(pairs, ",")
@@ -146,7 +134,7 @@ func ServeEtcd(ctx context.Context, l Layout, m Machine, existing []Member) erro
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go limitPeerSilence(ctx, log)
+	go limitPeerSilence(ctx, member, log)
 
 	return superviseMember(ctx, l, m.Host, member)
 }
@@ -195,10 +183,13 @@ func isStopping(member *embed.Etcd) bool {
 //
 // etcd 3.7 intends a read timeout for these connections, but sets it in http.Transport.Dial, which its own DialContext overrides.
 // A member would therefore wait for almost three minutes on a stream that a firewall has forgotten.
-func limitPeerSilence(ctx context.Context, log *zap.Logger) {
+func limitPeerSilence(ctx context.Context, member *embed.Etcd, log *zap.Logger) {
 	hasFailed := false
 	for {
-		err := dial.LimitSilenceOfPort(EtcdPeerPort, maxPeerSilence)
+		var err error
+		for _, port := range peerPortsOf(member) {
+			err = errors.Join(err, dial.LimitSilenceOfPort(port, maxPeerSilence))
+		}
 		if err != nil && !hasFailed {
 			log.Warn("cannot set the timeout of the connections to other members; retrying", zap.Error(err))
 		}
@@ -210,6 +201,17 @@ func limitPeerSilence(ctx context.Context, log *zap.Logger) {
 		case <-time.After(maxPeerSilence / 4):
 		}
 	}
+}
+
+// peerPortsOf returns the distinct peer ports in the cluster of a member.
+func peerPortsOf(member *embed.Etcd) (ports []int) {
+	for _, peer := range member.Server.Cluster().Members() {
+		e, err := parsePeerURL(peer.PeerURLs[0])
+		if err == nil && !slices.Contains(ports, e.PeerPort()) {
+			ports = append(ports, e.PeerPort())
+		}
+	}
+	return ports
 }
 
 // stopMember stops a member and closes its files. Its ports are released within a few seconds.

@@ -33,7 +33,7 @@ func NewJoinClient(host, pin string) JoinClient {
 }
 
 // Check returns the description of the cluster, or the reason why the machine cannot join. It changes nothing. A new server
-// must be listening on EtcdPeerPort, because the cluster tests that connection.
+// must be listening on its peer port, because the cluster tests that connection.
 func (c JoinClient) Check(ctx context.Context, r JoinRequest) (JoinResponse, error) {
 	var response JoinResponse
 	err := c.post(ctx, checkPath, r, &response)

@@ -15,7 +15,6 @@ import (
 	"net"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -51,6 +50,7 @@ type JoinRequest struct {
 	MachineSecret string `json:"machineSecret"` // the contents of SecretFile
 	Host          string `json:"host"`
 	IsServer      bool   `json:"isServer"`
+	EtcdPort      int    `json:"etcdPort,omitempty"` // see Machine
 	// IsAgent is true if the machine will only be an agent. AgentCredentials are those of its earlier join, if it has any.
 	IsAgent          bool   `json:"isAgent,omitempty"`
 	AgentCredentials string `json:"agentCredentials,omitempty"`
@@ -200,11 +200,11 @@ func (c *Cluster) check(ctx context.Context, r JoinRequest) (JoinResponse, error
 		return response, err
 	}
 
-	address := net.JoinHostPort(r.Host, strconv.Itoa(EtcdPeerPort))
-	connection, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", address)
+	e := Endpoint{Host: r.Host, Port: r.EtcdPort}
+	connection, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", e.PeerAddress())
 	if err != nil {
 		return JoinResponse{}, fmt.Errorf("the cluster cannot connect to the new machine: %w; open the ports %d, %d and %d in "+
-			"its firewall, or set --hostname to an address that the other machines can reach", err, EtcdClientPort, EtcdPeerPort, JoinPort)
+			"its firewall, or set --hostname to an address that the other machines can reach", err, e.ClientPort(), e.PeerPort(), JoinPort)
 	}
 	return response, connection.Close()
 }

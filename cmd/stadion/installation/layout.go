@@ -83,12 +83,8 @@ const (
 	GatewayUser = "stadion-gateway"
 )
 
-// The ports on which the machines of a cluster reach each other.
-const (
-	EtcdClientPort = 2379
-	EtcdPeerPort   = 2380
-	JoinPort       = 8444
-)
+// JoinPort is the port on which every server admits machines and receives their reports.
+const JoinPort = 8444
 
 // Access is the mode and the ownership of a file. An empty user or group means root.
 type Access struct {
@@ -193,6 +189,8 @@ type Machine struct {
 	IsServer   bool   `json:"isServer"` // runs a server and an etcd member
 	HasGateway bool   `json:"hasGateway"`
 	IsFounder  bool   `json:"isFounder"` // created the cluster instead of joining it
+	// EtcdPort is Endpoint.Port of the machine's member. It never changes, because the other members store it.
+	EtcdPort int `json:"etcdPort,omitempty"`
 	// IsAgent is true if the gateway serves VIPs and names to the tasks of this machine. It implies HasGateway.
 	IsAgent bool `json:"isAgent,omitempty"`
 	// IsAgentOnly is true if the machine has joined with the token for agents, so that its gateway is not a user.
@@ -223,9 +221,17 @@ func (l Layout) Machine() (Machine, error) {
 	return m, nil
 }
 
+// Endpoint returns the address of the machine's etcd member.
+func (m Machine) Endpoint() Endpoint { return Endpoint{Host: m.Host, Port: m.EtcdPort} }
+
+// Directory returns the directory of a cluster whose only server is this machine.
+func (m Machine) Directory() Directory {
+	return Directory{Hosts: []string{m.Host}, EtcdPorts: map[string]int{m.Host: m.EtcdPort}}
+}
+
 // Encode returns the contents of MachineFile.
 func (m Machine) Encode() []byte {
-	contents, _ := json.MarshalIndent(m, "", "  ") // Strings and Booleans can always be encoded.
+	contents, _ := json.MarshalIndent(m, "", "  ") // Its types can always be encoded.
 	return append(contents, '\n')
 }
 

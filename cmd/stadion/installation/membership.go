@@ -86,20 +86,20 @@ func (l Layout) endpointsToQuery() (endpoints []string, clusterID string, err er
 		return nil, "", err
 	}
 	for _, host := range peers {
-		endpoints = append(endpoints, ClientURL(host))
+		endpoints = append(endpoints, Endpoint{Host: host}.ClientURL())
 	}
 	return endpoints, "", nil
 }
 
-// CheckInControl returns an error unless the cluster of the member on a host has taken control of an engine.
-func (l Layout) CheckInControl(ctx context.Context, host string) error {
+// CheckInControl returns an error unless the cluster of the member at an endpoint has taken control of an engine.
+func (l Layout) CheckInControl(ctx context.Context, e Endpoint) error {
 	config, configErr := l.ClientTLS()
 	settings, settingsErr := l.ServerSettings()
 	if err := errors.Join(configErr, settingsErr); err != nil {
 		return err
 	}
 
-	if queryMembership(ctx, ClientURL(host), config, host, "", settings.EtcdPrefix()) != included {
+	if queryMembership(ctx, e.ClientURL(), config, e.Host, "", settings.EtcdPrefix()) != included {
 		return errors.New("the server has not taken control of the tasks")
 	}
 	return nil

@@ -123,7 +123,7 @@ func (l Layout) RebuildEtcd(ctx context.Context, m Machine, fill func(*Cluster) 
 	}
 
 	// The endpoints come first, so that no process of this machine can reach the old cluster afterwards.
-	err = l.Write(EndpointsFile, Directory{Hosts: []string{m.Host}}.Endpoints(), ForServer)
+	err = l.Write(EndpointsFile, m.Directory().Endpoints(), ForServer)
 	if err != nil {
 		return "", err
 	}

@@ -237,6 +237,7 @@ func (s *Service) record(m Machine) Record {
 		Host:           m.Host,
 		IsServer:       m.IsServer,
 		HasGateway:     m.HasGateway,
+		EtcdPort:       m.EtcdPort,
 		Version:        s.Version,
 		ReportedAt:     time.Now(),
 		Problems:       slices.Sorted(maps.Values(s.problems)),

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -142,7 +141,7 @@ func (m *member) prepareVolume() error {
 
 // forgetCluster makes the server wait until this pod's own member is a voter.
 func (m *member) forgetCluster() error {
-	return m.Layout.SaveDirectory(m.machine(), installation.Directory{Hosts: []string{m.Host}})
+	return m.Layout.SaveDirectory(m.machine(), m.machine().Directory())
 }
 
 func (m *member) machine() installation.Machine {
@@ -271,7 +270,7 @@ func (m *member) addLearner(ctx context.Context, cluster *installation.Cluster) 
 	if err := os.RemoveAll(m.Layout.Path(installation.EtcdDir)); err != nil {
 		return nil, err
 	}
-	if _, err := cluster.Etcd.MemberAddAsLearner(ctx, []string{installation.PeerURL(m.Host)}); err != nil {
+	if _, err := cluster.Etcd.MemberAddAsLearner(ctx, []string{m.machine().Endpoint().PeerURL()}); err != nil {
 		return nil, fmt.Errorf("add this pod as a learner: %w", err)
 	}
 
@@ -312,7 +311,7 @@ func (m *member) connect(host string) (*installation.Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	client, err := election.NewClient([]string{installation.ClientURL(host)}, config)
+	client, err := election.NewClient([]string{installation.Endpoint{Host: host}.ClientURL()}, config)
 	if err != nil {
 		return nil, err
 	}
@@ -334,7 +333,7 @@ func checkVoter(ctx context.Context, c *installation.Cluster) error {
 func runningMembers(ctx context.Context, hosts []string) (running []string) {
 	dialer := net.Dialer{Timeout: requestTimeout / 2}
 	for _, host := range hosts {
-		conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(host, strconv.Itoa(installation.EtcdPeerPort)))
+		conn, err := dialer.DialContext(ctx, "tcp", installation.Endpoint{Host: host}.PeerAddress())
 		if err == nil {
 			_ = conn.Close()
 			running = append(running, host)

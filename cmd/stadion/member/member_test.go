@@ -400,7 +400,7 @@ func (p *pod) hasLeader() (isNamed bool) {
 	defer cancel()
 
 	p.withEtcd(func(c *installation.Cluster) {
-		status, err := c.Etcd.Status(ctx, installation.ClientURL(p.Host))
+		status, err := c.Etcd.Status(ctx, p.machine().Endpoint().ClientURL())
 		isNamed = err == nil && status.Leader != 0
 	})
 	return isNamed

@@ -56,7 +56,7 @@ func (m *member) followCluster(ctx context.Context, local *installation.Cluster)
 		}
 	}
 
-	status, err := local.Etcd.Status(ctx, installation.ClientURL(m.Host))
+	status, err := local.Etcd.Status(ctx, m.machine().Endpoint().ClientURL())
 	if err != nil {
 		return fmt.Errorf("this member has not found a quorum since it started: %w", err)
 	}

@@ -41,9 +41,12 @@ func (h *healthCheck) watchEtcdDisk(ctx context.Context) {
 		return
 	}
 
+	machine, _ := installation.Layout{}.Machine() // A pod has no such file, and uses the default port.
+	member := installation.Endpoint{Host: h.opts.Hostname, Port: machine.EtcdPort}
+
 	var previous syncTotals
 	for {
-		current := h.readSyncTotals(ctx)
+		current := h.readSyncTotals(ctx, member)
 		h.hasSlowDisk.Store(current.isSlowSince(previous))
 		previous = current
 
@@ -56,11 +59,11 @@ func (h *healthCheck) watchEtcdDisk(ctx context.Context) {
 }
 
 // readSyncTotals returns the totals of this machine's member. They are zero after an error, which the check of the members reports.
-func (h *healthCheck) readSyncTotals(ctx context.Context) syncTotals {
+func (h *healthCheck) readSyncTotals(ctx context.Context, member installation.Endpoint) syncTotals {
 	ctx, cancel := context.WithTimeout(ctx, diskCheckInterval)
 	defer cancel()
 
-	response, err := sendDirectly(ctx, h.opts.Store.Etcd.TLS, http.MethodGet, installation.ClientURL(h.opts.Hostname)+"/metrics", nil)
+	response, err := sendDirectly(ctx, h.opts.Store.Etcd.TLS, http.MethodGet, member.ClientURL()+"/metrics", nil)
 	if err != nil {
 		return syncTotals{}
 	}

@@ -124,7 +124,7 @@ func checkFromMachine(ctx context.Context, l installation.Layout, settings insta
 
 	seen := h.observe(ctx)
 	if seen.membersErr != nil {
-		seen.observePeerPorts(ctx, l.ServerHosts(), etcdTLS)
+		seen.observePeerPorts(ctx, l.ServerEndpoints(), etcdTLS)
 	}
 
 	if election.HasQuorum(seen.members) {
@@ -164,7 +164,8 @@ func newLocalCheck(l installation.Layout, settings installation.Environment, hos
 		listeners.scheme = "https"
 	}
 
-	client, err := election.NewClient(strings.Fields(string(installation.Directory{Hosts: l.ServerHosts()}.Endpoints())), etcdTLS)
+	endpoints, _, _ := l.Endpoints() // NewClient rejects an empty list.
+	client, err := election.NewClient(endpoints, etcdTLS)
 	if err != nil {
 		return nil, fmt.Errorf("connect to the members in %s: %w", installation.EndpointsFile, err)
 	}
@@ -180,15 +181,15 @@ func newLocalCheck(l installation.Layout, settings installation.Environment, hos
 
 // observePeerPorts finds the running members when none serves clients. A member that starts without a quorum responds only on
 // its peer port.
-func (o *observations) observePeerPorts(ctx context.Context, hosts []string, config *tls.Config) {
+func (o *observations) observePeerPorts(ctx context.Context, endpoints []installation.Endpoint, config *tls.Config) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 
-	errs := make([]error, len(hosts))
+	errs := make([]error, len(endpoints))
 	var probes sync.WaitGroup
-	for n, host := range hosts {
+	for n, e := range endpoints {
 		probes.Go(func() {
-			response, err := sendDirectly(ctx, config, http.MethodGet, installation.PeerURL(host)+"/version", nil)
+			response, err := sendDirectly(ctx, config, http.MethodGet, e.PeerURL()+"/version", nil)
 			errs[n] = err
 			if err == nil {
 				_ = response.Body.Close()
@@ -198,12 +199,12 @@ func (o *observations) observePeerPorts(ctx context.Context, hosts []string, con
 	probes.Wait()
 
 	o.membersErr = nil
-	for n, host := range hosts {
-		member := election.Member{ID: uint64(n + 1), Name: host, ClientURL: installation.ClientURL(host)}
+	for n, e := range endpoints {
+		member := election.Member{ID: uint64(n + 1), Name: e.Host, ClientURL: e.ClientURL()}
 		if errs[n] == nil {
 			member.Status = &clientv3.StatusResponse{}
 		} else if errors.Is(errs[n], syscall.ECONNREFUSED) {
-			o.upHosts = append(o.upHosts, host)
+			o.upHosts = append(o.upHosts, e.Host)
 		}
 		o.members = append(o.members, member)
 	}

@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"slices"
-	"strconv"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -90,13 +89,14 @@ func (r *run) checkToken(ctx context.Context) error {
 			MachineSecret:    r.secret,
 			Host:             r.machine.Host,
 			IsServer:         r.machine.IsServer,
+			EtcdPort:         r.machine.EtcdPort,
 			IsAgent:          r.machine.IsAgentOnly,
 			AgentCredentials: r.Layout.AgentCredentials(),
 		},
 	}
 
 	// The cluster tests its connection to this port. If the port is taken, checkPorts decides whether that is a problem.
-	listener, err := net.Listen("tcp", ":"+strconv.Itoa(installation.EtcdPeerPort))
+	listener, err := net.Listen("tcp", r.etcdListener().PeerAddress())
 	if err == nil {
 		defer listener.Close()
 	}
@@ -200,7 +200,7 @@ func (r *run) addLearner(ctx context.Context) error {
 	// derives the ID from the URL and the current second, and reports the ID of a learner that was just removed as not found.
 	const patience = 30 * time.Second
 	for deadline := time.Now().Add(patience); ; time.Sleep(pollInterval) {
-		_, err = r.cluster.Etcd.MemberAddAsLearner(ctx, []string{installation.PeerURL(r.machine.Host)})
+		_, err = r.cluster.Etcd.MemberAddAsLearner(ctx, []string{r.machine.Endpoint().PeerURL()})
 		if err == nil {
 			return nil
 		}
@@ -235,10 +235,10 @@ func (r *run) promoteLearner(ctx context.Context) error {
 
 // checkLocalMember returns an error unless this machine's member serves clients.
 func (r *run) checkLocalMember(ctx context.Context) error {
-	if err := dial(ctx, net.JoinHostPort(r.machine.Host, strconv.Itoa(installation.EtcdClientPort))); err != nil {
+	if err := dial(ctx, r.machine.Endpoint().ClientAddress()); err != nil {
 		return err
 	}
-	_, err := r.cluster.Etcd.Status(ctx, installation.ClientURL(r.machine.Host))
+	_, err := r.cluster.Etcd.Status(ctx, r.machine.Endpoint().ClientURL())
 	return err
 }
 

@@ -56,7 +56,7 @@ func defaultHost(ctx context.Context) (string, error) {
 // port is an address on which one of the machine's units listens.
 type port struct {
 	unit, network, address string
-	alternative            string // how to select another port; empty if the port is fixed
+	remedy                 string // what to do if another program uses the port
 }
 
 // flagValue returns the value of a command's flag in an environment, or the flag's default.
@@ -69,11 +69,34 @@ func flagValue(command flags.Command, e installation.Environment, name string) s
 	return flag.Default
 }
 
+// etcdListener returns the ports of this machine's member on all of its addresses.
+func (r *run) etcdListener() installation.Endpoint {
+	return installation.Endpoint{Port: r.machine.EtcdPort}
+}
+
+// chooseEtcdPorts gives a new server the first pair of free ports, because the machine may already run an etcd, as the masters of
+// DC/OS do. Similar machines get the same ports.
+func (r *run) chooseEtcdPorts() {
+	var e installation.Endpoint
+	for isTaken("tcp", e.ClientAddress()) || isTaken("tcp", e.PeerAddress()) {
+		e.Port = e.PeerPort() + 1
+	}
+
+	r.machine.EtcdPort = e.Port
+	if e.Port != 0 {
+		fmt.Fprintf(r.Out, "The usual ports of etcd are in use, so this machine's member gets the ports %d and %d. "+
+			"The other servers must be able to reach them.\n", e.ClientPort(), e.PeerPort())
+	}
+}
+
 func (r *run) serverPorts() []port {
+	const etcdRemedy = "the member keeps the ports that it got when this machine was first set up, so to choose others, " +
+		`remove the machine with "stadion setup remove" on another server, and add it again`
+
 	ports := []port{
-		{installation.EtcdUnit, "tcp", ":" + strconv.Itoa(installation.EtcdClientPort), ""},
-		{installation.EtcdUnit, "tcp", ":" + strconv.Itoa(installation.EtcdPeerPort), ""},
-		{installation.MachineUnit, "tcp", ":" + strconv.Itoa(installation.JoinPort), ""},
+		{installation.EtcdUnit, "tcp", r.etcdListener().ClientAddress(), etcdRemedy},
+		{installation.EtcdUnit, "tcp", r.etcdListener().PeerAddress(), etcdRemedy},
+		{installation.MachineUnit, "tcp", ":" + strconv.Itoa(installation.JoinPort), "that port is fixed, so use another machine"},
 	}
 
 	for _, name := range []string{"https_port", "http_port", "metronome_port", "chronos_port"} {
@@ -84,11 +107,19 @@ func (r *run) serverPorts() []port {
 		}
 		isDisabled := name == "http_port" && !servesHTTP(r.settings)
 		if number != "0" && !isDisabled {
-			ports = append(ports, port{installation.ServerUnit, "tcp", net.JoinHostPort(host, number),
-				", or choose another port with --" + name + " when you set up the first machine"})
+			ports = append(ports, port{installation.ServerUnit, "tcp", net.JoinHostPort(host, number), r.explainPortChange(name)})
 		}
 	}
 	return ports
+}
+
+// explainPortChange says how to change the port that a flag of the server selects.
+func (r *run) explainPortChange(flag string) string {
+	if r.isCreatingSettings() {
+		return "choose another port with --" + flag
+	}
+	return fmt.Sprintf("use another machine, or set %s to another port in %s, which applies to all servers",
+		installation.Variable(flag), installation.SettingsFile)
 }
 
 func servesHTTP(settings installation.Environment) bool {
@@ -103,10 +134,10 @@ func gatewayPorts(settings installation.Environment) []port {
 			continue
 		}
 
-		alternative := fmt.Sprintf(", or set %s to another address in %s", installation.Variable(name), installation.GatewayEnvFile)
-		ports = append(ports, port{installation.GatewayUnit, "tcp", address, alternative})
+		remedy := fmt.Sprintf("set %s to another address in %s", installation.Variable(name), installation.GatewayEnvFile)
+		ports = append(ports, port{installation.GatewayUnit, "tcp", address, remedy})
 		if name == "dns" {
-			ports = append(ports, port{installation.GatewayUnit, "udp", address, alternative})
+			ports = append(ports, port{installation.GatewayUnit, "udp", address, remedy})
 		}
 	}
 	return ports
@@ -128,8 +159,8 @@ func (r *run) checkPorts(ctx context.Context) error {
 
 	for _, p := range ports {
 		if isTaken(p.network, p.address) && installation.Systemctl(ctx, "is-active", "--quiet", p.unit) != nil {
-			return fmt.Errorf(`%s needs the %s port %s, which is in use; stop the program that "ss -tulpn" shows for it%s`,
-				p.unit, strings.ToUpper(p.network), strings.TrimPrefix(p.address, ":"), p.alternative)
+			return fmt.Errorf(`%s needs the %s port %s, which is in use by the program that "ss -tulpn" shows; %s`,
+				p.unit, strings.ToUpper(p.network), strings.TrimPrefix(p.address, ":"), p.remedy)
 		}
 	}
 	return nil
@@ -144,7 +175,7 @@ func (r *run) avoidTakenPort(values map[string]string, flag string, settings ins
 	}
 
 	free := wanted
-	for isTaken("tcp", ":"+strconv.Itoa(free)) {
+	for free == installation.JoinPort || isTaken("tcp", ":"+strconv.Itoa(free)) {
 		free++
 	}
 	if free != wanted {

@@ -170,6 +170,9 @@ func (r *run) identifyNew(ctx context.Context, host string) error {
 		HasGateway: r.HasGateway || r.IsGatewayOnly,
 		IsFounder:  isFounder,
 	}
+	if r.machine.IsServer {
+		r.chooseEtcdPorts()
+	}
 	if r.joinsAsAgent() {
 		r.machine.IsAgentOnly = true
 		r.machine.SystemName = systemName()

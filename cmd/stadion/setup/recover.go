@@ -85,7 +85,7 @@ func (m Maintenance) Recover(ctx context.Context, r Recovery) error {
 			return err
 		}
 		fmt.Fprintln(m.Out, "Waiting for the server to take control of the tasks ...")
-		return awaitControl(ctx, m.Layout, machine.Host)
+		return awaitControl(ctx, m.Layout, machine)
 	})
 
 	if err != nil || r.IsDryRun {

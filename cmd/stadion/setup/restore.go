@@ -7,12 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"os"
 	"path"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -167,7 +165,7 @@ func (r *run) previewRestore(ctx context.Context) error {
 		return err
 	}
 
-	r.printSurvivors(ctx, saved.Servers)
+	r.printSurvivors(ctx, saved)
 	switch {
 	case r.Restore.KeyFile == "":
 		fmt.Fprintf(r.Out, "Warning: without --backup_key, the CA, the users, the settings and the secrets are not restored. That "+
@@ -195,10 +193,10 @@ func (r *run) previewRestore(ctx context.Context) error {
 }
 
 // printSurvivors warns about each server of the backup's cluster that accepts connections on etcd's port.
-func (r *run) printSurvivors(ctx context.Context, hosts []string) {
-	for _, host := range hosts {
+func (r *run) printSurvivors(ctx context.Context, saved *store.Installation) {
+	for _, host := range saved.Servers {
 		dialCtx, cancel := context.WithTimeout(ctx, time.Second)
-		err := dial(dialCtx, net.JoinHostPort(host, strconv.Itoa(installation.EtcdClientPort)))
+		err := dial(dialCtx, installation.Endpoint{Host: host, Port: saved.EtcdPorts[host]}.ClientAddress())
 		cancel()
 		if err == nil {
 			fmt.Fprintf(r.Out, "Warning: the server %s of the backup's cluster still runs etcd, and probably has newer data.\n", host)
@@ -259,9 +257,9 @@ func RestoreState(ctx context.Context, c *installation.Cluster, archive *store.A
 	return errors.Join(err, leadership.Resign(ctx))
 }
 
-// awaitControl waits until the recovered server on a host controls its engines.
-func awaitControl(ctx context.Context, l installation.Layout, host string) error {
+// awaitControl waits until the recovered server on a machine controls its engines.
+func awaitControl(ctx context.Context, l installation.Layout, m installation.Machine) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	return await(ctx, installation.ServerUnit, func(ctx context.Context) error { return l.CheckInControl(ctx, host) })
+	return await(ctx, installation.ServerUnit, func(ctx context.Context) error { return l.CheckInControl(ctx, m.Endpoint()) })
 }

@@ -37,7 +37,7 @@ func dial(ctx context.Context, address string) error {
 
 func (r *run) startEtcd(ctx context.Context) error {
 	return r.start(ctx, installation.EtcdUnit, false, func(ctx context.Context) error {
-		if err := dial(ctx, ":"+strconv.Itoa(installation.EtcdClientPort)); err != nil {
+		if err := dial(ctx, r.etcdListener().ClientAddress()); err != nil {
 			return err
 		}
 		if err := r.connect(ctx); err != nil {

@@ -45,7 +45,7 @@ func (r *run) planServerFiles(ctx context.Context) error {
 
 	endpoints := file{name: installation.EndpointsFile, access: installation.ForServer, preview: "(the URLs of the etcd members)"}
 	if r.machine.IsFounder {
-		endpoints.contents = installation.Directory{Hosts: []string{r.machine.Host}}.Endpoints()
+		endpoints.contents = r.machine.Directory().Endpoints()
 	}
 	r.add(endpoints, file{name: installation.CAKeyFile, access: installation.RootOnly, preview: "(the key of the cluster's CA)"},
 		file{name: installation.BackupKeyFile, access: installation.RootOnly, preview: "(the key that decrypts backups)"},

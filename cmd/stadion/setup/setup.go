@@ -97,7 +97,7 @@ func (r *run) steps() []step {
 		{"Starting the machine service", true, r.startMachineService},
 		{"Starting the server", m.IsServer, r.startServer},
 		{"Waiting for the server to take control of the tasks", r.isRestoring() && !r.Restore.IsForced,
-			func(ctx context.Context) error { return awaitControl(ctx, r.Layout, m.Host) }},
+			func(ctx context.Context) error { return awaitControl(ctx, r.Layout, m) }},
 		{"Routing VIPs to the gateway", m.IsAgent, r.routeVIPs},
 		{"Starting the gateway", m.HasGateway, r.startGateway},
 		{"Waiting for the routes from the leader", expectsRoutes, r.awaitRoutes},
