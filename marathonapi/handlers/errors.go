@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v5"
 	"go.uber.org/zap"
 
 	"stadion/core"
@@ -45,7 +45,6 @@ var errBodyTimeout = errors.New("timed out reading the request body")
 // statuses.
 func toHTTPError(err error) (int, errorBody) {
 	var e *core.Error
-	var httpErr *echo.HTTPError
 	var tooLarge *http.MaxBytesError
 	switch {
 	case errors.As(err, &e):
@@ -55,8 +54,8 @@ func toHTTPError(err error) (int, errorBody) {
 			errorBody{Message: fmt.Sprintf("Request body is larger than %d bytes", tooLarge.Limit)}
 	case errors.Is(err, errBodyTimeout):
 		return http.StatusRequestTimeout, errorBody{Message: types.BodyTimeoutMessage}
-	case errors.As(err, &httpErr):
-		return httpErr.Code, errorBody{Message: http.StatusText(httpErr.Code)}
+	case echo.StatusCode(err) != 0:
+		return echo.StatusCode(err), errorBody{Message: http.StatusText(echo.StatusCode(err))}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return http.StatusServiceUnavailable, errorBody{Message: err.Error()}
 	}
@@ -83,7 +82,7 @@ func newErrorBody(e *core.Error) errorBody {
 
 // handleError sends an error response, unless the handler has already started to send a response. It also logs server
 // errors.
-func (s *Server) handleError(err error, c echo.Context) {
+func (s *Server) handleError(c *echo.Context, err error) {
 	if isClientDisconnect(err, c) {
 		s.log.Debug("client did not read the response", zap.String("path", auth.MaskTokens(c.Request().URL.Path)),
 			zap.Error(err))
@@ -98,7 +97,7 @@ func (s *Server) handleError(err error, c echo.Context) {
 			zap.String("path", auth.MaskTokens(c.Request().URL.Path)), zap.Error(err))
 	}
 
-	if c.Response().Committed {
+	if responseOf(c).Committed {
 		return
 	}
 
@@ -125,8 +124,8 @@ func (s *Server) handleError(err error, c echo.Context) {
 
 // isClientDisconnect reports whether err was caused by a client that disconnected during the response. Such an error is
 // not a server failure.
-func isClientDisconnect(err error, c echo.Context) bool {
-	if !c.Response().Committed {
+func isClientDisconnect(err error, c *echo.Context) bool {
+	if !responseOf(c).Committed {
 		return false
 	}
 

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/labstack/echo/v4"
 	"go.uber.org/zap"
 
 	"stadion/marathonapi/ui"
@@ -13,12 +12,8 @@ import (
 
 // newUI returns the handler of the web UI, which calls the API routes in process.
 func (s *Server) newUI() http.Handler {
-	api := echo.New()
-	api.HTTPErrorHandler = s.handleError
-	api.Any("/*", s.dispatch)
-
 	return &ui.Handler{
-		API:      api,
+		API:      s.newAPI(),
 		Secret:   s.cfg.SecretPattern,
 		Exec:     s.cfg.Exec,
 		LogError: s.handlePageError,
