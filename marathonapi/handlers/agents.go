@@ -27,23 +27,23 @@ const (
 var agentRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/agents", Query: []string{"q", "offset", "limit"}, Produces: jsonOnly, IsExtension: true,
-		Summary: "list the agents of all engines with their free resources (extension)", Response: ref("AgentList"),
+		Summary: "list the agents of all engines with their free resources (extension)", Response: schemaOf[types.AgentList](),
 		Needs:  needAny,
 		handle: (*Server).listAgents,
 	},
 	{
 		Method: "GET", Pattern: "/v2/agents/{agent}", Produces: jsonOnly, IsExtension: true,
-		Summary: "get an agent by ID or host name (extension)", Response: ref("Agent"), Needs: needAny,
+		Summary: "get an agent by ID or host name (extension)", Response: schemaOf[types.Agent](), Needs: needAny,
 		handle: (*Server).getAgent,
 	},
 	{
 		Method: "POST", Pattern: "/v2/agents/{agent}/drain", Query: []string{"dryRun"}, Produces: jsonOnly, IsExtension: true,
-		Summary: "drain an agent, moving its instances to other agents (extension)", Response: ref("DrainResult"),
+		Summary: "drain an agent, moving its instances to other agents (extension)", Response: schemaOf[types.DrainResult](),
 		Needs: needDrain, handle: (*Server).setDrain,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/agents/{agent}/drain", Query: []string{"dryRun"}, Produces: jsonOnly,
-		IsExtension: true, Summary: "stop draining an agent (extension)", Response: ref("DrainResult"),
+		IsExtension: true, Summary: "stop draining an agent (extension)", Response: schemaOf[types.DrainResult](),
 		Needs: needDrain, handle: (*Server).setDrain,
 	},
 }

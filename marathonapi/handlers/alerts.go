@@ -3,7 +3,6 @@ package handlers
 import (
 	"cmp"
 	"net/http"
-	"reflect"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -14,13 +13,13 @@ import (
 var alertRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/alerts", Query: []string{"id", "offset", "limit"}, Produces: jsonOnly, IsExtension: true,
-		Summary: "list the firing alerts (extension)", Response: schemaOf(reflect.TypeFor[types.AlertList](), true),
+		Summary: "list the firing alerts (extension)", Response: schemaOf[types.AlertList](),
 		Needs: needFilter, handle: (*Server).listAlerts,
 	},
 	{
 		Method: "GET", Pattern: "/v2/alerts/conditions", Produces: jsonOnly, IsExtension: true,
 		Summary:  "list the current problems from which alerts are derived (extension)",
-		Response: schemaOf(reflect.TypeFor[types.AlertConditions](), true), Needs: needFilter,
+		Response: schemaOf[types.AlertConditions](), Needs: needFilter,
 		handle: (*Server).listAlertConditions,
 	},
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"reflect"
 	"slices"
 	"time"
 
@@ -36,7 +35,7 @@ const gatewayReportPollInterval = 100 * time.Millisecond
 var assessmentRoutes = []Route{{
 	Method: "GET", Pattern: "/v2/assessment", Query: []string{"id"}, Produces: jsonOnly, IsExtension: true,
 	Summary:  "check whether apps, pods and jobs can move to Kubernetes (extension)",
-	Response: schemaOf(reflect.TypeFor[types.Assessment](), true), Needs: needFilter, handle: (*Server).getAssessment,
+	Response: schemaOf[types.Assessment](), Needs: needFilter, handle: (*Server).getAssessment,
 }}
 
 // getAssessment serves GET /v2/assessment. It assesses the definitions that the id parameters select, provided that the

@@ -3,7 +3,6 @@ package handlers
 import (
 	"fmt"
 	"net/http"
-	"reflect"
 	"slices"
 
 	"stadion/core"
@@ -24,7 +23,7 @@ type Autoscaler interface {
 var autoscaleRoutes = []Route{{
 	Method: "GET", Pattern: "/v2/autoscalers", Produces: jsonOnly, IsExtension: true,
 	Summary:  "list the autoscaled apps and the autoscaler's decisions (extension)",
-	Response: schemaOf(reflect.TypeFor[types.AutoscalerList](), true), Needs: needFilter, handle: (*Server).listAutoscalers,
+	Response: schemaOf[types.AutoscalerList](), Needs: needFilter, handle: (*Server).listAutoscalers,
 }}
 
 // listAutoscalers handles GET /v2/autoscalers.

@@ -25,9 +25,9 @@ var backupRoutes = []Route{
 	},
 	{
 		Method: "POST", Pattern: types.RestorePath, Query: []string{paramDryRun, paramWithTokens},
-		Consumes: types.BackupContentType, Produces: jsonOnly, IsExtension: true,
+		Consumes: types.BackupContentType, HasRawBody: true, Produces: jsonOnly, IsExtension: true,
 		Summary:  "deploy the definitions in an uploaded backup (extension)",
-		Response: ref("RestoreResult"), Needs: needAdministrator, handle: (*Server).restoreBackup,
+		Response: schemaOf[types.RestoreResult](), Needs: needAdministrator, handle: (*Server).restoreBackup,
 	},
 }
 

@@ -3,6 +3,7 @@ package handlers
 import (
 	"context"
 	"errors"
+	"net/http"
 	"testing"
 	"time"
 )
@@ -24,4 +25,12 @@ func TestOneBackupOrRestoreRunsAtATime(t *testing.T) {
 	if _, err := s.acquireBackupSlot(t.Context()); err != nil {
 		t.Errorf("acquireBackupSlot() after the release = %v, want nil", err)
 	}
+}
+
+// Generated clients send every binary body as application/octet-stream. This server has no backups, so an accepted request gets 501.
+func TestRestoreAcceptsBinaryContentTypes(t *testing.T) {
+	r := newRig(t, Config{}, nil)
+	r.must(http.StatusNotImplemented, "POST", "/v2/restore", "backup", "Content-Type", "application/gzip")
+	r.must(http.StatusNotImplemented, "POST", "/v2/restore", "backup", "Content-Type", "application/octet-stream")
+	r.must(http.StatusUnsupportedMediaType, "POST", "/v2/restore", "backup", "Content-Type", "text/plain")
 }

@@ -18,7 +18,7 @@ type CapacitySignals interface {
 var capacityRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/capacity", Produces: jsonOnly, IsExtension: true,
-		Summary: "get the recommendations for adding and removing agents (extension)", Response: ref("CapacityReport"),
+		Summary: "get the recommendations for adding and removing agents (extension)", Response: schemaOf[types.CapacityReport](),
 		Needs: needAny, handle: (*Server).getCapacity,
 	},
 }

@@ -64,14 +64,20 @@ func dialectRoutes(cfg chronos.Config) []Route {
 }
 
 // schemaByName returns the schema for a name in a dialect.Route, or nil for "".
-func schemaByName(name string) object {
+func schemaByName(name string) bodySchema {
 	if element, isList := strings.CutPrefix(name, "[]"); isList {
-		return arrayOf(ref(element))
+		return arrayOf(schemaByName(element))
 	}
-	if name == "" {
+
+	switch name {
+	case "":
 		return nil
+	case "Object":
+		return schemaOf[object]()
+	case "Run":
+		return runSchema
 	}
-	return ref(name)
+	return schemaNamed(name)
 }
 
 // dialectHandler adapts a job API handler, which does not depend on this package, to a route handler.

@@ -12,7 +12,7 @@ authenticates a request with auth.Guard before it reaches this package.
 
  1. Add a row to routes.go with the pattern, the query parameters, the required permission, and the schemas of the
     request and the response. Routing, OPTIONS, authorization, dry runs, the OpenAPI document and the API reference
-    are all derived from that row.
+    are all derived from that row. Describe a new parameter in openapi_parameters.go.
  2. Write the handler. A read encodes its response from r.snap (see package render), and a write builds a core.Change.
  3. List who may call the endpoint in routeRights (authorize_test.go).
  4. Run "make docs" to regenerate the API reference. The tests validate every response against its schema.

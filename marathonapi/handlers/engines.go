@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -23,18 +22,18 @@ var engineRoutes = slices.Concat(engineRoutesAt("/v2/engines", "all apps, pods a
 	engineRoutesAt("/v2/engines/{id+}", "an app, pod, group or job"))
 
 func engineRoutesAt(pattern, subject string) []Route {
-	result := oneOf(schemaOf(reflect.TypeFor[types.EngineResult](), true), ref("DryRun"))
+	result := anyOf(schemaOf[types.EngineResult](), dryRunSchema)
 	query := []string{"force", paramDryRun, paramRollback, paramAnyway}
 	return []Route{
 		{
 			Method: "GET", Pattern: pattern, Produces: jsonOnly, IsExtension: true,
 			Summary:  "get the engine of " + subject + " (extension)",
-			Response: schemaOf(reflect.TypeFor[types.EngineStatus](), true), Needs: needViewEngine, handle: (*Server).getEngine,
+			Response: schemaOf[types.EngineStatus](), Needs: needViewEngine, handle: (*Server).getEngine,
 		},
 		{
 			Method: "PUT", Pattern: pattern, Query: query, Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
 			Summary: "move " + subject + " to an engine and store the choice (extension)",
-			Body:    schemaOf(reflect.TypeFor[types.EngineRequest](), false), Response: result, Needs: needUpdateEngine,
+			Body:    schemaOf[types.EngineRequest](), Response: result, Needs: needUpdateEngine,
 			handle: (*Server).putEngine,
 		},
 		{

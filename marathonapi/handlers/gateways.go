@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -28,13 +27,13 @@ const (
 var gatewayRoutes = []Route{
 	{
 		Method: "GET", Pattern: types.GatewaysPath, Produces: jsonOnly, IsExtension: true,
-		Summary: "list the gateways and how current they are (extension)", Response: schemaOf(reflect.TypeFor[types.GatewayList](), true),
+		Summary: "list the gateways and how current they are (extension)", Response: schemaOf[types.GatewayList](),
 		Needs: needView, handle: (*Server).listGateways,
 	},
 	{
 		Method: "POST", Pattern: types.GatewaysPath, Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
-		Summary: "report the progress of a gateway (extension)", Body: schemaOf(reflect.TypeFor[types.GatewayReport](), false),
-		Response: schemaOf(reflect.TypeFor[types.GatewayReceipt](), true), Needs: needAny, handle: (*Server).receiveGatewayReport,
+		Summary: "report the progress of a gateway (extension)", Body: schemaOf[types.GatewayReport](),
+		Response: schemaOf[types.GatewayReceipt](), Needs: needAny, handle: (*Server).receiveGatewayReport,
 	},
 	{
 		Method: "DELETE", Pattern: types.GatewaysPath + "/{gateway}", Query: []string{"keepLast"}, IsExtension: true, Success: []int{204},

@@ -3,7 +3,6 @@ package handlers
 import (
 	"encoding/json"
 	"net/http"
-	"reflect"
 	"slices"
 	"time"
 
@@ -23,10 +22,10 @@ import (
 const jobPattern = "/v2/jobs/{dialect}/{name}"
 
 var (
-	jobSchema = schemaOf(reflect.TypeFor[types.JobSummary](), true)
-	runSchema = schemaOf(reflect.TypeFor[types.Run](), true)
+	jobSchema = schemaOf[types.JobSummary]()
+	runSchema = schemaOf[types.Run]()
 
-	jobReleaseSchema = schemaOf(reflect.TypeFor[types.JobRelease](), true)
+	jobReleaseSchema = schemaOf[types.JobRelease]()
 )
 
 // jobRoutes provide one API to deploy, view and control the jobs of all dialects.
@@ -34,12 +33,12 @@ var jobRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/jobs", Query: []string{"q", "dialect", "within", "offset", "limit"}, Produces: jsonOnly,
 		IsExtension: true, Summary: "list the jobs of all dialects, failed jobs first",
-		Response: schemaOf(reflect.TypeFor[types.JobList](), true), Needs: needFilter, handle: dialectHandler(listJobs),
+		Response: schemaOf[types.JobList](), Needs: needFilter, handle: dialectHandler(listJobs),
 	},
 	{
 		Method: "POST", Pattern: "/v2/jobs", Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
 		Summary: "save a job of any dialect once the release of its apps has succeeded", Response: jobReleaseSchema,
-		Body: schemaOf(reflect.TypeFor[types.JobDeployment](), false), Needs: needAny, handle: (*Server).deployJob,
+		Body: schemaOf[types.JobDeployment](), Needs: needAny, handle: (*Server).deployJob,
 	},
 	{
 		Method: "GET", Pattern: jobPattern + "/release", Produces: jsonOnly, IsExtension: true,
@@ -48,7 +47,7 @@ var jobRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: jobPattern, Query: []string{"offset", "limit"}, Produces: jsonOnly, IsExtension: true,
-		Summary: "get a job with its runs", Response: schemaOf(reflect.TypeFor[types.JobDetail](), true), Needs: needAny,
+		Summary: "get a job with its runs", Response: schemaOf[types.JobDetail](), Needs: needAny,
 		handle: (*Server).getJob,
 	},
 	{
@@ -64,13 +63,13 @@ var jobRoutes = []Route{
 	{
 		Method: "PUT", Pattern: jobPattern + "/history", Consumes: typeJSON, IsExtension: true,
 		Summary: "import a job's counters and runs from another scheduler", Success: []int{204},
-		Body: schemaOf(reflect.TypeFor[types.JobHistory](), false), Needs: needAny,
+		Body: schemaOf[types.JobHistory](), Needs: needAny,
 		handle: withJob(auth.Update, importRuns),
 	},
 	{
 		Method: "PUT", Pattern: jobPattern + "/progress", Consumes: typeJSON, IsExtension: true,
 		Summary: "record the progress of a job's migration", Success: []int{204},
-		Body: schemaOf(reflect.TypeFor[types.JobProgress](), false), Needs: needAny,
+		Body: schemaOf[types.JobProgress](), Needs: needAny,
 		handle: withJob(auth.Update, setJobProgress),
 	},
 	{

@@ -140,6 +140,8 @@ func (r *request) checkContentType(route *Route) error {
 	switch {
 	case !isMarathon && req.ContentLength == 0:
 		return nil
+	case route.HasRawBody && given.name == typeBytes:
+		return nil
 	case isMarathon && !strings.Contains(given.name, "/"):
 		return r.rejectMalformedType()
 	case isMarathon && isJSONResource(route.Pattern):

@@ -2,47 +2,61 @@ package handlers
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 
-	"stadion/core"
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/jobs/workflows"
-	"stadion/marathonapi/render"
-	"stadion/marathonapi/types"
 )
 
 // object is a JSON object of the OpenAPI document.
 type object = map[string]any
 
-// The following types exist only to generate schemas for the responses that have hand-written encoders. The tests
-// validate every response against those schemas.
-
-type appInfoShape struct {
-	types.App
-	TasksStats *render.TaskStats `json:"tasksStats,omitempty"`
+// Section is a group of related routes. It is a tag in the OpenAPI document and a section of the manual's API reference.
+type Section struct {
+	Tag      string // generated clients use it as the name of a module
+	Title    string
+	prefixes []string // of the patterns of its routes
 }
 
-type groupShape struct {
-	ID           core.PathID       `json:"id"`
-	Apps         []appInfoShape    `json:"apps"`
-	Pods         []types.PodStatus `json:"pods"`
-	Groups       []object          `json:"groups"`
-	Dependencies []core.PathID     `json:"dependencies"`
-	Version      core.Timestamp    `json:"version,omitzero"`
-	EnforceRole  *bool             `json:"enforceRole,omitempty"`
+// Sections lists the sections of Marathon's API and its extensions, in the order of the manual.
+var Sections = []Section{
+	{"apps", "Apps", []string{"/v2/apps"}},
+	{"pods", "Pods", []string{"/v2/pods"}},
+	{"groups", "Groups", []string{"/v2/groups"}},
+	{"deployments", "Deployments", []string{"/v2/deployments", "/v2/queue"}},
+	{"tasks", "Tasks, volumes and Services", []string{"/v2/tasks", "/v2/unknowntasks", "/v2/volumes", "/v2/services"}},
+	{"agents", "Agents", []string{"/v2/agents"}},
+	{"jobs", "Jobs of all dialects", []string{"/v2/jobs"}},
+	{"credentials", "Tokens and secrets", []string{"/v2/whoami", "/v2/tokens", "/v2/secret"}},
+	{"status", "Views for the web UI and the command line", []string{"/v2/status"}},
+	{"cluster", "Cluster", []string{"/v2/"}},
+	{"server", "Server", []string{"/"}},
 }
 
-func ref(name string) object      { return object{"$ref": "#/components/schemas/" + name} }
-func arrayOf(items object) object { return object{"type": "array", "items": items} }
-func oneOf(s ...object) object    { return object{"oneOf": s} }
+// jobSections lists the sections of the job APIs.
+var jobSections = []Section{
+	{"workflows", "Workflows", []string{"/v1/workflow"}},
+	{"chronos", "Jobs (Chronos)", chronos.Prefixes},
+	{"metronome", "Jobs (Metronome)", []string{"/"}},
+}
 
-func objectWith(key string, value object) object {
-	return object{"type": "object", "required": []string{key}, "properties": object{key: value},
-		"additionalProperties": false}
+// Tag returns the tag of the route's section, which is the first section with a matching prefix.
+func (t *Route) Tag() string {
+	sections := Sections
+	if dialectOf(t.Pattern) != "" {
+		sections = jobSections
+	}
+
+	n := slices.IndexFunc(sections, func(s Section) bool {
+		return slices.ContainsFunc(s.prefixes, func(prefix string) bool { return strings.HasPrefix(t.Pattern, prefix) })
+	})
+	return sections[n].Tag // The last section matches every pattern.
 }
 
 // openAPIDocument returns the OpenAPI 3.1 document for all routes. The document is generated on first use.
@@ -52,113 +66,101 @@ var openAPIDocument func() ([]byte, error)
 func init() { openAPIDocument = sync.OnceValues(buildOpenAPI) }
 
 func buildOpenAPI() ([]byte, error) {
-	paths := object{}
+	c := newComponents()
+	paths := map[string]object{}
 	for _, r := range slices.Concat(Routes(), dialectRoutes(chronos.Config{})) {
-		path, params := openAPIPath(r)
-		item, ok := paths[path].(object)
-		if !ok {
-			item = object{}
-			paths[path] = item
+		path := openAPIPath(r)
+		if paths[path] == nil {
+			paths[path] = object{}
 		}
-		item[strings.ToLower(r.Method)] = openAPIOperation(r, params)
+		paths[path][strings.ToLower(r.Method)] = openAPIOperation(r, c)
+	}
+	if err := errors.Join(c.errs...); err != nil {
+		return nil, fmt.Errorf("generate the OpenAPI document: %w", err)
+	}
+
+	var tags []object
+	for _, s := range slices.Concat(Sections, jobSections) {
+		tags = append(tags, object{"name": s.Tag, "description": s.Title})
 	}
 
 	return json.MarshalIndent(object{
 		"openapi": "3.1.0",
 		"info": object{"title": "Stadion", "version": "1.11",
 			"description": "Stadion's Marathon, Metronome and Chronos APIs. App, group and pod IDs in paths " +
-				"may contain slashes, including repeated slashes and %2F. A server without users needs no credentials.",
+				"may contain slashes, including repeated slashes and %2F. A server without users needs no credentials. " +
+				"Later releases may add fields to any response.",
 			"license": object{"name": "Apache License 2.0", "identifier": "Apache-2.0"}},
 		"servers":  []object{{"url": "/"}},
 		"security": []object{{"password": []string{}}, {"token": []string{}}},
+		"tags":     tags,
 		"paths":    paths,
-		"components": object{"schemas": schemas(), "securitySchemes": object{
+		"components": object{"schemas": c.schemas, "securitySchemes": object{
 			"password": object{"type": "http", "scheme": "basic"},
 			"token":    object{"type": "http", "scheme": "bearer", "description": "An API token."}}},
 	}, "", " ")
 }
 
-// openAPIPath converts a route's pattern to an OpenAPI path template, and returns its path and query parameters.
-func openAPIPath(r Route) (string, []object) {
-	var params []object
-	path := pathVariable.ReplaceAllStringFunc(r.Pattern, func(v string) string {
-		name := strings.Trim(v, "{}+")
-		params = append(params, object{"name": name, "in": "path", "required": true,
-			"schema": object{"type": "string"}, "x-greedy": strings.HasSuffix(v, "+}")})
-		return "{" + name + "}"
-	})
-
-	for _, q := range r.Query {
-		params = append(params, object{"name": q, "in": "query", "required": false, "schema": querySchema(q)})
-	}
-	return path, params
-}
-
-func querySchema(name string) object {
-	switch {
-	case boolParams[name], slices.Contains([]string{"all", "flat", "follow", "timestamps", "tty", "stopCurrentJobRuns"}, name):
-		return object{"type": "boolean"}
-	case slices.Contains([]string{paramCanary, "offset", "limit", "tail", "rows", "columns"}, name):
-		return object{"type": "integer", "minimum": 0}
-	case slices.Contains([]string{"embed", "event_type", "status[]", "command"}, name):
-		return arrayOf(stringSchema)
-	}
-	return stringSchema
-}
+// openAPIPath converts a route's pattern to an OpenAPI path template.
+func openAPIPath(r Route) string { return strings.ReplaceAll(r.Pattern, "+}", "}") }
 
 // operationID derives a stable name from a route's method and path, such as getV2AppsByIdTasks.
 func operationID(r Route) string {
 	id := strings.ToLower(r.Method)
 	path := strings.NewReplacer("{", "by/", "*", "all").Replace(r.Pattern)
 	for word := range strings.FieldsFuncSeq(path, func(c rune) bool { return strings.ContainsRune("/}+:.-", c) }) {
-		id += strings.ToUpper(word[:1]) + word[1:]
+		id += capitalize(word)
 	}
 	return id
 }
 
-func openAPIOperation(r Route, params []object) object {
-	op := object{"operationId": operationID(r), "summary": r.Summary}
+func openAPIOperation(r Route, c *components) object {
+	op := object{"operationId": operationID(r), "summary": r.Summary, "tags": []string{r.Tag()}, "responses": openAPIResponses(r, c)}
 	if r.Pattern == workflows.OutputPath {
 		op["security"] = []object{} // The token in the query authenticates the task.
 	}
-	if len(params) > 0 {
+	if params := openAPIParameters(r); len(params) > 0 {
 		op["parameters"] = params
 	}
 
-	if r.Body != nil {
-		op["requestBody"] = object{"required": true, "content": object{typeJSON: object{"schema": r.Body}}}
-	} else if r.Consumes != "" && r.Consumes != typeJSON {
-		op["requestBody"] = object{"required": true, "content": object{r.Consumes: object{}}}
+	switch {
+	case r.Body != nil:
+		op["requestBody"] = object{"required": true, "content": contentOf(typeJSON, r.Body(c, inRequest))}
+	case r.HasRawBody:
+		op["requestBody"] = object{"required": true, "content": contentOf(typeBytes, object{"type": "string", "format": "binary"})}
+	}
+	return op
+}
+
+func openAPIResponses(r Route, c *components) object {
+	errorSchema := schemaOf[errorBody]()
+	if dialectOf(r.Pattern) != "" {
+		errorSchema = schemaOf[jobAPIError]()
+	}
+
+	errorContent := contentOf(typeJSON, errorSchema(c, inResponse))
+	responses := object{
+		"401":     object{"description": "Missing or invalid credentials", "content": errorContent},
+		"403":     object{"description": "Missing permission", "content": errorContent},
+		"default": object{"description": "Error", "content": errorContent},
 	}
 
 	codes := r.Success
 	if codes == nil {
 		codes = []int{http.StatusOK}
 	}
-
-	errorSchema := ref("Error")
-	if dialectOf(r.Pattern) != "" {
-		errorSchema = object{"type": "object", "properties": object{"message": stringSchema}}
-	}
-	responses := object{}
-	for code, description := range map[string]string{
-		"401":     "Missing or invalid credentials",
-		"403":     "Missing permission",
-		"default": "Error",
-	} {
-		responses[code] = object{"description": description, "content": object{typeJSON: object{"schema": errorSchema}}}
-	}
-
-	for _, c := range codes {
-		res := object{"description": http.StatusText(c)}
-		if r.Response != nil && c != http.StatusAccepted && c != http.StatusNoContent {
-			res["content"] = object{typeJSON: object{"schema": r.Response}}
+	for _, code := range codes {
+		response := object{"description": http.StatusText(code)}
+		if r.Response != nil && code != http.StatusAccepted && code != http.StatusNoContent {
+			response["content"] = contentOf(typeJSON, r.Response(c, inResponse))
 		}
-		responses[strconv.Itoa(c)] = res
+		responses[strconv.Itoa(code)] = response
 	}
+	return responses
+}
 
-	op["responses"] = responses
-	return op
+func contentOf(mediaType string, schema object) object {
+	return object{mediaType: object{"schema": schema}}
 }
 
 // getOpenAPI handles GET /v2/openapi.json, which is an extension.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net/http"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -11,9 +12,12 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/tidwall/gjson"
+
+	"stadion/marathonapi/checks/schema"
+	"stadion/marathonapi/jobs/chronos"
 )
 
-// apiSchemas compiles the schemas of the document once.
+// apiSchemas compiles the schemas of the document once. Unlike the published schemas, they reject unknown fields in responses.
 var apiSchemas = sync.OnceValues(func() (*jsonschema.Compiler, error) {
 	text, err := openAPIDocument()
 	if err != nil {
@@ -23,9 +27,22 @@ var apiSchemas = sync.OnceValues(func() (*jsonschema.Compiler, error) {
 	if err != nil {
 		return nil, err
 	}
+	forbidUnknownFields(doc.(object))
+
 	c := jsonschema.NewCompiler()
 	return c, c.AddResource("openapi.json", doc)
 })
+
+// forbidUnknownFields closes the schemas of responses, so that a test fails if the server sends a field that the document lacks.
+func forbidUnknownFields(document object) {
+	definitions := schema.OpenAPISchemas()
+	for name, s := range document["components"].(object)["schemas"].(object) {
+		isRequest := definitions[name] != nil || strings.HasSuffix(name, "Request")
+		if !isRequest && name != "JobAPIError" {
+			s.(object)["additionalProperties"] = false
+		}
+	}
+}
 
 var compiled sync.Map // JSON pointer → *jsonschema.Schema
 
@@ -37,7 +54,7 @@ func checkOpenAPI(t *testing.T, method, path, sent string, res reply) {
 	route, _, _ := apiRouter().find(method, path)
 	if route != nil && res.StatusCode < 300 && sent != "" {
 		if route.Body != nil {
-			open, _ := openAPIPath(*route)
+			open := openAPIPath(*route)
 			validate(t, "the request "+method+" "+path,
 				"#/paths/"+escapePointer(open)+"/"+strings.ToLower(method)+
 					"/requestBody/content/application~1json/schema", sent)
@@ -47,7 +64,7 @@ func checkOpenAPI(t *testing.T, method, path, sent string, res reply) {
 		res.body == "" {
 		return
 	}
-	open, _ := openAPIPath(*route)
+	open := openAPIPath(*route)
 	status := strconv.Itoa(res.StatusCode)
 	if res.StatusCode >= 400 {
 		status = "default"
@@ -118,9 +135,109 @@ func TestOpenAPI(t *testing.T) {
 	if kind := gjson.Get(got.body, `paths./v1/jobs.post.parameters.#(name=="dryRun").schema.type`).Str; kind != "boolean" {
 		t.Errorf("type of dryRun in POST /v1/jobs = %q, want boolean", kind)
 	}
-	for name := range schemas() {
+	for name := range gjson.Get(got.body, "components.schemas").Map() {
 		if _, err := c.Compile("openapi.json#/components/schemas/" + name); err != nil {
 			t.Errorf("schema %s: %v", name, err)
+		}
+	}
+}
+
+func parsedOpenAPI(t *testing.T) gjson.Result {
+	t.Helper()
+	text, err := openAPIDocument()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return gjson.ParseBytes(text)
+}
+
+// walkSchemas calls visit for a schema and for all schemas in it. It does not follow references.
+func walkSchemas(place string, s gjson.Result, visit func(place string, s gjson.Result)) {
+	if !s.IsObject() {
+		return
+	}
+
+	visit(place, s)
+	for _, keyword := range []string{"items", "additionalProperties"} {
+		walkSchemas(place+"/"+keyword, s.Get(keyword), visit)
+	}
+	for _, keyword := range []string{"properties", "anyOf"} {
+		for key, child := range s.Get(keyword).ForEach {
+			walkSchemas(place+"/"+keyword+"/"+key.String(), child, visit)
+		}
+	}
+}
+
+// TestOpenAPISchemasSuitGenerators checks for the forms that have made generated clients fail. The slow test
+// TestGeneratedClients_Slow in compat-tests/clients runs the real generators.
+func TestOpenAPISchemasSuitGenerators(t *testing.T) {
+	check := func(place string, s gjson.Result) {
+		isNamed := !strings.Contains(place, "/")
+		if s.Get("properties").Exists() && !isNamed {
+			t.Errorf("%s is an object without a name", place)
+		}
+		if strings.Contains(s.Get("type").Raw, "array") && !s.Get("items").Exists() {
+			t.Errorf("%s is an array without items", place)
+		}
+		if s.Get("additionalProperties").Type == gjson.False {
+			t.Errorf("%s forbids unknown fields, although later releases may add fields", place)
+		}
+		if s.Get("default").Exists() {
+			t.Errorf("%s has a default, which a generated client would send in a partial update", place)
+		}
+	}
+
+	document := parsedOpenAPI(t)
+	for name, s := range document.Get("components.schemas").ForEach {
+		walkSchemas(name.Str, s, check)
+	}
+	for path, item := range document.Get("paths").ForEach {
+		for method, operation := range item.ForEach {
+			place := method.Str + " " + path.Str
+			walkSchemas(place+" request", operation.Get("requestBody.content.*.schema"), check)
+			for status, response := range operation.Get("responses").ForEach {
+				walkSchemas(place+" "+status.Str, response.Get("content.*.schema"), check)
+			}
+		}
+	}
+}
+
+func TestOpenAPIOperationsAreDescribed(t *testing.T) {
+	document := parsedOpenAPI(t)
+	punctuation := regexp.MustCompile(`[^a-z]`)
+
+	for path, item := range document.Get("paths").ForEach {
+		for method, operation := range item.ForEach {
+			if tag := operation.Get("tags.0"); !document.Get("tags.#(name==" + tag.Raw + ")").Exists() {
+				t.Errorf("%s %s has the undeclared tag %q", method, path, tag)
+			}
+
+			identifiers := map[string]bool{}
+			for _, p := range operation.Get("parameters").Array() {
+				name := p.Get("name").Str
+				if p.Get("description").Str == "" {
+					t.Errorf("%s %s: the parameter %s has no entry in openapi_parameters.go", method, path, name)
+				}
+
+				identifier := punctuation.ReplaceAllString(strings.ToLower(name), "")
+				if identifiers[identifier] {
+					t.Errorf("%s %s: a generator gives the parameter %s the identifier of another parameter", method, path, name)
+				}
+				identifiers[identifier] = true
+			}
+		}
+	}
+}
+
+func TestEveryParameterDescriptionIsUsed(t *testing.T) {
+	routes := slices.Concat(Routes(), dialectRoutes(chronos.Config{}))
+	for _, p := range parameters {
+		isUsed := slices.ContainsFunc(routes, func(r Route) bool {
+			hasParameter := slices.Contains(r.Query, p.name) || (p.name[0] == '{' && strings.Contains(openAPIPath(r), p.name))
+			return hasParameter && findParameter(p.name, r.Pattern).prefix == p.prefix
+		})
+		if !isUsed {
+			t.Errorf("no route uses the description of %s for the prefix %q", p.name, p.prefix)
 		}
 	}
 }

@@ -3,6 +3,8 @@ package handlers
 import (
 	"slices"
 
+	"stadion/core"
+	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/jobs/dialect"
 	"stadion/marathonapi/types"
 )
@@ -12,6 +14,7 @@ const (
 	typeJSON        = "application/json"
 	typeText        = "text/plain"
 	typeHTML        = "text/html"
+	typeBytes       = "application/octet-stream"
 	typeEventStream = "text/event-stream"
 )
 
@@ -27,8 +30,9 @@ type Route struct {
 	Summary     string
 	Difference  string      // difference from Marathon; empty if there is none
 	Needs       Requirement // permission that the client must have
-	Body        object      // request schema; nil if there is no body
-	Response    object      // schema of a successful response; nil if it is empty or free-form
+	Body        bodySchema  // schema of the request; nil if there is no JSON body
+	HasRawBody  bool        // the request body is a sequence of bytes, for which typeBytes is always accepted
+	Response    bodySchema  // schema of a successful response; nil if it is empty or free-form
 	Success     []int       // status codes on success; nil means only 200
 	// Final makes a request for this pattern fail with 405 if its method has no route. Without Final, the router tries
 	// the next pattern that matches the path.
@@ -50,14 +54,24 @@ func Routes() []Route {
 		capacityRoutes, autoscaleRoutes, gatewayRoutes, callbackRoutes, secretRoutes)
 }
 
+// The schemas that several routes share.
 var (
-	deployedSchema = oneOf(ref("DeploymentResult"), ref("DryRun"))
-	killedSchema   = oneOf(taskListSchema, ref("DeploymentResult"), ref("DryRun"))
-	changedSchema  = oneOf(taskListSchema, ref("DeploymentResult"), ref("SeparateDeployments"), ref("DryRun"))
-	taskListSchema = objectWith("tasks", arrayOf(ref("Task")))
-	controlSchema  = oneOf(ref("Deployment"), ref("DeploymentID"))
-	stringSchema   = object{"type": "string"}
+	appSchema        = schemaOf[appInfo]()
+	appListSchema    = objectWith("AppList", "apps", arrayOf(appSchema))
+	oneAppSchema     = objectWith("AppResponse", "app", appSchema)
+	wildcardSchema   = objectWith("WildcardAppList", "*", arrayOf(appSchema))
+	taskListSchema   = objectWith("TaskList", "tasks", schemaOf[[]types.Task]())
+	dryRunSchema     = schemaOf[preview]()
+	deploymentSchema = schemaOf[deploymentResult]()
+	deployedSchema   = anyOf(deploymentSchema, dryRunSchema)
+	killedSchema     = anyOf(taskListSchema, deploymentSchema, dryRunSchema)
+	changedSchema    = anyOf(taskListSchema, schemaOf[types.SeparateDeployments](), deploymentSchema, dryRunSchema)
+	controlSchema    = anyOf(schemaOf[types.Deployment](), schemaOf[types.DeploymentRef]())
 )
+
+func percentSchema(*components, usage) object {
+	return object{"type": "integer", "minimum": 0, "maximum": 100}
+}
 
 var systemRoutes = []Route{
 	{
@@ -113,8 +127,7 @@ var systemRoutes = []Route{
 	{
 		Method: "POST", Pattern: "/logging", Consumes: typeJSON, Produces: jsonOnly,
 		Summary: "set a log level", Difference: "there is only one logger",
-		Body: object{"type": "object", "properties": object{"logger": object{"type": "string"},
-			"level": object{"type": "string"}, "durationSeconds": object{"type": "integer"}}},
+		Body:  schemaOf[logLevelRequest](),
 		Needs: needLogging, handle: (*Server).setLogging,
 	},
 	{
@@ -135,23 +148,23 @@ var (
 var appRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/apps", Query: []string{"cmd", "id", "exactId", "label", "embed"}, Produces: jsonOnly,
-		Summary: "list apps", Response: objectWith("apps", arrayOf(ref("AppInfo"))), Needs: needFilter,
+		Summary: "list apps", Response: appListSchema, Needs: needFilter,
 		handle: (*Server).listApps,
 	},
 	{
 		Method: "POST", Pattern: "/v2/apps", Query: queryForce, Consumes: typeJSON, Produces: jsonOnly,
-		Summary: "create an app", Body: ref("AppRequest"),
-		Response: oneOf(ref("AppInfo"), ref("DryRun")), Success: []int{200, 201}, Needs: needCreate,
+		Summary: "create an app", Body: definitionOf(schema.App),
+		Response: anyOf(appSchema, dryRunSchema), Success: []int{200, 201}, Needs: needCreate,
 		handle: (*Server).createApp,
 	},
 	{
 		Method: "PUT", Pattern: "/v2/apps", Query: queryPut, Consumes: typeJSON, Produces: jsonOnly,
-		Summary: "create or update several apps", Body: arrayOf(ref("AppRequest")),
+		Summary: "create or update several apps", Body: arrayOf(definitionOf(schema.App)),
 		Response: deployedSchema, Needs: needChangeBelow, handle: (*Server).putApps,
 	},
 	{
 		Method: "PATCH", Pattern: "/v2/apps", Query: queryForce, Consumes: typeJSON, Produces: jsonOnly,
-		Summary: "update several apps", Body: arrayOf(ref("AppRequest")),
+		Summary: "update several apps", Body: arrayOf(definitionOf(schema.App)),
 		Response: deployedSchema, Needs: needChangeBelow, handle: (*Server).patchApps,
 	},
 	{
@@ -161,7 +174,7 @@ var appRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/apps/*", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "list all apps", Response: objectWith("*", arrayOf(ref("AppInfo"))), Needs: needViewBelow,
+		Summary: "list all apps", Response: wildcardSchema, Needs: needViewBelow,
 		Exact: true, handle: (*Server).listWildcardApps,
 	},
 	{
@@ -171,7 +184,7 @@ var appRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/apps/{id+}/*", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "list all apps in a group", Response: objectWith("*", arrayOf(ref("AppInfo"))), Needs: needViewBelow,
+		Summary: "list all apps in a group", Response: wildcardSchema, Needs: needViewBelow,
 		Exact: true, handle: (*Server).listWildcardApps,
 	},
 	{
@@ -189,17 +202,17 @@ var appRoutes = []Route{
 	{
 		Method: "DELETE", Pattern: "/v2/apps/{id+}/tasks/{task}", Query: queryKill, Produces: jsonOnly,
 		Summary: "kill one task", Final: true,
-		Response: oneOf(objectWith("task", ref("Task")), ref("DeploymentResult"), ref("DryRun")), Needs: needUpdate,
+		Response: anyOf(objectWith("TaskResponse", "task", schemaOf[types.Task]()), deploymentSchema, dryRunSchema), Needs: needUpdate,
 		handle: (*Server).killOneTask,
 	},
 	{
 		Method: "GET", Pattern: "/v2/apps/{id+}/versions", Produces: jsonOnly,
-		Summary: "list the versions of an app", Final: true, Response: objectWith("versions", arrayOf(timestampSchema)),
+		Summary: "list the versions of an app", Final: true, Response: objectWith("VersionList", "versions", schemaOf[[]core.Timestamp]()),
 		Needs: needView, handle: (*Server).listAppVersions,
 	},
 	{
 		Method: "GET", Pattern: "/v2/apps/{id+}/versions/{version}", Produces: jsonOnly,
-		Summary: "get a version of an app", Final: true, Response: ref("AppInfo"), Needs: needView,
+		Summary: "get a version of an app", Final: true, Response: appSchema, Needs: needView,
 		handle: (*Server).getAppVersion,
 	},
 	{
@@ -215,24 +228,24 @@ var appRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/apps/{id+}/explain", Produces: jsonOnly, IsExtension: true,
 		Summary:  "explain why an app is not running as desired (extension)",
-		Response: oneOf(ref("Explanation"), objectWith("app", ref("AppInfo"))), Needs: needView,
+		Response: anyOf(schemaOf[explainResponse](), oneAppSchema), Needs: needView,
 		handle: (*Server).explainApp,
 	},
 	{
 		Method: "GET", Pattern: "/v2/apps/{id+}", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "get an app", Response: objectWith("app", ref("AppInfo")), Needs: needView, handle: (*Server).getApp,
+		Summary: "get an app", Response: oneAppSchema, Needs: needView, handle: (*Server).getApp,
 	},
 	{
 		Method: "PUT", Pattern: "/v2/apps/{id+}", Query: queryPut, Consumes: typeJSON, Produces: jsonOnly,
 		Summary:    "create or update an app",
-		Difference: "a partial update keeps resourceLimits and executorResources", Body: ref("AppRequest"),
+		Difference: "a partial update keeps resourceLimits and executorResources", Body: definitionOf(schema.App),
 		Response: deployedSchema, Success: []int{200, 201}, Needs: needCreateOrUpdate,
 		handle: (*Server).putApp,
 	},
 	{
 		Method: "PATCH", Pattern: "/v2/apps/{id+}", Query: queryForce, Consumes: typeJSON, Produces: jsonOnly,
 		Summary: "update an app", Difference: "keeps resourceLimits and executorResources",
-		Body: ref("AppRequest"), Response: deployedSchema, Needs: needUpdate,
+		Body: definitionOf(schema.App), Response: deployedSchema, Needs: needUpdate,
 		handle: (*Server).patchApp,
 	},
 	{
@@ -245,47 +258,47 @@ var appRoutes = []Route{
 var groupRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/groups/versions/{version}", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "get a version of the root group", Response: ref("Group"), Needs: needViewBelow,
+		Summary: "get a version of the root group", Response: schemaOf[groupInfo](), Needs: needViewBelow,
 		handle: (*Server).getGroupVersion,
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups/versions", Produces: jsonOnly,
-		Summary: "list the versions of the root group", Response: arrayOf(timestampSchema), Needs: needViewBelow,
+		Summary: "list the versions of the root group", Response: schemaOf[[]core.Timestamp](), Needs: needViewBelow,
 		Exact: true, handle: (*Server).listGroupVersions,
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups/apps", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "list all apps", Response: arrayOf(ref("AppInfo")), Needs: needViewBelow,
+		Summary: "list all apps", Response: arrayOf(appSchema), Needs: needViewBelow,
 		Exact: true, handle: (*Server).listGroupApps,
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups/{id+}/versions/{version}", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "get a version of a group", Response: ref("Group"), Needs: needViewBelow,
+		Summary: "get a version of a group", Response: schemaOf[groupInfo](), Needs: needViewBelow,
 		handle: (*Server).getGroupVersion,
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups/{id+}/versions", Produces: jsonOnly,
-		Summary: "list the versions of a group", Response: arrayOf(timestampSchema), Needs: needViewBelow,
+		Summary: "list the versions of a group", Response: schemaOf[[]core.Timestamp](), Needs: needViewBelow,
 		Exact: true, handle: (*Server).listGroupVersions,
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups/{id+}/apps", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "list the apps in a group and its subgroups", Response: arrayOf(ref("AppInfo")), Needs: needViewBelow,
+		Summary: "list the apps in a group and its subgroups", Response: arrayOf(appSchema), Needs: needViewBelow,
 		Exact: true, handle: (*Server).listGroupApps,
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "get the root group", Response: ref("Group"), Needs: needViewBelow, handle: (*Server).getGroup,
+		Summary: "get the root group", Response: schemaOf[groupInfo](), Needs: needViewBelow, handle: (*Server).getGroup,
 	},
 	{
 		Method: "POST", Pattern: "/v2/groups", Query: queryForce, Produces: jsonOnly,
-		Summary: "create a group", Body: ref("GroupRequest"),
+		Summary: "create a group", Body: definitionOf(schema.Group),
 		Response: deployedSchema, Success: []int{200, 201}, Needs: needChangeBelow,
 		handle: (*Server).createGroup,
 	},
 	{
 		Method: "PUT", Pattern: "/v2/groups", Query: queryReplace, Produces: jsonOnly,
-		Summary: "update the root group", Body: ref("GroupRequest"),
+		Summary: "update the root group", Body: definitionOf(schema.Group),
 		Response: deployedSchema, Needs: needChangeBelow, handle: (*Server).putGroup,
 	},
 	{
@@ -295,25 +308,25 @@ var groupRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups/{id+}", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "get a group", Response: ref("Group"), Needs: needViewBelow, handle: (*Server).getGroup,
+		Summary: "get a group", Response: schemaOf[groupInfo](), Needs: needViewBelow, handle: (*Server).getGroup,
 	},
 	{
 		Method: "POST", Pattern: "/v2/groups/{id+}", Query: queryForce, Produces: jsonOnly,
-		Summary: "create a group", Body: ref("GroupRequest"),
+		Summary: "create a group", Body: definitionOf(schema.Group),
 		Response: deployedSchema, Success: []int{200, 201}, Needs: needChangeBelow,
 		handle: (*Server).createGroup,
 	},
 	{
 		Method: "PUT", Pattern: "/v2/groups/{id+}", Query: queryReplace, Produces: jsonOnly,
-		Summary: "create or update a group", Body: ref("GroupRequest"),
+		Summary: "create or update a group", Body: definitionOf(schema.Group),
 		Response: deployedSchema, Success: []int{200, 201}, Needs: needChangeBelow,
 		handle: (*Server).putGroup,
 	},
 	{
 		Method: "PATCH", Pattern: "/v2/groups/{id+}", Query: []string{"dryRun"}, Produces: jsonOnly,
 		Summary:  "set enforceRole",
-		Body:     object{"type": "object", "properties": object{"enforceRole": object{"type": "boolean"}}},
-		Response: ref("DryRun"), Needs: needChangeBelow, handle: (*Server).patchGroup,
+		Body:     schemaOf[groupSettingsRequest](),
+		Response: dryRunSchema, Needs: needChangeBelow, handle: (*Server).patchGroup,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/groups/{id+}", Query: queryForce, Produces: jsonOnly,
@@ -325,43 +338,43 @@ var groupRoutes = []Route{
 var podRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/pods", Produces: jsonOnly, Summary: "list pods",
-		Response: arrayOf(ref("Pod")), Needs: needFilter, handle: (*Server).listPods,
+		Response: schemaOf[[]core.Pod](), Needs: needFilter, handle: (*Server).listPods,
 	},
 	{
 		Method: "POST", Pattern: "/v2/pods", Query: queryForce, Consumes: typeJSON, Produces: jsonOnly,
-		Summary: "create a pod", Body: ref("PodRequest"),
-		Response: oneOf(ref("Pod"), ref("DryRun")), Success: []int{200, 201}, Needs: needCreate,
+		Summary: "create a pod", Body: definitionOf(schema.Pod),
+		Response: anyOf(schemaOf[core.Pod](), dryRunSchema), Success: []int{200, 201}, Needs: needCreate,
 		handle: (*Server).createPod,
 	},
 	{
 		Method: "GET", Pattern: "/v2/pods/::status", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "get the status of all pods", Final: true, Response: arrayOf(ref("PodStatus")), Needs: needFilter,
+		Summary: "get the status of all pods", Final: true, Response: schemaOf[[]types.PodStatus](), Needs: needFilter,
 		handle: (*Server).listPodStatuses,
 	},
 	{
 		Method: "GET", Pattern: "/v2/pods/{id+}::status", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "get the status of a pod", Final: true, Response: ref("PodStatus"), Needs: needView,
+		Summary: "get the status of a pod", Final: true, Response: schemaOf[types.PodStatus](), Needs: needView,
 		handle: (*Server).getPodStatus,
 	},
 	{
 		Method: "GET", Pattern: "/v2/pods/{id+}::explain", Produces: jsonOnly, IsExtension: true,
-		Summary: "explain why a pod is not running as desired (extension)", Final: true, Response: ref("Explanation"),
+		Summary: "explain why a pod is not running as desired (extension)", Final: true, Response: schemaOf[explainResponse](),
 		Needs: needView, handle: (*Server).explainPod,
 	},
 	{
 		Method: "GET", Pattern: "/v2/pods/{id+}::versions", Produces: jsonOnly,
-		Summary: "list the versions of a pod", Final: true, Response: arrayOf(timestampSchema), Needs: needView,
+		Summary: "list the versions of a pod", Final: true, Response: schemaOf[[]core.Timestamp](), Needs: needView,
 		handle: (*Server).listPodVersions,
 	},
 	{
 		Method: "GET", Pattern: "/v2/pods/{id+}::versions/{version}", Produces: jsonOnly,
-		Summary: "get a version of a pod", Final: true, Response: ref("Pod"), Needs: needView,
+		Summary: "get a version of a pod", Final: true, Response: schemaOf[core.Pod](), Needs: needView,
 		handle: (*Server).getPodVersion,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/pods/{id+}::instances", Query: []string{"wipe", "dryRun"},
 		Consumes: typeJSON, Produces: jsonOnly, Summary: "kill instances of a pod", Final: true,
-		Body: arrayOf(object{"type": "string"}), Needs: needUpdate, handle: (*Server).killPodInstances,
+		Body: schemaOf[[]string](), Needs: needUpdate, handle: (*Server).killPodInstances,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/pods/{id+}::instances/{instance}", Query: []string{"wipe", "dryRun"},
@@ -370,16 +383,16 @@ var podRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/pods/{id+}", Produces: jsonOnly, Summary: "get a pod",
-		Response: ref("Pod"), Needs: needView, handle: (*Server).getPod,
+		Response: schemaOf[core.Pod](), Needs: needView, handle: (*Server).getPod,
 	},
 	{
 		Method: "PUT", Pattern: "/v2/pods/{id+}", Query: queryReplace, Consumes: typeJSON, Produces: jsonOnly,
-		Summary: "create or replace a pod", Body: ref("PodRequest"),
-		Response: oneOf(ref("Pod"), ref("DryRun")), Needs: needCreateOrUpdate, handle: (*Server).putPod,
+		Summary: "create or replace a pod", Body: definitionOf(schema.Pod),
+		Response: anyOf(schemaOf[core.Pod](), dryRunSchema), Needs: needCreateOrUpdate, handle: (*Server).putPod,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/pods/{id+}", Query: queryForce, Summary: "delete a pod",
-		Response: ref("DryRun"), Success: []int{200, 202}, Needs: needDelete, handle: (*Server).deletePod,
+		Response: dryRunSchema, Success: []int{200, 202}, Needs: needDelete, handle: (*Server).deletePod,
 	},
 }
 
@@ -387,7 +400,7 @@ var otherRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/deployments", Query: queryEmbed, Produces: jsonOnly,
 		Summary: "list running deployments", Difference: "a deployment is listed as soon as it is stored",
-		Response: arrayOf(ref("Deployment")), Needs: needFilter, handle: (*Server).listDeployments,
+		Response: schemaOf[[]types.Deployment](), Needs: needFilter, handle: (*Server).listDeployments,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/deployments/{id}", Query: queryForce, Produces: jsonOnly,
@@ -402,8 +415,7 @@ var otherRoutes = []Route{
 	{
 		Method: "POST", Pattern: "/v2/deployments/{id}/weight", Query: []string{paramApp}, Produces: jsonOnly, IsExtension: true,
 		Summary: "set the percentage of the traffic for the canaries (extension)", Response: controlSchema,
-		Body: object{"type": "object", "required": []string{"percent"},
-			"properties": object{"percent": object{"type": "integer", "minimum": 0, "maximum": 100}}},
+		Body:  objectWith("WeightRequest", "percent", percentSchema),
 		Needs: needAny, handle: (*Server).setCanaryWeight,
 	},
 	{
@@ -414,15 +426,14 @@ var otherRoutes = []Route{
 	},
 	{
 		Method: "POST", Pattern: "/v2/tasks/delete", Query: queryKill, Consumes: typeJSON, Produces: jsonOnly,
-		Summary: "kill tasks by ID",
-		Body: object{"type": "object", "required": []string{"ids"},
-			"properties": object{"ids": arrayOf(object{"type": "string"})}},
+		Summary:  "kill tasks by ID",
+		Body:     objectWith("KillRequest", "ids", schemaOf[[]string]()),
 		Response: killedSchema, Needs: needAny,
 		handle: (*Server).killTasks,
 	},
 	{
 		Method: "GET", Pattern: "/v2/queue", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "list the apps and pods in the launch queue", Response: objectWith("queue", arrayOf(ref("QueueItem"))),
+		Summary: "list the apps and pods in the launch queue", Response: objectWith("Queue", "queue", schemaOf[[]queueItem]()),
 		Needs:  needFilter,
 		handle: (*Server).getQueue,
 	},
@@ -434,62 +445,62 @@ var otherRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/volumes", Produces: jsonOnly, IsExtension: true,
 		Summary:  "list persistent volumes, including orphaned ones (extension)",
-		Response: objectWith("volumes", arrayOf(ref("Volume"))), Needs: needFilter, handle: (*Server).listVolumes,
+		Response: objectWith("VolumeList", "volumes", schemaOf[[]volumeInfo]()), Needs: needFilter, handle: (*Server).listVolumes,
 	},
 	{
 		Method: "POST", Pattern: "/v2/volumes/switch", Produces: jsonOnly, IsExtension: true,
-		Summary: "switch a suspended app or pod to volumes on another engine (extension)", Body: ref("VolumeSwitch"),
-		Response: ref("VolumeSwitch"), Needs: needAny, handle: (*Server).switchVolumes,
+		Summary: "switch a suspended app or pod to volumes on another engine (extension)", Body: schemaOf[types.VolumeSwitch](),
+		Response: schemaOf[types.VolumeSwitch](), Needs: needAny, handle: (*Server).switchVolumes,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/volumes/{id}", Query: []string{"dryRun"}, Produces: jsonOnly, IsExtension: true,
-		Summary: "delete an orphaned volume and its data (extension)", Response: objectWith("volume", ref("Volume")),
+		Summary: "delete an orphaned volume and its data (extension)", Response: objectWith("VolumeResponse", "volume", schemaOf[volumeInfo]()),
 		Needs: needAny, handle: (*Server).freeVolume,
 	},
 	{
 		Method: "GET", Pattern: "/v2/services", Produces: jsonOnly, IsExtension: true,
 		Summary:  "list the Kubernetes Services of apps and pods (extension)",
-		Response: ref("ServiceList"), Needs: needFilter, handle: (*Server).listServices,
+		Response: schemaOf[serviceList](), Needs: needFilter, handle: (*Server).listServices,
 	},
 	{
 		Method: "GET", Pattern: "/v2/unknowntasks", Produces: jsonOnly, IsExtension: true,
 		Summary:  "list the running tasks that belong to no instance (extension)",
-		Response: objectWith("tasks", arrayOf(ref("UnknownTask"))), Needs: needFilter, handle: (*Server).listUnknownTasks,
+		Response: objectWith("UnknownTaskList", "tasks", schemaOf[[]core.UnknownTask]()), Needs: needFilter, handle: (*Server).listUnknownTasks,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/unknowntasks/{id}", Query: []string{"dryRun"}, Produces: jsonOnly, IsExtension: true,
-		Summary: "kill an unknown task (extension)", Response: objectWith("task", ref("UnknownTask")),
+		Summary: "kill an unknown task (extension)", Response: objectWith("UnknownTaskResponse", "task", schemaOf[core.UnknownTask]()),
 		Needs: needAny, handle: (*Server).killUnknownTask,
 	},
 	{
 		Method: "GET", Pattern: "/v2/info", Query: queryEmbed, Produces: jsonOnly,
 		Summary:    "get server information",
-		Difference: "flags that do not apply to Stadion are null", Response: ref("Info"), Needs: needAny,
+		Difference: "flags that do not apply to Stadion are null", Response: schemaOf[types.Info](), Needs: needAny,
 		handle: (*Server).getInfo,
 	},
 	{
 		Method: "GET", Pattern: "/v2/safemode", Produces: jsonOnly, IsExtension: true,
-		Summary: "list the engines in safe mode and the reasons (extension)", Response: ref("SafeMode"),
+		Summary: "list the engines in safe mode and the reasons (extension)", Response: schemaOf[safeMode](),
 		Needs: needAny, handle: (*Server).getSafeMode,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/safemode", Query: []string{"engine"}, Produces: jsonOnly, IsExtension: true,
-		Summary: "leave safe mode on one engine or all engines (extension)", Response: ref("SafeMode"),
+		Summary: "leave safe mode on one engine or all engines (extension)", Response: schemaOf[safeMode](),
 		Needs: needSystem, handle: (*Server).leaveSafeMode,
 	},
 	{
 		Method: "GET", Pattern: "/v2/compatibility", Produces: jsonOnly, IsExtension: true,
-		Summary: "get the cluster's compatibility version (extension)", Response: ref("Compatibility"),
+		Summary: "get the cluster's compatibility version (extension)", Response: schemaOf[types.Compatibility](),
 		Needs: needAny, handle: (*Server).getCompatibility,
 	},
 	{
 		Method: "PUT", Pattern: "/v2/compatibility", Query: queryForce, Consumes: typeJSON, Produces: jsonOnly,
-		IsExtension: true, Summary: "change the compatibility version (extension)", Body: objectWith("version", stringSchema),
-		Response: ref("Compatibility"), Needs: needLeader, handle: (*Server).putCompatibility,
+		IsExtension: true, Summary: "change the compatibility version (extension)", Body: objectWith("CompatibilityRequest", "version", schemaOf[string]()),
+		Response: schemaOf[types.Compatibility](), Needs: needLeader, handle: (*Server).putCompatibility,
 	},
 	{
 		Method: "GET", Pattern: "/v2/leader", Produces: jsonOnly, Summary: "get the current leader",
-		Response: objectWith("leader", object{"type": "string"}), Needs: needAny, handle: (*Server).getLeader,
+		Response: objectWith("Leader", "leader", schemaOf[string]()), Needs: needAny, handle: (*Server).getLeader,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/leader", Query: []string{"backup", "restore"}, Produces: jsonOnly,
@@ -509,7 +520,7 @@ var otherRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/plugins", Produces: jsonOnly, Summary: "list plugins",
-		Difference: "always empty", Response: objectWith("plugins", arrayOf(object{"type": "object"})), Needs: needAny,
+		Difference: "always empty", Response: objectWith("PluginList", "plugins", schemaOf[[]object]()), Needs: needAny,
 		handle: (*Server).listPlugins,
 	},
 	{

@@ -13,6 +13,7 @@ import (
 	"stadion/core/fair"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/types"
 	"stadion/offers"
 	"stadion/offers/inspect"
 )
@@ -29,7 +30,7 @@ var sandboxRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/tasks/{task}/files", Query: []string{"container", "path"}, Produces: jsonOnly,
-		IsExtension: true, Summary: "list a directory in a task's sandbox (extension)", Response: ref("Directory"),
+		IsExtension: true, Summary: "list a directory in a task's sandbox (extension)", Response: schemaOf[types.Directory](),
 		Needs: needAny, handle: withSandbox(auth.View, (*Server).taskFiles),
 	},
 	{

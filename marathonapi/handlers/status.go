@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"math"
 	"net/http"
-	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -108,19 +107,19 @@ var statusRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/health", Produces: jsonOnly, IsExtension: true,
 		Summary:  "check that the leader can store changes; 503 if it cannot (extension)",
-		Response: schemaOf(reflect.TypeFor[types.Health](), true), Needs: needAny, handle: (*Server).getHealth,
+		Response: schemaOf[types.Health](), Needs: needAny, handle: (*Server).getHealth,
 	},
 	{
 		Method: "GET", Pattern: types.InstallationPath, Produces: jsonOnly, IsExtension: true,
 		Summary:  "check the servers and etcd members, even without a leader (extension)",
-		Response: schemaOf(reflect.TypeFor[types.Installation](), true), Needs: needSystem, handle: (*Server).getInstallation,
+		Response: schemaOf[types.Installation](), Needs: needSystem, handle: (*Server).getInstallation,
 	},
 	{
 		Method: "POST", Pattern: "/v2/changes",
 		Query:    []string{"force", "dryRun", "embed", paramCanary, paramRollback, paramAnyway},
 		Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
 		Summary:  "apply an action to apps, pods and groups in one deployment (extension)",
-		Body:     schemaOf(reflect.TypeFor[types.Change](), false),
+		Body:     schemaOf[types.Change](),
 		Response: changedSchema, Needs: needChangeBelow,
 		handle: (*Server).applyChange,
 	},
@@ -131,7 +130,7 @@ func statusRoute[T any](path, summary string, read func(*Server, *request, *stat
 	query ...string) Route {
 	return Route{
 		Method: "GET", Pattern: "/v2/status" + path, Query: query, Produces: jsonOnly, IsExtension: true,
-		Summary: summary + " (extension)", Response: schemaOf(reflect.TypeFor[T](), true), Needs: needAny,
+		Summary: summary + " (extension)", Response: schemaOf[T](), Needs: needAny,
 		handle: func(s *Server, r *request) (err error) {
 			reader := s.statusReader(r)
 			reader.Offset, reader.Limit, err = r.pageParams()

@@ -27,27 +27,27 @@ const (
 var secretRoutes = []Route{
 	{
 		Method: "GET", Pattern: types.SecretsPath, Produces: jsonOnly, IsExtension: true,
-		Summary: "list the stored secrets without their values (extension)", Response: objectWith("secrets", arrayOf(ref("StoredSecret"))),
+		Summary: "list the stored secrets without their values (extension)", Response: objectWith("SecretList", "secrets", schemaOf[[]types.Secret]()),
 		Needs: needFilter, handle: (*Server).listSecrets,
 	},
 	{
-		Method: "PUT", Pattern: types.SecretsPath + "/{path+}", Produces: jsonOnly, IsExtension: true,
-		Summary: "set a secret to the exact bytes of the request body (extension)", Response: ref("StoredSecret"),
+		Method: "PUT", Pattern: types.SecretsPath + "/{path+}", HasRawBody: true, Produces: jsonOnly, IsExtension: true,
+		Summary: "set a secret to the exact bytes of the request body (extension)", Response: schemaOf[types.Secret](),
 		Needs: Requirement{auth.Create | auth.Update, scopeSubtree}, handle: (*Server).putSecret,
 	},
 	{
 		Method: "DELETE", Pattern: types.SecretsPath + "/{path+}", Query: []string{"force"}, Produces: jsonOnly, IsExtension: true,
-		Summary: "delete a secret (extension)", Response: ref("StoredSecret"),
+		Summary: "delete a secret (extension)", Response: schemaOf[types.Secret](),
 		Needs: Requirement{auth.Delete, scopeSubtree}, handle: (*Server).deleteSecret,
 	},
 	{
 		Method: "GET", Pattern: types.SecretKeysPath, Produces: jsonOnly, IsExtension: true,
-		Summary: "get the progress of a rotation of the key for secrets (extension)", Response: ref("SecretKeys"),
+		Summary: "get the progress of a rotation of the key for secrets (extension)", Response: schemaOf[types.SecretKeys](),
 		Needs: needAdministrator, handle: (*Server).getSecretKeys,
 	},
 	{
 		Method: "POST", Pattern: types.SecretKeysPath, Produces: jsonOnly, IsExtension: true,
-		Summary: "start a rotation of the key for secrets (extension)", Response: ref("SecretKeys"),
+		Summary: "start a rotation of the key for secrets (extension)", Response: schemaOf[types.SecretKeys](),
 		Needs: needAdministrator, handle: (*Server).rotateSecretKey,
 	},
 }

@@ -21,22 +21,22 @@ import (
 var tokenRoutes = []Route{
 	{
 		Method: "GET", Pattern: types.WhoAmIPath, Produces: jsonOnly, IsExtension: true,
-		Summary: "get the current user and their permissions (extension)", Response: ref("CurrentUser"),
+		Summary: "get the current user and their permissions (extension)", Response: schemaOf[types.CurrentUser](),
 		Needs: needNothing, handle: (*Server).getCurrentUser,
 	},
 	{
 		Method: "GET", Pattern: types.TokensPath, Query: []string{"all"}, Produces: jsonOnly, IsExtension: true,
-		Summary: "list API tokens and sessions (extension)", Response: objectWith("tokens", arrayOf(ref("Token"))),
+		Summary: "list API tokens and sessions (extension)", Response: objectWith("TokenList", "tokens", schemaOf[[]types.Token]()),
 		Needs: needNothing, handle: withTokens((*Server).listTokens),
 	},
 	{
 		Method: "POST", Pattern: types.TokensPath, Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
-		Summary: "create an API token (extension)", Body: ref("TokenRequest"), Response: ref("Token"), Success: []int{201},
+		Summary: "create an API token (extension)", Body: schemaOf[types.TokenRequest](), Response: schemaOf[types.Token](), Success: []int{201},
 		Needs: needAny, handle: withTokens((*Server).createToken),
 	},
 	{
 		Method: "DELETE", Pattern: types.TokensPath + "/{token}", Produces: jsonOnly, IsExtension: true,
-		Summary: "revoke an API token or a session (extension)", Response: ref("Token"),
+		Summary: "revoke an API token or a session (extension)", Response: schemaOf[types.Token](),
 		Needs: needNothing, handle: withTokens((*Server).revokeToken),
 	},
 }

@@ -2,7 +2,6 @@ package handlers
 
 import (
 	"net/http"
-	"reflect"
 
 	"stadion/core"
 	"stadion/marathonapi/status"
@@ -16,7 +15,7 @@ var usageRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/usage/{id+}", Query: []string{"instance", "offset", "limit"},
 		Produces: jsonOnly, IsExtension: true, Summary: "get the measured CPU and memory usage of an app or pod (extension)",
-		Response: schemaOf(reflect.TypeFor[types.SpecUsage](), true), Needs: needView, handle: (*Server).getUsage,
+		Response: schemaOf[types.SpecUsage](), Needs: needView, handle: (*Server).getUsage,
 	},
 }
 

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"unicode"
 )
@@ -16,7 +15,7 @@ func JSONSchema(kind Kind) ([]byte, error) {
 		return nil, fmt.Errorf("unknown kind of definition %q; valid kinds are %s", kind, kindNames())
 	}
 
-	w := schemaWriter{kind: kind, isStrict: true, refs: map[Kind]string{Group: "#", App: "#/definitions/app"}}
+	w := schemaWriter{kind: kind, refs: map[Kind]string{Group: "#", App: "#/definitions/app"}}
 	document := w.write(Of(kind))
 	document["$schema"] = "http://json-schema.org/draft-07/schema#"
 	document["title"] = "Stadion " + string(kind)
@@ -28,13 +27,6 @@ func JSONSchema(kind Kind) ([]byte, error) {
 	return append(text, '\n'), err
 }
 
-// RequestSchema returns the schema of a request body for the OpenAPI document. The schema allows unknown fields. It has
-// no required fields, because an update may be partial. The refs argument maps each kind of definition that a group can
-// contain to its $ref value.
-func RequestSchema(kind Kind, refs map[Kind]string) map[string]any {
-	return schemaWriter{kind: kind, refs: refs}.write(Of(kind))
-}
-
 func kindNames() string {
 	var names []string
 	for _, kind := range Kinds {
@@ -44,9 +36,8 @@ func kindNames() string {
 }
 
 type schemaWriter struct {
-	kind     Kind
-	isStrict bool // whether unknown fields are rejected and required fields are enforced
-	refs     map[Kind]string
+	kind Kind
+	refs map[Kind]string
 }
 
 func (w schemaWriter) write(f *Field) map[string]any {
@@ -70,7 +61,7 @@ func (w schemaWriter) write(f *Field) map[string]any {
 	set("readOnly", true, f.ReadOnly)
 	// The enum lets editors suggest values. The pattern additionally accepts non-string values and, if the API ignores
 	// letter case, any capitalization.
-	set("anyOf", []map[string]any{{"enum": f.Enum}, {"pattern": w.enumPattern(f.Enum)}}, f.Enum != nil)
+	set("anyOf", []map[string]any{{"enum": f.Enum}, {"pattern": enumPattern(w.kind, f.Enum)}}, f.Enum != nil)
 
 	if len(f.Fields) > 0 {
 		properties := map[string]any{}
@@ -82,9 +73,9 @@ func (w schemaWriter) write(f *Field) map[string]any {
 			}
 		}
 		s["properties"] = properties
-		set("required", required, w.isStrict && len(required) > 0)
-		set("additionalProperties", false, w.isStrict)
-		set("patternProperties", map[string]any{commentPattern: true}, w.isStrict && w.kind.ignoresUnknownFields())
+		set("required", required, len(required) > 0)
+		s["additionalProperties"] = false
+		set("patternProperties", map[string]any{commentPattern: true}, w.kind.ignoresUnknownFields())
 	}
 
 	if f.Values != nil {
@@ -99,34 +90,24 @@ func (w schemaWriter) write(f *Field) map[string]any {
 	return s
 }
 
-// types returns the JSON types that the API accepts for a field. The result may include null, which the API treats as
-// an omitted field. For Chronos jobs, it also reflects that the API converts between strings, numbers and booleans.
+// types returns the JSON types that the API accepts for a field. The result includes null for an optional field, because the API
+// treats null as an omitted field.
 func (w schemaWriter) types(f *Field) []string {
-	types := slices.Clone(f.Types)
-	convertsScalars := w.kind == ChronosJob && !f.allows(typeObject) && !f.allows(typeArray)
-	if convertsScalars {
-		if f.allows(typeString) {
-			types = append(types, typeNumber, typeBoolean)
-		} else {
-			types = append(types, typeString)
-		}
-	}
-
-	isEnforced := f.Required && w.isStrict
-	if f.Name != "" && !isEnforced {
-		types = append(types, "null")
+	types := f.acceptedTypes(w.kind)
+	if f.Name != "" && !f.Required {
+		types = append(types, typeNull)
 	}
 	return types
 }
 
 // enumPattern returns a regular expression that matches the values. Like the APIs, the expression is case-insensitive
 // for apps, pods and groups, and case-sensitive for jobs.
-func (w schemaWriter) enumPattern(values []string) string {
+func enumPattern(kind Kind, values []string) string {
 	var alternatives []string
 	for _, value := range values {
 		var pattern strings.Builder
 		for _, r := range value {
-			if unicode.IsLetter(r) && !w.kind.IsJob() {
+			if unicode.IsLetter(r) && !kind.IsJob() {
 				fmt.Fprintf(&pattern, "[%c%c]", unicode.ToUpper(r), unicode.ToLower(r))
 			} else {
 				pattern.WriteString(regexp.QuoteMeta(string(r)))

@@ -107,8 +107,6 @@ func (w schemaWriter) addLabels(s map[string]any, kind Kind) {
 	}
 
 	s["properties"] = properties
-	if w.isStrict {
-		s["propertyNames"] = map[string]any{"anyOf": []map[string]any{{"enum": slices.Sorted(maps.Keys(properties))},
-			{"not": map[string]any{"pattern": "^" + namePrefix}}}}
-	}
+	s["propertyNames"] = map[string]any{"anyOf": []map[string]any{{"enum": slices.Sorted(maps.Keys(properties))},
+		{"not": map[string]any{"pattern": "^" + namePrefix}}}}
 }

@@ -45,6 +45,7 @@ const (
 	typeBoolean = "boolean"
 	typeObject  = "object"
 	typeArray   = "array"
+	typeNull    = "null"
 )
 
 // Field describes a definition, one of its fields, or the elements of a list or map. Fields are shared and must not be

@@ -57,36 +57,15 @@ func writeMetrics(d *document) {
 	}
 }
 
-// apiSections assigns routes to sections by the prefix of their path. The first match wins.
-var apiSections = []struct {
-	title    string
-	prefixes []string
-}{
-	{"Apps", []string{"/v2/apps"}},
-	{"Pods", []string{"/v2/pods"}},
-	{"Groups", []string{"/v2/groups"}},
-	{"Deployments", []string{"/v2/deployments", "/v2/queue"}},
-	{"Tasks, volumes and Services", []string{"/v2/tasks", "/v2/unknowntasks", "/v2/volumes", "/v2/services"}},
-	{"Agents", []string{"/v2/agents"}},
-	{"Views for the web UI and the command line", []string{"/v2/status"}},
-	{"Cluster", []string{"/v2/"}},
-	{"Server", []string{"/"}},
-}
-
 func writeAPI(d *document) {
-	remaining := handlers.Routes()
-	for _, section := range apiSections {
-		d.block("## %s", section.title)
+	for _, section := range handlers.Sections {
+		d.block("## %s", section.Title)
 		d.table("Request", "Permission", "Description")
-		remaining = slices.DeleteFunc(remaining, func(r handlers.Route) bool {
-			isInSection := slices.ContainsFunc(section.prefixes, func(prefix string) bool {
-				return strings.HasPrefix(r.Pattern, prefix)
-			})
-			if isInSection {
+		for _, r := range handlers.Routes() {
+			if r.Tag() == section.Tag {
 				writeRoute(d, r)
 			}
-			return isInSection
-		})
+		}
 	}
 
 	writeJobRoutes(d, "Jobs (Metronome)", metronome.Routes())
