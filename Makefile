@@ -27,7 +27,7 @@ QUICK_BLACK_BOX = $(addprefix stadion/compat-tests/,cluster scenarios)
 # less CPU time with one thread and no garbage collection below 1.5 GiB. The tests keep the defaults, because some measure memory.
 GO_TEST = $(GO) test -toolexec 'env GOGC=off GOMEMLIMIT=1500MiB GOMAXPROCS=1' -skip _Slow -timeout 30m
 
-.PHONY: run help build install release image check-clients docs test-unit test test-simulation test-e2e test-long compat lint vulncheck bench clean FORCE
+.PHONY: run help build shipped-go install release image check-clients docs test-unit test test-simulation test-e2e test-long compat lint vulncheck bench clean FORCE
 
 run: build ## Run an example shop on a local cluster; ARGS adds flags of "stadion dev"
 	@bin/stadion dev --demo $(ARGS)
@@ -40,30 +40,48 @@ build: ## Build bin/stadion
 	@test -e bin/stadion || echo "Downloading and compiling Stadion and its dependencies, including etcd. The first build takes a few minutes."
 	@GOGC=600 GOMEMLIMIT=1500MiB $(GO) build -ldflags '$(LDFLAGS)' -o bin/stadion ./cmd/stadion
 
-PREFIX ?= /usr/local
-install: build ## Install the binary in PREFIX/bin (default /usr/local/bin)
-	install -D -m 755 bin/stadion $(DESTDIR)$(PREFIX)/bin/stadion
+# The standard library is part of the binary, so "make install", "release" and "image" use a Go without known vulnerabilities,
+# whichever version is installed. Raise this version when "make vulncheck" reports the standard library. The other targets use
+# the installed Go, so that they need no download and work with GOTOOLCHAIN=local.
+TOOLCHAIN ?= go1.27.3
+SHIPPED_GO = GOTOOLCHAIN=$(TOOLCHAIN) $(GO)
+HOST      := $(shell $(GO) env GOHOSTOS)/$(shell $(GO) env GOHOSTARCH)
+
+shipped-go:
+	@$(SHIPPED_GO) version || { \
+		echo "Cannot get $(TOOLCHAIN) from the Go module proxy. Older versions of Go have vulnerabilities that Stadion would inherit."; \
+		echo "Check the network, GOPROXY and GOSUMDB, or add TOOLCHAIN=local to use the installed Go at your own risk."; \
+		exit 1; } >&2
 
 # Linux gets the full binary. The other systems get only the client commands.
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 SERVERS   := $(filter linux/%,$(PLATFORMS))
-PACKAGE    = SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) bin/release -version '$(VERSION)' -image '$(IMAGE)'
+PACKAGE    = GOTOOLCHAIN=$(TOOLCHAIN) SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) bin/release -version '$(VERSION)' -image '$(IMAGE)'
+FOR_PLATFORM = build -ldflags '$(LDFLAGS)' -o $@ ./cmd/stadion$(if $(filter linux,$(*D)),,/client)
 
+# The two versions of Go write to different directories, so that a binary for the tests is never shipped.
 bin/platforms/%/stadion: FORCE
-	GOOS=$(*D) GOARCH=$(*F) $(GO) build -ldflags '$(LDFLAGS)' -o $@ ./cmd/stadion$(if $(filter linux,$(*D)),,/client)
+	GOOS=$(*D) GOARCH=$(*F) $(GO) $(FOR_PLATFORM)
 
-bin/release: FORCE
-	$(GO) build -C .ci/release -o $(CURDIR)/$@ .
+bin/shipped/%/stadion: shipped-go
+	GOOS=$(*D) GOARCH=$(*F) GOGC=600 GOMEMLIMIT=1500MiB $(SHIPPED_GO) $(FOR_PLATFORM)
 
-release: build bin/release $(PLATFORMS:%=bin/platforms/%/stadion) ## Write archives, packages, images and the Helm chart for PLATFORMS to dist/
+bin/release: shipped-go
+	$(SHIPPED_GO) build -C .ci/release -o $(CURDIR)/$@ .
+
+PREFIX ?= /usr/local
+install: bin/shipped/$(HOST)/stadion ## Install the binary in PREFIX/bin (default /usr/local/bin)
+	install -D -m 755 $< $(DESTDIR)$(PREFIX)/bin/stadion
+
+release: bin/shipped/$(HOST)/stadion bin/release $(PLATFORMS:%=bin/shipped/%/stadion) ## Write archives, packages, images and the Helm chart for PLATFORMS to dist/
 	rm -rf dist && mkdir dist
-	bin/stadion --sbom >'dist/stadion_$(VERSION).cdx.json'
-	$(PACKAGE) $(foreach p,$(PLATFORMS),$p=bin/platforms/$p/stadion)
+	$< --sbom >'dist/stadion_$(VERSION).cdx.json'
+	$(PACKAGE) $(foreach p,$(PLATFORMS),$p=bin/shipped/$p/stadion)
 
-image: $(if $(IMAGE),bin/release $(SERVERS:%=bin/platforms/%/stadion)) ## Push the image to IMAGE and write a Helm chart that names it to dist/
+image: $(if $(IMAGE),bin/release $(SERVERS:%=bin/shipped/%/stadion)) ## Push the image to IMAGE and write a Helm chart that names it to dist/
 	$(if $(IMAGE),,$(error Set IMAGE, for example: make image IMAGE=registry.example.com/stadion))
 	rm -f dist/stadion-*.tgz
-	$(PACKAGE) -artifacts push $(foreach p,$(SERVERS),$p=bin/platforms/$p/stadion)
+	$(PACKAGE) -artifacts push $(foreach p,$(SERVERS),$p=bin/shipped/$p/stadion)
 
 # Checks that the client compiles for macOS and Windows. One architecture of each is enough.
 check-clients: bin/platforms/darwin/arm64/stadion bin/platforms/windows/amd64/stadion
@@ -97,16 +115,32 @@ compat: build ## Print which Marathon clients work; MARATHON_URL selects a runni
 	cd compat-tests && $(GO) test -c -o ../bin/compat ./clients
 	STADION_BINARY=$(CURDIR)/bin/stadion MARATHON_URL=$(MARATHON_URL) bin/compat -test.run 'TestClients' -test.count 1
 
-# The linter that .ci/setup pins takes precedence over one in the PATH. Each checkout has its own cache, because cached
+# A script has the extension .sh, or names its shell in the first line.
+SCRIPTS = $(shell find * .ci -type f \( -name '*.sh' -o ! -name '*.*' \) ! -path 'bin/*' ! -path 'dist/*' -exec \
+	awk 'FILENAME ~ /\.sh$$/ || /^\043(!.*[ \/]| shellcheck shell=)(ba)?sh/ { print FILENAME } { nextfile }' {} +)
+
+# The scripts put programs for jq and eval in single quotes (SC2016), and call functions through eval and trap (SC2329).
+SHELLCHECK = shellcheck --external-sources --exclude SC2016,SC2329
+
+# The linters that .ci/setup pins take precedence over those in the PATH. Each checkout has its own cache, because cached
 # findings keep their absolute paths, and the exclusions in .golangci.yml do not match the paths of another checkout.
 lint: export GOLANGCI_LINT_CACHE = $(CURDIR)/bin/lint-cache
-lint: ## Run golangci-lint on all modules; installs it with micromamba if it is missing
+lint: ## Run shellcheck on all scripts and golangci-lint on all modules; installs them with micromamba if they are missing
 	.ci/setup lint
+	@export PATH="$${XDG_CACHE_HOME:-$$HOME/.cache}/stadion/shellcheck/bin:$$PATH"; $(SHELLCHECK) $(SCRIPTS)
 	@export PATH="$${XDG_CACHE_HOME:-$$HOME/.cache}/stadion/golangci-lint/bin:$$PATH"; code=0; \
 	for module in . compat-tests .ci/release; do (cd $$module && golangci-lint run) || code=1; done; exit $$code
 
-vulncheck: ## Check the dependencies for known vulnerabilities; needs access to Go's vulnerability database
-	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.10.0 ./...
+# Go's vulnerability database is also a module. The check reads the source, because a stripped binary would also get the entries of
+# packages that it does not link. Its result depends on the date, so .ci/run does not include it.
+vulncheck: shipped-go ## Check what "make release" ships for known vulnerabilities; needs only the module proxy
+	GOBIN=$(CURDIR)/bin $(SHIPPED_GO) install golang.org/x/vuln/cmd/govulncheck@v1.10.0
+	@set -e; export GOTOOLCHAIN=$(TOOLCHAIN); \
+	database=$$($(GO) list -C / -m -f '{{.Path}}@{{.Version}}' golang.org/x/vulndb@latest); \
+	$(GO) mod download -C / $$database; \
+	check="bin/govulncheck -db file://$$($(GO) env GOMODCACHE)/$$database/data/osv"; \
+	echo "Checking the server with $$database"; GOOS=linux $$check ./cmd/stadion; \
+	for system in darwin windows; do echo "Checking the client for $$system"; GOOS=$$system $$check ./cmd/stadion/client; done
 
 # Measures the whole system against its performance targets, at small sizes. BENCH=full selects the full sizes, and
 # MEASURES="launch-rate list-apps" selects measurements. Those on Kubernetes need runs of their own.

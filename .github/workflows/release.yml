@@ -8,8 +8,10 @@ permissions:
 jobs:
   ci:
     uses: ./.github/workflows/ci.yml
+  vulncheck:
+    uses: ./.github/workflows/vulncheck.yml
   publish:
-    needs: ci
+    needs: [ci, vulncheck]
     runs-on: ubuntu-latest
     timeout-minutes: 60
     permissions:

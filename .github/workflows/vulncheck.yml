@@ -3,6 +3,9 @@ name: Vulnerabilities
 on:
   schedule:
     - cron: "41 4 * * *"
+  pull_request:
+    paths: [go.mod, Makefile]
+  workflow_call: # from release.yml
 permissions:
   contents: read
 jobs:

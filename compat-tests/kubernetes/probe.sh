@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Sourced by the tasks of TestTasksBehaveAlikeOnBothEngines. It writes NAME=VALUE lines to $REPORT.
 # The first run exits with status 7. The second run reports its environment, and then the signals that it receives.
 if [ ! -e "$REPORT.started" ]; then

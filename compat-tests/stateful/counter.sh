@@ -1,3 +1,4 @@
+# shellcheck shell=sh
 # Appends numbers to data/count, from where the last task has stopped. Whoever finds another writer at work leaves a mark.
 exec 9>data/lock
 if ! flock -n 9; then

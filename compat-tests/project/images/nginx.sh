@@ -6,6 +6,7 @@ shopt -s nullglob
 
 # Only exported variables are replaced, so that those of nginx remain.
 for template in /etc/nginx/templates/*.template; do
-	envsubst "$(compgen -e -P '$')" <"$template" >"/etc/nginx/conf.d/$(basename "$template" .template)"
+	output=/etc/nginx/conf.d/$(basename "$template" .template)
+	envsubst "$(compgen -e -P '$')" <"$template" >"$output"
 done
 exec "$@"
