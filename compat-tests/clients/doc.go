@@ -6,6 +6,7 @@
 //	targets    the servers that the clients run against
 //	reads      the fields and formats that clients rely on, checked outside the table
 //	events     the same for events
+//	generated  clients that generators write from the OpenAPI document
 //
 // Each client creates its apps in a separate group, so the clients can run in parallel on a shared server.
 //
