@@ -135,7 +135,7 @@ func (t *Translator) readApp(app document, id core.PathID, partial bool) error {
 	}
 
 	t.restoreFields(app, current, appFields, partial)
-	t.dropUnusableRoles19(app, app, id)
+	t.dropUnusableRoles19(app, app, id, []any{"*"})
 	if !partial {
 		app.setDefault("maxLaunchDelaySeconds", t.maxLaunchDelay(spec))
 		t.keepUnreachableStrategy(app, spec)
@@ -158,7 +158,7 @@ func (t *Translator) readPod(pod document) {
 	t.restoreFields(pod, current, podFields, false)
 
 	scheduling := pod.ensureChild("scheduling")
-	t.dropUnusableRoles19(scheduling.child("placement"), pod, pod.id(core.Root))
+	t.dropUnusableRoles19(scheduling.child("placement"), pod, pod.id(core.Root), []any{})
 	scheduling.ensureChild("backoff").setDefault("maxLaunchDelay", t.maxLaunchDelay(spec))
 	t.keepUnreachableStrategy(scheduling, spec)
 }
@@ -179,9 +179,9 @@ func (t *Translator) restoreFields(definition, current document, fields []field,
 
 // dropUnusableRoles19 removes from acceptedResourceRoles every role other than "*" and the definition's own role, as
 // Marathon 1.9 does. Older releases keep such roles, and newer releases reject them. The placement argument is the
-// object within the definition that holds the list.
-func (t *Translator) dropUnusableRoles19(placement, definition document, id core.PathID) {
-	if t.OldestVersion() != core.Compat1_9 || id == "" {
+// object within the definition that holds the list. If no role remains, the list becomes the fallback.
+func (t *Translator) dropUnusableRoles19(placement, definition document, id core.PathID, fallback []any) {
+	if t.OldestVersion() != core.Compat1_9 || id == "" || placement.list("acceptedResourceRoles") == nil {
 		return
 	}
 
@@ -196,9 +196,10 @@ func (t *Translator) dropUnusableRoles19(placement, definition document, id core
 	usable := slices.DeleteFunc(slices.Clone(placement.list("acceptedResourceRoles")), func(accepted any) bool {
 		return accepted != "*" && accepted != role
 	})
-	if len(usable) > 0 {
-		placement["acceptedResourceRoles"] = usable
+	if len(usable) == 0 {
+		usable = fallback
 	}
+	placement["acceptedResourceRoles"] = usable
 }
 
 // maxLaunchDelay returns the default for a definition that omits its maximum launch delay. The current argument is the

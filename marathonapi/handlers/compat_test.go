@@ -182,6 +182,22 @@ func TestForeignResourceRolesFollowTheVersion(t *testing.T) {
 	}
 }
 
+// Marathon 1.9.64 to 1.9.139 give an app the unreserved resources, and a pod the default.
+func TestVersion19ReplacesOnlyForeignResourceRoles(t *testing.T) {
+	r := newOldRig(t, core.Compat1_9)
+	const app = `{"id":"/g/a","cmd":"run","acceptedResourceRoles":["slave_public"]}`
+	if _, got := r.try("", "POST", "/v2/apps", app); got.Get("acceptedResourceRoles").Raw != `["*"]` {
+		t.Errorf("got %s, want an app with the role *", got)
+	}
+	r.expectNoChange("", "PUT", "/v2/apps/g/a?force=true", app)
+
+	status, got := r.try("", "POST", "/v2/pods", `{"id":"/p","containers":[{"name":"c","exec":{"command":{"shell":"run"}},
+		"resources":{"cpus":0.1,"mem":32}}],"scheduling":{"placement":{"acceptedResourceRoles":["slave_public"]}}}`)
+	if status != 201 || len(got.Get("scheduling.placement.acceptedResourceRoles").Array()) > 0 {
+		t.Errorf("got %d %s, want a pod without roles", status, got)
+	}
+}
+
 func TestOldVersionsAcceptOnlyInheritedViolations(t *testing.T) {
 	r := newOldRig(t, core.Compat1_6)
 	const file = `{"id":"/a","cmd":"x","role":"prod","maxLaunchDelaySeconds":3600}` // 1.11 wants a longer command.
