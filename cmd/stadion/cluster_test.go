@@ -41,7 +41,7 @@ type cluster struct {
 	endpoint string
 	master   string
 	ttl      int // seconds
-	servers  []*process
+	servers  []*subprocess
 	flags    []string // passed to every server
 }
 
@@ -66,8 +66,8 @@ func mini(t *testing.T) string {
 	return m.Addr()
 }
 
-// process is one server or another sub-command.
-type process struct {
+// subprocess is one server or another sub-command.
+type subprocess struct {
 	t      *testing.T
 	addr   string
 	cmd    *exec.Cmd
@@ -76,7 +76,7 @@ type process struct {
 	output string
 }
 
-func (s *process) log() string {
+func (s *subprocess) log() string {
 	text, err := os.ReadFile(s.output)
 	if err != nil {
 		s.t.Error(err)
@@ -85,9 +85,9 @@ func (s *process) log() string {
 }
 
 // launch starts a subcommand that runs until the test finishes.
-func launch(t *testing.T, addr string, args ...string) *process {
+func launch(t *testing.T, addr string, args ...string) *subprocess {
 	t.Helper()
-	s := &process{t: t, addr: addr, cmd: exec.Command(os.Args[0], args...), exited: make(chan struct{})}
+	s := &subprocess{t: t, addr: addr, cmd: exec.Command(os.Args[0], args...), exited: make(chan struct{})}
 	s.cmd.Env = append(os.Environ(), beMain+"=1")
 	out, err := os.Create(filepath.Join(t.TempDir(), "output"))
 	if err != nil {
@@ -114,7 +114,7 @@ func launch(t *testing.T, addr string, args ...string) *process {
 	return s
 }
 
-func (c *cluster) start(port int, flags ...string) *process {
+func (c *cluster) start(port int, flags ...string) *subprocess {
 	c.t.Helper()
 	args := append([]string{"server", "--master", c.master, "--etcd_endpoints", c.endpoint, "--hostname", "127.0.0.1",
 		"--http_address", "127.0.0.1",
@@ -137,7 +137,7 @@ func (c *cluster) start(port int, flags ...string) *process {
 }
 
 // port returns the server's port. A server restarted on the same port need not wait for the old lease to expire.
-func (s *process) port() int {
+func (s *subprocess) port() int {
 	s.t.Helper()
 	_, text, _ := net.SplitHostPort(s.addr)
 	n, err := strconv.Atoi(text)
@@ -159,7 +159,7 @@ func eventually(t *testing.T, limit time.Duration, what string, f func() bool) {
 }
 
 // call sends a request without following redirects. Status 0 means that there was no response.
-func (s *process) call(method, path, body string) (int, http.Header, string) {
+func (s *subprocess) call(method, path, body string) (int, http.Header, string) {
 	return callURL(method, "http://"+s.addr+path, body)
 }
 
@@ -185,7 +185,7 @@ func callURL(method, url, body string) (int, http.Header, string) {
 }
 
 // reportedLeader returns the address of the leader according to this server.
-func (s *process) reportedLeader() string {
+func (s *subprocess) reportedLeader() string {
 	status, _, text := s.call("GET", "/v2/leader", "")
 	var l struct{ Leader string }
 	if status != 200 || json.Unmarshal([]byte(text), &l) != nil {
@@ -195,10 +195,10 @@ func (s *process) reportedLeader() string {
 }
 
 // leader waits until the live servers agree on a leader, and returns the leader and the standbys.
-func (c *cluster) leader() (*process, []*process) {
+func (c *cluster) leader() (*subprocess, []*subprocess) {
 	c.t.Helper()
-	var lead *process
-	var others []*process
+	var lead *subprocess
+	var others []*subprocess
 	eventually(c.t, atMost, "a leader that all name", func() bool {
 		lead, others = nil, nil
 		name := ""
@@ -221,7 +221,7 @@ func (c *cluster) leader() (*process, []*process) {
 	return lead, others
 }
 
-func (s *process) hasExited() bool {
+func (s *subprocess) hasExited() bool {
 	select {
 	case <-s.exited:
 		return true
@@ -231,7 +231,7 @@ func (s *process) hasExited() bool {
 }
 
 // exitCode waits for the process to exit and returns its exit code.
-func (s *process) exitCode(limit time.Duration) int {
+func (s *subprocess) exitCode(limit time.Duration) int {
 	s.t.Helper()
 	select {
 	case <-s.exited:
@@ -242,7 +242,7 @@ func (s *process) exitCode(limit time.Duration) int {
 	}
 }
 
-func (s *process) signal(sig syscall.Signal) {
+func (s *subprocess) signal(sig syscall.Signal) {
 	s.t.Helper()
 	if err := s.cmd.Process.Signal(sig); err != nil {
 		s.t.Fatal(err)
@@ -254,7 +254,7 @@ func testApp(id string, instances int) string {
 }
 
 // apps lists the ids of all apps.
-func (s *process) apps() []string {
+func (s *subprocess) apps() []string {
 	status, _, text := s.call("GET", "/v2/apps", "")
 	var l struct{ Apps []struct{ ID string } }
 	if status != 200 || json.Unmarshal([]byte(text), &l) != nil {
@@ -269,7 +269,7 @@ func (s *process) apps() []string {
 }
 
 // tasks lists the ids of the running tasks of an app.
-func (s *process) tasks(app string) []string {
+func (s *subprocess) tasks(app string) []string {
 	status, _, text := s.call("GET", "/v2/apps"+app+"/tasks", "")
 	var l struct{ Tasks []struct{ ID, State string } }
 	if status != 200 || json.Unmarshal([]byte(text), &l) != nil {
@@ -286,7 +286,7 @@ func (s *process) tasks(app string) []string {
 }
 
 // deploy posts an app and waits for its tasks.
-func (s *process) deploy(id string, instances int) []string {
+func (s *subprocess) deploy(id string, instances int) []string {
 	s.t.Helper()
 	if status, _, text := s.call("POST", "/v2/apps", testApp(id, instances)); status != 201 {
 		s.t.Fatalf("POST %s: %d %s", id, status, text)

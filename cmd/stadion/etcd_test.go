@@ -93,7 +93,7 @@ func TestSecureEtcd(t *testing.T) {
 		"wrong password": {args(a.File, mine, "stadion", writeTempFile(t, "wrong"), "60000"), "authentication failed"},
 		"name mismatch":  {name, "127.0.0.1"},
 	}
-	servers := map[string]*process{}
+	servers := map[string]*subprocess{}
 	for name, c := range refused {
 		servers[name] = launch(t, name, c.args...)
 	}

@@ -72,7 +72,7 @@ func TestThreeServers(t *testing.T) { // behaviour 9.1, 9.3; http-api 10.2; F6
 
 // measureWriteGap writes continuously through a server while f runs and until writes succeed again. It returns the longest time
 // from the start of one successful write to the end of the next.
-func measureWriteGap(s *process, f func()) time.Duration {
+func measureWriteGap(s *subprocess, f func()) time.Duration {
 	var done atomic.Bool
 	result := make(chan time.Duration)
 	go func() {

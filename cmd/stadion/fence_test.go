@@ -88,7 +88,7 @@ func TestRecoveryReplacesAClusterWithoutDefinitions_Slow(t *testing.T) {
 	used.exitCode(atMost)
 
 	c.flags = []string{"--etcd_prefix", "/new"}
-	servers := []*process{c.start(etcdtest.FreePort(t)), c.start(etcdtest.FreePort(t))}
+	servers := []*subprocess{c.start(etcdtest.FreePort(t)), c.start(etcdtest.FreePort(t))}
 	c.leader()
 	c.want(0, "Running servers continue", "recover", "--yes", "--etcd_prefix", "/new", "--master", c.master, file)
 	for _, s := range servers {
@@ -101,7 +101,7 @@ func TestRecoveryReplacesAClusterWithoutDefinitions_Slow(t *testing.T) {
 	}
 }
 
-func (s *process) awaitWaitingFor(winner *process) {
+func (s *subprocess) awaitWaitingFor(winner *subprocess) {
 	s.t.Helper()
 	eventually(s.t, atMost, "the server waits and names the winner", func() bool {
 		status, _, text := s.call("GET", "/v2/apps", "")

@@ -16,7 +16,7 @@ import (
 
 // awaitHealth repeats "stadion cluster" until it exits with the wanted code and prints all wanted strings. Repeated
 // spaces in the output count as one.
-func awaitHealth(t *testing.T, server *process, wantCode int, want ...string) {
+func awaitHealth(t *testing.T, server *subprocess, wantCode int, want ...string) {
 	t.Helper()
 	var output []byte
 	defer func() { t.Logf("$ stadion cluster\n%s", output) }()

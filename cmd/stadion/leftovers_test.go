@@ -30,7 +30,7 @@ func TestServerLeavesNoGoroutinesOrConnections(t *testing.T) {
 			}
 
 			port := fmt.Sprint(etcdtest.FreePort(t))
-			s := &process{t: t, addr: "127.0.0.1:" + port}
+			s := &subprocess{t: t, addr: "127.0.0.1:" + port}
 			stop := startLabeledServer(t, parseServerFlags(t, []string{"--master", c.master, "--etcd_endpoints", c.endpoint,
 				"--hostname", "127.0.0.1", "--http_address", "127.0.0.1", "--http_port", port, "--secrets_dir", t.TempDir()}))
 			eventually(t, atMost, "the server responds", func() bool { return s.apps() != nil })

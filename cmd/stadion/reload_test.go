@@ -12,7 +12,7 @@ import (
 )
 
 // getAs sends a GET request as the given user and returns the status and body.
-func (s *process) getAs(user, path string) (int, string) {
+func (s *subprocess) getAs(user, path string) (int, string) {
 	s.t.Helper()
 	req, err := http.NewRequest(http.MethodGet, "http://"+s.addr+path, nil)
 	if err != nil {

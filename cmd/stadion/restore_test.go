@@ -17,7 +17,7 @@ import (
 )
 
 // wantCommand runs a command against the API of s and checks its exit code and that its output contains all texts.
-func (s *process) wantCommand(line string, code int, texts ...string) {
+func (s *subprocess) wantCommand(line string, code int, texts ...string) {
 	s.t.Helper()
 	s.t.Setenv("STADION_CONFIG", filepath.Join(s.t.TempDir(), "config.yaml"))
 	command := launch(s.t, "stadion "+line, append(strings.Fields(line), "--server", "http://"+s.addr)...)
@@ -28,14 +28,14 @@ func (s *process) wantCommand(line string, code int, texts ...string) {
 	}
 }
 
-func (s *process) mustCall(method, path, body string) {
+func (s *subprocess) mustCall(method, path, body string) {
 	s.t.Helper()
 	if status, _, text := s.call(method, path, body); status/100 != 2 {
 		s.t.Fatalf("%s %s = %d %s, want success", method, path, status, text)
 	}
 }
 
-func (s *process) wantApps(want ...string) {
+func (s *subprocess) wantApps(want ...string) {
 	s.t.Helper()
 	if got := s.apps(); !slices.Equal(got, want) {
 		s.t.Fatalf("GET /v2/apps = %v, want %v", got, want)

@@ -26,9 +26,13 @@ var inheritedFlags = []string{"master", "framework_name", "mesos_role", "mesos_u
 	"task_launch_timeout", "task_reservation_timeout", "zk_max_versions", "gpu_scheduling_behavior", "event_subscriber",
 	"secrets_in_process_arguments"}
 
-// unreportedFlagsNote asks about the flags that affect scheduling and that a version of Marathon omits from /v2/info.
-func unreportedFlagsNote(marathonVersion string) string {
-	version, _ := core.ParseCompatVersion(marathonVersion) // The rehearsal reports an unsupported version.
+// hiddenFlagsNotes returns a note that names the flags which only Marathon's process shows, unless that process has been read.
+func (l *localMarathon) hiddenFlagsNotes(r *takeover.Rehearsal) []string {
+	if l.Marathon != nil {
+		return nil
+	}
+
+	version, _ := core.ParseCompatVersion(r.Info.Version) // The rehearsal reports an unsupported version.
 	names := []string{"--default_accepted_resource_roles"}
 	if version.AtLeast(core.Compat1_9) {
 		names = append(names, "--accepted_resource_roles_default_behavior")
@@ -37,9 +41,13 @@ func unreportedFlagsNote(marathonVersion string) string {
 		names = append(names, "--gpu_scheduling_behavior", "--draining_seconds", "--max_running_deployments")
 	}
 
-	return fmt.Sprintf("Does Marathon run with %s or --kill_chunk_size? Marathon %s does not report these flags, so look at its "+
-		"command line, its environment and /etc/marathon/conf, and add those that it has. Otherwise, tasks may move to reserved agents.",
-		strings.Join(names, ", "), marathonVersion)
+	notes := []string{fmt.Sprintf("Marathon %s does not report %s, --kill_chunk_size, --http_address or its flags for metrics, such "+
+		"as --metrics_statsd. They are left out unless you pass them. With sudo on a machine of Marathon, this command reads them itself.",
+		r.Info.Version, strings.Join(names, ", "))}
+	if l.flags[rolesFlag] != "" {
+		notes = append(notes, "As is the default on DC/OS, apps without acceptedResourceRoles will stay off public agents.")
+	}
+	return notes
 }
 
 const tokenNote = "Stadion does not accept DC/OS tokens from clients. Give the clients users with --http_credentials_file."
@@ -51,33 +59,43 @@ type serverCommand struct {
 	inherited     int        // number of leading flags that describe Marathon; the operator has given the others
 	etcdEndpoints string     // empty if the operator has not specified any
 	notes         []string   // instructions for settings that the operator must add
+
+	origins map[string]string // see localMarathon
 }
 
-// newServerCommand derives the command from Marathon's configuration and from the flags of the rehearsal.
-func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCommand, error) {
+// reportedFlags returns the values of the inheritedFlags in Marathon's /v2/info. A flag that is not reported has the value "".
+func reportedFlags(r *takeover.Rehearsal) map[string]string {
 	var info struct {
 		Marathon   map[string]any        `json:"marathon_config"`
 		ZooKeeper  map[string]any        `json:"zookeeper_config"`
 		Subscriber struct{ Type string } `json:"event_subscriber"`
 	}
-	if err := json.Unmarshal(r.Info.Raw, &info); err != nil {
-		return nil, fmt.Errorf("decode Marathon's /v2/info: %w", err)
-	}
+	_ = json.Unmarshal(r.Info.Raw, &info) // The rehearsal has rejected an invalid response.
 
-	c := &serverCommand{etcdEndpoints: rehearsal.Migration.EtcdEndpoints}
+	reported := map[string]string{}
+	for _, name := range inheritedFlags {
+		reported[name] = formatFlagValue(cmp.Or(info.Marathon[name], info.ZooKeeper[name]))
+	}
+	reported["enable_features"] = formatFlagValue(info.Marathon["features"])
+	reported["event_subscriber"] = info.Subscriber.Type
+	return reported
+}
+
+// newServerCommand derives the command from Marathon's configuration and from the flags of the rehearsal.
+func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values, local *localMarathon) *serverCommand {
+	c := &serverCommand{etcdEndpoints: rehearsal.Migration.EtcdEndpoints, origins: local.origins}
 	c.add("takeover_from", takeover.WithoutCredentials(rehearsal.Migration.URL))
 	c.add("ssl_ca_file", rehearsal.Migration.CAFile)
 
 	given := rehearsal.Given()
 	version, _ := core.ParseCompatVersion(r.Info.Version) // The rehearsal reports an unsupported version.
-	features := strings.Split(formatFlagValue(info.Marathon["features"]), ",")
+	reported := reportedFlags(r)
+	features := strings.Split(reported["enable_features"], ",")
 	for _, name := range inheritedFlags {
-		value := formatFlagValue(cmp.Or(info.Marathon[name], info.ZooKeeper[name]))
+		value := reported[name]
 		switch name {
 		case "master":
 			value = c.withoutMasterCredentials(cmp.Or(rehearsal.Mesos.Master, value, r.Info.MesosURL))
-		case "event_subscriber":
-			value = info.Subscriber.Type
 		case "secrets_in_process_arguments": // Marathon's agents are not prepared to download the variables.
 			value = strconv.FormatBool(r.HasSecretVariables)
 		case "new_group_enforce_role":
@@ -110,7 +128,8 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values) (*serverCo
 	c.inherited = len(c.flags)
 	c.addGiven(given)
 	c.addNotes(r, rehearsal)
-	return c, nil
+	c.notes = append(c.notes, local.hiddenFlagsNotes(r)...)
+	return c
 }
 
 // addGiven appends the other server flags that the operator has given to the rehearsal, except for credentials.
@@ -202,11 +221,25 @@ func (c *serverCommand) addNotes(r *takeover.Rehearsal, rehearsal *flags.Values)
 	version, _ := core.ParseCompatVersion(r.Info.Version) // The rehearsal reports an unsupported version.
 	note(version.AtLeast(core.Compat1_5), "If a backup job uses an s3: location without keys, add --backup_location with an object "+
 		"in the same folder. Marathon does not report these locations.")
-	note(true, unreportedFlagsNote(r.Info.Version))
 }
 
 // args returns the arguments that come from Marathon's configuration.
 func (c *serverCommand) args() []string { return slices.Concat(c.flags[:c.inherited]...) }
+
+// printedValue replaces the path of a temporary copy, which only this process can open.
+func (c *serverCommand) printedValue(flag, value string) string {
+	path := strings.TrimPrefix(value, "file://")
+	origin, isCopy := c.origins[path]
+	switch {
+	case !isCopy:
+		return value
+	case flag == "--ssl_ca_file":
+		return "PEM file with the certificates of " + origin
+	case !strings.HasPrefix(origin, "/"):
+		return "file with " + origin
+	}
+	return strings.Replace(value, path, origin, 1)
+}
 
 func (c *serverCommand) print(out io.Writer) {
 	endpoints := `"$ETCD_ENDPOINTS"`
@@ -219,7 +252,7 @@ func (c *serverCommand) print(out io.Writer) {
 	for _, flag := range c.flags {
 		fmt.Fprint(out, "   ")
 		for _, word := range flag {
-			fmt.Fprint(out, " ", takeover.ShellQuote(word))
+			fmt.Fprint(out, " ", takeover.ShellQuote(c.printedValue(flag[0], word)))
 		}
 		fmt.Fprint(out, " \\\n")
 	}

@@ -20,11 +20,8 @@ func TestServerCommandFollowsMarathonsConfiguration(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	command, err := newServerCommand(&takeover.Rehearsal{Info: importer.Info{Raw: []byte(info)},
-		Identity: takeover.Identity{Principal: new("p")}}, rehearsal)
-	if err != nil {
-		t.Fatal(err)
-	}
+	command := newServerCommand(&takeover.Rehearsal{Info: importer.Info{Raw: []byte(info)},
+		Identity: takeover.Identity{Principal: new("p")}}, rehearsal, newLocalMarathon(nil))
 	var printed strings.Builder
 	command.print(&printed)
 	const want = `
@@ -59,10 +56,7 @@ func TestServerCommandForAnOldMarathon(t *testing.T) {
 		t.Fatal(err)
 	}
 	info := importer.Info{Version: "1.4.13", Raw: []byte(`{"marathon_config": {"mesos_user": "root", "features": ["gpu_resources"]}}`)}
-	command, err := newServerCommand(&takeover.Rehearsal{Info: info}, rehearsal)
-	if err != nil {
-		t.Fatal(err)
-	}
+	command := newServerCommand(&takeover.Rehearsal{Info: info}, rehearsal, newLocalMarathon(nil))
 	var printed strings.Builder
 	command.print(&printed)
 	for phrase, want := range map[string]bool{"--secrets_dir /secrets": true, "--mesos_user www": true, "--metrics_statsd": true,

@@ -19,6 +19,7 @@ import (
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/setup"
 	"stadion/cmd/stadion/takeover"
+	"stadion/cmd/stadion/takeover/process"
 	"stadion/cmd/stadion/version"
 	"stadion/offers/mesos"
 )
@@ -64,6 +65,9 @@ func setupOptions(f *flags.Values) setup.Options {
 		Version:       version.String(),
 		Inspect:       func(ctx context.Context) (*setup.Marathon, error) { return inspectEngines(ctx, f) },
 		Rehearse:      rehearseOnJoin,
+		InspectJoin: func(ctx context.Context, members []string, needsCertificate bool) setup.LocalSettings {
+			return inspectJoiningMachine(ctx, f, members, needsCertificate)
+		},
 	}
 }
 
@@ -129,7 +133,8 @@ func inspectKubernetes(ctx context.Context, f *flags.Values) error {
 }
 
 // rehearseServer rehearses the takeover that a server with the given flags would perform.
-func rehearseServer(ctx context.Context, f *flags.Values, out io.Writer) (*takeover.Rehearsal, *serverCommand, error) {
+func rehearseServer(ctx context.Context, f *flags.Values, local *localMarathon,
+	out io.Writer) (*takeover.Rehearsal, *serverCommand, error) {
 	given := f.Given()
 	given["from"] = f.Takeover.URL
 	given["from_ca_file"] = f.HTTP.LeaderCAs
@@ -142,7 +147,7 @@ func rehearseServer(ctx context.Context, f *flags.Values, out io.Writer) (*takeo
 		return nil, nil, err
 	}
 
-	return rehearse(ctx, rehearsalFlags, out)
+	return rehearse(ctx, rehearsalFlags, local, out)
 }
 
 // rehearseOnJoin returns an error if a joining server could not run the health checks or read the secrets of Marathon's apps.
@@ -163,7 +168,7 @@ func rehearseOnJoin(ctx context.Context, settings installation.Environment) erro
 
 	ctx, cancel := context.WithTimeout(ctx, joinRehearsalTimeout)
 	defer cancel()
-	r, _, err := rehearseServer(ctx, f, io.Discard)
+	r, _, err := rehearseServer(ctx, f, newLocalMarathon(f.Given()), io.Discard)
 	if err != nil {
 		fmt.Println("  Warning: the health checks could not be run from this machine:", err)
 		return nil
@@ -173,7 +178,17 @@ func rehearseOnJoin(ctx context.Context, settings installation.Environment) erro
 
 // inspectMarathon rehearses the takeover, and applies Marathon's settings to the flags that the operator has not set.
 func inspectMarathon(ctx context.Context, f *flags.Values) (*setup.Marathon, error) {
-	r, command, err := rehearseServer(ctx, f, os.Stdout)
+	warnings := f.Warnings()
+	source := takeover.Source{URL: f.Takeover.URL, CAFile: f.HTTP.LeaderCAs, TokenFile: f.Takeover.TokenFile, ZooKeeper: f.ZooKeeperURL}
+	local := readLocalMarathon(ctx, source, f.Given())
+	r, command, err := rehearseServer(ctx, f, local, os.Stdout)
+	if err == nil {
+		if problem := local.takeAccess(ctx, r); problem != "" {
+			r.AddSettingProblem("http_address", problem)
+		}
+	}
+	local.print(os.Stdout)
+
 	_, isUnknownCA := errors.AsType[x509.UnknownAuthorityError](err)
 	if isUnknownCA {
 		return nil, fmt.Errorf("%w; pass the CA of Marathon's certificate as --ssl_ca_file", err)
@@ -191,8 +206,8 @@ func inspectMarathon(ctx context.Context, f *flags.Values) (*setup.Marathon, err
 		return nil, err
 	}
 
-	notes := append(f.Warnings(), unreportedFlagsNote(r.Info.Version),
-		"After setup, add flags to "+installation.SettingsFile+" as MARATHON_<NAME>=value.")
+	notes := append(warnings, local.hiddenFlagsNotes(r)...)
+	notes = append(notes, "After setup, add flags to "+installation.SettingsFile+" as MARATHON_<NAME>=value.")
 	if f.Takeover.TokenFile != "" {
 		notes = append(notes, tokenNote)
 	}
@@ -202,7 +217,28 @@ func inspectMarathon(ctx context.Context, f *flags.Values) (*setup.Marathon, err
 	fmt.Printf("The rehearsal found no problems.\n%s\n\n", strings.Join(notes, "\n"))
 
 	marathon := &setup.Marathon{Flags: inherited.Given(), RequiresPassword: r.RequiresPassword, ForwardsHTTPS: r.ForwardsHTTPS}
+	marathon.Local = setup.LocalSettings{Flags: local.flags, Origins: local.origins}
+	if err := local.apply(f, flags.Setup, "takeover_from"); err != nil {
+		return nil, err
+	}
 	return marathon, f.SetDefaults(marathon.Flags)
+}
+
+// inspectJoiningMachine takes the addresses of the Marathon on this machine that is one of the members of the election. It also
+// takes the certificate if the cluster requires one.
+func inspectJoiningMachine(ctx context.Context, f *flags.Values, members []string, needsCertificate bool) setup.LocalSettings {
+	local := newLocalMarathon(f.Given())
+	local.open(process.FindAt(ctx, members...))
+	if local.Marathon == nil {
+		return setup.LocalSettings{}
+	}
+
+	local.takeAddresses(ctx)
+	if needsCertificate {
+		local.takeCertificate()
+	}
+	local.printLists(os.Stdout) // The other settings come from the cluster.
+	return setup.LocalSettings{Flags: local.flags, Origins: local.origins}
 }
 
 // setKnownFlags applies those values that belong to a flag of the command, unless the flag is already set.

@@ -14,7 +14,7 @@ import (
 )
 
 // startBehindLink starts a leader with a single-instance app, and a standby. Both reach etcd through the returned proxy.
-func startBehindLink(t *testing.T, ttl int) (link *etcdtest.Proxy, lead, standby *process) {
+func startBehindLink(t *testing.T, ttl int) (link *etcdtest.Proxy, lead, standby *subprocess) {
 	t.Helper()
 	link = etcdtest.NewProxy(t, etcdtest.Start(t).Endpoint)
 	c := &cluster{t: t, endpoint: "http://" + link.Addr, master: mini(t), ttl: ttl}
@@ -31,7 +31,7 @@ func startBehindLink(t *testing.T, ttl int) (link *etcdtest.Proxy, lead, standby
 func TestStaleReadsAreMarked(t *testing.T) { // R13
 	t.Parallel()
 	link, lead, standby := startBehindLink(t, 600)
-	marked := func(s *process) bool {
+	marked := func(s *subprocess) bool {
 		status, head, text := s.call("GET", "/v2/apps/app/tasks", "")
 		if status != 200 || len(s.tasks("/app")) != 1 {
 			t.Errorf("a read without etcd: %d %s", status, text)
@@ -62,7 +62,7 @@ func TestReadsOutlastTheLease_Slow(t *testing.T) { // R13, F8
 	t.Parallel()
 	link, lead, standby := startBehindLink(t, 5)
 	link.Disconnect()
-	for _, s := range []*process{lead, standby} {
+	for _, s := range []*subprocess{lead, standby} {
 		eventually(t, 60*time.Second, "changes are refused", func() bool {
 			status, _, text := s.call("PUT", "/v2/apps/app", `{"instances": 2}`)
 			return status == 503 && strings.Contains(text, "Changes are rejected")

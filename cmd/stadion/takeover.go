@@ -92,7 +92,9 @@ func runRehearse(ctx context.Context, f *flags.Values) error {
 		return exitWith(exitFlag, "flag --from is required; set it to the URL of Marathon")
 	}
 
-	r, command, err := rehearse(ctx, f, os.Stdout)
+	local := readLocalMarathon(ctx, rehearsalSource(f), f.Given())
+	r, command, err := rehearse(ctx, f, local, os.Stdout)
+	local.print(os.Stdout)
 	if err != nil {
 		return err
 	}
@@ -105,27 +107,45 @@ func runRehearse(ctx context.Context, f *flags.Values) error {
 	return nil
 }
 
-// rehearse reads Marathon with the flags of a rehearsal, and prints the summary and the comparison of the responses. It
-// returns the result and the server command that would take over.
-func rehearse(ctx context.Context, f *flags.Values, out io.Writer) (*takeover.Rehearsal, *serverCommand, error) {
+func rehearsalSource(f *flags.Values) takeover.Source {
+	return takeover.Source{URL: f.Migration.URL, CAFile: f.Migration.CAFile, TokenFile: f.Takeover.TokenFile, ZooKeeper: f.ZooKeeperURL}
+}
+
+// rehearse reads Marathon with the flags of a rehearsal and those of the local Marathon, and prints the summary and the comparison
+// of the responses. It returns the result and the server command that would take over.
+func rehearse(ctx context.Context, f *flags.Values, local *localMarathon, out io.Writer) (*takeover.Rehearsal, *serverCommand, error) {
+	if err := local.apply(f, flags.Rehearse, "from"); err != nil {
+		return nil, nil, err
+	}
+	if err := setKnownFlags(f, flags.Rehearse, map[string]string{"from_ca_file": local.flags["ssl_ca_file"]}); err != nil {
+		return nil, nil, err
+	}
+
 	master, err := masterAccess(f)
 	if err != nil {
 		return nil, nil, err
 	}
-	source := takeover.Source{URL: f.Migration.URL, CAFile: f.Migration.CAFile, TokenFile: f.Takeover.TokenFile, ZooKeeper: f.ZooKeeperURL}
-	r, err := takeover.Rehearse(ctx, source, master)
+	r, err := takeover.Rehearse(ctx, rehearsalSource(f), master)
 	if err != nil {
 		return nil, nil, server.TakeoverError(err)
 	}
 
-	command, err := newServerCommand(r, f)
-	if err != nil {
+	local.complete(r)
+	if err := local.apply(f, flags.Rehearse, "from"); err != nil {
 		return nil, nil, err
 	}
+
+	command := newServerCommand(r, f, local)
 	serverFlags, err := flags.Server.Parse(command.args(), nil)
 	if err != nil {
 		return nil, nil, exitWith(exitFlag, "%w", err)
 	}
+
+	// The command's address comes from a later response than the one that Rehearse has checked.
+	if err := takeover.CheckReportedMaster(serverFlags.Mesos.Master); err != nil && f.Mesos.Master == "" {
+		return nil, nil, server.TakeoverError(err)
+	}
+
 	o, err := serverOptions(serverFlags, nil)
 	if err != nil {
 		return nil, nil, err
@@ -133,6 +153,10 @@ func rehearse(ctx context.Context, f *flags.Values, out io.Writer) (*takeover.Re
 
 	if err := verifyRehearsal(ctx, r, f, serverFlags.Given()); err != nil {
 		return nil, nil, err
+	}
+	if local.Marathon == nil {
+		reported := reportedFlags(r)
+		r.CheckHiddenSettings(ctx, func(name string) bool { return local.operator[name] != "" || reported[name] != "" })
 	}
 
 	fmt.Fprintf(out, "Marathon %s, framework %s\n\n", r.Info.Version, r.Info.FrameworkID)

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -27,7 +29,12 @@ const (
 	exitFlag  = 112
 )
 
-func TestMain(m *testing.M) { harness.MainWithMachines(m) }
+func TestMain(m *testing.M) {
+	if filepath.Base(os.Args[0]) == "java" {
+		runAsJava()
+	}
+	harness.MainWithMachines(m)
+}
 
 // cluster is an emulated Mesos with real processes, an etcd, and a directory in ZooKeeper for Marathon's election.
 type cluster struct {
@@ -39,6 +46,8 @@ type cluster struct {
 
 	mesosFlags      []string // additional flags of the master
 	credentialFlags []string // flags with which every scheduler authenticates to the master
+	marathonFlags   []string // additional flags of the stand-ins' schedulers
+	metricsPrefix   string   // Marathon's --metrics_name_prefix, unless it has the default
 
 	workDir, master string
 	ports           *harness.Ports
@@ -63,7 +72,7 @@ func (c *cluster) start() *cluster {
 		return c
 	}
 	c.zkLink = harness.NewLinkAt(c, c.nextAddress(), c.zooKeeper)
-	c.zkPath = "/" + strings.ReplaceAll(c.Name(), "/", "-")
+	c.zkPath = cmp.Or(c.zkPath, "/"+strings.ReplaceAll(c.Name(), "/", "-"))
 	c.conn = c.connectZooKeeper()
 	for _, node := range []string{"", "/leader-curator", "/state", "/state/group", "/state/group/2",
 		"/state/group/2/root"} {
@@ -179,7 +188,7 @@ func (c *cluster) expectNoRestart(api *harness.API, before map[string][]int, tas
 		}
 		res := api.Do(http.MethodGet, "/metrics", nil)
 		_ = json.Unmarshal(res.Body, &metrics)
-		n := metrics.Counters["marathon.mesos.task-updates.task-running.counter"].Count
+		n := metrics.Counters[cmp.Or(c.metricsPrefix, "marathon")+".mesos.task-updates.task-running.counter"].Count
 		return n >= tasks, fmt.Sprint("status ", res.Status, ", ", n, " of ", tasks)
 	})
 	awaitIdle(c.T, api)

@@ -47,12 +47,19 @@ type marathon struct {
 
 // startMarathon starts a stand-in and waits until it serves requests, as the leader or as a standby.
 func (c *cluster) startMarathon() *marathon {
-	m := &marathon{cluster: c, address: c.nextAddress(), schedulerPort: c.ports.Next(c),
+	address := c.nextAddress()
+	m := c.joinElection(address)
+	m.listen(c.tls, address, c.password != "")
+	return m
+}
+
+// joinElection is like startMarathon, but the caller has to serve the stand-in's address.
+func (c *cluster) joinElection(address string) *marathon {
+	m := &marathon{cluster: c, address: address, schedulerPort: c.ports.Next(c),
 		conn: c.connectZooKeeper(), abdicate: make(chan struct{}, 1)}
 	m.leader.Store("")
 	m.rejectsApp.Store("")
 	m.API = harness.NewAPI(c, "http://"+m.listen(nil, "127.0.0.1:0", false))
-	m.listen(c.tls, m.address, c.password != "")
 	ctx, stop := context.WithCancel(context.Background())
 	var supervisor sync.WaitGroup
 	supervisor.Go(func() {
@@ -181,9 +188,9 @@ func (m *marathon) startScheduler() (*harness.Process, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := harness.Start(c, c.serverArgs(m.schedulerPort, "--etcd_prefix", "/marathons-state",
+	p := harness.Start(c, append(c.serverArgs(m.schedulerPort, "--etcd_prefix", "/marathons-state",
 		"--mesos_leader_ui_url", "http://"+c.master, "--reconciliation_initial_delay", "100",
-		"--master", c.masterForMarathon())...)
+		"--master", c.masterForMarathon()), c.marathonFlags...)...)
 	address, err := p.AwaitReady(limit)
 	if err != nil {
 		return nil, err

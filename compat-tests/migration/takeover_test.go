@@ -48,6 +48,10 @@ func TestTakeover(t *testing.T) {
 		t.Parallel()
 		testUntidyEstate(t, zooKeeper)
 	})
+	t.Run("hidden_settings", func(t *testing.T) {
+		t.Parallel()
+		testHiddenSettings(t, zooKeeper)
+	})
 
 	runTakeovers(t, zooKeeper, []takeoverTest{
 		{"guide", newVersion, "", testGuideTakeOver},

@@ -2,9 +2,13 @@ package flags
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
+
+// flagName matches the name of a flag, but not a value of an unknown flag that begins with one dash.
+var flagName = regexp.MustCompile(`^(--[\w-]+|-\w)$`)
 
 // ParseMarathon reads the arguments and variables of a running Marathon. It returns the flags in the form of Values.Given, and the
 // names of the arguments and variables that the server does not know or whose values it rejects.
@@ -42,7 +46,7 @@ func ParseMarathon(args, environ []string) (given map[string]string, unrecognize
 
 	for len(args) > 0 {
 		n := flagLength(args)
-		if name, _, _ := strings.Cut(args[0], "="); strings.HasPrefix(name, "-") {
+		if name, _, _ := strings.Cut(args[0], "="); flagName.MatchString(name) {
 			parse(name, args[:n], nil)
 		}
 		args = args[n:]

@@ -24,7 +24,7 @@ func TestParseMarathon(t *testing.T) {
 			want:    map[string]string{"mesos_role": "argument", "mesos_user": "copy"},
 		},
 		"unknown names and invalid values": {
-			args:         "--vendor_token secret --vendor_key=secret --vendor_switch --http_port secret stray --mesos_role r",
+			args:         "--vendor_token -secret --vendor_key=secret --vendor_switch --http_port secret stray --mesos_role r",
 			environ:      "MARATHON_VENDOR=secret",
 			want:         map[string]string{"mesos_role": "r"},
 			unrecognized: "--http_port --vendor_key --vendor_switch --vendor_token MARATHON_VENDOR",

@@ -24,6 +24,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/net/netutil"
 
+	"stadion/cmd/stadion/takeover"
 	"stadion/core/format"
 )
 
@@ -80,6 +81,10 @@ type JoinResponse struct {
 	// NeedsOwnCertificate is true if the responding server uses a certificate of the operator for its API.
 	NeedsOwnCertificate bool     `json:"needsOwnCertificate"`
 	SharedFiles         []string `json:"sharedFiles"` // base names
+	// HasListenAddress is true if a server joins before a takeover, and the responding server listens on only one address.
+	HasListenAddress bool `json:"hasListenAddress,omitempty"`
+	// MarathonMembers lists Marathon's servers as host:port, if a joining server may need the address or certificate of one.
+	MarathonMembers []string `json:"marathonMembers,omitempty"`
 }
 
 // reportRequest is the periodic report of a machine that runs only a gateway. The response is a Directory.
@@ -251,6 +256,11 @@ func (c *Cluster) describe(ctx context.Context, r JoinRequest) (JoinResponse, er
 	response.NeedsOwnCertificate = settings.Flag("ssl_cert_file") != CertificateFile
 	response.ReplacesMarathon = settings.Flag("takeover_from") != ""
 
+	// After the takeover, the addresses no longer prove that a process is Marathon, which may have been retired.
+	if awaitsTakeover, _ := c.AwaitsTakeover(ctx); awaitsTakeover && r.IsServer {
+		response.describeMarathon(ctx, settings)
+	}
+
 	// The joining machine does not get this machine's own settings.
 	settings, err = c.Layout.ReadEnvironment(PackageEnvFile, SettingsFile)
 	if err != nil {
@@ -265,6 +275,20 @@ func (c *Cluster) describe(ctx context.Context, r JoinRequest) (JoinResponse, er
 
 	response.CA, err = c.Layout.Read(CAFile)
 	return response, err
+}
+
+// describeMarathon sets the fields with which a joining server finds the Marathon on its machine.
+func (r *JoinResponse) describeMarathon(ctx context.Context, settings Environment) {
+	address := settings.Flag("https_address")
+	r.HasListenAddress = address != "" && !net.ParseIP(address).IsUnspecified()
+	if !r.HasListenAddress && !r.NeedsOwnCertificate {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	r.MarathonMembers = takeover.Source{URL: settings.Flag("takeover_from"), CAFile: settings.Flag("ssl_ca_file"),
+		TokenFile: settings.Flag("takeover_token_file"), ZooKeeper: settings.Flag("zk")}.ListMembers(ctx)
 }
 
 // claim binds the token to the machine. A server receives the CA's key and does the rest itself. A gateway has no access to

@@ -1,7 +1,6 @@
 package setup
 
 import (
-	"context"
 	"io"
 	"testing"
 
@@ -27,12 +26,12 @@ func TestOnlyATakeoverKeepsTheDefaultsOfMarathonLB(t *testing.T) {
 				Layout:      installation.Layout{Root: t.TempDir()},
 				HasGateway:  c.hasGateway,
 				ServerFlags: c.flags,
-				Inspect:     func(context.Context) (*Marathon, error) { return c.marathon, nil },
 				Out:         io.Discard,
 			},
-			machine: installation.Machine{Host: "127.0.0.1", IsServer: true, IsFounder: true},
+			machine:  installation.Machine{Host: "127.0.0.1", IsServer: true, IsFounder: true},
+			marathon: c.marathon,
 		}
-		if err := founder.planServerFiles(t.Context()); err != nil {
+		if err := founder.planServerFiles(); err != nil {
 			t.Fatal(err)
 		}
 		edge := &run{join: &join{cluster: installation.JoinResponse{ReplacesMarathon: c.marathon != nil}}}

@@ -50,7 +50,7 @@ func (r *run) planFiles(ctx context.Context) error {
 	r.add(authority)
 
 	if m.IsServer {
-		if err := r.planServerFiles(ctx); err != nil {
+		if err := r.planServerFiles(); err != nil {
 			return err
 		}
 	}

@@ -57,6 +57,9 @@ func (r *run) plan(ctx context.Context) error {
 		}
 	}
 
+	if err := r.inspect(ctx); err != nil {
+		return err
+	}
 	if err := r.planFiles(ctx); err != nil {
 		return err
 	}

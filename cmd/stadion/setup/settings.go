@@ -2,7 +2,6 @@ package setup
 
 import (
 	"cmp"
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -37,7 +36,7 @@ const settingsHeader = `# Settings of all servers. Each flag of "stadion server 
 # "systemctl restart stadion" on one server at a time.
 `
 
-func (r *run) planServerFiles(ctx context.Context) error {
+func (r *run) planServerFiles() error {
 	local, err := r.planMachineSettings()
 	if err != nil {
 		return err
@@ -62,7 +61,7 @@ func (r *run) planServerFiles(ctx context.Context) error {
 	case r.isCreatingSettings() && r.restored.Files != nil:
 		err = r.planRestoredSettings()
 	case r.isCreatingSettings():
-		err = r.planFirstSettings(ctx, local)
+		err = r.planFirstSettings(local)
 	default:
 		r.printIgnoredFlags()
 	}
@@ -166,7 +165,8 @@ func (r *run) planCopy(source, name string) error {
 	if len(contents) > installation.MaxSharedFileBytes {
 		return fmt.Errorf("%s is larger than %d KiB", source, installation.MaxSharedFileBytes>>10)
 	}
-	r.add(file{name: name, access: installation.ForServer, contents: contents, preview: "(a copy of " + source + ")"})
+	origin := cmp.Or(r.origins[source], source)
+	r.add(file{name: name, access: installation.ForServer, contents: contents, preview: "(a copy of " + origin + ")"})
 	return nil
 }
 
@@ -186,12 +186,8 @@ func (r *run) planJoinedSettings(local installation.Environment) error {
 
 // planFirstSettings plans the shared files of a new cluster. SettingsFile comes last, because it tells the next run that
 // all of them exist.
-func (r *run) planFirstSettings(ctx context.Context, local installation.Environment) error {
-	marathon, err := r.Inspect(ctx)
-	if err != nil {
-		return err
-	}
-
+func (r *run) planFirstSettings(local installation.Environment) error {
+	marathon := r.marathon
 	values := map[string]string{"http": "false", "http_open_ping": "true", "ssl_ca_file": installation.TrustedCAsFile,
 		"backup_dir": installation.BackupDir, "mesos_user": cmp.Or(r.settings.Flag("mesos_user"), "nobody")}
 	if marathon != nil {
@@ -268,13 +264,12 @@ func masked(settings installation.Environment) installation.Environment {
 		flag, _ := flags.Server.Lookup(strings.ToLower(strings.TrimPrefix(key, "MARATHON_")))
 		scheme, rest, isURL := strings.Cut(value, "://")
 		at := strings.LastIndexByte(rest, '@')
+		isAddress := slices.Contains([]string{"master", "zk", "takeover_from"}, flag.Name)
 		switch {
-		case strings.HasPrefix(key, "AWS_") || scheme == "s3":
+		case strings.HasPrefix(key, "AWS_") || scheme == "s3" || (flag.IsSecret && !isAddress):
 			shown[key] = "xxxxxxxx"
 		case isURL && at >= 0:
 			shown[key] = scheme + "://xxxxxxxx" + rest[at:]
-		case flag.IsSecret && !slices.Contains([]string{"master", "zk", "takeover_from"}, flag.Name):
-			shown[key] = "xxxxxxxx"
 		}
 	}
 	return shown

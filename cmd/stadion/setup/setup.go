@@ -36,6 +36,8 @@ type Options struct {
 	ServerFlags map[string]string
 	// Inspect checks the engines before the first machine is changed. It returns the Marathon to replace, or nil.
 	Inspect func(ctx context.Context) (*Marathon, error)
+	// InspectJoin reads the Marathon on a joining machine, if it has one of the addresses in members.
+	InspectJoin func(ctx context.Context, members []string, needsCertificate bool) LocalSettings
 	// Rehearse checks that a server which joins before a takeover could look after Marathon's tasks.
 	Rehearse func(ctx context.Context, settings installation.Environment) error
 	Restore  *Recovery // nil if the cluster starts empty
@@ -48,6 +50,13 @@ type Marathon struct {
 	Flags            map[string]string // the flags that the server takes from Marathon, by name
 	RequiresPassword bool
 	ForwardsHTTPS    bool // its standbys reach the leader over HTTPS
+	Local            LocalSettings
+}
+
+// LocalSettings holds the settings that come from the process of a Marathon on this machine.
+type LocalSettings struct {
+	Flags   map[string]string // by name; setup treats them like flags of the operator
+	Origins map[string]string // Marathon's own paths, by the paths of the copies in Flags
 }
 
 // run holds the state of one run.
@@ -66,6 +75,9 @@ type run struct {
 	restored     installation.Backup // zero unless the run has decrypted the backup
 	oldGateways  []string            // the hosts of the backup's machines that run only a gateway
 	oldBackupKey []byte              // nil unless the run replaces the keys of the backup's cluster
+
+	marathon *Marathon         // nil unless the run creates the settings of a cluster that replaces a Marathon
+	origins  map[string]string // see LocalSettings
 
 	join *join // nil unless the run uses a token
 	// hasStaleData is true if the machine has the etcd data of a membership that has ended.

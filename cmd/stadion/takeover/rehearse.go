@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -59,7 +60,12 @@ func Rehearse(ctx context.Context, s Source, master mesos.Config) (*Rehearsal, e
 		return nil, err
 	}
 
-	master.Master = cmp.Or(master.Master, WithoutMasterCredentials(info.Config.Master), info.Config.MesosURL)
+	if master.Master == "" {
+		master.Master = cmp.Or(WithoutMasterCredentials(info.Config.Master), info.Config.MesosURL)
+		if err := CheckReportedMaster(master.Master); err != nil {
+			return nil, err
+		}
+	}
 	master.Framework.Principal = cmp.Or(master.Framework.Principal, info.Config.Principal)
 	fetcher, err := s.newFetcher(master)
 	if err != nil {
@@ -118,11 +124,20 @@ func (r *Rehearsal) Verify(ctx context.Context, o Options) {
 
 // MachineErr returns an error if Verify has found problems that may be specific to this machine and that are not accepted.
 func (r *Rehearsal) MachineErr() error {
-	open, _ := r.snapshot.findings(&r.verdict, append([]string{"plugin", "field", "unsupported", "launch"}, r.options.Accepted...))
+	open, _ := r.snapshot.findings(&r.verdict, append([]string{"plugin", "field", "unsupported", "launch", "setting"}, r.options.Accepted...))
 	if r.options.Force {
 		return nil
 	}
 	return findingsError(open)
+}
+
+// CheckReportedMaster returns an error if the address of Mesos in a response of Marathon would make root open a file. Marathon may
+// not be permitted to read that file, and setup would copy it to all servers.
+func CheckReportedMaster(master string) error {
+	if os.Geteuid() != 0 || !strings.HasPrefix(master, "file://") {
+		return nil
+	}
+	return rejectf("Marathon reports the address of Mesos as %q, and root opens only a file that you name; pass --master", master)
 }
 
 // WithoutMasterCredentials returns a master's address without the user and password. Marathon masks them, and the

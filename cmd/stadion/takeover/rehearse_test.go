@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"net/http/httptest"
 	"os"
 	"strings"
@@ -53,6 +55,20 @@ func TestRehearsalShowsHealthyAppsAndPodsAsHealthy(t *testing.T) {
 	if got := out.String(); strings.Contains(got, "lastSuccess") || strings.Contains(got, "a string in Marathon and a string") {
 		t.Errorf("the comparison reports differences that mean nothing:\n%s", got)
 	}
+}
+
+func TestRootOpensNoFileThatMarathonReports(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("requires root")
+	}
+
+	marathon := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"version": "1.11.24", "frameworkId": "f", "marathon_config": {"master": "file:///etc/shadow"}}`)
+	}))
+	defer marathon.Close()
+
+	_, err := Rehearse(t.Context(), Source{URL: marathon.URL, ZooKeeper: "none"}, mesos.Config{})
+	expectError(t, "rehearsal", err, "pass --master")
 }
 
 func TestRehearsalOfALargeClusterIsShort(t *testing.T) {

@@ -43,7 +43,14 @@ func Find(ctx context.Context, s takeover.Source) (*Marathon, error) {
 		return nil, ErrNotFound
 	}
 
-	m, err := FindAt(ctx, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), u.Scheme)))
+	// One name may have the addresses of all servers.
+	var addresses []string
+	hosts, _ := net.DefaultResolver.LookupHost(ctx, u.Hostname())
+	for _, host := range hosts {
+		addresses = append(addresses, net.JoinHostPort(host, cmp.Or(u.Port(), u.Scheme)))
+	}
+
+	m, err := FindAt(ctx, addresses...)
 	if !errors.Is(err, ErrNotFound) {
 		return m, err
 	}

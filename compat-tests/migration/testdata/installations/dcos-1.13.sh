@@ -1,0 +1,20 @@
+# DC/OS 1.13 has Marathon 1.8. Its start script supplies most variables, and restricts the roles with an argument.
+dcos_master
+
+write /opt/mesosphere/etc/marathon <<END
+MARATHON_ZK=zk://$zookeepers/marathon
+MARATHON_DEFAULT_NETWORK_NAME=dcos
+LIBPROCESS_PORT=15101
+END
+write /opt/mesosphere/bin/marathon.sh 755 <<END
+#!/bin/bash -a
+MARATHON_HOSTNAME=$HOST MARATHON_MESOS_ROLE=slave_public MARATHON_MESOS_USER=root MARATHON_MESOS_AUTHENTICATION_PRINCIPAL=dcos_marathon
+MARATHON_ENABLE_FEATURES=vips,task_killing,external_volumes,gpu_resources
+MARATHON_MAX_INSTANCES_PER_OFFER=100 MARATHON_DECLINE_OFFER_DURATION=300000 MARATHON_TASK_LAUNCH_TIMEOUT=86400000
+MARATHON_TASK_LAUNCH_CONFIRM_TIMEOUT=1800000 MARATHON_TASK_RESERVATION_TIMEOUT=1800000
+MARATHON_ZK_COMPRESSION= MARATHON_REVIVE_OFFERS_FOR_NEW_APPS=
+exec java -Duser.dir=/var/lib/dcos/marathon -server -cp /opt/mesosphere/marathon.jar mesosphere.marathon.Main \\
+	--master zk://$zookeepers/mesos --mesos_leader_ui_url /mesos --default_accepted_resource_roles '*' \\
+	--metrics_statsd --metrics_statsd_host localhost --metrics_statsd_port 61825
+END
+start_dcos_marathon
