@@ -74,7 +74,7 @@ func TestEveryClientCommandHasTheConnectionFlags(t *testing.T) {
 	// These commands do not talk to a Stadion server through its API.
 	offline := []string{"init", "completion", "context list", "context use", "context delete", "server", "dev", "minimesos", "import",
 		"setup", "setup remove", "setup replace", "recover", "setup user",
-		"takeover rehearse", "takeover start", "takeover revert"}
+		"takeover rehearse", "takeover start", "takeover revert", "takeover retire"}
 	operands := regexp.MustCompile(`--.*|\[.*`)
 	for _, c := range allCommands() {
 		name := strings.TrimPrefix(c.CommandPath(), "stadion ")

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/server"
 )
 
@@ -74,12 +75,28 @@ func runServerOnce(ctx context.Context, f *flags.Values, log *zap.Logger) error 
 	if err != nil {
 		return err
 	}
-	l, err := server.Listen(httpOptions(f))
+
+	listeners := httpOptions(f)
+	if isServerOfSetup(f) {
+		listeners.Marathon, err = installation.Layout{}.MarathonAddresses()
+		if err != nil {
+			return exitWith(exitFlag, "%w", err)
+		}
+	}
+	if listeners.Marathon.HTTPS.Port != 0 {
+		listeners.MarathonCert = installation.MarathonCertificateFile
+		o.Certificates = append(o.Certificates, listeners.MarathonCert)
+	}
+
+	l, err := server.Listen(listeners)
 	if err != nil {
 		return err
 	}
 	return serve(ctx, f, l, o)
 }
+
+// isServerOfSetup reports whether the flags are those that "stadion setup" gives to the server of this machine.
+func isServerOfSetup(f *flags.Values) bool { return f.EtcdTLS.Cert == installation.CertificateFile }
 
 // serve logs a warning for each flag that is set but has no effect or differs from Marathon, and then runs the server.
 func serve(ctx context.Context, f *flags.Values, l *server.Listeners, o server.Options) error {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -77,12 +78,12 @@ func masterAccess(f *flags.Values) (mesos.Config, error) {
 func takeoverCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "takeover",
-		Short: "Rehearse, start or revert a takeover from Marathon",
+		Short: "Rehearse, start, revert or finish a takeover from Marathon",
 		Long: `To take over from Marathon, run "stadion setup --takeover_from URL", add the
 other machines, and then run "stadion takeover start".`,
 	}
 	c.AddCommand(newCommand(flags.Rehearse, runRehearse), newCommand(flags.TakeoverStart, runTakeoverStart),
-		newCommand(flags.Revert, runRevert))
+		newCommand(flags.Revert, runRevert), newCommand(flags.Retire, requireLinux(runtime.GOOS, runRetire)))
 	return c
 }
 

@@ -68,21 +68,9 @@ func (s *takeoverStart) connect(ctx context.Context) error {
 	}
 
 	layout := installation.Layout{}
-	machine, err := layout.Machine()
+	_, serverFlags, err := readPreparedTakeover(layout)
 	if err != nil {
 		return err
-	}
-	settings, err := layout.ServerSettings()
-	if err != nil {
-		return err
-	}
-	serverFlags, err := flags.Server.Parse(nil, settings.List())
-	if err != nil {
-		return fmt.Errorf("%s: %w", installation.SettingsFile, err)
-	}
-	if !machine.IsServer || serverFlags.Takeover.URL == "" {
-		return errors.New(`no takeover has been prepared here; run this command on a server of a cluster that was created with ` +
-			`"stadion setup --takeover_from URL"`)
 	}
 
 	storage, err := storeOptions(serverFlags)
@@ -111,6 +99,29 @@ func (s *takeoverStart) connect(ctx context.Context) error {
 	return err
 }
 
+// readPreparedTakeover returns this machine and the flags of its server. It returns an error unless "stadion setup" has prepared
+// that server for a takeover.
+func readPreparedTakeover(layout installation.Layout) (installation.Machine, *flags.Values, error) {
+	machine, err := layout.Machine()
+	if err != nil {
+		return machine, nil, err
+	}
+	settings, err := layout.ServerSettings()
+	if err != nil {
+		return machine, nil, err
+	}
+	serverFlags, err := flags.Server.Parse(nil, settings.List())
+	if err != nil {
+		return machine, nil, fmt.Errorf("%s: %w", installation.SettingsFile, err)
+	}
+
+	if !machine.IsServer || serverFlags.Takeover.URL == "" {
+		return machine, nil, errors.New(`no takeover has been prepared here; run this command on a server of a cluster that was ` +
+			`created with "stadion setup --takeover_from URL"`)
+	}
+	return machine, serverFlags, nil
+}
+
 func (s *takeoverStart) open(client *clientv3.Client, prefix string) {
 	s.etcd = client
 	s.state = store.New(client, store.Fence{}, store.Options{Prefix: prefix})
@@ -132,6 +143,9 @@ func (s *takeoverStart) run(ctx context.Context) error {
 		return err
 	}
 	fmt.Println(`Stadion has taken over, and Marathon's standbys forward requests to it. To go back, run "stadion takeover revert".`)
+	if s.cluster != nil {
+		fmt.Println(`When you no longer need the way back, run "sudo stadion takeover retire" on each of Marathon's machines.`)
+	}
 	return nil
 }
 

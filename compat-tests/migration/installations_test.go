@@ -48,7 +48,7 @@ const dcosFlags = "--enable_features vips,task_killing,external_volumes,gpu_reso
 
 var installations = []installation{
 	{name: "debian", version: oldVersion, role: "prod", principal: principal, url: "http://HOST:8080", hasPasswords: true,
-		leftOut: "reporter_graphite"},
+		leftOut: "https_address https_port reporter_graphite ssl_keystore_path"},
 	{name: "package", version: newVersion, role: "prod", principal: principal, url: "https://HOST:8443", hasOnlyHTTPS: true,
 		metrics: "^8125 .*production", metricsPrefix: "production", leftOut: "sentry"},
 	{name: "docker", version: "1.8.244", role: "prod", principal: principal, url: "https://HOST:8443", hasPasswords: true,
@@ -81,6 +81,10 @@ func TestInstallations(t *testing.T) {
 			s.expectMarathonsSettings(output)
 			s.expectSamePlacement()
 			s.expectSameAccessAndMonitoring()
+
+			before = s.processes(2)
+			s.retire()
+			s.expectNoRestart(s.api, before, 2)
 		})
 	}
 }

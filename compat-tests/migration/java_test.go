@@ -59,7 +59,8 @@ func runAsJava() {
 		pair, err := tls.LoadX509KeyPair(files+".pem", files+".pem")
 		check(err)
 
-		server := &http.Server{Addr: ":8443", Handler: proxy, TLSConfig: &tls.Config{Certificates: []tls.Certificate{pair}}}
+		address := net.JoinHostPort(settings["https_address"], cmp.Or(settings["https_port"], "8443"))
+		server := &http.Server{Addr: address, Handler: proxy, TLSConfig: &tls.Config{Certificates: []tls.Certificate{pair}}}
 		check(server.ListenAndServeTLS("", ""))
 	}
 	select {}

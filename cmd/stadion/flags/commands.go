@@ -8,7 +8,7 @@ import (
 
 // Commands lists the subcommands in the order in which the help shows them.
 var Commands = []Command{Setup, SetupRemove, SetupReplace, SetupUser, Recover,
-	Server, Dev, Minimesos, Backup, Import, Rehearse, TakeoverStart, Revert, Assess,
+	Server, Dev, Minimesos, Backup, Import, Rehearse, TakeoverStart, Revert, Retire, Assess,
 	ExportKubernetes, Gateway, GatewayCheck}
 
 // Server describes stadion server.

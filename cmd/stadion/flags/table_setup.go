@@ -48,6 +48,14 @@ var TakeoverStart = define(func(s *Settings) Command {
 		}}, etcdClientFlags(s)}}
 })
 
+// Retire describes stadion takeover retire.
+var Retire = define(func(s *Settings) Command {
+	return Command{Name: "takeover retire", Summary: "Disable Marathon on this machine, and serve its addresses",
+		Groups: []Group{{Name: "Retirement", Flags: []Flag{
+			BoolVar(&s.IsConfirmed, "yes", false, "Do not prompt for confirmation"),
+		}}}}
+})
+
 // Given returns the values of the flags that are set, by name. A Boolean flag has the value true or false.
 func (v *Values) Given() map[string]string {
 	given := map[string]string{}

@@ -41,7 +41,7 @@ func (c *Cluster) checkNotRemoved(ctx context.Context, host string) error {
 // The files with which the machine learns of its removal come last, so that an interrupted erasure continues.
 var erasedFiles = []string{CAKeyFile, BackupKeyFile, SecretsKeyFile, PasswordFile, OwnKeyFile, OwnCertificateFile, SharedDir,
 	EtcdDir + "*", SecretsDir, recoveryDir, GatewayCredentialsFile, MachineEnvFile, TakeoverHoldFile, ExitsDir + "/*", PrivateDir,
-	CertificateFile, EndpointsFile, CAFile, MachineFile}
+	MarathonAddressesFile, MarathonCertificateFile, CertificateFile, EndpointsFile, CAFile, MachineFile}
 
 // erase deletes the keys and the data of a removed machine and disables MachineUnit, so that the machine can be set up again.
 // The server, the member and the tasks of the Service must have stopped.

@@ -61,6 +61,12 @@ func failpointFromEnv() (*failpoint, error) {
 	return f, nil
 }
 
+// StepFailpoint returns a function with which a command other than the server reaches the failpoint "after a step".
+func StepFailpoint() (hit func(), err error) {
+	f, err := failpointFromEnv()
+	return func() { f.hit("after a step") }, err
+}
+
 // hit records that execution has reached a failpoint. It kills the process once the configured failpoint has been
 // reached the configured number of times.
 func (f *failpoint) hit(point string) {

@@ -5,11 +5,13 @@ import (
 	"crypto/tls"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
 	"go.uber.org/zap"
 
+	"stadion/cmd/stadion/installation"
 	"stadion/marathonapi/handlers"
 )
 
@@ -34,6 +36,11 @@ type HTTP struct {
 	TLSAddress string
 	TLSPort    int    // 0 selects any free port
 	ClientCAs  string // if set, TLS clients must present a certificate signed by a CA in this PEM file
+
+	// Marathon holds the additional addresses that the server has taken from a retired Marathon. MarathonCert is the PEM file
+	// with the certificate and the key for Marathon.HTTPS.
+	Marathon     installation.MarathonAddresses
+	MarathonCert string
 
 	// The following fields apply when a standby connects to a leader that uses TLS.
 	LeaderCAs           string // optional PEM file with additional CAs to trust
@@ -104,16 +111,50 @@ func Listen(o HTTP) (*Listeners, error) {
 func (l *Listeners) listenOnAllPorts(tlsConfig *tls.Config) error {
 	o := l.options
 	if o.Plain {
-		if err := l.listen("http_port", o.Address, o.Port, nil); err != nil {
+		if err := l.listen("--http_port", o.Address, o.Port, nil); err != nil {
 			return err
 		}
 	}
 	if tlsConfig != nil {
-		if err := l.listen("https_port", o.TLSAddress, o.TLSPort, tlsConfig); err != nil {
+		if err := l.listen("--https_port", o.TLSAddress, o.TLSPort, tlsConfig); err != nil {
 			return err
 		}
 	}
+	if err := l.listenForMarathon(); err != nil {
+		return err
+	}
 	return l.listenForJobs(tlsConfig)
+}
+
+// listenForMarathon opens the ports of a retired Marathon. The server's flags take precedence, so it skips a port that the server
+// already uses, and the plain port if plain HTTP is disabled.
+func (l *Listeners) listenForMarathon() error {
+	const name = "Marathon's former port"
+	isWanted := func(a installation.ListenAddress) bool {
+		isOwn := slices.ContainsFunc(l.listeners, func(own net.Listener) bool { return own.Addr().(*net.TCPAddr).Port == a.Port })
+		return a.Port != 0 && !isOwn
+	}
+
+	o := l.options
+	if o.Plain && isWanted(o.Marathon.HTTP) {
+		if err := l.listen(name, o.Marathon.HTTP.Host, o.Marathon.HTTP.Port, nil); err != nil {
+			return err
+		}
+	}
+	if !isWanted(o.Marathon.HTTPS) {
+		return nil
+	}
+
+	cert, err := newCertificate(o.MarathonCert, o.MarathonCert)
+	if err != nil {
+		return err
+	}
+	tlsConfig, files, err := serverTLS(cert, o.ClientCAs)
+	if err != nil {
+		return err
+	}
+	l.files = append(l.files, files...)
+	return l.listen(name, o.Marathon.HTTPS.Host, o.Marathon.HTTPS.Port, tlsConfig)
 }
 
 // localURL returns the URL at which clients on this machine reach the main port.
@@ -135,21 +176,21 @@ func (l *Listeners) listenForJobs(tlsConfig *tls.Config) error {
 	}
 
 	if o.MetronomePort != 0 {
-		if err := l.listen("metronome_port", address, o.MetronomePort, tlsConfig); err != nil {
+		if err := l.listen("--metronome_port", address, o.MetronomePort, tlsConfig); err != nil {
 			return err
 		}
 	}
 	if o.ChronosPort != 0 {
-		return l.listen("chronos_port", address, o.ChronosPort, tlsConfig)
+		return l.listen("--chronos_port", address, o.ChronosPort, tlsConfig)
 	}
 	return nil
 }
 
-// listen opens one port. The flag name is used in the error message.
-func (l *Listeners) listen(flag, address string, port int, tlsConfig *tls.Config) error {
+// listen opens one port. The name is used in the error message.
+func (l *Listeners) listen(name, address string, port int, tlsConfig *tls.Config) error {
 	listener, err := net.Listen("tcp", net.JoinHostPort(address, strconv.Itoa(port)))
 	if err != nil {
-		return Errorf(ExitBind, "cannot listen on --%s %d: %w", flag, port, err)
+		return Errorf(ExitBind, "cannot listen on %s %d: %w", name, port, err)
 	}
 
 	addr := listener.Addr().(*net.TCPAddr)

@@ -17,6 +17,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"stadion/cmd/stadion/installation"
 	"stadion/core/pkitest"
 )
 
@@ -162,6 +163,41 @@ func TestHTTPS(t *testing.T) { // S2, http-api 1.1
 	}
 	if _, err := secureGet(t, a, only.addr(0)); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestMarathonsAddressesAreAdded(t *testing.T) {
+	cluster, marathon := pkitest.New(t), pkitest.New(t)
+	o := loopbackOptions()
+	o.Cert = cluster.Issue("localhost", time.Hour, "127.0.0.1")
+	o.Key = o.Cert
+	o.MarathonCert = marathon.Issue("localhost", time.Hour, "127.0.0.2")
+
+	// The test holds the ports on 127.0.0.1, so that the kernel gives them to no other listener.
+	reserve := func() installation.ListenAddress {
+		return installation.ListenAddress{Host: "127.0.0.2", Port: startListeners(t, loopbackOptions(), hello).port}
+	}
+	o.Marathon = installation.MarathonAddresses{HTTP: reserve(), HTTPS: reserve()}
+	plain, secure := fmt.Sprint("127.0.0.2:", o.Marathon.HTTP.Port), fmt.Sprint("127.0.0.2:", o.Marathon.HTTPS.Port)
+
+	for _, o.Plain = range []bool{true, false} {
+		t.Run(fmt.Sprint("plain=", o.Plain), func(t *testing.T) {
+			l := startListeners(t, o, hello)
+			if status, _ := get(plain, nil); (status == http.StatusOK) != o.Plain {
+				t.Errorf("Marathon's plain port responds with status %d", status)
+			}
+			if _, err := secureGet(t, marathon, secure); err != nil {
+				t.Errorf("a client that trusts only Marathon's CA: %v", err)
+			}
+
+			ownTLS := l.addr(0)
+			if o.Plain {
+				ownTLS = l.addr(1)
+			}
+			if _, err := secureGet(t, cluster, ownTLS); err != nil {
+				t.Errorf("a client that trusts only the cluster's CA: %v", err)
+			}
+		})
 	}
 }
 

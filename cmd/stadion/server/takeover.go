@@ -61,19 +61,24 @@ func (t *term) startTakeoverMaintenance() {
 	})
 	t.scope.start(func(ctx context.Context) {
 		t.reclaimGateways(ctx)
-		if err := takeover.WatchRecord(ctx, t.store); err != nil {
-			select {
-			case t.fatal <- TakeoverError(err):
-			default: // The term is already ending.
-			}
+		err := takeover.WatchRecord(ctx, t.store)
+		if err == nil {
+			t.wayBack.Store(nil) // No revert can follow in this term, so changes need no warning.
+			return
+		}
+
+		select {
+		case t.fatal <- TakeoverError(err):
+		default: // The term is already ending.
 		}
 	})
 }
 
 // loadWayBack reads what Marathon knew at the takeover. It returns an error only if etcd does not respond, because a damaged record
 // must not keep the server from scheduling.
-func (t *term) loadWayBack(ctx context.Context) (err error) {
-	t.wayBack, err = takeover.ReadWayBack(ctx, t.store, t.opts.Takeover)
+func (t *term) loadWayBack(ctx context.Context) error {
+	wayBack, err := takeover.ReadWayBack(ctx, t.store, t.opts.Takeover)
+	t.wayBack.Store(wayBack)
 	if errors.Is(err, store.ErrUnavailable) || ctx.Err() != nil {
 		return err
 	}
@@ -90,7 +95,7 @@ func (f *frontend) revertObstacles(v *state.View, cfg *offers.Config, spec core.
 	if leading == nil {
 		return nil
 	}
-	return leading.wayBack.Obstacles(v, cfg, spec)
+	return leading.wayBack.Load().Obstacles(v, cfg, spec)
 }
 
 // revertLeftovers implements handlers.RevertLeftovers.
@@ -99,7 +104,7 @@ func (f *frontend) revertLeftovers(v *state.View) map[core.PathID]string {
 	if leading == nil {
 		return nil
 	}
-	return leading.wayBack.Leftovers(v)
+	return leading.wayBack.Load().Leftovers(v)
 }
 
 // reclaimGateways makes the gateways follow the servers again after a second takeover. If that fails, Marathon's standbys

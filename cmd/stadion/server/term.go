@@ -66,7 +66,7 @@ type term struct {
 	usage         *usage.Collector // nil if collection is disabled
 	delivery      *fileDelivery    // nil without Mesos
 	capacity      *capacity.Controller
-	wayBack       *takeover.WayBack // nil unless a Marathon stands by
+	wayBack       atomic.Pointer[takeover.WayBack] // nil unless a Marathon stands by
 	fatal         chan error
 	abdicate      chan struct{}
 	phases        *phaseTimes
@@ -336,7 +336,7 @@ func (t *term) prepare(serving context.Context) error {
 	t.front.metrics.Time("debug.persistence.operations.get.duration.timer.seconds", time.Since(start))
 
 	cfg := t.opts.Machine
-	cfg.KeptSizes = t.wayBack.KeptSizes(&cfg.Offers)
+	cfg.KeptSizes = t.wayBack.Load().KeptSizes(&cfg.Offers)
 	cfg.UnreadableInstances = make(map[core.InstanceID]bool)
 	cfg.UnreadableSpecs = make(map[core.PathID]bool)
 	for _, row := range t.store.Quarantined() {

@@ -187,7 +187,7 @@ func (r *run) printWeaknesses() {
 	var lines []string
 	if servesHTTP(r.settings) {
 		lines = append(lines, fmt.Sprintf("Port %s serves plain HTTP, so passwords and definitions travel unencrypted.\n"+
-			"    When no Marathon standby or client uses that port, set MARATHON_HTTP=false.",
+			"    When Marathon is retired and all clients use HTTPS, set MARATHON_HTTP=false.",
 			flagValue(flags.Server, r.settings, "http_port")))
 	}
 	if r.settings.Flag("http_credentials_file") == "" && r.settings.Flag("oidc_issuer") == "" {

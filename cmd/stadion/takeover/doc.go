@@ -46,6 +46,11 @@ apps are interrupted:
  4. Name the terminated tasks that Marathon believes to be running, so that it starts their replacements at once.
  5. Repeat steps 3 and 4 until no app or pod is worse off than under Stadion, and Marathon has killed Stadion's remaining tasks.
 
+# Retirement
+
+Package retire disables Marathon on one machine at a time, and notes each machine in the record. The first note blocks a revert, and the
+first finished retirement ends the way back. The leader still maintains the fence, so a forgotten Marathon remains a standby.
+
 # Confirmation
 
 In a cluster of "stadion setup", and after every revert, a server places the fence only while "stadion takeover start"

@@ -44,6 +44,8 @@ type record struct {
 	Changing string `json:"changing,omitempty"`
 	// PlannedAt is when the revert began. A repeated run judges the stored instances as of that time.
 	PlannedAt core.Timestamp `json:"plannedAt,omitzero"`
+	// Retirements holds the machines on which Marathon's retirement has begun or finished, by host.
+	Retirements map[string]Retirement `json:"retirements,omitempty"`
 
 	stored []byte // the value in etcd; nil if the record has not been stored
 }
@@ -263,12 +265,12 @@ func readAndCheckRecord(ctx context.Context, s *store.Store, o Options) (r *reco
 }
 
 // WatchRecord returns an error as soon as a revert asks the servers to stop, and nil when ctx is canceled. It returns
-// nil at once if the state does not come from Marathon.
+// nil at once if the state does not come from Marathon, and as soon as Marathon has been retired. In both cases, no revert can follow.
 func WatchRecord(ctx context.Context, s *store.Store) error {
 	for {
 		// Ignore read errors, because the store already reports etcd outages.
 		if r, err := readRecord(ctx, s); err == nil {
-			if r == nil {
+			if r == nil || r.isRetired() {
 				return nil
 			}
 			if err := r.checkNotReverted(); err != nil {

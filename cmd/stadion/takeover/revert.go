@@ -84,6 +84,10 @@ func Revert(ctx context.Context, o RevertOptions) error {
 
 // revertActive reverts a takeover after which Stadion has scheduled.
 func revertActive(ctx context.Context, o RevertOptions, r *record) (err error) {
+	if err := r.checkNotRetired(); err != nil {
+		return err
+	}
+
 	o.URL = cmp.Or(o.URL, r.URL)
 	o.Mesos.Master = cmp.Or(o.Mesos.Master, r.Identity.Master)
 	o.Mesos.Framework.Name = *cmp.Or(r.Identity.FrameworkName, new("marathon"))

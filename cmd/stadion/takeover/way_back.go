@@ -31,7 +31,7 @@ func ReadWayBack(ctx context.Context, s *store.Store, o Options) (*WayBack, erro
 	}
 
 	r, err := readRecord(ctx, s)
-	if err != nil || r == nil || r.Fence == nil {
+	if err != nil || r == nil || r.Fence == nil || r.isRetired() {
 		return nil, err
 	}
 

@@ -19,6 +19,7 @@ if [ -d /var/lib/stadion/setup ] || [ -e /etc/systemd/system/stadion-machine.ser
 		rm -f /etc/systemd/system/$name
 	done
 	rm -f /etc/systemd/system/stadion-vip-network.service /etc/systemd/system/*.wants/stadion-vip-network.service
+	rm -f /etc/systemd/system/stadion.service.d/marathon-ports.conf
 fi
 if [ -L /usr/local/share/ca-certificates/stadion-servers.crt ]; then
 	rm /usr/local/share/ca-certificates/stadion-servers.crt

@@ -5,9 +5,14 @@ neighbors 2181 2888 3888 5050 4400 80 8000 9090 # ZooKeeper, Mesos, Chronos, HAP
 write /etc/mesos/zk <<<"zk://$ZOOKEEPER/mesos"
 write /etc/default/marathon <<<"MARATHON_MESOS_ROLE=prod"
 printf %s "$SECRET" | write /etc/marathon/mesos.secret 600
+keystore /etc/marathon/marathon.jks JKS root
 while read -r name value; do write "/etc/marathon/conf/$name" 600 <<<"$value"; done <<END
 hostname $HOST
 http_address $HOST
+https_address $HOST
+https_port 443
+ssl_keystore_path /etc/marathon/marathon.jks
+ssl_keystore_password $SECRET
 zk zk://admin:$SECRET@$ZOOKEEPER/marathon
 http_credentials admin:$SECRET
 ?mesos_authentication
