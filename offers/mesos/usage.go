@@ -3,11 +3,14 @@ package mesos
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
+	"io"
+	"maps"
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/segmentio/encoding/json"
 
 	"stadion/core"
 	"stadion/offers"
@@ -17,6 +20,7 @@ import (
 const (
 	usageRequestSpacing = time.Second / 50 // minimum time between the queries of two agents
 	usageTimeout        = 10 * time.Second // timeout for querying one agent, including the lookup of its address
+	monitorRetention    = 10 * time.Minute // time after which an agent that is no longer queried is forgotten
 	maxStatisticsBytes  = 8 << 20          // maximum size of an agent's response; one executor takes about 1 KiB
 )
 
@@ -38,13 +42,15 @@ type executorCounters struct{ timestamp, cpuSeconds, rssBytes float64 }
 
 // agentMonitor holds the data that is kept between two queries of an agent.
 type agentMonitor struct {
-	agent    endpoint                    // zero until the master has reported the address
-	previous map[string]executorCounters // by executor ID
+	agent       endpoint                    // zero until the master has reported the address
+	previous    map[string]executorCounters // by executor ID
+	requestedAt time.Time                   // start of the last call of Usage that has included the agent
 }
 
 // Usage measures the CPU and memory usage of the given instances by querying their agents. It queries at most 50 agents
 // per second, in the order in which the agents first appear in instances. CPU usage is computed from the difference
-// between two measurements, so an instance has no usage in the first call that includes it.
+// between two measurements, so an instance has no usage in the first call that includes it. A call may omit an agent, but must
+// otherwise include all of its instances.
 func (d *Driver) Usage(ctx context.Context, instances []*core.Instance, report func(inspect.UsageReport)) {
 	master, framework, err := d.leadingMaster()
 	if err != nil {
@@ -54,19 +60,14 @@ func (d *Driver) Usage(ctx context.Context, instances []*core.Instance, report f
 
 	var order []string
 	byAgent := map[string][]*core.Instance{}
-	monitors := map[string]*agentMonitor{}
 	for _, i := range instances {
 		id := i.Agent.ID
 		if byAgent[id] == nil {
 			order = append(order, id)
-			monitors[id] = d.monitors[id]
-			if monitors[id] == nil {
-				monitors[id] = &agentMonitor{}
-			}
 		}
 		byAgent[id] = append(byAgent[id], i)
 	}
-	d.monitors = monitors // drops the agents that no longer run any of the instances
+	d.updateMonitors(order, time.Now())
 
 	// At most 500 queries run concurrently, because 50 start per second and each times out after 10 seconds.
 	var queries sync.WaitGroup
@@ -78,18 +79,34 @@ func (d *Driver) Usage(ctx context.Context, instances []*core.Instance, report f
 			return
 		}
 
+		monitor := d.monitors[id]
 		queries.Go(func() {
-			usage, err := monitors[id].measure(ctx, master, framework, byAgent[id])
+			usage, err := monitor.measure(ctx, master, framework, byAgent[id])
 			if err != nil && ctx.Err() != nil {
 				return // the caller's deadline is not a failure of the agent
 			}
 			if err != nil {
-				*monitors[id] = agentMonitor{} // the agent may have restarted with another address
+				monitor.agent, monitor.previous = endpoint{}, nil // the agent may have restarted with another address
 				err = fmt.Errorf("query agent %s: %w", byAgent[id][0].Agent.Host, err)
 			}
 			report(inspect.UsageReport{Instances: byAgent[id], Usage: usage, Err: err})
 		})
 	}
+}
+
+// updateMonitors creates the missing monitors of the given agents, and removes the monitors that have long been unused.
+func (d *Driver) updateMonitors(agentIDs []string, now time.Time) {
+	if d.monitors == nil {
+		d.monitors = map[string]*agentMonitor{}
+	}
+
+	for _, id := range agentIDs {
+		if d.monitors[id] == nil {
+			d.monitors[id] = &agentMonitor{}
+		}
+		d.monitors[id].requestedAt = now
+	}
+	maps.DeleteFunc(d.monitors, func(_ string, m *agentMonitor) bool { return now.Sub(m.requestedAt) > monitorRetention })
 }
 
 // measure queries the agent and returns the usage of its instances since the previous query.
@@ -165,8 +182,14 @@ func (e endpoint) readCounters(ctx context.Context, framework string) (map[strin
 	}
 	defer body.Close()
 
+	data, err := io.ReadAll(http.MaxBytesReader(nil, body, maxStatisticsBytes))
+	if err != nil {
+		return nil, fmt.Errorf("read /monitor/statistics: %w", err)
+	}
+
+	// With encoding/json, decoding would cost more than the rest of the query.
 	var entries []executorStatistics
-	if err := json.NewDecoder(http.MaxBytesReader(nil, body, maxStatisticsBytes)).Decode(&entries); err != nil {
+	if err := json.Unmarshal(data, &entries); err != nil {
 		return nil, fmt.Errorf("read /monitor/statistics: %w", err)
 	}
 

@@ -149,7 +149,7 @@ func TestUsageFailures(t *testing.T) {
 	}
 }
 
-// Each agent is queried once, at most 50 are queried per second, and agents without instances are forgotten.
+// Each agent is queried once, at most 50 are queried per second, and agents that are no longer queried are forgotten.
 func TestUsageRequestRate(t *testing.T) {
 	r := newUsageRig(t)
 	var instances []*core.Instance
@@ -163,7 +163,12 @@ func TestUsageRequestRate(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if reports := r.measure(ctx, "[]", instances[0]); len(reports) != 0 || len(r.driver.monitors) != 1 {
-		t.Errorf("canceled Usage() reported %+v and kept %d agents, want no reports and 1 agent", reports, len(r.driver.monitors))
+	if reports := r.measure(ctx, "[]", instances[0]); len(reports) != 0 || len(r.driver.monitors) != 25 {
+		t.Errorf("canceled Usage() reported %+v and kept %d agents, want no reports and 25 agents", reports, len(r.driver.monitors))
+	}
+
+	r.driver.updateMonitors([]string{"0"}, time.Now().Add(monitorRetention+time.Second))
+	if len(r.driver.monitors) != 1 {
+		t.Errorf("%d agents are kept after the retention, want 1", len(r.driver.monitors))
 	}
 }

@@ -1,9 +1,8 @@
 package usage
 
 import (
-	"cmp"
 	"context"
-	"slices"
+	"maps"
 	"strings"
 	"sync"
 	"time"
@@ -22,11 +21,7 @@ const (
 	maxSampleAge = 2 * time.Minute // an older sample counts as missing
 	// maxRoundDuration limits one round of queries. In a cluster with more agents than a round can cover, the next round
 	// continues with the agents that have waited longest.
-	maxRoundDuration = time.Minute
-	// autoscaleHeadStart is added to the waiting time of autoscaled instances. It puts them first in every round, unless
-	// other instances have already waited that much longer.
-	autoscaleHeadStart = 2 * time.Minute
-	labelAutoscale     = "STADION_AUTOSCALE"
+	maxRoundDuration   = time.Minute
 	failureLogInterval = time.Hour // minimum time between two log messages about failed queries
 	maxReasonLength    = 300       // limits the reason, because an error may quote an agent's response
 	sampleDecimals     = 3         // precision of samples in cores and MiB, which equals that of Mesos resources
@@ -68,6 +63,7 @@ type Collector struct {
 type record struct {
 	queriedAt core.Timestamp // time of the last query, or of the record's creation
 	failure   string         // reason why the last query failed; empty if it succeeded
+	misses    int            // number of consecutive queries of the current launch that have returned no sample
 	// latest is the most recent sample, and is valid only for the recorded incarnation. The incarnation is needed
 	// because an instance with persistent volumes keeps its ID when it is relaunched.
 	latest      types.Amount
@@ -110,7 +106,7 @@ func (c *Collector) repeat(ctx context.Context, step func()) {
 func (c *Collector) collect(ctx context.Context, engine core.Engine) {
 	ctx, cancel := context.WithTimeout(ctx, maxRoundDuration)
 	defer cancel()
-	if instances := c.instancesByUrgency(engine); len(instances) > 0 {
+	if instances := c.dueInstances(engine); len(instances) > 0 {
 		c.cfg.Engines[engine].Usage(ctx, instances, c.storeReport)
 	}
 }
@@ -119,48 +115,6 @@ func (c *Collector) collect(ctx context.Context, engine core.Engine) {
 func isMeasurable(i *core.Instance) bool {
 	isRunning := i.Condition == core.Running && i.Agent != nil && len(i.Tasks) > 0
 	return isRunning && !i.Spec.IsRun()
-}
-
-// instancesByUrgency returns the running instances on an engine, starting with those that have waited longest for a
-// query. It creates a record for each new instance, and notes which instances have become ready.
-func (c *Collector) instancesByUrgency(engine core.Engine) []*core.Instance {
-	type entry struct {
-		instance     *core.Instance
-		waitingSince core.Timestamp
-	}
-
-	view, now := c.cfg.View(), c.cfg.Now()
-	var entries []entry
-	var specID core.PathID
-	var headStart time.Duration
-
-	for i := range view.Instances() {
-		if !isMeasurable(i) || i.Agent.Engine != engine {
-			continue
-		}
-		if i.Spec != specID {
-			specID = i.Spec
-			headStart = 0
-			if spec, ok := view.Spec(i.Spec); ok && core.PromotedVersion(view, spec).SpecLabels()[labelAutoscale] != "" {
-				headStart = autoscaleHeadStart
-			}
-		}
-
-		c.mu.Lock()
-		r := c.recordOf(i.ID, now)
-		if r.start.readyAt == 0 || r.start.incarnation != i.Incarnation {
-			r.start = launchStart{i.Incarnation, firstReadyAt(view, i, now)}
-		}
-		entries = append(entries, entry{i, r.queriedAt.Add(-headStart)})
-		c.mu.Unlock()
-	}
-
-	slices.SortFunc(entries, func(a, b entry) int { return cmp.Compare(a.waitingSince, b.waitingSince) })
-	instances := make([]*core.Instance, len(entries))
-	for n, e := range entries {
-		instances[n] = e.instance
-	}
-	return instances
 }
 
 // recordOf returns the record of an instance, and creates it if necessary. The caller must hold the write lock.
@@ -197,15 +151,15 @@ func (c *Collector) storeReport(report inspect.UsageReport) {
 
 		u, ok := report.Usage[i.ID]
 		if !ok {
+			r.misses++
 			continue
 		}
+
+		r.misses = 0
 		r.latest = types.Amount{CPUs: u.CPUs, Mem: u.MemoryBytes / (1 << 20)}.Round(sampleDecimals)
 		r.measuredAt = core.NewTimestamp(u.At)
 		r.incarnation = i.Incarnation
 		r.windowStart = r.measuredAt.Add(-u.Window)
-		if r.isCurrent(i, now) {
-			c.cfg.Figures.AddInstanceUsage(i.ID, r.latest, now)
-		}
 	}
 }
 
@@ -219,52 +173,65 @@ func (r *record) isCurrent(i *core.Instance, now core.Timestamp) bool {
 	return r.hasSample(i) && now.Sub(r.measuredAt) <= maxSampleAge
 }
 
-// updateTotals computes the total usage of each app and pod, and adds it to the charts. It also deletes the records of
-// the instances that no longer exist.
+// updateTotals computes the total usage of each app and pod, and adds the totals and the current samples to the charts. It
+// also deletes the records of the instances that no longer exist.
 func (c *Collector) updateTotals() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	view, now := c.cfg.View(), c.cfg.Now()
-	requests := requestsByVersion{}
 	c.totals = make(map[core.PathID]types.MeasuredTotal, len(c.totals))
-	for id, r := range c.instances {
-		if i, ok := view.Instance(id); !ok {
-			delete(c.instances, id)
-		} else if isMeasurable(i) && r.isCurrent(i, now) {
+
+	// Walking the snapshot is much faster than looking up each record's instance, and yields the instances of a spec together.
+	var requests requestCache
+	existing := 0
+	for i := range view.Instances() {
+		r := c.instances[i.ID]
+		if r == nil {
+			continue
+		}
+		existing++
+
+		if isMeasurable(i) && r.isCurrent(i, now) {
 			total := c.totals[i.Spec]
 			total.Used = total.Used.Plus(r.latest)
 			total.Requested = total.Requested.Plus(requests.lookUp(view, i))
 			c.totals[i.Spec] = total
+			c.cfg.Figures.AddInstanceUsage(i.ID, r.latest, now)
 		}
 	}
 
 	for id, total := range c.totals {
 		c.cfg.Figures.AddUsage(id, total, now)
 	}
+
+	if existing < len(c.instances) {
+		maps.DeleteFunc(c.instances, func(id core.InstanceID, _ *record) bool {
+			_, exists := view.Instance(id)
+			return !exists
+		})
+	}
 }
 
-// specVersion identifies one version of an app or pod.
-type specVersion struct {
-	id      core.PathID
-	version core.Timestamp
+// requestCache holds the resources that the last instance requests. Consecutive instances nearly always have the same version.
+type requestCache struct {
+	spec      core.PathID
+	version   core.Timestamp
+	requested types.Amount
 }
-
-// requestsByVersion holds the resources that one instance requests. It spares updateTotals a search for each instance's definition.
-type requestsByVersion map[specVersion]types.Amount
 
 // lookUp returns the resources that an instance requests, or zero if its definition no longer exists.
-func (r requestsByVersion) lookUp(view *state.View, i *core.Instance) types.Amount {
-	key := specVersion{i.Spec, i.Version}
-	if requested, exists := r[key]; exists {
-		return requested
+func (c *requestCache) lookUp(view *state.View, i *core.Instance) types.Amount {
+	if c.spec == i.Spec && c.version == i.Version {
+		return c.requested
 	}
 
+	*c = requestCache{spec: i.Spec, version: i.Version}
 	if spec, exists := view.SpecOf(i); exists {
 		resources := core.RequestedResources(spec)
-		r[key] = types.Amount{CPUs: resources.CPUs, Mem: resources.Mem}
+		c.requested = types.Amount{CPUs: resources.CPUs, Mem: resources.Mem}
 	}
-	return r[key]
+	return c.requested
 }
 
 // Totals returns the totals of the apps and pods that have measured instances. They are computed once per interval, so they can

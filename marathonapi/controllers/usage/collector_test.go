@@ -58,11 +58,11 @@ func (r *rig) Usage(_ context.Context, instances []*core.Instance, report func(i
 	report(out)
 }
 
-// addApp adds an app with n running instances and returns the instances.
+// addApp adds an app with n running instances, each on its own agent, and returns the instances.
 func (r *rig) addApp(id core.PathID, n int, labels map[string]string) (instances []*core.Instance) {
 	r.state.PutSpec(&core.App{ID: id, Labels: labels})
-	agent := &core.AgentInfo{Engine: core.Mesos, ID: "agent"}
 	for k := range n {
+		agent := &core.AgentInfo{Engine: core.Mesos, ID: fmt.Sprint(id, k)}
 		i := &core.Instance{ID: core.InstanceID(fmt.Sprintf("%s.instance-%d", id[1:], k)), Spec: id, Condition: core.Running,
 			Goal: core.GoalRunning, Incarnation: 1, Agent: agent, Tasks: []core.Task{{}}}
 		r.state.PutInstance(i)
@@ -130,6 +130,70 @@ func TestOrderOfQueries(t *testing.T) {
 	if distinct := slices.Compact(slices.Sorted(slices.Values(all))); len(distinct) != 4 {
 		t.Errorf("8 rounds of one query covered %v, want all 4 instances", all)
 	}
+}
+
+// countQueries runs rounds at the default interval, and returns how often each instance was queried.
+func (r *rig) countQueries(rounds int) map[core.InstanceID]int {
+	r.cfg.Interval = sampleWindow
+	counts := map[core.InstanceID]int{}
+	for range rounds {
+		r.queried = nil
+		r.runRound(sampleWindow)
+		for _, id := range r.queried {
+			counts[id]++
+		}
+	}
+	return counts
+}
+
+// A large cluster measures its instances less often, but at least once a minute. Autoscaled instances keep the interval.
+func TestQueryPeriodGrowsWithTheCluster(t *testing.T) {
+	const rounds = 12
+	for agents, want := range map[int]int{agentsPerRound: 12, 2 * agentsPerRound: 6, 8 * agentsPerRound: 3} {
+		r := newRig()
+		r.used = &types.Amount{CPUs: 1, Mem: 100}
+		ordinary := r.addApp("/web", agents-1, nil)[0]
+		autoscaled := r.addApp("/api", 1, map[string]string{labelAutoscale: "1-2 cpu=50%"})[0]
+
+		// The driver compares the counters of two queries, so a query must cover all instances on its agent.
+		neighbor := r.addApp("/neighbor", 1, nil)[0].Clone()
+		neighbor.Agent = autoscaled.Agent
+		r.state.PutInstance(neighbor)
+
+		counts := r.countQueries(rounds)
+		if counts[ordinary.ID] != want || counts[autoscaled.ID] != rounds || counts[neighbor.ID] != rounds {
+			t.Errorf("%d agents: an ordinary instance, an autoscaled one and its neighbor had %d, %d and %d queries, want %d, %d and %d",
+				agents, counts[ordinary.ID], counts[autoscaled.ID], counts[neighbor.ID], want, rounds, rounds)
+		}
+		if _, _, reason := r.Latest(ordinary); reason != "" {
+			t.Errorf("%d agents: the usage is unknown: %s", agents, reason)
+		}
+	}
+}
+
+// In a large cluster, an instance without a sample is queried in consecutive rounds, but only a few times.
+func TestMissingSampleIsRetried(t *testing.T) {
+	r := newRig()
+	i := r.addApp("/web", 4*agentsPerRound, nil)[0]
+	check := func(situation string, rounds, want int) {
+		t.Helper()
+		if got := r.countQueries(rounds)[i.ID]; got != want {
+			t.Errorf("%s: %d queries in %d rounds, want %d", situation, got, rounds, want)
+		}
+	}
+
+	check("after the launch", maxMisses, maxMisses)
+	check("after repeated misses", 8, 2)
+
+	i = i.Clone()
+	i.Incarnation++
+	r.state.PutInstance(i)
+	r.used = &types.Amount{CPUs: 1, Mem: 100}
+	check("after a relaunch", 1, 1)
+	check("after a sample", 3, 0)
+
+	r.used, r.err = nil, errors.New("connection refused")
+	check("after a failure", maxMisses, maxMisses)
 }
 
 func TestSamplesReachTheCharts(t *testing.T) {

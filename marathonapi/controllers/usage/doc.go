@@ -4,6 +4,9 @@
 // The leader runs one Collector per term. The Collector reads the list of instances from the scheduler's snapshot and
 // keeps the latest samples in its own memory. Package charts keeps their history. No sample reaches the scheduler or etcd.
 //
+// In a large Mesos cluster, a round queries only some of the agents (schedule.go). It always includes the agents with autoscaled
+// instances, and those with instances that await a sample.
+//
 // A round of queries stops after a minute, so it starts with the agents that have waited longest. Agents that run
 // autoscaled apps are ordered as if they had waited 2 minutes longer. They normally go first, but cannot starve the others.
 //

@@ -1,0 +1,121 @@
+package usage
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"stadion/core"
+	"stadion/core/state"
+)
+
+const (
+	// agentsPerRound is the average number of Mesos agents that a round queries for instances that are not urgent. Each query
+	// needs a connection, so a larger cluster spreads its agents over several rounds.
+	agentsPerRound = 250
+	// maxQueryPeriod limits that spreading, so that a failed query can be repeated before the previous sample expires.
+	maxQueryPeriod = maxSampleAge / 2
+	// maxMisses is the number of queries without a sample after which an instance is no longer urgent. Its agent may be blocked
+	// by a firewall or lack the isolators.
+	maxMisses = 3
+
+	// autoscaleHeadStart is added to the waiting time of autoscaled instances. It puts them first in every round, unless
+	// other instances have already waited that much longer.
+	autoscaleHeadStart = 2 * time.Minute
+	labelAutoscale     = "STADION_AUTOSCALE"
+)
+
+// agentQuery holds the instances that one query of an agent measures.
+type agentQuery struct {
+	instances []*core.Instance
+	waited    time.Duration // the longest time for which one of the instances has not been queried, including its head start
+	isUrgent  bool          // an instance is autoscaled or awaits a sample, so the agent is queried in every round
+}
+
+// dueInstances returns the running instances on an engine that this round must measure, starting with the agents that have
+// waited longest. It returns either all or none of an agent's instances.
+func (c *Collector) dueInstances(engine core.Engine) []*core.Instance {
+	queries := c.listQueries(engine)
+
+	// An agent is due if the next round would be too late for it.
+	minWait := c.queryPeriod(engine, len(queries)) - c.cfg.Interval
+	if minWait > 0 {
+		queries = slices.DeleteFunc(queries, func(q *agentQuery) bool { return !q.isUrgent && q.waited <= minWait })
+	}
+	slices.SortStableFunc(queries, func(a, b *agentQuery) int { return cmp.Compare(b.waited, a.waited) })
+
+	var instances []*core.Instance
+	for _, q := range queries {
+		instances = append(instances, q.instances...)
+	}
+	return instances
+}
+
+// queryPeriod returns the time between two queries of an agent without urgent instances.
+func (c *Collector) queryPeriod(engine core.Engine, agents int) time.Duration {
+	// One request measures all pods of a Kubernetes cluster, and its samples are already old when they arrive.
+	if engine != core.Mesos {
+		return c.cfg.Interval
+	}
+
+	rounds := (agents + agentsPerRound - 1) / agentsPerRound
+	return min(time.Duration(rounds)*c.cfg.Interval, maxQueryPeriod)
+}
+
+// listQueries groups the running instances on an engine by agent. It creates a record for each new instance, and notes which
+// instances have become ready.
+func (c *Collector) listQueries(engine core.Engine) (queries []*agentQuery) {
+	view, now := c.cfg.View(), c.cfg.Now()
+	byAgent := map[string]*agentQuery{}
+	var specID core.PathID
+	var headStart time.Duration
+
+	for i := range view.Instances() {
+		if !isMeasurable(i) || i.Agent.Engine != engine {
+			continue
+		}
+		if i.Spec != specID {
+			specID, headStart = i.Spec, headStartOf(view, i.Spec)
+		}
+
+		q := byAgent[i.Agent.ID]
+		if q == nil {
+			q = &agentQuery{}
+			byAgent[i.Agent.ID] = q
+			queries = append(queries, q)
+		}
+
+		queriedAt, awaitsSample := c.observe(view, i, now)
+		q.instances = append(q.instances, i)
+		q.waited = max(q.waited, now.Sub(queriedAt)+headStart)
+		q.isUrgent = q.isUrgent || awaitsSample || headStart > 0
+	}
+	return queries
+}
+
+// headStartOf returns autoscaleHeadStart for an autoscaled app or pod, and 0 for all others.
+func headStartOf(view *state.View, id core.PathID) time.Duration {
+	if spec, ok := view.Spec(id); ok && core.PromotedVersion(view, spec).SpecLabels()[labelAutoscale] != "" {
+		return autoscaleHeadStart
+	}
+	return 0
+}
+
+// observe updates the record of a running instance. It returns the time of the last query, and whether the instance is new or has
+// recently missed a sample.
+func (c *Collector) observe(view *state.View, i *core.Instance, now core.Timestamp) (queriedAt core.Timestamp, awaitsSample bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	r := c.recordOf(i.ID, now)
+	isNewLaunch := r.start.incarnation != i.Incarnation
+	if isNewLaunch {
+		r.misses = 0
+	}
+	if isNewLaunch || r.start.readyAt == 0 {
+		r.start = launchStart{i.Incarnation, firstReadyAt(view, i, now)}
+	}
+
+	lacksSample := !r.hasSample(i) || r.misses > 0
+	return r.queriedAt, lacksSample && r.misses < maxMisses
+}
