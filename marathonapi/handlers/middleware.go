@@ -6,8 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/klauspost/compress/gzhttp"
+	"github.com/klauspost/compress/gzip"
 	"github.com/labstack/echo/v5"
-	"github.com/labstack/echo/v5/middleware"
 
 	"stadion/marathonapi/types"
 )
@@ -20,13 +21,34 @@ func (s *Server) middleware() []echo.MiddlewareFunc {
 	}
 	chain = append(chain, s.setHeaders, s.limitBody, s.limitMemory)
 	if !s.cfg.NoCompression {
-		chain = append(chain, middleware.GzipWithConfig(middleware.GzipConfig{
-			Level:     1,
-			MinLength: compressionMinLength,
-			Skipper:   skipsCompression,
-		}))
+		chain = append(chain, compress)
 	}
 	return chain
+}
+
+// withGzip compresses the responses of a handler. It is faster than compress/gzip, which echo's middleware uses. NewWrapper
+// fails only for invalid options.
+var withGzip, _ = gzhttp.NewWrapper(gzhttp.CompressionLevel(gzip.BestSpeed), gzhttp.MinSize(compressionMinLength),
+	gzhttp.EnableZstd(false), gzhttp.ContentTypeFilter(gzhttp.CompressAllContentTypeFilter))
+
+// compress compresses a response with gzip if the client accepts that.
+func compress(next echo.HandlerFunc) echo.HandlerFunc {
+	return func(c *echo.Context) (err error) {
+		if skipsCompression(c) {
+			return next(c)
+		}
+
+		// The response for an error is written after this function has returned, when the compressor is already closed.
+		response := responseOf(c)
+		plain := response.ResponseWriter
+		defer func() { response.ResponseWriter = plain }()
+
+		withGzip(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			response.ResponseWriter = w
+			err = next(c)
+		}))(plain, c.Request())
+		return err
+	}
 }
 
 // skipsCompression reports whether a response must be sent uncompressed. As in Marathon, only responses to GET are
