@@ -371,6 +371,12 @@ func (r *request) auditKill(instances []*core.Instance) {
 // newAuditEntry returns an audit entry with the fields in which spec differs from old. If existed is false, the spec is
 // new and the entry lists all fields.
 func newAuditEntry(old core.RunSpec, existed bool, spec core.RunSpec) auth.Entry {
+	// Scaling is the most frequent change, and its entry does not require encoding the definitions.
+	if existed && isScaledApp(old, spec) {
+		instances := auth.FieldChange{From: jsonOrNil(old.InstanceCount()), To: jsonOrNil(spec.InstanceCount())}
+		return auth.Entry{ID: spec.SpecID(), Change: "update", Diff: map[string]auth.FieldChange{"instances": instances}}
+	}
+
 	entry := auth.Entry{ID: spec.SpecID(), Change: "create", Diff: map[string]auth.FieldChange{}}
 	to, err := topLevelFields(spec)
 	if err != nil {
@@ -399,6 +405,12 @@ func newAuditEntry(old core.RunSpec, existed bool, spec core.RunSpec) auth.Entry
 		entry.Diff[name] = auth.FieldChange{From: from[name], To: to[name]}
 	}
 	return entry
+}
+
+// isScaledApp reports whether two definitions of an app differ only in their number of instances.
+func isScaledApp(old, spec core.RunSpec) bool {
+	hasOtherCount := old.InstanceCount() != spec.InstanceCount()
+	return hasOtherCount && !spec.IsPod() && old.WithInstances(spec.InstanceCount()).SameDefinition(spec)
 }
 
 // jsonOrNil encodes a small value as JSON. It returns nil if encoding fails.

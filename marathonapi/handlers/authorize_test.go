@@ -586,6 +586,22 @@ func testEventsAreFiltered(t *testing.T, kind credentials) {
 	}
 }
 
+// The entry for a scaled app has both counts, and also any other field that the same request has changed.
+func TestAuditEntryOfScaledApp(t *testing.T) {
+	old := testApp("/web", 3)
+	suspended := old.WithInstances(0)
+	resized := testApp("/web", 0)
+	resized.Mem = old.Mem + 1
+
+	for spec, fields := range map[core.RunSpec]int{suspended: 1, resized: 2} {
+		entry := newAuditEntry(old, true, spec)
+		counts := entry.Diff["instances"]
+		if entry.Change != "update" || len(entry.Diff) != fields || string(counts.From) != "3" || string(counts.To) != "0" {
+			t.Errorf("the entry is %s with %s, want an update of %d fields, and from 3 to 0 instances", entry.Change, entry.Diff, fields)
+		}
+	}
+}
+
 // TestChangesAreRecorded checks that every change, even a rejected one, is audited with its target (S8). Values of
 // secret keys are masked (S7).
 func TestChangesAreRecorded(t *testing.T) {
