@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/labstack/echo/v5"
+	"github.com/labstack/echo/v4"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -50,7 +50,7 @@ type VerifiedBackup struct {
 // holds a copy of the state in memory. The caller must call release.
 func (s *Server) acquireBackupSlot(ctx context.Context) (release func(), err error) {
 	if s.backups == nil {
-		return nil, echo.NewHTTPError(http.StatusNotImplemented, "")
+		return nil, echo.NewHTTPError(http.StatusNotImplemented)
 	}
 
 	select {

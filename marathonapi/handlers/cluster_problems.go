@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/labstack/echo/v5"
+	"github.com/labstack/echo/v4"
 
 	"stadion/core"
 	"stadion/marathonapi/types"
@@ -21,7 +21,7 @@ const problemSeconds = 60
 // that parameter. The result is meaningful only on the leader.
 func (s *Server) ClusterStatus(ctx context.Context, embed string) (*types.Cluster, error) {
 	get := &http.Request{Method: http.MethodGet, URL: &url.URL{RawQuery: "embed=" + embed}}
-	r := &request{Context: echo.NewContext(get.WithContext(ctx), nil), snap: s.loop.Snapshot()}
+	r := &request{Context: echo.New().NewContext(get.WithContext(ctx), nil), snap: s.loop.Snapshot()}
 	return s.getCluster(r, s.statusReader(r))
 }
 

@@ -58,16 +58,16 @@ func (s *Server) handleTranslated(route *Route, r *request) error {
 	r.definitions = s.definitions.ForVersion(r.translator.OldestVersion(), r.snap)
 
 	response := r.Response()
-	w := r.translator.WrapWriter(response.ResponseWriter)
+	w := r.translator.WrapWriter(response.Writer)
 	if w == nil || r.dryRun {
 		// The response needs no translation. Marathon has no equivalent of a dry run's response.
 		return r.translator.TranslateError(route.handle(s, r))
 	}
 
-	response.ResponseWriter = w
+	response.Writer = w
 	defer func() {
 		w.Close() // Stops the translation coroutine if the handler panics.
-		response.ResponseWriter = w.ResponseWriter
+		response.Writer = w.ResponseWriter
 	}()
 
 	err = route.handle(s, r)

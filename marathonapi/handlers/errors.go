@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/labstack/echo/v5"
+	"github.com/labstack/echo/v4"
 	"go.uber.org/zap"
 
 	"stadion/core"
@@ -45,6 +45,7 @@ var errBodyTimeout = errors.New("timed out reading the request body")
 // statuses.
 func toHTTPError(err error) (int, errorBody) {
 	var e *core.Error
+	var httpErr *echo.HTTPError
 	var tooLarge *http.MaxBytesError
 	switch {
 	case errors.As(err, &e):
@@ -54,8 +55,8 @@ func toHTTPError(err error) (int, errorBody) {
 			errorBody{Message: fmt.Sprintf("Request body is larger than %d bytes", tooLarge.Limit)}
 	case errors.Is(err, errBodyTimeout):
 		return http.StatusRequestTimeout, errorBody{Message: types.BodyTimeoutMessage}
-	case echo.StatusCode(err) != 0:
-		return echo.StatusCode(err), errorBody{Message: http.StatusText(echo.StatusCode(err))}
+	case errors.As(err, &httpErr):
+		return httpErr.Code, errorBody{Message: http.StatusText(httpErr.Code)}
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return http.StatusServiceUnavailable, errorBody{Message: err.Error()}
 	}
@@ -82,7 +83,7 @@ func newErrorBody(e *core.Error) errorBody {
 
 // handleError sends an error response, unless the handler has already started to send a response. It also logs server
 // errors.
-func (s *Server) handleError(c *echo.Context, err error) {
+func (s *Server) handleError(err error, c echo.Context) {
 	if isClientDisconnect(err, c) {
 		s.log.Debug("client did not read the response", zap.String("path", auth.MaskTokens(c.Request().URL.Path)),
 			zap.Error(err))
@@ -97,7 +98,7 @@ func (s *Server) handleError(c *echo.Context, err error) {
 			zap.String("path", auth.MaskTokens(c.Request().URL.Path)), zap.Error(err))
 	}
 
-	if responseOf(c).Committed {
+	if c.Response().Committed {
 		return
 	}
 
@@ -124,8 +125,8 @@ func (s *Server) handleError(c *echo.Context, err error) {
 
 // isClientDisconnect reports whether err was caused by a client that disconnected during the response. Such an error is
 // not a server failure.
-func isClientDisconnect(err error, c *echo.Context) bool {
-	if !responseOf(c).Committed {
+func isClientDisconnect(err error, c echo.Context) bool {
+	if !c.Response().Committed {
 		return false
 	}
 

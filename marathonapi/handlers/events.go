@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/labstack/echo/v5"
+	"github.com/labstack/echo/v4"
 	"go.uber.org/zap"
 
 	"stadion/core"
@@ -24,7 +24,7 @@ func (s *Server) Publish(term int64, seq uint64, batch []core.Event) {
 func (s *Server) streamEvents(r *request) error {
 	req := r.Request()
 	if !slices.Contains(req.Header.Values("Accept"), typeEventStream) || req.Method == http.MethodHead {
-		return echo.NewHTTPError(http.StatusMethodNotAllowed, "")
+		return echo.NewHTTPError(http.StatusMethodNotAllowed)
 	}
 
 	eventTypes := r.QueryParams()["event_type"]

@@ -141,7 +141,7 @@ func (o *taskOutput) Write(data []byte) (int, error) {
 	}
 
 	n, err := w.Write(data)
-	_ = http.NewResponseController(w.ResponseWriter).Flush() // a failure is reported by the next write
+	_ = http.NewResponseController(w.Writer).Flush() // a failure is reported by the next write
 	return n, err
 }
 

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/labstack/echo/v5"
+	"github.com/labstack/echo/v4"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -39,26 +39,26 @@ func init() {
 }
 
 func (h *httpStats) middleware(next echo.HandlerFunc) echo.HandlerFunc {
-	return func(c *echo.Context) error {
+	return func(c echo.Context) error {
 		h.active.Add(1)
 		defer h.active.Add(-1)
 
 		start := time.Now()
 		err := next(c)
 		if err != nil {
-			c.Echo().HTTPErrorHandler(c, err)
+			c.Error(err)
 		}
 		h.record(c, time.Since(start))
 		return nil
 	}
 }
 
-func (h *httpStats) record(c *echo.Context, elapsed time.Duration) {
-	if n := responseOf(c).Status / 100; n > 0 && n < len(statusMeters) {
+func (h *httpStats) record(c echo.Context, elapsed time.Duration) {
+	if n := c.Response().Status / 100; n > 0 && n < len(statusMeters) {
 		h.registry.Mark(statusMeters[n])
 	}
 
-	size := int(responseOf(c).Size)
+	size := int(c.Response().Size)
 	if isEventsPath(c.Request().URL.Path) {
 		h.registry.Count("http.responses.event-stream.size.counter.bytes", size)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/klauspost/compress/gzhttp"
 	"github.com/klauspost/compress/gzip"
-	"github.com/labstack/echo/v5"
+	"github.com/labstack/echo/v4"
 
 	"stadion/marathonapi/types"
 )
@@ -33,18 +33,18 @@ var withGzip, _ = gzhttp.NewWrapper(gzhttp.CompressionLevel(gzip.BestSpeed), gzh
 
 // compress compresses a response with gzip if the client accepts that.
 func compress(next echo.HandlerFunc) echo.HandlerFunc {
-	return func(c *echo.Context) (err error) {
+	return func(c echo.Context) (err error) {
 		if skipsCompression(c) {
 			return next(c)
 		}
 
 		// The response for an error is written after this function has returned, when the compressor is already closed.
-		response := responseOf(c)
-		plain := response.ResponseWriter
-		defer func() { response.ResponseWriter = plain }()
+		response := c.Response()
+		plain := response.Writer
+		defer func() { response.Writer = plain }()
 
 		withGzip(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			response.ResponseWriter = w
+			response.Writer = w
 			err = next(c)
 		}))(plain, c.Request())
 		return err
@@ -54,7 +54,7 @@ func compress(next echo.HandlerFunc) echo.HandlerFunc {
 // skipsCompression reports whether a response must be sent uncompressed. As in Marathon, only responses to GET are
 // compressed. Streams are never compressed, and neither are the responses of the job APIs, because the go-metronome
 // client cannot read compressed responses.
-func skipsCompression(c *echo.Context) bool {
+func skipsCompression(c echo.Context) bool {
 	r := c.Request()
 	isJobAPI := dialectOf(r.URL.Path) != ""
 	return r.Method != http.MethodGet || types.IsStreamPath(r.URL.Path) || isJobAPI
@@ -64,7 +64,7 @@ func skipsCompression(c *echo.Context) bool {
 // long-lived, so they are not counted here and have separate limits.
 func (s *Server) limitConcurrency(next echo.HandlerFunc) echo.HandlerFunc {
 	limit := int64(s.cfg.MaxConcurrent)
-	return func(c *echo.Context) error {
+	return func(c echo.Context) error {
 		if types.IsStreamPath(c.Request().URL.Path) {
 			return next(c)
 		}
@@ -81,7 +81,7 @@ func (s *Server) limitConcurrency(next echo.HandlerFunc) echo.HandlerFunc {
 // setHeaders sets the headers that every response carries.
 func (s *Server) setHeaders(next echo.HandlerFunc) echo.HandlerFunc {
 	leader := s.cfg.Scheme + "://" + s.cfg.HostPort
-	return func(c *echo.Context) error {
+	return func(c echo.Context) error {
 		h := c.Response().Header()
 		h.Set("Cache-Control", "no-cache, no-store, must-revalidate")
 		h.Set("Pragma", "no-cache")
@@ -121,7 +121,7 @@ func (s *Server) setCORSHeaders(r *http.Request, h http.Header) {
 // limitBody limits the size of request bodies. A request whose body exceeds the limit fails with 413. As in Marathon,
 // Content-Encoding is ignored. A body is never decompressed, so a compressed body is rejected as invalid JSON.
 func (s *Server) limitBody(next echo.HandlerFunc) echo.HandlerFunc {
-	return func(c *echo.Context) error {
+	return func(c echo.Context) error {
 		r := c.Request()
 		if r.ContentLength > s.cfg.MaxBody {
 			return &http.MaxBytesError{Limit: s.cfg.MaxBody}

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/labstack/echo/v5"
+	"github.com/labstack/echo/v4"
 )
 
 // mediaRange is a Content-Type, or one element of an Accept header.
@@ -104,7 +104,7 @@ func (r *request) negotiateResponse(offered []string) error {
 	var matched mediaRange
 	r.produces, matched = negotiate(r.Request().Header.Values("Accept"), offered)
 	if r.produces == "" {
-		return echo.NewHTTPError(http.StatusNotAcceptable, "")
+		return echo.NewHTTPError(http.StatusNotAcceptable)
 	}
 
 	if res := r.Response(); strings.EqualFold(matched.charset, "utf-8") {
@@ -149,7 +149,7 @@ func (r *request) checkContentType(route *Route) error {
 	}
 
 	if want != "" && given.name != "" && given.specificity(want) == 0 {
-		return echo.NewHTTPError(http.StatusUnsupportedMediaType, "")
+		return echo.NewHTTPError(http.StatusUnsupportedMediaType)
 	}
 	return nil
 }

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/labstack/echo/v5"
+	"github.com/labstack/echo/v4"
 
 	"stadion/core"
 	"stadion/marathonapi/auth"
@@ -126,7 +126,7 @@ type requestMemoryKey struct{}
 
 // limitMemory gives each request a requestMemory, and releases the request's memory when the request is complete.
 func (s *Server) limitMemory(next echo.HandlerFunc) echo.HandlerFunc {
-	return func(c *echo.Context) error {
+	return func(c echo.Context) error {
 		r := c.Request()
 		m := &requestMemory{
 			ReadCloser: r.Body,

@@ -2,7 +2,6 @@ package handlers
 
 import (
 	"errors"
-	"log/slog"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -11,7 +10,7 @@ import (
 	"sync"
 	"unicode/utf8"
 
-	"github.com/labstack/echo/v5"
+	"github.com/labstack/echo/v4"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -22,7 +21,7 @@ import (
 
 // request holds the state of one API request.
 type request struct {
-	*echo.Context
+	echo.Context
 	vars     map[string]string
 	produces string // the type from Route.Produces that the client prefers
 	snap     *state.Snapshot
@@ -42,15 +41,6 @@ type request struct {
 	translator *compat.Translator
 	// definitions decodes the apps, pods and groups in the body, using the rules of the compatibility version.
 	definitions *definitions.Config
-}
-
-// Response returns the writer of the response, which knows whether the handler has started to respond.
-func (r *request) Response() *echo.Response { return responseOf(r.Context) }
-
-// responseOf returns the outermost echo.Response of a context.
-func responseOf(c *echo.Context) *echo.Response {
-	response, _ := echo.UnwrapResponse(c.Response()) // Every context starts with one.
-	return response
 }
 
 // router matches requests to routes. A prefix tree router cannot be used, because an ID in Marathon's paths may span
@@ -227,29 +217,13 @@ func (r *router) search(
 	return nil, nil, allowed
 }
 
-// newAPI returns a handler for all routes behind a chain of middleware.
-func (s *Server) newAPI(middleware ...echo.MiddlewareFunc) http.Handler {
-	e := echo.New()
-	e.Logger = slog.New(slog.DiscardHandler) // The default writes to stdout, and handleError logs the failures.
-	e.HTTPErrorHandler = s.handleError
-	e.Use(middleware...)
-	e.Any("/*", s.dispatch)
-	return e
-}
-
 // dispatch is the only handler registered with echo. It finds the route, runs the common checks and calls the route's
 // handler. The path is decoded exactly once and is never cleaned.
-func (s *Server) dispatch(c *echo.Context) error {
+func (s *Server) dispatch(c echo.Context) error {
 	req := c.Request()
 	route, vars, allowed := s.findRoute(req)
 	if route == nil {
 		return s.respondWithoutRoute(c, allowed)
-	}
-
-	// The compression holds back the start of a response. Handlers need an echo.Response in front of it, which sees all writes.
-	if inner := c.Response(); inner != responseOf(c) {
-		c.SetResponse(echo.NewResponse(inner, c.Logger()))
-		defer c.SetResponse(inner)
 	}
 
 	r := &request{Context: c, vars: vars, actor: auth.ActorFromContext(req.Context())}
@@ -261,7 +235,7 @@ func (s *Server) dispatch(c *echo.Context) error {
 
 // respondWithoutRoute responds to a request that matches no route. The argument allowed lists the methods that the
 // request's path supports.
-func (s *Server) respondWithoutRoute(c *echo.Context, allowed []string) error {
+func (s *Server) respondWithoutRoute(c echo.Context, allowed []string) error {
 	if len(allowed) == 0 {
 		return s.unknownRoute(c.Request())
 	}
@@ -270,7 +244,7 @@ func (s *Server) respondWithoutRoute(c *echo.Context, allowed []string) error {
 	if c.Request().Method == http.MethodOptions {
 		return c.NoContent(http.StatusOK)
 	}
-	return echo.NewHTTPError(http.StatusMethodNotAllowed, "")
+	return echo.NewHTTPError(http.StatusMethodNotAllowed)
 }
 
 // serveRoute checks a request, gives it a snapshot of the state and calls the route's handler.

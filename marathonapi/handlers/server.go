@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/labstack/echo/v4"
 	"go.uber.org/zap"
 
 	"stadion/core"
@@ -255,7 +256,12 @@ func New(cfg Config, deps Deps) *Server {
 	s.eventHub = events.NewHub(events.Config{MaxStreams: cfg.MaxStreams, Backlog: cfg.EventBacklog, Now: s.now})
 	s.agentFeed = s.newAgentFeed()
 
-	s.handler = s.newAPI(s.middleware()...)
+	e := echo.New()
+	e.HideBanner, e.HidePort = true, true
+	e.HTTPErrorHandler = s.handleError
+	e.Use(s.middleware()...)
+	e.Any("/*", s.dispatch)
+	s.handler = e
 	s.ui = s.newUI()
 	return s
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/labstack/echo/v5"
+	"github.com/labstack/echo/v4"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -45,7 +45,7 @@ var tokenRoutes = []Route{
 func withTokens(handle func(*Server, *request) error) func(*Server, *request) error {
 	return func(s *Server, r *request) error {
 		if s.tokens == nil {
-			return echo.NewHTTPError(http.StatusNotImplemented, "")
+			return echo.NewHTTPError(http.StatusNotImplemented)
 		}
 		return handle(s, r)
 	}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/labstack/echo/v4"
 	"go.uber.org/zap"
 
 	"stadion/marathonapi/ui"
@@ -12,8 +13,12 @@ import (
 
 // newUI returns the handler of the web UI, which calls the API routes in process.
 func (s *Server) newUI() http.Handler {
+	api := echo.New()
+	api.HTTPErrorHandler = s.handleError
+	api.Any("/*", s.dispatch)
+
 	return &ui.Handler{
-		API:      s.newAPI(),
+		API:      api,
 		Secret:   s.cfg.SecretPattern,
 		Exec:     s.cfg.Exec,
 		LogError: s.handlePageError,
