@@ -96,8 +96,8 @@ func TestPrometheusSeesAppsAndFiresTheRules_Slow(t *testing.T) {
 
 // awaitChartsBefore waits until the leader's charts have positive values from before the given time.
 func (m *monitored) awaitChartsBefore(before core.Timestamp, query string, quantities ...types.Quantity) {
-	// A minute is read from Prometheus once it is over, and the result is cached for another minute.
-	harness.Await(m.T, limit+2*time.Minute, "the charts reach across the failover", func() (bool, string) {
+	// A minute is read from Prometheus only once it is over.
+	harness.Await(m.T, limit+time.Minute, "the charts reach across the failover", func() (bool, string) {
 		var data types.Charts
 		body := m.Must(http.MethodGet, "/v2/status/charts?period=1h&"+query, nil).Body
 		m.must(json.Unmarshal(body, &data))

@@ -149,7 +149,7 @@ func (a *Archive) startLoad(key resultKey, selector string, figures []Figure, no
 	defer a.mu.Unlock()
 
 	r := a.results[key]
-	if a.loads >= maxLoads || (r != nil && !r.isDue(now)) {
+	if a.loads >= maxLoads || (r != nil && !r.isDue(resolutions[key.level], now)) {
 		return nil
 	}
 	if r == nil {
@@ -179,12 +179,19 @@ func (a *Archive) startLoad(key resultKey, selector string, figures []Figure, no
 	return done
 }
 
-func (r *result) isDue(now core.Timestamp) bool {
-	interval := refreshInterval
-	if r.problem != "" {
-		interval = retryInterval
+// isDue reports whether a result should be loaded again.
+func (r *result) isDue(res resolution, now core.Timestamp) bool {
+	if r.isLoading {
+		return false
 	}
-	return !r.isLoading && now.Sub(r.loadedAt).Abs() >= interval
+
+	age := now.Sub(r.loadedAt).Abs()
+	if r.problem != "" {
+		return age >= retryInterval
+	}
+
+	// A step that has just finished may be that of a failover, of which the leader has only a part.
+	return age >= refreshInterval || res.numberOf(now) > res.numberOf(r.loadedAt)
 }
 
 // makeRoom removes the oldest result if the cache is full. Results that pages still show are reloaded, so they are never old.

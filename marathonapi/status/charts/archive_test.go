@@ -95,7 +95,7 @@ func TestArchiveFillsOnlyTheTimeBeforeTheLeader(t *testing.T) {
 
 	lead(4 * time.Minute)
 	a.awaitLoad(specs("/web"), now)
-	lead(5 * time.Minute) // The axis moves on, but the cached result does not.
+	lead(5 * time.Minute)
 	d := s.Read(specs("/web"), time.Hour, a, now)
 	if got, want := describe(d, Memory), "12:00=7 12:01=7 12:02=1 12:03=1 12:04=1"; got != want || d.Since != noon {
 		t.Errorf("the memory is %q since %v, want %q since noon", got, d.Since, want)

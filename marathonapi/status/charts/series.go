@@ -128,18 +128,30 @@ func (g *ring) add(r resolution, at core.Timestamp, sample float64, keepsPeak bo
 	}
 }
 
-// addTo adds the ring's values to a series whose first step has the given number. A sum is known if any of its terms is.
+// addTo adds the ring's values to a series whose first step has the given number.
 func (g *ring) addTo(sums Series, first int64) {
 	length := int64(len(g.values))
-	last := min(g.newest, first+int64(len(sums))-1)
-	for number := max(first, g.newest-length+1, 0); number <= last && length > 0; number++ {
-		value, step := float64(g.values[number%length]), int(number-first)
-		switch {
-		case math.IsNaN(value):
-		case sums.IsKnown(step):
-			sums[step] += value
-		default:
-			sums[step] = value
+	from, to := max(first, g.newest-length+1, 0), min(g.newest+1, first+int64(len(sums)))
+	if length == 0 || from >= to {
+		return
+	}
+
+	// The steps lie in up to two runs of slots. A division for each step would take most of the time of a large group's page.
+	sums = sums[from-first : to-first]
+	older := g.values[from%length:]
+	sums.add(older)
+	if len(older) < len(sums) {
+		sums[len(older):].add(g.values)
+	}
+}
+
+// add adds values to the steps with the same index, and ignores the rest of them. A sum is known if any of its terms is.
+func (s Series) add(values []float32) {
+	for step, value := range values[:min(len(values), len(s))] {
+		if sum := s[step] + float64(value); !math.IsNaN(sum) {
+			s[step] = sum
+		} else if !s.IsKnown(step) {
+			s[step] = float64(value)
 		}
 	}
 }
