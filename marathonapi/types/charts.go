@@ -41,7 +41,7 @@ func (q Quantity) Format(value float64) string {
 	case QuantityRequests, QuantityErrors:
 		return formatRounded(value) + "/s"
 	case QuantityLatency:
-		return formatRounded(value) + " ms"
+		return format.Latency(value)
 	case QuantityCPUs:
 		return format.Number(math.Round(value*100) / 100)
 	case QuantityMemory:
