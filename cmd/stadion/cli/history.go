@@ -9,7 +9,6 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/client/logs"
 	"stadion/marathonapi/types"
 )
 
@@ -22,7 +21,7 @@ type historyOptions struct {
 
 func (o *historyOptions) addFlags(f *pflag.FlagSet) {
 	f.IntVar(&o.maxRows, "limit", 0, "Show at most `N` events or runs")
-	f.StringVar(&o.since, "since", "", "Show what happened since a `TIME`, such as 12h or 2026-01-31T12:00:00Z")
+	f.StringVar(&o.since, "since", "", "Show what happened since a `TIME`, such as 12h, 22:00, Tuesday or 2026-01-31T12:00:00Z")
 	f.BoolVarP(&o.follow, "follow", "f", false, "Print events as they happen instead of past changes")
 	f.StringSliceVar(&o.eventTypes, "type", nil, "Follow only these event `TYPES`, such as deployment_success")
 }
@@ -48,9 +47,9 @@ func (c *invocation) history(o *historyOptions, args []string) error {
 		return c.followEvents(ref, o.eventTypes)
 	}
 
-	since, err := logs.ParseTime(o.since, c.now(), time.Local)
+	since, err := parseSince(o.since, c.now())
 	if err != nil {
-		return exitErrorf(exitUsage, "--since %v.", err)
+		return err
 	}
 	if key != "" {
 		return c.jobHistory(key, since, o.maxRows)

@@ -181,7 +181,7 @@ type showOptions struct {
 func (o *showOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.definition, "definition", false, "Print only the definition, in deployable form")
 	f.StringVar(&o.diff, "diff", "", "Print only the differences from the app, pod, group or job `OTHER`")
-	f.StringVar(&o.since, "since", "", "Summarize requests, errors and usage since a `TIME`, such as 12h, 7d or 2026-01-31")
+	f.StringVar(&o.since, "since", "", "Summarize requests, errors and usage since a `TIME`, such as 7d, Tuesday or 2026-01-31")
 	f.BoolVar(&o.web, "web", false, "Open the page of the web UI in a browser")
 }
 

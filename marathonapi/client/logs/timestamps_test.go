@@ -71,6 +71,11 @@ func TestParseTime(t *testing.T) {
 	for value, want := range map[string]string{
 		"10m": "2026-01-31T12:00:00.000Z", "2d": "2026-01-29T12:10:00.000Z", "2026-01-30 03:00": "2026-01-30T02:00:00.000Z",
 		"2026-01-30T03:00:00Z": "2026-01-30T03:00:00.000Z", "10": "", "-1h": "",
+
+		// It is 13:10 on Saturday in the zone.
+		"Tuesday": "2026-01-26T23:00:00.000Z", "sat": "2026-01-30T23:00:00.000Z", "saturday 14:00": "2026-01-24T13:00:00.000Z",
+		"3:00": "2026-01-31T02:00:00.000Z", "22:00": "2026-01-30T21:00:00.000Z", "yesterday 03:00": "2026-01-30T02:00:00.000Z",
+		"today": "2026-01-30T23:00:00.000Z", "today 22:00": "", "25:00": "", "last night": "",
 	} {
 		got, err := ParseTime(value, core.NewTimestamp(testNow), time.FixedZone("", 3600))
 		if (err != nil) != (want == "") || (err == nil && got.String() != want) {
