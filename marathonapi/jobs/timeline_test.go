@@ -83,10 +83,26 @@ func TestHistoryNamesEveryKindOfEvent(t *testing.T) {
 
 	r.actor = r.readRules("bob view /shop\n").ActorFor("bob")
 	r.expectEvents("", ofGroup...)
+	r.expectContains(r.send("GET /ui/history", "").Body, "only the apps and jobs that you may view")
+	r.expectField("/v2/status/history/shop", "partial", "")
 
 	r.actor = r.readRules("eve view /blog\n").ActorFor("eve")
 	r.expectField("/v2/status/history", "[events,oldest,gaps]", "[[]]")
 	r.must(404, "GET /v2/status/history/shop", "")
+}
+
+func TestHistoryNamesWhoStartedARun(t *testing.T) {
+	r := newRig(t)
+	r.actor = r.readRules("ana * /\n").ActorFor("ana")
+	r.create("shop.migrate", "", "")
+
+	r.start("shop.migrate")
+	r.expectEvents("/shop", "ana started run ")
+
+	r.finish("FINISHED")
+	r.failOver(time.Second)
+	r.expectEvents("", "ana started run ")
+	r.expectField("/v2/status/history", "[total,gaps]", "[2]")
 }
 
 func TestHistorySaysWhichRecordsWereDropped(t *testing.T) {

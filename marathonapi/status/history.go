@@ -53,7 +53,10 @@ func (r *Reader) History(id core.PathID, since core.Timestamp) (*types.History, 
 	h.addSecrets()
 	h.addAgents()
 	h.addAlerts()
-	return h.page(r), nil
+
+	page := h.page(r)
+	page.IsPartial = !r.CanView(id)
+	return page, nil
 }
 
 // addSpecChanges adds the versions, canaries, deletions and unsuccessful deployments of one app or pod.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 	"time"
 
@@ -42,11 +43,12 @@ func (r *Reader) canViewJob(key core.JobKey) bool {
 	return r.CanView(key.Path()) || r.CanView(core.PathInGroup(key.Path()))
 }
 
-// addJobs adds the changes, failed runs and deletions of the jobs in a group.
+// addJobs adds the changes, manual runs, failed runs and deletions of the jobs in a group.
 func (h *historyBuilder) addJobs() {
 	for _, job := range h.jobs {
 		name := h.View.JobName(job.Key)
 		h.addJobEdits(job, name)
+		h.addManualRuns(job, name)
 		h.addFailedRuns(job, name)
 	}
 
@@ -76,6 +78,34 @@ func (h *historyBuilder) addJobEdits(job *state.JobEntry, name string) {
 	// Only the creation has no fields.
 	if n := len(job.Edits); n > 0 && len(job.Edits[n-1].Fields) > 0 {
 		h.addGap("Changes", name, job.Edits[n-1].At)
+	}
+}
+
+// addManualRuns adds the starts of the runs that users have requested. Scheduled runs would drown out all other events.
+func (h *historyBuilder) addManualRuns(job *state.JobEntry, name string) {
+	for _, run := range slices.Concat(job.History, job.Active()) {
+		if run.By == "" {
+			continue
+		}
+
+		h.add(run.CreatedAt, func() types.HistoryEvent {
+			e := eventAt(run.CreatedAt, fmt.Sprintf("started run %s of the job %s", run.ID, name))
+			e.By, e.Job, e.Run = run.By, job.Key, run.ID
+			return e
+		})
+	}
+
+	// Failed runs have a gap of their own.
+	stored := 0
+	var oldest core.Timestamp
+	for _, run := range job.History {
+		if run.Result == core.StateSucceeded {
+			stored++
+			oldest = cmp.Or(oldest, run.CreatedAt)
+		}
+	}
+	if job.State.Successes > stored {
+		h.addGap("Manual runs", name, cmp.Or(oldest, job.State.LastSuccess))
 	}
 }
 

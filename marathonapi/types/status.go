@@ -297,7 +297,7 @@ type HistoryEvent struct {
 	Deployment string         `json:"deployment,omitempty"`
 	Details    []string       `json:"details,omitempty"` // for a deployment of several apps, the change of each
 	Job        core.JobKey    `json:"job,omitempty"`     // set if the event concerns a job that still exists
-	Run        string         `json:"run,omitempty"`     // ID of the job's failed run
+	Run        string         `json:"run,omitempty"`     // ID of the job's run that was started or has failed
 }
 
 // HistoryGap says that the older records of one kind of event have been dropped.
@@ -314,6 +314,8 @@ type History struct {
 	Oldest core.Timestamp `json:"oldest,omitzero"`
 	IsCut  bool           `json:"cut,omitempty"`  // the period has more events than Total
 	Gaps   []HistoryGap   `json:"gaps,omitempty"` // only those in the requested period
+	// IsPartial is set for a group that the client may not view as a whole. It does not reveal whether any event is hidden.
+	IsPartial bool `json:"partial,omitempty"`
 }
 
 // Field is a value that differs between two definitions. An empty From or To means that the value is not set.
