@@ -37,6 +37,19 @@ func (f *follower) checkedApp(id string, status int) string {
 
 // situations holds the situations of TestSuggestionsWork_Slow. They share one server unless they start their own.
 var situations = map[string]func(*follower){
+	"restart that is over": func(f *follower) {
+		f.deploy(wait, app("/night", ""))
+		f.run("stadion why /night", 0, `!restarts`)
+		f.run("stadion task kill /night --yes", 0)
+		f.until("stadion why /night", `Latest restarts in the last 24 hours`)
+		f.follow("stadion why /night", "Read the log")
+	},
+	"problem in an unknown app": func(f *follower) {
+		f.deploy(noWait, crashing("/unnoticed", ""))
+		f.until("stadion why", `^/unnoticed +Failing`)
+		f.run("stadion cluster", 0, `but \d+ apps? needs? attention`)
+		f.run("stadion logs --grep absent 2>&1", 0, `No line matches`)
+	},
 	"unhealthy release": func(f *follower) {
 		good, bad := f.checkedApp("/sick", 200), f.checkedApp("/sick", 500)
 		f.deploy(wait, good)
@@ -44,6 +57,7 @@ var situations = map[string]func(*follower){
 			"stadion deployment wait /sick --timeout 1s"} {
 			f.deploy(noWait, bad)
 			f.until("stadion list /sick", `Unhealthy .* returns 500`)
+			f.run("stadion list /sick is:failing 2>&1", 0, `omits 1 app with other problems. Add is:unhealthy`)
 			f.run(line+" || true", 0, `returns 500`)
 			f.follow("stadion why /sick", "Show log")
 			f.follow(line, "Roll back to v"+strconv.Itoa(2*n+1))

@@ -98,6 +98,9 @@ func (r *Reader) List(q Query) (*types.StatusList, error) {
 			}
 		}
 	}
+	if note := describeOtherProblems(q.Search.Statuses, list.Counts); note != "" {
+		list.Notes = append(slices.Clone(list.Notes), note)
+	}
 	if !q.Flat && q.Search.IsEmpty() {
 		list.Attention = r.attentionRows(found)
 		found = r.children(q.Group, found)
@@ -127,6 +130,29 @@ func (r *Reader) List(q Query) (*types.StatusList, error) {
 		list.Similar = r.similarIDs(core.PathID(word).Name())
 	}
 	return list, nil
+}
+
+// describeOtherProblems returns a note about the apps that need attention although the filter is:failing omits them, or "".
+// Users take that filter for everything that is broken, so an empty result would look like good news.
+func describeOtherProblems(selected []core.Status, counts map[core.Status]int) string {
+	if !slices.Contains(selected, core.StatusFailing) {
+		return ""
+	}
+
+	omitted := 0
+	var filters []string
+	for _, status := range core.Statuses {
+		if status.NeedsAttention() && counts[status] > 0 && !slices.Contains(selected, status) {
+			omitted += counts[status]
+			filters = append(filters, status.Filter())
+		}
+	}
+	if omitted == 0 {
+		return ""
+	}
+
+	return "The filter omits " + format.Count(omitted, "app") + " with other problems. " +
+		"Add " + strings.Join(filters, " ") + " to the search."
 }
 
 func kindOf(spec core.RunSpec) types.Kind {

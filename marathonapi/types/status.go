@@ -130,6 +130,16 @@ type StatusList struct {
 	Dependencies *DependencyGraph `json:"dependencies,omitempty"`
 }
 
+// CountNeedingAttention returns the number of apps and pods in Counts whose status needs attention.
+func (l *StatusList) CountNeedingAttention() (count int) {
+	for status, n := range l.Counts {
+		if status.NeedsAttention() {
+			count += n
+		}
+	}
+	return count
+}
+
 // DependencyGraph holds the apps and groups that have dependencies, and the apps and groups that they depend on.
 type DependencyGraph struct {
 	Nodes     []DependencyNode `json:"nodes"`

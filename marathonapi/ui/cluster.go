@@ -66,12 +66,7 @@ func (p *page) serveCluster(string) error {
 		return err
 	}
 
-	for state, n := range data.Apps.Counts {
-		if state.NeedsAttention() {
-			data.NeedAttention += n
-		}
-	}
-
+	data.NeedAttention = data.Apps.CountNeedingAttention()
 	data.Charts = p.loadClusterCharts()
 	return p.render("cluster", "Cluster", data)
 }

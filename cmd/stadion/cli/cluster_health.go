@@ -28,6 +28,8 @@ type clusterHealth struct {
 	types.Cluster
 	Servers []types.ServerStatus `json:"servers,omitempty"`
 	Members []types.MemberStatus `json:"members,omitempty"`
+
+	isLocal bool // the report comes from a LocalCheck, so the API may be unusable
 }
 
 // showCluster prints the health of the installation. It fails if there is a problem.
@@ -46,6 +48,9 @@ func (c *invocation) showCluster([]string) error {
 	}
 
 	c.out.printLine("%s", strings.Join(append([]string{c.clusterName()}, health.Problems...), "\n"))
+	if result == nil && !health.isLocal {
+		c.printAppsNeedingAttention()
+	}
 	c.out.printTable(factTable(c.clusterFacts(health)))
 	c.out.printSection(serverTable(health.Servers, c.formatAge))
 	c.out.printSection(memberTable(health.Members))
@@ -71,6 +76,21 @@ func (c *invocation) showCluster([]string) error {
 			strings.Join(health.MesosNotes, "\n  "))
 	}
 	return result
+}
+
+// printAppsNeedingAttention keeps the report of a healthy cluster from suggesting that its apps are healthy too.
+func (c *invocation) printAppsNeedingAttention() {
+	var list types.StatusList
+	err := c.withHealthTimeout(func() error { return c.api.Get(c.ctx, "/v2/status/apps?flat=true&limit=1", &list) })
+	if err != nil {
+		c.log.printLine("Cannot check the apps: %v", err)
+		return
+	}
+
+	if n := list.CountNeedingAttention(); n > 0 {
+		c.out.printLine("The cluster is healthy, but %s %s attention.", format.Count(n, "app"), format.Conjugate(n, "need"))
+		c.suggest("List the problems: stadion why")
+	}
 }
 
 func serverTable(servers []types.ServerStatus, formatAge func(core.Timestamp) string) *table {
@@ -176,7 +196,7 @@ func (c *invocation) checkHealth() (clusterHealth, error) {
 	c.endpoint = endpoint{Server: local.Hosts[0]}
 	c.cluster = cluster
 	cluster.Problems = slices.Concat(problems, installation.Problems, cluster.Problems)
-	return clusterHealth{Cluster: cluster, Servers: installation.Servers, Members: installation.Members}, nil
+	return clusterHealth{Cluster: cluster, Servers: installation.Servers, Members: installation.Members, isLocal: true}, nil
 }
 
 // awaitHealth reads the health of the installation. It retries while only the leader could report it and there is none.

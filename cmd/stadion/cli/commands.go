@@ -46,13 +46,16 @@ and 2 or higher if the comparison fails:
 
   stadion show /shop/web@2.41.0 --diff /shop/web        Compare versions
   stadion show /shop@staging --diff /shop@production    Compare contexts`},
-	{use: "why ID", short: "Explain a problem and how to fix it", run: (*invocation).why, hasOutput: true,
-		complete: completeAppsAndJobs},
-	{use: "logs ID [RUN]", short: "Print the logs of an app, pod, group, task or job", bind: withOptions((*invocation).logs),
+	{use: "why [ID]", short: "Find what is broken, and explain how to fix it", run: (*invocation).why, hasOutput: true,
+		complete: completeAppsAndJobs,
+		long: `For a group, or without an ID, this lists the apps and jobs that have a problem.
+For an app that is working now, it lists the restarts of the last 24 hours.`},
+	{use: "logs [ID] [RUN]", short: "Print the logs of an app, pod, group, task or job", bind: withOptions((*invocation).logs),
 		complete: completeAppsAndJobs, suggestFor: []string{"task logs", "job logs"},
 		long: `For an app or a group, this merges the lines of up to 50 tasks by time. With -f,
 it waits for the first instance and also follows those that start later. Notes
-on stderr say which lines are omitted or cannot be ordered.
+on stderr say which lines are omitted or cannot be ordered. The default ID is /,
+the group of all apps and jobs.
 
 --grep, --since and --until examine the last 4 MiB of each stream, and include
 terminated tasks. With --tail all, they examine whole logs. Use --ended to read
@@ -188,7 +191,8 @@ its ID to "stadion promote" or "stadion rollback".`},
 one. The servers and the etcd members are shown only with the system permission.
 On a server, "sudo stadion cluster" needs neither a login nor a quorum.
 
-It also lists the certificates and API tokens that expire next.`,
+It also lists the certificates and API tokens that expire next, and counts the
+apps that need attention. Those apps do not affect the exit code.`,
 		subcommands: []command{
 			alertsCommand,
 			capacityCommand,

@@ -97,10 +97,38 @@ func (c *invocation) printHistory(h *types.History, since core.Timestamp) error 
 	}
 
 	c.printHistoryReach(h)
-	if n := slices.IndexFunc(h.Events, func(e types.HistoryEvent) bool { return e.Task != "" }); n >= 0 {
-		c.suggest("Read the log of the last task that terminated: stadion logs %s", types.ShortTaskID(h.Events[n].Task))
-	}
+	c.suggestLastLog(h.Events)
 	return nil
+}
+
+// suggestLastLog prints the command that reads the log of the newest task in the events, if there is one.
+func (c *invocation) suggestLastLog(events []types.HistoryEvent) {
+	if n := slices.IndexFunc(events, func(e types.HistoryEvent) bool { return e.Task != "" }); n >= 0 {
+		c.suggest("Read the log of the last task that terminated: stadion logs %s", types.ShortTaskID(events[n].Task))
+	}
+}
+
+// printRestarts prints the crashes and interruptions of an app or pod in the last 24 hours, if there were any.
+func (c *invocation) printRestarts(id core.PathID) {
+	const maxShown = 5
+
+	h, err := c.backend.getHistory(id, c.now().Add(-24*time.Hour), 0)
+	if err != nil {
+		c.log.printLine("Cannot load the earlier restarts: %v", err)
+		return
+	}
+
+	restarts := slices.DeleteFunc(h.Events, func(e types.HistoryEvent) bool { return e.Task == "" })
+	if len(restarts) == 0 {
+		return
+	}
+
+	c.out.printLine("Latest restarts in the last 24 hours:")
+	for _, e := range firstN(restarts, maxShown) {
+		c.out.printLine("  %s  %s", formatClock(e.At), e.Text)
+	}
+	c.suggestLastLog(restarts)
+	c.suggest("Show the whole history: stadion history %s", id)
 }
 
 // printHistoryReach says how far back a history reaches, and which events it lacks.

@@ -295,7 +295,8 @@ func factTable(facts []types.Fact) *table {
 }
 
 func (c *invocation) why(args []string) error {
-	key, err := c.resolveJob(args[0])
+	ref := cmp.Or(optionalArg(args, 0), "/")
+	key, err := c.resolveJob(ref)
 	if err != nil {
 		return err
 	}
@@ -303,7 +304,7 @@ func (c *invocation) why(args []string) error {
 		return c.whyJob(key)
 	}
 
-	d, err := c.resolveExisting(args[0])
+	d, err := c.resolveExisting(ref)
 	switch {
 	case err != nil:
 		return err
@@ -331,6 +332,11 @@ func (c *invocation) why(args []string) error {
 		c.out.printLine("%s", link)
 	}
 	c.printAutoscaler(d.Autoscaler)
+
+	// A user who asks in the morning about a restart at night would otherwise learn only that the app is running.
+	if d.Diagnosis == nil && d.RolledBackTask == "" {
+		c.printRestarts(d.ID)
+	}
 	return nil
 }
 

@@ -146,6 +146,9 @@ func (o *logOptions) addFlags(f *pflag.FlagSet) {
 
 // logs prints or follows the logs of an app, pod, group, task or job.
 func (c *invocation) logs(o *logOptions, args []string) error {
+	if len(args) == 0 {
+		args = []string{"/"}
+	}
 	if err := o.parsePeriod(c.now()); err != nil {
 		return err
 	}
