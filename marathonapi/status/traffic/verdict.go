@@ -172,6 +172,11 @@ func (a *app) describeDegradation(view *state.View, spec core.RunSpec, now core.
 		spared:              map[core.InstanceID]bool{},
 	}
 
+	// The reports are periodic, but a version cannot have affected a request before it existed.
+	if result.HasBegunWithVersion {
+		result.Earliest = min(max(result.Earliest, a.degradationVersion.Add(time.Millisecond)), result.Since)
+	}
+
 	// The good requests of the stable version would understate the errors of a release.
 	v := &a.version
 	result.IsOfCurrentVersion = v.changedAt == spec.SpecVersionInfo().LastConfigChangeAt && v.earlierSeenAt < t.since

@@ -213,8 +213,11 @@ func TestDegradationBeginsWithAVersionOnlyIfTheTimesSaySo(t *testing.T) {
 			r.release(s)
 			r.run(3 * time.Minute)
 
-			if degradation := r.verdict(s).Degradation; degradation == nil || degradation.HasBegunWithVersion != c.want {
+			degradation := r.verdict(s).Degradation
+			if degradation == nil || degradation.HasBegunWithVersion != c.want {
 				t.Errorf("%s, seed %d: Degradation = %+v, want HasBegunWithVersion %t", name, seed, degradation, c.want)
+			} else if c.want && degradation.Earliest <= s.app.Version {
+				t.Errorf("%s, seed %d: Earliest = %s, want a time after the release at %s", name, seed, degradation.Earliest, s.app.Version)
 			}
 		}
 	}
