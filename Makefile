@@ -133,12 +133,13 @@ lint: ## Run shellcheck on all scripts and golangci-lint on all modules; install
 
 # Go's vulnerability database is also a module. The check reads the source, because a stripped binary would also get the entries of
 # packages that it does not link. Its result depends on the date, so .ci/run does not include it.
+# The toolchain goes into the PATH, because govulncheck also runs "go" in a mode that ignores GOTOOLCHAIN.
 vulncheck: shipped-go ## Check what "make release" ships for known vulnerabilities; needs only the module proxy
 	GOBIN=$(CURDIR)/bin $(SHIPPED_GO) install golang.org/x/vuln/cmd/govulncheck@v1.10.0
-	@set -e; export GOTOOLCHAIN=$(TOOLCHAIN); \
-	database=$$($(GO) list -C / -m -f '{{.Path}}@{{.Version}}' golang.org/x/vulndb@latest); \
-	$(GO) mod download -C / $$database; \
-	check="bin/govulncheck -db file://$$($(GO) env GOMODCACHE)/$$database/data/osv"; \
+	@set -e; export PATH="$$($(SHIPPED_GO) env GOROOT)/bin:$$PATH" GOTOOLCHAIN=local; \
+	database=$$(go list -C / -m -f '{{.Path}}@{{.Version}}' golang.org/x/vulndb@latest); \
+	go mod download -C / $$database; \
+	check="bin/govulncheck -db file://$$(go env GOMODCACHE)/$$database/data/osv"; \
 	echo "Checking the server with $$database"; GOOS=linux $$check ./cmd/stadion; \
 	for system in darwin windows; do echo "Checking the client for $$system"; GOOS=$$system $$check ./cmd/stadion/client; done
 
