@@ -246,6 +246,7 @@ func (b *requestBody) Read(buffer []byte) (int, error) {
 		b.failure.Store(&errBodyTooLarge)
 		return 0, errBodyTooLarge
 	case err == io.EOF:
+		x.removeUnsafeTrailers()
 		b.complete.Store(true)
 	case err != nil:
 		b.failure.Store(&errBodyMalformed)

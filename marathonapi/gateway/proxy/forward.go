@@ -71,7 +71,9 @@ func (exchangeTransport) RoundTrip(out *http.Request) (*http.Response, error) {
 		// Retry with a copy, because the transport may still be reading the request of the failed attempt.
 		attempts++
 		if attempts > 1 {
+			trailer := out.Trailer
 			out = out.Clone(out.Context())
+			out.Trailer = trailer // A copy would not receive the values, which follow the body.
 		}
 
 		out.URL.Scheme = "http"

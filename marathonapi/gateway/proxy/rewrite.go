@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"cmp"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -10,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"unicode"
+
+	"golang.org/x/net/http/httpguts"
 
 	"stadion/marathonapi/routing"
 )
@@ -21,6 +24,7 @@ func (x *exchange) rewriteRequest(out *http.Request) {
 	if x.body != nil {
 		out.Body = x.body
 		out.Trailer = x.request.Trailer // net/http fills this map when the body is complete.
+		x.removeUnsafeTrailers()
 	}
 
 	removeOverriddenHeaders(out.Header, x.pool.RequestHeaders)
@@ -51,6 +55,29 @@ func (x *exchange) rewriteRequest(out *http.Request) {
 		applyHeaderRules(out.Header, x.pool.RequestHeaders)
 		out.Host = out.Header.Get("Host")
 		out.Header.Del("Host")
+	}
+}
+
+// removeUnsafeTrailers removes the request's trailers whose names the proxy controls among the headers, because some app servers
+// merge the two. A trusted proxy is no exception, since load balancers pass on the trailers of their clients unchecked.
+//
+// It must be called again when the body is complete, because HTTP/1 also delivers the trailers that were not announced.
+func (x *exchange) removeUnsafeTrailers() {
+	trailer := x.request.Trailer
+	if len(trailer) == 0 {
+		return
+	}
+
+	// These include Host, Authorization and most hop-by-hop headers.
+	maps.DeleteFunc(trailer, func(name string, _ []string) bool { return !httpguts.ValidTrailerHeader(name) })
+
+	removeHeaders(trailer, clientAddressHeaders[:]...)
+	removeHeaders(trailer, pathHeaders[:]...)
+	removeHeaders(trailer, "Forwarded", "X-Forwarded-Server", "Upgrade")
+
+	removeOverriddenHeaders(trailer, x.pool.RequestHeaders)
+	for _, rule := range x.pool.RequestHeaders {
+		trailer.Del(rule.Name)
 	}
 }
 

@@ -81,6 +81,32 @@ func TestBodyCannotSmuggleRequest(t *testing.T) {
 	}
 }
 
+// T-45: A trailer cannot carry a header that the proxy controls.
+func TestTrailersCannotForgeHeaders(t *testing.T) {
+	target := httpTarget(t, "a", func(w http.ResponseWriter, r *http.Request) {
+		must(io.ReadAll(r.Body))
+		fmt.Fprint(w, r.Trailer)
+	})
+	forged := []string{"X-Forwarded-For", "X_Real_IP", "Forwarded", "X-Original-Url", "Host", "Authorization", "X_Role", "Api_Key"}
+
+	for _, scheme := range []string{"http", "h2c"} {
+		// One of the requests is retried after the first target has refused it.
+		b := backendOf("web", targetAt("closed", unusedAddress().String()), target)
+		b.Scheme = scheme
+		b.RequestHeaders = []routing.HeaderRule{{Action: "set", Name: "X-Role", Value: "guest"}, {Action: "del", Name: "Api_Key"}}
+		f := start(t, tableOf(b), trustLoopback)
+
+		for _, name := range forged {
+			for _, announced := range []string{"Sum", "Sum, " + name} {
+				request := "POST / HTTP/1.1\r\nHost: web\r\nTransfer-Encoding: chunked\r\nTrailer: " + announced + "\r\n\r\n" +
+					"1\r\na\r\n0\r\nSum: 7\r\n" + name + ": forged\r\n\r\n"
+				got := f.dial().send(request).readReply().body
+				expect(t, fmt.Sprintf("trailers over %s with %s after announcing %q", scheme, name, announced), got, "map[Sum:[7]]")
+			}
+		}
+	}
+}
+
 // T-17: A wildcard in tcp mode does not take the TLS connections of a host that another app serves.
 func TestExactHostPrecedesWildcardPassthrough(t *testing.T) {
 	server := httptest.NewTLSServer(echo("inner"))
