@@ -2,6 +2,7 @@ package routing
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"slices"
 	"sort"
@@ -159,7 +160,7 @@ func NewAppState(app *types.App, deployments []types.Deployment) *AppState {
 		ConfigChangedAt: app.Version,
 		ScaledAt:        app.Version,
 		Instances:       app.Instances,
-		Labels:          app.Labels,
+		Labels:          compactLabels(app.Labels),
 		Definition:      NewAppDefinition(&app.App),
 		HasDeployment:   len(app.Deployments) > 0,
 		Canary:          findCanary(app.ID, deployments),
@@ -204,6 +205,15 @@ func NewAppState(app *types.App, deployments []types.Deployment) *AppState {
 	s.sortTasks()
 	s.applyVerdicts(app.Serving)
 	return s
+}
+
+// compactLabels returns a copy of labels without spare capacity, or nil if there are none. The client's decoder reserves 5 KiB for
+// each map, which maps.Clone would keep.
+func compactLabels(labels map[string]string) map[string]string {
+	if len(labels) == 0 {
+		return nil
+	}
+	return maps.Collect(maps.All(labels))
 }
 
 func (s *AppState) sortTasks() {
@@ -313,7 +323,7 @@ func NewAppDefinition(app *core.App) *Definition {
 func newPortDefinition(name string, protocols []string, labels map[string]string) PortDefinition {
 	isUDP := slices.Contains(protocols, string(UDP))
 	isTCP := !isUDP || slices.Contains(protocols, string(TCP))
-	return PortDefinition{Name: name, TCP: isTCP, UDP: isUDP, Labels: labels}
+	return PortDefinition{Name: name, TCP: isTCP, UDP: isUDP, Labels: compactLabels(labels)}
 }
 
 func hasContainerNetwork(networks []core.Network) bool {

@@ -52,7 +52,7 @@ func (s *AppState) routeBy(spec core.RunSpec, definition *Definition) {
 	s.OldDefinitions = map[core.Timestamp]*Definition{s.Version: s.Definition}
 	s.Version = spec.SpecVersion()
 	s.ConfigChangedAt = spec.SpecVersionInfo().LastConfigChangeAt
-	s.Labels = spec.SpecLabels()
+	s.Labels = compactLabels(spec.SpecLabels())
 	s.Definition = definition
 }
 
