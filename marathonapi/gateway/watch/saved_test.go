@@ -1,0 +1,120 @@
+package watch
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"testing"
+
+	"stadion/core"
+	"stadion/marathonapi/routing"
+)
+
+// savedApps is the state of a gateway that writes to dir.
+type savedApps struct {
+	t      *testing.T
+	dir    string
+	writer stateWriter
+	apps   map[core.PathID]*routing.AppState
+}
+
+func newSavedApps(t *testing.T, count int) *savedApps {
+	s := &savedApps{t: t, dir: t.TempDir(), apps: map[core.PathID]*routing.AppState{}}
+	for n := range count {
+		s.set(n, 1)
+	}
+	s.save()
+	return s
+}
+
+func (s *savedApps) set(n, instances int) {
+	id := core.PathID(fmt.Sprint("/app", n))
+	s.apps[id] = &routing.AppState{ID: id, Instances: instances, Definition: &routing.Definition{}}
+}
+
+func (s *savedApps) path() string { return filepath.Join(s.dir, stateFile) }
+
+// save saves the apps, checks that they can be read, and returns the size of the file.
+func (s *savedApps) save() int64 {
+	s.t.Helper()
+	if err := s.writer.save(s.dir, &savedState{Format: stateFormat, Apps: slices.Collect(maps.Values(s.apps))}); err != nil {
+		s.t.Fatal(err)
+	}
+	s.check(s.apps)
+	return s.writer.file.Size()
+}
+
+func (s *savedApps) check(want map[core.PathID]*routing.AppState) {
+	s.t.Helper()
+	saved, err := readStateFile(s.path())
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	if got := indexApps(saved.Apps); !reflect.DeepEqual(got, want) {
+		s.t.Fatalf("saved apps = %v, want %v", got, want)
+	}
+}
+
+// T-07.
+func TestStateFileFollowsChangesWithinItsLimit(t *testing.T) {
+	const apps = 20
+	s := newSavedApps(t, apps)
+	first := s.writer.file.Size()
+
+	s.set(0, 2)
+	if growth := s.save() - first; growth <= 0 || growth > first/5 {
+		t.Errorf("one change has added %d bytes to %d, want only its app appended", growth, first)
+	}
+
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 60 {
+		s.set(random.IntN(apps), random.IntN(10))
+		delete(s.apps, core.PathID(fmt.Sprint("/app", random.IntN(2*apps))))
+		if size := s.save(); size > 3*first {
+			t.Fatalf("the file has grown from %d to %d bytes, want a rewrite", first, size)
+		}
+	}
+}
+
+// T-07.
+func TestStateFileSurvivesInterference(t *testing.T) {
+	s := newSavedApps(t, 20)
+	before := maps.Clone(s.apps)
+
+	// A crash or a full disk leaves a part of the last change.
+	s.set(0, 2)
+	if err := os.Truncate(s.path(), s.save()-5); err != nil {
+		t.Fatal(err)
+	}
+	s.check(before)
+	s.set(1, 2)
+	s.save()
+
+	if err := os.RemoveAll(s.dir); err != nil {
+		t.Fatal(err)
+	}
+	s.set(2, 2)
+	s.save()
+}
+
+// T-07: Older releases read only a file with a single value.
+func TestExitLeavesOneValueInStateFile(t *testing.T) {
+	s := newSavedApps(t, 20)
+	s.set(0, 2)
+	s.save()
+
+	w := New(Config{StateDir: s.dir})
+	w.loadState()
+	w.saving.writer = s.writer
+	w.saveBeforeExit()
+
+	s.check(s.apps)
+	if data, err := os.ReadFile(s.path()); err != nil || !json.Valid(data) {
+		t.Errorf("state file = %s, %v, want one JSON value", data, err)
+	}
+}
