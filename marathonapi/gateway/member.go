@@ -37,9 +37,12 @@ var invalidHostCharacters = regexp.MustCompile(`^\W+|[^\w.:-]+`)
 // describer produces the URLs and rates that the gateway reports to the leader. It is not safe for concurrent use.
 type describer struct {
 	gateway *Gateway
-	host    string         // this machine's name, or the address on which the gateway listens
-	table   *routing.Table // the table whose URLs were returned last
+	host    string // this machine's name, or the address on which the gateway listens
 	sampler trafficSampler
+
+	// These fields hold the inputs of the URLs that were returned last.
+	table               *routing.Table
+	httpPort, httpsPort int
 
 	tcpPorts, udpPorts types.PortRanges // see types.GatewayServices
 }
@@ -139,13 +142,25 @@ func identify(hostname, address string) (id, host string) {
 }
 
 func (d *describer) describe(needsURLs bool) (urls map[core.PathID][]string, traffic map[core.PathID][]types.VersionTraffic) {
-	stats := d.gateway.proxy.Stats()
-	if stats.Table != nil && (needsURLs || stats.Table != d.table) {
-		d.table = stats.Table
+	p := d.gateway.proxy
+	if table := d.gateway.Table(); table != nil {
+		hasNewRoutes := !table.HasSameRoutes(d.table)
+		if hasNewRoutes {
+			d.sampler.keepOnly(p.HasBackend)
+		}
+
 		httpPort, httpsPort := d.clientPorts()
-		urls = listURLs(stats.Table, d.host, httpPort, httpsPort, d.servesPort)
+		hasNewPorts := httpPort != d.httpPort || httpsPort != d.httpsPort
+		if needsURLs || hasNewRoutes || hasNewPorts {
+			urls = listURLs(table, d.host, httpPort, httpsPort, d.servesPort)
+		}
+		d.table, d.httpPort, d.httpsPort = table, httpPort, httpsPort
 	}
-	return urls, d.sampler.sample(stats.Backends, time.Now())
+
+	if now := time.Now(); d.sampler.isDue(now) {
+		traffic = d.sampler.sample(p.TakeChangedStats(), now)
+	}
+	return urls, traffic
 }
 
 // servesPort reports whether clients reach a service port through the gateway, or through a Traefik that it configures.

@@ -7,6 +7,7 @@ import (
 	"hash/crc32"
 	"maps"
 	"math/rand/v2"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -52,20 +53,24 @@ type reachability struct {
 	last     types.GatewayReach
 }
 
+// targetSet holds the tasks that receive traffic.
+type targetSet interface {
+	contains(address string) bool
+	list() []types.GatewayTarget // see listTargets
+}
+
 // probe tries the targets and records the result. It reports whether the gateway has begun or ceased to reach no task.
-func (r *reachability) probe(ctx context.Context, targets []types.GatewayTarget) (hasChanged bool) {
+func (r *reachability) probe(ctx context.Context, served targetSet) (hasChanged bool) {
 	// Normally, the target that responded last time makes all other probes unnecessary.
-	reached := ""
 	previous := r.report().Reached
-	if slices.ContainsFunc(targets, func(t types.GatewayTarget) bool { return t.Address == previous }) {
-		reached = tcpprobe.Any(ctx, []string{previous}, quickProbeTimeout)
+	if previous != "" && served.contains(previous) && tcpprobe.Any(ctx, []string{previous}, quickProbeTimeout) != "" {
+		return false
 	}
 
+	targets := served.list()
 	sample := slices.Clone(targets[:min(len(targets), types.MaxReportedTargets)])
-	if reached == "" {
-		others := r.nextSweep(targets[len(sample):])
-		reached = tcpprobe.Any(ctx, addressesOf(slices.Concat(sample, others)), probeTimeout)
-	}
+	others := r.nextSweep(targets[len(sample):])
+	reached := tcpprobe.Any(ctx, addressesOf(slices.Concat(sample, others)), probeTimeout)
 
 	// The leader verifies only the first few targets of a report.
 	rand.Shuffle(len(sample), func(a, b int) { sample[a], sample[b] = sample[b], sample[a] })
@@ -155,9 +160,10 @@ func (r *reachability) err(api watch.Status) error {
 
 // probeTasks keeps g.reach current until ctx is canceled.
 func (g *Gateway) probeTasks(ctx context.Context) {
-	currentTargets := sampleOf(g, listTargets)
+	served := &servedTargets{config: &g.config}
 	g.repeatProbe(ctx, probeInterval, func() {
-		if g.reach.probe(ctx, currentTargets()) {
+		served.setTable(g.table.Load())
+		if g.reach.probe(ctx, served) {
 			g.watcher.RequestReport()
 		}
 	})
@@ -166,7 +172,16 @@ func (g *Gateway) probeTasks(ctx context.Context) {
 // probePartition keeps g.partition current until ctx is canceled. Its rounds are slow during a partition, so they must not
 // delay those of probeTasks.
 func (g *Gateway) probePartition(ctx context.Context) {
-	currentBackends := sampleOf(g, listWatched)
+	var table *routing.Table
+	var watched []watchedBackend
+	currentBackends := func() []watchedBackend {
+		if current := g.table.Load(); current != table {
+			table = current
+			watched = listWatched(g.config.servedBackends(table))
+		}
+		return watched
+	}
+
 	g.repeatProbe(ctx, probeInterval, func() {
 		var servers []string
 		if g.watcher.Status().Error != "" {
@@ -176,17 +191,49 @@ func (g *Gateway) probePartition(ctx context.Context) {
 	})
 }
 
-// sampleOf returns a function that applies list to the served backends. It reuses the result until the table changes.
-func sampleOf[T any](g *Gateway, list func([]*routing.Backend) []T) func() []T {
-	var table *routing.Table
-	var sample []T
-	return func() []T {
-		if current := g.table.Load(); current != table {
-			table = current
-			sample = list(g.config.servedBackends(table))
-		}
-		return sample
+// servedTargets is the targetSet of a routing table. It examines all backends only if the last answer no longer applies. It is
+// not safe for concurrent use.
+type servedTargets struct {
+	config *Config
+	table  *routing.Table
+	listed []types.GatewayTarget // the result of list; nil until it is needed
+	holder *routing.Backend      // the served backend in which contains has last found an address, or nil
+}
+
+func (s *servedTargets) setTable(table *routing.Table) {
+	if table == s.table {
+		return
 	}
+
+	isHolder := func(backend *routing.Backend) bool { return s.holder != nil && backend.Name == s.holder.Name }
+	if !table.HasSameRoutes(s.table) || slices.ContainsFunc(table.ChangedBackends(s.table), isHolder) {
+		s.holder = nil
+	}
+	s.table, s.listed = table, nil
+}
+
+func (s *servedTargets) contains(address string) bool {
+	addr, _ := netip.ParseAddrPort(address) // An invalid address equals that of no target.
+	hasAddress := func(backend *routing.Backend) bool {
+		return slices.ContainsFunc(backend.Targets, func(t routing.Target) bool { return t.Addr == addr && isServingTask(&t) })
+	}
+	if s.holder != nil && hasAddress(s.holder) {
+		return true
+	}
+
+	backends := s.config.servedBackends(s.table)
+	n := slices.IndexFunc(backends, hasAddress)
+	if n >= 0 {
+		s.holder = backends[n]
+	}
+	return n >= 0
+}
+
+func (s *servedTargets) list() []types.GatewayTarget {
+	if s.listed == nil {
+		s.listed = listTargets(s.config.servedBackends(s.table))
+	}
+	return s.listed
 }
 
 // repeatProbe waits for the first table, and then calls probe once per interval until ctx is canceled.
@@ -236,6 +283,11 @@ func (c *Config) servedBackends(table *routing.Table) (backends []*routing.Backe
 	return backends
 }
 
+// isServingTask reports whether a target is a task that receives traffic.
+func isServingTask(target *routing.Target) bool {
+	return target.State == routing.Up && target.Instance != ""
+}
+
 // listTargets returns the tasks that receive traffic. The first ones are the sample for reports. The backends take turns, so
 // that a large app cannot fill it. Gateways with the same routes have the same sample, so the leader can compare their results.
 func listTargets(backends []*routing.Backend) (targets []types.GatewayTarget) {
@@ -256,7 +308,7 @@ func listTargets(backends []*routing.Backend) (targets []types.GatewayTarget) {
 		turn := 0
 		hash := crc32.ChecksumIEEE([]byte(backend.Name))
 		for n := range backend.Targets {
-			if target := &backend.Targets[n]; target.State == routing.Up && target.Instance != "" {
+			if target := &backend.Targets[n]; isServingTask(target) {
 				candidates = append(candidates, candidate{target, turn, hash})
 				turn++
 			}

@@ -17,6 +17,14 @@ import (
 	"stadion/marathonapi/types"
 )
 
+type targetList []types.GatewayTarget
+
+func (l targetList) list() []types.GatewayTarget { return l }
+
+func (l targetList) contains(address string) bool {
+	return slices.ContainsFunc(l, func(t types.GatewayTarget) bool { return t.Address == address })
+}
+
 // T-76.
 func TestHealthDependsOnWhoElseReachesTasks(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -28,7 +36,7 @@ func TestHealthDependsOnWhoElseReachesTasks(t *testing.T) {
 	closed := types.GatewayTarget{Address: "127.0.0.1:1"}
 
 	r := &reachability{log: zap.NewNop()}
-	probe := func(targets ...types.GatewayTarget) { r.probe(t.Context(), targets) }
+	probe := func(targets ...types.GatewayTarget) { r.probe(t.Context(), targetList(targets)) }
 	check := func(when string, wantWithLeader, wantWithout error) {
 		t.Helper()
 		with, without := r.err(watch.Status{ListedAt: time.Now()}), r.err(watch.Status{ListedAt: time.Now(), Error: "no leader"})
@@ -95,4 +103,34 @@ func TestOnlyServedBackendsAreProbed(t *testing.T) {
 			t.Errorf("servedBackends() of a gateway for %s = %v, want %v", name, got, c.want)
 		}
 	}
+}
+
+// T-76: The target that responded last counts only while it receives traffic.
+func TestServedTargetsFollowTheTable(t *testing.T) {
+	const address = "10.0.0.1:31000"
+	task := routing.TaskState{ID: "1", InstanceID: "i1", Host: "10.0.0.1", HostPorts: []int{31000}, State: core.TaskRunning, IsReady: true}
+	builder := routing.NewBuilder(routing.Options{Groups: []string{"external"}})
+	builder.SetApp(&routing.AppState{
+		ID: "/web", Instances: 1, Labels: map[string]string{routing.LabelGroup: "external", "HAPROXY_0_VHOST": "web"},
+		Definition: &routing.Definition{Ports: []routing.PortDefinition{{TCP: true, ServicePort: 1, HasHostPort: true}}},
+	})
+
+	served := &servedTargets{config: &Config{Proxy: proxy.Config{HTTP: ":80"}}}
+	check := func(when string, want bool) {
+		t.Helper()
+		served.setTable(builder.Build())
+		if got, listed := served.contains(address), served.list(); got != want || (len(listed) > 0) != want {
+			t.Errorf("%s: contains() = %v and list() = %v, want the target: %v", when, got, listed, want)
+		}
+	}
+
+	for _, isStopping := range []bool{false, true, false} {
+		task.IsStopping = isStopping
+		builder.EditTasks("/web").Put(task)
+		check("after a change of the task", !isStopping)
+		check("without a change", !isStopping)
+	}
+
+	builder.RemoveApp("/web")
+	check("after the removal of the app", false)
 }

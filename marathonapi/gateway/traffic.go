@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"maps"
 	"net/netip"
 	"time"
 
@@ -15,7 +16,8 @@ const maxSampledInstances = 30_000
 // trafficSampler turns the proxy's counters into the samples from which the leader judges apps. It is not safe for concurrent use.
 type trafficSampler struct {
 	sampledAt time.Time
-	totals    map[counterKey]trafficTotals // the counters at sampledAt, except for those without requests
+	// totals holds the counters at sampledAt by the name of their backend, except for those without requests.
+	totals map[string]map[counterKey]trafficTotals
 }
 
 // versionKey identifies the counters of a version in a backend.
@@ -78,21 +80,34 @@ func (t trafficTotals) meanLatencyMs() float64 {
 	return 1000 * t.latency.Seconds() / float64(t.requests.Sent)
 }
 
-// sample returns the traffic since the last sample. It returns nil if that sample is too recent for meaningful rates.
+// isDue reports whether the last sample is old enough for meaningful rates.
+func (s *trafficSampler) isDue(now time.Time) bool { return now.Sub(s.sampledAt) >= time.Second }
+
+// keepOnly forgets the counters of the backends that no longer exist.
+func (s *trafficSampler) keepOnly(exists func(backend string) bool) {
+	maps.DeleteFunc(s.totals, func(backend string, _ map[counterKey]trafficTotals) bool { return !exists(backend) })
+}
+
+// sample returns the traffic since the last sample. The list may omit the backends that have not changed since then.
 func (s *trafficSampler) sample(backends []proxy.BackendStats, now time.Time) map[core.PathID][]types.VersionTraffic {
 	seconds := now.Sub(s.sampledAt).Seconds()
-	if seconds < 1 {
-		return nil
+	s.sampledAt = now
+	if s.totals == nil {
+		s.totals = map[string]map[counterKey]trafficTotals{}
 	}
 
-	earlier := s.totals
-	s.totals, s.sampledAt = make(map[counterKey]trafficTotals, len(earlier)), now
+	current := map[string]map[counterKey]trafficTotals{}
 	increaseOf := func(key counterKey, counts *proxy.Counts) trafficTotals {
 		if key.app == "" || counts.Total() == 0 {
 			return trafficTotals{}
 		}
-		s.totals[key] = totalsOf(counts)
-		return s.totals[key].since(earlier[key])
+
+		if current[key.backend] == nil {
+			current[key.backend] = map[counterKey]trafficTotals{}
+		}
+		totals := totalsOf(counts)
+		current[key.backend][key] = totals
+		return totals.since(s.totals[key.backend][key])
 	}
 
 	versions := map[versionKey]trafficTotals{}
@@ -124,7 +139,10 @@ func (s *trafficSampler) sample(backends []proxy.BackendStats, now time.Time) ma
 				})
 			}
 		}
+		delete(s.totals, b.Backend.Name)
 	}
+
+	maps.Copy(s.totals, current)
 	return listTraffic(versions, instances, seconds)
 }
 

@@ -51,6 +51,30 @@ func TestSampleHasTheRequestsSinceThePreviousOne(t *testing.T) {
 	}
 }
 
+func TestSampleRemembersIdleBackendsUntilTheyAreRemoved(t *testing.T) {
+	var s trafficSampler
+	sent := func(total uint64) uint64 {
+		counts := proxy.Counts{ByClass: [6]uint64{2: total}}
+		return s.sample([]proxy.BackendStats{backendWith("/web", counts)}, time.Now())["/web"][0].Instances[0].Requests.Sent
+	}
+	sent(10)
+
+	// The leader takes a missing sample for a silent gateway.
+	if got := s.sample(nil, time.Now()); got == nil || len(got) != 0 {
+		t.Errorf("sample() without traffic = %#v, want an empty map", got)
+	}
+
+	s.keepOnly(func(string) bool { return true })
+	if got := sent(11); got != 1 {
+		t.Errorf("requests after an idle sample = %d, want 1", got)
+	}
+
+	s.keepOnly(func(string) bool { return false })
+	if len(s.totals) != 0 {
+		t.Errorf("totals after the removal of the backend = %v, want none", s.totals)
+	}
+}
+
 func TestSampledInstancesAreLimited(t *testing.T) {
 	counts := make([]proxy.Counts, maxSampledInstances/2+1)
 	for n := range counts {

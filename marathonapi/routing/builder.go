@@ -18,6 +18,12 @@ type Builder struct {
 	entries map[core.PathID]*entry
 	sorted  []*entry // by ID; nil after an app was added or removed
 	hosts   map[string][]netip.Addr
+
+	// These indexes keep the cost of a change independent of the number of apps.
+	stale     map[*entry]bool            // the entries that must be rebuilt
+	unsettled map[*entry]bool            // see UnsettledApps
+	hostUsers map[string]map[*entry]bool // the entries that depend on each host name
+
 	// staleGroups marks the deployment groups that must be rebuilt because a member was changed or removed.
 	staleGroups map[string]bool
 	shared      map[string]sharedBackend // the combined backends of the previous table, by name
@@ -34,16 +40,15 @@ type Work struct {
 
 // entry holds the state of an app, together with the part of the table that was computed from that state.
 type entry struct {
-	state   *AppState   // lacks the changes that are still in editor
-	editor  *TaskEditor // nil until a task is edited
-	group   string      // key of the blue/green deployment group, if there is one
-	isStale bool
-	labels  *parsedLabels // nil until the first build
+	state  *AppState     // lacks the changes that are still in editor
+	editor *TaskEditor   // nil until a task is edited
+	group  string        // key of the blue/green deployment group, if there is one
+	labels *parsedLabels // nil until the first build
 
 	app      *App
 	services []*service
 	problems []Problem
-	hosts    map[string]bool // the host names that must be resolved for this entry
+	hosts    []string // the host names that must be resolved for this entry
 }
 
 // NewBuilder returns a Builder without apps.
@@ -52,6 +57,9 @@ func NewBuilder(options Options) *Builder {
 		options:     options,
 		entries:     make(map[core.PathID]*entry),
 		hosts:       make(map[string][]netip.Addr),
+		stale:       make(map[*entry]bool),
+		unsettled:   make(map[*entry]bool),
+		hostUsers:   make(map[string]map[*entry]bool),
 		staleGroups: make(map[string]bool),
 	}
 }
@@ -75,6 +83,27 @@ func (b *Builder) Apps() iter.Seq[*AppState] {
 	}
 }
 
+// UnsettledApps is like Apps, but may omit an app whose tasks are neither unready nor unreachable.
+func (b *Builder) UnsettledApps() iter.Seq[*AppState] {
+	return func(yield func(*AppState) bool) {
+		for e := range b.unsettled {
+			if !yield(e.currentState()) {
+				return
+			}
+		}
+	}
+}
+
+func hasUnsettledTask(state *AppState) bool {
+	return slices.ContainsFunc(state.Tasks, func(t TaskState) bool { return t.IsUnready() || t.IsUnreachable() })
+}
+
+// markStale makes the next table rebuild an entry. The entry counts as unsettled until that rebuild has examined its tasks.
+func (b *Builder) markStale(e *entry) {
+	b.stale[e] = true
+	b.unsettled[e] = true
+}
+
 // SetApp adds or replaces an app.
 func (b *Builder) SetApp(state *AppState) {
 	e := b.entries[state.ID]
@@ -85,9 +114,9 @@ func (b *Builder) SetApp(state *AppState) {
 	}
 
 	b.staleGroups[e.group] = true
+	b.markStale(e)
 	e.editor = nil
 	e.state = state
-	e.isStale = true
 	e.group = ""
 	if group := deploymentGroup(state); group != "" {
 		e.group = b.options.sharingKey(state.ID, group)
@@ -98,6 +127,9 @@ func (b *Builder) SetApp(state *AppState) {
 func (b *Builder) RemoveApp(id core.PathID) {
 	if e := b.entries[id]; e != nil {
 		delete(b.entries, id)
+		delete(b.stale, e)
+		delete(b.unsettled, e)
+		b.releaseHosts(e)
 		b.staleGroups[e.group] = true
 		b.sorted = nil
 	}
@@ -117,19 +149,16 @@ func (b *Builder) SetHost(name string, addrs []netip.Addr) {
 		delete(b.hosts, name)
 	}
 
-	for _, e := range b.entries {
-		e.isStale = e.isStale || e.hosts[name]
+	for e := range b.hostUsers[name] {
+		b.markStale(e)
 	}
 }
 
-// HostNames returns the host names that the most recently built table depends on.
-func (b *Builder) HostNames() map[string]bool {
-	names := make(map[string]bool)
-	for _, e := range b.entries {
-		maps.Copy(names, e.hosts)
-	}
-	return names
-}
+// HostNames yields the host names that the most recently built table depends on.
+func (b *Builder) HostNames() iter.Seq[string] { return maps.Keys(b.hostUsers) }
+
+// UsesHost reports whether a name is among HostNames.
+func (b *Builder) UsesHost(name string) bool { return b.hostUsers[name] != nil }
 
 // resolve returns the known addresses of a host, and records that the entry depends on them.
 func (b *Builder) resolve(e *entry, host string) []netip.Addr {
@@ -140,11 +169,24 @@ func (b *Builder) resolve(e *entry, host string) []netip.Addr {
 		return nil
 	}
 
-	if e.hosts == nil {
-		e.hosts = make(map[string]bool)
+	if b.hostUsers[host] == nil {
+		b.hostUsers[host] = make(map[*entry]bool)
 	}
-	e.hosts[host] = true
+	if !b.hostUsers[host][e] {
+		b.hostUsers[host][e] = true
+		e.hosts = append(e.hosts, host)
+	}
 	return b.hosts[host]
+}
+
+// releaseHosts undoes the calls of resolve for an entry.
+func (b *Builder) releaseHosts(e *entry) {
+	for _, host := range e.hosts {
+		delete(b.hostUsers[host], e)
+		if len(b.hostUsers[host]) == 0 {
+			delete(b.hostUsers, host)
+		}
+	}
 }
 
 // Build returns the table for the current state.
@@ -158,23 +200,15 @@ func (b *Builder) Build() *Table {
 		})
 	}
 
-	groups := make(map[string][]*entry)
-	for _, e := range b.sorted {
-		e.currentState()
-		if e.group != "" {
-			groups[e.group] = append(groups[e.group], e)
-			b.staleGroups[e.group] = b.staleGroups[e.group] || e.isStale
-		} else if e.isStale {
+	for e := range b.stale {
+		if e.group == "" {
 			b.rebuild([]*entry{e}, changes)
+		} else {
+			b.staleGroups[e.group] = true
 		}
 	}
-
-	for key, members := range groups {
-		if b.staleGroups[key] {
-			b.rebuild(members, changes)
-		}
-	}
-	clear(b.staleGroups)
+	b.rebuildStaleGroups(changes)
+	b.stale = make(map[*entry]bool) // A cleared map would keep its size, and each loop would visit all of its slots.
 
 	if changes.needsMerge {
 		b.table = b.merge()
@@ -187,6 +221,26 @@ func (b *Builder) Build() *Table {
 	return b.withoutGatewayTargets(b.table)
 }
 
+// rebuildStaleGroups recomputes the deployment groups in staleGroups.
+func (b *Builder) rebuildStaleGroups(changes *patch) {
+	delete(b.staleGroups, "") // This key stands for the apps without a group.
+	if len(b.staleGroups) == 0 {
+		return
+	}
+
+	groups := make(map[string][]*entry)
+	for _, e := range b.sorted {
+		if b.staleGroups[e.group] {
+			groups[e.group] = append(groups[e.group], e)
+		}
+	}
+
+	for _, members := range groups {
+		b.rebuild(members, changes)
+	}
+	clear(b.staleGroups)
+}
+
 // LastWork returns the amount of work in the last call of Build.
 func (b *Builder) LastWork() Work { return b.work }
 
@@ -196,7 +250,12 @@ func (b *Builder) rebuild(members []*entry, changes *patch) {
 	before := make(map[*entry]entry, len(members))
 	for _, e := range members {
 		before[e] = *e
-		*e = entry{state: e.state, editor: e.editor, group: e.group, labels: e.labels}
+		b.releaseHosts(e)
+		*e = entry{state: e.currentState(), editor: e.editor, group: e.group, labels: e.labels}
+		if !hasUnsettledTask(e.state) {
+			delete(b.unsettled, e)
+		}
+
 		b.buildApp(e)
 		b.work.Tasks += len(e.state.Tasks)
 	}

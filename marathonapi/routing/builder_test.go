@@ -221,7 +221,7 @@ func TestHostNames(t *testing.T) {
 	app.Tasks[0].Host = "agent.example"
 	b := newBuilder(Options{}, app, newApp("/b", 2, "0_VHOST=b", "0_BACKEND_SERVER_OPTIONS=server s meta.example:80"))
 	checkTargets(t, b.Build().Routes[0].Backend)
-	if names := b.HostNames(); len(names) != 2 {
+	if names := slices.Collect(b.HostNames()); len(names) != 2 {
 		t.Errorf("HostNames() = %v, want two names", names)
 	}
 	b.SetHost("agent.example", []netip.Addr{netip.MustParseAddr("10.0.0.7")})

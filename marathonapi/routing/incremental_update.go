@@ -58,6 +58,7 @@ func (p *patch) recombine(shared map[string]sharedBackend) {
 func (p *patch) apply(previous *Table) *Table {
 	t := *previous
 	t.Apps, _ = replaceAll(t.Apps, p.apps)
+	t.backends, _ = replaceAll(t.backends, p.backends)
 	t.Routes = p.applyToRoutes(t.Routes)
 	t.Passthroughs = p.applyToRoutes(t.Passthroughs)
 

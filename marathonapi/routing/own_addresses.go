@@ -12,11 +12,8 @@ import (
 func (b *Builder) withoutGatewayTargets(table *Table) *Table {
 	changes := newPatch()
 	var problems []Problem
-	check := func(backend *Backend) {
-		if !backend.hasFixedTargets || changes.backends[backend] != nil {
-			return
-		}
-
+	for _, position := range table.layout.fixedBackends {
+		backend := table.backends[position]
 		filtered := *backend
 		filtered.Targets = nil
 		for _, target := range backend.Targets {
@@ -31,18 +28,6 @@ func (b *Builder) withoutGatewayTargets(table *Table) *Table {
 			})
 			changes.backends[backend] = &filtered
 		}
-	}
-
-	for _, routes := range [...][]*Route{table.Routes, table.Passthroughs} {
-		for _, route := range routes {
-			check(route.Backend)
-		}
-	}
-	for _, port := range table.ServicePorts {
-		check(port.Backend)
-	}
-	for _, backend := range table.ByAppID {
-		check(backend)
 	}
 
 	if len(problems) == 0 {

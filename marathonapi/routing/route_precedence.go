@@ -127,6 +127,7 @@ func (b *Builder) merge() *Table {
 
 	b.shared = m.nextShared
 	m.finish()
+	m.table.layout = newLayout(m.table)
 	return m.table
 }
 
@@ -187,6 +188,7 @@ func (m *merger) passwordsOf(app core.PathID) (passwords []Password) {
 // add adds a list of services to the table. The services share one backend.
 func (m *merger) add(services []*service) {
 	backend := m.combineBackends(services)
+	m.table.backends = append(m.table.backends, backend)
 	if services[0].kind == vipService {
 		m.addVIP(services, backend)
 		return

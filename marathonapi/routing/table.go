@@ -11,7 +11,7 @@ import (
 
 // Table maps names, hosts, paths and ports to targets. A Table and everything that it points to is immutable, so each
 // change produces a new Table. The App and Backend values of unaffected apps are shared with the previous Table. A
-// consumer can therefore detect changes by comparing pointers.
+// consumer can therefore detect changes by comparing pointers, or request them from ChangedApps and ChangedBackends.
 type Table struct {
 	Cluster Cluster
 	Apps    []*App // every app and pod, sorted by ID, including those that the proxy does not serve
@@ -31,6 +31,10 @@ type Table struct {
 	VIPs         []*VIP        // sorted by name and port; VIPs without a name come last
 
 	Problems []Problem // sorted by app
+
+	// These fields are nil unless a Builder has created the table.
+	layout   *layout
+	backends []*Backend // includes those to which nothing leads, such as the backends of suspended apps
 }
 
 // Cluster describes the scheduler that the gateway follows.

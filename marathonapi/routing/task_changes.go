@@ -12,6 +12,7 @@ import (
 // and the Builder copies the app's tasks only once, when the state is read next. An editor is valid until the app is
 // replaced or removed.
 type TaskEditor struct {
+	builder    *Builder
 	entry      *entry
 	changes    map[string]taskChange // by ID
 	byInstance map[core.InstanceID][]string
@@ -35,7 +36,7 @@ func (b *Builder) EditTasks(id core.PathID) *TaskEditor {
 	}
 
 	if e.editor == nil {
-		e.editor = &TaskEditor{entry: e, changes: map[string]taskChange{}, byInstance: map[core.InstanceID][]string{}}
+		e.editor = &TaskEditor{builder: b, entry: e, changes: map[string]taskChange{}, byInstance: map[core.InstanceID][]string{}}
 		for n := range e.state.Tasks {
 			e.editor.updateIndexes(nil, &e.state.Tasks[n])
 		}
@@ -116,6 +117,7 @@ func (d *TaskEditor) set(change taskChange, t *TaskState) {
 	d.updateIndexes(change.task, t)
 	change.task = t
 	d.changes[change.id] = change
+	d.builder.markStale(d.entry)
 }
 
 // compareChanges orders changes by the IDs of their tasks.
@@ -153,7 +155,6 @@ func (e *entry) currentState() *AppState {
 	state := *e.state
 	state.Tasks = tasks
 	e.state = &state
-	e.isStale = true
 	e.editor.changes = map[string]taskChange{}
 	return e.state
 }

@@ -80,34 +80,59 @@ func newIndex(zone mesosZone, inCluster bool) *index {
 // update replaces the routing table. Calls must not overlap.
 func (x *index) update(table *routing.Table) {
 	// The records are built before the lock is taken, so that queries wait only for the changes to the maps.
-	apps := make(map[core.PathID]*appRecords, len(table.Apps))
-	var added []*appRecords
-	for _, app := range table.Apps {
-		records := x.apps[app.ID]
-		if records == nil || records.app != app {
-			records = newAppRecords(app, records)
-			added = append(added, records)
-		}
-		apps[app.ID] = records
+	changed, removed := x.findChanges(table)
+	added := make([]*appRecords, len(changed))
+	for n, app := range changed {
+		added[n] = newAppRecords(app, x.apps[app.ID])
 	}
-	vips := resolveVIPs(table.VIPs, x.inCluster)
+
+	// The address of a VIP depends on its tasks only inside Kubernetes.
+	vips := x.vips
+	if x.inCluster || !table.HasSameRoutes(x.table) {
+		vips = resolveVIPs(table.VIPs, x.inCluster)
+	}
 
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	for id, records := range x.apps {
-		if apps[id] != records {
-			records.forEachName(apps[id], x.removeName)
-		}
+	for _, id := range removed {
+		x.apps[id].forEachName(nil, x.removeName)
+		delete(x.apps, id)
 	}
 	for _, records := range added {
-		records.forEachName(x.apps[records.app.ID], x.addName)
+		previous := x.apps[records.app.ID]
+		if previous != nil {
+			previous.forEachName(records, x.removeName)
+		}
+		records.forEachName(previous, x.addName)
+		x.apps[records.app.ID] = records
 	}
 
 	x.table = table
-	x.apps = apps
 	x.vips = vips
 	x.serial = uint32(time.Now().Unix())
 	x.setCluster(table.Cluster)
+}
+
+// findChanges returns the apps of a table that are new or have changed, and the known apps that the table lacks.
+func (x *index) findChanges(table *routing.Table) (changed []*routing.App, removed []core.PathID) {
+	if table.HasSameRoutes(x.table) {
+		return table.ChangedApps(x.table), nil
+	}
+
+	isListed := make(map[core.PathID]bool, len(table.Apps))
+	for _, app := range table.Apps {
+		isListed[app.ID] = true
+		if records := x.apps[app.ID]; records == nil || records.app != app {
+			changed = append(changed, app)
+		}
+	}
+
+	for id := range x.apps {
+		if !isListed[id] {
+			removed = append(removed, id)
+		}
+	}
+	return changed, removed
 }
 
 func (x *index) addName(name string, n *node) {

@@ -36,6 +36,9 @@ type backend struct {
 	arrivals      arrivalRate
 	local         counters // requests that were not sent to a target
 
+	unread    atomic.Uint32 // the readers that have to visit the backend; see activityLog
+	isRetired atomic.Bool
+
 	isReleasing   atomic.Bool // the leader is comparing the versions of the app
 	responseTimes responseTimes
 	beforeRelease core.LatestRequests // only TakeResponses uses it
@@ -51,6 +54,8 @@ type pool struct {
 	byCookie map[string]*member // the members that are up; nil unless Sticky is set
 	versions map[versionKey]*counters
 	split    uint64 // a checksum of the members that are up and of the canary's percentage
+	// hasGuests is set if a member belongs to another app than the backend does.
+	hasGuests bool
 }
 
 const stableGroup, canaryGroup = 0, 1
@@ -123,6 +128,7 @@ func (b *backend) update(spec *routing.Backend, appLoad *atomic.Int64, udp bool)
 	}
 
 	b.pool.Store(next)
+	b.markUnread(allReaders)
 	for _, removed := range leftover {
 		removed.retire()
 		b.proxy.trackDraining(removed, !udp)
@@ -144,6 +150,7 @@ func (p *pool) add(m *member, old *pool) {
 
 	m.version = p.versions[key]
 	p.members = append(p.members, m)
+	p.hasGuests = p.hasGuests || m.spec.App != p.App
 
 	if m.spec.State != routing.Up {
 		return
@@ -178,6 +185,7 @@ func (p *pool) allowsClient(addr netip.Addr) bool {
 
 // retire stops the probes of a backend that was removed from the routing table.
 func (b *backend) retire() {
+	b.isRetired.Store(true)
 	p := b.pool.Load()
 	for _, m := range p.members {
 		m.retire()
@@ -287,6 +295,9 @@ func (b *backend) tryAcquire(s *selection) (*member, error) {
 				b.release(m)
 				return b.tryAcquire(s)
 			}
+
+			// The mark follows the slot, because a reader keeps the backend marked only if it finds a slot in use.
+			b.markUnread(allReaders)
 			return m, nil
 		}
 	}
@@ -406,11 +417,19 @@ func (p *pool) selectionFor(client netip.Addr) *selection {
 // finish records the result of a request or connection, and releases the connection slot of m. If no target was
 // acquired, m is nil.
 func (b *backend) finish(m *member, r result) {
+	b.record(m, r)
+	if m != nil {
+		b.release(m)
+	}
+}
+
+// record adds a result to the counters of m, or to the backend's own counters if m is nil.
+func (b *backend) record(m *member, r result) {
 	if m == nil {
 		b.local.record(r)
-		return
+	} else {
+		m.usage().counters.record(r)
+		m.version.record(r)
 	}
-	m.counters.record(r)
-	m.version.record(r)
-	b.release(m)
+	b.markUnread(allReaders)
 }

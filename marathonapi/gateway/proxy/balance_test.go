@@ -251,6 +251,35 @@ func TestUnreachableTargetIsUsedWhileItAcceptsConnections(t *testing.T) {
 	expect(t, "a removed target is still probed", target.stopProbe != nil, false)
 }
 
+// T-08.
+func TestProbesOfManyUnreachableTargetsAreSpread(t *testing.T) {
+	var targets []routing.Target
+	for _, name := range []string{"first", "second"} {
+		target := targetAt(name, unusedAddress().String())
+		target.Unreachable = true
+		targets = append(targets, target)
+	}
+
+	// A round has room for only one target.
+	f := start(t, tableOf(backendOf("web", targets...)), func(_ *Config, l *limits) {
+		l.unreachableInterval, l.probeSpacing, l.minBackoff = time.Hour, time.Hour, time.Second
+	})
+	eventually(t, "the first probe fails", func() bool { return f.targetStats(0).InBackoff })
+	expect(t, "the second target was probed", f.targetStats(1).InBackoff, false)
+	expect(t, "round", f.probeRound(), 2*time.Hour)
+
+	// A target that has failed a request does not wait for its turn.
+	expect(t, "status", f.get("web", "/").StatusCode, 502)
+	f.Update(tableOf(backendOf("web", targets[1], targetAt("third", "10.0.0.1:1"))))
+	expect(t, "unreachable targets after a removal", f.unreachableTargets.Load(), 1)
+
+	targets[1].Unreachable = false
+	serveAt(t, targets[1])
+	f.Update(tableOf(backendOf("web", targets[1])))
+	expect(t, "unreachable targets after a recovery", f.unreachableTargets.Load(), 0)
+	eventually(t, "the backoff ends", func() bool { return !f.targetStats(0).InBackoff })
+}
+
 // T-27.
 func TestDrainingTargetFinishesItsRequests(t *testing.T) {
 	held, arrived, release := heldTarget(t, "held")

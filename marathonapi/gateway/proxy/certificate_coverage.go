@@ -6,6 +6,7 @@ package proxy
 import (
 	"crypto/x509"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -97,34 +98,87 @@ func (e *tlsEvidence) keepOnly(hosts map[string]bool) {
 }
 
 // coverageProblems returns a problem for each app and host whose certificate clients reject.
-func (p *Proxy) coverageProblems(s *snapshot, now time.Time) (problems []routing.Problem) {
+func (p *Proxy) coverageProblems(s *snapshot, now time.Time) []routing.Problem {
+	c := &p.coverage
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
 	set := p.certificates.current.Load()
-	for _, f := range s.frontends {
-		if c := set.byLabel[f.certFile]; c != nil && !isCurrent(c.Leaf, now) {
+	outdated := set.findOutdated(now)
+	hasSameCertificates := set == c.set && maps.Equal(outdated, c.outdated)
+	hasSameRoutes := c.snapshot != nil && (s == c.snapshot || s.hasSameRoutes(c.snapshot.table))
+	if !hasSameCertificates || !hasSameRoutes {
+		c.set, c.outdated = set, outdated
+		c.ports = set.checkPorts(s, now)
+		c.suspects = p.findSuspects(set, s, now)
+	}
+	c.snapshot = s
+
+	problems := slices.Clone(c.ports)
+	for _, suspect := range c.suspects {
+		if p.tlsEvidence.endsHere(suspect.host, suspect.isInstalled, now) {
+			problems = append(problems, suspect.problem)
+		}
+	}
+	return problems
+}
+
+// coverageCache holds the last check of all routes and ports, which applies until they or the certificates change.
+type coverageCache struct {
+	mu       sync.Mutex
+	snapshot *snapshot
+	set      *certificateSet
+	outdated map[*certificate]bool // see findOutdated
+
+	ports    []routing.Problem
+	suspects []suspectHost
+}
+
+// suspectHost is a host whose certificate clients reject if its TLS ends at this gateway.
+type suspectHost struct {
+	host        string
+	isInstalled bool // see tlsEvidence.endsHere
+	problem     routing.Problem
+}
+
+// findOutdated returns the certificates that are not current. The value is true if one has expired, and false if it is not valid yet.
+func (s *certificateSet) findOutdated(now time.Time) map[*certificate]bool {
+	outdated := map[*certificate]bool{}
+	for _, c := range slices.AppendSeq(slices.Clone(s.defaults), maps.Values(s.byLabel)) {
+		if c != nil && !isCurrent(c.Leaf, now) {
+			outdated[c] = now.After(c.Leaf.NotAfter)
+		}
+	}
+	return outdated
+}
+
+// checkPorts returns a problem for each port whose certificate has expired or is not valid yet.
+func (s *certificateSet) checkPorts(routes *snapshot, now time.Time) (problems []routing.Problem) {
+	for _, f := range routes.frontends {
+		if c := s.byLabel[f.certFile]; c != nil && !isCurrent(c.Leaf, now) {
 			problems = append(problems, outdatedProblem(f.app, fmt.Sprint("the port ", f.port), c, now))
 		}
 	}
-
-	if p.config.HTTPS == "" {
-		return problems
-	}
-
-	suspects := map[string]bool{}
-	for _, route := range s.table.Routes {
-		problem, isRejected := set.checkRoute(s, route, now)
-		if !isRejected {
-			continue
-		}
-
-		suspects[route.Host] = true
-		isInstalled := problem.Impact != routing.LacksCertificate || route.Backend.CertFile != ""
-		if p.tlsEvidence.endsHere(route.Host, isInstalled, now) {
-			problems = append(problems, problem)
-		}
-	}
-
-	p.tlsEvidence.keepOnly(suspects)
 	return problems
+}
+
+// findSuspects checks all routes, and forgets the evidence about the hosts that are no longer suspect.
+func (p *Proxy) findSuspects(set *certificateSet, s *snapshot, now time.Time) (suspects []suspectHost) {
+	if p.config.HTTPS == "" {
+		return nil
+	}
+
+	hosts := map[string]bool{}
+	for _, route := range s.table.Routes {
+		if problem, isRejected := set.checkRoute(s, route, now); isRejected {
+			isInstalled := problem.Impact != routing.LacksCertificate || route.Backend.CertFile != ""
+			suspects = append(suspects, suspectHost{route.Host, isInstalled, problem})
+			hosts[route.Host] = true
+		}
+	}
+
+	p.tlsEvidence.keepOnly(hosts)
+	return suspects
 }
 
 // checkRoute reports whether a route is meant for HTTPS and gets a certificate that clients reject, and describes that problem.

@@ -72,6 +72,15 @@ func TestSitesWithRejectedCertificates(t *testing.T) {
 	expect(t, "rejected apps without HTTPS", start(t, table, withCertificates, withoutHTTPS).rejectedApps(), "")
 }
 
+func TestCertificateExpiresWithoutAnyChange(t *testing.T) {
+	file := pkitest.New(t).Issue("shop.example", time.Hour)
+	f := start(t, redirectedTable("shop.example"), func(c *Config, _ *limits) { c.CertPaths = []string{file} })
+
+	s := f.snapshot.Load()
+	expect(t, "problems before the expiry", len(f.coverageProblems(s, time.Now())), 0)
+	expect(t, "problems after the expiry", len(f.coverageProblems(s, time.Now().Add(2*time.Hour))), 1)
+}
+
 func TestWildcardPassthroughDoesNotHideARejectedCertificate(t *testing.T) {
 	table := redirectedTable("shop.example")
 	table.Passthroughs = tableOf(backendOf("*.example")).Routes

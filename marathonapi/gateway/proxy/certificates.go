@@ -15,6 +15,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -242,7 +243,10 @@ func (s *certificateStore) reload() {
 		}
 	}
 
-	s.current.Store(next)
+	// A new set makes coverageProblems check all routes again.
+	if !reflect.DeepEqual(next, old) {
+		s.current.Store(next)
+	}
 }
 
 // expandDirectories replaces each directory by the visible files in it, in alphabetical order. It includes the chains in

@@ -196,8 +196,7 @@ func (x *exchange) finish() {
 		x.proxy.unrouted.record(result)
 	case x.member == nil && lastTried != nil:
 		// Every target has refused. The status of an app reflects only the errors of its version, so the error belongs there.
-		lastTried.counters.record(result)
-		lastTried.version.record(result)
+		x.backend.record(lastTried, result)
 	default:
 		x.backend.finish(x.member, result)
 	}

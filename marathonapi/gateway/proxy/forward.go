@@ -84,7 +84,7 @@ func (exchangeTransport) RoundTrip(out *http.Request) (*http.Response, error) {
 
 		x.countAttempt(m)
 		x.armServerTimeout()
-		transport := m.transport()
+		transport := m.usage().transport()
 		if isPrivate {
 			transport = x.conn.private.transportFor(x.backend, m.target)
 		}
@@ -243,7 +243,7 @@ func (b *responseBody) outcomeOfInterruption(err error, silence time.Duration) o
 	}
 
 	// A visitor could leave a slow download only after recognizing the new version, so the target must have stalled as a whole.
-	if x.member.requests.waiting.hasRespondedSince(x.start) {
+	if x.member.usage().requests.waiting.hasRespondedSince(x.start) {
 		return outcomeUnknown
 	}
 	return outcomeAbandoned

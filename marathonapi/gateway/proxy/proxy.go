@@ -70,7 +70,7 @@ type Config struct {
 type limits struct {
 	headerTimeout, clientTimeout, tunnelTimeout, udpTimeout time.Duration
 	minBackoff, maxBackoff, unreachableInterval             time.Duration
-	maintenanceInterval                                     time.Duration
+	probeSpacing, maintenanceInterval                       time.Duration
 
 	requestsPerApp      int64
 	overflowConnections int // connections beyond Config.MaxConnections that are accepted in order to return 503
@@ -85,6 +85,7 @@ var defaultLimits = limits{
 	minBackoff:          time.Second,
 	maxBackoff:          30 * time.Second,
 	unreachableInterval: 2 * time.Second,
+	probeSpacing:        2 * time.Millisecond,
 	maintenanceInterval: 10 * time.Second,
 	requestsPerApp:      10_000,
 	overflowConnections: 1000,
@@ -117,11 +118,14 @@ type Proxy struct {
 	connections        connectionSet
 	certificates       *certificateStore
 	tlsEvidence        tlsEvidence
+	coverage           coverageCache
 	httpTLS, streamTLS *tls.Config
 	accessLog          *accessLog // nil if disabled
 	passwordCheckSlots chan struct{}
 	unrouted           counters // responses to requests that reached no backend
 	sharedPorts        []*frontend
+	activity           activityLog
+	unreachableTargets atomic.Int64 // see probeRound
 
 	socketsMu     sync.Mutex // guards the following fields and serializes Update
 	sockets       map[endpoint]*socket
@@ -198,10 +202,38 @@ func (p *Proxy) Update(table *routing.Table) {
 		return
 	}
 
-	next := p.buildSnapshot(table, p.snapshot.Load())
+	previous := p.snapshot.Load()
+	if previous != nil && previous.hasSameRoutes(table) {
+		p.updateTargets(table, previous)
+		return
+	}
+
+	next := p.buildSnapshot(table, previous)
 	p.certificates.setLabelFiles(next.certFiles)
 	p.snapshot.Store(next)
 	p.reconcileSockets(false)
+}
+
+// updateTargets switches to a table that has the routes of the previous snapshot. The caller holds socketsMu.
+func (p *Proxy) updateTargets(table *routing.Table, previous *snapshot) {
+	affectsPorts := false
+	for _, spec := range table.ChangedBackends(previous.table) {
+		b := previous.backends[spec.Name]
+		if b == nil {
+			continue
+		}
+
+		old := b.pool.Load()
+		b.update(spec, old.appLoad, old.isUDP)
+		affectsPorts = affectsPorts || old.hasTargets() != b.pool.Load().hasTargets()
+	}
+
+	next := *previous
+	next.table = table
+	p.snapshot.Store(&next)
+	if affectsPorts {
+		p.reconcileSockets(false)
+	}
 }
 
 // maintain periodically retries ports that could not be opened, reloads certificates and computes rates.

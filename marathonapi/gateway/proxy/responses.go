@@ -97,13 +97,13 @@ func (x *exchange) countAttempt(m *member) {
 		return
 	}
 
-	m.requests.sent.Add(1)
+	m.usage().requests.sent.Add(1)
 	x.waitingFor = m
 
 	// Watching takes a lock, so it is limited to releases.
 	x.isWatched = x.backend.isReleasing.Load()
 	if x.isWatched {
-		m.requests.waiting.add(x, time.Now())
+		m.usage().requests.waiting.add(x, time.Now())
 	}
 }
 
@@ -115,7 +115,7 @@ func (x *exchange) stopWaiting(hasResponse bool) {
 
 	if x.isWatched {
 		// A target whose pages all hang may still reject the requests of a scanner.
-		x.waitingFor.requests.waiting.remove(x, hasResponse && x.outcome != outcomeRejected)
+		x.waitingFor.usage().requests.waiting.remove(x, hasResponse && x.outcome != outcomeRejected)
 	}
 	if hasResponse {
 		now := time.Now()
@@ -140,13 +140,13 @@ func (x *exchange) conclude(o outcome) {
 
 	counters.succeeded.Add(1)
 	if o == outcomeRejected && x.selection.assignment == assignedFreely {
-		x.member.requests.rejected.Add(1)
+		x.member.usage().requests.rejected.Add(1)
 	}
 }
 
 // chooseCounters returns the counters for a request that has concluded after the given time.
 func (x *exchange) chooseCounters(duration time.Duration) *responseCounters {
-	c := &x.member.requests
+	c := &x.member.usage().requests
 	switch {
 	case x.selection.assignment == assignedByClient:
 		// A visitor could aim failing requests at either version.
@@ -282,11 +282,19 @@ func (p *Proxy) TakeResponses(releasing map[core.PathID]bool, limit int) map[cor
 		return nil
 	}
 
+	// The first request of a release must already be assigned at random, so even the idle backends of these apps are visited.
+	for app := range releasing {
+		for _, b := range s.byApp[app] {
+			b.markUnread(responseReader)
+		}
+	}
+
 	now := time.Now()
 	taken := map[core.PathID][]core.InstanceResponses{}
-	for name, b := range s.backends {
+	for _, b := range p.activity.take(responseReader) {
 		isReleasing := false
-		members := b.pool.Load().members
+		pool := b.pool.Load()
+		members := pool.members
 		for n, r := range takeResponsesOf(members, now, b.responseTimes.limit(now)) {
 			m := members[n]
 			if !releasing[m.spec.App] {
@@ -301,12 +309,17 @@ func (p *Proxy) TakeResponses(releasing map[core.PathID]bool, limit int) map[cor
 			}
 
 			r.Version, _ = core.ParseTimestamp(m.spec.Version) // The routing table has formatted it.
-			r.Backend = name
+			r.Backend = pool.Name
 			r.BeforeRelease = b.beforeRelease.Sum()
 			taken[m.spec.App] = append(taken[m.spec.App], r)
 			limit--
 		}
 		b.isReleasing.Store(isReleasing)
+
+		// A later visit must end the release. The release of a guest does not lead to this backend through byApp.
+		if isReleasing || pool.hasGuests {
+			b.markUnread(responseReader)
+		}
 	}
 	return taken
 }
@@ -316,7 +329,13 @@ func takeResponsesOf(members []*member, now time.Time, overdueAfter time.Duratio
 	taken := make([]core.InstanceResponses, len(members))
 	var sent uint64
 	for n, m := range members {
-		c := &m.requests
+		usage := m.used.Load()
+		if usage == nil {
+			taken[n].Instance = m.spec.Instance
+			continue
+		}
+
+		c := &usage.requests
 		taken[n] = core.InstanceResponses{
 			Instance:   m.spec.Instance,
 			Sent:       c.sent.Swap(0),

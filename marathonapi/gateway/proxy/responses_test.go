@@ -166,7 +166,7 @@ func TestClientThatLeavesCountsOnlyWithoutAResponse(t *testing.T) {
 	}))))
 
 	f.TakeResponses(webOnly, 1)
-	waiting := &f.snapshot.Load().backends["web"].pool.Load().members[0].requests.waiting
+	waiting := &f.snapshot.Load().backends["web"].pool.Load().members[0].usage().requests.waiting
 	countWaiting := func() uint64 { return waiting.countOverdue(time.Now().Add(minPatience), minPatience) }
 
 	stream := f.dial().sendGet("web", "/stream")
@@ -261,8 +261,8 @@ func TestWarmUpBeginsWhenAnInstanceComesUp(t *testing.T) {
 	countersAt := func(start time.Time) *responseCounters {
 		return (&exchange{member: up, start: start}).chooseCounters(0)
 	}
-	expect(t, "counters of an early request", countersAt(up.warmAt.Add(-warmUpTime)), &up.requests.cold)
-	expect(t, "counters of a later request", countersAt(up.warmAt), &up.requests.warm)
+	expect(t, "counters of an early request", countersAt(up.warmAt.Add(-warmUpTime)), &up.usage().requests.cold)
+	expect(t, "counters of a later request", countersAt(up.warmAt), &up.usage().requests.warm)
 
 	up.warmAt = up.warmAt.Add(-time.Hour)
 	expect(t, "end of the warm-up after an update", update(up, "a", routing.Up).warmAt, up.warmAt)

@@ -113,12 +113,20 @@ type snapshot struct {
 	passwords map[core.PathID]*appPasswords
 	verifiers map[string]*verifier
 	appLoad   map[core.PathID]*atomic.Int64 // number of running requests of each app
+	byApp     map[core.PathID][]*backend    // by routing.Backend.App
 	certFiles map[string]core.PathID        // maps each certificate file named in an app label to an app that uses it
 	problems  []routing.Problem
+	// dependsOnMachine is set if the addresses of this machine's interfaces have decided whether a VIP is served.
+	dependsOnMachine bool
 
 	routes, redirects, passthroughs matchIndex
 	certHosts                       matchIndex
 	certHostFiles                   []string // parallel to certHosts
+}
+
+// hasSameRoutes reports whether a snapshot of a table would differ from s only in its table and the pools of its backends.
+func (s *snapshot) hasSameRoutes(table *routing.Table) bool {
+	return s.table.HasSameRoutes(table) && !s.dependsOnMachine
 }
 
 // snapshotBuilder builds a snapshot, reusing the backends and password verifiers of the previous snapshot.
@@ -145,6 +153,7 @@ func (p *Proxy) buildSnapshot(table *routing.Table, previous *snapshot) *snapsho
 			frontends: make(map[endpoint]*frontend, len(previous.frontends)),
 			backends:  make(map[string]*backend, len(previous.backends)),
 			appLoad:   make(map[core.PathID]*atomic.Int64, len(previous.appLoad)),
+			byApp:     make(map[core.PathID][]*backend, len(previous.byApp)),
 			passwords: map[core.PathID]*appPasswords{},
 			verifiers: map[string]*verifier{},
 			certFiles: map[string]core.PathID{},
@@ -300,6 +309,7 @@ func (b snapshotBuilder) addAppFrontend(spec *routing.Backend, f *frontend) {
 
 // isMachineAddr reports whether addr is assigned to an interface. It returns false if the interfaces cannot be listed.
 func (b snapshotBuilder) isMachineAddr(addr netip.Addr) bool {
+	b.dependsOnMachine = true
 	networks, _ := b.machineAddrs()
 	return slices.ContainsFunc(networks, func(network net.Addr) bool {
 		prefix, err := netip.ParsePrefix(network.String())
@@ -330,6 +340,7 @@ func (b snapshotBuilder) addBackend(spec *routing.Backend, protocol routing.Prot
 
 	result.update(spec, load, protocol == routing.UDP)
 	b.backends[spec.Name] = result
+	b.byApp[spec.App] = append(b.byApp[spec.App], result)
 	return result
 }
 

@@ -233,11 +233,19 @@ func (r *arrivalRate) perSecond() int {
 	return r.current + int(math.Round(float64(r.previous)*(1-elapsed)))
 }
 
+// sampleRates updates the rates of all targets that have had traffic in this interval or the previous one.
 func (p *Proxy) sampleRates() {
-	if s := p.snapshot.Load(); s != nil {
-		for _, b := range s.backends {
-			for _, m := range b.pool.Load().members {
-				m.rates.sample(m.counters.load(), p.limits.maintenanceInterval)
+	for _, b := range p.activity.take(rateReader) {
+		for _, m := range b.pool.Load().members {
+			usage := m.used.Load()
+			if usage == nil {
+				continue
+			}
+
+			// The next sample must reset the rates, even if no further request arrives.
+			usage.rates.sample(usage.counters.load(), p.limits.maintenanceInterval)
+			if usage.rates.load() != (Rates{}) {
+				b.markUnread(rateReader)
 			}
 		}
 	}
@@ -311,6 +319,21 @@ func (p *Proxy) Stats() Stats {
 	return stats
 }
 
+// TakeChangedStats returns the statistics of the backends whose targets or counters may have changed since the last call, in no
+// particular order. It must not be called concurrently.
+func (p *Proxy) TakeChangedStats() (stats []BackendStats) {
+	for _, b := range p.activity.take(statsReader) {
+		stats = append(stats, b.stats())
+	}
+	return stats
+}
+
+// HasBackend reports whether the proxy serves a backend with the given name.
+func (p *Proxy) HasBackend(name string) bool {
+	s := p.snapshot.Load()
+	return s != nil && s.backends[name] != nil
+}
+
 func (p *Proxy) portStats(s *snapshot) []PortStats {
 	frontends := slices.SortedFunc(maps.Values(s.frontends), func(a, b *frontend) int {
 		return cmp.Or(cmp.Compare(a.port, b.port), a.addr.Compare(b.addr), cmp.Compare(a.protocol, b.protocol))
@@ -343,13 +366,11 @@ func (b *backend) stats() BackendStats {
 	})
 
 	for _, m := range pool.members {
-		stats.Targets = append(stats.Targets, TargetStats{
-			Target:    *m.spec,
-			InBackoff: m.failed.Load(),
-			Active:    m.active.Load(),
-			Counts:    m.counters.load(),
-			Rates:     m.rates.load(),
-		})
+		target := TargetStats{Target: *m.spec, InBackoff: m.failed.Load(), Active: m.active.Load()}
+		if usage := m.used.Load(); usage != nil {
+			target.Counts, target.Rates = usage.counters.load(), usage.rates.load()
+		}
+		stats.Targets = append(stats.Targets, target)
 	}
 	return stats
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/pires/go-proxyproto"
 	"go.uber.org/zap"
 
-	"stadion/core/ctxtime"
 	"stadion/core/dial"
 	"stadion/marathonapi/routing"
 )
@@ -60,39 +59,51 @@ func newTargetKey(b *routing.Backend, t *routing.Target) targetKey {
 
 // target holds the runtime state of a routing.Target. This state is kept across routing table updates.
 type target struct {
-	proxy     *Proxy
-	key       targetKey
-	address   string // key.addr as a string
-	cookie    string
-	nameHash  uint64
-	transport func() *http.Transport // created at the first call
+	proxy    *Proxy
+	key      targetKey
+	address  string // key.addr as a string
+	cookie   string
+	nameHash uint64
 
 	serverTimeout time.Duration // of the backend when the target was added; 0 for the default
 
-	active   atomic.Int64 // running requests and connections
-	streams  atomic.Int64 // the TCP tunnels and upgraded connections among them
-	counters counters
-	rates    rateSampler
-	requests requestCounters
+	active  atomic.Int64 // running requests and connections
+	streams atomic.Int64 // the TCP tunnels and upgraded connections among them
+	// used is nil until the first request or connection, because most targets of a large cluster get none from this gateway.
+	used atomic.Pointer[targetUsage]
 
 	failed      atomic.Bool // the last connection failed, so the target is in backoff
 	unreachable atomic.Bool
 	retired     atomic.Bool
 
 	mu        sync.Mutex         // guards stopProbe and changes of the three flags above
-	stopProbe context.CancelFunc // nil unless the probe goroutine runs
+	stopProbe context.CancelFunc // nil unless the target is being probed
+}
+
+// targetUsage holds the state that a target needs only once it receives traffic.
+type targetUsage struct {
+	transport func() *http.Transport // created at the first call
+	counters  counters
+	rates     rateSampler
+	requests  requestCounters
 }
 
 func newTarget(p *Proxy, key targetKey) *target {
-	t := &target{
+	return &target{
 		proxy:    p,
 		key:      key,
 		address:  key.addr.String(),
 		cookie:   stickyCookieValue(key.name),
 		nameHash: hashString(key.name),
 	}
-	t.transport = sync.OnceValue(t.newTransport)
-	return t
+}
+
+// usage returns the target's usage, which it creates at the first call.
+func (t *target) usage() *targetUsage {
+	if t.used.Load() == nil {
+		t.used.CompareAndSwap(nil, &targetUsage{transport: sync.OnceValue(t.newTransport)})
+	}
+	return t.used.Load()
 }
 
 func (t *target) newTransport() *http.Transport {
@@ -183,9 +194,10 @@ func isHostDown(err error) bool {
 func (t *target) markFailed(err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.counters.connectFailures.Add(1)
+	t.usage().counters.connectFailures.Add(1)
 	if !t.failed.Swap(true) {
 		t.proxy.log.Info("Skipping a target until it accepts connections", zap.Error(err))
+		t.cancelProbe() // The next probe of an unreachable target may be a whole round away.
 	}
 	t.startProbe(t.proxy.limits.minBackoff)
 }
@@ -193,30 +205,50 @@ func (t *target) markFailed(err error) {
 func (t *target) setUnreachable(unreachable bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.unreachable.Swap(unreachable) != unreachable && unreachable {
-		t.cancelProbe()
-		t.startProbe(0)
+	if t.unreachable.Swap(unreachable) == unreachable {
+		return
 	}
+	if !unreachable {
+		t.proxy.unreachableTargets.Add(-1)
+		return
+	}
+
+	// The first targets are probed at once, and the probes of any further ones are spread over a round.
+	t.proxy.unreachableTargets.Add(1)
+	delay := time.Duration(0)
+	if !t.failed.Load() {
+		delay = t.proxy.probeRound() - t.proxy.limits.unreachableInterval
+	}
+	t.cancelProbe()
+	t.startProbe(delay)
+}
+
+// probeRound returns the time between the probes of an unreachable target that accepts connections. It grows with the number of
+// such targets, because all tasks of a large cluster can become unreachable at once.
+func (p *Proxy) probeRound() time.Duration {
+	return max(p.limits.unreachableInterval, time.Duration(p.unreachableTargets.Load())*p.limits.probeSpacing)
 }
 
 // retire stops probing a target that was removed from the routing table. Its idle connections are left to time out.
 func (t *target) retire() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.retired.Store(true)
+	if !t.retired.Swap(true) && t.unreachable.Load() {
+		t.proxy.unreachableTargets.Add(-1)
+	}
 	t.cancelProbe()
 }
 
-// startProbe starts the probe goroutine unless it is running. The caller holds mu.
+// startProbe starts probing after the delay, unless the target is already being probed. The caller holds mu.
 func (t *target) startProbe(delay time.Duration) {
 	if t.stopProbe == nil && !t.retired.Load() {
 		var ctx context.Context
 		ctx, t.stopProbe = context.WithCancel(t.proxy.ctx)
-		go t.probe(ctx, delay)
+		t.scheduleProbe(ctx, delay)
 	}
 }
 
-// cancelProbe stops the probe goroutine if it is running. The caller holds mu.
+// cancelProbe stops probing the target. The caller holds mu.
 func (t *target) cancelProbe() {
 	if t.stopProbe != nil {
 		t.stopProbe()
@@ -224,30 +256,43 @@ func (t *target) cancelProbe() {
 	}
 }
 
-// probe connects to the target repeatedly, for as long as the target is in backoff or is marked as unreachable.
-func (t *target) probe(ctx context.Context, delay time.Duration) {
-	limits := &t.proxy.limits
-	for ctxtime.Sleep(ctx, delay) {
-		conn, err := targetDialer.DialContext(ctx, "tcp", t.address)
-		if err == nil {
-			_ = conn.Close()
-		}
-
-		t.mu.Lock()
+// scheduleProbe uses a timer, because a sleeping goroutine for each target would take more memory than the routing table.
+func (t *target) scheduleProbe(ctx context.Context, delay time.Duration) {
+	time.AfterFunc(delay, func() {
 		if ctx.Err() == nil {
-			t.failed.Store(err != nil)
-			switch {
-			case t.unreachable.Load():
-				delay = limits.unreachableInterval
-			case errors.Is(err, syscall.ECONNREFUSED):
-				// A refusal costs nothing, and a release may be waiting for the app to open its port.
-				delay = limits.minBackoff
-			case err != nil:
-				delay = min(max(2*delay, limits.minBackoff), limits.maxBackoff)
-			default:
-				t.cancelProbe()
-			}
+			t.probe(ctx, delay)
 		}
-		t.mu.Unlock()
+	})
+}
+
+// probe connects to the target after the given delay has passed. It schedules the next probe if the target is in backoff or is
+// marked as unreachable.
+func (t *target) probe(ctx context.Context, delay time.Duration) {
+	conn, err := targetDialer.DialContext(ctx, "tcp", t.address)
+	if err == nil {
+		_ = conn.Close()
+	}
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if ctx.Err() != nil {
+		return
+	}
+
+	limits := &t.proxy.limits
+	t.failed.Store(err != nil)
+	switch {
+	case t.unreachable.Load() && err == nil:
+		t.scheduleProbe(ctx, t.proxy.probeRound())
+	case t.unreachable.Load():
+		// Only a probe can bring this target back, so it does not wait for a round.
+		t.scheduleProbe(ctx, limits.unreachableInterval)
+	case errors.Is(err, syscall.ECONNREFUSED):
+		// A refusal costs nothing, and a release may be waiting for the app to open its port.
+		t.scheduleProbe(ctx, limits.minBackoff)
+	case err != nil:
+		t.scheduleProbe(ctx, min(max(2*delay, limits.minBackoff), limits.maxBackoff))
+	default:
+		t.cancelProbe()
 	}
 }

@@ -29,7 +29,7 @@ func (p *Proxy) serveTunnel(client *clientConn, stream net.Conn, b *backend, may
 	m, upstream, err := p.openTunnel(client, b, mayEncrypt)
 	result := result{latency: time.Since(start), outcome: failedIf(err != nil)}
 	if err == nil {
-		m.requests.uncompared.succeeded.Add(1) // The proxy cannot judge the data, and the connection may last for days.
+		m.usage().requests.uncompared.succeeded.Add(1) // The proxy cannot judge the data, and the connection may last for days.
 		result.bytesIn, result.bytesOut, err = p.relay(stream, upstream, m,
 			cmp.Or(pool.TunnelTimeout, p.limits.tunnelTimeout))
 	}
@@ -64,7 +64,7 @@ func (p *Proxy) openTunnel(client *clientConn, b *backend, mayEncrypt bool) (*me
 	defer cancel()
 	var upstream net.Conn
 	m, err := b.connect(ctx, pool.selectionFor(source), func(m *member) (err error) {
-		m.requests.sent.Add(1)
+		m.usage().requests.sent.Add(1)
 		upstream, err = m.dial(ctx, tunnelDialer, client)
 		if err != nil || !mayEncrypt || m.key.scheme != "https" {
 			return err

@@ -26,15 +26,14 @@ type hostState struct {
 
 // trackHosts updates w.hosts so that it contains exactly the host names that the last table depends on.
 func (w *Watcher) trackHosts() {
-	names := w.builder.HostNames()
 	for name := range w.hosts {
-		if !names[name] {
+		if !w.builder.UsesHost(name) {
 			delete(w.hosts, name)
 			w.builder.SetHost(name, nil)
 		}
 	}
 
-	for name := range names {
+	for name := range w.builder.HostNames() {
 		if w.hosts[name] == nil {
 			w.hosts[name] = &hostState{}
 		}

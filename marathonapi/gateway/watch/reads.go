@@ -133,20 +133,20 @@ func (w *Watcher) schedulePolls(now time.Time) {
 	}
 
 	if isDue(&r.readinessAt, now, w.intervals.readiness) {
-		for state := range w.builder.Apps() {
+		for state := range w.builder.UnsettledApps() {
 			if hasUnreadyTask(state) {
 				w.scheduleRead(state.ID)
 			}
+		}
 
-			// The callers of a new app start as soon as it runs, and some exit if its VIP has no address.
-			if w.config.InCluster && isAwaitingClusterIP(state) {
-				r.pending.hasServices = true
-			}
+		// The callers of a new app start as soon as it runs, and some exit if its VIP has no address.
+		if w.config.InCluster && w.isAwaitingClusterIPs() {
+			r.pending.hasServices = true
 		}
 	}
 
 	if isDue(&r.unreachableAt, now, w.intervals.unreachable) {
-		for state := range w.builder.Apps() {
+		for state := range w.builder.UnsettledApps() {
 			if hasUnreachableTask(state) {
 				w.scheduleRead(state.ID)
 			}
@@ -157,6 +157,16 @@ func (w *Watcher) schedulePolls(now time.Time) {
 		r.plannedVersion = r.changedVersion
 		w.scheduleList(0)
 	}
+}
+
+// isAwaitingClusterIPs reports whether isAwaitingClusterIP holds for an app.
+func (w *Watcher) isAwaitingClusterIPs() bool {
+	for state := range w.builder.Apps() {
+		if isAwaitingClusterIP(state) {
+			return true
+		}
+	}
+	return false
 }
 
 // isAwaitingClusterIP reports whether an app has a VIP and should have a cluster IP, which the gateway does not know yet.

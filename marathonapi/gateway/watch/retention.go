@@ -21,6 +21,8 @@ import (
 const (
 	concurrentProbes = 64
 	probeTimeout     = time.Second
+	// probeSpacing is the time that each retained task adds to the interval between two rounds of probes.
+	probeSpacing = 2 * time.Millisecond
 )
 
 // retentionState tracks the apps and tasks that are kept although they were missing from a full listing.
@@ -87,8 +89,11 @@ func (w *Watcher) reconcileOmissions(previous, listed []*routing.AppState) {
 		}
 	}
 
+	// Lists are frequent while tasks are retained, so only the first one starts a round of probes.
+	if w.status.RetainedTargets == 0 {
+		w.retention.probeAt = time.Time{}
+	}
 	w.retention.unlistedApps = unlisted
-	w.retention.probeAt = time.Time{}
 	w.removeSupersededTasks()
 }
 
@@ -127,7 +132,7 @@ func addressKeys(state *routing.AppState, t *routing.TaskState) []string {
 // retained task is left, it also removes the apps that were missing from the last listing.
 func (w *Watcher) removeSupersededTasks() {
 	var withUnreachable []*routing.AppState
-	for state := range w.builder.Apps() {
+	for state := range w.builder.UnsettledApps() {
 		if slices.ContainsFunc(state.Tasks, func(t routing.TaskState) bool { return t.IsUnreachable() }) {
 			withUnreachable = append(withUnreachable, state)
 		}
@@ -136,7 +141,7 @@ func (w *Watcher) removeSupersededTasks() {
 	w.status.RetainedTargets = 0
 	if len(withUnreachable) > 0 {
 		// A probe cannot tell who listens on a reused address, so one app's requests would reach another app.
-		taken := w.takenAddresses()
+		taken := w.takenAddresses(withUnreachable)
 		for _, state := range withUnreachable {
 			w.removeTasks(state, func(t routing.TaskState) bool {
 				return t.IsUnreachable() &&
@@ -158,12 +163,30 @@ func (w *Watcher) removeSupersededTasks() {
 	}
 }
 
-// takenAddresses returns the address keys of all tasks that are known to exist.
-func (w *Watcher) takenAddresses() map[string]bool {
+// takenAddresses returns the address keys of the tasks that are known to exist. It may omit the tasks that cannot have the address
+// of an unreachable task of the given apps.
+func (w *Watcher) takenAddresses(apps []*routing.AppState) map[string]bool {
+	hosts, ips := make(map[string]bool), make(map[netip.Addr]bool)
+	for _, state := range apps {
+		for n := range state.Tasks {
+			if t := &state.Tasks[n]; t.IsUnreachable() {
+				hosts[t.Host] = true
+				for _, ip := range t.IPs {
+					ips[ip] = true
+				}
+			}
+		}
+	}
+
+	// This runs for every table while an agent is unreachable, and building the keys of all tasks would cost more than the table.
+	mayCollide := func(t *routing.TaskState) bool {
+		return hosts[t.Host] || slices.ContainsFunc(t.IPs, func(ip netip.Addr) bool { return ips[ip] })
+	}
+
 	taken := make(map[string]bool)
 	for state := range w.builder.Apps() {
 		for n := range state.Tasks {
-			if t := &state.Tasks[n]; !t.IsUnreachable() && stateOrder[t.State] != 0 {
+			if t := &state.Tasks[n]; mayCollide(t) && !t.IsUnreachable() && stateOrder[t.State] != 0 {
 				for _, key := range addressKeys(state, t) {
 					taken[key] = true
 				}
@@ -179,7 +202,8 @@ func (w *Watcher) startProbes(ctx context.Context, now time.Time) {
 	if w.status.RetainedTargets == 0 || w.table == nil {
 		return
 	}
-	if r.isProbing || !isDue(&r.probeAt, now, w.intervals.probe) {
+	interval := max(w.intervals.probe, time.Duration(w.status.RetainedTargets)*probeSpacing)
+	if r.isProbing || !isDue(&r.probeAt, now, interval) {
 		return
 	}
 
@@ -204,7 +228,7 @@ func (w *Watcher) startProbes(ctx context.Context, now time.Time) {
 
 		w.post(ctx, func() {
 			r.isProbing = false
-			for state := range w.builder.Apps() {
+			for state := range w.builder.UnsettledApps() {
 				w.removeTasks(state, func(t routing.TaskState) bool {
 					_, isDead := dead.Load(t.ID)
 					// The server may have confirmed the task during the probe, and its word takes precedence.

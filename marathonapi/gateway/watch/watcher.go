@@ -37,6 +37,12 @@ const (
 	maxMergePause    = 50 * time.Millisecond
 )
 
+// Every rebuild copies the table's lists, which have a pointer for each app, so the next one also waits in proportion to their number.
+const (
+	copyPausePerApp = 5 * time.Microsecond
+	maxCopyPause    = 25 * time.Millisecond
+)
+
 // intervals holds the delays and periods that a Watcher uses. Tests shorten them.
 type intervals struct {
 	tick         time.Duration // resolution of the other intervals
@@ -320,7 +326,7 @@ func (w *Watcher) publish(ctx context.Context) {
 		w.isChanged = false
 		w.postponed = postponedChanges{}
 		w.saving.isDirty = true
-		w.rebuildAt = time.Now().Add(pauseAfter(w.builder.LastWork()))
+		w.rebuildAt = time.Now().Add(pauseAfter(w.builder.LastWork(), len(w.table.Apps)))
 		w.trackHosts()
 		w.startLookups(ctx, now)
 	}
@@ -333,11 +339,12 @@ func (w *Watcher) publish(ctx context.Context) {
 	w.publishStatus(now)
 }
 
-// pauseAfter returns the time between a rebuild and the next one.
-func pauseAfter(work routing.Work) time.Duration {
+// pauseAfter returns the time between a rebuild and the next one, in a cluster with the given number of apps.
+func pauseAfter(work routing.Work, apps int) time.Duration {
 	forTasks := min(time.Duration(work.Tasks)*rebuildPausePerTask, maxRebuildPause)
 	forApps := min(time.Duration(work.Apps)*mergePausePerApp, maxMergePause)
-	return max(forTasks, forApps)
+	forCopies := min(time.Duration(apps)*copyPausePerApp, maxCopyPause)
+	return max(forTasks, forApps, forCopies)
 }
 
 // shouldPublishTable reports whether the last table must be published now. isNew means that it has just been built.
