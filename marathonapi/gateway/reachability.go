@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"hash/crc32"
-	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -265,7 +264,9 @@ func (c *Config) servedBackends(table *routing.Table) (backends []*routing.Backe
 		}
 	}
 	if c.Proxy.AppID != "" {
-		backends = slices.AppendSeq(backends, maps.Values(table.ByAppID))
+		for _, position := range table.ByAppID {
+			backends = append(backends, table.Backends[position])
+		}
 	}
 
 	for _, port := range table.ServicePorts {

@@ -315,10 +315,10 @@ func TestBlueGreen(t *testing.T) {
 	b := newBuilder(Options{}, blue, green)
 	table := b.Build()
 	checkRoutes(t, table, map[string]core.PathID{"old/": "/blue", "new/": ""})
-	checkTargets(t, table.ByAppID["/g"], "10.0.0.1:2")
+	checkTargets(t, table.FindByAppID("/g"), "10.0.0.1:2")
 
 	green.Labels[labelNewInstances] = "1"
-	checkTargets(t, build(Options{}, blue, green).ByAppID["/g"], "10.0.0.1:1")
+	checkTargets(t, build(Options{}, blue, green).FindByAppID("/g"), "10.0.0.1:1")
 
 	b.RemoveApp("/blue")
 	checkRoutes(t, b.Build(), map[string]core.PathID{"old/": "", "new/": "/green"})

@@ -169,7 +169,7 @@ func checkHTTP(t *testing.T, table *Table, want httpExpectation) {
 func handle(table *Table, u *url.URL, request httpExpectation) (backend *Backend, status int, realm string) {
 	host, path := NormalizeHost(u.Host), u.EscapedPath()
 	if id := request.Headers["X-Marathon-App-Id"]; id != "" {
-		return table.ByAppID[id], 0, ""
+		return table.FindByAppID(id), 0, ""
 	}
 	if port, _ := parsePort(u.Port()); host == "gateway" {
 		return findServicePort(table, port).Backend, 0, ""

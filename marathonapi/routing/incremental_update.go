@@ -1,9 +1,6 @@
 package routing
 
-import (
-	"maps"
-	"slices"
-)
+import "slices"
 
 // patch collects the apps and backends that were replaced since the previous table. Most changes affect only the tasks
 // of an app, and such a change cannot alter the outcome of any conflict between apps. The next table can then be a copy
@@ -58,16 +55,9 @@ func (p *patch) recombine(shared map[string]sharedBackend) {
 func (p *patch) apply(previous *Table) *Table {
 	t := *previous
 	t.Apps, _ = replaceAll(t.Apps, p.apps)
-	t.backends, _ = replaceAll(t.backends, p.backends)
+	t.Backends, _ = replaceAll(t.Backends, p.backends)
 	t.Routes = p.applyToRoutes(t.Routes)
 	t.Passthroughs = p.applyToRoutes(t.Passthroughs)
-
-	t.ByAppID = maps.Clone(t.ByAppID)
-	for id, old := range previous.ByAppID {
-		if backend := p.backends[old]; backend != nil {
-			t.ByAppID[id] = backend
-		}
-	}
 
 	t.ServicePorts = slices.Clone(t.ServicePorts)
 	for n := range t.ServicePorts {

@@ -112,8 +112,8 @@ func withoutTargets(table *Table) []any {
 	}
 
 	byAppID := map[string]Backend{}
-	for id, backend := range table.ByAppID {
-		byAppID[id] = settingsOf(backend)
+	for id := range table.ByAppID {
+		byAppID[id] = settingsOf(table.FindByAppID(id))
 	}
 
 	parts := []any{table.Redirects, table.Passwords, byAppID}

@@ -25,8 +25,8 @@ func TestRoutesWithoutHostSkipReservedHosts(t *testing.T) {
 func TestDeploymentGroupCannotTakeOverAppID(t *testing.T) {
 	table := build(Options{}, newApp("/a", 1, "0_MODE=http", "HAPROXY_DEPLOYMENT_GROUP=team/web"),
 		newApp("/team/web", 2, "0_MODE=http"))
-	if got := table.ByAppID["/team/web"].App; got != "/team/web" {
-		t.Errorf(`ByAppID["/team/web"] belongs to %s, want /team/web`, got)
+	if got := table.FindByAppID("/team/web").App; got != "/team/web" {
+		t.Errorf(`FindByAppID("/team/web") belongs to %s, want /team/web`, got)
 	}
 }
 

@@ -89,3 +89,11 @@ func (t *Table) passthroughFor(host string) *Route {
 	}
 	return t.Passthroughs[n]
 }
+
+// FindByAppID returns the backend for a value of the X-Marathon-App-Id header, or nil.
+func (t *Table) FindByAppID(id string) *Backend {
+	if position, exists := t.ByAppID[id]; exists {
+		return t.Backends[position]
+	}
+	return nil
+}

@@ -13,7 +13,7 @@ func (b *Builder) withoutGatewayTargets(table *Table) *Table {
 	changes := newPatch()
 	var problems []Problem
 	for _, position := range table.layout.fixedBackends {
-		backend := table.backends[position]
+		backend := table.Backends[position]
 		filtered := *backend
 		filtered.Targets = nil
 		for _, target := range backend.Targets {

@@ -95,7 +95,7 @@ func (b *Builder) merge() *Table {
 		successors:   make(map[*service][]*Backend),
 		passthroughs: make(map[string][]candidate),
 		ports:        make(map[uint16][]ServicePort, size),
-		table:        &Table{Cluster: b.cluster, Apps: make([]*App, 0, size), ByAppID: make(map[string]*Backend, size)},
+		table:        &Table{Cluster: b.cluster, Apps: make([]*App, 0, size), ByAppID: make(map[string]int, size)},
 	}
 
 	sharers := make(map[string][]*service)
@@ -188,7 +188,7 @@ func (m *merger) passwordsOf(app core.PathID) (passwords []Password) {
 // add adds a list of services to the table. The services share one backend.
 func (m *merger) add(services []*service) {
 	backend := m.combineBackends(services)
-	m.table.backends = append(m.table.backends, backend)
+	m.table.Backends = append(m.table.Backends, backend)
 	if services[0].kind == vipService {
 		m.addVIP(services, backend)
 		return
@@ -219,10 +219,10 @@ func (m *merger) add(services []*service) {
 
 		for _, id := range s.appIDs {
 			// An app's own ID takes precedence over a deployment group of the same name.
-			holder := m.table.ByAppID[id]
+			holder := m.table.FindByAppID(id)
 			isOwnID := id == string(s.backend.App)
 			if holder == nil || (isOwnID && holder.App != s.backend.App) {
-				m.table.ByAppID[id] = backend
+				m.table.ByAppID[id] = len(m.table.Backends) - 1
 			}
 		}
 

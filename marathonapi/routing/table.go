@@ -25,16 +25,16 @@ type Table struct {
 	Passwords []Password
 	// Passthroughs lists the hosts whose TLS connections are forwarded by SNI, in order of precedence.
 	Passthroughs []*Route
-	// ByAppID maps the value of the X-Marathon-App-Id header to a backend.
-	ByAppID      map[string]*Backend
+	// Backends includes the backends to which nothing leads, such as those of suspended apps.
+	Backends []*Backend
+	// ByAppID maps the value of the X-Marathon-App-Id header to a position in Backends, so a change of tasks needs no new map.
+	ByAppID      map[string]int
 	ServicePorts []ServicePort // sorted by port, without conflicts
 	VIPs         []*VIP        // sorted by name and port; VIPs without a name come last
 
 	Problems []Problem // sorted by app
 
-	// These fields are nil unless a Builder has created the table.
-	layout   *layout
-	backends []*Backend // includes those to which nothing leads, such as the backends of suspended apps
+	layout *layout // nil unless a Builder has created the table
 }
 
 // Cluster describes the scheduler that the gateway follows.

@@ -3,7 +3,7 @@ package routing
 // layout is created by each merge, and is shared by the tables that are patched from its result. All of these tables have the
 // same apps, routes, ports and backends at the same positions.
 type layout struct {
-	fixedBackends []int // the positions in Table.backends of the backends that have fixed targets and a route or port
+	fixedBackends []int // the positions in Table.Backends of the backends that have fixed targets and a route or port
 }
 
 func newLayout(t *Table) *layout {
@@ -22,12 +22,12 @@ func newLayout(t *Table) *layout {
 	for _, port := range t.ServicePorts {
 		add(port.Backend)
 	}
-	for _, backend := range t.ByAppID {
-		add(backend)
+	for _, position := range t.ByAppID {
+		add(t.Backends[position])
 	}
 
 	l := &layout{}
-	for position, backend := range t.backends {
+	for position, backend := range t.Backends {
 		if isServed[backend] {
 			l.fixedBackends = append(l.fixedBackends, position)
 		}
@@ -47,7 +47,7 @@ func (t *Table) ChangedApps(earlier *Table) []*App { return listReplaced(t.Apps,
 // ChangedBackends returns the backends that have replaced those of an earlier table. It may include backends to which no route
 // or port leads. HasSameRoutes must hold for the two tables.
 func (t *Table) ChangedBackends(earlier *Table) []*Backend {
-	return listReplaced(t.backends, earlier.backends)
+	return listReplaced(t.Backends, earlier.Backends)
 }
 
 // listReplaced returns the items that differ from the earlier item at the same position.

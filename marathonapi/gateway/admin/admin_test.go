@@ -83,7 +83,8 @@ func newFakeGateway() *fakeGateway {
 				{Match: routing.Match{Host: "www.example"}, Backend: web},
 			},
 			Passwords: []routing.Password{{Match: routing.Match{Host: "shop.example"}, Hash: "secret-hash"}},
-			ByAppID:   map[string]*routing.Backend{"/shop/web": web},
+			Backends:  []*routing.Backend{web},
+			ByAppID:   map[string]int{"/shop/web": 0},
 			Problems: []routing.Problem{
 				{App: "/shop/web", Label: "HAPROXY_0_MODE", Message: "The value <script> is invalid."},
 				{App: "/shop/web", Message: "This is only a note.", IsNote: true},

@@ -139,7 +139,12 @@ func (s Sources) serveHostMap(w http.ResponseWriter, _ *http.Request) {
 
 // serveAppMap lists each value of X-Marathon-App-Id with its backend, as an HAProxy map.
 func (s Sources) serveAppMap(w http.ResponseWriter, _ *http.Request) {
-	writeMap(w, tableOf(s.Proxy.Stats()).ByAppID)
+	table := tableOf(s.Proxy.Stats())
+	backends := map[string]*routing.Backend{}
+	for id := range table.ByAppID {
+		backends[id] = table.FindByAppID(id)
+	}
+	writeMap(w, backends)
 }
 
 func writeMap(w http.ResponseWriter, backends map[string]*routing.Backend) {

@@ -219,7 +219,7 @@ func TestRestrictionsHoldForEverySpelling(t *testing.T) {
 		if s.isOnAppPorts {
 			entrances = slices.Concat(shared, ofApp)
 			servicePorts = []routing.ServicePort{{Addr: service.Addr(), Port: service.Port(), Protocol: routing.HTTP,
-				Backend: table.ByAppID[string(s.appID("path"))]}}
+				Backend: table.FindByAppID(string(s.appID("path")))}}
 		}
 		table.ServicePorts = servicePorts
 		p.Update(table)

@@ -48,7 +48,7 @@ func (p *Proxy) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	case f.backend != nil:
 		x.serve(decideForBackend(f.backend, x.path))
 	case f.kind == KindAppID:
-		if spec := s.table.ByAppID[strings.ToLower(r.Header.Get(appIDHeader))]; spec != nil {
+		if spec := s.table.FindByAppID(strings.ToLower(r.Header.Get(appIDHeader))); spec != nil {
 			x.serve(decideForBackend(s.backends[spec.Name], x.path))
 		} else {
 			x.fail(http.StatusServiceUnavailable, "no app matches the header "+appIDHeader)

@@ -27,7 +27,7 @@ func TestFirstMatchingRouteHandlesRequest(t *testing.T) {
 		route("a.example", "/api", "api"), route("a.example", "", "site"), route("*.example", "", "wildcard"),
 		route("", "/.well-known", "acme"),
 	}}
-	table.ByAppID = map[string]*routing.Backend{"/api": table.Routes[1].Backend}
+	table.Backends, table.ByAppID = []*routing.Backend{table.Routes[1].Backend}, map[string]int{"/api": 0}
 	f := start(t, table)
 	for _, c := range []struct{ host, uri, want string }{
 		{"a.example", "/apiary", "api"}, {"A.Example.:8080", "/", "site"}, {"b.example", "/api", "wildcard"},

@@ -191,8 +191,8 @@ func (b snapshotBuilder) addRoutes() {
 	for _, match := range b.table.Redirects {
 		b.redirects.add(match)
 	}
-	for _, spec := range b.table.ByAppID {
-		b.addBackend(spec, routing.HTTP)
+	for _, position := range b.table.ByAppID {
+		b.addBackend(b.table.Backends[position], routing.HTTP)
 	}
 }
 
