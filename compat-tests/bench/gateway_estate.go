@@ -48,7 +48,8 @@ func (b *bench) measureEstateGateway() error {
 	return nil
 }
 
-// measureGatewayIn lets a gateway follow the launch of an estate, a time of rest, and the changes of single apps.
+// measureGatewayIn lets a gateway follow the launch of an estate, a time of rest, and the changes of single apps. The largest estate
+// is also suspended.
 func (b *bench) measureGatewayIn(apps int, isLargest bool) (costs gatewayCosts, err error) {
 	e, err := newEstate(apps)
 	if err != nil {
@@ -62,7 +63,8 @@ func (b *bench) measureGatewayIn(apps int, isLargest bool) (costs gatewayCosts, 
 	}
 	defer g.stop()
 
-	if err := e.deploy(apps, estateInstances, 1); err != nil {
+	launch, err := e.deployAll(g, estateInstances)
+	if err != nil {
 		return costs, err
 	}
 	if err := e.awaitOK(g.process, "http://"+g.address, estateHost(apps-1)); err != nil {
@@ -91,7 +93,23 @@ func (b *bench) measureGatewayIn(apps int, isLargest bool) (costs gatewayCosts, 
 	}
 	details := fmt.Sprintf("%d apps; %.0f MiB versus %.0f MiB", apps, costs.residentMiB, traefikMiB)
 	b.record("gateway-memory-traefik", details, costs.residentMiB/traefikMiB)
+
+	suspension, err := e.deployAll(g, 0)
+	if err != nil {
+		return costs, err
+	}
+	details = fmt.Sprintf("%d apps; %.2f s versus %.2f s for the launch, and %.2f s versus %.2f s for the suspension", apps,
+		launch.gateway.Seconds(), launch.server.Seconds(), suspension.gateway.Seconds(), suspension.server.Seconds())
+	b.record("gateway-cpu-many-apps", details, (launch.gateway+suspension.gateway).Seconds()/(launch.server+suspension.server).Seconds())
 	return costs, nil
+}
+
+// deployAll sets the instances of all apps, and returns the CPU time that this has taken.
+func (e *estate) deployAll(g *estateGateway, instances int) (followingCost, error) {
+	before := followingCost{gateway: g.cpu(), server: e.server.cpu()}
+	err := e.deploy(e.apps, instances, 1)
+	time.Sleep(quietPeriod) // The gateway reads each app again when its deployment has finished.
+	return followingCost{gateway: g.cpu() - before.gateway, server: e.server.cpu() - before.server}, err
 }
 
 // scaleOneByOne adds an instance to some apps and removes one from others, and waits until all of them have finished.

@@ -15,14 +15,42 @@ const (
 	scalePollInterval = 200 * time.Millisecond
 )
 
-// measureGatewayScaleDown compares the CPU time of scaling a large app to zero with and without a gateway.
+// measureGatewayScaleDown compares the CPU time of scaling a large app to zero with and without a gateway. "stadion dev" runs all
+// components in one process, so its CPU time includes the work that the gateway causes in the server.
 func (b *bench) measureGatewayScaleDown() error {
-	size := fmt.Sprintf("%d instances", followedInstances)
-	return b.compareWithGateway("gateway-cpu-scale-down", size, max(b.rounds, minScaleDownRounds), scaleDownInDev)
+	var with, without []float64
+	for range max(b.rounds, minScaleDownRounds) {
+		cpu, err := scaleDownInDev("", "")
+		if err != nil {
+			return err
+		}
+		without = append(without, cpu)
+
+		dnsAddress, err := freeAddress()
+		if err != nil {
+			return err
+		}
+		cpu, err = scaleDownInDev("127.0.0.1:0", dnsAddress)
+		if err != nil {
+			return err
+		}
+		with = append(with, cpu)
+	}
+
+	details := fmt.Sprintf("%d instances; %.2f s versus %.2f s", followedInstances, median(with), median(without))
+	b.record("gateway-cpu-scale-down", details, ratios(with, without)...)
+	return nil
 }
 
-// scaleDownInDev is a devWorkload that scales a large app to zero. The launch of the app is not measured.
-func scaleDownInDev(c *cluster, dnsAddress string) (float64, error) {
+// scaleDownInDev returns the CPU seconds in which a new "stadion dev" scales a large app to zero. The launch of the app is not
+// measured. The gateway is off if its addresses are empty.
+func scaleDownInDev(httpAddress, dnsAddress string) (float64, error) {
+	c, err := newDevCluster(followedAgents, "--gateway_http="+httpAddress, "--gateway_dns="+dnsAddress)
+	if err != nil {
+		return 0, err
+	}
+	defer c.close()
+
 	if err := c.putLargeApp(routedApp("large", followedInstances)); err != nil {
 		return 0, err
 	}
@@ -35,7 +63,7 @@ func scaleDownInDev(c *cluster, dnsAddress string) (float64, error) {
 	}
 
 	before := c.server.cpu()
-	err := c.putLargeApp(object{"instances": 0})
+	err = c.putLargeApp(object{"instances": 0})
 	return (c.server.cpu() - before).Seconds(), err
 }
 

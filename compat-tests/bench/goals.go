@@ -170,17 +170,15 @@ var suites = []suite{
 		{name: "gateway-cpu-deletion", target: 1,
 			description: "CPU time of a gateway while that app is deleted, relative to the server"},
 	}},
-	{local, (*bench).measureGatewayOverhead, []goal{
-		{name: "gateway-cpu-many-apps", target: 1.6,
-			description: "CPU time of launching many apps in stadion dev with a gateway, relative to none"},
-	}},
 	{local, (*bench).measureGatewayScaleDown, []goal{
 		{name: "gateway-cpu-scale-down", target: 1.3,
 			description: "CPU time of scaling a large app to zero in stadion dev with a gateway, relative to none"},
 	}},
 	{local, (*bench).measureEstateGateway, []goal{
+		{name: "gateway-cpu-many-apps", target: 1,
+			description: "CPU time of a gateway while an estate is launched and suspended, relative to the server"},
 		{name: "gateway-idle-cpu", target: 1, unit: "% of a core",
-			description: "CPU use of a gateway while nothing changes in a company's estate"},
+			description: "CPU use of a gateway while nothing changes in an estate"},
 		{name: "gateway-change-growth", target: 0.3,
 			description: "Growth of a gateway's CPU time for scaling one app with the number of apps"},
 		{name: "gateway-memory-traefik", target: 0.8,

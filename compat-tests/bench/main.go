@@ -15,7 +15,6 @@ type sizes struct {
 	apps          []int // apps without instances
 	appCount      int   // apps with instancesPerApp instances each
 	estates       []int // apps of a company's estate; a measurement of one size uses the last value
-	routedApps    int   // apps that are launched with and without a gateway
 	agentGateways int   // agents that follow the feed
 	pending       []int // waiting apps
 	unplaced      int   // instances that fit on no agent
@@ -38,7 +37,7 @@ type sizes struct {
 
 func smallSizes() sizes {
 	return sizes{rounds: 3, instances: 20_000, agents: 5000,
-		apps: []int{10, 100, 1000}, appCount: 1000, routedApps: 500, agentGateways: 1000,
+		apps: []int{10, 100, 1000}, appCount: 1000, agentGateways: 1000,
 		pending: []int{1, 10, 100, 1000}, unplaced: 10_000, replaced: 10_000,
 		checked: 10_000, posts: 60, seconds: 5,
 		storedCounts: []int{1000, 10_000, 50_000}, lostTasks: 10_000,
@@ -49,7 +48,7 @@ func smallSizes() sizes {
 
 func fullSizes() sizes {
 	return sizes{rounds: 7, instances: 100_000, agents: 5000,
-		apps: []int{10, 100, 1000, 10_000}, appCount: 10_000, routedApps: 2000, agentGateways: 1000,
+		apps: []int{10, 100, 1000, 10_000}, appCount: 10_000, agentGateways: 1000,
 		pending: []int{1, 10, 100, 1000, 10_000}, unplaced: 10_000,
 		replaced: 10_000, checked: 10_000, posts: 200, seconds: 20,
 		storedCounts: []int{1000, 10_000, 100_000}, lostTasks: 10_000,
