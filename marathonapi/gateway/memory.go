@@ -12,6 +12,14 @@ import (
 // live heap is often only a few megabytes, so Go's default would collect every few hundred requests.
 const heapHeadroom = 32 << 20
 
+const (
+	// A gateway counts as busy for busyMemory after it has allocated busyAllocationRate bytes in one second.
+	busyAllocationRate = 8 << 20
+	busyMemory         = 5 * time.Second
+	// quietGCPercent is the lowest GOGC of a gateway with a large heap that is not busy.
+	quietGCPercent = 33
+)
+
 // agentGCPercent is the GOGC of an agent's gateway. Every agent pays for its memory, and its tunnels produce little garbage.
 const agentGCPercent = 25
 
@@ -22,22 +30,28 @@ func keepHeapSmall() {
 	}
 }
 
-// tuneGarbageCollector derives GOGC from the size of the live heap until ctx is canceled, unless GOGC is set.
+// tuneGarbageCollector applies the results of gcPercent until ctx is canceled, unless GOGC is set.
 func tuneGarbageCollector(ctx context.Context) {
 	if os.Getenv("GOGC") != "" {
 		return
 	}
 
-	const minHeap = 4 << 20 // The runtime scales this minimum by GOGC.
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
 
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
 	percent := 100
+	var allocated uint64
+	var busyUntil time.Time
 	for {
-		metrics.Read(live)
-		want := 100 * int(max(heapHeadroom/max(live[0].Value.Uint64(), minHeap), 1))
-		if want != percent {
+		metrics.Read(samples)
+		live, total := samples[0].Value.Uint64(), samples[1].Value.Uint64()
+		if total-allocated >= busyAllocationRate {
+			busyUntil = time.Now().Add(busyMemory)
+		}
+		allocated = total
+
+		if want := gcPercent(live, time.Now().Before(busyUntil)); want != percent {
 			percent = want
 			debug.SetGCPercent(percent)
 		}
@@ -48,4 +62,18 @@ func tuneGarbageCollector(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// gcPercent returns the GOGC for a live heap of the given bytes.
+func gcPercent(live uint64, isBusy bool) int {
+	const minHeap = 4 << 20 // The runtime scales this minimum by GOGC.
+	if live <= heapHeadroom {
+		return 100 * int(heapHeadroom/max(live, minHeap))
+	}
+
+	// Each collection visits the routes of all apps, so under load, memory is cheaper than frequent collections.
+	if isBusy {
+		return 100
+	}
+	return max(int(100*heapHeadroom/live), quietGCPercent)
 }

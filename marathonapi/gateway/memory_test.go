@@ -1,0 +1,15 @@
+package gateway
+
+import "testing"
+
+func TestOnlyALargeAndQuietHeapIsCollectedEarly(t *testing.T) {
+	for _, test := range []struct {
+		liveMiB     uint64
+		quiet, busy int
+	}{{0, 800, 800}, {16, 200, 200}, {32, 100, 100}, {64, 50, 100}, {500, quietGCPercent, 100}} {
+		quiet, busy := gcPercent(test.liveMiB<<20, false), gcPercent(test.liveMiB<<20, true)
+		if quiet != test.quiet || busy != test.busy {
+			t.Errorf("gcPercent(%d MiB) = %d while quiet and %d while busy, want %d and %d", test.liveMiB, quiet, busy, test.quiet, test.busy)
+		}
+	}
+}
