@@ -146,7 +146,8 @@ func (l *localMarathon) takeFile(setting, name string) string {
 func (l *localMarathon) takeCredentials(source takeover.Source) {
 	l.take("http_credentials")
 	u, _ := url.Parse(source.URL) // process.Find has parsed it.
-	if user, password, hasPassword := strings.Cut(l.Flags["http_credentials"], ":"); hasPassword && u.User == nil && source.TokenFile == "" {
+	user, password, hasPassword := strings.Cut(l.Flags["http_credentials"], ":")
+	if hasPassword && u.User == nil && source.TokenFile == "" {
 		u.User = url.UserPassword(user, password)
 		l.flags["takeover_from"] = u.String()
 	}

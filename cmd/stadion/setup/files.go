@@ -38,7 +38,7 @@ func (r *run) add(files ...file) {
 }
 
 // planFiles lists the machine's files in the order in which they must be created, and sets r.settings.
-func (r *run) planFiles(ctx context.Context) error {
+func (r *run) planFiles() error {
 	m := r.machine
 	r.add(file{name: installation.MachineFile, access: installation.ForServer, preview: string(m.Encode())},
 		file{name: installation.SecretFile, access: installation.RootOnly, preview: "(a random secret that identifies this machine)"})

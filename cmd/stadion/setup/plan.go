@@ -60,7 +60,7 @@ func (r *run) plan(ctx context.Context) error {
 	if err := r.inspect(ctx); err != nil {
 		return err
 	}
-	if err := r.planFiles(ctx); err != nil {
+	if err := r.planFiles(); err != nil {
 		return err
 	}
 	if err := r.checkPorts(ctx); err != nil {

@@ -124,7 +124,8 @@ func (r *Rehearsal) Verify(ctx context.Context, o Options) {
 
 // MachineErr returns an error if Verify has found problems that may be specific to this machine and that are not accepted.
 func (r *Rehearsal) MachineErr() error {
-	open, _ := r.snapshot.findings(&r.verdict, append([]string{"plugin", "field", "unsupported", "launch", "setting"}, r.options.Accepted...))
+	sameEverywhere := []string{"plugin", "field", "unsupported", "launch", "setting"}
+	open, _ := r.snapshot.findings(&r.verdict, append(sameEverywhere, r.options.Accepted...))
 	if r.options.Force {
 		return nil
 	}

@@ -189,11 +189,11 @@ func (c candidate) socketOwner(client, server netip.AddrPort) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	sockets, err := tables.NetTCP()
+	sockets, err := tables.NetTCP() //nolint:staticcheck // Netlink would show only the caller's network namespace.
 	if err != nil {
 		return 0, err
 	}
-	ipv6, _ := tables.NetTCP6() // The kernel may have no IPv6.
+	ipv6, _ := tables.NetTCP6() //nolint:staticcheck // As above. The kernel may have no IPv6.
 
 	for _, s := range append(sockets, ipv6...) {
 		// A container sees its own address instead of the published one.

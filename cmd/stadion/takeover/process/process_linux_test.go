@@ -46,7 +46,8 @@ func TestMain(m *testing.M) {
 	fmt.Println(listener.Addr())
 	go func() {
 		for {
-			go io.Copy(io.Discard, must(listener.Accept()))
+			conn := must(listener.Accept())
+			go func() { _, _ = io.Copy(io.Discard, conn) }()
 		}
 	}()
 	_, _ = io.Copy(io.Discard, os.Stdin)

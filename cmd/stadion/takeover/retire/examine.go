@@ -62,7 +62,7 @@ func parseAddress(address string) (a installation.ListenAddress, err error) {
 	host, port, _ := net.SplitHostPort(address) // An invalid address has an invalid port.
 	number, err := strconv.Atoi(port)
 	if err != nil || number <= 0 {
-		return a, fmt.Errorf("Marathon's address %q has no fixed port", address)
+		return a, fmt.Errorf("the address %q of Marathon has no fixed port", address)
 	}
 	return installation.ListenAddress{Host: host, Port: number}, nil
 }
@@ -78,7 +78,7 @@ func (r *run) examineSupervisor(ctx context.Context, m *process.Marathon) error 
 	}
 
 	if m.Unit == "" || m.HasOwnNetwork {
-		return fmt.Errorf("Marathon's %s is neither a service of this machine nor a Docker container, so this command "+
+		return fmt.Errorf("the %s is neither a service of this machine nor a Docker container, so this command "+
 			"cannot disable it; start Marathon from a systemd unit of its own", m)
 	}
 	shown, err := output(ctx, "systemctl", "show", m.Unit)
@@ -100,7 +100,7 @@ func (p *plan) setUnit(m *process.Marathon, shown string) error {
 	isMainProcess := properties["MainPID"] == strconv.Itoa(m.PID)
 	isNamedMarathon := strings.Contains(strings.ToLower(m.Unit), "marathon")
 	if !isMainProcess && !isNamedMarathon {
-		return fmt.Errorf("Marathon's %s was started by another program, so this command cannot disable it alone; "+
+		return fmt.Errorf("the %s was started by another program, so this command cannot disable it alone; "+
 			"start Marathon from a systemd unit of its own", m)
 	}
 
@@ -137,7 +137,7 @@ func (p *plan) setContainer(m *process.Marathon, inspected []byte) error {
 	policy := list[0].HostConfig.RestartPolicy
 	p.Container = container{ID: m.Container, Name: strings.TrimPrefix(list[0].Name, "/"), RestartPolicy: policy.Name}
 	if policy.Name == "" || policy.Name == "no" {
-		return fmt.Errorf("Marathon runs as %s, which has no restart policy, so another program may start it again; "+
+		return fmt.Errorf("%s has no restart policy, so another program may start Marathon again; "+
 			"disable that program, and run the container with --restart always", p.Container)
 	}
 	if policy.MaximumRetryCount > 0 {
@@ -165,7 +165,8 @@ func (p *plan) usePublishedAddresses(ports map[string][]portBinding) error {
 			}
 
 			if published.Port != 0 && published != next {
-				return fmt.Errorf("%s publishes the port %d at several addresses, and the server can take only one", p.Container, address.Port)
+				return fmt.Errorf("%s publishes the port %d at several addresses, and the server can take only one",
+					p.Container, address.Port)
 			}
 			published = next
 		}

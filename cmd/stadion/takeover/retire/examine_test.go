@@ -38,7 +38,7 @@ func TestContainersKeepTheirPolicyAndPublishedAddresses(t *testing.T) {
 	}{
 		"network of the host": {always, "", "always [http://127.0.0.1:8080 http://m1:8080 https://127.0.0.1:8443 https://m1:8443]"},
 		"limited retries":     {`{"Name": "on-failure", "MaximumRetryCount": 5}`, "", "on-failure:5 ["},
-		"no policy":           {`{"Name": "no"}`, "", "container marathon, which has no restart policy"},
+		"no policy":           {`{"Name": "no"}`, "", "container marathon has no restart policy"},
 		"all interfaces": {always, `"8080/tcp": [{"HostIp": "0.0.0.0", "HostPort": "9090"}, {"HostIp": "::", "HostPort": "9090"}]`,
 			"always [http://127.0.0.1:9090 http://m1:9090]"},
 		"one interface": {always, `"8080/tcp": null, "8443/tcp": [{"HostIp": "10.0.0.1", "HostPort": "8443"}]`,
