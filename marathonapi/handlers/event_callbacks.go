@@ -29,7 +29,8 @@ const (
 var callbackRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/eventSubscriptions", Summary: "list the event callbacks (compatibility version 1.4 only)",
-		Response: objectWith("CallbackList", "callbackUrls", schemaOf[[]string]()), Needs: needAdministrator, handle: (*Server).listCallbacks,
+		Response: objectWith("CallbackList", "callbackUrls", schemaOf[[]string]()),
+		Needs:    needAdministrator, handle: (*Server).listCallbacks,
 	},
 	{
 		Method: "POST", Pattern: "/v2/eventSubscriptions", Query: []string{paramCallbackURL},

@@ -103,7 +103,7 @@ var parameters = []parameter{
 	{"q", "", textValue, "The words and filters to search for."},
 	{"restore", "", textValue, "The file: URI of a backup to restore."},
 	{"role", "", textValue, "The role of a one-off command, by default the role of its app."},
-	{"rollback", "", textValue, "When to roll back automatically: true, false, or a list of failures=N, timeout=DURATION, healthy=DURATION."},
+	{"rollback", "", textValue, "The automatic rollback: true, false, or a list of failures=N, timeout=DURATION, healthy=DURATION."},
 	{"rows", "", countValue, "The height of the terminal in lines."},
 	{"scale", "", booleanValue, "Whether to reduce the number of instances instead of replacing the killed tasks."},
 	{"since", "", textValue, "Selects the entries from this time on, such as 2026-01-31T12:00:00Z."},

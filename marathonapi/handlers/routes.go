@@ -454,8 +454,9 @@ var otherRoutes = []Route{
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/volumes/{id}", Query: []string{"dryRun"}, Produces: jsonOnly, IsExtension: true,
-		Summary: "delete an orphaned volume and its data (extension)", Response: objectWith("VolumeResponse", "volume", schemaOf[volumeInfo]()),
-		Needs: needAny, handle: (*Server).freeVolume,
+		Summary:  "delete an orphaned volume and its data (extension)",
+		Response: objectWith("VolumeResponse", "volume", schemaOf[volumeInfo]()),
+		Needs:    needAny, handle: (*Server).freeVolume,
 	},
 	{
 		Method: "GET", Pattern: "/v2/services", Produces: jsonOnly, IsExtension: true,
@@ -465,7 +466,8 @@ var otherRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/unknowntasks", Produces: jsonOnly, IsExtension: true,
 		Summary:  "list the running tasks that belong to no instance (extension)",
-		Response: objectWith("UnknownTaskList", "tasks", schemaOf[[]core.UnknownTask]()), Needs: needFilter, handle: (*Server).listUnknownTasks,
+		Response: objectWith("UnknownTaskList", "tasks", schemaOf[[]core.UnknownTask]()),
+		Needs:    needFilter, handle: (*Server).listUnknownTasks,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/unknowntasks/{id}", Query: []string{"dryRun"}, Produces: jsonOnly, IsExtension: true,
@@ -495,7 +497,8 @@ var otherRoutes = []Route{
 	},
 	{
 		Method: "PUT", Pattern: "/v2/compatibility", Query: queryForce, Consumes: typeJSON, Produces: jsonOnly,
-		IsExtension: true, Summary: "change the compatibility version (extension)", Body: objectWith("CompatibilityRequest", "version", schemaOf[string]()),
+		IsExtension: true, Summary: "change the compatibility version (extension)",
+		Body:     objectWith("CompatibilityRequest", "version", schemaOf[string]()),
 		Response: schemaOf[types.Compatibility](), Needs: needLeader, handle: (*Server).putCompatibility,
 	},
 	{

@@ -27,8 +27,9 @@ const (
 var secretRoutes = []Route{
 	{
 		Method: "GET", Pattern: types.SecretsPath, Produces: jsonOnly, IsExtension: true,
-		Summary: "list the stored secrets without their values (extension)", Response: objectWith("SecretList", "secrets", schemaOf[[]types.Secret]()),
-		Needs: needFilter, handle: (*Server).listSecrets,
+		Summary:  "list the stored secrets without their values (extension)",
+		Response: objectWith("SecretList", "secrets", schemaOf[[]types.Secret]()),
+		Needs:    needFilter, handle: (*Server).listSecrets,
 	},
 	{
 		Method: "PUT", Pattern: types.SecretsPath + "/{path+}", HasRawBody: true, Produces: jsonOnly, IsExtension: true,

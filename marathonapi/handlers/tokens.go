@@ -31,8 +31,8 @@ var tokenRoutes = []Route{
 	},
 	{
 		Method: "POST", Pattern: types.TokensPath, Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
-		Summary: "create an API token (extension)", Body: schemaOf[types.TokenRequest](), Response: schemaOf[types.Token](), Success: []int{201},
-		Needs: needAny, handle: withTokens((*Server).createToken),
+		Summary: "create an API token (extension)", Body: schemaOf[types.TokenRequest](), Response: schemaOf[types.Token](),
+		Success: []int{201}, Needs: needAny, handle: withTokens((*Server).createToken),
 	},
 	{
 		Method: "DELETE", Pattern: types.TokensPath + "/{token}", Produces: jsonOnly, IsExtension: true,
