@@ -1,5 +1,7 @@
 package core
 
+import "slices"
+
 // Drain is an operator's request to stop placing instances on an agent and to move its instances elsewhere. Stadion
 // implements drains itself, so they require no permissions on the engine.
 type Drain struct {
@@ -31,4 +33,14 @@ func (d *Drain) Replaces(existing *Drain) bool {
 func LeavesCordonedAgent(spec RunSpec) bool {
 	mustStayAvailable := spec.InstanceCount() == 1 && spec.UpgradePolicy().MinimumHealthCapacity > 0
 	return mustStayAvailable && !spec.IsResident() && !hasExternalVolume(spec)
+}
+
+// ReasonAgentDraining is the reason of a task that its engine has stopped for a drain, such as DRAIN_AGENT in Mesos.
+const ReasonAgentDraining = "AGENT_DRAINING"
+
+// WasDrained reports whether the last launch of an instance was stopped by a drain in the engine. Such an agent sends no offers, and
+// may have been shut down since. The instance may be nil.
+func (i *Instance) WasDrained() bool {
+	return i != nil && i.Agent != nil &&
+		slices.ContainsFunc(i.Tasks, func(t Task) bool { return t.Status != nil && t.Status.Reason == ReasonAgentDraining })
 }

@@ -77,3 +77,15 @@ func TestExplainVolumesOnAgentDrainedInMesos(t *testing.T) {
 		t.Errorf("text = %q, diagnosis = %+v, want the drain and no advice to wipe", e.Text, e.Diagnosis)
 	}
 }
+
+// The survey of the agents may lag behind a drain, or the master may forbid it. The task's last status still shows the drain.
+func TestExplainResizeOnAgentDrainedInMesos(t *testing.T) {
+	r := newResizeRig(t, 1024)
+	r.put(dbWithMem(256))
+	r.status(r.id, "TASK_KILLED", reason("AGENT_DRAINING"))
+	r.wait(time.Minute)
+
+	if text := r.explain("/db").Text; !strings.Contains(text, "drained") || strings.Contains(text, "smaller size") {
+		t.Errorf("text = %q, want the drain and no advice to choose a smaller size", text)
+	}
+}

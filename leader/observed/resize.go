@@ -63,6 +63,8 @@ func describeResizeWait(cluster *state.View, cfg *offers.Config, i *core.Instanc
 	switch outage := OutageOf(cluster, cfg, i, now); {
 	case outage != "": // Such an agent offers nothing, however much room it has.
 		return "the agent is " + outage.Phrase() + "; put it back into service in Mesos"
+	case i.WasDrained(): // The survey may not show the drain yet.
+		return "the agent has offered no room for that since it was drained; check that it is back in service"
 	case i.Condition.IsUnreachable():
 		return "the agent is unreachable"
 	case i.Agent.Engine == core.Mesos && cfg.Principal == "":

@@ -218,7 +218,7 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 		return withReasonText()
 	case reason == "definition", reason == "secret", reason == "quota":
 		return withReasonText(s.newAdvice("Edit", core.AdviceEdit, ""))
-	case reason == "resize" && observed.OutageOf(s.view, &s.cfg, undersized, s.now) != "":
+	case reason == "resize" && (observed.OutageOf(s.view, &s.cfg, undersized, s.now) != "" || undersized.WasDrained()):
 		host := undersized.Agent.Host
 		return withReasonText(core.Advice{Label: "Show " + host, Verb: core.AdviceShowAgent, Target: host})
 	case reason == "resize" && s.Status == core.StatusDeploying:
@@ -236,7 +236,7 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 		return s.withDrainNote(s.withOutages(withReasonText(core.Advice{Label: "Show agents", Verb: core.AdviceShowAgent})))
 	case reason == "agent" && s.volumeAgentOutage() != "":
 		return withReasonText(core.Advice{Label: "Show " + s.ReservedOn, Verb: core.AdviceShowAgent, Target: s.ReservedOn})
-	case reason == "agent" && s.agentAbsent && wasDrained(s.firstWaiting):
+	case reason == "agent" && s.agentAbsent && s.firstWaiting.WasDrained():
 		return core.Diagnosis{
 			Sentence: fmt.Sprintf("Its volumes are on agent %s, which was drained %s ago.", s.ReservedOn,
 				s.elapsedSince(s.firstWaiting.QueuedAt)),

@@ -26,9 +26,8 @@ var (
 )
 
 const (
-	reasonOutOfMemory   = "CONTAINER_LIMITATION_MEMORY"
-	reasonAgentDraining = "AGENT_DRAINING"
-	maxMessageLength    = 300 // maximum characters quoted from an engine's message
+	reasonOutOfMemory = "CONTAINER_LIMITATION_MEMORY"
+	maxMessageLength  = 300 // maximum characters quoted from an engine's message
 )
 
 // cleanEngineMessage prepares an engine's message for display by removing secrets and boilerplate. It shortens a long
@@ -59,7 +58,7 @@ func DescribeTermination(e *core.EndedInstance) string {
 		return "was killed because it did not start in time (--task_launch_timeout)"
 	case !e.Failed() && killCauses[e.KillReason] != "":
 		return "was stopped" + after + " because " + killCauses[e.KillReason]
-	case e.Reason == reasonAgentDraining:
+	case e.Reason == core.ReasonAgentDraining:
 		return "was stopped" + after + " because Mesos drained its agent"
 	case isAgentShutdown(e.Message):
 		return "was stopped" + after + " because its agent was shut down"

@@ -15,16 +15,9 @@ import (
 // maxNamedAgents is the maximum number of agents that a diagnosis mentions by name.
 const maxNamedAgents = 3
 
-// wasDrained reports whether the last launch of an instance was stopped by a drain in the engine, such as DRAIN_AGENT.
-// Such an agent sends no offers, and may have been shut down since.
-func wasDrained(i *core.Instance) bool {
-	return i != nil && i.Agent != nil &&
-		slices.ContainsFunc(i.Tasks, func(t core.Task) bool { return t.Status != nil && t.Status.Reason == reasonAgentDraining })
-}
-
 // withDrainNote adds to a diagnosis that a drain is the reason why the first waiting instance needs another agent.
 func (s *situation) withDrainNote(d core.Diagnosis) core.Diagnosis {
-	if wasDrained(s.firstWaiting) {
+	if s.firstWaiting.WasDrained() {
 		d.Sentence += fmt.Sprintf(" It ran on agent %s until that agent was drained.", s.firstWaiting.Agent.Host)
 	}
 	return d

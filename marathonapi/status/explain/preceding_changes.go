@@ -244,7 +244,7 @@ func (f *changeFinder) addAgents(spec core.RunSpec, includeLosses bool) {
 		}
 
 		hosts[e.AgentID] = e.Host
-		if e.Reason == reasonAgentDraining {
+		if e.Reason == core.ReasonAgentDraining {
 			drainedAt[e.AgentID] = e.EndedAt
 		}
 	}

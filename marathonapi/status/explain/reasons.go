@@ -278,7 +278,7 @@ func (s *situation) volumeAgentAbsent() string {
 	if s.firstWaiting == nil || !s.agentAbsent {
 		return ""
 	}
-	if wasDrained(s.firstWaiting) {
+	if s.firstWaiting.WasDrained() {
 		return fmt.Sprintf("agent %s holds its volumes but was drained; put the agent back into service", s.ReservedOn)
 	}
 	return fmt.Sprintf("agent %s holds its volumes but is not available; restore the agent, "+
