@@ -58,6 +58,18 @@ func run(t *testing.T, stdin string, args ...string) (string, int) {
 	return out.String(), 0
 }
 
+func TestServerMachineIsNotAdvisedToRunDev(t *testing.T) {
+	isolateConfig(t)
+	t.Setenv("STADION_URL", "http://127.0.0.1:1")
+
+	root := Root()
+	root.SetArgs([]string{"backup", filepath.Join(t.TempDir(), "backup")})
+	err := root.ExecuteContext(WithLocalCheck(t.Context(), LocalCheck{Hosts: []string{"one.example"}}))
+	if hint := toError(err).Hint; !strings.Contains(hint, "needs a login") || strings.Contains(hint, "stadion dev") {
+		t.Errorf("hint = %q, want the advice to log in", hint)
+	}
+}
+
 // U-30: the help of every command fits in 80 columns.
 func TestHelp(t *testing.T) {
 	var all strings.Builder

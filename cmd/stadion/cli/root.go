@@ -213,7 +213,13 @@ func (c *invocation) userError(err error) *Error {
 	if c.ctx.Err() != nil {
 		err = c.ctx.Err()
 	}
-	return toError(err)
+
+	// On a server of a production cluster, "stadion dev" would be the wrong remedy.
+	e := toError(err)
+	if local, isOnServer := c.ctx.Value(localCheckKey{}).(LocalCheck); isOnServer && e.Hint == noServerHint {
+		return e.withHint("This command needs a login, also on %s: stadion login URL   Check the servers: sudo stadion cluster", local.Hosts[0])
+	}
+	return e
 }
 
 func (row command) checkArguments(c *invocation, args []string) error {
