@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net/mail"
 	"os"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -185,10 +184,8 @@ const authPluginPackage = "mesosphere.marathon.plugin.auth."
 // storeOptions returns the etcd settings. It does not require endpoints, so callers must check for them.
 func storeOptions(f *flags.Values) (server.Store, error) {
 	o := f.Store
-	if f.ZooKeeperURL != "" && !f.IsSet("etcd_prefix") {
-		if _, rest, ok := strings.Cut(strings.TrimPrefix(f.ZooKeeperURL, "zk://"), "/"); ok && rest != "" {
-			o.Prefix = path.Clean("/" + rest)
-		}
+	if !f.IsSet("etcd_prefix") {
+		o.Prefix = installation.DefaultEtcdPrefix(f.ZooKeeperURL)
 	}
 
 	if !strings.HasPrefix(o.Prefix, "/") {

@@ -25,9 +25,10 @@ const membershipInterval = 5 * time.Second
 // member. That is the case after a removal, and after a recovery without this machine. Servers that do not respond are
 // ignored, so that a whole cluster can start.
 //
-// It queries each server separately. The machines that a recovery has left behind can still form a quorum, and would confirm
-// each other's membership. A cluster counts only while it controls its engine, and one that has this member takes precedence.
-// A majority therefore accepts a recovery only after its own leader has found the higher generation.
+// It queries each server separately, because two clusters may exist. For example, A is cut off from B and C, and an operator
+// recovers the cluster on A. B and C still form a quorum, and would confirm each other's membership forever. A cluster therefore
+// counts only while it controls its engine. B stays a member until its own leader finds A's higher generation and gives up that
+// control. Then only A's verdict counts, and B stops.
 func (l Layout) CheckMembership(ctx context.Context, host string) error {
 	config, err := l.ClientTLS()
 	if err != nil {
@@ -49,12 +50,20 @@ func (l Layout) CheckMembership(ctx context.Context, host string) error {
 	}
 	queries.Wait()
 
-	n := slices.Index(verdicts, excluded)
-	if n < 0 || slices.Contains(verdicts, included) {
+	// A cluster that is in control and has this member outranks one that does not have it.
+	if slices.Contains(verdicts, included) {
 		return nil
 	}
-	return fmt.Errorf(`%w, because the cluster at %s has removed it or has been recovered without it; %s, and run that `+
-		"command on this machine", ErrNotMember, endpoints[n], NewTokenAdvice)
+	if n := slices.Index(verdicts, excluded); n >= 0 {
+		return fmt.Errorf(`%w, because the cluster at %s has removed it or has been recovered without it; %s, and run that `+
+			"command on this machine", ErrNotMember, endpoints[n], NewTokenAdvice)
+	}
+	return nil
+}
+
+// isExcluded reports whether CheckMembership has found that the host is no longer a member. A failed check proves nothing.
+func (l Layout) isExcluded(ctx context.Context, host string) bool {
+	return errors.Is(l.CheckMembership(ctx, host), ErrNotMember)
 }
 
 // Endpoints returns the stored client URLs of the etcd members, and the ID of their cluster or "". A pod stores the ID and the other
@@ -76,7 +85,8 @@ func (l Layout) endpointsToQuery() (endpoints []string, clusterID string, err er
 		return nil, "", err
 	}
 
-	// The cluster may be recovered without a pod before that pod has become a voter.
+	// A pod that is still joining has stored no other members. It queries its peers instead, or it would miss a recovery that
+	// happens before it becomes a voter.
 	if clusterID != "" || !l.Has(PeersFile) {
 		return endpoints, clusterID, nil
 	}
@@ -93,9 +103,12 @@ func (l Layout) endpointsToQuery() (endpoints []string, clusterID string, err er
 
 // CheckInControl returns an error unless the cluster of the member at an endpoint has taken control of an engine.
 func (l Layout) CheckInControl(ctx context.Context, e Endpoint) error {
-	config, configErr := l.ClientTLS()
-	settings, settingsErr := l.ServerSettings()
-	if err := errors.Join(configErr, settingsErr); err != nil {
+	config, err := l.ClientTLS()
+	if err != nil {
+		return err
+	}
+	settings, err := l.ServerSettings()
+	if err != nil {
 		return err
 	}
 
@@ -110,14 +123,20 @@ type verdict int
 
 const (
 	undecided verdict = iota // the cluster has no quorum or does not control an engine
-	included
-	excluded
+	included                 // the cluster controls an engine, and has a member on the machine
+	excluded                 // the cluster controls an engine without this machine's member
 )
 
 // EtcdPrefix returns the prefix below which a server with these settings stores its state.
 func (e Environment) EtcdPrefix() string {
-	_, zooKeeperPath, _ := strings.Cut(strings.TrimPrefix(e.Flag("zk"), "zk://"), "/")
-	return cmp.Or(e.Flag("etcd_prefix"), path.Clean("/"+cmp.Or(zooKeeperPath, "marathon")))
+	return cmp.Or(e.Flag("etcd_prefix"), DefaultEtcdPrefix(e.Flag("zk")))
+}
+
+// DefaultEtcdPrefix returns the prefix of a server without --etcd_prefix, given its --zk or "". It is the path of that URL, so that two
+// Marathons that shared a ZooKeeper can share an etcd.
+func DefaultEtcdPrefix(zooKeeperURL string) string {
+	_, zooKeeperPath, _ := strings.Cut(strings.TrimPrefix(zooKeeperURL, "zk://"), "/")
+	return path.Clean("/" + cmp.Or(zooKeeperPath, store.DefaultPrefix))
 }
 
 // queryMembership returns whether the cluster of the member at an endpoint has a member on the host. clusterID is the
@@ -137,11 +156,12 @@ func queryMembership(ctx context.Context, endpoint string, config *tls.Config, h
 		return undecided
 	}
 
-	// The member on this host in another cluster is a replacement, which has its own data.
 	list, err := client.MemberList(ctx)
 	if err != nil {
 		return undecided
 	}
+
+	// If another cluster has a member on this host, that member is a replacement with its own data, and not this machine.
 	if clusterID != "" && clusterID != fmt.Sprintf("%x", list.Header.ClusterId) {
 		return excluded
 	}
@@ -161,45 +181,60 @@ func queryMembership(ctx context.Context, endpoint string, config *tls.Config, h
 // operator has removed the machine, it returns errRemoved instead of stopping the Service.
 func retireRemovedMachine(ctx context.Context, c *Cluster, m Machine) error {
 	member, err := c.Member(ctx, m.Host)
-	if err != nil || member != nil || !m.IsComplete {
+	if err != nil {
 		return err
 	}
-
-	// The response may have come from a machine that was recovered while it was cut off, so it needs a confirmation.
-	removal := c.checkNotRemoved(ctx, m.Host)
-	if removal != nil && !errors.Is(removal, errRemoved) {
-		return removal
-	}
-	if removal == nil && !errors.Is(c.Layout.CheckMembership(ctx, m.Host), ErrNotMember) {
+	if member != nil || !m.IsComplete { // A machine whose setup is incomplete may not have joined yet.
 		return nil
 	}
 
-	if err := Systemctl(ctx, "disable", "--now", ServerUnit, EtcdUnit); err != nil {
+	// After an operator's removal, the Service keeps running, because it still has to erase the machine.
+	err = c.checkNotRemoved(ctx, m.Host)
+	if errors.Is(err, errRemoved) {
+		return cmp.Or(disableServer(ctx), err)
+	}
+	if err != nil {
 		return err
 	}
-	if removal != nil {
-		return removal
+
+	// One response is not enough. If A was recovered alone while it was cut off, its list lacks B, although B and C are in control.
+	if !c.Layout.isExcluded(ctx, m.Host) {
+		return nil
 	}
-	// This unit comes last, because stopping it terminates this process.
-	return Systemctl(ctx, "disable", "--now", MachineUnit)
+	return disableMachine(ctx)
 }
 
 // retireSupersededMachine stops and disables the services of a machine that a recovery has left behind. The connection of
 // retireRemovedMachine never reaches the recovered cluster.
 func (s *Service) retireSupersededMachine(ctx context.Context, m Machine) error {
-	if !m.IsComplete || !errors.Is(s.Layout.CheckMembership(ctx, m.Host), ErrNotMember) {
+	if !m.IsComplete || !s.Layout.isExcluded(ctx, m.Host) {
 		return nil
 	}
-
-	own, err := s.Layout.Connect(ctx)
-	if err == nil {
-		defer own.Close()
-		if errors.Is(own.checkNotRemoved(ctx, m.Host), errRemoved) {
-			return nil // retireRemovedMachine also erases the machine.
-		}
+	if s.wasRemoved(ctx, m.Host) {
+		return nil // retireRemovedMachine handles this machine, and lets the Service erase it.
 	}
+	return disableMachine(ctx)
+}
 
-	if err := Systemctl(ctx, "disable", "--now", ServerUnit, EtcdUnit); err != nil {
+// wasRemoved reports whether this machine's own cluster confirms that an operator has removed the host.
+func (s *Service) wasRemoved(ctx context.Context, host string) bool {
+	own, err := s.Layout.Connect(ctx)
+	if err != nil {
+		return false
+	}
+	defer own.Close()
+
+	return errors.Is(own.checkNotRemoved(ctx, host), errRemoved)
+}
+
+// disableServer stops and disables the server and the etcd member.
+func disableServer(ctx context.Context) error {
+	return Systemctl(ctx, "disable", "--now", ServerUnit, EtcdUnit)
+}
+
+// disableMachine is like disableServer, and then stops the Service, which terminates this process.
+func disableMachine(ctx context.Context) error {
+	if err := disableServer(ctx); err != nil {
 		return err
 	}
 	return Systemctl(ctx, "disable", "--now", MachineUnit)
