@@ -21,6 +21,10 @@ func (s *segment) traefikPriority() int {
 // denyClosedSegments denies the requests of each closed segment on all routes of the app, if Traefik would prefer that
 // segment to an open one. Closing the segment's own routes is not enough, because Traefik ranks rules differently, matches
 // the decoded path, and supports more matchers.
+//
+// For example, the segment admin has the rule "Host:shop.example;PathPrefix:/admin;Method:POST" and a password, and the segment
+// site has "Host:shop.example". The gateway closes admin, because it does not support Method. Without a denial, site would pass
+// POST /admin to the same tasks, and nothing would check the password.
 func denyClosedSegments(segments []*segment) {
 	var open *service
 	lowest := math.MaxInt
@@ -59,7 +63,8 @@ func denyClosedSegments(segments []*segment) {
 }
 
 // widenTraefikRule returns matches that include every request of a rule. A rule combines its matchers with AND, so the
-// function can omit those that the gateway does not support.
+// function can omit those that the gateway does not support. For example, "Host:shop.example;Method:POST" becomes all requests
+// for shop.example. A denial may cover too much, but never too little.
 func widenTraefikRule(text string) []Match {
 	hosts := []string{""}
 	paths := []rule{{}}
@@ -99,6 +104,9 @@ func widenTraefikRule(text string) []Match {
 
 // closeBypassingSegments closes each Traefik segment that overlaps with a route of the same port that marathon-lb labels
 // limit to certain clients. A password needs no such check, because it applies to all routes of its app.
+//
+// For example, marathon-lb's labels allow only 10.0.0.0/8 on shop.example, and an old Traefik label routes shop.example/api to
+// the same port. Its longer path would win, and open /api to the internet.
 func (p *parser) closeBypassingSegments(ports []*portConfig) {
 	for _, port := range ports {
 		allowsAllClients := !port.backend.DenyAll && len(port.backend.AllowedNetworks) == 0
@@ -128,6 +136,9 @@ func (s *service) hasOverlappingRule(other rule) bool {
 
 // checkNewerMember handles a restricted port of a deployment group's member whose labels do not apply, because those of the
 // oldest member do. It acts only if the oldest member leaves that port open.
+//
+// For example, shop-green adds a password, but shop-blue is older and has none. The site stays open, as with marathon-lb, and the
+// user is told why. If their order is unknown, shop-green may be the older one, so the port is closed instead.
 func checkNewerMember(oldest, newer *entry, restricted *service) {
 	n := slices.IndexFunc(oldest.services, func(s *service) bool {
 		return s.kind == marathonLBService && s.portIndex == restricted.portIndex
