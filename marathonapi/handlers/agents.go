@@ -422,7 +422,8 @@ func describeDrain(a *agentRow, all []*agentRow) string {
 	if n := a.drain.Moving - a.drain.Finishing; n > 0 {
 		sentence += fmt.Sprintf(" %s will move, following the upgrade strategy.", format.Count(n, "instance"))
 		if !slices.ContainsFunc(all, func(b *agentRow) bool { return b.isReady() && b.Engine == a.Engine }) {
-			sentence += " No other agent is ready, so replacements will wait."
+			sentence += " No other agent is ready, so replacements will wait. An app that cannot run an extra instance, " +
+				"such as one with a maximumOverCapacity of 0, stops its instances anyway."
 		}
 	}
 	if n := a.drain.Finishing; n > 0 {
