@@ -47,6 +47,7 @@ func folderOf(pkg string) string {
 // onlyIn says where each dependency may be used (design.md 2.11).
 var onlyIn = map[string][]string{
 	"github.com/labstack/echo/v4":            {"marathonapi/handlers"},
+	"github.com/labstack/echo/v4/middleware": {}, // has the advisories GO-2026-6872 and GO-2026-6875
 	"github.com/go-playground/validator/v10": {"marathonapi/handlers", "marathonapi/definitions"},
 	"go.etcd.io/etcd/client/v3": {"leader/store", "leader/store/etcdtest", "leader/election", "cmd/stadion",
 		"cmd/stadion/server", "cmd/stadion/installation"},
