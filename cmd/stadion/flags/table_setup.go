@@ -35,7 +35,7 @@ var Setup = define(func(s *Settings) Command {
 		}
 		others = append(others, rest)
 	}
-	return Command{Name: "setup", Summary: "Create a production cluster, or add this machine to one",
+	return Command{Name: "setup", Summary: "Create or join a production cluster",
 		Groups: []Group{first, own}, ServerGroups: others}
 })
 

@@ -179,7 +179,7 @@ func (o observations) memberProblem(m election.Member) string {
 		return `is not responding. Run "sudo stadion cluster" on that machine to see why.`
 	case m.Status == nil && o.hasMemberPerServer():
 		return fmt.Sprintf(`is not responding. Run "sudo systemctl start stadion-etcd" on that machine. If the machine is `+
-			`lost or no longer has that address, run "sudo stadion setup replace %s" on another.`, m.Name)
+			`lost, has damaged data or no longer has that address, run "sudo stadion setup replace %s" on another.`, m.Name)
 	case m.Status == nil:
 		return "is not responding. Start it, or replace it with etcdctl."
 	case !m.IsHealthy() && election.HasQuorum(o.members):
