@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Functions for the scripts in this folder, which install a stand-in for Marathon on a machine with systemd. The scripts are our own.
 # They reproduce how each installation passes settings to Java: the user, the unit, the files, the arguments and the variables.
 #
@@ -45,6 +46,7 @@ keystore() {
 dcos_master() {
 	add_user dcos_marathon
 	echo "${ZOOKEEPER%:*}" zk-{1..5}.zk >>/etc/hosts
+	# shellcheck disable=SC2034 # The caller reads it.
 	zookeepers=$(echo zk-{1..5}.zk:2181 | tr ' ' ,)
 	mkdir -p /var/lib/dcos/marathon
 

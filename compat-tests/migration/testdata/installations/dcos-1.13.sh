@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2154 # dcos_master sets zookeepers.
 # DC/OS 1.13 has Marathon 1.8. Its start script supplies most variables, and restricts the roles with an argument.
 dcos_master
 

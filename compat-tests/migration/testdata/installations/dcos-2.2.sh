@@ -1,3 +1,4 @@
+# shellcheck shell=bash disable=SC2154 # dcos_master sets zookeepers.
 # DC/OS 2.2 has Marathon 1.11, whose variables are mostly in the unit's environment file. Its masters also run an etcd for Calico.
 dcos_master 2379 2380
 

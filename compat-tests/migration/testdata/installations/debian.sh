@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # The Debian package up to Marathon 1.4 runs as root. Its script turns each file in /etc/marathon/conf into a variable
 # MARATHON_CMD_<NAME>, and derives --master from /etc/mesos/zk. The variables in /etc/default/marathon end up under both names.
 neighbors 2181 2888 3888 5050 4400 80 8000 9090 # ZooKeeper, Mesos, Chronos, HAProxy, Bamboo and HAProxy's statistics

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # The Docker image runs as nobody, with its own files and process IDs, usually in the host's network. A script takes the place of
 # Docker. It starts the container in the same control group as Docker's systemd driver.
 neighbors 2181 2888 3888 5050 2375 5000 8081 8300 8500 # ZooKeeper, Mesos, Docker, a registry, cAdvisor and Consul

@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # The packages since Marathon 1.5 have a user of their own, and systemd reads the variables from /etc/default/marathon.
 neighbors 2181 2888 3888 5050 80 443 9090 9091 9100 # ZooKeeper, Mesos, marathon-lb and the node exporter
 
