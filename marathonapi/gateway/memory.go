@@ -51,7 +51,13 @@ func tuneGarbageCollector(ctx context.Context) {
 		}
 		allocated = total
 
-		if want := gcPercent(live, time.Now().Before(busyUntil)); want != percent {
+		want := gcPercent(live, time.Now().Before(busyUntil))
+
+		// The runtime would keep the garbage of the busy period for minutes.
+		if hasBecomeQuiet := want < 100 && percent >= 100; hasBecomeQuiet {
+			debug.FreeOSMemory()
+		}
+		if want != percent {
 			percent = want
 			debug.SetGCPercent(percent)
 		}

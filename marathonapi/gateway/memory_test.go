@@ -9,7 +9,7 @@ func TestOnlyALargeAndQuietHeapIsCollectedEarly(t *testing.T) {
 	}{{0, 800, 800}, {16, 200, 200}, {32, 100, 100}, {64, 50, 100}, {500, quietGCPercent, 100}} {
 		quiet, busy := gcPercent(test.liveMiB<<20, false), gcPercent(test.liveMiB<<20, true)
 		if quiet != test.quiet || busy != test.busy {
-			t.Errorf("gcPercent(%d MiB) = %d while quiet and %d while busy, want %d and %d", test.liveMiB, quiet, busy, test.quiet, test.busy)
+			t.Errorf("GOGC for %d MiB = %d if quiet and %d if busy, want %d and %d", test.liveMiB, quiet, busy, test.quiet, test.busy)
 		}
 	}
 }
