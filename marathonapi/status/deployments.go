@@ -73,6 +73,11 @@ func (r *Reader) finishedDeployment(d *core.EndedDeployment, group core.PathID) 
 			Successor: d.Successor,
 		},
 	}
+
+	// The reason for a rollback describes the app that has failed, and may name it.
+	if d.Failure != nil && !r.CanView(d.Failure.Spec) {
+		out.Reason = ""
+	}
 	return out, r.setVisibleChanges(out, d.Specs, group)
 }
 

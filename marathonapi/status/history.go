@@ -97,6 +97,24 @@ func (h *historyBuilder) addSpecChanges(versions []core.RunSpec) {
 			h.addGap("Changes", "", c.To)
 		}
 	}
+
+	// The deployments of other apps can push out the reason for a rollback while the versions remain.
+	if until := h.droppedDeploymentsUntil(); until > versions[0].SpecVersion() {
+		h.addGap("Unsuccessful deployments and deletions", "", until)
+	}
+}
+
+// droppedDeploymentsUntil returns the time before which finished deployments have been dropped, or 0 if all are still stored.
+func (r *Reader) droppedDeploymentsUntil() core.Timestamp {
+	var oldest *core.EndedDeployment
+	for d := range r.View.EndedDeployments() {
+		oldest = d
+	}
+
+	if oldest == nil || oldest.Number == 1 {
+		return 0
+	}
+	return oldest.EndedAt
 }
 
 // isCreation reports whether a version is the first one of its app or pod.
@@ -140,12 +158,8 @@ func (h *historyBuilder) addGroupChanges() {
 		}
 	}
 
-	var oldest *core.EndedDeployment
-	for d := range h.View.EndedDeployments() {
-		oldest = d
-	}
-	if oldest != nil && oldest.Number > 1 {
-		h.addGap("Deployments and deletions", "", oldest.EndedAt)
+	if until := h.droppedDeploymentsUntil(); until != 0 {
+		h.addGap("Deployments and deletions", "", until)
 	}
 }
 
