@@ -33,6 +33,12 @@ func TestChartsCoverOnlyVisibleApps(t *testing.T) {
 		if namesOther := strings.Contains(body.String(), "/other"); peak != want || *got.Charts[0].Latest != want || namesOther != (want > 1) {
 			t.Errorf("%s gets %s, want %v requests per second and only visible changes", user, body, want)
 		}
+		for _, path := range []string{"/v2/status/charts?id=/", "/v2/status/charts?id=/team"} {
+			isPartial := strings.Contains(requestAs(h, user, "GET", path, "").Body.String(), `"partial":true`)
+			if wantsPartial := user == "owner" && strings.HasSuffix(path, "/"); isPartial != wantsPartial {
+				t.Errorf("%s gets %s with partial = %v", user, path, isPartial)
+			}
+		}
 	}
 
 	otherInstance := string(runningInstance(testApp("/other/web", 1), 0).ID)

@@ -42,7 +42,7 @@ func (r *Reader) Charts(id core.PathID, period time.Duration) (*types.Charts, er
 
 	out, data := r.readCharts(subject, period)
 	if !isSpec {
-		out.Apps = len(specs)
+		out.Apps, out.IsPartial = len(specs), !r.CanView(id)
 	}
 	r.addTrafficCharts(out, data, traffic)
 	addUsageCharts(out, data, usage)

@@ -70,6 +70,8 @@ type Charts struct {
 	StepSeconds   int            `json:"stepSeconds"`
 	Since         core.Timestamp `json:"since,omitzero"` // time of the oldest data in the period; 0 if there is none
 	Apps          int            `json:"apps,omitempty"` // for a group, the number of apps and pods in the sums
+	// IsPartial is set if the client may view only a part of the group. It does not reveal whether the group has other members.
+	IsPartial bool `json:"partial,omitempty"`
 
 	Charts []Chart        `json:"charts"`           // omits the traffic if there were no requests, and the usage if nothing has run
 	Errors *ErrorEpisodes `json:"errors,omitempty"` // nil if no request has failed

@@ -98,6 +98,9 @@ func describeChartPeriod(data *types.Charts) string {
 	text := "Data since " + formatMinute(data.Since) + data.Since.Time().Local().Format(" MST")
 	if data.Apps > 0 {
 		text += " for " + format.Count(data.Apps, "app")
+		if data.IsPartial {
+			text += " that you may view"
+		}
 	}
 
 	return text + ", averaged over " + format.Count(data.Step().Minutes(), "minute") + "."
@@ -160,5 +163,10 @@ func (c *invocation) printChangesBeforeErrors(data *types.Charts) {
 	}
 	for _, change := range changes {
 		c.out.printLine("  %s  %s", formatMinute(change.At), joinWords(change.By, change.Text))
+	}
+
+	// The cause may be among the omitted changes.
+	if data.OmittedChanges > 0 {
+		c.out.printLine(`The charts omit %s of this period. "stadion history" lists them.`, format.Count(data.OmittedChanges, "change"))
 	}
 }
