@@ -36,6 +36,8 @@ type memberChanges struct {
 	deletedJobs   []core.JobKey
 	keptJobs      []core.JobKey // jobs that were released with an app that is rolled back alone
 	lostJobs      []core.JobKey // jobs that were deleted with a group, or since
+
+	mayOmitLostJobs bool // records of deleted jobs have been dropped since the deletion of the group
 }
 
 func (m *memberChanges) deletesJobsBelow(group core.PathID) bool {
@@ -64,6 +66,10 @@ func (m *memberChanges) describe(v *state.View) (sentences []string) {
 	add("Deletes %s, including all active and past runs.", m.deletedJobs)
 	add("Does not roll back %s, which the same release has changed. The rollback of a group includes its jobs.", m.keptJobs)
 	add("Cannot restore %s, because deleted jobs are not kept. Deploy the job files again.", m.lostJobs)
+	if m.mayOmitLostJobs {
+		sentences = append(sentences, "Cannot list all jobs that were deleted with the group, because their records are no longer "+
+			"stored. Deploy the job files again.")
+	}
 
 	var emptied []core.PathID
 	for _, s := range m.restoredSpecs {

@@ -113,15 +113,28 @@ func (c *changeBuilder) planGroupRestoration(group core.PathID, deleted state.Gr
 		}
 	}
 
+	c.findLostJobs(group, deleted.At)
+	return nil
+}
+
+// findLostJobs records the visible jobs of a group that have been deleted since the given time and have not been created again.
+func (c *changeBuilder) findLostJobs(group core.PathID, since core.Timestamp) {
+	view, m := &c.r.snap.View, &c.members
+	var oldest *core.HistoryRecord
 	for record := range view.HistoryRecords(core.TopicJobs) {
+		oldest = record
 		key := core.JobKey(record.Name)
 		_, exists := view.Job(key)
-		isLost := record.At >= deleted.At && !exists && key.ID().IsBelow(group)
+		isLost := record.At >= since && !exists && key.ID().IsBelow(group)
 		if isLost && c.r.actor.AllowedOnJob(auth.View, key.Path()) && !slices.Contains(m.lostJobs, key) {
 			m.lostJobs = append(m.lostJobs, key)
 		}
 	}
-	return nil
+
+	// All groups share the limit of the records.
+	if oldest != nil && oldest.Number > 1 && oldest.At >= since {
+		m.mayOmitLostJobs = true
+	}
 }
 
 // definitionBeforeDeletion returns the definition with which a deleted app or pod returns. If the spec was deleted during a

@@ -153,6 +153,23 @@ func TestRollbackRestoresDeletedGroup(t *testing.T) {
 	}
 }
 
+func TestRestorationOfGroupSaysThatDeletedJobsAreUnknown(t *testing.T) {
+	const warning = "Cannot list all jobs that were deleted with the group"
+
+	r := &releaseRig{rig: newRig(t)}
+	r.deployTeam()
+	r.create("shop.dump", "", "")
+	r.complete("POST /v2/changes", `{"verb":"delete","ids":["/shop"]}`)
+	plan := func() string { return r.must(200, "POST /v2/changes?dryRun=true&embed=plan", rollBackShop).Raw }
+	r.equal(strings.Contains(plan(), warning), false)
+
+	for range state.MaxHistoryRecords {
+		r.create("blog.draft", "", "")
+		r.must(200, "DELETE /v1/jobs/blog.draft", "")
+	}
+	r.expectContains(plan(), warning)
+}
+
 func TestRollbackCompletesRestorationOfGroup(t *testing.T) {
 	r := &releaseRig{rig: newRig(t)}
 	r.deploySite("/shop/retired")
