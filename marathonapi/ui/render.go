@@ -133,7 +133,8 @@ var templateFuncs = template.FuncMap{
 // otherTones holds the tones of the words that are shown like a status but are not a core.Status.
 var otherTones = map[string]core.Tone{
 	"Failed": core.ToneBroken, "critical": core.ToneBroken,
-	"Rolled back": core.ToneHeld, "Drained": core.ToneHeld, "Deactivated": core.ToneHeld, "Maintenance": core.ToneHeld, "warning": core.ToneHeld,
+	"Rolled back": core.ToneHeld, "Drained": core.ToneHeld, "Deactivated": core.ToneHeld,
+	"Maintenance": core.ToneHeld, "warning": core.ToneHeld,
 	"Now": core.ToneProgress, "Draining": core.ToneProgress,
 	"Done": core.ToneGood, "Ready": core.ToneGood, "Succeeded": core.ToneGood,
 }

@@ -42,7 +42,8 @@ func expectOutput(t *testing.T, stdin, line string, wantCode int, want string) {
 }
 
 func TestInvalidValueIsNotCalledInvalidJSON(t *testing.T) {
-	rejection := &core.Error{Kind: core.Invalid, Message: "Invalid JSON", Details: []core.Detail{{Path: "/mem", Errors: []string{"too low"}}}}
+	details := []core.Detail{{Path: "/mem", Errors: []string{"too low"}}}
+	rejection := &core.Error{Kind: core.Invalid, Message: "Invalid JSON", Details: details}
 	if got, want := fromAPIError(rejection).Err.Error(), "Invalid value\n  /mem: too low"; got != want {
 		t.Errorf("message = %q, want %q", got, want)
 	}
