@@ -30,7 +30,8 @@ func TestChartsCoverOnlyVisibleApps(t *testing.T) {
 		}
 
 		peak, _ := got.Charts[0].Peak()
-		if namesOther := strings.Contains(body.String(), "/other"); peak != want || *got.Charts[0].Latest != want || namesOther != (want > 1) {
+		namesOther := strings.Contains(body.String(), "/other")
+		if peak != want || *got.Charts[0].Latest != want || namesOther != (want > 1) {
 			t.Errorf("%s gets %s, want %v requests per second and only visible changes", user, body, want)
 		}
 		for _, path := range []string{"/v2/status/charts?id=/", "/v2/status/charts?id=/team"} {

@@ -86,7 +86,8 @@ var statusRoutes = []Route{
 		}, "embed"),
 	statusRoute("/history", "list the events in the cluster and their authors", getHistory, "since", "offset", "limit"),
 	statusRoute("/history/{id+}", "list the events of an app, pod or group", getHistory, "since", "offset", "limit"),
-	statusRoute("/charts", "get the figures of an app, pod, group, instance or the cluster over time", getCharts, "id", "instance", "period"),
+	statusRoute("/charts", "get the figures of an app, pod, group, instance or the cluster over time", getCharts,
+		"id", "instance", "period"),
 	statusRoute("/deployments", "list running and finished deployments",
 		func(_ *Server, _ *request, in *status.Reader) (*types.DeploymentList, error) {
 			return in.Deployments(), nil

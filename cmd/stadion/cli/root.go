@@ -217,7 +217,8 @@ func (c *invocation) userError(err error) *Error {
 	// On a server of a production cluster, "stadion dev" would be the wrong remedy.
 	e := toError(err)
 	if local, isOnServer := c.ctx.Value(localCheckKey{}).(LocalCheck); isOnServer && e.Hint == noServerHint {
-		return e.withHint("This command needs a login, also on %s: stadion login URL   Check the servers: sudo stadion cluster", local.Hosts[0])
+		return e.withHint("This command needs a login, also on %s: stadion login URL   Check the servers: sudo stadion cluster",
+			local.Hosts[0])
 	}
 	return e
 }
