@@ -140,10 +140,11 @@ func TestRecoveryRemovesOnlyTheGatewaysOfLostServers(t *testing.T) {
 	gateways := curl(survivor, password, "/v2/gateways") + " >/run/gateways; "
 	survivor.Await(gateways + "grep " + lost.Host + ": /run/gateways; grep " + edge.Host + ": /run/gateways")
 
+	lostGateway := gatewayCredentials(lost)
 	lost.Destroy()
 	survivor.Await("stadion recover --dry-run")
 	survivor.Run("stadion recover --yes")
-	expectGatewayUsers(t, survivor, edge)
+	expectGatewayAccess(survivor, gatewayCredentials(edge), lostGateway)
 	survivor.Await(gateways + "! grep " + lost.Host + ": /run/gateways")
 	edge.Run("stadion setup")
 	edge.Await("curl -fsS http://127.0.0.1:9090/ready")
@@ -160,8 +161,8 @@ func TestUpgradeCreatesMissingFiles(t *testing.T) {
 	edge.Run(joinCommand(t, server.Run(create)) + " --gateway_only")
 
 	for m, files := range map[*harness.Machine]string{
-		server: "/var/lib/stadion/{backups,exits,exits/stadion.service} /etc/systemd/system/stadion.service.d/setup.conf",
-		edge:   "/var/lib/stadion/{gateway,exits/stadion-gateway.service} /etc/systemd/system/stadion-gateway.service",
+		server: "/var/lib/stadion/{backups,exits,exits/stadion.service} /etc/systemd/system/stadion.service.d/{setup,logs}.conf",
+		edge:   "/var/lib/stadion/{gateway,exits/stadion-gateway.service} /etc/systemd/system/stadion-gateway.service{,.d/logs.conf}",
 	} {
 		const unit = " /etc/systemd/system/stadion-machine.service"
 		list := "stat -c '%n %a %U %G' " + files

@@ -73,13 +73,16 @@ func expectTasks(t *testing.T, want ...string) {
 	}
 }
 
-// expectGatewayUsers checks that a server has the user and the permissions of exactly one gateway.
-func expectGatewayUsers(t *testing.T, server, gateway *harness.Machine) {
-	t.Helper()
-	got := server.Run(`cd /etc/stadion/shared; grep -ho '^gateway-[0-9.]*' users permissions`)
-	if user := "gateway-" + gateway.Host; got != user+"\n"+user {
-		t.Errorf("the users and permissions name these gateways, want only %s:\n%s", user, got)
-	}
+// gatewayCredentials returns the USER:PASSWORD of a machine's gateway.
+func gatewayCredentials(m *harness.Machine) string {
+	return m.Run("cat /etc/stadion-gateway/credentials")
+}
+
+// expectGatewayAccess checks that a server accepts the credentials of one gateway, and rejects those of another.
+func expectGatewayAccess(server *harness.Machine, accepted, rejected string) {
+	readApps := "curl -fsS -m 5 --cacert /var/lib/stadion/ca.crt https://" + server.Host + ":8443/v2/apps -u "
+	server.Await(readApps + accepted)
+	server.ExpectFailure(readApps+rejected, "401")
 }
 
 func localCLI(password string) string {
@@ -124,13 +127,14 @@ func TestRecoverAfterLosingAllMachines(t *testing.T) {
 	fresh.ExpectFailure(inSaved+"stadion recover backup.tar.gz --backup_key ca.crt", "invalid backup key")
 	fresh.Run(untouched)
 
+	lostGateway := gatewayCredentials(lost)
 	lost.Destroy()
 	fresh.Run(inSaved + drill + "; " + untouched)
 	runWithKills(t, fresh, "env -C "+saved+" "+restore, func() {})
 	fresh.Await(inSaved + `curl -fsS --cacert ca.crt -H "Authorization: Bearer $(cat token)" https://127.0.0.1:8443/v2/apps/web`)
 	expectReadableSecret(fresh, password)
 	fresh.Run("grep -q CLUSTER_NAME=shop /etc/stadion/shared/server.env")
-	expectGatewayUsers(t, fresh, edge)
+	expectGatewayAccess(fresh, gatewayCredentials(edge), lostGateway)
 	edge.Run("echo https://" + fresh.Host + ":8443 >/etc/stadion-gateway/servers; stadion setup")
 	expectTasks(t, web, later, deployApp(t, fresh, password, "new"))
 

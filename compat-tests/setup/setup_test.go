@@ -57,9 +57,7 @@ func TestThreeCommandsSurviveTheLossOfAMachine(t *testing.T) {
 	edge.ExpectFailure(gatewayJoin, "admits only a gateway")
 	edge.Run(gatewayJoin + " --gateway_only; test ! -e /etc/stadion/ca.key")
 
-	// A change on any server reaches the others, and another run of setup keeps it. The join has changed the same file,
-	// and an edit before that change arrives would be a conflict.
-	second.Await("grep -q gateway-" + edge.Host + " /etc/stadion/shared/permissions")
+	// A change on any server reaches the others, and another run of setup keeps it.
 	second.Run("echo 'alice view /shop' >>/etc/stadion/shared/permissions; " + usedJoin)
 	first.Await("grep -q alice /etc/stadion/shared/permissions")
 	output = first.Run(create + " --gateway; grep -q alice /etc/stadion/shared/permissions")

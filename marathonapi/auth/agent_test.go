@@ -57,3 +57,20 @@ func TestAgentIsConfinedToItsFeed(t *testing.T) {
 		}
 	}
 }
+
+func TestGatewayNeedsNoLineInThePermissionsFile(t *testing.T) {
+	for line, wantsAll := range map[string]bool{"": true, "admin * /": true, "* * /": true, "gateway-a view /shop": false} {
+		var rules *Rules
+		if line != "" {
+			rules = &Rules{}
+			if err := rules.parseLine(line); err != nil {
+				t.Fatal(err)
+			}
+		}
+
+		actor := rules.ActorOf(Identity{Name: "gateway-a", Method: MethodGateway})
+		if actor.IsGateway() != wantsAll || !actor.Allowed(View, "/shop") || actor.Allowed(TreePermissions&^View, "/shop") {
+			t.Errorf("with the rule %q, the gateway has the permissions %v", line, actor.Grants())
+		}
+	}
+}

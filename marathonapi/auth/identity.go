@@ -21,7 +21,8 @@ const (
 	MethodSession    Method = "session"
 	MethodAPIToken   Method = "api-token"
 	MethodController Method = "controller"
-	MethodAgent      Method = "agent" // the machine of a Mesos agent, which is not a user and has no permissions
+	MethodAgent      Method = "agent"   // the machine of a Mesos agent, which is not a user and has no permissions
+	MethodGateway    Method = "gateway" // the gateway of a machine that "stadion setup" has added
 )
 
 // Identity describes the sender of a request.
@@ -45,6 +46,10 @@ func (rs *Rules) ActorOf(id Identity) *Actor {
 	switch {
 	case id.Method == MethodAgent:
 		a.allRules = &Rules{}
+	case id.Method == MethodGateway && !rs.namesUser(id.Name):
+		// The gateway does not depend on the permissions file, but an operator can give it other permissions there.
+		a.allRules = &Rules{}
+		a.rules = []rule{{perms: View | Gateway, subtree: core.Root}}
 	case rs != nil:
 		for _, r := range rs.rules {
 			if rs.appliesTo(r.subject, id) {
@@ -60,6 +65,11 @@ func (rs *Rules) ActorOf(id Identity) *Actor {
 		a.restrictTo(id.Token.Permissions)
 	}
 	return a
+}
+
+// namesUser reports whether the permissions file has a line for exactly this user. rs may be nil.
+func (rs *Rules) namesUser(name string) bool {
+	return rs != nil && slices.ContainsFunc(rs.rules, func(r rule) bool { return r.subject == name })
 }
 
 // appliesTo reports whether the subject of a line in the permissions file matches an identity.

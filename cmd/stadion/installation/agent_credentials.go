@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"stadion/marathonapi/auth"
@@ -150,41 +151,17 @@ type Agents struct {
 
 // Follow keeps the copy current until ctx is canceled. During an outage of etcd, the last copy stays in effect.
 func (a *Agents) Follow(ctx context.Context, etcd *clientv3.Client) {
-	for {
-		a.watch(ctx, etcd)
-
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(syncInterval):
-		}
-	}
-}
-
-// watch loads the copy and applies changes until etcd fails.
-func (a *Agents) watch(ctx context.Context, etcd *clientv3.Client) {
-	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
-	defer cancel()
-
-	all, err := etcd.Get(ctx, agentsPrefix, clientv3.WithPrefix())
-	if err != nil {
-		return
-	}
-
-	a.mu.Lock()
-	a.byHost = map[string]agentRecord{}
-	for _, kv := range all.Kvs {
-		a.apply(string(kv.Key), kv.Value)
-	}
-	a.mu.Unlock()
-
-	for changes := range etcd.Watch(ctx, agentsPrefix, clientv3.WithPrefix(), clientv3.WithRev(all.Header.Revision+1)) {
+	followPrefix(ctx, etcd, agentsPrefix, func(changes []*mvccpb.KeyValue, isComplete bool) {
 		a.mu.Lock()
-		for _, event := range changes.Events {
-			a.apply(string(event.Kv.Key), event.Kv.Value)
+		defer a.mu.Unlock()
+
+		if isComplete {
+			a.byHost = map[string]agentRecord{}
 		}
-		a.mu.Unlock()
-	}
+		for _, kv := range changes {
+			a.apply(string(kv.Key), kv.Value)
+		}
+	})
 }
 
 // apply copies the value of a key, which is empty after a deletion. The caller must hold a.mu.

@@ -31,7 +31,7 @@ func TestOnlyTheBackupKeyRevealsTheInstallation(t *testing.T) {
 	otherCluster := layoutWithCertificate(t, time.Now())
 	otherCA := string(readFile(t, otherCluster, CAFile))
 	putFile(t, c, TrustedCAsFile, string(readFile(t, c.Layout, CAFile))+otherCA)
-	putFile(t, c, UsersFile, "alice:hash\n")
+	putFile(t, c, UsersFile, "alice:hash\ngateway-old:hash\n") // as an older build has written it
 	joinGateway(t, c)
 	m := takeBackup(t, c)
 
@@ -41,9 +41,8 @@ func TestOnlyTheBackupKeyRevealsTheInstallation(t *testing.T) {
 	}
 	b, err := DecryptBackup(m, readFile(t, c.Layout, BackupKeyFile))
 	failOnError(t, err)
-	if !bytes.Equal(b.CAKey, readFile(t, c.Layout, CAKeyFile)) || len(b.Gateways) != 1 ||
-		!bytes.Contains(b.Files["users"], []byte("edge")) {
-		t.Errorf("the backup is %+v, want the CA's key, and the gateway with its user", b)
+	if !bytes.Equal(b.CAKey, readFile(t, c.Layout, CAKeyFile)) || len(b.Gateways) != 1 || b.Gateways[0].GatewayDigest == "" {
+		t.Errorf("the backup is %+v, want the CA's key, and the gateway with its credentials", b)
 	}
 	b.RevokeMachines()
 	if b.CAKey != nil || b.Gateways != nil || string(b.Files["users"]) != "alice:hash\n" || string(b.Files["trusted-cas.crt"]) != otherCA {

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"stadion/leader/election"
@@ -265,6 +266,8 @@ type Record struct {
 	CertifiedNames []string `json:"certifiedNames,omitempty"`
 	// SecretDigest authenticates the reports of a machine that runs only a gateway.
 	SecretDigest string `json:"secretDigest,omitempty"`
+	// GatewayDigest authenticates the machine's gateway to the API. A server has it even without a gateway, which can be added later.
+	GatewayDigest string `json:"gatewayDigest,omitempty"`
 	// Process identifies the process that has sent the report. Earlier lists up to maxEarlierProcesses of its predecessors.
 	Process string   `json:"process,omitempty"`
 	Earlier []string `json:"earlier,omitempty"`
@@ -314,9 +317,9 @@ func (c *Cluster) Register(ctx context.Context, r Record) error {
 	})
 }
 
-// Forget deletes the user of a machine's gateway and the record of the machine. It does not remove the etcd member.
+// Forget deletes the record of a machine, which locks out its gateway. It does not remove the etcd member.
 func (c *Cluster) Forget(ctx context.Context, host string) error {
-	if err := c.setGatewayUser(ctx, host, nil); err != nil {
+	if err := c.deleteGatewayUser(ctx, host); err != nil {
 		return err
 	}
 	if _, err := c.Etcd.Delete(ctx, machinesPrefix+host); err != nil {
@@ -365,6 +368,39 @@ func (c *Cluster) update(ctx context.Context, key string, change func([]byte) ([
 		}
 		if response.Succeeded {
 			return nil
+		}
+	}
+}
+
+// followPrefix calls apply with all keys below a prefix and then with their changes, until ctx is canceled. A deleted key has an empty
+// value. After a failure of etcd, it starts again with all keys, for which isComplete is true.
+func followPrefix(ctx context.Context, etcd *clientv3.Client, prefix string, apply func(changes []*mvccpb.KeyValue, isComplete bool)) {
+	watch := func() {
+		ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
+		defer cancel()
+
+		all, err := etcd.Get(ctx, prefix, clientv3.WithPrefix())
+		if err != nil {
+			return
+		}
+		apply(all.Kvs, true)
+
+		for response := range etcd.Watch(ctx, prefix, clientv3.WithPrefix(), clientv3.WithRev(all.Header.Revision+1)) {
+			var changes []*mvccpb.KeyValue
+			for _, event := range response.Events {
+				changes = append(changes, event.Kv)
+			}
+			apply(changes, false)
+		}
+	}
+
+	for {
+		watch()
+
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(syncInterval):
 		}
 	}
 }

@@ -12,7 +12,7 @@
 //
 // Every server machine has the CA's key and issues its own certificate, so any surviving machine can renew certificates
 // and admit new machines. etcd accepts every certificate of this CA. The CA therefore signs certificates only for server
-// machines. A gateway has no certificate, and uses a password that allows it to view apps.
+// machines. A gateway has no certificate, and uses a password that allows it to view apps. See [Gateways].
 //
 // The server can write every key in etcd, and its user owns the member's data and the backups. Code that runs as root must
 // not trust any of them. The manual's page "Security" has the threat model.

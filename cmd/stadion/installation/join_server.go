@@ -321,11 +321,18 @@ func (c *Cluster) claim(ctx context.Context, r JoinRequest) (JoinResponse, error
 		return response, err
 	}
 
-	err = c.Register(ctx, Record{Host: r.Host, HasGateway: true, ReportedAt: time.Now(), SecretDigest: digest([]byte(r.MachineSecret))})
-	if err != nil {
-		return response, err
+	return response, c.Register(ctx, newGatewayRecord(r.Host, r.MachineSecret))
+}
+
+// newGatewayRecord returns the record of a machine that runs only a gateway, without the parts that the machine reports.
+func newGatewayRecord(host, secret string) Record {
+	return Record{
+		Host:          host,
+		HasGateway:    true,
+		ReportedAt:    time.Now(),
+		SecretDigest:  digest([]byte(secret)),
+		GatewayDigest: gatewayDigest(secret),
 	}
-	return response, c.AddGatewayUser(ctx, r.Host, r.MachineSecret)
 }
 
 // addServerKeys adds the keys that only a server receives to a response.
@@ -359,13 +366,8 @@ func (c *Cluster) acceptReport(ctx context.Context, r reportRequest) (Directory,
 		return c.directoryFor(ctx, agent)
 	}
 
-	record := Record{
-		Host:         r.Record.Host,
-		HasGateway:   true,
-		Version:      printable(r.Record.Version),
-		ReportedAt:   time.Now(),
-		SecretDigest: digest([]byte(r.MachineSecret)),
-	}
+	record := newGatewayRecord(r.Record.Host, r.MachineSecret)
+	record.Version = printable(r.Record.Version)
 	record.Process = digest([]byte(r.Record.Process))
 	if len(r.Record.Problems) > 0 {
 		record.Problems = []string{printable(strings.Join(r.Record.Problems, ". "))}

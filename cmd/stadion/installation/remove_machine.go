@@ -70,8 +70,8 @@ func (c *Cluster) RemoveMachine(ctx context.Context, host string) error {
 	}
 }
 
-// ForgetLostServers deletes the records and the gateway users of the servers that a recovery has left behind, which are all except
-// the survivor. The hosts name further servers, whose records may be lost. Machines that run only a gateway keep their access.
+// ForgetLostServers calls Forget for the servers that a recovery has left behind, which are all except the survivor.
+// The hosts name further servers, whose records may be lost. Machines that run only a gateway keep their access.
 func (c *Cluster) ForgetLostServers(ctx context.Context, survivor string, hosts []string) error {
 	records, err := c.Records(ctx)
 	if err != nil {

@@ -281,7 +281,14 @@ func (s *Service) reportServer(ctx context.Context, c *Cluster, m Machine) error
 		// A removed machine must not bring back its record.
 		return ErrNotMember
 	}
-	return c.Register(ctx, s.record(m))
+
+	secret, err := s.Layout.Read(SecretFile)
+	if err != nil {
+		return err
+	}
+	record := s.record(m)
+	record.GatewayDigest = gatewayDigest(string(secret))
+	return c.Register(ctx, record)
 }
 
 func (s *Service) renewCertificate(_ context.Context, m Machine) error {

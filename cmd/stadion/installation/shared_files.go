@@ -16,7 +16,6 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"golang.org/x/crypto/bcrypt"
 )
 
 // The limits of SharedDir.
@@ -279,56 +278,4 @@ func (l Layout) Lock(name string, shouldWait bool) (*os.File, error) {
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
 	return file, nil
-}
-
-// gatewayUser returns the name with which the gateway on a host logs in. User names cannot contain the colons of an IPv6
-// address.
-func gatewayUser(host string) string { return "gateway-" + strings.ReplaceAll(host, ":", "-") }
-
-// IsUserOfRemovedGateway reports whether a user name is that of the gateway on a machine for which the cluster has no record.
-// It is false if there are no records, because "stadion setup" has not created such a cluster.
-func IsUserOfRemovedGateway(user string, records []Record) bool {
-	isOwner := func(r Record) bool { return gatewayUser(r.Host) == user }
-	return len(records) > 0 && strings.HasPrefix(user, gatewayUser("")) && !slices.ContainsFunc(records, isOwner)
-}
-
-// gatewayPassword derives the gateway's password from a machine's secret, so that the gateway does not learn the secret.
-func gatewayPassword(secret string) string { return digest([]byte("gateway password " + secret)) }
-
-// GatewayCredentials returns the contents of GatewayCredentialsFile for a machine with the given secret.
-func GatewayCredentials(host, secret string) []byte {
-	return []byte(gatewayUser(host) + ":" + gatewayPassword(secret) + "\n")
-}
-
-// AddGatewayUser adds the user of GatewayCredentials to the shared files, and allows that user to view all apps.
-func (c *Cluster) AddGatewayUser(ctx context.Context, host, secret string) error {
-	hash, err := bcrypt.GenerateFromPassword([]byte(gatewayPassword(secret)), bcrypt.DefaultCost)
-	if err != nil {
-		return err
-	}
-	return c.setGatewayUser(ctx, host, hash)
-}
-
-// setGatewayUser sets the password hash of a gateway's user. If hash is nil, it deletes the user.
-func (c *Cluster) setGatewayUser(ctx context.Context, host string, hash []byte) error {
-	name := gatewayUser(host)
-	lines := map[string]string{UsersFile: name + ":" + string(hash) + "\n", PermissionsFile: name + " view,gateway /\n"}
-	linesOfUser := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(name) + `[: \t].*\n?`)
-
-	for _, file := range []string{PermissionsFile, UsersFile} {
-		err := c.UpdateFile(ctx, file, func(current []byte) ([]byte, error) {
-			next := linesOfUser.ReplaceAll(current, nil)
-			if hash == nil {
-				return next, nil
-			}
-			if len(next) > 0 && next[len(next)-1] != '\n' {
-				next = append(next, '\n')
-			}
-			return append(next, lines[file]...), nil
-		})
-		if err != nil {
-			return fmt.Errorf("update the user %s: %w", name, err)
-		}
-	}
-	return nil
 }

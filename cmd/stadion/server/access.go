@@ -18,6 +18,7 @@ type accessControl struct {
 	users        *reloadable[*auth.Users]
 	permissions  *reloadable[*auth.Rules]
 	agents       installation.Agents
+	gateways     installation.Gateways
 	clientSecret *reloadable[string]
 	provider     *sso.Provider // nil without single sign-on
 	audit        *zap.Logger
@@ -124,10 +125,10 @@ func (a *accessControl) guard(o Options, front *frontend) http.Handler {
 func (a *accessControl) authenticator(o Options, front *frontend) auth.Authenticator {
 	passwords := auth.NewBasic(a.users.get(), o.Access.Realm)
 	if front.sso != nil {
-		return auth.Chain(&a.agents, passwords, front.tokens, front.sso)
+		return auth.Chain(&a.agents, &a.gateways, passwords, front.tokens, front.sso)
 	}
 	if passwords == nil {
 		return nil
 	}
-	return auth.Chain(&a.agents, passwords, front.tokens)
+	return auth.Chain(&a.agents, &a.gateways, passwords, front.tokens)
 }

@@ -78,8 +78,8 @@ func (t *term) reconcileAgents(ctx context.Context, listing installation.Listing
 	}
 }
 
-// deregisterRemovedGateways deregisters each gateway that has lost both its permissions and the record of its machine. A
-// gateway that has lost only its permissions stays registered, so that its alert fires.
+// deregisterRemovedGateways deregisters each gateway that has lost the record of its machine, unless the permissions file
+// admits it. Any other gateway that is locked out stays registered, so that its alert fires.
 func (t *term) deregisterRemovedGateways(ctx context.Context) error {
 	rules := t.access.permissions.get()
 	if rules == nil {

@@ -111,6 +111,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	})
 	if o.Store.hasLocalMember() {
 		background.Go(func() { access.agents.Follow(backgroundCtx, client) })
+		background.Go(func() { access.gateways.Follow(backgroundCtx, client) })
 	}
 	if access.provider != nil {
 		background.Go(func() { access.provider.Run(backgroundCtx, o.Log) })

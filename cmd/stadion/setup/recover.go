@@ -229,6 +229,11 @@ func (m Maintenance) selectFiles(plan *recoveryPlan, newest source) error {
 	}
 
 	plan.machines = *saved
+	if newest.name != installation.EtcdDir {
+		// The credentials of gateways are in etcd, so the local copies of the shared files cannot supply newer ones.
+		fmt.Fprintln(m.Out, "If you have added or removed a gateway-only machine since the newest backup, repeat that afterwards.")
+	}
+
 	plan.files, err = m.Layout.NewestFiles(saved.Files, newest.position(), ValidateSharedFile)
 	for _, name := range slices.Sorted(maps.Keys(plan.files)) {
 		if !bytes.Equal(plan.files[name], saved.Files[name]) {

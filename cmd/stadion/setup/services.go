@@ -58,18 +58,8 @@ func (r *run) shareFiles(ctx context.Context) error {
 	}
 
 	if r.isRestoring() {
-		// No server has survived, even if this machine has the host of one. Its gateway gets a new user below.
+		// No server has survived, even if this machine has the host of one.
 		if err := r.cluster.ForgetLostServers(ctx, "", serversIn(r.backup)); err != nil {
-			return err
-		}
-		if err := r.syncFiles(ctx); err != nil {
-			return err
-		}
-	}
-
-	isGatewayRequested := r.HasGateway || r.IsAgent
-	if r.machine.HasGateway && (isGatewayRequested || !r.machine.IsComplete) {
-		if err := r.cluster.AddGatewayUser(ctx, r.machine.Host, r.secret); err != nil {
 			return err
 		}
 		if err := r.syncFiles(ctx); err != nil {
