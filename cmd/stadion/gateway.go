@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/signal"
 	"sync"
@@ -13,6 +15,7 @@ import (
 
 	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/server"
 	"stadion/cmd/stadion/version"
 	"stadion/marathonapi/definitions"
@@ -61,6 +64,9 @@ func runGateway(ctx context.Context, f *flags.Values, connection cli.Connection)
 
 	config.DNS.Version = version.String()
 	g, err := gateway.New(config, log)
+	if file, isFile := errors.AsType[*fs.PathError](err); isFile && file.Path == config.AccessLog {
+		err = installation.ExplainSandbox(err, installation.GatewayLogDir)
+	}
 	if err != nil {
 		return exitWith(exitBind, "%w", err)
 	}

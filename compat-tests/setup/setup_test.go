@@ -107,6 +107,8 @@ func checkRejectedJoins(m *harness.Machine, join, usedJoin string) {
 		until ss -tln | grep -q :8443; do sleep 0.1; done
 		`+join, "port 8443, which is in use")
 	m.ExpectFailure("mount -t tmpfs -o size=8m tmpfs /var/lib; trap 'umount /var/lib' EXIT; "+join, "is full")
+	m.ExpectFailure(`mkdir /usr/local/bin/old; cd /usr/local/bin/old; printf '#!/bin/sh\necho systemd 219' >systemctl; chmod +x systemctl
+		PATH=$PWD:$PATH `+join, "has systemd 219")
 	m.Run(untouched)
 }
 

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"strings"
 	"testing"
 
 	"stadion/compat-tests/harness"
@@ -15,10 +16,18 @@ func expectUnitsRun(m *harness.SystemdMachine) {
 func TestSetUpRebootAndRecoverUnderSystemd(t *testing.T) {
 	startNetwork(t)
 	harness.RequireProgram(t, "dig")
+	harness.RequireProgram(t, "jq")
 	shared := t.TempDir()
 	lost := harness.StartSystemdMachine(t, shared)
+	takePorts(t, lost.Machine, 2379, 2380)
 	password := find(t, lost.Run(create+" --gateway"), `Password +(\w+)`)
 	web := deployApp(t, lost.Machine, password, "web")
+	lost.Run("curl -fsS --cacert /var/lib/stadion/ca.crt $(curl -fsS " + master + "/state | jq -r '.frameworks[].webui_url')/ping")
+
+	// Ordinary edits must survive the reboot and the recovery. The log must stay writable, and the gateway must keep its access.
+	lost.Run(`cd /etc/stadion/shared; sed -i '/^admin[: ]/!d' users permissions
+		echo MARATHON_AUDIT_LOG_FILE=/var/log/stadion/audit.log >>server.env`)
+	lost.Run("stadion setup") // publishes the changes at once
 
 	lost.Reboot()
 	later := deployApp(t, lost.Machine, password, "later")
@@ -31,4 +40,72 @@ func TestSetUpRebootAndRecoverUnderSystemd(t *testing.T) {
 	blank := harness.StartSystemdMachine(t, shared)
 	blank.Run("cd /shared; " + commandsInManual(t, "backup.md", "All machines are lost")[0])
 	expectTasks(t, web, later, deployApp(t, blank.Machine, password, "new"))
+	blank.Await("grep /v2/apps/new /var/log/stadion/audit.log")
+}
+
+// TestRecipesWorkInTheSandbox runs the recipes of the manual that change a unit or a path, and the mistakes that they prevent.
+func TestRecipesWorkInTheSandbox(t *testing.T) {
+	needLong(t)
+	startNetwork(t)
+	first, second := harness.StartSystemdMachine(t, t.TempDir()), harness.StartSystemdMachine(t, t.TempDir())
+	output := first.Run(create + " --gateway")
+	password, join := find(t, output, `Password +(\w+)`), joinCommand(t, output)
+	deployApp(t, first.Machine, password, "before")
+
+	// The package's upgrade adds the log directories to the units of an older build.
+	first.Run(`cd /etc/systemd/system; rm -r stadion.service.d/logs.conf stadion-gateway.service.d; sed -i /^LogsDir/d stadion.service
+		systemctl daemon-reload; stadion upgrade-machine`)
+
+	first.Run(commandsInManual(t, "security.md", "Audit changes")[0])
+	deployApp(t, first.Machine, password, "audited")
+	first.Await("grep /v2/apps/audited /var/log/stadion/audit.log")
+
+	first.Run("echo MARATHON_ACCESS_LOG=/var/log/access.log >>/etc/stadion-gateway/gateway.env; systemctl restart stadion-gateway")
+	first.Await("grep 'use /var/log/stadion-gateway' /var/lib/stadion/exits/stadion-gateway.service")
+	first.Run(commandsInManual(t, "load-balancing.md", "Write an access log")[0])
+	first.Await("curl -sS 127.0.0.1/visit; grep /visit /var/log/stadion-gateway/access.log")
+
+	first.Run(`install -d -o stadion /srv/backups; cd /etc/stadion
+		printf 'MARATHON_BACKUP_DIR=/srv/backups\nMARATHON_BACKUP_INTERVAL=1m\n' >>machine.env; systemctl restart stadion`)
+	first.Await("stadion cluster 2>&1 | grep ReadWritePaths")
+	first.Run(commandsInManual(t, "backup.md", "Schedule backups")[0])
+	first.Await("ls /srv/backups/*.tar.gz")
+
+	// Setup names the cause of a failure on a new machine, and on one that has been set up before.
+	const badPath = "echo MARATHON_AUDIT_LOG_FILE=/srv/audit.log >>/etc/stadion/machine.env; "
+	second.ExpectFailure("echo MARATHON_KILL_DELAY=never >/etc/default/stadion; "+join, "kill_delay")
+	second.Run("rm /etc/default/stadion; " + join)
+	second.Run(badPath + "systemctl stop stadion; stadion setup >/run/output; grep 'Warning.*use /var/log/stadion' /run/output")
+
+	first.Run("stadion setup remove " + second.Host)
+	second.Await("test ! -e /etc/stadion/machine.json")
+	second.Run(commandsInManual(t, "maintenance.md", "Reset a machine")[0])
+	second.Run(joinCommand(t, first.Run("stadion setup")) + " --gateway")
+
+	first.Reboot()
+	expectUnitsRun(first)
+	restartEverything(t, password, first.Machine, second.Machine)
+}
+
+func TestAgentUnderSystemd(t *testing.T) {
+	needLong(t)
+	startNetwork(t)
+	server, agent := harness.StartSystemdMachine(t, t.TempDir()), harness.StartSystemdMachine(t, t.TempDir())
+	server.Run("host=" + server.Host + "; " + createCertificates)
+	output := server.Run(create + " --ssl_cert_file /run/old.crt --ssl_key_file /run/old.key --ssl_ca_file /run/old-ca.crt")
+
+	// This Docker reports another name for its default bridge.
+	agent.Run(prepareAgent + "\nprintf '#!/bin/sh\\necho cbr0' >/usr/local/bin/docker; chmod +x /usr/local/bin/docker")
+	join, download := agentCommand(t, output), "curl -fsS https://"+server.Host+":8443/ping"
+	find(t, agent.Run(join), `(does not trust your own CA \(CN=old\))`)
+	agent.ExpectFailure(download, "certificate")
+
+	agent.Run("echo '" + server.Run("cat /run/old-ca.crt") + "' >/usr/local/share/ca-certificates/own.crt; update-ca-certificates")
+	if output := agent.Run(join + "; " + download); strings.Contains(output, "Warning") {
+		t.Errorf("setup warns although the system trusts the servers:\n%s", output)
+	}
+
+	agent.Reboot()
+	agent.Await("iptables -t mangle -S | grep 'cbr0 -j RETURN'")
+	restartEverything(t, find(t, output, `Password +(\w+)`), server.Machine, agent.Machine)
 }

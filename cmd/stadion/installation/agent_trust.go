@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -23,11 +24,12 @@ import (
 type trustStore struct {
 	link    string // to ServersCAFile
 	command string // rebuilds the bundle of CAs
+	bundle  string
 }
 
 var trustStores = []trustStore{
-	{"/usr/local/share/ca-certificates/stadion-servers.crt", "update-ca-certificates"}, // Debian
-	{"/etc/pki/ca-trust/source/anchors/stadion-servers.crt", "update-ca-trust"},        // Red Hat
+	{"/usr/local/share/ca-certificates/stadion-servers.crt", "update-ca-certificates", "/etc/ssl/certs/ca-certificates.crt"}, // Debian
+	{"/etc/pki/ca-trust/source/anchors/stadion-servers.crt", "update-ca-trust", "/etc/pki/tls/certs/ca-bundle.crt"},          // Red Hat
 }
 
 // TrustBundleDirs is the value of systemd's ReadWritePaths with which a unit can rebuild the system's bundle of CAs.
@@ -140,6 +142,29 @@ func (l Layout) InstallTrust(ctx context.Context, serversCA []byte) error {
 		return err
 	}
 	return ErrNoTrustStore
+}
+
+// UntrustedCAs returns the subjects of the operator's CAs in Directory.TrustedCAs that the system's bundle does not vouch for.
+func (l Layout) UntrustedCAs(trustedCAs []byte) (subjects []string) {
+	// Go's own pool would not show the changes since this process first used it.
+	options := x509.VerifyOptions{Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool()}
+	options.Intermediates.AppendCertsFromPEM(trustedCAs)
+	for _, s := range trustStores {
+		bundle, _ := l.Read(s.bundle) // A system has only one of them.
+		options.Roots.AppendCertsFromPEM(bundle)
+	}
+
+	pin, _ := l.Pin() // Without it, the result also names the cluster's CA.
+	for block, rest := pem.Decode(trustedCAs); block != nil; block, rest = pem.Decode(rest) {
+		ca, err := x509.ParseCertificate(block.Bytes)
+		if err != nil || digest(ca.Raw) == pin {
+			continue
+		}
+		if _, err := ca.Verify(options); err != nil {
+			subjects = append(subjects, printable(ca.Subject.String()))
+		}
+	}
+	return subjects
 }
 
 // updateTrust replaces ServersCAFile and rebuilds the system's bundle if the servers have changed.

@@ -66,7 +66,7 @@ func newAuditLogger(file string, log *zap.Logger) (audit *zap.Logger, closeFile 
 
 	f, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
-		return nil, nil, Errorf(ExitFlag, "--audit_log_file: %w", err)
+		return nil, nil, Errorf(ExitFlag, "--audit_log_file: %w", installation.ExplainSandbox(err, installation.ServerLogDir))
 	}
 
 	cfg := zap.NewProductionEncoderConfig()

@@ -224,7 +224,7 @@ func (b *backupScheduler) status(now time.Time) (newest time.Time, problem strin
 		cause := b.failure
 		pathErr, isPathErr := errors.AsType[*os.PathError](cause)
 		if isPathErr {
-			cause = pathErr.Err
+			cause = installation.ExplainSandbox(pathErr.Err, installation.BackupDir)
 		}
 		problem = fmt.Sprintf("The scheduled backup failed: %v. %s Check that %s is writable and has free space, and that "+
 			"etcd is healthy.", cause, age, b.schedule.Dir)

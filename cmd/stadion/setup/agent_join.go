@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"regexp"
+	"strings"
 	"time"
 
 	"stadion/cmd/stadion/installation"
@@ -86,8 +87,18 @@ func (r *run) trustServers(ctx context.Context) error {
 			err, installation.CAFile)
 		return nil
 	}
-	if err != nil || !r.IsAgent {
+	if err != nil {
 		return err
+	}
+
+	// Setup does not add the operator's CAs. They are valid for any name, and a compromised server could choose them.
+	if untrusted := r.Layout.UntrustedCAs(d.TrustedCAs); len(untrusted) > 0 {
+		fmt.Fprintf(r.Out, "  Warning: this system does not trust your own CA (%s), which is in %s.\n"+
+			"  If it has issued the servers' certificates, Docker containers get no configuration or secret files until you add it to\n"+
+			"  the system's CAs.\n", strings.Join(untrusted, "; "), installation.GatewayCAsFile)
+	}
+	if !r.IsAgent {
+		return nil
 	}
 
 	// A service that was already running has not read trustDropIn.
@@ -101,7 +112,7 @@ func (r *run) awaitRoutes(ctx context.Context) error {
 		return err
 	}
 
-	return await(ctx, installation.GatewayUnit, func(ctx context.Context) error {
+	return await(ctx, r.Layout, installation.GatewayUnit, func(ctx context.Context) error {
 		request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+settings.Flag("admin")+"/ready", nil)
 		if err != nil {
 			return err

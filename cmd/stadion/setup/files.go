@@ -228,11 +228,11 @@ func (r *run) makeDirectories() error {
 		{installation.EtcdDir, 0o700, server, server, m.IsServer},
 		{path.Dir(serverDropIn), 0o755, "", "", m.IsServer},
 		{path.Dir(trustDropIn), 0o755, "", "", m.IsAgent},
-		{path.Dir(agentDropIn), 0o755, "", "", m.IsAgent},
 		// The machine service can write only to directories that existed at its start, and a gateway can be added later.
 		{installation.GatewayDir, 0o750, "", "", !m.HasGateway},
 		{installation.GatewayDir, 0o750, "", gateway, m.HasGateway},
 		{installation.GatewayStateDir, 0o700, gateway, gateway, m.HasGateway},
+		{path.Dir(gatewayLogsDropIn), 0o755, "", "", m.HasGateway},
 	} {
 		isNewGatewayDir := func() bool { return d.group == gateway && !r.hasUnit(installation.GatewayUnit) }
 		isSettled := m.IsComplete && r.Layout.Has(d.name) && !isNewGatewayDir()

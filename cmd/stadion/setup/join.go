@@ -213,7 +213,7 @@ func (r *run) addLearner(ctx context.Context) error {
 
 // promoteLearner makes this machine's member a voter. etcd rejects the promotion until the member has caught up.
 func (r *run) promoteLearner(ctx context.Context) error {
-	return await(ctx, installation.EtcdUnit, func(ctx context.Context) error {
+	return await(ctx, r.Layout, installation.EtcdUnit, func(ctx context.Context) error {
 		member, err := r.cluster.Member(ctx, r.machine.Host)
 		switch {
 		case err != nil:

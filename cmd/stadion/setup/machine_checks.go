@@ -158,7 +158,7 @@ func (r *run) checkPorts(ctx context.Context) error {
 	}
 
 	for _, p := range ports {
-		if isTaken(p.network, p.address) && installation.Systemctl(ctx, "is-active", "--quiet", p.unit) != nil {
+		if isTaken(p.network, p.address) && !isActive(ctx, p.unit) {
 			return fmt.Errorf(`%s needs the %s port %s, which is in use by the program that "ss -tulpn" shows; %s`,
 				p.unit, strings.ToUpper(p.network), strings.TrimPrefix(p.address, ":"), p.remedy)
 		}

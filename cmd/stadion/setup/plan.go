@@ -25,6 +25,9 @@ func (r *run) plan(ctx context.Context) error {
 	if err := r.identify(ctx); err != nil {
 		return err
 	}
+	if err := r.checkSystemd(ctx); err != nil {
+		return err
+	}
 	if err := r.identifyAgent(); err != nil {
 		return err
 	}

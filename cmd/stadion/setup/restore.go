@@ -261,5 +261,5 @@ func RestoreState(ctx context.Context, c *installation.Cluster, archive *store.A
 func awaitControl(ctx context.Context, l installation.Layout, m installation.Machine) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	return await(ctx, installation.ServerUnit, func(ctx context.Context) error { return l.CheckInControl(ctx, m.Endpoint()) })
+	return await(ctx, l, installation.ServerUnit, func(ctx context.Context) error { return l.CheckInControl(ctx, m.Endpoint()) })
 }

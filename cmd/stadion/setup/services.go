@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"time"
 
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
@@ -21,10 +22,19 @@ func (r *run) start(ctx context.Context, unit string, isRequested bool, isReady 
 		return nil
 	}
 
+	// The reason for an earlier exit must not be reported as the result of this start.
+	if !isActive(ctx, unit) {
+		r.Layout.ForgetExit(ctx, unit)
+	}
+
 	if err := installation.Systemctl(ctx, "enable", "--now", unit); err != nil {
 		return err
 	}
-	return await(ctx, unit, isReady)
+	return await(ctx, r.Layout, unit, isReady)
+}
+
+func isActive(ctx context.Context, unit string) bool {
+	return installation.Systemctl(ctx, "is-active", "--quiet", unit) == nil
 }
 
 func dial(ctx context.Context, address string) error {
@@ -128,12 +138,33 @@ func (r *run) startServer(ctx context.Context) error {
 		return installation.Systemctl(ctx, "enable", installation.ServerUnit)
 	}
 
-	address := net.JoinHostPort(r.machine.Host, flagValue(flags.Server, r.settings, "https_port"))
 	if r.machine.IsComplete {
-		// The operator may have changed the settings since the server was started.
+		return r.resumeServer(ctx)
+	}
+	return r.startAndPingServer(ctx)
+}
+
+// resumeServer starts the server of a machine that has been set up before. A failure is only a warning, because the operator may
+// need the join commands to replace this machine.
+func (r *run) resumeServer(ctx context.Context) error {
+	// The operator may have changed the settings since a running server was started, and setup has no client certificate.
+	if isActive(ctx, installation.ServerUnit) || r.settings.Flag("ssl_client_ca_file") != "" {
 		return r.start(ctx, installation.ServerUnit, false, func(context.Context) error { return nil })
 	}
 
+	const patience = 30 * time.Second
+	startCtx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+
+	if err := r.startAndPingServer(startCtx); err != nil {
+		fmt.Fprintf(r.Out, "  Warning: %v.\n", err)
+	}
+	return ctx.Err()
+}
+
+// startAndPingServer starts the server and waits until it responds.
+func (r *run) startAndPingServer(ctx context.Context) error {
+	address := net.JoinHostPort(r.machine.Host, flagValue(flags.Server, r.settings, "https_port"))
 	api, err := client.New([]string{"https://" + address},
 		client.Options{CAFile: r.Layout.Path(installation.TrustedCAsFile), IsInCluster: true})
 	if err != nil {

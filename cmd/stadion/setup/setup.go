@@ -105,7 +105,7 @@ func (r *run) steps() []step {
 		{"Starting etcd", m.IsServer, r.startEtcd},
 		{"Restoring the backup", r.Restore != nil, r.restoreBackup},
 		{"Sharing users and settings", m.IsServer, r.shareFiles},
-		{"Trusting the servers for downloads", m.IsAgent, r.trustServers},
+		{"Adding the cluster's CA to the system's CAs", m.IsAgent, r.trustServers},
 		{"Starting the machine service", true, r.startMachineService},
 		{"Starting the server", m.IsServer, r.startServer},
 		{"Waiting for the server to take control of the tasks", r.isRestoring() && !r.Restore.IsForced,
@@ -198,9 +198,8 @@ func (r *run) disconnect() {
 	}
 }
 
-// await calls try until it succeeds. If ctx expires or the unit fails for good, it returns the last error with a pointer to
-// the unit's log.
-func await(ctx context.Context, unit string, try func(ctx context.Context) error) error {
+// await calls try until it succeeds. If ctx expires or the unit fails for good, it returns the error of explainFailure.
+func await(ctx context.Context, l installation.Layout, unit string, try func(ctx context.Context) error) error {
 	const tryTimeout = 15 * time.Second
 	for {
 		tryCtx, cancel := context.WithTimeout(ctx, tryTimeout)
@@ -214,8 +213,19 @@ func await(ctx context.Context, unit string, try func(ctx context.Context) error
 			return errors.New("interrupted")
 		}
 		if ctx.Err() != nil || installation.Systemctl(ctx, "is-failed", "--quiet", unit) == nil {
-			return fmt.Errorf(`%s is not ready: %w; see "journalctl -u %s" for the cause`, unit, err, unit)
+			return explainFailure(ctx, l, unit, err)
 		}
 		time.Sleep(pollInterval)
 	}
+}
+
+// explainFailure returns the reason why a unit has exited. If there is none, it returns the symptom that setup has observed.
+func explainFailure(ctx context.Context, l installation.Layout, unit string, symptom error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout) // The step's time may have run out.
+	defer cancel()
+
+	if reason := l.ExitReason(ctx, unit); reason != "" {
+		return fmt.Errorf(`%s has exited: %s; see "journalctl -u %[1]s" for details`, unit, reason)
+	}
+	return fmt.Errorf(`%s is not ready: %w; see "journalctl -u %s" for the cause`, unit, symptom, unit)
 }

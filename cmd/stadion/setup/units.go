@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,6 +16,15 @@ import (
 const (
 	unitDir      = "/etc/systemd/system"
 	serverDropIn = unitDir + "/" + installation.ServerUnit + ".d/setup.conf"
+
+	// The log directories have files of their own, so that Upgrade can add them to the units of an older build.
+	serverLogsDropIn  = unitDir + "/" + installation.ServerUnit + ".d/logs.conf"
+	gatewayLogsDropIn = unitDir + "/" + installation.GatewayUnit + ".d/logs.conf"
+
+	// minSystemdVersion has added LogsDirectory. Older versions skip the settings that they do not know, so the services would run
+	// without most of their sandbox. Version 219 could neither give the gateway its ports nor route the VIPs.
+	// Version 235 knows all settings except ProtectClock, ProtectHostname, ProtectKernelLogs and ProtectProc, which only add protection.
+	minSystemdVersion = 235
 )
 
 // unitTemplate takes a unit's description and the settings of its service.
@@ -96,6 +106,12 @@ EnvironmentFile=` + installation.SettingsFile + `
 EnvironmentFile=` + installation.MachineEnvFile + `
 `
 
+// logsDropInTemplate takes the name of a directory in /var/log.
+const logsDropInTemplate = `# Created by "stadion setup", which keeps your changes to this file.
+[Service]
+LogsDirectory=%s
+`
+
 // hiddenFromUnits matches the paths that the sandbox of the units hides, and those that a unit file would have to quote.
 var hiddenFromUnits = regexp.MustCompile(`^/(home|root|tmp|var/tmp|run/user)/|[^\w./+-]`)
 
@@ -122,18 +138,42 @@ func (r *run) planUnits() error {
 		add(installation.EtcdUnit, unit("Stadion's etcd member", etcdService))
 		add(installation.ServerUnit, strings.ReplaceAll(packaging.ServerUnit, "/usr/local/bin/stadion", binary))
 		r.add(file{name: serverDropIn, access: installation.Public, contents: []byte(serverDropInText)})
+		r.planLogDir(serverLogsDropIn, installation.ServerLogDir)
 	}
 	if r.machine.HasGateway {
 		r.planExitFile(installation.GatewayUnit, installation.GatewayUser)
 		add(installation.GatewayUnit, unit("Stadion's gateway", gatewayService))
+		r.planLogDir(gatewayLogsDropIn, installation.GatewayLogDir)
 	}
 
-	isMissing := func(f file) bool { return filepath.Dir(f.name) == unitDir && !r.Layout.Has(f.name) }
-	if !r.isPreviewOnly() && hiddenFromUnits.MatchString(binary) && slices.ContainsFunc(r.files, isMissing) {
+	if !r.isPreviewOnly() && hiddenFromUnits.MatchString(binary) && r.createsUnit() {
 		return fmt.Errorf("the systemd units cannot start %s from that directory; install the package, or copy the binary "+
 			"to /usr/local/bin and run it from there", binary)
 	}
 	return nil
+}
+
+// createsUnit reports whether the planned files include a unit that does not exist yet.
+func (r *run) createsUnit() bool {
+	return slices.ContainsFunc(r.files, func(f file) bool { return filepath.Dir(f.name) == unitDir && !r.Layout.Has(f.name) })
+}
+
+// checkSystemd returns an error if this machine's systemd is too old for the units. A machine that an older build has set up on
+// such a systemd can still repeat its setup, as long as it gets no further role.
+func (r *run) checkSystemd(ctx context.Context) error {
+	version := installation.SystemdVersion(ctx)
+	isTooOld := version != 0 && version < minSystemdVersion
+	if !isTooOld || (r.machine.IsComplete && !r.HasGateway && !r.IsAgent) {
+		return nil
+	}
+
+	return fmt.Errorf("this machine has systemd %d, but the units need version %d or later, so nothing was changed; use a machine "+
+		"with a newer system, such as RHEL 8, Debian 10 or Ubuntu 18.04", version, minSystemdVersion)
+}
+
+// planLogDir adds the drop-in that lets a unit write to a directory in /var/log.
+func (r *run) planLogDir(dropIn, dir string) {
+	r.add(file{name: dropIn, access: installation.Public, contents: fmt.Appendf(nil, logsDropInTemplate, filepath.Base(dir))})
 }
 
 // planExitFile adds the file in which a unit that runs as the user records why it has exited.

@@ -15,7 +15,7 @@ if [ -d /var/lib/stadion/setup ] || [ -e /etc/systemd/system/stadion-machine.ser
 	done
 	for name in stadion-etcd.service stadion-gateway.service stadion-machine.service stadion.service.d/setup.conf \
 		stadion-gateway.service.d/agent.conf stadion-machine.service.d/trust.conf stadion-vip-network.service \
-		stadion-gateway.service.wants/stadion-vip-network.service; do
+		stadion.service.d/logs.conf stadion-gateway.service.d/logs.conf stadion-gateway.service.wants/stadion-vip-network.service; do
 		rm -f /etc/systemd/system/$name
 	done
 	rm -f /etc/systemd/system/stadion-vip-network.service /etc/systemd/system/*.wants/stadion-vip-network.service
