@@ -1,8 +1,8 @@
 package offers
 
 import (
+	"cmp"
 	"slices"
-	"strings"
 
 	"stadion/core"
 	"stadion/core/discovery"
@@ -26,24 +26,60 @@ type AgentNames interface {
 	Allows(agent *core.AgentInfo, use NameUse) bool
 }
 
-// SetNameServer makes an address the only name server of a DOCKER container, unless its definition has chosen the name servers.
-// Other tasks use those of their agent. There is no second server, because musl accepts the first NXDOMAIN of any server.
+// SetNameServer makes an address the only name server of a DOCKER container. There is no second server, because musl accepts the
+// first NXDOMAIN of any server. The task's spec must satisfy TakesNameServer.
 func (t *TaskInfo) SetNameServer(address string) {
-	if t.Container == nil || t.Container.DockerInfo == nil {
-		return
-	}
-
 	docker := t.Container.DockerInfo
-	if !slices.ContainsFunc(docker.Parameters, func(p Label) bool { return ChoosesNameServer(core.Parameter(p)) }) {
-		docker.Parameters = append(docker.Parameters, Label{"dns", address})
-	}
+	docker.Parameters = append(docker.Parameters, Label{"dns", address})
 }
 
-// ChoosesNameServer reports whether a Docker parameter determines the name servers of its container.
-func ChoosesNameServer(parameter core.Parameter) bool {
-	p := discovery.NormalizeParameter(parameter)
+// TakesNameServer reports whether the tasks of a spec can get the gateway of their agent as their name server. A container that might
+// not reach the gateway keeps its name servers, because it would otherwise resolve no name at all.
+func TakesNameServer(spec core.RunSpec) bool {
+	return LeavesNameServerToDocker(spec) && UntestedNetwork(spec) == ""
+}
 
-	// Docker rejects a name server for a container that joins the network of another.
-	joinsContainer := (p.Key == "net" || p.Key == "network") && strings.HasPrefix(p.Value, "container:")
-	return p.Key == "dns" || joinsContainer
+// LeavesNameServerToDocker reports whether a spec is a DOCKER app without the parameter "dns".
+func LeavesNameServerToDocker(spec core.RunSpec) bool {
+	parameters, isDocker := dockerParametersOf(spec)
+	return isDocker && !slices.ContainsFunc(parameters, func(p core.Parameter) bool { return p.Key == "dns" })
+}
+
+// UntestedNetwork returns the name of a spec's network unless it is the host's network or the default bridge. Only those two are known
+// to reach the gateway of the agent. A name does not reveal whether a network is a local bridge, an overlay or a macvlan.
+func UntestedNetwork(spec core.RunSpec) string {
+	parameters, _ := dockerParametersOf(spec)
+	for _, p := range parameters {
+		selectsNetwork := p.Key == "net" || p.Key == "network"
+		if selectsNetwork && !slices.Contains([]string{"host", "bridge", "default"}, p.Value) {
+			return p.Value
+		}
+	}
+
+	var networks []core.Network
+	switch s := spec.(type) {
+	case *core.App:
+		networks = s.Networks
+	case *core.Pod:
+		networks = s.Networks
+	}
+	for _, n := range networks {
+		if n.Mode == core.NetworkContainer {
+			return cmp.Or(stringValue(n.Name), n.Mode)
+		}
+	}
+	return ""
+}
+
+// dockerParametersOf returns the normalized parameters of a DOCKER app. It returns false for any other spec.
+func dockerParametersOf(spec core.RunSpec) (parameters []core.Parameter, isDocker bool) {
+	app, isApp := spec.(*core.App)
+	if !isApp || app.Container == nil || app.Container.Type != "DOCKER" || app.Container.Docker == nil {
+		return nil, false
+	}
+
+	for _, p := range app.Container.Docker.Parameters {
+		parameters = append(parameters, discovery.NormalizeParameter(p))
+	}
+	return parameters, true
 }

@@ -144,7 +144,8 @@ func (t *agentTracker) prepareLaunch(i *core.Instance, op *offers.Operation) {
 	i.SecretHosts = t.names.SecretHosts(op.Spec)
 
 	_, hasGateway := t.state.GatewayOnAgent(i.Agent.Host)
-	if hasGateway && op.Launch != nil && len(t.calleesOf(op.Spec, i.SecretHosts)) > 0 {
+	isCaller := hasGateway && len(t.calleesOf(op.Spec, i.SecretHosts)) > 0
+	if isCaller && op.Launch != nil && offers.TakesNameServer(op.Spec) {
 		op.Launch.SetNameServer(t.state.CommonNameSettings().Resolver)
 	}
 }

@@ -3,6 +3,7 @@ package machine
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -88,6 +89,9 @@ func TestOnlyCallersDependOnTheGateway(t *testing.T) {
 		ownServer  = `"cmd":"ping api.marathon.mesos","container":{"type":"DOCKER","docker":{"image":"x",` +
 			`"parameters":[{"key":"dns","value":"10.0.0.2"}]}}`
 	)
+	withParameter := func(key, value string) string {
+		return strings.Replace(ownServer, `"dns","value":"10.0.0.2"`, `"`+key+`","value":"`+value+`"`, 1)
+	}
 	report := func(change func(*core.AgentNames)) func(*rig) {
 		return func(r *rig) {
 			report := r.agentReport("a")
@@ -113,6 +117,11 @@ func TestOnlyCallersDependOnTheGateway(t *testing.T) {
 		"caller":                   {callsVIP, "a", viaGateway, nil},
 		"other app":                {inDocker, "a", asBefore, failsTest},
 		"own name server":          {ownServer, "a", "[[{dns 10.0.0.2}]]", nil},
+		"default bridge":           {callsVIP + `,"networks":[{"mode":"container/bridge"}]`, "a", viaGateway, nil},
+		"overlay":                  {callsVIP + `,"networks":[{"mode":"container","name":"dcos"}]`, "a", asBefore, nil},
+		"network in a parameter":   {withParameter("net", "weave"), "a", asBefore, nil},
+		"network of a container":   {withParameter("network", "container:db"), "a", asBefore, nil},
+		"bridge in a parameter":    {withParameter("network", "bridge"), "a", viaGateway, nil},
 		"no gateway":               {callsName, "c", notStarted, nil},
 		"Mesos-DNS":                {callsName, "c", asBefore, hasMesosDNS},
 		"Mesos-DNS lacks VIPs":     {callsVIP, "c", notStarted, hasMesosDNS},

@@ -202,3 +202,30 @@ func (n AgentNames) AffectedAgents(spec core.RunSpec) (agents []*core.SurveyedAg
 	}
 	return agents
 }
+
+// UntestedNetwork returns the network of a caller on Mesos if the gateways' tests say nothing about it, and otherwise "". See
+// offers.UntestedNetwork.
+func (n AgentNames) UntestedNetwork(spec core.RunSpec) string {
+	if n.Cluster.AgentGatewayCounts().All == 0 {
+		return ""
+	}
+
+	network := offers.UntestedNetwork(spec)
+	if network == "" || !n.NeedsGateway(n.UseOf(spec)) || LaunchEngine(n.Cluster, n.Config, spec) != core.Mesos {
+		return ""
+	}
+	return network
+}
+
+// DescribeSpec returns the reason why the names that a spec uses may not work, and its remedy, as clauses. Both results are empty if
+// no reason is known.
+func (n AgentNames) DescribeSpec(spec core.RunSpec) (problem, remedy string) {
+	network := n.UntestedNetwork(spec)
+	if network == "" || !offers.LeavesNameServerToDocker(spec) {
+		return n.Describe(n.AffectedAgents(spec))
+	}
+
+	return "the names of apps may not work in the network " + network + ", whose containers keep Docker's name servers",
+		"use the mode container/bridge, or set the Docker parameter dns to " + n.Cluster.CommonNameSettings().Resolver +
+			" if that network reaches the agent's gateway"
+}

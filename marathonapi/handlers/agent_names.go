@@ -21,7 +21,7 @@ func (s *Server) agentNames(snap *state.Snapshot) observed.AgentNames {
 // addAgentServices adds the gateways of agents to the facts about a cluster. Those with the most common settings count as one.
 func (s *Server) addAgentServices(c *reach.Cluster, snap *state.Snapshot) {
 	names := s.agentNames(snap)
-	c.ProblemOfAgents = func(spec core.RunSpec) (problem, remedy string) { return names.Describe(names.AffectedAgents(spec)) }
+	c.ProblemOfAgents = names.DescribeSpec
 
 	for g := range snap.AgentGateways() {
 		if state.NameSettingsOf(g) != snap.CommonNameSettings() {
@@ -86,11 +86,28 @@ func (s *Server) describeAgentNames(snap *state.Snapshot) string {
 		return ""
 	}
 
-	text := fmt.Sprintf("The names of apps work on %d of %s.", groups.working, format.Count(total, "agent"))
+	text := fmt.Sprintf("The names of apps work on %d of %s, in the host's network and on the default bridge.",
+		groups.working, format.Count(total, "agent"))
 	if problem, remedy := s.agentNames(snap).Describe(groups.avoided); problem != "" {
 		text += " " + format.Sentence(problem+"; "+remedy)
 	}
+
+	// The sentence names no app, because the reader may not be allowed to view it.
+	if untested := s.countUntestedCallers(snap); untested > 0 {
+		text += fmt.Sprintf(" They may not work for %s in other networks.", format.Count(untested, "app"))
+	}
 	return text
+}
+
+// countUntestedCallers returns the number of apps and pods that use names in a network that no gateway has tested.
+func (s *Server) countUntestedCallers(snap *state.Snapshot) (count int) {
+	names := s.agentNames(snap)
+	for spec := range snap.SpecsBelow(core.Root) {
+		if names.UntestedNetwork(spec) != "" {
+			count++
+		}
+	}
+	return count
 }
 
 // withAgentGateways adds the gateways of agents to a list of gateways, and sorts it by ID.

@@ -74,6 +74,30 @@ func TestAgentWithoutVIPsIsReported(t *testing.T) {
 	expect("/v2/status/apps", id+" may not work")
 }
 
+func TestCallerOnAnOverlayIsReported(t *testing.T) {
+	const id = "/group-0/app-0"
+	st := populatedState(1, 1)
+	stored, _ := st.Spec(id)
+	app := *stored.(*core.App)
+	app.Args = []string{"db.marathon.l4lb.thisdcos.directory:5432"}
+	app.Container = &core.Container{Type: "DOCKER", Docker: &core.Docker{Image: "x"}}
+	app.Networks = []core.Network{{Mode: core.NetworkContainer, Name: new("weave")}}
+	st.PutSpec(&app)
+	st.PutAgentGateway(&core.AgentGateway{ID: "a.example", AgentHost: "a.example"})
+	st.SetConnection(core.Mesos, true, "", "")
+	st.SetSurvey(core.Mesos, surveyOf(0, "a.example"))
+	s, _ := staticServer(st)
+
+	for path, want := range map[string]string{
+		"/v2/status/apps" + id:     "may not work in the network weave",
+		"/v2/status?embed=details": "They may not work for 1 app in other networks.",
+	} {
+		if body := get(s, "GET", path).Body.String(); !strings.Contains(body, want) {
+			t.Errorf("GET %s = %s, want %q", path, body, want)
+		}
+	}
+}
+
 func TestAgentWithOtherSettingsIsListed(t *testing.T) {
 	st := populatedState(1, 1)
 	for id, domain := range map[string]string{"a": "other", "b": "mesos", "c": "mesos"} {

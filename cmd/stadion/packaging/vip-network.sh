@@ -9,6 +9,10 @@ resolver=${network%/*}
 # Only packets from these interfaces may reach a VIP. A name that ends in + is a prefix.
 interfaces="lo docker+ br-+ mesos+ cni+"
 
+# Docker's default bridge can have another name, and its containers have no other name server than the gateway.
+bridge_option='{{index .Options "com.docker.network.bridge.name"}}'
+interfaces="$interfaces $(timeout 10 docker network inspect --format "$bridge_option" bridge 2>/dev/null || true)"
+
 routes=$(ip -4 route show table all root "$network")
 if echo "$routes" | grep -v "^local $network dev lo " | grep . >&2; then
 	echo "This machine already uses $network. Set MARATHON_VIP_NETWORK to an unused network in /etc/stadion-gateway/gateway.env." >&2

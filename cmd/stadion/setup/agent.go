@@ -39,7 +39,7 @@ ExecStartPre=+/bin/sh ` + vipNetworkScript + `
 const vipNetworkUnitText = `# Created by "stadion setup", which keeps your changes to this file.
 [Unit]
 Description=Firewall rules of Stadion's VIP network
-After=` + installation.GatewayUnit + `
+After=` + installation.GatewayUnit + ` docker.service
 PartOf=` + installation.GatewayUnit + `
 StartLimitIntervalSec=0
 

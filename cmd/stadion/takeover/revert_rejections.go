@@ -47,12 +47,12 @@ func (p *revertPlan) addChangedSpec(it item, r *record) {
 // launch, and Marathon would start the app without it.
 func (p *revertPlan) addNameServer(v *state.View, it item, r *record) {
 	app, isApp := p.wanted[it].(*core.App)
-	if !isApp || app.Container == nil || app.Container.Type != "DOCKER" || (p.before[it] != nil && !p.isReconfigured(it)) {
+	if !isApp || !offers.TakesNameServer(app) || (p.before[it] != nil && !p.isReconfigured(it)) {
 		return
 	}
 
 	resolver := v.CommonNameSettings().Resolver
-	if resolver == "" || slices.ContainsFunc(app.Container.Docker.Parameters, offers.ChoosesNameServer) {
+	if resolver == "" {
 		return
 	}
 
