@@ -56,6 +56,7 @@ ip -n machine link set eth0 up
 ip -n machine link set lo up
 for cgroup in "${@:4}"; do mkdir "$cgroup"; echo $$ >"$cgroup/cgroup.procs"; done
 exec systemd-nspawn --directory="$0" --bind="$1:/shared" --machine=machine --network-namespace-path=/run/netns/machine --quiet \
+	--capability=CAP_NET_ADMIN \
 	--register=no --keep-unit --console=passive --link-journal=no --resolv-conf=off --timezone=off --boot systemd.unit=multi-user.target
 `
 

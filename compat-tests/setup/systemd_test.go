@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -71,11 +72,27 @@ func TestRecipesWorkInTheSandbox(t *testing.T) {
 	first.Run(commandsInManual(t, "backup.md", "Schedule backups")[0])
 	first.Await("ls /srv/backups/*.tar.gz")
 
+	// The services must also be able to read the files of the guide to going live.
+	alerts := commandsInManual(t, "go-live.md", "Turn on alerts")
+	first.Run("cd /run; touch alerts.yaml\n" + strings.ReplaceAll(strings.Join(alerts, "\n"), "$ ", ""))
+	first.Await(curl(first.Machine, password, "/v2/apps/audited"))
+	first.Run("host=" + first.Host + "; " + createCertificates + `
+		certs=/etc/stadion-gateway/certs; install -d -m 750 -g stadion-gateway $certs
+		cat new.crt new.key | install -m 640 -g stadion-gateway /dev/stdin $certs/shop.pem
+		echo MARATHON_SSL_CERTS=$certs >>/etc/stadion-gateway/gateway.env; systemctl restart stadion-gateway`)
+	first.Await("curl -sS --cacert /run/new-ca.crt https://" + first.Host)
+
 	// Setup names the cause of a failure on a new machine, and on one that has been set up before.
 	const badPath = "echo MARATHON_AUDIT_LOG_FILE=/srv/audit.log >>/etc/stadion/machine.env; "
-	second.ExpectFailure("echo MARATHON_KILL_DELAY=never >/etc/default/stadion; "+join, "kill_delay")
+	second.ExpectFailure("echo MARATHON_ETCD_LEASE_TTL=never >/etc/default/stadion; "+join, "never")
 	second.Run("rm /etc/default/stadion; " + join)
 	second.Run(badPath + "systemctl stop stadion; stadion setup >/run/output; grep 'Warning.*use /var/log/stadion' /run/output")
+
+	// If the binary never runs, only the journal has the cause.
+	const check = "/etc/systemd/system/stadion-gateway.service.d/check.conf"
+	second.Run(`printf '[Service]\nExecStartPre=/bin/ls /missing-mount' | install -D /dev/stdin ` + check)
+	second.ExpectFailure("stadion setup --gateway", "cannot access '/missing-mount'")
+	second.Run("rm " + check + "; systemctl daemon-reload")
 
 	first.Run("stadion setup remove " + second.Host)
 	second.Await("test ! -e /etc/stadion/machine.json")
@@ -108,4 +125,27 @@ func TestAgentUnderSystemd(t *testing.T) {
 	agent.Reboot()
 	agent.Await("iptables -t mangle -S | grep 'cbr0 -j RETURN'")
 	restartEverything(t, find(t, output, `Password +(\w+)`), server.Machine, agent.Machine)
+}
+
+// TestUnitOfTheArchiveUnderSystemd installs the server without setup and without a user, so that systemd creates a temporary one.
+func TestUnitOfTheArchiveUnderSystemd(t *testing.T) {
+	needLong(t)
+	startNetwork(t)
+	const etcd = harness.HubHost + ":2379"
+	harness.NewLinkAt(t, etcd, strings.TrimPrefix(harness.StartEtcd(t, harness.NewPorts(t)).Endpoint, "http://"))
+
+	archive := t.TempDir()
+	if err := os.CopyFS(archive, os.DirFS("../../cmd/stadion/packaging")); err != nil {
+		t.Fatal(err)
+	}
+
+	m := harness.StartSystemdMachine(t, archive)
+	m.Run(`cd /shared; install -m 644 stadion.service /etc/systemd/system/; install -m 600 stadion.default /etc/default/stadion
+		printf 'MARATHON_%s\n' MASTER=` + master + ` ETCD_ENDPOINTS=http://` + etcd + ` HOSTNAME=` + m.Host + ` \
+			AUDIT_LOG_FILE=/var/log/stadion/audit.log >>/etc/default/stadion
+		systemctl enable --now stadion`)
+
+	m.Reboot()
+	m.Await(`curl -fsS -X PUT -H 'Content-Type: application/json' -d '{"cmd":"true","instances":0}' 127.0.0.1:8080/v2/apps/web`)
+	m.Await("grep /v2/apps/web /var/log/stadion/audit.log")
 }

@@ -48,6 +48,14 @@ func SystemdVersion(ctx context.Context) (version int) {
 	return version
 }
 
+// LastLogLines returns the end of a unit's log, including systemd's own messages. It is empty if the log cannot be read.
+func LastLogLines(ctx context.Context, unit string) string {
+	_ = exec.CommandContext(ctx, "journalctl", "--sync").Run() // The last lines may not have been stored yet.
+
+	output, _ := exec.CommandContext(ctx, "journalctl", "--quiet", "--boot", "--lines=6", "--output=cat", "--unit", unit).Output()
+	return strings.TrimSpace(string(output))
+}
+
 // ExplainSandbox adds a remedy to an error with which the sandbox of this process's unit may have prevented a write. It returns
 // any other error unchanged. The unit can write to the directory writable.
 func ExplainSandbox(err error, writable string) error {

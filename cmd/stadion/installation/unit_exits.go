@@ -132,16 +132,23 @@ func (l Layout) ForgetExit(ctx context.Context, unit string) {
 	writeExit(l.Path(ExitsDir+"/"+unit), nil)
 }
 
-// ExitReason returns the first line of a unit's file, or else a failure that only systemd has seen, such as "oom-kill".
-func (l Layout) ExitReason(ctx context.Context, unit string) string {
+// RecordedExit returns the first line of a unit's file. It is empty if the binary has not reported an error.
+func (l Layout) RecordedExit(unit string) string {
 	file, err := os.Open(l.Path(ExitsDir + "/" + unit))
-	if err == nil {
-		defer file.Close()
-		record, _ := io.ReadAll(io.LimitReader(file, exitRecordBytes))
-		reason, _, _ := strings.Cut(string(record), "\n")
-		if reason != "" {
-			return reason
-		}
+	if err != nil {
+		return ""
+	}
+	defer file.Close()
+
+	record, _ := io.ReadAll(io.LimitReader(file, exitRecordBytes))
+	reason, _, _ := strings.Cut(string(record), "\n")
+	return reason
+}
+
+// ExitReason returns the result of RecordedExit, or else a failure that only systemd has seen, such as "oom-kill".
+func (l Layout) ExitReason(ctx context.Context, unit string) string {
+	if reason := l.RecordedExit(unit); reason != "" {
+		return reason
 	}
 
 	output, err := exec.CommandContext(ctx, "systemctl", "show", "--property=Result", "--value", unit).Output()

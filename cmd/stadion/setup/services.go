@@ -28,7 +28,7 @@ func (r *run) start(ctx context.Context, unit string, isRequested bool, isReady 
 	}
 
 	if err := installation.Systemctl(ctx, "enable", "--now", unit); err != nil {
-		return err
+		return explainFailure(ctx, r.Layout, unit, err)
 	}
 	return await(ctx, r.Layout, unit, isReady)
 }

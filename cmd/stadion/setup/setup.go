@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"strings"
 	"syscall"
 	"time"
 
@@ -219,13 +220,19 @@ func await(ctx context.Context, l installation.Layout, unit string, try func(ctx
 	}
 }
 
-// explainFailure returns the reason why a unit has exited. If there is none, it returns the symptom that setup has observed.
+// explainFailure returns the reason that a unit has recorded for its exit. If there is none, it returns the symptom that setup has
+// observed, with the end of the unit's log.
 func explainFailure(ctx context.Context, l installation.Layout, unit string, symptom error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), rollbackTimeout) // The step's time may have run out.
 	defer cancel()
 
-	if reason := l.ExitReason(ctx, unit); reason != "" {
+	if reason := l.RecordedExit(unit); reason != "" {
 		return fmt.Errorf(`%s has exited: %s; see "journalctl -u %[1]s" for details`, unit, reason)
+	}
+
+	// Only the log has the reason if systemd could not start the binary, or has killed it.
+	if log := installation.LastLogLines(ctx, unit); log != "" {
+		return fmt.Errorf("%s is not ready: %w; its log ends with:\n  %s", unit, symptom, strings.ReplaceAll(log, "\n", "\n  "))
 	}
 	return fmt.Errorf(`%s is not ready: %w; see "journalctl -u %s" for the cause`, unit, symptom, unit)
 }
