@@ -7,7 +7,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-var joinCommandPattern = regexp.MustCompile(`stadion setup --join \S+`)
+var joinCommandPattern = regexp.MustCompile(`stadion setup --join .+`)
 
 // testTakeoverThroughSetup follows the README on three machines, and loses the leader before it hands the cluster back. The
 // client sends all its requests through Marathon.

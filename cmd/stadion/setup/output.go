@@ -88,12 +88,17 @@ func (r *run) printSummary(ctx context.Context) error {
 	}
 	r.printWeaknesses()
 
-	ownFlags := ""
-	if r.settings.Flag("ssl_cert_file") != installation.CertificateFile {
-		ownFlags = " --ssl_cert_file FILE --ssl_key_file FILE"
+	const certificateFlags = " --ssl_cert_file FILE --ssl_key_file FILE"
+	var ownFlags, keystoreNote string
+	hasOwnCertificate := r.settings.Flag("ssl_cert_file") != installation.CertificateFile
+	if hasOwnCertificate && r.replacesMarathon() {
+		// A joining server takes the certificate of the Marathon on its machine.
+		keystoreNote = "Unless a Marathon with a keystore runs there, add" + certificateFlags + ".\n"
+	} else if hasOwnCertificate {
+		ownFlags = certificateFlags
 	}
 	fmt.Fprintf(r.Out, "\nTo add a server, run this command on it within an hour. The token works for one machine.\n"+
-		"Add --gateway to also run a gateway there.\n\n  sudo stadion setup --join %s%s\n", token, ownFlags)
+		"Add --gateway to also run a gateway there.\n%s\n  sudo stadion setup --join %s%s\n", keystoreNote, token, ownFlags)
 	fmt.Fprintf(r.Out, "\nFor a machine that runs only a gateway, use this command. Its token cannot add a server.\n\n"+
 		"  sudo stadion setup --join %s%s\n", gatewayToken, gatewayOnlyFlag)
 	if r.settings.Flag("master") != "" {
@@ -195,7 +200,7 @@ func (r *run) printWeaknesses() {
 			"    When all clients have a user, enable MARATHON_HTTP_CREDENTIALS_FILE and MARATHON_HTTP_PERMISSIONS_FILE.")
 	} else if r.settings.Flag("takeover_from") != "" {
 		lines = append(lines, "Marathon's users have all permissions unless you restrict them in "+installation.PermissionsFile+".\n"+
-			"    Setup knows only the user in the URL and those in --http_credentials_file, so add all others before the takeover.")
+			"    Before the takeover, check that "+installation.UsersFile+" has all of them.")
 	}
 
 	if len(lines) > 0 {
