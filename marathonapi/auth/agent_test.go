@@ -59,7 +59,8 @@ func TestAgentIsConfinedToItsFeed(t *testing.T) {
 }
 
 func TestGatewayNeedsNoLineInThePermissionsFile(t *testing.T) {
-	for line, wantsAll := range map[string]bool{"": true, "admin * /": true, "* * /": true, "gateway-a view /shop": false} {
+	for line, wantsAll := range map[string]bool{"": true, "admin * /": true, "* * /": true, "gateway-a * /": true,
+		"gateway-a view /shop": false} {
 		var rules *Rules
 		if line != "" {
 			rules = &Rules{}

@@ -47,7 +47,7 @@ func (rs *Rules) ActorOf(id Identity) *Actor {
 	case id.Method == MethodAgent:
 		a.allRules = &Rules{}
 	case id.Method == MethodGateway && !rs.namesUser(id.Name):
-		// The gateway does not depend on the permissions file, but an operator can give it other permissions there.
+		// The gateway does not depend on the permissions file, but an operator can restrict it there.
 		a.allRules = &Rules{}
 		a.rules = []rule{{perms: View | Gateway, subtree: core.Root}}
 	case rs != nil:
@@ -59,6 +59,13 @@ func (rs *Rules) ActorOf(id Identity) *Actor {
 	case id.Account != state.AccountLocal:
 		// Without a permissions file, password users have all permissions and other accounts have none.
 		a.allRules = &Rules{}
+	}
+
+	// A joining machine chooses its host name. As the host "deploy", it must not get the permissions of a user gateway-deploy.
+	if id.Method == MethodGateway {
+		for n := range a.rules {
+			a.rules[n].perms &= View | Gateway
+		}
 	}
 
 	if id.Method == MethodAPIToken {
