@@ -25,7 +25,9 @@ const (
 	acceptTimeout = 15 * time.Second
 	pollInterval  = 20 * time.Millisecond
 
-	tcpEstablished = 1 // the state in /proc/net/tcp
+	// The states in /proc/net/tcp.
+	tcpEstablished = 1
+	tcpListening   = 10
 )
 
 // ErrNotFound means that this machine has no process of the Marathon in question.
@@ -154,21 +156,69 @@ func findServer(ctx context.Context, address string, candidates []candidate) (*M
 
 var errNotAccepted = errors.New("the connection was not accepted")
 
-// findHolder returns the candidate that holds the server's end of a connection.
+// findHolder returns the candidate that holds the server's end of a connection. It checks all candidates, because a container can
+// forge such an end inside its own network.
 func findHolder(client, server netip.AddrPort, candidates []candidate) (*Marathon, error) {
+	var holder *candidate
+	var holdersUser int
 	result := ErrNotFound
 	for _, c := range candidates {
 		owner, err := c.socketOwner(client, server)
 		switch {
+		case err == nil && holder != nil:
+			return nil, fmt.Errorf("both the processes %d and %d claim to serve %s", holder.PID, c.PID, server)
 		case err == nil:
-			return c.read(owner)
+			holder, holdersUser = &c, owner
 		case errors.Is(err, errNotAccepted):
-			result = err
-		case errors.Is(err, fs.ErrPermission) && errors.Is(result, ErrNotFound):
+			return nil, err
+		case errors.Is(err, fs.ErrPermission):
 			result = fmt.Errorf("the process %d may be Marathon, but only root can check that", c.PID)
 		}
 	}
-	return nil, result
+
+	if holder == nil {
+		return nil, result
+	}
+	return holder.read(holdersUser)
+}
+
+// canReachContainer reports whether a connection may lead to a port that this machine publishes for a container. It does not if it
+// leads to another machine, or if a program in the machine's own network, such as a load balancer, has received it.
+func canReachContainer(client, server netip.AddrPort) bool {
+	addresses, _ := net.InterfaceAddrs() // Without them, no address is known to be local.
+	isLocal := slices.ContainsFunc(addresses, func(a net.Addr) bool {
+		network, isIP := a.(*net.IPNet)
+		return isIP && addrPort(network.IP, 0).Addr() == server.Addr()
+	})
+	if !isLocal {
+		return false
+	}
+
+	sockets, err := readSockets(os.Getpid())
+	if err != nil {
+		return false
+	}
+	for _, s := range sockets {
+		if addrPort(s.LocalAddr, s.LocalPort) == server && addrPort(s.RemAddr, s.RemPort) == client {
+			return false
+		}
+	}
+	return true
+}
+
+// readSockets returns the TCP sockets in the network namespace of a process.
+func readSockets(pid int) (procfs.NetTCP, error) {
+	tables, err := procfs.NewFS("/proc/" + strconv.Itoa(pid))
+	if err != nil {
+		return nil, err
+	}
+	sockets, err := tables.NetTCP() //nolint:staticcheck // Netlink would show only the caller's network namespace.
+	if err != nil {
+		return nil, err
+	}
+
+	ipv6, _ := tables.NetTCP6() //nolint:staticcheck // As above. The kernel may have no IPv6.
+	return append(sockets, ipv6...), nil
 }
 
 // socketOwner returns the ID of the user who accepted a connection, if the process holds the server's end of it.
@@ -185,17 +235,17 @@ func (c candidate) socketOwner(client, server netip.AddrPort) (int, error) {
 		return 0, ErrNotFound
 	}
 
-	tables, err := procfs.NewFS(c.path(""))
-	if err != nil {
-		return 0, err
+	// With CAP_NET_RAW, which Docker grants by default, a container can also forge the packets of any client.
+	if !sharesNetwork && !canReachContainer(client, server) {
+		return 0, ErrNotFound
 	}
-	sockets, err := tables.NetTCP() //nolint:staticcheck // Netlink would show only the caller's network namespace.
-	if err != nil {
-		return 0, err
-	}
-	ipv6, _ := tables.NetTCP6() //nolint:staticcheck // As above. The kernel may have no IPv6.
 
-	for _, s := range append(sockets, ipv6...) {
+	sockets, err := readSockets(c.PID)
+	if err != nil {
+		return 0, err
+	}
+
+	for _, s := range sockets {
 		// A container sees its own address instead of the published one.
 		isServer := !sharesNetwork || addrPort(s.LocalAddr, s.LocalPort) == server
 		if !isServer || addrPort(s.RemAddr, s.RemPort) != client || s.St != tcpEstablished {
@@ -209,12 +259,15 @@ func (c candidate) socketOwner(client, server netip.AddrPort) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		if slices.Contains(held, fmt.Sprintf("socket:[%d]", s.Inode)) {
+		if slices.Contains(held, socketLink(s.Inode)) {
 			return int(s.UID), nil
 		}
 	}
 	return 0, ErrNotFound
 }
+
+// socketLink returns the target of a link in /proc/PID/fd to a socket.
+func socketLink(inode uint64) string { return fmt.Sprintf("socket:[%d]", inode) }
 
 func endpoint(a net.Addr) netip.AddrPort {
 	tcp, _ := a.(*net.TCPAddr)

@@ -25,6 +25,8 @@ type Marathon struct {
 	Unit string
 	// Container is the full ID of the Docker container that contains the process, or "".
 	Container string
+	// OtherServers describes the other processes of the unit or the container that listen on a TCP port.
+	OtherServers []string
 	// HasOwnNetwork is true in a container with published ports. The addresses in the flags are then those inside the container.
 	HasOwnNetwork bool
 
@@ -119,6 +121,12 @@ func (c candidate) read(socketOwner int) (*Marathon, error) {
 
 	groups, _ := c.Cgroups() // The kernel may have no control groups.
 	m.Unit, m.Container = supervisorOf(groups)
+	neighbors, err := m.listNeighbors()
+	if err != nil {
+		return nil, err
+	}
+	m.OtherServers = listServers(neighbors)
+
 	if err := c.checkAlive(); err != nil {
 		return nil, err
 	}
@@ -147,4 +155,39 @@ func supervisorOf(groups []procfs.Cgroup) (unit, container string) {
 		}
 	}
 	return unit, ""
+}
+
+// listNeighbors returns the other processes of Marathon's unit or container.
+func (m *Marathon) listNeighbors() (procfs.Procs, error) {
+	if m.Unit == "" && m.Container == "" {
+		return nil, nil
+	}
+
+	all, err := procfs.AllProcs()
+	if err != nil {
+		return nil, fmt.Errorf("list the processes: %w", err)
+	}
+	return slices.DeleteFunc(all, func(p procfs.Proc) bool {
+		groups, _ := p.Cgroups() // The process may have exited.
+		unit, container := supervisorOf(groups)
+		return p.PID == m.PID || unit != m.Unit || container != m.Container
+	}), nil
+}
+
+// listServers describes those processes that listen on a TCP port, unlike a start script or its logger.
+func listServers(processes procfs.Procs) (servers []string) {
+	for _, p := range processes {
+		// A process that has exited has no sockets.
+		sockets, _ := readSockets(p.PID)
+		held, _ := p.FileDescriptorTargets()
+		name, _ := p.Comm()
+
+		for _, s := range sockets {
+			if s.St == tcpListening && slices.Contains(held, socketLink(s.Inode)) {
+				servers = append(servers, fmt.Sprintf("%q (process %d)", name, p.PID))
+				break
+			}
+		}
+	}
+	return servers
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -43,6 +44,11 @@ func TestMain(m *testing.M) {
 
 	// Like Java, it accepts IPv4 connections on an IPv6 socket.
 	listener := must(net.Listen("tcp", "[::ffff:127.0.0.1]:0"))
+	if client := os.Getenv("FORGED_CLIENT"); client != "" {
+		dialer := net.Dialer{LocalAddr: must(net.ResolveTCPAddr("tcp", client))}
+		defer must(dialer.Dial("tcp", listener.Addr().String())).Close()
+		defer must(listener.Accept()).Close()
+	}
 	fmt.Println(listener.Addr())
 	go func() {
 		for {
@@ -72,7 +78,23 @@ func startMarathon(t *testing.T, root, args string) (int, string) {
 	if root != "" {
 		command.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 	}
+	return start(t, command)
+}
 
+// startContainer starts a stand-in with its own network, in which it has accepted a connection from an address of its choice.
+func startContainer(t *testing.T, client netip.AddrPort) int {
+	script := `ip link set lo up && ip address add ` + client.Addr().String() + ` dev lo && exec "$@"`
+	command := exec.Command("sh", "-c", script, "sh", os.Args[0], mainClass, "--master", "m")
+	command.Env = []string{"PATH=" + os.Getenv("PATH"), "FORGED_CLIENT=" + client.String()}
+	command.Stderr = os.Stderr
+	command.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+
+	pid, _ := start(t, command)
+	return pid
+}
+
+// start runs a stand-in until the end of the test. It returns the process ID and the address.
+func start(t *testing.T, command *exec.Cmd) (int, string) {
 	input, output := must(command.StdinPipe()), must(command.StdoutPipe())
 	check(command.Start())
 	t.Cleanup(func() {
@@ -109,6 +131,51 @@ func TestFindAcceptsOnlyTheProcessAtTheAddress(t *testing.T) {
 	}
 	if m.PID != pid || m.Flags["master"] != "real" || m.Flags["mesos_role"] != "web" || m.HTTPAddress() != ":8080" {
 		t.Errorf("found the %s with %v, want process %d with its arguments and variables", m, m.Flags, pid)
+	}
+}
+
+// A Docker task can forge packets inside its own network, and so hold a connection that seems to come from this machine.
+func TestContainerCannotClaimAConnection(t *testing.T) {
+	if _, err := exec.LookPath("ip"); err != nil || os.Geteuid() != 0 {
+		t.Skip("requires root and iproute2")
+	}
+	find := func(client, server netip.AddrPort) (*Marathon, error) {
+		return findHolder(client, server, must(listCandidates()))
+	}
+
+	// The loopback address stands for an address of this machine at which Docker publishes a port.
+	client, published := netip.MustParseAddrPort("192.0.2.1:40000"), netip.MustParseAddrPort("127.0.0.1:8080")
+	pid := startContainer(t, client)
+	if m, err := find(client, published); err != nil || m.PID != pid || !m.HasOwnNetwork {
+		t.Fatalf("found %v at the published port, with the error %v", m, err)
+	}
+
+	if m, err := find(client, netip.MustParseAddrPort("198.51.100.1:8080")); err == nil {
+		t.Errorf("found the %s at the address of another machine", m)
+	}
+
+	// A load balancer on this machine has received the connection.
+	balancer := must(net.Listen("tcp", "127.0.0.1:0"))
+	defer balancer.Close()
+	conn := must(net.Dial("tcp", balancer.Addr().String()))
+	defer conn.Close()
+	if canReachContainer(endpoint(conn.LocalAddr()), endpoint(conn.RemoteAddr())) {
+		t.Error("a container can claim a connection that a program of this machine has received")
+	}
+
+	startContainer(t, client)
+	if m, err := find(client, published); err == nil {
+		t.Errorf("found the %s, although another process claims the connection too", m)
+	}
+}
+
+func TestListServersOmitsProcessesWithoutAPort(t *testing.T) {
+	server, _ := startMarathon(t, "", mainClass)
+	logger, _ := start(t, exec.Command("sh", "-c", "echo; read line"))
+
+	got := listServers(procfs.Procs{must(procfs.NewProc(logger)), must(procfs.NewProc(server))})
+	if len(got) != 1 || !strings.HasSuffix(got[0], fmt.Sprintf("(process %d)", server)) {
+		t.Errorf("got %q, want only the process %d", got, server)
 	}
 }
 

@@ -69,6 +69,12 @@ func parseAddress(address string) (a installation.ListenAddress, err error) {
 
 // examineSupervisor adds Marathon's unit or container to the plan.
 func (r *run) examineSupervisor(ctx context.Context, m *process.Marathon) error {
+	// Some images run Marathon together with ZooKeeper and the Mesos master, which the cluster still needs.
+	if len(m.OtherServers) > 0 {
+		return fmt.Errorf("stopping the %s would also stop %s; start Marathon from a systemd unit or a container of its own",
+			m, strings.Join(m.OtherServers, ", "))
+	}
+
 	if m.Container != "" {
 		inspected, err := output(ctx, "docker", "inspect", m.Container)
 		if err != nil {

@@ -29,6 +29,17 @@ func TestOnlyMarathonsOwnUnitIsRetired(t *testing.T) {
 	}
 }
 
+func TestRetirementStopsNoOtherServer(t *testing.T) {
+	others := []string{`"mesos-master" (process 7)`}
+	for _, m := range []*process.Marathon{{Unit: "marathon-stack.service", OtherServers: others}, {Container: "abc", OtherServers: others}} {
+		t.Setenv("PATH", "") // The test must not depend on this machine's systemd or Docker.
+
+		if err := new(run).examineSupervisor(t.Context(), m); !strings.Contains(fmt.Sprint(err), others[0]) {
+			t.Errorf("%s: got the error %v, want one that names the other server", m, err)
+		}
+	}
+}
+
 func TestContainersKeepTheirPolicyAndPublishedAddresses(t *testing.T) {
 	const always = `{"Name": "always"}`
 	for name, test := range map[string]struct {

@@ -210,8 +210,8 @@ func (r *run) restore(ctx context.Context, cause error) error {
 	}
 
 	if err != nil {
-		return fmt.Errorf("%w\nThe previous state could not be restored, so clients of Marathon's address may not be served: %w",
-			cause, err)
+		return fmt.Errorf("%w\nThe previous state could not be restored, so clients of Marathon's address may not be served: %w\n"+
+			"Fix the cause, and run this command again", cause, err)
 	}
 	return fmt.Errorf("%w\nThe previous state has been restored, and Marathon serves its addresses again", cause)
 }
