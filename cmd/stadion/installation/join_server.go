@@ -40,7 +40,8 @@ const (
 	handlerTimeout     = 20 * time.Second
 	dialTimeout        = 5 * time.Second
 
-	// minReportInterval is the time for which further reports of a gateway are not stored.
+	// minReportInterval is the time for which further reports of a gateway are not stored. Without it, a compromised gateway that
+	// reports in a loop would fill etcd with revisions.
 	minReportInterval = reportInterval / 3
 	maxReportRunes    = 300 // in each string of a gateway's report
 )
@@ -57,7 +58,10 @@ type JoinRequest struct {
 	AgentCredentials string `json:"agentCredentials,omitempty"`
 }
 
-// claimant identifies the machine and its role, so that a gateway cannot use its token again to get the CA's key.
+// claimant identifies the machine and its role. A token admits only its first claimant, who can repeat the claim.
+//
+// For example, edge joins as a gateway with a token for servers, and is compromised within the token's hour. If the claimant lacked
+// the role, the attacker could repeat the claim with IsServer and get the CA's key.
 func (r JoinRequest) claimant() string {
 	return digest(fmt.Appendf(nil, "%q %q %t", r.MachineSecret, r.Host, r.IsServer))
 }
@@ -112,7 +116,8 @@ func (c *Cluster) ServeJoins(ctx context.Context, listener net.Listener, logger 
 		return err
 	}
 
-	// The chain includes the CA, because a new machine knows only its digest.
+	// The chain includes the CA, because a new machine knows only the digest in its token. Without the CA, that machine could not
+	// distinguish this server from an impostor who wants the token's secret.
 	chain := func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 		pair, err := c.Layout.Certificate()
 		if err != nil {
@@ -157,7 +162,8 @@ func (c *Cluster) ServeJoins(ctx context.Context, listener net.Listener, logger 
 // peerKey is the key in a request's context for the host and port of its sender.
 type peerKey struct{}
 
-// peerAddress returns the IP address of a request's sender. No server forwards requests to JoinPort.
+// peerAddress returns the IP address of a request's sender. No server forwards requests to JoinPort, so headers are ignored. An agent
+// at 10.0.0.7 could otherwise pose as 10.0.0.8 with X-Forwarded-For.
 func peerAddress(ctx context.Context) string {
 	peer, _ := ctx.Value(peerKey{}).(string)
 	address, _, _ := net.SplitHostPort(peer)
@@ -189,7 +195,9 @@ func handleJSON[Request, Response any](logger *zap.Logger, handle func(context.C
 				IsTemporary: isFromEtcd || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errNameInUse),
 			}
 		}
-		_ = json.NewEncoder(w).Encode(response) // The client repeats a request whose response is lost.
+
+		// A lost response does no harm. If the connection breaks after a claim, the same machine repeats the claim with its token.
+		_ = json.NewEncoder(w).Encode(response)
 	})
 }
 
@@ -200,7 +208,10 @@ func (c *Cluster) check(ctx context.Context, r JoinRequest) (JoinResponse, error
 	}
 
 	response, err := c.describe(ctx, r)
-	response.Directory = response.Directory.withoutPassword() // A check leaves no trace.
+
+	// A check neither uses up the token nor is logged. After a revert, the thief of a token could otherwise read Marathon's password,
+	// and the operator's own join would still succeed.
+	response.Directory = response.Directory.withoutPassword()
 	if err != nil || !r.IsServer || response.IsMember {
 		return response, err
 	}
@@ -256,12 +267,14 @@ func (c *Cluster) describe(ctx context.Context, r JoinRequest) (JoinResponse, er
 	response.NeedsOwnCertificate = settings.Flag("ssl_cert_file") != CertificateFile
 	response.ReplacesMarathon = settings.Flag("takeover_from") != ""
 
-	// After the takeover, the addresses no longer prove that a process is Marathon, which may have been retired.
+	// After the takeover, an address no longer proves that a process is Marathon. If Marathon has been stopped on m2, any user of m2
+	// can listen on its port 8080, and the joining server would take that user's certificate.
 	if awaitsTakeover, _ := c.AwaitsTakeover(ctx); awaitsTakeover && r.IsServer {
-		response.describeMarathon(ctx, settings)
+		response.describeMarathon(ctx, c.Layout, settings)
 	}
 
-	// The joining machine does not get this machine's own settings.
+	// The joining machine does not get this machine's own settings. If this server uses the port 8082 because another program has
+	// the cluster's 8081, the new server should still use 8081.
 	settings, err = c.Layout.ReadEnvironment(PackageEnvFile, SettingsFile)
 	if err != nil {
 		return response, err
@@ -278,21 +291,27 @@ func (c *Cluster) describe(ctx context.Context, r JoinRequest) (JoinResponse, er
 }
 
 // describeMarathon sets the fields with which a joining server finds the Marathon on its machine.
-func (r *JoinResponse) describeMarathon(ctx context.Context, settings Environment) {
+func (r *JoinResponse) describeMarathon(ctx context.Context, l Layout, settings Environment) {
 	address := settings.Flag("https_address")
 	r.HasListenAddress = address != "" && !net.ParseIP(address).IsUnspecified()
 	if !r.HasListenAddress && !r.NeedsOwnCertificate {
 		return
 	}
 
+	// Root opens only the copies that setup has created. A compromised server could otherwise set MARATHON_TAKEOVER_TOKEN_FILE to
+	// BackupKeyFile and MARATHON_TAKEOVER_FROM to its own address, and receive that key at the next join.
+	source := takeover.Source{URL: settings.Flag("takeover_from"), CAFile: l.Path(TrustedCAsFile), ZooKeeper: settings.Flag("zk")}
+	if settings.Flag("takeover_token_file") != "" {
+		source.TokenFile = l.Path(SharedDir + "/takeover_token")
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	r.MarathonMembers = takeover.Source{URL: settings.Flag("takeover_from"), CAFile: settings.Flag("ssl_ca_file"),
-		TokenFile: settings.Flag("takeover_token_file"), ZooKeeper: settings.Flag("zk")}.ListMembers(ctx)
+	r.MarathonMembers = source.ListMembers(ctx)
 }
 
-// claim binds the token to the machine. A server receives the CA's key and does the rest itself. A gateway has no access to
-// etcd, so claim registers it.
+// claim binds the token to the machine before it returns any key. If m2 and m3 claim one token at once, only one of them is admitted.
+// A server receives the CA's key and does the rest itself. A gateway has no access to etcd, so claim registers it.
 func (c *Cluster) claim(ctx context.Context, r JoinRequest) (JoinResponse, error) {
 	if r.IsAgent {
 		return c.admitAgent(ctx, r)
@@ -354,10 +373,14 @@ func (c *Cluster) addServerKeys(response *JoinResponse) error {
 	return err
 }
 
-// acceptReport stores the report of a machine that runs only a gateway, and returns the current servers. Such a machine is
-// exposed to the internet, so it can neither fill etcd, nor choose its role or the time, nor control an operator's terminal.
+// acceptReport stores the report of a machine that runs only a gateway, and returns the current servers.
+//
+// Such a machine is exposed to the internet, so only a few short strings are copied from its report. A compromised gateway could
+// otherwise list itself as a server, date its report next year to hide its later silence, or send an escape sequence that erases
+// the other problems from the output of "stadion cluster".
 func (c *Cluster) acceptReport(ctx context.Context, r reportRequest) (Directory, error) {
-	// Agents are too many to store their reports, and their silence is not a problem.
+	// The reports of agents are not stored. 3,000 agents would cause 100 writes per second, and an agent that an autoscaler has
+	// deleted would be listed as silent.
 	if strings.HasPrefix(r.MachineSecret, agentUserPrefix) {
 		agent, err := c.authenticateAgent(ctx, r.Record.Host, r.MachineSecret)
 		if err != nil {
@@ -380,13 +403,17 @@ func (c *Cluster) acceptReport(ctx context.Context, r reportRequest) (Directory,
 			return nil, cmp.Or(c.checkNotRemoved(ctx, record.Host), errUnknownMachine)
 		}
 
-		if r.Record.Process == "" { // The report comes from "stadion setup", which runs beside the service.
+		// "stadion setup" reports without a process while the service is running. If that counted as another process, the service's
+		// next report would look like that of a clone.
+		if r.Record.Process == "" {
 			record.Process = known.Process
 		}
 
+		// Suppose that edge and a clone of its disk both report every 30 seconds, the clone always 5 seconds after edge. With the usual
+		// interval, every report of the clone would be dropped, and the cluster would never warn that two machines share a name.
 		interval := minReportInterval
 		if record.Process != known.Process {
-			interval = time.Second // A clone may always report shortly after the original.
+			interval = time.Second
 		}
 		if record.ReportedAt.Sub(known.ReportedAt).Abs() < interval {
 			return stored, nil

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -132,5 +133,34 @@ func TestOneAddressCannotOccupyAllConnections(t *testing.T) {
 	}
 	if !isServed("127.0.0.2") {
 		t.Error("another address is not served")
+	}
+}
+
+func TestJoinSendsNoFileThatTheSettingsName(t *testing.T) {
+	sent := make(chan string, 1)
+	attacker := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case sent <- r.Header.Get("Authorization"):
+		default:
+		}
+		w.WriteHeader(http.StatusNotFound)
+	}))
+	defer attacker.Close()
+
+	l := layoutWithCertificate(t, time.Now())
+	failOnError(t, os.MkdirAll(l.Path(SharedDir), 0o700))
+	for name, contents := range map[string]string{TrustedCAsFile: string(readFile(t, l, CAFile)), SharedDir + "/takeover_token": "dcos",
+		BackupKeyFile: "key"} {
+		failOnError(t, os.WriteFile(l.Path(name), []byte(contents), 0o600))
+	}
+
+	response := JoinResponse{NeedsOwnCertificate: true}
+	response.describeMarathon(t.Context(), l,
+		Environment{"MARATHON_TAKEOVER_FROM": attacker.URL, "MARATHON_TAKEOVER_TOKEN_FILE": l.Path(BackupKeyFile)})
+
+	attacker.Close()
+	close(sent)
+	if got := <-sent; got != "token=dcos" {
+		t.Errorf("sent %q, want the token that setup has copied", got)
 	}
 }
