@@ -43,6 +43,7 @@ var hiddenCommands = map[string]func(args []string) (code int){
 	installation.MachineCommand: serviceMain(runMachineService),
 	member.Command:              memberMain,
 	setup.CheckEnginesCommand:   serviceMain(runCheckEngines),
+	setup.RehearseCommand:       serviceMain(runJoinRehearsal),
 	setup.UpgradeCommand:        serviceMain(runUpgrade),
 }
 

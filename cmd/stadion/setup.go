@@ -64,7 +64,6 @@ func setupOptions(f *flags.Values) setup.Options {
 		Out:           os.Stdout,
 		Version:       version.String(),
 		Inspect:       func(ctx context.Context) (*setup.Marathon, error) { return inspectEngines(ctx, f) },
-		Rehearse:      rehearseOnJoin,
 		InspectJoin: func(ctx context.Context, members []string, needsCertificate bool) setup.LocalSettings {
 			return inspectJoiningMachine(ctx, f, members, needsCertificate)
 		},
@@ -150,15 +149,10 @@ func rehearseServer(ctx context.Context, f *flags.Values, local *localMarathon,
 	return rehearse(ctx, rehearsalFlags, local, out)
 }
 
-// rehearseOnJoin returns an error if a joining server could not run the health checks or read the secrets of Marathon's apps.
-// An outage of Marathon causes only a warning, so that it cannot prevent the repair of a cluster.
-func rehearseOnJoin(ctx context.Context, settings installation.Environment) error {
-	f, err := flags.Server.Parse(nil, settings.List())
-	for key, value := range settings {
-		if !strings.HasPrefix(key, "MARATHON_") {
-			err = errors.Join(err, os.Setenv(key, value))
-		}
-	}
+// runJoinRehearsal implements setup.RehearseCommand. It returns an error if a joining server could not run the health checks or read
+// the secrets of Marathon's apps. An outage of Marathon causes only a warning, so that it cannot prevent the repair of a cluster.
+func runJoinRehearsal(ctx context.Context) error {
+	f, err := flags.Server.Parse(nil, os.Environ())
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
+	"stadion/cmd/stadion/takeover/importer"
 )
 
 // MinServers is the number of servers with which a cluster survives the loss of a machine.
@@ -101,10 +102,8 @@ func (r *run) printSummary(ctx context.Context) error {
 		"Add --gateway to also run a gateway there.\n%s\n  sudo stadion setup --join %s%s\n", keystoreNote, token, ownFlags)
 	fmt.Fprintf(r.Out, "\nFor a machine that runs only a gateway, use this command. Its token cannot add a server.\n\n"+
 		"  sudo stadion setup --join %s%s\n", gatewayToken, gatewayOnlyFlag)
-	if r.settings.Flag("master") != "" {
-		if err := printAgentCommand(ctx, r.Out, r.cluster); err != nil {
-			return err
-		}
+	if err := r.printAgentAdvice(ctx); err != nil {
+		return err
 	}
 
 	if r.Layout.Has(installation.TakeoverHoldFile) {
@@ -112,6 +111,21 @@ func (r *run) printSummary(ctx context.Context) error {
 			"  sudo stadion takeover start\n")
 	}
 	return nil
+}
+
+// printAgentAdvice says how to prepare the cluster's Mesos agents, if it has any.
+func (r *run) printAgentAdvice(ctx context.Context) error {
+	if r.settings.Flag("master") == "" {
+		return nil
+	}
+
+	marathon := importer.Info{Principal: r.settings.Flag("mesos_authentication_principal"), Role: r.settings.Flag("mesos_role"),
+		MesosURL: r.settings.Flag("mesos_leader_ui_url")}
+	if marathon.IsDCOS() {
+		fmt.Fprintln(r.Out, "\nThe agents of DC/OS already serve VIPs and names, so do not run setup on them.")
+		return nil
+	}
+	return printAgentCommand(ctx, r.Out, r.cluster)
 }
 
 // printAgentCommand prints the command that prepares a Mesos agent.

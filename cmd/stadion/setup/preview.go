@@ -2,7 +2,6 @@ package setup
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,12 +9,10 @@ import (
 	"io"
 	"maps"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"stadion/cmd/stadion/cli"
@@ -154,25 +151,16 @@ func (r Recovery) checkEngines(ctx context.Context, l installation.Layout, out i
 	}
 	defer result.Close()
 
-	var failure strings.Builder
-	child := exec.CommandContext(ctx, "/proc/self/exe", CheckEnginesCommand, fmt.Sprint("--force=", r.IsForced))
+	for key, value := range settings {
+		settings[key] = strings.ReplaceAll(value, installation.SharedDir, dir)
+	}
+	child := unprivilegedCommand(ctx, settings, out, CheckEnginesCommand, fmt.Sprint("--force=", r.IsForced))
 	child.ExtraFiles = []*os.File{resultWriter}
 	child.Dir = dir
 	child.Stdin = &backup
-	child.Stdout = struct{ io.Writer }{out} // The child gets a pipe instead of root's terminal.
-	child.Stderr = &failure
 
-	uid, gid := installation.UnprivilegedIDs()
-	child.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}}
-	child.Env = []string{"PATH=" + os.Getenv("PATH")}
-	for _, variable := range settings.List() {
-		child.Env = append(child.Env, strings.ReplaceAll(variable, installation.SharedDir, dir))
-	}
-
-	err = errors.Join(child.Run(), resultWriter.Close())
-	if err != nil {
-		reason := strings.TrimPrefix(strings.TrimSpace(failure.String()), "stadion: ")
-		return fmt.Errorf("%s; nothing was changed", cmp.Or(reason, err.Error()))
+	if err := errors.Join(runForReason(child), resultWriter.Close()); err != nil {
+		return fmt.Errorf("%w; nothing was changed", err)
 	}
 	return json.NewDecoder(result).Decode(&archive.EngineCheck)
 }

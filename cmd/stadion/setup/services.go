@@ -128,7 +128,7 @@ func (r *run) startServer(ctx context.Context) error {
 
 	if isOnHold && !r.machine.IsComplete && !r.machine.IsFounder {
 		fmt.Fprintln(r.Out, "  Rehearsing the health checks and the secrets from this machine.")
-		if err := r.Rehearse(ctx, r.settings); err != nil {
+		if err := Rehearse(ctx, r.settings, r.Out); err != nil {
 			return err
 		}
 	}

@@ -226,6 +226,13 @@ func (r *run) planFirstSettings(local installation.Environment) error {
 		}
 	}
 
+	// Marathon reports some of these values. After a line break, its user could add any variable to the file.
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		if strings.ContainsAny(settings[key], "\r\n") {
+			return fmt.Errorf("invalid value of %s: expected one line; if it comes from Marathon, pass that flag yourself", key)
+		}
+	}
+
 	if err := errors.Join(r.planReferencedFiles(settings), r.planTrustedCAs(), r.planUsers(marathon)); err != nil {
 		return err
 	}

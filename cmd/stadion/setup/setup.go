@@ -39,11 +39,9 @@ type Options struct {
 	Inspect func(ctx context.Context) (*Marathon, error)
 	// InspectJoin reads the Marathon on a joining machine, if it has one of the addresses in members.
 	InspectJoin func(ctx context.Context, members []string, needsCertificate bool) LocalSettings
-	// Rehearse checks that a server which joins before a takeover could look after Marathon's tasks.
-	Rehearse func(ctx context.Context, settings installation.Environment) error
-	Restore  *Recovery // nil if the cluster starts empty
-	Version  string    // of this binary
-	Out      io.Writer
+	Restore     *Recovery // nil if the cluster starts empty
+	Version     string    // of this binary
+	Out         io.Writer
 }
 
 // Marathon describes the Marathon that the cluster will replace.
