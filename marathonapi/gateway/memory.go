@@ -8,15 +8,16 @@ import (
 	"time"
 )
 
-// heapHeadroom is the garbage in bytes that may accumulate between collections while the heap is small. A gateway's
-// live heap is often only a few megabytes, so Go's default would collect every few hundred requests.
-const heapHeadroom = 32 << 20
-
 const (
-	// A gateway counts as busy for busyMemory after it has allocated busyAllocationRate bytes in one second.
+	// A gateway counts as busy for busyPeriod after it has allocated busyAllocationRate bytes in one second.
 	busyAllocationRate = 8 << 20
-	busyMemory         = 5 * time.Second
-	// quietGCPercent is the lowest GOGC of a gateway with a large heap that is not busy.
+	busyPeriod         = 5 * time.Second
+
+	// busyHeadroom and quietHeadroom are the garbage in bytes that may accumulate between collections while the heap is small. A
+	// gateway's live heap is often only a few megabytes, so Go's default would collect every few hundred requests.
+	busyHeadroom  = 32 << 20
+	quietHeadroom = 8 << 20
+	// quietGCPercent is the lowest GOGC of a gateway that is not busy.
 	quietGCPercent = 33
 )
 
@@ -43,21 +44,23 @@ func tuneGarbageCollector(ctx context.Context) {
 	percent := 100
 	var allocated uint64
 	var busyUntil time.Time
+	var wasBusy bool
 	for {
 		metrics.Read(samples)
 		live, total := samples[0].Value.Uint64(), samples[1].Value.Uint64()
 		if total-allocated >= busyAllocationRate {
-			busyUntil = time.Now().Add(busyMemory)
+			busyUntil = time.Now().Add(busyPeriod)
 		}
 		allocated = total
 
-		want := gcPercent(live, time.Now().Before(busyUntil))
-
 		// The runtime would keep the garbage of the busy period for minutes.
-		if hasBecomeQuiet := want < 100 && percent >= 100; hasBecomeQuiet {
+		isBusy := time.Now().Before(busyUntil)
+		if wasBusy && !isBusy {
 			debug.FreeOSMemory()
 		}
-		if want != percent {
+		wasBusy = isBusy
+
+		if want := gcPercent(live, isBusy); want != percent {
 			percent = want
 			debug.SetGCPercent(percent)
 		}
@@ -73,13 +76,11 @@ func tuneGarbageCollector(ctx context.Context) {
 // gcPercent returns the GOGC for a live heap of the given bytes.
 func gcPercent(live uint64, isBusy bool) int {
 	const minHeap = 4 << 20 // The runtime scales this minimum by GOGC.
-	if live <= heapHeadroom {
-		return 100 * int(heapHeadroom/max(live, minHeap))
-	}
+	live = max(live, minHeap)
 
 	// Each collection visits the routes of all apps, so under load, memory is cheaper than frequent collections.
 	if isBusy {
-		return 100
+		return 100 * int(max(busyHeadroom/live, 1))
 	}
-	return max(int(100*heapHeadroom/live), quietGCPercent)
+	return max(int(100*quietHeadroom/live), quietGCPercent)
 }
