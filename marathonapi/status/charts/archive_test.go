@@ -61,7 +61,8 @@ func TestInvalidFileRevealsNoPassword(t *testing.T) {
 		url + "token: hidden":          "expected valid YAML",
 		url + `labels: {'a="b",c': d}`: "not a valid label name",
 	} {
-		if _, err := readArchive(t, contents); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden") {
+		_, err := readArchive(t, contents)
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden") {
 			t.Errorf("NewArchive(%q) = %v, want an error with %q and without the password", contents, err, want)
 		}
 	}

@@ -74,7 +74,8 @@ func (r *Resolver) addGateway(g *types.GatewayServices, options routing.Options)
 	case n >= 0:
 		r.tables[n].gateways = append(r.tables[n].gateways, g)
 	case len(r.tables) < maxTables:
-		r.tables = append(r.tables, gatewayTable{builder: routing.NewBuilder(options), options: options, gateways: []*types.GatewayServices{g}})
+		table := gatewayTable{builder: routing.NewBuilder(options), options: options, gateways: []*types.GatewayServices{g}}
+		r.tables = append(r.tables, table)
 	default:
 		r.Caveat = "The gateways have more than " + strconv.Itoa(maxTables) + " different settings, so some routes may be missing."
 	}
