@@ -31,7 +31,7 @@ func TestOnlyMarathonsOwnUnitIsRetired(t *testing.T) {
 
 func TestRetirementStopsNoOtherServer(t *testing.T) {
 	others := []string{`"mesos-master" (process 7)`}
-	for _, m := range []*process.Marathon{{Unit: "marathon-stack.service", OtherServers: others}, {Container: "abc", OtherServers: others}} {
+	for _, m := range []*process.Marathon{{Unit: "marathon.service", OtherServers: others}, {Container: "abc", OtherServers: others}} {
 		t.Setenv("PATH", "") // The test must not depend on this machine's systemd or Docker.
 
 		if err := new(run).examineSupervisor(t.Context(), m); !strings.Contains(fmt.Sprint(err), others[0]) {
