@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"net/http"
@@ -32,11 +31,11 @@ func (b *bench) measureAgents() error {
 	}
 	defer os.Remove(certificate)
 
-	ports, err := freePorts(4)
+	ports, err := freePorts(3)
 	if err != nil {
 		return err
 	}
-	leaderTLS, standbyTLS, standbyPlain, vipPort := ports[0], ports[1], ports[2], ports[3]
+	leaderTLS, standbyTLS, standbyPlain := ports[0], ports[1], ports[2]
 
 	// The random placement puts callers on most agents.
 	c, err := newCluster(b.agentGateways, "--max_running_deployments", "10000", "--placement_strategy", "random",
@@ -54,14 +53,14 @@ func (b *bench) measureAgents() error {
 		return err
 	}
 
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
 	servers := []string{"https://127.0.0.1:" + leaderTLS, "https://127.0.0.1:" + standbyTLS}
-	agents, err := startFleet(ctx, c, servers, certificate)
+	agents, err := startFleet(c, servers, certificate)
 	if err != nil {
 		return err
 	}
-	if err := b.measureRestartWithAgents(c, agents, without, vipPort); err != nil {
+	defer agents.stop()
+
+	if err := b.measureRestartWithAgents(c, agents, without); err != nil {
 		return err
 	}
 
@@ -115,20 +114,13 @@ func (w *cluster) restartCalledApps(rounds int) (seconds []float64, _ error) {
 }
 
 // measureRestartWithAgents repeats the restarts while the fleet and one real gateway follow the leader.
-func (b *bench) measureRestartWithAgents(c *cluster, agents *fleet, without []float64, vipPort string) error {
-	// A loopback network needs no privileges. It lacks the firewall rules, so the gateway must not belong to an agent.
-	gateway, err := startUnannounced(otherCore, "gateway", "--marathon", agents.servers[0], "--marathon_ca_cert", agents.certificate,
-		"--hostname=real", "--vip_network=127.128.0.0/9", "--vip_port", vipPort, "--state_dir", filepath.Join(c.dir, "gateway"),
-		"--http=", "--https=", "--appid=", "--admin=", "--dns=", "--dns_http=", "--service_ports=false", "--drain_timeout=0",
-		"--resolvers=127.0.0.1:1")
+func (b *bench) measureRestartWithAgents(c *cluster, agents *fleet, without []float64) error {
+	gateway, err := c.startAgentGateway("app0", "--marathon", agents.servers[0], "--marathon_ca_cert", agents.certificate)
 	if err != nil {
 		return err
 	}
 	defer gateway.stop()
 
-	if err := awaitName("127.128.0.0:"+vipPort, "app0", dnsmessage.RCodeSuccess); err != nil {
-		return fmt.Errorf("%w: %s", err, gateway.stderrTail())
-	}
 	if err := c.await("all agents are current", func() (bool, error) { return c.areCurrent(agents) }); err != nil {
 		return err
 	}
@@ -146,6 +138,28 @@ func (b *bench) measureRestartWithAgents(c *cluster, agents *fleet, without []fl
 		ratios(with, without)...)
 	b.record("agents-gateway-memory", "directly after the restarts", gateway.memory("RssAnon")/1024)
 	return nil
+}
+
+// startAgentGateway starts a gateway like that of an agent, and waits until it resolves the name of an app.
+func (w *cluster) startAgentGateway(appName string, flags ...string) (*process, error) {
+	ports, err := freePorts(1)
+	if err != nil {
+		return nil, err
+	}
+
+	// A loopback network needs no privileges. It lacks the firewall rules, so the gateway must not belong to an agent.
+	gateway, err := startUnannounced(otherCore, append([]string{"gateway", "--hostname=real", "--vip_network=127.128.0.0/9",
+		"--vip_port", ports[0], "--state_dir", filepath.Join(w.dir, "agent"), "--http=", "--https=", "--appid=", "--admin=", "--dns=",
+		"--dns_http=", "--service_ports=false", "--drain_timeout=0", "--resolvers=127.0.0.1:1"}, flags...)...)
+	if err != nil {
+		return nil, err
+	}
+
+	if err := awaitName("127.128.0.0:"+ports[0], appName, dnsmessage.RCodeSuccess); err != nil {
+		gateway.stop()
+		return nil, fmt.Errorf("%w: %s", err, gateway.stderrTail())
+	}
+	return gateway, nil
 }
 
 // measureFailoverWithAgents kills the leader and waits until the agents follow the standby.
@@ -182,8 +196,20 @@ func (b *bench) measureFailoverWithAgents(c, standby *cluster, agents *fleet) er
 		return err
 	}
 
-	details := fmt.Sprintf("%d agents; the election took %.1f s", len(agents.hosts), election.Seconds())
-	b.record("agents-failover", details, time.Since(killedAt).Seconds())
+	following := time.Since(killedAt) - election
+
+	agents.stop()
+	if err := standby.awaitQuiet(); err != nil {
+		return err
+	}
+	handshakes, err := agents.timeHandshakes(agents.servers[1])
+	if err != nil {
+		return err
+	}
+
+	details := fmt.Sprintf("%d agents; %.1f s versus %.1f s; the election took %.1f s", len(agents.hosts), following.Seconds(),
+		handshakes.Seconds(), election.Seconds())
+	b.record("agents-failover", details, following.Seconds()/handshakes.Seconds())
 	b.record("agents-failover-latency", details, float64(slowest.Milliseconds()))
 	return nil
 }

@@ -5,16 +5,19 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"net"
 	"os"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"stadion/core"
+	"stadion/core/cafile"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/gateway/agentfeed"
 	"stadion/marathonapi/types"
@@ -25,22 +28,25 @@ type fleet struct {
 	servers     []string
 	certificate string
 	hosts       []string
+	stop        context.CancelFunc // disconnects all agents
 
 	following     atomic.Int64 // agents that have confirmed a full update on their current connection
 	confirmations atomic.Int64 // reports that the leader has requested
 }
 
-// startFleet connects a gateway for each agent of the cluster, until ctx is canceled.
-func startFleet(ctx context.Context, c *cluster, servers []string, certificate string) (*fleet, error) {
+// startFleet connects a gateway for each agent of the cluster.
+func startFleet(c *cluster, servers []string, certificate string) (*fleet, error) {
 	hosts, err := c.agentHosts()
 	if err != nil {
 		return nil, err
 	}
 
-	f := &fleet{servers: servers, certificate: certificate, hosts: hosts}
+	ctx, stop := context.WithCancel(context.Background())
+	f := &fleet{servers: servers, certificate: certificate, hosts: hosts, stop: stop}
 	for _, host := range hosts {
 		api, err := client.New(servers, client.Options{CAFile: certificate, IsInCluster: true})
 		if err != nil {
+			stop()
 			return nil, err
 		}
 
@@ -48,6 +54,29 @@ func startFleet(ctx context.Context, c *cluster, servers []string, certificate s
 		go agentfeed.Follow(ctx, api, agentfeed.Subscription{ID: host}, play, func(error) {})
 	}
 	return f, nil
+}
+
+// timeHandshakes returns the time that all agents need for only a TLS handshake with a server.
+func (f *fleet) timeHandshakes(serverURL string) (time.Duration, error) {
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	if err := cafile.Append(config.RootCAs, f.certificate); err != nil {
+		return 0, err
+	}
+
+	conns := make([]*tls.Conn, len(f.hosts))
+	began := time.Now()
+	err := inParallel(len(conns), func(n int) (err error) {
+		conns[n], err = tls.Dial("tcp", strings.TrimPrefix(serverURL, "https://"), config)
+		return err
+	})
+	took := time.Since(began)
+
+	for _, conn := range conns {
+		if conn != nil {
+			_ = conn.Close() // The measurement has finished.
+		}
+	}
+	return took, err
 }
 
 func (w *cluster) agentHosts() (hosts []string, _ error) {

@@ -33,7 +33,13 @@ type estate struct {
 // newEstate starts the cluster of an estate, whose size must be a multiple of estateAppsPerTeam. Call deploy to launch the apps.
 func newEstate(apps int, serverFlags ...string) (*estate, error) {
 	resources := fmt.Sprintf("cpus:16;mem:65536;disk:100000;ports:[%d-%d]", firstEstatePort, lastEstatePort)
-	c, err := newDefaultCluster([]string{"--resources", resources}, apps/estateAppsPerAgent, serverFlags...)
+	ports, err := freePorts(1)
+	if err != nil {
+		return nil, err
+	}
+	faultsPort := ports[0]
+
+	c, err := newDefaultCluster([]string{"--resources", resources, "--faults_port", faultsPort}, apps/estateAppsPerAgent, serverFlags...)
 	if err != nil {
 		return nil, err
 	}
@@ -41,6 +47,13 @@ func newEstate(apps int, serverFlags ...string) (*estate, error) {
 	respond := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	e := &estate{cluster: c, apps: apps, targets: &http.Server{Handler: respond, ReadHeaderTimeout: requestTimeout}}
 	if err := e.serveTaskPorts(); err != nil {
+		e.close()
+		return nil, err
+	}
+
+	// Simulated tasks have no usage until it is set.
+	faults := &cluster{url: "http://127.0.0.1:" + faultsPort, client: c.client}
+	if _, err := faults.do(http.MethodPost, "/set_usage?cpus=0.0123&mem=12.3&prefix=team", nil); err != nil {
 		e.close()
 		return nil, err
 	}

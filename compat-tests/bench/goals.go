@@ -37,8 +37,18 @@ var suites = []suite{
 			description: "Time from the POST until all instances run, per 100,000 instances"},
 		{name: "scale-down-time", target: 40, unit: "s",
 			description: "Time to scale an app to zero, per 100,000 instances"},
+	}},
+	{local, (*bench).measureEstateLeader, []goal{
 		{name: "idle-cpu", target: 2, unit: "% of a core",
-			description: "CPU use while nothing changes"},
+			description: "CPU use while nothing changes in a company's estate"},
+		{name: "list-gzip-cpu", target: 0.8,
+			description: "CPU time of marathon-lb's list with gzip after one change, relative to only compressing it with compress/gzip"},
+		{name: "suspend-cpu", target: 1,
+			description: "CPU time of the server and a gateway for suspending all apps, relative to launching them"},
+	}},
+	{local, (*bench).measureScaleDown, []goal{
+		{name: "scale-down-growth", target: 1.05,
+			description: "Growth of the CPU time of the server and a gateway for scaling one app to zero with its instances"},
 	}},
 	{local, (*bench).measureDuringLaunch, []goal{
 		{name: "small-launch-delay", target: 5,
@@ -86,11 +96,11 @@ var suites = []suite{
 	}},
 	{local, (*bench).measureScrape, []goal{
 		{name: "scrape-cpu", target: 2,
-			description: "CPU time of a scrape by Prometheus, relative to listing the apps, both with gzip"},
+			description: "CPU time of a scrape by Prometheus, relative to listing the apps with compress/gzip"},
 	}},
 	{local, (*bench).measurePages, []goal{
 		{name: "page-cpu", target: 1,
-			description: "CPU time of the slowest page except logs, relative to listing all apps with their tasks, both with gzip"},
+			description: "CPU time of the slowest page except logs, relative to listing all apps and their tasks with compress/gzip"},
 	}},
 	{local, (*bench).deploymentsAndQueue, []goal{
 		{name: "list-deployments", target: 0.6,
@@ -189,8 +199,8 @@ var suites = []suite{
 			description: "The leader's CPU time for restarting 100 apps with a gateway on every agent, relative to none"},
 		{name: "agents-gateway-memory", target: 36, unit: "MiB",
 			description: "Private memory of an agent's gateway with 1,000 apps of 5 instances"},
-		{name: "agents-failover", target: 15, unit: "s",
-			description: "Time from the leader's crash until the gateways of all agents are current"},
+		{name: "agents-failover", target: 2,
+			description: "Time from the election until the gateways of all agents are current, relative to their bare TLS handshakes"},
 		{name: "agents-failover-latency", target: 2000, unit: "ms",
 			description: "Slowest response of the new leader while the agents reconnect"},
 	}},

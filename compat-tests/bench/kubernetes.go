@@ -74,7 +74,7 @@ func (b *bench) largeCluster() error {
 	if err != nil {
 		return err
 	}
-	base, _, err := b.measureIdle(onMesos)
+	base, err := onMesos.launchLarge(b.pods)
 	if onMesos.close(); err != nil {
 		return err
 	}
@@ -93,10 +93,11 @@ func (b *bench) largeCluster() error {
 		return err
 	}
 	defer w.close()
-	heap, cpu, err := b.measureIdle(w)
+	heap, err := w.launchLarge(b.pods)
 	if err != nil {
 		return err
 	}
+	cpu := b.measureIdle(w)
 	size := fmt.Sprintf("%d pods on %d nodes", b.pods, nodes)
 	details := fmt.Sprintf("%s; %.0f MiB versus %.0f MiB, and %.0f MiB resident", size, heap/1024, base/1024, w.server.rss()/1024)
 	b.recordMemory("kubernetes-memory", details, (heap-base)/float64(b.pods))
@@ -119,18 +120,24 @@ func (b *bench) largeCluster() error {
 	return nil
 }
 
-// measureIdle runs one large app and returns the server's live heap in KiB and its idle CPU use in percent.
-func (b *bench) measureIdle(w *cluster) (heap, cpu float64, err error) {
-	_, err = w.do("POST", "/v2/apps", app("/large", b.pods))
-	if err == nil {
-		err = w.await("the instances run", w.isIdle)
+// launchLarge runs one large app and returns the server's live heap in KiB.
+func (w *cluster) launchLarge(instances int) (heap float64, _ error) {
+	if _, err := w.do("POST", "/v2/apps", app("/large", instances)); err != nil {
+		return 0, err
 	}
-	idleTime := time.Duration(b.seconds) * time.Second
-	time.Sleep(3 * idleTime) // unused memory is released at most once a minute
-	before := w.server.cpu()
-	time.Sleep(idleTime)
-	cpu = 100 * (w.server.cpu() - before).Seconds() / idleTime.Seconds()
+	if err := w.await("the instances run", w.isIdle); err != nil {
+		return 0, err
+	}
 
-	heap, heapErr := w.liveHeap()
-	return heap, cpu, errors.Join(err, heapErr)
+	time.Sleep(2 * settleTime)
+	return w.liveHeap()
+}
+
+// measureIdle returns the percentage of a core that the server uses while nothing changes.
+func (b *bench) measureIdle(w *cluster) float64 {
+	time.Sleep(3 * time.Duration(b.seconds) * time.Second) // unused memory is released at most once a minute
+
+	before, rest := w.server.cpu(), restFactor*time.Duration(b.seconds)*time.Second
+	time.Sleep(rest)
+	return 100 * (w.server.cpu() - before).Seconds() / rest.Seconds()
 }

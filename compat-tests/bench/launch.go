@@ -15,7 +15,6 @@ type launchResult struct {
 	seconds     float64
 	cpu         float64 // CPU seconds of the process under test
 	killSeconds float64 // seconds to kill all instances
-	idleCPU     float64 // percentage of a core used while idle
 }
 
 // launchWithNoop lets the no-op framework launch n tasks on a new master.
@@ -42,8 +41,8 @@ func (b *bench) launchWithNoop(n int) (l launchResult, err error) {
 	return l, err
 }
 
-// launchWithServer posts one app with n instances to a new server and waits until all of them are running. It then calls
-// afterLaunch.
+// launchWithServer posts one app with n instances to a new server and waits until all of them are running. It then scales
+// the app to zero.
 func (b *bench) launchWithServer(n int) (l launchResult, err error) {
 	w, err := newCluster(b.agents)
 	if err != nil {
@@ -59,7 +58,7 @@ func (b *bench) launchWithServer(n int) (l launchResult, err error) {
 	if l, err = w.timed(func() error { return w.launch("/big", n) }); err != nil {
 		return l, err
 	}
-	err = w.afterLaunch(&l)
+	err = w.timeScaleDown(&l)
 	return l, err
 }
 
@@ -90,11 +89,11 @@ func (w *cluster) launch(id string, n int) error {
 	})
 }
 
-// measureLaunch compares the launch of one large app with the no-op framework. It then uses the same server to measure the
-// idle CPU use and scaling down.
+// measureLaunch compares the launch of one large app with the no-op framework. It then uses the same server to measure
+// scaling down.
 func (b *bench) measureLaunch() error {
 	per100k := 1e5 / float64(b.instances)
-	var rate, cpu, seconds, killSeconds, idleCPU []float64
+	var rate, cpu, seconds, killSeconds []float64
 	for range b.rounds {
 		baseline, err := b.launchWithNoop(b.instances)
 		if err != nil {
@@ -109,7 +108,6 @@ func (b *bench) measureLaunch() error {
 		cpu = append(cpu, own.cpu/baseline.cpu)
 		seconds = append(seconds, own.seconds*per100k)
 		killSeconds = append(killSeconds, own.killSeconds*per100k)
-		idleCPU = append(idleCPU, own.idleCPU)
 	}
 
 	size := fmt.Sprintf("%d instances on %d agents", b.instances, b.agents)
@@ -117,7 +115,6 @@ func (b *bench) measureLaunch() error {
 	b.record("launch-cpu", size, cpu...)
 	b.record("launch-time", size, seconds...)
 	b.record("scale-down-time", size, killSeconds...)
-	b.record("idle-cpu", size, idleCPU...)
 	return nil
 }
 
@@ -135,15 +132,13 @@ func (w *cluster) idleCPUPercent() float64 {
 	return 100 * (w.server.cpu() - before).Seconds() / idlePeriod.Seconds()
 }
 
-// afterLaunch measures the idle CPU use while all instances are running, and then the time to scale to zero.
-func (w *cluster) afterLaunch(l *launchResult) error {
+// timeScaleDown measures the time to scale the launched app to zero.
+func (w *cluster) timeScaleDown(l *launchResult) error {
 	if err := w.await("no deployment runs", w.isIdle); err != nil {
 		return err
 	}
 
 	time.Sleep(settleTime)
-	l.idleCPU = w.idleCPUPercent()
-
 	began := time.Now()
 	if _, err := w.do(http.MethodPut, "/v2/apps/big", map[string]any{"instances": 0}); err != nil {
 		return err

@@ -21,8 +21,9 @@ var measuredPages = []string{
 	"apps?q=https://app-1.example/cart", "history", "deployments", "agents", "cluster", "jobs", "secrets",
 }
 
-// measurePages compares the server's CPU time for the slowest page with that for the list of all apps and their tasks. All
-// responses are compressed, as they are for browsers and for most clients.
+// measurePages compares the server's CPU time for the slowest page with that for the list of all apps and their tasks. Pages
+// are compressed, as they are for browsers. The list counts with the time of compress/gzip, so that a faster library does not move
+// the target.
 func (b *bench) measurePages() error {
 	w, err := newCluster(100, "--max_running_deployments", "1000000")
 	if err != nil {
@@ -37,14 +38,18 @@ func (b *bench) measurePages() error {
 	var lists []float64
 	pages := map[string][]float64{}
 	for range b.rounds {
-		ms, err := w.cpuPerFirstRead(appsWithTasksPath)
+		ms, err := w.cpuPerFirstRead(appsWithTasksPath, "identity")
 		if err != nil {
 			return err
 		}
-		lists = append(lists, ms)
+		compression, err := w.standardGzipMillis(appsWithTasksPath)
+		if err != nil {
+			return err
+		}
+		lists = append(lists, ms+compression)
 
 		for _, page := range measuredPages {
-			if ms, err = w.cpuPerFirstRead("/ui/" + page); err != nil {
+			if ms, err = w.cpuPerFirstRead("/ui/"+page, "gzip"); err != nil {
 				return err
 			}
 			pages[page] = append(pages[page], ms)
@@ -86,7 +91,7 @@ func siteApp(id string, instances int, host string) object {
 
 // cpuPerFirstRead returns the milliseconds of CPU time that the server needs for a GET request after an app has changed. Without the
 // change, a response could come from a cache of the whole tree.
-func (w *cluster) cpuPerFirstRead(path string) (float64, error) {
+func (w *cluster) cpuPerFirstRead(path, encoding string) (float64, error) {
 	var total time.Duration
 	for range readsPerPage {
 		changed := siteApp("/changed", 0, fmt.Sprint(time.Now().UnixNano(), ".example"))
@@ -98,7 +103,7 @@ func (w *cluster) cpuPerFirstRead(path string) (float64, error) {
 		}
 
 		before := w.server.cpu()
-		if err := w.readAndDiscard(path, "gzip"); err != nil {
+		if err := w.readAndDiscard(path, encoding); err != nil {
 			return 0, err
 		}
 		total += w.server.cpu() - before

@@ -16,8 +16,8 @@ const (
 	scrapePath  = "/metrics/prometheus?local=true"
 )
 
-// measureScrape compares the server's CPU time for a scrape with that for the list of apps. Both responses are compressed, as they
-// are for Prometheus and for most clients. The details also state the times without compression.
+// measureScrape compares the server's CPU time for a scrape with that for the list of apps. The scrape is compressed, as it
+// is for Prometheus. The list counts with the time of compress/gzip, so that a faster library does not move the target.
 func (b *bench) measureScrape() error {
 	faultsAddress, err := freeAddress()
 	if err != nil {
@@ -35,17 +35,12 @@ func (b *bench) measureScrape() error {
 		return err
 	}
 
-	scrapes, lists, err := b.compareScrapeWithList(w, "gzip")
-	if err != nil {
-		return err
-	}
-	plainScrapes, plainLists, err := b.compareScrapeWithList(w, "identity")
+	scrapes, lists, err := b.compareScrapeWithList(w)
 	if err != nil {
 		return err
 	}
 
-	details := fmt.Sprintf("%d apps with one measured instance each; %.1f ms versus %.1f ms; without gzip, %.1f ms versus %.1f ms",
-		scrapedApps, median(scrapes), median(lists), median(plainScrapes), median(plainLists))
+	details := fmt.Sprintf("%d apps with one measured instance each; %.1f ms versus %.1f ms", scrapedApps, median(scrapes), median(lists))
 	b.record("scrape-cpu", details, ratios(scrapes, lists)...)
 	return nil
 }
@@ -71,18 +66,22 @@ func (w *cluster) startMeasuredApps(faults *cluster) error {
 }
 
 // compareScrapeWithList returns the milliseconds of CPU time per scrape and per list in each round.
-func (b *bench) compareScrapeWithList(w *cluster, encoding string) (scrapes, lists []float64, err error) {
+func (b *bench) compareScrapeWithList(w *cluster) (scrapes, lists []float64, err error) {
 	// Each collection of usage adds its CPU time to one round, so the median needs more rounds than usual.
 	for range 3 * b.rounds {
-		scrape, err := w.cpuPerRead(scrapePath, encoding)
+		scrape, err := w.cpuPerRead(scrapePath, "gzip")
 		if err != nil {
 			return nil, nil, err
 		}
-		list, err := w.cpuPerRead("/v2/apps", encoding)
+		list, err := w.cpuPerRead("/v2/apps", "identity")
 		if err != nil {
 			return nil, nil, err
 		}
-		scrapes, lists = append(scrapes, scrape), append(lists, list)
+		compression, err := w.standardGzipMillis("/v2/apps")
+		if err != nil {
+			return nil, nil, err
+		}
+		scrapes, lists = append(scrapes, scrape), append(lists, list+compression)
 	}
 	return scrapes, lists, nil
 }
