@@ -584,3 +584,6 @@ type Conflict struct {
 	// forced.
 	RolledBack bool `json:"rolledBack,omitempty"`
 }
+
+// MatchedRoute is the beginning of Row.Match if a search has found the app or pod because of a route.
+const MatchedRoute = "route "

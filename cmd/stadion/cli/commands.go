@@ -46,10 +46,11 @@ and 2 or higher if the comparison fails:
 
   stadion show /shop/web@2.41.0 --diff /shop/web        Compare versions
   stadion show /shop@staging --diff /shop@production    Compare contexts`},
-	{use: "why [ID]", short: "Find what is broken, and explain how to fix it", run: (*invocation).why, hasOutput: true,
+	{use: "why [ID|URL]", short: "Find what is broken, and explain how to fix it", run: (*invocation).why, hasOutput: true,
 		complete: completeAppsAndJobs,
 		long: `For a group, or without an ID, this lists the apps and jobs that have a problem.
-For an app that is working now, it lists the restarts of the last 24 hours.`},
+For an app that is working now, it lists the restarts of the last 24 hours.
+For a host name or URL, it explains the apps that serve that site.`},
 	{use: "logs [ID] [RUN]", short: "Print the logs of an app, pod, group, task or job", bind: withOptions((*invocation).logs),
 		complete: completeAppsAndJobs, suggestFor: []string{"task logs", "job logs"},
 		long: `For an app or a group, this merges the lines of up to 50 tasks by time. With -f,

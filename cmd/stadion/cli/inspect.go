@@ -296,6 +296,55 @@ func factTable(facts []types.Fact) *table {
 
 func (c *invocation) why(args []string) error {
 	ref := cmp.Or(optionalArg(args, 0), "/")
+	err := c.whyNamed(ref)
+
+	// Customers report a site, and not an ID. An ID takes precedence, because it may contain dots too.
+	mayBeSite := err != nil && toError(err).Code == exitUsage && strings.Contains(ref, ".")
+	if !mayBeSite {
+		return err
+	}
+
+	ids := c.findAppsOfSite(ref)
+	switch {
+	case len(ids) == 0:
+		return err
+	case len(ids) > maxAppsOfSite, len(ids) > 1 && c.output != "":
+		return exitErrorf(exitUsage, "%s is served by %s.", ref, format.List(ids, maxAppsOfSite)).
+			withHint("List them with their problems: stadion list %s", format.ShellQuote(ref))
+	}
+
+	c.log.printLine("%s is served by %s.", ref, format.List(ids, maxAppsOfSite))
+	for n, id := range ids {
+		if n > 0 {
+			c.out.printLine("")
+		}
+		if err := c.whyNamed(id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// maxAppsOfSite is the number of apps that "stadion why" explains for one host name or URL.
+const maxAppsOfSite = 5
+
+// findAppsOfSite returns the IDs of the apps and pods that have a route for a host name or URL. It returns nil if the search fails.
+func (c *invocation) findAppsOfSite(site string) (ids []string) {
+	list, err := c.backend.listApps(site, "", 0)
+	if err != nil {
+		return nil
+	}
+
+	for _, row := range list.Rows {
+		if strings.HasPrefix(row.Match, types.MatchedRoute) {
+			ids = append(ids, string(row.ID))
+		}
+	}
+	return ids
+}
+
+// whyNamed explains the app, pod, group or job that ref names.
+func (c *invocation) whyNamed(ref string) error {
 	key, err := c.resolveJob(ref)
 	if err != nil {
 		return err

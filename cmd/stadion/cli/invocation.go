@@ -304,9 +304,14 @@ func (c *invocation) notFoundError(d *types.StatusDetail) error {
 		return exitErrorf(exitUsage, "%s is a job, which this command does not support.", d.ID).
 			withHint("Show the job: stadion show %s", d.ID)
 	}
+
+	hint := "List all apps: stadion list"
+	if strings.Contains(d.ID.Name(), ".") {
+		hint = "Find the apps of a site: stadion list " + d.ID.Name()
+	}
 	similar := append(toStrings(d.Similar), jobs...)
 	return exitErrorf(exitUsage, "%s", joinWords("There is no app, pod or group "+string(d.ID)+".", didYouMean(similar))).
-		withHint("List all apps: stadion list")
+		withHint("%s", hint)
 }
 
 func didYouMean[T ~string](similar []T) string {

@@ -25,7 +25,7 @@ contains it.`,
 that --permission lists and that its owner has at the time of each request.
 
   stadion token create ci --days 90 --permission "view,update /shop"`},
-		{use: "list", short: "List API tokens and sessions", bind: withOptions((*invocation).listTokens),
+		{use: "list", short: "List your API tokens and sessions", bind: withOptions((*invocation).listTokens),
 			hasOutput: true},
 		{use: "revoke TOKEN", short: "Revoke an API token or a session", run: (*invocation).revokeToken,
 			long: `TOKEN is the ID of a token, or the token itself. For your own tokens and those
@@ -111,7 +111,17 @@ func (c *invocation) listTokens(o *listTokensOptions, _ []string) error {
 		creator := cmp.Or(token.CreatedBy, token.Owner)
 		t.addRow(token.ID, token.Name, token.Owner, creator, formatDay(token.ExpiresAt), cmp.Or(token.LastUsed, "never"), permissions)
 	}
-	return c.printList(list, t, "There are no tokens.")
+
+	if o.allUsers {
+		return c.printList(list, t, "There are no tokens.")
+	}
+
+	// Without this note, an administrator would take the list for that of the whole cluster.
+	if err := c.printList(list, t, "You have no tokens."); err != nil || c.output != "" {
+		return err
+	}
+	c.suggest("List those of all users: stadion token list --all-users   See which tokens and certificates expire next: stadion cluster")
+	return nil
 }
 
 // revokeToken implements stadion token revoke.

@@ -9,6 +9,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/marathonapi/status/reach"
+	"stadion/marathonapi/types"
 	"stadion/offers"
 )
 
@@ -203,9 +204,9 @@ func (s subject) describeDestinations(destinations []reach.Destination) string {
 		return format.List(slices.Compact(names), maxNamed)
 	}
 	if len(agents) == 0 {
-		return "route " + list(routes) + ", served by no instance"
+		return types.MatchedRoute + list(routes) + ", served by no instance"
 	}
-	return "route " + list(routes) + " on " + list(agents)
+	return types.MatchedRoute + list(routes) + " on " + list(agents)
 }
 
 // findDeclaredRoute describes a route in an app's labels that matches a word, or returns "". The site of a suspended app has no
@@ -227,9 +228,9 @@ func (q *Query) findDeclaredRoute(t term, s subject) string {
 		switch {
 		case route.Host == "" || isPathServed:
 		case t.address != nil && t.address.IsMatchedBy(route):
-			return "route " + route.String() + ", which receives none of these requests"
+			return types.MatchedRoute + route.String() + ", which receives none of these requests"
 		case strings.Contains(route.Host, t.text):
-			return "route " + route.String()
+			return types.MatchedRoute + route.String()
 		}
 	}
 	return ""
