@@ -45,6 +45,7 @@ type version struct {
 	firstAt    core.Timestamp // when its first request was reported; 0 until then
 	counts     Counts
 	outdated   Counts // the requests of earlier configurations since firstAt
+	previous   Counts // all requests of the latest earlier configuration that has had any, until this one replaced it
 	ofGateways Counts // the part of counts that gateways have reported
 	pinned     Counts // the part of counts whose clients have chosen the instance; only Sent and Failed are known
 	// earlierSeenAt is the latest time at which requests of an earlier configuration may have been reported, or 0.
@@ -63,7 +64,12 @@ func (a *app) followConfiguration(changedAt core.Timestamp) {
 		return
 	}
 
-	a.version = version{changedAt: changedAt}
+	previous := a.version.counts
+	if previous.Sent == 0 {
+		previous = a.version.previous
+	}
+
+	a.version = version{changedAt: changedAt, previous: previous}
 	if len(a.periods) > 0 {
 		a.version.earlierSeenAt = a.latest().reportedAt
 	}
@@ -187,10 +193,27 @@ func (a *app) judge(sample Counts, now core.Timestamp) {
 		}
 	}
 
+	// The first errors of a version are often a chance cluster, so this is checked again as its requests accumulate.
+	if a.degradationVersion == a.version.changedAt && a.degradation.symptom == Failing && a.version.hasInheritedErrors() {
+		a.degradationVersion = 0
+	}
+
 	a.followDegradation(sample, &a.usual, now)
 	if a.degradation == nil && a.version.counts.Succeeded > 0 {
 		a.version.hasServed = true
 	}
+}
+
+// hasInheritedErrors reports whether the previous configuration has failed about as often as this one. For example, an app that fails
+// 5% of its requests may be released before those errors have become a degradation. That never excuses an outage.
+func (v *version) hasInheritedErrors() bool {
+	share, previousShare := failures.share(v.counts), failures.share(v.previous)
+	if share > maxUsualShare || previousShare <= harmlessShare {
+		return false
+	}
+
+	isDifferenceByChance := failures.evidenceBelow(v.previous, share) < servingEvidence
+	return isDifferenceByChance || previousShare > share/2
 }
 
 // findDegradation returns the symptom of a new degradation and its periods. The periods are nil if there is none.

@@ -174,3 +174,38 @@ func TestFivePercentAreFoundOnAQuietSite(t *testing.T) {
 		t.Error("the app is not degraded")
 	}
 }
+
+// The release comes before the errors of the earlier version have become a degradation, so they seem to begin with it.
+func TestVersionIsBlamedOnlyForNewErrors(t *testing.T) {
+	const runs = 200
+	for name, c := range map[string]struct {
+		before, after   float64
+		atLeast, atMost int
+	}{
+		"the same errors":       {before: 0.05, after: 0.05, atMost: runs / 50},
+		"new errors":            {before: 0, after: 0.1, atLeast: runs * 9 / 10, atMost: runs},
+		"an outage after a few": {before: 0.02, after: 1, atLeast: runs * 9 / 10, atMost: runs},
+	} {
+		blamed := 0
+		for seed := range uint64(runs) {
+			r, share := newRig(seed), c.before
+			s := r.addSite(2, func(int, time.Duration) load { return load{perSecond: 10, failed: share} })
+			r.run(10 * time.Second)
+
+			// A sample reaches back six seconds, so the site has no visitors while the version changes.
+			s.loadAt = func(int, time.Duration) load { return load{} }
+			r.run(sampleInterval)
+			r.release(s)
+			s.loadAt = func(int, time.Duration) load { return load{perSecond: 10, failed: c.after} }
+			r.run(time.Minute)
+
+			if d := r.verdict(s).Degradation; d != nil && d.HasBegunWithVersion {
+				blamed++
+			}
+		}
+
+		if blamed < c.atLeast || blamed > c.atMost {
+			t.Errorf("%s: %d of %d versions were blamed, want %d to %d", name, blamed, runs, c.atLeast, c.atMost)
+		}
+	}
+}
