@@ -246,9 +246,14 @@ func (r *run) removeAddresses(ctx context.Context) error {
 }
 
 func (r *run) restartServer(ctx context.Context) error {
-	// An earlier exit must not count as a failure of this start.
+	if err := installation.Systemctl(ctx, "stop", installation.ServerUnit); err != nil {
+		return err
+	}
+
+	// An earlier exit must not count as a failure of this start. That includes the stop above: after an interrupted run, it can
+	// reach a server that is still starting, which then exits with an error.
 	r.Layout.ForgetExit(ctx, installation.ServerUnit)
-	return installation.Systemctl(ctx, "restart", installation.ServerUnit)
+	return installation.Systemctl(ctx, "start", installation.ServerUnit)
 }
 
 func (r *run) verify(ctx context.Context) error {
