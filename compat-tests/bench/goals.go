@@ -100,7 +100,7 @@ var suites = []suite{
 	}},
 	{local, (*bench).measurePages, []goal{
 		{name: "page-cpu", target: 1,
-			description: "CPU time of the slowest page except logs, relative to listing all apps and their tasks with compress/gzip"},
+			description: "CPU time of the slowest page except logs, relative to listing all apps and their tasks, both with gzip"},
 	}},
 	{local, (*bench).deploymentsAndQueue, []goal{
 		{name: "list-deployments", target: 0.6,
