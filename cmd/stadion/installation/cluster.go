@@ -281,6 +281,9 @@ const maxEarlierProcesses = 8
 func (r Record) following(stored Record) Record {
 	r.Earlier = stored.Earlier
 	r.ClonedAt = stored.ClonedAt
+	if r.IsServer && r.GatewayDigest == "" { // The server could not read its secret, which must not lock out its gateway.
+		r.GatewayDigest = stored.GatewayDigest
+	}
 	if r.Process == stored.Process || stored.Process == "" {
 		return r
 	}

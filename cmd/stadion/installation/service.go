@@ -282,12 +282,11 @@ func (s *Service) reportServer(ctx context.Context, c *Cluster, m Machine) error
 		return ErrNotMember
 	}
 
-	secret, err := s.Layout.Read(SecretFile)
-	if err != nil {
-		return err
-	}
+	// A machine without its secret must still report. For example, a clone that lacks the file would otherwise go unnoticed.
 	record := s.record(m)
-	record.GatewayDigest = gatewayDigest(string(secret))
+	if secret, err := s.Layout.Read(SecretFile); err == nil {
+		record.GatewayDigest = gatewayDigest(string(secret))
+	}
 	return c.Register(ctx, record)
 }
 
