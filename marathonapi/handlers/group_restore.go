@@ -126,7 +126,7 @@ func (c *changeBuilder) findLostJobs(group core.PathID, since core.Timestamp) {
 		key := core.JobKey(record.Name)
 		_, exists := view.Job(key)
 		isLost := record.At >= since && !exists && key.ID().IsBelow(group)
-		if isLost && c.r.actor.AllowedOnJob(auth.View, key.Path()) && !slices.Contains(m.lostJobs, key) {
+		if isLost && c.r.mayViewJobKey(key) && !slices.Contains(m.lostJobs, key) {
 			m.lostJobs = append(m.lostJobs, key)
 		}
 	}

@@ -118,7 +118,7 @@ func (c *changeBuilder) findJobsReleasedWith(id core.PathID) {
 
 	for job := range view.JobReleases() {
 		keepsRelease := job.Version == release.version && jobBeforeRelease(view, job.Key) != nil
-		if keepsRelease && c.r.actor.AllowedOnJob(auth.View, job.Key.Path()) {
+		if keepsRelease && c.r.mayViewJobKey(job.Key) {
 			c.members.keptJobs = append(c.members.keptJobs, job.Key)
 		}
 	}

@@ -102,12 +102,18 @@ func TestSearchFindsSitesImagesAndSecrets(t *testing.T) {
 		var rows []string
 		for _, row := range result.Get("rows").Array() {
 			rows = append(rows, row.Get("id").Str+": "+row.Get("match").Str)
+			if got, want := row.Get("matchingRoute").Bool(), strings.Contains(row.Get("match").Str, "route "); got != want {
+				t.Errorf("search for %q as %s: matchingRoute of %s = %t, want %t", c.text, c.user, row.Get("id"), got, want)
+			}
 		}
 		if got := strings.Join(rows, " | "); got != c.want || !result.Get("rows").Exists() {
 			t.Errorf("search for %q as %s = %q %s, want %q", c.text, c.user, got, result.Get("message"), c.want)
 		}
 		if got, want := result.Get("notes").Exists(), c.user == "owner"; got != want {
 			t.Errorf("search for %q as %s has the notes %s; want any: %t", c.text, c.user, result.Get("notes"), want)
+		}
+		if got, want := result.Get("partial").Bool(), c.user == "owner"; got != want {
+			t.Errorf("search for %q as %s: partial = %t, want %t", c.text, c.user, got, want)
 		}
 	}
 

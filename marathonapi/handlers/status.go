@@ -201,6 +201,7 @@ func (s *Server) statusReader(r *request) *status.Reader {
 		EmbedUsage:         r.hasEmbed("usage"),
 		AgentsNeeded:       s.agentsNeeded,
 		CanView:            r.mayView,
+		CanViewJob:         r.mayViewJobKey,
 		CanViewBelow:       func(id core.PathID) bool { return r.actor.AllowedBelow(auth.View, id) },
 	}
 }

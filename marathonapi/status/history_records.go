@@ -36,11 +36,7 @@ func (h *historyBuilder) records(topic core.RecordTopic, noun string) iter.Seq[*
 
 // coversJob reports whether a job, which may have been deleted, belongs to the history and is visible.
 func (h *historyBuilder) coversJob(key core.JobKey) bool {
-	return h.isGroup && key.ID().IsBelow(h.id) && h.canViewJob(key)
-}
-
-func (r *Reader) canViewJob(key core.JobKey) bool {
-	return r.CanView(key.Path()) || r.CanView(core.PathInGroup(key.Path()))
+	return h.isGroup && key.ID().IsBelow(h.id) && h.CanViewJob(key)
 }
 
 // addJobs adds the changes, manual runs, failed runs and deletions of the jobs in a group.

@@ -83,11 +83,13 @@ func (r *Reader) List(q Query) (*types.StatusList, error) {
 		Rows:    []types.Row{},
 		Notes:   q.Search.Notes,
 	}
+	list.IsPartial = !r.CanView(q.Group)
+
 	var found []*listEntry
 	for _, spec := range r.specsBelow(q.Group) {
 		if match, ok := q.Search.MatchSpec(spec); ok {
 			e := &listEntry{Row: r.specRow(spec), spec: spec, rank: match.Rank}
-			e.Match = match.Reason
+			e.Match, e.HasMatchingRoute = match.Reason, match.IsRoute
 			addRow(&list.Sum, &e.Row)
 			list.Counts[e.Status]++
 			if e.HarmsUsers {

@@ -27,6 +27,7 @@ type Reader struct {
 	Now           core.Timestamp
 	CanView       func(core.PathID) bool // reports whether the client may view an app or pod
 	CanViewBelow  func(core.PathID) bool // reports whether the client may view anything in a group
+	CanViewJob    func(core.JobKey) bool // reports whether the client may view a job, which need not exist
 	SecretPattern *regexp.Regexp         // matches variables and labels to mask; may be nil
 	AgentsNeeded  explain.AgentsNeeded   // may be nil
 	Reach         ReachCheck             // may be nil

@@ -74,6 +74,8 @@ type Row struct {
 	Requests RequestSummary `json:"requests,omitzero"`
 	// Match names the route, image or secret because of which a search has found the app or pod.
 	Match string `json:"match,omitempty"`
+	// HasMatchingRoute is set if a search has found the app or pod because of one of its routes.
+	HasMatchingRoute bool `json:"matchingRoute,omitempty"`
 	// MainURL is the result of StatusDetail.WebURL. It is set in lists with embed=urls.
 	MainURL string `json:"mainUrl,omitempty"`
 	// Unserved has a sentence for each route, port and DNS name of the definition that nothing serves.
@@ -124,6 +126,8 @@ type StatusList struct {
 	Similar   []core.PathID       `json:"similar,omitempty"` // suggestions if nothing matches
 	// Harmful is the part of Counts whose rows have HarmsUsers set.
 	Harmful map[core.Status]int `json:"harmful,omitempty"`
+	// IsPartial is set if the client may view only a part of the group. It does not reveal whether the group has other members.
+	IsPartial bool `json:"partial,omitempty"`
 	// Notes says in full sentences why the result of a search may be incomplete.
 	Notes []string `json:"notes,omitempty"`
 	// Dependencies is set with embed=dependencies if an app or group within the group has dependencies.
@@ -584,6 +588,3 @@ type Conflict struct {
 	// forced.
 	RolledBack bool `json:"rolledBack,omitempty"`
 }
-
-// MatchedRoute is the beginning of Row.Match if a search has found the app or pod because of a route.
-const MatchedRoute = "route "

@@ -336,7 +336,7 @@ func (c *invocation) findAppsOfSite(site string) (ids []string) {
 	}
 
 	for _, row := range list.Rows {
-		if strings.HasPrefix(row.Match, types.MatchedRoute) {
+		if row.HasMatchingRoute {
 			ids = append(ids, string(row.ID))
 		}
 	}

@@ -206,7 +206,7 @@ func TestFindReportsOmittedTasks(t *testing.T) {
 	api := serve(t, func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.URL.Path == "/v2/status/apps":
-			fmt.Fprint(w, `{"total": 2, "rows": [{"id": "/g/a"}, {"id": "/g/b"}]}`)
+			fmt.Fprint(w, `{"total": 2, "partial": true, "rows": [{"id": "/g/a"}, {"id": "/g/b"}]}`)
 		case r.FormValue("app") == "/g/a":
 			fmt.Fprint(w, `{"rows": [{"id": "1", "spec": "/g/a", "host": "h", "tasks": ["1"]},
 				{"id": "2", "spec": "/g/a", "host": "h", "tasks": ["2"]},
@@ -216,8 +216,6 @@ func TestFindReportsOmittedTasks(t *testing.T) {
 			fmt.Fprint(w, `{"rows": [{"id": "5", "spec": "/g/b", "host": "h", "tasks": ["5"]}]}`)
 		case r.URL.Path == "/v2/jobs":
 			fmt.Fprint(w, `{}`)
-		default:
-			fmt.Fprint(w, `{"permissions": ["view /g/a", "view /g/b"]}`)
 		}
 	})
 

@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -126,18 +125,14 @@ func (f *finder) get(ctx context.Context, path string, query url.Values, into an
 }
 
 func (f *finder) addGroup(ctx context.Context) error {
-	user, err := f.api.WhoAmI(ctx)
-	if err != nil {
-		return err
-	}
-	if !mayViewAll(user, f.ID) { // The note must not reveal whether the group has other members.
-		f.notes = append(f.notes, notef(Unread, "This log has only the apps and jobs that you may view."))
-	}
-
 	var apps types.StatusList
 	if err := f.get(ctx, "/v2/status/apps", url.Values{"group": {string(f.ID)}, "flat": {"true"}}, &apps); err != nil {
 		return err
 	}
+	if apps.IsPartial {
+		f.notes = append(f.notes, notef(Unread, "This log has only the apps and jobs that you may view."))
+	}
+
 	for _, row := range apps.Rows {
 		if err := f.addApp(ctx, row.ID); err != nil {
 			return err
@@ -156,15 +151,6 @@ func (f *finder) addGroup(ctx context.Context) error {
 
 	f.isCut = f.isCut || apps.Total > len(apps.Rows) || jobs.Total > len(jobs.Jobs)
 	return nil
-}
-
-// mayViewAll reports whether a user may view everything in a group.
-func mayViewAll(user types.CurrentUser, group core.PathID) bool {
-	return slices.ContainsFunc(user.Permissions, func(grant string) bool {
-		names, subtree, _ := strings.Cut(grant, " ")
-		grantsView := names == "*" || slices.Contains(strings.Split(names, ","), "view")
-		return grantsView && group.IsWithin(core.PathID(cmp.Or(subtree, "/")))
-	})
 }
 
 func (f *finder) addApp(ctx context.Context, id core.PathID) error {

@@ -9,7 +9,6 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/marathonapi/status/reach"
-	"stadion/marathonapi/types"
 	"stadion/offers"
 )
 
@@ -29,6 +28,8 @@ type Match struct {
 	Rank int // a lower rank is a better match
 	// Reason names the route, image or secret that has matched, such as "image node:18". It is empty if there is none.
 	Reason string
+	// IsRoute is set if a route has matched at least one term.
+	IsRoute bool
 }
 
 // subject is an app, pod or job.
@@ -126,7 +127,7 @@ func (q *Query) MatchJob(job *core.Job) (Match, bool) {
 }
 
 func (q *Query) match(s subject) (Match, bool) {
-	var rank int
+	var total Match
 	var reasons []string
 	for _, t := range q.terms {
 		m, ok := q.matchTerm(t, s)
@@ -134,12 +135,15 @@ func (q *Query) match(s subject) (Match, bool) {
 			return Match{}, false
 		}
 
-		rank += m.Rank
+		total.Rank += m.Rank
+		total.IsRoute = total.IsRoute || m.IsRoute
 		if m.Reason != "" && !slices.Contains(reasons, m.Reason) {
 			reasons = append(reasons, m.Reason)
 		}
 	}
-	return Match{Rank: rank, Reason: strings.Join(reasons, "; ")}, true
+
+	total.Reason = strings.Join(reasons, "; ")
+	return total, true
 }
 
 func (q *Query) matchTerm(t term, s subject) (Match, bool) {
@@ -165,7 +169,7 @@ func (q *Query) matchTerm(t term, s subject) (Match, bool) {
 
 func (q *Query) matchWord(t term, s subject) (Match, bool) {
 	if destinations := t.destinations[s.id]; len(destinations) > 0 && s.kind != kindJob {
-		return Match{Reason: s.describeDestinations(destinations)}, true
+		return Match{Reason: s.describeDestinations(destinations), IsRoute: true}, true
 	}
 
 	switch {
@@ -183,8 +187,13 @@ func (q *Query) matchWord(t term, s subject) (Match, bool) {
 		return Match{Rank: rankContent, Reason: reason}, reason != ""
 	}
 
-	reason := cmp.Or(s.findContent(t.text), q.findDeclaredRoute(t, s))
-	return Match{Rank: rankContent, Reason: reason}, reason != ""
+	if reason := s.findContent(t.text); reason != "" {
+		return Match{Rank: rankContent, Reason: reason}, true
+	}
+	if reason := q.findDeclaredRoute(t, s); reason != "" {
+		return Match{Rank: rankContent, Reason: reason, IsRoute: true}, true
+	}
+	return Match{}, false
 }
 
 // describeDestinations returns the routes of an app, and the agents whose instances receive their requests.
@@ -204,9 +213,9 @@ func (s subject) describeDestinations(destinations []reach.Destination) string {
 		return format.List(slices.Compact(names), maxNamed)
 	}
 	if len(agents) == 0 {
-		return types.MatchedRoute + list(routes) + ", served by no instance"
+		return "route " + list(routes) + ", served by no instance"
 	}
-	return types.MatchedRoute + list(routes) + " on " + list(agents)
+	return "route " + list(routes) + " on " + list(agents)
 }
 
 // findDeclaredRoute describes a route in an app's labels that matches a word, or returns "". The site of a suspended app has no
@@ -228,9 +237,9 @@ func (q *Query) findDeclaredRoute(t term, s subject) string {
 		switch {
 		case route.Host == "" || isPathServed:
 		case t.address != nil && t.address.IsMatchedBy(route):
-			return types.MatchedRoute + route.String() + ", which receives none of these requests"
+			return "route " + route.String() + ", which receives none of these requests"
 		case strings.Contains(route.Host, t.text):
-			return types.MatchedRoute + route.String()
+			return "route " + route.String()
 		}
 	}
 	return ""
