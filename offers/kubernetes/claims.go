@@ -368,13 +368,16 @@ func amountsOfResources(list []offers.Resource) (a amounts) {
 	return a
 }
 
+// volumeRetention is how long a destroyed volume keeps its data, so that an operator can undo a mistake.
+const volumeRetention = 7 * 24 * time.Hour
+
 // sweepClaims deletes the claims that this leader has seen marked for the whole retention period. It ignores the time in
 // the mark, which may come from a wrong clock or from a restored backup of the cluster.
 func (c *cluster) sweepClaims(now time.Time) {
 	for name, since := range c.markedClaims {
 		if since.IsZero() {
 			c.markedClaims[name] = now
-		} else if now.Sub(since) >= c.cfg.VolumeRetention && c.claimUsers[name] == 0 {
+		} else if now.Sub(since) >= volumeRetention && c.claimUsers[name] == 0 {
 			c.writer.deleteClaim(name)
 		}
 	}
@@ -396,13 +399,8 @@ func (w *writer) createClaim(claim *corev1.PersistentVolumeClaim) {
 	})
 }
 
-// markClaimForDeletion marks a claim, so that it is deleted when the retention period expires. If the period is zero,
-// the claim is deleted immediately.
+// markClaimForDeletion marks a claim, so that it is deleted when the retention period expires.
 func (w *writer) markClaimForDeletion(name string) {
-	if w.d.cfg.VolumeRetention == 0 {
-		w.deleteClaim(name)
-		return
-	}
 	w.changeClaim("mark claim ", name, func(ctx context.Context, uid types.UID) error {
 		return w.patchDeletionMark(ctx, name, uid)
 	})

@@ -83,17 +83,17 @@ func TestClaimRetentionIgnoresClockSkew(t *testing.T) {
 		s.applyVolumeOperations("n1", []offers.Operation{{Create: []offers.Resource{{Name: "disk", Value: 10,
 			Disk: &offers.DiskInfo{PersistenceID: "db#data#" + string(id)}}}}})
 		claim := s.claims[0]
-		claim.Annotations[annotationMarkedForDeletion] = clusterNow.Add(-2 * s.cfg.VolumeRetention).Format(time.RFC3339)
+		claim.Annotations[annotationMarkedForDeletion] = clusterNow.Add(-2 * volumeRetention).Format(time.RFC3339)
 		copied := claim.DeepCopy()
 		copied.Name = "rescued"
 		s.onClaimUpdate(claim)
 		s.onClaimUpdate(copied)
 		s.sweepClaims(s.now)
 		s.onClaimUpdate(claim) // an unrelated update does not restart the period
-		if s.sweepClaims(s.now.Add(s.cfg.VolumeRetention - time.Minute)); len(s.deleted) > 0 {
+		if s.sweepClaims(s.now.Add(volumeRetention - time.Minute)); len(s.deleted) > 0 {
 			t.Fatalf("deleted too early: %q", s.deleted)
 		}
-		if s.sweepClaims(s.now.Add(s.cfg.VolumeRetention)); !slices.Equal(s.deleted, []string{"claim " + claim.Name}) {
+		if s.sweepClaims(s.now.Add(volumeRetention)); !slices.Equal(s.deleted, []string{"claim " + claim.Name}) {
 			t.Errorf("deleted %q", s.deleted)
 		}
 	})

@@ -562,17 +562,17 @@ func TestResident(t *testing.T) {
 		t.Errorf("K-27: %q", last)
 	}
 	marked := s.claims[0].DeepCopy()
-	marked.Annotations[annotationMarkedForDeletion] = s.now.Add(-s.cfg.VolumeRetention).Format(time.RFC3339)
+	marked.Annotations[annotationMarkedForDeletion] = s.now.Add(-volumeRetention).Format(time.RFC3339)
 	s.onClaimUpdate(marked)
 	s.sweepClaims(s.now)
 	s.onClaimUpdate(s.claims[0])
-	s.sweepClaims(s.now.Add(s.cfg.VolumeRetention))
+	s.sweepClaims(s.now.Add(volumeRetention))
 	if last := s.deleted[len(s.deleted)-1]; last != "mark "+s.claims[0].Name {
 		t.Errorf("K-27: last write = %q, want no deletion of a claim whose mark was removed", last)
 	}
 	s.onClaimUpdate(marked)
 	s.sweepClaims(s.now)
-	s.sweepClaims(s.now.Add(s.cfg.VolumeRetention))
+	s.sweepClaims(s.now.Add(volumeRetention))
 	if last := s.deleted[len(s.deleted)-1]; last != "claim "+s.claims[0].Name || len(s.reservations) > 0 {
 		t.Errorf("K-27: %q, reservations %v", last, s.reservations)
 	}

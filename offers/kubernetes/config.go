@@ -64,9 +64,8 @@ type Config struct {
 	// DNSService is the gateway's DNS Service, as NAME.NAMESPACE.svc.DOMAIN. If it is empty, all pods use the cluster's DNS.
 	DNSService string
 
-	NodeAddress     string        // node address type that load balancers and health checks use
-	NodeSelector    string        // label selector for the nodes that may run apps
-	VolumeRetention time.Duration // how long a destroyed volume is kept before it is deleted
+	NodeAddress  string // node address type that load balancers and health checks use
+	NodeSelector string // label selector for the nodes that may run apps
 
 	Hints *PlacementHints // shares the cluster's placement decisions with the scheduler; may be nil
 
@@ -79,12 +78,11 @@ type Config struct {
 // DefaultConfig returns the default configuration.
 func DefaultConfig() Config {
 	return Config{
-		Options:         translate.DefaultOptions(),
-		NodeAddress:     "InternalIP",
-		NodeSelector:    "kubernetes.io/os=linux",
-		StopTimeout:     5 * time.Second,
-		VolumeRetention: 7 * 24 * time.Hour,
-		Log:             zap.NewNop(),
+		Options:      translate.DefaultOptions(),
+		NodeAddress:  "InternalIP",
+		NodeSelector: "kubernetes.io/os=linux",
+		StopTimeout:  5 * time.Second,
+		Log:          zap.NewNop(),
 	}
 }
 

@@ -63,7 +63,6 @@ func TestFormerLeaderChangesNoClaim(t *testing.T) {
 	c := fixedResponseConfig(t, `{"metadata": {"name": "data"}}`, http.Header{}, func(r *http.Request) {
 		t.Errorf("the writer sent %s %s without the lease", r.Method, r.URL.Path)
 	})
-	c.VolumeRetention = time.Hour
 	c.Extend = func(context.Context) (time.Time, error) { return time.Now(), nil }
 	d := New(*c, nil)
 	restConfig, err := c.restConfig()

@@ -94,8 +94,5 @@ func kubernetesFlags(s *Settings) Group {
 
 		StringVar(&s.Kubernetes.StorageClass, "kubernetes_storage_class", "",
 			"Storage class for persistent volumes (default: the cluster's default class)"),
-		DurationVar(&s.Kubernetes.VolumeRetention, "kubernetes_volume_retention", "168h",
-			"Time to keep a persistent volume after it is destroyed, or 0 to delete it immediately. Each new "+
-				"leader restarts the period"),
 	}}
 }

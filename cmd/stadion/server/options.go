@@ -81,7 +81,6 @@ type Access struct {
 	SSO             *SSO   // nil without single sign-on
 	Realm           string
 	AllowedHost     string         // see auth.Guard
-	TokenMaxDays    int            // maximum lifetime of a new API token
 	OpenPing        bool           // serve /ping without authentication
 	AuditFile       string         // file for the audit log; if empty, entries go to the process's log
 	AuditMask       *regexp.Regexp // matches the variables and labels whose values are masked in the audit log

@@ -36,7 +36,6 @@ server:
   kubernetes_host_ports: a string
   kubernetes_limits: a list of cpu, disk
   kubernetes_storage_class: a string
-  kubernetes_volume_retention: a duration with a unit
   etcd_endpoints: a string
   etcd_prefix: a string
   etcd_username: a string
@@ -88,7 +87,6 @@ server:
   http_credentials: a string
   http_credentials_file: a string
   http_permissions_file: a string
-  token_max_days: a whole number
   http_open_ping: a boolean
   audit_log_file: a string
   cluster_name: a string
