@@ -69,7 +69,7 @@ func (t *term) newCapacityController() *capacity.Controller {
 		Log:        t.log,
 		Snapshot:   func() *state.Snapshot { return t.loop.Snapshot() },
 		Agents:     func(ctx context.Context) ([]inspect.Agent, error) { return t.drivers[core.Mesos].Agents(ctx) },
-		Publish:    func(e core.Event) { t.front.api.Publish(t.loop.Snapshot().Term, 0, []core.Event{e}) },
+		Publish:    func(e core.Event) { t.front.api.Publish(t.id, 0, []core.Event{e}) },
 	})
 }
 
