@@ -29,7 +29,7 @@ func (c *invocation) printRequests(d *types.StatusDetail) {
 
 	// The diagnosis or a note has the counts of a degradation, and a maintenance page is not a failure.
 	if len(clauses) > 0 && d.Degradation == nil && d.Status != core.StatusMaintenance {
-		c.out.printLine("In the last 10 seconds, %s.", strings.Join(clauses, ", and "))
+		c.out.printLine("In about the last 10 seconds, %s.", strings.Join(clauses, ", and "))
 	}
 }
 
