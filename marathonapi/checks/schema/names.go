@@ -12,18 +12,21 @@ import (
 	"stadion/offers"
 )
 
+// namePrefix begins the names of all labels and environment variables that Stadion defines.
 const namePrefix = "STADION_"
 
 var (
+	// variableReference matches a shell reference to a variable with Stadion's prefix, such as $STADION_X or ${STADION_X}.
 	variableReference = regexp.MustCompile(`\$\{?(STADION_\w+)`)
 	// foreignVariable matches the variables that Kubernetes sets for a Service named stadion, and those of the test suites.
 	foreignVariable = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT|PORT_\d)|^STADION_(PORT$|BINARY$|MESOS$|TEST_)`)
-	// sharedLabels lists the labels of apps that jobs may have too.
+	// sharedLabels lists the labels of apps that are also valid on jobs.
 	sharedLabels = []string{core.LabelAlert, core.LabelEngine, core.LabelPriorityClass, offers.LabelPlacement, format.LabelVersion,
 		"STADION_KEEP_NODE"}
 	labelNames, variableNames = knownNames()
 )
 
+// knownNames returns the names of all labels and environment variables that Stadion reads or sets.
 func knownNames() (labels, variables []string) {
 	for _, group := range LabelGroups {
 		for _, l := range group.Labels {
@@ -41,8 +44,8 @@ func (k Kind) hasLabel(name string) bool {
 	return strings.HasPrefix(name, "STADION_JOB_") == k.IsJob() || slices.Contains(sharedLabels, name)
 }
 
-// describeUnknown returns a warning with the nearest known name. It returns "" if the name is known, or if it neither has
-// Stadion's prefix nor is a misspelling of a known name.
+// describeUnknown returns a warning about an unknown name, and a remedy that suggests the most similar known name. The noun is "label"
+// or "variable". Both results are empty if the name is known, or if it neither has Stadion's prefix nor is a misspelling of a known name.
 func describeUnknown(noun, name string, known []string) (message, remedy string) {
 	upper := strings.ToUpper(name)
 	if !isTypo(upper[:min(len(upper), len(namePrefix))], namePrefix) || slices.Contains(known, name) {
@@ -54,15 +57,16 @@ func describeUnknown(noun, name string, known []string) (message, remedy string)
 		return "", ""
 	}
 
-	// An omitted ending, such as _SECONDS, takes many edits.
+	// A name that lacks its suffix, such as _SECONDS, has a large edit distance from the intended name. A known name that starts with
+	// it is therefore the better suggestion.
 	if n := slices.IndexFunc(known, func(k string) bool { return strings.HasPrefix(k, upper) }); n >= 0 && edits > 2 {
 		nearest = known[n]
 	}
 	return fmt.Sprintf("unknown %s %.100q", noun, name), fmt.Sprintf("did you mean %q?", nearest)
 }
 
-// labelWarning returns a warning if a label looks like one of Stadion's but has no effect on this kind of definition.
-// Otherwise, it returns "".
+// labelWarning returns a warning and a remedy if a label resembles one of Stadion's labels but has no effect on this kind of
+// definition. Otherwise, both results are empty.
 func labelWarning(kind Kind, name string) (message, remedy string) {
 	if slices.Contains(labelNames, name) && !kind.hasLabel(name) {
 		return fmt.Sprintf("the label %q has no effect on this %s", name, kind), "remove it"
@@ -70,8 +74,8 @@ func labelWarning(kind Kind, name string) (message, remedy string) {
 	return describeUnknown("label", name, labelNames)
 }
 
-// VariableWarning returns a warning if an environment variable looks like one of Stadion's, but Stadion neither reads nor
-// sets it. Otherwise, it returns "".
+// VariableWarning returns a warning and a remedy if an environment variable resembles one of Stadion's variables, but Stadion neither
+// reads nor sets it. Otherwise, both results are empty.
 func VariableWarning(name string) (message, remedy string) {
 	switch {
 	case slices.Contains(labelNames, name):
@@ -82,7 +86,8 @@ func VariableWarning(name string) (message, remedy string) {
 	return describeUnknown("variable", name, variableNames)
 }
 
-// keyWarning returns the warning for a key of the map f, or "" if there is none.
+// keyWarning returns the warning and the remedy for a key of the field f, which is a map of labels or variables. Both results are empty
+// if the key needs no warning.
 func keyWarning(f *Field, name string) (message, remedy string) {
 	switch {
 	case f.labelsOf != "":
@@ -95,7 +100,8 @@ func keyWarning(f *Field, name string) (message, remedy string) {
 	return "", ""
 }
 
-// addLabels adds Stadion's labels to the JSON Schema of a definition's labels.
+// addLabels adds Stadion's labels to the JSON Schema of a definition's labels. The schema then rejects all other names with Stadion's
+// prefix.
 func (w schemaWriter) addLabels(s map[string]any, kind Kind) {
 	properties := map[string]any{}
 	for _, group := range LabelGroups {

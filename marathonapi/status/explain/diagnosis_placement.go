@@ -16,8 +16,8 @@ import (
 // MaxNearestAgents is the maximum number of agents that a diagnosis lists as the closest matches.
 const MaxNearestAgents = 3
 
-// These texts tell users what to expect for an instance that fits no agent. Offers show only free resources, so the
-// texts cannot say whether any agent is large enough for the request.
+// These sentences describe the outlook of an instance that fits no agent. Offers contain only the free resources of an agent, so the
+// sentences cannot state whether any agent is large enough for the request.
 const (
 	outlookUntilMatch = "It will start automatically as soon as an agent matches."
 	outlookUntilFree  = "It waits until an agent has enough free resources. " +
@@ -25,7 +25,8 @@ const (
 )
 
 // diagnoseFunnel returns a diagnosis with the number of agents that remain after each requirement. Its sentence names the
-// requirement that eliminates the last remaining agents, and ends with the waited argument.
+// requirement that eliminates the last remaining agents. The argument waited is appended to that sentence and must end it, as in
+// " (waiting for 2 min).".
 func (s *situation) diagnoseFunnel(waited string) core.Diagnosis {
 	a := core.Diagnosis{
 		Sentence: fmt.Sprintf("No agent matches its requirements (%s checked)",
@@ -43,6 +44,8 @@ func (s *situation) diagnoseFunnel(waited string) core.Diagnosis {
 
 		reason := offers.Reason(n)
 		remaining := row.Processed - row.Declined
+
+		// The matcher counts drained agents and agents in maintenance as unmet constraints. The diagnosis lists them separately.
 		outOfService := 0
 		if reason == offers.UnfulfilledConstraint {
 			outOfService = min(len(s.outOfService), row.Declined)
@@ -110,7 +113,7 @@ func (s *situation) diagnosePlacement() core.Diagnosis {
 	if m := s.NearestMiss; m != nil && m.Shortfall > 0 {
 		a.Sentence += fmt.Sprintf(" The closest match is %s, which %s.", m.Host, m.describe())
 
-		// Suggest lowering the resource request only if more than half of it would remain. The app is unlikely to work
+		// Suggest a lower resource request only if more than half of the request would remain, because the app is unlikely to work
 		// after a larger reduction.
 		reduced := requestedAmount(s.launchSpec, m.kind) - m.Shortfall
 		if m.kind == "mem" {
@@ -132,6 +135,7 @@ func (s *situation) diagnosePlacement() core.Diagnosis {
 		a.Sentence += " " + format.Sentence(tainted)
 	}
 
+	// If a new configuration does not fit, the previous one may, so a rollback is a possible remedy.
 	launchesNewConfig := s.deployment != nil && s.launchSpec.SpecVersionInfo().LastConfigChangeAt == s.launchSpec.SpecVersion()
 	if s.isStoppedRelease(s.firstWaiting) || launchesNewConfig {
 		a.Advice = append(a.Advice, s.rollbackAdvice()...)
@@ -160,7 +164,8 @@ func (s *situation) missingAttribute() string {
 	return ""
 }
 
-// describeRequirement describes what an agent must have to avoid rejection for reason r.
+// describeRequirement returns the requirement that an agent fails if it is rejected for reason r. The result is a phrase that follows
+// "No agent has", such as "2 free CPUs".
 func (s *situation) describeRequirement(r offers.Reason) string {
 	need := core.RequestedResources(s.launchSpec)
 
@@ -194,6 +199,8 @@ func (s *situation) describeRequirement(r offers.Reason) string {
 	return "resources that are not set aside for GPU workloads"
 }
 
+// describeConstraints returns the constraints as a phrase that follows "No agent has", such as "rack r1". Without constraints, only the
+// region can have ruled out an agent.
 func describeConstraints(constraints []core.Constraint) string {
 	var phrases []string
 	for _, c := range constraints {
@@ -210,7 +217,7 @@ func describeConstraints(constraints []core.Constraint) string {
 	return cmp.Or(format.Truncate(strings.Join(phrases, " and "), maxMessageLength), "the home region")
 }
 
-// describe describes why the agent does not fit, as a phrase that follows the agent's name.
+// describe returns the reason why the agent does not fit, as a phrase that follows the agent's name.
 func (m *NearMiss) describe() string {
 	switch {
 	case m.Shortfall == 0:
@@ -223,7 +230,7 @@ func (m *NearMiss) describe() string {
 	return "is short by " + format.Count(m.Shortfall, "CPU")
 }
 
-// describeObstacle describes the problem that m.Change solves. The result is a phrase that follows the agent's name.
+// describeObstacle returns the problem that the suggested change m.Change would solve, as a phrase that follows the agent's name.
 func (m *NearMiss) describeObstacle() string {
 	return cmp.Or(m.obstacle, "does not fit ("+m.Change+")")
 }

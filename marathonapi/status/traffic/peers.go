@@ -1,6 +1,7 @@
 package traffic
 
-// This file compares each instance with its peers.
+// This file compares each instance with its peers, which are the other instances of the same app. An instance is an outlier if its
+// requests fail or are slow while those of its peers are not.
 
 import (
 	"time"
@@ -17,19 +18,19 @@ const (
 	peerErrorFactor  = 2
 
 	// An instance is a slow outlier if all of these conditions hold:
-	//   - Its median latency is above one of types.SlowBounds, and the median of its peers is below the next lower bound.
+	//   - Its median latency exceeds one of the thresholds in types.SlowBounds, and the median of its peers is below the next lower one.
 	//   - Its mean latency is at least peerLatencyFactor times that of its peers.
 	//   - It has been slow for minSlowTime, which is longer than most programs need to warm up.
 	peerLatencyFactor = 4
 	minSlowTime       = time.Minute
 
-	// outlierEvidence is the value of measure.evidenceAbove from which an instance differs from its peers. An instance that is already
-	// an outlier needs only keptOutlierEvidence to remain one, so that its status does not flap.
+	// outlierEvidence is the minimum result of measure.evidenceAbove, a log-likelihood ratio, at which an instance becomes an outlier.
+	// It remains an outlier down to keptOutlierEvidence, so that its status does not flap.
 	outlierEvidence     = 6
 	keptOutlierEvidence = 2
 )
 
-// instance holds the evidence about one instance.
+// instance holds the request counts and the degradation of one instance.
 type instance struct {
 	series
 	isOutlier bool   // the instance is degraded, and its peers are not
@@ -50,7 +51,8 @@ func (i *instance) judge(sample Counts, u *usual, isUnproven bool, now core.Time
 		}
 	}
 
-	// If the peers exceed the same latency bound, the instance is not an outlier. It can become one by exceeding a higher bound.
+	// A slow instance is not an outlier if its peers exceed the same latency threshold. Check it again, because it becomes an outlier
+	// if it exceeds a higher threshold.
 	if i.degradation == nil || (i.degradation.symptom == Slow && !i.isOutlier) {
 		if m, periods := i.findSlowness(now); periods != nil && (i.degradation == nil || i.degradation.bound != m.bound) {
 			i.startDegradation(m, periods, now)
@@ -62,9 +64,10 @@ func (i *instance) judge(sample Counts, u *usual, isUnproven bool, now core.Time
 	}
 }
 
-// findInstanceErrors is like findErrors. If the version has not served requests yet, it also accepts errors that may be a single burst,
-// as findErrorsOfUnprovenVersion does for the whole app. A new instance on a faulty agent then becomes an outlier as soon as its errors
-// degrade the app.
+// findInstanceErrors returns the periods since the instance began to fail requests, or nil if it does not fail them. The errors normally
+// have to last. If isUnproven is set, the version has not served requests yet, and a single burst of errors is enough.
+// findErrorsOfUnprovenVersion applies the same rule to the whole app, so a new instance on a faulty agent becomes an outlier as soon as
+// its errors degrade the app.
 func (i *instance) findInstanceErrors(u *usual, isUnproven bool, now core.Timestamp) []period {
 	if !isUnproven {
 		return i.findErrors(u, now)
@@ -77,8 +80,8 @@ func (i *instance) findInstanceErrors(u *usual, isUnproven bool, now core.Timest
 	return nil
 }
 
-// findSlowness returns the highest bound that most requests of an instance have exceeded for some time, and the periods of that time.
-// The periods are nil if there is no such bound.
+// findSlowness returns the highest latency threshold that most requests of an instance have exceeded for at least minSlowTime, and the
+// periods in which they have. The periods are nil if there is no such threshold.
 func (i *instance) findSlowness(now core.Timestamp) (measure, []period) {
 	for bound := len(types.SlowBounds) - 1; bound > 0; bound-- {
 		m := measure{symptom: Slow, bound: bound}
@@ -98,7 +101,7 @@ func (a *app) findOutliers() {
 		measure
 		since core.Timestamp
 	}
-	peers := map[reference]Counts{} // Without this cache, the work would grow with the square of the instances.
+	peers := map[reference]Counts{} // Without this cache, the work would be quadratic in the number of instances.
 
 	for _, i := range a.instances {
 		if i.degradation == nil {
@@ -115,12 +118,13 @@ func (a *app) findOutliers() {
 	}
 }
 
-// comparedSince returns the start of the time in which an instance with a degradation is compared with its peers.
+// comparedSince returns the time from which the requests of a degraded instance are compared with those of its peers.
 func (i *instance) comparedSince() core.Timestamp {
 	return max(i.degradation.since, i.periods[0].startedAt)
 }
 
-// sumPeers returns the requests since the given time of the instances that do not have the given degradation themselves.
+// sumPeers adds up the requests that the app's instances have received since the given time. It omits the instances that show the
+// symptom of m themselves.
 func (a *app) sumPeers(m measure, since core.Timestamp) (sum Counts) {
 	for _, peer := range a.instances {
 		// A failing instance is also left out of a comparison of latencies, because error responses are often quick.
@@ -148,7 +152,8 @@ func (i *instance) differsFromPeers() bool {
 		return lower.evidenceBelow(peers, majority) >= evidence && own.MeanLatencyMs() >= peerLatencyFactor*peers.MeanLatencyMs()
 	}
 
-	// A few requests of the peers can all succeed by chance. Two assumed errors keep their share from being underestimated.
+	// If the peers have received only a few requests, all of them may have succeeded by chance. Adding two errors prevents an
+	// underestimate of the peers' error rate.
 	peerShare := float64(peers.Failed+2) / float64(peers.Sent+2)
 	isHarmful := t.counts.Failed >= minOutlierErrors && t.shareAtLast >= minOutlierShare
 	return isHarmful && failures.evidenceAbove(own, peerErrorFactor*peerShare) >= evidence
