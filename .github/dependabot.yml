@@ -8,6 +8,8 @@ updates:
       interval: monthly
     commit-message:
       prefix: deps
+    ignore:
+      - dependency-name: github.com/mesos/mesos-go # The project requires v0.0.11.
     groups:
       modules:
         patterns: ["*"]
