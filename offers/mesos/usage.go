@@ -13,12 +13,14 @@ import (
 	"github.com/segmentio/encoding/json"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/offers"
 	"stadion/offers/inspect"
 )
 
 const (
-	usageRequestSpacing = time.Second / 50 // minimum time between the queries of two agents
+	usageRequestSpacing = time.Second / 50 // minimum average time between the queries of two agents
+	usageBurst          = 5                // queries that start together, because waking an idle process costs much of a query's CPU time
 	usageTimeout        = 10 * time.Second // timeout for querying one agent, including the lookup of its address
 	monitorRetention    = 10 * time.Minute // time after which an agent that is no longer queried is forgotten
 	maxStatisticsBytes  = 8 << 20          // maximum size of an agent's response; one executor takes about 1 KiB
@@ -72,10 +74,8 @@ func (d *Driver) Usage(ctx context.Context, instances []*core.Instance, report f
 	// At most 500 queries run concurrently, because 50 start per second and each times out after 10 seconds.
 	var queries sync.WaitGroup
 	defer queries.Wait()
-	for _, id := range order {
-		select {
-		case <-time.After(usageRequestSpacing):
-		case <-ctx.Done():
+	for n, id := range order {
+		if n%usageBurst == 0 && !ctxtime.Sleep(ctx, usageBurst*usageRequestSpacing) {
 			return
 		}
 

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	maxSampleAge = 2 * time.Minute // an older sample counts as missing
+	maxSampleAge = 2 * time.Minute // an older sample counts as missing, unless its agent is queried rarely
 	// maxRoundDuration limits one round of queries. In a cluster with more agents than a round can cover, the next round
 	// continues with the agents that have waited longest.
 	maxRoundDuration   = time.Minute
@@ -56,6 +56,7 @@ type Collector struct {
 	mu        sync.RWMutex
 	instances map[core.InstanceID]*record
 	totals    map[core.PathID]types.MeasuredTotal // replaced, never modified
+	periods   map[core.Engine]time.Duration       // the latest result of queryPeriod
 	loggedAt  core.Timestamp                      // when a failed query was last logged
 }
 
@@ -66,16 +67,17 @@ type record struct {
 	misses    int            // number of consecutive queries of the current launch that have returned no sample
 	// latest is the most recent sample, and is valid only for the recorded incarnation. The incarnation is needed
 	// because an instance with persistent volumes keeps its ID when it is relaunched.
-	latest      types.Amount
-	measuredAt  core.Timestamp
-	windowStart core.Timestamp // time at which the sampling window of latest began
-	incarnation int
-	start       launchStart
+	latest       types.Amount
+	measuredAt   core.Timestamp
+	windowStart  core.Timestamp // time at which the sampling window of latest began
+	incarnation  int
+	start        launchStart
+	isAutoscaled bool
 }
 
 // New returns a Collector without samples. Call Run to start collecting.
 func New(cfg Config) *Collector {
-	return &Collector{cfg: cfg, instances: map[core.InstanceID]*record{}}
+	return &Collector{cfg: cfg, instances: map[core.InstanceID]*record{}, periods: map[core.Engine]time.Duration{}}
 }
 
 // Run collects usage until ctx is done. Each engine has its own goroutine, so a slow engine does not delay the others.
@@ -168,9 +170,19 @@ func (r *record) hasSample(i *core.Instance) bool {
 	return r.measuredAt != 0 && r.incarnation == i.Incarnation
 }
 
-// isCurrent reports whether the record has a sample of the instance's current launch that has not expired.
-func (r *record) isCurrent(i *core.Instance, now core.Timestamp) bool {
-	return r.hasSample(i) && now.Sub(r.measuredAt) <= maxSampleAge
+// isCurrent reports whether a record has a sample of the instance's current launch that has not expired. The caller must hold the lock.
+func (c *Collector) isCurrent(r *record, i *core.Instance, now core.Timestamp) bool {
+	if !r.hasSample(i) {
+		return false
+	}
+
+	age := now.Sub(r.measuredAt)
+	if age <= maxSampleAge {
+		return true
+	}
+
+	// The autoscaler must not act on old samples in a cluster of any size.
+	return !r.isAutoscaled && i.Agent != nil && age <= c.periods[i.Agent.Engine]+retryTime
 }
 
 // updateTotals computes the total usage of each app and pod, and adds the totals and the current samples to the charts. It
@@ -192,7 +204,7 @@ func (c *Collector) updateTotals() {
 		}
 		existing++
 
-		if isMeasurable(i) && r.isCurrent(i, now) {
+		if isMeasurable(i) && c.isCurrent(r, i, now) {
 			total := c.totals[i.Spec]
 			total.Used = total.Used.Plus(r.latest)
 			total.Requested = total.Requested.Plus(requests.lookUp(view, i))
@@ -250,7 +262,7 @@ func (c *Collector) Latest(i *core.Instance) (used types.Amount, at core.Timesta
 	switch r := c.instances[i.ID]; {
 	case r == nil:
 		return used, 0, reasonNotMeasured
-	case r.isCurrent(i, c.cfg.Now()):
+	case c.isCurrent(r, i, c.cfg.Now()):
 		return r.latest, r.measuredAt, ""
 	case r.failure != "":
 		return used, 0, r.failure

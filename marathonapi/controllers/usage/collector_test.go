@@ -146,10 +146,10 @@ func (r *rig) countQueries(rounds int) map[core.InstanceID]int {
 	return counts
 }
 
-// A large cluster measures its instances less often, but at least once a minute. Autoscaled instances keep the interval.
+// A large cluster measures its instances less often, but at least every 2 minutes. Autoscaled instances keep the interval.
 func TestQueryPeriodGrowsWithTheCluster(t *testing.T) {
-	const rounds = 12
-	for agents, want := range map[int]int{agentsPerRound: 12, 2 * agentsPerRound: 6, 8 * agentsPerRound: 3} {
+	const rounds = 16
+	for agents, want := range map[int]int{agentsPerRound: 16, 2 * agentsPerRound: 8, 16 * agentsPerRound: 2} {
 		r := newRig()
 		r.used = &types.Amount{CPUs: 1, Mem: 100}
 		ordinary := r.addApp("/web", agents-1, nil)[0]
@@ -169,6 +169,28 @@ func TestQueryPeriodGrowsWithTheCluster(t *testing.T) {
 			t.Errorf("%d agents: the usage is unknown: %s", agents, reason)
 		}
 	}
+}
+
+// A rarely queried instance keeps its sample while a failed query is repeated. The sample of an autoscaled instance expires as usual.
+func TestSampleOutlastsTheQueryPeriod(t *testing.T) {
+	r := newRig()
+	ordinary := r.addApp("/web", 8*agentsPerRound, nil)[0]
+	autoscaled := r.addApp("/api", 1, map[string]string{labelAutoscale: "1-2 cpu=50%"})[0]
+	r.used = &types.Amount{CPUs: 1, Mem: 100}
+	r.countQueries(1)
+	measuredAt := r.now.Add(-sampleWindow)
+
+	check := func(i *core.Instance, age time.Duration, want string) {
+		t.Helper()
+		r.now = measuredAt.Add(age)
+		if _, _, reason := r.Latest(i); reason != want {
+			t.Errorf("the sample of %s has the reason %q after %v, want %q", i.Spec, reason, age, want)
+		}
+	}
+	check(autoscaled, 2*time.Minute, "")
+	check(autoscaled, 2*time.Minute+time.Second, reasonExpired)
+	check(ordinary, 3*time.Minute, "")
+	check(ordinary, 3*time.Minute+time.Second, reasonExpired)
 }
 
 // In a large cluster, an instance without a sample is queried in consecutive rounds, but only a few times.

@@ -12,9 +12,11 @@ import (
 const (
 	// agentsPerRound is the average number of Mesos agents that a round queries for instances that are not urgent. Each query
 	// needs a connection, so a larger cluster spreads its agents over several rounds.
-	agentsPerRound = 250
-	// maxQueryPeriod limits that spreading, so that a failed query can be repeated before the previous sample expires.
-	maxQueryPeriod = maxSampleAge / 2
+	agentsPerRound = 125
+	// maxQueryPeriod limits that spreading.
+	maxQueryPeriod = 2 * time.Minute
+	// retryTime is the time for which a sample outlasts its query period, so that a failed query can be repeated.
+	retryTime = time.Minute
 	// maxMisses is the number of queries without a sample after which an instance is no longer urgent. Its agent may be blocked
 	// by a firewall or lack the isolators.
 	maxMisses = 3
@@ -36,9 +38,14 @@ type agentQuery struct {
 // waited longest. It returns either all or none of an agent's instances.
 func (c *Collector) dueInstances(engine core.Engine) []*core.Instance {
 	queries := c.listQueries(engine)
+	period := c.queryPeriod(engine, len(queries))
+
+	c.mu.Lock()
+	c.periods[engine] = period
+	c.mu.Unlock()
 
 	// An agent is due if the next round would be too late for it.
-	minWait := c.queryPeriod(engine, len(queries)) - c.cfg.Interval
+	minWait := period - c.cfg.Interval
 	if minWait > 0 {
 		queries = slices.DeleteFunc(queries, func(q *agentQuery) bool { return !q.isUrgent && q.waited <= minWait })
 	}
@@ -85,7 +92,7 @@ func (c *Collector) listQueries(engine core.Engine) (queries []*agentQuery) {
 			queries = append(queries, q)
 		}
 
-		queriedAt, awaitsSample := c.observe(view, i, now)
+		queriedAt, awaitsSample := c.observe(view, i, headStart > 0, now)
 		q.instances = append(q.instances, i)
 		q.waited = max(q.waited, now.Sub(queriedAt)+headStart)
 		q.isUrgent = q.isUrgent || awaitsSample || headStart > 0
@@ -103,11 +110,14 @@ func headStartOf(view *state.View, id core.PathID) time.Duration {
 
 // observe updates the record of a running instance. It returns the time of the last query, and whether the instance is new or has
 // recently missed a sample.
-func (c *Collector) observe(view *state.View, i *core.Instance, now core.Timestamp) (queriedAt core.Timestamp, awaitsSample bool) {
+func (c *Collector) observe(view *state.View, i *core.Instance, isAutoscaled bool, now core.Timestamp) (
+	queriedAt core.Timestamp, awaitsSample bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
 	r := c.recordOf(i.ID, now)
+	r.isAutoscaled = isAutoscaled
+
 	isNewLaunch := r.start.incarnation != i.Incarnation
 	if isNewLaunch {
 		r.misses = 0
