@@ -14,7 +14,7 @@ const (
 	// surveyInterval is the usual interval between surveys of the Mesos agents.
 	surveyInterval = 5 * time.Second
 	// surveyIntervalPerAgent lengthens that interval in a large cluster, so that an idle leader uses little CPU time.
-	surveyIntervalPerAgent = 4 * time.Millisecond
+	surveyIntervalPerAgent = 10 * time.Millisecond
 	// A master does no other work while it lists its agents. The pause after a survey is therefore at least
 	// surveyBackoffFactor times the master's response time, up to maxSurveyPause.
 	surveyBackoffFactor = 20
