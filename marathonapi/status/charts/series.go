@@ -94,20 +94,30 @@ func (s Series) HasPositive() bool {
 }
 
 // ring holds the latest steps of one resolution. The zero value is empty.
+//
+// Many figures never change, such as the requested resources or the errors of a healthy app. A ring therefore allocates its values
+// only after a different sample or a gap.
 type ring struct {
 	values []float32 // indexed by the number of a step modulo the length; NaN if the step has no sample
 	newest int64     // number of the step that has the latest sample
 	count  int       // samples in that step
+
+	// While values is nil, the latest constantSteps steps have the value constant, and all others are unknown.
+	constant      float32
+	constantSteps int32
 }
 
 // add includes a sample in the mean of its step, or in its maximum if keepsPeak is set. If the clock has gone back, the newer
 // steps are discarded.
 func (g *ring) add(r resolution, at core.Timestamp, sample float64, keepsPeak bool) {
+	number, length := r.numberOf(at), int64(r.steps)
 	if g.values == nil {
-		g.values = slices.Repeat([]float32{float32(math.NaN())}, r.steps)
+		if g.extendConstant(number, length, float32(sample)) {
+			return
+		}
+		g.allocateValues(length)
 	}
 
-	number, length := r.numberOf(at), int64(r.steps)
 	if number != g.newest {
 		from, to := min(g.newest, number), max(g.newest, number)
 		for n := max(from, to-length) + 1; n <= to; n++ {
@@ -128,11 +138,43 @@ func (g *ring) add(r resolution, at core.Timestamp, sample float64, keepsPeak bo
 	}
 }
 
+// extendConstant includes a sample in a ring without values. It returns false if the ring needs values for that sample.
+func (g *ring) extendConstant(number, length int64, sample float32) bool {
+	switch {
+	case g.constantSteps == 0:
+		*g = ring{newest: number, count: 1, constant: sample, constantSteps: 1}
+	case sample == g.constant && number == g.newest:
+		g.count++
+	case sample == g.constant && number == g.newest+1:
+		g.newest, g.count = number, 1
+		g.constantSteps = min(g.constantSteps+1, int32(length))
+	default:
+		return false
+	}
+	return true
+}
+
+// allocateValues converts the constant steps to values.
+func (g *ring) allocateValues(length int64) {
+	g.values = slices.Repeat([]float32{float32(math.NaN())}, int(length))
+	for age := range int64(g.constantSteps) {
+		g.values[(g.newest-age)%length] = g.constant
+	}
+}
+
 // addTo adds the ring's values to a series whose first step has the given number.
 func (g *ring) addTo(sums Series, first int64) {
+	if g.values == nil {
+		from, to := max(first, g.newest-int64(g.constantSteps)+1), min(g.newest+1, first+int64(len(sums)))
+		for number := from; number < to; number++ {
+			sums.addAt(int(number-first), g.constant)
+		}
+		return
+	}
+
 	length := int64(len(g.values))
 	from, to := max(first, g.newest-length+1, 0), min(g.newest+1, first+int64(len(sums)))
-	if length == 0 || from >= to {
+	if from >= to {
 		return
 	}
 
@@ -145,14 +187,19 @@ func (g *ring) addTo(sums Series, first int64) {
 	}
 }
 
-// add adds values to the steps with the same index, and ignores the rest of them. A sum is known if any of its terms is.
+// add adds values to the steps with the same index, and ignores the rest of them.
 func (s Series) add(values []float32) {
 	for step, value := range values[:min(len(values), len(s))] {
-		if sum := s[step] + float64(value); !math.IsNaN(sum) {
-			s[step] = sum
-		} else if !s.IsKnown(step) {
-			s[step] = float64(value)
-		}
+		s.addAt(step, value)
+	}
+}
+
+// addAt adds a value to one step. A sum is known if any of its terms is.
+func (s Series) addAt(step int, value float32) {
+	if sum := s[step] + float64(value); !math.IsNaN(sum) {
+		s[step] = sum
+	} else if !s.IsKnown(step) {
+		s[step] = float64(value)
 	}
 }
 

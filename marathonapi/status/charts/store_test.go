@@ -2,6 +2,7 @@ package charts
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"runtime"
 	"strings"
 	"testing"
@@ -105,7 +106,58 @@ func liveHeapBytes() int {
 	return int(stats.HeapAlloc)
 }
 
-// Each app has every figure, and an instance with a chart of its own.
+// A ring that starts without values must be indistinguishable from one that has them from the start.
+func TestConstantRingEqualsRingWithValues(t *testing.T) {
+	r := resolution{time.Minute, 6}
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 300 {
+		var lazy, eager ring
+		eager.allocateValues(int64(r.steps))
+
+		at, sample, keepsPeak := noon, 1.0, random.IntN(2) == 0
+		for range 40 {
+			at = at.Add(25 * time.Second)
+			switch random.IntN(40) {
+			case 0:
+				sample++
+			case 1:
+				at = at.Add(time.Duration(random.IntN(17)-8) * time.Minute)
+			}
+			lazy.add(r, at, sample, keepsPeak)
+			eager.add(r, at, sample, keepsPeak)
+
+			first := r.numberOf(at) - random.Int64N(12) + 1
+			got, want := newSeries(8), newSeries(8)
+			lazy.addTo(got, first)
+			eager.addTo(want, first)
+			if fmt.Sprint(got) != fmt.Sprint(want) {
+				t.Fatalf("the ring %+v has the series %v, want %v", lazy, got, want)
+			}
+		}
+	}
+}
+
+func TestUnchangedFiguresTakeLittleMemory(t *testing.T) {
+	const apps = 1000
+	var s Store
+	before := liveHeapBytes()
+
+	for minute := range 20 {
+		now := noon.Add(time.Duration(minute) * time.Minute)
+		for n := range apps {
+			id := core.PathID(fmt.Sprint("/app-", n))
+			s.AddTraffic(id, types.VersionTraffic{}, now)
+			s.AddUsage(id, memoryOf(100), now)
+		}
+	}
+
+	if perApp := (liveHeapBytes() - before) / len(s.specs); perApp > 2048 {
+		t.Errorf("an app takes %d bytes, want at most 2048", perApp)
+	}
+	runtime.KeepAlive(&s)
+}
+
+// Each app has every figure, and an instance with a chart of its own. All figures keep changing.
 func TestDayOfFiveThousandAppsFits(t *testing.T) {
 	var s Store
 	before := liveHeapBytes()
@@ -114,9 +166,11 @@ func TestDayOfFiveThousandAppsFits(t *testing.T) {
 	for n := range 5000 {
 		id, instance := core.PathID(fmt.Sprint("/team/app-", n)), core.InstanceID(fmt.Sprintf("team_app.instance-%036d", n))
 		for now = noon; now.Sub(noon) <= StoredPeriod+time.Hour; now = now.Add(10 * time.Minute) {
-			s.AddTraffic(id, types.VersionTraffic{RequestsPerSecond: 10, ErrorsPerSecond: 1, MeanLatencyMs: 5}, now)
-			s.AddUsage(id, memoryOf(100), now)
-			s.AddInstanceUsage(instance, types.Amount{Mem: 100}, now)
+			rising := now.Sub(noon).Minutes()
+			amount := types.Amount{CPUs: rising, Mem: rising}
+			s.AddTraffic(id, types.VersionTraffic{RequestsPerSecond: rising, ErrorsPerSecond: rising, MeanLatencyMs: 5}, now)
+			s.AddUsage(id, types.MeasuredTotal{Used: amount, Requested: amount}, now)
+			s.AddInstanceUsage(instance, amount, now)
 		}
 	}
 
