@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/marathonapi/auth"
 	"stadion/marathonapi/render"
 )
 
@@ -20,10 +21,10 @@ func (r *request) lookupApp() (*core.App, error) {
 
 // appFilter holds the filters of GET /v2/apps. An app must match all of them.
 type appFilter struct {
-	id, cmd string
-	hasCmd  bool
-	label   selector
-	exactID map[core.PathID]bool // nil if the request names no apps
+	id, cmd  string
+	hasCmd   bool
+	label    selector
+	exactIDs []core.PathID // sorted and unique; empty if the request names no apps
 }
 
 func (r *request) appFilter() (f appFilter, err error) {
@@ -32,20 +33,17 @@ func (r *request) appFilter() (f appFilter, err error) {
 	f.cmd = strings.ToLower(q.Get("cmd"))
 	f.hasCmd = q.Has("cmd")
 	for _, id := range q["exactId"] {
-		if f.exactID == nil {
-			f.exactID = make(map[core.PathID]bool)
-		}
-		f.exactID[core.PathID(id)] = true
+		f.exactIDs = append(f.exactIDs, core.PathID(id))
 	}
+	slices.Sort(f.exactIDs)
+	f.exactIDs = slices.Compact(f.exactIDs)
 
 	f.label, err = parseSelector(q.Get("label"))
 	return f, err
 }
 
+// matches reports whether an app passes the conditions other than exactIDs.
 func (f *appFilter) matches(a *core.App) bool {
-	if f.exactID != nil && !f.exactID[a.ID] {
-		return false
-	}
 	if f.id != "" && !strings.Contains(string(a.ID), f.id) {
 		return false
 	}
@@ -55,11 +53,25 @@ func (f *appFilter) matches(a *core.App) bool {
 	return f.label.matches(a.Labels)
 }
 
-// isEmpty reports whether the filter is empty, so that every app matches.
-func (f *appFilter) isEmpty() bool {
-	selectsByID := f.id != "" || f.exactID != nil
-	selectsByDefinition := f.hasCmd || len(f.label) > 0
-	return !selectsByID && !selectsByDefinition
+// filteredApps returns the apps that the client may view and that pass a filter, sorted by ID.
+func (r *request) filteredApps(f *appFilter) (list []render.ListedApp) {
+	if len(f.exactIDs) == 0 {
+		list = r.visibleApps(core.Root)
+	}
+
+	// Gateways name the apps that have changed, so their requests must not visit all others. Such a selection rarely recurs, and
+	// leaving out the revisions keeps it out of the cache of lists.
+	for _, id := range f.exactIDs {
+		if app, exists := core.Lookup[*core.App](r.snap, id); exists && r.actor.Allowed(auth.View, id) {
+			list = append(list, render.ListedApp{App: app})
+		}
+	}
+
+	hasConditions := f.id != "" || f.hasCmd || len(f.label) > 0
+	if !hasConditions {
+		return list
+	}
+	return slices.DeleteFunc(list, func(a render.ListedApp) bool { return !f.matches(a.App) })
 }
 
 // listApps handles GET /v2/apps.
@@ -80,14 +92,9 @@ func (s *Server) listApps(r *request) error {
 	}
 
 	return r.stream(func(e *render.Encoder) {
-		list := r.visibleApps(core.Root)
-		if !filter.isEmpty() {
-			list = slices.DeleteFunc(list, func(a render.ListedApp) bool { return !filter.matches(a.App) })
-		}
-
 		e.Raw(`{"apps":[`)
 		first := true
-		s.caches.WriteApps(e, r.snap, list, embed, &first)
+		s.caches.WriteApps(e, r.snap, r.filteredApps(&filter), embed, &first)
 		e.Raw("]}")
 	})
 }

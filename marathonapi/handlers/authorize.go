@@ -3,6 +3,7 @@ package handlers
 import (
 	"cmp"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -371,13 +372,13 @@ func (r *request) auditKill(instances []*core.Instance) {
 // newAuditEntry returns an audit entry with the fields in which spec differs from old. If existed is false, the spec is
 // new and the entry lists all fields.
 func newAuditEntry(old core.RunSpec, existed bool, spec core.RunSpec) auth.Entry {
-	// Scaling is the most frequent change, and its entry does not require encoding the definitions.
-	if existed && isScaledApp(old, spec) {
-		instances := auth.FieldChange{From: jsonOrNil(old.InstanceCount()), To: jsonOrNil(spec.InstanceCount())}
-		return auth.Entry{ID: spec.SpecID(), Change: "update", Diff: map[string]auth.FieldChange{"instances": instances}}
+	entry := auth.Entry{ID: spec.SpecID(), Change: "create", Diff: map[string]auth.FieldChange{}}
+
+	// Most changes touch few fields, and encoding the others would take most of the time.
+	if existed {
+		old, spec = withoutEqualFields(old, spec)
 	}
 
-	entry := auth.Entry{ID: spec.SpecID(), Change: "create", Diff: map[string]auth.FieldChange{}}
 	to, err := topLevelFields(spec)
 	if err != nil {
 		return entry
@@ -407,10 +408,24 @@ func newAuditEntry(old core.RunSpec, existed bool, spec core.RunSpec) auth.Entry
 	return entry
 }
 
-// isScaledApp reports whether two definitions of an app differ only in their number of instances.
-func isScaledApp(old, spec core.RunSpec) bool {
-	hasOtherCount := old.InstanceCount() != spec.InstanceCount()
-	return hasOtherCount && !spec.IsPod() && old.WithInstances(spec.InstanceCount()).SameDefinition(spec)
+// withoutEqualFields returns copies of two apps in which the fields that are equal in both are cleared. It returns pods unchanged.
+func withoutEqualFields(old, spec core.RunSpec) (_, _ core.RunSpec) {
+	oldApp, wasApp := old.(*core.App)
+	app, isApp := spec.(*core.App)
+	if !wasApp || !isApp {
+		return old, spec
+	}
+
+	oldApp, app = new(*oldApp), new(*app)
+	oldFields, fields := reflect.ValueOf(oldApp).Elem(), reflect.ValueOf(app).Elem()
+	for n := range fields.NumField() {
+		before, after := oldFields.Field(n), fields.Field(n)
+		if reflect.DeepEqual(before.Addr().Interface(), after.Addr().Interface()) {
+			before.SetZero()
+			after.SetZero()
+		}
+	}
+	return oldApp, app
 }
 
 // jsonOrNil encodes a small value as JSON. It returns nil if encoding fails.

@@ -421,7 +421,8 @@ func testListsAreFiltered(t *testing.T, kind credentials) {
 	for _, path := range []string{"/v2/apps", "/v2/apps?embed=apps.tasks", "/v2/apps/*", "/v2/apps/*/tasks",
 		"/v2/groups", "/v2/groups?embed=group.groups&embed=group.apps&embed=group.pods",
 		"/v2/groups/apps", "/v2/groups/versions/" + start.String(), "/v2/pods", "/v2/pods/::status", "/v2/deployments",
-		"/v2/tasks", "/v2/tasks?status=running", "/v2/queue", "/v2/volumes", "/v2/unknowntasks"} {
+		"/v2/tasks", "/v2/tasks?status=running", "/v2/queue", "/v2/volumes", "/v2/unknowntasks",
+		"/v2/apps?exactId=/team/web&exactId=/other/web"} {
 		for user, sees := range map[string][2]bool{"none": {}, "viewer": {true, true}, "owner": {true, false},
 			"operator": {true, true}} {
 			w := requestAs(h, user, "GET", path, "")
@@ -598,6 +599,36 @@ func TestAuditEntryOfScaledApp(t *testing.T) {
 		counts := entry.Diff["instances"]
 		if entry.Change != "update" || len(entry.Diff) != fields || string(counts.From) != "3" || string(counts.To) != "0" {
 			t.Errorf("the entry is %s with %s, want an update of %d fields, and from 3 to 0 instances", entry.Change, entry.Diff, fields)
+		}
+	}
+}
+
+// The entry of an update has the complete values of the changed fields. It ignores the order of a set, and leaves both apps unchanged.
+func TestAuditEntryHasOnlyChangedFields(t *testing.T) {
+	old, app := testApp("/web", 3), testApp("/web", 3)
+	old.AcceptedResourceRoles, app.AcceptedResourceRoles = []string{"a", "b"}, []string{"b", "a"}
+	old.Labels, app.Labels = map[string]string{"A": "1", "B": "2"}, map[string]string{"A": "1"}
+	old.User, app.User = new("www"), nil
+
+	entry := newAuditEntry(old, true, app)
+	const want = `/web map[labels:{{"A":"1","B":"2"} {"A":"1"}} user:{"www" }]`
+	if got := fmt.Sprintf("%s %s", entry.ID, entry.Diff); got != want {
+		t.Errorf("the entry is %s, want %s", got, want)
+	}
+	if old.Instances != 3 || app.Instances != 3 {
+		t.Errorf("the apps have %d and %d instances afterwards, want 3", old.Instances, app.Instances)
+	}
+}
+
+// Named apps appear as they do in the whole list. Repeated IDs, pods and unknown IDs add nothing, and other filters still apply.
+func TestListOfNamedApps(t *testing.T) {
+	s, _ := staticServer(twoTeams())
+	const named = "/v2/apps?exactId=/team/web&exactId=/other/web&exactId=/team/web&exactId=/team/pod&exactId=/team&"
+
+	for _, query := range []string{"embed=apps.tasks", "id=team", "label=MISSING"} {
+		got, want := send(s, "GET", named+query, "").Body.String(), send(s, "GET", "/v2/apps?"+query, "").Body.String()
+		if got != want {
+			t.Errorf("with %s, the named apps are %s, want %s", query, got, want)
 		}
 	}
 }
