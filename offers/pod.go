@@ -14,12 +14,18 @@ import (
 // task group.
 const minExecutorCPUs = 10
 
+// podExecutorScalars returns the resources with which the executor of a pod is launched.
+func podExecutorScalars(w core.Workload) scalars {
+	executor := scalarsOf(w.Executor)
+	executor.cpus = max(executor.cpus, minExecutorCPUs)
+	return executor
+}
+
 // compilePod adds up the resources of the executor and the containers. Offers are matched against the sum, which is
 // split up again at launch.
 func (c *Compiled) compilePod(p *core.Pod, w core.Workload) {
 	c.pod = p
-	c.executor = scalarsOf(w.Executor)
-	c.executor.cpus = max(c.executor.cpus, minExecutorCPUs)
+	c.executor = podExecutorScalars(w)
 
 	c.total = c.executor
 	for _, task := range w.Tasks {

@@ -9,13 +9,17 @@ import (
 
 // SizeOf returns the CPUs and memory that the reservation of one instance of a spec must hold.
 func (c *Config) SizeOf(spec core.RunSpec) core.Size {
-	t := attempt{cfg: c}
 	w := core.WorkloadOf(spec)
 
-	total := scalarsOf(w.Executor)
-	if app, isApp := spec.(*core.App); isApp && customExecutor(app, t.cfg.DefaultExecutor) != "" {
+	var total scalars
+	app, isApp := spec.(*core.App)
+	switch {
+	case !isApp:
+		total = podExecutorScalars(w)
+	case customExecutor(app, c.DefaultExecutor) != "":
 		total = Compile(c, spec).executor
 	}
+
 	for _, task := range w.Tasks {
 		total = total.plus(scalarsOf(task))
 	}
