@@ -21,7 +21,7 @@ const (
 
 // version is the command of a task. It consists of a behavior and a one-digit release number, as in "crash 2". A good
 // task becomes healthy, a crashing task becomes healthy and then exits, and a sick task never becomes healthy. A picky task
-// becomes healthy only on an empty volume.
+// works like a good one, but never becomes healthy on a volume that an earlier release has created.
 type version string
 
 const firstVersion version = "good 0"
@@ -43,6 +43,7 @@ type task struct {
 	startedAt core.Timestamp // 0 while the task is staging
 	fault     fault          // the fault that its agent had at the launch
 
+	fitsAllData      bool // the version is picky, but works on every volume that holds its app's current data
 	isStopping       bool // the scheduler has announced or sent the kill
 	isShownAsKilling bool // the scheduler has published TASK_KILLING
 	isKilled         bool // the kill has arrived, so the task terminates in the next tick
@@ -57,7 +58,7 @@ func (t *task) beginToStop(checker callChecker) {
 }
 
 func (t *task) isHealthy() bool { return t.startedAt != 0 && !t.version.isSick() && t.fault == "" }
-func (t *task) isWorking() bool { return t.isHealthy() && t.version.isGood() }
+func (t *task) isWorking() bool { return t.isHealthy() && (t.version.isGood() || t.fitsAllData) }
 
 // isWorkingFor reports whether a task works, belongs to an app and is not being killed.
 func (t *task) isWorkingFor(a *app) bool { return t.app == a.id && t.isWorking() && !t.isStopping }
@@ -116,8 +117,8 @@ type cluster struct {
 	now          core.Timestamp
 	agents       []*agent
 	tasks        []*task
-	outbox       []offers.Event // events that the scheduler has yet to receive
-	usedVolumes  []string       // IDs of the volumes that a task has mounted, and that therefore hold data
+	outbox       []offers.Event     // events that the scheduler has yet to receive
+	usedVolumes  map[string]version // the first version that has mounted each volume, which therefore holds data
 	isSuppressed bool
 	offersSent   int
 
@@ -235,7 +236,7 @@ func (c *cluster) applyOperation(a *agent, op offers.Operation, checker callChec
 	case op.Destroy != nil:
 		a.exchange(op.Destroy, withoutVolumes(op.Destroy))
 		for _, volume := range op.Destroy {
-			if slices.Contains(c.usedVolumes, volume.Disk.PersistenceID) {
+			if _, isUsed := c.usedVolumes[volume.Disk.PersistenceID]; isUsed {
 				checker.checkDestroy(volume.Disk.PersistenceID)
 			}
 		}
@@ -252,20 +253,35 @@ func (c *cluster) launch(a *agent, op offers.Operation) *task {
 		t.version = version(*info.Command.Value)
 		t.resources = append(t.resources, info.Resources...)
 	}
+	if op.LaunchGroup != nil {
+		t.resources = append(t.resources, op.LaunchGroup.Executor.Resources...) // They include the volumes of a pod.
+	}
 
 	for _, r := range t.resources {
 		if r.Disk != nil {
 			t.volumeID = r.Disk.PersistenceID
-			if t.version.isPicky() && slices.Contains(c.usedVolumes, t.volumeID) {
-				t.fault = failsCheck
-			}
-			c.usedVolumes = append(c.usedVolumes, t.volumeID)
+			c.mountVolume(t)
 		}
 	}
 
 	a.exchange(t.resources, nil)
 	c.tasks = append(c.tasks, t)
 	return t
+}
+
+// mountVolume records that the volume of a new task holds data, and lets a picky task fail on the data of an earlier release.
+func (c *cluster) mountVolume(t *task) {
+	if _, isUsed := c.usedVolumes[t.volumeID]; !isUsed {
+		c.usedVolumes[t.volumeID] = t.version
+	}
+	if c.failsOnVolume(t.version, t.volumeID) {
+		t.fault = failsCheck
+	}
+}
+
+// failsOnVolume reports whether a version is picky, and an earlier release has created a volume.
+func (c *cluster) failsOnVolume(v version, volumeID string) bool {
+	return v.isPicky() && c.usedVolumes[volumeID].number() < v.number()
 }
 
 func withoutReservations(resources []offers.Resource) []offers.Resource {

@@ -136,7 +136,7 @@ func (r *run) deploy(p proposal) bool {
 		ch.RollbackPolicy = r.requestedPolicy()
 	}
 
-	// A suspended app has no instances to protect.
+	// A release without instances has nothing to protect. One that resumes a suspended app must return to the suspension if it fails.
 	isProtected := r.isProtected() && !p.isPlain && count > 0
 	r.startRelease(ch, &release{version: v, isProtected: isProtected, needsPromotion: isProtected && r.hasCanary})
 	return true
@@ -248,7 +248,7 @@ func (r *run) scale(a *app, count int, ch core.Change) bool {
 	return true
 }
 
-// isReturning reports whether a rollback to the first version has yet to replace any task of an app, or some task of a resident app.
+// isReturning reports whether a rollback to the first version has yet to replace any task of an app.
 func (r *run) isReturning(a *app) bool {
 	d, isLocked := r.view().DeploymentOf(a.id)
 	if !isLocked || a.version != firstVersion {
@@ -260,9 +260,10 @@ func (r *run) isReturning(a *app) bool {
 		return false
 	}
 
-	// A resident rollback stops its first task at once.
+	// A task that was stopped first has not been replaced until its successor has been launched.
 	outdated := r.countTasks(a.id, a.isOutdated)
-	return outdated >= a.count || (r.isResident && outdated > 0)
+	hasSuccessors := outdated < r.countTasks(a.id, anyTask)
+	return outdated >= a.count || (outdated > 0 && !hasSuccessors)
 }
 
 // markWorkingTasksAsKilled returns the instances of up to limit working tasks, and exempts their kills from the checks.

@@ -38,8 +38,8 @@ type app struct {
 	workingSince   core.Timestamp  // since when the app has run exactly its definition, or 0
 	restoredCounts map[version]int // the count that a failed release must leave if it installs a version
 
-	servingVolumes []string // see recordServingVolumes
-	addedVolumes   []string // the other volumes that tasks have used since then, in order
+	servingVolumes []string                  // see recordServingVolumes
+	addedVolumes   map[string]core.Timestamp // the other volumes that tasks have used since then, with the time of the first launch
 
 	countBeforeGrowth int // set only if a release raises the count so far that it fills the cluster
 
@@ -50,7 +50,9 @@ type app struct {
 	minWorking        int  // number of working tasks that must return after their exit
 }
 
-func newApp(id core.PathID) *app { return &app{id: id, restoredCounts: map[version]int{}} }
+func newApp(id core.PathID) *app {
+	return &app{id: id, restoredCounts: map[version]int{}, addedVolumes: map[string]core.Timestamp{}}
+}
 
 // isOutdated reports whether a task runs a version other than that of the current definition.
 func (a *app) isOutdated(t *task) bool { return t.version != a.version }
@@ -145,6 +147,7 @@ func (r *run) keepSupersededInstances() {
 // in a plain change, which has no minimum healthy time.
 func (r *run) recordWorkingVersions() {
 	for _, a := range r.apps {
+		r.recordPickyTasks(a)
 		r.recordServingVolumes(a)
 
 		if r.hasReplacedPredecessors(a) && !slices.Contains(a.stableVersions, a.version) {
@@ -177,7 +180,8 @@ func (r *run) recordWorkingVersions() {
 // hasReplacedPredecessors reports whether only the current version of an app runs, and may count as having worked.
 func (r *run) hasReplacedPredecessors(a *app) bool {
 	rel := r.releaseOf(a.version)
-	mustBeWithdrawn := rel.isProtected && !a.version.isGood()
+	hasFault := !a.version.isGood() && !r.runsDefinition(a) // See recordPickyTasks.
+	mustBeWithdrawn := rel.isProtected && hasFault
 	awaitsPromotion := rel.needsPromotion && a == r.db // Only /db has canaries.
 	if mustBeWithdrawn || awaitsPromotion {
 		return false
@@ -378,6 +382,16 @@ func (r *run) hasDependency(web version) bool {
 	return slices.ContainsFunc(r.db.workedVersions, func(db version) bool { return db.number() >= web.number() })
 }
 
+// countInForce returns the count of an app, without the instances that a release adds while it is shown as waiting for a dependency.
+// checkLaunch forbids their launch, so they can neither provide the minimum nor leave room for another volume.
+func (r *run) countInForce(a *app) int {
+	isWaiting := a == r.web && r.view().Release(a.id).Is(core.ReleaseWaiting)
+	if !isWaiting || len(a.stableVersions) == 0 {
+		return a.count
+	}
+	return min(a.count, a.restoredCounts[a.stableVersions[0]])
+}
+
 // checkKill checks that the scheduler stops a healthy task only if the app can spare it.
 func (r *run) checkKill(t *task) {
 	r.trace("  kill")
@@ -386,12 +400,7 @@ func (r *run) checkKill(t *task) {
 		return
 	}
 
-	// If a release raises the count of /web, the earlier count applies while that release waits for /db and launches nothing.
-	count := a.count
-	if a == r.web && r.isResident && r.countTasks(a.id, a.isOutdated) == r.countTasks(a.id, anyTask) {
-		count = min(count, a.restoredCounts[a.stableVersions[0]])
-	}
-
+	count := r.countInForce(a)
 	minHealthy := int(math.Ceil(float64(r.upgradeStrategy().MinimumHealthCapacity) * float64(count)))
 	if a.countBeforeGrowth > 0 {
 		// On a full cluster, a minimum based on the new count would leave no room to replace the old tasks.
@@ -401,8 +410,8 @@ func (r *run) checkKill(t *task) {
 		minHealthy = min(minHealthy, count-1) // The replacement needs the volume.
 	}
 
-	// A drain continues beside scaling, and must keep only the minimum. An added volume must yield to one whose task is restarting.
-	mustLeave := t.agent.isDrained || r.isInPlaceOfData(a, t)
+	// A drain continues beside scaling. A task on a volume that checkAddedVolumes forbids must stop too. Both must keep the minimum.
+	mustLeave := t.agent.isDrained || r.isInPlaceOfData(a, t.volumeID)
 
 	// The counts already exclude the killed task.
 	switch {

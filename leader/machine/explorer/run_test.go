@@ -49,6 +49,7 @@ type violation struct{ kind, detail string }
 // newRun returns a run in the starting state of a scenario.
 func newRun(s *scenario) *run {
 	r := &run{scenario: s, cluster: cluster{now: startTime, reportsSickTasks: !s.hasSilentChecks}, db: newApp(dbID)}
+	r.usedVolumes = map[string]version{}
 	r.releases = []*release{{}} // the release of firstVersion
 	for range cmp.Or(s.agentCount, 1) {
 		r.addAgent(cmp.Or(s.room, ampleRoom))

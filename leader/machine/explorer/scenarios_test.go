@@ -95,6 +95,7 @@ var scenarios = []scenario{
 	{name: "undone-resident", events: undoEvents + "stop kill-scale suspend resume", isResident: true, strategy: inPlace, count: 1},
 	{name: "protected-undone-resident", events: undoEvents + "kill-scale", isResident: true, strategy: inPlace, count: 1,
 		policy: defaultPolicy},
+	{name: "undone-resident-pod", events: undoEvents, isResident: true, isPod: true, strategy: inPlace, count: 1},
 	{name: "undone-resident-pair", events: undoEvents + "up", isResident: true, strategy: inPlace},
 	{name: "waiting-resident", events: "both-grow both-good web-up web-down web-exit web-restart cancel wait", hasWeb: true,
 		isResident: true, killSelection: core.OldestFirst, strategy: inPlace, count: 1, policy: defaultPolicy},
@@ -167,6 +168,10 @@ func (s *scenario) definition(id core.PathID, v version, count int) core.RunSpec
 
 func (s *scenario) podDefinition(id core.PathID, v version) *core.Pod {
 	pod := *podTemplate
+	if s.isResident {
+		pod = *residentPodTemplate
+	}
+
 	pod.ID = id
 	pod.Labels = s.labels(id)
 	pod.Containers = slices.Clone(pod.Containers)
@@ -198,6 +203,12 @@ var (
 		"containers": [
 			{"name": "main", "resources": {"cpus": 1, "mem": 64}, "healthCheck": {"exec": {"command": {"shell": "check"}}}},
 			{"name": "sidecar", "resources": {"cpus": 1, "mem": 64}}]}`)
+	residentPodTemplate = mustDecode[core.Pod](`{"role": "test", "networks": [{"mode": "host"}], "scaling": {"kind": "fixed"},
+		"scheduling": {"backoff": {"backoff": 1, "backoffFactor": 1.15, "maxLaunchDelay": 300}, "killSelection": "YOUNGEST_FIRST",
+			"upgrade": {"minimumHealthCapacity": 0.5, "maximumOverCapacity": 0}, "unreachableStrategy": "disabled"},
+		"volumes": [{"name": "data", "persistent": {"type": "root", "size": 100}}],
+		"containers": [{"name": "main", "resources": {"cpus": 1, "mem": 128}, "healthCheck": {"exec": {"command": {"shell": "check"}}},
+			"volumeMounts": [{"name": "data", "mountPath": "data"}]}]}`)
 )
 
 func mustDecode[T any](definition string) *T {

@@ -8,7 +8,7 @@ import (
 )
 
 // A release that waits for its dependency returns to the count from before the release that it has superseded. A restart during that
-// wait must use the volume with the data. The check of each launch cannot see this, because the waiting definition has two instances.
+// wait must use the volume with the data. The search cannot reach this state, because its waits are too coarse.
 func TestWaitingReleaseKeepsData(t *testing.T) {
 	r := newRun(&scenarios[slices.IndexFunc(scenarios, func(s scenario) bool { return s.name == "waiting-resident" })])
 	r.play([]string{"both-grow"})
@@ -86,7 +86,17 @@ func (r *run) recordServingVolumes(a *app) {
 	}
 
 	r.checkAddedVolumes(a)
-	a.servingVolumes, a.addedVolumes = volumes, nil
+	a.servingVolumes = volumes
+	clear(a.addedVolumes)
+}
+
+// recordPickyTasks records which picky tasks count as working. A picky version is a bad one for as long as it fails on any current data.
+func (r *run) recordPickyTasks(a *app) {
+	for _, t := range r.tasks {
+		if t.app == a.id && t.version.isPicky() {
+			t.fitsAllData = !slices.ContainsFunc(a.servingVolumes, func(id string) bool { return r.failsOnVolume(t.version, id) })
+		}
+	}
 }
 
 // checkVolume checks that a new task gets a volume with the current data, unless the count leaves room for another volume.
@@ -95,32 +105,37 @@ func (r *run) checkVolume(a *app, t *task) {
 		return
 	}
 
-	if !slices.Contains(a.addedVolumes, t.volumeID) {
-		a.addedVolumes = append(a.addedVolumes, t.volumeID)
+	if _, isKnown := a.addedVolumes[t.volumeID]; !isKnown {
+		a.addedVolumes[t.volumeID] = r.now
 	}
 	r.checkAddedVolumes(a)
 }
 
-// checkAddedVolumes checks that no empty or outdated volume has taken the place of a serving one.
+// checkAddedVolumes checks that no empty or outdated volume has taken the place of one that the app has used before.
 func (r *run) checkAddedVolumes(a *app) {
-	volumes, added := r.volumesInUse(a)
-	if added > max(0, a.count-len(a.servingVolumes)) {
+	volumes, _ := r.volumesInUse(a)
+	if slices.ContainsFunc(volumes, func(id string) bool { return r.isInPlaceOfData(a, id) }) {
 		r.fail("outdated-volume", "the tasks of %s use the volumes %q, but the data is on %q", a.id, volumes, a.servingVolumes)
 	}
 }
 
-// isInPlaceOfData reports whether a task runs on an added volume, although the serving volumes and those that were added before it
-// fill the count.
-func (r *run) isInPlaceOfData(a *app, t *task) bool {
-	n := slices.Index(a.addedVolumes, t.volumeID)
-	if n < 0 {
+// isInPlaceOfData reports whether a volume was added, and the serving volumes and those that were added before it fill the count.
+func (r *run) isInPlaceOfData(a *app, volumeID string) bool {
+	addedAt, isAdded := a.addedVolumes[volumeID]
+	if !isAdded {
 		return false
 	}
 
-	others, _ := r.volumesInUse(a)
-	preferred := slices.Concat(a.servingVolumes, a.addedVolumes[:n], others)
-	slices.Sort(preferred)
-	return len(slices.Compact(preferred)) >= a.count
+	inUse, _ := r.volumesInUse(a)
+	preferred := len(a.servingVolumes)
+	for other, at := range a.addedVolumes {
+		// Volumes that were added together have no order, so those that are in use keep their places.
+		isPeer := at == addedAt && other != volumeID && slices.Contains(inUse, other)
+		if at < addedAt || isPeer {
+			preferred++
+		}
+	}
+	return preferred >= r.countInForce(a)
 }
 
 // dismissVolume records that the user has removed a task of /db with a kill-and-scale request, and therefore prefers the other volumes.
@@ -129,12 +144,6 @@ func (r *run) dismissVolume(t *task) {
 		return // The request suspends the app.
 	}
 
-	isDismissed := func(id string) bool { return id == t.volumeID }
-	r.db.servingVolumes = slices.DeleteFunc(r.db.servingVolumes, isDismissed)
-	r.db.addedVolumes = slices.DeleteFunc(r.db.addedVolumes, isDismissed)
-
-	// A picky version works on the empty volumes that are left, so there is no reason to withdraw it.
-	if r.db.version.isPicky() && len(r.db.servingVolumes) == 0 {
-		r.releaseOf(r.db.version).isProtected = false
-	}
+	r.db.servingVolumes = slices.DeleteFunc(r.db.servingVolumes, func(id string) bool { return id == t.volumeID })
+	delete(r.db.addedVolumes, t.volumeID)
 }
