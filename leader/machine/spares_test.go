@@ -108,3 +108,23 @@ func TestCopyOfASpareIsASpare(t *testing.T) {
 		}
 	}
 }
+
+// The count of an imported app may be outdated, so an instance that keeps running beyond it still has current data.
+func TestInstanceBesideAnInheritedTaskIsNoSpare(t *testing.T) {
+	r := newRig(t)
+	ids := r.runResident(2)
+	spec, _ := r.m.state.Spec("/db")
+	r.m.state.PutSpec(spec.WithInstances(1))
+
+	inherited := r.get(ids[1]).Clone()
+	inherited.IsInherited = true
+	r.m.state.PutInstance(inherited)
+	r.crash()
+	r.wait(time.Hour)
+
+	for _, id := range ids {
+		if i := r.get(id); i.Goal != core.GoalRunning || i.SpareSince != 0 {
+			t.Errorf("%s has the goal %v and is a spare since %d, want a running instance that is not a spare", id, i.Goal, i.SpareSince)
+		}
+	}
+}
