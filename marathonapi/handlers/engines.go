@@ -3,6 +3,7 @@ package handlers
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"net/http"
 	"slices"
 	"strings"
@@ -109,9 +110,7 @@ func (s *Server) engineMembers(r *request, id core.PathID, jobs []*state.JobEntr
 
 	for _, spec := range selectSpecs(r.snap, id) {
 		if r.mayView(spec.SpecID()) {
-			m := specMember(&r.snap.View, spec)
-			countVolumesElsewhere(&r.snap.View, spec.SpecID(), s.cfg.Offers.EngineOf(spec), m.Instances)
-			add(m, spec)
+			add(specMember(&r.snap.View, spec, s.cfg.Offers.EngineOf(spec)), spec)
 		}
 	}
 
@@ -121,10 +120,11 @@ func (s *Server) engineMembers(r *request, id core.PathID, jobs []*state.JobEntr
 	return members
 }
 
-// specMember describes the instances of an app or pod. The caller must fill in the Engine field.
-func specMember(v *state.View, spec core.RunSpec) types.EngineMember {
+// specMember describes the instances of an app or pod whose definition selects the given engine.
+func specMember(v *state.View, spec core.RunSpec, selected core.Engine) types.EngineMember {
 	m := types.EngineMember{
 		ID:         spec.SpecID(),
+		Engine:     selected.String(),
 		Kind:       types.MemberApp,
 		Instances:  map[string]int{},
 		StopsFirst: core.StopsBeforeMoving(spec),
@@ -135,7 +135,10 @@ func specMember(v *state.View, spec core.RunSpec) types.EngineMember {
 	if d, ok := v.DeploymentOf(m.ID); ok && d.IsMove() {
 		m.Move = d.ID
 	}
-	countLaunched(v, m.ID, m.Instances)
+
+	for engine := range enginesInUse(v, m.ID, selected) {
+		m.Instances[engine.String()]++
+	}
 	return m
 }
 
@@ -151,24 +154,30 @@ func jobMember(v *state.View, e *state.JobEntry) types.EngineMember {
 	return m
 }
 
-// countLaunched adds the launched instances of a spec or run to counts, which is keyed by engine name. It omits
+// countLaunched adds the launched instances of a run to counts, which is keyed by engine name. It omits
 // instances that are being stopped, because a deployment can finish before all of them have terminated.
 func countLaunched(v *state.View, id core.PathID, counts map[string]int) {
 	for i := range v.InstancesOf(id) {
-		if i.Goal == core.GoalRunning && i.IsLaunched() && i.Agent != nil {
+		if isLaunchedToStay(i) {
 			counts[i.Agent.Engine.String()]++
 		}
 	}
 }
 
-// countVolumesElsewhere counts the instances of a spec that are not running and whose persistent volumes are on an
-// engine other than the given one. It adds them to counts, which is keyed by engine name. Such an instance will start
-// on the engine that has its volumes, so the spec must not be reported as completely moved.
-func countVolumesElsewhere(v *state.View, id core.PathID, engine core.Engine, counts map[string]int) {
-	for i := range v.InstancesOf(id) {
-		isCounted := i.Goal == core.GoalRunning && i.IsLaunched()
-		if !isCounted && hasDataElsewhere(i, engine) {
-			counts[i.Agent.Engine.String()]++
+// isLaunchedToStay reports whether an instance is launched on an agent, and is not being stopped.
+func isLaunchedToStay(i *core.Instance) bool {
+	return i.Goal == core.GoalRunning && i.IsLaunched() && i.Agent != nil
+}
+
+// enginesInUse yields the engine of each launched instance of a spec, and of each other instance whose persistent volumes are not
+// on the selected engine. Such an instance will start on the engine that has its volumes, so the spec has not moved completely.
+func enginesInUse(v *state.View, id core.PathID, selected core.Engine) iter.Seq[core.Engine] {
+	return func(yield func(core.Engine) bool) {
+		for i := range v.InstancesOf(id) {
+			isCounted := isLaunchedToStay(i) || hasDataElsewhere(i, selected)
+			if isCounted && !yield(i.Agent.Engine) {
+				return
+			}
 		}
 	}
 }
@@ -309,8 +318,7 @@ func (s *Server) checkSpecsMovable(r *request, id core.PathID, name string) erro
 		}
 
 		// A dry run skips checkSupportedOnEngine, because its preview reports why a definition is unsupported.
-		member := specMember(&r.snap.View, spec)
-		member.Engine = s.cfg.Offers.EngineOf(spec).String()
+		member := specMember(&r.snap.View, spec, s.cfg.Offers.EngineOf(spec))
 		if r.dryRun || member.IsOn(s.cfg.Offers.EngineOf(target).String()) {
 			continue
 		}

@@ -224,7 +224,7 @@ func TestStoppingInstancesDoNotCountForTheirEngine(t *testing.T) {
 	stopping := runningInstance(spec.(*core.App), 1)
 	stopping.Goal = core.GoalDecommissioned
 	st.PutInstance(stopping)
-	if got := specMember(&st.View, spec).Instances; len(got) > 0 {
+	if got := specMember(&st.View, spec, core.Mesos).Instances; len(got) > 0 {
 		t.Errorf("specMember counts the instances %v, want none", got)
 	}
 }

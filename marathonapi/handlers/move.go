@@ -1,7 +1,7 @@
 package handlers
 
 import (
-	"maps"
+	"cmp"
 	"slices"
 
 	"stadion/core"
@@ -11,42 +11,54 @@ import (
 // moveProgress counts the apps, pods, jobs and launched instances on each engine. It includes only those that the
 // client may view. It returns nil if the server has a single engine and no spec, job or instance uses another engine.
 func (s *Server) moveProgress(r *request) (rows []types.EngineUsage) {
-	usage := make(map[string]*types.EngineUsage)
-	on := func(name string) *types.EngineUsage {
-		if usage[name] == nil {
-			usage[name] = &types.EngineUsage{Engine: name, Enabled: s.cfg.Offers.HasEngine(core.ParseEngine(name))}
+	usage := make(map[core.Engine]*types.EngineUsage)
+	on := func(engine core.Engine) *types.EngineUsage {
+		if usage[engine] == nil {
+			usage[engine] = &types.EngineUsage{Engine: engine.String(), Enabled: s.cfg.Offers.HasEngine(engine)}
 		}
-		return usage[name]
+		return usage[engine]
 	}
-	for _, name := range s.cfg.Offers.EngineNames() {
-		on(name)
+	for _, engine := range s.cfg.Offers.Engines {
+		on(engine.Name)
 	}
 
-	for _, m := range s.engineMembers(r, core.Root, r.selectJobs(core.Root)) {
-		// An app or pod counts toward Mesos as long as one of its instances runs there.
-		home := m.Engine
-		for name, n := range m.Instances {
-			on(name).Instances += n
-			if m.Kind != types.MemberJob && name == core.Mesos.String() {
-				home = name
+	// This function runs for every page about the cluster, so it counts without building the result of engineMembers.
+	for spec := range r.snap.SpecsBelow(core.Root) {
+		if !r.mayView(spec.SpecID()) {
+			continue
+		}
+
+		selected := s.cfg.Offers.EngineOf(spec)
+		home := selected
+		for engine := range enginesInUse(&r.snap.View, spec.SpecID(), selected) {
+			on(engine).Instances++
+
+			// An app or pod counts toward Mesos as long as one of its instances runs there.
+			if engine == core.Mesos {
+				home = engine
 			}
 		}
 
-		switch m.Kind {
-		case types.MemberApp:
-			on(home).Apps++
-		case types.MemberPod:
+		if spec.IsPod() {
 			on(home).Pods++
-		default:
-			on(home).Jobs++
+		} else {
+			on(home).Apps++
+		}
+	}
+
+	for _, job := range r.selectJobs(core.Root) {
+		on(s.cfg.Offers.EngineOf(core.WithEngine(job.Apps()[0], job.State.Engine))).Jobs++
+		for name, n := range jobMember(&r.snap.View, job).Instances {
+			on(core.ParseEngine(name)).Instances += n
 		}
 	}
 
 	if len(usage) < 2 {
 		return nil
 	}
-	for _, name := range slices.Backward(slices.Sorted(maps.Keys(usage))) { // Reverse order puts Mesos first.
-		rows = append(rows, *usage[name])
+	for _, row := range usage {
+		rows = append(rows, *row)
 	}
+	slices.SortFunc(rows, func(a, b types.EngineUsage) int { return cmp.Compare(b.Engine, a.Engine) }) // Mesos comes first.
 	return rows
 }
