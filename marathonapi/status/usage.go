@@ -92,6 +92,14 @@ func (r *Reader) embeddedSpecUsage(id core.PathID) *types.Usage {
 		return nil
 	}
 
+	// A list must not visit every instance of a large cluster, so it uses the collected total if that covers all running instances.
+	if r.Usage != nil {
+		if t := r.Usage.Totals()[id]; t.Measured > 0 && t.Measured == r.View.Counts(id).Running {
+			used := t.Used.Round(sumDecimals)
+			return &types.Usage{Running: t.Measured, Measured: t.Measured, Used: &used, Requested: t.Requested.Round(sumDecimals), At: t.At}
+		}
+	}
+
 	total := &types.Usage{}
 	r.addSpecUsage(total, id)
 	return total

@@ -41,6 +41,8 @@ type Usage struct {
 type MeasuredTotal struct {
 	Used      Amount
 	Requested Amount
+	Measured  int            // number of instances
+	At        core.Timestamp // time of the oldest sample
 }
 
 // InstanceUsage is the resource usage of one instance.

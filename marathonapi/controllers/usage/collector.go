@@ -1,6 +1,7 @@
 package usage
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"strings"
@@ -208,6 +209,8 @@ func (c *Collector) updateTotals() {
 			total := c.totals[i.Spec]
 			total.Used = total.Used.Plus(r.latest)
 			total.Requested = total.Requested.Plus(requests.lookUp(view, i))
+			total.Measured++
+			total.At = min(cmp.Or(total.At, r.measuredAt), r.measuredAt)
 			c.totals[i.Spec] = total
 			c.cfg.Figures.AddInstanceUsage(i.ID, r.latest, now)
 		}
