@@ -26,12 +26,19 @@ func TestAgentIsDividedByApp(t *testing.T) {
 	agent := types.Agent{Measured: &types.Amount{CPUs: 2}, Apps: []types.AgentApp{
 		{ID: "/a", Used: types.Resources{CPUs: 1, Mem: 1}}, {ID: "/b", Used: types.Resources{CPUs: 9}}}}
 	agent.Total.CPUs = 4
-	bars := resourceBars(agent)
-	if bars[0].Apps[0].span != (span{0, 25}) || bars[0].Apps[1].span != (span{25, 75}) || bars[0].MeasuredSpan.Width != 50 {
+	bars := resourceBars(agent, nil)
+	if bars[0].Apps[0].Span != (span{0, 25}) || bars[0].Apps[1].Span != (span{25, 75}) || bars[0].MeasuredSpan.Width != 50 {
 		t.Errorf("CPU bar = %+v, want 25%% for /a, the rest for /b, and 50%% measured", bars[0])
 	}
-	if bars[1].Apps[0].span != (span{}) {
+	if bars[1].Apps[0].Span != (span{}) {
 		t.Errorf("bar of an unknown size = %+v, want empty spans", bars[1])
+	}
+}
+
+func TestTitlesOfSpansAreEscaped(t *testing.T) {
+	got := appSpans{{Span: span{0, 25}, Color: 3, Title: "<b>"}}.Rectangles()
+	if want := `<rect class="app3" x="0.00%" width="25.00%" height="100%"><title>&lt;b&gt;</title></rect>`; string(got) != want {
+		t.Errorf("Rectangles() = %s, want %s", got, want)
 	}
 }
 

@@ -1,7 +1,10 @@
 package ui
 
 import (
+	"fmt"
+	"html/template"
 	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -12,6 +15,11 @@ const appColors = 10 // number of classes app0, app1, ... in the style sheet
 
 // span is a part of a horizontal bar. Its position and width are percentages of the bar.
 type span struct{ X, Width float64 }
+
+// Position returns the attributes x and width of an SVG element.
+func (s span) Position() template.HTMLAttr {
+	return template.HTMLAttr(fmt.Sprintf(`x="%.2f%%" width="%.2f%%"`, s.X, s.Width))
+}
 
 // newSpan returns the span between two amounts, cut off at the ends of a bar that represents total.
 func newSpan(from, to, total float64) span {
@@ -26,26 +34,39 @@ func newSpan(from, to, total float64) span {
 type resourceBar struct {
 	Name, Total, Free string
 	Used              span // also covers the workloads that Apps omits
-	Apps              []appSpan
+	Apps              appSpans
 	Measured          string // empty if the usage is unknown
 	MeasuredSpan      span
 }
 
 type appSpan struct {
-	span
-	ID     core.PathID
-	Amount string
+	Span  span
+	Color int // see appColors
+	Title string
+}
+
+type appSpans []appSpan
+
+// Rectangles returns the spans as SVG elements. A page has about 2,000 of them, for which a template would need 10 ms.
+func (spans appSpans) Rectangles() template.HTML {
+	var b strings.Builder
+	for _, s := range spans {
+		title := template.HTMLEscapeString(s.Title)
+		fmt.Fprintf(&b, `<rect class="app%d" %s height="100%%"><title>%s</title></rect>`, s.Color, s.Span.Position(), title)
+	}
+	return template.HTML(b.String())
 }
 
 // resourceBars returns a bar for each resource that an agent has.
-func resourceBars(a types.Agent) []resourceBar {
+func resourceBars(a types.Agent, colors map[core.PathID]int) []resourceBar {
 	newBar := func(name string, amountOf func(types.Resources) float64, describe func(float64) string) resourceBar {
 		total := amountOf(a.Total)
 		bar := resourceBar{Name: name, Total: describe(total), Free: describe(amountOf(a.Free)), Used: newSpan(0, amountOf(a.Used), total)}
 		start := 0.0
 		for _, app := range a.Apps {
 			amount := amountOf(app.Used)
-			bar.Apps = append(bar.Apps, appSpan{newSpan(start, start+amount, total), app.ID, describe(amount)})
+			title := string(app.ID) + ": " + describe(amount)
+			bar.Apps = append(bar.Apps, appSpan{Span: newSpan(start, start+amount, total), Color: colors[app.ID], Title: title})
 			start += amount
 		}
 		return bar
