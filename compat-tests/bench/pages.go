@@ -9,30 +9,29 @@ import (
 
 const (
 	pagedApps         = 5000
-	pagedGroups       = 50
-	pagedInstances    = 3  // per app
 	readsPerPage      = 10 // in each round, to reduce the error from the 10 ms resolution of the CPU time
 	appsWithTasksPath = "/v2/apps?embed=apps.tasks"
 )
 
 // measuredPages lists the pages whose work can grow with the number of apps, relative to /ui/.
 var measuredPages = []string{
-	"apps", "apps/g1", "apps/g1?tab=history", "apps/g1/app-1", "apps/g1/app-1?tab=history", "apps?q=app&sort=mem", "apps?q=image:node",
-	"apps?q=https://app-1.example/cart", "history", "deployments", "agents", "cluster", "jobs", "secrets",
+	"apps", "apps/team1", "apps/team1?tab=history", "apps/team1/app1", "apps/team1/app1?tab=history", "apps?q=app&sort=mem",
+	"apps?q=image:node", "apps?q=https://app1.team1.example.com/cart", "history", "deployments", "agents", "cluster", "jobs", "secrets",
 }
 
 // measurePages compares the server's CPU time for the slowest page with that for the list of all apps and their tasks. Both are
 // compressed, as they are for browsers.
 func (b *bench) measurePages() error {
-	w, err := newCluster(100, "--max_running_deployments", "1000000")
+	w, err := newEstate(pagedApps)
 	if err != nil {
 		return err
 	}
 	defer w.close()
 
-	if err := w.startRoutedApps(); err != nil {
+	if err := w.deploy(pagedApps, estateInstances, 1); err != nil {
 		return err
 	}
+	time.Sleep(estateWarmUp)
 
 	var lists []float64
 	pages := map[string][]float64{}
@@ -61,20 +60,9 @@ func (b *bench) measurePages() error {
 	}
 
 	details := fmt.Sprintf("%d apps with %d instances each; in ms, the list %.0f, %s",
-		pagedApps, pagedInstances, median(lists), strings.Join(times, ", "))
+		pagedApps, estateInstances, median(lists), strings.Join(times, ", "))
 	b.record("page-cpu", details, ratios(pages[slowest], lists)...)
 	return nil
-}
-
-// startRoutedApps starts apps that each have a host of their own, and waits until they run.
-func (w *cluster) startRoutedApps() error {
-	err := w.postEach("/v2/apps", pagedApps, func(n int) object {
-		return siteApp(fmt.Sprintf("/g%d/app-%d", n%pagedGroups, n), pagedInstances, fmt.Sprintf("app-%d.example", n))
-	})
-	if err != nil {
-		return err
-	}
-	return w.await("all apps run", w.isIdle)
 }
 
 func siteApp(id string, instances int, host string) object {
