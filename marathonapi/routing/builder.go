@@ -16,13 +16,15 @@ type Builder struct {
 	options Options
 	cluster Cluster
 	entries map[core.PathID]*entry
-	sorted  []*entry // by ID; nil after an app was added or removed
+	sorted  []*entry // by ID
 	hosts   map[string][]netip.Addr
 
 	// These indexes keep the cost of a change independent of the number of apps.
 	stale     map[*entry]bool            // the entries that must be rebuilt
 	unsettled map[*entry]bool            // see UnsettledApps
 	hostUsers map[string]map[*entry]bool // the entries that depend on each host name
+	subjects  subjectCounts              // of the entries in the previous table
+	removed   []*entry                   // the entries of the previous table whose apps no longer exist
 
 	// staleGroups marks the deployment groups that must be rebuilt because a member was changed or removed.
 	staleGroups map[string]bool
@@ -35,7 +37,7 @@ type Builder struct {
 // Work is the amount of work in a call of Build, which determines its cost.
 type Work struct {
 	Tasks int // the tasks of the apps that have changed
-	Apps  int // the apps whose conflicts were resolved again; 0 if only tasks have changed
+	Apps  int // the apps whose routes the consumers of the table must index again; 0 if only tasks have changed
 }
 
 // entry holds the state of an app, together with the part of the table that was computed from that state.
@@ -51,6 +53,9 @@ type entry struct {
 	hosts    []string // the host names that must be resolved for this entry
 }
 
+// isBuilt reports whether a table has been built since the app was added.
+func (e *entry) isBuilt() bool { return e.app != nil }
+
 // NewBuilder returns a Builder without apps.
 func NewBuilder(options Options) *Builder {
 	return &Builder{
@@ -60,6 +65,7 @@ func NewBuilder(options Options) *Builder {
 		stale:       make(map[*entry]bool),
 		unsettled:   make(map[*entry]bool),
 		hostUsers:   make(map[string]map[*entry]bool),
+		subjects:    make(subjectCounts),
 		staleGroups: make(map[string]bool),
 	}
 }
@@ -110,7 +116,7 @@ func (b *Builder) SetApp(state *AppState) {
 	if e == nil {
 		e = &entry{}
 		b.entries[state.ID] = e
-		b.sorted = nil
+		b.sorted = slices.Insert(b.sorted, b.positionOf(state.ID), e)
 	}
 
 	b.staleGroups[e.group] = true
@@ -125,14 +131,27 @@ func (b *Builder) SetApp(state *AppState) {
 
 // RemoveApp removes an app if it exists.
 func (b *Builder) RemoveApp(id core.PathID) {
-	if e := b.entries[id]; e != nil {
-		delete(b.entries, id)
-		delete(b.stale, e)
-		delete(b.unsettled, e)
-		b.releaseHosts(e)
-		b.staleGroups[e.group] = true
-		b.sorted = nil
+	e := b.entries[id]
+	if e == nil {
+		return
 	}
+
+	position := b.positionOf(id)
+	b.sorted = slices.Delete(b.sorted, position, position+1)
+	delete(b.entries, id)
+	delete(b.stale, e)
+	delete(b.unsettled, e)
+	b.releaseHosts(e)
+	b.staleGroups[e.group] = true
+	if e.isBuilt() {
+		b.removed = append(b.removed, e)
+	}
+}
+
+// positionOf returns the index of an app in b.sorted, or the index at which it would be inserted.
+func (b *Builder) positionOf(id core.PathID) int {
+	position, _ := slices.BinarySearchFunc(b.sorted, id, func(e *entry, id core.PathID) int { return cmp.Compare(e.state.ID, id) })
+	return position
 }
 
 // SetCluster sets the description of the scheduler.
@@ -192,13 +211,8 @@ func (b *Builder) releaseHosts(e *entry) {
 // Build returns the table for the current state.
 func (b *Builder) Build() *Table {
 	changes := newPatch()
+	changes.removed, b.removed = b.removed, nil
 	b.work = Work{}
-	if b.sorted == nil {
-		changes.needsMerge = true
-		b.sorted = slices.SortedFunc(maps.Values(b.entries), func(x, y *entry) int {
-			return cmp.Compare(x.state.ID, y.state.ID)
-		})
-	}
 
 	for e := range b.stale {
 		if e.group == "" {
@@ -210,15 +224,27 @@ func (b *Builder) Build() *Table {
 	b.rebuildStaleGroups(changes)
 	b.stale = make(map[*entry]bool) // A cleared map would keep its size, and each loop would visit all of its slots.
 
-	if changes.needsMerge {
-		b.table = b.merge()
+	b.table = b.nextTable(changes)
+	b.table.Cluster = b.cluster
+	if changes.hasNewRoutes() {
 		b.work.Apps = len(b.sorted)
-	} else {
-		changes.recombine(b.shared)
-		b.table = changes.apply(b.table)
-		b.table.Cluster = b.cluster
 	}
 	return b.withoutGatewayTargets(b.table)
+}
+
+// nextTable returns a new table with the given changes. It derives that table from the previous one if it can.
+func (b *Builder) nextTable(changes *patch) (table *Table) {
+	if isIndependent := b.updateSubjects(changes); !isIndependent || b.table == nil {
+		table, b.shared = b.merge(b.sorted, b.entries)
+		return table
+	}
+
+	changes.recombine(b.shared)
+	table = changes.apply(b.table)
+	if changes.hasNewRoutes() {
+		table = b.replaceEntries(table, changes.removed, changes.added)
+	}
+	return table
 }
 
 // rebuildStaleGroups recomputes the deployment groups in staleGroups.

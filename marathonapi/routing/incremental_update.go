@@ -6,17 +6,22 @@ import "slices"
 // of an app, and such a change cannot alter the outcome of any conflict between apps. The next table can then be a copy
 // of the previous table with a few pointers replaced, which avoids a full merge.
 type patch struct {
-	apps       map[*App]*App
-	backends   map[*Backend]*Backend
-	needsMerge bool // something other than tasks has changed, so the patch cannot be applied
+	apps     map[*App]*App
+	backends map[*Backend]*Backend
+
+	// removed and added hold the old and new values of the entries in which more than the tasks has changed. They need a merge.
+	removed, added []*entry
 }
 
 func newPatch() *patch { return &patch{apps: map[*App]*App{}, backends: map[*Backend]*Backend{}} }
 
+func (p *patch) hasNewRoutes() bool { return len(p.removed)+len(p.added) > 0 }
+
 // record compares the values of an entry before and after it was rebuilt. If only the tasks have changed, it adds the
-// replacements to the patch. Otherwise, it sets needsMerge.
+// replacements to the patch. Otherwise, it notes that the entry needs a merge.
 func (p *patch) record(before entry, after *entry) {
-	if p.needsMerge {
+	if !before.isBuilt() {
+		p.added = append(p.added, after)
 		return
 	}
 
@@ -24,7 +29,8 @@ func (p *patch) record(before entry, after *entry) {
 	hasOnlyTaskChanges := hasSameLabels && slices.Equal(before.problems, after.problems) &&
 		slices.EqualFunc(before.services, after.services, hasSamePrecedence)
 	if !hasOnlyTaskChanges {
-		p.needsMerge = true
+		p.removed = append(p.removed, new(before))
+		p.added = append(p.added, after)
 		return
 	}
 
@@ -54,6 +60,10 @@ func (p *patch) recombine(shared map[string]sharedBackend) {
 // apply returns a copy of a table that refers to the new apps and backends.
 func (p *patch) apply(previous *Table) *Table {
 	t := *previous
+	if len(p.apps)+len(p.backends) == 0 {
+		return &t
+	}
+
 	t.Apps, _ = replaceAll(t.Apps, p.apps)
 	t.Backends, _ = replaceAll(t.Backends, p.backends)
 	t.Routes = p.applyToRoutes(t.Routes)

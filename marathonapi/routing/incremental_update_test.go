@@ -2,6 +2,7 @@ package routing
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"reflect"
@@ -18,22 +19,28 @@ func TestIncrementalBuildEqualsFullBuild(t *testing.T) {
 		{"0_PORT=80"}, {"0_PORT=7"}, {"0_VHOST=g", "HAPROXY_DEPLOYMENT_GROUP=g"}, {"0_VHOST=t.test", "0_BALANCE=x"},
 		{"traefik.frontend.rule=Host:t", "traefik.backend=shared"}, {"VIP_0=/db:1"}, {"VIP_0=/db:1", "VIP_1=/db:2"},
 		{"0_VHOST=s", "0_BACKEND_SERVER_OPTIONS=server s one.example:80"},
+		{"0_VHOST=*.test"}, {"0_VHOST=u.test", "0_REDIRECT_TO_HTTPS=true"}, {"0_VHOST=*.test", "0_AUTH=r:u:$1$salt$ez2vlPGdaLYkJam5pWs/Y1"},
+		{"0_PATH=/all"}, {"0_VHOST=r", "0_REDIRECT_TO_HTTPS=true"}, {"0_VHOST=p", "0_MODE=tcp"}, {"0_VHOST=v w", "VIP_0=/v:1"},
+		{"traefik.frontend.rule=PathPrefix:/p", "traefik.frontend.priority=99"}, {"HAPROXY_DEPLOYMENT_GROUP=c"},
+		{"traefik.frontend.rule=Host:x", "traefik.backend=a_b"}, {"traefik.frontend.rule=Host:y", "traefik.backend=a_b-2"},
+		{"VIP_0=10.9.0.0:1"}, {"VIP_0=10.9.0.1:1"},
 	}
 	ids := []core.PathID{"/a/b", "/a_b", "/c", "/d", "/e", "/team/f"}
 	hosts := []string{"one.example", "two.example", "10.0.0.1"}
 	addrs := [][]netip.Addr{nil, {netip.MustParseAddr("10.0.0.7")}, {netip.MustParseAddr("127.0.0.1")}}
 	states := []core.TaskState{core.TaskStaging, core.TaskRunning, core.TaskRunning, core.TaskUnreachable}
-	options := Options{Traefik: true, Reservations: []Reservation{{"/team", "*.test"}}, OwnPorts: []uint16{80}}
+	options := Options{Traefik: true, Reservations: []Reservation{{"/team", "*.test"}}, OwnPorts: []uint16{80},
+		VIPNetwork: netip.MustParsePrefix("10.9.0.0/30")}
 
 	random := rand.New(rand.NewPCG(1, 2))
 	b := newBuilder(options)
 	previous, previousWant := b.Build(), build(options)
-	for step := range 3000 {
+	for step := range 10_000 {
 		for range 1 + random.IntN(2) {
 			id := ids[random.IntN(len(ids))]
 			switch app, choice := b.App(id), random.IntN(40); {
-			case app == nil || choice < 2:
-				app = newApp(id, uint16(1+random.IntN(3)), labelSets[random.IntN(len(labelSets))]...)
+			case app == nil || choice < 2 || choice > 35:
+				app = newApp(id, uint16(1+random.IntN(8)), labelSets[random.IntN(len(labelSets))]...)
 				app.Definition.Ports[0].Labels = app.Labels
 				b.SetApp(app)
 			case choice == 2:
@@ -52,7 +59,10 @@ func TestIncrementalBuildEqualsFullBuild(t *testing.T) {
 			default:
 				app = app.Clone()
 				app.Instances, app.ScaledAt = random.IntN(8), core.Timestamp(step)
-				app.IsNew = random.IntN(4) == 0
+				app.IsNew, app.Predecessor = random.IntN(4) == 0, ""
+				if other := ids[random.IntN(len(ids))]; other != id && random.IntN(3) == 0 {
+					app.Predecessor = other
+				}
 				app.Canary = []*Canary{nil, {Percent: step % 100}}[random.IntN(2)]
 				app.Tasks = []TaskState{newTask("1", 1+step), newTask("2", 2+step)}[:random.IntN(3)]
 				b.SetApp(app)
@@ -72,6 +82,9 @@ func TestIncrementalBuildEqualsFullBuild(t *testing.T) {
 		got, want := b.Build(), fresh.Build()
 		if !reflect.DeepEqual(got, want) {
 			t.Fatalf("step %d: Build() = %+v, want %+v", step, got, want)
+		}
+		if !maps.Equal(b.subjects, fresh.subjects) || !reflect.DeepEqual(b.shared, fresh.shared) {
+			t.Fatalf("step %d: the builder keeps %v and %v, want %v and %v", step, b.subjects, b.shared, fresh.subjects, fresh.shared)
 		}
 		if !reflect.DeepEqual(previous, previousWant) {
 			t.Fatalf("step %d: Build() modified the previous table", step)
@@ -132,15 +145,24 @@ func withoutTargets(table *Table) []any {
 	return parts
 }
 
-// T-01: A change of tasks does not resolve the conflicts between all apps again.
-func TestTaskChangeKeepsOtherRoutes(t *testing.T) {
-	changed := newApp("/a", 1, "0_VHOST=a")
-	b := newBuilder(Options{}, changed, newApp("/b", 2, "0_VHOST=b"))
-	before := b.Build()
-	changed = changed.Clone()
-	changed.Tasks = nil
-	b.SetApp(changed)
-	if after := b.Build(); after.Routes[1] != before.Routes[1] {
-		t.Error("Build() created a new route for the unchanged app, want the previous route")
+// T-01: A change of an app that shares nothing with other apps does not resolve the conflicts between all apps again.
+func TestIndependentChangeKeepsOtherRoutes(t *testing.T) {
+	app := newApp("/a", 1, "0_VHOST=a")
+	withoutTasks, suspended := app.Clone(), app.Clone()
+	withoutTasks.Tasks, suspended.Instances = nil, 0
+
+	for name, change := range map[string]func(*Builder){
+		"tasks":      func(b *Builder) { b.SetApp(withoutTasks) },
+		"suspension": func(b *Builder) { b.SetApp(suspended) },
+		"labels":     func(b *Builder) { b.SetApp(newApp("/a", 1, "0_VHOST=b", "0_REDIRECT_TO_HTTPS=true")) },
+		"addition":   func(b *Builder) { b.SetApp(newApp("/b", 2, "0_VHOST=b")) },
+		"removal":    func(b *Builder) { b.RemoveApp("/a") },
+	} {
+		b := newBuilder(Options{}, app, newApp("/y", 8, "0_VHOST=*.test"), newApp("/z", 9, "0_VHOST=z"))
+		unchanged := b.Build().Routes[1]
+		change(b)
+		if !slices.Contains(b.Build().Routes, unchanged) {
+			t.Errorf("%s: Build() created a new route for an unchanged app, want the previous route", name)
+		}
 	}
 }

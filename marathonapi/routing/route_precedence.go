@@ -73,7 +73,9 @@ func (c candidate) rank() rank {
 
 // merger combines the services of all apps into a table and resolves their conflicts.
 type merger struct {
-	*Builder
+	options      *Options
+	entries      map[core.PathID]*entry
+	shared       map[string]sharedBackend // of the previous table
 	table        *Table
 	names        map[string]bool
 	nextShared   map[string]sharedBackend
@@ -85,21 +87,24 @@ type merger struct {
 	successors   map[*service][]*Backend // see addSuccessor
 }
 
-func (b *Builder) merge() *Table {
-	size := len(b.sorted)
+// merge returns the table of some entries, which are given both in order and by ID, and the backends that it has created.
+func (b *Builder) merge(sorted []*entry, byID map[core.PathID]*entry) (*Table, map[string]sharedBackend) {
+	size := len(sorted)
 	m := &merger{
-		Builder:      b,
+		options:      &b.options,
+		entries:      byID,
+		shared:       b.shared,
 		names:        make(map[string]bool, size),
 		nextShared:   make(map[string]sharedBackend),
 		routes:       make(map[string][]candidate, size),
 		successors:   make(map[*service][]*Backend),
 		passthroughs: make(map[string][]candidate),
 		ports:        make(map[uint16][]ServicePort, size),
-		table:        &Table{Cluster: b.cluster, Apps: make([]*App, 0, size), ByAppID: make(map[string]int, size)},
+		table:        &Table{Apps: slices.Grow([]*App(nil), size), ByAppID: make(map[string]int, size)},
 	}
 
 	sharers := make(map[string][]*service)
-	for _, e := range b.sorted {
+	for _, e := range sorted {
 		m.table.Apps = append(m.table.Apps, e.app)
 		m.table.Problems = append(m.table.Problems, e.problems...)
 		for _, s := range e.services {
@@ -109,13 +114,13 @@ func (b *Builder) merge() *Table {
 		}
 	}
 
-	for _, e := range b.sorted {
+	for _, e := range sorted {
 		for _, s := range e.services {
 			m.addSuccessor(s, sharers)
 		}
 	}
 
-	for _, e := range b.sorted {
+	for _, e := range sorted {
 		for _, s := range e.services {
 			if s.sharingKey == "" {
 				m.add([]*service{s})
@@ -125,10 +130,9 @@ func (b *Builder) merge() *Table {
 		}
 	}
 
-	b.shared = m.nextShared
 	m.finish()
 	m.table.layout = newLayout(m.table)
-	return m.table
+	return m.table, m.nextShared
 }
 
 // addSuccessor lets the tasks of a renamed app join the backends of its predecessor whose requests it accepts. Without
@@ -301,7 +305,7 @@ func (m *merger) finish() {
 	t.Routes = m.guardReservedHosts(m.orderRoutes(m.routes))
 	t.Passthroughs = m.orderRoutes(m.passthroughs)
 
-	t.ServicePorts = make([]ServicePort, 0, len(m.ports))
+	t.ServicePorts = slices.Grow(t.ServicePorts, len(m.ports))
 	for _, port := range slices.Sorted(maps.Keys(m.ports)) {
 		t.ServicePorts = append(t.ServicePorts, m.ports[port]...)
 	}
@@ -309,17 +313,22 @@ func (m *merger) finish() {
 	// An app's own passwords come first, so that the password of another app never opens a route that they protect.
 	t.Passwords = append(sortPasswords(append(t.Passwords, m.passwords...)), sortPasswords(m.inheritPasswords())...)
 
-	slices.SortFunc(t.VIPs, func(a, b *VIP) int {
-		// The first VIP gets a contested address. Named VIPs come first, because a label can name any address at will.
-		if (a.Name == "") != (b.Name == "") {
-			return len(b.Name) - len(a.Name)
-		}
-		return cmp.Or(strings.Compare(a.Name, b.Name), cmp.Compare(a.Port, b.Port), a.Addr.Compare(b.Addr),
-			cmp.Compare(a.Backend.Name, b.Backend.Name))
-	})
+	slices.SortStableFunc(t.Redirects, compareRedirects)
+	slices.SortFunc(t.VIPs, compareVIPs)
 
 	m.reportVIPCollisions()
 	t.Problems = SortProblems(t.Problems)
+}
+
+func compareRedirects(a, b Match) int { return strings.Compare(a.Host, b.Host) }
+
+func compareVIPs(a, b *VIP) int {
+	// The first VIP gets a contested address. Named VIPs come first, because a label can name any address at will.
+	if (a.Name == "") != (b.Name == "") {
+		return len(b.Name) - len(a.Name)
+	}
+	return cmp.Or(strings.Compare(a.Name, b.Name), cmp.Compare(a.Port, b.Port), a.Addr.Compare(b.Addr),
+		cmp.Compare(a.Backend.Name, b.Backend.Name))
 }
 
 // hostRank returns a higher number for a more specific host pattern. Exact hosts rank highest, followed by wildcards

@@ -19,13 +19,13 @@ type Table struct {
 	// Routes lists the HTTP routes of the shared ports in order of precedence. The first match handles a request.
 	Routes []*Route
 	// Redirects apply to every request on the shared ports that matches their host and path, regardless of which route
-	// serves the request.
+	// serves the request. They are sorted by host.
 	Redirects []Match
 	// Passwords lists the passwords of each app's routes in order of precedence, including those of other apps' labels.
 	Passwords []Password
 	// Passthroughs lists the hosts whose TLS connections are forwarded by SNI, in order of precedence.
 	Passthroughs []*Route
-	// Backends includes the backends to which nothing leads, such as those of suspended apps.
+	// Backends includes the backends to which nothing leads, such as those of suspended apps. It is sorted by app.
 	Backends []*Backend
 	// ByAppID maps the value of the X-Marathon-App-Id header to a position in Backends, so a change of tasks needs no new map.
 	ByAppID      map[string]int

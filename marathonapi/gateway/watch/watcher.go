@@ -30,7 +30,7 @@ const (
 	maxRebuildPause     = 100 * time.Millisecond
 )
 
-// After a change of a definition, a rebuild also resolves the conflicts between all apps, and the next one waits in
+// After a change of a definition, the proxy also indexes the routes of all apps, and the next rebuild waits in
 // proportion to their number. The maximum leaves time to apply a task's event within 100 ms.
 const (
 	mergePausePerApp = 100 * time.Microsecond
