@@ -284,7 +284,7 @@ func (p *Proxy) TakeResponses(releasing map[core.PathID]bool, limit int) map[cor
 
 	// The first request of a release must already be assigned at random, so even the idle backends of these apps are visited.
 	for app := range releasing {
-		for _, b := range s.byApp[app] {
+		for _, b := range s.byApp()[app] {
 			b.markUnread(responseReader)
 		}
 	}

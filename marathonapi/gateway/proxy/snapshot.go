@@ -112,9 +112,9 @@ type snapshot struct {
 	backends  map[string]*backend // by name
 	passwords map[core.PathID]*appPasswords
 	verifiers map[string]*verifier
-	appLoad   map[core.PathID]*atomic.Int64 // number of running requests of each app
-	byApp     map[core.PathID][]*backend    // by routing.Backend.App
-	certFiles map[string]core.PathID        // maps each certificate file named in an app label to an app that uses it
+	// byApp returns the backends by routing.Backend.App. Few snapshots need it, so it is computed at the first call.
+	byApp     func() map[core.PathID][]*backend
+	certFiles map[string]core.PathID // maps each certificate file named in an app label to an app that uses it
 	problems  []routing.Problem
 	// dependsOnMachine is set if the addresses of this machine's interfaces have decided whether a VIP is served.
 	dependsOnMachine bool
@@ -134,26 +134,27 @@ type snapshotBuilder struct {
 	*snapshot
 	proxy    *Proxy
 	previous *snapshot
+	newLoads map[core.PathID]*atomic.Int64 // see loadOf
 	// machineAddrs returns the addresses of this machine's interfaces, which it reads at most once.
 	machineAddrs func() ([]net.Addr, error)
 }
 
 func (p *Proxy) buildSnapshot(table *routing.Table, previous *snapshot) *snapshot {
 	if previous == nil {
-		previous = &snapshot{}
+		previous = &snapshot{byApp: indexByApp(nil)}
 	}
 
 	b := snapshotBuilder{
 		proxy:        p,
 		previous:     previous,
+		newLoads:     map[core.PathID]*atomic.Int64{},
 		machineAddrs: sync.OnceValues(net.InterfaceAddrs),
 		snapshot: &snapshot{
 			config:    &p.config,
 			table:     table,
 			frontends: make(map[endpoint]*frontend, len(previous.frontends)),
 			backends:  make(map[string]*backend, len(previous.backends)),
-			appLoad:   make(map[core.PathID]*atomic.Int64, len(previous.appLoad)),
-			byApp:     make(map[core.PathID][]*backend, len(previous.byApp)),
+			routes:    newMatchIndex(len(table.Routes)),
 			passwords: map[core.PathID]*appPasswords{},
 			verifiers: map[string]*verifier{},
 			certFiles: map[string]core.PathID{},
@@ -163,6 +164,7 @@ func (p *Proxy) buildSnapshot(table *routing.Table, previous *snapshot) *snapsho
 	b.addRoutes()
 	b.addPasswords()
 	b.addFrontends()
+	b.byApp = indexByApp(b.backends)
 
 	for name, old := range previous.backends {
 		if b.backends[name] != old {
@@ -170,6 +172,18 @@ func (p *Proxy) buildSnapshot(table *routing.Table, previous *snapshot) *snapsho
 		}
 	}
 	return b.snapshot
+}
+
+// indexByApp returns a function that groups backends by their app when it is first called.
+func indexByApp(backends map[string]*backend) func() map[core.PathID][]*backend {
+	return sync.OnceValue(func() map[core.PathID][]*backend {
+		byApp := make(map[core.PathID][]*backend, len(backends))
+		for _, b := range backends {
+			app := b.pool.Load().App
+			byApp[app] = append(byApp[app], b)
+		}
+		return byApp
+	})
 }
 
 func (b snapshotBuilder) addRoutes() {
@@ -322,15 +336,6 @@ func (b snapshotBuilder) addBackend(spec *routing.Backend, protocol routing.Prot
 		return existing
 	}
 
-	load := b.appLoad[spec.App]
-	if load == nil {
-		load = b.previous.appLoad[spec.App]
-		if load == nil {
-			load = new(atomic.Int64)
-		}
-		b.appLoad[spec.App] = load
-	}
-
 	result := b.previous.backends[spec.Name]
 	// Create a new backend if an unrelated app has taken over the name. Requests that were routed with the previous
 	// snapshot still use the old backend, and they must not reach the other app.
@@ -338,10 +343,29 @@ func (b snapshotBuilder) addBackend(spec *routing.Backend, protocol routing.Prot
 		result = newBackend(b.proxy)
 	}
 
+	old := result.pool.Load()
+	load := old.appLoad
+	if load == nil || old.App != spec.App {
+		load = b.loadOf(spec.App)
+	}
+
 	result.update(spec, load, protocol == routing.UDP)
 	b.backends[spec.Name] = result
-	b.byApp[spec.App] = append(b.byApp[spec.App], result)
 	return result
+}
+
+// loadOf returns the counter of running requests that all backends of an app share.
+func (b snapshotBuilder) loadOf(app core.PathID) *atomic.Int64 {
+	for _, other := range b.previous.byApp()[app] {
+		if pool := other.pool.Load(); pool.App == app {
+			return pool.appLoad
+		}
+	}
+
+	if b.newLoads[app] == nil {
+		b.newLoads[app] = new(atomic.Int64)
+	}
+	return b.newLoads[app]
 }
 
 // findPassthrough returns the backend that receives the TLS connections for a server name, or nil if the proxy
@@ -388,6 +412,11 @@ type matchIndex struct {
 	paths  []pathPattern    // parallel to hosts
 	byHost map[string][]int // positions of the matches for one exact host
 	others []int            // positions of the matches for a wildcard or for any host
+}
+
+// newMatchIndex returns an empty index with room for the given number of matches. The zero value is also ready to use.
+func newMatchIndex(size int) matchIndex {
+	return matchIndex{hosts: make([]string, 0, size), paths: make([]pathPattern, 0, size), byHost: make(map[string][]int, size)}
 }
 
 func (x *matchIndex) add(match routing.Match) {
