@@ -11,7 +11,7 @@ import (
 
 // Table maps names, hosts, paths and ports to targets. A Table and everything that it points to is immutable, so each
 // change produces a new Table. The App and Backend values of unaffected apps are shared with the previous Table. A
-// consumer can therefore detect changes by comparing pointers, or request them from ChangedApps and ChangedBackends.
+// consumer can therefore detect changes by comparing pointers, or request them from ChangedBackends.
 type Table struct {
 	Cluster Cluster
 	Apps    []*App // every app and pod, sorted by ID, including those that the proxy does not serve

@@ -41,21 +41,13 @@ func (t *Table) HasSameRoutes(other *Table) bool {
 	return other != nil && t.layout != nil && t.layout == other.layout
 }
 
-// ChangedApps returns the apps that have replaced those of an earlier table. HasSameRoutes must hold for the two tables.
-func (t *Table) ChangedApps(earlier *Table) []*App { return listReplaced(t.Apps, earlier.Apps) }
-
 // ChangedBackends returns the backends that have replaced those of an earlier table. It may include backends to which no route
 // or port leads. HasSameRoutes must hold for the two tables.
-func (t *Table) ChangedBackends(earlier *Table) []*Backend {
-	return listReplaced(t.Backends, earlier.Backends)
-}
-
-// listReplaced returns the items that differ from the earlier item at the same position.
-func listReplaced[T any](items, earlier []*T) (replaced []*T) {
-	for n, item := range items {
-		if item != earlier[n] {
-			replaced = append(replaced, item)
+func (t *Table) ChangedBackends(earlier *Table) (changed []*Backend) {
+	for n, backend := range t.Backends {
+		if backend != earlier.Backends[n] {
+			changed = append(changed, backend)
 		}
 	}
-	return replaced
+	return changed
 }

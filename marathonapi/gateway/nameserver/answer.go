@@ -208,7 +208,7 @@ func (s *Server) addAddressRecords(response *dns.Msg, q dns.Question, addrs []ne
 func (s *Server) addServiceRecords(response *dns.Msg, name string, r result, limit int) {
 	hasAddrs := map[*taskRecords]bool{}
 	for _, e := range sample(r.endpoints, limit) {
-		target := e.task.names[0] + "." + r.domain.name
+		target := e.task.targetName() + "." + r.domain.name
 		response.Answer = append(response.Answer,
 			&dns.SRV{Hdr: s.newHeader(name, dns.TypeSRV), Weight: 1, Port: e.port, Target: target})
 		if !hasAddrs[e.task] {

@@ -15,11 +15,19 @@ import (
 // describeIndex returns the addresses and tasks of every name.
 func describeIndex(x *index) []any {
 	names := map[string][]string{}
-	for name, nodes := range x.nodes {
-		for _, n := range nodes {
+	for suffix, tasks := range x.tasks {
+		for _, task := range tasks {
+			names[suffix] = append(names[suffix], fmt.Sprint(task.names(), task.addrs))
+		}
+		slices.Sort(names[suffix])
+	}
+
+	for name, owners := range x.owners {
+		for _, id := range owners {
+			n := x.apps[id].listed
 			described := fmt.Sprint(*n.addrs())
 			for _, task := range n.tasks {
-				described += fmt.Sprint(task.names, task.Ports)
+				described += fmt.Sprint(task.names(), task.Ports)
 			}
 			names[name] = append(names[name], described)
 		}

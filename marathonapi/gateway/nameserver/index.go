@@ -31,9 +31,10 @@ type index struct {
 	table     *routing.Table // nil until the first update
 	serial    uint32
 	apps      map[core.PathID]*appRecords
-	nodes     map[string][]*node // by name, relative to a domain
-	parents   map[string]int     // number of subdomains that each name has in nodes
-	domains   []domain           // the first two are in the zone "mesos"
+	owners    map[string][]core.PathID  // the apps with each name, relative to a domain
+	parents   map[string]int            // number of subdomains that each name has in owners
+	tasks     map[string][]*taskRecords // by suffix, because an entry for each name of a task would cost several times as much
+	domains   []domain                  // the first two are in the zone "mesos"
 	vipDomain string
 	vips      map[string][]netip.Addr // by name, relative to vipDomain
 	hosts     map[string][]netip.Addr // fully qualified names that do not belong to an app
@@ -71,7 +72,8 @@ func newIndex(zone mesosZone, inCluster bool) *index {
 	return &index{
 		zone:      zone,
 		inCluster: inCluster,
-		nodes:     map[string][]*node{},
+		owners:    map[string][]core.PathID{},
+		tasks:     map[string][]*taskRecords{},
 		parents:   map[string]int{},
 		apps:      map[core.PathID]*appRecords{},
 	}
@@ -95,15 +97,18 @@ func (x *index) update(table *routing.Table) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, id := range removed {
-		x.apps[id].forEachName(nil, x.removeName)
+		x.apps[id].forEachName(x.removeName)
+		x.apps[id].forEachTask(nil, x.removeTask)
 		delete(x.apps, id)
 	}
 	for _, records := range added {
 		previous := x.apps[records.app.ID]
-		if previous != nil {
-			previous.forEachName(records, x.removeName)
+		if previous == nil {
+			records.forEachName(x.addName)
+		} else {
+			previous.forEachTask(records, x.removeTask)
 		}
-		records.forEachName(previous, x.addName)
+		records.forEachTask(previous, x.addTask)
 		x.apps[records.app.ID] = records
 	}
 
@@ -115,45 +120,82 @@ func (x *index) update(table *routing.Table) {
 
 // findChanges returns the apps of a table that are new or have changed, and the known apps that the table lacks.
 func (x *index) findChanges(table *routing.Table) (changed []*routing.App, removed []core.PathID) {
-	if table.HasSameRoutes(x.table) {
-		return table.ChangedApps(x.table), nil
+	var known []*routing.App
+	if x.table != nil {
+		known = x.table.Apps
 	}
 
-	isListed := make(map[core.PathID]bool, len(table.Apps))
+	// Both lists are sorted by ID. Comparing the pointers first avoids reading the unchanged apps.
 	for _, app := range table.Apps {
-		isListed[app.ID] = true
-		if records := x.apps[app.ID]; records == nil || records.app != app {
+		for len(known) > 0 && known[0] != app && known[0].ID <= app.ID {
+			if known[0].ID != app.ID {
+				removed = append(removed, known[0].ID)
+			}
+			known = known[1:]
+		}
+
+		if len(known) > 0 && known[0] == app {
+			known = known[1:]
+		} else {
 			changed = append(changed, app)
 		}
 	}
 
-	for id := range x.apps {
-		if !isListed[id] {
-			removed = append(removed, id)
-		}
+	for _, app := range known {
+		removed = append(removed, app.ID)
 	}
 	return changed, removed
 }
 
-func (x *index) addName(name string, n *node) {
-	x.nodes[name] = append(x.nodes[name], n)
+func (x *index) addName(name string, id core.PathID) {
+	x.owners[name] = append(x.owners[name], id)
 	for _, parent, ok := strings.Cut(name, "."); ok; _, parent, ok = strings.Cut(parent, ".") {
 		x.parents[parent]++
 	}
 }
 
-func (x *index) removeName(name string, n *node) {
-	x.nodes[name] = slices.DeleteFunc(x.nodes[name], func(other *node) bool { return other == n })
-	if len(x.nodes[name]) == 0 {
-		delete(x.nodes, name)
-	}
-
+func (x *index) removeName(name string, id core.PathID) {
+	removeFromList(x.owners, name, id)
 	for _, parent, ok := strings.Cut(name, "."); ok; _, parent, ok = strings.Cut(parent, ".") {
 		x.parents[parent]--
 		if x.parents[parent] == 0 {
 			delete(x.parents, parent)
 		}
 	}
+}
+
+func (x *index) addTask(task *taskRecords) { x.tasks[task.suffix] = append(x.tasks[task.suffix], task) }
+
+func (x *index) removeTask(task *taskRecords) { removeFromList(x.tasks, task.suffix, task) }
+
+// removeFromList removes an item from the list under a key, and deletes the key if that list becomes empty.
+func removeFromList[T comparable](lists map[string][]T, key string, item T) {
+	if others := slices.DeleteFunc(lists[key], func(other T) bool { return other == item }); len(others) > 0 {
+		lists[key] = others
+	} else {
+		delete(lists, key)
+	}
+}
+
+// findTasks returns the tasks with a name, and reports whether the name of a task is below that name. The caller holds the lock.
+func (x *index) findTasks(name string) (tasks []*taskRecords, isParent bool) {
+	// A suffix begins with a hyphen in the last label.
+	for start := len(name) - 1; start >= 0 && name[start] != '.'; start-- {
+		if name[start] != '-' {
+			continue
+		}
+
+		for _, task := range x.tasks[name[start:]] {
+			for _, own := range task.names() {
+				if own == name {
+					tasks = append(tasks, task)
+				} else if isWithin(own, name) {
+					isParent = true
+				}
+			}
+		}
+	}
+	return tasks, isParent
 }
 
 // setCluster derives the domains from the framework name, and sets the addresses of the scheduler's leader and the
@@ -298,18 +340,22 @@ func (x *index) lookupInDomain(name string, d domain) result {
 		return result{}
 	}
 
-	nodes := x.nodes[name]
-	exists := len(nodes) > 0 || x.parents[name] != 0
+	owners := x.owners[name]
+	tasks, isParentOfTask := x.findTasks(name)
+	exists := len(owners)+len(tasks) > 0 || x.parents[name] != 0 || isParentOfTask
 	switch {
 	case strings.HasPrefix(name, "_") || !exists:
 		return result{outcome: unknown}
-	case len(nodes) == 1:
-		return result{addrs: nodes[0].addrs()[d.kind]}
+	case len(owners) == 1 && len(tasks) == 0:
+		return result{addrs: x.apps[owners[0]].listed.addrs()[d.kind]}
 	}
 
 	var addrs []netip.Addr
-	for _, n := range nodes {
-		addrs = append(addrs, n.addrs()[d.kind]...)
+	for _, id := range owners {
+		addrs = append(addrs, x.apps[id].listed.addrs()[d.kind]...)
+	}
+	for _, task := range tasks {
+		addrs = append(addrs, task.addrs[d.kind]...)
 	}
 	return result{addrs: uniqueAddrs(addrs)}
 }
@@ -318,7 +364,8 @@ func (x *index) lookupInDomain(name string, d domain) result {
 func (x *index) isServiceParent(name string) bool {
 	for _, protocol := range []string{"_tcp", "_udp"} {
 		if prefix, ok := cutDomain(name, protocol); ok {
-			return prefix == "" || x.parents[prefix] > 0
+			_, isParentOfTask := x.findTasks(prefix)
+			return prefix == "" || x.parents[prefix] > 0 || isParentOfTask
 		}
 	}
 	return false
@@ -328,14 +375,14 @@ func (x *index) isServiceParent(name string) bool {
 // instead of NXDOMAIN. The port name may still be valid, because the routing table lists no ports for an app without
 // tasks.
 func (x *index) lookupService(service serviceName, d domain) result {
-	nodes := x.nodes[service.app]
-	if len(nodes) == 0 {
+	owners := x.owners[service.app]
+	if len(owners) == 0 {
 		return result{outcome: unknown}
 	}
 
 	r := result{domain: d}
-	for _, n := range nodes {
-		for _, task := range n.tasks {
+	for _, id := range owners {
+		for _, task := range x.apps[id].listed.tasks {
 			r.endpoints = task.appendEndpoints(r.endpoints, service, d.kind)
 		}
 	}

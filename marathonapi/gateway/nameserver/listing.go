@@ -87,14 +87,14 @@ func (s *snapshot) listTasks() []listedTask {
 // for appNames.
 func listRecords(task *taskRecords, appNames []string, d domain) []listedRecord {
 	var records []listedRecord
-	for _, name := range slices.Concat(appNames, task.names) {
+	for _, name := range slices.Concat(appNames, task.names()) {
 		records = append(records, listAddrs(name+"."+d.name, task.addrs[d.kind])...)
 	}
 
 	for _, port := range append([]string{""}, task.portNames...) {
 		for _, protocol := range []string{"._tcp.", "._udp."} {
 			for _, e := range task.appendEndpoints(nil, serviceName{port: port, udp: protocol == "._udp."}, d.kind) {
-				target := task.names[0] + "." + d.name + ":" + strconv.Itoa(int(e.port))
+				target := task.targetName() + "." + d.name + ":" + strconv.Itoa(int(e.port))
 				for _, appName := range appNames {
 					name := addUnderscore(appName) + protocol + d.name
 					if port != "" {

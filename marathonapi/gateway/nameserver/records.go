@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"stadion/core"
 	"stadion/core/discovery"
 	"stadion/marathonapi/routing"
 )
@@ -34,13 +35,13 @@ type appRecords struct {
 // taskRecords holds the names of one task.
 type taskRecords struct {
 	routing.Task // a copy, because the records may outlive the table; only the fields in hasSameRecords stay current
-	node         node
 	addrs        addrSets
-	names        []string // one name for each of the app's names; SRV records use the first
+	appNames     []string // see appRecords.names
+	suffix       string   // turns each of appNames into a name of the task
 	portNames    []string // the SRV label of each entry of Ports, such as "_http"; empty for an unnamed port
 }
 
-// node holds the addresses and tasks that one DNS name resolves to.
+// node holds the addresses and tasks that the name of an app resolves to.
 type node struct {
 	addrs func() *addrSets // computed at the first query, because a large app changes more often than it is queried
 	tasks []*taskRecords   // the targets of SRV records
@@ -54,17 +55,15 @@ type endpoint struct {
 
 // newAppRecords returns the records of an app. It reuses the unchanged tasks of previous, which may be nil.
 func newAppRecords(app *routing.App, previous *appRecords) *appRecords {
-	hostname := app.ID.Hostname()
-	records := &appRecords{
-		app:   app,
-		names: discovery.Spellings(hostname),
-		tasks: make([]*taskRecords, 0, len(app.Tasks)),
-	}
+	records := &appRecords{app: app, tasks: make([]*taskRecords, 0, len(app.Tasks))}
 
 	var old []*taskRecords
 	if previous != nil {
-		old = previous.tasks
+		records.names, old = previous.names, previous.tasks
+	} else {
+		records.names = discovery.Spellings(app.ID.Hostname())
 	}
+
 	for i := range app.Tasks {
 		task := &app.Tasks[i]
 		for len(old) > 0 && old[0].ID < task.ID {
@@ -103,18 +102,18 @@ func hasSameAddrs(a, b *routing.Task) bool {
 }
 
 func newTaskRecords(task *routing.Task, appNames []string) *taskRecords {
-	records := &taskRecords{Task: *task, portNames: make([]string, len(task.Ports))}
-	records.node.addrs = func() *addrSets { return &records.addrs }
+	records := &taskRecords{
+		Task:      *task,
+		appNames:  appNames,
+		suffix:    taskSuffix(task.ID, task.AgentID),
+		portNames: make([]string, len(task.Ports)),
+	}
 	records.addrs = addrSets{
 		callerAddrs:    uniqueAddrs(task.Addrs),
 		agentAddrs:     uniqueAddrs(task.AgentAddrs),
 		containerAddrs: uniqueAddrs(task.ContainerAddrs),
 	}
 
-	suffix := taskSuffix(task.ID, task.AgentID)
-	for _, name := range appNames {
-		records.names = append(records.names, addSuffix(name, suffix))
-	}
 	for i, port := range task.Ports {
 		if label := discovery.ToDNSLabel(port.Name); label != "" {
 			records.portNames[i] = addUnderscore(label)
@@ -122,6 +121,18 @@ func newTaskRecords(task *routing.Task, appNames []string) *taskRecords {
 	}
 	return records
 }
+
+// names returns the task's name for each of its app's names.
+func (t *taskRecords) names() []string {
+	names := make([]string, len(t.appNames))
+	for n, name := range t.appNames {
+		names[n] = addSuffix(name, t.suffix)
+	}
+	return names
+}
+
+// targetName returns the name by which SRV records refer to the task.
+func (t *taskRecords) targetName() string { return addSuffix(t.appNames[0], t.suffix) }
 
 // selectTasks returns the tasks that are listed under the app's name, which are those of the first of these classes that
 // is not empty. Withheld canaries are never listed.
@@ -177,18 +188,21 @@ func (t *taskRecords) appendEndpoints(endpoints []endpoint, service serviceName,
 	return endpoints
 }
 
-// forEachName calls f with each name of the app and its tasks, relative to the framework's domain. It skips the tasks
-// that a shares with other, which may be nil.
-func (a *appRecords) forEachName(other *appRecords, f func(name string, n *node)) {
+// forEachName calls f with each name of the app, relative to the framework's domain.
+func (a *appRecords) forEachName(f func(name string, id core.PathID)) {
 	for _, name := range a.names {
-		f(name, &a.listed)
-		f(addUnderscore(name), &a.listed)
+		f(name, a.app.ID)
+		f(addUnderscore(name), a.app.ID)
 	}
+}
 
+// forEachTask calls f with each task of the app. It skips the tasks that a shares with other, which may be nil.
+func (a *appRecords) forEachTask(other *appRecords, f func(*taskRecords)) {
 	var shared []*taskRecords
 	if other != nil {
 		shared = other.tasks
 	}
+
 	for _, task := range a.tasks {
 		for len(shared) > 0 && shared[0] != task && shared[0].ID < task.ID {
 			shared = shared[1:]
@@ -197,9 +211,7 @@ func (a *appRecords) forEachName(other *appRecords, f func(name string, n *node)
 			shared = shared[1:]
 			continue
 		}
-		for _, name := range task.names {
-			f(name, &task.node)
-		}
+		f(task)
 	}
 }
 

@@ -275,7 +275,12 @@ func TestUpdate(t *testing.T) {
 	twin := &routing.App{ID: "/web-shop-prod", Tasks: []routing.Task{
 		newTask("a", "S1", "127.0.1.2", 1), newTask("b", "S1", "127.0.1.3", 1)}}
 	s.Update(&routing.Table{Apps: append(slices.Clone(table.Apps), twin)})
-	checkAnswers(t, s, map[string]string{"A web-shop-prod.marathon.mesos": "127.0.1.1 127.0.1.2 127.0.1.3"})
+	checkAnswers(t, s, map[string]string{
+		"A web-shop-prod.marathon.mesos":          "127.0.1.1 127.0.1.2 127.0.1.3",
+		"A web.shop.prod-tcg8b-s7.marathon.mesos": "127.0.1.1",
+		"A shop.prod-tcg8b-s7.marathon.mesos":     "NOERROR SOA",
+		"A hop.prod-tcg8b-s7.marathon.mesos":      "NXDOMAIN SOA",
+	})
 	if s.index.apps[table.Apps[0].ID] != unchanged {
 		t.Error("Update() rebuilt the records of an unchanged app, want them reused")
 	}
@@ -286,8 +291,8 @@ func TestUpdate(t *testing.T) {
 		"A shop.prod.marathon.mesos":              "NXDOMAIN SOA",
 	})
 	s.Update(&routing.Table{})
-	if len(s.index.nodes)+len(s.index.parents) != 0 {
-		t.Errorf("index of an empty table = %v and %v, want no names", s.index.nodes, s.index.parents)
+	if len(s.index.owners)+len(s.index.parents) != 0 {
+		t.Errorf("index of an empty table = %v and %v, want no names", s.index.owners, s.index.parents)
 	}
 }
 
@@ -572,7 +577,7 @@ func TestUpdateOfSingleTasks(t *testing.T) {
 		t.Error("Update() rebuilt the records of an unchanged task, want them reused")
 	}
 	s.Update(&routing.Table{})
-	if len(s.index.nodes) != 0 {
-		t.Errorf("index of an empty table = %v, want no names", s.index.nodes)
+	if len(s.index.tasks) != 0 {
+		t.Errorf("index of an empty table = %v, want no names", s.index.tasks)
 	}
 }
