@@ -50,8 +50,9 @@ func startFleet(c *cluster, servers []string, certificate string) (*fleet, error
 			return nil, err
 		}
 
-		play := func(conn *agentfeed.Conn) error { return f.play(ctx, conn, host) }
-		go agentfeed.Follow(ctx, api, agentfeed.Subscription{ID: host}, play, func(error) {})
+		known := &agentfeed.Digests{}
+		play := func(conn *agentfeed.Conn) error { return f.play(ctx, conn, host, known) }
+		go agentfeed.Follow(ctx, api, agentfeed.Subscription{ID: host, Known: known}, play, func(error) {})
 	}
 	return f, nil
 }
@@ -96,7 +97,7 @@ func (w *cluster) agentHosts() (hosts []string, _ error) {
 }
 
 // play reports as an agent until the connection fails.
-func (f *fleet) play(ctx context.Context, conn *agentfeed.Conn, host string) error {
+func (f *fleet) play(ctx context.Context, conn *agentfeed.Conn, host string, known *agentfeed.Digests) error {
 	report := agentfeed.Report{Names: core.AgentNames{Hosts: []string{host}, Resolver: "247.0.0.0", Domain: "mesos"}}
 	var reportedAt time.Time
 	for {
@@ -104,6 +105,8 @@ func (f *fleet) play(ctx context.Context, conn *agentfeed.Conn, host string) err
 		if err != nil {
 			return err
 		}
+
+		known.Record(update)
 		if update.IsAwaited {
 			f.confirmations.Add(1)
 		} else {

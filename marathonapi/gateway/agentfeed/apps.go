@@ -24,12 +24,18 @@ type catalogEntry struct {
 	revision uint64
 }
 
-// advance returns the catalog for a later snapshot of the same term, and the changes that lead to it.
-func (c catalog) advance(snap *state.Snapshot) (next catalog, changes []Change) {
+// advance returns the catalog for a later snapshot of the same term, and the changes that lead to it. It applies those
+// changes to the digests.
+func (c catalog) advance(snap *state.Snapshot, digests *Digests) (next catalog, changes []Change) {
+	record := func(old *routing.AppState, change Change) {
+		changes = append(changes, change)
+		digests.applyChange(old, change)
+	}
+
 	next = make(catalog, 0, snap.SpecCount())
 	for spec, revision := range snap.SpecRevisions(core.Root) {
 		for len(c) > 0 && c[0].app.ID < spec.SpecID() {
-			changes = append(changes, Change{Removed: c[0].app.ID})
+			record(c[0].app, Change{Removed: c[0].app.ID})
 			c = c[1:]
 		}
 
@@ -41,7 +47,7 @@ func (c catalog) advance(snap *state.Snapshot) (next catalog, changes []Change) 
 		if entry.app == nil || entry.revision != revision {
 			app := describe(snap, spec)
 			if !reflect.DeepEqual(entry.app, app) {
-				changes = append(changes, diff(entry.app, app))
+				record(entry.app, diff(entry.app, app))
 			}
 			entry = catalogEntry{app, revision}
 		}
@@ -49,7 +55,7 @@ func (c catalog) advance(snap *state.Snapshot) (next catalog, changes []Change) 
 	}
 
 	for _, entry := range c {
-		changes = append(changes, Change{Removed: entry.app.ID})
+		record(entry.app, Change{Removed: entry.app.ID})
 	}
 	return next, changes
 }

@@ -2,6 +2,7 @@ package agentfeed
 
 import (
 	"context"
+	"maps"
 	"reflect"
 	"slices"
 	"sync"
@@ -25,8 +26,11 @@ const (
 	// An agent that falls further behind than the backlog is disconnected, and starts over with a full update.
 	maxBacklogBytes   = 8 << 20
 	maxBacklogUpdates = 1024
-	// fullUpdateInterval is the shortest time between two encodings of all apps.
+	// fullUpdateInterval is the shortest time between two encodings of a full update for the same digests.
 	fullUpdateInterval = 500 * time.Millisecond
+	// maxFullUpdates limits the different digests for which the leader encodes an update in that time. Further agents receive all
+	// apps. After a failover, most agents have the digests of one of the last few updates.
+	maxFullUpdates = 8
 )
 
 // edition is the state of the feed after an update. It is immutable.
@@ -35,6 +39,7 @@ type edition struct {
 	changed  int // the number of the last update that was more than a heartbeat
 	header   Update
 	apps     catalog
+	digests  Digests // of apps
 	awaited  map[string]core.EventPosition
 	backlog  [][]byte      // the latest messages, ending with this edition's
 	replaced chan struct{} // closed when the next edition exists
@@ -78,14 +83,19 @@ type broadcast struct {
 	stop   context.CancelFunc
 	latest atomic.Pointer[edition]
 
-	fullMu     sync.Mutex // guards the following fields
-	full       []byte
-	fullNumber int // the edition that full describes
-	fullAt     time.Time
+	fullMu      sync.Mutex
+	fullUpdates map[Digests]encodedUpdate // by the digests of their recipients; guarded by fullMu
+}
+
+// encodedUpdate is a full update that several agents can receive.
+type encodedUpdate struct {
+	message   []byte
+	number    int // of the edition that it describes
+	encodedAt time.Time
 }
 
 func startBroadcast(h *Hub, term int64) *broadcast {
-	b := &broadcast{hub: h, term: term}
+	b := &broadcast{hub: h, term: term, fullUpdates: map[Digests]encodedUpdate{}}
 	b.ctx, b.stop = context.WithCancel(context.Background())
 	b.latest.Store(&edition{replaced: make(chan struct{})})
 	go b.run()
@@ -126,7 +136,7 @@ func (b *broadcast) publish(snap *state.Snapshot, needsHeartbeat bool) bool {
 	next := *last
 
 	var changes []Change
-	next.apps, changes = last.apps.advance(snap)
+	next.apps, changes = last.apps.advance(snap, &next.digests)
 	next.awaited = snap.AwaitedAgents()
 	lastStop := snap.Gauges().LastStop
 	next.header = Update{
@@ -146,7 +156,9 @@ func (b *broadcast) publish(snap *state.Snapshot, needsHeartbeat bool) bool {
 		next.changed = next.number
 	}
 	if last.number > 0 { // Agents receive the first edition only as a full update.
-		next.backlog = extendBacklog(last.backlog, next.header.encode(changes))
+		header := next.header
+		header.Digests = next.digests.changesSince(&last.digests)
+		next.backlog = extendBacklog(last.backlog, header.encode(changes))
 	}
 
 	next.replaced = make(chan struct{})
@@ -171,26 +183,54 @@ func (b *broadcast) await(ctx context.Context, number int) *edition {
 	}
 }
 
-// fullUpdate returns a message with all apps, and the number of its edition. It is never older than e, because an agent that
-// reconnects must not return to earlier routes.
-func (b *broadcast) fullUpdate(e *edition) (message []byte, number int) {
+// fullUpdate returns the first message for an agent with the given digests, and the number of its edition. It is never older than e,
+// because an agent that reconnects must not return to earlier routes.
+func (b *broadcast) fullUpdate(e *edition, known Digests) (message []byte, number int) {
 	b.fullMu.Lock()
 	defer b.fullMu.Unlock()
-	if b.fullNumber >= e.changed {
-		return b.full, max(b.fullNumber, e.number)
+
+	if !b.mayResume(e, known) {
+		known = Digests{}
+	}
+	cached := b.fullUpdates[known]
+	if cached.number >= e.changed {
+		return cached.message, max(cached.number, e.number)
 	}
 
-	ctxtime.Sleep(b.ctx, fullUpdateInterval-time.Since(b.fullAt))
+	ctxtime.Sleep(b.ctx, fullUpdateInterval-time.Since(cached.encodedAt))
 	e = b.latest.Load()
-	changes := make([]Change, len(e.apps))
-	for n, entry := range e.apps {
-		changes[n].App = entry.app
+	message = e.encodeFull(known)
+	b.fullUpdates[known] = encodedUpdate{message: message, number: e.number, encodedAt: time.Now()}
+	return message, e.number
+}
+
+// mayResume reports whether an agent gets a full update of its own, instead of the one with all apps. The caller must hold fullMu.
+func (b *broadcast) mayResume(e *edition, known Digests) bool {
+	if len(e.digests.changesSince(&known)) > bucketCount/2 {
+		return false
+	}
+	if _, isCached := b.fullUpdates[known]; isCached {
+		return true
 	}
 
+	maps.DeleteFunc(b.fullUpdates, func(digests Digests, cached encodedUpdate) bool {
+		return digests != Digests{} && time.Since(cached.encodedAt) > fullUpdateInterval
+	})
+	return len(b.fullUpdates) < maxFullUpdates
+}
+
+// encodeFull returns a full update for an agent with the given digests.
+func (e *edition) encodeFull(known Digests) []byte {
 	header := e.header
 	header.IsFull = true
-	b.full = header.encode(changes)
-	b.fullNumber = e.number
-	b.fullAt = time.Now()
-	return b.full, b.fullNumber
+	header.IsResumed = known != Digests{}
+	header.Digests = e.digests.changesSince(&known)
+
+	var changes []Change
+	for _, entry := range e.apps {
+		if !header.Keeps(entry.app.ID) {
+			changes = append(changes, Change{App: entry.app})
+		}
+	}
+	return header.encode(changes)
 }

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/url"
 	"strconv"
+	"syscall"
 	"time"
 
 	"github.com/coder/websocket"
@@ -37,6 +38,8 @@ type Subscription struct {
 	OnlyReports bool
 	// Addresses is set by the leader if the credentials name a machine. See auth.Identity.
 	Addresses func() []string
+	// Known describes the apps that the agent has when it connects. Follow reads it between the calls of its functions, and accepts nil.
+	Known *Digests
 }
 
 // Conn is an agent's connection to the leader. Receive and Send may run concurrently.
@@ -49,7 +52,7 @@ func Follow(ctx context.Context, api *client.Client, s Subscription, serve func(
 	var retries backoff
 	for server := 0; ; server++ {
 		dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
-		socket, err := api.DialAgentFeed(dialCtx, server, query)
+		socket, err := api.DialAgentFeed(dialCtx, server, query, s.Known.header())
 		hasTimedOut := err != nil && dialCtx.Err() != nil
 		cancel()
 
@@ -67,6 +70,9 @@ func Follow(ctx context.Context, api *client.Client, s Subscription, serve func(
 		}
 		onError(err)
 
+		if retries.skipsPause(err) {
+			continue
+		}
 		if !ctxtime.Sleep(ctx, retries.next(hasTimedOut)) {
 			return
 		}
@@ -74,7 +80,17 @@ func Follow(ctx context.Context, api *client.Client, s Subscription, serve func(
 }
 
 // backoff spaces the attempts to connect. The zero value is ready to use.
-type backoff struct{ base, overload time.Duration }
+type backoff struct {
+	base, overload time.Duration
+	hasSkipped     bool // no pause has preceded the last attempt
+}
+
+// skipsPause reports whether the next attempt may follow a failure at once. A former leader whose process has exited would otherwise
+// double the time for which an agent misses the new leader. At most every second pause is skipped, because all servers may be down.
+func (b *backoff) skipsPause(err error) bool {
+	b.hasSkipped = !b.hasSkipped && errors.Is(err, syscall.ECONNREFUSED)
+	return b.hasSkipped
+}
 
 // next returns the pause after a failure. It is short, because an agent without a leader holds up releases. However, repeated
 // timeouts suggest that the agents overload the servers, which would then spend all their time on abandoned handshakes.

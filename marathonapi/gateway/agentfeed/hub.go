@@ -90,6 +90,7 @@ func (h *Hub) Serve(w http.ResponseWriter, r *http.Request, subscription Subscri
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	s := &session{Subscription: subscription, isUser: isUser, close: cancel}
+	s.Known = new(parseDigests(r.Header))
 	if err := h.add(s); err != nil {
 		return err
 	}
@@ -205,7 +206,7 @@ func (s *session) messagesAfter(sent int, e *edition) (messages [][]byte, number
 		return [][]byte{emptyMessage}, e.number, nil
 	}
 	if sent == 0 {
-		full, number := s.broadcast.fullUpdate(e)
+		full, number := s.broadcast.fullUpdate(e, *s.Known)
 		return [][]byte{full}, number, nil
 	}
 

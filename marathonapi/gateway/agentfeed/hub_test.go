@@ -77,15 +77,18 @@ func (l *testLeader) putTask(port int) core.InstanceID {
 
 // connect returns a connection and its full update.
 func (l *testLeader) connect(id string) (*Conn, []Change) {
-	socket, err := l.api.DialAgentFeed(l.t.Context(), 0, url.Values{"id": {id}})
+	conn := l.dial(id, nil)
+	_, changes := l.receive(conn)
+	return conn, changes
+}
+
+func (l *testLeader) dial(id string, known *Digests) *Conn {
+	socket, err := l.api.DialAgentFeed(l.t.Context(), 0, url.Values{"id": {id}}, known.header())
 	if err != nil {
 		l.t.Fatal(err)
 	}
 	l.t.Cleanup(func() { _ = socket.CloseNow() })
-
-	conn := &Conn{socket}
-	_, changes := l.receive(conn)
-	return conn, changes
+	return &Conn{socket}
 }
 
 // receive returns the next update that is not a heartbeat.
@@ -172,7 +175,7 @@ func TestConnectionsEnd(t *testing.T) {
 	replaced, _ := l.connect("a")
 	agent, _ := l.connect("a")
 	l.expectClosed(replaced)
-	if _, err := l.api.DialAgentFeed(t.Context(), 0, url.Values{"id": {"b"}}); err == nil {
+	if _, err := l.api.DialAgentFeed(t.Context(), 0, url.Values{"id": {"b"}}, nil); err == nil {
 		t.Fatal("an agent beyond the limit has connected")
 	}
 
@@ -260,6 +263,19 @@ func TestOnlyRepeatedTimeoutsSlowDownAnAgent(t *testing.T) {
 
 	if refused := b.next(false); first > minBackoff || longest < maxOverloadPause/2 || refused > maxBackoff {
 		t.Errorf("pauses: %s after one timeout, up to %s after many, and %s after a refusal", first, longest, refused)
+	}
+}
+
+func TestOnlyEverySecondRefusalSkipsThePause(t *testing.T) {
+	stopped := httptest.NewServer(nil)
+	stopped.Close()
+	api, _ := client.New([]string{stopped.URL}, client.Options{})
+	_, refusal := api.DialAgentFeed(t.Context(), 0, nil, nil)
+
+	var b backoff
+	got := []bool{b.skipsPause(errSilent), b.skipsPause(refusal), b.skipsPause(refusal), b.skipsPause(refusal)}
+	if want := []bool{false, true, false, true}; !reflect.DeepEqual(got, want) {
+		t.Errorf("skipped pauses = %v, want %v", got, want)
 	}
 }
 

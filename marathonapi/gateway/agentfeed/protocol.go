@@ -43,8 +43,12 @@ type Update struct {
 	Cluster
 	// Position is the ID of the last instance_stopping_event that the update reflects.
 	Position string `json:"position,omitempty"`
-	// IsFull is set if the changes list all apps and tasks.
+	// IsFull is set in the first update of a connection. Its changes list all apps and tasks, except as IsResumed describes.
 	IsFull bool `json:"full,omitempty"`
+	// IsResumed is set if a full update omits the buckets for which the agent has sent the current digests. See Update.Keeps.
+	IsResumed bool `json:"resumed,omitempty"`
+	// Digests holds the new digest of each bucket that the update changes.
+	Digests map[int]uint64 `json:"digests,omitempty"`
 	// Releasing lists the apps whose connections the agent must report.
 	Releasing []core.PathID `json:"releasing,omitempty"`
 	// IsAwaited requests a report as soon as the routes reflect all earlier updates. Such a message has no other content.
@@ -105,6 +109,12 @@ func decodeUpdate(message []byte) (*Update, error) {
 	return u, nil
 }
 
+// Keeps reports whether a full update confirms the agent's state of an app without listing it. That includes the app's absence.
+func (u *Update) Keeps(id core.PathID) bool {
+	_, isListed := u.Digests[bucketOf(id)]
+	return u.IsResumed && !isListed
+}
+
 // Changes decodes the changes of a received update.
 func (u *Update) Changes() (changes []Change, _ error) {
 	if len(u.changes) == 0 {
@@ -131,9 +141,7 @@ func (u *Update) Changes() (changes []Change, _ error) {
 func (c Change) Apply(previous []routing.TaskState) *routing.AppState {
 	app := c.App.Clone()
 	for _, task := range previous {
-		_, isReplaced := c.App.FindTask(task.ID)
-		_, isRemoved := slices.BinarySearch(c.RemovedTasks, task.ID)
-		if !isReplaced && !isRemoved {
+		if !c.replacesTask(task.ID) {
 			app.Tasks = append(app.Tasks, task)
 		}
 	}

@@ -39,6 +39,8 @@ func (c *Config) usesFeed() bool { return c.Agent != nil && !c.Agent.OnlyReports
 func (w *Watcher) followFeed(ctx context.Context) {
 	r := &agentReporter{watcher: w, startedAt: time.Now()}
 	isFailing := false
+	subscription := w.config.Agent.Subscription
+	subscription.Known = &agentfeed.Digests{}
 
 	serve := func(conn *agentfeed.Conn) error {
 		if isFailing {
@@ -48,24 +50,29 @@ func (w *Watcher) followFeed(ctx context.Context) {
 
 		group, connCtx := errgroup.WithContext(ctx)
 		group.Go(func() error { return r.sendReports(connCtx, conn) })
-		group.Go(func() error { return w.receiveUpdates(ctx, connCtx, conn, r) })
+		group.Go(func() error { return w.receiveUpdates(ctx, connCtx, conn, r, subscription.Known) })
 		return group.Wait()
 	}
 
-	agentfeed.Follow(ctx, w.config.Client, w.config.Agent.Subscription, serve, func(err error) {
+	agentfeed.Follow(ctx, w.config.Client, subscription, serve, func(err error) {
 		if !isFailing {
 			w.config.Log.Warn("cannot follow the agents' feed; keeping the current routes", zap.Error(err))
 		}
 		isFailing = true
 
+		// The apps that the gateway reads from Marathon replace those of the feed.
+		if hasKind(err, core.NotFound) {
+			*subscription.Known = agentfeed.Digests{}
+		}
 		if w.config.usesFeed() {
 			w.post(ctx, func() { w.onFeedError(ctx, err) })
 		}
 	})
 }
 
-// receiveUpdates passes updates to the Run goroutine until the connection fails or connCtx is canceled.
-func (w *Watcher) receiveUpdates(ctx, connCtx context.Context, conn *agentfeed.Conn, r *agentReporter) error {
+// receiveUpdates passes updates to the Run goroutine until the connection fails or connCtx is canceled. It records
+// them in known.
+func (w *Watcher) receiveUpdates(ctx, connCtx context.Context, conn *agentfeed.Conn, r *agentReporter, known *agentfeed.Digests) error {
 	for {
 		update, err := conn.Receive(connCtx)
 		if err != nil {
@@ -80,6 +87,7 @@ func (w *Watcher) receiveUpdates(ctx, connCtx context.Context, conn *agentfeed.C
 		case update.IsAwaited:
 			w.post(ctx, func() { w.stream.received.stops++ }) // See acknowledge.
 		case w.config.usesFeed():
+			known.Record(update)
 			r.releasing.Store(new(update.Releasing))
 			w.post(ctx, func() { w.applyUpdate(ctx, update, changes) })
 		}
@@ -104,7 +112,7 @@ func (w *Watcher) onFeedError(ctx context.Context, err error) {
 
 func (w *Watcher) applyUpdate(ctx context.Context, update *agentfeed.Update, changes []agentfeed.Change) {
 	if update.IsFull {
-		w.applyFullUpdate(changes)
+		w.applyFullUpdate(update, changes)
 	} else {
 		for _, change := range changes {
 			w.applyChange(change)
@@ -116,7 +124,7 @@ func (w *Watcher) applyUpdate(ctx context.Context, update *agentfeed.Update, cha
 }
 
 // applyFullUpdate is the feed's counterpart of applyList.
-func (w *Watcher) applyFullUpdate(changes []agentfeed.Change) {
+func (w *Watcher) applyFullUpdate(update *agentfeed.Update, changes []agentfeed.Change) {
 	w.stopReadingAPI()
 
 	list := &result{hasList: true}
@@ -127,7 +135,14 @@ func (w *Watcher) applyFullUpdate(changes []agentfeed.Change) {
 	}
 	previous := slices.Collect(w.builder.Apps())
 	w.applyApps(list, nil)
-	w.reconcileOmissions(previous, list.apps)
+
+	listed := list.apps
+	for _, state := range previous {
+		if update.Keeps(state.ID) && !w.retention.unlistedApps[state.ID] {
+			listed = append(listed, state)
+		}
+	}
+	w.reconcileOmissions(previous, listed)
 
 	if w.status.ListedAt.IsZero() {
 		w.holdUntil = time.Now().Add(w.intervals.firstLookups)

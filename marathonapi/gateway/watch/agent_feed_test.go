@@ -115,4 +115,28 @@ func TestAgentFollowsMarathonAroundATakeover(t *testing.T) {
 	marathon.setApps(newApp("/a", 3))
 	l.snap.Store(nil)
 	w.waitFor("/a 3")
+
+	// The agent must not resume from the apps that it had before it followed Marathon.
+	l.lead(putApp(state.New(), 1, 2), 2, 1)
+	w.waitFor("/a 1 2")
+}
+
+func TestAgentKeepsUnchangedAppsAfterAFailover(t *testing.T) {
+	withApp := func(id core.PathID) *state.State {
+		st := putApp(state.New(), 1)
+		st.PutSpec(&core.App{ID: id, Version: 1000})
+		return st
+	}
+
+	l := &feedLeader{}
+	l.lead(withApp("/old"), 1, 1)
+	w := l.startAgent(t, newFakeAPI(t))
+	w.waitUntil("the agent has confirmed", func() bool { return l.applied.Load() == 1 })
+	unchanged := w.latest.Load().Apps[0]
+
+	l.lead(withApp("/new"), 2, 2)
+	w.waitUntil("the agent has confirmed", func() bool { return l.applied.Load() == 2 })
+	if apps := w.latest.Load().Apps; len(apps) != 2 || apps[0] != unchanged || apps[1].ID != "/new" {
+		t.Errorf("table = %q, want the same /a as before, and /new", describe(w.latest.Load()))
+	}
 }
