@@ -21,7 +21,7 @@ func TestIncrementalBuildEqualsFullBuild(t *testing.T) {
 		{"0_VHOST=s", "0_BACKEND_SERVER_OPTIONS=server s one.example:80"},
 		{"0_VHOST=*.test"}, {"0_VHOST=u.test", "0_REDIRECT_TO_HTTPS=true"}, {"0_VHOST=*.test", "0_AUTH=r:u:$1$salt$ez2vlPGdaLYkJam5pWs/Y1"},
 		{"0_PATH=/all"}, {"0_VHOST=r", "0_REDIRECT_TO_HTTPS=true"}, {"0_VHOST=p", "0_MODE=tcp"}, {"0_VHOST=v w", "VIP_0=/v:1"},
-		{"traefik.frontend.rule=PathPrefix:/p", "traefik.frontend.priority=99"}, {"HAPROXY_DEPLOYMENT_GROUP=c"},
+		{"traefik.frontend.rule=PathPrefix:/p", "traefik.frontend.priority=99"}, {"0_VHOST=k", "HAPROXY_DEPLOYMENT_GROUP=c"},
 		{"traefik.frontend.rule=Host:x", "traefik.backend=a_b"}, {"traefik.frontend.rule=Host:y", "traefik.backend=a_b-2"},
 		{"VIP_0=10.9.0.0:1"}, {"VIP_0=10.9.0.1:1"},
 	}

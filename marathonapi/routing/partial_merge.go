@@ -31,14 +31,10 @@ const (
 )
 
 // subjects returns everything through which an entry may affect other entries in a merge. The list may have duplicates.
-func (e *entry) subjects() []subject {
-	subjects := []subject{{kind: appIDSubject, name: string(e.app.ID)}}
+func (e *entry) subjects() (subjects []subject) {
 	for _, s := range e.services {
-		// Services that share a backend also have the same name for it.
+		// Services that share a backend have the same name for it, and a renamed app has the hosts of its predecessor.
 		subjects = append(subjects, subject{kind: backendSubject, name: withoutCounter(s.backend.Name)})
-		if s.predecessor != "" {
-			subjects = append(subjects, subject{kind: appIDSubject, name: string(s.predecessor)})
-		}
 		if s.vip.Addr.IsValid() {
 			subjects = append(subjects, subject{kind: vipSubject, name: s.vip.Addr.String(), port: s.vip.Port})
 		}

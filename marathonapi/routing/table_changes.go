@@ -1,7 +1,7 @@
 package routing
 
-// layout is created by each full or partial merge, and is shared by the tables that are patched from its result. All of these tables have the
-// same apps, routes, ports and backends at the same positions.
+// layout is created by each full or partial merge, and is shared by the tables that are patched from its result. All of these
+// tables have the same apps, routes, ports and backends at the same positions.
 type layout struct {
 	fixedBackends []int // the positions in Table.Backends of the backends that have fixed targets and a route or port
 }

@@ -81,6 +81,11 @@ func TestIncrementalUpdateEqualsRebuild(t *testing.T) {
 			t.Fatalf("step %d: the proxy serves\n%v, want\n%v", step, got, want)
 		}
 
+		for app, backends := range f.snapshot.Load().byApp() {
+			hasOwnLoad := func(b *backend) bool { return b.pool.Load().appLoad != backends[0].pool.Load().appLoad }
+			expect(t, fmt.Sprintf("step %d: %s has several counters of requests", step, app), slices.ContainsFunc(backends, hasOwnLoad), false)
+		}
+
 		for e, port := range rebuilt.snapshot.Load().frontends {
 			hasTried := f.sockets[e] != nil || f.listenFailure[e] != nil
 			expect(t, fmt.Sprintf("step %d: the port %s is open", step, e), hasTried, port.shouldListen())
