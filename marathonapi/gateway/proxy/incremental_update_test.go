@@ -83,7 +83,7 @@ func TestIncrementalUpdateEqualsRebuild(t *testing.T) {
 
 		for app, backends := range f.snapshot.Load().byApp() {
 			hasOwnLoad := func(b *backend) bool { return b.pool.Load().appLoad != backends[0].pool.Load().appLoad }
-			expect(t, fmt.Sprintf("step %d: %s has several counters of requests", step, app), slices.ContainsFunc(backends, hasOwnLoad), false)
+			expect(t, fmt.Sprintf("step %d: %s has several loads", step, app), slices.ContainsFunc(backends, hasOwnLoad), false)
 		}
 
 		for e, port := range rebuilt.snapshot.Load().frontends {
