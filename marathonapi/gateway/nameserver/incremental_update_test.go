@@ -27,7 +27,7 @@ func describeIndex(x *index) []any {
 			n := x.apps[id].listed
 			described := fmt.Sprint(*n.addrs())
 			for _, task := range n.tasks {
-				described += fmt.Sprint(task.names(), task.Ports)
+				described += fmt.Sprint(task.names(), task.ports)
 			}
 			names[name] = append(names[name], described)
 		}

@@ -68,7 +68,7 @@ func (s *snapshot) listTasks() []listedTask {
 				appNames = app.names
 			}
 
-			listed := listedTask{Name: app.app.ID.Hostname(), ID: task.ID, Records: []listedRecord{}}
+			listed := listedTask{Name: app.app.ID.Hostname(), ID: task.id, Records: []listedRecord{}}
 			for _, d := range s.domains {
 				for _, record := range listRecords(task, appNames, d) {
 					if !seen[record] {

@@ -34,11 +34,12 @@ type appRecords struct {
 
 // taskRecords holds the names of one task.
 type taskRecords struct {
-	routing.Task // a copy, because the records may outlive the table; only the fields in hasSameRecords stay current
-	addrs        addrSets
-	appNames     []string // see appRecords.names
-	suffix       string   // turns each of appNames into a name of the task
-	portNames    []string // the SRV label of each entry of Ports, such as "_http"; empty for an unnamed port
+	id, agentID string
+	ports       []routing.TaskPort
+	addrs       addrSets
+	appNames    []string // see appRecords.names
+	suffix      string   // turns each of appNames into a name of the task
+	portNames   []string // the SRV label of each entry of ports, such as "_http"; empty for an unnamed port
 }
 
 // node holds the addresses and tasks that the name of an app resolves to.
@@ -66,10 +67,10 @@ func newAppRecords(app *routing.App, previous *appRecords) *appRecords {
 
 	for i := range app.Tasks {
 		task := &app.Tasks[i]
-		for len(old) > 0 && old[0].ID < task.ID {
+		for len(old) > 0 && old[0].id < task.ID {
 			old = old[1:]
 		}
-		if len(old) > 0 && hasSameRecords(&old[0].Task, task) {
+		if len(old) > 0 && old[0].isCurrent(task) {
 			records.tasks = append(records.tasks, old[0])
 			old = old[1:]
 		} else {
@@ -91,27 +92,30 @@ func newAppRecords(app *routing.App, previous *appRecords) *appRecords {
 	return records
 }
 
-// hasSameRecords compares the fields that a task's own records depend on. Its health decides only whether the app lists it.
-func hasSameRecords(a, b *routing.Task) bool {
-	hasSameID := a.ID == b.ID && a.AgentID == b.AgentID
-	return hasSameID && slices.Equal(a.Ports, b.Ports) && hasSameAddrs(a, b)
+// isCurrent reports whether the records still apply to a task. Its health decides only whether the app lists it.
+func (t *taskRecords) isCurrent(task *routing.Task) bool {
+	hasSameID := t.id == task.ID && t.agentID == task.AgentID
+	addrs := addrsOf(task)
+	return hasSameID && slices.Equal(t.ports, task.Ports) && slices.EqualFunc(t.addrs[:], addrs[:], slices.Equal)
 }
 
-func hasSameAddrs(a, b *routing.Task) bool {
-	return slices.Equal(a.Addrs, b.Addrs) && slices.Equal(a.AgentAddrs, b.AgentAddrs) && slices.Equal(a.ContainerAddrs, b.ContainerAddrs)
+func addrsOf(task *routing.Task) addrSets {
+	return addrSets{
+		callerAddrs:    uniqueAddrs(task.Addrs),
+		agentAddrs:     uniqueAddrs(task.AgentAddrs),
+		containerAddrs: uniqueAddrs(task.ContainerAddrs),
+	}
 }
 
 func newTaskRecords(task *routing.Task, appNames []string) *taskRecords {
 	records := &taskRecords{
-		Task:      *task,
+		id:        task.ID,
+		agentID:   task.AgentID,
+		ports:     task.Ports,
+		addrs:     addrsOf(task),
 		appNames:  appNames,
 		suffix:    taskSuffix(task.ID, task.AgentID),
 		portNames: make([]string, len(task.Ports)),
-	}
-	records.addrs = addrSets{
-		callerAddrs:    uniqueAddrs(task.Addrs),
-		agentAddrs:     uniqueAddrs(task.AgentAddrs),
-		containerAddrs: uniqueAddrs(task.ContainerAddrs),
 	}
 
 	for i, port := range task.Ports {
@@ -168,7 +172,7 @@ func (t *taskRecords) appendEndpoints(endpoints []endpoint, service serviceName,
 	}
 
 	start := len(endpoints)
-	for i, port := range t.Ports {
+	for i, port := range t.ports {
 		found := endpoint{t, port.Port}
 		hasProtocol := port.TCP
 		if service.udp {
@@ -204,7 +208,7 @@ func (a *appRecords) forEachTask(other *appRecords, f func(*taskRecords)) {
 	}
 
 	for _, task := range a.tasks {
-		for len(shared) > 0 && shared[0] != task && shared[0].ID < task.ID {
+		for len(shared) > 0 && shared[0] != task && shared[0].id < task.id {
 			shared = shared[1:]
 		}
 		if len(shared) > 0 && shared[0] == task {
@@ -215,8 +219,13 @@ func (a *appRecords) forEachTask(other *appRecords, f func(*taskRecords)) {
 	}
 }
 
-// uniqueAddrs returns a sorted copy of addrs without duplicates and invalid addresses.
+// uniqueAddrs returns addrs in order and without duplicates and invalid addresses. It does not modify addrs, but may return it.
 func uniqueAddrs(addrs []netip.Addr) []netip.Addr {
+	// Nearly every task has a single address of each kind.
+	if len(addrs) == 1 && addrs[0].Is4() {
+		return addrs
+	}
+
 	unique := make([]netip.Addr, 0, len(addrs))
 	for _, addr := range addrs {
 		if addr.IsValid() {
