@@ -141,11 +141,13 @@ func (b *broadcast) publish(snap *state.Snapshot, needsHeartbeat bool) bool {
 	lastStop := snap.Gauges().LastStop
 	next.header = Update{
 		Cluster:   b.hub.config.Cluster(snap),
+		Agents:    last.header.Agents,
 		Position:  events.ID(snap.Term, lastStop.Batch, lastStop.Index),
 		Releasing: slices.DeleteFunc(b.hub.config.Releasing(snap), func(id core.PathID) bool { return !next.apps.hasVIP(id) }),
 	}
 
 	hasChanged := len(changes) > 0 || !reflect.DeepEqual(next.header, last.header)
+	next.header.Agents = snap.AgentGatewayCounts().All // This number can wait for the next heartbeat.
 	if !hasChanged && !needsHeartbeat && !next.awaitsMoreThan(last) {
 		b.latest.Store(&next)
 		return false

@@ -1,6 +1,7 @@
 package agentfeed
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,6 +24,10 @@ const (
 	dialTimeout = 5 * time.Second
 	minBackoff  = 200 * time.Millisecond
 	maxBackoff  = 2 * time.Second
+	// For failoverPeriod after the loss of a connection, the backoff stays below backoffPerAgent for each agent of the cluster. That
+	// is about the time in which a server can accept them all.
+	failoverPeriod  = 30 * time.Second
+	backoffPerAgent = 400 * time.Microsecond
 	// maxOverloadPause limits the additional pause after handshakes that have timed out.
 	maxOverloadPause = 30 * time.Second
 	maxUpdateBytes   = 256 << 20
@@ -43,7 +48,10 @@ type Subscription struct {
 }
 
 // Conn is an agent's connection to the leader. Receive and Send may run concurrently.
-type Conn struct{ socket *websocket.Conn }
+type Conn struct {
+	socket *websocket.Conn
+	agents int // the last Update.Agents; 0 if the leader has sent none
+}
 
 // Follow calls serve with one connection after another until ctx is canceled, and passes each failure to onError. It tries
 // the servers in turn, because a standby forwards the connection.
@@ -59,10 +67,11 @@ func Follow(ctx context.Context, api *client.Client, s Subscription, serve func(
 		if err == nil {
 			openedAt := time.Now()
 			socket.SetReadLimit(maxUpdateBytes)
-			err = serve(&Conn{socket})
+			conn := &Conn{socket: socket}
+			err = serve(conn)
 			_ = socket.CloseNow()
 			if time.Since(openedAt) > maxBackoff {
-				retries = backoff{}
+				retries = backoff{agents: conn.agents, lostAt: time.Now()}
 			}
 		}
 		if ctx.Err() != nil {
@@ -82,7 +91,9 @@ func Follow(ctx context.Context, api *client.Client, s Subscription, serve func(
 // backoff spaces the attempts to connect. The zero value is ready to use.
 type backoff struct {
 	base, overload time.Duration
-	hasSkipped     bool // no pause has preceded the last attempt
+	agents         int       // see Conn.agents
+	lostAt         time.Time // when the last working connection ended
+	hasSkipped     bool      // no pause has preceded the last attempt
 }
 
 // skipsPause reports whether the next attempt may follow a failure at once. A former leader whose process has exited would otherwise
@@ -95,7 +106,12 @@ func (b *backoff) skipsPause(err error) bool {
 // next returns the pause after a failure. It is short, because an agent without a leader holds up releases. However, repeated
 // timeouts suggest that the agents overload the servers, which would then spend all their time on abandoned handshakes.
 func (b *backoff) next(hasTimedOut bool) time.Duration {
-	b.base = min(max(2*b.base, minBackoff), maxBackoff)
+	limit := maxBackoff
+	if b.agents > 0 && time.Since(b.lostAt) < failoverPeriod {
+		limit = min(limit, time.Duration(b.agents)*backoffPerAgent)
+	}
+
+	b.base = max(min(2*b.base, limit), minBackoff)
 	pause := b.base/2 + rand.N(b.base/2)
 	if hasTimedOut {
 		pause += rand.N(b.overload + 1)
@@ -118,7 +134,13 @@ func (c *Conn) Receive(ctx context.Context) (*Update, error) {
 	if err != nil {
 		return nil, err
 	}
-	return decodeUpdate(message)
+
+	update, err := decodeUpdate(message)
+	if err != nil {
+		return nil, err
+	}
+	c.agents = cmp.Or(update.Agents, c.agents)
+	return update, nil
 }
 
 func (c *Conn) read(ctx context.Context, silence *time.Timer) ([]byte, error) {

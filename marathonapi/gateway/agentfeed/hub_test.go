@@ -88,7 +88,7 @@ func (l *testLeader) dial(id string, known *Digests) *Conn {
 		l.t.Fatal(err)
 	}
 	l.t.Cleanup(func() { _ = socket.CloseNow() })
-	return &Conn{socket}
+	return &Conn{socket: socket}
 }
 
 // receive returns the next update that is not a heartbeat.
@@ -263,6 +263,33 @@ func TestOnlyRepeatedTimeoutsSlowDownAnAgent(t *testing.T) {
 
 	if refused := b.next(false); first > minBackoff || longest < maxOverloadPause/2 || refused > maxBackoff {
 		t.Errorf("pauses: %s after one timeout, up to %s after many, and %s after a refusal", first, longest, refused)
+	}
+}
+
+func TestAgentsOfASmallClusterLookForTheLeaderMoreOften(t *testing.T) {
+	l := startLeader(t)
+	l.PutAgentGateway(&core.AgentGateway{ID: "a"})
+	l.commit(1)
+	conn, _ := l.connect("a")
+
+	for _, c := range []struct {
+		agents  int
+		lostFor time.Duration
+		want    time.Duration
+	}{
+		{conn.agents, 0, minBackoff},
+		{conn.agents, failoverPeriod, maxBackoff},
+		{1000, 0, 400 * time.Millisecond},
+		{state.MaxAgentGateways, 0, maxBackoff},
+		{0, 0, maxBackoff},
+	} {
+		b := backoff{agents: c.agents, lostAt: time.Now().Add(-c.lostFor)}
+		for range 10 {
+			b.next(false)
+		}
+		if b.base != c.want {
+			t.Errorf("backoff of %d agents after %s = %s, want %s", c.agents, c.lostFor, b.base, c.want)
+		}
 	}
 }
 

@@ -49,6 +49,8 @@ type Update struct {
 	IsResumed bool `json:"resumed,omitempty"`
 	// Digests holds the new digest of each bucket that the update changes.
 	Digests map[int]uint64 `json:"digests,omitempty"`
+	// Agents is the number of registered agents. The fewer there are, the more often each may look for a new leader.
+	Agents int `json:"agents,omitempty"`
 	// Releasing lists the apps whose connections the agent must report.
 	Releasing []core.PathID `json:"releasing,omitempty"`
 	// IsAwaited requests a report as soon as the routes reflect all earlier updates. Such a message has no other content.
