@@ -93,6 +93,7 @@ func (r *Reader) embeddedSpecUsage(id core.PathID) *types.Usage {
 	}
 
 	// A list must not visit every instance of a large cluster, so it uses the collected total if that covers all running instances.
+	// For one interval after a restart, that total can still describe the previous tasks.
 	if r.Usage != nil {
 		if t := r.Usage.Totals()[id]; t.Measured > 0 && t.Measured == r.View.Counts(id).Running {
 			used := t.Used.Round(sumDecimals)

@@ -34,14 +34,15 @@ func (v version) number() int      { return int(v[len(v)-1] - '0') }
 
 // task is the task of an app, or the task group of a pod.
 type task struct {
-	ids       []core.TaskID
-	app       core.PathID
-	version   version
-	agent     *agent
-	resources []offers.Resource
-	volumeID  string         // empty unless the app is resident
-	startedAt core.Timestamp // 0 while the task is staging
-	fault     fault          // the fault that its agent had at the launch
+	ids             []core.TaskID
+	app             core.PathID
+	version         version
+	agent           *agent
+	resources       []offers.Resource
+	volumeID        string // empty unless the app is resident
+	isOnEmptyVolume bool
+	startedAt       core.Timestamp // 0 while the task is staging
+	fault           fault          // the fault that its agent had at the launch
 
 	fitsAllData      bool // the version is picky, but works on every volume that holds its app's current data
 	isStopping       bool // the scheduler has announced or sent the kill
@@ -239,6 +240,7 @@ func (c *cluster) applyOperation(a *agent, op offers.Operation, checker callChec
 			if _, isUsed := c.usedVolumes[volume.Disk.PersistenceID]; isUsed {
 				checker.checkDestroy(volume.Disk.PersistenceID)
 			}
+			delete(c.usedVolumes, volume.Disk.PersistenceID)
 		}
 	default:
 		checker.checkLaunch(c.launch(a, op))
@@ -273,6 +275,7 @@ func (c *cluster) launch(a *agent, op offers.Operation) *task {
 func (c *cluster) mountVolume(t *task) {
 	if _, isUsed := c.usedVolumes[t.volumeID]; !isUsed {
 		c.usedVolumes[t.volumeID] = t.version
+		t.isOnEmptyVolume = true
 	}
 	if c.failsOnVolume(t.version, t.volumeID) {
 		t.fault = failsCheck

@@ -38,8 +38,9 @@ type app struct {
 	workingSince   core.Timestamp  // since when the app has run exactly its definition, or 0
 	restoredCounts map[version]int // the count that a failed release must leave if it installs a version
 
-	servingVolumes []string                  // see recordServingVolumes
-	addedVolumes   map[string]core.Timestamp // the other volumes that tasks have used since then, with the time of the first launch
+	servingVolumes  []string                  // see recordServingVolumes
+	addedVolumes    map[string]core.Timestamp // the other volumes that tasks have used since then, with the time of the first launch
+	chosenAdditions int                       // unlaunched instances that a kill-and-scale request has preferred to one with data
 
 	countBeforeGrowth int // set only if a release raises the count so far that it fills the cluster
 

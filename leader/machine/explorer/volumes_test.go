@@ -2,6 +2,7 @@ package explorer
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"stadion/core"
@@ -28,6 +29,24 @@ func TestWaitingReleaseKeepsData(t *testing.T) {
 	r.checkOutcome()
 	if r.violation != nil {
 		t.Errorf("%s: %s", r.violation.kind, r.violation.detail)
+	}
+}
+
+// Scripts replace a member of a database cluster by scaling up, and then killing the member with scaling.
+func TestKillWithScalingChoosesTheVolume(t *testing.T) {
+	r := newRun(&scenarios[slices.IndexFunc(scenarios, func(s scenario) bool { return s.name == "undone-resident" })])
+	original := r.db.servingVolumes[0]
+
+	r.play([]string{"grow-good", "kill-scale"})
+	r.settle()
+	if volumes, _ := r.volumesInUse(r.db); len(volumes) != 1 || volumes[0] == original {
+		t.Errorf("got the volumes %q, want only the added one", volumes)
+	}
+
+	r.play([]string{"grow-good"})
+	r.settle()
+	if volumes, _ := r.volumesInUse(r.db); !slices.Contains(volumes, original) || r.violation != nil {
+		t.Errorf("got the volumes %q and the violation %v, want %s to return", volumes, r.violation, original)
 	}
 }
 
@@ -109,6 +128,31 @@ func (r *run) checkVolume(a *app, t *task) {
 		a.addedVolumes[t.volumeID] = r.now
 	}
 	r.checkAddedVolumes(a)
+
+	if t.isOnEmptyVolume {
+		r.checkEmptyVolume(a)
+	}
+}
+
+// checkEmptyVolume checks that an app has started on an empty volume only because its other volumes, including the spares, are too few.
+func (r *run) checkEmptyVolume(a *app) {
+	used := r.countUsedVolumes(a)
+	switch {
+	case used <= a.count:
+	case a.chosenAdditions > 0:
+		a.chosenAdditions--
+	default:
+		r.fail("empty-volume", "%s has started on an empty volume, although it has %d with data", a.id, used-1)
+	}
+}
+
+func (r *run) countUsedVolumes(a *app) (n int) {
+	for id := range r.usedVolumes {
+		if strings.HasPrefix(id, a.id.SafePath()+"#") {
+			n++
+		}
+	}
+	return n
 }
 
 // checkAddedVolumes checks that no empty or outdated volume has taken the place of one that the app has used before.
@@ -138,7 +182,8 @@ func (r *run) isInPlaceOfData(a *app, volumeID string) bool {
 	return preferred >= r.countInForce(a)
 }
 
-// dismissVolume records that the user has removed a task of /db with a kill-and-scale request, and therefore prefers the other volumes.
+// dismissVolume records that the user has removed a task of /db with a kill-and-scale request, and therefore prefers the other instances.
+// As in Marathon, they include an instance that has not been launched yet.
 func (r *run) dismissVolume(t *task) {
 	if r.db.count == 1 {
 		return // The request suspends the app.
@@ -146,4 +191,8 @@ func (r *run) dismissVolume(t *task) {
 
 	r.db.servingVolumes = slices.DeleteFunc(r.db.servingVolumes, func(id string) bool { return id == t.volumeID })
 	delete(r.db.addedVolumes, t.volumeID)
+
+	if r.countUsedVolumes(r.db) < r.db.count {
+		r.db.chosenAdditions++
+	}
 }

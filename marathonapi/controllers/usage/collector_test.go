@@ -248,10 +248,11 @@ func TestTotals(t *testing.T) {
 	}
 
 	r.used, r.perRound = &types.Amount{CPUs: 0.5, Mem: 100}, 2
+	sampledAt := r.cfg.Now()
 	r.runRound(maxSampleAge + time.Second)
 	want := types.MeasuredTotal{Used: types.Amount{CPUs: 1, Mem: 200}, Requested: types.Amount{CPUs: 3, Mem: 400}, Measured: 2}
-	got := r.Totals()["/web"]
-	if want.At = got.At; got != want || got.At == 0 {
+	want.At = sampledAt
+	if got := r.Totals()["/web"]; got != want {
 		t.Errorf("the total of the first two instances is %+v, want %+v", got, want)
 	}
 
