@@ -127,8 +127,8 @@ func (v *SpecView) IsComplete() bool {
 }
 
 // SortForRestart sorts stopped instances in the order in which their volumes are used again: those with current data, then the
-// spares, and then the orphans. In each group, reachable instances come first, then those that were needed most recently, and
-// then those that have terminated. Otherwise, the order is the reverse of the kill order.
+// spares, and then the orphans. In each group, reachable instances come first, then those with data, then those that were needed
+// most recently, and then those that have terminated. Otherwise, the order is the reverse of the kill order.
 func SortForRestart(stopped []*core.Instance, selection core.KillSelection) {
 	neededUntil := func(i *core.Instance) core.Timestamp { return cmp.Or(i.SpareSince, math.MaxInt64) }
 
@@ -137,6 +137,7 @@ func SortForRestart(stopped []*core.Instance, selection core.KillSelection) {
 			ordered.TrueFirst(!a.IsOrphaned(), !b.IsOrphaned()),
 			ordered.TrueFirst(a.AwaitsRestart(), b.AwaitsRestart()),
 			ordered.TrueFirst(!a.Condition.IsUnreachable(), !b.Condition.IsUnreachable()),
+			ordered.TrueFirst(a.HoldsData(), b.HoldsData()),
 			cmp.Compare(neededUntil(b), neededUntil(a)),
 			ordered.TrueFirst(!a.IsLaunched(), !b.IsLaunched()),
 			compareVolumeAges(b, a, selection),

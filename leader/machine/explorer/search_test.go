@@ -52,7 +52,7 @@ func TestLongerSequences(t *testing.T) {
 		"protected-resident":   "good wait down good, good down up kill-scale",
 		"undone-resident-pair": "grow-good grow-good failover wait down, grow-good down down cancel, grow-good wait rollback up",
 		"undone-resident":      "grow-picky kill-scale grow-good down, grow-good grow-good rollback down, grow-picky wait stop down",
-		"waiting-resident":     "both-grow wait wait cancel, both-grow web-up wait web-down",
+		"waiting-resident":     "both-grow wait wait cancel, both-grow web-up wait web-down, both-grow both-grow cancel both-grow",
 		"resident-traffic":     "good wait outage errors",
 	}
 	for _, s := range scenarios {
