@@ -28,6 +28,7 @@ type estate struct {
 	*cluster
 	apps    int
 	targets *http.Server
+	faults  *cluster // the emulator's API for faults
 }
 
 // newEstate starts the cluster of an estate, whose size must be a multiple of estateAppsPerTeam. Call deploy to launch the apps.
@@ -46,18 +47,24 @@ func newEstate(apps int, serverFlags ...string) (*estate, error) {
 
 	respond := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	e := &estate{cluster: c, apps: apps, targets: &http.Server{Handler: respond, ReadHeaderTimeout: requestTimeout}}
+	e.faults = &cluster{url: "http://127.0.0.1:" + faultsPort, client: c.client}
 	if err := e.serveTaskPorts(); err != nil {
 		e.close()
 		return nil, err
 	}
 
 	// Simulated tasks have no usage until it is set.
-	faults := &cluster{url: "http://127.0.0.1:" + faultsPort, client: c.client}
-	if _, err := faults.do(http.MethodPost, "/set_usage?cpus=0.0123&mem=12.3&prefix=team", nil); err != nil {
+	if err := e.setUsage(0.0123, 12.3); err != nil {
 		e.close()
 		return nil, err
 	}
 	return e, nil
+}
+
+// setUsage sets the cores and the MiB that each task uses.
+func (e *estate) setUsage(cpus, mem float64) error {
+	_, err := e.faults.do(http.MethodPost, fmt.Sprintf("/set_usage?cpus=%g&mem=%g&prefix=team", cpus, mem), nil)
+	return err
 }
 
 func (e *estate) close() {

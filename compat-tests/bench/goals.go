@@ -96,7 +96,7 @@ var suites = []suite{
 	}},
 	{local, (*bench).measureScrape, []goal{
 		{name: "scrape-cpu", target: 2,
-			description: "CPU time of a scrape by Prometheus, relative to listing the apps with compress/gzip"},
+			description: "CPU time of a scrape by Prometheus, relative to listing the apps, both with gzip"},
 	}},
 	{local, (*bench).measurePages, []goal{
 		{name: "page-cpu", target: 1,

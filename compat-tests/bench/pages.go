@@ -36,14 +36,14 @@ func (b *bench) measurePages() error {
 	var lists []float64
 	pages := map[string][]float64{}
 	for range b.rounds {
-		ms, err := w.cpuPerFirstRead(appsWithTasksPath, "gzip")
+		ms, err := w.cpuPerFirstRead(appsWithTasksPath)
 		if err != nil {
 			return err
 		}
 		lists = append(lists, ms)
 
 		for _, page := range measuredPages {
-			if ms, err = w.cpuPerFirstRead("/ui/"+page, "gzip"); err != nil {
+			if ms, err = w.cpuPerFirstRead("/ui/" + page); err != nil {
 				return err
 			}
 			pages[page] = append(pages[page], ms)
@@ -74,7 +74,7 @@ func siteApp(id string, instances int, host string) object {
 
 // cpuPerFirstRead returns the milliseconds of CPU time that the server needs for a GET request after an app has changed. Without the
 // change, a response could come from a cache of the whole tree.
-func (w *cluster) cpuPerFirstRead(path, encoding string) (float64, error) {
+func (w *cluster) cpuPerFirstRead(path string) (float64, error) {
 	var total time.Duration
 	for range readsPerPage {
 		changed := siteApp("/changed", 0, fmt.Sprint(time.Now().UnixNano(), ".example"))
@@ -86,7 +86,7 @@ func (w *cluster) cpuPerFirstRead(path, encoding string) (float64, error) {
 		}
 
 		before := w.server.cpu()
-		if err := w.readAndDiscard(path, encoding); err != nil {
+		if err := w.readAndDiscard(path); err != nil {
 			return 0, err
 		}
 		total += w.server.cpu() - before

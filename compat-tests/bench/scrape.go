@@ -16,8 +16,8 @@ const (
 	scrapePath  = "/metrics/prometheus?local=true"
 )
 
-// measureScrape compares the server's CPU time for a scrape with that for the list of apps. The scrape is compressed, as it
-// is for Prometheus. The list counts with the time of compress/gzip, so that a faster library does not move the target.
+// measureScrape compares the server's CPU time for a scrape with that for the list of apps. Both are compressed, as a scrape
+// is for Prometheus.
 func (b *bench) measureScrape() error {
 	faultsAddress, err := freeAddress()
 	if err != nil {
@@ -69,41 +69,37 @@ func (w *cluster) startMeasuredApps(faults *cluster) error {
 func (b *bench) compareScrapeWithList(w *cluster) (scrapes, lists []float64, err error) {
 	// Each collection of usage adds its CPU time to one round, so the median needs more rounds than usual.
 	for range 3 * b.rounds {
-		scrape, err := w.cpuPerRead(scrapePath, "gzip")
+		scrape, err := w.cpuPerRead(scrapePath)
 		if err != nil {
 			return nil, nil, err
 		}
-		list, err := w.cpuPerRead("/v2/apps", "identity")
+		list, err := w.cpuPerRead("/v2/apps")
 		if err != nil {
 			return nil, nil, err
 		}
-		compression, err := w.standardGzipMillis("/v2/apps")
-		if err != nil {
-			return nil, nil, err
-		}
-		scrapes, lists = append(scrapes, scrape), append(lists, list+compression)
+		scrapes, lists = append(scrapes, scrape), append(lists, list)
 	}
 	return scrapes, lists, nil
 }
 
 // cpuPerRead returns the milliseconds of CPU time that the server needs for one GET request.
-func (w *cluster) cpuPerRead(path, encoding string) (float64, error) {
+func (w *cluster) cpuPerRead(path string) (float64, error) {
 	before, reads := w.server.cpu(), 0
 	for ; w.server.cpu()-before < minCPUTime; reads++ {
-		if err := w.readAndDiscard(path, encoding); err != nil {
+		if err := w.readAndDiscard(path); err != nil {
 			return 0, err
 		}
 	}
 	return (w.server.cpu() - before).Seconds() * 1000 / float64(reads), nil
 }
 
-// readAndDiscard sends a GET request that accepts an encoding, and reads the response without decoding it.
-func (w *cluster) readAndDiscard(path, encoding string) error {
+// readAndDiscard sends a GET request that accepts gzip, and reads the response without decoding it.
+func (w *cluster) readAndDiscard(path string) error {
 	request, err := http.NewRequest(http.MethodGet, w.url+path, nil)
 	if err != nil {
 		return err
 	}
-	request.Header.Set("Accept-Encoding", encoding)
+	request.Header.Set("Accept-Encoding", "gzip")
 
 	response, err := w.client.Do(request)
 	if err != nil {
