@@ -22,13 +22,12 @@ const (
 	// maxCreatesPerBatch is the maximum number of instances that are scheduled per batch. The last spec in a batch may
 	// exceed it.
 	maxCreatesPerBatch = 2000
-	// createDivisor raises that limit for a very large spec, which may add 1/createDivisor of its instance count per
-	// batch.
-	createDivisor = 8
 	// maxStopsPerBatch is the maximum number of instances that one decision stops in one batch. A batch with that many
 	// stops may be larger than one etcd transaction.
 	maxStopsPerBatch = 2000
-	actionRecheckMs  = 5000 // maximum interval between reconciliations of a running action
+	// chunkDivisor raises both limits for a very large spec, which may add or stop 1/chunkDivisor of its instances per batch.
+	chunkDivisor    = 8
+	actionRecheckMs = 5000 // maximum interval between reconciliations of a running action
 )
 
 // Estimated costs, in the unit of state.MaxEffort.
@@ -294,13 +293,13 @@ var killReasonOfAction = map[core.ActionKind]string{
 	core.ActionRestart: deployments.KilledForUpgrade,
 }
 
-// stopInstances stops the given instances and reports whether it stopped all of them. It stops at most maxStopsPerBatch
-// instances. If more remain, the spec is reconciled again in the next batch. That limit is deliberately higher than the
-// number of rows in one transaction. Every reconciliation examines all instances, so a low limit would make the total
-// cost quadratic.
+// stopInstances stops the given instances and reports whether it stopped all of them. It stops one chunk of them at a time.
+// If more remain, the spec is reconciled again in the next batch. Every reconciliation examines all instances, so the chunk
+// grows with their number to avoid a quadratic total cost.
 func (m *Machine) stopInstances(spec core.PathID, victims []core.InstanceID, reason string, permanent bool) (all bool) {
+	chunk := max(maxStopsPerBatch, m.state.Counts(spec).Instances/chunkDivisor)
 	for n, id := range victims {
-		if n == maxStopsPerBatch {
+		if n == chunk {
 			m.markDirty(spec)
 			delete(m.specs.lastReconciled, spec)
 			m.batchLimit.Spend(state.MaxEffort) // Otherwise, the next round of settleSpecs could continue in this batch.

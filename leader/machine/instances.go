@@ -11,7 +11,7 @@ import (
 // If n is very large, each batch schedules only a chunk of the instances. Each batch also examines all existing
 // instances, so the chunk size grows with their number to avoid a quadratic total cost.
 func (m *Machine) scheduleInstances(spec core.RunSpec, n int) {
-	chunk := max(maxCreatesPerBatch, m.state.Counts(spec.SpecID()).Instances/createDivisor)
+	chunk := max(maxCreatesPerBatch, m.state.Counts(spec.SpecID()).Instances/chunkDivisor)
 	if n > chunk {
 		n = chunk
 		m.markDirty(spec.SpecID())
