@@ -41,10 +41,11 @@ func (p *patch) record(before entry, after *entry) {
 }
 
 // hasSamePrecedence reports whether a merge treats two copies of one parsed service alike. It compares the fields that
-// Builder.addService derives from the state of the app.
+// Builder.addService derives from the state of the app, and the denial that checkNewerMember derives from its deployment group.
 func hasSamePrecedence(a, b *service) bool {
 	isEquallyNew := a.isNew == b.isNew && a.isStarting == b.isStarting
-	return isEquallyNew && a.isSuspended == b.isSuspended && a.predecessor == b.predecessor
+	isEquallyOpen := a.backend.DenyAll == b.backend.DenyAll
+	return isEquallyNew && isEquallyOpen && a.isSuspended == b.isSuspended && a.predecessor == b.predecessor
 }
 
 // recombine rebuilds each shared backend in which one of the parts has been replaced.

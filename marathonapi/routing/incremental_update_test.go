@@ -25,16 +25,31 @@ func TestIncrementalBuildEqualsFullBuild(t *testing.T) {
 		{"traefik.frontend.rule=Host:x", "traefik.backend=a_b"}, {"traefik.frontend.rule=Host:y", "traefik.backend=a_b-2"},
 		{"VIP_0=10.9.0.0:1"}, {"VIP_0=10.9.0.1:1"},
 	}
+	options := Options{Traefik: true, Reservations: []Reservation{{"/team", "*.test"}}, OwnPorts: []uint16{80},
+		VIPNetwork: netip.MustParsePrefix("10.9.0.0/30")}
+	t.Run("all labels", func(t *testing.T) { compareRandomBuilds(t, options, labelSets) })
+
+	// Among all labels, several related apps would rarely meet.
+	options.Domain = "apps.test"
+	t.Run("deployment groups", func(t *testing.T) {
+		compareRandomBuilds(t, options, [][]string{
+			nil, {"0_VHOST=g"}, {"0_VHOST=g", "HAPROXY_DEPLOYMENT_GROUP=g"},
+			{"0_VHOST=g", "HAPROXY_DEPLOYMENT_GROUP=g", "0_AUTH=r:u:$1$salt$ez2vlPGdaLYkJam5pWs/Y1"},
+		})
+	})
+}
+
+// compareRandomBuilds changes apps with the given labels at random, and compares each table with one that is built from scratch.
+func compareRandomBuilds(t *testing.T, options Options, labelSets [][]string) {
 	ids := []core.PathID{"/a/b", "/a_b", "/c", "/d", "/e", "/team/f"}
 	hosts := []string{"one.example", "two.example", "10.0.0.1"}
 	addrs := [][]netip.Addr{nil, {netip.MustParseAddr("10.0.0.7")}, {netip.MustParseAddr("127.0.0.1")}}
 	states := []core.TaskState{core.TaskStaging, core.TaskRunning, core.TaskRunning, core.TaskUnreachable}
-	options := Options{Traefik: true, Reservations: []Reservation{{"/team", "*.test"}}, OwnPorts: []uint16{80},
-		VIPNetwork: netip.MustParsePrefix("10.9.0.0/30")}
 
 	random := rand.New(rand.NewPCG(1, 2))
 	b := newBuilder(options)
 	previous, previousWant := b.Build(), build(options)
+	partialMerges := 0
 	for step := range 10_000 {
 		for range 1 + random.IntN(2) {
 			id := ids[random.IntN(len(ids))]
@@ -96,8 +111,18 @@ func TestIncrementalBuildEqualsFullBuild(t *testing.T) {
 			t.Fatalf("step %d: HasSameRoutes() = true for %+v and %+v", step, got, previous)
 		}
 
+		// A full merge creates all routes again.
+		keepsRoute := slices.ContainsFunc(got.Routes, func(r *Route) bool { return slices.Contains(previous.Routes, r) })
+		if keepsRoute && !got.HasSameRoutes(previous) {
+			partialMerges++
+		}
+
 		checkUnsettledApps(t, b)
 		previous, previousWant = got, want
+	}
+
+	if partialMerges < 100 {
+		t.Errorf("only %d changes were merged on their own, want at least 100", partialMerges)
 	}
 }
 

@@ -33,7 +33,7 @@ const (
 // subjects returns everything through which an entry may affect other entries in a merge. The list may have duplicates.
 func (e *entry) subjects() (subjects []subject) {
 	for _, s := range e.services {
-		// Services that share a backend have the same name for it, and a renamed app has the hosts of its predecessor.
+		// Services that share a backend have the same name for it.
 		subjects = append(subjects, subject{kind: backendSubject, name: withoutCounter(s.backend.Name)})
 		if s.vip.Addr.IsValid() {
 			subjects = append(subjects, subject{kind: vipSubject, name: s.vip.Addr.String(), port: s.vip.Port})
@@ -42,6 +42,8 @@ func (e *entry) subjects() (subjects []subject) {
 		for _, id := range s.appIDs {
 			subjects = append(subjects, subject{kind: appIDSubject, name: id})
 		}
+
+		// The hosts also connect a renamed app with its predecessor, which it joins only if it has the same routes.
 		for _, r := range s.rules {
 			subjects = append(subjects, subject{kind: hostSubject, name: r.Host})
 		}
