@@ -409,6 +409,7 @@ func newAuditEntry(old core.RunSpec, existed bool, spec core.RunSpec) auth.Entry
 }
 
 // withoutEqualFields returns copies of two apps in which the fields that are equal in both are cleared. It returns pods unchanged.
+// It relies on core.App having only exported fields, each of which is encoded independently of the others.
 func withoutEqualFields(old, spec core.RunSpec) (_, _ core.RunSpec) {
 	oldApp, wasApp := old.(*core.App)
 	app, isApp := spec.(*core.App)

@@ -182,7 +182,7 @@ func (c *Collector) isCurrent(r *record, i *core.Instance, now core.Timestamp) b
 		return true
 	}
 
-	// The autoscaler must not act on old samples in a cluster of any size.
+	// The samples of an autoscaled app expire early in a cluster of any size, from the first round after its label was added.
 	return !r.isAutoscaled && i.Agent != nil && age <= c.periods[i.Agent.Engine]+retryTime
 }
 
