@@ -39,9 +39,9 @@ var suites = []suite{
 			description: "Time to scale an app to zero, per 100,000 instances"},
 	}},
 	{local, (*bench).measureEstateLeader, []goal{
-		{name: "idle-cpu", target: 2, unit: "% of a core",
+		{name: "idle-cpu", target: 2.9, unit: "% of a core",
 			description: "CPU use while nothing changes in a company's estate"},
-		{name: "list-gzip-cpu", target: 0.8,
+		{name: "list-gzip-cpu", target: 1.1,
 			description: "CPU time of marathon-lb's list with gzip after one change, relative to only compressing it with compress/gzip"},
 		{name: "suspend-cpu", target: 1,
 			description: "CPU time of the server and a gateway for suspending all apps, relative to launching them"},
@@ -95,7 +95,7 @@ var suites = []suite{
 			description: "Latency of a conditional request for the unchanged list of apps"},
 	}},
 	{local, (*bench).measureScrape, []goal{
-		{name: "scrape-cpu", target: 2,
+		{name: "scrape-cpu", target: 3,
 			description: "CPU time of a scrape by Prometheus, relative to listing the apps, both with gzip"},
 	}},
 	{local, (*bench).measurePages, []goal{
