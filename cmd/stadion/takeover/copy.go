@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 
 	"go.uber.org/zap"
@@ -105,6 +106,10 @@ func (t *takeover) updateCopy(ctx context.Context, marathon *client.Client, l *l
 		if err := t.storeCopy(ctx, r); err != nil {
 			return err
 		}
+
+		// The history leaves much garbage, whose collection would otherwise prolong the time in which Marathon must not change.
+		runtime.GC()
+
 		// Storing the history is slow, so the state that has passed the checks is out of date.
 		return t.updateCopy(ctx, marathon, l, info, r)
 	}
