@@ -260,10 +260,10 @@ func (r *run) isReturning(a *app) bool {
 		return false
 	}
 
-	// A task that was stopped first has not been replaced until its successor has been launched.
+	// A resident rollback stops a task first, and has not replaced it until its successor has been launched.
 	outdated := r.countTasks(a.id, a.isOutdated)
 	hasSuccessors := outdated < r.countTasks(a.id, anyTask)
-	return outdated >= a.count || (outdated > 0 && !hasSuccessors)
+	return outdated >= a.count || (r.isResident && outdated > 0 && !hasSuccessors)
 }
 
 // markWorkingTasksAsKilled returns the instances of up to limit working tasks, and exempts their kills from the checks.

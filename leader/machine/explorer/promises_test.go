@@ -383,10 +383,10 @@ func (r *run) hasDependency(web version) bool {
 	return slices.ContainsFunc(r.db.workedVersions, func(db version) bool { return db.number() >= web.number() })
 }
 
-// countInForce returns the count of an app, without the instances that a release adds while it is shown as waiting for a dependency.
-// checkLaunch forbids their launch, so they can neither provide the minimum nor leave room for another volume.
+// countInForce returns the count of an app. For a resident app, it omits the instances that a release adds while it is shown as waiting
+// for a dependency. checkLaunch forbids their launch, so they can neither provide the minimum nor leave room for another volume.
 func (r *run) countInForce(a *app) int {
-	isWaiting := a == r.web && r.view().Release(a.id).Is(core.ReleaseWaiting)
+	isWaiting := a == r.web && r.isResident && r.view().Release(a.id).Is(core.ReleaseWaiting)
 	if !isWaiting || len(a.stableVersions) == 0 {
 		return a.count
 	}

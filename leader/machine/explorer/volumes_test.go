@@ -183,7 +183,7 @@ func (r *run) isInPlaceOfData(a *app, volumeID string) bool {
 }
 
 // dismissVolume records that the user has removed a task of /db with a kill-and-scale request, and therefore prefers the other instances.
-// As in Marathon, they include an instance that has not been launched yet.
+// They include an instance that has not been launched yet.
 func (r *run) dismissVolume(t *task) {
 	if r.db.count == 1 {
 		return // The request suspends the app.
