@@ -14,8 +14,11 @@ import (
 	"stadion/core"
 )
 
-// haproxyConfig has the options of marathon-lb's templates. HAProxy inherits its two listeners.
-const haproxyConfig = `defaults
+// haproxyConfig has the options of marathon-lb's templates. HAProxy inherits its two listeners. It has one thread, because the counts are
+// exact only if no counter changes while HAProxy writes its statistics.
+const haproxyConfig = `global
+  nbthread 1
+defaults
   mode http
   retries 3
   timeout connect 3s
@@ -39,6 +42,7 @@ func TestRealHAProxy(t *testing.T) {
 		t.Skip("needs haproxy")
 	}
 
+	const requestsPerServer = 200
 	statsAddress, statsSocket := listen(t)
 	webAddress, webSocket := listen(t)
 	r := newRig(t, statsAddress)
@@ -74,32 +78,54 @@ func TestRealHAProxy(t *testing.T) {
 		if r.sources == nil {
 			r.pollAfter(0)
 		}
-		client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
-		for range 6 {
-			response, err := client.Get("http://" + webAddress)
-			if err != nil {
-				t.Fatal(err)
-			}
-			response.Body.Close()
-		}
+		sent := make(chan struct{})
+		go func() {
+			defer close(sent)
+			sendRequests(t, webAddress, 3*requestsPerServer)
+		}()
 
+		// The reader polls without a pause, so that it often sees a request that only some of HAProxy's counters include.
 		var got core.Responses
-		for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
+		poll := func() {
 			r.pollAfter(0)
 			for _, v := range r.sample["/web"] {
 				got = got.Plus(v.Requests.Responses)
 			}
-			if last := r.sources[statsAddress].last; got.Total() >= 6 && last.uptime >= age {
+		}
+		for isSending := true; isSending; poll() {
+			select {
+			case <-sent:
+				isSending = false
+			default:
+			}
+		}
+
+		for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
+			poll()
+			if last := r.sources[statsAddress].last; got.Total() >= 3*requestsPerServer && last.uptime >= age {
 				break
 			}
 		}
-		if want := (core.Responses{Succeeded: 2, Failed: 4}); got != want {
+		if want := (core.Responses{Succeeded: requestsPerServer, Failed: 2 * requestsPerServer}); got != want {
 			t.Errorf("responses = %+v, want %+v; last error: %v", got, want, r.sources[statsAddress].err)
 		}
 	}
 
 	serve(3 * time.Second)
 	serve(0)
+}
+
+// sendRequests sends requests one after another, each on a new connection.
+func sendRequests(t *testing.T, address string, count int) {
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
+	for range count {
+		response, err := client.Get("http://" + address)
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		response.Body.Close()
+	}
 }
 
 // listen returns the address and the file of a new listener.

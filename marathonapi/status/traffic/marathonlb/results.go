@@ -47,7 +47,7 @@ func (b *backend) requestsSince(earlier *backend) (byServer map[string]core.Requ
 	unserved = total.connectErrors
 
 	deltas := map[string]row{}
-	var responseErrors uint64
+	newErrors, pendingErrors := map[string]uint64{}, map[string]uint64{}
 	for name, server := range b.servers {
 		before, isKnown := earlier.servers[name]
 		if !isKnown {
@@ -58,30 +58,60 @@ func (b *backend) requestsSince(earlier *backend) (byServer map[string]core.Requ
 		deltas[name] = server.advance(before)
 		b.servers[name] = server
 		unserved = subtract(unserved, deltas[name].connectErrors)
-		responseErrors += deltas[name].responseErrors
+		newErrors[name], pendingErrors[name] = deltas[name].responseErrors, before.pendingErrors
 	}
 
-	// Only the backend counts HAProxy's 502s and 504s exactly. They are divided among the servers by their response errors.
-	ownErrors := min(total.ownErrors, responseErrors)
+	// Only the backend counts HAProxy's 502s and 504s exactly, so they are divided among the servers by their response errors. A server
+	// counts its error at once, but the backend only when the request ends. Any surplus therefore belongs to earlier errors.
+	ofNew, surplus := divide(total.ownErrors, newErrors)
+	ofPending, _ := divide(surplus, pendingErrors)
+
 	byServer = map[string]core.Requests{}
-	for _, name := range slices.Sorted(maps.Keys(deltas)) {
-		delta := deltas[name]
-		if delta.responseErrors > 0 {
-			share := float64(delta.responseErrors) / float64(responseErrors)
-			delta.ownErrors = min(uint64(share*float64(ownErrors)+0.5), ownErrors)
-			ownErrors -= delta.ownErrors
-			responseErrors -= delta.responseErrors
-		}
+	for name, delta := range deltas {
+		delta.ownErrors = ofNew[name] + ofPending[name]
+
+		// A request whose server has sent response headers cannot end with an error of HAProxy.
+		server := b.servers[name]
+		withoutResponse := subtract(server.attempts, server.responses()+server.connectErrors)
+		server.pendingErrors = min(subtract(pendingErrors[name]+newErrors[name], delta.ownErrors), withoutResponse)
+		b.servers[name] = server
 
 		requests := tcpRequests(delta)
 		if b.isHTTP {
-			requests = httpRequests(delta, b.servers[name].informational > 0)
+			requests = httpRequests(delta, server.informational > 0)
 		}
 		if requests.Count() > 0 {
 			byServer[name] = requests
 		}
 	}
 	return byServer, unserved
+}
+
+// divide divides a count among servers in proportion to their weights. It assigns at most the sum of the weights, and returns the rest.
+func divide(count uint64, weights map[string]uint64) (shares map[string]uint64, rest uint64) {
+	var totalWeight uint64
+	for _, weight := range weights {
+		totalWeight += weight
+	}
+
+	rest = subtract(count, totalWeight)
+	count -= rest
+	if count == 0 {
+		return nil, rest
+	}
+
+	shares = map[string]uint64{}
+	for _, name := range slices.Sorted(maps.Keys(weights)) {
+		weight := weights[name]
+		if weight == 0 {
+			continue
+		}
+
+		shares[name] = min(uint64(float64(weight)/float64(totalWeight)*float64(count)+0.5), count)
+		count -= shares[name]
+		totalWeight -= weight
+	}
+	return shares, rest
 }
 
 // tcpRequests counts each connection as a request. As in the gateway, it fails only if the server does not accept it.

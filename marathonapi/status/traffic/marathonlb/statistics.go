@@ -64,6 +64,9 @@ type row struct {
 	serverAborts uint64
 	// ownErrors counts the 502s and 504s that HAProxy has generated. Only a backend has it.
 	ownErrors uint64
+	// pendingErrors is the number of a server's response errors for which its backend has not counted a 502 or 504 yet. It is carried
+	// from one response to the next.
+	pendingErrors uint64
 	// averageMs is HAProxy's moving average of the time until the response headers arrive, rounded up. It is not a counter.
 	averageMs uint64
 }
