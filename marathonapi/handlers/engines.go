@@ -101,30 +101,25 @@ func (s *Server) getEngine(r *request) error {
 // each given job. It omits apps and pods that the client may not view.
 func (s *Server) engineMembers(r *request, id core.PathID, jobs []*state.JobEntry) []types.EngineMember {
 	members := []types.EngineMember{}
-	add := func(m types.EngineMember, spec core.RunSpec) {
-		engine, source := s.cfg.Offers.SelectEngine(spec)
-		m.Engine = engine.String()
-		m.Source = string(source)
-		members = append(members, m)
-	}
-
 	for _, spec := range selectSpecs(r.snap, id) {
 		if r.mayView(spec.SpecID()) {
-			add(specMember(&r.snap.View, spec, s.cfg.Offers.EngineOf(spec)), spec)
+			members = append(members, s.specMember(&r.snap.View, spec))
 		}
 	}
 
 	for _, e := range jobs {
-		add(jobMember(&r.snap.View, e), core.WithEngine(e.Apps()[0], e.State.Engine))
+		members = append(members, s.jobMember(&r.snap.View, e))
 	}
 	return members
 }
 
-// specMember describes the instances of an app or pod whose definition selects the given engine.
-func specMember(v *state.View, spec core.RunSpec, selected core.Engine) types.EngineMember {
+// specMember describes the engine and the instances of an app or pod.
+func (s *Server) specMember(v *state.View, spec core.RunSpec) types.EngineMember {
+	selected, source := s.cfg.Offers.SelectEngine(spec)
 	m := types.EngineMember{
 		ID:         spec.SpecID(),
 		Engine:     selected.String(),
+		Source:     string(source),
 		Kind:       types.MemberApp,
 		Instances:  map[string]int{},
 		StopsFirst: core.StopsBeforeMoving(spec),
@@ -142,9 +137,17 @@ func specMember(v *state.View, spec core.RunSpec, selected core.Engine) types.En
 	return m
 }
 
-// jobMember describes the running tasks of a job. The caller must fill in the Engine field.
-func jobMember(v *state.View, e *state.JobEntry) types.EngineMember {
-	m := types.EngineMember{ID: e.Key.Path(), Kind: types.MemberJob, Instances: map[string]int{}}
+// jobMember describes the engine and the running tasks of a job.
+func (s *Server) jobMember(v *state.View, e *state.JobEntry) types.EngineMember {
+	selected, source := s.cfg.Offers.SelectEngine(core.WithEngine(e.Apps()[0], e.State.Engine))
+	m := types.EngineMember{
+		ID:        e.Key.Path(),
+		Engine:    selected.String(),
+		Source:    string(source),
+		Kind:      types.MemberJob,
+		Instances: map[string]int{},
+	}
+
 	for _, run := range e.Live {
 		countLaunched(v, run.Path(), m.Instances)
 		for element := range v.LiveRunsBelow(run.Path()) {
@@ -318,7 +321,7 @@ func (s *Server) checkSpecsMovable(r *request, id core.PathID, name string) erro
 		}
 
 		// A dry run skips checkSupportedOnEngine, because its preview reports why a definition is unsupported.
-		member := specMember(&r.snap.View, spec, s.cfg.Offers.EngineOf(spec))
+		member := s.specMember(&r.snap.View, spec)
 		if r.dryRun || member.IsOn(s.cfg.Offers.EngineOf(target).String()) {
 			continue
 		}

@@ -224,7 +224,8 @@ func TestStoppingInstancesDoNotCountForTheirEngine(t *testing.T) {
 	stopping := runningInstance(spec.(*core.App), 1)
 	stopping.Goal = core.GoalDecommissioned
 	st.PutInstance(stopping)
-	if got := specMember(&st.View, spec, core.Mesos).Instances; len(got) > 0 {
+	s, _ := staticServer(st)
+	if got := s.specMember(&st.View, spec).Instances; len(got) > 0 {
 		t.Errorf("specMember counts the instances %v, want none", got)
 	}
 }

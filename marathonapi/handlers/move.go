@@ -47,8 +47,9 @@ func (s *Server) moveProgress(r *request) (rows []types.EngineUsage) {
 	}
 
 	for _, job := range r.selectJobs(core.Root) {
-		on(s.cfg.Offers.EngineOf(core.WithEngine(job.Apps()[0], job.State.Engine))).Jobs++
-		for name, n := range jobMember(&r.snap.View, job).Instances {
+		member := s.jobMember(&r.snap.View, job)
+		on(core.ParseEngine(member.Engine)).Jobs++
+		for name, n := range member.Instances {
 			on(core.ParseEngine(name)).Instances += n
 		}
 	}
