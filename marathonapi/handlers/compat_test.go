@@ -170,15 +170,18 @@ func TestStoredValuesThatAnOldFileMayMeanAreKept(t *testing.T) {
 
 func TestForeignResourceRolesFollowTheVersion(t *testing.T) {
 	const body = `{"id":"/g/a","cmd":"run","acceptedResourceRoles":["*","slave_public"]}`
-	for version, want := range map[core.CompatVersion]string{
-		core.Compat1_8: `["*","slave_public"]`, core.Compat1_9: `["*"]`, core.Compat1_10: "",
-	} {
+	for version, want := range map[core.CompatVersion]string{core.Compat1_8: `["*","slave_public"]`, core.Compat1_9: `["*"]`} {
 		r := newOldRig(t, version)
-		if _, app := r.try("", "POST", "/v2/apps", body); app.Get("acceptedResourceRoles").Raw != want {
-			t.Errorf("version %s: got %s, want the roles %q", version, app, want)
-		} else if want != "" {
-			r.expectNoChange("", "PUT", "/v2/groups/g?force=true", `{"apps":[`+body+`]}`)
+		status, app := r.try("", "POST", "/v2/apps", body)
+		if status != http.StatusCreated || app.Get("acceptedResourceRoles").Raw != want {
+			t.Fatalf("version %s: got %d %s, want 201 with the roles %s", version, status, app, want)
 		}
+		r.expectNoChange("", "PUT", "/v2/groups/g?force=true", `{"apps":[`+body+`]}`)
+	}
+
+	status, got := newOldRig(t, core.Compat1_10).try("", "POST", "/v2/apps", body)
+	if status != http.StatusUnprocessableEntity || !strings.Contains(got.Get("details").Raw, "acceptedResourceRoles") {
+		t.Errorf("version 1.10: got %d %s, want 422 with an error about acceptedResourceRoles", status, got)
 	}
 }
 
