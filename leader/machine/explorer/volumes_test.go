@@ -22,7 +22,7 @@ func TestWaitingReleaseKeepsData(t *testing.T) {
 	if !r.view().Release(webID).Is(core.ReleaseWaiting) {
 		t.Fatalf("got %s, want a waiting release of /web", r.describe())
 	}
-	if volumes, _ := r.volumesInUse(r.web); !slices.Equal(volumes, r.web.servingVolumes) {
+	if volumes := r.volumesInUse(r.web); !slices.Equal(volumes, r.web.servingVolumes) {
 		t.Errorf("got the volumes %q, want %q", volumes, r.web.servingVolumes)
 	}
 
@@ -39,13 +39,13 @@ func TestKillWithScalingChoosesTheVolume(t *testing.T) {
 
 	r.play([]string{"grow-good", "kill-scale"})
 	r.settle()
-	if volumes, _ := r.volumesInUse(r.db); len(volumes) != 1 || volumes[0] == original {
+	if volumes := r.volumesInUse(r.db); len(volumes) != 1 || volumes[0] == original {
 		t.Errorf("got the volumes %q, want only the added one", volumes)
 	}
 
 	r.play([]string{"grow-good"})
 	r.settle()
-	if volumes, _ := r.volumesInUse(r.db); !slices.Contains(volumes, original) || r.violation != nil {
+	if volumes := r.volumesInUse(r.db); !slices.Contains(volumes, original) || r.violation != nil {
 		t.Errorf("got the volumes %q and the violation %v, want %s to return", volumes, r.violation, original)
 	}
 }
@@ -77,19 +77,14 @@ func (r *run) resendWithFewer(v version) bool {
 	return true
 }
 
-// volumesInUse returns the volumes of an app's tasks that are not being killed, and how many of them are not serving volumes.
-func (r *run) volumesInUse(a *app) (volumes []string, added int) {
+// volumesInUse returns the volumes of an app's tasks that are not being killed.
+func (r *run) volumesInUse(a *app) (volumes []string) {
 	for _, t := range r.tasks {
-		if t.app != a.id || t.isStopping {
-			continue
-		}
-
-		volumes = append(volumes, t.volumeID)
-		if !slices.Contains(a.servingVolumes, t.volumeID) {
-			added++
+		if t.app == a.id && !t.isStopping {
+			volumes = append(volumes, t.volumeID)
 		}
 	}
-	return volumes, added
+	return volumes
 }
 
 // recordServingVolumes records the volumes that hold the current data of an app, whenever it runs exactly its definition. A
@@ -99,8 +94,9 @@ func (r *run) recordServingVolumes(a *app) {
 		return
 	}
 
-	volumes, added := r.volumesInUse(a)
-	if _, isDeploying := r.view().DeploymentOf(a.id); isDeploying && added > 0 {
+	volumes := r.volumesInUse(a)
+	hasAdded := slices.ContainsFunc(volumes, func(id string) bool { return !slices.Contains(a.servingVolumes, id) })
+	if _, isDeploying := r.view().DeploymentOf(a.id); isDeploying && hasAdded {
 		return
 	}
 
@@ -157,7 +153,7 @@ func (r *run) countUsedVolumes(a *app) (n int) {
 
 // checkAddedVolumes checks that no empty or outdated volume has taken the place of one that the app has used before.
 func (r *run) checkAddedVolumes(a *app) {
-	volumes, _ := r.volumesInUse(a)
+	volumes := r.volumesInUse(a)
 	if slices.ContainsFunc(volumes, func(id string) bool { return r.isInPlaceOfData(a, id) }) {
 		r.fail("outdated-volume", "the tasks of %s use the volumes %q, but the data is on %q", a.id, volumes, a.servingVolumes)
 	}
@@ -170,7 +166,7 @@ func (r *run) isInPlaceOfData(a *app, volumeID string) bool {
 		return false
 	}
 
-	inUse, _ := r.volumesInUse(a)
+	inUse := r.volumesInUse(a)
 	preferred := len(a.servingVolumes)
 	for other, at := range a.addedVolumes {
 		// Volumes that were added together have no order, so those that are in use keep their places.
