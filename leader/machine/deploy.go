@@ -19,10 +19,9 @@ const (
 	// maxRounds is the maximum number of passes over the dirty specs per batch. Several passes may be needed, because
 	// reconciling a spec can mark it as dirty again.
 	maxRounds = 20
-	// maxCreatesPerBatch is the maximum number of instances that are scheduled per batch. The last spec in a batch may
-	// exceed it.
+	// maxCreatesPerBatch limits the instances that are scheduled per batch. The last spec in a batch may exceed it.
 	maxCreatesPerBatch = 2000
-	// maxStopsPerBatch is the maximum number of instances that one decision stops in one batch. A batch with that many
+	// maxStopsPerBatch limits the instances that one decision stops in one batch, unless chunkSize allows more. A batch with that many
 	// stops may be larger than one etcd transaction.
 	maxStopsPerBatch = 2000
 	// chunkDivisor raises both limits for a very large spec, which may add or stop 1/chunkDivisor of its instances per batch.
@@ -293,11 +292,16 @@ var killReasonOfAction = map[core.ActionKind]string{
 	core.ActionRestart: deployments.KilledForUpgrade,
 }
 
+// chunkSize returns the number of instances that a spec may add or stop in one batch, which is at least the given limit. Every batch
+// examines all instances of the spec, so the chunk grows with their number to avoid a quadratic total cost.
+func (m *Machine) chunkSize(spec core.PathID, limit int) int {
+	return max(limit, m.state.Counts(spec).Instances/chunkDivisor)
+}
+
 // stopInstances stops the given instances and reports whether it stopped all of them. It stops one chunk of them at a time.
-// If more remain, the spec is reconciled again in the next batch. Every reconciliation examines all instances, so the chunk
-// grows with their number to avoid a quadratic total cost.
+// If more remain, the spec is reconciled again in the next batch.
 func (m *Machine) stopInstances(spec core.PathID, victims []core.InstanceID, reason string, permanent bool) (all bool) {
-	chunk := max(maxStopsPerBatch, m.state.Counts(spec).Instances/chunkDivisor)
+	chunk := m.chunkSize(spec, maxStopsPerBatch)
 	for n, id := range victims {
 		if n == chunk {
 			m.markDirty(spec)

@@ -8,10 +8,9 @@ import (
 // scheduleInstances adds n instances of a spec to the launch queue. It restarts stopped instances that hold a
 // reservation before it creates new instances.
 //
-// If n is very large, each batch schedules only a chunk of the instances. Each batch also examines all existing
-// instances, so the chunk size grows with their number to avoid a quadratic total cost.
+// If n is very large, each batch schedules only a chunk of the instances.
 func (m *Machine) scheduleInstances(spec core.RunSpec, n int) {
-	chunk := max(maxCreatesPerBatch, m.state.Counts(spec.SpecID()).Instances/chunkDivisor)
+	chunk := m.chunkSize(spec.SpecID(), maxCreatesPerBatch)
 	if n > chunk {
 		n = chunk
 		m.markDirty(spec.SpecID())

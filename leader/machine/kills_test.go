@@ -402,3 +402,28 @@ func TestSettleSchedulesInChunks(t *testing.T) {
 		}
 	}
 }
+
+// Each batch examines all instances of a spec, so chunks of a fixed size would make the cost of a large scale-down quadratic.
+func TestLargeSpecStopsInLargerChunks(t *testing.T) {
+	const all, want = 2 * chunkDivisor * maxStopsPerBatch, 2 * maxStopsPerBatch
+	r := newRig(t, func(c *Config) { c.MaxRows = 1 << 30 })
+	r.put(fmt.Sprintf(`{"id":"/web","instances":%d,"portDefinitions":[]}`, all))
+	for r.m.HasPendingWork() {
+		r.m.Settle(r.now, &Batch{})
+	}
+
+	b := &Batch{}
+	suspension := core.Change{Put: []core.RunSpec{testApp(t, `{"id":"/web","instances":0,"portDefinitions":[]}`)}, Force: true}
+	r.m.Step(r.now, Request{ID: 1, Command: UpdateTree{Base: r.m.state.TreeVersion(), Change: suspension}}, b)
+
+	largest := 0
+	for again := true; again; again = r.m.HasPendingWork() {
+		before := r.m.state.InstanceCount()
+		r.m.Settle(r.now, b)
+		largest = max(largest, before-r.m.state.InstanceCount())
+	}
+
+	if left := r.m.state.InstanceCount(); left != 0 || largest != want {
+		t.Errorf("%d instances are left, and one batch stopped %d; want 0 and %d", left, largest, want)
+	}
+}
