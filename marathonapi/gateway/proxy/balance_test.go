@@ -260,9 +260,9 @@ func TestProbesOfManyUnreachableTargetsAreSpread(t *testing.T) {
 		targets = append(targets, target)
 	}
 
-	// A round has room for only one target.
+	// A round has room for only one target. The backoff must outlast the steps until the second target listens, even on a busy machine.
 	f := start(t, tableOf(backendOf("web", targets...)), func(_ *Config, l *limits) {
-		l.unreachableInterval, l.probeSpacing, l.minBackoff = time.Hour, time.Hour, time.Second
+		l.unreachableInterval, l.probeSpacing, l.minBackoff = time.Hour, time.Hour, 5*time.Second
 	})
 	eventually(t, "the first probe fails", func() bool { return f.targetStats(0).InBackoff })
 	expect(t, "the second target was probed", f.targetStats(1).InBackoff, false)

@@ -145,7 +145,7 @@ func TestStalledBodyFailsUnlessTheInstanceServesOtherPages(t *testing.T) {
 		f.get("web", otherPath)
 		eventually(t, "the other request has finished", func() bool { return f.targetStats(0).Successes == 1 })
 
-		time.Sleep(2 * quickRequestTime) // The client's patience is the input of this test.
+		time.Sleep(4 * quickRequestTime) // The client's patience is the input of this test.
 		page.Close()
 		expect(t, "responses beside "+otherPath, f.take().Compared(), want)
 		expect(t, "errors in the statistics", f.targetStats(0).Errors, 0)
