@@ -18,20 +18,20 @@ const (
 	estateVariables    = 10
 	estateAppsPerTeam  = 100
 	estateAppsPerAgent = 5
-	// All agents offer the same ports, which lie above those of the black-box tests. An agent has CPUs for 160 tasks.
+	// All agents offer the same ports, which are above the range of the black-box tests. Each agent has enough CPUs for 160 tasks.
 	firstEstatePort, lastEstatePort = 30000, 30199
 )
 
-// estate is a cluster that runs what a company runs. The server has its default flags. Each app has six instances, ten variables,
-// a health check and a virtual host, and the port of every task accepts connections.
+// estate is a cluster that runs a typical company's workload. The server uses its default flags. Each app has six instances,
+// ten environment variables, a health check and a virtual host. Every task's port accepts connections.
 type estate struct {
 	*cluster
 	apps    int
 	targets *http.Server
-	faults  *cluster // the emulator's API for faults
+	faults  *cluster // the emulator's fault injection API
 }
 
-// newEstate starts the cluster of an estate, whose size must be a multiple of estateAppsPerTeam. Call deploy to launch the apps.
+// newEstate starts an estate's cluster. The number of apps must be a multiple of estateAppsPerTeam. Call deploy to launch the apps.
 func newEstate(apps int, serverFlags ...string) (*estate, error) {
 	resources := fmt.Sprintf("cpus:16;mem:65536;disk:100000;ports:[%d-%d]", firstEstatePort, lastEstatePort)
 	ports, err := freePorts(1)
@@ -53,7 +53,7 @@ func newEstate(apps int, serverFlags ...string) (*estate, error) {
 		return nil, err
 	}
 
-	// Simulated tasks have no usage until it is set.
+	// Simulated tasks report no resource usage until it is set explicitly.
 	if err := e.setUsage(0.0123, 12.3); err != nil {
 		e.close()
 		return nil, err
@@ -61,18 +61,18 @@ func newEstate(apps int, serverFlags ...string) (*estate, error) {
 	return e, nil
 }
 
-// setUsage sets the cores and the MiB that each task uses.
+// setUsage sets each task's CPU usage in cores and its memory usage in MiB.
 func (e *estate) setUsage(cpus, mem float64) error {
 	_, err := e.faults.do(http.MethodPost, fmt.Sprintf("/set_usage?cpus=%g&mem=%g&prefix=team", cpus, mem), nil)
 	return err
 }
 
 func (e *estate) close() {
-	_ = e.targets.Close() // The benchmark has finished with the listeners.
+	_ = e.targets.Close() // The benchmark no longer needs the listeners.
 	e.cluster.close()
 }
 
-// serveTaskPorts responds with 200 in place of the simulated tasks, which open no ports.
+// serveTaskPorts responds with HTTP 200 on behalf of the simulated tasks, which do not open any ports.
 func (e *estate) serveTaskPorts() error {
 	config := net.ListenConfig{Control: bindToLoopback}
 	for port := firstEstatePort; port <= lastEstatePort; port++ {
@@ -80,7 +80,7 @@ func (e *estate) serveTaskPorts() error {
 		if err != nil {
 			return fmt.Errorf("listen on a port of the simulated tasks: %w", err)
 		}
-		go func() { _ = e.targets.Serve(listener) }() // returns when the server is closed
+		go func() { _ = e.targets.Serve(listener) }() // Serve returns when the server is closed.
 	}
 	return nil
 }
@@ -95,17 +95,17 @@ func bindToLoopback(_, _ string, conn syscall.RawConn) error {
 	return errors.Join(err, optionErr)
 }
 
-// estateAppID returns the ID of the app with the number n, which starts at 0.
+// estateAppID returns the ID of app number n. Apps are numbered from 0.
 func estateAppID(n int) string {
 	return fmt.Sprintf("/team%d/app%d", n/estateAppsPerTeam, n%estateAppsPerTeam)
 }
 
-// estateHost returns the virtual host of the app with the number n.
+// estateHost returns the virtual host of app number n.
 func estateHost(n int) string {
 	return fmt.Sprintf("app%d.team%d.example.com", n%estateAppsPerTeam, n/estateAppsPerTeam)
 }
 
-// estateApp returns the definition of the app with the number n. Its versions differ in their variables.
+// estateApp returns the definition of app number n. Versions of the app differ in their environment variables.
 func estateApp(n, instances, version int) object {
 	env := map[string]string{}
 	for k := range estateVariables {
@@ -120,8 +120,8 @@ func estateApp(n, instances, version int) object {
 	return definition
 }
 
-// deploy sets the instances and the version of the first apps, with one request for each team. It waits until all deployments
-// have finished. The number of apps must be a multiple of estateAppsPerTeam.
+// deploy sets the instance count and version of the given number of apps, starting at the first app. It sends one request per team and
+// waits until all deployments have finished. The number of apps must be a multiple of estateAppsPerTeam.
 func (e *estate) deploy(apps, instances, version int) error {
 	for team := range apps / estateAppsPerTeam {
 		var definitions []object
@@ -137,7 +137,7 @@ func (e *estate) deploy(apps, instances, version int) error {
 	return e.awaitDeployments()
 }
 
-// awaitDeployments waits until all deployments have finished. It polls rarely, so that it adds little to the server's CPU time.
+// awaitDeployments waits until all deployments have finished. It polls infrequently to limit its effect on the server's CPU time.
 func (e *estate) awaitDeployments() error {
 	return e.await("all deployments have finished", func() (bool, error) {
 		time.Sleep(quietPeriod)
@@ -145,7 +145,7 @@ func (e *estate) awaitDeployments() error {
 	})
 }
 
-// estateGateway is a gateway of an estate.
+// estateGateway is a gateway process that serves an estate's apps.
 type estateGateway struct {
 	*process
 	address, adminURL string
@@ -179,7 +179,7 @@ func (e *estate) startGateway() (*estateGateway, error) {
 	return g, nil
 }
 
-// awaitOK waits until a process responds with 200. The host is the request's Host header, or "" for the host of the URL.
+// awaitOK waits until a process responds with HTTP 200. The host argument sets the Host header. If it is "", the URL's host is used.
 func (e *estate) awaitOK(p *process, url, host string) error {
 	request, err := http.NewRequest(http.MethodGet, url, nil)
 	if err != nil {
@@ -192,6 +192,7 @@ func (e *estate) awaitOK(p *process, url, host string) error {
 		if err != nil {
 			continue // The process has not opened its port yet.
 		}
+
 		_ = response.Body.Close()
 		if response.StatusCode == http.StatusOK {
 			return nil

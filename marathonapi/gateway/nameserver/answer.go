@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// maxUDPSize is the largest DNS message that needs no fragmentation on any IPv6 path.
+	// maxUDPSize is the size in bytes of the largest DNS message that needs no fragmentation on any IPv6 path.
 	maxUDPSize = 1232
-	// minRecordSize is the size of an A record with a compressed name.
+	// minRecordSize is the size in bytes of an A record with a compressed name.
 	minRecordSize = 16
 
-	// The timers of the SOA record, in seconds, are the defaults of Mesos-DNS.
+	// The SOA timers are in seconds and match the Mesos-DNS defaults.
 	soaRefresh = 60
 	soaRetry   = 600
 	soaExpire  = 86400
@@ -82,9 +82,11 @@ func (s *Server) respond(request *dns.Msg, client netip.Addr, isUDP bool) *dns.M
 
 	response.SetRcode(request, response.Rcode)
 	response.RecursionAvailable = mayRecurse
+
 	// Set the AD bit only if the request shows that the client understands it (RFC 6840).
 	understandsAD := request.AuthenticatedData || (edns != nil && edns.Do())
 	response.AuthenticatedData = response.AuthenticatedData && understandsAD
+
 	if edns != nil {
 		response.SetEdns0(maxUDPSize, edns.Do())
 	}
@@ -140,7 +142,7 @@ func (s *Server) resolve(ctx context.Context, q query, mayRecurse bool, limit in
 		zone = s.index.zone.name()
 	}
 
-	// The cluster's DNS may forward this zone to the gateway, so a query must not be sent back.
+	// The cluster's DNS server may forward this zone to the gateway, so the gateway must not forward the query back.
 	if s.config.InCluster && isWithin(name, dcosZone) {
 		mayRecurse = false
 	}
@@ -192,7 +194,7 @@ func (s *Server) addAddressRecords(response *dns.Msg, q dns.Question, addrs []ne
 	case dns.TypeAAAA:
 		addrs = addrs[firstIPv6:]
 	case dns.TypeANY:
-		// The response has the addresses of both types.
+		// Return both IPv4 and IPv6 addresses.
 	default:
 		return
 	}
@@ -211,6 +213,7 @@ func (s *Server) addServiceRecords(response *dns.Msg, name string, r result, lim
 		target := e.task.targetName() + "." + r.domain.name
 		response.Answer = append(response.Answer,
 			&dns.SRV{Hdr: s.newHeader(name, dns.TypeSRV), Weight: 1, Port: e.port, Target: target})
+
 		if !hasAddrs[e.task] {
 			hasAddrs[e.task] = true
 			for _, addr := range e.task.addrs[r.domain.kind] {

@@ -50,7 +50,7 @@ func newLargeApp(id core.PathID, instances int) *routing.App {
 	return app
 }
 
-// newTestTable returns apps for each network mode. The task IDs are those for which Mesos-DNS's names are known.
+// newTestTable returns apps for each network mode. It uses task IDs whose Mesos-DNS names are known.
 func newTestTable() *routing.Table {
 	return &routing.Table{
 		Cluster: routing.Cluster{Framework: "marathon", LeaderAddrs: parseAddrs("10.0.0.1"),
@@ -92,6 +92,7 @@ func startServer(t testing.TB, config Config, table *routing.Table) *Server {
 		t.Fatalf("New(%+v) failed: %v", config, err)
 	}
 	t.Cleanup(s.Close)
+
 	if table != nil {
 		s.Update(table)
 	}
@@ -113,7 +114,7 @@ func exchange(t testing.TB, network string, server netip.AddrPort, request *dns.
 	return response
 }
 
-// summarize returns the sorted answers, or the response code if there are none, followed by "SOA" if one is present.
+// summarize returns the sorted answers, or the response code if there are no answers. It appends "SOA" if an SOA record is present.
 func summarize(response *dns.Msg) string {
 	var parts []string
 	for _, record := range response.Answer {
@@ -124,9 +125,11 @@ func summarize(response *dns.Msg) string {
 		}
 	}
 	slices.Sort(parts)
+
 	if len(parts) == 0 {
 		parts = append(parts, dns.RcodeToString[response.Rcode])
 	}
+
 	for _, record := range response.Ns {
 		parts = append(parts, dns.TypeToString[record.Header().Rrtype])
 	}
@@ -181,7 +184,7 @@ func TestNames(t *testing.T) {
 	})
 }
 
-// T-34: the names follow the framework name, and the leading server replaces a missing Mesos leader.
+// T-34: DNS names include the framework name. If there is no Mesos leader, its name resolves to the leading server.
 func TestFrameworkName(t *testing.T) {
 	table := newTestTable()
 	table.Cluster = routing.Cluster{Framework: "Team_A.prod", LeaderAddrs: parseAddrs("10.0.0.1")}
@@ -203,11 +206,13 @@ func TestOnlyUnknownNamesReturnNXDOMAIN(t *testing.T) {
 		"A l4lb.thisdcos.directory", "A dcos.thisdcos.directory", "A mesos"} {
 		want[question] = "NOERROR SOA"
 	}
+
 	for _, question := range []string{"A missing.marathon.mesos", "SRV _missing._tcp.marathon.mesos",
 		"A _own.marathon.mesos", "A own.xmarathon.mesos", "A kafka.mesos", "SRV own._tcp.marathon.mesos",
 		"A missing.marathon.l4lb.thisdcos.directory", "SRV _own._tcp.marathon.autoip.dcos.thisdcos.directory"} {
 		want[question] = "NXDOMAIN SOA"
 	}
+
 	checkAnswers(t, startServer(t, Config{}, newTestTable()), want)
 }
 
@@ -224,6 +229,7 @@ func TestRecordsAreShuffledAndHaveTheTTL(t *testing.T) {
 		}
 		firstTargets[srv.Target] = true
 	}
+
 	if len(firstTargets) != 2 {
 		t.Errorf("first targets of 100 responses = %v, want both tasks", firstTargets)
 	}
@@ -259,6 +265,7 @@ func TestTaskSelection(t *testing.T) {
 			app.Tasks[1].Eligible = true
 			test.first(&app.Tasks[0])
 			test.second(&app.Tasks[1])
+
 			checkAnswers(t, startServer(t, Config{}, table), map[string]string{
 				"A web-shop-prod.marathon.mesos":          test.want,
 				"A web-shop-prod-tcg8b-s7.marathon.mesos": "127.0.1.1",
@@ -267,11 +274,12 @@ func TestTaskSelection(t *testing.T) {
 	}
 }
 
-// T-34: apps with the same name share the response. T-01: an update rebuilds only the apps that changed.
+// T-34: Apps with the same DNS name share one response. T-01: An update rebuilds only the apps that changed.
 func TestUpdate(t *testing.T) {
 	table := newTestTable()
 	s := startServer(t, Config{}, table)
 	unchanged := s.index.apps[table.Apps[0].ID]
+
 	twin := &routing.App{ID: "/web-shop-prod", Tasks: []routing.Task{
 		newTask("a", "S1", "127.0.1.2", 1), newTask("b", "S1", "127.0.1.3", 1)}}
 	s.Update(&routing.Table{Apps: append(slices.Clone(table.Apps), twin)})
@@ -284,27 +292,31 @@ func TestUpdate(t *testing.T) {
 	if s.index.apps[table.Apps[0].ID] != unchanged {
 		t.Error("Update() rebuilt the records of an unchanged app, want them reused")
 	}
+
 	s.Update(&routing.Table{Apps: []*routing.App{twin}})
 	checkAnswers(t, s, map[string]string{
 		"A web-shop-prod.marathon.mesos":          "127.0.1.2 127.0.1.3",
 		"A web-shop-prod-tcg8b-s7.marathon.mesos": "NXDOMAIN SOA",
 		"A shop.prod.marathon.mesos":              "NXDOMAIN SOA",
 	})
+
 	s.Update(&routing.Table{})
 	if len(s.index.owners)+len(s.index.parents) != 0 {
 		t.Errorf("index of an empty table = %v and %v, want no names", s.index.owners, s.index.parents)
 	}
 }
 
-// T-33: names that would exceed the length of a label do not fail a query.
+// T-33: A query succeeds even if a name would exceed the maximum length of a DNS label.
 func TestLongNames(t *testing.T) {
 	name := strings.Repeat("a", 70)
 	s := startServer(t, Config{}, &routing.Table{Apps: []*routing.App{{ID: core.PathID("/" + name),
 		Tasks: []routing.Task{newTask("a", name+".internal", "10.0.0.1", 1), newTask("b", "", "10.0.0.2", 1)}}}})
+
 	response := exchange(t, "tcp", s.Addrs()[0], newRequest("SRV _http._"+name[:62]+"._tcp.marathon.mesos"))
 	if len(response.Extra) != 2 {
 		t.Fatalf("SRV query = %v, want two targets", response)
 	}
+
 	for _, record := range response.Extra {
 		checkAnswers(t, s, map[string]string{"A " + record.Header().Name: recordAddress(record)})
 	}
@@ -319,6 +331,7 @@ func TestTruncation(t *testing.T) {
 			if edns != 0 {
 				request.SetEdns0(edns, false)
 			}
+
 			response := s.respond(request, loopback, true)
 			packet, err := response.Pack()
 			if err != nil || !response.Truncated || len(packet) > limit || len(packet) < limit-60 {
@@ -332,12 +345,14 @@ func TestTruncation(t *testing.T) {
 				t.Errorf("query %q returned the same subset twice, want random subsets", question)
 			}
 		}
+
 		response := exchange(t, "tcp", s.Addrs()[0], newRequest(question))
 		if len(response.Answer) != 1000 || response.Truncated {
 			t.Errorf("query %q over TCP = %d answers, TC %t; want 1000 without TC",
 				question, len(response.Answer), response.Truncated)
 		}
 	}
+
 	s.Update(&routing.Table{Apps: []*routing.App{newLargeApp("/web", 5000)}})
 	response := exchange(t, "tcp", s.Addrs()[0], newRequest("A web.marathon.mesos"))
 	if len(response.Answer) < 4000 || !response.Truncated {
@@ -388,6 +403,7 @@ func TestUnsupportedRequests(t *testing.T) {
 			t.Errorf("response code for %v = %d, want %d", request, got, want)
 		}
 	}
+
 	if got := s.Stats().Responses; got["BADVERS"] != 1 || got["REFUSED"] != 1 {
 		t.Errorf("Stats().Responses = %v, want one BADVERS and one REFUSED", got)
 	}
@@ -408,10 +424,11 @@ func TestMalformedPacketsDoNotStopTheServer(t *testing.T) {
 			}
 		}
 	}
+
 	checkAnswers(t, s, map[string]string{"A own.marathon.mesos": "127.0.9.1"})
 }
 
-// T-31: each address has its own sockets, and an address that another program holds does not affect the others.
+// T-31: Each address has its own sockets. An address that is in use by another program does not affect the other addresses.
 func TestBindsEachAddress(t *testing.T) {
 	other := startServer(t, Config{Addr: "127.0.0.53:0"}, nil)
 	port := other.Addrs()[0].Port()
@@ -422,6 +439,7 @@ func TestBindsEachAddress(t *testing.T) {
 		t.Fatalf("newServer() failed: %v", err)
 	}
 	defer s.Close()
+
 	s.Update(newTestTable())
 	checkAnswers(t, s, map[string]string{"A ns1.mesos": "127.0.53.1"})
 
@@ -430,13 +448,14 @@ func TestBindsEachAddress(t *testing.T) {
 	s.mu.Lock()
 	addrs = parseAddrs("127.0.0.53", "127.0.53.2")
 	s.mu.Unlock()
+
 	if err := cmp.Or(s.bindAddrs(), s.startListeners()); err != nil {
 		t.Fatalf("updating the listeners failed: %v", err)
 	}
 	checkAnswers(t, s, map[string]string{"A ns1.mesos": "127.0.0.53 127.0.53.2"})
 }
 
-// awaitFreePort waits until an address can be bound. The goroutines of a closed server may hold its sockets for a moment.
+// awaitFreePort waits until an address can be bound. The goroutines of a closed server may briefly keep its sockets open.
 func awaitFreePort(t *testing.T, addr netip.AddrPort) {
 	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
 		l, err := listen(addr)
@@ -456,6 +475,7 @@ func TestInvalidConfig(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer taken.Close()
+
 	for want, config := range map[string]Config{
 		"not a valid DNS listen address": {Addr: "53"},
 		"address already in use":         {Addr: taken.Addr().String()},
@@ -481,14 +501,17 @@ func FuzzPacket(f *testing.F) {
 			f.Add(packet, true)
 		}
 	}
+
 	table := newTestTable()
 	table.Apps = append(table.Apps, newLargeApp("/large", 100))
 	s := startServer(f, Config{}, table)
+
 	f.Fuzz(func(t *testing.T, packet []byte, isUDP bool) {
 		request, parsed := new(dns.Msg), new(dns.Msg)
 		if request.Unpack(packet) != nil {
 			return
 		}
+
 		response := s.respond(request, loopback, isUDP)
 		s.countResponse(response)
 		reply, err := response.Pack()
@@ -501,7 +524,7 @@ func FuzzPacket(f *testing.F) {
 	})
 }
 
-// cpuTime returns the processor time that this process has used.
+// cpuTime returns the CPU time that this process has used.
 func cpuTime(b *testing.B) time.Duration {
 	var usage syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
@@ -510,8 +533,8 @@ func cpuTime(b *testing.B) time.Duration {
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
-// BenchmarkUDP measures the responses per second of processor time over loopback. The time includes that of the
-// client, so the result is a lower limit for one core.
+// BenchmarkUDP measures the responses per CPU second over loopback. The measurement includes the client's CPU time,
+// so the result is a lower bound for one core.
 func BenchmarkUDP(b *testing.B) {
 	const batch = 32
 	s := startServer(b, Config{},
@@ -524,6 +547,7 @@ func BenchmarkUDP(b *testing.B) {
 				b.Fatal(err)
 			}
 			defer conn.Close()
+
 			buffer := make([]byte, maxUDPSize)
 			start := cpuTime(b)
 			for b.Loop() {
@@ -538,17 +562,19 @@ func BenchmarkUDP(b *testing.B) {
 					b.Fatal(err)
 				}
 			}
+
 			b.ReportMetric(float64(b.N*batch)/(cpuTime(b)-start).Seconds(), "responses/cpu-s")
 		})
 	}
 }
 
-// BenchmarkUpdate changes an app of 1,000 tasks in a table of 10,000 tasks.
+// BenchmarkUpdate measures an update to an app of 1,000 tasks in a table of 10,000 tasks.
 func BenchmarkUpdate(b *testing.B) {
 	table := &routing.Table{Apps: []*routing.App{newLargeApp("/a/large", 1000)}}
 	for i := range 3000 {
 		table.Apps = append(table.Apps, newLargeApp(core.PathID(fmt.Sprint("/b/app", i)), 3))
 	}
+
 	s := startServer(b, Config{}, table)
 	for b.Loop() {
 		changed := *table.Apps[0]
@@ -556,16 +582,18 @@ func BenchmarkUpdate(b *testing.B) {
 	}
 }
 
-// T-01: An update keeps the records of unchanged tasks, and the names of the other tasks follow the change.
+// T-01: An update keeps the records of unchanged tasks, and updates the DNS names of the other tasks.
 func TestUpdateOfSingleTasks(t *testing.T) {
 	app := newLargeApp("/large", 4)
 	s := startServer(t, Config{}, &routing.Table{Apps: []*routing.App{app}})
 	unchanged := s.index.apps[app.ID].tasks[3]
+
 	next := newLargeApp("/large", 5)
 	next.Tasks[1].Draining = true
 	next.Tasks[2].Addrs = parseAddrs("10.2.0.1")
 	next.Tasks = next.Tasks[1:]
 	s.Update(&routing.Table{Apps: []*routing.App{next}})
+
 	nameOf := func(task routing.Task) string {
 		return "A large" + taskSuffix(task.ID, task.AgentID) + ".marathon.mesos"
 	}
@@ -576,6 +604,7 @@ func TestUpdateOfSingleTasks(t *testing.T) {
 	if s.index.apps[app.ID].tasks[2] != unchanged {
 		t.Error("Update() rebuilt the records of an unchanged task, want them reused")
 	}
+
 	s.Update(&routing.Table{})
 	if len(s.index.tasks) != 0 {
 		t.Errorf("index of an empty table = %v, want no names", s.index.tasks)
