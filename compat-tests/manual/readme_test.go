@@ -106,6 +106,7 @@ func TestReadmeQuickStart(t *testing.T) {
 	runConsole(t, c.sh, "$ curl -s 127.0.0.1:8080/ui/apps/shop/web", `(?s)aria-label="Notes".*rolled back.*PRICE must be a number`,
 		`id="traffic">v4: `)
 	runConsole(t, c.sh, "$ stadion why http://web-shop.localhost:8090/", `is served by /shop/web\.`, `PRICE must be a number`)
+	runConsole(t, c.sh, "$ stadion why http://nope.localhost:8090   # exits with 2", `no app or pod with a route for http://nope`)
 	runConsole(t, c.sh, "$ stadion history /shop", `created the job /shop/report`)
 	runConsole(t, c.sh, "$ curl -s http://db-shop.localhost:8090", `the shop's database`)
 	runConsole(t, c.sh, "$ curl -sX POST 127.0.0.1:8080/v1/jobs/shop.report/runs\n$ stadion logs shop.report", `Tickets sold: [1-9]`)

@@ -277,7 +277,7 @@ the file that STADION_CONFIG names. Only you can read the file.`,
 	{use: "completion SHELL", short: "Print the completion script for bash, zsh or fish", run: (*invocation).printCompletion,
 		needs: noServer, complete: completeFrom("bash", "zsh", "fish"),
 		long: `The deb and rpm packages install the completion. Otherwise, add the line for
-your shell to its startup file:
+your shell to its startup file. Bash also needs the package bash-completion.
 
   source <(stadion completion bash)
   source <(stadion completion zsh)

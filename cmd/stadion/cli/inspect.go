@@ -304,10 +304,15 @@ func (c *invocation) why(args []string) error {
 		return err
 	}
 
-	ids := c.findAppsOfSite(ref)
+	ids, searchErr := c.findAppsOfSite(ref)
+	isURL := strings.Contains(ref, "://")
 	switch {
+	case len(ids) == 0 && !isURL:
+		return err // It may be a mistyped ID, for which err names similar ones.
+	case searchErr != nil:
+		return searchErr
 	case len(ids) == 0:
-		return err
+		return exitErrorf(exitUsage, "Found no app or pod with a route for %s.", ref).withHint("List all apps: stadion list")
 	case len(ids) > maxAppsOfSite, len(ids) > 1 && c.output != "":
 		return exitErrorf(exitUsage, "%s is served by %s.", ref, format.List(ids, maxAppsOfSite)).
 			withHint("List them with their problems: stadion list %s", format.ShellQuote(ref))
@@ -328,11 +333,11 @@ func (c *invocation) why(args []string) error {
 // maxAppsOfSite is the number of apps that "stadion why" explains for one host name or URL.
 const maxAppsOfSite = 5
 
-// findAppsOfSite returns the IDs of the apps and pods that have a route for a host name or URL. It returns nil if the search fails.
-func (c *invocation) findAppsOfSite(site string) (ids []string) {
+// findAppsOfSite returns the IDs of the apps and pods that have a route for a host name or URL.
+func (c *invocation) findAppsOfSite(site string) (ids []string, err error) {
 	list, err := c.backend.listApps(site, "", 0)
 	if err != nil {
-		return nil
+		return nil, err
 	}
 
 	for _, row := range list.Rows {
@@ -340,7 +345,7 @@ func (c *invocation) findAppsOfSite(site string) (ids []string) {
 			ids = append(ids, string(row.ID))
 		}
 	}
-	return ids
+	return ids, nil
 }
 
 // whyNamed explains the app, pod, group or job that ref names.
