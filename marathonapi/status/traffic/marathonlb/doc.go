@@ -12,6 +12,7 @@ the requests since the previous response to the evidence of the package traffic.
 	latency.go     estimates latencies from HAProxy's moving average
 	names.go       finds the apps and instances behind marathon-lb's names
 
-In doubt, a request is omitted. That applies to the requests between the last response of an HAProxy process and its exit.
+In doubt, a request is omitted. That applies to the requests between the last response of an HAProxy process and its exit. If
+HAProxy has several threads, its counters can change while it writes a response, so the number of failures can be slightly off.
 */
 package marathonlb

@@ -70,7 +70,8 @@ func (b *backend) requestsSince(earlier *backend) (byServer map[string]core.Requ
 	for name, delta := range deltas {
 		delta.ownErrors = ofNew[name] + ofPending[name]
 
-		// A request whose server has sent response headers cannot end with an error of HAProxy.
+		// HAProxy cannot generate a 502 or 504 after the server has sent its response headers. Without this limit, the response errors
+		// of reset WebSockets and truncated bodies would stay pending forever.
 		server := b.servers[name]
 		withoutResponse := subtract(server.attempts, server.responses()+server.connectErrors)
 		server.pendingErrors = min(subtract(pendingErrors[name]+newErrors[name], delta.ownErrors), withoutResponse)
