@@ -41,8 +41,7 @@ func TestRealAdmissionFollowsVerdict(t *testing.T) {
 	d := newRealDriver(t, func(c *Config) {
 		c.Admissions = func(core.PathID) iter.Seq2[core.TaskID, bool] { return maps.All(verdicts) }
 	})
-	task := d.launch(1, "exec sleep 1000")
-	d.state(task, "TASK_RUNNING")
+	task := d.launchUntil(core.TaskRunning, sleepingApp(t), nil)
 	c := newSliceController(d.Driver, nil)
 	for _, want := range []bool{true, false, true} {
 		verdicts[task] = want

@@ -41,25 +41,15 @@ func TestSecretsOfAppsCannotBeReferenced(t *testing.T) {
 func TestRealAppSecret(t *testing.T) {
 	t.Parallel()
 	d := newRealDriver(t, func(c *Config) { c.Secrets = fileSecrets })
-	launchWith := func(n int, source, value string) {
-		if d.offer == nil {
-			next(d, "an offer", matchAny[offers.ResourceOffers])
-		}
-		offer, spec := d.offer, appWithSecretSource(t, source)
-		d.offer = nil
-		i := &core.Instance{ID: core.NewInstanceID(spec.SpecID(), fmt.Sprint(n)), Spec: spec.SpecID(), Role: "web"}
-		m := offers.TryMatch(&offers.Config{AcceptedRolesDefault: "any"}, 0, nil, offer, offer.Resources,
-			&offers.Need{Spec: spec, Instance: i})
-		m.Operations[0].Secrets = offers.SecretValues{"s": []byte(value)}
-		d.Send([]offers.Call{offers.Accept{OfferIDs: []string{offer.ID}, AgentID: offer.Agent.ID, Operations: m.Operations}})
-		d.state(m.TaskIDs[0], "TASK_RUNNING")
+	launchWith := func(source, value string) {
+		d.launchUntil(core.TaskRunning, appWithSecretSource(t, source), offers.SecretValues{"s": []byte(value)})
 	}
 	get := func() (*corev1.Secret, error) {
 		return d.api.core.Secrets(d.cfg.Namespace).Get(t.Context(), translate.AppSecretName("/prod/shop"), metav1.GetOptions{})
 	}
-	launchWith(1, "db", "old")
-	launchWith(2, "key", "other")
-	launchWith(3, "db", "new")
+	launchWith("db", "old")
+	launchWith("key", "other")
+	launchWith("db", "new")
 	secret, err := get()
 	if err != nil {
 		t.Fatalf("Get(Secret) = %v, want no error", err)

@@ -15,6 +15,7 @@ import (
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"stadion/core"
@@ -26,9 +27,10 @@ import (
 // realDriver is a driver connected to the real cluster, in a namespace created for the test.
 type realDriver struct {
 	*Driver
-	t      *testing.T
-	events chan offers.Event
-	offer  *offers.Offer // the current unused offer
+	t        *testing.T
+	events   chan offers.Event
+	offer    *offers.Offer // the current unused offer
+	launches int           // the number of launches so far
 }
 
 func newRealDriver(t *testing.T, edit func(*Config)) *realDriver {
@@ -65,6 +67,9 @@ func next[T offers.Event](d *realDriver, what string, is func(T) bool) T {
 			if r, ok := e.(offers.ResourceOffers); ok {
 				d.offer = &r.Offers[0]
 			}
+			if _, ok := e.(offers.OfferRescinded); ok {
+				d.offer = nil
+			}
 			if e, ok := e.(T); ok && is(e) {
 				return e
 			}
@@ -79,32 +84,93 @@ func next[T offers.Event](d *realDriver, what string, is func(T) bool) T {
 
 func matchAny[T any](T) bool { return true }
 
-// launch launches a command and returns the id of its task.
-func (d *realDriver) launch(n int, command string) core.TaskID {
+// maxLaunchAttempts is the number of dropped launches in a row after which a test fails.
+const maxLaunchAttempts = 5
+
+// sleepingApp returns an app whose tasks run until they are killed.
+func sleepingApp(t *testing.T) core.RunSpec {
+	return spectest.Parse(t, []byte(`{"cmd":"exec sleep 1000","networks":[{"mode":"host"}],"cpus":0.01,"mem":16}`))
+}
+
+// launchUntil launches an instance and returns the ID of its task once that has the given state. Like the scheduler, it repeats a
+// dropped launch. All tests share one node, so the pod of another test can make the driver rescind an offer at any time.
+func (d *realDriver) launchUntil(want core.TaskState, spec core.RunSpec, secrets offers.SecretValues) core.TaskID {
+	d.t.Helper()
+	for range maxLaunchAttempts {
+		id := d.launch(spec, secrets)
+		state := d.awaitState(id, want)
+		if state == want {
+			return id
+		}
+		if state != core.TaskDropped {
+			break
+		}
+	}
+
+	d.t.Fatalf("no task of %s has reached %s", spec.SpecID(), want)
+	return ""
+}
+
+// launch accepts the latest offer for a new instance, and returns the ID of its task.
+func (d *realDriver) launch(spec core.RunSpec, secrets offers.SecretValues) core.TaskID {
 	d.t.Helper()
 	if d.offer == nil {
 		next(d, "an offer", matchAny[offers.ResourceOffers])
 	}
 	o := d.offer
 	d.offer = nil
-	spec := spectest.Parse(d.t, []byte(fmt.Sprintf(`{"cmd":%q,"networks":[{"mode":"host"}],"cpus":0.01,"mem":16}`,
-		command)))
-	i := &core.Instance{ID: core.NewInstanceID(spec.SpecID(), fmt.Sprint(n)), Spec: spec.SpecID(), Role: "web"}
-	m := offers.TryMatch(&offers.Config{AcceptedRolesDefault: "any"}, 0, nil, o, o.Resources,
-		&offers.Need{Spec: spec, Instance: i})
+
+	d.launches++
+	i := &core.Instance{ID: core.NewInstanceID(spec.SpecID(), fmt.Sprint(d.launches)), Spec: spec.SpecID(), Role: "web"}
+	m := offers.TryMatch(&offers.Config{AcceptedRolesDefault: "any"}, 0, nil, o, o.Resources, &offers.Need{Spec: spec, Instance: i})
 	if m.Operations == nil {
 		d.t.Fatalf("no match: %v", m.Reasons)
 	}
-	d.Send([]offers.Call{offers.Accept{OfferIDs: []string{o.ID}, AgentID: o.Agent.ID, Operations: m.Operations}})
+	m.Operations[0].Secrets = secrets
+
+	// The reconciliation reports TASK_STAGING even if the pod cannot be created.
+	d.Send([]offers.Call{
+		offers.Accept{OfferIDs: []string{o.ID}, AgentID: o.Agent.ID, Operations: m.Operations},
+		offers.Reconcile{Tasks: []offers.TaskRef{{TaskID: m.TaskIDs[0]}}},
+	})
 	return m.TaskIDs[0]
 }
 
-func (d *realDriver) state(id core.TaskID, state string) {
+// awaitState waits until a task has the given state or has terminated, and returns its state. It logs each update, so that a
+// failure shows its cause.
+func (d *realDriver) awaitState(id core.TaskID, want core.TaskState) core.TaskState {
 	d.t.Helper()
-	next(d, state+" of "+string(id), func(u offers.StatusUpdate) bool {
-		return u.TaskID == id &&
-			string(u.State) == state
+	last := next(d, fmt.Sprint(want, " of ", id), func(u offers.StatusUpdate) bool {
+		if u.TaskID != id {
+			return false
+		}
+
+		d.t.Logf("%s: %s %s %s", id, u.State, u.Reason, u.Message)
+		return u.State == want || isTerminal(u.State)
 	})
+	return last.State
+}
+
+// killAndWait kills a task and waits for TASK_KILLED.
+func (d *realDriver) killAndWait(id core.TaskID) {
+	d.t.Helper()
+	d.Send([]offers.Call{offers.Kill{TaskID: id, GraceMillis: new(int64(1000))}})
+	if state := d.awaitState(id, core.TaskKilled); state != core.TaskKilled {
+		d.t.Fatalf("state of %s after a kill = %s, want TASK_KILLED", id, state)
+	}
+}
+
+// createForeignPod creates a pod of another owner in the test's namespace. The driver must have connected.
+func (d *realDriver) createForeignPod(p *corev1.Pod) {
+	d.t.Helper()
+
+	// Pods are rejected until this account exists. The controller creates it too, so "already exists" is fine.
+	account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: "default"}}
+	_, _ = d.api.core.ServiceAccounts(d.cfg.Namespace).Create(d.t.Context(), account, metav1.CreateOptions{})
+
+	if _, err := d.api.core.Pods(d.cfg.Namespace).Create(d.t.Context(), p, metav1.CreateOptions{}); err != nil {
+		d.t.Fatal(err)
+	}
 }
 
 // roundTripFunc intercepts requests from the driver to the API server.
@@ -141,13 +207,30 @@ func TestRealCreationIsRepeated(t *testing.T) {
 			})
 		}
 	})
-	id := d.launch(1, "exec sleep 1000")
-	d.state(id, "TASK_RUNNING")
-	d.Send([]offers.Call{offers.Kill{TaskID: id, GraceMillis: new(int64(1000))}})
-	d.state(id, "TASK_KILLED")
+	id := d.launchUntil(core.TaskRunning, sleepingApp(t), nil)
+	d.killAndWait(id)
 	// There is no third attempt if the watch reports the pod first.
 	if n := tries.Load(); n < 2 {
 		t.Errorf("%d attempts to create the pod, want at least 2", n)
+	}
+}
+
+// A launch with a rescinded offer is dropped, and the next offer works.
+func TestRealLaunchAfterRescindedOffer(t *testing.T) {
+	t.Parallel()
+	d := newRealDriver(t, nil)
+	stale := next(d, "an offer", matchAny[offers.ResourceOffers]).Offers[0]
+
+	neighbor := testPod("neighbor")
+	neighbor.Namespace, neighbor.Spec.NodeName = d.cfg.Namespace, stale.Agent.ID
+	neighbor.Spec.Containers[0].Resources.Requests = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("1")}
+	d.createForeignPod(neighbor)
+	next(d, "the rescinded offer", func(r offers.OfferRescinded) bool { return r.OfferID == stale.ID })
+
+	d.offer = &stale
+	d.launchUntil(core.TaskRunning, sleepingApp(t), nil)
+	if d.launches < 2 {
+		t.Error("the launch with the rescinded offer has succeeded")
 	}
 }
 
@@ -168,14 +251,12 @@ func TestRealKillsDoNotWait(t *testing.T) {
 			})
 		}
 	})
-	id := d.launch(0, "exec sleep 1000")
-	d.state(id, "TASK_RUNNING")
+	id := d.launchUntil(core.TaskRunning, sleepingApp(t), nil)
 	hang.Store(true)
-	for n := range createWorkers + 1 {
-		d.launch(n+1, "exec sleep 1000")
+	for range createWorkers + 1 {
+		d.launchUntil(core.TaskStaging, sleepingApp(t), nil)
 	}
-	d.Send([]offers.Call{offers.Kill{TaskID: id, GraceMillis: new(int64(1000))}})
-	d.state(id, "TASK_KILLED")
+	d.killAndWait(id)
 	if n := hanging.Load(); n < createWorkers {
 		t.Errorf("%d creations hung, want all %d", n, createWorkers)
 	}

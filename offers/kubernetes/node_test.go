@@ -195,12 +195,16 @@ func TestHostPorts(t *testing.T) {
 // K-11: a COMMAND check marks a task healthy, and terminates the task after repeated failures.
 func TestCommandCheck(t *testing.T) {
 	ctx, api := realCluster(t)
-	pod := run(ctx, t, api, translated(t, `{"cmd":"touch '$ok'; sleep 5; rm '$ok'; sleep 1000","networks":[{"mode":"host"}],"healthChecks":[
-		{"protocol":"COMMAND","command":{"value":"test -e '$ok'"},"intervalSeconds":1,"timeoutSeconds":1,"gracePeriodSeconds":30,"maxConsecutiveFailures":2}]}`),
-		isReady)
+	b := newTestbed(t)
+	command := fmt.Sprintf("touch '$ok'; until wget -q -O /dev/null %s/fail; do sleep 0.1; done; rm '$ok'; sleep 1000", b.url)
+	pod := run(ctx, t, api, translated(t, fmt.Sprintf(`{"cmd":%q,"networks":[{"mode":"host"}],"healthChecks":[
+		{"protocol":"COMMAND","command":{"value":"test -e '$ok'"},"intervalSeconds":1,"timeoutSeconds":10,"gracePeriodSeconds":30,
+		"maxConsecutiveFailures":2}]}`, command)), isReady)
 	if s := pod.Status.ContainerStatuses[0]; s.Started == nil || !*s.Started {
 		t.Errorf("ready, but not started: %v", s)
 	}
+
+	b.run.Store("fail", true)
 	await(ctx, t, api, pod, func(_ watch.EventType, p *corev1.Pod) bool { return p.Status.Phase == corev1.PodFailed })
 }
 

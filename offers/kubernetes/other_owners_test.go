@@ -57,9 +57,7 @@ func TestRealClaimInUseIsKept(t *testing.T) {
 		Containers: []corev1.Container{{Name: "shell", Image: "busybox"}},
 		Volumes: []corev1.Volume{{Name: "data", VolumeSource: corev1.VolumeSource{
 			PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: claim.Name}}}}}}
-	if _, err := pods.Create(t.Context(), rescue, metav1.CreateOptions{}); err != nil {
-		t.Fatal(err)
-	}
+	d.createForeignPod(rescue)
 	tryDeletion := func() bool {
 		d.writer.deleteClaim(claim.Name)
 		if err := d.writer.flush(t.Context()); err != nil {
