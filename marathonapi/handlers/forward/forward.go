@@ -529,11 +529,19 @@ func (b *deadlineBody) Close() error {
 // leader.
 type watchedBody struct {
 	io.ReadCloser
-	failed atomic.Bool
+	failed   atomic.Bool
+	hasEnded bool // only Read uses it
 }
 
 func (b *watchedBody) Read(p []byte) (int, error) {
+	// The transport reads once more after the end. If the response has begun by then, the server has closed the body, and the
+	// resulting error would make the transport close the connection in the middle of the response.
+	if b.hasEnded {
+		return 0, io.EOF
+	}
+
 	n, err := b.ReadCloser.Read(p)
+	b.hasEnded = err == io.EOF
 	if err != nil && err != io.EOF && !errors.Is(err, http.ErrBodyReadAfterClose) {
 		b.failed.Store(true)
 	}

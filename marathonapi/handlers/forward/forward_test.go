@@ -43,7 +43,7 @@ func (l *fakeLeadership) Leading() bool { l.polls.Add(1); return l.leading.Load(
 
 const standbySelf = "standby.example:8080"
 
-// proxyPatience is the proxy timeout in tests that expect a response. Tests that expect a timeout use impatient.
+// proxyPatience is the proxy timeout in tests that expect a response. Tests that expect a timeout use shortReadTimeout.
 const proxyPatience = time.Minute
 
 func shortReadTimeout(c *Config) { c.ReadTimeout = 300 * time.Millisecond }
@@ -51,19 +51,25 @@ func shortReadTimeout(c *Config) { c.ReadTimeout = 300 * time.Millisecond }
 // standby serves a proxy in front of a leader at address over real HTTP.
 func standby(t *testing.T, address string, edit ...func(*Config)) (base string, l *fakeLeadership) {
 	t.Helper()
+	proxy, l := newStandby(address, edit...)
+	s := httptest.NewServer(proxy)
+	t.Cleanup(s.Close)
+	return s.URL, l
+}
+
+// newStandby returns a proxy in front of a leader at address.
+func newStandby(address string, edit ...func(*Config)) (*Handler, *fakeLeadership) {
 	cfg := Config{Self: standbySelf, ConnectTimeout: proxyPatience, ReadTimeout: proxyPatience}
 	for _, f := range edit {
 		f(&cfg)
 	}
-	l = &fakeLeadership{}
+	l := &fakeLeadership{}
 	l.changed.Store(make(chan struct{}))
 	l.address.Store(address)
 	local := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(w, "local "+r.URL.Path)
 	})
-	s := httptest.NewServer(New(cfg, l, local))
-	t.Cleanup(s.Close)
-	return s.URL, l
+	return New(cfg, l, local), l
 }
 
 func leaderAt(t *testing.T, h http.HandlerFunc) string {
@@ -137,6 +143,7 @@ func TestProxyForwardsRequests(t *testing.T) { // http-api 1.6, S6
 }
 
 func TestProxyStreamsBothWays(t *testing.T) { // D-55: chunked bodies are streamed
+	t.Parallel()
 	leader := leaderAt(t, func(w http.ResponseWriter, r *http.Request) {
 		rc := http.NewResponseController(w)
 		_ = rc.EnableFullDuplex()
@@ -150,13 +157,13 @@ func TestProxyStreamsBothWays(t *testing.T) { // D-55: chunked bodies are stream
 			_ = rc.Flush()
 		}
 	})
-	base, _ := standby(t, leader, func(c *Config) { c.ReadTimeout = 2 * time.Second })
+	base, _ := standby(t, leader, func(c *Config) { c.ReadTimeout = 4 * time.Second })
 	// The leader responds only after the last chunk of the upload, so that plain HTTP/1.1 clients work too.
 	pr, pw := io.Pipe()
 	go func() {
 		for i := range 5 {
 			_, _ = fmt.Fprintf(pw, "%d\n", i)
-			time.Sleep(500 * time.Millisecond) // the total exceeds the proxy's read timeout
+			time.Sleep(time.Second) // the total exceeds the proxy's read timeout
 		}
 		_ = pw.Close()
 	}()
@@ -187,6 +194,61 @@ func TestProxyStreamsResponses(t *testing.T) { // D-55
 	close(more)
 	if line, err := in.ReadString('\n'); err != nil || line != "second\n" {
 		t.Fatalf("line = %q, %v; want \"second\"", line, err)
+	}
+}
+
+// slowEndBody is a request body whose reads after the end wait until resume is closed, like those of a descheduled goroutine.
+type slowEndBody struct {
+	io.ReadCloser
+	hasEnded bool
+	resume   <-chan struct{}
+}
+
+func (b *slowEndBody) Read(p []byte) (int, error) {
+	if b.hasEnded {
+		<-b.resume
+	}
+
+	n, err := b.ReadCloser.Read(p)
+	b.hasEnded = err != nil
+	return n, err
+}
+
+// The transport reads a request body once more after its end. By then, the response may have begun, which closes that body.
+func TestProxyCompletesResponseAfterBodyIsClosed(t *testing.T) {
+	responseBegun := make(chan struct{})
+	leader := leaderAt(t, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		_, _ = io.WriteString(w, "first ")
+		_ = http.NewResponseController(w).Flush()
+
+		// Give the standby time to close the connection, which it must not do.
+		<-responseBegun
+		select {
+		case <-r.Context().Done():
+		case <-time.After(200 * time.Millisecond):
+			_, _ = io.WriteString(w, "second")
+		}
+	})
+
+	proxy, _ := newStandby(leader)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r = r.Clone(r.Context())
+		r.Body = &slowEndBody{ReadCloser: r.Body, resume: responseBegun}
+		proxy.ServeHTTP(w, r)
+	}))
+	t.Cleanup(server.Close)
+
+	// The server closes the body early only if the client keeps its connection alive.
+	res, err := server.Client().Post(server.URL+"/v2/apps", "application/json", strings.NewReader("{}"))
+	close(responseBegun)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+
+	if body, err := io.ReadAll(res.Body); err != nil || string(body) != "first second" {
+		t.Errorf("body = %q, %v; want \"first second\"", body, err)
 	}
 }
 
@@ -258,7 +320,11 @@ func TestProxyErrors(t *testing.T) { // behaviour 9.3, D-55, F29
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			base, _ := standby(t, c.leader, shortReadTimeout)
+			base, _ := standby(t, c.leader, func(cfg *Config) {
+				if c.status == http.StatusGatewayTimeout {
+					shortReadTimeout(cfg)
+				}
+			})
 			res, text := sendRequest(t, "POST", base+"/v2/apps", strings.NewReader("{}"), c.header...)
 			if res.StatusCode != c.status || strings.TrimSpace(text) != c.text {
 				t.Errorf("%d %q, want %d %q", res.StatusCode, text, c.status, c.text)
