@@ -147,11 +147,12 @@ func (l Layout) RecordedExit(unit string) string {
 
 // ExitReason returns the result of RecordedExit, or else a failure that only systemd has seen, such as "oom-kill".
 func (l Layout) ExitReason(ctx context.Context, unit string) string {
+	// A unit writes its record before it exits. Reading the record last therefore finds it for any exit that systemd has reported.
+	output, err := exec.CommandContext(ctx, "systemctl", "show", "--property=Result", "--value", unit).Output()
 	if reason := l.RecordedExit(unit); reason != "" {
 		return reason
 	}
 
-	output, err := exec.CommandContext(ctx, "systemctl", "show", "--property=Result", "--value", unit).Output()
 	result := strings.TrimSpace(string(output))
 	if err != nil || result == "" || result == "success" {
 		return ""
