@@ -184,6 +184,19 @@ func TestTable(t *testing.T) {
 	}
 }
 
+// The details of a history event have only a last cell.
+func TestWrappedDetailHasNoEmptyLine(t *testing.T) {
+	var text strings.Builder
+	rows := &table{header: "WHEN EVENT"}
+	rows.addRow("now", "changed")
+	rows.addRow("", "env.PAYMENTS_URL")
+
+	(&stream{Writer: &text, columns: 20}).printTable(rows)
+	if want := "WHEN   EVENT\nnow    changed\n  env.PAYMENTS_URL\n"; text.String() != want {
+		t.Errorf("output = %q, want %q", text.String(), want)
+	}
+}
+
 // checkCommandExists fails the test if a command line uses an unknown command or flag.
 func checkCommandExists(t *testing.T, line string) {
 	t.Helper()

@@ -186,7 +186,10 @@ func (s *stream) printTable(t *table) {
 			used += widths[n]
 		}
 
-		fmt.Fprintln(out, strings.TrimRight(line, " "))
+		// If the row has no other cells, the wrapped cell takes its place.
+		if line = strings.TrimRight(line, " "); line != "" || overflow == "" {
+			fmt.Fprintln(out, line)
+		}
 		for _, wrapped := range wrapWords(overflow, s.columns-len(overflowIndent)) {
 			fmt.Fprintln(out, overflowIndent+wrapped)
 		}
