@@ -162,3 +162,15 @@ func TestChangedVolumeHasAHint(t *testing.T) {
 		t.Errorf("toError() = %v, want a usage error with the advice to copy the data", got)
 	}
 }
+
+// A name with dots may be a site, so a missing app is only half of the result if the search for routes fails.
+func TestWhyReportsFailedSearchForSite(t *testing.T) {
+	startFakeServer(t, `{}`, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v2/status/apps" && strings.Contains(r.URL.RawQuery, "shop.example.com") {
+			http.Error(w, `{"message": "out of order"}`, http.StatusInternalServerError)
+		} else {
+			http.NotFound(w, r)
+		}
+	})
+	expectOutput(t, "", "why shop.example.com", exitUsage, "Cannot check whether shop.example.com is a site: ")
+}

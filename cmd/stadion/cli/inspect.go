@@ -308,6 +308,9 @@ func (c *invocation) why(args []string) error {
 	isURL := strings.Contains(ref, "://")
 	switch {
 	case len(ids) == 0 && !isURL:
+		if searchErr != nil {
+			c.log.printLine("Cannot check whether %s is a site: %v", ref, searchErr)
+		}
 		return err // It may be a mistyped ID, for which err names similar ones.
 	case searchErr != nil:
 		return searchErr
