@@ -55,19 +55,25 @@ func TestResident(t *testing.T) {
 			return got.App.TasksRunning == n, fmt.Sprint(got, why)
 		})
 	}
-	for starts := 1; starts <= 3; starts++ {
+
+	// A task counts as running before its command has written the line.
+	awaitStart := func(starts int) {
+		t.Helper()
 		running(1)
-		text, err := os.ReadFile(filepath.Join(dir, "0", "data", "starts"))
-		if got := strings.Count(string(text), "\n"); got != starts {
-			t.Fatalf("%d starts are written down, want %d: %v", got, starts, err)
-		}
+		harness.Await(t, time.Minute, fmt.Sprintf("exactly %d starts are recorded", starts), func() (bool, string) {
+			text, err := os.ReadFile(filepath.Join(dir, "0", "data", "starts"))
+			return strings.Count(string(text), "\n") == starts, fmt.Sprint(string(text), err)
+		})
+	}
+	for starts := 1; starts <= 3; starts++ {
+		awaitStart(starts)
 		s.Must("PUT", app+"?force=true", object{"instances": 0}, 200)
 		running(0)
 		s.Must("PUT", app+"?force=true", object{"instances": 1}, 200)
 	}
 
 	// The pod keeps running while its node has no room for a new size, and is replaced once a size fits.
-	running(1)
+	awaitStart(4)
 	s.Must("PUT", app+"?force=true", object{"mem": 1 << 24}, 200)
 	harness.Await(t, time.Minute, "the lack of room is explained", func() (bool, string) {
 		body := string(s.Must("GET", app+"/explain", nil, 200).Body)

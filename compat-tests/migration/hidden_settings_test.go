@@ -15,6 +15,13 @@ func testHiddenSettings(t *testing.T, zooKeeper string) {
 	defer c.start().stop()
 	marathon := c.startMarathon()
 	marathon.API.Must(http.MethodPost, "/v2/apps", sleeper("/idle", 0, nil))
+
+	// An app without instances does not wait for Mesos, but the rehearsal needs the framework's ID.
+	harness.Await(t, limit, "Marathon has registered", func() (bool, string) {
+		var info struct{ FrameworkID string }
+		marathon.API.Get("/v2/info", &info)
+		return info.FrameworkID != "", "no framework ID"
+	})
 	rehearse := []string{"takeover", "rehearse", "--from", "http://" + marathon.address}
 
 	window := object{"machine_ids": []any{object{"hostname": "old"}}, "unavailability": object{"start": object{"nanoseconds": 1 << 62}}}

@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -88,12 +89,17 @@ func startTraefik(t *testing.T) *proxy {
 	return p
 }
 
-// reserveAddrs returns a distinct free address for each name. They are on a loopback address that other tests do not
-// use.
+// reservations counts the calls of reserveAddrs.
+var reservations atomic.Uint32
+
+// reserveAddrs returns a distinct free address for each name. Each call uses its own loopback address, so that a parallel test
+// cannot get the same port before the caller has bound it.
 func reserveAddrs(t *testing.T, names ...string) map[string]string {
+	host := fmt.Sprintf("127.0.71.%d", reservations.Add(1)%254+1)
+
 	addrs := map[string]string{}
 	for _, name := range names {
-		listener, err := net.Listen("tcp", "127.0.70.1:0")
+		listener, err := net.Listen("tcp", host+":0")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -216,6 +216,8 @@ func TestResolvConf(t *testing.T) {
 	probe := startServer(t, Config{Addr: "127.0.53.3:0"}, nil)
 	own := probe.Addrs()[0].String()
 	probe.Close()
+	awaitFreePort(t, netip.MustParseAddrPort(own))
+
 	path := filepath.Join(t.TempDir(), "resolv.conf")
 	content := "nameserver " + own + "\nnameserver invalid\nnameserver 192.0.2.53\n"
 	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {

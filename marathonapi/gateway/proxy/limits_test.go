@@ -173,7 +173,7 @@ func TestIncompleteHandshakesAndHeadersTimeOut(t *testing.T) {
 // T-42: the timeouts measure inactivity, so a transfer may take longer than they are.
 func TestSlowTransfersOutlastTimeouts(t *testing.T) {
 	t.Parallel()
-	const timeout, steps, pause = 2 * time.Second, 25, 100 * time.Millisecond
+	const timeout, steps, pause = 4 * time.Second, 45, 100 * time.Millisecond
 	b := backendOf("web", httpTarget(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		for _, c := range must(io.ReadAll(r.Body)) {
 			time.Sleep(pause)

@@ -104,15 +104,16 @@ func TestOccupiedPortIsReportedAndRetried(t *testing.T) {
 
 // T-13, T-19: VIPs may share the number of the HTTP port, but a service port may not take it over.
 func TestVIPsShareOnePort(t *testing.T) {
-	port := unusedAddress().Port()
+	web, a, b := echoTarget(t, "web"), greetingTarget(t, "a"), greetingTarget(t, "b")
+	port := unusedAddress().Port() // after the targets, which could otherwise take it
 	vip := func(ip string, b *routing.Backend) *routing.VIP {
 		return &routing.VIP{Addr: netip.MustParseAddr(ip), Port: port, Protocol: routing.TCP, Backend: b}
 	}
 	at := func(ip string) *rawConn { return dialRaw(t, fmt.Sprintf("%s:%d", ip, port)) }
-	table := tableOf(backendOf("web", echoTarget(t, "web")))
+	table := tableOf(backendOf("web", web))
 	table.VIPs = []*routing.VIP{
-		vip("127.11.0.1", backendOf("a", greetingTarget(t, "a"))),
-		vip("127.11.0.2", backendOf("b", greetingTarget(t, "b"))), vip("127.11.0.3", backendOf("empty")),
+		vip("127.11.0.1", backendOf("a", a)),
+		vip("127.11.0.2", backendOf("b", b)), vip("127.11.0.3", backendOf("empty")),
 	}
 	table.ServicePorts = []routing.ServicePort{
 		{Addr: netip.MustParseAddr("127.0.0.1"), Port: port, Protocol: routing.HTTP, Backend: backendOf("thief")},

@@ -123,10 +123,10 @@ func TestExactHostPrecedesWildcardPassthrough(t *testing.T) {
 
 // T-13: A VIP with one of the machine's own addresses does not take over the traffic of other apps.
 func TestVIPCannotTakeOverSharedPort(t *testing.T) {
-	port := unusedAddress().Port()
 	table := tableOf(backendOf("web", echoTarget(t, "web")))
-	table.VIPs = []*routing.VIP{{Addr: netip.MustParseAddr("127.0.0.1"), Port: port, Protocol: routing.TCP,
-		Backend: backendOf("thief", echoTarget(t, "thief"))}}
+	thief := backendOf("thief", echoTarget(t, "thief"))
+	port := unusedAddress().Port() // after the targets, which could otherwise take it
+	table.VIPs = []*routing.VIP{{Addr: netip.MustParseAddr("127.0.0.1"), Port: port, Protocol: routing.TCP, Backend: thief}}
 	f := start(t, table, func(c *Config, _ *limits) { c.HTTP = fmt.Sprintf(":%d", port) })
 	expect(t, "GET on the HTTP port", dialRaw(t, fmt.Sprint("127.0.0.1:", port)).sendGet("web", "/").readReply().body, "web")
 	if got := f.Problems(); len(got) != 1 || got[0].App != "/thief" {

@@ -265,9 +265,10 @@ func TestMassOmission(t *testing.T) {
 	api.setApps(successor)
 	w.Refresh()
 	w.waitFor(fmt.Sprintf("/a %d /b %d /c /d %d", ports[0], ports[1], ports[2]))
-	if status := w.Status(); status.RetainedTargets != 2 || status.Error == "" {
-		t.Errorf("Status() = %+v, want 2 retained targets and an error", status)
-	}
+	w.waitUntil("the status has 2 retained targets and an error", func() bool {
+		status := w.Status()
+		return status.RetainedTargets == 2 && status.Error != ""
+	})
 	listeners[0].Close()
 	w.waitFor(fmt.Sprintf("/a /b %d /c /d %d", ports[1], ports[2]))
 	listeners[1].Close()
