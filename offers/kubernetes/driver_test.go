@@ -84,7 +84,7 @@ func next[T offers.Event](d *realDriver, what string, is func(T) bool) T {
 
 func matchAny[T any](T) bool { return true }
 
-// maxLaunchAttempts is the number of dropped launches in a row after which a test fails.
+// maxLaunchAttempts is the number of rescinded offers in a row after which a test fails.
 const maxLaunchAttempts = 5
 
 // sleepingApp returns an app whose tasks run until they are killed.
@@ -92,17 +92,17 @@ func sleepingApp(t *testing.T) core.RunSpec {
 	return spectest.Parse(t, []byte(`{"cmd":"exec sleep 1000","networks":[{"mode":"host"}],"cpus":0.01,"mem":16}`))
 }
 
-// launchUntil launches an instance and returns the ID of its task once that has the given state. Like the scheduler, it repeats a
-// dropped launch. All tests share one node, so the pod of another test can make the driver rescind an offer at any time.
+// launchUntil launches an instance and returns the ID of its task once the task has the given state. Like the scheduler, it repeats
+// a launch whose offer was rescinded. All tests share one node, so the pod of another test can cause that at any time.
 func (d *realDriver) launchUntil(want core.TaskState, spec core.RunSpec, secrets offers.SecretValues) core.TaskID {
 	d.t.Helper()
 	for range maxLaunchAttempts {
 		id := d.launch(spec, secrets)
-		state := d.awaitState(id, want)
-		if state == want {
+		update := d.awaitState(id, want)
+		if update.State == want {
 			return id
 		}
-		if state != core.TaskDropped {
+		if update.Reason != "INVALID_OFFERS" {
 			break
 		}
 	}
@@ -136,11 +136,11 @@ func (d *realDriver) launch(spec core.RunSpec, secrets offers.SecretValues) core
 	return m.TaskIDs[0]
 }
 
-// awaitState waits until a task has the given state or has terminated, and returns its state. It logs each update, so that a
+// awaitState waits until a task has the given state or has terminated, and returns that update. It logs each update, so that a
 // failure shows its cause.
-func (d *realDriver) awaitState(id core.TaskID, want core.TaskState) core.TaskState {
+func (d *realDriver) awaitState(id core.TaskID, want core.TaskState) offers.StatusUpdate {
 	d.t.Helper()
-	last := next(d, fmt.Sprint(want, " of ", id), func(u offers.StatusUpdate) bool {
+	return next(d, fmt.Sprint(want, " of ", id), func(u offers.StatusUpdate) bool {
 		if u.TaskID != id {
 			return false
 		}
@@ -148,14 +148,13 @@ func (d *realDriver) awaitState(id core.TaskID, want core.TaskState) core.TaskSt
 		d.t.Logf("%s: %s %s %s", id, u.State, u.Reason, u.Message)
 		return u.State == want || isTerminal(u.State)
 	})
-	return last.State
 }
 
 // killAndWait kills a task and waits for TASK_KILLED.
 func (d *realDriver) killAndWait(id core.TaskID) {
 	d.t.Helper()
 	d.Send([]offers.Call{offers.Kill{TaskID: id, GraceMillis: new(int64(1000))}})
-	if state := d.awaitState(id, core.TaskKilled); state != core.TaskKilled {
+	if state := d.awaitState(id, core.TaskKilled).State; state != core.TaskKilled {
 		d.t.Fatalf("state of %s after a kill = %s, want TASK_KILLED", id, state)
 	}
 }
