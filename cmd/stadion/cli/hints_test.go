@@ -163,7 +163,7 @@ func TestChangedVolumeHasAHint(t *testing.T) {
 	}
 }
 
-// A name with dots may be a site, so a missing app is only half of the result if the search for routes fails.
+// A name with dots may be a site, so the command also reports that the search for routes has failed.
 func TestWhyReportsFailedSearchForSite(t *testing.T) {
 	startFakeServer(t, `{}`, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/v2/status/apps" && strings.Contains(r.URL.RawQuery, "shop.example.com") {

@@ -105,7 +105,7 @@ func TestOccupiedPortIsReportedAndRetried(t *testing.T) {
 // T-13, T-19: VIPs may share the number of the HTTP port, but a service port may not take it over.
 func TestVIPsShareOnePort(t *testing.T) {
 	web, a, b := echoTarget(t, "web"), greetingTarget(t, "a"), greetingTarget(t, "b")
-	port := unusedAddress().Port() // after the targets, which could otherwise take it
+	port := unusedAddress().Port() // The targets are already running, so none of them can bind this port.
 	vip := func(ip string, b *routing.Backend) *routing.VIP {
 		return &routing.VIP{Addr: netip.MustParseAddr(ip), Port: port, Protocol: routing.TCP, Backend: b}
 	}

@@ -125,7 +125,7 @@ func TestExactHostPrecedesWildcardPassthrough(t *testing.T) {
 func TestVIPCannotTakeOverSharedPort(t *testing.T) {
 	table := tableOf(backendOf("web", echoTarget(t, "web")))
 	thief := backendOf("thief", echoTarget(t, "thief"))
-	port := unusedAddress().Port() // after the targets, which could otherwise take it
+	port := unusedAddress().Port() // The targets are already running, so none of them can bind this port.
 	table.VIPs = []*routing.VIP{{Addr: netip.MustParseAddr("127.0.0.1"), Port: port, Protocol: routing.TCP, Backend: thief}}
 	f := start(t, table, func(c *Config, _ *limits) { c.HTTP = fmt.Sprintf(":%d", port) })
 	expect(t, "GET on the HTTP port", dialRaw(t, fmt.Sprint("127.0.0.1:", port)).sendGet("web", "/").readReply().body, "web")

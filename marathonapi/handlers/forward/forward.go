@@ -530,7 +530,7 @@ func (b *deadlineBody) Close() error {
 type watchedBody struct {
 	io.ReadCloser
 	failed   atomic.Bool
-	hasEnded bool // only Read uses it
+	hasEnded bool // Read has returned io.EOF; only Read uses this field
 }
 
 func (b *watchedBody) Read(p []byte) (int, error) {
