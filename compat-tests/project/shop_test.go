@@ -75,6 +75,10 @@ func newShop(t *testing.T) *shop {
 	s.env = append(s.env, "STADION_URL="+server, "IMAGE="+parts[1], "TAG="+parts[2])
 	s.run(t, `sed "s/staging/$STAGE/; s|^image:.*|image: $IMAGE|" environments/staging.yaml >environments/$STAGE.yaml`)
 
+	// A scheduled dump during the test would replace the dump that the test restores.
+	distantHour := (time.Now().UTC().Hour() + 12) % 24
+	s.run(t, fmt.Sprintf(`sed -i 's/cron: "0 2 /cron: "0 %d /' apps/dump.yaml`, distantHour))
+
 	t.Cleanup(func() { s.cleanUpAfterFailure(t) })
 	return s
 }
