@@ -15,7 +15,6 @@ import (
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"stadion/core"
@@ -102,7 +101,10 @@ func (d *realDriver) launchUntil(want core.TaskState, spec core.RunSpec, secrets
 		if update.State == want {
 			return id
 		}
-		if update.Reason != "INVALID_OFFERS" {
+
+		// A pod that the kubelet rejects has the same reason, but no source.
+		wasRescinded := update.Reason == "INVALID_OFFERS" && update.Source == "MASTER"
+		if !wasRescinded {
 			break
 		}
 	}
@@ -162,11 +164,7 @@ func (d *realDriver) killAndWait(id core.TaskID) {
 // createForeignPod creates a pod of another owner in the test's namespace. The driver must have connected.
 func (d *realDriver) createForeignPod(p *corev1.Pod) {
 	d.t.Helper()
-
-	// Pods are rejected until this account exists. The controller creates it too, so "already exists" is fine.
-	account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: "default"}}
-	_, _ = d.api.core.ServiceAccounts(d.cfg.Namespace).Create(d.t.Context(), account, metav1.CreateOptions{})
-
+	createDefaultAccount(d.t, d.api, d.cfg.Namespace)
 	if _, err := d.api.core.Pods(d.cfg.Namespace).Create(d.t.Context(), p, metav1.CreateOptions{}); err != nil {
 		d.t.Fatal(err)
 	}
@@ -222,7 +220,7 @@ func TestRealLaunchAfterRescindedOffer(t *testing.T) {
 
 	neighbor := testPod("neighbor")
 	neighbor.Namespace, neighbor.Spec.NodeName = d.cfg.Namespace, stale.Agent.ID
-	neighbor.Spec.Containers[0].Resources.Requests = corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("1")}
+	requests(corev1.ResourceCPU, "1")(neighbor)
 	d.createForeignPod(neighbor)
 	next(d, "the rescinded offer", func(r offers.OfferRescinded) bool { return r.OfferID == stale.ID })
 

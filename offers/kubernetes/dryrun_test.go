@@ -66,17 +66,15 @@ func TestDryRunMeetsQuota(t *testing.T) {
 
 // K-51: a restricted namespace admits the pod of every sample definition that the driver accepts, and all placeholders.
 func TestRestrictedPodsAreAdmitted(t *testing.T) {
-	api := realAPI(t).core
+	api := realAPI(t)
 	c := withPatches(t, restrictedConfig(), strings.Replace(spectest.Patches, "serviceAccountName: prod", "", 1))
-	namespace, err := api.Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
+	namespace, err := api.core.Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
 		GenerateName: "restricted-", Labels: map[string]string{"pod-security.kubernetes.io/enforce": "restricted"}}},
 		metav1.CreateOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The controller creates the same account a moment later, so an "already exists" error is fine.
-	_, _ = api.ServiceAccounts(namespace.Name).Create(t.Context(),
-		&corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: "default"}}, metav1.CreateOptions{})
+	createDefaultAccount(t, api, namespace.Name)
 	unrestricted := testConfig()
 	c.Namespace, unrestricted.WaitingNamespace = namespace.Name, namespace.Name
 	files, _ := filepath.Glob("translate/testdata/pods/*.json")
@@ -94,7 +92,7 @@ func TestRestrictedPodsAreAdmitted(t *testing.T) {
 		}
 		for _, pod := range pods {
 			pod.Spec.PriorityClassName = "" // the samples name classes that this cluster lacks
-			_, err := api.Pods(c.Namespace).Create(t.Context(), pod, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
+			_, err := api.core.Pods(c.Namespace).Create(t.Context(), pod, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 			if err != nil {
 				t.Errorf("creating a pod for %s = %v, want no error", file, err)
 			}

@@ -54,6 +54,18 @@ func realAPI(t *testing.T) *clientset {
 	return api
 }
 
+// createDefaultAccount creates the service account of a new namespace, which rejects pods until the account exists.
+func createDefaultAccount(t *testing.T, api *clientset, namespace string) {
+	t.Helper()
+	account := &corev1.ServiceAccount{ObjectMeta: metav1.ObjectMeta{Name: "default"}}
+	_, err := api.core.ServiceAccounts(namespace).Create(t.Context(), account, metav1.CreateOptions{})
+
+	// The controller creates the same account, and may have been faster.
+	if err != nil && !apierrors.IsAlreadyExists(err) {
+		t.Fatal(err)
+	}
+}
+
 func newTestbed(t *testing.T) *testbed {
 	b := &testbed{api: realAPI(t), ctx: t.Context()}
 	l, err := net.Listen("tcp", "10.89.0.1:0") // the node's address, reachable from pods
