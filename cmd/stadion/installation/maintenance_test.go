@@ -87,6 +87,17 @@ func TestFullEtcdIsDefragmentedOneMemberAtATime(t *testing.T) {
 			break
 		}
 	}
+
+	// A member's file grows only when it commits its batch of writes. Until then, the member would count as defragmented.
+	isLarge := func(m election.Member) bool { return m.Status != nil && m.Status.DbSize > quota/2 }
+	for {
+		members, err := election.ReadMembers(ctx, c.Etcd, time.Minute)
+		failOnError(t, err)
+		if small := slices.DeleteFunc(members, isLarge); len(small) == 0 {
+			break
+		}
+	}
+
 	for shrunk := 0; ; {
 		members, err := election.ReadMembers(ctx, c.Etcd, time.Minute)
 		failOnError(t, err)
@@ -94,7 +105,6 @@ func TestFullEtcdIsDefragmentedOneMemberAtATime(t *testing.T) {
 		if own < 0 || slices.ContainsFunc(members, func(m election.Member) bool { return m.Status == nil }) {
 			continue // An election is in progress.
 		}
-		isLarge := func(m election.Member) bool { return m.Status.DbSize > quota/2 }
 		small := slices.DeleteFunc(slices.Clone(members), isLarge)
 		if len(small) > shrunk+1 {
 			t.Fatalf("%d members were defragmented in one step, want at most 1", len(small)-shrunk)
