@@ -8,17 +8,15 @@ import (
 )
 
 func TestUnhealthyInstancesDoNotUseTheKillBudget(t *testing.T) {
-	for name, isHealthyNamed := range map[string]bool{"plain": false, "kill request for a healthy instance": true} {
-		k := newCluster(upgrade(2, 1, 1))
-		k.addMany(2, 1, core.Running)
-		k.killRequested[k.insts[0].ID] = isHealthyNamed
-		sick := k.add(1, core.Running)
-		k.unhealthy[sick.ID] = true
-		k.add(2, core.Scheduled)
-		d := Next(core.Action{Kind: core.ActionRestart}, k.view())
-		if !slices.Equal(d.Stop, []core.InstanceID{sick.ID}) {
-			t.Errorf("%s: stops = %v, want only %s", name, d.Stop, sick.ID)
-		}
+	k := newCluster(upgrade(2, 1, 1))
+	k.addMany(2, 1, core.Running)
+	sick := k.add(1, core.Running)
+	k.unhealthy[sick.ID] = true
+	k.add(2, core.Scheduled)
+
+	d := Next(core.Action{Kind: core.ActionRestart}, k.view())
+	if !slices.Equal(d.Stop, []core.InstanceID{sick.ID}) {
+		t.Errorf("stops = %v, want only %s", d.Stop, sick.ID)
 	}
 }
 

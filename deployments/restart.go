@@ -26,8 +26,7 @@ package deployments
 //
 //  4. The kill budget allows it, because the remaining instances provide the minimum or because all new instances are
 //     available (killBudget). Unavailable instances go first (pickVictims). The budget is reduced for apps whose
-//     replacements start first (startsFirst) and during a kill request (applyKillRequest). It is raised if a growing app lacks room
-//     (killFloor).
+//     replacements start first (startsFirst). It is raised if a growing app lacks room (killFloor).
 //  5. Neither budget allows any progress, and there is nothing to wait for. One unhealthy instance is then stopped, or an
 //     absent one that the minimum does not need. A resident spec cannot start an extra instance, so it may lose an
 //     unreachable or healthy one (breakDeadlock).
@@ -37,7 +36,8 @@ package deployments
 // While the target cannot launch, a running instance is stopped only if it has already been replaced (limitToReplaced).
 //
 // Next bypasses this file in two cases. Versions that are unpromoted or waiting follow nextCanary. The canaries of a
-// release that was rolled back stop first if they would exceed their traffic weight (withdrawnCanaries).
+// release that was rolled back stop first if they would exceed their traffic weight (withdrawnCanaries). The instances that a
+// kill-and-scale request names need no budget, because the scheduler stops them when it accepts the request.
 
 import (
 	"math"
@@ -96,8 +96,6 @@ type rolloutCounts struct {
 type stopQuota struct {
 	old     int // old instances that occupy an agent
 	surplus int // new instances beyond the desired count
-	// killRequested reports whether a kill request named an instance, which then goes first. It may be nil.
-	killRequested func(core.InstanceID) bool
 }
 
 // nextRestart returns the next decision of a rolling upgrade.
@@ -393,7 +391,6 @@ func (r *rolloutCounts) makeRoom(v *SpecView, d *Decision) {
 		old:     r.allowedKills(v),
 		surplus: max(0, r.updated-r.desired),
 	}
-	r.applyKillRequest(v, &quota)
 
 	// If the target cannot launch, exceeding a limit would not help.
 	stopsSpare := slices.ContainsFunc(d.Stop, func(id core.InstanceID) bool { return r.spares[id] })
@@ -405,7 +402,7 @@ func (r *rolloutCounts) makeRoom(v *SpecView, d *Decision) {
 	r.limitToReplaced(v, &quota)
 
 	if quota.old > 0 || quota.surplus > 0 {
-		d.Stop = r.pickVictims(v, quota.old, quota.surplus, quota.killRequested, d.Stop)
+		d.Stop = r.pickVictims(v, quota.old, quota.surplus, d.Stop)
 	}
 
 	// The budgets count instances, not resources. An old instance that has never worked may be within both budgets and
@@ -458,26 +455,6 @@ func (r *rolloutCounts) startsFirst(v *SpecView) bool {
 	return hasSpareCapacity && firstWithoutRoom(v) == nil
 }
 
-// applyKillRequest lets the instances that a kill request has named go first. They may be healthy, so it lowers the quota
-// where that preference could take the spec below the minimum.
-func (r *rolloutCounts) applyKillRequest(v *SpecView, quota *stopQuota) {
-	if v.KillRequested == nil {
-		return
-	}
-
-	switch {
-	case quota.surplus > 0:
-		// The request may name a healthy new instance that the budget relies on, so no old instance stops yet.
-		quota.old = 0
-		quota.killRequested = v.KillRequested
-	case r.oldUnhealthy > 0:
-		// A named instance must not take the turn of an unhealthy one, so the request waits until those are gone.
-		quota.old = min(quota.old, r.oldUnhealthy)
-	default:
-		quota.killRequested = v.KillRequested
-	}
-}
-
 // isStuck reports whether the upgrade has nothing to wait for, so that the budgets will not grow by themselves.
 func (r *rolloutCounts) isStuck() bool {
 	// A termination either frees capacity, or finishes the upgrade if no old instance is left.
@@ -493,9 +470,8 @@ func (r *rolloutCounts) isStuck() bool {
 func (r *rolloutCounts) breakDeadlock(v *SpecView, quota *stopQuota, d *Decision) {
 	switch {
 	case r.oldUnhealthy > 0:
-		// The kill order selects an unhealthy instance, provided that no kill request overrides it.
+		// The kill order selects an unhealthy instance.
 		quota.old = 1
-		quota.killRequested = nil
 	case len(r.keptAbsent) > 0 && r.old > r.minHealthy:
 		// The instance is not running, and the others can provide the minimum.
 		d.Stop = append(d.Stop, r.keptAbsent[0])
@@ -508,7 +484,6 @@ func (r *rolloutCounts) breakDeadlock(v *SpecView, quota *stopQuota, d *Decision
 	default:
 		// Only healthy instances are left, so the resident spec drops below the minimum.
 		quota.old = 1
-		quota.killRequested = nil
 	}
 }
 
@@ -526,10 +501,8 @@ func (r *rolloutCounts) limitToReplaced(v *SpecView, quota *stopQuota) {
 
 // pickVictims appends the IDs of the instances to stop to the out slice. The kill argument is the number of old
 // instances to stop, and surplus is the number of new instances to stop. Old instances are appended first, and each
-// group is in kill order. Instances named in a kill request are preferred, but they do not increase the number of
-// kills, so the minimum health capacity is still respected.
-func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequested func(core.InstanceID) bool,
-	out []core.InstanceID) []core.InstanceID {
+// group is in kill order.
+func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, out []core.InstanceID) []core.InstanceID {
 	selection := v.Target.KillPolicy()
 	oldVictims := victimSelector{n: kill, selection: selection}
 	newVictims := victimSelector{n: surplus, selection: selection}
@@ -542,9 +515,9 @@ func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequeste
 		isOld := r.isOld(i)
 		switch {
 		case isOld && kill > 0 && occupiesAgent(i):
-			oldVictims.add(rankOldCandidate(v, i, killRequested))
+			oldVictims.add(rankOldCandidate(v, i))
 		case !isOld && surplus > 0:
-			newVictims.add(rankInRollout(v, i, killRequested))
+			newVictims.add(rankInRollout(v, i))
 		}
 	}
 
@@ -554,8 +527,8 @@ func (r *rolloutCounts) pickVictims(v *SpecView, kill, surplus int, killRequeste
 
 // rankInRollout returns the position of an instance in the kill order of a rolling upgrade. The instances that a requested restart
 // has launched have the same configuration as the stable version, so they are recognized by their later RestartedAt.
-func rankInRollout(v *SpecView, i *core.Instance, killRequested func(core.InstanceID) bool) candidate {
-	victim := rankCandidate(v, i, killRequested, nil)
+func rankInRollout(v *SpecView, i *core.Instance) candidate {
+	victim := rankCandidate(v, i, nil, nil)
 	if v.Stable == nil || v.SpecOf == nil {
 		return victim
 	}
@@ -568,8 +541,8 @@ func rankInRollout(v *SpecView, i *core.Instance, killRequested func(core.Instan
 
 // rankOldCandidate returns the position of an old instance in the kill order. The instances of earlier candidates go before
 // the healthy instances of the stable version.
-func rankOldCandidate(v *SpecView, i *core.Instance, killRequested func(core.InstanceID) bool) candidate {
-	victim := rankInRollout(v, i, killRequested)
+func rankOldCandidate(v *SpecView, i *core.Instance) candidate {
+	victim := rankInRollout(v, i)
 
 	// The version of this instance has never completed a release, so it may be about to crash.
 	hasStable := v.Release != nil || v.Stable != nil

@@ -314,22 +314,19 @@ func TestUpgradeDetails(t *testing.T) {
 			t.Errorf("decision = %+v, want Done", d)
 		}
 	})
-	t.Run("D-08: of surplus new instances the named ones go first, then unhealthy, then unready ones",
+	t.Run("D-08: of surplus new instances the unhealthy ones go first, then the unready ones",
 		func(t *testing.T) {
 			for _, c := range []struct {
-				sick, unready, named []int
-				want                 []core.InstanceID
+				sick, unready []int
+				want          []core.InstanceID
 			}{
-				{nil, []int{4}, []int{1, 2}, []core.InstanceID{"a.instance-00002", "a.instance-00001"}},
-				{nil, []int{2}, []int{1}, []core.InstanceID{"a.instance-00001", "a.instance-00002"}},
 				// Readiness is checked again.
-				{[]int{1}, []int{1, 2, 3, 4}, nil, []core.InstanceID{"a.instance-00001", "a.instance-00004"}},
-				{[]int{2}, []int{1}, nil, []core.InstanceID{"a.instance-00002", "a.instance-00001"}},
+				{[]int{1}, []int{1, 2, 3, 4}, []core.InstanceID{"a.instance-00001", "a.instance-00004"}},
+				{[]int{2}, []int{1}, []core.InstanceID{"a.instance-00002", "a.instance-00001"}},
 			} {
 				k := newCluster(upgrade(2, 1, 1))
 				k.addMany(4, 2, core.Running)
-				for set, ns := range map[*map[core.InstanceID]bool][]int{&k.unhealthy: c.sick, &k.unready: c.unready,
-					&k.killRequested: c.named} {
+				for set, ns := range map[*map[core.InstanceID]bool][]int{&k.unhealthy: c.sick, &k.unready: c.unready} {
 					for _, n := range ns {
 						(*set)[k.insts[n-1].ID] = true
 					}
@@ -339,32 +336,6 @@ func TestUpgradeDetails(t *testing.T) {
 				}
 			}
 		})
-	t.Run("D-08, R7: named ones go first as far as the capacity allows", func(t *testing.T) {
-		k := newCluster(upgrade(2, 0.5, 0)) // one of the two may be killed
-		k.addMany(2, 1, core.Running)
-		k.killRequested["a.instance-00001"] = true
-		if d := Next(core.Action{Kind: core.ActionRestart}, k.view()); !slices.Equal(d.Stop,
-			[]core.InstanceID{"a.instance-00001"}) {
-			t.Errorf("decision = %+v, want only instance 1 stopped", d)
-		}
-		k = newCluster(upgrade(2, 1, 0)) // no healthy instance may be killed
-		k.addMany(2, 1, core.Running)
-		k.killRequested["a.instance-00001"], k.unhealthy["a.instance-00002"] = true, true
-		if d := Next(core.Action{Kind: core.ActionRestart}, k.view()); !slices.Equal(d.Stop,
-			[]core.InstanceID{"a.instance-00002"}) {
-			t.Errorf("decision = %+v, want only instance 2 stopped", d)
-		}
-		// new instances whose kill was requested count until they are killed, but replace no old instance
-		k = newCluster(upgrade(2, 1, 2))
-		k.addMany(2, 1, core.Running)
-		k.addMany(4, 2, core.Running)
-		k.unready["a.instance-00003"], k.unready["a.instance-00004"] = true, true
-		k.killRequested["a.instance-00005"], k.killRequested["a.instance-00006"] = true, true
-		k.settle(core.ActionRestart)
-		if k.completeKills(); k.summary() != "old 2 new 2" {
-			t.Errorf("instances = %v, want old 2 new 2", k.summary())
-		}
-	})
 	t.Run("versions made by scaling belong to their configuration", func(t *testing.T) {
 		spec := upgrade(2, 1, 1)
 		spec.Version, spec.VersionInfo = 9, &core.VersionInfo{LastScalingAt: 9, LastConfigChangeAt: 2}
@@ -604,7 +575,7 @@ func TestUnhealthyInstanceStopsBeforeAnUnprovenOne(t *testing.T) {
 		}
 		return v.Target.WithVersion(i.Version, info), true
 	}
-	got := countRollout(v).pickVictims(v, 2, 0, nil, nil)
+	got := countRollout(v).pickVictims(v, 2, 0, nil)
 	if want := []core.InstanceID{lapsed.ID, unproven.ID}; !slices.Equal(got, want) {
 		t.Errorf("victims = %v, want %v", got, want)
 	}

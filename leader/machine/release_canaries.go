@@ -170,13 +170,3 @@ func (m *releaseManager) joinedDeployment(ch core.Change, u *deployments.Update)
 	}
 	return ""
 }
-
-// stopRequestedInstances stops the instances that a kill-and-scale request names if their spec has a release.
-// Such a request starts no action that could stop them.
-func (m *releaseManager) stopRequestedInstances(ids []core.InstanceID) {
-	for _, id := range ids {
-		if i, ok := m.state.Instance(id); ok && m.state.Release(i.Spec) != nil {
-			m.machine.stopInstance(m.machine.setSpare(i, true), "DeploymentScaling", false)
-		}
-	}
-}

@@ -76,7 +76,7 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 		result.Deployment = d.ID
 		result.Created = isCreation
 	}
-	m.releases.stopRequestedInstances(ch.KillRequested)
+	m.stopRequestedInstances(d)
 	for _, rest := range remaining {
 		m.beginStep(rest, rest.CurrentStep)
 	}
@@ -95,6 +95,22 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 		m.advanceDeployment(started.ID)
 	}
 	return result, nil
+}
+
+// stopRequestedInstances stops the instances that a kill-and-scale request names, unless a scale action of its deployment will do
+// that. A release or a rollback that continues would keep them for as long as they provide the minimum health capacity.
+func (m *Machine) stopRequestedInstances(d *core.Deployment) {
+	if len(d.KillRequested) == 0 {
+		return
+	}
+
+	actions := deployments.ActionsIn(d.Steps)
+	for _, id := range d.KillRequested {
+		i, exists := m.state.Instance(id)
+		if exists && (actions[i.Spec] != core.ActionScale || m.state.Release(i.Spec) != nil) {
+			m.stopInstance(m.setSpare(i, true), killReasonOfAction[core.ActionScale], false)
+		}
+	}
 }
 
 // admittedChange is a change that has passed all checks and has not been stored yet.

@@ -44,13 +44,12 @@ type task struct {
 	startedAt       core.Timestamp // 0 while the task is staging
 	fault           fault          // the fault that its agent had at the launch
 
-	mayProvideMinimum bool // a kill-and-scale request has named it during a rollback
-	wasStoppedLost    bool // the API showed it as stopped or replaceable when its lost agent last returned
-	isAbandoned       bool // its agent has been unreachable for longer than the unreachableStrategy allows
-	fitsAllData       bool // the version is picky, but works on every volume that holds its app's current data
-	isStopping        bool // the scheduler has announced or sent the kill
-	isShownAsKilling  bool // the scheduler has published TASK_KILLING
-	isKilled          bool // the kill has arrived, so the task terminates in the next tick
+	wasStoppedLost   bool // the API showed it as stopped or replaceable when its lost agent last returned
+	isAbandoned      bool // its agent has been unreachable for longer than the unreachableStrategy allows
+	fitsAllData      bool // the version is picky, but works on every volume that holds its app's current data
+	isStopping       bool // the scheduler has announced or sent the kill
+	isShownAsKilling bool // the scheduler has published TASK_KILLING
+	isKilled         bool // the kill has arrived, so the task terminates in the next tick
 }
 
 // beginToStop records the decision to kill a task. A held kill is judged now, because the count may change before it is sent.

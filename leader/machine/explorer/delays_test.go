@@ -74,7 +74,7 @@ func (r *run) checkRecreation() {
 // checkRequestedKills checks that a deletion, a suspension and a kill by name wait for nothing but a gateway.
 func (r *run) checkRequestedKills() {
 	for _, t := range r.requestedKills {
-		if !t.isKilled && !t.mayProvideMinimum && !r.isStale && slices.Contains(r.tasks, t) {
+		if !t.isKilled && !r.isStale && slices.Contains(r.tasks, t) {
 			r.fail("delay-holds-request", "a task of %q still runs a tick after the user has stopped it", t.version)
 		}
 	}

@@ -303,13 +303,8 @@ func (r *run) killAndScale() bool {
 		return false
 	}
 
-	named := r.requestedKills[len(r.requestedKills)-1]
-	r.dismissVolume(named)
-	isAccepted := r.scale(r.db, r.db.count-1, core.Change{KillRequested: ids})
-
-	// A plain upgrade that continues stops the named task first, but only within its minimum health capacity.
-	named.mayProvideMinimum = r.db.count > 0 && !r.db.isOnlyScaling && !r.isProtected()
-	return isAccepted
+	r.dismissVolume(r.requestedKills[len(r.requestedKills)-1])
+	return r.scale(r.db, r.db.count-1, core.Change{KillRequested: ids})
 }
 
 func (r *run) killWorkingTasks() bool {

@@ -63,7 +63,7 @@ func TestLongerSequences(t *testing.T) {
 			"web-up web-down both-grow web-up both-good web-down, web-up web-down both-grow web-up wait web-down, " +
 			"web-up web-down both-grow web-up cancel web-down",
 		"lost-resident": "lose new-id gone, up down lose new-id gone, suspend lose gone resume, lose up wait down",
-		"unique":        "up wipe grow-good failover",
+		"unique":        "up wipe grow-good failover, grow-good down lose up rollback kill-scale",
 		"unique-three-members": "wipe down lose down wipe, wipe down grow-good lose down wait wait, down lose gone lose down, " +
 			"wipe down grow-good lose gone previous down, down grow-good lose grow-good gone previous kill-scale down",
 		"resident-traffic": "good wait outage errors",
