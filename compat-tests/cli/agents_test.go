@@ -66,6 +66,22 @@ func TestDrainWaitsForReplacements(t *testing.T) {
 	s.run("stadion agent drain 127.0.0.2 -y --timeout 4s", 3, `Details: stadion why /short`, `!is drained`)
 }
 
+// The replacement of an app that runs on every agent fits nowhere.
+func TestDrainWithAppOnEveryAgent(t *testing.T) {
+	t.Parallel()
+	s := newShell(t, harness.Dev(t, "--simulated", "--agents", "2").URL)
+	const everywhere = `,"instances":5,"constraints":[["hostname","UNIQUE"]]`
+	s.write("all.json", app("/yielding", everywhere+`,"upgradeStrategy":{"minimumHealthCapacity":0,"maximumOverCapacity":0}`)+
+		app("/strict", everywhere))
+	s.run("stadion deploy all.json"+noWait, 0)
+	s.until("stadion agent show 127.0.0.1 -o yaml", `^instances: 2$`)
+	s.until("stadion list /strict", `Waiting`)
+
+	s.run("stadion agent drain 127.0.0.1 -y --timeout 5s", 3, `task kill /strict --host 127.0.0.1 --wait=false`, `!fits on 127.0.0.1`)
+	s.run("stadion task kill /strict --host 127.0.0.1 --wait=false -y", 0)
+	s.run("stadion agent drain 127.0.0.1 -y --timeout 30s", 0, `is drained`)
+}
+
 // F16: when most machines never return, failed instances on the remaining machines are still replaced, the commands
 // explain safe mode, and the lost instances are replaced after the timeout without operator action.
 func TestSafeModeAfterLosingMachines(t *testing.T) {

@@ -181,6 +181,7 @@ func (m *Machine) runAction(d *core.Deployment, a core.Action) {
 	view := m.specView(a, d)
 	decision := m.nextDecision(m.actionWithInherited(d, a), view)
 	m.applyDecision(a, view, decision)
+	m.drainBesideDeployment(view, decision)
 	m.releases.trackProgress(d, a, view, decision)
 
 	// A start action completes at once, so it proves nothing about the version.

@@ -87,18 +87,14 @@ func (m *Machine) recheckInstancesOn(agentIDs map[string]bool) {
 
 // moveOffDrainedAgents replaces the instances of a spec that run on drained agents, and reports whether there are any
 // such instances. It works like a rolling upgrade that treats those instances as outdated. The replacement is not a
-// deployment, so it does not lock the spec. It waits while a deployment holds the spec.
+// deployment, so it does not lock the spec. It waits while a deployment holds the spec, but see drainBesideDeployment.
 func (m *Machine) moveOffDrainedAgents(spec core.RunSpec) bool {
 	id := spec.SpecID()
 	if !m.mustLeaveDrainedAgents(id) {
 		return false
 	}
 
-	action := core.Action{Kind: core.ActionRestart, Spec: id, Pod: spec.IsPod(), Version: spec.SpecVersion()}
-	view := m.specView(action, nil)
-	view.IsDraining = m.state.MustLeaveAgent
-	decision := m.nextDecision(action, view)
-
+	decision := m.nextDrainDecision(spec)
 	hasStoppedAll := m.stopInstances(id, decision.Stop, deployments.KilledForDrain, false)
 	if hasStoppedAll && decision.Start > 0 {
 		m.scheduleInstances(spec, decision.Start)
@@ -108,6 +104,29 @@ func (m *Machine) moveOffDrainedAgents(spec core.RunSpec) bool {
 	}
 
 	return true
+}
+
+// nextDrainDecision returns the next starts and stops that move the instances of a spec off drained agents.
+func (m *Machine) nextDrainDecision(spec core.RunSpec) deployments.Decision {
+	action := core.Action{Kind: core.ActionRestart, Spec: spec.SpecID(), Pod: spec.IsPod(), Version: spec.SpecVersion()}
+	view := m.specView(action, nil)
+	view.IsDraining = m.state.MustLeaveAgent
+	return m.nextDecision(action, view)
+}
+
+// drainBesideDeployment stops instances on drained agents while a deployment lacks only room for more instances. Such a deployment
+// may never finish, because an app that is meant for every agent often asks for more instances than there are agents. The upgrade
+// strategy still applies. Nothing is started, because instances are already waiting.
+func (m *Machine) drainBesideDeployment(v *deployments.SpecView, decision deployments.Decision) {
+	if decision.Waiting != deployments.ForOffers || v.Canary != nil || !m.mustLeaveDrainedAgents(v.Target.SpecID()) {
+		return
+	}
+
+	// An upgrade that still has old instances needs the strategy's budget for itself.
+	if deployments.CountOutdated(v.Target, slices.Values(v.Instances)) > 0 {
+		return
+	}
+	m.stopInstances(v.Target.SpecID(), m.nextDrainDecision(v.Target).Stop, deployments.KilledForDrain, false)
 }
 
 // moveUnprovenInstances stops the new instances on drained agents that have never been available, so that their deployment

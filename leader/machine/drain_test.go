@@ -156,3 +156,20 @@ func TestCordonMovesOnlyInstance(t *testing.T) {
 		t.Errorf("kills = %v, want only %s", kills(b), only)
 	}
 }
+
+// An app that asks for more instances than there are agents is always being deployed. A drain follows its strategy regardless.
+func TestDrainDuringEndlessDeployment(t *testing.T) {
+	for minimum, wantKills := range map[string]int{"0": 1, "0.2": 1, "1": 0} {
+		r := newRig(t)
+		r.put(`{"id":"/collector","instances":5,"constraints":[["hostname","UNIQUE"]],
+			"upgradeStrategy":{"minimumHealthCapacity":` + minimum + `,"maximumOverCapacity":0}}`)
+		leaving, staying := r.replacement("a"), r.replacement("b")
+		r.status(leaving, "TASK_RUNNING")
+		r.status(staying, "TASK_RUNNING")
+		r.wait(time.Minute)
+
+		if got := kills(r.drain("a")); len(got) != wantKills || r.get(staying).Goal != core.GoalRunning {
+			t.Errorf("minimum %s: kills = %v, want %d on the drained agent", minimum, got, wantKills)
+		}
+	}
+}

@@ -144,7 +144,7 @@ func TestEachSuggestedChangeHelps(t *testing.T) {
 			want: "it lacks 2 GPUs", lacks: 2},
 		{name: "no gpus at all", app: `"gpus":1`, offer: offers.Offer{}, want: "it lacks 1 GPUs", lacks: 1},
 		{name: "agents with gpus", offer: offers.Offer{Resources: append(ampleResources(), gpus(1))},
-			want: "allow the use of agents with GPUs"},
+			want: "set the label GPU_SCHEDULING_BEHAVIOR=unrestricted"},
 		{name: "ports", app: `"requirePorts":true,"portDefinitions":[{"port":80,"protocol":"tcp"}]`,
 			offer: offers.Offer{}, want: "port 80 is outside the agent's port ranges; use a port in 31000-31999"},
 		{name: "role", app: `"role":"dev","acceptedResourceRoles":["*"]`,
@@ -342,7 +342,7 @@ func applySuggestion(t *testing.T, change string, app *core.App, o offers.Offer)
 		default:
 			t.Fatalf("unknown change %q", change)
 		}
-	case change == "allow the use of agents with GPUs":
+	case change == "set the label GPU_SCHEDULING_BEHAVIOR=unrestricted":
 		c.Labels = map[string]string{"GPU_SCHEDULING_BEHAVIOR": "unrestricted"}
 	case change == "accept resources of any role":
 		c.AcceptedResourceRoles = []string{"*", c.Role}

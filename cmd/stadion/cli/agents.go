@@ -171,19 +171,25 @@ func (c *invocation) drainAndWait(agent types.Agent, timeout time.Duration) erro
 		return err
 	}
 
-	var unreplaced core.PathID
+	var last progress
 	err = c.poll(timeout, c.commandLine(), func() (*progress, error) {
 		p, err := c.drainProgress(agent.ID, awaited)
 		if p != nil {
-			unreplaced = p.subject
+			last = *p
 		}
 		return p, err
 	})
 
 	hasStoppedWaiting := err != nil && (toError(err).Code == exitTimeout || toError(err).Code == exitInterrupt)
-	if hasStoppedWaiting && unreplaced != "" {
+	switch {
+	case !hasStoppedWaiting:
+		return err
+	case last.subject != "":
 		return toError(err).withHint("The instances have left %s, but a replacement is not ready. Details: stadion why %s",
-			agent.Host, unreplaced)
+			agent.Host, last.subject)
+	case last.blocker != "":
+		return toError(err).withHint("The drain continues. To stop the instance without a replacement: "+
+			"stadion task kill %s --host %s --wait=false", last.blocker, agent.Host)
 	}
 	return err
 }
@@ -301,6 +307,7 @@ func (c *invocation) drainProgress(id string, awaited map[core.PathID]int) (*pro
 	if n := slices.IndexFunc(agent.Apps, func(app types.AgentApp) bool { return !app.Stays }); n >= 0 {
 		if d, err := c.backend.getDetail(agent.Apps[n].ID, ""); err == nil && d.Status.NeedsAttention() {
 			p.reason = string(d.ID) + ": " + d.Sentence
+			p.blocker = d.ID
 		}
 	}
 	return p, nil

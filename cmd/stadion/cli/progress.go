@@ -31,6 +31,8 @@ type progress struct {
 	fix      string // suggested command that solves the problem; may be empty
 	deadline string // a sentence about the server's deadline; may be empty
 	outlook  string // further advice, which only the error of a timeout includes
+	// blocker is an app or pod that holds up a drain and needs attention. It may be empty.
+	blocker core.PathID
 	// isSettling is set if all instances are ready and the command is only waiting for the --steady period.
 	isSettling bool
 

@@ -207,7 +207,7 @@ func describeConstraints(constraints []core.Constraint) string {
 		requiresValue := c.Operator == "IS" || c.Operator == "CLUSTER" || c.Operator == core.Like
 		switch {
 		case c.Operator == "UNIQUE":
-			phrases = append(phrases, "a "+c.Field+" that no other instance uses")
+			phrases = append(phrases, "room under the constraint "+c.Describe())
 		case c.HasValue && requiresValue:
 			phrases = append(phrases, c.Field+" "+c.Value)
 		default:

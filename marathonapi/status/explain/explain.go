@@ -450,6 +450,15 @@ func (s *situation) inspectWaiting() {
 		candidates = slices.DeleteFunc(candidates, func(o *offers.Offer) bool { return o.Agent.ID != i.Agent.ID })
 		s.agentAbsent = len(candidates) == 0
 	}
+
+	// A drain may have begun or ended since the offer.
+	for n, o := range candidates {
+		if isDrained := s.view.Drain(o.Agent.ID) != nil; isDrained != o.Drained {
+			candidates[n] = new(*o)
+			candidates[n].Drained = isDrained
+		}
+	}
+
 	s.outOfService = matcher.findOutOfService(candidates)
 	s.candidates = candidates
 	s.Agents = len(candidates)

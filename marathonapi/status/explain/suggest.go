@@ -138,7 +138,7 @@ func (x *offerMatcher) relax(
 		unrestricted := *cfg
 		unrestricted.GPUBehavior = "unrestricted"
 		labeled := core.WithLabel(spec, "GPU_SCHEDULING_BEHAVIOR", "unrestricted")
-		return fits(&unrestricted, labeled, proposal{change: "allow the use of agents with GPUs"}, weightConstraint)
+		return fits(&unrestricted, labeled, proposal{change: "set the label GPU_SCHEDULING_BEHAVIOR=unrestricted"}, weightConstraint)
 	}
 	return x.relaxResources(m, cfg, spec, fits)
 }
