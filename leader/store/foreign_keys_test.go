@@ -6,17 +6,18 @@ import (
 	"stadion/leader/store/etcdtest"
 )
 
-func TestFindForeignKey(t *testing.T) {
+func TestHasForeignKeys(t *testing.T) {
 	c := etcdtest.Start(t).Client(t)
 	ctx := etcdtest.Context(t)
 	fence := createLeaderKey(t, c)
-	for _, prefix := range []string{"/marathon", "/teams/blue", "/teams/green/"} {
+	for _, prefix := range []string{"/marathon", "/teams/blue", "/teams/green/", "/"} {
 		load(t, New(c, fence, Options{Prefix: prefix}))
 	}
 
 	for key, isForeign := range map[string]bool{
 		"/marathon/servers/a:8080":  false,
 		"/teams/green/v1/apps/web":  false,
+		"/servers/b:8080":           false,
 		"\x00":                      true,
 		"/config":                   true,
 		"/marathon":                 true,
@@ -31,9 +32,9 @@ func TestFindForeignKey(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		got, err := FindForeignKey(ctx, c, "own/")
-		if err != nil || (got == key) != isForeign || (got == "") == isForeign {
-			t.Errorf("FindForeignKey() with the key %q = %q, %v; want that key: %t", key, got, err, isForeign)
+		got, err := HasForeignKeys(ctx, c, "own/")
+		if err != nil || got != isForeign {
+			t.Errorf("HasForeignKeys() with the key %q = %t, %v; want %t", key, got, err, isForeign)
 		}
 
 		if _, err := c.Delete(ctx, key); err != nil {
@@ -46,7 +47,7 @@ func TestFindForeignKey(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got, err := FindForeignKey(ctx, c, "own/"); got != "" || err != nil {
-		t.Errorf("FindForeignKey() in an etcd from setup = %q, %v; want no key", got, err)
+	if got, err := HasForeignKeys(ctx, c, "own/"); got || err != nil {
+		t.Errorf("HasForeignKeys() in an etcd from setup = %t, %v; want false", got, err)
 	}
 }

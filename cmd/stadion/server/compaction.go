@@ -102,8 +102,8 @@ func (t *term) checkForeignKeys(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, store.DefaultTimeout)
 	defer cancel()
 
-	key, err := store.FindForeignKey(ctx, t.client, installation.KeyPrefix)
-	if key != "" {
+	isShared, err := store.HasForeignKeys(ctx, t.client, installation.KeyPrefix)
+	if isShared {
 		return errSharedEtcd
 	}
 	return err
