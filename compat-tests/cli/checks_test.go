@@ -186,6 +186,9 @@ func TestMisspellingAndLossOfDataMustBeConfirmed(t *testing.T) {
 		s.run("stadion deploy db.json --yes --wait=false && stadion deploy db.json --wait=false", 0)
 	}
 
+	s.write("group.json", `{"id":"/team","aps":[{"id":"a","cmd":"sleep 1000"}],"groups":[]}`)
+	s.run("stadion deploy group.json", 2, "misspelled", "Nothing was changed")
+
 	s.write("owner.json", `{"id":"owner","cmd":"sleep 1000","instances":0,"maintainer":"shop"}`)
 	s.run("stadion deploy owner.json --wait=false", 0, `unknown field "maintainer" is ignored`)
 }

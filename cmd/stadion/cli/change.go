@@ -242,7 +242,8 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 		return err
 	}
 
-	if err := c.reviewFindings(o, ch, p); err != nil {
+	objection, err := c.reviewFindings(o, ch, p)
+	if err != nil {
 		return err
 	}
 
@@ -250,7 +251,7 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 		return c.reportDryRun(ch, p)
 	}
 
-	prompted, err := c.confirmPlan(o, ch, p)
+	prompted, err := c.confirmPlan(o, ch, p, objection)
 	if err != nil {
 		return err
 	}
@@ -409,8 +410,8 @@ func (p *preview) deletesSpecs() bool {
 
 // confirmPlan prompts for confirmation if a change stops instances, deletes apps, destroys data or has a serious
 // mistake. It reports whether it prompted.
-func (c *invocation) confirmPlan(o *changeOptions, ch change, p *preview) (prompted bool, err error) {
-	if objection := o.findObjection(ch, p); objection != nil {
+func (c *invocation) confirmPlan(o *changeOptions, ch change, p *preview, objection *types.Objection) (prompted bool, err error) {
+	if objection != nil {
 		c.printPlan(c.log, p)
 		return true, c.confirmMistakes(ch, objection)
 	}

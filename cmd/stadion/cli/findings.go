@@ -6,6 +6,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/types"
 )
 
@@ -90,11 +91,12 @@ func (c *invocation) printFindings(withExisting bool) {
 	}
 }
 
-// reviewFindings prints the warnings of a change, and returns an error if they forbid it.
-func (c *invocation) reviewFindings(o *changeOptions, ch change, p *preview) error {
+// reviewFindings prints the warnings of a change. It returns the objection that the user must confirm at a prompt, if any, or an
+// error if the warnings forbid the change.
+func (c *invocation) reviewFindings(o *changeOptions, ch change, p *preview) (*types.Objection, error) {
 	c.addFindings(ch.documents, p.Plan.Warnings)
 	if err := c.enforceStrict(ch.isStrict); err != nil {
-		return err
+		return nil, err
 	}
 
 	// No file defines a deleted app, so addFindings has skipped its warning. The files are correct, so --strict ignores it.
@@ -107,14 +109,14 @@ func (c *invocation) reviewFindings(o *changeOptions, ch change, p *preview) err
 	willPrompt := c.isInteractive() && !o.dryRun
 	objection := o.findObjection(ch, p)
 	if willPrompt || objection == nil {
-		return nil
+		return objection, nil
 	}
 
 	rejection := exitErrorf(exitUsage, "%s Nothing was changed.", objection.Reason)
 	if ch.prunes {
-		return rejection.withHint("%s. To apply the change anyway, deploy it once with --yes and without --prune.", objection.Remedy)
+		return nil, rejection.withHint("%s. To apply the change anyway, deploy it once with --yes and without --prune.", objection.Remedy)
 	}
-	return rejection.withHint("%s, or apply the change anyway: %s --yes", objection.Remedy, c.commandLine())
+	return nil, rejection.withHint("%s, or apply the change anyway: %s --yes", objection.Remedy, c.commandLine())
 }
 
 // confirmMistakes prompts the user to apply a change despite an objection.
@@ -133,11 +135,13 @@ func (o *changeOptions) findObjection(ch change, p *preview) *types.Objection {
 		return nil
 	}
 
-	// The server does not store a misspelled field, so the field counts as new whenever its definition changes.
+	// The server does not store a misspelled field, so the field counts as new whenever its definition changes. A group that has
+	// misspelled its list of apps changes nothing, and is therefore always checked.
 	warnings := slices.Clone(p.Plan.Warnings)
 	var misspelled []string
 	for _, d := range ch.documents {
-		if fields := d.mistakes().MisspelledFields; len(fields) > 0 && p.changes(d.ID(core.Root)) {
+		fields := d.mistakes().MisspelledFields
+		if len(fields) > 0 && (p.changes(d.ID(core.Root)) || d.hasOnlyGroups()) {
 			misspelled = append(misspelled, fields...)
 		}
 	}
@@ -148,6 +152,11 @@ func (o *changeOptions) findObjection(ch change, p *preview) *types.Objection {
 		}
 	}
 	return types.FindObjection(warnings, misspelled)
+}
+
+// hasOnlyGroups reports whether a document defines no app, pod or job.
+func (d document) hasOnlyGroups() bool {
+	return !slices.ContainsFunc(d.members(core.Root), func(m member) bool { return m.schemaKind != schema.Group })
 }
 
 // changes reports whether the change affects an app or pod with the given ID or in that group.

@@ -68,14 +68,15 @@ func (r *release) apply() error {
 	}
 
 	ch := change{verb: "Deploy", jobs: r.jobs, isEdit: true, prunes: r.deployOptions.prune != "", isStrict: r.strict}
-	if err := r.reviewFindings(&r.changeOptions, ch, &preview{}); err != nil {
+	objection, err := r.reviewFindings(&r.changeOptions, ch, &preview{})
+	if err != nil {
 		return err
 	}
 	if r.dryRun {
 		return nil
 	}
 
-	if objection := r.findObjection(ch, &preview{}); objection != nil {
+	if objection != nil {
 		if err := r.confirmMistakes(ch, objection); err != nil {
 			return err
 		}
