@@ -177,6 +177,16 @@ func SingleWriterVolumes(spec RunSpec) (volumes []string) {
 	return volumes
 }
 
+// ReplacesUnreachable reports whether the unreachable instances of a spec are ever replaced. The default strategy does that at once,
+// although they may still be running. It therefore does not apply to the writer of an unshared external volume.
+func ReplacesUnreachable(spec RunSpec) bool {
+	strategy := spec.UnreachablePolicy()
+	if strategy == (UnreachableStrategy{}) {
+		return len(SingleWriterVolumes(spec)) == 0
+	}
+	return !strategy.Disabled
+}
+
 // The providers of external volumes: the Docker Volume Driver Interface and the Container Storage Interface.
 const (
 	ProviderDVDI = "dvdi"

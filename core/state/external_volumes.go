@@ -27,8 +27,7 @@ func (s *State) unindexExternalVolumes(spec core.RunSpec) {
 // ExternalVolumeWriter returns an instance that may be writing to an unshared external volume of a definition, or nil. No instance
 // of that definition may be launched beside it.
 //
-// An unreachable instance counts until its unreachableStrategy gives it up, because that strategy is the user's decision about when
-// a lost instance is replaced.
+// An unreachable instance counts until an unreachableStrategy that the user has set gives it up. See core.ReplacesUnreachable.
 func (v *View) ExternalVolumeWriter(spec core.RunSpec) *core.Instance {
 	for _, volume := range core.SingleWriterVolumes(spec) {
 		writesToVolume := func(s core.RunSpec, exists bool) bool {

@@ -225,3 +225,23 @@ func TestClockJumpRestartsMoveTimeout(t *testing.T) {
 	r.wait(2 * time.Minute)
 	r.expectRollbackReason(move.Deployment, "deadline")
 }
+
+// A database that is omitted and deployed again waits for its data, even if its task has not terminated yet.
+func TestRedeployedAppWaitsForOrphanWithTask(t *testing.T) {
+	for _, state := range []string{"TASK_RUNNING", "TASK_UNREACHABLE"} {
+		r := newRig(t)
+		id := r.resident(db)
+		r.status(id, state)
+		r.change(core.Change{Remove: []core.PathID{"/db"}})
+		r.change(core.Change{Put: []core.RunSpec{testApp(t, db)}, Force: true})
+		r.wait(time.Minute)
+		if got := r.ids("/db"); len(got) != 1 {
+			t.Fatalf("task is %s: instances = %v, want only %s", state, got, id)
+		}
+
+		r.status(id, "TASK_KILLED")
+		if i := r.get(id); !i.IsScheduled() || i.IsOrphaned() {
+			t.Errorf("task was %s: instance = %+v, want it to start on its volume", state, i)
+		}
+	}
+}

@@ -136,7 +136,7 @@ func canRestartOnReservation(spec core.RunSpec, i *core.Instance) bool {
 	}
 
 	if i.IsOrphaned() {
-		return !i.IsLaunched() && !i.IsRetained() && canRestartOrphan(spec, i)
+		return !i.IsRetained() && canRestartOrphan(spec, i)
 	}
 	return true
 }

@@ -88,7 +88,7 @@ func (r *rig) checkNoPendingWork() {
 			dec := r.m.nextDecision(r.m.actionWithInherited(d, a), r.m.specView(a, d))
 			stopping := 0
 			for i := range r.m.state.InstancesOf(id) {
-				if i.Goal == core.GoalStopped && i.IsLaunched() && i.HoldsData() && !i.IsOrphaned() {
+				if i.IsLaunched() && i.HoldsData() && canRestartOnReservation(spec, i) {
 					stopping++
 				}
 			}

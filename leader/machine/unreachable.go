@@ -27,7 +27,7 @@ func (m *Machine) armUnreachable(i *core.Instance) {
 	}
 
 	spec, ok := m.specFor(i)
-	if !ok || spec.UnreachablePolicy().Disabled {
+	if !ok || !core.ReplacesUnreachable(spec) {
 		return
 	}
 
@@ -83,8 +83,7 @@ func (m *Machine) reconcileUnreachable(id core.InstanceID) {
 // applyUnreachableStrategy applies the spec's unreachable strategy to an instance. Depending on how long the instance
 // has been unreachable, it becomes inactive or is expunged.
 func (m *Machine) applyUnreachableStrategy(i *core.Instance, spec core.RunSpec) {
-	strategy := spec.UnreachablePolicy()
-	if strategy.Disabled {
+	if !core.ReplacesUnreachable(spec) {
 		return
 	}
 
@@ -96,6 +95,7 @@ func (m *Machine) applyUnreachableStrategy(i *core.Instance, spec core.RunSpec) 
 		return
 	}
 
+	strategy := spec.UnreachablePolicy()
 	elapsed := m.now.Sub(i.UnreachableSince())
 	if elapsed < ms(int64(strategy.InactiveAfterSeconds)*1000) {
 		m.armUnreachable(i)

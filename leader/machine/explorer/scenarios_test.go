@@ -32,7 +32,7 @@ type scenario struct {
 	killSelection core.KillSelection
 
 	hasExternalVolume    bool // all apps mount the same unshared volume
-	inactiveAfterSeconds int  // of the unreachableStrategy of such an app; 0 to disable that
+	inactiveAfterSeconds int  // of the unreachableStrategy of such an app; 0 for the default strategy
 
 	count      int // instances of /db at the start; 0 for initialCount
 	maxCount   int // the count beyond which /db would not fit; 0 if there is room for every sequence
@@ -243,7 +243,7 @@ var (
 	appTemplate      = mustDecode[core.App](`{` + appFields + `}`)
 	residentTemplate = mustDecode[core.App](`{` + appFields + `, "unreachableStrategy": "disabled", "container": {"type": "MESOS",
 		"volumes": [{"containerPath": "data", "mode": "RW", "persistent": {"type": "root", "size": 100}}]}}`)
-	externalTemplate = mustDecode[core.App](`{` + appFields + `, "unreachableStrategy": "disabled", "container": {"type": "MESOS",
+	externalTemplate = mustDecode[core.App](`{` + appFields + `, "container": {"type": "MESOS",
 		"volumes": [{"containerPath": "data", "mode": "RW",
 			"external": {"name": "orders", "provider": "dvdi", "options": {"dvdi/driver": "rexray"}}}]}}`)
 	podTemplate = mustDecode[core.Pod](`{"role": "test", "networks": [{"mode": "host"}], "scaling": {"kind": "fixed"},

@@ -12,7 +12,7 @@ func (r *run) hasGivenUp(l loss) bool {
 }
 
 // checkSingleWriter checks that a new task is the only one with the external volume. A task writes until it has terminated, even on
-// a lost agent. Only the user's unreachableStrategy can give such a task up.
+// a lost agent. Only an unreachableStrategy that the user has set can give such a task up.
 func (r *run) checkSingleWriter(launched *task) {
 	writers := r.tasks
 	if !r.hasGivenUp(r.loss) {

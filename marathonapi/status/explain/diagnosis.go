@@ -1,7 +1,9 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"stadion/core"
@@ -439,18 +441,20 @@ func (s *situation) diagnoseUnreachable(i *core.Instance) core.Diagnosis {
 	case i.Condition == core.UnreachableInactive:
 		a.Sentence += " Its instances are considered lost."
 		return a
-	case strategy.Disabled:
-		a.Sentence += " Its instances will not be replaced, because unreachableStrategy is disabled."
+	case !core.ReplacesUnreachable(s.spec):
+		a.Sentence += " Its instances will not be replaced, because " + explainNoReplacement(s.spec) + "."
 	case remaining > 0:
 		a.Sentence += " Its instances will be replaced in " + format.Duration(remaining) + "."
 	default:
 		a.Sentence += " Replacement is postponed because too many instances are unreachable at once."
 	}
 
-	// A wipe destroys persistent volumes, and its replacement would be a second writer of an external volume.
-	if i.Reservation == nil && len(core.SingleWriterVolumes(s.spec)) == 0 {
-		a.Advice = append([]core.Advice{{Label: "Replace now", Verb: core.AdviceWipe, Target: string(i.ID)}},
-			a.Advice...)
+	// A wipe destroys persistent volumes, and its replacement may be a second writer of an external volume.
+	switch {
+	case len(core.SingleWriterVolumes(s.spec)) > 0:
+		a.Outlook = cmp.Or(a.Outlook, "If you are sure that the machine is off, kill the task with a wipe, which keeps the external volume.")
+	case i.Reservation == nil:
+		a.Advice = slices.Insert(a.Advice, 0, core.Advice{Label: "Replace now", Verb: core.AdviceWipe, Target: string(i.ID)})
 	}
 	return a
 }

@@ -180,7 +180,7 @@ func (s *situation) isBlockedBy(mode state.SafeMode) bool {
 		return affects(s.unhealthy)
 	}
 
-	needsReplacement := affects(s.unreachable) && !s.spec.UnreachablePolicy().Disabled
+	needsReplacement := affects(s.unreachable) && core.ReplacesUnreachable(s.spec)
 	return affects(s.unconfirmed) || needsReplacement
 }
 
@@ -455,14 +455,25 @@ func (s *situation) agentUnreachable() string {
 		describeFirst(&s.unreachable), s.age(i.UnreachableSince()))
 
 	spec, ok := s.view.SpecOf(i)
-	if !ok || spec.UnreachablePolicy().Disabled {
-		return text + "it will not be replaced, because unreachableStrategy is disabled"
+	if !ok {
+		spec = s.spec
+	}
+	if !core.ReplacesUnreachable(spec) {
+		return text + "it will not be replaced, because " + explainNoReplacement(spec)
 	}
 	inactiveAfter := millis(int64(spec.UnreachablePolicy().InactiveAfterSeconds) * 1000)
 	if left := i.UnreachableSince().Add(inactiveAfter).Sub(s.now); left > 0 {
 		return text + fmt.Sprintf("it will be replaced in %v, according to unreachableStrategy", left)
 	}
 	return text + "replacement is postponed because too many instances are unreachable at once"
+}
+
+// explainNoReplacement returns a clause that says why core.ReplacesUnreachable is false for a spec.
+func explainNoReplacement(spec core.RunSpec) string {
+	if spec.UnreachablePolicy().Disabled {
+		return "unreachableStrategy is disabled"
+	}
+	return "the external volume allows only one writer"
 }
 
 // volumeAgentUnreachable reports a resident instance whose agent is unreachable. Such an instance can be restarted or
