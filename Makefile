@@ -91,7 +91,7 @@ image: $(if $(IMAGE),bin/release $(SERVERS:%=bin/shipped/%/stadion)) ## Push the
 check-clients: bin/platforms/darwin/arm64/stadion bin/platforms/windows/amd64/stadion
 
 docs: ## Regenerate the reference pages of the manual and the chart's list of flags
-	$(GO) test ./cmd/stadion -run 'TestReferencePagesAreCurrent|TestChartKnowsAllFlags' -rewrite
+	$(GO) test ./cmd/stadion/commands -run 'TestReferencePagesAreCurrent|TestChartKnowsAllFlags' -rewrite
 
 test-unit: ## Run the unit tests of the scheduling logic
 	$(GO_TEST) ./core ./core/calendar ./marathonapi/status/explain ./core/fair ./leader/machine ./core/state \

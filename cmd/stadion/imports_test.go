@@ -49,16 +49,16 @@ var onlyIn = map[string][]string{
 	"github.com/labstack/echo/v4":            {"marathonapi/handlers"},
 	"github.com/labstack/echo/v4/middleware": {}, // has the advisories GO-2026-6872 and GO-2026-6875
 	"github.com/go-playground/validator/v10": {"marathonapi/handlers", "marathonapi/definitions"},
-	"go.etcd.io/etcd/client/v3": {"leader/store", "leader/store/etcdtest", "leader/election", "cmd/stadion",
-		"cmd/stadion/server", "cmd/stadion/installation"},
-	"go.etcd.io/etcd/server/v3/embed": {"cmd/stadion", "cmd/stadion/installation", "leader/store/etcdtest"},
+	"go.etcd.io/etcd/client/v3": {"leader/store", "leader/store/etcdtest", "leader/election", "cmd/stadion/commands/options",
+		"cmd/stadion/commands/replace", "cmd/stadion/server", "cmd/stadion/installation"},
+	"go.etcd.io/etcd/server/v3/embed": {"cmd/stadion/commands/dev", "cmd/stadion/installation", "leader/store/etcdtest"},
 	"github.com/mesos/mesos-go": {"offers/mesos", "offers/minimesos", "offers/minimesos/agent",
 		"marathonapi/compat"},
 	"github.com/docker":              {"offers/minimesos/agent", "offers/kubernetes/...", "marathonapi/ui"},
-	"github.com/prometheus/procfs":   {"offers/minimesos/agent", "cmd/stadion/takeover/process"},
-	"github.com/pavlo-v-chernykh":    {"cmd/stadion/takeover/process"},
-	"software.sslmate.com":           {"cmd/stadion/takeover/process"},
-	"github.com/moby":                {"offers/minimesos/agent", "cmd/stadion/relay"},
+	"github.com/prometheus/procfs":   {"offers/minimesos/agent", "cmd/stadion/commands/replace/process"},
+	"github.com/pavlo-v-chernykh":    {"cmd/stadion/commands/replace/process"},
+	"software.sslmate.com":           {"cmd/stadion/commands/replace/process"},
+	"github.com/moby":                {"offers/minimesos/agent", "cmd/stadion/commands/dev/relay"},
 	"github.com/coder/websocket":     {"marathonapi/handlers", "marathonapi/client", "marathonapi/gateway/agentfeed"},
 	"github.com/klauspost/compress":  {"marathonapi/handlers"},
 	"github.com/segmentio/encoding":  {"marathonapi/client", "offers/mesos"},
@@ -66,11 +66,11 @@ var onlyIn = map[string][]string{
 	"github.com/netresearch/go-cron": {"core/calendar"},
 	"github.com/hashicorp/vault/api": {"leader/secrets"},
 	"github.com/coreos/go-oidc":      {"marathonapi/sso"},
-	"filippo.io/age":                 {"cmd/stadion/installation", "cmd/stadion/backupkey"},
-	"github.com/minio":               {"cmd/stadion/s3"},
+	"filippo.io/age":                 {"cmd/stadion/installation", "cmd/stadion/backups/backupkey"},
+	"github.com/minio":               {"cmd/stadion/backups/s3"},
 	"github.com/go-jose":             {"marathonapi/sso"},
 	"golang.org/x/oauth2":            {"marathonapi/sso"},
-	"github.com/miekg/dns":           {"marathonapi/gateway/nameserver", "cmd/stadion/relay"},
+	"github.com/miekg/dns":           {"marathonapi/gateway/nameserver", "cmd/stadion/commands/dev/relay"},
 	"github.com/pires/go-proxyproto": {"marathonapi/gateway/proxy"},
 	"github.com/GehirnInc/crypt":     {"marathonapi/gateway/proxy"},
 	"github.com/yuin/goldmark":       {"cmd/stadion/manual"},
@@ -79,7 +79,7 @@ var onlyIn = map[string][]string{
 	"google.golang.org/grpc":         {"leader/election", "cmd/stadion/installation"}, // settings of etcd's client and server
 	"go.uber.org/zap": {"marathonapi/handlers/forward", "marathonapi/controllers/alerts",
 		"marathonapi/gateway/proxy", "marathonapi/gateway/watch", "marathonapi/gateway",
-		"cmd/stadion", "cmd/stadion/server", "cmd/stadion/relay", "leader/loop", "leader/store", "leader/probe",
+		"cmd/stadion/commands/...", "cmd/stadion/server", "leader/loop", "leader/store", "leader/probe",
 		"offers/remoteclock", "marathonapi/gateway/nameserver", "leader/secrets", "marathonapi/controllers/usage",
 		"marathonapi/controllers/capacity",
 		"marathonapi/controllers/autoscale",
@@ -97,7 +97,7 @@ var impure = []string{"context", "net", "net/http", "os", "sync", "crypto/rand",
 	"go.uber.org/zap"}
 
 // withoutIO lists the other packages that a pure package may import. They may use locks or mention network types.
-var withoutIO = []string{"core/calendar", "core/fair", "core/format", "core/ordered", "core/redact",
+var withoutIO = []string{"core/calendar", "core/fair", "core/format", "core/lazyregexp", "core/ordered", "core/redact",
 	"marathonapi/checks/mounts", "marathonapi/status/traffic", "marathonapi/types", "offers/inspect"}
 
 // labelReaders lists the packages that may spell the names of route labels. A second parser would disagree with the gateway.
@@ -117,14 +117,14 @@ type listed struct {
 }
 
 // TestImports enforces the import rules between packages, for external dependencies, and for pure packages. It also
-// keeps the route labels in their packages, and rejects circles between the folders of marathonapi.
+// keeps the route labels in their packages, and rejects circles between the folders of marathonapi and between those of cmd/stadion.
 func TestImports(t *testing.T) {
 	out, err := exec.Command("go", "list", "-json=Dir,GoFiles,ImportPath,Imports,Deps", "stadion/...").Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
 	}
 
-	apiImports := map[string][]string{}
+	folderImports := map[string][]string{}
 	dec := json.NewDecoder(strings.NewReader(string(out)))
 	for {
 		var p listed
@@ -135,34 +135,35 @@ func TestImports(t *testing.T) {
 		}
 		check(t, p)
 		checkRouteLabels(t, p)
-		addAPIImports(apiImports, p)
+		addFolderImports(folderImports, "stadion/marathonapi/", p)
+		addFolderImports(folderImports, "stadion/cmd/stadion/", p)
 	}
 
-	for folder := range apiImports {
-		if circle := findCircle(apiImports, []string{folder}); circle != nil {
-			t.Fatalf("the folders of marathonapi import each other in a circle: %s", strings.Join(circle, " > "))
+	for folder := range folderImports {
+		if circle := findCircle(folderImports, []string{folder}); circle != nil {
+			t.Fatalf("these folders import each other in a circle: %s", strings.Join(circle, " > "))
 		}
 	}
 }
 
-// apiFolderOf returns the folder directly below marathonapi that holds a package, or "" if the package lies elsewhere.
-func apiFolderOf(importPath string) string {
-	path, isAPI := strings.CutPrefix(importPath, "stadion/marathonapi/")
-	if !isAPI {
+// folderBelow returns the folder directly below parent that holds a package, or "" if the package lies elsewhere.
+func folderBelow(parent, importPath string) string {
+	path, isBelow := strings.CutPrefix(importPath, parent)
+	if !isBelow {
 		return ""
 	}
-	return folderOf(path)
+	return parent + folderOf(path)
 }
 
-// addAPIImports records which other folders of marathonapi a package imports. Go itself rejects only circles between packages.
-func addAPIImports(imports map[string][]string, p listed) {
-	from := apiFolderOf(p.ImportPath)
+// addFolderImports records which other folders of parent a package imports. Go itself rejects only circles between packages.
+func addFolderImports(imports map[string][]string, parent string, p listed) {
+	from := folderBelow(parent, p.ImportPath)
 	if from == "" {
 		return
 	}
 
 	for _, path := range p.Imports {
-		if to := apiFolderOf(path); to != "" && to != from && !slices.Contains(imports[from], to) {
+		if to := folderBelow(parent, path); to != "" && to != from && !slices.Contains(imports[from], to) {
 			imports[from] = append(imports[from], to)
 		}
 	}

@@ -2,7 +2,7 @@ package main
 
 const (
 	access  = "./marathonapi/auth"
-	command = "./cmd/stadion"
+	command = "./cmd/stadion/systemtest"
 	forward = "./marathonapi/handlers/forward"
 	server  = "./cmd/stadion/server"
 )
@@ -33,7 +33,7 @@ var guarded = []mutation{
 	{"show etcd no certificate", "S3", "leader/election/dial.go",
 		"return lastValid.Load(), nil", "return &tls.Certificate{}, nil", []string{command}},
 	{"tell secrets in /v2/info", "S4", "cmd/stadion/flags/values.go",
-		"case f.IsSecret:\n", "case f.IsSecret && !v.IsSet(f.Name):\n", []string{command}},
+		"case f.IsSecret:\n", "case f.IsSecret && !v.IsSet(f.Name):\n", []string{"./cmd/stadion/commands/options"}},
 	{"subscribe without the secret", "S4", "offers/mesos/client.go",
 		"req.Header.Set(\"Authorization\", c.authorization)", "req.Header.Set(\"X-Authorization\", c.authorization)", []string{"./offers/mesos"}},
 	{"call without the secret", "S4", "offers/mesos/client.go",

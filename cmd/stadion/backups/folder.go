@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"stadion/cmd/stadion/backupkey"
-	"stadion/cmd/stadion/s3"
+	"stadion/cmd/stadion/backups/backupkey"
+	"stadion/cmd/stadion/backups/s3"
 	"stadion/leader/store"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"stadion/cmd/stadion/s3"
+	"stadion/cmd/stadion/backups/s3"
 	"stadion/leader/store"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"stadion/cmd/stadion/backupkey"
-	"stadion/cmd/stadion/s3"
+	"stadion/cmd/stadion/backups/backupkey"
+	"stadion/cmd/stadion/backups/s3"
 	"stadion/core"
 	"stadion/core/atomicfile"
 	"stadion/core/format"

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"io"
 
-	"stadion/cmd/stadion/s3"
+	"stadion/cmd/stadion/backups/s3"
 	"stadion/core/format"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"stadion/cmd/stadion/s3"
+	"stadion/cmd/stadion/backups/s3"
 	"stadion/core"
 	"stadion/core/ctxtime"
 	"stadion/core/format"

@@ -19,7 +19,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"stadion/cmd/stadion/backupkey"
+	"stadion/cmd/stadion/backups/backupkey"
 	"stadion/core/cafile"
 	"stadion/core/textfile"
 	"stadion/leader/store"

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"stadion/cmd/stadion/backupkey"
+	"stadion/cmd/stadion/backups/backupkey"
 	"stadion/core/atomicfile"
 )
 

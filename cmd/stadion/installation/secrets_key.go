@@ -15,7 +15,7 @@ import (
 	"filippo.io/age"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"stadion/cmd/stadion/backupkey"
+	"stadion/cmd/stadion/backups/backupkey"
 	"stadion/leader/secrets"
 )
 

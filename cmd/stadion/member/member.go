@@ -17,7 +17,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/cmd/stadion/backupkey"
+	"stadion/cmd/stadion/backups/backupkey"
 	"stadion/cmd/stadion/installation"
 	"stadion/core/ctxtime"
 	"stadion/leader/election"

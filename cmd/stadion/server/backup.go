@@ -10,7 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/cmd/stadion/s3"
+	"stadion/cmd/stadion/backups/s3"
 	"stadion/core"
 	"stadion/core/redact"
 	"stadion/leader/store"

@@ -8,9 +8,9 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/cmd/stadion/backupkey"
 	"stadion/cmd/stadion/backups"
-	"stadion/cmd/stadion/s3"
+	"stadion/cmd/stadion/backups/backupkey"
+	"stadion/cmd/stadion/backups/s3"
 	"stadion/leader/store"
 	"stadion/marathonapi/handlers"
 )

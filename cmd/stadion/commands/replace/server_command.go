@@ -1,0 +1,278 @@
+package replace
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/takeover"
+	"stadion/core"
+)
+
+// inheritedFlags lists the settings that a rehearsal copies from Marathon's /v2/info to the server command that it
+// prints. The list omits settings that differ between hosts. It also omits limits that exist only to protect Marathon
+// from overload, such as --launch_tokens.
+var inheritedFlags = []string{"master", "framework_name", "mesos_role", "mesos_user", "checkpoint", "failover_timeout",
+	"webui_url", "enable_features", "default_network_name", "mesos_bridge_name", "env_vars_prefix", "executor",
+	"local_port_min", "local_port_max", "new_group_enforce_role", "maintenance_mode", "access_control_allow_origin",
+	"decline_offer_duration", "reconciliation_interval", "scale_apps_interval", "task_launch_confirm_timeout",
+	"task_launch_timeout", "task_reservation_timeout", "zk_max_versions", "gpu_scheduling_behavior", "event_subscriber",
+	"secrets_in_process_arguments"}
+
+// hiddenFlagsNotes returns a note that names the flags which only Marathon's process shows, unless that process has been read.
+func (l *localMarathon) hiddenFlagsNotes(r *takeover.Rehearsal) []string {
+	if l.Marathon != nil {
+		return nil
+	}
+
+	version, _ := core.ParseCompatVersion(r.Info.Version) // The rehearsal reports an unsupported version.
+	names := []string{"--default_accepted_resource_roles"}
+	if version.AtLeast(core.Compat1_9) {
+		names = append(names, "--accepted_resource_roles_default_behavior")
+	}
+	if version.AtLeast(core.Compat1_5) {
+		names = append(names, "--gpu_scheduling_behavior", "--draining_seconds", "--max_running_deployments")
+	}
+
+	notes := []string{fmt.Sprintf("Marathon %s does not report %s, --kill_chunk_size, --http_address or its flags for metrics, such "+
+		"as --metrics_statsd. They are left out unless you pass them. With sudo on a machine of Marathon, this command reads them itself.",
+		r.Info.Version, strings.Join(names, ", "))}
+	if l.flags[rolesFlag] != "" {
+		notes = append(notes, "As is the default on DC/OS, apps without acceptedResourceRoles will stay off public agents.")
+	}
+	return notes
+}
+
+const tokenNote = "Stadion does not accept DC/OS tokens from clients. Give the clients users with --http_credentials_file."
+
+// serverCommand is the "stadion server" command line that a rehearsal prints for the real takeover. It contains no
+// credentials.
+type serverCommand struct {
+	flags         [][]string // each flag with its value, if it has one
+	inherited     int        // number of leading flags that describe Marathon; the operator has given the others
+	etcdEndpoints string     // empty if the operator has not specified any
+	notes         []string   // instructions for settings that the operator must add
+
+	origins map[string]string // see localMarathon
+}
+
+// reportedFlags returns the values of the inheritedFlags in Marathon's /v2/info. A flag that is not reported has the value "".
+func reportedFlags(r *takeover.Rehearsal) map[string]string {
+	var info struct {
+		Marathon   map[string]any        `json:"marathon_config"`
+		ZooKeeper  map[string]any        `json:"zookeeper_config"`
+		Subscriber struct{ Type string } `json:"event_subscriber"`
+	}
+	_ = json.Unmarshal(r.Info.Raw, &info) // The rehearsal has rejected an invalid response.
+
+	reported := map[string]string{}
+	for _, name := range inheritedFlags {
+		reported[name] = formatFlagValue(cmp.Or(info.Marathon[name], info.ZooKeeper[name]))
+	}
+	reported["enable_features"] = formatFlagValue(info.Marathon["features"])
+	reported["event_subscriber"] = info.Subscriber.Type
+	return reported
+}
+
+// newServerCommand derives the command from Marathon's configuration and from the flags of the rehearsal.
+func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values, local *localMarathon) *serverCommand {
+	c := &serverCommand{etcdEndpoints: rehearsal.Migration.EtcdEndpoints, origins: local.origins}
+	c.add("takeover_from", takeover.WithoutCredentials(rehearsal.Migration.URL))
+	c.add("ssl_ca_file", rehearsal.Migration.CAFile)
+
+	given := rehearsal.Given()
+	version, _ := core.ParseCompatVersion(r.Info.Version) // The rehearsal reports an unsupported version.
+	reported := reportedFlags(r)
+	features := strings.Split(reported["enable_features"], ",")
+	for _, name := range inheritedFlags {
+		value := reported[name]
+		switch name {
+		case "master":
+			value = c.withoutMasterCredentials(cmp.Or(rehearsal.Mesos.Master, value, r.Info.MesosURL))
+		case "secrets_in_process_arguments": // Marathon's agents are not prepared to download the variables.
+			value = strconv.FormatBool(r.HasSecretVariables)
+		case "new_group_enforce_role":
+			value = strings.ToLower(value)
+		case "enable_features":
+			isUnknown := func(feature string) bool { return !slices.Contains(flags.Features(), feature) }
+			value = strings.Join(slices.DeleteFunc(slices.Clone(features), isUnknown), ",")
+		case "maintenance_mode":
+			if value == "" && version.Before(core.Compat1_8) {
+				value = strconv.FormatBool(slices.Contains(features, flags.MaintenanceFeature))
+			}
+		case "gpu_scheduling_behavior":
+			if version.Before(core.Compat1_8) && slices.Contains(features, "gpu_resources") {
+				value = "unrestricted" // the default of these releases
+			}
+		}
+
+		if override, isGiven := given[name]; isGiven && name != "master" {
+			value = override
+		}
+		c.add(name, value)
+	}
+
+	if p := r.Identity.Principal; p != nil {
+		c.add("mesos_authentication_principal", *p)
+	}
+	c.add("mesos_authentication", strconv.FormatBool(rehearsal.MesosAuth.IsEnabled))
+	c.add("mesos_authentication_secret_file", rehearsal.MesosAuth.SecretFile)
+
+	c.inherited = len(c.flags)
+	c.addGiven(given)
+	c.addNotes(r, rehearsal)
+	c.notes = append(c.notes, local.hiddenFlagsNotes(r)...)
+	return c
+}
+
+// acceptPublicClients adds the addresses with which a server without users accepts every client, unless the operator has given one.
+func (c *serverCommand) acceptPublicClients(given map[string]string) {
+	if given["http_address"] != "" || given["https_address"] != "" {
+		return
+	}
+
+	addresses := [][]string{{"--http_address", "0.0.0.0"}, {"--https_address", "0.0.0.0"}}
+	c.flags = slices.Insert(c.flags, c.inherited, addresses...)
+	c.inherited += len(addresses)
+	c.notes = append(c.notes, "Marathon has a public address and no password, so the servers will run the commands of every client too. "+
+		"Remove --http_address and --https_address to accept only private networks, or add --http_credentials_file.")
+}
+
+// addGiven appends the other server flags that the operator has given to the rehearsal, except for credentials.
+func (c *serverCommand) addGiven(given map[string]string) {
+	for _, name := range slices.Sorted(maps.Keys(given)) {
+		flag, isServerFlag := flags.Server.Lookup(name)
+		isHandled := slices.Contains(inheritedFlags, name) || slices.Contains(c.args(), "--"+name) ||
+			slices.Contains([]string{"zk", "etcd_endpoints", "hostname", "mesos_authentication_secret"}, name)
+		if !isServerFlag || isHandled || flag.Support == flags.NoEffect {
+			continue
+		}
+
+		if flag.IsSecret {
+			c.notes = append(c.notes, "Add --"+name+", whose value is not printed.")
+		} else {
+			c.add(name, given[name])
+		}
+	}
+}
+
+// formatFlagValue formats a decoded JSON value as a flag value. It returns "" for null.
+func formatFlagValue(v any) string {
+	switch v := v.(type) {
+	case nil:
+		return ""
+	case float64:
+		return strconv.FormatFloat(v, 'f', -1, 64)
+	case []any:
+		words := make([]string, len(v))
+		for n := range v {
+			words[n] = formatFlagValue(v[n])
+		}
+		return strings.Join(words, ",")
+	}
+	return fmt.Sprint(v)
+}
+
+// add appends a flag unless its value is empty or the default.
+func (c *serverCommand) add(name, value string) {
+	flag, _ := flags.Server.Lookup(name)
+	if value == "" || value == flag.Default {
+		return
+	}
+
+	switch {
+	case flag.Kind != flags.KindBool:
+		c.flags = append(c.flags, []string{"--" + name, value})
+	case value == "true":
+		c.flags = append(c.flags, []string{"--" + name})
+	default:
+		c.flags = append(c.flags, []string{"--disable_" + name})
+	}
+}
+
+func (c *serverCommand) withoutMasterCredentials(master string) string {
+	stripped := takeover.WithoutMasterCredentials(master)
+	if stripped != master {
+		c.notes = append(c.notes, "Marathon's --master contains credentials. Add them to --master.")
+	}
+	return stripped
+}
+
+// addNotes adds a note for each setting that the operator must supply because /v2/info does not report it.
+func (c *serverCommand) addNotes(r *takeover.Rehearsal, rehearsal *flags.Values) {
+	note := func(applies bool, text string) {
+		if applies {
+			c.notes = append(c.notes, text)
+		}
+	}
+
+	note(c.etcdEndpoints == "", "Set ETCD_ENDPOINTS to the URLs of your etcd.")
+	hasToken := rehearsal.Takeover.TokenFile != ""
+	note(hasToken, tokenNote)
+	note(r.RequiresPassword && !hasToken, "Marathon requires a password. Add user:password@ to --takeover_from, and give Stadion "+
+		"the same users with --http_credentials_file.")
+	note(r.ZooKeeper.Redacted || rehearsal.IsSet("zk"), "Add --zk with Marathon's ZooKeeper URL, including its "+
+		"credentials.")
+	note(r.ForwardsHTTPS, "Marathon forwards requests over HTTPS. Add --disable_http, --ssl_cert_file and "+
+		"--ssl_key_file.")
+	note(r.Identity.Principal == nil, "Mesos did not report Marathon's principal. If Marathon has one, add "+
+		"--mesos_authentication_principal.")
+	note(rehearsal.IsSet("mesos_authentication_secret"), "Add the Mesos secret with --mesos_authentication_secret_file.")
+	note(r.HasSecretVariables, "As under Marathon, secret variables are visible in the arguments of processes on the agents. To end "+
+		"that for DOCKER containers, prepare the agents and remove --secrets_in_process_arguments.")
+	note(r.MarathonLBNote != "", r.MarathonLBNote)
+	note(os.Getenv("LIBPROCESS_SSL_ENABLED") != "", "Give the servers the same LIBPROCESS_SSL_* variables as this command.")
+
+	c.notes = append(c.notes, rehearsal.Warnings()...)
+	version, _ := core.ParseCompatVersion(r.Info.Version) // The rehearsal reports an unsupported version.
+	note(version.AtLeast(core.Compat1_5), "If a backup job uses an s3: location without keys, add --backup_location with an object "+
+		"in the same folder. Marathon does not report these locations.")
+}
+
+// args returns the arguments that come from Marathon's configuration.
+func (c *serverCommand) args() []string { return slices.Concat(c.flags[:c.inherited]...) }
+
+// printedValue replaces the path of a temporary copy, which only this process can open.
+func (c *serverCommand) printedValue(flag, value string) string {
+	path := strings.TrimPrefix(value, "file://")
+	origin, isCopy := c.origins[path]
+	switch {
+	case !isCopy:
+		return value
+	case flag == "--ssl_ca_file":
+		return "PEM file with the certificates of " + origin
+	case !strings.HasPrefix(origin, "/"):
+		return "file with " + origin
+	}
+	return strings.Replace(value, path, origin, 1)
+}
+
+func (c *serverCommand) print(out io.Writer) {
+	endpoints := `"$ETCD_ENDPOINTS"`
+	if c.etcdEndpoints != "" {
+		endpoints = takeover.ShellQuote(c.etcdEndpoints)
+	}
+
+	fmt.Fprintln(out, `To take over, create a cluster with "sudo stadion setup --takeover_from URL", which copies Marathon's settings.`)
+	fmt.Fprint(out, "If you run your own etcd, use this command on each Stadion host instead:\n\n  stadion server \\\n")
+	for _, flag := range c.flags {
+		fmt.Fprint(out, "   ")
+		for _, word := range flag {
+			fmt.Fprint(out, " ", takeover.ShellQuote(c.printedValue(flag[0], word)))
+		}
+		fmt.Fprint(out, " \\\n")
+	}
+	fmt.Fprintf(out, "    --etcd_endpoints %s \\\n    --hostname \"$(hostname -f)\"\n\n", endpoints)
+
+	for _, note := range c.notes {
+		fmt.Fprintln(out, "Note:", note)
+	}
+	fmt.Fprintln(out)
+}

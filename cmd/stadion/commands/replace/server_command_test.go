@@ -1,0 +1,74 @@
+package replace
+
+import (
+	"strings"
+	"testing"
+
+	"stadion/cmd/stadion/commands/options"
+	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/takeover"
+	"stadion/cmd/stadion/takeover/importer"
+)
+
+func TestServerCommandFollowsMarathonsConfiguration(t *testing.T) {
+	const info = `{"marathon_config": {"master": "zk://xxxxxxxx:xxxxxxxx@m1:2181/mesos", "hostname": "m1",
+		"framework_name": "my marathon", "mesos_role": null, "mesos_user": "root", "checkpoint": false,
+		"failover_timeout": 6048000,
+		"features": ["vips", "maintenance_mode"], "new_group_enforce_role": "Top", "launch_token": 100,
+		"access_control_allow_origin": ["http://a", "http://b"], "local_port_min": 10000},
+		"zookeeper_config": {"zk_max_versions": 25}}`
+	rehearsal, err := flags.Rehearse.Parse([]string{"--from", "https://admin:secret@m1:8443"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	command := newServerCommand(&takeover.Rehearsal{Info: importer.Info{Raw: []byte(info)},
+		Identity: takeover.Identity{Principal: new("p")}}, rehearsal, newLocalMarathon(nil))
+	var printed strings.Builder
+	command.print(&printed)
+	const want = `
+  stadion server \
+    --takeover_from https://m1:8443 \
+    --master zk://m1:2181/mesos \
+    --framework_name 'my marathon' \
+    --mesos_user root \
+    --disable_checkpoint \
+    --failover_timeout 6048000 \
+    --enable_features vips \
+    --new_group_enforce_role top \
+    --access_control_allow_origin http://a,http://b \
+    --zk_max_versions 25 \
+    --mesos_authentication_principal p \
+    --etcd_endpoints "$ETCD_ENDPOINTS" \
+    --hostname "$(hostname -f)"
+
+Note: Marathon's --master contains credentials.`
+	if !strings.Contains(printed.String(), want) {
+		t.Errorf("the output is\n%s\nwant%s", &printed, want)
+	}
+	serverFlags, err := flags.Server.Parse(command.args(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := options.Server(serverFlags, nil); err != nil {
+		t.Errorf("a server rejects the command: %v", err)
+	}
+}
+
+func TestServerCommandForAnOldMarathon(t *testing.T) {
+	rehearsal, err := flags.Rehearse.Parse([]string{"--secrets_dir", "/secrets", "--http_credentials", "user:hunter2",
+		"--reporter_graphite", "tcp://graphite:2003"}, []string{"MARATHON_CMD_MESOS_USER=www"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	info := importer.Info{Version: "1.4.13", Raw: []byte(`{"marathon_config": {"mesos_user": "root", "features": ["gpu_resources"]}}`)}
+	command := newServerCommand(&takeover.Rehearsal{Info: info}, rehearsal, newLocalMarathon(nil))
+	var printed strings.Builder
+	command.print(&printed)
+	for phrase, want := range map[string]bool{"--secrets_dir /secrets": true, "--mesos_user www": true, "--metrics_statsd": true,
+		"--disable_maintenance_mode": true, "--gpu_scheduling_behavior unrestricted": true, "--default_accepted_resource_roles": true,
+		"--accepted_resource_roles_default_behavior": false, "hunter2": false} {
+		if strings.Contains(printed.String(), phrase) != want {
+			t.Errorf("the output contains %q: %v, want %v:\n%s", phrase, !want, want, &printed)
+		}
+	}
+}
