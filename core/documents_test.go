@@ -11,32 +11,18 @@ import (
 	"testing"
 )
 
-// documents maps the names that code and tests use in references to the paths of the documents.
-var documents = map[string]string{
-	"behaviour": "core/behaviour.md", "design": "core/design.md", "reliability": "core/reliability.md",
-	"http-api": "marathonapi/http-api.md", "performance": "compat-tests/bench/performance.md",
-	"ui":        "marathonapi/ui/ui.md",
-	"gateway":   "marathonapi/gateway/gateway.md",
-	"engine":    "offers/kubernetes/engine.md",
-	"metronome": "marathonapi/jobs/metronome/metronome.md", "chronos": "marathonapi/jobs/chronos/chronos.md",
+// specifications lists the documents that define rule codes.
+var specifications = []string{
+	"core/behaviour.md", "core/reliability.md", "marathonapi/ui/ui.md", "marathonapi/gateway/gateway.md", "offers/kubernetes/engine.md",
+	"marathonapi/jobs/jobs.md", "marathonapi/jobs/metronome/metronome.md", "marathonapi/jobs/chronos/chronos.md",
 }
 
-const (
-	ruleForm    = `[DJKTU]-\d\d|(?:UP|[FIRS])[1-9]\d?`
-	sectionForm = `(?:[A-E](?:\.\d+)+|\d+(?:\.\d+)*[a-z]?)`
-)
+const ruleForm = `[DJKTU]-\d\d|JI-\d+|(?:UP|[FIRS])[1-9]\d?`
 
 var (
 	rule      = regexp.MustCompile(`(^|[^\w-])(` + ruleForm + `)\b`)
 	ruleTitle = regexp.MustCompile(`^\*\*(` + ruleForm + `)\.`)
-	heading   = regexp.MustCompile(`^#+ (?:Appendix )?([A-E]\.\d+|[A-E]|\d+(?:\.\d+)*)\b`)
-	item      = regexp.MustCompile(`^(?:(\d+)\. |\| (\d+) \|)`)
-	inText    = regexp.MustCompile(`^(\d+(?:\.\d+)+[a-z]) `)
-	reference = regexp.MustCompile(`\b(behaviour|http-api|design|reliability|performance)(?:\.md)? (?:section )?(` +
-		sectionForm + `(?:(?:, | to |–| and )` + sectionForm + `)*)\b`)
-	section  = regexp.MustCompile(sectionForm)
-	appendix = regexp.MustCompile(`(?:^|[^\w.])([DE]\.\d+(?:\.\d+)?)\b`)
-	source   = regexp.MustCompile(`\b[a-z][a-z0-9]\w*\.go\b(?:\.\w)?`)
+	source    = regexp.MustCompile(`\b[a-z][a-z0-9]\w*\.go\b(?:\.\w)?`)
 )
 
 // kinds lists the extensions of the files that are searched for references.
@@ -83,24 +69,6 @@ func rulesOf(text string) (ids []string) {
 	return ids
 }
 
-// sectionsOf returns the numbers of a document's sections and of the items in their lists and tables.
-func sectionsOf(text string) map[string]bool {
-	out, now := map[string]bool{}, ""
-	for line := range strings.Lines(text) {
-		if strings.HasPrefix(line, "#") {
-			if now = ""; heading.MatchString(line) {
-				now = heading.FindStringSubmatch(line)[1]
-				out[now] = true
-			}
-		} else if m := item.FindStringSubmatch(line); m != nil && now != "" {
-			out[now+"."+m[1]+m[2]] = true
-		} else if m := inText.FindStringSubmatch(line); m != nil {
-			out[m[1]] = true
-		}
-	}
-	return out
-}
-
 // keepCandidateLines returns the lines that have a number or the name of a source file. No other line can have a reference, and
 // the regular expressions are slow.
 func keepCandidateLines(text string) string {
@@ -113,16 +81,15 @@ func keepCandidateLines(text string) string {
 	return kept.String()
 }
 
-// TestReferencesExist checks that every referenced rule, section and source file exists.
+// TestReferencesExist checks that every referenced rule and source file exists.
 func TestReferencesExist(t *testing.T) {
 	all := repositoryFiles(t)
 	sources := map[string]bool{}
 	for file := range all {
 		sources[path.Base(file)] = true
 	}
-	rules, sections := map[string]bool{}, map[string]map[string]bool{}
-	for name, file := range documents {
-		sections[name] = sectionsOf(all[file])
+	rules := map[string]bool{}
+	for _, file := range specifications {
 		for _, id := range rulesOf(all[file]) {
 			rules[id] = true
 		}
@@ -138,22 +105,10 @@ func TestReferencesExist(t *testing.T) {
 				t.Errorf("%s names the rule %s, which no document states", file, m[2])
 			}
 		}
-		for _, m := range reference.FindAllStringSubmatch(text, -1) {
-			for _, id := range section.FindAllString(m[2], -1) {
-				if !sections[m[1]][id] {
-					t.Errorf("%s names %q: %s has no %s", file, m[0], documents[m[1]], id)
-				}
-			}
-		}
 		for _, name := range source.FindAllString(text, -1) {
 			isFile := strings.HasSuffix(name, ".go") // the name of a metric continues after ".go"
 			if isFile && !sources[name] {
 				t.Errorf("%s names %s, which is nowhere", file, name)
-			}
-		}
-		for _, m := range appendix.FindAllStringSubmatch(text, -1) {
-			if !sections["behaviour"][m[1]] {
-				t.Errorf("%s names %s, which %s does not have", file, m[1], documents["behaviour"])
 			}
 		}
 	}
@@ -208,7 +163,7 @@ func TestWalkthroughIdentifiersExist(t *testing.T) {
 	all := repositoryFiles(t)
 	row := regexp.MustCompile("(?m)^\\| (\\[.*) \\| (`.*) \\| .* \\|$")
 	steps := 0
-	for _, m := range row.FindAllStringSubmatch(all[documents["design"]], -1) {
+	for _, m := range row.FindAllStringSubmatch(all["core/design.md"], -1) {
 		text := ""
 		for _, f := range link.FindAllStringSubmatch(m[1], -1) {
 			text += all[path.Join("core", f[1])]

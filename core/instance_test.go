@@ -2,7 +2,7 @@ package core
 
 import "testing"
 
-// TestTaskIDForms checks the task ID formats of behaviour.md 6.1, starting with the newest.
+// TestTaskIDForms checks the task ID formats in behaviour.md, starting with the newest.
 func TestTaskIDForms(t *testing.T) {
 	const u = "3f0c5a1e-9d1b-11ec-8d5d-0242ac110002"
 	for id, want := range map[TaskID]TaskIDParts{
@@ -49,8 +49,7 @@ func TestParsersAgree(t *testing.T) {
 	}
 }
 
-// TestInstanceIDForms checks that both formats of behaviour.md 6.1 are parsed from the right and that other strings are
-// rejected.
+// TestInstanceIDForms checks that both formats of an instance ID are parsed from the right and that other strings are rejected.
 func TestInstanceIDForms(t *testing.T) {
 	for s, want := range map[string]PathID{"a_b.instance-1-2": "/a/b", "a.b.marathon-1": "/a.b",
 		"a.instance-1.marathon-2": "/a.instance-1", "a.instance-": "", ".instance-1": "", "instance-1": "",
@@ -61,12 +60,12 @@ func TestInstanceIDForms(t *testing.T) {
 	}
 }
 
-// TestGoalsAndConditions checks that the goal Decommissioned is final (E.1 5) and that only a relaunch leaves a
+// TestGoalsAndConditions checks that the goal Decommissioned is final (I20) and that only a relaunch leaves a
 // terminal condition (I10).
 func TestGoalsAndConditions(t *testing.T) {
 	if GoalDecommissioned.CanTransitionTo(GoalRunning) || !GoalStopped.CanTransitionTo(GoalRunning) ||
 		!GoalRunning.CanTransitionTo(GoalDecommissioned) {
-		t.Error("goal moves differ from E.1 5")
+		t.Error("the allowed changes of a goal differ from I20")
 	}
 	if Failed.CanTransitionTo(Running) || !Failed.CanTransitionTo(Provisioned) || !Unreachable.CanTransitionTo(Running) ||
 		Scheduled.CanTransitionTo(Running) {
@@ -104,7 +103,7 @@ func TestInstanceOfTask(t *testing.T) {
 	}
 }
 
-// TestEveryConditionHasAState checks the task state that the API reports for each condition (behaviour 7.3).
+// TestEveryConditionHasAState checks the task state that the API reports for each condition.
 func TestEveryConditionHasAState(t *testing.T) {
 	for c, want := range map[Condition]string{Scheduled: "TASK_STAGING", Provisioned: "TASK_STAGING",
 		Staging: "TASK_STAGING", Starting: "TASK_STARTING",

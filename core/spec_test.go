@@ -23,7 +23,7 @@ func decodePod(t *testing.T, text string) *Pod {
 	return &p
 }
 
-// TestAppSameConfig checks which field changes restart the instances of an app (behaviour 1.4, D-05).
+// TestAppSameConfig checks which field changes restart the instances of an app (D-05).
 func TestAppSameConfig(t *testing.T) {
 	const base = `{"id":"/a","cmd":"x","instances":1,"constraints":[["a","UNIQUE"],["b","CLUSTER","c"]],"dependencies":["/b","/c"],` +
 		`"healthChecks":[{"path":"/1","protocol":"HTTP"},{"path":"/2","protocol":"HTTP"}],"version":"2020-01-01T00:00:00.000Z",` +
@@ -66,7 +66,7 @@ func TestAppSameConfig(t *testing.T) {
 	}
 }
 
-// TestPodSameConfig checks which field changes restart the instances of a pod (behaviour 1.4, D-05).
+// TestPodSameConfig checks which field changes restart the instances of a pod (D-05).
 func TestPodSameConfig(t *testing.T) {
 	const base = `{"id":"/p","containers":[{"name":"c","resources":{"cpus":1}}],"scaling":{"kind":"fixed","instances":1},` +
 		`"scheduling":{"placement":{"constraints":[{"fieldName":"a","operator":"UNIQUE"},{"fieldName":"a","operator":"LIKE","value":"x"}]}}}`
@@ -130,8 +130,7 @@ func TestRunSpecOfPod(t *testing.T) {
 	}
 }
 
-// TestEncodeJSON checks that numbers have a fraction, that HTML is not escaped and that no field is null (http-api
-// 1.12).
+// TestEncodeJSON checks that numbers have a fraction, that HTML is not escaped and that no field is null.
 func TestEncodeJSON(t *testing.T) {
 	a := decodeApp(t, `{"id":"/a","cmd":"a <b> && c","mem":128,"cpus":0.1,"labels":{"<":"&"},"env":{"A":"<","B":{"secret":"&"}},`+
 		`"constraints":[["a","LIKE","<.*>"]],"networks":[],"version":"2020-01-01T00:00:00Z"}`)

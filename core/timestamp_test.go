@@ -7,8 +7,8 @@ import (
 )
 
 // TestTimestampFormat checks that timestamps are formatted with three fractional digits and Z, so that equal times give
-// equal strings (behaviour 1.2, D-51). Any ISO 8601 date-time with an offset is parsed, and an invalid value yields
-// Marathon's error message.
+// equal strings (D-51). Any ISO 8601 date-time with an offset is parsed, and an invalid value yields Marathon's error
+// message.
 func TestTimestampFormat(t *testing.T) {
 	for in, want := range map[string]string{
 		"2015-01-22T12:34:56.789Z":      "2015-01-22T12:34:56.789Z",
@@ -38,7 +38,7 @@ func TestTimestampFormat(t *testing.T) {
 	}
 }
 
-// TestNumFormat checks that numbers are always formatted with a fraction (http-api 1.12).
+// TestNumFormat checks that numbers are always formatted with a fraction.
 func TestNumFormat(t *testing.T) {
 	for n, want := range map[Num]string{128: "128.0", 0.1: "0.1", 0: "0.0", 1.15: "1.15", -3: "-3.0", 1e20: "1.0E20",
 		9999999: "9999999.0", 1e7: "1.0E7", 16777216: "1.6777216E7",

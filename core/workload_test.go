@@ -58,7 +58,7 @@ func TestWorkload(t *testing.T) {
 	}
 }
 
-// TestHostPorts checks the host ports that a spec requires in each network mode (behaviour.md 5.4, 11.3).
+// TestHostPorts checks the host ports that a spec requires in each network mode.
 func TestHostPorts(t *testing.T) {
 	const (
 		definitions = `"portDefinitions":[{"port":80},{"port":81}]`

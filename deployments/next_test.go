@@ -32,8 +32,8 @@ func sized(n int) *core.App {
 
 func id(n int) core.InstanceID { return core.InstanceID(fmt.Sprintf("a.instance-%05d", n)) }
 
-// TestProposal covers behaviour.md D.2 and Marathon's tests of the scaling proposal. Next starts the proposed instances
-// as the kills complete (2.7 B, C).
+// TestProposal covers the instances that scaling starts and stops, including the cases of Marathon's tests. Next starts
+// the proposed instances as the kills complete.
 func TestProposal(t *testing.T) {
 	for _, c := range []struct {
 		live, target  int
@@ -73,8 +73,8 @@ func TestProposal(t *testing.T) {
 	}
 }
 
-// TestScaleCounts checks which instances count when scaling (2.7, D-03, D-04). The spec has version 5, and older
-// instances have an earlier version.
+// TestScaleCounts checks which instances count when scaling (D-03, D-04). The spec has version 5, and older instances
+// have an earlier version.
 func TestScaleCounts(t *testing.T) {
 	type inst struct {
 		version core.Timestamp
@@ -169,7 +169,7 @@ func TestScaleWaitsForReadiness(t *testing.T) {
 	}
 }
 
-// TestStartAndStop checks the Start and Stop actions (behaviour.md 2.6).
+// TestStartAndStop checks the Start and Stop actions.
 func TestStartAndStop(t *testing.T) {
 	if d := Next(core.Action{Kind: core.ActionStart}, &SpecView{Target: sized(1)}); !d.Done {
 		t.Errorf("decision = %+v, want Done", d)
@@ -195,7 +195,7 @@ func TestStartAndStop(t *testing.T) {
 	}
 }
 
-// The scale check never waits, and it removes unlaunched instances first (behaviour.md 2.8, D-06, D-09).
+// The scale check never waits, and it removes unlaunched instances first (D-06, D-09).
 func TestScaleCheck(t *testing.T) {
 	k := newCluster(sized(2))
 	k.addMany(2, 1, core.Running)
@@ -216,8 +216,7 @@ func TestScaleCheck(t *testing.T) {
 	}
 }
 
-// TestKillOrder checks the order of behaviour.md 3.6, as amended by D-08 and D-09. The timestamps come from Marathon's
-// tests.
+// TestKillOrder checks which instances are stopped first (D-08, D-09). The timestamps come from Marathon's tests.
 func TestKillOrder(t *testing.T) {
 	at := func(n int, cond core.Condition, when core.Timestamp) *core.Instance {
 		return &core.Instance{ID: id(n), Condition: cond, ActiveSince: when, QueuedAt: when, Since: when,

@@ -10,8 +10,8 @@ import (
 	"stadion/core"
 )
 
-// TestVersionTimestamps checks the version timestamps and steps over the life of one app (behaviour.md D.7), with extra rows for
-// D-05 and for a combined change.
+// TestVersionTimestamps checks the version timestamps and steps over the life of one app, with extra rows for D-05 and for a
+// combined change.
 func TestVersionTimestamps(t *testing.T) {
 	tree := newTree()
 	withResources := func(a *core.App, cpus core.Num) *core.App {
@@ -121,7 +121,7 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-// TestNameClashes checks that apps, pods and groups cannot share an ID (http-api.md 6.7).
+// TestNameClashes checks that apps, pods and groups cannot share an ID.
 func TestNameClashes(t *testing.T) {
 	tree, _ := change(t, newTree(), put(app("/g/a", "x", 1), pod("/g/p", 1)), 1)
 	for name, c := range map[string]struct {
@@ -172,7 +172,7 @@ func bridge(id core.PathID, nums ...int) *core.App {
 	return a
 }
 
-// TestServicePorts checks the assignment of service ports (behaviour.md 1.6, http-api.md 4.13).
+// TestServicePorts checks the assignment of service ports.
 func TestServicePorts(t *testing.T) {
 	base, _ := change(t, newTree(), put(host("/used", 10000, 10002)), 1)
 	for name, c := range map[string]struct {
@@ -216,7 +216,7 @@ func TestServicePorts(t *testing.T) {
 }
 
 // A restored definition does not reclaim a service port that has since been assigned to another app, because load
-// balancers would mix the two apps (http-api.md 4.13).
+// balancers would mix the two apps.
 func TestRestoredAppDoesNotReclaimPorts(t *testing.T) {
 	for name, c := range map[string]struct {
 		before, since core.Change
@@ -248,7 +248,7 @@ func TestRestoredAppDoesNotReclaimPorts(t *testing.T) {
 	}
 }
 
-// An app or pod replaces a group with the same ID if the group contains only empty groups (http-api.md 6.7).
+// An app or pod replaces a group with the same ID if the group contains only empty groups.
 func TestSpecReplacesEmptyGroup(t *testing.T) {
 	base, _ := change(t, newTree(), core.Change{PutGroups: []core.Group{group("/g/svc/inner/most")},
 		Put: []core.RunSpec{app("/h/a", "x", 1)}}, 1)
@@ -323,7 +323,7 @@ func residentPod(id core.PathID) *core.Pod {
 	return p
 }
 
-// TestResidentChanges checks which changes of a resident spec are allowed (behaviour.md 1.8, http-api.md 4.12 and 7.6).
+// TestResidentChanges checks which changes of a resident spec are allowed.
 func TestResidentChanges(t *testing.T) {
 	base, _ := change(t, newTree(), put(resident("/r"), residentPod("/p"), app("/plain", "x", 1)), 1)
 	claiming := func(port int) core.Change {

@@ -15,8 +15,8 @@ func deps(id core.PathID, on ...core.PathID) core.Change {
 	return core.Change{PutGroups: []core.Group{{ID: id, Dependencies: append([]core.PathID{}, on...)}}}
 }
 
-// TestRevert covers behaviour.md 2.5 and Marathon's rollback tests. The first change is reverted after the others were
-// applied, and the tree must then equal the result of the others alone.
+// TestRevert covers the revert of a deployment, including the cases of Marathon's tests. The first change is reverted
+// after the others were applied, and the tree must then equal the result of the others alone.
 func TestRevert(t *testing.T) {
 	setup := []core.Change{
 		{PutGroups: []core.Group{group("/other1"), group("/other2"), group("/other3")}},

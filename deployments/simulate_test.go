@@ -159,7 +159,7 @@ func (w *world) isQuiescent() bool {
 	})
 }
 
-// checkUpgrade checks R7 and R5 (I5, behaviour.md E.1.8 and E.1.9) after a decision.
+// checkUpgrade checks R7 and R5 (I5) after a decision.
 func (w *world) checkUpgrade(d Decision, before int, stuck bool) {
 	n, up := w.spec().Instances, w.spec().UpgradeStrategy
 	minHealthy := int(math.Ceil(float64(n) * float64(up.MinimumHealthCapacity)))

@@ -11,8 +11,7 @@ import (
 
 func contains(s, part string) bool { return strings.Contains(s, part) }
 
-// TestSteps checks the steps that are planned for a change (behaviour.md 2.1, 2.2, D.9), including the cases of
-// Marathon's plan tests.
+// TestSteps checks the steps that are planned for a change, including the cases of Marathon's plan tests.
 func TestSteps(t *testing.T) {
 	d9 := []core.RunSpec{app("/db", "1", 1), app("/api", "1", 1, "/db"), app("/web", "1", 1, "/api"),
 		app("/cron", "1", 1, "/db")}
@@ -23,16 +22,16 @@ func TestSteps(t *testing.T) {
 		ch     core.Change
 		want   string
 	}{
-		"D.9 all new": {nil, nil, put(d9...),
+		"layers: all new": {nil, nil, put(d9...),
 			"Start /api, Start /cron, Start /db, Start /web | Scale /db | Scale /api, Scale /cron | Scale /web"},
-		"D.9 web": {d9, nil, put(app("/web", "2", 1, "/api")), "Restart /web"},
-		"D.9 db and web": {d9, nil, put(app("/web", "2", 1, "/api"), app("/db", "2", 1)),
+		"layers: web": {d9, nil, put(app("/web", "2", 1, "/api")), "Restart /web"},
+		"layers: db and web": {d9, nil, put(app("/web", "2", 1, "/api"), app("/db", "2", 1)),
 			"Restart /db | Restart /web"},
-		"D.9 cron and api": {d9, nil, put(app("/cron", "2", 1, "/db"), app("/api", "1", 3, "/db")),
+		"layers: cron and api": {d9, nil, put(app("/cron", "2", 1, "/db"), app("/api", "1", 3, "/db")),
 			"Scale /api, Restart /cron"},
 		"D-30 remove all": {d9, nil, core.Change{Remove: []core.PathID{"/db", "/api", "/web", "/cron"}},
 			"Stop /web | Stop /api, Stop /cron | Stop /db"},
-		"D.9 groups": {nil, []core.Group{group("/shop", "/infra")},
+		"layers: groups": {nil, []core.Group{group("/shop", "/infra")},
 			put(app("/shop/a", "1", 1), app("/shop/sub/b", "1", 1), app("/infra/x/y", "1", 1)),
 			"Start /infra/x/y, Start /shop/a, Start /shop/sub/b | Scale /infra/x/y | Scale /shop/a, Scale /shop/sub/b"},
 		"D-30 groups": {[]core.RunSpec{app("/shop/a", "1", 1), app("/infra/x", "1", 1)},
@@ -84,7 +83,7 @@ func TestSteps(t *testing.T) {
 	}
 }
 
-// TestCycles checks that dependency cycles are rejected (behaviour.md 2.2.4).
+// TestCycles checks that dependency cycles are rejected.
 func TestCycles(t *testing.T) {
 	base, _ := change(t, newTree(), core.Change{Put: []core.RunSpec{app("/a", "1", 1, "/b"),
 		app("/b", "1", 1, "/late"), app("/g/x", "1", 1, "/h"), app("/h/y", "1", 1)}}, 1)
@@ -167,8 +166,7 @@ func holders(running ...*core.Deployment) func(core.PathID) (*core.Deployment, b
 	}
 }
 
-// TestConflicts checks the list of conflicting deployments (behaviour.md 2.4, D.10). The caller uses this list to
-// handle force and delete.
+// TestConflicts checks the list of conflicting deployments. The caller uses this list to handle force and delete.
 func TestConflicts(t *testing.T) {
 	plan := func(id string, specs ...core.PathID) *core.Deployment {
 		d := &core.Deployment{ID: id}

@@ -68,7 +68,7 @@ func drawChange(t *rapid.T, tree *memTree) core.Change {
 }
 
 // TestPrepareProperties checks that the target tree equals the stored result, that unchanged entries are not written,
-// that each action is in the right step, and that Revert restores the tree (R9 for rollbacks, behaviour.md 2.5).
+// that each action is in the right step, and that Revert restores the tree (R9 for rollbacks).
 func TestPrepareProperties(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		tree := newTree()
@@ -122,7 +122,7 @@ func checkUpdate(t *rapid.T, before, after *memTree, u *Update) {
 		}
 		old, had := before.specs[id]
 		if had && old != s && s.SpecVersion() <= old.SpecVersion() {
-			t.Fatalf("E.1.3: the version of %s changed from %d to %d, want an increase", id, old.SpecVersion(), s.SpecVersion())
+			t.Fatalf("I18: the version of %s changed from %d to %d, want an increase", id, old.SpecVersion(), s.SpecVersion())
 		}
 	}
 	place := map[core.PathID]int{}

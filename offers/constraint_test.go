@@ -25,8 +25,8 @@ func fitsGroup(t *testing.T, constraint string, instances int, placed []string, 
 	return m.Operations != nil
 }
 
-// behaviour D.3: GROUP_BY with a value, five instances.
-func TestGroupByWithValueD3(t *testing.T) {
+// TestGroupByWithValue places five instances with a GROUP_BY that has a number.
+func TestGroupByWithValue(t *testing.T) {
 	for _, c := range []struct {
 		g      int
 		placed string
@@ -52,8 +52,7 @@ func TestGroupByWithValueD3(t *testing.T) {
 	}
 }
 
-// behaviour D.4 and 5.5.2: the other operators; D-15: whole-string RE2, unusable patterns match nothing;
-// D-16: GROUP_BY without a value.
+// The other operators; D-15: whole-string RE2, unusable patterns match nothing; D-16: GROUP_BY without a value.
 func TestOperators(t *testing.T) {
 	for _, c := range []struct {
 		constraint, placed, value string
@@ -114,8 +113,7 @@ func TestOperators(t *testing.T) {
 	}
 }
 
-// behaviour 5.5.2a: placed instances without the attribute form an extra group, but cannot block a GROUP_BY that has no
-// value.
+// Placed instances without the attribute form an extra group, but cannot block a GROUP_BY that has no value.
 func TestGroupByMissingAttribute(t *testing.T) {
 	if fitsGroup(t, `["g","GROUP_BY","2"]`, 5, []string{"", "a"}, "b") {
 		t.Error("a third group was allowed")
@@ -125,7 +123,7 @@ func TestGroupByMissingAttribute(t *testing.T) {
 	}
 }
 
-// behaviour 5.5.2 and 5.4: instances older than the last config change do not count.
+// Instances older than the last config change do not count.
 func TestVersionFilter(t *testing.T) {
 	a := app(t, `{"constraints":[["g","UNIQUE"]]}`)
 	a.VersionInfo = &core.VersionInfo{LastConfigChangeAt: now - 5000, LastScalingAt: now - 5000}
@@ -140,7 +138,7 @@ func TestVersionFilter(t *testing.T) {
 	launched(t, try(o, n))
 }
 
-// behaviour 5.5.2a: GROUP_BY takes the instance count from the spec of the placed instances.
+// GROUP_BY takes the instance count from the spec of the placed instances.
 func TestGroupByUsesInstancesOfFirst(t *testing.T) {
 	a := app(t, `{"constraints":[["g","GROUP_BY","2"]],"instances":10}`)
 	n := need(a)
@@ -155,8 +153,8 @@ func TestGroupByUsesInstancesOfFirst(t *testing.T) {
 	launched(t, try(o, n))
 }
 
-// behaviour 5.5.3 and D-11: an offer from outside the master's region is rejected as an unfulfilled constraint unless
-// the spec has a fault domain constraint.
+// D-11: an offer from outside the master's region is rejected as an unfulfilled constraint unless the spec has a fault
+// domain constraint.
 func TestRegionRule(t *testing.T) {
 	for _, c := range []struct {
 		region, home, constraints string
@@ -186,7 +184,7 @@ func TestRegionRule(t *testing.T) {
 	}
 }
 
-// behaviour 5.5.1: scalar attributes are formatted as strings.
+// Scalar attributes are formatted as strings.
 func TestFormatScalar(t *testing.T) {
 	for v, want := range map[float64]string{1: "1", 0.8001: "0.8", 0.0625: "0.062", 12.5: "12.5", 0: "0", -0.0001: "0",
 		100: "100"} {

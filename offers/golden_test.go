@@ -16,8 +16,7 @@ import (
 var rewrite = flag.Bool("rewrite", false, "regenerate the golden files")
 
 // TestBuild matches each app or pod in testdata/build/<name>.json against an offer and compares the resulting
-// operations with <name>.golden. The files cover every container type, network mode and executor (behaviour 6.2-6.6,
-// 8.5, 8.7, 11.2-11.4, D-35, D-36, D-37).
+// operations with <name>.golden. The files cover every container type, network mode and executor (D-35, D-36, D-37).
 func TestBuild(t *testing.T) {
 	files, err := filepath.Glob("testdata/build/*.json")
 	if err != nil || len(files) == 0 {

@@ -7,8 +7,8 @@ import (
 	"stadion/core"
 )
 
-// behaviour 8.5: health checks are translated for Mesos as in Marathon, for every protocol in host, bridge and user
-// networks, by port and by index. In host mode the container port and the host port are the same.
+// Health checks are translated for Mesos as in Marathon, for every protocol in host, bridge and user networks, by port
+// and by index. In host mode the container port and the host port are the same.
 func TestHealthCheckForMesos(t *testing.T) {
 	zero, one, given, path := 0, 1, 80, "/health"
 	host := &core.App{Networks: []core.Network{{Mode: core.NetworkHost}},

@@ -10,7 +10,7 @@ import (
 	"stadion/core"
 )
 
-// behaviour 5.3: the reasons from all failed checks are collected. Ports are checked only if everything else matches.
+// The reasons from all failed checks are collected. Ports are checked only if everything else matches.
 func TestReasons(t *testing.T) {
 	gpu := func(o *Offer) { o.Resources = append(o.Resources, scalar("gpus", 2, "*")) }
 	for name, c := range map[string]struct {
@@ -53,7 +53,7 @@ func TestReasons(t *testing.T) {
 	}
 }
 
-// behaviour 5.3: a spec uses only its accepted roles, and cannot use resources reserved for other instances.
+// A spec uses only its accepted roles, and cannot use resources reserved for other instances.
 func TestAcceptedRoles(t *testing.T) {
 	labeled := func(key string) Resource {
 		r := scalar("cpus", 4, "web")
@@ -92,7 +92,7 @@ func TestAcceptedRoles(t *testing.T) {
 	}
 }
 
-// behaviour 5.3.1: a requirement is split across resources in offer order, and each part keeps its properties.
+// A requirement is split across resources in offer order, and each part keeps its properties.
 func TestScalarsAreSplit(t *testing.T) {
 	first, second := scalar("cpus", 0.3, "web"), scalar("cpus", 2, "*")
 	second.ProviderID = "p1"
@@ -104,7 +104,7 @@ func TestScalarsAreSplit(t *testing.T) {
 	}
 }
 
-// behaviour 5.5.5: maintenance windows.
+// An agent's offers are rejected during its maintenance window.
 func TestMaintenance(t *testing.T) {
 	for name, c := range map[string]struct {
 		start    core.Timestamp
@@ -159,8 +159,7 @@ func TestSubtract(t *testing.T) {
 	}
 }
 
-// behaviour 4.5: the summary has ten rows and counts each offer under its first reason only. D-11: the totals always
-// add up.
+// The summary has ten rows and counts each offer under its first reason only. D-11: the totals always add up.
 func TestFunnel(t *testing.T) {
 	var f Funnel
 	f.Add([]Reason{InsufficientCpus, InsufficientMemory})
@@ -220,7 +219,7 @@ func live(values ...string) []*core.Instance {
 	return out
 }
 
-// behaviour 5.5.4 and D.3: with 20 instances on h1 and 10 on h2, killing 10 takes them all from h1.
+// With 20 instances on h1 and 10 on h2, killing 10 takes them all from h1.
 func TestConstraintKills(t *testing.T) {
 	hosts := slices.Concat(slices.Repeat([]string{"h2"}, 10), slices.Repeat([]string{"h1"}, 20))
 	a := app(t, `{"constraints":[["hostname","GROUP_BY"]]}`)
@@ -246,8 +245,8 @@ func TestConstraintKills(t *testing.T) {
 	}
 }
 
-// behaviour 5.5.4: kills consider every GROUP_BY constraint and make progress when two groups are the same size. With a
-// single field, the result is as even as possible.
+// Kills consider every GROUP_BY constraint and make progress when two groups are the same size. With a single field,
+// the result is as even as possible.
 func TestConstraintKillsKeepAllEven(t *testing.T) {
 	two := app(t, `{"constraints":[["hostname","GROUP_BY"],["rack","GROUP_BY"]]}`)
 	all := live("h1", "h1", "h1", "h2")

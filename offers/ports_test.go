@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// behaviour 5.4: which host ports a definition gets.
+// A definition gets its host ports according to its network mode.
 func TestPorts(t *testing.T) {
 	bridge := `"networks":[{"mode":"container/bridge"}],"container":{"type":"MESOS","portMappings":`
 	for name, c := range map[string]struct {
@@ -43,8 +43,8 @@ func TestPorts(t *testing.T) {
 	}
 }
 
-// behaviour 5.4: random ports never collide with required ones and can use every offered port. A task's resources
-// contain exactly its assigned ports.
+// Random ports never collide with required ones and can use every offered port. A task's resources contain exactly its
+// assigned ports.
 func TestRandomPortsUseAllOfferedPorts(t *testing.T) {
 	rnd := random()
 	for range 500 {
@@ -69,7 +69,7 @@ func TestRandomPortsUseAllOfferedPorts(t *testing.T) {
 	}
 }
 
-// behaviour 5.4: one RANGES resource per run of one role, adjacent increasing ports merged, order preserved.
+// One RANGES resource per run of one role, adjacent increasing ports merged, order preserved.
 func TestPortResources(t *testing.T) {
 	left := []Resource{ports("*", 1, 10), ports("web", 20, 30)}
 	got := portResources(left, []pickedPort{{5, 0}, {6, 0}, {0, 0}, {4, 0}, {20, 1}, {21, 1}, {1, 0}})
@@ -87,8 +87,8 @@ func envOf(task *TaskInfo) map[string]string {
 	return out
 }
 
-// behaviour D.5: port variables.
-func TestPortEnvironmentD5(t *testing.T) {
+// TestPortEnvironment checks the variables that name a task's ports.
+func TestPortEnvironment(t *testing.T) {
 	def := func(name string, requested, host, container int) TaskPort {
 		return TaskPort{Name: name, Requested: requested, Host: host, Container: container}
 	}
@@ -127,8 +127,7 @@ func TestPortEnvironmentD5(t *testing.T) {
 	}
 }
 
-// behaviour 6.4: user variables take precedence and are never prefixed. Port variables and HOST get the prefix. Label
-// keys are escaped.
+// User variables take precedence and are never prefixed. Port variables and HOST get the prefix. Label keys are escaped.
 func TestEnvironmentLayers(t *testing.T) {
 	cfg := config()
 	cfg.EnvPrefix = "X_"
@@ -158,7 +157,7 @@ func TestEnvironmentLayers(t *testing.T) {
 	}
 }
 
-// behaviour 6.4: numbers are formatted as in Java.
+// Numbers are formatted as in Java.
 func TestJavaDouble(t *testing.T) {
 	for v, want := range map[float64]string{1: "1.0", 0.1: "0.1", 128: "128.0", 0: "0.0", 1e7: "1.0E7",
 		12345678: "1.2345678E7", 0.0005: "5.0E-4", 9999999: "9999999.0"} {

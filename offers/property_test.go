@@ -123,7 +123,7 @@ func drawApp(t *rapid.T) *core.App {
 	return a
 }
 
-// drawPorts generates port definitions that cover every row of behaviour 5.4.
+// drawPorts generates port definitions that cover every network mode and kind of host port.
 func drawPorts(t *rapid.T, a *core.App) {
 	number := rapid.IntRange(300, 340)
 	distinct := func(taken []int, n int) int {
@@ -162,7 +162,7 @@ func drawPorts(t *rapid.T, a *core.App) {
 	}
 }
 
-// solver is a brute-force implementation of behaviour.md 5.3 to 5.5 that shares no code with the matcher.
+// solver is a brute-force implementation of the rules for resources, ports and constraints that shares no code with the matcher.
 type solver struct {
 	app    *core.App
 	placed []Placed
@@ -421,7 +421,7 @@ func checkTask(t *rapid.T, s *solver, m Match, left []Resource) {
 }
 
 // On random clusters, the matcher never violates a constraint, misses a valid placement, or overcommits an offer (I7,
-// D-16). The test covers roles, reservations, every row of 5.4, GPUs, disk types, all operators and field types,
+// D-16). The test covers roles, reservations, every kind of host port, GPUs, disk types, all operators and field types,
 // regions and maintenance windows, with both incremental and recomputed counts.
 func TestMatcherAgainstSolver(t *testing.T) {
 	fits, tries := 0, 0
@@ -531,7 +531,7 @@ func TestClass(t *testing.T) {
 	}
 }
 
-// behaviour 11.4: the resources assigned to the executor and containers add up to each consumed resource.
+// The resources assigned to the executor and containers add up to each consumed resource.
 func TestPodResourceSplitAddsUp(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		o := drawOffer(t, 1)

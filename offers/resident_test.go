@@ -14,8 +14,7 @@ const residentApp = `{"cmd":"x","cpus":1,"mem":128,"disk":5,"portDefinitions":[{
 
 var volumeID = regexp.MustCompile(`^prod_shop#data#[0-9a-f]{8}-[0-9a-f]{4}-1[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
 
-// behaviour 5.6.2: an instance without a reservation issues RESERVE for all its resources and CREATE for its volumes,
-// and does not launch yet.
+// An instance without a reservation issues RESERVE for all its resources and CREATE for its volumes, and does not launch yet.
 func TestReserve(t *testing.T) {
 	o := offer()
 	n := need(app(t, residentApp))
@@ -69,7 +68,7 @@ func reservedOffer(m Match) *Offer {
 		ports("*", 32000, 32999))...)
 }
 
-// behaviour 5.6.1: with a reservation the launch uses exactly what is reserved, and adds the volumes to the task.
+// With a reservation the launch uses exactly what is reserved, and adds the volumes to the task.
 func TestLaunchOnReservation(t *testing.T) {
 	n := need(app(t, residentApp))
 	first := try(offer(), n)
@@ -111,7 +110,7 @@ func TestLaunchOnReservation(t *testing.T) {
 	}
 }
 
-// behaviour 5.6: constraints ignore the instance itself. D-34: other instances with reservations count.
+// Constraints ignore the instance itself. D-34: other instances with reservations count.
 func TestReservedConstraints(t *testing.T) {
 	a := app(t, strings.Replace(residentApp, `"cmd"`, `"constraints":[["hostname","UNIQUE"]],"cmd"`, 1))
 	n := need(a)
@@ -137,7 +136,7 @@ func TestReservedConstraints(t *testing.T) {
 	}
 }
 
-// behaviour 5.6.2: only unreserved resources are reserved, and only with a principal.
+// Only unreserved resources are reserved, and only with a principal.
 func TestReserveNeeds(t *testing.T) {
 	o := offer(scalar("cpus", 4, "web"), scalar("mem", 4096, "*"), scalar("disk", 10000, "*"), ports("*", 1, 9))
 	if m := try(o, need(app(t, residentApp))); !slices.Equal(m.Reasons, []Reason{InsufficientCpus}) {
@@ -152,8 +151,7 @@ func TestReserveNeeds(t *testing.T) {
 	}
 }
 
-// Mesos silently drops a CREATE whose volume ID is too long. The matcher must report that instead of reserving
-// repeatedly (behaviour 5.6).
+// Mesos silently drops a CREATE whose volume ID is too long. The matcher must report that instead of reserving repeatedly.
 func TestVolumeIDTooLong(t *testing.T) {
 	fits := 255 - len("#data#") - 36
 	for _, n := range []int{fits, fits + 1} {
@@ -168,7 +166,7 @@ func TestVolumeIDTooLong(t *testing.T) {
 	}
 }
 
-// behaviour 5.3.2: which disks serve which volumes.
+// A volume is placed only on a disk of its type and size.
 func TestVolumeDisks(t *testing.T) {
 	disk := func(size float64, typ, root, profile string) Resource {
 		r := scalar("disk", size, "*")
@@ -238,7 +236,7 @@ func TestVolumeDisks(t *testing.T) {
 	}
 }
 
-// behaviour 5.6.2: one operation per resource provider.
+// One operation per resource provider.
 func TestReservePerProvider(t *testing.T) {
 	o := offer()
 	o.Resources[3].ProviderID = "local"
@@ -249,7 +247,7 @@ func TestReservePerProvider(t *testing.T) {
 	}
 }
 
-// behaviour 5.7 and E.1 13: unneeded reservations and volumes are released.
+// I6: unneeded reservations and volumes are released.
 func TestReconcileReservations(t *testing.T) {
 	n := need(app(t, residentApp))
 	first := try(offer(), n)
@@ -323,7 +321,7 @@ func TestReconcileReservations(t *testing.T) {
 	}
 }
 
-// behaviour 11.2: a resident pod's volumes and ports are resources of its executor.
+// A resident pod's volumes and ports are resources of its executor.
 func TestResidentPod(t *testing.T) {
 	spec := definition(t, []byte(`{"volumes":[{"name":"db","persistent":{"type":"root","size":50,"constraints":[]}}],
 		"containers":[{"name":"c","resources":{"cpus":0.5,"mem":64,"disk":0,"gpus":0},"endpoints":[{"name":"e","hostPort":0}],
@@ -360,7 +358,7 @@ func TestResidentPod(t *testing.T) {
 }
 
 // The master rejects a task group whose executor has less than 0.01 CPUs, but the API accepts such a pod. The executor
-// therefore gets that minimum, and the offer must cover it (behaviour 11.2, 11.4).
+// therefore gets that minimum, and the offer must cover it.
 func TestExecutorMinimumResources(t *testing.T) {
 	for _, c := range []struct{ asked, given float64 }{{0, 0.01}, {0.005, 0.01}, {0.01, 0.01}, {0.1, 0.1}} {
 		p := &core.Pod{ID: "/p", Role: "web", ExecutorResources: core.ExecutorResources{CPUs: core.Num(c.asked),

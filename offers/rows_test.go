@@ -10,8 +10,7 @@ import (
 	"stadion/core"
 )
 
-// behaviour 5.5.1: only UNLIKE matches an agent that lacks the field. D-15: with an invalid pattern, UNLIKE does not
-// match either.
+// Only UNLIKE matches an agent that lacks the field. D-15: with an invalid pattern, UNLIKE does not match either.
 func TestMissingField(t *testing.T) {
 	for _, field := range []string{"shelf", "@region", "@zone"} {
 		for rest, want := range map[string]bool{`"UNIQUE"`: false, `"CLUSTER"`: false, `"CLUSTER","x"`: false,
@@ -27,8 +26,7 @@ func TestMissingField(t *testing.T) {
 	}
 }
 
-// behaviour 5.5.1: each field is resolved on the offer and on the agents of placed instances. If attributes share a
-// name, the first is used.
+// Each field is resolved on the offer and on the agents of placed instances. If attributes share a name, the first is used.
 func TestFields(t *testing.T) {
 	here := &core.AgentInfo{Host: "h1", ID: "S1", Region: "eu", Zone: "z1",
 		Attributes: []core.Attribute{{Name: "rack", Value: "r1"}, {Name: "rack", Value: "r2"}}}
@@ -63,8 +61,8 @@ func TestFields(t *testing.T) {
 	}
 }
 
-// behaviour 5.5.2: CLUSTER without a value follows the first placed instance. GROUP_BY does not overfill a group once
-// the remainder has been distributed.
+// CLUSTER without a value follows the first placed instance. GROUP_BY does not overfill a group once the remainder has
+// been distributed.
 func TestClusterFollowsFirstInstance(t *testing.T) {
 	for _, c := range []struct {
 		constraint, placed, value string
@@ -83,8 +81,8 @@ func TestClusterFollowsFirstInstance(t *testing.T) {
 	}
 }
 
-// behaviour 5.5.6: depending on the flag or the spec's label, GPU agents are kept for specs that request GPUs. An offer
-// that holds the volume of a waiting resident instance is exempt.
+// Depending on the flag or the spec's label, GPU agents are kept for specs that request GPUs. An offer that holds the
+// volume of a waiting resident instance is exempt.
 func TestScarceGPUs(t *testing.T) {
 	gpus := func(o *Offer) *Offer { o.Resources = append(o.Resources, scalar("gpus", 1, "*")); return o }
 	label := func(v string) string { return `"labels":{"GPU_SCHEDULING_BEHAVIOR":"` + v + `"}` }
@@ -125,7 +123,7 @@ func TestScarceGPUs(t *testing.T) {
 	launched(t, try(gpus(reservedOffer(first)), n))
 }
 
-// behaviour 5.3: only required resources are checked, and the task gets no others (6.2).
+// Only required resources are checked, and the task gets no others.
 func TestNothingRequired(t *testing.T) {
 	o := offer(scalar("cpus", 1, "*"))
 	task := launched(t, try(o, need(app(t, `{"cpus":0.5,"mem":0,"disk":0,"portDefinitions":[]}`))))
@@ -135,7 +133,7 @@ func TestNothingRequired(t *testing.T) {
 	}
 }
 
-// behaviour 5.3: the accepted roles of a pod are those of its scheduling policy.
+// The accepted roles of a pod are those of its scheduling policy.
 func TestAcceptedRolesOfPods(t *testing.T) {
 	for accepted, want := range map[string]bool{`["*"]`: false, `["web"]`: true, `["*","web"]`: true, `[]`: true} {
 		spec := definition(t, []byte(`{"scheduling":{"placement":{"acceptedResourceRoles":`+accepted+
@@ -148,7 +146,7 @@ func TestAcceptedRolesOfPods(t *testing.T) {
 	}
 }
 
-// behaviour 5.3: a persistent volume is never used as scratch space and does not count toward matching an offer.
+// A persistent volume is never used as scratch space and does not count toward matching an offer.
 func TestVolumesAreNotScratchSpace(t *testing.T) {
 	volume := scalar("disk", 500, "*")
 	volume.Disk = &DiskInfo{PersistenceID: "v", ContainerPath: "data", Mode: "RW"}
@@ -161,7 +159,7 @@ func TestVolumesAreNotScratchSpace(t *testing.T) {
 	}
 }
 
-// behaviour 5.3.2: a volume comes from a single source and never spans two disks.
+// A volume comes from a single source and never spans two disks.
 func TestVolumeOfOneDisk(t *testing.T) {
 	disk := func(size float64, root string) Resource {
 		r := scalar("disk", size, "*")
@@ -180,8 +178,7 @@ func TestVolumeOfOneDisk(t *testing.T) {
 	}
 }
 
-// behaviour 5.4: requirePorts applies only to host networking. Ports of roles that the spec does not accept are
-// ignored.
+// requirePorts applies only to host networking. Ports of roles that the spec does not accept are ignored.
 func TestPortsByModeAndRole(t *testing.T) {
 	bridge := `{"requirePorts":true,"networks":[{"mode":"container/bridge"}],"container":{"type":"MESOS","portMappings":[{"containerPort":80,"hostPort":0,"servicePort":80}]}}`
 	if p := try(offer(), need(app(t, bridge))).HostPorts[core.AppContainer]; len(p) != 1 || p[0] < 31000 {
@@ -204,8 +201,7 @@ func TestPortsByModeAndRole(t *testing.T) {
 	}
 }
 
-// behaviour 5.4: a task's random ports are consecutive, start at a random position, and wrap around at the end of the
-// offer.
+// A task's random ports are consecutive, start at a random position, and wrap around at the end of the offer.
 func TestRandomPortsAreConsecutive(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 4))
 	begins := map[int]bool{}
@@ -237,7 +233,7 @@ func TestRandomPortsAreConsecutive(t *testing.T) {
 	}
 }
 
-// behaviour 6.4: a label becomes a variable only if its key is under 493 bytes and its value is under 512 bytes.
+// A label becomes a variable only if its key is under 493 bytes and its value is under 512 bytes.
 func TestLabelLengths(t *testing.T) {
 	for _, c := range []struct {
 		key, value int
@@ -254,7 +250,7 @@ func TestLabelLengths(t *testing.T) {
 	}
 }
 
-// behaviour 6.4: a generated container port is an unused port from 1025 to 65535.
+// A generated container port is an unused port from 1025 to 65535.
 func TestGeneratedPorts(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 6))
 	seen := map[string]bool{}
@@ -284,7 +280,7 @@ func TestGeneratedPorts(t *testing.T) {
 	}
 }
 
-// behaviour 6.6, D-37: a port without a host port is announced once for each of its networks.
+// D-37: a port without a host port is announced once for each of its networks.
 func TestDiscoveryByNetwork(t *testing.T) {
 	a := app(t, `{"networks":[{"mode":"container","name":"n1"},{"mode":"container","name":"n2"},{"mode":"container","name":"n3"}],
 		"container":{"type":"MESOS","portMappings":[{"containerPort":80,"protocol":"udp,tcp","networkNames":["n1","n3"],"labels":{"l":"1"}},{"containerPort":81}]}}`)
@@ -307,9 +303,8 @@ func TestDiscoveryByNetwork(t *testing.T) {
 	}
 }
 
-// behaviour 6.1: a pod's executor ID is based on the instance, and includes the launch number from the second launch
-// on. The previous executor may still be exiting on the same agent, and a group that reused its ID would terminate with
-// it.
+// A pod's executor ID is based on the instance, and includes the launch number from the second launch on. The previous
+// executor may still be exiting on the same agent, and a group that reused its ID would terminate with it.
 func TestExecutorOfEachLaunch(t *testing.T) {
 	const spec = `{"containers":[{"name":"c","resources":{"cpus":0.1,"mem":32,"disk":0,"gpus":0},"exec":{"command":{"shell":"x"}}}],"networks":[{"mode":"host"}]}`
 	for before, want := range map[int]string{0: "instance-prod_pod.i1", 1: "instance-prod_pod.i1.2",

@@ -180,7 +180,7 @@ func hasDetail(details json.RawMessage, path, want string) bool {
 	return false
 }
 
-// TestHeaders sends unsupported content types for requests and responses (http-api.md 1.7, 1.9).
+// TestHeaders sends unsupported content types for requests and responses.
 func TestHeaders(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t, "--agents", "0")

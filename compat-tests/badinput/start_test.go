@@ -13,7 +13,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-// These exit codes are specified in behaviour.md 9.6.
+// The manual's page on troubleshooting lists these exit codes.
 const (
 	exitStore = 100
 	exitBind  = 111

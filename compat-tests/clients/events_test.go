@@ -22,7 +22,7 @@ func eventMatcher(kind string, fields ...any) func(harness.Event) bool {
 	}
 }
 
-// TestEvents checks the events of an app with health checks, in the order of http-api.md 11.5.
+// TestEvents checks the events of an app with health checks, in Marathon's order.
 func TestEvents(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t)

@@ -146,7 +146,7 @@ func (c *goCaller) system() {
 	c.equal("mesos_role", config.MesosRole, "*")
 }
 
-// callbacks checks that the subscription endpoints are absent, because Marathon 1.5 removed them (http-api.md 10.4).
+// callbacks checks that the subscription endpoints are absent, because Marathon 1.5 removed them.
 func (c *goCaller) callbacks() {
 	_, err := c.m.Subscriptions()
 	c.expectError("Subscriptions", err, marathon.ErrCodeNotFound)
@@ -471,7 +471,7 @@ func (c *goCaller) deleting() {
 	}
 }
 
-// abdication makes the leader abdicate, which terminates its process (http-api.md 10.2).
+// abdication makes the leader abdicate, which terminates its process.
 func (c *goCaller) abdication() {
 	c.requireAbdicationAllowed()
 	c.equal("message", value(c.m.AbdicateLeader())(c), "Leadership abdicated")

@@ -86,8 +86,7 @@ func (c *caller) lbDelete() {
 	})
 }
 
-// excludedStates are the task states that receive no traffic. Only tasks that are or may still be running receive
-// traffic (http-api.md 15).
+// excludedStates are the task states that receive no traffic. Only tasks that are or may still be running receive traffic.
 var excludedStates = []string{"TASK_STAGING", "TASK_STARTING", "TASK_KILLING", "TASK_FINISHED", "TASK_FAILED",
 	"TASK_KILLED", "TASK_ERROR", "TASK_DROPPED",
 	"TASK_GONE", "TASK_GONE_BY_OPERATOR", "TASK_UNKNOWN"}

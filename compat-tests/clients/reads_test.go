@@ -35,7 +35,7 @@ func deploy(t *testing.T, api *harness.API, app map[string]any) {
 	})
 }
 
-// TestReads deploys one service and reads it in each of the ways that http-api.md 15 lists.
+// TestReads deploys one service and reads it as each of the clients in http-api.md does.
 func TestReads(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t)

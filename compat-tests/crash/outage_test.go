@@ -138,8 +138,7 @@ func TestMasterReturns(t *testing.T) {
 	harness.AwaitNoProcesses(t, p.dir, processLimit)
 }
 
-// TestStandby checks that a second server forwards requests and takes over when the leader dies, without affecting the
-// tasks (http-api.md 1.6).
+// TestStandby checks that a second server forwards requests and takes over when the leader dies, without affecting the tasks.
 func TestStandby(t *testing.T) {
 	t.Parallel()
 	p := newComponents(t)

@@ -22,8 +22,8 @@ const (
 	perClient = 12
 )
 
-// storeGone holds the exit codes that are valid after the server has lost its store (behaviour.md 9.6). The code
-// depends on whether it first notices the missing store, the lost lease, or the master's report of a successor.
+// storeGone holds the exit codes that are valid after the server has lost its store. The code depends on whether it
+// first notices the missing store, the lost lease, or the master's report of a successor.
 var storeGone = map[int]bool{101: true, 103: true, 106: true}
 
 // TestBriefStoreOutage checks that the server keeps running if it loses its etcd connection for less than the lease

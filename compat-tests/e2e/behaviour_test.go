@@ -31,8 +31,7 @@ func (k *testServer) appTasks(id string) map[string]string {
 
 // TestFailedUpgrade checks that a crashing version with a health check replaces no task at minimumHealthCapacity 1.
 // Without a health check, it would count as healthy while it runs (D-01). Canceling the deployment restores the old
-// definition as a new version, and all tasks move to that version without dropping below the minimum capacity
-// (behaviour.md 1.3 and 2.5).
+// definition as a new version, and all tasks move to that version without dropping below the minimum capacity.
 func TestFailedUpgrade(t *testing.T) {
 	t.Parallel()
 	k := &testServer{T: t, srv: harness.Dev(t)}
@@ -120,7 +119,7 @@ func TestConstraint(t *testing.T) {
 	harness.AwaitNoProcesses(t, k.srv.Dir, reachLimit)
 }
 
-// TestTaskEnvironment checks the environment variables of a task (behaviour.md 6.4).
+// TestTaskEnvironment checks the environment variables of a task.
 func TestTaskEnvironment(t *testing.T) {
 	t.Parallel()
 	k := &testServer{T: t, srv: harness.Dev(t)}

@@ -207,7 +207,7 @@ func (s *scenario) scale() {
 			s.Errorf("scaling down started task %s", id)
 		}
 	}
-	// Marathon stops the youngest tasks first (behaviour.md 3.6).
+	// Marathon stops the youngest tasks first.
 	if !ids(two)[first[0].ID] {
 		s.Errorf("scaling down stopped the oldest task %s", first[0].ID)
 	}

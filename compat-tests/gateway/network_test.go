@@ -11,8 +11,8 @@ import (
 	"stadion/compat-tests/testapp"
 )
 
-// TestVanishedAgent checks acceptance criterion 5 (T-08, T-40, T-41). The app has no health check and Mesos does not
-// notice the loss, so the gateway must detect it from its own connections.
+// TestVanishedAgent checks that no request hangs when an agent vanishes (T-08, T-40, T-41). The app has no health check
+// and Mesos does not notice the loss, so the gateway must detect it from its own connections.
 func TestVanishedAgent(t *testing.T) {
 	t.Parallel()
 	if harness.RerunInOwnNetwork(t, fmt.Sprint("-gateway.full=", *isFull)) {

@@ -17,8 +17,8 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// TestChurnAndRestart checks acceptance criterion 7 (T-06, T-07) with simulated tasks. The latency of T-01 is measured
-// by the benchmark gateway-update-delay.
+// TestChurnAndRestart checks that the gateway leaks nothing and restarts without a server (T-06, T-07). Its tasks are
+// simulated. The latency of T-01 is measured by the benchmark gateway-update-delay.
 func TestChurnAndRestart(t *testing.T) {
 	targets, duration := chooseSize(1000, 10_000), chooseSize(6*time.Second, time.Minute)
 	// Each agent has 90 ports, and a replacement may start before the port of its predecessor is offered again.

@@ -109,8 +109,8 @@ func awaitService(t *testing.T, name string) {
 	})
 }
 
-// T-60 to T-66, acceptance criterion 2 of the gateway: an app moves to Kubernetes and back while a Mesos task and a pod
-// call its .mesos name and its VIP. The app exits immediately on SIGTERM. No request fails.
+// T-60 to T-66: an app moves to Kubernetes and back while a Mesos task and a pod call its .mesos name and its VIP. The
+// app exits immediately on SIGTERM. No request fails.
 func TestNamesFollowMove_Slow(t *testing.T) {
 	s := startBothSides(t)
 	if out, err := exec.Command("nsenter", enterMesosNetwork, "ip", "route", "get", "10.88.0.2").CombinedOutput(); err == nil {

@@ -88,9 +88,9 @@ func (w *world) scheduleMaintenance(tasks map[string]task) {
 }
 
 // TestDuplicateAndUnexpectedUpdates tests F20. Every update arrives ten times, and then all updates are replayed ten more times in
-// random order, including those of terminated tasks. Unknown tasks run and fail, and some belong to another framework.
-// Each delivery must be acknowledged once (I9), a repeated update must change nothing, and unknown running tasks must
-// be killed only on request (R4, behaviour.md 7.8).
+// random order, including those of terminated tasks. Unknown tasks run and fail, and some belong to another framework. Each
+// delivery must be acknowledged once (I9), a repeated update must change nothing, and unknown running tasks must be killed only on
+// request (R4).
 func TestDuplicateAndUnexpectedUpdates(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 3)

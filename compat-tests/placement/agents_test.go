@@ -140,7 +140,7 @@ func TestMasterRestart(t *testing.T) {
 }
 
 // TestAgentForgotten restarts the master without one of its agents, so that agent's tasks become unknown and are
-// replaced. When the agent returns with them, the surplus tasks are killed (F17, behaviour.md 7.6 and 7.8).
+// replaced. When the agent returns with them, the surplus tasks are killed (F17).
 func TestAgentForgotten(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 2)
@@ -225,7 +225,7 @@ func TestFixedPort(t *testing.T) {
 }
 
 // TestRoles checks that reserved resources go only to apps that accept their role, and that resources reserved for
-// other roles are never used (behaviour.md 5.2).
+// other roles are never used.
 func TestRoles(t *testing.T) {
 	t.Parallel()
 	srv := harness.Dev(t, "--mesos_role", "dev", "--resources",

@@ -42,7 +42,7 @@ func onlyOnRacks(allowed ...int) func(map[int]int) bool {
 	}
 }
 
-// rules covers the operators of behaviour.md 5.5.2 and their values.
+// rules covers the constraint operators and their values.
 var rules = []rule{
 	{"UNIQUE hostname", racks + 1, [][]string{{"hostname", "UNIQUE"}}, racks, evenlySpread(racks, 1), 1},
 	{"UNIQUE attribute", racks + 2, [][]string{{"rack", "UNIQUE"}}, racks, evenlySpread(racks, 1), 2},
@@ -109,8 +109,7 @@ func TestGroupByIdleRacks(t *testing.T) {
 	}
 }
 
-// scaled checks that GROUP_BY stays balanced and CLUSTER stays in place when apps are scaled up and down (behaviour.md
-// 5.5.4).
+// scaled checks that GROUP_BY stays balanced and CLUSTER stays in place when apps are scaled up and down.
 func scaled(c *cluster) {
 	c.create(sleeper("/even", 10, constraint("rack", "GROUP_BY", fmt.Sprint(racks))))
 	c.create(sleeper("/close", 2, constraint("rack", "CLUSTER")))

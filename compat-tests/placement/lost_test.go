@@ -41,7 +41,7 @@ func (s *site) await(id string, want map[string]int) []task {
 
 // TestAgentLost partitions an agent that runs one task for each unreachable strategy, until it is marked unreachable,
 // and then lets it return. An app that waited keeps its task. An app that replaced its task loses the surplus one, and
-// a task that was expunged is killed. No other task is launched or killed (F16, F17, behaviour.md 7.6, 7.8, 7.9).
+// a task that was expunged is killed. No other task is launched or killed (F16, F17).
 func TestAgentLost(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1)

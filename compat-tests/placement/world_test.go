@@ -141,7 +141,7 @@ func (c *cluster) queued(id string) (queueItem, bool) {
 	return queueItem{}, false
 }
 
-// funnel lists the rows of an offer summary in order (behaviour.md 4.5).
+// funnel lists the rows of an offer summary in order.
 var funnel = []string{"UnfulfilledRole", "UnfulfilledConstraint", "NoCorrespondingReservationFound",
 	"AgentMaintenance", "InsufficientCpus",
 	"InsufficientMemory", "InsufficientDisk", "InsufficientGpus", "InsufficientPorts", "DeclinedScarceResources"}

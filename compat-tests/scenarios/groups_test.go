@@ -91,7 +91,7 @@ func (s *scenario) orderOfGroups() {
 }
 
 // eventsOfGroup checks that a change to an app is reported for its parent group, and that the plans in events omit the
-// group trees (http-api.md 11.4).
+// group trees.
 func (s *scenario) eventsOfGroup() {
 	id := s.awaitDeployment(s.Must("POST", "/v2/apps", app(s.id+"/a", nil), 201)).Header.Get("Marathon-Deployment-Id")
 	s.event(-1, "group_change_success", object{"groupId": s.id})

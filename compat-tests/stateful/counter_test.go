@@ -145,7 +145,7 @@ func TestCounter(t *testing.T) {
 }
 
 // TestRelease checks that volumes and reservations are released only when a task is wiped or its app is deleted.
-// Instances that are scaled down stay suspended on their volumes and resume on them (behaviour.md 1.8, 2.7).
+// Instances that are scaled down stay suspended on their volumes and resume on them.
 func TestRelease(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

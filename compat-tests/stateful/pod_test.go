@@ -127,8 +127,7 @@ func TestPod(t *testing.T) {
 
 func mentions(s podStatus, id string) bool { return strings.Contains(fmt.Sprintf("%+v", s), id) }
 
-// failOne kills one container and checks that the whole instance is replaced once, after one backoff (behaviour.md
-// 11.6).
+// failOne kills one container and checks that the whole instance is replaced once, after one backoff.
 func (w *world) failOne(i instance) {
 	w.Helper()
 	news := w.OpenEvents("?event_type=instance_changed_event", nil)

@@ -42,8 +42,7 @@ func (w *world) containerOf(i instance, name string) string {
 }
 
 // TestResidentPod checks that a pod returns to its volume after failures, kills, upgrades and crashes of the server and
-// the agent. Only a wipe or a deletion releases the volume (behaviour.md 1.8, 5.6, 11.6). The instance keeps its ID,
-// but the tasks do not.
+// the agent. Only a wipe or a deletion releases the volume. The instance keeps its ID, but the tasks do not.
 func TestResidentPod(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)

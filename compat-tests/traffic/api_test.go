@@ -135,8 +135,8 @@ func (s *site) markReady(name string, count int) {
 	})
 }
 
-// awaitReadinessAcrossFailover checks that a new task that is not ready blocks the upgrade (behaviour.md 8.8). A new leader repeats
-// the check and continues with the same task, as in Marathon's RestartIntegrationTest.
+// awaitReadinessAcrossFailover checks that a new task that is not ready blocks the upgrade. A new leader repeats the check and
+// continues with the same task, as in Marathon's RestartIntegrationTest.
 func awaitReadinessAcrossFailover(s *site) {
 	s.fields = upgradeStrategy(1, 0.5)
 	s.fields["healthChecks"] = []object{}

@@ -16,8 +16,8 @@ import (
 	"stadion/core/pkitest"
 )
 
-// upgradeAndSwitchColors checks the gateway's acceptance criterion 3 (T-02, T-09, T-14, T-22, T-27, T-41). The leader is killed in
-// the middle of a rolling upgrade, and a blue/green deployment in the style of marathon-lb follows.
+// upgradeAndSwitchColors checks that an upgrade and a blue/green deployment lose no request (T-02, T-09, T-14, T-22, T-27, T-41).
+// The leader is killed in the middle of a rolling upgrade, and a blue/green deployment in the style of marathon-lb follows.
 func upgradeAndSwitchColors(s *site) {
 	s.id, s.instances, s.rate = "/web-blue", chooseSize(4, 20), chooseSize(100, heavyRate)
 	s.fields = upgradeStrategy(1, 0.25)
@@ -131,7 +131,7 @@ func awaitDrainedTargets(s *site, total, up int) map[string]bool {
 	return isDrained
 }
 
-// upgradeBehindTraefik checks the gateway's acceptance criterion 4 with the shipped configuration.
+// upgradeBehindTraefik checks that an upgrade loses no request behind Traefik 3, with the shipped configuration.
 func upgradeBehindTraefik(s *site) {
 	s.instances, s.rate = chooseSize(3, 20), chooseSize(100, heavyRate)
 	s.fields = upgradeStrategy(1, 0.25)

@@ -36,7 +36,7 @@ func publish(t *testing.T, c *zk.Conn, master string) string {
 }
 
 // TestMasterThroughZooKeeper checks that --master zk://…/mesos finds the leading master and that the server follows a
-// change of leader. Tasks are launched through both masters (behaviour.md 9.4, D-25, F15).
+// change of leader. Tasks are launched through both masters (D-25, F15).
 func TestMasterThroughZooKeeper(t *testing.T) {
 	addr := harness.StartZooKeeper(t)
 	c := harness.ConnectZooKeeper(t, addr)

@@ -166,7 +166,7 @@ func TestJournal(t *testing.T) {
 }
 
 // TestJournalOmitsTransientRows checks that a deployment that starts and completes within one batch writes no row, while one
-// that was already stored is deleted (E.1.14).
+// that was already stored is deleted (I21).
 func TestJournalOmitsTransientRows(t *testing.T) {
 	names := func(s *State) (out []string) {
 		if n, writes := s.PendingRows(), s.Flush(); n == len(writes) {
@@ -225,7 +225,7 @@ func TestMissingVersion(t *testing.T) {
 	}
 }
 
-// TestRootAt checks that an earlier tree is reconstructed by undoing the later updates (behaviour.md 1.9, D-22).
+// TestRootAt checks that an earlier tree is reconstructed by undoing the later updates (D-22).
 func TestRootAt(t *testing.T) {
 	s := New()
 	put := func(v core.Timestamp, id core.PathID, from core.Timestamp) {
@@ -255,8 +255,7 @@ func TestRootAt(t *testing.T) {
 	}
 }
 
-// TestFreeServicePort checks that the index of free ports agrees with a linear search after random changes (behaviour
-// 1.6).
+// TestFreeServicePort checks that the index of free ports agrees with a linear search after random changes.
 func TestFreeServicePort(t *testing.T) {
 	const from, to = 100, 120
 	rnd := rand.New(rand.NewPCG(1, 2))

@@ -89,7 +89,7 @@ func awaitTermEnd(t *testing.T, term *Term) {
 	}
 }
 
-func TestHandOver(t *testing.T) { // behaviour 9.1, F6
+func TestHandOver(t *testing.T) { // F6
 	t.Parallel()
 	srv := etcdtest.Start(t)
 	c := srv.Client(t)
@@ -255,7 +255,7 @@ func TestLeaseLostWhileWaiting(t *testing.T) {
 	}
 }
 
-func TestSameIdentityTwice(t *testing.T) { // behaviour 9.1, F7
+func TestSameIdentityTwice(t *testing.T) { // F7
 	t.Parallel()
 	c := etcdtest.Start(t).Client(t)
 	campaign(t, New(c, Options{TTL: longLease}), "a:1")

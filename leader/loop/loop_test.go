@@ -217,7 +217,7 @@ func (b *rig) commit(t *testing.T) commitRequest {
 	}
 }
 
-func TestNoOutputBeforeCommit(t *testing.T) { // design 2.3, R1, R11, D-14: no launch without its stored intent
+func TestNoOutputBeforeCommit(t *testing.T) { // R1, R11, D-14: no launch without its stored intent
 	b := start(t, nil)
 	got := b.submit("/a")
 	c := b.commit(t)

@@ -17,7 +17,7 @@ func (r *rig) delay(spec core.PathID) (ms float64, has bool) {
 	return d.Current, ok
 }
 
-// TestBackoffDelays checks the delay after each consecutive failure, including edge cases (D.6, behaviour 4.3).
+// TestBackoffDelays checks the delay after each consecutive failure, including edge cases.
 func TestBackoffDelays(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web"}`)
@@ -98,7 +98,7 @@ func TestUndeliveredLaunchIsNotAFailure(t *testing.T) {
 	}
 }
 
-// The waiting time of a relaunch starts when its task terminated, even after a failover (behaviour 4.1, 4.5).
+// The waiting time of a relaunch starts when its task terminated, even after a failover.
 func TestRelaunchWaitStartsAtTermination(t *testing.T) {
 	r := newRig(t)
 	id := r.deployRunning(`{"id":"/web"}`)[0]
@@ -112,7 +112,7 @@ func TestRelaunchWaitStartsAtTermination(t *testing.T) {
 	}
 }
 
-// TestBackoffResets checks which events reset the backoff (behaviour 4.3) and which leave it unchanged (D-10).
+// TestBackoffResets checks which events reset the backoff and which leave it unchanged (D-10).
 func TestBackoffResets(t *testing.T) {
 	failed := func(t *testing.T) (*rig, core.InstanceID) {
 		r := newRig(t)

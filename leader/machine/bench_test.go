@@ -57,7 +57,7 @@ func deployOnSimulatedOffers(b testing.TB, instances int) (*Machine, []offers.Ta
 	return m, refs
 }
 
-// BenchmarkStatusUpdate measures Step for one status update among 100,000 instances. The limit is in performance.md 2.
+// BenchmarkStatusUpdate measures Step for one status update among 100,000 instances.
 func BenchmarkStatusUpdate(b *testing.B) {
 	m, refs := deployOnSimulatedOffers(b, 100_000)
 	now := core.Timestamp(1_700_001_000_000)

@@ -23,9 +23,8 @@ func (r *rig) offerStats(id core.PathID) (processed, unused, funnel, agents int)
 	return s.Processed, s.Unused, funnel, len(lastOf(s))
 }
 
-// TestIdenticalSpecsShareRejections checks the statistics of specs with identical requirements (behaviour 4.5, D-12, D-53). Each
-// spec counts the offers since it began to wait, and keeps its counts when its requirements change or it leaves the
-// class.
+// TestIdenticalSpecsShareRejections checks the statistics of specs with identical requirements (D-12, D-53). Each spec counts
+// the offers since it began to wait, and keeps its counts when its requirements change or it leaves the class.
 func TestIdenticalSpecsShareRejections(t *testing.T) {
 	r := newRig(t)
 	want := func(id core.PathID, processed, agents int) {
@@ -60,7 +59,7 @@ func TestIdenticalSpecsShareRejections(t *testing.T) {
 }
 
 // TestSeveralVersionsWait checks that each version with waiting instances is tried, and that an offer that fits none of
-// them is counted once (behaviour 5.2.3).
+// them is counted once.
 func TestSeveralVersionsWait(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web","cpus":3}`)

@@ -61,7 +61,7 @@ func TestEventOrder(t *testing.T) {
 	})
 }
 
-// TestConflicts checks conflicting deployments (D.10, behaviour 2.4, 2.5, and D-21, D-24, D-26).
+// TestConflicts checks conflicting deployments (D-21, D-24, D-26).
 func TestConflicts(t *testing.T) {
 	busy := func(t *testing.T) (*rig, UpdateResult) { // starts a deployment of /a and /b that cannot progress
 		r := newRig(t)
@@ -151,7 +151,7 @@ func TestConflicts(t *testing.T) {
 	})
 }
 
-// TestLimitOfDeployments checks the limit on running deployments (D-29, behaviour 1.5.1).
+// TestLimitOfDeployments checks the limit on running deployments (D-29).
 func TestLimitOfDeployments(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.MaxRunningDeployments = 2 })
 	first, _ := r.put(`{"id":"/a"}`)
@@ -207,7 +207,7 @@ func TestVersionTimestamps(t *testing.T) {
 	}
 }
 
-// TestScaleCheck checks that an unlocked spec is scaled to its instance count without waiting (behaviour 2.8, D-06).
+// TestScaleCheck checks that an unlocked spec is scaled to its instance count without waiting (D-06).
 func TestScaleCheck(t *testing.T) {
 	r := newRig(t)
 	r.deployRunning(`{"id":"/web","instances":3}`)
@@ -558,8 +558,8 @@ func TestAutomaticRollback(t *testing.T) {
 	})
 }
 
-// TestConsecutiveForcedChanges checks that each forced change replaces the previous deployment (behaviour 2.4). Every canceled
-// deployment reports its cancellation, and the last one completes.
+// TestConsecutiveForcedChanges checks that each forced change replaces the previous deployment. Every canceled deployment
+// reports its cancellation, and the last one completes.
 func TestConsecutiveForcedChanges(t *testing.T) {
 	r := newRig(t)
 	old := r.deployRunning(`{"id":"/web","instances":2}`)
@@ -606,8 +606,7 @@ func TestConsecutiveForcedChanges(t *testing.T) {
 	}
 }
 
-// TestAppWaitsForHealthyDependency checks that an app starts only once its dependency is healthy (behaviour 2.2, 2.6), even
-// across a failover (R9).
+// TestAppWaitsForHealthyDependency checks that an app starts only once its dependency is healthy, even across a failover (R9).
 func TestAppWaitsForHealthyDependency(t *testing.T) {
 	r := newRig(t)
 	res, _ := r.change(core.Change{Put: []core.RunSpec{testApp(t,

@@ -8,8 +8,7 @@ import (
 	"stadion/core/state"
 )
 
-// TestGauges checks that the gauges show kills in flight, kill attempts and overdue launches, and return to zero
-// afterward (behaviour 10.2, 7.10, 7.11.4).
+// TestGauges checks that the gauges show kills in flight, kill attempts and overdue launches, and return to zero afterward.
 func TestGauges(t *testing.T) {
 	t.Run("kills that are sent again after a reconnection", func(t *testing.T) {
 		r := newRig(t)

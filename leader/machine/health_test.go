@@ -19,8 +19,8 @@ func (r *rig) probe(id core.InstanceID, o ProbeOutcome, cause ...string) *Batch 
 	return r.do(HealthReport{Instance: id, Task: i.Tasks[0].ID, Outcome: o, Cause: strings.Join(cause, " ")})
 }
 
-// TestHealthSequences checks the sequences of D.8 (behaviour 8.2, 8.4, D-27). S is a success, F is a failure, I is an
-// ignored result, and g is the expiry of the grace period.
+// TestHealthSequences checks sequences of probe results (D-27). S is a success, F is a failure, I is an ignored result,
+// and g is the expiry of the grace period.
 func TestHealthSequences(t *testing.T) {
 	for _, c := range []struct {
 		name, seq string
@@ -59,7 +59,7 @@ func TestHealthSequences(t *testing.T) {
 	}
 }
 
-// TestHealthResults checks each row of the table in behaviour 8.2, and 8.6.
+// TestHealthResults checks the effect of each probe result, and the health that the API shows.
 func TestHealthResults(t *testing.T) {
 	type want struct {
 		alive                bool
@@ -135,8 +135,7 @@ func TestUnsentProbesChangeNothing(t *testing.T) {
 }
 
 // TestFirstResultIsShown checks that an instance has a health result after its first probe, and is not alive until a
-// probe succeeds (behaviour 8.2, rows 3 and 5). This also holds after a failover. Clients that wait for a healthy app
-// depend on it.
+// probe succeeds. This also holds after a failover. Clients that wait for a healthy app depend on it.
 func TestFirstResultIsShown(t *testing.T) {
 	for name, first := range map[string]ProbeOutcome{"failed": ProbeFailed, "ignored": ProbeIgnored} {
 		t.Run(name, func(t *testing.T) {
@@ -165,8 +164,7 @@ func TestFirstResultIsShown(t *testing.T) {
 	}
 }
 
-// TestUnhealthyKill checks the events and records of a kill by a health check, and that the instance is relaunched
-// (behaviour 8.4 and 1.7).
+// TestUnhealthyKill checks the events and records of a kill by a health check, and that the instance is relaunched.
 func TestUnhealthyKill(t *testing.T) {
 	r := newRig(t)
 	id := r.deployRunning(checked)[0]
@@ -203,7 +201,7 @@ func TestUnhealthyKill(t *testing.T) {
 }
 
 // TestExecutorRunChecks checks the results of Mesos health checks, which arrive in status updates. Only transitions
-// count, and the server never kills because of them (D-27, 8.4).
+// count, and the server never kills because of them (D-27).
 func TestExecutorRunChecks(t *testing.T) {
 	r := newRig(t)
 	id := r.deployRunning(checked)[0]
@@ -232,7 +230,7 @@ func TestExecutorRunChecks(t *testing.T) {
 		t.Errorf("repeated statuses count as new failures: %+v", x)
 	}
 	before := r.m.state.Health(id).Results[0]
-	r.crash() // 9.5: restored from the store
+	r.crash() // restored from the store
 	if x := r.m.state.Health(id); x == nil || x.Results[0].Alive != before.Alive {
 		t.Errorf("after a failover: %+v", x)
 	}
@@ -268,7 +266,7 @@ func TestHealthAcrossFailover(t *testing.T) {
 }
 
 // TestOldVersionsAreChecked checks that the newest definition's health checks apply to an instance whose version was
-// deleted (D-45, 8.3).
+// deleted (D-45).
 func TestOldVersionsAreChecked(t *testing.T) {
 	r := newRig(t)
 	id := r.deployRunning(checked)[0]
@@ -284,7 +282,7 @@ func TestOldVersionsAreChecked(t *testing.T) {
 	}
 }
 
-// TestCheckRegistration checks that add_health_check_event is published once per new version and check (behaviour 8.3).
+// TestCheckRegistration checks that add_health_check_event is published once per new version and check.
 func TestCheckRegistration(t *testing.T) {
 	count := func(b *Batch) (n int) {
 		for _, k := range eventTypes(b) {
@@ -324,8 +322,8 @@ func TestCheckRegistration(t *testing.T) {
 	}
 }
 
-// TestReadinessOfAnAction checks that only instances that have not been ready are probed (behaviour 8.8.1, 8.8.6,
-// 8.8.7). No result is listed before an instance's first response or after the step completes.
+// TestReadinessOfAnAction checks that only instances that have not been ready are probed. No result is listed before an
+// instance's first response or after the step completes.
 func TestReadinessOfAnAction(t *testing.T) {
 	const app = `{"id":"/web","instances":2,"portDefinitions":[{"name":"http","protocol":"tcp"}],
 		"readinessChecks":[{"name":"gate","protocol":"HTTP","path":"/","portName":"http","intervalSeconds":2,"timeoutSeconds":1,"httpStatusCodesForReady":[200]}]%s}`
@@ -433,7 +431,7 @@ func TestHealthSurvivesUnreachability(t *testing.T) {
 }
 
 // TestOnlyRunningTasksAreProbed checks that staging, lost and unreachable tasks are not probed, and that a late result
-// for them kills nothing (behaviour 8.2.2).
+// for them kills nothing.
 func TestOnlyRunningTasksAreProbed(t *testing.T) {
 	asked := func(b *Batch) (begun, ended int) {
 		for _, p := range b.Probes {

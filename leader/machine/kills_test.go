@@ -11,7 +11,7 @@ import (
 	"stadion/offers"
 )
 
-// TestKillCalls checks the table "API kills" of behaviour 7.11 for each instance condition (7.11.5, D-52).
+// TestKillCalls checks the kills that clients request, for each instance condition (D-52).
 func TestKillCalls(t *testing.T) {
 	const patient = `{"id":"/web","unreachableStrategy":{"inactiveAfterSeconds":60,"expungeAfterSeconds":600}}`
 	lose := func(r *rig, id core.InstanceID) { r.status(id, "TASK_UNREACHABLE") }
@@ -143,8 +143,7 @@ func TestKillCalls(t *testing.T) {
 	})
 }
 
-// TestKillQueue checks the limit on kills in flight, their unlimited retries, and their removal from the queue
-// (behaviour 7.11.2 and 7.11.4, D-47).
+// TestKillQueue checks the limit on kills in flight, their unlimited retries, and their removal from the queue (D-47).
 func TestKillQueue(t *testing.T) {
 	fill := func(t *testing.T, agents map[string]int) (*rig, []core.InstanceID) {
 		r := newRig(t, func(c *Config) { c.MaxKillsInFlight = 4 })
@@ -242,7 +241,7 @@ func TestKillQueue(t *testing.T) {
 	})
 }
 
-// TestOverdue checks the launch timeouts of behaviour 7.10 just before and after they expire.
+// TestOverdue checks the launch timeouts just before and after they expire.
 func TestOverdue(t *testing.T) {
 	for _, c := range []struct {
 		name, state string
@@ -277,7 +276,7 @@ func TestOverdue(t *testing.T) {
 	}
 }
 
-// TestReconciliation checks when and how tasks are reconciled (behaviour 7.12, D-23, D-42).
+// TestReconciliation checks when and how tasks are reconciled (D-23, D-42).
 func TestReconciliation(t *testing.T) {
 	asked := func(b *Batch) (explicit, implicit int) {
 		for _, c := range calls[offers.Reconcile](b) {

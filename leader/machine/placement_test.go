@@ -91,8 +91,7 @@ func countAnsweredOffers(b *Batch) (n int) {
 	return n
 }
 
-// TestSpreadCounts checks that spreading counts the running instances, except those of an older configuration
-// (behaviour 5.5.2).
+// TestSpreadCounts checks that spreading counts the running instances, except those of an older configuration.
 func TestSpreadCounts(t *testing.T) {
 	const app = `{"id":"/web","cpus":1,"instances":%d,"env":{"V":"%d"},"labels":{"STADION_PLACEMENT":"spread"}}`
 	r := newRig(t)

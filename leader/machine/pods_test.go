@@ -30,7 +30,7 @@ func (r *rig) podStatus(id core.InstanceID, container, taskState string, more ..
 }
 
 // TestPodLifecycle checks that a pod starts with one LAUNCH_GROUP and one task per container, is deployed when all tasks
-// run, and is killed as a whole (behaviour 11.1, 7.1).
+// run, and is killed as a whole.
 func TestPodLifecycle(t *testing.T) {
 	r := newRig(t)
 	p := testPod(t, twoContainers)
@@ -55,7 +55,7 @@ func TestPodLifecycle(t *testing.T) {
 		t.Errorf("kills %v", got)
 	}
 	r.podStatus(id, "one", "TASK_KILLED")
-	if i := r.get(id); i.Condition != core.Running || i.IsScheduled() { // 7.1: Running takes precedence over Killed
+	if i := r.get(id); i.Condition != core.Running || i.IsScheduled() { // Running takes precedence over Killed
 		t.Errorf("unexpected condition %s, scheduled = %v", i.Condition, i.IsScheduled())
 	}
 	r.podStatus(id, "two", "TASK_KILLED")
@@ -68,7 +68,7 @@ func TestPodLifecycle(t *testing.T) {
 }
 
 // TestBrokenPod checks that one failed container fails the instance. The remaining containers are killed, and the
-// instance is not relaunched until they have terminated (behaviour 11.1, 7.5; I3).
+// instance is not relaunched until they have terminated (I3).
 func TestBrokenPod(t *testing.T) {
 	r := newRig(t)
 	id := r.pod(twoContainers)
@@ -97,7 +97,7 @@ func TestBrokenPod(t *testing.T) {
 }
 
 // TestFinishedContainer checks that the other containers keep running when one finishes. The instance is Finished when
-// all of them are (behaviour 11.1).
+// all of them are.
 func TestFinishedContainer(t *testing.T) {
 	r := newRig(t)
 	id := r.pod(twoContainers)
@@ -110,8 +110,7 @@ func TestFinishedContainer(t *testing.T) {
 	}
 }
 
-// TestPodHealth checks that an upgrade waits until every container with a health check is healthy (behaviour 11.6,
-// D-01).
+// TestPodHealth checks that an upgrade waits until every container with a health check is healthy (D-01).
 func TestPodHealth(t *testing.T) {
 	r := newRig(t)
 	id := r.pod(checkedPod)
@@ -126,14 +125,14 @@ func TestPodHealth(t *testing.T) {
 		t.Errorf("after the second: %v", eventTypes(b))
 	}
 	b = r.podStatus(id, "two", "TASK_RUNNING", health(core.Unhealthy))
-	// 8.4: the server never kills an unhealthy pod.
+	// The server never kills an unhealthy pod.
 	if r.get(id).Healthy != core.Unhealthy || !hasEvent(b, "instance_health_changed_event") || len(kills(b)) > 0 {
 		t.Errorf("events = %v, want instance_health_changed_event, an unhealthy pod and no kills", eventTypes(b))
 	}
 }
 
 // TestPodWipe checks that a wiped pod is decommissioned, its tasks are killed, and it is expunged when all of them have
-// terminated (7.11, D-52).
+// terminated (D-52).
 func TestPodWipe(t *testing.T) {
 	r := newRig(t)
 	id := r.pod(twoContainers)
@@ -152,7 +151,7 @@ func TestPodWipe(t *testing.T) {
 }
 
 // TestFinishedContainerHealth checks that an upgrade does not wait for the health of a finished container, whether or
-// not it reported any. Only running containers determine the health of an instance (behaviour 7.1).
+// not it reported any. Only running containers determine the health of an instance.
 func TestFinishedContainerHealth(t *testing.T) {
 	for _, reported := range []bool{false, true} {
 		r := newRig(t)

@@ -20,7 +20,7 @@ func cpus(n float64) []offers.Resource {
 
 func lastOf(s *state.QueueStats) map[string]state.LastOffer { return maps.Collect(s.LastRejected()) }
 
-// TestStatistics checks the offer statistics of the launch queue (behaviour 4.5, D-11, D-12, D-53).
+// TestStatistics checks the offer statistics of the launch queue (D-11, D-12, D-53).
 func TestStatistics(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web","cpus":4}`)
@@ -146,9 +146,8 @@ func TestWaitingReasonIsLogged(t *testing.T) {
 	}
 }
 
-// TestInstancesCountedForPlacement checks which instances count when another instance of their spec is placed (behaviour 5.2.2). Inactive
-// instances count, while lost and waiting ones do not. An instance with a reservation counts even if it is lost or waiting
-// (D-34).
+// TestInstancesCountedForPlacement checks which instances count when another instance of their spec is placed. Inactive instances count,
+// while lost and waiting ones do not. An instance with a reservation counts even if it is lost or waiting (D-34).
 func TestInstancesCountedForPlacement(t *testing.T) {
 	always := map[core.Condition]bool{core.Provisioned: true, core.Staging: true, core.Starting: true,
 		core.Running: true, core.Killing: true, core.UnreachableInactive: true}
@@ -273,7 +272,7 @@ func TestFairness(t *testing.T) {
 			t.Error("no new tokens")
 		}
 	})
-	t.Run("a broken spec does not stop the others (D-16, E.1.11)", func(t *testing.T) {
+	t.Run("a broken spec does not stop the others (D-16)", func(t *testing.T) {
 		r := newRig(t)
 		r.put(`{"id":"/a","constraints":[["hostname","LIKE","("]]}`)
 		r.put(`{"id":"/b"}`)

@@ -199,7 +199,7 @@ func (r *rig) expectRelease(id core.InstanceID, offer offers.Offer) {
 }
 
 // TestResidentLifecycle checks that a resident instance reserves resources, launches on them, keeps them while stopped, and
-// restarts on them with the same ID (behaviour 5.6).
+// restarts on them with the same ID.
 func TestResidentLifecycle(t *testing.T) {
 	r := newRig(t)
 	r.put(db)
@@ -244,7 +244,7 @@ func TestResidentLifecycle(t *testing.T) {
 }
 
 // TestResidentsFindTheirAgents checks that each instance returns to its own volume, regardless of queue order.
-// Instances with a reservation are matched first (5.6.1, D-40).
+// Instances with a reservation are matched first (D-40).
 func TestResidentsFindTheirAgents(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.Offers.MaxInstancesPerOffer = 1 })
 	two := `{"id":"/db","instances":2,"backoffSeconds":0,` + volume + `}`
@@ -268,8 +268,8 @@ func TestResidentsFindTheirAgents(t *testing.T) {
 	}
 }
 
-// TestReservationTimeout checks that a reservation that is not used in time is abandoned and replaced (behaviour 5.6),
-// and then released with the next offer (5.7). This also holds after a failover.
+// TestReservationTimeout checks that a reservation that is not used in time is abandoned and replaced, and then
+// released with the next offer. This also holds after a failover.
 func TestReservationTimeout(t *testing.T) {
 	for _, crash := range []bool{false, true} {
 		r := newRig(t)
@@ -303,7 +303,7 @@ func TestReservationTimeout(t *testing.T) {
 }
 
 // TestResidentWipe checks that a wiped instance is decommissioned and killed, that the response waits for its
-// termination, and that an offer releases its reservation (behaviour 7.11 and 5.7).
+// termination, and that an offer releases its reservation.
 func TestResidentWipe(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -321,7 +321,7 @@ func TestResidentWipe(t *testing.T) {
 	r.expectRelease(id, offer)
 }
 
-// TestUnreachableResidentWaitsForAgent checks that an unreachable resident instance waits for its agent (7.6) and is reconciled
+// TestUnreachableResidentWaitsForAgent checks that an unreachable resident instance waits for its agent and is reconciled
 // repeatedly. The agent may return without the task, which Mesos reports only on request.
 func TestUnreachableResidentWaitsForAgent(t *testing.T) {
 	r := newRig(t)
@@ -363,8 +363,8 @@ func TestUnreachableResidentWaitsForAgent(t *testing.T) {
 	}
 }
 
-// TestRemovedResident checks that deleting a resident app does not wait for the release of its reservations (2.6), and
-// that they cause no warning.
+// TestRemovedResident checks that deleting a resident app does not wait for the release of its reservations, and that
+// they cause no warning.
 func TestRemovedResident(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -387,7 +387,7 @@ func (r *rig) reportGone(id core.InstanceID) {
 }
 
 // TestGoneByOperator checks that when an agent is gone permanently, the reservation is abandoned and the instance may
-// run anywhere (behaviour 5.6, D-48).
+// run anywhere (D-48).
 func TestGoneByOperator(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -411,7 +411,7 @@ func TestGoneByOperator(t *testing.T) {
 }
 
 // TestResidentUpgrade checks that the old task stops first and that the same instance then runs the new version on its
-// volume (3.2, D-62).
+// volume (D-62).
 func TestResidentUpgrade(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -457,7 +457,7 @@ func TestReservedInstanceCountsForConstraints(t *testing.T) {
 }
 
 // TestInstanceKeepsItsRole checks that an instance keeps its role when the app's role changes, and that offers are requested for
-// both roles (behaviour 5.9).
+// both roles.
 func TestInstanceKeepsItsRole(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -475,8 +475,7 @@ func TestInstanceKeepsItsRole(t *testing.T) {
 	}
 }
 
-// TestOldReservation checks that a reservation is not treated as orphaned when its ID differs from that of its instance
-// (5.6, 5.7).
+// TestOldReservation checks that a reservation is not treated as orphaned when its ID differs from that of its instance.
 func TestOldReservation(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -498,7 +497,7 @@ func (r *rig) offersWanted(role string) bool {
 	return ok && s.revived
 }
 
-// TestReleaseIsRetried checks that an instance record owns a reservation until it is released (E.1.13, I6). Lost
+// TestReleaseIsRetried checks that an instance record owns a reservation until it is released (I6). Lost
 // release operations are retried with new offers, including by a new leader if the previous one crashed between the
 // commit and the call.
 func TestReleaseIsRetried(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"stadion/offers"
 )
 
-// TestRegistration checks the events and calls that follow a connection to the master (behaviour 9.4, D-25).
+// TestRegistration checks the events and calls that follow a connection to the master (D-25).
 func TestRegistration(t *testing.T) {
 	r := &rig{t: t, now: rigStart, agents: map[string]*core.AgentInfo{}, cfg: DefaultConfig()}
 	r.m = New(r.cfg, state.New())
@@ -66,7 +66,7 @@ func TestDisconnected(t *testing.T) {
 }
 
 // TestDemand checks that offers are suppressed when idle, and revived for new demand at most once per interval, with
-// one repetition (behaviour 5.8, D-40, D-43).
+// one repetition (D-40, D-43).
 func TestDemand(t *testing.T) {
 	revives := func(b *Batch) int { return len(calls[offers.Revive](b)) }
 	t.Run("idle: suppressed; waiting: revived; served: suppressed", func(t *testing.T) {
@@ -158,8 +158,8 @@ func TestDemand(t *testing.T) {
 	})
 }
 
-// TestRolesOfATerm checks that a term subscribes with the server's role and the roles of all specs and instances
-// (behaviour 5.8.1). This includes an instance whose spec has since changed its role (5.9).
+// TestRolesOfATerm checks that a term subscribes with the server's role and the roles of all specs and instances. This
+// includes an instance whose spec has since changed its role.
 func TestRolesOfATerm(t *testing.T) {
 	r := newRig(t)
 	id := r.resident(db)
@@ -174,8 +174,7 @@ func TestRolesOfATerm(t *testing.T) {
 	}
 }
 
-// TestRoles checks that a new role is added with UPDATE_FRAMEWORK (5.8.3), and removed after 10 minutes without use
-// (D-43).
+// TestRoles checks that a new role is added with UPDATE_FRAMEWORK, and removed after 10 minutes without use (D-43).
 func TestRoles(t *testing.T) {
 	r := newRig(t)
 	_, b := r.put(`{"id":"/dev/web","role":"dev"}`)
@@ -186,7 +185,7 @@ func TestRoles(t *testing.T) {
 	if b = r.offer("a"); len(launches(b)) != 0 {
 		t.Error("launched on an offer of another role")
 	}
-	if s := r.m.state.Stats("/dev/web"); s != nil && s.Processed > 0 { // 4.5: offers for other roles are not counted
+	if s := r.m.state.Stats("/dev/web"); s != nil && s.Processed > 0 { // offers for other roles are not counted
 		t.Errorf("offer statistics = %+v, want no processed offers", s)
 	}
 	o := r.offerOf("a")

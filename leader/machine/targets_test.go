@@ -10,9 +10,9 @@ import (
 	"stadion/offers"
 )
 
-// TestProbeTargets checks the host and port that a server-run check connects to (behaviour 6.7, 8.2). Each case defines
-// an app's networks, ports and container, and its task's host ports and addresses. The cases include Marathon's tests
-// of the effective port and of readiness check ports.
+// TestProbeTargets checks the host and port that a server-run check connects to. Each case defines an app's networks,
+// ports and container, and its task's host ports and addresses. The cases include Marathon's tests of the effective
+// port and of readiness check ports.
 func TestProbeTargets(t *testing.T) {
 	const (
 		bridge    = `"networks":[{"mode":"container/bridge"}],"container":{"type":"DOCKER","portMappings":[%s]}`
@@ -87,8 +87,7 @@ func TestProbeTargets(t *testing.T) {
 	}
 }
 
-// TestAddressComesLater checks that probes use a task's address even if it arrives after the first TASK_RUNNING update
-// (behaviour 6.7, 8.2).
+// TestAddressComesLater checks that probes use a task's address even if it arrives after the first TASK_RUNNING update.
 func TestAddressComesLater(t *testing.T) {
 	r := newRig(t)
 	r.put(`{"id":"/web","networks":[{"mode":"container","name":"n"}],"container":{"type":"MESOS","portMappings":[{"containerPort":80,"name":"http"}]},

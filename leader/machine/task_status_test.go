@@ -9,7 +9,7 @@ import (
 	"stadion/offers"
 )
 
-// TestConditionOfState checks the mapping from Mesos state, reason and message to a condition (behaviour 7.3).
+// TestConditionOfState checks the mapping from Mesos state, reason and message to a condition.
 func TestConditionOfState(t *testing.T) {
 	for _, c := range []struct {
 		state, reason, message string
@@ -45,7 +45,7 @@ func TestConditionOfState(t *testing.T) {
 	}
 }
 
-// TestKnownTask checks which updates of a known task change the state, and that all are acknowledged (behaviour 7.4).
+// TestKnownTask checks which updates of a known task change the state, and that all are acknowledged.
 func TestKnownTask(t *testing.T) {
 	ip := func(a string) func(*offers.StatusUpdate) {
 		return func(u *offers.StatusUpdate) { u.IPs = []core.IPAddress{{Address: a, Protocol: "IPv4"}} }
@@ -107,7 +107,7 @@ func TestKnownTask(t *testing.T) {
 			}
 		})
 	}
-	// D.11: a late TASK_RUNNING arrives for a task that is stored as Failed
+	// A late TASK_RUNNING arrives for a task that is stored as Failed
 	t.Run("1 stored task is terminal", func(t *testing.T) {
 		r := newRig(t)
 		id := r.deployRunning(`{"id":"/web"}`)[0]
@@ -119,8 +119,7 @@ func TestKnownTask(t *testing.T) {
 	})
 }
 
-// TestInstanceCondition checks the precedence of task conditions within an instance, and the rule for its health
-// (behaviour 7.1).
+// TestInstanceCondition checks the precedence of task conditions within an instance, and the rule for its health.
 func TestInstanceCondition(t *testing.T) {
 	order := []core.Condition{core.Unreachable, core.ErrorCondition, core.Failed, core.Gone, core.Dropped,
 		core.Killing, core.Starting,
@@ -158,8 +157,7 @@ func TestInstanceCondition(t *testing.T) {
 	}
 }
 
-// TestDecisionTable checks the effect of one update on a running ephemeral instance with the goal Running (behaviour
-// 7.5, 7.6, 4.3, 1.7).
+// TestDecisionTable checks the effect of one update on a running ephemeral instance with the goal Running.
 func TestDecisionTable(t *testing.T) {
 	for _, c := range []struct {
 		name, state string
@@ -183,10 +181,10 @@ func TestDecisionTable(t *testing.T) {
 		{name: "Lost", state: "TASK_LOST", want: core.Gone, relaunch: true, backoff: true, failure: "TASK_LOST"},
 		{name: "Killed", state: "TASK_KILLED", want: core.Killed, relaunch: true},
 		{name: "Unknown", state: "TASK_UNKNOWN", want: core.Unknown, relaunch: true, failure: "TASK_UNKNOWN"},
-		{name: "Lost, unknown to the agent D.11", state: "TASK_LOST", more: []func(*offers.StatusUpdate){
+		{name: "Lost, unknown to the agent", state: "TASK_LOST", more: []func(*offers.StatusUpdate){
 			reason("RECONCILIATION"), message("Reconciliation: Task is unknown to the agent")},
 			want: core.Unknown, relaunch: true, failure: "TASK_LOST"},
-		{name: "Lost, out of sight D.11", state: "TASK_LOST", more: []func(*offers.StatusUpdate){
+		{name: "Lost, out of sight", state: "TASK_LOST", more: []func(*offers.StatusUpdate){
 			reason("RECONCILIATION")}, want: core.Unreachable, failure: "TASK_LOST"},
 		{name: "Unreachable before inactiveAfter", state: "TASK_UNREACHABLE", want: core.Unreachable},
 	} {
@@ -246,7 +244,7 @@ func statusMessage(more []func(*offers.StatusUpdate)) string {
 	return "boom"
 }
 
-// TestUnreachableRows checks the rules for unreachable instances in behaviour 7.6 and D.11.
+// TestUnreachableRows checks the rules for unreachable instances.
 func TestUnreachableRows(t *testing.T) {
 	const patient = `{"id":"/web","unreachableStrategy":{"inactiveAfterSeconds":300,"expungeAfterSeconds":600}}`
 	t.Run("{0,0}: expunged as UnreachableInactive, another one instead", func(t *testing.T) {
@@ -394,7 +392,7 @@ func TestUnreachableRows(t *testing.T) {
 	})
 }
 
-// TestGoals checks the effect of a task's termination under goals other than Running (behaviour 7.6, D.11).
+// TestGoals checks the effect of a task's termination under goals other than Running.
 func TestGoals(t *testing.T) {
 	t.Run("Decommissioned, ephemeral: expunged", func(t *testing.T) {
 		r := newRig(t)
@@ -420,7 +418,7 @@ func TestGoals(t *testing.T) {
 			t.Errorf("instance = %+v, want it unscheduled with a confirmed reservation", i)
 		}
 	})
-	t.Run("Decommissioned is never changed back (7.5, E.1.5)", func(t *testing.T) {
+	t.Run("Decommissioned is never changed back (I20)", func(t *testing.T) {
 		r := newRig(t)
 		id := r.deployRunning(`{"id":"/web"}`)[0]
 		i := r.get(id)
@@ -447,7 +445,7 @@ func TestGoals(t *testing.T) {
 	})
 }
 
-// TestUnknownTasks checks the handling of updates for unknown tasks (behaviour 7.8, D-17).
+// TestUnknownTasks checks the handling of updates for unknown tasks (D-17).
 func TestUnknownTasks(t *testing.T) {
 	known := func(r *rig) core.InstanceID {
 		id := r.deployRunning(`{"id":"/web"}`)[0]
@@ -540,9 +538,8 @@ func TestUnknownTasks(t *testing.T) {
 	})
 }
 
-// TestTerminatingTaskKeepsAddresses checks that a terminating task keeps its addresses, because proxies identify it by them
-// (behaviour 7.4, 3). The Docker executor omits the container's addresses from these updates, and the agent fills in
-// its own.
+// TestTerminatingTaskKeepsAddresses checks that a terminating task keeps its addresses, because proxies identify it by them.
+// The Docker executor omits the container's addresses from these updates, and the agent fills in its own.
 func TestTerminatingTaskKeepsAddresses(t *testing.T) {
 	ip := func(a string) func(*offers.StatusUpdate) {
 		return func(u *offers.StatusUpdate) { u.IPs = []core.IPAddress{{Address: a, Protocol: "IPv4"}} }
@@ -567,7 +564,7 @@ func TestTerminatingTaskKeepsAddresses(t *testing.T) {
 }
 
 // TestReturningLostTaskIsKilled checks that a task is killed if its agent returns with it after the instance was recorded as
-// terminated. Otherwise the task would hold resources and volumes that its successor needs (behaviour 7.8, I3).
+// terminated. Otherwise the task would hold resources and volumes that its successor needs (I3).
 func TestReturningLostTaskIsKilled(t *testing.T) {
 	for _, state := range []string{"TASK_UNKNOWN", "TASK_GONE", "TASK_DROPPED"} {
 		for _, alive := range []string{"TASK_STARTING", "TASK_RUNNING"} {

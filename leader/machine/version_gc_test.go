@@ -8,8 +8,8 @@ import (
 	"stadion/core"
 )
 
-// TestRetention checks that a timer deletes old versions without a deployment (D-22, behaviour 1.9, E.1.4). A version
-// is kept while the tree, a deployment, an instance or a retained root refers to it.
+// TestRetention checks that a timer deletes old versions without a deployment (D-22, I19). A version is kept while the
+// tree, a deployment, an instance or a retained root refers to it.
 func TestRetention(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.MaxVersions = 3 })
 	pinned := r.deployRunning(`{"id":"/pinned"}`)[0] // its instance keeps running the first version
@@ -75,8 +75,7 @@ func TestRetention(t *testing.T) {
 	}
 }
 
-// TestRetentionAfterWrites checks that a busy server deletes old versions without waiting for the timer (behaviour
-// 12.2, D-22).
+// TestRetentionAfterWrites checks that a busy server deletes old versions without waiting for the timer (D-22).
 func TestRetentionAfterWrites(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.MaxVersions = 3 })
 	for n := range 120 {

@@ -47,7 +47,7 @@ func next(t *testing.T, ch chan machine.Input) machine.Input {
 	}
 }
 
-// TestHealthVerdicts checks the table of probe results in behaviour.md 8.2.
+// TestHealthVerdicts checks which responses pass a probe, fail it or are ignored.
 func TestHealthVerdicts(t *testing.T) {
 	status := func(code int) http.HandlerFunc {
 		return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }
@@ -106,8 +106,7 @@ func TestHealthVerdicts(t *testing.T) {
 	}
 }
 
-// TestReadiness checks that only an expected status counts as ready, and that responses are preserved on request
-// (behaviour.md 8.8, D-27).
+// TestReadiness checks that only an expected status counts as ready, and that responses are preserved on request (D-27).
 func TestReadiness(t *testing.T) {
 	x := target(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(503)
@@ -192,7 +191,7 @@ func TestInFlightIsBounded(t *testing.T) {
 }
 
 // TestProbeJitter checks that the second probe follows the first after a random delay between a tenth of the interval and
-// the full interval. Later probes, and all readiness probes, use the exact interval (D-60, behaviour 8.2).
+// the full interval. Later probes, and all readiness probes, use the exact interval (D-60).
 func TestProbeJitter(t *testing.T) {
 	seen := map[time.Duration]bool{}
 	for range 100 {
@@ -212,8 +211,8 @@ func TestProbeJitter(t *testing.T) {
 	}
 }
 
-// TestReadinessResponses checks the report for each response, with and without preserveLastResponse (behaviour 8.8). It
-// covers Marathon's cases of a task that is ready immediately, ready eventually, or fails in between.
+// TestReadinessResponses checks the report for each response, with and without preserveLastResponse. It covers
+// Marathon's cases of a task that is ready immediately, ready eventually, or fails in between.
 func TestReadinessResponses(t *testing.T) {
 	for name, c := range map[string]struct {
 		status   int
@@ -259,7 +258,7 @@ func TestReadinessResponses(t *testing.T) {
 	})
 }
 
-// TestIPv6 checks that IPv6 addresses can be probed (behaviour 8.2, 6.7).
+// TestIPv6 checks that IPv6 addresses can be probed.
 func TestIPv6(t *testing.T) {
 	l, err := net.Listen("tcp", "[::1]:0")
 	if err != nil {
@@ -282,7 +281,7 @@ func TestIPv6(t *testing.T) {
 	}
 }
 
-// TestHTTPS checks that a task's certificate and host name are not verified (behaviour 8.2).
+// TestHTTPS checks that a task's certificate and host name are not verified.
 func TestHTTPS(t *testing.T) {
 	s := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(s.Close)

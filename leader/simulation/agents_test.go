@@ -220,7 +220,7 @@ func (m *master) scheduleLifecycle(t *Task) {
 		if w.chance(w.opt.Failing, 8) {
 			w.clock.after(w.rnd.Int64N(60000), func() {
 				end := []string{"TASK_FAILED", "TASK_FINISHED", "TASK_FAILED"}[w.rnd.IntN(3)]
-				// a pod with a finished checked task would never be healthy again (behaviour 11.6)
+				// a pod with a finished checked task would never be healthy again
 				if t.checked && len(t.group) > 0 {
 					end = "TASK_FAILED"
 				}

@@ -16,8 +16,8 @@ import (
 // checker verifies the server's invariants against the actual state of the agents, the store and the clients.
 type checker struct {
 	w               *World
-	versions        map[string]core.RunSpec // every version that was ever stored (E.1.3)
-	completed       map[string]bool         // deployments whose completion is durable (E.1.14)
+	versions        map[string]core.RunSpec // every version that was ever stored (I18)
+	completed       map[string]bool         // deployments whose completion is durable (I21)
 	ready           map[core.TaskID]bool    // tasks that have passed a readiness probe
 	vouched         map[core.InstanceID]core.TaskID
 	everUnreachable map[core.InstanceID]bool // instances that were unreachable at some time
@@ -158,19 +158,19 @@ func (j *checker) recordBatch(b *machine.Batch) {
 	for _, n := range b.Events {
 		if n.Type == "deployment_success" || n.Type == "deployment_failed" {
 			if j.completed[n.Deployment] {
-				w.fail("E.1.14: deployment %s finished twice", n.Deployment)
+				w.fail("I21: deployment %s finished twice", n.Deployment)
 			}
 			j.completed[n.Deployment] = true
 		}
 	}
 }
 
-// checkVersion checks that a stored version never changes (E.1.3) and is kept while it is referenced (E.1.4).
+// checkVersion checks that a stored version never changes (I18) and is kept while it is referenced (I19).
 func (j *checker) checkVersion(wr state.Write) {
 	if wr.Value != nil {
 		v := wr.Value.(core.RunSpec)
 		if old := j.versions[wr.Key]; old != nil && !old.SameDefinition(v) {
-			j.w.fail("E.1.3: version %s changes", wr.Key)
+			j.w.fail("I18: version %s changes", wr.Key)
 		}
 		j.versions[wr.Key] = v
 		return
@@ -192,7 +192,7 @@ func (j *checker) checkVersion(wr state.Write) {
 		}
 
 		if used {
-			j.w.fail("E.1.4: version %s is dropped although %s names it", wr.Key, k)
+			j.w.fail("I19: version %s is dropped although %s names it", wr.Key, k)
 		}
 	}
 }

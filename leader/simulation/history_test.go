@@ -153,7 +153,7 @@ func (j *checker) checkWrites(l *server, writes []state.Write) {
 
 			// A deployment's row must be deleted together with its last event.
 			if p := k.phase[wr.Key]; (wr.Value == nil) != (p == "end") {
-				j.w.fail("E.1.14: deployment %s is at %q and its row is %v", wr.Key, p, wr.Value)
+				j.w.fail("I21: deployment %s is at %q and its row is %v", wr.Key, p, wr.Value)
 			}
 		}
 	}
@@ -216,7 +216,7 @@ func (j *checker) checkResponsesToMasters(l *server, b *machine.Batch) {
 	}
 }
 
-// checkEvent checks that conditions follow the transition table (I10) and that a deployment's events are in order (E.1.14).
+// checkEvent checks that conditions follow the transition table (I10) and that a deployment's events are in order (I21).
 func (j *checker) checkEvent(l *server, n core.Event) {
 	if body, ok := n.Body.(*core.InstanceChanged); ok {
 		j.checkInstanceEvent(l.history, body)
@@ -270,12 +270,12 @@ func (j *checker) checkDeploymentEvent(k *history, n core.Event) {
 	}
 
 	if !isInOrder {
-		j.w.fail("E.1.14: %s of deployment %s after %q", n.Type, n.Deployment, at)
+		j.w.fail("I21: %s of deployment %s after %q", n.Type, n.Deployment, at)
 	}
 	k.phase[n.Deployment] = next
 }
 
-// checkInstanceChange checks the goal (E.1.5), incarnation (E.1.6) and kill reason (R6) of a changed instance, and that its condition
+// checkInstanceChange checks the goal and incarnation (I20) and the kill reason (R6) of a changed instance, and that its condition
 // was published in an event (R10).
 func (j *checker) checkInstanceChange(l *server, old, i *core.Instance) {
 	w := j.w
@@ -300,7 +300,7 @@ func (j *checker) checkInstanceChange(l *server, old, i *core.Instance) {
 		}
 	}
 	if !old.Goal.CanTransitionTo(i.Goal) || i.Incarnation < old.Incarnation || i.Incarnation > old.Incarnation+1 {
-		w.fail("E.1.5, E.1.6: instance %s has an invalid transition from %s, %d to %s, %d",
+		w.fail("I20: instance %s has an invalid transition from %s, %d to %s, %d",
 			i.ID, old.Goal, old.Incarnation, i.Goal, i.Incarnation)
 	}
 
@@ -482,11 +482,10 @@ func runsConfig(v *state.View, i *core.Instance, wanted core.RunSpec) bool {
 	return ok && deployments.HasSameConfig(own, wanted) && own.SpecVersionInfo().RestartedAt >= wanted.SpecVersionInfo().RestartedAt
 }
 
-// checkMinCapacity checks that an upgrade keeps the minimum number of healthy instances (R7, I5, E.1.9). A resident spec may
+// checkMinCapacity checks that an upgrade keeps the minimum number of healthy instances (R7, I5). A resident spec may
 // drop one below it.
 //
-// New instances beyond the desired count are killed immediately (12.2: "surplus"). Surplus instances that a client asked to
-// kill are exempt (D-08).
+// New instances beyond the desired count are killed immediately. Surplus instances that a client asked to kill are exempt (D-08).
 func (j *checker) checkMinCapacity(l *server, id core.PathID, victims []*core.Instance) {
 	now := l.m.State()
 	s := restartTarget(&now.View, id)
@@ -661,7 +660,7 @@ func upgradeLacksRoom(l *server, target core.RunSpec) bool {
 	return false
 }
 
-// checkMaxCapacity checks that launches do not exceed the capacity that the upgrade strategy allows (R5, I5, E.1.8). Unreachable
+// checkMaxCapacity checks that launches do not exceed the capacity that the upgrade strategy allows (R5, I5). Unreachable
 // instances may return in addition, and instances of an abandoned upgrade stay until they are replaced.
 func (j *checker) checkMaxCapacity(l *server, id core.PathID) {
 	now := l.m.State()

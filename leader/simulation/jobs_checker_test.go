@@ -13,7 +13,7 @@ import (
 
 const maxRuns, historyCount = 4, 3
 
-// jobChecker verifies jobs against the events of durable batches and the tasks that agents actually run (jobs.md 11).
+// jobChecker verifies jobs against the events of durable batches and the tasks that agents actually run.
 type jobChecker struct {
 	*jobClient
 	jobs  map[core.JobKey]*trackedJob

@@ -154,7 +154,7 @@ func describeInstance(i *core.Instance) string {
 	return out
 }
 
-// checkReservations checks that the reservations on the agents match those of the instances (I6, E.1.13).
+// checkReservations checks that the reservations on the agents match those of the instances (I6).
 func (j *checker) checkReservations() {
 	w, st := j.w, j.w.leader.m.State()
 	held := map[string]bool{} // by agent ID and reservation ID; true while the reservation lacks an instance that it must have

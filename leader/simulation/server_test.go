@@ -223,7 +223,7 @@ func (l *server) terminate(why string) {
 	}
 }
 
-// step applies one event. The next batch fills while the previous one is in flight (design.md 1).
+// step applies one event. The next batch fills while the previous one is in flight.
 func (l *server) step(ev machine.Input) {
 	if !l.isServing() {
 		return

@@ -66,7 +66,7 @@ func change(st *state.State) {
 }
 
 // A restore undoes all changes since the backup, whether it uses one transaction or the redo log.
-func TestBackupAndRestore_Slow(t *testing.T) { // behaviour 1.11
+func TestBackupAndRestore_Slow(t *testing.T) {
 	for _, ops := range []int{DefaultMaxTxnOps, 8} {
 		forEachBackend(t, func(t *testing.T, open func(Options) *Store) {
 			o := Options{PageSize: 3, MaxTxnOps: ops}
@@ -316,7 +316,7 @@ func TestBackupKeepsUnknownData(t *testing.T) { // UP4, F14
 	}
 }
 
-func TestRuntimeConfigurationIsTakenOnce(t *testing.T) { // behaviour 1.11
+func TestRuntimeConfigurationIsTakenOnce(t *testing.T) {
 	forEachBackend(t, func(t *testing.T, open func(Options) *Store) {
 		ctx := etcdtest.Context(t)
 		want := RuntimeConfig{Backup: "file:///a"}

@@ -133,7 +133,7 @@ func TestUnknownFieldsSurvive(t *testing.T) {
 	sameState(t, &load(t, m.Open(Options{})).View, &st.View)
 }
 
-// A store with an incompatible newer schema is rejected (behaviour 1.11, R14).
+// A store with an incompatible newer schema is rejected (R14).
 func TestNewerSchemaIsRejected(t *testing.T) {
 	m := NewMemory()
 	m.Set("/marathon/v1/schema", []byte(`{"version":3}`))
@@ -158,7 +158,7 @@ func TestSchemaMovesOneVersion(t *testing.T) {
 	}
 }
 
-// A missing current version is reported and replaced by the newest stored version (behaviour 1.10).
+// A missing current version is reported and replaced by the newest stored version.
 func TestMissingVersionFallsBack(t *testing.T) {
 	m := NewMemory()
 	s := m.Open(Options{})

@@ -46,7 +46,7 @@ func sendRequest(g *Guard, method, path, user, password string) *httptest.Respon
 
 // An audit entry records the user, address, operation, deployment and outcome, but never a body, query or password
 // (S8).
-func TestAudit(t *testing.T) { // S1, S8, http-api 1.1
+func TestAudit(t *testing.T) { // S1, S8
 	leads := true
 	g, seen := newTestGuard(t, func(w http.ResponseWriter, r *http.Request) {
 		if ActorFromContext(r.Context()).Name != "u" {
@@ -65,7 +65,7 @@ func TestAudit(t *testing.T) { // S1, S8, http-api 1.1
 		{"GET", "/v2/apps", "geheim", true, 201, 0},
 		{"POST", "/v2/apps", "geheim", false, 201, 0}, // the leader logs it
 		{"PUT", "/v2/apps/a", "wrong", true, 401, 1},
-		{"GET", "/ping", "wrong", true, 401, 1}, // http-api 1.1: every path, and every rejected attempt
+		{"GET", "/ping", "wrong", true, 401, 1}, // every path, and every rejected attempt
 	} {
 		leads = c.leads
 		w := sendRequest(g, c.method, c.path, "u", c.password)

@@ -41,7 +41,7 @@ func TestCredentials(t *testing.T) { // S1
 	}{
 		{"u:p", "", "u", "p", true},
 		{"u:p", "", "u", "q", false},
-		{"a:b:c", "", "a", "b:c", true}, // http-api 1.1: compared as one string
+		{"a:b:c", "", "a", "b:c", true}, // compared as one string
 		{"u:p", "", "", "", false},
 		{"", file, "alice", "wonder:land", true},
 		{"", file, "alice", "builder", false},
@@ -62,7 +62,7 @@ func TestCredentials(t *testing.T) { // S1
 	}
 }
 
-// Malformed credentials fail startup, whereas Marathon would run without authentication (http-api 18).
+// Malformed credentials fail startup, whereas Marathon would run without authentication.
 func TestMalformedCredentials(t *testing.T) { // S1
 	for name, c := range map[string][2]string{"no colon": {"user", ""}, "no user": {":p", ""},
 		"no password": {"u:", ""},

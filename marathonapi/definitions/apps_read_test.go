@@ -31,7 +31,7 @@ func walk(v any, at *path, visit func(p *path, v any, replace func(any))) {
 	}
 }
 
-// wrongTypedValue returns a value of a different type than v, and the error key that http-api.md 1.13 specifies for it.
+// wrongTypedValue returns a value of a different type than v, and the error key that Marathon reports for it.
 func wrongTypedValue(v any) (any, string) {
 	switch v.(type) {
 	case string:
@@ -46,7 +46,7 @@ func wrongTypedValue(v any) (any, string) {
 	return []any{}, errObject
 }
 
-// otherAnswer lists the union fields, which produce different errors (http-api.md 1.13) and are tested separately.
+// otherAnswer lists the union fields, which produce different errors and are tested separately.
 var otherAnswer = map[string]bool{"/env/A": true, "/env/B": true, "/environment/A": true, "/environment/B": true,
 	"/containers(0)/environment/A": true, "/resourceLimits/cpus": true, "/resourceLimits/mem": true,
 	"/containers(0)/resourceLimits/cpus": true, "/containers(0)/resourceLimits/mem": true, "/scaling/kind": true,
@@ -195,7 +195,7 @@ func TestEveryNumberAboveItsMaximum(t *testing.T) {
 	}
 }
 
-// TestEveryFieldNull checks that null is treated as absent, so only required fields reject it (http-api.md 1.13).
+// TestEveryFieldNull checks that null is treated as absent, so only required fields reject it.
 func TestEveryFieldNull(t *testing.T) {
 	for _, e := range every {
 		root := loadTree(t, e.file)
@@ -261,7 +261,7 @@ func TestEnumsIgnoreCase(t *testing.T) {
 	}
 }
 
-// TestSchemaErrors checks the errors for unions, lengths, patterns and numbers (http-api.md 1.13, 4.7, 4.8).
+// TestSchemaErrors checks the errors for unions, lengths, patterns and numbers.
 func TestSchemaErrors(t *testing.T) {
 	long := strings.Repeat("x", 1025)
 	for _, c := range []struct{ body, path, key string }{

@@ -8,7 +8,7 @@ import (
 )
 
 // An invalid control label is rejected. Treating it as "off" would make a canary deployment replace all instances.
-func TestControlLabels(t *testing.T) { // http-api.md 18
+func TestControlLabels(t *testing.T) {
 	const number, strategy = "must be a non-negative integer (0 disables it)",
 		"must be one of first, spread, binpack, random"
 	const percent = "must be an integer between 0 and 100"
@@ -35,7 +35,7 @@ func TestControlLabels(t *testing.T) { // http-api.md 18
 }
 
 // An app that is already stored with an invalid label can be scaled, because only the request is validated.
-func TestStoredInvalidControlLabel(t *testing.T) { // http-api.md 18
+func TestStoredInvalidControlLabel(t *testing.T) {
 	tree := treeWith(t, allFeatures(), app(`"instances":2`))
 	old, _ := core.Lookup[*core.App](tree, "/a")
 	bad := *old

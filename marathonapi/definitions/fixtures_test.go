@@ -60,7 +60,7 @@ func fixtureConfig(m map[string]string) *Config {
 	return c
 }
 
-// errorResponse converts an error to the API's status and response body (http-api.md 1.14).
+// errorResponse converts an error to the API's status and response body.
 func errorResponse(err error) (int, []byte) {
 	var e *core.Error
 	if !errors.As(err, &e) {

@@ -51,7 +51,7 @@ func summary(ch core.Change) string {
 	return strings.Join(out, " ")
 }
 
-// TestGroupChanges checks which part of the tree a request body affects (http-api.md 6.4).
+// TestGroupChanges checks which part of the tree a request body affects.
 func TestGroupChanges(t *testing.T) {
 	for _, c := range []struct{ id, body, want string }{
 		{"/shop", `{}`, ""},
@@ -77,7 +77,7 @@ func TestGroupChanges(t *testing.T) {
 	}
 }
 
-// TestScaleRoundsUp checks that instances times scaleBy is rounded up (http-api.md 6.4).
+// TestScaleRoundsUp checks that instances times scaleBy is rounded up.
 func TestScaleRoundsUp(t *testing.T) {
 	c := &Config{}
 	tree := shop(t, c)
@@ -151,7 +151,7 @@ func TestGroupErrors(t *testing.T) {
 	}
 }
 
-// TestOmittedEnforceRoleResets checks that omitting enforceRole from a PUT resets it to the configured default (http-api.md 6.6).
+// TestOmittedEnforceRoleResets checks that omitting enforceRole from a PUT resets it to the configured default.
 func TestOmittedEnforceRoleResets(t *testing.T) {
 	c := &Config{NewGroupEnforceRole: true}
 	ch := put(t, c, shop(t, c), "/shop", `{}`)
@@ -214,7 +214,7 @@ func TestOmissionRequestsNoDestruction(t *testing.T) {
 	}
 }
 
-// TestTreeRules checks the validation rules for the whole tree (http-api.md 6.7).
+// TestTreeRules checks the validation rules for the whole tree.
 func TestTreeRules(t *testing.T) {
 	const cycle = "Dependency graph has cyclic dependencies."
 	for _, x := range []struct{ id, body, path, text string }{
@@ -255,7 +255,7 @@ func volumeApp(id, volume string) string {
 	return `{"id":"` + id + `","cmd":"run","container":{"type":"MESOS","volumes":[` + dvdi(volume) + `]}}`
 }
 
-// Marathon's error messages (http-api.md 4.12).
+// Marathon's error messages.
 const (
 	textFixedVolumes   = "Persistent volumes can not be changed!"
 	textFixedResources = "Services with persistent volumes configured may not change resource requirements. " +
@@ -267,7 +267,7 @@ const (
 		"In order to continue, retry your request with ?force=true"
 )
 
-// TestResidentChanges checks which fields are immutable once volumes are reserved (http-api.md 4.12).
+// TestResidentChanges checks which fields are immutable once volumes are reserved.
 func TestResidentChanges(t *testing.T) {
 	const stored = `{"id":"/g/db","cmd":"run","role":"dev","portDefinitions":[{"port":9000}],"requirePorts":true,` +
 		persistentVolume + `}`
@@ -322,7 +322,7 @@ func TestSpecChangeMakesTopGroups(t *testing.T) {
 }
 
 // TestSamePortsAreNoChange checks that a service port of 0 keeps the assigned port, so repeating a request changes
-// neither the apps nor their versions (http-api.md 4.13, 6.4).
+// neither the apps nor their versions.
 func TestSamePortsAreNoChange(t *testing.T) {
 	c := &Config{}
 	tree := newTree()

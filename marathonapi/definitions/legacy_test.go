@@ -9,7 +9,7 @@ import (
 	"stadion/marathonapi/handlers/fixture"
 )
 
-// TestTranslation checks how legacy and shorthand forms are normalized (http-api.md 4.9 and 4.10).
+// TestTranslation checks how legacy and shorthand forms are normalized.
 func TestTranslation(t *testing.T) {
 	const dynamic = `{"containerPort":0,"labels":{},"name":"default","protocol":"tcp","servicePort":0}`
 	for _, c := range []struct {

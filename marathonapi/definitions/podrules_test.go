@@ -15,7 +15,7 @@ func pod(container, fields string) string {
 
 const podVolume = `,"volumes":[{"name":"v","persistent":{"size":10}}]`
 
-// TestPodRuleMessages checks the rules of http-api.md 7.6 that the fixtures do not cover.
+// TestPodRuleMessages checks the validation rules for pods that the fixtures do not cover.
 func TestPodRuleMessages(t *testing.T) {
 	for _, c := range []struct{ body, path, text string }{
 		{pod(`,"endpoints":[{"name":"e"}],"healthCheck":{}`, ``), "/containers(0)/healthCheck",
@@ -78,7 +78,7 @@ func TestPodSchemaErrors(t *testing.T) {
 	}
 }
 
-// TestResidentPodChanges checks the update rules for pods with persistent volumes (http-api.md 7.6).
+// TestResidentPodChanges checks the update rules for pods with persistent volumes.
 func TestResidentPodChanges(t *testing.T) {
 	resident := func(resources, hostPort, size string) string {
 		return `{"id":"/g/p","role":"dev","containers":[{"name":"c1","resources":` + resources +

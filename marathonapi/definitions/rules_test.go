@@ -22,7 +22,7 @@ const (
 	twoNetworks      = `"networks":[{"mode":"container","name":"1"},{"mode":"container","name":"2"}]`
 )
 
-// TestRuleMessages checks the path and message of each rule in http-api.md 4.9 and 4.11 that the fixtures do not cover.
+// TestRuleMessages checks the path and message of each validation rule for apps that the fixtures do not cover.
 func TestRuleMessages(t *testing.T) {
 	for _, c := range []struct{ body, path, text string }{
 		{app(`"ports":[1],"portDefinitions":[]`), "/", "cannot specify both ports and port definitions"},
@@ -150,7 +150,7 @@ func TestValidationStopsAtFirstFailedStage(t *testing.T) {
 	}
 }
 
-// TestGroupedByPath checks that all messages for one path share one entry (http-api.md 1.14).
+// TestGroupedByPath checks that all messages for one path share one entry.
 func TestGroupedByPath(t *testing.T) {
 	_, err := (&Config{}).CreateApp([]byte(`{"id":"/a","gpus":1,"container":{"docker":{"image":"x"}}}`), newTree())
 	if _, d := details(err); len(d) != 1 || len(d[0].Errors) != 2 {

@@ -9,7 +9,7 @@ import (
 	"stadion/marathonapi/handlers/fixture"
 )
 
-// TestPartialUpdates checks which fields an update keeps, replaces and drops (http-api.md 4.6).
+// TestPartialUpdates checks which fields an update keeps, replaces and drops.
 func TestPartialUpdates(t *testing.T) {
 	const host = `{"id":"/a","cmd":"run","env":{"A":"1"},"portDefinitions":[{"port":8080,"name":"web"}],"requirePorts":true,` +
 		`"executorResources":{"cpus":0.2},"resourceLimits":{"mem":256},"healthChecks":[{"protocol":"HTTP","portIndex":0}]}`
@@ -77,7 +77,7 @@ func TestPartialUpdates(t *testing.T) {
 	}
 }
 
-// TestUpdateRulesSeeTheMergedApp: violations can name fields the request did not contain (http-api.md 4.5).
+// TestUpdateRulesSeeTheMergedApp: violations can name fields the request did not contain.
 func TestUpdateRulesSeeTheMergedApp(t *testing.T) {
 	c := &Config{}
 	tree := treeWith(t, c, `{"id":"/a","cmd":"run"}`)

@@ -410,7 +410,7 @@ func isExpectedError(route string, status int) bool {
 	return false
 }
 
-// TestListsAreFiltered checks that lists silently omit objects that the client may not view (S5, http-api 1.10).
+// TestListsAreFiltered checks that lists silently omit objects that the client may not view (S5).
 func TestListsAreFiltered(t *testing.T) {
 	withAllCredentials(t, testListsAreFiltered)
 }
@@ -497,7 +497,7 @@ func testPermissionsFollowAffectedObjects(t *testing.T, kind credentials) {
 	}
 }
 
-// Deleting an app is forced by default (http-api 4.6), but only for users who have the force permission.
+// Deleting an app is forced by default, but only for users who have the force permission.
 func TestDefaultForceNeedsThePermission(t *testing.T) { // S5
 	withAllCredentials(t, testDefaultForceNeedsThePermission)
 }

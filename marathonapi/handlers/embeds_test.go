@@ -53,8 +53,7 @@ func podInstanceIn(p *core.Pod, n int, c core.Condition, health core.Health) *co
 	return i
 }
 
-// TestPodStatus checks the status of pods, instances and containers in every condition (behaviour.md 11.5, http-api.md
-// 7.7).
+// TestPodStatus checks the status of pods, instances and containers in every condition.
 func TestPodStatus(t *testing.T) {
 	for _, c := range []struct {
 		condition     core.Condition
@@ -141,7 +140,7 @@ func serverWithDeployment(current int) *Server {
 	return s
 }
 
-// Readiness results are included for apps on request, and always for running actions (http-api.md 8.3).
+// Readiness results are included for apps on request, and always for running actions.
 func TestReadinessResults(t *testing.T) {
 	s := serverWithDeployment(1)
 	type results struct {
@@ -202,7 +201,7 @@ func TestPlanIsListedBeforeItRuns(t *testing.T) {
 	}
 }
 
-// On request, the queue includes each agent's last unused offer with its resources (http-api.md 9.1).
+// On request, the queue includes each agent's last unused offer with its resources.
 func TestLastUnusedOffers(t *testing.T) {
 	s, _ := staticServer(waitingApp(state.New()))
 	item := read[struct{ Queue []queueItem }](t, s, "/v2/queue?embed=lastUnusedOffers").Queue[0]
@@ -239,7 +238,7 @@ func TestLastUnusedOffers(t *testing.T) {
 	}
 }
 
-// TestTreeVersions checks that every version of the root and of a group can be read, newest first (http-api.md 6.3).
+// TestTreeVersions checks that every version of the root and of a group can be read, newest first.
 func TestTreeVersions(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	r.must(200, "PUT", "/v2/groups/g", `{"apps":[{"id":"a","cmd":"sleep 1","instances":0}]}`)
@@ -271,7 +270,7 @@ func TestTreeVersions(t *testing.T) {
 }
 
 // The version that an update returns is a valid rollback target even if the update changed nothing. Scripts that
-// repeatedly PUT the same file save that version (http-api.md 6.4).
+// repeatedly PUT the same file save that version.
 func TestNoOpUpdateVersionIsValid(t *testing.T) {
 	const first, second = `{"apps":[{"id":"a","cmd":"sleep 1","instances":0}]}`,
 		`{"apps":[{"id":"a","cmd":"sleep 2","instances":0}]}`
@@ -324,7 +323,7 @@ func TestAppAtVersionOfTree(t *testing.T) {
 }
 
 // Every change gives its version to all groups in the tree. A group therefore shows the newest version, and rolling
-// back to that version loses nothing (behaviour.md 1.2).
+// back to that version loses nothing.
 func TestGroupsShareOneVersion(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	r.must(200, "PUT", "/v2/groups/g", `{"apps":[{"id":"a","cmd":"sleep 1","instances":0}],"groups":[{"id":"h"}]}`)

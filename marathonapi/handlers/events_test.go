@@ -79,7 +79,7 @@ func (c *listener) until(kind string) (kinds []string, id string) {
 	}
 }
 
-// TestEventStream checks the events that a POST causes, their exact framing, and the type filter (http-api.md 11.5).
+// TestEventStream checks the events that a POST causes, their exact framing, and the type filter.
 func TestEventStream(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	all, some := r.listen(""), r.listen("?event_type=api_post_event&event_type=deployment_info")
@@ -98,7 +98,7 @@ func TestEventStream(t *testing.T) {
 	}
 }
 
-// The event stream requires an exact Accept header (http-api.md 11.1).
+// The event stream requires an exact Accept header.
 func TestEventsNeedExactAccept(t *testing.T) {
 	s, _ := staticServer(populatedState(1, 0))
 	for _, a := range []string{"", "*/*", "text/event-stream, */*", "text/event-stream;q=1", "application/json"} {
@@ -110,7 +110,7 @@ func TestEventsNeedExactAccept(t *testing.T) {
 }
 
 // A duplicate Accept header is allowed. When a standby redirects to the leader, Go's event source library adds headers
-// that Go's HTTP client has already copied (http-api.md 11.1).
+// that Go's HTTP client has already copied.
 func TestEventsAcceptTwice(t *testing.T) {
 	s, _ := staticServer(populatedState(1, 0))
 	web := streamServer(t, s)
@@ -289,14 +289,14 @@ func TestEventStreamGauge(t *testing.T) {
 	counts(2, "when the place is taken again")
 }
 
-// Open streams do not count toward --http_max_concurrent_requests (http-api.md 1.2).
+// Open streams do not count toward --http_max_concurrent_requests.
 func TestStreamsDoNotCountAsConcurrentRequests(t *testing.T) {
 	r := newRig(t, Config{MaxConcurrent: 1}, nil)
 	r.listen("").until("event_stream_attached")
 	r.must(200, "GET", "/ping", "")
 }
 
-// Whole numbers in SSE payloads are written without a fractional part (http-api.md 1.12).
+// Whole numbers in SSE payloads are written without a fractional part.
 func TestPlainNumbersInEvents(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	l := r.listen("?event_type=api_post_event")

@@ -206,8 +206,7 @@ func TestDryRunCounts(t *testing.T) {
 	}
 }
 
-// On routes where Marathon supports dryRun, the response is Marathon's unless the client requests more (http-api.md
-// 18).
+// On routes where Marathon supports dryRun, the response is Marathon's unless the client requests more.
 func TestDryRunOfGroups(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	const group = `{"apps":[{"id":"a","cmd":"sleep 1"}]}`

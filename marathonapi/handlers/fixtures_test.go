@@ -9,7 +9,7 @@ import (
 	"stadion/marathonapi/handlers/fixture"
 )
 
-// TestFixtures runs every fixture against the real router, machine and loop (http-api.md 16).
+// TestFixtures runs every fixture against the real router, machine and loop.
 func TestFixtures(t *testing.T) {
 	all, err := fixture.Load("../testdata")
 	if err != nil {
@@ -20,8 +20,8 @@ func TestFixtures(t *testing.T) {
 	}
 }
 
-// TestJobFixtures runs the Metronome and Chronos fixtures (metronome.md 17). They cover J-03, J-08, J-12, J-16, J-18,
-// J-51, J-54, J-64, J-65 and J-69, among others.
+// TestJobFixtures runs the Metronome and Chronos fixtures. They cover J-03, J-08, J-12, J-16, J-18, J-51, J-54, J-64,
+// J-65 and J-69, among others.
 func TestJobFixtures(t *testing.T) {
 	for dir, least := range map[string]int{"../jobs/metronome/testdata": 58, "../jobs/chronos/testdata": 24} {
 		all, err := fixture.LoadFiles(dir, least)

@@ -33,7 +33,7 @@ func stateWithDeployment() (*Server, *staticLoop) {
 }
 
 // A dry run changes nothing on any route. The route either supports it or rejects the request.
-func TestNoChangeIgnoresDryRun(t *testing.T) { // http-api.md 18
+func TestNoChangeIgnoresDryRun(t *testing.T) {
 	s, l := stateWithDeployment()
 	for path, route := range changeRoutes() {
 		l.commands = nil
@@ -86,7 +86,7 @@ func TestInvalidSafetyParametersAreRejected(t *testing.T) {
 }
 
 // The error for an unknown parameter suggests the intended name.
-func TestUnknownNameIsCorrected(t *testing.T) { // http-api.md 1.8
+func TestUnknownNameIsCorrected(t *testing.T) {
 	for query, want := range map[string]string{"/v2/apps/group-0/app-0/tasks?hostname=other": "Did you mean host?",
 		"/v2/groups?dry=true": "Did you mean dryRun?"} {
 		s, l := stateWithDeployment()
@@ -97,7 +97,7 @@ func TestUnknownNameIsCorrected(t *testing.T) { // http-api.md 1.8
 	}
 }
 
-// Parameters that existing Marathon clients send are still accepted (http-api.md 1.8).
+// Parameters that existing Marathon clients send are still accepted.
 func TestParametersOfMarathonsClients(t *testing.T) {
 	s, l := stateWithDeployment()
 	for _, q := range []string{"force=True", "force=False", "force=false", "force=", "force", "partialUpdate=false",

@@ -12,9 +12,9 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// TestPodContainers checks the container fields that Marathon shows in each condition (http-api.md 7.7). The ID,
-// endpoints and resources appear only for a live container. Its health appears only once it has run, and an endpoint's
-// health only if the endpoint is checked.
+// TestPodContainers checks the container fields that Marathon shows in each condition. The ID, endpoints and resources
+// appear only for a live container. Its health appears only once it has run, and an endpoint's health only if the
+// endpoint is checked.
 func TestPodContainers(t *testing.T) {
 	port, none := 0, (*int)(nil)
 	p := podOf("/p", 1)

@@ -19,8 +19,7 @@ func queuedInstance(spec core.PathID, n int, c core.Condition, role string, sinc
 
 type queueResponse struct{ Queue []queueItem }
 
-// The queue has one entry, with the full definition, for each spec and role with waiting or launching instances
-// (behaviour 4.5).
+// The queue has one entry, with the full definition, for each spec and role with waiting or launching instances.
 func TestQueueRows(t *testing.T) {
 	st := state.New()
 	app, pod, idle := testApp("/a", 9), podOf("/p", 1), testApp("/idle", 1)
@@ -68,7 +67,7 @@ func TestQueueRows(t *testing.T) {
 }
 
 // The remaining delay is in whole seconds and never negative. An entry is overdue if it has no delay or the delay
-// expired more than a second ago. Offer times are included when known (behaviour 4.5).
+// expired more than a second ago. Offer times are included when known.
 func TestQueueDelay(t *testing.T) {
 	at := core.NewTimestamp(func() *Server { s, _ := staticServer(state.New()); return s }().now())
 	for _, c := range []struct {
@@ -105,7 +104,7 @@ func TestQueueDelay(t *testing.T) {
 }
 
 // Each rejection summary has ten rows in a fixed order. The summary of last offers starts from the known agents and
-// counts each under the first rejection reason of its last offer (behaviour 4.5).
+// counts each under the first rejection reason of its last offer.
 func TestQueueFunnels(t *testing.T) {
 	st := state.New()
 	st.PutSpec(testApp("/a", 1))

@@ -103,7 +103,7 @@ func get(s *Server, method, path string, header ...string) *httptest.ResponseRec
 	return w
 }
 
-// TestTaskJSON checks the JSON of a task byte for byte (http-api.md 5.1).
+// TestTaskJSON checks the JSON of a task byte for byte.
 func TestTaskJSON(t *testing.T) {
 	s, _ := staticServer(populatedState(1, 1))
 	const want = `{"tasks":[{"appId":"/group-0/app-0","healthCheckResults":[{"alive":true,"consecutiveFailures":0,"firstSuccess":"2020-05-07T09:00:00.000Z",` +
@@ -117,7 +117,7 @@ func TestTaskJSON(t *testing.T) {
 	}
 }
 
-// TestPlainTasks checks the plain-text task list, which Stadion still supports (http-api.md 5.3, 18).
+// TestPlainTasks checks the plain-text task list, which Stadion still supports.
 func TestPlainTasks(t *testing.T) {
 	st := populatedState(1, 2)
 	bare := testApp("/bare", 1)
@@ -132,7 +132,7 @@ func TestPlainTasks(t *testing.T) {
 	}
 }
 
-// TestEmbeds checks which parts an app shows (http-api.md 4.4, 4.15).
+// TestEmbeds checks which parts an app shows.
 func TestEmbeds(t *testing.T) {
 	st := populatedState(1, 2)
 	st.PutFailure(&core.TaskFailure{AppID: "/group-0/app-0", State: "TASK_FAILED"})
@@ -195,7 +195,7 @@ func list(key string) func(map[string]any) any {
 	}
 }
 
-// TestStats checks that task lifetimes are measured from startedAt (behaviour.md 8.6).
+// TestStats checks that task lifetimes are measured from startedAt.
 func TestStats(t *testing.T) {
 	s, _ := staticServer(populatedState(1, 3))
 	w := get(s, "GET", "/v2/apps/group-0/app-0?embed=apps.taskStats")
@@ -238,7 +238,7 @@ func TestETag(t *testing.T) {
 	}
 }
 
-// TestKillVariants checks the commands that the kill routes submit (http-api.md 5.2).
+// TestKillVariants checks the commands that the kill routes submit.
 func TestKillVariants(t *testing.T) {
 	task := runningInstance(testApp("/group-0/app-0", 0), 1)
 	for _, c := range []struct {

@@ -12,7 +12,7 @@ import (
 	"stadion/core/state"
 )
 
-// TestRouting checks the rules for paths, methods and content types (http-api.md 1.7, 1.9 and 18).
+// TestRouting checks the rules for paths, methods and content types.
 func TestRouting(t *testing.T) {
 	s, _ := staticServer(populatedState(1, 1))
 	for _, c := range []struct {
@@ -85,7 +85,7 @@ type stubLogging struct{}
 func (stubLogging) Levels() map[string]string                    { return map[string]string{"ROOT": "info"} }
 func (stubLogging) SetLevel(string, string, time.Duration) error { return nil }
 
-// TestBodies checks the content types and sizes of request bodies (http-api.md 1.9, 1.14).
+// TestBodies checks the content types and sizes of request bodies.
 func TestBodies(t *testing.T) {
 	r := newRig(t, Config{MaxBody: 1000}, nil)
 	r.Server.logging = stubLogging{}
@@ -133,7 +133,7 @@ func TestBodies(t *testing.T) {
 	}
 }
 
-// TestMiddleware checks CORS, compression and the concurrent request limit (http-api.md 1.2, 1.4, 1.5, 18).
+// TestMiddleware checks CORS, compression and the concurrent request limit.
 func TestMiddleware(t *testing.T) {
 	l := &staticLoop{snap: state.New().Snapshot(1, 1, start)}
 	s := New(Config{AllowOrigins: []string{"http://a", "http://b"}}, Deps{Loop: l, Leadership: alwaysLeader{}})
@@ -182,7 +182,7 @@ func TestConcurrencyLimit(t *testing.T) {
 	}
 }
 
-// TestSelectors checks label selectors (http-api.md 4.3).
+// TestSelectors checks label selectors.
 func TestSelectors(t *testing.T) {
 	labels := map[string]string{"env": "prod,eu", "tier": "web"}
 	for text, want := range map[string]bool{
@@ -206,7 +206,7 @@ func TestSelectors(t *testing.T) {
 	}
 }
 
-// TestFilters checks that list filters are combined with AND (http-api.md 4.2).
+// TestFilters checks that list filters are combined with AND.
 func TestFilters(t *testing.T) {
 	s, _ := staticServer(populatedState(3, 0))
 	for query, want := range map[string]int{"": 3, "?id=APP-1": 1, "?cmd=SLEEP": 3, "?cmd=sleep&id=app-2": 1,
@@ -217,7 +217,7 @@ func TestFilters(t *testing.T) {
 	}
 }
 
-// TestAbdication checks that the leader responds before it resigns (http-api.md 10.2).
+// TestAbdication checks that the leader responds before it resigns.
 func TestAbdication(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	r.must(422, "DELETE", "/v2/leader?backup=ftp://x", "")
@@ -231,7 +231,7 @@ func TestAbdication(t *testing.T) {
 	}
 }
 
-// Every acknowledged change, including its deployment, is immediately visible to reads (R11; http-api.md 4.5, 8.5).
+// Every acknowledged change, including its deployment, is immediately visible to reads (R11).
 func TestReadYourWrites(t *testing.T) {
 	r := newRig(t, Config{}, nil)
 	got := r.must(201, "POST", "/v2/apps", `{"id":"/a","cmd":"sleep 1"}`)

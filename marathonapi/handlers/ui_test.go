@@ -45,7 +45,7 @@ func (a reply) form(pairs ...string) url.Values {
 	return form
 }
 
-// TestUIRedirects checks that / and /ui lead to the app list (http-api.md 3.1) and that unknown pages return 404.
+// TestUIRedirects checks that / and /ui lead to the app list and that unknown pages return 404.
 func TestUIRedirects(t *testing.T) {
 	r := uiRig(t)
 	for _, path := range []string{"/", "/ui", "/ui/", "/ui/index.html"} {

@@ -110,7 +110,7 @@ func TestWipeReportsOnlyDestroyedVolumes(t *testing.T) {
 
 // A dry run lists the volumes that a change would destroy, including those of instances that were stopped by scaling
 // down. Orphaned volumes survive the removal of their app and a wipe of its instances.
-func TestDryRunNamesDestroyedVolumes(t *testing.T) { // http-api.md 18
+func TestDryRunNamesDestroyedVolumes(t *testing.T) {
 	const app, all, used = core.PathID("/group-0/app-0"), 4, 3
 	db := populatedState(1, 0)
 	for n := range all {
@@ -217,7 +217,7 @@ func TestGroupRollbackOrphansVolumes(t *testing.T) {
 }
 
 // The preview of a restore names the apps whose volumes it takes away.
-func TestRestorePreviewNamesVolumesAtRisk(t *testing.T) { // behaviour 1.11
+func TestRestorePreviewNamesVolumesAtRisk(t *testing.T) {
 	inUse := populatedState(1, 0)
 	used := orphaned("/group-0/app-0", "u-1")
 	used.Reservation.OrphanedAt = 0

@@ -9,8 +9,8 @@ import (
 	"stadion/leader/store"
 )
 
-// withJobs returns a rig with n jobs. The benchmarks in this file measure the targets in jobs.md 12 that need days of
-// simulated time, using the real machine and codec with an in-memory store.
+// withJobs returns a rig with n jobs. The benchmarks in this file measure work that needs days of simulated time, using
+// the real machine and codec with an in-memory store.
 
 func withJobs(b *testing.B, n int, fields, run string) *rig {
 	r := newRig(b)
@@ -29,7 +29,7 @@ func (r *rig) drain(how string) (n int) {
 	return n
 }
 
-// BenchmarkDowntime starts a leader after a day of downtime, with 10,000 jobs that run every minute (A6).
+// BenchmarkDowntime starts a leader after a day of downtime, with 10,000 jobs that run every minute. The target is 10 s.
 func BenchmarkDowntime(b *testing.B) {
 	r := withJobs(b, 10_000, eachMinute(""), "")
 	for b.Loop() {
@@ -45,7 +45,7 @@ func heap() float64 {
 	return float64(m.HeapAlloc)
 }
 
-// BenchmarkMemory measures the memory used by a second machine with the same jobs (A8).
+// BenchmarkMemory measures the memory used by a second machine with the same jobs. The target is 3 KiB per job.
 func BenchmarkMemory(b *testing.B) {
 	r := withJobs(b, 10_000, eachMinute(""), "")
 	var each float64
@@ -58,7 +58,8 @@ func BenchmarkMemory(b *testing.B) {
 	b.ReportMetric(each, "B/job")
 }
 
-// BenchmarkFullHistory runs 1,000 jobs every minute until the history is full, after which nothing should grow (A11).
+// BenchmarkFullHistory runs 1,000 jobs every minute until the history is full, after which nothing should grow. The
+// targets are 200 MB and a load within 2 s.
 func BenchmarkFullHistory(b *testing.B) {
 	r := withJobs(b, 1000, eachMinute(""), "")
 	for range 210 {
@@ -77,7 +78,7 @@ func BenchmarkFullHistory(b *testing.B) {
 	b.ReportMetric(float64(size)/1e6, "MB")
 }
 
-// BenchmarkFailingJobs simulates an hour in which 1,000 runs fail repeatedly (A13).
+// BenchmarkFailingJobs simulates an hour in which 1,000 runs fail repeatedly. The target is 10% of one core.
 func BenchmarkFailingJobs(b *testing.B) {
 	r, attempts := withJobs(b, 1000, "", onFailure), 0
 	for k := range 1000 {
@@ -92,7 +93,7 @@ func BenchmarkFailingJobs(b *testing.B) {
 	b.ReportMetric(float64(attempts)/1000/float64(b.N), "attempts/run")
 }
 
-// BenchmarkWorkflow launches each of 10,000 elements exactly once across 10 leaders (A14).
+// BenchmarkWorkflow launches each of 10,000 elements exactly once across 10 leaders. The target is 5 ms per element.
 func BenchmarkWorkflow(b *testing.B) {
 	for b.Loop() {
 		r := newRig(b)

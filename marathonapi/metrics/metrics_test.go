@@ -24,7 +24,7 @@ func text(t *testing.T, r *Registry) string {
 }
 
 // TestPrometheus checks that WritePrometheus's parser accepts the output and that it contains the series that operators
-// chart (behaviour.md 10.3), including the misnamed one (D-46).
+// chart, including the misnamed one (D-46).
 func TestPrometheus(t *testing.T) {
 	r := New("marathon")
 	r.Count("mesos.offers.incoming.counter", 3)
@@ -61,7 +61,7 @@ func TestPrometheus(t *testing.T) {
 		"marathon_http_requests_active_gauge", "marathon_deployments_active_gauge",
 		"marathon_instances_running_gauge"} {
 		if families[name] == nil {
-			t.Errorf("%s is missing (behaviour 10.3, D-46)", name)
+			t.Errorf("%s is missing (D-46)", name)
 		}
 	}
 	s := families["marathon_http_requests_duration_timer_seconds"].Metric[0].GetSummary()
@@ -81,7 +81,7 @@ func TestPrometheus(t *testing.T) {
 	}
 }
 
-// The JSON format has a version and five maps, and contains no NaN (behaviour.md 10.1).
+// The JSON format has a version and five maps, and contains no NaN.
 func TestJSON(t *testing.T) {
 	r := New("marathon")
 	b, err := json.Marshal(r.JSON())

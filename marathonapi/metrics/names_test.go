@@ -39,7 +39,7 @@ func golden(t *testing.T, name string, lines []string) {
 }
 
 // TestSeries checks the exact type of every metric family and the name and labels of every series. Dashboards and
-// alerts depend on them, so removing a line is a breaking change (behaviour 10.1, 10.2).
+// alerts depend on them, so removing a line is a breaking change.
 func TestSeries(t *testing.T) {
 	r := New("marathon")
 	var lines []string

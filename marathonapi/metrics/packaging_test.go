@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// The packaged dashboard and alerts must refer only to series that exist (behaviour 10.3).
+// The packaged dashboard and alerts must refer only to series that exist.
 func TestPackagingNames(t *testing.T) {
 	r := New("marathon", "kubernetes")
 	there := map[string]bool{}
@@ -40,7 +40,7 @@ func TestPackagingNames(t *testing.T) {
 	}
 }
 
-// TestReset checks that a reset clears distributions but keeps counts (behaviour 10.1).
+// TestReset checks that a reset clears distributions but keeps counts.
 func TestReset(t *testing.T) {
 	r := New("marathon")
 	r.Time("http.requests.duration.timer.seconds", 1e9)

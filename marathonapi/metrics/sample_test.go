@@ -8,7 +8,7 @@ import (
 
 func near(a, b float64) bool { return math.Abs(a-b) <= 1e-9*math.Max(1, math.Abs(b)) }
 
-// TestPercentiles checks that percentiles are interpolated as in Marathon's metrics library (behaviour 10.1).
+// TestPercentiles checks that percentiles are interpolated as in Marathon's metrics library.
 func TestPercentiles(t *testing.T) {
 	var s sample
 	if got := s.summary(); got != (summary{}) {

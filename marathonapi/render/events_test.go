@@ -40,8 +40,8 @@ func randomValue[T any](random *rand.Rand) T {
 	return typed
 }
 
-// TestEventPayloads checks the JSON of events (http-api.md 11.4). Fields appear in Marathon's order, HTML is not escaped,
-// unknown values are omitted, and the agent is null for an instance that has none.
+// TestEventPayloads checks the JSON of events. Fields appear in Marathon's order, HTML is not escaped, unknown values are
+// omitted, and the agent is null for an instance that has none.
 func TestEventPayloads(t *testing.T) {
 	at, err := core.ParseTimestamp("2020-05-07T09:00:00.1Z")
 	if err != nil {

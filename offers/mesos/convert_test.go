@@ -91,7 +91,7 @@ func TestF18TruncatedUpdates(t *testing.T) {
 	}
 }
 
-// behaviour 7.2: messages are truncated to 10,000 characters.
+// Messages are truncated to 10,000 characters.
 func TestMessageIsTruncated(t *testing.T) {
 	for _, c := range []struct {
 		in   string
@@ -197,7 +197,7 @@ func TestOtherRecordedEvents(t *testing.T) {
 	}
 }
 
-// behaviour 5.5.1: attributes are formatted as strings.
+// Attributes are formatted as strings.
 func TestAttributeText(t *testing.T) {
 	for v, want := range map[float64]string{1: "1", 0.8001: "0.8", 3.5: "3.5", 0.0625: "0.062", 0.1875: "0.188",
 		100: "100", -1.5: "-1.5"} {
@@ -221,7 +221,7 @@ func TestAttributeText(t *testing.T) {
 	}
 }
 
-// http-api 9.1: attributes keep their types for API clients that inspect offers. Offers share them until they change.
+// Attributes keep their types for API clients that inspect offers. Offers share them until they change.
 func TestAttributeTypes(t *testing.T) {
 	list := func(kind mesos.Value_Type) []mesos.Attribute {
 		one := mesos.Attribute{Name: "n", Type: kind, Text: &mesos.Value_Text{Value: "1"},

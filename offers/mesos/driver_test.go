@@ -235,7 +235,7 @@ func TestRejectedAccept(t *testing.T) {
 	}
 }
 
-// A new SUBSCRIBE uses the most recently requested roles, even if they were set while disconnected (behaviour 5.8).
+// A new SUBSCRIBE uses the most recently requested roles, even if they were set while disconnected.
 func TestSubscribeAgainWithLatestRoles(t *testing.T) {
 	m, s, h := connected(t)
 	h.Send([]offers.Call{offers.UpdateFramework{Roles: []string{"*", "dev", "prod"},

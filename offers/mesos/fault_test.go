@@ -254,7 +254,7 @@ func TestF18BadRedirects(t *testing.T) {
 	}
 }
 
-// F18, F22, behaviour 9.4: the driver's reaction to an ERROR event depends on its message.
+// F18, F22: the driver's reaction to an ERROR event depends on its message.
 func TestF22ErrorEvents(t *testing.T) {
 	cases := []struct {
 		message string

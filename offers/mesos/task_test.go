@@ -137,7 +137,7 @@ func TestTaskInEveryField(t *testing.T) {
 	}
 }
 
-// The fields that a plain task leaves unset are unset on the wire (behaviour 6.2).
+// The fields that a plain task leaves unset are unset on the wire.
 func TestMinimalTask(t *testing.T) {
 	call, _ := readCall(t, offers.Accept{Operations: []offers.Operation{{Launch: &offers.TaskInfo{TaskID: "t",
 		Command: &offers.CommandInfo{}}}}})
@@ -343,7 +343,7 @@ func readOperations(t *testing.T, ops []offers.Operation) []mesos.Offer_Operatio
 	return c.Accept.Operations
 }
 
-// behaviour 9.4: FrameworkInfo is encoded correctly with and without MULTI_ROLE.
+// FrameworkInfo is encoded correctly with and without MULTI_ROLE.
 func TestFrameworkInfo(t *testing.T) {
 	cfg := testConfig("h:1")
 	cfg.Framework.Hostname, cfg.Framework.WebUIURL, cfg.Framework.Checkpoint = "h", "http://h:8080", true

@@ -20,7 +20,7 @@ import (
 
 // The new leader keeps leading if it cannot write the backup that its predecessor requested. It skips the restore that
 // was to follow, which would overwrite the only copy of the state.
-func TestBackupOnFullDisk(t *testing.T) { // behaviour 1.11
+func TestBackupOnFullDisk(t *testing.T) {
 	// The limit on file sizes applies to the whole process, including the log that "go test" keeps for its cache.
 	if flag.Lookup("test.testlogfile").Value.String() != "" {
 		output, err := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$").CombinedOutput()
@@ -59,7 +59,7 @@ func TestBackupOnFullDisk(t *testing.T) { // behaviour 1.11
 }
 
 // A requested backup replaces only a backup.
-func TestRequestedBackupTouchesNoOtherFile(t *testing.T) { // behaviour 1.11
+func TestRequestedBackupTouchesNoOtherFile(t *testing.T) {
 	dir := t.TempDir()
 	s := store.NewMemory().Open(store.Options{})
 	if _, err := s.Load(t.Context()); err != nil {

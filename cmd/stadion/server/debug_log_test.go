@@ -88,7 +88,7 @@ type quietCaller struct{}
 
 func (quietCaller) Send([]offers.Call) {}
 
-// TestLogLevel checks that a temporary level reverts to the original level, even if it is set twice (http-api.md 3.5).
+// TestLogLevel checks that a temporary level reverts to the original level, even if it is set twice.
 func TestLogLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := logLevel{level: zap.NewAtomicLevel()}

@@ -116,7 +116,7 @@ func secureGet(t *testing.T, a *pkitest.Authority, addr string, edit ...func(*tl
 	return conn.ConnectionState().PeerCertificates[0].SerialNumber.String(), err
 }
 
-func TestHTTPS(t *testing.T) { // S2, http-api 1.1
+func TestHTTPS(t *testing.T) { // S2
 	a := pkitest.New(t)
 	file := a.Issue("localhost", time.Hour, "127.0.0.1")
 	o := loopbackOptions()
@@ -289,7 +289,7 @@ func TestLeaderCAsAreReloaded(t *testing.T) {
 	}
 }
 
-func TestListenErrors(t *testing.T) { // S2, behaviour 9.6
+func TestListenErrors(t *testing.T) { // S2
 	a := pkitest.New(t)
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -38,7 +38,7 @@ func TestMeterOfEngines(t *testing.T) {
 	}
 }
 
-// TestMeter checks that the loop's inputs and outputs are counted under Marathon's metric names (behaviour.md 10.2).
+// TestMeter checks that the loop's inputs and outputs are counted under Marathon's metric names.
 func TestMeter(t *testing.T) {
 	r := metrics.New("m")
 	m := meter{registry: r}
@@ -50,7 +50,6 @@ func TestMeter(t *testing.T) {
 			{LaunchGroup: &offers.TaskGroup{}}, {Reserve: make([]offers.Resource, 1)}}},
 		offers.Decline{OfferIDs: []string{"b", "c"}}, offers.Revive{Roles: []string{"x", "y"}}, offers.Suppress{},
 		offers.UpdateFramework{Roles: []string{"x", "y", "z"}, Suppressed: []string{"x", "y", "z"}, NewlySuppressed: 2},
-		// behaviour 5.8.8
 	})
 	first := core.WireStep{Actions: []core.WireAction{{Action: "StartApplication", App: "/a"}}}
 	second := core.WireStep{Actions: []core.WireAction{{Action: "ScaleApplication", App: "/a"}}}
