@@ -8,10 +8,10 @@ import (
 	"stadion/core"
 )
 
-// TestUpgradeInitialStep checks the start of an upgrade (behaviour.md D.1). Marathon computes killNow and maxCap once. The
-// algorithm of 12.2 gets the same result by iterating and, when both limits are equal, through the branch "nothing can
-// move". In the table, kills counts the old instances that are stopped before any new one runs, and starts counts all
-// instances that may then be scheduled. Rows that differ under 12.2 are marked.
+// TestUpgradeInitialStep checks the start of an upgrade. Marathon computes killNow and maxCap once. The planner gets the same
+// result by iterating and, when both limits are equal, by breaking the deadlock. In the table, kills counts the old instances
+// that are stopped before any new one runs, and starts counts all instances that may then be scheduled. The rows that differ
+// from Marathon have a comment.
 func TestUpgradeInitialStep(t *testing.T) {
 	for _, c := range []struct {
 		resident     bool
@@ -23,14 +23,14 @@ func TestUpgradeInitialStep(t *testing.T) {
 		starts       int
 	}{
 		{true, 1, 0.5, 0, 1, 1, 1, 1, 1},
-		// 12.2: an unhealthy old instance is killed when nothing else can progress. Marathon (killNow 0) hangs here.
+		// An unhealthy old instance is killed when nothing else can progress. Marathon (killNow 0) hangs here.
 		{true, 1, 0.5, 0, 0, 1, 1, 1, 1},
 		{true, 5, 0.5, 0, 5, 5, 2, 2, 2},
-		// 12.2: two are killed immediately, and the third, which drops below the minimum, after they terminate.
-		// Marathon kills all three at once.
+		// Two are killed immediately, and the third, which drops below the minimum, after they terminate. Marathon
+		// kills all three at once.
 		{true, 5, 1, 0, 7, 7, 2, 3, 1},
 		{true, 5, 1, 0, 5, 5, 1, 1, 1},
-		{true, 5, 1, 0, 3, 5, 1, 1, 1}, // 12.2: as in the second row
+		{true, 5, 1, 0, 3, 5, 1, 1, 1}, // as in the second row
 		{false, 1, 0.5, 0, 1, 1, 0, 0, 1},
 		{false, 1, 0.5, 0, 0, 0, 0, 0, 1},
 		{false, 2, 0.5, 0, 2, 2, 1, 1, 1},
@@ -87,7 +87,7 @@ func TestUpgradeInitialStep(t *testing.T) {
 	}
 }
 
-// The bounds are computed in IEEE doubles (behaviour.md D.1).
+// The bounds are computed in IEEE doubles.
 func TestCapacityBounds(t *testing.T) {
 	for _, c := range []struct {
 		n         int
@@ -547,7 +547,7 @@ func TestUptimeCountsWithoutChecks(t *testing.T) {
 }
 
 // TestOneDecisionStopsAllStuckInstances checks that one decision stops both the unlaunched instances and the instance that must be killed
-// first. Removing unlaunched instances frees no capacity, and a dry run shows only one decision (12.2).
+// first. Removing unlaunched instances frees no capacity, and a dry run shows only one decision.
 func TestOneDecisionStopsAllStuckInstances(t *testing.T) {
 	k := newCluster(upgrade(1, 0, 0))
 	k.unhealthy[k.add(1, core.Running).ID] = true

@@ -15,8 +15,8 @@ import (
 	"testing"
 )
 
-// layers lists the top-level folders from the bottom up (design.md 3). A package imports only from its own folder and
-// from the folders in lower layers.
+// layers lists the top-level folders from the bottom up. A package imports only from its own folder and from the
+// folders in lower layers.
 var layers = [][]string{{"core"}, {"deployments", "offers"}, {"leader"}, {"marathonapi"}, {"cmd"}}
 
 // The API and its clients must not depend on the store or on an engine's driver, even indirectly.
@@ -44,7 +44,7 @@ func folderOf(pkg string) string {
 	return folder
 }
 
-// onlyIn says where each dependency may be used (design.md 2.11).
+// onlyIn lists the packages that wrap each third-party dependency. No other package may import it.
 var onlyIn = map[string][]string{
 	"github.com/labstack/echo/v4":            {"marathonapi/handlers"},
 	"github.com/labstack/echo/v4/middleware": {}, // has the advisories GO-2026-6872 and GO-2026-6875
@@ -87,7 +87,7 @@ var onlyIn = map[string][]string{
 		"leader/store/etcdtest", "marathonapi/sso", "cmd/stadion/takeover", "cmd/stadion/installation", "cmd/stadion/member"},
 }
 
-// pure lists the packages that must not use a clock, their own randomness, the network or a context (design.md 2.1).
+// pure lists the packages that must not use a clock, their own randomness, the network or a context.
 var pure = []string{"core", "core/discovery", "core/state", "leader/machine", "leader/observed", "leader/preview",
 	"leader/preview/outcome", "marathonapi/status/explain",
 	"offers", "offers/queue", "deployments", "leader/jobrunner", "leader/workflows", "marathonapi/routing",

@@ -16,7 +16,7 @@ import (
 	"stadion/cmd/stadion/server"
 )
 
-// TestCommandUsageErrors checks that usage errors outside the server's flags also exit with code 112 (behaviour 9.6).
+// TestCommandUsageErrors checks that usage errors outside the server's flags also exit with code 112.
 func TestCommandUsageErrors(t *testing.T) {
 	for line, names := range map[string]string{
 		"--master a:1":                "unknown flag: --master",
@@ -31,7 +31,7 @@ func TestCommandUsageErrors(t *testing.T) {
 }
 
 // TestFlagUsageErrors checks that an unknown flag, an invalid value, a repeated flag or a stray argument is named in the
-// error and exits with code 112 (behaviour 9.6, Appendix A).
+// error and exits with code 112.
 func TestFlagUsageErrors(t *testing.T) {
 	for name, c := range map[string]struct {
 		args, env []string

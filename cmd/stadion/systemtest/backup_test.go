@@ -28,7 +28,7 @@ func (c *cluster) want(code int, text string, args ...string) {
 	}
 }
 
-func TestBackupAndRestoreCommands_Slow(t *testing.T) { // behaviour 1.11
+func TestBackupAndRestoreCommands_Slow(t *testing.T) {
 	c := newCluster(t, 60, 1)
 	lead, _ := c.leader()
 	running := lead.deploy("/kept", 2)
@@ -70,7 +70,7 @@ func TestBackupAndRestoreCommands_Slow(t *testing.T) { // behaviour 1.11
 }
 
 // A killed server remains an election candidate until its lease expires. The restore waits for that.
-func TestRestoreAfterKill_Slow(t *testing.T) { // behaviour 1.11
+func TestRestoreAfterKill_Slow(t *testing.T) {
 	c := newCluster(t, 5, 1)
 	lead, _ := c.leader()
 	file := filepath.Join(t.TempDir(), "b.tar.gz")
@@ -81,7 +81,7 @@ func TestRestoreAfterKill_Slow(t *testing.T) { // behaviour 1.11
 }
 
 // DELETE /v2/leader can request a backup and a restore.
-func TestBackupAndRestoreByAbdication_Slow(t *testing.T) { // behaviour 1.11, http-api 10.2
+func TestBackupAndRestoreByAbdication_Slow(t *testing.T) {
 	c := newCluster(t, 60, 2)
 	lead, others := c.leader()
 	lead.deploy("/kept", 1)

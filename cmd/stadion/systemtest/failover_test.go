@@ -15,7 +15,7 @@ import (
 )
 
 // Of three servers on one etcd, one leads and the others proxy requests. Abdication and SIGTERM hand over cleanly.
-func TestThreeServers(t *testing.T) { // behaviour 9.1, 9.3; http-api 10.2; F6
+func TestThreeServers(t *testing.T) { // F6
 	const lease = 60 // seconds; the test never waits for it to expire
 	c := newCluster(t, lease, 3)
 	lead, others := c.leader()
@@ -138,7 +138,7 @@ func TestKilledLeader_Slow(t *testing.T) { // R1
 
 // A leader that is paused for longer than its lease detects that it was replaced, writes nothing, and exits. Requests
 // proxied to it are released as soon as the next leader is elected.
-func TestZombieLeader(t *testing.T) { // F3, R8, behaviour 9.3
+func TestZombieLeader(t *testing.T) { // F3, R8
 	c := newCluster(t, 4, 2, "--leader_proxy_read_timeout", fmt.Sprint(2*atMost.Milliseconds()))
 	zombie, others := c.leader()
 	running := zombie.deploy("/app", 3)

@@ -60,7 +60,7 @@ func (c *cluster) activeTaskCount() int {
 	return n
 }
 
-func TestBackupAndRestoreThroughStandby(t *testing.T) { // behaviour 1.11
+func TestBackupAndRestoreThroughStandby(t *testing.T) {
 	c := newCluster(t, 60, 2, "--logging_level", "warn")
 	lead, others := c.leader()
 	standby, file := others[0], filepath.Join(t.TempDir(), "backup.tar.gz")
@@ -149,7 +149,7 @@ func archiveOf(t *testing.T, entries ...string) []byte {
 	return archive.Bytes()
 }
 
-func TestRestoreRejectsUnusableFiles_Slow(t *testing.T) { // behaviour 1.11
+func TestRestoreRejectsUnusableFiles_Slow(t *testing.T) {
 	t.Setenv("GOMEMLIMIT", "512MiB") // A backup may hold an eighth of this.
 	lead, _ := newCluster(t, 60, 1).leader()
 	other, _ := newCluster(t, 60, 1).leader()

@@ -96,7 +96,7 @@ func TestSharedEtcd(t *testing.T) { // F11, D-22
 	}
 }
 
-// TestBackupLocation checks the flag that sets where the server writes a backup before a migration (behaviour.md 1.11).
+// TestBackupLocation checks the flag that sets where the server writes a backup before a migration.
 func TestBackupLocation(t *testing.T) {
 	const uri = "file:///var/backups/stadion.tar.gz"
 	f := parseServerFlags(t, []string{"--backup_location", uri})
@@ -149,7 +149,7 @@ func TestPackagedConfigurationSetsTaskUser(t *testing.T) {
 	}
 }
 
-func TestFallbackVariables(t *testing.T) { // http-api 1.1
+func TestFallbackVariables(t *testing.T) {
 	f, err := flags.Server.Parse([]string{"--ssl_keystore_path", "given"},
 		[]string{"MESOSPHERE_HTTP_CREDENTIALS=a:b", "MESOSPHERE_KEYSTORE_PATH=not"})
 	if err != nil {
