@@ -23,9 +23,10 @@ E2E_PACKAGES    = $(addprefix stadion/,leader/election marathonapi/jobs cmd/stad
 	marathonapi/gateway offers/minimesos offers/minimesos/agent)
 QUICK_BLACK_BOX = $(addprefix stadion/compat-tests/,cluster scenarios)
 
-# A test whose name ends in _Slow runs only in "make test-long". Packages compile in parallel anyway, and the compiler needs
+# A test whose name ends in _Slow runs only in "make test-long". One that ends in _Timed needs a short timeout on the real clock, so a
+# stalled machine can fail it, and it runs in "make test-e2e". Packages compile in parallel anyway, and the compiler needs
 # less CPU time with one thread and no garbage collection below 1.5 GiB. The tests keep the defaults, because some measure memory.
-GO_TEST = $(GO) test -toolexec 'env GOGC=off GOMEMLIMIT=1500MiB GOMAXPROCS=1' -skip _Slow -timeout 30m
+GO_TEST = $(GO) test -toolexec 'env GOGC=off GOMEMLIMIT=1500MiB GOMAXPROCS=1' -skip '_Slow|_Timed' -timeout 30m
 
 .PHONY: run help build shipped-go install release image check-clients docs test-unit test test-simulation test-e2e test-long compat lint vulncheck bench clean FORCE
 

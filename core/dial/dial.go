@@ -35,6 +35,9 @@ func IsLocalError(err error) bool {
 	return isErrno && slices.Contains(localErrors, errno)
 }
 
+// Divert lets the package memnet serve some addresses in memory. It returns neither a connection nor an error for the others.
+var Divert = func(string) (net.Conn, error) { return nil, nil }
+
 // Dialer opens TCP connections. If it cannot resolve a host, it uses the last addresses that any Dialer of this process has found.
 // The zero value is ready to use.
 type Dialer struct {
@@ -115,6 +118,10 @@ func (d Dialer) connectToAny(ctx context.Context, network string, ips []string, 
 
 // connect opens a connection to an address that needs no lookup.
 func (d Dialer) connect(ctx context.Context, network, address string) (net.Conn, error) {
+	if conn, err := Divert(address); conn != nil || err != nil {
+		return conn, err
+	}
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 

@@ -103,9 +103,9 @@ func checkAcknowledgedIsStored(t *testing.T, seed uint64) {
 	}
 }
 
-// TestEtcdOutageAndRecovery checks F8 and R13 with a real etcd and a real election. While etcd is unreachable, reads succeed
+// TestEtcdOutageAndRecovery_Timed checks F8 and R13 with a real etcd and a real election. While etcd is unreachable, reads succeed
 // and writes are rejected. The loop then recovers without help, and its term ends when another leader takes over.
-func TestEtcdOutageAndRecovery(t *testing.T) {
+func TestEtcdOutageAndRecovery_Timed(t *testing.T) {
 	srv := etcdtest.Start(t)
 	proxy := etcdtest.NewProxy(t, srv.Endpoint)
 	ctx := etcdtest.Context(t)

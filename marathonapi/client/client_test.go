@@ -10,9 +10,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"stadion/core"
+	"stadion/core/dial/memnet"
 )
 
 func serve(t *testing.T, h http.HandlerFunc) *httptest.Server {
@@ -66,47 +67,48 @@ func TestPasswords(t *testing.T) {
 
 // TestEvents checks that a stream resumes after the last event on the current leader, with the same credentials.
 func TestEvents(t *testing.T) {
-	var heard []string
-	leader := serve(t, func(w http.ResponseWriter, r *http.Request) {
-		user, _, _ := r.BasicAuth()
-		last := r.Header.Get("Last-Event-ID")
-		heard = append(heard, user+" "+last+" "+r.URL.RawQuery)
-		switch last {
-		case "":
-			fmt.Fprint(w, "\r\nid: 1-1.1\r\nevent: a\r\ndata: {}\r\n\r\n: leadership ended\r\n\r\n")
-		case "1-1.1":
-			fmt.Fprint(w, "event:b\ndata:[1,\ndata:2]\n\n")
-			_ = http.NewResponseController(w).Flush()
-			<-r.Context().Done() // silent from now on
+	synctest.Test(t, func(t *testing.T) {
+		var heard []string
+		leader := memnet.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			user, _, _ := r.BasicAuth()
+			last := r.Header.Get("Last-Event-ID")
+			heard = append(heard, user+" "+last+" "+r.URL.RawQuery)
+			switch last {
+			case "":
+				fmt.Fprint(w, "\r\nid: 1-1.1\r\nevent: a\r\ndata: {}\r\n\r\n: leadership ended\r\n\r\n")
+			case "1-1.1":
+				fmt.Fprint(w, "event:b\ndata:[1,\ndata:2]\n\n")
+				_ = http.NewResponseController(w).Flush()
+				<-r.Context().Done() // silent from now on
+			}
+		}))
+		standby := memnet.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			http.Redirect(w, r, leader.URL+r.URL.String(), http.StatusFound)
+		}))
+		c := newClient(t, Options{User: "ann"}, standby.URL)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		var got []string
+		for e, err := range c.Events(ctx, "a", "b") {
+			if err != nil {
+				got = append(got, err.Error())
+			} else {
+				got = append(got, e.ID+" "+e.Type+" "+string(e.Data))
+			}
+			if len(got) == 4 {
+				cancel()
+			}
+		}
+		want := []string{"1-1.1 a {}", "event stream closed: leadership ended",
+			" b [1,\n2]", "event stream closed: timed out waiting for data from the server"}
+		if !slices.Equal(got, want) {
+			t.Errorf("got %q", got)
+		}
+		want = []string{"ann  event_type=a&event_type=b", "ann 1-1.1 event_type=a&event_type=b"}
+		if !slices.Equal(heard, want) {
+			t.Errorf("the leader received unexpected requests: %q", heard)
 		}
 	})
-	standby := serve(t, func(w http.ResponseWriter, r *http.Request) {
-		http.Redirect(w, r, strings.Replace(leader.URL, "127.0.0.1", "localhost", 1)+r.URL.String(), http.StatusFound)
-	})
-	c := newClient(t, Options{User: "ann"}, standby.URL)
-	c.idleTimeout = 100 * time.Millisecond
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	var got []string
-	for e, err := range c.Events(ctx, "a", "b") {
-		if err != nil {
-			got = append(got, err.Error())
-		} else {
-			got = append(got, e.ID+" "+e.Type+" "+string(e.Data))
-		}
-		if len(got) == 4 {
-			cancel()
-		}
-	}
-	want := []string{"1-1.1 a {}", "event stream closed: leadership ended",
-		" b [1,\n2]", "event stream closed: timed out waiting for data from the server"}
-	if !slices.Equal(got, want) {
-		t.Errorf("got %q", got)
-	}
-	want = []string{"ann  event_type=a&event_type=b", "ann 1-1.1 event_type=a&event_type=b"}
-	if !slices.Equal(heard, want) {
-		t.Errorf("the leader received unexpected requests: %q", heard)
-	}
 }
 
 func TestErrorsOmitHTMLPages(t *testing.T) {

@@ -32,9 +32,9 @@ func serve(t *testing.T, h *Hub) *httptest.Server {
 	return web
 }
 
-// TestStalledStreams checks that 1,000 stalled clients are disconnected and hold only limited memory, while an active
+// TestStalledStreams_Timed checks that 1,000 stalled clients are disconnected and hold only limited memory, while an active
 // client misses no events (F27).
-func TestStalledStreams(t *testing.T) {
+func TestStalledStreams_Timed(t *testing.T) {
 	h := NewHub(Config{})
 	h.writeTimeout = 200 * time.Millisecond
 	web := serve(t, h)

@@ -18,6 +18,7 @@ import (
 	scheduler "github.com/mesos/mesos-go/api/v1/lib/scheduler"
 
 	"stadion/core"
+	"stadion/core/dial/memnet"
 	"stadion/offers"
 )
 
@@ -54,6 +55,13 @@ type fakeStream struct {
 	gone chan struct{} // closed when either side ends the stream
 	end  chan struct{}
 	once sync.Once
+}
+
+// newFakeMasterInMemory returns a master for a test under synctest.
+func newFakeMasterInMemory(t *testing.T) *fakeMaster {
+	m := &fakeMaster{t: t, calls: make(chan received, 10000), subs: make(chan *fakeStream, 100)}
+	m.Server = memnet.Serve(t, m)
+	return m
 }
 
 func newFakeMaster(t *testing.T) *fakeMaster {

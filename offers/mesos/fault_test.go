@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	scheduler "github.com/mesos/mesos-go/api/v1/lib/scheduler"
@@ -162,59 +163,60 @@ func TestF18FrameMemory(t *testing.T) {
 
 // F18: the driver closes a stream after missed heartbeats, and keeps it while heartbeats arrive.
 func TestF18HeartbeatSilence(t *testing.T) {
-	m := newFakeMaster(t)
-	h := start(t, testConfig(m.URL), "")
-	s := m.nextStream()
-	s.send(subscribedEvent(t, "f1", 0.1))
-	want[offers.Subscribed](h)
-	beat := frame(&scheduler.Event{Type: scheduler.Event_HEARTBEAT})
-	began := time.Now()
-	for time.Since(began) < 800*time.Millisecond { // longer than the heartbeat timeout
-		if !s.write(beat) {
-			t.Fatal("the driver disconnected despite heartbeats")
+	synctest.Test(t, func(t *testing.T) {
+		m := newFakeMasterInMemory(t)
+		h := start(t, testConfig(m.URL), "")
+		s := m.nextStream()
+		s.send(subscribedEvent(t, "f1", 0.1))
+		want[offers.Subscribed](h)
+		beat := frame(&scheduler.Event{Type: scheduler.Event_HEARTBEAT})
+		began := time.Now()
+		for time.Since(began) < 800*time.Millisecond { // longer than the heartbeat timeout
+			if !s.write(beat) {
+				t.Fatal("the driver disconnected despite heartbeats")
+			}
+			time.Sleep(time.Millisecond)
 		}
-		time.Sleep(time.Millisecond)
-	}
-	if e := want[offers.Disconnected](h); !strings.Contains(e.Reason, ErrHeartbeatTimeout.Error()) {
-		t.Fatalf("disconnected for %q", e.Reason)
-	}
-	<-s.gone
-	m.nextStream()
-	h.Close()
-	awaitNoGoroutines(t)
+		if e := want[offers.Disconnected](h); !strings.Contains(e.Reason, ErrHeartbeatTimeout.Error()) {
+			t.Fatalf("disconnected for %q", e.Reason)
+		}
+		<-s.gone
+		m.nextStream()
+		h.Close()
+	})
 }
 
 // F18: time spent blocked on the sink does not count toward the heartbeat timeout.
 func TestF18SlowSinkDoesNotTimeOut(t *testing.T) {
-	m := newFakeMaster(t)
-	hold, events := make(chan struct{}), make(chan offers.Event, 100)
-	d := New(testConfig(m.URL), func(e offers.Event) {
-		if _, ok := e.(offers.StatusUpdate); ok {
-			<-hold
+	synctest.Test(t, func(t *testing.T) {
+		m := newFakeMasterInMemory(t)
+		hold, events := make(chan struct{}), make(chan offers.Event, 100)
+		d := New(testConfig(m.URL), func(e offers.Event) {
+			if _, ok := e.(offers.StatusUpdate); ok {
+				<-hold
+			}
+			events <- e
+		})
+		d.Start("f1", []string{"*"}, nil)
+		t.Cleanup(d.Close)
+		s := m.nextStream()
+		s.send(subscribedEvent(t, "f1", 0.1), recorded(t, "UPDATE")[0])
+		for range 8 { // longer than the heartbeat timeout
+			s.write(frame(&scheduler.Event{Type: scheduler.Event_HEARTBEAT}))
+			time.Sleep(100 * time.Millisecond)
 		}
-		events <- e
+		close(hold)
+		for _, wanted := range []string{"offers.Subscribed", "offers.StatusUpdate"} {
+			if e := <-events; fmt.Sprintf("%T", e) != wanted {
+				t.Fatalf("got %T, want %s", e, wanted)
+			}
+		}
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.session == nil {
+			t.Fatal("not connected")
+		}
 	})
-	d.Start("f1", []string{"*"}, nil)
-	t.Cleanup(d.Close)
-	s := m.nextStream()
-	s.send(subscribedEvent(t, "f1", 0.1), recorded(t, "UPDATE")[0])
-	go func() { // heartbeats continue, at worst filling the socket buffers
-		for s.write(frame(&scheduler.Event{Type: scheduler.Event_HEARTBEAT})) {
-			time.Sleep(time.Millisecond)
-		}
-	}()
-	time.Sleep(800 * time.Millisecond) // longer than the heartbeat timeout
-	close(hold)
-	for _, wanted := range []string{"offers.Subscribed", "offers.StatusUpdate"} {
-		if e := <-events; fmt.Sprintf("%T", e) != wanted {
-			t.Fatalf("got %T, want %s", e, wanted)
-		}
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.session == nil {
-		t.Fatal("not connected")
-	}
 }
 
 // F18: the driver abandons a redirect loop after a few hops and retries later.

@@ -13,11 +13,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/installation"
+	"stadion/core/dial"
+	"stadion/core/dial/memnet"
 	"stadion/core/pkitest"
 )
 
@@ -328,65 +331,70 @@ func TestListenErrors(t *testing.T) { // S2
 
 // Clients that send headers or bodies too slowly, or read too slowly, are disconnected. Steady clients are served.
 func TestSlowClients(t *testing.T) { // F26
-	big := strings.Repeat("x", 1<<20)
-	o := loopbackOptions()
-	o.BodyTimeout, o.WriteTimeout = 200*time.Millisecond, 200*time.Millisecond
-	w := startListeners(t, o, func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == "POST" {
-			b, err := io.ReadAll(r.Body)
+	synctest.Test(t, func(t *testing.T) {
+		big := strings.Repeat("x", 1<<20)
+		o := loopbackOptions()
+		o.BodyTimeout, o.WriteTimeout = 200*time.Millisecond, 200*time.Millisecond
+		l := &Listeners{options: o, listeners: []net.Listener{memnet.Listen(t)}}
+		l.serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == "POST" {
+				b, err := io.ReadAll(r.Body)
+				if err != nil {
+					http.Error(w, "slow", http.StatusRequestTimeout)
+					return
+				}
+				time.Sleep(300 * time.Millisecond) // exceeds the body timeout, which no longer applies
+				_, _ = fmt.Fprint(w, len(b), r.Context().Err())
+				return
+			}
+			for range 64 {
+				if _, err := io.WriteString(w, big); err != nil {
+					return
+				}
+			}
+		}), zap.NewNop())
+		defer l.stop(time.Second)
+
+		connect := func() net.Conn {
+			c, err := dial.Dialer{}.DialContext(t.Context(), "tcp", l.Addr().String())
 			if err != nil {
-				http.Error(w, "slow", http.StatusRequestTimeout)
-				return
+				t.Fatal(err)
 			}
-			time.Sleep(300 * time.Millisecond) // exceeds the body timeout, which no longer applies
-			_, _ = fmt.Fprint(w, len(b), r.Context().Err())
-			return
+			t.Cleanup(func() { _ = c.Close() })
+			return c
 		}
-		for range 64 {
-			if _, err := io.WriteString(w, big); err != nil {
-				return
-			}
+		began := time.Now()
+		headers, body, reader, patient := connect(), connect(), connect(), connect()
+		_, _ = io.WriteString(headers, "GET / HT")
+		_, _ = io.WriteString(body, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\nab")
+		_, _ = io.WriteString(reader, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
+		_, _ = io.WriteString(patient, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 8192\r\n\r\n")
+		for range 8 {
+			_, _ = io.WriteString(patient, strings.Repeat("y", 1024))
+			time.Sleep(50 * time.Millisecond) // 400 ms in all, faster than 4 KiB a second
 		}
-	})
-	dial := func() net.Conn {
-		c, err := net.Dial("tcp", w.addr(0))
+		res, err := http.ReadResponse(bufio.NewReader(patient), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = c.Close() })
-		return c
-	}
-	began := time.Now()
-	headers, body, reader, patient := dial(), dial(), dial(), dial()
-	_, _ = io.WriteString(headers, "GET / HT")
-	_, _ = io.WriteString(body, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\nab")
-	_, _ = io.WriteString(reader, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
-	_, _ = io.WriteString(patient, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 8192\r\n\r\n")
-	for range 8 {
-		_, _ = io.WriteString(patient, strings.Repeat("y", 1024))
-		time.Sleep(50 * time.Millisecond) // 400 ms in all, faster than 4 KiB a second
-	}
-	res, err := http.ReadResponse(bufio.NewReader(patient), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if b, _ := io.ReadAll(res.Body); res.StatusCode != 200 || string(b) != "8192 <nil>" {
-		t.Errorf("patient: %d %s", res.StatusCode, b)
-	}
-	if res, err = http.ReadResponse(bufio.NewReader(body), nil); err != nil ||
-		res.StatusCode != http.StatusRequestTimeout {
-		t.Errorf("slow body: %v %v", res, err)
-	}
-	if n, err := io.Copy(io.Discard, reader); err != nil ||
-		n >= 64<<20 { // already disconnected; only buffered data remains
-		t.Logf("slow reader: %d bytes, %v", n, err)
-		if n >= 64<<20 {
-			t.Error("a slow reader got everything")
+		if b, _ := io.ReadAll(res.Body); res.StatusCode != 200 || string(b) != "8192 <nil>" {
+			t.Errorf("patient: %d %s", res.StatusCode, b)
 		}
-	}
-	if b, _ := io.ReadAll(headers); time.Since(began) > headerTimeout+2*time.Second {
-		t.Errorf("slow headers were waited for %s: %q", time.Since(began), b)
-	}
+		if res, err = http.ReadResponse(bufio.NewReader(body), nil); err != nil ||
+			res.StatusCode != http.StatusRequestTimeout {
+			t.Errorf("slow body: %v %v", res, err)
+		}
+		if n, err := io.Copy(io.Discard, reader); err != nil ||
+			n >= 64<<20 { // already disconnected; only buffered data remains
+			t.Logf("slow reader: %d bytes, %v", n, err)
+			if n >= 64<<20 {
+				t.Error("a slow reader got everything")
+			}
+		}
+		if b, _ := io.ReadAll(headers); time.Since(began) != headerTimeout {
+			t.Errorf("slow headers were waited for %s: %q", time.Since(began), b)
+		}
+	})
 }
 
 func TestHeaderAndConnectionLimits(t *testing.T) { // F25, F26

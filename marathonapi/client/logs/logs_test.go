@@ -7,15 +7,16 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"net/http/httptest"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"stadion/core"
+	"stadion/core/dial/memnet"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 	"stadion/offers/inspect"
@@ -31,8 +32,7 @@ func atSecond(second int) core.Timestamp {
 }
 
 func serve(t *testing.T, handler http.HandlerFunc) *client.Client {
-	server := httptest.NewServer(handler)
-	t.Cleanup(server.Close)
+	server := memnet.Serve(t, handler)
 	api, err := client.New([]string{server.URL}, client.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -186,28 +186,30 @@ func expectNotes(t *testing.T, notes []Note, want ...string) {
 func serverTime() core.Timestamp { return core.NewTimestamp(time.Now()) }
 
 func TestReadIsBounded(t *testing.T) {
-	logs := map[string]string{"a": at(1, "1") + at(2, "2"), "silent": ""}
-	api := serve(t, stdoutOf(logs))
+	synctest.Test(t, func(t *testing.T) {
+		logs := map[string]string{"a": at(1, "1") + at(2, "2"), "silent": ""}
+		api := serve(t, stdoutOf(logs))
 
-	log, err := Read(t.Context(), api, sourcesOf(logs), Query{Now: serverTime, MaxBytes: 1 << 20, Timeout: 2 * time.Second})
-	if err != nil || log.Err == nil || lastWords(log.Entries) != "1 2" {
-		t.Fatalf("Read() = %+v, %v, want the lines of the agent that responds, and an error in the log", log, err)
-	}
-	expectNotes(t, log.Notes, "Cannot read the log of silent. The log did not arrive in time.")
+		log, err := Read(t.Context(), api, sourcesOf(logs), Query{Now: serverTime, MaxBytes: 1 << 20, Timeout: 2 * time.Second})
+		if err != nil || log.Err == nil || lastWords(log.Entries) != "1 2" {
+			t.Fatalf("Read() = %+v, %v, want the lines of the agent that responds, and an error in the log", log, err)
+		}
+		expectNotes(t, log.Notes, "Cannot read the log of silent. The log did not arrive in time.")
 
-	// The silent agent does not delay the error.
-	if _, err := Read(t.Context(), api, sourcesOf(logs), Query{Now: serverTime, ReadsAll: true}); !errors.Is(err, ErrTooLarge) {
-		t.Errorf("Read() of whole logs without memory = %v, want ErrTooLarge", err)
-	}
+		// The silent agent does not delay the error.
+		if _, err := Read(t.Context(), api, sourcesOf(logs), Query{Now: serverTime, ReadsAll: true}); !errors.Is(err, ErrTooLarge) {
+			t.Errorf("Read() of whole logs without memory = %v, want ErrTooLarge", err)
+		}
 
-	ctx, cancel := context.WithCancel(t.Context())
-	api = serve(t, func(_ http.ResponseWriter, r *http.Request) {
-		cancel()
-		<-r.Context().Done()
+		ctx, cancel := context.WithCancel(t.Context())
+		api = serve(t, func(_ http.ResponseWriter, r *http.Request) {
+			cancel()
+			<-r.Context().Done()
+		})
+		if _, err := Read(ctx, api, sourcesOf(logs), Query{Now: serverTime}); !errors.Is(err, context.Canceled) {
+			t.Errorf("Read() = %v, want the cancellation", err)
+		}
 	})
-	if _, err := Read(ctx, api, sourcesOf(logs), Query{Now: serverTime}); !errors.Is(err, context.Canceled) {
-		t.Errorf("Read() = %v, want the cancellation", err)
-	}
 }
 
 func TestFindReportsOmittedTasks(t *testing.T) {

@@ -47,7 +47,7 @@ func TestPausedReaderIsNotTakenForDeadMachine(t *testing.T) {
 	awaitTimeout(targetDialer.MaxSilence)
 }
 
-func TestQuietConnectionSurvivesLostProbe(t *testing.T) {
+func TestQuietConnectionSurvivesLostProbe_Timed(t *testing.T) {
 	t.Parallel()
 	// The app must send no probes of its own, because they would keep the connection alive.
 	listener := must((&net.ListenConfig{KeepAlive: -1}).Listen(t.Context(), "tcp", "127.0.0.1:0"))

@@ -11,7 +11,10 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"os"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -135,11 +138,20 @@ func tcpTarget(t *testing.T, name string, serve func(net.Conn)) routing.Target {
 	return targetAt(name, listener.Addr().String())
 }
 
-// unusedAddress returns an address that refuses connections. Nothing else in these tests uses its IP address.
+// usedPorts is the number of ports that unusedAddress has tried.
+var usedPorts atomic.Uint32
+
+// unusedAddress returns an address that refuses connections until the test listens there. Nothing else can take it, because the kernel
+// assigns only higher ports, other tests reserve theirs from 11000 on, and the IP address belongs to this process.
 func unusedAddress() netip.AddrPort {
-	listener := must(net.Listen("tcp", ":0"))
-	defer listener.Close()
-	return netip.AddrPortFrom(netip.MustParseAddr("127.0.0.77"), tcpAddrPort(listener.Addr()).Port())
+	ip := netip.AddrFrom4([4]byte{127, 77, byte(os.Getpid() >> 8), byte(os.Getpid())})
+	for {
+		addr := netip.AddrPortFrom(ip, uint16(10000+usedPorts.Add(1)%1000))
+		if listener, err := net.Listen("tcp", addr.String()); !errors.Is(err, syscall.EADDRINUSE) {
+			_ = must(listener, err).Close()
+			return addr
+		}
+	}
 }
 
 func backendOf(name string, targets ...routing.Target) *routing.Backend {

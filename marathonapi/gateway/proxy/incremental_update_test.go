@@ -55,7 +55,7 @@ func TestIncrementalUpdateEqualsRebuild(t *testing.T) {
 		switch tasks, choice := builder.EditTasks(id), random.IntN(20); {
 		case tasks == nil || choice == 0:
 			labels := maps.Clone(labelSets[random.IntN(len(labelSets))])
-			labels[routing.LabelGroup], labels["HAPROXY_0_BIND_ADDR"] = "external", "127.0.0.77"
+			labels[routing.LabelGroup], labels["HAPROXY_0_BIND_ADDR"] = "external", unusedAddress().Addr().String()
 			port := routing.PortDefinition{TCP: true, ServicePort: ports[random.IntN(len(ports))], HasHostPort: true}
 			builder.SetApp(&routing.AppState{ID: id, Instances: random.IntN(4), Labels: labels,
 				Definition: &routing.Definition{Ports: []routing.PortDefinition{port}}})

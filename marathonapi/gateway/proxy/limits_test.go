@@ -134,7 +134,7 @@ func TestSilentAppTimesOut(t *testing.T) {
 }
 
 // T-42, T-44.
-func TestSilentClientTimesOut(t *testing.T) {
+func TestSilentClientTimesOut_Timed(t *testing.T) {
 	b := backendOf("web", httpTarget(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		_, err := io.ReadAll(r.Body)
 		for err == nil {
@@ -171,7 +171,7 @@ func TestIncompleteHandshakesAndHeadersTimeOut(t *testing.T) {
 }
 
 // T-42: the timeouts measure inactivity, so a transfer may take longer than they are.
-func TestSlowTransfersOutlastTimeouts(t *testing.T) {
+func TestSlowTransfersOutlastTimeouts_Timed(t *testing.T) {
 	t.Parallel()
 	const timeout, steps, pause = 4 * time.Second, 45, 100 * time.Millisecond
 	b := backendOf("web", httpTarget(t, "a", func(w http.ResponseWriter, r *http.Request) {
@@ -192,7 +192,7 @@ func TestSlowTransfersOutlastTimeouts(t *testing.T) {
 }
 
 // T-42: after the request body, the client's timeout no longer applies.
-func TestLongPollOutlastsClientTimeout(t *testing.T) {
+func TestLongPollOutlastsClientTimeout_Timed(t *testing.T) {
 	t.Parallel()
 	b := backendOf("web", httpTarget(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		time.Sleep(2 * time.Second)

@@ -22,7 +22,7 @@ func instanceTarget(t *testing.T, name string, handler http.HandlerFunc) routing
 }
 
 // T-52.
-func TestRequestsThatReachTheAppAreCounted(t *testing.T) {
+func TestRequestsThatReachTheAppAreCounted_Timed(t *testing.T) {
 	target := instanceTarget(t, "a", func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/abort":
