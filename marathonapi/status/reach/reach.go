@@ -22,7 +22,7 @@ const (
 )
 
 // Cluster holds the facts that the check needs. All functions except Routes must be set. They are called only if a definition depends on
-// their result, so they may be slow.
+// their result, so they may be slow. A Cluster is not safe for concurrent use.
 type Cluster struct {
 	// Gateways describes the gateways that are reporting. IsIncomplete is set if the services of a further gateway are not
 	// known yet, as after a failover. AreAllSilent is set if gateways are registered, but none of them reports.
@@ -48,6 +48,8 @@ type Cluster struct {
 	ProblemOfAgents func(core.RunSpec) (problem, remedy string)
 	// Routes returns what only the routing tables and the gateways' certificates show. It may be nil.
 	Routes func() RouteFacts
+
+	parsed parsedRoutes // of the latest definition, which one request usually checks several times
 }
 
 // Problem is a route, port or name that nothing serves.

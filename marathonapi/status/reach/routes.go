@@ -39,6 +39,27 @@ func routingOptions(g *types.GatewayServices) (options routing.Options, isProxy 
 	return options, isListening && len(g.Groups) > 0
 }
 
+// parsedRoutes holds the entrances that the labels of a definition request, and those that its gateways have.
+type parsedRoutes struct {
+	spec      core.RunSpec
+	requested []routing.Entrance // empty without a proxy
+	proxies   []proxy
+}
+
+// parseRoutes returns the entrances of a definition. The caller must not modify them.
+func (c *Cluster) parseRoutes(spec core.RunSpec) parsedRoutes {
+	if c.parsed.spec == spec {
+		return c.parsed
+	}
+
+	state := routing.StateWithoutTasks(spec)
+	c.parsed = parsedRoutes{spec: spec, proxies: c.proxiesFor(state)}
+	if len(c.parsed.proxies) > 0 {
+		c.parsed.requested = requestedEntrances(state)
+	}
+	return c.parsed
+}
+
 // proxiesFor returns the gateways that route traffic.
 func (c *Cluster) proxiesFor(state *routing.AppState) (proxies []proxy) {
 	for _, g := range c.Gateways {
@@ -157,7 +178,8 @@ func (k *check) checkRoutes() {
 		k.report(labelsField, "the routes were not checked, because no registered gateway is reporting", `run "stadion cluster"`)
 	}
 
-	proxies := k.proxiesFor(k.state)
+	parsed := k.parseRoutes(k.spec)
+	requested, proxies := parsed.requested, parsed.proxies
 	if len(proxies) == 0 {
 		// Beside Mesos, marathon-lb may serve the routes.
 		if k.LacksGatewayPod && !k.HasMesos && len(requestedEntrances(k.state)) > 0 {
@@ -165,8 +187,6 @@ func (k *check) checkRoutes() {
 		}
 		return
 	}
-
-	requested := requestedEntrances(k.state)
 
 	// The gateway does not read the labels of Traefik 2, so an app that has only those gets no route.
 	k.mayBeClosed = len(requested) == 0 && routing.FindTraefik2Label(k.state.Labels) != ""
@@ -348,15 +368,14 @@ func (c *Cluster) URL(spec core.RunSpec) string {
 		return ""
 	}
 
-	state := routing.StateWithoutTasks(spec)
-	proxies := c.proxiesFor(state)
-	for _, e := range requestedEntrances(state) {
+	parsed := c.parseRoutes(spec)
+	for _, e := range parsed.requested {
 		n := slices.IndexFunc(e.Routes, func(m routing.Match) bool { return m.Host != "" && m.Host[0] != '*' })
 		if n < 0 || e.ClosedBy != "" {
 			continue
 		}
 
-		for _, p := range proxies {
+		for _, p := range parsed.proxies {
 			origin, isListening := p.originOf(e.Routes[n].Host, e.NeedsHTTPS)
 			if isListening && p.find(e) != nil {
 				return origin + e.Routes[n].Path
