@@ -161,6 +161,10 @@ func describeOutlier(o *traffic.Outlier) string {
 		return fmt.Sprintf("needs %s per request, while its peers need %s",
 			format.Latency(o.Own.MeanLatencyMs()), format.Latency(o.Peers.MeanLatencyMs()))
 	}
+	if o.Symptom == traffic.Rejecting {
+		return fmt.Sprintf("rejected %s with a 4xx status, while its peers rejected %s of %s", describeShare(o.Own.Rejected, o.Own.Sent),
+			format.Number(float64(o.Peers.Rejected)), format.Number(float64(o.Peers.Sent)))
+	}
 	return fmt.Sprintf("failed %s, while its peers failed %s of %s", describeShare(o.Own.Failed, o.Own.Sent),
 		format.Number(float64(o.Peers.Failed)), format.Number(float64(o.Peers.Sent)))
 }

@@ -137,7 +137,7 @@ func (a *app) sumPeers(m measure, since core.Timestamp) (sum Counts) {
 	for _, peer := range a.instances {
 		// A failing instance is also left out of a comparison of latencies, because error responses are often quick.
 		t := peer.degradation
-		isAffected := t != nil && (t.symptom == Failing || (m.symptom == Slow && t.bound >= m.bound))
+		isAffected := t != nil && (t.symptom == Failing || (t.symptom == m.symptom && t.bound >= m.bound))
 		if !isAffected {
 			sum = sum.plus(sumOf(peer.from(since)))
 		}
@@ -158,6 +158,10 @@ func (i *instance) differsFromPeers() bool {
 	if t.symptom == Slow {
 		lower := measure{symptom: Slow, bound: t.bound - 1}
 		return lower.evidenceBelow(peers, majority) >= evidence && own.MeanLatencyMs() >= peerLatencyFactor*peers.MeanLatencyMs()
+	}
+
+	if t.symptom == Rejecting {
+		return rejections.isMajority(own) && rejections.evidenceBelow(peers, majority) >= evidence
 	}
 
 	// If the peers have received only a few requests, all of them may have succeeded by chance. Adding two errors prevents an

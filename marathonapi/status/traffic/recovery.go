@@ -9,11 +9,10 @@ import (
 	"stadion/core"
 )
 
-// The symptoms that can continue a degradation, the most harmful first. An instance is compared with its peers only by the first and the
-// last of them.
+// The symptoms that can continue a degradation, the most harmful first. The requests that hang on one instance count as slow.
 var (
 	appSymptoms      = []measure{failures, hangs, rejections, slowness}
-	instanceSymptoms = []measure{failures, slowness}
+	instanceSymptoms = []measure{failures, rejections, slowness}
 )
 
 // followDegradation updates the degradation after a sample, and ends it if the latest requests show a recovery.

@@ -63,7 +63,7 @@ type Degradation struct {
 // Outlier is an instance whose requests are clearly worse than those of its peers.
 type Outlier struct {
 	Instance   *core.Instance
-	Symptom    Symptom // Failing or Slow
+	Symptom    Symptom // never Hanging
 	Since      core.Timestamp
 	Own, Peers Counts // the requests of about the last two minutes of the degradation
 	// IsCompared is set if Own and Peers show the difference. They do not shortly after a failover or a change of the symptom.
