@@ -36,6 +36,9 @@ type Gateway struct {
 	IsLate bool `json:"late,omitempty"`
 	// StoppedAt is the time at which the gateway reported an exit after which it may be restarted. It is zero while the gateway runs.
 	StoppedAt Timestamp `json:"stoppedAt,omitzero"`
+	// HasFault is set on all gateways while none of them reports, or while one reports that it turns clients away. A new leader then
+	// does not assume that the gateway works before it has reported.
+	HasFault bool `json:"fault,omitempty"`
 }
 
 // RefreshInterval returns the time after which a report updates SeenAt.

@@ -47,8 +47,12 @@ type RemoveGateway struct {
 	KeepLast bool
 }
 
-func (ReportGateway) command() {}
-func (RemoveGateway) command() {}
+// SetGatewayFault sets core.Gateway.HasFault in all gateways. The scheduler never reads that field. It has no result.
+type SetGatewayFault struct{ HasFault bool }
+
+func (ReportGateway) command()   {}
+func (RemoveGateway) command()   {}
+func (SetGatewayFault) command() {}
 
 // heldKill is a kill that waits until the gateways have applied its instance_stopping_event.
 type heldKill struct {
@@ -79,7 +83,7 @@ func (h *killHolder) reportGateway(c ReportGateway) error {
 
 	// A report alone does not end the lateness. A gateway that reports but still lags would delay the next kill again.
 	hasCaughtUp := c.Applied != nil && !c.Applied.IsBefore(h.lastStop)
-	g.IsLate = old.IsLate && !hasCaughtUp
+	g.IsLate, g.HasFault = old.IsLate && !hasCaughtUp, old.HasFault
 	if old.IsLate && hasCaughtUp {
 		h.log(false, "", "gateway %s has caught up", c.ID)
 	}
@@ -92,6 +96,14 @@ func (h *killHolder) reportGateway(c ReportGateway) error {
 		h.state.PutGateway(&g)
 	}
 	return nil
+}
+
+func (h *killHolder) setGatewayFault(hasFault bool) {
+	for _, g := range slices.Collect(h.state.Gateways()) {
+		changed := *g
+		changed.HasFault = hasFault
+		h.state.PutGateway(&changed)
+	}
 }
 
 // recordGatewayExit deregisters a gateway that has exited, unless it is the last one. See RemoveGateway.KeepLast.

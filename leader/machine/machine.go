@@ -376,6 +376,9 @@ func (m *Machine) handleRequest(r Request) {
 	// Gateways
 	case ReportGateway:
 		m.reply(r.ID, nil, m.heldKills.reportGateway(c))
+	case SetGatewayFault:
+		m.heldKills.setGatewayFault(c.HasFault)
+		m.reply(r.ID, nil, nil)
 	case ReportResponses:
 		m.releases.reportResponses(c)
 		m.reply(r.ID, nil, nil)

@@ -2,14 +2,18 @@ package handlers
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/format"
 	"stadion/core/state"
+	"stadion/leader/machine"
 	"stadion/marathonapi/status"
 	"stadion/marathonapi/status/traffic/marathonlb"
 	"stadion/marathonapi/types"
@@ -104,6 +108,22 @@ func (s *Server) reportedGatewayProblems(r *request) (problems []types.Problem) 
 		}
 	}
 	return problems
+}
+
+// RecordGatewayFaults keeps core.Gateway.HasFault current until ctx is canceled. The leader calls it in each term. It polls, because
+// no report announces that the gateways have fallen silent.
+func (s *Server) RecordGatewayFaults(ctx context.Context) {
+	for ctxtime.Sleep(ctx, time.Second) {
+		snap, now := s.loop.Snapshot(), core.NewTimestamp(s.now())
+		hasFault := s.gateways.areAllSilent(snap, now) || len(s.gateways.outagesBySpec(snap, now)) > 0
+
+		for g := range snap.Gateways() {
+			if g.HasFault != hasFault {
+				_, _ = s.loop.Submit(ctx, machine.SetGatewayFault{HasFault: hasFault}) // The next round repeats a failed write.
+				break
+			}
+		}
+	}
 }
 
 // outagesBySpec returns the value of status.Reader.GatewayOutages.

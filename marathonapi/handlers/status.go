@@ -60,14 +60,15 @@ var statusRoutes = []Route{
 	statusRoute("/apps/{id+}", "get the status and diagnosis of an app, pod or group",
 		func(s *Server, r *request, in *status.Reader) (*types.StatusDetail, error) {
 			id, _ := r.id()
-			in.Reach = listCheck{cluster: s.reachCluster(r), cache: &s.reachCache, now: s.now()}
+			facts := s.clusterFacts(r)
+			in.Reach = listCheck{cluster: facts.Reach, cache: &s.reachCache, now: s.now()}
 			detail, err := in.Detail(id, r.QueryParam("version"))
 			if err != nil {
 				return nil, err
 			}
 
 			if r.mayView(id) {
-				s.addFindings(r, detail)
+				addFindings(detail, facts)
 				service := s.serviceOf(id)
 				detail.Facts = append(detail.Facts, serviceFacts(service)...)
 				detail.Tunnel = s.tunnelTo(service)

@@ -172,7 +172,8 @@ func (g *gatewayReports) areAllSilent(snap *state.Snapshot, now core.Timestamp) 
 
 	for stored := range snap.Gateways() {
 		report := cmp.Or(g.byID[stored.ID], &gatewayReport{})
-		if describeGateway(stored, report, snap.Gauges().TermStartedAt, now).State != types.GatewayUnreachable {
+		isInDoubt := stored.HasFault && report.receivedAt == 0
+		if !isInDoubt && describeGateway(stored, report, snap.Gauges().TermStartedAt, now).State != types.GatewayUnreachable {
 			return false
 		}
 	}
@@ -193,13 +194,12 @@ func describeUnserved(c *reach.Cluster, spec core.RunSpec) (sentences []string) 
 }
 
 // addFindings completes the status of an app or pod with its URL and with the findings of the table of checks.
-func (s *Server) addFindings(r *request, d *types.StatusDetail) {
-	spec, exists := r.snap.Spec(d.ID)
+func addFindings(d *types.StatusDetail, facts *checks.Cluster) {
+	spec, exists := facts.View.Spec(d.ID)
 	if !exists {
 		return
 	}
 
-	facts := s.clusterFacts(r)
 	d.HostURL = facts.Reach.URL(spec)
 	d.Unserved = append(d.Unserved, describeUnserved(facts.Reach, spec)...)
 

@@ -20,6 +20,7 @@ func (t *term) startControllers() {
 	t.scope.start(t.front.api.StartEventCallbacks)
 	t.scope.start(t.front.api.ReadMarathonLB)
 	t.scope.start(t.front.api.RecordCharts)
+	t.scope.start(t.front.api.RecordGatewayFaults)
 
 	t.startCapacity()
 	t.startSecrets()
