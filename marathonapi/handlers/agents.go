@@ -203,7 +203,7 @@ func (a *agentRow) matches(word string) bool {
 
 // agentResponse converts an agent to its API form. The result lists only apps that the client may view. It lists at
 // most maxApps apps, starting with the app that uses the most memory.
-func (s *Server) agentResponse(r *request, a *agentRow, maxApps int) types.Agent {
+func (s *Server) agentResponse(r *request, reader *status.Reader, a *agentRow, maxApps int) types.Agent {
 	out := types.Agent{
 		ID:         a.ID,
 		Host:       a.Host,
@@ -213,6 +213,7 @@ func (s *Server) agentResponse(r *request, a *agentRow, maxApps int) types.Agent
 		Zone:       a.Zone,
 		Attributes: map[string]string{},
 		Instances:  len(a.instances),
+		Unhealthy:  reader.CountUnhealthy(a.instances),
 		Apps:       []types.AgentApp{},
 		Drain:      a.drain,
 	}
@@ -284,6 +285,7 @@ func (s *Server) listAgents(r *request) error {
 		Agents:   []types.Agent{},
 		Problems: problems,
 	}
+	reader := s.statusReader(r)
 	for _, a := range rows {
 		list.States[a.state()]++
 		addResources(&list.Total, a.Total)
@@ -297,7 +299,7 @@ func (s *Server) listAgents(r *request) error {
 		}
 		list.Matches++
 		if list.Matches > offset && len(list.Agents) < cmp.Or(limit, agentsPerPage) {
-			list.Agents = append(list.Agents, s.agentResponse(r, a, appsPerListedAgent))
+			list.Agents = append(list.Agents, s.agentResponse(r, reader, a, appsPerListedAgent))
 		}
 	}
 
@@ -370,7 +372,7 @@ func (s *Server) getAgent(r *request) error {
 
 // agentDetail is like agentResponse, but lists all apps, and also the stopped instances that keep their volumes on the agent.
 func (s *Server) agentDetail(r *request, a *agentRow) types.Agent {
-	out := s.agentResponse(r, a, math.MaxInt)
+	out := s.agentResponse(r, s.statusReader(r), a, math.MaxInt)
 	for i := range r.snap.Instances() {
 		isStopped := i.HoldsData() && !i.IsLaunched() && !i.IsExpunged()
 		if isStopped && i.Agent != nil && i.Agent.ID == a.ID && r.mayView(i.Spec) {

@@ -13,6 +13,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/status"
 	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 )
@@ -92,9 +93,31 @@ var clusterSources = []clusterSource{
 		}
 		return s.alertProblems()
 	}),
+	{core.AlertVolumeOrphaned, scopeDetails, (*Server).orphansOfDeletedSpecs},
 }
 
-// clusterProblems returns the problems of the cluster, and the missing secrets of apps and jobs. The caller
+// maxListedOrphans limits the deleted apps and pods whose orphaned volumes are listed as problems.
+const maxListedOrphans = 5
+
+// orphansOfDeletedSpecs returns the problems of the orphaned volumes that no row of a list shows.
+func (s *Server) orphansOfDeletedSpecs(r *request) (problems []types.Problem) {
+	reader := status.Reader{View: &r.snap.View, CanView: r.mayView}
+	for _, p := range reader.OrphanProblems() {
+		if _, exists := r.snap.Spec(p.Subject); exists {
+			continue
+		}
+		if len(problems) == maxListedOrphans {
+			p.Message = `Further deleted apps have orphaned volumes. Run "stadion volume list" to see them.`
+			return append(problems, p)
+		}
+
+		p.Message = string(p.Subject) + " has been deleted. " + p.Message
+		problems = append(problems, p)
+	}
+	return problems
+}
+
+// clusterProblems returns the problems of the cluster, and those of apps and jobs that belong to no single row. The caller
 // must check that the user has the permissions for the scope.
 func (s *Server) clusterProblems(r *request, scope problemScope) (problems []types.Problem) {
 	if scope == scopeInstallation {

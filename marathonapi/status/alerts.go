@@ -133,6 +133,19 @@ func alignOnsets(conditions []types.AlertCondition) {
 // orphanConditions returns one condition for each app or pod that has orphaned volumes. The app or pod may have been
 // removed, so its newest stored version provides the receivers.
 func (r *Reader) orphanConditions() (conditions []types.AlertCondition) {
+	for _, p := range r.OrphanProblems() {
+		c := newCondition(core.AlertVolumeOrphaned, 0, "%s", p.Message)
+		c.Path = p.Subject
+		if versions := r.View.SpecVersions(p.Subject); len(versions) > 0 {
+			c.Receivers = core.ReceiversInLabels(versions[len(versions)-1].SpecLabels())
+		}
+		conditions = append(conditions, *c)
+	}
+	return conditions
+}
+
+// OrphanProblems returns a problem for each app or pod that has orphaned volumes, including those that have been deleted.
+func (r *Reader) OrphanProblems() (problems []types.Problem) {
 	if r.View.Gauges().OrphanedVolumes == 0 {
 		return nil
 	}
@@ -145,14 +158,9 @@ func (r *Reader) orphanConditions() (conditions []types.AlertCondition) {
 	}
 
 	for _, id := range slices.Sorted(maps.Keys(counts)) {
-		c := newCondition(core.AlertVolumeOrphaned, 0, "%s", explain.DescribeOrphanedVolumes(counts[id]))
-		c.Path = id
-		if versions := r.View.SpecVersions(id); len(versions) > 0 {
-			c.Receivers = core.ReceiversInLabels(versions[len(versions)-1].SpecLabels())
-		}
-		conditions = append(conditions, *c)
+		problems = append(problems, types.Problem{Kind: types.ProblemVolume, Subject: id, Message: explain.DescribeOrphanedVolumes(counts[id])})
 	}
-	return conditions
+	return problems
 }
 
 func newCondition(name core.AlertName, forSeconds int, summary string, args ...any) *types.AlertCondition {

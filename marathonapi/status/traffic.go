@@ -69,6 +69,24 @@ func (r *Reader) instanceStatus(c *explain.Classifier, i *core.Instance) core.St
 	return status
 }
 
+// CountUnhealthy returns the number of the given instances that are Unhealthy and that the client may view.
+func (r *Reader) CountUnhealthy(instances []*core.Instance) (count int) {
+	classifiers := map[core.PathID]*explain.Classifier{}
+	for _, i := range instances {
+		if _, exists := r.visibleSpec(i.Spec); !exists {
+			continue
+		}
+
+		if classifiers[i.Spec] == nil {
+			classifiers[i.Spec] = explain.NewClassifier(r.View, &r.Offers, i.Spec, r.Now)
+		}
+		if r.instanceStatus(classifiers[i.Spec], i) == core.StatusUnhealthy {
+			count++
+		}
+	}
+	return count
+}
+
 // tallyWithRequests counts the instances of a spec by the result of instanceStatus.
 func (r *Reader) tallyWithRequests(id core.PathID) (tally core.Tally) {
 	c := explain.NewClassifier(r.View, &r.Offers, id, r.Now)

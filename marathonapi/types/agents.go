@@ -42,6 +42,8 @@ type Agent struct {
 	Measured *Amount `json:"measured,omitempty"`
 	// Instances counts all of this server's instances on the agent, including those that the caller may not view.
 	Instances int `json:"instances"`
+	// Unhealthy counts the instances that have the status Unhealthy and that the caller may view.
+	Unhealthy int `json:"unhealthy,omitempty"`
 	// Apps lists the apps and pods on the agent that the caller may view, starting with the one that uses the most
 	// memory. In an AgentList, it has at most 16 entries.
 	Apps  []AgentApp `json:"apps"`

@@ -111,7 +111,8 @@ func (c *invocation) showGroup(d *types.StatusDetail, onlyProblems bool) error {
 	return nil
 }
 
-// printClusterProblems prints the problems of the cluster, which are often the cause of those of its apps.
+// printClusterProblems prints the problems of the cluster, which are often the cause of those of its apps, and the problems that
+// belong to no single row.
 func (c *invocation) printClusterProblems() {
 	var cluster types.Cluster
 	if err := c.api.Get(c.ctx, "/v2/status?embed=details&embed=installation", &cluster); err != nil {
@@ -119,7 +120,7 @@ func (c *invocation) printClusterProblems() {
 		return
 	}
 
-	for _, problem := range cluster.Problems {
+	for _, problem := range slices.Concat(cluster.Problems, cluster.AppProblems) {
 		c.out.printLine("%s", problem)
 	}
 }

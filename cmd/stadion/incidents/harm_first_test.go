@@ -139,5 +139,8 @@ func TestAgentShowsTheStatusOfItsInstances(t *testing.T) {
 				t.Errorf("the agent %s lacks %q:\n%s", host, want, output)
 			}
 		}
+		if page := plainText(s.Get("/ui/agents")); strings.Count(page, "unhealthy instance") != 1 {
+			t.Errorf("the list of agents does not show the one with an unhealthy instance:\n%s", page)
+		}
 	})
 }

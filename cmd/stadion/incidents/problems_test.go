@@ -205,6 +205,26 @@ func (s problemScenario) views(e *estate) map[string]string {
 	return views
 }
 
+func TestOrphanOfDeletedAppIsAProblem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEstate(t)
+		e.orphanVolume()
+		e.state.RemoveSpec(troubledApp)
+		e.runFor(time.Minute)
+
+		const want = "/shop/web has been deleted. 1 persistent volume is orphaned."
+		why, _ := e.run("why")
+		for _, text := range []string{why, plainText(e.get("", "/ui/cluster"))} {
+			if !strings.Contains(text, want) {
+				t.Errorf("a view lacks %q:\n%s", want, text)
+			}
+		}
+		if body := e.get(unrelatedUser, "/v2/status?embed=details"); strings.Contains(body, "/shop") {
+			t.Errorf("another team sees the problem:\n%s", body)
+		}
+	})
+}
+
 func TestEveryKindOfProblemIsDocumented(t *testing.T) {
 	manual, err := os.ReadFile("../docs/troubleshooting.md")
 	if err != nil {
