@@ -61,24 +61,6 @@ func (w *changeWatcher) printHostURLs() {
 	}
 }
 
-// unservedIDs returns the running apps and pods with a route, port or name that nothing serves.
-func (w *changeWatcher) unservedIDs() (ids []core.PathID) {
-	for _, id := range w.ids() {
-		if s := w.specs[id]; s.Serving > 0 && len(s.Unserved) > 0 {
-			ids = append(ids, id)
-		}
-	}
-	return ids
-}
-
-// warnAboutUnserved qualifies the success of a change. It comes last, because many users read only the last line.
-func (w *changeWatcher) warnAboutUnserved(ids []core.PathID) {
-	if len(ids) > 0 {
-		w.suggest("Some routes, ports or names of %s may not work. See why: stadion why %s",
-			format.List(toStrings(ids), maxAddresses), ids[0])
-	}
-}
-
 // wiringFacts describes the addresses, hosts, files and secrets of an app or pod.
 func wiringFacts(d *types.StatusDetail) []types.Fact {
 	facts := []types.Fact{

@@ -513,8 +513,8 @@ func (w *changeWatcher) printSuccess() error {
 		text += fmt.Sprintf(": %s of %s %s", format.Count(serving, "instance"), w.title,
 			describeCheck(serving, unchecked, w.steady))
 	}
-	unserved, degradations, stops := w.unservedIDs(), w.describeDegradations(), w.unconfirmedStops()
-	text += describeReservations(len(unserved)+len(degradations) > 0, len(stops) > 0)
+	problems, stops := w.describeServingProblems(), w.unconfirmedStops()
+	text += describeReservations(len(problems) > 0, len(stops) > 0)
 	w.log.printLine("%s", joinWords(text+".", describeProof(w.specs)))
 
 	if len(w.specs) > 1 {
@@ -523,8 +523,7 @@ func (w *changeWatcher) printSuccess() error {
 	if len(w.specs) == 1 && w.output == "" && serving != 0 {
 		w.printAddresses(w.specs[w.ids()[0]])
 	}
-	w.warnAboutUnserved(unserved)
-	w.printWarnings(append(degradations, stops...))
+	w.printWarnings(append(problems, stops...))
 	return nil
 }
 

@@ -164,8 +164,8 @@ func (w *changeWatcher) awaitParts() error {
 
 // printSuccessOfParts prints the result of each deployment that has succeeded or whose canaries are ready.
 func (w *changeWatcher) printSuccessOfParts() error {
-	var deployed, unserved []core.PathID
-	var stops, degradations []string
+	var deployed []core.PathID
+	var stops, problems []string
 	specs := map[core.PathID]*watchedSpec{}
 	for _, part := range w.parts {
 		if part.failure != nil || part.deployment == "" {
@@ -175,8 +175,7 @@ func (w *changeWatcher) printSuccessOfParts() error {
 			part.printResponses()
 			maps.Copy(specs, part.specs)
 			deployed = append(deployed, part.ids()...)
-			unserved = append(unserved, part.unservedIDs()...)
-			degradations = append(degradations, part.describeDegradations()...)
+			problems = append(problems, part.describeServingProblems()...)
 			stops = append(stops, part.unconfirmedStops()...)
 		} else if err := part.printSuccess(); err != nil {
 			return err
@@ -184,10 +183,9 @@ func (w *changeWatcher) printSuccessOfParts() error {
 	}
 
 	if len(deployed) > 0 {
-		text := format.List(toStrings(deployed), 3) + describeReservations(len(unserved)+len(degradations) > 0, len(stops) > 0)
+		text := format.List(toStrings(deployed), 3) + describeReservations(len(problems) > 0, len(stops) > 0)
 		w.log.printLine("Deployed %s", joinWords(text+".", describeProof(specs)))
 	}
-	w.warnAboutUnserved(unserved)
-	w.printWarnings(append(degradations, stops...))
+	w.printWarnings(append(problems, stops...))
 	return nil
 }

@@ -49,14 +49,26 @@ func (w *changeWatcher) checkRequests() error {
 	return nil
 }
 
-// describeDegradations returns a warning for each watched app or pod whose requests are degraded.
-func (w *changeWatcher) describeDegradations() (warnings []string) {
+// describeServingProblems returns a warning for each watched app or pod whose clients may not be served although its instances run.
+func (w *changeWatcher) describeServingProblems() (warnings []string) {
 	for _, id := range w.ids() {
-		if d := w.specs[id].StatusDetail; d != nil && d.Degradation != nil {
-			warnings = append(warnings, fmt.Sprintf(
-				"warning: %s has a problem with its requests, which began %s. %s Details: stadion why %[1]s",
-				id, w.formatAge(d.Degradation.Since), d.Degradation.Sentence))
+		d := w.specs[id].StatusDetail
+		if d == nil {
+			continue
 		}
+
+		has := func(kind types.ProblemKind) bool { return len(types.MessagesOf(d.Problems, kind)) > 0 }
+		var warning string
+		switch {
+		case d.Degradation != nil:
+			warning = fmt.Sprintf("%s has a problem with its requests, which began %s. %s", id, w.formatAge(d.Degradation.Since),
+				d.Degradation.Sentence)
+		case d.Serving > 0 && (has(types.ProblemGatewayOutage) || has(types.ProblemUnobserved) || has(types.ProblemUnserved)):
+			warning = fmt.Sprintf("Some routes, ports or names of %s may not work.", id)
+		default:
+			continue
+		}
+		warnings = append(warnings, "warning: "+warning+w.addServerFlags(" Details: stadion why "+string(id)))
 	}
 	return warnings
 }
