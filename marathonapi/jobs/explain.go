@@ -14,8 +14,8 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// maxExplained limits the number of waiting runs that get a detailed explanation in one response. Explanations are
-// expensive, because each one matches the run against the last offers of all agents.
+// maxExplained limits the number of waiting runs that are explained in detail in one response. Each explanation is expensive, because it
+// compares the run with the last offer of every agent.
 const maxExplained = 5
 
 // Explanation describes why a job is or is not running.
@@ -23,8 +23,7 @@ type Explanation struct {
 	ID        string         `json:"id"`
 	Text      string         `json:"text"`
 	NextRunAt core.Timestamp `json:"nextRunAt,omitzero"`
-	// DecidedUntil is the time up to which the schedule has been processed. Every run that was due by then has been
-	// started or skipped.
+	// DecidedUntil is the time up to which the scheduler has started or skipped every run that was due.
 	DecidedUntil   core.Timestamp       `json:"decidedUntil,omitzero"`
 	LastSkip       *core.Skip           `json:"lastSkip,omitempty"`
 	MissingParents []string             `json:"missingParents,omitempty"`
@@ -50,6 +49,7 @@ func (r *Reader) Explain(job *state.JobEntry) Explanation {
 		}
 	}
 
+	// A waiting run comes first, because it is the most likely reason for the request.
 	if n := slices.IndexFunc(x.Runs, func(run types.Run) bool { return run.WaitsFor != "" }); n >= 0 {
 		x.Text = fmt.Sprintf("Run %s: %s. %s", x.Runs[n].ID, strings.TrimSuffix(x.Runs[n].WaitsFor, "."), x.Text)
 	} else {
@@ -87,6 +87,7 @@ func (r *Reader) describeWaitingElement(job *state.JobEntry) string {
 	return ""
 }
 
+// skipReasons holds a clause for each reason of a core.Skip.
 var skipReasons = map[string]string{
 	core.SkipConcurrency: "another run was still active",
 	core.SkipDeadline:    "its starting deadline had passed",
@@ -97,7 +98,8 @@ var skipReasons = map[string]string{
 	core.SkipRecovery:    "the cluster was recovered from an older backup, which does not show whether the job has run",
 }
 
-// describeNextStart says when a job starts next, and what keeps it from working.
+// describeNextStart returns sentences about the next start of a job and about its deleted prerequisites. Those replace the next start,
+// unless the job is a workflow.
 func (r *Reader) describeNextStart(job *state.JobEntry) string {
 	problem := r.describeDeletedPrerequisites(job)
 	if problem != "" && job.Workflow == nil {
@@ -106,6 +108,7 @@ func (r *Reader) describeNextStart(job *state.JobEntry) string {
 	return strings.TrimSpace(r.describeTrigger(job) + " " + problem)
 }
 
+// describeTrigger returns a sentence about the event that starts the next run of a job, or about the reason why no run will start.
 func (r *Reader) describeTrigger(job *state.JobEntry) string {
 	blocking := r.View.BlockingRun(job)
 	missing := r.View.MissingParents(job)
@@ -135,7 +138,7 @@ func (r *Reader) describeTrigger(job *state.JobEntry) string {
 // usualOfferWait is how long a new run may wait for an offer before the lack of offers is reported as a problem.
 const usualOfferWait = 5 * time.Second
 
-// describeWait describes what prevents a run from starting or finishing. It returns "" if nothing does.
+// describeWait returns a clause with the reason why a run cannot start or finish. It returns "" if the run is not waiting.
 func (r *Reader) describeWait(run *core.Run) string {
 	switch {
 	case run.Terminating:
@@ -170,7 +173,7 @@ func (r *Reader) describeWaitForOffer(run *core.Run, i *core.Instance) string {
 		text = x.Text
 	}
 
-	// All other jobs have the server's role.
+	// A one-off command can have a role of its own, which may be the reason that it gets no offer. Other jobs use the server's role.
 	if e, exists := r.View.Job(run.Job); exists && e.OneOff != nil && i.Role != "*" {
 		text += "; the command has the role " + i.Role
 	}
@@ -205,6 +208,8 @@ func (r *Reader) explainOffers(i *core.Instance) *explain.Explanation {
 	return r.explained[i]
 }
 
+// describeStepWait returns a clause with the reason why a step of a workflow has not started all its elements. It returns "" if the step
+// has started them or has finished.
 func (r *Reader) describeStepWait(w *core.Workflow, run *core.Run, s *core.StepRun) string {
 	switch {
 	case s.IsDone(), s.State == core.StateRunning && s.Next == s.Total:
@@ -231,7 +236,7 @@ func (r *Reader) describeStepWait(w *core.Workflow, run *core.Run, s *core.StepR
 	return "it is waiting for " + strings.Join(pending, ", ") + " to finish"
 }
 
-// countActiveElements counts the elements of a run that have been created and have not ended.
+// countActiveElements counts the elements of a run that have been created and have not finished.
 func countActiveElements(v *state.View, w *core.Workflow, run *core.Run) (n int) {
 	for _, step := range w.Steps {
 		n += v.Step(run, step.ID).ActiveElements()
