@@ -31,35 +31,46 @@ func TestChangeExaminesRunningInstances(t *testing.T) {
 	first.Version = 1
 	for _, c := range []struct {
 		name    string
-		changes []core.Change // applied as versions 1, 2, …
-		running []core.Timestamp
+		changes []core.Change    // applied as versions 1, 2, …
+		running []core.Timestamp // the version of each instance before the last change
 		last    core.Change
-		held    bool // a deployment locks the spec
-		steps   string
-		same    []core.Timestamp
+		held    bool             // a deployment locks the spec
+		steps   string           // the plan of the last change
+		same    []core.Timestamp // the earlier versions whose instances count as up to date
 	}{
-		{name: "the same, all up to date", changes: []core.Change{put(x)}, running: []core.Timestamp{1, 1, 1},
+		{name: "repeating the definition deploys nothing if all instances run it",
+			changes: []core.Change{put(x)}, running: []core.Timestamp{1, 1, 1},
 			last: put(x)},
-		{name: "the same, one is left from before", changes: []core.Change{put(x), put(y)},
+		{name: "repeating the definition replaces an instance of an older version",
+			changes: []core.Change{put(x), put(y)},
 			running: []core.Timestamp{1, 2, 2}, last: put(y), steps: "Restart /a"},
-		{name: "named by its group", changes: []core.Change{put(x), put(y)}, running: []core.Timestamp{1, 2, 2},
+		{name: "repeating the group replaces an instance of an older version",
+			changes: []core.Change{put(x), put(y)}, running: []core.Timestamp{1, 2, 2},
 			last: repeat, steps: "Restart /a"},
-		{name: "its rollout is under way", changes: []core.Change{put(x), put(y)}, running: []core.Timestamp{1, 2, 2},
+		{name: "repeating the definition leaves its running rollout alone",
+			changes: []core.Change{put(x), put(y)}, running: []core.Timestamp{1, 2, 2},
 			last: put(y), held: true},
-		{name: "another count", changes: []core.Change{put(x), put(y)}, running: []core.Timestamp{1, 2, 2},
+		{name: "a new count only scales, although an instance is outdated",
+			changes: []core.Change{put(x), put(y)}, running: []core.Timestamp{1, 2, 2},
 			last: put(app("/a", "y", 4)), steps: "Scale /a"},
-		{name: "what was there before", changes: []core.Change{put(x), put(y)}, running: []core.Timestamp{1, 1, 2},
+		{name: "deploying the earlier definition keeps its instances",
+			changes: []core.Change{put(x), put(y)}, running: []core.Timestamp{1, 1, 2},
 			last: put(x), steps: "Restart /a", same: []core.Timestamp{1}},
-		{name: "rolled back", changes: []core.Change{put(x), put(y)}, running: []core.Timestamp{1, 1, 2},
+		{name: "a rollback keeps the instances of the earlier version",
+			changes: []core.Change{put(x), put(y)}, running: []core.Timestamp{1, 1, 2},
 			last: back(&first), steps: "Restart /a", same: []core.Timestamp{1}},
-		{name: "restarted since", changes: []core.Change{put(x), restart, put(y)}, running: []core.Timestamp{1, 2, 3},
+		{name: "deploying the earlier definition keeps only the instances since its restart",
+			changes: []core.Change{put(x), restart, put(y)}, running: []core.Timestamp{1, 2, 3},
 			last: put(x), steps: "Restart /a", same: []core.Timestamp{2}},
-		{name: "a restart is rolled back", changes: []core.Change{put(x), restart}, running: []core.Timestamp{1, 1, 2},
+		{name: "the rollback of a restart keeps the instances of both versions",
+			changes: []core.Change{put(x), restart}, running: []core.Timestamp{1, 1, 2},
 			last: back(&first), steps: "Restart /a", same: []core.Timestamp{1, 2}},
-		{name: "a removal is rolled back", changes: []core.Change{put(x), {Remove: []core.PathID{"/a"}}},
+		{name: "the rollback of a removal keeps the instances that still run",
+			changes: []core.Change{put(x), {Remove: []core.PathID{"/a"}}},
 			running: []core.Timestamp{1, 1, 1}, last: back(&first),
 			steps: "Start /a | Scale /a", same: []core.Timestamp{1}},
-		{name: "scaled to nothing", changes: []core.Change{put(x), put(y)}, running: []core.Timestamp{1, 2},
+		{name: "scaling to zero replaces no outdated instance",
+			changes: []core.Change{put(x), put(y)}, running: []core.Timestamp{1, 2},
 			last: put(app("/a", "y", 0)), steps: "Scale /a"},
 	} {
 		tree := newTree()

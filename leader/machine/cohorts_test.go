@@ -8,21 +8,28 @@ import (
 	"stadion/core"
 )
 
+// The apps that one request changes to the same image are rolled back together if one of them, or a dependency of one, fails. Here,
+// /web, /worker and the new app /new form such a cohort. /pinned has the same image, but has turned rollbacks off.
 func TestAppsWithTheSameNewImageFailTogether(t *testing.T) {
 	const all = "/db:2 /new:2 /other:2 /pinned:2 /web:2 /worker:2 "
 	for name, c := range map[string]struct {
 		webFields string
 		failing   []core.PathID // in the order of their failures, after all others have finished
-		want      string
+		want      string        // the remaining apps with the tags of their images; the request has deployed the tag 2
 	}{
-		"none":            {"", nil, all},
-		"member":          {"", []core.PathID{"/web"}, "/db:2 /other:2 /pinned:2 /web:1 /worker:1 "},
-		"unrelated":       {"", []core.PathID{"/other"}, "/db:2 /new:2 /other:1 /pinned:2 /web:2 /worker:2 "},
-		"unrelated first": {"", []core.PathID{"/other", "/web"}, "/db:2 /other:1 /pinned:2 /web:1 /worker:1 "},
-		"dependency":      {`,"dependencies":["/db"]`, []core.PathID{"/db"}, "/db:1 /other:2 /pinned:2 /web:1 /worker:1 "},
+		"without a failure, all apps are upgraded": {
+			"", nil, all},
+		"a failed member rolls back its cohort": {
+			"", []core.PathID{"/web"}, "/db:2 /other:2 /pinned:2 /web:1 /worker:1 "},
+		"a failed app with another image rolls back alone": {
+			"", []core.PathID{"/other"}, "/db:2 /new:2 /other:1 /pinned:2 /web:2 /worker:2 "},
+		"an earlier rollback of another app leaves the cohort intact": {
+			"", []core.PathID{"/other", "/web"}, "/db:2 /other:1 /pinned:2 /web:1 /worker:1 "},
+		"a failed dependency rolls back the cohort": {
+			`,"dependencies":["/db"]`, []core.PathID{"/db"}, "/db:1 /other:2 /pinned:2 /web:1 /worker:1 "},
 	} {
 		for _, isSeparate := range []bool{true, false} {
-			t.Run(fmt.Sprint(name, " ", isSeparate), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%s (separate deployments: %t)", name, isSeparate), func(t *testing.T) {
 				r := newMoveRig(t)
 				ch := core.Change{Separately: isSeparate, IsNative: true}
 				ch.RollbackPolicy = &core.RollbackPolicy{Failures: 1, HealthySeconds: 10, IsDefault: true}

@@ -29,8 +29,13 @@ func (r *request) author() core.Author {
 	return author
 }
 
-// isNative reports whether a request comes from one of Stadion's own clients. The web UI is recognized by its route, because
-// Marathon clients such as PowerShell scripts also send the user agent of a browser.
+// isNative reports whether a request comes from one of Stadion's own clients. The command line is recognized by its User-Agent,
+// which any client can send. The web UI is recognized by its route, because Marathon clients such as PowerShell scripts also send
+// the user agent of a browser.
+//
+// The result grants no permission, but it changes behavior. The deployments of a native client wait for the whole kill delay, which
+// is shortened where a Marathon client relies on Marathon's timing. After a failure, they also leave the list of deployments at
+// once, whereas those of Marathon clients stay listed until their rollback has finished.
 func (r *request) isNative(author core.Author) bool {
 	return author.Client == core.ClientCommand || author.IsAutomatic() || r.Request().URL.Path == "/v2/changes"
 }

@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"math"
@@ -126,28 +125,17 @@ func (s *Series) Add(family Family, value float64, labels ...string) {
 	s.lines[family] = line
 }
 
-// appendValue appends a value. It rounds fractions of CPUs to six decimal places, because integers are much faster to format.
+// appendValue appends a value. It rounds fractions to six decimal places, so that sums of CPUs show no rounding errors.
 func appendValue(line []byte, value float64) []byte {
 	if whole := int64(value); float64(whole) == value {
 		return strconv.AppendInt(line, whole, 10)
 	}
 
 	const million = 1_000_000
-	if isInRange := value > 0 && value < million; !isInRange {
-		return strconv.AppendFloat(line, value, 'g', -1, 64)
+	if value > 0 && value < million {
+		return strconv.AppendFloat(line, math.Round(value*million)/million, 'f', -1, 64)
 	}
-
-	millionths := int64(math.Round(value * million))
-	line = strconv.AppendInt(line, millionths/million, 10)
-	if millionths%million == 0 {
-		return line
-	}
-
-	// An additional first digit preserves the leading zeros of the fraction, and then becomes the decimal point.
-	point := len(line)
-	line = strconv.AppendInt(line, million+millionths%million, 10)
-	line[point] = '.'
-	return bytes.TrimRight(line, "0")
+	return strconv.AppendFloat(line, value, 'g', -1, 64)
 }
 
 // escape escapes the value of a label. It reuses its last result, because the samples of one app follow each other.

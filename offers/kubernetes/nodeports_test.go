@@ -15,28 +15,27 @@ import (
 
 // K-35: a port that a parameter occupies is taken from the offer, so a second instance does not fit on the same node.
 func TestParameterPortsDoNotCollide(t *testing.T) {
-	for _, parameters := range []string{"publish 8000:80"} {
-		s := newFakeCluster(t, "web")
-		s.onNodeUpdate(aNode("n1", "4"))
-		s.markConnected("")
-		spec, offer := spectest.DockerApp(t, `"networks":[{"mode":"container/bridge"}],"container":{"portMappings":[{"containerPort":80,"hostPort":0}],`, parameters), s.newOffers()[0]
-		cfg := &offers.Config{AcceptedRolesDefault: "any",
-			ExtraHostPorts: map[core.Engine]func(core.RunSpec) []int{translate.EngineName: translate.ExtraHostPorts}}
-		match := func(remaining []offers.Resource) offers.Match {
-			id := core.NewInstanceID(spec.SpecID(), "00000000-0000-0000-0000-000000000000")
-			return offers.TryMatch(cfg, 0, nil, &offer, remaining,
-				&offers.Need{Spec: spec, Instance: &core.Instance{ID: id, Spec: spec.SpecID(), Role: "web"}})
-		}
-		first := match(offer.Resources)
-		if got := first.HostPorts[core.AppContainer]; len(got) != 1 {
-			t.Fatalf("%s: TryMatch() assigned the host ports %v, want one", parameters, got)
-		}
-		sameOffer := offers.Subtract(slices.Clone(offer.Resources), first.Consumed)
-		s.accept(s.now, offers.Accept{OfferIDs: []string{offer.ID}, AgentID: "n1", Operations: first.Operations})
-		for name, remaining := range map[string][]offers.Resource{"same": sameOffer, "next": s.newOffers()[0].Resources} {
-			if got := match(remaining).Reasons; !slices.Equal(got, []offers.Reason{offers.InsufficientPorts}) {
-				t.Errorf("%s: TryMatch() on the %s offer has the reasons %v, want InsufficientPorts", parameters, name, got)
-			}
+	s := newFakeCluster(t, "web")
+	s.onNodeUpdate(aNode("n1", "4"))
+	s.markConnected("")
+	spec := spectest.DockerApp(t, spectest.Bridge, core.Parameter{Key: "publish", Value: "8000:80"})
+	offer := s.newOffers()[0]
+	cfg := &offers.Config{AcceptedRolesDefault: "any",
+		ExtraHostPorts: map[core.Engine]func(core.RunSpec) []int{translate.EngineName: translate.ExtraHostPorts}}
+	match := func(remaining []offers.Resource) offers.Match {
+		id := core.NewInstanceID(spec.SpecID(), "00000000-0000-0000-0000-000000000000")
+		return offers.TryMatch(cfg, 0, nil, &offer, remaining,
+			&offers.Need{Spec: spec, Instance: &core.Instance{ID: id, Spec: spec.SpecID(), Role: "web"}})
+	}
+	first := match(offer.Resources)
+	if got := first.HostPorts[core.AppContainer]; len(got) != 1 {
+		t.Fatalf("TryMatch() assigned the host ports %v, want one", got)
+	}
+	sameOffer := offers.Subtract(slices.Clone(offer.Resources), first.Consumed)
+	s.accept(s.now, offers.Accept{OfferIDs: []string{offer.ID}, AgentID: "n1", Operations: first.Operations})
+	for name, remaining := range map[string][]offers.Resource{"same": sameOffer, "next": s.newOffers()[0].Resources} {
+		if got := match(remaining).Reasons; !slices.Equal(got, []offers.Reason{offers.InsufficientPorts}) {
+			t.Errorf("TryMatch() on the %s offer has the reasons %v, want InsufficientPorts", name, got)
 		}
 	}
 }

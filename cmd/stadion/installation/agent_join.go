@@ -90,7 +90,8 @@ func (c *Cluster) checkAgentToken(ctx context.Context, secret string) error {
 	return nil
 }
 
-// updateAgent is like update for the record of a host, and returns the new record.
+// updateAgent applies a change to the record of a host, and returns the new record. If the record or the epoch changes concurrently,
+// it reads both again and repeats the change.
 func (c *Cluster) updateAgent(ctx context.Context, host string,
 	change func(agentRecord, agentEpoch) (agentRecord, error)) (agentRecord, error) {
 	key := agentRecordsPrefix + host
@@ -153,8 +154,10 @@ func (c *Cluster) authenticateAgent(ctx context.Context, host, credentials strin
 	})
 }
 
-// directoryFor returns the directory for an authenticated agent. No leader runs after a revert, so only the credentials that were
-// in use at that time receive Marathon's password.
+// directoryFor returns the directory for an authenticated agent. After a revert, the directory contains Marathon's password.
+// Only an agent whose credentials were in use at the revert receives it, because no leader is left to confirm other agents.
+//
+// For example, a machine that joins with a leaked token after the revert has an unused record, and gets no password.
 func (c *Cluster) directoryFor(ctx context.Context, r agentRecord) (Directory, error) {
 	d, err := c.AgentDirectory(ctx)
 	if r.UnusedSince != 0 {
@@ -163,7 +166,8 @@ func (c *Cluster) directoryFor(ctx context.Context, r agentRecord) (Directory, e
 	return d, err
 }
 
-// describeToAgent is like describe for an agent, which learns nothing about the settings.
+// describeToAgent verifies an agent's token and host name, and returns the CA and the addresses of the servers. The response
+// contains no settings and no password.
 func (c *Cluster) describeToAgent(ctx context.Context, r JoinRequest) (JoinResponse, error) {
 	if err := c.checkAgentToken(ctx, r.TokenSecret); err != nil {
 		return JoinResponse{}, err
@@ -192,7 +196,8 @@ func (c *Cluster) describeToAgent(ctx context.Context, r JoinRequest) (JoinRespo
 	return JoinResponse{Directory: d.withoutPassword(), CA: ca, AwaitsTakeover: awaitsTakeover}, err
 }
 
-// admitAgent is like claim for an agent. Its new credentials revoke those of earlier machines with the same name.
+// admitAgent verifies an agent's token, records its join and returns its credentials. New credentials revoke those of earlier
+// machines with the same name.
 func (c *Cluster) admitAgent(ctx context.Context, r JoinRequest) (JoinResponse, error) {
 	// The epoch is read before the token is checked, so that a concurrent revocation applies to this join.
 	epoch, _, err := c.readAgentEpoch(ctx)

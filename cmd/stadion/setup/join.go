@@ -44,7 +44,8 @@ func (j *join) send(ctx context.Context, call joinCall) (installation.JoinRespon
 	}
 }
 
-// explainFailures combines the errors of all servers in the token. Only the token for agents lives long enough to outlast them.
+// explainFailures returns one error for the failed requests to all servers in the token. If no server has responded to an agent,
+// the error suggests a new token. The token for agents stays in launch templates, so all its servers may have been replaced.
 func (j *join) explainFailures(failures []error) error {
 	hasResponded := func(err error) bool {
 		_, isNetworkError := errors.AsType[*net.OpError](err)

@@ -29,7 +29,7 @@ func (c *rawConn) exchangeAll(t *testing.T, data string) string {
 	return c.readUntilClosed(t)
 }
 
-// T-07.
+// T-07: the proxy opens no port and is not ready until it has a routing table.
 func TestNoPortIsOpenBeforeFirstTable(t *testing.T) {
 	address := unusedAddress().String()
 	p := must(New(Config{HTTP: address}))
@@ -83,7 +83,8 @@ func TestHTTPServicePort(t *testing.T) {
 	expect(t, "refused without service ports", isRefused(address), true)
 }
 
-// T-19.
+// T-19: a service port that another program uses is reported, and is opened once it is free. Only a missing HTTP port makes the
+// proxy unready.
 func TestOccupiedPortIsReportedAndRetried(t *testing.T) {
 	b := backendOf("web", echoTarget(t, "a"))
 	table, address := servicePortOf(b, routing.HTTP)
@@ -135,7 +136,8 @@ func TestVIPsShareOnePort(t *testing.T) {
 	expect(t, "refused without --vip_network", isRefused(fmt.Sprintf("127.11.0.1:%d", port)), true)
 }
 
-// T-11, T-43.
+// T-11, T-43: the client's address from a PROXY header of either version reaches the target. A connection with an invalid header,
+// or with a header from an untrusted peer, is closed.
 func TestProxyProtocol(t *testing.T) {
 	const header = "PROXY TCP4 1.2.3.4 5.6.7.8 1111 443\r\n"
 	source, destination := &net.TCPAddr{IP: net.IP{1, 2, 3, 4}, Port: 1111},
@@ -175,7 +177,7 @@ func TestSendProxyWithHTTP(t *testing.T) {
 	}
 }
 
-// T-16.
+// T-16: a TLS connection whose server name matches a passthrough reaches its target unchanged. The proxy terminates all others.
 func TestTLSPassthrough(t *testing.T) {
 	server := httptest.NewTLSServer(echo("inner"))
 	defer server.Close()
@@ -290,7 +292,7 @@ func TestUDPClientKeepsFallbackTarget(t *testing.T) {
 	expect(t, "target once the canary is up", client.exchangeDatagram(""), "canary")
 }
 
-// T-45.
+// T-45: once a UDP port has its maximum number of sessions, new clients are dropped and existing ones are still served.
 func TestUDPSessionLimit(t *testing.T) {
 	table, address := servicePortOf(backendOf("dns", udpTarget(t, "a")), routing.UDP)
 	f := start(t, table, func(_ *Config, l *limits) { l.udpSessionsPerPort = 1 })
@@ -301,7 +303,7 @@ func TestUDPSessionLimit(t *testing.T) {
 	expect(t, "reply to the first client", first.exchangeDatagram("1"), "a1")
 }
 
-// T-45.
+// T-45: a UDP session ends after its idle timeout, or at once if the target refuses a datagram.
 func TestUDPSessionEndsWhenIdleOrRefused(t *testing.T) {
 	for timeout, target := range map[time.Duration]routing.Target{
 		shortTimeout: udpTarget(t, "a"), time.Hour: targetAt("dead", unusedAddress().String()),

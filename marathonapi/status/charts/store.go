@@ -51,8 +51,8 @@ type Store struct {
 	sampledAt     core.Timestamp // the latest sample of the cluster
 }
 
-// AddCluster records the counts of the cluster. The leader must call it every few seconds, because the Store takes a longer pause
-// for a time in which another server has led.
+// AddCluster records the counts of the cluster. The leader must call it every few seconds. If two calls are more than
+// maxSilence apart, the Store assumes that another server has led in between, and treats its earlier data as incomplete.
 func (s *Store) AddCluster(running, waiting, deployments int, now core.Timestamp) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,7 +7,6 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"stadion/core"
@@ -31,14 +30,27 @@ func ParseWithDefaults(t *testing.T, text []byte) core.RunSpec {
 	return spec
 }
 
-// DockerApp returns an app on a network. The parameters have the form "KEY VALUE|KEY VALUE".
-func DockerApp(t *testing.T, network, parameters string) core.RunSpec {
+// Network is the network mode of an app from DockerApp.
+type Network string
+
+// An app requires the port 8080 on the host network, and maps the port 80 on the bridge.
+const (
+	Host   Network = "host"
+	Bridge Network = "container/bridge"
+)
+
+// DockerApp returns an app with a Docker container on a network.
+func DockerApp(t *testing.T, network Network, parameters ...core.Parameter) core.RunSpec {
 	t.Helper()
-	app := Parse(t, []byte(`{"cmd":"x",`+network+`"type":"DOCKER","volumes":[],"docker":{"image":"a"}}}`)).(*core.App)
-	for pair := range strings.SplitSeq(parameters, "|") {
-		key, value, _ := strings.Cut(pair, " ")
-		app.Container.Docker.Parameters = append(app.Container.Docker.Parameters, core.Parameter{Key: key, Value: value})
+	definition := `{"cmd":"x","networks":[{"mode":"host"}],"portDefinitions":[{"port":8080}],"requirePorts":true,
+		"container":{"type":"DOCKER","volumes":[],"docker":{"image":"a"}}}`
+	if network == Bridge {
+		definition = `{"cmd":"x","networks":[{"mode":"container/bridge"}],
+			"container":{"type":"DOCKER","volumes":[],"docker":{"image":"a"},"portMappings":[{"containerPort":80,"hostPort":0}]}}`
 	}
+
+	app := Parse(t, []byte(definition)).(*core.App)
+	app.Container.Docker.Parameters = parameters
 	return app
 }
 

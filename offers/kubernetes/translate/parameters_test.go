@@ -16,9 +16,18 @@ import (
 )
 
 const (
-	onHost   = `"networks":[{"mode":"host"}],"portDefinitions":[{"port":8080}],"requirePorts":true,"container":{`
-	onBridge = `"networks":[{"mode":"container/bridge"}],"container":{"portMappings":[{"containerPort":80,"hostPort":0}],`
+	onHost   = spectest.Host
+	onBridge = spectest.Bridge
 )
+
+// parametersOf returns the Docker parameters in a cell of a table, which has the form "KEY VALUE|KEY VALUE".
+func parametersOf(cell string) (parameters []core.Parameter) {
+	for pair := range strings.SplitSeq(cell, "|") {
+		key, value, _ := strings.Cut(pair, " ")
+		parameters = append(parameters, core.Parameter{Key: key, Value: value})
+	}
+	return parameters
+}
 
 // mustBuildPod returns the pod of a definition that Kubernetes supports.
 func mustBuildPod(t *testing.T, c *Options, spec core.RunSpec) *corev1.Pod {
@@ -51,7 +60,10 @@ func checkSpec(t *testing.T, pod *corev1.Pod, want string) {
 	}
 }
 
-var translatedParameters = []struct{ network, parameters, want, warning string }{
+var translatedParameters = []struct {
+	network                   spectest.Network
+	parameters, want, warning string
+}{
 	{onBridge, "net host", "hostNetwork:true name:port0,hostPort:21000,containerPort:21000 !containerPort:80 !sysctls", ""},
 	{onBridge, "user 1234", "{name:net.ipv4.ip_unprivileged_port_start,value:0}", ""},
 	{onBridge, "--Network  HOST ", "hostNetwork:true", ""},
@@ -97,7 +109,7 @@ var translatedParameters = []struct{ network, parameters, want, warning string }
 func TestTranslatedParameters(t *testing.T) {
 	for _, c := range translatedParameters {
 		t.Run(c.parameters, func(t *testing.T) {
-			spec := spectest.DockerApp(t, c.network, c.parameters)
+			spec := spectest.DockerApp(t, c.network, parametersOf(c.parameters)...)
 			checkSpec(t, mustBuildPod(t, testConfig(), spec), c.want)
 			got := testConfig().Warnings(spec).Strings()
 			if len(got) != min(len(c.warning), 1) || !strings.Contains(strings.Join(got, ""), c.warning) {
@@ -121,7 +133,7 @@ func TestRejectedParameters(t *testing.T) {
 		"privileged 1|security-opt no-new-privileges": "remove one", "cpus NaN": "number of CPUs", "memory much": "512m",
 		"tty maybe": "true or false", "net host|sysctl net.a=1": "on the nodes", "flavor mint": "not an option",
 	} {
-		got := testConfig().Unsupported(spectest.DockerApp(t, onBridge, parameters)).Strings()
+		got := testConfig().Unsupported(spectest.DockerApp(t, onBridge, parametersOf(parameters)...)).Strings()
 		if len(got) != 1 || !strings.HasPrefix(got[0], parametersField+": ") || !strings.Contains(got[0], want) {
 			t.Errorf("Unsupported(%s) = %q, want one problem that mentions %q", parameters, got, want)
 		}
@@ -133,7 +145,7 @@ func TestParametersWithHostAccessNeedPermission(t *testing.T) {
 	hostAccess := strings.Fields("hostPID:true hostIPC:true hostPath: privileged:true add:[ Unconfined spc_t runtimeClassName")
 	checked := 0
 	for _, c := range translatedParameters {
-		spec := spectest.DockerApp(t, c.network, c.parameters)
+		spec := spectest.DockerApp(t, c.network, parametersOf(c.parameters)...)
 		pod := compactSpec(t, mustBuildPod(t, testConfig(), spec))
 		if !slices.ContainsFunc(hostAccess, func(s string) bool { return strings.Contains(pod, s) }) {
 			continue
