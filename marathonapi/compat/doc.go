@@ -7,7 +7,8 @@ Marathon 1.4 to 1.10. It is the only package that knows how these releases diffe
 
 The translation works on JSON and does not depend on the handlers. When both the cluster and the client use the newest
 version, it is skipped. Responses are translated while they are written, one app, pod or task at a time, so a long
-list needs no more memory than a short one.
+list needs no more memory than a short one. Clients poll the lists of apps, groups and tasks, so their handlers translate
+each element with a Release and cache the result.
 
 # Rules
 

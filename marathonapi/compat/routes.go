@@ -25,36 +25,19 @@ type Translator struct {
 }
 
 var (
-	appShape       = objectShape((*Translator).app)
 	podShape       = objectShape((*Translator).pod)
 	podStatusShape = objectShape((*Translator).podStatus)
-	tasksShape     = inField("tasks", taskListShape)
 )
 
-// responseShapes lists the routes whose responses differ between releases.
+// responseShapes lists the routes whose finished responses are translated. The other routes that read apps, groups and tasks differ
+// between releases too, but their handlers use a Release.
 var responseShapes = map[string]shape{
-	"GET /v2/apps":                          inField("apps", listOf(appShape)),
 	"POST /v2/apps":                         objectShape((*Translator).createdApp),
-	"GET /v2/apps/*":                        inField("*", listOf(appShape)),
-	"GET /v2/apps/{id+}/*":                  inField("*", listOf(appShape)),
-	"GET /v2/apps/{id+}":                    inField("app", appShape),
-	"GET /v2/apps/{id+}/explain":            inField("app", appShape), // for an app that is named "explain"
-	"GET /v2/apps/{id+}/versions/{version}": appShape,
+	"GET /v2/apps/{id+}/versions/{version}": objectShape((*Translator).app),
 
-	"GET /v2/tasks":                      tasksShape,
-	"GET /v2/apps/*/tasks":               tasksShape,
-	"GET /v2/apps/{id+}/*/tasks":         tasksShape,
-	"GET /v2/apps/{id+}/tasks":           tasksShape,
-	"POST /v2/tasks/delete":              tasksShape,
+	"POST /v2/tasks/delete":              inField("tasks", taskListShape),
 	"DELETE /v2/apps/{id+}/tasks":        inField("tasks", listOf(objectShape((*Translator).killedTask))),
 	"DELETE /v2/apps/{id+}/tasks/{task}": inField("task", objectShape((*Translator).killedTask)),
-
-	"GET /v2/groups":                          groupShape,
-	"GET /v2/groups/{id+}":                    groupShape,
-	"GET /v2/groups/versions/{version}":       groupShape,
-	"GET /v2/groups/{id+}/versions/{version}": groupShape,
-	"GET /v2/groups/apps":                     listOf(appShape),
-	"GET /v2/groups/{id+}/apps":               listOf(appShape),
 
 	"GET /v2/pods":                                listOf(podShape),
 	"POST /v2/pods":                               podShape,
@@ -122,44 +105,6 @@ func (t *Translator) AddressWithoutHostPort(instance *core.Instance, mapping cor
 		return ips[0].Address + ":" + strconv.Itoa(mapping.ContainerPort)
 	}
 	return instance.Agent.Host + ":0"
-}
-
-// groupShape translates a group. Releases before 1.9 omitted the lists that the request did not ask to embed, whereas
-// later releases return them empty.
-func groupShape(s *stream) {
-	embeds := s.Query["embed"]
-	isOld := s.Version.Before(core.Compat1_9)
-	hasEnforceRole := false
-	s.openMembers(func(key string) shape {
-		var element shape
-		switch key {
-		case "apps":
-			element = appShape
-		case "pods":
-			element = podStatusShape
-		case "groups":
-			element = groupShape
-		case "enforceRole":
-			hasEnforceRole = true
-			if isOld {
-				return nil
-			}
-			return copyValue
-		default:
-			return copyValue
-		}
-
-		if isOld && len(embeds) > 0 && !slices.Contains(embeds, "group."+key) {
-			return nil
-		}
-		return listOf(element)
-	})
-
-	// 1.9 and 1.10 show the field for every group, including the root.
-	if !isOld && !hasEnforceRole {
-		s.write(`,"enforceRole":false`)
-	}
-	s.write("}")
 }
 
 // RemovedRouteError returns the error for a route that existed only in Marathon 1.4 and that Stadion does not support.

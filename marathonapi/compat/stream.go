@@ -8,9 +8,6 @@ import (
 	"iter"
 	"net/http"
 	"strings"
-
-	"stadion/core"
-	"stadion/marathonapi/definitions"
 )
 
 // outputBufferSize is the number of translated bytes that are collected for one write.
@@ -40,10 +37,7 @@ func (s *stream) value() string {
 	if s.err == nil {
 		s.err = s.in.Decode(&value)
 	}
-	if s.Version.Before(core.Compat1_9) { // Since 1.9, whole numbers are written as 128.0. Earlier releases write 128.
-		value = definitions.PlainNumbers(value)
-	}
-	return string(value)
+	return formatNumbers(s.Version, value)
 }
 
 func (s *stream) more() bool { return s.err == nil && s.in.More() }
@@ -53,33 +47,6 @@ func (s *stream) write(text string) {
 		_, s.err = s.out.WriteString(text)
 	}
 }
-
-// members translates an object member by member. shapeOf returns the shape of a member, or nil to omit the member.
-func (s *stream) members(shapeOf func(key string) shape) {
-	s.openMembers(shapeOf)
-	s.write("}")
-}
-
-// openMembers is like members, but leaves the object open so that the caller can add a member.
-func (s *stream) openMembers(shapeOf func(key string) shape) {
-	s.token()
-	s.write("{")
-	for separator := ""; s.more(); {
-		key, _ := s.token().(string)
-		translate := shapeOf(key)
-		if translate == nil {
-			s.value()
-			continue
-		}
-		s.write(separator + `"` + key + `":`)
-		translate(s)
-		separator = ","
-	}
-	s.token()
-}
-
-// copyValue copies a value.
-func copyValue(s *stream) { s.write(s.value()) }
 
 // objectShape returns a shape that reads a whole object into memory and translates it.
 func objectShape(translate func(*Translator, *object)) shape {
@@ -123,12 +90,19 @@ func taskListShape(s *stream) {
 // inField returns a shape that translates the member with the given key and copies the rest of the object.
 func inField(key string, inner shape) shape {
 	return func(s *stream) {
-		s.members(func(name string) shape {
+		s.token()
+		s.write("{")
+		for separator := ""; s.more(); separator = "," {
+			name, _ := s.token().(string)
+			s.write(separator + `"` + name + `":`)
 			if name == key {
-				return inner
+				inner(s)
+			} else {
+				s.write(s.value())
 			}
-			return copyValue
-		})
+		}
+		s.token()
+		s.write("}")
 	}
 }
 

@@ -28,7 +28,7 @@ const (
 func TestResponseDoesNotDependOnHowItIsSplitIntoWrites(t *testing.T) {
 	for size := 1; size <= len(tasks111); size++ {
 		recorder := httptest.NewRecorder()
-		w := newResponse(core.Compat1_7, "GET /v2/tasks", recorder)
+		w := newResponse(core.Compat1_7, "POST /v2/tasks/delete", recorder)
 		for chunk := range slices.Chunk([]byte(tasks111), size) {
 			if _, err := w.Write(chunk); err != nil {
 				t.Fatal(err)
@@ -42,12 +42,12 @@ func TestResponseDoesNotDependOnHowItIsSplitIntoWrites(t *testing.T) {
 
 func TestLongListIsNotBuffered(t *testing.T) {
 	recorder := httptest.NewRecorder()
-	w := newResponse(core.Compat1_10, "GET /v2/apps", recorder)
-	const app, count = `{"id":"/app"},`, 20_000
-	if _, err := w.Write([]byte(`{"apps":[` + strings.Repeat(app, count))); err != nil {
+	w := newResponse(core.Compat1_10, "GET /v2/pods", recorder)
+	const pod, count = `{"id":"/pod"},`, 20_000
+	if _, err := w.Write([]byte(`[` + strings.Repeat(pod, count))); err != nil {
 		t.Fatal(err)
 	}
-	if held := count*len(app) - recorder.Body.Len(); held > outputBufferSize {
+	if held := count*len(pod) - recorder.Body.Len(); held > outputBufferSize {
 		t.Errorf("%d bytes are held back, want at most %d", held, outputBufferSize)
 	}
 	if err := w.Close(); !errors.Is(err, errIncomplete) {
@@ -62,7 +62,7 @@ var errBroken = errors.New("broken pipe")
 func (brokenWriter) Write([]byte) (int, error) { return 0, errBroken }
 
 func TestWriteErrorReachesTheHandler(t *testing.T) {
-	w := newResponse(core.Compat1_7, "GET /v2/tasks", brokenWriter{httptest.NewRecorder()})
+	w := newResponse(core.Compat1_7, "POST /v2/tasks/delete", brokenWriter{httptest.NewRecorder()})
 	defer w.Close()
 	if _, err := w.Write([]byte(tasks111)); !errors.Is(err, errBroken) {
 		t.Errorf("Write returned %v, want %v", err, errBroken)
@@ -70,7 +70,7 @@ func TestWriteErrorReachesTheHandler(t *testing.T) {
 }
 
 func TestNewestVersionNeedsNoWriter(t *testing.T) {
-	if w := newResponse(core.CompatNewest, "GET /v2/apps", httptest.NewRecorder()); w != nil {
+	if w := newResponse(core.CompatNewest, "GET /v2/pods", httptest.NewRecorder()); w != nil {
 		t.Error("the response of the newest version is translated")
 	}
 }

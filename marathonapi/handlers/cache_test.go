@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"encoding/json"
 	"fmt"
 	"testing"
 
@@ -9,11 +10,12 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/render"
+	"stadion/marathonapi/types"
 )
 
-// TestCachedListsAreFresh_Slow checks that after any change, a server with cached apps and list segments returns the same
-// response as a server with empty caches (D-39). Small cache limits force constant eviction.
-func TestCachedListsAreFresh_Slow(t *testing.T) {
+// TestCachedListsAreFresh checks that after any change, a server with cached apps and list segments returns the same response
+// as a server with empty caches, in every compatibility version (D-39). Small cache limits force constant eviction.
+func TestCachedListsAreFresh(t *testing.T) {
 	paths := []string{"/v2/apps", "/v2/apps?embed=apps.tasks&embed=apps.readiness",
 		"/v2/apps?label=env==prod&id=app-1", "/v2/tasks", "/v2/tasks?status=running",
 		"/v2/apps/*", "/v2/apps/group-1/*/tasks", "/v2/groups", "/v2/groups?embed=group.groups&embed=group.apps",
@@ -29,15 +31,21 @@ func TestCachedListsAreFresh_Slow(t *testing.T) {
 			ChunkApps: rapid.IntRange(1, 5).Draw(t, "apps per run"),
 			AppBytes:  rapid.SampledFrom([]int{1000, 10000, 100000}).Draw(t, "bytes of apps"),
 		}, kept.now)
+		versions := rapid.SliceOfN(rapid.SampledFrom(core.CompatVersions()), 1, 2).Draw(t, "versions")
 		for n := range rapid.IntRange(1, 25).Draw(t, "steps") {
 			mutate(t, st, n)
 			loop.snap = st.Snapshot(uint64(100+n), 3, start)
 			path := rapid.SampledFrom(paths).Draw(t, "path")
 			fresh, l := staticServer(state.New())
 			l.snap = loop.snap
-			got, want := get(kept, "GET", path).Body.String(), get(fresh, "GET", path).Body.String()
-			if got != want {
-				t.Fatalf("%s\ngot  %s\nwant %s", path, got, want)
+			for _, version := range versions {
+				read := func(s *Server) string {
+					return get(s, "GET", path, types.CompatVersionHeader, version.String()).Body.String()
+				}
+				fresh.caches = render.NewCache(render.DefaultCacheLimits, fresh.now)
+				if got, want := read(kept), read(fresh); got != want || !json.Valid([]byte(got)) {
+					t.Fatalf("%s as %s\ngot  %s\nwant %s", path, version, got, want)
+				}
 			}
 		}
 	})
@@ -57,6 +65,9 @@ func mutate(t *rapid.T, st *state.State, n int) {
 		st.RemoveSpec(app.ID)
 	case 3, 4:
 		i.Tasks[0].HostPorts[0] = 20000 + n
+		if rapid.Bool().Draw(t, "has failed") { // Old versions omit such a task.
+			i.Tasks[0].Condition = core.Failed
+		}
 		st.PutInstance(i)
 	case 5:
 		st.RemoveInstance(i.ID)

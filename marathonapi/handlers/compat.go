@@ -13,6 +13,7 @@ import (
 	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/compat"
+	"stadion/marathonapi/render"
 	"stadion/marathonapi/types"
 )
 
@@ -73,6 +74,22 @@ func (s *Server) handleTranslated(route *Route, r *request) error {
 	err = route.handle(s, r)
 	closeErr := w.Close()
 	return r.translator.TranslateError(cmp.Or(err, closeErr))
+}
+
+// release returns the Marathon release whose format the client expects.
+func (r *request) release() compat.Release {
+	if r.translator == nil {
+		return compat.Release(core.CompatNewest)
+	}
+	return compat.Release(r.translator.Version)
+}
+
+// translation returns the conversion of apps and tasks to the client's format, or nil if the client expects the newest one.
+func (r *request) translation() render.Translation {
+	if r.release().Version() == core.CompatNewest {
+		return nil
+	}
+	return r.release()
 }
 
 // eventWriter returns the writer for an event stream. The writer translates events whenever the client's compatibility

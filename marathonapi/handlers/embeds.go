@@ -38,6 +38,7 @@ const groupAppPrefix = "group.apps."
 // parseEmbeds returns e plus the parts that the embed parameters of an app request select. A value may start with any
 // prefix in embedPrefixes, or have no prefix. Unknown values are ignored, and comma-separated lists are not split.
 func (r *request) parseEmbeds(e render.Embeds) render.Embeds {
+	e.Translation = r.translation()
 	for _, value := range r.QueryParams()["embed"] {
 		for _, prefix := range embedPrefixes {
 			if rest, ok := strings.CutPrefix(value, prefix); ok {
@@ -56,6 +57,7 @@ func (r *request) parseEmbeds(e render.Embeds) render.Embeds {
 // parseGroupEmbeds parses the embed parameters of a group request. Unlike parseEmbeds, it recognizes a value that
 // applies to apps only if the value starts with groupAppPrefix.
 func (r *request) parseGroupEmbeds() (e render.Embeds) {
+	e.Translation = r.translation()
 	for _, value := range r.QueryParams()["embed"] {
 		set := groupEmbedValues[value]
 		if rest, ok := strings.CutPrefix(value, groupAppPrefix); ok {

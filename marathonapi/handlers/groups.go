@@ -16,7 +16,7 @@ import (
 // request has an embed parameter, only the requested parts are embedded.
 func (r *request) groupEmbeds() render.Embeds {
 	if len(r.QueryParams()["embed"]) == 0 {
-		return render.Embeds{Groups: true, Apps: true, Pods: true}
+		return render.Embeds{Groups: true, Apps: true, Pods: true, Translation: r.translation()}
 	}
 	return r.parseGroupEmbeds()
 }
@@ -92,32 +92,33 @@ func (r *request) childrenBelow(tree core.Tree, id core.PathID) *groupChildren {
 func (s *Server) writeGroup(e *render.Encoder, r *request, tree core.Tree, g core.Group, embed render.Embeds, children *groupChildren) {
 	e.StrField(`{"id":`, string(g.ID))
 
-	e.Raw(`,"apps":[`)
-	first := true
-	if embed.Apps {
-		s.caches.WriteApps(e, r.snap, children.apps[g.ID], embed, &first)
-	}
-
-	e.Raw(`],"pods":[`)
-	first = true
-	if embed.Pods {
-		for _, p := range children.pods[g.ID] {
-			e.Comma(&first)
-			e.JSON(render.PodStatus(r.snap, p))
-			e.FlushIfFull()
+	writeList := func(key string, isEmbedded bool, writeElements func(first *bool)) {
+		if !r.release().HasGroupList(key, r.QueryParams()["embed"]) {
+			return
 		}
+
+		e.Raw(`,"` + key + `":[`)
+		if isEmbedded {
+			writeElements(new(true))
+		}
+		e.Raw("]")
 	}
 
-	e.Raw(`],"groups":[`)
-	first = true
-	if embed.Groups {
+	writeList("apps", embed.Apps, func(first *bool) { s.caches.WriteApps(e, r.snap, children.apps[g.ID], embed, first) })
+	writeList("pods", embed.Pods, func(first *bool) {
+		for _, p := range children.pods[g.ID] {
+			e.Comma(first)
+			e.WritePodStatus(r.snap, p, embed.Translation)
+		}
+	})
+	writeList("groups", embed.Groups, func(first *bool) {
 		for _, child := range children.groups[g.ID] {
-			e.Comma(&first)
+			e.Comma(first)
 			s.writeGroup(e, r, tree, child, embed, children)
 		}
-	}
+	})
 
-	e.Raw(`],"dependencies":[`)
+	e.Raw(`,"dependencies":[`)
 	for i, d := range g.Dependencies {
 		if i > 0 {
 			e.Raw(",")
@@ -127,9 +128,9 @@ func (s *Server) writeGroup(e *render.Encoder, r *request, tree core.Tree, g cor
 
 	e.Raw(`],"version":`)
 	e.Timestamp(r.snap.VisibleVersion(tree.TreeVersion())) // every group reports the version of the whole tree
-	if g.EnforceRole != nil {
+	if isEnforced := r.release().EnforceRole(g.EnforceRole); isEnforced != nil {
 		e.Raw(`,"enforceRole":`)
-		e.JSON(*g.EnforceRole)
+		e.JSON(*isEnforced)
 	}
 	e.Raw("}")
 	e.FlushIfFull()
@@ -189,7 +190,7 @@ func (s *Server) getGroupVersion(r *request) error {
 	}
 
 	embed := r.groupEmbeds() // Apps in an old version have no runtime state to embed.
-	return s.respondGroup(r, tree, g, render.Embeds{Groups: embed.Groups, Apps: embed.Apps, Pods: embed.Pods})
+	return s.respondGroup(r, tree, g, render.Embeds{Groups: embed.Groups, Apps: embed.Apps, Pods: embed.Pods, Translation: embed.Translation})
 }
 
 func (s *Server) createGroup(r *request) error {

@@ -17,7 +17,7 @@ func (s *Server) respondTasks(r *request, list []render.ListedApp, keep func(*co
 	if r.respondIfNotModified() {
 		return nil
 	}
-	return r.stream(func(e *render.Encoder) { s.caches.WriteTaskList(e, r.snap, list, keep, servicePorts) })
+	return r.stream(func(e *render.Encoder) { s.caches.WriteTaskList(e, r.snap, list, keep, servicePorts, r.translation()) })
 }
 
 // listAllTasks handles GET /v2/tasks.

@@ -16,6 +16,8 @@ type Embeds struct {
 
 	// HidesStarts shows the tasks with core.Instance.IsStartHidden as TASK_STARTING.
 	HidesStarts bool
+
+	Translation Translation // nil for the newest version
 }
 
 // WriteApps writes a comma-separated list of AppInfo objects.
@@ -29,8 +31,16 @@ func (c *Cache) WriteApps(e *Encoder, snap *state.Snapshot, list []ListedApp, em
 // WriteApp writes an AppInfo object, which consists of the app's definition and the embedded parts. It uses the cache
 // when possible.
 func (c *Cache) WriteApp(e *Encoder, snap *state.Snapshot, a *core.App, embed Embeds) {
-	if !c.writeCachedApp(e, snap, appKey{a, embed.form()}, func() { c.encodeApp(e, snap, a, embed) }) {
-		c.encodeApp(e, snap, a, embed)
+	encode := func() {
+		if embed.Translation == nil {
+			c.encodeApp(e, snap, a, embed)
+		} else {
+			e.convert(embed.Translation.App, func() { c.encodeApp(e, snap, a, embed) })
+		}
+	}
+
+	if !c.writeCachedApp(e, snap, appKey{a, embed.form()}, encode) {
+		encode()
 	}
 	e.FlushIfFull()
 }

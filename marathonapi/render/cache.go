@@ -217,7 +217,7 @@ func (c *jsonCache[K]) encodeAndStore(e *Encoder, k K, v cacheVersion, encode fu
 }
 
 // appForm is a bit set that identifies a variant of an app's JSON, such as the combination of embedded parts.
-type appForm uint16
+type appForm uint32
 
 const (
 	formTasks appForm = 1 << iota
@@ -231,6 +231,7 @@ const (
 	formHidesStarts
 	formTaskList     // only the app's tasks, in the format of a task list
 	formServicePorts // the tasks in a task list include their service ports
+	formVersion      // this and the higher bits hold the compatibility version
 )
 
 // form returns the appForm that represents this combination of embedded parts in cache keys.
@@ -240,7 +241,7 @@ func (m *Embeds) form() (f appForm) {
 			f |= formTasks << n
 		}
 	}
-	return f
+	return f | formOf(m.Translation)
 }
 
 // appKey identifies one version of an app, encoded in one form.
@@ -257,7 +258,11 @@ type ListedApp struct {
 
 // AppsBelow returns all apps below a group.
 func AppsBelow(snap *state.Snapshot, group core.PathID) []ListedApp {
-	list := make([]ListedApp, 0, snap.SpecCount())
+	var list []ListedApp
+	if group == core.Root {
+		list = make([]ListedApp, 0, snap.SpecCount())
+	}
+
 	for spec, revision := range snap.SpecRevisions(group) {
 		if a, ok := spec.(*core.App); ok {
 			list = append(list, ListedApp{a, revision})

@@ -13,10 +13,11 @@ import (
 // TaskOptions holds the options for encoding a task.
 type TaskOptions struct {
 	Spec         core.RunSpec
-	servicePorts bool // set only for GET /v2/tasks
-	AllChecks    bool // include health checks that have no result yet; set for responses with a single task
-	stopping     bool // mark the tasks of terminating instances; set by embed=apps.stopping
-	hidesStarts  bool // see Embeds.HidesStarts
+	servicePorts bool        // set only for GET /v2/tasks
+	AllChecks    bool        // include health checks that have no result yet; set for responses with a single task
+	stopping     bool        // mark the tasks of terminating instances; set by embed=apps.stopping
+	hidesStarts  bool        // see Embeds.HidesStarts
+	translation  Translation // set only for a task list of an older version
 }
 
 // IsListed reports whether the tasks of an instance appear in task lists. As in Marathon, a terminated task stays in
@@ -58,6 +59,11 @@ func (e *Encoder) InstanceTasks(snap *state.Snapshot, i *core.Instance, first *b
 		return
 	}
 	for n := range i.Tasks {
+		if opts.translation != nil {
+			e.convertedTask(snap, i, &i.Tasks[n], first, opts)
+			continue
+		}
+
 		e.Comma(first)
 		e.Task(snap, i, &i.Tasks[n], opts)
 	}
@@ -256,14 +262,15 @@ func (e *Encoder) checkResult(c *core.CheckResult) {
 }
 
 // WriteTaskList writes an object whose field "tasks" lists the tasks of the given apps. If keep is non-nil, it includes
-// only the instances for which keep returns true.
-func (c *Cache) WriteTaskList(e *Encoder, snap *state.Snapshot, list []ListedApp, keep func(*core.Instance) bool, servicePorts bool) {
-	form := formTaskList
+// only the instances for which keep returns true. The translation may be nil.
+func (c *Cache) WriteTaskList(e *Encoder, snap *state.Snapshot, list []ListedApp, keep func(*core.Instance) bool, servicePorts bool,
+	translation Translation) {
+	form := formTaskList | formOf(translation)
 	if servicePorts {
 		form |= formServicePorts
 	}
 	writeTasks := func(a *core.App, first *bool) {
-		e.appTasks(snap, a, first, keep, TaskOptions{Spec: a, servicePorts: servicePorts})
+		e.appTasks(snap, a, first, keep, TaskOptions{Spec: a, servicePorts: servicePorts, translation: translation})
 	}
 
 	e.Raw(`{"tasks":[`)
