@@ -3,9 +3,10 @@ package core
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"stadion/core/lazyregexp"
 )
 
 // AlertName is the kind of problem that an alert reports.
@@ -123,7 +124,7 @@ var ErrInvalidReceivers = fmt.Errorf("must be none or up to %d comma-separated r
 	"mail:ADDRESS or webhook:NAME", MaxReceivers)
 
 // receiverPattern excludes % and ! from mail addresses, because some servers relay such addresses to other domains.
-var receiverPattern = regexp.MustCompile(
+var receiverPattern = lazyregexp.New(
 	`^(?:[#@][\pL\pN_.-]{1,80}|mail:[\w+-]+(?:\.[\w+-]+)*@[a-zA-Z0-9-]+(?:\.[a-zA-Z0-9-]+)*|webhook:[\w.-]{1,63})$`)
 
 const maxReceiverBytes = 260

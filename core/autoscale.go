@@ -3,11 +3,12 @@ package core
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"stadion/core/lazyregexp"
 )
 
 // The labels that configure autoscaling.
@@ -31,8 +32,8 @@ const (
 const maxAutoscaleTargets = 8
 
 var (
-	autoscaleRangePattern  = regexp.MustCompile(`^(\d{1,6})-(\d{1,6})$`)
-	autoscaleTargetPattern = regexp.MustCompile(`^(?:(cpu|mem)=(\d{1,4})%|(query:[\w-]{1,63})=(\d{1,15}(?:\.\d{1,6})?))$`)
+	autoscaleRangePattern  = lazyregexp.New(`^(\d{1,6})-(\d{1,6})$`)
+	autoscaleTargetPattern = lazyregexp.New(`^(?:(cpu|mem)=(\d{1,4})%|(query:[\w-]{1,63})=(\d{1,15}(?:\.\d{1,6})?))$`)
 )
 
 // AutoscalePolicy is the parsed value of LabelAutoscale.

@@ -2,11 +2,12 @@ package core
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/google/uuid"
+
+	"stadion/core/lazyregexp"
 )
 
 // InstanceID identifies an instance. It has the form "<safe path>.instance-<uuid>" (see PathID.SafePath). The legacy
@@ -228,10 +229,10 @@ func parseLegacyTaskID(s string) (TaskIDParts, bool) {
 // Marathon accepts any string without dots and underscores in place of the UUID. These patterns accept the same
 // strings.
 var (
-	numberedTaskIDPattern   = regexp.MustCompile(`^((.+)\.(?:instance-|marathon-)[^_\.]+)[\._]([^\.]+)\.(\d+)$`)
-	unnumberedTaskIDPattern = regexp.MustCompile(`^((.+)\.(?:instance-|marathon-)[^_\.]+)[\._]([^\.]+)$`)
-	residentTaskIDPattern   = regexp.MustCompile(`^(.+)[\._]([^_\.]+)\.(\d+)$`)
-	legacyTaskIDPattern     = regexp.MustCompile(`^(.+)[\._]([^_\.]+)$`)
+	numberedTaskIDPattern   = lazyregexp.New(`^((.+)\.(?:instance-|marathon-)[^_\.]+)[\._]([^\.]+)\.(\d+)$`)
+	unnumberedTaskIDPattern = lazyregexp.New(`^((.+)\.(?:instance-|marathon-)[^_\.]+)[\._]([^\.]+)$`)
+	residentTaskIDPattern   = lazyregexp.New(`^(.+)[\._]([^_\.]+)\.(\d+)$`)
+	legacyTaskIDPattern     = lazyregexp.New(`^(.+)[\._]([^_\.]+)$`)
 )
 
 // ParseTaskID splits a task ID of any form into its parts.

@@ -2,9 +2,10 @@ package core
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"stadion/core/lazyregexp"
 )
 
 // PathID is the absolute ID of an app, pod or group, such as "/" or "/a/b". The zero value is invalid.
@@ -16,7 +17,7 @@ const Root PathID = "/"
 // MaxPathDepth is the maximum number of segments in an ID. It prevents clients from creating excessively deep trees.
 const MaxPathDepth = 256
 
-var pathSegmentPattern = regexp.MustCompile(`^(([a-z0-9]|[a-z0-9][a-z0-9\-]*[a-z0-9])\.)*([a-z0-9]|[a-z0-9][a-z0-9\-]*[a-z0-9])$`)
+var pathSegmentPattern = lazyregexp.New(`^(([a-z0-9]|[a-z0-9][a-z0-9\-]*[a-z0-9])\.)*([a-z0-9]|[a-z0-9][a-z0-9\-]*[a-z0-9])$`)
 
 // IsPathSegment reports whether a name is a valid segment of an ID.
 func IsPathSegment(name string) bool { return pathSegmentPattern.MatchString(name) }

@@ -3,10 +3,11 @@ package core
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"regexp/syntax"
 	"strings"
 	"unicode/utf8"
+
+	"stadion/core/lazyregexp"
 )
 
 // These limits apply to all LIKE and UNLIKE patterns of one definition combined. The leader compiles and matches the
@@ -73,7 +74,7 @@ const (
 )
 
 // caseInsensitiveFlag matches the case-insensitive flag, as in (?i) or (?si:a).
-var caseInsensitiveFlag = regexp.MustCompile(`\(\?[a-zA-Z]*i`)
+var caseInsensitiveFlag = lazyregexp.New(`\(\?[a-zA-Z]*i`)
 
 // parseCost returns the length of a pattern plus a surcharge for constructs that are expensive to parse.
 func parseCost(pattern string) int {

@@ -2,14 +2,15 @@ package core
 
 import (
 	"path"
-	"regexp"
 	"strings"
+
+	"stadion/core/lazyregexp"
 )
 
 var (
 	// secretNameAndKey matches a source that names a Kubernetes Secret and one of its keys directly.
-	secretNameAndKey = regexp.MustCompile(`^([a-z0-9.-]+)/([^/@]+)$`)
-	nonAlphanumeric  = regexp.MustCompile(`[^a-z0-9-]`)
+	secretNameAndKey = lazyregexp.New(`^([a-z0-9.-]+)/([^/@]+)$`)
+	nonAlphanumeric  = lazyregexp.New(`[^a-z0-9-]`)
 )
 
 // KubernetesSecret returns the name of the Kubernetes Secret and the key that a secret source refers to. The name is

@@ -1,8 +1,9 @@
 package core
 
 import (
-	"regexp"
 	"time"
+
+	"stadion/core/lazyregexp"
 )
 
 // Labels that control how an app or pod is represented on Kubernetes.
@@ -19,7 +20,7 @@ const (
 	ServiceNone     = "none"
 )
 
-var serviceNamePattern = regexp.MustCompile(`^[a-z]([-a-z0-9]{0,61}[a-z0-9])?$`)
+var serviceNamePattern = lazyregexp.New(`^[a-z]([-a-z0-9]{0,61}[a-z0-9])?$`)
 
 // IsServiceName reports whether Kubernetes accepts name for a Service (an RFC 1035 label).
 func IsServiceName(name string) bool { return serviceNamePattern.MatchString(name) }

@@ -2,11 +2,12 @@ package calendar
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"sync"
 	"time"
 	_ "time/tzdata" // images without zone files
+
+	"stadion/core/lazyregexp"
 )
 
 // Calendar is an increasing sequence of scheduled times that are at least a second apart. Implementations are
@@ -98,7 +99,7 @@ func LoadChronosZone(name string) (zone *time.Location, isKnown bool) {
 	return zone, true
 }
 
-var offsetPattern = regexp.MustCompile(`^(GMT|UTC|UT|)([+-])([01]?\d|2[0-3])(?::?([0-5]\d))?$`)
+var offsetPattern = lazyregexp.New(`^(GMT|UTC|UT|)([+-])([01]?\d|2[0-3])(?::?([0-5]\d))?$`)
 
 func loadZone(name string) (*time.Location, error) {
 	if ianaName, ok := javaZones[name]; ok {

@@ -2,11 +2,12 @@ package calendar
 
 import (
 	"errors"
-	"regexp"
 	"strings"
 	"time"
 
 	cron "github.com/netresearch/go-cron"
+
+	"stadion/core/lazyregexp"
 )
 
 // maxExpressionBytes limits the length of a cron expression in bytes. It is enough to list every value of every field.
@@ -32,10 +33,10 @@ var (
 	weekdayReplacer = strings.NewReplacer("SUN-SUN", "0", "0-SUN", "0", "-SUN", "-7", "SUN", "0", "MON", "1", "TUE", "2",
 		"WED", "3", "THU", "4", "FRI", "5", "SAT", "6")
 	// malformedNamePattern matches malformed names of months and weekdays. Without this check, JANJAN would become 11.
-	malformedNamePattern = regexp.MustCompile(`(?i)[a-z\d][a-z]{2}[a-km-z]|[a-z]{3}\d|\*-`)
-	lastWeekdayPattern   = regexp.MustCompile(`(\d)L`)
-	fieldsPattern        = regexp.MustCompile(`^[\d*/#LW-]+([, ][\d*/#LW-]+)*$`)
-	yearsPattern         = regexp.MustCompile(`^((\*|(19[7-9]|20\d)\d(-(19[7-9]|20\d)\d)?)(/\d+)?(,|$))+$`)
+	malformedNamePattern = lazyregexp.New(`(?i)[a-z\d][a-z]{2}[a-km-z]|[a-z]{3}\d|\*-`)
+	lastWeekdayPattern   = lazyregexp.New(`(\d)L`)
+	fieldsPattern        = lazyregexp.New(`^[\d*/#LW-]+([, ][\d*/#LW-]+)*$`)
+	yearsPattern         = lazyregexp.New(`^((\*|(19[7-9]|20\d)\d(-(19[7-9]|20\d)\d)?)(/\d+)?(,|$))+$`)
 	expressions          cache[*expression]
 )
 

@@ -3,10 +3,11 @@ package calendar
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"stadion/core/lazyregexp"
 )
 
 const (
@@ -23,7 +24,7 @@ type Period struct {
 	Elapsed      time.Duration
 }
 
-var periodPattern = regexp.MustCompile(
+var periodPattern = lazyregexp.New(
 	`^P(?:(\d+)Y)?(?:(\d+)M)?(?:(\d+)W)?(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+(?:\.\d+)?)S)?)?$`)
 
 // ParsePeriod parses a duration such as P1DT12H. "P" alone is a duration of zero. It returns an error if the duration
@@ -73,7 +74,7 @@ type Interval struct {
 	period    Period
 }
 
-var intervalPattern = regexp.MustCompile(`^R(\d{0,18})/([^/]*)/([^/]*)$`)
+var intervalPattern = lazyregexp.New(`^R(\d{0,18})/([^/]*)/([^/]*)$`)
 
 // ParseInterval parses a repeating interval. If zone is not nil, the start is read as a local time in that zone and its
 // own offset is ignored. An empty start means now.

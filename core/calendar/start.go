@@ -2,23 +2,24 @@ package calendar
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"stadion/core/lazyregexp"
 )
 
 // These patterns match the formats of Joda's ISODateTimeFormat.dateTimeParser, which Chronos uses for the start of a
 // schedule.
 var (
-	calendarDate = regexp.MustCompile(`^(\d{1,4})(?:-(\d\d?)(?:-(\d\d?))?)?$`)
-	ordinalDate  = regexp.MustCompile(`^(\d{4})-(\d{3})$`)
-	weekDate     = regexp.MustCompile(`^(\d{4})-W(\d\d?)(?:-([1-7]))?$`)
-	timeOfDay    = regexp.MustCompile(`^([01]?\d|2[0-3])(?::([0-5]?\d)(?::([0-5]?\d))?)?(?:[.,](\d+))?$`)
+	calendarDate = lazyregexp.New(`^(\d{1,4})(?:-(\d\d?)(?:-(\d\d?))?)?$`)
+	ordinalDate  = lazyregexp.New(`^(\d{4})-(\d{3})$`)
+	weekDate     = lazyregexp.New(`^(\d{4})-W(\d\d?)(?:-([1-7]))?$`)
+	timeOfDay    = lazyregexp.New(`^([01]?\d|2[0-3])(?::([0-5]?\d)(?::([0-5]?\d))?)?(?:[.,](\d+))?$`)
 	// timeOffset matches a trailing UTC offset. If the start has no time of day, an offset is allowed only after a
 	// fullDate. After a partial date, a negative offset could be mistaken for the month or day.
-	timeOffset = regexp.MustCompile(`(?:Z|([+-])([01]\d|2[0-3])(?::?([0-5]\d))?(?::00)?)$`)
-	fullDate   = regexp.MustCompile(`^\d+-\d+-\d+`)
+	timeOffset = lazyregexp.New(`(?:Z|([+-])([01]\d|2[0-3])(?::?([0-5]\d))?(?::00)?)$`)
+	fullDate   = lazyregexp.New(`^\d+-\d+-\d+`)
 )
 
 // parseStart parses the start of a repeating interval. The start consists of a date, a time of day with the prefix "T",

@@ -2,8 +2,9 @@ package discovery
 
 import (
 	"cmp"
-	"regexp"
 	"strings"
+
+	"stadion/core/lazyregexp"
 )
 
 // The DNS zones of Mesos-DNS and DC/OS. The names of a framework have the form NAME.FRAMEWORK.ZONE.
@@ -92,7 +93,7 @@ func ParseName(host, framework, domain string) (Name, bool) {
 	return Name{Zone: zone, Kind: ForeignName}, true
 }
 
-var masterPattern = regexp.MustCompile(`(^|[._])(leader|master\d*|slave)(\._(tcp|udp))?$`)
+var masterPattern = lazyregexp.New(`(^|[._])(leader|master\d*|slave)(\._(tcp|udp))?$`)
 
 // appOfService returns the app in an SRV name of the form [_PORT.]_APP._PROTOCOL. It returns other names unchanged.
 func appOfService(name string) string {

@@ -2,11 +2,11 @@ package discovery
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"stadion/core"
+	"stadion/core/lazyregexp"
 )
 
 const (
@@ -133,7 +133,7 @@ func (l *settingList) addArtifacts(field string, artifacts []core.Artifact) {
 	}
 }
 
-var nonAlphanumeric = regexp.MustCompile(`[^A-Z0-9]+`)
+var nonAlphanumeric = lazyregexp.New(`[^A-Z0-9]+`)
 
 // addReferencedLabels adds a label's value if a setting refers to the label's environment variable. The remaining labels
 // are meant for programs other than the task.

@@ -4,12 +4,12 @@ import (
 	"errors"
 	"maps"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"stadion/core"
+	"stadion/core/lazyregexp"
 )
 
 // VIPLabelPrefix is the prefix of the port labels that define VIPs, such as VIP_0.
@@ -17,7 +17,7 @@ const VIPLabelPrefix = "VIP_"
 
 const maxNameLength = 253
 
-var namePattern = regexp.MustCompile(`^[a-z0-9_-]+(\.[a-z0-9_-]+)*$`)
+var namePattern = lazyregexp.New(`^[a-z0-9_-]+(\.[a-z0-9_-]+)*$`)
 
 // VIP is the value of a VIP label. Either Name or Addr is set.
 type VIP struct {

@@ -2,18 +2,19 @@ package discovery
 
 import (
 	"iter"
-	"regexp"
 	"strings"
+
+	"stadion/core/lazyregexp"
 )
 
 var (
-	wordPattern = regexp.MustCompile(`[\w.-]+`)
+	wordPattern = lazyregexp.New(`[\w.-]+`)
 	// nonHostSuffix matches the text after an assigned key, the scheme of a URL, or the user name in a URL.
-	nonHostSuffix = regexp.MustCompile(`^(=|://|(:[^\s/@,]{0,256})?@)`)
-	portSuffix    = regexp.MustCompile(`^:(\d{1,5}\b|\$)`)
+	nonHostSuffix = lazyregexp.New(`^(=|://|(:[^\s/@,]{0,256})?@)`)
+	portSuffix    = lazyregexp.New(`^:(\d{1,5}\b|\$)`)
 	// literalPortSuffix matches a port that no placeholder completes.
-	literalPortSuffix = regexp.MustCompile(`^:([1-9]\d{0,4})($|[^\w${%])`)
-	hostVariable      = regexp.MustCompile(
+	literalPortSuffix = lazyregexp.New(`^:([1-9]\d{0,4})($|[^\w${%])`)
+	hostVariable      = lazyregexp.New(
 		`(host|hostname|addr|address|server|endpoint|url|uri|node|broker|peer|seed|upstream)(s|es)?$`)
 )
 
@@ -28,7 +29,7 @@ type Word struct {
 func (s Setting) Words() iter.Seq[Word] {
 	return func(yield func(Word) bool) {
 		text, variable := strings.ToLower(s.Value), strings.ToLower(s.Variable)
-		for _, at := range wordPattern.FindAllStringIndex(text, -1) {
+		for _, at := range wordPattern.Compiled().FindAllStringIndex(text, -1) {
 			w := Word{strings.TrimRight(text[at[0]:at[1]], ".-"), text[:at[0]], text[at[1]:], variable}
 			if w.Name != "" && !yield(w) {
 				return

@@ -7,6 +7,8 @@ package redact
 import (
 	"regexp"
 	"strings"
+
+	"stadion/core/lazyregexp"
 )
 
 // Placeholder is the string that replaces a credential.
@@ -15,52 +17,52 @@ const Placeholder = "xxxxxxxx"
 // DefaultNames matches the names of variables, labels and options that usually hold a credential.
 const DefaultNames = `(?i)(pass|secret|token|credential|private|api[_-]?key|access[_-]?key)`
 
-var defaultNames = regexp.MustCompile(DefaultNames)
+var defaultNames = lazyregexp.New(DefaultNames)
 
 // valuePattern matches one quoted string or one unquoted word.
 const valuePattern = `("[^"]*"|'[^']*'|[^\s;&|"']+)`
 
 // credentialPatterns match credentials that are recognized by their context instead of by a name. The first group of
 // each match is kept, and the rest is redacted.
-var credentialPatterns = []*regexp.Regexp{
-	regexp.MustCompile(`(?i)(\bauthorization:\s*(?:basic\s+|bearer\s+|token[\s=]+)?)[^\s"']+`),
-	regexp.MustCompile(`(\b(?:curl|wget)\b[^;|&\n]*?\s(?:-u\s*|--user[\s=]+)["']?[^\s:]*:)[^\s"']+`),
-	regexp.MustCompile(`(\b(?:mysql|mariadb)\w*\b[^;|&\n]*?\s-p)` + valuePattern),
-	regexp.MustCompile(`(\b(?:sshpass|mongo\w*|docker\s+login)\b[^;|&\n]*?\s-p\s*)` + valuePattern),
-	regexp.MustCompile(`(\bredis-cli\b[^;|&\n]*?\s-a\s+)` + valuePattern),
-	regexp.MustCompile(`(?i)([?&;](?:sig|pwd|key|(?:x-amz-|x-goog-)?signature)=)[^\s;&|"']+`),
+var credentialPatterns = []*lazyregexp.Regexp{
+	lazyregexp.New(`(?i)(\bauthorization:\s*(?:basic\s+|bearer\s+|token[\s=]+)?)[^\s"']+`),
+	lazyregexp.New(`(\b(?:curl|wget)\b[^;|&\n]*?\s(?:-u\s*|--user[\s=]+)["']?[^\s:]*:)[^\s"']+`),
+	lazyregexp.New(`(\b(?:mysql|mariadb)\w*\b[^;|&\n]*?\s-p)` + valuePattern),
+	lazyregexp.New(`(\b(?:sshpass|mongo\w*|docker\s+login)\b[^;|&\n]*?\s-p\s*)` + valuePattern),
+	lazyregexp.New(`(\bredis-cli\b[^;|&\n]*?\s-a\s+)` + valuePattern),
+	lazyregexp.New(`(?i)([?&;](?:sig|pwd|key|(?:x-amz-|x-goog-)?signature)=)[^\s;&|"']+`),
 }
 
 var (
 	// A password may contain an unescaped @ or /, so the match extends to the last @ of the word.
-	urlPassword = regexp.MustCompile(`(://[^\s/:@"']*:)[^\s"']+@`)
-	urlPort     = regexp.MustCompile(`^://[^:]*:\d+[/,?]`)
+	urlPassword = lazyregexp.New(`(://[^\s/:@"']*:)[^\s"']+@`)
+	urlPort     = lazyregexp.New(`^://[^:]*:\d+[/,?]`)
 	// The data source names of Go's MySQL driver have no scheme: user:password@tcp(host)/db.
-	dsnPassword = regexp.MustCompile(`(:)[^\s"']+(@(?:tcp[46]?|unix)\()`)
+	dsnPassword = lazyregexp.New(`(:)[^\s"']+(@(?:tcp[46]?|unix)\()`)
 	// A long user name without a password is assumed to be an access token.
-	urlToken = regexp.MustCompile(`(://)[^\s/:@"']{20,}@`)
+	urlToken = lazyregexp.New(`(://)[^\s/:@"']{20,}@`)
 
 	// namedPrefix matches a name and the separator before its value: NAME=, --name followed by a space, "name": or a
 	// header such as X-Name:. namedValue matches the value that follows.
-	namedPrefix = regexp.MustCompile(`([\w.-]+)=|(?:^|\s)--?([\w.-]+)\s+|([\w.-]+)"\s*:\s*|\b((?i:x|private)-[\w-]+):\s*`)
-	namedValue  = regexp.MustCompile(`^` + valuePattern)
+	namedPrefix = lazyregexp.New(`([\w.-]+)=|(?:^|\s)--?([\w.-]+)\s+|([\w.-]+)"\s*:\s*|\b((?i:x|private)-[\w-]+):\s*`)
+	namedValue  = lazyregexp.New(`^` + valuePattern)
 )
 
 var (
-	webURL     = regexp.MustCompile(`(?i)\b(?:https?|ftps?)://[^\s;|"'<>]+`)
-	userInfo   = regexp.MustCompile(`^(\w+://)[^/?]+@`)
-	queryValue = regexp.MustCompile(`([?&](?:[^=&#]*=)?)[^&#]+`)
+	webURL     = lazyregexp.New(`(?i)\b(?:https?|ftps?)://[^\s;|"'<>]+`)
+	userInfo   = lazyregexp.New(`^(\w+://)[^/?]+@`)
+	queryValue = lazyregexp.New(`([?&](?:[^=&#]*=)?)[^&#]+`)
 
 	// assignment matches a variable that a shell command sets. A value that starts with $ only refers to another variable.
-	assignment = regexp.MustCompile(`((?:^|[\s;&|("'])[A-Z_][A-Z0-9_]*=)("[^"]*"|'[^']*'|[^\s;&|"'$][^\s;&|"']*)`)
+	assignment = lazyregexp.New(`((?:^|[\s;&|("'])[A-Z_][A-Z0-9_]*=)("[^"]*"|'[^']*'|[^\s;&|"'$][^\s;&|"']*)`)
 )
 
 // String returns a message with credentials replaced as by StringWith with DefaultNames. It also replaces the user and the
 // values in the query of every web URL, because a server can take a token under any name.
-func String(s string) string { return replaceURLValues(StringWith(defaultNames, s)) }
+func String(s string) string { return replaceURLValues(StringWith(defaultNames.Compiled(), s)) }
 
 // Command is like String for a shell command, and also replaces the values of the variables that the command sets.
-func Command(s string) string { return Values(StringWith(defaultNames, s)) }
+func Command(s string) string { return Values(StringWith(defaultNames.Compiled(), s)) }
 
 // Values replaces the values in the web URLs and variable assignments of s, whatever their names are.
 func Values(s string) string {
@@ -76,7 +78,7 @@ func replaceURLValues(s string) string {
 		return s
 	}
 
-	return webURL.ReplaceAllStringFunc(s, func(url string) string {
+	return webURL.Compiled().ReplaceAllStringFunc(s, func(url string) string {
 		url = userInfo.ReplaceAllString(url, "${1}"+Placeholder+"@")
 		query := strings.IndexByte(url, '?')
 		if query < 0 {
@@ -94,7 +96,7 @@ func StringWith(names *regexp.Regexp, s string) string {
 		return s
 	}
 
-	s = urlPassword.ReplaceAllStringFunc(s, func(match string) string {
+	s = urlPassword.Compiled().ReplaceAllStringFunc(s, func(match string) string {
 		if urlPort.MatchString(match) { // host:port followed by a path that contains @
 			return match
 		}
@@ -112,7 +114,7 @@ func StringWith(names *regexp.Regexp, s string) string {
 func replaceNamedValues(names *regexp.Regexp, s string) string {
 	var out strings.Builder
 	for {
-		match := namedPrefix.FindStringSubmatchIndex(s)
+		match := namedPrefix.Compiled().FindStringSubmatchIndex(s)
 		if match == nil {
 			return out.String() + s
 		}

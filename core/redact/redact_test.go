@@ -45,7 +45,7 @@ func TestCommandHidesVariables(t *testing.T) {
 }
 
 func TestArgs(t *testing.T) {
-	got := Args(defaultNames, []string{"redis-cli", "-a", "HIDE", "--password", "HIDE HIDE", "--token=HIDE", "-n", "1"})
+	got := Args(defaultNames.Compiled(), []string{"redis-cli", "-a", "HIDE", "--password", "HIDE HIDE", "--token=HIDE", "-n", "1"})
 	want := []string{"redis-cli", "-a", Placeholder, "--password", Placeholder, "--token=" + Placeholder, "-n", "1"}
 	if !slices.Equal(got, want) {
 		t.Errorf("Args() = %q, want %q", got, want)

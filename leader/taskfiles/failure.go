@@ -1,11 +1,11 @@
 package taskfiles
 
 import (
-	"regexp"
 	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/core/lazyregexp"
 	"stadion/offers"
 )
 
@@ -17,18 +17,18 @@ const UnknownCause = "the agent could not download the task's files from the ser
 
 // fetchErrorPattern matches the error of Mesos's fetcher or of the emulator about one of our URLs. It captures the server's
 // URL and the cause.
-var fetchErrorPattern = regexp.MustCompile(`(?:Failed to fetch|fetching) '(https?://[^/']+)` + Path +
+var fetchErrorPattern = lazyregexp.New(`(?:Failed to fetch|fetching) '(https?://[^/']+)` + Path +
 	`[^']*': (?:Error downloading resource[:,] |Get "[^"]*": )?(.*)`)
 
 // knownCauses translates the errors of libcurl and Go. The first match applies.
 var knownCauses = []struct {
-	pattern *regexp.Regexp
+	pattern *lazyregexp.Regexp
 	text    string
 }{
-	{regexp.MustCompile(`(?:code |response ")410`), "the URL was no longer valid, for example after a change of the leader"},
-	{regexp.MustCompile(`(?:code |response ")426`), "a secret is not sent over plain HTTP; give the servers --ssl_cert_file, " +
+	{lazyregexp.New(`(?:code |response ")410`), "the URL was no longer valid, for example after a change of the leader"},
+	{lazyregexp.New(`(?:code |response ")426`), "a secret is not sent over plain HTTP; give the servers --ssl_cert_file, " +
 		"or accept the risk with --secrets_on_open_mesos"},
-	{regexp.MustCompile(`(?i)peer certificate|CA cert|x509`), "it does not trust the server's certificate; add the cluster's CA " +
+	{lazyregexp.New(`(?i)peer certificate|CA cert|x509`), "it does not trust the server's certificate; add the cluster's CA " +
 		`to the trusted CAs of every agent, with "stadion setup --agent" or update-ca-certificates`},
 }
 

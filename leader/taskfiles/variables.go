@@ -5,15 +5,15 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"unicode/utf8"
 
+	"stadion/core/lazyregexp"
 	"stadion/offers"
 )
 
 // variableName matches the names that Docker reads unchanged from a file.
-var variableName = regexp.MustCompile(`^[^#=\pZ\pC]+$`)
+var variableName = lazyregexp.New(`^[^#=\pZ\pC]+$`)
 
 // formatVariables returns the parts of a file for Docker's --env-file. The map holds the name of each variable's secret.
 func formatVariables(variables map[string]string, values offers.SecretValues) (parts [][]byte) {

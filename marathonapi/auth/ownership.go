@@ -2,11 +2,11 @@ package auth
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"stadion/core"
+	"stadion/core/lazyregexp"
 )
 
 // VolumeOwner returns the app or pod whose persistent volume has this name, or "" if there is none.
@@ -15,7 +15,7 @@ type VolumeOwner func(name string) (core.PathID, error)
 // kubernetesName matches the names of volumes and Secrets in which dots are treated as directory separators. For
 // example, shop.db is in the directory /shop. In other names, dots have no meaning, because such names are often volume
 // IDs that a storage system generated and that users cannot choose.
-var kubernetesName = regexp.MustCompile(`^[a-z0-9.-]+$`)
+var kubernetesName = lazyregexp.New(`^[a-z0-9.-]+$`)
 
 // isInScope reports whether the definition with this ID may use a secret or volume, judging only by the name of that
 // secret or volume. A name is allowed if it has no directory, or if its directory is the definition's ID or one of the

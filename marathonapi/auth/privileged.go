@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"stadion/core"
+	"stadion/core/lazyregexp"
 	"stadion/marathonapi/routing"
 )
 
@@ -175,7 +175,7 @@ func (r *requirements) addSecrets(secrets map[string]core.Secret) {
 }
 
 // registryCredentialsURI matches the URIs of the files that conventionally hold Docker registry credentials on Mesos agents.
-var registryCredentialsURI = regexp.MustCompile(`^[^?#]*/(docker\.tar\.gz|\.dockercfg|\.docker/config\.json)$`)
+var registryCredentialsURI = lazyregexp.New(`^[^?#]*/(docker\.tar\.gz|\.dockercfg|\.docker/config\.json)$`)
 
 // addArtifacts records the artifacts that need privileges. An artifact needs them if the Mesos fetcher would copy it
 // from the agent's file system, or if its destination is outside the sandbox.

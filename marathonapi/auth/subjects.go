@@ -3,9 +3,10 @@ package auth
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode"
+
+	"stadion/core/lazyregexp"
 )
 
 // providerGroupPrefix precedes the name of a group of the identity provider in the permissions file.
@@ -34,7 +35,7 @@ func splitRule(line string) ([]string, error) {
 }
 
 // commentSign matches a word that was meant to begin a comment. A # inside a word is valid, as in the names of Entra's guests.
-var commentSign = regexp.MustCompile(`^(#|//|;)|#$`)
+var commentSign = lazyregexp.New(`^(#|//|;)|#$`)
 
 // defineGroup adds a local group whose members are separated by commas or white space.
 func (rs *Rules) defineGroup(name, members string) error {

@@ -3,11 +3,11 @@ package auth
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
 	"stadion/core"
+	"stadion/core/lazyregexp"
 	"stadion/core/state"
 )
 
@@ -21,8 +21,8 @@ const (
 )
 
 var (
-	validTokenName      = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
-	validServiceAccount = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,31}:[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
+	validTokenName      = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
+	validServiceAccount = lazyregexp.New(`^[a-z0-9][a-z0-9-]{0,31}:[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
 )
 
 // TokenSpec describes an API token to create.

@@ -6,9 +6,9 @@ import (
 	"encoding/hex"
 	"fmt"
 	"hash/crc32"
-	"regexp"
 	"strings"
 
+	"stadion/core/lazyregexp"
 	"stadion/core/redact"
 )
 
@@ -24,7 +24,7 @@ const (
 )
 
 // tokenInText matches a token, even if the token is truncated. The first capture group is the part before the secret.
-var tokenInText = regexp.MustCompile(`(` + TokenPrefix + `[0-9a-f]{16}_)[0-9a-f]+`)
+var tokenInText = lazyregexp.New(`(` + TokenPrefix + `[0-9a-f]{16}_)[0-9a-f]+`)
 
 // newToken returns a random token and its ID.
 func newToken() (token, id string) {

@@ -5,7 +5,8 @@ import (
 	"bytes"
 	"context"
 	"io"
-	"regexp"
+
+	"stadion/core/lazyregexp"
 )
 
 const (
@@ -16,7 +17,7 @@ const (
 
 // mesosLinePattern matches the informational lines that Mesos writes to a task's log, and its notices about deprecated
 // TLS variables. It does not match other warnings or errors, which may explain a failure.
-var mesosLinePattern = regexp.MustCompile(`^(?:I\d+ [\d:.]+ +\d+ ` +
+var mesosLinePattern = lazyregexp.New(`^(?:I\d+ [\d:.]+ +\d+ ` +
 	`(?:exec|executor|default_executor|v0_v1executor|process|openssl|fetcher|checker_process|health_checker)\.cpp:\d+\] ` +
 	`|W\d+ [\d:.]+ +\d+ openssl\.cpp:\d+\] Usage of \w+ is deprecated` +
 	`|Marked '/' as rslave|Preparing rootfs at '?/|Changing root to /|Executing pre-exec command '\{)`)
@@ -46,7 +47,7 @@ func (c *Client) readStream(ctx context.Context, task TaskRef, o LogOptions) (te
 }
 
 // partialHeaderPattern matches an incomplete header of a line that Mesos may have logged.
-var partialHeaderPattern = regexp.MustCompile(`^I(?:\d[\w :.]{0,80}\]?)?$`)
+var partialHeaderPattern = lazyregexp.New(`^I(?:\d[\w :.]{0,80}\]?)?$`)
 
 // WithoutMesosLines returns a reader that omits the informational lines of Mesos from a log. It does not wait for the end of
 // a line, so that a prompt or a progress bar appears at once.
@@ -68,7 +69,7 @@ func (f *mesosLineFilter) isMesosLine(start []byte) bool {
 	case f.isOmitting && bytes.HasPrefix(start, []byte("[ \n")):
 		f.isInTree = true
 	default:
-		return mesosLinePattern.Match(start)
+		return mesosLinePattern.Compiled().Match(start)
 	}
 	return true
 }
@@ -108,7 +109,7 @@ func (f *mesosLineFilter) peekLine() ([]byte, error) {
 		}
 
 		mayOpenTree := f.isOmitting && bytes.HasPrefix([]byte("[ "), line)
-		isUndecided := mayOpenTree || partialHeaderPattern.Match(line)
+		isUndecided := mayOpenTree || partialHeaderPattern.Compiled().Match(line)
 		if err != nil || f.isMidLine || !isUndecided {
 			return line, err
 		}

@@ -2,9 +2,10 @@ package client
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"stadion/core/lazyregexp"
 )
 
 const (
@@ -15,11 +16,11 @@ const (
 
 var (
 	// framePattern matches the frames of Java, Node, .NET, Python, Ruby, PHP and Rust, and the header of a goroutine.
-	framePattern = regexp.MustCompile(`^\s+(at |from \S+:\d|File "|\.\.\. \d+ |\d+: )|^#\d+ |^goroutine \d+ `)
+	framePattern = lazyregexp.New(`^\s+(at |from \S+:\d|File "|\.\.\. \d+ |\d+: )|^#\d+ |^goroutine \d+ `)
 	// goFilePattern matches the second line of a frame of Go.
-	goFilePattern = regexp.MustCompile(`^\t\S+\.(go|s):\d+`)
+	goFilePattern = lazyregexp.New(`^\t\S+\.(go|s):\d+`)
 	// exceptionPattern matches the message of an exception or a fatal error.
-	exceptionPattern = regexp.MustCompile(`(Error|Exception)( \[\w+\])?(:|\)?$)|(?i:^(error|panic|fatal|caused by)\b|\bfatal( error)?:)`)
+	exceptionPattern = lazyregexp.New(`(Error|Exception)( \[\w+\])?(:|\)?$)|(?i:^(error|panic|fatal|caused by)\b|\bfatal( error)?:)`)
 )
 
 // summarizeLog returns the end of a log, preceded by the last exceptions that the end lacks. The end alone is not enough, because

@@ -3,27 +3,28 @@ package definitions
 import (
 	"errors"
 	"reflect"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/go-playground/validator/v10"
+
+	"stadion/core/lazyregexp"
 )
 
 // The patterns of Marathon's schema.
 var (
-	pathPattern = regexp.MustCompile(
+	pathPattern = lazyregexp.New(
 		`^(\/?((\.\.)|(([a-z0-9]|[a-z0-9][a-z0-9\-]*[a-z0-9])\.)*([a-z0-9]|[a-z0-9][a-z0-9\-]*[a-z0-9]))?($|\/))+$`)
-	executorPattern    = regexp.MustCompile(`^(?:(//cmd)|(/?[^/]+(/[^/]+)*)|)$`)
-	namePattern        = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`)
-	networkNamePattern = regexp.MustCompile(`^[a-z0-9]([-a-z0-9_]*[a-z0-9])?$`)
-	envNamePattern     = regexp.MustCompile(`^[a-zA-Z_][a-zA-Z0-9_]{0,253}?$`)
+	executorPattern    = lazyregexp.New(`^(?:(//cmd)|(/?[^/]+(/[^/]+)*)|)$`)
+	namePattern        = lazyregexp.New(`^[a-z0-9]([-a-z0-9]*[a-z0-9])?$`)
+	networkNamePattern = lazyregexp.New(`^[a-z0-9]([-a-z0-9_]*[a-z0-9])?$`)
+	envNamePattern     = lazyregexp.New(`^[a-zA-Z_][a-zA-Z0-9_]{0,253}?$`)
 )
 
 // stringFormat describes a string type in Marathon's schema, which has a pattern and length limits. If a value violates
 // several of these constraints, all of the violations are reported.
 type stringFormat struct {
-	pattern  *regexp.Regexp
+	pattern  *lazyregexp.Regexp
 	min, max int // length in characters; a max of 0 means unlimited
 }
 

@@ -2,11 +2,11 @@ package definitions
 
 import (
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 
 	"stadion/core"
+	"stadion/core/lazyregexp"
 	"stadion/offers"
 )
 
@@ -58,7 +58,7 @@ func addPattern(patterns *core.PatternBudget, pattern string) error {
 }
 
 // literalOrRepeat matches the parts of a pattern in which Java allows an opening brace.
-var literalOrRepeat = regexp.MustCompile(
+var literalOrRepeat = lazyregexp.New(
 	`(?s)\\Q.*?(\\E|$)|\\[pPx]\{[^}]*\}|\\.|\[\^?\]?(\\.|[^\]\\])*\]|\{\d+(,\d*)?\}`)
 
 // readVolumeConstraint converts a constraint on the path of a persistent volume and records its rule violations.

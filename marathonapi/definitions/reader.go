@@ -4,12 +4,12 @@ import (
 	"encoding/json"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"stadion/core"
+	"stadion/core/lazyregexp"
 )
 
 // decoder holds the state of decoding one request body.
@@ -348,4 +348,4 @@ func (o object) timestamp(name string) *core.Timestamp {
 	return &parsed
 }
 
-var zoneSuffix = regexp.MustCompile(`T.*(Z|[+-]\d\d:\d\d)$`)
+var zoneSuffix = lazyregexp.New(`T.*(Z|[+-]\d\d:\d\d)$`)

@@ -2,26 +2,26 @@ package definitions
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"stadion/core"
+	"stadion/core/lazyregexp"
 )
 
 const optionDriver = "dvdi/driver"
 
 // The patterns for the names and options of DVDI volumes. Error messages quote them.
 var (
-	labelPattern     = regexp.MustCompile(`^[a-z0-9](?:[-a-z0-9]*[a-z0-9])?$`)
-	optionKeyPattern = regexp.MustCompile(
+	labelPattern     = lazyregexp.New(`^[a-z0-9](?:[-a-z0-9]*[a-z0-9])?$`)
+	optionKeyPattern = lazyregexp.New(
 		`^[a-z0-9](?:[-a-z0-9]*[a-z0-9])?/[A-Za-z0-9](?:[-A-Za-z0-9\._:]*[A-Za-z0-9])?$`)
 )
 
-func checkPattern(value string, pattern *regexp.Regexp, at string, v *violations) {
+func checkPattern(value string, pattern *lazyregexp.Regexp, at string, v *violations) {
 	if !pattern.MatchString(value) {
-		v.Add(at, "must match regular expression '"+pattern.String()+"'")
+		v.Add(at, "must match regular expression '"+pattern.Compiled().String()+"'")
 	}
 }
 

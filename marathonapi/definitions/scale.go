@@ -3,14 +3,14 @@ package definitions
 import (
 	"fmt"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"stadion/core/format"
+	"stadion/core/lazyregexp"
 )
 
-var scalePattern = regexp.MustCompile(`^(?:([+-]?)(\d{1,7})|(\d{1,4}(?:\.\d{1,6})?)[x×])$`)
+var scalePattern = lazyregexp.New(`^(?:([+-]?)(\d{1,7})|(\d{1,4}(?:\.\d{1,6})?)[x×])$`)
 
 // ScaledCount returns the instance count that results from applying an expression to the current count. The expression
 // is an absolute count ("30"), a relative change ("+5" or "-2") or a factor ("3x"). The result of a factor is rounded

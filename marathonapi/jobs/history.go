@@ -2,16 +2,16 @@ package jobs
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 
 	"stadion/core"
+	"stadion/core/lazyregexp"
 	"stadion/marathonapi/types"
 )
 
 const maxImportedBytes = 2048 // maximum size of a run's message, and of all strings in one task
 
-var runIDPattern = regexp.MustCompile(`^\w[\w.:-]{0,199}$`)
+var runIDPattern = lazyregexp.New(`^\w[\w.:-]{0,199}$`)
 
 // ImportedRuns converts an imported history to runs of the job identified by key. The error lists every violation.
 func ImportedRuns(h *types.JobHistory, key core.JobKey) ([]*core.Run, error) {
@@ -31,7 +31,7 @@ func ImportedRuns(h *types.JobHistory, key core.JobKey) ([]*core.Run, error) {
 	for n, r := range h.Runs {
 		path := fmt.Sprintf("/runs/%d", n)
 		if !runIDPattern.MatchString(r.ID) {
-			violations.Add(path+"/id", "must match "+runIDPattern.String())
+			violations.Add(path+"/id", "must match "+runIDPattern.Compiled().String())
 		}
 		if !slices.Contains([]core.RunState{core.StateSucceeded, core.StateFailed, core.StateStopped}, r.State) {
 			violations.Add(path+"/state", "must be SUCCEEDED, FAILED or STOPPED")

@@ -1,8 +1,8 @@
 package routing
 
-import "regexp"
+import "stadion/core/lazyregexp"
 
-var addressLabelPattern = regexp.MustCompile(`^HAPROXY_(\d+_(VHOST|PATH|PORT)|DEPLOYMENT_.+)$|^traefik\.(.+\.)?(rule|backend)$`)
+var addressLabelPattern = lazyregexp.New(`^HAPROXY_(\d+_(VHOST|PATH|PORT)|DEPLOYMENT_.+)$|^traefik\.(.+\.)?(rule|backend)$`)
 
 // IsAddressLabel reports whether a label claims requests that only one app can receive, or joins the backend of another app. Two apps
 // with the same value of such a label compete for traffic.

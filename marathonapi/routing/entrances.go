@@ -3,9 +3,10 @@ package routing
 import (
 	"cmp"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+
+	"stadion/core/lazyregexp"
 )
 
 // Entrance describes the ways through a gateway to one port of an app, or to one segment of its Traefik labels.
@@ -72,7 +73,7 @@ func AllEntrances(state *AppState) []Entrance {
 	return FindEntrances(state, Options{Groups: []string{AllGroups}, Traefik: true})
 }
 
-var traefik2LabelPattern = regexp.MustCompile(`(?i)^traefik\.(http|tcp|udp)\.(routers|services|middlewares)\.`)
+var traefik2LabelPattern = lazyregexp.New(`(?i)^traefik\.(http|tcp|udp)\.(routers|services|middlewares)\.`)
 
 // FindTraefik2Label returns the first label that has the syntax of Traefik 2 and 3, or "" if there is none.
 func FindTraefik2Label(labels map[string]string) (first string) {

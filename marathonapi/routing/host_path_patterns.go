@@ -2,12 +2,12 @@ package routing
 
 import (
 	"cmp"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"stadion/core"
 	"stadion/core/discovery"
+	"stadion/core/lazyregexp"
 )
 
 const maxHostLength = 253 // maximum length of a DNS name
@@ -16,10 +16,10 @@ const maxHostLength = 253 // maximum length of a DNS name
 const reservedCharacters = ":/?#[]@!$&'()*+,;=%"
 
 var (
-	escapePattern = regexp.MustCompile(`%[0-9A-Fa-f]{2}`)
-	hostPattern   = regexp.MustCompile(`^(\*\.)?[a-z0-9_-]+(\.[a-z0-9_-]+)*$`)
+	escapePattern = lazyregexp.New(`%[0-9A-Fa-f]{2}`)
+	hostPattern   = lazyregexp.New(`^(\*\.)?[a-z0-9_-]+(\.[a-z0-9_-]+)*$`)
 	// pathPattern accepts the characters that a client can send in a path without escaping them.
-	pathPattern = regexp.MustCompile(`^/[A-Za-z0-9._~!$&'()*+,;=:@%/\[\]|-]*$`)
+	pathPattern = lazyregexp.New(`^/[A-Za-z0-9._~!$&'()*+,;=:@%/\[\]|-]*$`)
 )
 
 // Matches reports whether m matches a request. The host must be normalized with NormalizeHost. The path must be the raw
@@ -31,7 +31,7 @@ func (m Match) Matches(host, path string) bool {
 // Unescaped returns m with the percent-escapes in its path decoded, in the same way as Traefik decodes request paths before
 // matching. Otherwise, a password on a path such as /my%20admin would never apply there.
 func (m Match) Unescaped() Match {
-	m.Path = escapePattern.ReplaceAllStringFunc(m.Path, func(escape string) string {
+	m.Path = escapePattern.Compiled().ReplaceAllStringFunc(m.Path, func(escape string) string {
 		code, _ := strconv.ParseUint(escape[1:], 16, 8)
 		if strings.IndexByte(reservedCharacters, byte(code)) >= 0 {
 			return strings.ToUpper(escape)

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"stadion/core"
 	"stadion/core/discovery"
+	"stadion/core/lazyregexp"
 )
 
 // LabelProblem is a marathon-lb or Traefik label that does not work as written.
@@ -115,11 +115,11 @@ const maxNameEdits = 2
 
 var (
 	// looseLabelPattern splits an upper-case label into the parts of HAPROXY_0_NAME, even if they are misspelled.
-	looseLabelPattern = regexp.MustCompile(`^(HA_PROXY|[A-Z]{5,9})[_.-]*(?:(\d{1,5}|O|N|\{N\})[_.-]+)?(.+)$`)
+	looseLabelPattern = lazyregexp.New(`^(HA_PROXY|[A-Z]{5,9})[_.-]*(?:(\d{1,5}|O|N|\{N\})[_.-]+)?(.+)$`)
 	// accessNamePattern matches the names of labels that are meant to restrict access.
-	accessNamePattern = regexp.MustCompile(`(?i)auth([^o]|$)|all?ow|deny|(white|black)_?list|passw|network.*acl|\.middlewares$`)
+	accessNamePattern = lazyregexp.New(`(?i)auth([^o]|$)|all?ow|deny|(white|black)_?list|passw|network.*acl|\.middlewares$`)
 	// restrictionPattern matches the labels whose values say who has access.
-	restrictionPattern = regexp.MustCompile(`^HAPROXY_\d+_(AUTH|BACKEND_NETWORK_ALLOWED_ACL)$|^traefik\.(?i:.*\.(` +
+	restrictionPattern = lazyregexp.New(`^HAPROXY_\d+_(AUTH|BACKEND_NETWORK_ALLOWED_ACL)$|^traefik\.(?i:.*\.(` +
 		`(ip)?(white|allow)list\.?sourcerange|auth\.basic|(basic|digest)(auth)?\.users|forward(auth)?\.address|middlewares))$`)
 
 	portLabelNames = slices.Concat(slices.Sorted(maps.Keys(portLabels)), slices.Sorted(maps.Keys(templates)))
@@ -240,9 +240,9 @@ func suggestTraefikLabel(label string) string {
 
 var (
 	// haproxySourcePattern matches the sources that only HAProxy accepts: a flag, a host name and a network with a dotted mask.
-	haproxySourcePattern = regexp.MustCompile(`^([\w.-]*[A-Za-z][\w.-]*|[\d.]+/\d+(\.\d+){3})$`)
+	haproxySourcePattern = lazyregexp.New(`^([\w.-]*[A-Za-z][\w.-]*|[\d.]+/\d+(\.\d+){3})$`)
 	// haproxyBalancePattern matches the algorithms of HAProxy with any arguments.
-	haproxyBalancePattern = regexp.MustCompile(`^(roundrobin|static-rr|leastconn|first|source|uri|url_param|hdr|random|rdp-cookie)\b`)
+	haproxyBalancePattern = lazyregexp.New(`^(roundrobin|static-rr|leastconn|first|source|uri|url_param|hdr|random|rdp-cookie)\b`)
 )
 
 // mayWorkInHAProxy reports whether marathon-lb may accept the value of a plain label that the gateway cannot apply.

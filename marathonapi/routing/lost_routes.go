@@ -2,12 +2,13 @@ package routing
 
 import (
 	"cmp"
-	"regexp"
 	"strings"
+
+	"stadion/core/lazyregexp"
 )
 
 // routeLabelPattern matches the labels of marathon-lb and Traefik 1 that decide which routes exist.
-var routeLabelPattern = regexp.MustCompile(`^HAPROXY_(\d+_)?(VHOST|PATH|PORT|GROUP|ENABLED)$|^traefik\.(.+\.)?(rule|domain|enable)$`)
+var routeLabelPattern = lazyregexp.New(`^HAPROXY_(\d+_)?(VHOST|PATH|PORT|GROUP|ENABLED)$|^traefik\.(.+\.)?(rule|domain|enable)$`)
 
 // MayDefineRoute reports whether a label, which may be misspelled, can decide which routes an app has.
 func MayDefineRoute(label string) bool {

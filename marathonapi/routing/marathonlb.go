@@ -7,12 +7,12 @@ import (
 	"maps"
 	"net/netip"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"stadion/core"
+	"stadion/core/lazyregexp"
 )
 
 // LabelGroup is the label that selects the load balancers of an app.
@@ -25,12 +25,12 @@ const (
 )
 
 var (
-	portLabelPattern = regexp.MustCompile(`^HAPROXY_(0|[1-9][0-9]{0,4})_(.+)$`)
-	balancePattern   = regexp.MustCompile(`^(roundrobin|leastconn|source|uri|first|random)$|^hdr\(([\w-]+)\)$`)
+	portLabelPattern = lazyregexp.New(`^HAPROXY_(0|[1-9][0-9]{0,4})_(.+)$`)
+	balancePattern   = lazyregexp.New(`^(roundrobin|leastconn|source|uri|first|random)$|^hdr\(([\w-]+)\)$`)
 	// credentialsPattern matches realm:user:hash with a DES, MD5, SHA-256, SHA-512 or bcrypt hash.
-	credentialsPattern = regexp.MustCompile(`^([^:"\\\pC]+):([^:\s\pC]+):([./0-9A-Za-z]{13}|` +
+	credentialsPattern = lazyregexp.New(`^([^:"\\\pC]+):([^:\s\pC]+):([./0-9A-Za-z]{13}|` +
 		`\$[156]\$(?:rounds=\d+\$)?[^$:\s]{0,16}\$[./0-9A-Za-z]{22,86}|\$2[abxy]?\$\d\d\$[./0-9A-Za-z]{53})$`)
-	locationPattern = regexp.MustCompile(`^[!-~]+$`)
+	locationPattern = lazyregexp.New(`^[!-~]+$`)
 )
 
 // portConfig collects the marathon-lb labels and templates of one port.

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"stadion/core"
+	"stadion/core/lazyregexp"
 )
 
 // PortableRoute is a route that needs only a host and a path, so that any HTTP proxy can serve it.
@@ -34,10 +34,10 @@ type Portable struct {
 
 var (
 	// portableLabelPattern matches the labels that a PortableRoute represents.
-	portableLabelPattern = regexp.MustCompile(`^HAPROXY_(GROUP|\d+_(GROUP|ENABLED|VHOST|PATH|MODE))$|` +
+	portableLabelPattern = lazyregexp.New(`^HAPROXY_(GROUP|\d+_(GROUP|ENABLED|VHOST|PATH|MODE))$|` +
 		`^traefik\.(enable|tags|([^.]+\.)?(frontend\.rule|portIndex|port))$`)
 	// switchLabelPattern matches the labels that have no effect if they are false.
-	switchLabelPattern = regexp.MustCompile(`^HAPROXY_\d+_(REDIRECT_TO_HTTPS|STICKY|USE_HSTS)$`)
+	switchLabelPattern = lazyregexp.New(`^HAPROXY_\d+_(REDIRECT_TO_HTTPS|STICKY|USE_HSTS)$`)
 )
 
 // portableApp holds the parsed labels of one app or pod.

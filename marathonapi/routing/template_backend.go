@@ -4,17 +4,18 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"stadion/core/lazyregexp"
 )
 
 var (
-	headerNamePattern = regexp.MustCompile(`^[\w-]+$`)
+	headerNamePattern = lazyregexp.New(`^[\w-]+$`)
 	// headerValuePattern matches printable ASCII without the characters that HAProxy or marathon-lb expand: $ % \ { }.
-	headerValuePattern = regexp.MustCompile(`^[ -#&-\[\]-z|~]*$`)
+	headerValuePattern = lazyregexp.New(`^[ -#&-\[\]-z|~]*$`)
 )
 
 // The options of server and bind lines that cannot restrict access, with their number of arguments.

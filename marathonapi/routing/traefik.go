@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 
 	"stadion/core"
+	"stadion/core/lazyregexp"
 )
 
 const (
@@ -68,13 +68,13 @@ var traefikProperties = map[string]func(s *segment, value string) error{
 
 var (
 	// segmentLabelPattern splits the name of a label, without its prefix, into a segment name and a property.
-	segmentLabelPattern = regexp.MustCompile(`^(.+?)\.(port|portIndex|portName|weight|protocol|backend(\..+)?|frontend\..+)$`)
+	segmentLabelPattern = lazyregexp.New(`^(.+?)\.(port|portIndex|portName|weight|protocol|backend(\..+)?|frontend\..+)$`)
 	// traefikRulePattern matches the rules that have only matchers and modifiers that Traefik 1 knows.
-	traefikRulePattern = regexp.MustCompile(`^([;\s]*((Host|Headers)(Regexp)?|Path(Prefix)?(Strip(Regex)?)?|Method|Query|AddPrefix|` +
+	traefikRulePattern = lazyregexp.New(`^([;\s]*((Host|Headers)(Regexp)?|Path(Prefix)?(Strip(Regex)?)?|Method|Query|AddPrefix|` +
 		`ReplacePath(Regex)?)\s*:[^;]+)+[;\s]*$`)
 	// harmlessPropertyPattern matches the unsupported properties that cannot restrict access. Every other unsupported
 	// property closes its segment.
-	harmlessPropertyPattern = regexp.MustCompile(`(?i)^(docker\.network|backend\..+|frontend\.errors\..+|frontend\.headers\.(` +
+	harmlessPropertyPattern = lazyregexp.New(`(?i)^(docker\.network|backend\..+|frontend\.errors\..+|frontend\.headers\.(` +
 		`customResponseHeaders|STS.+|forceSTSHeader|frameDeny|customFrameOptionsValue|contentTypeNosniff|browserXSSFilter|` +
 		`customBrowserXSSValue|contentSecurityPolicy|publicKey|referrerPolicy|SSLProxyHeaders|hostsProxyHeaders|isDevelopment))$`)
 )

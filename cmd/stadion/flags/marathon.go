@@ -2,13 +2,14 @@ package flags
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+
+	"stadion/core/lazyregexp"
 )
 
 // flagName matches the name of a flag, but not a value of an unknown flag that begins with one dash.
-var flagName = regexp.MustCompile(`^(--[\w-]+|-\w)$`)
+var flagName = lazyregexp.New(`^(--[\w-]+|-\w)$`)
 
 // ParseMarathon reads the arguments and variables of a running Marathon. It returns the flags in the form of Values.Given, and the
 // names of the arguments and variables that the server does not know or whose values it rejects.

@@ -2,12 +2,12 @@ package flags
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"stadion/core"
+	"stadion/core/lazyregexp"
 )
 
 // Values holds the parsed flags of one command. Their values are in the fields of Settings.
@@ -137,7 +137,7 @@ func (v *Values) Warnings() []string {
 }
 
 // otherVariable matches the variables with Marathon's prefix that are meant for clients or are set in tasks.
-var otherVariable = regexp.MustCompile(`^MARATHON_(URL$|APP_|CONTAINER_)`)
+var otherVariable = lazyregexp.New(`^MARATHON_(URL$|APP_|CONTAINER_)`)
 
 // VariableWarning returns a warning if an environment variable seems to be meant for a flag but sets none. Otherwise, it
 // returns "". The variables of the server cause no warning in other commands, which may share its environment.

@@ -8,12 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"stadion/core/lazyregexp"
 )
 
 const (
@@ -47,8 +48,8 @@ type Token struct {
 func (t Token) String() string { return strings.Join(t.Hosts, ",") + "/" + t.Pin + "/" + t.Secret }
 
 var (
-	tokenFormat = regexp.MustCompile(`^([^/]+)/([0-9a-f]{64})/([A-Z2-7]{26,})$`)
-	dnsName     = regexp.MustCompile(`^[a-z0-9]([a-z0-9_.-]{0,251}[a-z0-9])?$`)
+	tokenFormat = lazyregexp.New(`^([^/]+)/([0-9a-f]{64})/([A-Z2-7]{26,})$`)
+	dnsName     = lazyregexp.New(`^[a-z0-9]([a-z0-9_.-]{0,251}[a-z0-9])?$`)
 )
 
 // ParseToken parses a token. The error does not quote it.

@@ -3,13 +3,13 @@ package assess
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"stadion/core"
 	"stadion/core/discovery"
 	"stadion/core/format"
+	"stadion/core/lazyregexp"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )
@@ -128,7 +128,7 @@ func checkTranslation(in *inspection) {
 
 // harmlessSetting matches the fields whose dropped or changed setting cannot break a program. All other warnings of the
 // translation need attention, including those that are added later.
-var harmlessSetting = regexp.MustCompile(`^check$|\.(attach|blkio-weight|cgroup-parent|cpu-shares|detach|expose|health-.*|` +
+var harmlessSetting = lazyregexp.New(`^check$|\.(attach|blkio-weight|cgroup-parent|cpu-shares|detach|expose|health-.*|` +
 	`label|label-file|memory-reservation|memory-swappiness|name|no-healthcheck|quiet|restart|rm|sig-proxy|stop-timeout)$`)
 
 func checkDroppedSettings(in *inspection) {

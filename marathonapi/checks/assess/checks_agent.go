@@ -2,25 +2,25 @@ package assess
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"stadion/core"
 	"stadion/core/discovery"
+	"stadion/core/lazyregexp"
 )
 
 // These patterns recognize a program that communicates with Mesos directly.
 var (
-	mesosText = regexp.MustCompile(
+	mesosText = lazyregexp.New(
 		`zk://\S*/mesos|mesos://|\bzk-\d\.zk\b|/opt/mesosphere|libmesos|\b(leader|master)\.mesos\.\w|` +
 			`MESOS_(MASTER|AGENT_ENDPOINT|SLAVE_PID)|(?i:mesos[-_.](master|url))\b[= ]|--mesos[-_](master|url)|` +
 			`janitor([^a-z]|$)`)
-	mesosPort     = regexp.MustCompile(`:505[01]\b`)
-	mesosVariable = regexp.MustCompile(`(?i)MESOS[_.](MASTER|ZK|ENDPOINT|URL|LEADER|NATIVE)|ZOOKEEPER_ADDRESS`)
-	mesosImage    = regexp.MustCompile(`^(mesos[-_](dns|consul|ui|exporter|master|slave|agent).*|chronos|marathon|metronome)$`)
-	mesosPath     = regexp.MustCompile(`^/(opt/mesosphere|(var/lib|var/run|run|tmp)/(mesos|dcos))(/|$)`)
+	mesosPort     = lazyregexp.New(`:505[01]\b`)
+	mesosVariable = lazyregexp.New(`(?i)MESOS[_.](MASTER|ZK|ENDPOINT|URL|LEADER|NATIVE)|ZOOKEEPER_ADDRESS`)
+	mesosImage    = lazyregexp.New(`^(mesos[-_](dns|consul|ui|exporter|master|slave|agent).*|chronos|marathon|metronome)$`)
+	mesosPath     = lazyregexp.New(`^/(opt/mesosphere|(var/lib|var/run|run|tmp)/(mesos|dcos))(/|$)`)
 )
 
 const (
@@ -73,10 +73,10 @@ func checkMesosAPI(in *inspection) {
 }
 
 var (
-	dockerPath = regexp.MustCompile(`docker\.sock|^/var/lib/docker|bin/docker|^(/var)?/run/docker`)
+	dockerPath = lazyregexp.New(`docker\.sock|^/var/lib/docker|bin/docker|^(/var)?/run/docker`)
 	// dockerDaemon matches references to the Docker socket and to the daemon's TCP ports on the agent. A program can
 	// use the socket without mounting it by name, because a mount of /var/run includes it.
-	dockerDaemon = regexp.MustCompile(`docker\.sock|(?:` + loopbackHost + `|` + agentHost + `):(237[56]|4243)\b`)
+	dockerDaemon = lazyregexp.New(`docker\.sock|(?:` + loopbackHost + `|` + agentHost + `):(237[56]|4243)\b`)
 )
 
 func checkDockerSocket(in *inspection) {
@@ -105,7 +105,7 @@ func checkDockerSocket(in *inspection) {
 const bridgeGateway = `172\.(?:17\.\d+|(?:1[89]|2\d|3[01])\.(?:0|42)|31\.254)\.1`
 
 // dockerBridge matches a gateway address, one of Docker's names for that address, or the name of the bridge's interface.
-var dockerBridge = regexp.MustCompile(
+var dockerBridge = lazyregexp.New(
 	`(?:^|\D\.|[^\d.])(` + bridgeGateway + `)\b|\b((?:host|gateway)\.docker\.internal|docker0)(?:$|[^\w.-])`)
 
 // checkDockerBridge reports the uses of a bridge on the agent. It skips names that the parameter add-host defines,
@@ -124,7 +124,7 @@ func checkDockerBridge(in *inspection) {
 }
 
 // standardPath matches the host paths that serve the same purpose on every Linux machine and never hold data.
-var standardPath = regexp.MustCompile(
+var standardPath = lazyregexp.New(
 	`^/(etc/(localtime|timezone|ssl/certs(/ca-certificates\.crt)?)|dev/(null|u?random|zero)|(proc|sys)(/.*)?)$`)
 
 func checkHostPaths(in *inspection) {
@@ -158,12 +158,12 @@ const (
 )
 
 var (
-	loopbackService = regexp.MustCompile(`(?:` + loopbackHost + `):(\d{1,5})\b`)
-	hostService     = regexp.MustCompile(agentHost + `:(\d{1,5})\b`)
-	dcosResolver    = regexp.MustCompile(`\b198\.51\.100\.[123]\b`)
-	loopbackValue   = regexp.MustCompile(`^(?:` + loopbackHost + `)$`)
+	loopbackService = lazyregexp.New(`(?:` + loopbackHost + `):(\d{1,5})\b`)
+	hostService     = lazyregexp.New(agentHost + `:(\d{1,5})\b`)
+	dcosResolver    = lazyregexp.New(`\b198\.51\.100\.[123]\b`)
+	loopbackValue   = lazyregexp.New(`^(?:` + loopbackHost + `)$`)
 	// serviceVariable matches variables that name another service, as opposed to the address on which the task listens.
-	serviceVariable = regexp.MustCompile(`(?i)(^|_)(db|database|mail|memcached?|smtp|statsd|` + strings.Join(storeNames, "|") + `)_host$`)
+	serviceVariable = lazyregexp.New(`(?i)(^|_)(db|database|mail|memcached?|smtp|statsd|` + strings.Join(storeNames, "|") + `)_host$`)
 )
 
 // daemonPorts lists the ports of Linkerd, StatsD, Consul, Fluentd and the metrics agent of DC/OS.
@@ -230,7 +230,7 @@ func checkLogDriver(in *inspection) {
 	}
 }
 
-var libprocessAddress = regexp.MustCompile(`\$\{?LIBPROCESS_IP\b`)
+var libprocessAddress = lazyregexp.New(`\$\{?LIBPROCESS_IP\b`)
 
 // checkAgentAddress reports the uses of an agent's address that stop being valid in a move.
 func checkAgentAddress(in *inspection) {
@@ -250,7 +250,7 @@ func checkAgentAddress(in *inspection) {
 
 // watchedSetting matches the variables and Docker labels that are meant for nginx-proxy, Traefik, Caddy, metadataproxy,
 // Datadog or Filebeat. These programs read them from the Docker daemon.
-var watchedSetting = regexp.MustCompile(`^(VIRTUAL_HOST=|IAM_ROLE=|traefik\.|caddy[._=]|com\.datadoghq\.ad\.|co\.elastic\.)`)
+var watchedSetting = lazyregexp.New(`^(VIRTUAL_HOST=|IAM_ROLE=|traefik\.|caddy[._=]|com\.datadoghq\.ad\.|co\.elastic\.)`)
 
 func checkDockerWatchers(in *inspection) {
 	if !in.isDocker {

@@ -3,13 +3,13 @@ package assess
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/core/lazyregexp"
 	"stadion/offers"
 	"stadion/offers/inspect"
 )
@@ -58,7 +58,7 @@ func nodeArgument(candidates []inspect.Agent) string {
 
 // labelPart matches the strings that are valid as the name or the value of a Kubernetes label. Such strings need no
 // quoting in a shell.
-var labelPart = regexp.MustCompile(`^[A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?$`)
+var labelPart = lazyregexp.New(`^[A-Za-z0-9]([\w.-]{0,61}[A-Za-z0-9])?$`)
 
 func checkRoles(in *inspection) {
 	accepted := core.WorkloadOf(in.spec).AcceptedRoles

@@ -2,27 +2,27 @@ package assess
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"stadion/core"
 	"stadion/core/discovery"
+	"stadion/core/lazyregexp"
 	"stadion/marathonapi/checks/mounts"
 	"stadion/offers"
 )
 
 // These patterns and ports recognize a program that stores data.
 var (
-	storeName = regexp.MustCompile(`(^|[^a-z])(` + strings.Join(storeNames, "|") + `)(db)?($|[^a-z])|^(docker-)?registry$`)
+	storeName = lazyregexp.New(`(^|[^a-z])(` + strings.Join(storeNames, "|") + `)(db)?($|[^a-z])|^(docker-)?registry$`)
 	// databaseName applies only to images. An ID such as /shop/db says too little, because the app can be a proxy.
-	databaseName = regexp.MustCompile(`(^|[-_])(db|database)$`)
+	databaseName = lazyregexp.New(`(^|[-_])(db|database)$`)
 	// toolName matches the programs that are named after a store but only use it.
-	toolName = regexp.MustCompile(`[-_](admin|agent|backup|cli|client|commander|connect|consumer|curator|exporter|express|head|` +
+	toolName = lazyregexp.New(`[-_](admin|agent|backup|cli|client|commander|connect|consumer|curator|exporter|express|head|` +
 		`hq|manager|mirrormaker|monitor|producer|proxy|rest|runner|slave|template|ui|worker)$`)
-	storeVariable = regexp.MustCompile(`(?i)^(M(YSQL|ARIADB)_(ROOT_PASSWORD|(ALLOW_EMPTY|RANDOM_ROOT)_\w*PASSWORD)|PGDATA|` +
+	storeVariable = lazyregexp.New(`(?i)^(M(YSQL|ARIADB)_(ROOT_PASSWORD|(ALLOW_EMPTY|RANDOM_ROOT)_\w*PASSWORD)|PGDATA|` +
 		`\w+_INITDB_\w+|RABBITMQ_(ERLANG_COOKIE|DEFAULT_USER)|KAFKA_BROKER_ID|ZOO_MY_ID|(\w+_)?(DATA|STORAGE|UPLOADS?)_?(DIR|PATH))$`)
-	storeText = regexp.MustCompile(`\b(mongod|mysqld|redis-server|initdb|pg_ctl|jupyter[ -](lab|notebook))\b|` +
+	storeText = lazyregexp.New(`\b(mongod|mysqld|redis-server|initdb|pg_ctl|jupyter[ -](lab|notebook))\b|` +
 		`--(data[-_.]?dir|dbpath)\b|sqlite3?:|\.sqlite3?\b|jdbc:(h2|hsqldb):file`)
 	storePorts = []int{1433, 1521, 2181, 2379, 3306, 5432, 5672, 5984, 6379, 7474, 7687, 8529, 8983, 9042, 9092, 9160, 9200, 9300,
 		26257, 27017, 28015, 61616}

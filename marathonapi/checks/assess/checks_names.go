@@ -2,13 +2,13 @@ package assess
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"stadion/core"
 	"stadion/core/discovery"
 	"stadion/core/format"
+	"stadion/core/lazyregexp"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 	"stadion/offers"
@@ -114,7 +114,7 @@ func checkDCOSHosts(in *inspection) {
 }
 
 // customMesosDomain matches the name of an app on a Mesos-DNS server with a domain such as mesos.example.com.
-var customMesosDomain = regexp.MustCompile(`(?i)(^|\.)marathon\.(slave\.)?mesos\.[a-z]`)
+var customMesosDomain = lazyregexp.New(`(?i)(^|\.)marathon\.(slave\.)?mesos\.[a-z]`)
 
 func checkForeignNames(in *inspection) {
 	for _, t := range in.texts {
@@ -134,7 +134,7 @@ func checkForeignNames(in *inspection) {
 }
 
 // agentRegistry matches an image whose registry is reached on the agent itself.
-var agentRegistry = regexp.MustCompile(`^(localhost|127\.[\d.]+|\[::1\]|` + bridgeGateway + `)(:\d+)?/`)
+var agentRegistry = lazyregexp.New(`^(localhost|127\.[\d.]+|\[::1\]|` + bridgeGateway + `)(:\d+)?/`)
 
 func checkRegistryNames(in *inspection) {
 	for _, image := range in.images {

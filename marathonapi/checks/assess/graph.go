@@ -3,13 +3,13 @@ package assess
 import (
 	"cmp"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"stadion/core"
 	"stadion/core/discovery"
+	"stadion/core/lazyregexp"
 	"stadion/core/redact"
 	"stadion/marathonapi/types"
 )
@@ -245,7 +245,7 @@ func vipAddressOf(label string) address {
 	return address{vipName, vip.Name}
 }
 
-var registratorKey = regexp.MustCompile(`^SERVICE_(?:\d+_)?(NAME|TAGS)$`)
+var registratorKey = lazyregexp.New(`^SERVICE_(?:\d+_)?(NAME|TAGS)$`)
 
 // consulRegistration returns the Consul service names and tags that the subject sets for Registrator, in lower case. It
 // also returns the first field that sets a name or tag. Registrator reads these settings from both environment
@@ -274,7 +274,7 @@ func (s *subject) consulRegistration() (field string, names, tags []string) {
 }
 
 var (
-	addrPortPattern = regexp.MustCompile(`\b\d{1,3}(?:\.\d{1,3}){3}:\d+`)
+	addrPortPattern = lazyregexp.New(`\b\d{1,3}(?:\.\d{1,3}){3}:\d+`)
 	// zoneMarkers are cheap tests that spare most texts the pattern. The server scans all apps for each assessment.
 	zoneMarkers = []string{"." + discovery.DefaultDomain, anyDCOSZone, ".consul", zoneWeave, ".dcos", ".spartan"}
 )
@@ -306,7 +306,7 @@ func findReferences(texts []setting, framework string) (references []reference) 
 
 func (g *graph) findAddressVIPs(texts []setting) (references []reference) {
 	for _, t := range texts {
-		for _, host := range addrPortPattern.FindAllString(t.Value, -1) {
+		for _, host := range addrPortPattern.Compiled().FindAllString(t.Value, -1) {
 			if target := (address{vipAddress, host}); g.byAddress[target] != nil {
 				references = append(references, reference{setting: t, kind: vipAddress, host: host, target: target})
 			}
@@ -374,7 +374,7 @@ func newReference(word, framework string) (r reference, isName bool) {
 }
 
 // springConsul matches the Java package and the property prefix of Spring Cloud Consul, which are not host names.
-var springConsul = regexp.MustCompile(`spring(framework)?\.cloud\.consul$`)
+var springConsul = lazyregexp.New(`spring(framework)?\.cloud\.consul$`)
 
 // displayName returns the name for use in a finding. If the name is part of a credential, it returns only the zone.
 func (r *reference) displayName() string {

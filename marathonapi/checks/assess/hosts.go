@@ -1,20 +1,20 @@
 package assess
 
 import (
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"stadion/core/discovery"
+	"stadion/core/lazyregexp"
 )
 
 var (
-	portAndPath     = regexp.MustCompile(`^:\d{2,5}/`)
-	portAndProtocol = regexp.MustCompile(`^:\d+/(tcp|udp)\b`)
-	addressStart    = regexp.MustCompile(`(^|[\s=,;"'@(])$`)
+	portAndPath     = lazyregexp.New(`^:\d{2,5}/`)
+	portAndProtocol = lazyregexp.New(`^:\d+/(tcp|udp)\b`)
+	addressStart    = lazyregexp.New(`(^|[\s=,;"'@(])$`)
 	// nonHostVariable matches variables whose value is often the name of a service without being its host name.
-	nonHostVariable = regexp.MustCompile(
+	nonHostVariable = lazyregexp.New(
 		`(^|[_.-])(user|username|password|pass|name|type|driver|engine|dialect|scheme|env|role|mode|profile|tags?)$`)
 )
 
@@ -40,9 +40,9 @@ func (s *subject) portOf(host discovery.Word) int {
 
 var (
 	// urlStart matches the text before the host of a URL. Schemes such as s3 and hdfs are followed by other names.
-	urlStart = regexp.MustCompile(`\b(https?|wss?|tcp|udp|amqps?|redis|mongodb|postgres(ql)?|mysql|nats|ldaps?|smtps?)://([^\s/]*@)?$`)
+	urlStart = lazyregexp.New(`\b(https?|wss?|tcp|udp|amqps?|redis|mongodb|postgres(ql)?|mysql|nats|ldaps?|smtps?)://([^\s/]*@)?$`)
 	// singleLabel matches a host name without a domain. A single letter is a placeholder.
-	singleLabel = regexp.MustCompile(`^[a-z][a-z0-9-]+$`)
+	singleLabel = lazyregexp.New(`^[a-z][a-z0-9-]+$`)
 	// nonHostWords are common values of variables such as DB_HOST that need no name server.
 	nonHostWords = strings.Fields("localhost any auto default false none null true")
 )
@@ -85,7 +85,7 @@ func isValueOfHostVariable(w discovery.Word) bool {
 
 // dcosMachine matches the usual names of the masters, the agents and the bootstrap machine of DC/OS, and the name with
 // which programs test the name server on their agent.
-var dcosMachine = regexp.MustCompile(`^(([map]\d+|(master|leader|agent|slave|boot|bootstrap)-?\d*)\.dcos|ready\.spartan)$`)
+var dcosMachine = lazyregexp.New(`^(([map]\d+|(master|leader|agent|slave|boot|bootstrap)-?\d*)\.dcos|ready\.spartan)$`)
 
 // isDCOSHost reports whether the word names a machine of DC/OS. Java packages and file names also end in ".dcos", so an
 // unusual name counts only if it is clearly used as a host name.
@@ -154,7 +154,7 @@ func parseSearchDomain(domain, framework string) (r reference, isServed bool) {
 }
 
 // otherFramework matches a short name that ends in the name of a common framework.
-var otherFramework = regexp.MustCompile(`\.[\w-]*(cassandra|chronos|elastic|hdfs|kafka|marathon|metronome|spark)[\w-]*$`)
+var otherFramework = lazyregexp.New(`\.[\w-]*(cassandra|chronos|elastic|hdfs|kafka|marathon|metronome|spark)[\w-]*$`)
 
 // completeName returns the first name that a word forms with a search domain and that is known to exist. Any word can
 // be a short name, so the result must be the name of another definition. A word that is clearly used as a host name may

@@ -5,12 +5,12 @@ import (
 	"bytes"
 	"cmp"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"stadion/core"
+	"stadion/core/lazyregexp"
 )
 
 const (
@@ -66,11 +66,11 @@ type stream struct {
 var (
 	// continuationPattern matches a line that belongs to the previous one: an indented or empty line, or a part of a stack trace of
 	// Java, Python, Node, PHP or Go.
-	continuationPattern = regexp.MustCompile(`^(?:\s|[\]})][,;]?\s*$|Caused by: |Traceback \(|During handling of |` +
+	continuationPattern = lazyregexp.New(`^(?:\s|[\]})][,;]?\s*$|Caused by: |Traceback \(|During handling of |` +
 		`The above exception |[\w.$]*(?:Error|Exception)\b|Stack trace:|#\d+ |goroutine \d+ |\[signal |created by |` +
 		`[\w./*()\[\]-]+\(.*\)\s*$)`)
 	// pythonFramePattern matches the start of a stack trace that ends with the exception, whose class can have any name.
-	pythonFramePattern = regexp.MustCompile(`^\s+File "`)
+	pythonFramePattern = lazyregexp.New(`^\s+File "`)
 )
 
 // add processes the next line of the stream.

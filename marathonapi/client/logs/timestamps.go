@@ -2,12 +2,13 @@ package logs
 
 import (
 	"cmp"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/tidwall/gjson"
+
+	"stadion/core/lazyregexp"
 )
 
 const (
@@ -35,18 +36,18 @@ const (
 )
 
 // timeFormats lists the recognized forms of timestamps.
-var timeFormats = []*regexp.Regexp{
+var timeFormats = []*lazyregexp.Regexp{
 	// RFC 3339, Go, Postgres, MySQL, Java, Python, Ruby, logfmt and the error log of nginx
-	regexp.MustCompile(leadPattern + `(?P<year>\d{4})[-/](?P<month>\d\d)[-/](?P<day>\d\d)(?:T| | - )` + clockPattern + zonePattern),
+	lazyregexp.New(leadPattern + `(?P<year>\d{4})[-/](?P<month>\d\d)[-/](?P<day>\d\d)(?:T| | - )` + clockPattern + zonePattern),
 	// The access logs of nginx, Apache, HAProxy and Python's http.server
-	regexp.MustCompile(`^(?:\S+ ){0,4}\[(?P<day>\d\d)/` + monthPattern + `/(?P<year>\d{4})[: ]` + clockPattern + zonePattern),
+	lazyregexp.New(`^(?:\S+ ){0,4}\[(?P<day>\d\d)/` + monthPattern + `/(?P<year>\d{4})[: ]` + clockPattern + zonePattern),
 	// glog and klog
-	regexp.MustCompile(`^[IWEF](?P<year>\d{4})?(?P<month>\d\d)(?P<day>\d\d) ` + clockPattern),
+	lazyregexp.New(`^[IWEF](?P<year>\d{4})?(?P<month>\d\d)(?P<day>\d\d) ` + clockPattern),
 	// syslog, date(1) and the error log of Apache
-	regexp.MustCompile(leadPattern + `(?:[A-Z][a-z]{2} )?` + monthPattern + ` +(?P<day>\d\d?) ` + clockPattern + zonePattern +
+	lazyregexp.New(leadPattern + `(?:[A-Z][a-z]{2} )?` + monthPattern + ` +(?P<day>\d\d?) ` + clockPattern + zonePattern +
 		`(?: (?P<year>20\d\d)\b)?`),
 	// Redis, Tomcat, PHP and RFC 1123
-	regexp.MustCompile(`^(?:\d+:[A-Z] |\[|[A-Z][a-z]{2}, )?(?P<day>\d\d)[ -]` + monthPattern + `[ -](?P<year>\d{4}) ` +
+	lazyregexp.New(`^(?:\d+:[A-Z] |\[|[A-Z][a-z]{2}, )?(?P<day>\d\d)[ -]` + monthPattern + `[ -](?P<year>\d{4}) ` +
 		clockPattern + zonePattern),
 }
 
@@ -60,7 +61,7 @@ var zoneHours = map[string]int{
 var timeFields = []string{"time", "timestamp", "ts", `\@timestamp`, `\@t`, "t.$date", "t", "asctime", "datetime", "date", "Timestamp",
 	"timeMillis", "time_iso8601", "time_local"}
 
-var colorPattern = regexp.MustCompile(`\x1b\[[0-9;]*m`)
+var colorPattern = lazyregexp.New(`\x1b\[[0-9;]*m`)
 
 // parseStamp returns the timestamp at the beginning of a line, or the one in a field if the line is a JSON object. If the timestamp has
 // no year, parseStamp chooses the latest year that does not put it in the future.
@@ -130,9 +131,9 @@ func parseTextStamp(line string, now time.Time) stamp {
 }
 
 // newStamp builds a stamp from the named groups of a match.
-func newStamp(format *regexp.Regexp, match []string, now time.Time) stamp {
+func newStamp(format *lazyregexp.Regexp, match []string, now time.Time) stamp {
 	group := func(name string) string {
-		if n := format.SubexpIndex(name); n > 0 {
+		if n := format.Compiled().SubexpIndex(name); n > 0 {
 			return match[n]
 		}
 		return ""

@@ -17,6 +17,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/core/lazyregexp"
 	"stadion/core/textfile"
 	"stadion/core/yamlfile"
 	"stadion/marathonapi/metrics/prometheus"
@@ -28,10 +29,10 @@ const (
 )
 
 var (
-	queryNamePattern = regexp.MustCompile(`^[\w-]{1,63}$`)
+	queryNamePattern = lazyregexp.New(`^[\w-]{1,63}$`)
 	// literalPattern matches a comment or a string literal in PromQL. If a string follows the operator =~ or !~, the
 	// match includes the operator.
-	literalPattern = regexp.MustCompile(`#.*|(?:[=!]~(?:\s|#.*)*)?(?:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|` + "`[^`]*`)")
+	literalPattern = lazyregexp.New(`#.*|(?:[=!]~(?:\s|#.*)*)?(?:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|` + "`[^`]*`)")
 )
 
 // errIncomplete means that the value of a query is based on only a part of the data, so the real value may be higher.
@@ -93,7 +94,7 @@ func (q *Queries) Names() []string { return slices.Sorted(maps.Keys(q.expression
 // as the literal's quotes require. After =~ and !~, it also escapes regular expression characters, so that the query
 // for /a.b cannot match the series of /axb.
 func substituteAppID(expression string, id core.PathID) string {
-	return literalPattern.ReplaceAllStringFunc(expression, func(literal string) string {
+	return literalPattern.Compiled().ReplaceAllStringFunc(expression, func(literal string) string {
 		value := string(id)
 		if literal[0] == '=' || literal[0] == '!' {
 			value = regexp.QuoteMeta(value)

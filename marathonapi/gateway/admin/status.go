@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"stadion/core/format"
@@ -39,13 +40,15 @@ var (
 	//go:embed status.css
 	statusCSS string
 
-	statusTemplate = template.Must(template.New("status").Funcs(template.FuncMap{
-		"stylesheet":   func() template.CSS { return template.CSS(statusCSS) },
-		"join":         strings.Join,
-		"isExpiring":   isExpiring,
-		"state":        targetState,
-		"milliseconds": func(d time.Duration) string { return fmt.Sprintf("%.1f ms", d.Seconds()*1000) },
-	}).Parse(statusHTML))
+	statusTemplate = sync.OnceValue(func() *template.Template {
+		return template.Must(template.New("status").Funcs(template.FuncMap{
+			"stylesheet":   func() template.CSS { return template.CSS(statusCSS) },
+			"join":         strings.Join,
+			"isExpiring":   isExpiring,
+			"state":        targetState,
+			"milliseconds": func(d time.Duration) string { return fmt.Sprintf("%.1f ms", d.Seconds()*1000) },
+		}).Parse(statusHTML))
+	})
 	stylesheetHash = sha256.Sum256([]byte(statusCSS))
 	// The stylesheet is inlined so that the page works at any path. The content security policy must therefore allow
 	// the stylesheet by its hash.
@@ -111,7 +114,7 @@ type backendSection struct {
 func (s Sources) ServeStatusPage(w http.ResponseWriter, r *http.Request) {
 	page := s.buildStatusPage(strings.TrimSpace(r.URL.Query().Get("q")))
 	var body bytes.Buffer
-	if err := statusTemplate.Execute(&body, page); err != nil {
+	if err := statusTemplate().Execute(&body, page); err != nil {
 		http.Error(w, "Cannot render the status page: "+err.Error(), http.StatusInternalServerError)
 		return
 	}

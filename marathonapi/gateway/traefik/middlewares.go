@@ -10,6 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"stadion/core/lazyregexp"
 	"stadion/marathonapi/routing"
 )
 
@@ -26,8 +27,8 @@ const (
 var (
 	// hashPattern matches the MD5 and bcrypt forms of crypt(3). Traefik would treat any other hash as a plaintext
 	// password.
-	hashPattern       = regexp.MustCompile(`^\$(1|2[abxy])\$[!-9;-~]+$`)
-	headerNamePattern = regexp.MustCompile(`^[A-Za-z0-9_-]{1,256}$`)
+	hashPattern       = lazyregexp.New(`^\$(1|2[abxy])\$[!-9;-~]+$`)
+	headerNamePattern = lazyregexp.New(`^[A-Za-z0-9_-]{1,256}$`)
 )
 
 // httpBackend holds the names of a backend's Traefik service and of the middlewares shared by all of its routes.

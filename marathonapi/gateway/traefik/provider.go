@@ -9,19 +9,19 @@ package traefik
 import (
 	"fmt"
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"stadion/core/lazyregexp"
 	"stadion/marathonapi/routing"
 )
 
 // DefaultEntryPoints is the default value of --traefik_entrypoints.
 const DefaultEntryPoints = "http=web,https=websecure"
 
-var entryPointPattern = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
+var entryPointPattern = lazyregexp.New(`^[A-Za-z0-9_-]+$`)
 
 // Config holds the settings that affect the document.
 type Config struct {

@@ -7,10 +7,11 @@ import (
 	"strconv"
 	"strings"
 
+	"stadion/core/lazyregexp"
 	"stadion/marathonapi/routing"
 )
 
-var hostPattern = regexp.MustCompile(`^((\*\.)?[a-z0-9_.-]+)?$`)
+var hostPattern = lazyregexp.New(`^((\*\.)?[a-z0-9_.-]+)?$`)
 
 // isValidMatch reports whether Traefik accepts the host and path of m. This is a safeguard, because the label parser
 // already rejects invalid hosts and paths.

@@ -3,12 +3,12 @@ package explain
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/core/lazyregexp"
 	"stadion/core/redact"
 	"stadion/core/state"
 	"stadion/deployments"
@@ -18,11 +18,11 @@ import (
 
 // Engines report exit codes, signals and image errors only in the text of their status messages.
 var (
-	exitCodePattern    = regexp.MustCompile(`^(?:Command|Container) exited with status (\d+)`)
-	exitSignalPattern  = regexp.MustCompile(`^(?:Command|Container) terminated with signal (.+)`)
-	pullFailurePattern = regexp.MustCompile(`(?i)pull|manifest|no such image|image ?name|invalid reference|/v2/"`)
-	pulledImagePattern = regexp.MustCompile(`Failed to pull image '([^']*)': `)
-	boilerplatePattern = regexp.MustCompile(`Failed to launch container: |Error response from daemon: |` +
+	exitCodePattern    = lazyregexp.New(`^(?:Command|Container) exited with status (\d+)`)
+	exitSignalPattern  = lazyregexp.New(`^(?:Command|Container) terminated with signal (.+)`)
+	pullFailurePattern = lazyregexp.New(`(?i)pull|manifest|no such image|image ?name|invalid reference|/v2/"`)
+	pulledImagePattern = lazyregexp.New(`Failed to pull image '([^']*)': `)
+	boilerplatePattern = lazyregexp.New(`Failed to launch container: |Error response from daemon: |` +
 		`Failed to create executor directory '[^']*': (Failed to chown directory to '[^']*': )?`)
 )
 
@@ -181,7 +181,7 @@ const slowPodTime = time.Minute
 const slowPodNote = `A pod waits without an error for its image, for a disk and for a mounted Secret; "kubectl get events" shows which.`
 
 // missingSecretPattern matches the messages about a variable or a volume whose Kubernetes Secret is missing.
-var missingSecretPattern = regexp.MustCompile(`secret "[^"]+" not found|find key \S+ in Secret`)
+var missingSecretPattern = lazyregexp.New(`secret "[^"]+" not found|find key \S+ in Secret`)
 
 // diagnoseFailure returns the diagnosis for an instance whose status is Failing.
 func (s *situation) diagnoseFailure(c *Classifier, i *core.Instance) core.Diagnosis {
@@ -250,8 +250,8 @@ func findLoggedTask(spec core.RunSpec, failure *core.EndedInstance) core.TaskID 
 }
 
 var (
-	backgroundPattern = regexp.MustCompile(`[^&]&(\s|$)`)
-	shellWaitPattern  = regexp.MustCompile(`[&;\n]\s*wait\b`)
+	backgroundPattern = lazyregexp.New(`[^&]&(\s|$)`)
+	shellWaitPattern  = lazyregexp.New(`[&;\n]\s*wait\b`)
 )
 
 // startsInBackground reports whether a shell command starts a background process without waiting for it.

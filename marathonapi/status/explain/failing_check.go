@@ -3,13 +3,13 @@ package explain
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/core/lazyregexp"
 	"stadion/core/state"
 	"stadion/leader/observed"
 )
@@ -18,10 +18,10 @@ import (
 // considered normal.
 const usualStartTime = time.Minute
 
-var dialedAddressPattern = regexp.MustCompile(`dial tcp (\S+:\d+):`)
+var dialedAddressPattern = lazyregexp.New(`dial tcp (\S+:\d+):`)
 
 // closedPattern matches the errors of a connection that was closed without a response. Timing decides which of them occurs.
-var closedPattern = regexp.MustCompile(`connection reset by peer|broken pipe|\bEOF$`)
+var closedPattern = lazyregexp.New(`connection reset by peer|broken pipe|\bEOF$`)
 
 // KeepsFailingCheck reports whether an instance of a spec has run for at least usualStartTime and still fails a check.
 // The status does not reveal this problem, because it remains Deploying until the check's grace period ends, which can
