@@ -29,6 +29,7 @@ type Estate struct {
 	Settings    map[string]any // the flags of a running server, if it reports them
 	Remarks     []string       // notes about definitions that could not be read from a server
 
+	onlyJobs   bool
 	variables  schema.Variables // the values for references in files
 	referenced []string         // the names of the variables that the files refer to
 }
@@ -38,6 +39,7 @@ type Sources struct {
 	Names         []string // files, directories and URLs of servers
 	Variables     []string // the values of --var
 	VariableFiles []string
+	OnlyJobs      bool // skips the apps and pods of a server, which are slow to validate
 }
 
 // ReadEstate reads apps, pods and jobs from files, directories and the URLs of servers. If no sources are given, it
@@ -53,7 +55,7 @@ func ReadEstate(ctx context.Context, sources Sources, connection Connection) (*E
 		return nil, err
 	}
 
-	e := &Estate{variables: variables}
+	e := &Estate{onlyJobs: sources.OnlyJobs, variables: variables}
 	if len(sources.Names) == 0 {
 		if err := e.readServer(ctx, connection); err != nil {
 			return nil, err
@@ -106,15 +108,12 @@ func (e *Estate) readFiles(source string) error {
 	return nil
 }
 
-// estateRequests lists the paths at which Marathon, Metronome, Chronos and Stadion list their definitions. The paths in
-// one row are alternatives, and only the first one that the server supports is read.
-var estateRequests = [][]string{
-	{"/v2/groups?embed=group.groups&embed=group.apps"},
-	{"/v2/pods"},
-	{"/v1/jobs?embed=schedules"},
-	{"/v1/scheduler/jobs", "/scheduler/jobs"},
-	{"/v1/workflows"},
-}
+// These are the paths at which Marathon, Metronome, Chronos and Stadion list their definitions. The paths in one row are
+// alternatives, and only the first one that the server supports is read.
+var (
+	specLists = [][]string{{"/v2/groups?embed=group.groups&embed=group.apps"}, {"/v2/pods"}}
+	jobLists  = [][]string{{"/v1/jobs?embed=schedules"}, {"/v1/scheduler/jobs", "/scheduler/jobs"}, {"/v1/workflows"}}
+)
 
 func (e *Estate) readServer(ctx context.Context, connection Connection) error {
 	target, err := connection.resolve()
@@ -126,8 +125,13 @@ func (e *Estate) readServer(ctx context.Context, connection Connection) error {
 		return err
 	}
 
+	lists := jobLists
+	if !e.onlyJobs {
+		lists = slices.Concat(specLists, jobLists)
+	}
+
 	hasLists := false
-	for _, paths := range estateRequests {
+	for _, paths := range lists {
 		for _, path := range paths {
 			var data json.RawMessage
 			err := api.Get(ctx, path, &data)
@@ -150,7 +154,7 @@ func (e *Estate) readServer(ctx context.Context, connection Connection) error {
 			break
 		}
 	}
-	if !hasLists {
+	if !hasLists && !e.onlyJobs { // Marathon has no jobs.
 		return exitErrorf(exitFailed, "%s is not a Stadion, Marathon, Metronome or Chronos server.", target.Server)
 	}
 

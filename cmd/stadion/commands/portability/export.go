@@ -114,7 +114,7 @@ func readExportJob(ctx context.Context, f *flags.Values, connection cli.Connecti
 		e.options.ReadSecret = readSecret
 	}
 
-	e.estate, err = cli.ReadEstate(ctx, cli.Sources{}, connection)
+	e.estate, err = cli.ReadEstate(ctx, cli.Sources{OnlyJobs: true}, connection)
 	if err != nil {
 		return nil, err
 	}
