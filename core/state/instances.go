@@ -30,6 +30,7 @@ func (s *State) RemoveInstance(id core.InstanceID) {
 	}
 	s.updateCounts(old.Spec, s.CountsOf(old), Counts{})
 	s.markChanged(old.Spec)
+	s.logChange(old.Spec)
 
 	ordered.Delete(&s.health, id)
 	s.DropLastAlive(id)
@@ -55,6 +56,10 @@ func (s *State) setInstance(i *core.Instance) *core.Instance {
 		if had {
 			s.addRef(old.Spec, old.Version, -1)
 		}
+	}
+
+	if !had || old.Version != i.Version || old.Goal != i.Goal {
+		s.logChange(i.Spec)
 	}
 
 	s.markChanged(i.Spec)

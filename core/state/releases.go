@@ -94,6 +94,7 @@ func (s *State) PutStable(id core.PathID, versions core.StableVersions) {
 
 	s.garbage.Insert(id)
 	s.markChanged(id)
+	s.logChange(id)
 }
 
 // Release returns the unfinished release of a spec, or nil if it has none.
@@ -122,6 +123,7 @@ func (s *State) PutRelease(id core.PathID, r *core.Release) {
 	}
 
 	s.markChanged(id)
+	s.logChange(id)
 }
 
 // ReleaseDeadline returns the deadline of a spec's release. The result is zero if no deadline is approaching.

@@ -49,6 +49,7 @@ type View struct {
 	portsFrom        int                              // start of a range in which all service ports are used
 	portsTo          int                              // end of that range, exclusive
 	revisions        ordered.Map[core.PathID, uint64]
+	changes          ChangeLog
 	usage            ordered.Map[core.PathID, int] // bytes by path, including everything below it; see Usage
 	capacity         Capacity
 	history          history
@@ -117,6 +118,7 @@ func New() *State {
 		runningOn:       make(map[core.Engine]*runningInstances),
 	}
 	s.charges = make(map[rowKey]charge)
+	s.changes.origin = new(byte)
 
 	s.StartWritePeriod()
 	ordered.Put(&s.groups, core.Root, &core.Group{ID: core.Root})
@@ -170,6 +172,7 @@ func (s *State) copyView() View {
 		portsFrom:        s.portsFrom,
 		portsTo:          s.portsTo,
 		revisions:        ordered.Copy(&s.revisions),
+		changes:          s.changes,
 		usage:            ordered.Copy(&s.usage),
 		capacity:         s.capacity,
 		history:          s.history.copy(),

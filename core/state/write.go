@@ -228,6 +228,7 @@ func (s *State) WatchServicePorts(from int) {
 func (s *State) PutVersion(spec core.RunSpec) {
 	k := versionKey(spec.SpecID(), spec.SpecVersion())
 	ordered.Put(&s.versions, k, spec)
+	s.logChange(spec.SpecID())
 	s.indexExternalVolumes(spec)
 	s.garbage.Insert(spec.SpecID())
 	s.record(TableVersion, k, spec)
@@ -237,6 +238,7 @@ func (s *State) PutVersion(spec core.RunSpec) {
 func (s *State) RemoveSpec(id core.PathID) {
 	if old, ok := ordered.Delete(&s.specs, id); ok {
 		s.markChanged(id)
+		s.logChange(id)
 		s.garbage.Insert(id)
 		s.countPorts(old, -1)
 		s.accountInstances(id, nil)
@@ -249,6 +251,7 @@ func (s *State) RemoveSpec(id core.PathID) {
 func (s *State) DropVersion(id core.PathID, v core.Timestamp) {
 	k := versionKey(id, v)
 	if dropped, wasStored := ordered.Delete(&s.versions, k); wasStored {
+		s.logChange(id)
 		s.dropEndedCanaryOf(dropped)
 		s.unindexExternalVolumes(dropped)
 	}
@@ -287,6 +290,14 @@ func (s *State) setDeployment(d *core.Deployment) (isNew bool) {
 	if had {
 		s.addRefs(refsOfDeployment(old), -1)
 	}
+
+	if !had {
+		s.logChangesOf(d)
+	} else if !slices.Equal(old.Specs, d.Specs) {
+		s.logChangesOf(old)
+		s.logChangesOf(d)
+	}
+
 	s.lockSpecs(d)
 	return !had
 }
@@ -300,6 +311,7 @@ func (s *State) RemoveDeployment(id string) {
 
 	s.countRemovedPorts(d, -1)
 	s.addRefs(refsOfDeployment(d), -1)
+	s.logChangesOf(d)
 	s.unlockSpecs(d)
 	ordered.Delete(&s.stalls, id)
 	s.record(TableDeployment, id, nil)
@@ -386,6 +398,11 @@ func (s *State) mutableConnection(e core.Engine) *Connection {
 
 // SetOutdated sets the count that OutdatedCount returns. The value is volatile.
 func (s *State) SetOutdated(spec core.PathID, n int) {
+	if n == s.OutdatedCount(spec) {
+		return
+	}
+
+	s.logChange(spec)
 	if n == 0 {
 		ordered.Delete(&s.outdated, spec)
 	} else {

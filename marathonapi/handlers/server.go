@@ -170,6 +170,7 @@ type Server struct {
 	dialectRouter func() *router // routes of the job APIs, which are compiled on first use
 	caches        *render.Cache
 	names         ownership.Index
+	routeUsers    *specIndex
 	reachCache    reachCache
 	searchCache   searchCache
 	eventHub      *events.Hub
@@ -231,6 +232,7 @@ func New(cfg Config, deps Deps) *Server {
 		secrets:          deps.Secrets,
 		standbys:         deps.Standbys,
 		backups:          deps.Backups,
+		routeUsers:       newSpecIndex(declaredRoutes),
 		backupSlot:       make(chan struct{}, 1),
 		autoscaler:       deps.Autoscaler,
 		installation:     deps.Installation,

@@ -88,7 +88,7 @@ func (s *Server) findWarnings(r *request, ch core.Change, target core.Tree) []ty
 		}
 	}
 
-	hosts := hostIndex{request: r, tree: target}
+	hosts := hostIndex{request: r, stored: s.routeUsers, target: target, written: ch.Put}
 	for _, written := range submitted {
 		spec, exists := target.Spec(written.SpecID())
 		if !exists || !r.mayView(spec.SpecID()) {

@@ -10,11 +10,22 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// hostIndex finds the apps and pods of a tree that request the same host and path.
+// hostIndex finds the apps and pods that request the same host and path after a change.
 type hostIndex struct {
 	request *request
-	tree    core.Tree
-	users   map[string][]core.RunSpec // by route; nil until a change adds a route, because building it reads every definition
+	stored  *specIndex // by declaredRoutes
+	target  core.Tree
+	written []core.RunSpec
+	// writers holds the IDs in written by route. It is nil until a change adds a route.
+	writers map[string][]core.PathID
+}
+
+// declaredRoutes returns the hosts and paths in the labels of a spec.
+func declaredRoutes(spec core.RunSpec) []string {
+	if !discovery.HasRoutingLabel(spec.SpecLabels()) {
+		return nil
+	}
+	return routing.DeclaredHosts(spec)
 }
 
 // warnings returns a warning if a new version of a spec requests a route of another spec. The stored version may be nil.
@@ -34,8 +45,12 @@ func (x *hostIndex) warnings(stored, spec core.RunSpec) []types.Warning {
 		}
 
 		// The members of a deployment group are meant to share their routes.
-		for _, other := range x.usersOf(route) {
-			if routing.MarathonLBName(other) == routing.MarathonLBName(spec) || !x.request.mayView(other.SpecID()) {
+		for _, id := range x.possibleUsersOf(route) {
+			other, remains := x.target.Spec(id)
+			if !remains || routing.MarathonLBName(other) == routing.MarathonLBName(spec) || !x.request.mayView(id) {
+				continue
+			}
+			if !slices.Contains(declaredRoutes(other), route) { // The change removes its route.
 				continue
 			}
 
@@ -48,19 +63,24 @@ func (x *hostIndex) warnings(stored, spec core.RunSpec) []types.Warning {
 	return nil
 }
 
-func (x *hostIndex) usersOf(route string) []core.RunSpec {
-	if x.users == nil {
-		x.users = map[string][]core.RunSpec{}
-		for spec := range x.tree.SpecsBelow(core.Root) {
-			if !discovery.HasRoutingLabel(spec.SpecLabels()) {
+// possibleUsersOf returns the sorted IDs of the apps and pods that request a route before the change or in it.
+func (x *hostIndex) possibleUsersOf(route string) []core.PathID {
+	if x.writers == nil {
+		x.writers = map[string][]core.PathID{}
+		for _, written := range x.written {
+			spec, exists := x.target.Spec(written.SpecID())
+			if !exists {
 				continue
 			}
-			for _, declared := range routing.DeclaredHosts(spec) {
-				x.users[declared] = append(x.users[declared], spec)
+			for _, declared := range declaredRoutes(spec) {
+				x.writers[declared] = append(x.writers[declared], spec.SpecID())
 			}
 		}
 	}
-	return x.users[route]
+
+	ids := append(x.stored.find(&x.request.snap.View, route), x.writers[route]...)
+	slices.Sort(ids)
+	return ids
 }
 
 // sharedIDWarnings returns a warning if a new app, pod or job would get an ID that something else has. The key is empty unless the

@@ -113,7 +113,7 @@ func (x *Index) Conflicts(view *state.View, rules *auth.Rules, specs []core.RunS
 
 	var conflicts []Conflict
 	for _, spec := range specs {
-		h := x.holders[spec]
+		h := findHolder(x.holders[spec.SpecID()], spec)
 		if h == nil {
 			h = newHolder(spec)
 		}
@@ -135,9 +135,11 @@ func (x *Index) Conflicts(view *state.View, rules *auth.Rules, specs []core.RunS
 // back separately.
 func FindServiceConflict(view *state.View, specs []core.RunSpec) core.RunSpec {
 	holders := map[string][]core.PathID{}
-	for spec := range heldVersions(view) {
-		if name := core.RequestedServiceName(spec); name != "" {
-			holders[name] = append(holders[name], spec.SpecID())
+	for id, versions := range findHeldVersions(view, listHolders(view)) {
+		for _, version := range versions {
+			if name := core.RequestedServiceName(version.spec); name != "" {
+				holders[name] = append(holders[name], id)
+			}
 		}
 	}
 

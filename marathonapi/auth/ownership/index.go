@@ -1,7 +1,7 @@
 package ownership
 
 import (
-	"iter"
+	"maps"
 	"slices"
 	"sync"
 
@@ -15,21 +15,27 @@ import (
 // for concurrent use.
 type Index struct {
 	mu       sync.Mutex
-	holders  map[core.RunSpec]*holder
-	byKey    buckets // by routing.Name.Key
-	enclosed buckets // by routing.Name.EnclosingKeys
-	pass     uint64  // counts the calls of update
+	changes  state.ChangeLog // of the view that the index matches
+	holders  map[core.PathID][]*holder
+	byKey    buckets     // by routing.Name.Key
+	enclosed buckets     // by routing.Name.EnclosingKeys
+	reserved map[int]int // the number of holders that reserve each service port
 }
 
 // holder is one version of an app or pod with its claims.
 type holder struct {
+	heldVersion
 	id     core.PathID
 	claims []routing.Claim
 	ports  []int // all service ports in claims
 	// labelPorts lists the service ports that the port allocator cannot see in the definition, such as those of labels.
 	labelPorts []int
-	pass       uint64 // the last pass in which the view contained the version
-	isCurrent  bool
+}
+
+// heldVersion is a version of an app or pod whose names are held.
+type heldVersion struct {
+	spec      core.RunSpec
+	isCurrent bool
 }
 
 // buckets holds the claims with one key by their holder, so that a search can skip all claims of a holder at once.
@@ -50,7 +56,7 @@ func (b buckets) remove(key string, h *holder) {
 }
 
 func newHolder(spec core.RunSpec) *holder {
-	h := &holder{id: spec.SpecID(), claims: routing.Claims(spec)}
+	h := &holder{heldVersion: heldVersion{spec: spec}, id: spec.SpecID(), claims: routing.Claims(spec)}
 
 	var assigned []int
 	if app, isApp := spec.(*core.App); isApp {
@@ -69,42 +75,69 @@ func newHolder(spec core.RunSpec) *holder {
 	return h
 }
 
-// update makes the index match a view. It parses only the versions that are new. The caller holds mu.
+// update makes the index match a view. It reads only the apps and pods that have changed, if the view's log names them. The
+// caller holds mu.
 func (x *Index) update(view *state.View) {
 	if x.holders == nil {
-		x.holders = map[core.RunSpec]*holder{}
+		x.holders = map[core.PathID][]*holder{}
 		x.byKey = buckets{}
 		x.enclosed = buckets{}
+		x.reserved = map[int]int{}
 	}
 
-	x.pass++
-	count := 0
-	for spec, isCurrent := range heldVersions(view) {
-		h := x.holders[spec]
-		if h == nil {
-			h = x.add(spec)
-		}
-		if h.pass != x.pass {
-			h.pass = x.pass
-			h.isCurrent = false
-			count++
-		}
-		h.isCurrent = h.isCurrent || isCurrent
+	changed, isKnown := view.Changes().Between(x.changes)
+	x.changes = view.Changes()
+	if !isKnown {
+		changed = slices.AppendSeq(listHolders(view), maps.Keys(x.holders))
 	}
-
-	if count == len(x.holders) {
+	if len(changed) == 0 {
 		return
 	}
-	for spec, h := range x.holders {
-		if h.pass != x.pass {
-			x.remove(spec, h)
-		}
+
+	for id, versions := range findHeldVersions(view, changed) {
+		x.replace(id, versions)
 	}
 }
 
-func (x *Index) add(spec core.RunSpec) *holder {
-	h := newHolder(spec)
-	x.holders[spec] = h
+// replace sets the held versions of an app or pod. It parses only the versions that are new.
+func (x *Index) replace(id core.PathID, versions []heldVersion) {
+	var kept []*holder
+	for _, h := range x.holders[id] {
+		x.countPorts(h, -1)
+		if slices.ContainsFunc(versions, func(v heldVersion) bool { return v.spec == h.spec }) {
+			kept = append(kept, h)
+		} else {
+			x.removeClaims(h)
+		}
+	}
+
+	for _, version := range versions {
+		h := findHolder(kept, version.spec)
+		if h == nil {
+			h = newHolder(version.spec)
+			x.addClaims(h)
+			kept = append(kept, h)
+		}
+		h.isCurrent = version.isCurrent
+		x.countPorts(h, 1)
+	}
+
+	if len(kept) == 0 {
+		delete(x.holders, id)
+	} else {
+		x.holders[id] = kept
+	}
+}
+
+// findHolder returns the holder of a version, or nil.
+func findHolder(holders []*holder, spec core.RunSpec) *holder {
+	if n := slices.IndexFunc(holders, func(h *holder) bool { return h.spec == spec }); n >= 0 {
+		return holders[n]
+	}
+	return nil
+}
+
+func (x *Index) addClaims(h *holder) {
 	for n := range h.claims {
 		claim := &h.claims[n]
 		x.byKey.add(claim.Key(), h, claim)
@@ -112,11 +145,9 @@ func (x *Index) add(spec core.RunSpec) *holder {
 			x.enclosed.add(key, h, claim)
 		}
 	}
-	return h
 }
 
-func (x *Index) remove(spec core.RunSpec, h *holder) {
-	delete(x.holders, spec)
+func (x *Index) removeClaims(h *holder) {
 	for _, claim := range h.claims {
 		x.byKey.remove(claim.Key(), h)
 		for _, key := range claim.EnclosingKeys() {
@@ -125,62 +156,94 @@ func (x *Index) remove(spec core.RunSpec, h *holder) {
 	}
 }
 
-// heldVersions yields the versions whose names are held, and whether each is the current definition. Besides the current
-// definitions, these are the versions that a rollback can choose: the version before a running deployment, the
-// stable version, and the versions of instances that a deployment has not replaced. A version may be yielded
-// more than once.
-func heldVersions(view *state.View) iter.Seq2[core.RunSpec, bool] {
-	return func(yield func(core.RunSpec, bool) bool) {
-		var earlier []core.RunSpec
-		addVersion := func(id core.PathID, version core.Timestamp) {
-			if spec, isStored := view.SpecAt(id, version); isStored {
-				earlier = append(earlier, spec)
-			}
-		}
-		addVersionsOfInstances := func(id core.PathID) {
-			var versions []core.Timestamp
-			for i := range view.InstancesOf(id) {
-				if i.Goal == core.GoalRunning && !slices.Contains(versions, i.Version) {
-					versions = append(versions, i.Version)
-					addVersion(id, i.Version)
-				}
-			}
-		}
+// countPorts adds delta to the count of each service port that a holder reserves.
+func (x *Index) countPorts(h *holder, delta int) {
+	ports := h.ports
+	if h.isCurrent {
+		ports = h.labelPorts
+	}
 
-		hasOutdated := view.OutdatedTotal() > 0
-		for spec := range view.SpecsBelow(core.Root) {
-			if !yield(spec, true) {
-				return
-			}
-			if versions := view.Stable(spec.SpecID()); versions.Stable != 0 && !versions.Covers(spec) {
-				addVersion(spec.SpecID(), versions.Stable)
-			}
-			if release := view.Release(spec.SpecID()); release.NeedsPromotion() { // Its fallback may never have become stable.
-				addVersion(spec.SpecID(), release.Fallback)
-			}
-			if hasOutdated && view.OutdatedCount(spec.SpecID()) > 0 {
-				addVersionsOfInstances(spec.SpecID())
-			}
+	for _, port := range ports {
+		x.reserved[port] += delta
+		if x.reserved[port] == 0 {
+			delete(x.reserved, port)
 		}
+	}
+}
 
-		for d := range view.Deployments() {
-			for _, change := range d.Specs {
-				if from, isStored := view.SpecAt(change.ID, change.From); isStored && change.From != 0 {
-					earlier = append(earlier, from)
-					if change.Undo != nil {
-						addVersion(change.ID, change.Undo.Fallback)
-					}
-					addVersionsOfInstances(change.ID)
-				}
-			}
+// listHolders returns the IDs of all apps and pods that may hold a name, including those that are being deleted.
+func listHolders(view *state.View) (ids []core.PathID) {
+	for spec := range view.SpecsBelow(core.Root) {
+		ids = append(ids, spec.SpecID())
+	}
+	for d := range view.Deployments() {
+		for _, change := range d.Specs {
+			ids = append(ids, change.ID)
 		}
+	}
+	return ids
+}
 
-		for _, spec := range earlier {
-			if !yield(spec, false) {
-				return
+// findHeldVersions returns the distinct versions whose names are held, with an entry for each of the IDs. Besides the current
+// definition, these are the versions that a rollback can choose: the version before a running deployment, the stable version, and
+// the versions of instances that a deployment has not replaced. It must read only facts that state.ChangeLog covers.
+func findHeldVersions(view *state.View, ids []core.PathID) map[core.PathID][]heldVersion {
+	held := make(map[core.PathID][]heldVersion)
+	addVersion := func(id core.PathID, version core.Timestamp) {
+		spec, isStored := view.SpecAt(id, version)
+		if isStored && !slices.ContainsFunc(held[id], func(v heldVersion) bool { return v.spec == spec }) {
+			held[id] = append(held[id], heldVersion{spec: spec})
+		}
+	}
+	addVersionsOfInstances := func(id core.PathID) {
+		var versions []core.Timestamp
+		for i := range view.InstancesOf(id) {
+			if i.Goal == core.GoalRunning && !slices.Contains(versions, i.Version) {
+				versions = append(versions, i.Version)
+				addVersion(id, i.Version)
 			}
 		}
 	}
+
+	for _, id := range ids {
+		if _, isDuplicate := held[id]; isDuplicate {
+			continue
+		}
+		spec, exists := view.Spec(id)
+		if !exists {
+			held[id] = nil
+			continue
+		}
+
+		held[id] = []heldVersion{{spec: spec, isCurrent: true}}
+		if versions := view.Stable(id); versions.Stable != 0 && !versions.Covers(spec) {
+			addVersion(id, versions.Stable)
+		}
+		if release := view.Release(id); release.NeedsPromotion() { // Its fallback may never have become stable.
+			addVersion(id, release.Fallback)
+		}
+		if view.OutdatedCount(id) > 0 {
+			addVersionsOfInstances(id)
+		}
+	}
+
+	for d := range view.Deployments() {
+		for _, change := range d.Specs {
+			if _, isRequested := held[change.ID]; !isRequested || change.From == 0 {
+				continue
+			}
+			if _, isStored := view.SpecAt(change.ID, change.From); !isStored {
+				continue
+			}
+
+			addVersion(change.ID, change.From)
+			if change.Undo != nil {
+				addVersion(change.ID, change.Undo.Fallback)
+			}
+			addVersionsOfInstances(change.ID)
+		}
+	}
+	return held
 }
 
 // relatedBuckets returns the buckets whose claims may compete with a name. The caller holds mu.
@@ -235,24 +298,17 @@ func (h *holder) precedes(other *holder) bool {
 // ReservedPorts returns the service ports that are held although no current app has them in a port definition or port
 // mapping. They must not be assigned automatically. The result includes the ports that the labels of added claim.
 func (x *Index) ReservedPorts(view *state.View, added []core.RunSpec) map[int]bool {
-	var ports []int
+	reserved := map[int]bool{}
 	for _, spec := range added {
-		ports = append(ports, newHolder(spec).labelPorts...)
+		for _, port := range newHolder(spec).labelPorts {
+			reserved[port] = true
+		}
 	}
 
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.update(view)
-	for _, h := range x.holders {
-		if h.isCurrent {
-			ports = append(ports, h.labelPorts...)
-		} else {
-			ports = append(ports, h.ports...)
-		}
-	}
-
-	reserved := make(map[int]bool, len(ports))
-	for _, port := range ports {
+	for port := range x.reserved {
 		reserved[port] = true
 	}
 	return reserved
