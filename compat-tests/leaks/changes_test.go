@@ -70,6 +70,11 @@ func (w *world) changeJobs() {
 	now := time.Now().UTC().Format("2006-01-02T15:04:05.000Z")
 	w.change("POST /v2/jobs", object{"definition": w.job("shop.api", sleep), "version": now})
 	w.change("GET "+anyJob+"/release", nil)
+	changed := with(w.job("shop.api", sleep), object{"run": w.jobTask("changed", sleep)})
+	w.change("POST /v2/releases/jobs?dryRun=true", object{"definitions": []object{changed}})
+	w.change("POST /v2/releases/progress", object{"jobs": []string{"metronome/shop.api"}, "withInstances": true,
+		"parts": []object{{"ids": []string{"/shop", "/shop/web", "/shop/failing", "/shop/sick", "/shop/pod"}}}})
+	w.change("POST /v2/releases/jobs", object{"definitions": []object{w.job("shop.api", sleep)}, "version": now})
 	w.change("POST "+anyJob+"/runs/"+w.find(w.change("POST "+anyJob+"/runs", object{}), firstID)+"/stop", nil)
 	w.change("POST "+anyJob+"/pause", nil)
 	w.change("POST /v1/jobs", w.job("shop.new", sleep))

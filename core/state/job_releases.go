@@ -54,25 +54,9 @@ func (v *View) JobReleases() iter.Seq[*core.JobRelease] {
 	return valuesWithPrefix(&v.jobs.releases, "")
 }
 
-// JobsAwaiting iterates over the jobs whose pending definitions wait for an app or pod.
-func (v *View) JobsAwaiting(id core.PathID) iter.Seq[core.JobKey] {
-	if ordered.Len(&v.jobs.awaiting) == 0 { // The scheduler calls this for every spec that it reconciles.
-		return func(func(core.JobKey) bool) {}
-	}
-	return valuesWithPrefix(&v.jobs.awaiting, awaitingKey(id, ""))
-}
-
-func awaitingKey(id core.PathID, job core.JobKey) string { return string(id) + " " + string(job) }
-
 // PutJobRelease stores the release record of a job, or deletes it if only its key is set.
 func (s *State) PutJobRelease(r core.JobRelease) {
 	old, existed := ordered.Delete(&s.jobs.releases, r.Key)
-	if existed && old.Pending != nil {
-		for _, config := range old.Pending.Awaits {
-			ordered.Delete(&s.jobs.awaiting, awaitingKey(config.Spec, r.Key))
-		}
-	}
-
 	if existed && old.Deleted != nil {
 		s.jobs.deleted.remove(old.Deleted)
 	}
@@ -89,10 +73,5 @@ func (s *State) setJobRelease(r *core.JobRelease) {
 	ordered.Put(&s.jobs.releases, r.Key, r)
 	if r.Deleted != nil {
 		s.jobs.deleted.add(r.Deleted)
-	}
-	if r.Pending != nil {
-		for _, config := range r.Pending.Awaits {
-			ordered.Put(&s.jobs.awaiting, awaitingKey(config.Spec, r.Key), r.Key)
-		}
 	}
 }

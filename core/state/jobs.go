@@ -52,7 +52,6 @@ type jobTables struct {
 	steps    ordered.Map[string, *core.StepRun]
 	elements ordered.Map[string, *core.Run]
 	releases ordered.Map[core.JobKey, *core.JobRelease]
-	awaiting ordered.Map[string, core.JobKey] // index of the pending jobs, by awaitingKey
 	deleted  deletedJobs
 	totals   JobTotals
 }
@@ -74,7 +73,6 @@ func (t *jobTables) copy() jobTables {
 		steps:    ordered.Copy(&t.steps),
 		elements: ordered.Copy(&t.elements),
 		releases: ordered.Copy(&t.releases),
-		awaiting: ordered.Copy(&t.awaiting),
 		deleted:  t.deleted.copy(),
 		totals:   t.totals,
 	}

@@ -194,6 +194,7 @@ func (jr *Runner) Restore(backup *state.View, by core.Author) {
 	for _, r := range slices.Collect(jr.state.JobReleases()) {
 		if forgotten := (core.JobRelease{Key: r.Key, Deleted: r.Deleted}); forgotten != *r {
 			jr.state.PutJobRelease(forgotten)
+			jr.leaveWait(r.Key)
 		}
 	}
 

@@ -25,6 +25,7 @@ func (jr *Runner) removeJob(key core.JobKey) {
 
 	jr.publishJob(core.JobDeleted, key, core.JobEvent{Definition: e.Definition})
 	jr.state.RemoveJob(key)
+	jr.leaveWait(key)
 	jr.scheduler.SettleJobAt(key, 0)
 	jr.evictable.remove(key)
 }

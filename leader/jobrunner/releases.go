@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"stadion/core"
-	"stadion/leader/observed"
 )
 
 // prerequisiteRetryMs is how long a pending job waits before it checks again whether a pending parent has been saved.
@@ -13,8 +12,8 @@ const prerequisiteRetryMs = 200
 
 // Release names the release of apps and pods to which a change of jobs belongs.
 type Release struct {
-	Version core.Timestamp // the version of the tree, or the time of the deployment if it has changed only jobs
-	Specs   []core.PathID  // the apps and pods that were deployed, changed or not
+	Version core.Timestamp   // the version of the tree, or the time of the deployment if it has changed only jobs
+	Awaits  []core.ConfigRef // see observed.AwaitedConfigs
 }
 
 // DiscardPending discards the pending definition of a job, if there is one. It has no result.
@@ -30,13 +29,6 @@ func (c DiscardPending) apply(jr *Runner) (any, error) {
 
 // IsEdited reports whether a job in a JobChange differs from its stored version. The API records each difference as an edit.
 func IsEdited(j, stored *core.Job) bool { return !reflect.DeepEqual(j.Edits, stored.Edits) }
-
-// MarkSpecDirty queues the jobs whose pending definitions wait for an app or pod.
-func (jr *Runner) MarkSpecDirty(id core.PathID) {
-	for key := range jr.state.JobsAwaiting(id) {
-		jr.dirtyJobs.Add(key)
-	}
-}
 
 // applyEdit stores one job of a change. A definition that belongs to a release becomes pending first.
 func (jr *Runner) applyEdit(j *core.Job, change *JobChange) {
@@ -66,6 +58,7 @@ func (jr *Runner) applyEdit(j *core.Job, change *JobChange) {
 	}
 	if r != before {
 		jr.state.PutJobRelease(r)
+		jr.leaveWait(j.Key)
 	}
 
 	jr.putJob(*j, change)
@@ -90,7 +83,7 @@ func (jr *Runner) holdJob(j *core.Job, change *JobChange) {
 		Job:      j,
 		Counters: change.Counters,
 		Scope:    jr.budget.RequestScope(),
-		Awaits:   observed.AwaitedConfigs(&jr.state.View, change.Release.Specs, change.Release.Version),
+		Awaits:   change.Release.Awaits,
 	}
 
 	// A repeated deployment joins the release that is still in progress.
@@ -105,6 +98,7 @@ func (jr *Runner) holdJob(j *core.Job, change *JobChange) {
 	r.Pending, r.Discarded = p, ""
 	jr.state.PutJobRelease(r)
 
+	jr.settleWaits() // Specs may have changed since the last Settle.
 	jr.settlePending(j.Key)
 	jr.dirtyJobs.Add(j.Key)
 }
@@ -117,13 +111,13 @@ func (jr *Runner) settlePending(key core.JobKey) (recheckAt core.Timestamp) {
 		return 0
 	}
 
-	verdict := observed.JudgePendingJob(&jr.state.View, p, jr.now())
-	if verdict.Rejection != "" {
-		jr.discardPending(key, verdict.Rejection)
-		return 0
+	wait, rejection := jr.awaitRelease(key, p.Awaits)
+	if wait != nil {
+		return wait.recheckAt
 	}
-	if len(verdict.WaitsFor) > 0 {
-		return verdict.RecheckAt
+	if rejection != "" {
+		jr.discardPending(key, rejection)
+		return 0
 	}
 
 	// Other jobs may have changed since the definition was checked.
@@ -215,6 +209,7 @@ func (jr *Runner) discardPending(key core.JobKey, reason string) {
 		return
 	}
 
+	jr.leaveWait(key)
 	r.Pending = nil
 	if _, exists := jr.state.Job(key); exists { // Nothing would delete the record of a job that was never created.
 		r.Discarded = reason

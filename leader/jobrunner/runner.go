@@ -88,7 +88,8 @@ type Runner struct {
 
 	dirtyJobs ordered.Queue[core.JobKey] // jobs that Settle has to reconcile
 	dirtyRuns ordered.Queue[core.PathID] // runs that Settle has to reconcile
-	evictable evictionQueue              // jobs that have a finished run that Config.HistoryTotal may evict
+	waits     releaseWaits
+	evictable evictionQueue // jobs that have a finished run that Config.HistoryTotal may evict
 }
 
 // New returns a Runner whose runs use the given Mesos role. The state, the batch limit and the random generator are those
@@ -103,6 +104,7 @@ func New(cfg Config, role string, loaded *state.State, batchLimit *state.BatchLi
 		random:     random,
 		scheduler:  scheduler,
 		budget:     budget,
+		waits:      newReleaseWaits(),
 		evictable:  newEvictionQueue(),
 	}
 }
@@ -170,6 +172,8 @@ func (jr *Runner) MarkRunDirty(path core.PathID) { jr.dirtyRuns.Add(path) }
 // Settle reconciles the queued runs and then the queued jobs. It is called before offers are matched, so that no
 // run is launched after its deadline.
 func (jr *Runner) Settle() {
+	jr.settleWaits()
+
 	for {
 		switch {
 		case jr.dirtyRuns.Len() > 0 && jr.batchLimit.HasCapacity():

@@ -39,9 +39,9 @@ type JobVerdict struct {
 	RecheckAt core.Timestamp // the latest future core.StableVersions.TrialEndsAt among them, or 0
 }
 
-// JudgePendingJob returns the verdict on a pending definition of a job.
-func JudgePendingJob(v *state.View, p *core.PendingJob, now core.Timestamp) (verdict JobVerdict) {
-	for _, config := range p.Awaits {
+// JudgePendingJob returns the verdict on a pending definition of a job that awaits the given configurations.
+func JudgePendingJob(v *state.View, awaits []core.ConfigRef, now core.Timestamp) (verdict JobVerdict) {
+	for _, config := range awaits {
 		id := config.Spec
 		current, exists := v.Spec(id)
 		if !exists {
@@ -50,8 +50,7 @@ func JudgePendingJob(v *state.View, p *core.PendingJob, now core.Timestamp) (ver
 
 		// A restart changes the ConfigRef although the definition stays the same, so it must not discard the job's definition.
 		deployed, isStored := v.SpecAt(id, config.ConfigChange)
-		isRestarted := isStored && deployments.HasSameConfig(deployed, current)
-		if core.ConfigRefOf(current) != config && !isRestarted {
+		if core.ConfigRefOf(current) != config && (!isStored || !deployments.HasSameConfig(deployed, current)) {
 			return JobVerdict{Rejection: "the release of " + string(id) + " was rolled back or replaced"}
 		}
 

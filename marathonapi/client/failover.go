@@ -9,6 +9,8 @@ import (
 	"net/http/httptrace"
 	"sync/atomic"
 	"time"
+
+	"stadion/marathonapi/types"
 )
 
 // A server can accept connections and still be useless, for example because it is cut off from the other servers. A client
@@ -34,7 +36,9 @@ type request struct {
 }
 
 // isRead reports whether the request can safely be repeated. A WebSocket handshake uses GET, but starts a process.
-func (r request) isRead() bool { return r.method == http.MethodGet && r.header.Get("Upgrade") == "" }
+func (r request) isRead() bool {
+	return types.IsRead(r.method, r.path) && r.header.Get("Upgrade") == ""
+}
 
 // success records when a server was last seen to work.
 type success struct {

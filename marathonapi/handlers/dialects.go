@@ -135,12 +135,21 @@ func (s *Server) forward(c *dialect.Call, method, target string, body []byte) er
 // previewJob responds with the plan of a dry run that saves a job. With anyway=true, the jobs that it refers to need not exist.
 func (s *Server) previewJob(r *request, c *dialect.Call, handle func(*dialect.Call) error) error {
 	c.IsOffline = r.boolParam(paramAnyway)
-	job, differences, err := c.Preview(handle)
+	plan, err := s.planJob(r, c, handle)
 	if err != nil {
 		return err
 	}
+	return r.respond(http.StatusOK, preview{Steps: []core.WireStep{}, Plan: plan})
+}
+
+// planJob runs the handler of a dry run that saves a job, and returns its plan.
+func (s *Server) planJob(r *request, c *dialect.Call, handle func(*dialect.Call) error) (*types.Plan, error) {
+	job, differences, err := c.Preview(handle)
+	if err != nil {
+		return nil, err
+	}
 	if job == nil {
-		return badRequest("Only a request that saves a job supports embed=plan.")
+		return nil, badRequest("Only a request that saves a job supports embed=plan.")
 	}
 
 	facts := s.clusterFacts(r)
@@ -157,7 +166,7 @@ func (s *Server) previewJob(r *request, c *dialect.Call, handle func(*dialect.Ca
 	if _, exists := c.View.Job(job.Key); !exists {
 		plan.Warnings = append(plan.Warnings, sharedIDWarnings(r, job.Key.ID(), plan.Title, job.Key)...)
 	}
-	return r.respond(http.StatusOK, preview{Steps: []core.WireStep{}, Plan: plan})
+	return plan, nil
 }
 
 // placeJob returns a warning about the first task of a job that its engine cannot run or that fits no agent.

@@ -11,8 +11,6 @@ import (
 	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/checks"
-	"stadion/marathonapi/checks/jobfile"
-	"stadion/marathonapi/definitions/editable"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/dialect"
 	"stadion/marathonapi/status/search"
@@ -39,6 +37,18 @@ var jobRoutes = []Route{
 		Method: "POST", Pattern: "/v2/jobs", Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
 		Summary: "save a job of any dialect once the release of its apps has succeeded", Response: jobReleaseSchema,
 		Body: schemaOf[types.JobDeployment](), Needs: needAny, handle: (*Server).deployJob,
+	},
+	{
+		Method: "POST", Pattern: types.ReleaseJobsPath, Query: dialect.DryRunQuery, Consumes: typeJSON, Produces: jsonOnly,
+		IsExtension: true, Summary: "save several jobs once the release of their apps has succeeded",
+		Body: schemaOf[types.JobsDeployment](), Response: anyOf(schemaOf[types.JobReleases](), schemaOf[types.JobPlans]()),
+		Needs: needAny, handle: (*Server).deployJobs,
+	},
+	{
+		Method: "POST", Pattern: types.ReleaseProgressPath, Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
+		Summary: "get the state of many deployments, apps, pods and jobs without changing anything",
+		Body:    schemaOf[types.ProgressQuery](), Response: schemaOf[types.ReleaseProgress](),
+		Needs: needAny, handle: (*Server).getProgress,
 	},
 	{
 		Method: "GET", Pattern: jobPattern + "/release", Produces: jsonOnly, IsExtension: true,
@@ -134,47 +144,6 @@ func listJobs(c *dialect.Call) error {
 		}
 	}
 	return c.JSON(http.StatusOK, c.List(filter, page))
-}
-
-// deployJob handles POST /v2/jobs. The job's own API checks the definition and the client's permissions.
-func (s *Server) deployJob(r *request) error {
-	body, err := r.readBody()
-	if err != nil {
-		return err
-	}
-	var in types.JobDeployment
-	if err := decodeBody(body, &in); err != nil {
-		return err
-	}
-
-	definition, err := editable.Parse(in.Definition)
-	if err != nil {
-		return core.NewValidationError("/definition", "must be the definition of a job")
-	}
-	latest := max(core.NewTimestamp(s.now()), r.snap.TreeVersion()).Add(time.Minute)
-	if in.Version <= 0 || in.Version > latest {
-		return core.NewValidationError("/version", "must be the version of the deployment of the apps, or the current time")
-	}
-
-	// The pending job stores a reference to each of these apps.
-	slices.Sort(in.Apps)
-	in.Apps = slices.Compact(in.Apps)
-	for _, id := range in.Apps {
-		if !r.actor.Allowed(auth.View|auth.Create|auth.Update, id) {
-			return auth.Denied(auth.View, string(id))
-		}
-	}
-
-	key := jobfile.Key(definition)
-	_, exists := r.snap.Job(key)
-	method, path := jobfile.SaveRequest(definition, exists)
-	return dialectHandler(func(c *dialect.Call) error {
-		c.Release = &jobrunner.Release{Version: in.Version, Specs: in.Apps}
-		if err := s.forward(c, method, path+"?"+jobfile.PauseQuery(definition), jobfile.Complete(definition).JSON()); err != nil {
-			return err
-		}
-		return c.JSON(http.StatusOK, c.ReleaseOf(key))
-	})(s, r)
 }
 
 func getJobRelease(c *dialect.Call) error {

@@ -12,6 +12,7 @@ import (
 
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/jobs/workflows"
+	"stadion/marathonapi/types"
 )
 
 // object is a JSON object of the OpenAPI document.
@@ -32,9 +33,9 @@ var Sections = []Section{
 	{"deployments", "Deployments", []string{"/v2/deployments", "/v2/queue"}},
 	{"tasks", "Tasks, volumes and Services", []string{"/v2/tasks", "/v2/unknowntasks", "/v2/volumes", "/v2/services"}},
 	{"agents", "Agents", []string{"/v2/agents"}},
-	{"jobs", "Jobs of all dialects", []string{"/v2/jobs"}},
+	{"jobs", "Jobs of all dialects", []string{"/v2/jobs", types.ReleaseJobsPath}},
 	{"credentials", "Tokens and secrets", []string{"/v2/whoami", "/v2/tokens", "/v2/secret"}},
-	{"status", "Views for the web UI and the command line", []string{"/v2/status"}},
+	{"status", "Views for the web UI and the command line", []string{"/v2/status", types.ReleaseProgressPath}},
 	{"cluster", "Cluster", []string{"/v2/"}},
 	{"server", "Server", []string{"/"}},
 }

@@ -137,15 +137,23 @@ func (r *Reader) Deployment(id string, app core.PathID) (*types.DeploymentStatus
 	}
 
 	d := found[0]
+	r.addSteps(d, app)
+	for n := range d.Steps {
+		r.addDifferences(d, &d.Steps[n])
+	}
+	d.Events = r.deploymentEvents(d)
+	return &d.DeploymentStatus, nil
+}
+
+// addSteps sets the status, the progress and the steps of a deployment. See Deployment for app.
+func (r *Reader) addSteps(d *deployment, app core.PathID) {
 	r.setStatus(d)
 	if d.running != nil && slices.ContainsFunc(d.changes, func(c core.SpecChange) bool { return c.ID == app }) {
 		d.WaitsOn = app
 	}
 	r.setProgress(d)
 	d.Steps = r.deploymentSteps(d)
-	d.Events = r.deploymentEvents(d)
 	d.UnconfirmedStops = r.unconfirmedStops(d)
-	return &d.DeploymentStatus, nil
 }
 
 // unconfirmedStops returns the value of types.DeploymentStatus.UnconfirmedStops.
@@ -405,8 +413,7 @@ func (r *Reader) deploymentSteps(d *deployment) (steps []types.DeploymentStep) {
 
 	for _, c := range changes[first:min(len(changes), first+MaxSteps)] {
 		s := r.countStep(d, c)
-		c = r.releasedChange(d, c)
-		s.Text = r.describeChange(c)
+		s.Text = r.describeChange(r.releasedChange(d, c))
 		s.State = string(d.Status)
 		if d.running != nil {
 			s.State = []string{"Done", "Now", "Next"}[cmp.Compare(stepOf[c.ID], current)+1]
@@ -414,21 +421,29 @@ func (r *Reader) deploymentSteps(d *deployment) (steps []types.DeploymentStep) {
 				s.State = "Done"
 			}
 		}
-
-		from, hasFrom := r.View.SpecAt(c.ID, c.From)
-		if to, hasTo := r.View.SpecAt(c.ID, c.To); hasFrom && hasTo {
-			s.Fields = r.changedFields(from, to, summaryLines)
-			minimum, maximum := deployments.UpgradeLimits(to)
-			if d.running != nil && d.running.Move != nil {
-				minimum, maximum = deployments.MoveLimits(to)
-			}
-			if s.Old.Total() > 0 && s.Canary == nil {
-				s.Bounds = fmt.Sprintf("Keeps at least %d available and at most %d running.", minimum, maximum)
-			}
-		}
 		steps = append(steps, s)
 	}
 	return steps
+}
+
+// addDifferences adds the changed fields and the limits of an upgrade to a step.
+func (r *Reader) addDifferences(d *deployment, s *types.DeploymentStep) {
+	n := slices.IndexFunc(d.changes, func(c core.SpecChange) bool { return c.ID == s.Spec })
+	c := r.releasedChange(d, d.changes[n])
+	from, hasFrom := r.View.SpecAt(c.ID, c.From)
+	to, hasTo := r.View.SpecAt(c.ID, c.To)
+	if !hasFrom || !hasTo {
+		return
+	}
+
+	s.Fields = r.changedFields(from, to, summaryLines)
+	minimum, maximum := deployments.UpgradeLimits(to)
+	if d.running != nil && d.running.Move != nil {
+		minimum, maximum = deployments.MoveLimits(to)
+	}
+	if s.Old.Total() > 0 && s.Canary == nil {
+		s.Bounds = fmt.Sprintf("Keeps at least %d available and at most %d running.", minimum, maximum)
+	}
 }
 
 // deploymentEvents returns the stored events that occurred during a deployment, newest first.

@@ -22,13 +22,34 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 		return r.groupOrMissingDetail(id), nil
 	}
 
+	d := r.currentDetail(spec)
+	if version != "" {
+		var err error
+		if spec, err = FindVersion(r.View, id, version); err != nil {
+			return nil, err
+		}
+	}
+	d.Facts = specFacts(spec)
+	r.addDefinition(d, spec)
+	return d, nil
+}
+
+// addDefinition adds one version of a spec to its details.
+func (r *Reader) addDefinition(d *types.StatusDetail, spec core.RunSpec) {
+	d.Wiring = r.wiringOf(spec)
+	d.Stamp = spec.SpecVersion()
+	d.Definition = specdiff.Definition(spec)
+}
+
+// currentDetail returns the details of a spec without its definition.
+func (r *Reader) currentDetail(spec core.RunSpec) *types.StatusDetail {
+	id := spec.SpecID()
 	d := &types.StatusDetail{Row: r.specRow(spec), Resident: spec.IsResident()}
 	e, displaced := r.explainRow(spec, &d.Row, r.CanView)
 	e.AddPrecedingChanges()
 
 	d.Diagnosis, d.DisplacedDiagnosis, d.Notes = e.Diagnosis, displaced, e.Notes
 	d.RolledBackTask = e.RolledBackTask
-	d.Version = format.Version(spec)
 	d.Versions = r.countVersions(spec)
 	if d.Diagnosis != nil {
 		d.Sentence = d.Diagnosis.Sentence
@@ -41,11 +62,7 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 	}
 	d.Rollback = e.RollbackAfterFailure()
 
-	if active, ok := r.View.DeploymentOf(id); ok {
-		d.Deployment = active.ID
-	}
-	r.addRelease(d, spec)
-	d.Degradation = r.requestDegradation(spec)
+	r.addVersionState(d, spec)
 	d.Traffic = r.recentTraffic(id)
 
 	if outage := r.GatewayOutages[id].Sentences; outage != "" {
@@ -55,18 +72,17 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 	if d.UnconfirmedStops != "" {
 		d.Notes = append(d.Notes, d.UnconfirmedStops)
 	}
+	return d
+}
 
-	if version != "" {
-		var err error
-		if spec, err = FindVersion(r.View, id, version); err != nil {
-			return nil, err
-		}
+// addVersionState adds the current version of a spec to its details, with the deployment, the release and the degradation.
+func (r *Reader) addVersionState(d *types.StatusDetail, spec core.RunSpec) {
+	d.Version = format.Version(spec)
+	if active, ok := r.View.DeploymentOf(spec.SpecID()); ok {
+		d.Deployment = active.ID
 	}
-	d.Facts = specFacts(spec)
-	d.Wiring = r.wiringOf(spec)
-	d.Stamp = spec.SpecVersion()
-	d.Definition = specdiff.Definition(spec)
-	return d, nil
+	r.addRelease(d, spec)
+	d.Degradation = r.requestDegradation(spec)
 }
 
 // mayConcernVersion reports whether the differences of the last release belong beside a diagnosis. Users take them for its cause.
@@ -95,15 +111,24 @@ func (r *Reader) groupOrDeletedDetail(id core.PathID) *types.StatusDetail {
 	}
 
 	d := &types.StatusDetail{Row: types.Row{ID: id, Kind: types.KindNone}}
+	if r.CanView(id) {
+		r.addSpecDeletion(d)
+	}
+	if d.Deleted != nil { // The search for a deleted group reads the whole history.
+		return d
+	}
+
 	if deletion, wasDeleted := r.deletedGroup(id); wasDeleted {
 		d.Deleted = new(changedBy(deletion.At, deletion.By))
 	} else if job, wasDeleted := r.View.DeletedJobAt(id); wasDeleted && r.CanViewJob(job.Job.Key) {
 		d.Deleted = new(changedBy(job.At, job.By))
 	}
-	if !r.CanView(id) {
-		return d
-	}
+	return d
+}
 
+// addSpecDeletion describes the running or finished deletion of an app or pod, if there is one.
+func (r *Reader) addSpecDeletion(d *types.StatusDetail) {
+	id := d.ID
 	d.UnconfirmedStops = explain.DescribeUnconfirmedStops(r.View, id, r.Now)
 	if active, ok := r.View.DeploymentOf(id); ok {
 		d.Deployment = active.ID
@@ -113,7 +138,6 @@ func (r *Reader) groupOrDeletedDetail(id core.PathID) *types.StatusDetail {
 		d.Stamp = last.SpecVersion()
 		d.Definition = specdiff.Definition(last)
 	}
-	return d
 }
 
 // FindVersion returns the newest stored version of an app or pod that matches the given number ("v3" or "3"), name or
