@@ -2,6 +2,7 @@ package jobs
 
 import (
 	"encoding/json"
+	"slices"
 	"time"
 
 	"stadion/core"
@@ -33,7 +34,10 @@ func (r *Reader) problems(e *state.JobEntry) (problems []types.Problem) {
 	add(types.ProblemJobMissed, missed)
 
 	for _, run := range e.Active() {
-		if r.View.IsWaiting(run) && r.Now.Sub(run.CreatedAt) >= usualOfferWait {
+		isOverdue := func(unit *core.Run) bool {
+			return r.View.IsWaiting(unit) && r.Now.Sub(unit.CreatedAt) >= usualOfferWait
+		}
+		if slices.ContainsFunc(r.taskRuns(e, run), isOverdue) {
 			add(types.ProblemJobWaiting, "Run "+run.ID+" is waiting to start.")
 			break
 		}

@@ -81,12 +81,26 @@ func (r *Reader) hasStatus(key core.JobKey, status core.Status) bool {
 	case core.StatusSuspended:
 		return e.Paused
 	case core.StatusWaiting:
-		return slices.ContainsFunc(e.Active(), r.View.IsWaiting)
+		return slices.ContainsFunc(r.taskRuns(e, e.Active()...), r.View.IsWaiting)
 	case core.StatusRunning:
-		return slices.ContainsFunc(e.Active(), func(run *core.Run) bool { return !r.View.IsWaiting(run) })
+		return slices.ContainsFunc(r.taskRuns(e, e.Active()...), func(run *core.Run) bool { return !r.View.IsWaiting(run) })
 	default:
 		return false
 	}
+}
+
+// taskRuns returns the runs that launch tasks for the given runs of a job. The run of a workflow has no task, and would always seem to
+// be waiting, so the live elements of its steps take its place.
+func (r *Reader) taskRuns(e *state.JobEntry, runs ...*core.Run) []*core.Run {
+	if e.Key.Dialect() != core.Workflows {
+		return runs
+	}
+
+	var elements []*core.Run
+	for _, run := range runs {
+		elements = slices.AppendSeq(elements, r.View.LiveRunsBelow(run.Path()))
+	}
+	return elements
 }
 
 // List returns a page of the jobs that pass a filter.

@@ -30,6 +30,16 @@ func (r *rig) output(status int, t *offers.TaskInfo, body string) {
 
 func list(n int) string { return "[" + strings.Repeat("0,", n-1) + "0]" }
 
+func TestWorkflowWaitsOnlyIfAStepDoes(t *testing.T) {
+	r := newRig(t)
+	r.startWorkflow("", step("a", ""))
+	r.wait(time.Minute)
+	r.expectField("/v2/jobs/workflow/w", "problems.#.kind", `["job-waiting"]`)
+
+	r.launch(1)
+	r.expectField("/v2/jobs/workflow/w", "problems", "")
+}
+
 func TestOutputsSteerLaterSteps(t *testing.T) {
 	r := newRig(t)
 	run := r.startWorkflow(`,"parallelism":2,"parameters":{"id":12345678901234567890}`,
