@@ -16,7 +16,12 @@ func TestLogOfGroupHasAllLinesOfRequest(t *testing.T) {
 	s.until("stadion logs /shop", `(?s)^/shop/\w+ \w+ 150$.*^/shop/\w+ \w+ 150$`)
 
 	s.run("stadion logs /shop | grep r7", 0, `r7 one\n/shop/pay .* r7 two\n/shop/web .* r7 three$`, `!omitted`)
+
+	// A user who asks for the last lines gets exactly those, so a note would not change the answer. A search that --tail cuts short
+	// looks complete, so it needs the note.
 	s.run("stadion logs /shop --tail 100 | grep r7", 0, `r7 three$`, `!r7 one`, `!omitted`)
+	s.run("stadion logs /shop --grep 1 --tail 3 | cat", 0, `are omitted\. Narrow the search or the period, or raise --tail`)
+
 	s.run("stadion logs /shop --grep r7", 0, `r7 one\n/shop/pay .* r7 two\n/shop/pay \w+  at Pay.charge\n/shop/web .* r7 three$`,
 		`!omitted`, `!may view`)
 

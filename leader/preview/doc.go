@@ -4,7 +4,7 @@ Package preview predicts the effects of a command by running the scheduler's mac
  1. The copy holds the specs of the command, those that a deployment, a release or a binding ties to them, and a few that
     wait for room (scope.go).
  2. A new machine applies the command. Simulated engines offer the free resources of the real agents (agents.go). Every launch,
-    kill, check and secret succeeds, but tasks that fail their checks keep failing them.
+    kill, check and secret succeeds, but tasks that fail their checks keep failing them, and unreachable agents do not return.
  3. The clock jumps from timer to timer until the machine rests (world.go). The command's own canaries are counted and promoted.
  4. The difference between the snapshot and the copy is the result (effect.go). If work was already in progress, a second run
     without the command shows which part happens anyway.

@@ -19,6 +19,8 @@ func (w *world) effects() map[core.PathID]*outcome.Effect {
 			Canaries:       record.canaries,
 			BesideCanaries: record.besideCanaries,
 			IsRolledBack:   w.isRolledBack(id),
+			HasTimeout:     record.hasTimeout,
+			HasLostAgent:   w.hasLostAgent(id),
 		}
 		compareInstances(e, w.before, w.view(), id)
 		e.Volumes = compareVolumes(w.before, w.view(), id)
@@ -26,6 +28,19 @@ func (w *world) effects() map[core.PathID]*outcome.Effect {
 		effects[id] = e
 	}
 	return effects
+}
+
+// hasLostAgent reports whether a task or a volume of a spec is on an unreachable agent. That agent never returns in the copy.
+func (w *world) hasLostAgent(id core.PathID) bool {
+	for i := range w.before.InstancesOf(id) {
+		if i.Condition.IsUnreachable() {
+			return true
+		}
+		if a := w.pool.agentOf(i); a != nil && a.Unreachable && hasData(i) {
+			return true
+		}
+	}
+	return false
 }
 
 // describeEnd adds how far the deployment of a spec has come.

@@ -11,18 +11,20 @@ import (
 	"stadion/offers"
 )
 
-// This file plays the engines, the prober and the cache of secrets.
+// The machine does no I/O. It returns requests, such as "launch this task", and expects their results as later inputs. This file
+// simulates the components that serve those requests: Mesos and Kubernetes (the engines), the health checker and the secret cache.
+// Every request succeeds immediately, and its result is appended to world.inbox.
 
-// taskAddresses stands for the addresses of a new task, which the apps that are bound to it need.
+// taskAddresses is the placeholder address of every simulated task. A bound app starts only when its target has an address.
 var taskAddresses = []core.IPAddress{{Address: "192.0.2.1", Protocol: "IPv4"}}
 
-// dueProbe is a health check that the server will run.
+// dueProbe is a recurring health check that the server runs itself.
 type dueProbe struct {
 	machine.Probe
-	at core.Timestamp
+	at core.Timestamp // time of the next result
 }
 
-// connect gives the machine the connection that the real scheduler has to an engine.
+// connect sends the events of a successful connection to an engine, with the facts that the real scheduler has learned from it.
 func (w *world) connect(engine core.Engine) {
 	c := w.before.Connection(engine)
 	subscribed := offers.Subscribed{FrameworkID: c.FrameworkID, MasterURL: c.MasterURL, HomeRegion: c.HomeRegion, Claims: c.Claims}
@@ -30,7 +32,7 @@ func (w *world) connect(engine core.Engine) {
 		subscribed.Principal = "preview" // Only Mesos needs a configured principal for reservations.
 	}
 
-	// The master is confirmed by the agent of any instance.
+	// The machine acts only after the master has listed an agent of its instances, which proves that it is the right cluster.
 	known := map[string]bool{}
 	for i := range w.view().Instances() {
 		if i.Agent == nil || i.Agent.Engine != engine || known[i.Agent.ID] {
@@ -48,11 +50,12 @@ func (w *world) connect(engine core.Engine) {
 		w.machine.Step(w.now, machine.EngineEvent{Engine: engine, Event: event}, &w.batch)
 	}
 
-	// The time that the real scheduler has watched the instances counts toward their healthy time.
+	// A release needs instances that have been healthy for some time. Keep the time that the real scheduler has already observed.
 	w.machine.State().SetObservedSince(engine, c.ObservedSince)
 }
 
-// resumeTasks lets the tasks of the snapshot complete what they have begun.
+// resumeTasks finishes the transitions that are in progress in the snapshot. Tasks that are being killed terminate, and tasks that
+// are starting become healthy. Tasks that fail a check keep failing it, and unreachable tasks stay unreachable.
 func (w *world) resumeTasks() {
 	for i := range w.view().Instances() {
 		if i.Reservation != nil {
@@ -71,7 +74,7 @@ func (w *world) resumeTasks() {
 	}
 }
 
-// perform carries out the effects of the current batch, and begins the next one.
+// perform serves the requests that the machine has added to the current batch, and starts the next batch.
 func (w *world) perform() {
 	b := &w.batch
 	for _, p := range b.Probes {
@@ -89,6 +92,7 @@ func (w *world) perform() {
 	*b = machine.Batch{Seq: b.Seq + 1, Writes: b.Writes[:0], Events: b.Events[:0], Measurements: b.Measurements[:0]}
 }
 
+// handleCall responds to a call of the machine as an engine would.
 func (w *world) handleCall(engine core.Engine, call offers.Call) {
 	switch c := call.(type) {
 	case offers.Accept:
@@ -105,7 +109,7 @@ func (w *world) handleCall(engine core.Engine, call offers.Call) {
 		w.pool.revives++
 	case offers.Kill:
 		id, _ := c.TaskID.Instance()
-		if i, exists := w.view().Instance(id); exists {
+		if i, exists := w.view().Instance(id); exists && !i.Condition.IsUnreachable() { // An unreachable agent gets no kill.
 			w.terminate(i)
 		}
 	case offers.Preflight:
@@ -114,6 +118,7 @@ func (w *world) handleCall(engine core.Engine, call offers.Call) {
 	}
 }
 
+// launch reports a new instance as running, and records the resources that its termination will free.
 func (w *world) launch(task core.TaskID, used []offers.Resource) {
 	id, _ := task.Instance()
 	if i, exists := w.view().Instance(id); exists {
@@ -122,7 +127,7 @@ func (w *world) launch(task core.TaskID, used []offers.Resource) {
 	}
 }
 
-// terminate ends all tasks of an instance, unless that has happened already.
+// terminate reports all tasks of an instance as killed, and returns their resources to the agent. A repeated call does nothing.
 func (w *world) terminate(i *core.Instance) {
 	task := i.Tasks[0].ID
 	if w.terminated[task] {
@@ -158,6 +163,7 @@ func (w *world) report(i *core.Instance, taskState core.TaskState) {
 	}
 }
 
+// startProbe passes a readiness check immediately, and schedules a health check. The checks of a failing task get no result.
 func (w *world) startProbe(p machine.Probe) {
 	switch {
 	case p.Stop || w.failing[p.Task]:
@@ -168,7 +174,8 @@ func (w *world) startProbe(p machine.Probe) {
 	}
 }
 
-// needsResult reports whether another success of a health check could change a decision. Skipping the others saves most batches.
+// needsResult reports whether the machine still waits for a health check to succeed, either for the first time or for long enough to
+// finish a release. Any other result changes nothing, and simulating it would take most of the time of a preview.
 func (w *world) needsResult(p machine.Probe) bool {
 	i, exists := w.view().Instance(p.Instance)
 	if !exists || i.Condition != core.Running || i.Tasks[0].ID != p.Task {
@@ -196,13 +203,14 @@ func (w *world) runProbes() {
 	}
 }
 
-// demand describes the instances of a role that wait for any agent.
+// demand summarizes the waiting instances of one role that have no reservation, and can therefore start on any agent.
 type demand struct {
 	instances int
-	smallest  core.Resources // the lowest CPUs and the lowest memory among them
-	lastSpec  core.PathID
+	smallest  core.Resources // the minimum CPUs and the minimum memory; an agent with less fits none of the instances
+	lastSpec  core.PathID    // the spec of the last added instance, whose size is already part of smallest
 }
 
+// with returns the demand with one more instance.
 func (d demand) with(v *state.View, i *core.Instance) demand {
 	d.instances++
 	if i.Spec == d.lastSpec {
@@ -219,7 +227,8 @@ func (d demand) with(v *state.View, i *core.Instance) demand {
 	return d
 }
 
-// sendOffers offers the resources that a waiting instance or a reservation may need, and reports whether there were any.
+// sendOffers sends resource offers to the machine, and reports whether it has sent any. An instance with a reservation gets an offer
+// from its own agent. The other waiting instances get offers from the agents in turn.
 func (w *world) sendOffers() bool {
 	var list []offers.Offer
 	demands := map[string]demand{} // by role
@@ -239,7 +248,8 @@ func (w *world) sendOffers() bool {
 		}
 	}
 	for _, role := range slices.Sorted(maps.Keys(demands)) {
-		// Rejections are expensive, and matter only if no agent with enough room is left.
+		// Offer the agents with enough room first. The others are slow to reject, and are needed only to let the machine conclude
+		// that an instance fits nowhere.
 		d := demands[role]
 		next := w.pool.nextOffers(role, max(minOffers, d.instances), d.smallest)
 		if len(next) == 0 {

@@ -32,6 +32,7 @@ const (
 	notSurveyed   = "the features of the agents are not known yet"
 	isInDoubt     = "the requests of a running release look worse than before, so it may be rolled back"
 	hasFailed     = "the simulation has failed"
+	wasCanceled   = "the client has disconnected"
 )
 
 // Request is the input of Run.
@@ -41,12 +42,24 @@ type Request struct {
 	Now      core.Timestamp
 	Agents   []inspect.Agent // empty if the agents are not known
 
-	// Command is an UpdateTree, CancelDeployment, KillInstances or BeginDrain that the scheduler would accept.
+	// Command is an UpdateTree, CancelDeployment, KillInstances, BeginDrain or EndDrain that the scheduler would accept.
 	Command machine.Command
 	// Update is the change of the tree that the command causes, or nil if it causes none.
 	Update *deployments.Update
 	// ReserveMemory is called with the size of the copy in bytes. If it fails, no copy is made. It may be nil.
 	ReserveMemory func(bytes int) error
+	// IsCanceled is called before each batch of the simulation, which stops if it returns true. It may be nil.
+	IsCanceled func() bool
+}
+
+func (r *Request) isCanceled() bool { return r.IsCanceled != nil && r.IsCanceled() }
+
+// reasonForStop returns the reason why a simulation has stopped before the machine came to rest.
+func (r *Request) reasonForStop() string {
+	if r.isCanceled() {
+		return wasCanceled
+	}
+	return tooLarge
 }
 
 // Result is the predicted outcome of a command.
@@ -123,7 +136,7 @@ func simulate(r *Request, s *scope) (result Result) {
 		return Result{EstimateReason: isInDoubt}
 	}
 	if !w.runUntilRest() {
-		return Result{EstimateReason: tooLarge}
+		return Result{EstimateReason: r.reasonForStop()}
 	}
 
 	result.Effects = w.effects()
@@ -139,7 +152,7 @@ func simulate(r *Request, s *scope) (result Result) {
 
 	idle := newWorld(r, s.ids, &effort)
 	if !idle.runUntilRest() {
-		return Result{EstimateReason: tooLarge}
+		return Result{EstimateReason: r.reasonForStop()}
 	}
 	for id, e := range idle.effects() {
 		result.Effects[id].Anyway = e

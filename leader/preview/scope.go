@@ -9,26 +9,29 @@ import (
 	"stadion/leader/machine"
 )
 
-// The limits on the other specs that a copy includes because they wait for room, which the command may free or take.
+// A competitor is an unrelated app or pod whose instances wait for an agent. A command can free the room that a competitor needs, or
+// take that room first, so the simulation includes a few competitors.
 const (
 	maxCompetitors         = 10
-	maxCompetitorInstances = 100 // for each of them
+	maxCompetitorInstances = 100 // larger apps and pods are omitted
 )
 
-// scope is the part of the state that a command can affect.
+// scope selects the apps and pods (specs) that the simulation copies, because copying the whole cluster would be too slow. It starts
+// with the specs that the command acts on, and adds every spec that is related to them by a deployment, a dependency or a binding.
 type scope struct {
 	view      *state.View
 	request   *Request
-	named     []core.PathID // the specs that the command itself acts on, sorted
-	ids       []core.PathID // all specs of the copy, sorted; incomplete if isTooLarge
-	instances int           // the number of their present and requested instances
+	named     []core.PathID // sorted IDs of the specs that the command itself acts on
+	ids       []core.PathID // sorted IDs of all selected specs; incomplete if isTooLarge
+	instances int           // number of instances of the selected specs, before or after the command, whichever is higher
 
 	isIncluded    map[core.PathID]bool
-	hasDeployment map[string]bool
-	followers     map[core.PathID][]core.PathID // the apps that are bound to each target
-	waiters       map[core.PathID][]core.PathID // the specs whose releases wait for each spec or group
+	hasDeployment map[string]bool               // the deployments whose specs have been selected, by ID
+	followers     map[core.PathID][]core.PathID // maps an app to the apps that are bound to it with STADION_BOUND_TO
+	waiters       map[core.PathID][]core.PathID // maps a spec or group to the specs whose releases wait for it
 }
 
+// newScope selects the specs for a request.
 func newScope(r *Request) *scope {
 	s := &scope{view: &r.Snapshot.View, request: r, isIncluded: map[core.PathID]bool{}, hasDeployment: map[string]bool{}}
 	s.named = slices.Compact(slices.Sorted(slices.Values(s.findNamed())))
@@ -46,6 +49,7 @@ func newScope(r *Request) *scope {
 	return s
 }
 
+// isTooLarge reports whether the selected specs exceed the limits of a simulation.
 func (s *scope) isTooLarge() bool { return len(s.isIncluded) > maxSpecs || s.instances > maxInstances }
 
 // findNamed returns the specs that the command acts on, in any order and with duplicates.
@@ -56,7 +60,8 @@ func (s *scope) findNamed() (ids []core.PathID) {
 
 	switch c := s.request.Command.(type) {
 	case machine.UpdateTree:
-		// A repeated definition matters only if it is unfinished, because the changed ones may wait for it.
+		// A request can contain definitions that it does not change. Such a spec matters only while it is still being deployed
+		// or waits for an agent, because the changed specs may have to wait for it.
 		repeated := slices.Clone(c.Change.Unchanged)
 		for _, spec := range c.Change.Put {
 			repeated = append(repeated, spec.SpecID())
@@ -77,13 +82,31 @@ func (s *scope) findNamed() (ids []core.PathID) {
 			}
 		}
 	case machine.BeginDrain:
-		for i := range s.view.Instances() {
-			if i.Agent != nil && i.Agent.ID == c.Drain.AgentID && s.view.IsMovable(i) {
-				ids = append(ids, i.Spec)
+		ids = s.findMovableOn(c.Drain.AgentID)
+	case machine.EndDrain:
+		if s.view.Drain(c.AgentID) == nil {
+			break
+		}
+
+		// The instances on the agent no longer have to move, and every waiting instance may start there.
+		ids = s.findMovableOn(c.AgentID)
+		for id, counts := range s.view.AllCounts() {
+			if counts.Waiting > 0 {
+				ids = append(ids, id)
 			}
 		}
 	}
 	return slices.DeleteFunc(ids, core.PathID.IsRun)
+}
+
+// findMovableOn returns the spec of each instance that a drain would move away from an agent.
+func (s *scope) findMovableOn(agentID string) (ids []core.PathID) {
+	for i := range s.view.Instances() {
+		if i.Agent != nil && i.Agent.ID == agentID && s.view.IsMovable(i) {
+			ids = append(ids, i.Spec)
+		}
+	}
+	return ids
 }
 
 func specsOf(changes []core.SpecChange) (ids []core.PathID) {
@@ -93,7 +116,7 @@ func specsOf(changes []core.SpecChange) (ids []core.PathID) {
 	return ids
 }
 
-// findFollowers indexes the bound apps by their targets.
+// findFollowers fills s.followers.
 func (s *scope) findFollowers() {
 	s.followers = map[core.PathID][]core.PathID{}
 	add := func(spec core.RunSpec) {
@@ -106,7 +129,7 @@ func (s *scope) findFollowers() {
 		add(spec)
 	}
 
-	// The instances that a deployment has yet to replace may have another target.
+	// During a deployment, the old instances are still bound to the app that their own version names.
 	for d := range s.view.Deployments() {
 		for _, c := range d.Specs {
 			if earlier, isStored := s.view.SpecAt(c.ID, c.From); isStored {
@@ -116,6 +139,7 @@ func (s *scope) findFollowers() {
 	}
 }
 
+// findWaiters fills s.waiters.
 func (s *scope) findWaiters() {
 	s.waiters = map[core.PathID][]core.PathID{}
 	for id, release := range s.view.Releases() {
@@ -125,7 +149,7 @@ func (s *scope) findWaiters() {
 	}
 }
 
-// include adds a spec and all specs that are tied to it. It stops as soon as the scope is too large.
+// include selects a spec and, transitively, all related specs. It stops as soon as the scope is too large.
 func (s *scope) include(first core.PathID) {
 	for todo := []core.PathID{first}; len(todo) > 0 && !s.isTooLarge(); todo = todo[1:] {
 		id := todo[0]
@@ -139,7 +163,7 @@ func (s *scope) include(first core.PathID) {
 			wanted = target.InstanceCount()
 		}
 		s.instances += max(wanted, s.view.Counts(id).Instances)
-		todo = append(todo, s.tiedTo(id)...)
+		todo = append(todo, s.findRelated(id)...)
 	}
 }
 
@@ -151,10 +175,11 @@ func (s *scope) target(id core.PathID) (core.RunSpec, bool) {
 	return s.view.Spec(id)
 }
 
-// tiedTo returns the specs that affect the instances of a spec, or that are affected by them.
-func (s *scope) tiedTo(id core.PathID) []core.PathID {
+// findRelated returns the specs whose instances can start or stop because of a spec, and those that have such an effect on it.
+func (s *scope) findRelated(id core.PathID) []core.PathID {
 	ids := slices.Clone(s.followers[id])
 
+	// Add the releases that wait for this spec or one of its groups, and the releases that this spec waits for.
 	for awaited := id; awaited != core.Root; awaited = awaited.Parent() {
 		ids = append(ids, s.waiters[awaited]...)
 	}
@@ -166,6 +191,7 @@ func (s *scope) tiedTo(id core.PathID) []core.PathID {
 		}
 	}
 
+	// Add the apps to which this spec is bound, before and after the command.
 	for i := range s.view.InstancesOf(id) {
 		if name, isBound := targetTask(i); isBound {
 			ids = append(ids, name.Spec)
@@ -184,6 +210,7 @@ func (s *scope) tiedTo(id core.PathID) []core.PathID {
 		}
 	}
 
+	// Add the other specs of its deployment, which the machine can only run as a whole.
 	for _, find := range []func(core.PathID) (*core.Deployment, bool){s.view.DeploymentOf, s.view.HolderOf} {
 		if d, exists := find(id); exists && !s.hasDeployment[d.ID] {
 			s.hasDeployment[d.ID] = true
@@ -202,7 +229,8 @@ func targetTask(i *core.Instance) (core.TaskIDParts, bool) {
 	return name, err == nil
 }
 
-// includeCompetitors adds some small specs that have declined offers, unless they are part of a larger deployment.
+// includeCompetitors selects up to maxCompetitors small specs whose waiting instances have declined offers. It adds none to a scope
+// that is already half full, because competitors must not turn a simulation into an estimate.
 func (s *scope) includeCompetitors() {
 	if s.view.WaitingCount() == 0 || len(s.isIncluded) > maxSpecs/2 || s.instances > maxInstances/2 {
 		return
@@ -226,7 +254,8 @@ func (s *scope) includeCompetitors() {
 	}
 }
 
-// restrict returns the command for the copy, which would take a repeated definition that it lacks for a new one.
+// restrict removes the definitions of unselected specs from a command. They are unchanged, but the copy lacks those specs and would
+// create them.
 func (s *scope) restrict(command machine.Command) machine.Command {
 	update, isUpdate := command.(machine.UpdateTree)
 	if !isUpdate {

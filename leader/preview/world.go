@@ -56,6 +56,7 @@ type specRecord struct {
 	awaitsRemoval  bool         // the command deletes the spec in a later step
 	needsPromotion bool         // the command has created canaries, and they have not been promoted yet
 	wasPromoted    bool
+	hasTimeout     bool // the release that runs right after the command has a timeout
 
 	mayHaveReservations      bool
 	canaries, besideCanaries int
@@ -131,6 +132,9 @@ func (w *world) recordRequested() {
 		spec, exists := w.view().Spec(id)
 		record := &specRecord{requested: spec, awaitsRemoval: w.view().AwaitsRemoval(id)}
 		record.needsPromotion = exists && w.view().Release(id).NeedsPromotion() && isNewCandidate(w.before, spec)
+		if release := w.view().Release(id); release != nil {
+			record.hasTimeout = release.Policy.TimeoutSeconds > 0
+		}
 		for i := range w.view().InstancesOf(id) {
 			record.mayHaveReservations = record.mayHaveReservations || i.Reservation != nil
 		}
@@ -145,9 +149,10 @@ func isNewCandidate(before *state.View, spec core.RunSpec) bool {
 	return !existed || !old.SameConfig(spec) || !before.Release(spec.SpecID()).NeedsPromotion()
 }
 
-// runUntilRest runs the machine until nothing more is going to happen. It returns false if the effort is exhausted first.
+// runUntilRest runs the machine until nothing more is going to happen. It returns false if the effort is exhausted or the request
+// is canceled first.
 func (w *world) runUntilRest() bool {
-	for *w.effort < maxEffort {
+	for *w.effort < maxEffort && !w.request.isCanceled() {
 		w.runBatch()
 		if len(w.inbox) > 0 || w.machine.HasPendingWork() || w.sendOffers() || w.promoteCanaries() {
 			continue
@@ -200,13 +205,15 @@ func (w *world) patience() (longest core.Timestamp) {
 func (w *world) patienceFor(id core.PathID) (patience core.Timestamp) {
 	v := w.view()
 	spec, exists := v.Spec(id)
-	surplus, areAllAvailable := 0, true
+	surplus, areAllAvailable, hasUnreachable := 0, true, false
 	if exists {
 		surplus = -spec.InstanceCount()
 	}
 
 	for i := range v.InstancesOf(id) {
-		if i.IsTerminating() { // Every kill delay ends.
+		if i.Condition.IsUnreachable() {
+			hasUnreachable = true
+		} else if i.IsTerminating() { // Every kill delay ends.
 			return endlessPatience
 		}
 		if i.Goal == core.GoalRunning {
@@ -224,7 +231,7 @@ func (w *world) patienceFor(id core.PathID) (patience core.Timestamp) {
 	switch {
 	case release != nil && release.Policy.IsEnabled() && !awaitsOthers:
 		return longPatienceMs + 1000*core.Timestamp(release.Policy.HealthySeconds+release.Policy.TimeoutSeconds)
-	case surplus > 0 && !isHeld, w.isDelayed(id):
+	case surplus > 0 && !isHeld, w.isDelayed(id), hasUnreachable: // The unreachableStrategy may replace an instance later.
 		return longPatienceMs
 	case surplus != 0, isHeld:
 		return shortPatienceMs

@@ -34,3 +34,19 @@ func TestSearchOfAgentsCountsAsEffort(t *testing.T) {
 		t.Errorf("effort = %d among 10 agents and %d among 10,000, want at least 1,000 more", few, many)
 	}
 }
+
+func TestCanceledPreviewStops(t *testing.T) {
+	const now = core.Timestamp(1_700_000_000_000)
+	app := &core.App{ID: "/a", Cmd: new("run"), Role: "*", CPUs: 1, Mem: 32, Instances: 1}
+	r := &Request{Config: machine.DefaultConfig(), Snapshot: state.New().Snapshot(1, 1, now), Now: now}
+	effort := 0
+	w := newWorld(r, []core.PathID{app.ID}, &effort)
+	if err := w.submit(machine.UpdateTree{Change: core.Change{Put: []core.RunSpec{app}}}); err != nil {
+		t.Fatal(err)
+	}
+
+	r.IsCanceled = func() bool { return true }
+	if isAtRest := w.runUntilRest(); isAtRest || effort > 0 {
+		t.Errorf("runUntilRest() = %v with the effort %d, want no batch", isAtRest, effort)
+	}
+}

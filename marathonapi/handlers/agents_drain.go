@@ -5,10 +5,12 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/leader/machine"
+	"stadion/marathonapi/status"
 	"stadion/marathonapi/types"
 )
 
@@ -38,6 +40,8 @@ func (s *Server) setDrain(r *request) error {
 		moves = countMoves(r, a, s.predict(r, command, nil))
 	} else if a.drain != nil && a.drain.External {
 		return core.Errorf(core.Conflict, "%s", describeDrain(a, moves, nil))
+	} else {
+		moves.sentences = s.describeEndOfDrain(r, s.predict(r, command, nil))
 	}
 
 	if !r.dryRun {
@@ -50,7 +54,7 @@ func (s *Server) setDrain(r *request) error {
 	agent := s.agentDetail(r, a)
 	return r.respond(http.StatusOK, types.DrainResult{
 		DryRun:   r.dryRun,
-		Sentence: describeDrain(a, moves, agent.Stopped),
+		Sentence: strings.Join(append([]string{describeDrain(a, moves, agent.Stopped)}, moves.sentences...), " "),
 		Agent:    agent,
 		Warnings: moves.warnings,
 	})
@@ -64,6 +68,17 @@ type drainMoves struct {
 	bound          instanceCount // instances on other agents that restart, because their targets move
 	estimateReason string
 	warnings       []types.Warning
+	sentences      []string // further sentences for the end of the description
+}
+
+// describeEndOfDrain returns sentences about the apps and pods whose outcome the end of a drain changes.
+func (s *Server) describeEndOfDrain(r *request, p *prediction) []string {
+	if p.EstimateReason != "" {
+		return []string{"The effect on moving and waiting instances is not known, because " + p.EstimateReason + "."}
+	}
+
+	s.addEffects(r, p)
+	return s.statusReader(r).DescribeSideEffects(p.plan.Others)
 }
 
 // instanceCount is a number of instances, with those of their apps and pods that the client may view.
@@ -102,6 +117,7 @@ func countMoves(r *request, a *agentRow, p *prediction) drainMoves {
 		}
 	}
 
+	var named []status.Effect
 	for _, id := range slices.Sorted(maps.Keys(p.Effects)) {
 		e := p.Effects[id]
 		if leaving[id]+staying[id] == 0 {
@@ -109,6 +125,10 @@ func countMoves(r *request, a *agentRow, p *prediction) drainMoves {
 				m.bound.add(r, id, len(e.Stopped))
 			}
 			continue
+		}
+
+		if r.mayView(id) {
+			named = append(named, status.Effect{Effect: e, ID: id})
 		}
 
 		lost := min(leaving[id], e.Waiting, max(0, e.Missing-e.Outdated))
@@ -122,6 +142,8 @@ func countMoves(r *request, a *agentRow, p *prediction) drainMoves {
 			m.warnings = append(m.warnings, w.WithMessage(string(id)+":", problem))
 		}
 	}
+
+	m.sentences = status.DescribeAssumptions(named)
 	return m
 }
 

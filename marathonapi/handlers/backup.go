@@ -12,7 +12,6 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/deployments"
 	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
@@ -120,7 +119,8 @@ func (s *Server) restoreBackup(r *request) error {
 
 // restore checks a backup and, unless the request is a dry run, starts the deployment of its definitions.
 func (s *Server) restore(r *request, backup *VerifiedBackup, withTokens bool) (types.RestoreResult, error) {
-	current := &s.loop.Snapshot().View // Use the latest snapshot, because the state may have changed during the upload.
+	r.snap = s.loop.Snapshot() // The state may have changed during the upload.
+	current := &r.snap.View
 	command := machine.Restore{Backup: backup.State, By: r.author(), WithTokens: withTokens}
 	now := core.NewTimestamp(s.now())
 
@@ -137,8 +137,7 @@ func (s *Server) restore(r *request, backup *VerifiedBackup, withTokens bool) (t
 	result.Warnings = append(result.Warnings, warnings...)
 
 	if r.dryRun {
-		version := max(now, current.TreeVersion()+1)
-		_, err = deployments.Prepare(current, command.Change(current), version, s.cfg.Plan)
+		result.Plan, err = s.previewRestore(r, command.Change(current))
 		return result, err
 	}
 
@@ -151,6 +150,24 @@ func (s *Server) restore(r *request, backup *VerifiedBackup, withTokens bool) (t
 	result.Restored = true
 	result.Deployment = update.Deployment
 	return result, err
+}
+
+// previewRestore returns the plan of the change that a restore deploys, or nil if it changes no app or pod.
+func (s *Server) previewRestore(r *request, ch core.Change) (*types.Plan, error) {
+	update, err := s.admitChange(r, ch)
+	if err != nil || len(update.Changes) == 0 {
+		return nil, err
+	}
+
+	p, err := s.predictChange(r, machine.UpdateTree{Change: ch}, ch, update)
+	if err != nil {
+		return nil, err
+	}
+
+	s.addEffects(r, p)
+	plan := s.describePrediction(r, p)
+	plan.Warnings = append(p.warnings, s.placementWarnings(r, p)...)
+	return plan, nil
 }
 
 // recordRestore adds a restore and the definitions that it changes to an audit record.

@@ -423,6 +423,12 @@ func (c *changeBuilder) rollbackTarget(id core.PathID, current core.RunSpec) (co
 	if healthy, ok := explain.LastGoodVersion(view, current); ok {
 		return healthy, nil
 	}
+
+	// A rollback never returns to a version that an earlier rollback has left, even if that version was healthy.
+	if current.SpecVersionInfo().RestoredFrom != 0 {
+		return nil, notFound(string(id) + " was already rolled back, and has no earlier healthy version. " +
+			"To return to a later one, specify a version from its history.")
+	}
 	return nil, notFound(string(id) + " has no earlier healthy version. Specify a version from its history.")
 }
 

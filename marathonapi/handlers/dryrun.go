@@ -180,6 +180,15 @@ func (s *Server) dryRunCancel(r *request, force bool) error {
 
 // previewChange responds with the preview of a command that causes a change of the tree.
 func (s *Server) previewChange(r *request, command machine.Command, ch core.Change, update *deployments.Update) error {
+	p, err := s.predictChange(r, command, ch, update)
+	if err != nil {
+		return err
+	}
+	return s.respondWithPrediction(r, p, core.WireSteps(update.Steps))
+}
+
+// predictChange simulates a command that causes a change of the tree, and lists the specs that it changes.
+func (s *Server) predictChange(r *request, command machine.Command, ch core.Change, update *deployments.Update) (*prediction, error) {
 	p := s.predict(r, command, update)
 	p.target, p.change = update.Target, ch
 	p.plan.Groups = status.GroupEffects{Stored: update.Groups, Removed: update.RemovedGroups, Other: r.otherEffects}
@@ -189,7 +198,7 @@ func (s *Server) previewChange(r *request, command machine.Command, ch core.Chan
 	for _, c := range update.Changes {
 		change, err := newSpecPreview(r.snap, update.Target, c, actions[c.ID])
 		if err != nil {
-			return err
+			return nil, err
 		}
 
 		release := update.Releases[c.ID]
@@ -215,12 +224,13 @@ func (s *Server) previewChange(r *request, command machine.Command, ch core.Chan
 	}
 
 	p.warnings = s.findWarnings(r, ch, update.Target)
-	return s.respondWithPrediction(r, p, core.WireSteps(update.Steps))
+	return p, nil
 }
 
 // dryRunKill responds with a preview of a kill.
 func (s *Server) dryRunKill(r *request, command machine.KillInstances) error {
 	p := s.predict(r, command, nil)
+	p.plan.Groups.Other = r.otherEffects
 	isListed := map[core.PathID]bool{}
 	for _, id := range command.IDs {
 		if i, exists := r.snap.Instance(id); exists && !isListed[i.Spec] && p.Effects[i.Spec] != nil {

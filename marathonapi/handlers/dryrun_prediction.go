@@ -52,6 +52,7 @@ func (s *Server) predict(r *request, command machine.Command, update *deployment
 		Command:       command,
 		Update:        update,
 		ReserveMemory: r.memory().reserveForWork,
+		IsCanceled:    func() bool { return r.Request().Context().Err() != nil },
 	})
 	if p.Failure != nil {
 		s.log.Warn("failed to simulate a request", zap.String("path", r.Request().URL.Path), zap.Error(p.Failure))
@@ -66,14 +67,7 @@ func (s *Server) respondWithPrediction(r *request, p *prediction, steps []core.W
 		out.Locks = append(out.Locks, types.DeploymentRef{ID: id})
 	}
 
-	others := maps.Clone(p.Effects)
-	for n := range p.changes {
-		s.addEffect(r, p, &p.changes[n])
-		delete(others, p.changes[n].ID)
-	}
-	maps.DeleteFunc(others, func(_ core.PathID, e *outcome.Effect) bool { return !e.DiffersFromAnyway() })
-	p.addSideEffects(r, others)
-
+	s.addEffects(r, p)
 	if r.hasEmbed("warnings") || r.hasEmbed("plan") {
 		out.Warnings = append(out.Warnings, s.placementWarnings(r, p)...)
 	}
@@ -85,6 +79,17 @@ func (s *Server) respondWithPrediction(r *request, p *prediction, steps []core.W
 		}
 	}
 	return r.respondDryRun(out)
+}
+
+// addEffects completes the changes of a prediction with their simulated results, and records the effects on other specs.
+func (s *Server) addEffects(r *request, p *prediction) {
+	others := maps.Clone(p.Effects)
+	for n := range p.changes {
+		s.addEffect(r, p, &p.changes[n])
+		delete(others, p.changes[n].ID)
+	}
+	maps.DeleteFunc(others, func(_ core.PathID, e *outcome.Effect) bool { return !e.DiffersFromAnyway() })
+	p.addSideEffects(r, others)
 }
 
 // addEffect adds the instances and volumes of the simulated result to the preview of a spec.

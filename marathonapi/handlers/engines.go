@@ -266,6 +266,7 @@ func (s *Server) move(r *request, ids []core.PathID, req types.EngineRequest) (r
 		}
 	}
 
+	r.otherEffects = describeMovedJobs(&r.snap.View, move)
 	if slices.ContainsFunc(ids, func(id core.PathID) bool { return isInTree(r.snap, id) }) {
 		return s.update(r, r.boolParam("force"), nil, func(tree core.Tree) (core.Change, error) {
 			return core.Change{
@@ -282,6 +283,14 @@ func (s *Server) move(r *request, ids []core.PathID, req types.EngineRequest) (r
 	}
 	_, err = submit[any](s, r, machine.SetJobEngines{Jobs: move.Jobs, Engine: req.Engine})
 	return res, err
+}
+
+// describeMovedJobs returns a sentence that names the jobs of a move, or nil if it has none.
+func describeMovedJobs(v *state.View, move *core.Move) []string {
+	if len(move.Jobs) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("Moves the future runs of %s to %s.", listJobNames(v, move.Jobs), cmp.Or(move.JobEngine, "the default engine"))}
 }
 
 // enginesToStore returns a value for core.Change.Engines that assigns the named engine to every app, pod and group that

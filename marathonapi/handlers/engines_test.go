@@ -148,6 +148,16 @@ func TestMoveOfTooManyJobsIsRejected(t *testing.T) {
 	}
 }
 
+func TestPlanOfAMoveNamesItsJobs(t *testing.T) {
+	r := newEngineRig(t)
+	r.must(201, "PUT", "/v2/apps/team/web", `{"cmd":"run","instances":0}`)
+	r.must(201, "POST", "/v1/jobs", `{"id":"team.report","run":`+editedRun+`}`)
+	for _, id := range []string{"/team", "/jobs/team/report"} {
+		r.must(200, "PUT", "/v2/engines"+id+"?dryRun=true&embed=plan", `{"engine":"kubernetes"}`).
+			expectText(t, "Moves the future runs of the job /team/report to kubernetes.")
+	}
+}
+
 func TestMoveIsAudited(t *testing.T) {
 	st := twoTeams()
 	st.PutJob(&core.Job{Key: core.Metronome.Key("team.report"), Task: &core.JobTask{}})

@@ -52,17 +52,8 @@ func (m *memberChanges) deletesJobsBelow(group core.PathID) bool {
 // describe returns sentences about the effects that are not part of the change of the tree.
 func (m *memberChanges) describe(v *state.View) (sentences []string) {
 	add := func(template string, keys []core.JobKey) {
-		var names []string
-		for _, key := range keys {
-			names = append(names, v.JobName(key))
-		}
-
-		noun := "the job "
-		if len(names) > 1 {
-			noun = "the jobs "
-		}
-		if len(names) > 0 {
-			sentences = append(sentences, fmt.Sprintf(template, noun+format.List(names, maxNamedMembers)))
+		if len(keys) > 0 {
+			sentences = append(sentences, fmt.Sprintf(template, listJobNames(v, keys)))
 		}
 	}
 	add("Discards the pending change of %s.", m.discardedJobs)
@@ -87,6 +78,19 @@ func (m *memberChanges) describe(v *state.View) (sentences []string) {
 			"persistent volumes, and no apps without the permission delete.")
 	}
 	return sentences
+}
+
+// listJobNames returns a phrase such as "the jobs /a, /b".
+func listJobNames(v *state.View, keys []core.JobKey) string {
+	var names []string
+	for _, key := range keys {
+		names = append(names, v.JobName(key))
+	}
+
+	if len(names) == 1 {
+		return "the job " + names[0]
+	}
+	return "the jobs " + format.List(names, maxNamedMembers)
 }
 
 // planJobDeletion finds the jobs in the groups that the request deletes. It returns an error if another job needs one of them.

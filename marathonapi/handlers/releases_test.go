@@ -85,6 +85,15 @@ func TestWaitingCanariesDoNotLockScalingOrRestarts(t *testing.T) {
 	r.must(http.StatusConflict, "PUT", "/v2/apps/web", `{"cmd":"newer"}`)
 }
 
+func TestAppWithASuspendedCanaryIsSuspended(t *testing.T) {
+	r := uiRig(t)
+	r.deployApps(`{"id":"/web","cmd":"old","instances":2}`)
+	r.must(200, "PUT", "/v2/apps/web?force=true&canary=1", `{"cmd":"new"}`)
+	r.must(200, "PUT", "/v2/apps/web", `{"instances":0}`)
+	r.must(200, "GET", "/v2/status/apps/web", "").expectField(t, "status", "Suspended")
+	r.must(200, "GET", "/v2/deployments", "").expectField(t, "#", "1")
+}
+
 func TestFixTakesOverUnchangedDependents(t *testing.T) {
 	r := uiRig(t)
 	deploy := func(cmd string) string {

@@ -104,6 +104,10 @@ func (r *rig) do(method, path, body string, header ...string) reply {
 	for i := 0; i+1 < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
+
+	// Give each request its own goroutine in the server. The race detector leaks a frame of a goroutine's call stack in some method
+	// wrappers, and stores that stack with every allocation, so its memory grows with the square of the requests on one connection.
+	req.Close = true
 	res, err := http.DefaultTransport.RoundTrip(req)
 	if err != nil {
 		r.Fatal(err)

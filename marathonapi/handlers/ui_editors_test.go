@@ -104,7 +104,7 @@ func TestSavingAnUnchangedFormChangesNothing(t *testing.T) {
 func TestSimultaneousEditsLoseNothing(t *testing.T) {
 	rounds := 200
 	if testing.Short() {
-		rounds = 10 // With the race detector, all rounds need many gigabytes.
+		rounds = 10
 	}
 
 	forEachEditor(t, func(r editorRig) {
@@ -208,4 +208,23 @@ func TestScalingNeedsNoPreviewOfTheTypedCount(t *testing.T) {
 	const dialog = "/ui/apps/web?ask=scale&id=/web"
 	r.submit(200, dialog, url.Values{"value": {"2"}, "previewed": {"2"}, "planned": {"old"}}).expectText(t, "The plan has been updated.")
 	r.submit(303, dialog, url.Values{"value": {"2"}, "previewed": {""}, "planned": {""}})
+}
+
+func TestDialogWithoutEffectCannotBeConfirmed(t *testing.T) {
+	r := uiRig(t)
+	r.must(201, "PUT", "/v2/apps/web", `{"cmd":"run","instances":0}`)
+	for dialog, button := range map[string]string{"suspend": "", "scale&value=0": `<button class="main" aria-disabled="true">`} {
+		path := "/ui/apps/web?id=/web&ask=" + dialog
+		page := r.must(200, "GET", path, "").expectText(t, "No changes.")
+		if got := regexp.MustCompile(`<button class="main"[^>]*>`).FindString(page.body); got != button {
+			t.Errorf("%s has the button %q, want %q", dialog, got, button)
+		}
+		r.submit(200, path, page.form()).expectText(t, "There is nothing to change.")
+	}
+}
+
+func TestJobFormShowsTheNextRun(t *testing.T) {
+	r := editorRig{uiRig(t), editedObjects["job"]}
+	r.must(201, "POST", r.create, r.body)
+	r.submit(200, r.editor, r.must(200, "GET", r.editor, "").editorForm()).expectText(t, "The next run is at", "-02-29T00:00:00")
 }

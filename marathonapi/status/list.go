@@ -189,6 +189,11 @@ func (r *Reader) specRow(spec core.RunSpec) types.Row {
 		status = core.StatusMaintenance
 	}
 
+	// The deployment of a suspended app still waits for its promotion, but the app has no canaries to show.
+	if status == core.StatusCanary && desired == 0 {
+		status = core.StatusSuspended
+	}
+
 	row := types.Row{
 		ID:       spec.SpecID(),
 		Kind:     kindOf(spec),
@@ -224,7 +229,8 @@ func (r *Reader) completeRow(e *listEntry) types.Row {
 
 	// A check that has failed only briefly is no problem yet, but explains why a deployment is slow.
 	isFailingCheck := e.Status == core.StatusDeploying && explain.FirstWithFailedCheck(r.View, e.ID, r.Now) != nil
-	if e.Status.NeedsAttention() || isFailingCheck {
+	hasSuspendedRelease := e.Status == core.StatusSuspended && r.View.Release(e.ID).NeedsPromotion()
+	if e.Status.NeedsAttention() || isFailingCheck || hasSuspendedRelease {
 		if explanation, _ := r.explainRow(e.spec, &e.Row, r.CanView); explanation.Diagnosis != nil {
 			e.Sentence = explanation.Diagnosis.Sentence
 			e.Rollback = explanation.Diagnosis.FindAdvice(core.AdviceRollback)
@@ -242,7 +248,28 @@ func (r *Reader) completeRow(e *listEntry) types.Row {
 	if e.Sentence == "" {
 		e.Sentence = explain.FindRecentFailures(r.View, e.spec, r.Now).Describe(r.Now)
 	}
+	if e.Sentence == "" {
+		e.Sentence = r.describeOldSecrets(e.spec)
+	}
 	return e.Row
+}
+
+// describeOldSecrets returns a sentence that names the secrets of which an instance still has an old value, or "" if there are none.
+func (r *Reader) describeOldSecrets(spec core.RunSpec) string {
+	var sources []string
+	for _, use := range r.secretUses(spec) {
+		if use.OutdatedCount > 0 && !slices.Contains(sources, use.Source) {
+			sources = append(sources, use.Source)
+		}
+	}
+
+	switch len(sources) {
+	case 0:
+		return ""
+	case 1:
+		return "Runs with an old value of the secret " + sources[0] + " until it is restarted."
+	}
+	return "Runs with old values of the secrets " + format.List(sources, maxListed) + " until it is restarted."
 }
 
 // isOnlyUnserved reports whether something of an entry is not served although its status does not show a problem.

@@ -124,7 +124,7 @@ func (r *Reader) Plan(in PlanInput) *types.Plan {
 
 	p.Stops = t.replaced + t.stopped
 	p.Effects = slices.Concat(t.sentences(), describeVolumes(effects), r.describeData(effects), describeEnd(effects),
-		r.describeSideEffects(in.Others), earlierCandidates)
+		r.DescribeSideEffects(in.Others), earlierCandidates)
 	if uncompared > 0 {
 		p.Effects = append(p.Effects, "Does not compare the fields of "+format.Count(uncompared, "other app")+".")
 	}
@@ -141,6 +141,9 @@ func (r *Reader) Plan(in PlanInput) *types.Plan {
 	}
 	if len(p.Effects) == 0 {
 		p.Effects = []string{types.NoChanges}
+	}
+	if p.Effects[0] != types.NoChanges {
+		p.Effects = append(p.Effects, DescribeAssumptions(effects)...)
 	}
 	p.Summary = strings.Join(p.Effects, " ")
 	p.Digest = fmt.Sprintf("%.8x", digest.Sum(nil))
@@ -228,7 +231,9 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 		t.canaries += e.Canaries
 		t.oldDuringCanary += e.BesideCanaries
 	}
-	if e.IsBlocked && e.Outdated > 0 { // The deployment will replace them as soon as it can.
+
+	// Promise no instance that a blocked deployment will replace later, or whose fate depends on an assumption.
+	if e.IsBlocked && e.Outdated > 0 || e.HasTimeout || e.HasLostAgent {
 		kept = 0
 	}
 

@@ -10,14 +10,18 @@ import (
 	"stadion/leader/preview/outcome"
 )
 
-// SideEffect is the result of a dry run for an app or pod that the request does not name.
+// This file turns the simulated result of a request into the sentences of its plan. plan.go has the sentences with the basic counts.
+
+// SideEffect is the simulated result for an app or pod that a request affects without naming it. For example, scaling one app down can
+// free the room that another app is waiting for.
 type SideEffect struct {
 	*outcome.Effect
 	ID         core.PathID
-	BoundStops int // number of the stopped instances whose target the request stops
+	BoundStops int // number of its instances that stop because they are bound to an instance that the request stops
 }
 
-// describeEnd returns sentences about the deployments that would not end as requested.
+// describeEnd returns sentences about the deployments that will not simply finish, because they wait for a promotion, are blocked or
+// are rolled back. It also says how many of the stops and starts would happen without the request.
 func describeEnd(effects []Effect) (sentences []string) {
 	var keptCanaries, suspended, blocked, rolledBack, unprotected []string
 	var outdated, anywayStops, anywayStarts int
@@ -70,6 +74,30 @@ func describeEnd(effects []Effect) (sentences []string) {
 	return sentences
 }
 
+// DescribeAssumptions returns a sentence for each assumption that the simulation had to make about the future. If an assumption turns
+// out to be wrong, the result can differ from the plan.
+func DescribeAssumptions(effects []Effect) (sentences []string) {
+	var withTimeout, withLostAgent []string
+	for _, e := range effects {
+		if e.HasTimeout {
+			withTimeout = append(withTimeout, string(e.ID))
+		}
+		if e.HasLostAgent {
+			withLostAgent = append(withLostAgent, string(e.ID))
+		}
+	}
+
+	if len(withTimeout) > 0 {
+		sentences = append(sentences, "The result for "+format.List(withTimeout, maxListed)+
+			" is not certain, because slow instances can exceed the timeout of the release.")
+	}
+	if len(withLostAgent) > 0 {
+		sentences = append(sentences, "The result for "+format.List(withLostAgent, maxListed)+
+			" is not certain, because an unreachable agent may return.")
+	}
+	return sentences
+}
+
 // countChanges returns a phrase such as "2 stops and 1 start".
 func countChanges(stops, starts int) string {
 	switch {
@@ -83,9 +111,9 @@ func countChanges(stops, starts int) string {
 	return format.Count(stops, "stop") + " and " + format.Count(starts, "start")
 }
 
-// describeSideEffects returns sentences about the other apps and pods whose outcome a change alters. It only counts those that
-// the client may not view.
-func (r *Reader) describeSideEffects(others []SideEffect) (sentences []string) {
+// DescribeSideEffects returns sentences about the apps and pods that a request affects without naming them. It compares their stops,
+// starts and waiting instances with and without the request. Apps that the client may not view are counted, but not named.
+func (r *Reader) DescribeSideEffects(others []SideEffect) (sentences []string) {
 	var bound, affected []core.PathID
 	var boundStops int
 	var with, without struct{ stops, launches, waiting int }
@@ -126,7 +154,7 @@ func (r *Reader) describeSideEffects(others []SideEffect) (sentences []string) {
 	return append(sentences, sentence+".")
 }
 
-// listVisible lists the apps and pods that the client may view, and mentions that there are others.
+// listVisible returns a phrase with the IDs that the client may view. It refers to the remaining IDs as "other apps".
 func (r *Reader) listVisible(ids []core.PathID) string {
 	var names []string
 	for _, id := range ids {
@@ -144,7 +172,8 @@ func (r *Reader) listVisible(ids []core.PathID) string {
 	return format.List(names, maxOthersListed) + " and other apps"
 }
 
-// describeDependents returns a sentence about the remaining apps and groups that depend on what a change deletes, or "".
+// describeDependents returns a sentence that names the remaining apps and groups whose dependencies a change deletes. It returns "" if
+// there are none.
 func (r *Reader) describeDependents(effects []Effect, removedGroups []core.PathID) string {
 	isDeleted, targets := map[core.PathID]bool{}, map[core.PathID]core.RunSpec{}
 	for _, e := range effects {
@@ -184,8 +213,13 @@ func (r *Reader) describeDependents(effects []Effect, removedGroups []core.PathI
 		format.Conjugate(len(dependents), "depend"), format.List(dependencies, maxListed))
 }
 
-// describeVolumes returns sentences that say which data the instances start on, and which data is kept and destroyed.
+// describeVolumes returns sentences about the data in persistent volumes: which data is wiped, which data each new task starts with,
+// and which data stopped instances keep.
+//
+// A stopped instance keeps its volumes. They hold the current data if the app was suspended. If the app was scaled down and kept
+// running, they are a spare, whose data grows stale. An orphaned volume belonged to an app that no longer uses it.
 func describeVolumes(effects []Effect) (sentences []string) {
+	// add appends one sentence with the sum of a count over all effects, unless that sum is zero.
 	add := func(count func(*Effect) int, singular, plural string) {
 		var ids []string
 		total := 0
@@ -203,7 +237,7 @@ func describeVolumes(effects []Effect) (sentences []string) {
 		}
 	}
 
-	// The deletion of an app takes all its data, so only a wipe must tell the kinds of data apart.
+	// Deleting an app destroys all of its volumes. A wipe destroys only some, so the user needs to know which ones.
 	wiped := func(isSpare bool) func(*Effect) int {
 		return func(e *Effect) (n int) {
 			for _, i := range e.Volumes.Destroyed {
@@ -226,7 +260,7 @@ func describeVolumes(effects []Effect) (sentences []string) {
 	add(func(e *Effect) int { return e.Volumes.OnCurrent }, "1 instance of %s returns to its current data.",
 		"%d instances of %s return to their current data.")
 
-	// An upgrade changes nothing about the stopped instances.
+	// Mention the stopped instances only if the request scales or wipes. A plain upgrade does not affect them.
 	ifCountChanges := func(e *Effect, n int) int {
 		if e.Started == len(e.Stopped) && len(e.Volumes.Destroyed) == 0 {
 			return 0

@@ -17,6 +17,8 @@ type RestoreResult struct {
 	// LastChange is the time of the newest change to an app, pod or group that the restore replaces. It is omitted if there is none.
 	LastChange core.Timestamp  `json:"lastChange,omitzero"`
 	Changes    []RestoreChange `json:"changes"` // sorted by kind and ID
+	// Plan describes the effects on instances and volumes. It is set in a dry run that changes an app or pod.
+	Plan *Plan `json:"plan,omitempty"`
 	// OrphanedVolumes counts the persistent volumes of the apps and pods that the restore removes.
 	OrphanedVolumes int      `json:"orphanedVolumes"`
 	Warnings        []string `json:"warnings"`

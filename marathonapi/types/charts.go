@@ -192,6 +192,9 @@ func (e *ErrorEpisodes) Describe(formatTime func(core.Timestamp) string) (senten
 		if episode.Until != 0 {
 			end = " and lasted until about " + formatTime(episode.Until)
 		}
+		if episode.BeganAfter == 0 && episode.Until != 0 && formatTime(episode.Until) == formatTime(episode.BeganBy) {
+			start, end = " began at an unknown time", " and ended at about "+formatTime(episode.Until)
+		}
 
 		const whole = 1_000_000
 		peak := format.Share(uint64(math.Ceil(episode.PeakShare*whole)), whole)

@@ -79,6 +79,7 @@ type dialog struct {
 	Parameters                []parameterInput     // the fields for the run of a workflow
 	Problem                   *problem
 	Rejected                  bool          // retrying will not help
+	HasNoEffect               bool          // the plan is empty, so there is nothing to confirm
 	abandonsClaims            bool          // the request is forced, because it destroys the data in a terminating claim
 	secret                    *types.Secret // the secret that the dialog deletes
 	redirectTo                string        // redirect target after the action; empty means the current page
@@ -204,6 +205,8 @@ func (q *dialog) setHeadingAndCommand(a action) {
 // and the dialog is shown again.
 func (p *page) isConfirmed(q *dialog) bool {
 	switch {
+	case q.HasNoEffect:
+		q.Problem = &problem{Text: "There is nothing to change."}
 	case q.ConfirmText != "" && strings.TrimSpace(p.r.PostForm.Get("typed")) != q.ConfirmText:
 		q.Problem = &problem{Text: "Type " + q.ConfirmText + " to confirm.", Advice: "Nothing was changed."}
 	case q.NeedsAcceptance && p.r.PostForm.Get("anyway") == "":
@@ -266,6 +269,7 @@ func (p *page) previewChange(method, path string, body any, plan *types.Plan) er
 func changeAction(verb, value string) func(*page, *dialog, bool) error {
 	return func(p *page, q *dialog, dryRun bool) error {
 		err := p.sendVerb(q, types.Change{Verb: verb, IDs: q.IDs, Value: cmp.Or(value, q.Value)}, dryRun)
+		q.HasNoEffect = err == nil && isEmptyPlan(&q.Plan)
 
 		first := core.PathID(q.IDs[0])
 		switch {
@@ -294,20 +298,36 @@ func (p *page) sendVerb(q *dialog, change types.Change, dryRun bool) error {
 	}
 
 	err := p.sendChange("POST", "/v2/changes", change, &q.Plan, dryRun)
-	if rejection, isKnown := errors.AsType[*core.Error](err); !dryRun || !isKnown || rejection.Kind != core.Conflict {
+	if !dryRun || !p.previewPastClaim(err, forcedPath, change, &q.Plan) {
 		return err
 	}
 
-	// The first error also explains best why a user without the force permission cannot go on.
-	var forced types.Plan
-	if forcedErr := p.previewChange("POST", forcedPath+"&", change, &forced); forcedErr != nil || forced.Destroys == 0 {
-		return err
-	}
-
-	q.Plan, q.abandonsClaims = forced, true
+	q.abandonsClaims = true
 	q.Effects = append(q.Effects, "Copy the data out of the running pod before you confirm.")
 	q.Command = strings.ReplaceAll(q.Command, "\n", " --force\n")
 	return nil
+}
+
+// previewPastClaim reports whether a dry run has failed only because the change would destroy the data in a terminating claim. In that
+// case, it stores the plan of the forced change in *plan. The forced path must have a query.
+func (p *page) previewPastClaim(dryRunErr error, forcedPath string, change types.Change, plan *types.Plan) bool {
+	if rejection, isKnown := errors.AsType[*core.Error](dryRunErr); !isKnown || rejection.Kind != core.Conflict {
+		return false
+	}
+
+	// If the user may not force the change, the first error explains the situation better than the denial would.
+	var forced types.Plan
+	if err := p.previewChange("POST", forcedPath+"&", change, &forced); err != nil || forced.Destroys == 0 {
+		return false
+	}
+
+	*plan = forced
+	return true
+}
+
+// isEmptyPlan reports whether a change has no effect. A rollback can cancel a deployment without changing an instance.
+func isEmptyPlan(plan *types.Plan) bool {
+	return plan.Summary == types.NoChanges && len(plan.Conflicts) == 0
 }
 
 // requestAction returns an action for a request that has no dry run. The dialog shows the given effect text in place of
@@ -367,6 +387,9 @@ func rollBackDeployment(p *page, q *dialog, dryRun bool) error {
 	// Clear the conflicts so that the request is not forced. The only conflict is the deployment itself, and a forced
 	// request would stop it instead of rolling it back.
 	q.Conflicts = nil
+	if isEmptyPlan(&q.Plan) {
+		q.Effects = []string{"Ends the deployment without stopping or starting an instance."}
+	}
 	if q.Destroys > 0 {
 		q.ConfirmText = cmp.Or(d.Title.Name(), "everything")
 	}

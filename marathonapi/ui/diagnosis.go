@@ -43,6 +43,9 @@ func (p *page) newDiagnosisPanel(id core.PathID, state core.Status, tone core.To
 	}
 
 	for _, advice := range a.Advice {
+		if advice.Verb == core.AdviceShowLog && p.Query.Get("tab") == "logs" {
+			continue
+		}
 		if b, mutates := p.adviceButton(advice); !mutates || p.May("update", id) {
 			panel.Buttons = append(panel.Buttons, b)
 		}

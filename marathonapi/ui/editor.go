@@ -38,6 +38,9 @@ type editor struct {
 	// SeriousMistakes names the fields that prevent a deployment. IsForced is set if the user has accepted exactly these fields.
 	SeriousMistakes string
 	IsForced        bool
+
+	// ConfirmText is set if the change destroys the data in a terminating claim. The user must type it to deploy.
+	ConfirmText, Typed string
 }
 
 type section struct {
@@ -105,8 +108,10 @@ func (p *page) serveEdit(rest string) error {
 
 	e := p.newEditor(d.ID, current)
 	if e.Others != nil {
+		// The server compares two versions for each event, so request only the events that the user has missed.
 		var history types.History
-		if err := p.get("/v2/status/history"+string(d.ID), &history); err != nil && !e.Others.IsDeleted {
+		err := p.get("/v2/status/history"+string(d.ID), &history, "since", e.Base.ChangedAt.String())
+		if err != nil && !e.Others.IsDeleted {
 			return err
 		}
 		e.listOtherChanges(slices.DeleteFunc(history.Events, func(event types.HistoryEvent) bool { return event.Stamp == 0 }))
@@ -123,7 +128,7 @@ func noSpecError(id core.PathID) error {
 func (p *page) serveEditor(e *editor, title string, startAgain func() error) error {
 	p.Section = "apps"
 	form := p.r.PostForm
-	e.Canaries = strings.TrimSpace(form.Get("canary"))
+	e.Canaries, e.Typed = strings.TrimSpace(form.Get("canary")), form.Get("typed")
 
 	err := p.checkEditor(e)
 	isSubmitted := form.Has("deploy") || form.Has("over")
@@ -136,6 +141,11 @@ func (p *page) serveEditor(e *editor, title string, startAgain func() error) err
 	if objection := e.checkObjection(kind, edited, form); deploy && objection != nil {
 		deploy = false
 		e.Problem = &problem{Text: objection.Reason, Advice: objection.Remedy + ", or select Deploy anyway."}
+	}
+
+	if deploy && e.ConfirmText != "" && strings.TrimSpace(e.Typed) != e.ConfirmText {
+		deploy = false
+		e.Problem = &problem{Text: e.Plan.Summary, Advice: "Nothing was changed. Type " + e.ConfirmText + " to confirm."}
 	}
 
 	if deploy && p.acceptedConflicts(e.Plan.Conflicts) {
@@ -259,10 +269,17 @@ func (p *page) deploy(e *editor, dryRun bool) (core.PathID, error) {
 	if e.Canaries != "" && e.Canaries != "0" {
 		path += "&canary=" + url.QueryEscape(e.Canaries)
 	}
-	if dryRun {
-		return id, p.sendChange("POST", path, change, &e.Plan, true)
+	if !dryRun {
+		force := e.Plan.NeedsForce() || e.ConfirmText != ""
+		return id, p.api.Do(p.withPrecondition(e), "POST", path+"&force="+strconv.FormatBool(force), change, nil)
 	}
-	return id, p.api.Do(p.withPrecondition(e), "POST", path+"&force="+strconv.FormatBool(e.Plan.NeedsForce()), change, nil)
+
+	err := p.sendChange("POST", path, change, &e.Plan, true)
+	if err == nil && e.Plan.Destroys > 0 || p.previewPastClaim(err, path+"&force=true", change, &e.Plan) {
+		e.ConfirmText = id.Name()
+		return id, nil
+	}
+	return id, err
 }
 
 // attachFieldErrors shows each validation error from the API under its field, in addition to the form's footer.

@@ -16,15 +16,21 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// testForm is the editor of an app as a browser holds it between two previews.
+// testForm is the editor of an app or job as a browser holds it between two previews.
 type testForm struct {
 	stored definition
 	values url.Values
 	errors string
+	isJob  bool
 }
 
 func openForm(stored definition) *testForm {
 	f := &testForm{stored: stored, values: url.Values{"json": {string(stored)}}}
+	return f.preview()
+}
+
+func openJobForm(stored definition) *testForm {
+	f := &testForm{stored: stored, values: url.Values{"json": {string(stored)}}, isJob: true}
 	return f.preview()
 }
 
@@ -40,7 +46,11 @@ func (f *testForm) preview(pairs ...string) *testForm {
 
 	p := &page{r: &http.Request{PostForm: posted}}
 	e := &editor{JSON: p.postedValue("json")}
-	_ = p.syncForm(e, f.stored) // The inputs have the errors.
+	if f.isJob {
+		_ = p.fillSections(e, jobSections, f.stored) // The inputs have the errors.
+	} else {
+		_ = p.syncForm(e, f.stored)
+	}
 
 	f.values, f.errors = url.Values{"json": {e.JSON}}, ""
 	for _, s := range e.Sections {
@@ -55,6 +65,11 @@ func (f *testForm) preview(pairs ...string) *testForm {
 }
 
 func (f *testForm) definition() definition { return definition(f.values.Get("json")) }
+
+// lineOf returns the index of the first line of a field that has a prefix.
+func (f *testForm) lineOf(field, prefix string) int {
+	return slices.IndexFunc(strings.Split(f.values.Get(field), "\n"), func(line string) bool { return strings.HasPrefix(line, prefix) })
+}
 
 // awkwardText generates values that a line cannot show as they are, among ordinary ones.
 var awkwardText = rapid.SampledFrom([]string{"plain", "a=b", " padded ", "two\nlines", "cr\r\nlf", `"quoted"`, `"a\nb"`, "<&>", "é\t", ""})
@@ -92,16 +107,13 @@ type formEdit struct {
 // listFormEdits returns the possible edits of the entry n. The number makes the new values unique.
 func listFormEdits(f *testForm, n, number int) []formEdit {
 	word := fmt.Sprint("new", number)
-	lineOf := func(field, prefix string) int {
-		return slices.IndexFunc(strings.Split(f.values.Get(field), "\n"), func(line string) bool { return strings.HasPrefix(line, prefix) })
-	}
 	variable, label := fmt.Sprint("V", n), fmt.Sprint("L", n)
 	return []formEdit{
 		{"mem", 0, fmt.Sprint(number), "mem", number},
 		{"image", 0, word, "container.docker.image", word},
 		{"args", n, word, fmt.Sprint("args.", n), word},
-		{"env", lineOf("env", variable), variable + "=" + word, "env." + variable, word},
-		{"labels", lineOf("labels", label), label + "=" + word, "labels." + label, word},
+		{"env", f.lineOf("env", variable), variable + "=" + word, "env." + variable, word},
+		{"labels", f.lineOf("labels", label), label + "=" + word, "labels." + label, word},
 		{"hosts", 0, word, "labels.HAPROXY_0_VHOST", word},
 		{"ports", n, fmt.Sprint(number), fmt.Sprintf("container.portMappings.%d.containerPort", n), number},
 		{"healthChecks", n, "/" + word, fmt.Sprintf("healthChecks.%d.path", n), "/" + word},
@@ -111,49 +123,98 @@ func listFormEdits(f *testForm, n, number int) []formEdit {
 	}
 }
 
-// The expected definition is edited directly by its paths. The user may clear a line before typing its replacement, and may edit
-// another value in the JSON before the preview arrives.
 func TestFormChangesOnlyWhatTheUserHasChanged(t *testing.T) {
 	fixSeed(t)
 	rapid.Check(t, func(t *rapid.T) {
-		want := drawDefinition(t)
-		f := openForm(want)
-		if f.preview().definition() != want {
-			t.Fatalf("opening the form changed the definition to %s", f.definition())
-		}
-
-		entries := rapid.IntRange(0, len(want.List("args"))-1)
-		for step := range rapid.IntRange(1, 6).Draw(t, "steps") {
-			edit := rapid.SampledFrom(listFormEdits(f, entries.Draw(t, "entry"), 100+step)).Draw(t, "edit")
-			lines := strings.Split(f.values.Get(edit.field), "\n")
-			typeLine := func(text string) {
-				if edit.line < 0 {
-					lines = []string{text}
-				} else {
-					lines[edit.line] = text
-				}
-				f.values.Set(edit.field, strings.Join(lines, "\n"))
-			}
-
-			if rapid.Bool().Draw(t, "clears the line first") {
-				typeLine("")
-				f.preview()
-			} else if rapid.Bool().Draw(t, "edits the JSON too") {
-				other := rapid.SampledFrom(listFormEdits(f, entries.Draw(t, "other entry"), 200+step)).Draw(t, "other edit")
-				if d := f.definition(); other.path != edit.path {
-					d.Set(other.path, other.value)
-					want.Set(other.path, other.value)
-					f.values.Set("json", string(d))
-				}
-			}
-
-			typeLine(edit.text)
-			want.Set(edit.path, edit.value)
-			if got := f.preview().definition(); f.errors != "" || !reflect.DeepEqual(got.Map(), want.Map()) {
-				t.Fatalf("errors %q\ngot  %s\nwant %s", f.errors, got.Get("@ugly"), want.Get("@ugly"))
-			}
-		}
+		d := drawDefinition(t)
+		checkRandomEdits(t, openForm(d), len(d.List("args")), listFormEdits)
 	})
+}
+
+// drawJob generates a Metronome job with settings that the form does not show.
+func drawJob(t *rapid.T) definition {
+	d := definition(`{"id":"report","description":"d","unknown":{"n":12345678901234567890},
+		"run":{"cpus":0.25,"mem":64,"disk":0,"env":{"PW":{"secret":"db"}},"secrets":{"db":{"source":"shop/db"}},"restart":{"policy":"NEVER"}},
+		"schedules":[{"id":"s","cron":"0 3 * * *","timezone":"UTC","enabled":false,"concurrencyPolicy":"FORBID"}]}`)
+	d.Set("run.cmd", "run "+awkwardText.Draw(t, "command"))
+	if rapid.Bool().Draw(t, "has a Docker image") {
+		d.Set("run.docker", map[string]any{"image": "report:1", "forcePullImage": true})
+	} else {
+		d.Set("run.ucr", map[string]any{"image": map[string]any{"id": "report:1", "forcePull": true}})
+	}
+	for n := range rapid.IntRange(1, 3).Draw(t, "entries") {
+		d.Set(fmt.Sprint("run.env.V", n), awkwardText.Draw(t, "variable"))
+		d.Set(fmt.Sprint("labels.L", n), awkwardText.Draw(t, "label"))
+	}
+	return d
+}
+
+// listJobFormEdits is like listFormEdits for a job.
+func listJobFormEdits(f *testForm, n, number int) []formEdit {
+	word, variable, label := fmt.Sprint("new", number), fmt.Sprint("V", n), fmt.Sprint("L", n)
+	imagePath := "run.docker.image"
+	if f.stored.Get("run.ucr").Exists() {
+		imagePath = "run.ucr.image.id"
+	}
+	return []formEdit{
+		{"run.cmd", -1, word, "run.cmd", word},
+		{"image", 0, word, imagePath, word},
+		{"cron", 0, word, "schedules.0.cron", word},
+		{"timezone", 0, word, "schedules.0.timezone", word},
+		{"run.cpus", 0, fmt.Sprint(number), "run.cpus", number},
+		{"run.mem", 0, fmt.Sprint(number), "run.mem", number},
+		{"run.disk", 0, fmt.Sprint(number), "run.disk", number},
+		{"run.env", f.lineOf("run.env", variable), variable + "=" + word, "run.env." + variable, word},
+		{"labels", f.lineOf("labels", label), label + "=" + word, "labels." + label, word},
+	}
+}
+
+func TestJobFormChangesOnlyWhatTheUserHasChanged(t *testing.T) {
+	fixSeed(t)
+	rapid.Check(t, func(t *rapid.T) {
+		d := drawJob(t)
+		checkRandomEdits(t, openJobForm(d), len(d.Get("labels").Map()), listJobFormEdits)
+	})
+}
+
+// checkRandomEdits types random edits into a form, and compares the result with a definition that is edited directly by its paths.
+// The user may clear a line before typing its replacement, and may edit another value in the JSON before the preview arrives.
+func checkRandomEdits(t *rapid.T, f *testForm, entryCount int, listEdits func(f *testForm, entry, number int) []formEdit) {
+	want, entries := f.stored, rapid.IntRange(0, entryCount-1)
+	if f.preview().definition() != want {
+		t.Fatalf("opening the form changed the definition to %s", f.definition())
+	}
+
+	for step := range rapid.IntRange(1, 6).Draw(t, "steps") {
+		edit := rapid.SampledFrom(listEdits(f, entries.Draw(t, "entry"), 100+step)).Draw(t, "edit")
+		lines := strings.Split(f.values.Get(edit.field), "\n")
+		typeLine := func(text string) {
+			if edit.line < 0 {
+				lines = []string{text}
+			} else {
+				lines[edit.line] = text
+			}
+			f.values.Set(edit.field, strings.Join(lines, "\n"))
+		}
+
+		if rapid.Bool().Draw(t, "clears the line first") {
+			typeLine("")
+			f.preview()
+		} else if rapid.Bool().Draw(t, "edits the JSON too") {
+			other := rapid.SampledFrom(listEdits(f, entries.Draw(t, "other entry"), 200+step)).Draw(t, "other edit")
+			if d := f.definition(); other.path != edit.path {
+				d.Set(other.path, other.value)
+				want.Set(other.path, other.value)
+				f.values.Set("json", string(d))
+			}
+		}
+
+		typeLine(edit.text)
+		want.Set(edit.path, edit.value)
+		if got := f.preview().definition(); f.errors != "" || !reflect.DeepEqual(got.Map(), want.Map()) {
+			t.Fatalf("errors %q\ngot  %s\nwant %s", f.errors, got.Get("@ugly"), want.Get("@ugly"))
+		}
+	}
 }
 
 func TestUnfinishedLineKeepsEditOfJSON(t *testing.T) {

@@ -19,6 +19,7 @@ type jobEditor struct {
 	editor
 	Job     *types.JobDetail // nil for a new job
 	Summary string           // the effect of saving
+	NextRun core.Timestamp   // the next time of the schedule; 0 if there is none or the job is paused
 }
 
 // jobTemplates holds the initial definition of a new job in each dialect.
@@ -38,7 +39,7 @@ var jobSections = []formSection{
 			paths: []string{"/run/docker", "/run/ucr"},
 			read:  func(d *definition) string { return d.Get(jobImagePath(d)).Str }, write: writeJobImage}}},
 	{"Schedule", []field{scheduleField("cron", "Cron expression", "30 2 * * *, or empty to run only on demand"),
-		scheduleField("timezone", "Time zone", "UTC")}},
+		scheduleField("timezone", "Time zone", "UTC, or a name such as Europe/Berlin")}},
 	{"Resources", []field{numberField("run.cpus", "CPUs", ""), numberField("run.mem", "Memory", "MiB"),
 		numberField("run.disk", "Disk", "MiB")}},
 	{"Environment", []field{mapField("run.env", "Variables, one per line", "MODE=production"),
@@ -242,12 +243,27 @@ func (p *page) saveJob(e *jobEditor, job definition, isDryRun bool) error {
 		e.Summary = "Replaces the definition of " + e.Job.ID + ". Active runs keep the previous definition."
 	}
 
+	if e.Job == nil || !e.Job.Paused {
+		e.NextRun = findNextRun(job, p.Cluster.Now)
+	}
+
 	method, path := jobfile.SaveRequest(job, e.Job != nil)
 	path += "?" + jobfile.PauseQuery(job)
 	if isDryRun {
 		return p.sendChange(method, path, job, &e.Plan, true)
 	}
 	return p.api.Do(p.withPrecondition(&e.editor), method, path, job, nil)
+}
+
+// findNextRun returns the next time of a Metronome job's schedule, or 0 if the job has no valid and enabled schedule.
+func findNextRun(job definition, now core.Timestamp) core.Timestamp {
+	s := job.Get("schedules.0")
+	zone := cmp.Or(s.Get("timezone").Str, s.Get("timeZone").Str, "UTC")
+	schedule := core.Schedule{Timing: core.Timing{Cron: s.Get("cron").Str, Zone: zone}}
+	if s.Get("enabled").Raw == "false" || schedule.Compile() != nil {
+		return 0
+	}
+	return schedule.Next(now)
 }
 
 // hasSchedule reports whether a Metronome job has a schedule whose cron expression the user has not cleared.

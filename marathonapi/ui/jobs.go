@@ -201,7 +201,7 @@ func describeActiveRuns(job *types.JobDetail) []string {
 	if job.Active == 0 {
 		return nil
 	}
-	return []string{"Runs that are already active: " + strconv.Itoa(job.Active) + "."}
+	return []string{format.Count(job.Active, "run") + " " + format.IsAre(job.Active) + " already active."}
 }
 
 // skipReasons explains the values of core.Skip.Reason.

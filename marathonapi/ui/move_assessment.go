@@ -30,6 +30,7 @@ func moveAction(p *page, q *dialog, dryRun bool) error {
 		err := p.sendChange("POST", "/v2/changes", change, &q.Plan, true)
 		q.ErasedData = types.ListErasedData(err)
 		if len(q.ErasedData) == 0 {
+			q.HasNoEffect = err == nil && isEmptyPlan(&q.Plan)
 			return err
 		}
 		q.requireAcceptance()

@@ -254,6 +254,12 @@ func printRestorePlan(out *stream, plan types.RestoreResult, now core.Timestamp)
 		out.printLine("Its apps, pods, groups and jobs match the current ones.")
 	}
 
+	if p := plan.Plan; p != nil && p.Summary != types.NoChanges {
+		out.printLine("%s: %s", p.Title, strings.Join(p.Effects, " "))
+		for _, w := range p.Warnings {
+			out.printLine("Warning: %s", w.Sentence())
+		}
+	}
 	for _, warning := range plan.Warnings {
 		out.printLine("Warning: %s", warning)
 	}

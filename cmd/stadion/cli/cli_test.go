@@ -245,3 +245,14 @@ func TestNamesFromOtherToolsSuggestList(t *testing.T) {
 		}
 	}
 }
+
+func TestMistakesSuggestTheRightCommand(t *testing.T) {
+	for typed, want := range map[string]string{
+		"rm": "Did you mean delete?", "ssh": "Did you mean exec?", "describe": "Did you mean show?", "events": "Did you mean history?",
+		"docs": "/docs/", "agent undrain": "drain NODE --end", "list --json": "-o json",
+	} {
+		if text, code := run(t, "", strings.Fields(typed)...); code != exitUsage || !strings.Contains(text, want) {
+			t.Errorf("stadion %s = exit code %d with %q, want %d and %q", typed, code, text, exitUsage, want)
+		}
+	}
+}

@@ -33,7 +33,7 @@ With --watch, CPUS and MEMORY show the measured usage and the amount that the
 running instances request. --sort cpus and --sort mem list the largest users
 first.`},
 	{use: "show ID [RUN]", short: "Show an app, pod, group, job or run", bind: withOptions((*invocation).show),
-		hasOutput: true, needs: manualConnect, complete: completeAppsAndJobs,
+		hasOutput: true, needs: manualConnect, complete: completeAppsAndJobs, suggestFor: []string{"describe", "inspect"},
 		long: `Use ID@VERSION to show an earlier version, as in /shop/web@v3. Read-only
 commands also accept the last segment of an ID if it is unique, such as web.
 
@@ -65,7 +65,7 @@ only the task that failed or terminated last.
 For a job, this prints the logs of RUN. The default is the latest run. For a
 group, it prints the logs of its apps and pods and the latest run of each job.`},
 	{use: "history [ID]", short: "Show what happened and who did it, or follow events", bind: withOptions((*invocation).history),
-		hasOutput: true, complete: completeAppsAndJobs,
+		hasOutput: true, complete: completeAppsAndJobs, suggestFor: []string{"events"},
 		long: `The history of an app, a group or the whole cluster lists releases, scaling,
 deletions, crashes, jobs, secrets, agents and alerts, newest first. It ends by
 saying how far back it reaches. For a job, it lists the runs and the changes.`},
@@ -137,7 +137,7 @@ release, for all apps, pods and jobs. VERSION selects a release by the timestamp
 that "stadion deploy" prints. For a running deployment, the command undoes all
 of its changes. In both cases, it deletes the apps and jobs that are new.`},
 	{use: "delete ID…", short: "Delete apps, pods, jobs or whole groups", bind: withOptions((*invocation).delete),
-		hasOutput: true, complete: completeAppsAndJobs},
+		hasOutput: true, complete: completeAppsAndJobs, suggestFor: []string{"rm", "remove", "destroy"}},
 	{use: "move ID --to ENGINE", short: "Move apps and jobs between Mesos and Kubernetes",
 		bind: withOptions((*invocation).move), complete: completeAppsAndJobs,
 		long: `ID is an app, pod, job or group. A group includes its jobs. Use /jobs to move
@@ -163,7 +163,7 @@ release:
 
   stadion run --from web.yaml --var tag=2.1 -- ./manage.py migrate`},
 	{use: "exec ID [COMMAND…]", short: "Run a command or a shell in a running task", bind: withOptions((*invocation).exec),
-		complete: completeApps, suggestFor: []string{"task exec"},
+		complete: completeApps, suggestFor: []string{"task exec", "ssh", "shell"},
 		long: `ID is an app, a pod or a task. Put flags before ID, because everything after it
 is part of COMMAND. The exit code is that of COMMAND.`},
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -46,17 +47,37 @@ func (c *invocation) appTable(rows []types.Row) *table {
 	return t
 }
 
-// addMatchColumn inserts the reasons why a search has found each row before the last column, unless all of them are empty.
-func addMatchColumn(t *table, matches []string) {
-	if cmp.Or(matches...) == "" {
-		return
+// sortedAppTable is like appTable. If the list is sorted by a resource, it adds a column with the requested totals.
+func (c *invocation) sortedAppTable(rows []types.Row, sort string) *table {
+	t := c.appTable(rows)
+	var cpus, mem []string
+	for _, r := range rows {
+		cpus, mem = append(cpus, format.Number(r.CPUs)), append(mem, format.Size(r.Mem))
 	}
 
+	switch strings.TrimPrefix(sort, "-") {
+	case "cpus":
+		insertColumn(t, "CPUS", cpus)
+	case "mem":
+		insertColumn(t, "MEMORY", mem)
+	}
+	return t
+}
+
+// addMatchColumn inserts the reasons why a search has found each row before the last column, unless all of them are empty.
+func addMatchColumn(t *table, matches []string) {
+	if cmp.Or(matches...) != "" {
+		insertColumn(t, "MATCH", matches)
+	}
+}
+
+// insertColumn inserts a column before the last column of a table. It shows an empty cell as "-".
+func insertColumn(t *table, header string, cells []string) {
 	columns := strings.Fields(t.header)
 	last := len(columns) - 1
-	t.header = strings.Join(slices.Insert(columns, last, "MATCH"), " ")
+	t.header = strings.Join(slices.Insert(columns, last, header), " ")
 	for n, row := range t.rows {
-		t.rows[n] = slices.Insert(row, last, any(cmp.Or(matches[n], "-")))
+		t.rows[n] = slices.Insert(row, last, any(cmp.Or(cells[n], "-")))
 	}
 }
 
@@ -120,10 +141,10 @@ func (c *invocation) listApps(o *listOptions, args []string) error {
 		if note := describeOmittedJobs(jobs, search); note != "" {
 			c.suggest("%s", note)
 		}
-		return c.printList(list, c.appTable(list.Rows), "")
+		return c.printList(list, c.sortedAppTable(list.Rows, o.sort), "")
 	}
 
-	c.out.printTable(c.appTable(list.Rows))
+	c.out.printTable(c.sortedAppTable(list.Rows, o.sort))
 	if len(list.Rows) > 0 {
 		c.out.printSection(c.jobTable(jobs.Jobs...))
 	} else if jobs.Total > 0 {
@@ -185,6 +206,9 @@ func (o *showOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.web, "web", false, "Open the page of the web UI in a browser")
 }
 
+// versionName matches a value of --diff that names a version of the shown app, such as v1 or @2.41.0, instead of another app.
+var versionName = regexp.MustCompile(`^(v\d+|@.+)$`)
+
 // show implements "stadion show".
 func (c *invocation) show(o *showOptions, args []string) error {
 	if o.since != "" {
@@ -198,6 +222,9 @@ func (c *invocation) show(o *showOptions, args []string) error {
 		}
 		if err := c.rejectFlags("with --diff", "definition", "web"); err != nil {
 			return err
+		}
+		if versionName.MatchString(o.diff) && !strings.Contains(args[0], "@") {
+			o.diff = args[0] + "@" + strings.TrimPrefix(o.diff, "@")
 		}
 		d, err := c.diffIDs(args[0], o.diff)
 		return c.reportDiff(d, err, args[0], o.diff)

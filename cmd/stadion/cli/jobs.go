@@ -247,6 +247,9 @@ func (c *invocation) printLatestFailure(d *types.JobDetail) {
 	}
 
 	diagnosis := &core.Diagnosis{Headline: "Run " + run.ID + " failed.", Sentence: format.Sentence(run.Message)}
+	if d.LastSuccess != 0 {
+		diagnosis.Sentence = joinWords(diagnosis.Sentence, "The job last succeeded "+format.Ago(d.LastSuccess, c.now())+".")
+	}
 	if run.EndedAt == 0 {
 		diagnosis.Headline = "An attempt of run " + run.ID + " failed."
 	}

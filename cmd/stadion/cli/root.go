@@ -89,6 +89,10 @@ func Root(serverCommands ...*cobra.Command) *cobra.Command {
 }
 
 func flagError(c *cobra.Command, err error) error {
+	unknown, isUnknown := errors.AsType[*pflag.NotExistError](err)
+	if isUnknown && unknown.GetSpecifiedName() == "json" && c.Flags().Lookup("output") != nil {
+		return exitErrorf(exitUsage, "%w", err).withHint("Use -o json instead.")
+	}
 	return exitErrorf(exitUsage, "%w", err).withHint("See: %s --help", c.CommandPath())
 }
 
@@ -245,8 +249,19 @@ func runWithoutSubcommand(c *cobra.Command, args []string) error {
 	return UnknownCommand(c, args[0])
 }
 
+// missingCommands holds the hints for commands that users expect, and for which the most similar name would be the wrong advice.
+var missingCommands = map[string]string{
+	"stadion docs":           "The manual is on the server, at /docs/. List the commands: stadion --help",
+	"stadion agent undrain":  "End a drain: stadion agent drain NODE --end",
+	"stadion agent uncordon": "End a drain: stadion agent drain NODE --end",
+}
+
 // UnknownCommand returns the *Error for a name that is not a subcommand of parent. The error suggests similar commands.
 func UnknownCommand(parent *cobra.Command, name string) error {
+	if hint := missingCommands[parent.CommandPath()+" "+name]; hint != "" {
+		return exitErrorf(exitUsage, "Unknown command %q.", name).withHint("%s", hint)
+	}
+
 	message := joinWords(fmt.Sprintf("Unknown command %q.", name), didYouMean(suggestCommands(parent, name)))
 	return exitErrorf(exitUsage, "%s", message).withHint("See: %s --help", parent.CommandPath())
 }

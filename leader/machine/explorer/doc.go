@@ -35,7 +35,7 @@
 //	random_test.go      the random sequences
 //
 // The explorer bypasses the store's encoding, uses HTTP only for previews, and loses no messages of an engine.
-// It has no moves or restores.
+// It has no moves, and restores only in previews.
 // It loses one agent at a time, and only in scenarios with volumes. An agent that has a new ID is not lost again.
 // The package leader/simulation combines more kinds of faults in long random sequences.
 package explorer

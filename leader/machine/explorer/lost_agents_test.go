@@ -124,6 +124,13 @@ func (c *cluster) takeLoss() (l loss, exists bool) {
 
 // returnAgent reconnects the lost agent with its tasks.
 func (r *run) returnAgent() bool {
+	exists := r.reconnectAgent()
+	r.deliverEvents()
+	return exists
+}
+
+// reconnectAgent is like returnAgent, but does not deliver the status updates yet.
+func (r *run) reconnectAgent() bool {
 	l, exists := r.takeLoss()
 	for _, t := range l.tasks {
 		r.returnedAt = r.now
@@ -138,8 +145,6 @@ func (r *run) returnAgent() bool {
 		}
 		r.report(t, state, "AGENT_REREGISTERED")
 	}
-
-	r.deliverEvents()
 	return exists
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"io"
 	"net/http/httptest"
 	"slices"
 	"time"
@@ -21,10 +22,12 @@ import (
 // frozenAPI serves the real handlers from one snapshot of a run. It records commands instead of submitting them.
 type frozenAPI struct {
 	handlers.Leadership
+	handlers.Backups
 	inspect.Engine
 	snapshot *state.Snapshot
 	agents   []inspect.Agent
 	server   *handlers.Server
+	backup   *state.View // the contents of every uploaded backup
 	command  machine.Command
 }
 
@@ -32,6 +35,10 @@ func (a *frozenAPI) Snapshot() *state.Snapshot                       { return a.
 func (a *frozenAPI) Agents(context.Context) ([]inspect.Agent, error) { return a.agents, nil }
 func (a *frozenAPI) Leader() (string, bool)                          { return "leader:8080", true }
 func (a *frozenAPI) Leading() bool                                   { return true }
+
+func (a *frozenAPI) VerifyBackup(context.Context, io.Reader) (*handlers.VerifiedBackup, error) {
+	return &handlers.VerifiedBackup{State: a.backup}, nil
+}
 
 func (a *frozenAPI) Submit(_ context.Context, c machine.Command) (any, error) {
 	if _, isReport := c.(machine.ReportFailedChange); !isReport {
@@ -50,6 +57,7 @@ func newFrozenAPI(r *run) *frozenAPI {
 		handlers.Deps{
 			Loop:       a,
 			Leadership: a,
+			Backups:    a,
 			Now:        func() time.Time { return a.snapshot.At.Time() },
 			Engines:    func() map[core.Engine]inspect.Engine { return map[core.Engine]inspect.Engine{core.Mesos: a} },
 		})
@@ -68,13 +76,13 @@ func (r *run) listAgents() (list []inspect.Agent) {
 	}
 
 	used := map[*agent][]offers.Resource{}
-	for _, t := range r.tasks {
+	for _, t := range slices.Concat(r.tasks, r.loss.tasks) {
 		used[t.agent] = append(used[t.agent], t.resources...)
 	}
 	for _, a := range r.agents {
 		all := offers.WithRole(slices.Concat(a.free, used[a]), "")
 		list = append(list, inspect.Agent{AgentInfo: a.info, Total: sum(all), Used: sum(used[a]), Resources: all,
-			Free: offers.WithRole(a.free, "")})
+			Free: offers.WithRole(a.free, ""), Unreachable: r.isLost(a)})
 	}
 	return list
 }
@@ -98,6 +106,9 @@ func (a *frozenAPI) send(q apiRequest, query string) (int, []byte) {
 
 	request := httptest.NewRequest(q.method, q.path+"&"+query, bytes.NewReader(body))
 	request.Header.Set("Content-Type", "application/json")
+	if request.URL.Path == types.RestorePath {
+		request.Header.Set("Content-Type", types.BackupContentType)
+	}
 	w := httptest.NewRecorder()
 	a.command = nil
 	a.server.Handler().ServeHTTP(w, request)
@@ -114,7 +125,7 @@ type previewResponse struct {
 	Plan types.Plan
 
 	Sentence string // of a drain
-	Warnings []types.Warning
+	Warnings []any  // objects for a drain, and strings for a restore
 }
 
 // healer lets every task work that is launched while it observes the calls.

@@ -31,6 +31,20 @@ func (r *run) apply(t *testing.T, q apiRequest) {
 	r.comeToRest(&api.snapshot.View)
 }
 
+func TestPreviewOfTheEndOfADrain(t *testing.T) {
+	r := newRun(&scenario{room: 3})
+	agent := r.agents[0].info.ID
+	r.apply(t, apiRequest{"POST", "/v2/agents/" + agent + "/drain?", struct{}{}})
+	r.apply(t, deployRequest("/web", 1, ""))
+
+	api := newFrozenAPI(r)
+	defer api.server.Close()
+	_, body := api.send(apiRequest{"DELETE", "/v2/agents/" + agent + "/drain?", nil}, "dryRun=true")
+	if !strings.Contains(string(body), "Also affects /db, /web, with") || !strings.Contains(string(body), "0 waiting instances instead of") {
+		t.Errorf("want the end of the waits of /db and /web in %s", body)
+	}
+}
+
 // TestPreviewStatements covers the features and limits that the scenarios of TestPreviewMatchesResult lack.
 func TestPreviewStatements(t *testing.T) {
 	const (
@@ -99,6 +113,8 @@ func TestPreviewStatements(t *testing.T) {
 			[]string{"has no task to kill", "!plan"}},
 		{"kill and scale without a task", scenario{room: 2}, []apiRequest{scale(3)},
 			firstInstance("kill-scale", (*core.Instance).IsScheduled), []string{"Scales /db from 3 to 2. Stops 1 unavailable instance"}},
+		{"release with a timeout", scenario{policy: timeoutPolicy}, nil, send(restart),
+			[]string{"Replaces 2 instances", "The result for /db is not certain"}},
 		{"too many instances", scenario{}, nil, send(scale(20_001)), []string{"Starts 19,999 instances", estimate, `"unchecked":["/db"]`}},
 		{"too many apps", scenario{}, nil, send(apiRequest{"POST", "/v2/changes?", manyApps}), []string{"Starts 501 instances", estimate}},
 		{"too much effort", scenario{agentCount: 25, room: 60}, []apiRequest{deployRequest("/web", 1200, oneByOne)},

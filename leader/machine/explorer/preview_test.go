@@ -28,9 +28,6 @@ var crowdedScenarios = []scenario{
 	{name: "deleted-resident", events: "delete down wait", isResident: true, strategy: inPlace},
 }
 
-// agentLosses are the events after which the cluster differs from what its master lists.
-var agentLosses = []string{"lose", "lose-other"}
-
 // TestPreviewMatchesResult sends every kind of request as a dry run in every state after one event, or after two with -depth 2. It
 // then carries the request out, and compares the preview with what happens to the tasks and volumes on the agents.
 func TestPreviewMatchesResult(t *testing.T) {
@@ -57,7 +54,7 @@ func TestPreviewMatchesResult(t *testing.T) {
 				c.api.server.Close()
 
 				for event := range strings.FieldsSeq(s.events) {
-					if len(todo[0]) < min(2, cmp.Or(*depth, 1)) && !slices.Contains(agentLosses, event) {
+					if len(todo[0]) < min(2, cmp.Or(*depth, 1)) {
 						todo = append(todo, append(slices.Clone(todo[0]), event))
 					}
 				}
@@ -84,18 +81,23 @@ type comparison struct {
 // newComparison returns nil if the sequence is impossible.
 func newComparison(s *scenario, sequence []string) *comparison {
 	r := newRun(s)
+	backup := r.machine.State().Snapshot(0, 0, r.now)
 	if !r.play(sequence) || r.violation != nil {
 		return nil
 	}
 
 	api := newFrozenAPI(r)
+	api.backup = &backup.View
 	return &comparison{scenario: s, sequence: sequence, start: r, api: api, before: &api.snapshot.View}
 }
 
 // requests returns the requests that are possible in the state, by name.
 func (c *comparison) requests() map[string]apiRequest {
 	r, id := c.start, string(c.start.db.id)
-	all := map[string]apiRequest{"rollback": changeRequest("rollback", id, "")}
+	all := map[string]apiRequest{"rollback": changeRequest("rollback", id, ""), "restore": {"POST", types.RestorePath + "?", nil}}
+	for d := range c.before.Drains() {
+		all["end of the drain"] = apiRequest{"DELETE", "/v2/agents/" + d.AgentID + "/drain?", nil}
+	}
 	if d := r.deploymentOf(r.db); d != nil {
 		all["cancel"] = apiRequest{"DELETE", "/v2/deployments/" + d.ID + "?force=false", nil}
 		all["stop"] = apiRequest{"DELETE", "/v2/deployments/" + d.ID + "?force=true", nil}
@@ -168,11 +170,21 @@ func (c *comparison) carryOut(command machine.Command) (map[core.PathID]outcome,
 	for _, id := range []core.PathID{dbID, webID, "/successor", "/new"} {
 		var o outcome
 		c.countTasks(&o, r, id, tasks)
-		c.countInstances(&o, r, id)
+		o.wanted, o.waiting = countWanted(r.view(), id), r.view().Counts(id).Waiting
 
 		wanted, wasDefined := requested.Spec(id)
 		got, isDefined := r.view().Spec(id)
 		o.isRolledBack = wasDefined && isDefined && wanted.SpecVersion() != got.SpecVersion()
+		outcomes[id] = o
+	}
+
+	// A volume on an unreachable agent is destroyed when the agent returns.
+	if r.loss.agent != nil {
+		r.reconnectAgent()
+		r.comeToRest(c.before)
+	}
+	for id, o := range outcomes {
+		o.destroyed = c.countDestroyed(r, id)
 		outcomes[id] = o
 	}
 	return outcomes, nil
@@ -207,23 +219,32 @@ func (c *comparison) countTasks(o *outcome, r *run, id core.PathID, before []*ta
 	}
 }
 
-func (c *comparison) countInstances(o *outcome, r *run, id core.PathID) {
-	o.wanted, o.waiting = countWanted(r.view(), id), r.view().Counts(id).Waiting
+func (c *comparison) countDestroyed(r *run, id core.PathID) (n int) {
 	for i := range c.before.InstancesOf(id) {
 		if i.Reservation == nil || i.Goal == core.GoalDecommissioned {
 			continue
 		}
 
+		// The scheduler cannot reach the volumes of an agent ID that never returns. It can only give them up.
+		if slices.ContainsFunc(r.formerAgents, func(f formerAgent) bool { return f.id == i.Agent.ID }) {
+			if now, exists := r.view().Instance(i.ID); i.HoldsData() && (!exists || now.Goal == core.GoalDecommissioned) {
+				n++
+			}
+			continue
+		}
+
 		_, hadData := c.start.usedVolumes[i.Reservation.Volumes[0].ID]
 		if _, hasData := r.usedVolumes[i.Reservation.Volumes[0].ID]; hadData && !hasData {
-			o.destroyed++
+			n++
 		}
 	}
+	return n
 }
 
+// countWanted returns the number of instances that should run. It omits the unreachable instances that have been replaced.
 func countWanted(v *state.View, id core.PathID) (n int) {
 	for i := range v.InstancesOf(id) {
-		if i.Goal == core.GoalRunning {
+		if i.Goal == core.GoalRunning && i.Condition != core.UnreachableInactive {
 			n++
 		}
 	}
@@ -257,29 +278,40 @@ func (c *comparison) compare(q apiRequest) string {
 		return ""
 	}
 
-	// Whether a release meets a timeout depends on how fast its tasks start, which no preview can know.
 	text := strings.Join(p.Plan.Effects, " ") + p.Sentence
-	isRolledBack := outcomes[c.start.db.id].isRolledBack || strings.Contains(text, "will be rolled back")
-	if c.scenario.policy == timeoutPolicy && isRolledBack {
-		return ""
-	}
-
-	// The end of a release that is in doubt depends on future requests, so its preview must only admit that.
-	if len(c.before.ReleaseResponses(dbID).Doubts) > 0 && strings.Contains(text, "only an estimate") &&
-		!untouchedPattern.MatchString(text) {
+	if c.isRightlyUncertain(text, outcomes[c.start.db.id]) {
 		return ""
 	}
 
 	var faults []string
-	if drain, isDrain := command.(machine.BeginDrain); isDrain {
-		faults = c.checkDrain(&p, drain.Drain.AgentID, outcomes)
-	} else {
+	switch command := command.(type) {
+	case machine.BeginDrain:
+		faults = c.checkDrain(&p, command.Drain.AgentID, outcomes)
+	case machine.EndDrain:
+		faults = c.checkEndOfDrain(text, outcomes)
+	case machine.Restore:
+		faults = c.checkRestore(&p, text, outcomes)
+	default:
 		faults = c.checkPlan(&p, text, outcomes)
 	}
 	if len(faults) == 0 {
 		return ""
 	}
 	return fmt.Sprintf("%s\n\t%q\n\tresult: %+v", strings.Join(faults, ", "), text, outcomes[c.start.db.id])
+}
+
+// isRightlyUncertain reports whether a result depends on events that no preview can know, and the preview admits that and promises no
+// instance. Only such a preview may differ from its result.
+func (c *comparison) isRightlyUncertain(text string, result outcome) bool {
+	if untouchedPattern.MatchString(text) {
+		return false
+	}
+
+	// The simulated tasks start at once, so they can meet a timeout that the real tasks exceed.
+	hasTimedOut := c.scenario.policy == timeoutPolicy && result.isRolledBack
+	isInDoubt := len(c.before.ReleaseResponses(dbID).Doubts) > 0
+	return hasTimedOut && strings.Contains(text, "is not certain, because slow instances can exceed the timeout") ||
+		isInDoubt && strings.Contains(text, "only an estimate, because the requests of a running release look worse")
 }
 
 // The statements of a preview that contain a number.
@@ -291,6 +323,7 @@ var (
 	untouchedPattern = regexp.MustCompile(`(\d+) (?:available )?instances? (?:untouched|running)`)
 	emptyPattern     = regexp.MustCompile(`(\d+) instances? of \S+ starts? on (?:an )?empty`)
 	sparePattern     = regexp.MustCompile(`(\d+) instances? of \S+ starts? on (?:a )?spare`)
+	insteadPattern   = regexp.MustCompile(`(\d+) waiting instances? instead`)
 	movesPattern     = regexp.MustCompile(`(\d+) instances? will move`)
 )
 
@@ -354,6 +387,58 @@ func (c *comparison) checkOthers(others map[core.PathID]outcome, text string) (f
 		if differs && !strings.Contains(text, string(id)) {
 			faults = append(faults, fmt.Sprintf("%s is not named, although it has %+v instead of %+v", id, o, idle))
 		}
+	}
+	return faults
+}
+
+// checkRestore checks the plan of a restore. The response lists changed definitions instead of instances, so only the text has counts.
+func (c *comparison) checkRestore(p *previewResponse, text string, outcomes map[core.PathID]outcome) []string {
+	var stops, growth, onEmpty, onSpares int
+	others := maps.Clone(outcomes)
+	for id, o := range outcomes {
+		// The title names the only app that the restore changes. If there are several, the plan must count all of them.
+		if title, _, _ := strings.Cut(p.Plan.Title, " "); title != string(id) && !strings.Contains(p.Plan.Title, " apps in ") {
+			continue
+		}
+
+		delete(others, id)
+		stops, growth = stops+o.stopped, growth+o.wanted-countWanted(c.before, id)
+		onEmpty, onSpares = onEmpty+o.onEmpty, onSpares+o.onSpares
+	}
+
+	// A plan also counts the waiting instances that stop, which have no task.
+	faults := c.checkOthers(others, text)
+	statedGrowth := stated(startsPattern, text) + stated(waitingPattern, text) - stated(stopsPattern, text)
+	if p.Plan.Stops < stops || p.Plan.Stops > stops+c.countWithoutTask() || statedGrowth != growth {
+		faults = append(faults, fmt.Sprintf("%d stops and a growth of %d instead of %d and %d", p.Plan.Stops, statedGrowth, stops, growth))
+	}
+	if stated(emptyPattern, text) != onEmpty || stated(sparePattern, text) != onSpares {
+		faults = append(faults, "wrong about the volumes")
+	}
+	return faults
+}
+
+// countWithoutTask returns the number of wanted instances that have no running task on a reachable agent.
+func (c *comparison) countWithoutTask() (n int) {
+	for i := range c.before.Instances() {
+		isRunning := func(t *task) bool { return t.instanceID() == i.ID && !t.isStopping }
+		if i.Goal == core.GoalRunning && !slices.ContainsFunc(c.start.tasks, isRunning) {
+			n++
+		}
+	}
+	return n
+}
+
+// checkEndOfDrain checks that a preview names the apps whose outcome the end of a drain changes, and counts their waiting instances.
+func (c *comparison) checkEndOfDrain(text string, outcomes map[core.PathID]outcome) []string {
+	faults := c.checkOthers(outcomes, text)
+	waiting, waitingAnyway := 0, 0
+	for id, o := range outcomes {
+		waiting, waitingAnyway = waiting+o.waiting, waitingAnyway+c.idle[id].waiting
+	}
+
+	if differs := waiting != waitingAnyway; differs != insteadPattern.MatchString(text) || differs && stated(insteadPattern, text) != waiting {
+		faults = append(faults, fmt.Sprintf("%d instances wait, and %d would without the request", waiting, waitingAnyway))
 	}
 	return faults
 }

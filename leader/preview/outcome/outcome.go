@@ -29,6 +29,10 @@ type Effect struct {
 	IsRolledBack             bool
 	RollbackReason           string // a clause; may be empty
 
+	// These fields name the assumptions of the simulation that events outside the scheduler can break.
+	HasTimeout   bool // the release has a timeout, and the effect assumes that instances start at once
+	HasLostAgent bool // an instance is on an unreachable agent, and the effect assumes that the agent does not return
+
 	Volumes Volumes
 	// Anyway is the effect that the work in progress has without the command. It is nil if there is no such work.
 	Anyway *Effect

@@ -11,10 +11,13 @@ import (
 	"stadion/core"
 )
 
+// A time of day such as 14:05 names no date, and normally means its latest occurrence in the past. As the end of a period, it can also
+// lie in the future by these amounts.
 const (
-	// nearFuture is how far ahead a time of day ends a period today instead of yesterday.
+	// nearFuture always applies. At 14:00, "until 14:05" means today, but "until 22:00" means yesterday.
 	nearFuture = time.Hour
-	// farFuture replaces nearFuture if the period would otherwise end before its start. A later time is taken for swapped bounds.
+	// farFuture applies if the period would otherwise end before its start. At 14:00, "from 13:00 until 22:00" means today. An end
+	// that is even further ahead is rejected, because the user has probably swapped the start and the end.
 	farFuture = 12 * time.Hour
 )
 
@@ -24,24 +27,30 @@ var ErrInvertedPeriod = errors.New("must name a later time than the start")
 var (
 	agePattern = regexp.MustCompile(`^(\d{1,5}) ?(s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|weeks?)( ago)?$`)
 	ageUnits   = map[byte]time.Duration{'s': time.Second, 'm': time.Minute, 'h': time.Hour, 'd': 24 * time.Hour, 'w': 7 * 24 * time.Hour}
-	// clockSuffix matches a time of day without a fraction at the end of a value. Its group holds the seconds.
+	// clockSuffix matches a value that ends with a time such as 22:00 or 22:00:30. The submatch is not empty if it has seconds.
 	clockSuffix = regexp.MustCompile(`(?:^|[ T])\d\d?:\d\d(:\d\d)?(?:Z|[+-]\d\d:\d\d)?$`)
 )
 
-// ParseTime parses the start of a period. The value is "now", a duration before now such as 10m or 2 days, a time, or a value of
-// parseRecentTime. A time without a zone is in the given location. An empty value returns zero.
+// ParseTime parses the start of a period. It accepts these forms, and returns zero for an empty value:
+//
+//	now
+//	10m, 2 days ago                    an age
+//	2026-01-31, 2026-01-31T12:00:00Z   a date, with an optional time and zone
+//	22:00, tuesday, yesterday 22:00    the latest such time in the past
+//
+// A time without a zone is in the given location.
 func ParseTime(value string, now core.Timestamp, location *time.Location) (core.Timestamp, error) {
 	return parseTime(value, now, location, 0)
 }
 
-// ParseEnd is like ParseTime for the end of a period, whose start may be zero. A time of day can lie in the future. The period
-// includes the whole minute or second that the value names.
+// ParseEnd parses the end of a period, in the forms that ParseTime accepts. The start may be zero. The end is inclusive, so 22:00
+// returns 22:00:59.999. ParseEnd returns ErrInvertedPeriod if the end is before the start.
 func ParseEnd(value string, start, now core.Timestamp, location *time.Location) (core.Timestamp, error) {
-	var rest time.Duration
+	var remainder time.Duration // of the minute or second that the value names
 	if m := clockSuffix.FindStringSubmatch(strings.TrimSpace(value)); m != nil {
-		rest = time.Minute - time.Millisecond
+		remainder = time.Minute - time.Millisecond
 		if m[1] != "" {
-			rest = time.Second - time.Millisecond
+			remainder = time.Second - time.Millisecond
 		}
 	}
 
@@ -50,13 +59,14 @@ func ParseEnd(value string, start, now core.Timestamp, location *time.Location) 
 		if err != nil || end == 0 {
 			return 0, err
 		}
-		if end = end.Add(rest); end >= start {
+		if end = end.Add(remainder); end >= start {
 			return end, nil
 		}
 	}
 	return 0, ErrInvertedPeriod
 }
 
+// parseTime implements ParseTime. A value without a date can resolve to a time that is up to ahead after now.
 func parseTime(value string, now core.Timestamp, location *time.Location, ahead time.Duration) (core.Timestamp, error) {
 	value = strings.Join(strings.Fields(value), " ")
 	lower := strings.ToLower(value)
@@ -67,10 +77,12 @@ func parseTime(value string, now core.Timestamp, location *time.Location, ahead 
 		return now, nil
 	}
 
-	age, _ := time.ParseDuration(value) // Another form has no age.
+	age, _ := time.ParseDuration(value) // The age is zero if the value has another form.
 	if m := agePattern.FindStringSubmatch(lower); m != nil {
 		count, _ := strconv.Atoi(m[1])
-		age = time.Duration(min(count, int(now.Time().Sub(time.Unix(0, 0))/ageUnits[m[2][0]]))) * ageUnits[m[2][0]]
+		unit := ageUnits[m[2][0]]
+		maxCount := int(now.Time().Sub(time.Unix(0, 0)) / unit) // A higher count could overflow the duration.
+		age = time.Duration(min(count, maxCount)) * unit
 	}
 	if age > 0 {
 		return now.Add(-age), nil
@@ -109,10 +121,12 @@ func parseRecentTime(value string, now time.Time, ahead time.Duration) (time.Tim
 		return time.Time{}, false
 	}
 
-	// The last day is for today's weekday with a time that is still to come.
+	// Try the days from tomorrow backward. Seven days ago is needed for "tuesday 22:00" on a Tuesday morning.
 	for daysAgo := -1; daysAgo <= 7; daysAgo++ {
 		t := time.Date(now.Year(), now.Month(), now.Day()-daysAgo, at.Hour(), at.Minute(), at.Second(), at.Nanosecond(), now.Location())
 		weekday := strings.ToLower(t.Weekday().String())
+
+		// The end of a period may be any time today if the user says so.
 		if ahead > 0 && day == "today" && daysAgo == 0 {
 			return t, true
 		}

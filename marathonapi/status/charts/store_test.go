@@ -229,7 +229,8 @@ func TestErrorEpisodes(t *testing.T) {
 			atLeast5 + "began between 12:01 and 12:02 and lasted until about 12:02 (peak 50%)."},
 		"no requests prove no recovery": {[]float64{0, 50, idle, unknown, 10, 0}, false,
 			atLeast5 + "began between 12:01 and 12:02 and lasted until about 12:05 (peak 50%)."},
-		"start is unknown": {[]float64{unknown, 0.5}, true, "Errors began before 12:02 and continue (peak 0.5%)."},
+		"only the end is known": {[]float64{unknown, 50}, false, atLeast5 + "began at an unknown time and ended at about 12:02 (peak 50%)."},
+		"start is unknown":      {[]float64{unknown, 0.5}, true, "Errors began before 12:02 and continue (peak 0.5%)."},
 	} {
 		var s Store
 		now := noon

@@ -135,6 +135,8 @@ func (s *situation) headline(serving, oldServing int) string {
 		return "It is being deleted."
 	case s.claimAtRisk() != "":
 		return "Its data is about to be lost."
+	case s.spec.InstanceCount() == 0 && s.Status == core.StatusCanary:
+		return "It is suspended."
 	case s.spec.InstanceCount() == 0:
 		return "It is being suspended."
 	case s.Status == core.StatusCanary:
@@ -338,7 +340,7 @@ func (s *situation) diagnosePromotion() core.Diagnosis {
 		a.Sentence = "The new version needs a promotion, but the instance count and maximumOverCapacity leave no room for a canary."
 	}
 	if s.spec.InstanceCount() == 0 {
-		a.Sentence = "It is suspended, and the new version still needs a promotion. Scale up to start its canaries."
+		a.Sentence = "The new version still needs a promotion. Resume the app to start its canaries."
 	}
 	if held := observed.HeldByCanaries(s.view, s.deployment); len(held) > 0 {
 		a.Sentence += fmt.Sprintf(" After this step, the deployment continues with %s.", format.Count(len(held), "other app"))

@@ -45,6 +45,13 @@ function localizeTimes(page) {
   }
   for (const zone of findAll("input.zone", page)) zone.value = Intl.DateTimeFormat().resolvedOptions().timeZone;
   for (const axis of findAll(".time-axis[data-start]", page)) localizeTimeAxis(axis);
+  find("#field-timezone", page)?.setAttribute("list", "zones");
+}
+
+// The browser knows the names of the time zones, so the server need not send them.
+if (find("#field-timezone")) {
+  const zones = document.body.appendChild(Object.assign(document.createElement("datalist"), {id: "zones"}));
+  zones.append(...["UTC", ...Intl.supportedValuesOf("timeZone")].map(name => new Option(name)));
 }
 
 const formatTime = date => date.toLocaleTimeString([], {hourCycle: "h23"});
@@ -379,6 +386,7 @@ if (dialog) {
   const query = location.search;
   dialog.removeAttribute("open");
   dialog.showModal();
+  find("input[name=value]", dialog)?.select();
   dialog.onclose = () => {
     history.replaceState(null, "", find("#cancel").href);
     delete sessionStorage.confirmed;

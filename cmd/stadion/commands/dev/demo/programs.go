@@ -26,7 +26,8 @@ const Command = "demo-shop"
 
 const (
 	requestTimeout = 5 * time.Second
-	ordersFile     = "data/orders" // in the database's volume
+	databaseWait   = 20 * time.Second // how long the report retries its request
+	ordersFile     = "data/orders"    // in the database's volume
 )
 
 //go:embed page.html
@@ -119,12 +120,17 @@ func saveOrders(orders int) error {
 
 // runReport prints the number of orders.
 func runReport(gateway string) error {
-	orders, err := call(context.Background(), gateway, http.MethodGet, dbHost, "/orders")
-	if err != nil {
-		return err
+	// When the demo is started again, a missed run begins at once, while the database is still starting.
+	for deadline := time.Now().Add(databaseWait); ; time.Sleep(time.Second) {
+		orders, err := call(context.Background(), gateway, http.MethodGet, dbHost, "/orders")
+		if err == nil {
+			fmt.Println("Tickets sold:", orders)
+			return nil
+		}
+		if time.Now().After(deadline) {
+			return err
+		}
 	}
-	fmt.Println("Tickets sold:", orders)
-	return nil
 }
 
 func taskAddress() string { return net.JoinHostPort(os.Getenv("LIBPROCESS_IP"), os.Getenv("PORT0")) }
