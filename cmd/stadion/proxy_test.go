@@ -19,7 +19,8 @@ func TestProxyIsDecidedForEveryClient(t *testing.T) {
 	outside := []string{"cmd/stadion/cli/contexts.go", "marathonapi/metrics/prometheus/prometheus.go",
 		"leader/secrets/vault.go", "leader/store/etcdtest/etcd.go",
 		"marathonapi/metrics/report.go", "marathonapi/sso/provider.go", "offers/fetch/fetch.go", "offers/minimesos/agent/docker.go",
-		"cmd/stadion/commands/dev/relay/set.go", "marathonapi/controllers/notify/send.go"}
+		"cmd/stadion/commands/dev/relay/set.go", "marathonapi/controllers/notify/send.go",
+		"cmd/stadion/backups/s3/transport.go", "core/badreplies/network.go"}
 
 	root := os.DirFS("../..")
 	err := fs.WalkDir(root, ".", func(name string, _ fs.DirEntry, _ error) error {

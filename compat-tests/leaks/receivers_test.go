@@ -82,6 +82,7 @@ func (r *receivers) getObject(w http.ResponseWriter, request *http.Request) {
 
 // putObject decodes an upload over plain HTTP, whose chunks have the form SIZE;SIGNATURE CRLF DATA CRLF.
 func (r *receivers) putObject(w http.ResponseWriter, request *http.Request) {
+	w.Header().Set("ETag", `"1"`)
 	rest, _ := io.ReadAll(request.Body)
 	var object []byte
 	for len(rest) > 0 {

@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/vault/api"
 	"go.uber.org/zap"
 
-	"stadion/core/retryafter"
+	"stadion/core/outbound"
 )
 
 const (
@@ -79,7 +79,7 @@ func NewVault(cfg VaultConfig) (*Vault, error) {
 		return nil, fmt.Errorf("create the Vault client: %w", err)
 	}
 	// Until now, the library has needed its own type of transport.
-	clientConfig.HttpClient.Transport = &retryafter.Transport{Next: limitedTransport{clientConfig.HttpClient.Transport}}
+	clientConfig.HttpClient.Transport = &outbound.Transport{Next: clientConfig.HttpClient.Transport, MaxBytes: maxResponseBytes}
 	client.ClearToken() // credentials come only from files
 	client.SetWrappingLookupFunc(func(string, string) string { return "" })
 
@@ -87,18 +87,6 @@ func NewVault(cfg VaultConfig) (*Vault, error) {
 	v := &Vault{cfg: cfg, client: client, now: time.Now}
 	_, err = v.readCredentials()
 	return v, err
-}
-
-// limitedTransport limits the size of responses, which the library reads whole.
-type limitedTransport struct{ next http.RoundTripper }
-
-func (t limitedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	response, err := t.next.RoundTrip(r)
-	if err != nil {
-		return nil, err
-	}
-	response.Body = http.MaxBytesReader(nil, response.Body, maxResponseBytes)
-	return response, nil
 }
 
 // Read returns one key of a secret. A value that is not a string is returned as JSON.

@@ -1,7 +1,6 @@
 package secrets
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -15,8 +14,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-
-	"stadion/core/badreplies"
 )
 
 // fakeVault implements the requests of the provider as Vault's API documentation describes them. Its tokens last an
@@ -276,27 +273,6 @@ func TestVaultCheck(t *testing.T) {
 	if !strings.Contains(got, "invalid role") {
 		t.Errorf("Check() after a failed login = %s, want the error of the login", got)
 	}
-}
-
-func TestVaultSurvivesBadReplies(t *testing.T) {
-	cfg := appRoleConfig(t)
-	fake, _ := startVault(t, cfg)
-	cfg.Path, cfg.Log = "kv/stadion", zap.NewNop()
-
-	badreplies.Play(t, badreplies.Client{Healthy: fake, Partial: `{"data":{}}`, Start: func(t *testing.T, url string) badreplies.Attempt {
-		t.Setenv("VAULT_ADDR", url)
-		v, err := NewVault(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return func(ctx context.Context) error {
-			_, err := v.Read(ctx, "shop/db", "password")
-			if isWithdrawn(err) {
-				t.Errorf("Read() = %v, want an outage, which keeps the cached value", err)
-			}
-			return err
-		}
-	}})
 }
 
 // Vault locks a role after five failed logins, unless 15 minutes lie between them.

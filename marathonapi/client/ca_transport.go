@@ -38,6 +38,9 @@ func (t *caTransport) RoundTrip(request *http.Request) (*http.Response, error) {
 	return t.reloadIfChanged().RoundTrip(request)
 }
 
+// CloseIdleConnections closes the connections that no request is using.
+func (t *caTransport) CloseIdleConnections() { t.reloadIfChanged().CloseIdleConnections() }
+
 // reloadIfChanged returns the transport for the next request. The previous CAs stay in effect while the file is missing or invalid.
 func (t *caTransport) reloadIfChanged() *http.Transport {
 	t.mu.Lock()

@@ -16,6 +16,7 @@ import (
 
 	"stadion/core/dial"
 	"stadion/core/envproxy"
+	"stadion/core/outbound"
 	"stadion/marathonapi/types"
 )
 
@@ -61,6 +62,7 @@ type Client struct {
 	http           *http.Client
 	streamHTTP     *http.Client // like http, but without a timeout
 	idleTimeout    time.Duration
+	maxBytes       int64 // of a response
 
 	patience    time.Duration // see defaultPatience
 	lastSuccess atomic.Pointer[success]
@@ -84,6 +86,7 @@ func New(urls []string, opts Options) (*Client, error) {
 		http:          opts.HTTP,
 		idleTimeout:   cmp.Or(opts.StreamTimeout, defaultIdleTimeout),
 		patience:      defaultPatience,
+		maxBytes:      maxResponseBytes,
 	}
 
 	if len(urls) == 1 && strings.HasPrefix(urls[0], "file://") {
@@ -124,7 +127,8 @@ func New(urls []string, opts Options) (*Client, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.http = &http.Client{Timeout: responseTimeout, Transport: transport, CheckRedirect: c.checkRedirect}
+		reconnecting := &outbound.Transport{Next: transport, IgnoresPauses: true}
+		c.http = &http.Client{Timeout: responseTimeout, Transport: reconnecting, CheckRedirect: c.checkRedirect}
 	}
 	c.streamHTTP = &http.Client{Transport: c.http.Transport, Jar: c.http.Jar, CheckRedirect: c.checkRedirect}
 	return c, nil
@@ -218,7 +222,7 @@ func (c *Client) sendWithHeader(ctx context.Context, method, path string, header
 	}
 	defer res.Body.Close()
 
-	data, err = io.ReadAll(http.MaxBytesReader(nil, res.Body, maxResponseBytes))
+	data, err = io.ReadAll(http.MaxBytesReader(nil, res.Body, c.maxBytes))
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: read response: %w", method, path, err)
 	}

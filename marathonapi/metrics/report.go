@@ -9,12 +9,16 @@ import (
 	"net/http"
 	"strconv"
 	"time"
+
+	"stadion/core/outbound"
 )
 
 const (
 	maxDatagram   = 1400 // in bytes; below the usual MTU
 	reportTimeout = 5 * time.Second
 )
+
+var datadogClient = &http.Client{Transport: &outbound.Transport{Next: http.DefaultTransport}}
 
 // Target is a destination for metrics: StatsD or DataDog over UDP, or DataDog's HTTP API.
 type Target struct {
@@ -115,7 +119,7 @@ func (r *Registry) sendAPI(ctx context.Context, t Target) error {
 	req.Header.Set("Content-Type", "application/json")
 	req.Header.Set("DD-API-KEY", t.APIKey)
 
-	res, err := http.DefaultClient.Do(req)
+	res, err := datadogClient.Do(req)
 	if err != nil {
 		return fmt.Errorf("send metrics: %w", err)
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"stadion/core/badreplies"
 )
 
 func TestReportAnnouncesEachOutageOnce(t *testing.T) {
@@ -32,4 +34,15 @@ func TestReportAnnouncesEachOutageOnce(t *testing.T) {
 	if want := []int{5, 2}; !slices.Equal(remaining, want) {
 		t.Errorf("Report called onFailure with %v responses remaining, want %v", remaining, want)
 	}
+}
+
+func TestDatadogSurvivesBadReplies(t *testing.T) {
+	badreplies.Play(t, badreplies.Client{
+		Healthy:     http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}),
+		IgnoresBody: true,
+		Start: func(_ *testing.T, url string) badreplies.Attempt {
+			r := New("")
+			return func(ctx context.Context) error { return r.sendAPI(ctx, Target{APIURL: url}) }
+		},
+	})
 }

@@ -111,12 +111,12 @@ func (p *Provider) startDeviceLogin(ctx context.Context) (types.DeviceLogin, err
 	form := url.Values{"code_challenge": {oauth2.S256ChallengeFromVerifier(verifier)}, "code_challenge_method": {"S256"}}
 	form.Set("scope", strings.Join(m.scopes(false), " "))
 	err = p.postForm(ctx, m.endpoint.DeviceAuthURL, p.clientSecret(), form, &device)
-	if kindOf(err) == core.Forbidden && m.hasGroupsScope {
+	if isRejected(err) && m.hasGroupsScope {
 		form.Set("scope", strings.Join(m.scopes(true), " "))
 		err = p.postForm(ctx, m.endpoint.DeviceAuthURL, p.clientSecret(), form, &device)
 	}
 	if err != nil {
-		if kindOf(err) == core.Forbidden { // If the client's credentials are wrong, the loopback login reports that.
+		if isRejected(err) { // If the client's credentials are wrong, the loopback login reports that.
 			err = core.Errorf(core.NotImplemented, "The identity provider does not offer the device flow to Stadion.")
 		}
 		return types.DeviceLogin{}, err
@@ -171,6 +171,10 @@ func (p *Provider) redeemDeviceCode(ctx context.Context, deviceCode string) (use
 	form := url.Values{"grant_type": {deviceGrant}, "device_code": {code}, "code_verifier": {verifier}}
 	if err := p.postForm(ctx, m.endpoint.TokenURL, p.clientSecret(), form, &response); err != nil {
 		return user{}, err
+	}
+
+	if response.AccessToken == "" && response.IDToken == "" { // A proxy has responded, so the code is still valid.
+		return user{}, unavailableError(errors.New("the response has no token"))
 	}
 
 	u, err := p.verifyIssued(ctx, response.AccessToken, response.IDToken)
@@ -255,14 +259,29 @@ func isOutage(status int) bool {
 	return status >= http.StatusInternalServerError || status == http.StatusTooManyRequests
 }
 
+// bareRejection is a rejection without an error code. It may come from a proxy, so it counts as an outage, and a device keeps polling.
+type bareRejection struct{ error }
+
+func (e *bareRejection) Unwrap() error { return e.error }
+
+// isRejected reports whether the provider, or a proxy in front of it, does not allow a request.
+func isRejected(err error) bool {
+	_, isBare := errors.AsType[*bareRejection](err)
+	return isBare || kindOf(err) == core.Forbidden
+}
+
 // rejectionError converts an error response from the provider to an error. It omits the response's error description,
 // because some providers include the client secret in that description.
 func rejectionError(status int, code string) error {
-	if !errorCodePattern.MatchString(code) {
+	hasCode := errorCodePattern.MatchString(code)
+	if !hasCode {
 		code = fmt.Sprintf("status %d", status)
 	}
 	if isOutage(status) {
 		return unavailableError(errors.New(code))
+	}
+	if !hasCode {
+		return &bareRejection{unavailableError(fmt.Errorf("%s without an OAuth error, as from a proxy", code))}
 	}
 	return core.Errorf(core.Forbidden, "The identity provider rejected the login (%s). %s", code,
 		cmp.Or(remedies[code], "The provider's log has the details."))

@@ -20,7 +20,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"stadion/core"
-	"stadion/core/retryafter"
+	"stadion/core/outbound"
 )
 
 const (
@@ -76,12 +76,12 @@ func NewProvider(cfg Config, clientSecret func() string) *Provider {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxConnsPerHost = maxProviderConnections
 	// Anonymous requests can exhaust the rate limit of one endpoint, which must not pause the others.
-	pausing := &retryafter.Transport{Next: providerTransport{transport}, IsPerURL: true}
+	limited := &outbound.Transport{Next: transport, MaxBytes: maxProviderResponse, IsPerURL: true}
 	return &Provider{
 		cfg:          cfg,
 		clientSecret: clientSecret,
 		now:          time.Now,
-		http:         &http.Client{Transport: pausing, CheckRedirect: checkRedirect},
+		http:         &http.Client{Transport: providerTransport{limited}, CheckRedirect: checkRedirect},
 	}
 }
 
@@ -99,19 +99,14 @@ func CheckProviderURL(rawURL string) error {
 	return nil
 }
 
-// providerTransport rejects unencrypted requests and limits the size of responses.
+// providerTransport rejects unencrypted requests.
 type providerTransport struct{ next http.RoundTripper }
 
 func (t providerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := CheckProviderURL(r.URL.String()); err != nil {
 		return nil, err
 	}
-	response, err := t.next.RoundTrip(r)
-	if err != nil {
-		return response, err
-	}
-	response.Body = http.MaxBytesReader(nil, response.Body, maxProviderResponse)
-	return response, nil
+	return t.next.RoundTrip(r)
 }
 
 // checkRedirect follows redirects only for GET requests, because the other requests contain the client secret.

@@ -127,10 +127,16 @@ func (s *Service) rejectLogin(r *http.Request, kind sessionKind, name string, er
 	return err
 }
 
-// checkGroups rejects a user whose groups are unknown and who has no permissions without them. The session would be useless, and it
-// would take the groups of the last login from the user's other sessions and API tokens.
+// checkGroups rejects a user whose groups are unknown, if the session would be useless without them or if the last login had groups.
+// A new session would take those groups from the user's other sessions and API tokens.
 func (s *Service) checkGroups(u user) error {
-	if u.groupsProblem == "" || s.Rules().ActorOf(u.identity()).HasAny() {
+	if u.groupsProblem == "" {
+		return nil
+	}
+
+	last, hasLoggedIn := s.Tokens.Store.Snapshot().Login(u.name)
+	losesGroups := hasLoggedIn && len(last.Groups) > 0
+	if !losesGroups && s.Rules().ActorOf(u.identity()).HasAny() {
 		return nil
 	}
 	return core.Errorf(core.Forbidden, "Your groups are unknown. %s", u.groupsProblem)

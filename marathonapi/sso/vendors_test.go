@@ -1,22 +1,20 @@
 package sso
 
 import (
-	"context"
-	"encoding/json"
 	"fmt"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/golang-jwt/jwt/v5"
 	"github.com/oauth2-proxy/mockoidc"
 
 	"stadion/core"
-	"stadion/core/badreplies"
+	"stadion/core/state"
 	"stadion/marathonapi/auth"
 )
 
@@ -64,17 +62,33 @@ func TestClaimsOutsideTheIDToken(t *testing.T) {
 	}
 }
 
-func TestUnknownGroupsAreNotTakenForNone(t *testing.T) {
+// tokenTable is an auth.TokenStore in memory.
+type tokenTable struct {
+	auth.TokenStore
+	state *state.State
+}
+
+func (s tokenTable) Snapshot() *state.Snapshot { return &state.Snapshot{View: s.state.View} }
+
+// newGroupsService returns a service in which the users ann and carl have permissions by name. Only carl has logged in before.
+func newGroupsService(t *testing.T) *Service {
 	file := filepath.Join(t.TempDir(), "permissions")
-	must(t, os.WriteFile(file, []byte("admin * /\n@sso:shop * /shop\nann view /\n"), 0o600))
+	must(t, os.WriteFile(file, []byte("admin * /\n@sso:shop * /shop\nann view /\ncarl view /\n"), 0o600))
 	rules, err := auth.ReadRules(file)
 	must(t, err)
-	s := &Service{Rules: func() *auth.Rules { return rules }}
 
-	expectError(t, "checkGroups(bob)", s.checkGroups(user{name: "bob", groupsProblem: "Too many."}), "Too many.")
-	ann := user{name: "ann", groupsProblem: "Too many."}
-	expectError(t, "checkGroups(ann)", s.checkGroups(ann), "")
-	if got := s.warningsFor(ann); len(got) != 1 || !strings.Contains(got[0], "Too many.") {
+	table := tokenTable{state: state.New()}
+	session := state.Token{ID: "1", IsSession: true, Owner: "carl", Account: state.AccountExternal, CreatedAt: 1, ExpiresAt: math.MaxInt64}
+	must(t, state.AddToken{Token: session, Groups: []string{"shop"}}.Apply(table.state))
+	return &Service{Rules: func() *auth.Rules { return rules }, Tokens: &auth.TokenService{Store: table}}
+}
+
+func TestUnknownGroupsAreNotTakenForNone(t *testing.T) {
+	s := newGroupsService(t)
+	for name, want := range map[string]string{"ann": "", "bob": "Too many.", "carl": "Too many."} {
+		expectError(t, "checkGroups of "+name, s.checkGroups(user{name: name, groupsProblem: "Too many."}), want)
+	}
+	if got := s.warningsFor(user{name: "ann", groupsProblem: "Too many."}); len(got) != 1 || !strings.Contains(got[0], "Too many.") {
 		t.Errorf("warningsFor(ann) = %q, want the reason why the groups are unknown", got)
 	}
 }
@@ -105,32 +119,4 @@ func TestDeviceFlowNeedsAProviderThatChecksTheSecret(t *testing.T) {
 		}
 		provider.Close()
 	}
-}
-
-// The bad replies come from the endpoint of the signing keys.
-func TestKeysSurviveBadReplies(t *testing.T) {
-	t.Parallel()
-	issuer := newTestProvider(t)
-	keys, err := issuer.mock.Keypair.JWKS()
-	must(t, err)
-
-	badreplies.Play(t, badreplies.Client{
-		Healthy: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(keys) }),
-		Partial: `{"keys": []}`,
-		Start: func(t *testing.T, url string) badreplies.Attempt {
-			p := newTestProvider(t)
-			p.replace(mockoidc.DiscoveryEndpoint, func(w http.ResponseWriter, _ *http.Request) {
-				_ = json.NewEncoder(w).Encode(map[string]string{"issuer": p.mock.Issuer(), "authorization_endpoint": url, "jwks_uri": url})
-			})
-
-			return func(ctx context.Context) error {
-				p.advance(minRefreshInterval + time.Second)
-				_, refreshErr := p.refresh(ctx)
-				if _, err := p.verify(t.Context(), "", p.sign(nil)); err != nil {
-					t.Errorf("verify() = %v, want the known keys to stay in use", err)
-				}
-				return refreshErr
-			}
-		},
-	})
 }

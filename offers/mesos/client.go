@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"stadion/core/dial"
+	"stadion/core/outbound"
 	"stadion/core/textfile"
 )
 
@@ -59,13 +60,14 @@ func newClient(c *Config) *client {
 		// Disable HTTP/2. Mesos uses HTTP/1.1, and the driver relies on each stream having its own connection.
 		TLSNextProto: map[string]func(string, *tls.Conn) http.RoundTripper{},
 	}}
-	out.operatorClient = &http.Client{CheckRedirect: noFollow, Transport: &http.Transport{
+	operator := &http.Transport{
 		DialContext:           out.dialer.DialContext,
 		DialTLSContext:        out.dialTLS,
 		ResponseHeaderTimeout: c.CallTimeout,
 		IdleConnTimeout:       idleCheckThreshold,
 		MaxIdleConnsPerHost:   idleOperatorConnections,
-	}}
+	}
+	out.operatorClient = &http.Client{CheckRedirect: noFollow, Transport: &outbound.Transport{Next: operator, IsPerURL: true}}
 	return out
 }
 

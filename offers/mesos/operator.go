@@ -19,7 +19,13 @@ import (
 	"stadion/offers/inspect"
 )
 
-const operatorPath = "/api/v1"
+const (
+	operatorPath = "/api/v1"
+	// maxAgentResponseBytes limits the response of an agent. The largest one lists a directory, with about 200 bytes per file.
+	maxAgentResponseBytes = 32 << 20
+)
+
+var errIncompleteResponse = errors.New("the response is incomplete or does not come from Mesos")
 
 // endpoint is the HTTP API of a master or an agent.
 type endpoint struct {
@@ -88,7 +94,12 @@ func (e endpoint) read(ctx context.Context, method, path string, h http.Header, 
 		return nil, err
 	}
 	defer resp.Close()
-	return io.ReadAll(http.MaxBytesReader(nil, resp, maxFrameBytes))
+
+	limit := int64(maxFrameBytes)
+	if isAgent := e.process != ""; isAgent {
+		limit = maxAgentResponseBytes
+	}
+	return io.ReadAll(http.MaxBytesReader(nil, resp, limit))
 }
 
 // get requests an unversioned endpoint, such as /slaves or /tasks, and decodes its JSON response. Unlike the v1
@@ -123,6 +134,9 @@ func (e endpoint) call(ctx context.Context, call, resp protoMessage) error {
 	data, err = e.read(ctx, http.MethodPost, operatorPath, header, string(data))
 	if err != nil {
 		return err
+	}
+	if len(data) == 0 { // It would decode as a response without tasks, agents or files.
+		return errIncompleteResponse
 	}
 	return resp.Unmarshal(data)
 }

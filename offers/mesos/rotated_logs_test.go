@@ -17,9 +17,9 @@ import (
 	"stadion/offers/inspect"
 )
 
-// serveSandbox returns a sandbox with some files. The caller may change them between two calls.
-func serveSandbox(t *testing.T, files map[string]string) sandbox {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+// agentWithFiles returns the API of an agent that has some files.
+func agentWithFiles(t *testing.T, files map[string]string) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
 		var call agent.Call
 		body, _ := io.ReadAll(r.Body)
 		if err := call.Unmarshal(body); err != nil {
@@ -42,7 +42,12 @@ func serveSandbox(t *testing.T, files map[string]string) sandbox {
 		}
 		body, _ = response.Marshal()
 		_, _ = w.Write(body)
-	}))
+	}
+}
+
+// serveSandbox returns a sandbox with some files. The caller may change them between two calls.
+func serveSandbox(t *testing.T, files map[string]string) sandbox {
+	server := httptest.NewServer(agentWithFiles(t, files))
 	t.Cleanup(server.Close)
 
 	var cfg Config

@@ -80,6 +80,9 @@ func (s sandbox) read(ctx context.Context, file string, offset, length int64) ([
 	request := &agent.Call_ReadFile{Path: s.agentPath(file), Offset: uint64(offset), Length: new(uint64(length))}
 	var resp agent.Response
 	err := s.agent.call(ctx, &agent.Call{Type: agent.Call_READ_FILE, ReadFile: request}, &resp)
+	if err == nil && resp.ReadFile == nil {
+		err = errIncompleteResponse
+	}
 	if s.isHidden() {
 		return nil, 0, err
 	}
@@ -210,6 +213,9 @@ func (s sandbox) list(ctx context.Context, dir string) ([]core.File, error) {
 	var resp agent.Response
 	request := &agent.Call_ListFiles{Path: s.agentPath(dir)}
 	err := s.agent.call(ctx, &agent.Call{Type: agent.Call_LIST_FILES, ListFiles: request}, &resp)
+	if err == nil && resp.ListFiles == nil {
+		err = errIncompleteResponse
+	}
 
 	var out []core.File
 	for _, f := range resp.ListFiles.GetFileInfos() {

@@ -20,6 +20,7 @@ func TestFailedCleanupDoesNotRepeatTheUpload(t *testing.T) {
 		switch {
 		case r.Method == http.MethodPut:
 			uploads.Add(1)
+			w.Header().Set("ETag", `"1"`)
 		case listings.Add(1) < 3:
 			w.WriteHeader(http.StatusForbidden)
 		default:

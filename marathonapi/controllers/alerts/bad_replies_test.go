@@ -10,13 +10,13 @@ import (
 )
 
 func TestAlertmanagerSurvivesBadReplies(t *testing.T) {
-	t.Parallel()
 	badreplies.Play(t, badreplies.Client{
 		Healthy:     http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}),
 		IgnoresBody: true,
 		Start: func(t *testing.T, url string) badreplies.Attempt {
-			r := newRig(t, Flags{AlertmanagerURLs: []string{url}})
-			r.set(restarting("/web", "#a"))
+			r := &rig{t: t}
+			r.start("", Flags{AlertmanagerURLs: []string{url}})
+			r.set(restarting("/web"))
 			r.wait(evaluationInterval)
 
 			return func(ctx context.Context) error {

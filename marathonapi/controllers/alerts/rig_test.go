@@ -55,7 +55,7 @@ routes: {/shop: "webhook:shop", /shop/test: none}
 
 // newRig returns a rig whose leader has passed its quiet period. URL in the flags is replaced with the rig's server.
 func newRig(t *testing.T, flags Flags) *rig {
-	r := &rig{t: t, now: 1_700_000_000_000, counts: map[string]int{}, m: machine.New(machine.DefaultConfig(), state.New())}
+	r := &rig{t: t}
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		body, _ := io.ReadAll(req.Body)
 		if r.receive(req.URL.Path, string(body)) != nil {
@@ -67,10 +67,16 @@ func newRig(t *testing.T, flags Flags) *rig {
 	for n, url := range flags.AlertmanagerURLs {
 		flags.AlertmanagerURLs[n] = strings.Replace(url, "URL", web.URL, 1)
 	}
-	r.configure(rigFile, flags)
+	r.start(rigFile, flags)
+	return r
+}
+
+// start starts the first controller on an empty state.
+func (r *rig) start(file string, flags Flags) {
+	r.now, r.counts, r.m = 1_700_000_000_000, map[string]int{}, machine.New(machine.DefaultConfig(), state.New())
+	r.configure(file, flags)
 	r.failOver()
 	r.wait(quietPeriod)
-	return r
 }
 
 func (r *rig) configure(file string, flags Flags) {

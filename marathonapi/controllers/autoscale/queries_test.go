@@ -184,7 +184,6 @@ func TestIncompleteResultOnlyScalesUp(t *testing.T) {
 }
 
 func TestQueriesSurviveBadReplies(t *testing.T) {
-	t.Parallel()
 	badreplies.Play(t, badreplies.Client{
 		Healthy: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, vector("1000")) }),
 		Partial: withField(vector("100"), storeIsDown),
@@ -194,6 +193,8 @@ func TestQueriesSurviveBadReplies(t *testing.T) {
 				t.Fatal(err)
 			}
 			return func(ctx context.Context) error {
+				ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+				defer cancel()
 				total, err := q.evaluate(ctx, "backlog", testApp)
 				if m := measureQuery(core.AutoscaleTarget{Metric: "query:backlog", Value: 100}, 10, total, err); m.Problem != "" {
 					return errors.New(m.Problem) // It forbids scaling down.

@@ -10,7 +10,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/fair"
-	"stadion/core/retryafter"
+	"stadion/core/outbound"
 )
 
 // Config configures the channels of a Notifier. A channel whose address is empty is disabled.
@@ -168,7 +168,7 @@ func (n *Notifier) sendNext(ctx context.Context, c *channel, d *delivery) {
 
 	// A message that has only waited for the end of a pause keeps its attempts.
 	backoff := initialBackoff << d.attempts
-	pause, isPaused := errors.AsType[*retryafter.Error](err)
+	pause, isPaused := errors.AsType[*outbound.PauseError](err)
 	if isPaused {
 		backoff = max(backoff, pause.Delay)
 	}

@@ -12,14 +12,14 @@ import (
 	"syscall"
 
 	"stadion/core"
-	"stadion/core/retryafter"
+	"stadion/core/outbound"
 )
 
 const maxRedirects = 5
 
 // webhookClient pauses each URL separately, because the webhooks of one service have their own rate limits.
 var webhookClient = &http.Client{
-	Transport:     &retryafter.Transport{Next: http.DefaultTransport, IsPerURL: true},
+	Transport:     &outbound.Transport{Next: http.DefaultTransport, IsPerURL: true},
 	CheckRedirect: checkRedirect,
 }
 
@@ -65,7 +65,7 @@ func PostJSON(ctx context.Context, url, credentials string, payload any) error {
 
 // redactError returns the cause of a failed request without the URL, the host name or any text from the server.
 func redactError(err error) error {
-	if pause, ok := errors.AsType[*retryafter.Error](err); ok {
+	if pause, ok := errors.AsType[*outbound.PauseError](err); ok {
 		return pause
 	}
 	if errno, ok := errors.AsType[syscall.Errno](err); ok {

@@ -38,7 +38,6 @@ func TestPostJSONDoesNotRevealTheURL(t *testing.T) {
 }
 
 func TestWebhooksSurviveBadReplies(t *testing.T) {
-	t.Parallel()
 	badreplies.Play(t, badreplies.Client{
 		Healthy:     http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}),
 		IgnoresBody: true,

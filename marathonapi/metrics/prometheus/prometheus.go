@@ -10,17 +10,19 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"time"
 
 	"github.com/prometheus/client_golang/api"
 	v1 "github.com/prometheus/client_golang/api/prometheus/v1"
 
 	"stadion/core/cafile"
-	"stadion/core/retryafter"
+	"stadion/core/outbound"
 )
 
 // MaxResponseBytes is the maximum size of the response to one query.
 const MaxResponseBytes = 1 << 20
+
+// maxIdleConnections allows a connection for each concurrent query of the autoscaler.
+const maxIdleConnections = 16
 
 // Connection holds the fields of a YAML file that say how to reach Prometheus.
 type Connection struct {
@@ -37,18 +39,18 @@ func (c Connection) NewAPI() (v1.API, error) {
 		return nil, errors.New("url must be the address of Prometheus, such as http://prometheus:9090")
 	}
 
-	base := sharedTransport
+	base := http.DefaultTransport.(*http.Transport).Clone()
+	base.MaxIdleConnsPerHost = maxIdleConnections
 	if c.CAFile != "" {
 		pool := cafile.SystemPool()
 		if err := cafile.Append(pool, c.CAFile); err != nil {
 			return nil, err
 		}
-		base = sharedTransport.Clone()
 		base.TLSClientConfig = &tls.Config{RootCAs: pool}
 	}
 
 	httpClient := &http.Client{
-		Transport: &retryafter.Transport{Next: transport{c, base}},
+		Transport: transport{c, &outbound.Transport{Next: base, MaxBytes: MaxResponseBytes}},
 		// A redirect could leak the token.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
@@ -65,6 +67,9 @@ type warningClient struct{ api.Client }
 // Do implements api.Client.
 func (c warningClient) Do(ctx context.Context, req *http.Request) (*http.Response, []byte, error) {
 	res, body, err := c.Client.Do(ctx, req)
+	if err == nil && res.StatusCode == http.StatusOK && !bytes.Contains(body, []byte(`"status"`)) {
+		return res, body, errors.New("the response does not come from Prometheus") // The library would return an empty result.
+	}
 	if err != nil || !bytes.Contains(body, []byte(`"isPartial"`)) {
 		return res, body, err
 	}
@@ -86,7 +91,7 @@ func isHTTPURL(s string) bool {
 	return u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
 }
 
-// transport adds the headers and the bearer token of a connection to requests, and limits the size of responses.
+// transport adds the headers and the bearer token of a connection to requests.
 type transport struct {
 	Connection
 	next http.RoundTripper
@@ -101,18 +106,5 @@ func (t transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if t.BearerToken != "" {
 		req.Header.Set("Authorization", "Bearer "+t.BearerToken)
 	}
-
-	res, err := t.next.RoundTrip(req)
-	if err != nil {
-		return nil, err
-	}
-	res.Body = http.MaxBytesReader(nil, res.Body, MaxResponseBytes)
-	return res, nil
-}
-
-// sharedTransport keeps a connection for each concurrent query of the autoscaler. It outlives reloads of the files.
-var sharedTransport = &http.Transport{
-	Proxy:               http.ProxyFromEnvironment,
-	MaxIdleConnsPerHost: 16,
-	IdleConnTimeout:     time.Minute,
+	return t.next.RoundTrip(req)
 }

@@ -1,17 +1,21 @@
 package charts
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"stadion/core"
+	"stadion/core/badreplies"
 )
 
 // These tests cover what a real Prometheus cannot be made to do. The browser tests run the queries against a real one.
@@ -164,4 +168,35 @@ func TestCacheIsLimited(t *testing.T) {
 	if hasOldest := a.results[keyOf(a.selector(specs("/app-0")), 0)] != nil; len(a.results) != maxResults || hasOldest {
 		t.Errorf("the cache has %d results (with the oldest: %v), want the newest %d", len(a.results), hasOldest, maxResults)
 	}
+}
+
+func TestArchiveSurvivesBadReplies(t *testing.T) {
+	warning := httptest.NewRecorder()
+	respond(warning, `"warnings":["a store is down"],`)
+
+	badreplies.Play(t, badreplies.Client{
+		Healthy: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { respond(w, "") }),
+		Partial: warning.Body.String(),
+		Start: func(t *testing.T, url string) badreplies.Attempt {
+			a, err := readArchive(t, "url: "+url)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			now, key := noon.Add(4*time.Minute), keyOf("{}", 0)
+			return func(context.Context) error {
+				now = now.Add(refreshInterval)
+				<-a.startLoad(key, "{}", []Figure{Memory}, now)
+
+				r := a.results[key]
+				if r.data == nil || !slices.Contains(r.data.Series[Memory], 7) {
+					t.Errorf("the chart has lost its figures after the problem %q", r.problem)
+				}
+				if r.problem != "" {
+					return errors.New(r.problem)
+				}
+				return nil
+			}
+		},
+	})
 }

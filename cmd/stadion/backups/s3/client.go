@@ -39,11 +39,14 @@ func (l Location) Put(ctx context.Context, r io.ReadSeeker, size int64) error {
 			return err
 		}
 
-		_, err := c.PutObject(ctx, l.Bucket, l.Key, r, size, minio.PutObjectOptions{
+		info, err := c.PutObject(ctx, l.Bucket, l.Key, r, size, minio.PutObjectOptions{
 			UserMetadata:     map[string]string{backupMarker: "true"},
 			DisableMultipart: true,
 			SendContentMd5:   true,
 		})
+		if err == nil && info.ETag == "" { // S3 confirms each stored object with its ETag.
+			return errNotFromS3
+		}
 		return err
 	})
 }
@@ -206,17 +209,10 @@ func newClient(keys credentials.Value, region string) (*minio.Client, error) {
 		return nil, errors.New("invalid AWS_ENDPOINT_URL or AWS_ENDPOINT_URL_S3: expected a URL such as https://s3.example.com")
 	}
 
-	isSecure := endpoint.Scheme == "https"
-	transport, err := minio.DefaultTransport(isSecure)
-	if err != nil {
-		return nil, err
-	}
-	transport.DisableKeepAlives = true // The client is used only once.
-
 	return minio.New(endpoint.Host, &minio.Options{
 		Creds:      credentials.NewStaticV4(keys.AccessKeyID, keys.SecretAccessKey, keys.SessionToken),
-		Secure:     isSecure,
-		Transport:  transport,
+		Secure:     endpoint.Scheme == "https",
+		Transport:  replyChecker{transport},
 		Region:     cmp.Or(region, regionOf(endpoint)),
 		MaxRetries: maxAttempts,
 	})

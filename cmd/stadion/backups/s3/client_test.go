@@ -63,6 +63,7 @@ func TestRegionOfTheEnvironment(t *testing.T) {
 func TestUploadFollowsTheRegionOfTheBucket(t *testing.T) {
 	bucket := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
+		w.Header().Set("ETag", `"1"`)
 		if !strings.Contains(r.Header.Get("Authorization"), "/us-east-1/") {
 			w.Header().Set("X-Amz-Bucket-Region", "us-east-1")
 			w.WriteHeader(http.StatusMovedPermanently)

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -193,14 +194,15 @@ func (f *Fetcher) fetchResponses(ctx context.Context, src *Source) (err error) {
 		path     string
 		into     *[]byte
 		required bool
+		field    string // that the response must have; empty if the response is a list
 	}{
-		{"/v2/info", &src.Info, true},
-		{"/v2/plugins", &src.Plugins, false},
-		{"/v2/deployments", &src.Deployments, true},
-		{"/v2/groups?embed=group.groups&embed=group.apps", &src.Groups, true},
-		{"/v2/pods", &src.Pods, false},
-		{"/v2/tasks", &src.Tasks, true},
-		{"/v2/pods/::status", &src.PodStatuses, false},
+		{"/v2/info", &src.Info, true, "version"},
+		{"/v2/plugins", &src.Plugins, false, "plugins"},
+		{"/v2/deployments", &src.Deployments, true, ""},
+		{"/v2/groups?embed=group.groups&embed=group.apps", &src.Groups, true, "id"},
+		{"/v2/pods", &src.Pods, false, ""},
+		{"/v2/tasks", &src.Tasks, true, "tasks"},
+		{"/v2/pods/::status", &src.PodStatuses, false, ""},
 	} {
 		if *part.into, err = get(ctx, f.marathon, part.path); err != nil {
 			return err
@@ -208,8 +210,14 @@ func (f *Fetcher) fetchResponses(ctx context.Context, src *Source) (err error) {
 		if part.required && *part.into == nil {
 			return fmt.Errorf("GET %s: status 404; check that the URL points to Marathon", part.path)
 		}
+		if *part.into != nil && !hasShape(*part.into, part.field) {
+			return fmt.Errorf("GET %s: the response does not come from Marathon; check the URL and any proxy in between", part.path)
+		}
 	}
 
+	if src.Pods == nil && gjson.GetBytes(src.PodStatuses, "0.id").Exists() {
+		return errors.New("GET /v2/pods: status 404, although Marathon has pods; check that no proxy blocks this path")
+	}
 	if src.PodStatuses == nil && gjson.GetBytes(src.Pods, "0.id").Exists() {
 		return errors.New("GET /v2/pods/::status: status 404, although Marathon has pods; their tasks cannot be " +
 			"imported, so check that no proxy blocks this path")
@@ -219,6 +227,16 @@ func (f *Fetcher) fetchResponses(ctx context.Context, src *Source) (err error) {
 		src.EventSubscriptions, err = get(ctx, f.marathon, "/v2/eventSubscriptions")
 	}
 	return err
+}
+
+// hasShape reports whether a response is an object that mentions a field, or a list if the field is empty. The JSON of a proxy would
+// otherwise decode as a Marathon without apps or tasks. It does not parse the response, which may be large.
+func hasShape(response []byte, field string) bool {
+	response = bytes.TrimSpace(response)
+	if field == "" {
+		return bytes.HasPrefix(response, []byte("["))
+	}
+	return bytes.HasPrefix(response, []byte("{")) && bytes.Contains(response, []byte(`"`+field+`"`))
 }
 
 // specRef identifies an app or a pod in Marathon's API.

@@ -12,7 +12,6 @@ import (
 )
 
 func TestReaderSurvivesBadReplies(t *testing.T) {
-	t.Parallel()
 	server := fakeServer{backend: "web_80", name: "a_1"}
 	healthy := formatStatistics(1, server)
 	withoutLastRow, _, _ := strings.Cut(healthy, "web_80,BACKEND")

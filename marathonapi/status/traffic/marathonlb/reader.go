@@ -15,7 +15,7 @@ import (
 	"stadion/core"
 	"stadion/core/dial"
 	"stadion/core/format"
-	"stadion/core/retryafter"
+	"stadion/core/outbound"
 	"stadion/core/state"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
@@ -88,7 +88,7 @@ func New(cfg Config) *Reader {
 		MaxResponseHeaderBytes: maxHeaderBytes,
 	}
 	client := &http.Client{
-		Transport:     &retryafter.Transport{Next: transport, IsPerURL: true},
+		Transport:     &outbound.Transport{Next: transport, IsPerURL: true},
 		Timeout:       readTimeout,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}

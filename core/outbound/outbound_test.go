@@ -1,12 +1,18 @@
-package retryafter
+package outbound
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"stadion/core/badreplies"
+	"stadion/core/dial"
 )
 
 // service responds to every request in the same way.
@@ -56,5 +62,53 @@ func TestPausesPerURLAreLimited(t *testing.T) {
 	}
 	if s.requests != maxPauses+1 || len(transport.pauses) > maxPauses {
 		t.Errorf("%d requests left %d pauses, want one request per URL and at most %d pauses", s.requests, len(transport.pauses), maxPauses)
+	}
+}
+
+// Unlike HTTP/1, HTTP/2 keeps using a connection after a request has timed out. Most services speak it over TLS.
+func TestHTTP2SurvivesBadReplies(t *testing.T) {
+	badreplies.Play(t, badreplies.Client{
+		Healthy: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.Proto) }),
+		Start: func(_ *testing.T, url string) badreplies.Attempt {
+			base := &http.Transport{DialContext: dial.Dialer{}.DialContext, Protocols: new(http.Protocols)}
+			base.Protocols.SetUnencryptedHTTP2(true)
+			client := &http.Client{Transport: &Transport{Next: base, MaxBytes: 100}, Timeout: 10 * time.Second}
+
+			return func(context.Context) error {
+				response, err := client.Get(url)
+				if err != nil {
+					return err
+				}
+				defer response.Body.Close()
+				if body, _ := io.ReadAll(response.Body); string(body) != "HTTP/2.0" {
+					return errors.New("unexpected response")
+				}
+				return nil
+			}
+		},
+	})
+}
+
+// countingService counts how often its connections are closed.
+type countingService struct {
+	service
+	closes int
+}
+
+func (s *countingService) CloseIdleConnections() { s.closes++ }
+
+func TestOnlyFailuresReplaceConnections(t *testing.T) {
+	for status, want := range map[int]int{200: 0, 304: 0, 502: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &countingService{service: service{status: status}}
+			transport := &Transport{Next: s}
+			for range 60 {
+				get(transport, "/")
+				time.Sleep(time.Second)
+			}
+			if s.closes != want {
+				t.Errorf("a minute with the status %d replaced the connections %d times, want %d", status, s.closes, want)
+			}
+		})
 	}
 }
