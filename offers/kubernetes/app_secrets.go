@@ -115,8 +115,11 @@ func (o *appObjects) writeSecret(ctx context.Context, p *corev1.Pod, owner metav
 	s.written = nil // the outcome of a failed request is unknown
 	_, err := o.d.api.core.Secrets(o.d.cfg.Namespace).Create(ctx, secret, metav1.CreateOptions{})
 	if apierrors.IsAlreadyExists(err) {
-		_, err = o.patchOwnSecret(ctx, app, jsonPatchStep{"add", "/data", data},
-			jsonPatchStep{"add", "/metadata/ownerReferences", secret.OwnerReferences})
+		steps := []jsonPatchStep{{"add", "/data", data}, {"add", "/metadata/ownerReferences", secret.OwnerReferences}}
+		for key, value := range translate.RecommendedLabels(app) {
+			steps = append(steps, jsonPatchStep{"add", "/metadata/labels/" + strings.ReplaceAll(key, "/", "~1"), value})
+		}
+		_, err = o.patchOwnSecret(ctx, app, steps...)
 	}
 	if err != nil {
 		return fmt.Errorf("write the Secret %s: %w", secret.Name, err)

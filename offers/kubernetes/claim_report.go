@@ -52,6 +52,7 @@ func (c *cluster) reviewClaims() offers.Claims {
 	for i, spec := range c.cfg.Residents() {
 		if r := c.reservations[i.Reservation.ID]; r != nil {
 			c.followInstance(r, i)
+			c.nameClaims(r, i.Spec)
 		}
 
 		for n, v := range i.Reservation.Volumes {
@@ -105,6 +106,35 @@ func (c *cluster) followInstance(r *reservation, i *core.Instance) {
 		c.rescind(n)
 	}
 	c.reofferReservation(r)
+}
+
+// nameClaims gives the claims of a reservation the recommended labels and the annotation of their app, so that a backup by label
+// includes them. A claim may be older than the labels, or come from the copy of a move. Labels that an administrator has set stay.
+func (c *cluster) nameClaims(r *reservation, app core.PathID) {
+	if r.namedAfter == app {
+		return
+	}
+	r.namedAfter = app
+
+	for name, claim := range r.claims {
+		formerApp := core.PathID(claim.Annotations[translate.AnnotationApp])
+		former, labels := translate.RecommendedLabels(formerApp), translate.RecommendedLabels(app)
+		maps.DeleteFunc(labels, func(key, value string) bool {
+			current, exists := claim.Labels[key]
+			return current == value || (exists && current != former[key])
+		})
+		if len(labels) > 0 || formerApp != app {
+			c.writer.nameClaim(name, app, labels)
+		}
+	}
+}
+
+// nameClaim queues a write that adds labels to a claim and annotates it with its app.
+func (w *writer) nameClaim(name string, app core.PathID, labels map[string]string) {
+	w.changeClaim("name claim ", name, func(ctx context.Context, uid types.UID) error {
+		annotations := map[string]core.PathID{translate.AnnotationApp: app}
+		return w.patchClaim(ctx, name, map[string]any{"uid": uid, "labels": labels, "annotations": annotations})
+	})
 }
 
 // canAdopt reports whether a claim lacks Stadion's records and belongs to no other installation.

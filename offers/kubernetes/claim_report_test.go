@@ -126,3 +126,20 @@ func TestMarkOfClaimIsHandedToScheduler(t *testing.T) {
 		t.Errorf("claim without an instance = %+v, want it reported as destroyed and offered", claim)
 	}
 }
+
+func TestClaimsAreNamedAfterTheirApp(t *testing.T) {
+	s := newClaimCluster(t)
+	if len(s.deleted) > 0 {
+		t.Errorf("writes for a new claim = %q, want none", s.deleted)
+	}
+
+	// The claim has one label of its former app, lacks the second, and has an administrator's value for the third.
+	s.instance.Spec = "/acme/db"
+	s.claim.Labels[translate.LabelManagedBy] = "admin"
+	delete(s.claim.Labels, "app.kubernetes.io/part-of")
+	s.publishClaims()
+	s.publishClaims()
+	if want := "name /acme/db map[app.kubernetes.io/name:acme-db app.kubernetes.io/part-of:acme]"; !slices.Equal(s.deleted, []string{want}) {
+		t.Errorf("writes = %q, want only %q", s.deleted, want)
+	}
+}

@@ -64,6 +64,8 @@ type reservation struct {
 	isDiscarded bool // the scheduler only keeps the data until a date; see core.Instance.IsDiscarded
 	isDestroyed bool // the claims are being deleted
 
+	namedAfter core.PathID // the app for which this term has checked the labels of the claims
+
 	// These fields are updated by reviewReservations.
 	scope    *offers.Scope // of its instance; nil if it is not known
 	assigned *node         // the last result of nodeFor

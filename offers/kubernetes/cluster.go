@@ -43,6 +43,7 @@ type cluster struct {
 		createClaim(*corev1.PersistentVolumeClaim)
 		updateClaimRecord(name string, record claimRecord)
 		labelClaim(*corev1.PersistentVolumeClaim)
+		nameClaim(name string, app core.PathID, labels map[string]string)
 		unmarkClaim(name string)
 		removeFinalizer(pod string)
 		deleteClaim(name string)

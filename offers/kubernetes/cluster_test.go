@@ -50,9 +50,12 @@ func (s *fakeCluster) finishCreate(string) {}
 func (s *fakeCluster) fetchPod(name string) { s.deleted = append(s.deleted, name+"?") }
 
 func (s *fakeCluster) createClaim(o *corev1.PersistentVolumeClaim) { s.claims = append(s.claims, o) }
-func (s *fakeCluster) labelClaim(o *corev1.PersistentVolumeClaim)  { s.claims = append(s.claims, o) }
-func (s *fakeCluster) unmarkClaim(name string)                     { s.deleted = append(s.deleted, "mark of "+name) }
-func (s *fakeCluster) deleteClaim(name string)                     { s.deleted = append(s.deleted, "claim "+name) }
+func (s *fakeCluster) nameClaim(_ string, app core.PathID, labels map[string]string) {
+	s.deleted = append(s.deleted, fmt.Sprint("name ", app, " ", labels))
+}
+func (s *fakeCluster) labelClaim(o *corev1.PersistentVolumeClaim) { s.claims = append(s.claims, o) }
+func (s *fakeCluster) unmarkClaim(name string)                    { s.deleted = append(s.deleted, "mark of "+name) }
+func (s *fakeCluster) deleteClaim(name string)                    { s.deleted = append(s.deleted, "claim "+name) }
 
 // takeEvents returns the events of type T since the last call.
 func takeEvents[T offers.Event](s *fakeCluster) (out []T) {

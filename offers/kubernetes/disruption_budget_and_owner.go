@@ -172,7 +172,8 @@ func (o *appObjects) ensureBudget(ctx context.Context, name string, spec core.Ru
 	if owned {
 		current := existing.(*policyv1.PodDisruptionBudget)
 		limit := intstr.FromInt32(min(b.Spec.MinAvailable.IntVal, o.maxProtected(current, time.Now())))
-		if o.d.isCurrent(existing, spec) && current.Spec.MinAvailable != nil && *current.Spec.MinAvailable == limit {
+		isLabeled := hasEntries(current.Labels, b.Labels)
+		if o.d.isCurrent(existing, spec) && isLabeled && current.Spec.MinAvailable != nil && *current.Spec.MinAvailable == limit {
 			return true
 		}
 		b.Spec.WithMinAvailable(limit)

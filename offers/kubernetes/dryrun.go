@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/url"
 	"strings"
 	"sync"
 
@@ -71,7 +72,7 @@ func (c *Config) dryRunPod(ctx context.Context, api *clientset, spec core.RunSpe
 		return adapted.dryRunPod(ctx, api, spec)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the Kubernetes API server rejected the pod: %w", err)
+		return nil, dryRunError("pod", err)
 	}
 	return admitted, nil
 }
@@ -150,5 +151,13 @@ func (o sampleObject) dryRun(ctx context.Context, namespace string, app core.Pat
 	if listErr == nil && apimeta.LenList(existing) > 0 {
 		return nil
 	}
-	return fmt.Errorf("the Kubernetes API server rejected the %s: %w", o.kind, err)
+	return dryRunError(o.kind, err)
+}
+
+// dryRunError returns the error for a failed dry run of an object. It has the kind core.Unavailable if the API server has not responded.
+func dryRunError(kind string, err error) error {
+	if _, isUnreachable := errors.AsType[*url.Error](err); isUnreachable {
+		return core.Errorf(core.Unavailable, "the definition was not checked, because the Kubernetes API server is unreachable: %v", err)
+	}
+	return fmt.Errorf("the Kubernetes API server rejected the %s: %w", kind, err)
 }

@@ -206,8 +206,22 @@ func (c *serviceController) listWrites(plans []servicePlan, existing map[string]
 // annotations and fields belong to the administrators. A further key in the selector would remove all endpoints.
 func (c *serviceController) isOutdated(s *corev1.Service, spec core.RunSpec) bool {
 	want := c.d.buildService(s.Name, spec)
+	keepIndexedPortNames(want, s)
 	hasMetadata := hasEntries(s.Labels, want.Labels) && hasEntries(s.Annotations, want.Annotations)
 	return !hasMetadata || !maps.Equal(s.Spec.Selector, want.Spec.Selector) || !slices.EqualFunc(s.Spec.Ports, want.Spec.Ports, isSamePort)
+}
+
+// keepIndexedPortNames leaves the name of a port that an existing Service calls port0, port1 and so on. An Ingress may refer to that
+// name, and a renamed port has no endpoints until the EndpointSlices have followed.
+func keepIndexedPortNames(want *applycorev1.ServiceApplyConfiguration, old *corev1.Service) {
+	isSeen := make(map[string]bool) // Only the first port for a target can have its indexed name.
+	for i := range want.Spec.Ports {
+		indexed := want.Spec.Ports[i].TargetPort.StrVal
+		if !isSeen[indexed] && slices.ContainsFunc(old.Spec.Ports, func(p corev1.ServicePort) bool { return p.Name == indexed }) {
+			want.Spec.Ports[i].WithName(indexed)
+		}
+		isSeen[indexed] = true
+	}
 }
 
 // hasEntries reports whether a map has all entries of another one.
@@ -250,6 +264,7 @@ func (c *serviceController) write(ctx context.Context, name string, spec core.Ru
 	s := c.d.buildService(name, spec)
 	var body any = s
 	if old != nil {
+		keepIndexedPortNames(s, old)
 		body = servicePatch(s, old)
 	}
 

@@ -208,3 +208,42 @@ func TestRealEditedServiceIsRepaired(t *testing.T) {
 		r.awaitValue("the Service after the patch "+patch, want, describe)
 	}
 }
+
+// K-13: a new Service has the names of the definition. Its targets, and the names in an existing Service, are those of running pods.
+func TestPortNames(t *testing.T) {
+	spec := spectest.Parse(t, []byte(`{"id":"/web","cmd":"x","cpus":1,"mem":32,"networks":[{"mode":"container/bridge"}],
+		"container":{"type":"DOCKER","docker":{"image":"a"},"portMappings":[
+		{"containerPort":80,"hostPort":0,"name":"http","protocol":"tcp","labels":{"VIP_0":"/a:80","VIP_1":"/a:81"}},
+		{"containerPort":53,"name":"dns","protocol":"udp,tcp"},
+		{"containerPort":82,"name":"longer-than-allowed","protocol":"tcp"},
+		{"containerPort":83,"name":"port0","protocol":"tcp"}]}}`))
+	d := &Driver{cfg: *testConfig()}
+	describe := func(old ...corev1.ServicePort) (out string) {
+		s := d.buildService("web", spec)
+		keepIndexedPortNames(s, &corev1.Service{Spec: corev1.ServiceSpec{Ports: old}})
+		for _, p := range s.Spec.Ports {
+			out += *p.Name + ">" + p.TargetPort.StrVal + " "
+		}
+		return out
+	}
+
+	const rest = " port0-81>port0 dns-udp>port1-udp dns>port1 port2>port2 port3>port3 "
+	if got := describe(); got != "http>port0"+rest {
+		t.Errorf("the ports of a new Service = %s", got)
+	}
+	if got := describe(corev1.ServicePort{Name: "port0"}); got != "port0>port0"+rest {
+		t.Errorf("the ports of a Service that has port0 = %s", got)
+	}
+
+	pod, err := d.cfg.BuildPod("f", "node1", d.cfg.SampleLaunch(spec))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, p := range pod.Spec.Containers[0].Ports {
+		got = append(got, fmt.Sprint(p.Name, ":", p.ContainerPort))
+	}
+	if want := "port0:80 port1-udp:53 port1:53 port2:82 port3:83 http:80 dns-udp:53 dns:53"; strings.Join(got, " ") != want {
+		t.Errorf("the ports of the pod = %s, want %s", got, want)
+	}
+}

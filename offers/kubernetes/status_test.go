@@ -270,13 +270,14 @@ func (w *updateRecorder) timeoutUpdate() string {
 // be reported together with the pod's final phase.
 var withoutOptionalUpdates = strings.NewReplacer(" STARTING", "", " KILLING FINISHED", " FINISHED").Replace
 
-// sawAllUpdates reports whether all expected updates were seen.
+// sawAllUpdates reports whether a live kubelet has caused all expected updates.
 func (l *podScenario) sawAllUpdates(w *updateRecorder) bool {
 	return withoutOptionalUpdates(w.all()) == withoutOptionalUpdates(l.wantUpdates)
 }
 
-func (l *podScenario) check(t *testing.T, w *updateRecorder) {
-	if !l.sawAllUpdates(w) {
+// check compares the results with the scenario. The caller compares the updates, because only a live kubelet may omit some.
+func (l *podScenario) check(t *testing.T, w *updateRecorder, hasWantedUpdates bool) {
+	if !hasWantedUpdates {
 		t.Errorf("got updates: %s\nwant: %s", w.all(), l.wantUpdates)
 	}
 	if late := w.timeoutUpdate(); late != l.late {
@@ -322,9 +323,7 @@ func TestStatuses(t *testing.T) {
 				e.Object.Spec.Volumes = created.Spec.Volumes // The recordings omit them.
 				w.observe(t, e.Type, e.Object)
 			}
-			if l.check(t, w); w.all() != l.wantUpdates {
-				t.Errorf("the recording produced incomplete updates: %s", w.all())
-			}
+			l.check(t, w, w.all() == l.wantUpdates)
 		})
 	}
 }

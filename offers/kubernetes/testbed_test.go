@@ -157,7 +157,7 @@ func (b *testbed) runScenario(t *testing.T, l *podScenario) {
 			then = nil
 		}
 	}
-	l.check(t, w)
+	l.check(t, w, l.sawAllUpdates(w))
 	if *spectest.Update && !t.Failed() && w.all() == l.wantUpdates {
 		if err := os.WriteFile(l.file(), recording.Bytes(), 0o644); err != nil {
 			t.Error(err)

@@ -56,7 +56,7 @@ type Settings struct {
 // manifests name no namespace. The options may be nil.
 //
 // Each app and pod becomes a Deployment or a StatefulSet, and each job becomes a CronJob. They are followed
-// by their Service, Ingresses, disruption budget, autoscaler and Secret, where these apply. The pods match those that the
+// by their Service, Ingresses, disruption budget, autoscaler, ConfigMap and Secret, where these apply. The pods match those that the
 // driver would launch, except that they never use the node's network. The last object holds the DNS rules. Comments
 // list the settings that could not be exported.
 //
@@ -303,11 +303,15 @@ func (m *manifest) build() error {
 	m.reportConditionalFields(m.template)
 	m.reportReferences()
 	m.useOwnSecret()
+	files := m.extractConfigFiles()
 
 	if m.job != nil {
 		m.objects = append(m.objects, m.cronJob())
 	} else {
 		m.buildApp(op)
+	}
+	if files != nil {
+		m.objects = append(m.objects, files)
 	}
 	return m.addSecret()
 }
@@ -320,14 +324,16 @@ func (m *manifest) buildApp(op *offers.Operation) {
 	if scaler != nil {
 		replicas = nil // a fixed count would reset the autoscaler's scaling on every apply
 	}
-	m.objects = []any{m.workload(replicas, *m.template, claims)}
 
 	m.ports = m.exportedPorts()
 	ingresses := m.ingresses(&m.template.Spec, &m.ports)
+	targets := m.useDefinedPortNames()
+	m.objects = []any{m.workload(replicas, *m.template, claims)}
+
 	servesPorts := len(m.ports) > 0 && core.WantsService(m.spec)
 	m.hasService = servesPorts || len(ingresses) > 0
 	if m.hasService {
-		m.objects = append(m.objects, m.service())
+		m.objects = append(m.objects, m.service(targets))
 	}
 	m.reportOwnNames()
 

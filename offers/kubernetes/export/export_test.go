@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"stadion/core"
 	"stadion/offers/kubernetes/spectest"
 	"stadion/offers/kubernetes/translate"
@@ -140,4 +142,32 @@ func withPatches(t *testing.T, c *translate.Options, text string) *translate.Opt
 		t.Fatal(err)
 	}
 	return c
+}
+
+func TestExportedConfigFiles(t *testing.T) {
+	export := func(content string) (*corev1.ConfigMap, *manifest) {
+		m, _ := exportOne(t, `"container":{"type":"DOCKER","docker":{"image":"app"},
+			"volumes":[{"containerPath":"/run.sh","mode":"RO","content":"`+content+`"}]}`, nil)
+		files, _ := m.objects[len(m.objects)-1].(*corev1.ConfigMap)
+		if files == nil {
+			t.Fatalf("the objects are %v, want a ConfigMap", m.objects)
+		}
+		return files, m
+	}
+
+	files, m := export("#!/bin/sh")
+	at := slices.IndexFunc(m.template.Spec.Volumes, func(v corev1.Volume) bool { return v.ConfigMap != nil && v.ConfigMap.Name == files.Name })
+	if at < 0 {
+		t.Fatalf("no volume mounts %s: %v", files.Name, m.template.Spec.Volumes)
+	}
+	item := m.template.Spec.Volumes[at].ConfigMap.Items[0]
+	if files.Data[item.Key] != "#!/bin/sh" || *item.Mode != 0o755 || m.template.Annotations[item.Key] != "" {
+		t.Errorf("the volume mounts %v of %v beside the annotations %v, want the executable file", item, files.Data, m.template.Annotations)
+	}
+	if text := strings.Join(m.notExported, " "); strings.Contains(text, "ConfigMap") {
+		t.Errorf("the export reports a missing ConfigMap: %s", text)
+	}
+	if changed, _ := export("other"); changed.Name == files.Name {
+		t.Errorf("both versions of the file are in %s, so a change would not replace the pods", files.Name)
+	}
 }

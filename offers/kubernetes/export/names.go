@@ -203,9 +203,32 @@ func (m *manifest) exportedPorts() servicePortList {
 	return ports
 }
 
-// service returns the Service of an app or pod.
-func (m *manifest) service() *applycorev1.ServiceApplyConfiguration {
+// useDefinedPortNames removes the indexed name of each port that the pod template also declares under its name in the definition. It
+// returns the remaining names by the removed ones.
+func (m *manifest) useDefinedPortNames() map[string]string {
+	translate.AddPortAliases(&m.template.Spec, m.spec) // A pod that has left the host's network has none yet.
+
+	defined, replaced := translate.DefinedPortNames(m.spec), make(map[string]string)
+	for i := range m.template.Spec.Containers {
+		c := &m.template.Spec.Containers[i]
+		for _, p := range c.Ports {
+			if name := defined[p.Name]; name != "" && slices.ContainsFunc(c.Ports, func(q corev1.ContainerPort) bool { return q.Name == name }) {
+				replaced[p.Name] = name
+			}
+		}
+		c.Ports = slices.DeleteFunc(c.Ports, func(p corev1.ContainerPort) bool { return replaced[p.Name] != "" })
+	}
+	return replaced
+}
+
+// service returns the Service of an app or pod. The argument is the result of useDefinedPortNames.
+func (m *manifest) service(targets map[string]string) *applycorev1.ServiceApplyConfiguration {
 	s := applycorev1.ServiceSpec().WithSelector(m.selector().MatchLabels).WithPorts(m.ports...)
+	for i := range s.Ports {
+		if name := targets[s.Ports[i].TargetPort.StrVal]; name != "" {
+			s.Ports[i].WithTargetPort(intstr.FromString(name))
+		}
+	}
 	if translate.IsHeadless(m.spec) {
 		s.WithClusterIP(corev1.ClusterIPNone)
 	}

@@ -110,3 +110,11 @@ func TestDNSRulesAreSmall(t *testing.T) {
 		}
 	}
 }
+
+func TestExportedPortsHaveTheirNames(t *testing.T) {
+	m, text := exportOne(t, `"portDefinitions":[{"port":10000,"protocol":"tcp","name":"http"},{"port":10001,"protocol":"tcp"}]`, nil)
+	if strings.Contains(text, "port0") || !strings.Contains(text, "targetPort: http") || !strings.Contains(text, "targetPort: port1") ||
+		len(m.template.Spec.Containers[0].Ports) != 2 {
+		t.Errorf("the export is %s, want only the ports http and port1", text)
+	}
+}

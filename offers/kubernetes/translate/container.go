@@ -270,12 +270,13 @@ func ProtocolOf(name string) corev1.Protocol {
 	return corev1.ProtocolTCP
 }
 
-// PortName returns the name of the definition's port at index n. Indexes start at 0, as in the variable PORT0. Services
+// PortName returns the indexed name of the definition's port at index n. Indexes start at 0, as in the variable PORT0. Services
 // refer to the port by this name.
-func PortName(n int, p corev1.Protocol) string {
-	name := "port" + strconv.Itoa(n)
-	if p != corev1.ProtocolTCP {
-		name += "-" + strings.ToLower(string(p))
+func PortName(n int, p corev1.Protocol) string { return "port" + strconv.Itoa(n) + protocolSuffix(p) }
+
+func protocolSuffix(p corev1.Protocol) string {
+	if p == corev1.ProtocolTCP {
+		return ""
 	}
-	return name
+	return "-" + strings.ToLower(string(p))
 }

@@ -25,7 +25,7 @@ const (
 	// equivalent.
 	annotationIgnored = "stadion.io/ignored"
 	// annotationConfigFile is the prefix of the annotations that hold configuration files. A hash of the file follows the
-	// prefix. It lacks Stadion's domain, because exported manifests keep these annotations.
+	// prefix.
 	annotationConfigFile = "config-file-"
 )
 

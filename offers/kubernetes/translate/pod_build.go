@@ -98,6 +98,7 @@ func (c *Options) translate(framework, node string, op *offers.Operation) *trans
 	t.setMetadata(op.Spec, tasks)
 	t.setTermination(op.Spec, tasks)
 	t.applyOperatorSettings()
+	AddPortAliases(&t.pod.Spec, op.Spec)
 	t.setPlacement(op.Spec, node)
 	return t
 }

@@ -69,11 +69,12 @@ func PortsOfService(spec core.RunSpec) (ports []ServicePort) {
 	return ports
 }
 
-// ServicePorts converts the result of portsOfService to Kubernetes types. Target ports are referenced by name, because
-// instances may listen on different ports.
+// ServicePorts converts the result of PortsOfService to Kubernetes types, with the names of the definition. Target ports are
+// referenced by name, because instances may listen on different ports.
 func (c *Options) ServicePorts(spec core.RunSpec) (out []*applycorev1.ServicePortApplyConfiguration) {
+	defined := DefinedPortNames(spec)
 	for _, p := range PortsOfService(spec) {
-		out = append(out, applycorev1.ServicePort().WithName(p.Name).WithProtocol(p.Protocol).
+		out = append(out, applycorev1.ServicePort().WithName(cmp.Or(defined[p.Name], p.Name)).WithProtocol(p.Protocol).
 			WithPort(int32(p.Number)).WithTargetPort(intstr.FromString(PortName(p.index, p.Protocol))))
 	}
 	return out

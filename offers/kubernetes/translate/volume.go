@@ -174,6 +174,14 @@ func (c *containerBuilder) mountConfigFile(content, target string) {
 	c.mount(c.addVolume("file", name, corev1.VolumeSource{DownwardAPI: source}), target, name, true)
 }
 
+// ConfigFileOf returns the key of the annotation that a volume mounts as a configuration file, or "" for any other volume.
+func ConfigFileOf(v *corev1.Volume) string {
+	if v.DownwardAPI == nil || len(v.DownwardAPI.Items) != 1 || !strings.HasPrefix(v.DownwardAPI.Items[0].Path, annotationConfigFile) {
+		return ""
+	}
+	return v.DownwardAPI.Items[0].Path
+}
+
 // mountExternal mounts an external or named volume by mounting the claim of the same name. If the volume's name is not
 // a valid claim name, mountExternal derives a valid name that ends in a hash. The hash ensures that volumes with
 // similar names get different claims, and that the derived name cannot match a claim of another group.

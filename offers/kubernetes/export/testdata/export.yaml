@@ -116,7 +116,7 @@ spec:
         name: app
         ports:
         - containerPort: 21000
-          name: port0
+          name: http
           protocol: TCP
         readinessProbe:
           failureThreshold: 1
@@ -174,10 +174,10 @@ metadata:
   name: web-shop
 spec:
   ports:
-  - name: port0
+  - name: http
     port: 10000
     protocol: TCP
-    targetPort: port0
+    targetPort: http
   - name: ingress-9000
     port: 9000
     protocol: TCP
@@ -688,7 +688,7 @@ spec:
         name: main
         ports:
         - containerPort: 90
-          name: port0
+          name: api
           protocol: TCP
         resources:
           limits:
@@ -726,7 +726,7 @@ spec:
   - name: tcp-90
     port: 90
     protocol: TCP
-    targetPort: port0
+    targetPort: api
   selector:
     app.kubernetes.io/instance: shop-pod
 ---

@@ -105,6 +105,12 @@ spec:
     - containerPort: 9100
       name: port2
       protocol: TCP
+    - containerPort: 53
+      name: dns-udp
+      protocol: UDP
+    - containerPort: 53
+      name: dns
+      protocol: TCP
     resources:
       limits:
         memory: 160Mi

@@ -104,6 +104,9 @@ spec:
       hostPort: 21000
       name: port0
       protocol: TCP
+    - containerPort: 80
+      name: http
+      protocol: TCP
     readinessProbe:
       failureThreshold: 1
       httpGet:
@@ -220,6 +223,9 @@ spec:
     - containerPort: 9000
       hostPort: 21001
       name: port1-udp
+      protocol: UDP
+    - containerPort: 9000
+      name: stats
       protocol: UDP
     resources:
       limits:

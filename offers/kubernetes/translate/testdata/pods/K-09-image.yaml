@@ -96,6 +96,9 @@ spec:
       hostPort: 21000
       name: port0
       protocol: TCP
+    - containerPort: 80
+      name: http
+      protocol: TCP
     resources:
       limits:
         memory: 160Mi
