@@ -109,6 +109,9 @@ func (s *Server) findWarnings(r *request, ch core.Change, target core.Tree) []ty
 
 		add(change.Run())
 		add(hosts.warnings(stored, spec))
+		if isStored && len(s.traffic.Recent(spec.SpecID(), core.NewTimestamp(s.now()))) > 0 {
+			add(hosts.abandonedRouteNotes(stored, spec))
+		}
 		if !isStored {
 			add(sharedIDWarnings(r, spec.SpecID(), string(spec.SpecID()), ""))
 		}

@@ -63,6 +63,32 @@ func (x *hostIndex) warnings(stored, spec core.RunSpec) []types.Warning {
 	return nil
 }
 
+// abandonedRouteNotes returns a note if a new version of a spec replaces all its routes, and nothing else serves one of the former ones.
+// A typo in a host looks like a planned move, and the app would be Running while its visitors get errors.
+func (x *hostIndex) abandonedRouteNotes(stored, spec core.RunSpec) []types.Warning {
+	if maps.Equal(stored.SpecLabels(), spec.SpecLabels()) {
+		return nil
+	}
+
+	former, routes := declaredRoutes(stored), declaredRoutes(spec)
+	if len(routes) == 0 || slices.ContainsFunc(former, func(route string) bool { return slices.Contains(routes, route) }) {
+		return nil
+	}
+
+	for _, route := range former {
+		isServed := slices.ContainsFunc(x.possibleUsersOf(route), func(id core.PathID) bool {
+			other, remains := x.target.Spec(id)
+			return remains && x.request.mayView(id) && slices.Contains(declaredRoutes(other), route)
+		})
+		if !isServed {
+			w := types.Warning{ID: spec.SpecID(), Kind: "abandoned-route", Field: "labels", IsNote: true,
+				Remedy: "check the spelling, or keep both routes until the visitors have moved"}
+			return []types.Warning{w.WithMessage(string(w.ID), "has visitors, but replaces its route "+route+" with "+routes[0])}
+		}
+	}
+	return nil
+}
+
 // possibleUsersOf returns the sorted IDs of the apps and pods that request a route before the change or in it.
 func (x *hostIndex) possibleUsersOf(route string) []core.PathID {
 	if x.writers == nil {

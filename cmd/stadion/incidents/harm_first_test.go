@@ -127,6 +127,21 @@ func TestAlertNamesTheReleaseAndTheRollback(t *testing.T) {
 	})
 }
 
+func TestTypoInAHostIsMentioned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newVisitedShop(t)
+		s.visitFor(time.Minute)
+
+		const note = "has visitors, but replaces its route"
+		for hosts, isWanted := range map[string]bool{"shpo.example": true, Host(s.id) + ",new.example": false} {
+			output := s.must("", "set", s.id, "labels.HAPROXY_0_VHOST="+hosts, "--dry-run")
+			if strings.Contains(output, note) != isWanted {
+				t.Errorf("with the hosts %s, want the note %t:\n%s", hosts, isWanted, output)
+			}
+		}
+	})
+}
+
 func TestAgentShowsTheStatusOfItsInstances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newVisitedShop(t)
