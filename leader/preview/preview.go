@@ -31,6 +31,7 @@ const (
 	mayMoveVolume = "Kubernetes may move a volume to another node"
 	notSurveyed   = "the features of the agents are not known yet"
 	isInDoubt     = "the requests of a running release look worse than before, so it may be rolled back"
+	seeksVolumes  = "the volumes of an agent that is gone may still appear on another agent"
 	hasFailed     = "the simulation has failed"
 	wasCanceled   = "the client has disconnected"
 )
@@ -107,10 +108,24 @@ func findObstacle(r *Request, s *scope) string {
 		return inSafeMode
 	case s.isTooLarge():
 		return tooLarge
+	case slices.ContainsFunc(s.named, r.awaitsVolumesOfGoneAgent):
+		return seeksVolumes
 	case r.ReserveMemory != nil && r.ReserveMemory(s.instances*bytesPerInstance) != nil:
 		return tooLarge
 	}
 	return ""
+}
+
+// awaitsVolumesOfGoneAgent reports whether the scheduler is searching for the volumes of a spec, because an operator has just marked
+// their agent as gone. Within seconds, the instance either finds them on another agent or loses them.
+func (r *Request) awaitsVolumesOfGoneAgent(id core.PathID) bool {
+	for i := range r.Snapshot.InstancesOf(id) {
+		isItsAgent := func(a inspect.Agent) bool { return a.ID == i.Agent.ID }
+		if hasData(i) && deployments.IsAgentGone(i) && i.Agent != nil && !slices.ContainsFunc(r.Agents, isItsAgent) {
+			return true
+		}
+	}
+	return false
 }
 
 // simulate runs the machine with the command, and without it if work is in progress.

@@ -290,7 +290,9 @@ func describeMovedJobs(v *state.View, move *core.Move) []string {
 	if len(move.Jobs) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("Moves the future runs of %s to %s.", listJobNames(v, move.Jobs), cmp.Or(move.JobEngine, "the default engine"))}
+
+	engine := cmp.Or(move.JobEngine, "the default engine")
+	return []string{fmt.Sprintf("Moves the future runs of %s to %s.", listJobNames(v, move.Jobs), engine)}
 }
 
 // enginesToStore returns a value for core.Change.Engines that assigns the named engine to every app, pod and group that

@@ -134,7 +134,8 @@ func TestFormChangesOnlyWhatTheUserHasChanged(t *testing.T) {
 // drawJob generates a Metronome job with settings that the form does not show.
 func drawJob(t *rapid.T) definition {
 	d := definition(`{"id":"report","description":"d","unknown":{"n":12345678901234567890},
-		"run":{"cpus":0.25,"mem":64,"disk":0,"env":{"PW":{"secret":"db"}},"secrets":{"db":{"source":"shop/db"}},"restart":{"policy":"NEVER"}},
+		"run":{"cpus":0.25,"mem":64,"disk":0,"env":{"PW":{"secret":"db"}},"secrets":{"db":{"source":"shop/db"}},
+			"restart":{"policy":"NEVER"}},
 		"schedules":[{"id":"s","cron":"0 3 * * *","timezone":"UTC","enabled":false,"concurrencyPolicy":"FORBID"}]}`)
 	d.Set("run.cmd", "run "+awkwardText.Draw(t, "command"))
 	if rapid.Bool().Draw(t, "has a Docker image") {

@@ -310,7 +310,9 @@ func (c *comparison) isRightlyUncertain(text string, result outcome) bool {
 	// The simulated tasks start at once, so they can meet a timeout that the real tasks exceed.
 	hasTimedOut := c.scenario.policy == timeoutPolicy && result.isRolledBack
 	isInDoubt := len(c.before.ReleaseResponses(dbID).Doubts) > 0
-	return hasTimedOut && strings.Contains(text, "is not certain, because slow instances can exceed the timeout") ||
+	hasGoneAgent := slices.ContainsFunc(c.start.formerAgents, func(f formerAgent) bool { return f.isGone })
+	return hasGoneAgent && strings.Contains(text, "only an estimate, because the volumes of an agent that is gone") ||
+		hasTimedOut && strings.Contains(text, "is not certain, because slow instances can exceed the timeout") ||
 		isInDoubt && strings.Contains(text, "only an estimate, because the requests of a running release look worse")
 }
 
@@ -437,7 +439,8 @@ func (c *comparison) checkEndOfDrain(text string, outcomes map[core.PathID]outco
 		waiting, waitingAnyway = waiting+o.waiting, waitingAnyway+c.idle[id].waiting
 	}
 
-	if differs := waiting != waitingAnyway; differs != insteadPattern.MatchString(text) || differs && stated(insteadPattern, text) != waiting {
+	differs := waiting != waitingAnyway
+	if differs != insteadPattern.MatchString(text) || differs && stated(insteadPattern, text) != waiting {
 		faults = append(faults, fmt.Sprintf("%d instances wait, and %d would without the request", waiting, waitingAnyway))
 	}
 	return faults
