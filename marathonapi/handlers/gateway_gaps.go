@@ -33,7 +33,8 @@ func (s *Server) describeUnobserved(snap *state.Snapshot, id core.PathID, now co
 		return nil
 	}
 
-	if sentence := s.marathonLB.Load().DescribeUnobserved(spec); sentence != "" {
+	hasGateway := len(s.gateways.urlsOf(snap, id, now)) > 0
+	if sentence := s.marathonLB.Load().DescribeUnobserved(spec, hasGateway); sentence != "" {
 		sentences = append(sentences, sentence)
 	}
 	if !hasRecentRelease(snap, spec, now) {

@@ -282,8 +282,8 @@ func (r *Reader) Problems() []string {
 }
 
 // DescribeUnobserved returns a sentence if the requests of an app may be missing because of a problem, and "" otherwise. The sentence
-// names neither an address nor another app.
-func (r *Reader) DescribeUnobserved(spec core.RunSpec) string {
+// names neither an address nor another app. The argument hasGateway says whether a gateway serves the app.
+func (r *Reader) DescribeUnobserved(spec core.RunSpec, hasGateway bool) string {
 	current := r.currentStatus()
 	if len(current.problems) == 0 {
 		return ""
@@ -298,8 +298,11 @@ func (r *Reader) DescribeUnobserved(spec core.RunSpec) string {
 	isUnknown := func(apps map[core.PathID]bool) bool { return apps == nil }
 	hasUnknownApps := len(current.unobserved) < len(current.problems) || slices.ContainsFunc(current.unobserved, isUnknown)
 
+	// A gateway reads the same labels, so they do not show that its apps use marathon-lb too.
+	mayBeRouted := hasGroup && (!hasGateway || hasUnknownApps)
+
 	switch {
-	case !isObserved && (wasRouted || hasGroup):
+	case !isObserved && (wasRouted || mayBeRouted):
 		return "Requests through marathon-lb are not observed, because its statistics cannot be read."
 	case isObserved && (wasRouted || hasUnknownApps):
 		return "Requests through marathon-lb may be observed only in part, because some of its statistics cannot be read."

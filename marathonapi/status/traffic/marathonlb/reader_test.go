@@ -25,7 +25,7 @@ func (r *rig) wantProblem(when, want string) {
 
 func (r *rig) wantUnobserved(spec core.RunSpec, want string) {
 	r.t.Helper()
-	if got := r.DescribeUnobserved(spec); !strings.Contains(got, want) || (got == "") != (want == "") {
+	if got := r.DescribeUnobserved(spec, false); !strings.Contains(got, want) || (got == "") != (want == "") {
 		r.t.Errorf("the note for %s is %q, want %q", spec.SpecID(), got, want)
 	}
 }
@@ -124,6 +124,9 @@ func TestAppsSayThatTheyAreNotObserved(t *testing.T) {
 	r.wantUnobserved(onBoth, "only in part")
 	r.wantUnobserved(onSecond, "")
 	r.wantUnobserved(unrouted, "")
+	if got := r.DescribeUnobserved(r.addApp("/on-gateway", external), true); got != "" {
+		t.Errorf("an app that only a gateway serves has the note %q", got)
+	}
 }
 
 func TestFollowsTheTasksOfAnApp(t *testing.T) {
