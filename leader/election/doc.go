@@ -3,7 +3,7 @@ Package election uses an etcd lease to elect the one server that may write, and 
 leader. The scheduler reaches etcd only through this package and leader/store. The packages under cmd/stadion also use the
 etcd client, for health checks, backups and the installation.
 
-	candidate ──► lease (TTL) ──► key <prefix>/v1/leader/<lease>[.<listen id>] = host:port
+	candidate ──► lease (TTL) ──► key <prefix>/v1/leader/<lease>[-<scheme>][.<listen id>] = host:port
 	                                │  the lowest create revision leads; each other key waits for its predecessor
 	                                ▼
 	              Term{Key, Rev} ──► the fence that every write of leader/store checks

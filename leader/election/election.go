@@ -52,6 +52,8 @@ type Options struct {
 	// other candidate with the same identity and ListenID must therefore have crashed, and its key is deleted
 	// immediately. Leave ListenID empty if the socket cannot be identified.
 	ListenID string
+	// Scheme is the scheme of the address in this process's identity: http or https. Observers read it with SchemeOf.
+	Scheme string
 	// Exclusive makes this process win at once, by deleting the keys of all other candidates. It is for a recovery, and for an
 	// embedded etcd, whose existing candidates must have crashed.
 	Exclusive bool
@@ -65,15 +67,17 @@ type Election struct {
 
 	probe     func(context.Context, string, string) error
 	listenID  string
+	scheme    string
 	exclusive bool
 	watermark watermark
 
 	candidacy atomic.Value // string: the last segment of the key that this process holds or is about to write
 
-	mu       sync.Mutex
-	identity string
-	known    bool
-	changed  chan struct{} // closed when identity or known changes
+	mu           sync.Mutex
+	identity     string
+	known        bool
+	leaderScheme string        // empty if the leader has stated none
+	changed      chan struct{} // closed when identity or known changes
 }
 
 // New returns an Election. Call Campaign to join it.
@@ -91,6 +95,7 @@ func New(c *clientv3.Client, o Options) *Election {
 		ttl:       max(o.TTL.Round(time.Second), time.Second),
 		probe:     o.Probe,
 		listenID:  o.ListenID,
+		scheme:    o.Scheme,
 		exclusive: o.Exclusive,
 		watermark: watermark{rolledBack: make(chan struct{})},
 		changed:   make(chan struct{}),
@@ -154,7 +159,7 @@ func (e *Election) campaign(ctx context.Context, identity string, duplicateDeadl
 	if err != nil {
 		return nil, err
 	}
-	candidacy := fmt.Sprintf("%x%s", session.Lease(), e.listenSuffix())
+	candidacy := fmt.Sprintf("%x%s%s", session.Lease(), e.schemeSuffix(), e.listenSuffix())
 	t := &Term{
 		Key:      e.dir + candidacy,
 		Identity: identity,
@@ -486,6 +491,22 @@ func (e *Election) listenSuffix() string {
 		return ""
 	}
 	return "." + e.listenID
+}
+
+// schemeSuffix returns the part of a candidate's key that states its scheme, or "" if there is no scheme. Like the listen ID,
+// the scheme cannot be a part of the value.
+func (e *Election) schemeSuffix() string {
+	if e.scheme == "" {
+		return ""
+	}
+	return "-" + e.scheme
+}
+
+// parseScheme returns the scheme that a candidate's key states, or "".
+func (e *Election) parseScheme(key []byte) string {
+	leaseAndScheme, _, _ := strings.Cut(strings.TrimPrefix(string(key), e.dir), ".")
+	_, scheme, _ := strings.Cut(leaseAndScheme, "-")
+	return scheme
 }
 
 // awaitNoDuplicate waits until no other candidate has the same identity. It returns ErrDuplicate if such a candidate

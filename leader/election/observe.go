@@ -24,9 +24,9 @@ func (e *Election) Observe(ctx context.Context) {
 		}
 
 		if len(resp.Kvs) > 0 {
-			e.setLeader(string(resp.Kvs[0].Value), true)
+			e.setLeader(string(resp.Kvs[0].Value), e.parseScheme(resp.Kvs[0].Key), true)
 		} else {
-			e.setLeader("", false)
+			e.setLeader("", "", false)
 		}
 
 		// A watch reports no error while the client is cut off from etcd. Restart the watch periodically to check
@@ -46,6 +46,17 @@ func (e *Election) Current() (identity string, known bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.identity, e.known
+}
+
+// SchemeOf returns the scheme of the most recently observed leader. It returns "" if the leader has another identity or has stated
+// no scheme.
+func (e *Election) SchemeOf(identity string) string {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if identity != e.identity {
+		return ""
+	}
+	return e.leaderScheme
 }
 
 // Candidates returns the identities of the leader and of all standbys, in order of succession.
@@ -118,9 +129,10 @@ func (e *Election) Changed() <-chan struct{} {
 	return e.changed
 }
 
-func (e *Election) setLeader(identity string, known bool) {
+func (e *Election) setLeader(identity, scheme string, known bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	e.leaderScheme = scheme
 	if e.identity == identity && e.known == known {
 		return
 	}

@@ -116,6 +116,22 @@ func TestIdentityStaysReadable(t *testing.T) { // UP1
 	}
 }
 
+func TestObserverLearnsTheLeadersScheme(t *testing.T) {
+	c := etcdtest.Start(t).Client(t)
+	campaign(t, New(c, Options{Scheme: "https", ListenID: "a-b"}), "a:1")
+
+	observer := New(c, Options{Scheme: "http"})
+	changed := observer.Changed()
+	go observer.Observe(etcdtest.Context(t))
+	<-changed
+	if leaders, others := observer.SchemeOf("a:1"), observer.SchemeOf("b:1"); leaders != "https" || others != "" {
+		t.Errorf("got %q for the leader and %q for another server, want https and none", leaders, others)
+	}
+	if got := observer.parseScheme([]byte(observer.dir + "1f.a-b")); got != "" {
+		t.Errorf("the key of an older release has the scheme %q", got)
+	}
+}
+
 // TestProbe checks the result of a probe for each kind of process that may listen at the leader's address.
 func TestProbe(t *testing.T) { // UP1
 	e := New(nil, Options{})
