@@ -199,7 +199,11 @@ func (c *cluster) expectNoRestart(api *harness.API, before map[string][]int, tas
 func (c *cluster) awaitLeader(api *harness.API, address string) {
 	c.Helper()
 	harness.Await(c, limit, address+" serves the requests", func() (bool, string) {
-		body := string(api.Do(http.MethodGet, "/v2/info", nil).Body)
+		response := api.Do(http.MethodGet, "/v2/info", nil)
+		if response.Header.Get("X-Marathon-Via") != "" { // Through a standby of Marathon, only this route has the server's own name.
+			response = api.Do(http.MethodGet, "/v2/status", nil)
+		}
+		body := string(response.Body)
 		return strings.Contains(body, `"leader":"`+address+`"`), body
 	})
 }

@@ -41,6 +41,7 @@ func (c *cluster) openGuide(section, marathonURL string) *guide {
 	}
 	c.must(os.Symlink(harness.Binary(c), filepath.Join(g.dir, "stadion")))
 	c.must(os.WriteFile(filepath.Join(g.dir, "hostname"), []byte("#!/bin/sh\necho 127.0.0.1\n"), 0o755))
+	c.must(os.WriteFile(filepath.Join(g.dir, "sudo"), []byte("#!/bin/sh\nexec \"$@\"\n"), 0o755))
 	c.Cleanup(func() {
 		if len(g.blocks) > 0 && !c.Failed() {
 			c.Errorf("these commands have not been run: %q", g.blocks)
@@ -69,7 +70,8 @@ func (g *guide) next(prefix string) string {
 	}
 	block := g.blocks[0]
 	g.blocks = g.blocks[1:]
-	return strings.NewReplacer("http://marathon:8080", g.marathonURL, "http://etcd1:2379", g.etcd.Endpoint,
+	return strings.NewReplacer("http://marathon:8080", g.marathonURL, "http://$(hostname -f):8080", g.marathonURL,
+		"http://etcd1:2379", g.etcd.Endpoint,
 		"http://stadion:8080", fmt.Sprint("http://127.0.0.1:", g.port),
 		"zk://mesos1:2181/mesos", g.master).Replace(block)
 }
@@ -124,7 +126,7 @@ func testGuideTakeOver(c *cluster) {
 	g := c.openGuide("Take over", "http://"+standby.address)
 
 	g.prependReadme()
-	c.expectPhrases(g.run("stadion takeover rehearse"), "Assessed 7 definitions", "found no problems")
+	c.expectPhrases(g.run("sudo stadion takeover rehearse"), "Assessed 7 definitions", "found no problems")
 
 	rehearsal := g.run("stadion takeover rehearse")
 	c.expectPhrases(rehearsal, "5 apps, 2 pods, 7 tasks, 1 volume", "GET /v2/pods", "found no problems")
@@ -146,7 +148,7 @@ func testGuideTakeOver(c *cluster) {
 	firstAddress := strings.TrimPrefix(first.Ready(), "http://")
 	second := g.start(g.next("stadion server"), c.ports.Next(c))
 	c.awaitLeader(standby.API, firstAddress)
-	if out := g.run("curl"); out != `{"leader":"`+firstAddress+`"}[]` {
+	if out := g.run("curl"); out != `{"leader":"`+leader.address+`"}[]` {
 		c.Errorf("Marathon's address returns %s", out)
 	}
 	c.expectNoRestart(leader.API, before, furnishedTasks)

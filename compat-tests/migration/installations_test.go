@@ -183,6 +183,9 @@ func (s *site) setUpAndTakeOver() string {
 	first := s.machines[0]
 	source := strings.Replace(s.row.url, "HOST", first.Host, 1)
 	printed := first.Run("stadion takeover rehearse --from " + source + "; stadion setup --dry_run --takeover_from " + source)
+	if strings.HasPrefix(source, "http://") {
+		printed += first.Run("stadion assess " + source)
+	}
 
 	output := first.Run("stadion setup --takeover_from " + source)
 	printed += output
@@ -196,7 +199,11 @@ func (s *site) setUpAndTakeOver() string {
 	if len(s.machines) < 3 {
 		start += " --force"
 	}
-	printed += first.Run(start)
+	started := first.Run(start)
+	if n := strings.Count(started, "requests and events reach Stadion"); n != len(s.machines) {
+		s.Errorf("the takeover has verified %d of %d Marathons:\n%s", n, len(s.machines), started)
+	}
+	printed += started
 	s.awaitLeader(s.api, s.fence())
 
 	printed += first.Run("journalctl --no-pager --unit 'stadion*'") + string(s.api.Must(http.MethodGet, "/config", nil).Body)

@@ -40,6 +40,7 @@ func (s *site) retire() {
 	for _, m := range s.machines {
 		s.expectMarathonRetired(m)
 	}
+	first.Run("! stadion cluster | grep 'retirement has not finished'")
 	first.ExpectFailure("stadion takeover revert --yes --force", "cannot be reverted")
 	s.awaitRevertWarning(false)
 }
@@ -85,6 +86,7 @@ func (s *site) interruptRetirement(m *harness.SystemdMachine) {
 		s.killRetirement(m, "yes", n+1, title)
 	}
 	s.killRetirement(m, "yes", len(retirementSteps)+1, "Verifying that clients are served")
+	m.ExpectFailure("stadion cluster", "retirement has not finished")
 
 	// Later runs begin with the verification, and no answer restores Marathon.
 	s.killRetirement(m, "no", 2, "Disabling Marathon")

@@ -26,7 +26,8 @@ func testTakeoverThroughSetup(c *cluster) {
 		" --zk zk://" + credentials + "@" + c.zkLink.Addr() + c.zkPath)
 	output = second.Run(joinCommandPattern.FindString(output))
 	output = third.Run(joinCommandPattern.FindString(output))
-	c.expectPhrases(output, "Marathon is still in charge", "plain HTTP")
+	c.expectPhrases(output, "Marathon is still in charge", "plain HTTP", "clients of the event stream", "no change on the Mesos agents")
+	c.expectPhrases(third.Run("stadion cluster"), "The servers wait until")
 	third.ExpectFailure("stadion takeover start", "not confirmed")
 	if fence := c.fence(); fence != "" {
 		c.Fatalf("the fence names %s before the takeover has been confirmed", fence)

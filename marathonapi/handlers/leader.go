@@ -1,15 +1,53 @@
 package handlers
 
 import (
+	"context"
+	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 
 	"stadion/core"
 	"stadion/core/redact"
 )
 
+type leaderAliasKey struct{}
+
+// WithLeaderAlias returns a context in which the responses in Marathon's format name the leader by another host:port.
+func WithLeaderAlias(ctx context.Context, address string) context.Context {
+	return context.WithValue(ctx, leaderAliasKey{}, address)
+}
+
+// leaderAlias returns the address from WithLeaderAlias, and whether the request has one.
+func leaderAlias(r *http.Request) (string, bool) {
+	alias, hasAlias := r.Context().Value(leaderAliasKey{}).(string)
+	return alias, hasAlias
+}
+
+// reportedLeader returns the host:port by which a client knows the leader, and whether there is a leader.
+func (s *Server) reportedLeader(r *request) (string, bool) {
+	if alias, hasAlias := leaderAlias(r.Request()); hasAlias {
+		return alias, true
+	}
+	return s.leader.Leader()
+}
+
+// reportedPorts returns the leader's HTTP and HTTPS ports. The one that belongs to its name agrees with reportedLeader.
+func (s *Server) reportedPorts(r *request) (httpPort, httpsPort int) {
+	alias, _ := leaderAlias(r.Request())
+	_, digits, _ := net.SplitHostPort(alias)
+	port, err := strconv.Atoi(digits)
+	switch {
+	case err != nil:
+		return s.cfg.HTTPPort, s.cfg.HTTPSPort
+	case s.cfg.Scheme == "https":
+		return s.cfg.HTTPPort, port
+	}
+	return port, s.cfg.HTTPSPort
+}
+
 func (s *Server) getLeader(r *request) error {
-	leader, ok := s.leader.Leader()
+	leader, ok := s.reportedLeader(r)
 	if !ok {
 		return noLeaderError()
 	}

@@ -87,6 +87,9 @@ func (s *Server) setHeaders(next echo.HandlerFunc) echo.HandlerFunc {
 		h.Set("Pragma", "no-cache")
 		h.Set("Expires", "0")
 		h.Set("X-Marathon-Leader", leader)
+		if alias, hasAlias := leaderAlias(c.Request()); hasAlias {
+			h.Set("X-Marathon-Leader", s.cfg.Scheme+"://"+alias)
+		}
 		h.Set("X-Frame-Options", "DENY")
 		h.Set("X-XSS-Protection", "1; mode=block")
 		s.setCORSHeaders(c.Request(), h)

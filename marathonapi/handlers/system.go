@@ -140,7 +140,7 @@ func (s *Server) getInfo(r *request) error {
 	e.Raw(`,"elected":`)
 	e.JSON(s.leader.Leading())
 	e.Raw(`,"leader":`)
-	e.StrOrNull(s.leader.Leader())
+	e.StrOrNull(s.reportedLeader(r))
 	e.Raw(`,"frameworkId":`)
 	frameworkID := r.snap.Connection(s.cfg.Engine).FrameworkID
 	e.StrOrNull(frameworkID, frameworkID != "")
@@ -150,8 +150,9 @@ func (s *Server) getInfo(r *request) error {
 	s.writeFlags(e, infoKeys, overrides)
 	e.Raw(`,"zookeeper_config":`)
 	s.writeFlags(e, zookeeperKeys, overrides)
-	e.IntField(`,"http_config":{"http_port":`, s.cfg.HTTPPort)
-	e.IntField(`,"https_port":`, s.cfg.HTTPSPort)
+	httpPort, httpsPort := s.reportedPorts(r)
+	e.IntField(`,"http_config":{"http_port":`, httpPort)
+	e.IntField(`,"https_port":`, httpsPort)
 	e.Raw("}")
 
 	if s.checkCallbacksEnabled(r) == nil {

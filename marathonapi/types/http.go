@@ -14,6 +14,9 @@ const (
 // ViaHeader is the header that lists the standbys that have forwarded a request or response.
 const ViaHeader = "X-Marathon-Via"
 
+// MarathonAddressHeader marks a request that a server has received at the address of a retired Marathon. It grants no permission.
+const MarathonAddressHeader = "X-Stadion-Marathon-Address"
+
 // ReasonHeader is the request header in which a client can give the reason for a change.
 const ReasonHeader = "X-Stadion-Reason"
 

@@ -44,6 +44,7 @@ const (
 const (
 	RoleLeader   = "leader"
 	RoleStandby  = "standby"   // a server that can replace the leader
+	RoleWaiting  = "waiting"   // a server that starts when the operator confirms the takeover from Marathon
 	RoleFollower = "follower"  // an etcd member that votes
 	RoleLearner  = "learner"   // an etcd member that does not vote yet
 	RoleNoQuorum = "no quorum" // an etcd member that responds, but has no leader

@@ -20,6 +20,11 @@ func (c *invocation) abdicate(o *confirmation, _ []string) error {
 		return err
 	}
 
+	// At the address of a Marathon that has been taken over, this endpoint names the leader like that Marathon.
+	var before struct{ Leader string }
+	if err := c.api.Get(c.ctx, "/v2/leader", &before); err != nil {
+		return err
+	}
 	if err := c.api.Do(c.ctx, http.MethodDelete, "/v2/leader", nil, nil); err != nil {
 		return err
 	}
@@ -36,7 +41,7 @@ func (c *invocation) abdicate(o *confirmation, _ []string) error {
 		switch {
 		case isNetError && netErr.Op == "dial":
 			return nil, nil
-		case err == nil && (current.Leader != former || wasVacant):
+		case err == nil && (current.Leader != before.Leader || wasVacant):
 			leader = current.Leader
 			return nil, nil
 		case isKind(err, core.NotFound, core.Unavailable):

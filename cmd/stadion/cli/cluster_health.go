@@ -48,6 +48,9 @@ func (c *invocation) showCluster([]string) error {
 	}
 
 	c.out.printLine("%s", strings.Join(append([]string{c.clusterName()}, health.Problems...), "\n"))
+	if slices.ContainsFunc(health.Servers, func(s types.ServerStatus) bool { return s.Role == types.RoleWaiting }) {
+		c.out.printLine(`Marathon is in charge. The servers wait until you run "sudo stadion takeover start".`)
+	}
 	if result == nil && !health.isLocal {
 		c.printAppsNeedingAttention()
 	}

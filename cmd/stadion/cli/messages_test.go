@@ -91,9 +91,9 @@ func TestAbdicateWaitsForNewLeader(t *testing.T) {
 			return
 		}
 		switch reads.Add(1) {
-		case 1:
-			fmt.Fprint(w, `{"leader": "a:1"}`)
-		case 2:
+		case 1, 2: // After a takeover, this route names the leader like the Marathon on its machine.
+			fmt.Fprint(w, `{"leader": "a:8080"}`)
+		case 3:
 			w.WriteHeader(http.StatusServiceUnavailable)
 		default:
 			fmt.Fprint(w, `{"leader": "b:1"}`)

@@ -20,8 +20,8 @@ var Setup = define(func(s *Settings) Command {
 		for _, f := range group.Flags {
 			switch {
 			case f.Name == "hostname":
-				f.Help = "Name or IP address at which other machines reach this machine (default: its host name if that " +
-					"resolves to an external address, and otherwise its IP address)"
+				f.Help = "Name or IP address at which other machines reach this machine (default: its fully qualified name or its " +
+					"host name if that resolves to an external address, and otherwise its IP address)"
 				own.Flags = append(own.Flags, f)
 			case f.Name == "takeover_from":
 				f.Help = "URL of the Marathon to replace, as http(s)://[user:password@]host:port. The takeover waits for " +

@@ -87,7 +87,7 @@ type JoinResponse struct {
 	SharedFiles         []string `json:"sharedFiles"` // base names
 	// HasListenAddress is true if a server joins before a takeover, and the responding server listens on only one address.
 	HasListenAddress bool `json:"hasListenAddress,omitempty"`
-	// MarathonMembers lists Marathon's servers as host:port, if a joining server may need the address or certificate of one.
+	// MarathonMembers lists Marathon's servers as host:port, if a server joins before a takeover.
 	MarathonMembers []string `json:"marathonMembers,omitempty"`
 }
 
@@ -294,9 +294,6 @@ func (c *Cluster) describe(ctx context.Context, r JoinRequest) (JoinResponse, er
 func (r *JoinResponse) describeMarathon(ctx context.Context, l Layout, settings Environment) {
 	address := settings.Flag("https_address")
 	r.HasListenAddress = address != "" && !net.ParseIP(address).IsUnspecified()
-	if !r.HasListenAddress && !r.NeedsOwnCertificate {
-		return
-	}
 
 	// Root opens only the copies that setup has created. A compromised server could otherwise set MARATHON_TAKEOVER_TOKEN_FILE to
 	// BackupKeyFile and MARATHON_TAKEOVER_FROM to its own address, and receive that key at the next join.

@@ -117,12 +117,14 @@ func (a *accessControl) guard(o Options, front *frontend) http.Handler {
 		Next:              o.Manual.Wrap(front),
 		ForwardUnverified: front.standby.ForwardUnverified,
 		OnRejected:        front.countRejected,
+		HandleUnauthorized: func(w http.ResponseWriter, r *http.Request) bool {
+			return front.marathon.recoverPassword(w, r) || front.sso != nil && front.sso.HandleUnauthorized(w, r)
+		},
 	}
 
 	if front.sso == nil {
 		return guard
 	}
-	guard.HandleUnauthorized = front.sso.HandleUnauthorized
 	return front.sso.Wrap(guard)
 }
 

@@ -35,6 +35,7 @@ type frontend struct {
 	log      *zap.Logger
 	health   *healthCheck
 	files    *taskfiles.Server
+	marathon *marathonAddress
 
 	autoscaling autoscaling
 	archive     *reloadable[*charts.Archive]
@@ -48,6 +49,7 @@ func newFrontend(o Options, identity string, l *Listeners, e *election.Election,
 		o.Log.Warn("cannot deliver a job notification; dropping it", zap.Error(err))
 	})
 	f.files = newFileServer(o, l)
+	f.marathon = newMarathonAddress(o.Hostname, l)
 	f.memoryLimit = newMemoryLimit()
 	f.current = newCurrentTerm(identity, e, f.metrics)
 	f.tokens = f.newTokenService(o.Access, a)
@@ -91,6 +93,7 @@ func newFrontend(o Options, identity string, l *Listeners, e *election.Election,
 
 	o.Proxy.Self = identity
 	o.Proxy.Scheme = l.scheme
+	o.Proxy.SchemeOf = e.SchemeOf
 	o.Proxy.TLS = l.leaderTLS
 	o.Proxy.Log = o.Log
 	f.standby = forward.New(o.Proxy, f.current, http.HandlerFunc(f.serveAPI))
@@ -118,7 +121,7 @@ func (f *frontend) serveAPI(w http.ResponseWriter, r *http.Request) {
 		defer release()
 		r = r.WithContext(ctx)
 	}
-	f.api.Handler().ServeHTTP(w, r)
+	f.api.Handler().ServeHTTP(w, f.marathon.withLeaderAlias(r))
 }
 
 // startLeading starts serving the API as the leader and registers the gauges of the term.

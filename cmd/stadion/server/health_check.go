@@ -98,6 +98,8 @@ type observations struct {
 	now        time.Time
 	// redundancyKey is the key in etcd that records that the cluster has had several servers, or "" if it never had.
 	redundancyKey string
+	// awaitsTakeover is true if Marathon is in charge, so that no server is meant to run yet.
+	awaitsTakeover bool
 	// upHosts lists the hosts of silent members that accept or refuse connections, which proves that they still exist.
 	upHosts []string
 	// etcdCertificates lists the problems of the members' certificates. They are checked only while a member is silent.
@@ -244,7 +246,7 @@ func (h *healthCheck) probe(ctx context.Context, s *observedServer) {
 	}})
 
 	start := time.Now()
-	response, err := sendDirectly(ctx, h.listeners.leaderTLS(), http.MethodHead, h.listeners.scheme+"://"+s.address+"/ping", nil)
+	response, err := sendDirectly(ctx, h.listeners.leaderTLS(), http.MethodHead, h.urlOf(*s)+"/ping", nil)
 	s.isHostUp = isHostUp.Load()
 	if err != nil {
 		s.err = err
@@ -258,6 +260,14 @@ func (h *healthCheck) probe(ctx context.Context, s *observedServer) {
 		// The header is rounded down to a second.
 		s.offset = remote.Add(time.Second / 2).Sub(start.Add(s.latency / 2))
 	}
+}
+
+// urlOf returns the URL of a server. Its scheme differs from this server's while the servers are restarted with another setting.
+func (h *healthCheck) urlOf(s observedServer) string {
+	if s.report != nil && s.report.Scheme != "" {
+		return s.report.Scheme + "://" + s.address
+	}
+	return h.listeners.scheme + "://" + s.address
 }
 
 // sendDirectly sends one request to another machine of the cluster, over a new connection.

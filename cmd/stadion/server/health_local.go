@@ -19,8 +19,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"stadion/cmd/stadion/installation"
+	"stadion/cmd/stadion/takeover"
 	"stadion/core/format"
 	"stadion/leader/election"
+	"stadion/leader/store"
 	"stadion/marathonapi/types"
 )
 
@@ -127,6 +129,11 @@ func checkFromMachine(ctx context.Context, l installation.Layout, settings insta
 		seen.observePeerPorts(ctx, l.ServerEndpoints(), etcdTLS)
 	}
 
+	seen.awaitsTakeover = l.Has(installation.TakeoverHoldFile)
+	if seen.awaitsTakeover {
+		return seen.diagnose(), cluster, nil // There is no leader that could check the engines.
+	}
+
 	if election.HasQuorum(seen.members) {
 		candidates, _ := election.ReadFromAnyMember(ctx, h.client, healthTimeout, h.election.Candidates)
 		if len(candidates) > 0 {
@@ -146,7 +153,24 @@ func checkFromMachine(ctx context.Context, l installation.Layout, settings insta
 	if err != nil {
 		err = fmt.Errorf("the engines and gateways were not checked: %w", err)
 	}
-	return seen.diagnose(), cluster, err
+
+	result := seen.diagnose()
+	result.Problems = append(h.retirementProblems(ctx), result.Problems...)
+	return result, cluster, err
+}
+
+// retirementProblems names the machines on which Marathon may have been stopped without a server taking its address.
+func (h *healthCheck) retirementProblems(ctx context.Context) (problems []string) {
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	defer cancel()
+
+	// The check of the members reports an outage of etcd.
+	hosts, _ := takeover.ListUnfinishedRetirements(ctx, store.New(h.client, store.Fence{}, store.Options{Prefix: h.opts.Store.Prefix}))
+	for _, host := range hosts {
+		problems = append(problems, "Marathon's retirement has not finished on "+host+", so Marathon's address there may be unserved. "+
+			`If "sudo stadion takeover retire" was interrupted, run it again.`)
+	}
+	return problems
 }
 
 // newLocalCheck returns a check that connects as this machine's server does. It reads single settings instead of parsing all
@@ -214,7 +238,7 @@ func (h *healthCheck) readLeaderStatus(ctx context.Context, s observedServer) (c
 	ctx, cancel := context.WithTimeout(ctx, 2*healthTimeout)
 	defer cancel()
 
-	response, err := sendDirectly(ctx, h.listeners.leaderTLS(), http.MethodGet, h.listeners.scheme+"://"+s.address+localCheckPath,
+	response, err := sendDirectly(ctx, h.listeners.leaderTLS(), http.MethodGet, h.urlOf(s)+localCheckPath,
 		http.Header{localCheckHeader: {s.report.Key}})
 	if err != nil {
 		return cluster, err

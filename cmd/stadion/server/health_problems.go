@@ -233,7 +233,10 @@ func (o observations) diagnoseServers(out *types.Installation) {
 	areServersKnown := len(o.servers) > 0 || election.HasQuorum(o.members)
 	for _, m := range o.members {
 		needsServer := o.hasMemberPerServer() && !m.IsLearner
-		if areServersKnown && needsServer && !slices.Contains(hosts, m.Name) {
+		isMissing := areServersKnown && needsServer && !slices.Contains(hosts, m.Name)
+		if isMissing && o.awaitsTakeover {
+			out.Servers = append(out.Servers, types.ServerStatus{Address: m.Name, Role: types.RoleWaiting})
+		} else if isMissing {
 			out.Servers = append(out.Servers, types.ServerStatus{Address: m.Name, Role: types.RoleDown})
 			out.AddProblems(types.AlertRedundancyLost, "No server is running on "+m.Name+". "+
 				o.remedy(`Run "sudo systemctl start stadion" on that machine.`, podLogAdvice(m.Name, "server")))

@@ -46,6 +46,10 @@ func TestDiagnosisNamesEachProblem(t *testing.T) {
 			o.servers = o.servers[:2]
 			o.members = o.members[:2]
 		}, []string{"has two servers"}},
+		"before the takeover": {func(o *observations) {
+			o.awaitsTakeover = true
+			o.servers = nil
+		}, nil},
 		"dead member": {func(o *observations) { o.members[2].Status = nil }, []string{"stadion setup replace c"}},
 		"dead member of an external etcd": {func(o *observations) {
 			o.hostname = "other"

@@ -42,9 +42,10 @@ const (
 // serverReport holds the facts that only a server itself knows.
 type serverReport struct {
 	Version      string            `json:"version"`
-	Settings     map[string]string `json:"settings"`    // digest of each flag that must be equal on all servers
-	Users        string            `json:"users"`       // digest of the users and their passwords
-	Permissions  string            `json:"permissions"` // digest of the permissions file
+	Scheme       string            `json:"scheme,omitempty"` // of the address in the server's identity
+	Settings     map[string]string `json:"settings"`         // digest of each flag that must be equal on all servers
+	Users        string            `json:"users"`            // digest of the users and their passwords
+	Permissions  string            `json:"permissions"`      // digest of the permissions file
 	Secrets      secretsReport     `json:"secrets,omitzero"`
 	LastBackup   core.Timestamp    `json:"lastBackup,omitzero"`
 	Reach        *reachability     `json:"reach,omitempty"`
@@ -143,6 +144,7 @@ func (h *healthCheck) writeReport(ctx context.Context, lease clientv3.LeaseID, r
 func (h *healthCheck) ownReport(now time.Time) serverReport {
 	report := serverReport{
 		Version:     h.opts.API.BuildRef,
+		Scheme:      h.listeners.scheme,
 		Settings:    h.settings,
 		Key:         h.key,
 		Reach:       h.reach.Load(),

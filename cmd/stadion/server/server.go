@@ -127,7 +127,7 @@ func Run(ctx context.Context, l *Listeners, o Options) error {
 	preloader := startPreloader(preloadCtx, &background, client, o)
 
 	api := l.rejectPublicClients(front.rejectWhileWaiting(front.serveLocalChecks(access.guard(o, front))))
-	l.serve(elector.Handler(front.files.Wrap(api)), o.Log)
+	l.serve(elector.Handler(front.files.Wrap(front.marathon.markRequests(api))), o.Log)
 	// Deferred calls run after the term has ended, so the remaining requests are forwarded to the next leader during
 	// this grace period.
 	defer l.stop(min(o.StopTimeout, requestGracePeriod))
@@ -175,7 +175,7 @@ func connectEtcd(ctx context.Context, o election.EtcdConfig, log *zap.Logger) (*
 
 // electionOptions returns this server's settings for the leader election.
 func electionOptions(o Store, l *Listeners) election.Options {
-	out := election.Options{Prefix: o.Prefix, TTL: o.LeaseTTL, Exclusive: o.Exclusive}
+	out := election.Options{Prefix: o.Prefix, TTL: o.LeaseTTL, Scheme: l.scheme, Exclusive: o.Exclusive}
 	if o.EarlyTakeover {
 		out.Probe = l.peerCheck().Probe
 		out.ListenID = listenID(l.listeners)

@@ -57,7 +57,9 @@ func (t *term) takeoverServer() takeover.Server {
 // standbys forward requests here. It also ends the term when an operator starts one.
 func (t *term) startTakeoverMaintenance() {
 	t.scope.start(func(ctx context.Context) {
-		takeover.MaintainFence(ctx, t.takeoverServer(), t.opts.Takeover, t.lease.Confirm)
+		takeover.MaintainFence(ctx, t.takeoverServer(), t.opts.Takeover, t.lease.Confirm, func(m takeover.Members) {
+			t.front.marathon.setMembers(ctx, m)
+		})
 	})
 	t.scope.start(func(ctx context.Context) {
 		t.reclaimGateways(ctx)

@@ -23,13 +23,12 @@ const (
 	minEtcdBytes   = 256 << 20
 )
 
-// defaultHost returns the machine's host name if it resolves to an address that other machines can reach. Otherwise, it
-// returns the address of the default route, or the machine's only address.
+// defaultHost returns the machine's fully qualified name, or else its host name, if that resolves to an address that other machines
+// can reach. Otherwise, it returns the address of the default route, or the machine's only address.
 func defaultHost(ctx context.Context) (string, error) {
 	name, _ := os.Hostname() // An empty name does not resolve.
-	resolved, _ := net.DefaultResolver.LookupIP(ctx, "ip", name)
-	if slices.ContainsFunc(resolved, net.IP.IsGlobalUnicast) && !slices.ContainsFunc(resolved, net.IP.IsLoopback) {
-		return strings.ToLower(name), nil
+	if host := reachableName(ctx, net.DefaultResolver, name); host != "" {
+		return host, nil
 	}
 
 	// Connecting a UDP socket selects a route and sends nothing. The address is reserved for documentation.
@@ -51,6 +50,39 @@ func defaultHost(ctx context.Context) (string, error) {
 		return "", errors.New("cannot determine the address at which other machines reach this machine; set --hostname")
 	}
 	return external[0], nil
+}
+
+// resolver is the part of net.Resolver that reachableName uses.
+type resolver interface {
+	LookupIP(ctx context.Context, network, host string) ([]net.IP, error)
+	LookupCNAME(ctx context.Context, host string) (string, error)
+	LookupAddr(ctx context.Context, address string) ([]string, error)
+}
+
+// reachableName returns the form of a host name that other machines are most likely to resolve, or "" if the name does not lead
+// to an address that they can reach. A short name often resolves only on its own machine.
+func reachableName(ctx context.Context, dns resolver, name string) string {
+	name = strings.ToLower(name)
+	resolved, _ := dns.LookupIP(ctx, "ip", name) // An unknown name has no addresses.
+	if !slices.ContainsFunc(resolved, net.IP.IsGlobalUnicast) || slices.ContainsFunc(resolved, net.IP.IsLoopback) {
+		return ""
+	}
+
+	// The canonical name is that of "hostname -f". The reverse lookup covers a line in /etc/hosts that lists the short name first.
+	canonical, _ := dns.LookupCNAME(ctx, name)
+	reverse, _ := dns.LookupAddr(ctx, resolved[0].String())
+	for _, full := range append([]string{canonical}, reverse...) {
+		full = strings.ToLower(strings.TrimSuffix(full, "."))
+		domain, isQualified := strings.CutPrefix(full, name+".")
+		isPlaceholder := domain == "local" || domain == "localdomain"
+		if !isQualified || isPlaceholder {
+			continue
+		}
+		if addresses, _ := dns.LookupIP(ctx, "ip", full); slices.ContainsFunc(addresses, resolved[0].Equal) {
+			return full
+		}
+	}
+	return name
 }
 
 // port is an address on which one of the machine's units listens.
@@ -180,8 +212,7 @@ func (r *run) avoidTakenPort(values map[string]string, flag string, settings ins
 	}
 	if free != wanted {
 		values[flag] = strconv.Itoa(free)
-		fmt.Fprintf(r.Out, "Port %d is in use, so the server gets --%s %d. Marathon's machines must be able to reach that port.\n",
-			wanted, flag, free)
+		fmt.Fprintf(r.Out, "Port %d is in use, so the server gets --%s %d.\n", wanted, flag, free)
 	}
 }
 

@@ -30,7 +30,8 @@ func (r *run) inspect(ctx context.Context) error {
 	return nil
 }
 
-// inspectJoin gives a joining server the address and the certificate of the Marathon on its machine, if the cluster needs them.
+// inspectJoin gives a joining server the host name and the address of the Marathon on its machine, and its certificate if the
+// cluster needs one.
 func (r *run) inspectJoin(ctx context.Context) error {
 	cluster, host := r.join.cluster, r.machine.Host
 	if len(cluster.MarathonMembers) > 0 {

@@ -95,10 +95,23 @@ func (r *run) printSummary(ctx context.Context) error {
 	}
 
 	if r.Layout.Has(installation.TakeoverHoldFile) {
+		r.printTakeoverAddress()
 		fmt.Fprint(r.Out, "\nMarathon is still in charge. When all servers have joined, start the takeover on any of them:\n\n"+
 			"  sudo stadion takeover start\n")
 	}
 	return nil
+}
+
+// printTakeoverAddress says who must reach this server after the takeover.
+func (r *run) printTakeoverAddress() {
+	portFlag := "https_port"
+	if servesHTTP(r.settings) {
+		portFlag = "http_port"
+	}
+	fmt.Fprintf(r.Out, "\nAfter the takeover, these must be able to resolve and reach %s:\n"+
+		"  - Marathon's machines, which forward requests there.\n"+
+		"  - Load balancers such as marathon-lb, and all other clients of the event stream. Marathon 1.7 and later redirect them there.\n",
+		net.JoinHostPort(r.machine.Host, flagValue(flags.Server, r.settings, portFlag)))
 }
 
 // printServerCommand prints the command that adds a server. Its token yields the CA's key, so a log gets it only while the
@@ -141,7 +154,17 @@ func (r *run) printAgentAdvice(ctx context.Context) error {
 		fmt.Fprintln(r.Out, "\nThe agents of DC/OS already serve VIPs and names, so do not run setup on them.")
 		return nil
 	}
-	return printAgentCommand(ctx, r.Out, r.cluster)
+	if !r.Layout.Has(installation.TakeoverHoldFile) {
+		return printAgentCommand(ctx, r.Out, r.cluster)
+	}
+
+	token, err := r.cluster.AgentToken(ctx)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(r.Out, "\nThe takeover needs no change on the Mesos agents. To give an agent Stadion's names and files later, run:\n\n"+
+		"  sudo stadion setup --join %s%s\n", token, agentFlag)
+	return nil
 }
 
 // printAgentCommand prints the command that prepares a Mesos agent.

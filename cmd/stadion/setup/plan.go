@@ -103,6 +103,9 @@ func (r *run) checkFlags() error {
 		if strings.ContainsAny(r.ServerFlags[name], "\r\n") {
 			return fmt.Errorf("invalid value of --%s: expected one line", name)
 		}
+		if err := checkUnsharedPath(name, r.ServerFlags[name]); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -129,6 +129,11 @@ func (r *run) startServer(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if !r.machine.IsComplete {
+		if err := checkReadableByServer(ctx, r.settings); err != nil {
+			return err
+		}
+	}
 
 	if isOnHold && !r.machine.IsComplete {
 		note := "The server does not start while this file exists. \"stadion takeover start\" removes it on all machines.\n"

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"stadion/cmd/stadion/takeover/importer"
@@ -65,6 +66,11 @@ func inspectElection(l *latch.Latch, u latch.URL, info marathonInfo) (*election,
 		return nil, err
 	}
 	fence := fenceRecord{ZooKeeper: u.String(), Scheme: info.forwardingScheme(), Leader: participants[0]}
+	for _, p := range participants[1:] {
+		if !slices.Contains(fence.members().Addresses, p.Address) { // The node of a Marathon that has crashed outlives its restart.
+			fence.Standbys = append(fence.Standbys, p.Address)
+		}
+	}
 	return &election{participants: participants, fence: fence}, nil
 }
 

@@ -119,8 +119,9 @@ func getInfo(ctx context.Context, marathon *client.Client) (info marathonInfo, e
 	err = marathon.Get(ctx, "/v2/info", &info)
 	switch {
 	case isDenied(err):
-		return info, rejectf("Marathon denied GET /v2/info: %w; put the user and password of an administrator into "+
-			"the URL, or a valid DC/OS token into --takeover_token_file", err)
+		return info, rejectf("Marathon denied GET /v2/info: %w; run this command with sudo on a machine of Marathon, with "+
+			"that machine's own URL, or put the user and password of an administrator into the URL, or a valid DC/OS token into "+
+			"--takeover_token_file", err)
 	case err != nil:
 		return info, fmt.Errorf("read Marathon's /v2/info: %w", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -71,6 +72,25 @@ type fenceRecord struct {
 	Scheme    string            `json:"scheme"`   // http or https, as used between Marathon's servers
 	Leader    latch.Participant `json:"leader"`   // the Marathon leader whose state was read
 	Revision  int64             `json:"revision"` // of the root group in ZooKeeper, before Marathon was read
+	// Standbys holds the host:port of the other Marathons that took part in the election.
+	Standbys []string `json:"standbys,omitempty"`
+}
+
+// Members describes the Marathons of a cluster that has been taken over, including the retired ones.
+type Members struct {
+	Scheme    string   // of the addresses
+	Addresses []string // each Marathon's own name, as host:port
+}
+
+// members returns the Marathons of the takeover, the former leader first, followed by the participants that have joined since.
+func (f *fenceRecord) members(participants ...latch.Participant) Members {
+	addresses := append([]string{f.Leader.Address}, f.Standbys...)
+	for _, p := range participants {
+		if !slices.Contains(addresses, p.Address) {
+			addresses = append(addresses, p.Address)
+		}
+	}
+	return Members{Scheme: f.Scheme, Addresses: addresses}
 }
 
 // Identity holds the settings that identify a framework to Mesos. Stored definitions also depend on these settings. A

@@ -33,6 +33,8 @@ type Rehearsal struct {
 	HasSecretVariables bool
 	// MarathonLBNote suggests --marathon_lb. It is empty if the cluster shows no sign of marathon-lb.
 	MarathonLBNote string
+	// ClientNotes says what the clients of Marathon need, which the rehearsal cannot check before a server runs.
+	ClientNotes []string
 	// ZooKeeper is Marathon's ZooKeeper URL. Its Redacted field is true if Marathon uses credentials.
 	ZooKeeper latch.URL
 	// IsVerbose makes the print methods list every object and every difference. The caller sets it.
@@ -82,6 +84,7 @@ func Rehearse(ctx context.Context, s Source, master mesos.Config) (*Rehearsal, e
 		Identity:       snapshot.identity,
 		ForwardsHTTPS:  info.forwardingScheme() == "https",
 		MarathonLBNote: suggestMarathonLB(&snapshot.state.View),
+		ClientNotes:    listClientNotes(&snapshot.state.View),
 		snapshot:       snapshot,
 		marathon:       marathon,
 		master:         master,
@@ -230,6 +233,18 @@ func (r *Rehearsal) PrintProblems(out io.Writer) int {
 		fmt.Fprintf(out, "%s\n\n", acceptAdvice(open))
 	}
 	return len(problems)
+}
+
+// Conclusion returns the last sentences of a rehearsal for which PrintProblems has returned 0.
+func (r *Rehearsal) Conclusion() string {
+	switch {
+	case r.verdict.isIncomplete:
+		return `The rehearsal is incomplete, because it could not examine the items under "Could not verify". ` +
+			"Nothing else would stop the takeover."
+	case len(r.verdict.unverified) > 0:
+		return `The rehearsal found no problems in what it examined. "Could not verify" lists the rest.`
+	}
+	return "The rehearsal found no problems."
 }
 
 func linesOf(err error) []string {

@@ -62,6 +62,15 @@ func CheckRetirable(ctx context.Context, s *store.Store) (zooKeeper string, err 
 	return r.Fence.ZooKeeper, nil
 }
 
+// ListUnfinishedRetirements returns the sorted hosts on which a retirement is running or was interrupted.
+func ListUnfinishedRetirements(ctx context.Context, s *store.Store) ([]string, error) {
+	r, err := readRecord(ctx, s)
+	if err != nil || r == nil {
+		return nil, err
+	}
+	return r.hostsIn(Retiring), nil
+}
+
 // checkInCharge returns an error unless Stadion is scheduling and no revert has begun. The record may be nil.
 func (r *record) checkInCharge() error {
 	if r == nil || r.Phase == phasePending || r.isHandedBack() {

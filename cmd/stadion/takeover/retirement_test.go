@@ -2,6 +2,7 @@ package takeover
 
 import (
 	"io"
+	"slices"
 	"testing"
 
 	"stadion/core/state"
@@ -53,6 +54,11 @@ func TestOnlyAFinishedRetirementEndsTheWayBack(t *testing.T) {
 	} {
 		expectError(t, "record", SetRetirement(ctx, s, step.host, step.progress), "")
 		expectError(t, "revert", Revert(ctx, RevertOptions{Store: s, Force: true, Out: io.Discard}), step.revertErr)
+
+		unfinished, err := ListUnfinishedRetirements(ctx, s)
+		if err != nil || slices.Contains(unfinished, step.host) != (step.progress == Retiring) {
+			t.Errorf("after %s is %q, ListUnfinishedRetirements returns %v and %v", step.host, step.progress, unfinished, err)
+		}
 
 		wayBack, err := ReadWayBack(ctx, s, Options{})
 		if err != nil || (wayBack != nil) != step.hasWayBack {

@@ -459,7 +459,8 @@ func ignoresTask(version core.CompatVersion, id core.TaskID) bool {
 func (p *revertPlan) check() error {
 	var losses []string
 	if n := len(p.destroyedVolumes); n > 0 {
-		losses = append(losses, "destroy "+format.Count(n, "persistent volume")+" (copy the data first)")
+		losses = append(losses, "destroy "+format.Count(n, "persistent volume")+` (copy the data first, or discard it with `+
+			`"stadion task kill TASK --wipe")`)
 	}
 	if n := len(p.outdatedVolumes); n > 0 {
 		losses = append(losses, "use the outdated data of "+format.Count(n, "volume")+" (copy the current data from Kubernetes first)")

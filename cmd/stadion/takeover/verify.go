@@ -37,6 +37,14 @@ type verdict struct {
 	unverified importer.Findings
 	launches   int // number of apps whose launch was compared in full
 	probes     int // number of health checks that were run
+	// isIncomplete is true if unverified lists more than what Mesos never shows, for example because an agent was unreachable.
+	isIncomplete bool
+}
+
+// addFailure records that a check could not be made from this machine.
+func (v *verdict) addFailure(id core.PathID, format string, args ...any) {
+	v.unverified.Add("", id, format, args...)
+	v.isIncomplete = true
 }
 
 // verify checks the secrets, the next launch and the health checks of every app from this machine. It changes nothing.
@@ -48,7 +56,7 @@ func (s *marathonSnapshot) verify(ctx context.Context, marathon *client.Client, 
 
 	v := &verdict{}
 	if s.source.Plugins == nil {
-		v.unverified.Add("", "", "the plugins, because GET /v2/plugins returned 404")
+		v.addFailure("", "the plugins, because GET /v2/plugins returned 404")
 	}
 
 	values := v.checkSecrets(ctx, s, master, l)
@@ -63,6 +71,7 @@ func (s *marathonSnapshot) verify(ctx context.Context, marathon *client.Client, 
 	v.findings = append(v.findings, health.findings...)
 	v.unverified = append(v.unverified, health.unverified...)
 	v.probes = health.probes
+	v.isIncomplete = v.isIncomplete || health.isIncomplete || v.launches == 0 && s.report.CountKept(importer.KindApp) > 0
 	return v
 }
 

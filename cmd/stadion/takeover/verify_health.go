@@ -103,7 +103,7 @@ func (v *verdict) checkHealth(ctx context.Context, marathon *client.Client, chec
 	for _, c := range checks {
 		key := appCheck{c.Instance.Spec(), c.Check}
 		if c.result == nil {
-			v.unverified.Add("", key.app, "the health checks of some tasks, because other checks were too slow")
+			v.addFailure(key.app, "the health checks of some tasks, because other checks were too slow")
 			continue
 		}
 

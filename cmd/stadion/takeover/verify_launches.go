@@ -48,7 +48,7 @@ func (v *verdict) compareLaunches(s *marathonSnapshot, launches map[core.TaskID]
 		}
 
 		if actual.AgentErr != nil {
-			v.unverified.Add("", id, "the variables, URIs and command, because the agent could not be read: %v", actual.AgentErr)
+			v.addFailure(id, "the variables, URIs and command, because the agent could not be read: %v", actual.AgentErr)
 		} else {
 			v.launches++
 		}

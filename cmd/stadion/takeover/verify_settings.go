@@ -98,7 +98,7 @@ func (r *Rehearsal) hasMaintenanceWindows(ctx context.Context) bool {
 		err = json.Unmarshal(body, &schedule)
 	}
 	if err != nil {
-		r.verdict.unverified.Add("", "", "whether --draining_seconds matters, because the maintenance schedule could not be read: %v", err)
+		r.verdict.addFailure("", "whether --draining_seconds matters, because the maintenance schedule could not be read: %v", err)
 	}
 	return len(schedule.Windows) > 0
 }

@@ -71,6 +71,7 @@ func (e *estate) rehearse(t *testing.T, o Options) (names []string, report strin
 	var out strings.Builder
 	r.PrintSummary(&out)
 	r.PrintProblems(&out)
+	out.WriteString(r.Conclusion())
 	return slices.Compact(names), out.String()
 }
 
@@ -88,6 +89,9 @@ func TestRecordedLaunchesCauseNoFalseAlarm(t *testing.T) {
 				Launch: LaunchSettings{User: "root", Offers: offers.Config{BridgeName: "mesos-bridge"}}})
 			if len(names) > 0 || !strings.Contains(report, "does not show the executor") || !strings.Contains(report, "of pods") {
 				t.Errorf("%s: got the findings %q:\n%s", name, names, report)
+			}
+			if strings.Contains(report, "found no problems") {
+				t.Errorf("%s: the rehearsal could not read the agents, but reports success:\n%s", name, report)
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -63,10 +64,13 @@ type Leadership interface {
 // Config holds the settings of a standby's proxy. Zero values select the defaults.
 type Config struct {
 	Self           string // host:port of this server, used to detect forwarding loops
-	Scheme         string // scheme of the leader: http or https
+	Scheme         string // scheme of this server: http or https
 	ConnectTimeout time.Duration
 	ReadTimeout    time.Duration // maximum time to wait for the next data from the leader
 	MaxConnections int           // maximum number of concurrently forwarded requests; others wait
+	// SchemeOf returns the scheme of the leader at an address, or "" to assume Scheme. The two differ while the servers are
+	// restarted with another setting.
+	SchemeOf func(address string) string
 	// ForwardsStreams forwards event streams instead of redirecting them, for clients that cannot reach the leader's address.
 	ForwardsStreams bool
 	// TLS returns the configuration for a new connection to a leader that serves HTTPS. If it is nil, the defaults apply.
@@ -92,6 +96,9 @@ type Handler struct {
 func New(cfg Config, leadership Leadership, local http.Handler) *Handler {
 	if cfg.Scheme == "" {
 		cfg.Scheme = "http"
+	}
+	if cfg.SchemeOf == nil {
+		cfg.SchemeOf = func(string) string { return "" }
 	}
 	if cfg.ConnectTimeout <= 0 {
 		cfg.ConnectTimeout = DefaultConnectTimeout
@@ -204,7 +211,10 @@ func (p *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.local.ServeHTTP(w, r)
 		return
 	}
-	p.serveByLeader(w, r, p.local, !p.cfg.ForwardsStreams)
+
+	// A firewall may admit the clients of a retired Marathon only to Marathon's port.
+	isAtMarathonsAddress := r.Header.Get(types.MarathonAddressHeader) != ""
+	p.serveByLeader(w, r, p.local, !p.cfg.ForwardsStreams && !isAtMarathonsAddress)
 }
 
 // ForwardUnverified forwards a request whose credentials this server could not verify. If this server becomes the
@@ -229,6 +239,9 @@ func (p *Handler) serveByLeader(w http.ResponseWriter, r *http.Request, local ht
 	}
 
 	leader, ok := p.awaitLeader(r)
+	scheme := cmp.Or(p.cfg.SchemeOf(leader), p.cfg.Scheme)
+	// A client would reject a redirect to another scheme, or send its password unencrypted.
+	isRedirected := redirectsStreams && scheme == p.cfg.Scheme
 	switch {
 	case !ok:
 		http.Error(w, msgNoLeader, http.StatusBadGateway)
@@ -236,13 +249,13 @@ func (p *Handler) serveByLeader(w http.ResponseWriter, r *http.Request, local ht
 		local.ServeHTTP(w, r)
 	case p.hasForwarded(r): // this server lost the leadership after the check above
 		http.Error(w, msgProxyLoop, http.StatusBadGateway)
-	case redirectsStreams && r.URL.Path == types.JobEventsPath:
-		http.Redirect(w, r, p.cfg.Scheme+"://"+leader+r.URL.RequestURI(), http.StatusFound)
-	case redirectsStreams && (r.URL.Path == types.EventsPath || strings.HasPrefix(r.URL.Path, types.EventsPath+"/")):
-		u := url.URL{Scheme: p.cfg.Scheme, Host: leader, Path: types.EventsPath, RawQuery: r.URL.RawQuery}
+	case isRedirected && r.URL.Path == types.JobEventsPath:
+		http.Redirect(w, r, scheme+"://"+leader+r.URL.RequestURI(), http.StatusFound)
+	case isRedirected && (r.URL.Path == types.EventsPath || strings.HasPrefix(r.URL.Path, types.EventsPath+"/")):
+		u := url.URL{Scheme: scheme, Host: leader, Path: types.EventsPath, RawQuery: r.URL.RawQuery}
 		http.Redirect(w, r, u.String(), http.StatusFound)
 	default:
-		if p.forward(w, r, leader) {
+		if p.forward(w, r, scheme, leader) {
 			p.serveByLeader(w, r, local, redirectsStreams)
 		}
 	}
@@ -310,6 +323,7 @@ func (p *Handler) awaitLeader(r *http.Request) (leader string, ok bool) {
 
 // forwardedRequest holds the state of one forwarded request.
 type forwardedRequest struct {
+	scheme string // of the leader
 	leader string
 	cancel context.CancelCauseFunc
 	body   *watchedBody
@@ -325,7 +339,7 @@ var (
 
 // forward forwards one request to the leader, waiting for a free slot if necessary. It returns true if the leader has
 // changed and no response was sent, in which case the caller must serve the request again.
-func (p *Handler) forward(w http.ResponseWriter, r *http.Request, leader string) (retry bool) {
+func (p *Handler) forward(w http.ResponseWriter, r *http.Request, scheme, leader string) (retry bool) {
 	slotTimeout := time.NewTimer(p.cfg.ReadTimeout)
 	defer slotTimeout.Stop()
 	select {
@@ -351,7 +365,7 @@ func (p *Handler) forward(w http.ResponseWriter, r *http.Request, leader string)
 
 	ctx, cancel := context.WithCancelCause(r.Context())
 	defer cancel(nil)
-	fwd := &forwardedRequest{leader: leader, cancel: cancel}
+	fwd := &forwardedRequest{scheme: scheme, leader: leader, cancel: cancel}
 	r = r.WithContext(context.WithValue(ctx, forwardedKey{}, fwd))
 	if r.Body != nil && r.Body != http.NoBody {
 		fwd.body = &watchedBody{ReadCloser: r.Body}
@@ -385,17 +399,17 @@ func (p *Handler) cancelIfLeaderDies(ctx context.Context, fwd *forwardedRequest)
 		}
 	}
 
-	if !p.isAlive(ctx, fwd.leader) {
+	if !p.isAlive(ctx, fwd.scheme, fwd.leader) {
 		fwd.cancel(errLeaderReplaced)
 	}
 }
 
 // isAlive reports whether a server responds to /ping with any status.
-func (p *Handler) isAlive(ctx context.Context, server string) bool {
+func (p *Handler) isAlive(ctx context.Context, scheme, server string) bool {
 	ctx, cancel := context.WithTimeout(ctx, livenessTimeout)
 	defer cancel()
 
-	u := url.URL{Scheme: p.cfg.Scheme, Host: server, Path: pingPath}
+	u := url.URL{Scheme: scheme, Host: server, Path: pingPath}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, u.String(), nil)
 	if err != nil {
 		return false
@@ -413,7 +427,7 @@ func (p *Handler) isAlive(ctx context.Context, server string) bool {
 // removed the hop-by-hop headers.
 func (p *Handler) rewrite(pr *httputil.ProxyRequest) {
 	fwd := pr.In.Context().Value(forwardedKey{}).(*forwardedRequest)
-	pr.Out.URL.Scheme = p.cfg.Scheme
+	pr.Out.URL.Scheme = fwd.scheme
 	pr.Out.URL.Host = fwd.leader
 	pr.Out.Host = ""
 	// Forward the query exactly as the client sent it. ReverseProxy would remove the parts that it cannot parse.

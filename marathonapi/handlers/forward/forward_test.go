@@ -500,6 +500,38 @@ func TestProxyForwardsEventsBehindLoadBalancer(t *testing.T) {
 	}
 }
 
+func TestProxyForwardsEventsAtMarathonsAddress(t *testing.T) {
+	base, _ := standby(t, leaderAt(t, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(w, r.Header.Get(types.MarathonAddressHeader))
+	}))
+	if res, text := sendRequest(t, "GET", base+types.EventsPath, nil, types.MarathonAddressHeader, "true"); text != "true" {
+		t.Errorf("got %d %q, want the leader to receive the marked request", res.StatusCode, text)
+	}
+}
+
+// The schemes differ while the servers are restarted one at a time with --disable_http.
+func TestProxyUsesTheLeadersScheme(t *testing.T) {
+	pong := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "leader") })
+	secure := httptest.NewTLSServer(pong)
+	t.Cleanup(secure.Close)
+
+	for _, c := range []struct{ own, leaders, address string }{
+		{"https", "http", leaderAt(t, pong)},
+		{"http", "https", secure.Listener.Addr().String()},
+	} {
+		base, _ := standby(t, c.address, func(cfg *Config) {
+			cfg.Scheme = c.own
+			cfg.SchemeOf = func(string) string { return c.leaders }
+			cfg.TLS = func() *tls.Config { return secure.Client().Transport.(*http.Transport).TLSClientConfig }
+		})
+		for _, path := range []string{"/v2/apps", types.EventsPath} {
+			if res, text := sendRequest(t, "GET", base+path, nil); text != "leader" {
+				t.Errorf("%s from %s to %s: got %d %q", path, c.own, c.leaders, res.StatusCode, text)
+			}
+		}
+	}
+}
+
 func TestProxyServesLocalRoutes(t *testing.T) { // D-44
 	leader := leaderAt(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(w, "leader "+r.URL.Path)

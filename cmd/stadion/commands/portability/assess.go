@@ -11,6 +11,7 @@ import (
 
 	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/commands/options"
+	"stadion/cmd/stadion/commands/replace"
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/server"
 	"stadion/core"
@@ -22,7 +23,11 @@ import (
 
 // RunAssess implements stadion assess.
 func RunAssess(ctx context.Context, f *flags.Values, connection cli.Connection) error {
-	sources := cli.Sources{Names: f.Operands(), Variables: f.Assess.Variables, VariableFiles: f.Assess.VariableFiles}
+	sources := cli.Sources{Variables: f.Assess.Variables, VariableFiles: f.Assess.VariableFiles}
+	for _, name := range f.Operands() {
+		sources.Names = append(sources.Names, replace.WithLocalPassword(ctx, name))
+	}
+
 	estate, err := cli.ReadEstate(ctx, sources, connection)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package replace
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,6 +62,33 @@ func readLocalMarathon(ctx context.Context, source takeover.Source, operator map
 		l.takeCredentials(source)
 	}
 	return l
+}
+
+// WithLocalPassword adds the password of the Marathon on this machine to a URL of that Marathon's cluster. It returns any other
+// string unchanged, and also a URL that has credentials.
+func WithLocalPassword(ctx context.Context, address string) string {
+	u, err := url.Parse(address)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.User != nil {
+		return address
+	}
+
+	m, err := process.Find(ctx, takeover.Source{URL: address})
+	if err != nil {
+		return address // Without the password, the request fails with its own error.
+	}
+	return cmp.Or(withCredentials(u, m), address)
+}
+
+// withCredentials returns a URL with the user and password that a Marathon requires, or "" if it requires none.
+func withCredentials(u *url.URL, m *process.Marathon) string {
+	user, password, hasPassword := strings.Cut(m.Flags["http_credentials"], ":")
+	if !hasPassword {
+		return ""
+	}
+
+	completed := *u
+	completed.User = url.UserPassword(user, password)
+	return completed.String()
 }
 
 func newLocalMarathon(operator map[string]string) *localMarathon {
@@ -147,10 +175,8 @@ func (l *localMarathon) takeFile(setting, name string) string {
 func (l *localMarathon) takeCredentials(source takeover.Source) {
 	l.take("http_credentials")
 	u, _ := url.Parse(source.URL) // process.Find has parsed it.
-	user, password, hasPassword := strings.Cut(l.Flags["http_credentials"], ":")
-	if hasPassword && u.User == nil && source.TokenFile == "" {
-		u.User = url.UserPassword(user, password)
-		l.flags["takeover_from"] = u.String()
+	if completed := withCredentials(u, l.Marathon); completed != "" && u.User == nil && source.TokenFile == "" {
+		l.flags["takeover_from"] = completed
 	}
 	if u.Scheme == "https" && source.CAFile == "" {
 		l.trustKeystore()
@@ -277,8 +303,8 @@ func (l *localMarathon) complete(r *takeover.Rehearsal) {
 // apply sets the flags that have been taken, except for those that the operator has set. It adds the credentials to Marathon's URL,
 // which is in the flag urlFlag.
 func (l *localMarathon) apply(f *flags.Values, command flags.Command, urlFlag string) error {
-	if withCredentials := l.flags["takeover_from"]; withCredentials != "" {
-		if err := f.Set(urlFlag, withCredentials); err != nil {
+	if completed := l.flags["takeover_from"]; completed != "" {
+		if err := f.Set(urlFlag, completed); err != nil {
 			return err
 		}
 	}

@@ -116,9 +116,10 @@ func TestOpenMarathonKeepsItsPublicClients(t *testing.T) {
 		}
 	}
 
-	command := &serverCommand{}
+	command := &serverCommand{url: "http://m1"}
 	command.acceptPublicClients(nil)
-	if got, want := strings.Join(command.args(), " "), "--http_address 0.0.0.0 --https_address 0.0.0.0"; got != want {
+	const want = "--takeover_from http://m1 --http_address 0.0.0.0 --https_address 0.0.0.0"
+	if got := strings.Join(command.args(), " "); got != want {
 		t.Errorf("got the arguments %q, want %q", got, want)
 	}
 }

@@ -52,15 +52,18 @@ func (l *localMarathon) hiddenFlagsNotes(r *takeover.Rehearsal) []string {
 
 const tokenNote = "Stadion does not accept DC/OS tokens from clients. Give the clients users with --http_credentials_file."
 
-// serverCommand is the "stadion server" command line that a rehearsal prints for the real takeover. It contains no
-// credentials.
+// serverCommand holds the flags of the servers that would take over. A rehearsal prints them as a command of "stadion setup", or of
+// "stadion server" if the operator has an etcd. It contains no credentials.
 type serverCommand struct {
 	flags         [][]string // each flag with its value, if it has one
 	inherited     int        // number of leading flags that describe Marathon; the operator has given the others
 	etcdEndpoints string     // empty if the operator has not specified any
 	notes         []string   // instructions for settings that the operator must add
 
-	origins map[string]string // see localMarathon
+	url       string // of Marathon, without credentials
+	local     *localMarathon
+	rehearsal *takeover.Rehearsal
+	hasToken  bool // the operator has given a DC/OS token instead of a password
 }
 
 // reportedFlags returns the values of the inheritedFlags in Marathon's /v2/info. A flag that is not reported has the value "".
@@ -83,8 +86,9 @@ func reportedFlags(r *takeover.Rehearsal) map[string]string {
 
 // newServerCommand derives the command from Marathon's configuration and from the flags of the rehearsal.
 func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values, local *localMarathon) *serverCommand {
-	c := &serverCommand{etcdEndpoints: rehearsal.Migration.EtcdEndpoints, origins: local.origins}
-	c.add("takeover_from", takeover.WithoutCredentials(rehearsal.Migration.URL))
+	c := &serverCommand{etcdEndpoints: rehearsal.Migration.EtcdEndpoints, local: local, rehearsal: r,
+		hasToken: rehearsal.Takeover.TokenFile != ""}
+	c.url = takeover.WithoutCredentials(rehearsal.Migration.URL)
 	c.add("ssl_ca_file", rehearsal.Migration.CAFile)
 
 	given := rehearsal.Given()
@@ -128,7 +132,7 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values, local *loc
 	c.inherited = len(c.flags)
 	c.addGiven(given)
 	c.addNotes(r, rehearsal)
-	c.notes = append(c.notes, local.hiddenFlagsNotes(r)...)
+	c.notes = slices.Concat(c.notes, local.hiddenFlagsNotes(r), r.ClientNotes)
 	return c
 }
 
@@ -151,7 +155,8 @@ func (c *serverCommand) addGiven(given map[string]string) {
 		flag, isServerFlag := flags.Server.Lookup(name)
 		isHandled := slices.Contains(inheritedFlags, name) || slices.Contains(c.args(), "--"+name) ||
 			slices.Contains([]string{"zk", "etcd_endpoints", "hostname", "mesos_authentication_secret"}, name)
-		if !isServerFlag || isHandled || flag.Support == flags.NoEffect {
+		hasOwnNote := name == "http_credentials" && c.needsPassword()
+		if !isServerFlag || isHandled || hasOwnNote || flag.Support == flags.NoEffect {
 			continue
 		}
 
@@ -213,10 +218,8 @@ func (c *serverCommand) addNotes(r *takeover.Rehearsal, rehearsal *flags.Values)
 		}
 	}
 
-	note(c.etcdEndpoints == "", "Set ETCD_ENDPOINTS to the URLs of your etcd.")
-	hasToken := rehearsal.Takeover.TokenFile != ""
-	note(hasToken, tokenNote)
-	note(r.RequiresPassword && !hasToken, "Marathon requires a password. Add user:password@ to --takeover_from, and give Stadion "+
+	note(c.hasToken, tokenNote)
+	note(c.needsPassword(), "Marathon requires a password. Put user:password@ into --takeover_from, and give Stadion "+
 		"the same users with --http_credentials_file.")
 	note(r.ZooKeeper.Redacted || rehearsal.IsSet("zk"), "Add --zk with Marathon's ZooKeeper URL, including its "+
 		"credentials.")
@@ -237,12 +240,14 @@ func (c *serverCommand) addNotes(r *takeover.Rehearsal, rehearsal *flags.Values)
 }
 
 // args returns the arguments that come from Marathon's configuration.
-func (c *serverCommand) args() []string { return slices.Concat(c.flags[:c.inherited]...) }
+func (c *serverCommand) args() []string {
+	return append([]string{"--takeover_from", c.url}, slices.Concat(c.flags[:c.inherited]...)...)
+}
 
 // printedValue replaces the path of a temporary copy, which only this process can open.
 func (c *serverCommand) printedValue(flag, value string) string {
 	path := strings.TrimPrefix(value, "file://")
-	origin, isCopy := c.origins[path]
+	origin, isCopy := c.local.origins[path]
 	switch {
 	case !isCopy:
 		return value
@@ -254,25 +259,86 @@ func (c *serverCommand) printedValue(flag, value string) string {
 	return strings.Replace(value, path, origin, 1)
 }
 
-func (c *serverCommand) print(out io.Writer) {
-	endpoints := `"$ETCD_ENDPOINTS"`
-	if c.etcdEndpoints != "" {
-		endpoints = takeover.ShellQuote(c.etcdEndpoints)
-	}
+// needsPassword reports whether the operator must add Marathon's password on a machine without Marathon.
+func (c *serverCommand) needsPassword() bool { return c.rehearsal.RequiresPassword && !c.hasToken }
 
-	fmt.Fprintln(out, `To take over, create a cluster with "sudo stadion setup --takeover_from URL", which copies Marathon's settings.`)
-	fmt.Fprint(out, "If you run your own etcd, use this command on each Stadion host instead:\n\n  stadion server \\\n")
-	for _, flag := range c.flags {
-		fmt.Fprint(out, "   ")
-		for _, word := range flag {
-			fmt.Fprint(out, " ", takeover.ShellQuote(c.printedValue(flag[0], word)))
-		}
-		fmt.Fprint(out, " \\\n")
+func (c *serverCommand) print(out io.Writer) {
+	switch {
+	case c.etcdEndpoints != "":
+		fmt.Fprintln(out, "To take over with your own etcd, run this command on each Stadion host:")
+		serverFlags := append([][]string{{"--takeover_from", c.url}}, c.flags...)
+		c.printCommand(out, "stadion server", serverFlags, "--etcd_endpoints "+takeover.ShellQuote(c.etcdEndpoints),
+			`--hostname "$(hostname -f)"`)
+	case c.local.Marathon == nil:
+		fmt.Fprintln(out, "To take over, run this command on the first server:")
+		c.printCommand(out, setupCommand, c.remoteFlags())
+	default:
+		fmt.Fprintln(out, "To take over, run this command on this machine. It copies Marathon's settings and credentials.")
+		c.printCommand(out, setupCommand, c.localFlags())
+		fmt.Fprintln(out, "On a machine without Marathon, use this command, with copies of the files. Only it needs the credentials below.")
+		c.printCommand(out, setupCommand, c.remoteFlags())
 	}
-	fmt.Fprintf(out, "    --etcd_endpoints %s \\\n    --hostname \"$(hostname -f)\"\n\n", endpoints)
 
 	for _, note := range c.notes {
 		fmt.Fprintln(out, "Note:", note)
 	}
 	fmt.Fprintln(out)
+}
+
+const setupCommand = "sudo stadion setup"
+
+// printCommand prints a command with one flag per line. The shellWords are appended without quoting.
+func (c *serverCommand) printCommand(out io.Writer, command string, flagList [][]string, shellWords ...string) {
+	lines := []string{command}
+	for _, flag := range flagList {
+		words := make([]string, len(flag))
+		for n, word := range flag {
+			words[n] = takeover.ShellQuote(c.printedValue(flag[0], word))
+		}
+		lines = append(lines, strings.Join(words, " "))
+	}
+	fmt.Fprintf(out, "\n  %s\n\n", strings.Join(append(lines, shellWords...), " \\\n    "))
+}
+
+// localFlags returns the flags that setup needs on the machine of the Marathon whose process has been read.
+func (c *serverCommand) localFlags() [][]string {
+	list := [][]string{{"--takeover_from", c.printedURL(c.local.flags["takeover_from"] == "")}}
+	for _, flag := range c.flags {
+		name := strings.TrimPrefix(strings.TrimPrefix(flag[0], "--"), "disable_")
+		if name == "ssl_ca_file" {
+			name = "from_ca_file"
+		}
+		if _, isOperators := c.local.operator[name]; isOperators || c.local.operator["disable_"+name] != "" {
+			list = append(list, flag)
+		}
+	}
+	return list
+}
+
+// remoteFlags returns the flags that setup needs on a machine without Marathon. Clients will move to that machine, so it gets
+// Marathon's ports, and needs a certificate that they trust.
+func (c *serverCommand) remoteFlags() [][]string {
+	list := append([][]string{{"--takeover_from", c.printedURL(true)}}, c.flags...)
+	if c.local.Marathon == nil {
+		return list
+	}
+
+	for _, name := range []string{"http_port", "https_port"} {
+		flag, _ := flags.Server.Lookup(name)
+		if port := c.local.Flags[name]; port != "" && port != flag.Default && c.local.operator[name] == "" {
+			list = append(list, []string{"--" + name, port})
+		}
+	}
+	if c.local.HTTPSAddress() != "" && c.local.operator["ssl_cert_file"] == "" {
+		list = append(list, []string{"--ssl_cert_file", "PEM file with a key and a certificate for the names of Marathon and this server"})
+	}
+	return list
+}
+
+// printedURL returns Marathon's URL. It has a placeholder for the password if the command cannot find the password itself.
+func (c *serverCommand) printedURL(lacksPassword bool) string {
+	if lacksPassword && c.needsPassword() {
+		return strings.Replace(c.url, "://", "://USER:PASSWORD@", 1)
+	}
+	return c.url
 }

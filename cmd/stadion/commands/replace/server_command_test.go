@@ -1,10 +1,12 @@
 package replace
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
 	"stadion/cmd/stadion/commands/options"
+	"stadion/cmd/stadion/commands/replace/process"
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/takeover"
 	"stadion/cmd/stadion/takeover/importer"
@@ -17,7 +19,7 @@ func TestServerCommandFollowsMarathonsConfiguration(t *testing.T) {
 		"features": ["vips", "maintenance_mode"], "new_group_enforce_role": "Top", "launch_token": 100,
 		"access_control_allow_origin": ["http://a", "http://b"], "local_port_min": 10000},
 		"zookeeper_config": {"zk_max_versions": 25}}`
-	rehearsal, err := flags.Rehearse.Parse([]string{"--from", "https://admin:secret@m1:8443"}, nil)
+	rehearsal, err := flags.Rehearse.Parse([]string{"--from", "https://admin:secret@m1:8443", "--etcd_endpoints", "http://e:2379"}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +40,7 @@ func TestServerCommandFollowsMarathonsConfiguration(t *testing.T) {
     --access_control_allow_origin http://a,http://b \
     --zk_max_versions 25 \
     --mesos_authentication_principal p \
-    --etcd_endpoints "$ETCD_ENDPOINTS" \
+    --etcd_endpoints http://e:2379 \
     --hostname "$(hostname -f)"
 
 Note: Marathon's --master contains credentials.`
@@ -69,6 +71,48 @@ func TestServerCommandForAnOldMarathon(t *testing.T) {
 		"--accepted_resource_roles_default_behavior": false, "hunter2": false} {
 		if strings.Contains(printed.String(), phrase) != want {
 			t.Errorf("the output contains %q: %v, want %v:\n%s", phrase, !want, want, &printed)
+		}
+	}
+}
+
+// A machine that is too old for setup can only run the rehearsal, so the printed command must carry all settings to another one.
+func TestRehearsalPrintsCommandsThatSetupAccepts(t *testing.T) {
+	rehearsal, err := flags.Rehearse.Parse([]string{"--from", "http://m1:8088", "--vault_path", "secret"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	local := newLocalMarathon(rehearsal.Given())
+	local.Marathon = &process.Marathon{Flags: map[string]string{"mesos_authentication": "true", "metrics_statsd": "true",
+		"http_compression": "false", "http_credentials": "admin:hunter2", "http_port": "8088", "ssl_keystore_path": "/m.jks",
+		"ssl_keystore_password": "hunter2"}}
+	r := &takeover.Rehearsal{RequiresPassword: true, Info: importer.Info{Version: "1.11.30", Raw: []byte(`{}`)}}
+	local.takeCredentials(rehearsalSource(rehearsal))
+	local.complete(r)
+	if err := local.apply(rehearsal, flags.Rehearse, "from"); err != nil {
+		t.Fatal(err)
+	}
+
+	var printed strings.Builder
+	newServerCommand(r, rehearsal, local).print(&printed)
+	commands := regexp.MustCompile(`(?s)sudo stadion setup(.*?)\n\n`).FindAllStringSubmatch(printed.String(), -1)
+	if len(commands) != 2 || strings.Contains(printed.String(), "hunter2") {
+		t.Fatalf("want two commands without a password:\n%s", &printed)
+	}
+
+	for n, want := range []map[string]string{
+		{"takeover_from": "http://m1:8088", "vault_path": "secret", "metrics_statsd": "", "http_port": ""},
+		{"takeover_from": "http://USER:PASSWORD@m1:8088", "vault_path": "secret", "metrics_statsd": "true",
+			"mesos_authentication": "true", "http_compression": "false", "http_port": "8088", "ssl_cert_file": "PLACEHOLDER"},
+	} {
+		line := regexp.MustCompile(`'PEM.*'`).ReplaceAllString(commands[n][1], "PLACEHOLDER")
+		parsed, err := flags.Setup.Parse(strings.Fields(strings.ReplaceAll(line, `\`, "")), nil)
+		if err != nil {
+			t.Fatalf("setup rejects %s: %v", line, err)
+		}
+		for name, value := range want {
+			if got := parsed.Given()[name]; got != value {
+				t.Errorf("command %d has --%s %q, want %q", n, name, got, value)
+			}
 		}
 	}
 }

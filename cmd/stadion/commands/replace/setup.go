@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,7 +23,8 @@ import (
 
 // InspectMarathon rehearses the takeover, and applies Marathon's settings to the flags that the operator has not set.
 func InspectMarathon(ctx context.Context, f *flags.Values) (*setup.Marathon, error) {
-	warnings := f.Warnings()
+	// In a takeover, --zk has the meaning that the operator expects.
+	warnings := slices.DeleteFunc(f.Warnings(), func(warning string) bool { return strings.HasPrefix(warning, "--zk ") })
 	source := takeover.Source{URL: f.Takeover.URL, CAFile: f.HTTP.LeaderCAs, TokenFile: f.Takeover.TokenFile, ZooKeeper: f.ZooKeeperURL}
 	local := readLocalMarathon(ctx, source, f.Given())
 	r, command, err := rehearseServer(ctx, f, local, os.Stdout)
@@ -50,7 +52,7 @@ func InspectMarathon(ctx context.Context, f *flags.Values) (*setup.Marathon, err
 		return nil, err
 	}
 
-	notes := append(warnings, local.hiddenFlagsNotes(r)...)
+	notes := slices.Concat(warnings, local.hiddenFlagsNotes(r), r.ClientNotes)
 	notes = append(notes, "After setup, add flags to "+installation.SettingsFile+" as MARATHON_<NAME>=value.")
 	if f.Takeover.TokenFile != "" {
 		notes = append(notes, tokenNote)
@@ -58,7 +60,7 @@ func InspectMarathon(ctx context.Context, f *flags.Values) (*setup.Marathon, err
 	if r.MarathonLBNote != "" && len(f.API.MarathonLB) == 0 {
 		notes = append(notes, r.MarathonLBNote)
 	}
-	fmt.Printf("The rehearsal found no problems.\n%s\n\n", strings.Join(notes, "\n"))
+	fmt.Printf("%s\n%s\n\n", r.Conclusion(), strings.Join(notes, "\n"))
 
 	marathon := &setup.Marathon{Flags: inherited.Given(), RequiresPassword: r.RequiresPassword, ForwardsHTTPS: r.ForwardsHTTPS}
 	marathon.Local = setup.LocalSettings{Flags: local.flags, Origins: local.origins}

@@ -43,6 +43,7 @@ type takeoverStart struct {
 	election *election.Election
 	cluster  *installation.Cluster // nil if the servers were set up manually
 	hosts    []string              // the servers of cluster
+	source   takeover.Source       // how to reach Marathon; empty if the servers were set up manually
 	question string
 }
 
@@ -84,6 +85,9 @@ func (s *takeoverStart) connect(ctx context.Context) error {
 		return err
 	}
 	s.open(s.cluster.Etcd, storage.Prefix)
+
+	// The server can change the shared settings, so root opens no file that they name.
+	s.source = takeover.Source{URL: serverFlags.Takeover.URL, CAFile: installation.TrustedCAsFile}
 
 	// An edit that was made just before this command must reach the other machines before their servers start.
 	problems, err := s.cluster.SyncFiles(ctx, installation.SyncOptions{Validate: setup.ValidateSharedFile})
@@ -141,14 +145,51 @@ func (s *takeoverStart) run(ctx context.Context) error {
 		}
 	}
 
-	if err := s.awaitServers(ctx); err != nil {
+	// A missing standby must not hide that Marathon's clients fail.
+	if err := errors.Join(s.awaitServers(ctx), s.checkClients(ctx)); err != nil {
 		return err
 	}
-	fmt.Println(`Stadion has taken over, and Marathon's standbys forward requests to it. To go back, run "stadion takeover revert".`)
+	fmt.Println(`Stadion has taken over. To go back, run "stadion takeover revert".`)
 	if s.cluster != nil {
 		fmt.Println(`When you no longer need the way back, run "sudo stadion takeover retire" on each of Marathon's machines.`)
 	}
 	return nil
+}
+
+// checkClients prints whether each Marathon serves its clients, and returns an error if one of them provably does not.
+func (s *takeoverStart) checkClients(ctx context.Context) error {
+	fmt.Println("Stadion is in charge. Sending a request and opening the event stream through each Marathon.")
+	check := takeover.ClientCheck{Source: s.source, OnWait: func(address string) {
+		fmt.Printf("  %s: waiting for Marathon to restart. Ctrl-C ends only this wait.\n", address)
+	}}
+	results, err := check.Run(ctx, s.state)
+	if err != nil {
+		return fmt.Errorf("check Marathon's addresses: %w", err)
+	}
+
+	var cutOff []string
+	for _, result := range results {
+		switch {
+		case result.Err == nil:
+			fmt.Printf("  %s: requests and events reach Stadion.\n", result.Address)
+		case result.IsCutOff:
+			fmt.Printf("  %s: %v.\n", result.Address, result.Err)
+			cutOff = append(cutOff, result.Address)
+		default:
+			fmt.Printf("  %s: NOT VERIFIED, because %v. Repeat this command to check again.\n", result.Address, result.Err)
+		}
+	}
+	if len(cutOff) == 0 {
+		return nil
+	}
+
+	leader := "the leader"
+	if candidates, _ := s.election.Candidates(ctx); len(candidates) > 0 {
+		leader = candidates[0] + ", the address in the fence"
+	}
+	return fmt.Errorf("the takeover has finished and tasks keep running, but clients fail at %s. Marathon's machines and the clients of "+
+		"the event stream must resolve and reach %s, and Stadion must accept their passwords. Correct that and repeat this command, "+
+		`or run "stadion takeover revert"`, strings.Join(cutOff, ", "), leader)
 }
 
 // takeOver prompts the operator and makes one attempt. Unless the attempt succeeds, it is canceled.

@@ -54,7 +54,7 @@ func runRehearse(ctx context.Context, f *flags.Values) error {
 	if err := checkRehearsal(r); err != nil {
 		return err
 	}
-	fmt.Println("The rehearsal found no problems and changed nothing.")
+	fmt.Println(r.Conclusion(), "Nothing has been changed.")
 	return nil
 }
 

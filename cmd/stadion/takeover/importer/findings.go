@@ -75,7 +75,7 @@ func (list Findings) Describe(isVerbose bool) (lines []string) {
 // pluginRemedies holds the advice for each package of Marathon's plugin interfaces.
 var pluginRemedies = map[string]string{
 	"auth":       "give Stadion the same users and rules with --http_credentials_file or --oidc_issuer, and --http_permissions_file",
-	"task":       "put its changes to tasks into the definitions, and its secrets into --secrets_dir or --vault_path",
+	"task":       `put its changes to tasks into the definitions, and its secrets into a provider (see "A Vault plugin" in the manual)`,
 	"scheduler":  "express its placement rules as constraints",
 	"validation": "enforce its rules in your pipelines or with --http_permissions_file",
 	"http":       "serve its endpoints from another program",

@@ -44,6 +44,9 @@ type Participant struct {
 	Address string // host:port
 }
 
+// Watch receives one value when a watched node changes or the session is lost.
+type Watch = <-chan zk.Event
+
 type discardLogger struct{}
 
 func (discardLogger) Printf(string, ...any) {}
@@ -156,6 +159,13 @@ func (l *Latch) Participants() ([]Participant, error) {
 	return all, nil
 }
 
+// WatchParticipants returns a channel that receives a value when a Marathon joins or leaves the election, when the fence is
+// replaced, or when the session is lost.
+func (l *Latch) WatchParticipants() (Watch, error) {
+	_, _, changed, err := l.conn.ChildrenW(l.dir)
+	return changed, l.wrap("watch Marathon servers", err)
+}
+
 // sortKey returns the part of a node name by which Curator orders the participants.
 func sortKey(name string) string {
 	const marker = "latch-"
@@ -255,7 +265,7 @@ func (l *Latch) RemoveFence() error {
 //
 // It calls confirmLeadership between reading and writing the fence, and the write fails if the fence has changed since
 // the read. A former leader therefore cannot overwrite the address of its successor.
-func (l *Latch) UpdateFence(address string, confirmLeadership func() error) (<-chan zk.Event, error) {
+func (l *Latch) UpdateFence(address string, confirmLeadership func() error) (Watch, error) {
 	for {
 		dirData, dirStat, err := l.conn.Get(l.dir)
 		if err != nil {
