@@ -11,6 +11,7 @@ import (
 	"os"
 
 	"stadion/cmd/stadion/commands"
+	"stadion/cmd/stadion/startup"
 )
 
 // manualFiles holds the pages of the manual and the packaging files that they link to.
@@ -18,4 +19,7 @@ import (
 //go:embed docs packaging
 var manualFiles embed.FS
 
-func main() { os.Exit(commands.Main(os.Args[1:], manualFiles)) }
+func main() {
+	startup.Finish()
+	os.Exit(commands.Main(os.Args[1:], manualFiles))
+}
