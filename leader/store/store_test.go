@@ -223,20 +223,3 @@ func TestKeysAreReversible(t *testing.T) {
 		}
 	}
 }
-
-// BenchmarkCommit measures rows per second through a real etcd without fsync, one full transaction each.
-func BenchmarkCommit(b *testing.B) {
-	c := etcdtest.Start(b).Client(b)
-	s := New(c, createLeaderKey(b, c), Options{})
-	st := load(b, s)
-	const rows = DefaultMaxTxnOps - 1
-	seq := uint64(0)
-	for b.Loop() {
-		for n := range rows {
-			st.PutInstance(instance("/bench", n))
-		}
-		seq++
-		commit(b, s, seq, st)
-	}
-	b.ReportMetric(float64(b.N*rows)/b.Elapsed().Seconds(), "rows/s")
-}

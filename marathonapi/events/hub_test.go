@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"stadion/core"
 )
@@ -251,24 +250,4 @@ func TestSlowReader(t *testing.T) {
 	if s.nextAtLastWrite = 0; !cut(s) {
 		t.Error("a reader that fell out of the ring was not disconnected")
 	}
-}
-
-// BenchmarkPublish measures the loop's share of an event's delay: encoding an event once and waking 1,000 streams.
-func BenchmarkPublish(b *testing.B) {
-	h := NewHub(Config{})
-	for range 1000 {
-		if _, err := h.attach(newStream(nil, nil), 1, "", terminations(1)[0]); err != nil {
-			b.Fatal(err)
-		}
-	}
-	batch := terminations(10)
-	seq := uint64(0)
-	b.ReportAllocs()
-	for b.Loop() {
-		seq++
-		if err := h.Publish(1, seq, batch); err != nil {
-			b.Fatal(err)
-		}
-	}
-	b.ReportMetric(float64(time.Second)/float64(b.Elapsed())*float64(b.N*len(batch)), "events/s")
 }

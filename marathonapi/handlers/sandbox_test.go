@@ -260,16 +260,6 @@ func TestDrainWaitsForTasksToFinish(t *testing.T) {
 	}
 }
 
-// BenchmarkAgents measures one page of a list of 5,000 agents with 100,000 instances.
-func BenchmarkAgents(b *testing.B) {
-	h := serverWith(agentsWithApps(5000, 20)).Handler()
-	for b.Loop() {
-		if got := requestAs(h, "", "GET", "/v2/agents?offset=2000", ""); got.Code != http.StatusOK {
-			b.Fatalf("body = %v, want status 200", got.Body)
-		}
-	}
-}
-
 func TestDrainWaitsForUnknownTasks(t *testing.T) {
 	st, e := agentsWithApps(1, 0)
 	st.PutUnknownTask(core.UnknownTask{ID: "web.1", AgentID: "S0"})

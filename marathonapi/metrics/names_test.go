@@ -7,7 +7,6 @@ import (
 	"sort"
 	"strings"
 	"testing"
-	"time"
 )
 
 var rewrite = flag.Bool("rewrite", false, "regenerate testdata/*.txt from the registry")
@@ -62,41 +61,4 @@ func TestReported(t *testing.T) {
 	var lines []string
 	r.eachValue(func(name string, _ float64) { lines = append(lines, name) })
 	golden(t, "reported.txt", lines)
-}
-
-func BenchmarkCount(b *testing.B) {
-	r := New("marathon")
-	b.ReportAllocs()
-	for b.Loop() {
-		r.Count("tasks.launched.counter", 1)
-	}
-}
-
-func BenchmarkTime(b *testing.B) {
-	r := New("marathon")
-	b.ReportAllocs()
-	for b.Loop() {
-		r.Time("stadion.launch.queued-to-offer.timer.seconds", 250*time.Millisecond)
-	}
-}
-
-func BenchmarkMark(b *testing.B) {
-	r := New("marathon")
-	b.ReportAllocs()
-	for b.Loop() {
-		r.Mark("http.responses.2xx.rate.meter")
-	}
-}
-
-func BenchmarkPrometheus(b *testing.B) {
-	r := New("marathon")
-	b.ReportAllocs()
-	var out strings.Builder
-	for b.Loop() {
-		out.Reset()
-		if err := r.WritePrometheus(&out); err != nil {
-			b.Fatal(err)
-		}
-	}
-	b.ReportMetric(float64(out.Len()), "B/answer")
 }

@@ -289,16 +289,3 @@ func TestMemoryIsLimited(t *testing.T) {
 		t.Errorf("%d instances remain after their deletion, want none", len(r.instances))
 	}
 }
-
-// BenchmarkRound measures the collector's share of one round with 10,000 apps and 100,000 instances.
-func BenchmarkRound(b *testing.B) {
-	r := newRig()
-	for n := range 10000 {
-		r.addApp(core.PathID(fmt.Sprint("/app-", n)), 10, nil)
-	}
-	r.used = &types.Amount{CPUs: 1, Mem: 100}
-	r.runRound(15 * time.Second)
-	for b.Loop() {
-		r.runRound(15 * time.Second)
-	}
-}

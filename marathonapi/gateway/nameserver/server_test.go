@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -522,64 +521,6 @@ func FuzzPacket(f *testing.F) {
 			t.Fatalf("respond(%v) has %d bytes, want no more than the client accepts", request, len(reply))
 		}
 	})
-}
-
-// cpuTime returns the CPU time that this process has used.
-func cpuTime(b *testing.B) time.Duration {
-	var usage syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
-		b.Fatal(err)
-	}
-	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
-}
-
-// BenchmarkUDP measures the responses per CPU second over loopback. The measurement includes the client's CPU time,
-// so the result is a lower bound for one core.
-func BenchmarkUDP(b *testing.B) {
-	const batch = 32
-	s := startServer(b, Config{},
-		&routing.Table{Apps: []*routing.App{newLargeApp("/large", 1000), newLargeApp("/web", 3)}})
-	for _, question := range []string{"A web", "SRV _web._tcp", "A large"} {
-		b.Run(question, func(b *testing.B) {
-			packet, packErr := newRequest(question + ".marathon.mesos").Pack()
-			conn, err := net.Dial("udp", s.Addrs()[0].String())
-			if err := cmp.Or(packErr, err); err != nil {
-				b.Fatal(err)
-			}
-			defer conn.Close()
-
-			buffer := make([]byte, maxUDPSize)
-			start := cpuTime(b)
-			for b.Loop() {
-				err := conn.SetDeadline(time.Now().Add(testTimeout))
-				for i := 0; i < batch && err == nil; i++ {
-					_, err = conn.Write(packet)
-				}
-				for i := 0; i < batch && err == nil; i++ {
-					_, err = conn.Read(buffer)
-				}
-				if err != nil {
-					b.Fatal(err)
-				}
-			}
-
-			b.ReportMetric(float64(b.N*batch)/(cpuTime(b)-start).Seconds(), "responses/cpu-s")
-		})
-	}
-}
-
-// BenchmarkUpdate measures an update to an app of 1,000 tasks in a table of 10,000 tasks.
-func BenchmarkUpdate(b *testing.B) {
-	table := &routing.Table{Apps: []*routing.App{newLargeApp("/a/large", 1000)}}
-	for i := range 3000 {
-		table.Apps = append(table.Apps, newLargeApp(core.PathID(fmt.Sprint("/b/app", i)), 3))
-	}
-
-	s := startServer(b, Config{}, table)
-	for b.Loop() {
-		changed := *table.Apps[0]
-		s.Update(&routing.Table{Apps: append([]*routing.App{&changed}, table.Apps[1:]...)})
-	}
 }
 
 // T-01: An update keeps the records of unchanged tasks, and updates the DNS names of the other tasks.
