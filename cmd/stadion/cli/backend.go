@@ -44,9 +44,9 @@ func getAllPages[T, R any](s backend, path string, query url.Values, limit int, 
 	}
 
 	var all *T
-	for offset := 0; offset < limit; offset += types.MaxLimit {
+	for offset, pageRows := 0, types.MaxLimit; offset < limit; {
 		query.Set("offset", strconv.Itoa(offset))
-		query.Set("limit", strconv.Itoa(min(limit-offset, types.MaxLimit)))
+		query.Set("limit", strconv.Itoa(min(limit-offset, pageRows)))
 		page, err := getAs[T](s, path, query)
 		if err != nil {
 			return nil, err
@@ -57,8 +57,14 @@ func getAllPages[T, R any](s backend, path string, query url.Values, limit int, 
 		} else {
 			*rows(all) = append(*rows(all), *rows(page)...)
 		}
-		if len(*rows(page)) < types.MaxLimit {
+		if len(*rows(page)) < pageRows {
 			break
+		}
+
+		// Only the lists of apps and instances get long enough to need larger pages.
+		offset += pageRows
+		if path == "/v2/status/apps" || path == "/v2/status/instances" {
+			pageRows = types.MaxStatusLimit
 		}
 	}
 	return all, nil
