@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 )
 
 const maxTemplateLines = 200
@@ -183,10 +182,13 @@ func (c *portConfig) readTemplate(name string) []line {
 }
 
 func (c *portConfig) applyLine(l line) {
-	if f := findForm(l); f != nil {
-		c.appliedLines = append(c.appliedLines, l.text)
-		c.reportLine(l, f.apply(c, l))
-		return
+	in := templates[l.template].section
+	for _, f := range forms {
+		if f.sections&in != 0 && f.pattern.MatchString(l.text) {
+			c.appliedLines = append(c.appliedLines, l.text)
+			c.reportLine(l, f.apply(c, l))
+			return
+		}
 	}
 
 	if harmlessLinePattern.MatchString(l.text) {
@@ -194,30 +196,6 @@ func (c *portConfig) applyLine(l line) {
 	} else {
 		c.reportLine(l, errUnsupported)
 	}
-}
-
-// formsOfDefaults holds the forms of the default lines that have occurred, because every port of every app has those lines. The
-// table of templates limits its size.
-var formsOfDefaults sync.Map // maps a lineKey to a *form
-
-type lineKey struct{ template, text string }
-
-// findForm returns the first form that a line has, or nil if it has none.
-func findForm(l line) *form {
-	if f, isKnown := formsOfDefaults.Load(lineKey{l.template, l.text}); isKnown {
-		return f.(*form)
-	}
-
-	t := templates[l.template]
-	n := slices.IndexFunc(forms, func(f form) bool { return f.sections&t.section != 0 && f.pattern.MatchString(l.text) })
-	if n < 0 {
-		return nil
-	}
-
-	if slices.ContainsFunc(t.defaults, func(other line) bool { return other.text == l.text }) {
-		formsOfDefaults.Store(lineKey{l.template, l.text}, &forms[n])
-	}
-	return &forms[n]
 }
 
 // reportLine reports the result of applying a line, and closes the port unless the result is nil or harmless.
