@@ -12,11 +12,14 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"stadion/core/dial"
+	"stadion/core/dial/memnet"
 	"stadion/marathonapi/types"
 )
 
@@ -57,6 +60,13 @@ func standby(t *testing.T, address string, edit ...func(*Config)) (base string, 
 	return s.URL, l
 }
 
+// serveInMemory serves a leader and its standby for a test under synctest. It returns the standby's URL and a client that reaches it.
+func serveInMemory(t *testing.T, leader http.HandlerFunc, edit func(*Config)) (base string, client *http.Client) {
+	proxy, _ := newStandby(memnet.Serve(t, leader).Listener.Addr().String(), edit)
+	s := memnet.Serve(t, proxy)
+	return s.URL, s.Client()
+}
+
 // newStandby returns a proxy in front of a leader at address.
 func newStandby(address string, edit ...func(*Config)) (*Handler, *fakeLeadership) {
 	cfg := Config{Self: standbySelf, ConnectTimeout: proxyPatience, ReadTimeout: proxyPatience}
@@ -89,7 +99,7 @@ func sendRequest(t *testing.T, method, url string, body io.Reader, header ...str
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Add(header[i], header[i+1])
 	}
-	res, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	res, err := (&http.Transport{DialContext: dial.Dialer{}.DialContext, DisableKeepAlives: true}).RoundTrip(req)
 	if err != nil {
 		t.Fatalf("%s %s: %v", method, url, err)
 	}
@@ -143,34 +153,35 @@ func TestProxyForwardsRequests(t *testing.T) { // http-api 1.6, S6
 }
 
 func TestProxyStreamsBothWays(t *testing.T) { // D-55: chunked bodies are streamed
-	t.Parallel()
-	leader := leaderAt(t, func(w http.ResponseWriter, r *http.Request) {
-		rc := http.NewResponseController(w)
-		_ = rc.EnableFullDuplex()
-		in := bufio.NewReader(r.Body)
-		for {
-			line, err := in.ReadString('\n')
-			if err != nil {
-				return
+	synctest.Test(t, func(t *testing.T) {
+		leader := func(w http.ResponseWriter, r *http.Request) {
+			rc := http.NewResponseController(w)
+			_ = rc.EnableFullDuplex()
+			in := bufio.NewReader(r.Body)
+			for {
+				line, err := in.ReadString('\n')
+				if err != nil {
+					return
+				}
+				_, _ = io.WriteString(w, "got "+line)
+				_ = rc.Flush()
 			}
-			_, _ = io.WriteString(w, "got "+line)
-			_ = rc.Flush()
+		}
+		base, _ := serveInMemory(t, leader, func(c *Config) { c.ReadTimeout = 4 * time.Second })
+		// The leader responds only after the last chunk of the upload, so that plain HTTP/1.1 clients work too.
+		pr, pw := io.Pipe()
+		go func() {
+			for i := range 5 {
+				_, _ = fmt.Fprintf(pw, "%d\n", i)
+				time.Sleep(time.Second) // the total exceeds the proxy's read timeout
+			}
+			_ = pw.Close()
+		}()
+		res, text := sendRequest(t, "POST", base+"/v2/apps", pr)
+		if res.StatusCode != 200 || text != "got 0\ngot 1\ngot 2\ngot 3\ngot 4\n" {
+			t.Errorf("response = %d %q, want 200 with the lines \"got 0\" to \"got 4\"", res.StatusCode, text)
 		}
 	})
-	base, _ := standby(t, leader, func(c *Config) { c.ReadTimeout = 4 * time.Second })
-	// The leader responds only after the last chunk of the upload, so that plain HTTP/1.1 clients work too.
-	pr, pw := io.Pipe()
-	go func() {
-		for i := range 5 {
-			_, _ = fmt.Fprintf(pw, "%d\n", i)
-			time.Sleep(time.Second) // the total exceeds the proxy's read timeout
-		}
-		_ = pw.Close()
-	}()
-	res, text := sendRequest(t, "POST", base+"/v2/apps", pr)
-	if res.StatusCode != 200 || text != "got 0\ngot 1\ngot 2\ngot 3\ngot 4\n" {
-		t.Errorf("response = %d %q, want 200 with the lines \"got 0\" to \"got 4\"", res.StatusCode, text)
-	}
 }
 
 func TestProxyStreamsResponses(t *testing.T) { // D-55
@@ -254,30 +265,32 @@ func TestProxyCompletesResponseAfterBodyIsClosed(t *testing.T) {
 
 // A task may stop reading its input for longer than the read timeout, for example while a database builds an index.
 func TestProxyLetsUpgradedConnectionPause(t *testing.T) {
-	const size = 32 << 20 // more than the buffers of the connection hold
-	received := make(chan int64, 1)
-	base, _ := standby(t, leaderAt(t, func(w http.ResponseWriter, _ *http.Request) {
-		conn, _, _ := http.NewResponseController(w).Hijack()
-		defer conn.Close()
-		_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+	synctest.Test(t, func(t *testing.T) {
+		const size = 32 << 20 // more than the buffers of the connection hold
+		received := make(chan int64, 1)
+		base, client := serveInMemory(t, func(w http.ResponseWriter, _ *http.Request) {
+			conn, _, _ := http.NewResponseController(w).Hijack()
+			defer conn.Close()
+			_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
 
-		time.Sleep(2 * time.Second)
-		n, _ := io.CopyN(io.Discard, conn, size)
-		received <- n
-	}), func(c *Config) { c.ReadTimeout = time.Second })
+			time.Sleep(2 * time.Second)
+			n, _ := io.CopyN(io.Discard, conn, size)
+			received <- n
+		}, func(c *Config) { c.ReadTimeout = time.Second })
 
-	req, _ := http.NewRequest(http.MethodGet, base+"/v2/tasks/db/exec", nil)
-	req.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}}
-	res, err := http.DefaultClient.Do(req)
-	if err != nil || res.StatusCode != http.StatusSwitchingProtocols {
-		t.Fatalf("the upgrade returned %v, %v", res, err)
-	}
-	defer res.Body.Close()
+		req, _ := http.NewRequest(http.MethodGet, base+"/v2/tasks/db/exec", nil)
+		req.Header = http.Header{"Connection": {"Upgrade"}, "Upgrade": {"websocket"}}
+		res, err := client.Do(req)
+		if err != nil || res.StatusCode != http.StatusSwitchingProtocols {
+			t.Fatalf("the upgrade returned %v, %v", res, err)
+		}
+		defer res.Body.Close()
 
-	_, err = res.Body.(io.Writer).Write(make([]byte, size))
-	if got := <-received; got != size {
-		t.Errorf("the leader received %d of %d bytes, and the write returned %v", got, size, err)
-	}
+		_, err = res.Body.(io.Writer).Write(make([]byte, size))
+		if got := <-received; got != size {
+			t.Errorf("the leader received %d of %d bytes, and the write returned %v", got, size, err)
+		}
+	})
 }
 
 func TestProxyErrors(t *testing.T) { // behaviour 9.3, D-55, F29
@@ -460,21 +473,23 @@ func TestProxyRequestReturnsToNewLeader(t *testing.T) { // D-55
 }
 
 func TestProxyLeaderDiesMidRequest(t *testing.T) { // F29
-	leader := leaderAt(t, func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Content-Length", "100")
-		_, _ = io.WriteString(w, "half")
-		_ = http.NewResponseController(w).Flush()
-		<-r.Context().Done() // stall until the proxy times out
+	synctest.Test(t, func(t *testing.T) {
+		leader := func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Length", "100")
+			_, _ = io.WriteString(w, "half")
+			_ = http.NewResponseController(w).Flush()
+			<-r.Context().Done() // stall until the proxy times out
+		}
+		base, client := serveInMemory(t, leader, shortReadTimeout)
+		res, err := client.Get(base + "/v2/apps")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = res.Body.Close() }()
+		if b, err := io.ReadAll(res.Body); err == nil {
+			t.Errorf("reading a truncated response returned %q, want an error", b)
+		}
 	})
-	base, _ := standby(t, leader, shortReadTimeout)
-	res, err := http.Get(base + "/v2/apps")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = res.Body.Close() }()
-	if b, err := io.ReadAll(res.Body); err == nil {
-		t.Errorf("reading a truncated response returned %q, want an error", b)
-	}
 }
 
 func TestProxyEventsAreRedirected(t *testing.T) { // behaviour 9.3
@@ -601,33 +616,35 @@ func TestProxyLimitsConnections(t *testing.T) { // D-55: excess requests are que
 }
 
 func TestProxyQueueIsLimited(t *testing.T) { // D-55: a full pool returns 502 with a message
-	hold := make(chan struct{})
-	entered := make(chan struct{}, 1)
-	leader := leaderAt(t, func(w http.ResponseWriter, _ *http.Request) { // responds at once, then sends slowly
-		_ = http.NewResponseController(w).Flush()
-		entered <- struct{}{}
-		for {
-			select {
-			case <-hold:
-				return
-			case <-time.After(50 * time.Millisecond):
-				_, _ = io.WriteString(w, ".")
-				_ = http.NewResponseController(w).Flush()
+	synctest.Test(t, func(t *testing.T) {
+		hold := make(chan struct{})
+		entered := make(chan struct{}, 1)
+		leader := func(w http.ResponseWriter, _ *http.Request) { // responds at once, then sends slowly
+			_ = http.NewResponseController(w).Flush()
+			entered <- struct{}{}
+			for {
+				select {
+				case <-hold:
+					return
+				case <-time.After(50 * time.Millisecond):
+					_, _ = io.WriteString(w, ".")
+					_ = http.NewResponseController(w).Flush()
+				}
 			}
 		}
+		base, client := serveInMemory(t, leader, func(c *Config) { c.MaxConnections, c.ReadTimeout = 1, 2*time.Second })
+		res, err := client.Get(base + "/v2/apps")
+		if err != nil {
+			t.Fatal(err)
+		}
+		<-entered
+		second, text := sendRequest(t, "GET", base+"/v2/apps", nil)
+		if second.StatusCode != 502 || strings.TrimSpace(text) != msgNotConnected {
+			t.Errorf("response = %d %q, want 502 with textNotConnected", second.StatusCode, text)
+		}
+		close(hold)
+		_ = res.Body.Close()
 	})
-	base, _ := standby(t, leader, func(c *Config) { c.MaxConnections, c.ReadTimeout = 1, 2*time.Second })
-	res, err := http.Get(base + "/v2/apps")
-	if err != nil {
-		t.Fatal(err)
-	}
-	<-entered
-	second, text := sendRequest(t, "GET", base+"/v2/apps", nil)
-	if second.StatusCode != 502 || strings.TrimSpace(text) != msgNotConnected {
-		t.Errorf("response = %d %q, want 502 with textNotConnected", second.StatusCode, text)
-	}
-	close(hold)
-	_ = res.Body.Close()
 }
 
 func TestProxyTruncatedRequestBody(t *testing.T) {
