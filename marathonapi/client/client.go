@@ -66,6 +66,7 @@ type Client struct {
 
 	patience    time.Duration // see defaultPatience
 	lastSuccess atomic.Pointer[success]
+	sent        atomic.Int64 // see SentRequests
 }
 
 // New returns a client for the servers of one cluster. Each URL has the form http(s)://[user:password@]host:port.
@@ -266,8 +267,12 @@ func (c *Client) sendTo(ctx context.Context, server string, r request) (*http.Re
 		return nil, err
 	}
 
+	c.sent.Add(1)
 	return r.client.Do(req)
 }
+
+// SentRequests returns the number of HTTP requests that the client has sent, including repetitions on other servers.
+func (c *Client) SentRequests() int64 { return c.sent.Load() }
 
 // StatusAs returns the HTTP status of a GET request with the given Authorization header, which may be empty. It never sends
 // the client's own credentials.

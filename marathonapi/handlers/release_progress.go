@@ -6,10 +6,8 @@ import (
 	"net/http"
 
 	"stadion/core"
-	"stadion/core/state"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs/dialect"
-	"stadion/marathonapi/status/reach"
 	"stadion/marathonapi/types"
 )
 
@@ -32,7 +30,9 @@ func (s *Server) getProgress(r *request) error {
 	reader := s.statusReader(r)
 	reader.Limit = math.MaxInt32
 	cluster := s.reachCluster(r)
-	reader.Reach = listCheck{cluster: cluster, cache: &s.reachCache, now: s.now()}
+	if !query.IsBrief { // Unserved routes do not affect a status, and finding them is most of its cost.
+		reader.Reach = detailCheck{listCheck{cluster: cluster, cache: &s.reachCache, now: s.now()}}
+	}
 
 	progress := reader.Progress(query)
 	for id, spec := range progress.Specs {
@@ -46,6 +46,12 @@ func (s *Server) getProgress(r *request) error {
 		return r.respond(http.StatusOK, progress)
 	})(s, r)
 }
+
+// detailCheck is a listCheck for details, which replace the result of IsUnserved with that of Describe.
+type detailCheck struct{ listCheck }
+
+// IsUnserved implements status.ReachCheck.
+func (detailCheck) IsUnserved(core.RunSpec) bool { return false }
 
 // checkProgressQuery returns an error if a query is invalid, or names a job that the client may not view.
 func (r *request) checkProgressQuery(query types.ProgressQuery) error {
@@ -68,16 +74,4 @@ func (r *request) checkProgressQuery(query types.ProgressQuery) error {
 		}
 	}
 	return nil
-}
-
-// addAddresses completes the status of an app or pod with its URLs, and with the routes and reports that it lacks.
-func (s *Server) addAddresses(d *types.StatusDetail, snap *state.Snapshot, cluster *reach.Cluster, now core.Timestamp) {
-	if spec, exists := snap.Spec(d.ID); exists {
-		d.HostURL = cluster.URL(spec)
-		d.Unserved = append(d.Unserved, describeUnserved(cluster, spec)...)
-	}
-
-	d.Tunnel = s.tunnelTo(s.serviceOf(d.ID))
-	d.URL, d.URLs = s.advertisedURLs(snap, d.ID, now)
-	d.Unobserved = s.describeUnobserved(snap, d.ID, now)
 }

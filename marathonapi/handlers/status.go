@@ -68,13 +68,10 @@ var statusRoutes = []Route{
 			}
 
 			if r.mayView(id) {
+				s.addAddresses(detail, r.snap, facts.Reach, in.Now)
 				addFindings(detail, facts)
-				service := s.serviceOf(id)
-				detail.Facts = append(detail.Facts, serviceFacts(service)...)
-				detail.Tunnel = s.tunnelTo(service)
+				detail.Facts = append(detail.Facts, serviceFacts(s.serviceOf(id))...)
 				detail.Autoscaler = s.autoscalerOf(r, id)
-				detail.URL, detail.URLs = s.advertisedURLs(r.snap, id, in.Now)
-				detail.Unobserved = s.describeUnobserved(r.snap, id, in.Now)
 				detail.Notes = append(detail.Notes, detail.Unobserved...)
 			}
 			return detail, nil
@@ -153,6 +150,18 @@ func statusRoute[T any](path, summary string, read func(*Server, *request, *stat
 			return r.respond(http.StatusOK, result)
 		},
 	}
+}
+
+// addAddresses completes the status of an app or pod with its URLs, and with the routes and reports that it lacks.
+func (s *Server) addAddresses(d *types.StatusDetail, snap *state.Snapshot, cluster *reach.Cluster, now core.Timestamp) {
+	if spec, exists := snap.Spec(d.ID); exists {
+		d.HostURL = cluster.URL(spec)
+		d.Unserved = append(d.Unserved, describeUnserved(cluster, spec)...)
+	}
+
+	d.Tunnel = s.tunnelTo(s.serviceOf(d.ID))
+	d.URL, d.URLs = s.advertisedURLs(snap, d.ID, now)
+	d.Unobserved = s.describeUnobserved(snap, d.ID, now)
 }
 
 // addMainURLs gives the row of each app and pod the URL that its own page shows.

@@ -193,15 +193,12 @@ func describeUnserved(c *reach.Cluster, spec core.RunSpec) (sentences []string) 
 	return sentences
 }
 
-// addFindings completes the status of an app or pod with its URL and with the findings of the table of checks.
+// addFindings completes the status of an app or pod with the findings of the table of checks.
 func addFindings(d *types.StatusDetail, facts *checks.Cluster) {
 	spec, exists := facts.View.Spec(d.ID)
 	if !exists {
 		return
 	}
-
-	d.HostURL = facts.Reach.URL(spec)
-	d.Unserved = append(d.Unserved, describeUnserved(facts.Reach, spec)...)
 
 	var findings []string
 	for _, w := range checks.Run(checks.Spec(spec), facts) {

@@ -138,8 +138,7 @@ func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
 
 	jobs := c.jobsWaitingFor(released)
 	err = c.promoteAll(o, promotions, released)
-	for _, job := range jobs {
-		job = *c.refreshJobRelease(job)
+	for _, job := range c.refreshJobReleases(jobs) {
 		c.log.printLine("%s", cmp.Or(job.Text, job.ID+" has its new definition."))
 	}
 
@@ -159,6 +158,23 @@ func (c *invocation) jobsWaitingFor(ids []core.PathID) []types.JobRelease {
 
 	isListed := func(id core.PathID) bool { return slices.Contains(ids, id) }
 	return slices.DeleteFunc(list.Pending, func(job types.JobRelease) bool { return !slices.ContainsFunc(job.WaitsFor, isListed) })
+}
+
+// refreshJobReleases returns the current states of deployed jobs, or the last known states if the request fails.
+func (c *invocation) refreshJobReleases(last []types.JobRelease) []types.JobRelease {
+	if len(last) == 0 {
+		return nil
+	}
+
+	var query types.ProgressQuery
+	for _, job := range last {
+		query.Jobs = append(query.Jobs, job.Key)
+	}
+	current, err := c.backend.getProgress(query)
+	if err != nil {
+		return last
+	}
+	return current.Jobs
 }
 
 // promoteAll sends the promotions and waits for all of them. It returns the first error.
@@ -199,14 +215,13 @@ func (c *invocation) awaitPromotion(o *promoteOptions, p promotion) error {
 	return w.await()
 }
 
-// getWatchedDeployment returns the watched deployment. If onlyApp is set, the result is reduced to that app's part, and
-// counts as finished when that part has finished.
-func (w *changeWatcher) getWatchedDeployment() (*types.DeploymentStatus, error) {
-	if w.onlyApp == "" {
-		return w.backend.getDeployment(w.deployment, "")
+// watchedPartOf returns a deployment, which may be nil. If onlyApp is set, it is reduced to that app's part, and counts as finished
+// when that part has finished.
+func (w *changeWatcher) watchedPartOf(d *types.DeploymentStatus) *types.DeploymentStatus {
+	if d == nil || w.onlyApp == "" {
+		return d
 	}
 
-	d, err := w.backend.getDeployment(w.deployment, w.onlyApp)
 	d.Steps = slices.DeleteFunc(d.Steps, func(s types.DeploymentStep) bool { return s.Spec != w.onlyApp })
 	for _, s := range d.Steps {
 		d.Ready = min(s.New.Serving, s.Desired)
@@ -216,7 +231,7 @@ func (w *changeWatcher) getWatchedDeployment() (*types.DeploymentStatus, error) 
 			d.Status = core.Status(core.ResultDone)
 		}
 	}
-	return d, err
+	return d
 }
 
 // checkCanariesReady returns an error if a promotion would continue a step whose new instances are not ready.

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -12,6 +11,8 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/checks/schema"
+	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
 
@@ -111,15 +112,21 @@ func (c *invocation) prepareDeploy(o *deployOptions, files []string) (apps []doc
 		}
 	}
 
-	names := definedNames(apps)
-	changed := map[string]bool{}
+	var sorted []document
 	for _, def := range sortParentsFirst(defs) {
-		d := sources[jobfile.Key(def)]
-		job, err := c.planJob(d, changed, names)
+		sorted = append(sorted, sources[jobfile.Key(def)])
+	}
+	plans, err := c.backend.planJobs(sorted, nil)
+	if err != nil {
+		return nil, nil, c.jobError(sorted[0], err)
+	}
+
+	names := definedNames(apps)
+	for n, d := range sorted {
+		job, err := c.reviewJobPlan(d, plans[n], names)
 		if err != nil {
 			return nil, nil, c.jobError(d, err)
 		}
-		changed[string(d.jobKey())] = len(job.differences) > 0
 		jobs = append(jobs, job)
 	}
 	return apps, jobs, nil
@@ -145,36 +152,28 @@ func checkUniqueIDs(docs []document) error {
 // plannedJob is a job that the server has accepted in a dry run.
 type plannedJob struct {
 	document
+	name        string // see types.JobSummary.ID
 	exists      bool
 	differences []types.Difference // empty if the job is unchanged
 	warnings    []types.Warning
 	state       *types.JobRelease // nil until the server has received the job
 }
 
-// planJob requests a dry run for a job and collects its findings. The pending argument holds the keys of the jobs that would be
-// saved before it, which the server does not know yet. The names argument is the result of definedNames for the same files.
-func (c *invocation) planJob(d document, pending, names map[string]bool) (plannedJob, error) {
-	old, err := c.fetchJobIfExists(d.jobKey())
-	if err != nil && !isKind(err, core.Forbidden) { // The dry run names the permission that saving needs.
-		return plannedJob{}, err
+// reviewJobPlan collects the findings of a job's dry run, and returns the server's rejection as an error. The names argument is the
+// result of definedNames for the same files.
+func (c *invocation) reviewJobPlan(d document, plan types.JobPlan, names map[string]bool) (plannedJob, error) {
+	field := map[schema.Kind]string{schema.Job: "dependencies", schema.Workflow: "steps", schema.ChronosJob: "parents"}
+	for _, parent := range plan.MissingParents {
+		c.warn(d.file, d.location.At(field[d.schemaKind]).Line(),
+			fmt.Sprintf("%s depends on the job %s, which does not exist", d.jobTitle(), parent.ID()))
 	}
-	if err := c.warnAboutParents(d, pending); err != nil && !isKind(err, core.Forbidden) {
-		return plannedJob{}, err
-	}
-
-	r := request{body: jobfile.Complete(d.definition), query: "dryRun=true&embed=plan&" + jobfile.PauseQuery(d.definition)}
-	r.method, r.path = jobfile.SaveRequest(d.definition, old != nil)
-	hasPendingParent := slices.ContainsFunc(jobfile.Parents(d.definition), func(k core.JobKey) bool { return pending[string(k)] })
-	res, err := c.send(r, fmt.Sprint("anyway=", hasPendingParent))
-	if err != nil {
-		return plannedJob{}, err
+	if r := plan.Rejection; r != nil {
+		return plannedJob{}, (&client.Response{Status: r.Status, Body: r.Body}).Err()
 	}
 
-	var p preview
-	err = json.Unmarshal(res.Body, &p)
-	warnings := slices.DeleteFunc(p.Plan.Warnings, func(w types.Warning) bool { return names[w.MissingName] })
+	warnings := slices.DeleteFunc(plan.Warnings, func(w types.Warning) bool { return names[w.MissingName] })
 	c.addFindings([]document{d}, warnings)
-	return plannedJob{document: d, exists: old != nil, differences: p.Plan.Differences, warnings: warnings}, err
+	return plannedJob{document: d, name: plan.ID, exists: plan.Exists, differences: plan.Differences, warnings: warnings}, nil
 }
 
 // jobError adds a job's file and name to the error with which the server rejected the job.

@@ -203,16 +203,6 @@ func (c *invocation) reportResumedCopy(key core.JobKey, before types.JobProgress
 	return nil
 }
 
-// checkJobIsIdle returns an error if a job has active runs, unless force is set.
-func (c *invocation) checkJobIsIdle(key core.JobKey, force bool) error {
-	_, job, err := c.findJob(string(key), 1)
-	if err == nil && job.Active > 0 && !force {
-		return exitErrorf(exitConflict, "%s has %s. Nothing was changed.", job.ID, format.Count(job.Active, "active run")).
-			withHint("Stop the runs and delete the job: %s --force", c.commandLine())
-	}
-	return err
-}
-
 // deleteJob deletes a job together with its runs.
 func (c *invocation) deleteJob(o *deleteOptions, key core.JobKey) error {
 	name := c.jobName(key)

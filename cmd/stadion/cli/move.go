@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -103,6 +104,7 @@ type mover struct {
 	logExcerpt   func(core.TaskID) []string
 	confirm      func(question string) error
 	pollInterval time.Duration // time between two requests for a deployment's status
+	waiting      atomic.Int32  // the number of deployments that are being polled
 }
 
 // movePlan describes how one app, pod or job is moved.
@@ -428,8 +430,8 @@ func (m *mover) move(ctx context.Context, p *movePlan) error {
 // awaitDeployment waits until a deployment has ended, and returns its status. The status is empty if the deployment is
 // no longer in the history. A timeout of 0 sets no limit.
 func (m *mover) awaitDeployment(ctx context.Context, id string, timeout time.Duration) (types.DeploymentStatus, error) {
-	tick := time.NewTicker(m.pollInterval)
-	defer tick.Stop()
+	m.waiting.Add(1)
+	defer m.waiting.Add(-1)
 
 	var timedOut <-chan time.Time
 	if timeout > 0 {
@@ -447,8 +449,10 @@ func (m *mover) awaitDeployment(ctx context.Context, id string, timeout time.Dur
 			return d, err
 		}
 
+		// All waits together send at most four requests in one interval.
+		pause := m.pollInterval * time.Duration(max(4, m.waiting.Load())) / 4
 		select {
-		case <-tick.C:
+		case <-time.After(pause):
 		case <-timedOut:
 			return d, fmt.Errorf("deployment %s is still running after %s", id, format.Duration(timeout))
 		case <-ctx.Done():

@@ -102,7 +102,7 @@ func (c *invocation) poll(timeout time.Duration, resumeCommand string, check fun
 	lastResponse, lastPrinted := start, start
 
 	for {
-		requestStart := time.Now()
+		requestStart, sentBefore := time.Now(), c.sentRequests()
 		p, err := check()
 		switch {
 		case c.ctx.Err() != nil:
@@ -131,10 +131,19 @@ func (c *invocation) poll(timeout time.Duration, resumeCommand string, check fun
 			lastPrinted = time.Now()
 		}
 
-		// Poll less often if the server responds slowly. Ignore the error from sleep, because the next iteration
-		// handles Ctrl-C.
-		_ = c.sleep(min(max(pollInterval, 4*time.Since(requestStart)), 5*time.Second))
+		// Poll less often if a check needs several requests, or if the server responds slowly. Ignore the error from sleep,
+		// because the next iteration handles Ctrl-C.
+		requests := time.Duration(max(1, c.sentRequests()-sentBefore))
+		_ = c.sleep(min(max(requests*pollInterval, 4*time.Since(requestStart)), 5*time.Second))
 	}
+}
+
+// sentRequests returns the number of requests that the command has sent.
+func (c *invocation) sentRequests() int64 {
+	if c.api == nil {
+		return 0
+	}
+	return c.api.SentRequests()
 }
 
 // logProgress prints the rows and fixes that it has not printed before, and reports whether there were such rows.

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"io"
+	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,6 +12,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
 
@@ -107,5 +110,25 @@ func TestProgressLogShowsNewCountsAndCauses(t *testing.T) {
 		if got := log.add(&progress{text: c.text, reason: c.reason}); got != c.isNew {
 			t.Errorf("add(%q, %q) = %t, want %t", c.text, c.reason, got, c.isNew)
 		}
+	}
+}
+
+func TestWaitSendsAtMostFourRequestsPerSecond(t *testing.T) {
+	for _, requestsPerCheck := range []int{1, 2, 5} {
+		synctest.Test(t, func(t *testing.T) {
+			api := client.NewInProcess(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), 1)
+			c := &invocation{ctx: t.Context(), api: api, log: &stream{Writer: io.Discard}}
+			err := c.poll(time.Minute, "", func() (p *progress, err error) {
+				for range requestsPerCheck {
+					err = api.Get(c.ctx, "/", nil)
+				}
+				return &progress{}, err
+			})
+
+			// The last check follows the timeout.
+			if sent := int(api.SentRequests()) - requestsPerCheck; toError(err).Code != exitTimeout || sent != 4*60 {
+				t.Errorf("poll() = %v after %d requests in a minute, with %d for each check", err, sent, requestsPerCheck)
+			}
+		})
 	}
 }

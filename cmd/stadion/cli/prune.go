@@ -66,20 +66,24 @@ func (c *invocation) planPruning(o *deployOptions, apps []document, jobs []plann
 }
 
 func (c *invocation) findObsoleteSpecs(p pruning) (ids []string, err error) {
-	list, err := c.backend.listApps("", "", 0)
+	rows, err := c.appsInGroup(p.group)
 	if err != nil {
 		return nil, err
 	}
 
-	for _, row := range list.Rows {
-		if !row.ID.IsBelow(p.group) || p.defined[string(row.ID)] || row.Kind == types.KindGroup {
-			continue
+	var undefined []core.PathID
+	for _, row := range rows {
+		if !p.defined[string(row.ID)] && row.Kind != types.KindGroup {
+			undefined = append(undefined, row.ID)
 		}
+	}
+	states, err := c.backend.getBriefStates(undefined)
+	if err != nil {
+		return nil, err
+	}
 
-		d, err := c.backend.getDetail(row.ID, "")
-		switch {
-		case err != nil:
-			return nil, err
+	for _, id := range undefined {
+		switch d := states[id].Detail; {
 		case d.Resident:
 			c.suggest("%s is not pruned, because it has persistent volumes. Delete it with its data: stadion delete %[1]s", d.ID)
 		case d.Kind != types.KindNone:
@@ -174,16 +178,25 @@ func (c *invocation) divideObsolete(o *deployOptions, p pruning, apps []document
 		startsNewVersion := s.Start > 0 && (s.Change == "create" || s.Restart)
 		mayBeNeeded = mayBeNeeded || (startsNewVersion && !s.IsProtected)
 	}
+
+	var unjudged, obsolete []core.PathID
 	for _, d := range apps {
-		id := d.ID(core.Root)
-		mayBeNeeded = mayBeNeeded || (!isJudged[id] && !c.isWorking(id))
+		if id := d.ID(core.Root); !isJudged[id] {
+			unjudged = append(unjudged, id)
+		}
+	}
+	mayBeNeeded = mayBeNeeded || c.findNotWorking(unjudged) != ""
+
+	for _, id := range p.specs {
+		obsolete = append(obsolete, core.PathID(id))
+	}
+	state, err := c.backend.getProgress(types.ProgressQuery{Parts: []types.ProgressPart{{IDs: obsolete}}})
+	if err != nil {
+		return nil, nil, err
 	}
 
 	for _, id := range p.specs {
-		d, err := c.backend.getDetail(core.PathID(id), "")
-		if err != nil {
-			return nil, nil, err
-		}
+		d := state.Specs[core.PathID(id)].Detail
 
 		// Only a release that deletes the old name can judge the responses of the new one.
 		mayBeRenamed := judgesNewApp && d.Serving > 0 && requestsRoute(d.Definition)
@@ -210,14 +223,20 @@ func (c *invocation) previewDeploy(o *deployOptions, apps []document, deletes []
 	return c.fetchPreview(ch)
 }
 
-// isWorking reports whether an app or pod serves with a stable version, or needs no instance. An available instance is not enough,
-// because a crashing version is available part of the time. It returns false if the details cannot be read.
-func (c *invocation) isWorking(id core.PathID) bool {
-	d, err := c.backend.getDetail(id, "")
+// findNotWorking returns the first app or pod that needs instances but does not serve with a stable version, or "". An available
+// instance is not enough, because a crashing version is available part of the time. If the states cannot be read, none is working.
+func (c *invocation) findNotWorking(ids []core.PathID) core.PathID {
+	states, err := c.backend.getBriefStates(ids)
 	if err != nil {
-		return false
+		return ids[0]
 	}
-	return d.Desired <= 0 || (d.Serving > 0 && !lacksStability(d))
+
+	for _, id := range ids {
+		if d := states[id].Detail; d.Desired > 0 && (d.Serving == 0 || lacksStability(d)) {
+			return id
+		}
+	}
+	return ""
 }
 
 func requestsRoute(definition []byte) bool {
@@ -237,6 +256,14 @@ func (c *invocation) prune(o *deployOptions, p pruning) error {
 		return err
 	}
 
+	var defined []core.PathID
+	for _, row := range list.Rows {
+		if p.defined[string(row.ID)] {
+			defined = append(defined, row.ID)
+		}
+	}
+	notWorking := c.findNotWorking(defined)
+
 	names := format.List(p.names(), maxNamedChanges)
 	for _, row := range list.Rows {
 		if !p.defined[string(row.ID)] {
@@ -249,7 +276,7 @@ func (c *invocation) prune(o *deployOptions, p pruning) error {
 		}
 
 		// The app may be the successor of an obsolete app.
-		if !c.isWorking(row.ID) {
+		if row.ID == notWorking {
 			return exitErrorf(exitFailed, "Did not prune %s, because %s is not running a stable version.", names, row.ID).
 				withHint("Details: stadion why %s", row.ID)
 		}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -83,7 +82,7 @@ func (r *release) apply() error {
 	}
 
 	r.version = r.now()
-	r.sendJobs(nil)
+	r.sendJobs(r.allJobs(), r.version, nil)
 	return nil
 }
 
@@ -101,7 +100,7 @@ func (r *release) explainFailure(err error) error {
 func (r *release) printJobNames() error {
 	var names []string
 	for _, job := range r.jobs {
-		names = append(names, r.jobName(job.jobKey()))
+		names = append(names, job.name)
 	}
 	return r.printResponse(map[string]any{"jobs": names}, names...)
 }
@@ -206,66 +205,80 @@ func (r *release) onAppsAccepted(w *changeWatcher, p *preview, version core.Time
 	for _, id := range slices.Sorted(maps.Keys(awaited)) {
 		ids = append(ids, core.PathID(id))
 	}
-	r.sendJobs(ids)
+	r.sendJobs(r.allJobs(), r.version, ids)
 }
 
-// sendJobs sends the jobs one at a time, and stops at the first error.
-func (r *release) sendJobs(awaited []core.PathID) {
+func (r *release) allJobs() (jobs []*plannedJob) {
 	for n := range r.jobs {
-		if r.jobErr = r.sendJob(&r.jobs[n], r.version, awaited); r.jobErr != nil {
+		jobs = append(jobs, &r.jobs[n])
+	}
+	return jobs
+}
+
+// sendJobs sends jobs and records their states. It stops at the first error. The server saves the jobs at once if awaited is empty.
+func (r *release) sendJobs(jobs []*plannedJob, version core.Timestamp, awaited []core.PathID) {
+	for chunk := range slices.Chunk(jobs, types.MaxReleaseJobs) {
+		body := types.JobsDeployment{Version: version, Apps: awaited}
+		for _, job := range chunk {
+			body.Definitions = append(body.Definitions, job.JSON())
+		}
+
+		accepted, err := r.backend.deployJobs(body)
+		for n, state := range accepted {
+			chunk[n].setState(state)
+			r.isApplied = true
+		}
+		if err != nil {
+			r.jobErr = cmp.Or(r.jobErr, r.jobError(chunk[len(accepted)].document, err))
 			return
 		}
-		r.isApplied = true
 	}
 }
 
-// sendJob sends one job and records its state. The server saves the job at once if awaited is empty.
-func (r *release) sendJob(job *plannedJob, version core.Timestamp, awaited []core.PathID) error {
-	body := types.JobDeployment{Definition: job.JSON(), Version: version, Apps: awaited}
-	if err := r.api.Do(r.ctx, http.MethodPost, "/v2/jobs", body, &job.state); err != nil {
-		return r.jobError(job.document, err)
+// setState records the state that the server has reported for the job.
+func (j *plannedJob) setState(state types.JobRelease) {
+	j.state = &state
+	if j.is(types.JobSaved) {
+		j.name = state.ID
 	}
-	return nil
 }
 
 // refreshJobs reads the state of the pending jobs after the wait. The server needs 10 seconds to trust a version without a
 // rollback policy, whereas --steady can be shorter. So refreshJobs saves the jobs whose apps the command has proven itself.
 func (r *release) refreshJobs(hasSucceeded bool) {
-	if !r.wait {
+	pending := slices.DeleteFunc(r.allJobs(), func(job *plannedJob) bool { return !job.is(types.JobPending) })
+	if !r.wait || len(pending) == 0 {
 		return
 	}
 
-	for n := range r.jobs {
-		job := &r.jobs[n]
-		if !job.is(types.JobPending) {
-			continue
-		}
-
-		job.state = r.refreshJobRelease(*job.state)
-		if hasSucceeded && job.is(types.JobPending) && r.hasProven(job.state.WaitsFor) {
-			r.jobErr = cmp.Or(r.jobErr, r.sendJob(job, job.state.Version, nil))
-		}
+	query := types.ProgressQuery{IsBrief: true}
+	for _, job := range pending {
+		query.Jobs = append(query.Jobs, job.state.Key)
 	}
-}
+	if hasSucceeded && r.watcher != nil {
+		query.Parts = []types.ProgressPart{{IDs: r.watcher.ids()}}
+	}
+	current, err := r.backend.getProgress(query)
+	if err != nil { // The last known states remain.
+		return
+	}
 
-// hasProven reports whether the command has watched all of these apps, and the server no longer judges a release of any of them.
-func (r *release) hasProven(ids []core.PathID) bool {
-	for _, id := range ids {
-		detail, err := r.backend.getDetail(id, "")
-		if err != nil || detail.Release != nil || r.watcher.specs[id] == nil {
-			return false
+	byVersion := map[core.Timestamp][]*plannedJob{}
+	for n, job := range pending {
+		job.setState(current.Jobs[n])
+		if job.is(types.JobPending) {
+			byVersion[job.state.Version] = append(byVersion[job.state.Version], job)
 		}
 	}
-	return true
-}
 
-// refreshJobRelease returns the current state of a deployed job, or the last known state if the request fails.
-func (c *invocation) refreshJobRelease(last types.JobRelease) *types.JobRelease {
-	var current types.JobRelease
-	if c.api.Get(c.ctx, jobPath(last.Key)+"/release", &current) != nil {
-		return &last
+	// The query has selected the apps that the command has watched. The server must no longer judge a release of any of them.
+	isUnproven := func(id core.PathID) bool { return current.Specs[id] == nil || current.Specs[id].Detail.Release != nil }
+	if !hasSucceeded || slices.ContainsFunc(current.WaitsFor, isUnproven) {
+		return
 	}
-	return &current
+	for _, version := range slices.Sorted(maps.Keys(byVersion)) {
+		r.sendJobs(byVersion[version], version, nil)
+	}
 }
 
 // reportJobs prints the fate of each job, given the result of the apps. It returns that result, or an error if the apps have
@@ -314,7 +327,7 @@ func (r *release) printSavedJob(job plannedJob, verb string) {
 		result = "unchanged"
 	}
 
-	r.log.printLine("%s: %s %s %s.", r.clusterName(), r.jobName(job.jobKey()), verb, result)
+	r.log.printLine("%s: %s %s %s.", r.clusterName(), job.name, verb, result)
 	for _, d := range job.differences {
 		r.log.printTable(fieldTable(d.Fields))
 	}

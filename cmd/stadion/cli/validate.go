@@ -314,8 +314,12 @@ func (c *invocation) checkAgainstCluster(o *validateOptions, all []document,
 	}
 
 	var joint map[core.PathID][]types.Warning
+	var jobPlans []types.JobPlan
+	var jobsErr error
 	if isOnline {
 		joint = c.previewTogether(all)
+		jobs := slices.DeleteFunc(slices.Clone(all), func(d document) bool { return !d.schemaKind.IsJob() })
+		jobPlans, jobsErr = c.backend.planJobs(jobs, defined)
 	}
 
 	names := definedNames(all)
@@ -324,8 +328,11 @@ func (c *invocation) checkAgainstCluster(o *validateOptions, all []document,
 		var err error
 		unrunnableBefore := len(c.unrunnable)
 		switch {
+		case jobsErr != nil && d.schemaKind.IsJob():
+			err = jobsErr
 		case isOnline && d.schemaKind.IsJob():
-			_, err = c.planJob(d, defined, names)
+			_, err = c.reviewJobPlan(d, jobPlans[0], names)
+			jobPlans = jobPlans[1:]
 		case joint != nil && d.isAppOrPod():
 			warnings = joint[d.ID(core.Root)]
 		case isOnline:
@@ -440,23 +447,4 @@ func (d document) dependenciesInsideGroup() (warnings []types.Warning) {
 		}
 	}
 	return warnings
-}
-
-func (c *invocation) warnAboutParents(d document, defined map[string]bool) error {
-	field := map[schema.Kind]string{schema.Job: "dependencies", schema.Workflow: "steps", schema.ChronosJob: "parents"}
-	for _, parent := range jobfile.Parents(d.definition) {
-		if defined[string(parent)] {
-			continue
-		}
-
-		job, err := c.fetchJobIfExists(parent)
-		if err != nil {
-			return err
-		}
-		if job == nil {
-			c.warn(d.file, d.location.At(field[d.schemaKind]).Line(),
-				fmt.Sprintf("%s depends on the job %s, which does not exist", d.jobTitle(), parent.ID()))
-		}
-	}
-	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"os"
 	"slices"
@@ -22,7 +23,13 @@ import (
 // arguments are those of types.Change. The label argument describes the action in the confirmation prompt.
 func (c *invocation) applyVerb(o *changeOptions, label, verb, value string, names []string) (err error) {
 	ch := change{verb: label, irreversible: verb == "delete"}
+	existing := c.findExisting(names)
 	for _, name := range names {
+		if id, exists := existing[name]; exists {
+			ch.ids = append(ch.ids, id)
+			continue
+		}
+
 		d, err := c.resolveExact(name)
 		restoresDeleted := verb == "rollback" && d != nil && d.Deleted != nil
 		if err != nil && !restoresDeleted {
@@ -33,6 +40,25 @@ func (c *invocation) applyVerb(o *changeOptions, label, verb, value string, name
 
 	ch.request = changeRequest(types.Change{Verb: verb, Value: value, IDs: toStrings(ch.ids)})
 	return c.applyChange(o, ch)
+}
+
+// findExisting looks up several names in one request, and returns the IDs of the existing apps, pods and groups by name. It omits a
+// name after any error, which resolveExact then explains.
+func (c *invocation) findExisting(names []string) map[string]core.PathID {
+	if len(names) < 2 {
+		return nil
+	}
+
+	ids := map[string]core.PathID{}
+	for _, name := range names {
+		if id, err := parseID(name); err == nil {
+			ids[name] = id
+		}
+	}
+
+	states, err := c.backend.getBriefStates(slices.Collect(maps.Values(ids)))
+	maps.DeleteFunc(ids, func(_ string, id core.PathID) bool { return err != nil || states[id].Detail.Kind == types.KindNone })
+	return ids
 }
 
 func (c *invocation) restart(o *releaseOptions, args []string) error {
@@ -71,11 +97,22 @@ func (c *invocation) delete(o *deleteOptions, args []string) error {
 	if err != nil {
 		return err
 	}
-	jobs = slices.DeleteFunc(jobs, func(key core.JobKey) bool { return slices.Contains(jobsOfGroups, key) })
+	jobs = slices.DeleteFunc(jobs, func(key core.JobKey) bool {
+		return slices.ContainsFunc(jobsOfGroups, func(job types.JobSummary) bool { return job.Key() == key })
+	})
 
-	for _, key := range slices.Concat(jobs, jobsOfGroups) {
-		if err := c.checkJobIsIdle(key, o.force); err != nil {
+	var summaries []types.JobSummary
+	for _, key := range jobs {
+		_, job, err := c.findJob(string(key), 1)
+		if err != nil {
 			return err
+		}
+		summaries = append(summaries, job.JobSummary)
+	}
+	for _, job := range slices.Concat(summaries, jobsOfGroups) {
+		if job.Active > 0 && !o.force {
+			return exitErrorf(exitConflict, "%s has %s. Nothing was changed.", job.ID, format.Count(job.Active, "active run")).
+				withHint("Stop the runs and delete the job: %s --force", c.commandLine())
 		}
 	}
 
@@ -93,7 +130,7 @@ func (c *invocation) delete(o *deleteOptions, args []string) error {
 }
 
 // jobsOfGroups returns the jobs in the groups that the arguments name. It skips any other argument.
-func (c *invocation) jobsOfGroups(refs []string) (keys []core.JobKey, err error) {
+func (c *invocation) jobsOfGroups(refs []string) (jobs []types.JobSummary, err error) {
 	for _, ref := range refs {
 		d, err := c.resolveExact(ref)
 		if err != nil || d.Kind != types.KindGroup {
@@ -104,11 +141,9 @@ func (c *invocation) jobsOfGroups(refs []string) (keys []core.JobKey, err error)
 		if err != nil {
 			return nil, err
 		}
-		for _, job := range list.Jobs {
-			keys = append(keys, job.Key())
-		}
+		jobs = append(jobs, list.Jobs...)
 	}
-	return keys, nil
+	return jobs, nil
 }
 
 func (c *invocation) scale(o *changeOptions, args []string) error {
@@ -179,16 +214,17 @@ func (c *invocation) isCancelingEnough(rollback change, running []types.Deployme
 		return false
 	}
 
+	var ids []core.PathID
 	for _, s := range p.Changes {
 		// A cancellation would stop the new name of an app before the old one is back.
 		if s.Change == "create" {
 			return false
 		}
-		if d, err := c.backend.getDetail(s.ID, ""); err != nil || d.Deployment != running[0].ID {
-			return false
-		}
+		ids = append(ids, s.ID)
 	}
-	return true
+
+	states, err := c.backend.getBriefStates(ids)
+	return err == nil && !slices.ContainsFunc(ids, func(id core.PathID) bool { return states[id].Detail.Deployment != running[0].ID })
 }
 
 // rollback implements "stadion rollback". An app or pod takes precedence over a deployment whose ID starts with its name.

@@ -35,12 +35,12 @@ type changeWatcher struct {
 	isRollback bool // the deployment is the rollback of the change that the user has requested
 	// isObserver is set for "deployment wait", which waits for no rollback and outwaits every obstacle.
 	isObserver bool
-	kills      []core.TaskID // the tasks that must have terminated
+	kills      map[core.TaskID]bool // the tasks that must have terminated
 
 	// awaitsVersions is set if the command changes nothing, but waits for the versions that an earlier one has deployed.
 	awaitsVersions bool
 
-	deletes []string // the apps and pods that the change deletes
+	deletes []core.PathID // the apps and pods that the change deletes
 
 	isEdit    bool          // the user has written the new definitions or fields
 	suspended []core.PathID // the apps and pods that are not watched because they are unchanged, and that are suspended
@@ -102,11 +102,15 @@ func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *change
 		specs:         map[core.PathID]*watchedSpec{},
 		reported:      map[core.TaskID]bool{},
 		unchanged:     p.raw != nil && len(p.Changes) == 0,
-		kills:         ch.kills,
+		kills:         map[core.TaskID]bool{},
 		isEdit:        ch.isEdit,
 	}
 
-	isRetry := w.unchanged && len(ch.documents) > 0 && slices.ContainsFunc(ch.ids, c.isUnproven)
+	for _, task := range ch.kills {
+		w.kills[task] = true
+	}
+
+	isRetry := w.unchanged && len(ch.documents) > 0 && c.hasUnprovenVersion(ch.ids)
 	for _, id := range ch.ids {
 		w.specs[id] = &watchedSpec{}
 	}
@@ -118,7 +122,7 @@ func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *change
 		w.specs[s.ID] = &watchedSpec{isCreated: s.Change == "create", isReleased: isReleased}
 		startsInstances = startsInstances || s.Start > 0 || s.Change == "create"
 		if s.Change == "remove" {
-			w.deletes = append(w.deletes, string(s.ID))
+			w.deletes = append(w.deletes, s.ID)
 		}
 	}
 
@@ -211,40 +215,51 @@ func (w *changeWatcher) hasSameDeadline(id core.PathID) bool {
 	return isProtected(d) && d.Release.Policy.TimeoutSeconds == int(math.Ceil(w.timeout.Seconds()))
 }
 
-// checkProgress returns the progress of the change, or nil if the change is complete.
-func (w *changeWatcher) checkProgress() (current *progress, err error) {
+// checkProgress returns the progress of the change, or nil if the change is complete. It sends one request.
+func (w *changeWatcher) checkProgress() (*progress, error) {
 	if w.parts != nil {
 		return w.checkParts()
 	}
 
+	state, err := w.backend.getProgress(types.ProgressQuery{Parts: []types.ProgressPart{w.queryPart()}, WithInstances: len(w.kills) > 0})
+	if err != nil {
+		return nil, err
+	}
+	return w.progressIn(state)
+}
+
+// queryPart selects the state that progressIn needs.
+func (w *changeWatcher) queryPart() types.ProgressPart {
+	return types.ProgressPart{Deployment: w.deployment, App: w.onlyApp, IDs: w.ids()}
+}
+
+// progressIn returns the progress of the change in a state of the cluster, or nil if the change is complete.
+func (w *changeWatcher) progressIn(state *types.ReleaseProgress) (current *progress, err error) {
 	var running *types.DeploymentStatus
 	ids := w.ids()
 	w.canaryDiagnosis = nil
-	if w.deployment != "" {
-		d, err := w.getWatchedDeployment()
-		// If the server no longer knows the deployment, the state of its apps decides the result.
-		if err != nil && !isNotFound(err) {
-			return nil, err
-		}
 
-		w.running = err == nil && d.Ended == 0
-		if w.running {
-			current = progressOf(d)
-			running = d
-			ids = w.watchSteps(d)
-			if w.stopsAtCanaries && d.Status == core.StatusCanary {
-				w.canaryDiagnosis = d.Diagnosis
-				w.candidates = d.Candidates
-			}
-		} else if err == nil && d.Status != core.Status(core.ResultDone) {
-			return nil, w.handleIncomplete(d)
-		} else if err == nil {
-			w.deploymentStops = d.UnconfirmedStops
+	// If the server no longer knows the deployment, the state of its apps decides the result.
+	d := w.watchedPartOf(state.Deployments[w.deployment])
+	w.running = d != nil && d.Ended == 0
+	switch {
+	case d == nil:
+	case w.running:
+		current = progressOf(d)
+		running = d
+		ids = w.watchSteps(d)
+		if w.stopsAtCanaries && d.Status == core.StatusCanary {
+			w.canaryDiagnosis = d.Diagnosis
+			w.candidates = d.Candidates
 		}
+	case d.Status != core.Status(core.ResultDone):
+		return nil, w.handleIncomplete(d)
+	default:
+		w.deploymentStops = d.UnconfirmedStops
 	}
 
 	for _, id := range ids {
-		if err := w.refresh(id); err != nil {
+		if err := w.refresh(id, state.Specs[id]); err != nil {
 			return nil, err
 		}
 	}
@@ -332,14 +347,10 @@ func incompleteError(d *types.DeploymentStatus) error {
 		withHint("Show details: stadion deployment show %s", shortID(d.ID)).about(d.Title)
 }
 
-// refresh fetches the current state of an app or pod. It returns an error if the change can no longer succeed.
-func (w *changeWatcher) refresh(id core.PathID) error {
+// refresh records the current state of an app or pod. It returns an error if the change can no longer succeed.
+func (w *changeWatcher) refresh(id core.PathID, state *types.SpecProgress) error {
 	s := w.specs[id]
-	d, err := w.getProgressDetail(id)
-	if err != nil {
-		return err
-	}
-
+	d := withStatusOfInstances(state.Detail)
 	if d.Kind == types.KindGroup && d.Apps > 0 {
 		return w.watchMembers(id)
 	}
@@ -368,12 +379,8 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 		s.provenFor = time.Duration(d.Release.Policy.HealthySeconds) * time.Second
 	}
 
-	isKilling, err := w.hasTasksToKill(id)
-	if err != nil {
-		return err
-	}
 	lacksInstances := d.Serving < d.Desired || isStartingBesideCanaries(d)
-	if isKilling || lacksInstances || w.mustAwaitDeploymentOf(d) {
+	if w.hasTasksToKill(state.Instances) || lacksInstances || w.mustAwaitDeploymentOf(d) {
 		s.servingSince = time.Time{}
 	} else if s.servingSince.IsZero() {
 		s.servingSince = time.Now()
@@ -382,18 +389,17 @@ func (w *changeWatcher) refresh(id core.PathID) error {
 	if d.Desired == 0 || d.AwaitsDeletion {
 		return nil
 	}
-	return w.checkFailures(s)
+	return w.checkFailures(s, state.Ended)
 }
 
-// getProgressDetail returns the details of an app or pod with the status and the diagnosis of its instances. A change waits for
-// those, even if another problem is more urgent.
-func (w *changeWatcher) getProgressDetail(id core.PathID) (*types.StatusDetail, error) {
-	d, err := w.backend.getDetail(id, "")
-	if err == nil && d.DisplacedDiagnosis != nil {
+// withStatusOfInstances gives the details of an app or pod the status and the diagnosis of its instances, and returns d. A change
+// waits for those, even if another problem is more urgent.
+func withStatusOfInstances(d *types.StatusDetail) *types.StatusDetail {
+	if d.DisplacedDiagnosis != nil {
 		d.Status = cmp.Or(d.StatusOfInstances(), core.StatusDeploying)
 		d.Diagnosis, d.Sentence = d.DisplacedDiagnosis, d.DisplacedDiagnosis.Sentence
 	}
-	return d, err
+	return d
 }
 
 // mustAwaitDeploymentOf reports whether an app or pod has a deployment that must finish before the change is complete.
@@ -427,13 +433,8 @@ func (w *changeWatcher) watchMembers(group core.PathID) error {
 //
 // Failures from before the change are ignored. The exception is the latest such failure, which counts if the app is
 // still failing.
-func (w *changeWatcher) checkFailures(s *watchedSpec) error {
-	list, err := w.backend.listInstances(s.ID, "", 1)
-	if err != nil {
-		return err
-	}
-
-	for n, i := range slices.Backward(list.Ended) {
+func (w *changeWatcher) checkFailures(s *watchedSpec, ended []types.InstanceStatus) error {
+	for n, i := range slices.Backward(ended) {
 		predatesChange := i.Since < w.since && (n > 0 || s.Status != core.StatusFailing)
 		isFailureOfChange := i.Failed && !i.Outdated && !predatesChange
 		if !isFailureOfChange || w.reported[i.Tasks[0]] {
@@ -458,11 +459,6 @@ func (w *changeWatcher) checkFailures(s *watchedSpec) error {
 }
 
 func (w *changeWatcher) startFailureError(d *types.StatusDetail, last types.InstanceStatus) error {
-	// Fetch the details again, because d may predate the failure.
-	if current, err := w.getProgressDetail(d.ID); err == nil {
-		d = current
-	}
-
 	text := fmt.Sprintf("%s: an instance %s.", d.ID, last.Note)
 	// The instance may already have been relaunched, in which case the diagnosis no longer describes the failure.
 	if a := d.Diagnosis; a != nil && d.Status.NeedsAttention() {

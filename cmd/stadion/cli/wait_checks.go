@@ -30,30 +30,40 @@ func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
 		delete(unchanged, s.ID)
 	}
 
+	ids := slices.Sorted(maps.Keys(unchanged))
+	states, err := w.backend.getBriefStates(ids)
+
 	isRerun := len(p.Changes) == 0 && !changesJobs
 	changesOnlyJobs := len(p.Changes) == 0 && changesJobs
-	for _, id := range slices.Sorted(maps.Keys(unchanged)) {
-		d, err := w.backend.getDetail(id, "")
-		mayBeDeploying := err != nil || d.Deployment != ""
-		if isRerun && (mayBeDeploying || lacksStability(d)) {
+	for _, id := range ids {
+		if err != nil { // The definition may be deploying.
+			if len(p.Changes) > 0 {
+				delete(w.specs, id)
+			}
 			continue
 		}
-		if changesOnlyJobs && mayBeDeploying && w.hasPreviousVersion(id) {
+
+		d := states[id].Detail
+		isDeploying := d.Deployment != ""
+		if isRerun && (isDeploying || lacksStability(d)) {
+			continue
+		}
+		if changesOnlyJobs && isDeploying && states[id].HasOtherConfig {
 			continue
 		}
 
 		delete(w.specs, id)
-		if err == nil && d.Status == core.StatusSuspended {
+		if d.Status == core.StatusSuspended {
 			w.suspended = append(w.suspended, id)
 		}
-		if err == nil && (d.Status.NeedsAttention() || d.Deployment != "") {
+		if d.Status.NeedsAttention() || isDeploying {
 			w.suggest("warning: %s is unchanged, but its status is %s. Details: stadion why %[1]s", id, d.Status)
 		}
 	}
 
-	isDeleted := func(id string) bool { return slices.Contains(w.deletes, id) }
-	if deployed := slices.DeleteFunc(toStrings(w.ids()), isDeleted); len(deployed) > 0 {
-		w.title = format.List(deployed, 3)
+	isDeleted := func(id core.PathID) bool { return slices.Contains(w.deletes, id) }
+	if deployed := slices.DeleteFunc(w.ids(), isDeleted); len(deployed) > 0 {
+		w.title = format.List(toStrings(deployed), 3)
 	}
 }
 
@@ -76,11 +86,11 @@ func (w *changeWatcher) reportSuspended() {
 	}
 }
 
-// isUnproven reports whether the definition of an app or pod has not become stable. An available instance is not enough,
-// because a crashing version is available part of the time. It returns true if the details cannot be read.
-func (c *invocation) isUnproven(id core.PathID) bool {
-	d, err := c.backend.getDetail(id, "")
-	return err != nil || lacksStability(d)
+// hasUnprovenVersion reports whether the definition of one of the apps and pods has not become stable. An available instance is
+// not enough, because a crashing version is available part of the time. It returns true if the states cannot be read.
+func (c *invocation) hasUnprovenVersion(ids []core.PathID) bool {
+	states, err := c.backend.getBriefStates(ids)
+	return err != nil || slices.ContainsFunc(ids, func(id core.PathID) bool { return lacksStability(states[id].Detail) })
 }
 
 func lacksStability(d *types.StatusDetail) bool {
@@ -90,17 +100,6 @@ func lacksStability(d *types.StatusDetail) bool {
 
 	// A version that the server cannot roll back becomes stable by its checks alone.
 	return d.Stable == nil || d.Stable.Version != d.Version || hasVersionFailed(d)
-}
-
-// hasPreviousVersion reports whether an app or pod has had another configuration. It returns true if that is unknown.
-func (w *changeWatcher) hasPreviousVersion(id core.PathID) bool {
-	h, err := w.backend.getHistory(id, 0, 0)
-	if err != nil {
-		return true
-	}
-
-	versions := slices.DeleteFunc(h.Events, func(e types.HistoryEvent) bool { return e.Stamp == 0 })
-	return slices.ContainsFunc(versions, func(e types.HistoryEvent) bool { return e.Version != versions[0].Version })
 }
 
 // checkNotRolledBack returns an error if the latest change of an app or pod is the server's rollback of a release.
@@ -115,18 +114,11 @@ func (c *invocation) checkNotRolledBack(d *types.StatusDetail) error {
 	return exitErrorf(exitFailed, "%s", strings.Join(lines, "\n")).withHint("Details: stadion history %s", d.ID)
 }
 
-// hasTasksToKill reports whether an app or pod still has one of the tasks that the change kills.
-func (w *changeWatcher) hasTasksToKill(id core.PathID) (bool, error) {
-	if len(w.kills) == 0 {
-		return false, nil
-	}
-	list, err := w.backend.listInstances(id, "", 0)
-	if err != nil {
-		return false, err
-	}
-	return slices.ContainsFunc(list.Rows, func(i types.InstanceStatus) bool {
-		return i.Status != core.StatusEnded && len(i.Tasks) > 0 && slices.Contains(w.kills, i.Tasks[0])
-	}), nil
+// hasTasksToKill reports whether the instances still have one of the tasks that the change kills.
+func (w *changeWatcher) hasTasksToKill(instances []types.InstanceStatus) bool {
+	return slices.ContainsFunc(instances, func(i types.InstanceStatus) bool {
+		return i.Status != core.StatusEnded && len(i.Tasks) > 0 && w.kills[i.Tasks[0]]
+	})
 }
 
 // checkObstacles returns an error if the server reports that more time is unlikely to help a change that it does not roll back.

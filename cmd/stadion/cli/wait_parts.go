@@ -70,10 +70,21 @@ func (w *changeWatcher) deploymentIDs() (ids []string) {
 
 // checkParts returns the rows of all parts, or nil once every part has succeeded or failed.
 func (w *changeWatcher) checkParts() (*progress, error) {
+	var query types.ProgressQuery
+	for _, part := range w.parts {
+		if !part.isDone {
+			query.Parts = append(query.Parts, part.queryPart())
+		}
+	}
+	state, err := w.backend.getProgress(query)
+	if err != nil {
+		return nil, err
+	}
+
 	combined := &progress{}
 	isDone := true
 	for _, part := range w.parts {
-		if err := part.check(); err != nil {
+		if err := part.check(state); err != nil {
 			return nil, err
 		}
 		combined.rows = append(combined.rows, part.rows()...)
@@ -87,12 +98,12 @@ func (w *changeWatcher) checkParts() (*progress, error) {
 }
 
 // check updates an unfinished part. It records the failure of the part, and returns any other error.
-func (p *watchedPart) check() error {
+func (p *watchedPart) check(state *types.ReleaseProgress) error {
 	if p.isDone {
 		return nil
 	}
 
-	current, err := p.checkProgress()
+	current, err := p.progressIn(state)
 	if err != nil && toError(err).Code != exitFailed {
 		return err
 	}

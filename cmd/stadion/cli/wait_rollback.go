@@ -44,13 +44,13 @@ func (w *changeWatcher) awaitRollback(cause *Error) error {
 		return cause.withHint("The rollback has not finished: %v\nCheck the deployments: stadion deployment list", toError(err).Err)
 	}
 
-	restored := slices.DeleteFunc(slices.Clone(w.deletes), func(id string) bool {
-		d, err := w.backend.getDetail(core.PathID(id), "")
-		return err != nil || d.Kind == types.KindNone
+	states, err := w.backend.getBriefStates(w.deletes)
+	restored := slices.DeleteFunc(slices.Clone(w.deletes), func(id core.PathID) bool {
+		return err != nil || states[id].Detail.Kind == types.KindNone
 	})
 	if len(restored) > 0 {
 		return cause.withHint("The change was rolled back, including the deletion of %s. Details: stadion deployment show %s",
-			format.List(restored, maxNamedChanges), shortID(w.deployment))
+			format.List(toStrings(restored), maxNamedChanges), shortID(w.deployment))
 	}
 
 	if len(w.specs) > 1 {

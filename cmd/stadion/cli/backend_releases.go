@@ -1,0 +1,110 @@
+package cli
+
+// This file has the requests that serve a whole release at once. A server that is still being upgraded responds to them with 404, and
+// then gets one request for each app and job from the functions in backend_singly.go.
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"stadion/core"
+	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/types"
+)
+
+// getProgress returns the state of deployments, apps, pods and jobs. The result has an entry for each selected ID and job.
+func (s backend) getProgress(query types.ProgressQuery) (*types.ReleaseProgress, error) {
+	var progress types.ReleaseProgress
+	err := s.api.Do(s.ctx, http.MethodPost, types.ReleaseProgressPath, query, &progress)
+	if isNotFound(err) {
+		return s.getProgressSingly(query)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	isComplete := len(progress.Jobs) == len(query.Jobs)
+	for _, part := range query.Parts {
+		for _, id := range part.SelectIDs(progress.Deployments[part.Deployment]) {
+			isComplete = isComplete && progress.Specs[id] != nil && progress.Specs[id].Detail != nil
+		}
+	}
+	if !isComplete {
+		return nil, incompleteResponseError(types.ReleaseProgressPath)
+	}
+	return &progress, nil
+}
+
+func incompleteResponseError(path string) error {
+	return fmt.Errorf("POST %s: the response is incomplete", path)
+}
+
+// getBriefStates returns the state of apps, pods and groups by their IDs. See types.ProgressQuery.IsBrief.
+func (s backend) getBriefStates(ids []core.PathID) (map[core.PathID]*types.SpecProgress, error) {
+	if len(ids) == 0 {
+		return nil, nil
+	}
+
+	progress, err := s.getProgress(types.ProgressQuery{Parts: []types.ProgressPart{{IDs: ids}}, IsBrief: true})
+	if err != nil {
+		return nil, err
+	}
+	return progress.Specs, nil
+}
+
+// planJobs returns the dry run of each job. It treats the assumed jobs as saved, and also each earlier job that would change.
+func (s backend) planJobs(jobs []document, assumed map[string]bool) (plans []types.JobPlan, err error) {
+	isChanged := map[core.JobKey]bool{}
+	for chunk := range slices.Chunk(jobs, types.MaxReleaseJobs) {
+		var body types.JobsDeployment
+		for _, job := range chunk {
+			body.Definitions = append(body.Definitions, job.JSON())
+			for _, parent := range jobfile.Parents(job.definition) {
+				if assumed[string(parent)] || isChanged[parent] {
+					body.Assumed = append(body.Assumed, parent)
+				}
+			}
+		}
+
+		var response types.JobPlans
+		err := s.api.Do(s.ctx, http.MethodPost, types.ReleaseJobsPath+"?dryRun=true", body, &response)
+		if isNotFound(err) {
+			response.Plans, err = s.planJobsSingly(body)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if len(response.Plans) != len(chunk) {
+			return nil, incompleteResponseError(types.ReleaseJobsPath)
+		}
+
+		for n, plan := range response.Plans {
+			isChanged[chunk[n].jobKey()] = len(plan.Differences) > 0
+		}
+		plans = append(plans, response.Plans...)
+	}
+	return plans, nil
+}
+
+// deployJobs sends at most types.MaxReleaseJobs jobs, and returns the states of the accepted ones. An error concerns the next job.
+func (s backend) deployJobs(body types.JobsDeployment) ([]types.JobRelease, error) {
+	res, err := s.api.Send(s.ctx, http.MethodPost, types.ReleaseJobsPath, body)
+	if err != nil {
+		return nil, err
+	}
+
+	var accepted types.JobReleases
+	_ = json.Unmarshal(res.Body, &accepted) // The error of a proxy is not JSON.
+	isComplete := len(accepted.Jobs) == len(body.Definitions)
+
+	switch err := res.Err(); {
+	case isNotFound(err) && len(accepted.Jobs) == 0:
+		return s.deployJobsSingly(body)
+	case len(accepted.Jobs) > len(body.Definitions), isComplete != (err == nil):
+		return nil, incompleteResponseError(types.ReleaseJobsPath)
+	default:
+		return accepted.Jobs, err
+	}
+}
