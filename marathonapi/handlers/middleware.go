@@ -51,13 +51,13 @@ func compress(next echo.HandlerFunc) echo.HandlerFunc {
 	}
 }
 
-// skipsCompression reports whether a response must be sent uncompressed. As in Marathon, only responses to GET are
+// skipsCompression reports whether a response must be sent uncompressed. As in Marathon, only responses to reads are
 // compressed. Streams are never compressed, and neither are the responses of the job APIs, because the go-metronome
 // client cannot read compressed responses.
 func skipsCompression(c echo.Context) bool {
 	r := c.Request()
 	isJobAPI := dialectOf(r.URL.Path) != ""
-	return r.Method != http.MethodGet || types.IsStreamPath(r.URL.Path) || isJobAPI
+	return !types.IsRead(r.Method, r.URL.Path) || types.IsStreamPath(r.URL.Path) || isJobAPI
 }
 
 // limitConcurrency limits the number of requests in progress and rejects additional requests with 503. Streams are

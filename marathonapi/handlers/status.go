@@ -152,11 +152,10 @@ func statusRoute[T any](path, summary string, read func(*Server, *request, *stat
 	}
 }
 
-// addAddresses completes the status of an app or pod with its URLs, and with the routes and reports that it lacks.
+// addAddresses completes the status of an app or pod with its URLs, and with the reports of gateways that it lacks.
 func (s *Server) addAddresses(d *types.StatusDetail, snap *state.Snapshot, cluster *reach.Cluster, now core.Timestamp) {
 	if spec, exists := snap.Spec(d.ID); exists {
 		d.HostURL = cluster.URL(spec)
-		d.Unserved = append(d.Unserved, describeUnserved(cluster, spec)...)
 	}
 
 	d.Tunnel = s.tunnelTo(s.serviceOf(d.ID))

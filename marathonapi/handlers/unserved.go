@@ -200,6 +200,8 @@ func addFindings(d *types.StatusDetail, facts *checks.Cluster) {
 		return
 	}
 
+	d.Unserved = append(d.Unserved, describeUnserved(facts.Reach, spec)...)
+
 	var findings []string
 	for _, w := range checks.Run(checks.Spec(spec), facts) {
 		findings = append(findings, w.Sentence())

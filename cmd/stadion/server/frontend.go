@@ -18,6 +18,7 @@ import (
 	"stadion/marathonapi/metrics"
 	"stadion/marathonapi/sso"
 	"stadion/marathonapi/status/charts"
+	"stadion/marathonapi/types"
 )
 
 // frontend handles HTTP requests. It serves the API while this server is the leader, and forwards requests to the
@@ -104,7 +105,7 @@ func newFrontend(o Options, identity string, l *Listeners, e *election.Election,
 // ServeHTTP serves a request as the leader or passes it to the standby proxy.
 func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if leading := f.current.term.Load(); leading != nil {
-		if r.Method == http.MethodGet || r.Method == http.MethodHead {
+		if types.IsRead(r.Method, r.URL.Path) || r.Method == http.MethodHead {
 			leading.fresh.setStaleHeaders(w.Header())
 		}
 		f.serveAPI(w, r)
