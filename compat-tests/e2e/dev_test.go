@@ -379,6 +379,30 @@ func TestDevBackup(t *testing.T) {
 	}
 }
 
+// TestDevSurvivesStall checks that stadion dev leads again, with the same tasks, after a stall that has outlasted its lease.
+func TestDevSurvivesStall(t *testing.T) {
+	t.Parallel()
+	const leaseTTL = 3 * time.Second
+	d := newDev(t)
+	d.args = append(d.args, "--etcd_lease_ttl", leaseTTL.String())
+	srv := d.start()
+	srv.Must("POST", "/v2/apps", map[string]any{"id": "/web", "cmd": "exec sleep 1000", "cpus": 0.1, "mem": 16}, 201)
+	before := d.awaitSettled(srv, "/web", 1)
+
+	if err := syscall.Kill(srv.Pid(), syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(2 * leaseTTL)
+	if err := syscall.Kill(srv.Pid(), syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+
+	srv.Ready() // Each term prints the line.
+	if after := d.awaitSettled(srv, "/web", 1); fmt.Sprint(after) != fmt.Sprint(before) {
+		t.Errorf("the tasks after the stall = %v, want %v", after, before)
+	}
+}
+
 // TestDevFullDisk checks that stadion dev exits with the cause and a remedy if its disk is full, at startup or later.
 // Once there is free space, it continues with all changes that it had accepted.
 func TestDevFullDisk(t *testing.T) {

@@ -24,6 +24,9 @@ const (
 // that the system clock has changed. The caller should call Run again with new listeners and options.
 var ErrRestart = errors.New("the server must start again")
 
+// ErrAbdicated means that a user has requested the end of the leadership.
+var ErrAbdicated = errors.New("abdicated on request")
+
 // ErrStalled means that the scheduler's loop is blocked. Only the exit of the process stops it.
 var ErrStalled = errors.New("scheduler loop stalled")
 

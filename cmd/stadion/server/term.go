@@ -180,7 +180,7 @@ func (t *term) superviseUntilHandover(ctx context.Context, loopDone chan error) 
 			// that as a failure. Marathon's code 105 does not fit either, because it means that the leadership ended
 			// for a reason other than a signal.
 		case <-t.abdicate:
-			err = Errorf(ExitLeadershipLost, "leadership ended: abdicated on request")
+			err = Errorf(ExitLeadershipLost, "leadership ended: %w", ErrAbdicated)
 		case <-expired:
 			expired = nil
 			lost = true

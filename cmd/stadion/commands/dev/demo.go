@@ -12,7 +12,6 @@ import (
 
 	"stadion/cmd/stadion/cli"
 	"stadion/cmd/stadion/commands/dev/demo"
-	"stadion/cmd/stadion/commands/serve"
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/server"
 	"stadion/core/format"
@@ -48,7 +47,7 @@ func setDemoFlags(f *flags.Values) error {
 }
 
 // serveDemo runs the server and the example shop until ctx is canceled or one of them fails.
-func serveDemo(ctx context.Context, f *flags.Values, l *server.Listeners, o server.Options, dir string) error {
+func serveDemo(ctx context.Context, f *flags.Values, dir string, run func(ctx context.Context, onReady func(url string)) error) error {
 	shop := &demo.Shop{Dir: dir, Gateway: f.Gateway.HTTP, Out: os.Stdout}
 	if err := shop.Install(); err != nil {
 		return err
@@ -57,16 +56,20 @@ func serveDemo(ctx context.Context, f *flags.Values, l *server.Listeners, o serv
 	ctx, stop := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	var shopErr error
-	o.OnReady = func(url string) {
+	isStarted := false
+	err := run(ctx, func(url string) {
+		if isStarted { // The server has restarted.
+			return
+		}
+
+		isStarted = true
 		running.Go(func() {
 			defer stop()
 			if err := runShop(ctx, f, shop, url); ctx.Err() == nil {
 				shopErr = err
 			}
 		})
-	}
-
-	err := serve.Run(ctx, f, l, o)
+	})
 	stop()
 	running.Wait()
 	return errors.Join(shopErr, err)

@@ -145,9 +145,29 @@ func runDev(ctx context.Context, f *flags.Values, manualFiles fs.FS) error {
 	}
 	f.Store.MaxTxnOps = devEtcdTxnOps
 
+	if f.Kubeconfig != "" {
+		fmt.Fprint(os.Stderr, describeTrial(f))
+		defer fmt.Fprint(os.Stderr, describeLeftovers(f))
+	}
+
+	run := func(ctx context.Context, onReady func(url string)) error {
+		return runServer(ctx, f, listeners, log, func() (server.Options, error) {
+			o, err := devOptions(f, embedded, log, manualFiles)
+			o.OnReady = onReady
+			return o, err
+		})
+	}
+	if f.IsDemo {
+		return serveDemo(ctx, f, dir, run)
+	}
+	return run(ctx, nil)
+}
+
+// devOptions returns the options of the server. The gateway may be nil.
+func devOptions(f *flags.Values, embedded *gateway.Gateway, log *zap.Logger, manualFiles fs.FS) (server.Options, error) {
 	o, err := serve.Options(f, log, manualFiles)
 	if err != nil {
-		return err
+		return o, err
 	}
 	o.Store.Exclusive = true
 	o.Access.AllowedHost = f.Hostname
@@ -156,23 +176,16 @@ func runDev(ctx context.Context, f *flags.Values, manualFiles fs.FS) error {
 	if embedded != nil {
 		o.API.AppURL = embedded.AppURL
 	}
+	if f.Kubeconfig != "" {
+		o.API.Kubectl = kubectlCommand(f)
+	}
 
 	// The default kill delay protects other load balancers. The embedded gateway confirms each removal instead.
 	hasOwnProxy := embedded != nil && f.Gateway.HTTP+f.Gateway.HTTPS != ""
 	if hasOwnProxy && !o.Machine.IsKillDelaySet {
 		o.Machine.KillDelayMs = 0
 	}
-
-	if f.Kubeconfig != "" {
-		o.API.Kubectl = kubectlCommand(f)
-		fmt.Fprint(os.Stderr, describeTrial(f))
-		defer fmt.Fprint(os.Stderr, describeLeftovers(f))
-	}
-
-	if f.IsDemo {
-		return serveDemo(ctx, f, listeners, o, dir)
-	}
-	return serve.Run(ctx, f, listeners, o)
+	return o, nil
 }
 
 // newRelays returns the relays through which containers use the gateway's names, or nil if no gateway serves DNS.

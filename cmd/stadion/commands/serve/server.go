@@ -19,9 +19,9 @@ import (
 	"stadion/cmd/stadion/version"
 )
 
-// podRestartInterval is the minimum time between two starts of a server that fails in a pod. Kubernetes does not see these
-// restarts, so its backoff does not apply. A server that has run for longer restarts at once.
-const podRestartInterval = 5 * time.Second
+// restartInterval is the minimum time between two starts of a server that keeps failing. No supervisor sees these restarts, so none
+// delays them.
+const restartInterval = 5 * time.Second
 
 // Command returns "stadion server". The server serves manualFiles at /docs.
 func Command(manualFiles fs.FS) *cobra.Command {
@@ -47,7 +47,8 @@ func runServer(ctx context.Context, f *flags.Values, manualFiles fs.FS) error {
 	}
 
 	isInPod := options.IsInChartPod(f)
-	return runWithRestarts(ctx, log, isInPod, func() error {
+	canRestart := func(err error) bool { return isInPod && canRestartInPod(err) }
+	return RunWithRestarts(ctx, log, canRestart, func() error {
 		if isInPod && !awaitQuorum(ctx, f, log) {
 			return nil
 		}
@@ -55,8 +56,8 @@ func runServer(ctx context.Context, f *flags.Values, manualFiles fs.FS) error {
 	})
 }
 
-// runWithRestarts calls run again after each error that the server can survive in the same process.
-func runWithRestarts(ctx context.Context, log *zap.Logger, isInPod bool, run func() error) error {
+// RunWithRestarts calls run again after server.ErrRestart, and after each other error for which canRestart is true.
+func RunWithRestarts(ctx context.Context, log *zap.Logger, canRestart func(error) bool, run func() error) error {
 	for {
 		start := time.Now()
 		err := run()
@@ -64,8 +65,8 @@ func runWithRestarts(ctx context.Context, log *zap.Logger, isInPod bool, run fun
 		var pause time.Duration
 		switch {
 		case errors.Is(err, server.ErrRestart):
-		case isInPod && canRestartInPod(err):
-			pause = max(0, podRestartInterval-time.Since(start))
+		case canRestart(err):
+			pause = max(0, restartInterval-time.Since(start))
 		default:
 			return err
 		}

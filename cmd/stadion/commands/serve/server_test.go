@@ -19,7 +19,7 @@ func TestRestartsInPodAreSpacedOut(t *testing.T) {
 
 		began := time.Now()
 		var starts []time.Duration
-		err := runWithRestarts(ctx, zap.NewNop(), true, func() error {
+		err := RunWithRestarts(ctx, zap.NewNop(), canRestartInPod, func() error {
 			starts = append(starts, time.Since(began))
 			switch len(starts) {
 			case 3:
