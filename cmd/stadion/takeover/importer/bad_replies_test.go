@@ -45,3 +45,11 @@ func TestFetchSurvivesBadReplies(t *testing.T) {
 		})
 	}
 }
+
+func TestInfoWithEscapeSequenceIsRejected(t *testing.T) {
+	for value, isValid := range map[string]bool{`"a\n"`: true, `["a", 1]`: true, `"\u001b[2J"`: false, `["\u009b2J"]`: false} {
+		if _, err := parseInfo([]byte(`{"marathon_config": {"webui_url": ` + value + `}}`)); (err == nil) != isValid {
+			t.Errorf("parseInfo() with the value %s = %v, want it to be valid: %t", value, err, isValid)
+		}
+	}
+}

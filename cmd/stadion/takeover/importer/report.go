@@ -6,6 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"unicode"
+
+	"github.com/tidwall/gjson"
 
 	"stadion/core"
 	"stadion/offers/mesos"
@@ -59,6 +62,10 @@ func parseInfo(data []byte) (Info, error) {
 		return Info{}, err
 	}
 
+	if hasControlCharacter(gjson.ParseBytes(data)) { // Setup and the rehearsal print the values, and a terminal would execute them.
+		return Info{}, errors.New("/v2/info: a value has a control character; check that the URL points to Marathon")
+	}
+
 	c := info.Config
 	return Info{
 		Raw:              data,
@@ -73,6 +80,20 @@ func parseInfo(data []byte) (Info, error) {
 		bridgeName:       c.Bridge,
 		firstServicePort: cmp.Or(c.PortMin, defaultFirstServicePort),
 	}, nil
+}
+
+// hasControlCharacter reports whether any string in a JSON value has a control character other than white space.
+func hasControlCharacter(value gjson.Result) bool {
+	if value.Type != gjson.JSON {
+		return strings.ContainsFunc(value.Str, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) })
+	}
+
+	for _, member := range value.ForEach {
+		if hasControlCharacter(member) {
+			return true
+		}
+	}
+	return false
 }
 
 // Kind is the kind of object that an Item describes.
