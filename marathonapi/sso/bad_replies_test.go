@@ -58,7 +58,8 @@ func TestLoginsSurviveBadReplies(t *testing.T) {
 		"UserInfo":          {"/userinfo", `{}`, inBrowser},
 	} {
 		start := func(t *testing.T, url string) badreplies.Attempt {
-			p := NewProvider(Config{Issuer: url, ClientID: "stadion", UsernameClaim: "sub", GroupsClaim: "groups"}, func() string { return "s" })
+			cfg := Config{Issuer: url, ClientID: "stadion", UsernameClaim: "sub", GroupsClaim: "groups"}
+			p := NewProvider(cfg, func() string { return "s" })
 			return func(ctx context.Context) error {
 				ctx, cancel := context.WithTimeout(ctx, providerTimeout)
 				defer cancel()

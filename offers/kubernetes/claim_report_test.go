@@ -139,7 +139,8 @@ func TestClaimsAreNamedAfterTheirApp(t *testing.T) {
 	delete(s.claim.Labels, "app.kubernetes.io/part-of")
 	s.publishClaims()
 	s.publishClaims()
-	if want := "name /acme/db map[app.kubernetes.io/name:acme-db app.kubernetes.io/part-of:acme]"; !slices.Equal(s.deleted, []string{want}) {
+	want := "name /acme/db map[app.kubernetes.io/name:acme-db app.kubernetes.io/part-of:acme]"
+	if !slices.Equal(s.deleted, []string{want}) {
 		t.Errorf("writes = %q, want only %q", s.deleted, want)
 	}
 }

@@ -154,10 +154,10 @@ func (o sampleObject) dryRun(ctx context.Context, namespace string, app core.Pat
 	return dryRunError(o.kind, err)
 }
 
-// dryRunError returns the error for a failed dry run of an object. It has the kind core.Unavailable if the API server has not responded.
+// dryRunError returns the error for a failed dry run of an object.
 func dryRunError(kind string, err error) error {
 	if _, isUnreachable := errors.AsType[*url.Error](err); isUnreachable {
-		return core.Errorf(core.Unavailable, "the definition was not checked, because the Kubernetes API server is unreachable: %v", err)
+		return fmt.Errorf("the definition was not checked, because the Kubernetes API server is unreachable: %w", err)
 	}
 	return fmt.Errorf("the Kubernetes API server rejected the %s: %w", kind, err)
 }

@@ -156,7 +156,8 @@ func TestExportedConfigFiles(t *testing.T) {
 	}
 
 	files, m := export("#!/bin/sh")
-	at := slices.IndexFunc(m.template.Spec.Volumes, func(v corev1.Volume) bool { return v.ConfigMap != nil && v.ConfigMap.Name == files.Name })
+	mountsFiles := func(v corev1.Volume) bool { return v.ConfigMap != nil && v.ConfigMap.Name == files.Name }
+	at := slices.IndexFunc(m.template.Spec.Volumes, mountsFiles)
 	if at < 0 {
 		t.Fatalf("no volume mounts %s: %v", files.Name, m.template.Spec.Volumes)
 	}

@@ -212,7 +212,8 @@ func (m *manifest) useDefinedPortNames() map[string]string {
 	for i := range m.template.Spec.Containers {
 		c := &m.template.Spec.Containers[i]
 		for _, p := range c.Ports {
-			if name := defined[p.Name]; name != "" && slices.ContainsFunc(c.Ports, func(q corev1.ContainerPort) bool { return q.Name == name }) {
+			name := defined[p.Name]
+			if name != "" && slices.ContainsFunc(c.Ports, func(q corev1.ContainerPort) bool { return q.Name == name }) {
 				replaced[p.Name] = name
 			}
 		}
