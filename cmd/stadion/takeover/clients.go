@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -23,7 +25,7 @@ type ClientCheck struct {
 	// OnWait is called once for each Marathon that is not running yet.
 	OnWait func(address string)
 
-	settleTimeout, restartTimeout time.Duration // zero selects the defaults
+	settleTimeout, restartTimeout, attemptTimeout time.Duration // zero selects the defaults
 }
 
 const (
@@ -31,7 +33,7 @@ const (
 	defaultSettleTimeout = 10 * time.Second
 	// defaultRestartTimeout covers the minute after which the unit of Marathon's package restarts the former leader.
 	defaultRestartTimeout = 2 * time.Minute
-	clientTimeout         = 20 * time.Second // for one attempt; longer than the timeouts of Marathon's proxy
+	defaultAttemptTimeout = 20 * time.Second // longer than the timeouts of Marathon's proxy
 	clientRetryInterval   = 500 * time.Millisecond
 )
 
@@ -93,7 +95,7 @@ var errNotRunning = errors.New("Marathon is not running there")
 
 // check makes one attempt.
 func (c ClientCheck) check(ctx context.Context, scheme, address string) ClientResult {
-	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.attemptTimeout, defaultAttemptTimeout))
 	defer cancel()
 
 	unchecked := func(err error) ClientResult { return ClientResult{Address: address, Err: err} }
@@ -118,14 +120,19 @@ func (c ClientCheck) check(ctx context.Context, scheme, address string) ClientRe
 		return cutOff(fmt.Errorf("GET /v2/leader fails with status %d", response.Status))
 	}
 
-	stream, err := marathon.OpenStream(ctx, url.Values{"event_type": {"event_stream_detached"}}, nil)
+	var hasResponded atomic.Bool
+	trace := &httptrace.ClientTrace{GotFirstResponseByte: func() { hasResponded.Store(true) }}
+
+	// A Marathon that proxies the stream sends the headers only with the first event. Each stream receives its own attachment at once.
+	stream, err := marathon.OpenStream(httptrace.WithClientTrace(ctx, trace), url.Values{"event_type": {"event_stream_attached"}}, nil)
 	if err == nil {
 		stream.Close()
 		return ClientResult{Address: address}
 	}
 
-	// An interruption proves nothing, and neither does a server that was reached but has rejected the form of the request.
-	if errors.Is(ctx.Err(), context.Canceled) || hasKind(err, core.BadRequest) || hasKind(err, core.NotFound) {
+	// An interruption proves nothing. Neither does a proxy that buffers the events, or a server that rejects the form of the request.
+	mayBeBuffered := ctx.Err() != nil && !hasResponded.Load()
+	if errors.Is(ctx.Err(), context.Canceled) || mayBeBuffered || hasKind(err, core.BadRequest) || hasKind(err, core.NotFound) {
 		return unchecked(fmt.Errorf("it forwards requests, but the event stream was not opened: %w", err))
 	}
 	return cutOff(fmt.Errorf("the event stream cannot be opened: %w", err))

@@ -61,6 +61,35 @@ func TestClientCheck(t *testing.T) {
 		}
 	}
 
+	// The proxy of Marathon 1.6 and earlier sends the headers of a stream with its first event. Early versions also buffer the events.
+	for _, buffersEvents := range []bool{false, true} {
+		proxy := serve(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != "/v2/events" {
+				return
+			}
+			if r.URL.Query().Get("event_type") == "event_stream_attached" && !buffersEvents {
+				_ = http.NewResponseController(w).Flush()
+			}
+			<-r.Context().Done()
+		})
+
+		check := ClientCheck{settleTimeout: 1}
+		if buffersEvents {
+			check.attemptTimeout = 500 * time.Millisecond
+		}
+		got := check.checkAll(t.Context(), Members{"http", []string{proxy}})[0]
+		if got.IsCutOff || (got.Err != nil) != buffersEvents {
+			t.Errorf("a proxy with buffersEvents = %v: got %+v", buffersEvents, got)
+		}
+	}
+
+	// The same silence after a redirect proves that clients fail.
+	silent := serve(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	impatient := ClientCheck{settleTimeout: 1, attemptTimeout: time.Second}
+	if got := impatient.checkAll(t.Context(), Members{"http", []string{redirectEventsTo(silent)}})[0]; !got.IsCutOff {
+		t.Errorf("a redirect to a silent leader: got %+v, want IsCutOff", got)
+	}
+
 	// A standby needs a moment to notice the fence.
 	var requests atomic.Int32
 	late := serve(func(w http.ResponseWriter, _ *http.Request) {
