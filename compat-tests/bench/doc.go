@@ -13,6 +13,9 @@
 //	STADION_BINARY   path of the binary (default ../bin/stadion)
 //	BENCH=full       use the full sizes
 //	BENCH_INSTANCES  number of instances in the large launches and failovers
+//	BENCH_APPS       number of apps in the larger estate of the operations
+//	BENCH_SECTIONS   names of the sections of operations.txt that run
+//	BENCH_SHAPE      one shape for all apps of those estates: grouped, flat, deep, dependent or waiting
 //	BENCH_AGENTS     number of agents with a gateway
 //	BENCH_ROUNDS     number of rounds of a comparison
 //	BENCH_DIR        directory for the databases

@@ -138,10 +138,10 @@ func (e *estate) deploy(apps, instances, version int) error {
 }
 
 // awaitDeployments waits until all deployments have finished. It polls infrequently to limit its effect on the server's CPU time.
-func (e *estate) awaitDeployments() error {
-	return e.await("all deployments have finished", func() (bool, error) {
+func (w *cluster) awaitDeployments() error {
+	return w.await("all deployments have finished", func() (bool, error) {
 		time.Sleep(quietPeriod)
-		return e.isIdle()
+		return w.isIdle()
 	})
 }
 

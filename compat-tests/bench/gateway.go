@@ -24,6 +24,9 @@ const (
 	proxyConnections = 100
 	proxyTargets     = 4
 	proxyBodyBytes   = 1000
+
+	// proxyWarmUp lets a proxy that has been idle open its connections to the targets, and adapt its garbage collector to the load.
+	proxyWarmUp = 1500 * time.Millisecond
 )
 
 // haproxyConfig lets HAProxy do the same work as the gateway. It takes the listen address and the server lines.
@@ -58,7 +61,7 @@ type proxyUnderTest struct {
 	address string
 }
 
-// compareProxies measures the gateway's proxy, Traefik and HAProxy in turn, with the same clients and targets.
+// compareProxies measures the gateway's proxy and the other proxies in turn, with the same clients and targets.
 func (b *bench) compareProxies() error {
 	var ports []int
 	for range proxyTargets {
@@ -77,6 +80,11 @@ func (b *bench) compareProxies() error {
 		return err
 	}
 	defer gateway.stop()
+	bare, err := startBareProxy(ports)
+	if err != nil {
+		return err
+	}
+	defer bare.stop()
 	haproxy, err := startHAProxy(ports)
 	if err != nil {
 		return err
@@ -97,22 +105,29 @@ func (b *bench) compareProxies() error {
 	if b.full {
 		duration = 30 * time.Second
 	}
-	rates := map[*proxyUnderTest][]float64{}
+	rates, costs := map[*proxyUnderTest][]float64{}, map[*proxyUnderTest][]float64{}
 	for range b.rounds {
-		for _, proxy := range []*proxyUnderTest{traefik, gateway, haproxy} {
+		for _, proxy := range []*proxyUnderTest{traefik, gateway, bare, haproxy} {
+			if _, err := proxy.load(proxyWarmUp); err != nil {
+				return fmt.Errorf("%s: %w", proxy.name, err)
+			}
+
+			before := proxy.cpu()
 			rate, err := proxy.load(duration)
 			if err != nil {
 				return fmt.Errorf("%s: %w", proxy.name, err)
 			}
 			rates[proxy] = append(rates[proxy], rate)
+			costs[proxy] = append(costs[proxy], float64((proxy.cpu()-before).Microseconds())/(rate*duration.Seconds()))
 		}
 	}
 
 	compare := func(name string, other *proxyUnderTest) {
-		details := fmt.Sprintf("%d connections for %s; %.0f versus %.0f requests per second", proxyConnections, duration,
-			median(rates[gateway]), median(rates[other]))
+		details := fmt.Sprintf("%d connections for %s; %.0f versus %.0f requests per second, for %.0f versus %.0f µs of CPU time each",
+			proxyConnections, duration, median(rates[gateway]), median(rates[other]), median(costs[gateway]), median(costs[other]))
 		b.record(name, details, ratios(rates[gateway], rates[other])...)
 	}
+	compare("proxy-rate-bare", bare)
 	compare("proxy-rate-traefik", traefik)
 	compare("proxy-rate-haproxy", haproxy)
 	return nil

@@ -27,7 +27,33 @@ type suite struct {
 }
 
 // suites lists all measurements. The Makefile recognizes those that need Kubernetes by the prefixes of their names.
+//
+// The targets of agent-loss-cpu, health-check-cpu, list-deployments, list-queue and kubernetes-launch-rate each lie between a normal run
+// and a run with a deliberate slowdown, such as encoding a list three times. Those of idle-cpu, list-gzip-cpu, suspend-cpu and
+// scrape-cpu only detect a regression.
 var suites = []suite{
+	{local, (*bench).measureOperations, []goal{
+		{name: "operations-growth", target: 1.1,
+			description: "Growth of the CPU time of any command, request or page with its input"},
+		{name: "operations-growth-one", target: 0.3,
+			description: "Growth of the CPU time of an operation on one app, job or group with the rest of the estate"},
+		{name: "operations-write-delay", target: 2,
+			description: "Another client's slowest write during any operation, relative to that during a release without jobs"},
+		{name: "list-old-version", target: 3,
+			description: "CPU time of a polled list in any older compatibility version, relative to 1.11"},
+		{name: "waiting-requests", target: 4,
+			description: "Requests per second of a command that waits"},
+		{name: "unchanged-release-requests", target: 25,
+			description: "Requests for deploying an unchanged directory"},
+		{name: "unchanged-release-cpu", target: 1.3,
+			description: "CPU time for deploying an unchanged directory, relative to validating it"},
+		{name: "release-jobs-cpu", target: 1.5,
+			description: "The server's CPU time for a release in which a tenth of the files are jobs, relative to one without them"},
+	}},
+	{local, (*bench).compareStart, []goal{
+		{name: "start-cpu-nomad", target: 0.7,
+			description: "CPU time of a command that needs no server, relative to Nomad's"},
+	}},
 	{local, (*bench).measureLaunch, []goal{
 		{name: "launch-rate", target: 0.5, isMinimum: true,
 			description: "Launch rate of one large app, relative to a framework that does nothing but launch"},
@@ -86,9 +112,7 @@ var suites = []suite{
 		{name: "offer-cpu-growth-waiting", target: 0.3,
 			description: "Growth of the CPU time per offer with the number of waiting apps"},
 	}},
-	{local, (*bench).measurePosts, []goal{
-		{name: "create-app-slowdown", target: 1.5,
-			description: "Latency of creating an app among many apps, relative to the latency among few"},
+	{local, (*bench).measureLists, []goal{
 		{name: "list-apps", target: 2,
 			description: "Time to list all apps, relative to a plain HTTP handler with the same bytes"},
 		{name: "list-apps-unchanged", target: 1, unit: "ms",
@@ -97,10 +121,6 @@ var suites = []suite{
 	{local, (*bench).measureScrape, []goal{
 		{name: "scrape-cpu", target: 3,
 			description: "CPU time of a scrape by Prometheus, relative to listing the apps, both with gzip"},
-	}},
-	{local, (*bench).measurePages, []goal{
-		{name: "page-cpu", target: 1,
-			description: "CPU time of the slowest page except logs, relative to listing all apps and their tasks, both with gzip"},
 	}},
 	{local, (*bench).deploymentsAndQueue, []goal{
 		{name: "list-deployments", target: 0.6,
@@ -133,6 +153,7 @@ var suites = []suite{
 			description: "Time for a new leader to load the state, relative to only reading its keys"},
 		{name: "reconciliation-time", target: 6, unit: "s",
 			description: "Time for a new leader to reconcile all tasks, per 100,000 tasks"},
+		// This allows for requests that wait for a busy core, but not for one that waits for the whole reconciliation.
 		{name: "reconciliation-stall", target: 200, unit: "ms",
 			description: "Slowest API response during that reconciliation"},
 		{name: "memory-after-failover", target: 1.25,
@@ -149,10 +170,6 @@ var suites = []suite{
 	{local, (*bench).manyJobs, []goal{
 		{name: "jobs-idle-cpu", target: 1.5,
 			description: "CPU use with many jobs of which none is due, relative to an empty server"},
-		{name: "jobs-list", target: 0.5, unit: "s",
-			description: "Time to list the jobs with all embed options, per 10,000 jobs"},
-		{name: "jobs-create-slowdown", target: 1.5,
-			description: "p99 latency of creating a job among many jobs, relative to the latency among few"},
 		{name: "jobs-burst-created", target: 0.5, unit: "s",
 			description: "Time until the last run is created when many jobs are due at once"},
 		{name: "jobs-burst-running", target: 3, unit: "s",
@@ -163,6 +180,8 @@ var suites = []suite{
 			description: "Time of a deployment while many runs fit on no agent, relative to an idle server"},
 	}},
 	{local, (*bench).compareProxies, []goal{
+		{name: "proxy-rate-bare", target: 0.85, isMinimum: true,
+			description: "Request rate of the gateway's proxy, relative to a bare httputil.ReverseProxy"},
 		{name: "proxy-rate-traefik", target: 0.8, isMinimum: true,
 			description: "Request rate of the gateway's proxy, relative to Traefik 3"},
 		{name: "proxy-rate-haproxy", target: 0.25, isMinimum: true,

@@ -53,31 +53,16 @@ func (b *bench) manyJobs() error {
 		return err
 	}
 	defer w.close()
-	post := func(group string) ([]float64, error) {
-		return timings(300, func(k int) error {
-			_, err := w.do(http.MethodPost, "/v1/jobs", dailyJob(fmt.Sprint(group, k)))
-			return err
-		})
-	}
 
 	// The timers of an empty server cost between 0.2% and 1.1% of a core, depending on the machine.
 	withoutJobs := w.idleCPUPercent()
-	few, err1 := post("few.")
-	err2 := w.postEach("/v1/jobs", b.jobs, func(k int) object { return dailyJob(fmt.Sprint("daily.", k)) })
-	many, err3 := post("many.")
-	withJobs := w.idleCPUPercent()
-	lists, err4 := timings(3, func(int) error {
-		_, err := w.do(http.MethodGet, "/v1/jobs?embed=activeRuns,history,historySummary", nil)
-		return err
-	})
-	if err := errors.Join(err1, err2, err3, err4); err != nil {
+	if err := w.postEach("/v1/jobs", b.jobs, func(k int) object { return dailyJob(fmt.Sprint("daily.", k)) }); err != nil {
 		return err
 	}
+	withJobs := w.idleCPUPercent()
 
 	size := fmt.Sprint(b.jobs, " jobs")
 	b.record("jobs-idle-cpu", fmt.Sprintf("%s; %.2f%% versus %.2f%%", size, withJobs, withoutJobs), withJobs/withoutJobs)
-	b.record("jobs-list", size, median(lists)*10_000/float64(b.jobs))
-	b.record("jobs-create-slowdown", size, quantile(many, 0.99)/quantile(few, 0.99))
 	return b.measureJobBurst(w)
 }
 

@@ -19,8 +19,9 @@ const (
 	estateWarmUp = time.Minute
 	// restFactor turns the duration of other measurements into that of a rest. At the full size, a rest then includes the garbage
 	// collection that Go starts every two minutes.
-	restFactor  = 6
-	estateLists = 20
+	restFactor        = 6
+	estateLists       = 20
+	appsWithTasksPath = "/v2/apps?embed=apps.tasks"
 	// scaleDownFactor is the ratio of the two sizes from which an app is scaled to zero.
 	scaleDownFactor = 10
 )

@@ -20,7 +20,7 @@ type sizes struct {
 	unplaced      int   // instances that fit on no agent
 	replaced      int   // instances of the large rolling restart
 	checked       int   // instances with health checks
-	posts         int   // timed POST requests per step
+	officeApps    int   // apps of the larger estate in which all operations run
 	seconds       int   // duration of a measurement of CPU use
 	storedCounts  []int // stored instances; the failovers use the last value
 	lostTasks     int   // tasks on lost agents
@@ -39,7 +39,7 @@ func smallSizes() sizes {
 	return sizes{rounds: 3, instances: 20_000, agents: 5000,
 		apps: []int{10, 100, 1000}, appCount: 1000, agentGateways: 1000,
 		pending: []int{1, 10, 100, 1000}, unplaced: 10_000, replaced: 10_000,
-		checked: 10_000, posts: 60, seconds: 5,
+		checked: 10_000, officeApps: 3000, seconds: 5,
 		storedCounts: []int{1000, 10_000, 50_000}, lostTasks: 10_000,
 		deployments: 1000, streams: 1000, versions: []int{1, 10, 100, 1000}, samples: 40,
 		changes: 150_000, jobs: 10_000, takeoverApps: 500, racePods: 1000, pods: 5000,
@@ -50,7 +50,7 @@ func fullSizes() sizes {
 	return sizes{rounds: 7, instances: 100_000, agents: 5000,
 		apps: []int{10, 100, 1000, 10_000}, appCount: 10_000, agentGateways: 1000,
 		pending: []int{1, 10, 100, 1000, 10_000}, unplaced: 10_000,
-		replaced: 10_000, checked: 10_000, posts: 200, seconds: 20,
+		replaced: 10_000, checked: 10_000, officeApps: 10_000, seconds: 20,
 		storedCounts: []int{1000, 10_000, 100_000}, lostTasks: 10_000,
 		deployments: 1000, streams: 1000, versions: []int{1, 10, 100, 1000}, samples: 120,
 		changes: 500_000, jobs: 100_000, takeoverApps: 5000, racePods: 3000, pods: 50_000,
@@ -66,6 +66,9 @@ func selectSizes(isFull bool) sizes {
 
 	if n, err := strconv.Atoi(os.Getenv("BENCH_ROUNDS")); err == nil {
 		s.rounds = n
+	}
+	if n, err := strconv.Atoi(os.Getenv("BENCH_APPS")); err == nil {
+		s.officeApps = n
 	}
 	if n, err := strconv.Atoi(os.Getenv("BENCH_AGENTS")); err == nil {
 		s.agentGateways = n
@@ -94,6 +97,8 @@ func main() {
 		err = runEcho()
 	case len(os.Args) == 4 && os.Args[1] == pollMode:
 		err = runPoller(os.Args[2], os.Args[3])
+	case len(os.Args) > 3 && os.Args[1] == bareProxyMode:
+		err = runBareProxy(os.Args[2], os.Args[3:])
 	default:
 		err = runSuites(os.Args[1:])
 	}

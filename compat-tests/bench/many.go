@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -45,66 +44,22 @@ func (w *cluster) postMany(group string, apps, instances, clients int) error {
 	return <-failed
 }
 
-// measurePosts times the creation of an app among few and among many apps, and then the reads of the resulting list.
-func (b *bench) measurePosts() error {
+// measureLists measures the time of a full and of a conditional read of the app list.
+func (b *bench) measureLists() error {
 	w, err := newCluster(1)
 	if err != nil {
 		return err
 	}
 	defer w.close()
 
-	few, many := b.apps[0], b.apps[len(b.apps)-1]
-	var ms, inPuts []float64
-	have := 0
-	for _, n := range []int{few, many} {
-		if err := w.postMany(fmt.Sprintf("/g%d", n), n-have, 0, 1); err != nil {
-			return err
-		}
-		have = n
-
-		posts, puts, err := w.postsAndPuts(n, b.posts)
-		if err != nil {
-			return err
-		}
-		ms = append(ms, median(posts)*1000)
-		// Noise from the machine and the disk affects the puts equally, so the latencies are compared as multiples of a put.
-		inPuts = append(inPuts, median(posts)/median(puts))
+	apps := b.apps[len(b.apps)-1]
+	if err := w.postMany("/listed", apps, 0, 1); err != nil {
+		return err
+	}
+	if err := w.awaitDeployments(); err != nil {
+		return err
 	}
 
-	details := fmt.Sprintf("%s ms among %d apps, and %s ms among %d", formatNumber(ms[1]), many, formatNumber(ms[0]), few)
-	b.record("create-app-slowdown", details, inPuts[1]/inPuts[0])
-	return b.measureLists(w)
-}
-
-// postsAndPuts alternates between posting an app and putting the same bytes into etcd, and returns the durations in
-// seconds. It deletes the apps afterwards.
-func (w *cluster) postsAndPuts(n, rounds int) (posts, puts []float64, err error) {
-	c, err := w.etcdClient()
-	if err != nil {
-		return nil, nil, err
-	}
-	defer c.Close()
-	for i := range rounds {
-		began := time.Now()
-		text, err := w.do(http.MethodPost, "/v2/apps", app(fmt.Sprintf("/extra/p-%d-%d", n, i), 0))
-		if err != nil {
-			return nil, nil, err
-		}
-		posts = append(posts, time.Since(began).Seconds())
-		began = time.Now()
-		if _, err := c.Put(context.Background(), fmt.Sprintf("/raw/%d", i), string(text)); err != nil {
-			return nil, nil, err
-		}
-		puts = append(puts, time.Since(began).Seconds())
-	}
-	if _, err := w.do(http.MethodDelete, "/v2/groups/extra?force=true", nil); err != nil {
-		return nil, nil, err
-	}
-	return posts, puts, w.await("the extra apps are gone", w.isIdle)
-}
-
-// measureLists measures the time of a full and of a conditional read of the app list.
-func (b *bench) measureLists(w *cluster) error {
 	text, err := w.do(http.MethodGet, "/v2/apps", nil)
 	if err != nil {
 		return err
@@ -127,7 +82,7 @@ func (b *bench) measureLists(w *cluster) error {
 			*side.took = append(*side.took, s)
 		}
 	}
-	size := fmt.Sprintf("%d apps in %d KiB", b.apps[len(b.apps)-1], len(text)>>10)
+	size := fmt.Sprintf("%d apps in %d KiB", apps, len(text)>>10)
 	details := fmt.Sprintf("%s; %s ms versus %s ms", size, formatNumber(median(ours)*1000), formatNumber(median(baseline)*1000))
 	b.record("list-apps", details, median(ours)/median(baseline))
 

@@ -3,7 +3,6 @@ package main
 import (
 	"bufio"
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,12 +11,14 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 const (
 	readyTimeout   = 60 * time.Second
 	stopTimeout    = 20 * time.Second
-	clockTick      = 10 * time.Millisecond // unit of the CPU times in /proc/PID/stat
+	clockTick      = 10 * time.Millisecond // unit of the CPU time below which a process counts as quiet
 	maxStderrBytes = 16 << 10              // bytes of stderr kept per process
 )
 
@@ -122,21 +123,14 @@ func (p *process) stop() {
 }
 
 // cpu returns the user and system CPU time that the process has used.
-func (p *process) cpu() time.Duration { return cpuOf(p.cmd.Process.Pid) }
-
-func cpuOf(pid int) time.Duration {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
+func (p *process) cpu() time.Duration {
+	// This is the ID that clock_getcpuclockid(3) returns. The times in /proc are too coarse for a single request.
+	const schedulerClock = 2
+	var used unix.Timespec
+	if err := unix.ClockGettime(int32(^p.cmd.Process.Pid<<3|schedulerClock), &used); err != nil {
 		return 0
 	}
-	fields := strings.Fields(string(b[bytes.LastIndexByte(b, ')')+1:]))
-	const utime, stime = 11, 12 // field indexes after the command name
-	u, err1 := strconv.ParseInt(fields[utime], 10, 64)
-	s, err2 := strconv.ParseInt(fields[stime], 10, 64)
-	if errors.Join(err1, err2) != nil {
-		return 0
-	}
-	return time.Duration(u+s) * clockTick
+	return time.Duration(used.Nano())
 }
 
 // rss returns the resident memory in KiB.

@@ -204,6 +204,9 @@ func (r *report) recordError(name string, err error) {
 	fmt.Printf("%-7s %s: %v\n", verdictError, name, err)
 }
 
+// skip prints why the named goal has not been measured, which is not an error.
+func (r *report) skip(name, reason string) { fmt.Printf("%-7s %s: %s\n", "skipped", name, reason) }
+
 // recordSuiteError records an error for each goal of a suite that has no result yet.
 func (r *report) recordSuiteError(s suite, err error) {
 	for _, g := range s.goals {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-const minCPUTime = 600 * time.Millisecond // enough server CPU time to hide the 10 ms resolution
+const minCPUTime = 600 * time.Millisecond // enough server CPU time to include garbage collections
 
 const (
 	scrapedApps = 10_000

@@ -62,8 +62,13 @@ func newClusterWith(masterFlags []string, agents int, flags ...string) (*cluster
 }
 
 // newDefaultCluster is like newClusterWith, but the server collects the usage of tasks, as it does by default.
-func newDefaultCluster(masterFlags []string, agents int, flags ...string) (w *cluster, err error) {
-	w = &cluster{client: newHTTPClient()}
+func newDefaultCluster(masterFlags []string, agents int, flags ...string) (*cluster, error) {
+	return newClusterAs(newHTTPClient(), masterFlags, agents, flags...)
+}
+
+// newClusterAs is like newDefaultCluster, but sends its requests with the given client.
+func newClusterAs(client *http.Client, masterFlags []string, agents int, flags ...string) (w *cluster, err error) {
+	w = &cluster{client: client}
 	defer func() {
 		if err != nil {
 			w.close()
