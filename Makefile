@@ -21,7 +21,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off -gcflags=all=-dw
 SIMULATIONS     = stadion/leader/machine/explorer stadion/leader/simulation stadion/marathonapi/status/traffic stadion/cmd/stadion/incidents
 E2E_PACKAGES    = $(addprefix stadion/,leader/election marathonapi/jobs cmd/stadion/member cmd/stadion/installation leader/store \
 	marathonapi/gateway offers/minimesos offers/minimesos/agent)
-QUICK_BLACK_BOX = $(addprefix stadion/compat-tests/,cluster scenarios)
+QUICK_BLACK_BOX = $(addprefix stadion/compat-tests/,cluster scenarios bench)
 
 # A test whose name ends in _Slow runs only in "make test-long". One that ends in _Timed needs a short timeout on the real clock, so a
 # stalled machine can fail it, and it runs in "make test-e2e". Packages compile in parallel anyway, and the compiler needs
