@@ -24,7 +24,7 @@ func (a *Actor) CheckSpec(old, spec core.RunSpec, ownerOf VolumeOwner) error {
 	if needs.isEmpty() {
 		return nil
 	}
-	if old != nil && isOnlyScaled(old, spec) {
+	if old != nil && IsOnlyScaled(old, spec) {
 		return nil
 	}
 
@@ -170,9 +170,9 @@ func (a *Actor) checkPrivileged(id core.PathID, fields []string) error {
 	return &core.Error{Kind: core.Forbidden, Message: DeniedMessage, Details: details}
 }
 
-// isOnlyScaled reports whether spec would run the same containers as old. A service port of 0 in spec matches any port
+// IsOnlyScaled reports whether spec would run the same containers as old. A service port of 0 in spec matches any port
 // in old, because the server replaces 0 with an assigned port when it stores a definition.
-func isOnlyScaled(old, spec core.RunSpec) bool {
+func IsOnlyScaled(old, spec core.RunSpec) bool {
 	stored, wasApp := old.(*core.App)
 	sent, isApp := spec.(*core.App)
 	if !wasApp || !isApp {

@@ -19,6 +19,9 @@ func NewRequests(tree core.Tree, specs []core.RunSpec) []routing.Claim {
 	for _, spec := range specs {
 		isHeld := map[routing.Name]bool{}
 		if current, exists := tree.Spec(spec.SpecID()); exists {
+			if auth.IsOnlyScaled(current, spec) { // Finding the claims is most of the cost of an unchanged definition.
+				continue
+			}
 			for _, claim := range routing.Claims(current) {
 				isHeld[claim.Name] = true
 			}
