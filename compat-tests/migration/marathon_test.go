@@ -237,6 +237,7 @@ func (m *marathon) serve(w http.ResponseWriter, r *http.Request) {
 	case target == nil:
 		target = &url.URL{Scheme: m.cluster.scheme(), Host: leader}
 		r.Header.Add("X-Marathon-Via", "1.1 "+m.address)
+		w.Header().Add("X-Marathon-Via", "1.1 "+m.address)
 	case m.serveAsLeader(w, r):
 		return
 	default:
