@@ -83,7 +83,8 @@ var onlyIn = map[string][]string{
 		"offers/remoteclock", "marathonapi/gateway/nameserver", "leader/secrets", "marathonapi/controllers/usage",
 		"marathonapi/controllers/capacity",
 		"marathonapi/controllers/autoscale",
-		"leader/election", "marathonapi/handlers", "marathonapi/auth", "offers/kubernetes/...", "offers/mesos", "offers/minimesos",
+		"leader/election", "marathonapi/handlers", "marathonapi/admission", "marathonapi/dryrun", "marathonapi/auth",
+		"offers/kubernetes/...", "offers/mesos", "offers/minimesos",
 		"leader/store/etcdtest", "marathonapi/sso", "cmd/stadion/takeover", "cmd/stadion/installation", "cmd/stadion/member"},
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"stadion/core"
+	"stadion/marathonapi/admission"
 )
 
 // No agent sends offers here, so each deployment runs until it is replaced, canceled or rolled back.
@@ -48,7 +49,7 @@ func TestNoSequenceOfWritesSharesAServiceName(t *testing.T) {
 	}
 }
 
-type noReceivers struct{ AlertReceivers }
+type noReceivers struct{ admission.AlertReceivers }
 
 func (noReceivers) Check(core.Receiver) error { return errors.New("unknown receiver") }
 

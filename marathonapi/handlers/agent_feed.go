@@ -7,13 +7,14 @@ import (
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/gateway/agentfeed"
+	"stadion/marathonapi/status/gateways"
 )
 
 func (s *Server) newAgentFeed() *agentfeed.Hub {
 	framework, _ := s.flagValue("framework_name").(string)
 	return agentfeed.NewHub(agentfeed.Config{
 		Loop:            s.loop,
-		Releasing:       releasingSpecs,
+		Releasing:       gateways.ReleasingSpecs,
 		CheckLeadership: s.checkLeadership,
 		Cluster: func(snap *state.Snapshot) agentfeed.Cluster {
 			return agentfeed.Cluster{

@@ -8,6 +8,7 @@ import (
 	"stadion/core"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/render"
+	"stadion/marathonapi/status/selector"
 )
 
 // lookupApp returns the app whose ID is in the URL path, or a 404 error.
@@ -23,7 +24,7 @@ func (r *request) lookupApp() (*core.App, error) {
 type appFilter struct {
 	id, cmd  string
 	hasCmd   bool
-	label    selector
+	label    selector.Selector
 	exactIDs []core.PathID // sorted and unique; empty if the request names no apps
 }
 
@@ -38,7 +39,7 @@ func (r *request) appFilter() (f appFilter, err error) {
 	slices.Sort(f.exactIDs)
 	f.exactIDs = slices.Compact(f.exactIDs)
 
-	f.label, err = parseSelector(q.Get("label"))
+	f.label, err = selector.Parse(q.Get("label"))
 	return f, err
 }
 
@@ -50,7 +51,7 @@ func (f *appFilter) matches(a *core.App) bool {
 	if f.hasCmd && (a.Cmd == nil || !strings.Contains(strings.ToLower(*a.Cmd), f.cmd)) {
 		return false
 	}
-	return f.label.matches(a.Labels)
+	return f.label.Matches(a.Labels)
 }
 
 // filteredApps returns the apps that the client may view and that pass a filter, sorted by ID.

@@ -10,6 +10,8 @@ import (
 	"stadion/core"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/checks/assess"
+	"stadion/marathonapi/openapi"
+	"stadion/marathonapi/status/engines"
 	"stadion/marathonapi/types"
 	"stadion/offers/inspect"
 )
@@ -35,7 +37,7 @@ const gatewayReportPollInterval = 100 * time.Millisecond
 var assessmentRoutes = []Route{{
 	Method: "GET", Pattern: "/v2/assessment", Query: []string{"id"}, Produces: jsonOnly, IsExtension: true,
 	Summary:  "check whether apps, pods and jobs can move to Kubernetes (extension)",
-	Response: schemaOf[types.Assessment](), Needs: needFilter, handle: (*Server).getAssessment,
+	Response: openapi.SchemaOf[types.Assessment](), Needs: needFilter, handle: (*Server).getAssessment,
 }}
 
 // getAssessment serves GET /v2/assessment. It assesses the definitions that the id parameters select, provided that the
@@ -58,7 +60,7 @@ func (s *Server) getAssessment(r *request) error {
 	for n := range definitions {
 		// A lookup reveals which Kubernetes objects exist, so it requires the same permission as a move.
 		d := &definitions[n]
-		if d.IsContext || !r.isAllowed(auth.Update, d.Path) {
+		if d.IsContext || !r.caller().IsAllowed(auth.Update, d.Path) {
 			continue
 		}
 		for _, spec := range d.Specs {
@@ -70,7 +72,7 @@ func (s *Server) getAssessment(r *request) error {
 	env.AddGateways(s.awaitGatewayServices(ctx, r))
 	env.IsBaseline = m.IsBaseline != nil && m.IsBaseline(r.Request().Context())
 	if engine := s.inspectors()[m.Engine]; engine != nil && r.snap.Connection(m.Engine).Connected {
-		if nodes, err := s.cachedAgents(m.Engine, engine); err == nil {
+		if nodes, err := s.agentService().Cached(m.Engine, engine); err == nil {
 			env.Nodes, env.HasNodes = nodes, true
 		}
 	}
@@ -82,7 +84,7 @@ func (s *Server) getAssessment(r *request) error {
 // a move would otherwise skip the apps that need them.
 func (s *Server) awaitGatewayServices(ctx context.Context, r *request) []*types.GatewayServices {
 	for {
-		cluster := s.reachCluster(r)
+		cluster := s.gatewayService().ReachCluster(r.caller())
 		if !cluster.IsIncomplete || ctx.Err() != nil {
 			return cluster.Gateways
 		}
@@ -115,7 +117,7 @@ func (r *request) assessedIDs() ([]core.PathID, error) {
 // the client may not view it. Such a definition is not assessed itself.
 func (r *request) assessedDefinitions(ids []core.PathID, target core.Engine) (definitions []assess.Definition) {
 	add := func(d assess.Definition, isSelected bool) {
-		d.IsHidden = !r.mayView(d.Path)
+		d.IsHidden = !r.caller().MayView(d.Path)
 		d.IsContext = d.IsHidden || !isSelected
 		definitions = append(definitions, d)
 	}
@@ -136,7 +138,7 @@ func (r *request) assessedDefinitions(ids []core.PathID, target core.Engine) (de
 
 	isSelected := make(map[core.JobKey]bool)
 	for _, id := range ids {
-		for _, e := range r.selectJobs(id) {
+		for _, e := range engines.SelectJobs(r.caller(), id) {
 			isSelected[e.Key] = true
 		}
 	}

@@ -3,27 +3,18 @@ package handlers
 import (
 	"fmt"
 	"net/http"
-	"slices"
 
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/deployments"
+	"stadion/marathonapi/openapi"
 	"stadion/marathonapi/types"
 )
-
-// Autoscaler gives the API access to the controller that scales apps.
-type Autoscaler interface {
-	// Status returns the result of the latest evaluation of an app, or the zero value if the app has not been
-	// evaluated.
-	Status(core.PathID) types.AutoscalerStatus
-	// QueryNames returns the sorted names of the queries that a policy may use.
-	QueryNames() []string
-}
 
 var autoscaleRoutes = []Route{{
 	Method: "GET", Pattern: "/v2/autoscalers", Produces: jsonOnly, IsExtension: true,
 	Summary:  "list the autoscaled apps and the autoscaler's decisions (extension)",
-	Response: schemaOf[types.AutoscalerList](), Needs: needFilter, handle: (*Server).listAutoscalers,
+	Response: openapi.SchemaOf[types.AutoscalerList](), Needs: needFilter, handle: (*Server).listAutoscalers,
 }}
 
 // listAutoscalers handles GET /v2/autoscalers.
@@ -31,7 +22,7 @@ func (s *Server) listAutoscalers(r *request) error {
 	list := types.AutoscalerList{Autoscalers: []types.Autoscaler{}}
 	for spec := range r.snap.SpecsBelow(core.Root) {
 		_, isSet := core.PromotedVersion(r.snap, spec).SpecLabels()[core.LabelAutoscale]
-		if !isSet || !r.mayView(spec.SpecID()) {
+		if !isSet || !r.caller().MayView(spec.SpecID()) {
 			continue
 		}
 		if a := s.autoscalerOf(r, spec.SpecID()); a != nil {
@@ -87,40 +78,4 @@ func (s *Server) autoscalerOf(r *request, id core.PathID) *types.Autoscaler {
 		a.Reason = "The autoscaler has not evaluated the app yet."
 	}
 	return a
-}
-
-// checkAutoscaleQueries rejects a change that adds an unknown query to an autoscaling policy. A query is unknown if it
-// is not configured on the server.
-func (s *Server) checkAutoscaleQueries(tree core.Tree, ch core.Change) error {
-	var v core.Violations
-	for _, spec := range ch.Put {
-		policy, hasPolicy := core.AutoscalePolicyOf(spec)
-		if !hasPolicy || s.autoscaler == nil {
-			continue
-		}
-
-		var previous core.AutoscalePolicy
-		if old, exists := tree.Spec(spec.SpecID()); exists {
-			previous, _ = core.AutoscalePolicyOf(old)
-		}
-
-		for _, target := range policy.Targets {
-			name, isQuery := target.QueryName()
-			if !isQuery || slices.Contains(previous.Targets, target) {
-				continue
-			}
-			if names := s.autoscaler.QueryNames(); !slices.Contains(names, name) {
-				v.Add("/labels/"+core.LabelAutoscale, describeUnknownQuery(spec.SpecID(), name, names))
-			}
-		}
-	}
-	return v.Err(core.ValidationFailedMessage)
-}
-
-func describeUnknownQuery(app core.PathID, name string, known []string) string {
-	text := fmt.Sprintf("%s uses the unknown query %q; ask an operator to add it to --autoscale_queries_file", app, name)
-	if len(known) > 0 {
-		text += ", or use one of " + format.List(known, 20)
-	}
-	return text
 }

@@ -14,6 +14,9 @@ import (
 	"stadion/core/state"
 	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/auth/access"
+	"stadion/marathonapi/openapi"
+	"stadion/marathonapi/restoration"
 	"stadion/marathonapi/types"
 )
 
@@ -26,7 +29,7 @@ var backupRoutes = []Route{
 		Method: "POST", Pattern: types.RestorePath, Query: []string{paramDryRun, paramWithTokens},
 		Consumes: types.BackupContentType, HasRawBody: true, Produces: jsonOnly, IsExtension: true,
 		Summary:  "deploy the definitions in an uploaded backup (extension)",
-		Response: schemaOf[types.RestoreResult](), Needs: needAdministrator, handle: (*Server).restoreBackup,
+		Response: openapi.SchemaOf[types.RestoreResult](), Needs: needAdministrator, handle: (*Server).restoreBackup,
 	},
 }
 
@@ -35,14 +38,7 @@ type Backups interface {
 	// WriteBackup writes a consistent backup to w.
 	WriteBackup(ctx context.Context, w io.Writer) error
 	// VerifyBackup reads a backup and loads it into memory. It does not change the stored state.
-	VerifyBackup(ctx context.Context, r io.Reader) (*VerifiedBackup, error)
-}
-
-// VerifiedBackup is a backup that is ready to be restored.
-type VerifiedBackup struct {
-	Created  core.Timestamp
-	State    *state.View // the state in the backup
-	Warnings []string    // sentences about differences between the backup and the server's settings
+	VerifyBackup(ctx context.Context, r io.Reader) (*restoration.VerifiedBackup, error)
 }
 
 // acquireBackupSlot waits until no other backup or restore is in progress. Only one may run at a time, because each
@@ -118,13 +114,13 @@ func (s *Server) restoreBackup(r *request) error {
 }
 
 // restore checks a backup and, unless the request is a dry run, starts the deployment of its definitions.
-func (s *Server) restore(r *request, backup *VerifiedBackup, withTokens bool) (types.RestoreResult, error) {
+func (s *Server) restore(r *request, backup *restoration.VerifiedBackup, withTokens bool) (types.RestoreResult, error) {
 	r.snap = s.loop.Snapshot() // The state may have changed during the upload.
 	current := &r.snap.View
 	command := machine.Restore{Backup: backup.State, By: r.author(), WithTokens: withTokens}
 	now := core.NewTimestamp(s.now())
 
-	result, err := PlanRestore(current, backup, withTokens, now)
+	result, err := restoration.Plan(current, backup, withTokens, now)
 	if err != nil {
 		return result, err
 	}
@@ -132,7 +128,7 @@ func (s *Server) restore(r *request, backup *VerifiedBackup, withTokens bool) (t
 		return result, err
 	}
 
-	secrets, warnings := s.secretsToRestore(current, backup.State)
+	secrets, warnings := s.overviewService().SecretsToRestore(current, backup.State)
 	command.Secrets = secrets
 	result.Warnings = append(result.Warnings, warnings...)
 
@@ -154,19 +150,19 @@ func (s *Server) restore(r *request, backup *VerifiedBackup, withTokens bool) (t
 
 // previewRestore returns the plan of the change that a restore deploys, or nil if it changes no app or pod.
 func (s *Server) previewRestore(r *request, ch core.Change) (*types.Plan, error) {
-	update, err := s.admitChange(r, ch)
+	update, err := s.dryRunService(r).AdmitChange(r.caller(), ch)
 	if err != nil || len(update.Changes) == 0 {
 		return nil, err
 	}
 
-	p, err := s.predictChange(r, machine.UpdateTree{Change: ch}, ch, update)
+	p, err := s.dryRunService(r).PredictChange(r.caller(), machine.UpdateTree{Change: ch}, ch, update)
 	if err != nil {
 		return nil, err
 	}
 
-	s.addEffects(r, p)
-	plan := s.describePrediction(r, p)
-	plan.Warnings = append(p.warnings, s.placementWarnings(r, p)...)
+	s.dryRunService(r).AddEffects(r.caller(), p)
+	plan := s.dryRunService(r).DescribePrediction(r.caller(), p)
+	plan.Warnings = append(p.Warnings, s.dryRunService(r).PlacementWarnings(r.caller(), p)...)
 	return plan, nil
 }
 
@@ -176,17 +172,31 @@ func recordRestore(record *auth.AuditRecord, result types.RestoreResult, withTok
 		ID:     core.Root,
 		Change: "restore",
 		Diff: map[string]auth.FieldChange{
-			"backupCreated": {To: jsonOrNil(result.Created)},
-			paramWithTokens: {To: jsonOrNil(withTokens)},
+			"backupCreated": {To: access.JsonOrNil(result.Created)},
+			paramWithTokens: {To: access.JsonOrNil(withTokens)},
 		},
 	})
 
 	// Add the removals first, because a record holds a limited number of entries and must not omit a removal.
 	for _, isRemoval := range []bool{true, false} {
 		for _, c := range result.Changes {
-			if (c.Action == actionRemove) == isRemoval {
+			if (c.Action == restoration.ActionRemove) == isRemoval {
 				record.Add(auth.Entry{ID: core.PathID(c.ID), Change: c.Action})
 			}
 		}
 	}
+}
+
+// checkSameFramework returns a Conflict error if a backup has another framework ID than the cluster on any engine.
+func (s *Server) checkSameFramework(current, backup *state.View) error {
+	for _, name := range s.cfg.Offers.EngineNames() {
+		engine := core.ParseEngine(name)
+		own := current.Connection(engine).FrameworkID
+		other := backup.Connection(engine).FrameworkID
+		if other != "" && other != own {
+			return core.Errorf(core.Conflict, "The backup is from another cluster: its framework ID for %s is %q, but this cluster's "+
+				`is %q. Nothing was changed. If that cluster is lost, continue it with "stadion recover".`, engine, other, own)
+		}
+	}
+	return nil
 }

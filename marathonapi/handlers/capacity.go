@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"stadion/core"
+	"stadion/marathonapi/openapi"
 	"stadion/marathonapi/types"
 )
 
@@ -18,7 +19,7 @@ type CapacitySignals interface {
 var capacityRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/capacity", Produces: jsonOnly, IsExtension: true,
-		Summary: "get the recommendations for adding and removing agents (extension)", Response: schemaOf[types.CapacityReport](),
+		Summary: "get the recommendations for adding and removing agents (extension)", Response: openapi.SchemaOf[types.CapacityReport](),
 		Needs: needAny, handle: (*Server).getCapacity,
 	},
 }

@@ -14,6 +14,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/machine"
+	"stadion/marathonapi/auth/access"
 	"stadion/marathonapi/compat"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/types"
@@ -57,7 +58,7 @@ func (r oldRig) expectNoChange(version, method, path, body string) {
 	r.send(version, method, path, body)
 	if after, _ := r.loop.Snapshot().Spec("/g/a"); !after.SameDefinition(before) {
 		r.Errorf("%s %s %s changed the definition\nfrom %s\nto   %s", method, path, body,
-			jsonOrNil(before), jsonOrNil(after))
+			access.JsonOrNil(before), access.JsonOrNil(after))
 	}
 }
 
@@ -102,7 +103,7 @@ func withoutVersion(app gjson.Result) string {
 		panic(err)
 	}
 	delete(fields, "version")
-	return string(jsonOrNil(fields))
+	return string(access.JsonOrNil(fields))
 }
 
 func TestUnchangedDefinitionsRestartNothingInAnyVersion(t *testing.T) {

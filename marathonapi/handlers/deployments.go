@@ -27,7 +27,7 @@ func (s *Server) listDeployments(r *request) error {
 		e.Raw("[")
 		first := true
 		for _, d := range r.snap.ListedDeployments() {
-			if !r.mayViewDeployment(d) {
+			if !r.caller().MayViewDeployment(d) {
 				continue
 			}
 			e.Comma(&first)
@@ -49,18 +49,18 @@ func (s *Server) newStallExplainer(r *request) render.StallExplainer {
 	explained := 0
 	return func(stall state.Stall) *explain.Explanation {
 		explained++
-		return explain.Stall(&r.snap.View, s.cfg.Offers, stall, now, r.mayView, explained > maxFullExplanations)
+		return explain.Stall(&r.snap.View, s.cfg.Offers, stall, now, r.caller().MayView, explained > maxFullExplanations)
 	}
 }
 
 // cancelDeployment handles DELETE /v2/deployments/{id}.
 func (s *Server) cancelDeployment(r *request) error {
 	force := r.boolParam("force")
-	if err := r.authorizeDeployment(r.vars["id"], force); err != nil {
+	if err := r.caller().AuthorizeDeployment(r.vars["id"], force); err != nil {
 		return err
 	}
 	if !force { // A forced cancellation does not roll back any definitions.
-		if err := s.admitRollback(r, r.vars["id"]); err != nil {
+		if err := s.admissionService().AdmitRollback(r.caller(), r.vars["id"]); err != nil {
 			return err
 		}
 	}
@@ -85,7 +85,7 @@ func (s *Server) cancelDeployment(r *request) error {
 // promote handles POST /v2/deployments/{id}/promote. It responds with the deployment.
 func (s *Server) promote(r *request) error {
 	id := r.vars["id"]
-	if err := r.authorizeDeployment(id, false); err != nil {
+	if err := r.caller().AuthorizeDeployment(id, false); err != nil {
 		return err
 	}
 	app, err := r.namedApp()

@@ -13,11 +13,13 @@ import (
 	"stadion/leader/machine"
 	"stadion/leader/observed"
 	"stadion/marathonapi/checks"
+	"stadion/marathonapi/dryrun"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/jobs/dialect"
 	"stadion/marathonapi/jobs/metronome"
 	"stadion/marathonapi/jobs/workflows"
+	"stadion/marathonapi/openapi"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )
@@ -64,20 +66,20 @@ func dialectRoutes(cfg chronos.Config) []Route {
 }
 
 // schemaByName returns the schema for a name in a dialect.Route, or nil for "".
-func schemaByName(name string) bodySchema {
+func schemaByName(name string) openapi.Schema {
 	if element, isList := strings.CutPrefix(name, "[]"); isList {
-		return arrayOf(schemaByName(element))
+		return openapi.ArrayOf(schemaByName(element))
 	}
 
 	switch name {
 	case "":
 		return nil
 	case "Object":
-		return schemaOf[object]()
+		return openapi.SchemaOf[openapi.Object]()
 	case "Run":
 		return runSchema
 	}
-	return schemaNamed(name)
+	return openapi.SchemaNamed(name)
 }
 
 // dialectHandler adapts a job API handler, which does not depend on this package, to a route handler.
@@ -93,15 +95,15 @@ func dialectHandler(handle func(*dialect.Call) error) func(*Server, *request) er
 				View:         &r.snap.View,
 				Offers:       s.cfg.Offers,
 				Now:          core.NewTimestamp(s.now()),
-				CanView:      r.mayView,
-				CanViewJob:   r.mayViewJobKey,
+				CanView:      r.caller().MayView,
+				CanViewJob:   r.caller().MayViewJobKey,
 				AgentsNeeded: s.agentsNeeded,
 			},
 			Definitions:   &s.definitions,
 			Body:          r.readBody,
 			ReserveMemory: r.memory().reserveForEncoding,
 			Author:        r.author(),
-			Admit:         func(v *state.View, job *core.Job) error { return s.admitJob(r, v, job) },
+			Admit:         func(v *state.View, job *core.Job) error { return s.admissionService().AdmitJob(r.caller(), v, job) },
 		}
 		c.Submit = func(cmd jobrunner.Command) (any, error) {
 			result, err := s.loop.Submit(c.Request.Context(), r.withBudgetScope(machine.JobCommand{Command: cmd}))
@@ -139,7 +141,7 @@ func (s *Server) previewJob(r *request, c *dialect.Call, handle func(*dialect.Ca
 	if err != nil {
 		return err
 	}
-	return r.respond(http.StatusOK, preview{Steps: []core.WireStep{}, Plan: plan})
+	return r.respond(http.StatusOK, dryrun.Response{Steps: []core.WireStep{}, Plan: plan})
 }
 
 // planJob runs the handler of a dry run that saves a job, and returns its plan.
@@ -164,7 +166,7 @@ func (s *Server) planJob(r *request, c *dialect.Call, handle func(*dialect.Call)
 	plan := &types.Plan{Title: c.View.JobName(job.Key), Effects: []string{}, Differences: differences}
 	plan.Warnings = append(change.Run(), s.placeJob(r, c.View, job, engine)...)
 	if _, exists := c.View.Job(job.Key); !exists {
-		plan.Warnings = append(plan.Warnings, sharedIDWarnings(r, job.Key.ID(), plan.Title, job.Key)...)
+		plan.Warnings = append(plan.Warnings, dryrun.SharedIDWarnings(r.caller(), job.Key.ID(), plan.Title, job.Key)...)
 	}
 	return plan, nil
 }
@@ -177,7 +179,7 @@ func (s *Server) placeJob(r *request, v *state.View, job *core.Job, engine strin
 	}
 
 	name := v.JobName(job.Key)
-	agents := s.currentAgents(r)
+	agents := s.agentService().Current(r.caller())
 	effort := 0
 	for _, app := range job.Apps() {
 		spec := core.WithEngine(app, engine)
@@ -185,8 +187,8 @@ func (s *Server) placeJob(r *request, v *state.View, job *core.Job, engine strin
 		if reason := cmp.Or(compiled.Unsupported(&core.Instance{}), observed.CertainFilesObstacle(v, &s.cfg.Offers, spec)); reason != "" {
 			return []types.Warning{types.Unrunnable(job.Key.ID(), name, reason)}
 		}
-		if _, reason := explainNoFit(spec, compiled, agents, &effort); reason != "" {
-			w := types.Warning{ID: job.Key.ID(), Kind: types.WarningPlacement, Remedy: placementRemedy, Unplaced: 1}
+		if _, reason := dryrun.ExplainNoFit(spec, compiled, agents, &effort); reason != "" {
+			w := types.Warning{ID: job.Key.ID(), Kind: types.WarningPlacement, Remedy: dryrun.PlacementRemedy, Unplaced: 1}
 			return []types.Warning{w.WithMessage(name, "fits no agent: "+reason)}
 		}
 	}

@@ -12,7 +12,7 @@ authenticates a request with auth.Guard before it reaches this package.
 
  1. Add a row to routes.go with the pattern, the query parameters, the required permission, and the schemas of the
     request and the response. Routing, OPTIONS, authorization, dry runs, the OpenAPI document and the API reference
-    are all derived from that row. Describe a new parameter in openapi_parameters.go.
+    are all derived from that row. Describe a new parameter in ../openapi/parameters.go.
  2. Write the handler. A read encodes its response from r.snap (see package render), and a write builds a core.Change.
  3. List who may call the endpoint in routeRights (authorize_test.go).
  4. Run "make docs" to regenerate the API reference. The tests validate every response against its schema.
@@ -25,6 +25,8 @@ authenticates a request with auth.Guard before it reaches this package.
     until the revision of their spec changes, so a read mostly copies bytes that have already been encoded.
   - A write is computed from a snapshot by a pure function, which the scheduler may call again on a newer tree. The
     scheduler loop publishes the new snapshot before it responds, so a client always reads its own writes.
+  - A handler parses the request, calls another package and sends the result. parts.go connects those packages to the
+    state of the server.
   - One function (in errors.go) converts errors to HTTP responses.
   - Every resource that a client can consume has a limit: the size of bodies, the number of streams, the backlog of a
     stream, the size of the caches, and the number of concurrent requests.

@@ -204,7 +204,7 @@ func TestPlanIsListedBeforeItRuns(t *testing.T) {
 // On request, the queue includes each agent's last unused offer with its resources.
 func TestLastUnusedOffers(t *testing.T) {
 	s, _ := staticServer(waitingApp(state.New()))
-	item := read[struct{ Queue []queueItem }](t, s, "/v2/queue?embed=lastUnusedOffers").Queue[0]
+	item := read[struct{ Queue []render.QueueItem }](t, s, "/v2/queue?embed=lastUnusedOffers").Queue[0]
 	if len(item.Unused) != 1 || item.Summary.Unused != 3 || item.Count != 1 {
 		t.Fatalf("queue item = %+v, want count 1, 3 unused offers and 1 of them embedded", item)
 	}

@@ -10,6 +10,7 @@ import (
 
 	"stadion/core"
 	"stadion/leader/machine"
+	"stadion/marathonapi/admission"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
 	"stadion/offers"
@@ -138,7 +139,7 @@ func TestInvalidMovesAreRejected(t *testing.T) {
 
 func TestMoveOfTooManyJobsIsRejected(t *testing.T) {
 	st := twoTeams()
-	for n := range maxMovedJobs + 1 {
+	for n := range admission.MaxMovedJobs + 1 {
 		st.PutJob(&core.Job{Key: core.Metronome.Key(fmt.Sprint("job", n)), Task: &core.JobTask{}})
 	}
 	s, _ := staticServer(st)
@@ -235,7 +236,7 @@ func TestStoppingInstancesDoNotCountForTheirEngine(t *testing.T) {
 	stopping.Goal = core.GoalDecommissioned
 	st.PutInstance(stopping)
 	s, _ := staticServer(st)
-	if got := s.specMember(&st.View, spec).Instances; len(got) > 0 {
+	if got := s.engineService().SpecMember(&st.View, spec).Instances; len(got) > 0 {
 		t.Errorf("specMember counts the instances %v, want none", got)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"stadion/leader/machine"
 	"stadion/marathonapi/compat"
 	"stadion/marathonapi/controllers/notify"
+	"stadion/marathonapi/openapi"
 	"stadion/marathonapi/render"
 )
 
@@ -29,7 +30,7 @@ const (
 var callbackRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/eventSubscriptions", Summary: "list the event callbacks (compatibility version 1.4 only)",
-		Response: objectWith("CallbackList", "callbackUrls", schemaOf[[]string]()),
+		Response: openapi.ObjectWith("CallbackList", "callbackUrls", openapi.SchemaOf[[]string]()),
 		Needs:    needAdministrator, handle: (*Server).listCallbacks,
 	},
 	{

@@ -189,3 +189,27 @@ func (o execOutput) Write(data []byte) (int, error) {
 	}
 	return len(data), nil
 }
+
+// checkExec checks that the user may run a command in a task. It uses the version of the definition that the task was
+// launched with, which may be more privileged than the current version. If the task is a workflow step that refers to a
+// job, the task has the secrets and volumes of that job. The user then needs the permissions on that job as well.
+func (r *request) checkExec(box sandbox) error {
+	i, ok := r.snap.Instance(box.instance)
+	if !ok || !r.actor.IsRestricted() {
+		return nil
+	}
+
+	if i.Spec.IsRun() {
+		owner, app := r.snap.SecretOwner(i), r.snap.AppOfRun(i)
+		if err := r.actor.CheckJobCommand(auth.Exec, owner, app); err != nil {
+			return err
+		}
+		return r.actor.CheckJobCommand(auth.Exec, box.spec, app)
+	}
+
+	spec, ok := r.snap.SpecAt(i.Spec, i.Version)
+	if !ok {
+		return core.Errorf(core.Conflict, "The definition of task %s is no longer stored.", box.ID)
+	}
+	return r.actor.CheckCommand(box.spec, spec)
+}

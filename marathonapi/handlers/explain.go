@@ -60,7 +60,7 @@ func (s *Server) describeMissing(r *request, notFoundErr error) error {
 				"restores it with their data.", id, format.Time(last[0].Reservation.ExpiresAt)))
 		}
 
-		explanation := explain.Stall(&r.snap.View, s.cfg.Offers, state.Stall{Spec: id}, core.NewTimestamp(s.now()), r.mayView,
+		explanation := explain.Stall(&r.snap.View, s.cfg.Offers, state.Stall{Spec: id}, core.NewTimestamp(s.now()), r.caller().MayView,
 			true)
 		return notFoundDirect(fmt.Sprintf("'%s' is being removed: %s", id, explanation.Text))
 	}
@@ -74,7 +74,7 @@ func (s *Server) explainSpec(r *request, spec core.RunSpec) error {
 	warnings := checks.Run(checks.Spec(spec), facts)
 	explanation.Notes = slices.Concat(facts.Reach.Notes(spec), explanation.Notes)
 
-	service := s.serviceOf(spec.SpecID())
+	service := s.engineService().ServiceOf(spec.SpecID())
 	explanation.Service = service.Name
 	explanation.ServiceNote = service.Note
 

@@ -15,6 +15,8 @@ import (
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/leader/machine"
+	"stadion/marathonapi/auth/access"
+	"stadion/marathonapi/dryrun"
 	"stadion/offers"
 )
 
@@ -45,7 +47,7 @@ func TestDryRunEqualsRun(t *testing.T) {
 			}
 			continue
 		}
-		var p preview
+		var p dryrun.Response
 		if err := json.Unmarshal([]byte(dry.body), &p); err != nil {
 			t.Fatal(err)
 		}
@@ -121,7 +123,7 @@ func (c *listener) steps(id string) []core.WireStep {
 func (r *rig) definitions() map[core.PathID]map[string]json.RawMessage {
 	out := map[core.PathID]map[string]json.RawMessage{}
 	for spec := range r.loop.Snapshot().SpecsBelow(core.Root) {
-		f, err := topLevelFields(spec)
+		f, err := access.TopLevelFields(spec)
 		if err != nil {
 			r.Fatal(err)
 		}
@@ -132,10 +134,10 @@ func (r *rig) definitions() map[core.PathID]map[string]json.RawMessage {
 	return out
 }
 
-func compareChange(t *testing.T, p preview, before, after map[core.PathID]map[string]json.RawMessage,
+func compareChange(t *testing.T, p dryrun.Response, before, after map[core.PathID]map[string]json.RawMessage,
 	kinds map[string]int) {
 	t.Helper()
-	said := map[core.PathID]specPreview{}
+	said := map[core.PathID]dryrun.SpecPreview{}
 	for _, c := range p.Changes {
 		said[c.ID] = c
 		kinds[c.Change]++
@@ -186,7 +188,7 @@ func TestDryRunCounts(t *testing.T) {
 		{"POST", "/v2/apps?dryRun=true", `{"id":"/n","cmd":"true","instances":6}`, "create", 6, 0},
 	} {
 		w := send(s, c.method, c.path, c.body)
-		var p preview
+		var p dryrun.Response
 		if err := json.Unmarshal(w.Body.Bytes(), &p); w.Code != 200 || err != nil || len(p.Changes) != 1 {
 			t.Fatalf("%s %s: response = %d %s, %v; want 200 with one change", c.method, c.path, w.Code, w.Body, err)
 		}
@@ -325,7 +327,7 @@ func TestDryRunAsksTheEngine(t *testing.T) {
 		`"cmd":"sleep 1","user":"me","labels":{"STADION_ENGINE":"other"}`: "other does not support user: give its number",
 		`"cmd":"sleep 1","labels":{"STADION_ENGINE":"other"}`:             "other: exceeded quota",
 	} {
-		var got preview
+		var got dryrun.Response
 		res := r.must(200, "POST", "/v2/apps?dryRun=true", `{"id":"/a",`+body+`}`)
 		if err := json.Unmarshal([]byte(res.body), &got); err != nil {
 			t.Fatal(err)

@@ -32,7 +32,7 @@ func TestStatusNamesGatewaysWithIncompleteReports(t *testing.T) {
 
 		c.report.ID = "edge"
 		for _, second := range c.seconds {
-			s.gateways.record(loop.snap, &c.report, nil, start.Add(second*time.Second))
+			s.gateways.Record(loop.snap, &c.report, nil, start.Add(second*time.Second))
 		}
 
 		body := get(s, "GET", "/v2/status/apps/group-0/app-0").Body.String()
@@ -50,10 +50,10 @@ func TestStatusNamesRestartedGateway(t *testing.T) {
 
 	report := types.GatewayReport{ID: "edge", StartedAt: start.Add(-time.Hour)}
 	for _, second := range []time.Duration{-1, 2, 5, 8} {
-		s.gateways.record(loop.snap, &report, nil, start.Add(second*time.Second))
+		s.gateways.Record(loop.snap, &report, nil, start.Add(second*time.Second))
 	}
 	report.StartedAt = start.Add(10 * time.Second)
-	s.gateways.record(loop.snap, &report, nil, start.Add(11*time.Second))
+	s.gateways.Record(loop.snap, &report, nil, start.Add(11*time.Second))
 
 	if body := get(s, "GET", "/v2/status/apps/group-0/app-0").Body.String(); !strings.Contains(body, "were incomplete (edge)") {
 		t.Errorf("the status does not name the gateway: %s", body)

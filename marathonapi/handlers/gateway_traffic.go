@@ -7,7 +7,6 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/core/state"
 	"stadion/leader/machine"
 	"stadion/marathonapi/types"
 )
@@ -18,22 +17,6 @@ const (
 	// maxBackendNameRunes limits the names under which the scheduler keeps the evidence of a release.
 	maxBackendNameRunes = 300
 )
-
-// releasingSpecs returns the apps and pods whose responses the gateways should report. It includes the releases that have yet to
-// begin, so that a gateway already reports frequently when the first instance of a candidate responds.
-func releasingSpecs(snap *state.Snapshot) (ids []core.PathID) {
-	for id, r := range snap.Releases() {
-		if len(ids) >= types.MaxReportedInstances {
-			break
-		}
-
-		ids = append(ids, id)
-		if r.Predecessor != "" {
-			ids = append(ids, r.Predecessor)
-		}
-	}
-	return ids
-}
 
 // checkReportedNumbers rejects rates that could add up to infinity, which no JSON response can contain.
 func checkReportedNumbers(report *types.GatewayReport) error {

@@ -6,15 +6,16 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/format"
-	"stadion/core/state"
 	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/events"
+	"stadion/marathonapi/openapi"
+	"stadion/marathonapi/status/gateways"
 	"stadion/marathonapi/types"
 )
 
@@ -27,13 +28,13 @@ const (
 var gatewayRoutes = []Route{
 	{
 		Method: "GET", Pattern: types.GatewaysPath, Produces: jsonOnly, IsExtension: true,
-		Summary: "list the gateways and how current they are (extension)", Response: schemaOf[types.GatewayList](),
+		Summary: "list the gateways and how current they are (extension)", Response: openapi.SchemaOf[types.GatewayList](),
 		Needs: needView, handle: (*Server).listGateways,
 	},
 	{
 		Method: "POST", Pattern: types.GatewaysPath, Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
-		Summary: "report the progress of a gateway (extension)", Body: schemaOf[types.GatewayReport](),
-		Response: schemaOf[types.GatewayReceipt](), Needs: needAny, handle: (*Server).receiveGatewayReport,
+		Summary: "report the progress of a gateway (extension)", Body: openapi.SchemaOf[types.GatewayReport](),
+		Response: openapi.SchemaOf[types.GatewayReceipt](), Needs: needAny, handle: (*Server).receiveGatewayReport,
 	},
 	{
 		Method: "DELETE", Pattern: types.GatewaysPath + "/{gateway}", Query: []string{"keepLast"}, IsExtension: true, Success: []int{204},
@@ -52,8 +53,8 @@ var (
 
 // listGateways handles GET /v2/gateways.
 func (s *Server) listGateways(r *request) error {
-	gateways := s.gateways.describe(r.snap, core.NewTimestamp(s.now()))
-	return r.respond(http.StatusOK, types.GatewayList{Gateways: s.withAgentGateways(gateways, r.snap)})
+	gateways := s.gateways.Describe(r.snap, core.NewTimestamp(s.now()))
+	return r.respond(http.StatusOK, types.GatewayList{Gateways: s.gatewayService().WithAgentGateways(gateways, r.snap)})
 }
 
 // receiveGatewayReport handles POST /v2/gateways. A client that may not act as a gateway is not registered, but it still
@@ -92,7 +93,7 @@ func (s *Server) receiveGatewayReport(r *request) error {
 	audit.SetRoutine(isKnown)
 	lastStop := r.snap.Gauges().LastStop
 	receipt := types.GatewayReceipt{Expected: events.ID(r.snap.Term, lastStop.Batch, lastStop.Index)}
-	if !isKnown || isGatewayOutdated(stored, command, now) || s.gateways.hasNewProgress(r.snap, command) {
+	if !isKnown || isGatewayOutdated(stored, command, now) || s.gateways.HasNewProgress(r.snap, command) {
 		err = s.submitGatewayReport(r, command)
 	}
 
@@ -111,9 +112,9 @@ func (s *Server) receiveGatewayReport(r *request) error {
 		s.storeDegradations(r.Request().Context(), s.traffic.Add(&r.snap.View, report.ID, report.Traffic, now))
 	}
 
-	receipt.Releasing = releasingSpecs(r.snap)
-	receipt.NeedsURLs = s.gateways.record(r.snap, report, command.Applied, now)
-	receipt.IsReachedElsewhere = s.isReachedElsewhere(r.Request().Context(), r.snap, report, now)
+	receipt.Releasing = gateways.ReleasingSpecs(r.snap)
+	receipt.NeedsURLs = s.gateways.Record(r.snap, report, command.Applied, now)
+	receipt.IsReachedElsewhere = s.gatewayService().IsReachedElsewhere(r.Request().Context(), r.snap, report, now)
 	receipt.Gateways = max(1, r.snap.GatewayCount())
 
 	latest := s.loop.Snapshot() // This report may have shown that the gateway has caught up.
@@ -144,7 +145,7 @@ func readGatewayReport(r *request) (*types.GatewayReport, error) {
 		return nil, err
 	}
 
-	if report.Services != nil && core.Footprint(report.Services) > maxGatewayServicesBytes {
+	if report.Services != nil && core.Footprint(report.Services) > gateways.MaxGatewayServicesBytes {
 		report.Services = nil
 	}
 	if cert := report.ExpiringCertificate; cert != nil {
@@ -197,7 +198,7 @@ func (s *Server) submitGatewayReport(r *request, command machine.ReportGateway) 
 	if _, err := s.loop.Submit(ctx, command); err != nil {
 		return err
 	}
-	s.gateways.recordSubmitted(r.snap, command)
+	s.gateways.RecordSubmitted(r.snap, command)
 	return nil
 }
 
@@ -218,30 +219,23 @@ func (s *Server) removeGateway(r *request) error {
 		return err
 	}
 	if _, isKept := s.loop.Snapshot().Gateway(id); !isKept {
-		s.gateways.forget(id)
+		s.gateways.Forget(id)
 	}
 	return r.NoContent(http.StatusNoContent)
 }
 
-// gatewayProblems returns a sentence about the gateways and the marathon-lbs that need attention, or "" if there are none.
-func (s *Server) gatewayProblems(snap *state.Snapshot) (problem string, count int) {
-	for _, g := range s.gateways.describe(snap, core.NewTimestamp(s.now())) {
-		if g.Problem == "" {
-			continue
-		}
-		count++
-		if count == 1 {
-			problem = g.Problem
+// RecordGatewayFaults keeps core.Gateway.HasFault current until ctx is canceled. The leader calls it in each term. It polls, because
+// no report announces that the gateways have fallen silent.
+func (s *Server) RecordGatewayFaults(ctx context.Context) {
+	for ctxtime.Sleep(ctx, time.Second) {
+		snap, now := s.loop.Snapshot(), core.NewTimestamp(s.now())
+		hasFault := s.gateways.AreAllSilent(snap, now) || len(s.gateways.OutagesBySpec(snap, now)) > 0
+
+		for g := range snap.Gateways() {
+			if g.HasFault != hasFault {
+				_, _ = s.loop.Submit(ctx, machine.SetGatewayFault{HasFault: hasFault}) // The next round repeats a failed write.
+				break
+			}
 		}
 	}
-
-	if count > 1 {
-		problem = format.Count(count, "gateway") + " need attention. " + problem
-	}
-
-	agentProblem, agents := s.agentProblems(snap)
-	problem = strings.TrimSpace(problem + " " + agentProblem)
-
-	statisticsProblem, addresses := s.marathonLBProblems()
-	return strings.TrimSpace(problem + " " + statisticsProblem), count + agents + addresses
 }

@@ -6,7 +6,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
-	"stadion/marathonapi/types"
+	"stadion/marathonapi/status/overview"
 )
 
 func TestUsageOfGroupIncludesItsJobs(t *testing.T) {
@@ -22,20 +22,7 @@ func TestUsageOfGroupIncludesItsJobs(t *testing.T) {
 		{Path: "/shop", Bytes: snap.Usage("/jobs/shop /shop")},
 		{Path: "/cleanup", Bytes: snap.Usage("/jobs/cleanup")},
 	}
-	if got := largestUsage(snap); !slices.Equal(got, want) {
+	if got := overview.LargestUsage(snap); !slices.Equal(got, want) {
 		t.Errorf("largestUsage() = %v, want %v", got, want)
-	}
-}
-
-func TestUncompactedEtcdIsAProblemOnceItGrows(t *testing.T) {
-	for etcd, want := range map[types.Etcd]int{
-		{QuotaBytes: 100, UsedBytes: 45, CompactionError: "shared"}:             1,
-		{QuotaBytes: 100, UsedBytes: 30, CompactionError: "shared"}:             0,
-		{QuotaBytes: 100, CompactionError: "denied", IsCompactionFailing: true}: 1,
-		{QuotaBytes: 100, UsedBytes: 45}:                                        0,
-	} {
-		if got := compactionProblems(etcd); len(got) != want {
-			t.Errorf("compactionProblems(%+v) = %q, want %d", etcd, got, want)
-		}
 	}
 }

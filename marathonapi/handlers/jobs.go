@@ -13,6 +13,7 @@ import (
 	"stadion/marathonapi/checks"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/dialect"
+	"stadion/marathonapi/openapi"
 	"stadion/marathonapi/status/search"
 	"stadion/marathonapi/types"
 )
@@ -20,10 +21,10 @@ import (
 const jobPattern = "/v2/jobs/{dialect}/{name}"
 
 var (
-	jobSchema = schemaOf[types.JobSummary]()
-	runSchema = schemaOf[types.Run]()
+	jobSchema = openapi.SchemaOf[types.JobSummary]()
+	runSchema = openapi.SchemaOf[types.Run]()
 
-	jobReleaseSchema = schemaOf[types.JobRelease]()
+	jobReleaseSchema = openapi.SchemaOf[types.JobRelease]()
 )
 
 // jobRoutes provide one API to deploy, view and control the jobs of all dialects.
@@ -31,23 +32,24 @@ var jobRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/jobs", Query: []string{"q", "dialect", "within", "offset", "limit"}, Produces: jsonOnly,
 		IsExtension: true, Summary: "list the jobs of all dialects, failed jobs first",
-		Response: schemaOf[types.JobList](), Needs: needFilter, handle: dialectHandler(listJobs),
+		Response: openapi.SchemaOf[types.JobList](), Needs: needFilter, handle: dialectHandler(listJobs),
 	},
 	{
 		Method: "POST", Pattern: "/v2/jobs", Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
 		Summary: "save a job of any dialect once the release of its apps has succeeded", Response: jobReleaseSchema,
-		Body: schemaOf[types.JobDeployment](), Needs: needAny, handle: (*Server).deployJob,
+		Body: openapi.SchemaOf[types.JobDeployment](), Needs: needAny, handle: (*Server).deployJob,
 	},
 	{
 		Method: "POST", Pattern: types.ReleaseJobsPath, Query: dialect.DryRunQuery, Consumes: typeJSON, Produces: jsonOnly,
 		IsExtension: true, Summary: "save several jobs once the release of their apps has succeeded",
-		Body: schemaOf[types.JobsDeployment](), Response: anyOf(schemaOf[types.JobReleases](), schemaOf[types.JobPlans]()),
+		Body: openapi.SchemaOf[types.JobsDeployment](), Response: openapi.AnyOf(openapi.SchemaOf[types.JobReleases](),
+			openapi.SchemaOf[types.JobPlans]()),
 		Needs: needAny, handle: (*Server).deployJobs,
 	},
 	{
 		Method: "POST", Pattern: types.ReleaseProgressPath, Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
 		Summary: "get the state of many deployments, apps, pods and jobs without changing anything",
-		Body:    schemaOf[types.ProgressQuery](), Response: schemaOf[types.ReleaseProgress](),
+		Body:    openapi.SchemaOf[types.ProgressQuery](), Response: openapi.SchemaOf[types.ReleaseProgress](),
 		Needs: needAny, handle: (*Server).getProgress,
 	},
 	{
@@ -57,7 +59,7 @@ var jobRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: jobPattern, Query: []string{"offset", "limit"}, Produces: jsonOnly, IsExtension: true,
-		Summary: "get a job with its runs", Response: schemaOf[types.JobDetail](), Needs: needAny,
+		Summary: "get a job with its runs", Response: openapi.SchemaOf[types.JobDetail](), Needs: needAny,
 		handle: (*Server).getJob,
 	},
 	{
@@ -73,13 +75,13 @@ var jobRoutes = []Route{
 	{
 		Method: "PUT", Pattern: jobPattern + "/history", Consumes: typeJSON, IsExtension: true,
 		Summary: "import a job's counters and runs from another scheduler", Success: []int{204},
-		Body: schemaOf[types.JobHistory](), Needs: needAny,
+		Body: openapi.SchemaOf[types.JobHistory](), Needs: needAny,
 		handle: withJob(auth.Update, importRuns),
 	},
 	{
 		Method: "PUT", Pattern: jobPattern + "/progress", Consumes: typeJSON, IsExtension: true,
 		Summary: "record the progress of a job's migration", Success: []int{204},
-		Body: schemaOf[types.JobProgress](), Needs: needAny,
+		Body: openapi.SchemaOf[types.JobProgress](), Needs: needAny,
 		handle: withJob(auth.Update, setJobProgress),
 	},
 	{
@@ -113,11 +115,6 @@ func withJob(perm auth.Permission, h jobHandler) func(*Server, *request) error {
 		}
 		return h(c, e, page)
 	})
-}
-
-// mayViewJobKey reports whether the client may view a job, which need not exist yet.
-func (r *request) mayViewJobKey(key core.JobKey) bool {
-	return r.actor.AllowedOnJob(auth.View, key.Path())
 }
 
 func listJobs(c *dialect.Call) error {

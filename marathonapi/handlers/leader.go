@@ -9,6 +9,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/redact"
+	"stadion/marathonapi/restoration"
 )
 
 type leaderAliasKey struct{}
@@ -77,7 +78,7 @@ func (s *Server) abdicate(r *request) error {
 		}
 	}
 
-	abdication := Abdication{Backup: backup, Restore: restore, Deploy: func(b *VerifiedBackup) error {
+	abdication := Abdication{Backup: backup, Restore: restore, Deploy: func(b *restoration.VerifiedBackup) error {
 		_, err := s.restore(r, b, false)
 		return err
 	}}

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"stadion/core"
-	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/marathonapi/status/traffic"
 	"stadion/marathonapi/status/traffic/marathonlb"
@@ -27,16 +26,4 @@ func (s *Server) ReadMarathonLB(ctx context.Context) {
 	s.marathonLB.Store(reader)
 	defer s.marathonLB.CompareAndSwap(reader, nil)
 	reader.Run(ctx)
-}
-
-// marathonLBProblems returns the first problem with the statistics of marathon-lb, or "" if there is none.
-func (s *Server) marathonLBProblems() (problem string, count int) {
-	problems := s.marathonLB.Load().Problems()
-	switch len(problems) {
-	case 0:
-		return "", 0
-	case 1:
-		return problems[0], 1
-	}
-	return "The statistics of marathon-lb have " + format.Count(len(problems), "problem") + ". " + problems[0], len(problems)
 }

@@ -12,6 +12,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/metrics"
+	"stadion/marathonapi/status/overview"
 	"stadion/marathonapi/types"
 )
 
@@ -183,4 +184,17 @@ func (s *Server) metricsPrometheus(r *request) error {
 		return err
 	}
 	return s.stats.registry.WriteSeries(r.Response(), func(out *metrics.Series) { s.collectSeries(r, out) })
+}
+
+// collectSeries adds the series that are computed for each scrape.
+func (s *Server) collectSeries(r *request, out *metrics.Series) {
+	if s.lastInstallation != nil {
+		s.overviewService().CollectInstallation(out)
+	}
+
+	// A former leader still has the last snapshot of its term, which would contradict the new leader's series.
+	if s.leader.Leading() {
+		s.overviewService().CollectApps(r.caller(), out)
+		overview.CollectJobs(r.caller(), out)
+	}
 }

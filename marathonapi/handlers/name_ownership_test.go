@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"stadion/core"
+	"stadion/marathonapi/admission"
+	"stadion/marathonapi/auth/access"
 )
 
 func appWithLabel(id, name, value string) string {
@@ -107,13 +109,13 @@ func TestConcurrentRequestsCannotBothTakeName(t *testing.T) {
 // The race of the previous test is not certain to occur, so this test checks what decides it.
 func TestNameCheckIsRepeatedAfterUnrelatedChange(t *testing.T) {
 	r := newIsolationRig(t)
-	reads := newReadSet(r.loop.Snapshot())
-	request := &request{actor: testRules(t).ActorFor("mate")}
-	if err := r.checkNames(request, reads, core.Change{Put: []core.RunSpec{testApp("/team/web", 1)}}); err != nil {
+	reads := admission.NewReadSet(r.loop.Snapshot())
+	request := access.Request{Actor: testRules(t).ActorFor("mate")}
+	if err := r.admissionService().CheckNames(request, reads, core.Change{Put: []core.RunSpec{testApp("/team/web", 1)}}); err != nil {
 		t.Fatal(err)
 	}
 	r.expect(201, "admin", "POST /v2/apps", appWithHost("/other/web", "shop.example"))
-	if reads.isValidOn(r.loop.Snapshot()) {
+	if reads.IsValidOn(r.loop.Snapshot()) {
 		t.Error("the result of the check is still considered valid")
 	}
 }

@@ -4,94 +4,29 @@ import (
 	"cmp"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/labstack/echo/v4"
+
+	"stadion/marathonapi/mediatype"
 )
-
-// mediaRange is a Content-Type, or one element of an Accept header.
-type mediaRange struct {
-	name    string // in lower case, without parameters; may contain wildcards
-	quality float64
-	charset string
-}
-
-func parseMediaRange(header string) mediaRange {
-	name, params, _ := strings.Cut(header, ";")
-	m := mediaRange{name: strings.ToLower(strings.TrimSpace(name)), quality: 1}
-	for p := range strings.SplitSeq(params, ";") {
-		key, value, _ := strings.Cut(strings.TrimSpace(p), "=")
-		switch strings.ToLower(key) {
-		case "q":
-			if q, err := strconv.ParseFloat(value, 64); err == nil {
-				m.quality = q
-			}
-		case "charset":
-			m.charset = value
-		}
-	}
-	return m
-}
-
-// specificity rates how closely the range matches a media type. It returns 3 for an exact match, 2 for a range such as
-// "text/*", 1 for "*/*", and 0 for no match.
-func (m mediaRange) specificity(mediaType string) int {
-	kind, isWildcard := strings.CutSuffix(m.name, "*")
-	switch {
-	case m.name == mediaType:
-		return 3
-	case m.name == "*/*" || m.name == "*":
-		return 1
-	case isWildcard && strings.HasSuffix(kind, "/") && strings.HasPrefix(mediaType, kind):
-		return 2
-	}
-	return 0
-}
-
-// acceptedRanges parses Accept headers. If the header is missing or empty, the result accepts every type.
-func acceptedRanges(accept []string) (ranges []mediaRange) {
-	joined := strings.Join(accept, ",")
-	if strings.Trim(joined, ",") == "" {
-		return []mediaRange{{name: "*/*", quality: 1}}
-	}
-
-	for part := range strings.SplitSeq(joined, ",") {
-		ranges = append(ranges, parseMediaRange(part))
-	}
-	return ranges
-}
-
-// negotiate returns the offered media type that the client prefers, and the range in the Accept header that matched it.
-// The returned type is empty if the client accepts none of the offered types. If the client prefers several types
-// equally, the type that is offered first wins. As in Marathon, q=0 does not exclude a type.
-func negotiate(accept []string, offered []string) (best string, matched mediaRange) {
-	ranges := acceptedRanges(accept)
-	for _, o := range offered {
-		m := slices.MaxFunc(ranges, func(a, b mediaRange) int { return a.specificity(o) - b.specificity(o) })
-		if m.specificity(o) > 0 && (best == "" || m.quality > matched.quality) {
-			best, matched = o, m
-		}
-	}
-	return best, matched
-}
 
 // pingType returns the content type for the response to /ping, or "" if the client accepts none of the supported types.
 // The negotiation differs from that of other routes in two ways. Ties are broken by the order in the Accept header, and
 // a request for any unsupported text/ type gets plain text.
 func pingType(accept []string) string {
-	ranges := acceptedRanges(accept)
-	slices.SortStableFunc(ranges, func(a, b mediaRange) int {
-		return cmp.Or(cmp.Compare(b.quality, a.quality), strings.Count(a.name, "*")-strings.Count(b.name, "*"))
+	ranges := mediatype.AcceptedRanges(accept)
+	slices.SortStableFunc(ranges, func(a, b mediatype.MediaRange) int {
+		return cmp.Or(cmp.Compare(b.Quality, a.Quality), strings.Count(a.Name, "*")-strings.Count(b.Name, "*"))
 	})
 
 	for _, m := range ranges {
 		for _, offered := range []string{typeText, typeHTML, typeJSON} {
-			if m.specificity(offered) > 0 {
+			if m.Specificity(offered) > 0 {
 				return offered
 			}
 		}
-		if strings.HasPrefix(m.name, "text/") {
+		if strings.HasPrefix(m.Name, "text/") {
 			return typeText
 		}
 	}
@@ -101,16 +36,16 @@ func pingType(accept []string) string {
 // negotiateResponse sets r.produces to the offered media type that the client prefers, or returns a 406 error. If the
 // client requests JSON with charset=utf-8, the response's Content-Type includes the same charset parameter.
 func (r *request) negotiateResponse(offered []string) error {
-	var matched mediaRange
-	r.produces, matched = negotiate(r.Request().Header.Values("Accept"), offered)
+	var matched mediatype.MediaRange
+	r.produces, matched = mediatype.Negotiate(r.Request().Header.Values("Accept"), offered)
 	if r.produces == "" {
 		return echo.NewHTTPError(http.StatusNotAcceptable)
 	}
 
-	if res := r.Response(); strings.EqualFold(matched.charset, "utf-8") {
+	if res := r.Response(); strings.EqualFold(matched.Charset, "utf-8") {
 		res.Before(func() {
 			if res.Status < http.StatusBadRequest && res.Header().Get(echo.HeaderContentType) == typeJSON {
-				res.Header().Set(echo.HeaderContentType, typeJSON+";charset="+matched.charset)
+				res.Header().Set(echo.HeaderContentType, typeJSON+";charset="+matched.Charset)
 			}
 		})
 	}
@@ -134,21 +69,21 @@ func (r *request) checkContentType(route *Route) error {
 		return nil
 	}
 
-	given := parseMediaRange(values[0])
+	given := mediatype.ParseMediaRange(values[0])
 	want := route.Consumes
 	isMarathon := !route.IsExtension && strings.HasPrefix(route.Pattern, "/v2/")
 	switch {
 	case !isMarathon && req.ContentLength == 0:
 		return nil
-	case route.HasRawBody && given.name == typeBytes:
+	case route.HasRawBody && given.Name == typeBytes:
 		return nil
-	case isMarathon && !strings.Contains(given.name, "/"):
+	case isMarathon && !strings.Contains(given.Name, "/"):
 		return r.rejectMalformedType()
 	case isMarathon && isJSONResource(route.Pattern):
 		want = typeJSON
 	}
 
-	if want != "" && given.name != "" && given.specificity(want) == 0 {
+	if want != "" && given.Name != "" && given.Specificity(want) == 0 {
 		return echo.NewHTTPError(http.StatusUnsupportedMediaType)
 	}
 	return nil

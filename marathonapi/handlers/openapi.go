@@ -1,22 +1,21 @@
 package handlers
 
 import (
-	"encoding/json"
-	"errors"
-	"fmt"
 	"net/http"
+	"reflect"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 
+	"stadion/core"
+	"stadion/marathonapi/dryrun"
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/jobs/workflows"
+	"stadion/marathonapi/openapi"
+	"stadion/marathonapi/render"
+	"stadion/marathonapi/status/volumes"
 	"stadion/marathonapi/types"
 )
-
-// object is a JSON object of the OpenAPI document.
-type object = map[string]any
 
 // Section is a group of related routes. It is a tag in the OpenAPI document and a section of the manual's API reference.
 type Section struct {
@@ -64,104 +63,41 @@ func (t *Route) Tag() string {
 var openAPIDocument func() ([]byte, error)
 
 // init assigns openAPIDocument. An initializer would create an initialization cycle through the route table.
-func init() { openAPIDocument = sync.OnceValues(buildOpenAPI) }
+func init() {
+	openAPIDocument = sync.OnceValues(func() ([]byte, error) { return apiDescription().Encode() })
+}
 
-func buildOpenAPI() ([]byte, error) {
-	c := newComponents()
-	paths := map[string]object{}
-	for _, r := range slices.Concat(Routes(), dialectRoutes(chronos.Config{})) {
-		path := openAPIPath(r)
-		if paths[path] == nil {
-			paths[path] = object{}
-		}
-		paths[path][strings.ToLower(r.Method)] = openAPIOperation(r, c)
-	}
-	if err := errors.Join(c.errs...); err != nil {
-		return nil, fmt.Errorf("generate the OpenAPI document: %w", err)
-	}
-
-	var tags []object
+// apiDescription returns the input of the OpenAPI document, which comes from the route table.
+func apiDescription() openapi.Document {
+	d := openapi.Document{SchemaNames: schemaNames}
 	for _, s := range slices.Concat(Sections, jobSections) {
-		tags = append(tags, object{"name": s.Tag, "description": s.Title})
+		d.Tags = append(d.Tags, openapi.Tag{Name: s.Tag, Description: s.Title})
 	}
-
-	return json.MarshalIndent(object{
-		"openapi": "3.1.0",
-		"info": object{"title": "Stadion", "version": "1.11",
-			"description": "Stadion's Marathon, Metronome and Chronos APIs. App, group and pod IDs in paths " +
-				"may contain slashes, including repeated slashes and %2F. A server without users needs no credentials. " +
-				"Later releases may add fields to any response.",
-			"license": object{"name": "Apache License 2.0", "identifier": "Apache-2.0"}},
-		"servers":  []object{{"url": "/"}},
-		"security": []object{{"password": []string{}}, {"token": []string{}}},
-		"tags":     tags,
-		"paths":    paths,
-		"components": object{"schemas": c.schemas, "securitySchemes": object{
-			"password": object{"type": "http", "scheme": "basic"},
-			"token":    object{"type": "http", "scheme": "bearer", "description": "An API token."}}},
-	}, "", " ")
+	for _, r := range slices.Concat(Routes(), dialectRoutes(chronos.Config{})) {
+		d.Operations = append(d.Operations, r.operation())
+	}
+	return d
 }
 
-// openAPIPath converts a route's pattern to an OpenAPI path template.
-func openAPIPath(r Route) string { return strings.ReplaceAll(r.Pattern, "+}", "}") }
-
-// operationID derives a stable name from a route's method and path, such as getV2AppsByIdTasks.
-func operationID(r Route) string {
-	id := strings.ToLower(r.Method)
-	path := strings.NewReplacer("{", "by/", "*", "all").Replace(r.Pattern)
-	for word := range strings.FieldsFuncSeq(path, func(c rune) bool { return strings.ContainsRune("/}+:.-", c) }) {
-		id += capitalize(word)
-	}
-	return id
-}
-
-func openAPIOperation(r Route, c *components) object {
-	op := object{"operationId": operationID(r), "summary": r.Summary, "tags": []string{r.Tag()}, "responses": openAPIResponses(r, c)}
-	if r.Pattern == workflows.OutputPath {
-		op["security"] = []object{} // The token in the query authenticates the task.
-	}
-	if params := openAPIParameters(r); len(params) > 0 {
-		op["parameters"] = params
+func (t *Route) operation() openapi.Operation {
+	errorSchema := openapi.SchemaOf[errorBody]()
+	if dialectOf(t.Pattern) != "" {
+		errorSchema = openapi.SchemaOf[jobAPIError]()
 	}
 
-	switch {
-	case r.Body != nil:
-		op["requestBody"] = object{"required": true, "content": contentOf(typeJSON, r.Body(c, inRequest))}
-	case r.HasRawBody:
-		op["requestBody"] = object{"required": true, "content": contentOf(typeBytes, object{"type": "string", "format": "binary"})}
+	return openapi.Operation{
+		Method:     t.Method,
+		Pattern:    t.Pattern,
+		Query:      t.Query,
+		Summary:    t.Summary,
+		Tag:        t.Tag(),
+		IsPublic:   t.Pattern == workflows.OutputPath, // The token in the query authenticates the task.
+		Body:       t.Body,
+		HasRawBody: t.HasRawBody,
+		Success:    t.Success,
+		Response:   t.Response,
+		Error:      errorSchema,
 	}
-	return op
-}
-
-func openAPIResponses(r Route, c *components) object {
-	errorSchema := schemaOf[errorBody]()
-	if dialectOf(r.Pattern) != "" {
-		errorSchema = schemaOf[jobAPIError]()
-	}
-
-	errorContent := contentOf(typeJSON, errorSchema(c, inResponse))
-	responses := object{
-		"401":     object{"description": "Missing or invalid credentials", "content": errorContent},
-		"403":     object{"description": "Missing permission", "content": errorContent},
-		"default": object{"description": "Error", "content": errorContent},
-	}
-
-	codes := r.Success
-	if codes == nil {
-		codes = []int{http.StatusOK}
-	}
-	for _, code := range codes {
-		response := object{"description": http.StatusText(code)}
-		if r.Response != nil && code != http.StatusAccepted && code != http.StatusNoContent {
-			response["content"] = contentOf(typeJSON, r.Response(c, inResponse))
-		}
-		responses[strconv.Itoa(code)] = response
-	}
-	return responses
-}
-
-func contentOf(mediaType string, schema object) object {
-	return object{mediaType: object{"schema": schema}}
 }
 
 // getOpenAPI handles GET /v2/openapi.json, which is an extension.
@@ -171,4 +107,47 @@ func (s *Server) getOpenAPI(r *request) error {
 		return err
 	}
 	return r.Blob(http.StatusOK, typeJSON, b)
+}
+
+type appInfo struct {
+	types.App
+	TasksStats *render.TaskStats `json:"tasksStats,omitempty"`
+}
+
+type groupInfo struct {
+	ID           core.PathID       `json:"id"`
+	Apps         []appInfo         `json:"apps"`
+	Pods         []types.PodStatus `json:"pods"`
+	Groups       []groupInfo       `json:"groups"`
+	Dependencies []core.PathID     `json:"dependencies"`
+	Version      core.Timestamp    `json:"version,omitzero"`
+	EnforceRole  *bool             `json:"enforceRole,omitempty"`
+}
+
+type groupSettingsRequest struct {
+	EnforceRole bool `json:"enforceRole"`
+}
+
+type logLevelRequest struct {
+	Logger          string `json:"logger"`
+	Level           string `json:"level"`
+	DurationSeconds int    `json:"durationSeconds"`
+}
+
+type jobAPIError struct {
+	Message string `json:"message,omitempty"`
+	Details any    `json:"details,omitempty"`
+}
+
+// schemaNames holds the names of the schemas that are not named after their Go type, because that name is taken or is unclear
+// without its package.
+var schemaNames = map[reflect.Type]string{
+	reflect.TypeFor[groupInfo]():           "Group",
+	reflect.TypeFor[errorBody]():           "Error",
+	reflect.TypeFor[dryrun.Response]():     "DryRun",
+	reflect.TypeFor[volumes.Info]():        "Volume",
+	reflect.TypeFor[explainResponse]():     "Explanation",
+	reflect.TypeFor[types.DeploymentRef](): "DeploymentID",
+	reflect.TypeFor[types.PodContainer]():  "PodContainerStatus",
+	reflect.TypeFor[types.Secret]():        "StoredSecret",
 }

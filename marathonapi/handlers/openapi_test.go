@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"net/http"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -14,7 +13,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/marathonapi/checks/schema"
-	"stadion/marathonapi/jobs/chronos"
+	"stadion/marathonapi/openapi"
 )
 
 // apiSchemas compiles the schemas of the document once. Unlike the published schemas, they reject unknown fields in responses.
@@ -27,19 +26,19 @@ var apiSchemas = sync.OnceValues(func() (*jsonschema.Compiler, error) {
 	if err != nil {
 		return nil, err
 	}
-	forbidUnknownFields(doc.(object))
+	forbidUnknownFields(doc.(openapi.Object))
 
 	c := jsonschema.NewCompiler()
 	return c, c.AddResource("openapi.json", doc)
 })
 
 // forbidUnknownFields closes the schemas of responses, so that a test fails if the server sends a field that the document lacks.
-func forbidUnknownFields(document object) {
+func forbidUnknownFields(document openapi.Object) {
 	definitions := schema.OpenAPISchemas()
-	for name, s := range document["components"].(object)["schemas"].(object) {
+	for name, s := range document["components"].(openapi.Object)["schemas"].(openapi.Object) {
 		isRequest := definitions[name] != nil || strings.HasSuffix(name, "Request")
 		if !isRequest && name != "JobAPIError" {
-			s.(object)["additionalProperties"] = false
+			s.(openapi.Object)["additionalProperties"] = false
 		}
 	}
 }
@@ -54,7 +53,7 @@ func checkOpenAPI(t *testing.T, method, path, sent string, res reply) {
 	route, _, _ := apiRouter().find(method, path)
 	if route != nil && res.StatusCode < 300 && sent != "" {
 		if route.Body != nil {
-			open := openAPIPath(*route)
+			open := openapi.Path(route.Pattern)
 			validate(t, "the request "+method+" "+path,
 				"#/paths/"+escapePointer(open)+"/"+strings.ToLower(method)+
 					"/requestBody/content/application~1json/schema", sent)
@@ -64,7 +63,7 @@ func checkOpenAPI(t *testing.T, method, path, sent string, res reply) {
 		res.body == "" {
 		return
 	}
-	open := openAPIPath(*route)
+	open := openapi.Path(route.Pattern)
 	status := strconv.Itoa(res.StatusCode)
 	if res.StatusCode >= 400 {
 		status = "default"
@@ -216,7 +215,7 @@ func TestOpenAPIOperationsAreDescribed(t *testing.T) {
 			for _, p := range operation.Get("parameters").Array() {
 				name := p.Get("name").Str
 				if p.Get("description").Str == "" {
-					t.Errorf("%s %s: the parameter %s has no entry in openapi_parameters.go", method, path, name)
+					t.Errorf("%s %s: the parameter %s has no entry in openapi/parameters.go", method, path, name)
 				}
 
 				identifier := punctuation.ReplaceAllString(strings.ToLower(name), "")
@@ -230,14 +229,7 @@ func TestOpenAPIOperationsAreDescribed(t *testing.T) {
 }
 
 func TestEveryParameterDescriptionIsUsed(t *testing.T) {
-	routes := slices.Concat(Routes(), dialectRoutes(chronos.Config{}))
-	for _, p := range parameters {
-		isUsed := slices.ContainsFunc(routes, func(r Route) bool {
-			hasParameter := slices.Contains(r.Query, p.name) || (p.name[0] == '{' && strings.Contains(openAPIPath(r), p.name))
-			return hasParameter && findParameter(p.name, r.Pattern).prefix == p.prefix
-		})
-		if !isUsed {
-			t.Errorf("no route uses the description of %s for the prefix %q", p.name, p.prefix)
-		}
+	for _, p := range apiDescription().UnusedParameters() {
+		t.Errorf("no route uses the description of %s", p)
 	}
 }

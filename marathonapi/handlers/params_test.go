@@ -10,6 +10,7 @@ import (
 
 	"stadion/core"
 	"stadion/leader/machine"
+	"stadion/marathonapi/dryrun"
 )
 
 // changeRoutes returns the mutating routes, with paths that exist in the state filled(1, 3) plus the deployment d.
@@ -133,7 +134,7 @@ func TestDryRunOfKillsAndReverts(t *testing.T) {
 		s, l := stateWithDeployment()
 		w := send(s, c.method, c.path, c.body)
 		checkOpenAPI(t, c.method, c.path, c.body, reply{w.Result(), w.Body.String()})
-		var p preview
+		var p dryrun.Response
 		if err := json.Unmarshal(w.Body.Bytes(), &p); w.Code != 200 || err != nil || len(p.Changes) != 1 {
 			t.Fatalf("%s %s: response = %d %s, %v; want 200 with one change", c.method, c.path, w.Code, w.Body, err)
 		}

@@ -309,11 +309,11 @@ type instanceInfo struct {
 }
 
 type agentInfo struct {
-	Host       string          `json:"host"`
-	ID         string          `json:"agentId,omitempty"`
-	Region     string          `json:"region,omitempty"`
-	Zone       string          `json:"zone,omitempty"`
-	Attributes []attributeInfo `json:"attributes"`
+	Host       string                 `json:"host"`
+	ID         string                 `json:"agentId,omitempty"`
+	Region     string                 `json:"region,omitempty"`
+	Zone       string                 `json:"zone,omitempty"`
+	Attributes []render.AttributeInfo `json:"attributes"`
 }
 
 func newInstanceInfo(i *core.Instance, pod *core.Pod) instanceInfo {
@@ -325,9 +325,9 @@ func newInstanceInfo(i *core.Instance, pod *core.Pod) instanceInfo {
 	out.State.Healthy = i.Healthy.Ptr()
 
 	if a := i.Agent; a != nil {
-		out.Agent = &agentInfo{Host: a.Host, ID: a.ID, Region: a.Region, Zone: a.Zone, Attributes: []attributeInfo{}}
+		out.Agent = &agentInfo{Host: a.Host, ID: a.ID, Region: a.Region, Zone: a.Zone, Attributes: []render.AttributeInfo{}}
 		for _, attribute := range a.Attributes {
-			out.Agent.Attributes = append(out.Agent.Attributes, attributeInfo{Name: attribute.Name, Text: &attribute.Value})
+			out.Agent.Attributes = append(out.Agent.Attributes, render.AttributeInfo{Name: attribute.Name, Text: &attribute.Value})
 		}
 	}
 	return out

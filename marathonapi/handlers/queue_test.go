@@ -7,6 +7,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/marathonapi/render"
 	"stadion/offers"
 )
 
@@ -17,7 +18,7 @@ func queuedInstance(spec core.PathID, n int, c core.Condition, role string, sinc
 		QueuedAt: since}
 }
 
-type queueResponse struct{ Queue []queueItem }
+type queueResponse struct{ Queue []render.QueueItem }
 
 // The queue has one entry, with the full definition, for each spec and role with waiting or launching instances.
 func TestQueueRows(t *testing.T) {

@@ -1,7 +1,5 @@
 package handlers
 
-// This file has the routes that deploy the jobs of a release. Each job's own API checks its definition and the client's permissions.
-
 import (
 	"encoding/json"
 	"errors"
@@ -15,11 +13,14 @@ import (
 	"stadion/leader/jobrunner"
 	"stadion/leader/observed"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/auth/access"
 	"stadion/marathonapi/checks/jobfile"
 	"stadion/marathonapi/definitions/editable"
 	"stadion/marathonapi/jobs/dialect"
 	"stadion/marathonapi/types"
 )
+
+// This file has the routes that deploy the jobs of a release. Each job's own API checks its definition and the client's permissions.
 
 const notAJobDefinition = "must be the definition of a job"
 
@@ -82,7 +83,7 @@ func (s *Server) deployJobs(r *request) error {
 		for _, definition := range definitions {
 			if err := s.saveJob(c, definition); err != nil {
 				status, body := errorResponse(c.Request, err)
-				partial := dialect.ExtendedDefinition{Definition: jsonOrNil(body), Extra: c.ReleasesOf(accepted)}
+				partial := dialect.ExtendedDefinition{Definition: access.JsonOrNil(body), Extra: c.ReleasesOf(accepted)}
 				return errors.Join(&dialect.HTTPError{Status: status, Body: partial}, err)
 			}
 			accepted = append(accepted, jobfile.Key(definition))
@@ -180,7 +181,7 @@ func (s *Server) planReleasedJob(r *request, c dialect.Call, definition editable
 		// The job's own API words the error.
 		method, path := jobfile.SaveRequest(definition, out.Exists)
 		status, body := errorResponse(&http.Request{Method: method, URL: &url.URL{Path: path}}, err)
-		out.Rejection = &types.Rejection{Status: status, Body: jsonOrNil(body)}
+		out.Rejection = &types.Rejection{Status: status, Body: access.JsonOrNil(body)}
 		return out
 	}
 

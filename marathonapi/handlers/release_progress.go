@@ -8,6 +8,7 @@ import (
 	"stadion/core"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs/dialect"
+	"stadion/marathonapi/status"
 	"stadion/marathonapi/types"
 )
 
@@ -29,14 +30,14 @@ func (s *Server) getProgress(r *request) error {
 
 	reader := s.statusReader(r)
 	reader.Limit = math.MaxInt32
-	cluster := s.reachCluster(r)
+	cluster := s.gatewayService().ReachCluster(r.caller())
 	if !query.IsBrief { // Unserved routes do not affect a status, and finding them is most of its cost.
-		reader.Reach = detailCheck{listCheck{cluster: cluster, cache: &s.reachCache, now: s.now()}}
+		reader.Reach = detailCheck{s.gatewayService().ReachCheck(cluster)}
 	}
 
 	progress := reader.Progress(query)
 	for id, spec := range progress.Specs {
-		if !query.IsBrief && r.mayView(id) {
+		if !query.IsBrief && r.caller().MayView(id) {
 			s.addAddresses(spec.Detail, r.snap, cluster, reader.Now)
 		}
 	}
@@ -47,8 +48,8 @@ func (s *Server) getProgress(r *request) error {
 	})(s, r)
 }
 
-// detailCheck is a listCheck for details, which replace the result of IsUnserved with that of Describe.
-type detailCheck struct{ listCheck }
+// detailCheck is a status.ReachCheck for details, which replace the result of IsUnserved with that of Describe.
+type detailCheck struct{ status.ReachCheck }
 
 // IsUnserved implements status.ReachCheck.
 func (detailCheck) IsUnserved(core.RunSpec) bool { return false }

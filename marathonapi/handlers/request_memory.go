@@ -4,13 +4,12 @@ import (
 	"bytes"
 	"context"
 	"io"
-	"sync"
-	"time"
 
 	"github.com/labstack/echo/v4"
 
 	"stadion/core"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/limits"
 )
 
 // Requests take their memory from two pools. The size of each pool is the server's memory limit divided by the pool's
@@ -18,7 +17,6 @@ import (
 const (
 	uploadPoolDivisor = 8 // upload pool: holds bodies that have been received or are being received
 	workPoolDivisor   = 4 // work pool: used for decoding bodies and encoding responses
-	userLimitDivisor  = 2 // a user who is not an operator may hold at most the pool size divided by this number
 )
 
 // Estimates of the memory that a request needs, in bytes.
@@ -34,82 +32,6 @@ const (
 	maxUnpooledWorkCost   = 256 << 10
 )
 
-// memoryWaitTimeout is how long a request waits for memory before it is rejected.
-const memoryWaitTimeout = 5 * time.Second
-
-var errNoRequestMemory = core.Errorf(core.Unavailable,
-	"Too many large requests are in progress. Retry later, or send fewer at a time.")
-
-// memoryPool limits the total memory that requests hold, and each user's share of that total.
-type memoryPool struct {
-	size func() int // returns the pool size in bytes, which may change at any time
-
-	mu       sync.Mutex
-	used     int
-	byUser   map[string]int
-	released chan struct{} // closed and replaced whenever memory is released
-}
-
-func newMemoryPool(size func() int) *memoryPool {
-	return &memoryPool{size: size, byUser: map[string]int{}, released: make(chan struct{})}
-}
-
-// limitFor returns the maximum number of bytes that all requests of a user may hold together.
-func (p *memoryPool) limitFor(user *auth.Actor) int {
-	if !user.IsOperator() {
-		return p.size() / userLimitDivisor
-	}
-	return p.size()
-}
-
-// acquire waits until the given number of bytes is available to the user, and then takes them from the pool. It returns
-// an error if ctx is done first.
-func (p *memoryPool) acquire(ctx context.Context, user *auth.Actor, bytes int) error {
-	for {
-		p.mu.Lock()
-		fits := p.used+bytes <= p.size() && p.byUser[userName(user)]+bytes <= p.limitFor(user)
-		if fits {
-			p.used += bytes
-			p.byUser[userName(user)] += bytes
-		}
-		released := p.released
-		p.mu.Unlock()
-
-		if fits {
-			return nil
-		}
-		select {
-		case <-released:
-		case <-ctx.Done():
-			return errNoRequestMemory
-		}
-	}
-}
-
-func (p *memoryPool) release(user *auth.Actor, bytes int) {
-	if bytes == 0 {
-		return
-	}
-
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.used -= bytes
-	p.byUser[userName(user)] -= bytes
-	if p.byUser[userName(user)] == 0 {
-		delete(p.byUser, userName(user))
-	}
-
-	close(p.released)
-	p.released = make(chan struct{})
-}
-
-func userName(user *auth.Actor) string {
-	if user == nil {
-		return ""
-	}
-	return user.Name
-}
-
 // requestMemory tracks the memory that one request holds. Receiving a body and processing it use separate pools. If
 // there were only one pool, received bodies could fill it and leave no memory to decode any of them.
 type requestMemory struct {
@@ -117,7 +39,7 @@ type requestMemory struct {
 
 	ctx                  context.Context
 	user                 *auth.Actor
-	uploads, work        *memoryPool
+	uploads, work        *limits.MemoryPool
 	received             int // number of body bytes read so far
 	uploadHeld, workHeld int // bytes held in the two pools
 }
@@ -184,15 +106,15 @@ func (m *requestMemory) reserveForWork(cost int) error {
 
 // reserve acquires additional bytes from a pool. It adds them to *held, which is the amount that the request holds in
 // that pool.
-func (m *requestMemory) reserve(pool *memoryPool, held *int, bytes int) error {
-	if limit := pool.limitFor(m.user); *held+bytes > limit {
+func (m *requestMemory) reserve(pool *limits.MemoryPool, held *int, bytes int) error {
+	if limit := pool.LimitFor(m.user); *held+bytes > limit {
 		return core.Errorf(core.TooLarge, "The request needs more than the %d MiB of memory that the server can give "+
 			"it. Split it into smaller requests, or give the server more memory.", limit>>20)
 	}
 
-	ctx, cancel := context.WithTimeout(m.ctx, memoryWaitTimeout)
+	ctx, cancel := context.WithTimeout(m.ctx, limits.MemoryWaitTimeout)
 	defer cancel()
-	if err := pool.acquire(ctx, m.user, bytes); err != nil {
+	if err := pool.Acquire(ctx, m.user, bytes); err != nil {
 		return err
 	}
 	*held += bytes
@@ -210,8 +132,8 @@ func (m *requestMemory) reserveForEncoding(response any) error {
 		return nil
 	}
 
-	cost = min(cost, m.work.limitFor(m.user))
-	if err := m.work.acquire(m.ctx, m.user, cost); err != nil {
+	cost = min(cost, m.work.LimitFor(m.user))
+	if err := m.work.Acquire(m.ctx, m.user, cost); err != nil {
 		return err
 	}
 	m.workHeld = cost
@@ -224,6 +146,6 @@ func (m *requestMemory) release() {
 		// also needs much memory if the definitions are large.
 		record.Collect()
 	}
-	m.uploads.release(m.user, m.uploadHeld)
-	m.work.release(m.user, m.workHeld)
+	m.uploads.Release(m.user, m.uploadHeld)
+	m.work.Release(m.user, m.workHeld)
 }

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/limits"
 )
 
 const testPoolSize = 8 << 20
@@ -17,7 +18,7 @@ const testPoolSize = 8 << 20
 // memoryRequests returns a function that starts requests which share two pools of testPoolSize.
 func memoryRequests() func(user, body string) *requestMemory {
 	size := func() int { return testPoolSize }
-	uploads, work := newMemoryPool(size), newMemoryPool(size)
+	uploads, work := limits.NewMemoryPool(size), limits.NewMemoryPool(size)
 	return func(user, body string) *requestMemory {
 		return &requestMemory{ReadCloser: io.NopCloser(strings.NewReader(body)), ctx: context.Background(),
 			user: new(auth.Rules).ActorFor(user), uploads: uploads, work: work}
@@ -39,7 +40,7 @@ func TestOneUserCannotTakeAllRequestMemory(t *testing.T) {
 				if err := errors.Join(c.use(first), c.use(start("bob", body))); err != nil {
 					t.Fatal(err)
 				}
-				if err := c.use(second); !errors.Is(err, errNoRequestMemory) {
+				if err := c.use(second); !errors.Is(err, limits.ErrNoMemory) {
 					t.Fatalf("a second large request of the same user: %v", err)
 				}
 				second.release()

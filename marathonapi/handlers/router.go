@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"net/url"
@@ -14,19 +15,24 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/marathonapi/admission"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/compat"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/openapi"
 )
 
 // request holds the state of one API request.
 type request struct {
 	echo.Context
+	// ctx is the context of the HTTP request. Unlike echo's context, it may be read by the functions that the scheduler calls, which
+	// can outlive the request.
+	ctx      context.Context
 	vars     map[string]string
 	produces string // the type from Route.Produces that the client prefers
 	snap     *state.Snapshot
-	reads    *readSet // created on first use by the tree method
-	dryRun   bool     // dryRun=true: preview the change without applying it
+	reads    *admission.ReadSet // created on first use by the tree method
+	dryRun   bool               // dryRun=true: preview the change without applying it
 	actor    *auth.Actor
 	// isScaling is set if the request changes only instance counts. Such a request can override the instance count of an
 	// autoscaled app. Other requests normally leave that count unchanged.
@@ -77,8 +83,6 @@ func newRouter(table []Route) *router {
 	return r
 }
 
-var pathVariable = regexp.MustCompile(`\{(\w+)(\+?)\}`)
-
 // compilePattern turns a route's pattern into a regular expression. A variable may be preceded by any number of
 // slashes. Unless exact is set, the path may end with one additional slash.
 func compilePattern(template string, exact bool) *pattern {
@@ -95,7 +99,7 @@ func compilePattern(template string, exact bool) *pattern {
 
 	rest, first := template, true
 	for rest != "" {
-		m := pathVariable.FindStringSubmatchIndex(rest)
+		m := openapi.PathVariable.FindStringSubmatchIndex(rest)
 		if m == nil {
 			literal(rest, false)
 			break
@@ -226,7 +230,7 @@ func (s *Server) dispatch(c echo.Context) error {
 		return s.respondWithoutRoute(c, allowed)
 	}
 
-	r := &request{Context: c, vars: vars, actor: auth.ActorFromContext(req.Context())}
+	r := &request{Context: c, ctx: c.Request().Context(), vars: vars, actor: auth.ActorFromContext(req.Context())}
 	if err := s.serveRoute(route, r); err != nil && !errors.Is(err, errResponseSent) {
 		return err
 	}

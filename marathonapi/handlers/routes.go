@@ -5,7 +5,11 @@ import (
 
 	"stadion/core"
 	"stadion/marathonapi/checks/schema"
+	"stadion/marathonapi/dryrun"
 	"stadion/marathonapi/jobs/dialect"
+	"stadion/marathonapi/openapi"
+	"stadion/marathonapi/render"
+	"stadion/marathonapi/status/volumes"
 	"stadion/marathonapi/types"
 )
 
@@ -28,12 +32,12 @@ type Route struct {
 	Produces    []string // content types of the response; if empty, the handler chooses
 	IsExtension bool     // the route is not part of Marathon's API
 	Summary     string
-	Difference  string      // difference from Marathon; empty if there is none
-	Needs       Requirement // permission that the client must have
-	Body        bodySchema  // schema of the request; nil if there is no JSON body
-	HasRawBody  bool        // the request body is a sequence of bytes, for which typeBytes is always accepted
-	Response    bodySchema  // schema of a successful response; nil if it is empty or free-form
-	Success     []int       // status codes on success; nil means only 200
+	Difference  string         // difference from Marathon; empty if there is none
+	Needs       Requirement    // permission that the client must have
+	Body        openapi.Schema // schema of the request; nil if there is no JSON body
+	HasRawBody  bool           // the request body is a sequence of bytes, for which typeBytes is always accepted
+	Response    openapi.Schema // schema of a successful response; nil if it is empty or free-form
+	Success     []int          // status codes on success; nil means only 200
 	// Final makes a request for this pattern fail with 405 if its method has no route. Without Final, the router tries
 	// the next pattern that matches the path.
 	Final  bool
@@ -56,22 +60,18 @@ func Routes() []Route {
 
 // The schemas that several routes share.
 var (
-	appSchema        = schemaOf[appInfo]()
-	appListSchema    = objectWith("AppList", "apps", arrayOf(appSchema))
-	oneAppSchema     = objectWith("AppResponse", "app", appSchema)
-	wildcardSchema   = objectWith("WildcardAppList", "*", arrayOf(appSchema))
-	taskListSchema   = objectWith("TaskList", "tasks", schemaOf[[]types.Task]())
-	dryRunSchema     = schemaOf[preview]()
-	deploymentSchema = schemaOf[deploymentResult]()
-	deployedSchema   = anyOf(deploymentSchema, dryRunSchema)
-	killedSchema     = anyOf(taskListSchema, deploymentSchema, dryRunSchema)
-	changedSchema    = anyOf(taskListSchema, schemaOf[types.SeparateDeployments](), deploymentSchema, dryRunSchema)
-	controlSchema    = anyOf(schemaOf[types.Deployment](), schemaOf[types.DeploymentRef]())
+	appSchema        = openapi.SchemaOf[appInfo]()
+	appListSchema    = openapi.ObjectWith("AppList", "apps", openapi.ArrayOf(appSchema))
+	oneAppSchema     = openapi.ObjectWith("AppResponse", "app", appSchema)
+	wildcardSchema   = openapi.ObjectWith("WildcardAppList", "*", openapi.ArrayOf(appSchema))
+	taskListSchema   = openapi.ObjectWith("TaskList", "tasks", openapi.SchemaOf[[]types.Task]())
+	dryRunSchema     = openapi.SchemaOf[dryrun.Response]()
+	deploymentSchema = openapi.SchemaOf[deploymentResult]()
+	deployedSchema   = openapi.AnyOf(deploymentSchema, dryRunSchema)
+	killedSchema     = openapi.AnyOf(taskListSchema, deploymentSchema, dryRunSchema)
+	changedSchema    = openapi.AnyOf(taskListSchema, openapi.SchemaOf[types.SeparateDeployments](), deploymentSchema, dryRunSchema)
+	controlSchema    = openapi.AnyOf(openapi.SchemaOf[types.Deployment](), openapi.SchemaOf[types.DeploymentRef]())
 )
-
-func percentSchema(*components, usage) object {
-	return object{"type": "integer", "minimum": 0, "maximum": 100}
-}
 
 var systemRoutes = []Route{
 	{
@@ -127,7 +127,7 @@ var systemRoutes = []Route{
 	{
 		Method: "POST", Pattern: "/logging", Consumes: typeJSON, Produces: jsonOnly,
 		Summary: "set a log level", Difference: "there is only one logger",
-		Body:  schemaOf[logLevelRequest](),
+		Body:  openapi.SchemaOf[logLevelRequest](),
 		Needs: needLogging, handle: (*Server).setLogging,
 	},
 	{
@@ -153,18 +153,18 @@ var appRoutes = []Route{
 	},
 	{
 		Method: "POST", Pattern: "/v2/apps", Query: queryForce, Consumes: typeJSON, Produces: jsonOnly,
-		Summary: "create an app", Body: definitionOf(schema.App),
-		Response: anyOf(appSchema, dryRunSchema), Success: []int{200, 201}, Needs: needCreate,
+		Summary: "create an app", Body: openapi.DefinitionOf(schema.App),
+		Response: openapi.AnyOf(appSchema, dryRunSchema), Success: []int{200, 201}, Needs: needCreate,
 		handle: (*Server).createApp,
 	},
 	{
 		Method: "PUT", Pattern: "/v2/apps", Query: queryPut, Consumes: typeJSON, Produces: jsonOnly,
-		Summary: "create or update several apps", Body: arrayOf(definitionOf(schema.App)),
+		Summary: "create or update several apps", Body: openapi.ArrayOf(openapi.DefinitionOf(schema.App)),
 		Response: deployedSchema, Needs: needChangeBelow, handle: (*Server).putApps,
 	},
 	{
 		Method: "PATCH", Pattern: "/v2/apps", Query: queryForce, Consumes: typeJSON, Produces: jsonOnly,
-		Summary: "update several apps", Body: arrayOf(definitionOf(schema.App)),
+		Summary: "update several apps", Body: openapi.ArrayOf(openapi.DefinitionOf(schema.App)),
 		Response: deployedSchema, Needs: needChangeBelow, handle: (*Server).patchApps,
 	},
 	{
@@ -202,12 +202,14 @@ var appRoutes = []Route{
 	{
 		Method: "DELETE", Pattern: "/v2/apps/{id+}/tasks/{task}", Query: queryKill, Produces: jsonOnly,
 		Summary: "kill one task", Final: true,
-		Response: anyOf(objectWith("TaskResponse", "task", schemaOf[types.Task]()), deploymentSchema, dryRunSchema), Needs: needUpdate,
-		handle: (*Server).killOneTask,
+		Response: openapi.AnyOf(openapi.ObjectWith("TaskResponse", "task", openapi.SchemaOf[types.Task]()), deploymentSchema, dryRunSchema),
+		Needs:    needUpdate,
+		handle:   (*Server).killOneTask,
 	},
 	{
 		Method: "GET", Pattern: "/v2/apps/{id+}/versions", Produces: jsonOnly,
-		Summary: "list the versions of an app", Final: true, Response: objectWith("VersionList", "versions", schemaOf[[]core.Timestamp]()),
+		Summary: "list the versions of an app", Final: true, Response: openapi.ObjectWith("VersionList", "versions",
+			openapi.SchemaOf[[]core.Timestamp]()),
 		Needs: needView, handle: (*Server).listAppVersions,
 	},
 	{
@@ -228,7 +230,7 @@ var appRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/apps/{id+}/explain", Produces: jsonOnly, IsExtension: true,
 		Summary:  "explain why an app is not running as desired (extension)",
-		Response: anyOf(schemaOf[explainResponse](), oneAppSchema), Needs: needView,
+		Response: openapi.AnyOf(openapi.SchemaOf[explainResponse](), oneAppSchema), Needs: needView,
 		handle: (*Server).explainApp,
 	},
 	{
@@ -238,14 +240,14 @@ var appRoutes = []Route{
 	{
 		Method: "PUT", Pattern: "/v2/apps/{id+}", Query: queryPut, Consumes: typeJSON, Produces: jsonOnly,
 		Summary:    "create or update an app",
-		Difference: "a partial update keeps resourceLimits and executorResources", Body: definitionOf(schema.App),
+		Difference: "a partial update keeps resourceLimits and executorResources", Body: openapi.DefinitionOf(schema.App),
 		Response: deployedSchema, Success: []int{200, 201}, Needs: needCreateOrUpdate,
 		handle: (*Server).putApp,
 	},
 	{
 		Method: "PATCH", Pattern: "/v2/apps/{id+}", Query: queryForce, Consumes: typeJSON, Produces: jsonOnly,
 		Summary: "update an app", Difference: "keeps resourceLimits and executorResources",
-		Body: definitionOf(schema.App), Response: deployedSchema, Needs: needUpdate,
+		Body: openapi.DefinitionOf(schema.App), Response: deployedSchema, Needs: needUpdate,
 		handle: (*Server).patchApp,
 	},
 	{
@@ -258,47 +260,47 @@ var appRoutes = []Route{
 var groupRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/groups/versions/{version}", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "get a version of the root group", Response: schemaOf[groupInfo](), Needs: needViewBelow,
+		Summary: "get a version of the root group", Response: openapi.SchemaOf[groupInfo](), Needs: needViewBelow,
 		handle: (*Server).getGroupVersion,
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups/versions", Produces: jsonOnly,
-		Summary: "list the versions of the root group", Response: schemaOf[[]core.Timestamp](), Needs: needViewBelow,
+		Summary: "list the versions of the root group", Response: openapi.SchemaOf[[]core.Timestamp](), Needs: needViewBelow,
 		Exact: true, handle: (*Server).listGroupVersions,
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups/apps", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "list all apps", Response: arrayOf(appSchema), Needs: needViewBelow,
+		Summary: "list all apps", Response: openapi.ArrayOf(appSchema), Needs: needViewBelow,
 		Exact: true, handle: (*Server).listGroupApps,
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups/{id+}/versions/{version}", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "get a version of a group", Response: schemaOf[groupInfo](), Needs: needViewBelow,
+		Summary: "get a version of a group", Response: openapi.SchemaOf[groupInfo](), Needs: needViewBelow,
 		handle: (*Server).getGroupVersion,
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups/{id+}/versions", Produces: jsonOnly,
-		Summary: "list the versions of a group", Response: schemaOf[[]core.Timestamp](), Needs: needViewBelow,
+		Summary: "list the versions of a group", Response: openapi.SchemaOf[[]core.Timestamp](), Needs: needViewBelow,
 		Exact: true, handle: (*Server).listGroupVersions,
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups/{id+}/apps", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "list the apps in a group and its subgroups", Response: arrayOf(appSchema), Needs: needViewBelow,
+		Summary: "list the apps in a group and its subgroups", Response: openapi.ArrayOf(appSchema), Needs: needViewBelow,
 		Exact: true, handle: (*Server).listGroupApps,
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "get the root group", Response: schemaOf[groupInfo](), Needs: needViewBelow, handle: (*Server).getGroup,
+		Summary: "get the root group", Response: openapi.SchemaOf[groupInfo](), Needs: needViewBelow, handle: (*Server).getGroup,
 	},
 	{
 		Method: "POST", Pattern: "/v2/groups", Query: queryForce, Produces: jsonOnly,
-		Summary: "create a group", Body: definitionOf(schema.Group),
+		Summary: "create a group", Body: openapi.DefinitionOf(schema.Group),
 		Response: deployedSchema, Success: []int{200, 201}, Needs: needChangeBelow,
 		handle: (*Server).createGroup,
 	},
 	{
 		Method: "PUT", Pattern: "/v2/groups", Query: queryReplace, Produces: jsonOnly,
-		Summary: "update the root group", Body: definitionOf(schema.Group),
+		Summary: "update the root group", Body: openapi.DefinitionOf(schema.Group),
 		Response: deployedSchema, Needs: needChangeBelow, handle: (*Server).putGroup,
 	},
 	{
@@ -308,24 +310,24 @@ var groupRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/groups/{id+}", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "get a group", Response: schemaOf[groupInfo](), Needs: needViewBelow, handle: (*Server).getGroup,
+		Summary: "get a group", Response: openapi.SchemaOf[groupInfo](), Needs: needViewBelow, handle: (*Server).getGroup,
 	},
 	{
 		Method: "POST", Pattern: "/v2/groups/{id+}", Query: queryForce, Produces: jsonOnly,
-		Summary: "create a group", Body: definitionOf(schema.Group),
+		Summary: "create a group", Body: openapi.DefinitionOf(schema.Group),
 		Response: deployedSchema, Success: []int{200, 201}, Needs: needChangeBelow,
 		handle: (*Server).createGroup,
 	},
 	{
 		Method: "PUT", Pattern: "/v2/groups/{id+}", Query: queryReplace, Produces: jsonOnly,
-		Summary: "create or update a group", Body: definitionOf(schema.Group),
+		Summary: "create or update a group", Body: openapi.DefinitionOf(schema.Group),
 		Response: deployedSchema, Success: []int{200, 201}, Needs: needChangeBelow,
 		handle: (*Server).putGroup,
 	},
 	{
 		Method: "PATCH", Pattern: "/v2/groups/{id+}", Query: []string{"dryRun"}, Produces: jsonOnly,
 		Summary:  "set enforceRole",
-		Body:     schemaOf[groupSettingsRequest](),
+		Body:     openapi.SchemaOf[groupSettingsRequest](),
 		Response: dryRunSchema, Needs: needChangeBelow, handle: (*Server).patchGroup,
 	},
 	{
@@ -338,43 +340,43 @@ var groupRoutes = []Route{
 var podRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/pods", Produces: jsonOnly, Summary: "list pods",
-		Response: schemaOf[[]core.Pod](), Needs: needFilter, handle: (*Server).listPods,
+		Response: openapi.SchemaOf[[]core.Pod](), Needs: needFilter, handle: (*Server).listPods,
 	},
 	{
 		Method: "POST", Pattern: "/v2/pods", Query: queryForce, Consumes: typeJSON, Produces: jsonOnly,
-		Summary: "create a pod", Body: definitionOf(schema.Pod),
-		Response: anyOf(schemaOf[core.Pod](), dryRunSchema), Success: []int{200, 201}, Needs: needCreate,
+		Summary: "create a pod", Body: openapi.DefinitionOf(schema.Pod),
+		Response: openapi.AnyOf(openapi.SchemaOf[core.Pod](), dryRunSchema), Success: []int{200, 201}, Needs: needCreate,
 		handle: (*Server).createPod,
 	},
 	{
 		Method: "GET", Pattern: "/v2/pods/::status", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "get the status of all pods", Final: true, Response: schemaOf[[]types.PodStatus](), Needs: needFilter,
+		Summary: "get the status of all pods", Final: true, Response: openapi.SchemaOf[[]types.PodStatus](), Needs: needFilter,
 		handle: (*Server).listPodStatuses,
 	},
 	{
 		Method: "GET", Pattern: "/v2/pods/{id+}::status", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "get the status of a pod", Final: true, Response: schemaOf[types.PodStatus](), Needs: needView,
+		Summary: "get the status of a pod", Final: true, Response: openapi.SchemaOf[types.PodStatus](), Needs: needView,
 		handle: (*Server).getPodStatus,
 	},
 	{
 		Method: "GET", Pattern: "/v2/pods/{id+}::explain", Produces: jsonOnly, IsExtension: true,
-		Summary: "explain why a pod is not running as desired (extension)", Final: true, Response: schemaOf[explainResponse](),
+		Summary: "explain why a pod is not running as desired (extension)", Final: true, Response: openapi.SchemaOf[explainResponse](),
 		Needs: needView, handle: (*Server).explainPod,
 	},
 	{
 		Method: "GET", Pattern: "/v2/pods/{id+}::versions", Produces: jsonOnly,
-		Summary: "list the versions of a pod", Final: true, Response: schemaOf[[]core.Timestamp](), Needs: needView,
+		Summary: "list the versions of a pod", Final: true, Response: openapi.SchemaOf[[]core.Timestamp](), Needs: needView,
 		handle: (*Server).listPodVersions,
 	},
 	{
 		Method: "GET", Pattern: "/v2/pods/{id+}::versions/{version}", Produces: jsonOnly,
-		Summary: "get a version of a pod", Final: true, Response: schemaOf[core.Pod](), Needs: needView,
+		Summary: "get a version of a pod", Final: true, Response: openapi.SchemaOf[core.Pod](), Needs: needView,
 		handle: (*Server).getPodVersion,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/pods/{id+}::instances", Query: []string{"wipe", "dryRun"},
 		Consumes: typeJSON, Produces: jsonOnly, Summary: "kill instances of a pod", Final: true,
-		Body: schemaOf[[]string](), Needs: needUpdate, handle: (*Server).killPodInstances,
+		Body: openapi.SchemaOf[[]string](), Needs: needUpdate, handle: (*Server).killPodInstances,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/pods/{id+}::instances/{instance}", Query: []string{"wipe", "dryRun"},
@@ -383,12 +385,12 @@ var podRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/pods/{id+}", Produces: jsonOnly, Summary: "get a pod",
-		Response: schemaOf[core.Pod](), Needs: needView, handle: (*Server).getPod,
+		Response: openapi.SchemaOf[core.Pod](), Needs: needView, handle: (*Server).getPod,
 	},
 	{
 		Method: "PUT", Pattern: "/v2/pods/{id+}", Query: queryReplace, Consumes: typeJSON, Produces: jsonOnly,
-		Summary: "create or replace a pod", Body: definitionOf(schema.Pod),
-		Response: anyOf(schemaOf[core.Pod](), dryRunSchema), Needs: needCreateOrUpdate, handle: (*Server).putPod,
+		Summary: "create or replace a pod", Body: openapi.DefinitionOf(schema.Pod),
+		Response: openapi.AnyOf(openapi.SchemaOf[core.Pod](), dryRunSchema), Needs: needCreateOrUpdate, handle: (*Server).putPod,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/pods/{id+}", Query: queryForce, Summary: "delete a pod",
@@ -400,7 +402,7 @@ var otherRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/deployments", Query: queryEmbed, Produces: jsonOnly,
 		Summary: "list running deployments", Difference: "a deployment is listed as soon as it is stored",
-		Response: schemaOf[[]types.Deployment](), Needs: needFilter, handle: (*Server).listDeployments,
+		Response: openapi.SchemaOf[[]types.Deployment](), Needs: needFilter, handle: (*Server).listDeployments,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/deployments/{id}", Query: queryForce, Produces: jsonOnly,
@@ -415,7 +417,7 @@ var otherRoutes = []Route{
 	{
 		Method: "POST", Pattern: "/v2/deployments/{id}/weight", Query: []string{paramApp}, Produces: jsonOnly, IsExtension: true,
 		Summary: "set the percentage of the traffic for the canaries (extension)", Response: controlSchema,
-		Body:  objectWith("WeightRequest", "percent", percentSchema),
+		Body:  openapi.ObjectWith("WeightRequest", "percent", openapi.Percent),
 		Needs: needAny, handle: (*Server).setCanaryWeight,
 	},
 	{
@@ -427,13 +429,14 @@ var otherRoutes = []Route{
 	{
 		Method: "POST", Pattern: "/v2/tasks/delete", Query: queryKill, Consumes: typeJSON, Produces: jsonOnly,
 		Summary:  "kill tasks by ID",
-		Body:     objectWith("KillRequest", "ids", schemaOf[[]string]()),
+		Body:     openapi.ObjectWith("KillRequest", "ids", openapi.SchemaOf[[]string]()),
 		Response: killedSchema, Needs: needAny,
 		handle: (*Server).killTasks,
 	},
 	{
 		Method: "GET", Pattern: "/v2/queue", Query: queryEmbed, Produces: jsonOnly,
-		Summary: "list the apps and pods in the launch queue", Response: objectWith("Queue", "queue", schemaOf[[]queueItem]()),
+		Summary: "list the apps and pods in the launch queue", Response: openapi.ObjectWith("Queue", "queue",
+			openapi.SchemaOf[[]render.QueueItem]()),
 		Needs:  needFilter,
 		handle: (*Server).getQueue,
 	},
@@ -445,65 +448,67 @@ var otherRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/volumes", Produces: jsonOnly, IsExtension: true,
 		Summary:  "list persistent volumes, including orphaned ones (extension)",
-		Response: objectWith("VolumeList", "volumes", schemaOf[[]volumeInfo]()), Needs: needFilter, handle: (*Server).listVolumes,
+		Response: openapi.ObjectWith("VolumeList", "volumes", openapi.SchemaOf[[]volumes.Info]()), Needs: needFilter,
+		handle: (*Server).listVolumes,
 	},
 	{
 		Method: "POST", Pattern: "/v2/volumes/switch", Produces: jsonOnly, IsExtension: true,
-		Summary: "switch a suspended app or pod to volumes on another engine (extension)", Body: schemaOf[types.VolumeSwitch](),
-		Response: schemaOf[types.VolumeSwitch](), Needs: needAny, handle: (*Server).switchVolumes,
+		Summary: "switch a suspended app or pod to volumes on another engine (extension)", Body: openapi.SchemaOf[types.VolumeSwitch](),
+		Response: openapi.SchemaOf[types.VolumeSwitch](), Needs: needAny, handle: (*Server).switchVolumes,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/volumes/{id}", Query: []string{"dryRun"}, Produces: jsonOnly, IsExtension: true,
 		Summary:  "delete an orphaned volume and its data (extension)",
-		Response: objectWith("VolumeResponse", "volume", schemaOf[volumeInfo]()),
+		Response: openapi.ObjectWith("VolumeResponse", "volume", openapi.SchemaOf[volumes.Info]()),
 		Needs:    needAny, handle: (*Server).freeVolume,
 	},
 	{
 		Method: "GET", Pattern: "/v2/services", Produces: jsonOnly, IsExtension: true,
 		Summary:  "list the Kubernetes Services of apps and pods (extension)",
-		Response: schemaOf[serviceList](), Needs: needFilter, handle: (*Server).listServices,
+		Response: openapi.SchemaOf[serviceList](), Needs: needFilter, handle: (*Server).listServices,
 	},
 	{
 		Method: "GET", Pattern: "/v2/unknowntasks", Produces: jsonOnly, IsExtension: true,
 		Summary:  "list the running tasks that belong to no instance (extension)",
-		Response: objectWith("UnknownTaskList", "tasks", schemaOf[[]core.UnknownTask]()),
+		Response: openapi.ObjectWith("UnknownTaskList", "tasks", openapi.SchemaOf[[]core.UnknownTask]()),
 		Needs:    needFilter, handle: (*Server).listUnknownTasks,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/unknowntasks/{id}", Query: []string{"dryRun"}, Produces: jsonOnly, IsExtension: true,
-		Summary: "kill an unknown task (extension)", Response: objectWith("UnknownTaskResponse", "task", schemaOf[core.UnknownTask]()),
+		Summary: "kill an unknown task (extension)", Response: openapi.ObjectWith("UnknownTaskResponse", "task",
+			openapi.SchemaOf[core.UnknownTask]()),
 		Needs: needAny, handle: (*Server).killUnknownTask,
 	},
 	{
 		Method: "GET", Pattern: "/v2/info", Query: queryEmbed, Produces: jsonOnly,
 		Summary:    "get server information",
-		Difference: "flags that do not apply to Stadion are null", Response: schemaOf[types.Info](), Needs: needAny,
+		Difference: "flags that do not apply to Stadion are null", Response: openapi.SchemaOf[types.Info](), Needs: needAny,
 		handle: (*Server).getInfo,
 	},
 	{
 		Method: "GET", Pattern: "/v2/safemode", Produces: jsonOnly, IsExtension: true,
-		Summary: "list the engines in safe mode and the reasons (extension)", Response: schemaOf[safeMode](),
+		Summary: "list the engines in safe mode and the reasons (extension)", Response: openapi.SchemaOf[safeMode](),
 		Needs: needAny, handle: (*Server).getSafeMode,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/safemode", Query: []string{"engine"}, Produces: jsonOnly, IsExtension: true,
-		Summary: "leave safe mode on one engine or all engines (extension)", Response: schemaOf[safeMode](),
+		Summary: "leave safe mode on one engine or all engines (extension)", Response: openapi.SchemaOf[safeMode](),
 		Needs: needSystem, handle: (*Server).leaveSafeMode,
 	},
 	{
 		Method: "GET", Pattern: "/v2/compatibility", Produces: jsonOnly, IsExtension: true,
-		Summary: "get the cluster's compatibility version (extension)", Response: schemaOf[types.Compatibility](),
+		Summary: "get the cluster's compatibility version (extension)", Response: openapi.SchemaOf[types.Compatibility](),
 		Needs: needAny, handle: (*Server).getCompatibility,
 	},
 	{
 		Method: "PUT", Pattern: "/v2/compatibility", Query: queryForce, Consumes: typeJSON, Produces: jsonOnly,
 		IsExtension: true, Summary: "change the compatibility version (extension)",
-		Body:     objectWith("CompatibilityRequest", "version", schemaOf[string]()),
-		Response: schemaOf[types.Compatibility](), Needs: needLeader, handle: (*Server).putCompatibility,
+		Body:     openapi.ObjectWith("CompatibilityRequest", "version", openapi.SchemaOf[string]()),
+		Response: openapi.SchemaOf[types.Compatibility](), Needs: needLeader, handle: (*Server).putCompatibility,
 	},
 	{
 		Method: "GET", Pattern: "/v2/leader", Produces: jsonOnly, Summary: "get the current leader",
-		Response: objectWith("Leader", "leader", schemaOf[string]()), Needs: needAny, handle: (*Server).getLeader,
+		Response: openapi.ObjectWith("Leader", "leader", openapi.SchemaOf[string]()), Needs: needAny, handle: (*Server).getLeader,
 	},
 	{
 		Method: "DELETE", Pattern: "/v2/leader", Query: []string{"backup", "restore"}, Produces: jsonOnly,
@@ -523,7 +528,7 @@ var otherRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/plugins", Produces: jsonOnly, Summary: "list plugins",
-		Difference: "always empty", Response: objectWith("PluginList", "plugins", schemaOf[[]object]()), Needs: needAny,
+		Difference: "always empty", Response: openapi.ObjectWith("PluginList", "plugins", openapi.SchemaOf[[]openapi.Object]()), Needs: needAny,
 		handle: (*Server).listPlugins,
 	},
 	{

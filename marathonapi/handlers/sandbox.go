@@ -8,20 +8,15 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"stadion/core"
-	"stadion/core/fair"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/openapi"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 	"stadion/offers/inspect"
 )
-
-// maxTaskStreams limits the total number of concurrent log streams, directory listings, downloads and exec sessions.
-// Each of these task streams holds a buffer and a connection to an agent.
-const maxTaskStreams = 512
 
 var sandboxRoutes = []Route{
 	{
@@ -31,7 +26,7 @@ var sandboxRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/tasks/{task}/files", Query: []string{"container", "path"}, Produces: jsonOnly,
-		IsExtension: true, Summary: "list a directory in a task's sandbox (extension)", Response: schemaOf[types.Directory](),
+		IsExtension: true, Summary: "list a directory in a task's sandbox (extension)", Response: openapi.SchemaOf[types.Directory](),
 		Needs: needAny, handle: withSandbox(auth.Exec, (*Server).taskFiles),
 	},
 	{
@@ -67,7 +62,7 @@ func withSandbox(perm auth.Permission,
 		if err != nil {
 			return err
 		}
-		if !r.isAllowed(perm, box.spec) {
+		if !r.caller().IsAllowed(perm, box.spec) {
 			return core.Errorf(core.Forbidden, "Reading files and running commands in %s requires the exec permission.", box.spec)
 		}
 
@@ -76,7 +71,7 @@ func withSandbox(perm auth.Permission,
 			return core.Errorf(core.Unavailable, "This server is not connected to %s.", box.agent.Engine)
 		}
 
-		ctx, release, err := s.taskStreams.register(r.Request().Context(), r.actor)
+		ctx, release, err := s.taskStreams.Register(r.Request().Context(), r.actor)
 		if err != nil {
 			return err
 		}
@@ -104,7 +99,7 @@ func (r *request) findSandbox() (sandbox, error) {
 	id := r.vars["task"]
 	container := r.QueryParam("container")
 	box, tasks := findLaunch(r.snap, id)
-	if len(tasks) == 0 || !r.mayView(box.spec) {
+	if len(tasks) == 0 || !r.caller().MayView(box.spec) {
 		return box, notFoundDirect(fmt.Sprintf("Task '%s' does not exist, has not been launched yet, or terminated too "+
 			"long ago", id))
 	}
@@ -194,60 +189,4 @@ func (b sandbox) clientError(ctx context.Context, err error) error {
 		return err
 	}
 	return core.Errorf(core.Unavailable, "Cannot reach the task on %s: %v", b.agent.Host, err)
-}
-
-// streamSet holds the open task streams, so that the server can limit their number and close all of them at once.
-type streamSet struct {
-	mu   sync.Mutex
-	open map[context.Context]openStream
-}
-
-type openStream struct {
-	actor  *auth.Actor
-	cancel context.CancelCauseFunc
-}
-
-// register adds a stream that an actor has opened. It returns the stream's context and a function that releases the
-// stream. It returns an error if the server's limit, or the actor's share of that limit, has been reached.
-func (set *streamSet) register(ctx context.Context, actor *auth.Actor) (_ context.Context, release func(), _ error) {
-	set.mu.Lock()
-	defer set.mu.Unlock()
-
-	countOwn := func() (own int) {
-		for _, s := range set.open {
-			if s.actor != nil && s.actor.Name == actor.Name {
-				own++
-			}
-		}
-		return own
-	}
-	switch {
-	case len(set.open) >= maxTaskStreams:
-		return nil, nil, core.Errorf(core.Unavailable,
-			"The limit of %d open logs, downloads and commands has been reached. Close one, or try again later.",
-			maxTaskStreams)
-	case !actor.IsOperator() && !fair.CanAcquire(maxTaskStreams, len(set.open), countOwn):
-		return nil, nil, core.Errorf(core.Unavailable, "You have %d logs, downloads and commands open, and the "+
-			"remaining capacity is reserved for other users. Close one, or try again later.", countOwn())
-	}
-
-	if set.open == nil {
-		set.open = make(map[context.Context]openStream)
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	set.open[ctx] = openStream{actor, cancel}
-	return ctx, func() {
-		cancel(nil)
-		set.mu.Lock()
-		defer set.mu.Unlock()
-		delete(set.open, ctx)
-	}, nil
-}
-
-func (set *streamSet) closeAll(reason string) {
-	set.mu.Lock()
-	defer set.mu.Unlock()
-	for _, s := range set.open {
-		s.cancel(core.Errorf(core.Unavailable, "The server closed the stream: %s. Try again.", reason))
-	}
 }

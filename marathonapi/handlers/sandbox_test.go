@@ -18,6 +18,8 @@ import (
 	"stadion/core/state"
 	"stadion/leader/machine"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/limits"
+	"stadion/marathonapi/status/agents"
 	"stadion/marathonapi/types"
 	"stadion/offers/inspect"
 )
@@ -128,9 +130,9 @@ func TestTaskStreamsAreBounded(t *testing.T) {
 	defer s.Close()
 	c, _ := client.New([]string{web.URL}, client.Options{})
 	var logs []io.ReadCloser
-	for n := range maxTaskStreams + 1 {
+	for n := range limits.MaxTaskStreams + 1 {
 		log, err := c.Logs(t.Context(), client.TaskRef{ID: otherTask}, client.LogOptions{Follow: true})
-		if (err != nil) != (n == maxTaskStreams) {
+		if (err != nil) != (n == limits.MaxTaskStreams) {
 			t.Fatalf("log %d: %v", n, err)
 		}
 		logs = append(logs, log)
@@ -139,7 +141,7 @@ func TestTaskStreamsAreBounded(t *testing.T) {
 		t.Error(err)
 	}
 	s.CloseStreams("the rights have changed")
-	for _, log := range logs[:maxTaskStreams] {
+	for _, log := range logs[:limits.MaxTaskStreams] {
 		if text, err := io.ReadAll(log); string(text) != "<html>" || !strings.Contains(fmt.Sprint(err), "rights") {
 			t.Fatalf("log = %q, %v; want \"<html>\" and a permission error", text, err)
 		}
@@ -150,11 +152,11 @@ func TestTaskStreamsAreBounded(t *testing.T) {
 }
 
 func TestOneUserCannotTakeAllTaskStreams(t *testing.T) {
-	var set streamSet
+	var set limits.StreamSet
 	openUntilRejected := func(user string) (opened int) {
 		actor := testRules(t).ActorFor(user)
 		for ; ; opened++ {
-			if _, _, err := set.register(t.Context(), actor); err != nil {
+			if _, _, err := set.Register(t.Context(), actor); err != nil {
 				return opened
 			}
 		}
@@ -201,7 +203,7 @@ func TestAgents(t *testing.T) {
 		list := decodeResponse[types.AgentList](t, h, "viewer", "GET", "/v2/agents?"+query)
 		got := fmt.Sprint(list.Matches, ":")
 		for _, a := range list.Agents {
-			if got += " " + a.Host + " " + a.State; a.Instances != 20 || len(a.Apps) != appsPerListedAgent {
+			if got += " " + a.Host + " " + a.State; a.Instances != 20 || len(a.Apps) != agents.AppsPerListedAgent {
 				t.Errorf("agent = %+v, want 20 instances and appsPerListedAgent apps", a)
 			}
 		}

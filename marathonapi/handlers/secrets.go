@@ -1,7 +1,6 @@
 package handlers
 
 import (
-	"fmt"
 	"path"
 	"strings"
 
@@ -9,22 +8,6 @@ import (
 	"stadion/core/state"
 	"stadion/offers"
 )
-
-// checkSecrets checks the new and changed definitions in a change against the secret policy.
-func (s *Server) checkSecrets(tree core.Tree, ch core.Change) error {
-	return checkChangedSpecs(tree, ch, func(spec core.RunSpec) core.Violations {
-		return s.cfg.Offers.CheckSecrets(spec.SpecID(), spec)
-	})
-}
-
-// checkSecretsAfterMove returns an error if a stored definition could not get its secrets on its new engine.
-func (s *Server) checkSecretsAfterMove(owner core.PathID, moved core.RunSpec) error {
-	v := s.cfg.Offers.Secrets.CheckLaunch(owner, moved, s.cfg.Offers.EngineOf(moved) == core.Mesos)
-	if len(v) > 0 {
-		return core.NewValidationError("/engine", fmt.Sprintf("%s cannot be moved: %s: %s", owner, v[0].Path, v[0].Errors[0]))
-	}
-	return nil
-}
 
 // checkDownload rejects the download of a secret volume, because only the task may read a secret. The file is a clean
 // absolute path whose root is the sandbox. The check applies without a provider too, because Kubernetes mounts its own

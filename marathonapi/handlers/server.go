@@ -16,16 +16,22 @@ import (
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/leader/machine"
+	"stadion/marathonapi/admission"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/auth/ownership"
 	"stadion/marathonapi/compat"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/dryrun"
 	"stadion/marathonapi/events"
 	"stadion/marathonapi/gateway/agentfeed"
 	"stadion/marathonapi/jobs/chronos"
+	"stadion/marathonapi/limits"
 	"stadion/marathonapi/metrics"
 	"stadion/marathonapi/render"
+	"stadion/marathonapi/restoration"
 	"stadion/marathonapi/status/charts"
+	"stadion/marathonapi/status/gateways"
+	"stadion/marathonapi/status/overview"
 	"stadion/marathonapi/status/traffic"
 	"stadion/marathonapi/status/traffic/marathonlb"
 	"stadion/marathonapi/types"
@@ -65,7 +71,7 @@ type Leadership interface {
 type Abdication struct {
 	Backup, Restore string // file URIs; empty if the operation is not requested
 	// Deploy starts the deployment of the backup at Restore. On an error, it changes nothing.
-	Deploy func(*VerifiedBackup) error
+	Deploy func(*restoration.VerifiedBackup) error
 }
 
 // Logging reads and sets log levels for the /logging endpoint.
@@ -92,7 +98,7 @@ type Config struct {
 	// Kubectl starts the kubectl commands that the API suggests. The default is "kubectl".
 	Kubectl string
 	// AlertReceivers checks the alert receivers that labels name. It is nil if alerts are disabled.
-	AlertReceivers AlertReceivers
+	AlertReceivers admission.AlertReceivers
 	// MarathonLB holds the elements of --marathon_lb.
 	MarathonLB []string
 	// OrphanRetention is how long orphaned volumes are kept, or 0 for no limit. GET /v2/volumes reports when they expire.
@@ -127,7 +133,7 @@ type Deps struct {
 	Logging    Logging            // if nil, /logging responds with 501
 	Backups    Backups            // if nil, /v2/backup and /v2/restore respond with 501
 	Tokens     *auth.TokenService // if nil, /v2/tokens responds with 501
-	Secrets    Secrets            // if nil, no secret can be set
+	Secrets    overview.Secrets   // if nil, no secret can be set
 	Metrics    *metrics.Registry  // registry of the process; if nil, the server creates one
 	Capacity   CapacitySignals    // if nil, capacity recommendations are disabled
 	// Engines returns the engines of the current leadership term.
@@ -137,7 +143,7 @@ type Deps struct {
 	MemoryLimit func() int                     // returns the process's memory limit in bytes; nil means unlimited
 	Usage       func() UsageSource             // returns nil if usage collection is disabled
 	Archive     func() *charts.Archive         // returns nil without --prometheus_file
-	Autoscaler  Autoscaler
+	Autoscaler  admission.Autoscaler
 	// Installation checks the servers and the etcd members. If it is nil, types.InstallationPath lists none.
 	Installation func(context.Context) types.Installation
 	// ProbeProblem returns a sentence about the agents that the health checks do not reach, or "". It may be nil.
@@ -145,8 +151,8 @@ type Deps struct {
 	// AlertProblems returns sentences about the destinations that alerts do not reach. It may be nil.
 	AlertProblems func() []string
 	// RevertObstacles and RevertLeftovers may be nil.
-	RevertObstacles RevertObstacles
-	RevertLeftovers RevertLeftovers
+	RevertObstacles overview.RevertObstacles
+	RevertLeftovers overview.RevertLeftovers
 	// LastInstallation returns a recent result of Installation without waiting. It may be nil.
 	LastInstallation func() types.Installation
 	Log              *zap.Logger
@@ -162,7 +168,7 @@ type Server struct {
 	leader        Leadership
 	logging       Logging
 	tokens        *auth.TokenService
-	secrets       Secrets
+	secrets       overview.Secrets
 	log           *zap.Logger
 	now           func() time.Time
 	started       time.Time
@@ -170,16 +176,16 @@ type Server struct {
 	dialectRouter func() *router // routes of the job APIs, which are compiled on first use
 	caches        *render.Cache
 	names         ownership.Index
-	routeUsers    *specIndex
-	reachCache    reachCache
-	searchCache   searchCache
+	routeUsers    *dryrun.SpecIndex
+	reachCache    gateways.ReachCache
+	searchCache   gateways.SearchCache
 	eventHub      *events.Hub
 	agentFeed     *agentfeed.Hub
 	callbacks     callbackSenders
 	inspectors    func() map[core.Engine]inspect.Engine
 	agents        sync.Map // maps each engine to its *agentCache
 	capacity      CapacitySignals
-	taskStreams   streamSet
+	taskStreams   limits.StreamSet
 	stats         httpStats
 	standbys      func(context.Context) []string
 	inflight      atomic.Int64
@@ -188,12 +194,12 @@ type Server struct {
 
 	marathonLB atomic.Pointer[marathonlb.Reader] // nil unless this server leads and has --marathon_lb
 
-	autoscaler   Autoscaler                               // may be nil
+	autoscaler   admission.Autoscaler                     // may be nil
 	installation func(context.Context) types.Installation // may be nil
 
 	lastInstallation func() types.Installation // may be nil
-	revertLeftovers  RevertLeftovers           // may be nil
-	revertObstacles  RevertObstacles           // may be nil
+	revertLeftovers  overview.RevertLeftovers  // may be nil
+	revertObstacles  overview.RevertObstacles  // may be nil
 	probeProblem     func() string             // may be nil
 	alertProblems    func() []string           // may be nil
 
@@ -206,9 +212,9 @@ type Server struct {
 	etcd                     func() types.Etcd
 	memoryLimit              func() int
 	usage                    func() UsageSource
-	uploadMemory, workMemory *memoryPool // see requestMemory
+	uploadMemory, workMemory *limits.MemoryPool // see requestMemory
 
-	gateways gatewayReports
+	gateways gateways.Reports
 	traffic  traffic.Evidence
 	figures  charts.Store
 	archive  func() *charts.Archive
@@ -232,7 +238,7 @@ func New(cfg Config, deps Deps) *Server {
 		secrets:          deps.Secrets,
 		standbys:         deps.Standbys,
 		backups:          deps.Backups,
-		routeUsers:       newSpecIndex(declaredRoutes),
+		routeUsers:       dryrun.NewSpecIndex(dryrun.DeclaredRoutes),
 		backupSlot:       make(chan struct{}, 1),
 		autoscaler:       deps.Autoscaler,
 		installation:     deps.Installation,
@@ -249,8 +255,8 @@ func New(cfg Config, deps Deps) *Server {
 		inspectors:       deps.Engines,
 		started:          deps.Now(),
 	}
-	s.uploadMemory = newMemoryPool(func() int { return s.memoryLimit() / uploadPoolDivisor })
-	s.workMemory = newMemoryPool(func() int { return s.memoryLimit() / workPoolDivisor })
+	s.uploadMemory = limits.NewMemoryPool(func() int { return s.memoryLimit() / uploadPoolDivisor })
+	s.workMemory = limits.NewMemoryPool(func() int { return s.memoryLimit() / workPoolDivisor })
 
 	s.stats.registry = deps.Metrics
 	s.setGauges()
@@ -320,7 +326,7 @@ func (s *Server) Handler() http.Handler { return s.handler }
 func (s *Server) Close() {
 	const reason = "server is shutting down"
 	s.eventHub.Close(reason)
-	s.taskStreams.closeAll(reason)
+	s.taskStreams.CloseAll(reason)
 }
 
 // EndTerm closes all streams when this server loses the leadership, so that clients reconnect to the new leader.
@@ -330,5 +336,5 @@ func (s *Server) EndTerm() { s.CloseStreams("leadership ended") }
 func (s *Server) CloseStreams(reason string) {
 	s.eventHub.CloseStreams(reason)
 	s.agentFeed.DisconnectUsers()
-	s.taskStreams.closeAll(reason)
+	s.taskStreams.CloseAll(reason)
 }

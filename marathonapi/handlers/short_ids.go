@@ -61,7 +61,7 @@ func (s *Server) expandInstanceID(r *request, ref string) string {
 // expandVersion expands the number or the name of a version of the request's app or pod to its timestamp.
 func (r *request) expandVersion(ref string) string {
 	id, _ := r.id()
-	if _, err := core.ParseTimestamp(ref); err == nil || !r.mayView(id) {
+	if _, err := core.ParseTimestamp(ref); err == nil || !r.caller().MayView(id) {
 		return ref
 	}
 

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/tidwall/gjson"
+
+	"stadion/marathonapi/openapi"
 )
 
 // Every path variable must either be expanded, or be listed here as having no short form.
@@ -13,7 +15,7 @@ func TestEveryPathVariableAcceptsPrintedIDs(t *testing.T) {
 		"id": true, "agent": true, "token": true, "dialect": true, "name": true, "run": true,
 		"kind": true, "file": true, "path": true, "gateway": true, "profile": true}
 	for _, route := range Routes() {
-		for _, m := range pathVariable.FindAllStringSubmatch(route.Pattern, -1) {
+		for _, m := range openapi.PathVariable.FindAllStringSubmatch(route.Pattern, -1) {
 			if !isKnown[m[1]] {
 				t.Errorf("%s has the variable %s; if commands print it in a short form, expand it", route.Pattern, m[1])
 			}

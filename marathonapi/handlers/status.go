@@ -5,17 +5,21 @@ import (
 	"math"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"stadion/core"
 	"stadion/core/discovery"
-	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/checks"
+	"stadion/marathonapi/openapi"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/status"
+	"stadion/marathonapi/status/engines"
+	"stadion/marathonapi/status/gateways"
+	"stadion/marathonapi/status/overview"
 	"stadion/marathonapi/status/reach"
+	"stadion/marathonapi/status/search"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )
@@ -30,8 +34,8 @@ var statusRoutes = []Route{
 				return nil, err
 			}
 
-			cluster := s.reachCluster(r)
-			in.Reach = listCheck{cluster: cluster, cache: &s.reachCache, now: s.now()}
+			cluster := s.gatewayService().ReachCluster(r.caller())
+			in.Reach = s.gatewayService().ReachCheck(cluster)
 			query, err := s.parseSearch(r, cluster)
 			if err != nil {
 				return nil, err
@@ -50,7 +54,7 @@ var statusRoutes = []Route{
 			}
 
 			if r.hasEmbed("urls") {
-				s.addMainURLs(list.Rows, r.snap, cluster, in.Now)
+				s.gatewayService().AddMainURLs(list.Rows, r.snap, cluster, in.Now)
 			}
 			if r.hasEmbed("terminations") {
 				list.Terminations = in.Terminations(list.Sum.ID, list.Rows)
@@ -61,16 +65,16 @@ var statusRoutes = []Route{
 		func(s *Server, r *request, in *status.Reader) (*types.StatusDetail, error) {
 			id, _ := r.id()
 			facts := s.clusterFacts(r)
-			in.Reach = listCheck{cluster: facts.Reach, cache: &s.reachCache, now: s.now()}
+			in.Reach = s.gatewayService().ReachCheck(facts.Reach)
 			detail, err := in.Detail(id, r.QueryParam("version"))
 			if err != nil {
 				return nil, err
 			}
 
-			if r.mayView(id) {
+			if r.caller().MayView(id) {
 				s.addAddresses(detail, r.snap, facts.Reach, in.Now)
 				addFindings(detail, facts)
-				detail.Facts = append(detail.Facts, serviceFacts(s.serviceOf(id))...)
+				detail.Facts = append(detail.Facts, engines.ServiceFacts(s.engineService().ServiceOf(id))...)
 				detail.Autoscaler = s.autoscalerOf(r, id)
 				detail.Notes = append(detail.Notes, detail.Unobserved...)
 			}
@@ -112,19 +116,19 @@ var statusRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/health", Produces: jsonOnly, IsExtension: true,
 		Summary:  "check that the leader can store changes; 503 if it cannot (extension)",
-		Response: schemaOf[types.Health](), Needs: needAny, handle: (*Server).getHealth,
+		Response: openapi.SchemaOf[types.Health](), Needs: needAny, handle: (*Server).getHealth,
 	},
 	{
 		Method: "GET", Pattern: types.InstallationPath, Produces: jsonOnly, IsExtension: true,
 		Summary:  "check the servers and etcd members, even without a leader (extension)",
-		Response: schemaOf[types.Installation](), Needs: needSystem, handle: (*Server).getInstallation,
+		Response: openapi.SchemaOf[types.Installation](), Needs: needSystem, handle: (*Server).getInstallation,
 	},
 	{
 		Method: "POST", Pattern: "/v2/changes",
 		Query:    []string{"force", "dryRun", "embed", paramCanary, paramRollback, paramAnyway},
 		Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
 		Summary:  "apply an action to apps, pods and groups in one deployment (extension)",
-		Body:     schemaOf[types.Change](),
+		Body:     openapi.SchemaOf[types.Change](),
 		Response: changedSchema, Needs: needChangeBelow,
 		handle: (*Server).applyChange,
 	},
@@ -135,7 +139,7 @@ func statusRoute[T any](path, summary string, read func(*Server, *request, *stat
 	query ...string) Route {
 	return Route{
 		Method: "GET", Pattern: "/v2/status" + path, Query: query, Produces: jsonOnly, IsExtension: true,
-		Summary: summary + " (extension)", Response: schemaOf[T](), Needs: needAny,
+		Summary: summary + " (extension)", Response: openapi.SchemaOf[T](), Needs: needAny,
 		handle: func(s *Server, r *request) (err error) {
 			reader := s.statusReader(r)
 			reader.Offset, reader.Limit, err = r.pageParams()
@@ -158,41 +162,9 @@ func (s *Server) addAddresses(d *types.StatusDetail, snap *state.Snapshot, clust
 		d.HostURL = cluster.URL(spec)
 	}
 
-	d.Tunnel = s.tunnelTo(s.serviceOf(d.ID))
-	d.URL, d.URLs = s.advertisedURLs(snap, d.ID, now)
-	d.Unobserved = s.describeUnobserved(snap, d.ID, now)
-}
-
-// addMainURLs gives the row of each app and pod the URL that its own page shows.
-func (s *Server) addMainURLs(rows []types.Row, snap *state.Snapshot, cluster *reach.Cluster, now core.Timestamp) {
-	for n, row := range rows {
-		spec, exists := snap.Spec(row.ID)
-		if !exists || row.Kind == types.KindGroup {
-			continue
-		}
-
-		d := types.StatusDetail{HostURL: cluster.URL(spec)}
-		d.URL, d.URLs = s.advertisedURLs(snap, row.ID, now)
-		rows[n].MainURL = d.WebURL()
-	}
-}
-
-// advertisedURLs returns the values of StatusDetail.URL and StatusDetail.URLs. It omits the HTTP URLs of an app such as a database.
-func (s *Server) advertisedURLs(snap *state.Snapshot, id core.PathID, now core.Timestamp) (embedded string, reported []string) {
-	spec, exists := snap.Spec(id)
-	if exists && routing.HasOnlyUnusedPort(spec) {
-		return "", nil
-	}
-
-	reported = s.gateways.urlsOf(snap, id, now)
-	if exists && !routing.MaySpeakHTTP(spec) {
-		return "", slices.DeleteFunc(reported, func(url string) bool { return strings.HasPrefix(url, "http") })
-	}
-
-	if s.cfg.AppURL != nil {
-		embedded = s.cfg.AppURL(id)
-	}
-	return embedded, reported
+	d.Tunnel = s.engineService().TunnelTo(s.engineService().ServiceOf(d.ID))
+	d.URL, d.URLs = s.gatewayService().AdvertisedURLs(snap, d.ID, now)
+	d.Unobserved = s.gatewayService().DescribeUnobserved(snap, d.ID, now)
 }
 
 func (s *Server) statusReader(r *request) *status.Reader {
@@ -210,13 +182,13 @@ func (s *Server) statusReader(r *request) *status.Reader {
 		Traffic:            &s.traffic,
 		Figures:            &s.figures,
 		Archive:            s.archive(),
-		GatewayOutages:     s.outagesBySpec(r.snap, now),
-		AreGatewaysSilent:  s.gateways.areAllSilent(r.snap, now),
+		GatewayOutages:     s.gatewayService().OutagesBySpec(r.snap, now),
+		AreGatewaysSilent:  s.gateways.AreAllSilent(r.snap, now),
 		ReadsMarathonLB:    len(s.cfg.MarathonLB) > 0,
 		EmbedUsage:         r.hasEmbed("usage"),
 		AgentsNeeded:       s.agentsNeeded,
-		CanView:            r.mayView,
-		CanViewJob:         r.mayViewJobKey,
+		CanView:            r.caller().MayView,
+		CanViewJob:         r.caller().MayViewJobKey,
 		CanViewBelow:       func(id core.PathID) bool { return r.actor.AllowedBelow(auth.View, id) },
 	}
 }
@@ -267,13 +239,13 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 	c := &types.Cluster{Name: s.cfg.ClusterName, Now: reader.Now, Version: s.cfg.BuildRef}
 	c.Leader, _ = s.leader.Leader()
 	c.AlertsOn = s.cfg.AlertReceivers != nil
-	c.Alerts = countVisibleAlerts(r)
+	c.Alerts = overview.CountVisibleAlerts(r.caller())
 	if r.actor != nil {
 		c.User = r.actor.Name
 	}
 
 	for d := range r.snap.Deployments() {
-		if r.mayViewDeployment(d) {
+		if r.caller().MayViewDeployment(d) {
 			c.Deployments++
 		}
 	}
@@ -284,7 +256,7 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 	}
 	c.SafeMode = len(r.snap.SafeModes()) > 0
 
-	for _, p := range s.clusterProblems(r, requestedScope(r)) {
+	for _, p := range s.overviewService().Problems(r.caller(), requestedScope(r)) {
 		if p.Subject == core.Root {
 			c.Problems = append(c.Problems, p.Message)
 		} else {
@@ -292,23 +264,23 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 		}
 	}
 
-	if r.hasEmbed("details") && r.mayView(core.Root) {
-		c.Gateways = s.gateways.describe(r.snap, reader.Now)
-		c.MesosNotes = mesosNotes(r.snap.Connection(core.Mesos).Survey)
-		c.AgentNames = s.describeAgentNames(r.snap)
+	if r.hasEmbed("details") && r.caller().MayView(core.Root) {
+		c.Gateways = s.gateways.Describe(r.snap, reader.Now)
+		c.MesosNotes = overview.MesosNotes(r.snap.Connection(core.Mesos).Survey)
+		c.AgentNames = s.gatewayService().DescribeAgentNames(r.snap)
 	}
 	if r.hasEmbed("details") {
-		c.Move = s.moveProgress(r)
-		c.RevertObstacles = s.listRevertObstacles(r)
-		c.Expiries = s.listExpiries(r, reader.Now)
+		c.Move = s.engineService().MoveProgress(r.caller())
+		c.RevertObstacles = s.overviewService().ListRevertObstacles(r.caller())
+		c.Expiries = s.overviewService().ListExpiries(r.caller(), reader.Now)
 	}
 
-	storage := s.storageStatus(r.snap)
+	storage := s.overviewService().StorageStatus(r.snap)
 	c.Stale = storage.Etcd.UnresponsiveSeconds > 0
 	if r.hasEmbed("details") && r.actor.AllowedOnServer(auth.System) {
 		c.Storage = &storage
-		if r.mayView(core.Root) {
-			storage.Largest = largestUsage(r.snap)
+		if r.caller().MayView(core.Root) {
+			storage.Largest = overview.LargestUsage(r.snap)
 		}
 		if s.standbys != nil {
 			c.Standbys = s.standbys(r.Request().Context())
@@ -317,35 +289,55 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 	return c, nil
 }
 
-// rejectionProblems returns at most one sentence about the visible apps and pods whose objects an engine rejects.
-func rejectionProblems(r *request, rejections map[core.PathID][]core.Rejection) []string {
-	const maxListed = 3
-	var ids []string
-	for id := range rejections {
-		_, exists := r.snap.Spec(id)
-		if exists && r.mayView(id) {
-			ids = append(ids, string(id))
-		}
+// addFindings completes the status of an app or pod with the findings of the table of checks.
+func addFindings(d *types.StatusDetail, facts *checks.Cluster) {
+	spec, exists := facts.View.Spec(d.ID)
+	if !exists {
+		return
 	}
 
-	if len(ids) == 0 {
-		return nil
+	d.Unserved = append(d.Unserved, gateways.DescribeUnserved(facts.Reach, spec)...)
+
+	var findings []string
+	for _, w := range checks.Run(checks.Spec(spec), facts) {
+		findings = append(findings, w.Sentence())
 	}
-	slices.Sort(ids)
-	return []string{"Kubernetes does not accept objects of " + format.List(ids, maxListed) + `. Run "stadion why ID" for its reason.`}
+	d.Notes = slices.Concat(findings, facts.Reach.Notes(spec), d.Notes)
 }
 
-// isAnySecretDeclared reports whether an app, pod or job has a secret. Setup configures a provider even if none has.
-func isAnySecretDeclared(r *request) bool {
-	for spec := range r.snap.SpecsBelow(core.Root) {
-		if len(offers.SecretsOf(spec)) > 0 {
-			return true
-		}
+// parseSearch parses the parameter q of a list of apps.
+func (s *Server) parseSearch(r *request, cluster *reach.Cluster) (*search.Query, error) {
+	return search.Parse(r.QueryParam("q"), search.Scope{
+		View:       &r.snap.View,
+		CanView:    r.caller().MayView,
+		CanViewJob: r.caller().MayViewJobKey,
+		Resolve: func(a routing.Address) ([]reach.Destination, string) {
+			return s.searchCache.Resolve(r.snap, cluster, a)
+		},
+		DeclaredRoutes: func(spec core.RunSpec) []routing.Match { return s.searchCache.DeclaredRoutes(r.snap, spec) },
+	})
+}
+
+// clusterFacts returns the facts against which the definitions of a request's snapshot are checked.
+func (s *Server) clusterFacts(r *request) *checks.Cluster {
+	secretProblems := map[offers.SecretSource]string{}
+	return &checks.Cluster{
+		View:   &r.snap.View,
+		Tree:   r.snap,
+		Offers: &s.cfg.Offers,
+		Reach:  s.gatewayService().ReachCluster(r.caller()),
+
+		MayView: r.caller().MayView,
+		SharedNames: func(spec core.RunSpec) []types.Warning {
+			return s.admissionService().SharedNameWarnings(r.caller(), spec)
+		},
+		RevertObstacles:      func(spec core.RunSpec) []string { return s.overviewService().RevertObstaclesOf(r.caller(), spec) },
+		UnavailableReceivers: s.admissionService().UnavailableReceivers,
+		SecretProblem: func(source offers.SecretSource) string {
+			if _, isChecked := secretProblems[source]; !isChecked {
+				secretProblems[source] = s.overviewService().SourceProblem(r.caller(), source)
+			}
+			return secretProblems[source]
+		},
 	}
-	for job := range r.snap.Jobs("") {
-		if job.Task != nil && len(job.Task.Secrets) > 0 {
-			return true
-		}
-	}
-	return false
 }

@@ -7,20 +7,17 @@ import (
 	"slices"
 
 	"stadion/core"
-	"stadion/core/format"
 	"stadion/core/state"
-	"stadion/deployments"
 	"stadion/leader/machine"
-	"stadion/leader/observed"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/status/explain"
+	"stadion/marathonapi/openapi"
+	"stadion/marathonapi/status/overview"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 )
 
 const (
 	maxSecretPathBytes = 255
-	maxListedSecrets   = 5 // number of secrets, or of their users, that a message names
 )
 
 // secretRoutes are the routes for stored secrets. The permissions on a secret's directory apply, because the apps in that
@@ -29,77 +26,46 @@ var secretRoutes = []Route{
 	{
 		Method: "GET", Pattern: types.SecretsPath, Produces: jsonOnly, IsExtension: true,
 		Summary:  "list the stored secrets without their values (extension)",
-		Response: objectWith("SecretList", "secrets", schemaOf[[]types.Secret]()),
+		Response: openapi.ObjectWith("SecretList", "secrets", openapi.SchemaOf[[]types.Secret]()),
 		Needs:    needFilter, handle: (*Server).listSecrets,
 	},
 	{
 		Method: "PUT", Pattern: types.SecretsPath + "/{path+}", HasRawBody: true, Produces: jsonOnly, IsExtension: true,
-		Summary: "set a secret to the exact bytes of the request body (extension)", Response: schemaOf[types.Secret](),
+		Summary: "set a secret to the exact bytes of the request body (extension)", Response: openapi.SchemaOf[types.Secret](),
 		Needs: Requirement{auth.Create | auth.Update, scopeSubtree}, handle: (*Server).putSecret,
 	},
 	{
 		Method: "DELETE", Pattern: types.SecretsPath + "/{path+}", Query: []string{"force"}, Produces: jsonOnly, IsExtension: true,
-		Summary: "delete a secret (extension)", Response: schemaOf[types.Secret](),
+		Summary: "delete a secret (extension)", Response: openapi.SchemaOf[types.Secret](),
 		Needs: Requirement{auth.Delete, scopeSubtree}, handle: (*Server).deleteSecret,
 	},
 	{
 		Method: "GET", Pattern: types.SecretKeysPath, Produces: jsonOnly, IsExtension: true,
-		Summary: "get the progress of a rotation of the key for secrets (extension)", Response: schemaOf[types.SecretKeys](),
+		Summary: "get the progress of a rotation of the key for secrets (extension)", Response: openapi.SchemaOf[types.SecretKeys](),
 		Needs: needAdministrator, handle: (*Server).getSecretKeys,
 	},
 	{
 		Method: "POST", Pattern: types.SecretKeysPath, Produces: jsonOnly, IsExtension: true,
-		Summary: "start a rotation of the key for secrets (extension)", Response: schemaOf[types.SecretKeys](),
+		Summary: "start a rotation of the key for secrets (extension)", Response: openapi.SchemaOf[types.SecretKeys](),
 		Needs: needAdministrator, handle: (*Server).rotateSecretKey,
 	},
 }
 
-// Secrets gives the API the use of the server's key. It has no method that returns a value.
-type Secrets interface {
-	// KeyIDs returns the IDs of the server's keys from the oldest to the newest, or the reason why the server has none.
-	KeyIDs() ([]string, error)
-	// Encrypt returns a copy of a secret that holds the encrypted value. It fails if the server's keys are not the cluster's.
-	Encrypt(ctx context.Context, v *state.View, secret state.Secret, value []byte) (*state.Secret, error)
-	// RotateKey requests a new key for all servers, and returns the number of keys that this server will then have.
-	RotateKey(ctx context.Context) (keys int, err error)
-	// CheckStored returns the reason why a source cannot be read in a state, or nil. The source's MayBeStored must be true.
-	CheckStored(ctx context.Context, v *state.View, source offers.SecretSource) error
-	// HasFile reports whether --secrets_dir has a readable file with this path.
-	HasFile(ctx context.Context, path string) bool
-}
-
 // listSecrets handles GET /v2/secrets.
 func (s *Server) listSecrets(r *request) error {
-	uses := s.storedSecretUses(&r.snap.View)
+	uses := s.overviewService().StoredSecretUses(&r.snap.View)
 	keyIDs, _ := s.secrets.KeyIDs() // Without a key, every secret is unreadable.
 
 	list := types.SecretList{Secrets: []types.Secret{}}
 	for secret := range r.snap.Secrets("") {
-		if r.mayViewSecret(secret) {
-			described := s.describeSecret(r, secret, uses[secret.Path])
+		if r.caller().MayViewSecret(secret) {
+			described := s.overviewService().DescribeSecret(r.caller(), secret, uses[secret.Path])
 			described.IsUnreadable = !slices.Contains(keyIDs, secret.KeyID)
-			described.Outdated = s.usersWithOldValue(r, described)
+			described.Outdated = s.overviewService().UsersWithOldValue(r.caller(), described)
 			list.Secrets = append(list.Secrets, described)
 		}
 	}
 	return r.respond(http.StatusOK, list)
-}
-
-// usersWithOldValue returns the users of a secret that have an instance with an earlier value of it.
-func (s *Server) usersWithOldValue(r *request, secret types.Secret) (outdated []core.PathID) {
-	isThisSecret := func(old explain.ChangedSecret) bool {
-		return old.Source.MayBeStored() && old.Source.Path == secret.Path
-	}
-	for _, id := range secret.UsedBy {
-		finder := explain.NewOldSecretFinder(&r.snap.View, s.cfg.Offers.Secrets)
-		for i := range r.snap.InstancesOf(id) {
-			if slices.ContainsFunc(finder.Find(i), isThisSecret) {
-				outdated = append(outdated, id)
-				break
-			}
-		}
-	}
-	return outdated
 }
 
 // secretCheck returns the precondition of a request that changes a secret.
@@ -128,9 +94,9 @@ func (s *Server) putSecret(r *request) error {
 		permission, change = auth.Update, "update-secret"
 	}
 
-	uses := s.storedSecretUses(&r.snap.View)[path]
+	uses := s.overviewService().StoredSecretUses(&r.snap.View)[path]
 	r.auditSecret(change, path)
-	if err := r.authorizeSecret(permission, path, uses); err != nil {
+	if err := r.caller().AuthorizeSecret(permission, path, uses); err != nil {
 		return err
 	}
 
@@ -152,7 +118,7 @@ func (s *Server) putSecret(r *request) error {
 		return err
 	}
 
-	described := s.describeSecret(r, stored, uses)
+	described := s.overviewService().DescribeSecret(r.caller(), stored, uses)
 	described.HasFile = hasFile
 	return r.respond(http.StatusOK, described)
 }
@@ -164,9 +130,9 @@ func (s *Server) deleteSecret(r *request) error {
 		return err
 	}
 
-	uses := s.storedSecretUses(&r.snap.View)[path]
+	uses := s.overviewService().StoredSecretUses(&r.snap.View)[path]
 	r.auditSecret("remove-secret", path)
-	if err := r.authorizeSecret(auth.Delete, path, uses); err != nil {
+	if err := r.caller().AuthorizeSecret(auth.Delete, path, uses); err != nil {
 		return err
 	}
 
@@ -175,13 +141,13 @@ func (s *Server) deleteSecret(r *request) error {
 		return core.Errorf(core.NotFound, "There is no stored secret %s.", path)
 	}
 
-	described := s.describeSecret(r, secret, uses)
+	described := s.overviewService().DescribeSecret(r.caller(), secret, uses)
 	described.HasFile = s.secrets.HasFile(r.Request().Context(), path)
 	if len(uses) > 0 {
 		if !r.boolParam("force") {
 			return secretInUseError(described)
 		}
-		if err := r.authorizeSecret(auth.Force, path, nil); err != nil {
+		if err := r.caller().AuthorizeSecret(auth.Force, path, nil); err != nil {
 			return err
 		}
 	}
@@ -199,7 +165,7 @@ func (s *Server) deleteSecret(r *request) error {
 // getSecretKeys handles GET /v2/secret-keys.
 func (s *Server) getSecretKeys(r *request) error {
 	keyIDs, _ := s.secrets.KeyIDs() // Without a key, every secret is unreadable.
-	unreadable, outdated := r.secretsWithoutNewestKey(keyIDs)
+	unreadable, outdated := overview.SecretsWithoutNewestKey(r.caller(), keyIDs)
 	return r.respond(http.StatusOK, types.SecretKeys{Count: len(keyIDs), Outdated: len(outdated), Unreadable: len(unreadable)})
 }
 
@@ -215,7 +181,7 @@ func (s *Server) rotateSecretKey(r *request) error {
 func secretInUseError(secret types.Secret) error {
 	users := "a definition that you may not view"
 	if len(secret.UsedBy) > 0 {
-		users = listIDs(secret.UsedBy)
+		users = overview.ListIDs(secret.UsedBy)
 	}
 
 	effect := "no new task could start"
@@ -223,14 +189,6 @@ func secretInUseError(secret types.Secret) error {
 		effect = "the file with the same path would apply again"
 	}
 	return core.Errorf(core.Conflict, "The secret %s is used by %s, so %s. Nothing was changed.", secret.Path, users, effect)
-}
-
-func listIDs(ids []core.PathID) string {
-	names := make([]string, len(ids))
-	for n, id := range ids {
-		names[n] = string(id)
-	}
-	return format.List(names, maxListedSecrets)
 }
 
 // secretPath returns the path of the secret in the URL.
@@ -257,72 +215,24 @@ func (r *request) readSecretValue() ([]byte, error) {
 	return value, nil
 }
 
-// authorizeSecret checks that the client has a permission on the directory of a secret. If a privileged definition uses the
-// secret, the client also needs the Privileged permission, because a value can be a script or a setting of that container.
-func (r *request) authorizeSecret(permission auth.Permission, path string, uses []observed.SecretUse) error {
-	directory := state.SecretDirectory(path)
-	if !r.actor.Allowed(permission, directory) {
-		return auth.Denied(permission, string(directory))
-	}
-
-	for _, use := range uses {
-		isAllowedOnJob := use.IsJob && r.actor.AllowedOnJob(auth.Privileged, use.Owner)
-		if !isAllowedOnJob && r.actor.CheckCommand(use.Owner, use.Spec) != nil {
-			return auth.Denied(auth.Privileged, "each privileged definition that uses the secret")
-		}
-	}
-	return nil
-}
-
-func (r *request) mayViewSecret(secret *state.Secret) bool {
-	return r.actor.Allowed(auth.View, state.SecretDirectory(secret.Path))
-}
-
 // auditSecret adds a change of a secret to the request's audit record.
 func (r *request) auditSecret(change, path string) {
 	auth.AuditRecordFrom(r.Request().Context()).Add(auth.Entry{ID: state.SecretDirectory(path), Change: change, Secret: path})
 }
 
-// storedSecretUses returns the uses of the sources that a stored secret provides or would provide, by path.
-func (s *Server) storedSecretUses(v *state.View) map[string][]observed.SecretUse {
-	byPath := map[string][]observed.SecretUse{}
-	for _, use := range observed.SecretUses(v, s.cfg.Offers.Secrets) {
-		if use.Source.MayBeStored() {
-			byPath[use.Source.Path] = append(byPath[use.Source.Path], use)
-		}
-	}
-	return byPath
+// noSecrets is the default of Deps.Secrets.
+type noSecrets struct{}
+
+var errNoSecrets = core.Errorf(core.Conflict, "the server does not store secrets")
+
+func (noSecrets) Encrypt(context.Context, *state.View, state.Secret, []byte) (*state.Secret, error) {
+	return nil, errNoSecrets
 }
 
-func (s *Server) describeSecret(r *request, secret *state.Secret, uses []observed.SecretUse) types.Secret {
-	described := types.Secret{
-		Path:      secret.Path,
-		Source:    offers.ProviderStadion + ":" + secret.Path,
-		UpdatedAt: secret.UpdatedAt,
-		UpdatedBy: secret.UpdatedBy,
-		UsedBy:    r.visibleOwners(uses),
-	}
-	if policy := s.cfg.Offers.Secrets; policy != nil && (offers.SecretSource{Provider: policy.Default}).MayBeStored() {
-		described.Source = secret.Path
-	}
+func (noSecrets) KeyIDs() ([]string, error) { return nil, errNoSecrets }
 
-	for _, id := range described.UsedBy {
-		if spec, exists := r.snap.Spec(id); exists && deployments.RestartsForSecrets(spec) {
-			described.Restarts = append(described.Restarts, id)
-		}
-	}
-	return described
-}
+func (noSecrets) RotateKey(context.Context) (int, error) { return 0, errNoSecrets }
 
-// visibleOwners returns the sorted IDs of the definitions in uses that the client may view.
-func (r *request) visibleOwners(uses []observed.SecretUse) []core.PathID {
-	owners := []core.PathID{}
-	for _, use := range uses {
-		if r.mayView(use.Owner) {
-			owners = append(owners, use.OwnerID())
-		}
-	}
+func (noSecrets) CheckStored(context.Context, *state.View, offers.SecretSource) error { return nil }
 
-	slices.Sort(owners)
-	return slices.Compact(owners)
-}
+func (noSecrets) HasFile(context.Context, string) bool { return false }

@@ -12,6 +12,7 @@ import (
 	"stadion/leader/machine"
 	"stadion/leader/observed"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/auth/access"
 	"stadion/marathonapi/render"
 )
 
@@ -158,7 +159,7 @@ func (s *Server) kill(r *request, instances []*core.Instance, wipe bool) error {
 	cmd := machine.KillInstances{IDs: instanceIDs(instances), Wipe: wipe}
 	for _, i := range instances {
 		if wipe && i.IsOrphaned() {
-			if err := checkPermission(r.actor, auth.Delete, i.Spec); err != nil {
+			if err := access.CheckPermission(r.actor, auth.Delete, i.Spec); err != nil {
 				return err
 			}
 			cmd.Orphans = append(cmd.Orphans, i.ID)
@@ -175,10 +176,10 @@ func (s *Server) kill(r *request, instances []*core.Instance, wipe bool) error {
 	}
 
 	if r.dryRun {
-		return s.dryRunKill(r, cmd)
+		return r.respondDryRun(s.dryRunService(r).Kill(r.caller(), cmd))
 	}
 
-	r.auditKill(instances)
+	r.caller().AuditKill(instances)
 	if len(instances) == 0 {
 		return nil
 	}
@@ -322,7 +323,7 @@ func (s *Server) killTasks(r *request) error {
 		}
 	}
 
-	if err := r.authorizeKill(instances); err != nil {
+	if err := r.caller().AuthorizeKill(instances); err != nil {
 		return err
 	}
 	if scale {

@@ -13,6 +13,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/openapi"
 	"stadion/marathonapi/types"
 )
 
@@ -21,22 +22,23 @@ import (
 var tokenRoutes = []Route{
 	{
 		Method: "GET", Pattern: types.WhoAmIPath, Produces: jsonOnly, IsExtension: true,
-		Summary: "get the current user and their permissions (extension)", Response: schemaOf[types.CurrentUser](),
+		Summary: "get the current user and their permissions (extension)", Response: openapi.SchemaOf[types.CurrentUser](),
 		Needs: needNothing, handle: (*Server).getCurrentUser,
 	},
 	{
 		Method: "GET", Pattern: types.TokensPath, Query: []string{"all"}, Produces: jsonOnly, IsExtension: true,
-		Summary: "list API tokens and sessions (extension)", Response: objectWith("TokenList", "tokens", schemaOf[[]types.Token]()),
+		Summary: "list API tokens and sessions (extension)", Response: openapi.ObjectWith("TokenList", "tokens",
+			openapi.SchemaOf[[]types.Token]()),
 		Needs: needNothing, handle: withTokens((*Server).listTokens),
 	},
 	{
 		Method: "POST", Pattern: types.TokensPath, Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
-		Summary: "create an API token (extension)", Body: schemaOf[types.TokenRequest](), Response: schemaOf[types.Token](),
+		Summary: "create an API token (extension)", Body: openapi.SchemaOf[types.TokenRequest](), Response: openapi.SchemaOf[types.Token](),
 		Success: []int{201}, Needs: needAny, handle: withTokens((*Server).createToken),
 	},
 	{
 		Method: "DELETE", Pattern: types.TokensPath + "/{token}", Produces: jsonOnly, IsExtension: true,
-		Summary: "revoke an API token or a session (extension)", Response: schemaOf[types.Token](),
+		Summary: "revoke an API token or a session (extension)", Response: openapi.SchemaOf[types.Token](),
 		Needs: needNothing, handle: withTokens((*Server).revokeToken),
 	},
 }

@@ -7,23 +7,13 @@ import (
 	"stadion/core"
 	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/auth/access"
+	"stadion/marathonapi/status/overview"
 )
-
-// visibleUnknownTasks returns the unknown tasks that the client may view. If a task's ID does not identify an app, the
-// client needs permission to view the root group.
-func visibleUnknownTasks(r *request) []*core.UnknownTask {
-	tasks := []*core.UnknownTask{}
-	for t := range r.snap.UnknownTasks() {
-		if r.actor.Allowed(auth.View, cmp.Or(t.Spec, core.Root)) {
-			tasks = append(tasks, t)
-		}
-	}
-	return tasks
-}
 
 // listUnknownTasks handles GET /v2/unknowntasks, which lists the tasks that belong to no instance.
 func (s *Server) listUnknownTasks(r *request) error {
-	return r.respond(http.StatusOK, map[string]any{"tasks": visibleUnknownTasks(r)})
+	return r.respond(http.StatusOK, map[string]any{"tasks": overview.VisibleUnknownTasks(r.caller())})
 }
 
 // killUnknownTask handles DELETE /v2/unknowntasks/{id}. It responds as soon as the kill request is stored, without
@@ -35,7 +25,7 @@ func (s *Server) killUnknownTask(r *request) error {
 		return machine.UnknownTaskNotFound(id)
 	}
 	spec := cmp.Or(t.Spec, core.Root)
-	if err := checkPermission(r.actor, auth.Delete, spec); err != nil {
+	if err := access.CheckPermission(r.actor, auth.Delete, spec); err != nil {
 		return err
 	}
 

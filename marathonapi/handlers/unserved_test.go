@@ -5,32 +5,8 @@ import (
 	"testing"
 
 	"stadion/core"
-	"stadion/marathonapi/status/reach"
 	"stadion/marathonapi/types"
 )
-
-func TestLostGatewayDoesNotHideUnservedRoutes(t *testing.T) {
-	st := twoTeams()
-	st.PutGateway(&core.Gateway{ID: "edge", SeenAt: start})
-	st.PutGateway(&core.Gateway{ID: "lost", SeenAt: start})
-	snap := st.Snapshot(1, 1, start)
-	var reports gatewayReports
-	reports.record(snap, &types.GatewayReport{ID: "edge", Services: &types.GatewayServices{}}, nil, start+1)
-	clusterAt := func(now core.Timestamp) (c reach.Cluster) {
-		reports.addServices(&c, snap, now)
-		return c
-	}
-
-	if c := clusterAt(start + 1); !c.IsIncomplete {
-		t.Errorf("facts = %+v, want them to be incomplete while a gateway may still report", c)
-	}
-	if c := clusterAt(start.Add(core.GatewayTimeout)); c.IsIncomplete || len(c.Gateways) != 1 {
-		t.Errorf("facts = %+v, want only the gateway that reports", c)
-	}
-	if c := clusterAt(start.Add(2 * core.GatewayTimeout)); !c.AreAllSilent {
-		t.Errorf("facts = %+v, want all gateways to be silent", c)
-	}
-}
 
 func surveyOf(features core.AgentFeatures, hosts ...string) core.MesosSurvey {
 	survey := core.MesosSurvey{IsKnown: true}
@@ -63,11 +39,11 @@ func TestAgentWithoutVIPsIsReported(t *testing.T) {
 		}
 	}
 
-	s.gateways.record(loop.snap, &types.GatewayReport{ID: "a"}, nil, core.NewTimestamp(s.now()))
+	s.gateways.Record(loop.snap, &types.GatewayReport{ID: "a"}, nil, core.NewTimestamp(s.now()))
 	expect("/v2/status/apps"+id, "were not checked")
 
 	services := &types.GatewayServices{}
-	s.gateways.record(loop.snap, &types.GatewayReport{ID: "a", Services: services}, nil, core.NewTimestamp(s.now()))
+	s.gateways.Record(loop.snap, &types.GatewayReport{ID: "a", Services: services}, nil, core.NewTimestamp(s.now()))
 	expect("/v2/status/apps"+id, problem)
 	expect("/v2/status?embed=details", problem+". Tasks there use these names.")
 	expect("/v2/status/apps", `"attention":[{"id":"`+id)
@@ -107,12 +83,5 @@ func TestAgentWithOtherSettingsIsListed(t *testing.T) {
 	s, _ := staticServer(st)
 	if body := get(s, "GET", "/v2/gateways").Body.String(); strings.Count(body, "--dns_domain") != 1 {
 		t.Errorf("GET /v2/gateways = %s, want a problem for the one agent with another domain", body)
-	}
-}
-
-func TestOnlyVisibleVIPsAreSuggested(t *testing.T) {
-	names := nameOwners{"/db": {"/mine"}, "/db:5432": {"/other", "/mine"}, "/hidden:80": {"/other"}}
-	if got := names.visibleVIPs(func(id core.PathID) bool { return id == "/mine" }); len(got) != 1 || got[0] != "/db:5432" {
-		t.Errorf("visibleVIPs() = %v, want only /db:5432", got)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"stadion/core"
+	"stadion/marathonapi/openapi"
 	"stadion/marathonapi/status"
 	"stadion/marathonapi/types"
 )
@@ -15,7 +16,7 @@ var usageRoutes = []Route{
 	{
 		Method: "GET", Pattern: "/v2/usage/{id+}", Query: []string{"instance", "offset", "limit"},
 		Produces: jsonOnly, IsExtension: true, Summary: "get the measured CPU and memory usage of an app or pod (extension)",
-		Response: schemaOf[types.SpecUsage](), Needs: needView, handle: (*Server).getUsage,
+		Response: openapi.SchemaOf[types.SpecUsage](), Needs: needView, handle: (*Server).getUsage,
 	},
 }
 

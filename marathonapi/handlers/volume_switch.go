@@ -7,6 +7,7 @@ import (
 	"stadion/core"
 	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/auth/access"
 	"stadion/marathonapi/types"
 )
 
@@ -31,14 +32,14 @@ func (s *Server) switchVolumes(r *request) error {
 		return core.NewValidationError("/id", err.Error())
 	}
 
-	if err := checkPermission(r.actor, auth.Update, id); err != nil {
+	if err := access.CheckPermission(r.actor, auth.Update, id); err != nil {
 		return err
 	}
 
 	cmd := machine.SwitchVolumes{Spec: id, Engine: core.ParseEngine(body.Engine)}
 	for _, c := range body.Copies {
 		target := c.Target.Spec()
-		if err := checkPermission(r.actor, auth.Delete, target); err != nil {
+		if err := access.CheckPermission(r.actor, auth.Delete, target); err != nil {
 			return err
 		}
 		if err := r.checkDataAccess(target); err != nil {
@@ -68,7 +69,7 @@ func (s *Server) switchVolumes(r *request) error {
 
 // checkDataAccess returns an error unless the client may run commands in the tasks of an app or pod.
 func (r *request) checkDataAccess(id core.PathID) error {
-	if err := checkPermission(r.actor, auth.Exec, id); err != nil {
+	if err := access.CheckPermission(r.actor, auth.Exec, id); err != nil {
 		return err
 	}
 	if spec, exists := r.snap.Spec(id); exists {

@@ -12,6 +12,9 @@ import (
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/leader/machine"
+	"stadion/marathonapi/dryrun"
+	"stadion/marathonapi/restoration"
+	"stadion/marathonapi/status/volumes"
 )
 
 // orphaned returns an instance that holds orphaned volumes. The first volume has the given ID.
@@ -51,12 +54,12 @@ func TestVolumes(t *testing.T) {
 		}
 		return w.Body.String()
 	}
-	var list struct{ Volumes []volumeInfo }
+	var list struct{ Volumes []volumes.Info }
 	ask(http.StatusOK, "GET", "/v2/volumes", &list)
 	states := map[string]string{}
 	for _, v := range list.Volumes {
 		states[v.PersistenceID] = v.State
-		if v.Agent != "4f1f-S0" || v.Host == "" || (v.FreedAt != 0) != (v.State == volumeOrphaned) {
+		if v.Agent != "4f1f-S0" || v.Host == "" || (v.FreedAt != 0) != (v.State == volumes.Orphaned) {
 			t.Errorf("volume = %+v, want agent 4f1f-S0, a host, and FreedAt only if it is orphaned", v)
 		}
 		if v.ID == "u-1" && (v.FreedAt != start.Add(time.Hour) || v.Since != start || v.Size != 16 ||
@@ -64,13 +67,13 @@ func TestVolumes(t *testing.T) {
 			t.Errorf("volume = %+v, want size 16 at data of /old/db, freed one hour after the start", v)
 		}
 	}
-	if len(states) != 5 || states["old_db#data#u-1"] != volumeOrphaned || states["wiped#data#u-2"] != volumeFreeing ||
-		states["group-0_app-0#data#u-3"] != volumeUsed {
+	if len(states) != 5 || states["old_db#data#u-1"] != volumes.Orphaned || states["wiped#data#u-2"] != volumes.Freeing ||
+		states["group-0_app-0#data#u-3"] != volumes.Used {
 		t.Errorf("volume states = %v, want 5, with u-1 orphaned, u-2 being freed and u-3 in use", states)
 	}
 
-	var one struct{ Volume volumeInfo }
-	if ask(http.StatusOK, "DELETE", "/v2/volumes/u-1?dryRun=true", &one); one.Volume.State != volumeFreeing ||
+	var one struct{ Volume volumes.Info }
+	if ask(http.StatusOK, "DELETE", "/v2/volumes/u-1?dryRun=true", &one); one.Volume.State != volumes.Freeing ||
 		len(l.commands) > 0 {
 		t.Errorf("dry run = %+v, commands = %v; want no commands", one, l.commands)
 	}
@@ -101,7 +104,7 @@ func TestWipeReportsOnlyDestroyedVolumes(t *testing.T) {
 	if w := send(s, "DELETE", tasks+"?wipe=true", ""); w.Body.String() != `{"tasks":[]}` {
 		t.Errorf("wipe of all tasks = %d %s, want no tasks", w.Code, w.Body)
 	}
-	var p preview
+	var p dryrun.Response
 	w := send(s, "DELETE", tasks+"/"+string(i.Tasks[0].ID)+"?wipe=true&dryRun=true", "")
 	if err := json.Unmarshal(w.Body.Bytes(), &p); err != nil || len(p.Changes) != 1 || len(p.Changes[0].Destroyed) == 0 {
 		t.Errorf("preview of a wipe by name = %d %s, want destroyed volumes", w.Code, w.Body)
@@ -147,7 +150,7 @@ func TestDryRunNamesDestroyedVolumes(t *testing.T) {
 		s.cfg.Plan = deployments.Flags{PortMin: 10000, PortMax: 20000}
 		w := send(s, c.method, c.path, c.body)
 		checkOpenAPI(t, c.method, c.path, c.body, reply{w.Result(), w.Body.String()})
-		var p preview
+		var p dryrun.Response
 		if err := json.Unmarshal(w.Body.Bytes(), &p); err != nil || w.Code != http.StatusOK {
 			t.Fatalf("%s %s: response = %d %s, want 200 with JSON", c.method, c.path, w.Code, w.Body)
 		}
@@ -234,7 +237,7 @@ func TestRestorePreviewNamesVolumesAtRisk(t *testing.T) {
 		"reused since":           {inUse, withOrphan, orphans},
 		"orphaned by a rollback": {withOrphan, inUse, ""},
 	} {
-		plan, err := PlanRestore(&c.current.View, &VerifiedBackup{State: &c.backup.View}, false, start)
+		plan, err := restoration.Plan(&c.current.View, &restoration.VerifiedBackup{State: &c.backup.View}, false, start)
 		got := strings.Join(plan.Warnings, " ")
 		if err != nil || !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: warnings = %q, want %q", name, got, c.want)

@@ -10,7 +10,7 @@ import (
 // setCanaryWeight handles POST /v2/deployments/{id}/weight. It responds with the deployment and its weights.
 func (s *Server) setCanaryWeight(r *request) error {
 	id := r.vars["id"]
-	if err := r.authorizeDeployment(id, false); err != nil {
+	if err := r.caller().AuthorizeDeployment(id, false); err != nil {
 		return err
 	}
 

@@ -10,7 +10,10 @@ import (
 
 	"stadion/core"
 	"stadion/leader/machine"
+	"stadion/marathonapi/admission"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/auth/access"
+	"stadion/marathonapi/changes"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/types"
 )
@@ -18,15 +21,11 @@ import (
 // deploymentHeader is the response header with the ID of the deployment that a request created.
 const deploymentHeader = "Marathon-Deployment-Id"
 
-// changeFunc computes a change from a tree. It must be a pure function, because the scheduler calls it again if a
-// concurrent change has modified a part of the tree that the function read.
-type changeFunc func(core.Tree) (core.Change, error)
-
 // update computes a change from the request's snapshot, checks it and submits it. The resulting tree is validated by
 // deployments.Prepare. On success, r.snap is a snapshot that includes the change. In a dry run, update sends the
 // preview, stores nothing and returns errResponseSent.
 func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
-	buildChange changeFunc) (machine.UpdateResult, error) {
+	buildChange changes.Func) (machine.UpdateResult, error) {
 	base := r.tree()
 	author := r.author()
 	isNative := r.isNative(author)
@@ -59,19 +58,19 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 		ch.Canaries = canaries
 		ch.RollbackPolicy = rollbackPolicy
 		if actor.IsRestricted() {
-			ch.Unchanged = permittedIDs(actor, ch.Unchanged, force)
+			ch.Unchanged = access.PermittedIDs(actor, ch.Unchanged, force)
 			ch.MayView = func(id core.PathID) bool { return actor.Allowed(auth.View, id) }
 		}
 
 		// Audit before admission, so that a rejected change is recorded too. A rebase does not audit again.
 		if tree == base {
-			r.auditChange(base.tree, ch)
+			r.caller().AuditChange(base.Tree, ch)
 		}
 
-		if err := s.admit(r, tree, ch); err != nil {
+		if err := s.admissionService().Admit(r.caller(), tree, ch); err != nil {
 			return ch, err
 		}
-		ch.ReservedPorts = s.reservedPorts(r, tree, ch)
+		ch.ReservedPorts = s.admissionService().ReservedPorts(r.caller(), tree, ch)
 		return ch, nil
 	}
 
@@ -82,7 +81,7 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 	}
 
 	// This check queries Kubernetes, so it cannot be part of computeAndCheck, which may run in the scheduler loop.
-	if err := s.checkServicesInCluster(r.Request().Context(), base, ch); err != nil {
+	if err := s.admissionService().CheckServicesInCluster(r.Request().Context(), base, ch); err != nil {
 		s.reportFailedChange(r, ch.GroupID, err)
 		return machine.UpdateResult{}, err
 	}
@@ -93,7 +92,7 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 
 	// The scheduler calls rebase if the tree has changed since the snapshot was taken.
 	rebase := func(current core.Tree) (core.Change, error) {
-		if base.isValidOn(current) {
+		if base.IsValidOn(current) {
 			return ch, nil
 		}
 		return computeAndCheck(current)
@@ -124,9 +123,9 @@ func (s *Server) reportFailedChange(r *request, group core.PathID, err error) {
 
 // tree returns the snapshot from which the request computes its change. The snapshot is wrapped in a readSet, which
 // records the reads.
-func (r *request) tree() *readSet {
+func (r *request) tree() *admission.ReadSet {
 	if r.reads == nil {
-		r.reads = newReadSet(r.snap)
+		r.reads = admission.NewReadSet(r.snap)
 	}
 	return r.reads
 }

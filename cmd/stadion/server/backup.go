@@ -15,6 +15,7 @@ import (
 	"stadion/core/redact"
 	"stadion/leader/store"
 	"stadion/marathonapi/handlers"
+	"stadion/marathonapi/restoration"
 )
 
 // pathFromFileURI returns the absolute path in a file:// URI.
@@ -86,7 +87,7 @@ func (t *term) writeRequestedBackup(ctx context.Context, uri string) error {
 }
 
 // readRestoreFile reads and loads the backup at a URI on this server or in S3.
-func (t *term) readRestoreFile(ctx context.Context, uri string) (*handlers.VerifiedBackup, error) {
+func (t *term) readRestoreFile(ctx context.Context, uri string) (*restoration.VerifiedBackup, error) {
 	if s3.IsLocation(uri) {
 		return t.readRestoreObject(ctx, uri)
 	}

@@ -12,7 +12,7 @@ import (
 	"stadion/cmd/stadion/backups/backupkey"
 	"stadion/cmd/stadion/backups/s3"
 	"stadion/leader/store"
-	"stadion/marathonapi/handlers"
+	"stadion/marathonapi/restoration"
 )
 
 // requestedObject returns the object that an API client has named. The server's credentials may reach much more than its backups,
@@ -68,7 +68,7 @@ func (t *term) backupToObject(ctx context.Context, l s3.Location) error {
 }
 
 // readRestoreObject reads and loads the backup at the S3 location that a client has chosen.
-func (t *term) readRestoreObject(ctx context.Context, uri string) (*handlers.VerifiedBackup, error) {
+func (t *term) readRestoreObject(ctx context.Context, uri string) (*restoration.VerifiedBackup, error) {
 	l, _, err := t.requestedObject(uri)
 	if err != nil {
 		return nil, err

@@ -16,6 +16,7 @@ import (
 
 	"stadion/leader/store"
 	"stadion/marathonapi/handlers"
+	"stadion/marathonapi/restoration"
 )
 
 // The new leader keeps leading if it cannot write the backup that its predecessor requested. It skips the restore that
@@ -52,7 +53,7 @@ func TestBackupOnFullDisk(t *testing.T) {
 		t.Errorf("log: %v", all)
 	}
 	err := lead.prepareAbdication(t.Context(), handlers.Abdication{Backup: asked.Backup, Restore: "file://" + old,
-		Deploy: func(*handlers.VerifiedBackup) error { return nil }})
+		Deploy: func(*restoration.VerifiedBackup) error { return nil }})
 	if err == nil {
 		t.Error("the restore has started although the backup had failed")
 	}

@@ -10,7 +10,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/leader/store"
-	"stadion/marathonapi/handlers"
+	"stadion/marathonapi/restoration"
 )
 
 var errNotLeader = core.Errorf(core.Unavailable, "This server is not the leader.")
@@ -33,7 +33,7 @@ func (t *term) restoreLimit() int {
 }
 
 // VerifyBackup reads and validates a backup. It rejects a backup that is damaged or too large.
-func (c *currentTerm) VerifyBackup(ctx context.Context, r io.Reader) (*handlers.VerifiedBackup, error) {
+func (c *currentTerm) VerifyBackup(ctx context.Context, r io.Reader) (*restoration.VerifiedBackup, error) {
 	t := c.term.Load()
 	if t == nil {
 		return nil, errNotLeader
@@ -66,7 +66,7 @@ func invalidBackup(err error) error {
 }
 
 // loadBackup loads an archive into memory.
-func (t *term) loadBackup(ctx context.Context, archive *store.Archive) (*handlers.VerifiedBackup, error) {
+func (t *term) loadBackup(ctx context.Context, archive *store.Archive) (*restoration.VerifiedBackup, error) {
 	// The rows are removed before the load, so that they cannot crowd a damaged definition out of the list of unreadable rows.
 	skipped := archive.SkipUnknownTables()
 	if archive.Len() == 0 {
@@ -88,7 +88,7 @@ func (t *term) loadBackup(ctx context.Context, archive *store.Archive) (*handler
 		}
 	}
 
-	backup := &handlers.VerifiedBackup{Created: core.NewTimestamp(archive.Created), State: &loaded.View}
+	backup := &restoration.VerifiedBackup{Created: core.NewTimestamp(archive.Created), State: &loaded.View}
 	if len(skipped) > 0 {
 		const maxNames = 10
 		backup.Warnings = append(backup.Warnings, "A newer version has stored tables that this version does not know, so the "+

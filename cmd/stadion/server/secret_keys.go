@@ -137,13 +137,13 @@ func (h *healthCheck) encryptionKey(ctx context.Context, keys secrets.Keyring, u
 	return keys[n], nil
 }
 
-// clusterSecrets implements handlers.Secrets. It adds the methods that depend on the other servers.
+// clusterSecrets implements overview.Secrets. It adds the methods that depend on the other servers.
 type clusterSecrets struct {
 	Secrets
 	health *healthCheck
 }
 
-// Encrypt implements handlers.Secrets.
+// Encrypt implements overview.Secrets.
 func (c clusterSecrets) Encrypt(ctx context.Context, v *state.View, secret state.Secret, value []byte) (*state.Secret, error) {
 	keys, err := secrets.ReadKeyring(c.KeyFile)
 	if err != nil {
@@ -163,7 +163,7 @@ func (c clusterSecrets) Encrypt(ctx context.Context, v *state.View, secret state
 	return key.Encrypt(secret, value), nil
 }
 
-// RotateKey implements handlers.Secrets.
+// RotateKey implements overview.Secrets.
 func (c clusterSecrets) RotateKey(ctx context.Context) (keys int, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, reportWriteTimeout)
 	defer cancel()

@@ -47,19 +47,19 @@ func (o Secrets) Providers(lookup func(path string) (*state.Secret, bool)) map[s
 	return providers
 }
 
-// KeyIDs implements handlers.Secrets.
+// KeyIDs implements overview.Secrets.
 func (o Secrets) KeyIDs() ([]string, error) {
 	keys, err := secrets.ReadKeyring(o.KeyFile)
 	return keys.IDs(), err
 }
 
-// CheckStored implements handlers.Secrets.
+// CheckStored implements overview.Secrets.
 func (o Secrets) CheckStored(ctx context.Context, v *state.View, source offers.SecretSource) error {
 	_, err := o.Providers(v.Secret)[source.Provider].Read(ctx, source.Path, source.Key)
 	return err
 }
 
-// HasFile implements handlers.Secrets.
+// HasFile implements overview.Secrets.
 func (o Secrets) HasFile(ctx context.Context, path string) bool {
 	if o.Dir == "" {
 		return false

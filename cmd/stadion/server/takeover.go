@@ -91,7 +91,7 @@ func (t *term) loadWayBack(ctx context.Context) error {
 	return nil
 }
 
-// revertObstacles implements handlers.RevertObstacles.
+// revertObstacles implements overview.RevertObstacles.
 func (f *frontend) revertObstacles(v *state.View, cfg *offers.Config, spec core.RunSpec) []string {
 	leading := f.current.term.Load()
 	if leading == nil {
@@ -100,7 +100,7 @@ func (f *frontend) revertObstacles(v *state.View, cfg *offers.Config, spec core.
 	return leading.wayBack.Load().Obstacles(v, cfg, spec)
 }
 
-// revertLeftovers implements handlers.RevertLeftovers.
+// revertLeftovers implements overview.RevertLeftovers.
 func (f *frontend) revertLeftovers(v *state.View) map[core.PathID]string {
 	leading := f.current.term.Load()
 	if leading == nil {

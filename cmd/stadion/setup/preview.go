@@ -20,7 +20,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/leader/store"
-	"stadion/marathonapi/handlers"
+	"stadion/marathonapi/restoration"
 )
 
 // source is one copy of a cluster's state.
@@ -108,8 +108,8 @@ func PrintPreview(ctx context.Context, out io.Writer, current, backup *store.Arc
 	}
 
 	now := core.NewTimestamp(time.Now())
-	verified := &handlers.VerifiedBackup{Created: core.NewTimestamp(backup.Created), State: &after.View}
-	plan, err := handlers.PlanRestore(&before.View, verified, backup.WithTokens, now)
+	verified := &restoration.VerifiedBackup{Created: core.NewTimestamp(backup.Created), State: &after.View}
+	plan, err := restoration.Plan(&before.View, verified, backup.WithTokens, now)
 	if err != nil {
 		return err
 	}

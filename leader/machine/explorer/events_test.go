@@ -8,7 +8,10 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/machine"
-	"stadion/marathonapi/status/explain"
+	"stadion/marathonapi/auth/access"
+	"stadion/marathonapi/changes"
+	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/types"
 )
 
 // failover is the event that the search inserts between the events of a scenario.
@@ -212,20 +215,19 @@ func (r *run) restart(a *app) bool {
 
 // rollBack sends the change of "stadion rollback".
 func (r *run) rollBack() bool {
-	current, _ := r.view().Spec(r.db.id)
-	target, exists := explain.LastGoodVersion(r.view(), current)
-	if !exists {
+	snapshot := r.machine.State().Snapshot(1, 1, r.now)
+	builder := changes.Builder{
+		Change:  types.Change{Verb: "rollback", IDs: []string{string(r.db.id)}},
+		Request: access.Request{Snap: snapshot, Definitions: &definitions.Config{}},
+	}
+	build, err := builder.Plan()
+	if err != nil {
+		r.fail("rejected", "%v", err)
+		return true
+	}
+	ch, err := build(snapshot)
+	if err != nil { // The app has no earlier healthy version.
 		return false
-	}
-
-	// A rollback also undoes a count that came with the release.
-	count := r.db.count
-	if running := r.view().Release(r.db.id); running != nil {
-		count = running.Count
-	}
-	ch := core.Change{Put: []core.RunSpec{target.WithInstances(count)}, Kind: core.ChangeRollback}
-	if d, isLocked := r.view().DeploymentOf(r.db.id); isLocked {
-		ch.Replaces = []string{d.ID}
 	}
 
 	r.submit(ch)

@@ -14,6 +14,7 @@ import (
 	"stadion/leader/machine"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/handlers"
+	"stadion/marathonapi/restoration"
 	"stadion/marathonapi/types"
 	"stadion/offers"
 	"stadion/offers/inspect"
@@ -36,8 +37,8 @@ func (a *frozenAPI) Agents(context.Context) ([]inspect.Agent, error) { return a.
 func (a *frozenAPI) Leader() (string, bool)                          { return "leader:8080", true }
 func (a *frozenAPI) Leading() bool                                   { return true }
 
-func (a *frozenAPI) VerifyBackup(context.Context, io.Reader) (*handlers.VerifiedBackup, error) {
-	return &handlers.VerifiedBackup{State: a.backup}, nil
+func (a *frozenAPI) VerifyBackup(context.Context, io.Reader) (*restoration.VerifiedBackup, error) {
+	return &restoration.VerifiedBackup{State: a.backup}, nil
 }
 
 func (a *frozenAPI) Submit(_ context.Context, c machine.Command) (any, error) {

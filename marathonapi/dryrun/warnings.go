@@ -1,0 +1,218 @@
+package dryrun
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"stadion/core"
+	"stadion/core/format"
+	"stadion/core/state"
+	"stadion/deployments"
+	"stadion/marathonapi/auth/access"
+	"stadion/marathonapi/checks"
+	"stadion/marathonapi/status/explain"
+	"stadion/marathonapi/status/gateways"
+	"stadion/marathonapi/status/overview"
+	"stadion/marathonapi/types"
+	"stadion/offers"
+	"stadion/offers/inspect"
+)
+
+const (
+	maxWarnings = 50   // maximum number of warnings about placement in one plan
+	maxFindings = 1000 // maximum number of other warnings in one plan, apart from those that affect access
+	// maxFitEffort limits the work that one request spends checking whether definitions fit on agents. Comparing one
+	// definition with one agent costs 1 unit, and each microsecond of matching constraint patterns costs 1 more unit.
+	// Once the limit is reached, the remaining definitions are not checked.
+	maxFitEffort = 1_000_000
+
+	PlacementRemedy = "change the definition, or add agents"
+)
+
+// findWarnings runs the table of checks for the definitions of a change, including those that it resubmits unchanged. The
+// argument target is the tree that the change would produce.
+func (s *Service) findWarnings(r access.Request, ch core.Change, target core.Tree) []types.Warning {
+	warnings := overview.RemainingSecretWarnings(r, ch, target)
+	add := func(found []types.Warning) {
+		for _, w := range found {
+			if len(warnings) < maxFindings || w.AffectsAccess {
+				warnings = append(warnings, w)
+			}
+		}
+	}
+
+	before := s.Facts()
+	after := new(*before)
+	after.Tree, after.Reach = target, gateways.ReachAfter(before.Reach, target, before.MayView)
+	for _, g := range ch.PutGroups {
+		add(checks.RunForGroup(g.ID, g.Dependencies, before, after))
+	}
+
+	submitted := slices.Clone(ch.Put)
+	for _, id := range ch.Unchanged {
+		if spec, ok := target.Spec(id); ok {
+			submitted = append(submitted, spec)
+		}
+	}
+
+	hosts := hostIndex{request: r, stored: s.RouteUsers, target: target, written: ch.Put}
+	for _, written := range submitted {
+		spec, exists := target.Spec(written.SpecID())
+		if !exists || !r.MayView(spec.SpecID()) {
+			continue
+		}
+
+		change := checks.Change{To: checks.Spec(spec), Before: before, After: after}
+		stored, isStored := r.Snap.Spec(spec.SpecID())
+		if isStored {
+			change.From = checks.Spec(stored)
+		}
+
+		// A stored definition does not record who chose its ports, but a new number in a request comes from the user.
+		after.Reach.IsChosenPort = func(port int) bool {
+			isNew := gateways.HasServicePort(written, port) && !gateways.HasServicePort(stored, port)
+			return isNew || before.Reach.IsChosenPort(port)
+		}
+
+		add(change.Run())
+		add(hosts.warnings(stored, spec))
+		if isStored && len(s.Reader.Traffic.Recent(spec.SpecID(), core.NewTimestamp(s.Now()))) > 0 {
+			add(hosts.abandonedRouteNotes(stored, spec))
+		}
+		if !isStored {
+			add(SharedIDWarnings(r, spec.SpecID(), string(spec.SpecID()), ""))
+		}
+		if ch.Kind == core.ChangeRollback {
+			add(failedVersionWarnings(&r.Snap.View, written))
+		}
+	}
+	return warnings
+}
+
+// failedVersionWarnings returns one warning if the server has rolled back the configuration that a user wants to restore.
+func failedVersionWarnings(view *state.View, restored core.RunSpec) []types.Warning {
+	id := restored.SpecID()
+	isRestored := func(version core.Timestamp) bool {
+		stored, exists := view.SpecAt(id, version)
+		return exists && deployments.HasSameConfig(stored, restored)
+	}
+
+	// A configuration that works can have failed once, for example in a restart.
+	if versions := view.Stable(id); isRestored(versions.Stable) || isRestored(versions.Previous) {
+		return nil
+	}
+
+	for d := range view.EndedDeploymentsOf(id) {
+		if f := d.Failure; f != nil && f.Spec == id && isRestored(f.Candidate) {
+			w := types.Warning{ID: id, Kind: "failed-version", Remedy: "if it fails again, you must roll it back yourself"}
+			return []types.Warning{w.WithMessage(string(id)+":", "this version was rolled back before: "+explain.DescribeRollback(d))}
+		}
+	}
+	return nil
+}
+
+// ExplainNoFit explains why an instance would not fit on any of the agents, even if the agents were empty. It returns
+// the responsible field of the definition and the reason. The reason is empty in three cases: the instance fits, its
+// engine has no agents, or *effort exceeds maxFitEffort.
+func ExplainNoFit(spec core.RunSpec, compiled *offers.Compiled, agents []inspect.Agent,
+	effort *int) (field, reason string) {
+	needs := core.RequestedResources(spec)
+	isAllowed := compiled.ConstraintFilter()
+	var largest core.Resources
+	onEngine, dedicated, allowed := 0, 0, 0
+
+	for _, a := range agents {
+		*effort += 1 + compiled.TakeCost()
+		if *effort > maxFitEffort {
+			return "", ""
+		}
+
+		if !compiled.RunsOn(a.Engine, &core.Instance{}) {
+			continue
+		}
+		onEngine++
+		if !isAllowed(a.AgentInfo) {
+			continue
+		}
+		if compiled.IsSeparatedFrom(a.AgentInfo, &core.Instance{}) {
+			dedicated++
+			continue
+		}
+
+		if field, _, _ := findShortage(needs, a.Total); field == "" {
+			return "", ""
+		}
+		allowed++
+		largest = core.Resources{
+			CPUs: max(largest.CPUs, a.Total.CPUs),
+			Mem:  max(largest.Mem, a.Total.Mem),
+			Disk: max(largest.Disk, a.Total.Disk),
+			GPUs: max(largest.GPUs, a.Total.GPUs),
+		}
+	}
+
+	if onEngine == 0 {
+		return "", ""
+	}
+	if allowed == 0 && dedicated > 0 {
+		return "constraints", "all agents that it could use are dedicated to jobs"
+	}
+	if allowed == 0 {
+		var constraints []string
+		for _, c := range spec.PlacementConstraints() {
+			constraints = append(constraints, format.Truncate(c.Describe(), 100))
+		}
+		return "constraints", "none satisfies its constraints (" + format.List(constraints, 3) + ")"
+	}
+
+	agentPhrase := "agent"
+	if dedicated > 0 {
+		agentPhrase = "agent that it may use"
+	} else if allowed < onEngine {
+		agentPhrase = "agent that satisfies its constraints"
+	}
+
+	if field, needed, available := findShortage(needs, largest); field != "" {
+		return field, fmt.Sprintf("an instance needs %s, but the largest %s has %s", needed, agentPhrase, available)
+	}
+	return "", fmt.Sprintf("no %s has enough of all resources together (%s)", agentPhrase,
+		strings.Join(describeNeeds(needs), ", "))
+}
+
+// resourceFields lists each resource of an instance with the name of its field in a definition.
+var resourceFields = []struct {
+	name     string
+	amount   func(core.Resources) float64
+	describe func(float64) string
+}{
+	{"cpus", func(a core.Resources) float64 { return a.CPUs }, func(n float64) string { return format.Count(n, "CPU") }},
+	{"mem", func(a core.Resources) float64 { return a.Mem },
+		func(n float64) string { return format.Size(n) + " of memory" }},
+	{"disk", func(a core.Resources) float64 { return a.Disk },
+		func(n float64) string { return format.Size(n) + " of disk" }},
+	{"gpus", func(a core.Resources) float64 { return a.GPUs }, func(n float64) string { return format.Count(n, "GPU") }},
+}
+
+// findShortage finds the first resource for which the needed amount exceeds the total. It returns the resource's field
+// name and both amounts, formatted for display. The field name is empty if there is enough of every resource.
+func findShortage(needs, total core.Resources) (field, needed, available string) {
+	// tolerance absorbs floating-point error in the sum of a pod's container resources. It is half of the engines'
+	// precision, which is 0.001.
+	const tolerance = 0.0005
+	for _, r := range resourceFields {
+		if r.amount(needs) > r.amount(total)+tolerance {
+			return r.name, r.describe(r.amount(needs)), r.describe(r.amount(total))
+		}
+	}
+	return "", "", ""
+}
+
+func describeNeeds(needs core.Resources) (amounts []string) {
+	for _, r := range resourceFields {
+		if r.amount(needs) > 0 {
+			amounts = append(amounts, r.describe(r.amount(needs)))
+		}
+	}
+	return amounts
+}

@@ -1,0 +1,2 @@
+// Package limits shares the memory for requests and the number of task streams among users.
+package limits

@@ -1,0 +1,2 @@
+// Package selector parses and evaluates Marathon's label selectors.
+package selector

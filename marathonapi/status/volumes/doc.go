@@ -1,0 +1,2 @@
+// Package volumes describes the persistent volumes of instances.
+package volumes
