@@ -2,9 +2,9 @@ package deployments
 
 import (
 	"slices"
-	"strings"
 
 	"stadion/core"
+	"stadion/core/discovery"
 )
 
 // MayOverlap reports whether a replacement may start while the old instance is still terminating. The current argument
@@ -34,7 +34,7 @@ func hasFixedHostPort(spec core.RunSpec) bool {
 }
 
 // exclusiveParameters lists the Docker parameters that mount volumes or publish host ports.
-var exclusiveParameters = []string{"volume", "v", "mount", "volumes-from", "publish", "p"}
+var exclusiveParameters = []string{"volume", "mount", "volumes-from", "publish", "publish-all"}
 
 // hasExclusiveParameters reports whether a spec has one of the exclusiveParameters, in any spelling that an engine accepts.
 func hasExclusiveParameters(spec core.RunSpec) bool {
@@ -44,9 +44,7 @@ func hasExclusiveParameters(spec core.RunSpec) bool {
 	}
 
 	return slices.ContainsFunc(a.Container.Docker.Parameters, func(p core.Parameter) bool {
-		option, _, _ := strings.Cut(p.Key, "=")
-		option = strings.TrimLeft(strings.TrimSpace(option), "-")
-		return slices.Contains(exclusiveParameters, strings.ToLower(option))
+		return slices.Contains(exclusiveParameters, discovery.ParseParameter(p).Key)
 	})
 }
 

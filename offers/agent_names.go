@@ -50,7 +50,7 @@ func LeavesNameServerToDocker(spec core.RunSpec) bool {
 func UntestedNetwork(spec core.RunSpec) string {
 	parameters, _ := dockerParametersOf(spec)
 	for _, p := range parameters {
-		selectsNetwork := p.Key == "net" || p.Key == "network"
+		selectsNetwork := p.Key == "network"
 		if selectsNetwork && !slices.Contains([]string{"host", "bridge", "default"}, p.Value) {
 			return p.Value
 		}

@@ -39,21 +39,6 @@ func TaskSettings(spec core.RunSpec) []Setting {
 	return list
 }
 
-// NormalizeParameter returns a Docker parameter with only the name of the option as its key, and with an unquoted value.
-func NormalizeParameter(p core.Parameter) core.Parameter {
-	// Mesos passes --KEY=VALUE to Docker, so a key can contain the start of the value.
-	if option, start, hasValue := strings.Cut(p.Key, "="); hasValue {
-		p = core.Parameter{Key: option, Value: strings.TrimSuffix(start+"="+p.Value, "=")}
-	}
-	p = core.Parameter{Key: strings.TrimLeft(strings.TrimSpace(p.Key), "-"), Value: strings.Trim(p.Value, ` "'`)}
-
-	// The translation to Kubernetes ignores the case of a key, except in short options such as -p and -P.
-	if len(p.Key) > 1 {
-		p.Key = strings.ToLower(p.Key)
-	}
-	return p
-}
-
 type settingList []Setting
 
 func (l *settingList) add(field, value, variable string) {
@@ -85,9 +70,9 @@ func (l *settingList) addApp(app *core.App) {
 func (l *settingList) addParameter(p core.Parameter) {
 	field := ParametersField + "." + p.Key
 	switch p.Key {
-	case "label", "l", "log-opt":
+	case "label", "log-opt":
 		// The container does not see these values.
-	case "env", "e":
+	case "env":
 		name, value, _ := strings.Cut(p.Value, "=")
 		l.add(field, value, name)
 	default:

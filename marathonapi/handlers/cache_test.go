@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/tidwall/gjson"
 	"pgregory.net/rapid"
 
 	"stadion/core"
@@ -86,13 +87,19 @@ func mutate(t *rapid.T, st *state.State, n int) {
 
 // TestLargeAppIsNotCached checks that an app with many instances is streamed correctly instead of being cached.
 func TestLargeAppIsNotCached(t *testing.T) {
-	s, _ := staticServer(populatedState(3, render.MaxCachedAppInstances+1))
-	for _, path := range []string{"/v2/apps?embed=apps.tasks", "/v2/tasks"} {
-		first, again := get(s, "GET", path).Body.String(), get(s, "GET", path).Body.String()
-		if first != again || len(first) < 100*3*render.MaxCachedAppInstances {
-			t.Errorf("%s: %d and %d bytes", path, len(first), len(again))
+	const apps, instances = 3, render.MaxCachedAppInstances + 1
+	s, _ := staticServer(populatedState(apps, instances))
+
+	// The second round would be served from the cache.
+	for range 2 {
+		for path, tasks := range map[string]string{"/v2/apps?embed=apps.tasks": "apps.#.tasks|@flatten", "/v2/tasks": "tasks"} {
+			body := get(s, "GET", path).Body.String()
+			if got := len(gjson.Get(body, tasks).Array()); !gjson.Valid(body) || got != apps*instances {
+				t.Errorf("%s lists %d tasks, want valid JSON with %d", path, got, apps*instances)
+			}
 		}
 	}
+
 	_, assembled := s.caches.Size()
 	if assembled != 0 {
 		t.Errorf("kept %d bytes of apps and lists, want 0", assembled)

@@ -65,8 +65,9 @@ func (r *run) report(ctx context.Context) (installation.Directory, error) {
 	return r.Layout.ReportGateway(ctx, installation.Record{Host: r.machine.Host, Version: r.Version, ReportedAt: time.Now()})
 }
 
-// checkToken sets r.join if the cluster accepts the token.
-func (r *run) checkToken(ctx context.Context) error {
+// prepareJoin presents the token to the cluster, and sets r.join if this machine has to join. If the cluster has removed this
+// server, it also marks the machine as incomplete and its data as stale.
+func (r *run) prepareJoin(ctx context.Context) error {
 	token, err := installation.ParseToken(r.Token)
 	if err != nil {
 		return err

@@ -44,7 +44,7 @@ func (r *run) inspectJoin(ctx context.Context) error {
 	}
 
 	if r.machine.Host != host {
-		return r.checkToken(ctx) // The cluster must also reach this host.
+		return r.prepareJoin(ctx) // The cluster must also reach this host.
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func (r *run) plan(ctx context.Context) error {
 	r.secret = string(secret)
 
 	if r.Token != "" {
-		if err := r.checkToken(ctx); err != nil {
+		if err := r.prepareJoin(ctx); err != nil {
 			return err
 		}
 	}

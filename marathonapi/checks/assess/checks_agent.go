@@ -270,7 +270,7 @@ func checkDockerWatchers(in *inspection) {
 	}
 
 	for _, p := range in.parameters {
-		if (p.Key == "label" || p.Key == "l") && watchedSetting.MatchString(p.Value) {
+		if p.Key == "label" && watchedSetting.MatchString(p.Value) {
 			report(discovery.ParametersField + "." + p.Key)
 		}
 	}

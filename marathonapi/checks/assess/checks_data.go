@@ -79,7 +79,7 @@ func (s *subject) findStore() (field string) {
 // findScratchVolume returns the field and the path of a writable volume that is deleted with its container.
 func (s *subject) findScratchVolume() (field, target string) {
 	for _, p := range s.parameters {
-		if (p.Key == "volume" || p.Key == "v") && !strings.Contains(p.Value, ":") {
+		if p.Key == "volume" && !strings.Contains(p.Value, ":") {
 			return discovery.ParametersField + "." + p.Key, p.Value
 		}
 	}

@@ -94,7 +94,7 @@ func checkShortNames(in *inspection) {
 
 	for _, t := range in.texts {
 		for w := range t.Words() {
-			if isShortHost(w) && !in.hasHostAlias(w.Name) && !strings.EqualFold(in.parameter("hostname", "h"), w.Name) {
+			if isShortHost(w) && !in.hasHostAlias(w.Name) && !strings.EqualFold(in.parameter("hostname"), w.Name) {
 				in.report(attention, t.Field, "The program uses a host name without a domain. The agent's search domains or "+
 					"its /etc/hosts resolve that name, and pods have neither.",
 					"Use the full name, or add the Docker parameter dns-search or add-host.")

@@ -208,7 +208,7 @@ func (s *subject) addresses() []address {
 	for _, vip := range s.vips {
 		list = append(list, vipAddressOf(vip.Value))
 	}
-	if host := strings.ToLower(s.parameter("hostname", "h")); strings.HasSuffix(host, "."+zoneWeave) {
+	if host := strings.ToLower(s.parameter("hostname")); strings.HasSuffix(host, "."+zoneWeave) {
 		list = append(list, address{weaveName, host})
 	}
 	for _, port := range core.HostPorts(s.spec) {
@@ -254,7 +254,7 @@ func (s *subject) consulRegistration() (field string, names, tags []string) {
 	settings := slices.Clone(s.texts)
 	for _, p := range s.parameters {
 		name, value, _ := strings.Cut(p.Value, "=")
-		if p.Key == "label" || p.Key == "l" {
+		if p.Key == "label" {
 			settings = append(settings, setting{Field: discovery.ParametersField + ".label", Value: value, Variable: name})
 		}
 	}

@@ -84,7 +84,7 @@ func (s *subject) addDocker(docker *core.Docker) {
 
 		field := discovery.ParametersField + "." + p.Key
 		switch p.Key {
-		case "volume", "v":
+		case "volume":
 			if source, _, hasSource := strings.Cut(p.Value, ":"); hasSource {
 				s.addMountSource(field, source)
 			}
@@ -95,7 +95,7 @@ func (s *subject) addDocker(docker *core.Docker) {
 					s.addMountSource(field, source)
 				}
 			}
-		case "net", "network":
+		case "network":
 			name := strings.ToLower(p.Value)
 			s.isHostNetwork = name == "host"
 			s.isOverlay = !slices.Contains([]string{"host", "bridge", "default"}, name)
@@ -190,7 +190,7 @@ func (s *subject) parameter(keys ...string) (value string) {
 
 // hasHostPorts reports whether callers can reach the task at the address of its agent or node.
 func (s *subject) hasHostPorts() bool {
-	if s.isHostNetwork || s.parameter("publish", "p") != "" {
+	if s.isHostNetwork || s.parameter("publish") != "" {
 		return true
 	}
 	if app, isApp := s.spec.(*core.App); isApp && types.HasOnlyDefaultMapping(app) {

@@ -13,6 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/util/validation"
 
+	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/offers"
 )
 
@@ -24,12 +26,12 @@ const (
 // dockerRun holds the state of translating the parameters of one Docker container.
 type dockerRun struct {
 	*containerBuilder
-	current             parameter // the parameter that is being translated
-	network             string    // the network that an earlier parameter selected, if any
+	current             core.Parameter // the parameter that is being translated
+	network             string         // the network that an earlier parameter selected, if any
 	published           []corev1.ContainerPort
 	sharedMemory        int64 // bytes; 0 for the default
 	cpuQuota, cpuPeriod int64 // microseconds; 0 if unset
-	needsPrivileged     []parameter
+	needsPrivileged     []core.Parameter
 }
 
 // setDocker applies the settings of a Docker container. As with the Docker containerizer, the container runs as the
@@ -42,17 +44,17 @@ func (c *containerBuilder) setDocker(info *offers.DockerInfo) {
 	}
 
 	for _, p := range info.Parameters {
-		d.current = parseParameter(p.Key, p.Value)
-		rule := rulesByOption[d.current.option]
+		d.current = discovery.ParseParameter(core.Parameter(p))
+		rule := rulesByOption[d.current.Key]
 		switch {
 		case rule == nil:
 			c.reject(parametersField, rejectionf("%q is not an option of docker run", p.Key).withRemedy("correct or remove it"))
 		case rule.consequence != "":
 			d.drop(rule.consequence)
 		case rule.remedy != "":
-			c.reject(parametersField, withSubject(d.current.option, errNoEquivalent(rule.remedy)))
+			c.reject(parametersField, withSubject(d.current.Key, errNoEquivalent(rule.remedy)))
 		default:
-			if err := rule.translate(d, d.current.value); err != nil {
+			if err := rule.translate(d, d.current.Value); err != nil {
 				d.rejectValue(d.current, err)
 			}
 		}
@@ -85,12 +87,12 @@ func (d *dockerRun) setDockerDefaults() {
 }
 
 // rejectValue records that the value of a parameter cannot be translated.
-func (d *dockerRun) rejectValue(p parameter, err error) {
-	d.reject(parametersField, withSubject(redactf("%s=%s", p.option, p.value), err))
+func (d *dockerRun) rejectValue(p core.Parameter, err error) {
+	d.reject(parametersField, withSubject(redactf("%s=%s", p.Key, p.Value), err))
 }
 
 // currentField returns the field under which warnings list the current parameter.
-func (d *dockerRun) currentField() string { return parametersField + "." + d.current.option }
+func (d *dockerRun) currentField() string { return parametersField + "." + d.current.Key }
 
 // drop records that the current parameter has no effect on the pod.
 func (d *dockerRun) drop(consequence string) {

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/offers"
 )
 
@@ -30,8 +31,8 @@ func ParameterValues(a *core.App, option string) (values []string) {
 	}
 
 	for _, p := range a.Container.Docker.Parameters {
-		if p := parseParameter(p.Key, p.Value); p.option == option {
-			values = append(values, p.value)
+		if p := discovery.ParseParameter(p); p.Key == option {
+			values = append(values, p.Value)
 		}
 	}
 	return values

@@ -38,7 +38,7 @@ func (d *dockerRun) mountSource(source, target string, options []string) error {
 	case path.IsAbs(source):
 		d.mountHostPath(source, target, false)
 	case dockerVolumeName.MatchString(source):
-		d.mountExternal(parametersField+"."+d.current.option, source, target, false)
+		d.mountExternal(parametersField+"."+d.current.Key, source, target, false)
 	default:
 		return errors.New("the source must be an absolute path or the name of a volume")
 	}

@@ -127,47 +127,18 @@ var parameterRules = []parameterRule{
 	{names: "volumes-from", remedy: "define a pod whose containers share a volume"},
 }
 
-// rulesByOption maps each canonical option name to its rule. optionsByAlias maps every spelling of an option to its
-// canonical name.
-var rulesByOption, optionsByAlias = indexParameterRules()
+// rulesByOption maps each canonical option name to its rule.
+var rulesByOption = indexParameterRules()
 
-func indexParameterRules() (rules map[string]*parameterRule, options map[string]string) {
-	rules = make(map[string]*parameterRule)
-	options = make(map[string]string)
+func indexParameterRules() map[string]*parameterRule {
+	rules := make(map[string]*parameterRule)
 	for i := range parameterRules {
 		for names := range strings.FieldsSeq(parameterRules[i].names) {
-			aliases := strings.Split(names, ",")
-			rules[aliases[0]] = &parameterRules[i]
-			for _, alias := range aliases {
-				options[alias] = aliases[0]
-			}
+			option, _, _ := strings.Cut(names, ",")
+			rules[option] = &parameterRules[i]
 		}
 	}
-	return rules, options
-}
-
-// parameter is a Docker parameter whose option has its canonical name.
-type parameter struct{ option, value string }
-
-// parseParameter normalizes the spelling of a Docker parameter. Mesos passes --KEY=VALUE to Docker, so a key that
-// contains "=" also holds the beginning of the value.
-func parseParameter(key, value string) parameter {
-	key, prefix, hasPrefix := strings.Cut(key, "=")
-	switch {
-	case hasPrefix && value == "":
-		value = prefix
-	case hasPrefix:
-		value = prefix + "=" + value
-	}
-
-	key = strings.TrimLeft(strings.TrimSpace(key), "-")
-	if len(key) > 1 { // short options are case-sensitive: -p and -P differ
-		key = strings.ToLower(key)
-	}
-	if option, ok := optionsByAlias[key]; ok {
-		key = option
-	}
-	return parameter{key, value}
+	return rules
 }
 
 // keyword normalizes a value that is a keyword, a number or a DNS name.

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/marathonapi/auth"
 	"stadion/offers/kubernetes/spectest"
 )
@@ -195,5 +196,19 @@ func TestManualListsParameters(t *testing.T) {
 		}
 	} else if got+"\n" != want.String() {
 		t.Errorf("the table in %s differs from parameterRules; run the test with -update", page)
+	}
+}
+
+// The manual lists the aliases of parameterRules, whereas package discovery resolves them.
+func TestDocumentedAliasesAreRecognized(t *testing.T) {
+	for _, rule := range parameterRules {
+		for names := range strings.FieldsSeq(rule.names) {
+			aliases := strings.Split(names, ",")
+			for _, alias := range aliases {
+				if got := discovery.ParseParameter(core.Parameter{Key: alias}).Key; got != aliases[0] {
+					t.Errorf("%s is parsed as the option %s, want %s", alias, got, aliases[0])
+				}
+			}
+		}
 	}
 }

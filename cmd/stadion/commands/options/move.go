@@ -8,6 +8,7 @@ import (
 	"stadion/marathonapi/checks/assess"
 	"stadion/marathonapi/handlers"
 	"stadion/offers/inspect"
+	"stadion/offers/kubernetes"
 	"stadion/offers/kubernetes/translate"
 )
 
@@ -24,21 +25,29 @@ func moveConfig(f *flags.Values, patches *translate.PodPatches) (*handlers.Move,
 	}
 	cfg.Patches = patches
 
+	env := AssessEnvironment(f, &cfg)
+	env.PolicyOf = patches.PolicyOf
+
 	survey := cfg.NewSurvey()
 	return &handlers.Move{
-		Engine: translate.EngineName,
-		Environment: assess.Environment{
-			Unsupported:    cfg.Unsupported,
-			Warnings:       cfg.Warnings,
-			PolicyOf:       patches.PolicyOf,
-			Secrets:        cfg.Secrets,
-			Network:        assess.Network{Framework: f.Mesos.Framework.Name},
-			Installed:      assess.Installed{HasPodDNS: cfg.DNSService != ""},
-			HasPullSecrets: len(cfg.ImagePullSecrets) > 0,
-			HasFetchImage:  cfg.HelperImage != "",
-		},
+		Engine:       translate.EngineName,
+		Environment:  env,
 		IsBaseline:   survey.IsBaseline,
 		IsRestricted: cfg.Restricted,
 		Objects:      func(ctx context.Context, spec core.RunSpec) []inspect.Object { return survey.Objects(ctx, spec, false) },
 	}, nil
+}
+
+// AssessEnvironment returns the facts for an assessment that follow from the flags alone. The functions in the result read cfg
+// whenever they are called, so they see its later changes.
+func AssessEnvironment(f *flags.Values, cfg *kubernetes.Config) assess.Environment {
+	return assess.Environment{
+		Unsupported:    cfg.Unsupported,
+		Warnings:       cfg.Warnings,
+		Secrets:        cfg.Secrets,
+		Network:        assess.Network{Framework: f.Mesos.Framework.Name},
+		Installed:      assess.Installed{HasPodDNS: cfg.DNSService != ""},
+		HasPullSecrets: len(cfg.ImagePullSecrets) > 0,
+		HasFetchImage:  cfg.HelperImage != "",
+	}
 }

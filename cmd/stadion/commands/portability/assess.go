@@ -46,18 +46,11 @@ func RunAssess(ctx context.Context, f *flags.Values, connection cli.Connection) 
 		return server.Errorf(server.ExitFlag, "invalid value of --kubeconfig or a related flag: %w", err)
 	}
 
-	env := assess.Environment{
-		Remarks:          estate.Remarks,
-		LacksPullSecrets: cfg.Kubeconfig != "" && len(cfg.ImagePullSecrets) == 0,
-		Network: assess.Network{
-			Framework:  f.Mesos.Framework.Name,
-			HasGateway: f.Assess.HasGateway,
-			IsRouted:   f.Assess.IsRouted,
-		},
-		Installed:      assess.Installed{HasPodDNS: cfg.DNSService != ""},
-		HasPullSecrets: len(cfg.ImagePullSecrets) > 0,
-		HasFetchImage:  cfg.HelperImage != "",
-	}
+	cfg.Secrets = assumedSecretPolicy(estate)
+	env := options.AssessEnvironment(f, &cfg)
+	env.Remarks = estate.Remarks
+	env.LacksPullSecrets = cfg.Kubeconfig != "" && !env.HasPullSecrets
+	env.HasGateway, env.IsRouted = f.Assess.HasGateway, f.Assess.IsRouted
 
 	// The translation to Kubernetes rejects a definition if it needs a server flag that is not set, such as the default
 	// image. The user may not have a server yet, so assume that these flags will be set and use placeholders. The
@@ -65,18 +58,12 @@ func RunAssess(ctx context.Context, f *flags.Values, connection cli.Connection) 
 	const placeholder = "not-configured"
 	cfg.DefaultImage = cmp.Or(cfg.DefaultImage, placeholder)
 	cfg.HelperImage = cmp.Or(cfg.HelperImage, placeholder)
-	hasPullSecrets := len(cfg.ImagePullSecrets) > 0
-	if !hasPullSecrets {
+	if !env.HasPullSecrets {
 		cfg.ImagePullSecrets = []string{placeholder}
 	}
 
-	cfg.Secrets = assumedSecretPolicy(estate)
-	env.Unsupported = cfg.Unsupported
-	env.Warnings = cfg.Warnings
-	env.Secrets = cfg.Secrets
-
 	if cfg.Kubeconfig != "" {
-		if err := surveyCluster(ctx, cfg, f.Assess.ClusterDNS, hasPullSecrets, estate.Definitions, &env); err != nil {
+		if err := surveyCluster(ctx, cfg, f.Assess.ClusterDNS, env.HasPullSecrets, estate.Definitions, &env); err != nil {
 			return err
 		}
 	}
