@@ -78,7 +78,7 @@ func TestAnAppThatDoesNotStart_Slow(t *testing.T) {
 	v.click("Retry now")
 	v.expectText("2 times in")
 	v.click("Roll back to v")
-	v.expectText("Leaves 1 instance untouched.", "stadion rollback /shop/checkout")
+	v.expectText("Leaves 1 instance untouched.", " rollback /shop/checkout")
 	v.until(`document.activeElement.innerText === "Cancel"`)
 	v.auditAccessibility("question")
 	v.press("Escape")

@@ -33,9 +33,7 @@ type shell struct {
 
 func newShell(t *testing.T, server string) *shell {
 	home := t.TempDir()
-	if err := os.Symlink(harness.Binary(t), filepath.Join(home, "stadion")); err != nil {
-		t.Fatal(err)
-	}
+	installWrapper(t, home)
 	return &shell{t, t.TempDir(), []string{"PATH=" + home + ":" + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=" + home,
 		"TERM=xterm", "STADION_URL=" + server, "GORACE=" + os.Getenv("GORACE")}}
 }
@@ -65,7 +63,10 @@ func (o *output) Write(p []byte) (int, error) {
 	return o.text.Write(p)
 }
 
-func (o *output) String() string {
+// String returns the output without the flag that the wrapper has added, so that a test can expect the commands as they are typed.
+func (o *output) String() string { return serverFlag.ReplaceAllString(o.raw(), "stadion ") }
+
+func (o *output) raw() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.text.String()
@@ -87,6 +88,7 @@ func (s *shell) process(line string) *process {
 	p := &process{T: s.T, cmd: exec.CommandContext(ctx, "sh", "-c", line), line: line, exited: make(chan struct{})}
 	p.cmd.Dir, p.cmd.Env, p.cmd.SysProcAttr = s.dir, s.env, &syscall.SysProcAttr{Setsid: true}
 	p.cmd.Cancel = func() error { return syscall.Kill(-p.cmd.Process.Pid, syscall.SIGKILL) }
+	s.Cleanup(p.checkSuggestions)
 	return p
 }
 

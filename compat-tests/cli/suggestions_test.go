@@ -14,8 +14,11 @@ import (
 )
 
 var (
-	commandName  = regexp.MustCompile(`^stadion (?:--server \S+ )?((?:(?:task|deployment|agent|job|context) )?[a-z-]+)`)
-	adviceVerb   = regexp.MustCompile(`(?m)^\t(Advice\w+) +AdviceVerb = `)
+	commandName = regexp.MustCompile(`^stadion (?:--server \S+ )?((?:(?:task|deployment|agent|job|context) )?[a-z-]+)`)
+	adviceVerb  = regexp.MustCompile(`(?m)^\t(Advice\w+) +AdviceVerb = `)
+
+	suggestionInSource = regexp.MustCompile(`(?:: stadion |commandf\("|withCommand\("[^"]*",\s+")([a-z][a-z -]*)`)
+
 	confirmation = regexp.MustCompile(`(?:\[y/N\]|Type (\S+):) $`)
 )
 
@@ -52,8 +55,8 @@ func kindsInSource(t *testing.T) []string {
 		return source
 	}
 	cli, kinds := read("../../cmd/stadion/cli/*.go"), map[string]bool{}
-	for _, m := range regexp.MustCompile(`: (stadion [a-z][a-z -]*)`).FindAllStringSubmatch(cli, -1) {
-		kinds[kindOf(m[1], false)] = true
+	for _, m := range suggestionInSource.FindAllStringSubmatch(cli, -1) {
+		kinds[kindOf("stadion "+m[1], false)] = true
 	}
 	verbs := adviceVerb.FindAllStringSubmatch(read("../../core/*.go"), -1)
 	if len(verbs) == 0 || len(kinds) == 0 {

@@ -37,7 +37,7 @@ func serveTerminatingClaim(path string) (func(method, body string) reply, *stati
 func TestDialogForcesChangePastTerminatingClaim(t *testing.T) {
 	request, l := serveTerminatingClaim("/ui/apps/database?ask=restart&id=/database")
 	dialog := request("GET", "").expectText(t, "destroys the data in the terminating PersistentVolumeClaim db-claim", "Copy the data",
-		"Type <strong>database</strong>", "stadion restart /database --force")
+		"Type <strong>database</strong>", " restart /database --force")
 	if request("POST", dialog.form().Encode()); len(l.commands) > 0 {
 		t.Fatalf("commands without the typed name = %v, want none", l.commands)
 	}

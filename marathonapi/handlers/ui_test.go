@@ -113,7 +113,8 @@ func TestConfirmationsWithoutJavaScript(t *testing.T) {
 	const scale, remove = "/ui/apps/web?ask=scale&id=/web", "/ui/apps/web?ask=delete&id=/web"
 	r.submit(422, scale, url.Values{"value": {"many"}}).expectText(t, "such as 30, +5", `value="many"`, "Nothing was changed.")
 	asked := r.must(200, "GET", scale+"&value=2", "").expectText(t, "Scales /web from 3 to 2.",
-		"Stops 1 unavailable instance", "is deploying /web", "stadion scale /web 2", "Scale in production")
+		"Stops 1 unavailable instance", "is deploying /web", "stadion --server http://", " scale /web 2",
+		"Scale in production")
 	asked = r.submit(200, scale, asked.form("value", "1")).expectText(t, "from 3 to 1")
 	r.must(200, "PUT", "/v2/apps/web?force=true", `{"cmd":"two"}`)
 	asked = r.submit(200, scale, asked.form("value", "1")).expectText(t, "Another deployment has started", "from 3 to 1")

@@ -29,6 +29,10 @@ type Explanation struct {
 	MissingParents []string             `json:"missingParents,omitempty"`
 	Runs           []types.Run          `json:"runs"`             // the active runs
 	Offers         *explain.Explanation `json:"offers,omitempty"` // for the first run that waits for an offer
+	// Failure describes the latest failed run or attempt. It is nil if a later run has succeeded.
+	Failure *core.Diagnosis `json:"failure,omitempty"`
+	// PrecedingEditAt is the time of an edit before that failure, since which the job has not succeeded. It is 0 if there is none.
+	PrecedingEditAt core.Timestamp `json:"precedingEditAt,omitzero"`
 }
 
 // Explain describes when a job starts next or why it does not, and what its active runs are waiting for.
@@ -50,6 +54,8 @@ func (r *Reader) Explain(job *state.JobEntry) Explanation {
 	}
 
 	// A waiting run comes first, because it is the most likely reason for the request.
+	x.Failure, x.PrecedingEditAt = r.latestFailure(job)
+
 	if n := slices.IndexFunc(x.Runs, func(run types.Run) bool { return run.WaitsFor != "" }); n >= 0 {
 		x.Text = fmt.Sprintf("Run %s: %s. %s", x.Runs[n].ID, strings.TrimSuffix(x.Runs[n].WaitsFor, "."), x.Text)
 	} else {

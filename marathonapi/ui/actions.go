@@ -102,7 +102,7 @@ func (p *page) handleDialog() (done bool, err error) {
 		Value: strings.TrimSpace(p.r.Form.Get("value")),
 	}
 	p.Dialog = q
-	q.setHeadingAndCommand(a)
+	q.setHeadingAndCommand(a, p.program())
 	if a.input != "" && q.Value == "" {
 		return false, nil
 	}
@@ -172,7 +172,7 @@ func (q *dialog) targetNames() string {
 	return format.List(names, 3)
 }
 
-func (q *dialog) setHeadingAndCommand(a action) {
+func (q *dialog) setHeadingAndCommand(a action, program string) {
 	q.Heading = a.label + " " + q.targetNames() + "?"
 	switch q.Verb {
 	case "group":
@@ -197,8 +197,18 @@ func (q *dialog) setHeadingAndCommand(a action) {
 	for _, id := range q.IDs[:min(len(q.IDs), types.DefaultLimit)] {
 		// The values come from the URL. Without quotes, a crafted link could inject a command that the user copies.
 		line := strings.NewReplacer("ID", format.ShellQuote(id), "VALUE", value).Replace(a.command)
-		q.Command += "stadion " + strings.TrimSpace(line) + "\n"
+		q.Command += program + " " + strings.TrimSpace(line) + "\n"
 	}
+}
+
+// program returns the start of a command for the cluster of this page. Without --server, a pasted command would change the cluster
+// of the user's current context.
+func (p *page) program() string {
+	scheme := "http"
+	if p.r.TLS != nil || p.r.Header.Get("X-Forwarded-Proto") == "https" {
+		scheme = "https"
+	}
+	return "stadion --server " + format.ShellQuote(scheme+"://"+p.r.Host)
 }
 
 // isConfirmed reports whether the submitted form confirms the current plan. If it does not, isConfirmed sets q.Problem,

@@ -20,7 +20,7 @@ func deleteJob(p *page, q *dialog, dryRun bool) error {
 	}
 
 	q.Heading = "Delete the job " + job.ID + "?"
-	q.Command = "stadion delete " + format.ShellQuote(job.ID)
+	q.Command = p.program() + " delete " + format.ShellQuote(job.ID)
 	q.ConfirmText = job.Key().ID().Name()
 	q.redirectTo = "jobs"
 	q.Effects = []string{"Permanently deletes the history of its runs.", "The definition can be restored for a limited time."}
@@ -51,11 +51,11 @@ func retryRun(p *page, q *dialog, dryRun bool) error {
 
 	q.Heading = "Retry " + job.ID + "?"
 	q.Effects = []string{"Starts a new run with the current definition. The schedule is not affected."}
-	q.Command = "stadion run " + format.ShellQuote(job.ID)
+	q.Command = p.program() + " run " + format.ShellQuote(job.ID)
 	path := escapePath("/v2/jobs/" + string(key) + "/runs")
 	if key.Dialect() == core.Workflows {
 		q.Effects = []string{"Continues this run with the steps that have not succeeded, as originally defined."}
-		q.Command = "stadion job retry " + format.ShellQuote(job.ID) + " " + format.ShellQuote(run)
+		q.Command = p.program() + " job retry " + format.ShellQuote(job.ID) + " " + format.ShellQuote(run)
 		path = jobfile.Path(key) + "/runs/" + url.PathEscape(run) + "/actions/retry"
 	}
 

@@ -172,7 +172,7 @@ func runJob(p *page, q *dialog, dryRun bool) error {
 	}
 
 	q.Heading = "Run " + job.ID + " now?"
-	q.Command = "stadion run " + format.ShellQuote(job.ID)
+	q.Command = p.program() + " run " + format.ShellQuote(job.ID)
 	q.Effects = append([]string{"Starts one run. The schedule is not affected."}, describeActiveRuns(job)...)
 
 	path := escapePath("/v2/jobs/" + q.IDs[0] + "/runs")

@@ -142,7 +142,7 @@ func deleteSecret(p *page, q *dialog, dryRun bool) error {
 		users[n] = string(id)
 	}
 	q.Effects = append(q.Effects, "No new task of "+format.List(users, 5)+" can start, unless --secrets_dir has a file with this path.")
-	q.Command = "stadion secret delete " + format.ShellQuote(secret.Path) + " --force"
+	q.Command = p.program() + " secret delete " + format.ShellQuote(secret.Path) + " --force"
 	if directory := core.PathID("/" + secret.Path).Parent(); !p.actor.Allowed(auth.Force, directory) {
 		return core.Errorf(core.Conflict, "Remove the secret from these definitions first, or ask for the force permission.")
 	}

@@ -157,7 +157,7 @@ func TestFields(t *testing.T) {
 
 func TestCommandsAreSafeToCopy(t *testing.T) { // U-08
 	q := &dialog{IDs: []string{"/a;rm 'x"}, Value: "3x"}
-	if q.setHeadingAndCommand(actions["scale"]); q.Command != `stadion scale '/a;rm '\''x' 3x`+"\n" {
+	if q.setHeadingAndCommand(actions["scale"], "stadion"); q.Command != `stadion scale '/a;rm '\''x' 3x`+"\n" {
 		t.Errorf("command = %v, want stadion scale with the ID quoted for the shell", q.Command)
 	}
 }

@@ -33,7 +33,7 @@ func (c *invocation) abdicate(o *confirmation, _ []string) error {
 	// wasVacant records that there was no leader at some point. If the former leader is reported after that, it has
 	// restarted and been elected again.
 	wasVacant := false
-	err := c.poll(electionTimeout, "stadion cluster", func() (*progress, error) {
+	err := c.poll(electionTimeout, c.commandf("cluster"), func() (*progress, error) {
 		var current struct{ Leader string }
 		err := c.api.Get(c.ctx, "/v2/leader", &current)
 
@@ -56,7 +56,7 @@ func (c *invocation) abdicate(o *confirmation, _ []string) error {
 	case err != nil:
 		return err
 	case leader == "":
-		c.suggest("%s has stepped down and exited. After it has restarted, show the new leader: stadion cluster", former)
+		c.suggest("%s has stepped down and exited. After it has restarted, show the new leader: %s", former, c.commandf("cluster"))
 	default:
 		c.log.printLine("The leader is now %s.", leader)
 	}

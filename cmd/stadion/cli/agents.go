@@ -51,13 +51,13 @@ func (c *invocation) listAgents(args []string) error {
 		return err
 	}
 
-	c.log.printLine("%s", joinWords(append(list.Problems, list.Room)...))
-	return c.printList(list, agentTable(list.Agents...), "No agents found. Check the cluster: stadion cluster")
+	c.log.printLine("%s", c.relay(joinWords(append(list.Problems, list.Room)...)))
+	return c.printList(list, agentTable(list.Agents...), "No agents found. Check the cluster: "+c.commandf("cluster"))
 }
 
 func withAgentHint(err error) error {
 	if isNotFound(err) {
-		return toError(err).withHint("List all agents: stadion agent list")
+		return toError(err).withCommand("List all agents", "agent list")
 	}
 	return err
 }
@@ -141,13 +141,13 @@ func (c *invocation) drain(o *drainOptions, args []string) error {
 		c.log.printLine("warning: %s", w)
 	}
 	if o.dryRun {
-		c.out.printLine("%s: %s", c.clusterName(), plan.Sentence)
+		c.out.printLine("%s: %s", c.clusterName(), c.relay(plan.Sentence))
 		c.log.printLine("Nothing was changed.")
 		return nil
 	}
 
 	c.log.timestamps = o.wait && !c.log.ansi
-	c.log.printLine("%s: %s", c.clusterName(), plan.Sentence)
+	c.log.printLine("%s: %s", c.clusterName(), c.relay(plan.Sentence))
 	if !o.endDrain && plan.Agent.Instances > 0 {
 		if err := o.confirm(c, "Drain", ""); err != nil {
 			return err
@@ -185,11 +185,12 @@ func (c *invocation) drainAndWait(agent types.Agent, timeout time.Duration) erro
 	case !hasStoppedWaiting:
 		return err
 	case last.subject != "":
-		return toError(err).withHint("The instances have left %s, but a replacement is not ready. Details: stadion why %s",
-			agent.Host, last.subject)
+		return toError(err).
+			withHint("The instances have left %s, but a replacement is not ready. Details: %s", agent.Host, c.commandf("why %s", last.subject))
 	case last.blocker != "":
-		return toError(err).withHint("The drain continues. To stop the instance without a replacement: "+
-			"stadion task kill %s --host %s --wait=false", last.blocker, agent.Host)
+		return toError(err).
+			withHint("The drain continues. To stop the instance without a replacement: %s",
+				c.commandf("task kill %s --host %s --wait=false", last.blocker, agent.Host))
 	}
 	return err
 }
@@ -227,7 +228,7 @@ func (c *invocation) findAwaitedApps(agent types.Agent) (map[core.PathID]int, er
 		case wasStopped && !isBroken:
 			awaited[row.ID] = 1
 		case row.Serving == 0:
-			c.suggest("Not waiting for %s to recover, because it is already down. Details: stadion why %[1]s", row.ID)
+			c.suggest("Not waiting for %s to recover, because it is already down. Details: %s", row.ID, c.commandf("why %s", row.ID))
 		default:
 			awaited[row.ID] = row.Serving
 		}
@@ -271,7 +272,7 @@ func replacementProgress(apps []types.Row, awaited map[core.PathID]int) *progres
 func (c *invocation) printDrained(agent types.Agent, apps []types.Row, awaited map[core.PathID]int) {
 	for _, row := range apps {
 		if row.Serving < min(awaited[row.ID], row.Desired) {
-			c.log.printLine("%s has only %d of %d instances ready. Details: stadion why %[1]s", row.ID, row.Serving, row.Desired)
+			c.log.printLine("%s has only %d of %d instances ready. Details: %s", row.ID, row.Serving, row.Desired, c.commandf("why %s", row.ID))
 		}
 	}
 
@@ -289,7 +290,7 @@ func (c *invocation) drainProgress(id string, awaited map[core.PathID]int) (*pro
 		return nil, err
 	case agent.Drain == nil:
 		return nil, exitErrorf(exitFailed, "The drain of %s was canceled.", agent.Host).
-			withHint("Show the agent: stadion agent show %s", agent.Host)
+			withHint("Show the agent: %s", c.commandf("agent show %s", agent.Host))
 	case agent.Drain.Moving == 0:
 		list, err := c.backend.listApps("", "", 0)
 		if err != nil {

@@ -167,7 +167,7 @@ func (c *invocation) restore(o *restoreOptions, args []string) error {
 		return nil
 	}
 	c.out.printLine("Started the restore.")
-	c.suggest("Follow it: stadion deployment wait %s", result.Deployment)
+	c.suggest("Follow it: %s", c.commandf("deployment wait %s", result.Deployment))
 	return nil
 }
 
@@ -179,7 +179,7 @@ func (c *invocation) restoreFailure(err error, file string) error {
 		return e
 	}
 	return exitErrorf(e.Code, "%w\nThe cluster has either its previous definitions or the restored ones, never a mixture.", e.Err).
-		withHint("Compare it with the backup: stadion restore %s --dry-run", format.ShellQuote(file))
+		withHint("Compare it with the backup: %s", c.commandf("restore %s --dry-run", format.ShellQuote(file)))
 }
 
 // readBackup reads a backup from a file, or from stdin if file is "-". The server verifies the contents.

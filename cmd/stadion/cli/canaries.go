@@ -104,7 +104,7 @@ func (c *invocation) promotionsInGroup(group core.PathID) (all []promotion, err 
 
 	if len(all) == 0 {
 		return nil, exitErrorf(exitUsage, "No canaries in %s are waiting for a promotion.", group).
-			withHint("List active deployments: stadion deployment list")
+			withHint("List active deployments: %s", c.commandf("deployment list"))
 	}
 	return all, nil
 }
@@ -245,7 +245,7 @@ func (c *invocation) checkCanariesReady(d *types.DeploymentStatus) error {
 		if r := s.Responses; r != nil && r.IsCandidateBroken {
 			return exitErrorf(exitFailed, "The new instances of %s do not serve most of their requests. %s Nothing was changed.",
 				s.Spec, r).
-				withHint("Roll back: stadion rollback %s   Promote anyway: %s --force", s.Spec, c.commandLine())
+				withHint("Roll back: %s   Promote anyway: %s --force", c.commandf("rollback %s", s.Spec), c.commandLine())
 		}
 
 		isAdvised := s.Spec == d.WaitsOn && d.Diagnosis.FindAdvice(core.AdvicePromote) != nil
@@ -262,7 +262,7 @@ func (c *invocation) checkCanariesReady(d *types.DeploymentStatus) error {
 		}
 		return exitErrorf(exitFailed, "%s", joinWords("The new instances of "+string(s.Spec)+" are not ready.", reason,
 			"Nothing was changed.")).
-			withHint("Details: stadion why %s   Promote anyway: %s --force", s.Spec, c.commandLine())
+			withHint("Details: %s   Promote anyway: %s --force", c.commandf("why %s", s.Spec), c.commandLine())
 	}
 	return nil
 }

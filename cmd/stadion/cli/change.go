@@ -204,10 +204,10 @@ func (c *invocation) planHeadline(p *preview) string {
 
 // printPlan prints a plan's headline, further effects, changed fields and conflicting deployments.
 func (c *invocation) printPlan(out *stream, p *preview) {
-	out.printLine("%s", c.planHeadline(p))
+	out.printLine("%s", c.relay(c.planHeadline(p)))
 	for _, sentence := range p.Plan.Effects {
 		if !strings.Contains(p.Plan.Summary, sentence) {
-			out.printLine("%s", sentence)
+			out.printLine("%s", c.relay(sentence))
 		}
 	}
 	for _, d := range p.Plan.Differences {
@@ -271,7 +271,7 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	res, err := c.send(ch.request, fmt.Sprint("force=", force))
 	if err != nil {
 		if e := toError(err); e.Code == exitNoServer {
-			return e.withHint("The change may still have been applied. Check: stadion deployment list")
+			return e.withHint("The change may still have been applied. Check: %s", c.commandf("deployment list"))
 		}
 		return err
 	}
@@ -299,7 +299,7 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 		response := json.RawMessage(cmp.Or(string(res.Body), "{}"))
 		if ch.printsPod && c.output != "name" {
 			if response, err = c.readStoredPod(ch.ids[0], gjson.GetBytes(res.Body, "version").Str); err != nil {
-				return toError(err).withHint("The change was applied. Check: stadion show %s", ch.ids[0])
+				return toError(err).withHint("The change was applied. Check: %s", c.commandf("show %s", ch.ids[0]))
 			}
 		}
 		if err := c.printResponse(response, w.deploymentIDs()...); err != nil {
@@ -365,7 +365,7 @@ func (c *invocation) previewUnlessBlocked(o *changeOptions, ch change) (*preview
 // for the deployment. If a health check of the deployment is failing, the deployment may never finish, so the error
 // recommends --force first.
 func (c *invocation) blockedError(conflict types.Conflict) *Error {
-	wait := "Wait for the deployment: stadion deployment wait " + shortID(conflict.Deployment)
+	wait := "Wait for the deployment: " + c.commandf("deployment wait %s", shortID(conflict.Deployment))
 	override := "Override it: " + c.commandLine() + " --force"
 
 	// This request fails if the user may not view the deployment. The error then gives the default advice.

@@ -82,7 +82,7 @@ func (c *invocation) printCharts(id core.PathID, period time.Duration) error {
 		c.printChangesBeforeErrors(data)
 	}
 	if period == 0 {
-		c.suggest("Choose another period: stadion show %s --since 7d", id)
+		c.suggest("Choose another period: %s", c.commandf("show %s --since 7d", id))
 	}
 	return nil
 }
@@ -167,6 +167,7 @@ func (c *invocation) printChangesBeforeErrors(data *types.Charts) {
 
 	// The cause may be among the omitted changes.
 	if data.OmittedChanges > 0 {
-		c.out.printLine(`The charts omit %s of this period. "stadion history" lists them.`, format.Count(data.OmittedChanges, "change"))
+		c.out.printLine(`The charts omit %s of this period. "%s" lists them.`, format.Count(data.OmittedChanges, "change"),
+			c.commandf("history"))
 	}
 }

@@ -212,9 +212,9 @@ func checkCommandExists(t *testing.T, line string) {
 // U-16: every button in the web UI has an equivalent command.
 func TestEveryButtonHasACommand(t *testing.T) {
 	for verb := range adviceCommands {
-		checkCommandExists(t, commandForAdvice(core.Advice{Verb: verb, Target: "/web"}))
+		checkCommandExists(t, new(invocation).commandForAdvice(core.Advice{Verb: verb, Target: "/web"}))
 	}
-	if got := commandForAdvice(core.Advice{Verb: core.AdviceRollback, Target: "/a", Value: "it's; rm"}); got !=
+	if got := new(invocation).commandForAdvice(core.Advice{Verb: core.AdviceRollback, Target: "/a", Value: "it's; rm"}); got !=
 		`stadion rollback /a 'it'\''s; rm'` {
 		t.Errorf("command = %v, want stadion rollback with the value quoted for the shell", got)
 	}

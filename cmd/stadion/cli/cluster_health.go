@@ -47,7 +47,7 @@ func (c *invocation) showCluster([]string) error {
 		return cmp.Or(c.printResponse(health, health.Name), result)
 	}
 
-	c.out.printLine("%s", strings.Join(append([]string{c.clusterName()}, health.Problems...), "\n"))
+	c.out.printLine("%s", c.relay(strings.Join(append([]string{c.clusterName()}, health.Problems...), "\n")))
 	if slices.ContainsFunc(health.Servers, func(s types.ServerStatus) bool { return s.Role == types.RoleWaiting }) {
 		c.out.printLine(`Marathon is in charge. The servers wait until you run "sudo stadion takeover start".`)
 	}
@@ -71,7 +71,7 @@ func (c *invocation) showCluster([]string) error {
 
 	c.printMoveProgress(health.Move)
 	if len(health.AppProblems) > 0 {
-		c.out.printLine("\n%s", strings.Join(health.AppProblems, "\n"))
+		c.out.printLine("\n%s", c.relay(strings.Join(health.AppProblems, "\n")))
 	}
 
 	if len(health.MesosNotes) > 0 {
@@ -92,7 +92,7 @@ func (c *invocation) printAppsNeedingAttention() {
 
 	if n := list.WithProblems; n > 0 {
 		c.out.printLine("The cluster is healthy, but %s %s attention.", format.Count(n, "app"), format.Conjugate(n, "need"))
-		c.suggest("List the problems: stadion why")
+		c.suggest("List the problems: %s", c.commandf("why"))
 	}
 }
 

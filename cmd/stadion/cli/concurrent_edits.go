@@ -29,7 +29,7 @@ func (c *invocation) saveEdit(current *types.StatusDetail, save func(current *ty
 			return readErr
 		case latest.Kind != current.Kind:
 			return exitErrorf(exitFailed, "%s was deleted while you were editing it. Nothing was changed.", current.ID).
-				withHint("Restore it: stadion rollback %s", current.ID)
+				withHint("Restore it: %s", c.commandf("rollback %s", current.ID))
 		case latest.Stamp == current.Stamp:
 			return err
 		}

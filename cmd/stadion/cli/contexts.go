@@ -458,8 +458,9 @@ func (c *invocation) deleteContext(args []string) error {
 		return nil
 	}
 	if err := c.revokeSession(saved); err != nil {
-		return toError(err).withHint("The context is deleted, but its token is still valid. " +
-			"To revoke it, log in again and find it with: stadion token list")
+		return toError(err).
+			withHint("The context is deleted, but its token is still valid. To revoke it, log in again and find it with: %s",
+				c.commandf("token list"))
 	}
 	return nil
 }

@@ -198,7 +198,7 @@ func (c *invocation) buildDeployChange(docs []document, deletes ...string) (ch c
 		}
 		if kindOf(d.definition) == types.KindGroup && len(docs) > 1 {
 			return ch, exitErrorf(exitUsage, "%s: a group cannot be deployed together with other definitions.", d.file).
-				withHint("Deploy the group separately: stadion deploy %s", format.ShellQuote(d.file))
+				withHint("Deploy the group separately: %s", c.commandf("deploy %s", format.ShellQuote(d.file)))
 		}
 
 		d.Set("id", id)

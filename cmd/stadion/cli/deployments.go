@@ -58,7 +58,7 @@ func (c *invocation) listDeployments(o *listDeploymentsOptions, args []string) e
 	list.Total = len(list.Rows)
 	list.Rows = firstN(list.Rows, o.maxRows)
 
-	emptyMessage := "No deployments are running. List finished deployments: stadion deployment list --ended"
+	emptyMessage := "No deployments are running. List finished deployments: " + c.commandf("deployment list --ended")
 	if o.ended {
 		emptyMessage = "There are no finished deployments in the history."
 	}
@@ -95,7 +95,7 @@ func (c *invocation) findDeployment(name string) (*types.DeploymentStatus, error
 		name = target.Deployment
 		if name == "" {
 			return nil, exitErrorf(exitUsage, "No active deployment affects %s.", target.ID).
-				withHint("List active deployments: stadion deployment list")
+				withHint("List active deployments: %s", c.commandf("deployment list"))
 		}
 	}
 
@@ -105,7 +105,7 @@ func (c *invocation) findDeployment(name string) (*types.DeploymentStatus, error
 			return nil, exitErrorf(exitUsage, "There is no deployment %s. Did you mean %s?", name, target.ID).
 				withHint("Use the full ID: %s %s", c.command.CommandPath(), target.ID)
 		}
-		return nil, toError(err).withHint("List active deployments: stadion deployment list")
+		return nil, toError(err).withHint("List active deployments: %s", c.commandf("deployment list"))
 	}
 	return d, err
 }
@@ -114,7 +114,7 @@ func (c *invocation) findRunningDeployment(name string) (*types.DeploymentStatus
 	d, err := c.findDeployment(name)
 	if err == nil && d.Ended != 0 {
 		return nil, exitErrorf(exitFailed, "Deployment %s already finished %s with status %s.",
-			shortID(d.ID), c.formatAge(d.Ended), d.Status).withHint("Show later changes: stadion history %s", d.Title)
+			shortID(d.ID), c.formatAge(d.Ended), d.Status).withHint("Show later changes: %s", c.commandf("history %s", d.Title))
 	}
 	return d, err
 }

@@ -31,13 +31,14 @@ const (
 	exitInterrupt  = 130
 )
 
-const noServerHint = "Start a local server: stadion dev   Use another server: stadion login URL"
-
 // Error is a command's failure together with its exit code.
 type Error struct {
 	Code int
 	Err  error  // nil if the exit code itself is the command's result, as for diff and exec
 	Hint string // suggested next command
+
+	// The label and the arguments of a command that invocation.fullHint has yet to add to the hint. See withCommand.
+	label, arguments string
 
 	subject    string // the ID that the message names, if a wait for several deployments may return the error
 	manualPath string // the path of a relevant page in the manual, if any
@@ -65,7 +66,14 @@ func exitErrorf(code int, format string, args ...any) *Error {
 }
 
 func (e *Error) withHint(format string, args ...any) *Error {
-	e.Hint = fmt.Sprintf(format, args...)
+	e.Hint, e.label, e.arguments = fmt.Sprintf(format, args...), "", ""
+	return e
+}
+
+// withCommand replaces the hint with a label and a suggested command. It serves the functions that have no invocation, and
+// therefore cannot call commandf.
+func (e *Error) withCommand(label, arguments string) *Error {
+	e.Hint, e.label, e.arguments = "", label, arguments
 	return e
 }
 
@@ -90,13 +98,13 @@ func toError(err error) *Error {
 
 	switch {
 	case errors.Is(err, context.Canceled):
-		return exitErrorf(exitInterrupt, "Interrupted.").withHint("Check for active deployments: stadion deployment list")
+		return exitErrorf(exitInterrupt, "Interrupted.").withCommand("Check for active deployments", "deployment list")
 	case errors.Is(err, http.ErrSchemeMismatch):
 		return exitErrorf(exitNoServer, "Cannot reach the server: %w", err).
 			withHint("Use the server's HTTPS port, or a URL that starts with http://.")
-	case isConnectionFailure(err):
+	case isUnreachable(err):
 		return exitErrorf(exitNoServer, "Cannot reach the server: %w", err).
-			withHint(noServerHint)
+			withHint("Start a local server: stadion dev   Use another server: stadion login URL")
 	}
 	return &Error{Code: exitFailed, Err: err}
 }
@@ -110,6 +118,13 @@ func isConnectionFailure(err error) bool {
 		return true
 	}
 	return errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// isUnreachable reports whether a request failed because no server responded at its address.
+func isUnreachable(err error) bool {
+	_, hasUntrustedCertificate := errors.AsType[*tls.CertificateVerificationError](err)
+	hasResponded := hasUntrustedCertificate || errors.Is(err, http.ErrSchemeMismatch)
+	return isConnectionFailure(err) && !hasResponded && !errors.Is(err, context.Canceled)
 }
 
 // certificateHint returns the remedy for a server certificate that failed verification.
@@ -175,22 +190,22 @@ func fromAPIError(apiErr *core.Error) *Error {
 		return exitErrorf(exitUsage, "%s", message)
 	case core.Unauthorized:
 		return exitErrorf(exitNotAllowed, "The user name or password is missing or incorrect.").
-			withHint("Log in: stadion login --user NAME")
+			withCommand("Log in", "login --user NAME")
 	case core.Forbidden:
 		// Marathon's API reports the limit on concurrent deployments as 403 Forbidden.
 		if strings.HasPrefix(message, "Max number") {
-			return exitErrorf(exitConflict, "%s", message).withHint("List active deployments: stadion deployment list")
+			return exitErrorf(exitConflict, "%s", message).withCommand("List active deployments", "deployment list")
 		}
 		if apiErr.Message == types.ExecDisabledMessage {
 			return exitErrorf(exitNotAllowed, "%s", message).withHint("Run the command in a new task instead: stadion run --help")
 		}
 		return exitErrorf(exitNotAllowed, "Permission denied: %s", strings.TrimPrefix(message, auth.DeniedMessage+"\n  ")).
-			withHint("Log in as another user: stadion login --user NAME")
+			withCommand("Log in as another user", "login --user NAME")
 	case core.Locked:
 		return exitErrorf(exitConflict, "Another deployment conflicts with this change. Nothing was changed.").
-			withHint("Override it with --force, or wait for it: stadion deployment wait %s", shortID(apiErr.Deployments[0]))
+			withCommand("Override it with --force, or wait for it", "deployment wait "+shortID(apiErr.Deployments[0]))
 	case core.Unavailable:
-		return exitErrorf(exitNoServer, "%s", message).withHint("Check the cluster: stadion cluster")
+		return exitErrorf(exitNoServer, "%s", message).withCommand("Check the cluster", "cluster")
 	}
 	return exitErrorf(exitFailed, "%s", message)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -80,8 +79,8 @@ func ReadEstate(ctx context.Context, sources Sources, connection Connection) (*E
 // readURL reads from a server that the user has named. That is usually a Marathon, so starting Stadion is no remedy.
 func (e *Estate) readURL(ctx context.Context, url, caFile string) error {
 	err := e.readServer(ctx, Connection{urls: url, caFile: caFile})
-	if cliErr, ok := errors.AsType[*Error](err); ok && cliErr.Hint == noServerHint {
-		return cliErr.withHint("Check the URL, and that this machine can reach its host and port.")
+	if isUnreachable(err) {
+		return toError(err).withHint("Check the URL, and that this machine can reach its host and port.")
 	}
 	return err
 }
@@ -145,7 +144,8 @@ func (e *Estate) readServer(ctx context.Context, connection Connection) error {
 					e.add(target.Server, d.definition, core.Root, nil)
 				}
 			case !hasLists:
-				return toError(err)
+				failure := toError(err)
+				return failure.withHint("%s", commonFlags{servers: connection}.fullHint(failure))
 			default:
 				e.Remarks = append(e.Remarks, fmt.Sprintf("The report lacks the definitions at %s%s. %v", target.Server, path,
 					toError(err).Err))

@@ -74,7 +74,7 @@ func (c *invocation) printFindings(withExisting bool) {
 	c.findings = nil
 
 	for _, f := range distinct {
-		text := f.String()
+		text := c.relay(f.String())
 		if f.position != "" {
 			text = f.position + ": " + text
 		}
@@ -114,14 +114,15 @@ func (c *invocation) reviewFindings(o *changeOptions, ch change, p *preview) (*t
 
 	rejection := exitErrorf(exitUsage, "%s Nothing was changed.", objection.Reason)
 	if ch.prunes {
-		return nil, rejection.withHint("%s. To apply the change anyway, deploy it once with --yes and without --prune.", objection.Remedy)
+		return nil, rejection.withHint("%s. To apply the change anyway, deploy it once with --yes and without --prune.",
+			c.relay(objection.Remedy))
 	}
-	return nil, rejection.withHint("%s, or apply the change anyway: %s --yes", objection.Remedy, c.commandLine())
+	return nil, rejection.withHint("%s, or apply the change anyway: %s --yes", c.relay(objection.Remedy), c.commandLine())
 }
 
 // confirmMistakes prompts the user to apply a change despite an objection.
 func (c *invocation) confirmMistakes(ch change, objection *types.Objection) error {
-	c.log.printLine("%s", objection.Reason)
+	c.log.printLine("%s", c.relay(objection.Reason))
 	return new(confirmation).confirm(c, ch.verb+" anyway", c.nameToType(ch))
 }
 

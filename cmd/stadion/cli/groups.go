@@ -121,7 +121,7 @@ func (c *invocation) printClusterProblems() {
 	}
 
 	for _, problem := range slices.Concat(cluster.Problems, cluster.AppProblems) {
-		c.out.printLine("%s", problem)
+		c.out.printLine("%s", c.relay(problem))
 	}
 }
 

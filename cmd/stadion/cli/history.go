@@ -104,7 +104,7 @@ func (c *invocation) printHistory(h *types.History, since core.Timestamp) error 
 // suggestLastLog prints the command that reads the log of the newest task in the events, if there is one.
 func (c *invocation) suggestLastLog(events []types.HistoryEvent) {
 	if n := slices.IndexFunc(events, func(e types.HistoryEvent) bool { return e.Task != "" }); n >= 0 {
-		c.suggest("Read the log of the last task that terminated: stadion logs %s", types.ShortTaskID(events[n].Task))
+		c.suggest("Read the log of the last task that terminated: %s", c.commandf("logs %s", types.ShortTaskID(events[n].Task)))
 	}
 }
 
@@ -128,7 +128,7 @@ func (c *invocation) printRestarts(id core.PathID) {
 		c.out.printLine("  %s  %s", formatClock(e.At), e.Text)
 	}
 	c.suggestLastLog(restarts)
-	c.suggest("Show the whole history: stadion history %s", id)
+	c.suggest("Show the whole history: %s", c.commandf("history %s", id))
 }
 
 // printHistoryReach says which events a history lacks.
@@ -185,7 +185,7 @@ func (c *invocation) jobHistory(key core.JobKey, since core.Timestamp, maxRuns i
 		return err
 	}
 
-	emptyMessage := "The job has not run yet. Run it now: stadion run " + d.ID
+	emptyMessage := "The job has not run yet. Run it now: " + c.commandf("run %s", d.ID)
 	if len(d.Runs) > 0 {
 		emptyMessage = "The job has no stored runs since " + formatClock(since) + "."
 	}

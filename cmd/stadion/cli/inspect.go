@@ -39,7 +39,7 @@ func (c *invocation) appTable(rows []types.Row) *table {
 		if hasRequests {
 			cells = append(cells, cmp.Or(r.Requests.DescribeRate(), "-"), cmp.Or(r.Requests.DescribeFailures(), "-"))
 		}
-		t.addRow(append(cells, r.Sentence)...)
+		t.addRow(append(cells, c.relay(r.Sentence))...)
 		matches = append(matches, r.Match)
 	}
 
@@ -120,13 +120,13 @@ func (c *invocation) listApps(o *listOptions, args []string) error {
 		return err
 	}
 
-	emptyMessage := "There are no apps yet. Deploy an example: stadion init | stadion " + c.servers.commandArgs() + "deploy -"
+	emptyMessage := "There are no apps yet. Deploy an example: stadion init | " + c.commandf("deploy -")
 	if search != "" {
-		emptyMessage = joinWords("No app or job matches "+search+".", didYouMean(list.Similar), "List all apps: stadion list")
+		emptyMessage = joinWords("No app or job matches "+search+".", didYouMean(list.Similar), "List all apps: "+c.commandf("list"))
 	}
 
 	for _, note := range slices.Concat(c.cluster.Problems, list.Notes) {
-		c.log.printLine("%s", note)
+		c.log.printLine("%s", c.relay(note))
 	}
 	if more := list.Total - len(list.Rows); more > 0 {
 		c.log.printLine("%s not shown because of --limit.", format.Count(more, "more app"))
@@ -138,7 +138,7 @@ func (c *invocation) listApps(o *listOptions, args []string) error {
 	}
 	if c.output != "" {
 		// Scripts pass this output to commands for apps, so it must not contain jobs.
-		if note := describeOmittedJobs(jobs, search); note != "" {
+		if note := c.describeOmittedJobs(jobs, search); note != "" {
 			c.suggest("%s", note)
 		}
 		return c.printList(list, c.sortedAppTable(list.Rows, o.sort), "")
@@ -154,18 +154,19 @@ func (c *invocation) listApps(o *listOptions, args []string) error {
 	}
 
 	if more := jobs.Total - len(jobs.Jobs); more > 0 {
-		c.suggest("%s not shown. List them all: stadion job list %s", format.Count(more, "more job"), format.ShellQuote(search))
+		c.suggest("%s not shown. List them all: %s", format.Count(more, "more job"), c.commandf("job list %s", format.ShellQuote(search)))
 	}
 	c.suggestReleaseActions(list.Rows)
 	return nil
 }
 
 // describeOmittedJobs returns the note for an output that has no room for the jobs that match a search, or "" if there are none.
-func describeOmittedJobs(jobs types.JobList, search string) string {
+func (c *invocation) describeOmittedJobs(jobs types.JobList, search string) string {
 	if search == "" || jobs.Total == 0 {
 		return ""
 	}
-	return "The search also matches " + format.Count(jobs.Total, "job") + ". List the jobs: stadion job list " + format.ShellQuote(search)
+	return "The search also matches " + format.Count(jobs.Total, "job") + ". List the jobs: " +
+		c.commandf("job list %s", format.ShellQuote(search))
 }
 
 // suggestReleaseActions prints the promote and rollback commands for the first few apps whose latest release has a
@@ -175,18 +176,10 @@ func (c *invocation) suggestReleaseActions(rows []types.Row) {
 	for _, r := range firstN(rows, maxShownRollbacks) {
 		for _, advice := range []*core.Advice{r.Promote, r.Rollback} {
 			if advice != nil {
-				c.suggest("%s", suggestionOf(advice))
+				c.suggest("%s", c.suggestionOf(advice))
 			}
 		}
 	}
-}
-
-// suggestionOf formats advice as "label: command line". It returns "" for nil advice.
-func suggestionOf(a *core.Advice) string {
-	if a == nil {
-		return ""
-	}
-	return a.Label + ": " + commandForAdvice(*a)
 }
 
 func (c *invocation) printTitle(d *types.StatusDetail) {
@@ -243,8 +236,8 @@ func (c *invocation) show(o *showOptions, args []string) error {
 		}
 		return c.openPage(key, args)
 	case key != "" && o.since != "":
-		return exitErrorf(exitUsage, "--since cannot be used with a job. List its runs with: stadion history %s --since %s",
-			format.ShellQuote(args[0]), format.ShellQuote(o.since))
+		return exitErrorf(exitUsage, "--since cannot be used with a job. List its runs with: %s",
+			c.commandf("history %s --since %s", format.ShellQuote(args[0]), format.ShellQuote(o.since)))
 	case key != "" && len(args) > 1:
 		return c.showRun(key, args[1])
 	case key != "":
@@ -285,7 +278,7 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 	c.printDiagnosis(d.Diagnosis, d.Cause)
 	for _, sentence := range d.Unserved {
 		if sentence != d.Sentence {
-			c.out.printLine("%s", sentence)
+			c.out.printLine("%s", c.relay(sentence))
 		}
 	}
 	c.out.printSection(factTable(slices.Concat(d.Facts, wiringFacts(d))))
@@ -298,7 +291,7 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 	c.out.printSection(c.instanceTable(append(list.Rows, firstN(list.Ended, maxShownEvents)...), shortName))
 	c.printInstanceUsage(list.Rows)
 	if more := list.Total - len(list.Rows); more > 0 {
-		c.suggest("%d more not shown. List all tasks: stadion task list %s", more, d.ID)
+		c.suggest("%d more not shown. List all tasks: %s", more, c.commandf("task list %s", d.ID))
 	}
 
 	if err := c.printCharts(d.ID, period); err != nil {
@@ -342,10 +335,10 @@ func (c *invocation) why(args []string) error {
 	case searchErr != nil:
 		return searchErr
 	case len(ids) == 0:
-		return exitErrorf(exitUsage, "Found no app or pod with a route for %s.", ref).withHint("List all apps: stadion list")
+		return exitErrorf(exitUsage, "Found no app or pod with a route for %s.", ref).withHint("List all apps: %s", c.commandf("list"))
 	case len(ids) > maxAppsOfSite, len(ids) > 1 && c.output != "":
 		return exitErrorf(exitUsage, "%s is served by %s.", ref, format.List(ids, maxAppsOfSite)).
-			withHint("List them with their problems: stadion list %s", format.ShellQuote(ref))
+			withHint("List them with their problems: %s", c.commandf("list %s", format.ShellQuote(ref)))
 	}
 
 	c.log.printLine("%s is served by %s.", ref, format.List(ids, maxAppsOfSite))
@@ -404,7 +397,7 @@ func (c *invocation) whyNamed(ref string) error {
 	c.printDiagnosis(d.Diagnosis, d.Cause)
 	c.printRequests(d)
 	for _, note := range d.Notes {
-		c.out.printLine("%s", note)
+		c.out.printLine("%s", c.relay(note))
 	}
 	if excerpt := c.logExcerpt(cmp.Or(d.FailedTask, d.RolledBackTask)); len(excerpt) > 0 {
 		c.out.printLine("The failed instance logged:")
@@ -431,7 +424,7 @@ func (c *invocation) printDiagnosis(a *core.Diagnosis, cause *types.HistoryEvent
 		return
 	}
 
-	c.out.printLine("%s", joinWords(a.Headline, a.Sentence))
+	c.out.printLine("%s", c.relay(joinWords(a.Headline, a.Sentence)))
 	excerpt := c.logExcerpt(a.Task)
 	for _, line := range excerpt {
 		c.out.printLine("%s", line)
@@ -453,10 +446,10 @@ func (c *invocation) printDiagnosis(a *core.Diagnosis, cause *types.HistoryEvent
 	}
 
 	if a.Outlook != "" {
-		c.out.printLine("%s", a.Outlook)
+		c.out.printLine("%s", c.relay(a.Outlook))
 	}
 	for _, advice := range a.Advice {
-		line := commandForAdvice(advice)
+		line := c.commandForAdvice(advice)
 		if advice.Verb == core.AdviceShowLog {
 			if len(excerpt) > 0 { // The excerpt ends with the same advice.
 				continue
@@ -465,7 +458,7 @@ func (c *invocation) printDiagnosis(a *core.Diagnosis, cause *types.HistoryEvent
 		}
 
 		if line != "" {
-			c.out.printLine("%s", c.addServerFlags(advice.Label+": "+line))
+			c.out.printLine("%s: %s", advice.Label, line)
 		}
 	}
 }
@@ -487,44 +480,6 @@ func (c *invocation) printOnset(o *core.Onset) {
 	for _, change := range o.Changes {
 		c.out.printLine("  %s", change)
 	}
-}
-
-// adviceCommands maps each kind of advice to the command that corresponds to its button in the web UI.
-var adviceCommands = map[core.AdviceVerb]string{
-	core.AdviceRollback:    "rollback TARGET VALUE",
-	core.AdviceEdit:        "set TARGET --edit",
-	core.AdviceSet:         "set TARGET VALUE",
-	core.AdviceRetry:       "task retry TARGET",
-	core.AdviceRestart:     "restart TARGET",
-	core.AdviceShow:        "why TARGET",
-	core.AdviceShowHistory: "history TARGET",
-	core.AdviceShowLog:     "logs TARGET",
-	core.AdviceShowAgent:   "agent show TARGET",
-	core.AdviceShowCluster: "cluster",
-	core.AdvicePromote:     "promote TARGET",
-	core.AdviceWipe:        "task kill TARGET --wipe",
-	core.AdviceRevert:      "rollback TARGET",
-}
-
-// commandForAdvice returns the command line for a piece of advice. It returns "" for an unknown verb, which a newer server may
-// send.
-func commandForAdvice(a core.Advice) string {
-	template, known := adviceCommands[a.Verb]
-	switch {
-	case !known:
-		return ""
-	case a.Verb == core.AdviceShowAgent && a.Target == "":
-		template = "agent list"
-	case a.Value == "":
-		template = strings.TrimSuffix(template, " VALUE")
-	}
-
-	if a.NeedsForce {
-		template += " --force"
-	}
-
-	arguments := strings.NewReplacer("TARGET", format.ShellQuote(a.Target), "VALUE", format.ShellQuote(a.Value))
-	return "stadion " + arguments.Replace(template)
 }
 
 // storageFacts describes the usage of the state budget and of etcd. It omits any values that the server did not report.

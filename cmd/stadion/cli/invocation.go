@@ -7,19 +7,15 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
-	"stadion/cmd/stadion/backups/s3"
 	"stadion/core"
 	"stadion/core/ctxtime"
 	"stadion/core/format"
-	"stadion/core/redact"
 	"stadion/core/yamlfile"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
@@ -98,50 +94,9 @@ func (c *invocation) commandName() string {
 	return strings.TrimPrefix(c.command.CommandPath(), "stadion ")
 }
 
-// commandLine returns the current command line so that the user can repeat it. It omits the flags that select the
-// server, because addServerFlags adds those later.
-func (c *invocation) commandLine() string {
-	line := c.command.CommandPath()
-	for _, arg := range c.command.Flags().Args() {
-		if s3.IsLocation(arg) {
-			arg = redact.String(arg)
-		}
-		line += " " + format.ShellQuote(arg)
-	}
-
-	c.command.Flags().Visit(func(f *pflag.Flag) {
-		repeated, isRepeatable := f.Value.(pflag.SliceValue)
-		if isRepeatable {
-			for _, value := range repeated.GetSlice() {
-				line += " --" + f.Name + " " + format.ShellQuote(value)
-			}
-		} else if !IsConnectionFlag(f.Name) {
-			line += " --" + strings.TrimSuffix(f.Name+"="+format.ShellQuote(f.Value.String()), "=true")
-		}
-	})
-	return line
-}
-
-// suggestedCommandPattern matches the start of each suggested command in a hint. The first two alternatives match
-// commands that need no server flags, so that addServerFlags can leave those commands unchanged.
-var suggestedCommandPattern = regexp.MustCompile(
-	`: stadion (?:dev|login URL|init|context (?:list|use|delete))\b|: stadion (?:[a-z][a-z-]* )*--help|: stadion `)
-
-// addServerFlags inserts this invocation's server flags into the commands suggested in text. Otherwise, a user working
-// on staging could copy a suggested command and run it against production.
-func (c *invocation) addServerFlags(text string) string {
-	flags := c.servers.commandArgs()
-	return suggestedCommandPattern.ReplaceAllStringFunc(text, func(match string) string {
-		if match == ": stadion " {
-			return match + flags
-		}
-		return match
-	})
-}
-
 // suggest prints a suggested next step to stderr.
 func (c *invocation) suggest(format string, args ...any) {
-	c.log.printLine("%s", c.addServerFlags(fmt.Sprintf(format, args...)))
+	c.log.printLine(format, args...)
 }
 
 // now returns the current time on the server's clock.
@@ -249,7 +204,7 @@ func parseID(arg string) (core.PathID, error) {
 	isImplicitRoot := id == core.Root && arg != "/"
 	if err != nil || isImplicitRoot {
 		return "", exitErrorf(exitUsage, "%q is not a valid app, pod or group ID.", arg).
-			withHint("List all apps: stadion list")
+			withCommand("List all apps", "list")
 	}
 	return id, nil
 }
@@ -306,18 +261,18 @@ func (c *invocation) notFoundError(d *types.StatusDetail) error {
 	if d.Deleted != nil {
 		return exitErrorf(exitUsage, "%s was deleted %s by %s.", d.ID, c.formatAge(d.Deleted.At),
 			cmp.Or(d.Deleted.By, "an unknown user")).
-			withHint("Restore it: stadion rollback %s", d.ID)
+			withHint("Restore it: %s", c.commandf("rollback %s", d.ID))
 	}
 
 	jobs := c.similarJobs(d.ID)
 	if slices.Contains(jobs, string(d.ID)) {
 		return exitErrorf(exitUsage, "%s is a job, which this command does not support.", d.ID).
-			withHint("Show the job: stadion show %s", d.ID)
+			withHint("Show the job: %s", c.commandf("show %s", d.ID))
 	}
 
-	hint := "List all apps: stadion list"
+	hint := "List all apps: " + c.commandf("list")
 	if strings.Contains(d.ID.Name(), ".") {
-		hint = "Find the apps of a site: stadion list " + d.ID.Name()
+		hint = "Find the apps of a site: " + c.commandf("list %s", d.ID.Name())
 	}
 	similar := append(toStrings(d.Similar), jobs...)
 	return exitErrorf(exitUsage, "%s", joinWords("There is no app, pod or group "+string(d.ID)+".", didYouMean(similar))).

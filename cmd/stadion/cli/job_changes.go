@@ -15,6 +15,7 @@ import (
 	"stadion/marathonapi/checks/jobfile"
 	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/definitions/editable"
+	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/types"
 )
 
@@ -115,10 +116,10 @@ func (c *invocation) scheduleJob(o *scheduleOptions, args []string) error {
 	switch dialect := key.Dialect(); {
 	case len(job.Parents) > 0:
 		return exitErrorf(exitUsage, "%s is triggered by its parent jobs and cannot have a schedule.", job.ID).
-			withHint("Show its definition: stadion show %s --definition", job.ID)
+			withHint("Show its definition: %s", c.commandf("show %s --definition", job.ID))
 	case dialect == core.Chronos && newSchedule == "none":
 		return exitErrorf(exitUsage, "The schedule of a Chronos job cannot be removed.").
-			withHint("Pause the job instead: stadion job pause %s", job.ID)
+			withHint("Pause the job instead: %s", c.commandf("job pause %s", job.ID))
 	case dialect == core.Chronos:
 		d.Set("schedule", newSchedule)
 		d.Set("scheduleTimeZone", zone)
@@ -148,7 +149,7 @@ func (c *invocation) scheduleJob(o *scheduleOptions, args []string) error {
 	if err != nil {
 		return err
 	}
-	c.log.printLine("%s: %s. %s", c.clusterName(), job.ID, job.Text)
+	c.log.printLine("%s: %s. %s", c.clusterName(), job.ID, c.relay(job.Text))
 	return nil
 }
 
@@ -193,12 +194,11 @@ func (c *invocation) reportResumedCopy(key core.JobKey, before types.JobProgress
 	}
 
 	if skip := job.LastSkip; skip != nil && skip.Last > before.HandledUntil {
-		c.log.printLine("%s: Stadion skipped %s. Check whether the old scheduler did that work. "+
-			"If it did not, use \"stadion run %s\".",
-			job.ID, describeRuns(skip.First, skip.Last), format.ShellQuote(job.ID))
+		c.log.printLine("%s: Stadion skipped %s. Check whether the old scheduler did that work. If it did not, use \"%s\".",
+			job.ID, describeRuns(skip.First, skip.Last), c.commandf("run %s", format.ShellQuote(job.ID)))
 	}
 	if len(job.Parents) > 1 && before.Stage == core.StageCopied {
-		c.log.printLine("%s: successes of its parents since the import are unknown. %s", job.ID, job.Text)
+		c.log.printLine("%s: successes of its parents since the import are unknown. %s", job.ID, c.relay(job.Text))
 	}
 	return nil
 }
@@ -237,7 +237,7 @@ func (c *invocation) deleteJob(o *deleteOptions, key core.JobKey) error {
 	}
 
 	c.log.printLine("%s: %s is deleted.", c.clusterName(), name)
-	c.suggest("Restore it: stadion rollback %s", format.ShellQuote(name))
+	c.suggest("Restore it: %s", c.commandf("rollback %s", format.ShellQuote(name)))
 	return nil
 }
 
@@ -254,7 +254,7 @@ func (c *invocation) killRuns(o *confirmation, args []string) error {
 		}
 	}
 	if len(runs) == 0 {
-		return exitErrorf(exitUsage, "%s has no matching active run.", job.ID).withHint("List its runs: stadion history %s", job.ID)
+		return exitErrorf(exitUsage, "%s has no matching active run.", job.ID).withHint("List its runs: %s", c.commandf("history %s", job.ID))
 	}
 
 	if err := o.confirm(c, fmt.Sprintf("Kill %s of %s", format.Count(len(runs), "run"), job.ID), ""); err != nil {
@@ -339,7 +339,7 @@ func (c *invocation) retryRun(o *runOptions, args []string) error {
 	}
 
 	if key.Dialect() != core.Workflows {
-		return exitErrorf(exitUsage, "%s is not a workflow.", job.ID).withHint("Start a new run: stadion run %s", job.ID)
+		return exitErrorf(exitUsage, "%s is not a workflow.", job.ID).withHint("Start a new run: %s", c.commandf("run %s", job.ID))
 	}
 	return c.startRun(o, key, jobfile.Path(key)+"/runs/"+url.PathEscape(args[1])+"/actions/retry",
 		map[string]any{"from": args[2:]})
@@ -361,10 +361,10 @@ func (c *invocation) startRun(o *runOptions, key core.JobKey, path string, body 
 
 	name := format.ShellQuote(c.jobName(key))
 	if !o.wait {
-		c.suggest("Check the run: stadion show %s %s   Show its logs: stadion logs %[1]s %[2]s", name, run.ID)
+		c.suggest("Check the run: %s   Show its logs: %s", c.commandf("show %s %s", name, run.ID), c.commandf("logs %s %s", name, run.ID))
 		return nil
 	}
-	return c.poll(c.waitTimeout(o.timeout), fmt.Sprintf("stadion show %s %s", name, run.ID), func() (*progress, error) {
+	return c.poll(c.waitTimeout(o.timeout), c.commandf("show %s %s", name, run.ID), func() (*progress, error) {
 		return c.runProgress(key, run.ID)
 	})
 }
@@ -392,9 +392,9 @@ func (c *invocation) runProgress(key core.JobKey, id string) (*progress, error) 
 	}
 
 	lines := []string{joinWords(text, format.Sentence(run.Message))}
-	for _, a := range firstN(append(stepTasks(run), lastAttempt(run.Tasks)...), 1) {
+	for _, a := range firstN(jobs.LatestAttempts(run), 1) {
 		lines = append(lines, c.quoteLog(a.TaskID)...)
 	}
 	return nil, exitErrorf(exitFailed, "%s", strings.Join(lines, "\n")).
-		withHint("Show the logs: stadion logs %s %s", format.ShellQuote(c.jobName(key)), id)
+		withHint("Show the logs: %s", c.commandf("logs %s %s", format.ShellQuote(c.jobName(key)), id))
 }

@@ -99,7 +99,7 @@ func (c *invocation) handOverJobs(o *jobHandoverOptions, _ []string) error {
 		c.log.printLine("Check the output of the listed jobs, and start a job manually if its work is missing.")
 	}
 	if err != nil {
-		return toError(err).withHint("The handover is incomplete. Fix the problem and try again: stadion job handover %s URL", flag)
+		return toError(err).withHint("The handover is incomplete. Fix the problem and try again: %s", c.commandf("job handover %s URL", flag))
 	}
 	return nil
 }
@@ -113,7 +113,7 @@ func (o *oldScheduler) checkChronosVersion() error {
 	}
 
 	return exitErrorf(exitFailed, "This Chronos is older than 2.5, so the handover does not support it. Nothing was changed.").
-		withHint(`Upgrade Chronos, or use "stadion job import" instead.`)
+		withCommand("Upgrade Chronos, or import the jobs instead", "job import --from URL")
 }
 
 // checkDependencies rejects a Metronome with dependent jobs. After a job has been changed, Metronome 0.6 starts that job once more
@@ -127,7 +127,8 @@ func (o *oldScheduler) checkDependencies() error {
 		if len(jobfile.Parents(o.jobs[key])) > 0 {
 			return exitErrorf(exitFailed, "%s has dependencies, so a handover would make Metronome start the wrong jobs. "+
 				"Nothing was changed.", key.ID()).
-				withHint(`Use "stadion job import" instead. To go back, pause the jobs in Stadion before you start Metronome.`)
+				withCommand("To go back later, pause the jobs in Stadion before you start Metronome. Import the jobs instead",
+					"job import --from URL")
 		}
 	}
 	return nil
@@ -267,7 +268,7 @@ func (h *jobHandover) prepareCopy(key core.JobKey, isRepeated bool) error {
 		return err
 	case existing == nil && isRepeated && !needsDisabling(d):
 		h.log.printLine("%s was skipped, because it may have been deleted since an earlier handover. "+
-			`To move it, run "stadion job import --from URL" and repeat the handover.`, key.ID())
+			`To move it, run "%s" and repeat the handover.`, key.ID(), h.commandf("job import --from URL"))
 		return nil
 	}
 

@@ -75,10 +75,10 @@ func (c *invocation) importJobs(o *importOptions, _ []string) error {
 
 	if rejected > 0 {
 		return exitErrorf(exitFailed, "%s could not be imported.", format.Count(rejected, "job")).
-			withHint("Fix the jobs in the old scheduler and try again: stadion job import --from URL")
+			withHint("Fix the jobs in the old scheduler and try again: %s", c.commandf("job import --from URL"))
 	}
 	if imported > 0 && !o.dryRun {
-		c.suggest("The old scheduler still runs the jobs. Hand them over: stadion job handover --from URL")
+		c.suggest("The old scheduler still runs the jobs. Hand them over: %s", c.commandf("job handover --from URL"))
 	}
 	return nil
 }

@@ -130,7 +130,7 @@ func (c *invocation) findJob(ref string, maxRuns int) (core.JobKey, *types.JobDe
 	case err != nil:
 		return "", nil, err
 	case len(found) == 0:
-		return "", nil, exitErrorf(exitUsage, "There is no job %s.", ref).withHint("List all jobs: stadion job list")
+		return "", nil, exitErrorf(exitUsage, "There is no job %s.", ref).withHint("List all jobs: %s", c.commandf("job list"))
 	case len(found) > 1:
 		return "", nil, ambiguousNameError(ref, "", found)
 	}
@@ -255,5 +255,5 @@ func ambiguousNameError(name string, app core.PathID, jobs []*types.JobDetail) e
 		choices = append(choices, format.ShellQuote(j.ID))
 	}
 	return exitErrorf(exitUsage, "The name %s is ambiguous. Use %s.", name, strings.Join(choices, " or ")).
-		withHint("List the jobs: stadion job list %s", jobs[0].Key().ID())
+		withCommand("List the jobs", "job list "+string(jobs[0].Key().ID()))
 }

@@ -12,6 +12,7 @@ import (
 	"stadion/marathonapi/checks/jobfile"
 	"stadion/marathonapi/client/logs"
 	"stadion/marathonapi/definitions/editable"
+	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/types"
 )
 
@@ -56,7 +57,7 @@ use "stadion job import --dry-run".`},
 func (c *invocation) fetchRun(key core.JobKey, id string) (run types.Run, err error) {
 	err = c.api.Get(c.ctx, runPath(key, id), &run)
 	if isNotFound(err) {
-		return run, toError(err).withHint("List its runs: stadion history %s", c.jobName(key))
+		return run, toError(err).withHint("List its runs: %s", c.commandf("history %s", c.jobName(key)))
 	}
 	return run, err
 }
@@ -115,7 +116,7 @@ func (c *invocation) runTable(runs ...types.Run) *table {
 		}
 		started := c.formatChanged(types.ChangeInfo{At: r.CreatedAt, By: cmp.Or(r.By, r.Reason)})
 		took := cmp.Or(r.EndedAt, c.now()).Sub(r.CreatedAt)
-		t.addRow(r.ID, runStatus(r.State), started, format.Duration(took), attempts, cmp.Or(r.WaitsFor, r.Message))
+		t.addRow(r.ID, runStatus(r.State), started, format.Duration(took), attempts, c.relay(cmp.Or(r.WaitsFor, r.Message)))
 	}
 	return t
 }
@@ -125,7 +126,7 @@ func (c *invocation) listJobs(args []string) error {
 	if err != nil {
 		return err
 	}
-	return c.printList(list, c.jobTable(list.Jobs...), "No jobs found. Create one: stadion deploy FILE")
+	return c.printList(list, c.jobTable(list.Jobs...), "No jobs found. Create one: "+c.commandf("deploy FILE"))
 }
 
 func (c *invocation) showJob(o *showOptions, key core.JobKey) error {
@@ -144,7 +145,7 @@ func (c *invocation) showJob(o *showOptions, key core.JobKey) error {
 	}
 
 	c.out.printTable(c.jobTable(d.JobSummary))
-	c.out.printLine("%s", joinWords(format.Sentence(d.Description), d.Text, d.Notice))
+	c.out.printLine("%s", c.relay(joinWords(format.Sentence(d.Description), d.Text, d.Notice)))
 	c.out.printSection(c.runTable(d.Runs...))
 	return nil
 }
@@ -175,30 +176,13 @@ func (c *invocation) showRun(key core.JobKey, id string) error {
 	}
 
 	tasks := &table{header: "TASK AGENT STARTED NOTE"}
-	for _, a := range slices.Concat(run.Tasks, firstN(stepTasks(run), maxShownInstances)) {
+	for _, a := range slices.Concat(run.Tasks, firstN(jobs.StepAttempts(run), maxShownInstances)) {
 		tasks.addRow(a.TaskID, a.Host, c.formatAge(a.StartedAt), cmp.Or(a.Message, string(a.State)))
 	}
 
 	c.out.printSection(steps)
 	c.out.printSection(tasks)
 	return nil
-}
-
-func lastAttempt(attempts []core.Attempt) []core.Attempt { return attempts[max(0, len(attempts)-1):] }
-
-// stepTasks returns the last attempt of each element in the steps of a workflow run. An element is one task of a step,
-// and a step can have several. The attempts of failed elements come first.
-func stepTasks(run types.Run) (attempts []core.Attempt) {
-	for _, s := range run.Steps {
-		for _, e := range s.Elements {
-			if e.State == core.StateFailed {
-				attempts = slices.Insert(attempts, 0, lastAttempt(e.Tasks)...)
-			} else {
-				attempts = append(attempts, lastAttempt(e.Tasks)...)
-			}
-		}
-	}
-	return attempts
 }
 
 func (c *invocation) whyJob(key core.JobKey) error {
@@ -215,58 +199,34 @@ func (c *invocation) whyJob(key core.JobKey) error {
 	if c.output != "" {
 		return c.printResponse(json.RawMessage(explanation.Raw), d.ID)
 	}
-	c.printLatestFailure(d)
+	var failed jobs.Explanation
+	if err := json.Unmarshal([]byte(explanation.Get("{failure,precedingEditAt}").Raw), &failed); err != nil {
+		return err
+	}
+	c.printDiagnosis(failed.Failure, findEdit(d, failed.PrecedingEditAt))
+
 	text := joinWords(explanation.Get("text").Str, d.Notice)
-	c.out.printLine("%s", text)
+	c.out.printLine("%s", c.relay(text))
 	for _, p := range d.OtherProblems() {
 		if !strings.Contains(text, p.Message) {
-			c.out.printLine("%s", p.Message)
+			c.out.printLine("%s", c.relay(p.Message))
 		}
 	}
 	for _, w := range d.Warnings {
-		c.out.printLine("%s", w.Sentence())
+		c.out.printLine("%s", c.relay(w.Sentence()))
 	}
 	c.out.printSection(c.runTable(firstN(d.Runs, 1)...))
 	return nil
 }
 
-// printLatestFailure prints the cause and the log of a job's latest failure, unless a later run has succeeded. It adds the edit
-// that preceded the failure if the job has not succeeded since that edit.
-func (c *invocation) printLatestFailure(d *types.JobDetail) {
-	n := slices.IndexFunc(d.Runs, func(r types.Run) bool {
-		isRetrying := r.EndedAt == 0 && r.Message != ""
-		return isRetrying || r.State == core.StateFailed || r.State == core.StateSucceeded
-	})
-	if n < 0 || d.Runs[n].State == core.StateSucceeded {
-		return
-	}
-
-	run, err := c.fetchRun(d.Key(), d.Runs[n].ID) // Only this response has the steps of a workflow.
-	if err != nil {
-		run = d.Runs[n]
-	}
-
-	diagnosis := &core.Diagnosis{Headline: "Run " + run.ID + " failed.", Sentence: format.Sentence(run.Message)}
-	if d.LastSuccess != 0 {
-		diagnosis.Sentence = joinWords(diagnosis.Sentence, "The job last succeeded "+format.Ago(d.LastSuccess, c.now())+".")
-	}
-	if run.EndedAt == 0 {
-		diagnosis.Headline = "An attempt of run " + run.ID + " failed."
-	}
-	if run.State == core.StateRunning && len(run.Tasks) > 1 {
-		run.Tasks = run.Tasks[:len(run.Tasks)-1]
-	}
-	for _, a := range firstN(append(stepTasks(run), lastAttempt(run.Tasks)...), 1) {
-		diagnosis.Task = a.TaskID
-	}
-
-	var cause *types.HistoryEvent
-	for _, edit := range slices.Backward(editEvents(d)) {
-		if edit.At > d.LastSuccess && edit.At <= run.CreatedAt && len(edit.Fields) > 0 {
-			cause = &edit
+// findEdit returns the edit of a job at the given time, or nil if there is none.
+func findEdit(d *types.JobDetail, at core.Timestamp) *types.HistoryEvent {
+	for _, edit := range editEvents(d) {
+		if edit.At == at {
+			return &edit
 		}
 	}
-	c.printDiagnosis(diagnosis, cause)
+	return nil
 }
 
 func editEvents(d *types.JobDetail) (events []types.HistoryEvent) {
@@ -300,7 +260,7 @@ func (c *invocation) jobQueue(args []string) error {
 		for _, run := range d.Runs {
 			if run.State == core.StateWaiting {
 				waiting[j.ID] = append(waiting[j.ID], run)
-				t.addRow(j.ID, run.ID, c.formatAge(run.CreatedAt), run.WaitsFor)
+				t.addRow(j.ID, run.ID, c.formatAge(run.CreatedAt), c.relay(run.WaitsFor))
 			}
 		}
 	}
@@ -319,7 +279,7 @@ func (c *invocation) jobLogs(o *logOptions, key core.JobKey, runID string) error
 		return err
 	}
 	if len(d.Runs) == 0 {
-		return exitErrorf(exitFailed, "%s has not run yet.", d.ID).withHint("Run it now: stadion run %s", d.ID)
+		return exitErrorf(exitFailed, "%s has not run yet.", d.ID).withHint("Run it now: %s", c.commandf("run %s", d.ID))
 	}
 
 	run, err := c.fetchRun(key, cmp.Or(runID, d.Runs[0].ID))
@@ -327,17 +287,17 @@ func (c *invocation) jobLogs(o *logOptions, key core.JobKey, runID string) error
 		return err
 	}
 
-	tasks := append(stepTasks(run), lastAttempt(run.Tasks)...)
+	tasks := jobs.LatestAttempts(run)
 	if len(tasks) == 0 {
-		return exitErrorf(exitFailed, "Run %s has no tasks.", run.ID).withHint("Find out why: stadion why %s", d.ID)
+		return exitErrorf(exitFailed, "Run %s has no tasks.", run.ID).withHint("Find out why: %s", c.commandf("why %s", d.ID))
 	}
 
 	// The search of an app or a group includes terminated tasks, so users expect the same of a job.
 	if o.isFiltered() && runID == "" {
-		c.suggest("Only the latest run, %s, is searched. List the other runs: stadion history %s", run.ID, d.ID)
+		c.suggest("Only the latest run, %s, is searched. List the other runs: %s", run.ID, c.commandf("history %s", d.ID))
 	}
 	if len(tasks) > maxLogs {
-		c.suggest("Using %d of %d tasks. List all tasks: stadion show %s %s", maxLogs, len(tasks), d.ID, run.ID)
+		c.suggest("Using %d of %d tasks. List all tasks: %s", maxLogs, len(tasks), c.commandf("show %s %s", d.ID, run.ID))
 	}
 
 	for _, a := range firstN(tasks, maxLogs) {

@@ -124,14 +124,14 @@ func (c *invocation) printTop(o *listOptions, out *stream, search []string, rows
 	}
 
 	for _, note := range list.Notes {
-		out.printLine("%s", note)
+		out.printLine("%s", c.relay(note))
 	}
 	if words := strings.Join(search, " "); words != "" {
 		jobs, err := c.matchingJobs(words)
 		if err != nil {
 			return err
 		}
-		if note := describeOmittedJobs(jobs, words); note != "" {
+		if note := c.describeOmittedJobs(jobs, words); note != "" {
 			out.printLine("%s", note)
 		}
 	}

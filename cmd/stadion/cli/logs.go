@@ -35,7 +35,7 @@ func (c *invocation) logExcerpt(task core.TaskID) []string {
 	if len(lines) == 0 {
 		return nil
 	}
-	return append(lines, c.addServerFlags("Show log: stadion logs "+c.taskArguments(task)+" --tail all"))
+	return append(lines, "Show log: "+c.commandf("logs %s --tail all", c.taskArguments(task)))
 }
 
 // taskArguments returns the arguments that select a task in a suggested command. They contain its short ID, unless the server
@@ -200,7 +200,7 @@ func (r *logReader) printApp(id core.PathID) error {
 
 	if r.followLogs {
 		if len(list.Ended) == 0 {
-			r.suggest("Waiting for the first instance of %s. Check its status: stadion why %[1]s", id)
+			r.suggest("Waiting for the first instance of %s. Check its status: %s", id, r.commandf("why %s", id))
 		}
 		return r.printSelection(selection)
 	}
@@ -276,10 +276,10 @@ func (r *logReader) reportEmptyLog(i types.InstanceStatus) {
 	r.log.printLine("%s", joinWords("The", r.stream, "log", owner, "is empty."))
 
 	if r.hasEarlierFailure(i) {
-		r.suggest("Show the log of the last failed instance: stadion logs %s --ended", i.Spec)
+		r.suggest("Show the log of the last failed instance: %s", r.commandf("logs %s --ended", i.Spec))
 	} else if i.Status == core.StatusStarting || i.Status == core.StatusUnhealthy {
-		r.suggest("If a health check fails, try its command in the task: stadion exec %s COMMAND",
-			r.taskArguments(core.TaskID(r.taskRef(i).ID)))
+		r.suggest("If a health check fails, try its command in the task: %s",
+			r.commandf("exec %s COMMAND", r.taskArguments(core.TaskID(r.taskRef(i).ID))))
 	}
 }
 
@@ -307,7 +307,7 @@ func (o *execOptions) addFlags(f *pflag.FlagSet) {
 // exec runs a command in a task and exits with that command's exit code.
 func (c *invocation) exec(o *execOptions, args []string) error {
 	if d, err := c.resolveExisting(args[0]); err == nil && string(d.ID) != "/"+strings.Trim(args[0], "/") {
-		return exitErrorf(exitUsage, "This command requires the full ID.").withHint("Use the full ID: stadion exec %s", d.ID)
+		return exitErrorf(exitUsage, "This command requires the full ID.").withHint("Use the full ID: %s", c.commandf("exec %s", d.ID))
 	}
 
 	instances, err := c.resolveInstances(args[0], 1, false)

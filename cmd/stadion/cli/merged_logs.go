@@ -63,13 +63,13 @@ func (r *logReader) printSelection(s logs.Selection) error {
 		return r.printMerged(sources, notes)
 	case len(notes) > 0:
 		r.printNotes(notes)
-		return exitErrorf(exitFailed, "No log of %s can be read.", s.ID).withHint("Find out why: stadion why %s", s.ID)
+		return exitErrorf(exitFailed, "No log of %s can be read.", s.ID).withHint("Find out why: %s", r.commandf("why %s", s.ID))
 	case r.sinceTime != 0:
 		r.log.printLine("Nothing in %s has run in that period.", s.ID)
 		r.printPeriod()
 		return nil
 	}
-	return exitErrorf(exitFailed, "Nothing in %s has run yet.", s.ID).withHint("Find out why: stadion why %s", s.ID)
+	return exitErrorf(exitFailed, "Nothing in %s has run yet.", s.ID).withHint("Find out why: %s", r.commandf("why %s", s.ID))
 }
 
 // printTask prints or follows the log of one task.

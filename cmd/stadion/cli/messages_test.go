@@ -76,9 +76,10 @@ func TestPollPrintsFixOnce(t *testing.T) {
 			if ready++; ready > 3 {
 				return nil, nil
 			}
-			return &progress{text: fmt.Sprint(ready, " ready"), fix: "Roll back"}, nil
+			fix := &core.Advice{Verb: core.AdviceRollback, Label: "Roll back", Target: "/web"}
+			return &progress{text: fmt.Sprint(ready, " ready"), fix: fix}, nil
 		})
-		if want := "1 ready\nRoll back\n2 ready\n3 ready\n"; err != nil || output.String() != want {
+		if want := "1 ready\nRoll back: stadion rollback /web\n2 ready\n3 ready\n"; err != nil || output.String() != want {
 			t.Errorf("poll() = %v with output %q, want nil with %q", err, output.String(), want)
 		}
 	})

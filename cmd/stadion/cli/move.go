@@ -50,6 +50,8 @@ func (c *invocation) move(o *moveOptions, args []string) error {
 	}
 
 	m := &mover{
+		commonFlags:  c.commonFlags,
+		relay:        c.relay,
 		api:          c.api,
 		out:          c.out,
 		log:          c.log,
@@ -92,6 +94,7 @@ func (c *invocation) resolveMoveTarget(ref string) (core.PathID, error) {
 const moveRollbackWait = 10 * time.Minute
 
 type mover struct {
+	commonFlags
 	api          *client.Client
 	out, log     io.Writer
 	target       string
@@ -101,6 +104,7 @@ type mover struct {
 	maxFailures  int
 	timeout      time.Duration // for each app; 0 if there is none
 	rollback     string        // the policy as the server receives it
+	relay        func(message string) string
 	logExcerpt   func(core.TaskID) []string
 	confirm      func(question string) error
 	pollInterval time.Duration // time between two requests for a deployment's status
@@ -246,11 +250,11 @@ func (m *mover) planAll(ctx context.Context, plans []*movePlan) (todo []*movePla
 			fmt.Fprintf(m.out, "%s is on %s\n", p.name(), m.target)
 		case p.blocker != "":
 			blocked++
-			fmt.Fprintf(m.out, "%s was not moved: %s\n%s", p.name(), p.blocker, m.gate.findings(p.SpecID()))
+			fmt.Fprintf(m.out, "%s was not moved: %s\n%s", p.name(), m.relay(p.blocker), m.relay(m.gate.findings(p.SpecID())))
 		default:
 			todo = append(todo, p)
 			if m.dryRun {
-				fmt.Fprintf(m.out, "%s would be moved (%s)\n%s", p.name(), p.describe(), m.gate.findings(p.SpecID()))
+				fmt.Fprintf(m.out, "%s would be moved (%s)\n%s", p.name(), p.describe(), m.relay(m.gate.findings(p.SpecID())))
 			}
 			for _, warning := range p.erasedData {
 				fmt.Fprintln(m.log, "Warning:", warning)
@@ -284,11 +288,12 @@ func (m *mover) planMove(ctx context.Context, p *movePlan) error {
 		return nil
 	case p.IsResident() && m.target != kubernetesEngine:
 		p.blocker = fmt.Sprintf("its persistent volumes cannot be copied to Mesos; to return to its old data and lose the newer "+
-			"data, suspend it and run: stadion volume rollback %s", p.SpecID())
+			"data, suspend it and run: %s",
+			m.commandf("volume rollback %s", p.SpecID()))
 		return nil
 	case p.IsResident():
-		p.blocker = fmt.Sprintf("its persistent volumes must be copied; suspend it and run: stadion volume move %s --to %s",
-			p.SpecID(), m.target)
+		p.blocker = fmt.Sprintf("its persistent volumes must be copied; suspend it and run: %s",
+			m.commandf("volume move %s --to %s", p.SpecID(), m.target))
 		return nil
 	}
 
@@ -369,7 +374,7 @@ func (m *mover) moveAll(ctx context.Context, todo []*movePlan) (moved int) {
 		active = slices.DeleteFunc(active, func(p *movePlan) bool { return p == r.movePlan })
 		if r.err != nil {
 			failures++
-			fmt.Fprintf(m.out, "%s was not moved: %v\n", r.name(), r.err)
+			fmt.Fprintf(m.out, "%s was not moved: %s\n", r.name(), m.relay(r.err.Error()))
 			continue
 		}
 		moved++

@@ -181,6 +181,7 @@ func (c *cluster) move(t *testing.T, id core.PathID, settings func(*mover)) (out
 	var text strings.Builder
 	m := &mover{api: api, out: &text, log: io.Discard, target: "kubernetes", parallel: 5, maxFailures: 3,
 		timeout: time.Minute, rollback: "failures=5", pollInterval: time.Millisecond,
+		relay:      new(invocation).relay,
 		logExcerpt: func(core.TaskID) []string { return []string{"no such host"} },
 		confirm:    func(string) error { return nil }}
 	if settings != nil {

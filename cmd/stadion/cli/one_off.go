@@ -21,6 +21,7 @@ import (
 	"stadion/marathonapi/checks/jobfile"
 	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/client/logs"
+	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/metronome"
 	"stadion/marathonapi/types"
 )
@@ -56,7 +57,7 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 	}
 
 	if c.isInteractive() { // A shell would otherwise exit at once, without an explanation.
-		c.suggest("The command cannot read from this terminal. If it is interactive, use: stadion exec %s COMMAND", app.ID)
+		c.suggest("The command cannot read from this terminal. If it is interactive, use: %s", c.commandf("exec %s COMMAND", app.ID))
 	}
 
 	job, omitted := buildOneOffJob(app, command)
@@ -101,7 +102,7 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 	case errors.Is(bounded.ctx.Err(), context.DeadlineExceeded):
 		err = exitErrorf(exitFailed, "Timed out after %s. The command is being stopped.", format.Duration(o.timeout))
 	case toError(err).Code == exitNoServer:
-		return toError(err).withHint("The command may still be running. Check: stadion show %s", key.ID())
+		return toError(err).withHint("The command may still be running. Check: %s", c.commandf("show %s", key.ID()))
 	default:
 		e := toError(err)
 		if e.Code == exitTimeout { // That code would mean that the command continues.
@@ -321,7 +322,7 @@ func (c *invocation) followOneOff(key core.JobKey) error {
 	// The result is read while the log is being copied. The server might delete the job before a slow reader has received the log.
 	var copies sync.WaitGroup
 	defer copies.Wait()
-	for _, attempt := range lastAttempt(run.Tasks) {
+	for _, attempt := range jobs.LatestAttempts(run) {
 		c.copyOutput(&copies, attempt)
 	}
 

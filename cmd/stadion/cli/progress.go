@@ -26,11 +26,11 @@ type progress struct {
 	text    string
 	// state identifies the progress in a log, which gets one line for each state of a subject. It defaults to text.
 	state    string
-	bar      string // the instances as cells, for terminals; may be empty
-	reason   string // the server's explanation of the wait
-	fix      string // suggested command that solves the problem; may be empty
-	deadline string // a sentence about the server's deadline; may be empty
-	outlook  string // further advice, which only the error of a timeout includes
+	bar      string       // the instances as cells, for terminals; may be empty
+	reason   string       // the server's explanation of the wait
+	fix      *core.Advice // suggested command that solves the problem; may be empty
+	deadline string       // a sentence about the server's deadline; may be empty
+	outlook  string       // further advice, which only the error of a timeout includes
 	// blocker is an app or pod that holds up a drain and needs attention. It may be empty.
 	blocker core.PathID
 	// isSettling is set if all instances are ready and the command is only waiting for the --steady period.
@@ -87,9 +87,9 @@ func (c *invocation) waitTimeout(timeout time.Duration) time.Duration {
 }
 
 // timeoutError returns the error for a wait that timed out with the progress p.
-func timeoutError(timeout time.Duration, p *progress, resumeCommand string) *Error {
+func (c *invocation) timeoutError(timeout time.Duration, p *progress, resumeCommand string) *Error {
 	return exitErrorf(exitTimeout, "Timed out after %s: %s", format.Duration(timeout), strings.TrimSpace(p.String()+" "+p.outlook)).
-		withHint("The operation continues. %s", strings.TrimSpace(p.fix+"   Follow it: "+resumeCommand)).about(p.subject)
+		withHint("The operation continues. %s", strings.TrimSpace(c.suggestionOf(p.fix)+"   Follow it: "+resumeCommand)).about(p.subject)
 }
 
 // poll calls check repeatedly and prints the progress that it returns. It stops when check returns nil progress or an
@@ -116,7 +116,7 @@ func (c *invocation) poll(timeout time.Duration, resumeCommand string, check fun
 		}
 
 		if timeout > 0 && time.Since(start) >= timeout {
-			return timeoutError(timeout, p, resumeCommand)
+			return c.timeoutError(timeout, p, resumeCommand)
 		}
 
 		rows, elapsed := p.displayedRows(), format.Duration(time.Since(start))
@@ -154,11 +154,11 @@ func (c *invocation) logProgress(rows []*progress) (hasPrinted bool) {
 
 	for _, row := range rows {
 		if c.log.printed.add(row) {
-			c.log.printLine("%s", joinWords(row.String(), row.deadline))
+			c.log.printLine("%s", c.relay(joinWords(row.String(), row.deadline)))
 			hasPrinted = true
 		}
-		if row.fix != "" && c.log.printed.add(&progress{text: row.fix}) {
-			c.suggest("%s", row.fix)
+		if fix := c.suggestionOf(row.fix); fix != "" && c.log.printed.add(&progress{text: fix}) {
+			c.suggest("%s", fix)
 		}
 	}
 	return hasPrinted
@@ -181,11 +181,11 @@ func (c *invocation) drawProgress(rows []*progress, elapsed string) {
 		columns := fmt.Sprintf("%-*s  %-*s  %s", subjectWidth, row.subject, barWidth, row.bar, row.text)
 		lines = append(lines, "  "+strings.TrimSpace(columns))
 
-		for _, line := range wrapWords(joinWords(row.reason, row.deadline), c.log.columns-len(detailIndent)-1) {
+		for _, line := range wrapWords(c.relay(joinWords(row.reason, row.deadline)), c.log.columns-len(detailIndent)-1) {
 			lines = append(lines, detailIndent+line)
 		}
-		if row.fix != "" {
-			lines = append(lines, detailIndent+c.addServerFlags(row.fix))
+		if row.fix != nil {
+			lines = append(lines, detailIndent+c.suggestionOf(row.fix))
 		}
 	}
 	c.log.redraw(append(lines, elapsed+"   Press Ctrl-C to stop waiting. The operation will continue.")...)

@@ -38,19 +38,6 @@ func TestPollInPipeline(t *testing.T) {
 	})
 }
 
-func TestHintAddsServerFlags(t *testing.T) {
-	c := &invocation{commonFlags: commonFlags{servers: Connection{context: "staging"}}}
-	for text, want := range map[string]string{
-		"See: stadion run --help":                "See: stadion run --help",
-		"Again: stadion set /web cmd=--help":     "Again: stadion --context staging set /web cmd=--help",
-		"Do: stadion list   See: stadion --help": "Do: stadion --context staging list   See: stadion --help",
-	} {
-		if got := c.addServerFlags(text); got != want {
-			t.Errorf("hint(%q) = %q, want %q", text, got, want)
-		}
-	}
-}
-
 func TestPollDoesNotRepeatACauseForEachRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder

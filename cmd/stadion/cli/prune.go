@@ -49,7 +49,7 @@ func (c *invocation) planPruning(o *deployOptions, apps []document, jobs []plann
 		return p, exitErrorf(exitUsage, "--prune cannot be used with a group file, which already deletes the apps that it omits.")
 	case !isGroupUsed:
 		return p, exitErrorf(exitUsage, "The files define nothing in %s, so --prune would empty it. Nothing was changed.", p.group).
-			withHint("Check the group and the variables. To delete the whole group: stadion delete %s", p.group)
+			withHint("Check the group and the variables. To delete the whole group: %s", c.commandf("delete %s", p.group))
 	}
 
 	p.defined = definedIDs(docs)
@@ -85,7 +85,7 @@ func (c *invocation) findObsoleteSpecs(p pruning) (ids []string, err error) {
 	for _, id := range undefined {
 		switch d := states[id].Detail; {
 		case d.Resident:
-			c.suggest("%s is not pruned, because it has persistent volumes. Delete it with its data: stadion delete %[1]s", d.ID)
+			c.suggest("%s is not pruned, because it has persistent volumes. Delete it with its data: %s", d.ID, c.commandf("delete %s", d.ID))
 		case d.Kind != types.KindNone:
 			ids = append(ids, string(d.ID))
 		}
@@ -278,7 +278,7 @@ func (c *invocation) prune(o *deployOptions, p pruning) error {
 		// The app may be the successor of an obsolete app.
 		if row.ID == notWorking {
 			return exitErrorf(exitFailed, "Did not prune %s, because %s is not running a stable version.", names, row.ID).
-				withHint("Details: stadion why %s", row.ID)
+				withHint("Details: %s", c.commandf("why %s", row.ID))
 		}
 	}
 

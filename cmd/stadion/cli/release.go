@@ -50,7 +50,8 @@ func (r *release) run() error {
 	}
 
 	if r.hasSeparateCanaries() && r.group() != core.Root {
-		r.suggest("Promote the whole group: stadion promote %s   Undo the release: stadion rollback %[1]s %s", r.group(), r.version)
+		r.suggest("Promote the whole group: %s   Undo the release: %s", r.commandf("promote %s", r.group()),
+			r.commandf("rollback %s %s", r.group(), r.version))
 	}
 
 	// With --output, a release of apps has already printed the server's response.
@@ -156,7 +157,7 @@ func (r *release) explainRejection(err error) error {
 	}
 
 	rejection := toError(nameDocuments(err, r.apps))
-	return rejection.withHint("%s %s", joinWords("Nothing was changed.", rejection.Hint, "Fix the definition and try again:"),
+	return rejection.withHint("%s %s", joinWords("Nothing was changed.", r.fullHint(rejection), "Fix the definition and try again:"),
 		r.commandLine())
 }
 
@@ -394,6 +395,6 @@ func (c *invocation) explainPartialRelease(cause error, group core.PathID, versi
 	}
 
 	e := toError(cause)
-	undo := summary + " Undo it: " + joinWords("stadion rollback", string(group), version)
-	return e.withHint("%s", strings.TrimSpace(e.Hint+"\n"+undo))
+	undo := summary + " Undo it: " + joinWords(c.commandf("rollback %s", group), version)
+	return e.withHint("%s", strings.TrimSpace(c.fullHint(e)+"\n"+undo))
 }

@@ -55,10 +55,10 @@ func (w *changeWatcher) printResponses() {
 		// The errors may have another cause, such as an incident that the release is meant to fix.
 		rollbackHint := ""
 		if d := w.specs[id].StatusDetail; r.IsCandidateWorse || (d != nil && d.Diagnosis.FindAdvice(core.AdviceRollback) != nil) {
-			rollbackHint = ". To undo the release: stadion rollback " + string(id)
+			rollbackHint = ". To undo the release: " + w.commandf("rollback %s", id)
 		}
-		w.log.printLine("warning: %s of %s has failed %s and was not rolled back. Details: stadion why %[2]s%[4]s",
-			r.Candidate.Version, id, format.Count(float64(r.Candidate.Failed), "request"), rollbackHint)
+		w.log.printLine("warning: %s of %s has failed %s and was not rolled back. Details: %s%s",
+			r.Candidate.Version, id, format.Count(float64(r.Candidate.Failed), "request"), w.commandf("why %s", id), rollbackHint)
 	}
 }
 

@@ -198,7 +198,11 @@ func (row command) execute(c *invocation, args []string) error {
 // errorWithHints returns the Error for a failed command. Its hint has the server flags and a link to the manual.
 func (c *invocation) errorWithHints(err error) *Error {
 	e := c.userError(err)
-	hint := c.addServerFlags(cmp.Or(e.Hint, "See: "+c.command.CommandPath()+" --help"))
+	if e.Err != nil && c.servers.commandArgs() != "" {
+		e.Err = errors.New(c.relay(e.Err.Error()))
+	}
+
+	hint := cmp.Or(c.fullHint(e), "See: "+c.command.CommandPath()+" --help")
 	return e.withHint("%s", strings.TrimSpace(hint+"\n"+c.manualLink(e.manualPath)))
 }
 
@@ -210,7 +214,7 @@ func (c *invocation) userError(err error) *Error {
 
 	if isKind(err, core.Unauthorized) && c.endpoint.Token != "" {
 		return exitErrorf(exitNotAllowed, "The token is invalid, or it has expired, been revoked or been suspended.").
-			withHint(`Use another token, or run "stadion login" to log in again.`)
+			withHint("Use another token, or log in again: %s", c.commandf("login"))
 	}
 
 	// After Ctrl-C, report the interruption instead of the error from the canceled request.
@@ -220,7 +224,7 @@ func (c *invocation) userError(err error) *Error {
 
 	// On a server of a production cluster, "stadion dev" would be the wrong remedy.
 	e := toError(err)
-	if local, isOnServer := c.ctx.Value(localCheckKey{}).(LocalCheck); isOnServer && e.Hint == noServerHint {
+	if local, isOnServer := c.ctx.Value(localCheckKey{}).(LocalCheck); isOnServer && isUnreachable(err) {
 		return e.withHint("This command needs a login, also on %s: stadion login URL   Check the servers: sudo stadion cluster",
 			local.Hosts[0])
 	}
@@ -252,8 +256,8 @@ func runWithoutSubcommand(c *cobra.Command, args []string) error {
 // missingCommands holds the hints for commands that users expect, and for which the most similar name would be the wrong advice.
 var missingCommands = map[string]string{
 	"stadion docs":           "The manual is on the server, at /docs/. List the commands: stadion --help",
-	"stadion agent undrain":  "End a drain: stadion agent drain NODE --end",
-	"stadion agent uncordon": "End a drain: stadion agent drain NODE --end",
+	"stadion agent undrain":  "To end a drain, use agent drain NODE --end. See: stadion agent drain --help",
+	"stadion agent uncordon": "To end a drain, use agent drain NODE --end. See: stadion agent drain --help",
 }
 
 // UnknownCommand returns the *Error for a name that is not a subcommand of parent. The error suggests similar commands.

@@ -108,9 +108,9 @@ func (c *invocation) setSecret(o *confirmation, args []string) error {
 	if len(secret.Restarts) > 0 {
 		c.out.printLine("If the value has changed, Stadion restarts %s. A rollback of that restart does not restore the previous value.",
 			format.List(toStrings(secret.Restarts), maxListedSecretUsers))
-		c.suggest("Check the result: stadion why %s", secret.Restarts[0])
+		c.suggest("Check the result: %s", c.commandf("why %s", secret.Restarts[0]))
 	} else if len(secret.UsedBy) > 0 {
-		c.suggest("Running tasks keep the old value. Check them: stadion show %s", secret.UsedBy[0])
+		c.suggest("Running tasks keep the old value. Check them: %s", c.commandf("show %s", secret.UsedBy[0]))
 	}
 	return nil
 }
@@ -198,12 +198,13 @@ func (c *invocation) rotateSecretKey([]string) error {
 			continue
 		}
 		if keys.Unreadable > 0 {
-			return exitErrorf(exitFailed, `The key was rotated, but %d of the secrets cannot be decrypted. See "stadion secret list".`,
-				keys.Unreadable)
+			return exitErrorf(exitFailed, `The key was rotated, but %d of the secrets cannot be decrypted. See "%s".`,
+				keys.Unreadable, c.commandf("secret list"))
 		}
 
 		c.out.printLine("All secrets are encrypted with the new key. Your copy of backup.key stays valid for all backups.")
 		return nil
 	}
-	return exitErrorf(exitTimeout, `The rotation has not finished, and continues. Run "stadion cluster" to see which server it waits for.`)
+	return exitErrorf(exitTimeout, `The rotation has not finished, and continues. Run "%s" to see which server it waits for.`,
+		c.commandf("cluster"))
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"reflect"
 	"slices"
 	"strconv"
@@ -58,7 +59,7 @@ func (c *invocation) set(o *setOptions, args []string) error {
 		edit, err := applyArgument(&def, argument)
 		if err != nil {
 			e := toError(err)
-			return e.withHint("%s", cmp.Or(e.Hint, "Show its fields: stadion show "+string(d.ID)+" --definition"))
+			return e.withHint("%s", cmp.Or(c.fullHint(e), "Show its fields: "+c.commandf("show %s --definition", d.ID)))
 		}
 		changed[edit.path[0]] = true
 	}
@@ -149,7 +150,7 @@ func parseEdit(d definition, argument string) (fieldEdit, error) {
 	removesContainers := name == "containers" && isRemoval
 	if isPod && (!isKnown || removesContainers) {
 		return fieldEdit{}, exitErrorf(exitUsage, "Cannot set %q on a pod. Use FIELD=VALUE, such as labels.team=shop or "+
-			"environment.COLOR=blue.", argument).withHint("Edit its containers: stadion set %v --edit", d.Get("id"))
+			"environment.COLOR=blue.", argument).withCommand("Edit its containers", fmt.Sprintf("set %v --edit", d.Get("id")))
 	}
 
 	isWellFormed := field != "" && (isAssignment || isRemoval)

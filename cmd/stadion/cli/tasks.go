@@ -12,6 +12,7 @@ import (
 	"stadion/core/format"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/client/logs"
+	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/types"
 )
 
@@ -121,7 +122,7 @@ func (c *invocation) listTasks(o *listTasksOptions, args []string) error {
 		return nil
 	}
 
-	err = c.printList(list, c.instanceTable(rows, taskName), "No tasks found. Show details: stadion show "+string(d.ID))
+	err = c.printList(list, c.instanceTable(rows, taskName), "No tasks found. Show details: "+c.commandf("show %s", d.ID))
 	c.out.printSection(runs)
 	return err
 }
@@ -148,7 +149,7 @@ func (c *invocation) runTaskTable(group core.PathID, host string) (*table, error
 		}
 
 		for _, run := range found[0].Runs {
-			for _, a := range append(stepTasks(run), lastAttempt(run.Tasks)...) {
+			for _, a := range jobs.LatestAttempts(run) {
 				isOnHost := host == "" || a.Host == host
 				if a.EndedAt == 0 && isOnHost {
 					t.addRow(job.ID, run.ID, runStatus(run.State), a.Host, c.formatAge(a.StartedAt), a.TaskID)
@@ -167,13 +168,13 @@ func isRunTask(id string) bool {
 
 func (c *invocation) findTask(id string) (*types.InstanceStatus, error) {
 	if isRunTask(id) {
-		return nil, exitErrorf(exitUsage, `%s belongs to a job's run, which "stadion job kill" stops.`, id).
-			withHint("Show its logs: stadion logs %s", id)
+		return nil, exitErrorf(exitUsage, `%s belongs to a job's run, which "%s" stops.`, id, c.commandf("job kill")).
+			withHint("Show its logs: %s", c.commandf("logs %s", id))
 	}
 
 	i, err := c.backend.getInstance(id)
 	if isNotFound(err) {
-		return nil, toError(err).withHint("List all tasks: stadion task list")
+		return nil, toError(err).withHint("List all tasks: %s", c.commandf("task list"))
 	}
 	return i, err
 }
@@ -279,7 +280,7 @@ func (c *invocation) killTasks(o *killOptions, args []string) (err error) {
 	}
 
 	if len(body.IDs) == 0 {
-		return exitErrorf(exitUsage, "No matching tasks were found.").withHint("List all tasks: stadion task list")
+		return exitErrorf(exitUsage, "No matching tasks were found.").withHint("List all tasks: %s", c.commandf("task list"))
 	}
 	ch.ids = slices.Compact(slices.Sorted(slices.Values(ch.ids)))
 	ch.request = changeRequest(body)
@@ -309,7 +310,7 @@ func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]typ
 
 	if d.Kind == types.KindGroup {
 		return nil, exitErrorf(exitUsage, "%s is a group. Specify an app or pod.", d.ID).
-			withHint("List its members: stadion show %s", d.ID)
+			withHint("List its members: %s", c.commandf("show %s", d.ID))
 	}
 
 	list, err := c.backend.listInstances(d.ID, "", 0)
@@ -321,7 +322,7 @@ func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]typ
 	switch {
 	case len(launched) > 0 && !ended:
 		if len(launched) > limit {
-			c.suggest("Using %d of %d instances. List all tasks: stadion task list %s", limit, len(launched), d.ID)
+			c.suggest("Using %d of %d instances. List all tasks: %s", limit, len(launched), c.commandf("task list %s", d.ID))
 		}
 		return firstN(launched, limit), nil
 	case len(list.Ended) > 0:
@@ -330,9 +331,9 @@ func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]typ
 		return []types.InstanceStatus{i}, nil
 	case ended:
 		return nil, exitErrorf(exitFailed, "No instance of %s has terminated.", d.ID).
-			withHint("Show details: stadion show %s", d.ID)
+			withHint("Show details: %s", c.commandf("show %s", d.ID))
 	}
-	return nil, exitErrorf(exitFailed, "No instance of %s has run yet.", d.ID).withHint("Find out why: stadion why %s", d.ID)
+	return nil, exitErrorf(exitFailed, "No instance of %s has run yet.", d.ID).withHint("Find out why: %s", c.commandf("why %s", d.ID))
 }
 
 // selectLaunch returns the result of resolveInstances for the name of a task or an instance. An instance keeps its ID when it is
@@ -358,7 +359,8 @@ func (c *invocation) selectLaunch(i *types.InstanceStatus, name string, ended bo
 	}
 
 	if !slices.Contains(i.Tasks, previous.Task) {
-		c.suggest("Using the current task of %s. Show the log of its previous task: stadion logs %s", name, c.taskArguments(previous.Task))
+		c.suggest("Using the current task of %s. Show the log of its previous task: %s", name,
+			c.commandf("logs %s", c.taskArguments(previous.Task)))
 	}
 	return []types.InstanceStatus{*i}, nil
 }

@@ -120,7 +120,8 @@ func (c *invocation) listTokens(o *listTokensOptions, _ []string) error {
 	if err := c.printList(list, t, "You have no tokens."); err != nil || c.output != "" {
 		return err
 	}
-	c.suggest("List those of all users: stadion token list --all-users   See which tokens and certificates expire next: stadion cluster")
+	c.suggest("List those of all users: %s   See which tokens and certificates expire next: %s", c.commandf("token list --all-users"),
+		c.commandf("cluster"))
 	return nil
 }
 
@@ -165,7 +166,7 @@ func (c *invocation) resolveTokenID(ref string) (string, error) {
 	switch len(matches) {
 	case 0:
 		return "", exitErrorf(exitFailed, `There is no token with this ID or name. The token of a service account requires the `+
-			`permission "tokens", and that of another user also requires its ID.`).withHint("List them: stadion token list --all-users")
+			`permission "tokens", and that of another user also requires its ID.`).withHint("List them: %s", c.commandf("token list --all-users"))
 	case 1:
 		return matches[0].ID, nil
 	}

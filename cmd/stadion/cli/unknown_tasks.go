@@ -52,6 +52,6 @@ func (c *invocation) killUnknownTasks(o *confirmation, ids []string) error {
 	if err := kill(""); err != nil {
 		return err
 	}
-	c.log.printLine(`Kill requested. "stadion task unknown" lists each task until it has terminated.`)
+	c.log.printLine(`Kill requested. "%s" lists each task until it has terminated.`, c.commandf("task unknown"))
 	return nil
 }

@@ -257,9 +257,9 @@ func (c *invocation) rollback(o *changeOptions, args []string) error {
 		return err
 	}
 
-	hint := "List its versions: stadion history " + args[0]
+	hint := "List its versions: " + c.commandf("history %s", args[0])
 	if d != nil && d.Deployment != "" {
-		hint += "   Undo its deployment: stadion rollback " + shortID(d.Deployment)
+		hint += "   Undo its deployment: " + c.commandf("rollback %s", shortID(d.Deployment))
 	}
 	return toError(err).withHint("%s", hint)
 }
@@ -285,7 +285,7 @@ func (c *invocation) retry(args []string) error {
 		return err
 	}
 
-	c.suggest("The backoff delay of %s was reset. Check its status: stadion why %[1]s", d.ID)
+	c.suggest("The backoff delay of %s was reset. Check its status: %s", d.ID, c.commandf("why %s", d.ID))
 	return nil
 }
 
@@ -294,7 +294,7 @@ func (c *invocation) resolveAppOrPod(name string) (*types.StatusDetail, error) {
 	d, err := c.resolveExact(name)
 	if err == nil && d.Kind == types.KindGroup {
 		return nil, exitErrorf(exitUsage, "%s is a group. Specify an app or pod.", d.ID).
-			withHint("List its members: stadion show %s", d.ID)
+			withHint("List its members: %s", c.commandf("show %s", d.ID))
 	}
 	return d, err
 }
@@ -313,7 +313,7 @@ func (c *invocation) edit(o *releaseOptions, args []string) error {
 			args += " --force"
 		}
 		return exitErrorf(exitUsage, "--edit requires a terminal.").
-			withHint("Change fields without an editor: stadion set %s", args)
+			withHint("Change fields without an editor: %s", c.commandf("set %s", args))
 	}
 
 	file, err := c.runEditor(d)
@@ -324,8 +324,8 @@ func (c *invocation) edit(o *releaseOptions, args []string) error {
 	err = c.deployEdits(o, d, file)
 	if err != nil && !c.isApplied {
 		return toError(err).
-			withHint("Your edits were saved. Compare: stadion deploy %s --diff   Deploy: stadion deploy %[1]s",
-				format.ShellQuote(file))
+			withHint("Your edits were saved. Compare: %s   Deploy: %s", c.commandf("deploy %s --diff", format.ShellQuote(file)),
+				c.commandf("deploy %s", format.ShellQuote(file)))
 	}
 	return cmp.Or(err, os.Remove(file))
 }

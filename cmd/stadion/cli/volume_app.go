@@ -157,7 +157,7 @@ func (c *invocation) deployCopyApp(o *copyOptions, original core.PathID,
 
 		if time.Now().After(deadline) {
 			return nil, exitErrorf(exitTimeout, "Timed out waiting for the temporary app %s. The data of %s is unchanged.",
-				id, original).withHint("Find the cause, and then run the command again: stadion why %s", id)
+				id, original).withHint("Find the cause, and then run the command again: %s", c.commandf("why %s", id))
 		}
 		if err := c.sleep(time.Second / 2); err != nil {
 			return nil, err

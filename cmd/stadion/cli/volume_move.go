@@ -50,11 +50,11 @@ func (c *invocation) moveVolumes(o *volumeMoveOptions, args []string) error {
 	}
 	id := spec.SpecID()
 	if !spec.IsResident() {
-		return exitErrorf(exitUsage, "%s has no persistent volumes.", id).withHint("Move it: stadion move %s --to %s", id, o.to)
+		return exitErrorf(exitUsage, "%s has no persistent volumes.", id).withHint("Move it: %s", c.commandf("move %s --to %s", id, o.to))
 	}
 	if o.to != kubernetesEngine {
 		return exitErrorf(exitUsage, "Volumes cannot be moved to Mesos.").
-			withHint("Return to the old volumes and lose the newer data: stadion volume rollback %s", id)
+			withHint("Return to the old volumes and lose the newer data: %s", c.commandf("volume rollback %s", id))
 	}
 
 	if !o.dryRun {
@@ -94,7 +94,7 @@ func (c *invocation) finishVolumeSwitch(id core.PathID, engine string) error {
 		return err
 	}
 	c.out.printLine("%s is on %s with %s. Its previous volumes are retained.", id, engine, format.Count(len(used), "volume"))
-	c.suggest("Start it: stadion scale %s %d --wait", id, max(1, len(instancesOf(used))))
+	c.suggest("Start it: %s", c.commandf("scale %s %d --wait", id, max(1, len(instancesOf(used)))))
 	return nil
 }
 
@@ -131,7 +131,8 @@ func (c *invocation) rollBackVolumes(o *confirmation, args []string) error {
 	isBack := !hasMoved && slices.ContainsFunc(volumes, func(v volume) bool { return v.isOwned() })
 	retained := slices.IndexFunc(volumes, func(v volume) bool { return v.State == volumeRetained && v.Engine == mesos })
 	if retained < 0 && !isBack {
-		return exitErrorf(exitUsage, "%s has no retained volumes on Mesos.", id).withHint("List the volumes: stadion volume list %s", id)
+		return exitErrorf(exitUsage, "%s has no retained volumes on Mesos.", id).
+			withHint("List the volumes: %s", c.commandf("volume list %s", id))
 	}
 	if err := c.checkSuspended(spec); err != nil {
 		return err
@@ -179,7 +180,7 @@ func (c *invocation) copyVolumes(o *volumeMoveOptions, spec core.RunSpec, volume
 		target := remoteDir{run: taskRunner(c.api, targets[n]), enter: "cd " + format.ShellQuote(path.Join(sandboxPath, v.Name))}
 		if err := c.copyAndReport(v.Name+" from "+v.Host, o.agentDirOf(v), target); err != nil {
 			return exitErrorf(exitFailed, "%s is still on Mesos with its data, because the copy failed: %w", id, err).
-				withHint("Run the command again, or cancel the move: stadion delete %s", copyAppID(id))
+				withHint("Run the command again, or cancel the move: %s", c.commandf("delete %s", copyAppID(id)))
 		}
 	}
 
@@ -195,7 +196,7 @@ func (c *invocation) checkCopyPossible(o *volumeMoveOptions, spec core.RunSpec, 
 	for id := range o.sourceDirs {
 		if !slices.ContainsFunc(volumes, func(v volume) bool { return v.ID == id }) {
 			return exitErrorf(exitUsage, "--source names %s, which is not a volume to copy.", id).
-				withHint("List the volumes: stadion volume list %s", spec.SpecID())
+				withHint("List the volumes: %s", c.commandf("volume list %s", spec.SpecID()))
 		}
 	}
 

@@ -102,10 +102,10 @@ func (c *invocation) listVolumes(args []string) error {
 
 	err = c.printList(map[string]any{"volumes": volumes}, t, "No persistent volumes found.")
 	if c.output == "" && slices.ContainsFunc(volumes, func(v volume) bool { return v.State == volumeOrphaned && !v.IsDiscarded }) {
-		c.suggest("To reuse an orphaned volume, deploy or scale up its app. To destroy it: stadion volume delete VOLUME")
+		c.suggest("To reuse an orphaned volume, deploy or scale up its app. To destroy it: %s", c.commandf("volume delete VOLUME"))
 	}
 	if c.output == "" && slices.ContainsFunc(volumes, func(v volume) bool { return v.IsDiscarded }) {
-		c.suggest("Destroyed volumes are kept until their date. To restore a deleted app with its data: stadion rollback APP")
+		c.suggest("Destroyed volumes are kept until their date. To restore a deleted app with its data: %s", c.commandf("rollback APP"))
 	}
 	return err
 }
@@ -116,7 +116,7 @@ func (c *invocation) deleteVolume(o *confirmation, args []string) error {
 		return err
 	}
 	if len(found) == 0 {
-		return exitErrorf(exitUsage, "There is no volume %s.", args[0]).withHint("List all volumes: stadion volume list")
+		return exitErrorf(exitUsage, "There is no volume %s.", args[0]).withHint("List all volumes: %s", c.commandf("volume list"))
 	}
 
 	v := found[0]
@@ -169,7 +169,7 @@ func (c *invocation) checkSuspended(spec core.RunSpec) error {
 
 	if spec.InstanceCount() > 0 || len(mounted) > 0 || d.Tally.Total() > 0 {
 		return exitErrorf(exitUsage, "%s must be stopped first, so that its data does not change.", id).
-			withHint("Stop it: stadion scale %s 0 --wait", id)
+			withHint("Stop it: %s", c.commandf("scale %s 0 --wait", id))
 	}
 	return nil
 }

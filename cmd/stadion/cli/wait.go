@@ -153,12 +153,12 @@ func (w *changeWatcher) deploymentLabel() string {
 // resumeCommand returns the command with which the user can continue watching.
 func (w *changeWatcher) resumeCommand() string {
 	if len(w.deploymentIDs()) > 1 {
-		return "stadion deployment list"
+		return w.commandf("deployment list")
 	}
 	if w.deployment == "" {
-		return "stadion show " + string(w.ids()[0])
+		return w.commandf("show %s", w.ids()[0])
 	}
-	return "stadion deployment wait " + shortID(w.deployment)
+	return w.commandf("deployment wait %s", shortID(w.deployment))
 }
 
 func (w *changeWatcher) ids() []core.PathID { return slices.Sorted(maps.Keys(w.specs)) }
@@ -322,7 +322,7 @@ func (w *changeWatcher) watchSteps(d *types.DeploymentStatus) (ids []core.PathID
 
 // explainIncomplete returns the error for a deployment that did not complete, with the log of the task that caused its rollback.
 func (c *invocation) explainIncomplete(d *types.DeploymentStatus) error {
-	e := toError(incompleteError(d))
+	e := toError(c.incompleteError(d))
 	if d.Failure == nil {
 		return e
 	}
@@ -342,9 +342,9 @@ func describeEnd(d *types.DeploymentStatus) string {
 	return d.Events[n].By + " " + d.Events[n].Text
 }
 
-func incompleteError(d *types.DeploymentStatus) error {
+func (c *invocation) incompleteError(d *types.DeploymentStatus) error {
 	return exitErrorf(exitFailed, "Deployment %s of %s did not complete: %s.", shortID(d.ID), d.Title, describeEnd(d)).
-		withHint("Show details: stadion deployment show %s", shortID(d.ID)).about(d.Title)
+		withHint("Show details: %s", c.commandf("deployment show %s", shortID(d.ID))).about(d.Title)
 }
 
 // refresh records the current state of an app or pod. It returns an error if the change can no longer succeed.
@@ -363,7 +363,7 @@ func (w *changeWatcher) refresh(id core.PathID, state *types.SpecProgress) error
 		}
 		return exitErrorf(exitFailed, "%s was changed during the wait and is no longer %s.", id,
 			cmp.Or(s.Version, "deleted")).
-			withHint("See who changed it: stadion history %s", id).about(id)
+			withHint("See who changed it: %s", w.commandf("history %s", id)).about(id)
 	}
 
 	s.StatusDetail = d
@@ -468,10 +468,10 @@ func (w *changeWatcher) startFailureError(d *types.StatusDetail, last types.Inst
 
 	rollbackHint := ""
 	if a := cmp.Or(d.Diagnosis.FindAdvice(core.AdviceRollback), d.Rollback); a != nil {
-		rollbackHint = suggestionOf(a) + "   "
+		rollbackHint = w.suggestionOf(a) + "   "
 	}
 	return exitErrorf(exitFailed, "%s", strings.Join(lines, "\n")).
-		withHint("The server keeps retrying. %sDetails: stadion why %s", rollbackHint, d.ID).about(d.ID)
+		withHint("The server keeps retrying. %sDetails: %s", rollbackHint, w.commandf("why %s", d.ID)).about(d.ID)
 }
 
 // printSuccess prints the success message, which states what was checked and for how long. If the change affected a
@@ -485,10 +485,10 @@ func (w *changeWatcher) printSuccess() error {
 	if a := w.canaryDiagnosis; a != nil {
 		w.log.printLine("%s: %s", w.title, joinWords(a.Sentence, describeProof(w.specs)))
 		if len(w.candidates) > 1 {
-			w.suggest("Promote all of %s: stadion promote %s", strings.Join(toStrings(w.candidates), ", "), w.deployment)
+			w.suggest("Promote all of %s: %s", strings.Join(toStrings(w.candidates), ", "), w.commandf("promote %s", w.deployment))
 		}
 		for _, advice := range a.Advice {
-			w.suggest("%s", suggestionOf(&advice))
+			w.suggest("%s", w.suggestionOf(&advice))
 		}
 		return nil
 	}
@@ -496,7 +496,7 @@ func (w *changeWatcher) printSuccess() error {
 	serving, unchecked := 0, 0
 	for _, s := range w.specs {
 		if promote := s.Diagnosis.FindAdvice(core.AdvicePromote); promote != nil {
-			w.suggest("The canaries of %s keep waiting. %s", s.ID, suggestionOf(promote))
+			w.suggest("The canaries of %s keep waiting. %s", s.ID, w.suggestionOf(promote))
 		}
 		serving += s.Serving
 		if !hasHealthCheck(s.Definition) {

@@ -57,7 +57,7 @@ func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
 			w.suspended = append(w.suspended, id)
 		}
 		if d.Status.NeedsAttention() || isDeploying {
-			w.suggest("warning: %s is unchanged, but its status is %s. Details: stadion why %[1]s", id, d.Status)
+			w.suggest("warning: %s is unchanged, but its status is %s. Details: %s", id, d.Status, w.commandf("why %s", id))
 		}
 	}
 
@@ -79,10 +79,10 @@ func (w *changeWatcher) reportSuspended() {
 	slices.Sort(ids)
 
 	if len(ids) == 1 {
-		w.suggest("%s is suspended, so it does not run. Start it: stadion scale %[1]s 1", ids[0])
+		w.suggest("%s is suspended, so it does not run. Start it: %s", ids[0], w.commandf("scale %s 1", ids[0]))
 	} else if len(ids) > 1 {
-		w.suggest("%s are suspended, so they do not run. Start the first: stadion scale %s 1",
-			format.List(toStrings(ids), maxNamedChanges), ids[0])
+		w.suggest("%s are suspended, so they do not run. Start the first: %s", format.List(toStrings(ids), maxNamedChanges),
+			w.commandf("scale %s 1", ids[0]))
 	}
 }
 
@@ -111,7 +111,7 @@ func (c *invocation) checkNotRolledBack(d *types.StatusDetail) error {
 
 	text := fmt.Sprintf("The last change of %s failed, and the server rolled it back %s: %s", d.ID, c.formatAge(f.At), f.Cause)
 	lines := append([]string{strings.TrimSuffix(text, ": ") + "."}, c.logExcerpt(f.Task)...)
-	return exitErrorf(exitFailed, "%s", strings.Join(lines, "\n")).withHint("Details: stadion history %s", d.ID)
+	return exitErrorf(exitFailed, "%s", strings.Join(lines, "\n")).withHint("Details: %s", c.commandf("history %s", d.ID))
 }
 
 // hasTasksToKill reports whether the instances still have one of the tasks that the change kills.
@@ -125,20 +125,20 @@ func (w *changeWatcher) hasTasksToKill(instances []types.InstanceStatus) bool {
 func (w *changeWatcher) checkObstacles() error {
 	for _, id := range w.ids() {
 		if d := w.specs[id].StatusDetail; d != nil && d.Obstacle != "" {
-			return changeStaysError(d, joinWords(d.Obstacle+".", d.Sentence, cmp.Or(d.Diagnosis, &core.Diagnosis{}).Outlook))
+			return w.changeStaysError(d, joinWords(d.Obstacle+".", d.Sentence, cmp.Or(d.Diagnosis, &core.Diagnosis{}).Outlook))
 		}
 	}
 	return nil
 }
 
 // changeStaysError returns the error for a change that has failed and that the server does not roll back.
-func changeStaysError(d *types.StatusDetail, cause string) error {
+func (c *invocation) changeStaysError(d *types.StatusDetail, cause string) error {
 	rollbackHint := ""
 	if a := d.Diagnosis.FindAdvice(core.AdviceRollback); a != nil {
-		rollbackHint = suggestionOf(a) + "   "
+		rollbackHint = c.suggestionOf(a) + "   "
 	}
 	return exitErrorf(exitFailed, "%s: %s", d.ID, cause).
-		withHint("The change stays in effect. %sDetails: stadion why %s", rollbackHint, d.ID).about(d.ID)
+		withHint("The change stays in effect. %sDetails: %s", rollbackHint, c.commandf("why %s", d.ID)).about(d.ID)
 }
 
 // checkNotSuperseded returns an error if an app or pod has been reconfigured or deleted since the given deployment
@@ -165,7 +165,7 @@ func (c *invocation) checkNotSuperseded(d *types.DeploymentStatus) error {
 		if isSuperseded {
 			return exitErrorf(exitFailed, "Deployment %s finished %s, but its instances cannot be checked, because "+
 				"%s has been changed since.", shortID(d.ID), c.formatAge(d.Ended), step.Spec).
-				withHint("Show later changes: stadion history %s", step.Spec)
+				withHint("Show later changes: %s", c.commandf("history %s", step.Spec))
 		}
 	}
 	return nil

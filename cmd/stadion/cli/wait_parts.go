@@ -143,7 +143,7 @@ func (w *changeWatcher) awaitParts() error {
 
 	for _, part := range w.parts {
 		if !part.isDone { // The progress is nil if the server was unreachable at every poll.
-			part.failure = timeoutError(w.timeout, cmp.Or(part.progress, &progress{text: "no status"}), part.resumeCommand())
+			part.failure = w.timeoutError(w.timeout, cmp.Or(part.progress, &progress{text: "no status"}), part.resumeCommand())
 		}
 	}
 

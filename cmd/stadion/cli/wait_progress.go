@@ -44,7 +44,7 @@ func (p *progress) explain(d *core.Diagnosis) *progress {
 
 	p.reason, p.outlook = d.Sentence, d.Outlook
 	if d.HasProblem {
-		p.fix = suggestionOf(cmp.Or(d.FindAdvice(core.AdvicePromote), d.FindAdvice(core.AdviceRollback)))
+		p.fix = cmp.Or(d.FindAdvice(core.AdvicePromote), d.FindAdvice(core.AdviceRollback))
 	} else if d.Reason == "kill" { // The server's sentence names one instance after another.
 		p.reason = "Waiting for old instances to finish their requests and stop."
 	}

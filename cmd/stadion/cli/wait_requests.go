@@ -43,7 +43,7 @@ func (w *changeWatcher) toleratesErrors(d *types.StatusDetail) bool {
 func (w *changeWatcher) checkRequests() error {
 	for _, id := range w.ids() {
 		if d := w.specs[id].StatusDetail; w.failsRequests(d) && d.Degradation.IsFinal {
-			return changeStaysError(d, "its requests have failed, and no later ones have shown a recovery. "+d.Degradation.Sentence)
+			return w.changeStaysError(d, "its requests have failed, and no later ones have shown a recovery. "+d.Degradation.Sentence)
 		}
 	}
 	return nil
@@ -68,7 +68,7 @@ func (w *changeWatcher) describeServingProblems() (warnings []string) {
 		default:
 			continue
 		}
-		warnings = append(warnings, "warning: "+warning+w.addServerFlags(" Details: stadion why "+string(id)))
+		warnings = append(warnings, "warning: "+w.relay(warning)+" Details: "+w.commandf("why %s", id))
 	}
 	return warnings
 }

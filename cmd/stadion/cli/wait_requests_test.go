@@ -29,7 +29,8 @@ func TestOnlyTheChangeThatBroughtADegradationFailsForIt(t *testing.T) {
 		"tolerated by the label": {degradation: broken, deployment: "release", labels: `"STADION_ROLLBACK":"false"`},
 	} {
 		d := &types.StatusDetail{Degradation: &c.degradation, Definition: []byte(`{"labels":{` + c.labels + `}}`)}
-		w := &changeWatcher{changeOptions: &changeOptions{rollback: c.rollback}, deployment: c.deployment, awaitsVersions: c.awaitsVersions}
+		w := &changeWatcher{invocation: &invocation{}, changeOptions: &changeOptions{rollback: c.rollback},
+			deployment: c.deployment, awaitsVersions: c.awaitsVersions}
 		w.steady = time.Second
 		w.specs = map[core.PathID]*watchedSpec{"/web": {StatusDetail: d}}
 

@@ -41,7 +41,7 @@ func (w *changeWatcher) awaitRollback(cause *Error) error {
 	rollback.stopsAtCanaries = true
 	rollback.isRollback = true
 	if err := w.poll(0, rollback.resumeCommand(), rollback.checkProgress); err != nil {
-		return cause.withHint("The rollback has not finished: %v\nCheck the deployments: stadion deployment list", toError(err).Err)
+		return cause.withHint("The rollback has not finished: %v\nCheck the deployments: %s", toError(err).Err, w.commandf("deployment list"))
 	}
 
 	states, err := w.backend.getBriefStates(w.deletes)
@@ -49,13 +49,13 @@ func (w *changeWatcher) awaitRollback(cause *Error) error {
 		return err != nil || states[id].Detail.Kind == types.KindNone
 	})
 	if len(restored) > 0 {
-		return cause.withHint("The change was rolled back, including the deletion of %s. Details: stadion deployment show %s",
-			format.List(toStrings(restored), maxNamedChanges), shortID(w.deployment))
+		return cause.withHint("The change was rolled back, including the deletion of %s. Details: %s",
+			format.List(toStrings(restored), maxNamedChanges), w.commandf("deployment show %s", shortID(w.deployment)))
 	}
 
 	if len(w.specs) > 1 {
-		return cause.withHint("The change was rolled back for the failed app and the apps that waited for it or share its image. "+
-			"Details: stadion deployment show %s", shortID(w.deployment))
+		return cause.withHint("The change was rolled back for the failed app and the apps that waited for it or share its image. Details: %s",
+			w.commandf("deployment show %s", shortID(w.deployment)))
 	}
-	return cause.withHint("The change was rolled back. Details: stadion history %s", w.ids()[0])
+	return cause.withHint("The change was rolled back. Details: %s", w.commandf("history %s", w.ids()[0]))
 }
