@@ -3,8 +3,8 @@ Package core defines the domain types that all other packages share: paths, time
 groups, instances and their tasks, deployments, jobs, events and errors.
 
 The project's specifications are in the same directory. design.md contains the glossary, with the equivalent terms in
-Marathon, Mesos and Kubernetes, and traces a request and a status update through the code. behaviour.md specifies the
-server's behavior, and reliability.md lists its guarantees. documents_test.go checks these documents against the code.
+Marathon, Mesos and Kubernetes, and traces a request and a status update through the code. behaviour.md lists the
+scheduler's invariants, and reliability.md its guarantees. documents_test.go checks these documents against the code.
 
 The package does not read the clock and does no I/O. Values are immutable once they are shared. To change a value, copy
 it and modify the copy. This rule makes it safe to read a published snapshot without a lock.

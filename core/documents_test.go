@@ -22,6 +22,7 @@ const ruleForm = `[DJKTU]-\d\d|JI-\d+|(?:UP|[FIRS])[1-9]\d?`
 var (
 	rule      = regexp.MustCompile(`(^|[^\w-])(` + ruleForm + `)\b`)
 	ruleTitle = regexp.MustCompile(`^\*\*(` + ruleForm + `)\.`)
+	section   = regexp.MustCompile(`\b(?:behaviour|http-api|(?:behaviour|http-api|design|reliability|jobs)\.md) (?:section )?[A-E]?\.?\d`)
 	source    = regexp.MustCompile(`\b[a-z][a-z0-9]\w*\.go\b(?:\.\w)?`)
 )
 
@@ -81,7 +82,7 @@ func keepCandidateLines(text string) string {
 	return kept.String()
 }
 
-// TestReferencesExist checks that every referenced rule and source file exists.
+// TestReferencesExist checks that every referenced rule and source file exists. Section numbers change, so nothing may cite them.
 func TestReferencesExist(t *testing.T) {
 	all := repositoryFiles(t)
 	sources := map[string]bool{}
@@ -104,6 +105,9 @@ func TestReferencesExist(t *testing.T) {
 			if !rules[m[2]] {
 				t.Errorf("%s names the rule %s, which no document states", file, m[2])
 			}
+		}
+		if cited := section.FindString(text); cited != "" {
+			t.Errorf("%s cites a section by number in %q; name the rule instead", file, cited)
 		}
 		for _, name := range source.FindAllString(text, -1) {
 			isFile := strings.HasSuffix(name, ".go") // the name of a metric continues after ".go"

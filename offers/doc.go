@@ -9,8 +9,8 @@ them to and from the Mesos protocol, so the scheduler never sees a Mesos type.
 	  ▲                                                            │ commit
 	  └───────────────────────── Call ◄────────────────────────────┘
 
-All functions are deterministic. Random choices, such as ports, use a generator that the caller seeds. core/behaviour.md
-specifies the rules for matching and for building tasks.
+All functions are deterministic. Random choices, such as ports, use a generator that the caller seeds. The recordings in
+compat-tests/recorded/behavior define how Marathon matches offers and builds tasks.
 
 # How a need is matched
 
@@ -32,7 +32,7 @@ spreads the instances over the agents of the offers that it holds.
 
  1. Add a row to operators (operator.go), and write the functions that the row refers to. The row also
     determines the API's validation and messages, and the choice of instances to kill.
- 2. Specify the operator in behaviour.md.
+ 2. Describe the operator in the manual's page on placement.
  3. Update the two fixtures in marathonapi/testdata that quote the error for an unknown operator, which lists
     all operators.
  4. If Kubernetes has an equivalent, add a case to kubernetes/export/place.go. Otherwise, the export reports

@@ -9,7 +9,7 @@ import (
 	"stadion/compat-tests/testapp"
 )
 
-var isFull = flag.Bool("gateway.full", false, "Use the sizes, delays and time limits of the specification")
+var isFull = flag.Bool("gateway.full", false, "Use the sizes, delays and time limits in gateway.md")
 
 const (
 	// waitTimeout limits every wait. It is reached only if a test fails.

@@ -6,7 +6,7 @@
 //	      ─► test the listed packages    failure: caught    success: survived, so a test is missing
 //
 // Each entry is a plausible bug and names the rule that it violates (I, F and R in reliability.md, D in behaviour.md).
-// The entries in table_features.go name their feature instead of a rule.
+// An entry for which no rule has a code names its feature instead.
 // The listed tests run as they do for every change, without additional seeds or time. A mutation run is slow, so it is
 // separate from the regular tests (make test-long SIZE=full LONG=mutation). TestEveryMutationApplies, which checks that
 // every entry still matches the source, is one of the regular tests.

@@ -18,5 +18,5 @@
 //     twice, lost or terminated (I3, I4, R6).
 //   - The length of a flood is measured in offers and updates, not in seconds. Durations and sizes are reported but not
 //     checked. Only memory has a limit, and it is generous.
-//   - The default sizes are small. "make test-long SIZE=full LONG=overload" passes the flags for the sizes in reliability.md 4.3.
+//   - The default sizes are small. "make test-long SIZE=full LONG=overload" passes the flags for the sizes in reliability.md.
 package overload

@@ -99,7 +99,7 @@ func TestKillCalls(t *testing.T) {
 			t.Errorf("instance = %+v, want goal Running and condition Unreachable", i)
 		}
 	})
-	t.Run("resident out of sight, wipe: answered at once, its record waits for its volume (D-52, behaviour 5.7)",
+	t.Run("resident out of sight, wipe: answered at once, its record waits for its volume (D-52)",
 		func(t *testing.T) {
 			for _, inactive := range []bool{false, true} {
 				r := newRig(t)

@@ -125,7 +125,7 @@ people with the tasks and volumes on the agents, and they measure true time inst
 	                 (checker.checkSeparation)
 	I14              The same seed produces the same trace. (TestSameSeedSameTrace)
 	F14              Tasks and volumes of unreadable rows are left untouched. (checker.checkKill, checkDestroy)
-	E.1.3–6, E.1.14  Versions, goals, incarnations and the order of a deployment's events are consistent.
+	I18 to I21       Versions, goals, incarnations and the order of a deployment's events are consistent.
 	                 (checker.checkVersion, checkInstanceChange, checkEvent)
 
 A failure prints the command that reproduces it. With -batches, that command shows every row, call and event up to the

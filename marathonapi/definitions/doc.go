@@ -1,6 +1,6 @@
 /*
 Package definitions converts API request bodies to the types of package core. It decodes JSON, translates deprecated
-fields, fills in defaults, and checks the validation rules for apps, pods and groups in http-api.md. Its results are
+fields, fills in defaults, and checks Marathon's validation rules for apps, pods and groups. Its results are
 normalized, so no other package has to handle deprecated fields.
 
 	body ── parse ──► tree ── schema ──► draft ── legacy ──► draft ── merge ──► app ── normalize ──► app ── rules ──► core.App

@@ -1,6 +1,6 @@
 /*
-Package handlers serves Marathon's HTTP API, as specified in http-api.md, on top of the scheduler loop. The server
-authenticates a request with auth.Guard before it reaches this package.
+Package handlers serves Marathon's HTTP API on top of the scheduler loop. The server authenticates a request with
+auth.Guard before it reaches this package. http-api.md lists what Marathon's clients rely on.
 
 	request ─► middleware: metrics, concurrency limit, CORS and other headers, body and memory limits, gzip
 	        ─► route table (routes.go): pattern, method, content types

@@ -26,7 +26,7 @@ const (
 
 var defaultShell = []string{"sh", "-c", "command -v bash >/dev/null && exec bash; exec sh"}
 
-// taskExec handles GET /v2/tasks/{id}/exec, whose WebSocket protocol is described in http-api.md. auth.Guard treats the
+// taskExec handles GET /v2/tasks/{id}/exec, whose WebSocket protocol the manual describes. auth.Guard treats the
 // request as a write and has already rejected it if it is cross-origin. The WebSocket library's own origin check is
 // therefore disabled here. auth.Guard also writes the audit entry before the command starts.
 func (s *Server) taskExec(ctx context.Context, r *request, box sandbox) error {

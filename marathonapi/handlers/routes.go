@@ -513,7 +513,7 @@ var otherRoutes = []Route{
 	{
 		Method: "DELETE", Pattern: "/v2/leader", Query: []string{"backup", "restore"}, Produces: jsonOnly,
 		Summary:    "make the leader resign; only an administrator may add a backup or restore",
-		Difference: "backup and restore accept only file: URIs, and the backup of another cluster is rejected",
+		Difference: "backup and restore accept only file: and s3: URIs, and the backup of another cluster is rejected",
 		Needs:      needLeader, handle: (*Server).abdicate,
 	},
 	{

@@ -51,7 +51,7 @@ type tcpExpectation struct {
 
 var testTime = time.Date(2026, 1, 7, 0, 0, 0, 0, time.UTC)
 
-// TestCases covers the table's part of the specification's cases:
+// TestCases covers the table's part of the cases in testdata/cases:
 // T-03, T-04, T-10 to T-13, T-16 to T-20, T-22 and T-61.
 func TestCases(t *testing.T) {
 	files, _ := filepath.Glob("testdata/cases/*.json")

@@ -15,7 +15,7 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// gatewayCase is one of the specification's cases: the responses of the API, and the behavior that follows from them.
+// gatewayCase is one of the cases in routing/testdata/cases: the responses of the API, and the behavior that follows from them.
 type gatewayCase struct {
 	name        string
 	Flags       map[string]any

@@ -20,7 +20,7 @@ import (
 	"stadion/marathonapi/routing"
 )
 
-// httpCase is a request and the expected result, in the format of the specification's cases.
+// httpCase is a request and the expected result, in the format of routing/testdata/cases.
 type httpCase struct {
 	Ask, User string
 	Headers   map[string]string

@@ -111,7 +111,7 @@ func sendRequest(t *testing.T, method, url string, body io.Reader, header ...str
 	return res, string(b)
 }
 
-func TestProxyForwardsRequests(t *testing.T) { // http-api 1.6, S6
+func TestProxyForwardsRequests(t *testing.T) { // S6
 	var got *http.Request
 	var body string
 	leader := leaderAt(t, func(w http.ResponseWriter, r *http.Request) {
@@ -293,7 +293,7 @@ func TestProxyLetsUpgradedConnectionPause(t *testing.T) {
 	})
 }
 
-func TestProxyErrors(t *testing.T) { // behaviour 9.3, D-55, F29
+func TestProxyErrors(t *testing.T) { // D-55, F29
 	silent, err := net.Listen("tcp", "127.0.0.1:0") // accepts connections and never responds
 	if err != nil {
 		t.Fatal(err)
@@ -391,7 +391,7 @@ func TestForwardingUsesCurrentTLSConfig(t *testing.T) {
 
 // When a hung leader is replaced, its pending requests are released. Retryable requests go to the new leader, and the
 // others get a clear error. A former leader that still responds completes its requests.
-func TestProxyReleasesRequestsOfHungLeader(t *testing.T) { // behaviour 9.3, D-55
+func TestProxyReleasesRequestsOfHungLeader(t *testing.T) { // D-55
 	arrived := make(chan struct{})
 	hung, err := net.Listen("tcp", "127.0.0.1:0") // accepts requests and never responds
 	if err != nil {
@@ -492,7 +492,7 @@ func TestProxyLeaderDiesMidRequest(t *testing.T) { // F29
 	})
 }
 
-func TestProxyEventsAreRedirected(t *testing.T) { // behaviour 9.3
+func TestProxyEventsAreRedirected(t *testing.T) {
 	base, _ := standby(t, "leader:8080")
 	res, _ := sendRequest(t, "GET", base+"/v2/events?event_type=a&event_type=b&plan-format=light", nil)
 	if want := "http://leader:8080/v2/events?event_type=a&event_type=b&plan-format=light"; res.StatusCode != 302 ||
@@ -572,7 +572,7 @@ func TestProxyServesLocalRoutes(t *testing.T) { // D-44
 	}
 }
 
-func TestProxyWaitsForALeader(t *testing.T) { // http-api 1.6: polls for a leader
+func TestProxyWaitsForALeader(t *testing.T) { // polls for a leader
 	leader := leaderAt(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "leader") })
 	base, l := standby(t, "")
 	time.AfterFunc(leaderPollInterval, func() { l.address.Store(leader) })

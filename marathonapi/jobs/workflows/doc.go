@@ -1,5 +1,5 @@
 /*
-Package workflows implements /v1/workflows, as specified in marathonapi/jobs/jobs.md. A workflow is a graph of steps,
+Package workflows implements /v1/workflows, which the manual describes. A workflow is a graph of steps,
 and each of its runs is independent of the others. The API uses Metronome's formats for schedules, for error
 bodies, and for the "run" object of a step.
 */
