@@ -25,5 +25,5 @@
 //  3. Copy the value from the sample in collector.go. If a definition requests the resource, copy the request there and in
 //     marathonapi/status/usage.go.
 //  4. Show the value in usage.go of cmd/stadion/cli and marathonapi/ui, in the UI's templates, and in
-//     marathonapi/handlers/metrics_series.go. Package charts describes how to add a chart. Then run "make docs".
+//     marathonapi/status/overview/series.go. Package charts describes how to add a chart. Then run "make docs".
 package usage
