@@ -176,13 +176,15 @@ func prepareParity(t *testing.T) string {
 
 // documentedVariables returns a pattern that matches the variables in the manual's table of differences.
 func documentedVariables(t *testing.T) *regexp.Regexp {
-	page, err := os.ReadFile("../../cmd/stadion/docs/reference-kubernetes.md")
+	page, err := os.ReadFile("../../cmd/stadion/docs/kubernetes-administration.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, differences, _ := strings.Cut(string(page), "\n## Differences from Mesos\n")
+
 	var names []string
-	for _, row := range regexp.MustCompile("(?m)^\\| (`[A-Z][^|]*)").FindAllSubmatch(page, -1) {
-		names = append(names, strings.Fields(strings.NewReplacer("`", "", ",", "", "*", ".*").Replace(string(row[1])))...)
+	for _, row := range regexp.MustCompile("(?m)^\\| (`[A-Z][^|]*)").FindAllStringSubmatch(differences, -1) {
+		names = append(names, strings.Fields(strings.NewReplacer("`", "", ",", "", "*", ".*").Replace(row[1]))...)
 	}
 	return regexp.MustCompile(`^\$(` + strings.Join(names, "|") + `)$`)
 }

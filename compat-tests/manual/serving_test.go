@@ -67,7 +67,7 @@ func TestManualIsServedWithoutALeader(t *testing.T) {
 	etcd.Stop(0)
 	leader.Kill()
 	for path, want := range map[string]string{"/docs/troubleshooting": "Reasons for waiting",
-		"/docs/?q=safe+mode": `href="safe-mode"`, "/docs/static/stadion.css": "--link",
+		"/docs/?q=safe+mode": `href="faults#safe-mode"`, "/docs/static/stadion.css": "--link",
 		"/docs/packaging/chart/alerts.yaml": "alert:"} {
 		response, err := standby.Try(http.MethodGet, path, nil)
 		if err != nil || !strings.Contains(string(response.Body), want) {

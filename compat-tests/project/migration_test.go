@@ -129,7 +129,10 @@ func (m *migration) importImages(socket string) {
 func readSections(t *testing.T) []string {
 	page, err := os.ReadFile(migrationPath)
 	must(t, err)
-	return strings.Split(string(page), "\n## ")[1:]
+
+	// The later sections are not steps of the shop's move. The tests of the package kubernetes run their commands.
+	steps, _, _ := strings.Cut(string(page), "\n## Move a stateful app\n")
+	return strings.Split(steps, "\n## ")[1:]
 }
 
 // adapt returns the script of a block with the test's addresses and password.

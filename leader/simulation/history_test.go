@@ -643,7 +643,7 @@ func (j *checker) recordPriorCounts(before *state.Snapshot, d *core.Deployment) 
 }
 
 // upgradeLacksRoom reports whether a new instance of an upgrade has waited 15 seconds for its first launch. If the new version
-// works, the upgrade then keeps only as many instances available as the spec had before, as reference-deployments.md specifies.
+// works, the upgrade then keeps only as many instances available as the spec had before, as deployments.md specifies.
 // That rule applies to neither drains nor moves.
 func upgradeLacksRoom(l *server, target core.RunSpec) bool {
 	now, id := l.m.State(), target.SpecID()

@@ -80,7 +80,7 @@ func TestPackagingFlags(t *testing.T) {
 			known[flag.Name] = true
 		}
 	}
-	files := []string{"compose.yaml", "stadion.default", "../docs/migrate-from-marathon.md", "../docs/reference-takeover.md"}
+	files := []string{"compose.yaml", "stadion.default", "../docs/migrate-from-marathon.md"}
 	for _, file := range files {
 		text, err := os.ReadFile("../packaging/" + file)
 		if err != nil {

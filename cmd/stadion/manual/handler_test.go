@@ -12,9 +12,8 @@ import (
 // sampleFiles returns a small manual whose page guide.md has the given content.
 func sampleFiles(guide string) fstest.MapFS {
 	return fstest.MapFS{
-		"docs/README.md":   {Data: []byte("# Index\n## Start\n- [First](guide.md): text\n")},
-		"docs/contents.md": {Data: []byte("# Contents\n## More\n- [Second](ports.md)\n")},
-		"docs/guide.md":    {Data: []byte(guide)},
+		"docs/README.md": {Data: []byte("# Index\n## Start\n- [First](guide.md): text\n## More\n- [Second](ports.md)\n")},
+		"docs/guide.md":  {Data: []byte(guide)},
 		"docs/ports.md": {Data: []byte("# Ports\nCanaries use a port.\n## Host ports\nSet `<b>` and the HTTP port.\n\n" +
 			"| Flag | Description |\n|---|--:|\n| `--http_port` | Listens |\n")},
 		"docs/shot.png":         {Data: []byte("\x89PNG")},

@@ -127,27 +127,24 @@ func TestBrokenLinksAreFound(t *testing.T) {
 
 func TestIndexListsEveryPageOnce(t *testing.T) {
 	s := repositorySite(t)
-	listed := map[string]int{indexPage: 1, contentsPage: 1}
+	listed := map[string]int{indexPage: 1}
 	for _, entry := range s.entries() {
 		listed[entry.Page.Name]++
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.pages)) {
 		if listed[name] != 1 {
-			t.Errorf("README.md and contents.md list %s.md %d times, want once", name, listed[name])
+			t.Errorf("README.md lists %s.md %d times, want once", name, listed[name])
 		}
 	}
 }
 
-func TestFirstScreenOffersThreePathsAndTenPages(t *testing.T) {
+func TestNavigationOpensWithAtMostTenPages(t *testing.T) {
 	s := repositorySite(t)
-	if paths := s.pages[indexPage].Headings; len(paths) != 3 {
-		t.Errorf("the index has the headings %v, want three paths", paths)
-	}
-
 	foldedGroup := regexp.MustCompile(`(?s)<details class="group">.*?</details>`)
 	visiblePages := func(name string) []string {
 		visible := map[string]bool{}
-		body := foldedGroup.ReplaceAllString(get(repositoryManual, "/docs/"+name).Body.String(), "")
+		navigation, _, _ := strings.Cut(get(repositoryManual, "/docs/"+name).Body.String(), "<main")
+		body := foldedGroup.ReplaceAllString(navigation, "")
 		for _, match := range linkAttribute.FindAllStringSubmatch(body, -1) {
 			if target, _, _ := strings.Cut(strings.TrimPrefix(match[2], "./"), "#"); s.pages[target] != nil {
 				visible[target] = true
@@ -156,8 +153,8 @@ func TestFirstScreenOffersThreePathsAndTenPages(t *testing.T) {
 		return slices.Sorted(maps.Keys(visible))
 	}
 
-	if got := visiblePages(""); len(got) > 10 || !slices.Contains(got, contentsPage) {
-		t.Errorf("the index and its navigation show %q, want at most ten pages, including the contents", got)
+	if got := visiblePages(""); len(got) > 10 || !slices.Contains(got, "tutorial") {
+		t.Errorf("the navigation shows %q, want at most ten pages, including the tutorial", got)
 	}
 	if got := visiblePages("reference-flags"); !slices.Contains(got, "reference-flags") {
 		t.Errorf("the page reference-flags shows %q, want its own group to be open", got)

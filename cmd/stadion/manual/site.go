@@ -10,10 +10,9 @@ import (
 	"github.com/yuin/goldmark/ast"
 )
 
-// The navigation is read from these two pages.
 const (
-	indexPage    = "README"   // the few pages for newcomers
-	contentsPage = "contents" // all other pages
+	indexPage  = "README" // the navigation is read from this page
+	openGroups = 3        // its first groups are the paths for newcomers, and all others are folded
 )
 
 // site is the rendered manual. It does not change after loadSite.
@@ -62,13 +61,11 @@ func loadSite(files fs.FS) (*site, error) {
 		}
 	}
 
-	for _, name := range []string{indexPage, contentsPage} {
-		if s.pages[name] == nil {
-			return nil, fmt.Errorf("the index page docs/%s.md is missing", name)
-		}
-		s.readNavigation(s.pages[name])
+	if s.pages[indexPage] == nil {
+		return nil, fmt.Errorf("the index page docs/%s.md is missing", indexPage)
 	}
 
+	s.readNavigation(s.pages[indexPage])
 	s.indexPassages()
 	return s, nil
 }
@@ -97,7 +94,7 @@ func (s *site) readNavigation(index *page) {
 			title = index.plainText(block)
 		case ast.KindList:
 			if entries := s.linkedPages(index, block); len(entries) > 0 {
-				s.navigation = append(s.navigation, navigationGroup{Title: title, Entries: entries, IsFolded: index.Name == contentsPage})
+				s.navigation = append(s.navigation, navigationGroup{Title: title, Entries: entries, IsFolded: len(s.navigation) >= openGroups})
 			}
 		}
 	}
