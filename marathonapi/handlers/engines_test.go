@@ -159,6 +159,13 @@ func TestPlanOfAMoveNamesItsJobs(t *testing.T) {
 	}
 }
 
+// The engine of a group applies to its future apps, so the move has an effect although no app changes.
+func TestPlanOfAMoveNamesAnEmptyGroup(t *testing.T) {
+	r := newEngineRig(t)
+	r.must(201, "POST", "/v2/groups", `{"id":"/team"}`)
+	r.must(200, "PUT", "/v2/engines/team?dryRun=true&embed=plan", `{"engine":"kubernetes"}`).expectText(t, "Updates the group /team.")
+}
+
 func TestMoveIsAudited(t *testing.T) {
 	st := twoTeams()
 	st.PutJob(&core.Job{Key: core.Metronome.Key("team.report"), Task: &core.JobTask{}})

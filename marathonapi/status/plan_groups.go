@@ -21,7 +21,7 @@ func (r *Reader) groupSentences(effects GroupEffects) (all, subjects []string) {
 	for _, g := range effects.Stored {
 		if old, exists := r.View.Group(g.ID); !exists {
 			created = append(created, string(g.ID))
-		} else if !slices.Equal(old.Dependencies, g.Dependencies) || enforcesRole(old) != enforcesRole(g) {
+		} else if !slices.Equal(old.Dependencies, g.Dependencies) || enforcesRole(old) != enforcesRole(g) || old.Engine != g.Engine {
 			updated = append(updated, string(g.ID))
 		}
 	}
