@@ -133,6 +133,7 @@ func (s *Server) restore(r *request, backup *restoration.VerifiedBackup, withTok
 	result.Warnings = append(result.Warnings, warnings...)
 
 	if r.dryRun {
+		r.restoredSecrets = secrets
 		result.Plan, err = s.previewRestore(r, command.Change(current))
 		return result, err
 	}

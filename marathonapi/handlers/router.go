@@ -43,6 +43,8 @@ type request struct {
 	isProtected bool
 	// otherEffects are sentences about the effects that the request has beyond its change of the tree, for the plan of a dry run.
 	otherEffects []string
+	// restoredSecrets lists the deleted secrets that a restore brings back, which its dry run must not report as missing.
+	restoredSecrets []*state.Secret
 	// translator is nil if both the client and the cluster use the newest compatibility version.
 	translator *compat.Translator
 	// definitions decodes the apps, pods and groups in the body, using the rules of the compatibility version.

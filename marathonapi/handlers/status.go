@@ -334,6 +334,11 @@ func (s *Server) clusterFacts(r *request) *checks.Cluster {
 		RevertObstacles:      func(spec core.RunSpec) []string { return s.overviewService().RevertObstaclesOf(r.caller(), spec) },
 		UnavailableReceivers: s.admissionService().UnavailableReceivers,
 		SecretProblem: func(source offers.SecretSource) string {
+			hasPath := func(secret *state.Secret) bool { return secret.Path == source.Path }
+			if source.MayBeStored() && slices.ContainsFunc(r.restoredSecrets, hasPath) {
+				return ""
+			}
+
 			if _, isChecked := secretProblems[source]; !isChecked {
 				secretProblems[source] = s.overviewService().SourceProblem(r.caller(), source)
 			}
