@@ -130,7 +130,7 @@ func (e *Evidence) admitApp(view *state.View, spec core.RunSpec, now core.Timest
 	}
 
 	a := &app{series: series{periods: make([]period, 0, appPeriods)}}
-	a.inherit(view, spec, func(i core.InstanceID) *instance { return e.admitInstance(view, id, a, i) }, now)
+	a.inherit(view, spec, func(i core.InstanceID) *instance { return e.admitInstance(view, id, a, i, now) }, now)
 	e.apps[id] = a
 	return a
 }
@@ -145,7 +145,7 @@ func (e *Evidence) addInstances(view *state.View, id core.PathID, a *app, versio
 				continue
 			}
 
-			if i := e.admitInstance(view, id, a, reported.Instance); i != nil {
+			if i := e.admitInstance(view, id, a, reported.Instance, now); i != nil {
 				i.add(sample, now)
 				i.judge(sample, &a.usual, !a.version.hasServed, now)
 			}
@@ -156,7 +156,7 @@ func (e *Evidence) addInstances(view *state.View, id core.PathID, a *app, versio
 
 // admitInstance returns the evidence about an instance, and creates it if necessary. It returns nil if the app has no such instance,
 // or if the limit is reached.
-func (e *Evidence) admitInstance(view *state.View, id core.PathID, a *app, instanceID core.InstanceID) *instance {
+func (e *Evidence) admitInstance(view *state.View, id core.PathID, a *app, instanceID core.InstanceID, now core.Timestamp) *instance {
 	if i := a.instances[instanceID]; i != nil {
 		return i
 	}
@@ -169,7 +169,7 @@ func (e *Evidence) admitInstance(view *state.View, id core.PathID, a *app, insta
 	if a.instances == nil {
 		a.instances = map[core.InstanceID]*instance{}
 	}
-	i := &instance{series: series{periods: make([]period, 0, instancePeriods)}}
+	i := &instance{series: series{periods: make([]period, 0, instancePeriods)}, seenAt: now}
 	a.instances[stored.ID] = i // The stored ID shares its memory with the state.
 	e.instances++
 	return i

@@ -4,6 +4,7 @@ package traffic
 // requests fail or are slow while those of its peers are not.
 
 import (
+	"cmp"
 	"time"
 
 	"stadion/core"
@@ -33,8 +34,15 @@ const (
 // instance holds the request counts and the degradation of one instance.
 type instance struct {
 	series
-	isOutlier bool   // the instance is degraded, and its peers are not
-	peers     Counts // the requests of the peers in the latest comparison
+	seenAt    core.Timestamp // when this leader began to collect its requests
+	isOutlier bool           // the instance is degraded, and its peers are not
+	peers     peerRequests   // of the latest comparison
+}
+
+// peerRequests holds the requests of the peers of an instance.
+type peerRequests struct {
+	Counts
+	seenAt core.Timestamp // the earliest instance.seenAt of the peers; 0 without peers
 }
 
 // judge starts, updates or ends the degradation of an instance after a sample. It does not consider the peers, so every instance of an
@@ -100,7 +108,7 @@ func (a *app) findOutliers() {
 		measure
 		since core.Timestamp
 	}
-	peers := map[reference]Counts{} // Without this cache, the work would be quadratic in the number of instances.
+	peers := map[reference]peerRequests{} // Without this cache, the work would be quadratic in the number of instances.
 
 	for _, i := range a.instances {
 		// One user who reads slow reports makes the instance of a sticky session slow. An instance that has failed before stays reported.
@@ -133,22 +141,31 @@ func (i *instance) comparedSince() core.Timestamp {
 
 // sumPeers adds up the requests that the app's instances have received since the given time. It omits the instances that show the
 // symptom of m themselves.
-func (a *app) sumPeers(m measure, since core.Timestamp) (sum Counts) {
+func (a *app) sumPeers(m measure, since core.Timestamp) (sum peerRequests) {
 	for _, peer := range a.instances {
 		// A failing instance is also left out of a comparison of latencies, because error responses are often quick.
 		t := peer.degradation
 		isAffected := t != nil && (t.symptom == Failing || (t.symptom == m.symptom && t.bound >= m.bound))
 		if !isAffected {
-			sum = sum.plus(sumOf(peer.from(since)))
+			sum.Counts = sum.plus(sumOf(peer.from(since)))
+			sum.seenAt = min(cmp.Or(sum.seenAt, peer.seenAt), peer.seenAt)
 		}
 	}
 	return sum
 }
 
+// comparedRequests returns the requests of a degraded instance that are compared with those of its peers. Peers that have started after
+// a wave of errors say nothing about that wave.
+func (i *instance) comparedRequests() Counts {
+	if i.degradation.symptom == Failing && !i.isOutlier {
+		return sumOf(i.from(max(i.degradation.countedFrom, i.peers.seenAt)))
+	}
+	return sumOf(i.from(i.degradation.countedFrom))
+}
+
 // differsFromPeers reports whether the degradation of an instance is clearly absent from its peers.
 func (i *instance) differsFromPeers() bool {
-	t, peers := i.degradation, i.peers
-	own := sumOf(i.from(t.countedFrom))
+	t, own, peers := i.degradation, i.comparedRequests(), i.peers.Counts
 
 	evidence := float64(outlierEvidence)
 	if i.isOutlier {
@@ -156,6 +173,11 @@ func (i *instance) differsFromPeers() bool {
 	}
 
 	if t.symptom == Slow {
+		// A request is reported when it has finished, so a peer that has just started seems to have only quick ones.
+		if !i.isOutlier && t.lastAt.Sub(i.peers.seenAt) < minSlowTime {
+			return false
+		}
+
 		lower := measure{symptom: Slow, bound: t.bound - 1}
 		return lower.evidenceBelow(peers, majority) >= evidence && own.MeanLatencyMs() >= peerLatencyFactor*peers.MeanLatencyMs()
 	}

@@ -107,6 +107,25 @@ func TestInstanceWithoutRequestsIsNotBlamed(t *testing.T) {
 	}
 }
 
+func TestPeerThatStartsBetweenWavesBlamesNoInstance(t *testing.T) {
+	r := newRig(1)
+	s := r.addSite(3, nil)
+	for range 3 {
+		r.play(s, 80*time.Second, load{perSecond: 2})
+		r.play(s, 20*time.Second, harms[Failing])
+	}
+	r.play(s, 2*sampleInterval, load{perSecond: 2})
+
+	r.replace(s, 0)
+	isBlaming := func() bool {
+		d := r.verdict(s).Degradation
+		return d == nil || len(d.Outliers) > 0
+	}
+	if r.runUntil(time.Minute, isBlaming) {
+		t.Errorf("Degradation = %+v, want one of the whole app", r.verdict(s).Degradation)
+	}
+}
+
 func TestUnansweredRequestsAreSummarized(t *testing.T) {
 	r := newRig(1)
 	s := r.addSite(1, nil)
