@@ -158,7 +158,8 @@ func (r *Reader) OrphanProblems() (problems []types.Problem) {
 	}
 
 	for _, id := range slices.Sorted(maps.Keys(counts)) {
-		problems = append(problems, types.Problem{Kind: types.ProblemVolume, Subject: id, Message: explain.DescribeOrphanedVolumes(counts[id])})
+		message := explain.DescribeOrphanedVolumes(counts[id])
+		problems = append(problems, types.Problem{Kind: types.ProblemVolume, Subject: id, Message: message})
 	}
 	return problems
 }

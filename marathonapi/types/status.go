@@ -475,7 +475,7 @@ type Cluster struct {
 	Move        MoveProgress   `json:"move,omitempty"`     // with embed=details, if there are several engines
 	Storage     *Storage       `json:"storage,omitempty"`  // with embed=details, for users who may see metrics
 	Gateways    []Gateway      `json:"gateways,omitempty"` // with embed=details, for users who may view the root group
-	// AppProblems has sentences about missing secrets and about the orphaned volumes of deleted apps. They do not make the cluster unhealthy.
+	// AppProblems describes missing secrets and the orphaned volumes of deleted apps. They do not make the cluster unhealthy.
 	AppProblems []string `json:"appProblems,omitempty"`
 
 	// MesosNotes has one sentence for each flag or ACL that Mesos lacks. A note is not a problem, because no app may need
