@@ -31,21 +31,16 @@ type disturbedPlay struct {
 	sim *simulation
 
 	pending      []disturbance
-	disturbedAt  time.Time
-	electedAt    time.Time
+	disturbedAt  time.Time // when a disturbance last replaced or destroyed evidence
 	observations []observation
 }
 
 // observation is the status of the first app at one moment.
 type observation struct {
-	Status           core.Status
-	Serving, Desired int
-	Problems         []types.Problem
-	Degradation      *struct {
-		Since    core.Timestamp
-		Sentence string
-	}
-	Diagnosis struct{ Onset core.Onset }
+	Status      core.Status
+	Problems    []types.Problem
+	Degradation *struct{ Since core.Timestamp }
+	Diagnosis   struct{ Onset core.Onset }
 
 	at          time.Time
 	disturbedAt time.Time
@@ -53,25 +48,29 @@ type observation struct {
 	messages    int // the number of messages so far
 }
 
-// isReported also accepts the warning that no gateway reports, which leaves the status of a deployment alone.
-func (o observation) isReported() bool {
-	isUnobserved := slices.ContainsFunc(o.Problems, func(p types.Problem) bool { return p.Kind == types.ProblemUnobserved })
-	return o.Degradation != nil || o.Status.NeedsAttention() || isUnobserved
+func (o observation) has(kinds ...types.ProblemKind) bool {
+	return slices.ContainsFunc(o.Problems, func(p types.Problem) bool { return slices.Contains(kinds, p.Kind) })
 }
 
+// isHarmFirst reports whether the first problem is one that harms users.
+func (o observation) isHarmFirst() bool { return len(o.Problems) > 0 && o.Problems[0].HarmsUsers }
+
 func (o observation) String() string {
-	text := fmt.Sprintf("%s %s", o.at.UTC().Format(time.TimeOnly), o.Status)
+	text := fmt.Sprintf("%s %s, %d messages", o.at.UTC().Format(time.TimeOnly), o.Status, o.messages)
 	if o.Degradation != nil {
-		text += fmt.Sprintf(" since %s: %s", o.Degradation.Since, o.Degradation.Sentence)
+		text += fmt.Sprintf(", since %s", o.Degradation.Since)
+	}
+	for _, p := range o.Problems {
+		text += fmt.Sprintf(" [%s: %s]", p.Kind, p.Message)
 	}
 	return text
 }
 
-func playDisturbed(t *testing.T, in incident) []Finding {
+func playDisturbed(t *testing.T, in incident) *disturbedPlay {
 	sim := newSimulation(t, &in.row)
 	sim.gateways.prepare(rand.New(rand.NewPCG(in.seed, 0)), in.has(reload))
 
-	options := Options{Site: in.site, LogsTranscript: *transcript}
+	options := Options{Site: in.site, Seed: in.seed, LogsTranscript: *transcript}
 	p := &disturbedPlay{play: newPlay(t, sim, &in.row, options), in: in, sim: sim, pending: in.disturbances}
 	defer p.open()()
 	p.awaitStart()
@@ -92,7 +91,8 @@ func playDisturbed(t *testing.T, in incident) []Finding {
 	p.judgeAgreement()
 
 	p.judgeObservations()
-	return p.findings
+	p.judgeClaims(p.disturbedClaims(), columnAlerts, describeMessages(p.world.Messages(p.group)))
+	return p
 }
 
 // startCommand runs the row's command without waiting. The table judges what it prints while it waits.
@@ -102,9 +102,10 @@ func (p *disturbedPlay) startCommand() {
 	}
 
 	time.Sleep(p.CommandDelay)
-	stdin, args := p.expand(p.Command)
+	command, _, _ := strings.Cut(string(p.Command), " --timeout")
+	stdin, args := p.expand(Command(command))
 	if args[0] != "secret" {
-		args = append(args, "--wait=false")
+		args = append(args, "--wait=false", "--force")
 	}
 	p.mustRun(stdin, args...)
 }
@@ -112,11 +113,6 @@ func (p *disturbedPlay) startCommand() {
 func (p *disturbedPlay) observeUntil(end time.Time) {
 	for time.Now().Before(end) {
 		p.disturbUntil(time.Now().Add(observationInterval))
-
-		// A new leader knows the state of the gateways only from their next reports, or from the timeout of those.
-		if (p.Cause == Gateways || p.Cause == Certificate) && time.Since(p.electedAt) <= core.GatewayTimeout+time.Second {
-			continue
-		}
 
 		o := p.observe()
 		p.observations = append(p.observations, o)
@@ -139,7 +135,10 @@ func (p *disturbedPlay) disturbUntil(end time.Time) {
 	for len(p.pending) > 0 && p.startedAt.Add(p.pending[0].at).Before(end) {
 		time.Sleep(time.Until(p.startedAt.Add(p.pending[0].at)))
 		p.disturb(p.pending[0].change)
-		p.pending, p.disturbedAt = p.pending[1:], time.Now()
+		if !slices.Contains([]change{waitingScaleUp, drain, kill}, p.pending[0].change) {
+			p.disturbedAt = time.Now()
+		}
+		p.pending = p.pending[1:]
 	}
 	time.Sleep(time.Until(end))
 }
@@ -152,7 +151,6 @@ func (p *disturbedPlay) disturb(c change) {
 	switch c {
 	case failover:
 		p.world.Cause(LeaderFails, "")
-		p.electedAt = time.Now()
 	case reload:
 		p.sim.gateways.reload()
 	case silentGateway:
@@ -167,7 +165,7 @@ func (p *disturbedPlay) disturb(c change) {
 	case drain, kill:
 		p.disturbTask(c)
 	default:
-		// A fault that is over does not return. The recovery has no entry in symptoms, so it removes the fault.
+		// A fault that is over does not return.
 		if p.script.Fault != (Behavior{}) {
 			p.script.Fault = symptoms[c]
 			p.world.SetScript(p.group, p.script)

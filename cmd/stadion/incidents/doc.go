@@ -19,8 +19,8 @@ on the binary.
 
 TestGeneratedIncidents combines a random row with up to three random disturbances, such as a failover, a release or a change of the
 symptom. What the simulated visitors get is the truth. The test reports a failure with the fewest disturbances that still cause it.
-The flag -generated sets the number of incidents. The functions generate, possibleChanges, observeUntil and lacksComparison name what
-is excluded.
+The flags -first and -generated select the incidents, and each one always has the same result. The functions generate, possibleChanges
+and lacksComparison name what is excluded.
 
 A row describes an event and its effect on users, and does not depend on how Stadion detects it. If a row fails, change the product
 instead of the row.

@@ -1,7 +1,6 @@
 package incidents
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -141,7 +140,7 @@ func (g *gateways) awaitEndOfSilence(gw *gateway) {
 		return
 	}
 
-	time.Sleep(silence)
+	time.Sleep(stagger("silence", silence))
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	gw.finishRequests()
@@ -155,10 +154,10 @@ func (g *gateways) recordVisit(app core.PathID, r Request, isHarmed bool) {
 	}
 }
 
-func (g *gateways) takeVisits() visits {
+func (g *gateways) visitsSoFar() visits {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return slices.Clone(g.visits)
+	return slices.Clip(g.visits)
 }
 
 // updateRoutes routes to the instances that pass their checks and are not being stopped. The caller must hold g.mu.
@@ -256,9 +255,9 @@ func (gw *gateway) responsesOf(t target) *core.InstanceResponses {
 
 // run sends the reports of one gateway.
 func (g *gateways) run(ctx context.Context, n int) {
-	gw := g.all[n]
+	gw, name := g.all[n], fmt.Sprint("gateway", n)
 	wait := time.Duration(n+1) * 1300 * time.Millisecond // The gateways are not in step.
-	time.Sleep(wait)
+	time.Sleep(stagger(name, wait))
 
 	for !g.areDead.Load() {
 		if n == 0 {
@@ -266,7 +265,7 @@ func (g *gateways) run(ctx context.Context, n int) {
 		}
 
 		body, _ := json.Marshal(g.buildReport(n))
-		request := httptest.NewRequest(http.MethodPost, types.GatewaysPath, bytes.NewReader(body))
+		request := newRequest(http.MethodPost, types.GatewaysPath, body)
 		request.Header.Set("Content-Type", "application/json")
 		response := httptest.NewRecorder()
 		g.world.ServeHTTP(response, request)
@@ -281,9 +280,9 @@ func (g *gateways) run(ctx context.Context, n int) {
 			wait = min(wait, releaseInterval)
 		}
 		select {
-		case <-time.After(wait):
+		case <-time.After(stagger(name, wait)):
 		case <-gw.changed:
-			time.Sleep(50 * time.Millisecond)
+			time.Sleep(stagger(name, 50*time.Millisecond))
 		case <-ctx.Done():
 			return
 		}

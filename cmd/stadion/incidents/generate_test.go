@@ -13,7 +13,10 @@ import (
 	"time"
 )
 
-var generated = flag.Int("generated", 100, "the number of generated incidents")
+var (
+	generated = flag.Uint64("generated", 100, "the number of generated incidents")
+	first     = flag.Uint64("first", 0, "the number of the first generated incident")
+)
 
 // change is something that happens to a cluster or to an incident, whatever the row is.
 type change string
@@ -38,6 +41,7 @@ const (
 
 // symptoms holds the fault after each change of the symptom.
 var symptoms = map[change]Behavior{
+	recovery:     {},
 	toErrors:     outage,
 	toHangs:      {Latency: forever},
 	toSlowness:   {Latency: 4 * time.Second},
@@ -88,12 +92,18 @@ func generate(number uint64) incident {
 		in.row.Start += 4 * time.Minute
 	}
 
+	// Crashes that begin a few minutes after a release cannot be told from a fault of that release.
+	if in.row.crashes() {
+		in.row.Start += 12 * time.Minute
+	}
+
 	changes := possibleChanges(&in.row)
 	for _, n := range random.Perm(len(changes))[:1+random.IntN(3)] {
-		// The row chooses its victim and its version at the start, so the app must not change just before.
-		var from time.Duration
-		if slices.Contains([]change{failover, reload, silentGateway}, changes[n]) {
-			from = earliestDisturbance
+		// A fault cannot change before it has begun, and an app cannot change before it exists.
+		from := earliestDisturbance
+		_, changesSymptom := symptoms[changes[n]]
+		if changesSymptom || (in.row.Shop.IsNew && !slices.Contains([]change{failover, reload, silentGateway}, changes[n])) {
+			from = 0
 		}
 
 		at := from + time.Duration(random.Int64N(int64(latestDisturbance-from)))
@@ -116,13 +126,10 @@ func possibleChanges(r *Row) []change {
 		return changes
 	}
 
-	// The manual names both limits: an app that has never served may be meant to be slow, and 4xx statuses are not compared by instance.
-	changes = append(changes, toErrors, toHangs)
+	// An app that has never served and then becomes slow is the harmless row always-slow.
+	changes = append(changes, toErrors, toHangs, toRejections)
 	if !r.Shop.IsNew {
 		changes = append(changes, toSlowness)
-	}
-	if r.Scope != OneInstance {
-		changes = append(changes, toRejections)
 	}
 	return changes
 }
@@ -133,7 +140,7 @@ func TestGeneratedIncidents(t *testing.T) {
 		t.Skip("simulates many hours; run it without -short")
 	}
 
-	for number := range uint64(*generated) {
+	for number := *first; number < *first+*generated; number++ {
 		t.Run(fmt.Sprint(number), func(t *testing.T) {
 			t.Parallel()
 
@@ -154,6 +161,9 @@ func TestDisturbedIncidents(t *testing.T) {
 		"all-404":           {{failover, 2 * minute}, {toSlowness, 6 * minute}},
 		"all-fail":          {{toHangs, 2 * minute}, {toRejections, 4 * minute}, {recovery, 8 * minute}},
 		"one-slow-instance": {{failover, 3 * minute}, {waitingScaleUp, 4 * minute}},
+		"one-bad-instance":  {{toRejections, 2 * minute}, {failover, 7 * minute}},
+		"all-gateways-die":  {{failover, 2 * minute}},
+		"long-polls-begin":  {{release, 5 * minute}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -167,8 +177,24 @@ func TestDisturbedIncidents(t *testing.T) {
 	}
 }
 
+func TestSeedReproducesIncident(t *testing.T) {
+	if testing.Short() {
+		t.Skip("simulates many hours; run it without -short")
+	}
+
+	for number := *first; number < *first+*generated/10; number++ {
+		var transcripts [2]string
+		for n := range transcripts {
+			synctest.Test(t, func(t *testing.T) { transcripts[n] = fmt.Sprint(playDisturbed(t, generate(number)).observations) })
+		}
+		if transcripts[0] != transcripts[1] {
+			t.Errorf("the plays of the incident %d differ:\n%s\n%s", number, transcripts[0], transcripts[1])
+		}
+	}
+}
+
 func playInBubble(t *testing.T, in incident) (findings []Finding) {
-	synctest.Test(t, func(t *testing.T) { findings = playDisturbed(t, in) })
+	synctest.Test(t, func(t *testing.T) { findings = playDisturbed(t, in).findings })
 	return findings
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/leader/machine"
 	"stadion/offers"
 	"stadion/offers/inspect"
@@ -60,16 +61,20 @@ func newMesos() *mesos {
 	return m
 }
 
-// run passes the events to the leader, and advances the cluster once per second.
-func (m *mesos) run(ctx context.Context, post func(machine.Input)) {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
+// run advances the cluster once per second.
+func (m *mesos) run(ctx context.Context) {
+	for ctxtime.Sleep(ctx, stagger("tick", time.Second)) {
+		m.tick()
+	}
+}
+
+// forwardEvents passes the events to the leader, each in an instant of its own.
+func (m *mesos) forwardEvents(ctx context.Context, post func(machine.Input)) {
 	for {
 		select {
 		case e := <-m.events:
+			time.Sleep(stagger("event", 0))
 			post(machine.EngineEvent{Engine: core.Mesos, Event: e})
-		case <-ticker.C:
-			m.tick()
 		case <-ctx.Done():
 			return
 		}
@@ -97,6 +102,13 @@ func (m *mesos) withholdOffers(length time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.fullUntil = time.Now().Add(length)
+}
+
+// countEvents returns the number of offers and status updates so far.
+func (m *mesos) countEvents() uint64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.serial
 }
 
 // hasFault reports whether a task has the fault of the script.
@@ -346,7 +358,7 @@ func (p *prober) Apply(probes []machine.Probe) {
 func (p *prober) repeat(ctx context.Context, probe machine.Probe) {
 	for delay := probe.InitialDelayMs; ; delay = probe.IntervalMs {
 		select {
-		case <-time.After(time.Duration(delay) * time.Millisecond):
+		case <-time.After(stagger(string(probe.Task), time.Duration(delay)*time.Millisecond)):
 		case <-ctx.Done():
 			return
 		}

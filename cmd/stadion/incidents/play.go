@@ -46,6 +46,8 @@ type Message struct {
 // Options adapts a play to its world.
 type Options struct {
 	Site Site
+	// Seed selects the times at which the visitors arrive.
+	Seed uint64
 	// MaxStart limits Row.Start. With 0, there is no limit.
 	MaxStart time.Duration
 	// HarmlessWatch is the time for which a harmless row is watched. The default is twice the time that an alert needs.
@@ -254,7 +256,7 @@ func (p *play) visit(ctx context.Context, app string, isExtra bool) {
 	}
 
 	seed := crc32.ChecksumIEEE(fmt.Append(nil, p.Name, p.Site.Name, isExtra, slices.Index(p.apps, app)))
-	random := rand.New(rand.NewPCG(uint64(seed), 0))
+	random := rand.New(rand.NewPCG(uint64(seed), p.Seed))
 	for rate > 0 && ctx.Err() == nil {
 		time.Sleep(time.Duration(random.ExpFloat64() / rate * float64(time.Second)))
 		if random.Float64() >= p.presence(isExtra) {
@@ -307,8 +309,8 @@ func (p *play) awaitStart() {
 
 // begin starts the row's event and fault.
 func (p *play) begin() {
-	if !p.Shop.IsNew {
-		p.victim = p.tasks()[0]
+	if tasks := p.tasks(); len(tasks) > 0 {
+		p.victim = tasks[0]
 	}
 
 	// An app that has always had errors may have alerted on its first day.
@@ -373,7 +375,7 @@ func (p *play) watch(d time.Duration) {
 // sleepUntil returns true if it has returned early because of Options.EndsWithAlert.
 func (p *play) sleepUntil(end time.Time) bool {
 	for p.EndsWithAlert && p.harmsVisitors() && time.Until(end) > time.Second {
-		if time.Now().After(p.deadline) && len(p.appsWithoutAlert()) == 0 {
+		if time.Now().After(p.deadline) && len(p.appsWithoutAlert(p.world.Messages(p.group))) == 0 {
 			return true
 		}
 		time.Sleep(time.Second)

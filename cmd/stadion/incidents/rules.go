@@ -92,7 +92,10 @@ func (p *play) judgeViews() {
 		p.judgeDetails(v)
 	}
 
-	claims := p.claims()
+	p.judgeClaimsInViews(p.claims(), v)
+}
+
+func (p *play) judgeClaimsInViews(claims []claim, v views) {
 	diagnosis := find(v.appPage, `(?s)<section class="card answer.*?</section>`)
 	notes := find(v.appPage, `(?s)<section class="card notes.*?</section>`)
 	p.judgeClaims(claims, columnList, v.list.output)
@@ -224,7 +227,7 @@ func (p *play) claims() []claim {
 	// The instance of a crash is a fact. Otherwise, naming an instance blames it.
 	if !p.crashes() && p.Cause != Agent && p.Cause != Release {
 		for _, t := range p.tasks() {
-			isFaulty := p.Scope == OneInstance && t == p.victim
+			isFaulty := p.Scope == OneInstance && instanceOf(t) == instanceOf(p.victim)
 			all = append(all, claim{"a healthy instance", `[Ii]nstances? ` + shortID(t), isFaulty})
 		}
 	}
@@ -239,14 +242,14 @@ func (p *play) judgeClaims(claims []claim, column, text string) {
 }
 
 func (p *play) judgeAlertFired() {
-	missing := p.appsWithoutAlert()
+	missing := p.appsWithoutAlert(p.world.Messages(p.group))
 	p.require(!p.harmsVisitors() || len(missing) == 0, HarmIsShown, columnAlerts, "no alert has fired in time", strings.Join(missing, " "))
 }
 
 // appsWithoutAlert returns the apps that no message has named. An alert about the cluster is enough if the fault is the cluster's.
-func (p *play) appsWithoutAlert() []string {
+func (p *play) appsWithoutAlert(messages []Message) []string {
 	hasFired := map[string]bool{}
-	for _, m := range p.world.Messages(p.group) {
+	for _, m := range messages {
 		for _, a := range m.Alerts {
 			hasFired[a.Labels["app"]] = hasFired[a.Labels["app"]] || a.Status == "firing"
 		}
@@ -262,16 +265,7 @@ func (p *play) appsWithoutAlert() []string {
 // judgeMessages checks all messages of the play.
 func (p *play) judgeMessages() {
 	messages := p.world.Messages(p.group)[p.oldNews:]
-	var all strings.Builder
-	hasResolved := false
-	for n, m := range messages {
-		for _, a := range m.Alerts {
-			fmt.Fprintf(&all, "message %d: %s %s %s: %s\n", n+1, a.Status, a.Labels["alertname"], a.Labels["app"], a.Annotations["summary"])
-			hasResolved = hasResolved || a.Status == "resolved"
-		}
-	}
-
-	text := all.String()
+	text := describeMessages(messages)
 	if p.LogsTranscript {
 		p.t.Log(cmp.Or(text, "no messages"))
 	}
@@ -281,11 +275,22 @@ func (p *play) judgeMessages() {
 	case p.IsHarmless():
 		p.require(!strings.Contains(text, ": firing "), HarmlessIsQuiet, columnAlerts, "an alert has fired", text)
 	case p.harmsVisitors() && !p.isRolledBack():
-		p.require(!hasResolved, HarmIsShown, columnAlerts, "an alert has resolved during the incident", text)
+		p.require(!strings.Contains(text, ": resolved "), HarmIsShown, columnAlerts, "an alert has resolved during the incident", text)
 	}
 	if len(p.apps) > 1 {
 		p.require(len(messages) <= 1, DetailIsShown, columnAlerts, "one cause has sent several messages", text)
 	}
+}
+
+// describeMessages returns a line for each alert in each message.
+func describeMessages(messages []Message) string {
+	var all strings.Builder
+	for n, m := range messages {
+		for _, a := range m.Alerts {
+			fmt.Fprintf(&all, "message %d: %s %s %s: %s\n", n+1, a.Status, a.Labels["alertname"], a.Labels["app"], a.Annotations["summary"])
+		}
+	}
+	return all.String()
 }
 
 var (

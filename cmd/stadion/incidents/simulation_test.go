@@ -1,10 +1,13 @@
 package incidents
 
 import (
+	"bytes"
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"iter"
 	"net"
@@ -48,6 +51,13 @@ type simulation struct {
 	messages []Message
 }
 
+// stagger adds less than a millisecond to a delay. Timers that expire in the same instant fire in random order, so each actor gets
+// instants of its own. Simulated time advances only once all goroutines wait, and a seed therefore always has the same result.
+func stagger(actor string, delay time.Duration) time.Duration {
+	key := binary.AppendVarint([]byte(actor), time.Now().UnixNano())
+	return max(delay, 0) + 1 + time.Duration(crc32.ChecksumIEEE(key))%time.Millisecond
+}
+
 func newSimulation(t *testing.T, row *Row) *simulation {
 	s := &simulation{t: t, host: fmt.Sprintf("cluster%d.test", clusterCount.Add(1)), disk: store.NewMemory()}
 	s.mesos = newMesos()
@@ -63,7 +73,8 @@ func newSimulation(t *testing.T, row *Row) *simulation {
 	var running sync.WaitGroup
 	listener := listenInMemory(s.host)
 	running.Go(func() { _ = server.Serve(listener) })
-	running.Go(func() { s.mesos.run(ctx, func(e machine.Input) { s.leader.Load().loop.Post(e) }) })
+	running.Go(func() { s.mesos.run(ctx) })
+	running.Go(func() { s.mesos.forwardEvents(ctx, func(e machine.Input) { s.leader.Load().loop.Post(e) }) })
 	for n := range s.gateways.all {
 		running.Go(func() { s.gateways.run(ctx, n) })
 	}
@@ -127,8 +138,15 @@ func (s *simulation) Run(stdin string, args ...string) (string, int) {
 
 func (s *simulation) Get(path string) string {
 	response := httptest.NewRecorder()
-	s.ServeHTTP(response, httptest.NewRequest(http.MethodGet, path, nil))
+	s.ServeHTTP(response, newRequest(http.MethodGet, path, nil))
 	return response.Body.String()
+}
+
+// newRequest is like httptest.NewRequest, which allocates a large buffer.
+func newRequest(method, path string, body []byte) *http.Request {
+	r, _ := http.NewRequest(method, "http://leader"+path, bytes.NewReader(body)) // All paths of the tests are valid.
+	r.RemoteAddr, r.RequestURI = "192.0.2.1:1234", path
+	return r
 }
 
 func (s *simulation) Program(string) string { return "exec shop" }
@@ -210,8 +228,13 @@ func (s *simulation) elect() {
 		API: client.NewInProcess(l.api.Handler(), 1<<20), Store: l.loop, Config: func() *alerts.Config { return receivers },
 		Count: func(string, int) {}, Log: zap.NewNop(),
 	}, core.NewTimestamp(time.Now()))
-	running.Go(func() { controller.Run(ctx) })
-	running.Go(func() { cache.Run(ctx) })
+	workers := map[string]func(context.Context){"alerts": controller.Run, "secrets": cache.Run, "faults": l.api.RecordGatewayFaults}
+	for name, run := range workers {
+		running.Go(func() {
+			time.Sleep(stagger(name, 0))
+			run(ctx)
+		})
+	}
 }
 
 func machineConfig() machine.Config {
@@ -299,7 +322,7 @@ func dialInMemory(_ context.Context, _, address string) (net.Conn, error) {
 	}
 
 	// The delay of a distant server also keeps the waiting commands from polling ten times per second.
-	time.Sleep(150 * time.Millisecond)
+	time.Sleep(stagger("client", 150*time.Millisecond))
 
 	l := found.(*memoryListener)
 	near, far := net.Pipe()

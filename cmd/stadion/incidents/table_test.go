@@ -12,7 +12,7 @@ import (
 var (
 	transcript = flag.Bool("transcript", false, "log every command and message")
 	crowded    = flag.Bool("crowded", false, "also play the rows with a crowded site")
-	seed       = flag.Uint64("seed", 0, "select other random failures")
+	seed       = flag.Uint64("seed", 0, "select other random visitors, failures and incidents")
 )
 
 func TestMain(m *testing.M) {
@@ -43,7 +43,8 @@ func TestTable(t *testing.T) {
 			t.Run(row.Name+"/"+site.Name, func(t *testing.T) {
 				t.Parallel()
 				synctest.Test(t, func(t *testing.T) {
-					for _, f := range Play(t, newSimulation(t, &row), &row, Options{Site: site, LogsTranscript: *transcript}) {
+					options := Options{Site: site, Seed: *seed, LogsTranscript: *transcript}
+					for _, f := range Play(t, newSimulation(t, &row), &row, options) {
 						t.Error(f)
 					}
 				})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/marathonapi/types"
 )
 
 // visit is the request of a usual visitor of the first app.
@@ -62,9 +63,9 @@ type episode struct {
 	dated     *observation // the first one with a degradation
 }
 
-// judgeObservations checks the first four rules.
+// judgeObservations checks the first four rules, and the order of the problems.
 func (p *disturbedPlay) judgeObservations() {
-	v := p.sim.gateways.takeVisits()
+	v := p.visits()
 	messages := p.world.Messages(p.group)
 
 	var e episode
@@ -72,13 +73,16 @@ func (p *disturbedPlay) judgeObservations() {
 	for _, o := range p.observations {
 		news := messages[judgedMessages:o.messages]
 		judgedMessages = o.messages
-		p.judgeBlame(o)
+		p.requireAt(o, o.Degradation == nil || o.isHarmFirst(), ViewsAgree, "the harm does not come first")
 
 		if p.IsHarmless() {
-			p.requireAt(o, o.Degradation == nil, HarmlessIsQuiet, "the requests are called degraded")
-			p.requireAt(o, !p.hasAlert(news, "firing"), HarmlessIsQuiet, "an alert has fired")
+			p.judgeHarmless(o, news)
 			continue
 		}
+
+		isBlamed := o.Degradation != nil && o.Diagnosis.Onset.BeganWithVersion
+		p.requireAt(o, !isBlamed || p.mayBlameRelease(), CauseIsTrue, "it points to the release")
+
 		if !p.isHarmed(v, o) {
 			e = episode{}
 			p.judgeRecovery(v, o)
@@ -92,8 +96,23 @@ func (p *disturbedPlay) judgeObservations() {
 
 		// A message can be a whole interval late, so it may still be about an earlier episode.
 		isLate := o.at.Sub(e.startedAt) < alertDelay
-		p.requireAt(o, isLate || !p.hasAlert(news, "resolved"), HarmStaysReported, "an alert has resolved during the harm")
+		isResolved := p.hasAlert(news, "resolved", core.AlertAppDegraded, core.AlertAppRestarting)
+		p.requireAt(o, isLate || !isResolved, HarmStaysReported, "an alert has resolved during the harm")
 	}
+}
+
+// judgeHarmless checks the second rule. Instances that wait in a full cluster or for their promotion do need attention.
+func (p *disturbedPlay) judgeHarmless(o observation, news []Message) {
+	for _, problem := range o.Problems {
+		isWaiting := problem.Kind == types.ProblemInstances && p.in.has(waitingScaleUp, canary)
+		p.requireAt(o, isWaiting, HarmlessIsQuiet, "the app needs attention")
+	}
+
+	var names []core.AlertName
+	if p.in.has(canary) { // Nobody promotes it, so DeploymentStuck is true.
+		names = []core.AlertName{core.AlertAppDegraded, core.AlertAppRestarting, core.AlertAppWaiting, core.AlertDeploymentFailed}
+	}
+	p.requireAt(o, !p.hasAlert(news, "firing", names...), HarmlessIsQuiet, "an alert has fired")
 }
 
 // judgeHarm checks the first and the fourth rule for an observation during an episode.
@@ -103,45 +122,76 @@ func (p *disturbedPlay) judgeHarm(v visits, e *episode, o observation, messages 
 		from = o.disturbedAt
 	}
 
-	// A request that hangs is reported only when its visitor has left.
-	limit := max(p.Limit(p.Site), 2*minute)
+	// The limits are those of the table. A request is reported only once it has finished or its visitor has left.
+	row := *p.Row
+	if o.fault != p.Fault {
+		row.Fault, row.Within = o.fault, max(row.Within, 2*minute)
+	}
+	delay := reportDelay + min(o.fault.Latency, usualPatience)
+
+	// Among thousands of incidents, a share that is close to the tolerated one is sometimes much lower by chance.
+	needed := maxConvincingHarm
+	if row.HarmedPercent > 0 && row.HarmedPercent < 20 && o.fault == p.Fault {
+		needed *= 2
+	}
 	hasEvidence := func(at time.Time) bool {
-		return at.Sub(from) >= limit && v.countHarmed(v.indexAt(from), v.indexAt(at.Add(-usualPatience))) >= 2*maxConvincingHarm
+		return at.Sub(from) >= row.Limit(p.Site) && v.countHarmed(v.indexAt(from), v.indexAt(at.Add(-delay))) >= needed
 	}
 
-	isDue := hasEvidence(o.at) && (e.reported != nil || !p.lacksComparison(o))
-	p.requireAt(o, !isDue || o.Status.Tone() != core.ToneGood, HarmIsShown, "the app is green")
-	if isDue && hasEvidence(o.at.Add(-alertDelay-quietTime+minute)) {
-		p.requireAt(o, len(messages) > 0 && p.hasFired(messages), HarmIsShown, "no alert has fired in time")
-	}
-
-	// The end of a first wave looks like a recovery. So does a release that replaces instances that crash only after minutes.
-	if wavePeriod(o.fault) > 0 && !isDue {
-		*e = episode{startedAt: e.startedAt}
-		return
+	isDue := hasEvidence(o.at) && (e.reported != nil || !p.lacksComparison(v, o))
+	p.requireAt(o, !isDue || p.isReported(o), HarmIsShown, "the app is not reported")
+	if isDue && hasEvidence(o.at.Add(-alertDelay)) {
+		p.requireAt(o, !slices.Contains(p.appsWithoutAlert(messages), p.apps[0]), HarmIsShown, "no alert has fired in time")
 	}
 
 	if e.reported != nil {
-		p.requireAt(o, o.isReported(), HarmStaysReported, "the app is no longer reported", *e.reported)
+		p.requireAt(o, p.isReported(o), HarmStaysReported, "the app is no longer reported", *e.reported)
 	}
 	if e.dated != nil && o.Degradation != nil {
 		p.requireAt(o, o.Degradation.Since == e.dated.Degradation.Since, HarmStaysReported, "the beginning has moved", *e.dated)
 	}
 
-	// An app can also need attention for a disturbance, such as an instance that waits. That is no report of its requests.
-	if e.reported == nil && (o.Degradation != nil || (p.HarmedPercent == 0 && isDue && o.isReported())) {
+	// The end of a first wave looks like a recovery, and a disturbance can explain a problem of the instances.
+	isCertain := isDue || (wavePeriod(o.fault) == 0 && o.has(types.ProblemRequests, types.ProblemGatewayOutage, types.ProblemUnobserved))
+	if e.reported == nil && isCertain && p.isReported(o) {
 		e.reported = &o
 	}
-	if e.dated == nil && o.Degradation != nil {
+	if e.dated == nil && e.reported != nil && o.Degradation != nil {
 		e.dated = &o
 	}
 }
 
-// lacksComparison reports whether the leader may have seen too few good requests to find slow or rejected ones. The manual names this
-// limit. It excuses only an incident that has never been reported.
-func (p *disturbedPlay) lacksComparison(o observation) bool {
-	isShift := o.fault.Status == http.StatusNotFound || (o.fault.Latency > 0 && o.fault.Latency < forever)
-	return isShift && p.Scope != OneInstance && p.in.has(failover, toSlowness, toRejections)
+// isReported reports whether an observation has a problem that fits the incident. An additional instance that waits does not.
+func (p *disturbedPlay) isReported(o observation) bool {
+	if p.HarmedPercent > 0 {
+		return o.isHarmFirst()
+	}
+	return o.has(types.ProblemInstances, types.ProblemRequests, types.ProblemGatewayOutage, types.ProblemUnobserved)
+}
+
+// lacksComparison reports whether slow or rejected requests may look like the app's usual ones. The manual names these limits. They
+// excuse only an incident that has never been reported.
+func (p *disturbedPlay) lacksComparison(v visits, o observation) bool {
+	isRejected := o.fault.Status == http.StatusNotFound
+	if p.Scope == OneInstance {
+		return isRejected
+	}
+	if !isRejected && (o.fault.Latency == 0 || o.fault.Latency == forever) {
+		return false
+	}
+
+	// The current leader needs two minutes in which visitors were served.
+	var electedAt time.Time
+	for _, d := range p.in.disturbances {
+		if at := p.startedAt.Add(d.at); d.change == failover && at.Before(o.at) {
+			electedAt = at
+		}
+	}
+	n := v.indexAt(o.at) - 1
+	for n >= 0 && v[n].isHarmed {
+		n--
+	}
+	return n < 0 || v[n].at.Sub(electedAt) < 2*minute+minute/2
 }
 
 // judgeRecovery checks that a degradation ends once many visitors have been served for longer than any pause between waves.
@@ -153,24 +203,38 @@ func (p *disturbedPlay) judgeRecovery(v visits, o observation) {
 	}
 }
 
-// judgeBlame checks that no harmless release is blamed. One that comes before the first report cannot be told from the cause.
-func (p *disturbedPlay) judgeBlame(o observation) {
-	first := slices.IndexFunc(p.observations, func(o observation) bool { return o.Degradation != nil })
-	if o.Degradation == nil || p.Cause == Release || p.IsHarmless() {
-		return
-	}
-
-	isCoincidence := slices.ContainsFunc(p.in.disturbances, func(d disturbance) bool {
-		return (d.change == release || d.change == canary) && p.startedAt.Add(d.at).Before(p.observations[first].at)
+// mayBlameRelease reports whether a release is the cause, or has come before the visitors could prove that the harm is older.
+func (p *disturbedPlay) mayBlameRelease() bool {
+	v := p.visits()
+	return p.Cause == Release || slices.ContainsFunc(p.in.disturbances, func(d disturbance) bool {
+		provenBy := p.startedAt.Add(d.at - reportDelay - usualPatience - wavePeriod(p.Fault)) // One wave proves nothing.
+		return (d.change == release || d.change == canary) && v.countHarmed(0, v.indexAt(provenBy)) < maxConvincingHarm
 	})
-	p.requireAt(o, isCoincidence || !o.Diagnosis.Onset.BeganWithVersion, CauseIsTrue, "it points to the release")
 }
 
-// hasAlert reports whether one of the messages has an alert about the harm of the first app with the given status.
-func (p *disturbedPlay) hasAlert(messages []Message, status string) bool {
+// disturbedClaims is like claims, but accepts the statements that a disturbance makes true.
+func (p *disturbedPlay) disturbedClaims() []claim {
+	isTrue := map[string]bool{
+		"a rollback":  p.mayBlameRelease() || p.in.has(canary, waitingScaleUp), // A deployment that waits can be undone.
+		"the release": p.mayBlameRelease(),
+		"an agent":    p.in.has(drain),
+		// The diagnosis names an instance whose kill waits for the gateways.
+		"a healthy instance": p.Cause == Gateways && p.in.has(drain, kill),
+	}
+
+	claims := p.claims()
+	for n, c := range claims {
+		claims[n].isTrue = c.isTrue || isTrue[c.name]
+	}
+	return claims
+}
+
+// hasAlert reports whether one of the messages has an alert about the first app with the given status. Without names, any alert counts.
+func (p *disturbedPlay) hasAlert(messages []Message, status string, names ...core.AlertName) bool {
 	for _, m := range messages {
 		for _, a := range m.Alerts {
-			if a.Status == status && a.Labels["app"] == p.apps[0] && a.Labels["alertname"] == string(core.AlertAppDegraded) {
+			hasName := len(names) == 0 || slices.Contains(names, core.AlertName(a.Labels["alertname"]))
+			if a.Status == status && a.Labels["app"] == p.apps[0] && hasName {
 				return true
 			}
 		}
@@ -178,10 +242,7 @@ func (p *disturbedPlay) hasAlert(messages []Message, status string) bool {
 	return false
 }
 
-// hasFired is like hasAlert, but also accepts the alerts that report crashes and the faults of the cluster.
-func (p *disturbedPlay) hasFired(messages []Message) bool {
-	return p.hasAlert(messages, "firing") || (p.HarmedPercent == 0 && !slices.Contains(p.appsWithoutAlert(), p.apps[0]))
-}
+func (p *disturbedPlay) visits() visits { return p.sim.gateways.visitsSoFar() }
 
 // requireAt is like require for an earlier observation. The other observations are added to the evidence.
 func (p *disturbedPlay) requireAt(o observation, holds bool, rule Rule, problem string, others ...observation) {
@@ -196,15 +257,16 @@ func (p *disturbedPlay) requireAt(o observation, holds bool, rule Rule, problem 
 	}
 }
 
-// judgeAgreement checks the fifth rule, and the claims of the third that no disturbance can make true.
+// judgeAgreement checks the third and the fifth rule in all views.
 func (p *disturbedPlay) judgeAgreement() {
-	before := p.observe()
+	before, events := p.observe(), p.sim.mesos.countEvents()
 	v := p.readViews()
 	all := p.run("", "why")
 
-	// The commands take some time, in which the status can change.
+	// The commands take some time, in which the status can change. After a crash, it can also change back.
 	after := p.observe()
-	if before.Status != after.Status || (before.Degradation == nil) != (after.Degradation == nil) {
+	hasCrashed := p.crashes() && p.sim.mesos.countEvents() != events
+	if hasCrashed || before.Status != after.Status || (before.Degradation == nil) != (after.Degradation == nil) {
 		return
 	}
 
@@ -216,17 +278,18 @@ func (p *disturbedPlay) judgeAgreement() {
 		p.require(strings.Contains(plainText(markup), status), ViewsAgree, columnUI, problem, status+"\n"+plainText(markup))
 	}
 
-	if after.Degradation != nil {
-		// Missing instances are a harm too, and the cause of failed requests.
-		lacksInstances := after.Status.NeedsAttention() && 2*after.Serving <= after.Desired
-		p.require(after.Status.Tone() == core.ToneBroken || lacksInstances, ViewsAgree, columnWhy,
-			"the harm does not come first", v.why.output)
+	if len(before.Problems) > 0 && len(after.Problems) > 0 {
 		p.require(strings.Contains(all.output, p.apps[0]), ViewsAgree, columnWhy, "the list of problems omits the app", all.output)
 		p.require(strings.Contains(v.listPage, "Needs attention"), ViewsAgree, columnUI, "the app does not need attention", after.String())
+		p.require(!strings.Contains(v.clusterPage, allHealthy), ViewsAgree, columnUI, "the cluster's page is green", after.String())
+	}
+	if before.isHarmFirst() && after.isHarmFirst() {
+		title := p.titleOfAppPage(v)
+		p.require(strings.Contains(title, `class="status bad"`), ViewsAgree, columnUI, "the harm is not red", title)
+	}
+	if after.has(types.ProblemGatewayOutage, types.ProblemUnobserved) {
+		p.require(v.cluster.code != 0, ViewsAgree, columnCluster, "the command succeeds", v.cluster.output)
 	}
 
-	claims := slices.DeleteFunc(p.claims(), func(c claim) bool {
-		return !slices.Contains([]string{"the memory", "a secret", "a certificate", "another team's app"}, c.name)
-	})
-	p.judgeClaims(claims, columnWhy, v.why.output)
+	p.judgeClaimsInViews(p.disturbedClaims(), v)
 }
