@@ -11,7 +11,7 @@ raises the sizes and enforces the time limits:
 The cells are the gate for safe releases. They combine 7 bad and 7 good versions with 6 ways to change an app. The long table
 repeats those versions with one request per second and a monitor, and releases gunicorn, Node, nginx with php-fpm, a JVM and Redis.
 
-The row for --marathon_lb needs root, HAProxy, a checkout of marathon-lb, and Debian's python3-requests, -jwt, -pycurl and -dateutil:
+The rows for --marathon_lb need root, HAProxy, a checkout of marathon-lb, and Debian's python3-requests, -jwt, -pycurl and -dateutil:
 
 	go test ./traffic -v -timeout 30m -traffic.long -run TestReleases/marathon-lb -traffic.marathon-lb /src/marathon-lb
 */

@@ -9,10 +9,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"stadion/cmd/stadion/incidents"
 	"stadion/compat-tests/harness"
+	"stadion/compat-tests/testapp"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/pkitest"
@@ -22,13 +25,8 @@ import (
 // reloadScript starts and reloads HAProxy as marathon-lb's image does.
 const reloadScript = `if [ -s pid ]; then kill -USR2 "$(cat pid)"; else haproxy -W -db -f haproxy.cfg & echo $! >pid; fi`
 
-// startMarathonLBCluster starts two servers that read the statistics of the real marathon-lb, which runs as an app and binds its usual
-// ports. No alert may fire.
-func startMarathonLBCluster(t *testing.T) *cluster {
-	if *marathonLBPath == "" {
-		t.Skip("needs -traffic.marathon-lb")
-	}
-
+// startQuietMarathonLBCluster is like startMarathonLBCluster, and fails the test if an alert fires.
+func startQuietMarathonLBCluster(t *testing.T) *cluster {
 	alertmanager := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var alerts []struct{ Labels map[string]string }
 		if err := json.NewDecoder(r.Body).Decode(&alerts); err != nil {
@@ -42,9 +40,40 @@ func startMarathonLBCluster(t *testing.T) *cluster {
 	}))
 	t.Cleanup(alertmanager.Close)
 
-	c := startServers(t, harness.ClusterOptions{
-		Servers: 2, ServerFlags: []string{"--marathon_lb=/marathon-lb", "--alertmanager_url", alertmanager.URL},
-	})
+	return startMarathonLBCluster(t, "--alertmanager_url", alertmanager.URL)
+}
+
+// degradedMessages holds the status of the alert AppDegraded in each message that startAlertingMarathonLBCluster has received.
+var degradedMessages = make(chan string, 1000)
+
+// startAlertingMarathonLBCluster is like startMarathonLBCluster with a webhook and shorter delays of alerts.
+func startAlertingMarathonLBCluster(t *testing.T) *cluster {
+	webhook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var message incidents.Message
+		if err := json.NewDecoder(r.Body).Decode(&message); err != nil {
+			t.Error(err)
+		}
+		for _, alert := range message.Alerts {
+			if alert.Labels["alertname"] == string(core.AlertAppDegraded) {
+				t.Logf("%s %s: %s", time.Now().Format(time.TimeOnly), alert.Status, alert.Annotations["summary"])
+				degradedMessages <- alert.Status
+			}
+		}
+	}))
+	t.Cleanup(webhook.Close)
+
+	file := writeFile(t, "alerts.yaml", fmt.Sprintf("{webhooks: {team: {url: '%s'}}, routes: {/: 'webhook:team'}}", webhook.URL))
+	return startMarathonLBCluster(t, "--alerts_file", file, "--test_settings=alerts_speedup=20")
+}
+
+// startMarathonLBCluster starts two servers that read the statistics of the real marathon-lb, which runs as an app and binds its usual
+// ports.
+func startMarathonLBCluster(t *testing.T, serverFlags ...string) *cluster {
+	if *marathonLBPath == "" {
+		t.Skip("needs -traffic.marathon-lb")
+	}
+
+	c := startServers(t, harness.ClusterOptions{Servers: 2, ServerFlags: append(serverFlags, "--marathon_lb=/marathon-lb")})
 	c.proxyURL = "http://127.0.0.1:80"
 
 	// Debian's interpreter is the one that finds the packages python3-requests, python3-jwt and python3-pycurl.
@@ -126,5 +155,72 @@ func observeThroughMarathonLB(s *site) {
 	s.t.Logf("the instance was named after %s:\n%s", time.Since(brokenAt).Round(time.Second), output)
 	if elapsed := time.Since(brokenAt); elapsed > 2*time.Minute {
 		s.t.Errorf("the instance was named after %s, want at most 2m", elapsed)
+	}
+}
+
+// hangBehindMarathonLB lets every request hang during reloads of HAProxy and a failover. The problem must keep its beginning, and its alert
+// must resolve only after the hang.
+func hangBehindMarathonLB(s *site) {
+	var isHanging atomic.Bool
+	s.rate = 3
+	s.clients = func(s *site) testapp.Sender {
+		return func(n int) testapp.Result {
+			r := s.request("/")
+			if isHanging.Load() {
+				r = s.request("/?wait=1m")
+			}
+			r.Timeout = 35 * time.Second // HAProxy gives up after 30 seconds.
+			return s.send(r, n)
+		}
+	}
+	s.start(s.define(oldVersion, nil))
+	s.observe(15)
+
+	degradation := func() *types.RequestDegradation {
+		return decode[types.StatusDetail](s.t, s.call("GET", "/v2/status/apps"+s.id, nil)).Degradation
+	}
+	isHanging.Store(true)
+	await(s.t, "the hang is reported", func() (bool, string) { return degradation() != nil, "" })
+	since := degradation().Since
+
+	// marathon-lb reloads HAProxy for each change of another app.
+	other := newSite(s.session, "/other")
+	hasFired := false
+	reloadAndWatch := func() {
+		s.put(other.define(version{Name: time.Now().String()}, nil), "?force=true")
+		for range 40 {
+			s.observe(1)
+			if d := degradation(); d == nil || d.Since != since {
+				s.t.Fatalf("the degradation is %+v during the hang, want one since %s", d, since)
+			}
+			for len(degradedMessages) > 0 {
+				if hasFired = <-degradedMessages == "firing"; !hasFired {
+					s.t.Fatal("the alert has resolved during the hang")
+				}
+			}
+		}
+	}
+
+	for reloads := 0; !hasFired; reloads++ {
+		if reloads == 7 {
+			s.t.Fatal("no alert has fired")
+		}
+		reloadAndWatch()
+	}
+	s.replaceLeader(s.t, (*harness.Process).Kill)
+	reloadAndWatch()
+	reloadAndWatch()
+
+	isHanging.Store(false)
+	s.t.Logf("%s the hang has ended", time.Now().Format(time.TimeOnly))
+	await(s.t, "the degradation ends", func() (bool, string) { return degradation() == nil, "" })
+
+	// A new leader observes the requests for five minutes before it resolves an alert.
+	for status, timeout := "", time.After(7*time.Minute); status != "resolved"; {
+		select {
+		case status = <-degradedMessages:
+		case <-timeout:
+			s.t.Fatal("the alert has not resolved after the hang")
+		}
 	}
 }

@@ -98,7 +98,9 @@ var table = []struct {
 		{"binds-late", long, releaseByPUT(3, testapp.BindsLate)},
 		{"warms-up", long, releaseByPUT(3, testapp.WarmsUp)},
 	}},
-	{name: "marathon-lb", start: startMarathonLBCluster, hasOwnNetwork: true, rows: []row{{"verdict", long, observeThroughMarathonLB}}},
+	{name: "marathon-lb", start: startQuietMarathonLBCluster, hasOwnNetwork: true, rows: []row{{"verdict", long, observeThroughMarathonLB}}},
+	{name: "marathon-lb-hang", start: startAlertingMarathonLBCluster, hasOwnNetwork: true,
+		rows: []row{{"hang", long, hangBehindMarathonLB}}},
 	{name: "partitions", start: startLinkedCluster, hasOwnNetwork: true, rows: []row{{"failing-leaders", long, upgradeWhileLeadersFail}}},
 	{name: "kubernetes", start: startKubernetesCluster, rows: slices.Concat(cells(ways[:1], long), []row{
 		{"all-fail", long, rejectByResponses(version{Name: "new", ErrorPercent: 100})},
