@@ -64,7 +64,8 @@ func webApp(id string, n, version int) object {
 	a["labels"] = object{"tier": []string{"web", "worker", "db"}[n%3], "HAPROXY_GROUP": "external",
 		"HAPROXY_0_VHOST": strings.ReplaceAll(id[1:], "/", "-") + ".example.com"}
 	if n%20 == 19 {
-		a["container"] = object{"type": "MESOS", "volumes": []object{{"containerPath": "data", "mode": "RW", "persistent": object{"size": 64}}}}
+		volume := object{"containerPath": "data", "mode": "RW", "persistent": object{"size": 64}}
+		a["container"] = object{"type": "MESOS", "volumes": []object{volume}}
 	}
 	return a
 }

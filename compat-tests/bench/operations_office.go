@@ -147,7 +147,8 @@ func (o *office) startCluster(httpsPort string) error {
 // openEntrances logs the users in.
 func (o *office) openEntrances(tlsURL, standbyURL string) error {
 	o.admin = entrance{name: adminEntrance, user: adminName, url: o.url, client: o.client}
-	o.limited = entrance{name: "limited user", user: limitedName, url: o.url, client: clientWith("Authorization", basicLogin(limitedName), nil)}
+	o.limited = entrance{name: "limited user", user: limitedName, url: o.url,
+		client: clientWith("Authorization", basicLogin(limitedName), nil)}
 
 	server, err := url.Parse(o.url)
 	if err != nil {

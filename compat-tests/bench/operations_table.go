@@ -14,11 +14,10 @@ import (
 //go:embed operations.txt
 var operationsTable string
 
-// The kinds of rows.
+// The kinds of rows that need more than running the operation.
 const (
 	kindOne  = "one"
 	kindAll  = "all"
-	kindDo   = "do"
 	kindWait = "wait"
 	kindSkip = "skip"
 )
