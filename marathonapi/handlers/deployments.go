@@ -47,9 +47,10 @@ const maxFullExplanations = 20
 func (s *Server) newStallExplainer(r *request) render.StallExplainer {
 	now := core.NewTimestamp(s.now())
 	explained := 0
-	return func(stall state.Stall) *explain.Explanation {
+	return func(stall state.Stall) render.StallCause {
 		explained++
-		return explain.Stall(&r.snap.View, s.cfg.Offers, stall, now, r.caller().MayView, explained > maxFullExplanations)
+		x := explain.Stall(&r.snap.View, s.cfg.Offers, stall, now, r.caller().MayView, explained > maxFullExplanations)
+		return render.StallCause{WaitingFor: string(x.WaitingFor), Text: x.Text, Diagnosis: x.Diagnosis}
 	}
 }
 

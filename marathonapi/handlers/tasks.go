@@ -59,3 +59,21 @@ func (s *Server) listGroupTasks(r *request) error {
 	}
 	return s.respondTasks(r, r.visibleApps(id), nil, false)
 }
+
+// respondTextTasks writes the plain text task list of Marathon 1.9. It has one line per app and service port, with the
+// addresses of the running tasks.
+func (r *request) respondTextTasks(list []render.ListedApp) error {
+	format := render.TextFormat{AddressWithoutHostPort: r.translator.AddressWithoutHostPort}
+	for _, n := range r.QueryParams()["containerNetworks"] {
+		format.Networks = append(format.Networks, strings.Split(n, ",")...)
+	}
+
+	h := r.Response().Header()
+	h.Set("Content-Type", typeText)
+	return render.Stream(r.Response(), func(e *render.Encoder) {
+		for _, a := range list {
+			e.TextTasks(r.snap, a.App, format)
+			e.FlushIfFull()
+		}
+	})
+}

@@ -4,12 +4,18 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/observed"
-	"stadion/marathonapi/status/explain"
 	"stadion/offers"
 )
 
 // StallExplainer returns the explanation for a stalled deployment.
-type StallExplainer func(state.Stall) *explain.Explanation
+type StallExplainer func(state.Stall) StallCause
+
+// StallCause holds the parts of an app's explanation that the list of deployments shows.
+type StallCause struct {
+	WaitingFor string
+	Text       string
+	Diagnosis  *core.Diagnosis // may be nil
+}
 
 // Deployment encodes a running or failed deployment. Fields that extend Marathon's format are included only on request, because
 // some clients fail on unknown keys. The "failure" and "stall" fields are included only if explainStall is non-nil, and
@@ -99,11 +105,11 @@ func (e *Encoder) affectedIDs(list []core.Action, pods bool) {
 
 // stall encodes the reason that a deployment is stalled. It includes the spec's last task failure and the most frequent
 // reason for which offers were rejected.
-func (e *Encoder) stall(snap *state.Snapshot, stall *state.Stall, explanation *explain.Explanation) {
+func (e *Encoder) stall(snap *state.Snapshot, stall *state.Stall, explanation StallCause) {
 	e.Raw(`{"since":`)
 	e.Timestamp(stall.Since)
 	e.StrField(`,"spec":`, string(stall.Spec))
-	e.StrField(`,"waitingFor":`, string(explanation.WaitingFor))
+	e.StrField(`,"waitingFor":`, explanation.WaitingFor)
 	e.StrField(`,"text":`, explanation.Text)
 	if explanation.Diagnosis != nil {
 		e.StrField(`,"sentence":`, explanation.Diagnosis.Sentence)
