@@ -43,11 +43,21 @@ func getAllPages[T, R any](s backend, path string, query url.Values, limit int, 
 		limit = math.MaxInt
 	}
 
+	// Only the lists of apps and instances get long enough to need larger pages.
+	laterPageRows := types.MaxLimit
+	if path == "/v2/status/apps" || path == "/v2/status/instances" {
+		laterPageRows = types.MaxStatusLimit
+	}
+
 	var all *T
 	for offset, pageRows := 0, types.MaxLimit; offset < limit; {
 		query.Set("offset", strconv.Itoa(offset))
 		query.Set("limit", strconv.Itoa(min(limit-offset, pageRows)))
 		page, err := getAs[T](s, path, query)
+		if pageRows > types.MaxLimit && isKind(err, core.BadRequest) { // A server that is still being upgraded rejects larger pages.
+			pageRows, laterPageRows = types.MaxLimit, types.MaxLimit
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -61,11 +71,8 @@ func getAllPages[T, R any](s backend, path string, query url.Values, limit int, 
 			break
 		}
 
-		// Only the lists of apps and instances get long enough to need larger pages.
 		offset += pageRows
-		if path == "/v2/status/apps" || path == "/v2/status/instances" {
-			pageRows = types.MaxStatusLimit
-		}
+		pageRows = laterPageRows
 	}
 	return all, nil
 }
