@@ -215,9 +215,10 @@ func (p *disturbedPlay) mayBlameRelease() bool {
 // disturbedClaims is like claims, but accepts the statements that a disturbance makes true.
 func (p *disturbedPlay) disturbedClaims() []claim {
 	isTrue := map[string]bool{
-		"a rollback":  p.mayBlameRelease() || p.in.has(canary, waitingScaleUp), // A deployment that waits can be undone.
-		"the release": p.mayBlameRelease(),
-		"an agent":    p.in.has(drain),
+		"a rollback":   p.mayBlameRelease() || p.in.has(canary, waitingScaleUp), // A deployment that waits can be undone.
+		"the release":  p.mayBlameRelease(),
+		"an agent":     p.in.has(drain),
+		"the database": p.in.has(drain),
 		// The diagnosis names an instance whose kill waits for the gateways.
 		"a healthy instance": p.Cause == Gateways && p.in.has(drain, kill),
 	}
