@@ -101,6 +101,13 @@ func (o *office) close() {
 		_ = o.provider.Shutdown() // The benchmark no longer needs the provider.
 	}
 	o.standby.stop()
+	if o.isReal && o.relay != nil {
+		// The processes of tasks would outlive the emulator.
+		_, err := o.do(http.MethodDelete, "/v2/groups?force=true", nil)
+		if err := errors.Join(err, o.awaitDeployments()); err != nil {
+			fmt.Fprintln(os.Stderr, "bench:", err)
+		}
+	}
 	if o.cluster != nil {
 		o.cluster.close()
 	}
