@@ -147,12 +147,12 @@ func (c *Builder) withField(tree core.Tree, spec core.RunSpec, field string, val
 			return nil, err
 		}
 	}
-	fields[field] = access.JsonOrNil(value)
+	fields[field] = access.JSONOrNil(value)
 
 	if spec.IsPod() {
-		return c.Request.Definitions.PutPod(spec.SpecID(), access.JsonOrNil(fields), tree)
+		return c.Request.Definitions.PutPod(spec.SpecID(), access.JSONOrNil(fields), tree)
 	}
-	return c.Request.Definitions.PatchApp(spec.SpecID(), access.JsonOrNil(fields), tree)
+	return c.Request.Definitions.PatchApp(spec.SpecID(), access.JSONOrNil(fields), tree)
 }
 
 func (c *Builder) withInstances(tree core.Tree, spec core.RunSpec, n int) (core.RunSpec, error) {

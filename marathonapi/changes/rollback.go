@@ -81,7 +81,8 @@ func (c *Builder) rollbackTarget(id core.PathID, current core.RunSpec) (core.Run
 		if stable, isStored := view.SpecAt(id, abandoned.Fallback); isStored {
 			return stable, nil
 		}
-		return nil, core.Errorf(core.NotFound, "%s was deleted before its last version was promoted. Specify a version from its history.", id)
+		return nil, core.Errorf(core.NotFound,
+			"%s was deleted before its last version was promoted. Specify a version from its history.", id)
 	}
 
 	if healthy, ok := explain.LastGoodVersion(view, current); ok {

@@ -27,6 +27,7 @@ const (
 	// Once the limit is reached, the remaining definitions are not checked.
 	maxFitEffort = 1_000_000
 
+	// PlacementRemedy is the advice in a warning about instances that fit no agent.
 	PlacementRemedy = "change the definition, or add agents"
 )
 

@@ -173,8 +173,8 @@ func recordRestore(record *auth.AuditRecord, result types.RestoreResult, withTok
 		ID:     core.Root,
 		Change: "restore",
 		Diff: map[string]auth.FieldChange{
-			"backupCreated": {To: access.JsonOrNil(result.Created)},
-			paramWithTokens: {To: access.JsonOrNil(withTokens)},
+			"backupCreated": {To: access.JSONOrNil(result.Created)},
+			paramWithTokens: {To: access.JSONOrNil(withTokens)},
 		},
 	})
 

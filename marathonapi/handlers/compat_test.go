@@ -58,7 +58,7 @@ func (r oldRig) expectNoChange(version, method, path, body string) {
 	r.send(version, method, path, body)
 	if after, _ := r.loop.Snapshot().Spec("/g/a"); !after.SameDefinition(before) {
 		r.Errorf("%s %s %s changed the definition\nfrom %s\nto   %s", method, path, body,
-			access.JsonOrNil(before), access.JsonOrNil(after))
+			access.JSONOrNil(before), access.JSONOrNil(after))
 	}
 }
 
@@ -103,7 +103,7 @@ func withoutVersion(app gjson.Result) string {
 		panic(err)
 	}
 	delete(fields, "version")
-	return string(access.JsonOrNil(fields))
+	return string(access.JSONOrNil(fields))
 }
 
 func TestUnchangedDefinitionsRestartNothingInAnyVersion(t *testing.T) {

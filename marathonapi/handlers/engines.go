@@ -130,7 +130,7 @@ func (s *Server) move(r *request, ids []core.PathID, req types.EngineRequest) (r
 		return s.update(r, r.boolParam("force"), nil, func(tree core.Tree) (core.Change, error) {
 			return core.Change{
 				GroupID:  core.Root,
-				Engines:  engines.EnginesToStore(tree, ids, req.Engine),
+				Engines:  engines.ToStore(tree, ids, req.Engine),
 				Move:     move,
 				EngineOf: s.cfg.Offers.EngineOf,
 			}, nil

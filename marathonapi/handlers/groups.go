@@ -190,7 +190,8 @@ func (s *Server) getGroupVersion(r *request) error {
 	}
 
 	embed := r.groupEmbeds() // Apps in an old version have no runtime state to embed.
-	return s.respondGroup(r, tree, g, render.Embeds{Groups: embed.Groups, Apps: embed.Apps, Pods: embed.Pods, Translation: embed.Translation})
+	return s.respondGroup(r, tree, g,
+		render.Embeds{Groups: embed.Groups, Apps: embed.Apps, Pods: embed.Pods, Translation: embed.Translation})
 }
 
 func (s *Server) createGroup(r *request) error {

@@ -83,7 +83,7 @@ func (s *Server) deployJobs(r *request) error {
 		for _, definition := range definitions {
 			if err := s.saveJob(c, definition); err != nil {
 				status, body := errorResponse(c.Request, err)
-				partial := dialect.ExtendedDefinition{Definition: access.JsonOrNil(body), Extra: c.ReleasesOf(accepted)}
+				partial := dialect.ExtendedDefinition{Definition: access.JSONOrNil(body), Extra: c.ReleasesOf(accepted)}
 				return errors.Join(&dialect.HTTPError{Status: status, Body: partial}, err)
 			}
 			accepted = append(accepted, jobfile.Key(definition))
@@ -181,7 +181,7 @@ func (s *Server) planReleasedJob(r *request, c dialect.Call, definition editable
 		// The job's own API words the error.
 		method, path := jobfile.SaveRequest(definition, out.Exists)
 		status, body := errorResponse(&http.Request{Method: method, URL: &url.URL{Path: path}}, err)
-		out.Rejection = &types.Rejection{Status: status, Body: access.JsonOrNil(body)}
+		out.Rejection = &types.Rejection{Status: status, Body: access.JSONOrNil(body)}
 		return out
 	}
 

@@ -528,7 +528,8 @@ var otherRoutes = []Route{
 	},
 	{
 		Method: "GET", Pattern: "/v2/plugins", Produces: jsonOnly, Summary: "list plugins",
-		Difference: "always empty", Response: openapi.ObjectWith("PluginList", "plugins", openapi.SchemaOf[[]openapi.Object]()), Needs: needAny,
+		Difference: "always empty", Response: openapi.ObjectWith("PluginList", "plugins", openapi.SchemaOf[[]openapi.Object]()),
+		Needs:  needAny,
 		handle: (*Server).listPlugins,
 	},
 	{

@@ -28,7 +28,7 @@ func withFields(t *testing.T, object, fields string) string {
 			t.Fatalf("%s: %v", text, err)
 		}
 	}
-	return string(access.JsonOrNil(merged))
+	return string(access.JSONOrNil(merged))
 }
 
 // store puts an app without the API's validation, like an import or an earlier release.
@@ -153,7 +153,7 @@ func TestEveryRouteAppliesEveryRule(t *testing.T) {
 // checkRollbacks puts an invalid version into the history of an app and tries to return to it.
 func checkRollbacks(r *rig, valid *core.App, update, want string) {
 	invalid := new(core.App)
-	if err := json.Unmarshal([]byte(withFields(r.T, string(access.JsonOrNil(valid)), update)), invalid); err != nil {
+	if err := json.Unmarshal([]byte(withFields(r.T, string(access.JSONOrNil(valid)), update)), invalid); err != nil {
 		r.Fatal(err)
 	}
 	if invalid.Instances > 3 {

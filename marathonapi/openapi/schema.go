@@ -169,7 +169,8 @@ func (c *components) ofStruct(t reflect.Type, use usage, place string) Object {
 		return ref(name)
 	}
 	if _, isTaken := c.schemas[name]; isTaken {
-		c.errs = append(c.errs, fmt.Errorf("the name %s of the schema for %v is taken; choose another name in Document.SchemaNames", name, t))
+		c.errs = append(c.errs, fmt.Errorf("the name %s of the schema for %v is taken; choose another name in Document.SchemaNames",
+			name, t))
 		return ref(name)
 	}
 

@@ -162,7 +162,7 @@ func compareDefinition(from, to any) (isChanged bool, fields []string, err error
 		fields, err = deployments.ChangedFields(spec, to.(core.RunSpec))
 		return len(fields) > 0, fields, err
 	}
-	return !slices.Equal(access.JsonOrNil(from), access.JsonOrNil(to)), nil, nil
+	return !slices.Equal(access.JSONOrNil(from), access.JSONOrNil(to)), nil, nil
 }
 
 // VerifiedBackup is a backup that is ready to be restored.

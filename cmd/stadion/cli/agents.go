@@ -186,7 +186,8 @@ func (c *invocation) drainAndWait(agent types.Agent, timeout time.Duration) erro
 		return err
 	case last.subject != "":
 		return toError(err).
-			withHint("The instances have left %s, but a replacement is not ready. Details: %s", agent.Host, c.commandf("why %s", last.subject))
+			withHint("The instances have left %s, but a replacement is not ready. Details: %s", agent.Host,
+				c.commandf("why %s", last.subject))
 	case last.blocker != "":
 		return toError(err).
 			withHint("The drain continues. To stop the instance without a replacement: %s",
@@ -272,7 +273,8 @@ func replacementProgress(apps []types.Row, awaited map[core.PathID]int) *progres
 func (c *invocation) printDrained(agent types.Agent, apps []types.Row, awaited map[core.PathID]int) {
 	for _, row := range apps {
 		if row.Serving < min(awaited[row.ID], row.Desired) {
-			c.log.printLine("%s has only %d of %d instances ready. Details: %s", row.ID, row.Serving, row.Desired, c.commandf("why %s", row.ID))
+			c.log.printLine("%s has only %d of %d instances ready. Details: %s", row.ID, row.Serving, row.Desired,
+				c.commandf("why %s", row.ID))
 		}
 	}
 

@@ -254,7 +254,8 @@ func (c *invocation) killRuns(o *confirmation, args []string) error {
 		}
 	}
 	if len(runs) == 0 {
-		return exitErrorf(exitUsage, "%s has no matching active run.", job.ID).withHint("List its runs: %s", c.commandf("history %s", job.ID))
+		return exitErrorf(exitUsage, "%s has no matching active run.", job.ID).
+			withHint("List its runs: %s", c.commandf("history %s", job.ID))
 	}
 
 	if err := o.confirm(c, fmt.Sprintf("Kill %s of %s", format.Count(len(runs), "run"), job.ID), ""); err != nil {

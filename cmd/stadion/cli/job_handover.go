@@ -99,7 +99,8 @@ func (c *invocation) handOverJobs(o *jobHandoverOptions, _ []string) error {
 		c.log.printLine("Check the output of the listed jobs, and start a job manually if its work is missing.")
 	}
 	if err != nil {
-		return toError(err).withHint("The handover is incomplete. Fix the problem and try again: %s", c.commandf("job handover %s URL", flag))
+		return toError(err).withHint("The handover is incomplete. Fix the problem and try again: %s",
+			c.commandf("job handover %s URL", flag))
 	}
 	return nil
 }

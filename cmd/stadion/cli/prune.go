@@ -85,7 +85,8 @@ func (c *invocation) findObsoleteSpecs(p pruning) (ids []string, err error) {
 	for _, id := range undefined {
 		switch d := states[id].Detail; {
 		case d.Resident:
-			c.suggest("%s is not pruned, because it has persistent volumes. Delete it with its data: %s", d.ID, c.commandf("delete %s", d.ID))
+			c.suggest("%s is not pruned, because it has persistent volumes. Delete it with its data: %s", d.ID,
+				c.commandf("delete %s", d.ID))
 		case d.Kind != types.KindNone:
 			ids = append(ids, string(d.ID))
 		}

@@ -73,7 +73,8 @@ func TestNoLiteralSuggestsACommandWithoutTheServer(t *testing.T) {
 			}
 
 			// A help text knows no server. The other exceptions only name the running command, or describe one that runs on a server.
-			isExempt := field == "long" || name == "help.go" || field == "connectOldScheduler" || strings.Contains(literal, "if root runs it")
+			isExempt := field == "long" || name == "help.go" || field == "connectOldScheduler" ||
+				strings.Contains(literal, "if root runs it")
 			if kind != token.STRING || isExempt || !suggestion.MatchString(needsNoServer.ReplaceAllString(literal, "")) {
 				continue
 			}

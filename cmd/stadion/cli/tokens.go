@@ -166,7 +166,8 @@ func (c *invocation) resolveTokenID(ref string) (string, error) {
 	switch len(matches) {
 	case 0:
 		return "", exitErrorf(exitFailed, `There is no token with this ID or name. The token of a service account requires the `+
-			`permission "tokens", and that of another user also requires its ID.`).withHint("List them: %s", c.commandf("token list --all-users"))
+			`permission "tokens", and that of another user also requires its ID.`).
+			withHint("List them: %s", c.commandf("token list --all-users"))
 	case 1:
 		return matches[0].ID, nil
 	}

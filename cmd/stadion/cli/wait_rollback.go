@@ -41,7 +41,8 @@ func (w *changeWatcher) awaitRollback(cause *Error) error {
 	rollback.stopsAtCanaries = true
 	rollback.isRollback = true
 	if err := w.poll(0, rollback.resumeCommand(), rollback.checkProgress); err != nil {
-		return cause.withHint("The rollback has not finished: %v\nCheck the deployments: %s", toError(err).Err, w.commandf("deployment list"))
+		return cause.withHint("The rollback has not finished: %v\nCheck the deployments: %s", toError(err).Err,
+			w.commandf("deployment list"))
 	}
 
 	states, err := w.backend.getBriefStates(w.deletes)
@@ -54,8 +55,8 @@ func (w *changeWatcher) awaitRollback(cause *Error) error {
 	}
 
 	if len(w.specs) > 1 {
-		return cause.withHint("The change was rolled back for the failed app and the apps that waited for it or share its image. Details: %s",
-			w.commandf("deployment show %s", shortID(w.deployment)))
+		return cause.withHint("The change was rolled back for the failed app and the apps that waited for it or share its image. "+
+			"Details: %s", w.commandf("deployment show %s", shortID(w.deployment)))
 	}
 	return cause.withHint("The change was rolled back. Details: %s", w.commandf("history %s", w.ids()[0]))
 }

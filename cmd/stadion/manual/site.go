@@ -94,7 +94,8 @@ func (s *site) readNavigation(index *page) {
 			title = index.plainText(block)
 		case ast.KindList:
 			if entries := s.linkedPages(index, block); len(entries) > 0 {
-				s.navigation = append(s.navigation, navigationGroup{Title: title, Entries: entries, IsFolded: len(s.navigation) >= openGroups})
+				isFolded := len(s.navigation) >= openGroups
+				s.navigation = append(s.navigation, navigationGroup{Title: title, Entries: entries, IsFolded: isFolded})
 			}
 		}
 	}

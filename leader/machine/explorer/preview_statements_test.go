@@ -40,7 +40,8 @@ func TestPreviewOfTheEndOfADrain(t *testing.T) {
 	api := newFrozenAPI(r)
 	defer api.server.Close()
 	_, body := api.send(apiRequest{"DELETE", "/v2/agents/" + agent + "/drain?", nil}, "dryRun=true")
-	if !strings.Contains(string(body), "Also affects /db, /web, with") || !strings.Contains(string(body), "0 waiting instances instead of") {
+	if !strings.Contains(string(body), "Also affects /db, /web, with") ||
+		!strings.Contains(string(body), "0 waiting instances instead of") {
 		t.Errorf("want the end of the waits of /db and /web in %s", body)
 	}
 }

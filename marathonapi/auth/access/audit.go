@@ -59,8 +59,8 @@ func addAuditEntries(rec *auth.AuditRecord, tree core.Tree, ch core.Change) {
 	for _, g := range ch.PutGroups {
 		e := auth.Entry{ID: g.ID, Change: "group", Diff: map[string]auth.FieldChange{}}
 		old, _ := tree.Group(g.ID)
-		e.Diff["dependencies"] = auth.FieldChange{From: JsonOrNil(old.Dependencies), To: JsonOrNil(g.Dependencies)}
-		e.Diff["enforceRole"] = auth.FieldChange{From: JsonOrNil(old.EnforceRole), To: JsonOrNil(g.EnforceRole)}
+		e.Diff["dependencies"] = auth.FieldChange{From: JSONOrNil(old.Dependencies), To: JSONOrNil(g.Dependencies)}
+		e.Diff["enforceRole"] = auth.FieldChange{From: JSONOrNil(old.EnforceRole), To: JSONOrNil(g.EnforceRole)}
 		rec.Add(e)
 	}
 }
@@ -149,8 +149,8 @@ func withoutEqualFields(old, spec core.RunSpec) (_, _ core.RunSpec) {
 	return oldApp, app
 }
 
-// JsonOrNil encodes a small value as JSON. It returns nil if encoding fails.
-func JsonOrNil(v any) []byte {
+// JSONOrNil encodes a small value as JSON. It returns nil if encoding fails.
+func JSONOrNil(v any) []byte {
 	data, err := core.EncodeJSON(v)
 	if err != nil {
 		return nil
@@ -179,7 +179,7 @@ func newEngineAuditEntry(id core.PathID, from, to string) auth.Entry {
 	return auth.Entry{
 		ID:     id,
 		Change: "engine",
-		Diff:   map[string]auth.FieldChange{"engine": {From: JsonOrNil(from), To: JsonOrNil(to)}},
+		Diff:   map[string]auth.FieldChange{"engine": {From: JSONOrNil(from), To: JSONOrNil(to)}},
 	}
 }
 

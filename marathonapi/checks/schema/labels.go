@@ -49,7 +49,8 @@ var LabelGroups = []LabelGroup{
 				"See [Bound apps](groups.md#bound-apps)."},
 		{"STADION_ENGINE", "`mesos`, `kubernetes`",
 			"The engine that runs the instances. It overrides `--default_engine`. " +
-				"It has no effect after `stadion move`, which [stores the engine](kubernetes-administration.md#how-the-engine-is-selected)."},
+				"It has no effect after `stadion move`, which " +
+				"[stores the engine](kubernetes-administration.md#how-the-engine-is-selected)."},
 	}},
 	{"Kubernetes", "These labels have no effect on Mesos.", []Label{
 		{"STADION_SERVICE", "A name, `headless`, `none`",

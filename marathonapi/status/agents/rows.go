@@ -21,10 +21,12 @@ import (
 	"stadion/offers/inspect"
 )
 
+// The sizes of a list of agents.
 const (
-	AgentsPerPage, MaxAgentsPerPage = 50, 1000
-	AppsPerListedAgent              = 16
-	MaxAgentSearchWords             = 16 // maximum number of words in the q parameter
+	AgentsPerPage       = 50
+	MaxAgentsPerPage    = 1000
+	AppsPerListedAgent  = 16
+	MaxAgentSearchWords = 16 // maximum number of words in the q parameter
 )
 
 // Row combines the engine's description of an agent with the instances and the drain that the scheduler's state

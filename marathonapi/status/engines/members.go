@@ -142,10 +142,10 @@ type Service struct {
 	Kubectl    string // starts the suggested kubectl commands; "kubectl" if it is empty
 }
 
-// EnginesToStore returns a value for core.Change.Engines that assigns the named engine to every app, pod and group that
+// ToStore returns a value for core.Change.Engines that assigns the named engine to every app, pod and group that
 // the IDs select. It also clears the stored engine of each subgroup of a selected group, so that new apps in the
 // subgroup inherit the engine of the selected group.
-func EnginesToStore(tree core.Tree, ids []core.PathID, name string) map[core.PathID]string {
+func ToStore(tree core.Tree, ids []core.PathID, name string) map[core.PathID]string {
 	stored := make(map[core.PathID]string)
 	for _, id := range ids {
 		for _, spec := range SelectSpecs(tree, id) {

@@ -454,7 +454,7 @@ func (s *situation) diagnoseUnreachable(i *core.Instance) core.Diagnosis {
 	// A wipe destroys persistent volumes, and its replacement may be a second writer of an external volume.
 	switch {
 	case len(core.SingleWriterVolumes(s.spec)) > 0:
-		a.Outlook = cmp.Or(a.Outlook, "If you are sure that the machine is off, kill the task with a wipe, which keeps the external volume.")
+		a.Outlook = cmp.Or(a.Outlook, "If the machine is certainly off, kill the task with a wipe, which keeps the external volume.")
 	case i.Reservation == nil:
 		a.Advice = slices.Insert(a.Advice, 0, core.Advice{Label: "Replace now", Verb: core.AdviceWipe, Target: string(i.ID)})
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 func (s *Service) agentNames(snap *state.Snapshot) observed.AgentNames {
-	return observed.AgentNames{Cluster: &snap.View, Config: &*s.Offers}
+	return observed.AgentNames{Cluster: &snap.View, Config: s.Offers}
 }
 
 // addAgentServices adds the gateways of agents to the facts about a cluster. Those with the most common settings count as one.

@@ -69,6 +69,7 @@ func (g *Reports) AddCertificates(list *types.Expiries, snap *state.Snapshot, no
 		}
 	}
 	if len(unknown) > 0 {
-		list.Notes = append(list.Notes, "These gateways have not reported their certificates: "+format.List(unknown, maxUnobservedNames)+".")
+		list.Notes = append(list.Notes,
+			"These gateways have not reported their certificates: "+format.List(unknown, maxUnobservedNames)+".")
 	}
 }

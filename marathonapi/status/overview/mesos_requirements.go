@@ -72,7 +72,7 @@ func (s *Service) mesosProblems(r access.Request, now core.Timestamp) (problems 
 
 // missingFeatureOf describes a feature that a spec needs and that none of its agents has, or returns "".
 func (s *Service) missingFeatureOf(r access.Request, spec core.RunSpec, now core.Timestamp) string {
-	view, cfg := &r.Snap.View, &*s.Offers
+	view, cfg := &r.Snap.View, s.Offers
 	if spec.InstanceCount() == 0 {
 		return ""
 	}

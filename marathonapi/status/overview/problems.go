@@ -25,6 +25,7 @@ const (
 // ProblemScope selects the sources of the cluster's problems. Each scope includes the previous ones.
 type ProblemScope int
 
+// The scopes, from the cheapest to the most complete.
 const (
 	ScopeSummary      ProblemScope = iota // cheap enough for every page and command
 	ScopeDetails                          // may scan all apps and gateways; needs the permission to view the root group

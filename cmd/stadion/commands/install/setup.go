@@ -67,8 +67,8 @@ func inspectEngines(ctx context.Context, f *flags.Values) (*setup.Marathon, erro
 	}
 
 	if f.Mesos.Master == "" && f.Kubeconfig == "" {
-		return nil, server.Errorf(server.ExitFlag, "the first machine of a cluster requires --master for Mesos, --kubeconfig for Kubernetes, "+
-			"or --takeover_from to replace a Marathon; to add this machine to a cluster, use --join")
+		return nil, server.Errorf(server.ExitFlag, "the first machine of a cluster requires --master for Mesos, "+
+			"--kubeconfig for Kubernetes, or --takeover_from to replace a Marathon; to add this machine to a cluster, use --join")
 	}
 
 	// The servers will have users even if the flags name none.
