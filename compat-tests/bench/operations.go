@@ -131,7 +131,7 @@ func (b *bench) recordOperations(c timesheets) {
 	recordWorst("operations-growth-one", func(v variant, s sample) (float64, bool) {
 		return c.growth(v), v.kind == kindOne && s.cpu() > minGrowthSeconds
 	})
-	recordWorst("operations-write-delay", func(v variant, s sample) (float64, bool) {
+	recordWorst("operations-write-delay", func(_ variant, s sample) (float64, bool) {
 		baseline := c.sibling(variant{entrance: adminEntrance}, labelOnlyApps).slowestWrite
 		return s.slowestWrite.Seconds() / baseline.Seconds(), baseline > 0
 	})
