@@ -138,7 +138,7 @@ func (c *invocation) drain(o *drainOptions, args []string) error {
 	}
 
 	for _, w := range plan.Warnings {
-		c.log.printLine("warning: %s", w)
+		c.log.printLine("warning: %s", c.relay(w.String()))
 	}
 	if o.dryRun {
 		c.out.printLine("%s: %s", c.clusterName(), c.relay(plan.Sentence))

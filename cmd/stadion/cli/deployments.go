@@ -103,7 +103,7 @@ func (c *invocation) findDeployment(name string) (*types.DeploymentStatus, error
 	if isNotFound(err) {
 		if target, err := c.resolveExisting(name); err == nil {
 			return nil, exitErrorf(exitUsage, "There is no deployment %s. Did you mean %s?", name, target.ID).
-				withHint("Use the full ID: %s %s", c.command.CommandPath(), target.ID)
+				withHint("Use the full ID: %s", c.commandf("%s %s", c.commandName(), target.ID))
 		}
 		return nil, toError(err).withHint("List active deployments: %s", c.commandf("deployment list"))
 	}

@@ -102,7 +102,7 @@ func (c *invocation) reviewFindings(o *changeOptions, ch change, p *preview) (*t
 	// No file defines a deleted app, so addFindings has skipped its warning. The files are correct, so --strict ignores it.
 	for _, w := range p.Plan.Warnings {
 		if ch.documents != nil && w.Kind == types.WarningRemainingSecret {
-			c.log.printLine("warning: %s", w)
+			c.log.printLine("warning: %s", c.relay(w.String()))
 		}
 	}
 
