@@ -14,7 +14,8 @@ type Counts struct {
 	latencyMs float64 // the sum over all requests
 	// unserved counts the failed requests for which the proxy has had no instance.
 	unserved uint32
-	// late counts the results of requests that an earlier sample has reported without one. HAProxy counts a request when it begins.
+	// late counts the results of requests that have begun before the counted time. HAProxy counts a request when it begins, so an earlier
+	// sample has reported them without a result.
 	late uint32
 }
 
@@ -32,14 +33,20 @@ func countsOf(r core.Requests, maintenance uint64, slow types.SlowRequests, mean
 	return Counts{Requests: r, slow: slow, latencyMs: meanLatencyMs * float64(r.Sent), late: late}
 }
 
+// plus returns the sum of c and other. A late result replaces a request without one, so that the request counts only once.
 func (c Counts) plus(other Counts) Counts {
-	return Counts{
+	sum := Counts{
 		Requests:  c.Plus(other.Requests),
 		slow:      c.slow.Plus(other.slow),
 		latencyMs: c.latencyMs + other.latencyMs,
 		unserved:  c.unserved + other.unserved,
 		late:      c.late + other.late,
 	}
+
+	finished := min(uint64(sum.late), hangs.count(sum))
+	sum.Sent -= finished
+	sum.late -= uint32(finished)
+	return sum
 }
 
 // withoutUnserved returns the requests of c that have had an instance.

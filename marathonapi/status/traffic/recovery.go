@@ -133,9 +133,16 @@ func (t *degradation) hasOtherSymptom(c Counts, u *usual, length time.Duration) 
 		return true
 	}
 
-	// While one symptom gives way to another, neither has a majority. A request without a response may also be counted as slow.
+	// A gateway counts an abandoned request as slow too, whereas HAProxy's requests without a response are in progress, and come on top of
+	// the slow ones. The latter matter only in a short time, which must therefore show good responses for both kinds of source.
+	delayed := max(hangs.count(c), slowness.count(c))
+	if length < minSlowTime {
+		delayed = hangs.count(c) + slowness.count(c)
+	}
+
+	// While one symptom gives way to another, neither has a majority.
 	b := t.before
-	good := c.Sent - min(c.Sent, c.Failed+c.Rejected+max(hangs.count(c), slowness.count(c)))
+	good := c.Sent - min(c.Sent, c.Failed+c.Rejected+delayed)
 	expectedGood := length.Seconds() * (b.All - b.Failed - b.Rejected - max(b.Unanswered, b.Slow))
 	if 2*good < c.Sent && goodRateDivisor*float64(good) < expectedGood {
 		return true

@@ -136,8 +136,8 @@ func TestUnansweredRequestsAreSummarized(t *testing.T) {
 		r.now = r.now.Add(sampleInterval)
 		r.report(s, types.VersionTraffic{Version: s.app.Version, Requests: requests})
 	}
-	if got := r.verdict(s).Summary.DescribeFailures(); got != "0%, 40% unanswered" {
-		t.Errorf("DescribeFailures() = %q, want 40%% unanswered", got)
+	if got := r.verdict(s).Summary.DescribeFailures(); got != "0%, 42% unanswered" {
+		t.Errorf("DescribeFailures() = %q, want 42%% unanswered, which are 40 of 95 requests", got)
 	}
 }
 

@@ -136,11 +136,18 @@ func (s *series) from(at core.Timestamp) []period {
 // trailingRun returns the latest periods in each of which more than the given share of the requests show a symptom.
 func (s *series) trailingRun(m measure, share float64) []period {
 	periods := s.from(s.judgedFrom)
-	n := len(periods)
-	for n > 0 && m.share(periods[n-1].Counts) > share {
-		n--
+
+	var late uint32
+	for n, p := range slices.Backward(periods) {
+		// A request counts in the period of its result. A period whose requests have all finished later does not interrupt the run.
+		c := p.plus(Counts{late: late})
+		hasFinishedLater := p.Sent > 0 && c.Sent == 0
+		if !hasFinishedLater && m.share(c) <= share {
+			return periods[n+1:]
+		}
+		late = c.late
 	}
-	return periods[n:]
+	return periods
 }
 
 // startDegradation starts a degradation that covers the given periods, which must be the latest ones.

@@ -121,22 +121,21 @@ func (e *Evidence) Verdict(view *state.View, spec core.RunSpec, now core.Timesta
 
 // summarize returns the latest requests of an app.
 func (a *app) summarize(now core.Timestamp) (summary types.RequestSummary) {
-	var late uint64
+	var sum Counts
+	var unjudged uint64
 	from := now.Add(-minSummaryTime)
 	for _, p := range slices.Backward(a.periods) {
 		age := now.Sub(p.startedAt)
-		if age > maxSummaryTime || (age > minSummaryTime+periodLength && summary.Requests >= minSummaryRequests) {
+		if age > maxSummaryTime || (age > minSummaryTime+periodLength && sum.Sent+unjudged >= minSummaryRequests) {
 			break
 		}
 
-		summary.Requests += p.Sent + p.unjudged
-		summary.Failed += p.Failed + p.unjudged
-		summary.Unanswered += hangs.count(p.Counts)
-		late += uint64(p.late)
+		sum = sum.plus(p.Counts)
+		unjudged += p.unjudged
 		from = min(from, p.startedAt)
 	}
 
-	summary.Unanswered -= min(summary.Unanswered, late)
+	summary.Requests, summary.Failed, summary.Unanswered = sum.Sent+unjudged, sum.Failed+unjudged, hangs.count(sum)
 	summary.PerSecond = float64(summary.Requests) / now.Sub(from).Seconds()
 	return summary
 }
