@@ -5,6 +5,7 @@ package traffic
 
 import (
 	"cmp"
+	"math"
 	"time"
 
 	"stadion/core"
@@ -172,9 +173,11 @@ func (i *instance) differsFromPeers() bool {
 		evidence = keptOutlierEvidence
 	}
 
+	// A result is reported when its request has finished, so a peer that has just started seems to have only quick ones.
+	arePeersNew := !i.isOutlier && t.lastAt.Sub(i.peers.seenAt) < minSlowTime
+
 	if t.symptom == Slow {
-		// A request is reported when it has finished, so a peer that has just started seems to have only quick ones.
-		if !i.isOutlier && t.lastAt.Sub(i.peers.seenAt) < minSlowTime {
+		if arePeersNew {
 			return false
 		}
 
@@ -186,9 +189,27 @@ func (i *instance) differsFromPeers() bool {
 		return rejections.isMajority(own) && rejections.evidenceBelow(peers, majority) >= evidence
 	}
 
-	// If the peers have received only a few requests, all of them may have succeeded by chance. Adding two errors prevents an
-	// underestimate of the peers' error rate.
-	peerShare := float64(peers.Failed+2) / float64(peers.Sent+2)
+	// The requests of new peers that have no response yet may still time out.
+	if arePeersNew {
+		peers.Failed += hangs.count(peers)
+	}
+
 	isHarmful := t.counts.Failed >= minOutlierErrors && t.shareAtLast >= minOutlierShare
-	return isHarmful && failures.evidenceAbove(own, peerErrorFactor*peerShare) >= evidence
+	return isHarmful && evidenceOfMoreErrors(own, peers) >= evidence
+}
+
+// evidenceOfMoreErrors returns the evidence that the share of errors in own is more than peerErrorFactor times that in peers. Both
+// shares vary by chance. That matters because sumPeers selects the luckiest instances if all of them fail equally.
+func evidenceOfMoreErrors(own, peers Counts) float64 {
+	if own.Sent == 0 || peers.Sent == 0 {
+		return 0
+	}
+
+	// The peers' most likely share, if own has exactly peerErrorFactor times that share, is the lower root of a*x*x - b*x + c.
+	a := float64(peerErrorFactor * (own.Sent + peers.Sent))
+	b := float64(peerErrorFactor*(own.Sent+peers.Failed) + peers.Sent + own.Failed)
+	c := float64(own.Failed + peers.Failed)
+	share := (b - math.Sqrt(max(b*b-4*a*c, 0))) / (2 * a)
+
+	return failures.evidenceAbove(own, peerErrorFactor*share) + failures.evidenceBelow(peers, share)
 }
