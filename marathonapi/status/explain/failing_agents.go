@@ -54,6 +54,11 @@ func (s *situation) findFailingAgents() (latest map[string]agentFailure, goodRun
 		}
 		delete(latest, i.Agent.Host)
 
+		// If the version has failed on this agent too, its good run shows that the fault has ended, and not that the agent matters.
+		if slices.ContainsFunc(failures, func(f agentFailure) bool { return f.host == i.Agent.Host }) {
+			continue
+		}
+
 		// An old launch does not show that the version can still start. Its image, secret or database may have changed since.
 		if i.ActiveSince >= first.launchedAt.Add(-usualStartTime) {
 			goodRun = max(goodRun, s.now.Sub(i.ActiveSince))
