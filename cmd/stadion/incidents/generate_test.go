@@ -168,13 +168,46 @@ func TestDisturbedIncidents(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 
-			row := Table[slices.IndexFunc(Table, func(r Row) bool { return r.Name == name })]
-			row.Start = 3 * minute
-			for _, f := range playInBubble(t, incident{row: row, site: Busy, disturbances: disturbances}) {
+			for _, f := range playInBubble(t, incident{row: findRow(name, 3*minute), site: Busy, disturbances: disturbances}) {
 				t.Error(f)
 			}
 		})
 	}
+}
+
+// TestReplayedIncidents plays generated incidents whose failure has depended on their exact times and visitors. They are written out,
+// because each new row or disturbance changes the incident that a number generates.
+func TestReplayedIncidents(t *testing.T) {
+	const s = time.Second
+	for name, in := range map[string]incident{
+		"requests in progress are no recovery": {findRow("release-during-incident", 126*s), Busy, 8146813990108970236,
+			[]disturbance{{reload, 357 * s}, {failover, 423 * s}, {toSlowness, 444 * s}}},
+		"lucky peers blame no instance": {findRow("all-fail-20-percent", 178*s), Busy, 18106716707140957877,
+			[]disturbance{{waitingScaleUp, 148 * s}, {canary, 329 * s}, {failover, 479 * s}}},
+		"the end of crashes blames no agent": {findRow("only-instance-crashes", 1110*s), Quiet, 16239213059213510927,
+			[]disturbance{{reload, -37 * s}, {recovery, 380 * s}}},
+		"a peer without responses blames no instance": {findRow("all-slow", 164*s), Busy, 1458150876391566694,
+			[]disturbance{{waitingScaleUp, 416 * s}, {toHangs, 419 * s}, {reload, 452 * s}}},
+		"requests in progress hide no slow instance": {findRow("one-slow-instance", 370*s), Quiet, 12070560132889681345,
+			[]disturbance{{reload, 18 * s}}},
+		"a suspension precedes a waiting instance": {findRow("database-suspended-too-late", 142*s), Busy, 1787009856745440952,
+			[]disturbance{{waitingScaleUp, 76 * s}, {recovery, 149 * s}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+
+			for _, f := range playInBubble(t, in) {
+				t.Error(f)
+			}
+		})
+	}
+}
+
+// findRow returns the row of the table with the given name, and sets its start.
+func findRow(name string, start time.Duration) Row {
+	row := Table[slices.IndexFunc(Table, func(r Row) bool { return r.Name == name })]
+	row.Start = start
+	return row
 }
 
 func TestSeedReproducesIncident(t *testing.T) {

@@ -204,6 +204,9 @@ type claim struct {
 	isTrue  bool
 }
 
+// laterChange is the name of the claim that a change has preceded a problem that is in fact older.
+const laterChange = "a change after the start"
+
 // claims lists the statements that the third rule recognizes. Add a pattern when the product learns to name another cause.
 func (p *play) claims() []claim {
 	// A list of recent changes is a fact, but an old change is only shown as a suspect.
@@ -220,7 +223,7 @@ func (p *play) claims() []claim {
 		{"a secret", `(?i)\bsecret\b`, p.Cause == Secret},
 		{"a certificate", `(?i)certificate`, p.Cause == Certificate},
 		{"the database", `[^\n]` + p.db + `\b`, p.Cause == Dependency || areChangesRecent || mayHaveLostDatabase},
-		{"a change after the start", `was suspended[^.]*(earlier|\(at the same time)`, p.CommandDelay == 0},
+		{laterChange, `was suspended[^.]*(earlier|\(at the same time)`, p.CommandDelay == 0},
 		{"another team's app", p.bystander, false},
 	}
 

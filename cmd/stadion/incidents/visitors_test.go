@@ -292,5 +292,15 @@ func (p *disturbedPlay) judgeAgreement() {
 		p.require(v.cluster.code != 0, ViewsAgree, columnCluster, "the command succeeds", v.cluster.output)
 	}
 
-	p.judgeClaimsInViews(p.disturbedClaims(), v)
+	claims := p.disturbedClaims()
+	if after.Status == core.StatusWaiting && p.hasScaledUpAfterCommand() {
+		// The views explain the instance that waits instead of the row's fault, and the command does precede that problem.
+		claims = slices.DeleteFunc(claims, func(c claim) bool { return c.name == laterChange })
+	}
+	p.judgeClaimsInViews(claims, v)
+}
+
+// hasScaledUpAfterCommand reports whether the scale-up that must wait comes after the row's command.
+func (p *disturbedPlay) hasScaledUpAfterCommand() bool {
+	return slices.ContainsFunc(p.in.disturbances, func(d disturbance) bool { return d.change == waitingScaleUp && d.at > p.CommandDelay })
 }
