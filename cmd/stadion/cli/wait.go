@@ -371,8 +371,9 @@ func (w *changeWatcher) refresh(id core.PathID, state *types.SpecProgress) error
 		s.responses = cmp.Or(d.Release.Responses, s.responses)
 		s.isReleased = true
 	}
-	// A command that only waits has no preview, and an unprotected change has no Release.
-	if d.Deployment != "" && d.Deployment == w.deployment && len(d.Versions) > 1 {
+	// A command that only waits has no preview, and neither an unprotected change nor a first deployment has a Release.
+	hasNewVersion := len(d.Versions) > 1 || (w.isObserver && d.Stable == nil)
+	if d.Deployment != "" && d.Deployment == w.deployment && hasNewVersion {
 		s.isReleased = true
 	}
 	if isProtected(d) {
