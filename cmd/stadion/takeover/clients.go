@@ -91,7 +91,7 @@ func (c ClientCheck) await(ctx, waiting context.Context, scheme, address string)
 	}
 }
 
-var errNotRunning = errors.New("no Marathon is running there")
+var errNotRunning = errors.New("the Marathon there is not running")
 
 // check makes one attempt.
 func (c ClientCheck) check(ctx context.Context, scheme, address string) ClientResult {
