@@ -138,7 +138,7 @@ func TestKilledLeader_Slow(t *testing.T) { // R1
 
 // A leader that is paused for longer than its lease detects that it was replaced, writes nothing, and exits. Requests
 // proxied to it are released as soon as the next leader is elected.
-func TestZombieLeader(t *testing.T) { // F3, R8
+func TestZombieLeader_Timed(t *testing.T) { // F3, R8
 	c := newCluster(t, 4, 2, "--leader_proxy_read_timeout", fmt.Sprint(2*atMost.Milliseconds()))
 	zombie, others := c.leader()
 	running := zombie.deploy("/app", 3)
