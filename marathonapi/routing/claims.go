@@ -100,6 +100,13 @@ func Claims(spec core.RunSpec) []Claim {
 // tasks. These labels name a static server, or a fixed port on the agents.
 func ForeignTargetFields(spec core.RunSpec) []string {
 	state := StateWithoutTasks(spec)
+	maySetTarget := func(label string) bool {
+		return strings.Contains(label, serverTemplate) || strings.HasPrefix(label, traefikPrefix)
+	}
+	if !slices.ContainsFunc(slices.Collect(maps.Keys(state.Labels)), maySetTarget) {
+		return nil
+	}
+
 	var fields []string
 	for _, s := range parseForAnyGateway(state) {
 		usesAgentPort := s.targetPort != 0 && !state.Definition.HasContainerNetwork
@@ -157,7 +164,12 @@ func hasVHostLabel(state *AppState) bool {
 
 // placeholderDomain returns a valid value of --domain that the app's labels cannot contain, because it is their hash.
 func placeholderDomain(state *AppState) string {
-	digest := sha256.Sum256(fmt.Appendf(nil, "%q %q", state.ID, state.Labels))
+	text := strconv.AppendQuote(nil, string(state.ID))
+	for _, key := range slices.Sorted(maps.Keys(state.Labels)) {
+		text = strconv.AppendQuote(strconv.AppendQuote(text, key), state.Labels[key])
+	}
+
+	digest := sha256.Sum256(text)
 	return hex.EncodeToString(digest[:placeholderDomainLength/2])
 }
 

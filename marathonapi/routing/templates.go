@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 const maxTemplateLines = 200
@@ -181,14 +182,37 @@ func (c *portConfig) readTemplate(name string) []line {
 	return lines
 }
 
-func (c *portConfig) applyLine(l line) {
+// findForm returns the first form that a line has, or nil.
+func findForm(l line) *form {
 	in := templates[l.template].section
-	for _, f := range forms {
+	for n, f := range forms {
 		if f.sections&in != 0 && f.pattern.MatchString(l.text) {
-			c.appliedLines = append(c.appliedLines, l.text)
-			c.reportLine(l, f.apply(c, l))
-			return
+			return &forms[n]
 		}
+	}
+	return nil
+}
+
+// defaultForms returns the result of findForm for each default line, by its template and text. Most ports have only such lines.
+var defaultForms = sync.OnceValue(func() map[[2]string]*form {
+	found := map[[2]string]*form{}
+	for _, t := range templates {
+		for _, l := range t.defaults {
+			found[[2]string{l.template, l.text}] = findForm(l)
+		}
+	}
+	return found
+})
+
+func (c *portConfig) applyLine(l line) {
+	f, isDefault := defaultForms()[[2]string{l.template, l.text}]
+	if !isDefault {
+		f = findForm(l)
+	}
+	if f != nil {
+		c.appliedLines = append(c.appliedLines, l.text)
+		c.reportLine(l, f.apply(c, l))
+		return
 	}
 
 	if harmlessLinePattern.MatchString(l.text) {
