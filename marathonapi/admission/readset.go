@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/state"
 )
 
 // ReadSet wraps a tree and records every read, for optimistic concurrency control. A change that was computed from the
@@ -13,6 +14,8 @@ import (
 type ReadSet struct {
 	Tree  core.Tree
 	reads map[treeRead]struct{}
+	// checks holds the checks that have passed on the whole state. Repeating them is cheaper than computing the change again.
+	checks []func(*state.View) error
 }
 
 // treeRead identifies one read from a tree.
@@ -32,16 +35,36 @@ const (
 )
 
 // NewReadSet returns a tree that records its reads from the given one.
-func NewReadSet(tree core.Tree) *ReadSet { return &ReadSet{tree, map[treeRead]struct{}{}} }
+func NewReadSet(tree core.Tree) *ReadSet { return &ReadSet{Tree: tree, reads: map[treeRead]struct{}{}} }
 
-// IsValidOn reports whether all recorded reads return the same results on a later tree.
+// IsValidOn reports whether all recorded reads return the same results on a later tree, and all checks still pass.
 func (s *ReadSet) IsValidOn(later core.Tree) bool {
 	for r := range s.reads {
 		if r.kind == readHistory || !slices.Equal(r.result(s.Tree), r.result(later)) {
 			return false
 		}
 	}
-	return true
+	return !slices.ContainsFunc(s.checks, func(check func(*state.View) error) bool { return check(viewOf(later)) != nil })
+}
+
+// checkWholeState runs a check on the state behind a tree that an admissionCheck receives. The check is repeated in the scheduler
+// loop after any concurrent change of the tree, so two requests cannot both take a free name.
+func checkWholeState(tree core.Tree, check func(*state.View) error) error {
+	if reads, isReadSet := tree.(*ReadSet); isReadSet {
+		reads.checks = append(reads.checks, check)
+	}
+	return check(viewOf(tree))
+}
+
+// viewOf returns the state behind a tree. Reads from the result are not recorded.
+func viewOf(tree core.Tree) *state.View {
+	switch tree := tree.(type) {
+	case *ReadSet:
+		return viewOf(tree.Tree)
+	case *state.Snapshot:
+		return &tree.View
+	}
+	return tree.(*state.View)
 }
 
 // revision identifies one version of a spec or group. Comparing revisions is enough to detect changed content, because

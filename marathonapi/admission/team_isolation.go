@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/state"
 	"stadion/marathonapi/auth/access"
 	"stadion/marathonapi/auth/ownership"
 	"stadion/offers/inspect"
@@ -53,10 +54,13 @@ func checkServiceNames(tree core.Tree, ch core.Change) error {
 	if len(added) == 0 {
 		return nil
 	}
-	if spec := ownership.FindServiceConflict(readWholeState(tree), added); spec != nil {
-		return errServiceNameTaken(spec)
-	}
-	return nil
+
+	return checkWholeState(tree, func(view *state.View) error {
+		if spec := ownership.FindServiceConflict(view, added); spec != nil {
+			return errServiceNameTaken(spec)
+		}
+		return nil
+	})
 }
 
 // CheckServicesInCluster rejects a change that requests a Service name if the Kubernetes cluster already has a Service

@@ -109,7 +109,7 @@ func (c *Builder) decodeSpec(tree core.Tree, id core.PathID, definition []byte) 
 // keepStoredDefaults returns the current spec with the count of spec if decoding is the only reason why they differ. Decoding a stored
 // definition can add defaults, such as the port index of a health check, and saving it unchanged must restart nothing.
 func (c *Builder) keepStoredDefaults(tree core.Tree, current, spec core.RunSpec) core.RunSpec {
-	if current.SameConfig(spec) {
+	if hasOtherServicePorts(current, spec) || current.SameConfig(spec) {
 		return spec
 	}
 
@@ -118,6 +118,19 @@ func (c *Builder) keepStoredDefaults(tree core.Tree, current, spec core.RunSpec)
 		return scaled
 	}
 	return spec
+}
+
+// hasOtherServicePorts reports whether two apps differ in the number of a service port, which no decoding changes. That is the case
+// whenever a definition leaves its ports to the server.
+func hasOtherServicePorts(current, spec core.RunSpec) bool {
+	a, wasApp := current.(*core.App)
+	b, isApp := spec.(*core.App)
+	if !wasApp || !isApp {
+		return false
+	}
+
+	old, requested := a.ServicePorts(), b.ServicePorts()
+	return len(old) == len(requested) && !slices.Equal(old, requested)
 }
 
 // omitDefaultPort returns spec without the default port if adding that port would be the only reason to restart the current app,

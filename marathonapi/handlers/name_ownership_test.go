@@ -1,14 +1,18 @@
 package handlers
 
 import (
+	"context"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"sync"
 	"testing"
 
 	"stadion/core"
+	"stadion/leader/machine"
 	"stadion/marathonapi/admission"
 	"stadion/marathonapi/auth/access"
+	"stadion/marathonapi/definitions"
 )
 
 func appWithLabel(id, name, value string) string {
@@ -111,12 +115,76 @@ func TestNameCheckIsRepeatedAfterUnrelatedChange(t *testing.T) {
 	r := newIsolationRig(t)
 	reads := admission.NewReadSet(r.loop.Snapshot())
 	request := access.Request{Actor: testRules(t).ActorFor("mate")}
-	if err := r.admissionService().CheckNames(request, reads, core.Change{Put: []core.RunSpec{testApp("/team/web", 1)}}); err != nil {
+	app, err := new(definitions.Config).CreateApp([]byte(appWithHost("/team/web", "shop.example")), reads)
+	if err != nil {
 		t.Fatal(err)
+	}
+	if err := r.admissionService().CheckNames(request, reads, core.Change{Put: []core.RunSpec{app}}); err != nil {
+		t.Fatal(err)
+	}
+
+	r.expect(201, "admin", "POST /v2/apps", appWithHost("/other/blog", "blog.example"))
+	if !reads.IsValidOn(r.loop.Snapshot()) {
+		t.Error("the change must be computed again although its name is still free")
 	}
 	r.expect(201, "admin", "POST /v2/apps", appWithHost("/other/web", "shop.example"))
 	if reads.IsValidOn(r.loop.Snapshot()) {
 		t.Error("the result of the check is still considered valid")
+	}
+}
+
+// overtakingLoop lets another request overtake the next command.
+type overtakingLoop struct {
+	Loop
+	overtake func()
+}
+
+func (l *overtakingLoop) Submit(ctx context.Context, cmd machine.Command) (any, error) {
+	if overtake := l.overtake; overtake != nil {
+		l.overtake = nil
+		overtake()
+	}
+	return l.Loop.Submit(ctx, cmd)
+}
+
+// A request that another one overtakes must have the same result as if it had been sent afterward.
+func TestOvertakenRequestEqualsLaterRequest(t *testing.T) {
+	for seed := range uint64(20) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		randomApp := func(group string) string {
+			return fmt.Sprintf(`{"id":"%s/app%d","cmd":"sleep %d","instances":0,"portDefinitions":[%s],
+				"labels":{"HAPROXY_0_VHOST":"host%d.example","HAPROXY_0_PORT":"%d"}}`, group, rng.IntN(4), rng.IntN(2),
+				[]string{`{}`, `{},{}`}[rng.IntN(2)], rng.IntN(8), 10000+rng.IntN(20))
+		}
+		deploy := func(r isolationRig, user, app string) int {
+			return requestAs(r.handler, user, "POST", "/v2/changes?force=true", `{"verb":"deploy","definitions":[`+app+`]}`).Code
+		}
+
+		serial, racing := newIsolationRig(t), newIsolationRig(t)
+		loop := &overtakingLoop{Loop: racing.Server.loop}
+		racing.Server.loop = loop
+		for step := range 6 {
+			first, second := randomApp("/other"), randomApp("/team")
+			deploy(serial, "rival", first)
+			want := deploy(serial, "mate", second)
+
+			loop.overtake = func() { deploy(racing, "rival", first) }
+			got := deploy(racing, "mate", second)
+			if overtake := loop.overtake; overtake != nil { // The request was rejected before it could be overtaken.
+				loop.overtake = nil
+				overtake()
+				if want == 200 {
+					break // The other request has released the name.
+				}
+			}
+
+			const query = "apps.#.[id,cmd,portDefinitions.#.port]"
+			gotApps := racing.expect(200, "admin", "GET /v2/apps", "").Get(query).Raw
+			wantApps := serial.expect(200, "admin", "GET /v2/apps", "").Get(query).Raw
+			if got != want || gotApps != wantApps {
+				t.Fatalf("seed %d, step %d: got %d and %s, want %d and %s", seed, step, got, gotApps, want, wantApps)
+			}
+		}
 	}
 }
 

@@ -39,6 +39,7 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 		return machine.UpdateResult{}, err
 	}
 
+	var reservePorts admission.PortReserver
 	computeAndCheck := func(tree core.Tree) (core.Change, error) {
 		ch, err := buildChange(tree)
 		if err != nil {
@@ -70,7 +71,8 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 		if err := s.admissionService().Admit(r.caller(), tree, ch); err != nil {
 			return ch, err
 		}
-		ch.ReservedPorts = s.admissionService().ReservedPorts(r.caller(), tree, ch)
+		reservePorts = s.admissionService().NewPortReserver(r.caller(), tree, ch)
+		ch.ReservedPorts = reservePorts(tree)
 		return ch, nil
 	}
 
@@ -92,10 +94,13 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 
 	// The scheduler calls rebase if the tree has changed since the snapshot was taken.
 	rebase := func(current core.Tree) (core.Change, error) {
-		if base.IsValidOn(current) {
-			return ch, nil
+		if !base.IsValidOn(current) {
+			return computeAndCheck(current)
 		}
-		return computeAndCheck(current)
+
+		rebased := ch
+		rebased.ReservedPorts = reservePorts(current)
+		return rebased, nil
 	}
 	cmd := machine.UpdateTree{Base: r.snap.TreeVersion(), Change: ch, Rebase: rebase, Origin: origin}
 	return submit[machine.UpdateResult](s, r, cmd)

@@ -277,10 +277,9 @@ func (x *Index) findRival(claim *routing.Claim, own []*routing.Claim, isOwn func
 			if rival != nil && !h.precedes(rival) {
 				continue
 			}
-			if isOwn(h.id) {
-				continue
-			}
-			if slices.ContainsFunc(claims, func(c *routing.Claim) bool { return claim.TakesFrom(c, own) }) {
+
+			// Many apps can share a host without competing, and isOwn is the more expensive test.
+			if slices.ContainsFunc(claims, func(c *routing.Claim) bool { return claim.TakesFrom(c, own) }) && !isOwn(h.id) {
 				rival = h
 			}
 		}
@@ -295,14 +294,20 @@ func (h *holder) precedes(other *holder) bool {
 	return h.id < other.id
 }
 
+// LabelPorts returns the service ports that specs claim outside of their port definitions and port mappings.
+func LabelPorts(specs []core.RunSpec) (ports []int) {
+	for _, spec := range specs {
+		ports = append(ports, newHolder(spec).labelPorts...)
+	}
+	return ports
+}
+
 // ReservedPorts returns the service ports that are held although no current app has them in a port definition or port
-// mapping. They must not be assigned automatically. The result includes the ports that the labels of added claim.
-func (x *Index) ReservedPorts(view *state.View, added []core.RunSpec) map[int]bool {
+// mapping. They must not be assigned automatically. The result includes the added ports.
+func (x *Index) ReservedPorts(view *state.View, added []int) map[int]bool {
 	reserved := map[int]bool{}
-	for _, spec := range added {
-		for _, port := range newHolder(spec).labelPorts {
-			reserved[port] = true
-		}
+	for _, port := range added {
+		reserved[port] = true
 	}
 
 	x.mu.Lock()
