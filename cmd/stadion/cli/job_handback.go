@@ -20,7 +20,7 @@ func (h *jobHandover) returnJobs() error {
 		return err
 	}
 
-	err = h.repeat(func() error {
+	err = h.repeat(h.countActiveRuns, func() {
 		for _, family := range families {
 			if h.jobs[family[0].key] == nil || family[0].hasFailed {
 				continue
@@ -30,13 +30,26 @@ func (h *jobHandover) returnJobs() error {
 				h.failOn(j, err)
 			}
 		}
-		return nil
 	})
 	if err != nil {
 		return err
 	}
 
 	h.log.printLine("%s: returned %s to the old scheduler. Paused jobs stay disabled.", h.clusterName(), format.Count(h.moved, "job"))
+	return nil
+}
+
+// countActiveRuns sets h.activeRuns.
+func (h *jobHandover) countActiveRuns() error {
+	list, err := h.fetchJobs("")
+	if err != nil {
+		return err
+	}
+
+	h.activeRuns = map[core.JobKey]int{}
+	for _, job := range list.Jobs {
+		h.activeRuns[job.Key()] = job.Active
+	}
 	return nil
 }
 
@@ -100,6 +113,16 @@ func (h *jobHandover) returnFamily(family []*movingJob) error {
 		return err
 	}
 
+	// drainFamily has not read the jobs that seemed unchanged, and a user may have started a run since.
+	for _, j := range family {
+		if err := h.reload(j); err != nil {
+			return err
+		}
+		if j.stored.Active > 0 && !j.stored.Progress.Stage.IsCopy() {
+			return nil
+		}
+	}
+
 	owned := slices.DeleteFunc(slices.Clone(family), func(j *movingJob) bool { return j.stored.Progress.Stage.IsCopy() })
 	if err := h.restoreDependencies(family); err != nil {
 		return err
@@ -139,15 +162,16 @@ func (h *jobHandover) drainFamily(family []*movingJob) (bool, error) {
 			continue
 		}
 
-		if err := h.reload(j); err != nil {
-			return false, err
+		if h.activeRuns[j.key] != j.stored.Active || j.shouldPause() {
+			if err := h.reload(j); err != nil {
+				return false, err
+			}
 		}
 		if j.stored.Progress.Stage.IsCopy() {
 			continue
 		}
 
-		// Pausing a Chronos job stops its waiting runs, so give them time to finish.
-		if j.suspendedAt == 0 && (j.stored.Active == 0 || j.waited() > handoverPatience) {
+		if j.shouldPause() {
 			if err := h.pauseJob(j); err != nil {
 				return false, err
 			}
@@ -160,6 +184,15 @@ func (h *jobHandover) drainFamily(family []*movingJob) (bool, error) {
 		}
 	}
 	return len(busy) == 0, nil
+}
+
+// shouldPause reports whether it is time to pause a job in Stadion. Pausing a Chronos job stops its waiting runs, so they get time
+// to finish.
+func (j *movingJob) shouldPause() bool {
+	if j.suspendedAt != 0 || j.stored.Progress.Stage.IsCopy() {
+		return false
+	}
+	return j.stored.Active == 0 || j.waited() > handoverPatience
 }
 
 // pauseJob pauses a job in Stadion. It first disables the job in the old scheduler, which also proves that the old

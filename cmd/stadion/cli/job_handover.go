@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	handoverPoll     = 200 * time.Millisecond
-	handoverPatience = 15 * time.Second // how long to wait for a job to become idle before suspending it anyway
-	handoverSettle   = time.Second      // how long a disabled job must stay idle before its state counts as final
-	handoverBatch    = 10               // jobs that are suspended per round, so that no job stays suspended for long
-	maxHandoverSkew  = 10 * time.Second // maximum difference between the clocks of the schedulers
-	timerTolerance   = 2 * time.Second  // how early Metronome starts a run
-	chronos2Horizon  = time.Minute      // how early Chronos 2 advances a schedule (its --schedule_horizon)
+	handoverLatency  = 400 * time.Millisecond // how long it may take to disable a job
+	handoverPatience = 15 * time.Second       // how long to wait for a job to become idle before suspending it anyway
+	handoverSettle   = time.Second            // how long a disabled job must stay idle before its state counts as final
+	handoverBatch    = 10                     // jobs that are suspended per round, so that no job stays suspended for long
+	maxHandoverSkew  = 10 * time.Second       // maximum difference between the clocks of the schedulers
+	timerTolerance   = 2 * time.Second        // how early Metronome starts a run
+	chronos2Horizon  = time.Minute            // how early Chronos 2 advances a schedule (its --schedule_horizon)
 )
 
 type jobHandoverOptions struct{ from, to string }
@@ -43,6 +43,10 @@ type jobHandover struct {
 	slots int                        // jobs that may still be suspended in this round
 	moved int
 	named int // reports about runs
+
+	// One of these fields holds the observation of the current round.
+	oldActivity map[core.JobKey]string // see oldScheduler.readActivity
+	activeRuns  map[core.JobKey]int    // the number of each job's active runs in Stadion
 }
 
 // movingJob is a job during a handover.
@@ -135,13 +139,23 @@ func (o *oldScheduler) checkDependencies() error {
 	return nil
 }
 
-// repeat calls round until every job has arrived or failed.
-func (h *jobHandover) repeat(round func() error) error {
+// repeat runs rounds until every job has arrived or failed. In each round, observe reads the state of all jobs, and advance performs
+// the steps that this state allows. The latter must send no request for a job that only waits.
+func (h *jobHandover) repeat(observe func() error, advance func()) error {
+	sentRequests := func() int64 { return h.api.SentRequests() + h.old.api.SentRequests() }
 	for reported := time.Now(); ; {
-		h.slots = handoverBatch
-		err := round()
-		if err != nil {
+		sentBefore := sentRequests()
+		if err := observe(); err != nil {
 			return err
+		}
+		pause := time.Duration(sentRequests()-sentBefore) * pollInterval
+
+		h.slots = handoverBatch
+		advance()
+
+		// A round that has suspended jobs was not waiting, and those jobs must not stay suspended for long.
+		if h.slots < handoverBatch {
+			pause = pollInterval
 		}
 
 		var waiting []string
@@ -162,8 +176,7 @@ func (h *jobHandover) repeat(round func() error) error {
 			reported = time.Now()
 		}
 
-		err = h.sleep(handoverPoll)
-		if err != nil {
+		if err := h.sleep(pause); err != nil {
 			return err
 		}
 	}
@@ -225,7 +238,7 @@ func (h *jobHandover) takeJobs() error {
 		return exitErrorf(exitFailed, "%w\nThe old scheduler was not changed.", err)
 	}
 
-	err = h.repeat(h.takeRound)
+	err = h.repeat(h.observeOldJobs, h.advanceOldJobs)
 	if err != nil {
 		return err
 	}
@@ -301,23 +314,24 @@ func (h *jobHandover) prepareCopy(key core.JobKey, isRepeated bool) error {
 	return h.reload(h.jobs[key])
 }
 
-func (h *jobHandover) takeRound() error {
+func (h *jobHandover) observeOldJobs() (err error) {
 	// Read the activity first, so that the definition of an idle job includes the result of its last run.
-	activity, err := h.old.readActivity()
+	h.oldActivity, err = h.old.readActivity()
 	if err != nil {
 		return err
 	}
-	if _, err := h.old.readJobs(); err != nil {
-		return err
-	}
 
+	_, err = h.old.readJobs()
+	return err
+}
+
+func (h *jobHandover) advanceOldJobs() {
 	readAt := time.Now()
 	for _, key := range h.old.keys {
 		if j := h.jobs[key]; j != nil && !j.hasFailed {
-			h.failOn(j, h.takeJob(j, activity[key], readAt))
+			h.failOn(j, h.takeJob(j, h.oldActivity[key], readAt))
 		}
 	}
-	return nil
 }
 
 // takeJob performs the next step of a job's move to Stadion. A dependent job moves after its parents, so that the old
@@ -423,7 +437,7 @@ func lastConsumedTime(s *core.Schedule) core.Timestamp {
 // isAboutToStart reports whether the old scheduler may start a scheduled run while a request is in progress.
 func isAboutToStart(d definition, now core.Timestamp) bool {
 	if rulesOf(d).StaysDue {
-		return overdueSince(d, now.Add(2*handoverPoll)) != 0
+		return overdueSince(d, now.Add(handoverLatency)) != 0
 	}
 	s := scheduleOf(d, now)
 	return s != nil && s.Last(now.Add(-2*timerTolerance), now.Add(2*timerTolerance)) != 0
