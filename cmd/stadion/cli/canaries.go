@@ -2,12 +2,14 @@ package cli
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/marathonapi/types"
 )
 
@@ -177,8 +179,8 @@ func (c *invocation) refreshJobReleases(last []types.JobRelease) []types.JobRele
 	return current.Jobs
 }
 
-// promoteAll sends the promotions and waits for all of them. It returns the first error.
-func (c *invocation) promoteAll(o *promoteOptions, promotions []promotion, released []core.PathID) (err error) {
+// promoteAll sends the promotions and waits for all of them.
+func (c *invocation) promoteAll(o *promoteOptions, promotions []promotion, released []core.PathID) error {
 	isReleased := func(id core.PathID) bool { return slices.Contains(released, id) }
 	for _, p := range promotions {
 		d := p.deployment
@@ -196,23 +198,45 @@ func (c *invocation) promoteAll(o *promoteOptions, promotions []promotion, relea
 	if !o.wait {
 		return nil
 	}
-	for _, p := range promotions {
-		err = cmp.Or(err, c.awaitPromotion(o, p))
-	}
-	return err
-}
-
-func (c *invocation) awaitPromotion(o *promoteOptions, p promotion) error {
-	// While other canaries wait for a promotion, the deployment cannot finish, so wait only for this app.
-	isLastPromotion := len(p.deployment.Candidates) == 0 && !p.hasLaterCanaries
-	if p.app == "" || isLastPromotion {
+	if p := promotions[0]; len(promotions) == 1 && p.finishesDeployment() {
 		return c.awaitDeployment(o.waitOptions, p.deployment.ID, true)
 	}
+	return c.watchPromotions(o, promotions).await()
+}
 
-	w := c.newWatcher(&changeOptions{waitOptions: o.waitOptions}, change{ids: []core.PathID{p.app}}, &preview{})
-	w.deployment = p.deployment.ID
-	w.onlyApp = p.app
-	return w.await()
+// finishesDeployment reports whether the command can wait for the whole deployment. While other canaries wait for a promotion, the
+// deployment cannot finish.
+func (p promotion) finishesDeployment() bool {
+	return p.app == "" || (len(p.deployment.Candidates) == 0 && !p.hasLaterCanaries)
+}
+
+// watchPromotions returns a watcher that follows all promotions at the same time.
+func (c *invocation) watchPromotions(o *promoteOptions, promotions []promotion) *changeWatcher {
+	options := &changeOptions{waitOptions: o.waitOptions}
+	whole := c.newWatcher(options, change{}, &preview{})
+	for _, p := range promotions {
+		w := c.newWatcher(options, change{}, &preview{})
+		w.deployment = p.deployment.ID
+		if p.finishesDeployment() {
+			w.title, w.stopsAtCanaries = string(p.deployment.Title), true
+			w.watchSteps(p.deployment)
+		} else {
+			w.title, w.onlyApp = string(p.app), p.app
+			w.specs[p.app] = &watchedSpec{}
+		}
+		if len(promotions) == 1 {
+			return w
+		}
+
+		maps.Copy(whole.specs, w.specs)
+		whole.parts = append(whole.parts, &watchedPart{changeWatcher: *w})
+	}
+
+	c.log.timestamps = !c.log.ansi
+	whole.title = format.List(toStrings(whole.ids()), 3)
+	first := slices.MinFunc(promotions, func(a, b promotion) int { return cmp.Compare(a.deployment.Started.At, b.deployment.Started.At) })
+	whole.volumesBefore = c.readVolumeBaseline(first.deployment.Started.At)
+	return whole
 }
 
 // watchedPartOf returns a deployment, which may be nil. If onlyApp is set, it is reduced to that app's part, and counts as finished
@@ -222,7 +246,8 @@ func (w *changeWatcher) watchedPartOf(d *types.DeploymentStatus) *types.Deployme
 		return d
 	}
 
-	d.Steps = slices.DeleteFunc(d.Steps, func(s types.DeploymentStep) bool { return s.Spec != w.onlyApp })
+	d = new(*d) // Other parts may watch the same deployment.
+	d.Steps = slices.DeleteFunc(slices.Clone(d.Steps), func(s types.DeploymentStep) bool { return s.Spec != w.onlyApp })
 	for _, s := range d.Steps {
 		d.Ready = min(s.New.Serving, s.Desired)
 		d.Desired = s.Desired
