@@ -6,20 +6,32 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	"stadion/compat-tests/harness"
 )
 
 // requestLog is a proxy that records the requests of the command line.
 type requestLog struct {
+	url string // with a login
+
 	mu       sync.Mutex
 	requests []string
+	times    []time.Time // of all requests
+	writes   int         // the number of requests that may change something
 }
 
-// startRequestLog returns a shell whose requests pass a requestLog. If isOldServer is set, the routes for releases do not exist.
-func startRequestLog(t *testing.T, isOldServer bool) (*shell, *requestLog) {
+// startRequestLog starts a server, and returns a shell whose requests pass a requestLog.
+func startRequestLog(t *testing.T) (*shell, *requestLog) {
 	_, server := startServerAndShell(t)
+	return logRequestsTo(t, server)
+}
+
+func logRequestsTo(t *testing.T, server string) (*shell, *requestLog) {
 	target, err := url.Parse(server)
 	if err != nil {
 		t.Fatal(err)
@@ -29,15 +41,17 @@ func startRequestLog(t *testing.T, isOldServer bool) (*shell, *requestLog) {
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		log.mu.Lock()
 		log.requests = append(log.requests, r.Method+" "+r.URL.Path)
+		log.times = append(log.times, time.Now())
+		if r.Method != http.MethodGet && !r.URL.Query().Has("dryRun") && r.URL.Path != "/v2/releases/progress" {
+			log.writes++
+		}
 		log.mu.Unlock()
 
-		if isOldServer && strings.HasPrefix(r.URL.Path, "/v2/releases/") {
-			r.URL.Path = "/v2/unknown"
-		}
 		forward.ServeHTTP(w, r)
 	}))
 	t.Cleanup(proxy.Close)
-	return newShell(t, strings.Replace(proxy.URL, "//", "//ben:s3cret@", 1)), log
+	log.url = strings.Replace(proxy.URL, "//", "//ben:s3cret@", 1)
+	return newShell(t, log.url), log
 }
 
 // take returns the requests since its last call. Consecutive polls count as one request, because their number depends on time.
@@ -52,6 +66,28 @@ func (l *requestLog) take() (requests []string) {
 	}
 	l.requests = nil
 	return requests
+}
+
+// takeWrites returns the number of writes since its last call.
+func (l *requestLog) takeWrites() (writes int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	writes, l.writes = l.writes, 0
+	return writes
+}
+
+// countBetween returns the number of requests in a period.
+func (l *requestLog) countBetween(from, to time.Time) (count int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	for _, at := range l.times {
+		if at.After(from) && at.Before(to) {
+			count++
+		}
+	}
+	return count
 }
 
 // writeProject writes apps and as many jobs, each of which depends on the previous one. It returns the IDs of the apps.
@@ -73,7 +109,7 @@ func (s *shell) writeProject(count int, version string) (ids string) {
 // The number of requests does not depend on the number of apps and jobs.
 func TestReleaseOfManyFilesIsFewRequests(t *testing.T) {
 	const count, maxRequests = 20, 18
-	s, log := startRequestLog(t, false)
+	s, log := startRequestLog(t)
 	run := func(command string, patterns ...string) {
 		t.Helper()
 		s.run("stadion "+command, 0, patterns...)
@@ -96,20 +132,73 @@ func TestReleaseOfManyFilesIsFewRequests(t *testing.T) {
 	run("delete /shop --yes", `Done`)
 }
 
-// During an upgrade, the command line can be newer than the server.
-func TestReleaseWorksWithoutItsRoutes(t *testing.T) {
-	s, _ := startRequestLog(t, true)
+func TestUnchangedReleaseWritesNothing(t *testing.T) {
+	s, log := startRequestLog(t)
+	run := func(command string, want int, patterns ...string) {
+		t.Helper()
+		log.takeWrites()
+		s.run("stadion "+command, 0, patterns...)
+		if got := log.takeWrites(); got != want {
+			t.Errorf("%s has sent %d writes, want %d", command, got, want)
+		}
+	}
+
 	s.writeProject(2, "one")
-	s.run("stadion deploy project --dry-run", 0, `/shop/job1 would be created`)
-	s.run("stadion deploy project --steady 0s", 0, `2 instances of /shop/web0, /shop/web1 running`, `/shop/job1 is created`)
-	s.run("stadion deploy project --steady 0s", 0, `No changes`, `!job1`)
+	s.run("stadion deploy project --steady 0s", 0)
+	run("deploy project --steady 0s", 0, `No changes`, `!job1`)
+	run("deploy project/job0.yaml", 0, `/shop/job0 is unchanged`)
+	run("deploy project --steady 0s -o json", 1, `"deploymentId"`)
+	run("deploy project/web0.json --steady 0s", 1, `No changes`)
 
+	// An unchanged job must still replace its pending definition.
 	s.writeProject(2, "two")
-	s.run("stadion deploy project --steady 0s", 0, `/shop/job1 is replaced`, `run.cmd +echo one → echo two`)
-	s.run("stadion task kill /shop/web0 --steady 0s", 0, `1 instance of /shop/web0 running`)
+	s.run("stadion deploy project --canary 1 --steady 0s && stadion show /shop", 0, `/shop/job0 will be replaced`)
+	s.write("project/job0.yaml", "id: /shop/job0\nrun: {cmd: echo one, cpus: 0.01, mem: 32}")
+	run("deploy project/job0.yaml", 1, `/shop/job0 is unchanged`)
+	s.run("stadion show /shop", 0, `!/shop/job0 will be replaced`, `/shop/job1 will be replaced`)
+}
 
-	s.write("project/orphan.yaml", "id: orphan\nrun: {cmd: date, cpus: 0.01, mem: 32}\ndependencies: [{id: none}]")
-	s.run("stadion deploy project", 2, `orphan.yaml:3: /orphan depends on the job /none`, `job /orphan: Dependencies contain unknown jobs`)
-	s.write("crash.json", crashing("/crash", ""))
-	s.run("stadion deploy crash.json", 1, `/crash: instance .* exited with code 1`)
+func TestPromotionOfGroupIsOneWait(t *testing.T) {
+	const count = 8
+	s, log := startRequestLog(t)
+	s.writeProject(count, "one")
+	s.run("stadion deploy project --steady 0s", 0)
+	s.writeProject(count, "two")
+	s.run("stadion deploy project --canary 1 --steady 0s", 0)
+
+	log.take()
+	s.run("stadion promote /shop --steady 1s", 0, `Done .*8 instances of /shop/web0`)
+	requests := log.take()
+	if waits := len(slices.DeleteFunc(requests, func(r string) bool { return r != "POST /v2/releases/progress" })); waits > 2 {
+		t.Errorf("the command has waited %d times, want once for the apps and once for the jobs", waits)
+	}
+}
+
+// A second Stadion server takes the role of Metronome. In both directions, the handover waits for the active runs of several jobs.
+func TestWaitingHandoverSendsAtMostFourRequestsPerSecond(t *testing.T) {
+	const seconds, jobs = 6, 5
+	s, log := startRequestLog(t)
+	old, oldLog := logRequestsTo(t, harness.Dev(t, "--http_credentials", "ben:s3cret").URL)
+	var startRuns string
+	for n := range jobs {
+		old.write(fmt.Sprintf("job%d.yaml", n), fmt.Sprintf("id: job%d\nrun: {cmd: sleep %d, cpus: 0.01, mem: 32}\n"+
+			"schedules: [{id: leap, cron: 0 8 29 2 *}]", n, seconds))
+		startRuns += fmt.Sprintf("stadion cluster api POST /v1/jobs/job%d/runs && ", n)
+	}
+	old.run("stadion deploy job*.yaml", 0)
+
+	for _, c := range []struct {
+		runner *shell
+		flag   string
+	}{{old, "--from"}, {s, "--to"}} {
+		c.runner.run(startRuns+"true", 0)
+		from := time.Now().Add(2 * time.Second)
+		s.run("stadion job handover "+c.flag+" "+oldLog.url, 0, `5 jobs`, `!skipped`, `!no result`, `!stopped`)
+
+		// Two seconds in the middle of the runs can contain the edge of one more round.
+		to := from.Add(2 * time.Second)
+		if count := log.countBetween(from, to) + oldLog.countBetween(from, to); count > 2*4+4 {
+			t.Errorf("job handover %s has sent %d requests in two seconds", c.flag, count)
+		}
+	}
 }

@@ -186,5 +186,6 @@ func (s *Server) planReleasedJob(r *request, c dialect.Call, definition editable
 	}
 
 	out.Differences, out.Warnings = plan.Differences, plan.Warnings
+	out.IsRedundant = c.IsPreviewRedundant()
 	return out
 }

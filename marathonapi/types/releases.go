@@ -103,6 +103,8 @@ type JobPlan struct {
 	Differences    []Difference  `json:"differences,omitempty"` // empty if the job is unchanged
 	Warnings       []Warning     `json:"warnings,omitempty"`
 	Rejection      *Rejection    `json:"rejection,omitempty"`
+	// IsRedundant is set if deploying the job would have no effect. An unchanged job can still replace a pending definition.
+	IsRedundant bool `json:"redundant,omitempty"`
 }
 
 // Rejection is the error response that a request with only one definition would have received.

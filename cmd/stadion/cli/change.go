@@ -267,12 +267,8 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 		w.volumesBefore = c.readVolumeBaseline(0)
 	}
 
-	force := ch.cancels == "" && (o.force || p.Plan.NeedsForce())
-	res, err := c.send(ch.request, fmt.Sprint("force=", force))
+	res, err := c.sendChange(o, ch, p)
 	if err != nil {
-		if e := toError(err); e.Code == exitNoServer {
-			return e.withHint("The change may still have been applied. Check: %s", c.commandf("deployment list"))
-		}
 		return err
 	}
 
@@ -307,6 +303,28 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 		}
 	}
 	return w.follow()
+}
+
+// sendChange sends a change that has the preview p. For a redundant release, it sends nothing and returns an empty response.
+func (c *invocation) sendChange(o *changeOptions, ch change, p *preview) (*client.Response, error) {
+	// Such a release counts as applied at the moment of its preview, so a concurrent change is simply a later one.
+	if ch.isRedundantRelease(p) && c.output == "" {
+		return &client.Response{}, nil
+	}
+
+	force := ch.cancels == "" && (o.force || p.Plan.NeedsForce())
+	res, err := c.send(ch.request, fmt.Sprint("force=", force))
+	if err != nil && toError(err).Code == exitNoServer {
+		return nil, toError(err).withHint("The change may still have been applied. Check: %s", c.commandf("deployment list"))
+	}
+	return res, err
+}
+
+// isRedundantRelease reports whether a change deploys several apps or pods, and neither they nor its jobs would have any effect. A
+// single definition is never redundant, because load balancers rely on the event of its request.
+func (ch change) isRedundantRelease(p *preview) bool {
+	needsSending := func(job plannedJob) bool { return !job.isRedundant }
+	return len(ch.documents) > 1 && len(p.Changes) == 0 && !slices.ContainsFunc(ch.jobs, needsSending)
 }
 
 // reportDryRun prints the preview of a change that is not going to be applied.

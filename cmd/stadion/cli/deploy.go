@@ -154,6 +154,7 @@ type plannedJob struct {
 	document
 	name        string // see types.JobSummary.ID
 	exists      bool
+	isRedundant bool               // see types.JobPlan.IsRedundant
 	differences []types.Difference // empty if the job is unchanged
 	warnings    []types.Warning
 	state       *types.JobRelease // nil until the server has received the job
@@ -173,7 +174,9 @@ func (c *invocation) reviewJobPlan(d document, plan types.JobPlan, names map[str
 
 	warnings := slices.DeleteFunc(plan.Warnings, func(w types.Warning) bool { return names[w.MissingName] })
 	c.addFindings([]document{d}, warnings)
-	return plannedJob{document: d, name: plan.ID, exists: plan.Exists, differences: plan.Differences, warnings: warnings}, nil
+	return plannedJob{
+		document: d, name: plan.ID, exists: plan.Exists, isRedundant: plan.IsRedundant, differences: plan.Differences, warnings: warnings,
+	}, nil
 }
 
 // jobError adds a job's file and name to the error with which the server rejected the job.

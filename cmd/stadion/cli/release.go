@@ -218,7 +218,16 @@ func (r *release) allJobs() (jobs []*plannedJob) {
 
 // sendJobs sends jobs and records their states. It stops at the first error. The server saves the jobs at once if awaited is empty.
 func (r *release) sendJobs(jobs []*plannedJob, version core.Timestamp, awaited []core.PathID) {
-	for chunk := range slices.Chunk(jobs, types.MaxReleaseJobs) {
+	var needed []*plannedJob
+	for _, job := range jobs {
+		if job.isRedundant {
+			job.setState(types.JobRelease{ID: job.name, Key: job.jobKey(), State: types.JobSaved})
+		} else {
+			needed = append(needed, job)
+		}
+	}
+
+	for chunk := range slices.Chunk(needed, types.MaxReleaseJobs) {
 		body := types.JobsDeployment{Version: version, Apps: awaited}
 		for _, job := range chunk {
 			body.Definitions = append(body.Definitions, job.JSON())

@@ -39,6 +39,8 @@ type changeWatcher struct {
 
 	// awaitsVersions is set if the command changes nothing, but waits for the versions that an earlier one has deployed.
 	awaitsVersions bool
+	// briefStates holds the states that hasUnprovenVersion has read, or nil.
+	briefStates map[core.PathID]*types.SpecProgress
 
 	deletes []core.PathID // the apps and pods that the change deletes
 
@@ -110,7 +112,7 @@ func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *change
 		w.kills[task] = true
 	}
 
-	isRetry := w.unchanged && len(ch.documents) > 0 && c.hasUnprovenVersion(ch.ids)
+	isRetry := w.unchanged && len(ch.documents) > 0 && w.hasUnprovenVersion(ch.ids)
 	for _, id := range ch.ids {
 		w.specs[id] = &watchedSpec{}
 	}

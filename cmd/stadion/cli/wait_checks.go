@@ -31,7 +31,10 @@ func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
 	}
 
 	ids := slices.Sorted(maps.Keys(unchanged))
-	states, err := w.backend.getBriefStates(ids)
+	states, err := w.briefStates, error(nil)
+	if states == nil {
+		states, err = w.backend.getBriefStates(ids)
+	}
 
 	isRerun := len(p.Changes) == 0 && !changesJobs
 	changesOnlyJobs := len(p.Changes) == 0 && changesJobs
@@ -88,8 +91,9 @@ func (w *changeWatcher) reportSuspended() {
 
 // hasUnprovenVersion reports whether the definition of one of the apps and pods has not become stable. An available instance is
 // not enough, because a crashing version is available part of the time. It returns true if the states cannot be read.
-func (c *invocation) hasUnprovenVersion(ids []core.PathID) bool {
-	states, err := c.backend.getBriefStates(ids)
+func (w *changeWatcher) hasUnprovenVersion(ids []core.PathID) bool {
+	states, err := w.backend.getBriefStates(ids)
+	w.briefStates = states
 	return err != nil || slices.ContainsFunc(ids, func(id core.PathID) bool { return lacksStability(states[id].Detail) })
 }
 

@@ -1,6 +1,7 @@
 package dialect
 
 import (
+	"reflect"
 	"strings"
 
 	"stadion/core"
@@ -44,6 +45,23 @@ func (c *Call) Preview(handle func(*Call) error) (*core.Job, []types.Difference,
 		return job, nil, nil
 	}
 	return job, []types.Difference{{A: id, B: id, Fields: c.maskFields(fields)}}, nil
+}
+
+// IsPreviewRedundant reports whether it would have no effect to deploy the job that Preview has returned.
+func (c *Call) IsPreviewRedundant() bool {
+	job := *c.previewed.Put[0]
+	stored, exists := c.View.Job(job.Key)
+	if !exists {
+		return false
+	}
+
+	release, scope := c.View.JobRelease(job.Key), c.Actor.Scope()
+	endsRelease := release.Pending != nil || release.Discarded != ""
+	endsMigration := stored.State.Stage != ""
+	changesPayer := scope != core.WholeTree && scope != stored.State.Scope
+
+	job.Created, job.Version, job.Edits = stored.Created, stored.Version, stored.Edits
+	return !endsRelease && !endsMigration && !changesPayer && len(c.previewed.Put) == 1 && reflect.DeepEqual(&job, stored.Job)
 }
 
 // withEdit returns the job with the edits of its stored version, preceded by a new edit if the two versions differ.
