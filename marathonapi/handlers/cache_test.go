@@ -35,7 +35,8 @@ func TestCachedListsAreFresh(t *testing.T) {
 		versions := rapid.SliceOfN(rapid.SampledFrom(core.CompatVersions()), 1, 2).Draw(t, "versions")
 		for n := range rapid.IntRange(1, 25).Draw(t, "steps") {
 			mutate(t, st, n)
-			loop.snap = st.Snapshot(uint64(100+n), 3, start)
+			mutatePod(t, st, n)
+			loop.snap = st.Snapshot(uint64(100+n), 3, start+core.Timestamp(1000*n))
 			path := rapid.SampledFrom(paths).Draw(t, "path")
 			fresh, l := staticServer(state.New())
 			l.snap = loop.snap
@@ -83,6 +84,46 @@ func mutate(t *rapid.T, st *state.State, n int) {
 			st.PutDeployment(d)
 		}
 	}
+}
+
+// mutatePod changes at most one row of a pod.
+func mutatePod(t *rapid.T, st *state.State, n int) {
+	pod := podOf("/group-1/pod", 1+n%2)
+	condition := rapid.SampledFrom([]core.Condition{core.Staging, core.Running, core.Failed}).Draw(t, "condition")
+	i := podInstanceIn(pod, rapid.IntRange(0, 1).Draw(t, "pod instance"), condition, core.Healthy)
+	i.Since += core.Timestamp(n)
+
+	switch rapid.IntRange(0, 6).Draw(t, "change of the pod") {
+	case 0, 1:
+		pod.Version += core.Timestamp(n)
+		st.PutSpec(pod)
+	case 2, 3:
+		st.PutInstance(i)
+	case 4:
+		st.RemoveInstance(i.ID)
+	}
+}
+
+// TestCachedPodStatusIsComplete compares the pods of a group with statuses that are encoded as a whole.
+func TestCachedPodStatusIsComplete(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		st := state.New()
+		st.PutGroup(&core.Group{ID: "/group-1", Version: start})
+		st.PutSpec(podOf("/group-1/pod", 1))
+		s, loop := staticServer(st)
+
+		for n := range rapid.IntRange(1, 15).Draw(t, "steps") {
+			mutatePod(t, st, n)
+			loop.snap = st.Snapshot(uint64(100+n), 3, start+core.Timestamp(1000*n))
+
+			pod, _ := loop.snap.Spec("/group-1/pod")
+			want, err := core.EncodeJSON(render.PodStatus(loop.snap, pod.(*core.Pod)))
+			got := gjson.Get(get(s, "GET", "/v2/groups/group-1").Body.String(), "pods.0").Raw
+			if err != nil || got != string(want) {
+				t.Fatalf("got  %s\nwant %s, %v", got, want, err)
+			}
+		}
+	})
 }
 
 // TestLargeAppIsNotCached checks that an app with many instances is streamed correctly instead of being cached.

@@ -108,7 +108,7 @@ func (s *Server) writeGroup(e *render.Encoder, r *request, tree core.Tree, g cor
 	writeList("pods", embed.Pods, func(first *bool) {
 		for _, p := range children.pods[g.ID] {
 			e.Comma(first)
-			e.WritePodStatus(r.snap, p, embed.Translation)
+			s.caches.WritePodStatus(e, r.snap, p, embed.Translation)
 		}
 	})
 	writeList("groups", embed.Groups, func(first *bool) {

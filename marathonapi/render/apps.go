@@ -39,7 +39,7 @@ func (c *Cache) WriteApp(e *Encoder, snap *state.Snapshot, a *core.App, embed Em
 		}
 	}
 
-	if !c.writeCachedApp(e, snap, appKey{a, embed.form()}, encode) {
+	if !c.writeCachedSpec(e, snap, specKey{a, embed.form()}, encode) {
 		encode()
 	}
 	e.FlushIfFull()

@@ -34,7 +34,7 @@ const MaxCachedAppInstances = 500
 // Cache holds the encoded apps and tasks of one server. It is safe for concurrent use.
 type Cache struct {
 	appPrefix *jsonCache[*core.App] // an encoded definition without its closing brace
-	app       *jsonCache[appKey]
+	app       *jsonCache[specKey]   // whole apps, their tasks, and the statuses of pods
 	list      *listCache
 	now       func() time.Time // the clock for task statistics
 }
@@ -53,7 +53,7 @@ var DefaultCacheLimits = CacheLimits{AppBytes: maxAppCacheBytes, ListBytes: maxA
 func NewCache(limits CacheLimits, now func() time.Time) *Cache {
 	return &Cache{
 		appPrefix: newJSONCache[*core.App](maxFragmentCacheBytes),
-		app:       newJSONCache[appKey](limits.AppBytes),
+		app:       newJSONCache[specKey](limits.AppBytes),
 		list:      newListCache(limits),
 		now:       now,
 	}
@@ -244,9 +244,9 @@ func (m *Embeds) form() (f appForm) {
 	return f | formOf(m.Translation)
 }
 
-// appKey identifies one version of an app, encoded in one form.
-type appKey struct {
-	app  *core.App
+// specKey identifies one version of an app or pod, encoded in one form.
+type specKey struct {
+	spec core.RunSpec
 	form appForm
 }
 
@@ -271,22 +271,26 @@ func AppsBelow(snap *state.Snapshot, group core.PathID) []ListedApp {
 	return list
 }
 
-// isCacheable reports whether an app may be cached in the given form. Forms with task statistics are not cached,
+// isCacheable reports whether a revision of an app or pod may be cached in the given form. Forms with task statistics are not cached,
 // because the statistics change with time. Apps with more than MaxCachedAppInstances instances are streamed instead of
 // cached.
-func (a ListedApp) isCacheable(snap *state.Snapshot, form appForm) bool {
-	return a.Revision != 0 && form&formStats == 0 && snap.Counts(a.App.ID).Instances <= MaxCachedAppInstances
+func isCacheable(snap *state.Snapshot, id core.PathID, revision uint64, form appForm) bool {
+	return revision != 0 && form&formStats == 0 && snap.Counts(id).Instances <= MaxCachedAppInstances
 }
 
-// writeCachedApp writes an app from the cache, or calls encode and caches the result. If the app is not cacheable, it writes
+func (a ListedApp) isCacheable(snap *state.Snapshot, form appForm) bool {
+	return isCacheable(snap, a.App.ID, a.Revision, form)
+}
+
+// writeCachedSpec writes an app or pod from the cache, or calls encode and caches the result. If the spec is not cacheable, it writes
 // nothing and returns false.
-func (c *Cache) writeCachedApp(e *Encoder, snap *state.Snapshot, k appKey, encode func()) bool {
-	v := cacheVersion{snap.Term, snap.Revision(k.app.ID)}
+func (c *Cache) writeCachedSpec(e *Encoder, snap *state.Snapshot, k specKey, encode func()) bool {
+	v := cacheVersion{snap.Term, snap.Revision(k.spec.SpecID())}
 	if c.app.copyTo(e, k, v) {
 		return true
 	}
 
-	if !(ListedApp{k.app, v.revision}).isCacheable(snap, k.form) {
+	if !isCacheable(snap, k.spec.SpecID(), v.revision, k.form) {
 		return false
 	}
 

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 
@@ -23,9 +24,7 @@ func PodStatus(snap *state.Snapshot, p *core.Pod) types.PodStatus {
 	out := types.PodStatus{ID: p.ID, Spec: p, Instances: []types.PodInstance{}, History: []types.PodTermination{}}
 	stable := 0
 	for i := range snap.InstancesOf(p.ID) {
-		wasPlaced := i.Agent != nil
-		isVolumePlaceholder := i.IsOrphaned() && len(i.Tasks) == 0
-		if !wasPlaced || i.IsExpunged() || isVolumePlaceholder {
+		if !isInPodStatus(i) {
 			continue
 		}
 
@@ -40,13 +39,10 @@ func PodStatus(snap *state.Snapshot, p *core.Pod) types.PodStatus {
 		if info.Status == PodStable {
 			stable++
 		}
-		out.StatusSince = max(out.StatusSince, info.StatusSince)
 		out.Instances = append(out.Instances, info)
 	}
 
-	if len(out.Instances) == 0 {
-		out.StatusSince = max(p.Version, snap.At)
-	}
+	out.StatusSince, _ = podStatusSince(snap, p)
 	out.LastUpdated = max(out.StatusSince, snap.At)
 	out.LastChanged = out.StatusSince
 
@@ -59,6 +55,56 @@ func PodStatus(snap *state.Snapshot, p *core.Pod) types.PodStatus {
 		addPodFailure(&out, snap, f)
 	}
 	return out
+}
+
+// isInPodStatus reports whether the status of a pod lists an instance.
+func isInPodStatus(i *core.Instance) bool {
+	wasPlaced := i.Agent != nil
+	isVolumePlaceholder := i.IsOrphaned() && len(i.Tasks) == 0
+	return wasPlaced && !i.IsExpunged() && !isVolumePlaceholder
+}
+
+// podStatusSince returns the time of the latest change of a listed instance. Without such an instance, it returns the current time.
+func podStatusSince(snap *state.Snapshot, p *core.Pod) (since core.Timestamp, hasInstances bool) {
+	for i := range snap.InstancesOf(p.ID) {
+		if isInPodStatus(i) {
+			since, hasInstances = max(since, i.Since), true
+		}
+	}
+
+	if !hasInstances {
+		return max(p.Version, snap.At), false
+	}
+	return since, true
+}
+
+// WritePodStatus writes the status of a pod. The translation may be nil. It uses the cache when possible.
+func (c *Cache) WritePodStatus(e *Encoder, snap *state.Snapshot, p *core.Pod, t Translation) {
+	// The field lastUpdated changes with every snapshot, so only the fields before it are cached.
+	const lastUpdated = `,"lastUpdated":`
+	encode := func() {
+		if t == nil {
+			e.JSON(PodStatus(snap, p))
+		} else {
+			e.convert(t.PodStatus, func() { e.JSON(PodStatus(snap, p)) })
+		}
+
+		if e.err == nil {
+			e.buf = e.buf[:bytes.LastIndex(e.buf, []byte(lastUpdated))]
+		}
+	}
+
+	since, hasInstances := podStatusSince(snap, p)
+	if !hasInstances || !c.writeCachedSpec(e, snap, specKey{p, formOf(t)}, encode) {
+		encode()
+	}
+
+	e.Raw(lastUpdated)
+	e.Timestamp(max(since, snap.At))
+	e.Raw(`,"lastChanged":`)
+	e.Timestamp(since)
+	e.Raw("}")
+	e.FlushIfFull()
 }
 
 // addPodFailure adds the pod's last failed task to the pod's termination history. The task is listed only until its

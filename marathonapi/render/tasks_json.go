@@ -277,7 +277,7 @@ func (c *Cache) WriteTaskList(e *Encoder, snap *state.Snapshot, list []ListedApp
 	first := true
 	if keep == nil {
 		c.list.write(e, snap, list, form, &first, func(a *core.App, first *bool) {
-			c.writeCachedTasks(e, snap, appKey{a, form}, first, writeTasks)
+			c.writeCachedTasks(e, snap, a, form, first, writeTasks)
 		})
 	} else {
 		for _, a := range list {
@@ -289,15 +289,16 @@ func (c *Cache) WriteTaskList(e *Encoder, snap *state.Snapshot, list []ListedApp
 
 // writeCachedTasks writes the tasks of an app, using the cache when possible. In the cached JSON, every task is
 // preceded by a comma, so the first comma is removed if the tasks start the list.
-func (c *Cache) writeCachedTasks(e *Encoder, snap *state.Snapshot, k appKey, first *bool, writeTasks func(*core.App, *bool)) {
+func (c *Cache) writeCachedTasks(e *Encoder, snap *state.Snapshot, a *core.App, form appForm, first *bool,
+	writeTasks func(*core.App, *bool)) {
 	start := len(e.buf)
-	cached := c.writeCachedApp(e, snap, k, func() {
+	cached := c.writeCachedSpec(e, snap, specKey{a, form}, func() {
 		innerFirst := false
-		writeTasks(k.app, &innerFirst)
+		writeTasks(a, &innerFirst)
 	})
 
 	if !cached {
-		writeTasks(k.app, first)
+		writeTasks(a, first)
 	} else if *first && len(e.buf) > start {
 		e.buf = slices.Delete(e.buf, start, start+1)
 		*first = false

@@ -37,17 +37,6 @@ func (e *Encoder) convert(translate func([]byte) string, encode func()) {
 	}
 }
 
-// WritePodStatus writes the status of a pod. The translation may be nil.
-func (e *Encoder) WritePodStatus(snap *state.Snapshot, p *core.Pod, t Translation) {
-	encode := func() { e.JSON(PodStatus(snap, p)) }
-	if t == nil {
-		encode()
-	} else {
-		e.convert(t.PodStatus, encode)
-	}
-	e.FlushIfFull()
-}
-
 // convertedTask encodes a task of a list with opts.translation, unless that version omits the task.
 func (e *Encoder) convertedTask(snap *state.Snapshot, i *core.Instance, t *core.Task, first *bool, opts TaskOptions) {
 	start := len(e.buf)
