@@ -12,14 +12,27 @@ import (
 //
 // The key is empty if the spec has persistent volumes or a constraint that counts instances. The match of such a spec
 // also depends on its reservations or on where its other instances run.
-func (c *Compiled) Class() string { return c.class }
+func (c *Compiled) Class() string {
+	if c.dependsOnPlacement {
+		return ""
+	}
+	return c.class
+}
+
+// Class is like Compiled.Class, but a spec whose constraints count instances also has a class while none of them is placed.
+func (n *Need) Class() string {
+	if n.Counts != nil && n.Counts.Len() == 0 {
+		return n.Compiled.class
+	}
+	return n.Compiled.Class()
+}
 
 // DependsOnPlacement reports whether the result of a match depends on where the other instances of the spec run.
 func (c *Compiled) DependsOnPlacement() bool { return c.dependsOnPlacement }
 
 // classKey builds the class key from every input of attempt.rejectReasons.
 func (c *Compiled) classKey() string {
-	if c.dependsOnPlacement || len(c.volumes) > 0 {
+	if len(c.volumes) > 0 {
 		return ""
 	}
 

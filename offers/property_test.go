@@ -531,6 +531,29 @@ func TestClass(t *testing.T) {
 	}
 }
 
+// Until an instance is placed, specs with counting constraints have a class, and its members reject offers for the same reasons.
+func TestClassWithoutPlacedInstances(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		a, o := drawApp(t), drawOffer(t, 1)
+		twin := *a
+		twin.ID, twin.Instances = "/twin", rapid.IntRange(1, 9).Draw(t, "instances")
+
+		x, y := need(a), need(&twin)
+		for _, n := range []*Need{x, y} {
+			n.Compiled = Compile(config(), n.Spec)
+			n.Counts = NewCounts(n.Compiled, nil)
+		}
+		if x.Class() == "" || x.Class() != y.Class() || !slices.Equal(try(o, x).Reasons, try(o, y).Reasons) {
+			t.Fatalf("the classes %q and %q, or their reasons, differ", x.Class(), y.Class())
+		}
+
+		x.Counts.Add(Placed{Instance: "placed", Version: a.Version, Agent: o.Agent})
+		if x.Class() != x.Compiled.Class() {
+			t.Fatalf("the class is still %q after a launch", x.Class())
+		}
+	})
+}
+
 // The resources assigned to the executor and containers add up to each consumed resource.
 func TestPodResourceSplitAddsUp(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

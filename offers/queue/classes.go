@@ -15,7 +15,7 @@ import (
 // the cost of rejecting an offer does not depend on the number of waiting specs.
 //
 // Some specs have no class and are matched one by one. A spec is unclassed if its match depends on other instances or
-// on reservations (offers.Compiled.Class is empty), or if its waiting instances have different roles or versions.
+// on reservations (offers.Need.Class is empty), or if its waiting instances have different roles or versions.
 type schedulingClass struct {
 	key, name string
 	role      string
@@ -77,7 +77,7 @@ func (q *Queue) assignClass(pending *pendingSpec) {
 			return
 		}
 		if need != nil {
-			name = need.Compiled.Class()
+			name = need.Class()
 			pending.nextInstance = inst
 			pending.nextNeed = need
 		}
@@ -156,7 +156,7 @@ func (q *Queue) leaveClass(p *pendingSpec) {
 
 // classOf returns the spec's class if the given Need and role still match that class, and nil otherwise.
 func (d *pendingSpec) classOf(need *offers.Need, role string) *schedulingClass {
-	if class := d.class; class != nil && class.role == role && class.name == need.Compiled.Class() {
+	if class := d.class; class != nil && class.role == role && class.name == need.Class() {
 		return class
 	}
 	return nil
@@ -321,8 +321,9 @@ func (q *Queue) offerInTurns(held *heldOffer, candidates turnHeap) {
 		skips := q.pass.skips
 
 		var keep bool
+		var departed *turn
 		if t.class != nil {
-			keep = q.offerToClass(t, held)
+			keep, departed = q.offerToClass(t, held)
 		} else {
 			keep = q.offerToSingle(t, held)
 		}
@@ -330,14 +331,17 @@ func (q *Queue) offerInTurns(held *heldOffer, candidates turnHeap) {
 		t.hasSkipped = t.hasSkipped || q.pass.skips > skips
 		if keep {
 			heap.Fix(&candidates, 0)
-			continue
+		} else {
+			// A later pass would be wasted on an offer that no longer fits the class.
+			if t.hasSkipped && held.rejectionFor(t.class) == nil {
+				held.skippedBy = append(held.skippedBy, *t)
+			}
+			candidates.popFirst()
 		}
 
-		// A later pass would be wasted on an offer that no longer fits the class.
-		if t.hasSkipped && held.rejectionFor(t.class) == nil {
-			held.skippedBy = append(held.skippedBy, *t)
+		if departed != nil {
+			heap.Push(&candidates, *departed)
 		}
-		candidates.popFirst()
 	}
 }
 
@@ -353,33 +357,38 @@ func (q *Queue) offerToSingle(t *turn, held *heldOffer) bool {
 }
 
 // offerToClass matches the offer against the next member of a class. It returns false if no member can use the offer's
-// remaining resources.
-func (q *Queue) offerToClass(t *turn, held *heldOffer) bool {
+// remaining resources. A member whose constraints count instances leaves the class with its first launch, so the second result is
+// the turn in which it can use the same offer again.
+func (q *Queue) offerToClass(t *turn, held *heldOffer) (keep bool, departed *turn) {
 	class := t.class
 	if rej := held.rejectionFor(class); rej != nil {
 		q.rejectForClass(class, held, rej)
-		return false
+		return false, nil
 	}
 
 	pending, isMember := ordered.Get(&class.members, t.spec)
 	if !isMember {
-		return t.advance()
+		return t.advance(), nil
 	}
 
+	need := pending.nextNeed
 	if q.tryLaunch(pending, held, false) {
+		if need.Compiled.DependsOnPlacement() {
+			departed = &turn{round: t.round + 1, spec: pending.spec, single: pending}
+		}
 		q.lastServed = t.spec
 		t.rejected = 0
-		return t.advance()
+		return t.advance(), departed
 	}
 
 	if rej := held.rejectionFor(class); rej != nil {
 		q.rejectForClass(class, held, rej)
-		return false
+		return false, nil
 	}
 
 	// The member passed over the offer for a reason of its own, so the other members still get their turns.
 	t.rejected++
-	return t.rejected < ordered.Len(&class.members) && t.advance()
+	return t.rejected < ordered.Len(&class.members) && t.advance(), nil
 }
 
 // firstRunRank sorts after all spec IDs.

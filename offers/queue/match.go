@@ -9,6 +9,9 @@ import (
 const (
 	warnIntervalMs = 60000 // minimum interval between warnings about matching one spec
 	offersPerBatch = 4000  // maximum number of offers examined in one batch
+	// rejectionsPerOffer is the number of rejections by single specs that count as one more offer. Without that, many specs that wait
+	// outside a class would multiply the duration of a batch, during which no write succeeds.
+	rejectionsPerOffer = 2
 )
 
 // Match matches the held offers against the waiting specs until the batch is full. Specs with a scored placement
@@ -48,19 +51,21 @@ func (q *Queue) tryHeldOffers(scoringDone bool) {
 
 		// An offer without launches stays held until the specs with a strategy have chosen.
 		awaitsScoring := !scoringDone && len(held.ops) == 0
-		if awaitsScoring || examined == offersPerBatch || !q.batchLimit.HasCapacity() {
+		if awaitsScoring || examined >= offersPerBatch || !q.batchLimit.HasCapacity() {
 			isComplete = false
 			continue
 		}
 
-		// Offers that were skipped stay held. If they counted again, a pass over many of them would never be complete.
-		if len(held.skippedBy) == 0 {
-			examined++
-		}
+		wasSkipped, rejections := len(held.skippedBy) > 0, q.pass.rejections
 		held.matched = true
 		q.pass.remaining = list[n:]
 		q.matchReservations(held)
 		q.offerToAll(held, scoringDone)
+
+		// Offers that were skipped stay held. If they counted again, a pass over many of them would never be complete.
+		if !wasSkipped {
+			examined += 1 + (q.pass.rejections-rejections)/rejectionsPerOffer
+		}
 
 		// If the batch has filled up, some specs may not have had their turn, so the offer must not be declined.
 		held.isTried = q.batchLimit.HasCapacity()
@@ -69,7 +74,7 @@ func (q *Queue) tryHeldOffers(scoringDone bool) {
 	// A retry raises the limits per agent, which is premature while an offer that has not been tried may have room.
 	if isComplete {
 		q.retrySkippedOffers(list)
-	} else if examined == offersPerBatch {
+	} else if examined >= offersPerBatch {
 		q.batchLimit.RequestNextBatch()
 	}
 
@@ -163,7 +168,7 @@ var noReservation = rejectionOf([]offers.Reason{offers.NoCorrespondingReservatio
 // instance was launched. If the waiting instances have different versions, it tries one instance per version until one
 // fits. If the recordRejection argument is true, a rejection is added to the spec's statistics.
 func (q *Queue) tryLaunch(p *pendingSpec, held *heldOffer, recordRejection bool) bool {
-	if p.knowsNextInstance(held.offer.Role) {
+	if q.knowsNextInstance(p, held.offer.Role) {
 		rej, fits := q.match(p, p.nextInstance, p.nextNeed, held)
 		if recordRejection && rej != nil {
 			q.recordRejectedOffer(p, held, rej)
@@ -203,13 +208,22 @@ func (q *Queue) tryLaunch(p *pendingSpec, held *heldOffer, recordRejection bool)
 }
 
 // knowsNextInstance reports whether the classification has already selected the instance to try on an offer for the role.
-func (d *pendingSpec) knowsNextInstance(role string) bool {
-	if d.class == nil || !d.classified || d.nextInstance == nil {
+func (q *Queue) knowsNextInstance(p *pendingSpec, role string) bool {
+	if !p.ready || !p.classified || p.nextInstance == nil || p.nextInstance.Role != role {
 		return false
 	}
 
 	// Among instances with reservations, the choice depends on the offer.
-	return d.class.role == role && d.nextInstance.Reservation == nil
+	if p.nextInstance.Reservation != nil || p.nextNeed.Spec.IsResident() {
+		return false
+	}
+	if p.class != nil {
+		return true
+	}
+
+	// The call of needFor also updates the quotas of GROUP_BY.
+	need, _ := q.needFor(p, p.nextInstance)
+	return need == p.nextNeed && !q.isSpecDelayed(need.Spec)
 }
 
 // match matches one instance against an offer and launches the instance if it fits. It returns nil and false if the

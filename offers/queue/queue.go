@@ -145,7 +145,7 @@ type pendingSpec struct {
 	version        core.Timestamp   // version of the first waiting instance
 	classified     bool             // the class field is up to date
 	class          *schedulingClass // nil if unclassed or not classified yet
-	nextInstance   *core.Instance   // next instance to launch; valid if classified and in a class
+	nextInstance   *core.Instance   // next instance to launch; valid if classified and ready
 	nextNeed       *offers.Need
 	template       *runTemplate                      // set for a job run; nil for apps and pods
 	strategy       string                            // offers.Strategy of its current definition
@@ -208,7 +208,7 @@ func (q *Queue) updateWaiting(old, inst *core.Instance) {
 	if inst.IsScheduled() {
 		q.addWaitingInstance(pending, inst)
 	}
-	pending.recount(inst, q.state.IsPlaced(inst))
+	q.recount(pending, inst, q.state.IsPlaced(inst))
 }
 
 // enqueue adds a spec to the queue when its first instance begins to wait.
@@ -263,13 +263,18 @@ func (q *Queue) remove(pending *pendingSpec) {
 }
 
 // recount updates the constraint tallies after an instance has changed.
-func (d *pendingSpec) recount(i *core.Instance, placed bool) {
+func (q *Queue) recount(d *pendingSpec, i *core.Instance, placed bool) {
 	for _, c := range d.counts {
+		wasEmpty := c.Len() == 0
 		c.Remove(i.ID)
 		if placed {
 			c.Add(offers.Placed{Instance: i.ID, Version: i.Version, Agent: i.Agent})
 		} else {
 			d.scoredUpTo = 0 // with one instance fewer, a rejected offer may fit
+		}
+
+		if wasEmpty != (c.Len() == 0) { // See offers.Need.Class.
+			q.markForClassification(d)
 		}
 	}
 }
@@ -278,7 +283,7 @@ func (d *pendingSpec) recount(i *core.Instance, placed bool) {
 // although the instance itself has not.
 func (q *Queue) Recount(i *core.Instance) {
 	if pending, ok := ordered.Get(&q.waiting, i.Spec); ok {
-		pending.recount(i, q.state.IsPlaced(i))
+		q.recount(pending, i, q.state.IsPlaced(i))
 	}
 }
 
@@ -290,7 +295,7 @@ func (q *Queue) RemoveInstance(i *core.Instance) {
 	q.countRun(i, false)
 	if pending, ok := ordered.Get(&q.waiting, i.Spec); ok {
 		pending.scoredUpTo = 0
-		pending.recount(i, false)
+		q.recount(pending, i, false)
 	}
 }
 

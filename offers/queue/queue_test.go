@@ -29,6 +29,9 @@ func (*recorder) Reservations(*offers.Offer) ([]string, []offers.Operation) { re
 func (*recorder) Spec(i *core.Instance) (core.RunSpec, bool) {
 	a := &core.App{ID: i.Spec}
 	a.CPUs = 1
+	if i.Spec.Parent() == "/unique" {
+		a.Constraints = []core.Constraint{{Field: "hostname", Operator: "UNIQUE"}}
+	}
 	return a, true
 }
 
@@ -97,5 +100,44 @@ func TestOfferLimits(t *testing.T) {
 	}
 	if q.Match(); q.Size().Held != maxHeldOffers-offersPerBatch || !q.batchLimit.Unfinished() {
 		t.Errorf("%+v, unfinished: %v", q.Size(), q.batchLimit.Unfinished())
+	}
+}
+
+// Specs with UNIQUE leave their class once they have an instance. They then reject each offer one by one, so a batch examines fewer
+// offers. Every spec still sees every offer once.
+func TestRejectionsLimitTheBatch(t *testing.T) {
+	const specs, offerCount = 200, 100
+	var waiting []core.PathID
+	for n := range specs {
+		waiting = append(waiting, core.PathID("/unique/app"+strconv.Itoa(n)))
+	}
+	q, _ := newQueue(waiting...)
+	if q.Classify(); q.Size().Classes != 1 {
+		t.Fatalf("Size = %+v before the first launches, want 1 class", q.Size())
+	}
+
+	for _, id := range waiting {
+		i := &core.Instance{ID: core.NewInstanceID(id, "2"), Spec: id, Role: "*", Goal: core.GoalRunning, Condition: core.Running,
+			Agent: &core.AgentInfo{ID: "0"}, Tasks: []core.Task{{Condition: core.Running}}}
+		q.UpdateInstance(&core.Instance{Spec: id, Condition: core.Unreachable}, i)
+	}
+	for n := range offerCount {
+		q.offer(core.Mesos, strconv.Itoa(n))
+	}
+
+	batches := 0
+	for ; q.Size().Held > 0 && batches < offerCount; batches++ {
+		q.batchLimit.Reset()
+		if q.Match(); q.Size().Held > 0 && !q.batchLimit.Unfinished() {
+			t.Fatal("offers remain, but no further batch is requested")
+		}
+	}
+	if want := specs * offerCount / rejectionsPerOffer / offersPerBatch; batches < want {
+		t.Errorf("the offers took %d batches, want at least %d", batches, want)
+	}
+	for _, p := range ordered.Values(&q.waiting) {
+		if p.stats.Processed != offerCount {
+			t.Fatalf("%s has processed %d offers, want %d", p.spec, p.stats.Processed, offerCount)
+		}
 	}
 }

@@ -24,11 +24,12 @@ const bulkAgents = 500
 
 // offerPass is one iteration over the held offers.
 type offerPass struct {
-	number    uint64
-	isRetry   bool         // the pass returns to the offers that the previous pass skipped
-	remaining []*heldOffer // the current offer and those after it
-	skips     int          // number of times that prefersOtherAgent has returned true
-	avoided   int          // number of times that shouldAvoidAgent has returned true
+	number     uint64
+	isRetry    bool         // the pass returns to the offers that the previous pass skipped
+	remaining  []*heldOffer // the current offer and those after it
+	skips      int          // number of times that prefersOtherAgent has returned true
+	rejections int          // number of calls of recordRejectedOffer
+	avoided    int          // number of times that shouldAvoidAgent has returned true
 
 	buffer []*heldOffer // reused by unskippedFirst
 	counts []int        // reused by evenLimit

@@ -18,6 +18,7 @@ const (
 
 // recordRejectedOffer records a rejected offer under its first reason.
 func (q *Queue) recordRejectedOffer(p *pendingSpec, held *heldOffer, rej *rejection) {
+	q.pass.rejections++
 	q.markStatsDirty(p)
 	tallyOffer(&p.stats.OfferTally, q.planner.Now(), rej)
 
