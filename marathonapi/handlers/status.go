@@ -199,7 +199,7 @@ func (r *request) pageParams() (offset, limit int, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
-	limit, err = r.intParam("limit", 0, types.MaxLimit)
+	limit, err = r.intParam("limit", 0, types.MaxStatusLimit)
 	if err != nil {
 		return 0, 0, err
 	}

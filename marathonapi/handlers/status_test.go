@@ -56,7 +56,7 @@ func TestSearch(t *testing.T) { // U-65, U-50
 		r.must(200, "GET", "/v2/status/apps?"+query, "").expectField(t, "rows.#.id", want)
 	}
 	r.must(200, "GET", "/v2/status/apps?q=websote", "").expectField(t, "similar", `["/a/website"]`)
-	for _, query := range []string{"sort=x", "limit=1001", "offset=-1", "group=A", "q=" + strings.Repeat("a+", 21)} {
+	for _, query := range []string{"sort=x", "limit=10001", "offset=-1", "group=A", "q=" + strings.Repeat("a+", 21)} {
 		r.must(400, "GET", "/v2/status/apps?"+query, "")
 	}
 }

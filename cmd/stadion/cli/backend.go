@@ -43,11 +43,21 @@ func getAllPages[T, R any](s backend, path string, query url.Values, limit int, 
 		limit = math.MaxInt
 	}
 
+	// Only the lists of apps and instances get long enough to need larger pages.
+	laterPageRows := types.MaxLimit
+	if path == "/v2/status/apps" || path == "/v2/status/instances" {
+		laterPageRows = types.MaxStatusLimit
+	}
+
 	var all *T
-	for offset := 0; offset < limit; offset += types.MaxLimit {
+	for offset, pageRows := 0, types.MaxLimit; offset < limit; {
 		query.Set("offset", strconv.Itoa(offset))
-		query.Set("limit", strconv.Itoa(min(limit-offset, types.MaxLimit)))
+		query.Set("limit", strconv.Itoa(min(limit-offset, pageRows)))
 		page, err := getAs[T](s, path, query)
+		if pageRows > types.MaxLimit && isKind(err, core.BadRequest) { // A server that is still being upgraded rejects larger pages.
+			pageRows, laterPageRows = types.MaxLimit, types.MaxLimit
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -57,9 +67,12 @@ func getAllPages[T, R any](s backend, path string, query url.Values, limit int, 
 		} else {
 			*rows(all) = append(*rows(all), *rows(page)...)
 		}
-		if len(*rows(page)) < types.MaxLimit {
+		if len(*rows(page)) < pageRows {
 			break
 		}
+
+		offset += pageRows
+		pageRows = laterPageRows
 	}
 	return all, nil
 }
