@@ -1,16 +1,18 @@
 package mesos
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/segmentio/encoding/json"
+	"golang.org/x/sync/errgroup"
 
 	"stadion/core"
 	"stadion/core/ctxtime"
@@ -19,11 +21,12 @@ import (
 )
 
 const (
-	usageRequestSpacing = time.Second / 50 // minimum average time between the queries of two agents
-	usageBurst          = 5                // queries that start together, because waking an idle process costs much of a query's CPU time
-	usageTimeout        = 10 * time.Second // timeout for querying one agent, including the lookup of its address
-	monitorRetention    = 10 * time.Minute // time after which an agent that is no longer queried is forgotten
-	maxStatisticsBytes  = 8 << 20          // maximum size of an agent's response; one executor takes about 1 KiB
+	usageRequestSpacing = time.Second / 100 // minimum average time between the queries of two agents
+	usageBurst          = 25                // queries that start together, because waking an idle process costs much of a query's CPU time
+	maxUsageQueries     = 500               // queries that run concurrently
+	usageTimeout        = 10 * time.Second  // timeout for querying one agent, including the lookup of its address
+	monitorRetention    = 10 * time.Minute  // time after which an agent that is no longer queried is forgotten
+	maxStatisticsBytes  = 8 << 20           // maximum size of an agent's response; one executor takes about 1 KiB
 )
 
 // executorStatistics is an entry in the response of an agent's /monitor/statistics endpoint. The Statistics field is a
@@ -49,7 +52,7 @@ type agentMonitor struct {
 	requestedAt time.Time                   // start of the last call of Usage that has included the agent
 }
 
-// Usage measures the CPU and memory usage of the given instances by querying their agents. It queries at most 50 agents
+// Usage measures the CPU and memory usage of the given instances by querying their agents. It queries at most 100 agents
 // per second, in the order in which the agents first appear in instances. CPU usage is computed from the difference
 // between two measurements, so an instance has no usage in the first call that includes it. A call may omit an agent, but must
 // otherwise include all of its instances.
@@ -71,27 +74,30 @@ func (d *Driver) Usage(ctx context.Context, instances []*core.Instance, report f
 	}
 	d.updateMonitors(order, time.Now())
 
-	// At most 500 queries run concurrently, because 50 start per second and each times out after 10 seconds.
-	var queries sync.WaitGroup
-	defer queries.Wait()
-	for n, id := range order {
-		if n%usageBurst == 0 && !ctxtime.Sleep(ctx, usageBurst*usageRequestSpacing) {
-			return
-		}
-
+	query := func(id string) {
 		monitor := d.monitors[id]
-		queries.Go(func() {
-			usage, err := monitor.measure(ctx, master, framework, byAgent[id])
-			if err != nil && ctx.Err() != nil {
-				return // the caller's deadline is not a failure of the agent
-			}
-			if err != nil {
-				monitor.agent, monitor.previous = endpoint{}, nil // the agent may have restarted with another address
-				err = fmt.Errorf("query agent %s: %w", byAgent[id][0].Agent.Host, err)
-			}
-			report(inspect.UsageReport{Instances: byAgent[id], Usage: usage, Err: err})
-		})
+		usage, err := monitor.measure(ctx, master, framework, byAgent[id])
+		if err != nil && ctx.Err() != nil {
+			return // the caller's deadline is not a failure of the agent
+		}
+		if err != nil {
+			monitor.agent, monitor.previous = endpoint{}, nil // the agent may have restarted with another address
+			err = fmt.Errorf("query agent %s: %w", byAgent[id][0].Agent.Host, err)
+		}
+		report(inspect.UsageReport{Instances: byAgent[id], Usage: usage, Err: err})
 	}
+
+	var queries errgroup.Group
+	queries.SetLimit(maxUsageQueries)
+	for burst := range slices.Chunk(order, usageBurst) {
+		if !ctxtime.Sleep(ctx, time.Duration(len(burst))*usageRequestSpacing) {
+			break
+		}
+		for _, id := range burst {
+			queries.Go(func() error { query(id); return nil })
+		}
+	}
+	_ = queries.Wait() // The queries report their own errors.
 }
 
 // updateMonitors creates the missing monitors of the given agents, and removes the monitors that have long been unused.
@@ -162,6 +168,12 @@ func (m *agentMonitor) measure(ctx context.Context, master endpoint, framework s
 // findExecutor returns the ID of an instance's executor, if the agent has reported that executor. All tasks of a pod
 // share one executor, and the executor's statistics include all of these tasks.
 func findExecutor(reported map[string]executorCounters, i *core.Instance) (string, bool) {
+	// Most tasks use the command executor, which has the ID of its task. Checking that first avoids parsing the ID.
+	task := string(i.Tasks[0].ID)
+	if _, ok := reported[task]; ok {
+		return task, true
+	}
+
 	candidates, _ := offers.ExecutorIDs(i.Tasks[0].ID)
 	for _, id := range candidates {
 		if _, ok := reported[id]; ok {
@@ -170,6 +182,9 @@ func findExecutor(reported map[string]executorCounters, i *core.Instance) (strin
 	}
 	return "", false
 }
+
+// statisticsBuffers holds the buffers for the responses of agents, which would otherwise be most of an idle leader's garbage.
+var statisticsBuffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
 // readCounters returns the counters of a framework's executors on an agent, by executor ID. It omits the executors for
 // which the agent does not measure both CPU and memory.
@@ -182,14 +197,16 @@ func (e endpoint) readCounters(ctx context.Context, framework string) (map[strin
 	}
 	defer body.Close()
 
-	data, err := io.ReadAll(http.MaxBytesReader(nil, body, maxStatisticsBytes))
-	if err != nil {
+	data := statisticsBuffers.Get().(*bytes.Buffer)
+	defer statisticsBuffers.Put(data)
+	data.Reset()
+	if _, err := data.ReadFrom(http.MaxBytesReader(nil, body, maxStatisticsBytes)); err != nil {
 		return nil, fmt.Errorf("read /monitor/statistics: %w", err)
 	}
 
 	// With encoding/json, decoding would cost more than the rest of the query.
 	var entries []executorStatistics
-	if err := json.Unmarshal(data, &entries); err != nil {
+	if err := json.Unmarshal(data.Bytes(), &entries); err != nil {
 		return nil, fmt.Errorf("read /monitor/statistics: %w", err)
 	}
 

@@ -149,22 +149,22 @@ func TestUsageFailures(t *testing.T) {
 	}
 }
 
-// Each agent is queried once, at most 50 are queried per second, and agents that are no longer queried are forgotten.
+// Each agent is queried once, at most 100 are queried per second, and agents that are no longer queried are forgotten.
 func TestUsageRequestRate(t *testing.T) {
 	r := newUsageRig(t)
 	var instances []*core.Instance
-	for n := range 50 {
-		instances = append(instances, instanceOnAgent(fmt.Sprint(n%25), "task"))
+	for n := range 100 {
+		instances = append(instances, instanceOnAgent(fmt.Sprint(n%50), "task"))
 	}
 	start := time.Now()
 	reports := r.measure(t.Context(), "[]", instances...)
-	if elapsed := time.Since(start); len(reports) != 25 || elapsed < time.Second/2 {
-		t.Errorf("Usage() made %d queries in %s, want 25 in at least 500ms", len(reports), elapsed)
+	if elapsed := time.Since(start); len(reports) != 50 || elapsed < time.Second/2 {
+		t.Errorf("Usage() made %d queries in %s, want 50 in at least 500ms", len(reports), elapsed)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if reports := r.measure(ctx, "[]", instances[0]); len(reports) != 0 || len(r.driver.monitors) != 25 {
-		t.Errorf("canceled Usage() reported %+v and kept %d agents, want no reports and 25 agents", reports, len(r.driver.monitors))
+	if reports := r.measure(ctx, "[]", instances[0]); len(reports) != 0 || len(r.driver.monitors) != 50 {
+		t.Errorf("canceled Usage() reported %+v and kept %d agents, want no reports and 50 agents", reports, len(r.driver.monitors))
 	}
 
 	r.driver.updateMonitors([]string{"0"}, time.Now().Add(monitorRetention+time.Second))

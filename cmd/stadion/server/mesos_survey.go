@@ -6,6 +6,7 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/leader/machine"
 	"stadion/offers"
 )
@@ -34,14 +35,7 @@ func (t *term) watchMesosAgents(ctx context.Context) {
 	}
 
 	var dueAt time.Time
-	for pause := accessPollInterval; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
-
-		pause = accessPollInterval
+	for ctxtime.AwaitTick(ctx, accessPollInterval) {
 		if !t.loop.Snapshot().Connection(core.Mesos).HasUnsurveyedAgent && time.Now().Before(dueAt) {
 			continue
 		}
@@ -57,6 +51,6 @@ func (t *term) watchMesosAgents(ctx context.Context) {
 
 		interval := min(time.Duration(len(survey.Agents))*surveyIntervalPerAgent, maxSurveyPause)
 		dueAt = time.Now().Add(max(interval, surveyInterval))
-		pause = max(pause, min(surveyBackoffFactor*cost, maxSurveyPause))
+		ctxtime.Sleep(ctx, min(surveyBackoffFactor*cost, maxSurveyPause))
 	}
 }

@@ -56,6 +56,7 @@ type Collector struct {
 
 	mu        sync.RWMutex
 	instances map[core.InstanceID]*record
+	running   []*record                           // the records of the measurable instances at the last refresh, in the order of the view
 	totals    map[core.PathID]types.MeasuredTotal // replaced, never modified
 	periods   map[core.Engine]time.Duration       // the latest result of queryPeriod
 	loggedAt  core.Timestamp                      // when a failed query was last logged
@@ -63,6 +64,11 @@ type Collector struct {
 
 // record holds the samples of one instance.
 type record struct {
+	// refresh sets these fields. They spare each round the lookups and cache misses for the instances that have not changed.
+	instance  *core.Instance
+	position  int // index in Collector.running
+	requested types.Amount
+
 	queriedAt core.Timestamp // time of the last query, or of the record's creation
 	failure   string         // reason why the last query failed; empty if it succeeded
 	misses    int            // number of consecutive queries of the current launch that have returned no sample
@@ -130,6 +136,53 @@ func (c *Collector) recordOf(id core.InstanceID, now core.Timestamp) *record {
 	return r
 }
 
+// refresh updates the list of running instances, and deletes the records of the instances that no longer exist. The caller must hold
+// the write lock.
+func (c *Collector) refresh(view *state.View, now core.Timestamp) {
+	previous, next := c.running, 0
+	c.running = make([]*record, 0, len(previous))
+	for i := range view.Instances() {
+		// Instances are immutable and keep their order, so an unchanged one is usually next in the previous list.
+		var r *record
+		switch {
+		case next < len(previous) && previous[next].instance == i:
+			r = previous[next]
+		case isMeasurable(i):
+			r = c.recordOf(i.ID, now)
+			r.instance, r.requested = i, requestOf(view, i)
+		default:
+			continue
+		}
+
+		if r.position < len(previous) && previous[r.position] == r {
+			next = r.position + 1
+		}
+		r.position = len(c.running)
+		c.running = append(c.running, r)
+	}
+
+	if len(c.running) < len(c.instances) {
+		maps.DeleteFunc(c.instances, func(id core.InstanceID, r *record) bool {
+			if r.position < len(c.running) && c.running[r.position] == r {
+				return false
+			}
+			_, exists := view.Instance(id)
+			return !exists
+		})
+	}
+}
+
+// requestOf returns the resources that an instance requests, or zero if its definition no longer exists.
+func requestOf(view *state.View, i *core.Instance) types.Amount {
+	spec, exists := view.SpecOf(i)
+	if !exists {
+		return types.Amount{}
+	}
+
+	resources := core.RequestedResources(spec)
+	return types.Amount{CPUs: resources.CPUs, Mem: resources.Mem}
+}
+
 // storeReport records the result of one query. After a failure, the previous samples remain valid until they expire.
 func (c *Collector) storeReport(report inspect.UsageReport) {
 	c.mu.Lock()
@@ -186,67 +239,33 @@ func (c *Collector) isCurrent(r *record, i *core.Instance, now core.Timestamp) b
 	return !r.isAutoscaled && i.Agent != nil && age <= c.periods[i.Agent.Engine]+retryTime
 }
 
-// updateTotals computes the total usage of each app and pod, and adds the totals and the current samples to the charts. It
-// also deletes the records of the instances that no longer exist.
+// updateTotals computes the total usage of each app and pod, and adds the totals and the current samples to the charts.
 func (c *Collector) updateTotals() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	view, now := c.cfg.View(), c.cfg.Now()
+	now := c.cfg.Now()
+	c.refresh(c.cfg.View(), now)
 	c.totals = make(map[core.PathID]types.MeasuredTotal, len(c.totals))
 
-	// Walking the snapshot is much faster than looking up each record's instance, and yields the instances of a spec together.
-	var requests requestCache
-	existing := 0
-	for i := range view.Instances() {
-		r := c.instances[i.ID]
-		if r == nil {
+	for _, r := range c.running {
+		i := r.instance
+		if !c.isCurrent(r, i, now) {
 			continue
 		}
-		existing++
 
-		if isMeasurable(i) && c.isCurrent(r, i, now) {
-			total := c.totals[i.Spec]
-			total.Used = total.Used.Plus(r.latest)
-			total.Requested = total.Requested.Plus(requests.lookUp(view, i))
-			total.Measured++
-			total.At = min(cmp.Or(total.At, r.measuredAt), r.measuredAt)
-			c.totals[i.Spec] = total
-			c.cfg.Figures.AddInstanceUsage(i.ID, r.latest, now)
-		}
+		total := c.totals[i.Spec]
+		total.Used = total.Used.Plus(r.latest)
+		total.Requested = total.Requested.Plus(r.requested)
+		total.Measured++
+		total.At = min(cmp.Or(total.At, r.measuredAt), r.measuredAt)
+		c.totals[i.Spec] = total
+		c.cfg.Figures.AddInstanceUsage(i.ID, r.latest, now)
 	}
 
 	for id, total := range c.totals {
 		c.cfg.Figures.AddUsage(id, total, now)
 	}
-
-	if existing < len(c.instances) {
-		maps.DeleteFunc(c.instances, func(id core.InstanceID, _ *record) bool {
-			_, exists := view.Instance(id)
-			return !exists
-		})
-	}
-}
-
-// requestCache holds the resources that the last instance requests. Consecutive instances nearly always have the same version.
-type requestCache struct {
-	spec      core.PathID
-	version   core.Timestamp
-	requested types.Amount
-}
-
-// lookUp returns the resources that an instance requests, or zero if its definition no longer exists.
-func (c *requestCache) lookUp(view *state.View, i *core.Instance) types.Amount {
-	if c.spec == i.Spec && c.version == i.Version {
-		return c.requested
-	}
-
-	*c = requestCache{spec: i.Spec, version: i.Version}
-	if spec, exists := view.SpecOf(i); exists {
-		resources := core.RequestedResources(spec)
-		c.requested = types.Amount{CPUs: resources.CPUs, Mem: resources.Mem}
-	}
-	return c.requested
 }
 
 // Totals returns the totals of the apps and pods that have measured instances. They are computed once per interval, so they can

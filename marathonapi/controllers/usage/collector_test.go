@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
+	"pgregory.net/rapid"
 
 	"stadion/core"
 	"stadion/core/state"
@@ -261,6 +262,40 @@ func TestTotals(t *testing.T) {
 	if got := r.Totals(); len(got) != 0 {
 		t.Errorf("Totals() = %+v after the samples have expired, want none", got)
 	}
+}
+
+// After any changes, the refreshed list equals the measurable instances of the view, and only existing instances have records.
+func TestRefreshFollowsTheView(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		r := newRig()
+		all := slices.Concat(r.addApp("/a", 4, nil), r.addApp("/b", 4, nil))
+		for step := range rapid.IntRange(1, 20).Draw(t, "steps") {
+			for range rapid.IntRange(0, 3).Draw(t, "changes") {
+				i := all[rapid.IntRange(0, len(all)-1).Draw(t, "instance")].Clone()
+				i.Condition = rapid.SampledFrom([]core.Condition{core.Running, core.Staging}).Draw(t, "condition")
+				i.Version = core.Timestamp(step + 1)
+				r.state.PutSpec(&core.App{ID: i.Spec, Version: i.Version, Mem: core.Num(step)})
+				if r.state.PutInstance(i); rapid.Bool().Draw(t, "is removed") {
+					r.state.RemoveInstance(i.ID)
+				}
+			}
+			r.runRound(time.Second)
+
+			view := &r.state.View
+			want := slices.DeleteFunc(slices.Collect(view.Instances()), func(i *core.Instance) bool { return !isMeasurable(i) })
+			isRecordOf := func(got *record, i *core.Instance) bool {
+				return got == r.instances[i.ID] && got.instance == i && got.requested == requestOf(view, i)
+			}
+			if !slices.EqualFunc(r.running, want, isRecordOf) {
+				t.Fatalf("the %d records differ from the %d measurable instances", len(r.running), len(want))
+			}
+			for id := range r.instances {
+				if _, exists := view.Instance(id); !exists {
+					t.Fatalf("the deleted instance %s has a record", id)
+				}
+			}
+		}
+	})
 }
 
 func liveHeapBytes() int {

@@ -37,12 +37,12 @@ type agentQuery struct {
 // dueInstances returns the running instances on an engine that this round must measure, starting with the agents that have
 // waited longest. It returns either all or none of an agent's instances.
 func (c *Collector) dueInstances(engine core.Engine) []*core.Instance {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
 	queries := c.listQueries(engine)
 	period := c.queryPeriod(engine, len(queries))
-
-	c.mu.Lock()
 	c.periods[engine] = period
-	c.mu.Unlock()
 
 	// An agent is due if the next round would be too late for it.
 	minWait := period - c.cfg.Interval
@@ -69,16 +69,19 @@ func (c *Collector) queryPeriod(engine core.Engine, agents int) time.Duration {
 	return min(time.Duration(rounds)*c.cfg.Interval, maxQueryPeriod)
 }
 
-// listQueries groups the running instances on an engine by agent. It creates a record for each new instance, and notes which
-// instances have become ready.
+// listQueries groups the running instances on an engine by agent, and notes which instances have become ready. The caller must
+// hold the write lock.
 func (c *Collector) listQueries(engine core.Engine) (queries []*agentQuery) {
 	view, now := c.cfg.View(), c.cfg.Now()
+	c.refresh(view, now)
+
 	byAgent := map[string]*agentQuery{}
 	var specID core.PathID
 	var headStart time.Duration
 
-	for i := range view.Instances() {
-		if !isMeasurable(i) || i.Agent.Engine != engine {
+	for _, r := range c.running {
+		i := r.instance
+		if i.Agent.Engine != engine {
 			continue
 		}
 		if i.Spec != specID {
@@ -92,9 +95,9 @@ func (c *Collector) listQueries(engine core.Engine) (queries []*agentQuery) {
 			queries = append(queries, q)
 		}
 
-		queriedAt, awaitsSample := c.observe(view, i, headStart > 0, now)
+		awaitsSample := r.observe(view, headStart > 0, now)
 		q.instances = append(q.instances, i)
-		q.waited = max(q.waited, now.Sub(queriedAt)+headStart)
+		q.waited = max(q.waited, now.Sub(r.queriedAt)+headStart)
 		q.isUrgent = q.isUrgent || awaitsSample || headStart > 0
 	}
 	return queries
@@ -108,14 +111,10 @@ func headStartOf(view *state.View, id core.PathID) time.Duration {
 	return 0
 }
 
-// observe updates the record of a running instance. It returns the time of the last query, and whether the instance is new or has
-// recently missed a sample.
-func (c *Collector) observe(view *state.View, i *core.Instance, isAutoscaled bool, now core.Timestamp) (
-	queriedAt core.Timestamp, awaitsSample bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-
-	r := c.recordOf(i.ID, now)
+// observe notes whether the record's instance is autoscaled and ready. It reports whether the instance is new or has recently missed
+// a sample.
+func (r *record) observe(view *state.View, isAutoscaled bool, now core.Timestamp) (awaitsSample bool) {
+	i := r.instance
 	r.isAutoscaled = isAutoscaled
 
 	isNewLaunch := r.start.incarnation != i.Incarnation
@@ -127,5 +126,5 @@ func (c *Collector) observe(view *state.View, i *core.Instance, isAutoscaled boo
 	}
 
 	lacksSample := !r.hasSample(i) || r.misses > 0
-	return r.queriedAt, lacksSample && r.misses < maxMisses
+	return lacksSample && r.misses < maxMisses
 }

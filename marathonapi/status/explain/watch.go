@@ -62,9 +62,9 @@ func (w *Watch) Poll(v *state.View, now core.Timestamp, details bool) (lines []W
 
 	var dueSpecs []core.RunSpec
 	waiting := make(map[core.PathID]*waitingSpec)
-	for spec := range v.SpecsBelow(core.Root) {
+	for spec, counts := range v.SpecCounts() {
 		_, hasClaimAtRisk := observed.FirstClaimAtRisk(v, spec)
-		if !mightBeWaiting(v, spec, v.Counts(spec.SpecID())) && !unconfirmed[spec.SpecID()] && !hasClaimAtRisk {
+		if !mightBeWaiting(v, spec, counts) && !unconfirmed[spec.SpecID()] && !hasClaimAtRisk {
 			continue
 		}
 		entry := w.waiting[spec.SpecID()]
