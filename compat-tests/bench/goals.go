@@ -231,6 +231,12 @@ var suites = []suite{
 		{name: "takeover-quiet-history", target: 1.5,
 			description: "That time with 50 versions per app, relative to the time with one"},
 	}},
+	{kubernetesAPI, (*bench).measureKubernetesOperations, []goal{
+		{name: "kubernetes-operations-growth", target: 1.1,
+			description: "Growth of the CPU time of a read or a move with its input, in an estate on Kubernetes"},
+		{name: "kubernetes-operations-growth-one", target: 0.3,
+			description: "Growth of the CPU time of a read or a move of one app or group with the rest of that estate"},
+	}},
 	{kubernetesAPI, (*bench).measurePodCreation, []goal{
 		{name: "kubernetes-launch-rate", target: 0.6, isMinimum: true,
 			description: "Rate of creating pods with direct binding, relative to a minimal client"},

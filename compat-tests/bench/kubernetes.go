@@ -10,12 +10,17 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// newKubernetesCluster starts a server whose apps run in their own namespace. The launch timeouts are very long because
+// kubernetesFlags returns the flags of a server whose apps run in their own namespace. The launch timeouts are very long because
 // the API server shares its cores with all other processes.
-func newKubernetesCluster(kubeconfig, namespace string) (*cluster, error) {
-	w, err := newCluster(0, "--kubeconfig", kubeconfig, "--default_engine", "kubernetes",
+func kubernetesFlags(kubeconfig, namespace string) []string {
+	return []string{"--kubeconfig", kubeconfig, "--default_engine", "kubernetes",
 		"--kubernetes_namespace", namespace, "--kubernetes_default_image", "busybox", "--kubernetes_binding", "direct",
-		"--etcd_lease_ttl", "60s", "--task_launch_timeout", "3600000", "--task_launch_confirm_timeout", "3600000")
+		"--etcd_lease_ttl", "60s", "--task_launch_timeout", "3600000", "--task_launch_confirm_timeout", "3600000"}
+}
+
+// newKubernetesCluster starts a server without Mesos agents, and waits until it knows the cluster.
+func newKubernetesCluster(kubeconfig, namespace string) (*cluster, error) {
+	w, err := newCluster(0, kubernetesFlags(kubeconfig, namespace)...)
 	if err == nil {
 		if err = w.awaitEngines(); err != nil {
 			w.close()

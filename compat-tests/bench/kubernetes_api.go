@@ -11,6 +11,7 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"os"
+	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -47,12 +48,12 @@ func connectKubernetes(nodes int) (k apiServer, err error) {
 		return k, err
 	}
 	capacity := corev1.ResourceList{"cpu": resource.MustParse("1"), "memory": resource.MustParse("4Gi"),
-		"pods": resource.MustParse("110")}
+		"pods": resource.MustParse("110"), "ephemeral-storage": resource.MustParse("100Gi")}
 	return k, inParallel(nodes, func(n int) error {
 		name := fmt.Sprint("node-", n)
 		_, err := k.Nodes().Create(context.Background(), &corev1.Node{
 			ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{corev1.LabelOSStable: "linux",
-				corev1.LabelArchStable: "amd64", corev1.LabelHostname: name}},
+				corev1.LabelArchStable: "amd64", corev1.LabelHostname: name, "rack": fmt.Sprint("r", n%10)}},
 			Status: corev1.NodeStatus{Capacity: capacity, Allocatable: capacity, Conditions: []corev1.NodeCondition{{
 				Type: corev1.NodeReady, Status: corev1.ConditionTrue, LastTransitionTime: metav1.Unix(1, 0)}}},
 		}, metav1.CreateOptions{})
@@ -124,7 +125,7 @@ func (k apiServer) deletePods(namespace string) error {
 // startRunningPodProxy starts a proxy for the API server that writes new pods directly to the API server's etcd, already in
 // the running state. Admitting 50,000 pods and simulating their kubelets would take a quarter of an hour. All other
 // requests, including lists and watches, reach the real API server. A kubeconfig for the proxy is written to the given
-// path.
+// path. Stopping the proxy deletes all pods and nodes, so that they do not affect the next measurement.
 func (k apiServer) startRunningPodProxy(kubeconfig string) (stop func(), err error) {
 	etcd, err := clientv3.NewFromURL("http://127.0.0.1:2379")
 	if err != nil {
@@ -135,6 +136,11 @@ func (k apiServer) startRunningPodProxy(kubeconfig string) (stop func(), err err
 	mux := http.NewServeMux()
 	mux.Handle("/", proxy)
 	mux.HandleFunc("POST /api/v1/namespaces/{namespace}/pods", func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Has("dryRun") {
+			proxy.ServeHTTP(w, r)
+			return
+		}
+
 		stored, err := storeRunning(etcd, r)
 		if err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
@@ -143,8 +149,24 @@ func (k apiServer) startRunningPodProxy(kubeconfig string) (stop func(), err err
 		w.Header().Set("Content-Type", runtime.ContentTypeProtobuf)
 		_, _ = w.Write(stored)
 	})
+	mux.HandleFunc("DELETE /api/v1/namespaces/{namespace}/pods/{name}", func(w http.ResponseWriter, r *http.Request) {
+		const immediately = `{"gracePeriodSeconds": 0}` // No kubelet would finish a graceful deletion.
+		r.Body, r.ContentLength = io.NopCloser(strings.NewReader(immediately)), int64(len(immediately))
+		r.Header.Set("Content-Type", runtime.ContentTypeJSON)
+		proxy.ServeHTTP(w, r)
+	})
+
 	web := httptest.NewServer(mux)
-	return func() { web.Close(); _ = etcd.Close() }, os.WriteFile(kubeconfig, fmt.Appendf(nil, `{"current-context": "c",
+	stop = func() {
+		web.Close()
+		for _, prefix := range []string{"/registry/pods/", "/registry/minions/"} {
+			if _, err := etcd.Delete(context.Background(), prefix, clientv3.WithPrefix()); err != nil {
+				fmt.Fprintln(os.Stderr, "bench:", err)
+			}
+		}
+		_ = etcd.Close()
+	}
+	return stop, os.WriteFile(kubeconfig, fmt.Appendf(nil, `{"current-context": "c",
 		"contexts": [{"name": "c", "context": {"cluster": "c"}}], "clusters": [{"name": "c", "cluster": {"server": %q}}]}`,
 		web.URL), 0o600)
 }
@@ -166,7 +188,7 @@ func storeRunning(etcd *clientv3.Client, r *http.Request) ([]byte, error) {
 
 // setRunning fills in as much status as a kubelet would, because the server has to keep or discard all of it.
 func setRunning(p *corev1.Pod) {
-	now, s, c := metav1.Now(), &p.Status, &p.Spec.Containers[0]
+	now, s := metav1.Now(), &p.Status
 	s.Phase, s.StartTime, s.HostIP, s.PodIP = corev1.PodRunning, &now, "10.0.0.1", "10.0.0.1"
 	s.HostIPs, s.PodIPs = []corev1.HostIP{{IP: s.HostIP}}, []corev1.PodIP{{IP: s.PodIP}}
 	for _, kind := range []corev1.PodConditionType{corev1.PodReadyToStartContainers, corev1.PodInitialized,
@@ -175,9 +197,11 @@ func setRunning(p *corev1.Pod) {
 			corev1.PodCondition{Type: kind, Status: corev1.ConditionTrue, LastTransitionTime: now})
 	}
 	digest := fmt.Sprintf("%.32x", p.UID)
-	s.ContainerStatuses = []corev1.ContainerStatus{{Name: c.Name, Ready: true, Started: new(true), Image: c.Image,
-		ImageID: c.Image + "@sha256:" + digest, ContainerID: "containerd://" + digest, Resources: &c.Resources,
-		AllocatedResources: c.Resources.Requests,
-		VolumeMounts:       []corev1.VolumeMountStatus{{Name: c.VolumeMounts[0].Name, MountPath: c.WorkingDir}},
-		State:              corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: now}}}}
+	for _, c := range p.Spec.Containers {
+		s.ContainerStatuses = append(s.ContainerStatuses, corev1.ContainerStatus{Name: c.Name, Ready: true, Started: new(true),
+			Image: c.Image, ImageID: c.Image + "@sha256:" + digest, ContainerID: "containerd://" + digest, Resources: &c.Resources,
+			AllocatedResources: c.Resources.Requests,
+			VolumeMounts:       []corev1.VolumeMountStatus{{Name: c.VolumeMounts[0].Name, MountPath: c.WorkingDir}},
+			State:              corev1.ContainerState{Running: &corev1.ContainerStateRunning{StartedAt: now}}})
+	}
 }

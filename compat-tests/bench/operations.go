@@ -29,10 +29,35 @@ const (
 
 // measureOperations runs the table in operations.txt in two estates, prints each row, and checks the targets.
 func (b *bench) measureOperations() error {
-	sections, err := parseTable(operationsTable)
+	c, err := b.runTable(func(s *section) bool { return !s.has(optionEngines) })
 	if err != nil {
 		return err
 	}
+
+	b.recordGrowths("operations-growth", c)
+	b.recordOperations(c)
+	return nil
+}
+
+// measureKubernetesOperations is like measureOperations for estates that run on Kubernetes.
+func (b *bench) measureKubernetesOperations() error {
+	c, err := b.runTable(func(s *section) bool { return s.has(optionKubernetes) || s.has(optionEngines) })
+	if err != nil {
+		return err
+	}
+
+	b.recordGrowths("kubernetes-operations-growth", c)
+	return nil
+}
+
+// runTable runs the selected sections in both estates, and prints each row.
+func (b *bench) runTable(isSelected func(*section) bool) (timesheets, error) {
+	c := timesheets{small: newTimesheet(), large: newTimesheet()}
+	sections, err := parseTable(operationsTable)
+	if err != nil {
+		return c, err
+	}
+	sections = slices.DeleteFunc(sections, func(s *section) bool { return !isSelected(s) })
 
 	// The first section sets the variables of the others.
 	if names := strings.Fields(os.Getenv("BENCH_SECTIONS")); len(names) > 0 {
@@ -40,9 +65,8 @@ func (b *bench) measureOperations() error {
 		sections = slices.DeleteFunc(sections, func(s *section) bool { return !slices.Contains(names, s.name) })
 	}
 
-	c := timesheets{small: newTimesheet(), large: newTimesheet()}
 	if err := b.runSections(sections, b.officeApps/estateFactor, c.small, func() {}); err != nil {
-		return err
+		return c, err
 	}
 
 	fmt.Printf("CPU ms of the server and the command among %d and %d apps; the other columns describe the larger estate.\n",
@@ -54,14 +78,13 @@ func (b *bench) measureOperations() error {
 		printed = len(c.large.order)
 	}
 	if err := b.runSections(sections, b.officeApps, c.large, printNewRows); err != nil {
-		return err
+		return c, err
 	}
 
 	if failures := c.small.failures + c.large.failures; failures > 0 {
-		return fmt.Errorf("%d operations have failed", failures)
+		return c, fmt.Errorf("%d operations have failed", failures)
 	}
-	b.recordOperations(c)
-	return nil
+	return c, nil
 }
 
 // runSections runs the sections among the given number of apps, first with simulated tasks and then with real ones.
@@ -109,46 +132,50 @@ func (c timesheets) sibling(v variant, label string) sample {
 	return c.large.typical(c.large.order[n])
 }
 
-// recordOperations records the worst row for each target.
-func (b *bench) recordOperations(c timesheets) {
-	// The function rate returns a row's value, and whether the target applies to the row.
-	recordWorst := func(name string, rate func(v variant, s sample) (float64, bool)) {
-		worst, details := math.Inf(-1), ""
-		for _, v := range c.large.order {
-			if value, applies := rate(v, c.large.typical(v)); applies && value > worst {
-				worst, details = value, fmt.Sprintf("%d apps; the worst row is %s", b.officeApps, v)
-			}
+// recordWorst records the row with the highest value. The function rate returns a row's value, and whether the target applies to the row.
+func (b *bench) recordWorst(name string, c timesheets, rate func(v variant, s sample) (float64, bool)) {
+	worst, details := math.Inf(-1), ""
+	for _, v := range c.large.order {
+		if value, applies := rate(v, c.large.typical(v)); applies && value > worst {
+			worst, details = value, fmt.Sprintf("%d apps; the worst row is %s", b.officeApps, v)
 		}
-
-		if details == "" {
-			b.skip(name, "it applies to none of the rows that ran")
-			return
-		}
-		b.record(name, details, worst)
 	}
 
-	recordWorst("operations-growth", func(v variant, s sample) (float64, bool) { return c.growth(v), s.cpu() > minGrowthSeconds })
-	recordWorst("operations-growth-one", func(v variant, s sample) (float64, bool) {
+	if details == "" {
+		b.skip(name, "it applies to none of the rows that ran")
+		return
+	}
+	b.record(name, details, worst)
+}
+
+// recordGrowths records the worst growth of all rows, and under the name with the suffix "-one" that of the rows about one app.
+func (b *bench) recordGrowths(name string, c timesheets) {
+	b.recordWorst(name, c, func(v variant, s sample) (float64, bool) { return c.growth(v), s.cpu() > minGrowthSeconds })
+	b.recordWorst(name+"-one", c, func(v variant, s sample) (float64, bool) {
 		return c.growth(v), v.kind == kindOne && s.cpu() > minGrowthSeconds
 	})
-	recordWorst("operations-write-delay", func(_ variant, s sample) (float64, bool) {
+}
+
+// recordOperations records the worst row for each target other than the growths.
+func (b *bench) recordOperations(c timesheets) {
+	b.recordWorst("operations-write-delay", c, func(_ variant, s sample) (float64, bool) {
 		baseline := c.sibling(variant{entrance: adminEntrance}, labelOnlyApps).slowestWrite
 		return s.slowestWrite.Seconds() / baseline.Seconds(), baseline > 0
 	})
-	recordWorst("list-old-version", func(v variant, s sample) (float64, bool) {
+	b.recordWorst("list-old-version", c, func(v variant, s sample) (float64, bool) {
 		newest := c.large.typical(variant{v.row, v.entrance, core.CompatNewest})
 		return s.cpu() / newest.cpu(), v.label == labelPolledList && v.version != core.CompatNewest
 	})
-	recordWorst("waiting-requests", func(v variant, s sample) (float64, bool) {
+	b.recordWorst("waiting-requests", c, func(v variant, s sample) (float64, bool) {
 		return float64(s.requests) / s.elapsed.Seconds(), v.label == labelWaiting
 	})
-	recordWorst("unchanged-release-requests", func(v variant, s sample) (float64, bool) {
+	b.recordWorst("unchanged-release-requests", c, func(v variant, s sample) (float64, bool) {
 		return float64(s.requests), v.label == labelUnchanged
 	})
-	recordWorst("unchanged-release-cpu", func(v variant, s sample) (float64, bool) {
+	b.recordWorst("unchanged-release-cpu", c, func(v variant, s sample) (float64, bool) {
 		return s.cpu() / c.sibling(v, labelValidation).cpu(), v.label == labelUnchanged
 	})
-	recordWorst("release-jobs-cpu", func(v variant, s sample) (float64, bool) {
+	b.recordWorst("release-jobs-cpu", c, func(v variant, s sample) (float64, bool) {
 		return s.server.Seconds() / c.sibling(v, labelOnlyApps).server.Seconds(), v.label == labelWithJobs
 	})
 }

@@ -156,6 +156,9 @@ func (o *office) createTeams() error {
 				if o.isReal || version < teamVersions {
 					a["instances"] = 0
 				}
+				if o.stopKubernetes != nil {
+					delete(a, "container") // Nothing provisions volumes there.
+				}
 				apps = append(apps, a)
 			}
 
@@ -259,6 +262,7 @@ func (o *office) writeFiles() error {
 	files := map[string]any{
 		"web1.json":     webApp("/shop/web1", 1, 1),
 		"api.json":      webApp("/shop/api", 1, 1),
+		"database.json": webApp("/shop/data/db", 19, 1),
 		"pair.json":     twoContainerPod("/shop/pair", 2, 1),
 		"job.json":      yearlyJob("shop.new", 1),
 		"workflow.json": failingWorkflow("shop.steps"),

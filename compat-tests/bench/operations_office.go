@@ -37,6 +37,8 @@ type office struct {
 	isReal   bool   // tasks are processes, on one agent
 	home     string // the working directory of the commands
 
+	stopKubernetes func() // nil unless the estate runs on Kubernetes
+
 	provider *mockoidc.MockOIDC
 	standby  *process
 	relay    *httptest.Server // counts the requests of the commands
@@ -111,6 +113,9 @@ func (o *office) close() {
 	if o.cluster != nil {
 		o.cluster.close()
 	}
+	if o.stopKubernetes != nil {
+		o.stopKubernetes()
+	}
 	_ = os.RemoveAll(o.home) // The directory is temporary.
 }
 
@@ -130,7 +135,7 @@ func (o *office) startCluster(httpsPort string) error {
 	flags := []string{"--secrets_on_open_mesos", "--secrets_in_process_arguments", "--task_exec", "--mesos_role", "bench",
 		"--mesos_authentication_principal", "bench", "--ssl_cert_file", filepath.Join(o.home, "certificate.pem"),
 		"--https_address", "127.0.0.1", "--https_port", httpsPort, "--oidc_issuer", o.provider.Issuer(),
-		"--oidc_client_id=" + o.provider.ClientID}
+		"--oidc_client_id=" + o.provider.ClientID, "--event_subscriber", "http_callback"}
 	for flag, content := range map[string]string{
 		"http_credentials_file":   fmt.Sprintf("%s:%s\n%s:%[2]s\n", adminName, hash, limitedName),
 		"http_permissions_file":   permissions,
@@ -143,12 +148,32 @@ func (o *office) startCluster(httpsPort string) error {
 		flags = append(flags, "--"+flag, filepath.Join(o.home, flag))
 	}
 
+	if currentEnvironment() == kubernetesAPI {
+		engineFlags, err := o.startKubernetes()
+		if err != nil {
+			return err
+		}
+		flags = append(flags, engineFlags...)
+	}
+
 	agents, masterFlags := max(o.apps/10, 10), []string{"--attributes", "rack:r%d", "--allocation_interval", "100ms"}
 	if o.isReal {
 		agents, masterFlags = 1, append(masterFlags, "--disable_simulated")
 	}
 	o.cluster, err = newClusterAs(clientWith("Authorization", basicLogin(adminName), nil), masterFlags, agents, flags...)
 	return err
+}
+
+// startKubernetes creates the nodes for the estate, and returns the flags that make them the server's default engine.
+func (o *office) startKubernetes() (flags []string, _ error) {
+	k, err := connectKubernetes(max(o.apps/3, 30))
+	if err != nil {
+		return nil, err
+	}
+
+	kubeconfig := filepath.Join(o.home, "kubeconfig")
+	o.stopKubernetes, err = k.startRunningPodProxy(kubeconfig)
+	return kubernetesFlags(kubeconfig, fmt.Sprint("office-", o.apps)), err
 }
 
 // openEntrances logs the users in.

@@ -24,12 +24,14 @@ const (
 
 // The options of sections.
 const (
-	optionReads     = "reads"
-	optionOnce      = "once"
-	optionAdmin     = "admin"
-	optionVersions  = "versions"
-	optionEntrances = "entrances"
-	optionReal      = "real"
+	optionReads      = "reads"
+	optionOnce       = "once"
+	optionAdmin      = "admin"
+	optionVersions   = "versions"
+	optionEntrances  = "entrances"
+	optionReal       = "real"
+	optionKubernetes = "kubernetes"
+	optionEngines    = "engines"
 )
 
 // row is one line of the table. Its operation, body and pattern may contain variables.
@@ -57,7 +59,7 @@ type section struct {
 func (s *section) has(option string) bool { return slices.Contains(s.options, option) }
 
 var (
-	sectionPattern = regexp.MustCompile(`^\[(\w+)\]((?: (?:reads|once|admin|versions|entrances|real))*)$`)
+	sectionPattern = regexp.MustCompile(`^\[(\w+)\]((?: (?:reads|once|admin|versions|entrances|real|kubernetes|engines))*)$`)
 	rowPattern     = regexp.MustCompile(
 		`^(one|all|do|wait|skip)(?:\*(\d+))? +((?:stadion|[A-Z]+) .*?)(?: < (.*?))?(?: ~ (.*?))?(?: !((?: \d+)+))?(?: # (.*))?$`)
 )
