@@ -172,6 +172,21 @@ func TestQueryPeriodGrowsWithTheCluster(t *testing.T) {
 	}
 }
 
+func TestQueryPeriodGrowsWithTheInstances(t *testing.T) {
+	r := newRig()
+	r.used = &types.Amount{CPUs: 1, Mem: 100}
+	instances := r.addApp("/web", instancesPerRound+1, nil)
+	for _, i := range instances {
+		i = i.Clone()
+		i.Agent = instances[0].Agent
+		r.state.PutInstance(i)
+	}
+
+	if got := r.countQueries(8)[instances[0].ID]; got != 4 {
+		t.Errorf("the only agent had %d queries in 8 rounds, want 4", got)
+	}
+}
+
 // A rarely queried instance keeps its sample while a failed query is repeated. The sample of an autoscaled instance expires as usual.
 func TestSampleOutlastsTheQueryPeriod(t *testing.T) {
 	r := newRig()

@@ -13,6 +13,8 @@ const (
 	// agentsPerRound is the average number of Mesos agents that a round queries for instances that are not urgent. Each query
 	// needs a connection, so a larger cluster spreads its agents over several rounds.
 	agentsPerRound = 125
+	// instancesPerRound is the same limit for instances, because the response of a crowded agent costs more than its connection.
+	instancesPerRound = 30 * agentsPerRound
 	// maxQueryPeriod limits that spreading.
 	maxQueryPeriod = 2 * time.Minute
 	// retryTime is the time for which a sample outlasts its query period, so that a failed query can be repeated.
@@ -41,7 +43,7 @@ func (c *Collector) dueInstances(engine core.Engine) []*core.Instance {
 	defer c.mu.Unlock()
 
 	queries := c.listQueries(engine)
-	period := c.queryPeriod(engine, len(queries))
+	period := c.queryPeriod(engine, queries)
 	c.periods[engine] = period
 
 	// An agent is due if the next round would be too late for it.
@@ -59,13 +61,18 @@ func (c *Collector) dueInstances(engine core.Engine) []*core.Instance {
 }
 
 // queryPeriod returns the time between two queries of an agent without urgent instances.
-func (c *Collector) queryPeriod(engine core.Engine, agents int) time.Duration {
+func (c *Collector) queryPeriod(engine core.Engine, queries []*agentQuery) time.Duration {
 	// One request measures all pods of a Kubernetes cluster, and its samples are already old when they arrive.
 	if engine != core.Mesos {
 		return c.cfg.Interval
 	}
 
-	rounds := (agents + agentsPerRound - 1) / agentsPerRound
+	instances := 0
+	for _, q := range queries {
+		instances += len(q.instances)
+	}
+
+	rounds := max((len(queries)+agentsPerRound-1)/agentsPerRound, (instances+instancesPerRound-1)/instancesPerRound)
 	return min(time.Duration(rounds)*c.cfg.Interval, maxQueryPeriod)
 }
 
