@@ -11,6 +11,7 @@ import (
 	"stadion/marathonapi/auth/access"
 	"stadion/marathonapi/changes"
 	"stadion/marathonapi/definitions"
+	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 )
 
@@ -216,18 +217,24 @@ func (r *run) restart(a *app) bool {
 // rollBack sends the change of "stadion rollback".
 func (r *run) rollBack() bool {
 	snapshot := r.machine.State().Snapshot(1, 1, r.now)
+	if spec, exists := snapshot.Spec(r.db.id); exists {
+		if _, canRollBack := explain.LastGoodVersion(&snapshot.View, spec); !canRollBack {
+			return false
+		}
+	}
+
 	builder := changes.Builder{
 		Change:  types.Change{Verb: "rollback", IDs: []string{string(r.db.id)}},
 		Request: access.Request{Snap: snapshot, Definitions: &definitions.Config{}},
 	}
+	var ch core.Change
 	build, err := builder.Plan()
+	if err == nil {
+		ch, err = build(snapshot)
+	}
 	if err != nil {
 		r.fail("rejected", "%v", err)
 		return true
-	}
-	ch, err := build(snapshot)
-	if err != nil { // The app has no earlier healthy version.
-		return false
 	}
 
 	r.submit(ch)
