@@ -145,16 +145,13 @@ func TestStaleConfirmations(t *testing.T) { // U-08
 	for n, ask := range []string{"scale&value=%2B2", "restart", "delete"} {
 		group := "/g" + strconv.Itoa(n)
 		question := "/ui/apps?ask=" + ask + "&id=" + group
-		want := "The plan has been updated."
-		if ask == "restart" { // The apps are suspended, so both plans are empty.
-			want = "There is nothing to change."
-		}
-
-		r.must(201, "PUT", "/v2/apps"+group+"/a", `{"cmd":"run","instances":0}`)
+		r.must(201, "PUT", "/v2/apps"+group+"/a", `{"cmd":"run"}`)
 		for _, meanwhile := range []string{"/a", "/b"} {
+			r.dropDeployments()
 			asked := r.must(200, "GET", question, "")
-			r.do("PUT", "/v2/apps"+group+meanwhile, `{"cmd":"other","instances":0}`)
-			r.submit(200, question, asked.form("typed", group[1:])).expectText(t, want)
+			r.do("PUT", "/v2/apps"+group+meanwhile, `{"cmd":"other"}`)
+			r.dropDeployments()
+			r.submit(200, question, asked.form("typed", group[1:])).expectText(t, "The plan has been updated.")
 		}
 	}
 }
