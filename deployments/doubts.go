@@ -28,6 +28,8 @@ const (
 	overdueMemoryMs = 5000
 	// windowRequests is the minimum number of good requests after which a problem is forgotten.
 	windowRequests = 50
+	// maxChance is the highest probability with which a run of problems may be bad luck.
+	maxChance = 0.001
 	// maxWatchedPorts limits both the backends and the ports of instances that are watched.
 	maxWatchedPorts = 5000
 )
@@ -245,6 +247,11 @@ func (c *candidatePort) judge(now core.Timestamp, own, stable tally) {
 	// A single slow upload to an idle app proves nothing, and neither does an outage in which a few requests succeed.
 	missedSuccesses := float64(own.problems()) * stable.successShare()
 	servesNothing := own.succeeded == 0 && missedSuccesses >= 2 && stable.successShare() >= 0.25
+
+	// If the stable version has problems too, a good candidate on a quiet site sometimes has several in a row.
+	if c.hasSucceeded && math.Pow(stable.problemRate().fraction, float64(own.problems())) > maxChance {
+		servesNothing = false
+	}
 
 	isWorse := throughoutDoubt.isHigher(own.rate(own.problems()-own.uncompared), stable.rate(stable.problems()))
 	c.doubt.IsConfirmed = servesNothing || (isWorse && now < c.problemAt+recoveryMs)
