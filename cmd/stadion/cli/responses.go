@@ -83,6 +83,11 @@ func (s *watchedSpec) testedRequests() (counted core.Requests) {
 			counted.Sent, counted.Responses = v.Requests.Sent, v.Requests.Responses
 		}
 	}
+
+	// On a quiet site, the recent traffic can be empty again by the end of the wait.
+	if s.mostFailed.Failed > counted.Failed {
+		return s.mostFailed
+	}
 	return counted
 }
 

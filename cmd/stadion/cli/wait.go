@@ -72,6 +72,7 @@ type watchedSpec struct {
 	provenFor           time.Duration // the healthy time that the server has required of the new instances
 
 	responses   *types.ReleaseResponses // from the last poll during the release
+	mostFailed  core.Requests           // the result of testedRequests with the most failures so far
 	isCreated   bool
 	isReleased  bool   // the change creates the app or pod, or replaces its instances
 	lastFailure string // the instance, host and cause of the failure that was printed last
@@ -373,6 +374,10 @@ func (w *changeWatcher) refresh(id core.PathID, state *types.SpecProgress) error
 		s.responses = cmp.Or(d.Release.Responses, s.responses)
 		s.isReleased = true
 	}
+	if tested := s.testedRequests(); tested.Failed > 0 {
+		s.mostFailed = tested
+	}
+
 	// A command that only waits has no preview, and neither an unprotected change nor a first deployment has a Release.
 	hasNewVersion := len(d.Versions) > 1 || (w.isObserver && d.Stable == nil)
 	if d.Deployment != "" && d.Deployment == w.deployment && hasNewVersion {
