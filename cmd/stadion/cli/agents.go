@@ -310,7 +310,11 @@ func (c *invocation) drainProgress(id string, awaited map[core.PathID]int) (*pro
 	if n := slices.IndexFunc(agent.Apps, func(app types.AgentApp) bool { return !app.Stays }); n >= 0 {
 		if d, err := c.backend.getDetail(agent.Apps[n].ID, ""); err == nil && d.Status.NeedsAttention() {
 			p.reason = string(d.ID) + ": " + d.Sentence
-			p.blocker = d.ID
+
+			// A kill makes room for a replacement that waits. If the replacement fails instead, a kill only costs an instance that works.
+			if d.StatusOfInstances() == core.StatusWaiting {
+				p.blocker = d.ID
+			}
 		}
 	}
 	return p, nil

@@ -159,3 +159,19 @@ func TestAgentShowsTheStatusOfItsInstances(t *testing.T) {
 		}
 	})
 }
+
+func TestDrainSuggestsNoKillIfTheReplacementCrashes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := visitedShop{newSimulation(t, &Row{}), "/shop/web"}
+		s.must("", "agent", "drain", "10.0.0.2", "--yes")
+		s.must(`{"id": "/shop/web", "cmd": "exec shop", "constraints": [["hostname", "LIKE", "10.0.0.[12]"]],
+			"env": {"RELEASE": "1"}, "healthChecks": [{"protocol": "HTTP", "path": "/health", "intervalSeconds": 5}]}`, "deploy", "-", "--yes")
+		s.must("", "agent", "drain", "10.0.0.2", "--end")
+		s.SetScript(s.id, Script{Fault: Behavior{CrashAfter: time.Millisecond}, Since: time.Now(), Only: Task{Host: "10.0.0.2"}})
+
+		output, code := s.Run("", "agent", "drain", "10.0.0.1", "--yes", "--timeout", "1m")
+		if code == 0 || strings.Contains(output, "task kill") {
+			t.Errorf("the drain exits with %d, want a timeout without advice to kill the only instance that works:\n%s", code, output)
+		}
+	})
+}
