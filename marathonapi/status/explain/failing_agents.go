@@ -11,7 +11,7 @@ import (
 	"stadion/leader/observed"
 )
 
-// otherAgentFactor is how much longer a version must have run elsewhere before an agent is named. It exceeds goodRunFactor, because a good
+// otherAgentFactor is how much longer a version must have run elsewhere before an agent is suspected. The margin is wide, because a good
 // run elsewhere blames the agent, whereas an earlier good run only withholds the advice to roll back.
 const otherAgentFactor = 4
 
@@ -25,7 +25,10 @@ const (
 type agentFailure struct {
 	host, text string // text is a phrase such as "exited with code 1 after 2 s"
 	launchedAt core.Timestamp
+	failedAt   core.Timestamp
 	run        time.Duration // how long the launch worked
+	// isTelling is false for the only crash on an agent if it has followed a good run, because that can hit any instance first.
+	isTelling bool
 }
 
 // findFailingAgents returns the latest failure of the current configuration on each agent, by host, if the configuration has run much
@@ -52,11 +55,10 @@ func (s *situation) findFailingAgents() (latest map[string]agentFailure, goodRun
 		if !isAvailable || i.Agent == nil || s.isOutdated(i) {
 			continue
 		}
-		delete(latest, i.Agent.Host)
 
-		// If the version has failed on this agent too, its good run shows that the fault has ended, and not that the agent matters.
-		if slices.ContainsFunc(failures, func(f agentFailure) bool { return f.host == i.Agent.Host }) {
-			continue
+		// If the version works on an agent where it has failed, the fault comes and goes, and need not depend on any agent.
+		if _, hasFailedHere := latest[i.Agent.Host]; hasFailedHere {
+			return nil, 0
 		}
 
 		// An old launch does not show that the version can still start. Its image, secret or database may have changed since.
@@ -76,7 +78,9 @@ func (s *situation) listAgentFailures() (failures []agentFailure) {
 	for _, e := range slices.Backward(s.view.EndedInstances(s.Spec)) {
 		if e.Failed() && s.spec.SpecVersionInfo().IsUpToDate(e.Version) && s.now.Sub(e.EndedAt) <= killNoteWindow {
 			text := fmt.Sprintf("%s (%s)", DescribeTermination(e), format.Ago(e.EndedAt, s.now))
-			failures = append(failures, agentFailure{e.Host, text, e.StagedAt, e.RunTime()})
+			isTelling := e.RunTime() < minGoodRun || e.Condition == core.Killed ||
+				slices.ContainsFunc(failures, func(f agentFailure) bool { return f.host == e.Host })
+			failures = append(failures, agentFailure{e.Host, text, e.StagedAt, e.EndedAt, e.RunTime(), isTelling})
 		}
 	}
 
@@ -84,7 +88,7 @@ func (s *situation) listAgentFailures() (failures []agentFailure) {
 	i := FirstWithFailedCheck(s.view, s.Spec, s.now)
 	if i != nil && i.Agent != nil && !s.isOutdated(i) && s.now.Sub(i.ActiveSince) >= usualStartTime {
 		run := max(0, findCheckFailureTime(s.view, i).Sub(i.ActiveSince))
-		failures = append(failures, agentFailure{i.Agent.Host, "does not pass its checks", i.ActiveSince, run})
+		failures = append(failures, agentFailure{i.Agent.Host, "does not pass its checks", i.ActiveSince, s.now, run, true})
 	}
 	return failures
 }
@@ -100,8 +104,14 @@ func (s *situation) noteFailingAgents() {
 		s.noteOnlyAgentWithFailures()
 	}
 	for _, host := range slices.Sorted(maps.Keys(failures)) {
+		// If the good run began only after the failure, the fault may have ended everywhere in between.
+		f := failures[host]
+		if s.now.Sub(f.failedAt) > goodRun || !f.isTelling {
+			continue
+		}
+
 		s.addNote(fmt.Sprintf("the last task on agent %s %s, but the same version has run for %s on another agent", host,
-			failures[host].text, format.Duration(goodRun)))
+			f.text, format.Duration(goodRun)))
 	}
 }
 

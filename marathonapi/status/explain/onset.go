@@ -13,12 +13,11 @@ import (
 )
 
 const (
-	// A launch has run well if it has lasted for minGoodRun, and goodRunFactor times as long as the launches that fail.
-	minGoodRun    = time.Minute
-	goodRunFactor = 2
+	// A launch has run well if it has outlasted all the launches that fail by minGoodRun.
+	minGoodRun = time.Minute
 	// minUncomparedRun replaces minGoodRun while no further launch has failed, so that there is nothing to compare with.
 	minUncomparedRun = 2 * time.Minute
-	// minUnprovenRun replaces both for a version whose deployment has not succeeded. Its launches may never have been healthy, and
+	// minUnprovenRun is the minimum for a version whose deployment has not succeeded. Its launches may never have been healthy, and
 	// Marathon's default health check tolerates that for 8 minutes.
 	minUnprovenRun = 10 * time.Minute
 )
@@ -117,11 +116,11 @@ func (e *Explanation) HasRunWell() bool { return e.situation.hasRunWell(onset{si
 func (s *situation) goodRunTime(failingRun time.Duration) time.Duration {
 	switch {
 	case !s.isProven():
-		return max(minUnprovenRun, goodRunFactor*failingRun)
+		return max(minUnprovenRun, failingRun+minGoodRun)
 	case failingRun == 0:
 		return minUncomparedRun
 	}
-	return max(minGoodRun, goodRunFactor*failingRun)
+	return failingRun + minGoodRun
 }
 
 // findLongestRun returns the longest time for which a launch of the current configuration had run at the given time. It does not

@@ -187,10 +187,20 @@ func (s *situation) notServing() string {
 		}
 
 		subject := format.Version(s.spec)
-		if id != core.AllInstances {
+		if id != core.AllInstances && s.hasInstanceWithoutDoubt(doubts) {
 			subject = "instance " + format.ShortID(id)
 		}
 		return "the release waits for more evidence, because " + subject + " " + string(doubts[id].Symptom)
 	}
 	return ""
+}
+
+// hasInstanceWithoutDoubt reports whether a release has a running new instance that looks good. Otherwise, no instance stands out.
+func (s *situation) hasInstanceWithoutDoubt(doubts map[core.InstanceID]core.Doubt) bool {
+	for i := range s.view.InstancesOf(s.Spec) {
+		if _, hasDoubt := doubts[i.ID]; !hasDoubt && i.Condition == core.Running && !s.isOutdated(i) {
+			return true
+		}
+	}
+	return false
 }
