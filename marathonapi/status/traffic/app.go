@@ -67,6 +67,9 @@ type version struct {
 	isSticky  bool // see routing.IsSticky
 }
 
+// isUnproven reports whether the configuration is known not to have served yet. A new leader cannot know that.
+func (v *version) isUnproven() bool { return v.isNew && !v.hasServed }
+
 // followConfiguration starts the evidence about a configuration if it is not the current one.
 func (a *app) followConfiguration(spec core.RunSpec) {
 	changedAt := spec.SpecVersionInfo().LastConfigChangeAt
@@ -127,7 +130,7 @@ func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.Ve
 	}
 
 	sample = sample.plus(ofProxy)
-	if sample.Sent+unjudged == 0 {
+	if sample.isEmpty() && unjudged == 0 {
 		return
 	}
 
@@ -276,6 +279,9 @@ func (a *app) findDegradation(sample Counts, seen coverage, now core.Timestamp) 
 		}
 	}
 
+	// A source that has stopped reporting looks like good requests that are missing.
+	hasLostSource := seen.sourceLostAt >= a.periods[0].startedAt
+
 	v := &a.version
 	hasNoGoodRequest := v.isNew && v.counts.Succeeded == v.counts.Rejected
 	for _, m := range shifts {
@@ -285,13 +291,12 @@ func (a *app) findDegradation(sample Counts, seen coverage, now core.Timestamp) 
 
 		// A new version may be slow while it warms up.
 		isUnproven := hasNoGoodRequest && m.symptom != Slow && m.count(v.counts) > 0
-		if periods := a.findShift(m, isUnproven, now); periods != nil && !v.mayBeWarmingUp(m, periods, now) {
+		if periods := a.findShift(m, isUnproven, hasLostSource, now); periods != nil && !v.mayBeWarmingUp(m, periods, now) {
 			return m, periods
 		}
 	}
 
-	// A source that has stopped reporting would look like good requests that are missing.
-	if hangs.count(sample) > 0 && seen.sourceLostAt < a.periods[0].startedAt {
+	if hangs.count(sample) > 0 && !hasLostSource {
 		return hangs, a.findPartialHang(now)
 	}
 	return measure{}, nil
@@ -303,11 +308,11 @@ func (v *version) mayBeWarmingUp(m measure, periods []period, now core.Timestamp
 	return m.symptom == Slow && hasBegunEarly && now.Sub(periods[0].startedAt) < minSlowTime+maxSampleDelay
 }
 
-// findErrorsOfUnprovenVersion is like findErrors for a version that has failed from its first requests on. Nothing suggests that its
-// errors are a burst, and a command may be about to call it a success.
+// findErrorsOfUnprovenVersion is like findErrors for a version that alone has failed from its first requests on. Nothing suggests that
+// its errors are a burst, and a command may be about to call it a success.
 func (a *app) findErrorsOfUnprovenVersion(now core.Timestamp) []period {
 	v := &a.version
-	if v.hasServed || a.usual.evidenceOfErrors(v.counts, now.Sub(v.firstAt)) < outageEvidence {
+	if !v.isUnproven() || a.usual.evidenceOfErrors(v.counts, now.Sub(v.firstAt)) < outageEvidence || v.affectsEarlierVersions(failures) {
 		return nil
 	}
 
@@ -317,6 +322,11 @@ func (a *app) findErrorsOfUnprovenVersion(now core.Timestamp) []period {
 		return nil
 	}
 	return periods[onset:]
+}
+
+// affectsEarlierVersions reports whether the configurations that have run beside this one have a symptom about as often.
+func (v *version) affectsEarlierVersions(m measure) bool {
+	return m.share(v.outdated) > m.share(v.counts)/2
 }
 
 // hasDegradationBegunWithVersion reports whether the degradation that has just been found is as old as the current configuration, and
@@ -334,9 +344,8 @@ func (a *app) hasDegradationBegunWithVersion() bool {
 	}
 
 	isOlder := t.since < startOfPeriod(v.firstAt)
-	affectsEarlierVersions := t.share(v.outdated) > t.share(v.counts)/2
 	hasRecoveredBefore := a.judgedFrom > v.firstAt
-	if isOlder || affectsEarlierVersions || hasRecoveredBefore {
+	if isOlder || v.affectsEarlierVersions(t.measure) || hasRecoveredBefore {
 		return false
 	}
 

@@ -55,8 +55,13 @@ func TestDegradationLastsWhileItsFixIsBeingDeployed(t *testing.T) {
 	}
 
 	r.release(s)
+	if r.verdict(s).Degradation == nil {
+		t.Error("the degradation has ended, although the fix has not served a request")
+	}
+
+	r.playInstances(s, 5*time.Second, func(int) types.InstanceTraffic { return allServed })
 	if degradation := r.verdict(s).Degradation; degradation != nil {
-		t.Errorf("degradation = %+v after the fix has replaced all instances", degradation)
+		t.Errorf("degradation = %+v after the fix has served requests", degradation)
 	}
 }
 

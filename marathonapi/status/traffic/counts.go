@@ -33,6 +33,9 @@ func countsOf(r core.Requests, maintenance uint64, slow types.SlowRequests, mean
 	return Counts{Requests: r, slow: slow, latencyMs: meanLatencyMs * float64(r.Sent), late: late}
 }
 
+// isEmpty reports whether c has neither requests nor the results of earlier ones, such as a maintenance page that has come late.
+func (c Counts) isEmpty() bool { return c.Sent == 0 && c.late == 0 }
+
 // plus returns the sum of c and other. A late result replaces a request without one, so that the request counts only once.
 func (c Counts) plus(other Counts) Counts {
 	sum := Counts{

@@ -141,13 +141,13 @@ func (e *Evidence) addInstances(view *state.View, id core.PathID, a *app, versio
 		for _, reported := range v.Instances {
 			sample := countsOf(reported.Requests, reported.Maintenance, reported.Slow, reported.MeanLatencyMs)
 			a.hasInstanceCounts = true
-			if sample.Sent == 0 {
+			if sample.isEmpty() {
 				continue
 			}
 
 			if i := e.admitInstance(view, id, a, reported.Instance, now); i != nil {
 				i.add(sample, now)
-				i.judge(sample, &a.usual, !a.version.hasServed, now)
+				i.judge(sample, &a.usual, a.version.isUnproven(), now)
 			}
 		}
 	}

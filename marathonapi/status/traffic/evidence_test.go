@@ -47,7 +47,7 @@ func TestEvidenceIsLimited(t *testing.T) {
 	r.now = r.now.Add(sampleInterval)
 	sample := Sample{}
 	for _, s := range r.sites {
-		sample[s.app.ID] = []types.VersionTraffic{r.sampleSite(s)}
+		sample[s.app.ID] = r.sampleSite(s)
 	}
 	for n := range 30 {
 		r.evidence.Add(r.currentView(), fmt.Sprint("gateway", n), sample, r.now)

@@ -117,6 +117,11 @@ func (a *app) findOutliers() {
 			continue
 		}
 
+		// After a fault of all instances, one of them is the last to show its recovery. That is no reason to name it.
+		if !i.isOutlier && len(i.from(i.degradation.lastAt+1)) > 0 {
+			continue
+		}
+
 		key := reference{i.degradation.measure, i.comparedSince()}
 		if _, isKnown := peers[key]; !isKnown {
 			peers[key] = a.sumPeers(key.measure, key.since)

@@ -28,8 +28,13 @@ func (s *series) followDegradation(sample Counts, u *usual, symptoms []measure, 
 	}
 
 	if t.count(sample) > 0 && t.share(s.latest().Counts) >= t.minShare(u, now) {
-		t.lastAt = now
-		t.shareAtLast = max(t.share(t.counts), t.minShare(u, now))
+		share := max(t.share(t.counts), t.minShare(u, now))
+
+		// The first requests that a new leader sees may all be affected by chance, so they cannot turn the degradation into an outage.
+		if t.isInherited && t.count(t.counts) < 2*minConfirmingRequests {
+			share = min(share, t.shareAtLast)
+		}
+		t.lastAt, t.shareAtLast = now, share
 	}
 
 	s.followSymptom(u, symptoms, now)
@@ -52,7 +57,7 @@ func (s *series) followSymptom(u *usual, symptoms []measure, now core.Timestamp)
 	hasOwnSymptom := t.share(latest) >= t.minShare(u, now)
 	for _, m := range symptoms {
 		isWorse := m.symptom < t.symptom && m.isMajority(latest)
-		if m.symptom == t.symptom || (hasOwnSymptom && !isWorse) || m.count(latest) < minConfirmingRequests {
+		if m == t.measure || (hasOwnSymptom && !isWorse) || m.count(latest) < minConfirmingRequests {
 			continue
 		}
 
@@ -97,39 +102,46 @@ func (s *series) findRecovery(u *usual, now core.Timestamp) core.Timestamp {
 	t := s.degradation
 	minShare := t.minShare(u, now)
 
-	// A degradation that comes in waves is over only when it has stayed away for longer than before. One whole period is always needed,
-	// because the sources report one after another, and only some of them may see the degradation.
-	calmTime := min(max(2*t.longestPause, periodLength), maxRecoveryTime)
+	// One whole period is always needed, because the sources report one after another, and only some of them may see the degradation.
+	calmTime := max(t.waveTime(), periodLength)
 
 	var calm Counts
 	for _, p := range slices.Backward(s.from(t.countedFrom)) {
 		calm = calm.plus(p.Counts)
 		length := now.Sub(p.startedAt)
 
-		isOver := length >= calmTime && t.share(calm) < minShare && t.isRuledOutBy(calm, minShare)
-		if isOver && !t.hasOtherSymptom(calm, u, length) {
+		// Earlier good requests must not outweigh a symptom that has just begun.
+		if t.hasOtherSymptom(calm, u, length) {
+			return 0
+		}
+		if length >= calmTime && t.share(calm) < minShare && t.isRuledOutBy(calm, minShare) {
 			return p.startedAt
 		}
 	}
 	return 0
 }
 
+// waveTime returns how long a degradation that comes in waves must stay away to be over. It is 0 for a steady one.
+func (t *degradation) waveTime() time.Duration { return min(2*t.longestPause, maxRecoveryTime) }
+
 // isRuledOutBy reports whether some requests have too few affected ones to be a part of the degradation by chance.
 func (t *degradation) isRuledOutBy(c Counts, minShare float64) bool {
-	if t.shareAtLast >= maxDegradationShare {
-		return t.evidenceBelow(c, maxDegradationShare) >= recoveryEvidence
-	}
-
-	// A partial degradation is found at a cluster of affected requests, so its share is too high at first, and a run of good requests
-	// would look like a recovery. The first affected requests are therefore discounted, and a short run is never enough.
+	// A degradation is found at a cluster of affected requests, so its share is too high at first, and a run of good requests would look
+	// like a recovery. The first affected requests are therefore discounted, and only an outage can end with a short run.
 	affected := float64(max(t.count(t.counts), 2*minConfirmingRequests))
 	share := t.shareAtLast * (affected - minConfirmingRequests) / affected
-	return c.Sent >= 2*minSummaryRequests && t.evidenceBelow(c, min(max(share, minShare), maxDegradationShare)) >= recoveryEvidence
+	isLongEnough := t.shareAtLast >= maxDegradationShare || c.Sent >= 2*minSummaryRequests
+	return isLongEnough && t.evidenceBelow(c, min(max(share, minShare), maxDegradationShare)) >= recoveryEvidence
 }
 
 // hasOtherSymptom reports whether the requests of the given time go wrong in another way than the degradation's.
 func (t *degradation) hasOtherSymptom(c Counts, u *usual, length time.Duration) bool {
 	if t.symptom != Failing && failures.share(c) >= u.minShare(c, length) {
+		return true
+	}
+
+	// Without a comparison, it takes at least one good response.
+	if t.before.All == 0 && countServed(c.Requests) == 0 {
 		return true
 	}
 

@@ -66,14 +66,17 @@ func (r *rig) addSite(instances int, loadAt func(instance int, at time.Duration)
 }
 
 // release replaces the configuration of a site and of all its instances at once.
-func (r *rig) release(s *site) {
+func (r *rig) release(s *site) { r.releaseTo(s, len(s.instances)) }
+
+// releaseTo is like release, but replaces only the given number of instances, as canaries do.
+func (r *rig) releaseTo(s *site, count int) {
 	app := *s.app
 	app.Version = r.now
 	app.VersionInfo = &core.VersionInfo{LastConfigChangeAt: r.now}
 	s.app = &app
 	r.state.PutSpec(s.app)
 
-	for n, old := range s.instances {
+	for n, old := range s.instances[:count] {
 		i := *old
 		i.Version, i.ActiveSince = r.now, r.now
 		s.instances[n] = &i
@@ -134,8 +137,8 @@ func (r *rig) step() {
 
 	sample := Sample{}
 	for _, s := range r.sites {
-		if v := r.sampleSite(s); v.Requests.Sent > 0 {
-			sample[s.app.ID] = []types.VersionTraffic{v}
+		if versions := r.sampleSite(s); len(versions) > 0 {
+			sample[s.app.ID] = versions
 		}
 	}
 	r.store(r.evidence.Add(r.currentView(), string(rune('a'+r.reports%gateways)), sample, r.now))
@@ -154,22 +157,26 @@ func (r *rig) runUntil(length time.Duration, isDone func() bool) bool {
 
 func (r *rig) run(length time.Duration) { r.runUntil(length, func() bool { return false }) }
 
-func (r *rig) sampleSite(s *site) types.VersionTraffic {
+func (r *rig) sampleSite(s *site) (versions []types.VersionTraffic) {
 	const parts = 3 // The load can change within a sample.
 	const part = sampleInterval / parts
 
-	v := types.VersionTraffic{Version: s.app.Version}
 	for n, i := range s.instances {
 		own := types.InstanceTraffic{Instance: i.ID}
 		for p := range parts {
 			// The requests from before a release belong to the previous version, and are left out.
-			if at := r.now.Add(-time.Duration(p+1) * part); at >= s.app.Version {
+			if at := r.now.Add(-time.Duration(p+1) * part); at >= i.Version {
 				r.addRequests(&own, s.loadAt(n, at.Sub(r.startedAt)), part.Seconds()/gateways)
 			}
 		}
 		if own.Requests.Sent == 0 {
 			continue
 		}
+
+		if len(versions) == 0 || versions[len(versions)-1].Version != i.Version {
+			versions = append(versions, types.VersionTraffic{Version: i.Version})
+		}
+		v := &versions[len(versions)-1]
 
 		own.MeanLatencyMs = 30 + 1500*float64(own.Slow[0])/float64(own.Requests.Sent)
 		v.Add(types.VersionTraffic{
@@ -181,7 +188,7 @@ func (r *rig) sampleSite(s *site) types.VersionTraffic {
 		})
 		v.Instances = append(v.Instances, own)
 	}
-	return v
+	return versions
 }
 
 func (r *rig) addRequests(to *types.InstanceTraffic, l load, seconds float64) {

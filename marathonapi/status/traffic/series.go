@@ -17,7 +17,7 @@ const (
 	maxMergedRequests = 60
 	unmergedPeriods   = 6
 
-	// recoveryEvidence is the evidence that ends a degradation. After an outage, it takes five good requests. One is too few, because a
+	// recoveryEvidence is the evidence that ends a degradation. After an outage, it takes 5 to 13 good requests. One is too few, because a
 	// site that has lost its database still serves some files.
 	recoveryEvidence    = 9
 	maxDegradationShare = 0.85
@@ -104,11 +104,17 @@ func (s *series) makeRoom(now core.Timestamp) {
 		return
 	}
 
+	// A period that mixed good requests with the first bad ones would hide those from trailingRun.
+	onset := len(s.periods)
+	for onset > 0 && slices.ContainsFunc(appSymptoms, func(m measure) bool { return m.isMajority(s.periods[onset-1].Counts) }) {
+		onset--
+	}
+
 	quietest, fewest := -1, uint64(maxMergedRequests)
 	for n := range len(s.periods) - unmergedPeriods - 1 {
 		first, second := &s.periods[n], &s.periods[n+1]
 		spansRecovery := first.startedAt < s.judgedFrom && second.startedAt >= s.judgedFrom
-		if requests := first.Sent + second.Sent; requests < fewest && !spansRecovery {
+		if requests := first.Sent + second.Sent; requests < fewest && !spansRecovery && n+1 != onset {
 			quietest, fewest = n, requests
 		}
 	}

@@ -73,15 +73,16 @@ func (c comparison) haveHangsReplacedGood() bool {
 	return c.expectedGood-float64(c.countGood(c.Counts)) > majority*(float64(c.count(c.Counts))-c.expectedAffected)
 }
 
-// ratesBefore returns the rates of the requests before the given latest periods, and the time that they cover. Both are zero if there
-// are no earlier periods.
+// ratesBefore returns the rates of the requests before the given latest periods, and the time that they cover. Both are zero if none of
+// those requests has succeeded, so that there is nothing to compare with.
 func (s *series) ratesBefore(latest []period) (core.RequestRates, time.Duration) {
 	earlier := s.periods[:len(s.periods)-len(latest)]
-	if len(earlier) == 0 {
+	c := sumOf(earlier)
+	if c.Succeeded == 0 {
 		return core.RequestRates{}, 0
 	}
 
-	c, length := sumOf(earlier), latest[0].startedAt.Sub(earlier[0].startedAt)
+	length := latest[0].startedAt.Sub(earlier[0].startedAt)
 	rate := func(count uint64) float64 { return float64(count) / length.Seconds() }
 	return core.RequestRates{
 		All: rate(c.Sent), Failed: rate(c.Failed), Unanswered: rate(hangs.count(c)), Rejected: rate(c.Rejected),
@@ -91,7 +92,7 @@ func (s *series) ratesBefore(latest []period) (core.RequestRates, time.Duration)
 
 // findShift returns the latest periods from the one in which requests with a symptom have replaced the good ones, or nil if they have
 // not. If isUnproven is set, the shift need not outlast a burst.
-func (s *series) findShift(m measure, isUnproven bool, now core.Timestamp) []period {
+func (s *series) findShift(m measure, isUnproven, hasLostSource bool, now core.Timestamp) []period {
 	run := s.trailingRun(m, majority)
 	if len(run) == 0 {
 		return nil
@@ -115,7 +116,15 @@ func (s *series) findShift(m measure, isUnproven bool, now core.Timestamp) []per
 	}
 
 	c := m.compare(before, after, length)
-	if c.expectedGood < least || !c.haveGoodVanished() || !c.haveAffectedGrown(least) {
+	if c.expectedGood < least || !c.haveAffectedGrown(least) {
+		return nil
+	}
+
+	// The lost source may have seen half of the good requests.
+	if hasLostSource {
+		c.expectedGood *= majority
+	}
+	if !c.haveGoodVanished() {
 		return nil
 	}
 	return run

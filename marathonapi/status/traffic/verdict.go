@@ -201,7 +201,7 @@ func (a *app) describeSymptoms(view *state.View, spec core.RunSpec, now core.Tim
 
 	// The good requests of the stable version would understate the errors of a release.
 	v := &a.version
-	result.IsOfCurrentVersion = v.changedAt == spec.SpecVersionInfo().LastConfigChangeAt && v.earlierSeenAt < t.countedFrom
+	result.IsOfCurrentVersion = a.isCountedFor(spec.SpecVersionInfo().LastConfigChangeAt)
 	if result.HasBegunWithVersion && !result.IsOfCurrentVersion && t.countedFrom == t.since {
 		result.IsOfCurrentVersion = true
 		result.Counts, result.Affected = v.counts, t.count(v.counts)
@@ -240,10 +240,10 @@ func (a *app) hasCurrentDegradation(view *state.View, spec core.RunSpec, now cor
 		return false
 	}
 
-	// A fix or a rollback takes effect as soon as it has replaced all instances, unless its own requests have the degradation too.
-	changedAt := spec.SpecVersionInfo().LastConfigChangeAt
-	isReplaced := a.isDegradationOlder(changedAt) && !runsEarlierVersion(view, spec)
-	if !isReplaced {
+	// Once a new configuration has replaced all instances, only its own requests count. The degradation may consist of those already.
+	info := spec.SpecVersionInfo()
+	changedAt := info.LastConfigChangeAt
+	if !a.isDegradationOlder(changedAt) || a.isCountedFor(changedAt) || runsEarlierVersion(view, spec) {
 		return true
 	}
 
@@ -252,13 +252,19 @@ func (a *app) hasCurrentDegradation(view *state.View, spec core.RunSpec, now cor
 		own = a.version.counts
 	}
 
-	// Nothing suggests that a new version helps against a degradation that no version has brought, so it must show that.
-	mustProve := a.degradationVersion == 0 || a.seenWith == changedAt
+	// A rollback of the release that has brought the degradation takes effect at once. Any other change must show that it helps.
+	mustProve := a.degradationVersion == 0 || info.RestoredFrom == 0 || a.seenWith == changedAt
 	minShare := t.minShare(&a.usual, now)
-	if (mustProve && !t.isRuledOutBy(own, minShare)) || t.share(own) >= minShare {
+	isProven := t.isRuledOutBy(own, minShare) && now.Sub(a.version.firstAt) >= t.waveTime()
+	if (mustProve && !isProven) || t.share(own) >= minShare {
 		return true
 	}
 	return own.Sent > 0 && t.hasOtherSymptom(own, &a.usual, now.Sub(startOfPeriod(a.version.firstAt)))
+}
+
+// isCountedFor reports whether the counts of an app's degradation, which must exist, hold only requests of the given configuration.
+func (a *app) isCountedFor(changedAt core.Timestamp) bool {
+	return a.version.changedAt == changedAt && a.version.earlierSeenAt < a.degradation.countedFrom
 }
 
 // isDegradationOlder reports whether the degradation of an app, which must exist, began before the given configuration.

@@ -277,7 +277,7 @@ func TestOutageNeverBecomesUsual(t *testing.T) {
 
 // disturb causes one of the harmless events of a cluster. A scale-up that must wait has no effect on requests.
 func (r *rig) disturb(s *site) {
-	switch r.random.IntN(5) {
+	switch r.random.IntN(6) {
 	case 0:
 		r.failOver()
 	case 1: // A reload of marathon-lb loses a sample.
@@ -286,6 +286,8 @@ func (r *rig) disturb(s *site) {
 		r.silentUntil = r.now.Add(3 * time.Minute)
 	case 3: // a kill or a drain
 		r.replace(s, r.random.IntN(len(s.instances)))
+	case 4:
+		r.releaseTo(s, 1)
 	default:
 		r.release(s)
 	}
