@@ -259,9 +259,12 @@ func (g *gateways) run(ctx context.Context, n int) {
 	wait := time.Duration(n+1) * 1300 * time.Millisecond // The gateways are not in step.
 	time.Sleep(stagger(name, wait))
 
-	for !g.areDead.Load() {
+	for {
 		if n == 0 {
 			g.awaitEndOfSilence(gw)
+		}
+		if g.areDead.Load() {
+			return
 		}
 
 		body, _ := json.Marshal(g.buildReport(n))

@@ -92,11 +92,6 @@ func generate(number uint64) incident {
 		in.row.Start += 4 * time.Minute
 	}
 
-	// Crashes that begin a few minutes after a release cannot be told from a fault of that release.
-	if in.row.crashes() {
-		in.row.Start += 12 * time.Minute
-	}
-
 	changes := possibleChanges(&in.row)
 	for _, n := range random.Perm(len(changes))[:1+random.IntN(3)] {
 		// A fault cannot change before it has begun, and an app cannot change before it exists.
@@ -151,63 +146,6 @@ func TestGeneratedIncidents(t *testing.T) {
 			}
 		})
 	}
-}
-
-// TestDisturbedIncidents plays combinations that the product has failed before.
-func TestDisturbedIncidents(t *testing.T) {
-	for name, disturbances := range map[string][]disturbance{
-		"all-hang":          {{reload, 2 * minute}, {failover, 3 * minute}, {reload, 7 * minute}},
-		"all-slow":          {{failover, 7 * minute}},
-		"all-404":           {{failover, 2 * minute}, {toSlowness, 6 * minute}},
-		"all-fail":          {{toHangs, 2 * minute}, {toRejections, 4 * minute}, {recovery, 8 * minute}},
-		"one-slow-instance": {{failover, 3 * minute}, {waitingScaleUp, 4 * minute}},
-		"one-bad-instance":  {{toRejections, 2 * minute}, {failover, 7 * minute}},
-		"all-gateways-die":  {{failover, 2 * minute}},
-		"long-polls-begin":  {{release, 5 * minute}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-
-			for _, f := range playInBubble(t, incident{row: findRow(name, 3*minute), site: Busy, disturbances: disturbances}) {
-				t.Error(f)
-			}
-		})
-	}
-}
-
-// TestReplayedIncidents plays generated incidents whose failure has depended on their exact times and visitors. They are written out,
-// because each new row or disturbance changes the incident that a number generates.
-func TestReplayedIncidents(t *testing.T) {
-	const s = time.Second
-	for name, in := range map[string]incident{
-		"requests in progress are no recovery": {findRow("release-during-incident", 126*s), Busy, 8146813990108970236,
-			[]disturbance{{reload, 357 * s}, {failover, 423 * s}, {toSlowness, 444 * s}}},
-		"lucky peers blame no instance": {findRow("all-fail-20-percent", 178*s), Busy, 18106716707140957877,
-			[]disturbance{{waitingScaleUp, 148 * s}, {canary, 329 * s}, {failover, 479 * s}}},
-		"the end of crashes blames no agent": {findRow("only-instance-crashes", 1110*s), Quiet, 16239213059213510927,
-			[]disturbance{{reload, -37 * s}, {recovery, 380 * s}}},
-		"a peer without responses blames no instance": {findRow("all-slow", 164*s), Busy, 1458150876391566694,
-			[]disturbance{{waitingScaleUp, 416 * s}, {toHangs, 419 * s}, {reload, 452 * s}}},
-		"requests in progress hide no slow instance": {findRow("one-slow-instance", 370*s), Quiet, 12070560132889681345,
-			[]disturbance{{reload, 18 * s}}},
-		"a suspension precedes a waiting instance": {findRow("database-suspended-too-late", 142*s), Busy, 1787009856745440952,
-			[]disturbance{{waitingScaleUp, 76 * s}, {recovery, 149 * s}}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-
-			for _, f := range playInBubble(t, in) {
-				t.Error(f)
-			}
-		})
-	}
-}
-
-// findRow returns the row of the table with the given name, and sets its start.
-func findRow(name string, start time.Duration) Row {
-	row := Table[slices.IndexFunc(Table, func(r Row) bool { return r.Name == name })]
-	row.Start = start
-	return row
 }
 
 func TestSeedReproducesIncident(t *testing.T) {

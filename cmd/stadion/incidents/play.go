@@ -87,7 +87,7 @@ type play struct {
 	hasJudgedHarm bool
 
 	mu         sync.Mutex
-	errorTimes []time.Time // the first errors that visitors have got after the start, up to maxConvincingHarm
+	errorTimes []time.Time // the errors that visitors have got after the start
 }
 
 // task is a task in the response of Marathon's API.
@@ -145,6 +145,7 @@ func Play(t testing.TB, w World, row *Row, o Options) []Finding {
 	})
 	p.watch(p.watchTime())
 	command.Wait()
+	p.awaitEvidence()
 
 	if p.harmsVisitors() && !p.hasJudgedHarm && !p.isRolledBack() {
 		t.Error("cannot stage the row: the visitors have got too few errors")
@@ -272,17 +273,32 @@ func (p *play) visit(ctx context.Context, app string, isExtra bool) {
 func (p *play) recordError() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.hasStarted.Load() && len(p.errorTimes) < maxConvincingHarm {
+	if p.hasStarted.Load() {
 		p.errorTimes = append(p.errorTimes, time.Now())
 	}
 }
 
-// countErrorsUntil returns the number of errors from the start until the given time, but at most maxConvincingHarm.
+// countErrorsUntil returns the number of errors from the start until the given time.
 func (p *play) countErrorsUntil(end time.Time) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	count, _ := slices.BinarySearchFunc(p.errorTimes, end, time.Time.Compare)
 	return count
+}
+
+// hasEvidenceAt reports whether convincing errors have been reported by the given time. If their share is close to the tolerated one,
+// they convince only at the row's rate, which a quiet site can miss for long.
+func (p *play) hasEvidenceAt(at time.Time) bool {
+	count, needed := p.countErrorsUntil(at.Add(-reportDelay)), p.convincingHarm()
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for end := needed; end <= count; end++ {
+		if p.HarmedPercent >= 20 || p.errorTimes[end-1].Sub(p.errorTimes[end-needed]) < p.Limit(p.Site)-minute {
+			return true
+		}
+	}
+	return false
 }
 
 // presence returns the share of the usual or of the additional visitors that is there now.
@@ -347,6 +363,18 @@ func (p *play) watchTime() time.Duration {
 		return cmp.Or(p.HarmlessWatch, 2*alertDelay) + p.Crowd.FadesIn
 	}
 	return p.Limit(p.Site) + alertDelay
+}
+
+// awaitEvidence continues an incident whose visitors have by chance got fewer errors than the limit assumes, until they have enough.
+// The alert gets its delay from then on.
+func (p *play) awaitEvidence() {
+	if !p.harmsVisitors() || p.Site != Quiet || !p.failsRequests() || p.isRolledBack() {
+		return
+	}
+
+	for end := time.Now().Add(3 * p.Limit(p.Site)); !p.hasEvidenceAt(time.Now().Add(-alertDelay)) && time.Now().Before(end); {
+		p.watch(minute)
+	}
 }
 
 // watch judges all views repeatedly: often at first, exactly at the deadline, and then at regular intervals.

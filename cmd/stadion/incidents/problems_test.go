@@ -22,6 +22,7 @@ import (
 
 	"stadion/cmd/stadion/cli"
 	"stadion/core"
+	"stadion/core/dial/memnet"
 	"stadion/core/state"
 	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
@@ -280,7 +281,8 @@ type estate struct {
 }
 
 func newEstate(t *testing.T) *estate {
-	e := &estate{t: t, host: fmt.Sprintf("estate%d.test", clusterCount.Add(1))}
+	listener := memnet.Listen(t)
+	e := &estate{t: t, host: listener.Addr().String()}
 	e.version = e.now().Add(-24 * time.Hour)
 
 	file := filepath.Join(t.TempDir(), "rules")
@@ -303,7 +305,6 @@ func newEstate(t *testing.T) *estate {
 	})
 
 	server := &http.Server{Handler: e.api.Handler()}
-	listener := listenInMemory(e.host)
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(func() {
 		_ = server.Close()

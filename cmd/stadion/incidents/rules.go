@@ -105,7 +105,7 @@ func (p *play) judgeClaimsInViews(claims []claim, v views) {
 
 // lacksEvidence reports whether the visitors of a quiet site have got fewer errors than the limit assumes, as during a slow rollout.
 func (p *play) lacksEvidence() bool {
-	return p.Site == Quiet && p.Fault.FailPercent > 0 && p.countErrorsUntil(time.Now().Add(-reportDelay)) < p.convincingHarm()
+	return p.Site == Quiet && p.Fault.FailPercent > 0 && !p.hasEvidenceAt(time.Now())
 }
 
 // isRolledBack reports whether a rollback has ended the harm.
@@ -237,10 +237,14 @@ func (p *play) claims() []claim {
 	return all
 }
 
+// progressOfLaunch names an instance without blaming it.
+var progressOfLaunch = regexp.MustCompile(`Instance \w+ has been starting`)
+
 // judgeClaims checks the third rule.
 func (p *play) judgeClaims(claims []claim, column, text string) {
+	statements := progressOfLaunch.ReplaceAllString(text, "")
 	for _, c := range claims {
-		p.require(c.isTrue || find(text, c.pattern) == "", CauseIsTrue, column, "it points to "+c.name, text)
+		p.require(c.isTrue || find(statements, c.pattern) == "", CauseIsTrue, column, "it points to "+c.name, text)
 	}
 }
 

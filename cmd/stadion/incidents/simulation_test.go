@@ -24,6 +24,8 @@ import (
 
 	"stadion/cmd/stadion/cli"
 	"stadion/core"
+	"stadion/core/dial"
+	"stadion/core/dial/memnet"
 	"stadion/core/state"
 	"stadion/leader/loop"
 	"stadion/leader/machine"
@@ -59,7 +61,8 @@ func stagger(actor string, delay time.Duration) time.Duration {
 }
 
 func newSimulation(t *testing.T, row *Row) *simulation {
-	s := &simulation{t: t, host: fmt.Sprintf("cluster%d.test", clusterCount.Add(1)), disk: store.NewMemory()}
+	listener := memnet.Listen(t)
+	s := &simulation{t: t, host: listener.Addr().String(), disk: store.NewMemory()}
 	s.mesos = newMesos()
 	s.gateways = newGateways(s, row)
 	s.elect()
@@ -71,7 +74,6 @@ func newSimulation(t *testing.T, row *Row) *simulation {
 
 	ctx, stop := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	listener := listenInMemory(s.host)
 	running.Go(func() { _ = server.Serve(listener) })
 	running.Go(func() { s.mesos.run(ctx) })
 	running.Go(func() { s.mesos.forwardEvents(ctx, func(e machine.Input) { s.leader.Load().loop.Post(e) }) })
@@ -84,6 +86,7 @@ func newSimulation(t *testing.T, row *Row) *simulation {
 		_ = server.Close()
 		running.Wait()
 		s.leader.Load().stop()
+		time.Sleep(time.Second) // The transport finishes the dial of a canceled request.
 	})
 
 	time.Sleep(time.Minute) // The gateways register.
@@ -297,56 +300,9 @@ func (plainSecrets) Encrypt(_ context.Context, _ *state.View, secret state.Secre
 	return &secret, nil
 }
 
-var (
-	clusterCount atomic.Int64
-	listeners    sync.Map // maps a host to its *memoryListener
-)
-
-// memoryListener accepts the connections of dialInMemory.
-type memoryListener struct {
-	host   string
-	conns  chan net.Conn
-	closed chan struct{}
-}
-
-func listenInMemory(host string) net.Listener {
-	l := &memoryListener{host: host, conns: make(chan net.Conn), closed: make(chan struct{})}
-	listeners.Store(host, l)
-	return l
-}
-
-func dialInMemory(_ context.Context, _, address string) (net.Conn, error) {
-	found, exists := listeners.Load(strings.TrimSuffix(address, ":443"))
-	if !exists {
-		return nil, net.ErrClosed
-	}
-
+// dialInMemory connects without TLS, whatever the URL says.
+func dialInMemory(ctx context.Context, network, address string) (net.Conn, error) {
 	// The delay of a distant server also keeps the waiting commands from polling ten times per second.
 	time.Sleep(stagger("client", 150*time.Millisecond))
-
-	l := found.(*memoryListener)
-	near, far := net.Pipe()
-	select {
-	case l.conns <- far:
-		return near, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
+	return dial.Dialer{}.DialContext(ctx, network, address)
 }
-
-func (l *memoryListener) Accept() (net.Conn, error) {
-	select {
-	case conn := <-l.conns:
-		return conn, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (l *memoryListener) Close() error {
-	listeners.Delete(l.host)
-	close(l.closed)
-	return nil
-}
-
-func (l *memoryListener) Addr() net.Addr { return &net.TCPAddr{} }

@@ -176,6 +176,11 @@ func (p *disturbedPlay) lacksComparison(v visits, o observation) bool {
 	if p.Scope == OneInstance {
 		return isRejected
 	}
+
+	// Beside a good canary, only some instances reject requests. A quiet site may not have shown the fault before that canary starts.
+	if p.Scope == NewVersion && isRejected && p.Site == Quiet && p.in.has(canary) {
+		return true
+	}
 	if !isRejected && (o.fault.Latency == 0 || o.fault.Latency == forever) {
 		return false
 	}
