@@ -4,7 +4,6 @@ package traffic
 
 import (
 	"slices"
-	"time"
 
 	"stadion/core"
 )
@@ -20,8 +19,8 @@ const (
 	lastingEvidence = 6
 
 	// longErrorEvidence replaces errorEvidence from longErrorRequests on. Among so many requests, the margin in the tolerated share
-	// already makes chance unlikely. A quiet site that fails 5% of its requests reaches it with about 20 errors.
-	longErrorEvidence = 10
+	// already makes chance unlikely. A quiet site that fails 5% of its requests reaches it with about 15 errors.
+	longErrorEvidence = 7
 	longErrorRequests = 200
 )
 
@@ -66,26 +65,31 @@ func findOnset(periods []period, u *usual, now core.Timestamp) (onset int, evide
 	return onset, evidence
 }
 
-// withoutWorstBurst returns the sum of the periods, except for those of the burst with the most errors.
+// withoutWorstBurst returns the sum of the periods, except for the requests of the burst with the most errors.
 func withoutWorstBurst(periods []period) Counts {
-	var worstFirst, worstEnd int
-	var mostErrors uint64
-	for first := range periods {
-		end := endOfBurst(periods, first)
-		if errors := sumOf(periods[first:end]).Failed; errors > mostErrors {
-			worstFirst, worstEnd, mostErrors = first, end, errors
-		}
+	var worst burst
+	for _, p := range periods {
+		worst = worst.orLater(p.burst)
 	}
-	return sumOf(periods[:worstFirst]).plus(sumOf(periods[worstEnd:]))
+
+	var inBurst Counts
+	inBurst.Sent, inBurst.Failed = uint64(worst.sent), uint64(worst.failed)
+	return sumOf(periods).minus(inBurst)
 }
 
-// endOfBurst returns the index of the first period after a burst that begins at the very end of periods[first].
-func endOfBurst(periods []period, first int) int {
-	const rest = time.Duration(burstPeriods-1) * periodLength
+// burst counts the requests of burstPeriods consecutive periods.
+type burst struct{ sent, failed uint32 }
 
-	end := first + 1
-	for end < len(periods) && periods[end].startedAt.Sub(periods[first+1].startedAt) < rest {
-		end++
+// orLater returns the burst with more errors. A tie goes to the later one, which has fewer requests from before the errors.
+func (b burst) orLater(later burst) burst {
+	if b.failed > later.failed {
+		return b
 	}
-	return end
+	return later
+}
+
+// latestBurst returns the burst that ends with the last period. The series must not be empty.
+func (s *series) latestBurst() burst {
+	c := sumOf(s.from(s.latest().startedAt.Add(-(burstPeriods - 1) * periodLength)))
+	return burst{uint32(c.Sent), uint32(c.Failed)}
 }

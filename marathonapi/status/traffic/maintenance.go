@@ -21,6 +21,7 @@ const (
 // maintenancePages tracks whether the maintenance pages of a configuration alternate with good responses.
 type maintenancePages struct {
 	served              uint64         // the good responses since the last sample with pages
+	unmixed             uint64         // the pages since mixedAt
 	mixedSince, mixedAt core.Timestamp // the first and the latest sample of the alternation
 }
 
@@ -35,13 +36,15 @@ func (m *maintenancePages) add(pages, served uint64, isDegraded bool, now core.T
 	isMixed := pagesPerBypass*m.served >= pages
 	m.served = 0
 	if !isMixed {
-		return false
+		// A sample of a quiet site has few requests, so a lasting alternation continues through a few pages in a row.
+		m.unmixed += pages
+		return m.unmixed < pagesPerBypass && m.mixedAt.Sub(m.mixedSince) > 2*maxSampleDelay && now.Sub(m.mixedAt) <= maxSheddingPause
 	}
 
 	if now.Sub(m.mixedAt) > maxSheddingPause {
 		m.mixedSince = now
 	}
-	m.mixedAt = now
+	m.mixedAt, m.unmixed = now, 0
 
 	// The reports also mix both kinds of responses while a maintenance begins or ends.
 	return isDegraded || now.Sub(m.mixedSince) > maxSampleDelay

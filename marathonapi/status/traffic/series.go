@@ -36,6 +36,8 @@ type period struct {
 	// unjudged counts the requests that the proxy has failed because a deployment or a suspension has left no instance available. The
 	// owner knows of that outage, and it says nothing about the instances that start later.
 	unjudged uint64
+	// burst is the worst one that ends in this period. A merged period is too long to show it.
+	burst burst
 }
 
 func sumOf(periods []period) (sum Counts) {
@@ -88,6 +90,7 @@ func (s *series) add(c Counts, now core.Timestamp) *period {
 
 	p := s.latest()
 	p.Counts, p.reportedAt = p.plus(c), now
+	p.burst = s.latestBurst()
 	if t := cmp.Or(s.degradation, s.ended); t != nil {
 		t.counts = t.counts.plus(c)
 	}
@@ -126,6 +129,7 @@ func (s *series) makeRoom(now core.Timestamp) {
 	first, second := &s.periods[quietest], &s.periods[quietest+1]
 	first.Counts = first.plus(second.Counts)
 	first.reportedAt = second.reportedAt
+	first.burst = first.burst.orLater(second.burst)
 	first.unjudged += second.unjudged
 	s.periods = slices.Delete(s.periods, quietest+1, quietest+2)
 }

@@ -12,8 +12,8 @@ const (
 	// harmlessShare is the share of errors that every app may have. It leaves a margin above 1%.
 	harmlessShare = 0.015
 	// minExcessShare is the least amount by which a share of errors must exceed the tolerated one. An app without usual errors is
-	// therefore degraded from 4% on, so that a share of 5% is found although it varies.
-	minExcessShare = 0.025
+	// therefore degraded from 3% on, so that a share of 5% is found although it varies.
+	minExcessShare = 0.015
 
 	// The usual errors are those of the best of the last usualBlocks blocks, which together cover at least a day. An incident can
 	// therefore spoil two blocks without becoming usual.
