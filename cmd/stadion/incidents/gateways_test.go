@@ -243,6 +243,11 @@ func (g *gateways) send(app core.PathID, r Request) int {
 	x.isCold = time.Since(g.routedSince[x.task]) < warmUpTime
 	gw.responsesOf(x.target).Sent++
 	gw.running = append(gw.running, x)
+
+	// The errors of a new app before its first instance is ready are no part of its incident.
+	if g.row.Shop.IsNew && x.instance == "" {
+		return 0
+	}
 	return x.Status
 }
 

@@ -87,7 +87,7 @@ type play struct {
 	hasJudgedHarm bool
 
 	mu         sync.Mutex
-	errorTimes []time.Time // the errors that visitors have got after the start
+	errorTimes map[string][]time.Time // the errors that the visitors of each app have got after the start
 }
 
 // task is a task in the response of Marathon's API.
@@ -103,7 +103,7 @@ func (r *Row) Group() string {
 func Host(app string) string { return strings.ReplaceAll(app[1:], "/", "-") + ".example" }
 
 func newPlay(t testing.TB, w World, row *Row, o Options) *play {
-	p := &play{Options: o, Row: row, t: t, world: w, group: row.Group()}
+	p := &play{Options: o, Row: row, t: t, world: w, group: row.Group(), errorTimes: map[string][]time.Time{}}
 	p.db = p.group + "/db"
 	p.bystander = p.group + "-neighbors/blog"
 	p.apps = []string{p.group + "/web"}
@@ -266,35 +266,37 @@ func (p *play) visit(ctx context.Context, app string, isExtra bool) {
 
 		r := requests[random.IntN(len(requests))]
 		r.Path, r.Patience, r.TLS = cmp.Or(r.Path, "/"), cmp.Or(r.Patience, usualPatience), p.Shop.TLS
-		p.world.Send(app, r, p.recordError)
+		p.world.Send(app, r, func() { p.recordError(app) })
 	}
 }
 
-func (p *play) recordError() {
+func (p *play) recordError(app string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.hasStarted.Load() {
-		p.errorTimes = append(p.errorTimes, time.Now())
+		p.errorTimes[app] = append(p.errorTimes[app], time.Now())
 	}
 }
 
-// countErrorsUntil returns the number of errors from the start until the given time.
-func (p *play) countErrorsUntil(end time.Time) int {
+// errorsUntil returns the times of an app's errors from the start until the given time.
+func (p *play) errorsUntil(app string, end time.Time) []time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	count, _ := slices.BinarySearchFunc(p.errorTimes, end, time.Time.Compare)
-	return count
+	count, _ := slices.BinarySearchFunc(p.errorTimes[app], end, time.Time.Compare)
+	return p.errorTimes[app][:count]
 }
 
-// hasEvidenceAt reports whether convincing errors have been reported by the given time. If their share is close to the tolerated one,
-// they convince only at the row's rate, which a quiet site can miss for long.
+// hasEvidenceAt reports whether convincing errors of each app have been reported by the given time.
 func (p *play) hasEvidenceAt(at time.Time) bool {
-	count, needed := p.countErrorsUntil(at.Add(-reportDelay)), p.convincingHarm()
+	return !slices.ContainsFunc(p.apps, func(app string) bool { return !p.areConvincing(p.errorsUntil(app, at.Add(-reportDelay))) })
+}
 
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for end := needed; end <= count; end++ {
-		if p.HarmedPercent >= 20 || p.errorTimes[end-1].Sub(p.errorTimes[end-needed]) < p.Limit(p.Site)-minute {
+// areConvincing reports whether the errors at the given times prove the incident. If their share is close to the tolerated one, they
+// must also have come at the row's rate, which a quiet site can miss for long.
+func (p *play) areConvincing(errors []time.Time) bool {
+	needed := p.convincingHarm()
+	for end := needed; end <= len(errors); end++ {
+		if p.HarmedPercent >= 20 || errors[end-1].Sub(errors[end-needed]) < p.Limit(p.Site)-minute {
 			return true
 		}
 	}

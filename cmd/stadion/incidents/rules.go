@@ -284,7 +284,9 @@ func (p *play) judgeMessages() {
 	case p.harmsVisitors() && !p.isRolledBack():
 		p.require(!strings.Contains(text, ": resolved "), HarmIsShown, columnAlerts, "an alert has resolved during the incident", text)
 	}
-	if len(p.apps) > 1 {
+
+	// An app whose errors come late by chance can only join a later message.
+	if len(p.apps) > 1 && (p.Site != Quiet || p.hasEvidenceAt(p.deadline)) {
 		p.require(len(messages) <= 1, DetailIsShown, columnAlerts, "one cause has sent several messages", text)
 	}
 }
@@ -317,7 +319,7 @@ func (p *play) judgeFirstCommand(results []result) {
 			p.require(!hasFailed, HarmlessIsQuiet, columnWait, "the command fails", r.String())
 		case p.Cause == Release:
 			// On a quiet site, the command can finish before any visitor is harmed, or with too little evidence, which it must mention.
-			harm := p.countErrorsUntil(r.endedAt.Add(-reportDelay))
+			harm := len(p.errorsUntil(p.apps[0], r.endedAt.Add(-reportDelay)))
 			mentionsDoubt := harm < p.convincingHarm() && mentionsErrors.MatchString(r.output)
 			isHonest := p.Site == Quiet && (harm == 0 || mentionsDoubt)
 			// The pipeline has declared that errors must not stop it, but it must learn of them.
