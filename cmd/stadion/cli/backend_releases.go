@@ -1,7 +1,6 @@
 package cli
 
-// This file has the requests that serve a whole release at once. A server that is still being upgraded responds to them with 404, and
-// then gets one request for each app and job from the functions in backend_singly.go.
+// This file has the requests that serve a whole release at once.
 
 import (
 	"encoding/json"
@@ -19,7 +18,7 @@ func (s backend) getProgress(query types.ProgressQuery) (*types.ReleaseProgress,
 	var progress types.ReleaseProgress
 	err := s.api.Do(s.ctx, http.MethodPost, types.ReleaseProgressPath, query, &progress)
 	if isNotFound(err) {
-		return s.getProgressSingly(query)
+		return nil, missingRouteError(types.ReleaseProgressPath)
 	}
 	if err != nil {
 		return nil, err
@@ -35,6 +34,10 @@ func (s backend) getProgress(query types.ProgressQuery) (*types.ReleaseProgress,
 		return nil, incompleteResponseError(types.ReleaseProgressPath)
 	}
 	return &progress, nil
+}
+
+func missingRouteError(path string) error {
+	return exitErrorf(exitFailed, "The server does not support POST %s. Upgrade it, or use the command line of its version.", path)
 }
 
 func incompleteResponseError(path string) error {
@@ -71,7 +74,7 @@ func (s backend) planJobs(jobs []document, assumed map[string]bool) (plans []typ
 		var response types.JobPlans
 		err := s.api.Do(s.ctx, http.MethodPost, types.ReleaseJobsPath+"?dryRun=true", body, &response)
 		if isNotFound(err) {
-			response.Plans, err = s.planJobsSingly(body)
+			return nil, missingRouteError(types.ReleaseJobsPath)
 		}
 		if err != nil {
 			return nil, err
@@ -99,12 +102,9 @@ func (s backend) deployJobs(body types.JobsDeployment) ([]types.JobRelease, erro
 	_ = json.Unmarshal(res.Body, &accepted) // The error of a proxy is not JSON.
 	isComplete := len(accepted.Jobs) == len(body.Definitions)
 
-	switch err := res.Err(); {
-	case isNotFound(err) && len(accepted.Jobs) == 0:
-		return s.deployJobsSingly(body)
-	case len(accepted.Jobs) > len(body.Definitions), isComplete != (err == nil):
+	err = res.Err()
+	if len(accepted.Jobs) > len(body.Definitions) || isComplete != (err == nil) {
 		return nil, incompleteResponseError(types.ReleaseJobsPath)
-	default:
-		return accepted.Jobs, err
 	}
+	return accepted.Jobs, err
 }

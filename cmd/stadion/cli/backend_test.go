@@ -2,14 +2,12 @@ package cli
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"strconv"
 	"testing"
 
-	"stadion/core"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
@@ -61,26 +59,10 @@ func TestLongListNeedsFewRequests(t *testing.T) {
 	}
 }
 
+// The error must not look like a missing deployment, which a wait would take for a finished one.
 func TestProgressOfServerWithoutReleaseRoutes(t *testing.T) {
-	mux := http.NewServeMux()
-	for path, body := range map[string]string{
-		"/v2/status/deployments/d1": `{"id":"d1","steps":[{"spec":"/web"}]}`,
-		"/v2/status/apps/web":       `{"id":"/web","desired":2}`,
-		"/v2/status/instances":      `{"ended":[{"failed":true}]}`,
-	} {
-		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, body) })
-	}
-
-	query := types.ProgressQuery{Parts: []types.ProgressPart{{Deployment: "d1"}, {Deployment: "forgotten", IDs: []core.PathID{"/web"}}}}
-	progress, err := newBackendOf(t, mux).getProgress(query)
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	if len(progress.Deployments) != 1 || progress.Deployments["d1"] == nil {
-		t.Errorf("got deployments %v, want only d1", progress.Deployments)
-	}
-	if web := progress.Specs["/web"]; web == nil || web.Detail.Desired != 2 || len(web.Ended) != 1 || !web.Ended[0].Failed {
-		t.Errorf("got %+v, want the details of /web and its failed instance", web)
+	_, err := newBackendOf(t, http.NotFoundHandler()).getProgress(types.ProgressQuery{Parts: []types.ProgressPart{{Deployment: "d1"}}})
+	if err == nil || isNotFound(err) || toError(err).Code != exitFailed {
+		t.Errorf("getProgress() = %v, want a failure that recommends an upgrade", err)
 	}
 }
