@@ -54,6 +54,10 @@ var suites = []suite{
 		{name: "start-cpu-nomad", target: 0.7,
 			description: "CPU time of a command that needs no server, relative to Nomad's"},
 	}},
+	{local, (*bench).compareCreation, []goal{
+		{name: "create-cpu-nomad", target: 0.5,
+			description: "The server's CPU time for creating 200 apps by POST, relative to registering 200 jobs in Nomad"},
+	}},
 	{local, (*bench).measureLaunch, []goal{
 		{name: "launch-rate", target: 0.5, isMinimum: true,
 			description: "Launch rate of one large app, relative to a framework that does nothing but launch"},
