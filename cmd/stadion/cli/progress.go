@@ -131,10 +131,16 @@ func (c *invocation) poll(timeout time.Duration, resumeCommand string, check fun
 			lastPrinted = time.Now()
 		}
 
+		// A longer wait polls at half the rate, so that the command stays below four requests per second with its other requests.
+		interval := pollInterval
+		if time.Since(start) >= time.Second {
+			interval *= 2
+		}
+
 		// Poll less often if a check needs several requests, or if the server responds slowly. Ignore the error from sleep,
 		// because the next iteration handles Ctrl-C.
 		requests := time.Duration(max(1, c.sentRequests()-sentBefore))
-		_ = c.sleep(min(max(requests*pollInterval, 4*time.Since(requestStart)), 5*time.Second))
+		_ = c.sleep(min(max(requests*interval, 4*time.Since(requestStart)), 5*time.Second))
 	}
 }
 

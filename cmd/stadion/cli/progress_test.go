@@ -112,8 +112,9 @@ func TestWaitSendsAtMostFourRequestsPerSecond(t *testing.T) {
 				return &progress{}, err
 			})
 
-			// The last check follows the timeout.
-			if sent := int(api.SentRequests()) - requestsPerCheck; toError(err).Code != exitTimeout || sent != 4*60 {
+			// The last check follows the timeout. The first second has up to five requests, and each later one has two.
+			sent := int(api.SentRequests()) - requestsPerCheck
+			if toError(err).Code != exitTimeout || sent < 2*60 || sent > 2*60+5 {
 				t.Errorf("poll() = %v after %d requests in a minute, with %d for each check", err, sent, requestsPerCheck)
 			}
 		})
