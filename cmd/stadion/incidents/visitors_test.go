@@ -178,7 +178,8 @@ func (p *disturbedPlay) lacksComparison(v visits, o observation) bool {
 	}
 
 	// Beside a good canary, only some instances reject requests. A quiet site may not have shown the fault before that canary starts.
-	if p.Scope == NewVersion && isRejected && p.Site == Quiet && p.in.has(canary) {
+	isEarlyCanary := func(d disturbance) bool { return d.change == canary && d.at < 2*p.Limit(p.Site) }
+	if p.Scope == NewVersion && isRejected && p.Site == Quiet && slices.ContainsFunc(p.in.disturbances, isEarlyCanary) {
 		return true
 	}
 	if !isRejected && (o.fault.Latency == 0 || o.fault.Latency == forever) {

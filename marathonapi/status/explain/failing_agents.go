@@ -25,10 +25,9 @@ const (
 type agentFailure struct {
 	host, text string // text is a phrase such as "exited with code 1 after 2 s"
 	launchedAt core.Timestamp
-	failedAt   core.Timestamp
 	run        time.Duration // how long the launch worked
-	// isTelling is false for the only crash on an agent if it has followed a good run, because that can hit any instance first.
-	isTelling bool
+	// peerStartedBy is the latest start of a launch that would have failed too, if the fault had been the same on every agent.
+	peerStartedBy core.Timestamp
 }
 
 // findFailingAgents returns the latest failure of the current configuration on each agent, by host, if the configuration has run much
@@ -78,9 +77,12 @@ func (s *situation) listAgentFailures() (failures []agentFailure) {
 	for _, e := range slices.Backward(s.view.EndedInstances(s.Spec)) {
 		if e.Failed() && s.spec.SpecVersionInfo().IsUpToDate(e.Version) && s.now.Sub(e.EndedAt) <= killNoteWindow {
 			text := fmt.Sprintf("%s (%s)", DescribeTermination(e), format.Ago(e.EndedAt, s.now))
-			isTelling := e.RunTime() < minGoodRun || e.Condition == core.Killed ||
-				slices.ContainsFunc(failures, func(f agentFailure) bool { return f.host == e.Host })
-			failures = append(failures, agentFailure{e.Host, text, e.StagedAt, e.EndedAt, e.RunTime(), isTelling})
+			// The time until a crash varies. A launch that is killed for its checks has not worked all that time.
+			peerStartedBy := e.EndedAt.Add(-2 * e.RunTime())
+			if wasKilledByCheck(e) {
+				peerStartedBy = e.EndedAt
+			}
+			failures = append(failures, agentFailure{e.Host, text, e.StagedAt, e.RunTime(), peerStartedBy})
 		}
 	}
 
@@ -88,7 +90,7 @@ func (s *situation) listAgentFailures() (failures []agentFailure) {
 	i := FirstWithFailedCheck(s.view, s.Spec, s.now)
 	if i != nil && i.Agent != nil && !s.isOutdated(i) && s.now.Sub(i.ActiveSince) >= usualStartTime {
 		run := max(0, findCheckFailureTime(s.view, i).Sub(i.ActiveSince))
-		failures = append(failures, agentFailure{i.Agent.Host, "does not pass its checks", i.ActiveSince, s.now, run, true})
+		failures = append(failures, agentFailure{i.Agent.Host, "does not pass its checks", i.ActiveSince, run, s.now})
 	}
 	return failures
 }
@@ -104,9 +106,9 @@ func (s *situation) noteFailingAgents() {
 		s.noteOnlyAgentWithFailures()
 	}
 	for _, host := range slices.Sorted(maps.Keys(failures)) {
-		// If the good run began only after the failure, the fault may have ended everywhere in between.
+		// If the good run began later, the fault may have ended everywhere before it could hit that run.
 		f := failures[host]
-		if s.now.Sub(f.failedAt) > goodRun || !f.isTelling {
+		if s.now.Sub(f.peerStartedBy) > goodRun {
 			continue
 		}
 

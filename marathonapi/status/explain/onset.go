@@ -194,7 +194,9 @@ func (s *situation) findFailureOnset(last *core.EndedInstance) onset {
 	}
 
 	// A good run separates the problem from earlier failures, such as one during the release.
-	if longest.RunTime() <= s.goodRunTime(o.failingRun) {
+	// Among the runs of a crash loop, one is often somewhat longer by chance.
+	isByChance := o.since > last.FailingSince && longest.RunTime() <= 2*o.failingRun
+	if isByChance || longest.RunTime() <= s.goodRunTime(o.failingRun) {
 		o.since = last.FailingSince
 	}
 

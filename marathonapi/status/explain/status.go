@@ -318,7 +318,9 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 		return core.StatusBlocked, tally
 	case v.OutdatedCount(id) > 0:
 		return core.StatusOutdated, tally
-	case (isDeploying || tally.Serving < desired) && !isUnstable(): // A launch in a crash loop is no progress.
+	case isDeploying && (!isUnstable() || FindRecentFailures(v, spec, now).Count == 0): // A fix has not failed itself.
+		return core.StatusDeploying, tally
+	case tally.Serving < desired && !isUnstable(): // The relaunch in a crash loop is no progress.
 		return core.StatusDeploying, tally
 	case blockingRejection(v, cfg, spec) != "":
 		return core.StatusBlocked, tally

@@ -214,3 +214,29 @@ func TestVersionIsBlamedOnlyForNewErrors(t *testing.T) {
 		}
 	}
 }
+
+func TestRollbackEndsTheDegradationOfItsRelease(t *testing.T) {
+	r := newRig(1)
+	s := r.addSite(2, nil)
+	r.playInstances(s, 3*time.Minute, func(int) types.InstanceTraffic { return allServed })
+	r.now = startOfPeriod(r.now).Add(periodLength)
+	r.release(s)
+	r.playInstances(s, time.Minute, func(int) types.InstanceTraffic { return allFailed })
+	if d := r.verdict(s).Degradation; d == nil || !d.HasBegunWithVersion {
+		t.Fatalf("degradation = %+v, want one that has begun with the release", d)
+	}
+
+	r.release(s)
+	s.app.VersionInfo.RestoredFrom = 1
+	if d := r.verdict(s).Degradation; d != nil {
+		t.Errorf("degradation = %+v after the rollback", d)
+	}
+
+	scaled := *s.app
+	scaled.Version, scaled.VersionInfo = r.now+1, &core.VersionInfo{LastConfigChangeAt: s.app.Version}
+	s.app, r.view = &scaled, nil
+	r.state.PutSpec(s.app)
+	if d := r.verdict(s).Degradation; d != nil {
+		t.Errorf("degradation = %+v after a scaling that has followed the rollback", d)
+	}
+}

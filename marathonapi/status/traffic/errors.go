@@ -68,13 +68,16 @@ func findOnset(periods []period, u *usual, now core.Timestamp) (onset int, evide
 // withoutWorstBurst returns the sum of the periods, except for the requests of the burst with the most errors.
 func withoutWorstBurst(periods []period) Counts {
 	var worst burst
+	var sum Counts
 	for _, p := range periods {
-		worst = worst.orLater(p.burst)
+		// The first bursts reach back before the given periods.
+		sum = sum.plus(p.Counts)
+		worst = worst.orLater(burst{min(p.burst.sent, uint32(sum.Sent)), min(p.burst.failed, uint32(sum.Failed))})
 	}
 
 	var inBurst Counts
 	inBurst.Sent, inBurst.Failed = uint64(worst.sent), uint64(worst.failed)
-	return sumOf(periods).minus(inBurst)
+	return sum.minus(inBurst)
 }
 
 // burst counts the requests of burstPeriods consecutive periods.

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// These constants limit the memory of the evidence. They hold about 8,000 apps and 35,000 instances with requests. Further apps get
+	// These constants limit the memory of the evidence. They hold about 8,000 apps and 27,000 instances with requests. Further apps get
 	// no verdict and say so, and further instances are not compared with their peers.
 	maxAppBytes      = 32 << 20
 	maxInstanceBytes = 48 << 20

@@ -240,10 +240,10 @@ func (a *app) hasCurrentDegradation(view *state.View, spec core.RunSpec, now cor
 		return false
 	}
 
-	// Once a new configuration has replaced all instances, only its own requests count. The degradation may consist of those already.
-	info := spec.SpecVersionInfo()
-	changedAt := info.LastConfigChangeAt
-	if !a.isDegradationOlder(changedAt) || a.isCountedFor(changedAt) || runsEarlierVersion(view, spec) {
+	// Once a new configuration has replaced all instances, only its own requests count.
+	changedAt := spec.SpecVersionInfo().LastConfigChangeAt
+	hasOwnSigns := a.isCountedFor(changedAt) && t.count(t.counts) > 0
+	if !a.isDegradationOlder(changedAt) || hasOwnSigns || runsEarlierVersion(view, spec) {
 		return true
 	}
 
@@ -253,13 +253,19 @@ func (a *app) hasCurrentDegradation(view *state.View, spec core.RunSpec, now cor
 	}
 
 	// A rollback of the release that has brought the degradation takes effect at once. Any other change must show that it helps.
-	mustProve := a.degradationVersion == 0 || info.RestoredFrom == 0 || a.seenWith == changedAt
+	mustProve := a.degradationVersion == 0 || !isRollback(view, spec) || a.seenWith == changedAt
 	minShare := t.minShare(&a.usual, now)
 	isProven := t.isRuledOutBy(own, minShare) && now.Sub(a.version.firstAt) >= t.waveTime()
 	if (mustProve && !isProven) || t.share(own) >= minShare {
 		return true
 	}
 	return own.Sent > 0 && t.hasOtherSymptom(own, &a.usual, now.Sub(startOfPeriod(a.version.firstAt)))
+}
+
+// isRollback reports whether a rollback has created the current configuration of a spec. A later scaling does not record that.
+func isRollback(view *state.View, spec core.RunSpec) bool {
+	first, isStored := view.SpecAt(spec.SpecID(), spec.SpecVersionInfo().LastConfigChangeAt)
+	return isStored && first.SpecVersionInfo().RestoredFrom != 0
 }
 
 // isCountedFor reports whether the counts of an app's degradation, which must exist, hold only requests of the given configuration.
