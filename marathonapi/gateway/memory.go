@@ -15,7 +15,7 @@ const (
 
 	// busyHeadroom and quietHeadroom are the garbage in bytes that may accumulate between collections while the heap is small. A
 	// gateway's live heap is often only a few megabytes, so Go's default would collect every few hundred requests.
-	busyHeadroom  = 64 << 20
+	busyHeadroom  = 32 << 20
 	quietHeadroom = 8 << 20
 	// quietGCPercent is the lowest GOGC of a gateway that is not busy.
 	quietGCPercent = 33
