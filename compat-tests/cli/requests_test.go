@@ -150,6 +150,13 @@ func TestUnchangedReleaseWritesNothing(t *testing.T) {
 	run("deploy project --steady 0s -o json", 1, `"deploymentId"`)
 	run("deploy project/web0.json --steady 0s", 1, `No changes`)
 
+	// A repeated definition ends the failed release of a Marathon client.
+	s.write("huge.json", `{"mem":9999999,"labels":{"STADION_ROLLBACK":"timeout=1s"}}`)
+	s.run("curl -fsS -X PUT -H 'Content-Type: application/json' -d @huge.json "+log.url+"/v2/apps/shop/web0", 0)
+	s.until("stadion why /shop/web0", `until you deploy again`)
+	run("deploy project --steady 0s", 1, `No changes`)
+	s.run("stadion why /shop/web0", 0, `!until you deploy again`)
+
 	// An unchanged job must still replace its pending definition.
 	s.writeProject(2, "two")
 	s.run("stadion deploy project --canary 1 --steady 0s && stadion show /shop", 0, `/shop/job0 will be replaced`)

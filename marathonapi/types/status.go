@@ -23,8 +23,8 @@ const (
 const (
 	DefaultLimit = 50
 	MaxLimit     = 1000
-	// MaxStatusLimit replaces MaxLimit for the lists below /v2/status. The server sorts a whole list for each page, so the cost of
-	// reading all pages grows with the square of their number.
+	// MaxStatusLimit replaces MaxLimit for /v2/alerts, /v2/usage and the lists below /v2/status. The server sorts a whole list for
+	// each page, so the cost of reading all pages grows with the square of their number.
 	MaxStatusLimit = 10_000
 )
 

@@ -54,10 +54,6 @@ func getAllPages[T, R any](s backend, path string, query url.Values, limit int, 
 		query.Set("offset", strconv.Itoa(offset))
 		query.Set("limit", strconv.Itoa(min(limit-offset, pageRows)))
 		page, err := getAs[T](s, path, query)
-		if pageRows > types.MaxLimit && isKind(err, core.BadRequest) { // A server that is still being upgraded rejects larger pages.
-			pageRows, laterPageRows = types.MaxLimit, types.MaxLimit
-			continue
-		}
 		if err != nil {
 			return nil, err
 		}

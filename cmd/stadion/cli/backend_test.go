@@ -26,40 +26,28 @@ func newBackendOf(t *testing.T, handler http.Handler) backend {
 
 func TestLongListNeedsFewRequests(t *testing.T) {
 	const total = 12_000
-	for name, test := range map[string]struct{ maxRows, wantRequests int }{
-		"current server": {types.MaxStatusLimit, 3},
-		"older server":   {types.MaxLimit, 14},
-	} {
-		t.Run(name, func(t *testing.T) {
-			requests := 0
-			b := newBackendOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				requests++
-				offset, _ := strconv.Atoi(r.FormValue("offset"))
-				limit, _ := strconv.Atoi(r.FormValue("limit"))
-				if limit > test.maxRows {
-					http.Error(w, `{"message":"The query parameter limit is too large."}`, http.StatusBadRequest)
-					return
-				}
+	requests := 0
+	b := newBackendOf(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requests++
+		offset, _ := strconv.Atoi(r.FormValue("offset"))
+		limit, _ := strconv.Atoi(r.FormValue("limit"))
 
-				var page []int
-				for n := offset; n < min(offset+limit, total); n++ {
-					page = append(page, n)
-				}
-				_ = json.NewEncoder(w).Encode(page)
-			}))
+		var page []int
+		for n := offset; n < min(offset+min(limit, types.MaxStatusLimit), total); n++ {
+			page = append(page, n)
+		}
+		_ = json.NewEncoder(w).Encode(page)
+	}))
 
-			all, err := getAllPages(b, "/v2/status/instances", url.Values{}, 0, func(p *[]int) *[]int { return p })
-			if err != nil {
-				t.Fatal(err)
-			}
-			if len(*all) != total || (*all)[total-1] != total-1 || requests != test.wantRequests {
-				t.Errorf("got %d rows in %d requests, want %d rows in %d requests", len(*all), requests, total, test.wantRequests)
-			}
-		})
+	all, err := getAllPages(b, "/v2/status/instances", url.Values{}, 0, func(p *[]int) *[]int { return p })
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(*all) != total || (*all)[total-1] != total-1 || requests != 3 {
+		t.Errorf("got %d rows in %d requests, want %d rows in 3 requests", len(*all), requests, total)
 	}
 }
 
-// The error must not look like a missing deployment, which a wait would take for a finished one.
 func TestProgressOfServerWithoutReleaseRoutes(t *testing.T) {
 	_, err := newBackendOf(t, http.NotFoundHandler()).getProgress(types.ProgressQuery{Parts: []types.ProgressPart{{Deployment: "d1"}}})
 	if err == nil || isNotFound(err) || toError(err).Code != exitFailed {

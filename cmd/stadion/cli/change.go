@@ -267,7 +267,7 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 		w.volumesBefore = c.readVolumeBaseline(0)
 	}
 
-	res, err := c.sendChange(o, ch, p)
+	res, err := c.sendChange(o, ch, p, w.briefStates)
 	if err != nil {
 		return err
 	}
@@ -306,9 +306,9 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 }
 
 // sendChange sends a change that has the preview p. For a redundant release, it sends nothing and returns an empty response.
-func (c *invocation) sendChange(o *changeOptions, ch change, p *preview) (*client.Response, error) {
-	// Such a release counts as applied at the moment of its preview, so a concurrent change is simply a later one.
-	if ch.isRedundantRelease(p) && c.output == "" {
+func (c *invocation) sendChange(o *changeOptions, ch change, p *preview, states specStates) (*client.Response, error) {
+	// The preview is the moment at which such a release takes effect, so a concurrent change is simply a later one.
+	if ch.isRedundantRelease(p, states) && c.output == "" {
 		return &client.Response{}, nil
 	}
 
@@ -321,10 +321,17 @@ func (c *invocation) sendChange(o *changeOptions, ch change, p *preview) (*clien
 }
 
 // isRedundantRelease reports whether a change deploys several apps or pods, and neither they nor its jobs would have any effect. A
-// single definition is never redundant, because load balancers rely on the event of its request.
-func (ch change) isRedundantRelease(p *preview) bool {
+// single definition is never redundant, because load balancers rely on the event of its request. The states are nil if they are unknown.
+func (ch change) isRedundantRelease(p *preview, states specStates) bool {
+	// A repeated definition ends a release that has failed.
+	for _, state := range states {
+		if state.Detail != nil && state.Detail.Release != nil {
+			return false
+		}
+	}
+
 	needsSending := func(job plannedJob) bool { return !job.isRedundant }
-	return len(ch.documents) > 1 && len(p.Changes) == 0 && !slices.ContainsFunc(ch.jobs, needsSending)
+	return states != nil && len(ch.documents) > 1 && len(p.Changes) == 0 && !slices.ContainsFunc(ch.jobs, needsSending)
 }
 
 // reportDryRun prints the preview of a change that is not going to be applied.

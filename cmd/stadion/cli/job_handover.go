@@ -140,7 +140,7 @@ func (o *oldScheduler) checkDependencies() error {
 }
 
 // repeat runs rounds until every job has arrived or failed. In each round, observe reads the state of all jobs, and advance performs
-// the steps that this state allows. The latter must send no request for a job that only waits.
+// the steps that this state allows. For a job that only waits, advance must send no request.
 func (h *jobHandover) repeat(observe func() error, advance func()) error {
 	sentRequests := func() int64 { return h.api.SentRequests() + h.old.api.SentRequests() }
 	for reported := time.Now(); ; {

@@ -84,9 +84,9 @@ func (s *watchedSpec) testedRequests() (counted core.Requests) {
 		}
 	}
 
-	// On a quiet site, the recent traffic can be empty again by the end of the wait.
-	if s.mostFailed.Failed > counted.Failed {
-		return s.mostFailed
+	// On a quiet site, the recent traffic can lack the failures again by the end of the wait.
+	if counted.Failed == 0 {
+		return counted.Plus(s.mostFailed)
 	}
 	return counted
 }

@@ -40,7 +40,7 @@ type changeWatcher struct {
 	// awaitsVersions is set if the command changes nothing, but waits for the versions that an earlier one has deployed.
 	awaitsVersions bool
 	// briefStates holds the states that hasUnprovenVersion has read, or nil.
-	briefStates map[core.PathID]*types.SpecProgress
+	briefStates specStates
 
 	deletes []core.PathID // the apps and pods that the change deletes
 
@@ -64,6 +64,8 @@ type changeWatcher struct {
 
 	deploymentStops map[core.PathID]string // the UnconfirmedStops of the finished deployment
 }
+
+type specStates = map[core.PathID]*types.SpecProgress
 
 // watchedSpec is an app, pod or group that the change affects.
 type watchedSpec struct {
@@ -374,7 +376,7 @@ func (w *changeWatcher) refresh(id core.PathID, state *types.SpecProgress) error
 		s.responses = cmp.Or(d.Release.Responses, s.responses)
 		s.isReleased = true
 	}
-	if tested := s.testedRequests(); tested.Failed > 0 {
+	if tested := s.testedRequests(); tested.Failed > s.mostFailed.Failed {
 		s.mostFailed = tested
 	}
 
