@@ -161,7 +161,8 @@ func (a *placement) place(pending *pendingSpec, n int) (placed int, full bool) {
 		pending.scoredUpTo = q.lastOfferNumber
 
 		// Penalties belong to one configuration, so an agent that this spec has avoided may still suit the rest of its class.
-		if placed == 0 && pending.class != nil && q.pass.avoided == avoided {
+		// A launch outdates the class, because the spec may then fail by its own constraints.
+		if placed == 0 && pending.class != nil && pending.classified && q.pass.avoided == avoided {
 			a.exhausted[pending.class] = true
 		}
 	}
