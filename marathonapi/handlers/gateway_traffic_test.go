@@ -58,7 +58,8 @@ func TestStatusAndAlertAgreeOnFailingRequests(t *testing.T) {
 	// Each character is the report of one minute: one failure or success, many of them, or no requests. An alert needs more evidence
 	// than a status, and its delay has yet to pass.
 	for reports, want := range map[string]struct{ isUnhealthy, hasCondition bool }{
-		"F.":                   {true, false},
+		".F.":                  {true, false},
+		"F.":                   {}, // A new leader cannot tell that from a burst.
 		"fff.":                 {true, false},
 		"SSSSfff":              {true, false},
 		"Sffff":                {true, true},

@@ -67,9 +67,6 @@ type version struct {
 	isSticky  bool // see routing.IsSticky
 }
 
-// isUnproven reports whether the configuration is known not to have served yet. A new leader cannot know that.
-func (v *version) isUnproven() bool { return v.isNew && !v.hasServed }
-
 // followConfiguration starts the evidence about a configuration if it is not the current one.
 func (a *app) followConfiguration(spec core.RunSpec) {
 	changedAt := spec.SpecVersionInfo().LastConfigChangeAt
@@ -173,6 +170,9 @@ func (a *app) countVersion(current, outdated Counts, isReleasing bool, observedS
 		wasObserved := observedSince.Sub(v.changedAt) < time.Minute
 		v.firstAt = now
 		v.isNew = isReleasing || (wasObserved && now.Sub(v.changedAt) < maxFirstRequestDelay)
+
+		// An older version that has requests as soon as a new leader looks may have served them all along.
+		v.hasServed = !v.isNew && now.Sub(observedSince) < time.Minute
 	}
 
 	v.counts = v.counts.plus(current)
@@ -312,7 +312,7 @@ func (v *version) mayBeWarmingUp(m measure, periods []period, now core.Timestamp
 // its errors are a burst, and a command may be about to call it a success.
 func (a *app) findErrorsOfUnprovenVersion(now core.Timestamp) []period {
 	v := &a.version
-	if !v.isUnproven() || a.usual.evidenceOfErrors(v.counts, now.Sub(v.firstAt)) < outageEvidence || v.affectsEarlierVersions(failures) {
+	if v.hasServed || a.usual.evidenceOfErrors(v.counts, now.Sub(v.firstAt)) < outageEvidence || v.affectsEarlierVersions(failures) {
 		return nil
 	}
 

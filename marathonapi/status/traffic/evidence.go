@@ -147,7 +147,7 @@ func (e *Evidence) addInstances(view *state.View, id core.PathID, a *app, versio
 
 			if i := e.admitInstance(view, id, a, reported.Instance, now); i != nil {
 				i.add(sample, now)
-				i.judge(sample, &a.usual, a.version.isUnproven(), now)
+				i.judge(sample, &a.usual, !a.version.hasServed, now)
 			}
 		}
 	}
