@@ -7,7 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
+
+	"stadion/core/lazyregexp"
 )
 
 const maxTemplateLines = 200
@@ -194,7 +195,7 @@ func findForm(l line) *form {
 }
 
 // defaultForms returns the result of findForm for each default line, by its template and text. Most ports have only such lines.
-var defaultForms = sync.OnceValue(func() map[[2]string]*form {
+var defaultForms = lazyregexp.Derive(func() map[[2]string]*form {
 	found := map[[2]string]*form{}
 	for _, t := range templates {
 		for _, l := range t.defaults {
