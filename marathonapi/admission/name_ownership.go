@@ -32,8 +32,8 @@ func (s *Service) CheckNames(r access.Request, tree core.Tree, ch core.Change) e
 	})
 }
 
-// PortReserver returns the value of core.Change.ReservedPorts for a tree. Without it, a team could name a free port in a label and
-// wait until that port is assigned to another team.
+// PortReserver returns the value of core.Change.ReservedPorts for a tree. Without reserved ports, a team could name a free port in a
+// label and wait until that port is assigned to another team.
 type PortReserver func(core.Tree) map[int]bool
 
 // NewPortReserver returns the PortReserver of a change. It applies to all trees on which the change is valid.

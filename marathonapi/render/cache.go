@@ -31,7 +31,7 @@ const (
 // MaxCachedAppInstances is the number of instances above which an app is streamed instead of cached.
 const MaxCachedAppInstances = 500
 
-// Cache holds the encoded apps and tasks of one server. It is safe for concurrent use.
+// Cache holds the encoded apps, pods and tasks of one server. It is safe for concurrent use.
 type Cache struct {
 	appPrefix *jsonCache[*core.App] // an encoded definition without its closing brace
 	app       *jsonCache[specKey]   // whole apps, their tasks, and the statuses of pods
