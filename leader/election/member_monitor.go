@@ -23,7 +23,7 @@ import (
 // member, and removes a member that lags behind the others from the client's endpoints.
 
 const (
-	monitorInterval = 500 * time.Millisecond // time between the starts of two rounds of reads
+	monitorInterval = 500 * time.Millisecond // pause between two rounds of reads
 	monitorTimeout  = 3 * time.Second        // for the first response of a round; covers an election in etcd
 	// maxMemberLag is how long after the fastest member another member may respond. The limit is relative, so neither a slow
 	// network nor a stall of this process excludes a member.
@@ -95,7 +95,7 @@ func (m *memberMonitor) run(c *clientv3.Client) {
 	defer m.setMembers(nil)
 
 	configured := m.config.Endpoints
-	for ctxtime.AwaitTick(c.Ctx(), monitorInterval) {
+	for ctxtime.Sleep(c.Ctx(), monitorInterval) {
 		if listed, err := readEndpoints(m.file); err == nil {
 			configured = listed
 		}

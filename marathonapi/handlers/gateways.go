@@ -227,7 +227,7 @@ func (s *Server) removeGateway(r *request) error {
 // RecordGatewayFaults keeps core.Gateway.HasFault current until ctx is canceled. The leader calls it in each term. It polls, because
 // no report announces that the gateways have fallen silent.
 func (s *Server) RecordGatewayFaults(ctx context.Context) {
-	for ctxtime.AwaitTick(ctx, time.Second) {
+	for ctxtime.Sleep(ctx, time.Second) {
 		snap, now := s.loop.Snapshot(), core.NewTimestamp(s.now())
 		hasFault := s.gateways.AreAllSilent(snap, now) || len(s.gateways.OutagesBySpec(snap, now)) > 0
 

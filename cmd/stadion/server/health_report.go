@@ -18,7 +18,6 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/core"
-	"stadion/core/ctxtime"
 	"stadion/core/format"
 	"stadion/core/textfile"
 	"stadion/leader/election"
@@ -80,7 +79,10 @@ func (h *healthCheck) publishReports(ctx context.Context, stopRequested <-chan s
 			}
 		}
 
-		ctxtime.AwaitTick(ctx, reportCheckInterval)
+		select {
+		case <-time.After(reportCheckInterval):
+		case <-ctx.Done():
+		}
 	}
 
 	select {

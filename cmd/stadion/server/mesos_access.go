@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/ctxtime"
 	"stadion/leader/machine"
 	"stadion/offers"
 )
@@ -29,8 +28,16 @@ func (t *term) watchMesosAccess(ctx context.Context) {
 		return
 	}
 
+	ticker := time.NewTicker(accessPollInterval)
+	defer ticker.Stop()
 	var checkedAt time.Time
-	for ctxtime.AwaitTick(ctx, accessPollInterval) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+
 		if t.loop.Snapshot().Connection(core.Mesos).Access != nil && time.Since(checkedAt) < accessInterval {
 			continue
 		}

@@ -6,7 +6,6 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/core"
-	"stadion/core/ctxtime"
 	"stadion/leader/machine"
 	"stadion/offers"
 )
@@ -35,7 +34,14 @@ func (t *term) watchMesosAgents(ctx context.Context) {
 	}
 
 	var dueAt time.Time
-	for ctxtime.AwaitTick(ctx, accessPollInterval) {
+	for pause := accessPollInterval; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pause):
+		}
+
+		pause = accessPollInterval
 		if !t.loop.Snapshot().Connection(core.Mesos).HasUnsurveyedAgent && time.Now().Before(dueAt) {
 			continue
 		}
@@ -51,6 +57,6 @@ func (t *term) watchMesosAgents(ctx context.Context) {
 
 		interval := min(time.Duration(len(survey.Agents))*surveyIntervalPerAgent, maxSurveyPause)
 		dueAt = time.Now().Add(max(interval, surveyInterval))
-		ctxtime.Sleep(ctx, min(surveyBackoffFactor*cost, maxSurveyPause))
+		pause = max(pause, min(surveyBackoffFactor*cost, maxSurveyPause))
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/ctxtime"
 	"stadion/core/state"
 )
 
@@ -23,12 +22,21 @@ type releaseReporter interface {
 
 // reportReleases passes the deployments that finish in this term to the engines, until ctx is canceled.
 func (t *term) reportReleases(ctx context.Context) {
+	ticker := time.NewTicker(releaseReportInterval)
+	defer ticker.Stop()
+
 	lastNumber := -1
 	for ended := range t.loop.Snapshot().EndedDeployments() {
 		lastNumber = max(lastNumber, ended.Number)
 	}
 
-	for ctxtime.AwaitTick(ctx, releaseReportInterval) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+
 		view := &t.loop.Snapshot().View
 		remaining := maxReleaseReports
 		for _, ended := range deploymentsAfter(view, lastNumber) {

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-
-	"stadion/core/ctxtime"
 )
 
 // reloadInterval is the interval at which files are checked for changes. To avoid loading a partially written file, a
@@ -106,7 +104,15 @@ func watchFiles(ctx context.Context, reloaders []reloader, log *zap.Logger, repo
 		return
 	}
 
-	for ctxtime.AwaitTick(ctx, reloadInterval) {
+	tick := time.NewTicker(reloadInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+
 		invalid := int64(0)
 		for _, w := range reloaders {
 			if !w.reloadIfChanged(log) {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/ctxtime"
 	"stadion/core/state"
 	"stadion/leader/machine"
 )
@@ -23,7 +22,7 @@ import (
 // reaches. The leader resigns if a standby reaches more (reachability.go).
 
 const (
-	opinionInterval = 500 * time.Millisecond // time between the starts of two connect tests
+	opinionInterval = 500 * time.Millisecond // minimum time between two connect tests
 	// opinionLifetime is how long a connection protects a task after its server has stopped responding. It covers a restart.
 	opinionLifetime = time.Minute
 	maxNamedAgents  = 3
@@ -118,8 +117,13 @@ func (s *secondOpinion) run(ctx context.Context, snapshot func() *state.Snapshot
 	s.isAlone = err == nil && !hasStandbys
 	s.mu.Unlock()
 
-	for ctxtime.AwaitTick(ctx, opinionInterval) {
-		s.runRound(ctx, &snapshot().View)
+	for {
+		select {
+		case <-time.After(opinionInterval):
+			s.runRound(ctx, &snapshot().View)
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 

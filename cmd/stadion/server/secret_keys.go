@@ -14,7 +14,6 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/core"
-	"stadion/core/ctxtime"
 	"stadion/core/state"
 	"stadion/leader/machine"
 	"stadion/leader/secrets"
@@ -203,7 +202,9 @@ func (t *term) maintainEncryption(ctx context.Context) {
 			t.log.Debug("cannot encrypt the secrets with the newest key; retrying", zap.Error(err))
 		}
 
-		if !ctxtime.AwaitTick(ctx, keyCheckInterval) {
+		select {
+		case <-time.After(keyCheckInterval):
+		case <-ctx.Done():
 			return
 		}
 	}

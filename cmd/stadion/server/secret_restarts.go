@@ -11,7 +11,6 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/core/ctxtime"
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/leader/observed"
@@ -63,8 +62,15 @@ func (t *term) newRotation() *rotation {
 }
 
 func (r *rotation) run(ctx context.Context) {
-	for ctxtime.AwaitTick(ctx, rotationCheckInterval) {
-		r.restartOutdatedApps(ctx, core.NewTimestamp(time.Now()))
+	tick := time.NewTicker(rotationCheckInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			r.restartOutdatedApps(ctx, core.NewTimestamp(time.Now()))
+		case <-ctx.Done():
+			return
+		}
 	}
 }
 
