@@ -45,6 +45,3 @@ func (r *Regexp) FindAllStringSubmatch(s string, n int) [][]string {
 func (r *Regexp) ReplaceAllString(s, replacement string) string {
 	return r.compile().ReplaceAllString(s, replacement)
 }
-
-// Derive returns a function that computes a value from some patterns at its first call, so that they are not compiled any earlier.
-func Derive[T any](compute func() T) func() T { return sync.OnceValue(compute) }

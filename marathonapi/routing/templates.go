@@ -19,13 +19,14 @@ type line struct {
 	source   string // as the user wrote it
 	words    []string
 	text     string // the words, joined by single spaces
+	form     *form  // the result of findForm for a default line; nil for a line of a label
 }
 
 // form is a kind of line that the gateway can apply. A line has the form if it is in one of the sections and the pattern
 // matches its whole text. If apply returns an error other than a harmlessError, the port is closed.
 type form struct {
 	sections section
-	pattern  *regexp.Regexp
+	pattern  *lazyregexp.Regexp
 	apply    func(c *portConfig, l line) error
 }
 
@@ -99,16 +100,16 @@ var (
 		httpsRedirectPattern + ` .+|acl \S+ (hdr|hdr_end)\(host\) .+|acl \S+ path_beg .+`)
 
 	// secretPattern matches the part of a line that may be a credential. Problems are shown without authentication.
-	secretPattern = regexp.MustCompile(`(?i)(password|authorization|token|secret|key|stats auth)(\S*\s+).+`)
+	secretPattern = lazyregexp.New(`(?i)(password|authorization|token|secret|key|stats auth)(\S*\s+).+`)
 
 	// optionPlaceholders separates the placeholders that marathon-lb expands to a space and a list of options.
 	optionPlaceholders = regexp.MustCompile(`\{((cookie|healthCheck|healthCheckPort|other|bind)Options|sslCert)\}`)
 )
 
-func wholeLine(pattern string) *regexp.Regexp { return regexp.MustCompile(`^(?:` + pattern + `)$`) }
+func wholeLine(pattern string) *lazyregexp.Regexp { return lazyregexp.New(`^(?:` + pattern + `)$`) }
 
 // exactly returns a pattern that matches only the given line.
-func exactly(source string) *regexp.Regexp {
+func exactly(source string) *lazyregexp.Regexp {
 	return wholeLine(regexp.QuoteMeta(strings.Join(splitWords(source), " ")))
 }
 
@@ -194,20 +195,18 @@ func findForm(l line) *form {
 	return nil
 }
 
-// defaultForms returns the result of findForm for each default line, by its template and text. Most ports have only such lines.
-var defaultForms = lazyregexp.Derive(func() map[[2]string]*form {
-	found := map[[2]string]*form{}
+// Most ports have only default lines, so those are matched once. listTemplates cannot do that, because the forms refer to its result.
+func init() {
 	for _, t := range templates {
-		for _, l := range t.defaults {
-			found[[2]string{l.template, l.text}] = findForm(l)
+		for n, l := range t.defaults {
+			t.defaults[n].form = findForm(l)
 		}
 	}
-	return found
-})
+}
 
 func (c *portConfig) applyLine(l line) {
-	f, isDefault := defaultForms()[[2]string{l.template, l.text}]
-	if !isDefault {
+	f := l.form
+	if f == nil {
 		f = findForm(l)
 	}
 	if f != nil {
