@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"stadion/cmd/stadion/polling"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/status/charts"
@@ -49,7 +50,7 @@ func (c *invocation) fetchCharts(id core.PathID, period time.Duration) (*types.C
 		if err != nil || !data.IsLoading || time.Since(start) >= maxWait {
 			return data, err
 		}
-		if err := c.sleep(pollInterval); err != nil {
+		if err := c.sleep(polling.Interval); err != nil {
 			return nil, err
 		}
 	}

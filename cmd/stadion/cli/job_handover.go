@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"stadion/cmd/stadion/polling"
 	"stadion/core"
 	"stadion/core/calendar"
 	"stadion/core/format"
@@ -148,14 +149,14 @@ func (h *jobHandover) repeat(observe func() error, advance func()) error {
 		if err := observe(); err != nil {
 			return err
 		}
-		pause := time.Duration(sentRequests()-sentBefore) * pollInterval
+		pause := time.Duration(sentRequests()-sentBefore) * polling.Interval
 
 		h.slots = handoverBatch
 		advance()
 
 		// A round that has suspended jobs was not waiting, and those jobs must not stay suspended for long.
 		if h.slots < handoverBatch {
-			pause = pollInterval
+			pause = polling.Interval
 		}
 
 		var waiting []string

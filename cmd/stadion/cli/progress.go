@@ -9,12 +9,12 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"stadion/cmd/stadion/polling"
 	"stadion/core"
 	"stadion/core/format"
 )
 
 const (
-	pollInterval          = 250 * time.Millisecond
 	heartbeatInterval     = 45 * time.Second // ensures that CI logs get a line at least every minute
 	nonInteractiveTimeout = 15 * time.Minute
 	maxOutage             = 2 * time.Minute // how long a wait tolerates an unreachable server
@@ -101,8 +101,9 @@ func (c *invocation) poll(timeout time.Duration, resumeCommand string, check fun
 	start := time.Now()
 	lastResponse, lastPrinted := start, start
 
+	pacer := polling.NewPacer()
 	for {
-		requestStart, sentBefore := time.Now(), c.sentRequests()
+		sentBefore := c.sentRequests()
 		p, err := check()
 		switch {
 		case c.ctx.Err() != nil:
@@ -131,16 +132,7 @@ func (c *invocation) poll(timeout time.Duration, resumeCommand string, check fun
 			lastPrinted = time.Now()
 		}
 
-		// A longer wait polls at half the rate, so that the command stays below four requests per second with its other requests.
-		interval := pollInterval
-		if time.Since(start) >= time.Second {
-			interval *= 2
-		}
-
-		// Poll less often if a check needs several requests, or if the server responds slowly. Ignore the error from sleep,
-		// because the next iteration handles Ctrl-C.
-		requests := time.Duration(max(1, c.sentRequests()-sentBefore))
-		_ = c.sleep(min(max(requests*interval, 4*time.Since(requestStart)), 5*time.Second))
+		pacer.Pause(c.ctx, int(c.sentRequests()-sentBefore)) // The next iteration handles Ctrl-C.
 	}
 }
 

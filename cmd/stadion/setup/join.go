@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"stadion/cmd/stadion/installation"
+	"stadion/cmd/stadion/polling"
 )
 
 // join holds a token that the cluster has accepted in a check.
@@ -201,7 +202,8 @@ func (r *run) addLearner(ctx context.Context) error {
 	// etcd rejects the change until its members have been connected for five seconds, such as just after another join. It also
 	// derives the ID from the URL and the current second, and reports the ID of a learner that was just removed as not found.
 	const patience = 30 * time.Second
-	for deadline := time.Now().Add(patience); ; time.Sleep(pollInterval) {
+	pacer := polling.NewPacer()
+	for deadline := time.Now().Add(patience); ; pacer.Pause(ctx, 1) {
 		_, err = r.cluster.Etcd.MemberAddAsLearner(ctx, []string{r.machine.Endpoint().PeerURL()})
 		if err == nil {
 			return nil

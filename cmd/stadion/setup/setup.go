@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"stadion/cmd/stadion/installation"
+	"stadion/cmd/stadion/polling"
 	"stadion/leader/store"
 )
 
@@ -21,7 +22,6 @@ const (
 	// stepTimeout limits each step. It includes the time in which a learner copies a full database.
 	stepTimeout     = 3 * time.Minute
 	rollbackTimeout = 30 * time.Second
-	pollInterval    = 200 * time.Millisecond
 )
 
 // Options describes one run of setup.
@@ -181,7 +181,7 @@ func Lock(l installation.Layout) (io.Closer, error) {
 	lock, err := l.Lock(installation.SetupLockFile, false)
 	deadline := time.Now().Add(lockTimeout)
 	for errors.Is(err, syscall.EWOULDBLOCK) && time.Now().Before(deadline) {
-		time.Sleep(pollInterval)
+		time.Sleep(polling.Interval)
 		lock, err = l.Lock(installation.SetupLockFile, false)
 	}
 	if errors.Is(err, syscall.EWOULDBLOCK) {
@@ -201,7 +201,12 @@ func (r *run) disconnect() {
 
 // await calls try until it succeeds. If ctx expires or the unit fails for good, it returns the error of explainFailure.
 func await(ctx context.Context, l installation.Layout, unit string, try func(ctx context.Context) error) error {
-	const tryTimeout = 15 * time.Second
+	const (
+		tryTimeout     = 15 * time.Second
+		requestsPerTry = 2 // an average, because a try ends at its first failed request
+	)
+
+	pacer := polling.NewPacer()
 	for {
 		tryCtx, cancel := context.WithTimeout(ctx, tryTimeout)
 		err := try(tryCtx)
@@ -216,7 +221,7 @@ func await(ctx context.Context, l installation.Layout, unit string, try func(ctx
 		if ctx.Err() != nil || installation.Systemctl(ctx, "is-failed", "--quiet", unit) == nil {
 			return explainFailure(ctx, l, unit, err)
 		}
-		time.Sleep(pollInterval)
+		pacer.Pause(ctx, requestsPerTry)
 	}
 }
 

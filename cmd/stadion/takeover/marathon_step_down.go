@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"stadion/cmd/stadion/polling"
 	"stadion/cmd/stadion/takeover/latch"
 	"stadion/core/ctxtime"
 )
@@ -47,7 +48,8 @@ func (t *takeover) awaitExit(ctx context.Context, l *latch.Latch, r *record) err
 			}
 		}
 
-		if !ctxtime.Sleep(ctx, pollInterval) {
+		// The API is unavailable during this wait, so the pause does not grow.
+		if !ctxtime.Sleep(ctx, polling.Interval) {
 			return ctx.Err()
 		}
 	}

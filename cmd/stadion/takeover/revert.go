@@ -8,6 +8,7 @@ import (
 	"io"
 	"time"
 
+	"stadion/cmd/stadion/polling"
 	"stadion/cmd/stadion/takeover/latch"
 	"stadion/core"
 	"stadion/core/ctxtime"
@@ -428,7 +429,8 @@ func (rv *reverter) awaitMarathon(ctx context.Context) (marathonInfo, error) {
 				fmt.Errorf("no Marathon became the leader within %s; restart every Marathon", electionTimeout), err)
 		}
 
-		if !ctxtime.Sleep(ctx, pollInterval) {
+		// Marathon's reconciliation delay starts with its election, so the pause does not grow.
+		if !ctxtime.Sleep(ctx, polling.Interval) {
 			return info, ctx.Err()
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"stadion/cmd/stadion/polling"
 	"stadion/core"
 	"stadion/core/ctxtime"
 	"stadion/marathonapi/client"
@@ -101,10 +102,10 @@ func isAlive(state core.TaskState) bool {
 // getWithRetries repeats a read after a server error. On a busy Marathon, all reads of a round would rarely succeed at once.
 func getWithRetries(ctx context.Context, marathon *client.Client, path string, out any) (err error) {
 	const attempts = 3
-	for range attempts {
+	for n := range attempts {
 		err = marathon.Get(ctx, path, out)
 		isServerError := hasKind(err, core.Internal) || hasKind(err, core.Unavailable)
-		if !isServerError || !ctxtime.Sleep(ctx, pollInterval) {
+		if !isServerError || n == attempts-1 || !ctxtime.Sleep(ctx, polling.Interval) {
 			break
 		}
 	}

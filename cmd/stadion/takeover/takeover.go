@@ -24,7 +24,6 @@ const (
 	subscribeTimeout = 30 * time.Second // how long to wait for Mesos to confirm the first subscription
 	exitTimeout      = 2 * time.Minute  // how long to wait for Marathon's leader to exit
 	removeTimeout    = 20 * time.Second // how long to try to remove the fence after a failure
-	pollInterval     = 100 * time.Millisecond
 )
 
 // The steps of a takeover, in order. Tests kill the process after each of them.

@@ -18,6 +18,7 @@ import (
 	"stadion/cmd/stadion/commands/frame"
 	"stadion/cmd/stadion/commands/options"
 	"stadion/cmd/stadion/flags"
+	"stadion/cmd/stadion/polling"
 	"stadion/cmd/stadion/server"
 	"stadion/core"
 	"stadion/leader/secrets"
@@ -220,6 +221,7 @@ func readServices(ctx context.Context, api *client.Client) (list serviceList, er
 // Services from Kubernetes.
 func awaitServices(ctx context.Context, api *client.Client) (serviceList, error) {
 	deadline := time.Now().Add(30 * time.Second)
+	pacer := polling.NewPacer()
 	for {
 		list, err := readServices(ctx, api)
 		e, isResponse := errors.AsType[*core.Error](err)
@@ -227,9 +229,7 @@ func awaitServices(ctx context.Context, api *client.Client) (serviceList, error)
 			return list, err
 		}
 
-		select {
-		case <-time.After(250 * time.Millisecond):
-		case <-ctx.Done():
+		if !pacer.Pause(ctx, 1) {
 			return list, ctx.Err()
 		}
 	}

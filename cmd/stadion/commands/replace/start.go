@@ -16,6 +16,7 @@ import (
 	"stadion/cmd/stadion/commands/options"
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
+	"stadion/cmd/stadion/polling"
 	"stadion/cmd/stadion/setup"
 	"stadion/cmd/stadion/takeover"
 	"stadion/core/format"
@@ -24,8 +25,7 @@ import (
 )
 
 const (
-	takeoverTimeout      = 15 * time.Minute
-	takeoverPollInterval = 500 * time.Millisecond
+	takeoverTimeout = 15 * time.Minute
 	// changesReportInterval is the time between two messages about clients that delay the takeover.
 	changesReportInterval = 30 * time.Second
 	// confirmationSeconds is how long a confirmation outlives a command that was killed.
@@ -271,6 +271,7 @@ func (s *takeoverStart) attempt(ctx context.Context) error {
 func (s *takeoverStart) awaitOutcome(ctx context.Context) error {
 	lastReason := ""
 	nextReport := time.Now()
+	pacer := polling.NewPacer()
 	for {
 		isDone, _ := takeover.IsActive(ctx, s.state) // The next round repeats a failed read.
 		isConfirmed, err := s.state.IsTakeoverConfirmed(ctx)
@@ -299,7 +300,7 @@ func (s *takeoverStart) awaitOutcome(ctx context.Context) error {
 			fmt.Printf("Clients keep changing %s. The takeover waits for a pause between their changes.\n", changing)
 			nextReport = time.Now().Add(changesReportInterval)
 		}
-		time.Sleep(takeoverPollInterval)
+		pacer.Pause(ctx, 3)
 	}
 }
 
@@ -312,6 +313,7 @@ func (s *takeoverStart) awaitServers(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, serversTimeout)
 	defer cancel()
 	missing := s.hosts
+	pacer := polling.NewPacer()
 	for ctx.Err() == nil {
 		candidates, err := s.election.Candidates(ctx)
 		if err == nil {
@@ -324,7 +326,7 @@ func (s *takeoverStart) awaitServers(ctx context.Context) error {
 		}
 
 		_ = s.cluster.StartServers(ctx) // The next round repeats a failed request.
-		time.Sleep(takeoverPollInterval)
+		pacer.Pause(ctx, 2)
 	}
 
 	return fmt.Errorf(`the takeover has finished, but no server runs on %s; run "sudo stadion cluster" there, fix the cause, `+

@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"stadion/cmd/stadion/polling"
 	"stadion/core"
 	"stadion/core/ctxtime"
 	"stadion/core/format"
@@ -30,7 +31,6 @@ const (
 	dbHost  = "db-shop.localhost"
 
 	startTimeout  = 15 * time.Second // time to wait for the apps before the instructions are printed anyway
-	pollInterval  = 50 * time.Millisecond
 	visitInterval = 200 * time.Millisecond
 	visitsPerSale = 25
 )
@@ -153,12 +153,16 @@ func (s *Shop) awaitApps(ctx context.Context, api *client.Client) bool {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 
-	for !s.isReady(ctx, api, "/shop/web", webHost) || !s.isReady(ctx, api, "/shop/db", dbHost) {
-		if !ctxtime.Sleep(ctx, pollInterval) {
-			return false
+	pacer := polling.NewPacer()
+	await := func(id core.PathID, host string) bool {
+		for !s.isReady(ctx, api, id, host) {
+			if !pacer.Pause(ctx, 1) {
+				return false
+			}
 		}
+		return true
 	}
-	return true
+	return await("/shop/web", webHost) && await("/shop/db", dbHost)
 }
 
 // isReady reports whether an app is healthy and responds through the gateway, or whether the user has deleted or suspended it.

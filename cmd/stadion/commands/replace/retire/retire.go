@@ -56,6 +56,7 @@ type run struct {
 	Options
 	plan
 	certificate []byte // Marathon's chain and key in PEM format; nil unless it serves HTTPS
+	sentProbes  int    // the number of requests that probe has sent since probeAll was last called
 }
 
 // step is one repeatable part of a run.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"stadion/cmd/stadion/installation"
-	"stadion/core/ctxtime"
+	"stadion/cmd/stadion/polling"
 	"stadion/marathonapi/client"
 )
 
@@ -21,7 +21,6 @@ const (
 	// serverTimeout limits the time in which Marathon's addresses may be unserved before Marathon is restored.
 	serverTimeout = time.Minute
 	probeTimeout  = 10 * time.Second
-	pollInterval  = 200 * time.Millisecond
 )
 
 // probedPaths lists the requests that the Admin Router of DC/OS sends to 127.0.0.1:8080. They also suit other clusters, because
@@ -96,6 +95,7 @@ func (r *run) probe(ctx context.Context, address string, o client.Options) error
 	}
 
 	for _, path := range probedPaths {
+		r.sentProbes++
 		response, err := api.Send(ctx, http.MethodGet, path, nil)
 		switch {
 		case err != nil:
@@ -119,6 +119,7 @@ func (r *run) probeServer(ctx context.Context) error {
 // probeAll probes the server's own address and Marathon's addresses. The server exits unless it can open all its ports, so a
 // response at its own address also proves that no other program responds at those that it was given.
 func (r *run) probeAll(ctx context.Context) error {
+	r.sentProbes = 0
 	if err := r.probeServer(ctx); err != nil {
 		return err
 	}
@@ -137,6 +138,7 @@ func (r *run) awaitServer(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, serverTimeout)
 	defer cancel()
 
+	pacer := polling.NewPacer()
 	for {
 		err := r.probeAll(ctx)
 		if err == nil {
@@ -146,7 +148,7 @@ func (r *run) awaitServer(ctx context.Context) error {
 		if reason := r.Layout.ExitReason(ctx, installation.ServerUnit); reason != "" {
 			return fmt.Errorf("the server has exited: %s", reason)
 		}
-		if !ctxtime.Sleep(ctx, pollInterval) {
+		if !pacer.Pause(ctx, r.sentProbes) {
 			return fmt.Errorf("the server does not serve Marathon's clients: %w", err)
 		}
 	}
@@ -154,9 +156,10 @@ func (r *run) awaitServer(ctx context.Context) error {
 
 // awaitMarathon waits until the restored Marathon and the server serve their addresses.
 func (r *run) awaitMarathon(ctx context.Context) error {
+	pacer := polling.NewPacer()
 	for {
 		err := r.probeAll(ctx)
-		if err == nil || !ctxtime.Sleep(ctx, pollInterval) {
+		if err == nil || !pacer.Pause(ctx, r.sentProbes) {
 			return err
 		}
 	}
