@@ -37,16 +37,10 @@ func getAs[T any](s backend, path string, query url.Values) (*T, error) {
 }
 
 // getAllPages reads a paginated list and merges the rows of all pages into the first page. The limit argument is the
-// maximum number of rows, and 0 means all rows.
-func getAllPages[T, R any](s backend, path string, query url.Values, limit int, rows func(*T) *[]R) (*T, error) {
+// maximum number of rows, and 0 means all rows. The first page has up to types.MaxLimit rows, and each later one up to laterPageRows.
+func getAllPages[T, R any](s backend, path string, query url.Values, limit, laterPageRows int, rows func(*T) *[]R) (*T, error) {
 	if limit == 0 {
 		limit = math.MaxInt
-	}
-
-	// Only the lists of apps and instances get long enough to need larger pages.
-	laterPageRows := types.MaxLimit
-	if path == "/v2/status/apps" || path == "/v2/status/instances" {
-		laterPageRows = types.MaxStatusLimit
 	}
 
 	var all *T
@@ -74,7 +68,7 @@ func getAllPages[T, R any](s backend, path string, query url.Values, limit int, 
 }
 
 func (s backend) listApps(search, sort string, limit int) (*types.StatusList, error) {
-	return getAllPages(s, "/v2/status/apps", url.Values{"q": {search}, "sort": {sort}, "flat": {"true"}}, limit,
+	return getAllPages(s, "/v2/status/apps", url.Values{"q": {search}, "sort": {sort}, "flat": {"true"}}, limit, types.MaxStatusLimit,
 		func(l *types.StatusList) *[]types.Row { return &l.Rows })
 }
 
@@ -89,7 +83,7 @@ func (s backend) getDetail(id core.PathID, version string) (*types.StatusDetail,
 // listInstances lists instances, filtered by app or pod ID and by host. An empty id or host disables that filter.
 func (s backend) listInstances(id core.PathID, host string, limit int) (*types.InstanceList, error) {
 	query := url.Values{"app": {string(id)}, "host": {host}, "embed": {"usage"}}
-	return getAllPages(s, "/v2/status/instances", query, limit,
+	return getAllPages(s, "/v2/status/instances", query, limit, types.MaxStatusLimit,
 		func(l *types.InstanceList) *[]types.InstanceStatus { return &l.Rows })
 }
 
@@ -103,12 +97,12 @@ func (s backend) getHistory(id core.PathID, since core.Timestamp, limit int) (*t
 	if since != 0 {
 		query.Set("since", since.String())
 	}
-	return getAllPages(s, urlPath("/v2/status/history", id), query, limit,
+	return getAllPages(s, urlPath("/v2/status/history", id), query, limit, types.MaxLimit,
 		func(h *types.History) *[]types.HistoryEvent { return &h.Events })
 }
 
 func (s backend) listDeployments() (*types.DeploymentList, error) {
-	return getAllPages(s, "/v2/status/deployments", url.Values{}, 0,
+	return getAllPages(s, "/v2/status/deployments", url.Values{}, 0, types.MaxLimit,
 		func(l *types.DeploymentList) *[]types.DeploymentStatus { return &l.Rows })
 }
 

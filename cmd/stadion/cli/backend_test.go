@@ -39,7 +39,7 @@ func TestLongListNeedsFewRequests(t *testing.T) {
 		_ = json.NewEncoder(w).Encode(page)
 	}))
 
-	all, err := getAllPages(b, "/v2/status/instances", url.Values{}, 0, func(p *[]int) *[]int { return p })
+	all, err := getAllPages(b, "/v2/status/instances", url.Values{}, 0, types.MaxStatusLimit, func(p *[]int) *[]int { return p })
 	if err != nil {
 		t.Fatal(err)
 	}

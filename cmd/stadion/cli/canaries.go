@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 
@@ -45,9 +44,10 @@ func (o *promoteOptions) addFlags(f *pflag.FlagSet) {
 
 // promotion is a request to promote the canaries of a deployment, or only those of one of its apps.
 type promotion struct {
-	deployment *types.DeploymentStatus // with only the steps that the promotion continues
-	app        core.PathID             // empty for all canaries
+	deployment *types.DeploymentStatus
+	app        core.PathID // empty for all canaries
 	released   []core.PathID
+	steps      []types.DeploymentStep // the steps that the promotion continues
 	// hasLaterCanaries is set if a later step of the deployment needs its own promotion.
 	hasLaterCanaries bool
 }
@@ -55,7 +55,7 @@ type promotion struct {
 func newPromotion(d *types.DeploymentStatus, app core.PathID) promotion {
 	p := promotion{deployment: d, app: app}
 	p.hasLaterCanaries = slices.ContainsFunc(d.Steps, func(s types.DeploymentStep) bool { return s.Canary != nil && s.State == "Next" })
-	p.released, d.Steps = d.Promotion(app)
+	p.released, p.steps = d.Promotion(app)
 	return p
 }
 
@@ -122,12 +122,12 @@ func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
 	var combined types.DeploymentStatus
 	for _, p := range promotions {
 		if !o.force {
-			if err := c.checkCanariesReady(p.deployment); err != nil {
+			if err := c.checkCanariesReady(p); err != nil {
 				return err
 			}
 		}
 		released = append(released, p.released...)
-		combined.Steps = append(combined.Steps, p.deployment.Steps...)
+		combined.Steps = append(combined.Steps, p.steps...)
 	}
 
 	c.log.printTable(stepTable(&combined))
@@ -198,9 +198,6 @@ func (c *invocation) promoteAll(o *promoteOptions, promotions []promotion, relea
 	if !o.wait {
 		return nil
 	}
-	if p := promotions[0]; len(promotions) == 1 && p.finishesDeployment() {
-		return c.awaitDeployment(o.waitOptions, p.deployment.ID, true)
-	}
 	return c.watchPromotions(o, promotions).await()
 }
 
@@ -213,30 +210,43 @@ func (p promotion) finishesDeployment() bool {
 // watchPromotions returns a watcher that follows all promotions at the same time.
 func (c *invocation) watchPromotions(o *promoteOptions, promotions []promotion) *changeWatcher {
 	options := &changeOptions{waitOptions: o.waitOptions}
-	whole := c.newWatcher(options, change{}, &preview{})
+	w := c.newWatcher(options)
 	for _, p := range promotions {
-		w := c.newWatcher(options, change{}, &preview{})
-		w.deployment = p.deployment.ID
-		if p.finishesDeployment() {
-			w.title, w.stopsAtCanaries = string(p.deployment.Title), true
-			w.watchSteps(p.deployment)
-		} else {
-			w.title, w.onlyApp = string(p.app), p.app
-			w.specs[p.app] = &watchedSpec{}
+		part := c.watchPromotion(options, p)
+		w.parts = append(w.parts, &watchedPart{changeWatcher: *part})
+		for _, step := range p.steps {
+			if s, isWatched := part.specs[step.Spec]; isWatched {
+				w.specs[step.Spec] = s
+			}
 		}
-		if len(promotions) == 1 {
-			return w
-		}
+	}
+	w.title = format.List(toStrings(w.ids()), 3)
 
-		maps.Copy(whole.specs, w.specs)
-		whole.parts = append(whole.parts, &watchedPart{changeWatcher: *w})
+	// A single part reports its result without repeating its title.
+	if len(w.parts) == 1 {
+		w = &w.parts[0].changeWatcher
 	}
 
-	c.log.timestamps = !c.log.ansi
-	whole.title = format.List(toStrings(whole.ids()), 3)
-	first := slices.MinFunc(promotions, func(a, b promotion) int { return cmp.Compare(a.deployment.Started.At, b.deployment.Started.At) })
-	whole.volumesBefore = c.readVolumeBaseline(first.deployment.Started.At)
-	return whole
+	// The wait for a single app of a deployment prints neither timestamps nor changes of volumes.
+	if w.onlyApp == "" {
+		c.log.timestamps = !c.log.ansi
+		byStart := func(a, b promotion) int { return cmp.Compare(a.deployment.Started.At, b.deployment.Started.At) }
+		w.volumesBefore = c.readVolumeBaseline(slices.MinFunc(promotions, byStart).deployment.Started.At)
+	}
+	return w
+}
+
+// watchPromotion returns a watcher for the whole deployment if that can finish, and otherwise for the promoted app.
+func (c *invocation) watchPromotion(o *changeOptions, p promotion) *changeWatcher {
+	if !p.finishesDeployment() {
+		w := c.newWatcher(o, p.app)
+		w.deployment, w.onlyApp = p.deployment.ID, p.app
+		return w
+	}
+
+	w := c.watchDeployment(o, p.deployment)
+	w.stopsAtCanaries = true
+	return w
 }
 
 // watchedPartOf returns a deployment, which may be nil. If onlyApp is set, it is reduced to that app's part, and counts as finished
@@ -260,8 +270,9 @@ func (w *changeWatcher) watchedPartOf(d *types.DeploymentStatus) *types.Deployme
 }
 
 // checkCanariesReady returns an error if a promotion would continue a step whose new instances are not ready.
-func (c *invocation) checkCanariesReady(d *types.DeploymentStatus) error {
-	for _, s := range d.Steps {
+func (c *invocation) checkCanariesReady(p promotion) error {
+	d := p.deployment
+	for _, s := range p.steps {
 		if s.State != "Now" || s.Desired == 0 {
 			continue
 		}

@@ -261,13 +261,13 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 		}
 	}
 
-	w := c.newWatcher(o, ch, p)
-	w.stopsAtCanaries = ch.cancels == ""
+	states := c.readRepeatedStates(ch, p)
+	w := c.watchChange(o, ch, p, states)
 	if o.wait && (w.awaitsVersions || p.affectsResident()) {
 		w.volumesBefore = c.readVolumeBaseline(0)
 	}
 
-	res, err := c.sendChange(o, ch, p, w.briefStates)
+	res, err := c.sendChange(o, ch, p, states)
 	if err != nil {
 		return err
 	}
@@ -277,7 +277,7 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	if w.unchanged && o.canaries > 0 {
 		c.log.printLine("This command starts no deployment, so --canary does not apply.")
 	}
-	w.ignoreUnchanged(ch, p)
+	w.ignoreUnchanged(ch, p, states)
 	w.recordParts(res)
 	if ch.onAccepted != nil {
 		ch.onAccepted(w, p, parseTimestamp(gjson.GetBytes(res.Body, "version")))
@@ -303,6 +303,24 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 		}
 	}
 	return w.follow()
+}
+
+// changesNothing reports whether the server has previewed a change and found no app or pod that it changes.
+func (p *preview) changesNothing() bool { return p.raw != nil && len(p.Changes) == 0 }
+
+// repeatsDefinitions reports whether a change deploys only definitions that the server already has.
+func (ch change) repeatsDefinitions(p *preview) bool {
+	return len(ch.documents) > 0 && p.changesNothing()
+}
+
+// readRepeatedStates returns the states of the apps and pods of a change that repeats their definitions. It returns nil for any other
+// change, and if the request fails.
+func (c *invocation) readRepeatedStates(ch change, p *preview) specStates {
+	if !ch.repeatsDefinitions(p) {
+		return nil
+	}
+	states, _ := c.backend.getBriefStates(ch.ids) // Without the states, the command sends the change and waits for it.
+	return states
 }
 
 // sendChange sends a change that has the preview p. For a redundant release, it sends nothing and returns an empty response.

@@ -188,7 +188,7 @@ func (c *invocation) awaitDeployment(wait waitOptions, ref string, stopsAtCanari
 	name := c.addLeadingSlash(ref)
 	if name[0] == '/' { // The app's deployment may have just finished. In that case, wait for the app itself.
 		if target, err := c.resolveExisting(name); err == nil && target.Deployment == "" {
-			w := c.newWatcher(o, change{ids: []core.PathID{target.ID}}, &preview{})
+			w := c.newWatcher(o, target.ID)
 			w.isObserver = !stopsAtCanaries
 			if target.Resident || target.Kind == types.KindGroup {
 				w.volumesBefore = c.readVolumeBaseline(0)
@@ -210,14 +210,20 @@ func (c *invocation) awaitDeployment(wait waitOptions, ref string, stopsAtCanari
 		}
 	}
 
-	w := c.newWatcher(o, change{}, &preview{})
-	w.title = string(d.Title)
-	w.deployment = d.ID
+	w := c.watchDeployment(o, d)
 	w.stopsAtCanaries = stopsAtCanaries
 	w.isObserver = !stopsAtCanaries
 	w.volumesBefore = c.readVolumeBaseline(d.Started.At)
-	w.watchSteps(d)
 	return w.await()
+}
+
+// watchDeployment returns a watcher for a deployment and the apps and pods in its steps.
+func (c *invocation) watchDeployment(o *changeOptions, d *types.DeploymentStatus) *changeWatcher {
+	w := c.newWatcher(o)
+	w.title = string(d.Title)
+	w.deployment = d.ID
+	w.watchSteps(d)
+	return w
 }
 
 func (c *invocation) rollBackDeployment(o *changeOptions, id string) error {

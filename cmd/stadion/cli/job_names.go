@@ -43,13 +43,13 @@ var completeJobs = withConnection(func(c *invocation, _ string) (all []string, _
 })
 
 func (c *invocation) fetchJobs(search string) (*types.JobList, error) {
-	return getAllPages(backend{c.ctx, c.api}, "/v2/jobs", url.Values{"q": {search}}, 0,
+	return getAllPages(backend{c.ctx, c.api}, "/v2/jobs", url.Values{"q": {search}}, 0, types.MaxLimit,
 		func(l *types.JobList) *[]types.JobSummary { return &l.Jobs })
 }
 
 // fetchJobsWithin returns the jobs that have an ID or are below it.
 func (c *invocation) fetchJobsWithin(id core.PathID) (*types.JobList, error) {
-	return getAllPages(backend{c.ctx, c.api}, "/v2/jobs", url.Values{"within": {string(id)}}, 0,
+	return getAllPages(backend{c.ctx, c.api}, "/v2/jobs", url.Values{"within": {string(id)}}, 0, types.MaxLimit,
 		func(l *types.JobList) *[]types.JobSummary { return &l.Jobs })
 }
 
@@ -73,7 +73,7 @@ func (c *invocation) lookUpJobs(ref string, maxRuns int) (found []*types.JobDeta
 
 	var denial error
 	for _, key := range keys {
-		d, err := getAllPages(backend{c.ctx, c.api}, jobPath(key), url.Values{}, maxRuns,
+		d, err := getAllPages(backend{c.ctx, c.api}, jobPath(key), url.Values{}, maxRuns, types.MaxLimit,
 			func(d *types.JobDetail) *[]types.Run { return &d.Runs })
 		switch {
 		case err == nil:

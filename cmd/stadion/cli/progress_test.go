@@ -64,7 +64,7 @@ func TestOnlyUnusualWaitsAreExplained(t *testing.T) {
 		deadline, want time.Duration
 	}{{"health", time.Hour, longWait}, {"resources", time.Hour, briefProblem}, {"health", deadlineNotice + time.Second, time.Second}} {
 		synctest.Test(t, func(t *testing.T) {
-			w := new(invocation).newWatcher(&changeOptions{}, change{ids: []core.PathID{"/web"}}, &preview{})
+			w := new(invocation).newWatcher(&changeOptions{}, "/web")
 			w.specs["/web"].StatusDetail = &types.StatusDetail{
 				Diagnosis: &core.Diagnosis{Reason: c.reason, Sentence: "It fails.", HasProblem: true},
 				Release:   &types.ReleaseStatus{Policy: core.RollbackPolicy{Failures: 1}},

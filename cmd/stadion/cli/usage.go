@@ -18,7 +18,7 @@ func (s backend) listAppsWithUsage(search, sort string, limit int) (*types.Statu
 		sort = strings.Replace(sort, column, "used-"+column, 1)
 	}
 	query := url.Values{"q": {search}, "sort": {sort}, "flat": {"true"}, "embed": {"usage"}}
-	return getAllPages(s, "/v2/status/apps", query, limit, func(l *types.StatusList) *[]types.Row { return &l.Rows })
+	return getAllPages(s, "/v2/status/apps", query, limit, types.MaxStatusLimit, func(l *types.StatusList) *[]types.Row { return &l.Rows })
 }
 
 // formatUsage returns the table cells for CPU and memory, such as "1.1 of 3". Unknown usage is shown as "? of 3". Both

@@ -39,8 +39,6 @@ type changeWatcher struct {
 
 	// awaitsVersions is set if the command changes nothing, but waits for the versions that an earlier one has deployed.
 	awaitsVersions bool
-	// briefStates holds the states that hasUnprovenVersion has read, or nil.
-	briefStates specStates
 
 	deletes []core.PathID // the apps and pods that the change deletes
 
@@ -98,27 +96,36 @@ func isStartingBesideCanaries(d *types.StatusDetail) bool {
 	return d.Diagnosis.FindAdvice(core.AdvicePromote) != nil && d.Tally.Starting > 0
 }
 
-func (c *invocation) newWatcher(o *changeOptions, ch change, p *preview) *changeWatcher {
+// newWatcher returns a watcher for a command that has no preview of the change.
+func (c *invocation) newWatcher(o *changeOptions, ids ...core.PathID) *changeWatcher {
 	w := &changeWatcher{
-		invocation:    c,
-		changeOptions: o,
-		title:         format.List(toStrings(ch.ids), 3),
-		since:         c.now(),
-		specs:         map[core.PathID]*watchedSpec{},
-		reported:      map[core.TaskID]bool{},
-		unchanged:     p.raw != nil && len(p.Changes) == 0,
-		kills:         map[core.TaskID]bool{},
-		isEdit:        ch.isEdit,
+		invocation:     c,
+		changeOptions:  o,
+		title:          format.List(toStrings(ids), 3),
+		since:          c.now(),
+		specs:          map[core.PathID]*watchedSpec{},
+		reported:       map[core.TaskID]bool{},
+		kills:          map[core.TaskID]bool{},
+		awaitsVersions: true,
 	}
 
+	for _, id := range ids {
+		w.specs[id] = &watchedSpec{}
+	}
+	return w
+}
+
+// watchChange returns a watcher for a change that has the preview p. The states are the result of readRepeatedStates.
+func (c *invocation) watchChange(o *changeOptions, ch change, p *preview, states specStates) *changeWatcher {
+	w := c.newWatcher(o, ch.ids...)
+	w.unchanged = p.changesNothing()
+	w.isEdit = ch.isEdit
+	w.stopsAtCanaries = ch.cancels == ""
 	for _, task := range ch.kills {
 		w.kills[task] = true
 	}
 
-	isRetry := w.unchanged && len(ch.documents) > 0 && w.hasUnprovenVersion(ch.ids)
-	for _, id := range ch.ids {
-		w.specs[id] = &watchedSpec{}
-	}
+	isRetry := ch.repeatsDefinitions(p) && hasUnprovenVersion(ch.ids, states)
 	w.awaitsVersions = isRetry || p.raw == nil
 
 	startsInstances := false

@@ -17,8 +17,8 @@ import (
 // A deploy that changes nothing is usually the rerun of a build, which must not pass while its release is unfinished. It keeps
 // watching its only definition, or else the definitions that are being deployed or have never worked. A failed release
 // saves no job, so its rerun changes only jobs. Such a deploy keeps watching the definitions that are being deployed over an
-// earlier version.
-func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
+// earlier version. If states is nil, ignoreUnchanged requests the states.
+func (w *changeWatcher) ignoreUnchanged(ch change, p *preview, states specStates) {
 	changesJobs := slices.ContainsFunc(ch.jobs, plannedJob.isChanged)
 	isSingleDefinition := len(ch.documents) == 1 && !changesJobs
 	if ch.documents == nil || isSingleDefinition || !w.wait {
@@ -31,7 +31,7 @@ func (w *changeWatcher) ignoreUnchanged(ch change, p *preview) {
 	}
 
 	ids := slices.Sorted(maps.Keys(unchanged))
-	states, err := w.briefStates, error(nil)
+	var err error
 	if states == nil {
 		states, err = w.backend.getBriefStates(ids)
 	}
@@ -90,11 +90,9 @@ func (w *changeWatcher) reportSuspended() {
 }
 
 // hasUnprovenVersion reports whether the definition of one of the apps and pods has not become stable. An available instance is
-// not enough, because a crashing version is available part of the time. It returns true if the states cannot be read.
-func (w *changeWatcher) hasUnprovenVersion(ids []core.PathID) bool {
-	states, err := w.backend.getBriefStates(ids)
-	w.briefStates = states
-	return err != nil || slices.ContainsFunc(ids, func(id core.PathID) bool { return lacksStability(states[id].Detail) })
+// not enough, because a crashing version is available part of the time. It returns true if states is nil.
+func hasUnprovenVersion(ids []core.PathID, states specStates) bool {
+	return slices.ContainsFunc(ids, func(id core.PathID) bool { return states == nil || lacksStability(states[id].Detail) })
 }
 
 func lacksStability(d *types.StatusDetail) bool {

@@ -36,7 +36,7 @@ func (w *changeWatcher) awaitRollback(cause *Error) error {
 		return cause
 	}
 
-	rollback := w.newWatcher(&changeOptions{}, change{}, &preview{})
+	rollback := w.newWatcher(&changeOptions{})
 	rollback.deployment = w.rollbackID
 	rollback.stopsAtCanaries = true
 	rollback.isRollback = true
