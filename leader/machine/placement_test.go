@@ -154,6 +154,28 @@ func TestPlacementStrategiesTakeTurns(t *testing.T) {
 	}
 }
 
+// TestOwnConstraintsDoNotBlockIdenticalSpec checks that a spec still gets its best offer after an identical spec has rejected all
+// offers because of its own instances.
+func TestOwnConstraintsDoNotBlockIdenticalSpec(t *testing.T) {
+	// With this batch size, each spec launches one instance per turn, and the second turn belongs to the same batch.
+	r := newRig(t, func(c *Config) { c.MaxRows = 3 })
+	for _, id := range []string{"/a", "/b"} {
+		r.put(`{"id":"` + id + `","cpus":1,"instances":2,"constraints":[["rack","UNIQUE"]],"labels":{"STADION_PLACEMENT":"binpack"}}`)
+	}
+
+	// /a fills the agent "first", and /b fills the only agent of rack r2. After that, only /b can use the remaining agents.
+	inRack := func(rack, host string, freeCPUs float64) offers.Offer {
+		o := r.offerOf(host, cpus(freeCPUs)...)
+		o.Agent.Attributes = []core.Attribute{{Name: "rack", Value: rack}}
+		return o
+	}
+	r.sendOffers(inRack("r1", "first", 1), inRack("r2", "second", 1), inRack("r1", "large", 8), inRack("r1", "small", 2))
+
+	if got, want := r.byHost("/b"), map[string]int{"second": 1, "small": 1}; !maps.Equal(got, want) {
+		t.Errorf("instances of /b by host = %v, want %v", got, want)
+	}
+}
+
 // TestStrategyStatistics checks that a spec with a strategy counts each rejected offer once (D-53), and that no offer
 // is held beyond the timeout (D-40).
 func TestStrategyStatistics(t *testing.T) {
