@@ -10,7 +10,7 @@ import (
 )
 
 // serveTerminatingClaim serves an app whose claim is terminating. It returns a function that sends a request to one page.
-func serveTerminatingClaim(path string) (func(method, body string) reply, *staticLoop) {
+func serveTerminatingClaim(path string, running ...*core.Deployment) (func(method, body string) reply, *staticLoop) {
 	app := testApp("/database", 1)
 	volume := core.AppVolume{ContainerPath: "data", Mode: "RW", Persistent: &core.PersistentVolume{Type: "root", Size: 16}}
 	app.Container = &core.Container{Type: "MESOS", Volumes: []core.AppVolume{volume}}
@@ -23,6 +23,9 @@ func serveTerminatingClaim(path string) (func(method, body string) reply, *stati
 	st.PutSpec(app)
 	st.PutInstance(i)
 	st.SetClaims(i.Agent.Engine, map[string]core.Claim{"database#data#1": {Name: "db-claim", State: core.ClaimTerminating}})
+	for _, d := range running {
+		st.PutDeployment(d)
+	}
 	s, l := staticServer(st)
 
 	return func(method, body string) reply {
@@ -64,5 +67,27 @@ func TestEditorForcesChangePastTerminatingClaim(t *testing.T) {
 	got := request("POST", form.Encode())
 	if len(l.commands) != 1 || !l.commands[0].(machine.UpdateTree).Change.Force {
 		t.Errorf("commands = %v after status %d, want one forced change", l.commands, got.StatusCode)
+	}
+}
+
+// The editor forces a change in order to cancel a deployment. That must not replace the confirmation of a data loss.
+func TestEditorNeedsNameAlthoughItCancelsDeployment(t *testing.T) {
+	request, l := serveTerminatingClaim("/ui/edit/database", &core.Deployment{ID: "d1", Version: start, CurrentStep: 1,
+		Specs: []core.SpecChange{{ID: "/database", To: start}},
+		Steps: []core.Step{
+			{Actions: []core.Action{{Kind: core.ActionScale, Spec: "/database"}}},
+			{Actions: []core.Action{{Kind: core.ActionStop, Spec: "/old"}}},
+		}})
+	form := request("GET", "").editorForm()
+	form.Set("mem", "77")
+	form.Set("deploy", "")
+	form.Set("ends", "d1")
+
+	for _, typed := range []string{"", "other"} {
+		form.Set("typed", typed)
+		request("POST", form.Encode()).expectText(t, "Type database to confirm", `name="ends" value="d1"`)
+		if len(l.commands) > 0 {
+			t.Fatalf("commands after typing %q = %v, want none", typed, l.commands)
+		}
 	}
 }
