@@ -28,9 +28,10 @@ type suite struct {
 
 // suites lists all measurements. The Makefile recognizes those that need Kubernetes by the prefixes of their names.
 //
-// The targets of agent-loss-cpu, health-check-cpu, list-deployments, list-queue and kubernetes-launch-rate each lie between a normal run
-// and a run with a deliberate slowdown, such as encoding a list three times. Those of idle-cpu, list-gzip-cpu, suspend-cpu and
-// scrape-cpu only detect a regression.
+// Some targets were chosen so that a normal run passes and a deliberately slow run fails, such as a run that encodes a list three times.
+// They are agent-loss-cpu, health-check-cpu, list-deployments, list-queue and kubernetes-launch-rate.
+//
+// The targets of idle-cpu, list-gzip-cpu, suspend-cpu and scrape-cpu only detect regressions.
 var suites = []suite{
 	{local, (*bench).measureOperations, []goal{
 		{name: "operations-growth", target: 1.1,

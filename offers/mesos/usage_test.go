@@ -149,7 +149,7 @@ func TestUsageFailures(t *testing.T) {
 	}
 }
 
-// Each agent is queried once, at most 100 are queried per second, and agents that are no longer queried are forgotten.
+// Usage queries each agent once and sends at most 100 requests per second. The driver forgets the agents that it no longer queries.
 func TestUsageRequestRate(t *testing.T) {
 	r := newUsageRig(t)
 	var instances []*core.Instance

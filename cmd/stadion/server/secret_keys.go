@@ -19,8 +19,8 @@ import (
 	"stadion/leader/secrets"
 )
 
-// A key file can hold several keys, and each server reports their IDs. The leader encrypts with the newest key that its successors
-// have too, and moves all stored secrets to that key. A rotation therefore only has to add a key to the files, in any order.
+// A key file can hold several keys, and each server reports their IDs. The leader selects the newest key that the standbys also have,
+// and encrypts all stored secrets with it. To rotate the key, an operator adds a key to each server's file, in any order.
 
 // keyCheckInterval is the time between two searches for secrets with an older key.
 const keyCheckInterval = 2 * time.Second
@@ -41,7 +41,7 @@ func (s keySet) containsAny(ids []string) bool {
 	return slices.ContainsFunc(ids, func(id string) bool { return s[id] })
 }
 
-// serverKeys holds the IDs of each server's keys, from the oldest to the newest, by address. A candidate without a report has none.
+// serverKeys maps each server's address to its key IDs, oldest first. The list is empty if the server has not reported its keys.
 type serverKeys map[string][]string
 
 // keysOf returns this server's keys together with those in the reports of the other servers.
@@ -68,7 +68,8 @@ func (k serverKeys) countHolders(id string) (holders int) {
 	return holders
 }
 
-// holdings returns whether a server has each key that a leader needs. Before the first secret, the majority decides.
+// holdings maps each key that a leader needs to whether the given server has it. If no secret is stored yet, a leader needs the keys
+// that most servers have.
 func (k serverKeys) holdings(address string, used keySet) map[string]bool {
 	holds := map[string]bool{}
 	for _, ids := range k {
@@ -81,7 +82,7 @@ func (k serverKeys) holdings(address string, used keySet) map[string]bool {
 	return holds
 }
 
-// selectKey returns the index of the leader's key with which to encrypt. It returns an error if the leader's keys are the wrong ones.
+// selectKey returns the index of the leader's key with which to encrypt. It returns an error if none of its keys is safe to use.
 func (k serverKeys) selectKey(leader string, used keySet) (int, error) {
 	own := k[leader]
 	if !used.containsAny(own) {
@@ -92,7 +93,7 @@ func (k serverKeys) selectKey(leader string, used keySet) (int, error) {
 		}
 	}
 
-	// A candidate without a report may have only the previous key.
+	// A server that has not reported its keys may have only the previous key.
 	unknown := 0
 	for _, ids := range k {
 		if len(ids) == 0 {
@@ -100,8 +101,7 @@ func (k serverKeys) selectKey(leader string, used keySet) (int, error) {
 		}
 	}
 
-	// A new key is used once it has reached as many servers as the previous one. A key that is in use is never given up for an older
-	// one, which may have leaked.
+	// Select a new key once as many servers have it as have the previous key. Never return to an older key, because it may have leaked.
 	selected := 0
 	for n, id := range own {
 		if used[id] || k.countHolders(id) >= k.countHolders(own[selected])+unknown {
@@ -124,7 +124,7 @@ func (h *healthCheck) encryptionKey(ctx context.Context, keys secrets.Keyring, u
 		return keys.Newest(), nil
 	}
 
-	// Without the reports, the leader would be a majority by itself.
+	// Without the reports of the other servers, the leader would count itself as the majority.
 	reports, _, err := h.readReports(ctx)
 	if err != nil || len(reports) == 0 {
 		return nil, errors.New("the leader cannot compare its key with those of the other servers at the moment")
@@ -155,7 +155,7 @@ func (c clusterSecrets) Encrypt(ctx context.Context, v *state.View, secret state
 		return nil, err
 	}
 
-	// No server can tell a wrong key from the successor of a lost one. Replacing an unreadable value shows that the key is lost.
+	// An unknown key may be a mistake, or the replacement for a lost key. The user confirms the loss by overwriting an existing secret.
 	_, exists := v.Secret(secret.Path)
 	if !exists && len(used) > 0 && !used.containsAny(keys.IDs()) {
 		return nil, errors.New("no server has the key of the stored secrets; restore that key, or set those secrets again first")
@@ -188,8 +188,8 @@ func (c clusterSecrets) RotateKey(ctx context.Context) (keys int, _ error) {
 	return len(ids) + 1, nil
 }
 
-// maintainEncryption makes the used keys known to the comparison of the servers, and moves the stored secrets to a new key, until ctx
-// is canceled.
+// maintainEncryption runs until ctx is canceled. It reports the keys in use to the health check, which compares the servers. It also
+// encrypts the stored secrets again when there is a new key.
 func (t *term) maintainEncryption(ctx context.Context) {
 	defer t.front.health.usedKeys.Store(nil)
 	for {
