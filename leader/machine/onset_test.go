@@ -81,7 +81,7 @@ func TestRollbackIsAdvisedOnlyIfCrashesBeganWithVersion(t *testing.T) {
 		{"crashes at once", func(r *rig) { r.crashAfter(second, second) }, true},
 		{"first crash after 80 s", func(r *rig) { r.crashAfter(80 * second) }, true},
 		{"crashes every 80 s", func(r *rig) { r.crashAfter(repeatRun(3, 80*second)...) }, true},
-		{"crashes every few minutes", func(r *rig) { r.crashAfter(270*second, 3*minute, 4*minute) }, true},
+		{"crashes every few minutes", func(r *rig) { r.crashAfter(5*minute, 3*minute, 4*minute) }, true},
 		{"crashes at irregular times", func(r *rig) { r.crashAfter(3*minute, 5*minute, 3*minute) }, true},
 		{"leak that begins two minutes after the release", func(r *rig) { r.crashAfter(6*minute, 4*minute, 4*minute) }, false},
 		{"crashes more often than the history holds", func(r *rig) { r.crashAfter(repeatRun(30, 3*minute)...) }, true},

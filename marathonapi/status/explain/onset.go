@@ -27,7 +27,7 @@ type onset struct {
 	since core.Timestamp
 	// earliest is set if the problem may have begun as early as this time. See core.Onset.
 	earliest core.Timestamp
-	// failingRun is the longest run among the launches that have failed again and again. It is 0 if there are none.
+	// failingRun is the longest run that can be expected of the launches that fail again and again. It is 0 if there are none.
 	failingRun time.Duration
 	// hasOtherCause is set if an agent is lost, or if the version that a rollback would restore has had the same problem.
 	hasOtherCause bool
@@ -185,17 +185,25 @@ func (s *situation) findFailureOnset(last *core.EndedInstance) onset {
 	longest := slices.MaxFunc(series, func(a, b *core.EndedInstance) int { return cmp.Compare(a.RunTime(), b.RunTime()) })
 	middle := longest.EndedAt.Add(-longest.RunTime() / 2)
 	o := onset{since: longest.EndedAt}
+	var runs []time.Duration
 	for _, e := range series {
 		if e == longest || (e.StartedAt != 0 && e.StartedAt <= middle && middle < e.EndedAt) {
 			o.since = min(o.since, e.EndedAt)
 		} else {
-			o.failingRun = max(o.failingRun, e.RunTime(), time.Millisecond)
+			runs = append(runs, max(e.RunTime(), time.Millisecond))
 		}
 	}
 
-	// A good run separates the problem from earlier failures, such as one during the release.
-	// Among the runs of a crash loop, one is often somewhat longer by chance.
-	isByChance := o.since > last.FailingSince && longest.RunTime() <= 2*o.failingRun
+	// The more the runs differ, the more another one may exceed them by chance.
+	var slowest time.Duration
+	if len(runs) > 0 {
+		slowest = slices.Max(runs)
+		o.failingRun = 2*slowest - slices.Min(runs)
+	}
+
+	// A good run separates the problem from earlier failures, such as one during the release. Between two failures, it must be twice
+	// as long as the others.
+	isByChance := o.since > last.FailingSince && longest.RunTime() <= 2*slowest
 	if isByChance || longest.RunTime() <= s.goodRunTime(o.failingRun) {
 		o.since = last.FailingSince
 	}
