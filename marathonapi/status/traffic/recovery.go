@@ -102,9 +102,6 @@ func (s *series) findRecovery(u *usual, now core.Timestamp) core.Timestamp {
 	t := s.degradation
 	minShare := t.minShare(u, now)
 
-	// One whole period is always needed, because the sources report one after another, and only some of them may see the degradation.
-	calmTime := max(t.waveTime(), periodLength)
-
 	var calm Counts
 	for _, p := range slices.Backward(s.from(t.countedFrom)) {
 		calm = calm.plus(p.Counts)
@@ -114,18 +111,22 @@ func (s *series) findRecovery(u *usual, now core.Timestamp) core.Timestamp {
 		if t.hasOtherSymptom(calm, u, length) {
 			return 0
 		}
-		if length >= calmTime && t.share(calm) < minShare && t.isRuledOutBy(calm, minShare) {
+
+		// One whole period is always needed, because the sources report one after another, and only some of them may see the degradation.
+		if length >= periodLength && t.isRuledOutBy(calm, length, minShare) {
 			return p.startedAt
 		}
 	}
 	return 0
 }
 
-// waveTime returns how long a degradation that comes in waves must stay away to be over. It is 0 for a steady one.
-func (t *degradation) waveTime() time.Duration { return min(2*t.longestPause, maxRecoveryTime) }
+// isRuledOutBy reports whether the requests of the given time have too few affected ones to be a part of the degradation by chance.
+func (t *degradation) isRuledOutBy(c Counts, length time.Duration, minShare float64) bool {
+	// A degradation that comes in waves must stay away for longer than between them.
+	if length < min(2*t.longestPause, maxRecoveryTime) || t.share(c) >= minShare {
+		return false
+	}
 
-// isRuledOutBy reports whether some requests have too few affected ones to be a part of the degradation by chance.
-func (t *degradation) isRuledOutBy(c Counts, minShare float64) bool {
 	// A degradation is found at a cluster of affected requests, so its share is too high at first, and a run of good requests would look
 	// like a recovery. The first affected requests are therefore discounted, and only an outage can end with a short run.
 	affected := float64(max(t.count(t.counts), 2*minConfirmingRequests))

@@ -17,7 +17,7 @@ const (
 	maxMergedRequests = 60
 	unmergedPeriods   = 6
 
-	// recoveryEvidence is the evidence that ends a degradation. After an outage, it takes 5 to 13 good requests. One is too few, because a
+	// recoveryEvidence is the evidence that ends a degradation. After an outage, it takes 5 to 17 good requests. One is too few, because a
 	// site that has lost its database still serves some files.
 	recoveryEvidence    = 9
 	maxDegradationShare = 0.85

@@ -252,14 +252,16 @@ func (a *app) hasCurrentDegradation(view *state.View, spec core.RunSpec, now cor
 		own = a.version.counts
 	}
 
-	// A rollback of the release that has brought the degradation takes effect at once. Any other change must show that it helps.
-	mustProve := a.degradationVersion == 0 || !isRollback(view, spec) || a.seenWith == changedAt
-	minShare := t.minShare(&a.usual, now)
-	isProven := t.isRuledOutBy(own, minShare) && now.Sub(a.version.firstAt) >= t.waveTime()
-	if (mustProve && !isProven) || t.share(own) >= minShare {
+	if own.Sent > 0 && t.hasOtherSymptom(own, &a.usual, now.Sub(startOfPeriod(a.version.firstAt))) {
 		return true
 	}
-	return own.Sent > 0 && t.hasOtherSymptom(own, &a.usual, now.Sub(startOfPeriod(a.version.firstAt)))
+
+	// A rollback of the release that has brought the degradation takes effect at once. Any other change must show that it helps.
+	minShare := t.minShare(&a.usual, now)
+	if a.degradationVersion != 0 && isRollback(view, spec) && a.seenWith != changedAt {
+		return t.share(own) >= minShare
+	}
+	return !t.isRuledOutBy(own, now.Sub(a.version.firstAt), minShare)
 }
 
 // isRollback reports whether a rollback has created the current configuration of a spec. A later scaling does not record that.
