@@ -51,6 +51,7 @@ type gateways struct {
 	certificate Event // the fault of the certificate, if any
 	brokenAt    time.Time
 	visits      visits
+	hasRouted   bool      // a request has found an instance
 	isHAProxy   bool      // requests are counted when they begin, and get a 504 instead of hanging; see package marathonlb
 	silentUntil time.Time // the first gateway serves without reporting until then
 }
@@ -245,7 +246,8 @@ func (g *gateways) send(app core.PathID, r Request) int {
 	gw.running = append(gw.running, x)
 
 	// The errors of a new app before its first instance is ready are no part of its incident.
-	if g.row.Shop.IsNew && x.instance == "" {
+	g.hasRouted = g.hasRouted || x.instance != ""
+	if g.row.Shop.IsNew && !g.hasRouted {
 		return 0
 	}
 	return x.Status

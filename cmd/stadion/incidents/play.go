@@ -286,21 +286,9 @@ func (p *play) errorsUntil(app string, end time.Time) []time.Time {
 	return p.errorTimes[app][:count]
 }
 
-// hasEvidenceAt reports whether convincing errors of each app have been reported by the given time.
-func (p *play) hasEvidenceAt(at time.Time) bool {
-	return !slices.ContainsFunc(p.apps, func(app string) bool { return !p.areConvincing(p.errorsUntil(app, at.Add(-reportDelay))) })
-}
-
-// areConvincing reports whether the errors at the given times prove the incident. If their share is close to the tolerated one, they
-// must also have come at the row's rate, which a quiet site can miss for long.
-func (p *play) areConvincing(errors []time.Time) bool {
-	needed := p.convincingHarm()
-	for end := needed; end <= len(errors); end++ {
-		if p.HarmedPercent >= 20 || errors[end-1].Sub(errors[end-needed]) < p.Limit(p.Site)-minute {
-			return true
-		}
-	}
-	return false
+// lacksEvidence reports whether the visitors of a quiet app have got fewer errors than the limit assumes, as during a slow rollout.
+func (p *play) lacksEvidence(app string, at time.Time) bool {
+	return p.Site == Quiet && p.Fault.FailPercent > 0 && len(p.errorsUntil(app, at.Add(-reportDelay))) < p.convincingHarm()
 }
 
 // presence returns the share of the usual or of the additional visitors that is there now.
@@ -367,16 +355,14 @@ func (p *play) watchTime() time.Duration {
 	return p.Limit(p.Site) + alertDelay
 }
 
-// awaitEvidence continues an incident whose visitors have by chance got fewer errors than the limit assumes, until they have enough.
-// The alert gets its delay from then on.
+// awaitEvidence gives a play its time once more if the visitors have by chance got too few errors for any judgment.
 func (p *play) awaitEvidence() {
-	if !p.harmsVisitors() || p.Site != Quiet || !p.failsRequests() || p.isRolledBack() {
+	if !p.harmsVisitors() || p.hasJudgedHarm || p.isRolledBack() {
 		return
 	}
 
-	for end := time.Now().Add(3 * p.Limit(p.Site)); !p.hasEvidenceAt(time.Now().Add(-alertDelay)) && time.Now().Before(end); {
-		p.watch(minute)
-	}
+	p.deadline = time.Now().Add(p.Limit(p.Site))
+	p.watch(p.watchTime())
 }
 
 // watch judges all views repeatedly: often at first, exactly at the deadline, and then at regular intervals.

@@ -82,14 +82,17 @@ func (p *play) readViews() views {
 }
 
 func (p *play) judgeViews() {
-	isDue := p.harmsVisitors() && !time.Now().Before(p.deadline) && !p.lacksEvidence()
+	due := p.appsDueAt(time.Now())
 	v := p.readViews()
 	if p.IsHarmless() {
 		p.judgeHarmlessViews(v)
-	} else if isDue && !p.isRolledBack() {
-		p.hasJudgedHarm = true
-		p.judgeHarmfulViews(v)
-		p.judgeDetails(v)
+	} else if len(due) > 0 && !p.isRolledBack() {
+		p.judgeHarmfulLists(v, due)
+		if due[0] == p.apps[0] {
+			p.hasJudgedHarm = true
+			p.judgeHarmfulViews(v)
+			p.judgeDetails(v)
+		}
 	}
 
 	p.judgeClaimsInViews(p.claims(), v)
@@ -103,9 +106,12 @@ func (p *play) judgeClaimsInViews(claims []claim, v views) {
 	p.judgeClaims(claims, columnUI, plainText(diagnosis+notes+p.rowInListPage(v)))
 }
 
-// lacksEvidence reports whether the visitors of a quiet site have got fewer errors than the limit assumes, as during a slow rollout.
-func (p *play) lacksEvidence() bool {
-	return p.Site == Quiet && p.Fault.FailPercent > 0 && !p.hasEvidenceAt(time.Now())
+// appsDueAt returns the apps that must not be green at the given time.
+func (p *play) appsDueAt(at time.Time) []string {
+	if !p.harmsVisitors() || at.Before(p.deadline) {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(p.apps), func(app string) bool { return p.lacksEvidence(app, at) })
 }
 
 // isRolledBack reports whether a rollback has ended the harm.
@@ -114,17 +120,22 @@ func (p *play) isRolledBack() bool {
 	return p.Scope == NewVersion && release != p.script.Only.Release
 }
 
-// judgeHarmfulViews checks the first rule.
-func (p *play) judgeHarmfulViews(v views) {
-	for _, row := range v.listRows {
+// judgeHarmfulLists checks the first rule in the views that describe all apps.
+func (p *play) judgeHarmfulLists(v views, due []string) {
+	for _, app := range due {
+		row := v.listRows[slices.Index(p.apps, app)]
 		p.require(statusIn(row).Tone() != core.ToneGood, HarmIsShown, columnList, "the app is green", row)
 	}
+	p.require(!strings.Contains(v.clusterPage, allHealthy), HarmIsShown, columnUI, "the cluster's page is green", allHealthy)
+}
+
+// judgeHarmfulViews checks the first rule in the other views.
+func (p *play) judgeHarmfulViews(v views) {
 	p.require(statusIn(v.why.output).Tone() != core.ToneGood, HarmIsShown, columnWhy, "the app is green", v.why.output)
 
 	title := p.titleOfAppPage(v)
 	p.require(!isGreen(title), HarmIsShown, columnUI, "the app's page is green", plainText(title))
 	p.require(!isGreen(p.rowInListPage(v)), HarmIsShown, columnUI, "the app is green in the list", plainText(p.rowInListPage(v)))
-	p.require(!strings.Contains(v.clusterPage, allHealthy), HarmIsShown, columnUI, "the cluster's page is green", allHealthy)
 
 	if p.Scope == OneInstance {
 		row := p.mustFind(v.appPage, `(?s)<tr data-key="`+regexp.QuoteMeta(instanceOf(p.victim))+`".*?</tr>`)
@@ -285,8 +296,7 @@ func (p *play) judgeMessages() {
 		p.require(!strings.Contains(text, ": resolved "), HarmIsShown, columnAlerts, "an alert has resolved during the incident", text)
 	}
 
-	// An app whose errors come late by chance can only join a later message.
-	if len(p.apps) > 1 && (p.Site != Quiet || p.hasEvidenceAt(p.deadline)) {
+	if len(p.apps) > 1 {
 		p.require(len(messages) <= 1, DetailIsShown, columnAlerts, "one cause has sent several messages", text)
 	}
 }
