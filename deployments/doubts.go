@@ -28,7 +28,7 @@ const (
 	overdueMemoryMs = 5000
 	// windowRequests is the minimum number of good requests after which a problem is forgotten.
 	windowRequests = 50
-	// maxChance is the highest probability with which a run of problems may be bad luck.
+	// maxChance limits the probability that a good candidate is rolled back because several requests in a row have failed by chance.
 	maxChance = 0.001
 	// maxWatchedPorts limits both the backends and the ports of instances that are watched.
 	maxWatchedPorts = 5000
@@ -248,7 +248,8 @@ func (c *candidatePort) judge(now core.Timestamp, own, stable tally) {
 	missedSuccesses := float64(own.problems()) * stable.successShare()
 	servesNothing := own.succeeded == 0 && missedSuccesses >= 2 && stable.successShare() >= 0.25
 
-	// If the stable version has problems too, a good candidate on a quiet site sometimes has several in a row.
+	// A good candidate fails requests at the same rate as the stable version. On a quiet site, a few such failures can be all of its
+	// requests. They count only if that rate makes them unlikely.
 	if c.hasSucceeded && math.Pow(stable.problemRate().fraction, float64(own.problems())) > maxChance {
 		servesNothing = false
 	}

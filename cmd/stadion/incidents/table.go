@@ -123,6 +123,13 @@ var Table = []Row{
 		Cause:  Outside, HarmedPercent: 100, Within: 2 * minute,
 		Fault: Behavior{FailPercent: 100, Status: http.StatusNotFound},
 	},
+	{
+		Name:   "one-instance-404",
+		Story:  "One of three instances loses its routes, and responds to every page with 404.",
+		Source: "npm, 2014-01-28, https://blog.npmjs.org/post/74949623024/2014-01-28-outage-postmortem.html",
+		Cause:  Instance, HarmedPercent: 33, Within: 2 * minute,
+		Fault: Behavior{FailPercent: 100, Status: http.StatusNotFound}, Scope: OneInstance,
+	},
 
 	// Incidents that begin with a change.
 	{

@@ -1,6 +1,6 @@
 package incidents
 
-// This file judges a generated incident. What the simulated visitors have got is the truth.
+// This file judges a generated incident. It compares Stadion's reports with the responses that the simulated visitors have received.
 
 import (
 	"fmt"
@@ -37,7 +37,7 @@ func (v visits) countHarmed(from, to int) (count int) {
 	return count
 }
 
-// reach returns the number of visitors among whom an incident almost certainly harms one.
+// reach returns how many consecutive visits almost certainly include a harmed one while the incident lasts.
 func (p *disturbedPlay) reach() int {
 	if p.HarmedPercent == 0 {
 		return maxConvincingHarm
@@ -59,8 +59,8 @@ func wavePeriod(fault Behavior) time.Duration { return max(fault.Every, fault.Cr
 // episode is a time in which visitors are harmed without a pause.
 type episode struct {
 	startedAt time.Time
-	reported  *observation // the first one that has reported the harm
-	dated     *observation // the first one with a degradation
+	reported  *observation // the first observation that has reported the harm
+	dated     *observation // the first observation with a degradation
 }
 
 // judgeObservations checks the first four rules, and the order of the problems.
@@ -129,7 +129,7 @@ func (p *disturbedPlay) judgeHarm(v visits, e *episode, o observation, messages 
 	}
 	delay := reportDelay + min(o.fault.Latency, usualPatience)
 
-	// Among thousands of incidents, a share that is close to the tolerated one is sometimes much lower by chance.
+	// If few requests are harmed, their share sometimes stays near the tolerated share by chance. Such a row needs twice the evidence.
 	needed := maxConvincingHarm
 	if row.HarmedPercent > 0 && row.HarmedPercent < 20 && o.fault == p.Fault {
 		needed *= 2
@@ -151,7 +151,8 @@ func (p *disturbedPlay) judgeHarm(v visits, e *episode, o observation, messages 
 		p.requireAt(o, o.Degradation.Since == e.dated.Degradation.Since, HarmStaysReported, "the beginning has moved", *e.dated)
 	}
 
-	// The end of a first wave looks like a recovery, and a disturbance can explain a problem of the instances.
+	// The fourth rule applies only after a report that is certainly about this incident. A disturbance can cause a problem of the
+	// instances too, and the end of a first wave looks like a recovery.
 	isCertain := isDue || (wavePeriod(o.fault) == 0 && o.has(types.ProblemRequests, types.ProblemGatewayOutage, types.ProblemUnobserved))
 	if e.reported == nil && isCertain && p.isReported(o) {
 		e.reported = &o
@@ -161,7 +162,7 @@ func (p *disturbedPlay) judgeHarm(v visits, e *episode, o observation, messages 
 	}
 }
 
-// isReported reports whether an observation has a problem that fits the incident. An additional instance that waits does not.
+// isReported reports whether an observation has a problem that fits the incident. If requests are harmed, the problem must say so.
 func (p *disturbedPlay) isReported(o observation) bool {
 	if p.HarmedPercent > 0 {
 		return o.isHarmFirst()
@@ -172,21 +173,17 @@ func (p *disturbedPlay) isReported(o observation) bool {
 // lacksComparison reports whether slow or rejected requests may look like the app's usual ones. The manual names these limits. They
 // excuse only an incident that has never been reported.
 func (p *disturbedPlay) lacksComparison(v visits, o observation) bool {
-	isRejected := o.fault.Status == http.StatusNotFound
+	// One instance is compared with its peers instead.
 	if p.Scope == OneInstance {
-		return isRejected
+		return false
 	}
 
-	// Beside a good canary, only some instances reject requests. A quiet site may not have shown the fault before that canary starts.
-	isEarlyCanary := func(d disturbance) bool { return d.change == canary && d.at < 2*p.Limit(p.Site) }
-	if p.Scope == NewVersion && isRejected && p.Site == Quiet && slices.ContainsFunc(p.in.disturbances, isEarlyCanary) {
-		return true
-	}
+	isRejected := o.fault.Status == http.StatusNotFound
 	if !isRejected && (o.fault.Latency == 0 || o.fault.Latency == forever) {
 		return false
 	}
 
-	// The current leader needs two minutes in which visitors were served.
+	// For a comparison, the current leader must have seen two minutes of good responses.
 	var electedAt time.Time
 	for _, d := range p.in.disturbances {
 		if at := p.startedAt.Add(d.at); d.change == failover && at.Before(o.at) {
@@ -209,7 +206,7 @@ func (p *disturbedPlay) judgeRecovery(v visits, o observation) {
 	}
 }
 
-// mayBlameRelease reports whether a release is the cause, or has come before the visitors could prove that the harm is older.
+// mayBlameRelease reports whether a release is the cause. That is also accepted if too few visitors were harmed before the release.
 func (p *disturbedPlay) mayBlameRelease() bool {
 	v := p.visits()
 	return p.Cause == Release || slices.ContainsFunc(p.in.disturbances, func(d disturbance) bool {

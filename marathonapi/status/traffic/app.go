@@ -38,7 +38,7 @@ type app struct {
 	degradationVersion core.Timestamp
 	// seenWith is the latest configuration whose own requests have had the degradation, or 0.
 	seenWith core.Timestamp
-	// earliest and since date the problem that the verdict has reported without a pause, which can move between instances and the app.
+	// earliest and since are the beginning of the reported problem. They stay the same if it moves between an instance and the whole app.
 	earliest, since core.Timestamp
 
 	unavailableAt     core.Timestamp // when a sample with errors of the proxy last found no available instance
@@ -171,7 +171,7 @@ func (a *app) countVersion(current, outdated Counts, isReleasing bool, observedS
 		v.firstAt = now
 		v.isNew = isReleasing || (wasObserved && now.Sub(v.changedAt) < maxFirstRequestDelay)
 
-		// An older version that has requests as soon as a new leader looks may have served them all along.
+		// A new leader has not seen the earlier requests of an older version. If that version is busy, assume that it has served them.
 		v.hasServed = !v.isNew && now.Sub(observedSince) < time.Minute
 	}
 
@@ -196,13 +196,13 @@ func (a *app) isDegradationObsolete(view *state.View, spec core.RunSpec, now cor
 		return true
 	}
 
-	// The state knows whether instances are available again, and whether the configuration that has lost them is still current.
+	// An outage needs no good requests to end, because the state shows whether instances are available again.
 	isQuiet := now.Sub(t.lastAt) > maxMemory
 	if t.isOutage {
 		return isQuiet || info.LastConfigChangeAt > t.firstAt
 	}
 
-	// An app that responds to nobody never has a new behavior.
+	// A symptom that lasts long enough counts as the app's new behavior, unless requests fail or most of them hang.
 	isNewBehavior := t.symptom != Failing && t.lastAt.Sub(t.since) > maxShiftTime && (t.symptom != Hanging || t.shareAtLast <= majority)
 	if isNewBehavior || !isQuiet {
 		return isNewBehavior

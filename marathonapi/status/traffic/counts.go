@@ -145,3 +145,8 @@ func (m measure) logLikelihood(c Counts, probability float64) float64 {
 	}
 	return sum
 }
+
+// evidenceOfFewer is like measure.evidenceBelow for any part of some requests.
+func evidenceOfFewer(part, all uint64, share float64) float64 {
+	return failures.evidenceBelow(Counts{Requests: core.Requests{Sent: all, Responses: core.Responses{Failed: part}}}, share)
+}

@@ -1,7 +1,7 @@
 package traffic
 
 // This file compares each instance with its peers, which are the other instances of the same app. An instance is an outlier if its
-// requests fail or are slow while those of its peers are not.
+// requests fail, are slow or are rejected while those of its peers are not.
 
 import (
 	"cmp"
@@ -43,6 +43,7 @@ type instance struct {
 // peerRequests holds the requests of the peers of an instance.
 type peerRequests struct {
 	Counts
+	number uint64         // of the peers
 	seenAt core.Timestamp // the earliest instance.seenAt of the peers; 0 without peers
 }
 
@@ -58,10 +59,10 @@ func (i *instance) judge(sample Counts, u *usual, isUnproven bool, now core.Time
 		}
 	}
 
-	// A slow instance is not an outlier if its peers exceed the same latency threshold. Check it again, because it becomes an outlier
-	// if it exceeds a higher threshold.
-	if i.degradation == nil || (i.degradation.symptom == Slow && !i.isOutlier) {
-		if m, periods := i.findSlowness(now); periods != nil && (i.degradation == nil || i.degradation.bound != m.bound) {
+	// An instance is not an outlier if its peers have the same symptom. Check it again, because it may get one that they lack, such as a
+	// higher latency.
+	if i.degradation == nil || (i.degradation.symptom != Failing && !i.isOutlier) {
+		if m, periods := i.findLastingSymptom(now); periods != nil && (i.degradation == nil || i.degradation.measure != m) {
 			i.startDegradation(m, periods, now)
 		}
 	}
@@ -88,19 +89,25 @@ func (i *instance) findInstanceErrors(u *usual, isUnproven bool, now core.Timest
 	return nil
 }
 
-// findSlowness returns the highest latency threshold that most requests of an instance have exceeded for at least minSlowTime, and the
-// periods in which they have. The periods are nil if there is no such threshold.
-func (i *instance) findSlowness(now core.Timestamp) (measure, []period) {
+// findLastingSymptom returns the highest latency threshold that most requests of an instance exceed, or else their rejection, and the
+// periods with that symptom. The periods are nil if there is neither.
+func (i *instance) findLastingSymptom(now core.Timestamp) (measure, []period) {
 	for bound := len(types.SlowBounds) - 1; bound > 0; bound-- {
 		m := measure{symptom: Slow, bound: bound}
-		run := i.trailingRun(m, majority)
-
-		isLasting := len(run) > burstPeriods && now.Sub(run[0].startedAt) >= minSlowTime
-		if isLasting && m.evidenceAbove(sumOf(run), majority) >= outlierEvidence {
+		if run := i.findLastingRun(m, now); run != nil {
 			return m, run
 		}
 	}
-	return measure{}, nil
+	return rejections, i.findLastingRun(rejections, now)
+}
+
+// findLastingRun returns the latest periods if most of their requests have had a symptom for at least minSlowTime, and nil otherwise.
+func (i *instance) findLastingRun(m measure, now core.Timestamp) []period {
+	run := i.trailingRun(m, majority)
+	if len(run) <= burstPeriods || now.Sub(run[0].startedAt) < minSlowTime || m.evidenceAbove(sumOf(run), majority) < outlierEvidence {
+		return nil
+	}
+	return run
 }
 
 // findOutliers updates isOutlier in all instances of an app.
@@ -112,8 +119,8 @@ func (a *app) findOutliers() {
 	peers := map[reference]peerRequests{} // Without this cache, the work would be quadratic in the number of instances.
 
 	for _, i := range a.instances {
-		// One user who reads slow reports makes the instance of a sticky session slow. An instance that has failed before stays reported.
-		if i.degradation == nil || (i.degradation.symptom == Slow && a.version.isSticky && !i.isOutlier) {
+		// With sticky sessions, a scanner or a reader of slow reports affects only one instance. One that has failed before stays reported.
+		if i.degradation == nil || (i.degradation.symptom != Failing && a.version.isSticky && !i.isOutlier) {
 			continue
 		}
 
@@ -154,6 +161,7 @@ func (a *app) sumPeers(m measure, since core.Timestamp) (sum peerRequests) {
 		isAffected := t != nil && (t.symptom == Failing || (t.symptom == m.symptom && t.bound >= m.bound))
 		if !isAffected {
 			sum.Counts = sum.plus(sumOf(peer.from(since)))
+			sum.number++
 			sum.seenAt = min(cmp.Or(sum.seenAt, peer.seenAt), peer.seenAt)
 		}
 	}
@@ -191,7 +199,8 @@ func (i *instance) differsFromPeers() bool {
 	}
 
 	if t.symptom == Rejecting {
-		return rejections.isMajority(own) && rejections.evidenceBelow(peers, majority) >= evidence
+		isRejecting := rejections.isMajority(own) && rejections.evidenceBelow(peers, majority) >= evidence
+		return isRejecting && (i.isOutlier || i.peers.haveMoreGoodRequests(own))
 	}
 
 	// The requests of new peers that have no response yet may still time out.
@@ -201,6 +210,13 @@ func (i *instance) differsFromPeers() bool {
 
 	isHarmful := t.counts.Failed >= minOutlierErrors && t.shareAtLast >= minOutlierShare
 	return isHarmful && evidenceOfMoreErrors(own, peers) >= evidence
+}
+
+// haveMoreGoodRequests reports whether each peer has served far more requests than an instance. That is not so if the instance merely
+// gets additional requests that it rejects, as from a scanner.
+func (p peerRequests) haveMoreGoodRequests(own Counts) bool {
+	ofOwn, ofPeers := rejections.countGood(own), rejections.countGood(p.Counts)
+	return goodRateDivisor*p.number*ofOwn < ofPeers && evidenceOfFewer(ofOwn, ofOwn+ofPeers, 1/float64(p.number+1)) >= outlierEvidence
 }
 
 // evidenceOfMoreErrors returns the evidence that the share of errors in own is more than peerErrorFactor times that in peers. Both

@@ -145,10 +145,9 @@ func (s *series) findPartialHang(now core.Timestamp) []period {
 	}
 
 	// The good requests must not have become fewer by chance. At a constant rate, each of them falls into the run with a probability that
-	// equals the run's share of the time. The measure of failures only lends its arithmetic to that test.
-	goodInRun := hangs.countGood(c.Counts)
-	good := Counts{Requests: core.Requests{Sent: hangs.countGood(sumOf(s.periods)), Responses: core.Responses{Failed: goodInRun}}}
-	if failures.evidenceBelow(good, length.Seconds()/(length+referenceTime).Seconds()) < outageEvidence {
+	// equals the run's share of the time.
+	shareOfTime := length.Seconds() / (length + referenceTime).Seconds()
+	if evidenceOfFewer(hangs.countGood(c.Counts), hangs.countGood(sumOf(s.periods)), shareOfTime) < outageEvidence {
 		return nil
 	}
 	return run
