@@ -88,13 +88,8 @@ func (s *scope) findNamed() (ids []core.PathID) {
 			break
 		}
 
-		// The instances on the agent no longer have to move, and every waiting instance may start there.
-		ids = s.findMovableOn(c.AgentID)
-		for id, counts := range s.view.AllCounts() {
-			if counts.Waiting > 0 {
-				ids = append(ids, id)
-			}
-		}
+		// The instances on the agent no longer have to move, and waiting instances may start there.
+		ids = append(s.findMovableOn(c.AgentID), s.findStartable()...)
 	}
 	return slices.DeleteFunc(ids, core.PathID.IsRun)
 }
@@ -107,6 +102,44 @@ func (s *scope) findMovableOn(agentID string) (ids []core.PathID) {
 		}
 	}
 	return ids
+}
+
+// findStartable returns the specs with waiting instances, except those that no amount of free room can start.
+func (s *scope) findStartable() (ids []core.PathID) {
+	var largest core.Resources
+	for n := range s.request.Agents {
+		total := s.request.Agents[n].Total
+		largest = core.Resources{CPUs: max(largest.CPUs, total.CPUs), Mem: max(largest.Mem, total.Mem),
+			Disk: max(largest.Disk, total.Disk), GPUs: max(largest.GPUs, total.GPUs)}
+	}
+
+	// The engines round amounts to thousandths.
+	largest = largest.Plus(core.Resources{CPUs: 0.001, Mem: 0.001, Disk: 0.001, GPUs: 0.001})
+
+	for id, counts := range s.view.AllCounts() {
+		if counts.Waiting > 0 && (len(s.request.Agents) == 0 || s.mayFit(id, largest)) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// mayFit reports whether an instance of a spec may ever start on an agent with the given total resources.
+func (s *scope) mayFit(id core.PathID, total core.Resources) bool {
+	// A rollback may restore a smaller version.
+	if _, isLocked := s.view.DeploymentOf(id); isLocked || s.view.Release(id) != nil {
+		return true
+	}
+
+	isSmallEnough := func(spec core.RunSpec, isKnown bool) bool {
+		return !isKnown || total.Covers(core.RequestedResources(spec))
+	}
+	for i := range s.view.InstancesOf(id) {
+		if i.Reservation != nil || isSmallEnough(s.view.SpecOf(i)) {
+			return true
+		}
+	}
+	return isSmallEnough(s.view.Spec(id))
 }
 
 func specsOf(changes []core.SpecChange) (ids []core.PathID) {

@@ -1,6 +1,7 @@
 package preview
 
 import (
+	"slices"
 	"strconv"
 	"testing"
 
@@ -48,5 +49,35 @@ func TestCanceledPreviewStops(t *testing.T) {
 	r.IsCanceled = func() bool { return true }
 	if isAtRest := w.runUntilRest(); isAtRest || effort > 0 {
 		t.Errorf("runUntilRest() = %v with the effort %d, want no batch", isAtRest, effort)
+	}
+}
+
+// The end of a drain cannot start an instance that is larger than every agent, so such apps must not use up the simulation's limits.
+func TestEndOfDrainOmitsAppsThatFitNowhere(t *testing.T) {
+	const now = core.Timestamp(1_700_000_000_000)
+	st := state.New()
+	addWaiting := func(id core.PathID, cpus core.Num, reservation *core.Reservation) {
+		st.PutSpec(&core.App{ID: id, Version: now, Cmd: new("run"), Role: "*", CPUs: cpus, Mem: 32, Instances: 1})
+		st.PutInstance(&core.Instance{ID: core.NewInstanceID(id, "0ab6b7c1-9a3b-11ea-8d8e-000000000001"), Spec: id, Version: now,
+			Role: "*", Condition: core.Scheduled, Reservation: reservation})
+	}
+
+	addWaiting("/huge", 9, nil)
+	addWaiting("/small", 1, nil)
+	addWaiting("/elsewhere", 8.0004, nil) // It can get the room that the moving instances no longer need.
+	addWaiting("/reserved", 9, &core.Reservation{ID: "r"})
+	addWaiting("/released", 9, nil)
+	st.PutRelease("/released", &core.Release{State: core.ReleaseRolling})
+	addWaiting("/deployed", 9, nil)
+	st.PutDeployment(&core.Deployment{ID: "d", Version: now, CurrentStep: 1, Specs: []core.SpecChange{{ID: "/deployed", To: now}},
+		Steps: []core.Step{{Actions: []core.Action{{Kind: core.ActionScale, Spec: "/deployed"}}}}})
+	st.PutDrain(&core.Drain{AgentID: "drained"})
+
+	s := newScope(&Request{Snapshot: st.Snapshot(1, 1, now), Command: machine.EndDrain{AgentID: "drained"}, Agents: []inspect.Agent{
+		{AgentInfo: &core.AgentInfo{ID: "drained"}, Total: core.Resources{CPUs: 2, Mem: 1024}},
+		{AgentInfo: &core.AgentInfo{ID: "other"}, Total: core.Resources{CPUs: 8, Mem: 1024}},
+	}})
+	if want := []core.PathID{"/deployed", "/elsewhere", "/released", "/reserved", "/small"}; !slices.Equal(s.named, want) {
+		t.Errorf("the end of the drain acts on %v, want %v", s.named, want)
 	}
 }
