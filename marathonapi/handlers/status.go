@@ -86,8 +86,12 @@ var statusRoutes = []Route{
 			if err != nil {
 				return nil, err
 			}
-			return in.Instances(id, r.QueryParam("host")), nil
-		}, "app", "host", "embed", "offset", "limit"),
+			group, err := r.idParam("within")
+			if err != nil {
+				return nil, err
+			}
+			return in.Instances(id, group, r.QueryParam("host")), nil
+		}, "app", "within", "host", "embed", "offset", "limit"),
 	statusRoute("/instances/{instance}", "get an instance and its history",
 		func(_ *Server, r *request, in *status.Reader) (*types.InstanceStatus, error) {
 			return in.Instance(r.vars["instance"])

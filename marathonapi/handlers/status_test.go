@@ -177,6 +177,27 @@ func TestPagesAreBounded(t *testing.T) {
 	}
 }
 
+func TestInstancesWithinGroup(t *testing.T) {
+	h := guardedServer(t, New(Config{}, Deps{Loop: &staticLoop{snap: twoTeams().Snapshot(17, 3, start)},
+		Leadership: alwaysLeader{}}))
+	list := func(user, within string) gjson.Result {
+		return gjson.Parse(requestAs(h, user, "GET", "/v2/status/instances?within="+within, "").Body.String())
+	}
+
+	all := list("admin", "")
+	for _, c := range []struct{ user, within, want string }{
+		{"admin", "/", all.Get("rows").Raw},
+		{"admin", "/team", all.Get(`rows.#(spec%"/team/*")#`).Raw},
+		{"admin", "/tea", "[]"},
+		{"owner", "/other", "[]"},
+	} {
+		got := list(c.user, c.within)
+		if got.Get("rows").Raw != c.want || got.Get("total").Int() != got.Get("rows.#").Int() {
+			t.Errorf("the instances within %s for %s are %s, want %s", c.within, c.user, got, c.want)
+		}
+	}
+}
+
 // No list, count or page reveals objects that the user may not view (S5, U-18).
 func TestStatusHidesUnauthorizedObjects(t *testing.T) {
 	h := guardedServer(t, New(Config{}, Deps{Loop: &staticLoop{snap: twoTeams().Snapshot(17, 3, start)},

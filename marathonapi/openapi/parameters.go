@@ -128,7 +128,7 @@ var parameters = []parameter{
 	{"tty", "", booleanValue, "Whether the command gets a terminal."},
 	{"version", "", textValue, "The version whose definition to show, by default the current version."},
 	{"wipe", "", booleanValue, "Whether to also delete the persistent volumes of the killed tasks, with their data."},
-	{"within", "", textValue, "Selects the jobs with this ID or in this group, such as /shop."},
+	{"within", "", textValue, "Selects the entries that belong to this ID or group, such as /shop."},
 	{"withTokens", "", booleanValue, "Whether to also restore the API tokens in the backup."},
 }
 

@@ -21,8 +21,8 @@ var instanceStatusOrder = []core.Status{core.StatusFailing, core.StatusUnreachab
 	core.StatusBlocked, core.StatusStarting, core.StatusStopping, core.StatusRunning, core.StatusHealthy, core.StatusEnded}
 
 // Instances returns a page of instances, with the worst status first. If id is set, it lists only the instances of that
-// app or pod. If host is set, it lists only the instances on that host.
-func (r *Reader) Instances(id core.PathID, host string) *types.InstanceList {
+// app or pod. If group is set, it lists only the instances within that group. If host is set, it lists only the instances on that host.
+func (r *Reader) Instances(id, group core.PathID, host string) *types.InstanceList {
 	all := r.View.Instances()
 	if id != "" {
 		all = r.View.InstancesOf(id)
@@ -37,7 +37,7 @@ func (r *Reader) Instances(id core.PathID, host string) *types.InstanceList {
 		if host != "" && !isOnHost {
 			continue
 		}
-		if !r.isListed(i) {
+		if group != "" && !i.Spec.IsWithin(group) || !r.isListed(i) {
 			continue
 		}
 		if classifiedSpec != i.Spec {

@@ -64,7 +64,7 @@ func (r *Reader) deploymentsOfParts(parts []types.ProgressPart) map[string]*type
 func (r *Reader) specProgress(id core.PathID, q types.ProgressQuery) *types.SpecProgress {
 	p := &types.SpecProgress{}
 	if q.WithInstances {
-		p.Instances = r.Instances(id, "").Rows
+		p.Instances = r.Instances(id, "", "").Rows
 	}
 
 	spec, isVisible := r.visibleSpec(id)

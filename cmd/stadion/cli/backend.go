@@ -82,7 +82,12 @@ func (s backend) getDetail(id core.PathID, version string) (*types.StatusDetail,
 
 // listInstances lists instances, filtered by app or pod ID and by host. An empty id or host disables that filter.
 func (s backend) listInstances(id core.PathID, host string, limit int) (*types.InstanceList, error) {
-	query := url.Values{"app": {string(id)}, "host": {host}, "embed": {"usage"}}
+	return s.queryInstances(url.Values{"app": {string(id)}, "host": {host}}, limit)
+}
+
+// queryInstances lists the instances that a query selects, with their usage.
+func (s backend) queryInstances(query url.Values, limit int) (*types.InstanceList, error) {
+	query.Set("embed", "usage")
 	return getAllPages(s, "/v2/status/instances", query, limit, types.MaxStatusLimit,
 		func(l *types.InstanceList) *[]types.InstanceStatus { return &l.Rows })
 }
