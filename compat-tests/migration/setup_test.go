@@ -3,6 +3,7 @@ package migration
 import (
 	"net/http"
 	"regexp"
+	"strings"
 
 	"stadion/compat-tests/harness"
 )
@@ -73,4 +74,13 @@ func testTakeoverThroughSetup(c *cluster) {
 	m.Must(http.MethodGet, "/v2/apps/after-failover", nil)
 	awaitIdle(c.T, m.API)
 	c.expectTasksSurvive(before, 3)
+
+	// The servers have stopped on purpose, so the only problem is the etcd member of the lost machine.
+	output, _ = machines[leader].Try("stadion cluster")
+	c.expectPhrases(output, "Marathon is in charge")
+	for _, wrong := range []string{"has not finished", "Start it", "standby takes over", "has exited"} {
+		if strings.Contains(output, wrong) {
+			c.Errorf("stadion cluster says %q after the revert:\n%s", wrong, output)
+		}
+	}
 }

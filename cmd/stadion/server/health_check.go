@@ -98,7 +98,7 @@ type observations struct {
 	now        time.Time
 	// redundancyKey is the key in etcd that records that the cluster has had several servers, or "" if it never had.
 	redundancyKey string
-	// awaitsTakeover is true if Marathon is in charge, so that no server is meant to run yet.
+	// awaitsTakeover is true if Marathon is in charge, so that no server is meant to run.
 	awaitsTakeover bool
 	// upHosts lists the hosts of silent members that accept or refuse connections, which proves that they still exist.
 	upHosts []string

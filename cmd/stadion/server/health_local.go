@@ -81,7 +81,11 @@ func CheckLocally(ctx context.Context, l installation.Layout, m installation.Mac
 	if disk != "" && len(result.MessagesOf(types.AlertDiskSpaceLow)) == 0 {
 		causes = append(causes, disk)
 	}
+	isWaiting := slices.ContainsFunc(result.Servers, func(s types.ServerStatus) bool { return s.Role == types.RoleWaiting })
 	for _, unit := range units {
+		if isWaiting && unit.Name == installation.ServerUnit {
+			continue // The server has exited during a revert, so its last error describes a revert in progress.
+		}
 		if !unit.IsActive || !isResponding[unit.Name] {
 			causes = append(causes, unit.Problem)
 		}
@@ -129,7 +133,7 @@ func checkFromMachine(ctx context.Context, l installation.Layout, settings insta
 		seen.observePeerPorts(ctx, l.ServerEndpoints(), etcdTLS)
 	}
 
-	seen.awaitsTakeover = l.Has(installation.TakeoverHoldFile)
+	seen.awaitsTakeover = l.Has(installation.TakeoverHoldFile) || (election.HasQuorum(seen.members) && h.isHandedBack(ctx))
 	if seen.awaitsTakeover {
 		return seen.diagnose(), cluster, nil // There is no leader that could check the engines.
 	}
@@ -159,13 +163,26 @@ func checkFromMachine(ctx context.Context, l installation.Layout, settings insta
 	return result, cluster, err
 }
 
+// isHandedBack reports whether a revert has handed the cluster back to Marathon.
+func (h *healthCheck) isHandedBack(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
+	defer cancel()
+
+	isHandedBack, _ := takeover.IsHandedBack(ctx, h.newStore()) // The check of the members reports an outage of etcd.
+	return isHandedBack
+}
+
+func (h *healthCheck) newStore() *store.Store {
+	return store.New(h.client, store.Fence{}, store.Options{Prefix: h.opts.Store.Prefix})
+}
+
 // retirementProblems names the machines on which Marathon may have been stopped without a server taking its address.
 func (h *healthCheck) retirementProblems(ctx context.Context) (problems []string) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 
 	// The check of the members reports an outage of etcd.
-	hosts, _ := takeover.ListUnfinishedRetirements(ctx, store.New(h.client, store.Fence{}, store.Options{Prefix: h.opts.Store.Prefix}))
+	hosts, _ := takeover.ListUnfinishedRetirements(ctx, h.newStore())
 	for _, host := range hosts {
 		problems = append(problems, "Marathon's retirement has not finished on "+host+", so Marathon's address there may be unserved. "+
 			`If "sudo stadion takeover retire" was interrupted, run it again.`)

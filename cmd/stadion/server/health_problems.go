@@ -202,6 +202,9 @@ func (o observations) diagnoseServers(out *types.Installation) {
 		if s.err != nil && o.hasMemberPerServer() && !isMember {
 			continue // The machine has been removed.
 		}
+		if s.err != nil && o.awaitsTakeover {
+			continue // A revert has stopped the server. The loop over the members lists it as waiting.
+		}
 
 		hosts = append(hosts, host)
 		status := types.ServerStatus{Address: s.address, Role: types.RoleStandby}
@@ -244,7 +247,7 @@ func (o observations) diagnoseServers(out *types.Installation) {
 	}
 
 	isLeaderMissing := !hasLeader && len(o.servers) > 0 && !slices.ContainsFunc(o.members, o.isUnchecked)
-	if isLeaderMissing && o.waitErr == nil {
+	if isLeaderMissing && o.waitErr == nil && !o.awaitsTakeover {
 		out.AddProblems(types.AlertRedundancyLost, "No server is the leader. Tasks keep running, and a standby takes over within "+
 			"seconds if etcd has a quorum.")
 	}

@@ -50,6 +50,13 @@ func TestDiagnosisNamesEachProblem(t *testing.T) {
 			o.awaitsTakeover = true
 			o.servers = nil
 		}, nil},
+		"after a revert": {func(o *observations) {
+			o.awaitsTakeover = true
+			o.leader = ""
+			for n := range o.servers {
+				o.servers[n].err = errors.New("connection refused")
+			}
+		}, nil},
 		"dead member": {func(o *observations) { o.members[2].Status = nil }, []string{"stadion setup replace c"}},
 		"dead member of an external etcd": {func(o *observations) {
 			o.hostname = "other"

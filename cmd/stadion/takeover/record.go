@@ -241,6 +241,12 @@ func IsActive(ctx context.Context, s *store.Store) (bool, error) {
 	return r.Phase == phaseActive, r.checkNotReverted()
 }
 
+// IsHandedBack reports whether a revert or a cancellation has left Marathon in charge.
+func IsHandedBack(ctx context.Context, s *store.Store) (bool, error) {
+	r, err := readRecord(ctx, s)
+	return err == nil && r != nil && r.isHandedBack(), err
+}
+
 // CheckRecord returns an error if a server with these options must not run on the stored state. It can be called
 // without being the leader, so a misconfigured standby fails at startup instead of when it is elected.
 func CheckRecord(ctx context.Context, s *store.Store, o Options) error {
