@@ -72,7 +72,8 @@ func (p *revertPlan) printLosses(out io.Writer) {
 		"version from the takeover until it has processed an app's change. With hundreds of apps, expect a minute.",
 		fmt.Sprintf("To avoid both, restart every Marathon standby with --reconciliation_initial_delay %d before the revert,",
 			p.safeDelay.Milliseconds()),
-		"or with a higher value if these apps need longer to start. The agents need room for both sets of instances.")
+		"or with a higher value if these apps need longer to start. The agents need room for both sets of instances.",
+		"This plan cannot read that flag from a standby, so it lists these apps even if you have already set it.")
 	printList(out, `Apps and pods whose relaunched instances stop at once (run "stadion restart" for them first)`, p.relaunched)
 	printList(out, "Job runs that will be killed (suspend their jobs and let the runs finish to avoid this)", p.killedRuns)
 	printList(out, "Unknown tasks that Marathon will kill without replacing them", p.unknownTasks)
