@@ -7,6 +7,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/machine"
+	"stadion/leader/observed"
 )
 
 // A competitor is an unrelated app or pod whose instances wait for an agent. A command can free the room that a competitor needs, or
@@ -106,33 +107,38 @@ func (s *scope) findMovableOn(agentID string) (ids []core.PathID) {
 
 // findStartable returns the specs with waiting instances, except those that no amount of free room can start.
 func (s *scope) findStartable() (ids []core.PathID) {
-	var largest core.Resources
+	largest := map[core.Engine]core.Resources{}
 	for n := range s.request.Agents {
-		total := s.request.Agents[n].Total
-		largest = core.Resources{CPUs: max(largest.CPUs, total.CPUs), Mem: max(largest.Mem, total.Mem),
-			Disk: max(largest.Disk, total.Disk), GPUs: max(largest.GPUs, total.GPUs)}
+		a := &s.request.Agents[n]
+		l := largest[a.Engine]
+		largest[a.Engine] = core.Resources{CPUs: max(l.CPUs, a.Total.CPUs), Mem: max(l.Mem, a.Total.Mem), Disk: max(l.Disk, a.Total.Disk),
+			GPUs: max(l.GPUs, a.Total.GPUs)}
 	}
 
-	// The engines round amounts to thousandths.
-	largest = largest.Plus(core.Resources{CPUs: 0.001, Mem: 0.001, Disk: 0.001, GPUs: 0.001})
-
 	for id, counts := range s.view.AllCounts() {
-		if counts.Waiting > 0 && (len(s.request.Agents) == 0 || s.mayFit(id, largest)) {
+		if counts.Waiting > 0 && s.mayFit(id, largest) {
 			ids = append(ids, id)
 		}
 	}
 	return ids
 }
 
-// mayFit reports whether an instance of a spec may ever start on an agent with the given total resources.
-func (s *scope) mayFit(id core.PathID, total core.Resources) bool {
+// mayFit reports whether an instance of a spec may ever start, given the largest resources among the agents of each engine.
+func (s *scope) mayFit(id core.PathID, largest map[core.Engine]core.Resources) bool {
 	// A rollback may restore a smaller version.
 	if _, isLocked := s.view.DeploymentOf(id); isLocked || s.view.Release(id) != nil {
 		return true
 	}
 
 	isSmallEnough := func(spec core.RunSpec, isKnown bool) bool {
-		return !isKnown || total.Covers(core.RequestedResources(spec))
+		if !isKnown {
+			return true
+		}
+
+		// The engines round amounts to thousandths.
+		rounding := core.Resources{CPUs: 0.001, Mem: 0.001, Disk: 0.001, GPUs: 0.001}
+		total, hasAgents := largest[observed.LaunchEngine(s.view, &s.request.Config.Offers, spec)]
+		return !hasAgents || total.Plus(rounding).Covers(core.RequestedResources(spec))
 	}
 	for i := range s.view.InstancesOf(id) {
 		if i.Reservation != nil || isSmallEnough(s.view.SpecOf(i)) {

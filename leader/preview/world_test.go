@@ -73,10 +73,17 @@ func TestEndOfDrainOmitsAppsThatFitNowhere(t *testing.T) {
 		Steps: []core.Step{{Actions: []core.Action{{Kind: core.ActionScale, Spec: "/deployed"}}}}})
 	st.PutDrain(&core.Drain{AgentID: "drained"})
 
-	s := newScope(&Request{Snapshot: st.Snapshot(1, 1, now), Command: machine.EndDrain{AgentID: "drained"}, Agents: []inspect.Agent{
-		{AgentInfo: &core.AgentInfo{ID: "drained"}, Total: core.Resources{CPUs: 2, Mem: 1024}},
-		{AgentInfo: &core.AgentInfo{ID: "other"}, Total: core.Resources{CPUs: 8, Mem: 1024}},
-	}})
+	scopeWithAgentsOf := func(engine core.Engine) *scope {
+		return newScope(&Request{Snapshot: st.Snapshot(1, 1, now), Command: machine.EndDrain{AgentID: "drained"}, Agents: []inspect.Agent{
+			{AgentInfo: &core.AgentInfo{ID: "drained", Engine: engine}, Total: core.Resources{CPUs: 2, Mem: 1024}},
+			{AgentInfo: &core.AgentInfo{ID: "other", Engine: engine}, Total: core.Resources{CPUs: 8, Mem: 1024}},
+		}})
+	}
+	if s := scopeWithAgentsOf("kubernetes"); !slices.Contains(s.named, "/huge") {
+		t.Errorf("the end of the drain acts only on %v, although the agents of Mesos are not known", s.named)
+	}
+
+	s := scopeWithAgentsOf(core.Mesos)
 	if want := []core.PathID{"/deployed", "/elsewhere", "/released", "/reserved", "/small"}; !slices.Equal(s.named, want) {
 		t.Errorf("the end of the drain acts on %v, want %v", s.named, want)
 	}
