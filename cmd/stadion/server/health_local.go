@@ -84,7 +84,7 @@ func CheckLocally(ctx context.Context, l installation.Layout, m installation.Mac
 	isWaiting := slices.ContainsFunc(result.Servers, func(s types.ServerStatus) bool { return s.Role == types.RoleWaiting })
 	for _, unit := range units {
 		if isWaiting && unit.Name == installation.ServerUnit {
-			continue // The server has exited during a revert, so its last error describes a revert in progress.
+			continue // The server is not meant to run, and its last error describes a revert or a takeover that is over.
 		}
 		if !unit.IsActive || !isResponding[unit.Name] {
 			causes = append(causes, unit.Problem)
@@ -133,7 +133,7 @@ func checkFromMachine(ctx context.Context, l installation.Layout, settings insta
 		seen.observePeerPorts(ctx, l.ServerEndpoints(), etcdTLS)
 	}
 
-	seen.awaitsTakeover = l.Has(installation.TakeoverHoldFile) || (election.HasQuorum(seen.members) && h.isHandedBack(ctx))
+	seen.awaitsTakeover = l.Has(installation.TakeoverHoldFile) || (election.HasQuorum(seen.members) && h.isHandedBack(ctx, l))
 	if seen.awaitsTakeover {
 		return seen.diagnose(), cluster, nil // There is no leader that could check the engines.
 	}
@@ -163,13 +163,19 @@ func checkFromMachine(ctx context.Context, l installation.Layout, settings insta
 	return result, cluster, err
 }
 
-// isHandedBack reports whether a revert has handed the cluster back to Marathon.
-func (h *healthCheck) isHandedBack(ctx context.Context) bool {
+// isHandedBack reports whether a revert or a cancellation has left Marathon in charge, and no new takeover has been started. It
+// returns false if etcd does not respond, which the check of the members reports.
+func (h *healthCheck) isHandedBack(ctx context.Context, l installation.Layout) bool {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 
-	isHandedBack, _ := takeover.IsHandedBack(ctx, h.newStore()) // The check of the members reports an outage of etcd.
-	return isHandedBack
+	// A revert sets the first fact when it removes the fence, and the second when it has finished.
+	awaitsTakeover, err := (&installation.Cluster{Etcd: h.client, Layout: l}).AwaitsTakeover(ctx)
+	if err != nil || !awaitsTakeover {
+		return false
+	}
+	isReverted, _ := takeover.IsAbsentOrReverted(ctx, h.newStore())
+	return isReverted
 }
 
 func (h *healthCheck) newStore() *store.Store {

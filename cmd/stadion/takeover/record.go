@@ -241,10 +241,10 @@ func IsActive(ctx context.Context, s *store.Store) (bool, error) {
 	return r.Phase == phaseActive, r.checkNotReverted()
 }
 
-// IsHandedBack reports whether a revert or a cancellation has left Marathon in charge.
-func IsHandedBack(ctx context.Context, s *store.Store) (bool, error) {
+// IsAbsentOrReverted reports whether no takeover has begun, or the last one has been canceled or reverted completely.
+func IsAbsentOrReverted(ctx context.Context, s *store.Store) (bool, error) {
 	r, err := readRecord(ctx, s)
-	return err == nil && r != nil && r.isHandedBack(), err
+	return err == nil && (r == nil || r.Phase == phaseReverted), err
 }
 
 // CheckRecord returns an error if a server with these options must not run on the stored state. It can be called
