@@ -379,7 +379,7 @@ func (s *situation) rollbackAdvice() []core.Advice {
 }
 
 // rollbackAdviceFor is rollbackAdviceAfter for the problem of one instance. The problem of an outdated instance is no reason to
-// abandon the current version, and neither is a failure that the version has long been free of on another agent.
+// abandon the current version, and neither is a failure if the version has run much longer on another agent.
 func (s *situation) rollbackAdviceFor(i *core.Instance, o onset) []core.Advice {
 	if failing, _ := s.findFailingAgents(); s.isOutdated(i) || len(failing) > 0 {
 		return nil

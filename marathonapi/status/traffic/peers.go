@@ -24,7 +24,7 @@ const (
 	//   - Its mean latency is at least peerLatencyFactor times that of its peers.
 	//   - It has been slow for minSlowTime, which is longer than most programs need to warm up.
 	peerLatencyFactor = 4
-	minSlowTime       = time.Minute
+	minSlowTime       = time.Minute // also applies to an instance that rejects requests, as some servers do while they start
 
 	// outlierEvidence is the minimum result of measure.evidenceAbove, a log-likelihood ratio, at which an instance becomes an outlier.
 	// It remains an outlier down to keptOutlierEvidence, so that its status does not flap.
@@ -119,7 +119,7 @@ func (a *app) findOutliers() {
 	peers := map[reference]peerRequests{} // Without this cache, the work would be quadratic in the number of instances.
 
 	for _, i := range a.instances {
-		// With sticky sessions, a scanner or a reader of slow reports affects only one instance. One that has failed before stays reported.
+		// With sticky sessions, a scanner or a reader of slow reports affects only one instance. An earlier outlier stays reported.
 		if i.degradation == nil || (i.degradation.symptom != Failing && a.version.isSticky && !i.isOutlier) {
 			continue
 		}
@@ -212,8 +212,8 @@ func (i *instance) differsFromPeers() bool {
 	return isHarmful && evidenceOfMoreErrors(own, peers) >= evidence
 }
 
-// haveMoreGoodRequests reports whether each peer has served far more requests than an instance. That is not so if the instance merely
-// gets additional requests that it rejects, as from a scanner.
+// haveMoreGoodRequests reports whether the average peer has served far more requests than an instance. That is not so if the instance
+// merely gets additional requests that it rejects, as from a scanner.
 func (p peerRequests) haveMoreGoodRequests(own Counts) bool {
 	ofOwn, ofPeers := rejections.countGood(own), rejections.countGood(p.Counts)
 	return goodRateDivisor*p.number*ofOwn < ofPeers && evidenceOfFewer(ofOwn, ofOwn+ofPeers, 1/float64(p.number+1)) >= outlierEvidence
