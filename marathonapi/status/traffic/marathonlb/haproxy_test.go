@@ -36,8 +36,8 @@ backend web_10000
   balance roundrobin
 `
 
-// TestRealHAProxy counts the requests of two successive processes.
-func TestRealHAProxy(t *testing.T) {
+// TestRealHAProxy_Timed counts the requests of two successive processes. A stall of the machine fails it; see isFromOlderProcess.
+func TestRealHAProxy_Timed(t *testing.T) {
 	if _, err := exec.LookPath("haproxy"); err != nil {
 		t.Skip("needs haproxy")
 	}

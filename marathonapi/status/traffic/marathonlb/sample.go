@@ -23,7 +23,10 @@ type reading struct {
 	requestedAt, receivedAt time.Time
 }
 
-// isFromOlderProcess reports whether the process of r has certainly started before that of other. The CSV has no process ID.
+// isFromOlderProcess reports whether the process of r has started before that of other. The CSV has no process ID.
+//
+// HAProxy's uptime does not advance while its machine is paused, so such a pause looks like a reload. If the process is younger than
+// maxSampleTime, its requests are then counted again.
 func (r *reading) isFromOlderProcess(other *reading) bool {
 	latestStart := r.receivedAt.Add(-r.uptime)
 	return latestStart.Add(uptimeTolerance).Before(other.requestedAt.Add(-other.uptime))
