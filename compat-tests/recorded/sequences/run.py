@@ -88,8 +88,12 @@ class Server:
         self.process = subprocess.Popen(self.command, stdout=self.log, stderr=self.log)
         wait(lambda: self.process.poll() is not None or self.master.framework and is_ready(self.url), 300)
         if not is_ready(self.url):
-            self.log.seek(0)
-            raise RuntimeError(f"the server did not start:\n{self.log.read()[-4000:]}")
+            raise self.failure("did not start")
+
+    def failure(self, problem):
+        """Returns an error with the server's exit code, which is None while it runs, and the end of its log."""
+        self.log.seek(0)
+        return RuntimeError(f"the server {problem} (exit code {self.process.poll()}):\n{self.log.read()[-4000:]}")
 
     def close(self):
         if self.process:
@@ -117,8 +121,11 @@ def play_all(cases, args, quiet):
                 player = PLAYERS[args.routed][int(case["name"][1:]) >= FIRST_VARIED]
                 return case["name"], player(case, server.url, server.master, quiet, args.rest, barrier.wait).run()
 
-            with concurrent.futures.ThreadPoolExecutor(args.jobs) as pool:
-                results.update(pool.map(play, batch))
+            try:
+                with concurrent.futures.ThreadPoolExecutor(args.jobs) as pool:
+                    results.update(pool.map(play, batch))
+            except ConnectionError as e:
+                raise server.failure("has dropped a connection") from e
     return results
 
 
