@@ -81,10 +81,13 @@ func CheckLocally(ctx context.Context, l installation.Layout, m installation.Mac
 	if disk != "" && len(result.MessagesOf(types.AlertDiskSpaceLow)) == 0 {
 		causes = append(causes, disk)
 	}
-	isWaiting := slices.ContainsFunc(result.Servers, func(s types.ServerStatus) bool { return s.Role == types.RoleWaiting })
+
+	// Before a takeover and after a revert, the server is not meant to run. Only what would keep it from starting later is a problem.
+	isWaiting := l.Has(installation.TakeoverHoldFile) ||
+		slices.ContainsFunc(result.Servers, func(s types.ServerStatus) bool { return s.Role == types.RoleWaiting })
 	for _, unit := range units {
-		if isWaiting && unit.Name == installation.ServerUnit {
-			continue // The server is not meant to run, and its last error describes a revert or a takeover that is over.
+		if isWaiting && unit.Name == installation.ServerUnit && !unit.IsBlocked {
+			continue
 		}
 		if !unit.IsActive || !isResponding[unit.Name] {
 			causes = append(causes, unit.Problem)
