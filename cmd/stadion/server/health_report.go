@@ -18,6 +18,7 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/format"
 	"stadion/core/textfile"
 	"stadion/leader/election"
@@ -79,10 +80,7 @@ func (h *healthCheck) publishReports(ctx context.Context, stopRequested <-chan s
 			}
 		}
 
-		select {
-		case <-time.After(reportCheckInterval):
-		case <-ctx.Done():
-		}
+		ctxtime.Sleep(ctx, reportCheckInterval)
 	}
 
 	select {

@@ -6,6 +6,8 @@ import (
 	"runtime/debug"
 	rmetrics "runtime/metrics"
 	"time"
+
+	"stadion/core/ctxtime"
 )
 
 // The server returns unused memory to the operating system while it is idle. After the server has launched many tasks
@@ -67,9 +69,6 @@ func shouldReleaseMemory(before, now memorySample) bool {
 // from the memory limit, unless the operator has set those variables. After two consecutive idle intervals, it returns
 // unused memory to the operating system.
 func manageMemory(ctx context.Context, memoryLimit func() int) {
-	tick := time.NewTicker(memoryInterval)
-	defer tick.Stop()
-
 	var released time.Time
 	var wasIdle bool
 	var percent, limit int
@@ -85,9 +84,7 @@ func manageMemory(ctx context.Context, memoryLimit func() int) {
 			debug.SetGCPercent(percent)
 		}
 
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, memoryInterval) {
 			return
 		}
 

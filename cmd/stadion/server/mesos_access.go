@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/leader/machine"
 	"stadion/offers"
 )
@@ -28,16 +29,8 @@ func (t *term) watchMesosAccess(ctx context.Context) {
 		return
 	}
 
-	ticker := time.NewTicker(accessPollInterval)
-	defer ticker.Stop()
 	var checkedAt time.Time
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
-
+	for ctxtime.Sleep(ctx, accessPollInterval) {
 		if t.loop.Snapshot().Connection(core.Mesos).Access != nil && time.Since(checkedAt) < accessInterval {
 			continue
 		}

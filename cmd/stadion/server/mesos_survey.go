@@ -6,6 +6,7 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/leader/machine"
 	"stadion/offers"
 )
@@ -34,13 +35,7 @@ func (t *term) watchMesosAgents(ctx context.Context) {
 	}
 
 	var dueAt time.Time
-	for pause := accessPollInterval; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(pause):
-		}
-
+	for pause := accessPollInterval; ctxtime.Sleep(ctx, pause); {
 		pause = accessPollInterval
 		if !t.loop.Snapshot().Connection(core.Mesos).HasUnsurveyedAgent && time.Now().Before(dueAt) {
 			continue

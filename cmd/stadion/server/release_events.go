@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/state"
 )
 
@@ -22,21 +23,12 @@ type releaseReporter interface {
 
 // reportReleases passes the deployments that finish in this term to the engines, until ctx is canceled.
 func (t *term) reportReleases(ctx context.Context) {
-	ticker := time.NewTicker(releaseReportInterval)
-	defer ticker.Stop()
-
 	lastNumber := -1
 	for ended := range t.loop.Snapshot().EndedDeployments() {
 		lastNumber = max(lastNumber, ended.Number)
 	}
 
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
-
+	for ctxtime.Sleep(ctx, releaseReportInterval) {
 		view := &t.loop.Snapshot().View
 		remaining := maxReleaseReports
 		for _, ended := range deploymentsAfter(view, lastNumber) {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"stadion/core/ctxtime"
 )
 
 // reloadInterval is the interval at which files are checked for changes. To avoid loading a partially written file, a
@@ -104,15 +106,7 @@ func watchFiles(ctx context.Context, reloaders []reloader, log *zap.Logger, repo
 		return
 	}
 
-	tick := time.NewTicker(reloadInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-
+	for ctxtime.Sleep(ctx, reloadInterval) {
 		invalid := int64(0)
 		for _, w := range reloaders {
 			if !w.reloadIfChanged(log) {

@@ -10,6 +10,7 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/format"
 	"stadion/leader/machine"
 )
@@ -20,15 +21,7 @@ const removedGatewayInterval = 2 * time.Second
 // watchRemovedGateways deregisters the gateways of the machines that "stadion setup remove" has removed, until ctx is
 // canceled. That command has no credentials for the API, and the gateway cannot deregister once its user is gone.
 func (t *term) watchRemovedGateways(ctx context.Context) {
-	ticker := time.NewTicker(removedGatewayInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
-
+	for ctxtime.Sleep(ctx, removedGatewayInterval) {
 		if err := t.deregisterRemovedGateways(ctx); err != nil {
 			t.log.Debug("cannot deregister the gateways of removed machines", zap.Error(err))
 		}

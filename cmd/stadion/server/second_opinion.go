@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/state"
 	"stadion/leader/machine"
 )
@@ -117,13 +118,8 @@ func (s *secondOpinion) run(ctx context.Context, snapshot func() *state.Snapshot
 	s.isAlone = err == nil && !hasStandbys
 	s.mu.Unlock()
 
-	for {
-		select {
-		case <-time.After(opinionInterval):
-			s.runRound(ctx, &snapshot().View)
-		case <-ctx.Done():
-			return
-		}
+	for ctxtime.Sleep(ctx, opinionInterval) {
+		s.runRound(ctx, &snapshot().View)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/leader/observed"
@@ -62,15 +63,8 @@ func (t *term) newRotation() *rotation {
 }
 
 func (r *rotation) run(ctx context.Context) {
-	tick := time.NewTicker(rotationCheckInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			r.restartOutdatedApps(ctx, core.NewTimestamp(time.Now()))
-		case <-ctx.Done():
-			return
-		}
+	for ctxtime.Sleep(ctx, rotationCheckInterval) {
+		r.restartOutdatedApps(ctx, core.NewTimestamp(time.Now()))
 	}
 }
 
