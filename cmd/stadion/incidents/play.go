@@ -291,6 +291,18 @@ func (p *play) lacksEvidence(app string, at time.Time) bool {
 	return p.Site == Quiet && p.Fault.FailPercent > 0 && len(p.errorsUntil(app, at.Add(-reportDelay))) < p.convincingHarm()
 }
 
+// hasErrorsAtRate reports whether a convincing number of an app's errors has been reported. If their share is close to the tolerated
+// one, they must also have come within the time that the limit assumes.
+func (p *play) hasErrorsAtRate(app string) bool {
+	errors, needed := p.errorsUntil(app, time.Now().Add(-reportDelay)), p.convincingHarm()
+	for end := needed; end <= len(errors); end++ {
+		if p.HarmedPercent >= 20 || errors[end-1].Sub(errors[end-needed]) < p.Limit(p.Site)-minute {
+			return true
+		}
+	}
+	return false
+}
+
 // presence returns the share of the usual or of the additional visitors that is there now.
 func (p *play) presence(isExtra bool) float64 {
 	hasStarted := p.hasStarted.Load()
@@ -355,14 +367,21 @@ func (p *play) watchTime() time.Duration {
 	return p.Limit(p.Site) + alertDelay
 }
 
-// awaitEvidence gives a play its time once more if the visitors have by chance got too few errors for any judgment.
+// awaitEvidence continues a play whose visitors have by chance got too few errors for any judgment. The incident must be shown as
+// soon as the errors come at the row's rate, and at the latest after another limit. The alert gets its delay from then on.
 func (p *play) awaitEvidence() {
-	if !p.harmsVisitors() || p.hasJudgedHarm || p.isRolledBack() {
+	if !p.harmsVisitors() || !p.failsRequests() || p.hasJudgedHarm || p.isRolledBack() {
 		return
 	}
 
 	p.deadline = time.Now().Add(p.Limit(p.Site))
-	p.watch(p.watchTime())
+	for time.Now().Before(p.deadline) && !p.hasErrorsAtRate(p.apps[0]) {
+		p.watch(min(minute, time.Until(p.deadline)))
+	}
+
+	p.deadline = time.Now()
+	p.judgeViews()
+	p.watch(alertDelay)
 }
 
 // watch judges all views repeatedly: often at first, exactly at the deadline, and then at regular intervals.
