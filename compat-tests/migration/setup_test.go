@@ -83,8 +83,4 @@ func testTakeoverThroughSetup(c *cluster) {
 			c.Errorf("stadion cluster says %q after the revert:\n%s", wrong, output)
 		}
 	}
-
-	// This would keep the server from starting in the next takeover.
-	machines[leader].Run("chown root: /var/lib/stadion/backups")
-	machines[leader].ExpectFailure("stadion cluster", "because root owns them")
 }

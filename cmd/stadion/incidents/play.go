@@ -63,6 +63,8 @@ type Options struct {
 const (
 	trialTime  = 12 * time.Second // after this time, a version counts as one that has worked
 	laterWatch = 12 * time.Minute // more than two intervals between the messages about an alert
+
+	evidenceInterval = 10 * time.Second // the time between two counts of the errors in awaitEvidence
 )
 
 // play is one row in progress.
@@ -291,8 +293,8 @@ func (p *play) lacksEvidence(app string, at time.Time) bool {
 	return p.Site == Quiet && p.Fault.FailPercent > 0 && len(p.errorsUntil(app, at.Add(-reportDelay))) < p.convincingHarm()
 }
 
-// hasErrorsAtRate reports whether a convincing number of an app's errors has been reported. If their share is close to the tolerated
-// one, they must also have come within the time that the limit assumes.
+// hasErrorsAtRate reports whether a convincing number of an app's errors has been reported. If the row harms less than 20% of the
+// requests, the errors must also have come within the time that the limit assumes.
 func (p *play) hasErrorsAtRate(app string) bool {
 	errors, needed := p.errorsUntil(app, time.Now().Add(-reportDelay)), p.convincingHarm()
 	for end := needed; end <= len(errors); end++ {
@@ -376,7 +378,7 @@ func (p *play) awaitEvidence() {
 
 	p.deadline = time.Now().Add(p.Limit(p.Site))
 	for time.Now().Before(p.deadline) && !p.hasErrorsAtRate(p.apps[0]) {
-		p.watch(min(minute, time.Until(p.deadline)))
+		p.watch(min(evidenceInterval, time.Until(p.deadline)))
 	}
 
 	p.deadline = time.Now()

@@ -90,10 +90,9 @@ func newEtcdLogger() (*zap.Logger, error) {
 
 // UnitExit describes a unit that is not running or has exited recently.
 type UnitExit struct {
-	Name      string
-	IsActive  bool   // the unit has been started again
-	IsBlocked bool   // root owns the files that the unit must write
-	Problem   string // sentences with the reason and the remedy
+	Name     string
+	IsActive bool   // the unit has been started again
+	Problem  string // sentences with the reason and the remedy
 }
 
 // InspectUnits returns the units of a server machine that are not running or have exited recently. It requires root.
@@ -109,11 +108,12 @@ func (l Layout) InspectUnits(ctx context.Context, m Machine) (exits []UnitExit) 
 		reason := l.ExitReason(ctx, unit)
 		foreign := strings.Join(l.filesOfRoot(unit), " ")
 		switch {
+		case unit == ServerUnit && l.Has(TakeoverHoldFile):
+			continue // The server is not meant to run yet.
 		case unit == EtcdUnit && !exit.IsActive && !l.Has(ExitsDir):
 			exit.Problem = unit + " is stopped on this machine, and " + StateDir + " lacks its files. Check that its disk is mounted."
 		case foreign != "":
 			// The unit may have been unable to record its error.
-			exit.IsBlocked = true
 			exit.Problem = fmt.Sprintf(`%s cannot write its files on this machine, because root owns them. Run "sudo chown -R %s: %s", `+
 				`and then "sudo systemctl restart %[1]s".`, unit, unitFiles[unit].user, foreign)
 		case reason != "":
