@@ -108,8 +108,6 @@ func (l Layout) InspectUnits(ctx context.Context, m Machine) (exits []UnitExit) 
 		reason := l.ExitReason(ctx, unit)
 		foreign := strings.Join(l.filesOfRoot(unit), " ")
 		switch {
-		case unit == ServerUnit && l.Has(TakeoverHoldFile):
-			continue // The server is not meant to run yet.
 		case unit == EtcdUnit && !exit.IsActive && !l.Has(ExitsDir):
 			exit.Problem = unit + " is stopped on this machine, and " + StateDir + " lacks its files. Check that its disk is mounted."
 		case foreign != "":

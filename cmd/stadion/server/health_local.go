@@ -61,6 +61,7 @@ func (f *frontend) serveLocalChecks(next http.Handler) http.Handler {
 // The process must run as root, and runs as the server's user afterwards.
 func CheckLocally(ctx context.Context, l installation.Layout, m installation.Machine) (types.Installation, types.Cluster) {
 	units := l.InspectUnits(ctx, m)
+	isHeld := l.Has(installation.TakeoverHoldFile) // The server's user may be unable to read the directory.
 
 	result, cluster, err := checkAsServerUser(ctx, l, m.Host)
 	if err != nil {
@@ -82,11 +83,10 @@ func CheckLocally(ctx context.Context, l installation.Layout, m installation.Mac
 		causes = append(causes, disk)
 	}
 
-	// Before a takeover and after a revert, the server is not meant to run. Only what would keep it from starting later is a problem.
-	isWaiting := l.Has(installation.TakeoverHoldFile) ||
-		slices.ContainsFunc(result.Servers, func(s types.ServerStatus) bool { return s.Role == types.RoleWaiting })
+	// Before a takeover and after a revert, the server is not meant to run, so the state of its unit is not a problem.
+	isWaiting := isHeld || slices.ContainsFunc(result.Servers, func(s types.ServerStatus) bool { return s.Role == types.RoleWaiting })
 	for _, unit := range units {
-		if isWaiting && unit.Name == installation.ServerUnit && !unit.IsBlocked {
+		if isWaiting && unit.Name == installation.ServerUnit {
 			continue
 		}
 		if !unit.IsActive || !isResponding[unit.Name] {
