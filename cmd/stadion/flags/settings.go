@@ -167,8 +167,6 @@ func defaultSettings() *Settings {
 	s.Kubernetes.Config = kubernetes.DefaultConfig()
 	s.HTTP.MaxConnections = 20000
 	s.HTTP.MaxHeaderBytes = 64 << 10
-	s.HTTP.BodyTimeout = 10 * time.Second
-	s.HTTP.WriteTimeout = 30 * time.Second
 	s.API.MaxBody = 32 << 20
 	s.Access.AuditMask = auditMask
 	s.Store.MaxTxnOps = etcdDefaultTxnOps

@@ -8,47 +8,48 @@ import (
 	"time"
 )
 
-// clientTimeouts is a middleware that keeps slow clients from holding a connection indefinitely.
-type clientTimeouts struct {
-	bodyTimeout  time.Duration // initial time allowed for a request body
-	minBodyRate  int           // bytes that must be received to extend the body timeout by one second
-	writeTimeout time.Duration // timeout for writing each writeChunkSize of a response
-	next         http.Handler
-}
+const (
+	// clientTimeout is the time for a request's headers, for the start of its body, for each writeChunkSize of a response, and between
+	// two requests. Marathon lets a client be silent for that long.
+	clientTimeout = 30 * time.Second
+	// minBodyRate is the number of bytes that extend the timeout of a request body by one second.
+	minBodyRate = 4 << 10
+	// writeChunkSize is the number of response bytes that one timeout covers.
+	writeChunkSize = 64 << 10
+)
 
-// writeChunkSize is the number of response bytes that one write timeout covers.
-const writeChunkSize = 64 << 10
+// withClientTimeouts keeps slow clients from holding a connection indefinitely.
+func withClientTimeouts(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		control := http.NewResponseController(w)
+		if r.Body != nil && r.Body != http.NoBody {
+			body := &deadlineBody{ReadCloser: r.Body, control: control, start: time.Now()}
+			body.extendDeadline()
 
-func (p *clientTimeouts) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	control := http.NewResponseController(w)
-	if r.Body != nil && r.Body != http.NoBody {
-		body := &deadlineBody{ReadCloser: r.Body, timeouts: p, control: control, start: time.Now()}
-		body.extendDeadline()
+			// net/http inspects the body of the original request. If that were replaced, it would delay a rejection until a client
+			// that waits for "100 Continue" has sent its body.
+			r = r.WithContext(r.Context())
+			r.Body = body
+		}
 
-		// net/http inspects the body of the original request. If that were replaced, it would delay a rejection until a client
-		// that waits for "100 Continue" has sent its body.
-		r = r.WithContext(r.Context())
-		r.Body = body
-	}
-
-	writer := &deadlineWriter{ResponseWriter: w, timeouts: p, control: control}
-	defer writer.extendDeadline() // net/http flushes buffered data after the handler returns
-	p.next.ServeHTTP(writer, r)
+		writer := &deadlineWriter{ResponseWriter: w, control: control}
+		defer writer.extendDeadline() // net/http flushes buffered data after the handler returns
+		next.ServeHTTP(writer, r)
+	})
 }
 
 // deadlineBody extends the read deadline in proportion to the number of bytes received.
 type deadlineBody struct {
 	io.ReadCloser
-	timeouts  *clientTimeouts
 	control   *http.ResponseController
 	start     time.Time
 	bytesRead int64
 }
 
 func (b *deadlineBody) extendDeadline() {
-	extension := time.Duration(b.bytesRead) * time.Second / time.Duration(b.timeouts.minBodyRate)
+	extension := time.Duration(b.bytesRead) * time.Second / minBodyRate
 	// Ignore the error. Setting a deadline fails only for the response recorders of tests, which have no connection.
-	_ = b.control.SetReadDeadline(b.start.Add(b.timeouts.bodyTimeout + extension))
+	_ = b.control.SetReadDeadline(b.start.Add(clientTimeout + extension))
 }
 
 func (b *deadlineBody) Read(buf []byte) (int, error) {
@@ -68,13 +69,12 @@ func (b *deadlineBody) Read(buf []byte) (int, error) {
 // deadlines.
 type deadlineWriter struct {
 	http.ResponseWriter
-	timeouts *clientTimeouts
-	control  *http.ResponseController
+	control *http.ResponseController
 }
 
 func (w *deadlineWriter) extendDeadline() {
 	if !strings.HasPrefix(w.Header().Get("Content-Type"), "text/event-stream") {
-		_ = w.control.SetWriteDeadline(time.Now().Add(w.timeouts.writeTimeout))
+		_ = w.control.SetWriteDeadline(time.Now().Add(clientTimeout))
 	}
 }
 

@@ -15,12 +15,8 @@ import (
 	"stadion/marathonapi/handlers"
 )
 
-const (
-	headerTimeout      = 5 * time.Second // protects against clients that send headers slowly
-	idleTimeout        = 30 * time.Second
-	minBodyRate        = 4 << 10         // minimum average rate of a request body in bytes per second
-	requestGracePeriod = 5 * time.Second // time for requests in progress to finish during shutdown
-)
+// requestGracePeriod is the time for requests in progress to finish during shutdown.
+const requestGracePeriod = 5 * time.Second
 
 const formerPortName = "Marathon's former port"
 
@@ -50,8 +46,6 @@ type HTTP struct {
 
 	MaxConnections int // additional connections wait; 0 means unlimited
 	MaxHeaderBytes int
-	BodyTimeout    time.Duration // initial time allowed for a request body
-	WriteTimeout   time.Duration // timeout for each 64 KiB of a response
 }
 
 // Listeners holds the open ports of a server, which may use plain HTTP, TLS, or both.
@@ -235,12 +229,7 @@ func (l *Listeners) Close() {
 
 // serve starts serving h on all listeners in the background. Call stop to shut them down.
 func (l *Listeners) serve(h http.Handler, log *zap.Logger) {
-	h = &clientTimeouts{
-		bodyTimeout:  l.options.BodyTimeout,
-		minBodyRate:  minBodyRate,
-		writeTimeout: l.options.WriteTimeout,
-		next:         h,
-	}
+	h = withClientTimeouts(h)
 	errorLog, err := zap.NewStdLogAt(log.Named("http"), zap.DebugLevel)
 	if err != nil {
 		errorLog = zap.NewStdLog(zap.NewNop())
@@ -253,8 +242,8 @@ func (l *Listeners) serve(h http.Handler, log *zap.Logger) {
 	for _, listener := range l.listeners {
 		s := &http.Server{
 			Handler:           h,
-			ReadHeaderTimeout: headerTimeout,
-			IdleTimeout:       idleTimeout,
+			ReadHeaderTimeout: clientTimeout,
+			IdleTimeout:       clientTimeout,
 			MaxHeaderBytes:    l.options.MaxHeaderBytes,
 			ErrorLog:          errorLog,
 			BaseContext:       func(net.Listener) context.Context { return requests },

@@ -26,8 +26,7 @@ import (
 
 // loopbackOptions returns options for an HTTP server on a free loopback port.
 func loopbackOptions() HTTP {
-	return HTTP{Plain: true, Address: "127.0.0.1", TLSAddress: "127.0.0.1", MaxHeaderBytes: 64 << 10,
-		BodyTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second}
+	return HTTP{Plain: true, Address: "127.0.0.1", TLSAddress: "127.0.0.1", MaxHeaderBytes: 64 << 10}
 }
 
 // startListeners serves a handler on the server's listeners until the test finishes.
@@ -333,9 +332,7 @@ func TestListenErrors(t *testing.T) { // S2
 func TestSlowClients(t *testing.T) { // F26
 	synctest.Test(t, func(t *testing.T) {
 		big := strings.Repeat("x", 1<<20)
-		o := loopbackOptions()
-		o.BodyTimeout, o.WriteTimeout = 200*time.Millisecond, 200*time.Millisecond
-		l := &Listeners{options: o, listeners: []net.Listener{memnet.Listen(t)}}
+		l := &Listeners{options: loopbackOptions(), listeners: []net.Listener{memnet.Listen(t)}}
 		l.serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == "POST" {
 				b, err := io.ReadAll(r.Body)
@@ -343,7 +340,7 @@ func TestSlowClients(t *testing.T) { // F26
 					http.Error(w, "slow", http.StatusRequestTimeout)
 					return
 				}
-				time.Sleep(300 * time.Millisecond) // exceeds the body timeout, which no longer applies
+				time.Sleep(2 * clientTimeout) // exceeds the body timeout, which no longer applies
 				_, _ = fmt.Fprint(w, len(b), r.Context().Err())
 				return
 			}
@@ -364,35 +361,62 @@ func TestSlowClients(t *testing.T) { // F26
 			return c
 		}
 		began := time.Now()
-		headers, body, reader, patient := connect(), connect(), connect(), connect()
+		headers, body, reader := connect(), connect(), connect()
 		_, _ = io.WriteString(headers, "GET / HT")
 		_, _ = io.WriteString(body, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\nab")
 		_, _ = io.WriteString(reader, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
-		_, _ = io.WriteString(patient, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 8192\r\n\r\n")
-		for range 8 {
-			_, _ = io.WriteString(patient, strings.Repeat("y", 1024))
-			time.Sleep(50 * time.Millisecond) // 400 ms in all, faster than 4 KiB a second
+		if b, _ := io.ReadAll(headers); time.Since(began) != clientTimeout {
+			t.Errorf("slow headers were waited for %s: %q", time.Since(began), b)
 		}
-		res, err := http.ReadResponse(bufio.NewReader(patient), nil)
+		if res, err := http.ReadResponse(bufio.NewReader(body), nil); err != nil || res.StatusCode != http.StatusRequestTimeout {
+			t.Errorf("slow body: %v %v", res, err)
+		}
+
+		// The steady client needs longer than the timeout, but keeps the minimum rate.
+		steady := connect()
+		_, _ = fmt.Fprintf(steady, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n", 60*minBodyRate)
+		for range 60 {
+			_, _ = io.WriteString(steady, strings.Repeat("y", minBodyRate))
+			time.Sleep(time.Second)
+		}
+		res, err := http.ReadResponse(bufio.NewReader(steady), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if b, _ := io.ReadAll(res.Body); res.StatusCode != 200 || string(b) != "8192 <nil>" {
-			t.Errorf("patient: %d %s", res.StatusCode, b)
+		if b, _ := io.ReadAll(res.Body); res.StatusCode != http.StatusOK || string(b) != fmt.Sprint(60*minBodyRate, nil) {
+			t.Errorf("steady client: %d %s", res.StatusCode, b)
 		}
-		if res, err = http.ReadResponse(bufio.NewReader(body), nil); err != nil ||
-			res.StatusCode != http.StatusRequestTimeout {
-			t.Errorf("slow body: %v %v", res, err)
+
+		// The slow reader has been disconnected, so only buffered data remains.
+		if n, _ := io.Copy(io.Discard, reader); n >= 64<<20 {
+			t.Error("a slow reader got everything")
 		}
-		if n, err := io.Copy(io.Discard, reader); err != nil ||
-			n >= 64<<20 { // already disconnected; only buffered data remains
-			t.Logf("slow reader: %d bytes, %v", n, err)
-			if n >= 64<<20 {
-				t.Error("a slow reader got everything")
+	})
+}
+
+// Marathon lets a client be silent for 30 seconds at any point of a request.
+func TestClientMayPauseAtEveryByte(t *testing.T) {
+	const request = "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 2\r\n\r\n{}"
+
+	synctest.Test(t, func(t *testing.T) {
+		l := &Listeners{options: loopbackOptions(), listeners: []net.Listener{memnet.Listen(t)}}
+		l.serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(w, r.Body) }), zap.NewNop())
+		defer l.stop(time.Second)
+
+		for n := range len(request) {
+			c, err := dial.Dialer{}.DialContext(t.Context(), "tcp", l.Addr().String())
+			if err != nil {
+				t.Fatal(err)
 			}
-		}
-		if b, _ := io.ReadAll(headers); time.Since(began) != headerTimeout {
-			t.Errorf("slow headers were waited for %s: %q", time.Since(began), b)
+
+			_, _ = io.WriteString(c, request[:n])
+			time.Sleep(29 * time.Second)
+			_, _ = io.WriteString(c, request[n:])
+			response, _ := io.ReadAll(c)
+			_ = c.Close()
+			if !strings.HasSuffix(string(response), "\r\n\r\n{}") {
+				t.Errorf("after a pause at byte %d, the response is %q, want the request's body", n, response)
+			}
 		}
 	})
 }
