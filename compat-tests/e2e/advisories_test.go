@@ -87,7 +87,7 @@ func TestFaultsThatPeersHavePublished(t *testing.T) {
 			}
 			defer conn.Close()
 
-			_ = conn.SetDeadline(time.Now().Add(9 * time.Second)) // The server would wait 10 seconds for a body.
+			_ = conn.SetDeadline(time.Now().Add(9 * time.Second)) // The server would wait 30 seconds for a body.
 			fmt.Fprintf(conn, "POST %s HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 9000000000\r\n\r\n", path)
 			if res, err := http.ReadResponse(bufio.NewReader(conn), nil); err != nil || res.StatusCode < http.StatusBadRequest {
 				t.Errorf("POST %s = %v, %v, want a rejection before the body", path, res, err)

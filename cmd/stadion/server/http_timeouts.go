@@ -5,12 +5,13 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
 const (
-	// clientTimeout is the time for a request's headers, for the start of its body, for each writeChunkSize of a response, and between
-	// two requests. Marathon lets a client be silent for that long.
+	// clientTimeout is Marathon's idle timeout. It limits the total time for a request's headers, for a small body, and for each
+	// writeChunkSize of a response. It also limits the time between two requests.
 	clientTimeout = 30 * time.Second
 	// minBodyRate is the number of bytes that extend the timeout of a request body by one second.
 	minBodyRate = 4 << 10
@@ -22,17 +23,17 @@ const (
 func withClientTimeouts(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		control := http.NewResponseController(w)
+		writer := &deadlineWriter{ResponseWriter: w, control: control}
 		if r.Body != nil && r.Body != http.NoBody {
-			body := &deadlineBody{ReadCloser: r.Body, control: control, start: time.Now()}
-			body.extendDeadline()
+			writer.body = &deadlineBody{ReadCloser: r.Body, control: control, start: time.Now()}
+			writer.body.extendDeadline()
 
 			// net/http inspects the body of the original request. If that were replaced, it would delay a rejection until a client
 			// that waits for "100 Continue" has sent its body.
 			r = r.WithContext(r.Context())
-			r.Body = body
+			r.Body = writer.body
 		}
 
-		writer := &deadlineWriter{ResponseWriter: w, control: control}
 		defer writer.extendDeadline() // net/http flushes buffered data after the handler returns
 		next.ServeHTTP(writer, r)
 	})
@@ -44,12 +45,24 @@ type deadlineBody struct {
 	control   *http.ResponseController
 	start     time.Time
 	bytesRead int64
+	// allowed is the time from start to the deadline, or 0 once the body is complete. A standby reads the body in another goroutine.
+	allowed atomic.Int64
 }
 
 func (b *deadlineBody) extendDeadline() {
-	extension := time.Duration(b.bytesRead) * time.Second / minBodyRate
+	allowed := clientTimeout + time.Duration(b.bytesRead)*time.Second/minBodyRate
+	b.allowed.Store(int64(allowed))
+
 	// Ignore the error. Setting a deadline fails only for the response recorders of tests, which have no connection.
-	_ = b.control.SetReadDeadline(b.start.Add(clientTimeout + extension))
+	_ = b.control.SetReadDeadline(b.start.Add(allowed))
+}
+
+// remaining returns the time that the client still has to send the body. It returns 0 if the body is nil or complete.
+func (b *deadlineBody) remaining() time.Duration {
+	if b == nil {
+		return 0
+	}
+	return max(0, time.Duration(b.allowed.Load())-time.Since(b.start))
 }
 
 func (b *deadlineBody) Read(buf []byte) (int, error) {
@@ -59,6 +72,7 @@ func (b *deadlineBody) Read(buf []byte) (int, error) {
 		// The body is complete. Clear the deadline, because it would otherwise cancel the request while the handler is
 		// running.
 		_ = b.control.SetReadDeadline(time.Time{})
+		b.allowed.Store(0)
 	} else {
 		b.extendDeadline()
 	}
@@ -70,12 +84,16 @@ func (b *deadlineBody) Read(buf []byte) (int, error) {
 type deadlineWriter struct {
 	http.ResponseWriter
 	control *http.ResponseController
+	body    *deadlineBody // nil if the request has no body
 }
 
 func (w *deadlineWriter) extendDeadline() {
-	if !strings.HasPrefix(w.Header().Get("Content-Type"), "text/event-stream") {
-		_ = w.control.SetWriteDeadline(time.Now().Add(clientTimeout))
+	if strings.HasPrefix(w.Header().Get("Content-Type"), "text/event-stream") {
+		return
 	}
+
+	// net/http waits for the rest of an unread body before it sends the response.
+	_ = w.control.SetWriteDeadline(time.Now().Add(w.body.remaining() + clientTimeout))
 }
 
 func (w *deadlineWriter) WriteHeader(status int) {

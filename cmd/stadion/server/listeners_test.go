@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -334,6 +335,10 @@ func TestSlowClients(t *testing.T) { // F26
 		big := strings.Repeat("x", 1<<20)
 		l := &Listeners{options: loopbackOptions(), listeners: []net.Listener{memnet.Listen(t)}}
 		l.serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPut {
+				http.Error(w, "rejected", http.StatusForbidden)
+				return
+			}
 			if r.Method == "POST" {
 				b, err := io.ReadAll(r.Body)
 				if err != nil {
@@ -360,17 +365,34 @@ func TestSlowClients(t *testing.T) { // F26
 			t.Cleanup(func() { _ = c.Close() })
 			return c
 		}
+
 		began := time.Now()
-		headers, body, reader := connect(), connect(), connect()
-		_, _ = io.WriteString(headers, "GET / HT")
-		_, _ = io.WriteString(body, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\nab")
-		_, _ = io.WriteString(reader, "GET / HTTP/1.1\r\nHost: x\r\n\r\n")
-		if b, _ := io.ReadAll(headers); time.Since(began) != clientTimeout {
-			t.Errorf("slow headers were waited for %s: %q", time.Since(began), b)
+		var clients sync.WaitGroup
+		defer clients.Wait()
+		sendAndStall := func(request string, check func(c net.Conn)) {
+			c := connect()
+			_, _ = io.WriteString(c, request)
+			clients.Go(func() { check(c) })
 		}
-		if res, err := http.ReadResponse(bufio.NewReader(body), nil); err != nil || res.StatusCode != http.StatusRequestTimeout {
-			t.Errorf("slow body: %v %v", res, err)
+		expectAtTimeout := func(name, prefix string) func(net.Conn) {
+			return func(c net.Conn) {
+				b, _ := io.ReadAll(c)
+				if waited := time.Since(began); waited.Truncate(time.Second) != clientTimeout || !strings.HasPrefix(string(b), prefix) {
+					t.Errorf("%s: got %q after %s, want %q after %s", name, b, waited, prefix, clientTimeout)
+				}
+			}
 		}
+
+		sendAndStall("GET / HT", expectAtTimeout("slow headers", ""))
+		sendAndStall("POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\nab", expectAtTimeout("slow body", "HTTP/1.1 408"))
+		sendAndStall("PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\nab", expectAtTimeout("rejected body", "HTTP/1.1 403"))
+		sendAndStall("GET / HTTP/1.1\r\nHost: x\r\n\r\n", func(c net.Conn) {
+			// The server has closed the connection by then, so only buffered data remains.
+			time.Sleep(clientTimeout + time.Second)
+			if n, _ := io.Copy(io.Discard, c); n >= 64<<20 {
+				t.Error("a slow reader got everything")
+			}
+		})
 
 		// The steady client needs longer than the timeout, but keeps the minimum rate.
 		steady := connect()
@@ -385,11 +407,6 @@ func TestSlowClients(t *testing.T) { // F26
 		}
 		if b, _ := io.ReadAll(res.Body); res.StatusCode != http.StatusOK || string(b) != fmt.Sprint(60*minBodyRate, nil) {
 			t.Errorf("steady client: %d %s", res.StatusCode, b)
-		}
-
-		// The slow reader has been disconnected, so only buffered data remains.
-		if n, _ := io.Copy(io.Discard, reader); n >= 64<<20 {
-			t.Error("a slow reader got everything")
 		}
 	})
 }
