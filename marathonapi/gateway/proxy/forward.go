@@ -47,7 +47,14 @@ func newForwarder(errorLog *log.Logger) *httputil.ReverseProxy {
 func (x *exchange) forward() {
 	ctx, cancel := x.startWatchdog()
 	defer cancel(nil)
-	x.proxy.forwarder.ServeHTTP(x, x.request.WithContext(ctx))
+
+	// ReverseProxy closes the body that it is given. Closing the client's own body would wait for the rest of the upload, and so
+	// withhold an early response.
+	request := x.request.WithContext(ctx)
+	if x.body != nil {
+		request.Body = x.body
+	}
+	x.proxy.forwarder.ServeHTTP(x, request)
 }
 
 // exchangeTransport chooses a target for a request and sends the request to it.

@@ -22,7 +22,6 @@ const stickyCookieName = "mesosphere_server_id"
 // rewriteRequest prepares the request for the app. ReverseProxy has already removed the hop-by-hop headers.
 func (x *exchange) rewriteRequest(out *http.Request) {
 	if x.body != nil {
-		out.Body = x.body
 		out.Trailer = x.request.Trailer // net/http fills this map when the body is complete.
 		x.removeUnsafeTrailers()
 	}
