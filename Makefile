@@ -28,7 +28,7 @@ QUICK_BLACK_BOX = $(addprefix stadion/compat-tests/,cluster scenarios bench)
 # less CPU time with one thread and no garbage collection below 1.5 GiB. The tests keep the defaults, because some measure memory.
 GO_TEST = $(GO) test -toolexec 'env GOGC=off GOMEMLIMIT=1500MiB GOMAXPROCS=1' -skip '_Slow|_Timed' -timeout 30m
 
-.PHONY: run help build shipped-go install release image check-clients docs test-unit test test-simulation test-e2e test-long compat lint vulncheck bench clean FORCE
+.PHONY: run help build shipped-go print-toolchain install release image check-clients docs test-unit test test-simulation test-e2e test-long compat lint vulncheck bench clean FORCE
 
 run: build ## Run an example shop on a local cluster; ARGS adds flags of "stadion dev"
 	@bin/stadion dev --demo $(ARGS)
@@ -42,8 +42,9 @@ build: ## Build bin/stadion
 	@GOGC=600 GOMEMLIMIT=1500MiB $(GO) build -ldflags '$(LDFLAGS)' -o bin/stadion ./cmd/stadion
 
 # The standard library is part of the binary, so "make install", "release" and "image" use a Go without known vulnerabilities,
-# whichever version is installed. Raise this version when "make vulncheck" reports the standard library. The other targets use
-# the installed Go, so that they need no download and work with GOTOOLCHAIN=local.
+# whichever version is installed. Raise this version when "make vulncheck" reports the standard library. Its behavior differs between
+# versions, so .ci/run, "make test-long" and "make bench" use this one too. The other targets use the installed Go, so that they need
+# no download and work with GOTOOLCHAIN=local.
 TOOLCHAIN ?= go1.27.3
 SHIPPED_GO = GOTOOLCHAIN=$(TOOLCHAIN) $(GO)
 HOST      := $(shell $(GO) env GOHOSTOS)/$(shell $(GO) env GOHOSTARCH)
@@ -53,6 +54,12 @@ shipped-go:
 		echo "Cannot get $(TOOLCHAIN) from the Go module proxy. Older versions of Go have vulnerabilities that Stadion would inherit."; \
 		echo "Check the network, GOPROXY and GOSUMDB, or add TOOLCHAIN=local to use the installed Go at your own risk."; \
 		exit 1; } >&2
+
+# The prerequisites of these targets inherit the variable.
+test-long bench: export GOTOOLCHAIN = $(TOOLCHAIN)
+
+print-toolchain:
+	@echo $(TOOLCHAIN)
 
 # Linux gets the full binary. The other systems get only the client commands.
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
@@ -112,7 +119,7 @@ E2E ?= tools containers race
 test-e2e: build ## Run the other tests of the binary, with clients, a browser, Docker and Kubernetes; needs root and installs packages
 	E2E_PACKAGES='$(E2E_PACKAGES)' QUICK_BLACK_BOX='$(QUICK_BLACK_BOX)' .ci/e2e $(E2E)
 
-test-long: build ## Run the slow, soak, overload, fuzz and mutation tests; LONG selects rows of the table in .ci/long
+test-long: shipped-go build ## Run the slow, soak, overload, fuzz and mutation tests; LONG selects rows of the table in .ci/long
 	.ci/long $(LONG)
 
 # The clients run against stadion dev and a cluster, or only against MARATHON_URL=http://host:port if it is set.
@@ -130,6 +137,8 @@ SHELLCHECK = shellcheck --external-sources --exclude SC2016,SC2329
 # The linters that .ci/setup pins take precedence over those in the PATH. Each checkout has its own cache, because cached
 # findings keep their absolute paths, and the exclusions in .golangci.yml do not match the paths of another checkout.
 lint: export GOLANGCI_LINT_CACHE = $(CURDIR)/bin/lint-cache
+# The linters type-check all code with the oldest supported Go, which no other stage of CI uses.
+lint: export GOTOOLCHAIN = go$(shell awk '$$1 == "go" { print $$2 }' go.mod)
 lint: ## Run shellcheck on all scripts and golangci-lint on all modules; installs them with micromamba if they are missing
 	.ci/setup lint
 	@export PATH="$${XDG_CACHE_HOME:-$$HOME/.cache}/stadion/shellcheck/bin:$$PATH"; $(SHELLCHECK) $(SCRIPTS)
@@ -157,7 +166,7 @@ ON_KUBERNETES_API  = $(filter kubernetes-%,$(MEASURES))
 ON_KUBERNETES_NODE = $(filter versus-deployment-%,$(MEASURES))
 WITHOUT_KUBERNETES = $(filter-out $(ON_KUBERNETES_API) $(ON_KUBERNETES_NODE),$(MEASURES))
 ALL_MEASURES       = $(if $(MEASURES),,all)
-bench: build ## Run the benchmarks
+bench: shipped-go build ## Run the benchmarks
 	cd compat-tests && mkdir -p ../bin && $(GO) build -o ../bin/bench ./bench
 	@export STADION_BINARY=$(CURDIR)/bin/stadion; code=0; \
 	$(if $(ALL_MEASURES)$(WITHOUT_KUBERNETES),bin/bench $(MEASURES) || code=1;) \
