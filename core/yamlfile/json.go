@@ -56,7 +56,12 @@ func explainJSONError(text []byte, start int) error {
 		return err
 	}
 
+	// Depending on the version of Go, the offset follows the first or the last byte of the character.
 	at := start + int(syntax.Offset) - 1
+	for at > start && !utf8.RuneStart(text[at]) {
+		at--
+	}
+
 	before, rest := text[:at], text[at:]
 	character, _ := utf8.DecodeRune(rest)
 	isSeparator := bytes.HasSuffix(before, []byte("\n-")) && bytes.HasPrefix(rest, []byte("--"))

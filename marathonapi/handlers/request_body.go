@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
+	"strconv"
 	"strings"
 
 	"stadion/core"
@@ -35,7 +36,20 @@ func decodeBody(body []byte, into any) error {
 	if typeErr.Field == "" {
 		return invalidJSON("", wrongTypeKey(reflect.TypeOf(into).Elem()))
 	}
-	return invalidJSON("/"+strings.ReplaceAll(typeErr.Field, ".", "/"), wrongTypeKey(typeErr.Type))
+	return invalidJSON(errorPath(typeErr.Field), wrongTypeKey(typeErr.Type))
+}
+
+// errorPath converts the field of a type error to Marathon's notation, for example "ids.1" to "/ids(1)".
+func errorPath(field string) string {
+	var path strings.Builder
+	for name := range strings.SplitSeq(field, ".") {
+		if _, err := strconv.Atoi(name); err == nil {
+			path.WriteString("(" + name + ")")
+			continue
+		}
+		path.WriteString("/" + name)
+	}
+	return path.String()
 }
 
 // wrongTypeKey returns Marathon's error key for a JSON value that does not have the type t.

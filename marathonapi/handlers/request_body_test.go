@@ -2,6 +2,7 @@ package handlers
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
 	"stadion/core"
@@ -16,5 +17,18 @@ func TestInvalidTimestampIsClientError(t *testing.T) {
 		if !errors.As(err, &clientErr) {
 			t.Errorf("decoding the timestamp %s returned %v, want a client error", value, err)
 		}
+	}
+}
+
+// Go names the index of the element only since version 1.27.
+func TestPathOfListElementHasMarathonsNotation(t *testing.T) {
+	var body struct {
+		IDs []string `json:"ids"`
+	}
+	err := decodeBody([]byte(`{"ids": ["a", 1]}`), &body)
+
+	clientErr, ok := errors.AsType[*core.Error](err)
+	if !ok || !slices.Contains([]string{"/ids(1)", "/ids"}, clientErr.Details[0].Path) {
+		t.Errorf("decodeBody() = %#v, want an error for the path /ids(1)", err)
 	}
 }

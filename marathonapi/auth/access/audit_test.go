@@ -1,6 +1,7 @@
 package access
 
 import (
+	"encoding/json"
 	"fmt"
 	"testing"
 
@@ -33,8 +34,13 @@ func TestAuditEntryHasOnlyChangedFields(t *testing.T) {
 	old.User, app.User = new("www"), nil
 
 	entry := newAuditEntry(old, true, app)
-	const want = `/web map[labels:{{"A":"1","B":"2"} {"A":"1"}} user:{"www" }]`
-	if got := fmt.Sprintf("%s %s", entry.ID, entry.Diff); got != want {
+	diff, err := json.Marshal(entry.Diff)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	const want = `/web {"labels":{"from":{"A":"1","B":"2"},"to":{"A":"1"}},"user":{"from":"www"}}`
+	if got := fmt.Sprintf("%s %s", entry.ID, diff); got != want {
 		t.Errorf("the entry is %s, want %s", got, want)
 	}
 	if old.Instances != 3 || app.Instances != 3 {
