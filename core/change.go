@@ -41,6 +41,7 @@ type Change struct {
 	RemoveGroups  []PathID     // groups to remove; their specs must be listed in Remove
 	Restart       []PathID     // existing specs to restart with unchanged content
 	Unchanged     []PathID     // specs that the request repeats unchanged; their instances are still reconciled
+	Halt          []PathID     // specs whose releases end without a change of their definitions; see Halt
 	KillRequested []InstanceID // instances to kill first when scaling down
 	Force         bool         // cancel conflicting deployments instead of failing
 	// DestroyRequest is SpecDeleted if a user asked to delete the specs in Remove. Otherwise, their persistent volumes

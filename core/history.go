@@ -41,6 +41,7 @@ type DeploymentResult string
 const (
 	ResultDone       DeploymentResult = "Done"
 	ResultRolledBack DeploymentResult = "Rolled back"
+	ResultHalted     DeploymentResult = "Halted"   // the release of Failure.Spec has failed, and keeps its candidate; see Halt
 	ResultReplaced   DeploymentResult = "Replaced" // superseded by a forced change
 	ResultStopped    DeploymentResult = "Stopped"  // canceled, leaving old and new instances as they were
 )
@@ -57,14 +58,14 @@ type EndedDeployment struct {
 	Result     DeploymentResult `json:"result"`
 	EndedBy    Author           `json:"endedBy,omitzero"`    // who stopped, replaced or reverted it
 	Successor  string           `json:"successor,omitempty"` // the deployment that replaced or reverted it
-	Reason     string           `json:"reason,omitempty"`    // reason for an automatic rollback or a replaced move
+	Reason     string           `json:"reason,omitempty"`    // reason for an automatic rollback, a halt or a replaced move
 	IsRollback bool             `json:"revert,omitempty"`    // set if it was a rollback
 	Step       int              `json:"step"`                // step in which it finished, from 1
 	Steps      int              `json:"steps"`
 	Specs      []SpecChange     `json:"specs"` // sorted by ID
 	// Groups holds the changes and removals of groups, sorted by ID. A long list is truncated.
 	Groups []GroupChange `json:"groups,omitempty"`
-	// Failure holds the evidence for Reason if the server has rolled the deployment back, and is nil otherwise.
+	// Failure holds the evidence for Reason if the server has rolled back or halted the deployment, and is nil otherwise.
 	Failure *ReleaseFailure `json:"failure,omitempty"`
 }
 

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -88,6 +89,8 @@ type Task struct {
 	Status    *TaskStatus
 	HostPorts []int // in the order of the requested ports; 0 for a port without a host port
 	IPs       []IPAddress
+	// Version is set if the instance has been given another version since this task terminated. See Instance.LaunchedVersion.
+	Version Timestamp
 }
 
 // Addresses returns the IP addresses that the API shows for the task. As in Marathon, an unreachable task shows none.
@@ -232,6 +235,14 @@ type Instance struct {
 	// IsStartHidden is set while the current launch is a new task of an upgrade that cannot serve yet. The list of all apps
 	// then shows it as TASK_STARTING instead of TASK_RUNNING, so that load balancers skip it.
 	IsStartHidden bool
+}
+
+// LaunchedVersion returns the version of the instance's latest launch, or 0 if it has no tasks.
+func (i *Instance) LaunchedVersion() Timestamp {
+	if len(i.Tasks) == 0 {
+		return 0
+	}
+	return cmp.Or(i.Tasks[0].Version, i.Version)
 }
 
 // ResetLaunch clears the fields that describe the previous launch. Call it only on a clone.

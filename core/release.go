@@ -1,5 +1,7 @@
 package core
 
+import "cmp"
+
 // StableVersions records the last two versions of an app or pod that worked. A zero version means that there is none.
 type StableVersions struct {
 	Stable   Timestamp `json:"stable,omitzero"`
@@ -7,6 +9,18 @@ type StableVersions struct {
 	// TrialEndsAt is set if Stable was rolled out without a healthy time. A failure before that time restores BeforeTrial.
 	TrialEndsAt Timestamp       `json:"trialEndsAt,omitzero"`
 	BeforeTrial *StableVersions `json:"beforeTrial,omitempty"`
+	// Halt records the last release that ended halfway. It applies only as long as state.View.HaltOf returns it.
+	Halt *Halt `json:"halt,omitempty"`
+}
+
+// Halt is the record of a release that has ended without success or rollback, because it failed on persistent volumes or a user
+// stopped it. Its candidate remains the current definition, but no further instance starts with it. It is immutable once stored.
+type Halt struct {
+	// ReleaseFailure names the candidate by its LastConfigChangeAt. After a stop, it has evidence only if an instance had a fault.
+	ReleaseFailure
+	At     Timestamp `json:"at"`
+	By     Author    `json:"by,omitzero"`      // the user who stopped the release, or the server
+	Reason string    `json:"reason,omitempty"` // why the server halted the release; empty after a stop
 }
 
 // Covers reports whether the current definition of the spec is stable. Scaling does not affect the result.
@@ -39,6 +53,9 @@ type Release struct {
 	Baseline
 	State  ReleaseState   `json:"state"`
 	Policy RollbackPolicy `json:"policy,omitzero"`
+	// HaltPolicy replaces Policy for a spec with persistent volumes, whose data the candidate may have migrated. A failure then
+	// halts the release and restores nothing. It has no timeout, because a rollout that waits spreads nothing.
+	HaltPolicy RollbackPolicy `json:"haltPolicy,omitzero"`
 	// Canary is set until the promotion if the candidate needs one. It is nil in the state Rolling.
 	Canary *Canary `json:"canary,omitempty"`
 	// WaitsFor lists the nearest dependencies that were part of the request. A group represents all of its apps.
@@ -60,6 +77,12 @@ type Release struct {
 // Is reports whether the release is in the given state. It returns false for a nil release.
 func (r *Release) Is(state ReleaseState) bool { return r != nil && r.State == state }
 
+// Conditions returns the policy by which the candidate is judged, whether a failure withdraws or halts the release.
+func (r *Release) Conditions() RollbackPolicy { return cmp.Or(r.Policy, r.HaltPolicy) }
+
+// HaltsOnFailure reports whether a failure halts the release instead of withdrawing it. It returns false for a nil release.
+func (r *Release) HaltsOnFailure() bool { return r != nil && r.HaltPolicy.IsEnabled() }
+
 // NeedsPromotion reports whether the candidate has yet to be promoted. It returns false for a nil release.
 func (r *Release) NeedsPromotion() bool { return r != nil && r.Canary != nil }
 
@@ -78,8 +101,10 @@ type RollbackPolicy struct {
 	TimeoutSeconds int `json:"timeout,omitempty"`
 	HealthySeconds int `json:"healthy,omitempty"` // time that a new instance must stay healthy before it counts
 	// IsDefault marks a policy that a client requests on its own initiative. It does not apply to specs that have a label for
-	// rollbacks, have persistent volumes or lack a stable version.
+	// rollbacks or lack a stable version. For a spec with persistent volumes, it becomes Release.HaltPolicy.
 	IsDefault bool `json:"-"`
+	// OverridesHealthyTime marks a default policy whose healthy time the user has stated. That time also applies beside a label.
+	OverridesHealthyTime bool `json:"-"`
 }
 
 // IsEnabled reports whether the policy requests an automatic rollback.

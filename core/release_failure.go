@@ -1,7 +1,7 @@
 package core
 
-// ReleaseFailure records the evidence for an automatic rollback. The rollback stops the instances of the candidate, and a failover
-// loses the results of their checks, so nothing else can explain the failure later. It is immutable once stored.
+// ReleaseFailure records the evidence for an automatic rollback or a halt. A rollback stops the instances of the candidate, and a
+// failover loses the results of their checks, so nothing else can explain the failure later. It is immutable once stored.
 type ReleaseFailure struct {
 	// Spec is the app or pod that failed. It can be a dependency in another deployment.
 	Spec PathID `json:"spec"`
@@ -9,8 +9,10 @@ type ReleaseFailure struct {
 	Candidate Timestamp `json:"candidate,omitzero"`
 	// Predecessor is set if Spec has served worse than the app or pod that it replaces. The reason then starts with Spec.
 	Predecessor PathID `json:"predecessor,omitempty"`
-	// RestoredAt is the version of the tree that the rollback created.
-	RestoredAt Timestamp `json:"restoredAt"`
+	// RestoredAt is the version of the tree that the rollback created. After a halt, that version restores only other specs.
+	RestoredAt Timestamp `json:"restoredAt,omitzero"`
+	// IsRestart is set if the candidate has the same configuration as the version before it. No rollback can then restore anything.
+	IsRestart bool `json:"restart,omitempty"`
 
 	// Launch describes one launch of the candidate at the time of the rollback, or is nil if there was none. Unless it has
 	// failed, it was still active then.

@@ -17,6 +17,7 @@ const (
 	StatusWaiting   Status = "Waiting"   // no agent can take an instance
 	StatusStalled   Status = "Stalled"   // the deployment has stopped making progress on this app or pod
 	StatusBlocked   Status = "Blocked"   // another app, a secret or the engine must allow it first
+	StatusHalted    Status = "Halted"    // a release has failed or was stopped halfway, and its version does not spread
 	StatusOutdated  Status = "Outdated"  // instances run an old version, and no deployment is replacing them
 	StatusUnstable  Status = "Unstable"  // all instances run or start, but tasks have recently failed several times
 	StatusCanary    Status = "Canary"    // the canaries are ready to promote
@@ -38,7 +39,7 @@ const (
 
 // Statuses lists the statuses of apps and pods from worst to best.
 var Statuses = []Status{StatusFailing, StatusUnhealthy, StatusUnknown, StatusWaiting, StatusStalled, StatusBlocked,
-	StatusOutdated, StatusUnstable, StatusCanary, StatusDeploying, StatusMaintenance, StatusRunning, StatusSuspended}
+	StatusHalted, StatusOutdated, StatusUnstable, StatusCanary, StatusDeploying, StatusMaintenance, StatusRunning, StatusSuspended}
 
 // Tone is the category of a status. It selects the color and the symbol in the web UI and on the command line.
 type Tone string
@@ -56,7 +57,7 @@ func (s Status) Tone() Tone {
 	switch s {
 	case StatusFailing, StatusUnhealthy, StatusUnreachable:
 		return ToneBroken
-	case StatusUnknown, StatusWaiting, StatusStalled, StatusBlocked, StatusOutdated, StatusUnstable, StatusCanary:
+	case StatusUnknown, StatusWaiting, StatusStalled, StatusBlocked, StatusHalted, StatusOutdated, StatusUnstable, StatusCanary:
 		return ToneHeld
 	case StatusDeploying, StatusStarting, StatusStopping:
 		return ToneProgress

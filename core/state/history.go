@@ -86,12 +86,16 @@ func (v *View) EndedDeploymentsOf(spec core.PathID) iter.Seq[*core.EndedDeployme
 func (v *View) LastRolledBack(current core.RunSpec) (*core.EndedDeployment, bool) {
 	id, configuredAt := current.SpecID(), current.SpecVersionInfo().LastConfigChangeAt
 	for d := range v.EndedDeploymentsOf(id) {
+		c, _ := d.ChangeOf(id)
+		if d.Result == core.ResultHalted { // A halt restores only the specs that needed the halted one.
+			return d, configuredAt == d.Failure.RestoredAt || (c.IsDeferred && configuredAt < d.Failure.RestoredAt)
+		}
 		if d.Failure != nil {
 			return d, configuredAt <= d.Failure.RestoredAt
 		}
 
 		// An independent spec continues after the failure of another one, and can still succeed.
-		if c, _ := d.ChangeOf(id); c.To == configuredAt && d.Result == core.ResultDone && d.By.Client != core.ClientServer {
+		if c.To == configuredAt && d.Result == core.ResultDone && d.By.Client != core.ClientServer {
 			break
 		}
 	}

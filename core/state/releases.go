@@ -79,6 +79,21 @@ func (v *View) StableSpec(id core.PathID) (core.RunSpec, bool) {
 	return v.SpecAt(id, versions.Stable)
 }
 
+// HaltOf returns the record of the halted or stopped release whose candidate is the current definition of a spec, or nil.
+func (v *View) HaltOf(id core.PathID) *core.Halt {
+	versions := v.Stable(id)
+	if versions.Halt == nil || v.Release(id) != nil {
+		return nil
+	}
+
+	// An older server keeps the record when it deploys the spec, so the record alone proves nothing.
+	current, exists := v.Spec(id)
+	if !exists || versions.Covers(current) || current.SpecVersionInfo().LastConfigChangeAt != versions.Halt.Candidate {
+		return nil
+	}
+	return versions.Halt
+}
+
 // PutStable stores the versions of a spec that worked. The zero value deletes the record.
 func (s *State) PutStable(id core.PathID, versions core.StableVersions) {
 	switch {

@@ -72,6 +72,7 @@ type taskRow struct {
 	Status    *statusRow       `json:"st,omitempty"`
 	Ports     []int            `json:"p,omitempty"`
 	IPs       []core.IPAddress `json:"ip,omitempty"`
+	Version   int64            `json:"v,omitempty"` // milliseconds since the epoch
 }
 
 type statusRow struct {
@@ -221,6 +222,7 @@ func taskToRow(i *core.Instance, t *core.Task) taskRow {
 		Started: toOffset(t.StartedAt, i.Since),
 		Ports:   t.HostPorts,
 		IPs:     t.IPs,
+		Version: int64(t.Version),
 	}
 
 	if t.Container != core.AppContainer {
@@ -385,6 +387,7 @@ func (r *taskRow) toTask(i *core.Instance) (core.Task, error) {
 		StartedAt: fromOffset(r.Started, i.Since),
 		HostPorts: r.Ports,
 		IPs:       r.IPs,
+		Version:   core.Timestamp(r.Version),
 	}
 
 	if t.Container == "" {
