@@ -9,6 +9,10 @@ type JobRelease struct {
 	Version  Timestamp `json:"version,omitzero"`
 	Previous *Job      `json:"previous,omitempty"`
 
+	// Staged is the definition that waits for a release. Version 0.1.0 keeps this field without reading it, so it cannot save the
+	// job too early.
+	Staged *PendingJob `json:"staged,omitempty"`
+	// Pending is the form in which version 0.1.0 stores such a definition. A new leader copies it to Staged.
 	Pending *PendingJob `json:"pending,omitempty"`
 	// Discarded is the reason why the latest pending definition was not saved. The job's next deployment clears it.
 	Discarded string `json:"discarded,omitempty"`
@@ -40,8 +44,14 @@ type PendingJob struct {
 	Job      *Job        `json:"job"` // its first edit describes the change
 	Counters JobCounters `json:"counters,omitzero"`
 	Scope    Scope       `json:"scope,omitempty"` // see JobState.Scope
-	Version  Timestamp   `json:"version"`         // of the release
-	Awaits   []ConfigRef `json:"awaits"`          // the configurations that must become stable
+	Version  Timestamp   `json:"version"`         // becomes JobRelease.Version
+
+	// Record is the version of the first ReleaseRecord with this definition. Later records that list the job share the definition.
+	Record Timestamp `json:"record,omitzero"`
+	// Replaces is the version of the stored job, or 0 if there is none. It reveals the changes that an older leader has made.
+	Replaces Timestamp `json:"replaces,omitzero"`
+
+	Awaits []ConfigRef `json:"awaits,omitempty"` // the configurations that must become stable; only in JobRelease.Pending
 }
 
 // Prerequisites returns the jobs that must exist for the job to work: its parents, or the jobs that its steps run.

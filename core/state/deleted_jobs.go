@@ -62,7 +62,10 @@ func (v *View) LastDeletedJobAt(id core.PathID) (last *core.DeletedJob, found bo
 // deleted apps, pods and groups.
 func (v *View) DeletedJobAt(id core.PathID) (*core.DeletedJob, bool) {
 	deleted, found := v.LastDeletedJobAt(id)
-	if !found || v.JobRelease(deleted.Job.Key).Pending != nil {
+	if !found {
+		return nil, false
+	}
+	if r := v.JobRelease(deleted.Job.Key); r.Staged != nil || r.Pending != nil {
 		return nil, false
 	}
 

@@ -32,13 +32,18 @@ func checkJobRelease(r *core.JobRelease) error {
 		}
 	}
 
-	if r.Pending == nil {
-		return nil
+	for _, p := range []*core.PendingJob{r.Staged, r.Pending} {
+		if p == nil {
+			continue
+		}
+		if p.Job == nil {
+			return errors.New("pending job has no definition")
+		}
+		if err := checkJob(p.Job); err != nil {
+			return err
+		}
 	}
-	if r.Pending.Job == nil {
-		return errors.New("pending job has no definition")
-	}
-	return checkJob(r.Pending.Job)
+	return nil
 }
 
 // JobRelease returns a copy of the release record of a job. Only its key is set if there is no such record.

@@ -52,6 +52,7 @@ type jobTables struct {
 	steps    ordered.Map[string, *core.StepRun]
 	elements ordered.Map[string, *core.Run]
 	releases ordered.Map[core.JobKey, *core.JobRelease]
+	records  releaseRecords
 	deleted  deletedJobs
 	totals   JobTotals
 }
@@ -73,6 +74,7 @@ func (t *jobTables) copy() jobTables {
 		steps:    ordered.Copy(&t.steps),
 		elements: ordered.Copy(&t.elements),
 		releases: ordered.Copy(&t.releases),
+		records:  t.records.copy(),
 		deleted:  t.deleted.copy(),
 		totals:   t.totals,
 	}

@@ -34,8 +34,8 @@ type accounting struct {
 // ownerOf returns the path that a row is charged to. It also returns the bytes of memory that the row requires in
 // addition to its own size.
 //
-// The owner is empty for three kinds of rows that are not charged. Small rows of fixed size are negligible. The number
-// of finished deployments has its own limit. Instances are charged in advance through their spec (see InstancesSize).
+// The owner is empty for three kinds of rows that are not charged. Small rows of fixed size are negligible. Finished
+// deployments and releases have their own limits. Instances are charged in advance through their spec (see InstancesSize).
 func ownerOf(value any) (owner core.PathID, reserved int) {
 	switch v := value.(type) {
 	case core.RunSpec:
@@ -56,6 +56,10 @@ func ownerOf(value any) (owner core.PathID, reserved int) {
 		return v.Key.Path(), jobPatternBytes(v)
 	case *core.JobRelease:
 		return v.Key.Path(), 0
+	case *core.ReleaseRecord:
+		if !v.Phase.HasEnded() {
+			return v.Group, 0
+		}
 	case *core.StepRun:
 		return core.JobKey(core.PathID(v.Run).Parent()).Path(), 0
 	case *core.Run:

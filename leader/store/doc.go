@@ -16,6 +16,7 @@ All keys are below "<prefix>/v1/". keys.go builds and parses them.
 	instances/<safe path>/<uuid> an instance with its tasks, about 290 bytes of JSON (instance.go)
 	deployments/<uuid>  failures/<safe path>  health/<safe path>/<uuid>  drains/<agent id>  framework-id
 	stable/<safe path>  releases/<safe path>  failed-deployments/<uuid>      see core/release.go
+	release-records/<time>       the apps, jobs and deletions of one request; see core/release_record.go
 	ended-canaries/<safe path>@<time>      see core/canary.go
 	compatibility/version        the Marathon release that the cluster imitates; 1.11 if absent
 	safe-mode/mass-loss[-engine] exists while more than half of the instances of an engine are missing

@@ -50,7 +50,7 @@ func (a *Archive) withJobs(current map[string][]byte) map[string][]byte {
 func survivesTakeover(key string, value []byte) bool {
 	row := strings.TrimPrefix(key, dirParts)
 	isInJobTable := isInTable(row, state.TableJob, state.TableJobVersion, state.TableJobState, state.TableJobRelease,
-		state.TableRun, state.TableStep)
+		state.TableReleaseRecord, state.TableRun, state.TableStep)
 	belongsToJob := isInJobTable || isInstanceOfRun(key, value)
 	return belongsToJob || isInTable(row, state.TableSecret) || strings.HasPrefix(key, keyFramework)
 }
