@@ -47,12 +47,12 @@ type writer struct {
 	leaseUntil time.Time // no other server can become the leader before this time
 
 	mu        sync.Mutex
-	toCreate  map[string]*creation   // pods to create, by name
-	postponed map[string]time.Time   // time of the first rejection of each pod in toCreate that has had one
-	overQuota map[string]*creation   // for each app, the entry of toCreate with the oldest configuration that a quota has rejected
-	toDelete  map[string]deletion    // pods to delete, by name
-	requests  map[string]requestFunc // other writes, by description
-	done      sync.Cond              // signaled when a write finishes or is abandoned
+	toCreate  map[string]*creation    // pods to create, by name
+	postponed map[string]time.Time    // time of the first rejection of each pod in toCreate that has had one
+	overQuota map[string]*creation    // for each app, the entry of toCreate with the oldest configuration that a quota has rejected
+	toDelete  map[string]deletion     // pods to delete, by name
+	requests  map[string]*requestFunc // other writes, by description
+	done      sync.Cond               // signaled when a write finishes or is abandoned
 }
 
 // requestFunc is a write that can be retried.
@@ -85,7 +85,7 @@ func newWriter(d *Driver) *writer {
 		postponed:       make(map[string]time.Time),
 		overQuota:       make(map[string]*creation),
 		toDelete:        make(map[string]deletion),
-		requests:        make(map[string]requestFunc),
+		requests:        make(map[string]*requestFunc),
 	}
 	w.done.L = &w.mu
 	return w
@@ -182,7 +182,7 @@ func (w *writer) fetchPod(name string) {
 // enqueue queues a write, replacing any pending write with the same description. Failures are logged.
 func (w *writer) enqueue(desc string, request requestFunc) {
 	w.mu.Lock()
-	w.requests[desc] = request
+	w.requests[desc] = &request
 	w.mu.Unlock()
 	w.requestQueue.Add(desc)
 }
@@ -197,7 +197,7 @@ func (w *writer) runRequest(desc string) error {
 
 	ctx, cancel := context.WithTimeout(w.d.ctx, writeTimeout)
 	defer cancel()
-	err := request(ctx)
+	err := (*request)(ctx)
 	if err != nil {
 		w.d.cfg.Log.Warn("Kubernetes request failed", zap.String("request", desc), zap.Error(err))
 		if !isFinal(err) && !apierrors.IsNotFound(err) {
@@ -207,7 +207,9 @@ func (w *writer) runRequest(desc string) error {
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	delete(w.requests, desc)
+	if w.requests[desc] == request { // otherwise, a replacement was queued in the meantime
+		delete(w.requests, desc)
+	}
 	w.done.Broadcast()
 	return nil
 }

@@ -98,3 +98,17 @@ func TestSlowWriteEndsWithLeadership(t *testing.T) {
 		}
 	})
 }
+
+func TestRequestThatReplacesARunningOneIsNotLost(t *testing.T) {
+	w := newWriter(New(*fixedResponseConfig(t, `{}`, http.Header{}, func(*http.Request) {}), nil))
+	hasRun := false
+	w.enqueue("write", func(context.Context) error {
+		w.enqueue("write", func(context.Context) error { hasRun = true; return nil })
+		return nil
+	})
+
+	err := errors.Join(w.runRequest("write"), w.runRequest("write"))
+	if err != nil || !hasRun || len(w.requests) > 0 {
+		t.Errorf("the replacement has run: %t, with the error %v and %d pending requests; want it to run", hasRun, err, len(w.requests))
+	}
+}
