@@ -182,20 +182,7 @@ func (m *manifest) workload(replicas *int32, t corev1.PodTemplateSpec, claims []
 		}
 	}
 
-	percent := func(share core.Num) *intstr.IntOrString {
-		return new(intstr.FromString(fmt.Sprintf("%d%%", int(math.Round(float64(share)*100)))))
-	}
-	u := m.spec.UpgradePolicy()
-	surge := percent(u.MaximumOverCapacity)
-	unavailable := percent(1 - u.MinimumHealthCapacity)
-	if surge.StrVal == "0%" && unavailable.StrVal == "0%" { // Marathon allows one extra instance in this case
-		surge = new(intstr.FromInt32(1))
-	}
-
-	strategy := appsv1.DeploymentStrategy{
-		Type:          appsv1.RollingUpdateDeploymentStrategyType,
-		RollingUpdate: &appsv1.RollingUpdateDeployment{MaxSurge: surge, MaxUnavailable: unavailable},
-	}
+	strategy := appsv1.DeploymentStrategy{Type: appsv1.RollingUpdateDeploymentStrategyType, RollingUpdate: rollingUpdate(m.spec)}
 	if core.StopsBeforeMoving(m.spec) { // A rolling update starts the new pod while the old pod is still terminating.
 		strategy = appsv1.DeploymentStrategy{Type: appsv1.RecreateDeploymentStrategyType}
 	}
@@ -205,6 +192,30 @@ func (m *manifest) workload(replicas *int32, t corev1.PodTemplateSpec, claims []
 		ObjectMeta: meta,
 		Spec:       appsv1.DeploymentSpec{Replicas: replicas, Selector: selector, Template: t, Strategy: strategy},
 	}
+}
+
+// rollingUpdate returns the limits of an update, which keep at least as many instances available as Marathon does.
+func rollingUpdate(spec core.RunSpec) *appsv1.RollingUpdateDeployment {
+	const tolerance = 1e-9 // 1 - 0.9 is slightly less than 0.1.
+	policy := spec.UpgradePolicy()
+	surge := int(math.Round(float64(policy.MaximumOverCapacity) * 100))
+	unavailable := int(float64(1-policy.MinimumHealthCapacity)*100 + tolerance)
+	update := &appsv1.RollingUpdateDeployment{
+		MaxSurge:       new(intstr.FromString(fmt.Sprintf("%d%%", surge))),
+		MaxUnavailable: new(intstr.FromString(fmt.Sprintf("%d%%", unavailable))),
+	}
+
+	lowestCount := spec.InstanceCount()
+	if core.IsAutoscaled(spec) {
+		scaling, _ := core.AutoscalePolicyOf(spec)
+		lowestCount = min(lowestCount, scaling.Min)
+	}
+
+	// If both limits round to zero, Marathon starts one extra instance, whereas Kubernetes would stop one.
+	if surge == 0 && max(lowestCount, 1)*unavailable < 100 {
+		update.MaxSurge = new(intstr.FromInt32(1))
+	}
+	return update
 }
 
 // disruptionBudget returns a budget that allows as many unavailable pods as the upgrade strategy does, and at least one.
