@@ -33,12 +33,24 @@ func ToDirectory(c *translate.Options, dir string, specs []Item, options *Settin
 		return nil, err
 	}
 
+	groups := map[string]bool{}
 	for _, m := range e.manifests {
 		if err := m.writeFile(dir); err != nil {
 			return nil, err
 		}
+		groups[m.group()] = true
 	}
-	return e.missing(), e.writeDNSFile(dir)
+	if err := e.writeDNSFile(dir); err != nil {
+		return nil, err
+	}
+
+	// The root comes last, because it lists only the directories that have a kustomization.
+	for group := range groups {
+		if err := updateKustomization(filepath.Join(dir, group)); err != nil {
+			return nil, err
+		}
+	}
+	return e.missing(), updateKustomization(dir)
 }
 
 // group returns the name of the definition's top-level group, or "" if it is in no group.
@@ -72,7 +84,7 @@ func (m *manifest) groupNamespace() string {
 // Secrets, and a tool that prunes the export must not delete them.
 var reservedNamespace = regexp.MustCompile(`^(default|kube-.*|stadion|stadion-.*)$`)
 
-// writeFile writes the file of a definition, and updates the kustomizations that lead to it.
+// writeFile writes the file of a definition, and that of its namespace.
 func (m *manifest) writeFile(root string) error {
 	dir := filepath.Join(root, m.group())
 	if m.namespace != m.Namespace {
@@ -89,14 +101,7 @@ func (m *manifest) writeFile(root string) error {
 	if err := m.write(&out, m.namespace); err != nil {
 		return err
 	}
-	if err := writePrivateFile(filepath.Join(dir, m.fileName()), out.Bytes()); err != nil {
-		return err
-	}
-
-	if err := updateKustomization(dir); err != nil {
-		return err
-	}
-	return updateKustomization(root)
+	return writePrivateFile(filepath.Join(dir, m.fileName()), out.Bytes())
 }
 
 func (m *manifest) fileName() string {
@@ -106,7 +111,7 @@ func (m *manifest) fileName() string {
 	return m.name + ".yaml"
 }
 
-// writeDNSFile writes the DNS rules and lists them in the kustomization.
+// writeDNSFile writes the DNS rules, and keeps those of earlier exports.
 func (e *export) writeDNSFile(root string) error {
 	path := filepath.Join(root, dnsFile)
 	var earlier corev1.ConfigMap
@@ -114,10 +119,7 @@ func (e *export) writeDNSFile(root string) error {
 		return err
 	}
 
-	if err := writeObjectFile(path, e.Namespace, e.dnsConfigMap(earlier.Data[dnsConfigMapKey])); err != nil {
-		return err
-	}
-	return updateKustomization(root)
+	return writeObjectFile(path, e.Namespace, e.dnsConfigMap(earlier.Data[dnsConfigMapKey]))
 }
 
 // readYAMLFile decodes a file into value. A missing file leaves the value unchanged.
