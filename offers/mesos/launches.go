@@ -190,6 +190,12 @@ func abbreviateCommand(c *mesos.CommandInfo) string {
 	return "[" + shorten(c.GetValue()+", "+strings.Join(c.Arguments, ", ")) + "]"
 }
 
+// hasCustomExecutor reports whether a task names an executor of its own. ClusterD 1.12 also lists the built-in executor, which has the
+// task's ID.
+func hasCustomExecutor(t *mesos.Task) bool {
+	return t.ExecutorID.GetValue() != "" && t.ExecutorID.Value != t.TaskID.Value
+}
+
 // describeLaunch combines a task with its executor, which may be nil.
 func describeLaunch(t *mesos.Task, executor *mesos.ExecutorInfo) Launch {
 	command := executor.GetCommand()
@@ -207,8 +213,7 @@ func describeLaunch(t *mesos.Task, executor *mesos.ExecutorInfo) Launch {
 		"command":      start,
 	}
 
-	hasCustomExecutor := t.ExecutorID.GetValue() != "" && t.ExecutorID.Value != t.TaskID.Value
-	if hasCustomExecutor {
+	if hasCustomExecutor(t) {
 		parts["container"] = executor.GetContainer()
 		parts["command"] = strings.TrimSpace(command.GetValue())
 		parts["executor"] = "custom"

@@ -125,7 +125,7 @@ func differsFrom(t *mesos.Task, spec core.RunSpec) bool {
 	}
 	usedImage := cmp.Or(t.Container.GetDocker().GetImage(), t.Container.GetMesos().GetImage().GetDocker().GetName())
 	// With a custom executor, the container belongs to the executor, so the task shows no image.
-	hasOtherImage := t.ExecutorID == nil && usedImage != image
+	hasOtherImage := !hasCustomExecutor(t) && usedImage != image
 
 	labels := map[string]string{}
 	for _, label := range t.Labels.GetLabels() {

@@ -39,3 +39,19 @@ func TestLaunchedTaskMatchesOnlyItsConfiguration(t *testing.T) {
 		}
 	}
 }
+
+// ClusterD 1.12 lists the built-in executor of a task, under the task's ID.
+func TestImageIsComparedUnlessTheExecutorIsCustom(t *testing.T) {
+	app := &core.App{ID: "/web", Container: &core.Container{Docker: &core.Docker{Image: "web:1"}}}
+	for executor, want := range map[string]bool{"": true, "web.1": true, "marathon-web.1": false} {
+		task := &mesos.Task{TaskID: mesos.TaskID{Value: "web.1"},
+			Container: &mesos.ContainerInfo{Docker: &mesos.ContainerInfo_DockerInfo{Image: "web:2"}}}
+		if executor != "" {
+			task.ExecutorID = &mesos.ExecutorID{Value: executor}
+		}
+
+		if got := differsFrom(task, app); got != want {
+			t.Errorf("with the executor %q, differsFrom() = %t, want %t", executor, got, want)
+		}
+	}
+}
