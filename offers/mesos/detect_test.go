@@ -238,21 +238,6 @@ func TestMovedZooKeeperIsFound(t *testing.T) {
 	}
 }
 
-func TestMissingNameOfZooKeeperIsSkipped(t *testing.T) {
-	lookUp := func(_ context.Context, name string) ([]string, error) {
-		if name == "gone" {
-			return nil, errors.New("no such host")
-		}
-		return []string{"127.0.0.2", "::1"}, nil
-	}
-	if got, err := resolveServers([]string{"gone:1", "zk:2"}, lookUp); fmt.Sprint(got) != "[127.0.0.2:2 [::1]:2]" {
-		t.Errorf("resolveServers() = %v, %v, want both addresses of zk", got, err)
-	}
-	if got, err := resolveServers([]string{"gone:1"}, lookUp); err == nil {
-		t.Errorf("resolveServers(gone) = %v, want an error", got)
-	}
-}
-
 func TestMasterURL(t *testing.T) {
 	cases := []struct {
 		data   string

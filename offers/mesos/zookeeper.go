@@ -1,28 +1,22 @@
 package mesos
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
-	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/go-zookeeper/zk"
 	"go.uber.org/zap"
 
-	"stadion/core/dial"
+	"stadion/core/zksession"
 )
-
-// zkLookupTimeout limits the lookup of the servers' names.
-const zkLookupTimeout = 3 * time.Second
 
 // ZooKeeper is the part of a ZooKeeper session that the driver needs. *zk.Conn implements it.
 type ZooKeeper interface {
@@ -31,21 +25,9 @@ type ZooKeeper interface {
 	Close()
 }
 
-// discardLogger discards the log messages of the ZooKeeper client. By default, they go to stderr, and they contain
-// little more than server addresses.
-type discardLogger struct{}
-
-func (discardLogger) Printf(string, ...any) {}
-
 // openZooKeeper opens a session without waiting for the connection.
 func openZooKeeper(servers []string, user, password string) (ZooKeeper, error) {
-	addresses, err := resolveServers(servers, dial.LookupHost)
-	if err != nil {
-		return nil, fmt.Errorf("connect to ZooKeeper %s: %w", strings.Join(servers, ","), err)
-	}
-
-	conn, _, err := zk.Connect(addresses, zkSessionTimeout, zk.WithLogger(discardLogger{}), zk.WithLogInfo(false),
-		zk.WithDialer(dialWithDeadline(zkSessionTimeout)))
+	conn, _, err := zksession.Open(servers, zkSessionTimeout)
 	if err != nil {
 		return nil, fmt.Errorf("connect to ZooKeeper %s: %w", strings.Join(servers, ","), err)
 	}
@@ -54,32 +36,6 @@ func openZooKeeper(servers []string, user, password string) (ZooKeeper, error) {
 		return conn, nil
 	}
 	return &digestSession{Conn: conn, credentials: []byte(user + ":" + password)}, nil
-}
-
-// resolveServers returns the addresses of the servers. Unlike the ZooKeeper client, it fails only if no name can be resolved, because
-// a name can be missing while its machine is being replaced.
-func resolveServers(servers []string, lookUp func(context.Context, string) ([]string, error)) ([]string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), zkLookupTimeout)
-	defer cancel()
-
-	found, errs := make([][]string, len(servers)), make([]error, len(servers))
-	var lookups sync.WaitGroup
-	for n, server := range servers {
-		lookups.Go(func() {
-			host, port, _ := net.SplitHostPort(server) // The master's URL has been validated.
-			var ips []string
-			ips, errs[n] = lookUp(ctx, host)
-			for _, ip := range ips {
-				found[n] = append(found[n], net.JoinHostPort(ip, port))
-			}
-		})
-	}
-	lookups.Wait()
-
-	if addresses := slices.Concat(found...); len(addresses) > 0 {
-		return addresses, nil
-	}
-	return nil, cmp.Or(errs...)
 }
 
 // digestSession sends its credentials before each listing until ZooKeeper has accepted them. The client resends credentials
@@ -98,39 +54,6 @@ func (s *digestSession) ChildrenW(path string) ([]string, *zk.Stat, <-chan zk.Ev
 		s.isAccepted.Store(true)
 	}
 	return s.Conn.ChildrenW(path)
-}
-
-// dialWithDeadline returns a dialer whose connections cap every read and write deadline at the given limit from now.
-// The cap matters if a server accepts connections but is not ready. Without it, the client would wait seven session
-// timeouts for that server before trying the next server.
-func dialWithDeadline(limit time.Duration) zk.Dialer {
-	return func(network, address string, timeout time.Duration) (net.Conn, error) {
-		conn, err := net.DialTimeout(network, address, timeout)
-		if err != nil {
-			return nil, err
-		}
-		return deadlineConn{conn, limit}, nil
-	}
-}
-
-type deadlineConn struct {
-	net.Conn
-	limit time.Duration
-}
-
-func (c deadlineConn) capped(t time.Time) time.Time {
-	if latest := time.Now().Add(c.limit); t.After(latest) {
-		return latest
-	}
-	return t
-}
-
-func (c deadlineConn) SetReadDeadline(t time.Time) error {
-	return c.Conn.SetReadDeadline(c.capped(t))
-}
-
-func (c deadlineConn) SetWriteDeadline(t time.Time) error {
-	return c.Conn.SetWriteDeadline(c.capped(t))
 }
 
 // infoPrefix is the name prefix of the znodes in which masters register. A sequence number follows the prefix, and the

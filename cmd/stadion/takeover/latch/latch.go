@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+
+	"stadion/core/zksession"
 )
 
 const (
@@ -19,7 +21,8 @@ const (
 	rootGroupNode = "/state/group/2/root"
 
 	sessionTimeout = 30 * time.Second
-	connectTimeout = 15 * time.Second
+	// connectTimeout leaves time for a third server, because an ensemble of five works without two.
+	connectTimeout = 3 * zksession.HandshakeTimeout
 )
 
 // Errors returned by PlaceFence and the other write operations.
@@ -47,13 +50,9 @@ type Participant struct {
 // Watch receives one value when a watched node changes or the session is lost.
 type Watch = <-chan zk.Event
 
-type discardLogger struct{}
-
-func (discardLogger) Printf(string, ...any) {}
-
 // Dial opens a session. The session is closed when ctx is canceled, which also interrupts running operations.
 func Dial(ctx context.Context, u URL) (*Latch, error) {
-	conn, events, err := zk.Connect(u.Servers, sessionTimeout, zk.WithLogger(discardLogger{}))
+	conn, events, err := zksession.Open(u.Servers, sessionTimeout)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", u, err)
 	}
