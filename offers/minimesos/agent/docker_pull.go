@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -51,19 +50,7 @@ func (t *task) pullImage(ctx context.Context) error {
 	}
 	defer func() { _ = progress.Close() }()
 
-	messages := json.NewDecoder(progress)
-	for {
-		var m struct{ Error string }
-		err := messages.Decode(&m)
-		switch {
-		case errors.Is(err, io.EOF):
-			return nil
-		case err != nil:
-			return err
-		case m.Error != "":
-			return errors.New(m.Error)
-		}
-	}
+	return progress.Wait(ctx)
 }
 
 // platforms returns the platform that the task's "platform" Docker parameter selects. If the parameter is repeated, the
@@ -108,7 +95,11 @@ func (t *task) registryAuth(domain string) (string, error) {
 	for _, path := range []string{filepath.Join(t.sandbox, ".docker", "config.json"),
 		filepath.Join(t.sandbox, ".dockercfg"), filepath.Join(home, ".docker", "config.json")} {
 		if data, err := os.ReadFile(path); err == nil {
-			return authFrom(data, domain)
+			auth, err := authFrom(data, domain)
+			if err != nil {
+				return "", fmt.Errorf("%s: %w", path, err)
+			}
+			return auth, nil
 		}
 	}
 	return "", nil
@@ -142,10 +133,10 @@ func authFrom(config []byte, domain string) (string, error) {
 	if err := json.Unmarshal(config, &c); err != nil {
 		return "", fmt.Errorf("parsing the Docker configuration: %w", err)
 	}
-	if c.Auths == nil {
-		if err := json.Unmarshal(config, &c.Auths); err != nil {
-			return "", fmt.Errorf("parsing the Docker configuration: %w", err)
-		}
+
+	// A file without that key has either the older format, or only settings such as "credsStore" and hence no credentials.
+	if c.Auths == nil && json.Unmarshal(config, &c.Auths) != nil {
+		return "", nil
 	}
 
 	for server, auth := range c.Auths {

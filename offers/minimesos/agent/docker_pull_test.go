@@ -166,3 +166,11 @@ func TestSecretsStayInTheirDirectory(t *testing.T) {
 		}
 	}
 }
+
+func TestConfigurationWithoutCredentialsAllowsPublicImages(t *testing.T) {
+	for _, config := range []string{`{}`, `{"credsStore": "ecr-login"}`, `{"credHelpers": {"example.com": "pass"}, "detachKeys": "ctrl-e"}`} {
+		if auth, err := authFrom([]byte(config), "docker.io"); auth != "" || err != nil {
+			t.Errorf("authFrom(%s) = %q, %v; want no credentials and no error", config, auth, err)
+		}
+	}
+}
