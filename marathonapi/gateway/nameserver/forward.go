@@ -143,6 +143,10 @@ func (f *forwarder) queryServers(ctx context.Context, q query) (*dns.Msg, error)
 		case err != nil:
 			errs = append(errs, fmt.Errorf("query %s: %w", f.servers[i], err))
 		case isResolved(response):
+			// The server that has failed may know the name. Without an SOA record, nobody caches a negative response (RFC 2308).
+			if i > 0 {
+				response.Ns = slices.DeleteFunc(response.Ns, func(record dns.RR) bool { return record.Header().Rrtype == dns.TypeSOA })
+			}
 			return response, nil
 		default:
 			rejection = response

@@ -296,3 +296,23 @@ func TestCacheEvictsLeastRecentlyUsed(t *testing.T) {
 		t.Errorf("the full cache has %d entries, want only the most recently used ones", len(c.entries))
 	}
 }
+
+// One failure of the internal resolver must not hide a name that the fallback does not know.
+func TestFallbacksNegativeResponseIsNotCached(t *testing.T) {
+	var queries atomic.Int32
+	internal := startUpstream(t, func(request *dns.Msg) *dns.Msg {
+		if queries.Add(1) == 1 {
+			return new(dns.Msg).SetRcode(request, dns.RcodeServerFailure)
+		}
+		return replyWith("db.corp.test. 60 A 192.0.2.1")(request)
+	})
+	fallback := startUpstream(t, replyWith("test. 300 SOA ns.test. admin.test. 1 1 1 1 300"))
+	s := startServer(t, Config{Resolvers: []string{internal, fallback}}, nil)
+
+	if first := s.respond(newRequest("A db.corp.test"), loopback, true); len(first.Ns) > 0 {
+		t.Errorf("the first response has the authority %v, which lets the client cache it", first.Ns)
+	}
+	if got := summarize(s.respond(newRequest("A db.corp.test"), loopback, true)); got != "192.0.2.1" {
+		t.Errorf("the second query resolves to %q, want 192.0.2.1", got)
+	}
+}
