@@ -14,6 +14,8 @@ import (
 // T-11, T-16, T-23: Labels and template lines set the backend, and everything else is reported.
 func TestBackendSettings(t *testing.T) {
 	closed := func(b *Backend) { b.DenyAll = true }
+	reuses := func(b *Backend) { b.Reuse = ReuseAllowed }
+	forbidsReuse := func(b *Backend) { b.Reuse = ReuseForbidden }
 	removesA := func(b *Backend) { b.RequestHeaders = []HeaderRule{{"del", "A", ""}} }
 	const head, server = "0_BACKEND_HEAD=", "0_BACKEND_SERVER_OPTIONS="
 	for _, c := range []struct {
@@ -54,6 +56,20 @@ func TestBackendSettings(t *testing.T) {
 		}, ""},
 		{head + "http-request set-header A %[src]", removesA, "only fixed"},
 		{head + "http-request set-header A b if x", removesA, "without a condition"},
+		{head + "option http-keep-alive", reuses, ""},
+		{head + "http-reuse safe", reuses, ""},
+		{head + "option http-server-close\noption http-keep-alive\nhttp-reuse always", reuses, ""},
+		{head + "option http-server-close", forbidsReuse, ""},
+		{head + "no option http-keep-alive", forbidsReuse, ""},
+		{head + "http-reuse never", forbidsReuse, ""},
+		{head + "option httpclose", forbidsReuse, "only to the connections to the app"},
+		{head + "option http-keep-alive\noption http-server-close", forbidsReuse, `"option http-keep-alive" is ignored`},
+		{head + "option http-server-close\nhttp-reuse always", forbidsReuse, `"http-reuse always" is ignored`},
+		{head + "http-reuse never\noption http-keep-alive", forbidsReuse, `because of "http-reuse never"`},
+		{head + "http-reuse sometimes", nil, "is ignored"},
+		{"0_FRONTEND_BACKEND_GLUE=use_backend {backend}\noption http-keep-alive", nil, "only a backend template"},
+		{server + "option http-keep-alive\nserver {serverName} {host_ipv4}:{port} send-proxy",
+			func(b *Backend) { b.SendProxy = true }, "serves only one client"},
 		{head + "option httpchk GET /primary", nil, "runs no health checks"},
 		{head + "http-request deny unless {{ hdr(x-token) hunter2 }}", closed, `hdr(x-token) ..." may restrict`},
 		{head + "redirect scheme https if {{ path_beg /a }}", closed, "may restrict access"},

@@ -68,6 +68,7 @@ type portConfig struct {
 	hasCookieOptions bool
 	isAfterAllowList bool
 	appliedLines     []string
+	reuseLines       []line // see applyReuseLines
 }
 
 // portLabels maps the name of each plain label to the function that parses its trimmed value. If the function returns an

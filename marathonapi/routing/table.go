@@ -176,6 +176,7 @@ type Backend struct {
 	SkipVerify bool   // the certificate of an https target is not verified
 	SendProxy  bool   // connections to targets start with a PROXY protocol header
 	MaxConns   int    // per target; 0 means no limit
+	Reuse      Reuse
 
 	// AllowedNetworks is the allow list of client addresses. An empty list allows all clients. DenyAll is set if the
 	// gateway cannot apply a label that may restrict access.
@@ -208,6 +209,16 @@ type Backend struct {
 	// The timeouts measure inactivity. Zero selects the gateway's default.
 	ServerTimeout, ClientTimeout, TunnelTimeout time.Duration
 }
+
+// Reuse says whether a connection to a target may carry the HTTP/1 requests of several clients.
+type Reuse int8
+
+// The values of Reuse.
+const (
+	ReuseUnset     Reuse = iota // each request gets its own connection from the built-in proxy, whereas Traefik reuses connections
+	ReuseAllowed                // a template line opts in, or the backend comes from Traefik's labels
+	ReuseForbidden              // a template line demands a connection for each request
+)
 
 // Canary is the share of the traffic that the new version of an app receives.
 type Canary struct {

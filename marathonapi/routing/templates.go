@@ -74,7 +74,9 @@ var forms = []form{
 
 	{inBackend | inServiceFrontend, wholeLine(`mode \S+`), (*portConfig).applyMode},
 	{inBackend | inServiceFrontend, wholeLine(`timeout (server|client|tunnel) \S+`), (*portConfig).applyTimeout},
-	{inBackend | inServiceFrontend, wholeLine(`log global|option (redispatch|http-server-close|dontlognull)`), acceptLine},
+	{inBackend | inServiceFrontend, wholeLine(`log global|option (redispatch|dontlognull)`), acceptLine},
+	{inBackend | inServiceFrontend, wholeLine(connectionModePattern), (*portConfig).collectReuseLine},
+	{inBackend, wholeLine(`http-reuse (never|safe|aggressive|always)`), (*portConfig).collectReuseLine},
 	{^inUserList, headerLinePattern, (*portConfig).applyHeaderLine},
 }
 
@@ -148,6 +150,7 @@ func (c *portConfig) applyTemplates() {
 		}
 	}
 
+	c.applyReuseLines()
 	c.checkOmittedLines()
 	for _, name := range slices.Sorted(maps.Keys(c.labels)) {
 		_, isTemplate := templates[name]

@@ -316,6 +316,7 @@ func (p *parser) parseSegment(name string, keys map[string]string, ruleText, ali
 		s.backend.HTTPSRedirect = statusMovedPermanently
 	}
 	s.backend.HasTraefikHeaders = true
+	s.backend.Reuse = ReuseAllowed
 
 	label := cmp.Or(keys[ruleProperty], keys[domainProperty])
 	hosts, paths, err := parseTraefikRule(ruleText)

@@ -7,16 +7,21 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net/netip"
+	"os"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/marathonapi/routing"
 )
 
-// maxAttempts is the number of targets that the proxy tries to connect to for one request or connection.
-const maxAttempts = 3
+// The proxy tries to connect in rounds, for as long as HAProxy does with marathon-lb's "retries 3" and "timeout connect 3s".
+const (
+	targetsPerRound = 4
+	refusedRounds   = 4
+)
 
 var (
 	errNoTargets   = errors.New("no instance is available")
@@ -31,6 +36,7 @@ type backend struct {
 	positions     [2]atomic.Uint64 // round-robin positions, indexed like pool.groups
 	canaryCounter atomic.Uint64
 	queued        atomic.Int64  // the number of requests waiting because all targets are at their connection limit
+	abandoned     atomic.Int64  // the number of running requests whose clients have tired of waiting
 	slotFreed     chan struct{} // wakes one queued request
 	rateLimiter   rateLimiter
 	arrivals      arrivalRate
@@ -210,36 +216,47 @@ type selection struct {
 	// URL to one version.
 	isRandom bool
 
-	tried      []*target
+	tried      []*target  // in the current round
 	assignment assignment // how the latest target was chosen
 }
 
-// connect acquires a target and passes it to the attempt function. After a dialError, it retries with another target,
-// up to maxAttempts in total. The caller must release a non-nil member even if connect also returns an error.
+// connect acquires a target and passes it to the attempt function. After a dialError, it tries other targets, and then starts another
+// round after a pause, because the app may be restarting. The caller must release a non-nil member even if connect also returns an error.
 func (b *backend) connect(ctx context.Context, s *selection, attempt func(*member) error) (*member, error) {
 	b.arrivals.add()
 	m, err := b.acquire(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	for {
-		err := attempt(m)
-		if _, unsent := errors.AsType[*dialError](err); !unsent || ctx.Err() != nil {
-			return m, err
-		}
 
-		s.tried = append(s.tried, m.target)
-		if len(s.tried) == maxAttempts {
+	limits := &b.proxy.limits
+	deadline := time.Now().Add(limits.retryPeriod)
+	for round := 1; ; {
+		err := attempt(m)
+		if !isDialError(err) || ctx.Err() != nil || time.Now().After(deadline) {
 			return m, err
 		}
 
 		// Release this slot before acquiring the next one. Otherwise, two requests could wait for each other's slots.
 		b.release(m)
-		next, acquireErr := b.acquire(ctx, s)
-		if acquireErr != nil {
+		s.tried = append(s.tried, m.target)
+		if len(s.tried) < targetsPerRound {
+			if m, _ = b.acquire(ctx, s); m != nil {
+				continue
+			}
+		}
+
+		// A silent target may only have a full backlog, so it gets the whole period.
+		isExhausted := round >= refusedRounds && !errors.Is(err, os.ErrDeadlineExceeded)
+		if isExhausted || !ctxtime.Sleep(ctx, limits.retryPause) {
 			return nil, err
 		}
-		m = next
+
+		round++
+		s.tried = s.tried[:0]
+		if m, _ = b.acquire(ctx, s); m == nil {
+			return nil, err
+		}
 	}
 }
 

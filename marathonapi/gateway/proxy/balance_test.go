@@ -1,15 +1,18 @@
 package proxy
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -124,15 +127,16 @@ func TestCanaryWeight(t *testing.T) {
 	expect(t, "status with only a canary of weight 0", f.dial().send("GET / HTTP/1.1\r\nHost: web\r\n\r\n").readReply().StatusCode, 503)
 }
 
-// T-40: a refused connection is retried for any method, on at most three targets.
+// T-40: a refused connection is retried for any method.
 func TestRefusedConnectionIsRetried(t *testing.T) {
-	for dead, want := range map[int]int{2: 200, 3: 502} {
+	const all = targetsPerRound * refusedRounds
+	for dead, want := range map[int]int{2: 200, all - 1: 200, all: 503} {
 		b := backendOf("web")
 		for i := range dead {
 			b.Targets = append(b.Targets, targetAt(fmt.Sprint(i), unusedAddress().String()))
 		}
 		b.Targets, b.Balance = append(b.Targets, echoTarget(t, "a")), "first"
-		f := start(t, tableOf(b))
+		f := start(t, tableOf(b), func(_ *Config, l *limits) { l.retryPeriod = time.Hour })
 		const post = "POST / HTTP/1.1\r\nHost: web\r\nContent-Length: 4\r\n\r\nbody"
 		r := f.dial().send(post).readReply()
 		expect(t, fmt.Sprintf("status with %d dead targets", dead), r.StatusCode, want)
@@ -140,6 +144,57 @@ func TestRefusedConnectionIsRetried(t *testing.T) {
 		expect(t, "second POST", f.dial().send(post).readReply().body, "abody")
 		expect(t, "attempts on the first target", f.targetStats(0).ConnectFailures, 1)
 	}
+}
+
+// T-40: HAProxy tries a target that refuses for 3 seconds, and a silent one for 12 seconds.
+func TestConnectTriesAsLongAsHAProxy(t *testing.T) {
+	for name, c := range map[string]struct {
+		targets        int
+		cause          error
+		each, patience time.Duration
+		want           time.Duration
+	}{
+		"one refuses":        {1, syscall.ECONNREFUSED, 0, time.Hour, 3 * time.Second},
+		"many refuse":        {50, syscall.ECONNREFUSED, 0, time.Hour, 3 * time.Second},
+		"one is silent":      {1, os.ErrDeadlineExceeded, connectTimeout, time.Hour, 12800 * time.Millisecond},
+		"many are silent":    {50, os.ErrDeadlineExceeded, connectTimeout, time.Hour, 13700 * time.Millisecond},
+		"the request ends":   {1, syscall.ECONNREFUSED, 0, 1500 * time.Millisecond, 1500 * time.Millisecond},
+		"there is no target": {0, nil, 0, time.Hour, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			spec := backendOf("web")
+			for i := range c.targets {
+				spec.Targets = append(spec.Targets, targetAt(fmt.Sprint(i), "127.0.0.1:1"))
+			}
+			b := newBackend(&Proxy{limits: defaultLimits})
+			b.update(spec, nil, false)
+			ctx, cancel := context.WithTimeout(t.Context(), c.patience)
+			defer cancel()
+
+			began := time.Now()
+			m, err := b.connect(ctx, &selection{}, func(*member) error {
+				time.Sleep(c.each)
+				return &dialError{c.cause}
+			})
+			b.finish(m, result{})
+
+			expect(t, name+": has failed", err != nil, true)
+			expect(t, name+": duration", time.Since(began), c.want)
+			for _, m := range b.pool.Load().members {
+				expect(t, name+": slots in use", m.active.Load(), 0)
+			}
+		})
+	}
+}
+
+// T-40.
+func TestRequestOutlastsARestartOfTheOnlyTarget(t *testing.T) {
+	late := targetAt("late", unusedAddress().String())
+	f := start(t, tableOf(backendOf("web", late)), func(_ *Config, l *limits) { l.retryPause = defaultLimits.retryPause })
+	c := f.dial().send("POST / HTTP/1.1\r\nHost: web\r\nContent-Length: 4\r\n\r\nbody")
+	eventually(t, "the first attempt has failed", func() bool { return f.targetStats(0).InBackoff })
+	serveAt(t, late)
+	expect(t, "response", c.readReply().body, "latebody")
 }
 
 // T-40: a target that ignores the connection is abandoned. A full accept queue makes the kernel ignore connections.
@@ -225,7 +280,7 @@ func TestBackoffEndsWhenProbeConnects(t *testing.T) {
 func TestTargetsInBackoffAreUsedIfThereAreNoOthers(t *testing.T) {
 	late := targetAt("late", unusedAddress().String())
 	f := start(t, tableOf(backendOf("web", late)), func(_ *Config, l *limits) { l.minBackoff = time.Hour })
-	expect(t, "status", f.get("web", "/").StatusCode, 502)
+	expect(t, "status", f.get("web", "/").StatusCode, 503)
 	serveAt(t, late)
 	expect(t, "GET", f.get("web", "/").body, "late")
 }
@@ -269,7 +324,8 @@ func TestProbesOfManyUnreachableTargetsAreSpread(t *testing.T) {
 	expect(t, "round", f.probeRound(), 2*time.Hour)
 
 	// A target that has failed a request does not wait for its turn.
-	expect(t, "status", f.get("web", "/").StatusCode, 502)
+	expect(t, "status", f.get("web", "/").StatusCode, 503)
+	expect(t, "failed connections of the second target", f.targetStats(1).ConnectFailures, 1)
 	f.Update(tableOf(backendOf("web", targets[1], targetAt("third", "10.0.0.1:1"))))
 	expect(t, "unreachable targets after a removal", f.unreachableTargets.Load(), 1)
 
@@ -325,7 +381,7 @@ func TestUpdatesLoseNoRequests(t *testing.T) {
 // T-41.
 func TestIdleTargetConnectionIsReusedAndThenClosed(t *testing.T) {
 	served := make(chan int, 10)
-	f := start(t, tableOf(backendOf("web", tcpTarget(t, "a", func(conn net.Conn) {
+	f := start(t, tableOf(reusing(backendOf("web", tcpTarget(t, "a", func(conn net.Conn) {
 		c := wrap(t, conn)
 		for n := 0; ; n++ {
 			if _, err := http.ReadRequest(c.reader); err != nil {
@@ -337,7 +393,7 @@ func TestIdleTargetConnectionIsReusedAndThenClosed(t *testing.T) {
 			}
 			c.send("HTTP/1.1 204 No Content\r\n\r\n")
 		}
-	}))))
+	})))))
 	f.tally(10, "web")
 	if n := <-served; n < 2 {
 		t.Errorf("the connection served %d requests (-1 if it stayed open), want several and then a close", n)

@@ -10,6 +10,7 @@ share a socket. Update builds an immutable snapshot of the frontends and routes,
 Backends and targets outlive a snapshot, because they hold counters, balancing positions and connection failures.
 
 Each HTTP request gets one decision, which names its route, its forwarded path and all restrictions that it must pass.
+The request then gets its own connection to a target, unless its backend allows reuse or speaks h2c.
 
 The proxy opens no port before the first table arrives. The Go runtime raises the open-file limit to the hard limit at
 startup, so the proxy does not raise that limit itself.

@@ -46,7 +46,12 @@ type exchange struct {
 	pool    *pool
 	member  *member // the pool member that is serving this request
 
+	hasTakenConn bool // the running call of a transport for HTTP/1 has taken a connection; see preventRepetition
+	isRepeated   bool // the app may have received the request on a connection that has failed
+	departure    departure
+
 	selection  selection
+	lastTried  *member // the latest member that the proxy, and not the client, has chosen
 	waitingFor *member // the member that counts this request as waiting, or nil
 	isWatched  bool    // the request is among the waitingRequests of that member
 	outcome    outcome
@@ -110,9 +115,9 @@ func (x *exchange) armServerTimeout() {
 }
 
 // startWatchdog returns the context for the forwarded request. The context is canceled when the client or the app is
-// inactive for too long.
+// inactive for too long, but not when the client leaves.
 func (x *exchange) startWatchdog() (context.Context, context.CancelCauseFunc) {
-	ctx, cancel := context.WithCancelCause(context.WithValue(x.request.Context(), exchangeKey{}, x))
+	ctx, cancel := context.WithCancelCause(context.WithValue(context.WithoutCancel(x.request.Context()), exchangeKey{}, x))
 	x.watchdog.onExpiry = func(cause error, responding bool) {
 		cancel(cause)
 		if responding {
@@ -178,9 +183,32 @@ func (x *exchange) finish() {
 		x.body.abandon()
 	}
 
-	lastTried := x.waitingFor
-	x.stopWaiting(false)
-	result := result{
+	x.leaveTarget()
+	result := x.result()
+	switch {
+	case x.backend == nil:
+		x.proxy.unrouted.record(result)
+	case x.departure.isAbandoned:
+		x.backend.abandoned.Add(-1)
+	case x.member == nil:
+		// If every target has refused, the error belongs to the last one, because an app's status reflects only the errors of its version.
+		x.backend.record(x.lastTried, result)
+	default:
+		x.backend.record(x.member, result)
+	}
+	if x.member != nil {
+		x.backend.release(x.member)
+	}
+
+	if x.proxy.accessLog != nil {
+		entry := newLogEntry(x.start, x.clientIP, x.pool, x.member, result, x.reason)
+		entry.setRequest(x.request, x.path)
+		x.proxy.accessLog.add(entry)
+	}
+}
+
+func (x *exchange) result() result {
+	return result{
 		status:   x.status,
 		outcome:  x.outcome,
 		latency:  x.latency,
@@ -190,21 +218,6 @@ func (x *exchange) finish() {
 		isMaintenance: x.isMaintenance,
 		isPinned:      x.selection.assignment == assignedByClient,
 		isIncomplete:  x.isIncomplete,
-	}
-	switch {
-	case x.backend == nil:
-		x.proxy.unrouted.record(result)
-	case x.member == nil && lastTried != nil:
-		// Every target has refused. The status of an app reflects only the errors of its version, so the error belongs there.
-		x.backend.record(lastTried, result)
-	default:
-		x.backend.finish(x.member, result)
-	}
-
-	if x.proxy.accessLog != nil {
-		entry := newLogEntry(x.start, x.clientIP, x.pool, x.member, result, x.reason)
-		entry.setRequest(x.request, x.path)
-		x.proxy.accessLog.add(entry)
 	}
 }
 

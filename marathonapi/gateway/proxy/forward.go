@@ -47,6 +47,7 @@ func newForwarder(errorLog *log.Logger) *httputil.ReverseProxy {
 func (x *exchange) forward() {
 	ctx, cancel := x.startWatchdog()
 	defer cancel(nil)
+	defer context.AfterFunc(x.request.Context(), func() { x.handleDeparture(ctx, cancel) })()
 
 	// ReverseProxy closes the body that it is given. Closing the client's own body would wait for the rest of the upload, and so
 	// withhold an early response.
@@ -55,53 +56,6 @@ func (x *exchange) forward() {
 		request.Body = x.body
 	}
 	x.proxy.forwarder.ServeHTTP(x, request)
-}
-
-// exchangeTransport chooses a target for a request and sends the request to it.
-type exchangeTransport struct{}
-
-func (exchangeTransport) RoundTrip(out *http.Request) (*http.Response, error) {
-	x := exchangeOf(out)
-	var response *http.Response
-	var err error
-
-	x.selection = selection{
-		hashKey:  x.hashKey(),
-		cookie:   x.cookie,
-		pinned:   x.conn.private.pinnedTarget(x.backend),
-		isRandom: x.backend.isReleasing.Load(),
-	}
-	isPrivate := x.selection.pinned != nil || authenticatesConnection(out.Header)
-
-	attempts := 0
-	x.member, err = x.backend.connect(out.Context(), &x.selection, func(m *member) (err error) {
-		// Retry with a copy, because the transport may still be reading the request of the failed attempt.
-		attempts++
-		if attempts > 1 {
-			trailer := out.Trailer
-			out = out.Clone(out.Context())
-			out.Trailer = trailer // A copy would not receive the values, which follow the body.
-		}
-
-		out.URL.Scheme = "http"
-		out.URL.Host = m.address
-		if m.key.scheme == "https" {
-			out.URL.Scheme = "https"
-		}
-
-		x.countAttempt(m)
-		x.armServerTimeout()
-		transport := m.usage().transport()
-		if isPrivate {
-			transport = x.conn.private.transportFor(x.backend, m.target)
-		}
-		response, err = transport.RoundTrip(out)
-		if err != nil {
-			m.backOffIfHostDown(err)
-		}
-		return err
-	})
-	return response, err
 }
 
 // hashKey returns the value that the backend's balancing algorithm hashes, or "" if the algorithm uses no hash.
@@ -177,9 +131,13 @@ func (x *exchange) failForward(out *http.Request, err error) {
 		x.fail(http.StatusBadRequest, bodyErr.Error())
 	case cause != nil:
 		x.conclude(x.outcomeOfDeparture())
-		x.fail(statusClientClosed, "the client closed the connection")
+		x.fail(statusClientClosed, errClientLeft.Error())
 	case !isPrintable(x.request.Header.Get("Upgrade")):
 		x.fail(http.StatusBadRequest, "the Upgrade header is malformed")
+	case isDialError(err):
+		// As in HAProxy, this status tells the client that the app has not received the request.
+		x.fail(http.StatusServiceUnavailable, "no instance accepts connections")
+		x.reason = err.Error()
 	case isNetErr && netErr.Timeout():
 		x.fail(http.StatusGatewayTimeout, errServerTimeout.Error())
 		x.reason = err.Error()
@@ -211,8 +169,9 @@ type responseBody struct {
 func (b *responseBody) Read(buffer []byte) (int, error) {
 	x := b.exchange
 	x.armServerTimeout()
-	waitingSince := time.Now()
+	x.beginWait()
 	n, err := b.ReadCloser.Read(buffer)
+	silence := x.endWait()
 
 	// A body without a length may be a stream that never ends. Its client has what it was waiting for.
 	if n > 0 && x.bodyLength < 0 {
@@ -223,9 +182,9 @@ func (b *responseBody) Read(buffer []byte) (int, error) {
 		x.conclude(x.outcomeOfCompleteResponse(b.response))
 	} else if err != nil {
 		x.member.backOffIfHostDown(err)
-		x.reason = cmp.Or(context.Cause(x.request.Context()), err).Error()
+		x.reason = cmp.Or(context.Cause(b.response.Request.Context()), err).Error()
 		x.isIncomplete = x.bodyLength >= 0
-		x.conclude(b.outcomeOfInterruption(err, time.Since(waitingSince)))
+		x.conclude(b.outcomeOfInterruption(err, silence))
 	}
 	return n, err
 }
@@ -242,7 +201,11 @@ func (b *responseBody) outcomeOfInterruption(err error, silence time.Duration) o
 	if hasStalled || (cause == nil && !isClientAtFault) {
 		return outcomeOfError(err)
 	}
+	return x.outcomeOfUnfinishedBody(silence)
+}
 
+// outcomeOfUnfinishedBody returns the outcome of a response whose client has left after the app was silent for the given time.
+func (x *exchange) outcomeOfUnfinishedBody(silence time.Duration) outcome {
 	// Leaving is the normal end of a stream.
 	hasWaitedForApp := x.bodyLength >= 0 && silence >= quickRequestTime && !x.hasUnreadBody()
 	if !hasWaitedForApp || !x.isWatched {

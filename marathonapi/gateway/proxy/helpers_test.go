@@ -64,6 +64,7 @@ func start(t *testing.T, table *routing.Table, options ...func(*Config, *limits)
 	}
 	limits := defaultLimits
 	limits.maintenanceInterval = 20 * time.Millisecond
+	limits.retryPause = time.Millisecond
 	for _, option := range options {
 		option(&config, &limits)
 	}

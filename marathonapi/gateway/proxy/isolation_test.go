@@ -41,7 +41,11 @@ func loginTarget(t *testing.T, name string) routing.Target {
 
 func TestAuthenticatedConnectionStaysPrivate(t *testing.T) {
 	for _, scheme := range []string{"NTLM", "Negotiate", "negotiate"} {
-		f := start(t, tableOf(backendOf("web", loginTarget(t, "a"), loginTarget(t, "b"))))
+		b := backendOf("web", loginTarget(t, "a"), loginTarget(t, "b"))
+		if scheme != "NTLM" {
+			b.Reuse = routing.ReuseAllowed
+		}
+		f := start(t, tableOf(b))
 		ann := f.dial()
 		first := ann.sendGet("web", "/", "Authorization: "+scheme+" ann").readReply().body
 		for range 3 {

@@ -215,16 +215,6 @@ func TestIdleTunnelsTimeOut(t *testing.T) {
 	eventually(t, "both tunnels are released", func() bool { return f.targetStats(0).Active == 0 })
 }
 
-func TestDisconnectedClientCancelsRequest(t *testing.T) {
-	held, arrived, _ := heldTarget(t, "held")
-	f := start(t, tableOf(backendOf("web", held)))
-	c := f.dial().sendGet("web", "/")
-	<-arrived
-	c.Close()
-	eventually(t, "the request is released", func() bool { return f.targetStats(0).Active == 0 })
-	expect(t, "Errors", f.targetStats(0).Errors, 0)
-}
-
 // T-46: the proxy keeps serving during the delay, while its health check fails.
 func TestShutdownDelay(t *testing.T) {
 	f := start(t, tableOf(backendOf("web", echoTarget(t, "a"))),

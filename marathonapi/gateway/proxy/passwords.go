@@ -147,7 +147,8 @@ func (x *exchange) authorize(required requiredPassword) bool {
 	}
 
 	if user, password, ok := x.request.BasicAuth(); ok {
-		correct, err := v.verify(x.request.Context(), password, x.proxy.passwordCheckSlots)
+		// The end of the client's input must not cancel the request.
+		correct, err := v.verify(context.WithoutCancel(x.request.Context()), password, x.proxy.passwordCheckSlots)
 		if err != nil {
 			x.fail(http.StatusServiceUnavailable, "too many passwords are waiting to be checked")
 			return false

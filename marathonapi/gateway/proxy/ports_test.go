@@ -170,7 +170,7 @@ func TestSendProxyWithHTTP(t *testing.T) {
 	defer server.Close()
 	b := backendOf("web", targetAt("a", server.Listener.Addr().String()))
 	b.SendProxy = true
-	f := start(t, tableOf(b))
+	f := start(t, tableOf(reusing(b)))
 	for range 2 {
 		c := f.dial()
 		expect(t, "address at the target", c.sendGet("web", "/").readReply().body, c.LocalAddr().String())

@@ -7,8 +7,7 @@ import (
 )
 
 // privateConns holds the connections to targets that only one client connection may use. NTLM and Negotiate
-// authenticate a connection instead of a request. If such a connection returned to the shared pool, the next client
-// would inherit the login.
+// authenticate a connection instead of a request, so the connection must stay open, and no other client may inherit the login.
 type privateConns struct {
 	mu        sync.Mutex
 	byBackend map[*backend]privateConn
@@ -63,7 +62,6 @@ func (p *privateConns) transportFor(b *backend, t *target) *http.Transport {
 	}
 
 	transport := t.newTransport()
-	transport.DisableKeepAlives = false // A PROXY header names the only client of this connection.
 	transport.MaxIdleConnsPerHost = 1
 	transport.IdleConnTimeout = t.proxy.limits.clientTimeout
 

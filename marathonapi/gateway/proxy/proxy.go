@@ -76,8 +76,11 @@ type limits struct {
 	minBackoff, maxBackoff, unreachableInterval             time.Duration
 	probeSpacing, maintenanceInterval                       time.Duration
 
+	retryPause, retryPeriod time.Duration // see backend.connect
+
 	requestsPerApp      int64
-	overflowConnections int // connections beyond Config.MaxConnections that are accepted in order to return 503
+	abandonedPerBackend int64 // beyond this number, an abandoned request is canceled unless it may still change something
+	overflowConnections int   // connections beyond Config.MaxConnections that are accepted in order to return 503
 	udpSessionsPerPort  int
 }
 
@@ -91,7 +94,10 @@ var defaultLimits = limits{
 	unreachableInterval: 2 * time.Second,
 	probeSpacing:        2 * time.Millisecond,
 	maintenanceInterval: 10 * time.Second,
+	retryPause:          time.Second,
+	retryPeriod:         12 * time.Second,
 	requestsPerApp:      10_000,
+	abandonedPerBackend: 1000,
 	overflowConnections: 1000,
 	udpSessionsPerPort:  10_000,
 }

@@ -3,7 +3,6 @@ package proxy
 // This file counts requests by what their clients received. The leader judges releases by these counts.
 
 import (
-	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -92,12 +91,15 @@ func (m *member) inheritWarmUp(previous *member) {
 
 // countAttempt records that the request is being sent to m.
 func (x *exchange) countAttempt(m *member) {
-	x.stopWaiting(false)
-	if x.selection.assignment == assignedByClient {
+	if x.selection.assignment == assignedByClient || x.departure.isAbandoned {
 		return
 	}
 
-	m.usage().requests.sent.Add(1)
+	// A target that is tried again has not received more requests.
+	if x.lastTried == nil || x.lastTried.target != m.target {
+		m.usage().requests.sent.Add(1)
+	}
+	x.lastTried = m
 	x.waitingFor = m
 
 	// Watching takes a lock, so it is limited to releases.
@@ -126,7 +128,7 @@ func (x *exchange) stopWaiting(hasResponse bool) {
 
 // conclude counts the outcome of the request. Only the first outcome counts.
 func (x *exchange) conclude(o outcome) {
-	if x.outcome != outcomeUnknown || o == outcomeUnknown || x.member == nil {
+	if x.outcome != outcomeUnknown || o == outcomeUnknown || x.member == nil || x.departure.isAbandoned {
 		return
 	}
 	x.outcome = o
@@ -167,7 +169,7 @@ func (x *exchange) chooseCounters(duration time.Duration) *responseCounters {
 
 // outcomeOfError returns the outcome of a request whose connection to the app has failed or timed out.
 func outcomeOfError(err error) outcome {
-	if _, isUnsent := errors.AsType[*dialError](err); isUnsent || isHostDown(err) {
+	if isDialError(err) || isHostDown(err) {
 		return outcomeUnknown
 	}
 	return outcomeFailed

@@ -65,10 +65,11 @@ func TestFailedConnectionIsCountedSeparately(t *testing.T) {
 	}
 }
 
-// take waits until the only target is idle, and returns its counters.
+// take waits until the only target has no requests but abandoned ones, and returns its counters.
 func (f *fixture) take() *core.InstanceResponses {
-	target := f.snapshot.Load().backends["web"].pool.Load().members[0]
-	eventually(f.t, "the requests have finished", func() bool { return target.active.Load() == 0 })
+	b := f.snapshot.Load().backends["web"]
+	target := b.pool.Load().members[0]
+	eventually(f.t, "the requests have finished", func() bool { return target.active.Load() == b.abandoned.Load() })
 	return &append(f.TakeResponses(webOnly, 1)["/web"], core.InstanceResponses{})[0]
 }
 
@@ -115,7 +116,7 @@ func TestClientThatLeavesAStalledBodyHasNoSuccess(t *testing.T) {
 
 	page := f.dial().sendGet("web", "/")
 	readString(page.readHead().Body, 1)
-	page.Close()
+	f.leave(page)
 
 	// A release must not count it, because a visitor could leave only after recognizing the new version.
 	taken := f.take()
@@ -145,8 +146,8 @@ func TestStalledBodyFailsUnlessTheInstanceServesOtherPages(t *testing.T) {
 		f.get("web", otherPath)
 		eventually(t, "the other request has finished", func() bool { return f.targetStats(0).Successes == 1 })
 
-		time.Sleep(4 * quickRequestTime) // The client's patience is the input of this test.
-		page.Close()
+		time.Sleep(3 * quickRequestTime) // The client's patience is the input of this test.
+		f.leave(page)
 		expect(t, "responses beside "+otherPath, f.take().Compared(), want)
 		expect(t, "errors in the statistics", f.targetStats(0).Errors, 0)
 	}
@@ -177,9 +178,7 @@ func TestClientThatLeavesCountsOnlyWithoutAResponse(t *testing.T) {
 	<-arrived
 	expect(t, "waiting pages", countWaiting(), 1)
 
-	time.Sleep(quickRequestTime) // The clients' patience is the input of this test.
-	stream.Close()
-	page.Close()
+	f.leave(stream, page)
 	taken := f.take()
 	expect(t, "responses", taken.Compared(), core.Responses{Failed: 1})
 	expect(t, "waiting requests", countWaiting(), 0)

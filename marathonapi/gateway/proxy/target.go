@@ -68,7 +68,7 @@ type target struct {
 	serverTimeout time.Duration // of the backend when the target was added; 0 for the default
 
 	active  atomic.Int64 // running requests and connections
-	streams atomic.Int64 // the TCP tunnels and upgraded connections among them
+	streams atomic.Int64 // the TCP tunnels, upgraded connections and abandoned reads among them
 	// used is nil until the first request or connection, because most targets of a large cluster get none from this gateway.
 	used atomic.Pointer[targetUsage]
 
@@ -82,7 +82,8 @@ type target struct {
 
 // targetUsage holds the state that a target needs only once it receives traffic.
 type targetUsage struct {
-	transport func() *http.Transport // created at the first call
+	transport func() *http.Transport // holds the reused connections; created at the first call
+	sessions  tls.ClientSessionCache // nil unless the scheme is https
 	counters  counters
 	rates     rateSampler
 	requests  requestCounters
@@ -101,11 +102,17 @@ func newTarget(p *Proxy, key targetKey) *target {
 // usage returns the target's usage, which it creates at the first call.
 func (t *target) usage() *targetUsage {
 	if t.used.Load() == nil {
-		t.used.CompareAndSwap(nil, &targetUsage{transport: sync.OnceValue(t.newTransport)})
+		usage := &targetUsage{transport: sync.OnceValue(t.newTransport)}
+		if t.key.scheme == "https" {
+			// Without resumption, the app would have to sign a handshake for every request.
+			usage.sessions = tls.NewLRUClientSessionCache(1)
+		}
+		t.used.CompareAndSwap(nil, usage)
 	}
 	return t.used.Load()
 }
 
+// newTransport returns a transport that reuses its connections.
 func (t *target) newTransport() *http.Transport {
 	transport := &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -115,15 +122,18 @@ func (t *target) newTransport() *http.Transport {
 		TLSHandshakeTimeout:    cmp.Or(t.serverTimeout, t.proxy.config.ResponseTimeout),
 		IdleConnTimeout:        idleConnTimeout,
 		MaxIdleConnsPerHost:    maxIdleConnsPerTarget,
-		MaxResponseHeaderBytes: 1 << 20,
-		ExpectContinueTimeout:  time.Second,
+		MaxResponseHeaderBytes: maxResponseHeaderBytes,
+		ExpectContinueTimeout:  continueTimeout,
 		DisableCompression:     true,
-		// A connection that starts with a PROXY header cannot be reused for another client.
-		DisableKeepAlives: t.key.sendProxy,
-		Protocols:         new(http.Protocols),
+		Protocols:              new(http.Protocols),
 	}
-	transport.Protocols.SetHTTP1(t.key.scheme != "h2c")
-	transport.Protocols.SetUnencryptedHTTP2(t.key.scheme == "h2c")
+
+	if t.key.scheme == "h2c" {
+		transport.Protocols.SetUnencryptedHTTP2(true)
+		return transport
+	}
+	transport.Protocols.SetHTTP1(true)
+	transport.Proxy = preventRepetition
 	return transport
 }
 
@@ -136,7 +146,7 @@ func (t *target) tlsConfig() *tls.Config {
 	if name == "" {
 		name = t.key.addr.Addr().String()
 	}
-	return &tls.Config{ServerName: name, InsecureSkipVerify: t.key.skipVerify}
+	return &tls.Config{ServerName: name, InsecureSkipVerify: t.key.skipVerify, ClientSessionCache: t.usage().sessions}
 }
 
 func (t *target) hasFreeSlot(limit int) bool { return limit == 0 || t.active.Load() < int64(limit) }
@@ -158,6 +168,11 @@ func (t *target) tryAcquireSlot(limit int) bool {
 type dialError struct{ error }
 
 func (e *dialError) Unwrap() error { return e.error }
+
+func isDialError(err error) bool {
+	_, ok := errors.AsType[*dialError](err)
+	return ok
+}
 
 // dial connects to the target on behalf of client. A failure puts the target into backoff.
 func (t *target) dial(ctx context.Context, dialer dial.Dialer, client *clientConn) (net.Conn, error) {

@@ -26,6 +26,12 @@ func TestTraefikRouteAddsItsHeaders(t *testing.T) {
 	expect(t, "path and headers", reply.body, "/x[/api/] [web] [127.0.0.1] 1")
 }
 
+func TestTraefikRouteReusesConnections(t *testing.T) {
+	table := tableOfTraefikLabels(map[string]string{"traefik.frontend.rule": "Host:web"})
+	table.Routes[0].Backend.Targets = []routing.Target{httpTarget(t, "a", echoRemoteAddr)}
+	expect(t, "a connection was reused", len(start(t, table).tally(20, "web")) < 20, true)
+}
+
 func TestTraefikRedirectKeepsMethod(t *testing.T) {
 	f := start(t, tableOfTraefikLabels(map[string]string{"traefik.frontend.rule": "Host:web",
 		"traefik.frontend.redirect.entryPoint": "https"}))

@@ -186,6 +186,7 @@ func (t *translator) reportUnsupportedHTTPSettings(b *routing.Backend) {
 	}
 	t.reportIgnored(b, b.LocationPrefix != "", "HTTP_BACKEND_REVPROXY_PATH")
 	t.reportIgnored(b, b.SendProxy, "The option send-proxy on an HTTP port")
+	t.reportIgnored(b, b.Reuse == routing.ReuseForbidden, "A line that forbids reusing connections")
 	// STADION_MAX_BODY is not translated. Traefik can limit bodies only by buffering them, which breaks streaming.
 	t.reportIgnored(b, b.MaxBodyBytes > 0, "STADION_MAX_BODY")
 }

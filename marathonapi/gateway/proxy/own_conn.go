@@ -1,0 +1,267 @@
+package proxy
+
+// This file sends a request over HTTP/1 on a connection that carries no other request. That is the default, because a reused
+// connection occupies a worker of the app, can be closed just as a request is sent, and passes leftovers to the next client.
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"math"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/textproto"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/net/http/httpguts"
+)
+
+const (
+	maxResponseHeaderBytes = 1 << 20
+	// continueTimeout is how long a body waits for the app's "100 Continue", which some apps never send.
+	continueTimeout = time.Second
+)
+
+var (
+	connReaders = sync.Pool{New: func() any { return bufio.NewReader(nil) }}
+	connWriters = sync.Pool{New: func() any { return bufio.NewWriter(nil) }}
+)
+
+// ownConn is the connection of a single request to a target.
+type ownConn struct {
+	socket net.Conn
+	stream net.Conn // the socket, or the TLS connection on top of it
+
+	isBroken     bool                  // a write has failed; only the writing goroutine uses it
+	writeFailure atomic.Pointer[error] // why the request was not written completely
+	// The following channels are nil for a request without a body.
+	uploaded chan struct{} // closed when the writing goroutine has finished
+	proceed  chan struct{} // receives a value when the app wants the body; also nil without "Expect: 100-continue"
+}
+
+// sendOnOwnConn connects to the target and sends the request, whose Close and Body fields it may change. The connection is closed
+// together with the body of the response, or when the request's context is done.
+func (t *target) sendOnOwnConn(out *http.Request, client *clientConn) (*http.Response, error) {
+	socket, err := t.dial(out.Context(), targetDialer, client)
+	if err != nil {
+		return nil, err
+	}
+
+	c := &ownConn{socket: socket, stream: socket}
+	stopClosing := context.AfterFunc(out.Context(), c.close)
+
+	if config := t.tlsConfig(); config != nil {
+		secured := tls.Client(socket, config)
+		if err := secured.Handshake(); err != nil {
+			c.close()
+			return nil, fmt.Errorf("TLS handshake: %w", err)
+		}
+		c.stream = secured
+	}
+
+	c.startRequest(out)
+	reader := connReaders.Get().(*bufio.Reader)
+	response, err := c.readResponse(reader, out)
+	if err != nil {
+		c.close()
+		return nil, c.explain(err)
+	}
+
+	if isProtocolSwitch(response) {
+		stopClosing() // The new protocol decides how the connection ends.
+		response.Body = switchedConn{Conn: c.stream, reader: reader}
+		return response, nil
+	}
+
+	isAccepted := response.StatusCode < http.StatusMultipleChoices
+	if isAccepted {
+		c.allowBody()
+	}
+	response.Body = &ownConnBody{body: response.Body, conn: c, reader: reader, stopClosing: stopClosing, isAccepted: isAccepted}
+	return response, nil
+}
+
+// startRequest writes the request. A body is written in the background, because the app may respond before it has read the body.
+func (c *ownConn) startRequest(out *http.Request) {
+	out.Close = out.Header.Get("Upgrade") == ""
+	if out.Body == nil {
+		c.writeRequest(out)
+		return
+	}
+
+	if httpguts.HeaderValuesContainsToken(out.Header["Expect"], "100-continue") {
+		c.proceed = make(chan struct{}, 1)
+		out.Body = &expectingBody{ReadCloser: out.Body, proceed: c.proceed, canceled: out.Context().Done()}
+	}
+
+	c.uploaded = make(chan struct{})
+	go func() {
+		defer close(c.uploaded)
+		c.writeRequest(out)
+	}()
+}
+
+func (c *ownConn) writeRequest(out *http.Request) {
+	writer := connWriters.Get().(*bufio.Writer)
+	defer connWriters.Put(writer)
+	writer.Reset(c)
+	defer writer.Reset(nil)
+
+	err := out.Write(writer)
+	if err == nil {
+		err = writer.Flush()
+	}
+
+	// An app that has stopped reading may still have sent a response. After any other error, it would wait for the rest in vain.
+	if err != nil && !c.isBroken {
+		c.writeFailure.Store(new(err))
+		c.close()
+	}
+}
+
+func (c *ownConn) Write(data []byte) (int, error) {
+	n, err := c.stream.Write(data)
+	if err != nil {
+		c.isBroken = true
+		c.writeFailure.Store(new(err))
+	}
+	return n, err
+}
+
+// ReadFrom makes a bufio.Writer pass on each part of a body at once, instead of waiting until its buffer is full.
+func (c *ownConn) ReadFrom(body io.Reader) (int64, error) {
+	buffer := copyBuffers.Get()
+	defer copyBuffers.Put(buffer)
+	return io.CopyBuffer(struct{ io.Writer }{c}, body, buffer)
+}
+
+func (c *ownConn) allowBody() {
+	select {
+	case c.proceed <- struct{}{}:
+	default:
+	}
+}
+
+// readResponse attaches the reader to the connection and returns the final response. It passes interim responses to ReverseProxy.
+func (c *ownConn) readResponse(reader *bufio.Reader, out *http.Request) (*http.Response, error) {
+	limited := &io.LimitedReader{R: c.stream}
+	reader.Reset(limited)
+
+	for {
+		limited.N = maxResponseHeaderBytes
+		response, err := http.ReadResponse(reader, out)
+		if err != nil && limited.N == 0 {
+			return nil, fmt.Errorf("the response headers exceed %d bytes", maxResponseHeaderBytes)
+		}
+		if err != nil {
+			return nil, err
+		}
+
+		status := response.StatusCode
+		if status/100 != 1 || status == http.StatusSwitchingProtocols {
+			limited.N = math.MaxInt64
+			return response, nil
+		}
+
+		if err := httptrace.ContextClientTrace(out.Context()).Got1xxResponse(status, textproto.MIMEHeader(response.Header)); err != nil {
+			return nil, err
+		}
+		if status == http.StatusContinue {
+			c.allowBody()
+		}
+	}
+}
+
+// explain returns the cause of a failed read. The kernel reports a dead machine only once, to either the reader or the writer.
+func (c *ownConn) explain(readErr error) error {
+	if writeErr := c.writeFailure.Load(); writeErr != nil && !isHostDown(readErr) {
+		return *writeErr
+	}
+	return readErr
+}
+
+// close resets the connection, as HAProxy does. After an orderly close, the side that has closed first cannot use its port for a
+// minute, which would limit the proxy to 470 requests per second and target. A reset would discard unacknowledged data, however.
+func (c *ownConn) close() {
+	if tcp, isTCP := c.socket.(*net.TCPConn); isTCP && !hasUnacknowledgedData(tcp) {
+		_ = tcp.SetLinger(0)
+	}
+	_ = c.socket.Close()
+}
+
+// ownConnBody is the body of a response on an ownConn. Close must not be called during Read.
+type ownConnBody struct {
+	body        io.Reader
+	conn        *ownConn
+	reader      *bufio.Reader // nil after Close
+	stopClosing func() bool
+	isAccepted  bool // the status is a success
+}
+
+func (b *ownConnBody) Read(buffer []byte) (int, error) {
+	if b.reader == nil {
+		return 0, http.ErrBodyReadAfterClose
+	}
+	return b.body.Read(buffer)
+}
+
+// Close closes the connection without reading the rest of the response, which may be endless.
+func (b *ownConnBody) Close() error {
+	if b.reader == nil {
+		return nil
+	}
+	b.reader.Reset(nil)
+	connReaders.Put(b.reader)
+	b.reader = nil
+
+	// An app may confirm a request before it reads the body.
+	if b.isAccepted && b.conn.uploaded != nil {
+		select {
+		case <-b.conn.uploaded:
+		case <-time.After(lingerTimeout):
+		}
+	}
+
+	b.stopClosing()
+	b.conn.close()
+	return nil
+}
+
+// expectingBody delays the first Read until the app wants the body. That Read makes the client start its upload.
+type expectingBody struct {
+	io.ReadCloser
+	proceed, canceled <-chan struct{}
+	hasWaited         bool
+}
+
+func (b *expectingBody) Read(buffer []byte) (int, error) {
+	if !b.hasWaited {
+		b.hasWaited = true
+		select {
+		case <-b.proceed:
+		case <-time.After(continueTimeout):
+		case <-b.canceled:
+			return 0, context.Canceled
+		}
+	}
+	return b.ReadCloser.Read(buffer)
+}
+
+func isProtocolSwitch(response *http.Response) bool {
+	return response.StatusCode == http.StatusSwitchingProtocols && response.Header.Get("Upgrade") != "" &&
+		httpguts.HeaderValuesContainsToken(response.Header["Connection"], "Upgrade")
+}
+
+// switchedConn is a connection after a switch of protocols. Its reader may already hold data of the new protocol.
+type switchedConn struct {
+	net.Conn
+	reader *bufio.Reader
+}
+
+func (c switchedConn) Read(buffer []byte) (int, error) { return c.reader.Read(buffer) }
+func (c switchedConn) CloseWrite() error               { return closeWrite(c.Conn) }

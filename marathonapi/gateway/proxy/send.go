@@ -1,0 +1,144 @@
+package proxy
+
+// This file chooses the connection for a request, and limits how often a request is sent on reused connections.
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"sync/atomic"
+
+	"stadion/marathonapi/routing"
+)
+
+var errNoResponse = errors.New("the app closed a reused connection or stream without a response")
+
+// exchangeTransport chooses a target for a request and sends the request to it.
+type exchangeTransport struct{}
+
+func (exchangeTransport) RoundTrip(out *http.Request) (*http.Response, error) {
+	x := exchangeOf(out)
+	var response *http.Response
+	var err error
+
+	x.selection = selection{
+		hashKey:  x.hashKey(),
+		cookie:   x.cookie,
+		pinned:   x.conn.private.pinnedTarget(x.backend),
+		isRandom: x.backend.isReleasing.Load(),
+	}
+
+	x.member, err = x.backend.connect(out.Context(), &x.selection, func(m *member) (err error) {
+		x.member = m
+		x.countAttempt(m)
+		x.armServerTimeout()
+
+		x.beginWait()
+		response, err = x.send(m.target, out)
+		x.endWait()
+
+		if err != nil {
+			m.backOffIfHostDown(err)
+		}
+		if isDialError(err) {
+			x.leaveTarget()
+		}
+		return err
+	})
+	return response, err
+}
+
+// send sends the request to a target. If the app closes a reused connection without a response, send repeats a safe request once.
+func (x *exchange) send(t *target, out *http.Request) (*http.Response, error) {
+	isPrivate := x.selection.pinned != nil || authenticatesConnection(out.Header)
+	// A connection that starts with a PROXY header cannot serve another client.
+	mayShare := x.pool.Reuse == routing.ReuseAllowed && !t.key.sendProxy
+
+	var transport *http.Transport
+	switch {
+	case isPrivate:
+		transport = x.conn.private.transportFor(x.backend, t)
+	case t.key.scheme == "h2c" || (mayShare && !x.isRepeated):
+		transport = t.usage().transport()
+	default:
+		return t.sendOnOwnConn(t.addressRequest(out), x.conn)
+	}
+
+	if t.key.scheme == "h2c" {
+		return x.sendOverHTTP2(transport, t.addressRequest(out))
+	}
+
+	x.hasTakenConn = false
+	response, err := transport.RoundTrip(t.addressRequest(out))
+	if errors.Is(err, errNoResponse) && x.isSafe() && !x.isRepeated {
+		x.isRepeated = true
+		return x.send(t, out)
+	}
+	return response, err
+}
+
+// addressRequest returns a shallow copy of the request for one attempt, because a transport may still read that of a failed attempt.
+func (t *target) addressRequest(out *http.Request) *http.Request {
+	addressed := new(*out)
+	addressed.URL = new(*out.URL)
+	addressed.URL.Host = t.address
+	addressed.URL.Scheme = "http"
+	if t.key.scheme == "https" {
+		addressed.URL.Scheme = "https"
+	}
+	return addressed
+}
+
+// preventRepetition is the Proxy function of a transport for HTTP/1, which calls it before it takes a connection. The transport would
+// otherwise repeat a request on every idle connection, even a POST if that has the header Idempotency-Key.
+func preventRepetition(out *http.Request) (*url.URL, error) {
+	x := exchangeOf(out)
+	if x.hasTakenConn {
+		return nil, errNoResponse
+	}
+	x.hasTakenConn = true
+	return nil, nil
+}
+
+// sendOverHTTP2 sends a request with a transport for HTTP/2, which would repeat the request up to seven times if the app resets its
+// stream. The transport may also take a connection without sending anything, so only written headers count.
+func (x *exchange) sendOverHTTP2(transport *http.Transport, out *http.Request) (*http.Response, error) {
+	limit := int32(1)
+	if x.isSafe() && !x.isRepeated {
+		limit = 2
+	}
+
+	var sent atomic.Int32
+	ctx, cancel := context.WithCancelCause(out.Context())
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		WroteHeaders: func() { sent.Add(1) },
+		GotConn: func(httptrace.GotConnInfo) {
+			if sent.Load() >= limit {
+				cancel(errNoResponse)
+			}
+		},
+	})
+
+	response, err := transport.RoundTrip(out.WithContext(ctx))
+	if err == nil {
+		return response, nil
+	}
+
+	// A repetition can fail to connect, and the caller would then take the request for unsent.
+	if (isDialError(err) && sent.Load() >= limit) || errors.Is(context.Cause(ctx), errNoResponse) {
+		return nil, errNoResponse
+	}
+	x.isRepeated = x.isRepeated || sent.Load() > 0
+	return nil, err
+}
+
+// isSafe reports whether the request's method is defined as read-only (RFC 9110).
+func (x *exchange) isSafe() bool {
+	switch x.request.Method {
+	case http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace:
+		return true
+	}
+	return false
+}
