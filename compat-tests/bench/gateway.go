@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -29,9 +30,11 @@ const (
 	proxyWarmUp = 1500 * time.Millisecond
 )
 
-// haproxyConfig lets HAProxy do the same work as the gateway. It takes the listen address and the server lines.
+// haproxyConfig lets HAProxy do the same work as the gateway by default, with marathon-lb's connection for each request. It takes the
+// listen address and the server lines.
 const haproxyConfig = `defaults
   mode http
+  option http-server-close
   timeout connect 3s
   timeout client 30s
   timeout server 30s
@@ -55,13 +58,17 @@ const traefikConfig = `http:
         servers:
 %s`
 
+// reusingBackend is the template with which an app lets the gateway reuse connections, as Traefik and the bare proxy do.
+const reusingBackend = "backend {backend}\n balance {balance}\n mode {mode}\n option http-keep-alive\n"
+
 // proxyUnderTest is a running proxy that routes web.example to the targets.
 type proxyUnderTest struct {
 	*process
 	address string
 }
 
-// compareProxies measures the gateway's proxy and the other proxies in turn, with the same clients and targets.
+// compareProxies measures the gateway's proxy and the other proxies in turn, with the same clients and targets. Each
+// proxy is compared with a gateway that treats its connections to the targets in the same way.
 func (b *bench) compareProxies() error {
 	var ports []int
 	for range proxyTargets {
@@ -73,13 +80,20 @@ func (b *bench) compareProxies() error {
 		go serveFixedResponses(listener)
 		ports = append(ports, listener.Addr().(*net.TCPAddr).Port)
 	}
-	api := httptest.NewServer(staticAPI(ports))
+	api := httptest.NewServer(staticAPI(ports, nil))
 	defer api.Close()
 	gateway, err := startGateway(api.URL)
 	if err != nil {
 		return err
 	}
 	defer gateway.stop()
+	reusingAPI := httptest.NewServer(staticAPI(ports, map[string]string{"HAPROXY_0_BACKEND_HEAD": reusingBackend}))
+	defer reusingAPI.Close()
+	reusing, err := startGateway(reusingAPI.URL)
+	if err != nil {
+		return err
+	}
+	defer reusing.stop()
 	bare, err := startBareProxy(ports)
 	if err != nil {
 		return err
@@ -107,7 +121,7 @@ func (b *bench) compareProxies() error {
 	}
 	rates, costs := map[*proxyUnderTest][]float64{}, map[*proxyUnderTest][]float64{}
 	for range b.rounds {
-		for _, proxy := range []*proxyUnderTest{traefik, gateway, bare, haproxy} {
+		for _, proxy := range []*proxyUnderTest{traefik, reusing, bare, gateway, haproxy} {
 			if _, err := proxy.load(proxyWarmUp); err != nil {
 				return fmt.Errorf("%s: %w", proxy.name, err)
 			}
@@ -122,28 +136,31 @@ func (b *bench) compareProxies() error {
 		}
 	}
 
-	compare := func(name string, other *proxyUnderTest) {
+	compare := func(name string, gateway, other *proxyUnderTest) {
 		details := fmt.Sprintf("%d connections for %s; %.0f versus %.0f requests per second, for %.0f versus %.0f µs of CPU time each",
 			proxyConnections, duration, median(rates[gateway]), median(rates[other]), median(costs[gateway]), median(costs[other]))
 		b.record(name, details, ratios(rates[gateway], rates[other])...)
 	}
-	compare("proxy-rate-bare", bare)
-	compare("proxy-rate-traefik", traefik)
-	compare("proxy-rate-haproxy", haproxy)
+	compare("proxy-rate-bare", reusing, bare)
+	compare("proxy-rate-traefik", reusing, traefik)
+	compare("proxy-rate-haproxy", gateway, haproxy)
 	return nil
 }
 
-// staticAPI serves one app with a task on each of the ports, and an event stream without events.
-func staticAPI(ports []int) http.Handler {
+// staticAPI serves one app with a task on each of the ports, and an event stream without events. The app also has the
+// given labels.
+func staticAPI(ports []int, extraLabels map[string]string) http.Handler {
 	const version = "2026-01-01T00:00:00.000Z"
 	var tasks []any
 	for _, port := range ports {
 		tasks = append(tasks, map[string]any{"id": fmt.Sprint("web.", port), "appId": "/web", "host": "127.0.0.1",
 			"ports": []int{port}, "state": "TASK_RUNNING", "version": version, "startedAt": version})
 	}
+	labels := map[string]string{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "web.example"}
+	maps.Copy(labels, extraLabels)
 	web := map[string]any{"id": "/web", "version": version, "instances": len(ports), "tasks": tasks,
 		"portDefinitions": []any{map[string]any{"port": 10000, "protocol": "tcp"}},
-		"labels":          map[string]string{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "web.example"}}
+		"labels":          labels}
 	mux := http.NewServeMux()
 	for path, body := range map[string]any{
 		"/v2/apps": map[string]any{"apps": []any{web}}, "/v2/info": map[string]any{"name": "marathon"},
