@@ -34,7 +34,15 @@ func runProbe(ctx context.Context, probe *machine.Probe) machine.Input {
 	return CheckHealth(ctx, probe)
 }
 
-// CheckHealth runs a health check once. The deadline of ctx is the timeout of the check.
+// hasPassed reports whether a result of runProbe says that the task is healthy or ready.
+func hasPassed(result machine.Input) bool {
+	if report, isReadiness := result.(machine.ReadinessReport); isReadiness {
+		return report.Ready
+	}
+	return result.(machine.HealthReport).Outcome == machine.ProbeHealthy
+}
+
+// CheckHealth runs a health check once. The check times out when ctx does.
 func CheckHealth(ctx context.Context, probe *machine.Probe) machine.HealthReport {
 	report := machine.HealthReport{Instance: probe.Instance, Task: probe.Task, Check: probe.Check, Outcome: machine.ProbeUnanswered}
 	cannotConnect := false
@@ -74,7 +82,7 @@ func probeTCP(ctx context.Context, probe *machine.Probe) (machine.ProbeOutcome, 
 // if Docker runs in a virtual machine.
 func tryTask(ctx context.Context, probe *machine.Probe) error {
 	if probe.BehindProxy != "" {
-		direct, cancel := context.WithTimeout(ctx, containerDialTimeout)
+		direct, cancel := withTaskTimeout(ctx, containerDialTimeout)
 		defer cancel()
 
 		if err := tryPort(direct, probe.BehindProxy, false); err == nil || isRefusal(err) {

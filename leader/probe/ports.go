@@ -74,7 +74,10 @@ func tryPort(ctx context.Context, address string, mayHaveProxy bool) error {
 		return nil
 	}
 
-	_ = conn.SetReadDeadline(time.Now().Add(proxyCloseTime)) // It fails only for a closed connection.
+	// A fixed deadline would let a busy leader overlook that the proxy has closed the connection.
+	wait, cancel := withTaskTimeout(context.WithoutCancel(ctx), proxyCloseTime)
+	defer cancel()
+	defer context.AfterFunc(wait, func() { _ = conn.SetReadDeadline(time.Now()) })() // It fails only for a closed connection.
 	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
 	}

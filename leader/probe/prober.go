@@ -18,6 +18,9 @@ const MaxInFlight = 256
 // slowAfter is how long a probe may wait for its response before it can be preempted.
 const slowAfter = time.Second
 
+// maxOverrun is how far a probe may exceed its timeout before the prober considers itself late.
+const maxOverrun = 250 * time.Millisecond
+
 // probeKey identifies a probe by its instance, its kind and the index of its check.
 type probeKey struct {
 	instance  core.InstanceID
@@ -34,6 +37,7 @@ type entry struct {
 	attempt  *attempt // nil unless the probe is in flight
 	stopped  bool
 	jittered bool // the random offset has been applied
+	wasLate  bool // the result of the previous attempt was discarded, because the prober was late
 }
 
 // attempt is one execution of a probe. It holds a slot until its goroutine returns.
@@ -232,7 +236,7 @@ func (p *Prober) startAttempt(r *entry, now time.Time) {
 		timeout = time.Second
 	}
 
-	ctx, cancel := context.WithTimeout(p.ctx, timeout)
+	ctx, cancel := withTaskTimeout(p.ctx, timeout)
 	a := &attempt{entry: r, started: now, cancel: cancel}
 	r.attempt = a
 	p.inFlight[a] = struct{}{}
@@ -241,7 +245,8 @@ func (p *Prober) startAttempt(r *entry, now time.Time) {
 		result := runProbe(ctx, &r.Probe)
 		cancel()
 
-		isValid := p.finishAttempt(a)
+		isLate := time.Since(a.started) > timeout+maxOverrun
+		isValid := p.finishAttempt(a, isLate && !hasPassed(result))
 		p.wakeUp()
 		if isValid && p.ctx.Err() == nil {
 			p.post(result)
@@ -251,7 +256,7 @@ func (p *Prober) startAttempt(r *entry, now time.Time) {
 
 // finishAttempt frees the slot of an attempt and schedules the next attempt. It returns false if the result must be
 // discarded.
-func (p *Prober) finishAttempt(a *attempt) bool {
+func (p *Prober) finishAttempt(a *attempt, hasFailedLate bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
@@ -260,10 +265,14 @@ func (p *Prober) finishAttempt(a *attempt) bool {
 	delete(p.inFlight, a)
 	p.due.Finish(r.owner, r)
 
+	// The prober's own delay may have caused a late failure, for example if the task has closed a connection on which no request
+	// came. The repetition counts even if it is late too, because a leader that is always busy must still find a hanging task.
+	r.wasLate = hasFailedLate && !r.wasLate
+
 	switch {
 	case r.stopped:
 		return false
-	case a.preempted:
+	case a.preempted, r.wasLate:
 		p.due.Push(r.owner, r)
 		return false
 	case r.Readiness: // Marathon counts the interval of a readiness check from the end of the previous probe
