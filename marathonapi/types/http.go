@@ -1,6 +1,7 @@
 package types
 
 import (
+	"net/http"
 	"regexp"
 	"strings"
 )
@@ -26,6 +27,13 @@ var taskStreamPath = regexp.MustCompile(`^/v2/tasks/+[^/]+/(logs|files|exec)(/|$
 // for ordinary requests do not apply to such a stream.
 func IsStreamPath(path string) bool {
 	return strings.HasPrefix(path, EventsPath) || path == JobEventsPath || path == AgentPath || taskStreamPath.MatchString(path)
+}
+
+// IsWrite reports whether a request may change something. The leader and the standbys carry out such a request even if its sender has
+// left.
+func IsWrite(r *http.Request) bool {
+	isSafe := r.Method == http.MethodHead || r.Method == http.MethodOptions || IsRead(r.Method, r.URL.Path)
+	return !isSafe && r.URL.Path != BackupPath && !strings.EqualFold(r.URL.Query().Get("dryRun"), "true")
 }
 
 // BodyTimeoutMessage is the message of a 408 response. The leader and the standbys use the same message.

@@ -238,6 +238,11 @@ func (p *Handler) serveByLeader(w http.ResponseWriter, r *http.Request, local ht
 		return
 	}
 
+	// As in Marathon, a write is carried out even if its sender has left. An incomplete body still fails the request.
+	if types.IsWrite(r) {
+		r = r.WithContext(context.WithoutCancel(r.Context()))
+	}
+
 	leader, ok := p.awaitLeader(r)
 	scheme := cmp.Or(p.cfg.SchemeOf(leader), p.cfg.Scheme)
 	// A client would reject a redirect to another scheme, or send its password unencrypted.
@@ -368,7 +373,7 @@ func (p *Handler) forward(w http.ResponseWriter, r *http.Request, scheme, leader
 	fwd := &forwardedRequest{scheme: scheme, leader: leader, cancel: cancel}
 	r = r.WithContext(context.WithValue(ctx, forwardedKey{}, fwd))
 	if r.Body != nil && r.Body != http.NoBody {
-		fwd.body = &watchedBody{ReadCloser: r.Body}
+		fwd.body = &watchedBody{Reader: r.Body}
 		r.Body = fwd.body
 	}
 
@@ -467,6 +472,7 @@ func (p *Handler) modifyResponse(res *http.Response) error {
 	fwd, isForwarded := res.Request.Context().Value(forwardedKey{}).(*forwardedRequest)
 	isStream := types.IsStreamPath(res.Request.URL.Path) || res.StatusCode == http.StatusSwitchingProtocols
 	if isForwarded && !isStream {
+		fwd.body.closeIfIncomplete(res.Header)
 		res.Body = &deadlineBody{
 			ReadCloser: res.Body,
 			timeout:    p.cfg.ReadTimeout,
@@ -480,6 +486,8 @@ func (p *Handler) modifyResponse(res *http.Response) error {
 // retry.
 func (p *Handler) handleError(w http.ResponseWriter, r *http.Request, err error) {
 	fwd := r.Context().Value(forwardedKey{}).(*forwardedRequest)
+	fwd.body.closeIfIncomplete(w.Header())
+
 	var opErr *net.OpError
 	var timeoutErr interface{ Timeout() bool }
 	switch {
@@ -517,49 +525,6 @@ func (p *Handler) logFailure(err error) {
 		fields = append(fields, zap.String("hint", "set --ssl_ca_file to the CA that signed the leader's certificate"))
 	}
 	p.cfg.Log.Warn("cannot forward requests to the leader", fields...)
-}
-
-// deadlineBody cancels a response if the leader stops sending data. The timer runs only during a read, so a slow client
-// does not trigger it.
-type deadlineBody struct {
-	io.ReadCloser
-	timeout time.Duration
-	timer   *time.Timer
-}
-
-func (b *deadlineBody) Read(p []byte) (int, error) {
-	b.timer.Reset(b.timeout)
-	n, err := b.ReadCloser.Read(p)
-	b.timer.Stop()
-	return n, err
-}
-
-func (b *deadlineBody) Close() error {
-	b.timer.Stop()
-	return b.ReadCloser.Close()
-}
-
-// watchedBody records whether reading the client's request body failed, so that the failure is not attributed to the
-// leader.
-type watchedBody struct {
-	io.ReadCloser
-	failed   atomic.Bool
-	hasEnded bool // Read has returned io.EOF; only Read uses this field
-}
-
-func (b *watchedBody) Read(p []byte) (int, error) {
-	// The transport reads once more after the end. If the response has begun by then, the server has closed the body, and the
-	// resulting error would make the transport close the connection in the middle of the response.
-	if b.hasEnded {
-		return 0, io.EOF
-	}
-
-	n, err := b.ReadCloser.Read(p)
-	b.hasEnded = err == io.EOF
-	if err != nil && err != io.EOF && !errors.Is(err, http.ErrBodyReadAfterClose) {
-		b.failed.Store(true)
-	}
-	return n, err
 }
 
 type bufferPool struct{ pool sync.Pool }
