@@ -7,7 +7,7 @@ import (
 	"stadion/core"
 )
 
-// Queue holds work items and starts them in a fair order. Each item has an owner, which is an app or a job.
+// Queue holds work items and starts them in a fair order. Each item has an owner, such as an app or a job.
 //
 // Fairness follows the group hierarchy. All top-level groups get an equal share, the members of each group get an equal
 // part of that share, and so on. A team therefore gains nothing by creating more apps. At each level, the member with
@@ -50,10 +50,7 @@ func (q *Queue[T]) Start() (item T, ok bool) {
 		return item, false
 	}
 
-	leaf := &q.root
-	for len(leaf.ready) > 0 {
-		leaf = leaf.ready[0]
-	}
+	leaf := q.nextLeaf()
 
 	// The swap clears the slot, so that the slice does not keep the item alive.
 	item, leaf.waitingItems[0] = leaf.waitingItems[0], item
@@ -61,6 +58,31 @@ func (q *Queue[T]) Start() (item T, ok bool) {
 	leaf.activeItems = append(leaf.activeItems, item)
 	q.adjustCounts(leaf, -1, 1)
 	return item, true
+}
+
+// Peek returns the item that Start would return, and leaves it waiting.
+func (q *Queue[T]) Peek() (item T, ok bool) {
+	if q.root.waiting == 0 {
+		return item, false
+	}
+	return q.nextLeaf().waitingItems[0], true
+}
+
+// nextLeaf returns the leaf whose turn it is. At least one item must be waiting.
+func (q *Queue[T]) nextLeaf() *node[T] {
+	leaf := &q.root
+	for len(leaf.ready) > 0 {
+		leaf = leaf.ready[0]
+	}
+	return leaf
+}
+
+// Remove removes a waiting item of an owner. It does nothing if the item is not waiting.
+func (q *Queue[T]) Remove(owner core.PathID, item T) {
+	leaf := q.leafFor(owner)
+	before := len(leaf.waitingItems)
+	leaf.waitingItems = slices.DeleteFunc(leaf.waitingItems, func(other T) bool { return other == item })
+	q.adjustCounts(leaf, len(leaf.waitingItems)-before, 0)
 }
 
 // Finish removes an active item of an owner. It does nothing if the item is not active.

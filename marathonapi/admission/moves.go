@@ -11,6 +11,7 @@ import (
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/auth/access"
 	"stadion/marathonapi/checks/assess"
+	"stadion/marathonapi/limits"
 	"stadion/marathonapi/status/engines"
 	"stadion/marathonapi/types"
 	"stadion/offers"
@@ -176,7 +177,10 @@ func (s *Service) UnsupportedReason(ctx context.Context, spec core.RunSpec) (rea
 		if dryRun == nil {
 			return ""
 		}
+
+		resume := limits.Pause(ctx)
 		err := dryRun(ctx, spec)
+		resume()
 		if err == nil {
 			return ""
 		}

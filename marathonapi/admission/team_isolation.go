@@ -10,6 +10,7 @@ import (
 	"stadion/core/state"
 	"stadion/marathonapi/auth/access"
 	"stadion/marathonapi/auth/ownership"
+	"stadion/marathonapi/limits"
 	"stadion/offers/inspect"
 )
 
@@ -74,7 +75,9 @@ func (s *Service) CheckServicesInCluster(ctx context.Context, tree core.Tree, ch
 				continue
 			}
 
+			resume := limits.Pause(ctx)
 			taken, err := namespace.IsServiceNameTaken(ctx, core.RequestedServiceName(spec), spec.SpecID())
+			resume()
 			if err != nil {
 				s.Log.Warn("cannot check whether a Service name is available", zap.String("id", string(spec.SpecID())),
 					zap.Error(err))

@@ -15,6 +15,7 @@ import (
 	"stadion/leader/preview"
 	"stadion/leader/preview/outcome"
 	"stadion/marathonapi/auth/access"
+	"stadion/marathonapi/limits"
 	"stadion/marathonapi/status"
 	"stadion/marathonapi/status/volumes"
 	"stadion/marathonapi/types"
@@ -54,7 +55,7 @@ func (s *Service) Predict(r access.Request, command machine.Command, update *dep
 		Command:       command,
 		Update:        update,
 		ReserveMemory: s.ReserveMemory,
-		IsCanceled:    func() bool { return r.Ctx.Err() != nil },
+		IsCanceled:    func() bool { return limits.Yield(r.Ctx) != nil },
 	})
 	if p.Failure != nil {
 		s.Log.Warn("failed to simulate a request", zap.String("path", s.Path), zap.Error(p.Failure))

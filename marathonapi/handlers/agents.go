@@ -57,7 +57,7 @@ func (s *Server) listAgents(r *request) error {
 		return badRequest(fmt.Sprintf("The query parameter q must have at most %d words.", agents.MaxAgentSearchWords))
 	}
 
-	rows, problems := s.agentService().Rows(r.snap)
+	rows, problems := s.agentService().Rows(r.ctx, r.snap)
 	list := types.AgentList{
 		Room:     agents.DescribeLargestFit(rows),
 		States:   map[string]int{},
@@ -87,7 +87,7 @@ func (s *Server) listAgents(r *request) error {
 
 // getAgent handles GET /v2/agents/{id}.
 func (s *Server) getAgent(r *request) error {
-	rows, _ := s.agentService().Rows(r.snap)
+	rows, _ := s.agentService().Rows(r.ctx, r.snap)
 	a, err := agents.Find(rows, r.vars["agent"])
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func (s *Server) agentDetail(r *request, a *agents.Row) types.Agent {
 
 // setDrain handles POST and DELETE /v2/agents/{id}/drain. Both are idempotent.
 func (s *Server) setDrain(r *request) error {
-	rows, _ := s.agentService().Rows(r.snap)
+	rows, _ := s.agentService().Rows(r.ctx, r.snap)
 	a, err := agents.Find(rows, r.vars["agent"])
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"stadion/core"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/checks/assess"
+	"stadion/marathonapi/limits"
 	"stadion/marathonapi/openapi"
 	"stadion/marathonapi/status/engines"
 	"stadion/marathonapi/types"
@@ -57,6 +58,8 @@ func (s *Server) getAssessment(r *request) error {
 	ctx, cancel := context.WithTimeout(r.Request().Context(), objectLookupTimeout)
 	defer cancel()
 	definitions := r.assessedDefinitions(ids, m.Engine)
+
+	resume := limits.Pause(ctx)
 	for n := range definitions {
 		// A lookup reveals which Kubernetes objects exist, so it requires the same permission as a move.
 		d := &definitions[n]
@@ -71,8 +74,10 @@ func (s *Server) getAssessment(r *request) error {
 	env := m.Environment
 	env.AddGateways(s.awaitGatewayServices(ctx, r))
 	env.IsBaseline = m.IsBaseline != nil && m.IsBaseline(r.Request().Context())
+	resume()
+
 	if engine := s.inspectors()[m.Engine]; engine != nil && r.snap.Connection(m.Engine).Connected {
-		if nodes, err := s.agentService().Cached(m.Engine, engine); err == nil {
+		if nodes, err := s.agentService().Cached(r.ctx, m.Engine, engine); err == nil {
 			env.Nodes, env.HasNodes = nodes, true
 		}
 	}

@@ -2,7 +2,7 @@
 Package handlers serves Marathon's HTTP API on top of the scheduler loop. The server authenticates a request with
 auth.Guard before it reaches this package. http-api.md lists what Marathon's clients rely on.
 
-	request ─► middleware: metrics, concurrency limit, CORS and other headers, body and memory limits, gzip
+	request ─► middleware: metrics, concurrency limit, CORS and other headers, turns, body and memory limits, gzip
 	        ─► route table (routes.go): pattern, method, content types
 	        ─► read:  stream the response from one snapshot, with an ETag
 	           write: build a core.Change from the snapshot ─► Submit(UpdateTree) ─► respond from the newer snapshot
@@ -27,6 +27,8 @@ auth.Guard before it reaches this package. http-api.md lists what Marathon's cli
     scheduler loop publishes the new snapshot before it responds, so a client always reads its own writes.
   - A handler parses the request, calls another package and sends the result. parts.go connects those packages to the
     state of the server.
+  - Only a few requests compute at a time (request_turns.go). Code that waits for an engine or etcd calls limits.Pause,
+    and a loop whose length the client controls calls limits.Yield.
   - One function (in errors.go) converts errors to HTTP responses.
   - Every resource that a client can consume has a limit: the size of bodies, the number of streams, the backlog of a
     stream, the size of the caches, and the number of concurrent requests.

@@ -19,7 +19,7 @@ func (s *Server) middleware() []echo.MiddlewareFunc {
 	if s.cfg.MaxConcurrent > 0 {
 		chain = append(chain, s.limitConcurrency)
 	}
-	chain = append(chain, s.setHeaders, s.limitBody, s.limitMemory)
+	chain = append(chain, s.setHeaders, s.takeTurns, s.limitBody, s.limitMemory)
 	if !s.cfg.NoCompression {
 		chain = append(chain, compress)
 	}

@@ -35,11 +35,14 @@ func (s *Server) getProgress(r *request) error {
 		reader.Reach = detailCheck{s.gatewayService().ReachCheck(cluster)}
 	}
 
-	progress := reader.Progress(query)
+	progress := reader.Progress(query, r.isCanceled)
 	for id, spec := range progress.Specs {
-		if !query.IsBrief && r.caller().MayView(id) {
+		if !query.IsBrief && r.caller().MayView(id) && !r.isCanceled() {
 			s.addAddresses(spec.Detail, r.snap, cluster, reader.Now)
 		}
+	}
+	if err := r.ctx.Err(); err != nil {
+		return err
 	}
 
 	return dialectHandler(func(c *dialect.Call) error {

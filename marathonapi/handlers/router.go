@@ -253,7 +253,7 @@ func (s *Server) respondWithoutRoute(c echo.Context, allowed []string) error {
 	return echo.NewHTTPError(http.StatusMethodNotAllowed)
 }
 
-// serveRoute checks a request, gives it a snapshot of the state and calls the route's handler.
+// serveRoute checks a request, lets it wait for its turn, gives it a snapshot of the state and calls the route's handler.
 func (s *Server) serveRoute(route *Route, r *request) error {
 	req := r.Request()
 	if err := validateQuery(req.URL); err != nil {
@@ -279,6 +279,10 @@ func (s *Server) serveRoute(route *Route, r *request) error {
 		if err := r.negotiateResponse(route.Produces); err != nil {
 			return err
 		}
+	}
+
+	if err := r.awaitTurn(route); err != nil {
+		return err
 	}
 
 	r.snap = s.loop.Snapshot()

@@ -5,6 +5,7 @@ import (
 	"math"
 	"net/http"
 	"regexp"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -189,6 +190,7 @@ type Server struct {
 	stats         httpStats
 	standbys      func(context.Context) []string
 	inflight      atomic.Int64
+	turns         *limits.Turns
 	handler       http.Handler
 	ui            http.Handler
 
@@ -229,7 +231,8 @@ func New(cfg Config, deps Deps) *Server {
 	s := &Server{
 		cfg:              cfg,
 		definitions:      cfg.Definitions,
-		loop:             deps.Loop,
+		loop:             pausingLoop{deps.Loop},
+		turns:            limits.NewTurns(runtime.GOMAXPROCS(0)),
 		leader:           deps.Leadership,
 		logging:          deps.Logging,
 		log:              deps.Log,

@@ -12,6 +12,7 @@ import (
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/checks"
+	"stadion/marathonapi/limits"
 	"stadion/marathonapi/openapi"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/status"
@@ -287,7 +288,9 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 			storage.Largest = overview.LargestUsage(r.snap)
 		}
 		if s.standbys != nil {
-			c.Standbys = s.standbys(r.Request().Context())
+			resume := limits.Pause(r.ctx)
+			c.Standbys = s.standbys(r.ctx)
+			resume()
 		}
 	}
 	return c, nil

@@ -10,6 +10,7 @@ import (
 	"stadion/core/state"
 	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/limits"
 	"stadion/marathonapi/openapi"
 	"stadion/marathonapi/status/overview"
 	"stadion/marathonapi/types"
@@ -108,7 +109,10 @@ func (s *Server) putSecret(r *request) error {
 	if err != nil {
 		return err
 	}
+
+	resume := limits.Pause(ctx)
 	encrypted, err := s.secrets.Encrypt(ctx, &r.snap.View, state.Secret{Path: path, UpdatedBy: r.author().Name()}, value)
+	resume()
 	if err != nil {
 		return core.Errorf(core.Conflict, `Cannot store the secret: %v. "stadion cluster" shows the problems of the servers.`, err)
 	}
@@ -171,7 +175,9 @@ func (s *Server) getSecretKeys(r *request) error {
 
 // rotateSecretKey handles POST /v2/secret-keys.
 func (s *Server) rotateSecretKey(r *request) error {
-	count, err := s.secrets.RotateKey(r.Request().Context())
+	resume := limits.Pause(r.ctx)
+	count, err := s.secrets.RotateKey(r.ctx)
+	resume()
 	if err != nil {
 		return err
 	}

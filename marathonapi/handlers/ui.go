@@ -15,6 +15,7 @@ import (
 func (s *Server) newUI() http.Handler {
 	api := echo.New()
 	api.HTTPErrorHandler = s.handleError
+	api.Use(s.takeTurns)
 	api.Any("/*", s.dispatch)
 
 	return &ui.Handler{

@@ -38,25 +38,35 @@ func (p *MemoryPool) LimitFor(user *auth.Actor) int {
 // Acquire waits until the given number of bytes is available to the user, and then takes them from the pool. It returns
 // an error if ctx is done first.
 func (p *MemoryPool) Acquire(ctx context.Context, user *auth.Actor, bytes int) error {
-	for {
-		p.mu.Lock()
-		fits := p.used+bytes <= p.size() && p.byUser[userName(user)]+bytes <= p.LimitFor(user)
-		if fits {
-			p.used += bytes
-			p.byUser[userName(user)] += bytes
-		}
-		released := p.released
-		p.mu.Unlock()
+	released, fits := p.tryAcquire(user, bytes)
+	if fits {
+		return nil
+	}
 
-		if fits {
-			return nil
-		}
+	// The requests that hold the memory need turns to finish.
+	defer Pause(ctx)()
+	for !fits {
 		select {
 		case <-released:
 		case <-ctx.Done():
 			return ErrNoMemory
 		}
+		released, fits = p.tryAcquire(user, bytes)
 	}
+	return nil
+}
+
+// tryAcquire takes the bytes from the pool if they fit. It also returns a channel that is closed when memory is next released.
+func (p *MemoryPool) tryAcquire(user *auth.Actor, bytes int) (released <-chan struct{}, fits bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	fits = p.used+bytes <= p.size() && p.byUser[userName(user)]+bytes <= p.LimitFor(user)
+	if fits {
+		p.used += bytes
+		p.byUser[userName(user)] += bytes
+	}
+	return p.released, fits
 }
 
 // Release returns bytes that a user has acquired.

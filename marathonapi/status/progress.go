@@ -9,10 +9,14 @@ import (
 )
 
 // Progress returns the deployments, apps, pods and groups that a query selects. It leaves the jobs to the caller.
-func (r *Reader) Progress(q types.ProgressQuery) *types.ReleaseProgress {
+// It returns an incomplete result as soon as isCanceled returns true.
+func (r *Reader) Progress(q types.ProgressQuery, isCanceled func() bool) *types.ReleaseProgress {
 	out := &types.ReleaseProgress{Deployments: r.deploymentsOfParts(q.Parts), Specs: map[core.PathID]*types.SpecProgress{}}
 	for _, part := range q.Parts {
 		for _, id := range part.SelectIDs(out.Deployments[part.Deployment]) {
+			if isCanceled() {
+				return out
+			}
 			if out.Specs[id] == nil {
 				out.Specs[id] = r.specProgress(id, q)
 			}

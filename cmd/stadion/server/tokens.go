@@ -6,6 +6,7 @@ import (
 	"stadion/core/state"
 	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/limits"
 )
 
 // newTokenService returns the service that manages this server's API tokens and sessions.
@@ -19,6 +20,7 @@ func (f *frontend) countRejected() { f.metrics.Count("stadion.auth.rejected.coun
 
 // ChangeTokens applies a change of the token table and waits until it is durable.
 func (c *currentTerm) ChangeTokens(ctx context.Context, change state.TokenChange) error {
+	defer limits.Pause(ctx)()
 	_, err := c.Submit(ctx, machine.ChangeTokens{Change: change})
 	return err
 }

@@ -8,6 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/marathonapi/auth/access"
+	"stadion/marathonapi/limits"
 	"stadion/offers/inspect"
 )
 
@@ -35,14 +36,14 @@ type agentCache struct {
 }
 
 // Cached returns the agents of an engine from that engine's agentCache.
-func (s *Service) Cached(name core.Engine, engine inspect.Engine) ([]inspect.Agent, error) {
+func (s *Service) Cached(ctx context.Context, name core.Engine, engine inspect.Engine) ([]inspect.Agent, error) {
 	cache, _ := s.Caches.LoadOrStore(name, &agentCache{})
-	return cache.(*agentCache).get(engine, s.Now)
+	return cache.(*agentCache).get(ctx, engine, s.Now)
 }
 
 // get returns the engine's most recent agent list, and starts a refresh if the refresh interval has passed. The list is
 // shared and must not be modified. A non-nil error explains why the returned list is stale.
-func (c *agentCache) get(engine inspect.Engine, now func() time.Time) ([]inspect.Agent, error) {
+func (c *agentCache) get(ctx context.Context, engine inspect.Engine, now func() time.Time) ([]inspect.Agent, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
@@ -63,10 +64,12 @@ func (c *agentCache) get(engine inspect.Engine, now func() time.Time) ([]inspect
 
 	done := c.refreshing
 	c.mu.Unlock()
+	resume := limits.Pause(ctx)
 	select {
 	case <-done:
 	case <-time.After(wait):
 	}
+	resume()
 	c.mu.Lock()
 	return c.list, c.err
 }
@@ -98,7 +101,7 @@ func (s *Service) Current(r access.Request) (all []inspect.Agent) {
 		if !r.Snap.Connection(name).Connected {
 			return nil
 		}
-		agents, err := s.Cached(name, engine)
+		agents, err := s.Cached(r.Ctx, name, engine)
 		if err != nil {
 			return nil
 		}

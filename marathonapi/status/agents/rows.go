@@ -2,6 +2,7 @@ package agents
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"maps"
 	"math"
@@ -42,7 +43,7 @@ type Row struct {
 // Rows returns the agents that the engines list, plus any unlisted agent that has instances or a drain. Agents
 // that are not ready come before ready agents, and each of these two sets is sorted by host. The problems slice holds
 // one message for each engine that could not be queried.
-func (s *Service) Rows(snap *state.Snapshot) (rows []*Row, problems []string) {
+func (s *Service) Rows(ctx context.Context, snap *state.Snapshot) (rows []*Row, problems []string) {
 	byID := make(map[string]*Row)
 	add := func(a inspect.Agent) *Row {
 		row := byID[a.ID]
@@ -56,7 +57,7 @@ func (s *Service) Rows(snap *state.Snapshot) (rows []*Row, problems []string) {
 
 	engines := s.Inspectors()
 	for _, name := range slices.Sorted(maps.Keys(engines)) {
-		list, err := s.Cached(name, engines[name])
+		list, err := s.Cached(ctx, name, engines[name])
 		if err != nil {
 			problems = append(problems, format.Sentence(fmt.Sprintf("cannot list the agents of %s: %v", name, err)))
 		}

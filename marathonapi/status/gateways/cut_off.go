@@ -11,6 +11,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/core/tcpprobe"
+	"stadion/marathonapi/limits"
 	"stadion/marathonapi/types"
 )
 
@@ -39,6 +40,8 @@ func (s *Service) IsReachedElsewhere(ctx context.Context, snap *state.Snapshot, 
 			addresses = append(addresses, address)
 		}
 	}
+
+	defer limits.Pause(ctx)()
 	return tcpprobe.Any(ctx, addresses, leaderProbeTimeout) != ""
 }
 

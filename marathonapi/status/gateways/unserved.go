@@ -14,6 +14,7 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/marathonapi/auth/access"
+	"stadion/marathonapi/limits"
 	"stadion/marathonapi/status"
 	"stadion/marathonapi/status/reach"
 	"stadion/marathonapi/types"
@@ -101,6 +102,7 @@ func (s *Service) hasPrivatePorts(r access.Request, spec core.RunSpec) bool {
 	}
 
 	// The engine learns the namespace's level only from its first rejected pod, which is too late for a dry run.
+	defer limits.Pause(r.Ctx)()
 	c := s.ReachCache
 	c.podSecurityMu.Lock()
 	defer c.podSecurityMu.Unlock()

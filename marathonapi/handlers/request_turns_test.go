@@ -1,0 +1,198 @@
+package handlers
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/leader/machine"
+	"stadion/marathonapi/limits"
+	"stadion/marathonapi/types"
+)
+
+// gatedLoop is a Loop that holds all commands until its gate is closed, and then rejects them with 409.
+type gatedLoop struct {
+	snap      *state.Snapshot
+	submitted chan error // receives the error of each command's context
+	gate      chan struct{}
+}
+
+func (l *gatedLoop) Snapshot() *state.Snapshot { return l.snap }
+
+func (l *gatedLoop) Submit(ctx context.Context, _ machine.Command) (any, error) {
+	l.submitted <- ctx.Err()
+	<-l.gate
+	return nil, core.Errorf(core.Conflict, "submitted")
+}
+
+// turnsRig is a server with one core, for tests under synctest.
+type turnsRig struct {
+	*Server
+	loop *gatedLoop
+}
+
+func newTurnsRig() turnsRig {
+	l := &gatedLoop{snap: populatedState(1, 1).Snapshot(17, 3, start), submitted: make(chan error, 10), gate: make(chan struct{})}
+	mc := machine.DefaultConfig()
+	s := New(Config{HostPort: "127.0.0.1:8080", Plan: mc.Plan, Offers: mc.Offers}, Deps{Loop: l, Leadership: alwaysLeader{}})
+	s.turns = limits.NewTurns(1)
+	return turnsRig{s, l}
+}
+
+// occupy takes turns in other lanes until only the given number is free. It returns a function that releases them.
+func (r turnsRig) occupy(t *testing.T, free int) (release func()) {
+	var held []*limits.Turn
+	for n := 0; ; n++ {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		_, turn := r.turns.NewTurn(ctx)
+		err := turn.Take(ctx, core.PathID(fmt.Sprint("/other/", n)))
+		cancel()
+		if err != nil {
+			break
+		}
+		held = append(held, turn)
+	}
+
+	end := func(turns []*limits.Turn) {
+		for _, turn := range turns {
+			turn.End()
+		}
+	}
+	end(held[:free])
+	return func() { end(held) }
+}
+
+// begin serves a request such as "GET /ping" in the background until it blocks. The channel receives its status.
+func (r turnsRig) begin(ctx context.Context, request string, body io.Reader) chan int {
+	method, target, _ := strings.Cut(request, " ")
+	req := httptest.NewRequestWithContext(ctx, method, target, body)
+	req.Header.Set("Content-Type", typeJSON)
+
+	status := make(chan int, 1)
+	go func() {
+		w := httptest.NewRecorder()
+		r.Handler().ServeHTTP(w, req)
+		status <- w.Code
+	}()
+	synctest.Wait()
+	return status
+}
+
+const turnsApp = `{"id":"/new","cmd":"true"}`
+
+// With a single free turn, the internal requests of a page would deadlock if the page kept its own turn.
+func TestRequestsWaitForTheirTurn(t *testing.T) { // F31
+	for request, body := range map[string]string{
+		"GET /v2/apps":                      "",
+		"GET /v2/tasks":                     "a body that the route ignores",
+		"GET /v1/jobs":                      "",
+		"GET /scheduler/jobs":               "",
+		"GET /ui/apps":                      "",
+		"POST /v2/groups?dryRun=true":       `{"id":"/new"}`,
+		"POST " + types.ReleaseProgressPath: "{}",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newTurnsRig()
+			release := r.occupy(t, 0)
+			status := r.begin(t.Context(), request, strings.NewReader(body))
+			if len(status) > 0 {
+				t.Errorf("%s did not wait for a turn", request)
+			}
+			for _, check := range []string{"GET /ping", "GET /v2/leader", "GET /v2/health"} {
+				if len(r.begin(t.Context(), check, nil)) == 0 {
+					t.Errorf("%s waits for a turn", check)
+				}
+			}
+
+			release()
+			if got := <-status; got != http.StatusOK {
+				t.Errorf("%s: status %d, want 200", request, got)
+			}
+
+			r.occupy(t, 1)
+			if got := <-r.begin(t.Context(), request, strings.NewReader(body)); got != http.StatusOK {
+				t.Errorf("%s with one free turn: status %d, want 200", request, got)
+			}
+		})
+	}
+}
+
+// stalledWriter is a client that reads no response until its gate is closed.
+type stalledWriter struct {
+	http.ResponseWriter
+	gate chan struct{}
+}
+
+func (w stalledWriter) Write(p []byte) (int, error) {
+	<-w.gate
+	return len(p), nil
+}
+
+func TestWaitingRequestsHoldNoTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTurnsRig()
+		defer close(r.loop.gate)
+		r.occupy(t, 1)
+		expectFreeTurn := func(while string) {
+			time.Sleep(time.Second)
+			if len(r.begin(t.Context(), "GET /v2/info", nil)) == 0 {
+				t.Fatalf("a request holds its turn while it %s", while)
+			}
+		}
+
+		r.begin(t.Context(), "POST /v2/apps", strings.NewReader(turnsApp))
+		<-r.loop.submitted
+		expectFreeTurn("waits for the scheduler")
+
+		for _, path := range []string{"/v2/apps", "/ui/apps"} {
+			body, upload := io.Pipe()
+			defer upload.Close()
+			req := httptest.NewRequest(http.MethodPost, path, body)
+			if path == "/ui/apps" {
+				req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+			}
+			go r.Handler().ServeHTTP(httptest.NewRecorder(), req)
+			_, _ = io.WriteString(upload, "a")
+			expectFreeTurn("uploads to " + path)
+		}
+
+		for _, path := range []string{"/v2/apps", "/v2/status", "/ui/apps"} {
+			go r.Handler().ServeHTTP(stalledWriter{httptest.NewRecorder(), r.loop.gate}, httptest.NewRequest(http.MethodGet, path, nil))
+			expectFreeTurn("sends " + path)
+		}
+	})
+}
+
+func TestOnlyWritesContinueAfterTheirClientHasLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newTurnsRig()
+		close(r.loop.gate)
+		release := r.occupy(t, 0)
+
+		ctx, leave := context.WithCancel(t.Context())
+		preview := r.begin(ctx, "POST /v2/apps?dryRun=true", strings.NewReader(turnsApp))
+		write := r.begin(ctx, "POST /v2/apps", strings.NewReader(turnsApp))
+		leave()
+		if synctest.Wait(); len(preview) == 0 {
+			t.Error("the preview is still queued")
+		}
+
+		release()
+		if got := <-write; got != http.StatusConflict || <-r.loop.submitted != nil {
+			t.Errorf("the write got status %d or was canceled, want the scheduler's result", got)
+		}
+
+		progress := r.begin(ctx, "POST "+types.ReleaseProgressPath, strings.NewReader(`{"parts":[{"ids":["/unknown"]}]}`))
+		if got := <-progress; got != http.StatusServiceUnavailable {
+			t.Errorf("a query of progress without a client got status %d, want it abandoned", got)
+		}
+	})
+}
