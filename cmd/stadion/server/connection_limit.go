@@ -1,7 +1,6 @@
 package server
 
 import (
-	"crypto/tls"
 	"net"
 	"net/http"
 	"runtime"
@@ -46,6 +45,9 @@ type limitedConn struct {
 	release func()
 }
 
+// NetConn returns the wrapped connection.
+func (c *limitedConn) NetConn() net.Conn { return c.Conn }
+
 func (c *limitedConn) Close() error {
 	defer c.release()
 	return c.Conn.Close()
@@ -58,10 +60,7 @@ func releaseWebSocket(conn net.Conn, state http.ConnState) {
 		return
 	}
 
-	if secure, isTLS := conn.(*tls.Conn); isTLS {
-		conn = secure.NetConn()
-	}
-	if limited, isLimited := conn.(*limitedConn); isLimited {
+	if limited, isLimited := findConn[*limitedConn](conn); isLimited {
 		limited.release()
 	}
 }

@@ -207,6 +207,7 @@ func (l *Listeners) listen(name, address string, port int, tlsConfig *tls.Config
 		}
 	}
 
+	listener = clientListener{Listener: listener, isTLS: tlsConfig != nil}
 	if limit := l.options.MaxConnections; limit > 0 {
 		listener = newLimitListener(listener, limit)
 	}
@@ -229,7 +230,6 @@ func (l *Listeners) Close() {
 
 // serve starts serving h on all listeners in the background. Call stop to shut them down.
 func (l *Listeners) serve(h http.Handler, log *zap.Logger) {
-	h = withClientTimeouts(h)
 	errorLog, err := zap.NewStdLogAt(log.Named("http"), zap.DebugLevel)
 	if err != nil {
 		errorLog = zap.NewStdLog(zap.NewNop())
@@ -237,6 +237,7 @@ func (l *Listeners) serve(h http.Handler, log *zap.Logger) {
 
 	requests, cancel := context.WithCancel(context.Background())
 	l.cancelRequests = cancel
+	h = withDepartures(requests, withClientTimeouts(h))
 
 	l.serveErrs = make(chan error, len(l.listeners))
 	for _, listener := range l.listeners {
@@ -247,6 +248,7 @@ func (l *Listeners) serve(h http.Handler, log *zap.Logger) {
 			MaxHeaderBytes:    l.options.MaxHeaderBytes,
 			ErrorLog:          errorLog,
 			BaseContext:       func(net.Listener) context.Context { return requests },
+			ConnContext:       withClientConn,
 			ConnState:         releaseWebSocket,
 		}
 		if listener.Addr().(*net.TCPAddr).Port == l.options.ChronosPort {

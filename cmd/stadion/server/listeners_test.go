@@ -438,6 +438,48 @@ func TestClientMayPauseAtEveryByte(t *testing.T) {
 	})
 }
 
+func TestUploadTimeouts(t *testing.T) {
+	const burst = 4 << 20
+	for name, c := range map[string]struct {
+		first, pauses int // the client sends one more byte after each pause
+		pause         time.Duration
+		want          string
+	}{
+		"two pauses":            {1, 2, 20 * time.Second, "complete after 40s"},
+		"silence after a burst": {burst, 1, time.Hour, "failed after 30s"},
+		"trickle after a burst": {burst, 100, 25 * time.Second, "failed after 1m0s"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			start, result := time.Now(), make(chan string, 1)
+			l := &Listeners{options: loopbackOptions(), listeners: []net.Listener{memnet.Listen(t)}}
+			l.serve(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				outcome := "complete"
+				if _, err := io.ReadAll(r.Body); err != nil {
+					outcome = "failed"
+				}
+				result <- fmt.Sprint(outcome, " after ", time.Since(start).Truncate(time.Second))
+			}), zap.NewNop())
+			defer l.stop(time.Second)
+
+			conn, err := dial.Dialer{}.DialContext(t.Context(), "tcp", l.Addr().String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+
+			_, _ = fmt.Fprintf(conn, "POST / HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n", c.first+c.pauses)
+			_, _ = conn.Write(make([]byte, c.first))
+			for range c.pauses {
+				time.Sleep(c.pause)
+				_, _ = conn.Write([]byte{0})
+			}
+			if got := <-result; got != c.want {
+				t.Errorf("%s: %s, want %s", name, got, c.want)
+			}
+		})
+	}
+}
+
 func TestHeaderAndConnectionLimits(t *testing.T) { // F25, F26
 	hold := make(chan struct{})
 	entered := make(chan struct{}, 8)
