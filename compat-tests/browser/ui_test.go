@@ -223,7 +223,7 @@ func TestFromTheFormToTheShell(t *testing.T) {
 	v.visitPath("apps/hello")
 	v.press("e")
 	v.fill("Memory", "64")
-	v.expectText("Replaces 1 instance, without a health check. Changes mem.")
+	v.expectText("Replaces 1 instance, without a health check, keeping at least 1 running. Changes mem.")
 	v.until(`history.state`)
 	v.click("Agents")
 	v.expectText("The largest instance")

@@ -14,6 +14,7 @@ func (w *world) effects() map[core.PathID]*outcome.Effect {
 	for _, id := range w.ids {
 		record := w.specs[id]
 		e := &outcome.Effect{
+			Minimum:        w.lows[id].minimum,
 			Unplaced:       record.unplaced,
 			Obstacle:       record.obstacle,
 			Canaries:       record.canaries,

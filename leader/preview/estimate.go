@@ -15,6 +15,8 @@ type estimator struct {
 	*scope
 	actions map[core.PathID]core.ActionKind
 	effects map[core.PathID]*outcome.Effect
+	// isGradual holds the specs whose instances are replaced within the limits of their upgrade strategy.
+	isGradual map[core.PathID]bool
 
 	isKilled     map[core.InstanceID]bool
 	drainedAgent string
@@ -23,7 +25,12 @@ type estimator struct {
 
 // estimate returns the effects of a command under the assumption that every instance finds an agent and works.
 func estimate(r *Request, s *scope) map[core.PathID]*outcome.Effect {
-	e := &estimator{scope: s, effects: make(map[core.PathID]*outcome.Effect, len(s.named)), isKilled: map[core.InstanceID]bool{}}
+	e := &estimator{
+		scope:     s,
+		effects:   make(map[core.PathID]*outcome.Effect, len(s.named)),
+		isGradual: map[core.PathID]bool{},
+		isKilled:  map[core.InstanceID]bool{},
+	}
 
 	var killed []core.InstanceID
 	switch c := r.Command.(type) {
@@ -56,8 +63,9 @@ func estimate(r *Request, s *scope) map[core.PathID]*outcome.Effect {
 	}
 
 	e.stopFollowers()
-	for _, effect := range e.effects {
+	for id, effect := range e.effects {
 		slices.Sort(effect.Stopped)
+		effect.Minimum = e.estimateMinimum(id, effect)
 	}
 	return e.effects
 }
@@ -93,6 +101,7 @@ func (e *estimator) estimateChange(id core.PathID) {
 	effect.KeepsCanaries = release.NeedsPromotion() && !effect.IsPromoted
 	isRolling := !effect.KeepsCanaries && (release != nil || e.actions[id] == core.ActionRestart)
 	isRestarted := effect.KeepsCanaries && spec.SpecVersionInfo().RestartedAt == e.request.Update.Version
+	e.isGradual[id] = isRolling || isRestarted
 
 	wanted := spec.InstanceCount()
 	effect.Canaries = deployments.PlannedCanaries(spec, release)

@@ -33,6 +33,7 @@ type world struct {
 	before  *state.View
 	ids     []core.PathID
 	specs   map[core.PathID]*specRecord
+	lows    map[core.PathID]*lowPoint
 
 	machine *machine.Machine
 	batch   machine.Batch
@@ -85,6 +86,7 @@ func newWorld(r *Request, ids []core.PathID, effort *int) *world {
 		w.connect(engine.Name)
 	}
 
+	w.lows = newLowPoints(w.before, ids)
 	w.resumeTasks()
 	w.recordRequested()
 	return w
@@ -184,6 +186,7 @@ func (w *world) runBatch() {
 		w.machine.Step(w.now, input, &w.batch)
 	}
 	w.machine.Settle(w.now, &w.batch)
+	w.recordLowPoints()
 
 	items := len(w.inbox) + len(w.batch.Writes) + len(w.batch.Events)
 	*w.effort += batchEffort + w.machine.Effort() + itemEffort*items + w.view().InstanceCount()/instancesPerEffort

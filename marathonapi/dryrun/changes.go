@@ -133,6 +133,7 @@ func (s *Service) PredictChange(r access.Request, command machine.Command, ch co
 	p.target, p.change = update.Target, ch
 	p.plan.Groups = status.GroupEffects{Stored: update.Groups, Removed: update.RemovedGroups, Other: s.OtherEffects}
 	p.plan.Conflicts, p.plan.RolledBack = findLocks(r.Snap, ch, update), ch.Replaces
+	p.plan.Steps = numberSteps(ch, update)
 
 	actions := deployments.ActionsIn(update.Steps)
 	for _, c := range update.Changes {

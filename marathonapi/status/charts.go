@@ -262,7 +262,7 @@ func (s versionStep) describe(isGroup bool) types.ChartChange {
 	}
 
 	return types.ChartChange{
-		ChangeInfo: changedBy(s.to.SpecVersion(), info.By),
+		ChangeInfo: types.NewChangeInfo(s.to.SpecVersion(), info.By),
 		Text:       change.Of(string(s.to.SpecID())),
 		Label:      label,
 		IsScaling:  s.isScaling,

@@ -71,7 +71,7 @@ func (h *historyBuilder) addDeletedEmptyGroups() {
 			}
 
 			h.add(d.StartedAt, func() types.HistoryEvent {
-				e := types.HistoryEvent{ChangeInfo: changedBy(d.StartedAt, d.By), Text: "deleted the group " + string(id)}
+				e := types.HistoryEvent{ChangeInfo: types.NewChangeInfo(d.StartedAt, d.By), Text: "deleted the group " + string(id)}
 				if h.isRestorable(id, d.Version) {
 					e.Restore = string(id)
 				}

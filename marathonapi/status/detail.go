@@ -119,9 +119,9 @@ func (r *Reader) groupOrDeletedDetail(id core.PathID) *types.StatusDetail {
 	}
 
 	if deletion, wasDeleted := r.deletedGroup(id); wasDeleted {
-		d.Deleted = new(changedBy(deletion.At, deletion.By))
+		d.Deleted = new(types.NewChangeInfo(deletion.At, deletion.By))
 	} else if job, wasDeleted := r.View.DeletedJobAt(id); wasDeleted && r.CanViewJob(job.Job.Key) {
-		d.Deleted = new(changedBy(job.At, job.By))
+		d.Deleted = new(types.NewChangeInfo(job.At, job.By))
 	}
 	return d
 }
@@ -132,9 +132,9 @@ func (r *Reader) addSpecDeletion(d *types.StatusDetail) {
 	d.UnconfirmedStops = explain.DescribeUnconfirmedStops(r.View, id, r.Now)
 	if active, ok := r.View.DeploymentOf(id); ok {
 		d.Deployment = active.ID
-		d.Deleted = new(changedBy(active.StartedAt, active.By))
+		d.Deleted = new(types.NewChangeInfo(active.StartedAt, active.By))
 	} else if last, deletion, ok := r.View.DeletedSpec(id); ok {
-		d.Deleted = new(changedBy(deletion.StartedAt, deletion.By))
+		d.Deleted = new(types.NewChangeInfo(deletion.StartedAt, deletion.By))
 		d.Stamp = last.SpecVersion()
 		d.Definition = specdiff.Definition(last)
 	}

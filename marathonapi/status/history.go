@@ -72,7 +72,7 @@ func (h *historyBuilder) addSpecChanges(versions []core.RunSpec) {
 				return h.changeEvent(versions[n-1], spec)
 			}
 			return types.HistoryEvent{
-				ChangeInfo: changedBy(spec.SpecVersion(), spec.SpecVersionInfo().By),
+				ChangeInfo: types.NewChangeInfo(spec.SpecVersion(), spec.SpecVersionInfo().By),
 				Text:       describeOldestVersion(spec).Verb + " it",
 				Version:    format.Version(spec),
 				Stamp:      spec.SpecVersion(),
@@ -86,7 +86,7 @@ func (h *historyBuilder) addSpecChanges(versions []core.RunSpec) {
 	for d := range h.View.EndedDeploymentsOf(h.id) {
 		c, _ := d.ChangeOf(h.id)
 		if c.HasRemoved() {
-			e := types.HistoryEvent{ChangeInfo: changedBy(d.StartedAt, d.By), Text: "deleted it"}
+			e := types.HistoryEvent{ChangeInfo: types.NewChangeInfo(d.StartedAt, d.By), Text: "deleted it"}
 			if h.isRestorable(h.id, d.Version) {
 				e.Restore = string(h.id)
 			}
@@ -182,7 +182,7 @@ func (h *historyBuilder) addUnlistedVersions(id core.PathID, isListed map[core.T
 
 		c := core.SpecChange{ID: id, From: versions[max(n-1, 0)].SpecVersion(), To: v.SpecVersion()}
 		h.add(c.To, func() types.HistoryEvent {
-			e := types.HistoryEvent{ChangeInfo: changedBy(c.To, v.SpecVersionInfo().By), Text: describeOldestVersion(v).Of(string(id))}
+			e := types.HistoryEvent{ChangeInfo: types.NewChangeInfo(c.To, v.SpecVersionInfo().By), Text: describeOldestVersion(v).Of(string(id))}
 			if n > 0 {
 				e.Text, e.Fields = h.describeSpecChange(c), h.configDifferences(c)
 			}
@@ -260,7 +260,7 @@ func (r *Reader) canaryEvents(id core.PathID) (events []types.HistoryEvent) {
 		if n >= 0 && !isPromotionListed[c.PromotedAt] {
 			isPromotionListed[c.PromotedAt] = true
 			events = append(events, types.HistoryEvent{
-				ChangeInfo: changedBy(c.PromotedAt, c.PromotedBy),
+				ChangeInfo: types.NewChangeInfo(c.PromotedAt, c.PromotedBy),
 				Text:       "promoted " + format.Version(versions[n]),
 			})
 		}
@@ -268,7 +268,7 @@ func (r *Reader) canaryEvents(id core.PathID) (events []types.HistoryEvent) {
 		if !isWeightListed[c.WeightSetAt] {
 			isWeightListed[c.WeightSetAt] = true
 			events = append(events, types.HistoryEvent{
-				ChangeInfo: changedBy(c.WeightSetAt, c.WeightSetBy),
+				ChangeInfo: types.NewChangeInfo(c.WeightSetAt, c.WeightSetBy),
 				Text:       fmt.Sprintf("set the canary weight to %d%%", *c.Weight),
 			})
 		}
@@ -284,7 +284,7 @@ func sortNewestFirst(events []types.HistoryEvent) []types.HistoryEvent {
 // changeEvent returns the history event for the transition between two versions.
 func (r *Reader) changeEvent(from, to core.RunSpec) types.HistoryEvent {
 	e := types.HistoryEvent{
-		ChangeInfo: changedBy(to.SpecVersion(), to.SpecVersionInfo().By),
+		ChangeInfo: types.NewChangeInfo(to.SpecVersion(), to.SpecVersionInfo().By),
 		Version:    format.Version(to),
 		Stamp:      to.SpecVersion(),
 		Before:     from.SpecVersion(),

@@ -56,7 +56,7 @@ func (h *historyBuilder) addJobs() {
 
 		h.addGap("Changes and runs of deleted jobs", "", record.At)
 		h.add(record.At, func() types.HistoryEvent {
-			e := types.HistoryEvent{ChangeInfo: changedBy(record.At, record.By), Text: "deleted the job " + string(key.ID())}
+			e := types.HistoryEvent{ChangeInfo: types.NewChangeInfo(record.At, record.By), Text: "deleted the job " + string(key.ID())}
 			if deleted, isStored := h.View.DeletedJob(key); isStored && deleted.At == record.At {
 				e.Restore = h.View.DeletedJobName(key)
 			}
@@ -68,7 +68,7 @@ func (h *historyBuilder) addJobs() {
 func (h *historyBuilder) addJobEdits(job *state.JobEntry, name string) {
 	for _, edit := range job.Edits {
 		h.add(edit.At, func() types.HistoryEvent {
-			e := types.HistoryEvent{ChangeInfo: changedBy(edit.At, edit.By), Job: job.Key}
+			e := types.HistoryEvent{ChangeInfo: types.NewChangeInfo(edit.At, edit.By), Job: job.Key}
 			verb, _, _ := strings.Cut(edit.Text, " ")
 			e.Text = verb + " the job " + name
 
@@ -169,7 +169,7 @@ func (h *historyBuilder) addSecrets() {
 	}
 
 	for record := range h.records(core.TopicSecrets, "Changes of secrets") {
-		add(record.Name, record.Action, changedBy(record.At, record.By))
+		add(record.Name, record.Action, types.NewChangeInfo(record.At, record.By))
 	}
 
 	// A secret keeps its last change after the record has been dropped.
@@ -237,7 +237,7 @@ func (h *historyBuilder) addAgents() {
 		}
 
 		// Every user can see who drains an agent, but the operator's reason may name the apps of other teams.
-		info := changedBy(record.At, record.By)
+		info := types.NewChangeInfo(record.At, record.By)
 		if !h.CanView(core.Root) {
 			info.Reason = ""
 		}

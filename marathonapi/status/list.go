@@ -204,7 +204,7 @@ func (r *Reader) specRow(spec core.RunSpec) types.Row {
 		Tally:    tally,
 		CPUs:     perInstance.CPUs * float64(desired),
 		Mem:      perInstance.Mem * float64(desired),
-		Changed:  changedBy(spec.SpecVersion(), spec.SpecVersionInfo().By),
+		Changed:  types.NewChangeInfo(spec.SpecVersion(), spec.SpecVersionInfo().By),
 		Usage:    r.embeddedSpecUsage(spec.SpecID()),
 		Requests: verdict.Summary,
 	}

@@ -9,7 +9,6 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/deployments"
 	"stadion/leader/preview/outcome"
 	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
@@ -31,6 +30,8 @@ type PlanInput struct {
 	// that a rollback replaces even without force.
 	Conflicts, RolledBack []string
 	EstimateReason        string // see preview.Result
+	// Steps holds types.PlannedApp.Step for the apps and pods on which a deployment acts.
+	Steps map[core.PathID]int
 }
 
 // Effect is the result of a dry run for one app or pod.
@@ -65,13 +66,11 @@ func (e Effect) digestInput(from core.RunSpec) string {
 type planTotals struct {
 	restored                                []string // deleted specs that a rollback brings back
 	created, deleted, rescaled, unsupported []string
-	// specs that change their engine; interrupted lists those that must stop first
-	moved, interrupted               []string
-	replaced, started, stopped, kept int
-	stoppedServing                   int // serving instances that stop without a replacement
-	minServing                       int // minimum number of serving instances during the upgrade
-	unchecked                        int // replacements that have no health check
-	destroyed, orphaned              int
+	moved                                   []string // specs that change their engine
+	replaced, started, stopped, kept        int
+	stoppedServing                          int // serving instances that stop without a replacement
+	unchecked                               int // replacements that have no health check
+	destroyed, orphaned                     int
 	// waiting counts the new instances that cannot start yet, and stillWaiting those that were already waiting.
 	waiting, stillWaiting int
 	// canaries is the number of new instances that run until the promotion, and oldDuringCanary is the number of old
@@ -79,6 +78,9 @@ type planTotals struct {
 	canaries, oldDuringCanary int
 	needsPromotion            bool // some instances are replaced only after a promotion
 	fields                    []types.Field
+
+	apps      []types.PlannedApp
+	replacing []types.PlannedApp // the apps in which new instances take the place of old ones
 }
 
 // Plan describes a change for the user, given its effects. It mentions groups only if no app or pod changes.
@@ -111,7 +113,7 @@ func (r *Reader) Plan(in PlanInput) *types.Plan {
 				t.fields = append(t.fields, fields...)
 			}
 		}
-		r.addEffect(&t, e, from)
+		r.addEffect(&t, e, from, in.Steps[e.ID])
 		p.Destroys += e.Destroyed + len(r.lostClaims(e))
 	}
 	if len(effects) > 1 {
@@ -122,8 +124,9 @@ func (r *Reader) Plan(in PlanInput) *types.Plan {
 		t.kept = 0
 	}
 
+	p.Apps, p.Steps = sortPlannedApps(t.apps)
 	p.Stops = t.replaced + t.stopped
-	p.Effects = slices.Concat(t.sentences(), describeVolumes(effects), r.describeData(effects), describeEnd(effects),
+	p.Effects = slices.Concat(t.sentences(), describeUndone(t.apps), describeVolumes(effects), r.describeData(effects), describeEnd(effects),
 		r.DescribeSideEffects(in.Others), earlierCandidates)
 	if uncompared > 0 {
 		p.Effects = append(p.Effects, "Does not compare the fields of "+format.Count(uncompared, "other app")+".")
@@ -184,7 +187,7 @@ func (r *Reader) describeEarlierCandidate(from core.RunSpec, e Effect) string {
 	return fmt.Sprintf("Promoting %s releases all changes since %s: %s.", to.SpecID(), format.Version(stable), strings.Join(names, ", "))
 }
 
-func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
+func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec, step int) {
 	switch {
 	case from == nil && e.To != nil && e.To.SpecVersionInfo().RestoredFrom != 0:
 		t.restored = append(t.restored, string(e.ID))
@@ -199,9 +202,6 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 	isMove := from != nil && e.To != nil && from.SpecVersionInfo().Engine != e.To.SpecVersionInfo().Engine
 	if isMove {
 		t.moved = append(t.moved, fmt.Sprintf("%s to %s", e.ID, explain.DescribeStoredEngine(e.To)))
-		if len(e.Stopped) > 0 && core.StopsBeforeMoving(e.To) {
-			t.interrupted = append(t.interrupted, string(e.ID))
-		}
 	}
 
 	if e.Unsupported != "" {
@@ -224,8 +224,14 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 	replaced := 0
 	if e.Rolling {
 		replaced = min(e.Started, len(e.Stopped))
-		t.minServing += min(minimumAvailable(e.To, isMove), serving+kept)
 	}
+
+	app := r.plannedApp(e, from, serving+kept, step)
+	t.apps = append(t.apps, app)
+	if replaced > 0 {
+		t.replacing = append(t.replacing, app)
+	}
+
 	if e.IsPromoted {
 		t.needsPromotion = true
 		t.canaries += e.Canaries
@@ -253,16 +259,6 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec) {
 	t.orphaned += e.Orphaned
 }
 
-// minimumAvailable returns the number of available instances that the strategy of a spec guarantees during an upgrade or a move.
-func minimumAvailable(spec core.RunSpec, isMove bool) (minimum int) {
-	if isMove {
-		minimum, _ = deployments.MoveLimits(spec)
-	} else {
-		minimum, _ = deployments.UpgradeLimits(spec)
-	}
-	return minimum
-}
-
 func (t *planTotals) sentences() (all []string) {
 	add := func(n int, format string, args ...any) {
 		if n > 0 {
@@ -270,22 +266,12 @@ func (t *planTotals) sentences() (all []string) {
 		}
 	}
 
-	replaceNote := ""
-	switch {
-	case t.unchecked == t.replaced:
-		replaceNote = ", without a health check"
-	case t.unchecked > 0:
-		replaceNote = fmt.Sprintf(", %d of them without a health check", t.unchecked)
-	case t.minServing > 0:
-		replaceNote = fmt.Sprintf(", keeping at least %d available", t.minServing)
-	}
 	fields := slices.DeleteFunc(slices.Clone(t.fields), func(f types.Field) bool {
 		return f.Name == "instances" || f.Name == "scaling.instances"
 	})
 
 	add(len(t.rescaled), "Scales %s.", format.List(t.rescaled, maxListed))
 	add(len(t.moved), "Moves %s.", format.List(t.moved, maxListed))
-	add(len(t.interrupted), "Interrupts %s, which must never run twice.", format.List(t.interrupted, maxListed))
 	add(len(t.created), "Creates %s.", format.List(t.created, maxListed))
 	add(len(t.restored), "Restores %s.", format.List(t.restored, maxListed))
 	add(len(t.deleted), "Deletes %s.", format.List(t.deleted, maxListed))
@@ -296,11 +282,12 @@ func (t *planTotals) sentences() (all []string) {
 	}
 	add(t.canaries, "Starts %s beside %s.", format.Count(t.canaries, "canary instance"),
 		format.Count(t.oldDuringCanary, "old instance"))
-	add(t.replaced, "%s %s%s.", replaces, format.Count(t.replaced, "instance"), replaceNote)
+	add(t.replaced, "%s %s%s.", replaces, format.Count(t.replaced, "instance"), t.describeReplacement())
 	add(t.stopped, "Stops %s.", t.describeStopped())
 	add(t.started, "Starts %s.", format.Count(t.started, "instance"))
 	add(t.waiting, "Leaves %s waiting to start.", format.Count(t.waiting, "instance"))
 	add(t.stillWaiting, "%s %s still waiting to start.", format.Count(t.stillWaiting, "earlier instance"), format.IsAre(t.stillWaiting))
+	all = append(all, t.describeAvailability()...)
 	add(len(fields), "Changes %s.", fieldNames(fields))
 	add(t.destroyed, "Permanently destroys %s, including all data.", format.Count(t.destroyed, "persistent volume"))
 	add(t.orphaned, "Keeps the data of %s as orphaned.", format.Count(t.orphaned, "persistent volume"))
@@ -319,7 +306,9 @@ func (t *planTotals) describeStopped() string {
 		return fmt.Sprintf("%s (%d currently available)", format.Count(t.stopped, "instance"), t.stoppedServing)
 	}
 	text := format.Count(t.stopped, "unavailable instance")
-	if t.kept > 0 {
+
+	// A sum over several apps would say nothing about any of them.
+	if t.kept > 0 && len(t.apps) == 1 {
 		text += " and keeps " + format.Count(t.kept, "available instance") + " running"
 	}
 	return text

@@ -153,7 +153,7 @@ func (r *Reader) diagnosisOf(e *explain.Explanation) *core.Diagnosis {
 }
 
 func changedBy(at core.Timestamp, by core.Author) types.ChangeInfo {
-	return types.ChangeInfo{At: at, By: by.Name(), With: string(by.Client), Reason: by.Reason}
+	return types.NewChangeInfo(at, by)
 }
 
 func notFound(message string) error { return &core.Error{Kind: core.NotFound, Message: message} }

@@ -43,6 +43,19 @@ type ChangeInfo struct {
 	Reason string `json:"reason,omitempty"`
 }
 
+// NewChangeInfo returns the record of a change with the given time and author.
+func NewChangeInfo(at core.Timestamp, by core.Author) ChangeInfo {
+	return ChangeInfo{At: at, By: by.Name(), With: string(by.Client), Reason: by.Reason}
+}
+
+// ByAuthor returns a phrase such as " by ben", with a leading space. It returns "" if the author is unknown.
+func (c ChangeInfo) ByAuthor() string {
+	if c.By == "" {
+		return ""
+	}
+	return " by " + c.By
+}
+
 // Via names the client of a change, as in "via the CLI". It returns "" for any client except the web UI and the command line.
 func (c ChangeInfo) Via() string {
 	switch core.Client(c.With) {
@@ -182,9 +195,11 @@ type StatusDetail struct {
 	Wiring     Wiring          `json:"wiring,omitzero"`
 	Deployment string          `json:"deployment,omitempty"` // ID of the deployment that locks the app or pod
 	Resident   bool            `json:"resident,omitempty"`
-	Stamp      core.Timestamp  `json:"timestamp,omitzero"`   // version timestamp of Definition
+	Stamp      core.Timestamp  `json:"timestamp,omitzero"`   // version timestamp of Definition, or the requested one of a group
 	Definition json.RawMessage `json:"definition,omitempty"` // without version fields, ready to deploy
 	Autoscaler *Autoscaler     `json:"autoscaler,omitempty"`
+	// DefinitionVersion is the display name of the version of Definition.
+	DefinitionVersion string `json:"definitionVersion,omitempty"`
 	// Stable and Previous are the last two versions that worked. Release is set during a release, and while a failed one is listed.
 	Stable   *VersionRef    `json:"stable,omitempty"`
 	Previous *VersionRef    `json:"previous,omitempty"`
@@ -329,6 +344,8 @@ type HistoryEvent struct {
 	Job        core.JobKey    `json:"job,omitempty"`     // set if the event concerns a job that still exists
 	Run        string         `json:"run,omitempty"`     // ID of the job's run that was started or has failed
 	Restore    string         `json:"restore,omitempty"` // for a deletion, the name whose rollback undoes it
+	// ReleaseResult is set in the history of an app or pod, for each change that has got a version number.
+	ReleaseResult
 }
 
 // HistoryGap says that the older records of one kind of event have been dropped.
@@ -567,47 +584,4 @@ type SeparateDeployments struct {
 type SeparateDeployment struct {
 	ID    string        `json:"id"`
 	Specs []core.PathID `json:"affected"` // sorted IDs of the changed apps and pods
-}
-
-// Plan describes the effects that a change would have. It is the "plan" field in the response to any dry run with
-// embed=plan.
-type Plan struct {
-	Title string `json:"title"` // such as "/shop/web 2.41.0 → 2.42.0" or "3 apps in /shop"
-
-	Summary  string   `json:"summary"`  // such as "Replaces 10 instances. Changes image, mem."
-	Effects  []string `json:"effects"`  // all effects, one sentence each
-	Stops    int      `json:"stops"`    // number of instances that would be stopped
-	Destroys int      `json:"destroys"` // number of persistent volumes that would be destroyed
-	// Subjects lists the apps, pods and groups that Summary names as created, restored or deleted, and the updated groups.
-	Subjects []string `json:"subjects,omitempty"`
-	// Digest is a hash of the affected apps and their versions. A client can compare the digests of two dry runs to
-	// detect that the apps have changed between the preview and the user's confirmation.
-	Digest      string       `json:"digest"`
-	Differences []Difference `json:"differences,omitempty"`
-	Conflicts   []Conflict   `json:"conflicts,omitempty"`
-	// Warnings lists likely mistakes, such as missing dependencies and definitions that do not fit on any agent.
-	Warnings []Warning `json:"warnings,omitempty"`
-	// Unchecked lists the apps and pods whose effects are only estimated, for example because no agents are known or the change is
-	// too large. A sentence in Effects gives the reason.
-	Unchecked []core.PathID `json:"unchecked,omitempty"`
-}
-
-// NoChanges is the only sentence of a plan without any effect.
-const NoChanges = "No changes."
-
-// NeedsForce reports whether the change is rejected unless it is forced.
-func (p *Plan) NeedsForce() bool {
-	return slices.ContainsFunc(p.Conflicts, func(c Conflict) bool { return !c.RolledBack })
-}
-
-// Conflict is a running deployment that a change would cancel.
-type Conflict struct {
-	Deployment string `json:"deployment"`
-	Sentence   string `json:"sentence"` // such as "ben is deploying /shop/web (7 of 10 ready)."
-	// Replaceable is true if two conditions hold: the deployment is failing or waiting, and the change affects
-	// every spec that the deployment affects.
-	Replaceable bool `json:"replaceable"`
-	// RolledBack is true if the change rolls this deployment back. A rollback replaces the deployment even if it is not
-	// forced.
-	RolledBack bool `json:"rolledBack,omitempty"`
 }

@@ -210,6 +210,7 @@ func (c *invocation) printPlan(out *stream, p *preview) {
 			out.printLine("%s", c.relay(sentence))
 		}
 	}
+	printPlannedApps(out, &p.Plan)
 	for _, d := range p.Plan.Differences {
 		if len(p.Changes) > 1 {
 			out.printLine("%s", d.A)

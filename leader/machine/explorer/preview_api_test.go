@@ -170,9 +170,23 @@ func (r *run) deliverUnchecked() (hasActed bool) {
 			}
 			r.handleCall(call, healer{})
 		}
+		r.recordMinServing()
 		r.batch = machine.Batch{Seq: r.batch.Seq + 1, Writes: r.batch.Writes[:0], Events: r.batch.Events[:0]}
 	}
 	return hasActed
+}
+
+// recordMinServing lowers the values of minServing to the present counts. A task whose kill is only announced gets no more requests.
+func (r *run) recordMinServing() {
+	for _, e := range r.batch.Events {
+		if body, isStop := e.Body.(core.InstanceStopping); isStop && r.findTask(body.TaskIDs[0]) != nil {
+			r.findTask(body.TaskIDs[0]).beginToStop(healer{})
+		}
+	}
+
+	for id, lowest := range r.minServing {
+		r.minServing[id] = min(lowest, r.countTasks(id, (*task).isHealthy))
+	}
 }
 
 // sendUnchecked passes a command to the scheduler, and returns its rejection.

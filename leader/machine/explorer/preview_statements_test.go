@@ -71,6 +71,24 @@ func TestPreviewStatements(t *testing.T) {
 	}
 	send := func(q apiRequest) func(*run) apiRequest { return func(*run) apiRequest { return q } }
 
+	// deployAll changes apps with one instance each, which are given as an ID and further fields.
+	deployAll := func(cmd string, apps ...string) apiRequest {
+		change := types.Change{Verb: "deploy", Separately: true}
+		for _, app := range apps {
+			id, fields, _ := strings.Cut(app, " ")
+			change.Definitions = append(change.Definitions, fmt.Appendf(nil, `{"id": %q, "cmd": %q, "mem": 16 %s}`, id, cmd, fields))
+		}
+		return apiRequest{"POST", "/v2/changes?", change}
+	}
+	const stopsFirst = ` , "upgradeStrategy": {"minimumHealthCapacity": 0, "maximumOverCapacity": 0}`
+	members := []string{"/m1" + stopsFirst, "/m2" + stopsFirst, "/m3" + stopsFirst}
+	chain := []string{members[0], members[1] + `, "dependencies": ["/m1"]`, members[2] + `, "dependencies": ["/m2"]`}
+	unrelated := []string{"/a", `/b , "dependencies": ["/db"]`, members[0]}
+	thousand := []string{"/many/z" + stopsFirst}
+	for n := range 999 {
+		thousand = append(thousand, fmt.Sprintf("/many/a%d", n))
+	}
+
 	var manyApps types.Change
 	for n := range 501 {
 		manyApps.Verb = "deploy"
@@ -116,10 +134,22 @@ func TestPreviewStatements(t *testing.T) {
 			firstInstance("kill-scale", (*core.Instance).IsScheduled), []string{"Scales /db from 3 to 2. Stops 1 unavailable instance"}},
 		{"release with a timeout", scenario{policy: timeoutPolicy}, nil, send(restart),
 			[]string{"Replaces 2 instances", "The result for /db is not certain"}},
+		{"single database", scenario{isResident: true, strategy: inPlace, count: 1}, nil, send(restart),
+			[]string{"/db will be down during the change.", `"available":1,"minimum":0,"down":true`, "!at least"}},
+		{"members without dependencies", scenario{}, []apiRequest{deployAll("good 1", members...)}, send(deployAll("good 2", members...)),
+			[]string{"/m1, /m2, /m3 will be down during the change. The 3 apps change at the same time.", `"steps":1`}},
+		{"chain of members", scenario{}, []apiRequest{deployAll("good 1", chain...)}, send(deployAll("good 2", chain...)),
+			[]string{"The apps change in order: /m1, then /m2, then /m3.", `"steps":3`}},
+		{"dependency on an unchanged app", scenario{}, []apiRequest{deployAll("good 1", unrelated...)},
+			send(deployAll("good 2", unrelated...)), []string{"/m1 will be down during the change. Keeps at least 1 available in /a, " +
+				"1 in /b. The 3 apps change at the same time.", "!at least 2", `"apps":[{"id":"/m1","from":"v1","to":"v2"`}},
+		{"outage among 1,000 apps", scenario{agentCount: 32, room: 60}, []apiRequest{deployAll("good 1", thousand...)},
+			send(deployAll("good 2", thousand...)), []string{"/many/z will be down during the change. Keeps at least 1 available in " +
+				"/many/a0, 1 in /many/a1, 1 in each of 997 other apps. The 1,000 apps change at the same time.", estimate}},
 		{"too many instances", scenario{}, nil, send(scale(20_001)), []string{"Starts 19,999 instances", estimate, `"unchecked":["/db"]`}},
 		{"too many apps", scenario{}, nil, send(apiRequest{"POST", "/v2/changes?", manyApps}), []string{"Starts 501 instances", estimate}},
 		{"too much effort", scenario{agentCount: 25, room: 60}, []apiRequest{deployRequest("/web", 1200, oneByOne)},
-			send(changeRequest("restart", "/web", "")), []string{"Replaces 1,200 instances", estimate, "!untouched"}},
+			send(changeRequest("restart", "/web", "")), []string{"Replaces 1,200 instances", "keeping at least 1,200", estimate, "!untouched"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRun(&c.scenario)

@@ -113,6 +113,9 @@ func (c *comparison) requests() map[string]apiRequest {
 	all["deploy"] = apiRequest{"POST", "/v2/changes?", types.Change{Verb: "deploy", Definitions: []json.RawMessage{definition}}}
 	all["rollback to v1"] = changeRequest("rollback", id, "v1")
 	all["restart"] = changeRequest("restart", id, "")
+	if r.web != nil {
+		all["restart of both apps"] = changeRequest("restart", "/", "")
+	}
 	all["delete"] = changeRequest("delete", id, "")
 	all["up"] = changeRequest("scale", id, "+1")
 	if count > 0 {
@@ -142,12 +145,16 @@ func (c *comparison) requests() map[string]apiRequest {
 	return all
 }
 
+// comparedApps lists all apps that the events can create.
+var comparedApps = []core.PathID{dbID, webID, "/successor", "/new"}
+
 // outcome is what has happened to one app once the cluster is at rest.
 type outcome struct {
 	stopped, survived, launched  int // tasks
 	wanted, waiting              int // instances
 	destroyed, onEmpty, onSpares int // volumes
 	onDrained                    int // tasks that remain on the agent of a new drain
+	serving, minServing          int // tasks that are healthy and not stopping, before the request and at the lowest point
 	isRolledBack                 bool
 }
 
@@ -156,6 +163,12 @@ func (c *comparison) carryOut(command machine.Command) (map[core.PathID]outcome,
 	r := newRun(c.scenario)
 	r.play(c.sequence)
 	tasks := slices.DeleteFunc(slices.Clone(r.tasks), func(t *task) bool { return t.isStopping })
+
+	r.minServing = map[core.PathID]int{}
+	for _, id := range comparedApps {
+		r.minServing[id] = r.countTasks(id, (*task).isHealthy)
+	}
+	serving := maps.Clone(r.minServing)
 
 	if command != nil {
 		if err := r.sendUnchecked(command); err != nil {
@@ -167,8 +180,8 @@ func (c *comparison) carryOut(command machine.Command) (map[core.PathID]outcome,
 	r.comeToRest(c.before)
 
 	outcomes := map[core.PathID]outcome{}
-	for _, id := range []core.PathID{dbID, webID, "/successor", "/new"} {
-		var o outcome
+	for _, id := range comparedApps {
+		o := outcome{serving: serving[id], minServing: r.minServing[id]}
 		c.countTasks(&o, r, id, tasks)
 		o.wanted, o.waiting = countWanted(r.view(), id), r.view().Counts(id).Waiting
 
@@ -294,6 +307,9 @@ func (c *comparison) compare(q apiRequest) string {
 	default:
 		faults = c.checkPlan(&p, text, outcomes)
 	}
+	if p.Plan.Summary != "" {
+		faults = append(faults, checkMinimums(&p, text, outcomes)...)
+	}
 	if len(faults) == 0 {
 		return ""
 	}
@@ -323,10 +339,12 @@ var (
 	startsPattern    = regexp.MustCompile(`Starts (\d+) instance`)
 	waitingPattern   = regexp.MustCompile(`Leaves (\d+) instances? waiting`)
 	untouchedPattern = regexp.MustCompile(`(\d+) (?:available )?instances? (?:untouched|running)`)
-	emptyPattern     = regexp.MustCompile(`(\d+) instances? of \S+ starts? on (?:an )?empty`)
-	sparePattern     = regexp.MustCompile(`(\d+) instances? of \S+ starts? on (?:a )?spare`)
+	emptyPattern     = regexp.MustCompile(`(\d+) instances? of [^.]+ starts? on (?:an )?empty`)
+	sparePattern     = regexp.MustCompile(`(\d+) instances? of [^.]+ starts? on (?:a )?spare`)
 	insteadPattern   = regexp.MustCompile(`(\d+) waiting instances? instead`)
 	movesPattern     = regexp.MustCompile(`(\d+) instances? will move`)
+	minimumPattern   = regexp.MustCompile(`[Kk]eep(?:s|ing) at least (\d+)`)
+	downPattern      = regexp.MustCompile(`[^.]* will be down`)
 )
 
 // stated returns the number in the first statement that matches a pattern, or 0 if there is none.
@@ -375,6 +393,40 @@ func (c *comparison) checkPlan(p *previewResponse, text string, outcomes map[cor
 		faults = append(faults, "wrong about a rollback")
 	}
 	return append(faults, c.checkOthers(others, text)...)
+}
+
+// checkMinimums compares the minimum of each app in a plan with the lowest number of its tasks that have served at once.
+func checkMinimums(p *previewResponse, text string, outcomes map[core.PathID]outcome) (faults []string) {
+	isListed := map[core.PathID]bool{}
+	for _, app := range p.Plan.Apps {
+		isListed[app.ID] = true
+		o := outcomes[app.ID]
+
+		// A task in a crash loop is healthy for a moment, but a plan does not rely on it.
+		unreliable := max(0, o.serving-app.Available)
+		if app.Minimum > o.minServing || app.Minimum < o.minServing-unreliable {
+			faults = append(faults, fmt.Sprintf("%s has a minimum of %d instead of %d", app.ID, app.Minimum, o.minServing))
+		}
+
+		isDown := app.Available > 0 && app.Minimum == 0 && app.Instances > 0
+		if isDown != strings.Contains(downPattern.FindString(text), string(app.ID)) {
+			faults = append(faults, fmt.Sprintf("wrong about the outage of %s", app.ID))
+		}
+	}
+
+	for _, change := range p.Changes {
+		if !isListed[change.ID] {
+			faults = append(faults, fmt.Sprintf("%s has no minimum", change.ID))
+		}
+
+		// The text begins with the lowest minimum of the apps that stay available.
+		o := outcomes[change.ID]
+		isExempt := len(p.Changes) > 1 && o.minServing == 0
+		if promised := stated(minimumPattern, text); promised > o.minServing && !isExempt {
+			faults = append(faults, fmt.Sprintf("the text promises %d available instances of %s", promised, change.ID))
+		}
+	}
+	return faults
 }
 
 // checkOthers checks that a preview names the apps that it does not list as changed, but whose outcome the request changes.

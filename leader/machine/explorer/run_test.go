@@ -42,6 +42,8 @@ type run struct {
 	web  *app // nil unless the scenario has it
 	apps []*app
 
+	minServing map[core.PathID]int // the lowest numbers of healthy tasks since a previewed request; nil in other runs
+
 	violation *violation                       // the first broken promise, or nil
 	logf      func(format string, args ...any) // nil unless the run is traced
 }

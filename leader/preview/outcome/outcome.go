@@ -14,6 +14,8 @@ type Effect struct {
 	IsUpgraded   bool // a stopped instance has an older configuration than the spec
 	Outdated     int  // instances that keep running an older configuration
 
+	// Minimum is the lowest number of instances that are available at once, from the present until the end.
+	Minimum int
 	// Missing is the number of desired instances of the requested definition that have no task in the end.
 	Missing int
 	// Unplaced is the number of instances that every agent has rejected, in the end or before the rollback.

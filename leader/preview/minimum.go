@@ -1,0 +1,69 @@
+package preview
+
+import (
+	"slices"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/deployments"
+	"stadion/leader/observed"
+	"stadion/leader/preview/outcome"
+)
+
+// lowPoint tracks the lowest number of available instances of a spec during a simulation.
+type lowPoint struct {
+	minimum int
+	counts  state.Counts // at the last check
+}
+
+func newLowPoints(v *state.View, ids []core.PathID) map[core.PathID]*lowPoint {
+	lows := make(map[core.PathID]*lowPoint, len(ids))
+	for _, id := range ids {
+		lows[id] = &lowPoint{minimum: countAvailable(v, id, nil), counts: v.Counts(id)}
+	}
+	return lows
+}
+
+// recordLowPoints lowers the minimums to the present numbers. It must run after each batch, before the engines respond.
+func (w *world) recordLowPoints() {
+	for id, low := range w.lows {
+		// No simulated task fails, so an instance can only cease to be available by being stopped or expunged.
+		counts := w.view().Counts(id)
+		mayHaveDropped := counts.Terminating > 0 || counts != low.counts
+		if low.minimum > 0 && mayHaveDropped {
+			low.minimum = min(low.minimum, countAvailable(w.view(), id, nil))
+		}
+		low.counts = counts
+	}
+}
+
+// countAvailable returns the number of instances of a spec that get requests, except for those in the sorted list.
+func countAvailable(v *state.View, id core.PathID, except []core.InstanceID) (n int) {
+	for i := range v.InstancesOf(id) {
+		_, isExcepted := slices.BinarySearch(except, i.ID)
+		isStaying := !isExcepted && i.Condition == core.Running && !i.IsTerminating()
+		if isStaying && observed.AvailabilityOf(v, i) == core.Available {
+			n++
+		}
+	}
+	return n
+}
+
+// estimateMinimum returns the number of instances that do not stop, or the minimum of the upgrade strategy if that applies and
+// is higher. The list of stopped instances must be sorted.
+func (e *estimator) estimateMinimum(id core.PathID, effect *outcome.Effect) int {
+	untouched := countAvailable(e.view, id, effect.Stopped)
+	if !e.isGradual[id] {
+		return untouched
+	}
+
+	spec, _ := e.target(id)
+	guaranteed, _ := deployments.UpgradeLimits(spec)
+	if old, existed := e.view.Spec(id); existed && old.SpecVersionInfo().Engine != spec.SpecVersionInfo().Engine {
+		guaranteed, _ = deployments.MoveLimits(spec)
+	}
+
+	// The instances that a user kills do not wait for their replacements.
+	killed := slices.DeleteFunc(slices.Clone(effect.Stopped), func(id core.InstanceID) bool { return !e.isKilled[id] })
+	return max(untouched, min(guaranteed, countAvailable(e.view, id, killed)))
+}
