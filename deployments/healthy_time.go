@@ -23,6 +23,16 @@ func (v *SpecView) hasStayedHealthy(i *core.Instance) bool {
 	return isKnown && since+v.HealthyTimeMs <= v.Now
 }
 
+// CountStayedHealthy returns how many of the given healthy and ready instances have completed the minimum healthy time.
+func (v *SpecView) CountStayedHealthy(instances []*core.Instance) (n int) {
+	for _, i := range instances {
+		if v.hasStayedHealthy(i) {
+			n++
+		}
+	}
+	return n
+}
+
 // recheckAfterHealthyTime lowers d.RecheckAt to the time at which the next instance completes the minimum healthy time.
 func (v *SpecView) recheckAfterHealthyTime(d *Decision) {
 	if v.HealthyTimeMs == 0 || d.Done {

@@ -149,6 +149,7 @@ var routeRights = map[string][2]string{
 	"GET /v2/status/instances":            {"vwoa", "vwoa"}, // filtered
 	"GET /v2/status/instances/{instance}": {"vwoa", "voa"},
 	"GET /v2/status/history":              {"vwoa", "vwoa"}, // filtered
+	"GET /v2/status/releases/{id+}":       {"vwoa", "voa"},
 	"GET /v2/status/history/{id+}":        {"vwoa", "voa"},
 	"GET /v2/status/deployments":          {"vwoa", "vwoa"}, // filtered
 	"GET /v2/status/deployments/{id}":     {"vwoa", "voa"},

@@ -99,6 +99,11 @@ var statusRoutes = []Route{
 		}, "embed"),
 	statusRoute("/history", "list the events in the cluster and their authors", getHistory, "since", "offset", "limit"),
 	statusRoute("/history/{id+}", "list the events of an app, pod or group", getHistory, "since", "offset", "limit"),
+	statusRoute("/releases/{id+}", "list the releases of an app or pod with their authors and outcomes",
+		func(_ *Server, r *request, in *status.Reader) (*types.ReleaseList, error) {
+			id, _ := r.id()
+			return in.Releases(id)
+		}, "offset", "limit"),
 	statusRoute("/charts", "get the figures of an app, pod, group, instance or the cluster over time", getCharts,
 		"id", "instance", "period"),
 	statusRoute("/deployments", "list running and finished deployments",

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -14,12 +15,13 @@ import (
 )
 
 // Detail describes the app, pod or group with the given ID. If nothing has that ID, the result's Kind is
-// types.KindNone. If version is set, the definition and its summary (Facts) come from that version. Detail returns an
-// error only if that version is unknown or ambiguous.
+// types.KindNone. If version is set, the definition and its summary (Facts) come from that version. The version of a
+// group is a timestamp of the tree, and only sets Stamp. Detail returns an error only if the version is unknown or ambiguous.
 func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, error) {
 	spec, ok := r.visibleSpec(id)
 	if !ok {
-		return r.groupOrMissingDetail(id), nil
+		d := r.groupOrMissingDetail(id)
+		return d, r.selectVersion(d, version)
 	}
 
 	d := r.currentDetail(spec)
@@ -34,10 +36,44 @@ func (r *Reader) Detail(id core.PathID, version string) (*types.StatusDetail, er
 	return d, nil
 }
 
+// selectVersion applies a version, which may be empty, to the details of a group or of a deleted app or pod.
+func (r *Reader) selectVersion(d *types.StatusDetail, version string) error {
+	switch {
+	case version == "":
+	case d.Kind == types.KindGroup:
+		tree, err := r.findGroupVersion(d.ID, version)
+		if err != nil {
+			return err
+		}
+		d.Stamp = tree.TreeVersion()
+	case d.Definition != nil:
+		spec, err := FindVersion(r.View, d.ID, version)
+		if err != nil {
+			return err
+		}
+		d.Stamp, d.Definition = spec.SpecVersion(), specdiff.Definition(spec)
+	}
+	return nil
+}
+
+// findGroupVersion returns the stored version of the tree with the given timestamp. It returns a NotFound error if there is no such
+// version, or if the group did not exist in it.
+func (r *Reader) findGroupVersion(id core.PathID, version string) (core.Tree, error) {
+	timestamp, _ := core.ParseTimestamp(version)
+	if tree, isStored := r.View.RootAt(timestamp); isStored {
+		if _, existed := tree.Group(id); existed {
+			return tree, nil
+		}
+	}
+
+	return nil, notFound(fmt.Sprintf("%s has no version %s. The versions of a group are timestamps, and GET %s/versions lists them.",
+		id, version, strings.TrimSuffix("/v2/groups"+string(id), "/")))
+}
+
 // addDefinition adds one version of a spec to its details.
 func (r *Reader) addDefinition(d *types.StatusDetail, spec core.RunSpec) {
 	d.Wiring = r.wiringOf(spec)
-	d.Stamp = spec.SpecVersion()
+	d.Stamp, d.DefinitionVersion = spec.SpecVersion(), format.Version(spec)
 	d.Definition = specdiff.Definition(spec)
 }
 

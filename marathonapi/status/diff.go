@@ -2,6 +2,7 @@ package status
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"stadion/core"
@@ -87,7 +88,13 @@ func (r *Reader) resolveOperand(operand string) (core.PathID, []core.RunSpec, er
 		return id, []core.RunSpec{spec}, err
 	case ok:
 		return id, []core.RunSpec{spec}, nil
-	case r.hasGroup(id) && version == "":
+	case r.hasGroup(id) && version != "":
+		tree, err := r.findGroupVersion(id, version)
+		if err != nil {
+			return "", nil, err
+		}
+		return id, slices.DeleteFunc(slices.Collect(tree.SpecsBelow(id)), func(s core.RunSpec) bool { return !r.CanView(s.SpecID()) }), nil
+	case r.hasGroup(id):
 		return id, r.specsBelow(id), nil
 	}
 	return "", nil, notFound("There is no app, pod or group " + operand + ".")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -66,18 +67,9 @@ func (h *historyBuilder) addSpecChanges(versions []core.RunSpec) {
 		h.addEvent(e)
 	}
 
+	log := h.newReleaseLog(h.id, versions)
 	for n, spec := range slices.Backward(versions) {
-		h.add(spec.SpecVersion(), func() types.HistoryEvent {
-			if n > 0 {
-				return h.changeEvent(versions[n-1], spec)
-			}
-			return types.HistoryEvent{
-				ChangeInfo: types.NewChangeInfo(spec.SpecVersion(), spec.SpecVersionInfo().By),
-				Text:       describeOldestVersion(spec).Verb + " it",
-				Version:    format.Version(spec),
-				Stamp:      spec.SpecVersion(),
-			}
-		})
+		h.add(spec.SpecVersion(), func() types.HistoryEvent { return log.versionEvent(n) })
 	}
 	if !isCreation(versions[0]) {
 		h.addGap("Changes", "", versions[0].SpecVersion())
@@ -93,9 +85,7 @@ func (h *historyBuilder) addSpecChanges(versions []core.RunSpec) {
 			h.addEvent(e)
 			h.addGap("Crashes", "", d.StartedAt)
 		}
-		if d.Result == core.ResultRolledBack || d.Result == core.ResultStopped || d.Reason != "" {
-			h.addEvent(h.deploymentEndEvent(d, "the deployment"))
-		}
+		h.addUnsuccessfulEnd(log, d)
 
 		// An old version that is still in use outlasts later ones.
 		if _, isStored := h.View.SpecAt(h.id, c.To); c.To != 0 && !isStored {
@@ -107,6 +97,30 @@ func (h *historyBuilder) addSpecChanges(versions []core.RunSpec) {
 	if until := h.droppedDeploymentsUntil(); until > versions[0].SpecVersion() {
 		h.addGap("Unsuccessful deployments and deletions", "", until)
 	}
+}
+
+// addUnsuccessfulEnd adds the end of a deployment that has not succeeded, as far as it concerns the app or pod.
+func (h *historyBuilder) addUnsuccessfulEnd(log *releaseLog, d *core.EndedDeployment) {
+	hasFailed := d.Result == core.ResultRolledBack || d.Result == core.ResultHalted
+	if !hasFailed && d.Result != core.ResultStopped && d.Reason == "" {
+		return
+	}
+
+	e := h.deploymentEndEvent(d, "the deployment")
+	isOwnFailure := d.Failure != nil && d.Failure.Spec == h.id
+	if !isOwnFailure {
+		e.Task = ""
+	}
+
+	switch isUntouched := hasFailed && !isOwnFailure && !log.wasUndone(d); {
+	case isUntouched && d.Failure == nil:
+		return
+	case isUntouched:
+		e.Text = strings.TrimSuffix("kept its version when another app of its deployment failed: "+h.failureOf(d).Cause, ": ")
+	case log.listsFailure(d, h.since):
+		return
+	}
+	h.addEvent(e)
 }
 
 // droppedDeploymentsUntil returns the time before which finished deployments have been dropped, or 0 if all are still stored.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -173,7 +174,7 @@ func (h *historyBuilder) addSecrets() {
 	}
 
 	// A secret keeps its last change after the record has been dropped.
-	for secret := range h.View.Secrets("") {
+	for _, secret := range h.findStoredSecrets(isUsed) {
 		if !isListed[secret.Path] {
 			add(secret.Path, "set", types.ChangeInfo{At: secret.UpdatedAt, By: secret.UpdatedBy})
 		}
@@ -188,6 +189,20 @@ func (h *historyBuilder) addSecrets() {
 			h.addGap("Changes of external secrets", "", version.ChangedAt)
 		}
 	}
+}
+
+// findStoredSecrets returns the stored secrets that can belong to the history, sorted by path. For an app, they are those that it uses.
+func (h *historyBuilder) findStoredSecrets(isUsed map[string]bool) (secrets []*state.Secret) {
+	if h.isGroup {
+		return slices.Collect(h.View.Secrets(""))
+	}
+
+	for _, path := range slices.Sorted(maps.Keys(isUsed)) {
+		if secret, exists := h.View.Secret(path); exists {
+			secrets = append(secrets, secret)
+		}
+	}
+	return secrets
 }
 
 // findUsedSecrets returns the sources of the secrets that the apps, pods and jobs use, by their canonical names.

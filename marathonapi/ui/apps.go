@@ -227,6 +227,7 @@ type appPage struct {
 	Tab       string
 	Instances types.InstanceList
 	History   types.History
+	Releases  types.ReleaseList
 	Settings  []settingsSection
 	Labels    []types.Fact
 	JSON      string
@@ -331,7 +332,7 @@ func (p *page) serveApp(d types.StatusDetail) (err error) {
 	case "configuration", "json":
 		a.Settings = p.settings(d.Definition)
 		a.JSON = indentJSON(d.Definition)
-		err = p.getPage("/v2/status/history"+string(d.ID), &a.History)
+		err = p.getPage("/v2/status/releases"+string(d.ID), &a.Releases)
 	default:
 		a.Tab = ""
 		err = p.loadOverview(a)

@@ -75,7 +75,16 @@ func (s backend) listApps(search, sort string, limit int) (*types.StatusList, er
 func (s backend) getDetail(id core.PathID, version string) (*types.StatusDetail, error) {
 	if id == core.Root {
 		list, err := getAs[types.StatusList](s, "/v2/status/apps", url.Values{"limit": {"1"}})
-		return &types.StatusDetail{Row: list.Sum}, err
+		d := &types.StatusDetail{Row: list.Sum}
+		if err != nil || version == "" {
+			return d, err
+		}
+
+		// The root group has no route for its details. The request for its definitions shows whether the version is stored.
+		if d.Stamp, err = core.ParseTimestamp(version); err != nil {
+			return nil, exitErrorf(exitUsage, "/ has no version %s. The versions of a group are timestamps.", version)
+		}
+		return d, nil
 	}
 	return getAs[types.StatusDetail](s, urlPath("/v2/status/apps", id), url.Values{"version": {version}})
 }

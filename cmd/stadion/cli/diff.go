@@ -230,20 +230,28 @@ func (c *invocation) connectForDiff(ref string) (string, core.JobKey, error) {
 func (c *invocation) resolveDiffArg(ref string) (core.PathID, []core.RunSpec, error) {
 	d, err := c.resolveExisting(ref)
 	if err != nil {
-		return "", nil, err
+		return "", nil, cmp.Or(c.findUnknownContext(ref), err)
 	}
 	if d.Kind != types.KindGroup {
 		spec, err := decodeSpec(string(d.Definition), d.Kind == types.KindPod)
 		return d.ID, []core.RunSpec{spec}, err
 	}
 
-	// A known context has already been removed from ref, and groups have no named versions. Any remaining suffix is
-	// therefore reported as an unknown context.
-	if _, name, hasSuffix := strings.Cut(ref, "@"); hasSuffix {
-		_, err := new(config).lookup(name)
-		return "", nil, err
-	}
-
 	specs, err := c.specsInGroup(d)
 	return d.ID, specs, err
+}
+
+// findUnknownContext returns an error if the suffix of a group is not a timestamp. A known context has already been removed from
+// ref, and groups have no named versions, so the user has mistyped a context.
+func (c *invocation) findUnknownContext(ref string) error {
+	name, suffix, hasSuffix := strings.Cut(ref, "@")
+	if _, err := core.ParseTimestamp(suffix); !hasSuffix || err == nil {
+		return nil
+	}
+
+	if d, err := c.resolveExisting(name); err == nil && d.Kind == types.KindGroup {
+		_, err = new(config).lookup(suffix)
+		return err
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -30,8 +31,18 @@ func (c *invocation) searchGroup(group core.PathID, filter, sort string) ([]type
 	return slices.DeleteFunc(list.Rows, func(r types.Row) bool { return !r.ID.IsBelow(group) }), nil
 }
 
-// specsInGroup returns the definitions of the apps and pods below a group, which may have only jobs.
+// specsInGroup returns the definitions of the apps and pods below a group, which may have only jobs. They are those of the version
+// in d.Stamp if that is set.
 func (c *invocation) specsInGroup(d *types.StatusDetail) ([]core.RunSpec, error) {
+	if d.Stamp != 0 {
+		g := &group{}
+		err := c.api.Get(c.ctx, urlPath("/v2/groups", d.ID)+"/versions/"+d.Stamp.String(), g)
+		if isNotFound(err) {
+			return nil, exitErrorf(exitUsage, "%s has no version %s.", d.ID, d.Stamp)
+		}
+		return withInheritedDependencies(sortByDependencies(g.allSpecs(nil))), err
+	}
+
 	if d.Apps == 0 {
 		return nil, nil
 	}
@@ -123,6 +134,35 @@ func (c *invocation) printClusterProblems() {
 	for _, problem := range slices.Concat(cluster.Problems, cluster.AppProblems) {
 		c.out.printLine("%s", c.relay(problem))
 	}
+}
+
+// showGroupVersion prints the apps and pods that a group had in the version in d.Stamp.
+func (c *invocation) showGroupVersion(o *showOptions, d *types.StatusDetail) error {
+	if err := c.rejectFlags("with a version of a group", "since"); err != nil {
+		return err
+	}
+	specs, err := c.specsInGroup(d)
+	if err != nil {
+		return err
+	}
+
+	if list, err := c.jobsInGroup(d.ID); err != nil || len(list.Jobs) > 0 {
+		c.suggest("Jobs are omitted, because the server keeps no versions of them.")
+	}
+
+	defs := []json.RawMessage{}
+	t := &table{header: "APP INSTANCES NAME TIMESTAMP"}
+	for _, s := range specs {
+		defs = append(defs, specdiff.Definition(s))
+		t.addRow(s.SpecID(), s.InstanceCount(), cmp.Or(format.VersionName(s), "-"), s.SpecVersion().String())
+	}
+	if o.definition || c.output != "" {
+		return c.printDefinition(defs, string(d.ID))
+	}
+
+	c.out.printLine("%s   %s as of %s", d.ID, format.Count(len(specs), "app"), d.Stamp)
+	c.out.printSection(t)
+	return nil
 }
 
 // printGroupDefinitions prints the definitions of the apps, pods and jobs of a group as one list.

@@ -103,8 +103,11 @@ func (c *invocation) printHistory(h *types.History, since core.Timestamp) error 
 
 // suggestLastLog prints the command that reads the log of the newest task in the events, if there is one.
 func (c *invocation) suggestLastLog(events []types.HistoryEvent) {
-	if n := slices.IndexFunc(events, func(e types.HistoryEvent) bool { return e.Task != "" }); n >= 0 {
-		c.suggest("Read the log of the last task that terminated: %s", c.commandf("logs %s", types.ShortTaskID(events[n].Task)))
+	for _, e := range events {
+		if task := cmp.Or(e.Task, e.FailedTask); task != "" {
+			c.suggest("Read the log of the last task that terminated: %s", c.commandf("logs %s", types.ShortTaskID(task)))
+			return
+		}
 	}
 }
 
@@ -155,6 +158,14 @@ func formatClock(t core.Timestamp) string { return t.Time().Local().Format("2 Ja
 
 func (c *invocation) historyTable(events []types.HistoryEvent) *table {
 	t := &table{header: "WHEN TIME BY VERSION EVENT"}
+	hasOutcomes := slices.ContainsFunc(events, func(e types.HistoryEvent) bool { return e.Outcome != "" })
+	indent := []any{"", "", "", ""}
+	if hasOutcomes {
+		t.header = "WHEN TIME BY VERSION OUTCOME EVENT"
+		indent = append(indent, "")
+	}
+	addDetail := func(cell any) { t.addRow(append(slices.Clip(indent), cell)...) }
+
 	for _, e := range events {
 		text := e.Text
 		if len(e.Details) > 0 {
@@ -163,15 +174,23 @@ func (c *invocation) historyTable(events []types.HistoryEvent) *table {
 		if e.Reason != "" {
 			text = joinWords(text, "(reason: "+e.Reason+")")
 		}
-		t.addRow(c.formatAge(e.At), formatClock(e.At), joinWords(e.By, e.Via()), e.Version, text)
 
-		for _, detail := range e.Details {
-			t.addRow("", "", "", "", "  "+detail)
+		cells := []any{c.formatAge(e.At), formatClock(e.At), joinWords(e.By, e.Via()), e.Version}
+		if hasOutcomes {
+			cells = append(cells, string(e.Outcome))
+		}
+		t.addRow(append(cells, text)...)
+
+		for _, detail := range slices.Concat(e.Details, e.Notes()) {
+			addDetail("  " + detail)
+		}
+		if e.FailedTask != "" {
+			addDetail("  failed task: " + types.ShortTaskID(e.FailedTask))
 		}
 		for _, f := range e.Fields {
 			// The text of a scaling event already gives the instance counts.
 			if f.Name != "instances" || len(e.Fields) > 1 || e.Text == "" {
-				t.addRow("", "", "", "", fieldCell{prefix: "  " + f.Name + " ", field: f})
+				addDetail(fieldCell{prefix: "  " + f.Name + " ", field: f})
 			}
 		}
 	}

@@ -256,6 +256,8 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 		return c.printDefinition(d.Definition, string(d.ID))
 	case d.Kind == types.KindNone:
 		return c.notFoundError(d)
+	case d.Kind == types.KindGroup && d.Stamp != 0:
+		return c.showGroupVersion(o, d)
 	case o.definition:
 		return c.printGroupDefinitions(d)
 	case c.output != "":

@@ -30,6 +30,11 @@ type dependentSpec struct {
 // the app inherits from its groups.
 func Find(ctx context.Context, c *client.Client, id core.PathID) ([]core.RunSpec, error) {
 	all, err := findWithDependencies(ctx, c, id)
+	return withInheritedDependencies(all), err
+}
+
+// withInheritedDependencies returns the definitions, after adding the dependencies of their groups to the apps.
+func withInheritedDependencies(all []dependentSpec) []core.RunSpec {
 	out := make([]core.RunSpec, len(all))
 	for i := range all {
 		out[i] = all[i].RunSpec
@@ -37,7 +42,7 @@ func Find(ctx context.Context, c *client.Client, id core.PathID) ([]core.RunSpec
 			app.Dependencies = all[i].dependencies
 		}
 	}
-	return out, err
+	return out
 }
 
 // findWithDependencies is like Find, but also returns the dependencies of each spec.

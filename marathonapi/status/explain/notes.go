@@ -163,10 +163,13 @@ func (s *situation) noteRecentKills() {
 }
 
 // RecentRollback returns the deployment of a spec that the server has rolled back within the last hour. It returns false if another
-// configuration has been deployed since.
+// configuration has been deployed since, or if the spec has kept its version when another one failed.
 func RecentRollback(v *state.View, spec core.RunSpec, now core.Timestamp) (*core.EndedDeployment, bool) {
 	d, exists := v.LastRolledBack(spec)
-	return d, exists && now.Sub(d.EndedAt) <= killNoteWindow
+	if !exists || now.Sub(d.EndedAt) > killNoteWindow {
+		return nil, false
+	}
+	return d, d.Failure.Spec == spec.SpecID() || isRestoredByServer(v, spec)
 }
 
 // DescribeRecentRollback returns a clause with the time of a rollback, and with its cause if the user may view the failed spec.
@@ -185,7 +188,8 @@ func (s *situation) noteRecentRollback() {
 		return
 	}
 
-	if s.canView(d.Failure.Spec) {
+	// Users would take the log of another app for that of this one.
+	if d.Failure.Spec == s.Spec {
 		s.RolledBackTask = d.Failure.Task()
 	}
 	s.addNote(DescribeRecentRollback(d, s.now, s.canView))
@@ -201,7 +205,11 @@ func (s *situation) describeRestoredVersion() string {
 	}
 
 	info := first.SpecVersionInfo()
-	return fmt.Sprintf("the current version, %s, restores %s", format.VersionNumber(info.Number), format.VersionNumber(info.RestoredFrom))
+	text := fmt.Sprintf("the current version, %s, restores %s", format.VersionNumber(info.Number), format.VersionNumber(info.RestoredFrom))
+	if undone := FindUndoneChanges(s.view.SpecVersions(s.Spec), first).String(); undone != "" {
+		text += ", which undoes " + undone
+	}
+	return text
 }
 
 // noteOrphans reports the spec's own orphaned volumes. If the spec lacks resources, it also reports those of other specs
