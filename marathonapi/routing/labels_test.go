@@ -99,6 +99,17 @@ func TestBackendSettings(t *testing.T) {
 	}
 }
 
+// T-51: The lines that allow reuse had no effect under marathon-lb's default options.
+func TestReuseIsNoted(t *testing.T) {
+	const head = "0_BACKEND_HEAD=backend {backend}\nmode {mode}\noption http-keep-alive"
+	problems := build(Options{}, newApp("/a", 1, "0_VHOST=a", head)).Problems
+	if len(problems) != 1 || !problems[0].IsNote || !strings.Contains(problems[0].Message, "shares idle connections") {
+		t.Errorf("Problems = %+v, want a note about shared connections", problems)
+	}
+
+	checkProblems(t, build(Options{}, newApp("/a", 1, "0_MODE=tcp", head)), "cannot be reused in tcp mode")
+}
+
 // T-11, T-12, T-16: Labels and templates select hosts and paths.
 func TestRules(t *testing.T) {
 	const acl = "0_HTTP_FRONTEND_ACL="
