@@ -11,7 +11,7 @@ const (
 	watch      = "./marathonapi/gateway/watch"
 )
 
-// routed lists bugs in the gateway that bypass an app's access restrictions or drop its routes.
+// routed lists bugs in the gateway that bypass an app's access restrictions, drop its routes, or lose or repeat its requests.
 var routed = []mutation{
 	{"accept a gateway password with any user name", "gateway", "marathonapi/gateway/proxy/passwords.go",
 		"correct && isEqualSecret(user, required.User)", `correct && user != ""`, []string{proxy}},
@@ -26,6 +26,12 @@ var routed = []mutation{
 		"case !x.isClientAllowed():", "case false:", []string{proxy}},
 	{"trust X-Forwarded-Proto from every client", "gateway", "marathonapi/gateway/proxy/http.go",
 		"(x.trusted && x.claimsHTTPS())", "x.claimsHTTPS()", []string{proxy}},
+	{"reuse connections to an app by default", "gateway", "marathonapi/gateway/proxy/send.go",
+		"x.pool.Reuse == routing.ReuseAllowed", "x.pool.Reuse != routing.ReuseForbidden", []string{proxy}},
+	{"repeat a request on every idle connection", "gateway", "marathonapi/gateway/proxy/send.go",
+		"if x.hasTakenConn {", "if false {", []string{proxy}},
+	{"cancel a request whose client has half-closed", "gateway", "marathonapi/gateway/proxy/exchange.go",
+		"context.WithoutCancel(x.request.Context())", "x.request.Context()", []string{proxy}},
 	{"serve a route whose restriction cannot be applied", "gateway", "marathonapi/routing/labels.go",
 		"s.backend.DenyAll = true", "s.backend.DenyAll = false", []string{routing}},
 	{"let Traefik's labels bypass a restriction", "gateway", "marathonapi/routing/labels.go",
