@@ -38,7 +38,8 @@ func TestHalfClosedClientGetsItsResponse(t *testing.T) {
 			b.Scheme = "h2c"
 		}
 		table := tableOf(b)
-		table.Passwords = []routing.Password{{Match: routing.Match{Host: "web", Path: "/in"}, App: "/web", User: "anna", Hash: secretHashes[0]}}
+		protected := routing.Match{Host: "web", Path: "/in"}
+		table.Passwords = []routing.Password{{Match: protected, App: "/web", User: "anna", Hash: secretHashes[0]}}
 		f := start(t, table)
 
 		for request, want := range map[string]string{
