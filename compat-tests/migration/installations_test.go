@@ -52,7 +52,7 @@ var installations = []installation{
 	{name: "package", version: newVersion, role: "prod", principal: principal, url: "https://HOST:8443", hasOnlyHTTPS: true,
 		metrics: "^8125 .*production", metricsPrefix: "production", leftOut: "sentry"},
 	{name: "docker", version: "1.8.244", role: "prod", principal: principal, url: "https://HOST:8443", hasPasswords: true,
-		metrics: "^8125 .*marathon", leftOut: "launch_tokens"},
+		metrics: "^8125 .*marathon"},
 	{name: "dcos-1.13", version: "1.8.247", role: "slave_public", principal: "dcos_marathon", reportedFlags: dcosFlags,
 		url: "http://127.0.0.1:8080", metrics: "^61825 .*marathon", leftOut: "revive_offers_for_new_apps zk_compression"},
 	{name: "dcos-2.2", version: "1.11.24", role: "slave_public", principal: "dcos_marathon",

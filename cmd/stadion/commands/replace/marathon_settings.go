@@ -24,9 +24,9 @@ import (
 )
 
 // processFlags lists the flags that only Marathon's process shows, and that the servers take as they are. The same applies to
-// inheritedFlags and to the flags of metrics. No flag that names a file belongs here, because root would open that file.
+// inheritedFlags, launchLimits and the flags of metrics. No flag that names a file belongs here, because root would open that file.
 var processFlags = []string{"accepted_resource_roles_default_behavior", "default_accepted_resource_roles", "draining_seconds",
-	"max_running_deployments", "max_instances_per_offer", "kill_chunk_size", "kill_retry_timeout", "suppress_offers",
+	"max_running_deployments", "kill_chunk_size", "kill_retry_timeout", "suppress_offers",
 	"max_concurrent_marathon_health_checks", "mesos_heartbeat_failure_threshold", "mesos_leader_ui_url", "http_realm",
 	"http_compression", "http_endpoints", "leader_proxy_connection_timeout", "leader_proxy_read_timeout",
 	"leader_proxy_ssl_ignore_hostname", "logging_level"}
@@ -267,7 +267,8 @@ func (l *localMarathon) takeSettings(reported map[string]string, hasOwnRoles boo
 	for name, value := range l.Flags {
 		flag, _ := flags.Server.Lookup(name)
 		isInherited := slices.Contains(inheritedFlags, name)
-		isShared := isInherited || slices.Contains(processFlags, name) || strings.HasPrefix(name, "metrics_")
+		_, isLaunchLimit := launchLimits[name]
+		isShared := isInherited || isLaunchLimit || slices.Contains(processFlags, name) || strings.HasPrefix(name, "metrics_")
 		if !isShared || flag.Support == flags.NoEffect || name == "master" {
 			continue
 		}

@@ -26,12 +26,12 @@ func TestEverySettingOfMarathonIsTakenOrNamed(t *testing.T) {
 		"--master", "zk://u:hunter2@z/mesos", "--http_credentials", "u:hunter2", "--metrics_datadog_api_key", "hunter2",
 		"--mesos_role", "of-the-standby", "--mesos_user", "www", "--kill_chunk_size", "2", "--"+rolesFlag, "any",
 		"--http_realm", "a\nMARATHON_KUBECONFIG=/tmp/k", "--audit_log_file", "/etc/passwd", "--vendor", "hunter2",
-		"--sentry", "hunter2", "--mesos_authentication_secret_file", "/etc/shadow")
+		"--launch_tokens", "100", "--sentry", "hunter2", "--mesos_authentication_secret_file", "/etc/shadow")
 	l.takeCredentials(takeover.Source{URL: "http://m:8080"})
 	l.complete(&takeover.Rehearsal{Info: importer.Info{Raw: []byte(`{"marathon_config": {"mesos_role": "prod"}}`)}})
 
 	want := map[string]string{"master": "zk://u:hunter2@z/mesos", "http_credentials": "u:hunter2", "mesos_user": "www",
-		"takeover_from": "http://u:hunter2@m:8080", "metrics_datadog_api_key": "hunter2"}
+		"takeover_from": "http://u:hunter2@m:8080", "metrics_datadog_api_key": "hunter2", "launch_tokens": "100"}
 	maps.DeleteFunc(l.flags, func(_, value string) bool { return value == "" })
 	if !maps.Equal(l.flags, want) {
 		t.Errorf("took %q, want %q", l.flags, want)

@@ -17,14 +17,18 @@ import (
 )
 
 // inheritedFlags lists the settings that a rehearsal copies from Marathon's /v2/info to the server command that it
-// prints. The list omits settings that differ between hosts. It also omits limits that exist only to protect Marathon
-// from overload, such as --launch_tokens.
+// prints. The list omits settings that differ between hosts.
 var inheritedFlags = []string{"master", "framework_name", "mesos_role", "mesos_user", "checkpoint", "failover_timeout",
 	"webui_url", "enable_features", "default_network_name", "mesos_bridge_name", "env_vars_prefix", "executor",
 	"local_port_min", "local_port_max", "new_group_enforce_role", "maintenance_mode", "access_control_allow_origin",
 	"decline_offer_duration", "reconciliation_interval", "scale_apps_interval", "task_launch_confirm_timeout",
 	"task_launch_timeout", "task_reservation_timeout", "zk_max_versions", "gpu_scheduling_behavior", "event_subscriber",
 	"secrets_in_process_arguments"}
+
+// launchLimits holds the flags that limit the load on Mesos and on the registries of images, with Marathon's defaults. The
+// servers get such a limit only if the operator has set it, because Stadion's own defaults launch faster.
+var launchLimits = map[string]string{"launch_tokens": "100", "launch_token_refresh_interval": "30000",
+	"max_instances_per_offer": "5", "min_revive_offers_interval": "5000"}
 
 // hiddenFlagsNotes returns a note that names the flags which only Marathon's process shows, unless that process has been read.
 func (l *localMarathon) hiddenFlagsNotes(r *takeover.Rehearsal) []string {
@@ -66,7 +70,8 @@ type serverCommand struct {
 	hasToken  bool // the operator has given a DC/OS token instead of a password
 }
 
-// reportedFlags returns the values of the inheritedFlags in Marathon's /v2/info. A flag that is not reported has the value "".
+// reportedFlags returns the values of the inheritedFlags and launchLimits in Marathon's /v2/info. A flag that is not reported has
+// the value "".
 func reportedFlags(r *takeover.Rehearsal) map[string]string {
 	var info struct {
 		Marathon   map[string]any        `json:"marathon_config"`
@@ -79,6 +84,10 @@ func reportedFlags(r *takeover.Rehearsal) map[string]string {
 	for _, name := range inheritedFlags {
 		reported[name] = formatFlagValue(cmp.Or(info.Marathon[name], info.ZooKeeper[name]))
 	}
+	for name := range launchLimits {
+		reported[name] = formatFlagValue(info.Marathon[name])
+	}
+	reported["launch_tokens"] = formatFlagValue(info.Marathon["launch_token"])
 	reported["enable_features"] = formatFlagValue(info.Marathon["features"])
 	reported["event_subscriber"] = info.Subscriber.Type
 	return reported
@@ -121,6 +130,14 @@ func newServerCommand(r *takeover.Rehearsal, rehearsal *flags.Values, local *loc
 			value = override
 		}
 		c.add(name, value)
+	}
+
+	// Marathon also reports its defaults, so only another value shows that the operator has set a limit. A limit from
+	// Marathon's process is among the given flags.
+	for _, name := range slices.Sorted(maps.Keys(launchLimits)) {
+		if _, isGiven := given[name]; !isGiven && reported[name] != launchLimits[name] {
+			c.add(name, reported[name])
+		}
 	}
 
 	if p := r.Identity.Principal; p != nil {

@@ -16,7 +16,8 @@ func TestServerCommandFollowsMarathonsConfiguration(t *testing.T) {
 	const info = `{"marathon_config": {"master": "zk://xxxxxxxx:xxxxxxxx@m1:2181/mesos", "hostname": "m1",
 		"framework_name": "my marathon", "mesos_role": null, "mesos_user": "root", "checkpoint": false,
 		"failover_timeout": 6048000,
-		"features": ["vips", "maintenance_mode"], "new_group_enforce_role": "Top", "launch_token": 100,
+		"features": ["vips", "maintenance_mode"], "new_group_enforce_role": "Top", "launch_token": 40,
+		"max_instances_per_offer": 5, "min_revive_offers_interval": 5000,
 		"access_control_allow_origin": ["http://a", "http://b"], "local_port_min": 10000},
 		"zookeeper_config": {"zk_max_versions": 25}}`
 	rehearsal, err := flags.Rehearse.Parse([]string{"--from", "https://admin:secret@m1:8443", "--etcd_endpoints", "http://e:2379"}, nil)
@@ -39,6 +40,7 @@ func TestServerCommandFollowsMarathonsConfiguration(t *testing.T) {
     --new_group_enforce_role top \
     --access_control_allow_origin http://a,http://b \
     --zk_max_versions 25 \
+    --launch_tokens 40 \
     --mesos_authentication_principal p \
     --etcd_endpoints http://e:2379 \
     --hostname "$(hostname -f)"
