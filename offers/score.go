@@ -10,8 +10,8 @@ import (
 // These are the placement strategies, which are an extension to Marathon. A strategy chooses among the offers that
 // satisfy all constraints.
 const (
-	PlaceDefault = ""        // the oldest offer of the agents with the fewest instances of the spec
-	PlaceFirst   = "first"   // the oldest offer, as Marathon does
+	PlaceDefault = ""        // an agent below its share of the spec, and among those the one with the fewest instances
+	PlaceFirst   = "first"   // the first offer that is examined, as Marathon does
 	PlaceSpread  = "spread"  // the agent with the fewest instances of the spec; in a tie, the emptiest agent
 	PlaceBinpack = "binpack" // the fullest agent
 	PlaceRandom  = "random"  // a random agent

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"stadion/core"
 	"stadion/offers"
@@ -112,8 +113,8 @@ func TestDefaultPlacementOfBulkLaunch(t *testing.T) {
 }
 
 // On random clusters, spreading places as many instances as fit, and never prefers an agent that has two more instances
-// than an agent with room.
-func TestDefaultPlacementNeverWaits(t *testing.T) {
+// than an agent with room. The instances have already waited for the agents that send no offer.
+func TestDefaultPlacementUsesTheOffersAtHand(t *testing.T) {
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 11))
 		r := newRig(t)
@@ -121,6 +122,7 @@ func TestDefaultPlacementNeverWaits(t *testing.T) {
 		for range 3 {
 			instances += 1 + rnd.IntN(12)
 			r.force(fmt.Sprintf(`{"id":"/web","cpus":1,"mem":1,"instances":%d}`, instances))
+			r.wait(3 * time.Second)
 			free := map[string]float64{}
 			for k := range 1 + rnd.IntN(6) {
 				free[fmt.Sprint("h", k)] = float64(rnd.IntN(8))
@@ -140,6 +142,47 @@ func TestDefaultPlacementNeverWaits(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// The apps with the label "first" fill one offer, although the other apps of the same size are dealt among all offers.
+func TestFirstIsNotDealt(t *testing.T) {
+	r := newRig(t)
+	r.put(`{"id":"/dealt","instances":6}`)
+	r.put(`{"id":"/first","instances":6,"labels":{"STADION_PLACEMENT":"first"}}`)
+	r.sendOffers(r.offersOfAgents(3)...)
+	r.checkEvenlySpread("/dealt", 3, 2)
+	r.checkEvenlySpread("/first", 1, 6)
+}
+
+// Each offer counts once in the statistics of an app that it does not fit, however often it is used for other apps.
+func TestDealingRejectsAnOfferOnce(t *testing.T) {
+	r := newRig(t)
+	r.put(`{"id":"/huge","cpus":5000}`)
+	r.put(`{"id":"/pinned","instances":4,"constraints":[["hostname","UNIQUE"]]}`)
+	r.put(`{"id":"/small","instances":30}`)
+	r.sendOffers(r.offersOfAgents(3)...)
+	r.wait(time.Minute)
+
+	r.checkEvenlySpread("/pinned", 3, 1)
+	r.checkEvenlySpread("/small", 3, 10)
+	if got := r.m.state.Stats("/huge").Unused; got != 3 {
+		t.Errorf("unused offers of /huge = %d, want 3", got)
+	}
+}
+
+// Many small apps that take several batches need only one offer per agent.
+func TestDefaultPlacementOfManyApps(t *testing.T) {
+	r := newRig(t)
+	var apps []core.RunSpec
+	for n := range 400 {
+		apps = append(apps, testApp(t, fmt.Sprintf(`{"id":"/a%d","mem":%d}`, n, 1+n%7)))
+	}
+	r.change(core.Change{Put: apps})
+
+	accepts := calls[offers.Accept](r.sendOffers(r.offersOfAgents(8)...))
+	if len(accepts) != 8 || slices.ContainsFunc(accepts, func(a offers.Accept) bool { return len(a.Operations) != 50 }) {
+		t.Errorf("%d offers were accepted and %d instances wait, want 50 launches on each of 8 offers", len(accepts), r.m.state.WaitingCount())
 	}
 }
 

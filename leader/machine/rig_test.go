@@ -209,6 +209,18 @@ func (r *rig) offer(agent string, res ...offers.Resource) *Batch {
 	return r.do(EngineEvent{Event: offers.ResourceOffers{Offers: []offers.Offer{r.offerOf(agent, res...)}}})
 }
 
+// offerUntilUnused offers an agent again after each launch of several instances, as Mesos does, and returns all launched tasks. One
+// offer takes only a few instances while the offers of other agents are missing.
+func (r *rig) offerUntilUnused(agent string) (tasks []core.TaskID) {
+	for {
+		launched := launches(r.offer(agent))
+		tasks = append(tasks, launched...)
+		if len(launched) < 5 || len(r.agents) == 1 {
+			return tasks
+		}
+	}
+}
+
 // status reports the state of the latest task of an instance.
 func (r *rig) status(id core.InstanceID, taskState string, more ...func(*offers.StatusUpdate)) *Batch {
 	r.t.Helper()
@@ -263,10 +275,18 @@ func (r *rig) deployRunning(text string) []core.InstanceID {
 	return r.launchAndRun(testApp(r.t, text).ID, "a")
 }
 
+// deployOnTwoAgents deploys an app and brings its instances up on the agents a and a2, because safe mode ignores a single agent.
+func (r *rig) deployOnTwoAgents(text string) []core.InstanceID {
+	r.t.Helper()
+	r.put(text)
+	r.sendOffers(r.offerOf("a"), r.offerOf("a2"))
+	return r.launchAndRun(testApp(r.t, text).ID, "a")
+}
+
 // launchAndRun launches the waiting instances of a spec on an agent and reports them as running.
 func (r *rig) launchAndRun(spec core.PathID, agent string) []core.InstanceID {
 	r.t.Helper()
-	r.offer(agent)
+	r.offerUntilUnused(agent)
 	for _, id := range r.ids(spec) {
 		if r.get(id).Condition == core.Provisioned {
 			for _, t := range r.get(id).Tasks {

@@ -42,6 +42,9 @@ TestJobAttempts uses a third world, whose engine records every task that it has 
 failovers, lost agents, restores and recoveries, a scheduled time must start no more attempts than its definition allows, and an
 interrupted run must not succeed. The flag -attempt-seeds sets the number of seeds.
 
+TestPlacementEvents plays ordinary events, such as a cold start or the loss of an agent, on clusters of random sizes. No agent may
+then run more than its share of an app or of all tasks. Add an event whenever a default of placement departs from Marathon's.
+
 # Faults
 
 	F1        A server crashes at any boundary: during a load, on an event, before, during or after a commit, or

@@ -126,8 +126,8 @@ func (w *World) task(id core.TaskID) *Task {
 	return nil
 }
 
-// Run simulates a fault period and a quiet period, and then checks the final state.
-func Run(seed uint64, opt Options) *World {
+// newWorld returns a world with its masters, a client and a leader, at the start of the fault period.
+func newWorld(seed uint64, opt Options) *World {
 	w := &World{Seed: seed, opt: opt, rnd: rand.New(rand.NewPCG(seed, 42)), faults: true, disk: store.NewMemory(),
 		durable: newStoreModel(), Deaths: map[string]int{}, Seen: map[string]int{}}
 	w.disk.Faults = w.nextFault
@@ -150,7 +150,12 @@ func Run(seed uint64, opt Options) *World {
 	}
 	w.client = newClient(w)
 	w.takeOver()
+	return w
+}
 
+// Run simulates a fault period and a quiet period, and then checks the final state.
+func Run(seed uint64, opt Options) *World {
+	w := newWorld(seed, opt)
 	for k := range opt.Actions {
 		w.clock.after(int64(k)*opt.Span/int64(opt.Actions)+w.rnd.Int64N(500), w.client.sendRandomRequest)
 	}

@@ -20,6 +20,8 @@ type schedulingClass struct {
 	key, name string
 	role      string
 	scored    bool // the members have a placement strategy
+	isDealt   bool // the members have the default strategy
+	marks     waveMarks
 	// the members are job runs; together, they get one turn per round
 	jobRuns       bool
 	members       ordered.Map[core.PathID, *pendingSpec] // keyed by pendingSpec.rank
@@ -32,9 +34,12 @@ type schedulingClass struct {
 }
 
 // classKey returns the key of a class. The role comes first, so that the classes of one role are adjacent.
-func classKey(role, class string, scored bool) string {
-	if scored {
+func classKey(role, class, strategy string) string {
+	switch {
+	case offers.IsScored(strategy):
 		return role + "\x00c" + class
+	case strategy == offers.PlaceDefault:
+		return role + "\x00d" + class
 	}
 	return role + "\x00f" + class
 }
@@ -70,6 +75,11 @@ func (q *Queue) assignClass(pending *pendingSpec) {
 	pending.nextInstance = nil
 	pending.nextNeed = nil
 
+	// The counts show which instances of the spec are being replaced.
+	if !pending.spec.IsRun() {
+		q.countsOf(pending.spec)
+	}
+
 	name := ""
 	if len(pending.roles) == 1 && !pending.mixedVersions {
 		inst, need, _ := q.nextCandidate(pending, pending.roles[0], nil, nil)
@@ -83,7 +93,6 @@ func (q *Queue) assignClass(pending *pendingSpec) {
 		}
 	}
 
-	scored := offers.IsScored(pending.strategy)
 	if name == "" {
 		q.leaveClass(pending)
 		ordered.Put(&q.unclassed, pending.spec, pending)
@@ -91,12 +100,12 @@ func (q *Queue) assignClass(pending *pendingSpec) {
 	}
 
 	role := pending.roles[0]
-	if class := pending.class; class != nil && class.is(role, name, scored) {
+	if class := pending.class; class != nil && class.is(role, name, pending.strategy) {
 		return
 	}
 
 	q.leaveClass(pending)
-	key := classKey(role, name, scored)
+	key := classKey(role, name, pending.strategy)
 
 	// Runs share one turn per round, so they cannot be in a class with apps, which get one turn each.
 	if pending.spec.IsRun() {
@@ -104,7 +113,8 @@ func (q *Queue) assignClass(pending *pendingSpec) {
 	}
 	class, ok := ordered.Get(&q.classes, key)
 	if !ok {
-		class = &schedulingClass{key: key, name: name, role: role, scored: scored, jobRuns: pending.spec.IsRun()}
+		class = &schedulingClass{key: key, name: name, role: role, jobRuns: pending.spec.IsRun(),
+			scored: offers.IsScored(pending.strategy), isDealt: pending.strategy == offers.PlaceDefault}
 		ordered.Put(&q.classes, key, class)
 	}
 
@@ -117,8 +127,9 @@ func (q *Queue) assignClass(pending *pendingSpec) {
 }
 
 // is reports whether the class has the given role, requirements and kind of strategy.
-func (c *schedulingClass) is(role, name string, scored bool) bool {
-	return c.name == name && c.role == role && c.scored == scored
+func (c *schedulingClass) is(role, name, strategy string) bool {
+	isSameKind := c.scored == offers.IsScored(strategy) && c.isDealt == (strategy == offers.PlaceDefault)
+	return c.name == name && c.role == role && isSameKind
 }
 
 // leaveClass removes a spec from its class. The rejections that the class has counted since the spec joined it are
@@ -208,6 +219,7 @@ type turn struct {
 	class      *schedulingClass
 	single     *pendingSpec // set instead of class for an unclassed spec
 	rejected   int          // number of consecutive class members that launched nothing
+	isLarge    bool         // the candidate goes before the others; see markLargeSpecs
 	hasSkipped bool         // a spec has passed over the offer in favor of other agents; see prefersOtherAgent
 }
 
@@ -216,6 +228,9 @@ type turnHeap []turn
 
 func (t turnHeap) Len() int { return len(t) }
 func (t turnHeap) Less(i, j int) bool {
+	if t[i].isLarge != t[j].isLarge {
+		return t[i].isLarge
+	}
 	if t[i].round != t[j].round {
 		return t[i].round < t[j].round
 	}
@@ -285,38 +300,34 @@ func (q *Queue) roundRobin(role string, includeScored bool) turnHeap {
 // appendTurn appends the next turn of the class or spec of a turn. It appends nothing for an empty class.
 func (q *Queue) appendTurn(turns turnHeap, of turn) turnHeap {
 	if of.class != nil {
-		next := turn{spec: q.lastServed, class: of.class}
+		next := turn{spec: q.lastServed, class: of.class, isLarge: of.class.marks.largeIn == q.wave.lastOffer}
 		if next.advance() {
 			return append(turns, next)
 		}
 		return turns
 	}
 
-	next := turn{spec: of.single.spec, single: of.single}
+	next := turn{spec: of.single.spec, single: of.single, isLarge: of.single.marks.largeIn == q.wave.lastOffer}
 	if next.spec <= q.lastServed {
 		next.round = 1
 	}
 	return append(turns, next)
 }
 
-// offerToAll matches one offer against the waiting specs in turn, until no spec can use the remaining resources.
-func (q *Queue) offerToAll(held *heldOffer, includeScored bool) {
-	held.skippedBy = held.skippedBy[:0]
-	if held.cleanupOnly || q.ready == 0 {
-		return
-	}
-
-	q.Classify()
-	q.offerInTurns(held, q.roundRobin(held.offer.Role, includeScored))
-}
-
 // offerInTurns matches one offer against the candidates in turn. It adds the candidates that could still use the offer
-// but prefer other agents to held.skippedBy.
-func (q *Queue) offerInTurns(held *heldOffer, candidates turnHeap) {
+// but prefer other agents to held.skippedBy. Once the offer's allowance is used, it continues with the candidates that are
+// not dealt and with the wide specs.
+func (q *Queue) offerInTurns(held *heldOffer, candidates turnHeap, wide []*pendingSpec) {
 	heap.Init(&candidates)
 
 	// A launch may change the class of its spec, so the specs are classified again after every turn.
 	for ; len(candidates) > 0 && q.canAddOperation(held); q.Classify() {
+		if held.allowance == 0 {
+			held.allowance = -1 // The candidates are deferred only once.
+			candidates = q.deferDealt(held, candidates, wide)
+			continue
+		}
+
 		t := &candidates[0]
 		skips := q.pass.skips
 
@@ -341,6 +352,9 @@ func (q *Queue) offerInTurns(held *heldOffer, candidates turnHeap) {
 
 		if departed != nil {
 			heap.Push(&candidates, *departed)
+			if !departed.single.removed && q.isDealt(departed.single) {
+				q.pass.departed = append(q.pass.departed, departed.single)
+			}
 		}
 	}
 }

@@ -26,7 +26,15 @@ type heldOffer struct {
 	claims           offerClaims
 	ops              []offers.Operation
 	skippedBy        []turn // the candidates that may still need the offer if no better agent has room
+
+	// These fields are valid only in the current batch; see visit.
+	allowance    int    // number of dealt launches that the current visit may still make
+	deferred     []turn // the candidates that wait for the next visit
+	departedSeen int    // length of offerPass.departed after the last visit
 }
+
+// isUnusable reports whether no waiting spec can use the offer.
+func (h *heldOffer) isUnusable() bool { return h.isTried && len(h.ops) == 0 && len(h.skippedBy) == 0 }
 
 // remainder returns the offer without the resources that its operations have taken so far.
 func (h *heldOffer) remainder() *offers.Offer {

@@ -1,6 +1,8 @@
 package queue
 
 import (
+	"slices"
+
 	"stadion/core"
 	"stadion/core/ordered"
 	"stadion/offers"
@@ -15,23 +17,22 @@ const (
 )
 
 // Match matches the held offers against the waiting specs until the batch is full. Specs with a scored placement
-// strategy choose first (placeScored). Match then lets all specs use the remaining resources of each offer, from the
-// oldest offer to the newest. It returns to the offers that specs have skipped in favor of other agents (spread.go), and
+// strategy choose first (placeScored). Match then lets all specs use the remaining resources, starting with the agent that
+// has the fewest instances (deal.go). It returns to the offers that specs have skipped in favor of other agents (spread.go), and
 // finally accepts or declines the offers.
 func (q *Queue) Match() {
 	if q.haveSecretsChanged {
 		q.applySecretChanges()
 	}
 	q.resumeAfterVolumeWriters()
-	if len(q.held) > 0 && !q.Classify() {
+	if len(q.held) == 0 || !q.Classify() {
 		return
 	}
+	q.updateWave()
 
 	scoringDone := true
-	if len(q.held) > 0 {
-		if scored, hasUnscored := q.specsWithStrategy(); len(scored) > 0 {
-			scoringDone = q.placeScored(scored, hasUnscored)
-		}
+	if scored, hasUnscored := q.specsWithStrategy(); len(scored) > 0 {
+		scoringDone = q.placeScored(scored, hasUnscored)
 	}
 
 	q.tryHeldOffers(scoringDone)
@@ -41,44 +42,25 @@ func (q *Queue) Match() {
 
 // tryHeldOffers matches as many held offers as the batch allows.
 func (q *Queue) tryHeldOffers(scoringDone bool) {
-	list := q.unskippedFirst()
-	isComplete := true
-	examined := 0
-
-	q.beginPass(false)
-	for n, held := range list {
+	list := q.pass.buffer[:0]
+	for _, held := range q.held {
 		held.isTried = false
 
 		// An offer without launches stays held until the specs with a strategy have chosen.
-		awaitsScoring := !scoringDone && len(held.ops) == 0
-		if awaitsScoring || examined >= offersPerBatch || !q.batchLimit.HasCapacity() {
-			isComplete = false
-			continue
+		if scoringDone || len(held.ops) > 0 {
+			list = append(list, held)
 		}
-
-		wasSkipped, rejections := len(held.skippedBy) > 0, q.pass.rejections
-		held.matched = true
-		q.pass.remaining = list[n:]
-		q.matchReservations(held)
-		q.offerToAll(held, scoringDone)
-
-		// Offers that were skipped stay held. If they counted again, a pass over many of them would never be complete.
-		if !wasSkipped {
-			examined += 1 + (q.pass.rejections-rejections)/rejectionsPerOffer
-		}
-
-		// If the batch has filled up, some specs may not have had their turn, so the offer must not be declined.
-		held.isTried = q.batchLimit.HasCapacity()
 	}
+	q.pass.buffer = list
 
 	// A retry raises the limits per agent, which is premature while an offer that has not been tried may have room.
-	if isComplete {
+	q.beginPass(false, q.wave.offers)
+	if q.runPass(list, scoringDone) && len(list) == len(q.held) {
 		q.retrySkippedOffers(list)
-	} else if examined >= offersPerBatch {
-		q.batchLimit.RequestNextBatch()
 	}
 
-	q.pass.remaining = nil
+	q.pass.offers = nil
+	q.pass.departed = nil
 	clear(list)
 }
 
@@ -86,15 +68,17 @@ func (q *Queue) tryHeldOffers(scoringDone bool) {
 func (q *Queue) answerHeldOffers() {
 	var unused, claimed []*heldOffer
 	kept := q.held[:0]
+	hasAccepted := false
 	for _, held := range q.held {
-		isUnusable := held.isTried && len(held.skippedBy) == 0
 		switch {
 		case len(held.ops) > 0:
 			accept := offers.Accept{OfferIDs: []string{held.offer.ID}, AgentID: held.offer.Agent.ID, Operations: held.ops}
 			q.planner.AddCall(held.engine, accept)
-		case isUnusable && held.claims.spec != "":
+			q.markAgentUsed(accept.AgentID)
+			hasAccepted = true
+		case held.isUnusable() && held.claims.spec != "":
 			claimed = append(claimed, held)
-		case isUnusable:
+		case held.isUnusable():
 			unused = append(unused, held)
 		default:
 			kept = append(kept, held)
@@ -104,12 +88,22 @@ func (q *Queue) answerHeldOffers() {
 	clear(q.held[len(kept):])
 	q.held = kept
 
+	if len(unused) > 0 && !hasAccepted {
+		q.idleMatches++
+	}
+
 	if len(claimed) > 0 {
 		q.decline(claimed, new(claimedDeclineSeconds))
 	}
 	if len(unused) > 0 {
 		secs := float64(q.cfg.DeclineMs) / 1000
 		q.decline(unused, &secs)
+	}
+
+	// The agents of unusable offers take no share of a launch.
+	q.wave.offers = slices.DeleteFunc(q.wave.offers, (*heldOffer).isUnusable)
+	if len(q.held) == 0 {
+		q.wave = wave{}
 	}
 }
 
@@ -241,6 +235,7 @@ func (q *Queue) match(p *pendingSpec, inst *core.Instance, need *offers.Need, he
 
 	awaitsBetterAgent := q.shouldAvoidAgent(p, inst, need, held.offer.Agent) ||
 		q.awaitsUnusedValue(p, inst, need, held.offer.Agent) ||
+		q.awaitsAbsentAgents(p, inst, need, held) ||
 		q.prefersOtherAgent(p, inst, need, held)
 	if awaitsBetterAgent {
 		return nil, false
@@ -277,6 +272,7 @@ func (q *Queue) match(p *pendingSpec, inst *core.Instance, need *offers.Need, he
 	p.stats.Processed++
 	p.stats.LastUsed = q.planner.Now()
 
+	q.recordDealing(p, held)
 	held.ops = append(held.ops, res.Operations...)
 	held.free = offers.Subtract(held.free, res.Consumed)
 	q.tokens = max(0, q.tokens-1)

@@ -21,7 +21,7 @@ const (
 //
 //	held ──► matchReservations ──► placeScored: the best offers for each spec, one share at a time
 //	                     │
-//	                     ├─ done: each offer goes to all specs in turn and is accepted or declined (offerToAll)
+//	                     ├─ done: each offer goes to all specs in turn and is accepted or declined (runPass)
 //	                     └─ not done: offers with launches are accepted, and the others stay held
 type placement struct {
 	q          *Queue
@@ -134,7 +134,7 @@ func (a *placement) place(pending *pendingSpec, n int) (placed int, full bool) {
 		}
 
 		if pending.removed || !q.canAddOperation(best.heldOffer) || !q.tryLaunch(pending, best.heldOffer, false) {
-			heap.Pop(&ranked)
+			ranked.dropFirst()
 			rejected = append(rejected, best)
 			continue
 		}
@@ -174,6 +174,7 @@ type scoredOffer struct {
 	*heldOffer
 	score      float64
 	usedValues int // last result of offers.Need.CountUsedValues; a lower value wins regardless of the score
+	lastVisit  int // see runPass; among equal scores, the offer that has waited longest wins
 }
 
 // scoredOffers is a heap of the offers that a spec may still use. The best offer comes first, and the oldest offer wins
@@ -195,6 +196,9 @@ func (l *scoredOffers) Less(i, j int) bool {
 	if a.score != b.score {
 		return a.score > b.score
 	}
+	if a.lastVisit != b.lastVisit {
+		return a.lastVisit < b.lastVisit
+	}
 	return a.number < b.number
 }
 func (l *scoredOffers) Swap(i, j int) { l.list[i], l.list[j] = l.list[j], l.list[i] }
@@ -203,6 +207,16 @@ func (l *scoredOffers) Pop() any {
 	last := l.list[len(l.list)-1]
 	l.list = l.list[:len(l.list)-1]
 	return last
+}
+
+// dropFirst removes the best offer. Unlike heap.Pop, it does not allocate.
+func (l *scoredOffers) dropFirst() {
+	last := len(l.list) - 1
+	l.list[0] = l.list[last]
+	l.list = l.list[:last]
+	if last > 0 {
+		heap.Fix(l, 0)
+	}
 }
 
 // scoreOffers scores the held offers that have not been tried for the spec yet.
@@ -220,7 +234,12 @@ func (a *placement) scoreOffers(pending *pendingSpec) scoredOffers {
 		if pending.strategy == offers.PlaceWithRuns {
 			return float64(q.runs.onAgent[held.offer.Agent.ID].count())
 		}
-		return offers.Score(pending.strategy, q.rnd, held.offer, held.free, needs[held.offer.Role])
+
+		free := held.free
+		if pending.strategy == offers.PlaceSpread {
+			free = q.withReplaced(held)
+		}
+		return offers.Score(pending.strategy, q.rnd, held.offer, free, needs[held.offer.Role])
 	}
 	if pending.strategy == offers.PlaceDefaultUnused {
 		ranked.score = q.spreadScore(pending)
@@ -235,7 +254,7 @@ func (a *placement) scoreOffers(pending *pendingSpec) scoredOffers {
 	})
 	for _, held := range q.held[first:] {
 		if needs[held.offer.Role] != nil && !held.cleanupOnly {
-			ranked.list = append(ranked.list, scoredOffer{held, ranked.score(held), ranked.usedValues(held)})
+			ranked.list = append(ranked.list, scoredOffer{heldOffer: held, score: ranked.score(held), usedValues: ranked.usedValues(held)})
 		}
 	}
 

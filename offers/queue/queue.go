@@ -76,6 +76,8 @@ type Queue struct {
 	lastOfferNumber uint64                                 // number of the last held offer
 	lastScored      core.PathID                            // last spec served by a placement strategy
 	pass            offerPass
+	wave            wave
+	idleMatches     uint64 // number of calls of Match that have declined offers and accepted none
 	tokens          int
 	dirty           bool           // some statistics have not been published
 	publishAt       core.Timestamp // earliest time of the next publication
@@ -91,8 +93,9 @@ type Queue struct {
 	betterAgent  betterAgentSearch
 	oldestLaunch oldestLaunch
 	agents       map[string]knownAgent // by agent ID; see rememberAgent
-	// agentCounts has an entry for some of the waiting specs and of the large specs; see countsOf.
+	// agentCounts has an entry for some of the waiting, large and upgrading specs; see countsOf.
 	agentCounts map[core.PathID]*agentCounts
+	loads       map[string]agentLoad // by agent ID; has no entries without instances
 }
 
 // New returns an empty queue. Call UpdateInstance to fill it. The queue writes only statistics to st.
@@ -108,6 +111,7 @@ func New(cfg Config, st *state.State, batchLimit *state.BatchLimit, rnd *rand.Ra
 		penalties:   make(map[core.ConfigRef]agentPenalties),
 		agents:      make(map[string]knownAgent),
 		templates:   make(map[templateKey]*runTemplate),
+		loads:       make(map[string]agentLoad),
 		agentCounts: make(map[core.PathID]*agentCounts),
 	}
 }
@@ -157,6 +161,7 @@ type pendingSpec struct {
 	spreadsAgainAt core.Timestamp                    // see shouldAvoidAgent
 	stats          state.QueueStats                  // rejected offers since the spec entered the queue
 	claimUse       claimUse
+	marks          waveMarks
 	dirty          bool
 	publishedAt    core.Timestamp
 	warnedAt       core.Timestamp // when a matching problem was last logged
@@ -228,6 +233,7 @@ func (q *Queue) enqueue(id core.PathID) *pendingSpec {
 
 // addWaitingInstance records the version and role of a waiting instance, and requests offers unless it is delayed.
 func (q *Queue) addWaitingInstance(pending *pendingSpec, inst *core.Instance) {
+	pending.marks.activeAt = q.idleMatches
 	if pending.version == 0 {
 		pending.version = inst.Version
 	}
@@ -351,6 +357,8 @@ func (q *Queue) markReady(pending *pendingSpec) {
 func (q *Queue) setReady(pending *pendingSpec, ready bool) {
 	if pending.ready {
 		q.ready--
+	} else {
+		pending.marks.activeAt = q.idleMatches
 	}
 	pending.ready = ready
 	if ready {

@@ -8,11 +8,9 @@ import (
 	"stadion/offers"
 )
 
-// The default strategy spreads a spec over the agents of the held offers. It cannot give each instance the best offer,
-// because an offer is accepted at the end of the batch in which it is first used. A large launch would then place only
-// one instance per offer. Instead, a spec gets a limit per agent at which its waiting instances would fill the offers
-// evenly, and it uses each offer up to that limit. If instances are left over, another pass raises the limit and
-// returns to the offers that were skipped.
+// The default strategy spreads a spec over the agents of the held offers. A spec gets a limit per agent at which its waiting
+// instances would fill the offers evenly, and it uses each offer up to that limit. If instances are left over, another pass
+// raises the limit and returns to the offers that were skipped. Within a pass, deal.go decides the order of the launches.
 
 // maxExactOffers is the number of offers up to which a limit is computed again in every batch. With more offers, the
 // limit is reused until their number has changed by a quarter.
@@ -26,12 +24,14 @@ const bulkAgents = 500
 type offerPass struct {
 	number     uint64
 	isRetry    bool         // the pass returns to the offers that the previous pass skipped
-	remaining  []*heldOffer // the current offer and those after it
+	offers     []*heldOffer // the offers over which the specs are spread
 	skips      int          // number of times that prefersOtherAgent has returned true
 	rejections int          // number of calls of recordRejectedOffer
 	avoided    int          // number of times that shouldAvoidAgent has returned true
 
-	buffer []*heldOffer // reused by unskippedFirst
+	departed []*pendingSpec // the specs that have left their classes in this batch and still wait
+
+	buffer []*heldOffer // reused by tryHeldOffers
 	counts []int        // reused by evenLimit
 }
 
@@ -44,50 +44,24 @@ type agentLimit struct {
 	counts        *agentCounts
 }
 
-func (q *Queue) beginPass(isRetry bool) {
+func (q *Queue) beginPass(isRetry bool, list []*heldOffer) {
 	q.pass.number++
 	q.pass.isRetry = isRetry
-}
-
-// unskippedFirst returns the held offers in a reused slice. The offers that were skipped in an earlier batch come last,
-// so that they are not examined again in every batch of a large launch.
-func (q *Queue) unskippedFirst() []*heldOffer {
-	list := q.pass.buffer[:0]
-	for _, isSkipped := range []bool{false, true} {
-		for _, held := range q.held {
-			if (len(held.skippedBy) > 0) == isSkipped {
-				list = append(list, held)
-			}
-		}
-	}
-	q.pass.buffer = list
-	return list
+	q.pass.offers = list
 }
 
 // retrySkippedOffers matches offers against the candidates that have skipped them, until no offer is skipped or the
 // batch is full. Each pass raises the limits, so the loop terminates. It overwrites the list.
 func (q *Queue) retrySkippedOffers(list []*heldOffer) {
 	for {
-		list = slices.DeleteFunc(list, func(held *heldOffer) bool { return len(held.skippedBy) == 0 })
+		list = slices.DeleteFunc(list, func(held *heldOffer) bool { return len(held.skippedBy) == 0 || q.hasHadShare(held) })
 		if len(list) == 0 {
 			return
 		}
 
-		q.beginPass(true)
-		for n, held := range list {
-			if !q.batchLimit.HasCapacity() {
-				return
-			}
-
-			candidates := q.turns[:0]
-			for _, t := range held.skippedBy {
-				candidates = q.appendTurn(candidates, t)
-			}
-			held.skippedBy = held.skippedBy[:0]
-
-			q.pass.remaining = list[n:]
-			q.offerInTurns(held, candidates)
-			held.isTried = held.isTried && q.batchLimit.HasCapacity()
+		q.beginPass(true, list)
+		if !q.runPass(list, true) {
+			return
 		}
 	}
 }
@@ -95,7 +69,7 @@ func (q *Queue) retrySkippedOffers(list []*heldOffer) {
 // prefersOtherAgent reports whether an instance should skip an offer for now, because the agents of other held offers
 // have fewer instances of its spec.
 func (q *Queue) prefersOtherAgent(p *pendingSpec, i *core.Instance, need *offers.Need, held *heldOffer) bool {
-	if p.strategy != offers.PlaceDefault || i.Reservation != nil || len(q.held) == 1 {
+	if p.strategy != offers.PlaceDefault || i.Reservation != nil || len(q.wave.offers) == 1 {
 		return false
 	}
 
@@ -127,7 +101,7 @@ func (q *Queue) prefersOtherAgent(p *pendingSpec, i *core.Instance, need *offers
 // updateLimit sets the limit of a spec for the current pass.
 func (q *Queue) updateLimit(p *pendingSpec, i *core.Instance, need *offers.Need) {
 	limit := &p.limit
-	offerCount := len(q.pass.remaining)
+	offerCount := len(q.pass.offers)
 
 	change := max(offerCount-limit.offers, limit.offers-offerCount)
 	isSimilar := offerCount > maxExactOffers && 4*change < limit.offers
@@ -136,7 +110,7 @@ func (q *Queue) updateLimit(p *pendingSpec, i *core.Instance, need *offers.Need)
 		if q.pass.isRetry { // The agents with fewer instances than all skipped agents had no room.
 			floor = limit.fewestSkipped
 		}
-		limit.max = q.evenLimit(i, need, q.pass.remaining, floor)
+		limit.max = q.evenLimit(i, need, q.pass.offers, floor)
 		limit.offers = offerCount
 	}
 
@@ -149,10 +123,7 @@ func (q *Queue) updateLimit(p *pendingSpec, i *core.Instance, need *offers.Need)
 // bulkAgents). Agents with fewer instances than floor are ignored.
 func (q *Queue) evenLimit(i *core.Instance, need *offers.Need, list []*heldOffer, floor int) int {
 	placed := q.countsOf(i.Spec)
-	total := q.state.Counts(i.Spec)
-
-	// The instances of a very large spec are created over several batches.
-	waiting := total.Waiting + max(0, need.Spec.InstanceCount()-total.Instances)
+	waiting := q.countToLaunch(i.Spec)
 	minimum := 1
 	if waiting >= bulkAgents {
 		minimum = max(1, need.Spec.InstanceCount()/bulkAgents)
@@ -174,6 +145,13 @@ func (q *Queue) evenLimit(i *core.Instance, need *offers.Need, list []*heldOffer
 		return floor + 1
 	}
 
+	level := evenLevel(counts, waiting)
+	return max(level, counts[0]+1, minimum)
+}
+
+// evenLevel returns the highest level up to which a number of new instances can fill all agents that have fewer. It sorts
+// the counts, which hold the instances of each agent and must not be empty.
+func evenLevel(counts []int, instances int) int {
 	slices.Sort(counts)
 
 	// Raising the n emptiest agents to a common level takes n×level minus the sum of their counts.
@@ -181,20 +159,33 @@ func (q *Queue) evenLimit(i *core.Instance, need *offers.Need, list []*heldOffer
 	sum := 0
 	for n, count := range counts {
 		sum += count
-		level = min(level, (waiting+sum)/(n+1))
+		level = min(level, (instances+sum)/(n+1))
 	}
-	return max(level, counts[0]+1, minimum)
+	return level
 }
 
-// spreadScore returns the scoring function of offers.PlaceDefaultUnused. All agents below the limit have the best
-// score, so their offers are filled in order.
+// countToLaunch returns the number of waiting instances of a spec. It includes those that do not exist yet, because the
+// instances of a very large spec are created over several batches.
+func (q *Queue) countToLaunch(id core.PathID) int {
+	counts := q.state.Counts(id)
+	spec, exists := q.state.Spec(id)
+	if !exists {
+		return counts.Waiting
+	}
+	return counts.Waiting + max(0, spec.InstanceCount()-counts.Instances)
+}
+
+// spreadScore returns the scoring function of offers.PlaceDefaultUnused. The agents below the limit come first,
+// and among them the agent with the fewest instances of other specs is filled first.
 func (q *Queue) spreadScore(p *pendingSpec) func(*heldOffer) float64 {
 	for _, role := range p.roles {
 		if i, need, _ := q.nextCandidate(p, role, nil, nil); i != nil {
 			counts := q.countsOf(p.spec)
 			limit := q.evenLimit(i, need, q.held, 0)
 			return func(held *heldOffer) float64 {
-				return float64(min(0, limit-1-counts.on(held.offer.Agent.ID, i.Version)))
+				agent := held.offer.Agent.ID
+				own := counts.on(agent, i.Version)
+				return float64(min(0, limit-1-own))*outweighsCounts - float64(q.stayingOn(agent)-own)
 			}
 		}
 	}

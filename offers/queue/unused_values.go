@@ -21,6 +21,7 @@ const (
 type knownAgent struct {
 	info      *core.AgentInfo
 	offeredAt core.Timestamp
+	wasUsed   bool // that offer was accepted
 }
 
 // agentSearch caches the result of searching the known agents for an unused GROUP_BY value. It is valid until another
@@ -37,7 +38,7 @@ func (q *Queue) rememberAgent(o *offers.Offer) {
 	if o.Drained {
 		delete(q.agents, o.Agent.ID)
 	} else if _, known := q.agents[o.Agent.ID]; known || len(q.agents) < maxKnownAgents {
-		q.agents[o.Agent.ID] = knownAgent{o.Agent, q.planner.Now()}
+		q.agents[o.Agent.ID] = knownAgent{info: o.Agent, offeredAt: q.planner.Now()}
 	}
 }
 

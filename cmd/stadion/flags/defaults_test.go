@@ -18,7 +18,7 @@ var protections = map[string][]string{
 	"--leader_proxy_max_open_connections": {"marathonapi/handlers/forward.TestProxyLimitsConnections"},
 
 	"only-failures-increase-backoff": {"leader/machine.TestCrashLoopSlowsDownToTheMaximumDelay"},
-	"instances-are-spread":           {"leader/machine.TestDefaultPlacementNeverWaits"},
+	"instances-are-spread":           {"leader/machine.TestDefaultPlacementUsesTheOffersAtHand"},
 	"failing-agent-is-avoided":       {"leader/machine.TestRetryReturnsToTheOnlyAgentThatFits"},
 	"group-by-prefers-unused-values": {"leader/machine.TestGroupByDoesNotWaitForUnsuitableAgents"},
 	"safe-mode": {"leader/machine.TestMassLossNeedsMostAgents", "leader/machine.TestMassLossTimesOut",
