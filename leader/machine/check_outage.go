@@ -100,9 +100,10 @@ func (t *checkTracker) remove(k probeKey) {
 	}
 }
 
-// isOutage reports whether most agents and most teams are silent. The apps of one restricted user are never enough.
+// isOutage reports whether most agents and most teams are silent. One agent or the apps of one restricted user are
+// never enough.
 func (t *checkTracker) isOutage() bool {
-	isLargeEnough := t.instances.silent >= minOutageInstances && t.apps.silent >= minOutageApps
+	isLargeEnough := t.instances.silent >= minOutageInstances && t.apps.silent >= minOutageApps && t.agents.silent >= minFailedAgents
 	isWidespread := t.agents.isMostlySilent() && t.teams.isMostlySilent()
 	exceedsOneRestrictedTeam := t.teams.silent > 1 || t.operators.counts[true].isMostlySilent()
 
@@ -209,5 +210,6 @@ func (m *Machine) canKillUnhealthy(i *core.Instance, k probeKey, hc core.HealthC
 	// An outage is detected only after most checks are silent, and a check with a short interval can reach its failure
 	// limit before then. Kill the instance only if another check has got a response since this check became silent,
 	// because that shows that the network works.
-	return len(t.instances.counts) < minOutageInstances || t.lastResponse >= since
+	isOutagePossible := len(t.instances.counts) >= minOutageInstances && len(t.agents.counts) >= minFailedAgents
+	return !isOutagePossible || t.lastResponse >= since
 }

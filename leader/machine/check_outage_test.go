@@ -11,7 +11,7 @@ import (
 
 // healthyApp runs an app whose tasks have all passed a check that tolerates the given number of failures.
 func (r *rig) healthyApp(id string, instances, maxFailures int) []core.InstanceID {
-	ids := r.deployRunning(fmt.Sprintf(`{"id":%q,"instances":%d,"healthChecks":[{"intervalSeconds":10,"timeoutSeconds":5,
+	ids := r.deployOnTwoAgents(fmt.Sprintf(`{"id":%q,"instances":%d,"healthChecks":[{"intervalSeconds":10,"timeoutSeconds":5,
 		"gracePeriodSeconds":0,"maxConsecutiveFailures":%d}]}`, id, instances, maxFailures))
 	r.probeRounds(1, ids, ProbeHealthy)
 	return ids
@@ -180,13 +180,21 @@ func TestSilenceOfOneAgentIsNotAnOutage(t *testing.T) {
 	r.wantSafeModes("")
 }
 
+func TestSilenceOfTheOnlyAgentInUseIsNotAnOutage(t *testing.T) {
+	r := newRig(t)
+	ids := append(r.ownedApp("alice", "/alice/web", "a", 4, 1), r.ownedApp("bob", "/bob/web", "a", 4, 1)...)
+	r.wantKills(r.probeRounds(2, ids, ProbeUnanswered), 0)
+	r.wantSafeModes("")
+	r.wantKills(r.probeRounds(1, ids, ProbeUnanswered), 8)
+}
+
 func TestSafeModePausesOnlyAutomaticDrains(t *testing.T) {
 	r := newRig(t)
 	r.probeRounds(1, r.healthyApps(2), ProbeUnanswered)
 	r.mustRequest(BeginDrain{core.Drain{AgentID: "S-a", By: core.Author{User: core.CapacityUser}}})
 	r.wantLaunches(0)
 	r.mustRequest(BeginDrain{core.Drain{AgentID: "S-a"}})
-	r.wantLaunches(8)
+	r.wantLaunches(4)
 }
 
 // Neither the size of the cluster nor the timeout of safe mode limits the protection of a task that another server reaches.

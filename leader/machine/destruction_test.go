@@ -197,7 +197,7 @@ func TestCountdownsCountWatchedTime(t *testing.T) {
 		for kind, start := range starts {
 			t.Run(kind+", "+name, func(t *testing.T) {
 				r := newRig(t, func(c *Config) { c.OrphanRetentionMs = period.Milliseconds() })
-				r.deployRunning(`{"id":"/web","instances":30}`)
+				r.deployOnTwoAgents(`{"id":"/web","instances":30}`)
 				hasExpired := start(r)
 				r.wait(before)
 				c.disturb(r)

@@ -44,6 +44,7 @@ func (t *lossTracker) reset() {
 
 // hasLostMostAgents reports whether instances were lost on more than half of the agents within massLossWindowMs. The
 // number of instances alone is not enough, because one team can run most instances on one agent and then bring it down.
+// The loss of a single agent is an ordinary failure, even if that agent ran every instance.
 func (t *lossTracker) hasLostMostAgents(now core.Timestamp) bool {
 	first := agentLoss{at: now}
 	for id, l := range t.agents {
@@ -59,7 +60,7 @@ func (t *lossTracker) hasLostMostAgents(now core.Timestamp) bool {
 		}
 	}
 
-	return 2*len(t.agents) > first.inUse
+	return len(t.agents) >= minFailedAgents && 2*len(t.agents) > first.inUse
 }
 
 // lossKey returns the task ID under which lossTracker records an instance. This is the ID of the instance's first task

@@ -36,14 +36,14 @@ func (r *rig) makeUnreachable(ids []core.InstanceID) []core.TaskID {
 // inMassLoss returns a rig in which /web has lost all of its 30 instances, and their tasks.
 func inMassLoss(t *testing.T, settings ...func(*Config)) (*rig, []core.TaskID) {
 	r := newRig(t, settings...)
-	tasks := r.makeUnreachable(r.deployRunning(`{"id":"/web","instances":30,"backoffSeconds":0}`))
+	tasks := r.makeUnreachable(r.deployOnTwoAgents(`{"id":"/web","instances":30,"backoffSeconds":0}`))
 	r.wantSafeModes("mesos mass-loss")
 	return r, tasks
 }
 
 func (r *rig) wantLaunches(want int) {
 	r.t.Helper()
-	if got := len(launches(r.offer("b"))); got != want {
+	if got := len(r.offerUntilUnused("b")); got != want {
 		r.t.Fatalf("%d launches, want %d", got, want)
 	}
 }
@@ -74,7 +74,7 @@ func TestMassLossTimesOutAfterLeaderWithClockAhead(t *testing.T) {
 
 func TestTimeoutOfZeroDisablesMassLoss(t *testing.T) {
 	r := newRig(t, func(c *Config) { c.SafeModeTimeoutMs = 0 })
-	r.makeUnreachable(r.deployRunning(`{"id":"/web","instances":30}`))
+	r.makeUnreachable(r.deployOnTwoAgents(`{"id":"/web","instances":30}`))
 	r.wantSafeModes("")
 	r.wantLaunches(30)
 }
@@ -83,7 +83,7 @@ func TestConfirmedLossDoesNotCount(t *testing.T) {
 	for _, state := range []string{"TASK_GONE", "TASK_GONE_BY_OPERATOR", "TASK_DROPPED", "TASK_UNKNOWN"} {
 		t.Run(state, func(t *testing.T) {
 			r := newRig(t)
-			r.report(r.tasksOf(r.deployRunning(`{"id":"/web","instances":30,"backoffSeconds":0}`)), state)
+			r.report(r.tasksOf(r.deployOnTwoAgents(`{"id":"/web","instances":30,"backoffSeconds":0}`)), state)
 			r.wantSafeModes("")
 			r.wantLaunches(30)
 
@@ -128,6 +128,7 @@ func TestMassLossOfPods(t *testing.T) {
 	r := newRig(t)
 	r.change(core.Change{Put: []core.RunSpec{testPod(t, `{"id":"/pod","scaling":{"kind":"fixed","instances":20},
 		"containers":[{"name":"a","resources":{"cpus":0.1,"mem":1}},{"name":"b","resources":{"cpus":0.1,"mem":1}}]}`)}})
+	r.sendOffers(r.offersOfAgents(2)...)
 	ids := r.launchAndRun("/pod", "a")
 	tasks := r.makeUnreachable(ids)
 	r.wantSafeModes("mesos mass-loss")
@@ -143,7 +144,7 @@ func TestMassLossOfPods(t *testing.T) {
 func TestUnknownTasksAfterMasterFailoverAreAMassLoss(t *testing.T) {
 	r := newRig(t)
 	known := r.deployRunning(`{"id":"/known"}`)[0]
-	r.deployRunning(`{"id":"/web","instances":30}`)
+	r.deployOnTwoAgents(`{"id":"/web","instances":30}`)
 	r.register()
 	r.status(known, "TASK_RUNNING")
 	r.reportUnknown("/web")
@@ -164,9 +165,10 @@ func TestSafeModeIsPerEngine(t *testing.T) {
 	fromOther := func(ev offers.Event) *Batch { return r.do(EngineEvent{Engine: other, Event: ev}) }
 	fromOther(offers.Subscribed{FrameworkID: "fw"})
 	r.agent("node").Engine = other
+	r.agent("node2").Engine = other
 	big := r.deployRunning(`{"id":"/big","instances":50,"cpus":0.1}`)
 	r.put(`{"id":"/small","instances":20,"labels":{"STADION_ENGINE":"other"}}`)
-	tasks := launches(fromOther(offers.ResourceOffers{Offers: []offers.Offer{r.offerOf("node")}}))
+	tasks := launches(fromOther(offers.ResourceOffers{Offers: []offers.Offer{r.offerOf("node"), r.offerOf("node2")}}))
 	for _, state := range []string{"TASK_RUNNING", "TASK_UNREACHABLE"} {
 		for _, task := range tasks {
 			fromOther(offers.StatusUpdate{TaskID: task, State: core.TaskState(state), Timestamp: r.now})
@@ -194,6 +196,22 @@ func TestDrainResumesAfterSafeMode(t *testing.T) {
 	r.wantLaunches(0)
 	r.report(tasks, "TASK_RUNNING")
 	r.wantLaunches(1)
+}
+
+// A cluster can be packed on purpose, so the only agent in use may have idle neighbors.
+func TestLossOfTheOnlyAgentInUseIsNotAMassLoss(t *testing.T) {
+	for _, failsOver := range []bool{false, true} {
+		r := newRig(t)
+		ids := r.deployRunning(`{"id":"/web","instances":30,"unreachableStrategy":{"inactiveAfterSeconds":10,"expungeAfterSeconds":10}}`)
+		r.makeUnreachable(ids[:15])
+		if failsOver {
+			r.crash()
+		}
+		r.makeUnreachable(ids[15:])
+		r.wantSafeModes("")
+		r.wait(10 * time.Second)
+		r.wantLaunches(30)
+	}
 }
 
 // One team can run most instances on one agent and bring that agent down.

@@ -25,6 +25,7 @@ const (
 	safeModeLogIntervalMs = 300000 // interval at which the log message is repeated
 	unconfirmedDeclineMs  = 5000   // refusal time for the offers of an unconfirmed master
 	maxSeenAgents         = 1000   // maximum number of agents remembered in order to recognize a master
+	minFailedAgents       = 2      // number of agents that a mass loss or an outage of health checks must affect
 )
 
 // masterCheck tracks whether a master belongs to the cluster that runs our tasks. A server that was pointed at another

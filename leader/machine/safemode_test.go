@@ -150,7 +150,7 @@ func TestMassLoss(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
-			ids := r.deployRunning(fmt.Sprintf(`{"id":"/web","instances":%d}`, c.all))
+			ids := r.deployOnTwoAgents(fmt.Sprintf(`{"id":"/web","instances":%d}`, c.all))
 			var tasks []core.TaskID
 			for _, id := range ids[:c.lost] {
 				tasks = append(tasks, r.get(id).Tasks[0].ID)
@@ -181,10 +181,10 @@ func TestMassLoss(t *testing.T) {
 func TestMassLossAmongReplacements(t *testing.T) {
 	for _, runFirst := range []bool{true, false} {
 		r := newRig(t)
-		ids := r.deployRunning(`{"id":"/web","instances":40,"backoffSeconds":0}`)
+		ids := r.deployOnTwoAgents(`{"id":"/web","instances":40,"backoffSeconds":0}`)
 		tasks := r.makeUnreachable(ids[:20])
 		r.wait(time.Second)
-		if n := len(launches(r.offer("b"))); n != 20 {
+		if n := len(r.offerUntilUnused("b")); n != 20 {
 			t.Fatalf("%d replacements", n)
 		}
 		if runFirst {
@@ -217,7 +217,7 @@ func TestMassLossOverFailover(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
-			ids := r.deployRunning(`{"id":"/web","instances":40,"backoffSeconds":0,` +
+			ids := r.deployOnTwoAgents(`{"id":"/web","instances":40,"backoffSeconds":0,` +
 				`"unreachableStrategy":{"inactiveAfterSeconds":9000,"expungeAfterSeconds":9000}}`)
 			tasks := r.makeUnreachable(ids[:c.before])
 			c.then(r)
@@ -235,7 +235,7 @@ func TestMassLossOverFailover(t *testing.T) {
 func TestUpgradeInMassLoss(t *testing.T) {
 	r := newRig(t)
 	r.resident(db)
-	for _, id := range r.deployRunning(`{"id":"/web","instances":30}`) {
+	for _, id := range r.deployOnTwoAgents(`{"id":"/web","instances":30}`) {
 		r.status(id, "TASK_UNREACHABLE")
 	}
 	before := r.ids("/web")
@@ -289,7 +289,7 @@ func TestWrongClusterWaitsForOperator(t *testing.T) {
 		r.wait(15 * time.Second)
 		r.reportUnknown("/web")
 		r.wantSafeModes("")
-		if n := len(launches(r.offer("other"))); n != 30 {
+		if n := len(r.offerUntilUnused("other")); n != 30 {
 			t.Errorf("after %v: %d launches, want 30", wait, n)
 		}
 	}
