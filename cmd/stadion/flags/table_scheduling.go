@@ -47,8 +47,8 @@ func appFlags(s *Settings) Group {
 func launchFlags(s *Settings) Group {
 	return Group{Name: "Launching", Flags: []Flag{
 		StringVar(&s.Machine.Offers.Placement, "placement_strategy", "",
-			"Strategy for choosing among suitable agents: first, spread, binpack or random. By default, the first "+
-				"agent with the fewest instances of the app is chosen. An app's STADION_PLACEMENT label takes precedence").
+			"Strategy for choosing among suitable agents: first, spread, binpack or random. By default, each "+
+				"agent gets an even share of the app and of all instances. An app's STADION_PLACEMENT label takes precedence").
 			OneOf(offers.Strategies...),
 		StringVar(&s.ShortWorkAgents, "short_work_agents", "",
 			"Attribute of the agents that are dedicated to jobs and workflows, as NAME:VALUE. Runs are placed only on "+

@@ -42,8 +42,8 @@ var LabelGroups = []LabelGroup{
 	{"Placement", "These labels apply to apps and pods. `STADION_PLACEMENT` also applies to jobs.", []Label{
 		{"STADION_PLACEMENT", "`first`, `spread`, `binpack`, `random`",
 			"Selects among the matching agents: the first that sends an offer, the one with the fewest instances of " +
-				"the app, the fullest one, or a random one. The default is `--placement_strategy`, or else the first agent " +
-				"with the fewest instances of the app."},
+				"the app, the fullest one, or a random one. The default is `--placement_strategy`, or else an even share " +
+				"of the app and of all instances for each agent."},
 		{"STADION_BOUND_TO", "An absolute app ID",
 			"Apps only. Each instance receives the address of one task of that app, and restarts when the task goes away. " +
 				"See [Bound apps](groups.md#bound-apps)."},
