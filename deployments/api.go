@@ -16,6 +16,7 @@ type Cluster interface {
 	DeploymentOf(core.PathID) (*core.Deployment, bool)
 	FreeServicePort(from int) int // returns the lowest unused service port at or above from
 	Stable(core.PathID) core.StableVersions
+	HaltOf(core.PathID) *core.Halt
 	Releases() iter.Seq2[core.PathID, *core.Release]
 	// AbandonedCanary returns the record of a version that was never promoted and is no longer a candidate, or nil.
 	AbandonedCanary(core.RunSpec) *core.EndedCanary
@@ -44,6 +45,8 @@ type Update struct {
 	Target        core.Tree // the tree after the update, including its deferred removals
 	// Releases holds the release that each spec in Changes has after the update. Specs without a release are omitted.
 	Releases map[core.PathID]*core.Release
+	// Halted lists the specs whose releases end without a change of their definitions. They have no action.
+	Halted []core.PathID
 	// Unlocked holds the specs whose deployments the update may replace without being forced.
 	Unlocked map[core.PathID]bool
 }
@@ -102,6 +105,8 @@ type SpecView struct {
 	// Stable is the last definition that worked, or nil if there is none. It runs beside canaries, and keeps the minimum health
 	// capacity while the target fails.
 	Stable core.RunSpec
+	// IsHalted is set if the release of the target has been halted or stopped. The caller then starts Stable in its place.
+	IsHalted bool
 	// IsStable reports whether an instance has the configuration of Stable. If it is nil, all instances count as stable.
 	IsStable func(*core.Instance) bool
 	// Canary is set if the target has not been promoted, or if its release is Waiting.

@@ -69,9 +69,10 @@ func (p *preparer) revocableImages(id core.PathID) []string {
 // the releases that merely wait for them, because Prepare withdraws those.
 func failingWith(d *core.Deployment, current Cluster, failed core.PathID) []core.SpecChange {
 	cause, _ := d.ChangeOf(failed)
+	undoesRename := cause.FailsWithOthers || current.Release(failed).HaltsOnFailure()
 	hasFailed := make(map[core.PathID]bool) // by cohort
 	survives := func(c core.SpecChange) bool {
-		isSameRename := cause.FailsWithOthers && c.FailsWithOthers
+		isSameRename := undoesRename && c.FailsWithOthers
 		return c.ID != failed && !isSameRename && !hasFailed[c.Cohort]
 	}
 

@@ -107,7 +107,15 @@ func (v *SpecView) isAvailable(i *core.Instance) bool { return v.isHealthy(i) &&
 func (v *SpecView) isStable(i *core.Instance) bool { return v.IsStable == nil || v.IsStable(i) }
 
 // canLaunchTarget reports whether instances may be stopped to make room for the target version.
-func (v *SpecView) canLaunchTarget() bool { return v.CanLaunch == nil || v.CanLaunch(v.Target) }
+func (v *SpecView) canLaunchTarget() bool {
+	if v.CanLaunch == nil {
+		return true
+	}
+	if v.IsHalted && v.Stable != nil {
+		return v.CanLaunch(v.Stable)
+	}
+	return v.CanLaunch(v.Target)
+}
 
 // progress counts the unfinished instances of an action by stage, in order to report what the action is waiting for.
 type progress struct {

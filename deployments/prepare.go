@@ -343,7 +343,7 @@ func (p *preparer) versionInfoFor(old, s core.RunSpec) (info core.VersionInfo, c
 		restartedAt = p.version
 	case p.change.Kind == core.ChangeRevert:
 		restartedAt = s.SpecVersionInfo().RestartedAt
-	case p.returning[old.SpecID()] && p.current.Release(old.SpecID()) != nil:
+	case p.returning[old.SpecID()] && p.hasCandidate(old.SpecID()):
 		// The change returns to the stable version, so it takes that version's RestartedAt. A later time would make the stable
 		// instances look outdated, and they would be replaced.
 		stable, _ := p.current.SpecAt(old.SpecID(), p.baselineOf(old).Fallback)
@@ -370,7 +370,7 @@ func (p *preparer) versionInfoFor(old, s core.RunSpec) (info core.VersionInfo, c
 
 // buildUpdate returns the differences between the current tree and the target tree, sorted by ID.
 func (p *preparer) buildUpdate() *Update {
-	u := &Update{Version: p.version, Target: p.target, Unlocked: p.unlocked}
+	u := &Update{Version: p.version, Target: p.target, Halted: p.change.Halt, Unlocked: p.unlocked}
 	for _, id := range p.target.specIDs {
 		s := p.target.specs[id]
 		old, had := p.current.Spec(id)

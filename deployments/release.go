@@ -1,6 +1,7 @@
 package deployments
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -28,9 +29,15 @@ func (p *preparer) baselineOf(current core.RunSpec) core.Baseline {
 }
 
 // Withdraw extends ch so that it undoes the release of a spec. The spec returns to its baseline, which is the version and instance
-// count from before the release, except for later scaling. A spec that the release has created is removed.
+// count from before the release, except for later scaling. A spec that the release has created is removed. The release is halted
+// instead if the baseline might not be able to read the spec's data.
 func Withdraw(current Cluster, id core.PathID, ch *core.Change) {
 	r := current.Release(id)
+	if r.HaltsOnFailure() && hasNewerData(current, id, r.Fallback) {
+		ch.Halt = append(ch.Halt, id)
+		return
+	}
+
 	if stable, isStored := current.SpecAt(id, r.Fallback); isStored {
 		ch.Put = append(ch.Put, stable.WithInstances(r.Count))
 		ch.SetReleasedCount(stable, stable.SpecVersionInfo().ReleasedInstances)
@@ -67,13 +74,13 @@ func WaitingFor(current Cluster, ids []core.PathID) []core.PathID {
 }
 
 // addWithdrawals withdraws the releases that wait for a version which the change abandons. For example, the new /web waits for the
-// new /api. If the change rolls back, deletes or suspends /api, /web returns to its baseline too, unless the change has its own
-// definition of /web. It returns the definitions in puts, which must have their service ports, together with the restored ones.
+// new /api. If the change rolls back, halts, deletes or suspends /api, /web returns to its baseline too, unless the change has its
+// own definition of /web. It returns the definitions in puts, which must have their service ports, together with the restored ones.
 func (p *preparer) addWithdrawals(puts []core.RunSpec) []core.RunSpec {
 	ch := &p.change
-	abandoned := slices.Clone(ch.Remove)
+	abandoned := slices.Concat(ch.Remove, ch.Halt)
 	isNamed := make(map[core.PathID]bool)
-	for _, id := range slices.Concat(ch.Remove, ch.Unchanged) {
+	for _, id := range slices.Concat(abandoned, ch.Unchanged) {
 		isNamed[id] = true
 	}
 	for _, s := range puts {
@@ -86,6 +93,7 @@ func (p *preparer) addWithdrawals(puts []core.RunSpec) []core.RunSpec {
 	// Withdraw adds to these collections, which the caller of Prepare still owns.
 	ch.Put = slices.Clip(puts)
 	ch.Remove = slices.Clip(ch.Remove)
+	ch.Halt = slices.Clip(ch.Halt)
 	ch.ReleasedCounts = maps.Clone(ch.ReleasedCounts)
 
 	for _, id := range WaitingFor(p.current, abandoned) {
@@ -125,7 +133,7 @@ func (p *preparer) classifyAbandonment(s core.RunSpec) (isAbandoned bool) {
 	isNewConfig := !HasSameConfig(old, s)
 
 	// A rollback can end a release without changing the configuration, for example if the release is a restart.
-	leavesCandidate := isNewConfig || (goesBack && release != nil)
+	leavesCandidate := isNewConfig || (goesBack && p.hasCandidate(id))
 	stable, isStored := p.current.SpecAt(id, p.baselineOf(old).Fallback)
 	isReturning := isStored && leavesCandidate && core.SameTasks(withoutServerLabels(stable), withoutServerLabels(s))
 	p.returning[id] = isReturning
@@ -140,6 +148,11 @@ func (p *preparer) classifyAbandonment(s core.RunSpec) (isAbandoned bool) {
 	// A return to a version before the baseline abandons the candidate as well. The releases that wait for the candidate
 	// would otherwise begin without it.
 	return release != nil && isNewConfig && p.predates(s, release.Fallback)
+}
+
+// hasCandidate reports whether the current definition of a spec belongs to a release that is running or has been halted.
+func (p *preparer) hasCandidate(id core.PathID) bool {
+	return p.current.Release(id) != nil || p.current.HaltOf(id) != nil
 }
 
 // predates reports whether a definition repeats a stored one that is older than the given version.
@@ -177,10 +190,13 @@ func (p *preparer) policyFor(s core.RunSpec) (policy core.RollbackPolicy, isStat
 	requested := p.change.RollbackPolicy
 	label, hasLabel := s.SpecLabels()[LabelRollback]
 	labeled, _ := ParseRollbackPolicy(label)
-	labeled.IsDefault = false
+	labeled = withoutMarks(labeled)
+	if requested != nil && requested.OverridesHealthyTime && labeled.IsEnabled() {
+		labeled = withHealthyTime(labeled, requested.HealthySeconds)
+	}
 
 	// The command line and the web UI request a default policy, which the label overrides. That default also does not apply without
-	// a stable version to return to, or to a resident spec, whose new version may have migrated the data.
+	// a stable version to return to, or to a resident spec, whose new version may have migrated the data. See haltPolicyFor.
 	rejectsDefault := hasLabel || s.IsResident() || p.current.Stable(s.SpecID()).Stable == 0
 	if p.mayReplace(s) { // A new spec has no data yet, and a rollback can return to the specs that it replaces.
 		rejectsDefault = hasLabel
@@ -198,12 +214,10 @@ func (p *preparer) policyFor(s core.RunSpec) (policy core.RollbackPolicy, isStat
 	if policy.IsDefault && p.canaryAfter(s.SpecID()) != nil {
 		policy.TimeoutSeconds = 0
 	}
-	policy.IsDefault = false
-
-	return policy, true
+	return withoutMarks(policy), true
 }
 
-// planReleases sets u.Releases, and the baselines in u.Changes. A new version gets a release if it has canaries or a rollback
+// planReleases sets u.Releases, and the baselines in u.Changes. A new version gets a release if it has canaries or a
 // policy, or if it depends on a spec of the same request that has a release.
 func (p *preparer) planReleases(u *Update) {
 	u.Releases = make(map[core.PathID]*core.Release)
@@ -236,7 +250,7 @@ func (p *preparer) planOwnReleases(u *Update) (candidates map[core.PathID]*core.
 			release := p.newRelease(current, old, s)
 			candidates[c.ID] = release
 
-			isProtected := release.Policy.IsEnabled() || release.NeedsPromotion()
+			isProtected := release.Conditions().IsEnabled() || release.NeedsPromotion()
 			continuesRelease := current != nil && HasSameConfig(old, s)
 			if isProtected || continuesRelease {
 				u.Releases[c.ID] = release
@@ -245,7 +259,13 @@ func (p *preparer) planOwnReleases(u *Update) (candidates map[core.PathID]*core.
 
 		// In these cases, the version before the change is unfinished itself, so a cancellation returns to the baseline.
 		resumesUpgrade := action == core.ActionRestart && c.From == c.To
-		if existed && (current != nil || resumesUpgrade) {
+		isUnfinished := current != nil || resumesUpgrade
+
+		// A deleted spec returns without its halted version, unless its data may need that version.
+		if existed && !exists && (current.HaltsOnFailure() || p.current.HaltOf(c.ID) != nil) {
+			isUnfinished = !old.IsResident()
+		}
+		if existed && isUnfinished {
 			u.Changes[n].Undo = new(p.baselineOf(old))
 		}
 	}
@@ -296,6 +316,9 @@ func (p *preparer) newRelease(current *core.Release, old, s core.RunSpec) *core.
 	policy, isPolicyStated := p.policyFor(s)
 	r := &core.Release{State: core.ReleaseWaiting, Baseline: p.baselineOf(old), Policy: policy}
 	r.Canary = p.canaryAfter(s.SpecID())
+	if !isPolicyStated {
+		r.HaltPolicy = p.haltPolicyFor(s)
+	}
 
 	// The release maintains Count stable instances, which would keep a suspended spec running.
 	if s.InstanceCount() == 0 {
@@ -314,6 +337,10 @@ func (p *preparer) newRelease(current *core.Release, old, s core.RunSpec) *core.
 	inheritsPolicy := HasSameConfig(old, s) || current.NeedsPromotion()
 	if inheritsPolicy && !isPolicyStated {
 		r.Policy = current.Policy
+		r.HaltPolicy = cmp.Or(r.HaltPolicy, current.HaltPolicy)
+	}
+	if r.Policy.IsEnabled() {
+		r.HaltPolicy = core.RollbackPolicy{}
 	}
 	return r
 }

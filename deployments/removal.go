@@ -131,7 +131,7 @@ func (p *preparer) removesLast(u *Update) bool {
 	}
 
 	// If the request has a rollback policy, the removals wait even for upgrades that get no release. For example, the default policy
-	// does not apply to a resident spec.
+	// does not apply to a spec that has never worked.
 	requestsProtection := p.change.RollbackPolicy != nil && p.change.RollbackPolicy.IsEnabled()
 	for id, action := range ActionsIn(u.Steps) {
 		if action == core.ActionRestart && (requestsProtection || u.Releases[id] != nil) {
@@ -294,8 +294,12 @@ func DueRemovals(d *core.Deployment, current Cluster, version core.Timestamp) *U
 }
 
 // Undo returns the changes that can undo the failed release of a spec in d, the most complete one first. The last one only
-// withdraws that release, which is always possible. A move is always undone as a whole.
+// withdraws that release, which is always possible. A move is always undone as a whole. A release with a HaltPolicy is halted instead.
 func Undo(d *core.Deployment, current Cluster, failed core.PathID) []core.Change {
+	if current.Release(failed).HaltsOnFailure() {
+		return halting(d, current, failed)
+	}
+
 	withdrawal := core.Change{Kind: core.ChangeRevert, Force: true}
 	if d.IsMove() {
 		withdrawal = revertEngines(d, current)

@@ -68,6 +68,7 @@ func ParseRollbackPolicy(value string) (core.RollbackPolicy, error) {
 	if !hasHealthyTime {
 		return withDefaultHealthyTime(policy), nil
 	}
+	policy.OverridesHealthyTime = policy.IsDefault
 
 	// No instance could complete the healthy time before the deadline, so every release would be rolled back.
 	if policy.TimeoutSeconds > 0 && policy.HealthySeconds >= policy.TimeoutSeconds {
@@ -91,6 +92,22 @@ func withDefaultHealthyTime(policy core.RollbackPolicy) core.RollbackPolicy {
 	case policy.Failures > 0:
 		policy.HealthySeconds = defaultHealthySeconds
 	}
+	return policy
+}
+
+// withHealthyTime returns a policy with another healthy time. Its timeout grows by as much, or a working release might exceed it.
+func withHealthyTime(policy core.RollbackPolicy, seconds int) core.RollbackPolicy {
+	if policy.TimeoutSeconds > 0 {
+		policy.TimeoutSeconds += max(0, seconds-policy.HealthySeconds)
+	}
+	policy.HealthySeconds = seconds
+	return policy
+}
+
+// withoutMarks returns only the conditions of a parsed policy, which is the form that a release stores.
+func withoutMarks(policy core.RollbackPolicy) core.RollbackPolicy {
+	policy.IsDefault = false
+	policy.OverridesHealthyTime = false
 	return policy
 }
 

@@ -99,7 +99,7 @@ func planScale(target int, v *SpecView, killRequested func(core.InstanceID) bool
 			if killRequested != nil && killRequested(i.ID) {
 				requested++
 			}
-			if i.Version == version {
+			if v.isAddedBy(version, i) {
 				plan.progress.add(v, i)
 			}
 		case isStopping(i):
@@ -164,6 +164,11 @@ func rankCandidate(v *SpecView, i *core.Instance, killRequested func(core.Instan
 		}
 	case c.rank == rankHealthy && byConstraint[i.ID]:
 		c.rank = rankConstraint
+	}
+
+	// The data decides which instances a resident spec keeps.
+	if v.isHaltedCandidate(i) && !v.Target.IsResident() {
+		c.rank = min(c.rank, rankUnproven)
 	}
 	return c
 }

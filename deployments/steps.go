@@ -73,6 +73,8 @@ func (p *preparer) planSteps(deps *layerResolver) []core.Step {
 			kind = core.ActionRestart
 		case p.change.Kind == core.ChangeRevert, p.returning[id], isReplaced && (p.change.Separately || p.change.Kind.IsReturnByUser()):
 			kind = core.ActionScale
+		case held && p.takesOverScaling(d, s):
+			p.unlocked[id] = true
 		case held:
 			continue // repeating a definition that is being deployed is not a conflict
 		}
@@ -86,12 +88,29 @@ func (p *preparer) planSteps(deps *layerResolver) []core.Step {
 	return appendLayers(out, layers, false)
 }
 
+// takesOverScaling reports whether the change resumes the upgrade of s although the deployment d locks s. A deployment that only
+// scales replaces no instance, and the upgrade reaches the same count. For a plain request, Marathon does nothing in that case.
+func (p *preparer) takesOverScaling(d *core.Deployment, s core.RunSpec) bool {
+	id := s.SpecID()
+	if d.Kind != core.ChangeScaling || p.current.Release(id) != nil {
+		return false
+	}
+
+	isPlainRequest := p.change.RollbackPolicy == nil && p.current.HaltOf(id) == nil
+	return !isPlainRequest && p.hasUnfinishedUpgrade(s)
+}
+
 // hasUnfinishedUpgrade reports whether s needs a restart action even if the change does not alter its configuration.
 func (p *preparer) hasUnfinishedUpgrade(s core.RunSpec) bool {
 	if p.canaryAfter(s.SpecID()) != nil {
 		return true
 	}
-	return s.InstanceCount() > 0 && p.resumesUpgrade(s) && CountOutdated(s, p.current.InstancesOf(s.SpecID())) > 0
+	if s.InstanceCount() == 0 || !p.resumesUpgrade(s) {
+		return false
+	}
+
+	// A halted version has yet to prove itself, even if all instances have it.
+	return p.current.HaltOf(s.SpecID()) != nil || CountOutdated(s, p.current.InstancesOf(s.SpecID())) > 0
 }
 
 // resumesUpgrade reports whether the change asks for the outdated instances of s to be replaced, even if s keeps its configuration.

@@ -217,3 +217,5 @@ func (t *memTree) FreeServicePort(from int) int {
 }
 
 func (t *memTree) AbandonedCanary(core.RunSpec) *core.EndedCanary { return nil }
+
+func (t *memTree) HaltOf(core.PathID) *core.Halt { return nil }

@@ -76,7 +76,7 @@ var released = []mutation{
 	{"fail a release that will find room", "releases", "leader/observed/judge.go",
 		"if !isLeaving(s.cluster, i) {", "if true {", []string{machine + " CannotFit"}},
 	{"release a version that completes no request", "releases", "leader/observed/healthy_time.go",
-		"v.Release.Policy.Failures == 0", "true", scenario("hanging-traffic")},
+		"v.Release.Conditions().Failures == 0", "true", scenario("hanging-traffic")},
 	{"count a withdrawn canary as capacity", "releases", "deployments/restart.go",
 		"min(victim.rank, rankWithdrawn)", "min(victim.rank, rankHealthy)", []string{plans}},
 }

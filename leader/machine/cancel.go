@@ -14,6 +14,7 @@ type rollback struct {
 	deploymentID string
 	reason       string              // set if the rollback is automatic
 	failure      core.ReleaseFailure // the evidence for the reason
+	isHalt       bool                // the failed release is halted, and only the changes that need it are undone
 	isStop       bool                // the deployment is canceled with force
 }
 
@@ -45,7 +46,7 @@ func (m *Machine) cancelDeployment(c CancelDeployment) (UpdateResult, error) {
 	case d.Failure != "":
 		return m.dismissFailedDeployment(d, c.By)
 	case c.Force && !d.IsMove():
-		if err := m.stopDeployment(d, c.By); err != nil {
+		if err := m.stopDeployment(d, c); err != nil {
 			return UpdateResult{}, err
 		}
 		m.heldKills.hurryKillsFor(core.Change{By: c.By, IsNative: c.IsNative}, d)
@@ -72,12 +73,13 @@ func (m *Machine) dismissFailedDeployment(d *core.Deployment, by core.Author) (U
 	return m.applyChange(core.Change{Kind: core.ChangeRevert, By: by}, nil, rollback{})
 }
 
-// stopDeployment deletes a deployment. Its rollouts stay as they are, and the scale check kills none of their surplus instances
-// for ScaleIntervalMs. The releases that have replaced nothing yet are withdrawn.
-func (m *Machine) stopDeployment(d *core.Deployment, by core.Author) error {
+// stopDeployment deletes a deployment. The releases that have replaced nothing yet are withdrawn, and the others are halted. Plain
+// rollouts stay as they are.
+func (m *Machine) stopDeployment(d *core.Deployment, c CancelDeployment) error {
+	by := c.By
 	withdrawals := observed.WithdrawalsOfStop(&m.state.View, d)
 	withdrawals.By = by
-	if len(withdrawals.Put)+len(withdrawals.Remove) > 0 {
+	if len(withdrawals.Put)+len(withdrawals.Remove)+len(withdrawals.Halt) > 0 {
 		if _, err := m.applyChange(withdrawals, nil, rollback{deploymentID: d.ID, isStop: true}); err != nil {
 			return err
 		}
@@ -85,8 +87,10 @@ func (m *Machine) stopDeployment(d *core.Deployment, by core.Author) error {
 
 	m.abandonDeployment(d.ID, deploymentOutcome{result: core.ResultStopped, by: by})
 	for _, a := range d.AffectedSpecs() {
-		m.releases.setRelease(a.Spec, nil)
-		if _, exists := m.state.Spec(a.Spec); exists {
+		m.releases.stopRelease(d, a.Spec, by)
+
+		// Marathon kills the surplus instances only at its next scale check. Other users have seen a preview that stops them.
+		if _, exists := m.state.Spec(a.Spec); exists && !c.IsNative && m.state.HaltOf(a.Spec) == nil {
 			m.specs.surplusKeptUntil[a.Spec] = m.now.Add(ms(m.cfg.ScaleIntervalMs))
 		}
 	}
@@ -110,7 +114,7 @@ func (m *Machine) revertDeployment(d *core.Deployment, c CancelDeployment) (Upda
 // the parts of them that continue under new IDs. As in Marathon, a forced change abandons the rest of a plain deployment.
 func (m *Machine) supersedeDeployments(ch core.Change, p preparedChange, reverts rollback, successor string) (rests []*core.Deployment) {
 	actions := deployments.ActionsIn(p.Steps)
-	isTaken := func(id core.PathID) bool { return actions[id] != "" }
+	isTaken := func(id core.PathID) bool { return actions[id] != "" || slices.Contains(p.Halted, id) }
 
 	for _, id := range append([]string{reverts.deploymentID}, p.conflicts...) {
 		d, isRunning := m.state.Deployment(id)
@@ -133,6 +137,13 @@ func (m *Machine) supersedeDeployments(ch core.Change, p preparedChange, reverts
 				" moves the other apps but no group or job"
 		case isReverted && reverts.isStop:
 			outcome.result = core.ResultStopped
+		case isReverted && reverts.isHalt:
+			outcome.result = core.ResultHalted
+			outcome.reason = reverts.reason
+			outcome.failure = reverts.failureAt(p.Version)
+			if len(p.Steps) == 0 {
+				outcome.successor = ""
+			}
 		case isReverted || hasFailed || isReplacedInPart:
 			outcome.result = core.ResultRolledBack
 			outcome.reason = reverts.reason

@@ -43,7 +43,7 @@ type specWork struct {
 	lastReconciled     map[core.PathID]core.Timestamp
 	needsOutdatedCount map[core.PathID]bool // specs to check for outdated instances
 	scheduledInSettle  int                  // number of instances that the current Settle has scheduled
-	// surplusKeptUntil holds a deadline for each spec whose deployment was deleted by force. Until the deadline, the
+	// surplusKeptUntil holds a deadline for each spec whose plain deployment a Marathon client has deleted by force. Until then, the
 	// scale check kills none of the spec's instances. The entry is removed earlier if a new deployment of the spec
 	// starts or one of its instances terminates.
 	surplusKeptUntil map[core.PathID]core.Timestamp
@@ -175,6 +175,9 @@ func (m *Machine) maintainStableVersion(id core.PathID, d *core.Deployment) {
 func (m *Machine) runAction(d *core.Deployment, a core.Action) {
 	if m.completedActions[d.ID][a.Spec] {
 		return
+	}
+	if a.Kind == core.ActionRestart {
+		m.releases.endHalt(a.Spec)
 	}
 	m.moveUnprovenInstances(a.Spec)
 

@@ -452,7 +452,7 @@ func (h *healthChecker) trackHealthyTime(i *core.Instance, app *core.App, check 
 		return
 	}
 
-	requiredMs := 1000 * core.Timestamp(r.Policy.HealthySeconds)
+	requiredMs := 1000 * core.Timestamp(r.Conditions().HealthySeconds)
 	if before.PassedForMs() >= requiredMs {
 		return
 	}

@@ -9,10 +9,12 @@ import (
 )
 
 // scheduleInstances adds n instances of a spec to the launch queue. It restarts stopped instances that hold a
-// reservation before it creates new instances.
+// reservation before it creates new instances. After a halt, it starts the stable version instead of spec.
 //
 // If n is very large, each batch schedules only a chunk of the instances.
 func (m *Machine) scheduleInstances(spec core.RunSpec, n int) {
+	spec = m.releases.versionToStart(spec)
+
 	chunk := m.chunkSize(spec.SpecID(), maxCreatesPerBatch)
 	if n > chunk {
 		n = chunk
@@ -85,7 +87,7 @@ func (m *Machine) restartStopped(spec core.RunSpec, n int) (places int) {
 			continue
 		}
 
-		updated := m.volumes.withVersionForRestart(i, spec)
+		updated := m.volumes.withVersionForRestart(i, m.releases.versionForVolumes(i, spec))
 		updated.Goal = core.GoalRunning
 		updated.Condition = core.Scheduled
 		updated.Since = m.now

@@ -94,6 +94,14 @@ func (m *Machine) prepareChange(ch core.Change, reverts rollback) (preparedChang
 		conflicts:      m.conflictsOf(ch, update.Steps, nil),
 		remainingMoves: make(map[string]*core.Deployment),
 	}
+
+	// A halted spec has no action, but leaves its deployment all the same.
+	for _, id := range update.Halted {
+		if d, isLocked := m.state.DeploymentOf(id); isLocked && !slices.Contains(p.conflicts, d.ID) {
+			p.conflicts = append(p.conflicts, d.ID)
+		}
+	}
+
 	engines := m.supersedeMoves(p, reverts)
 	if len(engines) == 0 {
 		return p, nil

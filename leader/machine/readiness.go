@@ -43,7 +43,7 @@ func (h *healthChecker) hasStoppedServing(task core.TaskID) bool {
 // hasLostProtection reports whether an instance's version is still wanted, but no longer has a protected release.
 func (h *healthChecker) hasLostProtection(i *core.Instance) bool {
 	spec, exists := h.state.Spec(i.Spec)
-	return exists && spec.SpecVersionInfo().IsUpToDate(i.Version) && !observed.IsProtected(&h.state.View, i.Spec)
+	return exists && spec.SpecVersionInfo().IsUpToDate(i.Version) && !observed.IsGuarded(&h.state.View, i.Spec)
 }
 
 // startReadinessProbes starts the readiness checks of a running instance that has not passed them. Unlike in Marathon,

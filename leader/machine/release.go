@@ -91,6 +91,10 @@ func (m *releaseManager) storeReleases(ch core.Change, u *deployments.Update) (b
 		}
 	}
 
+	for _, id := range u.Halted {
+		m.haltRelease(id, core.Halt{By: ch.By})
+	}
+
 	m.dismissFailuresOf(ch)
 	return before
 }
@@ -314,7 +318,7 @@ func (m *releaseManager) countFailure(i *core.Instance) {
 	}
 
 	current := m.state.Release(i.Spec)
-	if current == nil || current.Policy.Failures == 0 {
+	if current == nil || current.Conditions().Failures == 0 {
 		return
 	}
 
@@ -328,7 +332,8 @@ func (m *releaseManager) countFailure(i *core.Instance) {
 	}
 	m.state.PutRelease(i.Spec, &r)
 
-	if r.FailedOn != "" && m.mayBlameAgent(i, spec) {
+	// An instance with volumes cannot be retried elsewhere, and a halt undoes nothing if the agent was at fault.
+	if r.FailedOn != "" && !r.HaltsOnFailure() && m.mayBlameAgent(i, spec) {
 		// The retry gets a full deadline, because the time on a broken agent says nothing about the candidate.
 		if m.mayRetryElsewhere(i) {
 			m.cancelCountdown(timerProgress, string(i.Spec))
@@ -336,7 +341,7 @@ func (m *releaseManager) countFailure(i *core.Instance) {
 		return
 	}
 
-	if r.Failures >= r.Policy.Failures {
+	if r.Failures >= r.Conditions().Failures {
 		m.failRelease(i.Spec, failureCause{reason: format.Count(r.Failures, "new instance") + " failed"}, i)
 	}
 }
@@ -377,8 +382,8 @@ func (m *releaseManager) recordRequestedKill(i *core.Instance) {
 	}
 }
 
-// failRelease withdraws the release of a spec and the changes that fail with it. No other function fails a release.
-// A spec without a way back keeps retrying.
+// failRelease withdraws or halts the release of a spec, and undoes the changes that fail with it. No other function fails
+// a release. A spec without a way back keeps retrying.
 // The suspects are the launched or just terminated instances that caused the failure, if they are known.
 func (m *releaseManager) failRelease(id core.PathID, cause failureCause, suspects ...*core.Instance) {
 	d, isHeld := m.state.HolderOf(id)
@@ -387,11 +392,18 @@ func (m *releaseManager) failRelease(id core.PathID, cause failureCause, suspect
 	}
 
 	reverts := rollback{deploymentID: d.ID, reason: cause.reason, failure: m.collectFailure(d, id, cause, suspects)}
+	reverts.isHalt = m.state.Release(id).HaltsOnFailure()
 
 	// A deleted spec cannot return if another request has taken its volume, for example. The release must still end.
 	for _, ch := range deployments.Undo(d, &m.state.View, id) {
 		ch.By = core.Author{Client: core.ClientServer}
 		_, err := m.machine.applyChange(ch, nil, reverts)
+		if err == nil && reverts.isHalt {
+			m.haltRelease(id, core.Halt{ReleaseFailure: reverts.failure, By: ch.By, Reason: cause.reason})
+			m.log(true, id, "halted deployment %s: %s", d.ID, cause.reason)
+			return
+		}
+
 		m.logRollback(d, cause.reason, err)
 		if err == nil {
 			return

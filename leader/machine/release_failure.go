@@ -26,6 +26,9 @@ func (m *releaseManager) collectFailure(
 ) core.ReleaseFailure {
 	candidate, _ := m.state.Spec(id)
 	f := core.ReleaseFailure{Spec: id, Candidate: candidate.SpecVersionInfo().LastConfigChangeAt, Predecessor: cause.predecessor}
+	if fallback := observed.Fallback(&m.state.View, id); fallback != nil && !d.IsMove() {
+		f.IsRestart = deployments.HasSameConfig(fallback, candidate)
+	}
 
 	if cause.isOverdue || cause.lacksRoom {
 		f.WaitingFor = truncateMiddle(m.describeWait(d, candidate))
@@ -42,19 +45,24 @@ func (m *releaseManager) collectFailure(
 
 	// The history knows how a launch has failed. If the time runs out in a crash loop, the last crash also says more than
 	// the launch that has just begun.
-	for _, e := range m.state.EndedInstances(id) {
-		if !e.Failed() || !candidate.SpecVersionInfo().IsUpToDate(e.Version) {
-			continue
-		}
-
+	if e := m.lastFailedLaunch(candidate); e != nil {
 		if f.Launch == nil || slices.Contains(e.Tasks, f.Task()) {
 			f.Launch = e
 		} else if cause.isOverdue && f.Check.Status == 0 && f.Launch.RunTime() <= e.RunTime() {
 			f.Launch, f.Check = e, core.FailedCheck{}
 		}
-		break
 	}
 	return f
+}
+
+// lastFailedLaunch returns the latest failed launch of a candidate, or nil if the history has none.
+func (m *releaseManager) lastFailedLaunch(candidate core.RunSpec) *core.EndedInstance {
+	for _, e := range m.state.EndedInstances(candidate.SpecID()) {
+		if e.Failed() && candidate.SpecVersionInfo().IsUpToDate(e.Version) {
+			return e
+		}
+	}
+	return nil
 }
 
 // pickWitness returns the instance that has run longest, because its checks and its log have had the most time to show the fault.

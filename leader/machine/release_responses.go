@@ -163,7 +163,7 @@ func (m *releaseManager) judgeEvidence(e *releaseEvidence, candidate, stable cor
 	// A policy that tolerates any number of crashes tolerates errors as well.
 	id := candidate.SpecID()
 	release := m.state.Release(id)
-	if release == nil || release.Policy.Failures == 0 {
+	if release == nil || release.Conditions().Failures == 0 {
 		return
 	}
 
@@ -314,7 +314,7 @@ func (m *releaseManager) failForResponses(e *releaseEvidence, candidate, stable 
 
 	// The release continues if the spec has no stable version or the rollback was rejected. If no other instance serves,
 	// stopping the candidates would fail the remaining requests too.
-	isWithdrawn := m.state.Release(id) == nil
+	isWithdrawn := m.state.Release(id) == nil && m.state.HaltOf(id) == nil
 	if isWithdrawn && othersServing > 0 && canSpareCandidates {
 		m.stopWithdrawn(id, candidates)
 	}

@@ -26,13 +26,18 @@ func (m *releaseManager) advanceStable(id core.PathID, isDelivered bool) {
 		return
 	}
 
+	// A halted version may work between two crashes. Only another release can prove it.
+	if m.state.HaltOf(id) != nil {
+		return
+	}
+
 	provenAt := m.timeOfProof(spec)
 	if provenAt == 0 {
 		return
 	}
 
 	after := m.stableVersionsWith(spec, before)
-	hasPassedHealthyTime := release != nil && release.Policy.HealthySeconds > 0
+	hasPassedHealthyTime := release != nil && release.Conditions().HealthySeconds > 0
 	switch {
 	case provenAt <= m.now || hasPassedHealthyTime:
 		m.state.PutStable(id, after)
@@ -101,6 +106,7 @@ func (m *releaseManager) carryStable(old, s core.RunSpec, isRollback bool) {
 
 	id := s.SpecID()
 	versions := m.state.Stable(id)
+	versions.Halt = nil
 	if versions.Covers(old) {
 		versions = core.StableVersions{Stable: old.SpecVersion(), Previous: versions.Previous}
 	}

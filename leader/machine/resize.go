@@ -272,6 +272,9 @@ func (vm *volumeManager) withVersionForRestart(i *core.Instance, spec core.RunSp
 
 	updated := withReservation(i, r)
 	updated.Version = spec.SpecVersion()
+	if len(updated.Tasks) > 0 {
+		updated.Tasks[0].Version = i.LaunchedVersion()
+	}
 	return updated
 }
 

@@ -86,7 +86,7 @@ func releaseVerdict(cluster *state.View, i *core.Instance) (v Verdict) {
 
 // RouteDefinition returns the definition that governs the hosts, ports and access restrictions of all instances of a spec, given
 // its current definition. The stable version governs until a release has ended. A plain upgrade may never finish, so its definition
-// governs as soon as a new instance works at its first launch, or no old instance is left.
+// governs as soon as a new instance works at its first launch, or no old instance is left. A halted one needs the latter.
 func RouteDefinition(cluster *state.View, current core.RunSpec) core.RunSpec {
 	id := current.SpecID()
 	stable := cmp.Or(Fallback(cluster, id), current)
@@ -95,6 +95,7 @@ func RouteDefinition(cluster *state.View, current core.RunSpec) core.RunSpec {
 	}
 
 	routed := current
+	isHalted := cluster.HaltOf(id) != nil
 	info := current.SpecVersionInfo()
 	specOf := cachedSpecOf(cluster)
 	for i := range cluster.InstancesOf(id) {
@@ -108,7 +109,7 @@ func RouteDefinition(cluster *state.View, current core.RunSpec) core.RunSpec {
 
 		// Every upgrade relaunches a resident instance, so its relaunch does not indicate a failure.
 		hasWorked := i.IsLaunched() && availabilityOf(cluster, specOf, i) != core.Unproven
-		if hasWorked && (i.Reservation != nil || !i.IsRelaunched) {
+		if hasWorked && !isHalted && (i.Reservation != nil || !i.IsRelaunched) {
 			return current
 		}
 	}

@@ -8,7 +8,7 @@ import (
 
 // addHealthyTime sets the fields of v for the minimum healthy time, if its release has one.
 func addHealthyTime(cluster *state.View, v *deployments.SpecView) {
-	if v.Release == nil || v.Release.Policy.HealthySeconds == 0 {
+	if v.Release == nil || v.Release.Conditions().HealthySeconds == 0 {
 		return
 	}
 
@@ -17,14 +17,14 @@ func addHealthyTime(cluster *state.View, v *deployments.SpecView) {
 		h.responses = cluster.ReleaseResponses(v.Target.SpecID())
 	}
 
-	v.HealthyTimeMs = 1000 * core.Timestamp(v.Release.Policy.HealthySeconds)
+	v.HealthyTimeMs = 1000 * core.Timestamp(v.Release.Conditions().HealthySeconds)
 	v.HealthySince = h.since
 }
 
 // isJudgedByRequests reports whether failed requests can delay the release in v.
 func isJudgedByRequests(cluster *state.View, v *deployments.SpecView) bool {
 	// A policy that tolerates any number of crashes tolerates failed requests as well.
-	if v.Release.Policy.Failures == 0 {
+	if v.Release.Conditions().Failures == 0 {
 		return false
 	}
 

@@ -42,6 +42,11 @@ func IsProtected(cluster *state.View, id core.PathID) bool {
 	return r != nil && r.Policy.IsEnabled() && CanRollBack(cluster, id)
 }
 
+// IsGuarded reports whether a spec has a release that the server withdraws or halts if it fails.
+func IsGuarded(cluster *state.View, id core.PathID) bool {
+	return IsProtected(cluster, id) || cluster.Release(id).HaltsOnFailure()
+}
+
 // CanRollBack reports whether undoing the release of a spec returns to something that has worked, or to its previous engine.
 func CanRollBack(cluster *state.View, id core.PathID) bool {
 	if d, isHeld := cluster.HolderOf(id); isHeld && d.IsMove() {

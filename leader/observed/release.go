@@ -111,6 +111,7 @@ func PriorCount(cluster *state.View, id core.PathID) (n int) {
 // addStable sets the fields of v that describe the stable version of its target.
 func addStable(cluster *state.View, v *deployments.SpecView) {
 	v.Stable = Fallback(cluster, v.Target.SpecID())
+	v.IsHalted = cluster.HaltOf(v.Target.SpecID()) != nil
 
 	// Many instances share a version, so the configurations are compared only once per version.
 	byVersion := make(map[core.Timestamp]bool)
@@ -143,7 +144,10 @@ func addRelease(cluster *state.View, v *deployments.SpecView) {
 		if cluster.IsUnpromoted(spec) {
 			return false
 		}
-		return v.IsStable(i) || AvailabilityOf(cluster, i) == core.Available
+
+		// The stable version must not replace a later one on its volumes, even if that fails.
+		keepsVersion := v.Release.HaltsOnFailure() && i.LaunchedVersion() == i.Version
+		return keepsVersion || v.IsStable(i) || AvailabilityOf(cluster, i) == core.Available
 	}
 
 	if v.Release.NeedsPromotion() {

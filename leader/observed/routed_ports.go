@@ -28,7 +28,7 @@ type AwaitedPort struct {
 
 // MustOpenPorts reports whether an instance runs the candidate of a protected release that has routes, but no checks.
 func MustOpenPorts(cluster *state.View, i *core.Instance) bool {
-	if !IsProtected(cluster, i.Spec) || ComparedVersion(cluster, i.Spec) == nil {
+	if !IsGuarded(cluster, i.Spec) || ComparedVersion(cluster, i.Spec) == nil {
 		return false
 	}
 

@@ -190,7 +190,7 @@ func (w *world) needsResult(p machine.Probe) bool {
 	release := w.view().Release(i.Spec)
 	spec, exists := w.view().Spec(i.Spec)
 	isCandidate := release != nil && exists && spec.SpecVersionInfo().IsUpToDate(i.Version)
-	return isCandidate && health.Results[p.Check].PassedForMs() < 1000*core.Timestamp(release.Policy.HealthySeconds)
+	return isCandidate && health.Results[p.Check].PassedForMs() < 1000*core.Timestamp(release.Conditions().HealthySeconds)
 }
 
 // runProbes reports a success for each health check that is due.

@@ -177,7 +177,7 @@ func simulate(r *Request, s *scope) (result Result) {
 
 // continuesDoubtfulRelease reports whether the command has kept a release whose end depends on future requests.
 func (w *world) continuesDoubtfulRelease(id core.PathID) bool {
-	if len(w.before.ReleaseResponses(id).Doubts) == 0 || !observed.IsProtected(w.view(), id) {
+	if len(w.before.ReleaseResponses(id).Doubts) == 0 || !observed.IsGuarded(w.view(), id) {
 		return false
 	}
 

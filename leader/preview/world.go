@@ -232,8 +232,8 @@ func (w *world) patienceFor(id core.PathID) (patience core.Timestamp) {
 	_, isHeld := v.HolderOf(id)
 	awaitsOthers := release.Is(core.ReleaseWaiting) || release.NeedsPromotion() && areAllAvailable
 	switch {
-	case release != nil && release.Policy.IsEnabled() && !awaitsOthers:
-		return longPatienceMs + 1000*core.Timestamp(release.Policy.HealthySeconds+release.Policy.TimeoutSeconds)
+	case release != nil && release.Conditions().IsEnabled() && !awaitsOthers:
+		return longPatienceMs + 1000*core.Timestamp(release.Conditions().HealthySeconds+release.Policy.TimeoutSeconds)
 	case surplus > 0 && !isHeld, w.isDelayed(id), hasUnreachable: // The unreachableStrategy may replace an instance later.
 		return longPatienceMs
 	case surplus != 0, isHeld:

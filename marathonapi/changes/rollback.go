@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/state"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/status"
 	"stadion/marathonapi/status/explain"
@@ -74,6 +75,10 @@ func (c *Builder) rollbackTarget(id core.PathID, current core.RunSpec) (core.Run
 		return status.FindVersion(view, id, c.Value)
 	case current == nil:
 		last := versions[len(versions)-1]
+		if stable := stableBeforeDeletion(view, last); stable != nil {
+			return stable, nil
+		}
+
 		abandoned := view.AbandonedCanary(last)
 		if abandoned == nil {
 			return last, nil
@@ -95,4 +100,22 @@ func (c *Builder) rollbackTarget(id core.PathID, current core.RunSpec) (core.Run
 			"To return to a later one, specify a version from its history.", id)
 	}
 	return nil, core.Errorf(core.NotFound, "%s has no earlier healthy version. Specify a version from its history.", id)
+}
+
+// stableBeforeDeletion returns the stable version of a spec that was deleted during a release or after its halt, given its last
+// version. It returns nil for any other deletion, and if the spec's data may need the last version.
+func stableBeforeDeletion(view *state.View, last core.RunSpec) core.RunSpec {
+	_, deletion, isKnown := view.DeletedSpec(last.SpecID())
+	if !isKnown || last.IsResident() {
+		return nil
+	}
+
+	c, _ := deletion.ChangeOf(last.SpecID())
+	if c.Undo == nil {
+		return nil
+	}
+	if stable, isStored := view.SpecAt(c.ID, c.Undo.Fallback); isStored {
+		return stable.WithInstances(c.Undo.Count)
+	}
+	return nil
 }

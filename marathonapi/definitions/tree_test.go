@@ -126,6 +126,8 @@ func treeWith(t testing.TB, c *Config, bodies ...string) *memTree {
 func (t *memTree) Stable(core.PathID) core.StableVersions         { return core.StableVersions{} }
 func (t *memTree) AbandonedCanary(core.RunSpec) *core.EndedCanary { return nil }
 
+func (t *memTree) HaltOf(core.PathID) *core.Halt { return nil }
+
 func (t *memTree) Releases() iter.Seq2[core.PathID, *core.Release] {
 	return maps.All(map[core.PathID]*core.Release{})
 }

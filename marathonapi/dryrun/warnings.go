@@ -84,11 +84,27 @@ func (s *Service) findWarnings(r access.Request, ch core.Change, target core.Tre
 		if !isStored {
 			add(SharedIDWarnings(r, spec.SpecID(), string(spec.SpecID()), ""))
 		}
+		if isStored {
+			add(haltWarnings(&r.Snap.View, ch, stored, spec))
+		}
 		if ch.Kind == core.ChangeRollback {
 			add(failedVersionWarnings(&r.Snap.View, written))
 		}
 	}
 	return warnings
+}
+
+// haltWarnings returns one warning if a change adds instances to a spec whose release is halted. They do not get the version that
+// the spec's definition shows.
+func haltWarnings(view *state.View, ch core.Change, stored, spec core.RunSpec) []types.Warning {
+	halt := view.HaltOf(spec.SpecID())
+	if halt == nil || ch.Kind != core.ChangeScaling || spec.InstanceCount() <= stored.InstanceCount() {
+		return nil
+	}
+
+	w := types.Warning{ID: spec.SpecID(), Kind: "halted-release"}
+	text := explain.DescribeHalt(stored, halt) + " " + explain.DescribeHaltOutlook(view, stored, halt)
+	return []types.Warning{w.WithMessage(string(spec.SpecID())+":", strings.TrimSuffix(text, "."))}
 }
 
 // failedVersionWarnings returns one warning if the server has rolled back the configuration that a user wants to restore.
@@ -107,7 +123,8 @@ func failedVersionWarnings(view *state.View, restored core.RunSpec) []types.Warn
 	for d := range view.EndedDeploymentsOf(id) {
 		if f := d.Failure; f != nil && f.Spec == id && isRestored(f.Candidate) {
 			w := types.Warning{ID: id, Kind: "failed-version", Remedy: "if it fails again, you must roll it back yourself"}
-			return []types.Warning{w.WithMessage(string(id)+":", "this version was rolled back before: "+explain.DescribeRollback(d))}
+			verb := "this version was " + strings.ToLower(string(d.Result)) + " before: "
+			return []types.Warning{w.WithMessage(string(id)+":", verb+explain.DescribeRollback(d))}
 		}
 	}
 	return nil

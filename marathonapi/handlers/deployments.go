@@ -71,8 +71,7 @@ func (s *Server) cancelDeployment(r *request) error {
 	}
 
 	r.auditRevert(force)
-	res, err := submit[machine.UpdateResult](s, r,
-		machine.CancelDeployment{ID: r.vars["id"], Force: force, By: r.author(), IsNative: r.isNative(r.author())})
+	res, err := submit[machine.UpdateResult](s, r, r.cancellation(force))
 	if err != nil {
 		return err
 	}
@@ -107,4 +106,12 @@ func (s *Server) respondWithDeployment(r *request, id string, withWeights bool) 
 		return r.respond(http.StatusOK, types.DeploymentRef{ID: id})
 	}
 	return r.stream(func(e *render.Encoder) { e.Deployment(r.snap, d, s.newStallExplainer(r), withWeights) })
+}
+
+// cancellation returns the command that cancels the deployment of a request. The web UI stops a deployment through Marathon's route,
+// but unlike a Marathon client it has shown a preview. It is the only browser that selects a compatibility version.
+func (r *request) cancellation(force bool) machine.CancelDeployment {
+	author := r.author()
+	isWebUI := author.Client == core.ClientBrowser && r.Request().Header.Get(types.CompatVersionHeader) != ""
+	return machine.CancelDeployment{ID: r.vars["id"], Force: force, By: author, IsNative: r.isNative(author) || (force && isWebUI)}
 }

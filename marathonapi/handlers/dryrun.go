@@ -68,8 +68,7 @@ func (s *Server) dryRunCancel(r *request, force bool) error {
 	if err != nil {
 		return err
 	}
-	cancel := machine.CancelDeployment{ID: d.ID, Force: force, By: r.author(), IsNative: r.isNative(r.author())}
-	out, err := s.dryRunService(r).Change(r.caller(), cancel, ch, update)
+	out, err := s.dryRunService(r).Change(r.caller(), r.cancellation(force), ch, update)
 	if err != nil {
 		return err
 	}

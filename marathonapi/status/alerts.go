@@ -392,9 +392,14 @@ func (r *Reader) stuckCondition(d *core.Deployment, spec core.RunSpec) *types.Al
 	return c
 }
 
-// rollbackCondition returns a condition if the latest deployment of a spec was rolled back automatically, and nil
-// otherwise. The rollback itself and the autoscaler's deployments do not count as the latest deployment.
+// rollbackCondition returns a condition if the latest deployment of a spec was rolled back automatically or its release is
+// halted, and nil otherwise. The rollback itself and the autoscaler's deployments do not count as the latest deployment.
 func (r *Reader) rollbackCondition(spec core.RunSpec) *types.AlertCondition {
+	if halt := r.View.HaltOf(spec.SpecID()); halt != nil && spec.InstanceCount() > 0 {
+		return newCondition(core.AlertDeploymentFailed, 0, "%s %s", explain.DescribeHalt(spec, halt),
+			explain.DescribeHaltOutlook(r.View, spec, halt))
+	}
+
 	if d, isDeploying := r.View.DeploymentOf(spec.SpecID()); isDeploying && d.By.Client != core.ClientServer && !d.By.IsAutoscaler() {
 		return nil
 	}
@@ -408,7 +413,15 @@ func (r *Reader) rollbackCondition(spec core.RunSpec) *types.AlertCondition {
 			break
 		}
 
+		// A halt restores only the specs that needed the halted one.
+		if _, wasRestored := r.View.LastRolledBack(spec); d.Result == core.ResultHalted && !wasRestored {
+			break
+		}
+
 		summary := "The latest deployment was rolled back automatically."
+		if explain.IsFailedRestart(d, spec.SpecID()) {
+			summary = "The latest restart has failed. " + types.RestartWarning
+		}
 		if d.Failure.Spec == spec.SpecID() { // The receivers of this alert may not be allowed to view another app.
 			summary += " " + format.Sentence(explain.DescribeRollback(d))
 		}

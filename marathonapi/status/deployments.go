@@ -368,9 +368,17 @@ func (r *Reader) describeDeployment(d *deployment) string {
 	}
 
 	if d.ended != nil && d.ended.Result != core.ResultDone {
-		text += " (" + strings.ToLower(string(d.ended.Result)) + ")"
+		text += " (" + describeResult(d.ended) + ")"
 	}
 	return text
+}
+
+// describeResult returns the result of a deployment as a verb, such as "rolled back". A failed restart has restored nothing.
+func describeResult(d *core.EndedDeployment) string {
+	if d.Result == core.ResultRolledBack && len(d.Specs) == 1 && explain.IsFailedRestart(d, d.Specs[0].ID) {
+		return "stopped"
+	}
+	return strings.ToLower(string(d.Result))
 }
 
 // findCommonVerb returns a verb such as "scaled" if it describes all changes, and otherwise "deployed".
@@ -486,7 +494,7 @@ func (r *Reader) deploymentEndEvent(d *core.EndedDeployment, noun string) types.
 	if f := r.failureOf(d); f != nil {
 		reason, event.Task = f.Cause, f.Task
 	}
-	event.Text = strings.TrimSuffix(strings.ToLower(string(d.Result))+" "+noun+": "+reason, ": ")
+	event.Text = strings.TrimSuffix(describeResult(d)+" "+noun+": "+reason, ": ")
 	if d.Result == core.ResultRolledBack && d.By.User == core.SecretsUser {
 		event.Text += "; the next task still gets the new value of the secret"
 	}

@@ -126,7 +126,7 @@ func (r *Reader) describeProblems(spec core.RunSpec, row *types.Row, instances *
 			p.Message = explain.DescribeDegradation(spec, r.verdict(spec).Degradation)
 		case types.ProblemRolledBack:
 			d, _ := explain.RecentRollback(r.View, spec, r.Now)
-			p.Message = format.Sentence(explain.DescribeRecentRollback(d, r.Now, r.CanView))
+			p.Message = format.Sentence(explain.DescribeRecentRollback(d, row.ID, r.Now, r.CanView))
 		}
 		described = append(described, p)
 	}

@@ -18,7 +18,11 @@ func (r *Reader) addRelease(d *types.StatusDetail, spec core.RunSpec) {
 	id := spec.SpecID()
 	d.Stable = versionRefOf(r.View.StableSpec(id))
 	d.Previous = versionRefOf(r.View.SpecAt(id, r.View.Stable(id).Previous))
-	if ended, exists := r.View.LastRolledBack(spec); exists {
+	halt := r.View.HaltOf(id)
+	if halt != nil {
+		d.Halt = &types.Halt{At: halt.At, Cause: explain.DescribeHalt(spec, halt), Outlook: explain.DescribeHaltOutlook(r.View, spec, halt),
+			Task: halt.Task()}
+	} else if ended, exists := r.View.LastRolledBack(spec); exists {
 		d.Failure = r.failureOf(ended)
 	}
 
@@ -39,6 +43,7 @@ func (r *Reader) addRelease(d *types.StatusDetail, spec core.RunSpec) {
 			Failures:      release.Failures,
 			MaxFailures:   release.Policy.Failures,
 			Policy:        release.Policy,
+			HaltPolicy:    release.HaltPolicy,
 			IsReplacement: release.IsReplacement,
 			Responses:     r.releaseResponses(spec),
 			WaitsFor:      slices.DeleteFunc(slices.Clone(release.WaitsFor), func(id core.PathID) bool { return !r.CanView(id) }),
@@ -51,12 +56,12 @@ func (r *Reader) addRelease(d *types.StatusDetail, spec core.RunSpec) {
 			Reason:     failed.Failure,
 			Candidate:  *cmp.Or(versionRefOf(r.View.SpecAt(id, change.To)), &types.VersionRef{}),
 		}
-		d.Notes = append(d.Notes, fmt.Sprintf(`The last release was rolled back: %s. Marathon's clients see its deployment `+
+		d.Notes = append(d.Notes, fmt.Sprintf(`The last release has failed: %s. Marathon's clients see its deployment `+
 			`until you deploy again or run "stadion rollback %s".`, failed.Failure, id))
 	}
 }
 
-// failureOf returns why the server has rolled a deployment back, or nil if it has not.
+// failureOf returns why the server has rolled back or halted a deployment, or nil if it has not.
 func (r *Reader) failureOf(d *core.EndedDeployment) *types.ReleaseFailure {
 	f := d.Failure
 	if f == nil {
@@ -65,7 +70,7 @@ func (r *Reader) failureOf(d *core.EndedDeployment) *types.ReleaseFailure {
 	if !r.CanView(f.Spec) {
 		return &types.ReleaseFailure{At: f.RestoredAt}
 	}
-	return &types.ReleaseFailure{At: f.RestoredAt, Spec: f.Spec, Cause: explain.DescribeRollback(d), Task: f.Task()}
+	return &types.ReleaseFailure{At: f.RestoredAt, Spec: f.Spec, Cause: explain.DescribeRollback(d), Task: f.Task(), IsRestart: f.IsRestart}
 }
 
 // VersionName returns the name under which users know the version of a running instance. Versions that differ only in their

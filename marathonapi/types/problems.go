@@ -67,7 +67,8 @@ var ProblemKinds = []ProblemKindInfo{
 	clientKind(core.AlertTokenExpiring, "stadion.tokens.expiring.gauge"),
 
 	{Kind: ProblemInstances, Anchor: "find-out-why-an-app-does-not-start",
-		Alerts: []core.AlertName{core.AlertAppDegraded, core.AlertAppRestarting, core.AlertAppWaiting, core.AlertDeploymentStuck}},
+		Alerts: []core.AlertName{core.AlertAppDegraded, core.AlertAppRestarting, core.AlertAppWaiting, core.AlertDeploymentStuck,
+			core.AlertDeploymentFailed}},
 	{Kind: ProblemGatewayOutage, Anchor: "an-app-runs-but-is-unreachable", Alerts: []core.AlertName{core.AlertAppDegraded}},
 	{Kind: ProblemRequests, Anchor: "an-app-fails-its-requests", Alerts: []core.AlertName{core.AlertAppDegraded}},
 	{Kind: ProblemUnobserved, Anchor: "stadiongatewaystale"},

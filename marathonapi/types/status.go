@@ -238,15 +238,19 @@ type StatusDetail struct {
 	RolledBackTask core.TaskID `json:"rolledBackTask,omitempty"`
 	// Failure describes the latest automatic rollback, until another configuration is deployed.
 	Failure *ReleaseFailure `json:"failure,omitempty"`
+	// Halt is set from the halt or stop of a release until the next deployment, restart or rollback.
+	Halt *Halt `json:"halt,omitempty"`
 }
 
-// ReleaseFailure says why the server has rolled a deployment back.
+// ReleaseFailure says why the server has rolled back or halted a deployment.
 type ReleaseFailure struct {
 	At core.Timestamp `json:"at"` // timestamp of the versions that the rollback created
 	// The other fields are empty if the user may not view the app or pod that failed.
 	Spec  core.PathID `json:"spec,omitempty"`
 	Cause string      `json:"cause,omitempty"` // the reason and the evidence, without a final period
 	Task  core.TaskID `json:"task,omitempty"`  // a task of the failed version; empty if none was launched
+	// IsRestart is set if the failed version has the same configuration as its predecessor, so that nothing was restored.
+	IsRestart bool `json:"restart,omitempty"`
 }
 
 // Tunnel holds shell commands that reach an app from a machine that can connect only to the Kubernetes API server.
@@ -278,6 +282,8 @@ type ReleaseStatus struct {
 	Reason      string            `json:"reason,omitempty"`      // why the release failed
 
 	Policy core.RollbackPolicy `json:"policy,omitzero"` // zero without an automatic rollback, and after a failure
+	// HaltPolicy is set instead of Policy if a failure halts the release.
+	HaltPolicy core.RollbackPolicy `json:"haltPolicy,omitzero"`
 	// Responses is set while the release runs, once a gateway has reported a response.
 	Responses *ReleaseResponses `json:"responses,omitempty"`
 }
@@ -396,7 +402,7 @@ type DeploymentStatus struct {
 	// Reason explains an automatic rollback or a replaced move. Successor is the deployment that reverted or replaced this one.
 	Reason    string `json:"reason,omitempty"`
 	Successor string `json:"successor,omitempty"`
-	// Failure is set after an automatic rollback. Deadline is the earliest deadline among the releases of a running deployment.
+	// Failure is set after an automatic rollback or a halt. Deadline is the earliest deadline among the releases of a running deployment.
 	Failure  *ReleaseFailure      `json:"failure,omitempty"`
 	Deadline core.ReleaseDeadline `json:"deadline,omitzero"`
 	// Ready is the number of new instances that are serving. It is set only while the deployment runs.

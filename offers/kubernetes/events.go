@@ -21,13 +21,15 @@ func (d *Driver) ReportWaiting(app core.PathID, message string) {
 	d.writeEvent(app, corev1.EventTypeWarning, "Waiting", message)
 }
 
-// ReportRelease writes a Kubernetes Event about a deployment that has released a version of an app or pod, or was rolled back.
+// ReportRelease writes a Kubernetes Event about a deployment that has released a version of an app or pod, or has failed.
 // Like ReportWaiting, it does not block.
 func (d *Driver) ReportRelease(app core.PathID, ended *core.EndedDeployment) {
 	switch {
 	case ended.Result == core.ResultRolledBack:
 		message := fmt.Sprintf("Deployment %s was rolled back. %s", ended.ID, ended.Reason)
 		d.writeEvent(app, corev1.EventTypeWarning, "ReleaseWithdrawn", strings.TrimSpace(message))
+	case ended.Result == core.ResultHalted:
+		d.writeEvent(app, corev1.EventTypeWarning, "ReleaseHalted", fmt.Sprintf("Deployment %s was halted. %s", ended.ID, ended.Reason))
 	case ended.Result == core.ResultDone && ended.IsRollback:
 		d.writeEvent(app, corev1.EventTypeNormal, "RolledBack", "Deployment "+ended.ID+" has restored an earlier version.")
 	case ended.Result == core.ResultDone:

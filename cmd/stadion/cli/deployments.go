@@ -254,6 +254,15 @@ func (c *invocation) stopDeployment(args []string) error {
 	for _, s := range d.Steps {
 		if s.Canary != nil {
 			c.log.printLine("The canaries of %s are stopping, and its stable version stays.", s.Spec)
+			continue
+		}
+
+		// The deployment has stopped in any case, so a failed request only costs the explanation.
+		if detail, err := c.backend.getDetail(s.Spec, ""); err == nil && detail.Halt != nil {
+			c.log.printLine("%s: %s %s", s.Spec, detail.Halt.Cause, detail.Halt.Outlook)
+			if a := detail.Diagnosis.FindAdvice(core.AdviceRollback); a != nil {
+				c.suggest("%s", c.suggestionOf(a))
+			}
 		}
 	}
 	return nil

@@ -30,9 +30,11 @@ type changeWatcher struct {
 	title      string
 	deployment string // empty if the change needed no deployment
 	rollbackID string // the deployment that rolls the change back, if any
-	since      core.Timestamp
-	unchanged  bool
-	isRollback bool // the deployment is the rollback of the change that the user has requested
+	// failedRestart is the app or pod whose restart has caused that rollback, which then restores nothing. It may be empty.
+	failedRestart core.PathID
+	since         core.Timestamp
+	unchanged     bool
+	isRollback    bool // the deployment is the rollback of the change that the user has requested
 	// isObserver is set for "deployment wait", which waits for no rollback and outwaits every obstacle.
 	isObserver bool
 	kills      map[core.TaskID]bool // the tasks that must have terminated
@@ -88,6 +90,18 @@ func isProtected(d *types.StatusDetail) bool {
 		return false
 	}
 	return d.Release.Policy.IsEnabled() && (d.Stable != nil || d.Release.IsReplacement)
+}
+
+// conditionsOf returns the policy by which the server withdraws or halts the running release, or the zero value if it does neither.
+// The details may be nil.
+func conditionsOf(d *types.StatusDetail) core.RollbackPolicy {
+	switch {
+	case isProtected(d):
+		return d.Release.Policy
+	case d != nil && d.Release != nil:
+		return d.Release.HaltPolicy
+	}
+	return core.RollbackPolicy{}
 }
 
 // isStartingBesideCanaries reports whether instances are starting while canaries wait for their promotion. The number of serving
@@ -392,8 +406,8 @@ func (w *changeWatcher) refresh(id core.PathID, state *types.SpecProgress) error
 	if d.Deployment != "" && d.Deployment == w.deployment && hasNewVersion {
 		s.isReleased = true
 	}
-	if isProtected(d) {
-		s.provenFor = time.Duration(d.Release.Policy.HealthySeconds) * time.Second
+	if policy := conditionsOf(d); policy.IsEnabled() {
+		s.provenFor = time.Duration(policy.HealthySeconds) * time.Second
 	}
 
 	lacksInstances := d.Serving < d.Desired || isStartingBesideCanaries(d)
@@ -446,7 +460,7 @@ func (w *changeWatcher) watchMembers(group core.PathID) error {
 }
 
 // checkFailures prints each new failure. It returns an error at the first one that the server attributes to the version,
-// unless the server decides about a rollback.
+// unless the server decides about a rollback or a halt.
 //
 // Failures from before the change are ignored. The exception is the latest such failure, which counts if the app is
 // still failing.
@@ -468,7 +482,7 @@ func (w *changeWatcher) checkFailures(s *watchedSpec, ended []types.InstanceStat
 			s.lastFailure = failure
 		}
 
-		if !isProtected(s.StatusDetail) && !i.IsAgentSuspected {
+		if !conditionsOf(s.StatusDetail).IsEnabled() && !i.IsAgentSuspected {
 			return w.startFailureError(s.StatusDetail, i)
 		}
 	}

@@ -104,14 +104,22 @@ func lacksStability(d *types.StatusDetail) bool {
 	return d.Stable == nil || d.Stable.Version != d.Version || hasVersionFailed(d)
 }
 
-// checkNotRolledBack returns an error if the latest change of an app or pod is the server's rollback of a release.
+// checkNotRolledBack returns an error if the latest change of an app or pod is the server's rollback of a release, or if its
+// release is halted.
 func (c *invocation) checkNotRolledBack(d *types.StatusDetail) error {
+	if d.Halt != nil {
+		return c.haltError(d)
+	}
+
 	f := d.Failure
 	if f == nil || f.At != d.Stamp {
 		return nil
 	}
 
 	text := fmt.Sprintf("The last change of %s failed, and the server rolled it back %s: %s", d.ID, c.formatAge(f.At), f.Cause)
+	if f.IsRestart && f.Spec == d.ID {
+		text = fmt.Sprintf("The last restart of %s failed %s, and nothing was restored: %s", d.ID, c.formatAge(f.At), f.Cause)
+	}
 	lines := append([]string{strings.TrimSuffix(text, ": ") + "."}, c.logExcerpt(f.Task)...)
 	return exitErrorf(exitFailed, "%s", strings.Join(lines, "\n")).withHint("Details: %s", c.commandf("history %s", d.ID))
 }

@@ -12,6 +12,10 @@ import (
 // handleIncomplete returns the error for a watched deployment that did not complete. If the command is going to wait for a
 // rollback, which can take minutes, the cause is printed at once instead of being a part of the error.
 func (w *changeWatcher) handleIncomplete(d *types.DeploymentStatus) error {
+	if d.Status == core.Status(core.ResultHalted) && d.Failure != nil && d.Failure.Spec != "" {
+		return w.explainHalt(d)
+	}
+
 	hasRollback := d.Status == core.Status(core.ResultRolledBack) && d.Successor != ""
 	if !hasRollback || w.isObserver || w.isRollback {
 		return w.explainIncomplete(d)
@@ -19,7 +23,11 @@ func (w *changeWatcher) handleIncomplete(d *types.DeploymentStatus) error {
 
 	w.rollbackID = d.Successor
 	if f := d.Failure; f != nil {
-		w.log.printLine("The release of %s %s.", d.Title, strings.TrimSuffix("failed: "+f.Cause, ": "))
+		noun := "release"
+		if f.IsRestart {
+			noun, w.failedRestart = "restart", f.Spec
+		}
+		w.log.printLine("The %s of %s %s.", noun, d.Title, strings.TrimSuffix("failed: "+f.Cause, ": "))
 		for _, line := range w.logExcerpt(f.Task) {
 			w.log.printLine("%s", line)
 		}
@@ -27,6 +35,32 @@ func (w *changeWatcher) handleIncomplete(d *types.DeploymentStatus) error {
 		w.log.printLine("%s: %s.", d.Title, describeEnd(d))
 	}
 	return exitErrorf(exitFailed, "Deployment %s of %s did not complete.", shortID(d.ID), d.Title).about(d.Title)
+}
+
+// explainHalt returns the error for a deployment that the server has halted.
+func (w *changeWatcher) explainHalt(d *types.DeploymentStatus) error {
+	// Another user may have ended the halt already.
+	detail, err := w.backend.getDetail(d.Failure.Spec, "")
+	if err != nil || detail.Halt == nil {
+		return w.explainIncomplete(d)
+	}
+
+	if d.Successor != "" {
+		w.log.printLine("The changes that needed the release of %s are being undone.", detail.ID)
+	}
+	return w.haltError(detail).about(d.Title)
+}
+
+// haltError returns the error for an app or pod whose release is halted, with the log of the failed task and the ways to continue.
+func (c *invocation) haltError(d *types.StatusDetail) *Error {
+	lines := append([]string{string(d.ID) + ": " + d.Halt.Cause}, c.logExcerpt(d.Halt.Task)...)
+
+	remedy := ""
+	if a := d.Diagnosis.FindAdvice(core.AdviceRollback); a != nil {
+		remedy = c.suggestionOf(a) + "   "
+	}
+	return exitErrorf(exitFailed, "%s", strings.Join(lines, "\n")).
+		withHint("%s\n%sDetails: %s", d.Halt.Outlook, remedy, c.commandf("why %s", d.ID))
 }
 
 // awaitRollback waits for the rollback of a failed change, if there is one. It returns cause with the outcome as its hint, so the
@@ -43,6 +77,11 @@ func (w *changeWatcher) awaitRollback(cause *Error) error {
 	if err := w.poll(0, rollback.resumeCommand(), rollback.checkProgress); err != nil {
 		return cause.withHint("The rollback has not finished: %v\nCheck the deployments: %s", toError(err).Err,
 			w.commandf("deployment list"))
+	}
+
+	if w.failedRestart != "" {
+		return cause.withHint("The restart of %s was stopped. %s Details: %s", w.failedRestart, types.RestartWarning,
+			w.commandf("why %s", w.failedRestart))
 	}
 
 	states, err := w.backend.getBriefStates(w.deletes)

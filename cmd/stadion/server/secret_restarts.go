@@ -120,6 +120,11 @@ func maintainsStableVersion(r *core.Release) bool { return r != nil && r.State !
 
 // findPendingChange returns the change of a secret for which an app has yet to be restarted, or false if there is none.
 func (r *rotation) findPendingChange(snap *state.Snapshot, app core.RunSpec) (observed.SecretChange, bool) {
+	// A restart would spread a halted version. A halted restart has no new version, and may have failed because of the secret.
+	if halt := snap.HaltOf(app.SpecID()); halt != nil && !halt.IsRestart {
+		return observed.SecretChange{}, false
+	}
+
 	if change := observed.LatestSecretChange(&snap.View, r.policy, app); needsRestart(snap, app, change) {
 		return change, true
 	}

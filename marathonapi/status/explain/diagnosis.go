@@ -95,6 +95,7 @@ func (s *situation) diagnose() {
 	if i := firstByStatus[core.StatusUnreachable]; i != nil && isUnobserved(s.view, i) {
 		a.Headline = "The state of its instances is unknown."
 	}
+	s.addHalt(&a)
 	s.Diagnosis = &a
 }
 

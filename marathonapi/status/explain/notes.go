@@ -11,6 +11,7 @@ import (
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/leader/observed"
+	"stadion/marathonapi/types"
 	"stadion/offers"
 )
 
@@ -173,8 +174,14 @@ func RecentRollback(v *state.View, spec core.RunSpec, now core.Timestamp) (*core
 }
 
 // DescribeRecentRollback returns a clause with the time of a rollback, and with its cause if the user may view the failed spec.
-func DescribeRecentRollback(d *core.EndedDeployment, now core.Timestamp, canView func(core.PathID) bool) string {
-	text := "Stadion rolled back a deployment " + format.Ago(d.EndedAt, now)
+// The id is the spec that the clause is about.
+func DescribeRecentRollback(d *core.EndedDeployment, id core.PathID, now core.Timestamp, canView func(core.PathID) bool) string {
+	text := "Stadion rolled back a deployment "
+	if IsFailedRestart(d, id) {
+		text = "Stadion stopped a restart "
+	}
+
+	text += format.Ago(d.EndedAt, now)
 	if canView(d.Failure.Spec) {
 		text += ": " + DescribeRollback(d)
 	}
@@ -192,8 +199,17 @@ func (s *situation) noteRecentRollback() {
 	if d.Failure.Spec == s.Spec {
 		s.RolledBackTask = d.Failure.Task()
 	}
-	s.addNote(DescribeRecentRollback(d, s.now, s.canView))
-	s.addNote(s.describeRestoredVersion())
+	s.addNote(DescribeRecentRollback(d, s.Spec, s.now, s.canView))
+	if IsFailedRestart(d, s.Spec) {
+		s.addNote(types.RestartWarning)
+	} else {
+		s.addNote(s.describeRestoredVersion())
+	}
+}
+
+// IsFailedRestart reports whether the server has ended a deployment because the restart of the given spec has failed.
+func IsFailedRestart(d *core.EndedDeployment, id core.PathID) bool {
+	return d.Failure != nil && d.Failure.IsRestart && d.Failure.Spec == id
 }
 
 // describeRestoredVersion names the version that the current configuration restores, or returns "" if no rollback has created it.

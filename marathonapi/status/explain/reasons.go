@@ -539,9 +539,9 @@ func (s *situation) notStableYet() string {
 	if !s.inCurrentStep || s.next.Waiting != deployments.ForHealth {
 		return ""
 	}
-	if r := s.view.Release(s.Spec); r != nil && r.Policy.HealthySeconds > 0 {
+	if r := s.view.Release(s.Spec); r != nil && r.Conditions().HealthySeconds > 0 {
 		return fmt.Sprintf("%s must stay healthy for %s, because the release has an automatic rollback",
-			format.Count(s.next.Missing, "new instance"), format.Duration(millis(1000*int64(r.Policy.HealthySeconds))))
+			format.Count(s.next.Missing, "new instance"), format.Duration(millis(1000*int64(r.Conditions().HealthySeconds))))
 	}
 	return format.Count(s.next.Missing, "new instance") +
 		" without a health check must stay up for backoffSeconds before old instances are stopped"

@@ -316,6 +316,8 @@ func StatusOf(v *state.View, cfg *offers.Config, spec core.RunSpec, now core.Tim
 		return core.StatusStalled, tally
 	case isDeploying && isHeldUpByOthers(v, cfg, d, id, now):
 		return core.StatusBlocked, tally
+	case desired > 0 && v.HaltOf(id) != nil:
+		return core.StatusHalted, tally
 	case v.OutdatedCount(id) > 0:
 		return core.StatusOutdated, tally
 	case isDeploying && (!isUnstable() || FindRecentFailures(v, spec, now).Count == 0): // A fix has not failed itself.
