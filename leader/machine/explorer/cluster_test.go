@@ -354,14 +354,17 @@ func (c *cluster) terminate(t *task, state core.TaskState) {
 	c.report(t, state, "")
 }
 
+func (c *cluster) isDueToCrash(t *task) bool {
+	return t.version.isCrashing() && t.startedAt != 0 && c.now >= t.startedAt+crashAfterMs
+}
+
 // terminateDueTasks terminates the tasks that were killed or are due to crash.
 func (c *cluster) terminateDueTasks() {
 	for _, t := range c.tasks {
-		isDueToCrash := t.version.isCrashing() && t.startedAt != 0 && c.now >= t.startedAt+crashAfterMs
 		switch {
 		case t.isKilled:
 			c.terminate(t, "TASK_KILLED")
-		case t.fault == exits, isDueToCrash:
+		case t.fault == exits, c.isDueToCrash(t):
 			c.terminate(t, "TASK_FAILED")
 		}
 	}

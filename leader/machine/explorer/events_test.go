@@ -29,6 +29,8 @@ var events = map[string]func(*run) bool{
 	"plain-crash": func(r *run) bool { return r.deploy(proposal{behavior: "crash", isPlain: true}) },
 	"plain-sick":  func(r *run) bool { return r.deploy(proposal{behavior: "sick", isPlain: true}) },
 	"both-good":   func(r *run) bool { return r.deploy(proposal{behavior: "good", includesWeb: true}) },
+	"halt":        (*run).haltDB,
+	"web-halt":    (*run).haltWeb,
 	"both-crash":  func(r *run) bool { return r.deploy(proposal{behavior: "crash", includesWeb: true}) },
 	"resize":      func(r *run) bool { return r.db.count > 1 && r.deploy(proposal{behavior: "crash", countChange: -1}) },
 	"grow-good":   func(r *run) bool { return r.mayGrow() && r.deploy(proposal{behavior: "good", countChange: 1}) },
@@ -41,6 +43,7 @@ var events = map[string]func(*run) bool{
 
 	// Known versions
 	"again":       func(r *run) bool { return !r.isConverged() && r.resend(r.db.version) },
+	"retry":       (*run).retry,
 	"original":    func(r *run) bool { return r.db.version != firstVersion && r.resend(firstVersion) },
 	"previous":    func(r *run) bool { return r.db.version != firstVersion && r.resendWithFewer(firstVersion) },
 	"fewer":       func(r *run) bool { return r.resendWithFewer(r.db.version) },
@@ -128,6 +131,7 @@ func (r *run) sendChange(ch core.Change) (deploymentID string, isAccepted bool) 
 func (r *run) submit(ch core.Change) (deploymentID string) {
 	deploymentID, _ = r.sendChange(ch)
 	r.excuseRemovedDeployments()
+	r.recordDeployment(ch)
 	return deploymentID
 }
 
@@ -135,8 +139,9 @@ func (r *run) submit(ch core.Change) (deploymentID string) {
 type proposal struct {
 	behavior    string
 	countChange int
-	includesWeb bool // the request also has a good version of /web, which needs the new version of /db
-	isPlain     bool // the request does not ask for protection
+	includesWeb bool   // the request also has a good version of /web, which needs the new version of /db
+	webBehavior string // replaces the good behavior of that version
+	isPlain     bool   // the request does not ask for protection
 }
 
 func (r *run) nextVersion(behavior string) version {
@@ -148,7 +153,7 @@ func (r *run) deploy(p proposal) bool {
 	count := r.db.count + p.countChange
 	ch := core.Change{Put: []core.RunSpec{r.definition(r.db.id, v, count)}}
 	if p.includesWeb {
-		ch.Put = append(ch.Put, r.definition(webID, r.nextVersion("good"), r.web.count+p.countChange))
+		ch.Put = append(ch.Put, r.definition(webID, r.nextVersion(cmp.Or(p.webBehavior, "good")), r.web.count+p.countChange))
 	}
 	if r.isRequested && !p.isPlain {
 		ch.RollbackPolicy = r.requestedPolicy()
@@ -264,7 +269,7 @@ func (r *run) scale(a *app, count int, ch core.Change) bool {
 
 	// Scaling replaces a plain upgrade, as in Marathon. A protected release or a return to the stable version continues.
 	replacesCandidate := slices.Contains(a.stableVersions, a.version) && r.countTasks(a.id, a.isOutdated) > 0
-	continuesRollout := r.isProtected() || isReturning || replacesCandidate
+	continuesRollout := r.isProtected() || a.isGuarded() || isReturning || replacesCandidate
 	a.isOnlyScaling = isAtRest || !continuesRollout
 	a.stoppedVolumes = nil
 	a.mustReturn = isReturning && !r.isProtected()
@@ -324,7 +329,7 @@ func (r *run) killWorkingTasks() bool {
 
 	r.mustSend(machine.KillInstances{IDs: ids})
 	rel := r.releaseOf(r.db.version)
-	r.db.hasKilledOldTasks = !r.isProtected() && rel.isPolled && len(ids) == r.db.count
+	r.db.hasKilledOldTasks = !r.isProtected() && !r.db.isHalted() && rel.isPolled && len(ids) == r.db.count
 	return true
 }
 
@@ -361,7 +366,16 @@ func (r *run) cancel(d *core.Deployment, force bool) bool {
 	r.excuseRemovedDeployments()
 	r.checkCancellation(d.ID, &before)
 
+	if !force {
+		for _, a := range r.apps {
+			r.allowVersion(a)
+		}
+	}
+
 	if force {
+		if _, hasDB := d.ChangeOf(r.db.id); hasDB && r.db.version == before.version && d.Kind != core.ChangeScaling {
+			r.recordStop()
+		}
 		r.endProtection()
 		if r.db.version == before.version && d.Failure == "" {
 			r.keepSupersededInstances()

@@ -104,9 +104,9 @@ func (r *run) loseAgent(matches func(*agent) bool) bool {
 	return true
 }
 
-// disturbRelease records that a fault may rightly cause the rollback of a good release.
+// disturbRelease records that a fault may rightly cause the rollback or the halt of a good release.
 func (r *run) disturbRelease() {
-	if r.rollsBack() {
+	if r.rollsBack() || r.halts() {
 		r.expectedVersion = ""
 	}
 }

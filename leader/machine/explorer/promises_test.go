@@ -30,6 +30,7 @@ type app struct {
 	id      core.PathID
 	version version // of the current definition
 	count   int     // of the current definition
+	haltRecord
 
 	// stableVersions holds the versions that an automatic rollback may install: the last one that was proven, and the
 	// later ones that have replaced all their predecessors.
@@ -81,6 +82,8 @@ type expectations struct {
 	forgottenVolumes []string                // see forgetVolume
 	launches         map[core.InstanceID]int // launches of good versions since the last event
 	rejectedChange   *core.Change            // the change that the current event could not send without force during a kill delay, or nil
+	lastVersions     map[string]version      // of the latest task on each volume, or of each instance without a volume
+	lowestVersions   map[string]int          // the lowest release number that each volume may run
 	expectedVersion  version                 // the good version that the last request must deliver to /db, or empty
 }
 
@@ -139,6 +142,7 @@ func (r *run) expectDelivery(v version) {
 func (r *run) endProtection() {
 	rel := r.releaseOf(r.db.version)
 	rel.isProtected = rel.needsPromotion
+	r.db.guardedVersion = ""
 	r.db.keepCount()
 }
 
@@ -156,6 +160,7 @@ func (r *run) keepSupersededInstances() {
 // recordWorkingVersions derives the stable versions from the tasks. A crashing version can pass for a working one only
 // in a plain change, which has no minimum healthy time.
 func (r *run) recordWorkingVersions() {
+	r.recordReportedHalts()
 	for _, a := range r.apps {
 		r.recordPickyTasks(a)
 		r.recordServingVolumes(a)
@@ -174,7 +179,7 @@ func (r *run) recordWorkingVersions() {
 
 		// A version that has worked without interruption for long enough becomes the only valid target of a rollback.
 		switch {
-		case a.count == 0 || !r.runsDefinition(a) || r.releaseOf(a.version).needsPromotion:
+		case a.count == 0 || !r.runsDefinition(a) || r.releaseOf(a.version).needsPromotion || a.isHalted():
 			a.workingSince = 0
 		case r.isInOutage && r.releaseOf(a.version).isProtected:
 			// The candidate fails every request, and no other version runs to show that it is not the cause.
@@ -191,9 +196,9 @@ func (r *run) recordWorkingVersions() {
 func (r *run) hasReplacedPredecessors(a *app) bool {
 	rel := r.releaseOf(a.version)
 	hasFault := !a.version.isGood() && !r.runsDefinition(a) // See recordPickyTasks.
-	mustBeWithdrawn := rel.isProtected && hasFault
+	mustBeWithdrawn := (rel.isProtected || a.isGuarded()) && hasFault
 	awaitsPromotion := rel.needsPromotion && a == r.db // Only /db has canaries.
-	if mustBeWithdrawn || awaitsPromotion {
+	if mustBeWithdrawn || awaitsPromotion || a.isHalted() {
 		return false
 	}
 
@@ -223,7 +228,7 @@ func (r *run) checkAutomaticChanges() {
 		// A label protects every release, but a parameter protects only the release that it was sent with.
 		hasRollbackPolicy := r.rollsBack() && (!r.isRequested || rel.isProtected)
 		switch {
-		case !hasRollbackPolicy:
+		case !hasRollbackPolicy && (a != r.web || !r.halts()): // A halt withdraws the releases that wait for it.
 			r.fail("unrequested-rollback", "a change without a rollback policy was rolled back")
 		case !slices.Contains(a.stableVersions, a.version):
 			r.fail("wrong-rollback", "an automatic rollback installed %q, want one of %q", a.version, a.stableVersions)
@@ -360,7 +365,9 @@ func (r *run) checkLaunch(t *task) {
 	}
 	if r.isResident {
 		r.checkVolume(a, t)
+		r.checkVersionOnVolume(a, t)
 	}
+	r.checkHaltedLaunch(a, t)
 
 	rel := r.releaseOf(t.version)
 	current := r.releaseOf(a.version)
@@ -385,7 +392,7 @@ func (r *run) checkLaunch(t *task) {
 		r.fail("superseded-launch", "a release launched %q, which is neither stable nor its candidate", t.version)
 	case a == r.db && rel.needsPromotion && r.countCanaries(t.version) > 1:
 		r.fail("unpromoted-spreads", "%q has more than one canary", t.version)
-	case a == r.web && r.isProtected() && !r.hasDependency(t.version):
+	case a == r.web && (r.isProtected() || r.halts()) && !r.hasDependency(t.version):
 		r.fail("early-dependent", "/web launched %q before /db had finished that release or a later one", t.version)
 	}
 }
@@ -541,7 +548,9 @@ func (r *run) checkSettledApp(a *app) {
 	failsOnChosenVolume := func(t *task) bool {
 		return t.fault == failsCheck && r.isResident && slices.Contains(a.workedVersions, t.version)
 	}
-	if working+r.countTasks(a.id, failsOnChosenVolume) < a.count && !slices.ContainsFunc(r.releases[1:], isUnprotectedFault) {
+	hasHaltedFault := r.halts() && slices.ContainsFunc(a.launchedVersions, version.isCrashing)
+	keepsFault := hasHaltedFault || slices.ContainsFunc(r.releases[1:], isUnprotectedFault)
+	if working+r.countTasks(a.id, failsOnChosenVolume) < a.count && !keepsFault {
 		r.fail("stays-degraded", "%s has %d working tasks", a.id, working)
 	}
 }

@@ -17,14 +17,16 @@ const (
 
 	startTime core.Timestamp = 1_700_000_000_000
 
-	tickMs           = 2000 // interval at which the cluster acts; one tick follows every event
-	waitTicks        = 8    // enough for one batch of a good release, or for three crashes
-	maxSettleTicks   = 400  // longer than two progress deadlines and the rollback after them
-	plainSettleTicks = 50   // replaces maxSettleTicks if no deadline can end a release
-	goneAgentTicks   = 40   // longer than the reconciliation of an absent agent's tasks and the search for its volumes
-	restTicks        = 3    // longer than the interval at which the scheduler checks a deployment again
-	maxLaunches      = 4    // of one instance that works, between two events; a scheduler that needs more is in a loop
-	maxBatches       = 100  // per input; a scheduler that needs more is in a loop
+	tickMs             = 2000 // interval at which the cluster acts; one tick follows every event
+	waitTicks          = 8    // enough for one batch of a good release, or for three crashes
+	maxSettleTicks     = 400  // longer than two progress deadlines and the rollback after them
+	plainSettleTicks   = 50   // replaces maxSettleTicks if no deadline can end a release
+	guardedSettleTicks = 80   // like plainSettleTicks, but with the minimum healthy time of each instance
+	haltedSettleTicks  = 12   // enough for a kill delay and for several relaunches
+	goneAgentTicks     = 40   // longer than the reconciliation of an absent agent's tasks and the search for its volumes
+	restTicks          = 3    // longer than the interval at which the scheduler checks a deployment again
+	maxLaunches        = 4    // of one instance that works, between two events; a scheduler that needs more is in a loop
+	maxBatches         = 100  // per input; a scheduler that needs more is in a loop
 )
 
 // run is the run of one sequence on a new scheduler and cluster.
@@ -55,6 +57,8 @@ type violation struct{ kind, detail string }
 func newRun(s *scenario) *run {
 	r := &run{scenario: s, cluster: cluster{now: startTime, reportsSickTasks: !s.hasSilentChecks}, db: newApp(dbID)}
 	r.usedVolumes = map[string]version{}
+	r.lastVersions = map[string]version{}
+	r.lowestVersions = map[string]int{}
 	r.launches = map[core.InstanceID]int{}
 	r.releases = []*release{{}} // the release of firstVersion
 	for range cmp.Or(s.agentCount, 1) {
@@ -209,6 +213,7 @@ func (r *run) deliverEvents() {
 // runTicks lets the cluster act and advances the clock.
 func (r *run) runTicks(ticks int) {
 	for range ticks {
+		r.recordCrashes()
 		r.terminateDueTasks()
 		r.deliverEvents()
 		r.advanceClock(tickMs / 2)
@@ -241,12 +246,19 @@ func (r *run) settle() {
 	switch {
 	case r.rollsBack():
 		limit = maxSettleTicks
+	case r.halts():
+		limit = guardedSettleTicks
 	case len(r.formerAgents) > 0:
 		limit += goneAgentTicks
 	}
 
 	for n := 0; n < limit && r.violation == nil && !r.isConverged(); n++ {
 		r.runTicks(1)
+
+		// A halted app does not converge, and no deadline applies to it.
+		if slices.ContainsFunc(r.apps, (*app).isHalted) && r.view().DeploymentCount() == 0 {
+			limit = min(limit, n+haltedSettleTicks)
+		}
 	}
 }
 

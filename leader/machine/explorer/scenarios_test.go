@@ -55,6 +55,8 @@ const (
 	externalEvents = "good restart cancel stop wipe drain wait "
 
 	defaultPolicy = "true"
+	// haltPolicy is the policy of the command line, which halts the release of a resident app.
+	haltPolicy = "default"
 	// timeoutPolicy replaces the progress deadline and the verdicts on unhealthy instances and missing room.
 	timeoutPolicy = "failures=3 timeout=60s"
 	// latestPromotionMs is how long a user may wait with a promotion, because the timeout includes that wait.
@@ -98,6 +100,10 @@ var scenarios = []scenario{
 	{name: "resident", events: basicEvents + "down suspend replace", isResident: true, strategy: inPlace, room: 2},
 	{name: "protected-resident", events: basicEvents + "up down rollback kill-scale", isResident: true, strategy: inPlace,
 		policy: defaultPolicy},
+	{name: "halting", events: "good crash halt stop exit wait retry up down cycle kill restart rollback", isResident: true,
+		strategy: inPlace, policy: haltPolicy, isRequested: true},
+	{name: "halting-pair", events: "both-good both-crash web-halt stop cancel web-up web-exit wait", hasWeb: true, isResident: true,
+		strategy: inPlace, count: 1, policy: haltPolicy, isRequested: true},
 	{name: "spare-volume", events: "kill-scale wipe down suspend resume cycle kill-good kill-delayed good sick cancel stop wait",
 		isResident: true, strategy: inPlace},
 	{name: "undone-resident", events: undoEvents + "stop kill-scale suspend resume", isResident: true, strategy: inPlace, count: 1},
@@ -131,6 +137,7 @@ var scenarios = []scenario{
 
 	{name: "drain", events: basicEvents + "drain up down", agentCount: 2},
 	{name: "protected-drain", events: basicEvents + "drain promote up down", agentCount: 2, policy: defaultPolicy, hasCanary: true},
+	{name: "stopped-drain", events: "good crash stop retry drain up down exit wait", agentCount: 2, policy: defaultPolicy},
 	{name: "full", events: basicEvents + "original down", room: 3},
 	{name: "protected-full", events: basicEvents + "down rollback", room: 3, policy: defaultPolicy},
 }
@@ -144,7 +151,8 @@ func scenarioNamed(name string) *scenario {
 	return &scenarios[n]
 }
 
-func (s *scenario) rollsBack() bool   { return s.policy != "" }
+func (s *scenario) rollsBack() bool   { return s.policy != "" && !s.halts() }
+func (s *scenario) halts() bool       { return s.policy == haltPolicy }
 func (s *scenario) hasGateway() bool  { return s.hasRoutes || s.hasTraffic }
 func (s *scenario) isProtected() bool { return s.rollsBack() || s.hasCanary }
 
