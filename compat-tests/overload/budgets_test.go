@@ -25,7 +25,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-var duration = flag.Duration("overload.duration", 15*time.Second, "how long TestLargestRequests_Slow sends large requests")
+var duration = flag.Duration("overload.duration", 15*time.Second, "how long large requests and previews are sent")
 
 const (
 	memoryLimit  = 1 << 30

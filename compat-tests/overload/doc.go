@@ -5,6 +5,8 @@
 //     framework (F20)
 //   - a burst of status updates when all agents reregister with a new master (F21)
 //
+// It also tests that the requests of one team cannot harm another team (F31). That test also limits the durations of requests.
+//
 // The setup is:
 //
 //	/call_stats of the master <-- stadion minimesos --simulated --faults_port --> floods, replays, storms
