@@ -14,11 +14,11 @@ import (
 	"stadion/leader/machine"
 )
 
-// overloadProcess makes every goroutine wait about 50 ms for the CPU until the test finishes.
+// overloadProcess makes every goroutine wait about 20 ms for the CPU until the test finishes.
 func overloadProcess(t *testing.T) {
 	cores := runtime.GOMAXPROCS(1)
 	var hogs sync.WaitGroup
-	for range 4 {
+	for range 2 {
 		hogs.Go(func() {
 			for ctx := t.Context(); ctx.Err() == nil; {
 				continue
@@ -43,7 +43,7 @@ func TestBusyLeaderFailsOnlyTheTaskThatHangs(t *testing.T) {
 	var probes []machine.Probe
 	unreported := map[core.InstanceID]bool{}
 	for id, probe := range map[core.InstanceID]machine.Probe{"http": healthy, "tcp": tcp, "ready": ready, "hanging": hanging} {
-		probe.Instance, probe.TimeoutMs = id, 20
+		probe.Instance, probe.TimeoutMs = id, 5
 		probes = append(probes, probe)
 		unreported[id] = true
 	}
