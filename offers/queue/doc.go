@@ -10,8 +10,8 @@ no I/O.
 Match (match.go) distributes an offer in three steps. Instances whose reservations are in the offer come first. Specs
 with a scored strategy then choose among all held offers (placement.go). Finally, all specs share the remaining
 resources in a round robin (classes.go). By default, the launches go to the agents with the fewest instances (deal.go), and
-a spec skips an offer if its instances fit on agents that have fewer of them (spread.go). An agent that has its share takes only a
-few more instances while the offers of other agents are missing (absent_agents.go).
+a spec skips an offer if its instances fit on agents that have fewer of them (spread.go). An agent that has its share takes
+only a few more instances while the offers of other agents are missing (absent_agents.go).
 
 Job runs do not get the resources that a waiting app or pod needs (claims.go).
 
