@@ -34,8 +34,9 @@ running instances request. --sort cpus and --sort mem list the largest users
 first.`},
 	{use: "show ID [RUN]", short: "Show an app, pod, group, job or run", bind: withOptions((*invocation).show),
 		hasOutput: true, needs: manualConnect, complete: completeAppsAndJobs, suggestFor: []string{"describe", "inspect"},
-		long: `Use ID@VERSION to show an earlier version, as in /shop/web@v3. Read-only
-commands also accept the last segment of an ID if it is unique, such as web.
+		long: `Use ID@VERSION to show an earlier version, as in /shop/web@v3. The version of a
+group is a timestamp. Read-only commands also accept the last segment of an ID
+if it is unique, such as web.
 
 For an app, pod or group, the output summarizes the charts of the web UI: the
 requests, errors, latency, CPUs and memory of up to a day. --since selects
@@ -68,7 +69,10 @@ group, it prints the logs of its apps and pods and the latest run of each job.`}
 		hasOutput: true, complete: completeAppsAndJobs, suggestFor: []string{"events"},
 		long: `The history of an app, a group or the whole cluster lists releases, scaling,
 deletions, crashes, jobs, secrets, agents and alerts, newest first. It ends by
-saying how far back it reaches. For a job, it lists the runs and the changes.`},
+saying how far back it reaches. For a job, it lists the runs and the changes.
+
+For an app or pod, each release has its outcome. A failed one has its cause and
+its failed task, and a rollback has the changes that it undoes.`},
 }
 
 var changeCommands = []command{
