@@ -55,7 +55,7 @@ func (r *Reader) runningDeployment(d *core.Deployment, group core.PathID) (*depl
 		running: d,
 		DeploymentStatus: types.DeploymentStatus{
 			ID:      d.ID,
-			Started: changedBy(d.StartedAt, d.By),
+			Started: types.NewChangeInfo(d.StartedAt, d.By),
 		},
 	}
 	return out, r.setVisibleChanges(out, d.Specs, group)
@@ -66,7 +66,7 @@ func (r *Reader) finishedDeployment(d *core.EndedDeployment, group core.PathID) 
 		ended: d,
 		DeploymentStatus: types.DeploymentStatus{
 			ID:        d.ID,
-			Started:   changedBy(d.StartedAt, d.By),
+			Started:   types.NewChangeInfo(d.StartedAt, d.By),
 			Status:    core.Status(d.Result),
 			Ended:     d.EndedAt,
 			Reason:    d.Reason,
@@ -489,7 +489,7 @@ func (r *Reader) deploymentEndEvent(d *core.EndedDeployment, noun string) types.
 		return eventAt(d.EndedAt, "finished after "+format.Duration(d.EndedAt.Sub(d.StartedAt)))
 	}
 
-	event := types.HistoryEvent{ChangeInfo: changedBy(d.EndedAt, d.EndedBy)}
+	event := types.HistoryEvent{ChangeInfo: types.NewChangeInfo(d.EndedAt, d.EndedBy)}
 	reason := d.Reason
 	if f := r.failureOf(d); f != nil {
 		reason, event.Task = f.Cause, f.Task

@@ -85,6 +85,9 @@ func (r *Reader) currentDetail(spec core.RunSpec) *types.StatusDetail {
 	e.AddPrecedingChanges()
 
 	d.Diagnosis, d.DisplacedDiagnosis, d.Notes = e.Diagnosis, displaced, e.Notes
+	if note := r.describeRecentlyUndone(spec); note != "" {
+		d.Notes = append(d.Notes, note)
+	}
 	d.RolledBackTask = e.RolledBackTask
 	d.Versions = r.countVersions(spec)
 	if d.Diagnosis != nil {

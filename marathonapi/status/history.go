@@ -196,7 +196,8 @@ func (h *historyBuilder) addUnlistedVersions(id core.PathID, isListed map[core.T
 
 		c := core.SpecChange{ID: id, From: versions[max(n-1, 0)].SpecVersion(), To: v.SpecVersion()}
 		h.add(c.To, func() types.HistoryEvent {
-			e := types.HistoryEvent{ChangeInfo: types.NewChangeInfo(c.To, v.SpecVersionInfo().By), Text: describeOldestVersion(v).Of(string(id))}
+			e := types.HistoryEvent{ChangeInfo: types.NewChangeInfo(c.To, v.SpecVersionInfo().By)}
+			e.Text = describeOldestVersion(v).Of(string(id))
 			if n > 0 {
 				e.Text, e.Fields = h.describeSpecChange(c), h.configDifferences(c)
 			}

@@ -9,7 +9,6 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 )
 
@@ -35,7 +34,7 @@ func (r *Reader) plannedApp(e Effect, from core.RunSpec, available, step int) ty
 	// A kill has the current definition as its target, which an earlier rollback may have created.
 	isNewVersion := from != nil && e.To != nil && from.SpecVersion() != e.To.SpecVersion()
 	if isNewVersion && e.To.SpecVersionInfo().RestoredFrom != 0 {
-		app.Undoes = explain.FindUndoneChanges(r.View.SpecVersions(e.ID), e.To)
+		app.Undoes = findUndoneChanges(r.View.SpecVersions(e.ID), e.To)
 	}
 	return app
 }

@@ -152,10 +152,6 @@ func (r *Reader) diagnosisOf(e *explain.Explanation) *core.Diagnosis {
 	return e.Diagnosis
 }
 
-func changedBy(at core.Timestamp, by core.Author) types.ChangeInfo {
-	return types.NewChangeInfo(at, by)
-}
-
 func notFound(message string) error { return &core.Error{Kind: core.NotFound, Message: message} }
 
 func badRequest(message string) error { return &core.Error{Kind: core.BadRequest, Message: message} }

@@ -176,7 +176,7 @@ func (l *releaseLog) versionEvent(n int) types.HistoryEvent {
 		e.Text = "ended the failed restart, which left nothing to restore"
 	} else if restored := v.SpecVersionInfo().RestoredFrom; restored != 0 {
 		e.Restores = format.VersionNumber(restored)
-		e.Undoes = explain.FindUndoneChanges(l.versions, v)
+		e.Undoes = findUndoneChanges(l.versions, v)
 	}
 	return e
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"net/url"
 	"slices"
 	"strings"
 
@@ -79,6 +80,7 @@ func (w *changeWatcher) awaitRollback(cause *Error) error {
 			w.commandf("deployment list"))
 	}
 
+	w.printUndoneChanges()
 	if w.failedRestart != "" {
 		return cause.withHint("The restart of %s was stopped. %s Details: %s", w.failedRestart, types.RestartWarning,
 			w.commandf("why %s", w.failedRestart))
@@ -98,4 +100,24 @@ func (w *changeWatcher) awaitRollback(cause *Error) error {
 			"Details: %s", w.commandf("deployment show %s", shortID(w.deployment)))
 	}
 	return cause.withHint("The change was rolled back. Details: %s", w.commandf("history %s", w.ids()[0]))
+}
+
+// printUndoneChanges names the changes that the rollback has undone in each app where it undid more than the user's own change.
+// A colleague's change is lost too if it had not proved to work yet.
+func (w *changeWatcher) printUndoneChanges() {
+	d, err := w.backend.getDeployment(w.rollbackID, "")
+	if err != nil {
+		return // The hint that follows leads to the same facts.
+	}
+
+	for _, step := range d.Steps {
+		list, err := getAs[types.ReleaseList](w.backend, urlPath("/v2/status/releases", step.Spec), url.Values{"limit": {"1"}})
+		if err != nil || len(list.Rows) == 0 || list.Rows[0].Deployment != w.rollbackID {
+			continue
+		}
+
+		if undone := list.Rows[0].Undoes; len(undone.Changes) > 1 || undone.IsPartial {
+			w.log.printLine("The rollback of %s has undone %s.", step.Spec, undone)
+		}
+	}
 }

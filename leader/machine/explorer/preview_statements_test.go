@@ -149,7 +149,8 @@ func TestPreviewStatements(t *testing.T) {
 		{"too many instances", scenario{}, nil, send(scale(20_001)), []string{"Starts 19,999 instances", estimate, `"unchecked":["/db"]`}},
 		{"too many apps", scenario{}, nil, send(apiRequest{"POST", "/v2/changes?", manyApps}), []string{"Starts 501 instances", estimate}},
 		{"too much effort", scenario{agentCount: 25, room: 60}, []apiRequest{deployRequest("/web", 1200, oneByOne)},
-			send(changeRequest("restart", "/web", "")), []string{"Replaces 1,200 instances", "keeping at least 1,200", estimate, "!untouched"}},
+			send(changeRequest("restart", "/web", "")),
+			[]string{"Replaces 1,200 instances", "keeping at least 1,200", estimate, "!untouched"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRun(&c.scenario)

@@ -91,7 +91,9 @@ func (r *run) checkOutcomes(a *app, rows []types.HistoryEvent) (faults []string)
 		}
 
 		next := rows[n-1]
-		isWithdrawn := slices.ContainsFunc(r.rollbacks, func(s core.RunSpec) bool { return s.SpecID() == a.id && s.SpecVersion() == next.Stamp })
+		isWithdrawn := slices.ContainsFunc(r.rollbacks, func(s core.RunSpec) bool {
+			return s.SpecID() == a.id && s.SpecVersion() == next.Stamp
+		})
 		if isWithdrawn && (e.Cause == "" || !slices.Contains([]types.Outcome{types.OutcomeFailed, types.OutcomeRolledBack}, e.Outcome)) {
 			report(e, "was withdrawn, but does not say why")
 		}

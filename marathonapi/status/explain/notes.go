@@ -221,11 +221,7 @@ func (s *situation) describeRestoredVersion() string {
 	}
 
 	info := first.SpecVersionInfo()
-	text := fmt.Sprintf("the current version, %s, restores %s", format.VersionNumber(info.Number), format.VersionNumber(info.RestoredFrom))
-	if undone := FindUndoneChanges(s.view.SpecVersions(s.Spec), first).String(); undone != "" {
-		text += ", which undoes " + undone
-	}
-	return text
+	return fmt.Sprintf("the current version, %s, restores %s", format.VersionNumber(info.Number), format.VersionNumber(info.RestoredFrom))
 }
 
 // noteOrphans reports the spec's own orphaned volumes. If the spec lacks resources, it also reports those of other specs

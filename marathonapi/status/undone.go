@@ -1,4 +1,4 @@
-package explain
+package status
 
 import (
 	"cmp"
@@ -7,15 +7,35 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/definitions/specdiff"
+	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/types"
 )
 
-// FindUndoneChanges returns the changes that a rollback undoes. The versions are those of its app or pod, oldest first, and need not
+// describeRecentlyUndone returns a sentence with the changes of a spec that a recent automatic rollback has undone, or "".
+func (r *Reader) describeRecentlyUndone(spec core.RunSpec) string {
+	d, wasRolledBack := explain.RecentRollback(r.View, spec, r.Now)
+	if !wasRolledBack {
+		return ""
+	}
+
+	rollback, isStored := r.View.SpecAt(spec.SpecID(), d.Failure.RestoredAt)
+	if !isStored || rollback.SpecVersionInfo().RestoredFrom == 0 {
+		return ""
+	}
+
+	undone := findUndoneChanges(r.View.SpecVersions(spec.SpecID()), rollback).String()
+	if undone == "" {
+		return ""
+	}
+	return "The rollback has undone " + undone + "."
+}
+
+// findUndoneChanges returns the changes that a rollback undoes. The versions are those of its app or pod, oldest first, and need not
 // include the rollback.
 //
 // It follows each field that the rollback changes back to the version that last had the restored value. A change that an earlier
 // rollback has undone is therefore not named again, and neither is a scaling whose count the rollback keeps.
-func FindUndoneChanges(versions []core.RunSpec, rollback core.RunSpec) (undone types.UndoneChanges) {
+func findUndoneChanges(versions []core.RunSpec, rollback core.RunSpec) (undone types.UndoneChanges) {
 	end, _ := slices.BinarySearchFunc(versions, rollback.SpecVersion(), func(v core.RunSpec, at core.Timestamp) int {
 		return cmp.Compare(v.SpecVersion(), at)
 	})
