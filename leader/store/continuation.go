@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"stadion/core"
@@ -20,7 +21,28 @@ func continueAfterRestore(ctx context.Context, restored, current map[string][]by
 	if err != nil { // A restore is the remedy for a state that cannot be loaded, so it must not depend on that state.
 		currentState = state.New()
 	}
-	return rewriteState(ctx, restored, func(st *state.State) { st.ContinueAfterRecovery(&currentState.View, now) })
+	return rewriteState(ctx, restored, func(st *state.State) {
+		st.ContinueAfterRecovery(&currentState.View, now)
+		forgetReservedSizes(st)
+	})
+}
+
+// forgetReservedSizes makes the leader measure the resized reservations again. A reservation may have shrunk since the backup, and
+// an upgrade that trusted the stored size would stop a database that has no room to restart.
+func forgetReservedSizes(st *state.State) {
+	for _, i := range slices.Collect(st.Instances()) {
+		if i.Reservation == nil || i.Reservation.Size == nil {
+			continue
+		}
+
+		reservation := *i.Reservation
+		reservation.Size = nil
+		reservation.IsResizing = true
+
+		unmeasured := i.Clone()
+		unmeasured.Reservation = &reservation
+		st.PutInstance(unmeasured)
+	}
 }
 
 // rewriteState loads the state in the keys of a backup, changes it and returns the resulting keys.
