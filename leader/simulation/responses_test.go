@@ -81,9 +81,17 @@ func isAboutResponses(reason string) bool { return strings.Contains(reason, " re
 // that fail every request. They pass their checks, but provide no capacity.
 func isStoppedForResponses(l *server, id core.PathID, victims []*core.Instance) bool {
 	now := l.m.State()
-	failed, hasFailed := now.FailedDeploymentOf(id)
-	hasJustFailed := hasFailed && l.history.prev.Release(id) != nil
-	if !hasJustFailed || !isAboutResponses(failed.Failure) {
+
+	// A failed deployment stays listed only for Marathon's clients, so the reason of a native one is in the history.
+	reason := ""
+	if failed, isListed := now.FailedDeploymentOf(id); isListed {
+		reason = failed.Failure
+	} else if current, exists := now.Spec(id); exists {
+		if ended, isRolledBack := now.LastRolledBack(current); isRolledBack {
+			reason = ended.Reason
+		}
+	}
+	if l.history.prev.Release(id) == nil || !isAboutResponses(reason) {
 		return false
 	}
 
