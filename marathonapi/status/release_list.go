@@ -72,13 +72,17 @@ func (r *Reader) newReleaseLog(id core.PathID, versions []core.RunSpec) *release
 		}
 	}
 
+	// A deployment also lists the apps whose work it only takes over. They get no version from it.
+	isChange := func(c core.SpecChange, version core.Timestamp) bool { return c.To == version || c.HasRemoved() }
 	if d, isRunning := r.View.DeploymentOf(id); isRunning {
-		_, log.changed[d.ID] = d.ChangeOf(id)
+		c, isListed := d.ChangeOf(id)
+		log.changed[d.ID] = isListed && isChange(c, d.Version)
 	}
 
 	ended := slices.Collect(r.View.EndedDeploymentsOf(id))
 	for _, d := range ended {
-		log.changed[d.ID] = true
+		c, _ := d.ChangeOf(id)
+		log.changed[d.ID] = isChange(c, d.Version)
 	}
 	for _, d := range slices.Backward(ended) {
 		log.addDeployment(d)
@@ -131,7 +135,7 @@ func (l *releaseLog) wasUndone(d *core.EndedDeployment) bool {
 		return true
 	}
 
-	// The same version also begins the deployments of the apps that continue, but gives them no new definition.
+	// An automatic rollback names the version that it has created. That of a user is known only by its deployment.
 	if f := d.Failure; f != nil && f.Spec != l.id {
 		if _, isRestored := l.View.SpecAt(l.id, f.RestoredAt); isRestored {
 			return true

@@ -19,12 +19,18 @@ func TestReleaseListMatchesTasks(t *testing.T) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			length := 1
-			if s.hasWeb || slices.Contains([]string{"protected", "protected-resident", "routes"}, s.name) {
+			if s.hasWeb || slices.Contains([]string{"protected", "protected-resident", "halting", "routes"}, s.name) {
 				length = 2
 			}
 
+			// The second sequence cancels a deployment whose rollback has nothing to change.
+			todo := [][]string{nil}
+			if s.name == "canary" {
+				todo = append(todo, []string{"good", "original", "cancel"})
+			}
+
 			var faults []string
-			for todo := [][]string{nil}; len(todo) > 0; todo = todo[1:] {
+			for ; len(todo) > 0; todo = todo[1:] {
 				r := newRun(&s)
 				if !r.play(todo[0]) || r.violation != nil {
 					continue
@@ -112,9 +118,19 @@ func (r *run) checkOutcomes(a *app, rows []types.HistoryEvent) (faults []string)
 		}
 	}
 
+	newest := rows[0]
+	isHalted := newest.Outcome == types.OutcomeHalted
+	if a.isHalted() && !isHalted && newest.Outcome != types.OutcomeStopped {
+		report(newest, "has ended halfway, but does not say so")
+	}
+	if isHalted && (newest.Cause == "" || newest.FailedTask == "" || newest.Steps == nil) {
+		report(newest, "is halted without a cause, a task or steps")
+	}
+
 	isProven := a.workingSince != 0 && r.now > a.workingSince+provenAfterMs && r.isConverged()
-	if isProven && rows[0].Outcome != types.OutcomeLive {
-		report(rows[0], "works, but is not live")
+	isStoppedRestart := a.isRestart && newest.Outcome == types.OutcomeStopped // The tasks of both versions have the same command.
+	if isProven && newest.Outcome != types.OutcomeLive && !isStoppedRestart {
+		report(newest, "works, but is not live")
 	}
 	return faults
 }
