@@ -30,11 +30,11 @@ func TestVariablesAndPruning(t *testing.T) {
 
 	s.run("stadion deploy old.json", 0)
 	for range 2 { // The second run leaves the deletion to the waiting release.
-		s.run(deploy+" --var 'cmd=sleep 998' --canary 1 --yes", 0, "Did not prune /shop/b")
+		s.run(deploy+" --var 'cmd=sleep 998' --canary 1 --yes", 0, "/shop/b.* will be deleted when the release of /shop/web")
 		s.run("stadion list", 0, "/shop/old")
 	}
 	s.run("stadion promote /shop/web --steady 0s", 0)
-	s.run("stadion list", 0, "!/shop/old")
+	s.run("stadion list; stadion job list", 0, "!/shop/old", "No jobs")
 	s.run("stadion rollback /shop --steady 0s", 0)
 	s.run("stadion list", 0, "/shop/old")
 }
@@ -50,7 +50,7 @@ func TestPruningReplacesDeploymentsOfObsoleteApps(t *testing.T) {
 	s.run("stadion cluster api PUT /v2/apps alone.json; stadion cluster api PUT /v2/apps shared.json", 0)
 
 	s.run("stadion deploy web.json --prune /shop --dry-run", 0, "Creates /shop/web.* then deletes .*/shop/alone")
-	s.run("stadion deploy web.json --prune /shop --yes", 0, "/shop/shared is not pruned.* /blog/web")
+	s.run("stadion deploy web.json --prune /shop --yes", 0, "/shop/shared is not pruned.* other apps")
 	s.run("stadion list", 0, "/shop/web", "/shop/shared", "!/shop/alone")
 	s.run("stadion cluster api /v2/deployments", 0, "/blog/web")
 

@@ -75,6 +75,10 @@ func (w *world) changeJobs() {
 	w.change("POST /v2/releases/progress", object{"jobs": []string{"metronome/shop.api"}, "withInstances": true,
 		"parts": []object{{"ids": []string{"/shop", "/shop/web", "/shop/failing", "/shop/sick", "/shop/pod"}}}})
 	w.change("POST /v2/releases/jobs", object{"definitions": []object{w.job("shop.api", sleep)}, "version": now})
+	release := object{"definitions": []object{w.idleApp("/shop/released")}, "jobs": []object{w.job("shop.released", sleep)}}
+	w.change("POST /v2/releases?dryRun=true", release)
+	w.change("GET /v2/releases", nil)
+	w.change("GET /v2/releases/"+w.find(w.change("POST /v2/releases", release), `"version":"([^"]+)"`), nil)
 	w.change("POST "+anyJob+"/runs/"+w.find(w.change("POST "+anyJob+"/runs", object{}), firstID)+"/stop", nil)
 	w.change("POST "+anyJob+"/pause", nil)
 	w.change("POST /v1/jobs", w.job("shop.new", sleep))

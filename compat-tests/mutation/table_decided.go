@@ -54,7 +54,7 @@ var decided = []mutation{
 	{"let changes overtake a running deployment", "locks", "leader/machine/tree_update.go",
 		"if len(blocking) > 0 {", "if len(blocking) > 100 {", []string{machine}},
 	{"let a clock that goes back stamp versions", "F4 I18", "leader/machine/tree_update.go",
-		"return max(m.now, m.state.TreeVersion()+1)", "return m.now", []string{machine, simulation}},
+		"return max(m.now, m.state.TreeVersion()+1, m.state.LastReleaseVersion()+1)", "return m.now", []string{machine, simulation}},
 	{"believe stamps of the future", "F4", "leader/machine/machine.go",
 		"if !hasTimeAfter(i, m.now) {", "if !hasTimeAfter(i, m.now) || m.now > 0 {", []string{machine, simulation}},
 	{"count unreachable time from when we heard of it", "D-18", "leader/machine/unreachable.go",

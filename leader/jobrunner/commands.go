@@ -31,14 +31,10 @@ type JobChange struct {
 	Counters core.JobCounters // initial counters of new jobs
 	Resume   bool             // set if a user is resuming the jobs in Put, even if they are not paused
 	IsPause  bool             // set if the change only pauses or resumes the jobs, which keeps their pending definitions
-	// Release is set if the jobs in Put are saved only once that release has succeeded. IsRollback is set if they are the
-	// definitions before their last release.
-	Release    *Release
+	// IsRollback is set if the jobs in Put are the definitions before their last release.
 	IsRollback bool
 	// IsRestoration is set if the jobs in Put have been deleted and return with their counters.
 	IsRestoration bool
-	// DeletedWith is set if the job in Remove is deleted as a member of a group.
-	DeletedWith core.DeletedGroup
 
 	By core.Author // recorded for the deletion of a job; the other changes have their authors in core.Job.Edits
 }
@@ -128,9 +124,8 @@ func (edit EditJobs) apply(jr *Runner) (any, error) {
 	}
 
 	for _, j := range change.Put {
-		if jr.exceedsJobLimit(j.Key, &change) {
-			return nil, conflictError("The limit of %d jobs has been reached. Delete the jobs that are no longer needed.",
-				jr.cfg.MaxJobs)
+		if jr.exceedsJobLimit(j.Key) {
+			return nil, jobLimitError(jr.cfg.MaxJobs)
 		}
 	}
 	if err := jr.budget.AdmitJobChange(change); err != nil {
@@ -146,9 +141,19 @@ func (edit EditJobs) apply(jr *Runner) (any, error) {
 		jr.applyEdit(j, &change)
 	}
 	if change.Remove != nil {
-		jr.deleteJob(change.Remove.Key, change.By, change.DeletedWith)
+		jr.deleteJob(change.Remove.Key, change.By, core.DeletedGroup{})
 	}
 	return change, nil
+}
+
+// exceedsJobLimit reports whether storing a job would add one beyond the limit.
+func (jr *Runner) exceedsJobLimit(key core.JobKey) bool {
+	_, exists := jr.state.Job(key)
+	return !exists && jr.state.JobTotals().Jobs >= jr.cfg.MaxJobs
+}
+
+func jobLimitError(limit int) error {
+	return conflictError("The limit of %d jobs has been reached. Delete the jobs that are no longer needed.", limit)
 }
 
 // putJob creates or updates one job of a change. It stores no new version if the job is unchanged.
@@ -191,10 +196,13 @@ func (jr *Runner) putJob(j core.Job, change *JobChange) {
 // Restore replaces all jobs with those of a backup, and forgets their releases. The caller must have checked that the budget has
 // room for the jobs.
 func (jr *Runner) Restore(backup *state.View, by core.Author) {
+	for _, version := range slices.Sorted(maps.Keys(jr.releases.byVersion)) {
+		jr.failRelease(jr.releases.byVersion[version], "", "a backup was restored")
+	}
+
 	for _, r := range slices.Collect(jr.state.JobReleases()) {
 		if forgotten := (core.JobRelease{Key: r.Key, Deleted: r.Deleted}); forgotten != *r {
 			jr.state.PutJobRelease(forgotten)
-			jr.leaveWait(r.Key)
 		}
 	}
 

@@ -1,6 +1,22 @@
 package jobrunner
 
-import "stadion/core"
+import (
+	"slices"
+
+	"stadion/core"
+	"stadion/core/state"
+)
+
+// Dependents returns a job's children and the workflows that run the job in a step.
+func Dependents(v *state.View, key core.JobKey) []core.JobKey {
+	list := v.Children(key)
+	for e := range v.Jobs(core.Workflows) {
+		if slices.Contains(e.Prerequisites(), key) {
+			list = append(list, e.Key)
+		}
+	}
+	return list
+}
 
 // deleteJob removes a job at a user's request. Unless it is the temporary job of a one-off command, the deletion is added to the
 // history, and the definition is kept for a rollback. The argument with is zero if the job is deleted on its own.
@@ -24,8 +40,8 @@ func (jr *Runner) removeJob(key core.JobKey) {
 	}
 
 	jr.publishJob(core.JobDeleted, key, core.JobEvent{Definition: e.Definition})
+	jr.discardStaged(key, "the job was deleted")
 	jr.state.RemoveJob(key)
-	jr.leaveWait(key)
 	jr.scheduler.SettleJobAt(key, 0)
 	jr.evictable.remove(key)
 }

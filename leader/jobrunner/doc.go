@@ -16,6 +16,9 @@ instance like any other, and reports the end of each launch. The run then finish
 The run of a workflow creates further runs for the elements of its steps (workflows.go). Package workflows decides when a
 step may start and what its result is.
 
+A release is one request with apps, jobs and deletions. The runner stores its record and stages its jobs (releases.go,
+staging.go). When the apps are stable, it saves the jobs and carries out the deletions (release_finish.go).
+
 A deleted job can be restored for a while (deletion.go). After a recovery, no work that may have been done is repeated
 (recovery.go).
 

@@ -53,6 +53,8 @@ func (jr *Runner) trimHistory(key core.JobKey) {
 
 // SettleHistory uses the remaining space in the batch to delete finished runs in excess of HistoryTotal, and expired definitions.
 func (jr *Runner) SettleHistory() {
+	jr.storeReleases()
+	jr.expireReleases()
 	jr.expireDeletedJobs()
 
 	for jr.state.HasRemovedRuns() && jr.batchLimit.HasCapacity() {

@@ -8,19 +8,13 @@ import (
 	"stadion/core/state"
 )
 
-// settleJob saves the pending definition of a job if it may, starts the runs that are due, and trims the history. It deletes an
-// expired one-off job.
+// settleJob starts the runs that are due, and trims the history. It deletes an expired one-off job.
 func (jr *Runner) settleJob(key core.JobKey) {
-	recheckAt := jr.settlePending(key)
 	if _, ok := jr.state.Job(key); ok {
 		jr.runSchedule(key)
 		jr.startIfParentsSucceeded(key)
 		jr.trimHistory(key)
 		jr.expireOneOff(key)
-	}
-
-	if recheckAt != 0 {
-		jr.scheduler.SettleJobBy(key, recheckAt)
 	}
 }
 

@@ -1,219 +1,262 @@
 package jobrunner
 
+// This file accepts releases. The machine has checked and stored their apps and pods in the same batch. release_finish.go completes
+// the releases, and staging.go keeps the definitions that wait for them.
+
 import (
-	"reflect"
+	"cmp"
+	"maps"
 	"slices"
 
 	"stadion/core"
+	"stadion/core/state"
+	"stadion/leader/observed"
 )
 
-// prerequisiteRetryMs is how long a pending job waits before it checks again whether a pending parent has been saved.
-const prerequisiteRetryMs = 200
-
-// Release names the release of apps and pods to which a change of jobs belongs.
+// Release is the part of a request that its change of the tree does not describe. The API has decoded and authorized it on a snapshot.
 type Release struct {
-	Version core.Timestamp   // the version of the tree, or the time of the deployment if it has changed only jobs
-	Awaits  []core.ConfigRef // see observed.AwaitedConfigs
+	Action core.ReleaseAction
+	By     core.Author
+	// Specs lists the apps and pods that the request defines. The machine sets it if the request changes the tree.
+	Specs []core.PathID
+	// DeployedAt is set if an earlier request has deployed Specs, and is the version of that request.
+	DeployedAt core.Timestamp
+
+	HealthySeconds *int // see core.ReleaseRecord
+	Force          bool // see core.ReleaseRecord
+	IgnoresNewApps bool // the jobs do not wait for the apps and pods that the request creates
+
+	// Jobs holds one change for each job, with prerequisites first. Only the changes of a deployment wait for the apps.
+	Jobs      []JobChange
+	Discards  []core.JobKey // the jobs that lose their staged definitions
+	Spares    []string      // the IDs and job keys that other releases must no longer delete
+	Deletions []core.ReleaseDeletion
+	Seen      map[core.JobKey]Stamp // the jobs on which the request is based
 }
 
-// DiscardPending discards the pending definition of a job, if there is one. It has no result.
-type DiscardPending struct {
-	Job    core.JobKey
-	Reason string
+// ErrOutdated is the error for a release that another change has overtaken. The caller may build the release again.
+var ErrOutdated = &core.Error{Kind: core.Conflict,
+	Message: "Other requests keep changing the same apps or jobs. Nothing was changed. Try again."}
+
+// Stamp identifies the stored and the staged definition of a job. It is zero if there is neither.
+type Stamp struct {
+	version core.Timestamp
+	staged  *core.PendingJob
 }
 
-func (c DiscardPending) apply(jr *Runner) (any, error) {
-	jr.discardPending(c.Job, c.Reason)
-	return nil, nil
+// StampOf returns the current stamp of a job.
+func StampOf(v *state.View, key core.JobKey) Stamp {
+	return Stamp{version: versionOf(v, key), staged: v.JobRelease(key).Staged}
 }
 
-// IsEdited reports whether a job in a JobChange differs from its stored version. The API records each difference as an edit.
-func IsEdited(j, stored *core.Job) bool { return !reflect.DeepEqual(j.Edits, stored.Edits) }
-
-// applyEdit stores one job of a change. A definition that belongs to a release becomes pending first.
-func (jr *Runner) applyEdit(j *core.Job, change *JobChange) {
-	if deleted, isDeleted := jr.state.DeletedJob(j.Key); isDeleted && change.IsRestoration {
-		jr.reviveJob(j, deleted.State)
-		jr.chargeJobToUser(j.Key)
-		return
+// Version returns the time at which the job was last saved or staged. A request to delete the job names this time.
+func (s Stamp) Version() core.Timestamp {
+	if s.staged == nil {
+		return s.version
 	}
-
-	stored, exists := jr.state.Job(j.Key)
-	if change.Release != nil && (!exists || IsEdited(j, stored.Job)) {
-		jr.holdJob(j, change)
-		return
-	}
-
-	before := jr.state.JobRelease(j.Key)
-	r := before
-	switch {
-	case change.IsRollback: // The record stays, so that a repeated request does not undo an earlier release.
-	case change.Release != nil: // The user has deployed the current definition again.
-		r.Pending, r.Discarded = nil, ""
-	case r.Pending == nil:
-	case change.IsPause:
-		r.Pending = withPauseOf(*r.Pending, j)
-	default:
-		r.Pending, r.Discarded = nil, "the job was changed in the meantime"
-	}
-	if r != before {
-		jr.state.PutJobRelease(r)
-		jr.leaveWait(j.Key)
-	}
-
-	jr.putJob(*j, change)
-	jr.chargeJobToUser(j.Key)
-	if r.Pending != nil { // putJob has replaced the job's timer.
-		jr.dirtyJobs.Add(j.Key)
-	}
+	return max(s.version, s.staged.Record)
 }
 
-// withPauseOf returns a pending definition that keeps the effect of pausing or resuming the job.
-func withPauseOf(p core.PendingJob, paused *core.Job) *core.PendingJob {
-	j := *p.Job
-	j.Paused = paused.Paused
-	j.Edits = slices.Concat(j.Edits[:1], paused.Edits)
-	p.Job = &j
-	return &p
-}
-
-// holdJob makes a definition pending, and saves it at once if it has nothing to wait for.
-func (jr *Runner) holdJob(j *core.Job, change *JobChange) {
-	p := &core.PendingJob{
-		Job:      j,
-		Counters: change.Counters,
-		Scope:    jr.budget.RequestScope(),
-		Awaits:   change.Release.Awaits,
-	}
-
-	// A repeated deployment joins the release that is still in progress.
-	for _, config := range p.Awaits {
-		p.Version = max(p.Version, config.ConfigChange)
-	}
-	if p.Version == 0 {
-		p.Version = change.Release.Version
-	}
-
-	r := jr.state.JobRelease(j.Key)
-	r.Pending, r.Discarded = p, ""
-	jr.state.PutJobRelease(r)
-
-	jr.settleWaits() // Specs may have changed since the last Settle.
-	jr.settlePending(j.Key)
-	jr.dirtyJobs.Add(j.Key)
-}
-
-// settlePending saves or discards the pending definition of a job once its release has a result. No other function saves such a
-// definition. It returns the time at which it must be called again even if no app changes, or 0.
-func (jr *Runner) settlePending(key core.JobKey) (recheckAt core.Timestamp) {
-	p := jr.state.JobRelease(key).Pending
-	if p == nil {
-		return 0
-	}
-
-	wait, rejection := jr.awaitRelease(key, p.Awaits)
-	if wait != nil {
-		return wait.recheckAt
-	}
-	if rejection != "" {
-		jr.discardPending(key, rejection)
-		return 0
-	}
-
-	// Other jobs may have changed since the definition was checked.
-	for _, other := range p.Job.Prerequisites() {
-		if _, exists := jr.state.Job(other); exists {
-			continue
-		}
-		if jr.state.JobRelease(other).Pending != nil && !jr.waitsForItself(p.Job) {
-			return jr.now() + prerequisiteRetryMs
-		}
-		jr.discardPending(key, "it needs the job "+string(other.ID())+", which does not exist")
-		return 0
-	}
-
-	_, exists := jr.state.Job(key)
-	switch {
-	case jr.state.IsOwnAncestor(p.Job):
-		jr.discardPending(key, "the job would depend on itself")
-	case !exists && jr.state.JobTotals().Jobs >= jr.cfg.MaxJobs:
-		jr.discardPending(key, "the limit on the number of jobs has been reached")
-	default:
-		jr.savePending(p)
+// versionOf returns the version of a stored job, or 0 if it does not exist.
+func versionOf(v *state.View, key core.JobKey) core.Timestamp {
+	if e, exists := v.Job(key); exists {
+		return e.Version
 	}
 	return 0
 }
 
-// waitsForItself reports whether a pending definition is part of a cycle of jobs that wait for each other's creation.
-func (jr *Runner) waitsForItself(j *core.Job) bool {
-	seen := map[core.JobKey]bool{}
-	for queue := slices.Clone(j.Prerequisites()); len(queue) > 0; queue = queue[1:] {
-		key := queue[0]
-		if p := jr.pendingCreation(key); p != nil && !seen[key] {
-			seen[key] = true
-			queue = append(queue, p.Job.Prerequisites()...)
+// Check returns an error if the jobs of a release have changed since it was built, or if it would exceed the limit on jobs.
+func (r *Release) Check(v *state.View, maxJobs int) error {
+	for key, stamp := range r.Seen {
+		if StampOf(v, key) != stamp {
+			return ErrOutdated
 		}
 	}
-	return seen[j.Key]
-}
 
-// pendingCreation returns the pending definition of a job that does not exist yet, or nil.
-func (jr *Runner) pendingCreation(key core.JobKey) *core.PendingJob {
-	if _, exists := jr.state.Job(key); exists {
+	created := map[core.JobKey]bool{}
+	for _, change := range r.Jobs {
+		if key := change.Put[0].Key; versionOf(v, key) == 0 {
+			created[key] = true
+		}
+	}
+	if len(created) == 0 {
 		return nil
 	}
-	return jr.state.JobRelease(key).Pending
+
+	// The limit includes the jobs that other releases are going to create.
+	for other := range v.JobReleases() {
+		if other.Staged != nil && other.Staged.Replaces == 0 {
+			created[other.Key] = true
+		}
+	}
+	if v.JobTotals().Jobs+len(created) > maxJobs {
+		return jobLimitError(maxJobs)
+	}
+	return nil
 }
 
-// exceedsJobLimit reports whether a change would add a job beyond the limit. For a release, the limit includes the jobs that
-// wait for their creation.
-func (jr *Runner) exceedsJobLimit(key core.JobKey, change *JobChange) bool {
-	if _, exists := jr.state.Job(key); exists {
-		return false
+// Stages reports whether one of the release's changes waits for the apps, instead of being applied at once.
+func (r *Release) Stages(v *state.View, change *JobChange) bool {
+	stored, exists := v.Job(change.Put[0].Key)
+	return r.Action == core.ReleaseDeploy && (!exists || IsEdited(change.Put[0], stored.Job))
+}
+
+// Accept stores a release under the given version. It cannot fail, so the caller must have called Release.Check and checked the
+// budget. The argument changes holds the release's changes of apps and pods. A release without any effect gets no record.
+func (jr *Runner) Accept(r *Release, version core.Timestamp, changes []core.SpecChange) {
+	record := &core.ReleaseRecord{
+		Version:        version,
+		Action:         r.Action,
+		By:             r.By,
+		Phase:          core.PhaseOpen,
+		HealthySeconds: r.HealthySeconds,
+		Force:          r.Force,
+		Specs:          slices.Compact(slices.Sorted(slices.Values(r.Specs))),
+		Deletions:      slices.Clone(r.Deletions),
+	}
+	if r.Action == core.ReleaseDeploy {
+		record.Awaits = jr.findAwaited(r, record, changes)
 	}
 
-	count := jr.state.JobTotals().Jobs
-	if change.Release != nil {
-		for r := range jr.state.JobReleases() {
-			if r.Pending != nil && r.Key != key && jr.pendingCreation(r.Key) != nil {
-				count++
+	for _, key := range r.Discards {
+		jr.discardStaged(key, reasonRolledBack)
+	}
+	for _, name := range r.Spares {
+		jr.cancelDeletion(name, reasonRolledBack)
+	}
+	jr.acceptJobs(r, record)
+	jr.acceptDeletions(record)
+
+	if len(changes)+len(record.Jobs)+len(record.Deletions) > 0 {
+		record.Group = commonGroup(record)
+		jr.state.PutReleaseRecord(record)
+		jr.openRelease(record)
+	}
+}
+
+// findAwaited returns the apps and pods that must be stable before the release finishes, sorted by ID.
+func (jr *Runner) findAwaited(r *Release, record *core.ReleaseRecord, changes []core.SpecChange) []core.AwaitedSpec {
+	awaited := map[core.PathID]core.AwaitedSpec{}
+	for _, a := range observed.AwaitedSpecs(&jr.state.View, record.Specs, cmp.Or(r.DeployedAt, record.Version)) {
+		awaited[a.ID] = a
+	}
+
+	// A new app may be the successor of a deleted one, so a deletion waits for it, even if an earlier request has created it.
+	hasDeletions := len(r.Deletions) > 0
+	for _, c := range changes {
+		if c.From == 0 && r.IgnoresNewApps && !hasDeletions {
+			delete(awaited, c.ID)
+		}
+	}
+	for _, id := range record.Specs {
+		spec, exists := jr.state.Spec(id)
+		if _, isDeploying := jr.state.DeploymentOf(id); hasDeletions && exists && isDeploying && !jr.state.Stable(id).Covers(spec) {
+			awaited[id] = observed.Await(&jr.state.View, core.ConfigRefOf(spec))
+		}
+	}
+
+	// A job cannot be saved before a prerequisite that another release has yet to create.
+	isOwn := map[core.JobKey]bool{}
+	others := map[core.Timestamp]bool{}
+	for _, change := range r.Jobs {
+		isOwn[change.Put[0].Key] = true
+		for _, key := range change.Put[0].Prerequisites() {
+			if staged := jr.state.JobRelease(key).Staged; staged != nil && staged.Replaces == 0 && !isOwn[key] {
+				others[staged.Record] = true
 			}
 		}
 	}
-	return count >= jr.cfg.MaxJobs
+	for _, version := range slices.Sorted(maps.Keys(others)) {
+		if other, exists := jr.state.ReleaseRecord(version); exists && other.Phase == core.PhaseOpen {
+			for _, a := range other.Awaits {
+				awaited[a.ID] = cmp.Or(awaited[a.ID], a)
+			}
+		}
+	}
+
+	return slices.SortedFunc(maps.Values(awaited), func(a, b core.AwaitedSpec) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// savePending replaces a job with its pending definition, and keeps the replaced definition for a rollback.
-func (jr *Runner) savePending(p *core.PendingJob) {
-	j := *p.Job
-	j.Edits = slices.Clone(j.Edits)
-	j.Edits[0].At = jr.now()
-
-	r := core.JobRelease{Key: j.Key, Version: p.Version}
-	if stored, exists := jr.state.Job(j.Key); exists {
-		r.Previous = new(*stored.Job)
-		r.Previous.Edits = nil
+// acceptJobs stages or applies the changes of jobs, and lists those that have an effect in the record.
+func (jr *Runner) acceptJobs(r *Release, record *core.ReleaseRecord) {
+	// A repeated deployment joins the release that is still in progress, so that one rollback undoes both.
+	var partOf core.Timestamp
+	for _, a := range record.Awaits {
+		partOf = max(partOf, a.Config)
 	}
-	jr.state.PutJobRelease(r)
+	partOf = cmp.Or(partOf, r.DeployedAt, record.Version)
 
-	jr.putJob(j, &JobChange{Counters: p.Counters})
-	if p.Scope != core.WholeTree {
-		jr.updateJobState(j.Key, func(progress *core.JobState) { progress.Scope = p.Scope })
+	for _, change := range r.Jobs {
+		j := change.Put[0]
+		if r.Stages(&jr.state.View, &change) {
+			jr.stage(&core.PendingJob{Job: j, Counters: change.Counters, Scope: jr.budget.RequestScope(), Version: partOf,
+				Record: record.Version, Replaces: versionOf(&jr.state.View, j.Key)})
+			record.Jobs = append(record.Jobs, j.Key)
+			continue
+		}
+
+		if r.Action == core.ReleaseDeploy { // The user has deployed the current definition again.
+			jr.discardStaged(j.Key, reasonReplaced)
+			jr.setStaged(j.Key, nil, "")
+		} else {
+			record.Jobs = append(record.Jobs, j.Key)
+		}
+
+		// The API has checked each earlier definition on its own, but those of different releases can contradict each other.
+		if change.IsRollback && jr.wouldDependOnItself(j) {
+			record.Skipped = withReason(record.Skipped, string(j.Key), reasonCycle)
+			continue
+		}
+		jr.applyEdit(j, &change)
 	}
 }
 
-// discardPending drops the pending definition of a job. The reason completes the sentence "It was discarded, because".
-func (jr *Runner) discardPending(key core.JobKey, reason string) {
-	r := jr.state.JobRelease(key)
-	if r.Pending == nil {
-		return
+// acceptDeletions drops the staged definitions of the jobs that a release deletes, or they would bring the jobs back.
+func (jr *Runner) acceptDeletions(record *core.ReleaseRecord) {
+	for n, d := range record.Deletions {
+		if d.Job == "" {
+			continue
+		}
+
+		if version := StampOf(&jr.state.View, d.Job).Version(); version != 0 && version != d.Version {
+			record.Skipped = withReason(record.Skipped, d.Name(), reasonChanged)
+			continue
+		}
+		jr.discardStaged(d.Job, "a later release deletes the job")
+		record.Deletions[n].Version = versionOf(&jr.state.View, d.Job)
+	}
+}
+
+// withReason adds an entry to a value of core.ReleaseRecord.Skipped, which may be nil.
+func withReason(skipped map[string]string, name, reason string) map[string]string {
+	if skipped == nil {
+		skipped = map[string]string{}
+	}
+	skipped[name] = reason
+	return skipped
+}
+
+// commonGroup returns the smallest group that contains all members of a record.
+func commonGroup(r *core.ReleaseRecord) (group core.PathID) {
+	include := func(id core.PathID) {
+		group = cmp.Or(group, id.Parent())
+		for group != core.Root && !id.IsBelow(group) {
+			group = group.Parent()
+		}
 	}
 
-	jr.leaveWait(key)
-	r.Pending = nil
-	if _, exists := jr.state.Job(key); exists { // Nothing would delete the record of a job that was never created.
-		r.Discarded = reason
+	for _, id := range r.Specs {
+		include(id)
 	}
-	jr.state.PutJobRelease(r)
-	jr.scheduler.Log(false, key.Path(), "the pending definition of job %s is discarded: %s", key.ID(), reason)
+	for _, key := range r.Jobs {
+		include(key.ID())
+	}
+	for _, d := range r.Deletions {
+		if d.Job == "" {
+			include(d.ID)
+		} else {
+			include(d.Job.ID())
+		}
+	}
+	return cmp.Or(group, core.Root)
 }

@@ -61,6 +61,11 @@ type Scheduler interface {
 	// SettleRunBy schedules a call of MarkRunDirty, unless a call is already scheduled for an earlier time. A time of 0
 	// cancels the scheduled call.
 	SettleRunBy(run core.PathID, at core.Timestamp)
+	// SettleReleaseBy schedules a call of MarkReleaseDirty, unless a call is already scheduled for an earlier time.
+	SettleReleaseBy(version string, at core.Timestamp)
+
+	// RemoveSpecs deletes apps and pods, even if that cancels deployments. It returns the ID of the new deployment.
+	RemoveSpecs(ids []core.PathID, by core.Author) (string, error)
 
 	// PutInstance stores a new instance and adds it to the launch queue.
 	PutInstance(i *core.Instance)
@@ -88,7 +93,7 @@ type Runner struct {
 
 	dirtyJobs ordered.Queue[core.JobKey] // jobs that Settle has to reconcile
 	dirtyRuns ordered.Queue[core.PathID] // runs that Settle has to reconcile
-	waits     releaseWaits
+	releases  releaseIndex
 	evictable evictionQueue // jobs that have a finished run that Config.HistoryTotal may evict
 }
 
@@ -104,7 +109,7 @@ func New(cfg Config, role string, loaded *state.State, batchLimit *state.BatchLi
 		random:     random,
 		scheduler:  scheduler,
 		budget:     budget,
-		waits:      newReleaseWaits(),
+		releases:   newReleaseIndex(),
 		evictable:  newEvictionQueue(),
 	}
 }
@@ -141,11 +146,7 @@ func (jr *Runner) BeginTerm(unreadable map[core.InstanceID]bool) {
 		jr.state.PutJobState(key, core.JobState{HandledUntil: jr.now(), StartedTick: jr.tick()})
 	}
 
-	for r := range jr.state.JobReleases() {
-		if r.Pending != nil {
-			jr.dirtyJobs.Add(r.Key)
-		}
-	}
+	jr.resumeReleases()
 	for r := range jr.state.LiveRunsBelow(core.Root) {
 		jr.dirtyRuns.Add(r.Path())
 	}
@@ -169,10 +170,10 @@ func (jr *Runner) MarkJobDirty(key core.JobKey) { jr.dirtyJobs.Add(key) }
 // MarkRunDirty queues the run with the given path for reconciliation in the next Settle.
 func (jr *Runner) MarkRunDirty(path core.PathID) { jr.dirtyRuns.Add(path) }
 
-// Settle reconciles the queued runs and then the queued jobs. It is called before offers are matched, so that no
-// run is launched after its deadline.
+// Settle advances the releases, and reconciles the queued runs and then the queued jobs.
+// It is called before offers are matched, so that no run is launched after its deadline.
 func (jr *Runner) Settle() {
-	jr.settleWaits()
+	jr.settleReleases()
 
 	for {
 		switch {

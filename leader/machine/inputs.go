@@ -2,6 +2,7 @@ package machine
 
 import (
 	"stadion/core"
+	"stadion/leader/jobrunner"
 	"stadion/leader/observed"
 	"stadion/offers"
 )
@@ -87,6 +88,8 @@ type UpdateTree struct {
 	Change core.Change
 	Rebase func(core.Tree) (core.Change, error)
 	Origin *RequestOrigin // nil if no event should be published for the request
+	// Release is the rest of the request, which is accepted or rejected together with the change. It may be nil.
+	Release *jobrunner.Release
 }
 
 // RequestOrigin describes the API request for api_post_event and the pod events.

@@ -40,6 +40,7 @@ type Machine struct {
 	heirs              map[core.PathID]bool // inheritance.go: specs that may have inherited instances
 	pendingWipes       []pendingWipe        // kills.go: replies that wait for instances to terminate
 	unfinishedRequests []Request            // jobs.go: deletions of jobs that continue in the next batch
+	releaseReplies     []releaseReply       // release_records.go: replies that wait for the jobs of a release
 	loggedTaskIDs      map[core.TaskID]bool // task_status.go: unparsable task IDs that have been logged
 	rolesSweptAt       core.Timestamp       // roles.go: time of the last check for unused roles
 
@@ -157,6 +158,7 @@ func (m *Machine) Settle(now core.Timestamp, b *Batch) {
 	m.settleCountdowns() // this batch may have confirmed a master or ended safe mode
 	m.heldKills.scheduleWakeup()
 	m.settleWipes()
+	m.settleReleaseReplies()
 	m.jobs.SettleHistory()
 	m.budget.reclaimHistory()
 	if m.specs.dirty.Len() > 0 { // a launch has changed a spec after it was reconciled
@@ -370,6 +372,8 @@ func (m *Machine) handleRequest(r Request) {
 	// Jobs
 	case JobCommand:
 		m.applyJobCommand(r, c)
+	case ReleaseJobs:
+		m.releaseJobs(r.ID, c.Release)
 	case SetJobEngines:
 		m.reply(r.ID, nil, m.handleSetJobEngines(c))
 

@@ -5,10 +5,11 @@ import (
 
 	"stadion/core"
 	"stadion/deployments"
+	"stadion/leader/observed"
 )
 
 // stableAfterMs is how long one instance of a plain version must work for the version to be stable.
-const stableAfterMs = 10000
+const stableAfterMs = observed.TrialMs
 
 // advanceStable makes the current definition of a spec stable if it has worked. No other function does that. The isDelivered
 // argument is set if a deployment has just brought up all instances. That ends a release, and proves its candidate if it

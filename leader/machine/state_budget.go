@@ -164,14 +164,15 @@ func (b *budgetKeeper) AdmitRequest(growth, written int) error {
 	return b.admitDemand(b.scope, storageDemand{growth: growth, written: written, percent: requestPercent})
 }
 
-// admitTreeChange returns an error if a change of the tree does not fit into the budget or the store. Deletions and
-// automatic rollbacks are always admitted.
-func (b *budgetKeeper) admitTreeChange(ch core.Change, u *deployments.Update, plan *core.Deployment, scope core.Scope) error {
+// admitTreeChange returns the demand of a change of the tree, and an error if it does not fit into the budget or the store.
+// Deletions and automatic rollbacks are always admitted.
+func (b *budgetKeeper) admitTreeChange(ch core.Change, u *deployments.Update, plan *core.Deployment,
+	scope core.Scope) (storageDemand, error) {
 	onlyRemoves := len(ch.Put)+len(ch.PutGroups)+len(ch.Restart) == 0 && ch.Move == nil
 	storesNothing := len(u.Specs)+len(u.Groups) == 0
 	isAutomatic := ch.By.Client == core.ClientServer
 	if onlyRemoves || storesNothing || isAutomatic {
-		return nil
+		return storageDemand{}, nil
 	}
 
 	// The plan's size is counted twice, because the root version stores the same list of changes.
@@ -194,7 +195,7 @@ func (b *budgetKeeper) admitTreeChange(ch core.Change, u *deployments.Update, pl
 	if scalesDown || undoesChange || isOperatorOverride {
 		d.percent = recoveryPercent
 	}
-	return b.admitDemand(scope, d)
+	return d, b.admitDemand(scope, d)
 }
 
 // AdmitJobChange returns an error if a change of job definitions does not fit into the budget or the store. Deletions are
@@ -203,13 +204,17 @@ func (b *budgetKeeper) AdmitJobChange(change jobrunner.JobChange) error {
 	if change.Remove != nil || len(change.Put) == 0 {
 		return nil
 	}
+	return b.admitDemand(b.scope, b.jobDemand(change, false))
+}
 
+// jobDemand returns the storage that a change of job definitions needs. A staged change keeps the definitions that it replaces.
+func (b *budgetKeeper) jobDemand(change jobrunner.JobChange, isStaged bool) storageDemand {
 	d := storageDemand{percent: requestPercent}
 	replaced := 0
 	for _, j := range change.Put {
 		d.written += state.RowSize(j)
 		e, exists := b.state.Job(j.Key)
-		if exists && change.Release != nil && jobrunner.IsEdited(j, e.Job) {
+		if exists && isStaged {
 			// The stored definition is kept for a rollback, and replaces the one that was kept before.
 			replaced += state.RowSize(new(b.state.JobRelease(j.Key)))
 		} else if exists {
@@ -223,7 +228,7 @@ func (b *budgetKeeper) AdmitJobChange(change jobrunner.JobChange) error {
 	if d.growth == 0 {
 		d.percent = recoveryPercent
 	}
-	return b.admitDemand(b.scope, d)
+	return d
 }
 
 // RequestScope returns the scope of the user whose request is being handled.

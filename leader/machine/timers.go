@@ -46,6 +46,7 @@ const (
 	timerJob                                   // a job's next scheduled time has come; key: job key
 	timerRun                                   // a run's delay, deadline or timeout has passed; key: run path
 	timerReclaim                               // the next pass of reclaimHistory may start
+	timerReleaseRecord                         // an app of a release has worked for long enough; key: version of the record
 )
 
 type timer struct {
@@ -213,6 +214,8 @@ func (m *Machine) onTimer(t timer) {
 		m.volumes.onOrphanTimer(core.InstanceID(t.key))
 	case timerJob:
 		m.markJobDirty(core.JobKey(t.key))
+	case timerReleaseRecord:
+		m.jobs.MarkReleaseDirty(t.key)
 	case timerRun:
 		m.jobs.MarkRunDirty(core.PathID(t.key))
 	case timerGC:

@@ -33,24 +33,39 @@ func (m *Machine) updateTree(id uint64, c UpdateTree) {
 		ch = rebased
 	}
 
+	if c.Release != nil {
+		if err := m.releaseTree(id, ch, c.Origin, *c.Release); err != nil {
+			m.reply(id, nil, err)
+		}
+		return
+	}
+
 	result, err := m.applyChange(ch, c.Origin, rollback{})
+	if err == nil {
+		m.cancelDeletions(ch)
+	}
 	m.reply(id, result, err)
 }
 
 // applyChange stores a change of the tree and starts its deployment, both in the same batch. On an error it changes
 // nothing.
 func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rollback) (UpdateResult, error) {
-	groupID := cmp.Or(ch.GroupID, core.Root)
 	ch.Owner = m.budget.newOwner(ch)
 
 	admitted, err := m.admitChange(ch, reverts)
 	if err != nil {
-		m.publishFailedChange(groupID, err.Error())
+		m.publishFailedChange(cmp.Or(ch.GroupID, core.Root), err.Error())
 		return UpdateResult{}, err
 	}
+	return m.storeChange(ch, admitted, origin, reverts), nil
+}
+
+// storeChange stores an admitted change and starts its deployment.
+func (m *Machine) storeChange(ch core.Change, admitted admittedChange, origin *RequestOrigin, reverts rollback) UpdateResult {
+	groupID := cmp.Or(ch.GroupID, core.Root)
 	update, d := admitted.WithoutDeferred(), admitted.deployment
 
-	// Nothing can fail from here on. The deployments that Marathon would have finished succeed, even if the change is forced.
+	// The deployments that Marathon would have finished succeed, even if the change is forced.
 	for _, id := range admitted.givingWay {
 		if other, isRunning := m.state.Deployment(id); isRunning {
 			m.finishEarly(other)
@@ -94,7 +109,7 @@ func (m *Machine) applyChange(ch core.Change, origin *RequestOrigin, reverts rol
 		m.completeIdleActions(started.ID)
 		m.advanceDeployment(started.ID)
 	}
-	return result, nil
+	return result
 }
 
 // stopRequestedInstances stops the instances that a kill-and-scale request names, unless a scale action of its deployment will do
@@ -118,6 +133,7 @@ type admittedChange struct {
 	preparedChange
 	deployment *core.Deployment
 	payer      payer
+	demand     storageDemand
 	joinedID   string   // the running deployment that carries out the change instead of a new one, or ""
 	givingWay  []string // the running deployments that succeed early instead of blocking the change
 }
@@ -157,11 +173,13 @@ func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange,
 	if err := deployments.CheckRenames(&m.state.View, ch, update); err != nil {
 		return admittedChange{}, err
 	}
-	if err := m.budget.admitTreeChange(ch, update, d, payer.scope); err != nil {
+
+	demand, err := m.budget.admitTreeChange(ch, update, d, payer.scope)
+	if err != nil {
 		return admittedChange{}, err
 	}
 
-	return admittedChange{preparedChange: prepared, deployment: d, payer: payer, joinedID: joinedID, givingWay: givingWay}, nil
+	return admittedChange{preparedChange: prepared, deployment: d, payer: payer, demand: demand, joinedID: joinedID, givingWay: givingWay}, nil
 }
 
 // recordPriorCounts sets PriorCount in the restart actions of an update.
@@ -220,7 +238,9 @@ func createsOnly(ch core.Change, u *deployments.Update) bool {
 }
 
 // nextVersion returns the version of the next change. Versions increase even if the clock goes back.
-func (m *Machine) nextVersion() core.Timestamp { return max(m.now, m.state.TreeVersion()+1) }
+func (m *Machine) nextVersion() core.Timestamp {
+	return max(m.now, m.state.TreeVersion()+1, m.state.LastReleaseVersion()+1)
+}
 
 func (m *Machine) publishFailedChange(group core.PathID, reason string) {
 	m.publish("group_change_failed", "", core.GroupChanged{GroupID: group, Version: m.nextVersion(), Reason: reason})

@@ -1,15 +1,19 @@
 package observed
 
 import (
+	"slices"
+
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/deployments"
 )
 
-// AwaitedConfigs returns the configurations for which a job has to wait, if it is deployed together with the given apps and pods in
-// the given version of the tree. These are the configurations of that version, and those of unfinished earlier releases. For
-// example, a job that is deployed with a new /web keeps its old definition until that version of /web is stable.
-func AwaitedConfigs(v *state.View, ids []core.PathID, version core.Timestamp) (awaited []core.ConfigRef) {
+// TrialMs is how long one instance of a version without a healthy time must work for the version to be stable.
+const TrialMs = 10000
+
+// AwaitedSpecs returns the configurations for which a release has to wait, if it has deployed the given apps and pods in the given
+// version of the tree. These are the configurations of that version, and those of unfinished earlier releases.
+func AwaitedSpecs(v *state.View, ids []core.PathID, version core.Timestamp) (awaited []core.AwaitedSpec) {
 	for _, id := range ids {
 		var deployed core.RunSpec
 		for _, spec := range v.SpecVersions(id) {
@@ -21,50 +25,108 @@ func AwaitedConfigs(v *state.View, ids []core.PathID, version core.Timestamp) (a
 			continue
 		}
 
-		// An unchanged app that has never worked is not being released, so it must not hold up the job.
+		// An unchanged app that has never worked is not being released, so it must not hold up the jobs.
 		config := core.ConfigRefOf(deployed)
 		stable := v.Stable(id)
 		isUnfinished := stable.Stable != 0 && !stable.Covers(deployed)
 		if config.ConfigChange == version || isUnfinished || v.Release(id) != nil {
-			awaited = append(awaited, config)
+			awaited = append(awaited, Await(v, config))
 		}
 	}
 	return awaited
 }
 
-// JobVerdict says whether a pending definition of a job may be saved. It may if the verdict is zero.
-type JobVerdict struct {
-	Rejection string         // why the definition must be discarded
-	WaitsFor  []core.PathID  // the apps and pods that are not stable yet
-	RecheckAt core.Timestamp // the latest future core.StableVersions.TrialEndsAt among them, or 0
+// Await returns a configuration together with the stable version that it replaces.
+func Await(v *state.View, config core.ConfigRef) core.AwaitedSpec {
+	stable := v.Stable(config.Spec)
+	a := core.AwaitedSpec{ID: config.Spec, Config: config.ConfigChange, Baseline: stable.Stable}
+	if a.Baseline >= a.Config {
+		a.Baseline = stable.Previous
+	}
+	return a
 }
 
-// JudgePendingJob returns the verdict on a pending definition of a job that awaits the given configurations.
-func JudgePendingJob(v *state.View, awaits []core.ConfigRef, now core.Timestamp) (verdict JobVerdict) {
-	for _, config := range awaits {
-		id := config.Spec
-		current, exists := v.Spec(id)
-		if !exists {
-			return JobVerdict{Rejection: string(id) + " was deleted"}
-		}
+// AwaitVerdict is the state of an awaited app or pod. It is zero if the release need not wait for it any longer.
+type AwaitVerdict struct {
+	Rejection string // why the release has failed
+	IsWaiting bool
+	RecheckAt core.Timestamp // the end of the wait unless an instance fails, or 0 if time alone does not end it
+}
 
-		// A restart changes the ConfigRef although the definition stays the same, so it must not discard the job's definition.
-		deployed, isStored := v.SpecAt(id, config.ConfigChange)
-		if core.ConfigRefOf(current) != config && (!isStored || !deployments.HasSameConfig(deployed, current)) {
-			return JobVerdict{Rejection: "the release of " + string(id) + " was rolled back or replaced"}
-		}
+// JudgeAwaited returns the state of an app or pod that a release awaits.
+func JudgeAwaited(v *state.View, r *core.ReleaseRecord, a core.AwaitedSpec, now core.Timestamp) AwaitVerdict {
+	current, exists := v.Spec(a.ID)
+	if !exists || current.SpecVersionInfo().RecreatedAt > a.Config {
+		return AwaitVerdict{Rejection: string(a.ID) + " was deleted"}
+	}
 
-		stable := v.Stable(id)
-		hasNothingToProve := isStored && deployed.InstanceCount() == 0
-		isProven := stable.Covers(current) && stable.TrialEndsAt <= now
-		if v.Release(id) == nil && (isProven || hasNothingToProve) {
-			continue
-		}
+	isEdited := current.SpecVersionInfo().LastConfigChangeAt != a.Config
+	if isEdited && slices.ContainsFunc(v.SpecVersions(a.ID), func(s core.RunSpec) bool { return Withdraws(v, a, s) }) {
+		return AwaitVerdict{Rejection: "the release of " + string(a.ID) + " was rolled back"}
+	}
+	if v.Release(a.ID) != nil {
+		return AwaitVerdict{IsWaiting: true}
+	}
 
-		verdict.WaitsFor = append(verdict.WaitsFor, id)
-		if stable.TrialEndsAt > now {
-			verdict.RecheckAt = max(verdict.RecheckAt, stable.TrialEndsAt)
+	// A version that was deployed without instances has nothing to prove. One that was suspended later has proven nothing.
+	deployed, isStored := v.SpecAt(a.ID, current.SpecVersionInfo().LastConfigChangeAt)
+	if isStored && deployed.InstanceCount() == 0 {
+		return AwaitVerdict{}
+	}
+
+	stable := v.Stable(a.ID)
+	if !stable.Covers(current) {
+		return AwaitVerdict{IsWaiting: true}
+	}
+
+	provenAt := stable.TrialEndsAt
+	if provenAt != 0 && r.HealthySeconds != nil {
+		provenAt += core.Timestamp(1000**r.HealthySeconds - TrialMs)
+	}
+	if provenAt > now {
+		return AwaitVerdict{IsWaiting: true, RecheckAt: provenAt}
+	}
+	return AwaitVerdict{}
+}
+
+// Withdraws reports whether a version of an app or pod goes back behind an awaited configuration. Any other later configuration is
+// a correction, which takes the place of the awaited one.
+func Withdraws(v *state.View, a core.AwaitedSpec, later core.RunSpec) bool {
+	info := later.SpecVersionInfo()
+	if info.LastConfigChangeAt <= a.Config {
+		return false
+	}
+
+	deployed, isStored := v.SpecAt(a.ID, a.Config)
+	if isStored && deployments.HasSameConfig(deployed, later) {
+		return false
+	}
+	if info.RestoredFrom != 0 && (!isStored || info.RestoredFrom < deployed.SpecVersionInfo().Number) {
+		return true
+	}
+
+	// Users also go back by deploying the earlier file again.
+	baseline, hasBaseline := v.SpecAt(a.ID, a.Baseline)
+	return hasBaseline && deployments.HasSameConfig(baseline, later)
+}
+
+// WaitsFor returns the apps and pods for which a release is waiting.
+func WaitsFor(v *state.View, r *core.ReleaseRecord, now core.Timestamp) (ids []core.PathID) {
+	if r.Phase != core.PhaseOpen {
+		return nil
+	}
+
+	for _, a := range r.Awaits {
+		if JudgeAwaited(v, r, a, now).IsWaiting {
+			ids = append(ids, a.ID)
 		}
 	}
-	return verdict
+	return ids
+}
+
+// IsWorking reports whether an app or pod runs a stable version, or needs no instances. A running instance is not enough, because
+// a crashing version runs part of the time.
+func IsWorking(v *state.View, spec core.RunSpec) bool {
+	id := spec.SpecID()
+	return spec.InstanceCount() == 0 || (v.Stable(id).Covers(spec) && v.Counts(id).Running > 0)
 }

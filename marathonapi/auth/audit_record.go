@@ -16,8 +16,9 @@ import (
 // These constants limit the size of one audit record. They are needed because a single change can affect a group with
 // 10,000 apps.
 const (
-	maxEntries    = 100                     // number of specs that are logged in detail
-	maxValueBytes = specdiff.MaxLoggedBytes // maximum size of one field's value in bytes
+	maxEntries        = 100                     // number of specs that are logged in detail
+	maxReleaseEntries = 100_000                 // the same for an accepted release, whose record continues on further lines
+	maxValueBytes     = specdiff.MaxLoggedBytes // maximum size of one field's value in bytes
 )
 
 // DefaultMask matches the names of the labels and options whose values are kept out of audit records. The values of variables
@@ -52,10 +53,11 @@ type AuditRecord struct {
 	call      string // API request that was made on behalf of a web UI form
 	rejection error  // why authentication failed
 
-	mu       sync.Mutex
-	entries  []Entry
-	omitted  int
-	deferred []func()
+	mu        sync.Mutex
+	entries   []Entry
+	omitted   int
+	isRelease bool // see MarkRelease
+	deferred  []func()
 }
 
 // Defer registers a function that adds the entries to the record. Collect calls it after the response has been sent.
@@ -93,7 +95,22 @@ func (r *AuditRecord) HasCapacity() bool {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.entries) < maxEntries
+	return !r.isFull()
+}
+
+func (r *AuditRecord) isFull() bool {
+	return len(r.entries) >= maxReleaseEntries || (len(r.entries) >= maxEntries && !r.isRelease)
+}
+
+// MarkRelease raises the limit on entries, so that the log names every member of an accepted release. A rejected request keeps the
+// lower limit, or any user could fill the disk.
+func (r *AuditRecord) MarkRelease() {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.isRelease = true
 }
 
 // Add adds an entry. It hides the values of variables, files and credentials, and truncates long values.
@@ -118,7 +135,7 @@ func (r *AuditRecord) Add(e Entry) {
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.entries) >= maxEntries {
+	if r.isFull() {
 		r.omitted++
 		return
 	}

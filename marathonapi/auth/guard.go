@@ -293,14 +293,21 @@ func (g *Guard) writeAudit(r *http.Request, sender Identity, status int, deploym
 	}
 
 	entries, omitted := record.Collect()
-	if len(entries) > 0 {
-		fields = append(fields, zap.Reflect("changes", entries))
-	}
 	if omitted > 0 {
 		fields = append(fields, zap.Int("moreChanges", omitted))
 	}
+	if len(entries) == 0 {
+		g.Audit.Info("change", fields...)
+	}
 
-	g.Audit.Info("change", fields...)
+	// Each further line repeats the fields of the request, so that a filter for a user or a path finds all of them.
+	for n, part := range slices.Collect(slices.Chunk(entries, maxEntries)) {
+		line := append(slices.Clone(fields), zap.Reflect("changes", part))
+		if n > 0 {
+			line = append(line, zap.Int("continued", n))
+		}
+		g.Audit.Info("change", line...)
+	}
 }
 
 // truncateUnverified shortens a value that an anonymous client controls, so that such clients cannot quickly fill the

@@ -9,11 +9,11 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
-	"stadion/core/state"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/auth/access"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/definitions/specdiff"
+	"stadion/marathonapi/jobs/dialect"
 	"stadion/marathonapi/types"
 )
 
@@ -22,8 +22,7 @@ import (
 type Builder struct {
 	types.Change
 	Request access.Request
-	// AdmitJob returns an error if a job that a rollback would restore must not be stored.
-	AdmitJob func(*state.View, *core.Job) error
+	Jobs    *dialect.Call // checks the changes of jobs
 
 	members      memberChanges      // set for the verbs delete and rollback
 	Precondition types.Precondition // applies to each app and pod of the verbs deploy and scale

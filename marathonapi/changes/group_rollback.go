@@ -169,6 +169,7 @@ func (c *Builder) planGroupRollback(group core.PathID) error {
 		c.planJobRollback(r, versions)
 	}
 	c.keepNeededJobs()
+	c.sparePendingDeletions(group, versions)
 	if err := c.planRestorations(deletions, versions); err != nil {
 		return err
 	}
@@ -187,7 +188,7 @@ func (c *Builder) planGroupRollback(group core.PathID) error {
 // deployment, so state.View.DeletedGroup does not see it. New jobs do not count, because users redeploy the jobs of a deleted group.
 func hasJobReleaseAfter(jobs []*core.JobRelease, version core.Timestamp) bool {
 	return slices.ContainsFunc(jobs, func(r *core.JobRelease) bool {
-		return (r.Previous != nil && r.Version > version) || (r.Pending != nil && r.Pending.Version > version)
+		return (r.Previous != nil && r.Version > version) || (r.Staged != nil && r.Staged.Version > version)
 	})
 }
 
@@ -228,8 +229,8 @@ func (c *Builder) selectReleases(group core.PathID, specs []specRelease, jobs []
 	for _, r := range jobs {
 		latest = max(latest, r.Version)
 		hasWayBack[r.Version] = hasWayBack[r.Version] || r.Previous != nil
-		if r.Pending != nil {
-			unfinished = append(unfinished, r.Pending.Version)
+		if r.Staged != nil {
+			unfinished = append(unfinished, r.Staged.Version)
 		}
 	}
 	for _, d := range deletions {
@@ -301,7 +302,7 @@ func countBeforeReleases(v *state.View, current core.RunSpec, releases []core.Ti
 
 func (c *Builder) planJobRollback(r *core.JobRelease, versions []core.Timestamp) {
 	m := &c.members
-	if r.Pending != nil && slices.Contains(versions, r.Pending.Version) {
+	if r.Staged != nil && slices.Contains(versions, r.Staged.Version) {
 		m.discardedJobs = append(m.discardedJobs, r.Key)
 	}
 
@@ -321,16 +322,44 @@ func (c *Builder) planJobRollback(r *core.JobRelease, versions []core.Timestamp)
 	}
 }
 
-// keepNeededJobs keeps a rollback from deleting the new jobs on which the jobs of other users have come to depend.
-func (c *Builder) keepNeededJobs() {
-	m := &c.members
-	isForeign := func(key core.JobKey) bool { return !c.Request.Actor.AllowedOnJob(auth.Update, key.Path()) }
-	isNeeded := func(key core.JobKey) bool { return isForeign(key) || slices.Contains(m.neededJobs, key) }
+// sparePendingDeletions cancels the deletions that the undone releases have postponed. Such a release does not fail by itself if
+// the rollback keeps its new apps.
+func (c *Builder) sparePendingDeletions(group core.PathID, versions []core.Timestamp) {
+	for r := range c.Request.Snap.UnfinishedReleases() {
+		isUndone := func(a core.AwaitedSpec) bool { return slices.Contains(versions, a.Config) }
+		if !slices.ContainsFunc(r.Awaits, isUndone) {
+			continue
+		}
 
-	for _, key := range sortDependentsFirst(&c.Request.Snap.View, m.deletedJobs) {
-		if slices.ContainsFunc(dialect.Dependents(&c.Request.Snap.View, key), isNeeded) {
-			m.neededJobs = append(m.neededJobs, key)
+		for _, d := range r.Deletions {
+			isSpec := d.Job == "" && d.ID.IsBelow(group) && c.Request.Actor.Allowed(auth.Update, d.ID) && !c.Request.Snap.AwaitsRemoval(d.ID)
+			isJob := d.Job != "" && d.Job.ID().IsBelow(group) && c.Jobs.Allowed(auth.Update, d.Job)
+			if (isSpec || isJob) && r.Skipped[d.Name()] == "" {
+				c.members.spared = append(c.members.spared, d.Name())
+			}
 		}
 	}
-	m.deletedJobs = slices.DeleteFunc(m.deletedJobs, func(key core.JobKey) bool { return slices.Contains(m.neededJobs, key) })
+}
+
+// keepNeededJobs keeps a rollback from deleting the new jobs on which other jobs have come to depend.
+func (c *Builder) keepNeededJobs() {
+	view, m := &c.Request.Snap.View, &c.members
+	isDeleted := map[core.JobKey]bool{}
+	for _, key := range m.deletedJobs {
+		isDeleted[key] = true
+	}
+
+	for _, key := range sortDependentsFirst(view, m.deletedJobs) {
+		stillNeedsJob := func(other core.JobKey) bool {
+			if slices.Contains(m.restoredJobs, other) {
+				return slices.Contains(jobBeforeRelease(view, other).Prerequisites(), key)
+			}
+			return !isDeleted[other]
+		}
+		if slices.ContainsFunc(dialect.BlockingDependents(view, c.Request.Actor, key), stillNeedsJob) {
+			m.neededJobs = append(m.neededJobs, key)
+			isDeleted[key] = false
+		}
+	}
+	m.deletedJobs = slices.DeleteFunc(m.deletedJobs, func(key core.JobKey) bool { return !isDeleted[key] })
 }

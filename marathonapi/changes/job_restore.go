@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/jobs/dialect"
 )
 
@@ -37,14 +38,14 @@ func (c *Builder) planJobRestorations(jobs []*core.Job) (errs []error) {
 		m.returningJobs = map[core.JobKey]*core.Job{}
 	}
 
-	for _, j := range sortPrerequisitesFirst(jobs) {
+	for _, j := range jobrunner.SortPrerequisitesFirst(jobs) {
 		if m.returningJobs[j.Key] != nil {
 			continue
 		}
 
 		err := dialect.CheckRestoration(view, c.Request.Actor, j, m.returningJobs)
 		if err == nil {
-			err = c.AdmitJob(view, j)
+			err = c.Jobs.Admit(view, j)
 		}
 		if err != nil {
 			errs = append(errs, err)
@@ -55,31 +56,4 @@ func (c *Builder) planJobRestorations(jobs []*core.Job) (errs []error) {
 		m.recreatedJobs = append(m.recreatedJobs, j.Key)
 	}
 	return errs
-}
-
-// sortPrerequisitesFirst returns jobs in an order in which they can be created.
-func sortPrerequisitesFirst(jobs []*core.Job) (sorted []*core.Job) {
-	remaining := map[core.JobKey]*core.Job{}
-	for _, j := range jobs {
-		remaining[j.Key] = j
-	}
-
-	var visit func(core.JobKey)
-	visit = func(key core.JobKey) {
-		j := remaining[key]
-		if j == nil {
-			return
-		}
-
-		delete(remaining, key)
-		for _, other := range j.Prerequisites() {
-			visit(other)
-		}
-		sorted = append(sorted, j)
-	}
-
-	for _, j := range jobs {
-		visit(j.Key)
-	}
-	return sorted
 }

@@ -2,18 +2,16 @@ package changes
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"net/http"
+	"maps"
 	"slices"
-	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/jobs/dialect"
 )
 
@@ -40,8 +38,10 @@ type memberChanges struct {
 	lostJobs      []core.JobKey // deleted jobs whose definitions are no longer stored
 	recreatedJobs []core.JobKey // deleted jobs that return, with their prerequisites first
 
+	spared []string // the IDs and job keys whose postponed deletions are canceled
+
 	returningJobs map[core.JobKey]*core.Job   // the definitions of recreatedJobs
-	jobObstacles  []string                    // the reasons why other deleted jobs of a group cannot return
+	jobObstacles  []string                    // the reasons why other jobs of a group cannot return
 	groupOfJob    map[core.JobKey]core.PathID // the group in the request with which a job is deleted
 }
 
@@ -59,7 +59,7 @@ func (m *memberChanges) describe(v *state.View) (sentences []string) {
 	add("Discards the pending change of %s.", m.discardedJobs)
 	add("Rolls back %s.", m.restoredJobs)
 	add("Restores %s, but not the past runs.", m.recreatedJobs)
-	add("Keeps %s, which the release has created and which jobs that you may not change depend on.", m.neededJobs)
+	add("Keeps %s, which the release has created and which other jobs depend on.", m.neededJobs)
 	add("Pauses %s, which the release has created and which you may not delete.", m.pausedJobs)
 	add("Deletes %s, including all active and past runs.", m.deletedJobs)
 	add("Does not roll back %s, which the same release has changed. The rollback of a group includes its jobs.", m.keptJobs)
@@ -113,7 +113,7 @@ func (c *Builder) planJobDeletion() error {
 			isDeleted[job.Key] = true
 		}
 		for r := range view.JobReleases() {
-			if r.Pending != nil && r.Key.ID().IsBelow(id) && !isDeleted[r.Key] {
+			if r.Staged != nil && r.Key.ID().IsBelow(id) && !isDeleted[r.Key] {
 				c.members.discardedJobs = append(c.members.discardedJobs, r.Key)
 			}
 		}
@@ -152,48 +152,107 @@ func (c *Builder) dependentError(dependent, key core.JobKey) error {
 	return core.Errorf(core.Conflict, "%s depends on %s. %s", subject, name, remedy)
 }
 
-// ChangeJobs applies the planned changes of jobs. It continues after an error, because the apps have already been changed.
-// The version is that of the changed tree, and forward sends a request to the API of a job's dialect.
-func (c *Builder) ChangeJobs(call *dialect.Call, version core.Timestamp,
-	forward func(call *dialect.Call, method, target string, body []byte) error) error {
-	var failures []string
-	apply := func(keys []core.JobKey, change func(core.JobKey) error) {
-		for _, key := range keys {
-			if err := change(key); err != nil && !errors.Is(err, jobrunner.ErrJobNotFound) {
-				failures = append(failures, fmt.Sprintf("%s: %v", key.ID(), err))
+// PlanJobs returns the effects that deleting or rolling back groups has on jobs, or nil if there are none. Call it after Plan.
+func (c *Builder) PlanJobs() (*jobrunner.Release, error) {
+	view, m := &c.Request.Snap.View, &c.members
+	r := &jobrunner.Release{Action: core.ReleaseRollback, By: c.Jobs.Author, Discards: m.discardedJobs, Spares: m.spared}
+	if c.Verb == "delete" {
+		r.Action = core.ReleaseDelete
+	}
+
+	// A job that the server's rules reject now must not keep the apps from being rolled back.
+	add := func(keys []core.JobKey, change func(core.JobKey) jobrunner.JobChange) []core.JobKey {
+		return slices.DeleteFunc(keys, func(key core.JobKey) bool {
+			checked, err := c.Jobs.Check(change(key), false)
+			if err != nil {
+				m.jobObstacles = append(m.jobObstacles, fmt.Sprintf("Cannot restore %s: %s", view.JobName(key), format.Sentence(err.Error())))
+				return true
+			}
+			r.Jobs = append(r.Jobs, checked)
+			return false
+		})
+	}
+	rollBack := func(key core.JobKey) jobrunner.JobChange {
+		return jobrunner.JobChange{Put: []*core.Job{jobBeforeRelease(view, key)}, IsRollback: true}
+	}
+	m.recreatedJobs = add(m.recreatedJobs, func(key core.JobKey) jobrunner.JobChange {
+		return jobrunner.JobChange{Put: []*core.Job{m.returningJobs[key]}, IsRestoration: true}
+	})
+	m.restoredJobs = add(m.restoredJobs, rollBack)
+	m.pausedJobs = add(m.pausedJobs, rollBack)
+
+	for _, key := range sortDependentsFirst(view, m.deletedJobs) {
+		version := jobrunner.StampOf(view, key).Version()
+		r.Deletions = append(r.Deletions, core.ReleaseDeletion{Job: key, Version: version, With: m.groupOfJob[key]})
+	}
+	if err := c.planHeirs(r); err != nil {
+		return nil, err
+	}
+
+	if len(r.Jobs)+len(r.Deletions)+len(r.Discards)+len(r.Spares) == 0 {
+		return nil, nil
+	}
+	r.Seen = stampsOf(view, r)
+	return r, nil
+}
+
+// planHeirs adds the remaining children of deleted Chronos jobs to a release, because they inherit the triggers.
+func (c *Builder) planHeirs(r *jobrunner.Release) error {
+	view := &c.Request.Snap.View
+	isHandled := stampsOf(view, r)
+	heirs := map[core.JobKey]*core.Job{}
+
+	// Dependents come first, so an heir passes through a whole chain of deleted jobs.
+	for _, d := range r.Deletions {
+		if d.Job.Dialect() != core.Chronos {
+			continue
+		}
+
+		for _, key := range view.Children(d.Job) {
+			if _, isChanged := isHandled[key]; !isChanged && heirs[key] == nil {
+				child, _ := view.Job(key)
+				heirs[key] = new(*child.Job)
+			}
+		}
+
+		deleted, _ := view.Job(d.Job)
+		for _, heir := range heirs {
+			if !slices.Contains(heir.Parents, d.Job) {
+				continue
+			}
+			if err := chronos.Inherit(heir, deleted); err != nil {
+				return err
 			}
 		}
 	}
 
-	apply(c.members.discardedJobs, func(key core.JobKey) error { return call.DiscardPending(key, "its release was rolled back") })
-	apply(c.members.recreatedJobs, call.Restore)
-	apply(c.members.restoredJobs, func(key core.JobKey) error { return rollBackJob(call, key) })
-	apply(c.members.pausedJobs, func(key core.JobKey) error { return rollBackJob(call, key) })
-	apply(sortDependentsFirst(call.View, c.members.deletedJobs), func(key core.JobKey) error {
-		call.DeletedWith = core.DeletedGroup{}
-		if group := c.members.groupOfJob[key]; group != "" {
-			call.DeletedWith = core.DeletedGroup{ID: group, Version: version}
+	for _, key := range slices.Sorted(maps.Keys(heirs)) {
+		change, err := c.Jobs.Check(jobrunner.JobChange{Put: []*core.Job{heirs[key]}}, false)
+		if err != nil {
+			return err
 		}
-		return forward(call, http.MethodDelete, jobfile.Path(key)+"?stopCurrentJobRuns=true", nil)
-	})
-
-	if len(failures) > 0 {
-		return core.Errorf(core.Conflict, "The apps and pods were changed, but %s failed. %s",
-			format.Count(len(failures), "job"), strings.Join(failures[:min(len(failures), maxNamedMembers)], "; "))
+		r.Jobs = append(r.Jobs, change)
 	}
 	return nil
 }
 
-// rollBackJob stores the result of jobBeforeRelease.
-func rollBackJob(call *dialect.Call, key core.JobKey) error {
-	_, err := call.Edit(func(v *state.View, _ core.Timestamp) (jobrunner.JobChange, error) {
-		j := jobBeforeRelease(v, key)
-		if j == nil { // A concurrent request has done the work.
-			return jobrunner.JobChange{}, nil
+// stampsOf returns the value of r.Seen.
+func stampsOf(v *state.View, r *jobrunner.Release) map[core.JobKey]jobrunner.Stamp {
+	keys := slices.Clone(r.Discards)
+	for _, change := range r.Jobs {
+		keys = append(keys, change.Put[0].Key)
+	}
+	for _, d := range r.Deletions {
+		if d.Job != "" {
+			keys = append(keys, d.Job)
 		}
-		return jobrunner.JobChange{Put: []*core.Job{j}, IsRollback: true}, nil
-	})
-	return err
+	}
+
+	stamps := map[core.JobKey]jobrunner.Stamp{}
+	for _, key := range keys {
+		stamps[key] = jobrunner.StampOf(v, key)
+	}
+	return stamps
 }
 
 // jobBeforeRelease returns the definition that a job had before its last release. If the release has created the job, it returns
@@ -231,7 +290,7 @@ func sortDependentsFirst(v *state.View, keys []core.JobKey) (sorted []core.JobKe
 		}
 	}
 
-	for _, j := range slices.Backward(sortPrerequisitesFirst(jobs)) {
+	for _, j := range slices.Backward(jobrunner.SortPrerequisitesFirst(jobs)) {
 		sorted = append(sorted, j.Key)
 	}
 	return sorted

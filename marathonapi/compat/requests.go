@@ -103,6 +103,16 @@ func (t *Translator) readChange(body any) error {
 	return nil
 }
 
+// readRelease translates the apps, the pods and the group in the body of POST /v2/releases.
+func (t *Translator) readRelease(body any) error {
+	if request := asDocument(body); request.has("group") {
+		if err := t.readGroup(asDocument(request["group"]), core.Root); err != nil {
+			return err
+		}
+	}
+	return t.readChange(body)
+}
+
 // storedDefinition returns the current definition of an app or pod, both as a RunSpec and as a JSON document. Both
 // results are nil if the app or pod does not exist.
 func storedDefinition[T core.RunSpec](t *Translator, id core.PathID) (core.RunSpec, document) {

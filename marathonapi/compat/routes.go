@@ -67,6 +67,7 @@ var requestReaders = map[string]func(*Translator, any) error{
 	"POST /v2/pods":         (*Translator).readPodBody,
 	"PUT /v2/pods/{id+}":    (*Translator).readPodBody,
 	"POST /v2/changes":      (*Translator).readChange,
+	"POST /v2/releases":     (*Translator).readRelease,
 }
 
 // Routes returns the routes that are translated, in the form of Translator.Route.

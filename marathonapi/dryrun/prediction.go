@@ -3,12 +3,10 @@ package dryrun
 import (
 	"maps"
 	"slices"
-	"strings"
 
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/core/format"
 	"stadion/deployments"
 	"stadion/leader/machine"
 	"stadion/leader/observed"
@@ -197,29 +195,4 @@ func hasNoWayBack(r access.Request, ch core.Change, c *SpecPreview) bool {
 	isRequested := c.IsProtected || ch.RollbackPolicy != nil && ch.RollbackPolicy.IsEnabled() && !c.IsResident
 	isRelease := c.Restart && c.Stop > 0 && c.Start > 0 && ch.Move == nil && !ch.Kind.GoesBack()
 	return isRequested && isRelease && !observed.CanRollBack(&r.Snap.View, c.ID)
-}
-
-// describeDiscardedJobs returns a sentence about the pending definitions of jobs that wait for a release which the request ends.
-func describeDiscardedJobs(r access.Request, p *Prediction) []string {
-	isAbandoned := func(awaited core.ConfigRef) bool {
-		current, existed := r.Snap.Spec(awaited.Spec)
-		next, exists := p.target.Spec(awaited.Spec)
-		return existed && (!exists || !deployments.HasSameConfig(current, next))
-	}
-
-	var names []string
-	described := strings.Join(p.plan.Groups.Other, " ") // The rollback or deletion of a group names its own jobs.
-	for release := range r.Snap.JobReleases() {
-		if release.Pending == nil || !r.MayViewJobKey(release.Key) || !slices.ContainsFunc(release.Pending.Awaits, isAbandoned) {
-			continue
-		}
-		if name := r.Snap.JobName(release.Key); !strings.Contains(described, name) {
-			names = append(names, name)
-		}
-	}
-
-	if len(names) == 0 {
-		return nil
-	}
-	return []string{"Discards the change of " + format.List(names, maxNamedSpecs) + " that waits for the present release."}
 }

@@ -37,7 +37,8 @@ func (r *request) author() core.Author {
 // is shortened where a Marathon client relies on Marathon's timing. After a failure, they also leave the list of deployments at
 // once, whereas those of Marathon clients stay listed until their rollback has finished.
 func (r *request) isNative(author core.Author) bool {
-	return author.Client == core.ClientCommand || author.IsAutomatic() || r.Request().URL.Path == "/v2/changes"
+	path := r.Request().URL.Path
+	return author.Client == core.ClientCommand || author.IsAutomatic() || path == "/v2/changes" || path == types.ReleasesPath
 }
 
 // authorAddress returns the IP address of the client. For a request that a standby forwarded, it returns the address

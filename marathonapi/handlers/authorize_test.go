@@ -355,8 +355,8 @@ func testRoutePermissions(t *testing.T, kind credentials) {
 	seen := map[string]bool{}
 	for i := range table {
 		r := &table[i]
-		if strings.HasPrefix(r.Pattern, "/v2/jobs") || strings.HasPrefix(r.Pattern, "/v2/releases/") {
-			continue // TestJobPermissions, TestRoutesOfReleaseCheckPermissions
+		if strings.HasPrefix(r.Pattern, "/v2/jobs") || strings.HasPrefix(r.Pattern, "/v2/releases") {
+			continue // TestJobPermissions, and the tests of releases in package jobs
 		}
 		key := r.Method + " " + r.Pattern
 		want, known := routeRights[key]

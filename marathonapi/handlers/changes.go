@@ -10,7 +10,6 @@ import (
 	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/changes"
-	"stadion/marathonapi/jobs/dialect"
 	"stadion/marathonapi/types"
 )
 
@@ -23,6 +22,10 @@ func (s *Server) applyChange(r *request) error {
 	if err != nil {
 		return err
 	}
+	return s.retryIfOutdated(r, func() error { return s.applyVerb(r, body) })
+}
+
+func (s *Server) applyVerb(r *request, body []byte) (err error) {
 	c := s.changeBuilder(r)
 	if err := decodeBody(body, &c.Change); err != nil {
 		return err
@@ -53,20 +56,27 @@ func (s *Server) applyChange(r *request) error {
 	if err != nil {
 		return err
 	}
+	release, err := c.PlanJobs()
+	if err != nil {
+		return err
+	}
 
 	r.otherEffects = c.OtherEffects()
 	r.isScaling = c.Verb == "scale"
 	r.hasCounts = c.Verb == "deploy" && !slices.ContainsFunc(c.Definitions, changes.OmitsCount)
 	r.isProtected = c.Verb == "deploy" || c.Verb == "set" || c.Verb == "restart"
-	res, err := s.update(r, r.boolParam("force"), originOfChange(r, c), action)
+	cmd, err := s.prepareUpdate(r, r.boolParam("force"), originOfChange(r, c), action)
 	if err != nil {
 		return err
 	}
-	changeJobs := func(call *dialect.Call) error { return c.ChangeJobs(call, res.Version, s.forward) }
-	if err := dialectHandler(changeJobs)(s, r); err != nil {
-		return err
+	if r.dryRun {
+		return s.dryRun(r, cmd.Change)
 	}
 
+	res, err := s.submitRelease(r, c, cmd, release)
+	if err != nil {
+		return err
+	}
 	if !c.Separately {
 		return r.respondDeployment(http.StatusOK, res)
 	}

@@ -58,8 +58,6 @@ func dialectRoutes(cfg chronos.Config) []Route {
 			Response: schemaByName(r.Response),
 			Success:  []int{cmp.Or(r.Status, http.StatusOK)},
 			handle:   dialectHandler(r.Handle),
-
-			handleCall: r.Handle,
 		})
 	}
 	return all
@@ -85,35 +83,7 @@ func schemaByName(name string) openapi.Schema {
 // dialectHandler adapts a job API handler, which does not depend on this package, to a route handler.
 func dialectHandler(handle func(*dialect.Call) error) func(*Server, *request) error {
 	return func(s *Server, r *request) error {
-		c := &dialect.Call{
-			Request:  r.Request(),
-			Response: r.Response(),
-			Vars:     r.vars,
-			Actor:    r.actor,
-			DryRun:   r.dryRun,
-			Reader: jobs.Reader{
-				View:         &r.snap.View,
-				Offers:       s.cfg.Offers,
-				Now:          core.NewTimestamp(s.now()),
-				CanView:      r.caller().MayView,
-				CanViewJob:   r.caller().MayViewJobKey,
-				AgentsNeeded: s.agentsNeeded,
-			},
-			Definitions:   &s.definitions,
-			Body:          r.readBody,
-			ReserveMemory: r.memory().reserveForEncoding,
-			Author:        r.author(),
-			Admit:         func(v *state.View, job *core.Job) error { return s.admissionService().AdmitJob(r.caller(), v, job) },
-		}
-		c.Submit = func(cmd jobrunner.Command) (any, error) {
-			result, err := s.loop.Submit(c.Request.Context(), r.withBudgetScope(machine.JobCommand{Command: cmd}))
-			if snap := s.loop.Snapshot(); snap != nil && snap.Term == r.snap.Term {
-				c.View = &snap.View
-			}
-			return result, err
-		}
-		c.SecretPattern = s.cfg.SecretPattern
-
+		c := s.newCall(r)
 		if r.dryRun && r.hasEmbed("plan") {
 			return s.previewJob(r, c, handle)
 		}
@@ -121,40 +91,65 @@ func dialectHandler(handle func(*dialect.Call) error) func(*Server, *request) er
 	}
 }
 
-// forward performs a request to a job API as part of another request, and discards its response.
-func (s *Server) forward(c *dialect.Call, method, target string, body []byte) error {
-	request, err := http.NewRequestWithContext(c.Request.Context(), method, target, nil)
-	if err != nil {
-		return err
+// newCall returns the view of a request that the job APIs have.
+func (s *Server) newCall(r *request) *dialect.Call {
+	caller := r.caller()
+	c := &dialect.Call{
+		Request:  r.Request(),
+		Response: r.Response(),
+		Vars:     r.vars,
+		Actor:    r.actor,
+		DryRun:   r.dryRun,
+		Reader: jobs.Reader{
+			View:         &r.snap.View,
+			Offers:       s.cfg.Offers,
+			Now:          core.NewTimestamp(s.now()),
+			CanView:      caller.MayView,
+			CanViewJob:   caller.MayViewJobKey,
+			AgentsNeeded: s.agentsNeeded,
+		},
+		Definitions:   &s.definitions,
+		SecretPattern: s.cfg.SecretPattern,
+		Body:          r.readBody,
+		ReserveMemory: r.memory().reserveForEncoding,
+		Author:        r.author(),
+		Admit:         func(v *state.View, job *core.Job) error { return s.admissionService().AdmitJob(caller, v, job) },
 	}
-	route, vars, _ := s.findRoute(request)
-	if route == nil || route.handleCall == nil {
-		return errNoRoute
+	c.Submit = func(cmd jobrunner.Command) (any, error) {
+		result, err := s.loop.Submit(c.Request.Context(), r.withBudgetScope(machine.JobCommand{Command: cmd}))
+		if snap := s.loop.Snapshot(); snap != nil && snap.Term == r.snap.Term {
+			c.View = &snap.View
+		}
+		return result, err
 	}
-	return c.Forward(route.handleCall, request, vars, body)
+	return c
 }
 
 // previewJob responds with the plan of a dry run that saves a job. With anyway=true, the jobs that it refers to need not exist.
 func (s *Server) previewJob(r *request, c *dialect.Call, handle func(*dialect.Call) error) error {
 	c.IsOffline = r.boolParam(paramAnyway)
-	plan, err := s.planJob(r, c, handle)
+	job, err := c.Preview(handle)
+	if err != nil {
+		return err
+	}
+	if job == nil {
+		return badRequest("Only a request that saves a job supports embed=plan.")
+	}
+
+	plan, err := s.planJob(r, c, s.clusterFacts(r), job)
 	if err != nil {
 		return err
 	}
 	return r.respond(http.StatusOK, dryrun.Response{Steps: []core.WireStep{}, Plan: plan})
 }
 
-// planJob runs the handler of a dry run that saves a job, and returns its plan.
-func (s *Server) planJob(r *request, c *dialect.Call, handle func(*dialect.Call) error) (*types.Plan, error) {
-	job, differences, err := c.Preview(handle)
+// planJob returns the plan for saving a job.
+func (s *Server) planJob(r *request, c *dialect.Call, facts *checks.Cluster, job *core.Job) (*types.Plan, error) {
+	differences, err := c.Differences(job)
 	if err != nil {
 		return nil, err
 	}
-	if job == nil {
-		return nil, badRequest("Only a request that saves a job supports embed=plan.")
-	}
 
-	facts := s.clusterFacts(r)
 	change := checks.Change{Before: facts, After: facts}
 	engine := core.InheritedEngine(c.View, job.Apps()[0])
 	if stored, exists := c.View.Job(job.Key); exists {

@@ -26,22 +26,27 @@ func (s *Server) dryRun(r *request, ch core.Change) error {
 		return r.respondDryRun(dryrun.Response{Steps: core.WireSteps(update.Steps)})
 	}
 
-	update, err := s.dryRunService(r).AdmitChange(r.caller(), ch)
+	out, err := s.previewChange(r, ch)
 	if err != nil {
 		return err
 	}
+	return r.respondDryRun(out)
+}
+
+// previewChange returns the full preview of a change, or the error with which the scheduler would reject it.
+func (s *Server) previewChange(r *request, ch core.Change) (dryrun.Response, error) {
+	update, err := s.dryRunService(r).AdmitChange(r.caller(), ch)
+	if err != nil {
+		return dryrun.Response{}, err
+	}
 	if err := deployments.CheckRemovedTargets(r.snap, ch, update, r.snap.SpecsBelow(core.Root)); err != nil {
-		return err
+		return dryrun.Response{}, err
 	}
 
 	// The preview of a locked change shows what happens if it is forced.
 	forced := ch
 	forced.Force = true
-	out, err := s.dryRunService(r).Change(r.caller(), machine.UpdateTree{Change: forced}, ch, update)
-	if err != nil {
-		return err
-	}
-	return r.respondDryRun(out)
+	return s.dryRunService(r).Change(r.caller(), machine.UpdateTree{Change: forced}, ch, update)
 }
 
 // dryRunCancel responds with a preview of canceling a deployment, which normally rolls the deployment back. A forced

@@ -35,6 +35,7 @@ var Sections = []Section{
 	{"jobs", "Jobs of all dialects", []string{"/v2/jobs", types.ReleaseJobsPath}},
 	{"credentials", "Tokens and secrets", []string{"/v2/whoami", "/v2/tokens", "/v2/secret"}},
 	{"status", "Views for the web UI and the command line", []string{"/v2/status", types.ReleaseProgressPath}},
+	{"releases", "Releases", []string{types.ReleasesPath}},
 	{"cluster", "Cluster", []string{"/v2/"}},
 	{"server", "Server", []string{"/"}},
 }

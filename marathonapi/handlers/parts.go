@@ -2,7 +2,6 @@ package handlers
 
 import (
 	"stadion/core"
-	"stadion/core/state"
 	"stadion/marathonapi/admission"
 	"stadion/marathonapi/auth/access"
 	"stadion/marathonapi/changes"
@@ -102,6 +101,5 @@ func (s *Server) dryRunService(r *request) *dryrun.Service {
 }
 
 func (s *Server) changeBuilder(r *request) *changes.Builder {
-	admitJob := func(v *state.View, job *core.Job) error { return s.admissionService().AdmitJob(r.caller(), v, job) }
-	return &changes.Builder{Request: r.caller(), AdmitJob: admitJob}
+	return &changes.Builder{Request: r.caller(), Jobs: s.newCall(r)}
 }

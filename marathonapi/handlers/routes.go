@@ -6,7 +6,6 @@ import (
 	"stadion/core"
 	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/dryrun"
-	"stadion/marathonapi/jobs/dialect"
 	"stadion/marathonapi/openapi"
 	"stadion/marathonapi/render"
 	"stadion/marathonapi/status/volumes"
@@ -43,8 +42,6 @@ type Route struct {
 	Final  bool
 	Exact  bool // the pattern does not match a path with a trailing slash
 	handle func(*Server, *request) error
-	// handleCall is set for a route of a job API. It is the handler that handle adapts.
-	handleCall func(*dialect.Call) error
 }
 
 var jsonOnly = []string{typeJSON}
@@ -54,7 +51,7 @@ var jsonOnly = []string{typeJSON}
 // /v2/groups/{id+}/apps has no DELETE route, so DELETE /v2/groups/a/apps deletes the group /a/apps.
 func Routes() []Route {
 	return slices.Concat(systemRoutes, appRoutes, groupRoutes, podRoutes, otherRoutes, sandboxRoutes, agentRoutes,
-		tokenRoutes, backupRoutes, engineRoutes, statusRoutes, usageRoutes, alertRoutes, jobRoutes, assessmentRoutes,
+		tokenRoutes, backupRoutes, engineRoutes, statusRoutes, usageRoutes, alertRoutes, jobRoutes, releaseRoutes, assessmentRoutes,
 		capacityRoutes, autoscaleRoutes, gatewayRoutes, callbackRoutes, secretRoutes)
 }
 

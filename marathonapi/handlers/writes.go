@@ -26,17 +26,30 @@ const deploymentHeader = "Marathon-Deployment-Id"
 // preview, stores nothing and returns errResponseSent.
 func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 	buildChange changes.Func) (machine.UpdateResult, error) {
+	cmd, err := s.prepareUpdate(r, force, origin, buildChange)
+	if err != nil {
+		return machine.UpdateResult{}, err
+	}
+	if r.dryRun {
+		return machine.UpdateResult{}, s.dryRun(r, cmd.Change)
+	}
+	return submit[machine.UpdateResult](s, r, *cmd)
+}
+
+// prepareUpdate computes a change from the request's snapshot, checks it, and returns the command that applies it.
+func (s *Server) prepareUpdate(r *request, force bool, origin *machine.RequestOrigin,
+	buildChange changes.Func) (*machine.UpdateTree, error) {
 	base := r.tree()
 	author := r.author()
 	isNative := r.isNative(author)
 	actor := r.actor
 	canaries, err := r.canaryCount()
 	if err != nil {
-		return machine.UpdateResult{}, err
+		return nil, err
 	}
 	rollbackPolicy, err := r.rollbackPolicy()
 	if err != nil {
-		return machine.UpdateResult{}, err
+		return nil, err
 	}
 
 	var reservePorts admission.PortReserver
@@ -79,17 +92,13 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 	ch, err := computeAndCheck(base)
 	if err != nil {
 		s.reportFailedChange(r, ch.GroupID, err)
-		return machine.UpdateResult{}, err
+		return nil, err
 	}
 
 	// This check queries Kubernetes, so it cannot be part of computeAndCheck, which may run in the scheduler loop.
 	if err := s.admissionService().CheckServicesInCluster(r.Request().Context(), base, ch); err != nil {
 		s.reportFailedChange(r, ch.GroupID, err)
-		return machine.UpdateResult{}, err
-	}
-
-	if r.dryRun {
-		return machine.UpdateResult{}, s.dryRun(r, ch)
+		return nil, err
 	}
 
 	// The scheduler calls rebase if the tree has changed since the snapshot was taken.
@@ -102,8 +111,7 @@ func (s *Server) update(r *request, force bool, origin *machine.RequestOrigin,
 		rebased.ReservedPorts = reservePorts(current)
 		return rebased, nil
 	}
-	cmd := machine.UpdateTree{Base: r.snap.TreeVersion(), Change: ch, Rebase: rebase, Origin: origin}
-	return submit[machine.UpdateResult](s, r, cmd)
+	return &machine.UpdateTree{Base: r.snap.TreeVersion(), Change: ch, Rebase: rebase, Origin: origin}, nil
 }
 
 // reportFailedChange publishes a group_change_failed event for a group if err is a NotFound or Conflict error. Such an

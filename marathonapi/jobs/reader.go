@@ -20,7 +20,7 @@ type Reader struct {
 	Offers  offers.Config
 	Now     core.Timestamp
 	CanView func(core.PathID) bool
-	// CanViewJob also applies to a job that does not exist yet. Only List needs it.
+	// CanViewJob also applies to a job that does not exist yet. Only List and Release need it.
 	CanViewJob func(core.JobKey) bool
 
 	AgentsNeeded explain.AgentsNeeded // may be nil

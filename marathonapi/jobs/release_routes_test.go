@@ -44,7 +44,7 @@ func TestSeveralJobsAreDeployedUntilOneIsRejected(t *testing.T) {
 	response := r.must(422, "POST "+types.ReleaseJobsPath, body)
 	r.equal(response.Get("[jobs.#.state,waitsFor]"), `[["saved","pending","pending"],["/shop/web"]]`)
 	r.expectContains(response, "unknown jobs")
-	r.equal(r.auditedChanges(), "create-pending /shop/child, create-pending /shop/parent, update /shop/report")
+	r.equal(r.auditedChanges(), "create-pending /shop/child, create-pending /shop/parent")
 }
 
 func TestRequestsOfReleaseAreLimited(t *testing.T) {

@@ -4,34 +4,30 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
+	"stadion/core"
 	"stadion/leader/observed"
 )
 
 // deployRandomly changes some of four apps, and deploys some of four jobs with them.
 func (r *releaseRig) deployRandomly(random *rand.Rand) {
-	var definitions, ids []string
+	var definitions []string
 	for _, n := range random.Perm(4)[:1+random.IntN(4)] {
-		ids = append(ids, fmt.Sprintf(`"/shop/app%d"`, n))
 		definitions = append(definitions,
 			fmt.Sprintf(`{"id":"/shop/app%d","cpus":0.1,"mem":16,"portDefinitions":[],"cmd":"v%d"}`, n, random.IntN(3)))
 	}
 
 	query := []string{"", "", "&canary=1", "&rollback=false"}[random.IntN(4)]
-	response := r.must(200, "POST /v2/changes?force=true"+query,
-		fmt.Sprintf(`{"verb":"deploy","separately":%t,"definitions":[%s]}`, random.IntN(2) == 0, strings.Join(definitions, ",")))
-
+	var jobs []string
 	for _, n := range random.Perm(4)[:random.IntN(4)] {
-		definition := job(fmt.Sprint("/shop/job", n), fmt.Sprintf(`,"description":"v%d"`, random.IntN(100)), "")
-		r.must(200, "POST /v2/jobs", fmt.Sprintf(`{"definition":%s,"version":%s,"apps":[%s]}`,
-			definition, response.Get("version").Raw, strings.Join(ids, ",")))
+		jobs = append(jobs, job(fmt.Sprint("/shop/job", n), fmt.Sprintf(`,"description":"v%d"`, random.IntN(3)), ""))
 	}
+	r.release("?force=true"+query, definitions, jobs, "")
 }
 
-// The runner judges a pending job only when its shared wait ends. A job must not stay pending once a full judgment has a result.
+// The runner judges only the apps that have changed. A job must not stay pending once a full judgment has a result.
 func TestSharedWaitsEqualFullJudgment(t *testing.T) {
 	pending := 0
 	for seed := range uint64(25) {
@@ -47,6 +43,7 @@ func TestSharedWaitsEqualFullJudgment(t *testing.T) {
 			func() { r.deployRandomly(random) },
 			r.startTasks,
 			r.startTasks,
+			r.restartLeader,
 			func() { r.wait(time.Duration(random.IntN(12)) * time.Second) },
 			func() { r.wait(time.Duration(random.IntN(12)) * time.Second) },
 			func() { anyDeployment("POST /v2/deployments/%s/promote") },
@@ -69,17 +66,27 @@ func TestSharedWaitsEqualFullJudgment(t *testing.T) {
 	}
 }
 
-// expectOnlyWaitingJobs checks that each pending job waits for an app, and returns their number.
-func (r *releaseRig) expectOnlyWaitingJobs(place string) (count int) {
-	for _, release := range slices.Collect(r.snap.JobReleases()) {
-		if release.Pending == nil {
-			continue
+// expectOnlyWaitingJobs checks that each pending job has a release that waits for an app, and returns their number.
+func (r *releaseRig) expectOnlyWaitingJobs(place string) int {
+	held := map[core.JobKey]bool{}
+	for record := range r.snap.UnfinishedReleases() {
+		isRejected := func(a core.AwaitedSpec) bool {
+			return observed.JudgeAwaited(&r.snap.View, record, a, r.now).Rejection != ""
 		}
-
-		count++
-		if verdict := observed.JudgePendingJob(&r.snap.View, release.Pending.Awaits, r.now); len(verdict.WaitsFor) == 0 {
-			r.Fatalf("%s: %s is still pending with the verdict %+v", place, release.Key, verdict)
+		if len(observed.WaitsFor(&r.snap.View, record, r.now)) == 0 || slices.ContainsFunc(record.Awaits, isRejected) {
+			r.Fatalf("%s: the release %+v has a result, but has not ended", place, record)
+		}
+		for _, key := range record.Jobs {
+			if r.snap.StagedFor(record, key) != nil {
+				held[key] = true
+			}
 		}
 	}
-	return count
+
+	for release := range r.snap.JobReleases() {
+		if release.Staged != nil && !held[release.Key] {
+			r.Fatalf("%s: no release is going to save %s", place, release.Key)
+		}
+	}
+	return len(held)
 }

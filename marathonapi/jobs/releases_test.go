@@ -146,7 +146,11 @@ func TestRejectedReleaseDiscardsItsJobs(t *testing.T) {
 		"group":      func(r *releaseRig) { r.must(200, "POST /v2/changes", rollBackShop) },
 		"deployment": func(r *releaseRig) { r.must(200, "DELETE /v2/deployments/"+r.deployment, "") },
 		"deletion":   func(r *releaseRig) { r.must(200, "DELETE /v2/apps/shop/web?force=true", "") },
-		"successor":  func(r *releaseRig) { r.deployApp("three", "?force=true") },
+		"old file":   func(r *releaseRig) { r.deployApp("one", "?force=true") },
+		"rollback after an edit": func(r *releaseRig) {
+			r.deployApp("three", "?force=true")
+			r.must(200, "POST /v2/changes", `{"verb":"rollback","ids":["/shop/web"]}`)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newReleaseRig(t)
@@ -264,7 +268,7 @@ func TestPendingJobsAreLimited(t *testing.T) {
 
 	r.must(200, "POST /v2/jobs",
 		fmt.Sprintf(`{"definition":%s,"version":%q,"apps":["/shop/web","/shop/web"]}`, job("/shop/parent", "", ""), r.version))
-	r.equal(len(r.snap.JobRelease("metronome/shop.parent").Pending.Awaits), 1)
+	r.expectField("/v2/releases", "releases.0.waitsFor", `["/shop/web"]`)
 }
 
 func TestGroupCoversJobsOfAllDialects(t *testing.T) {

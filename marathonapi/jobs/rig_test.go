@@ -50,7 +50,7 @@ func newRig(t testing.TB, settings ...func(*jobrunner.Config)) *rig {
 	for _, set := range settings {
 		set(&r.cfg.Jobs)
 	}
-	r.api = handlers.New(handlers.Config{Offers: r.cfg.Offers},
+	r.api = handlers.New(handlers.Config{Offers: r.cfg.Offers, Scheduler: &r.cfg},
 		handlers.Deps{Loop: r, Leadership: soleLeader{}, Now: func() time.Time { return r.now.Time() }})
 	r.failOver(0)
 	return r

@@ -40,7 +40,7 @@ type JobRelease struct {
 	Key      core.JobKey    `json:"key"`
 	State    string         `json:"state"`
 	Version  core.Timestamp `json:"version,omitzero"`   // of the release for which a pending definition waits
-	WaitsFor []core.PathID  `json:"waitsFor,omitempty"` // the apps and pods that are not stable yet
+	WaitsFor []core.PathID  `json:"waitsFor,omitempty"` // the apps and pods that are not stable yet; at most 10 in a list
 	Text     string         `json:"text,omitempty"`     // a sentence about a definition that is pending or was discarded
 }
 

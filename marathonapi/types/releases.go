@@ -9,6 +9,7 @@ import (
 
 // The paths of the routes that serve a release of many definitions in one request.
 const (
+	ReleasesPath        = "/v2/releases"
 	ReleaseProgressPath = "/v2/releases/progress"
 	ReleaseJobsPath     = "/v2/releases/jobs"
 )
@@ -19,9 +20,9 @@ func IsRead(method, path string) bool {
 }
 
 const (
-	// MaxReleaseIDs is the maximum number of deployments, IDs and jobs in a ProgressQuery.
+	// MaxReleaseIDs is the maximum number of deployments, IDs and jobs in a ProgressQuery, and of deletions in a ReleaseRequest.
 	MaxReleaseIDs = 100_000
-	// MaxReleaseJobs is the maximum number of definitions in a JobsDeployment. One record of the audit log has room for all of them.
+	// MaxReleaseJobs is the maximum number of definitions in a JobsDeployment.
 	MaxReleaseJobs = 100
 )
 
@@ -98,6 +99,7 @@ type JobPlans struct {
 // JobPlan is the result of the dry run of one job.
 type JobPlan struct {
 	ID             string        `json:"id"` // see JobSummary.ID
+	Key            core.JobKey   `json:"key"`
 	Exists         bool          `json:"exists,omitempty"`
 	MissingParents []core.JobKey `json:"missingParents,omitempty"`
 	Differences    []Difference  `json:"differences,omitempty"` // empty if the job is unchanged

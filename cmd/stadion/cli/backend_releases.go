@@ -3,7 +3,6 @@ package cli
 // This file has the requests that serve a whole release at once.
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -89,22 +88,4 @@ func (s backend) planJobs(jobs []document, assumed map[string]bool) (plans []typ
 		plans = append(plans, response.Plans...)
 	}
 	return plans, nil
-}
-
-// deployJobs sends at most types.MaxReleaseJobs jobs, and returns the states of the accepted ones. An error concerns the next job.
-func (s backend) deployJobs(body types.JobsDeployment) ([]types.JobRelease, error) {
-	res, err := s.api.Send(s.ctx, http.MethodPost, types.ReleaseJobsPath, body)
-	if err != nil {
-		return nil, err
-	}
-
-	var accepted types.JobReleases
-	_ = json.Unmarshal(res.Body, &accepted) // The error of a proxy is not JSON.
-	isComplete := len(accepted.Jobs) == len(body.Definitions)
-
-	err = res.Err()
-	if len(accepted.Jobs) > len(body.Definitions) || isComplete != (err == nil) {
-		return nil, incompleteResponseError(types.ReleaseJobsPath)
-	}
-	return accepted.Jobs, err
 }

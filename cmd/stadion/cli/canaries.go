@@ -138,45 +138,16 @@ func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
 		return err
 	}
 
-	jobs := c.jobsWaitingFor(released)
+	waiting := c.findReleasesWaitingFor(released)
 	err = c.promoteAll(o, promotions, released)
-	for _, job := range c.refreshJobReleases(jobs) {
-		c.log.printLine("%s", cmp.Or(job.Text, job.ID+" has its new definition."))
+	for _, record := range waiting {
+		err = c.reportPromotedRelease(record, &o.waitOptions, err)
 	}
 
 	if err != nil && len(promotions) > 1 {
 		return c.explainPartialRelease(err, group, "", nil)
 	}
 	return err
-}
-
-// jobsWaitingFor returns the jobs whose pending definitions wait for one of the given apps or pods. The result is only an
-// addition to other output, so it is empty if the request fails.
-func (c *invocation) jobsWaitingFor(ids []core.PathID) []types.JobRelease {
-	var list types.JobList
-	if c.api.Get(c.ctx, "/v2/jobs?limit=0", &list) != nil {
-		return nil
-	}
-
-	isListed := func(id core.PathID) bool { return slices.Contains(ids, id) }
-	return slices.DeleteFunc(list.Pending, func(job types.JobRelease) bool { return !slices.ContainsFunc(job.WaitsFor, isListed) })
-}
-
-// refreshJobReleases returns the current states of deployed jobs, or the last known states if the request fails.
-func (c *invocation) refreshJobReleases(last []types.JobRelease) []types.JobRelease {
-	if len(last) == 0 {
-		return nil
-	}
-
-	var query types.ProgressQuery
-	for _, job := range last {
-		query.Jobs = append(query.Jobs, job.Key)
-	}
-	current, err := c.backend.getProgress(query)
-	if err != nil {
-		return last
-	}
-	return current.Jobs
 }
 
 // promoteAll sends the promotions and waits for all of them.

@@ -24,8 +24,6 @@ type changeOptions struct {
 	confirmation
 	waitOptions
 	dryRun, force bool
-	// replacesDeployments overrides conflicting deployments as force does, but needs the permission only if there are any.
-	replacesDeployments bool
 	// precondition is the version on which an edit is based. It is empty for other changes.
 	precondition types.Precondition
 
@@ -116,10 +114,11 @@ type change struct {
 	printsPod    bool          // -o json and -o yaml print the changed pod instead of the response
 	isStrict     bool          // warnings about the documents are errors
 	kills        []core.TaskID // the tasks that the change kills
-	deletesLater []string      // the apps, pods and jobs that the command deletes in a second request
 
-	// onAccepted is called with the version of the accepted change, before the wait begins. It may be nil.
-	onAccepted func(w *changeWatcher, p *preview, version core.Timestamp)
+	// onPreviewed is called with the first preview, and returns the value for jobs. It may be nil.
+	onPreviewed func(p *preview) ([]plannedJob, error)
+	// onAccepted is called with the response to the change, before the wait begins. It may be nil.
+	onAccepted func(w *changeWatcher, response []byte)
 }
 
 // preview is the response to a dry run.
@@ -136,7 +135,8 @@ type preview struct {
 		IsProtected bool   `json:"protected"`
 		IsResident  bool   `json:"resident"`
 	} `json:"changes"`
-	raw json.RawMessage
+	Release types.ReleasePreview `json:"release"`
+	raw     json.RawMessage
 }
 
 // affectsResident reports whether the change affects an app or pod with persistent volumes.
@@ -163,6 +163,9 @@ func (c *invocation) send(r request, query string) (*client.Response, error) {
 func (c *invocation) fetchPreview(ch change) (*preview, error) {
 	title := format.List(toStrings(ch.ids), 3)
 	res, err := c.send(ch.request, "dryRun=true&embed=plan&embed=changes&embed=warnings")
+	if isNotFound(err) && ch.path == types.ReleasesPath {
+		return nil, missingRouteError(ch.path)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -172,8 +175,15 @@ func (c *invocation) fetchPreview(ch change) (*preview, error) {
 	p.Plan.Title = cmp.Or(p.Plan.Title, title)
 	p.Plan.Conflicts = slices.DeleteFunc(p.Plan.Conflicts,
 		func(o types.Conflict) bool { return o.Deployment == ch.cancels })
-	if len(ch.deletesLater) > 0 {
-		p.Plan.Summary += " A separate step then deletes " + format.List(ch.deletesLater, maxNamedChanges) + "."
+
+	var postponed []string
+	for _, d := range p.Release.Deletions {
+		if d.IsPostponed {
+			postponed = append(postponed, d.Name)
+		}
+	}
+	if len(postponed) > 0 {
+		p.Plan.Summary += " The server then deletes " + format.List(postponed, maxNamedChanges) + "."
 	}
 
 	for _, s := range p.Changes {
@@ -228,19 +238,30 @@ func printConflicts(out *stream, p *preview) {
 	}
 }
 
+// releaseQuery returns the query parameters for the canaries and the rollback policy, each after an ampersand.
+func (o *changeOptions) releaseQuery() (query string) {
+	if o.canaries > 0 {
+		query += fmt.Sprint("&canary=", o.canaries)
+	}
+	if o.rollback != "" {
+		query += "&rollback=" + url.QueryEscape(o.rollback)
+	}
+	return query
+}
+
 // applyChange previews a change, prompts for confirmation if necessary, sends the request and follows the deployment.
 func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	ch.precondition = o.precondition
-	if o.canaries > 0 {
-		ch.query += fmt.Sprint("&canary=", o.canaries)
-	}
-	if o.rollback != "" {
-		ch.query += "&rollback=" + url.QueryEscape(o.rollback)
-	}
+	ch.query += o.releaseQuery()
 
 	p, err := c.previewUnlessBlocked(o, ch)
 	if err != nil {
 		return err
+	}
+	if ch.onPreviewed != nil {
+		if ch.jobs, err = ch.onPreviewed(p); err != nil {
+			return err
+		}
 	}
 
 	objection, err := c.reviewFindings(o, ch, p)
@@ -281,7 +302,7 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	w.ignoreUnchanged(ch, p, states)
 	w.recordParts(res)
 	if ch.onAccepted != nil {
-		ch.onAccepted(w, p, parseTimestamp(gjson.GetBytes(res.Body, "version")))
+		ch.onAccepted(w, res.Body)
 	}
 
 	c.log.timestamps = o.wait && !c.log.ansi
@@ -349,8 +370,7 @@ func (ch change) isRedundantRelease(p *preview, states specStates) bool {
 		}
 	}
 
-	needsSending := func(job plannedJob) bool { return !job.isRedundant }
-	return states != nil && len(ch.documents) > 1 && len(p.Changes) == 0 && !slices.ContainsFunc(ch.jobs, needsSending)
+	return states != nil && len(ch.documents) > 1 && len(p.Changes) == 0 && p.Release.IsRedundant
 }
 
 // reportDryRun prints the preview of a change that is not going to be applied.
@@ -393,7 +413,7 @@ func (c *invocation) previewUnlessBlocked(o *changeOptions, ch change) (*preview
 		return nil, err
 	}
 	for _, conflict := range p.Plan.Conflicts {
-		if !conflict.Replaceable && !conflict.RolledBack && !o.replacesDeployments {
+		if !conflict.Replaceable && !conflict.RolledBack {
 			return nil, c.blockedError(conflict).withManual(core.Locked)
 		}
 	}

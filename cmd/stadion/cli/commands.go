@@ -92,8 +92,8 @@ then returns to its stable version, unless it is new or has persistent volumes.
 A group file deletes the apps that it omits. That requires a confirmation, or
 --yes if there is no terminal.
 
-The server saves the jobs when all changed apps have been promoted and have
-succeeded, even if the command has exited by then.
+The server saves the jobs and prunes when all changed apps have been promoted
+and have succeeded, even if the command has exited by then.
 
 A definition with a "steps" field is a workflow, one with a "run" field is a
 Metronome job, and one with a "name" instead of an "id" is a Chronos job. A

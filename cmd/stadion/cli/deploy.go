@@ -10,6 +10,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/checks/jobfile"
 	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/client"
@@ -39,33 +40,21 @@ func (c *invocation) deploy(o *deployOptions, args []string) error {
 		return c.reportDiff(d, err, "the cluster", "the files")
 	}
 
-	apps, jobs, err := c.prepareDeploy(o, args)
+	r, err := c.readRelease(o, args)
 	if err != nil {
 		return err
 	}
-	obsolete, err := c.planPruning(o, apps, jobs)
-	if err != nil {
+	if err := r.planPruning(); err != nil {
 		return err
 	}
-	if err := c.confirmPruning(o, obsolete); err != nil {
-		return err
-	}
-
-	r := &release{invocation: c, deployOptions: o, apps: apps, jobs: jobs}
-	r.deletes, obsolete.specs, err = c.divideObsolete(o, obsolete, apps)
-	if err != nil {
+	if err := r.confirmPruning(); err != nil {
 		return err
 	}
 
-	r.deletesLater = obsolete.names()
-	if err := r.run(); err != nil {
+	if err := r.run(); err != nil || !o.dryRun {
 		return err
 	}
-
-	if o.dryRun {
-		return c.rejectUnrunnable()
-	}
-	return c.prune(o, obsolete)
+	return c.rejectUnrunnable()
 }
 
 // rejectUnrunnable returns an error if the server has reported definitions that cannot run. Their reasons have been printed.
@@ -77,59 +66,45 @@ func (c *invocation) rejectUnrunnable() error {
 		strings.Join(c.unrunnable, ", ")).withHint("Fix the definitions and try again: %s", c.commandLine())
 }
 
-// prepareDeploy reads and checks the files, and connects to the server. It previews the jobs, so that a job that the server
-// rejects stops the command before anything is changed. The jobs are returned with parents first.
-func (c *invocation) prepareDeploy(o *deployOptions, files []string) (apps []document, jobs []plannedJob, err error) {
+// readRelease reads and checks the files, and connects to the server.
+func (c *invocation) readRelease(o *deployOptions, files []string) (*release, error) {
 	docs, err := c.readWithVariables(o.variableOptions, files)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 
 	for _, d := range docs {
 		c.warnAboutMistakes(d)
 	}
 	if err := c.checkValueTypes(docs); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if err := checkUniqueIDs(docs); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 
 	if c.api == nil {
 		if err := c.connect(); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 
-	var defs []definition
-	sources := map[core.JobKey]document{}
+	r := &release{invocation: c, deployOptions: o}
+	var jobs []document
 	for _, d := range docs {
 		if d.schemaKind.IsJob() {
-			defs = append(defs, d.definition)
-			sources[d.jobKey()] = d
+			jobs = append(jobs, d)
 		} else {
-			apps = append(apps, d)
+			r.apps = append(r.apps, d)
 		}
 	}
+	r.jobFiles = jobrunner.SortJobs(jobs, document.jobKey, func(d document) []core.JobKey { return jobfile.Parents(d.definition) })
 
-	var sorted []document
-	for _, def := range sortParentsFirst(defs) {
-		sorted = append(sorted, sources[jobfile.Key(def)])
+	r.change, r.body, err = c.buildRelease(r.apps)
+	for _, d := range r.jobFiles {
+		r.body.Jobs = append(r.body.Jobs, d.JSON())
 	}
-	plans, err := c.backend.planJobs(sorted, nil)
-	if err != nil {
-		return nil, nil, c.jobError(sorted[0], err)
-	}
-
-	names := definedNames(apps)
-	for n, d := range sorted {
-		job, err := c.reviewJobPlan(d, plans[n], names)
-		if err != nil {
-			return nil, nil, c.jobError(d, err)
-		}
-		jobs = append(jobs, job)
-	}
-	return apps, jobs, nil
+	return r, err
 }
 
 // checkUniqueIDs returns an error if two documents define the same app, pod, group or job.
@@ -154,11 +129,12 @@ type plannedJob struct {
 	document
 	name        string // see types.JobSummary.ID
 	exists      bool
-	isRedundant bool               // see types.JobPlan.IsRedundant
 	differences []types.Difference // empty if the job is unchanged
 	warnings    []types.Warning
-	state       *types.JobRelease // nil until the server has received the job
 }
+
+// isChanged reports whether the job is new or differs from its saved definition.
+func (j plannedJob) isChanged() bool { return len(j.differences) > 0 }
 
 // reviewJobPlan collects the findings of a job's dry run, and returns the server's rejection as an error. The names argument is the
 // result of definedNames for the same files.
@@ -174,33 +150,33 @@ func (c *invocation) reviewJobPlan(d document, plan types.JobPlan, names map[str
 
 	warnings := slices.DeleteFunc(plan.Warnings, func(w types.Warning) bool { return names[w.MissingName] })
 	c.addFindings([]document{d}, warnings)
-	return plannedJob{
-		document: d, name: plan.ID, exists: plan.Exists, isRedundant: plan.IsRedundant, differences: plan.Differences, warnings: warnings,
-	}, nil
+	return plannedJob{document: d, name: plan.ID, exists: plan.Exists, differences: plan.Differences, warnings: warnings}, nil
 }
 
 // jobError adds a job's file and name to the error with which the server rejected the job.
 func (c *invocation) jobError(d document, err error) error {
 	e := toError(d.explain(err))
 	e.Err = fmt.Errorf("%s: %s: %w", d.file, d.title(), e.Err)
-	if e.Code == exitUsage && c.isApplied { // exitUsage would imply that nothing was changed.
-		e.Code = exitFailed
-	}
 	return e
 }
 
-// buildDeployChange returns a single change that deploys all of the documents and deletes the given apps and pods. Without
-// deletions, Stadion starts separate deployments for documents that do not depend on each other.
-func (c *invocation) buildDeployChange(docs []document, deletes ...string) (ch change, err error) {
-	ch = change{verb: "Deploy", documents: docs, isEdit: true}
-	body := types.Change{Verb: "deploy", Separately: len(docs)+len(deletes) > 1, Delete: deletes}
+// buildDeployChange returns a single change that deploys apps and pods, or one group.
+func (c *invocation) buildDeployChange(docs []document) (change, error) {
+	ch, _, err := c.buildRelease(docs)
+	return ch, err
+}
+
+// buildRelease is like buildDeployChange, and also returns the body of the request, which the caller may extend.
+func (c *invocation) buildRelease(docs []document) (ch change, body *types.ReleaseRequest, err error) {
+	body = &types.ReleaseRequest{}
+	ch = change{request: request{method: http.MethodPost, path: types.ReleasesPath, body: body}, verb: "Deploy", documents: docs, isEdit: true}
 	for _, d := range docs {
 		id := d.ID(core.Root)
 		if id == "" {
-			return ch, d.invalidIDError()
+			return ch, body, d.invalidIDError()
 		}
 		if kindOf(d.definition) == types.KindGroup && len(docs) > 1 {
-			return ch, exitErrorf(exitUsage, "%s: a group cannot be deployed together with other definitions.", d.file).
+			return ch, body, exitErrorf(exitUsage, "%s: a group cannot be deployed together with other definitions.", d.file).
 				withHint("Deploy the group separately: %s", c.commandf("deploy %s", format.ShellQuote(d.file)))
 		}
 
@@ -211,15 +187,12 @@ func (c *invocation) buildDeployChange(docs []document, deletes ...string) (ch c
 		body.Definitions = append(body.Definitions, d.JSON())
 	}
 
-	if kindOf(docs[0].definition) == types.KindGroup {
+	if len(docs) == 1 && kindOf(docs[0].definition) == types.KindGroup {
 		group := []definition{definition(body.Definitions[0])}
 		err = keepInstanceCounts(c.backend, group)
-		ch.request = request{method: http.MethodPut, path: urlPath("/v2/groups", ch.ids[0]), body: group[0]}
-		return ch, err
+		body.Group, body.Definitions = group[0].JSON(), nil
 	}
-
-	ch.request = changeRequest(body)
-	return ch, nil
+	return ch, body, err
 }
 
 // invalidIDError returns the error for a definition whose ID is missing or invalid.

@@ -100,40 +100,34 @@ func (c *invocation) printDiff(d *types.Diff, labels []string) error {
 
 // diffFiles returns the changes that deploying the files would make.
 func (c *invocation) diffFiles(o *deployOptions, files []string) (*types.Diff, error) {
-	apps, jobs, err := c.prepareDeploy(o, files)
+	r, err := c.readRelease(o, files)
+	if err != nil {
+		return nil, err
+	}
+	p, err := c.fetchPreview(r.change)
+	if err != nil {
+		return nil, cmp.Or(r.findRejectedJob(err), err)
+	}
+	jobs, err := r.reviewJobs(p)
 	if err != nil {
 		return nil, err
 	}
 
-	d := &types.Diff{}
-	if len(apps) > 0 {
-		if d, err = c.diffApps(apps); err != nil {
-			return nil, err
-		}
-	}
-
+	c.addFindings(r.apps, p.Plan.Warnings)
+	d := diffApps(p)
 	for _, job := range jobs {
 		d.Rows = append(d.Rows, job.differences...)
 	}
 
-	obsolete, err := c.planPruning(o, apps, jobs)
-	for _, name := range obsolete.names() {
+	err = r.planPruning()
+	for _, name := range r.obsolete {
 		d.Rows = append(d.Rows, types.Difference{A: core.PathID(name)})
 	}
 	return d, cmp.Or(err, c.enforceStrict(o.strict))
 }
 
-func (c *invocation) diffApps(docs []document) (*types.Diff, error) {
-	ch, err := c.buildDeployChange(docs)
-	if err != nil {
-		return nil, err
-	}
-	p, err := c.fetchPreview(ch)
-	if err != nil {
-		return nil, err
-	}
-	c.addFindings(docs, p.Plan.Warnings)
-
+// diffApps returns the changes of apps and pods in a preview.
+func diffApps(p *preview) *types.Diff {
 	d := &types.Diff{}
 	for _, s := range p.Changes {
 		row := types.Difference{A: s.ID, B: s.ID}
@@ -153,7 +147,7 @@ func (c *invocation) diffApps(docs []document) (*types.Diff, error) {
 		}
 		d.Rows = append(d.Rows, row)
 	}
-	return d, nil
+	return d
 }
 
 // jobStateField matches the fields of a job's response that are not settings.

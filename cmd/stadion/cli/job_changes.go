@@ -21,31 +21,6 @@ import (
 
 func (d document) jobKey() core.JobKey { return jobfile.Key(d.definition) }
 
-// sortParentsFirst sorts jobs so that each comes after its parents. Jobs that form a cycle are returned in arbitrary
-// order, and the server will reject them.
-func sortParentsFirst(defs []definition) (sorted []definition) {
-	remaining := map[core.JobKey]definition{}
-	for _, d := range defs {
-		remaining[jobfile.Key(d)] = d
-	}
-
-	var visit func(core.JobKey)
-	visit = func(key core.JobKey) {
-		if d, ok := remaining[key]; ok {
-			delete(remaining, key)
-			for _, parent := range jobfile.Parents(d) {
-				visit(parent)
-			}
-			sorted = append(sorted, d)
-		}
-	}
-
-	for _, d := range defs {
-		visit(jobfile.Key(d))
-	}
-	return sorted
-}
-
 // fetchJobIfExists returns a job with its most recent run, or nil if the job does not exist.
 func (c *invocation) fetchJobIfExists(key core.JobKey) (job *types.JobDetail, err error) {
 	err = c.api.Get(c.ctx, jobPath(key)+"?limit=1", &job)
@@ -218,7 +193,7 @@ func (c *invocation) deleteJob(o *deleteOptions, key core.JobKey) error {
 
 	// The user may have added --force only because of an active run, and must learn what else it overrides.
 	if _, objection := c.send(r, "dryRun=true"); objection != nil {
-		if !o.force || o.isPruning {
+		if !o.force {
 			return objection
 		}
 

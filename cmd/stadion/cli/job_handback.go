@@ -89,7 +89,7 @@ func (h *jobHandover) findFamilies() (families [][]*movingJob, err error) {
 		defs = append(defs, d)
 	}
 
-	for _, d := range sortParentsFirst(defs) {
+	for _, d := range jobfile.SortParentsFirst(defs) {
 		parents := jobfile.Parents(d)
 		var merged []*movingJob
 		var others [][]*movingJob

@@ -63,7 +63,7 @@ func (c *invocation) connectOldScheduler(command, flag, address string) (*oldSch
 	if len(defs) == 0 {
 		return nil, exitErrorf(exitFailed, "%s has no Metronome or Chronos jobs that you can view.", from.Server)
 	}
-	for _, d := range sortParentsFirst(defs) {
+	for _, d := range jobfile.SortParentsFirst(defs) {
 		old.keys = append(old.keys, jobfile.Key(d))
 	}
 	return old, nil

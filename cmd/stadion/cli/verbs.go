@@ -65,10 +65,7 @@ func (c *invocation) restart(o *releaseOptions, args []string) error {
 	return c.applyVerb(&o.changeOptions, "Restart", "restart", "", args)
 }
 
-type deleteOptions struct {
-	changeOptions
-	isPruning bool // --force was given for a release, so it must not break the jobs of other users
-}
+type deleteOptions struct{ changeOptions }
 
 func (o *deleteOptions) addFlags(f *pflag.FlagSet) {
 	o.changeOptions.addFlags(f)
@@ -169,7 +166,7 @@ func groupRollback(id core.PathID, version string) change {
 		request: changeRequest(types.Change{Verb: "rollback", Value: version, IDs: []string{string(id)}}),
 
 		// The members that the rollback leaves unchanged do not affect its result.
-		onAccepted: func(w *changeWatcher, _ *preview, _ core.Timestamp) { delete(w.specs, id) },
+		onAccepted: func(w *changeWatcher, _ []byte) { delete(w.specs, id) },
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"stadion/leader/probe"
 	"stadion/leader/secrets"
 	"stadion/leader/store"
+	"stadion/marathonapi/auth"
 	"stadion/marathonapi/controllers/alerts"
 	"stadion/marathonapi/controllers/capacity"
 	"stadion/marathonapi/controllers/usage"
@@ -119,6 +120,7 @@ func (t *term) startServing(ctx context.Context) {
 	t.scope.start(t.seekSecondOpinions)
 	t.scope.start(func(context.Context) { logPrivilegedDefinitions(&snap.View, t.access.permissions.get(), t.log) })
 	t.scope.start(func(context.Context) { logSharedNames(&snap.View, t.access.permissions.get(), t.log) })
+	t.scope.start(func(context.Context) { auth.AuditLastReleases(t.access.audit, &snap.View) })
 	t.usage = t.newUsageCollector()
 	if t.usage != nil {
 		t.scope.start(t.usage.Run)

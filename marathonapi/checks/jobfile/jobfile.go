@@ -9,6 +9,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/definitions/editable"
@@ -20,14 +21,12 @@ import (
 
 // apis describes the API of each dialect.
 var apis = map[core.Dialect]struct {
-	kind   schema.Kind
-	path   string // path prefix for reading and deleting a definition
-	routes func() []dialect.Route
+	kind schema.Kind
+	path string // path prefix for reading and deleting a definition
 }{
-	core.Metronome: {schema.Job, "/v1/jobs", metronome.Routes},
-	core.Workflows: {schema.Workflow, "/v1/workflows", workflows.Routes},
-	core.Chronos: {schema.ChronosJob, "/v1/scheduler/job",
-		func() []dialect.Route { return chronos.Routes(chronos.Config{}) }},
+	core.Metronome: {schema.Job, "/v1/jobs"},
+	core.Workflows: {schema.Workflow, "/v1/workflows"},
+	core.Chronos:   {schema.ChronosJob, "/v1/scheduler/job"},
 }
 
 // Path returns the API path at which a job's definition can be read and deleted.
@@ -163,18 +162,48 @@ func SaveRequest(d editable.Definition, exists bool) (method, path string) {
 	return http.MethodPut, Path(key)
 }
 
-// chronosPrefix returns the path prefix of the Chronos version whose rules apply to a definition. That is version 3,
-// unless the definition has a field or a name that only version 2 supports.
-func chronosPrefix(d editable.Definition) string {
-	if d.Has("epsilon") || d.Get("async").Bool() || !chronos.IsChronos3Name(Key(d).Name()) {
-		return "/scheduler"
-	}
-	return "/v1/scheduler"
+// isChronos3 reports whether the rules of Chronos 3 apply to a definition. They do unless it has a field or a name that only
+// version 2 supports.
+func isChronos3(d editable.Definition) bool {
+	return !d.Has("epsilon") && !d.Get("async").Bool() && chronos.IsChronos3Name(Key(d).Name())
 }
 
-// Decode completes a definition and returns the job that a server would store, or the error with which a server would
-// reject the new job. It assumes that the job's parents exist.
+func chronosPrefix(d editable.Definition) string {
+	if isChronos3(d) {
+		return "/v1/scheduler"
+	}
+	return "/scheduler"
+}
+
+// SortParentsFirst sorts jobs so that each comes after its parents. The order of a cycle is arbitrary, and the server rejects it.
+func SortParentsFirst(defs []editable.Definition) []editable.Definition {
+	return jobrunner.SortJobs(defs, Key, Parents)
+}
+
+// Plan completes a definition, and returns the checked change that creates or replaces its job. The change has the effect of
+// SaveRequest with PauseQuery.
+func Plan(c *dialect.Call, d editable.Definition, defaults chronos.Config) (ch jobrunner.JobChange, err error) {
+	body := Complete(d).JSON()
+	switch Key(d).Dialect() {
+	case core.Chronos:
+		ch, err = chronos.Plan(defaults, c, body, len(Parents(d)) > 0, isChronos3(d))
+	case core.Workflows:
+		ch, err = workflows.Plan(c, body)
+	default:
+		ch, err = metronome.Plan(c, body, d.Has("schedules"))
+	}
+	if err != nil {
+		return ch, err
+	}
+	return c.Check(ch, keepsPause(d))
+}
+
+// Decode returns the job that a server would store, or the error with which a server would reject the new job. It assumes that the
+// job's parents exist.
 func Decode(d editable.Definition, rules *definitions.Config, now core.Timestamp) (*core.Job, error) {
-	_, path := SaveRequest(d, false)
-	return dialect.DecodeOffline(apis[Key(d).Dialect()].routes(), path, Complete(d).JSON(), rules, now)
+	ch, err := Plan(dialect.NewOfflineCall(rules, now), d, chronos.Config{})
+	if err != nil {
+		return nil, err
+	}
+	return ch.Put[0], nil
 }

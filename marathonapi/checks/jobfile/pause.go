@@ -1,6 +1,8 @@
 package jobfile
 
 import (
+	"strconv"
+
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
@@ -17,8 +19,9 @@ var pauseFields = map[core.Dialect]string{
 
 // PauseQuery returns the query for SaveRequest with which a paused job stays paused, unless its definition says otherwise.
 func PauseQuery(d editable.Definition) string {
-	if d.Get(pauseFields[Key(d).Dialect()]).Type != gjson.Null {
-		return dialect.ParamKeepPause + "=false"
-	}
-	return dialect.ParamKeepPause + "=true"
+	return dialect.ParamKeepPause + "=" + strconv.FormatBool(keepsPause(d))
+}
+
+func keepsPause(d editable.Definition) bool {
+	return d.Get(pauseFields[Key(d).Dialect()]).Type == gjson.Null
 }

@@ -45,11 +45,11 @@ func decode(t *testing.T, kind Kind, definition any) string {
 	case Group:
 		_, err = rules.PutGroup(core.Root, body, false, state.New())
 	case Job:
-		_, err = dialect.DecodeOffline(metronome.Routes(), "/v1/jobs", body, rules, now)
+		_, err = metronome.Plan(dialect.NewOfflineCall(rules, now), body, true)
 	case Workflow:
-		_, err = dialect.DecodeOffline(workflows.Routes(), "/v1/workflows", body, rules, now)
+		_, err = workflows.Plan(dialect.NewOfflineCall(rules, now), body)
 	case ChronosJob:
-		_, err = dialect.DecodeOffline(chronos.Routes(chronos.Config{}), "/scheduler/iso8601", body, rules, now)
+		_, err = chronos.Plan(chronos.Config{}, dialect.NewOfflineCall(rules, now), body, false, false)
 	}
 	if e, ok := errors.AsType[*core.Error](err); ok {
 		return fmt.Sprint("error: ", e.Message, e.Details, e.Hints)

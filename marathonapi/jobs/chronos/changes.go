@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"stadion/core"
@@ -69,13 +68,13 @@ func isChronos3(c *dialect.Call) bool { return strings.HasPrefix(c.Request.URL.P
 
 // isValidName reports whether a job name is valid in the Chronos version that the request uses. A Chronos 3 client may
 // also update an existing job whose name is valid only in Chronos 2.
-func isValidName(c *dialect.Call, name string) bool {
+func isValidName(c *dialect.Call, name string, isVersion3 bool) bool {
 	key := core.Chronos.Key(name)
 	_, exists := c.View.Job(key)
 	isVisibleJob := exists && c.Allowed(auth.View, key)
 
 	pattern := chronos2Name
-	if isChronos3(c) && !isVisibleJob {
+	if isVersion3 && !isVisibleJob {
 		pattern = chronos3Name
 	}
 	return pattern.MatchString(core.PlainJobName(name)) && strings.Trim(name, ". ") != ""
@@ -89,43 +88,76 @@ func (cfg *Config) putScheduled(c *dialect.Call) error {
 		return dialect.ErrMediaType
 	}
 
-	in := &job{}
-	c.Body = sync.OnceValues(c.Body)
-	if err := c.DecodeLenient(in); err != nil {
+	return cfg.put(c, (*Config).decodeScheduled)
+}
+
+func (cfg *Config) putDependent(c *dialect.Call) error { return cfg.put(c, (*Config).decodeDependent) }
+
+// decoder returns the edit that creates or replaces the job in a definition, by the rules of Chronos 3 or Chronos 2.
+type decoder func(cfg *Config, c *dialect.Call, body []byte, isVersion3 bool) (jobrunner.EditJobs, error)
+
+// put creates or replaces the job in the request body.
+func (cfg *Config) put(c *dialect.Call, decode decoder) error {
+	body, err := c.ReadBody()
+	if err != nil {
+		return err
+	}
+	edit, err := decode(cfg, c, body, isChronos3(c))
+	if err != nil {
 		return err
 	}
 
-	if len(in.Parents) > 0 {
-		return badRequest("A job with parents must be sent to /v1/scheduler/dependency")
-	}
-	if in.Schedule == "" && hasScheduleField(c) {
-		return badRequest("Cannot parse schedule ''. To run the job once, omit the field.")
+	_, err = c.Edit(edit)
+	return c.NoBody(http.StatusNoContent, err)
+}
+
+// Plan returns the change that creates or replaces the job in a definition.
+func Plan(cfg Config, c *dialect.Call, definition []byte, hasParents, isVersion3 bool) (jobrunner.JobChange, error) {
+	decode := (*Config).decodeScheduled
+	if hasParents {
+		decode = (*Config).decodeDependent
 	}
 
-	return cfg.put(c, in, func(v *state.View, now core.Timestamp, j *core.Job) (err error) {
+	edit, err := decode(new(withDefaults(cfg)), c, definition, isVersion3)
+	if err != nil {
+		return jobrunner.JobChange{}, err
+	}
+	return edit(c.View, c.Now)
+}
+
+func (cfg *Config) decodeScheduled(c *dialect.Call, body []byte, isVersion3 bool) (jobrunner.EditJobs, error) {
+	in := &job{}
+	if err := dialect.UnmarshalLenient(body, in); err != nil {
+		return nil, err
+	}
+
+	if len(in.Parents) > 0 {
+		return nil, badRequest("A job with parents must be sent to /v1/scheduler/dependency")
+	}
+	if in.Schedule == "" && hasScheduleField(body) {
+		return nil, badRequest("Cannot parse schedule ''. To run the job once, omit the field.")
+	}
+
+	return cfg.newEdit(c, in, isVersion3, func(v *state.View, now core.Timestamp, j *core.Job) (err error) {
 		old, _ := v.Job(j.Key)
 		j.Schedule, err = in.parseSchedule(old, j.Rules(), now)
 		return err
 	})
 }
 
-// hasScheduleField reports whether the request has the field schedule, even if it is empty or null.
-func hasScheduleField(c *dialect.Call) bool {
+// hasScheduleField reports whether a definition has the field schedule, even if it is empty or null.
+func hasScheduleField(body []byte) bool {
 	var fields map[string]json.RawMessage
-	body, err := c.Body()
-	if err != nil || json.Unmarshal(body, &fields) != nil {
-		return false
-	}
-	return fields["schedule"] != nil
+	return json.Unmarshal(body, &fields) == nil && fields["schedule"] != nil
 }
 
-func (cfg *Config) putDependent(c *dialect.Call) error {
+func (cfg *Config) decodeDependent(c *dialect.Call, body []byte, isVersion3 bool) (jobrunner.EditJobs, error) {
 	in := &job{}
-	if err := c.DecodeLenient(in); err != nil {
-		return err
+	if err := dialect.UnmarshalLenient(body, in); err != nil {
+		return nil, err
 	}
 
-	return cfg.put(c, in, func(v *state.View, _ core.Timestamp, j *core.Job) error {
+	return cfg.newEdit(c, in, isVersion3, func(v *state.View, _ core.Timestamp, j *core.Job) error {
 		for _, name := range in.Parents {
 			j.Parents = appendUnique(j.Parents, core.Chronos.Key(name))
 		}
@@ -152,10 +184,11 @@ func appendUnique(list []core.JobKey, more ...core.JobKey) []core.JobKey {
 	return list
 }
 
-// put creates or replaces a job. The setTrigger function sets the job's schedule or parents.
-func (cfg *Config) put(c *dialect.Call, in *job, setTrigger func(*state.View, core.Timestamp, *core.Job) error) error {
+// newEdit validates a job, and returns the edit that creates or replaces it. The setTrigger function sets its schedule or parents.
+func (cfg *Config) newEdit(c *dialect.Call, in *job, isVersion3 bool,
+	setTrigger func(*state.View, core.Timestamp, *core.Job) error) (jobrunner.EditJobs, error) {
 	key := core.Chronos.Key(in.Name)
-	if isChronos3(c) {
+	if isVersion3 {
 		// Chronos 3 ignores these fields.
 		in.Async = nil
 		in.Epsilon = ""
@@ -165,16 +198,16 @@ func (cfg *Config) put(c *dialect.Call, in *job, setTrigger func(*state.View, co
 	}
 
 	switch {
-	case !isValidName(c, in.Name):
-		return badRequest(`the job's name is invalid. Allowed names: '([\w\.-]+)'`)
+	case !isValidName(c, in.Name, isVersion3):
+		return nil, badRequest(`the job's name is invalid. Allowed names: '([\w\.-]+)'`)
 	case !c.Allowed(auth.Create|auth.Update, key):
-		return c.Authorize(auth.Create|auth.Update, key)
+		return nil, c.Authorize(auth.Create|auth.Update, key)
 	case len(in.URIs) > 0 && slices.Equal(in.URIs, urisOf(in.Fetch)):
 		// The job list shows the same artifacts in both uris and fetch. A client may send such a job back, so accept
 		// the duplicate and keep only fetch.
 		in.URIs = []string{}
 	case len(in.URIs) > 0 && len(in.Fetch) > 0:
-		return badRequest("Tried to add both uri (deprecated) and fetch parameters on %s", in.Name)
+		return nil, badRequest("Tried to add both uri (deprecated) and fetch parameters on %s", in.Name)
 	}
 
 	var violations core.Violations
@@ -185,7 +218,7 @@ func (cfg *Config) put(c *dialect.Call, in *job, setTrigger func(*state.View, co
 		ForbidConcurrent: !in.Concurrent,
 		SoftError:        in.SoftError,
 		HighPriority:     in.HighPriority,
-		IsChronos2:       !isChronos3(c),
+		IsChronos2:       !isVersion3,
 	}
 	for _, d := range c.Definitions.CheckTask(submitted.Task) {
 		violations.Add(appToJobPaths.Replace(d.Path), d.Errors...)
@@ -202,18 +235,14 @@ func (cfg *Config) put(c *dialect.Call, in *job, setTrigger func(*state.View, co
 
 	encoded, err := core.EncodeJSON(stored)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	submitted.Definition = encoded
-	if len(violations) > 0 {
-		return violations.Err(core.ValidationFailedMessage)
-	}
 
-	_, err = c.Edit(func(v *state.View, now core.Timestamp) (jobrunner.JobChange, error) {
+	return func(v *state.View, now core.Timestamp) (jobrunner.JobChange, error) {
 		j := submitted
 		return jobrunner.JobChange{Put: []*core.Job{&j}, Counters: counters}, setTrigger(v, now, &j)
-	})
-	return c.NoBody(http.StatusNoContent, err)
+	}, violations.Err(core.ValidationFailedMessage)
 }
 
 // parseTime parses the time of a result. If the value is not a time, it returns 0 and stores the value in invalid.
@@ -276,8 +305,25 @@ func continuesSchedule(s *core.Schedule, old *state.JobEntry) bool {
 	return s.Since == 0 || old.Schedule.NextDue(&old.State) != 0
 }
 
-// deleteJob deletes a job. Each child that the client may change inherits the job's parents. If such a child then has no parents,
-// it inherits the job's schedule.
+// Inherit replaces a deleted parent of a job with that parent's own parents. If the job then has none, it inherits the schedule.
+func Inherit(j *core.Job, deleted *state.JobEntry) error {
+	others := slices.DeleteFunc(slices.Clone(j.Parents), func(k core.JobKey) bool { return k == deleted.Key })
+	j.Parents = appendUnique(others, deleted.Parents...)
+	if len(j.Parents) > 0 {
+		return nil
+	}
+
+	s := *deleted.Schedule
+	if intervalOf(&s).Count != calendar.Forever {
+		s.Interval = formatSchedule(deleted)
+	}
+	j.Parents = nil
+	j.Schedule = &s
+	j.Paused = j.Paused || deleted.Paused
+	return s.Compile()
+}
+
+// deleteJob deletes a job. Each child that the client may change inherits its triggers.
 func deleteJob(c *dialect.Call, found *state.JobEntry) error {
 	_, err := c.Edit(func(v *state.View, _ core.Timestamp) (ch jobrunner.JobChange, err error) {
 		e, ok := v.Job(found.Key)
@@ -296,19 +342,7 @@ func deleteJob(c *dialect.Call, found *state.JobEntry) error {
 
 			child, _ := v.Job(key)
 			j := *child.Job
-			others := slices.DeleteFunc(slices.Clone(j.Parents), func(k core.JobKey) bool { return k == e.Key })
-			j.Parents = appendUnique(others, e.Parents...)
-
-			if len(j.Parents) == 0 {
-				s := *e.Schedule
-				if intervalOf(&s).Count != calendar.Forever {
-					s.Interval = formatSchedule(e)
-				}
-				j.Parents = nil
-				j.Schedule = &s
-				j.Paused = j.Paused || e.Paused
-				err = errors.Join(err, s.Compile())
-			}
+			err = errors.Join(err, Inherit(&j, e))
 			ch.Put = append(ch.Put, &j)
 		}
 		ch.Remove = e.Job

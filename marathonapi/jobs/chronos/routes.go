@@ -19,17 +19,22 @@ type Config struct {
 	HistoryLimit    int      // number of tasks listed in a job's statistics
 }
 
+func withDefaults(cfg Config) Config {
+	cfg.CPUs = cmp.Or(cfg.CPUs, 0.1)
+	cfg.Mem = cmp.Or(cfg.Mem, 128)
+	cfg.Disk = cmp.Or(cfg.Disk, 256)
+	cfg.User = cmp.Or(cfg.User, "root")
+	cfg.HistoryLimit = cmp.Or(cfg.HistoryLimit, 5)
+	return cfg
+}
+
 // Prefixes lists the path prefixes of the Chronos 3 and Chronos 2 APIs.
 var Prefixes = []string{"/v1/scheduler", "/scheduler"}
 
 // Routes returns Chronos's routes under each of the Prefixes. The routes that report on the server's own state are
 // defined elsewhere.
 func Routes(cfg Config) (all []dialect.Route) {
-	cfg.CPUs = cmp.Or(cfg.CPUs, 0.1)
-	cfg.Mem = cmp.Or(cfg.Mem, 128)
-	cfg.Disk = cmp.Or(cfg.Disk, 256)
-	cfg.User = cmp.Or(cfg.User, "root")
-	cfg.HistoryLimit = cmp.Or(cfg.HistoryLimit, 5)
+	cfg = withDefaults(cfg)
 
 	deleteQuery := append([]string{dialect.ParamForce}, dialect.DryRunQuery...)
 	for _, p := range Prefixes {

@@ -67,35 +67,29 @@ type Call struct {
 	ReserveMemory func(response any) error
 	// Submit submits a command and waits until its result is durable. Afterwards, View includes the change.
 	Submit func(jobrunner.Command) (any, error)
-	// Release is set if Edit has to hold its jobs back until that release has succeeded.
-	Release *jobrunner.Release
-	// DeletedWith is set while the jobs of a deleted group are being deleted.
-	DeletedWith core.DeletedGroup
+	// Planned holds the earlier jobs of the same release. It is nil if the request is not a release.
+	Planned map[core.JobKey]*core.Job
 
-	previewed jobrunner.JobChange // the result of the last dry run of Edit
+	previewed *jobrunner.JobChange // set by Preview, and filled in by Edit
 }
 
-// Forward runs the handler of another request on behalf of this one, and discards its response.
-func (c *Call) Forward(handle func(*Call) error, request *http.Request, vars map[string]string, body []byte) error {
-	original := *c
-	defer func() {
-		c.Request, c.Response, c.Vars, c.Body = original.Request, original.Response, original.Vars, original.Body
-	}()
-
-	request.Header.Set("Content-Type", "application/json")
-	c.Request, c.Response, c.Vars = request, discardedResponse{}, vars
-	c.Body = func() ([]byte, error) { return body, nil }
-	return handle(c)
+// NewOfflineCall returns a Call with which the dialects can decode a new job without a server. It assumes that every job that a
+// definition refers to exists.
+func NewOfflineCall(rules *definitions.Config, now core.Timestamp) *Call {
+	return &Call{Reader: jobs.Reader{View: &state.New().View, Now: now}, IsOffline: true, Definitions: rules}
 }
 
-// Prerequisite returns the job that another job refers to, or nil if there is none. A job that is deployed with a release may
-// refer to one that is still pending.
+// Prerequisite returns the job that another job refers to, or nil if there is none. A job of a release may refer to an earlier job of
+// that release, and to one that another release has staged.
 func (c *Call) Prerequisite(v *state.View, key core.JobKey) *core.Job {
+	if planned := c.Planned[key]; planned != nil {
+		return planned
+	}
 	if e, exists := v.Job(key); exists {
 		return e.Job
 	}
-	if pending := v.JobRelease(key).Pending; pending != nil && c.Release != nil {
-		return pending.Job
+	if staged := v.JobRelease(key).Staged; staged != nil && c.Planned != nil {
+		return staged.Job
 	}
 	return nil
 }
@@ -194,6 +188,14 @@ func (c *Call) Allowed(perm auth.Permission, key core.JobKey) bool {
 // Authorize returns a core.Forbidden error that names the permission unless Allowed is true.
 func (c *Call) Authorize(perm auth.Permission, key core.JobKey) error {
 	return c.Actor.CheckOnJob(perm, key.Path())
+}
+
+// AuthorizeSave is like Authorize for the permission to create a job, or to replace it if it exists.
+func (c *Call) AuthorizeSave(v *state.View, key core.JobKey) error {
+	if _, exists := v.Job(key); exists {
+		return c.Authorize(auth.Update, key)
+	}
+	return c.Authorize(auth.Create, key)
 }
 
 // Job returns the job with the given key. It returns a Forbidden error if the client lacks the permission, and

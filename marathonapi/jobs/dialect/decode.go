@@ -49,8 +49,40 @@ func HasJSONBody(r *http.Request) bool {
 	return t == "application/json" || t == "text/json"
 }
 
-// Decode decodes a JSON request body into a struct and reports violations with Metronome's messages. It returns
-// ErrMediaType if the content type is not JSON. A null value is treated as absent. Absent lists and maps become empty
+// ReadBody returns the request body, whatever its content type.
+func (c *Call) ReadBody() ([]byte, error) {
+	c.Request.Body = http.MaxBytesReader(c.Response, c.Request.Body, MaxBody)
+	return c.Body()
+}
+
+// ReadJSON returns the request body, or ErrMediaType if the content type is not JSON.
+func (c *Call) ReadJSON() ([]byte, error) {
+	if !HasJSONBody(c.Request) {
+		return nil, ErrMediaType
+	}
+	return c.ReadBody()
+}
+
+// Decode calls Unmarshal with the result of ReadJSON.
+func (c *Call) Decode(into any) error {
+	body, err := c.ReadJSON()
+	if err != nil {
+		return err
+	}
+	return Unmarshal(body, into)
+}
+
+// DecodeLenient calls UnmarshalLenient with the result of ReadBody.
+func (c *Call) DecodeLenient(into any) error {
+	body, err := c.ReadBody()
+	if err != nil {
+		return err
+	}
+	return UnmarshalLenient(body, into)
+}
+
+// Unmarshal decodes JSON into a struct and reports violations with Metronome's messages.
+// A null value is treated as absent. Absent lists and maps become empty
 // unless they are tagged omitzero. These struct tags apply in addition to json:
 //
 //	need:"value"   the property is required
@@ -58,22 +90,17 @@ func HasJSONBody(r *http.Request) bool {
 //	enum:"a|b"     the allowed strings
 //	min:"n"        the minimum of a number, or the minimum length of a string
 //	max:"n"        the maximum of a number, or the maximum length of a string, list or map
-func (c *Call) Decode(into any) error {
-	if !HasJSONBody(c.Request) {
-		return ErrMediaType
-	}
-	return c.decode(into, &decoder{})
+func Unmarshal(body []byte, into any) error { return unmarshal(body, into, &decoder{}) }
+
+// UnmarshalLenient is like Unmarshal, but as lenient as Chronos. It ignores unknown properties, and converts between strings, numbers
+// and booleans.
+func UnmarshalLenient(body []byte, into any) error {
+	return unmarshal(body, into, &decoder{lenient: true})
 }
 
-// DecodeLenient is like Decode, but as lenient as Chronos. It accepts any content type, ignores unknown properties, and
-// converts between strings, numbers and booleans.
-func (c *Call) DecodeLenient(into any) error { return c.decode(into, &decoder{lenient: true}) }
-
-func (c *Call) decode(into any, d *decoder) error {
-	c.Request.Body = http.MaxBytesReader(c.Response, c.Request.Body, MaxBody)
-	body, err := c.Body()
-	if err != nil {
-		return err
+func unmarshal(body []byte, into any, d *decoder) error {
+	if len(body) > MaxBody {
+		return core.Errorf(core.TooLarge, "The definition is larger than %d bytes.", MaxBody)
 	}
 
 	// The JSON decoder would silently replace invalid Unicode, which could alter a command.

@@ -14,21 +14,10 @@ import (
 // block its deletion forever.
 const ParamForce = "force"
 
-// Dependents returns a job's children and the workflows that run the job in a step.
-func Dependents(v *state.View, key core.JobKey) []core.JobKey {
-	list := v.Children(key)
-	for e := range v.Jobs(core.Workflows) {
-		if slices.Contains(e.Prerequisites(), key) {
-			list = append(list, e.Key)
-		}
-	}
-	return list
-}
-
 // BlockingDependents returns the dependents of a job that prevent its deletion. The children of a Chronos job inherit its triggers
 // instead, provided that the actor may change them.
 func BlockingDependents(v *state.View, actor *auth.Actor, key core.JobKey) []core.JobKey {
-	return slices.DeleteFunc(Dependents(v, key), func(other core.JobKey) bool {
+	return slices.DeleteFunc(jobrunner.Dependents(v, key), func(other core.JobKey) bool {
 		return key.Dialect() == core.Chronos && actor.AllowedOnJob(auth.Update, other.Path())
 	})
 }
@@ -66,22 +55,6 @@ func (c *Call) CheckDependents(v *state.View, key core.JobKey) error {
 		message += ". You may not change them, and they stop working if you force the deletion."
 	}
 	return core.Errorf(core.Conflict, "%s", message)
-}
-
-// Restore creates a deleted job again. It does nothing if the job exists.
-func (c *Call) Restore(key core.JobKey) error {
-	_, err := c.Edit(func(v *state.View, _ core.Timestamp) (jobrunner.JobChange, error) {
-		if _, exists := v.Job(key); exists {
-			return jobrunner.JobChange{}, nil
-		}
-
-		deleted, isStored := v.DeletedJob(key)
-		if !isStored {
-			return jobrunner.JobChange{}, core.Errorf(core.Conflict, "The definition of %s is no longer stored.", key.ID())
-		}
-		return jobrunner.JobChange{Put: []*core.Job{deleted.Job}, IsRestoration: true}, CheckRestoration(v, c.Actor, deleted.Job, nil)
-	})
-	return err
 }
 
 // CheckRestoration returns an error if the actor could not create a deleted job, because of its permissions or of other jobs. The

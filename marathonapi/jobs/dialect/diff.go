@@ -1,12 +1,14 @@
 package dialect
 
 import (
+	"errors"
 	"reflect"
 	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/state"
+	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/definitions/specdiff"
 	"stadion/marathonapi/types"
@@ -19,49 +21,53 @@ const (
 	maxNameLength    = 100
 )
 
-// Preview runs the handler of a dry run and discards its response. It returns the job that would be stored, which is nil if the
-// request stores none, and its differences from the stored job.
-func (c *Call) Preview(handle func(*Call) error) (*core.Job, []types.Difference, error) {
-	c.Response = discardedResponse{}
-	if err := handle(c); err != nil {
-		return nil, nil, err
+// errPreviewed stops the handler of a preview before it responds.
+var errPreviewed = errors.New("the change was previewed")
+
+// Preview runs the handler of a dry run up to its call of Edit. It returns the job that would be stored, or nil if there is none.
+func (c *Call) Preview(handle func(*Call) error) (*core.Job, error) {
+	c.previewed = &jobrunner.JobChange{}
+	if err := handle(c); !errors.Is(err, errPreviewed) {
+		return nil, err
 	}
 	if len(c.previewed.Put) == 0 || c.previewed.Remove != nil {
-		return nil, nil, nil
+		return nil, nil
 	}
+	return c.previewed.Put[0], nil
+}
 
-	job := c.previewed.Put[0]
+// Differences returns the differences between a job and its stored version. The result is empty if there are none.
+func (c *Call) Differences(job *core.Job) ([]types.Difference, error) {
 	id := core.PathID(c.View.JobName(job.Key))
 	old, exists := c.View.Job(job.Key)
 	if !exists {
-		return job, []types.Difference{{B: id}}, nil
+		return []types.Difference{{B: id}}, nil
 	}
 
 	if err := c.Authorize(auth.View, job.Key); err != nil {
-		return job, nil, err
+		return nil, err
 	}
 	fields := specdiff.DiffFields(encodeJob(old.Job), encodeJob(job))
 	if len(fields) == 0 {
-		return job, nil, nil
+		return nil, nil
 	}
-	return job, []types.Difference{{A: id, B: id, Fields: c.maskFields(fields)}}, nil
+	return []types.Difference{{A: id, B: id, Fields: c.maskFields(fields)}}, nil
 }
 
-// IsPreviewRedundant reports whether it would have no effect to deploy the job that Preview has returned.
-func (c *Call) IsPreviewRedundant() bool {
-	job := *c.previewed.Put[0]
+// IsRedundant reports whether it would have no effect on a job to deploy the given definition.
+func (c *Call) IsRedundant(job core.Job) bool {
 	stored, exists := c.View.Job(job.Key)
 	if !exists {
 		return false
 	}
 
 	release, scope := c.View.JobRelease(job.Key), c.Actor.Scope()
-	endsRelease := release.Pending != nil || release.Discarded != ""
+	endsRelease := release.Staged != nil || release.Discarded != ""
 	endsMigration := stored.State.Stage != ""
 	changesPayer := scope != core.WholeTree && scope != stored.State.Scope
 
-	job.Created, job.Version, job.Edits = stored.Created, stored.Version, stored.Edits
-	return !endsRelease && !endsMigration && !changesPayer && len(c.previewed.Put) == 1 && reflect.DeepEqual(&job, stored.Job)
+	job.Created, job.Version = stored.Created, stored.Version
+	return !endsRelease && !endsMigration && !changesPayer && reflect.DeepEqual(&job, stored.Job)
 }
 
 // withEdit returns the job with the edits of its stored version, preceded by a new edit if the two versions differ.

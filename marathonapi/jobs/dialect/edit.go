@@ -31,31 +31,15 @@ func (c *Call) Edit(edit jobrunner.EditJobs) (jobrunner.JobChange, error) {
 		if err != nil {
 			return ch, err
 		}
-		if err := c.authorizeChange(v, ch); err != nil {
-			return ch, err
-		}
-		if err := checkPrecondition(precondition, v, ch); err != nil {
-			return ch, err
-		}
-		if err := c.checkDefinitions(v, ch); err != nil {
-			return ch, err
-		}
-
-		ch.Release, ch.By, ch.DeletedWith = c.Release, c.Author, c.DeletedWith
-		for n, j := range ch.Put {
-			if keepsPause && isPausedOnPurpose(v, j.Key) {
-				j.Paused = true
-			}
-			if !c.DryRun {
-				ch.Put[n] = c.withEdit(v, *j, now)
-			}
-		}
-		return ch, nil
+		return c.check(v, now, ch, precondition, keepsPause)
 	})
 
 	if c.DryRun {
 		ch, err := checked(c.View, c.Now)
-		c.previewed = ch
+		if err == nil && c.previewed != nil {
+			*c.previewed = ch
+			return ch, errPreviewed
+		}
 		return ch, err
 	}
 
@@ -65,8 +49,35 @@ func (c *Call) Edit(edit jobrunner.EditJobs) (jobrunner.JobChange, error) {
 
 	record := auth.AuditRecordFrom(c.Request.Context())
 	after := c.View
-	record.DeferMore(func() { addAuditEntries(record, before, after, ch) })
+	record.DeferMore(func() { AddAuditEntries(record, before, after, ch) })
 	return ch, err
+}
+
+// Check applies the rules of Edit to a change that becomes part of a release, and returns the change in the form to be stored.
+func (c *Call) Check(ch jobrunner.JobChange, keepsPause bool) (jobrunner.JobChange, error) {
+	return c.check(c.View, c.Now, ch, "", keepsPause)
+}
+
+func (c *Call) check(v *state.View, now core.Timestamp, ch jobrunner.JobChange, precondition types.Precondition,
+	keepsPause bool) (jobrunner.JobChange, error) {
+	if err := c.authorizeChange(v, ch); err != nil {
+		return ch, err
+	}
+	if err := checkPrecondition(precondition, v, ch); err != nil {
+		return ch, err
+	}
+	if err := c.checkDefinitions(v, ch); err != nil {
+		return ch, err
+	}
+
+	ch.By = c.Author
+	for n, j := range ch.Put {
+		if keepsPause && isPausedOnPurpose(v, j.Key) {
+			j.Paused = true
+		}
+		ch.Put[n] = c.withEdit(v, *j, now)
+	}
+	return ch, nil
 }
 
 // isPausedOnPurpose reports whether a job is paused, unless it has disabled itself at the end of its schedule. A new schedule must
@@ -79,14 +90,6 @@ func isPausedOnPurpose(v *state.View, key core.JobKey) bool {
 
 	isExhausted := e.Schedule != nil && e.Schedule.NextDue(&e.State) == 0
 	return !isExhausted || !e.Rules().DisablesItself
-}
-
-// DiscardPending discards the pending definition of a job, and records that in the audit log. The caller must have checked the
-// client's permission. The reason completes the sentence "It was discarded, because".
-func (c *Call) DiscardPending(key core.JobKey, reason string) error {
-	_, err := c.Submit(jobrunner.DiscardPending{Job: key, Reason: reason})
-	auth.AuditRecordFrom(c.Request.Context()).Add(auth.Entry{ID: key.ID(), Job: key, Change: "discard-pending"})
-	return err
 }
 
 // Update calls Edit to modify one existing job. The change function receives a shallow copy of the job.
@@ -117,11 +120,7 @@ func (c *Call) authorizeChange(v *state.View, ch jobrunner.JobChange) error {
 	}
 
 	for _, j := range ch.Put {
-		perm := auth.Create
-		if _, exists := v.Job(j.Key); exists {
-			perm = auth.Update
-		}
-		if err := c.Authorize(perm, j.Key); err != nil {
+		if err := c.AuthorizeSave(v, j.Key); err != nil {
 			return err
 		}
 	}
@@ -171,7 +170,8 @@ func (c *Call) checkDefinitions(v *state.View, ch jobrunner.JobChange) error {
 	return nil
 }
 
-func addAuditEntries(record *auth.AuditRecord, before, after *state.View, ch jobrunner.JobChange) {
+// AddAuditEntries describes a change of jobs in an audit record. The views are those before and after the request.
+func AddAuditEntries(record *auth.AuditRecord, before, after *state.View, ch jobrunner.JobChange) {
 	if ch.Remove != nil {
 		record.Add(auth.Entry{ID: ch.Remove.Key.ID(), Job: ch.Remove.Key, Change: "remove"})
 	}
@@ -184,8 +184,7 @@ func addAuditEntries(record *auth.AuditRecord, before, after *state.View, ch job
 			from = auditFields(old.Job)
 		}
 
-		stored, exists := after.Job(j.Key)
-		if isSaved := exists && HasSameDefinition(stored.Job, j); ch.Release != nil && !isSaved {
+		if staged := after.JobRelease(j.Key).Staged; staged != nil && staged.Job == j {
 			entry.Change += "-pending"
 		}
 
@@ -240,5 +239,18 @@ func (c *Call) CheckParents(v *state.View, j *core.Job) (unknown []string, cycle
 		}
 	}
 
-	return unknown, exists && v.IsOwnAncestor(j)
+	// Only a new parent can close a cycle.
+	return unknown, exists && !slices.Equal(old.Parents, j.Parents) && c.isOwnAncestor(v, j)
+}
+
+// isOwnAncestor is like state.View.IsOwnAncestor, but prefers the planned definitions.
+func (c *Call) isOwnAncestor(v *state.View, j *core.Job) bool {
+	seen := map[core.JobKey]bool{}
+	for queue := slices.Clone(j.Parents); len(queue) > 0; queue = queue[1:] {
+		if parent := c.Prerequisite(v, queue[0]); parent != nil && !seen[parent.Key] {
+			seen[parent.Key] = true
+			queue = append(queue, parent.Parents...)
+		}
+	}
+	return seen[j.Key]
 }

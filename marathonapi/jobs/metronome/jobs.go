@@ -40,8 +40,41 @@ const msgBothTriggers = "Jobs may not have both dependencies and schedules speci
 
 // readJob decodes and validates the job in the request body. An ID in the URL path overrides the ID in the body.
 func readJob(c *dialect.Call, withSchedules bool) (*core.Job, error) {
+	body, err := c.ReadJSON()
+	if err != nil {
+		return nil, err
+	}
+	return decodeJob(c, body, withSchedules)
+}
+
+// Plan returns the change that creates or replaces the job in a definition. Unless withSchedules is set, a job keeps its schedule.
+func Plan(c *dialect.Call, definition []byte, withSchedules bool) (ch jobrunner.JobChange, err error) {
+	j, err := decodeJob(c, definition, withSchedules)
+	if err != nil {
+		return ch, err
+	}
+	if err := c.AuthorizeSave(c.View, j.Key); err != nil {
+		return ch, err
+	}
+
+	if stored, exists := c.View.Job(j.Key); exists {
+		j = replace(stored.Job, *j, withSchedules)
+	}
+	return jobrunner.JobChange{Put: []*core.Job{j}}, checkTriggers(c, c.View, j)
+}
+
+// replace returns a submitted job with the settings that it keeps from the stored one.
+func replace(stored *core.Job, submitted core.Job, withSchedules bool) *core.Job {
+	submitted.OneOff = stored.OneOff
+	if !withSchedules {
+		Trigger{stored.Schedule, stored.ForbidConcurrent, stored.Paused}.ApplyTo(&submitted)
+	}
+	return &submitted
+}
+
+func decodeJob(c *dialect.Call, body []byte, withSchedules bool) (*core.Job, error) {
 	var in jobRequest
-	if err := c.Decode(&in); err != nil {
+	if err := dialect.Unmarshal(body, &in); err != nil {
 		return nil, err
 	}
 	if id := c.Vars["id"]; id != "" {
@@ -161,12 +194,7 @@ func putJob(withSchedules bool) handler {
 		}
 
 		j, err := c.Update(key, func(v *state.View, j *core.Job) error {
-			oldTrigger := Trigger{j.Schedule, j.ForbidConcurrent, j.Paused}
-			submitted.OneOff = j.OneOff
-			*j = *submitted
-			if !withSchedules {
-				oldTrigger.ApplyTo(j)
-			}
+			*j = *replace(j, *submitted, withSchedules)
 			return checkTriggers(c, v, j)
 		})
 		if err != nil {

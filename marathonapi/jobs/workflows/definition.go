@@ -89,8 +89,40 @@ func (id stepID) Matches() bool { return stepIDPattern.MatchString(string(id)) }
 // readWorkflow decodes and validates the workflow in the request body. An ID in the URL path overrides the ID in the
 // body.
 func readWorkflow(c *dialect.Call) (*core.Job, error) {
+	body, err := c.ReadJSON()
+	if err != nil {
+		return nil, err
+	}
+	return decodeWorkflow(c, body)
+}
+
+// Plan returns the change that creates or replaces the workflow in a definition.
+func Plan(c *dialect.Call, definition []byte) (ch jobrunner.JobChange, err error) {
+	j, err := decodeWorkflow(c, definition)
+	if err != nil {
+		return ch, err
+	}
+
+	if stored, exists := c.View.Job(j.Key); exists {
+		j = replace(stored.Job, *j)
+	}
+	return jobrunner.JobChange{Put: []*core.Job{j}}, nil
+}
+
+// replace returns a submitted workflow with the settings that it keeps from the stored one.
+func replace(stored *core.Job, submitted core.Job) *core.Job {
+	// Each decoding generates a random secret. Keep the stored one, so that an unchanged definition does not create a new version.
+	submitted.Workflow = new(*submitted.Workflow)
+	submitted.Workflow.Secret = stored.Workflow.Secret
+
+	// Only a schedule can say whether the workflow is paused.
+	submitted.Paused = submitted.Paused || (stored.Paused && submitted.Schedule == nil)
+	return &submitted
+}
+
+func decodeWorkflow(c *dialect.Call, body []byte) (*core.Job, error) {
 	var in workflowRequest
-	if err := c.Decode(&in); err != nil {
+	if err := dialect.Unmarshal(body, &in); err != nil {
 		return nil, err
 	}
 	in.ID = cmp.Or(metronome.ID(c.Vars["id"]), in.ID)

@@ -116,15 +116,8 @@ func putWorkflow(c *dialect.Call, e *state.JobEntry) error {
 		return err
 	}
 
-	// readWorkflow generates a random secret. Keep the stored one, so that an unchanged definition does not create a
-	// new version.
-	submitted.Workflow.Secret = e.Workflow.Secret
-
 	_, err = c.Update(e.Key, func(_ *state.View, j *core.Job) error {
-		// Only a schedule can say whether the workflow is paused.
-		staysPaused := j.Paused && submitted.Schedule == nil
-		*j = *submitted
-		j.Paused = j.Paused || staysPaused
+		*j = *replace(j, *submitted)
 		return nil
 	})
 	if err != nil {
