@@ -22,7 +22,7 @@ const (
 	maxSettleTicks     = 400  // longer than two progress deadlines and the rollback after them
 	plainSettleTicks   = 50   // replaces maxSettleTicks if no deadline can end a release
 	guardedSettleTicks = 80   // like plainSettleTicks, but with the minimum healthy time of each instance
-	haltedSettleTicks  = 12   // enough for a kill delay and for several relaunches
+	haltedSettleTicks  = 12   // enough for several relaunches
 	goneAgentTicks     = 40   // longer than the reconciliation of an absent agent's tasks and the search for its volumes
 	restTicks          = 3    // longer than the interval at which the scheduler checks a deployment again
 	maxLaunches        = 4    // of one instance that works, between two events; a scheduler that needs more is in a loop
@@ -255,8 +255,9 @@ func (r *run) settle() {
 	for n := 0; n < limit && r.violation == nil && !r.isConverged(); n++ {
 		r.runTicks(1)
 
-		// A halted app does not converge, and no deadline applies to it.
-		if slices.ContainsFunc(r.apps, (*app).isHalted) && r.view().DeploymentCount() == 0 {
+		// A halted app does not converge, and no deadline applies to it. A new leader may still hold its kills.
+		isStopping := slices.ContainsFunc(r.tasks, func(t *task) bool { return t.isStopping })
+		if slices.ContainsFunc(r.apps, (*app).isHalted) && r.view().DeploymentCount() == 0 && !isStopping {
 			limit = min(limit, n+haltedSettleTicks)
 		}
 	}
