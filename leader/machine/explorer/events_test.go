@@ -216,6 +216,7 @@ func (r *run) resend(v version) bool {
 
 func (r *run) restart(a *app) bool {
 	r.submit(core.Change{Restart: []core.PathID{a.id}})
+	a.restartedAt = r.now
 	return true
 }
 
@@ -256,6 +257,7 @@ func (r *run) scale(a *app, count int, ch core.Change) bool {
 	before := a.version
 	isAtRest := r.isConverged() || len(r.deployments()) == 0
 	isReturning := r.isReturning(a)
+	finishesRestart := r.isFinishingRestart(a)
 
 	ch.Put = []core.RunSpec{r.definition(a.id, a.version, count)}
 	ch.Kind = core.ChangeScaling
@@ -269,7 +271,7 @@ func (r *run) scale(a *app, count int, ch core.Change) bool {
 
 	// Scaling replaces a plain upgrade, as in Marathon. A protected release or a return to the stable version continues.
 	replacesCandidate := slices.Contains(a.stableVersions, a.version) && r.countTasks(a.id, a.isOutdated) > 0
-	continuesRollout := r.isProtected() || a.isGuarded() || isReturning || replacesCandidate
+	continuesRollout := r.isProtected() || a.isGuarded() || isReturning || finishesRestart || replacesCandidate
 	a.isOnlyScaling = isAtRest || !continuesRollout
 	a.stoppedVolumes = nil
 	a.mustReturn = isReturning && !r.isProtected()
@@ -298,6 +300,16 @@ func (r *run) isReturning(a *app) bool {
 	outdated := r.countTasks(a.id, a.isOutdated)
 	hasSuccessors := outdated < r.countTasks(a.id, anyTask)
 	return outdated >= a.count || (r.isResident && outdated > 0 && !hasSuccessors)
+}
+
+// isFinishingRestart reports whether a rollback has yet to replace a task that an interrupted restart has left. The task has the
+// version that the rollback restores, so isReturning does not see it.
+func (r *run) isFinishingRestart(a *app) bool {
+	d, isLocked := r.view().DeploymentOf(a.id)
+	if !isLocked || r.countTasks(a.id, func(t *task) bool { return t.startedAt != 0 && t.startedAt < a.restartedAt }) == 0 {
+		return false
+	}
+	return d.Kind.GoesBack() || (d.Kind == core.ChangeScaling && !a.isOnlyScaling)
 }
 
 // markWorkingTasksAsKilled returns the instances of up to limit working tasks, and exempts their kills from the checks.

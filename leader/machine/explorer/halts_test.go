@@ -9,9 +9,10 @@ import (
 
 // haltRecord holds the user's record of the halted release of one app.
 type haltRecord struct {
-	guardedVersion version // the version whose request has asked for a halt on failure, or empty
-	haltedVersion  version // the current version if its release has been halted or stopped, or empty
-	isRestart      bool    // the last request has restarted a version that has worked, so tasks do not show which release they belong to
+	guardedVersion version        // the version whose request has asked for a halt on failure, or empty
+	haltedVersion  version        // the current version if its release has been halted or stopped, or empty
+	requestedAt    core.Timestamp // of the last deployment or restart, whose release does not judge the earlier tasks
+	isRestart      bool           // the last request has restarted a version that has worked, so tasks do not show which release they belong to
 }
 
 func (a *app) isHalted() bool { return a.haltedVersion != "" && a.haltedVersion == a.version }
@@ -41,7 +42,7 @@ func (r *run) recordDeployment(ch core.Change) {
 
 		// A restart continues a running release with its policy.
 		isGuarded := a.isGuarded() || (r.halts() && ch.RollbackPolicy != nil && a.count > 0)
-		a.haltRecord = haltRecord{isRestart: !isPut && slices.Contains(a.workedVersions, a.version)}
+		a.haltRecord = haltRecord{requestedAt: r.now, isRestart: !isPut && slices.Contains(a.workedVersions, a.version)}
 		if isGuarded {
 			a.guardedVersion = a.version
 		}
@@ -71,7 +72,11 @@ func (r *run) recordStop() {
 func (r *run) recordCrashes() {
 	for _, t := range r.tasks {
 		a := r.findApp(t.app)
-		if a != nil && a.isGuarded() && t.version == a.version && !t.isStopping && r.isDueToCrash(t) {
+		if a == nil || !a.isGuarded() || t.isStopping {
+			continue
+		}
+
+		if t.version == a.version && t.startedAt >= a.requestedAt && r.isDueToCrash(t) {
 			a.haltedVersion = a.version
 		}
 	}

@@ -31,6 +31,7 @@ type app struct {
 	version version // of the current definition
 	count   int     // of the current definition
 	haltRecord
+	restartedAt core.Timestamp // of the last restart that the user has requested, or 0
 
 	// stableVersions holds the versions that an automatic rollback may install: the last one that was proven, and the
 	// later ones that have replaced all their predecessors.
