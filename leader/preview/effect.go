@@ -14,7 +14,6 @@ func (w *world) effects() map[core.PathID]*outcome.Effect {
 	for _, id := range w.ids {
 		record := w.specs[id]
 		e := &outcome.Effect{
-			Minimum:        w.lows[id].minimum,
 			Unplaced:       record.unplaced,
 			Obstacle:       record.obstacle,
 			Canaries:       record.canaries,
@@ -24,6 +23,7 @@ func (w *world) effects() map[core.PathID]*outcome.Effect {
 			HasLostAgent:   w.hasLostAgent(id),
 		}
 		compareInstances(e, w.before, w.view(), id)
+		e.Minimum = w.minimumOf(id, e)
 		e.Volumes = compareVolumes(w.before, w.view(), id)
 		w.describeEnd(e, id)
 		effects[id] = e

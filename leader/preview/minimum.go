@@ -37,6 +37,23 @@ func (w *world) recordLowPoints() {
 	}
 }
 
+// minimumOf returns the minimum of a spec once the simulation has ended. The stopped instances of the effect must be known.
+func (w *world) minimumOf(id core.PathID, e *outcome.Effect) int {
+	simulated := w.lows[id].minimum
+	spec, exists := w.view().Spec(id)
+	if _, wasDeploying := w.before.HolderOf(id); !exists || !wasDeploying || !e.IsUpgraded {
+		return simulated
+	}
+
+	// A rollout that begins at rest reaches its lowest point at once. In one that is under way, that point depends on how soon the new
+	// instances start, so only the strategy is a promise. A strategy without a minimum waits for no start.
+	guaranteed, _ := deployments.UpgradeLimits(spec)
+	if guaranteed == 0 {
+		return simulated
+	}
+	return min(simulated, max(guaranteed, countAvailable(w.before, id, e.Stopped)))
+}
+
 // countAvailable returns the number of instances of a spec that get requests, except for those in the sorted list.
 func countAvailable(v *state.View, id core.PathID, except []core.InstanceID) (n int) {
 	for i := range v.InstancesOf(id) {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"net/http"
 	"regexp"
 	"slices"
@@ -308,7 +309,7 @@ func (c *comparison) compare(q apiRequest) string {
 		faults = c.checkPlan(&p, text, outcomes)
 	}
 	if p.Plan.Summary != "" {
-		faults = append(faults, checkMinimums(&p, text, outcomes)...)
+		faults = append(faults, c.checkMinimums(&p, text, outcomes)...)
 	}
 	if len(faults) == 0 {
 		return ""
@@ -343,7 +344,7 @@ var (
 	sparePattern     = regexp.MustCompile(`(\d+) instances? of [^.]+ starts? on (?:a )?spare`)
 	insteadPattern   = regexp.MustCompile(`(\d+) waiting instances? instead`)
 	movesPattern     = regexp.MustCompile(`(\d+) instances? will move`)
-	minimumPattern   = regexp.MustCompile(`[Kk]eep(?:s|ing) at least (\d+)`)
+	minimumPattern   = regexp.MustCompile(`keeping at least (\d+)`)
 	downPattern      = regexp.MustCompile(`[^.]* will be down`)
 )
 
@@ -396,7 +397,7 @@ func (c *comparison) checkPlan(p *previewResponse, text string, outcomes map[cor
 }
 
 // checkMinimums compares the minimum of each app in a plan with the lowest number of its tasks that have served at once.
-func checkMinimums(p *previewResponse, text string, outcomes map[core.PathID]outcome) (faults []string) {
+func (c *comparison) checkMinimums(p *previewResponse, text string, outcomes map[core.PathID]outcome) (faults []string) {
 	isListed := map[core.PathID]bool{}
 	for _, app := range p.Plan.Apps {
 		isListed[app.ID] = true
@@ -404,7 +405,14 @@ func checkMinimums(p *previewResponse, text string, outcomes map[core.PathID]out
 
 		// A task in a crash loop is healthy for a moment, but a plan does not rely on it.
 		unreliable := max(0, o.serving-app.Available)
-		if app.Minimum > o.minServing || app.Minimum < o.minServing-unreliable {
+		isTooLow := app.Minimum < o.minServing-unreliable
+
+		// During a rollout, the lowest point depends on the speed of the tasks, so a plan promises only the minimum of the strategy.
+		if _, wasDeploying := c.before.HolderOf(app.ID); wasDeploying && app.Minimum > 0 {
+			byStrategy := math.Ceil(float64(c.scenario.upgradeStrategy().MinimumHealthCapacity) * float64(app.Instances))
+			isTooLow = isTooLow && app.Minimum < min(int(byStrategy), app.Instances-1)
+		}
+		if app.Minimum > o.minServing || isTooLow {
 			faults = append(faults, fmt.Sprintf("%s has a minimum of %d instead of %d", app.ID, app.Minimum, o.minServing))
 		}
 
@@ -419,10 +427,9 @@ func checkMinimums(p *previewResponse, text string, outcomes map[core.PathID]out
 			faults = append(faults, fmt.Sprintf("%s has no minimum", change.ID))
 		}
 
-		// The text begins with the lowest minimum of the apps that stay available.
-		o := outcomes[change.ID]
-		isExempt := len(p.Changes) > 1 && o.minServing == 0
-		if promised := stated(minimumPattern, text); promised > o.minServing && !isExempt {
+		// A promise that names no app must hold for each of them.
+		named := stated(regexp.MustCompile(`(\d+) (?:available )?in `+string(change.ID)), text)
+		if promised := max(named, stated(minimumPattern, text)); promised > outcomes[change.ID].minServing {
 			faults = append(faults, fmt.Sprintf("the text promises %d available instances of %s", promised, change.ID))
 		}
 	}
