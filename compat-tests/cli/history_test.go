@@ -3,7 +3,6 @@ package cli
 import "testing"
 
 func TestRollbackNamesAnEarlierChangeThatItUndoes(t *testing.T) {
-	t.Parallel()
 	s, _ := startServerAndShell(t)
 	s.write("web.json", `{"id":"/shop/web","cpus":0.01,"mem":16,"cmd":"test -z \"$BAD\" && exec sleep 1000"}`)
 	s.run("stadion deploy web.json --steady 1s", 0)
