@@ -141,6 +141,7 @@ type ServicePort struct {
 	Protocol    Protocol
 	AcceptProxy bool   // connections start with a PROXY protocol header
 	CertFile    string // if set, the proxy terminates TLS with this certificate
+	ALPN        string // the comma-separated protocols that a TCP port offers in the TLS handshake, by preference
 	Backend     *Backend
 }
 

@@ -76,6 +76,7 @@ func (c *portConfig) applyServer(l line) error {
 
 func (c *portConfig) applyServerOptions(options []string) error {
 	var ignored []string
+	isHTTP2 := false
 	for len(options) > 0 {
 		option := options[0]
 		value := ""
@@ -92,6 +93,9 @@ func (c *portConfig) applyServerOptions(options []string) error {
 			c.hasCookieOptions = true
 		case option == "ssl":
 			c.backend.Scheme = SchemeHTTPS
+		case option == "proto" && value == "h2":
+			isHTTP2 = true
+			arguments = 1
 		case option == "send-proxy":
 			c.backend.SendProxy = true
 		case option == "verify" && (value == "none" || value == "required"):
@@ -108,6 +112,14 @@ func (c *portConfig) applyServerOptions(options []string) error {
 		}
 
 		options = options[min(1+arguments, len(options)):]
+	}
+
+	if isHTTP2 {
+		// All clients share a connection with HTTP/2, so a PROXY header could name only one of them.
+		if c.mode != HTTP || c.backend.Scheme == SchemeHTTPS || c.backend.SendProxy {
+			return errors.New(`the server option "proto h2" needs the mode http, and excludes "ssl" and "send-proxy"`)
+		}
+		c.backend.Scheme = "h2c"
 	}
 	return ignoreOptions(ignored)
 }
@@ -173,6 +185,10 @@ func (c *portConfig) applyBindOptions(label string, options []string) error {
 		case startsWithCertificate(options) && c.listener.CertFile == "":
 			c.listener.CertFile = c.resolveCertificate(label, options[2])
 			arguments = 2
+		case options[0] == "alpn" && len(options) > 1 && c.mode == TCP:
+			c.listener.ALPN = options[1]
+		case options[0] == "alpn" && len(options) > 1 && slices.Contains(strings.Split(options[1], ","), "h2"):
+			// An HTTP port always offers HTTP/2.
 		case isHarmless:
 			ignored = append(ignored, options[0])
 		default:

@@ -365,6 +365,23 @@ func (p *Proxy) newTLSConfig(protocols ...string) *tls.Config {
 	return &tls.Config{NextProtos: protocols, GetCertificate: p.chooseCertificate}
 }
 
+// chooseStreamProtocol returns the settings that select the first of a TCP port's protocols that the client offers. If there is none,
+// it returns nil, and the handshake continues without a protocol, as with HAProxy.
+func (p *Proxy) chooseStreamProtocol(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	conn := hello.Conn.(*clientConn)
+	f := p.snapshot.Load().frontendFor(conn.socket, conn.localIP)
+	if f == nil {
+		return nil, nil
+	}
+
+	for protocol := range strings.SplitSeq(f.alpn, ",") {
+		if slices.Contains(hello.SupportedProtos, protocol) {
+			return p.newTLSConfig(protocol), nil // It inherits the keys of the session tickets.
+		}
+	}
+	return nil, nil
+}
+
 // chooseCertificate returns the certificate for a TLS handshake.
 func (p *Proxy) chooseCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	conn := hello.Conn.(*clientConn)

@@ -177,8 +177,9 @@ func newWithLimits(config Config, limits limits) (*Proxy, error) {
 		return nil, fmt.Errorf("create the proxy's logger: %w", err)
 	}
 
-	p.httpTLS = p.newTLSConfig("h2", "http/1.1")
+	p.httpTLS = p.newTLSConfig("h2", "http/1.1", "http/1.0")
 	p.streamTLS = p.newTLSConfig()
+	p.streamTLS.GetConfigForClient = p.chooseStreamProtocol
 	p.forwarder = newForwarder(errorLog)
 	p.server = &http.Server{
 		Handler:           http.HandlerFunc(p.serveHTTP),

@@ -63,6 +63,7 @@ type frontend struct {
 	protocol    routing.Protocol
 	acceptProxy bool
 	certFile    string
+	alpn        string      // see routing.ServicePort
 	app         core.PathID // empty on a shared port
 	backend     *backend    // nil on a shared port
 }
@@ -253,6 +254,7 @@ func (b snapshotBuilder) addFrontends() {
 				protocol:    port.Protocol,
 				acceptProxy: port.AcceptProxy,
 				certFile:    port.CertFile,
+				alpn:        port.ALPN,
 			})
 		}
 	}

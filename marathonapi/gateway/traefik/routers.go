@@ -228,6 +228,7 @@ func (t *translator) newPortRouter(entryPoint string, port routing.ServicePort) 
 			// Enable TLS on the router itself, because the TLS settings of an entry point apply only to HTTP routers.
 			router["tls"] = object{"passthrough": false}
 			t.report(port.Backend.App, certificateMessage)
+			t.reportIgnored(port.Backend, port.ALPN != "", "The option alpn")
 		}
 		return router
 	}
