@@ -35,9 +35,8 @@ type backend struct {
 
 	positions     [2]atomic.Uint64 // round-robin positions, indexed like pool.groups
 	canaryCounter atomic.Uint64
-	queued        atomic.Int64  // the number of requests waiting because all targets are at their connection limit
-	abandoned     atomic.Int64  // the number of running requests whose clients have tired of waiting
-	slotFreed     chan struct{} // wakes one queued request
+	queue         queue
+	abandoned     atomic.Int64 // the number of running requests whose clients have tired of waiting
 	rateLimiter   rateLimiter
 	arrivals      arrivalRate
 	local         counters // requests that were not sent to a target
@@ -80,7 +79,7 @@ type member struct {
 }
 
 func newBackend(p *Proxy) *backend {
-	b := &backend{proxy: p, slotFreed: make(chan struct{}, 1)}
+	b := &backend{proxy: p, queue: newQueue()}
 	b.pool.Store(&pool{Backend: &routing.Backend{}})
 	// Each gateway starts at a random position, so that the gateways do not all send their first request to the same
 	// target.
@@ -142,7 +141,7 @@ func (b *backend) update(spec *routing.Backend, appLoad *atomic.Int64, udp bool)
 	for _, m := range next.members {
 		b.proxy.trackDraining(m, !udp && m.spec.State != routing.Up)
 	}
-	b.wakeQueued()
+	b.queue.wake()
 }
 
 func (p *pool) add(m *member, old *pool) {
@@ -260,29 +259,6 @@ func (b *backend) connect(ctx context.Context, s *selection, attempt func(*membe
 	}
 }
 
-// acquire chooses a target and takes one of its connection slots. If all targets are at their connection limit, it
-// waits until a slot is free or ctx is done.
-func (b *backend) acquire(ctx context.Context, s *selection) (*member, error) {
-	m, err := b.tryAcquire(s)
-	if !errors.Is(err, errTargetsBusy) {
-		return m, err
-	}
-
-	b.queued.Add(1)
-	defer b.wakeQueued() // Wake the next request too, because more than one slot may have become free.
-	defer b.queued.Add(-1)
-	for {
-		if m, err := b.tryAcquire(s); !errors.Is(err, errTargetsBusy) {
-			return m, err
-		}
-		select {
-		case <-b.slotFreed:
-		case <-ctx.Done():
-			return nil, errTargetsBusy
-		}
-	}
-}
-
 // tryAcquire is like acquire but does not wait. It uses a target in backoff only if no other target is available.
 func (b *backend) tryAcquire(s *selection) (*member, error) {
 	p := b.pool.Load()
@@ -348,16 +324,7 @@ func (b *backend) chooseMember(p *pool, g int, s *selection, isCandidate func(*m
 
 func (b *backend) release(m *member) {
 	m.active.Add(-1)
-	b.wakeQueued()
-}
-
-func (b *backend) wakeQueued() {
-	if b.queued.Load() > 0 {
-		select {
-		case b.slotFreed <- struct{}{}:
-		default:
-		}
-	}
+	b.queue.wake()
 }
 
 // chooseGroup returns stableGroup or canaryGroup for the next request, or -1 if neither group has a candidate.

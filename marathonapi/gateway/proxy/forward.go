@@ -103,6 +103,11 @@ func (x *exchange) acceptResponse(response *http.Response) error {
 		return errors.New("the app switched protocols without naming one")
 	}
 
+	// This status has no body, so an HTTP/2 client would reject a response that announces one.
+	if response.StatusCode == http.StatusNoContent {
+		response.Header.Del("Content-Length")
+	}
+
 	x.bodyLength = response.ContentLength
 	response.Body = &responseBody{ReadCloser: response.Body, response: response, exchange: x}
 	return nil
@@ -187,6 +192,22 @@ func (b *responseBody) Read(buffer []byte) (int, error) {
 		x.conclude(b.outcomeOfInterruption(err, silence))
 	}
 	return n, err
+}
+
+// Close lets an upload finish that the app has confirmed early. An HTTP/1 client needs nothing beyond the announced bytes of a response,
+// so its upload may pause until the watchdog expires.
+func (b *responseBody) Close() error {
+	x := b.exchange
+	own, isOwn := b.ReadCloser.(*ownConnBody)
+	if !isOwn || !x.hasUnreadBody() || !own.isUploading() {
+		return b.ReadCloser.Close()
+	}
+
+	isComplete := x.request.ProtoMajor == 1 && x.bytesOut.Load() == x.bodyLength
+	if err := x.controller().Flush(); err == nil && isComplete {
+		<-own.conn.uploaded
+	}
+	return b.ReadCloser.Close()
 }
 
 // outcomeOfInterruption returns the outcome of a response whose body has ended with an error, after the app has been silent for

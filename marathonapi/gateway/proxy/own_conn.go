@@ -37,6 +37,7 @@ type ownConn struct {
 	socket net.Conn
 	stream net.Conn // the socket, or the TLS connection on top of it
 
+	written      atomic.Int64          // bytes of the request
 	isBroken     bool                  // a write has failed; only the writing goroutine uses it
 	writeFailure atomic.Pointer[error] // why the request was not written completely
 	// The following channels are nil for a request without a body.
@@ -126,6 +127,7 @@ func (c *ownConn) writeRequest(out *http.Request) {
 
 func (c *ownConn) Write(data []byte) (int, error) {
 	n, err := c.stream.Write(data)
+	c.written.Add(int64(n))
 	if err != nil {
 		c.isBroken = true
 		c.writeFailure.Store(new(err))
@@ -219,8 +221,9 @@ func (b *ownConnBody) Close() error {
 	connReaders.Put(b.reader)
 	b.reader = nil
 
-	// An app may confirm a request before it reads the body.
-	if b.isAccepted && b.conn.uploaded != nil {
+	// The client may be waiting for the end of the response, which follows this call. So wait only while the upload advances.
+	for written := int64(-1); b.isUploading() && written != b.conn.written.Load(); {
+		written = b.conn.written.Load()
 		select {
 		case <-b.conn.uploaded:
 		case <-time.After(lingerTimeout):
@@ -230,6 +233,20 @@ func (b *ownConnBody) Close() error {
 	b.stopClosing()
 	b.conn.close()
 	return nil
+}
+
+// isUploading reports whether the app has confirmed the request before it has received the whole body.
+func (b *ownConnBody) isUploading() bool {
+	if !b.isAccepted || b.conn.uploaded == nil {
+		return false
+	}
+
+	select {
+	case <-b.conn.uploaded:
+		return false
+	default:
+		return true
+	}
 }
 
 // expectingBody delays the first Read until the app wants the body. That Read makes the client start its upload.

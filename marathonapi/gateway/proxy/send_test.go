@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
@@ -180,5 +181,37 @@ func refuseStreams(conn net.Conn, arrivals *atomic.Int64) {
 			arrivals.Add(1)
 			_ = framer.WriteRSTStream(frame.Header().StreamID, http2.ErrCodeRefusedStream)
 		}
+	}
+}
+
+// T-44: An app that confirms a request before it reads the body still receives all of it.
+func TestUploadOutlastsEarlySuccess_Timed(t *testing.T) {
+	const empty, chunked = "Content-Length: 0\r\n\r\n", "Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n"
+	for name, c := range map[string]struct {
+		framing string
+		parts   int
+		pause   time.Duration
+	}{
+		"with a length": {empty, 1, 2 * lingerTimeout},
+		"chunked":       {chunked, 150, lingerTimeout / 100},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			received := make(chan int64, 1)
+			f := start(t, tableOf(backendOf("web", tcpTarget(t, "a", func(conn net.Conn) {
+				request := must(http.ReadRequest(wrap(t, conn).reader))
+				_, _ = io.WriteString(conn, "HTTP/1.1 202 Accepted\r\n"+c.framing)
+				size, _ := io.Copy(io.Discard, request.Body)
+				received <- size
+			}))))
+
+			client := f.dial().send(fmt.Sprintf("POST / HTTP/1.1\r\nHost: web\r\nContent-Length: %d\r\n\r\nx", c.parts+1))
+			expect(t, "status", client.readHead().StatusCode, 202)
+			for range c.parts {
+				time.Sleep(c.pause)
+				_, _ = io.WriteString(client, "x")
+			}
+			expect(t, "bytes received", <-received, int64(c.parts+1))
+		})
 	}
 }

@@ -356,7 +356,7 @@ func (p *Proxy) portStats(s *snapshot) []PortStats {
 
 func (b *backend) stats() BackendStats {
 	pool := b.pool.Load()
-	stats := BackendStats{Backend: pool.Backend, Queued: b.queued.Load(), Arrivals: b.arrivals.perSecond(), Local: b.local.load()}
+	stats := BackendStats{Backend: pool.Backend, Queued: b.queue.length.Load(), Arrivals: b.arrivals.perSecond(), Local: b.local.load()}
 
 	for key, c := range pool.versions {
 		stats.Versions = append(stats.Versions, VersionStats{App: key.app, Version: key.version, Counts: c.load()})
