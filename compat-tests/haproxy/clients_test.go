@@ -117,7 +117,7 @@ func serverCells() (cells []cell) {
 		}},
 		{name: "POSTs over HTTP2", want: "200:20", measure: func(s *side) string {
 			client := s.newClient(likeBrowser)
-			return repeat(20, func() string { return s.fetch(client, "https", nil, strings.NewReader("seat=12")).status() })
+			return repeat(20, func() string { return s.fetch(client, "https", "/echo", nil, strings.NewReader("seat=12")).status() })
 		}},
 		{name: "POSTs whose sender does not wait", want: "20 orders", measure: measureOrders},
 		{name: "prompt event", isLong: true, isNoisy: true, measure: measureFirstEvent},
@@ -221,7 +221,7 @@ func loadCells() []cell {
 			var statuses tally
 			together(4, func() string {
 				for range 20 {
-					statuses.add(s.fetch(client, "http", nil, nil).status())
+					statuses.add(s.fetch(client, "http", "/echo", nil, nil).status())
 				}
 				return ""
 			})

@@ -250,7 +250,7 @@ func measureCanceledPost(s *side) string {
 		leave()
 		result <- map[bool]string{true: "dropped", false: "processed"}[p.isClosedSoon()]
 	})
-	browser.fetch(s.newClient(likeBrowser), "https", nil, strings.NewReader("seat=12"))
+	browser.fetch(s.newClient(likeBrowser), "https", "/", nil, strings.NewReader("seat=12"))
 	return s.receive(result)
 }
 

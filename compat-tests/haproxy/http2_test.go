@@ -47,10 +47,10 @@ func (s *side) newClient(selectProtocols func(*http.Protocols)) *http.Client {
 }
 
 // fetch sends a request with Go's client, and returns the response or nil. It sends a POST if there is a body.
-func (s *side) fetch(client *http.Client, scheme string, header http.Header, body io.Reader) *message {
+func (s *side) fetch(client *http.Client, scheme, target string, header http.Header, body io.Reader) *message {
 	ctx, cancel := context.WithTimeout(s.ctx, s.timeout)
 	defer cancel()
-	request, _ := http.NewRequestWithContext(ctx, "GET", scheme+"://"+s.host()+"/a%2Fb?c=d;e", body)
+	request, _ := http.NewRequestWithContext(ctx, "GET", scheme+"://"+s.host()+target, body)
 	maps.Copy(request.Header, header)
 	if body != nil {
 		request.Method = "POST"
@@ -74,6 +74,7 @@ func (s *side) fetch(client *http.Client, scheme string, header http.Header, bod
 
 // http2Cells compares HTTP/2 from the client, and what a browser gets although it uses HTTP/2 only with the gateway.
 func http2Cells() (cells []cell) {
+	const target = "/a%2Fb?c=d;e"
 	for _, client := range []struct {
 		name, scheme string
 		protocols    func(*http.Protocols)
@@ -84,11 +85,11 @@ func http2Cells() (cells []cell) {
 					p.send(reply("200 OK", "", fmt.Sprintf("%s length=%s cookie=%s body=%d", strings.Join(request.start, " "),
 						request.header("Content-Length"), request.header("Cookie"), len(request.body))))
 				})
-				return strings.Replace(s.fetch(s.newClient(client.protocols), client.scheme, header, newBody()).summary(),
+				return strings.Replace(s.fetch(s.newClient(client.protocols), client.scheme, target, header, newBody()).summary(),
 					client.scheme+"://"+s.host(), "", 1)
 			}})
 		}
-		const line = " /a%2Fb?c=d;e HTTP/1.1 "
+		const line = " " + target + " HTTP/1.1 "
 		upload := strings.Repeat("x", 3_000_000)
 
 		add("GET with cookies", "GET"+line+"length= cookie=a=1; b=2 body=0", http.Header{"Cookie": {"a=1; b=2"}},
@@ -105,7 +106,7 @@ func http2Cells() (cells []cell) {
 				respondOK(p, request)
 			})
 			shared := s.newClient(client.protocols)
-			return together(50, func() string { return s.fetch(shared, client.scheme, nil, nil).summary() })
+			return together(50, func() string { return s.fetch(shared, client.scheme, target, nil, nil).summary() })
 		}})
 	}
 
@@ -118,7 +119,7 @@ func http2Cells() (cells []cell) {
 			if s.https == "" {
 				scheme = "http"
 			}
-			return describeResponse(s.fetch(s.newClient(likeBrowser), scheme, nil, nil))
+			return describeResponse(s.fetch(s.newClient(likeBrowser), scheme, target, nil, nil))
 		}})
 	}
 
