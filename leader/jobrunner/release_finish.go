@@ -287,7 +287,7 @@ func (jr *Runner) deleteJobOfRelease(w *openRelease, d core.ReleaseDeletion) boo
 	case w.Action == core.ReleaseDeploy && len(e.Active()) > 0:
 		jr.skip(w, d.Name(), "it has an active run")
 	case len(Dependents(&jr.state.View, d.Job)) > 0:
-		jr.skip(w, d.Name(), "another job depends on it")
+		jr.skip(w, d.Name(), reasonNeeded)
 	case e.Workflow != nil && !jr.stopWorkflowRuns(e):
 		return false
 	case d.With != "":

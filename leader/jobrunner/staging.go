@@ -15,6 +15,7 @@ const (
 	reasonChanged    = "it was changed in the meantime"
 	reasonReplaced   = "a later release has replaced it"
 	reasonRolledBack = "its release was rolled back"
+	reasonNeeded     = "another job depends on it"
 	reasonCycle      = "the job would depend on itself"
 )
 
@@ -65,6 +66,9 @@ func (jr *Runner) setStaged(key core.JobKey, p *core.PendingJob, discarded strin
 func (jr *Runner) stage(p *core.PendingJob) {
 	key := p.Job.Key
 	jr.CancelDeletion(string(key))
+	for _, other := range p.Job.Prerequisites() {
+		jr.cancelDeletion(string(other), reasonNeeded)
+	}
 
 	if old := jr.state.JobRelease(key).Staged; old != nil && isSameDefinition(old.Job, p.Job) {
 		p.Record = old.Record
@@ -224,7 +228,8 @@ func (jr *Runner) newRecordFor(p *core.PendingJob) *core.ReleaseRecord {
 		r.Version = jr.state.LastReleaseVersion() + 1
 	}
 
-	for _, config := range slices.SortedFunc(slices.Values(p.Awaits), func(a, b core.ConfigRef) int { return cmp.Compare(a.Spec, b.Spec) }) {
+	bySpec := func(a, b core.ConfigRef) int { return cmp.Compare(a.Spec, b.Spec) }
+	for _, config := range slices.SortedFunc(slices.Values(p.Awaits), bySpec) {
 		r.Specs = append(r.Specs, config.Spec)
 		r.Awaits = append(r.Awaits, observed.Await(&jr.state.View, config))
 	}

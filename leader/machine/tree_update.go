@@ -179,7 +179,8 @@ func (m *Machine) admitChange(ch core.Change, reverts rollback) (admittedChange,
 		return admittedChange{}, err
 	}
 
-	return admittedChange{preparedChange: prepared, deployment: d, payer: payer, demand: demand, joinedID: joinedID, givingWay: givingWay}, nil
+	return admittedChange{preparedChange: prepared, deployment: d, payer: payer, demand: demand, joinedID: joinedID,
+		givingWay: givingWay}, nil
 }
 
 // recordPriorCounts sets PriorCount in the restart actions of an update.

@@ -332,9 +332,13 @@ func (c *Builder) sparePendingDeletions(group core.PathID, versions []core.Times
 		}
 
 		for _, d := range r.Deletions {
-			isSpec := d.Job == "" && d.ID.IsBelow(group) && c.Request.Actor.Allowed(auth.Update, d.ID) && !c.Request.Snap.AwaitsRemoval(d.ID)
+			if r.Skipped[d.Name()] != "" || c.Request.Snap.AwaitsRemoval(d.ID) { // The latter depends on its deployment.
+				continue
+			}
+
+			isSpec := d.Job == "" && d.ID.IsBelow(group) && c.Request.Actor.Allowed(auth.Update, d.ID)
 			isJob := d.Job != "" && d.Job.ID().IsBelow(group) && c.Jobs.Allowed(auth.Update, d.Job)
-			if (isSpec || isJob) && r.Skipped[d.Name()] == "" {
+			if isSpec || isJob {
 				c.members.spared = append(c.members.spared, d.Name())
 			}
 		}

@@ -165,7 +165,7 @@ func (c *Builder) PlanJobs() (*jobrunner.Release, error) {
 		return slices.DeleteFunc(keys, func(key core.JobKey) bool {
 			checked, err := c.Jobs.Check(change(key), false)
 			if err != nil {
-				m.jobObstacles = append(m.jobObstacles, fmt.Sprintf("Cannot restore %s: %s", view.JobName(key), format.Sentence(err.Error())))
+				m.jobObstacles = append(m.jobObstacles, "Cannot restore "+view.JobName(key)+": "+format.Sentence(err.Error()))
 				return true
 			}
 			r.Jobs = append(r.Jobs, checked)

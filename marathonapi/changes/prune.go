@@ -106,6 +106,8 @@ func (c *Release) findObsoleteJobs(group core.PathID) (obsolete []types.ReleaseD
 	for r := range view.JobReleases() {
 		if r.Staged != nil && r.Staged.Replaces == 0 {
 			add(r.Staged.Job, 0)
+		} else if r.Staged != nil {
+			needs[r.Key] = slices.Concat(needs[r.Key], r.Staged.Job.Prerequisites())
 		}
 	}
 	for key, j := range c.Jobs.Planned {

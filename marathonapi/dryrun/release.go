@@ -44,7 +44,8 @@ func describeDiscardedJobs(r access.Request, p *Prediction) []string {
 		}
 
 		for _, key := range record.Jobs {
-			if name := r.Snap.JobName(key); r.Snap.StagedFor(record, key) != nil && r.MayViewJobKey(key) && !strings.Contains(described, name) {
+			name := r.Snap.JobName(key)
+			if r.Snap.StagedFor(record, key) != nil && r.MayViewJobKey(key) && !strings.Contains(described, name) {
 				names = append(names, name)
 			}
 		}

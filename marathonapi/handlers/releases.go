@@ -15,6 +15,7 @@ import (
 	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/changes"
+	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/dryrun"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/dialect"
@@ -97,6 +98,7 @@ func (s *Server) postRelease(r *request) error {
 	}
 
 	r.isProtected = true
+	r.isScaling = len(in.Group) > 0 && definitions.HasScaleBy(in.Group)
 	r.hasCounts = !slices.ContainsFunc(in.Definitions, changes.OmitsCount)
 	return s.retryIfOutdated(r, func() error { return s.applyRelease(r, &in) })
 }

@@ -191,6 +191,28 @@ func TestRollbackThatKeepsNewAppCancelsDeletions(t *testing.T) {
 	r.expectField("/v2/apps", "apps.#", "2")
 }
 
+func TestPostponedDeletionSparesParentOfPendingJob(t *testing.T) {
+	r := newReleaseRig(t)
+	record := r.releaseWithPruning()
+	deployment := r.deployment
+	r.release("", []string{`{"id":"/blog/web","cmd":"one","cpus":1000,"mem":16}`},
+		[]string{job("/blog/child", `,"dependencies":[{"id":"/shop/report"}]`, "")}, "")
+
+	r.deployment = deployment
+	r.promote()
+	r.expectField(record, "deletions.#.reason", `["another job depends on it"]`)
+}
+
+func TestGroupOfReleaseNeedsPermissionOnEachApp(t *testing.T) {
+	r := newReleaseRig(t)
+	group := `{"group":{"id":"/shop","apps":[` + shopApp("new", "one", "") + `]},"jobs":[` + shopJob("report", "two", "") + `]}`
+	r.actor = r.readRules("ci view,create,update /shop\n").ActorFor("ci")
+	r.must(403, "POST /v2/releases", group) // It would delete /shop/web.
+
+	r.actor = r.readRules("ci * /shop\n").ActorFor("ci")
+	r.equal(r.must(200, "POST /v2/releases", group).Get("release.[waitsFor,jobs.#.state]"), `[["/shop/new"],["pending"]]`)
+}
+
 func TestDeletionNamesTheVersionOfItsDryRun(t *testing.T) {
 	r := newReleaseRig(t)
 	jobs := []string{shopJob("new", "", "")}

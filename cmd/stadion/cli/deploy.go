@@ -169,7 +169,8 @@ func (c *invocation) buildDeployChange(docs []document) (change, error) {
 // buildRelease is like buildDeployChange, and also returns the body of the request, which the caller may extend.
 func (c *invocation) buildRelease(docs []document) (ch change, body *types.ReleaseRequest, err error) {
 	body = &types.ReleaseRequest{}
-	ch = change{request: request{method: http.MethodPost, path: types.ReleasesPath, body: body}, verb: "Deploy", documents: docs, isEdit: true}
+	ch = change{verb: "Deploy", documents: docs, isEdit: true}
+	ch.request = request{method: http.MethodPost, path: types.ReleasesPath, body: body}
 	for _, d := range docs {
 		id := d.ID(core.Root)
 		if id == "" {
