@@ -74,9 +74,8 @@ func (r *ReleaseRecord) Awaited(id PathID) (AwaitedSpec, bool) {
 
 // AwaitedSpec is a configuration of an app or pod that must become stable before a release finishes. A later edit can take its place.
 type AwaitedSpec struct {
-	ID       PathID    `json:"id"`
-	Config   Timestamp `json:"config"`            // the LastConfigChangeAt of the configuration
-	Baseline Timestamp `json:"baseline,omitzero"` // the version that it replaces; a return to that version fails the release
+	ID     PathID    `json:"id"`
+	Config Timestamp `json:"config"` // the LastConfigChangeAt of the configuration
 }
 
 // ReleaseDeletion is an app, pod or job that a release deletes. Exactly one of ID and Job is set.

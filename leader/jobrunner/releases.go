@@ -151,7 +151,7 @@ func (jr *Runner) findAwaited(r *Release, record *core.ReleaseRecord, changes []
 	for _, id := range record.Specs {
 		spec, exists := jr.state.Spec(id)
 		if _, isDeploying := jr.state.DeploymentOf(id); hasDeletions && exists && isDeploying && !jr.state.Stable(id).Covers(spec) {
-			awaited[id] = observed.Await(&jr.state.View, core.ConfigRefOf(spec))
+			awaited[id] = core.AwaitedSpec{ID: id, Config: spec.SpecVersionInfo().LastConfigChangeAt}
 		}
 	}
 

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"stadion/core"
-	"stadion/leader/observed"
 )
 
 // Reasons for core.ReleaseRecord.Skipped.
@@ -231,7 +230,7 @@ func (jr *Runner) newRecordFor(p *core.PendingJob) *core.ReleaseRecord {
 	bySpec := func(a, b core.ConfigRef) int { return cmp.Compare(a.Spec, b.Spec) }
 	for _, config := range slices.SortedFunc(slices.Values(p.Awaits), bySpec) {
 		r.Specs = append(r.Specs, config.Spec)
-		r.Awaits = append(r.Awaits, observed.Await(&jr.state.View, config))
+		r.Awaits = append(r.Awaits, core.AwaitedSpec{ID: config.Spec, Config: config.ConfigChange})
 	}
 	jr.state.PutReleaseRecord(new(r))
 	return &r

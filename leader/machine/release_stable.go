@@ -108,7 +108,9 @@ func (m *releaseManager) carryStable(old, s core.RunSpec, isRollback bool) {
 	id := s.SpecID()
 	versions := m.state.Stable(id)
 	versions.Halt = nil
-	if versions.Covers(old) {
+
+	// A restart does not change the definition, so it must not end its trial. Jobs and deletions may be waiting for the result.
+	if isOnTrial := m.now < versions.TrialEndsAt; versions.Covers(old) && (!isOnTrial || !deployments.HasSameConfig(old, s)) {
 		versions = core.StableVersions{Stable: old.SpecVersion(), Previous: versions.Previous}
 	}
 

@@ -30,20 +30,10 @@ func AwaitedSpecs(v *state.View, ids []core.PathID, version core.Timestamp) (awa
 		stable := v.Stable(id)
 		isUnfinished := stable.Stable != 0 && !stable.Covers(deployed)
 		if config.ConfigChange == version || isUnfinished || v.Release(id) != nil {
-			awaited = append(awaited, Await(v, config))
+			awaited = append(awaited, core.AwaitedSpec{ID: id, Config: config.ConfigChange})
 		}
 	}
 	return awaited
-}
-
-// Await returns a configuration together with the stable version that it replaces.
-func Await(v *state.View, config core.ConfigRef) core.AwaitedSpec {
-	stable := v.Stable(config.Spec)
-	a := core.AwaitedSpec{ID: config.Spec, Config: config.ConfigChange, Baseline: stable.Stable}
-	if a.Baseline >= a.Config {
-		a.Baseline = stable.Previous
-	}
-	return a
 }
 
 // AwaitVerdict is the state of an awaited app or pod. It is zero if the release need not wait for it any longer.
@@ -93,7 +83,7 @@ func JudgeAwaited(v *state.View, r *core.ReleaseRecord, a core.AwaitedSpec, now 
 // a correction, which takes the place of the awaited one.
 func Withdraws(v *state.View, a core.AwaitedSpec, later core.RunSpec) bool {
 	info := later.SpecVersionInfo()
-	if info.LastConfigChangeAt <= a.Config {
+	if isScaling := later.SpecVersion() != info.LastConfigChangeAt; isScaling || info.LastConfigChangeAt <= a.Config {
 		return false
 	}
 
@@ -105,9 +95,10 @@ func Withdraws(v *state.View, a core.AwaitedSpec, later core.RunSpec) bool {
 		return true
 	}
 
-	// Users also go back by deploying the earlier file again.
-	baseline, hasBaseline := v.SpecAt(a.ID, a.Baseline)
-	return hasBaseline && deployments.HasSameConfig(baseline, later)
+	// Users also go back by deploying an earlier file again.
+	return slices.ContainsFunc(v.SpecVersions(a.ID), func(earlier core.RunSpec) bool {
+		return earlier.SpecVersion() < a.Config && deployments.HasSameConfig(earlier, later)
+	})
 }
 
 // WaitsFor returns the apps and pods for which a release is waiting.

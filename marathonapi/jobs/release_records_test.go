@@ -150,6 +150,26 @@ func TestJobsSurviveCorrectionOfCandidate(t *testing.T) {
 	r.expectJob("two")
 }
 
+func TestReturnToAnyEarlierFileDiscardsJobs(t *testing.T) {
+	r := newReleaseRig(t)
+	r.deployApp("stable", "")
+	r.startTasks()
+	r.wait(time.Minute)
+	r.startTasks()
+
+	r.startCanary()
+	r.deployApp("one", "?force=true")
+	r.expectField("/v2/jobs/metronome/shop.report/release", "state", "discarded")
+}
+
+func TestRestartDoesNotEndTrialOfRelease(t *testing.T) {
+	r := &releaseRig{rig: newRig(t)}
+	r.release("", []string{shopApp("web", "one", "")}, []string{shopJob("report", "one", "")}, "")
+	r.startTasks()
+	r.must(200, "POST /v2/apps/shop/web/restart", "")
+	r.must(404, "GET /v1/jobs/shop.report", "")
+}
+
 func TestPostponedDeletionSparesWhatOthersHaveTouched(t *testing.T) {
 	for name, touch := range map[string]func(*releaseRig){
 		"unchanged release": func(r *releaseRig) {
