@@ -69,14 +69,40 @@ func JudgeAwaited(v *state.View, r *core.ReleaseRecord, a core.AwaitedSpec, now 
 		return AwaitVerdict{IsWaiting: true}
 	}
 
-	provenAt := stable.TrialEndsAt
-	if provenAt != 0 && r.HealthySeconds != nil {
-		provenAt += core.Timestamp(1000**r.HealthySeconds - TrialMs)
+	healthyMs := core.Timestamp(TrialMs)
+	if r.HealthySeconds != nil {
+		healthyMs = core.Timestamp(1000 * *r.HealthySeconds)
 	}
+
+	var provenAt core.Timestamp
+	if stable.TrialEndsAt != 0 {
+		provenAt = stable.TrialEndsAt - TrialMs + healthyMs
+	}
+
+	// An edit ends a trial early, and a return to that version then makes it stable without a proof.
+	if isEdited && current.InstanceCount() > 0 {
+		since := runningSince(v, current)
+		if since == 0 {
+			return AwaitVerdict{IsWaiting: true}
+		}
+		provenAt = max(provenAt, since+healthyMs)
+	}
+
 	if provenAt > now {
 		return AwaitVerdict{IsWaiting: true, RecheckAt: provenAt}
 	}
 	return AwaitVerdict{}
+}
+
+// runningSince returns the time since which the oldest instance of a spec's configuration has been running, or 0 if there is none.
+func runningSince(v *state.View, spec core.RunSpec) (since core.Timestamp) {
+	for i := range v.InstancesOf(spec.SpecID()) {
+		isRunning := i.Condition == core.Running && i.Goal == core.GoalRunning
+		if isRunning && spec.SpecVersionInfo().IsUpToDate(i.Version) && (since == 0 || i.Since < since) {
+			since = i.Since
+		}
+	}
+	return since
 }
 
 // Withdraws reports whether a version of an app or pod goes back behind an awaited configuration. Any other later configuration is
