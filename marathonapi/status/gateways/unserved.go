@@ -14,7 +14,6 @@ import (
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/marathonapi/auth/access"
-	"stadion/marathonapi/limits"
 	"stadion/marathonapi/status"
 	"stadion/marathonapi/status/reach"
 	"stadion/marathonapi/types"
@@ -102,7 +101,7 @@ func (s *Service) hasPrivatePorts(r access.Request, spec core.RunSpec) bool {
 	}
 
 	// The engine learns the namespace's level only from its first rejected pod, which is too late for a dry run.
-	defer limits.Pause(r.Ctx)()
+	// The request keeps its turn during this short and rare query, because IsUnserved holds a lock that other requests need.
 	c := s.ReachCache
 	c.podSecurityMu.Lock()
 	defer c.podSecurityMu.Unlock()
