@@ -15,6 +15,7 @@ import (
 func TestBackendSettings(t *testing.T) {
 	closed := func(b *Backend) { b.DenyAll = true }
 	reuses := func(b *Backend) { b.Reuse = ReuseAllowed }
+	reusesSafely := func(b *Backend) { b.Reuse = ReuseSafe }
 	forbidsReuse := func(b *Backend) { b.Reuse = ReuseForbidden }
 	removesA := func(b *Backend) { b.RequestHeaders = []HeaderRule{{"del", "A", ""}} }
 	const head, server = "0_BACKEND_HEAD=", "0_BACKEND_SERVER_OPTIONS="
@@ -56,8 +57,8 @@ func TestBackendSettings(t *testing.T) {
 		}, ""},
 		{head + "http-request set-header A %[src]", removesA, "only fixed"},
 		{head + "http-request set-header A b if x", removesA, "without a condition"},
-		{head + "option http-keep-alive", reuses, ""},
-		{head + "http-reuse safe", reuses, ""},
+		{head + "option http-keep-alive", reusesSafely, ""},
+		{head + "http-reuse safe", reusesSafely, ""},
 		{head + "option http-server-close\noption http-keep-alive\nhttp-reuse always", reuses, ""},
 		{head + "option http-server-close", forbidsReuse, ""},
 		{head + "no option http-keep-alive", forbidsReuse, ""},

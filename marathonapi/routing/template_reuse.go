@@ -41,9 +41,12 @@ func (c *portConfig) applyReuseLines() {
 		obstacle = "only a backend template can allow the reuse of connections"
 	default:
 		// The defaults of marathon-lb put "option http-server-close" into its frontends, where it overrides every backend.
-		c.backend.Reuse = ReuseAllowed
-		c.note(c.label(effective[opening].template), `The gateway shares idle connections to the app among all clients, as with `+
-			`"http-reuse always". With its default options, marathon-lb opens a connection for each request despite this label.`)
+		c.backend.Reuse = ReuseSafe
+		if slices.ContainsFunc(effective, acceptsLostRequests) {
+			c.backend.Reuse = ReuseAllowed
+		}
+		c.note(c.label(effective[opening].template), "The gateway shares idle connections to the app among all clients. "+
+			"With its default options, marathon-lb opens a connection for each request despite this label.")
 		return
 	}
 
@@ -70,4 +73,9 @@ func isStrategyLine(l line) bool { return strings.HasPrefix(l.text, "http-reuse 
 
 func asksForReuse(l line) bool {
 	return l.text == keepAliveLine || (isStrategyLine(l) && l.text != "http-reuse never")
+}
+
+// acceptsLostRequests reports whether a line lets HAProxy reuse a connection even for a request that cannot be repeated.
+func acceptsLostRequests(l line) bool {
+	return l.text == "http-reuse aggressive" || l.text == "http-reuse always"
 }

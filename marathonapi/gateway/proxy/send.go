@@ -53,8 +53,10 @@ func (exchangeTransport) RoundTrip(out *http.Request) (*http.Response, error) {
 // send sends the request to a target. If the app closes a reused connection without a response, send repeats a safe request once.
 func (x *exchange) send(t *target, out *http.Request) (*http.Response, error) {
 	isPrivate := x.selection.pinned != nil || authenticatesConnection(out.Header)
+	// The app may close an idle connection just as a request is sent, and only a safe request can then be repeated.
+	mayReuse := x.pool.Reuse == routing.ReuseAllowed || (x.pool.Reuse == routing.ReuseSafe && x.isSafe() && out.Body == nil)
 	// A connection that starts with a PROXY header cannot serve another client.
-	mayShare := x.pool.Reuse == routing.ReuseAllowed && !t.key.sendProxy
+	mayShare := mayReuse && !t.key.sendProxy
 
 	var transport *http.Transport
 	switch {

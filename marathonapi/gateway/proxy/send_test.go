@@ -215,3 +215,20 @@ func TestUploadOutlastsEarlySuccess_Timed(t *testing.T) {
 		})
 	}
 }
+
+// T-41: the app closes each connection just as its second request arrives, and a POST could not be repeated.
+func TestSafeReuseLosesNoPost(t *testing.T) {
+	b := backendOf("web", tcpTarget(t, "a", func(conn net.Conn) {
+		c := wrap(t, conn)
+		_, _ = io.Copy(io.Discard, must(http.ReadRequest(c.reader)).Body)
+		c.send("HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\na")
+		_, _ = http.ReadRequest(c.reader)
+	}))
+	b.Reuse = routing.ReuseSafe
+	f := start(t, tableOf(b))
+
+	for range 3 {
+		expectTally(t, f.tally(1, "web"), "a:1")
+		expect(t, "status", f.dial().send(completePost).readHead().StatusCode, http.StatusOK)
+	}
+}
