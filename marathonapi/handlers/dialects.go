@@ -111,7 +111,7 @@ func (s *Server) newCall(r *request) *dialect.Call {
 		Definitions:   &s.definitions,
 		SecretPattern: s.cfg.SecretPattern,
 		Body:          r.readBody,
-		ReserveMemory: r.memory().reserveForEncoding,
+		ReserveMemory: func(response any) error { return r.memory().reserveForEncoding(r.ctx, response) },
 		Author:        r.author(),
 		Admit:         func(v *state.View, job *core.Job) error { return s.admissionService().AdmitJob(caller, v, job) },
 	}

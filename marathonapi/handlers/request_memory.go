@@ -67,7 +67,7 @@ func (s *Server) limitMemory(next echo.HandlerFunc) echo.HandlerFunc {
 }
 
 // memory returns the requestMemory of the request. The internal API requests that render a UI page share the
-// requestMemory of the page request.
+// requestMemory of the page request. They pass their own context to its methods, so that they wait without their turn.
 func (r *request) memory() *requestMemory {
 	m, _ := r.Request().Context().Value(requestMemoryKey{}).(*requestMemory)
 	return m
@@ -80,7 +80,7 @@ func (m *requestMemory) Read(p []byte) (int, error) {
 	m.received += n
 
 	if needed := uploadCostPerByte*m.received - maxUnpooledUploadCost - m.uploadHeld; needed > 0 {
-		if reserveErr := m.reserve(m.uploads, &m.uploadHeld, needed); reserveErr != nil {
+		if reserveErr := m.reserve(m.ctx, m.uploads, &m.uploadHeld, needed); reserveErr != nil {
 			return 0, reserveErr
 		}
 	}
@@ -88,31 +88,31 @@ func (m *requestMemory) Read(p []byte) (int, error) {
 }
 
 // reserveForDecoding waits until there is memory to decode and process a JSON body.
-func (m *requestMemory) reserveForDecoding(body []byte) error {
+func (m *requestMemory) reserveForDecoding(ctx context.Context, body []byte) error {
 	tokens := 0
 	for _, separator := range []byte(",:[{") {
 		tokens += bytes.Count(body, []byte{separator})
 	}
-	return m.reserveForWork(decodeCostPerByte*len(body) + decodeCostPerToken*tokens)
+	return m.reserveForWork(ctx, decodeCostPerByte*len(body)+decodeCostPerToken*tokens)
 }
 
 // reserveForWork waits until the request holds the given number of bytes in the work pool, unless that number is small.
-func (m *requestMemory) reserveForWork(cost int) error {
+func (m *requestMemory) reserveForWork(ctx context.Context, cost int) error {
 	if m == nil || cost <= max(maxUnpooledWorkCost, m.workHeld) {
 		return nil
 	}
-	return m.reserve(m.work, &m.workHeld, cost-m.workHeld)
+	return m.reserve(ctx, m.work, &m.workHeld, cost-m.workHeld)
 }
 
 // reserve acquires additional bytes from a pool. It adds them to *held, which is the amount that the request holds in
 // that pool.
-func (m *requestMemory) reserve(pool *limits.MemoryPool, held *int, bytes int) error {
+func (m *requestMemory) reserve(ctx context.Context, pool *limits.MemoryPool, held *int, bytes int) error {
 	if limit := pool.LimitFor(m.user); *held+bytes > limit {
 		return core.Errorf(core.TooLarge, "The request needs more than the %d MiB of memory that the server can give "+
 			"it. Split it into smaller requests, or give the server more memory.", limit>>20)
 	}
 
-	ctx, cancel := context.WithTimeout(m.ctx, limits.MemoryWaitTimeout)
+	ctx, cancel := context.WithTimeout(ctx, limits.MemoryWaitTimeout)
 	defer cancel()
 	if err := pool.Acquire(ctx, m.user, bytes); err != nil {
 		return err
@@ -123,7 +123,7 @@ func (m *requestMemory) reserve(pool *limits.MemoryPool, held *int, bytes int) e
 
 // reserveForEncoding waits until there is memory to encode a response. It has no timeout, because the request may
 // already have made a change whose result must be reported. It fails only if the client disconnects.
-func (m *requestMemory) reserveForEncoding(response any) error {
+func (m *requestMemory) reserveForEncoding(ctx context.Context, response any) error {
 	if m == nil || m.workHeld > 0 {
 		return nil
 	}
@@ -133,7 +133,7 @@ func (m *requestMemory) reserveForEncoding(response any) error {
 	}
 
 	cost = min(cost, m.work.LimitFor(m.user))
-	if err := m.work.Acquire(m.ctx, m.user, cost); err != nil {
+	if err := m.work.Acquire(ctx, m.user, cost); err != nil {
 		return err
 	}
 	m.workHeld = cost

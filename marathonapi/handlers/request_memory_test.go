@@ -31,7 +31,7 @@ func TestOneUserCannotTakeAllRequestMemory(t *testing.T) {
 		use      func(m *requestMemory) error
 	}{
 		"upload": {1500 << 10, func(m *requestMemory) error { _, err := io.ReadAll(m); return err }},
-		"decode": {0, func(m *requestMemory) error { return m.reserveForDecoding(make([]byte, 300<<10)) }},
+		"decode": {0, func(m *requestMemory) error { return m.reserveForDecoding(m.ctx, make([]byte, 300<<10)) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -44,7 +44,7 @@ func TestOneUserCannotTakeAllRequestMemory(t *testing.T) {
 					t.Fatalf("a second large request of the same user: %v", err)
 				}
 				second.release()
-				if err := start("alice", "").reserveForDecoding([]byte(`{"instances":1}`)); err != nil {
+				if err := start("alice", "").reserveForDecoding(t.Context(), []byte(`{"instances":1}`)); err != nil {
 					t.Fatalf("a small request: %v", err)
 				}
 				waited := make(chan error)
@@ -60,7 +60,7 @@ func TestOneUserCannotTakeAllRequestMemory(t *testing.T) {
 }
 
 func TestBodyWithManyValuesIsTooLarge(t *testing.T) {
-	err := memoryRequests()("alice", "").reserveForDecoding([]byte(strings.Repeat("0,", 50_000)))
+	err := memoryRequests()("alice", "").reserveForDecoding(t.Context(), []byte(strings.Repeat("0,", 50_000)))
 	if status, body := toHTTPError(err); status != http.StatusRequestEntityTooLarge {
 		t.Errorf("response = %d %s, want 413", status, body.Message)
 	}
@@ -70,11 +70,11 @@ func TestLargeResponsesWaitForEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start, response := memoryRequests(), make([]byte, testPoolSize)
 		first := start("alice", "")
-		if err := first.reserveForEncoding(response); err != nil {
+		if err := first.reserveForEncoding(t.Context(), response); err != nil {
 			t.Fatal(err)
 		}
 		done := make(chan error, 1)
-		go func() { done <- start("alice", "").reserveForEncoding(response) }()
+		go func() { done <- start("alice", "").reserveForEncoding(t.Context(), response) }()
 		if synctest.Wait(); len(done) > 0 {
 			t.Fatal("the second response did not wait")
 		}

@@ -16,6 +16,7 @@ import (
 	"stadion/leader/machine"
 	"stadion/marathonapi/limits"
 	"stadion/marathonapi/types"
+	"stadion/offers/inspect"
 )
 
 // gatedLoop is a Loop that holds all commands until its gate is closed, and then rejects them with 409.
@@ -194,5 +195,75 @@ func TestOnlyWritesContinueAfterTheirClientHasLeft(t *testing.T) {
 		if got := <-progress; got != http.StatusServiceUnavailable {
 			t.Errorf("a query of progress without a client got status %d, want it abandoned", got)
 		}
+	})
+}
+
+// stalledLogs is an engine that never delivers the third log that is requested.
+type stalledLogs struct{ fakeEngine }
+
+func (e *stalledLogs) Agents(context.Context) ([]inspect.Agent, error) { return nil, nil }
+
+func (e *stalledLogs) Log(ctx context.Context, _ inspect.Task, _ inspect.LogOptions, _ io.Writer) error {
+	if e.calls.Add(1) != 3 {
+		time.Sleep(time.Millisecond)
+		return nil
+	}
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestPageHoldsNoTurnWhileItWaitsForLogs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, engine := newTurnsRig(), &stalledLogs{}
+		st := populatedState(1, 3)
+		st.SetConnection(core.Mesos, true, "", "")
+		r.loop.snap = st.Snapshot(17, 3, start)
+		r.inspectors = func() map[core.Engine]inspect.Engine {
+			return map[core.Engine]inspect.Engine{runningInstance(testApp("/a", 1), 0).Agent.Engine: engine}
+		}
+		r.occupy(t, 1)
+
+		page := r.begin(t.Context(), "GET /ui/apps/group-0/app-0?tab=logs", nil)
+		time.Sleep(time.Second)
+		if len(page) > 0 || engine.calls.Load() < 3 {
+			t.Fatalf("the page has requested %d logs, and is not waiting for them", engine.calls.Load())
+		}
+
+		info := r.begin(t.Context(), "GET /v2/info", nil)
+		if len(info) == 0 {
+			t.Error("the page holds its turn while it waits for an agent")
+		}
+		<-page
+		<-info
+	})
+}
+
+// The requests that hold the memory need a turn to finish.
+func TestPageHoldsNoTurnWhileItWaitsForMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, st := newTurnsRig(), state.New()
+		app := testApp("/large", 0)
+		app.Cmd = new(strings.Repeat("x", maxUnpooledWorkCost))
+		st.PutSpec(app)
+		r.loop.snap = st.Snapshot(17, 3, start)
+		r.occupy(t, 1)
+
+		all := r.workMemory.LimitFor(nil)
+		if err := r.workMemory.Acquire(t.Context(), nil, all); err != nil {
+			t.Fatal(err)
+		}
+		page := r.begin(t.Context(), "GET /ui/apps/large", nil)
+		time.Sleep(time.Second)
+		if len(page) > 0 {
+			t.Fatal("the page does not wait for memory")
+		}
+
+		info := r.begin(t.Context(), "GET /v2/info", nil)
+		if len(info) == 0 {
+			t.Error("the page holds a turn while it waits for memory")
+		}
+		r.workMemory.Release(nil, all)
+		<-page
+		<-info
 	})
 }

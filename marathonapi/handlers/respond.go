@@ -22,7 +22,7 @@ func (r *request) stream(write func(*render.Encoder)) error {
 
 // respond responds with a value that is small enough to be encoded in memory.
 func (r *request) respond(status int, v any) error {
-	if err := r.memory().reserveForEncoding(v); err != nil {
+	if err := r.memory().reserveForEncoding(r.ctx, v); err != nil {
 		return err
 	}
 	data, err := core.EncodeJSON(v)

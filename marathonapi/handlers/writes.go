@@ -201,7 +201,7 @@ func (r *request) readBody() ([]byte, error) {
 	if err != nil {
 		return nil, bodyError(err)
 	}
-	if err := r.memory().reserveForDecoding(data); err != nil {
+	if err := r.memory().reserveForDecoding(r.ctx, data); err != nil {
 		return nil, bodyError(err)
 	}
 

@@ -14,6 +14,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client/logs"
+	"stadion/marathonapi/limits"
 )
 
 // The latest lines are read from the agents on every refresh, so they have lower limits than a search, which is not refreshed.
@@ -72,7 +73,11 @@ func (p *page) loadMergedLog(id core.PathID, isGroup bool) (*mergedLog, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	// The reads run in parallel, so the first one to finish would otherwise take back the page's turn.
+	resume := limits.Pause(ctx)
 	log, err := logs.Read(ctx, p.api, sources, q)
+	resume()
 	if err != nil {
 		return nil, err
 	}
