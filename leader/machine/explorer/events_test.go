@@ -72,6 +72,10 @@ var events = map[string]func(*run) bool{
 	},
 	"promote": (*run).promote,
 
+	// Jobs
+	"edit-job": (*run).editJob,
+	"keep-job": (*run).keepJob,
+
 	// Traffic
 	"errors":       func(r *run) bool { return r.deployErroring(proposal{behavior: "errors"}) },
 	"no-response":  func(r *run) bool { return r.deployErroring(proposal{behavior: "errors-hang"}) },
@@ -107,7 +111,7 @@ func (r *run) mayGrow() bool { return r.maxCount == 0 || r.db.count < r.maxCount
 // sendChange sends a change and returns the ID of its deployment. A user repeats the request with force if a deployment
 // is in the way. Marathon accepts every such request. The autoscaler never uses force, and may be rejected.
 func (r *run) sendChange(ch core.Change) (deploymentID string, isAccepted bool) {
-	reply := r.send(machine.UpdateTree{Change: ch})
+	reply := r.send(machine.UpdateTree{Change: ch, Release: r.nextRelease})
 	if reply.Err != nil && slices.ContainsFunc(r.tasks, (*task).isDelayed) {
 		r.rejectedChange = new(ch)
 	}
@@ -130,6 +134,7 @@ func (r *run) sendChange(ch core.Change) (deploymentID string, isAccepted bool) 
 // submit sends a change of definitions, which may remove any deployment from the list.
 func (r *run) submit(ch core.Change) (deploymentID string) {
 	deploymentID, _ = r.sendChange(ch)
+	r.nextRelease = nil
 	r.excuseRemovedDeployments()
 	r.recordDeployment(ch)
 	return deploymentID
@@ -157,6 +162,10 @@ func (r *run) deploy(p proposal) bool {
 	}
 	if r.isRequested && !p.isPlain {
 		ch.RollbackPolicy = r.requestedPolicy()
+	}
+
+	if r.hasJobs && !p.isPlain {
+		r.attachJobs(v)
 	}
 
 	// A release without instances has nothing to protect. One that resumes a suspended app must return to the suspension if it fails.

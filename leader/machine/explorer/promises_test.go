@@ -575,6 +575,9 @@ func (r *run) checkDelivery(kind string) {
 
 	r.settle()
 	r.trace("(settled)")
+	if r.hasJobs {
+		r.checkJobsAreDone()
+	}
 	if want == "" {
 		return
 	}

@@ -36,6 +36,7 @@ type run struct {
 	gateway
 	routeTable
 	expectations
+	jobRecord
 	machine *machine.Machine
 	batch   machine.Batch
 	terms   uint64
@@ -70,6 +71,10 @@ func newRun(s *scenario) *run {
 	if s.hasWeb {
 		r.web = newApp(webID)
 		r.apps = append(r.apps, r.web)
+	}
+
+	if s.hasJobs {
+		r.createJobs()
 	}
 
 	var ch core.Change
@@ -168,7 +173,11 @@ func (r *run) startTerm(st *state.State) {
 // expectations before finishBatch checks the effects.
 func (r *run) send(c machine.Command) machine.Reply {
 	r.now++
+	replies := len(r.batch.Replies)
 	r.machine.Step(r.now, machine.Request{Command: c}, &r.batch)
+	if len(r.batch.Replies) == replies { // A release gets its reply at the end of the batch.
+		r.machine.Settle(r.now, &r.batch)
+	}
 
 	// A deployment that gives way succeeds before the request changes the definitions.
 	r.checkSuccessEvents(r.batch.Events)
@@ -196,6 +205,7 @@ func (r *run) finishBatch() {
 	}
 	r.recordWorkingVersions()
 	r.checkClients(b.Events)
+	r.checkJobs()
 
 	*b = machine.Batch{Seq: b.Seq + 1, Writes: b.Writes[:0], Events: b.Events[:0], Measurements: b.Measurements[:0]}
 }

@@ -18,6 +18,7 @@ type scenario struct {
 	hasCanary   bool   // releases of /db wait for the promotion of one canary
 	isRequested bool   // the protection is a parameter of each request instead of a label
 	hasWeb      bool   // the app /web depends on /db
+	hasJobs     bool   // releases also change one job and delete another
 	hasTraffic  bool   // a gateway reports the responses of /db
 	hasRoutes   bool   // kills also wait for a gateway
 	isWorker    bool   // the apps have neither a port nor a route, so their kills are not delayed

@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestExplore(t *testing.T) {
-	for _, s := range scenarios {
+	for _, s := range slices.Concat(scenarios, jobScenarios) {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			if *replay != "" {
