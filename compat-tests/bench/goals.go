@@ -51,6 +51,14 @@ var suites = []suite{
 		{name: "release-jobs-cpu", target: 1.5,
 			description: "The server's CPU time for a release in which a tenth of the files are jobs, relative to one without them"},
 	}},
+	{local, (*bench).measureReleases, []goal{
+		{name: "large-release-cpu", target: 12,
+			description: "The server's CPU time for a release of 1,000 apps and 1,000 jobs, relative to one with 100 of each"},
+		{name: "large-release-state", target: 12,
+			description: "State that this release adds while it waits for its promotion, relative to the smaller one"},
+		{name: "preview-during-release", target: 2,
+			description: "CPU time for the preview of an unrelated app while the larger release waits, relative to before"},
+	}},
 	{local, (*bench).compareStart, []goal{
 		{name: "start-cpu-nomad", target: 0.7,
 			description: "CPU time of a command that needs no server, relative to Nomad's"},
