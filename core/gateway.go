@@ -25,6 +25,8 @@ type Gateway struct {
 	ID      string `json:"id"`
 	Version string `json:"version"`
 	User    string `json:"user,omitempty"`
+	// Groups lists the load balancer groups that the gateway serves. It is empty until the gateway has reported them.
+	Groups []string `json:"groups,omitempty"`
 	// ServesAll is set if the gateway also routes the apps that have no labels for it.
 	ServesAll bool `json:"servesAll,omitempty"`
 	// IsPod is set if the gateway runs in a Kubernetes pod, whose replacement has another ID.

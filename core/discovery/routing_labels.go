@@ -4,7 +4,12 @@ import (
 	"cmp"
 	"strconv"
 	"strings"
+	"unicode"
+
+	"stadion/core/lazyregexp"
 )
+
+var groupLabelPattern = lazyregexp.New(`^(HAPROXY_(\d+_)?GROUP|traefik\.tags)$`)
 
 // IsRoutingLabel reports whether a label's name belongs to marathon-lb or Traefik.
 func IsRoutingLabel(name string) bool {
@@ -25,6 +30,17 @@ func FirstRoutingLabel(labels map[string]string) (first string) {
 		}
 	}
 	return first
+}
+
+// RoutingGroups returns the load balancer groups listed in an app's marathon-lb and Traefik labels, in no particular order.
+func RoutingGroups(labels map[string]string) (groups []string) {
+	isSeparator := func(r rune) bool { return r == ',' || unicode.IsSpace(r) }
+	for name, value := range labels {
+		if IsRoutingLabel(name) && groupLabelPattern.MatchString(name) {
+			groups = append(groups, strings.FieldsFunc(value, isSeparator)...)
+		}
+	}
+	return groups
 }
 
 // IsTraefikDisabled reports whether the labels explicitly hide an app from Traefik.

@@ -2,6 +2,7 @@ package state
 
 import (
 	"iter"
+	"slices"
 
 	"stadion/core"
 	"stadion/core/ordered"
@@ -34,6 +35,30 @@ func (v *View) AreAllGatewaysLate() bool {
 		}
 	}
 	return v.GatewayCount() > 0
+}
+
+// HasLateGateway reports whether any gateway does not follow the leader.
+func (v *View) HasLateGateway() bool {
+	for g := range v.Gateways() {
+		if g.IsLate {
+			return true
+		}
+	}
+	return false
+}
+
+// IsGatewayGroupLate reports whether a load balancer group has gateways, and none of them follows the leader.
+func (v *View) IsGatewayGroupLate(group string) (isLate bool) {
+	for g := range v.Gateways() {
+		if !g.ServesAll && !slices.Contains(g.Groups, group) {
+			continue
+		}
+		if !g.IsLate {
+			return false
+		}
+		isLate = true
+	}
+	return isLate
 }
 
 // PutGateway stores a gateway.

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"reflect"
 	"slices"
 	"time"
 
@@ -32,7 +33,8 @@ const (
 // state.MaxGateways other gateways are registered.
 type ReportGateway struct {
 	ID, Version, User string
-	ServesAll, IsPod  bool // see core.Gateway
+	ServesAll, IsPod  bool     // see core.Gateway
+	Groups            []string // see core.Gateway
 	// Applied is the last event that the gateway's routes reflect. It is nil if the routes are from an earlier term.
 	Applied *core.EventPosition
 	// Draining lists the instances that have left the gateway's routes and are still serving its requests.
@@ -74,7 +76,7 @@ func (h *killHolder) reportGateway(c ReportGateway) error {
 	}
 	h.draining[c.ID] = slices.Sorted(slices.Values(c.Draining))
 
-	g := core.Gateway{ID: c.ID, Version: c.Version, User: c.User, ServesAll: c.ServesAll, IsPod: c.IsPod, SeenAt: h.now}
+	g := core.Gateway{ID: c.ID, Version: c.Version, User: c.User, Groups: c.Groups, ServesAll: c.ServesAll, IsPod: c.IsPod, SeenAt: h.now}
 	if !isKnown {
 		h.log(false, "", "gateway %s has registered", c.ID)
 		h.state.PutGateway(&g)
@@ -92,7 +94,7 @@ func (h *killHolder) reportGateway(c ReportGateway) error {
 	if h.now.Sub(old.SeenAt) < g.RefreshInterval() {
 		g.SeenAt = old.SeenAt
 	}
-	if g != *old {
+	if !reflect.DeepEqual(&g, old) {
 		h.state.PutGateway(&g)
 	}
 	return nil
@@ -191,9 +193,9 @@ func (h *killHolder) holdKill(i *core.Instance) {
 }
 
 // settle releases the kills that all gateways have seen, and those that have waited for core.GatewayTimeout. If no gateway
-// has seen a kill, it keeps the instances on which the gateways' routes depend.
+// of a group has seen a kill, it keeps the instances on which the gateways' routes depend.
 func (h *killHolder) settle() {
-	if len(h.kept) > 0 && !h.state.AreAllGatewaysLate() {
+	if h.hasGatewayReturned() {
 		h.resumeKeptKills()
 	}
 
@@ -207,6 +209,32 @@ func (h *killHolder) settle() {
 
 	h.released = h.machine.passAgents(h.released)
 	h.startKillDelays()
+}
+
+// areGatewaysLateFor reports whether the gateways that serve the instance of a kill are late.
+func (h *killHolder) areGatewaysLateFor(kill heldKill) bool {
+	if !h.state.HasLateGateway() {
+		return false
+	}
+
+	if i, exists := h.state.Instance(kill.instance); exists {
+		if spec, isStored := h.state.SpecOf(i); isStored {
+			return observed.AreGatewaysLateFor(&h.state.View, spec)
+		}
+	}
+	return h.state.AreAllGatewaysLate()
+}
+
+// hasGatewayReturned reports whether the reason to keep one of the kept kills has ended.
+func (h *killHolder) hasGatewayReturned() bool {
+	if len(h.kept) == 0 || h.state.AreAllGatewaysLate() {
+		return false
+	}
+
+	return slices.ContainsFunc(h.kept, func(kill heldKill) bool {
+		_, exists := h.state.Instance(kill.instance)
+		return exists && !h.areGatewaysLateFor(kill)
+	})
 }
 
 // resumeKeptKills holds the kept kills again after a gateway has returned or all have left. The other gateways probably had the same
@@ -268,7 +296,6 @@ func (h *killHolder) settleHeldKills() {
 
 	// Gateways apply events in order, so the first kill that must wait also holds back all later ones.
 	slowest, isAwaited := h.slowestGateway()
-	areAllLate := h.state.AreAllGatewaysLate()
 	for len(h.held) > 0 {
 		next := h.held[0]
 		if isAwaited && slowest.IsBefore(next.position) {
@@ -277,10 +304,9 @@ func (h *killHolder) settleHeldKills() {
 			}
 			h.markLateGateways(next.position)
 			slowest, isAwaited = h.slowestGateway()
-			areAllLate = h.state.AreAllGatewaysLate()
 		}
 		h.held = h.held[1:]
-		if areAllLate {
+		if h.areGatewaysLateFor(next) {
 			h.kept = append(h.kept, next)
 		} else {
 			h.released = append(h.released, next)
@@ -328,7 +354,7 @@ func (h *killHolder) markLateGateways(position core.EventPosition) {
 		late := *g
 		late.IsLate = true
 		h.state.PutGateway(&late)
-		h.log(true, "", "gateway %s has not caught up within %s; releases wait for it only if all gateways are late",
+		h.log(true, "", "gateway %s has not caught up within %s; releases wait for it only if all gateways of its group are late",
 			g.ID, core.GatewayTimeout)
 	}
 }

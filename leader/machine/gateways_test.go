@@ -192,6 +192,39 @@ func TestPlainUpgradeNamesTheStaleGateway(t *testing.T) {
 	}
 }
 
+func TestGatewayOfAnotherGroupDoesNotEndTheWait(t *testing.T) {
+	for group, mustWait := range map[string]bool{"external": true, "internal,external": true, "internal": false} {
+		r := newRig(t)
+		follow := func(groups ...string) *Batch {
+			b := r.wait(time.Second)
+			for range 60 {
+				for _, g := range groups {
+					_, effects, _ := r.request(ReportGateway{ID: g, Groups: []string{g}, Applied: new(r.m.state.Gauges().LastStop)})
+					b.add(effects)
+				}
+				b.add(r.wait(time.Second))
+			}
+			return b
+		}
+
+		labels := `"labels":{"HAPROXY_GROUP":"` + group + `"}`
+		r.deployRunning(`{"id":"/web","cmd":"old",` + labels + `}`)
+		follow("external", "internal")
+		r.put(`{"id":"/web","cmd":"new",` + labels + `}`)
+		r.launchAndRun("/web", "a")
+		for _, id := range r.stayingInstances() {
+			r.reportPorts(id, true, "")
+		}
+
+		if got := kills(follow("internal")); (len(got) == 0) != mustWait {
+			t.Errorf("%s: kills while only the internal gateway follows = %v; want none: %t", group, got, mustWait)
+		}
+		if mustWait && len(kills(follow("external", "internal"))) == 0 {
+			t.Errorf("%s: no kill was sent after the external gateway had returned", group)
+		}
+	}
+}
+
 func TestStaleGatewaysDoNotHoldUnroutedApp(t *testing.T) {
 	r := newRig(t)
 	_, b := r.releaseBehindStaleGateways(`"labels":{}`)

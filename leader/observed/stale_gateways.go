@@ -12,13 +12,13 @@ import (
 )
 
 // KeptForGateways returns the replaced instances of a spec that must keep running, because gateways may not know their
-// replacements. That is the case if no gateway follows the leader, or if the gateway is outdated on an agent whose tasks call the
+// replacements. That is the case if AreGatewaysLateFor holds, or if the gateway is outdated on an agent whose tasks call the
 // spec. The result is sorted by ID.
 func KeptForGateways(cluster *state.View, id core.PathID) []core.InstanceID {
 	if len(cluster.OutdatedCallers(id)) > 0 {
 		return NeededByOutdatedRoutes(cluster, id)
 	}
-	if !cluster.AreAllGatewaysLate() {
+	if !cluster.HasLateGateway() {
 		return nil
 	}
 
@@ -27,8 +27,14 @@ func KeptForGateways(cluster *state.View, id core.PathID) []core.InstanceID {
 	return slices.DeleteFunc(NeededByOutdatedRoutes(cluster, id), func(id core.InstanceID) bool {
 		i, _ := cluster.Instance(id)
 		spec, isStored := specOf(i)
-		return !isStored || !mayBeRouted(spec, servesAll)
+		return !isStored || !mayBeRouted(spec, servesAll) || !AreGatewaysLateFor(cluster, spec)
 	})
+}
+
+// AreGatewaysLateFor reports whether all gateways are late, or all of those that serve one of a definition's groups. The visitors of
+// one group cannot use the gateways of another.
+func AreGatewaysLateFor(cluster *state.View, spec core.RunSpec) bool {
+	return cluster.AreAllGatewaysLate() || slices.ContainsFunc(discovery.RoutingGroups(spec.SpecLabels()), cluster.IsGatewayGroupLate)
 }
 
 // NeededByOutdatedRoutes returns the replaced instances of a spec on which a gateway depends if it does not know their

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/core/format"
 	"stadion/marathonapi/gateway/traefik"
 	"stadion/marathonapi/routing"
@@ -62,7 +63,7 @@ func findProblems(apps []*routing.AppState, options routing.Options, provider *t
 	gateways := map[string][]string{"": options.Groups}
 	if len(options.Groups) == 0 {
 		for _, app := range apps {
-			for _, group := range routing.Groups(app.Labels) {
+			for _, group := range discovery.RoutingGroups(app.Labels) {
 				gateways[group] = []string{group}
 			}
 		}

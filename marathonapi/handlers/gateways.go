@@ -91,6 +91,12 @@ func (s *Server) receiveGatewayReport(r *request) error {
 	now := core.NewTimestamp(s.now())
 	stored, isKnown := r.snap.Gateway(report.ID)
 	audit.SetRoutine(isKnown)
+	if report.Services != nil {
+		command.Groups = report.Services.Groups
+	} else if isKnown {
+		command.Groups = stored.Groups
+	}
+
 	lastStop := r.snap.Gauges().LastStop
 	receipt := types.GatewayReceipt{Expected: events.ID(r.snap.Term, lastStop.Batch, lastStop.Index)}
 	if !isKnown || isGatewayOutdated(stored, command, now) || s.gateways.HasNewProgress(r.snap, command) {
@@ -120,7 +126,7 @@ func (s *Server) receiveGatewayReport(r *request) error {
 	latest := s.loop.Snapshot() // This report may have shown that the gateway has caught up.
 	stored, isKnown = latest.Gateway(report.ID)
 	receipt.IsLate = isKnown && stored.IsLate
-	receipt.AreAllLate = latest.AreAllGatewaysLate()
+	receipt.AreAllLate = latest.AreAllGatewaysLate() || (receipt.IsLate && slices.ContainsFunc(stored.Groups, latest.IsGatewayGroupLate))
 	return r.respond(http.StatusOK, receipt)
 }
 
@@ -180,7 +186,7 @@ func readGatewayReport(r *request) (*types.GatewayReport, error) {
 // isGatewayOutdated reports whether a report would change the stored row of a gateway.
 func isGatewayOutdated(stored *core.Gateway, report machine.ReportGateway, now core.Timestamp) bool {
 	hasChanged := stored.Version != report.Version || stored.User != report.User || stored.StoppedAt != 0
-	hasOtherRole := stored.ServesAll != report.ServesAll || stored.IsPod != report.IsPod
+	hasOtherRole := stored.ServesAll != report.ServesAll || stored.IsPod != report.IsPod || !slices.Equal(stored.Groups, report.Groups)
 	mayHaveCaughtUp := stored.IsLate && report.Applied != nil
 	isRefreshDue := now.Sub(stored.SeenAt) >= stored.RefreshInterval()
 	return hasChanged || hasOtherRole || mayHaveCaughtUp || isRefreshDue

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/discovery"
 )
 
 // anyDomain represents --domain in a Name, because the server does not know that flag.
@@ -283,7 +284,7 @@ func (c *claimList) addRule(s *service, r rule, guard string) {
 
 	field := labelField(r.label)
 	switch {
-	case name.isDefaultHost() && c.state.ID.Parent() == core.Root && len(Groups(c.state.Labels)) == 0:
+	case name.isDefaultHost() && c.state.ID.Parent() == core.Root && len(discovery.RoutingGroups(c.state.Labels)) == 0:
 		return // An app such as /api that asks for no gateway must not block "api" in every domain.
 	case name.isDefaultHost():
 		field = "/id"

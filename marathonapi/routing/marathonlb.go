@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/core/lazyregexp"
 )
 
@@ -109,24 +110,11 @@ var portLabels = map[string]func(c *portConfig, value string) error{
 var tuningLabels = []string{"BALANCE", "BACKEND_WEIGHT", "STICKY", "USE_HSTS", "REDIRECT_TO_HTTPS", "MODE", "PORT",
 	"BACKEND_HEALTHCHECK_PORT_INDEX", "HTTP_BACKEND_PROXYPASS_PATH", "HTTP_BACKEND_REVPROXY_PATH"}
 
-// Groups returns the load balancer groups listed in an app's marathon-lb and Traefik labels.
-func Groups(labels map[string]string) []string {
-	var groups []string
-	for key, value := range labels {
-		m := portLabelPattern.FindStringSubmatch(key)
-		isPortGroup := m != nil && m[2] == "GROUP"
-		if key == LabelGroup || key == labelTraefikTags || isPortGroup {
-			groups = append(groups, splitList(value)...)
-		}
-	}
-	return groups
-}
-
 // HasMarathonLBGroup reports whether the labels assign an app, or one of its ports, to a group of marathon-lb.
 func HasMarathonLBGroup(labels map[string]string) bool {
 	labels = maps.Clone(labels)
 	delete(labels, labelTraefikTags)
-	return len(Groups(labels)) > 0
+	return len(discovery.RoutingGroups(labels)) > 0
 }
 
 // parseMarathonLB parses the labels of the ports that the gateway serves.

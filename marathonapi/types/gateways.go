@@ -109,7 +109,8 @@ type GatewayReceipt struct {
 	IsLate    bool   `json:"late,omitempty"`      // kills have stopped waiting for the gateway, and it has not caught up since
 	NeedsURLs bool   `json:"needsUrls,omitempty"` // the leader does not have the gateway's URLs
 	Gateways  int    `json:"gateways,omitempty"`  // number of registered gateways; 0 after a rejection
-	// AreAllLate is set if every gateway is late. Releases then wait for them nevertheless.
+	// AreAllLate is set if every gateway is late, or every gateway of one of this gateway's groups. Releases then
+	// wait for them nevertheless.
 	AreAllLate bool `json:"allLate,omitempty"`
 	// IsReachedElsewhere is set if the leader or another gateway reaches one of the targets in GatewayReach.Failed.
 	IsReachedElsewhere bool `json:"reachedElsewhere,omitempty"`

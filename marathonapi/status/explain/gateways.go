@@ -33,7 +33,7 @@ func (s *situation) keptForGateways() string {
 			ids = append(ids, g.ID)
 		}
 	}
-	return fmt.Sprintf("%s %s kept running because every gateway has outdated routes: %s. Repair the gateways, whose problems "+
+	return fmt.Sprintf("%s %s kept running because the app's gateways have outdated routes: %s. Repair the gateways, whose problems "+
 		`"stadion cluster" shows, or remove those that no longer exist, as in DELETE /v2/gateways/%s`,
 		format.Count(kept, "old instance"), format.IsAre(kept), format.List(ids, maxListedGateways), ids[0])
 }
