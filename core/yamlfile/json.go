@@ -155,6 +155,7 @@ func (s *jsonScanner) readFields() (fields []Field) {
 
 		if n, isRepeated := positions[f.Name]; isRepeated {
 			f.IsRepeated = true
+			f.HasLostValue = fields[n].HasLostValue || !f.Value.equals(fields[n].Value)
 			fields[n] = f
 			continue
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"regexp"
+	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -42,6 +43,15 @@ type Field struct {
 	Value *Value
 	// IsRepeated is true if the value has replaced an earlier one. That is valid in JSON, and an error in YAML.
 	IsRepeated bool
+	// HasLostValue is true if a replaced value was different.
+	HasLostValue bool
+}
+
+// equals reports whether two values have the same contents in the same order.
+func (v *Value) equals(other *Value) bool {
+	isSameField := func(a, b Field) bool { return a.Name == b.Name && a.Value.equals(b.Value) }
+	return v.Kind == other.Kind && v.Text == other.Text && slices.EqualFunc(v.Items, other.Items, (*Value).equals) &&
+		slices.EqualFunc(v.Fields, other.Fields, isSameField)
 }
 
 // Parse returns all documents in the bytes of a YAML or JSON file, except the empty ones. Errors name the line if it is known.

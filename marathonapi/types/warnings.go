@@ -115,7 +115,7 @@ func FindObjection(warnings []Warning, misspelledFields []string) *Objection {
 	case losesData:
 		return &Objection{"This definition would lose the data that its tasks write.", "Correct the volume", fields}
 	case len(fields) > 0:
-		return &Objection{"A misspelled field would have no effect.", "Correct the field", fields}
+		return &Objection{"A misspelled or repeated field would have no effect.", "Correct the field", fields}
 	}
 	return nil
 }

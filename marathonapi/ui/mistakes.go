@@ -18,17 +18,21 @@ func (e *editor) parse() (definition, error) {
 	return editable.Parse([]byte(e.JSON))
 }
 
-// showMistakes adds warnings about the editor's JSON, which is a definition of the given kind. If problem is not nil,
-// showMistakes also displays the problem and rewrites its details to be easier to understand.
-func (e *editor) showMistakes(kind schema.Kind, definition map[string]any, problem *problem) {
+// findMistakes checks the definition in the editor together with its source text, which alone shows lines and repeated fields.
+func (e *editor) findMistakes(kind schema.Kind, definition map[string]any) *schema.Mistakes {
 	var location *schema.Location
 	if definition != nil {
 		if all := schema.Locate([]byte(e.JSON)); len(all) == 1 {
 			location = all[0]
 		}
 	}
+	return schema.FindMistakes(kind, definition, location)
+}
 
-	mistakes := schema.FindMistakes(kind, definition, location)
+// showMistakes adds warnings about the editor's JSON, which is a definition of the given kind. If problem is not nil,
+// showMistakes also displays the problem and rewrites its details to be easier to understand.
+func (e *editor) showMistakes(kind schema.Kind, definition map[string]any, problem *problem) {
+	mistakes := e.findMistakes(kind, definition)
 	for _, w := range mistakes.Warnings {
 		e.Warnings = append(e.Warnings, fmt.Sprintf("Line %d: %s", w.Line, w.Message))
 	}
@@ -56,7 +60,7 @@ func (e *editor) showMistakes(kind schema.Kind, definition map[string]any, probl
 // checkObjection offers to accept the serious mistakes in a definition of the given kind. It returns the objection unless the
 // submitted form accepts exactly these mistakes.
 func (e *editor) checkObjection(kind schema.Kind, definition map[string]any, form url.Values) *types.Objection {
-	objection := types.FindObjection(e.Plan.Warnings, schema.FindMistakes(kind, definition, nil).MisspelledFields)
+	objection := types.FindObjection(e.Plan.Warnings, e.findMistakes(kind, definition).MisspelledFields)
 	if objection == nil {
 		return nil
 	}

@@ -9,9 +9,10 @@ import (
 
 // Location is the position of a value in a JSON or YAML file. A nil Location represents an unknown position.
 type Location struct {
-	line       int
-	children   map[string]*Location // by field name or list index
-	isRepeated bool                 // the object has an earlier field with the same name
+	line         int
+	children     map[string]*Location // by field name or list index
+	isRepeated   bool                 // the object has an earlier field with the same name
+	hasLostValue bool                 // such an earlier field had a different value
 }
 
 // Line returns the line number of the value. For a field, this is the line of the field's name. Line returns 0 if the
@@ -67,7 +68,7 @@ func locate(v *yamlfile.Value, line int) *Location {
 	}
 	for _, f := range v.Fields {
 		child := locate(f.Value, f.Line)
-		child.isRepeated = f.IsRepeated
+		child.isRepeated, child.hasLostValue = f.IsRepeated, f.HasLostValue
 		l.children[f.Name] = child
 	}
 	return l

@@ -56,7 +56,8 @@ type Mistakes struct {
 	// UnknownFields lists the paths of all unknown fields, including comments, without list indexes. It has at most
 	// maxMistakes entries.
 	UnknownFields []string
-	// MisspelledFields lists the paths of the ignored fields that resemble a known field. It has at most maxMistakes entries.
+	// MisspelledFields lists the paths of the ignored fields that resemble a known field, or that a repetition overrides with
+	// another value. It has at most maxMistakes entries.
 	MisspelledFields []string
 
 	kind       Kind
@@ -156,6 +157,9 @@ func (m *Mistakes) checkObject(object map[string]any, f *Field, path []step, out
 		at := append(slices.Clip(path), step{name: name})
 		if l := m.location.At(namesOf(at)...); l != nil && l.isRepeated && !commentName.MatchString(name) {
 			m.warnAboutField(at, fmt.Sprintf("the field %q is repeated, and only its last value is used", displayPath(at)))
+			if l.hasLostValue && len(m.MisspelledFields) < maxMistakes {
+				m.MisspelledFields = append(m.MisspelledFields, displayPath(at))
+			}
 		}
 
 		if known := f.Field(name); known != nil {
@@ -201,7 +205,7 @@ func (m *Mistakes) addUnknownField(name string, object map[string]any, at []step
 	}
 	m.Warnings = append(m.Warnings, w)
 
-	if m.kind.ignoresUnknownFields() && advice != "" {
+	if m.kind.ignoresUnknownFields() && advice != "" && len(m.MisspelledFields) < maxMistakes {
 		m.MisspelledFields = append(m.MisspelledFields, displayPath(at))
 	}
 }

@@ -62,6 +62,20 @@ func TestUnknownFieldsGetSuggestions(t *testing.T) {
 	}
 }
 
+func TestRepeatedFieldIsSeriousIfItLosesAValue(t *testing.T) {
+	for text, want := range map[string]string{
+		`{"env": {"A": "1"}, "env": {"B": "1"}}`:  "env",
+		`{"env": {"A": "1", "A": "2", "A": "2"}}`: "env.A",
+		`{"args": ["a"], "args": ["b"]}`:          "args",
+		`{"env": {"A": "1"}, "env": { "A":"1" }}`: "",
+		`{"_note": "a", "_note": "b"}`:            "",
+	} {
+		if got := strings.Join(findMistakes(t, App, text).MisspelledFields, " "); got != want {
+			t.Errorf("FindMistakes(%s).MisspelledFields = %q, want %q", text, got, want)
+		}
+	}
+}
+
 func TestValidDefinitionsHaveNoMistakes(t *testing.T) {
 	check := func(name string, kind Kind, text []byte) {
 		if m := findMistakes(t, kind, string(text)); len(m.Warnings) > 0 || m.HasWrongTypes() {
