@@ -47,6 +47,7 @@ var hiddenCauses = []struct {
 }{
 	{regexp.MustCompile(`^[ -]*\t`), "YAML allows no tab in the indentation; use spaces"},
 	{regexp.MustCompile(`^[ -]*([^\s#]+:)?\x{a0}`), "the line has a no-break space (U+00A0); replace it with an ordinary space"},
+	{regexp.MustCompile(`^\x{feff}`), "the line starts with a byte order mark (U+FEFF); remove it, or pass the files separately"},
 	{regexp.MustCompile("^```"), "the line is a code fence of Markdown; remove it"},
 }
 

@@ -66,6 +66,7 @@ func TestNoContentIsIgnored(t *testing.T) {
 		"{id: a}\n{id: b}":                            "did not find expected <document start>",
 		"  id: a\ncmd: b":                             "did not find expected <document start>",
 		"id: a\n---\ntext":                            "line 3: a definition must be a JSON or YAML object",
+		"\ufeff---\nid: a\n\ufeff---\nid: b\n":        "line 3: the line starts with a byte order mark",
 		"id: a\n'id': b":                              `line 2: the key "id" is repeated`,
 		"<<: {id: a}\n<<: {id: b}":                    `line 2: two << keys supply "id"`,
 		"id: ä\r\ncmd: ! grep -q error log":           "line 2: YAML reads a leading ! as a tag",
