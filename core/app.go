@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
+	"unicode"
 )
 
 // App is the normalized definition of an app. The API returns its JSON encoding and the store saves the same bytes. The
@@ -72,7 +74,15 @@ func (c Constraint) HasPattern() bool { return c.Operator == Like || c.Operator 
 
 // Describe formats the constraint for display, for example "rack GROUP_BY 3".
 func (c Constraint) Describe() string {
-	return strings.TrimSpace(c.Field + " " + c.Operator + " " + c.Value)
+	return strings.TrimSpace(c.Field + " " + c.Operator + " " + c.DisplayValue())
+}
+
+// DisplayValue returns the value for a message. A value with control characters is quoted, so that it cannot start a line.
+func (c Constraint) DisplayValue() string {
+	if strings.ContainsFunc(c.Value, unicode.IsControl) {
+		return strconv.Quote(c.Value)
+	}
+	return c.Value
 }
 
 // MarshalJSON encodes the constraint as a list of two or three strings.

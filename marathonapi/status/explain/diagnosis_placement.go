@@ -209,7 +209,7 @@ func describeConstraints(constraints []core.Constraint) string {
 		case c.Operator == "UNIQUE":
 			phrases = append(phrases, "room under the constraint "+c.Describe())
 		case c.HasValue && requiresValue:
-			phrases = append(phrases, c.Field+" "+c.Value)
+			phrases = append(phrases, c.Field+" "+c.DisplayValue())
 		default:
 			phrases = append(phrases, "a match for "+c.Describe())
 		}
