@@ -2,6 +2,7 @@ package overload
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -125,18 +126,25 @@ type largeRequest func(n int) (request string, body []string)
 
 func largeRequests() map[string]largeRequest {
 	text, item := incompressible(4_000_000), strconv.Itoa
-	zeros := strings.Repeat("0,", 350_000) + "0"
+	zeros := strings.Repeat("0,", 1750) + "0"
+
+	// Only the list of a forEach may be this large, and each of its items is limited too.
+	var items []string
+	for chunk := range slices.Chunk([]byte(text), 50_000) {
+		items = append(items, string(chunk))
+	}
+	texts := strings.Join(items, `","`)
 	return map[string]largeRequest{
 		"runs with large parameters": func(int) (string, []string) {
-			return "POST /v1/workflows/team-a.runs/runs", []string{`{"parameters":{"p":"`, text, `"}}`}
+			return "POST /v1/workflows/team-a.runs/runs", []string{`{"parameters":{"p":["`, texts, `"]}}`}
 		},
 		"runs with many values": func(int) (string, []string) {
-			return "POST /v1/workflows/team-a.runs/runs", []string{`{"parameters":{"p":[`, zeros, `]}}`}
+			return "POST /v1/workflows/team-a.runs/runs", []string{`{"parameters":{"p":[`, strings.Repeat("["+zeros+"],", 200), `0]}}`}
 		},
 		"backfill": func(int) (string, []string) { return "POST /v1/workflows/team-a.backfill/runs", nil },
 		"workflow updates": func(n int) (string, []string) {
-			return "PUT /v1/workflows/team-a.edited", []string{`{"id":"team-a.edited","parameters":{"p":"`, item(n), text,
-				`"},"steps":[{"id":"s","run":{` + unplaceable + `}}]}`}
+			return "PUT /v1/workflows/team-a.edited", []string{`{"id":"team-a.edited","parameters":{"p":["`, item(n), texts,
+				`"]},"steps":[{"id":"s","forEach":"p","run":{` + unplaceable + `}}]}`}
 		},
 		"workflow lists": func(int) (string, []string) { return "GET /v1/workflows", nil },
 		"app lists":      func(int) (string, []string) { return "GET /v2/apps", nil },
@@ -183,8 +191,8 @@ func (c *teams) createWorkflows() {
 	for n := range 99 {
 		parameters += fmt.Sprintf(`,"p%d":"%s"`, n, incompressible(4000))
 	}
-	for id, fields := range map[string]string{"runs": `"p":""`, "edited": `"p":""`, "backfill": parameters} {
-		forEach := map[string]string{"backfill": `"forEach":"n",`}[id]
+	for id, fields := range map[string]string{"runs": `"p":[0]`, "edited": `"p":[0]`, "backfill": parameters} {
+		forEach := cmp.Or(map[string]string{"backfill": `"forEach":"n",`}[id], `"forEach":"p",`)
 		c.must("alice", "POST /v1/workflows", `{"id":"team-a.`+id+`","parallelism":1000,"parameters":{`+fields+
 			`},"steps":[{"id":"s",`+forEach+`"run":{`+unplaceable+`}}]}`)
 	}

@@ -10,9 +10,9 @@ import (
 	"stadion/core"
 )
 
-// maxParameterInEnv is the maximum size in bytes of a parameter that is passed to tasks as an environment variable.
-// Larger parameters can still be used with forEach.
-const maxParameterInEnv = 4 << 10
+// MaxParameterInEnv is the maximum size in bytes of a parameter that is passed to tasks as an environment variable.
+// A larger parameter is valid only if forEach or a condition uses it.
+const MaxParameterInEnv = 4 << 10
 
 // TaskOf returns the job version and the task of a live run or element. The task is nil for the run of a workflow. Both
 // are nil if a required row could not be decoded.
@@ -133,7 +133,7 @@ func (v *View) setElementEnv(w *core.Workflow, r *core.Run, set func(name, value
 	e, _ := v.Job(r.Job)
 	parent, _ := e.Run(element.Run)
 	for name := range w.Parameters {
-		if value, _ := v.Resolve(w, parent, name); len(value.Raw) <= maxParameterInEnv {
+		if value, _ := v.Resolve(w, parent, name); len(value.Raw) <= MaxParameterInEnv {
 			set("PARAM_"+name, value.EnvString())
 		}
 	}

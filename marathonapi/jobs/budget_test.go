@@ -60,13 +60,22 @@ func (r *rig) atMost(what string, got, limit int) {
 	}
 }
 
+// largeParameters returns the field "parameters" with 100 strings of the given length, which a task can receive as variables.
+func largeParameters(length int) string {
+	var fields []string
+	for n := range 100 {
+		fields = append(fields, fmt.Sprintf(`"p%d":"%s"`, n, strings.Repeat("x", length)))
+	}
+	return `"parameters":{` + strings.Join(fields, ",") + `}`
+}
+
 func TestOneUserCannotTakeTheWholeBudget(t *testing.T) {
 	text := strings.Repeat("x", 400_000)
 	for name, c := range map[string]struct {
 		request string
 		body    func(n int) string
 	}{
-		"waiting runs": {"POST /v1/workflows/team-a.w/runs", func(int) string { return `{"parameters":{"p":"` + text + `"}}` }},
+		"waiting runs": {"POST /v1/workflows/team-a.w/runs", func(int) string { return "{" + largeParameters(4000) + "}" }},
 		"apps":         {"POST /v2/apps", func(n int) string { return largeApp(fmt.Sprint("/team-a/", n), 0, 0) }},
 		"instances": {"POST /v2/apps", func(n int) string {
 			return fmt.Sprintf(`{"id":"/team-a/%d","cmd":"true","instances":3000}`, n)
@@ -79,13 +88,13 @@ func TestOneUserCannotTakeTheWholeBudget(t *testing.T) {
 			return fmt.Sprintf(`{"name":"team-a.c%d","command":%q,"schedule":"R/2030-01-01T00:00:00Z/PT1H"}`, n, text)
 		}},
 		"list parameters": {"POST /v1/workflows/team-a.w/runs", func(int) string {
-			return `{"parameters":{"p":` + list(20_000) + `}}`
+			return strings.Replace("{"+largeParameters(0)+"}", `""`, list(2000), 10)
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, alice, bob := withBudget(t)
 			r.actor = alice
-			r.must(201, "POST /v1/workflows", namedWorkflow("team-a.w", `,"parameters":{"p":""}`, step("s", "")))
+			r.must(201, "POST /v1/workflows", namedWorkflow("team-a.w", ","+largeParameters(0), step("s", "")))
 			r.expectContains(r.fill(c.request, c.body), "Your share of the state budget is exhausted")
 			r.atMost("usage", r.snap.Usage(aliceOwn), 8*mebibyte+mebibyte/10)
 			r.must(200, "DELETE /v1/workflows/team-a.w?stopCurrentJobRuns=true", "")
@@ -124,10 +133,10 @@ func TestHistoryIsDroppedBeforeRequestsAreRejected(t *testing.T) {
 	}
 	r.actor = alice
 	r.must(201, "POST /v2/apps", largeApp("/team-a/web", 0, 0))
-	r.must(201, "POST /v1/workflows", namedWorkflow("team-a.w", `,"parameters":{"p":""}`, step("s", "")))
+	r.must(201, "POST /v1/workflows", namedWorkflow("team-a.w", ","+largeParameters(0), step("s", "")))
 	for n := range 25 {
 		r.must(200, "PUT /v2/apps/team-a/web", largeApp("/team-a/web", 0, n+1))
-		r.must(201, "POST /v1/workflows/team-a.w/runs", `{"parameters":{"p":"`+strings.Repeat("x", 400_000)+`"}}`)
+		r.must(201, "POST /v1/workflows/team-a.w/runs", "{"+largeParameters(4000)+"}")
 		r.finish("FINISHED")
 	}
 	r.atMost("usage", r.snap.Usage(aliceOwn), 6*mebibyte)
@@ -193,8 +202,7 @@ func TestWritesAreThrottledBeforeEtcdIsFull(t *testing.T) {
 	r, alice, bob := withBudget(t)
 	r.actor = alice
 	definition := func(n int) string {
-		return namedWorkflow("team-a.w", fmt.Sprintf(`,"parameters":{"p":"%d%s"}`, n, strings.Repeat("x", 200_000)),
-			step("s", ""))
+		return namedWorkflow("team-a.w", ","+largeParameters(2000+n), step("s", ""))
 	}
 	r.must(201, "POST /v1/workflows", definition(0))
 	r.step(machine.CapacityReport{StoreQuota: 64 * mebibyte, StoreUsed: 33 * mebibyte})

@@ -211,6 +211,7 @@ func TestBackfill(t *testing.T) {
 	r := newRig(t)
 	r.must(201, "POST /v1/workflows", workflow(`,"parameters":{"p":1}`, step("a", "")))
 	r.must(422, "POST /v1/workflows/w/runs", `{"parameters":{"q":2}}`)
+	r.must(422, "POST /v1/workflows/w/runs", `{"parameters":{"p":`+list(4<<10)+`}}`)
 	for range 2 {
 		r.must(201, "POST /v1/workflows/w/runs", `{"parameters":{"p":2},"scheduledFor":"2023-05-01T02:00:00Z"}`,
 			"Idempotency-Key", "k")
@@ -249,6 +250,7 @@ func TestInvalidWorkflows(t *testing.T) {
 		{"/parameters/p", workflow(`,"parameters":{"p":`+list(core.MaxOperandBytes/2)+`}`,
 			step("a", `,"when":{"parameter":"p","op":"==","value":1}`))},
 		{"/parameters/p", workflow(`,"parameters":{"p":[`+list(core.MaxOperandBytes/2)+`]}`, step("a", `,"forEach":"p"`))},
+		{"/parameters/p", workflow(`,"parameters":{"p":`+list(4<<10)+`}`, step("a", ""))},
 		{"/parameters/p", workflow(`,"parameters":{"p":["a\u0000"]}`, step("a", ""))},
 		{"/parameters/p", workflow(`,"parameters":{"p":`+strings.Repeat("[", 101)+strings.Repeat("]", 101)+`}`,
 			step("a", ""))},

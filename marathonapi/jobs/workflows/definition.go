@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/state"
 	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs/dialect"
@@ -317,6 +318,9 @@ func checkParameters(w *core.Workflow, values map[string]core.Value, violations 
 				core.MaxElements, core.MaxOperandBytes))
 		case usedByWhen[name] && isTooLong(v.Raw):
 			violations.Add(path, fmt.Sprintf("must have at most %d bytes because a condition uses it", core.MaxOperandBytes))
+		case !usedByForEach[name] && !usedByWhen[name] && len(v.Raw) > state.MaxParameterInEnv:
+			violations.Add(path, fmt.Sprintf("must have at most %d bytes as JSON, because tasks receive it as a variable; "+
+				"pass a list to forEach, or let the task download the data", state.MaxParameterInEnv))
 		}
 	}
 }
