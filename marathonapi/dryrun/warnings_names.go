@@ -55,7 +55,8 @@ func (x *hostIndex) warnings(stored, spec core.RunSpec) []types.Warning {
 				continue
 			}
 
-			w := types.Warning{ID: spec.SpecID(), Kind: "shared-host", Field: "labels", Remedy: "choose another host or path"}
+			w := types.Warning{ID: spec.SpecID(), Kind: "shared-host", Field: "labels", AffectsAccess: true,
+				Remedy: "choose another host or path"}
 			problem := "requests the route " + route + ", which " + string(other.SpecID()) +
 				" has too, and only one of them gets its traffic"
 			return []types.Warning{w.WithMessage(string(w.ID), problem)}

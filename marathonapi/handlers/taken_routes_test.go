@@ -57,6 +57,18 @@ func TestTakenRouteNamesOnlyVisibleApps(t *testing.T) {
 	}
 }
 
+func TestCopyOfASiteNeedsAConfirmation(t *testing.T) {
+	_, body := serverWithSites(t, map[core.PathID]map[string]string{"/team/site": siteLabels("external", "/shop")})
+	for path, want := range map[string]bool{"/shop": true, "/api": false} {
+		got := body("admin", "PUT", "/v2/apps/dev/site?dryRun=true",
+			`{"cmd": "run", "ports": [12345],
+			"labels": {"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "site.example", "HAPROXY_0_PATH": "`+path+`"}}`)
+		if !strings.Contains(got, `"steps"`) || strings.Contains(got, `"affectsAccess":true`) != want {
+			t.Errorf("the dry run for the path %s = %s; want an objection: %t", path, got, want)
+		}
+	}
+}
+
 func TestMarathonLBMayServeAGroupBesideAGateway(t *testing.T) {
 	for _, hasMarathonLB := range []bool{false, true} {
 		s, body := serverWithSites(t, map[core.PathID]map[string]string{"/team/site": siteLabels("legacy", "/shop")})

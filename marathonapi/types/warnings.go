@@ -27,7 +27,7 @@ type Warning struct {
 
 	// IsExisting is set in a dry run if the stored definition has the same mistake, unless the change edits the responsible label.
 	IsExisting bool `json:"existing,omitempty"`
-	// AffectsAccess is set if a label closes a route, or if it is meant to restrict access and has no effect.
+	// AffectsAccess is set if a label closes a route, takes traffic from another app, or is meant to restrict access and has no effect.
 	AffectsAccess bool `json:"affectsAccess,omitempty"`
 	// LosesData is set if the definition would lose the data that its tasks write.
 	LosesData bool `json:"losesData,omitempty"`
@@ -111,7 +111,8 @@ func FindObjection(warnings []Warning, misspelledFields []string) *Objection {
 
 	switch {
 	case affectsAccess:
-		return &Objection{"This change would close a route or leave it unprotected.", "Correct the label", fields}
+		return &Objection{"This change would close a route, leave it unprotected or take traffic from another app.",
+			"Correct the label", fields}
 	case losesData:
 		return &Objection{"This definition would lose the data that its tasks write.", "Correct the volume", fields}
 	case len(fields) > 0:
