@@ -19,7 +19,7 @@ type Service struct {
 	Admission  *admission.Service
 	Agents     *agents.Service
 	Reader     *status.Reader
-	RouteUsers *SpecIndex             // finds the apps and pods by their declared routes
+	RouteUsers *SpecIndex             // finds the apps and pods by their declared routes and VIPs
 	Facts      func() *checks.Cluster // collects the facts for the checks of definitions
 	Now        func() time.Time
 	Log        *zap.Logger

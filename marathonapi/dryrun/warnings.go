@@ -78,6 +78,7 @@ func (s *Service) findWarnings(r access.Request, ch core.Change, target core.Tre
 
 		add(change.Run())
 		add(hosts.warnings(stored, spec))
+		add(hosts.vipWarnings(stored, spec))
 		if isStored && len(s.Reader.Traffic.Recent(spec.SpecID(), core.NewTimestamp(s.Now()))) > 0 {
 			add(hosts.abandonedRouteNotes(stored, spec))
 		}

@@ -1,6 +1,7 @@
 package dryrun
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -11,10 +12,10 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// hostIndex finds the apps and pods that request the same host and path after a change.
+// hostIndex finds the apps and pods that request the same host and path, or the same VIP, after a change.
 type hostIndex struct {
 	request access.Request
-	stored  *SpecIndex // by DeclaredRoutes
+	stored  *SpecIndex // by DeclaredNames
 	target  core.Tree
 	written []core.RunSpec
 	// writers holds the IDs in written by route. It is nil until a change adds a route.
@@ -27,6 +28,60 @@ func DeclaredRoutes(spec core.RunSpec) []string {
 		return nil
 	}
 	return routing.DeclaredHosts(spec)
+}
+
+// DeclaredNames returns the routes and the VIPs of a spec.
+func DeclaredNames(spec core.RunSpec) []string {
+	return append(DeclaredRoutes(spec), declaredVIPs(spec)...)
+}
+
+// declaredVIPs returns phrases such as "the VIP /db:5432", which cannot be mistaken for a route.
+func declaredVIPs(spec core.RunSpec) (vips []string) {
+	for _, vip := range discovery.VIPsOf(spec) {
+		host := "/" + vip.Name
+		if vip.Name == "" {
+			host = vip.Addr.String()
+		}
+		vips = append(vips, fmt.Sprintf("the VIP %s:%d", host, vip.Port))
+	}
+	return vips
+}
+
+// vipWarnings returns a warning if a new version of a spec joins a VIP in another top-level group. The apps of one such group may
+// share a VIP on purpose, as the two halves of a blue/green deployment do. The stored version may be nil.
+func (x *hostIndex) vipWarnings(stored, spec core.RunSpec) []types.Warning {
+	known := declaredVIPs(stored)
+	for _, vip := range declaredVIPs(spec) {
+		if slices.Contains(known, vip) {
+			continue
+		}
+
+		for _, id := range x.possibleUsersOf(vip) {
+			other, remains := x.target.Spec(id)
+			isSameGroup := id.Parent().TopLevel() == spec.SpecID().Parent().TopLevel()
+			if !remains || isSameGroup || !x.request.MayView(id) || !slices.Contains(declaredVIPs(other), vip) {
+				continue
+			}
+
+			w := types.Warning{ID: spec.SpecID(), Kind: "shared-vip", Field: portsField(spec), AffectsAccess: true,
+				Remedy: "choose another VIP"}
+			problem := "requests " + vip + ", which " + string(id) + " has too, so both would receive its connections"
+			return []types.Warning{w.WithMessage(string(w.ID), problem)}
+		}
+	}
+	return nil
+}
+
+// portsField returns the field in which a definition declares its ports.
+func portsField(spec core.RunSpec) string {
+	app, isApp := spec.(*core.App)
+	switch {
+	case !isApp:
+		return "containers"
+	case app.HostNetworking():
+		return "portDefinitions"
+	}
+	return "container.portMappings"
 }
 
 // warnings returns a warning if a new version of a spec requests a route of another spec. The stored version may be nil.
@@ -91,7 +146,7 @@ func (x *hostIndex) abandonedRouteNotes(stored, spec core.RunSpec) []types.Warni
 	return nil
 }
 
-// possibleUsersOf returns the sorted IDs of the apps and pods that request a route before the change or in it.
+// possibleUsersOf returns the sorted IDs of the apps and pods that request a route or VIP before the change or in it.
 func (x *hostIndex) possibleUsersOf(route string) []core.PathID {
 	if x.writers == nil {
 		x.writers = map[string][]core.PathID{}
@@ -100,7 +155,7 @@ func (x *hostIndex) possibleUsersOf(route string) []core.PathID {
 			if !exists {
 				continue
 			}
-			for _, declared := range DeclaredRoutes(spec) {
+			for _, declared := range DeclaredNames(spec) {
 				x.writers[declared] = append(x.writers[declared], spec.SpecID())
 			}
 		}

@@ -241,7 +241,7 @@ func New(cfg Config, deps Deps) *Server {
 		secrets:          deps.Secrets,
 		standbys:         deps.Standbys,
 		backups:          deps.Backups,
-		routeUsers:       dryrun.NewSpecIndex(dryrun.DeclaredRoutes),
+		routeUsers:       dryrun.NewSpecIndex(dryrun.DeclaredNames),
 		backupSlot:       make(chan struct{}, 1),
 		autoscaler:       deps.Autoscaler,
 		installation:     deps.Installation,
