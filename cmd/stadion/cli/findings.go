@@ -117,6 +117,10 @@ func (c *invocation) reviewFindings(o *changeOptions, ch change, p *preview) (*t
 		return nil, rejection.withHint("%s. To apply the change anyway, deploy it once with --yes and without --prune.",
 			c.relay(objection.Remedy))
 	}
+	if ch.mayDelete() {
+		return nil, rejection.withHint("%s. To apply the change anyway, confirm it in a terminal, or deploy the app from a file of "+
+			"its own with --yes.", c.relay(objection.Remedy))
+	}
 	return nil, rejection.withHint("%s, or apply the change anyway: %s --yes", c.relay(objection.Remedy), c.commandLine())
 }
 
@@ -128,8 +132,8 @@ func (c *invocation) confirmMistakes(ch change, objection *types.Objection) erro
 
 // findObjection returns the objection that the user must still accept, or nil if there is none.
 func (o *changeOptions) findObjection(ch change, p *preview) *types.Objection {
-	// A pipeline with --prune always has --yes, which is meant for the deletions.
-	isAccepted := o.yes && !ch.prunes
+	// A pipeline that may delete apps always has --yes, which is meant for the deletions.
+	isAccepted := o.yes && !ch.mayDelete()
 
 	// A rollback must work in an emergency, whatever mistakes the restored version has.
 	if !ch.isEdit || isAccepted {
@@ -153,6 +157,11 @@ func (o *changeOptions) findObjection(ch change, p *preview) *types.Objection {
 		}
 	}
 	return types.FindObjection(warnings, misspelled)
+}
+
+// mayDelete reports whether a change deletes the apps that its files omit, as --prune and the definition of a group do.
+func (ch change) mayDelete() bool {
+	return ch.prunes || slices.ContainsFunc(ch.documents, func(d document) bool { return d.schemaKind == schema.Group })
 }
 
 // hasOnlyGroups reports whether a document defines no app, pod or job.
