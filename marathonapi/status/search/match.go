@@ -175,16 +175,13 @@ func (q *Query) matchWord(t term, s subject) (Match, bool) {
 	switch {
 	case s.id.Name() == t.text, string(s.id) == t.text, s.hasLabel(t.label, t.labelValue):
 		return Match{Rank: rankExact}, true
+	case strings.HasPrefix(t.text, "/"):
+		// Scripts select a group in this way, and pass the result to commands such as delete.
+		return Match{Rank: rankID}, strings.HasPrefix(strings.ToLower(string(s.id))+"/", strings.TrimSuffix(t.text, "/")+"/")
 	case strings.HasPrefix(s.id.Name(), t.text):
 		return Match{Rank: rankPrefix}, true
 	case strings.Contains(string(s.id), t.text), s.kind == kindJob && contains(s.job.Name(), t.text):
 		return Match{Rank: rankID}, true
-	case t.isOnlyID:
-		return Match{}, false
-	case strings.HasPrefix(t.text, "/"):
-		// The ID of a deleted group must not select the apps whose images or secrets merely contain it.
-		reason := s.findSecretWith(func(_, source string) bool { return strings.EqualFold("/"+strings.TrimPrefix(source, "/"), t.text) })
-		return Match{Rank: rankContent, Reason: reason}, reason != ""
 	}
 
 	if reason := s.findContent(t.text); reason != "" {
@@ -272,15 +269,11 @@ func (s subject) findImage(text string) string {
 
 // findSecret describes a secret whose source contains a text, or returns "". Definitions never hold the values of secrets.
 func (s subject) findSecret(text string) string {
-	// The leading slash of a source is optional.
-	return s.findSecretWith(func(name, source string) bool { return contains("/"+source, text) || strings.EqualFold(name, text) })
-}
-
-func (s subject) findSecretWith(isMatch func(name, source string) bool) string {
 	for n, definition := range s.definitions {
 		var first string
 		for name, secret := range offers.SecretsOf(definition) {
-			if isMatch(name, secret.Source) {
+			// The leading slash of a source is optional.
+			if contains("/"+secret.Source, text) || strings.EqualFold(name, text) {
 				first = min(cmp.Or(first, secret.Source), secret.Source)
 			}
 		}

@@ -2,8 +2,9 @@
 // so a term means the same in the web UI and on the command line.
 //
 // A term is a filter such as image:node, a label such as team:shop, or a word. A word matches a part of an ID, image, secret name or
-// host name. A word that is a host name or a URL also matches the apps that the gateways route it to. No result, note or error
-// depends on the definitions that the client may not view, except that they can take precedence for a route.
+// host name. A word that starts with a slash matches only that ID and everything below it. A word that is a host name or a URL also
+// matches the apps that the gateways route it to. No result, note or error depends on the definitions that the client may not view,
+// except that they can take precedence for a route.
 package search
 
 import (
@@ -97,7 +98,6 @@ type term struct {
 	text   string // the word, or the value of the filter
 
 	label, labelValue string // an empty value matches every value
-	isOnlyID          bool
 
 	address      *routing.Address // nil unless the word is a host name or URL
 	destinations map[core.PathID][]reach.Destination
@@ -174,9 +174,6 @@ func (q *Query) add(word string) error {
 		return core.Errorf(core.BadRequest, "%q is not a valid URL.", format.Truncate(word, maxQuotedRunes))
 	case hasKey && !hasScheme:
 		t.label, t.labelValue = key, value
-	case strings.HasPrefix(text, "/"):
-		// Scripts select a group in this way, so a path is the name of a secret only if it is not part of any ID.
-		t.isOnlyID = q.hasSubject(func(s subject) bool { return strings.Contains(string(s.id), text) })
 	}
 
 	// Labels are filters too, so only the definitions can distinguish a mistyped filter from a label or from the tag of an image.
