@@ -5,6 +5,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/discovery"
+	"stadion/leader/observed"
 	"stadion/offers"
 )
 
@@ -22,6 +23,7 @@ type machineForHiddenStarts interface {
 
 // startHider keeps the new tasks of an upgrade from other load balancers until they can serve. Traefik ignores health checks and
 // marathon-lb ignores readiness checks, but both skip a task that is shown as TASK_STARTING. See core.Instance.IsStartHidden.
+// They also ignore weights, so it hides canaries for as long as their weight is 0.
 type startHider struct {
 	*shared
 	machine machineForHiddenStarts
@@ -29,6 +31,9 @@ type startHider struct {
 
 // shouldHide reports whether an instance that is being launched starts hidden.
 func (h *startHider) shouldHide(i *core.Instance) bool {
+	if h.isWithheld(i) {
+		return true
+	}
 	if i.Pod || !h.isUpgrading(i.Spec) {
 		return false
 	}
@@ -43,6 +48,11 @@ func (h *startHider) shouldHide(i *core.Instance) bool {
 	return killDelay > 0 && hasChecks
 }
 
+// isWithheld reports whether an instance must get no traffic at all. The list that load balancers read has no pods.
+func (h *startHider) isWithheld(i *core.Instance) bool {
+	return !i.Pod && observed.IsWithheld(&h.state.View, i)
+}
+
 // isUpgrading reports whether a deployment is replacing the instances of a spec.
 func (h *startHider) isUpgrading(id core.PathID) bool {
 	d, isHeld := h.state.HolderOf(id)
@@ -55,16 +65,25 @@ func (h *startHider) isUpgrading(id core.PathID) bool {
 }
 
 // settle reveals the hidden instances of a spec that can serve or have reached their time limit. It reveals all of them if no other
-// instance serves, because a task that may fail a request is then better than none.
+// instance serves, because a task that may fail a request is then better than none. Withheld instances are hidden regardless.
 func (h *startHider) settle(id core.PathID) {
-	if h.state.Counts(id).Hidden == 0 {
+	weight := h.state.Release(id).CanaryWeight()
+	hasZeroWeight := weight != nil && *weight == 0
+	if h.state.Counts(id).Hidden == 0 && !hasZeroWeight {
 		return
 	}
 
-	var hidden []*core.Instance
+	var hidden, exposed []*core.Instance
 	isServed := false
 	for i := range h.state.InstancesOf(id) {
 		if i.Condition != core.Running || i.IsTerminating() {
+			continue
+		}
+
+		if h.isWithheld(i) {
+			if !i.IsStartHidden {
+				exposed = append(exposed, i)
+			}
 			continue
 		}
 
@@ -74,6 +93,10 @@ func (h *startHider) settle(id core.PathID) {
 		}
 	}
 
+	for _, i := range exposed {
+		h.setHidden(i, true)
+	}
+
 	mayHide := isServed && h.isUpgrading(id)
 	for _, i := range hidden {
 		deadline := h.hiddenUntil(i)
@@ -81,7 +104,7 @@ func (h *startHider) settle(id core.PathID) {
 			h.timers.setIfEarlier(timerSpec, string(id), deadline)
 			continue
 		}
-		h.reveal(i)
+		h.setHidden(i, false)
 	}
 }
 
@@ -96,10 +119,10 @@ func (h *startHider) hiddenUntil(i *core.Instance) core.Timestamp {
 	return i.ActiveSince.Add(limit)
 }
 
-// reveal shows the task of an instance as running. It repeats the status, because load balancers read the tasks only after an event.
-func (h *startHider) reveal(i *core.Instance) {
-	revealed := i.Clone()
-	revealed.IsStartHidden = false
-	h.machine.putInstance(revealed)
-	h.machine.publishStatus(revealed, 0, offers.StatusUpdate{State: core.TaskRunning})
+// setHidden hides or reveals a running task. It repeats the status, because load balancers read the tasks only after an event.
+func (h *startHider) setHidden(i *core.Instance, isHidden bool) {
+	changed := i.Clone()
+	changed.IsStartHidden = isHidden
+	h.machine.putInstance(changed)
+	h.machine.publishStatus(changed, 0, offers.StatusUpdate{State: core.TaskRunning})
 }

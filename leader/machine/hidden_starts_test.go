@@ -55,3 +55,30 @@ func TestStartIsNotHiddenWithoutKillDelay(t *testing.T) {
 		t.Error("a new instance is hidden although the kill delay is off")
 	}
 }
+
+func TestCanaryIsHiddenWhileItsWeightIsZero(t *testing.T) {
+	r := newRig(t)
+	old := r.deployRunning(`{"id":"/web","cmd":"old"}`)
+	res, _ := r.put(`{"id":"/web","cmd":"new","labels":{"STADION_CANARY":"1","STADION_CANARY_WEIGHT":"0"}}`)
+	r.converge("b", "/web")
+	r.wait(2 * maxHiddenStart)
+	canary := r.otherInstances("/web", old)[0]
+	if !r.get(canary).IsStartHidden || r.get(old[0]).IsStartHidden {
+		t.Fatalf("hidden = %t for the canary and %t for the old instance", r.get(canary).IsStartHidden, r.get(old[0]).IsStartHidden)
+	}
+
+	for _, step := range []struct {
+		command  Command
+		isHidden bool
+	}{
+		{SetCanaryWeight{ID: res.Deployment, Percent: 100}, false},
+		{SetCanaryWeight{ID: res.Deployment, Percent: 0}, true},
+		{Promote{ID: res.Deployment}, false},
+	} {
+		_, b, err := r.request(step.command)
+		isPublished := slices.Contains(publishedStates(b), core.TaskRunning)
+		if got := r.get(canary).IsStartHidden; err != nil || got != step.isHidden || !isPublished {
+			t.Errorf("after %+v: hidden = %t, published = %t, error %v", step.command, got, isPublished, err)
+		}
+	}
+}

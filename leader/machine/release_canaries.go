@@ -31,6 +31,7 @@ func (m *releaseManager) setCanaryWeight(cmd SetCanaryWeight) error {
 		release.Canary = &core.Canary{Count: before.Canary.Count, Weight: &cmd.Percent, WeightSetBy: cmd.By, WeightSetAt: m.now}
 		m.state.PutRelease(spec.SpecID(), &release)
 		m.publishWeightChange(spec.SpecID(), before)
+		m.machine.markDirty(spec.SpecID()) // The weight 0 hides the canaries from other load balancers.
 	}
 
 	return nil

@@ -61,6 +61,11 @@ func Verdicts(cluster *state.View, id core.PathID) iter.Seq2[*core.Instance, Ver
 	}
 }
 
+// IsWithheld returns Verdict.IsWithheld for an instance.
+func IsWithheld(cluster *state.View, i *core.Instance) bool {
+	return releaseVerdict(cluster, i).IsWithheld
+}
+
 // releaseVerdict returns the part of a verdict that depends only on the instance's version.
 func releaseVerdict(cluster *state.View, i *core.Instance) (v Verdict) {
 	current, exists := cluster.Spec(i.Spec)
