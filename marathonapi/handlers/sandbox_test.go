@@ -245,7 +245,7 @@ func TestDrainWaitsForTasksToFinish(t *testing.T) {
 		"resident being stopped": {func(i *core.Instance) {
 			i.Reservation, i.Goal = &core.Reservation{}, core.GoalStopped
 		}, "Draining 1 1 0"},
-		"running resident": {func(i *core.Instance) { i.Reservation = &core.Reservation{} }, "Drained 0 0 1"},
+		"running resident": {func(i *core.Instance) { i.Reservation = &core.Reservation{} }, "Draining 0 0 1"},
 	} {
 		st, e := agentsWithApps(1, 0)
 		app := testApp("/other/a", 1)

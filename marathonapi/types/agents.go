@@ -7,8 +7,8 @@ import (
 // The states of an agent. An agent that Mesos has taken out of service has a core.OutageState instead.
 const (
 	AgentReady       = "Ready"
-	AgentDraining    = "Draining"    // accepts no new instances; some instances have yet to be moved
-	AgentDrained     = "Drained"     // accepts no new instances; only resident instances remain
+	AgentDraining    = "Draining"    // accepts no new instances; some instances have yet to be moved or suspended
+	AgentDrained     = "Drained"     // accepts no new instances, and runs none
 	AgentUnreachable = "Unreachable" // the engine cannot reach the agent, or the server cannot reach the engine
 )
 

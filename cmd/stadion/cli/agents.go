@@ -176,6 +176,8 @@ func (c *invocation) drainAndWait(agent types.Agent, timeout time.Duration) erro
 		p, err := c.drainProgress(agent.ID, awaited)
 		if p != nil {
 			last = *p
+		} else if err != nil && toError(err).Code == exitTimeout {
+			last = progress{} // Only instances with volumes remain, and that error has its own hint.
 		}
 		return p, err
 	})
@@ -269,8 +271,8 @@ func replacementProgress(apps []types.Row, awaited map[core.PathID]int) *progres
 }
 
 // printDrained prints the result of a drain. An app that has lost only some instances is named instead of awaited, because it may
-// have no room until the drain ends.
-func (c *invocation) printDrained(agent types.Agent, apps []types.Row, awaited map[core.PathID]int) {
+// have no room until the drain ends. It returns an error if instances remain, because scripts switch the machine off after a success.
+func (c *invocation) printDrained(agent types.Agent, apps []types.Row, awaited map[core.PathID]int) error {
 	for _, row := range apps {
 		if row.Serving < min(awaited[row.ID], row.Desired) {
 			c.log.printLine("%s has only %d of %d instances ready. Details: %s", row.ID, row.Serving, row.Desired,
@@ -278,10 +280,26 @@ func (c *invocation) printDrained(agent types.Agent, apps []types.Row, awaited m
 		}
 	}
 
-	c.log.printLine("%s is %s.", agent.Host, strings.ToLower(agent.State))
-	if n := agent.Drain.Staying; n > 0 {
-		c.log.printLine("Still running on the agent because of persistent volumes: %s.", format.Count(n, "instance"))
+	if agent.Drain.Staying == 0 {
+		c.log.printLine("%s is %s.", agent.Host, strings.ToLower(agent.State))
+		return nil
 	}
+
+	var staying []string
+	for _, app := range agent.Apps {
+		if app.Stays {
+			staying = append(staying, string(app.ID))
+		}
+	}
+
+	// The user may not be allowed to view the apps.
+	names, first := "", "APP"
+	if len(staying) > 0 {
+		names, first = " of "+format.List(staying, maxIDsPerFinding), staying[0]
+	}
+	return exitErrorf(exitTimeout, "Still running on %s because of persistent volumes: %s%s.", agent.Host,
+		format.Count(agent.Drain.Staying, "instance"), names).
+		withHint("The drain continues. Suspend each app before you shut the machine down: %s", c.commandf("scale %s 0", first))
 }
 
 // drainProgress returns the progress of an agent's drain, or nil if the drain is complete.
@@ -302,8 +320,7 @@ func (c *invocation) drainProgress(id string, awaited map[core.PathID]int) (*pro
 			return p, nil
 		}
 
-		c.printDrained(agent, list.Rows, awaited)
-		return nil, nil
+		return nil, c.printDrained(agent, list.Rows, awaited)
 	}
 
 	p := &progress{text: "Waiting for " + format.Count(agent.Drain.Moving, "instance") + " to move or finish"}

@@ -140,7 +140,7 @@ func (a *Row) State() string {
 		return types.AgentUnreachable
 	case a.Drain == nil, a.Drain.External && a.OutageState != "":
 		return string(a.OutageState)
-	case a.Drain.Moving > 0:
+	case a.Drain.Moving+a.Drain.Staying > 0: // Users switch a drained machine off.
 		return types.AgentDraining
 	}
 	return types.AgentDrained
