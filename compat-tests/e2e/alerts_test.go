@@ -213,7 +213,8 @@ func (c *simulatedCluster) startServer() *harness.Server {
 	return &harness.Server{Process: p, API: harness.NewAPI(c.t, p.Ready())}
 }
 
-// With direct delivery, losing 500 agents produces one message, and a new leader does not repeat it.
+// With direct delivery, losing 500 agents produces one message to the operators, and a new leader does not repeat it. Teams hear about
+// their own apps.
 func TestLosing500AgentsProducesOneMessage_Slow(t *testing.T) {
 	const agents, lost = 1100, 500
 	speedUpAlerts(t)
@@ -244,14 +245,17 @@ func TestLosing500AgentsProducesOneMessage_Slow(t *testing.T) {
 		cluster.faults.Must("POST", "/expire_agent?host="+task.Host, nil)
 	}
 	awaitResponse(t, s, "/v2/alerts?id=/expunged", `AppDegraded`)
-	// The alert of a new app starts long after a message about the first one would be due.
+	// The alert of a new app starts long after a message about the first one is due.
 	s.Must("POST", "/v2/apps", `{"id":"/next","cmd":"true","cpus":1000,"labels":{"STADION_ALERT":"webhook:team"}}`)
 	awaitResponse(t, s, "/v2/alerts?id=/next", `AppDegraded`)
 	awaitResponse(t, s, "/v2/alerts", `Lost 500 of 1,?100 agents`)
 	// An overloaded machine can cause brief outages before the loss, each with a firing and a resolved message.
 	harness.Await(t, alertTimeout, "one message about an outage is unresolved", func() (bool, string) {
 		firing := hook.matching("^firing ClusterOutage webhook:ops")
-		return len(firing) == len(hook.matching("^resolved"))+1, fmt.Sprint(hook.matching(""))
+		return len(firing) == len(hook.matching("^resolved ClusterOutage"))+1, fmt.Sprint(hook.matching(""))
+	})
+	harness.Await(t, alertTimeout, "the team is notified", func() (bool, string) {
+		return len(hook.matching("^firing AppDegraded webhook:team")) > 0, fmt.Sprint(hook.matching(""))
 	})
 	outageMessages := len(hook.matching(`^\w+ ClusterOutage`))
 	startTimes := func() (times []string) {
@@ -271,7 +275,7 @@ func TestLosing500AgentsProducesOneMessage_Slow(t *testing.T) {
 	if len(before) != 1 || !slices.Equal(after, before) {
 		t.Errorf("start of AppDegraded after the failover = %v, want %v", after, before)
 	}
-	if got := hook.matching(""); len(got) != outageMessages {
+	if got := hook.matching(`^\w+ ClusterOutage`); len(got) != outageMessages {
 		t.Errorf("messages after losing %d agents = %q, want only those about the outage from before the failover", lost, got)
 	}
 }

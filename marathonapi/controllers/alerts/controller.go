@@ -70,7 +70,7 @@ type Controller struct {
 	failures   map[core.Receiver]failure
 	lastConfig *Config // the configuration with which the failures have occurred
 	teams      teamLimiter
-	outageAt   core.Timestamp      // time of the last round in which the cluster had an outage
+	outageAt   core.Timestamp      // time of the last round in which the conditions were stale
 	replicas   map[string]*replica // by the URL of the Alertmanager
 
 	problems atomic.Pointer[[]string] // see Problems
@@ -160,11 +160,9 @@ func (c *Controller) runRound(ctx context.Context, now core.Timestamp) {
 		return
 	}
 
-	// Setting outageAt suppresses all alerts except ClusterOutage. If ClusterOutage has no receiver, the other alerts
-	// are the only sign of the outage, so they are suppressed only while the conditions are stale.
-	_, isOutage := c.pending[outageKey]
-	isReportedOutage := isOutage && cfg.ops != ""
-	if current.Stale || isReportedOutage {
+	// Stale conditions suppress all alerts except ClusterOutage. Other outages do not, because one lost agent is an outage in a small
+	// cluster, and it does not explain the problems of apps on other agents.
+	if current.Stale {
 		c.outageAt = now
 	}
 	if c.hasElapsed(c.startedAt, now, quietPeriod) {

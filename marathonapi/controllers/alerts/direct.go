@@ -137,8 +137,15 @@ func (c *Controller) collectMailboxes(cfg *Config) []*mailbox {
 		}
 	}
 
+	// The many messages to teams during an outage must not delay the one to the operators.
+	position := func(box *mailbox) core.Receiver {
+		if box.state.Receiver == cfg.ops {
+			return ""
+		}
+		return box.state.Receiver
+	}
 	return slices.SortedFunc(maps.Values(boxes), func(a, b *mailbox) int {
-		return cmp.Or(cmp.Compare(a.failure.lastAt, b.failure.lastAt), cmp.Compare(a.state.Receiver, b.state.Receiver))
+		return cmp.Or(cmp.Compare(a.failure.lastAt, b.failure.lastAt), cmp.Compare(position(a), position(b)))
 	})
 }
 
@@ -259,7 +266,7 @@ func (box *mailbox) markNotified(m *message, now core.Timestamp) {
 
 // dueMessages returns the messages that a receiver should get now. There is at most one message per group, which
 // consists of the alerts with the same name. ClusterOutage comes first, followed by the groups that have waited
-// longest. During and shortly after an outage, only ClusterOutage is due.
+// longest. While the conditions are stale and shortly afterward, only ClusterOutage is due.
 func (c *Controller) dueMessages(box *mailbox, now core.Timestamp) (due []*message) {
 	groups := box.state.Groups
 	names := slices.AppendSeq(slices.Collect(maps.Keys(box.firing)), maps.Keys(groups))

@@ -111,17 +111,17 @@ func TestDeliveryIsAbandonedAfterAnHour(t *testing.T) {
 	r.wantMessages(time.Hour, "/shop/web")
 }
 
-func TestOutageNotifiesOnlyTheOperators(t *testing.T) {
+func TestOutageDoesNotSilenceTeams(t *testing.T) {
 	r := newRig(t, Flags{})
 	r.configure(rigFile+"\nops: '#ops'", Flags{HasMailServer: true})
-	r.set(append(manyRestarting(50, "#web"), condition(core.AlertClusterOutage, core.Root))...)
+	r.set(condition(core.AlertClusterOutage, core.Root))
 	r.wantMessages(time.Minute, `"#ops"…ClusterOutage: 1 firing`)
+	r.set(append(manyRestarting(50, "#web"), condition(core.AlertClusterOutage, core.Root))...)
+	r.wantMessages(time.Minute, `"#web"…50 firing`)
 	r.failOver()
-	r.wantMessages(5 * time.Hour)
+	r.wantMessages(time.Hour)
 	r.set(manyRestarting(50, "#web")...)
 	r.wantMessages(time.Minute, `"#ops"…ClusterOutage: 1 resolved`)
-	r.set(manyRestarting(1, "#web")...)
-	r.wantMessages(time.Hour, `"#web"…1 firing`)
 }
 
 func TestOutageSuppressesNothingWithoutOperators(t *testing.T) {
@@ -162,7 +162,12 @@ func TestNumberOfReceiversIsLimited(t *testing.T) {
 		all[n].Receivers = []core.Receiver{core.Receiver(fmt.Sprint("#a", n)), core.Receiver(fmt.Sprint("#b", n))}
 	}
 	r.set(append(all, condition(core.AlertClusterOutage, core.Root))...)
-	r.wantMessages(45*time.Second, "ClusterOutage")
+	if got := r.wait(45 * time.Second); !strings.Contains(strings.Join(got, " "), "ClusterOutage") {
+		t.Errorf("none of the %d messages reports the outage", len(got))
+	}
+	if got := r.c.collectMailboxes(r.cfg)[0].state.Receiver; got != "#ops" {
+		t.Errorf("the first receiver is %s, want the operators", got)
+	}
 	if got := len(r.c.collectMailboxes(r.cfg)); got != maxReceivers {
 		t.Errorf("collectMailboxes() returned %d receivers, want %d", got, maxReceivers)
 	}
