@@ -111,10 +111,10 @@ func TestSecretsAndVolumesBelongToGroups(t *testing.T) {
 		volume(`"external":{"name":"v","options":{"capability":{},"nodeStageSecret":{"key":"bank/db"}}}`): "422"}
 	for want, sources := range map[string]string{
 		"<nil>": "shop.db/key shop.web.tls/key shop-db/key shop/key registry/key banking/key key /shop/db shop/web/key " +
-			"vault:shop/db@key",
+			"vault:shop/db@key vault:shop@key vault:smtp@key vault:banking@key",
 		"422": "bank.db/key shop.api.db/key bank-db/key bank/key shop-eu-db/key /bank/db shop/api/key shop/../bank/db " +
 			"vault:bank/db@key vault:bank/db@x/../../shop/y kubernetes:bank.db/key jobs.shop.db/key " +
-			"bank /bank-db /bank.db Bank/db bank.db@key kubernetes:/bank",
+			"bank /bank-db /bank.db Bank/db bank.db@key kubernetes:/bank vault:bank@key file:bank-db bank@a:b",
 	} {
 		for source := range strings.FieldsSeq(sources) {
 			cases[`"secrets":{"s":{"source":"`+source+`"}}`] = want

@@ -25,13 +25,16 @@ func (rs *Rules) isInScope(id core.PathID, ref reference) bool {
 		return rs.isNameInScope(id, ref.name)
 	}
 
-	if name, isKubernetes := parseSecretSource(ref.name); !isKubernetes && !id.IsWithin(core.PathID(path.Dir(name))) {
+	name, isKubernetes := parseSecretSource(ref.name)
+	if !isKubernetes && !id.IsWithin(core.PathID(path.Dir(name))) {
 		return false
 	}
 
-	// A source in path form can also resolve to a Kubernetes Secret. Check that Secret's name too, so that a path
-	// cannot bypass the rule for names.
+	// The rule for names applies to the path of every provider, so that neither /bank nor vault:bank bypasses it.
 	secret, _ := core.KubernetesSecret(ref.name)
+	if secret == "" {
+		secret, _ = core.KubernetesSecret(name)
+	}
 	return rs.isNameInScope(id, secret)
 }
 
@@ -78,7 +81,7 @@ func (rs *Rules) isNameOfGroup(group core.PathID, name string) bool {
 // returns PATH as a clean absolute path, and false.
 func parseSecretSource(source string) (name string, isKubernetes bool) {
 	provider, rest, hasProvider := strings.Cut(source, ":")
-	hasProvider = hasProvider && !strings.Contains(provider, "/")
+	hasProvider = hasProvider && !strings.ContainsAny(provider, "/@")
 	if hasProvider {
 		source = rest
 	}
