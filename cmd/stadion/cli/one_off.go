@@ -20,6 +20,7 @@ import (
 	"stadion/core/format"
 	"stadion/marathonapi/checks/jobfile"
 	"stadion/marathonapi/checks/schema"
+	"stadion/marathonapi/client"
 	"stadion/marathonapi/client/logs"
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/metronome"
@@ -162,7 +163,37 @@ func (c *invocation) readSourceApp(o *runJobOptions) (*core.App, error) {
 	}
 
 	spec, err := decodeSpec(string(d.Definition), false)
-	return spec.(*core.App), err
+	if err != nil {
+		return nil, err
+	}
+
+	stable, err := ReadStableVersion(c.ctx, c.api, spec)
+	if err != nil {
+		return nil, err
+	}
+	if stable != spec {
+		c.log.printLine("%s has not been promoted, so the command runs with its stable version %s.", d.ID, stable.SpecVersion())
+	}
+	return stable.(*core.App), nil
+}
+
+// ReadStableVersion returns the stable version of an app or pod, or spec itself if it does not wait for promotion.
+func ReadStableVersion(ctx context.Context, api *client.Client, spec core.RunSpec) (core.RunSpec, error) {
+	if spec.IsPod() {
+		status, err := api.PodStatus(ctx, spec.SpecID(), "serving")
+		if err != nil || status.Serving == nil || status.Serving.StableVersion == 0 {
+			return spec, err
+		}
+		pod, err := api.PodVersion(ctx, spec.SpecID(), status.Serving.StableVersion)
+		return &pod, err
+	}
+
+	status, err := api.App(ctx, spec.SpecID(), "app.serving")
+	if err != nil || status.Serving == nil || status.Serving.StableVersion == 0 {
+		return spec, err
+	}
+	app, err := api.AppVersion(ctx, spec.SpecID(), status.Serving.StableVersion)
+	return &app, err
 }
 
 // namesFile reports whether an argument names a file or stdin, as opposed to a deployed app.

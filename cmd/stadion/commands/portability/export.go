@@ -252,7 +252,7 @@ func replaceCandidates(ctx context.Context, api *client.Client, specs []core.Run
 			continue
 		}
 
-		stable, err := readStableVersion(ctx, api, spec)
+		stable, err := cli.ReadStableVersion(ctx, api, spec)
 		if err != nil {
 			return fmt.Errorf("read the stable version of %s: %w", spec.SpecID(), err)
 		}
@@ -262,25 +262,6 @@ func replaceCandidates(ctx context.Context, api *client.Client, specs []core.Run
 		}
 	}
 	return nil
-}
-
-// readStableVersion returns the stable version of an app or pod, or spec itself if it does not wait for promotion.
-func readStableVersion(ctx context.Context, api *client.Client, spec core.RunSpec) (core.RunSpec, error) {
-	if spec.IsPod() {
-		status, err := api.PodStatus(ctx, spec.SpecID(), "serving")
-		if err != nil || status.Serving == nil || status.Serving.StableVersion == 0 {
-			return spec, err
-		}
-		pod, err := api.PodVersion(ctx, spec.SpecID(), status.Serving.StableVersion)
-		return &pod, err
-	}
-
-	status, err := api.App(ctx, spec.SpecID(), "app.serving")
-	if err != nil || status.Serving == nil || status.Serving.StableVersion == 0 {
-		return spec, err
-	}
-	app, err := api.AppVersion(ctx, spec.SpecID(), status.Serving.StableVersion)
-	return &app, err
 }
 
 // selectDefinitions divides the apps, pods and jobs into those that an ID selects and all others. As in stadion move,
