@@ -58,8 +58,8 @@ type restriction struct {
 
 // FindPortableRoutes returns the portable routes of each spec. It omits every route through which a client could bypass
 // an access restriction. A route can also bypass the restriction of another app, so specs should hold all apps and
-// pods.
-func FindPortableRoutes(specs []core.RunSpec) map[core.PathID]Portable {
+// pods. A marathon-lb route without a group is omitted too, unless servesAll says that a load balancer serves such routes.
+func FindPortableRoutes(specs []core.RunSpec, servesAll bool) map[core.PathID]Portable {
 	var apps []*portableApp
 	var restrictions []restriction
 	for _, spec := range specs {
@@ -70,7 +70,7 @@ func FindPortableRoutes(specs []core.RunSpec) map[core.PathID]Portable {
 
 	out := make(map[core.PathID]Portable, len(apps))
 	for _, a := range apps {
-		out[a.state.ID] = a.portable(restrictions)
+		out[a.state.ID] = a.portable(restrictions, servesAll)
 	}
 	return out
 }
@@ -106,7 +106,7 @@ func (r *restriction) appliesTo(app core.PathID, route Match) bool {
 	return r.overlaps(route)
 }
 
-func (a *portableApp) portable(restrictions []restriction) (p Portable) {
+func (a *portableApp) portable(restrictions []restriction, servesAll bool) (p Portable) {
 	used := make(map[string]bool) // prefixes of the labels that have produced a route
 	for _, s := range a.services {
 		for _, r := range s.rules {
@@ -120,6 +120,8 @@ func (a *portableApp) portable(restrictions []restriction) (p Portable) {
 				p.IsRestricted = true
 				p.addDroppedf("route %s: the label %s of %s may restrict access, which an Ingress cannot do; "+
 					"write an Ingress that has the restriction", r.Match, restrictions[n].label, restrictions[n].app)
+			case s.kind != traefikService && len(a.groupsOf(s)) == 0 && !servesAll:
+				p.addDroppedf("route %s: it has no load balancer group, so it is not published; set %s", r.Match, LabelGroup)
 			default:
 				p.addRoute(a, s, r)
 				if s.kind == traefikService {

@@ -59,7 +59,7 @@ func TestFindPortableRoutes(t *testing.T) {
 			"HAPROXY_1_PATH=/admin", "HAPROXY_1_BACKEND_NETWORK_ALLOWED_ACL=10.0.0.0/8"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := FindPortableRoutes([]core.RunSpec{appWithLabels("/a", c.labels...), appWithLabels("/b", c.otherApp...)})["/a"]
+			got := FindPortableRoutes([]core.RunSpec{appWithLabels("/a", c.labels...), appWithLabels("/b", c.otherApp...)}, true)["/a"]
 			var routes []string
 			for _, r := range got.Routes {
 				routes = append(routes, fmt.Sprintf("%s%s %d %v", r.Host, r.Path, r.PortIndex, r.Groups))
@@ -72,5 +72,18 @@ func TestFindPortableRoutes(t *testing.T) {
 				t.Errorf("FindPortableRoutes() dropped %q, want %q", got.Dropped, c.dropped)
 			}
 		})
+	}
+}
+
+func TestUnpublishedRouteIsNotPortable(t *testing.T) {
+	for labels, want := range map[string]int{
+		"HAPROXY_0_VHOST=a.example":                        0,
+		"HAPROXY_0_VHOST=a.example HAPROXY_GROUP=external": 1,
+		"traefik.frontend.rule=Host:a.example":             1,
+	} {
+		got := FindPortableRoutes([]core.RunSpec{appWithLabels("/a", strings.Fields(labels)...)}, false)["/a"]
+		if len(got.Routes) != want {
+			t.Errorf("FindPortableRoutes(%s) = %+v, want %d routes", labels, got, want)
+		}
 	}
 }

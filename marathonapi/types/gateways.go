@@ -28,6 +28,8 @@ type Gateway struct {
 	User    string       `json:"user,omitempty"`  // the user as which the gateway is authenticated
 	Agent   string       `json:"agent,omitempty"` // the host of the Mesos agent, for the gateway of an agent
 	State   GatewayState `json:"state"`
+	// ServesAll is set if the gateway also routes the apps that have no group.
+	ServesAll bool `json:"servesAll,omitempty"`
 	// LagSeconds is the time since the gateway's routes were last known to be current. It is 0 for a current gateway.
 	LagSeconds int `json:"lagSeconds"`
 	// Problem names the problem and its remedy in full sentences. It is empty if the gateway needs no attention.

@@ -213,7 +213,8 @@ func describeGateway(stored *core.Gateway, report *gatewayReport, termStartedAt,
 	silence := now.Sub(cmp.Or(report.receivedAt, knownSince))
 	lag := max(now.Sub(cmp.Or(report.currentAt, knownSince)), 0)
 
-	g := types.Gateway{ID: stored.ID, Version: stored.Version, User: stored.User, LagSeconds: int(lag.Seconds())}
+	g := types.Gateway{ID: stored.ID, Version: stored.Version, User: stored.User, ServesAll: stored.ServesAll,
+		LagSeconds: int(lag.Seconds())}
 	isSilent := silence >= core.GatewayTimeout
 	isLateWithoutReport := stored.IsLate && report.receivedAt == 0
 	hasLastingProblem := report.problem != "" && lag >= core.GatewayTimeout

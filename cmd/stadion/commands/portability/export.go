@@ -293,7 +293,11 @@ func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error
 		}
 	}
 
-	portable := routing.FindPortableRoutes(specs)
+	// Marathon has no gateways, and a user may lack the permission to list them. The manifest then names the omitted routes.
+	gateways, _ := e.api.Gateways(ctx)
+	servesAll := slices.ContainsFunc(gateways, func(g types.Gateway) bool { return g.ServesAll })
+
+	portable := routing.FindPortableRoutes(specs, servesAll)
 	for _, spec := range specs {
 		p := portable[spec.SpecID()]
 		exported := export.Item{Spec: spec, Service: services[spec.SpecID()], Dropped: p.Dropped}
