@@ -60,7 +60,7 @@ func (w *changeWatcher) reportVolumeChanges() {
 func (b *volumeBaseline) describeChange(id core.PathID, after []volume) string {
 	statesBefore, statesAfter := statesOf(b.volumes), statesOf(after)
 
-	var used, reused, created []string
+	var used, reused, adopted, created []string
 	for _, v := range after {
 		if v.Spec != id || v.State != volumeUsed {
 			continue
@@ -71,8 +71,10 @@ func (b *volumeBaseline) describeChange(id core.PathID, after []volume) string {
 		case volumeUsed:
 		case "":
 			created = append(created, v.label())
-		default:
+		case volumeSpare:
 			reused = append(reused, v.label())
+		default:
+			adopted = append(adopted, v.label())
 		}
 	}
 
@@ -102,7 +104,7 @@ func (b *volumeBaseline) describeChange(id core.PathID, after []volume) string {
 	}
 
 	hasReleased := len(kept)+len(destroyed) > 0
-	if len(used) == 0 || (!hasReleased && len(reused) == 0) {
+	if len(used) == 0 || (!hasReleased && len(reused)+len(adopted) == 0) {
 		return ""
 	}
 
@@ -112,9 +114,10 @@ func (b *volumeBaseline) describeChange(id core.PathID, after []volume) string {
 			sentences = append(sentences, fmt.Sprintf(template, id, format.List(labels, maxNamedVolumes)))
 		}
 	}
-	add(reused, "%s now uses older data from a spare or orphaned volume: %s.")
+	add(reused, "%s now uses older data from a spare volume: %s.")
+	add(adopted, "%s now uses the data of a volume that was orphaned: %s.")
 	add(created, "%s now uses a new, empty volume: %s.")
-	if len(reused)+len(created) == 0 {
+	if len(reused)+len(adopted)+len(created) == 0 {
 		add(used, "%s continues with the volume %s.")
 	}
 	add(kept, "%s no longer uses the volume %s, whose data is kept.")
