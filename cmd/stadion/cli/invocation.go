@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -167,11 +168,26 @@ func (c *invocation) printVerbatim(response any, names ...string) error {
 	return writeJSON(c.out, response)
 }
 
+// writeJSON writes indented JSON. It escapes all control characters, because the encoder passes some on, such as U+009B, which
+// starts an escape sequence on a terminal.
 func writeJSON(w io.Writer, v any) error {
-	e := json.NewEncoder(w)
+	var encoded, escaped strings.Builder
+	e := json.NewEncoder(&encoded)
 	e.SetEscapeHTML(false)
 	e.SetIndent("", "  ")
-	return e.Encode(v)
+	if err := e.Encode(v); err != nil {
+		return err
+	}
+
+	for _, r := range encoded.String() {
+		if r != '\n' && unicode.IsControl(r) {
+			fmt.Fprintf(&escaped, `\u%04x`, r)
+		} else {
+			escaped.WriteRune(r)
+		}
+	}
+	_, err := io.WriteString(w, escaped.String())
+	return err
 }
 
 // printList prints a table. With -o json or -o yaml it prints the API response instead, and with -o name it prints the first
