@@ -58,9 +58,13 @@ func JudgeAwaited(v *state.View, r *core.ReleaseRecord, a core.AwaitedSpec, now 
 		return AwaitVerdict{IsWaiting: true}
 	}
 
-	// A version that was deployed without instances has nothing to prove. One that was suspended later has proven nothing.
-	deployed, isStored := v.SpecAt(a.ID, current.SpecVersionInfo().LastConfigChangeAt)
-	if isStored && deployed.InstanceCount() == 0 {
+	// A version that was deployed without instances has nothing to prove. One that was suspended later has proven nothing, and neither
+	// has a correction during that suspension.
+	hadNoInstances := func(config core.Timestamp) bool {
+		deployed, isStored := v.SpecAt(a.ID, config)
+		return isStored && deployed.InstanceCount() == 0
+	}
+	if hadNoInstances(a.Config) && hadNoInstances(current.SpecVersionInfo().LastConfigChangeAt) {
 		return AwaitVerdict{}
 	}
 
