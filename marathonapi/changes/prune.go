@@ -178,7 +178,7 @@ func (c *Release) authorizeDeletion(d types.ReleaseDeletion) error {
 		return c.Jobs.Authorize(auth.Delete, d.Job)
 	case !actor.Allowed(auth.Delete, d.ID):
 		return auth.Denied(auth.Delete, string(d.ID))
-	case c.Force && !actor.Allowed(auth.Force, d.ID):
+	case c.forcesDeletions && !actor.Allowed(auth.Force, d.ID):
 		return auth.Denied(auth.Force, string(d.ID))
 	}
 	return nil

@@ -23,7 +23,6 @@ const maxHealthySeconds = 365 * 24 * 60 * 60
 type Release struct {
 	*Builder
 	Chronos chronos.Config
-	Force   bool
 	// Prepare plans a change with the request's policy, and also returns the deployments that lock it.
 	Prepare func(core.Change) (update *deployments.Update, locks []string, err error)
 
@@ -32,8 +31,9 @@ type Release struct {
 	Deletions []types.PlannedDeletion
 	Kept      []types.KeptMember
 
-	defined        map[string]bool // the IDs of the request's apps and pods, and the keys of its jobs
-	otherDeletions map[string]bool // see pendingDeletions
+	defined         map[string]bool // the IDs of the request's apps and pods, and the keys of its jobs
+	otherDeletions  map[string]bool // see pendingDeletions
+	forcesDeletions bool            // see types.ReleaseRequest
 }
 
 // PlannedJob is the result of checking one definition of a job.
@@ -81,6 +81,7 @@ func (c *Release) Plan(in *types.ReleaseRequest) (Func, error) {
 		return nil, err
 	}
 	c.Verb, c.Definitions = "deploy", in.Definitions
+	c.forcesDeletions = in.ForcesDeletions
 
 	if err := c.planJobs(in.Jobs); err != nil {
 		return nil, err
@@ -146,7 +147,7 @@ func (c *Release) planJobs(all []json.RawMessage) error {
 
 // Command returns the planned jobs and deletions in the form in which the scheduler accepts them.
 func (c *Release) Command() *jobrunner.Release {
-	r := &jobrunner.Release{Action: core.ReleaseDeploy, By: c.Jobs.Author, Force: c.Force}
+	r := &jobrunner.Release{Action: core.ReleaseDeploy, By: c.Jobs.Author, Force: c.forcesDeletions}
 	for _, p := range c.Planned {
 		r.Jobs = append(r.Jobs, p.Change)
 	}

@@ -114,10 +114,11 @@ func (s *Server) applyRelease(r *request, in *types.ReleaseRequest) (err error) 
 	}
 
 	var cmd *machine.UpdateTree
+	force := r.boolParam("force")
 	if len(in.Group) > 0 {
-		cmd, err = s.prepareUpdate(r, c.Force, nil, func(tree core.Tree) (core.Change, error) { return r.releasedGroup(in.Group, tree) })
+		cmd, err = s.prepareUpdate(r, force, nil, func(tree core.Tree) (core.Change, error) { return r.releasedGroup(in.Group, tree) })
 	} else if len(in.Definitions) > 0 {
-		cmd, err = s.prepareUpdate(r, c.Force, originOfChange(r, c.Builder), deploy)
+		cmd, err = s.prepareUpdate(r, force, originOfChange(r, c.Builder), deploy)
 	}
 	if err != nil {
 		return err
@@ -152,7 +153,7 @@ func (s *Server) releaseBuilder(r *request) *changes.Release {
 		ch.RollbackPolicy, _ = r.rollbackPolicy()
 		return s.dryRunService(r).PrepareWithLocks(r.caller(), ch)
 	}
-	return &changes.Release{Builder: s.changeBuilder(r), Chronos: s.cfg.Chronos, Force: r.boolParam("force"), Prepare: prepare}
+	return &changes.Release{Builder: s.changeBuilder(r), Chronos: s.cfg.Chronos, Prepare: prepare}
 }
 
 // releasedGroup returns the change that replaces the group in a release.

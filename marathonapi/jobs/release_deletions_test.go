@@ -27,3 +27,20 @@ func TestEditOfSuspendedAppDoesNotFinishItsRelease(t *testing.T) {
 	r.wait(time.Minute)
 	r.expectField(record, "[state,deletions.#.state]", `["Done",["applied","applied"]]`)
 }
+
+// The command line sets force by itself to replace a failing deployment of its own apps.
+func TestForcedRequestDoesNotForceItsPostponedDeletions(t *testing.T) {
+	r := newReleaseRig(t)
+	r.must(200, "PUT /v2/apps", "["+shopApp("shared", "one", "")+`,{"id":"/blog/web","cmd":"one"}]`)
+	jobs, deletion := []string{shopJob("report", "one", "")}, `,"delete":[{"id":"/shop/shared"}]`
+
+	r.equal(r.release("?force=true", nil, jobs, deletion).Get("release.deletions.#.state"), `["skipped"]`)
+	r.expectField("/v2/deployments", "#", "1")
+
+	admin := r.actor
+	r.actor = r.readRules("ci view,create,update,delete /shop\n").ActorFor("ci")
+	r.must(403, "POST /v2/releases", releaseBody(nil, jobs, deletion+`,"forceDeletions":true`))
+
+	r.actor = admin
+	r.equal(r.release("", nil, jobs, deletion+`,"forceDeletions":true`).Get("release.deletions.#.state"), `["applied"]`)
+}

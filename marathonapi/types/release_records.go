@@ -16,6 +16,9 @@ type ReleaseRequest struct {
 	Jobs  []json.RawMessage `json:"jobs,omitempty"` // in the format of any dialect, and in any order
 
 	Delete []ReleaseDeletion `json:"delete,omitempty"`
+	// ForcesDeletions lets a postponed deletion cancel a deployment that also changes other apps or pods. The parameter force does not,
+	// because clients set it for the conflicts that a dry run has shown.
+	ForcesDeletions bool `json:"forceDeletions,omitempty"`
 	// Prune is the ID of a group, and is allowed only in a dry run. The response lists the group's apps, pods and jobs that the request
 	// does not define, in the form of Delete.
 	Prune string `json:"prune,omitempty"`

@@ -33,6 +33,7 @@ func (r *release) planPruning() error {
 	}
 
 	r.prune = string(group)
+	r.body.ForcesDeletions = r.force
 	query, body := r.change, *r.body
 	body.Prune = r.prune
 	query.body, query.query = body, fmt.Sprint("force=", r.force, r.releaseQuery())
