@@ -118,6 +118,8 @@ func (jr *Runner) Accept(r *Release, version core.Timestamp, changes []core.Spec
 		record.Awaits = jr.findAwaited(r, record, changes)
 	}
 
+	// A deletion names a version that includes the job's staged definition, so it comes before the discards.
+	jr.acceptDeletions(record)
 	for _, key := range r.Discards {
 		jr.discardStaged(key, reasonRolledBack)
 	}
@@ -125,7 +127,6 @@ func (jr *Runner) Accept(r *Release, version core.Timestamp, changes []core.Spec
 		jr.cancelDeletion(name, reasonRolledBack)
 	}
 	jr.acceptJobs(r, record)
-	jr.acceptDeletions(record)
 
 	if len(changes)+len(record.Jobs)+len(record.Deletions) > 0 {
 		record.Group = commonGroup(record)

@@ -44,3 +44,14 @@ func TestForcedRequestDoesNotForceItsPostponedDeletions(t *testing.T) {
 	r.actor = admin
 	r.equal(r.release("", nil, jobs, deletion+`,"forceDeletions":true`).Get("release.deletions.#.state"), `["applied"]`)
 }
+
+func TestRollbackDeletesNewJobThatHasPendingChange(t *testing.T) {
+	r := newReleaseRig(t)
+	r.release("", []string{shopApp("new", "one", "")}, []string{shopJob("extra", "one", "")}, `,"ignoreNewApps":true`)
+	r.release("?canary=1", []string{shopApp("web", "two", "")}, []string{shopJob("extra", "two", "")}, "")
+
+	plan := r.must(200, "POST /v2/changes?dryRun=true&embed=plan", rollBackShop)
+	r.expectContains(plan, "Deletes the job /shop/extra")
+	r.must(200, "POST /v2/changes", rollBackShop)
+	r.must(404, "GET /v1/jobs/shop.extra", "")
+}
