@@ -43,7 +43,7 @@ func (m *Machine) releaseTree(id uint64, ch core.Change, origin *RequestOrigin, 
 		return err
 	}
 
-	r.Specs = definedSpecs(ch)
+	r.Specs = DefinedSpecs(ch)
 	if err := m.admitRelease(&r, admitted.demand); err != nil {
 		return err
 	}
@@ -90,8 +90,8 @@ func AdmitRelease(cfg Config, snap *state.Snapshot, scope core.Scope, r *jobrunn
 	return m.admitRelease(r, storageDemand{})
 }
 
-// definedSpecs returns the apps and pods whose definitions a request contains.
-func definedSpecs(ch core.Change) []core.PathID {
+// DefinedSpecs returns the apps and pods whose definitions a request contains.
+func DefinedSpecs(ch core.Change) []core.PathID {
 	ids := slices.Clone(ch.Unchanged)
 	for _, spec := range ch.Put {
 		ids = append(ids, spec.SpecID())
@@ -104,7 +104,7 @@ func (m *Machine) cancelDeletions(ch core.Change) {
 	if ch.Kind == core.ChangeScaling {
 		return
 	}
-	for _, id := range definedSpecs(ch) {
+	for _, id := range DefinedSpecs(ch) {
 		m.jobs.CancelDeletion(string(id))
 	}
 }

@@ -33,6 +33,8 @@ type Service struct {
 	EmbedsPlan, EmbedsWarnings bool
 	// OtherEffects holds sentences about the effects that the request has beyond its change of the tree.
 	OtherEffects []string
+	// ReleaseMembers holds the keys of the request's jobs and the names of its deletions, whose fate its caller describes.
+	ReleaseMembers map[string]bool
 	// ReserveMemory returns an error if the request may not use that many more bytes.
 	ReserveMemory func(bytes int) error
 }

@@ -175,6 +175,15 @@ func (s *Server) previewRelease(r *request, c *changes.Release, cmd *machine.Upd
 		Response: dryrun.Response{Steps: []core.WireStep{}},
 		Release:  types.ReleasePreview{Deletions: c.Deletions, Kept: c.Kept, IsRedundant: c.IsRedundant()},
 	}
+
+	r.releaseMembers = map[string]bool{}
+	for _, p := range c.Planned {
+		r.releaseMembers[string(p.Key)] = true
+	}
+	for _, d := range release.Deletions {
+		r.releaseMembers[d.Name()] = true
+	}
+
 	if cmd != nil {
 		if out.Response, err = s.previewChange(r, cmd.Change); err != nil {
 			return err

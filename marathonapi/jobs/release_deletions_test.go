@@ -1,6 +1,7 @@
 package jobs_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -54,4 +55,29 @@ func TestRollbackDeletesNewJobThatHasPendingChange(t *testing.T) {
 	r.expectContains(plan, "Deletes the job /shop/extra")
 	r.must(200, "POST /v2/changes", rollBackShop)
 	r.must(404, "GET /v1/jobs/shop.extra", "")
+}
+
+func TestPlanOfCorrectionNamesPostponedDeletions(t *testing.T) {
+	r := newReleaseRig(t)
+	r.releaseSuccessor()
+	plan := func(path, body string) string {
+		return r.must(200, "POST "+path+"?dryRun=true&embed=plan&force=true", body).Get("plan.summary").Str
+	}
+	expectDeletions := func(summary, want string) {
+		t.Helper()
+		_, got, _ := strings.Cut(summary, "the server deletes ")
+		got, _, _ = strings.Cut(got, ", as ")
+		r.equal(got, want)
+	}
+
+	const edit = `{"verb":"set","ids":["/shop/new"],"value":"mem=32"}`
+	corrected := []string{shopApp("new", "two", "")}
+	expectDeletions(plan("/v2/changes", edit), "/shop/report, /shop/web")
+	expectDeletions(plan("/v2/releases", releaseBody(corrected, []string{shopJob("report", "one", "")}, "")), "/shop/web")
+	expectDeletions(plan("/v2/releases", releaseBody(append(corrected, shopApp("web", "one", "")), nil, "")), "/shop/report")
+	expectDeletions(plan("/v2/changes", `{"verb":"scale","ids":["/shop/new"],"value":"2"}`), "")
+	expectDeletions(plan("/v2/changes", `{"verb":"delete","ids":["/shop/new"]}`), "")
+
+	r.actor = r.readRules("eve * /shop/new\n").ActorFor("eve")
+	expectDeletions(plan("/v2/changes", edit), "")
 }
