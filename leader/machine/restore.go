@@ -59,7 +59,7 @@ func (r Restore) Change(current *state.View) core.Change {
 }
 
 // DefinitionToRestore returns the definition and count that a restore gives to a spec of a backup. If the spec was being
-// deployed, that is its stable version.
+// deployed or was halted, that is its stable version.
 func DefinitionToRestore(backup *state.View, spec core.RunSpec) core.RunSpec {
 	stable := observed.FallbackVersion(backup, spec)
 	if release := backup.Release(spec.SpecID()); release != nil && release.Fallback != 0 {

@@ -17,7 +17,7 @@ type SecretUse struct {
 }
 
 // SecretUses returns the uses of the secrets whose values the server reads, in all apps, pods and jobs. It includes the
-// versions to which running releases can return. It omits a source that its definition is not allowed to use. The policy
+// versions to which running or halted releases can return. It omits a source that its definition is not allowed to use. The policy
 // may be nil.
 func SecretUses(st *state.View, policy *offers.SecretPolicy) (uses []SecretUse) {
 	for spec := range st.SpecsBelow(core.Root) {
@@ -74,10 +74,10 @@ func usesInScope(use SecretUse, policy *offers.SecretPolicy, ids ...core.PathID)
 	return uses
 }
 
-// FallbackVersion returns the version to which an app or pod returns if its running release fails. Without such a version, it
-// returns spec.
+// FallbackVersion returns the version to which an app or pod returns if its running release fails, or with which it scales after
+// a halt. Without such a version, it returns spec.
 func FallbackVersion(st *state.View, spec core.RunSpec) core.RunSpec {
-	if _, isDeploying := st.HolderOf(spec.SpecID()); isDeploying {
+	if _, isDeploying := st.HolderOf(spec.SpecID()); isDeploying || st.HaltOf(spec.SpecID()) != nil {
 		if stable, hasStable := st.StableSpec(spec.SpecID()); hasStable {
 			return stable
 		}

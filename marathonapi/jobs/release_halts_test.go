@@ -1,0 +1,24 @@
+package jobs_test
+
+import (
+	"testing"
+
+	"stadion/core"
+	"stadion/leader/machine"
+)
+
+// stopRelease stops a release of /shop/web before it has replaced the stable version.
+func (r *releaseRig) stopRelease() {
+	r.release("", []string{shopApp("web", "two", "")}, nil, "")
+	r.must(202, "DELETE /v2/deployments/"+r.deployment+"?force=true", "")
+	r.equal(r.Snapshot().HaltOf("/shop/web") != nil, true)
+}
+
+func TestBackupOfHaltedAppRestoresStableVersion(t *testing.T) {
+	r := newReleaseRig(t)
+	r.stopRelease()
+
+	backup := r.Snapshot()
+	web, _ := backup.Spec("/shop/web")
+	r.equal(*machine.DefinitionToRestore(&backup.View, web).(*core.App).Cmd, "one")
+}
