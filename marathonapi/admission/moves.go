@@ -8,6 +8,7 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/deployments"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/auth/access"
 	"stadion/marathonapi/checks/assess"
@@ -36,6 +37,11 @@ func (s *Service) CheckSpecsMovable(r access.Request, id core.PathID, name strin
 			return err
 		}
 
+		if spreadsHaltedVersion(&r.Snap.View, spec, name) {
+			return core.NewValidationError("/engine", fmt.Sprintf("%s has a halted release, whose version a move would give to every "+
+				"instance; deploy again or roll back first", spec.SpecID()))
+		}
+
 		target := core.WithEngine(spec, name)
 		if err := s.checkInstancesMovable(r, target); err != nil {
 			return err
@@ -52,6 +58,17 @@ func (s *Service) CheckSpecsMovable(r access.Request, id core.PathID, name strin
 		}
 	}
 	return nil
+}
+
+// spreadsHaltedVersion reports whether a move to the named engine would replace the stable version of a spec with a halted one. A
+// halted restart or move has the stable configuration.
+func spreadsHaltedVersion(v *state.View, spec core.RunSpec, name string) bool {
+	if v.HaltOf(spec.SpecID()) == nil || spec.SpecVersionInfo().Engine == name {
+		return false
+	}
+
+	stable, isStored := v.StableSpec(spec.SpecID())
+	return isStored && !deployments.HasSameConfig(stable, spec)
 }
 
 // CheckNoDataErased returns an error that lists the selected apps and pods which appear to keep data in an instance

@@ -22,3 +22,14 @@ func TestBackupOfHaltedAppRestoresStableVersion(t *testing.T) {
 	web, _ := backup.Spec("/shop/web")
 	r.equal(*machine.DefinitionToRestore(&backup.View, web).(*core.App).Cmd, "one")
 }
+
+func TestMoveDoesNotSpreadHaltedVersion(t *testing.T) {
+	r := newReleaseRig(t)
+	r.stopRelease()
+
+	const move = `{"verb":"move","ids":["/shop"],"value":"mesos"}`
+	r.expectContains(r.must(422, "POST /v2/changes", move), "roll back")
+
+	r.must(200, "POST /v2/changes", `{"verb":"rollback","ids":["/shop/web"]}`)
+	r.must(200, "POST /v2/changes?force=true", move)
+}
