@@ -411,6 +411,33 @@ func TestPlanOfALargeEstate(t *testing.T) {
 	}
 }
 
+func TestRevertDoesNotSpreadAHaltedVersionUnannounced(t *testing.T) {
+	s := estateAt(2, 2)
+	for _, id := range []core.PathID{"/0", "/1"} {
+		stable, _ := s.Spec(id)
+		halted := *stable.(*core.App)
+		halted.Cmd = new("broken")
+		if id == "/1" {
+			halted.Container = &core.Container{Volumes: []core.AppVolume{{Persistent: &core.PersistentVolume{}}}}
+		}
+		s.PutSpec(halted.WithVersion(3, core.VersionInfo{LastConfigChangeAt: 3}))
+		s.PutStable(id, core.StableVersions{Stable: 2, Halt: &core.Halt{ReleaseFailure: core.ReleaseFailure{Candidate: 3}}})
+	}
+
+	p := planForEstate(s)
+	if got := p.wanted[item{kindApp, "/0"}].SpecVersion(); got != 2 {
+		t.Errorf("Marathon gets the version %d of the stateless app, want the stable one", got)
+	}
+
+	var got strings.Builder
+	p.print(&got)
+	for _, want := range []string{"replaced by the stable version (1):\n  app /0\n", "roll them back first) (1):\n  app /1\n"} {
+		if !strings.Contains(got.String(), want) {
+			t.Errorf("the plan lacks %q:\n%s", want, &got)
+		}
+	}
+}
+
 func TestWayBackNamesAStuckReleaseButNotItsFix(t *testing.T) {
 	s := stateWithTasks(t, false, 2, "1")
 	known := baselineOf(&s.View)

@@ -112,7 +112,8 @@ type revertPlan struct {
 	relapsing        []string // apps and pods whose version from the takeover should no longer run
 	killedRuns       []string // tasks of job runs
 	droppedCanaries  []string
-	unfinished       []string // apps and pods with a running deployment
+	droppedHalts     []string // stateless apps and pods whose release is halted
+	unfinished       []string // apps and pods with a running deployment, or with a halted release on volumes
 	rejected         []string // changed definitions that Marathon would reject, each with the reason
 	downgraded       []string // the apps and pods in rejected, each with the version that will run instead
 	withheld         []string // their definitions in Stadion, as JSON
@@ -307,9 +308,16 @@ func (p *revertPlan) addChanges(v *state.View, r *record) {
 	for spec := range v.SpecsBelow(core.Root) {
 		it := itemOf(spec)
 		isChanged := p.before[it] == nil || p.before[it].SpecVersion() != spec.SpecVersion()
-		if v.Release(it.id).NeedsPromotion() {
+		_, isDeploying := v.HolderOf(it.id)
+		isHalted := v.HaltOf(it.id) != nil
+		stable, hasStable := v.StableSpec(it.id)
+		switch {
+		case v.Release(it.id).NeedsPromotion():
 			p.droppedCanaries = append(p.droppedCanaries, it.String())
-		} else if _, isDeploying := v.HolderOf(it.id); isDeploying {
+		case isHalted && hasStable && !spec.IsResident(): // The stable version may not be able to read a volume's data.
+			p.droppedHalts = append(p.droppedHalts, it.String())
+			spec = stable.WithInstances(spec.InstanceCount())
+		case isDeploying, isHalted:
 			p.unfinished = append(p.unfinished, it.String())
 			p.health[it] = healthCounts{available: spec.InstanceCount()}
 		}

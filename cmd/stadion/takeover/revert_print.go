@@ -58,6 +58,7 @@ func (p *revertPlan) printWarnings(out io.Writer) {
 	printList(out, "Secrets that may be missing or outdated in Marathon's secrets plugin (check them first)", p.doubtfulSecrets)
 	printList(out, "Apps and pods that keep their current version, but return to their size from the takeover", p.resized)
 	printList(out, "Canaries that will be replaced by the stable version (promote them first to keep them)", p.droppedCanaries)
+	printList(out, "Stopped releases that will be replaced by the stable version", p.droppedHalts)
 	printList(out, "Unfinished deployments that can cause an outage (let them finish or roll them back first)", p.unfinished)
 	printList(out, "Apps and pods whose replacements need other agents, because their host ports are fixed", p.fixedPorts)
 	printList(out, "Apps and pods that Marathon may briefly start in their version from the takeover", p.superseded)
