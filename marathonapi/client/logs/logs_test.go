@@ -116,8 +116,9 @@ func TestRead(t *testing.T) {
 		},
 		"keeps a crash after an old line": {
 			logs:  map[string]string{"crashed": at(1, "1") + python},
-			query: Query{Since: atSecond(40)}, want: "1 last): pay charge() no",
+			query: Query{Since: atSecond(40)}, want: "1 last): pay charge() no", notes: []string{"or outside the period"},
 		},
+		"omits a crash before the period": {logs: map[string]string{"crashed": at(1, "1") + python}, query: Query{Since: atSecond(51)}},
 		"reports assumed zones and coarse times": {
 			logs: map[string]string{"a": "2026/01/31 12:00:01 1\n", "b": at(1, "2")}, want: "1 2",
 			query: Query{Search: "12:00"}, notes: []string{"Timestamps of a have no time zone", "only whole seconds"},

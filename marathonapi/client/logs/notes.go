@@ -207,7 +207,7 @@ func describeOrder(streams []*stream, entries []*Entry, q *Query) (notes []Note)
 	}
 
 	hasUntimedEntry := func(s *stream) bool {
-		return slices.ContainsFunc(s.entries, func(e *Entry) bool { return e.stamp.IsZero() })
+		return slices.ContainsFunc(s.entries, func(e *Entry) bool { return e.stamp.IsZero() || s.mayLeavePeriod(e) })
 	}
 	if names := nameSources(withLines, hasUntimedEntry); names != "" {
 		notes = append(notes, notef(Unordered, "Lines of %s have no timestamps, so they %s.", names, consequence))

@@ -29,6 +29,7 @@ type Entry struct {
 	Lines  []string // with their line breaks; the last line of a log may have none
 
 	stamp   stamp
+	end     stamp     // the latest time at which the last line can have been written; zero while nothing limits that time
 	order   time.Time // the position in the merged log; it never decreases within a stream
 	arrival time.Time // when Follow received the first line
 	size    int       // bytes of memory
@@ -90,7 +91,7 @@ func (s *stream) add(line string, now time.Time) {
 	}
 
 	e := s.current
-	e.Lines = append(e.Lines, line)
+	e.Lines, e.end = append(e.Lines, line), cmp.Or(recorded, written)
 	e.size += len(line) + lineOverhead
 	e.isMatch = e.isMatch || s.query.Search == "" || s.query.Matches(line)
 }
@@ -133,11 +134,17 @@ func (s *stream) recordTime(at stamp, now time.Time) {
 	s.isTimeDoubted = s.isTimeDoubted || isTooEarly || at.After(now.Add(clockTolerance))
 	s.isZoneAssumed = s.isZoneAssumed || at.isZoneAssumed
 
-	// Only now is it certain that the preceding lines without timestamps were written before the period.
-	if s.query.isBeforePeriod(at) {
-		for len(s.entries) > 0 && s.entries[len(s.entries)-1].stamp.IsZero() {
-			s.count(s.entries[len(s.entries)-1], -1)
-			s.entries = s.entries[:len(s.entries)-1]
+	s.limitLastEntries(at)
+}
+
+// limitLastEntries records that the last lines without timestamps were written by the given time. It drops their entries if that
+// shows them to precede the period.
+func (s *stream) limitLastEntries(end stamp) {
+	for n := len(s.entries) - 1; n >= 0 && s.entries[n].end.IsZero(); n-- {
+		e := s.entries[n]
+		if e.end = end; !s.isSelected(e) {
+			s.count(e, -1)
+			s.entries = slices.Delete(s.entries, n, n+1)
 		}
 	}
 }
@@ -151,22 +158,29 @@ func (s *stream) finishEntry() {
 	}
 }
 
-// finish ends the stream. The stack trace of a crash has no timestamp and can follow a much older line, so the last entry of a
-// task that has failed within the period is kept.
+// finish ends the stream.
 func (s *stream) finish() {
-	e := s.current
-	mayEndWithCrash := e != nil && len(e.Lines) > 1 && !s.hasEngineTime && s.source.Instance.Failed
-	if mayEndWithCrash && e.isMatch && s.query.isBeforePeriod(e.stamp) && s.source.Ended >= s.query.Since {
-		s.keep(e)
-	}
 	s.finishEntry()
+	if s.source.Ended != 0 {
+		s.limitLastEntries(stamp{Time: s.source.Ended.Time()})
+	}
 }
 
-// isSelected reports whether an entry matches the search and may lie in the period.
+// isSelected reports whether an entry matches the search and may lie in the period. A line without a timestamp can have been written
+// at any time between the timestamps around it. For example, the stack trace of a crash can follow a line that is hours older.
 func (s *stream) isSelected(e *Entry) bool {
 	earliest := cmp.Or(e.stamp.Time, e.order)
 	isAfterPeriod := s.query.Until != 0 && earliest.After(s.query.Until.Time())
-	return e.isMatch && len(e.Lines) > 0 && !isAfterPeriod && !s.query.isBeforePeriod(e.stamp)
+
+	// The end can precede the entry's own timestamp if a clock has gone back.
+	isBeforePeriod := s.query.isBeforePeriod(e.end) && (e.stamp.IsZero() || s.query.isBeforePeriod(e.stamp))
+	return e.isMatch && len(e.Lines) > 0 && !isAfterPeriod && !isBeforePeriod
+}
+
+// mayLeavePeriod reports whether some lines of a selected entry may have been written outside the period.
+func (s *stream) mayLeavePeriod(e *Entry) bool {
+	mayEndLater := s.query.Until != 0 && (e.end.IsZero() || e.end.After(s.query.Until.Time()))
+	return mayEndLater || s.query.isBeforePeriod(e.stamp)
 }
 
 func (s *stream) keep(e *Entry) {
