@@ -28,7 +28,7 @@ func TestLogsOfAllInstances_Slow(t *testing.T) { // U-51
 
 	v.put("/crash", `"mem":16,"cmd":"echo no $((6*7)); exit 1","backoffSeconds":250`)
 	v.visitPath("apps/crash?tab=logs")
-	v.until(logsWith + `("no 42") === 1`)
+	v.until(logsWith + `("no 42") >= 1`)
 }
 
 func TestLogOfGroup(t *testing.T) {

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"net/url"
 	"path"
 	"strconv"
 	"strings"
@@ -33,7 +34,10 @@ func (p *page) serveInstance(rest string) error {
 		return p.redirect("apps")
 	}
 
-	if err := p.get("/v2/status/instances/"+id, &i.InstanceStatus); err != nil {
+	if task := p.Query.Get("task"); tab == "log" && strings.HasPrefix(task, id+".") {
+		i.Ref.ID = task
+	}
+	if err := p.get("/v2/status/instances/"+i.Ref.ID, &i.InstanceStatus); err != nil {
 		return err
 	}
 	if id == format.ShortID(id) {
@@ -48,6 +52,11 @@ func (p *page) serveInstanceTab(i *instancePage) error {
 	switch i.Tab {
 	case "log":
 		p.loadLog(i)
+
+		// The refreshes stay with the task that is shown. They would otherwise replace the lines of a crash with those of the next launch.
+		if i.Ref.ID == string(i.ID) && len(i.Tasks) == 1 {
+			p.RefreshQuery += "&task=" + url.QueryEscape(string(i.Tasks[0]))
+		}
 	case "files":
 		dir, err := p.api.Files(p.r.Context(), i.Ref, p.Query.Get("path"))
 		if err != nil {

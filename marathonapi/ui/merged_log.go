@@ -25,6 +25,9 @@ const (
 	maxMergedBytes   = 32 << 20
 )
 
+// crashVisibility is the time for which the latest lines include those of a task that has failed.
+const crashVisibility = 5 * time.Minute
+
 // mergedLog is the template data for the log of an app, pod or group.
 type mergedLog struct {
 	Entries      []mergedEntry
@@ -63,6 +66,7 @@ func (p *page) loadMergedLog(id core.PathID, isGroup bool) (*mergedLog, error) {
 	}
 
 	selection := logs.Selection{ID: id, IsGroup: isGroup, Limit: maxLiveTasks, Since: q.Since}
+	selection.FailedSince = p.Cluster.Now.Add(-crashVisibility)
 	if q.IsFiltered() {
 		selection.Limit, selection.WithTerminated = maxSearchedTasks, true
 	}

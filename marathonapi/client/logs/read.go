@@ -169,20 +169,28 @@ func limitLines(streams []*stream, limit int, now time.Time) {
 
 	ordered := slices.DeleteFunc(slices.Clone(streams), func(s *stream) bool { return !s.hasTimes() })
 	isKept := map[*Entry]bool{}
+	var keptFrom time.Time
 	for _, e := range slices.Backward(merge(ordered, now)) {
 		if limit <= 0 {
 			break
 		}
-		isKept[e] = true
+		isKept[e], keptFrom = true, e.order
 		limit -= len(e.Lines)
 	}
 
 	for _, s := range ordered {
-		for len(s.entries) > 0 && !isKept[s.entries[0]] {
+		for len(s.entries) > 0 && !isKept[s.entries[0]] && !s.mayEndAfter(keptFrom) {
 			s.dropFirst()
 			s.isShortened = true
 		}
 	}
+}
+
+// mayEndAfter reports whether only the last lines of a stream remain, and may have been written after the given time. They are ordered
+// by an earlier timestamp if they have none, as the last words of a crash often do. The stream must have entries.
+func (s *stream) mayEndAfter(at time.Time) bool {
+	end := s.entries[0].end
+	return (len(s.entries) == 1 || s.lines <= minUnorderedLines) && (end.IsZero() || end.After(at))
 }
 
 func readSource(ctx context.Context, api *client.Client, source *Source, q *Query, bytesPerStream int) (result sourceLog) {

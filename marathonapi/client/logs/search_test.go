@@ -1,12 +1,16 @@
 package logs
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"stadion/core"
+	"stadion/marathonapi/types"
 )
 
 // writtenLine is a line of a generated log. Its times are seconds after 12:00.
@@ -84,6 +88,50 @@ func TestPeriodKeepsEveryLineThatMayLieInIt(t *testing.T) {
 				t.Fatalf("seed %d, period %d to %d: line %+v, found %t, notes %v, in the log:\n%s",
 					seed, since, until, l, isFound, log.Notes, text)
 			}
+		}
+	}
+}
+
+// U-51: The latest lines of an app include the last words of an instance that has just crashed, however busy its peers are.
+func TestLatestLinesKeepACrash(t *testing.T) {
+	const crashedAt = 1000
+	list := types.InstanceList{
+		Rows: []types.InstanceStatus{{ID: "1", Host: "h", Tasks: []core.TaskID{"busy"}}},
+		Ended: []types.InstanceStatus{
+			{ID: "2", Host: "h", Tasks: []core.TaskID{"crashed"}, Status: core.StatusEnded, Failed: true, Since: atSecond(crashedAt)},
+			{ID: "3", Host: "h", Tasks: []core.TaskID{"stopped"}, Status: core.StatusEnded, Since: atSecond(crashedAt)},
+			{ID: "4", Host: "h", Tasks: []core.TaskID{"old"}, Status: core.StatusEnded, Failed: true, Since: atSecond(1)},
+		},
+	}
+	logs := map[string]string{"busy": strings.Repeat(atSecond(crashedAt-1).String()+" served\n", 50), "stopped": "stale\n", "old": "stale\n"}
+	api := serve(t, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Path == "/v2/status/instances":
+			_ = json.NewEncoder(w).Encode(list)
+		case strings.HasSuffix(r.URL.Path, "/logs"):
+			stdoutOf(logs)(w, r)
+		default:
+			fmt.Fprint(w, `{}`)
+		}
+	})
+
+	now := atSecond(crashedAt + 1)
+	sources, _, err := Find(t.Context(), api, Selection{ID: "/web", Limit: 9, FailedSince: now.Add(-time.Minute)})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for seed := range uint64(50) {
+		text, _ := generateLog(rand.New(rand.NewPCG(seed, 0)), "crashed")
+		logs["crashed"] = text + []string{"FATAL last\n", "Error: last\n", atSecond(crashedAt).String() + " last\n"}[seed%3]
+
+		q := Query{Tail: 20, MaxLines: 20, MaxBytes: 1 << 20, Now: func() core.Timestamp { return now }}
+		log, err := Read(t.Context(), api, sources, q)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if found := joinLines(log); !strings.Contains(found, " last\n") || strings.Contains(found, "stale") {
+			t.Fatalf("seed %d: want the last line of the crash and no other terminated task, got:\n%s", seed, found)
 		}
 	}
 }

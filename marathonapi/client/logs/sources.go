@@ -66,6 +66,8 @@ type Selection struct {
 	// app has no other, or if it belongs to the latest run of a job.
 	WithTerminated bool
 	Since          core.Timestamp
+	// FailedSince adds the tasks of apps and pods that have failed since that time, even without WithTerminated. Zero adds none.
+	FailedSince core.Timestamp
 
 	isFollowed bool
 }
@@ -156,9 +158,10 @@ func (f *finder) addApp(ctx context.Context, id core.PathID) error {
 	for _, i := range list.Ended {
 		// An instance is listed twice between the end of its task and its next launch.
 		isListed := slices.ContainsFunc(member, func(s *Source) bool { return slices.Contains(i.Tasks, core.TaskID(s.Task.ID)) })
+		hasJustFailed := i.Failed && f.FailedSince != 0 && i.Since >= f.FailedSince
 		switch {
 		case isListed || i.Host == "" || len(i.Tasks) == 0 || i.Since < f.Since:
-		case f.WithTerminated || len(member) == 0:
+		case f.WithTerminated || hasJustFailed || len(member) == 0:
 			member = append(member, f.sourcesOf(i)...)
 		default:
 			f.terminated++
