@@ -31,7 +31,7 @@ const crashVisibility = 5 * time.Minute
 // mergedLog is the template data for the log of an app, pod or group.
 type mergedLog struct {
 	Entries      []mergedEntry
-	Notes        []string
+	Notes        []template.HTML
 	Problem      string // why the form cannot be used
 	IsFiltered   bool
 	HasTasks     bool
@@ -99,16 +99,25 @@ func (p *page) loadMergedLog(id core.PathID, isGroup bool) (*mergedLog, error) {
 		// Without a search, the page promises only the latest lines, and it has a link to earlier ones.
 		isAboutEarlierLines := note.Kind == logs.Terminated || (note.Kind == logs.Shortened && m.MoreLines != "")
 		if q.IsFiltered() || !isAboutEarlierLines {
-			m.Notes = append(m.Notes, strings.TrimSpace(note.Text+" "+logRemedies[note.Kind]))
+			m.Notes = append(m.Notes, renderLogNote(note))
 		}
 	}
 
 	// A silent canary would otherwise be invisible among the other instances.
 	silent := slices.DeleteFunc(log.Empty, func(s *logs.Source) bool { return !s.Instance.IsCanary })
 	if len(silent) > 0 && !q.IsFiltered() {
-		m.Notes = append(m.Notes, "No lines from "+logs.ListSources(silent)+".")
+		m.Notes = append(m.Notes, renderLogNote(logs.Note{Text: "No lines from " + logs.ListSources(silent) + "."}))
 	}
 	return m, nil
+}
+
+// renderLogNote returns a note with its remedy. Its time is shown in the same zone as the times of the lines.
+func renderLogNote(note logs.Note) template.HTML {
+	html := template.HTMLEscapeString(strings.TrimSpace(note.Text + " " + logRemedies[note.Kind]))
+	if note.Time != 0 {
+		html = strings.Replace(html, format.Time(note.Time)+" UTC", string(exactTime(note.Time)), 1)
+	}
+	return template.HTML(html)
 }
 
 var logRemedies = map[logs.NoteKind]string{

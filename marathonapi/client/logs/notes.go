@@ -35,10 +35,12 @@ const (
 type Note struct {
 	Kind NoteKind
 	Text string // full sentences
+	// Time is the time that Text states in UTC, or zero. The web UI converts it to the browser's zone.
+	Time core.Timestamp
 }
 
 func notef(kind NoteKind, text string, args ...any) Note {
-	return Note{kind, fmt.Sprintf(text, args...)}
+	return Note{Kind: kind, Text: fmt.Sprintf(text, args...)}
 }
 
 // listNames returns the first names of a list, and the number of the others.
@@ -133,7 +135,8 @@ func describeCuts(streams []*stream, q *Query) (notes []Note) {
 	if names := nameSources(streams, isShortened); names != "" {
 		note := notef(Shortened, "Earlier lines of %s are omitted.", names)
 		if isKnown && !completeFrom.IsZero() {
-			note = notef(Shortened, "Some lines of %s before %s UTC are omitted.", names, format.Time(core.NewTimestamp(completeFrom)))
+			at := core.NewTimestamp(completeFrom)
+			note = Note{Kind: Shortened, Text: fmt.Sprintf("Some lines of %s before %s UTC are omitted.", names, format.Time(at)), Time: at}
 		}
 		notes = append(notes, note)
 	}
@@ -172,11 +175,12 @@ func describeRotations(streams []*stream, q *Query) (notes []Note) {
 			return
 		}
 
-		lines := "earlier lines"
+		note := notef(Unread, text, ListSources(affected), "earlier lines")
 		if isKnown {
-			lines = "lines before " + format.Time(core.NewTimestamp(reach)) + " UTC"
+			note.Time = core.NewTimestamp(reach)
+			note.Text = fmt.Sprintf(text, ListSources(affected), "lines before "+format.Time(note.Time)+" UTC")
 		}
-		notes = append(notes, notef(Unread, text, ListSources(affected), lines))
+		notes = append(notes, note)
 	}
 
 	add("The log of %s has been rotated, and compressed or deleted files cannot be read, so %s may be missing.",

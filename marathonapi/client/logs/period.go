@@ -27,8 +27,10 @@ var ErrInvertedPeriod = errors.New("must name a later time than the start")
 var (
 	agePattern = regexp.MustCompile(`^(\d{1,5}) ?(s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|weeks?)( ago)?$`)
 	ageUnits   = map[byte]time.Duration{'s': time.Second, 'm': time.Minute, 'h': time.Hour, 'd': 24 * time.Hour, 'w': 7 * 24 * time.Hour}
+	// dayPattern matches a lowercase value that names a day without a time. It also matches "now".
+	dayPattern = regexp.MustCompile(`^(\d{4}-\d\d-\d\d|[a-z]+)$`)
 	// clockSuffix matches a value that ends with a time such as 22:00 or 22:00:30. The submatch is not empty if it has seconds.
-	clockSuffix = regexp.MustCompile(`(?:^|[ T])\d\d?:\d\d(:\d\d)?(?:Z|[+-]\d\d:\d\d)?$`)
+	clockSuffix = regexp.MustCompile(`(?:^|[ T])\d\d?:\d\d(:\d\d)?(?:Z|[+-]\d\d:\d\d| UTC)?$`)
 )
 
 // ParseTime parses the start of a period. It accepts these forms, and returns zero for an empty value:
@@ -36,6 +38,7 @@ var (
 //	now
 //	10m, 2 days ago                    an age
 //	2026-01-31, 2026-01-31T12:00:00Z   a date, with an optional time and zone
+//	31 Jan 12:00:00 UTC                the form in which notes print a time
 //	22:00, tuesday, yesterday 22:00    the latest such time in the past
 //
 // A time without a zone is in the given location.
@@ -44,7 +47,7 @@ func ParseTime(value string, now core.Timestamp, location *time.Location) (core.
 }
 
 // ParseEnd parses the end of a period, in the forms that ParseTime accepts. The start may be zero. The end is inclusive, so 22:00
-// returns 22:00:59.999. ParseEnd returns ErrInvertedPeriod if the end is before the start.
+// returns 22:00:59.999, and a day returns its last moment. ParseEnd returns ErrInvertedPeriod if the end is before the start.
 func ParseEnd(value string, start, now core.Timestamp, location *time.Location) (core.Timestamp, error) {
 	var remainder time.Duration // of the minute or second that the value names
 	if m := clockSuffix.FindStringSubmatch(strings.TrimSpace(value)); m != nil {
@@ -54,10 +57,18 @@ func ParseEnd(value string, start, now core.Timestamp, location *time.Location) 
 		}
 	}
 
+	word := strings.ToLower(strings.TrimSpace(value))
+	isDay := word != "now" && dayPattern.MatchString(word)
+
 	for _, ahead := range []time.Duration{nearFuture, farFuture} {
 		end, err := parseTime(value, now, location, ahead)
 		if err != nil || end == 0 {
 			return 0, err
+		}
+
+		// A day can have 23 or 25 hours.
+		if isDay {
+			end = core.NewTimestamp(end.Time().In(location).AddDate(0, 0, 1).Add(-time.Millisecond))
 		}
 		if end = end.Add(remainder); end >= start {
 			return end, nil
@@ -90,6 +101,14 @@ func parseTime(value string, now core.Timestamp, location *time.Location, ahead 
 
 	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
 		if t, err := time.ParseInLocation(layout, strings.Replace(value, " ", "T", 1), location); err == nil {
+			return core.NewTimestamp(t), nil
+		}
+	}
+
+	// The value has no year. A date in the future means the previous year.
+	for _, year := range []int{now.Time().Year(), now.Time().Year() - 1} {
+		t, err := time.Parse("2006 2 Jan 15:04:05 UTC", strconv.Itoa(year)+" "+value)
+		if err == nil && !t.After(now.Time().Add(ahead)) {
 			return core.NewTimestamp(t), nil
 		}
 	}

@@ -40,7 +40,8 @@ function localizeTimes(page) {
   for (const time of findAll("time", page)) {
     const at = new Date(time.dateTime), today = at.toDateString() === new Date().toDateString();
     time.title = at.toLocaleString();
-    if (time.className === "exact") time.textContent = today ? formatTime(at) : `${at.toLocaleDateString()} ${formatTime(at)}`;
+    // The Swedish format is that of ISO 8601, which a search of the logs accepts.
+    if (time.className === "exact") time.textContent = today ? formatTime(at) : at.toLocaleString("sv");
     if (time.className === "clock") time.textContent = formatClock(at);
   }
   for (const zone of findAll("input.zone", page)) zone.value = Intl.DateTimeFormat().resolvedOptions().timeZone;
