@@ -234,7 +234,7 @@ const maxDefinitionsPerFile = 20_000
 
 // parseDocuments returns the definitions in the bytes of a file. The result is empty for an empty list.
 func parseDocuments(file string, data []byte) (docs []document, err error) {
-	sources, err := schema.ReadDefinitions(data)
+	sources, err := schema.ReadFile(file, data)
 	if err != nil {
 		return nil, err
 	}

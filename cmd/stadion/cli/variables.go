@@ -32,7 +32,7 @@ func (c *invocation) readVariables(o variableOptions) (all schema.Variables, ori
 		if err != nil {
 			return nil, nil, err
 		}
-		variables, err := schema.ParseVariables(data)
+		variables, err := schema.ParseVariables(file, data)
 		if err != nil {
 			return nil, nil, exitErrorf(exitUsage, "%s: %w", file, err)
 		}

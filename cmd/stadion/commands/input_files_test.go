@@ -150,7 +150,7 @@ func definitionFiles(t *testing.T) []inputFile {
 		return all, err
 	}
 	readVariables := withBytes(func(data []byte) (any, error) {
-		variables, err := schema.ParseVariables(data)
+		variables, err := schema.ParseVariables("", data)
 		if err != nil {
 			return nil, err
 		}

@@ -20,8 +20,11 @@ type Source struct {
 
 // ReadDefinitions returns the definitions in the bytes of a JSON or YAML file. The file holds a sequence of documents, each of which
 // is an object or a list of objects. An empty list is valid, but a file without any document is an error.
-func ReadDefinitions(data []byte) (all []Source, err error) {
-	documents, err := yamlfile.Parse(data)
+func ReadDefinitions(data []byte) ([]Source, error) { return ReadFile("", data) }
+
+// ReadFile is like ReadDefinitions for a file whose name may say that it is YAML.
+func ReadFile(name string, data []byte) (all []Source, err error) {
+	documents, err := yamlfile.ParseFile(name, data)
 	if err != nil {
 		return nil, err
 	}

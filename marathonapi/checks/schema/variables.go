@@ -33,8 +33,8 @@ var referencePattern = regexp.MustCompile(`\$\$\{var\.|\$\{var\.[\w-]*\}?`)
 
 // ParseVariables parses the bytes of a YAML or JSON file with objects of names and values. A scalar keeps its spelling, so the tag 1.10
 // does not become 1.1. A name without a value and a repeated name are errors.
-func ParseVariables(data []byte) (Variables, error) {
-	documents, err := yamlfile.Parse(data)
+func ParseVariables(file string, data []byte) (Variables, error) {
+	documents, err := yamlfile.ParseFile(file, data)
 	if err != nil {
 		return nil, err
 	}

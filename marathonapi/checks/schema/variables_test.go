@@ -6,7 +6,7 @@ import (
 )
 
 func TestSubstitute(t *testing.T) {
-	variables, err := ParseVariables([]byte("n: 3\ntag: 1.10\nconf: \"a\\\"\\n${var.n}\"\nrules: [[hostname, UNIQUE]]\n"))
+	variables, err := ParseVariables("", []byte("n: 3\ntag: 1.10\nconf: \"a\\\"\\n${var.n}\"\nrules: [[hostname, UNIQUE]]\n"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestVariableKeepsItsSpellingUntilItFillsAField(t *testing.T) {
 		{"a: 1\n---\nv: .5", `{"cpus":"${var.v}","cmd":"${var.v}"}`, `{"cpus":0.5,"cmd":".5"}`},
 		{"v: 0512", `{"mem":"${var.v}"}`, "in the variable v, 0512 could be octal or decimal; remove the leading zero"},
 	} {
-		variables, err := ParseVariables([]byte(test.file))
+		variables, err := ParseVariables("", []byte(test.file))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -57,7 +57,7 @@ func TestVariableKeepsItsSpellingUntilItFillsAField(t *testing.T) {
 
 func TestInvalidVariableFiles(t *testing.T) {
 	for _, input := range []string{"tag:", "tag=1", "a: 1\na: 2", "a: 1\n---\na: 2", `{"a": 1, "a": 2}`, `{"a": "\ud800"}`} {
-		_, err := ParseVariables([]byte(input))
+		_, err := ParseVariables("", []byte(input))
 		if err == nil {
 			t.Errorf("ParseVariables(%q) = nil, want an error", input)
 		}
