@@ -206,6 +206,12 @@ func (r *release) explainFailure(err error) error {
 		return err
 	}
 
+	// After an interruption, a timeout or a lost connection, the server still finishes the release.
+	if e := toError(err); e.Code != exitFailed && r.record.State != core.PhaseFailed {
+		undo := "Undo it: " + r.commandf("rollback %s %s", r.record.Group, r.record.Version)
+		return e.withHint("%s", strings.TrimSpace(r.fullHint(e)+"\n"+undo))
+	}
+
 	// The server has finished, and has skipped only the jobs that another change has taken over.
 	if r.record.State == core.PhaseDone && len(namesIn(r.record.Jobs, types.MemberSkipped)) > 0 {
 		return err
