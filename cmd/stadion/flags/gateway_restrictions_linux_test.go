@@ -90,7 +90,7 @@ var otherFields = map[string]string{
 	"Backend": "Name App Targets Canary Balance BalanceHeader Sticky Scheme SkipVerify SendProxy MaxConns Routes HasTraefikHeaders " +
 		"MethodRedirect HSTS CertFile StripPrefix RootRedirect RootRedirectHosts LocationPrefix RequestHeaders ResponseHeaders " +
 		"ServerTimeout ClientTimeout TunnelTimeout Reuse",
-	"ServicePort": "Addr Port Protocol AcceptProxy CertFile Backend",
+	"ServicePort": "Addr Port Protocol AcceptProxy CertFile ALPN Backend",
 }
 
 // appStates lists the states of the app that has the restriction. Each changes an app with one available instance.
