@@ -260,3 +260,33 @@ func TestRelaunchMustRunLongerUnderEveryCompatVersion(t *testing.T) {
 		}
 	}
 }
+
+// Broken agents stay the emptiest, so they would get the first launches of every new version and fail every release.
+func TestBrokenAgentsAttractNoOtherApps(t *testing.T) {
+	all := []string{"a", "b", "c", "d", "x", "y", "z"}
+	r := newRig(t)
+	r.put(`{"id":"/base","instances":12}`)
+	r.offerAgents(all[:4]...)
+	r.runLaunched("/base")
+
+	r.put(`{"id":"/first","instances":3}`)
+	r.offerAgents(all...)
+	r.wantLaunchedOn("z", 1)
+	r.failAllOn("x", "y", "z")
+	r.force(`{"id":"/first","instances":0}`)
+	r.wait(time.Hour)
+
+	r.put(`{"id":"/second","instances":3}`)
+	r.offerAgents(all...)
+	for _, broken := range all[4:] {
+		r.wantLaunchedOn(broken, 0)
+	}
+
+	// An agent that works again catches up with the others.
+	r.put(`{"id":"/proof","constraints":[["hostname","CLUSTER","z"]]}`)
+	r.offerAgents(all...)
+	r.runLaunched("/proof")
+	r.put(`{"id":"/third"}`)
+	r.offerAgents(all...)
+	r.wantLaunchedOn("z", 2)
+}

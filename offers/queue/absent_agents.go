@@ -29,7 +29,7 @@ func (q *Queue) awaitsAbsentAgents(p *pendingSpec, i *core.Instance, need *offer
 	if q.wave.fairShare == 0 {
 		q.wave.fairShare = q.shareAmongKnownAgents(p, i, need, since)
 	}
-	return q.stayingOn(held.offer.Agent.ID) >= q.wave.fairShare
+	return q.fullness(held) >= q.wave.fairShare
 }
 
 // shareAmongKnownAgents returns the number of instances per agent that results if the waiting instances are spread over the agents
@@ -54,7 +54,7 @@ func (q *Queue) shareAmongKnownAgents(p *pendingSpec, i *core.Instance, need *of
 	}
 
 	for _, held := range q.wave.offers {
-		counts = append(counts, q.stayingOn(held.offer.Agent.ID))
+		counts = append(counts, q.fullness(held))
 	}
 
 	waiting := 0

@@ -82,6 +82,7 @@ func (q *Queue) updateWave() {
 	}
 
 	q.wave = wave{lastOffer: q.lastOfferNumber, offers: slices.Clone(q.held)}
+	q.handicapSuspects()
 	if len(q.held) == 1 {
 		return
 	}
@@ -102,7 +103,7 @@ func (q *Queue) updateWave() {
 	for _, held := range q.held {
 		if r := roles[held.offer.Role]; r != nil {
 			size := cpusAndMemoryOf(held.free)
-			r.counts = append(r.counts, q.stayingOn(held.offer.Agent.ID))
+			r.counts = append(r.counts, q.fullness(held))
 			r.largest = core.Resources{CPUs: max(r.largest.CPUs, size.CPUs), Mem: max(r.largest.Mem, size.Mem)}
 		}
 	}
@@ -217,7 +218,7 @@ func (q *Queue) runPass(list []*heldOffer, includeScored bool) (isComplete bool)
 			order.dropFirst()
 			continue
 		}
-		order.list[0].score = -float64(q.stayingOn(held.offer.Agent.ID))
+		order.list[0].score = -float64(q.fullness(held))
 		order.list[0].lastVisit = visits
 		heap.Fix(&order, 0)
 	}
@@ -241,7 +242,7 @@ func (q *Queue) rankForPass(list []*heldOffer) scoredOffers {
 	for n, held := range list {
 		order.list[n].heldOffer = held
 		if q.wave.roles[held.offer.Role] != nil {
-			order.list[n].score = -float64(q.stayingOn(held.offer.Agent.ID))
+			order.list[n].score = -float64(q.fullness(held))
 		}
 
 		// An offer that was skipped in an earlier batch comes last, so that a large launch does not examine it in every batch.
@@ -268,7 +269,7 @@ func (q *Queue) visit(held *heldOffer, includeScored bool) {
 	case !isDealing:
 		held.allowance = math.MaxInt
 	case isFirst && r.level > 0:
-		held.allowance = max(1, r.level-q.stayingOn(held.offer.Agent.ID))
+		held.allowance = max(1, r.level-q.fullness(held))
 		wide = r.wide
 	default:
 		held.allowance = 1

@@ -15,8 +15,10 @@ only a few more instances while the offers of other agents are missing (absent_a
 
 Job runs do not get the resources that a waiting app or pod needs (claims.go).
 
-Launch tokens limit the launch rate (launch_rate_limit.go). Agents on which launches fail are avoided for a while (penalty.go). An
-instance may wait briefly for an agent whose GROUP_BY value no other instance uses (unused_values.go). Rejections are
+Launch tokens limit the launch rate (launch_rate_limit.go). Agents on which launches fail are avoided for a while (penalty.go), and
+are no longer preferred for being empty (suspects.go).
+
+An instance may wait briefly for an agent whose GROUP_BY value no other instance uses (unused_values.go). Rejections are
 counted for /v2/queue (stats.go). The queue requests no offers for instances that are waiting for a secret (secrets.go)
 or for a task of the app to which they are bound (bindings.go).
 

@@ -26,6 +26,7 @@ type heldOffer struct {
 	claims           offerClaims
 	ops              []offers.Operation
 	skippedBy        []turn // the candidates that may still need the offer if no better agent has room
+	handicap         int    // see handicapSuspects
 
 	// These fields are valid only in the current batch; see visit.
 	allowance    int    // number of dealt launches that the current visit may still make

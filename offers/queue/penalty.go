@@ -70,6 +70,10 @@ func (q *Queue) RecordFailedLaunch(i *core.Instance, hasServed bool) {
 		return
 	}
 
+	if !i.Spec.IsRun() {
+		q.suspectAgent(i.Agent.ID)
+	}
+
 	// Penalties are only preferences, so losing them costs no more than some retries on a bad agent.
 	if q.penaltyCount >= maxPenalties {
 		clear(q.penalties)
@@ -251,6 +255,8 @@ func (q *Queue) readySince(i *core.Instance, need *offers.Need) core.Timestamp {
 
 // ExpirePenalties drops the launch failures that have expired.
 func (q *Queue) ExpirePenalties() {
+	maps.DeleteFunc(q.suspects, func(_ string, expiresAt core.Timestamp) bool { return q.planner.Now() >= expiresAt })
+
 	q.penaltyCount = 0
 	for owner, penalties := range q.penalties {
 		maps.DeleteFunc(penalties, func(_ string, p agentPenalty) bool { return q.planner.Now() >= p.expiresAt })

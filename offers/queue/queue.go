@@ -95,7 +95,8 @@ type Queue struct {
 	agents       map[string]knownAgent // by agent ID; see rememberAgent
 	// agentCounts has an entry for some of the waiting, large and upgrading specs; see countsOf.
 	agentCounts map[core.PathID]*agentCounts
-	loads       map[string]agentLoad // by agent ID; has no entries without instances
+	loads       map[string]agentLoad      // by agent ID; has no entries without instances
+	suspects    map[string]core.Timestamp // when the suspicion expires, by agent ID; see suspects.go
 }
 
 // New returns an empty queue. Call UpdateInstance to fill it. The queue writes only statistics to st.
@@ -112,6 +113,7 @@ func New(cfg Config, st *state.State, batchLimit *state.BatchLimit, rnd *rand.Ra
 		agents:      make(map[string]knownAgent),
 		templates:   make(map[templateKey]*runTemplate),
 		loads:       make(map[string]agentLoad),
+		suspects:    make(map[string]core.Timestamp),
 		agentCounts: make(map[core.PathID]*agentCounts),
 	}
 }
@@ -187,6 +189,7 @@ func newPendingSpec(spec core.PathID, strategy string) *pendingSpec {
 // instance, or nil if the instance is new.
 func (q *Queue) UpdateInstance(old, inst *core.Instance) {
 	q.updateAgentCounts(old, inst)
+	q.clearSuspicion(old, inst)
 	q.updateWaiting(old, inst)
 }
 

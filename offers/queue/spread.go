@@ -183,9 +183,8 @@ func (q *Queue) spreadScore(p *pendingSpec) func(*heldOffer) float64 {
 			counts := q.countsOf(p.spec)
 			limit := q.evenLimit(i, need, q.held, 0)
 			return func(held *heldOffer) float64 {
-				agent := held.offer.Agent.ID
-				own := counts.on(agent, i.Version)
-				return float64(min(0, limit-1-own))*outweighsCounts - float64(q.stayingOn(agent)-own)
+				own := counts.on(held.offer.Agent.ID, i.Version)
+				return float64(min(0, limit-1-own))*outweighsCounts - float64(q.fullness(held)-own)
 			}
 		}
 	}
