@@ -48,5 +48,7 @@ func (s *Server) listAlertConditions(r *request) error {
 	runs := jobs.Reader{View: apps.View, Now: apps.Now, CanView: apps.CanView}
 	conditions := append(apps.AlertConditions(), runs.AlertConditions()...)
 	conditions = s.overviewService().AppendProblemConditions(r.caller(), conditions)
-	return r.respond(http.StatusOK, types.AlertConditions{Stale: apps.IsStoreUnavailable, Conditions: conditions})
+	return r.respond(http.StatusOK, types.AlertConditions{
+		Stale: apps.IsStoreUnavailable, Conditions: conditions, Resolutions: apps.AlertResolutions(),
+	})
 }

@@ -32,7 +32,7 @@ func TestNewVersionThatFailsItsRequestsNeedsAttention(t *testing.T) {
 		"the only two fail":         {trafficOf(start, 0, 2, 1), 0, false},
 		"an earlier version failed": {trafficOf(1, 0, 10, 1), 0, false},
 		"no request has followed":   {trafficOf(start, 0, 10, 1), core.GatewayTimeout, true},
-		"the visitors have left":    {trafficOf(start, 0, 10, 1), 16 * time.Minute, true},
+		"the visitors have left":    {trafficOf(start, 0, 10, 1), 6 * time.Minute, false},
 	} {
 		st := populatedState(1, 1)
 		st.PutGateway(&core.Gateway{ID: "edge"})
@@ -58,19 +58,22 @@ func TestStatusAndAlertAgreeOnFailingRequests(t *testing.T) {
 	// Each character is the report of one minute: one failure or success, many of them, or no requests. An alert needs more evidence
 	// than a status, and its delay has yet to pass.
 	for reports, want := range map[string]struct{ isUnhealthy, hasCondition bool }{
-		".F.":                  {true, false},
-		"F.":                   {}, // A new leader cannot tell that from a burst.
-		"fff.":                 {true, false},
-		"SSSSfff":              {true, false},
-		"Sffff":                {true, true},
-		"Sf....f....f....f..":  {true, true},
-		"ffsfffsffs":           {true, true},
-		"f.":                   {},
-		"f.f":                  {},
-		"SF":                   {},
-		"SFFF................": {true, true},
-		"FFFFFFFSS":            {},
-		"FFFFFFFsssss":         {},
+		".F.":                 {true, false},
+		"F.":                  {}, // A new leader cannot tell that from a burst.
+		"fff.":                {true, false},
+		"SSSSfff":             {true, false},
+		"Sffff":               {true, false},
+		"Sfffff":              {true, true},
+		"Sf....f....f....f..": {true, true},
+		"ffsfffsffs":          {true, true},
+		"f.":                  {},
+		"f.f":                 {},
+		"SF":                  {},
+		"SFFF.....":           {true, false},
+		"SFFF......":          {},
+		"SFFFFF....":          {true, true},
+		"FFFFFFFSS":           {},
+		"FFFFFFFsssss":        {},
 	} {
 		st := populatedState(1, 1)
 		st.PutGateway(&core.Gateway{ID: "edge"})
@@ -92,6 +95,27 @@ func TestStatusAndAlertAgreeOnFailingRequests(t *testing.T) {
 	}
 }
 
+func TestResolutionSaysWhatIsKnown(t *testing.T) {
+	const id = "/group-0/app-0"
+	st := populatedState(1, 1)
+	st.PutGateway(&core.Gateway{ID: "edge"})
+	st.PutAlert(&core.Alert{Name: core.AlertAppDegraded, Path: id, StartedAt: start})
+	s, loop := staticServer(st)
+	s.now = func() time.Time { return start.Add(time.Hour).Time() }
+
+	samples := map[rune][]types.VersionTraffic{'F': trafficOf(start, 0, 100, 1), 's': trafficOf(start, 1, 0, 1)}
+	const reports = "FFFFFF.s..s."
+	for n, kind := range reports {
+		at := s.now().Add(time.Duration(n+1-len(reports)) * time.Minute)
+		s.traffic.Add(&loop.snap.View, "edge", traffic.Sample{id: samples[kind]}, core.NewTimestamp(at))
+	}
+
+	const want = `"AppDegraded:` + id + `":"No request has failed for 6 min. 2 were served."`
+	if body := get(s, "GET", "/v2/alerts/conditions").Body.String(); !strings.Contains(body, want) {
+		t.Errorf("the conditions are %s, want %s", body, want)
+	}
+}
+
 func TestAlertOutlastsAFailoverUntilRequestsShowARecovery(t *testing.T) {
 	const id = "/group-0/app-0"
 	for minutes, wantCondition := range map[int]bool{0: true, 2: true, 6: false} {
@@ -104,7 +128,7 @@ func TestAlertOutlastsAFailoverUntilRequestsShowARecovery(t *testing.T) {
 			s.traffic.Add(&loop.snap.View, "edge", traffic.Sample{id: trafficOf(start, 10, 0, 1)}, at)
 		}
 
-		if body := get(s, "GET", "/v2/alerts/conditions").Body.String(); strings.Contains(body, "AppDegraded") != wantCondition {
+		if body := get(s, "GET", "/v2/alerts/conditions").Body.String(); strings.Contains(body, `"AppDegraded"`) != wantCondition {
 			t.Errorf("after %d minutes of good requests, the conditions are %s, want AppDegraded: %t", minutes, body, wantCondition)
 		}
 	}

@@ -110,6 +110,32 @@ func (r *Reader) AlertConditions() []types.AlertCondition {
 	return append(conditions, r.orphanConditions()...)
 }
 
+// AlertResolutions returns the value of AlertConditions.Resolutions. An alert about requests also resolves if the visitors have left,
+// so its receivers must learn how many requests have shown a recovery.
+func (r *Reader) AlertResolutions() map[string]string {
+	resolutions := map[string]string{}
+	for a := range r.View.Alerts() {
+		spec, isVisible := r.visibleSpec(a.Path)
+		if a.Name != core.AlertAppDegraded || !isVisible {
+			continue
+		}
+
+		verdict := r.verdict(spec)
+		calm, length := verdict.Calm, r.Now.Sub(verdict.Calm.Since)
+		if calm.Since == 0 || verdict.Degradation != nil || length < time.Second || !r.Traffic.IsObserving(length, r.Now) {
+			continue
+		}
+
+		verb := "were"
+		if calm.Served == 1 {
+			verb = "was"
+		}
+		resolutions[a.Key()] = fmt.Sprintf("No request has failed for %s. %s %s served.", format.Duration(length),
+			format.Number(float64(calm.Served)), verb)
+	}
+	return resolutions
+}
+
 // alignOnsets gives the AppDegraded conditions that began at about the same time the earliest of their times. They probably have one
 // cause, which quiet apps show at different moments, and then share one message.
 func alignOnsets(conditions []types.AlertCondition) {

@@ -14,6 +14,8 @@ type AlertList struct {
 type AlertConditions struct {
 	Conditions []AlertCondition `json:"conditions"`
 	Stale      bool             `json:"stale,omitempty"` // etcd is unavailable, so the conditions may be out of date
+	// Resolutions holds what is known about the subjects of firing alerts, by core.Alert.Key. It explains an alert that resolves now.
+	Resolutions map[string]string `json:"resolutions,omitempty"`
 }
 
 // AlertCondition is a current problem, which may not have lasted long enough to fire an alert. The receivers of the

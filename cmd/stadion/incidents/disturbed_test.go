@@ -22,6 +22,10 @@ const (
 	disturbanceTime = 3 * time.Minute
 	// quietTime is the time for which a new leader sends no messages.
 	quietTime = 2 * time.Minute
+	// maxPause is the time without a harmed visit after which a problem of the requests ends.
+	maxPause = 5 * time.Minute
+	// maxAlertLag is the longest time from the last harmed visit to the start of an alert.
+	maxAlertLag = 2 * time.Minute
 )
 
 // disturbedPlay is a generated incident in progress.
@@ -91,6 +95,7 @@ func playDisturbed(t *testing.T, in incident) *disturbedPlay {
 	p.judgeAgreement()
 
 	p.judgeObservations()
+	p.judgeAlertTimes()
 	p.judgeClaims(p.disturbedClaims(), columnAlerts, describeMessages(p.world.Messages(p.group)))
 	return p
 }
@@ -151,6 +156,8 @@ func (p *disturbedPlay) disturb(c change) {
 	switch c {
 	case failover:
 		p.world.Cause(LeaderFails, "")
+	case departure:
+		p.haveLeft.Store(true)
 	case reload:
 		p.sim.gateways.reload()
 	case silentGateway:

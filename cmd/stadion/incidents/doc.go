@@ -6,9 +6,11 @@ World. It reads only the information that users get: the output and exit codes o
 at a webhook. Three rules must hold for each row, and two more for each generated incident:
 
  1. If users are harmed, no view of the affected app or site is green, and an alert fires.
- 2. A harmless row raises no alert and needs no attention.
+ 2. A harmless row raises no alert and needs no attention. Likewise, no alert about requests starts more than two minutes after the
+    last harmed visit, and their problem ends five minutes after that visit.
  3. If Stadion names a cause or a remedy, it is the true one.
  4. Once an app is reported, it stays reported while its visitors are harmed. Its beginning does not move, and no alert resolves.
+    A pause of five minutes between two harmed visits counts as the end of the harm, even if the fault remains.
  5. All views agree, and put harm to users first.
 
 Play also checks that the output has the details that an operator needs, such as the name of a failing instance.
@@ -17,8 +19,8 @@ World has two implementations. The test of this package plays every row in simul
 alerts and command line, and simulates Mesos, the apps and three gateways. The test in compat-tests/incidents plays a third of the rows
 on the binary.
 
-TestGeneratedIncidents combines a random row with up to three random disturbances, such as a failover, a release or a change of the
-symptom. What the simulated visitors get is the truth. The test reports a failure with the fewest disturbances that still cause it.
+TestGeneratedIncidents combines a random row with up to three random disturbances, such as a failover, a release, a change of the
+symptom or visitors who leave. What the simulated visitors get is the truth. A failure is reported with its fewest disturbances.
 The flags -first and -generated select the incidents, and each one always has the same result. The functions generate, possibleChanges
 and lacksComparison name what is excluded.
 

@@ -33,6 +33,7 @@ const (
 	kill           change = "kill"
 	silentGateway  change = "silent gateway"
 	recovery       change = "recovery"
+	departure      change = "the visitors leave"
 	toErrors       change = "change to errors"
 	toHangs        change = "change to hangs"
 	toSlowness     change = "change to slow responses"
@@ -94,10 +95,11 @@ func generate(number uint64) incident {
 
 	changes := possibleChanges(&in.row)
 	for _, n := range random.Perm(len(changes))[:1+random.IntN(3)] {
-		// A fault cannot change before it has begun, and an app cannot change before it exists.
+		// A fault cannot change or drive visitors away before it has begun, and an app cannot change before it exists.
 		from := earliestDisturbance
 		_, changesSymptom := symptoms[changes[n]]
-		if changesSymptom || (in.row.Shop.IsNew && !slices.Contains([]change{failover, reload, silentGateway}, changes[n])) {
+		needsApp := !slices.Contains([]change{failover, reload, silentGateway}, changes[n])
+		if changesSymptom || changes[n] == departure || (in.row.Shop.IsNew && needsApp) {
 			from = 0
 		}
 
@@ -122,7 +124,7 @@ func possibleChanges(r *Row) []change {
 	}
 
 	// An app that has never served and then becomes slow is the harmless row always-slow.
-	changes = append(changes, toErrors, toHangs, toRejections)
+	changes = append(changes, departure, toErrors, toHangs, toRejections)
 	if !r.Shop.IsNew {
 		changes = append(changes, toSlowness)
 	}

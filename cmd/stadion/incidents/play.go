@@ -39,6 +39,7 @@ type World interface {
 type Message struct {
 	Alerts []struct {
 		Status              string
+		StartsAt            time.Time
 		Labels, Annotations map[string]string
 	}
 }
@@ -79,6 +80,7 @@ type play struct {
 	releases             int      // the number of versions of each app so far
 
 	hasStarted atomic.Bool
+	haveLeft   atomic.Bool // no visitor comes any longer
 	startedAt  time.Time
 	deadline   time.Time // from this time on, nothing may be green
 	script     Script
@@ -309,7 +311,7 @@ func (p *play) hasErrorsAtRate(app string) bool {
 func (p *play) presence(isExtra bool) float64 {
 	hasStarted := p.hasStarted.Load()
 	switch {
-	case isExtra && !hasStarted && !p.Crowd.IsAlwaysThere:
+	case p.haveLeft.Load(), isExtra && !hasStarted && !p.Crowd.IsAlwaysThere:
 		return 0
 	case !isExtra && hasStarted && p.Crowd.FadesIn > 0:
 		return 1 - float64(time.Since(p.startedAt))/float64(p.Crowd.FadesIn)

@@ -68,7 +68,10 @@ func problemScenarios() []problemScenario {
 		{"certificate", types.ProblemGatewayOutage, troubledApp, "Browsers reject it.", func(e *estate) {
 			e.reported = []types.GatewayProblem{{App: troubledApp, Message: "Browsers reject it.", IsOutage: true}}
 		}},
-		{"errors", types.ProblemRequests, troubledApp, "v1 failed 1,", func(e *estate) { e.failsRequests = true }},
+		{"errors", types.ProblemRequests, troubledApp, "v1 failed 2,", func(e *estate) {
+			e.failsRequests = true
+			e.runFor(90 * time.Second) // An alert needs four minutes of errors.
+		}},
 		{"silent gateway", types.ProblemUnobserved, troubledApp, "cannot be observed", func(e *estate) { e.isSilent = true }},
 		{"missing secret", types.ProblemSecret, troubledApp, "it does not exist in Vault", func(e *estate) {
 			e.editApp(func(app *core.App) { app.Secrets = map[string]core.Secret{"db": {Source: "vault:shop/db"}} })

@@ -9,14 +9,16 @@ import (
 // TestDisturbedIncidents plays combinations that the product has failed before.
 func TestDisturbedIncidents(t *testing.T) {
 	for name, disturbances := range map[string][]disturbance{
-		"all-hang":          {{reload, 2 * minute}, {failover, 3 * minute}, {reload, 7 * minute}},
-		"all-slow":          {{failover, 7 * minute}},
-		"all-404":           {{failover, 2 * minute}, {toSlowness, 6 * minute}},
-		"all-fail":          {{toHangs, 2 * minute}, {toRejections, 4 * minute}, {recovery, 8 * minute}},
-		"one-slow-instance": {{failover, 3 * minute}, {waitingScaleUp, 4 * minute}},
-		"one-bad-instance":  {{toRejections, 2 * minute}, {failover, 7 * minute}},
-		"all-gateways-die":  {{failover, 2 * minute}},
-		"long-polls-begin":  {{release, 5 * minute}},
+		"all-hang":            {{reload, 2 * minute}, {failover, 3 * minute}, {reload, 7 * minute}},
+		"all-slow":            {{failover, 7 * minute}},
+		"all-404":             {{failover, 2 * minute}, {toSlowness, 6 * minute}},
+		"all-fail":            {{toHangs, 2 * minute}, {toRejections, 4 * minute}, {recovery, 8 * minute}},
+		"one-slow-instance":   {{failover, 3 * minute}, {waitingScaleUp, 4 * minute}},
+		"one-bad-instance":    {{toRejections, 2 * minute}, {failover, 7 * minute}},
+		"all-fail-20-percent": {{departure, 150 * time.Second}},
+		"one-instance-hangs":  {{departure, 3 * minute}, {failover, 6 * minute}},
+		"all-gateways-die":    {{failover, 2 * minute}},
+		"long-polls-begin":    {{release, 5 * minute}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -37,6 +37,16 @@ func (v visits) countHarmed(from, to int) (count int) {
 	return count
 }
 
+// lastHarmBefore returns the time of the last harmed visit before the given time, or zero.
+func (v visits) lastHarmBefore(at time.Time) time.Time {
+	for _, visit := range slices.Backward(v[:v.indexAt(at)]) {
+		if visit.isHarmed {
+			return visit.at
+		}
+	}
+	return time.Time{}
+}
+
 // reach returns how many consecutive visits almost certainly include a harmed one while the incident lasts.
 func (p *disturbedPlay) reach() int {
 	if p.HarmedPercent == 0 {
@@ -84,6 +94,16 @@ func (p *disturbedPlay) judgeObservations() {
 		p.requireAt(o, !isBlamed || p.mayBlameRelease(), CauseIsTrue, "it points to the release")
 
 		if !p.isHarmed(v, o) {
+			e = episode{}
+			p.judgeRecovery(v, o)
+			continue
+		}
+
+		// A long pause ends an episode, even if the fault remains. The next observation could already follow the next harmed visit.
+		if p.HarmedPercent > 0 && o.at.Sub(v.lastHarmBefore(o.at)) > maxPause-observationInterval {
+			if !e.startedAt.IsZero() && e.reported != nil {
+				p.t.Logf("%v: may turn green during a pause of the harm at %v", p.in, o.at.Sub(p.startedAt).Round(time.Second))
+			}
 			e = episode{}
 			p.judgeRecovery(v, o)
 			continue
@@ -197,12 +217,34 @@ func (p *disturbedPlay) lacksComparison(v visits, o observation) bool {
 	return n < 0 || v[n].at.Sub(electedAt) < 2*minute+minute/2
 }
 
-// judgeRecovery checks that a degradation ends once many visitors have been served for longer than any pause between waves.
+// judgeRecovery checks that a degradation ends once many visitors have been served for longer than any pause between waves. It must
+// also end without visitors. A new leader gets that time again, and a request is reported only once its visitor has left.
 func (p *disturbedPlay) judgeRecovery(v visits, o observation) {
+	pause := min(o.at.Sub(v.lastHarmBefore(o.at)), o.at.Sub(o.disturbedAt))
+	if pause > maxPause+usualPatience+2*reportDelay {
+		p.requireAt(o, o.Degradation == nil, HarmlessIsQuiet, "the degradation has outlasted the last harmed visit")
+	}
+
 	n := v.indexAt(o.at)
 	from := min(n-8*p.reach(), v.indexAt(o.at.Add(-fewMinutes)))
 	if from >= 0 && v.countHarmed(from, n) == 0 {
 		p.requireAt(o, o.Degradation == nil, HarmlessIsQuiet, "the degradation has outlasted the harm")
+	}
+}
+
+// judgeAlertTimes checks that no alert about requests starts after the harm has ended.
+func (p *disturbedPlay) judgeAlertTimes() {
+	messages := p.world.Messages(p.group)
+	for _, m := range messages {
+		for _, a := range m.Alerts {
+			if p.HarmedPercent == 0 || a.Labels["app"] != p.apps[0] || a.Labels["alertname"] != string(core.AlertAppDegraded) {
+				continue
+			}
+
+			lag := a.StartsAt.Sub(p.visits().lastHarmBefore(a.StartsAt))
+			p.require(lag <= maxAlertLag, HarmlessIsQuiet, columnAlerts, "an alert has started after the harm",
+				fmt.Sprintf("%v after the last harmed visit:\n%s", lag, describeMessages(messages)))
+		}
 	}
 }
 

@@ -61,10 +61,11 @@ type Controller struct {
 	Options
 	startedAt core.Timestamp
 
-	firing    map[string]*core.Alert    // by alert key
-	pending   map[string]core.Timestamp // when each current condition was first seen, by alert key
-	updatedAt map[string]core.Timestamp // when each firing alert last changed in this term, by alert key
-	overflow  int                       // alerts that exceeded maxAlerts in the last round
+	firing      map[string]*core.Alert    // by alert key
+	pending     map[string]core.Timestamp // when each current condition was first seen, by alert key
+	updatedAt   map[string]core.Timestamp // when each firing alert last changed in this term, by alert key
+	resolutions map[string]resolution     // of the alerts that have recently resolved in this term, by alert key
+	overflow    int                       // alerts that exceeded maxAlerts in the last round
 
 	deliveries map[core.Receiver]*core.AlertDelivery
 	failures   map[core.Receiver]failure
@@ -79,14 +80,15 @@ type Controller struct {
 // New returns a Controller that continues from the stored alerts and delivery state.
 func New(o Options, now core.Timestamp) *Controller {
 	c := &Controller{
-		Options:    o,
-		startedAt:  now,
-		firing:     map[string]*core.Alert{},
-		updatedAt:  map[string]core.Timestamp{},
-		deliveries: map[core.Receiver]*core.AlertDelivery{},
-		failures:   map[core.Receiver]failure{},
-		lastConfig: o.Config(),
-		replicas:   map[string]*replica{},
+		Options:     o,
+		startedAt:   now,
+		firing:      map[string]*core.Alert{},
+		updatedAt:   map[string]core.Timestamp{},
+		resolutions: map[string]resolution{},
+		deliveries:  map[core.Receiver]*core.AlertDelivery{},
+		failures:    map[core.Receiver]failure{},
+		lastConfig:  o.Config(),
+		replicas:    map[string]*replica{},
 	}
 
 	snap := o.Store.Snapshot()
@@ -143,6 +145,7 @@ func (c *Controller) runRound(ctx context.Context, now core.Timestamp) {
 
 	cfg := c.Config()
 	c.evaluate(cfg, append(current.Conditions, c.autoscalerConditions(ctx)...), current.Stale, now)
+	c.keepResolutions(current.Resolutions, now)
 
 	store := func() {
 		if current.Stale {

@@ -309,7 +309,9 @@ func (c *Controller) newMessage(name core.AlertName, firing []*core.Alert, notif
 		a := &notified[n]
 		severities[a.Key()] = a.Severity
 		if c.firing[a.Key()] == nil {
-			m.resolved = append(m.resolved, a)
+			resolved := *a
+			resolved.Summary = c.resolutions[a.Key()].text
+			m.resolved = append(m.resolved, &resolved)
 		}
 	}
 

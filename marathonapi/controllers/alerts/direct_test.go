@@ -38,6 +38,19 @@ func TestMessagesFollowAlertmanagersTiming(t *testing.T) {
 	}
 }
 
+func TestResolvedMessageSaysWhatWasKnown(t *testing.T) {
+	r := newRig(t, Flags{})
+	a := restarting("/a", "#web")
+	r.set(a)
+	r.wantMessages(time.Minute, "1 firing")
+
+	r.set()
+	r.current.Resolutions = map[string]string{a.Key(): "2 were served."}
+	r.wait(evaluationInterval)
+	r.current.Resolutions = nil
+	r.wantMessages(groupInterval, "/a: resolved. 2 were served.")
+}
+
 func TestMessageFormats(t *testing.T) {
 	r := newRig(t, Flags{})
 	c := restarting("/shop/web", "#web", "mail:web@Example.com", "webhook:chat", "webhook:shop")

@@ -3,6 +3,7 @@ package alerts
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -73,6 +74,22 @@ func (c *Controller) evaluate(cfg *Config, conditions []types.AlertCondition, is
 	}
 
 	c.startAlerts(c.withoutRedundant(starting), now)
+}
+
+// resolution says what was known when an alert resolved.
+type resolution struct {
+	text string
+	at   core.Timestamp
+}
+
+// keepResolutions remembers the texts of the alerts that have just resolved, because their messages may be due only later.
+func (c *Controller) keepResolutions(texts map[string]string, now core.Timestamp) {
+	for key, text := range texts {
+		c.resolutions[key] = resolution{text, now}
+	}
+	maps.DeleteFunc(c.resolutions, func(key string, r resolution) bool {
+		return c.firing[key] != nil || c.hasElapsed(r.at, now, 2*groupInterval)
+	})
 }
 
 // coveredBy lists the alerts that make another alert of the same app redundant, because they report the same cause.

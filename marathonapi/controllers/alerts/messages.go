@@ -99,7 +99,7 @@ func (c *Controller) text(m *message, maxBytes int) string {
 		}
 		line := fmt.Sprintf("%s (%s): %s %s\n", subject, a.Severity, a.Summary, c.linkTo(a.Page()))
 		if m.changed <= n && n < m.changed+len(m.resolved) {
-			line = subject + ": resolved\n"
+			line = strings.TrimSuffix(subject+": resolved. "+a.Summary, ". ") + "\n"
 		}
 
 		if n > 0 && text.Len()+len(line) > maxBytes {

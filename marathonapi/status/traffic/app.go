@@ -32,6 +32,7 @@ type app struct {
 	series
 	usual     usual
 	version   version
+	calm      Calm
 	instances map[core.InstanceID]*instance
 
 	// degradationVersion is the configuration with which the degradation has begun, or 0.
@@ -131,7 +132,7 @@ func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.Ve
 		return
 	}
 
-	a.endObsoleteDegradation(view, spec, now)
+	a.endObsoleteDegradations(view, spec, now)
 	a.add(sample, now).unjudged += unjudged
 	a.usual.add(sample.withoutUnserved(), now)
 	a.countVersion(current, outdated, view.Release(spec.SpecID()) != nil, seen.since, now)
@@ -139,6 +140,11 @@ func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.Ve
 		a.version.ofGateways = a.version.ofGateways.plus(current)
 	}
 	a.judge(sample, seen, now)
+
+	a.calm.Served += countServed(sample.Requests)
+	if sample.Failed+unjudged > 0 || (a.degradation != nil && a.degradation.count(sample) > 0) {
+		a.calm = Calm{Since: now}
+	}
 }
 
 // followAvailability records whether an app has no available instance, and whether its owner has caused that.
@@ -188,34 +194,38 @@ func (a *app) isVersionFailing(now core.Timestamp) bool {
 	return failures.share(v.counts) >= a.usual.minShare(v.counts, now.Sub(v.firstAt))
 }
 
-// isDegradationObsolete reports whether the degradation of an app, which must exist, concerns something that is gone. Time alone never
-// makes it obsolete, because an app without visitors has not shown a recovery.
+// isDegradationObsolete reports whether the degradation of an app, which must exist, has ended without good responses.
 func (a *app) isDegradationObsolete(view *state.View, spec core.RunSpec, now core.Timestamp) bool {
 	t, info := a.degradation, spec.SpecVersionInfo()
-	if spec.InstanceCount() == 0 || info.RecreatedAt > t.firstAt {
+	isReplaced := info.RecreatedAt > t.firstAt || (t.isOutage && info.LastConfigChangeAt > t.firstAt)
+	if spec.InstanceCount() == 0 || isReplaced || t.hasExpired(now) || a.areOutliersGone(view) {
 		return true
 	}
 
-	// An outage needs no good requests to end, because the state shows whether instances are available again.
-	isQuiet := now.Sub(t.lastAt) > maxMemory
-	if t.isOutage {
-		return isQuiet || info.LastConfigChangeAt > t.firstAt
-	}
-
 	// A symptom that lasts long enough counts as the app's new behavior, unless requests fail or most of them hang.
-	isNewBehavior := t.symptom != Failing && t.lastAt.Sub(t.since) > maxShiftTime && (t.symptom != Hanging || t.shareAtLast <= majority)
-	if isNewBehavior || !isQuiet {
-		return isNewBehavior
-	}
-
-	isReplaced := info.LastConfigChangeAt > t.since && a.seenWith != info.LastConfigChangeAt && !runsEarlierVersion(view, spec)
-	return isReplaced || a.maintenanceAt > t.lastAt
+	return t.symptom != Failing && t.lastAt.Sub(t.since) > maxShiftTime && (t.symptom != Hanging || t.shareAtLast <= majority)
 }
 
-func (a *app) endObsoleteDegradation(view *state.View, spec core.RunSpec, now core.Timestamp) {
+// areOutliersGone reports whether an app has had outliers, and none of them runs any longer.
+func (a *app) areOutliersGone(view *state.View) (hasOutliers bool) {
+	for id, i := range a.instances {
+		if i.isOutlier && !i.isGone(view, id) {
+			return false
+		}
+		hasOutliers = hasOutliers || i.isOutlier
+	}
+	return hasOutliers
+}
+
+// endObsoleteDegradations ends the obsolete degradations of an app and of its outliers.
+func (a *app) endObsoleteDegradations(view *state.View, spec core.RunSpec, now core.Timestamp) {
 	if a.degradation != nil && a.isDegradationObsolete(view, spec, now) {
-		a.endDegradation(startOfPeriod(now))
-		a.ended = nil
+		a.degradation, a.ended, a.judgedFrom = nil, nil, startOfPeriod(now)
+	}
+	for id, i := range a.instances {
+		if i.isOutlier && (i.isGone(view, id) || i.degradation.hasExpired(now)) {
+			i.degradation, i.isOutlier, i.judgedFrom = nil, false, startOfPeriod(now)
+		}
 	}
 }
 

@@ -7,8 +7,8 @@ A source, such as a gateway, sends a sample of its counters every few seconds. E
 short periods for each app and each instance. It lives in the leader's memory. Only the degradations are stored, so that a new
 leader continues them (stored.go).
 
-A degradation is a time in which the requests of an app or an instance harm its users. It begins when one of these rules applies, and
-ends when good responses return, whichever symptoms it has had meanwhile (recovery.go):
+A degradation is a time in which the requests of an app or an instance harm its users. It ends when good responses return, when it
+has had no sign for five minutes, or when all instances that it names are gone (recovery.go). It begins when one of these rules applies:
 
   - More requests fail than is usual for the app, and one burst does not explain them (errors.go, usual.go).
   - The good requests suddenly give way to slow, unanswered or rejected ones (shifts.go).

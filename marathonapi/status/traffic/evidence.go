@@ -105,7 +105,7 @@ func (e *Evidence) add(view *state.View, source string, sample Sample, isGateway
 		if spec, exists := view.Spec(stored.Spec); !exists {
 			changes = append(changes, &core.Degradation{Spec: stored.Spec})
 		} else if a := e.admitApp(view, spec, now); a != nil {
-			a.endObsoleteDegradation(view, spec, now)
+			a.endObsoleteDegradations(view, spec, now)
 			specs[stored.Spec] = spec
 		}
 	}
@@ -129,7 +129,7 @@ func (e *Evidence) admitApp(view *state.View, spec core.RunSpec, now core.Timest
 		return nil
 	}
 
-	a := &app{series: series{periods: make([]period, 0, appPeriods)}}
+	a := &app{series: series{periods: make([]period, 0, appPeriods)}, calm: Calm{Since: now}}
 	a.inherit(view, spec, func(i core.InstanceID) *instance { return e.admitInstance(view, id, a, i, now) }, now)
 	e.apps[id] = a
 	return a
@@ -175,7 +175,7 @@ func (e *Evidence) admitInstance(view *state.View, id core.PathID, a *app, insta
 	return i
 }
 
-// sweep removes the evidence about the apps and instances that no longer exist, and about idle instances without a problem.
+// sweep removes the evidence about missing apps, and about missing or idle instances. It leaves outliers to endObsoleteDegradations.
 func (e *Evidence) sweep(view *state.View, now core.Timestamp) {
 	e.sweptAt = now
 	e.instances = 0
@@ -188,7 +188,7 @@ func (e *Evidence) sweep(view *state.View, now core.Timestamp) {
 
 		maps.DeleteFunc(a.instances, func(instanceID core.InstanceID, i *instance) bool {
 			_, exists := view.Instance(instanceID)
-			return !exists || (!i.isOutlier && len(i.from(now.Add(-maxPeriodAge))) == 0)
+			return !i.isOutlier && (!exists || len(i.from(now.Add(-maxPeriodAge))) == 0)
 		})
 		e.instances += len(a.instances)
 	}

@@ -1,6 +1,6 @@
 package traffic
 
-// This file follows a degradation until good responses return. Neither time nor a change of the symptom ends it.
+// This file follows a degradation until good responses return. A change of the symptom does not end it.
 
 import (
 	"slices"
@@ -118,6 +118,11 @@ func (s *series) findRecovery(u *usual, now core.Timestamp) core.Timestamp {
 		}
 	}
 	return 0
+}
+
+// hasExpired reports whether the degradation has had no sign for too long. A new leader waits for that time again.
+func (t *degradation) hasExpired(now core.Timestamp) bool {
+	return now.Sub(max(t.lastAt, t.countedFrom)) > maxMemory
 }
 
 // isRuledOutBy reports whether the requests of the given time have too few affected ones to be a part of the degradation by chance.

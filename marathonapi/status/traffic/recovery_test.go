@@ -46,7 +46,7 @@ func (r *rig) requireLasting(t *testing.T, s *site, length time.Duration, l load
 	}
 }
 
-func TestOnlyGoodResponsesEndADegradation(t *testing.T) {
+func TestDegradationOutlastsFailoversAndSymptoms(t *testing.T) {
 	for first, firstLoad := range harms {
 		for second, secondLoad := range harms {
 			t.Run(symptomNames[first]+"-"+symptomNames[second], func(t *testing.T) {
@@ -55,7 +55,7 @@ func TestOnlyGoodResponsesEndADegradation(t *testing.T) {
 
 				r.requireLasting(t, s, 2*time.Minute, secondLoad, since)
 				r.failOver()
-				r.requireLasting(t, s, 20*time.Minute, load{}, since)
+				r.requireLasting(t, s, 4*time.Minute, load{}, since)
 				r.requireLasting(t, s, 2*time.Minute, firstLoad, since)
 				if d := r.verdict(s).Degradation; d.Symptom != first || d.IsSevere != (first == Failing || first == Hanging) {
 					t.Errorf("Degradation = %+v, want the first symptom, which is severe only without a response of the app", d)
@@ -78,22 +78,42 @@ func TestLastingDegradationCausesFewWrites(t *testing.T) {
 	}
 }
 
-func TestDegradationWithoutVisitorsEndsWithItsInstances(t *testing.T) {
-	for name, change := range map[string]func(*rig, *site){
-		"release": (*rig).release,
-		"suspension": func(r *rig, s *site) {
-			s.app.Instances = 0
-			r.step()
-			s.app.Instances = 2
-		},
+func TestDegradationWithoutVisitorsEnds(t *testing.T) {
+	for name, c := range map[string]struct {
+		isOutlier bool
+		change    func(*rig, *site)
+		lasts     time.Duration
+	}{
+		"no change":               {false, func(*rig, *site) {}, maxMemory},
+		"no change of an outlier": {true, func(*rig, *site) {}, maxMemory},
+		"a release":               {false, (*rig).release, maxMemory},
+		"a late failover":         {false, func(r *rig, _ *site) { r.run(3 * time.Minute); r.failOver() }, maxMemory},
+		"a kill of the outlier":   {true, func(r *rig, s *site) { r.replace(s, 0); r.evidence.sweptAt = 0 }, 0},
+		"a kill of a peer":        {true, func(r *rig, s *site) { r.replace(s, 1) }, maxMemory},
+		"a suspension":            {false, func(r *rig, s *site) { s.app.Instances = 0; r.step(); s.app.Instances = 2 }, 0},
 	} {
-		r, s := newHarmedRig(t, harms[Failing])
-		r.play(s, time.Minute, load{})
-		r.failOver()
-		change(r, s)
-		r.run(maxMemory + time.Minute)
-		if d, stored := r.verdict(s).Degradation, r.currentView().Degradation(s.app.ID); d != nil || stored != nil {
-			t.Errorf("after a %s, Degradation = %+v, and %+v is stored", name, d, stored)
+		r := newRig(1)
+		s := r.addSite(2, nil)
+		r.play(s, 4*time.Minute, load{perSecond: 2})
+		s.loadAt = func(instance int, _ time.Duration) load {
+			if c.isOutlier && instance > 0 {
+				return load{perSecond: 2}
+			}
+			return harms[Failing]
+		}
+		r.run(3 * time.Minute)
+		r.play(s, sampleInterval, load{})
+
+		c.change(r, s)
+		from := r.now
+		hasEnded := r.runUntil(2*maxMemory, func() bool {
+			if d := r.verdict(s).Degradation; r.isAlerting(d) {
+				t.Fatalf("after %s, three minutes of errors raise an alert: %+v", name, d)
+			}
+			return r.verdict(s).Degradation == nil && r.currentView().Degradation(s.app.ID) == nil
+		})
+		if lasted := r.now.Sub(from); !hasEnded || (lasted-c.lasts).Abs() > maxSampleDelay {
+			t.Errorf("after %s, the degradation lasts for %v, want %v", name, lasted, c.lasts)
 		}
 	}
 }
@@ -165,8 +185,13 @@ func TestRecurringOutagesAlert(t *testing.T) {
 	}
 
 	playOutage()
+	if d := r.verdict(s).Degradation; d == nil || r.isAlerting(d) {
+		t.Errorf("Degradation = %+v after two outages within four minutes, want one without an alert", d)
+	}
+
+	playOutage()
 	if d := r.verdict(s).Degradation; !r.isAlerting(d) || d.Affects(s.instances[0].ID) {
-		t.Errorf("Degradation = %+v after two outages, want an alert that spares the instance", d)
+		t.Errorf("Degradation = %+v after three outages, want an alert that spares the instance", d)
 	}
 }
 

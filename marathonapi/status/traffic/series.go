@@ -23,9 +23,8 @@ const (
 	maxDegradationShare = 0.85
 	// maxRecoveryTime limits how long a degradation that comes in waves must stay away. The periods of a busy app cover that time.
 	maxRecoveryTime = 3 * time.Minute
-	// maxMemory is how long the last sign of a degradation counts after its instances have been replaced, if too few requests follow to
-	// judge the new ones. A quiet site has long gaps between its requests.
-	maxMemory = 15 * time.Minute
+	// maxMemory is how long the last sign of a degradation counts, if too few requests follow to show a recovery.
+	maxMemory = 5 * time.Minute
 )
 
 // period holds the requests that were reported from its start until the start of the next period.

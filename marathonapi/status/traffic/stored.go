@@ -83,8 +83,6 @@ func (a *app) inherit(view *state.View, spec core.RunSpec, admit func(core.Insta
 		}
 
 		if s.Instance == "" {
-			// The time of the latest sign is unknown, so a new configuration gets its full time to show the degradation.
-			t.lastAt = max(t.lastAt, spec.SpecVersionInfo().LastConfigChangeAt)
 			a.degradation = t
 		} else if i := admit(s.Instance); i != nil {
 			i.degradation, i.isOutlier = t, true

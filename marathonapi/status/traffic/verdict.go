@@ -18,17 +18,24 @@ const (
 
 	// A degradation is confirmed by minConfirmingRequests affected requests, the last of which came minConfirmingTime after the first.
 	minConfirmingRequests = 4
-	minConfirmingTime     = 2 * time.Minute
+	minConfirmingTime     = 4 * time.Minute
 )
 
 // Verdict says whether an app or pod serves its requests. The zero value means that no requests are known.
 type Verdict struct {
 	Summary     types.RequestSummary
 	Degradation *Degradation // nil unless the requests show that users are harmed
+	Calm        Calm
 	// IsInMaintenance is set if the app responds with a maintenance page.
 	IsInMaintenance bool
 	// IsOmitted is set if the app may have requests that did not fit into the evidence.
 	IsOmitted bool
+}
+
+// Calm describes the requests since the last one that has failed or has shown the symptom of a degradation.
+type Calm struct {
+	Since  core.Timestamp // not before the evidence about the app began
+	Served uint64
 }
 
 // Degradation describes the requests that harm the users of an app or pod.
@@ -109,7 +116,7 @@ func (e *Evidence) Verdict(view *state.View, spec core.RunSpec, now core.Timesta
 	}
 
 	// The visitors of a suspended app get errors, but its owner knows that.
-	verdict := Verdict{Summary: a.summarize(now)}
+	verdict := Verdict{Summary: a.summarize(now), Calm: a.calm}
 	if spec.InstanceCount() == 0 {
 		return verdict
 	}
@@ -156,7 +163,7 @@ func (a *app) describeDegradation(view *state.View, spec core.RunSpec, now core.
 
 // describeSymptoms is like describeDegradation, but dates the result by its current evidence.
 func (a *app) describeSymptoms(view *state.View, spec core.RunSpec, now core.Timestamp) *Degradation {
-	outliers := a.listOutliers(view)
+	outliers := a.listOutliers(view, now)
 	if !a.hasCurrentDegradation(view, spec, now) {
 		if len(outliers) == 0 {
 			return nil
@@ -291,18 +298,14 @@ func runsEarlierVersion(view *state.View, spec core.RunSpec) bool {
 	return false
 }
 
-// listOutliers returns the value of Degradation.Outliers. It omits the instances that no longer run the task that had the degradation.
-func (a *app) listOutliers(view *state.View) (outliers []Outlier) {
+// listOutliers returns the value of Degradation.Outliers. It omits those whose degradation is obsolete.
+func (a *app) listOutliers(view *state.View, now core.Timestamp) (outliers []Outlier) {
 	for id, i := range a.instances {
-		if !i.isOutlier {
+		if !i.isOutlier || i.isGone(view, id) || i.degradation.hasExpired(now) {
 			continue
 		}
 
-		stored, exists := view.Instance(id)
-		if !exists || stored.Condition != core.Running || stored.Goal != core.GoalRunning || stored.ActiveSince > i.degradation.lastAt {
-			continue
-		}
-
+		stored, _ := view.Instance(id)
 		outliers = append(outliers, Outlier{
 			Instance:    stored,
 			Symptom:     i.degradation.symptom,
@@ -319,6 +322,12 @@ func (a *app) listOutliers(view *state.View) (outliers []Outlier) {
 		return cmp.Or(cmp.Compare(a.Since, b.Since), cmp.Compare(a.Instance.ID, b.Instance.ID))
 	})
 	return outliers
+}
+
+// isGone reports whether a degraded instance no longer runs the task that had the degradation.
+func (i *instance) isGone(view *state.View, id core.InstanceID) bool {
+	stored, exists := view.Instance(id)
+	return !exists || stored.Condition != core.Running || stored.Goal != core.GoalRunning || stored.ActiveSince > i.degradation.lastAt
 }
 
 func indexOutliers(outliers []Outlier) map[core.InstanceID]*Outlier {
