@@ -345,7 +345,7 @@ func (p *play) judgeFirstCommand(results []result) {
 // judgeLastCommand runs a waiting command at the end of each row in which the app can still change.
 func (p *play) judgeLastCommand() {
 	switch {
-	case p.IsHarmless() && p.Command == "":
+	case p.IsHarmless() && (p.Command == "" || p.failsRequests()):
 		p.judgeFirstCommand(p.runCommand("restart APP --yes"))
 	case p.failsRequests() && p.Cause != Release:
 		for _, r := range p.runCommand("scale APP +1 --yes") {

@@ -363,7 +363,8 @@ var Table = []Row{
 	},
 	{
 		Name:  "maintenance-page",
-		Story: "The team switches on a maintenance page, which has the status 503 and a Retry-After header.",
+		Story: "The team deploys a maintenance page, which has the status 503 and a Retry-After header.",
+		Shop:  Shop{IsNew: true}, Command: "deploy -",
 		Fault: Behavior{FailPercent: 100, Status: http.StatusServiceUnavailable, RetryAfter: 10 * minute}, OnBinary: true,
 	},
 	{

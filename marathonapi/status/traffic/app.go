@@ -46,6 +46,7 @@ type app struct {
 	plannedAt         core.Timestamp // when a deployment or a suspension last explained that
 	hasInstanceCounts bool           // a source has reported the requests of single instances
 	maintenanceAt     core.Timestamp // when a sample last consisted mostly of maintenance pages; 0 after another sample
+	sheddingAt        core.Timestamp // when such pages last counted as errors
 }
 
 // version holds the requests of the current configuration of an app.
@@ -80,7 +81,7 @@ func (a *app) followConfiguration(spec core.RunSpec) {
 		previous = a.version.previous
 	}
 
-	a.version = version{changedAt: changedAt, previous: previous, isSticky: routing.IsSticky(spec)}
+	a.version = version{changedAt: changedAt, previous: previous, outdatedPages: a.version.pages, isSticky: routing.IsSticky(spec)}
 	if len(a.periods) > 0 {
 		a.version.earlierSeenAt = a.latest().reportedAt
 	}

@@ -20,7 +20,7 @@ func (r *rig) playInstances(s *site, length time.Duration, trafficOf func(instan
 			v.Add(types.VersionTraffic{Requests: own.Requests, Maintenance: own.Maintenance})
 			v.Instances = append(v.Instances, own)
 		}
-		r.evidence.Add(r.currentView(), "a", Sample{s.app.ID: {v}}, r.now)
+		r.store(r.evidence.Add(r.currentView(), "a", Sample{s.app.ID: {v}}, r.now))
 	}
 }
 
@@ -73,6 +73,7 @@ func TestInstanceThatStaysInMaintenanceIsNamed(t *testing.T) {
 	s := r.addSite(3, nil)
 	r.playInstances(s, 3*time.Minute, func(int) types.InstanceTraffic { return allServed })
 
+	r.release(s)
 	r.playInstances(s, 3*time.Minute, func(int) types.InstanceTraffic { return page })
 	if verdict := r.verdict(s); verdict.Degradation != nil || !verdict.IsInMaintenance {
 		t.Fatalf("verdict = %+v while all instances are in maintenance", verdict)
@@ -91,6 +92,24 @@ func TestInstanceThatStaysInMaintenanceIsNamed(t *testing.T) {
 	r.playInstances(s, time.Minute, func(int) types.InstanceTraffic { return allServed })
 	if degradation := r.verdict(s).Degradation; degradation != nil {
 		t.Errorf("degradation = %+v after the maintenance", degradation)
+	}
+}
+
+func TestCircuitBreakerIsNoMaintenance(t *testing.T) {
+	page := allFailed
+	page.Maintenance = page.Requests.Failed
+
+	r := newRig(1)
+	s := r.addSite(2, nil)
+	r.playInstances(s, 3*time.Minute, func(int) types.InstanceTraffic { return allServed })
+
+	// The steps are no change, a release, a failover and another release.
+	for n, change := range []func(){func() {}, func() { r.release(s) }, r.failOver, func() { r.release(s) }} {
+		change()
+		r.playInstances(s, 6*time.Minute, func(int) types.InstanceTraffic { return page })
+		if verdict := r.verdict(s); verdict.IsInMaintenance || !r.isAlerting(verdict.Degradation) {
+			t.Fatalf("after step %d, verdict = %+v, want an alert", n, verdict)
+		}
 	}
 }
 
@@ -154,7 +173,7 @@ func TestSwitchesToAndFromMaintenanceAreHarmless(t *testing.T) {
 		}
 
 		play(3*time.Minute, allServed, allServed)
-		play(10*time.Second, page, allServed)
+		r.release(s)
 		play(length, page, page)
 		play(10*time.Second, allServed, page)
 		play(time.Minute, allServed, allServed)

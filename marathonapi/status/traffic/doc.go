@@ -14,7 +14,7 @@ has had no sign for five minutes, or when all instances that it names are gone (
   - The good requests suddenly give way to slow, unanswered or rejected ones (shifts.go).
   - An instance fails more requests than its peers, or is much slower (peers.go).
 
-A maintenance page is not an error, but load shedding is (maintenance.go).
+A maintenance page is not an error if it began with a change of the app (maintenance.go).
 
 The rules weigh the number of requests, so they need no configuration for quiet or busy sites. TestHealthyAppsRaiseNoAlert measures
 how often they are wrong.

@@ -1,58 +1,45 @@
 package traffic
 
-// This file distinguishes a maintenance page from load shedding. Both have the status 503 and a long Retry-After, but a version in
-// maintenance responds to all its requests in that way.
+// This file distinguishes a maintenance page from load shedding and circuit breakers. All have the status 503 and a long Retry-After,
+// but a maintenance begins with a change of the app, whose new configuration then responds to all its requests in that way.
 
 import (
 	"slices"
-	"time"
 
 	"stadion/core"
 	"stadion/marathonapi/types"
 )
 
-const (
-	// pagesPerBypass allows for a few requests that bypass a maintenance page, such as those of a monitor.
-	pagesPerBypass = 10
-	// maxSheddingPause is the longest time between two signs of the same load shedding.
-	maxSheddingPause = 5 * time.Minute
-)
+// pagesPerBypass allows for a few requests that bypass a maintenance page, such as those of a monitor.
+const pagesPerBypass = 10
 
-// maintenancePages tracks whether the maintenance pages of a configuration alternate with good responses.
+// maintenancePages tracks whether the pages of a configuration are a maintenance.
 type maintenancePages struct {
-	served              uint64         // the good responses since the last sample with pages
-	unmixed             uint64         // the pages since mixedAt
-	mixedSince, mixedAt core.Timestamp // the first and the latest sample of the alternation
+	surplus     uint64         // the good responses that no bypass explains, times pagesPerBypass
+	plannedAt   core.Timestamp // the latest sample with pages but without a high surplus, or 0
+	isUnplanned bool           // the configuration has served, or its pages have continued a problem
 }
 
-// add records the responses in a sample, and reports whether its pages are load shedding. While the app is degraded, any mix is,
-// because a new version or a new leader would otherwise mistake the first pages for a recovery.
-func (m *maintenancePages) add(pages, served uint64, isDegraded bool, now core.Timestamp) (isShedding bool) {
-	m.served += served
-	if pages == 0 {
-		return false
-	}
+// add records the responses in a sample, and reports whether its pages are errors.
+func (m *maintenancePages) add(pages, served uint64, continuesProblem bool, now core.Timestamp) bool {
+	m.surplus += pagesPerBypass * served
+	m.surplus = min(m.surplus-min(m.surplus, pages), 2*pagesPerBypass*provingRequests)
+	hasServed := m.surplus >= pagesPerBypass*provingRequests
 
-	isMixed := pagesPerBypass*m.served >= pages
-	m.served = 0
-	if !isMixed {
-		// A sample of a quiet site has few requests, so a lasting alternation continues through a few pages in a row.
-		m.unmixed += pages
-		return m.unmixed < pagesPerBypass && m.mixedAt.Sub(m.mixedSince) > 2*maxSampleDelay && now.Sub(m.mixedAt) <= maxSheddingPause
+	switch {
+	case pages > 0 && m.plannedAt == 0 && continuesProblem:
+		m.isUnplanned = true
+	case hasServed: // The reports mix both kinds of responses while a maintenance ends.
+		m.isUnplanned = m.isUnplanned || now.Sub(m.plannedAt) > maxSampleDelay
+	case pages > 0:
+		m.plannedAt = now
 	}
-
-	if now.Sub(m.mixedAt) > maxSheddingPause {
-		m.mixedSince = now
-	}
-	m.mixedAt, m.unmixed = now, 0
-
-	// The reports also mix both kinds of responses while a maintenance begins or ends.
-	return isDegraded || now.Sub(m.mixedSince) > maxSampleDelay
+	return m.isUnplanned && pages > 0
 }
 
 // countSheddingAsErrors returns the traffic of a sample, in which only the intended maintenance pages are still marked as such.
 func (a *app) countSheddingAsErrors(spec core.RunSpec, versions []types.VersionTraffic, now core.Timestamp) []types.VersionTraffic {
-	v, isDegraded := &a.version, a.degradation != nil
+	v := &a.version
 	isCurrent := func(t types.VersionTraffic) bool { return spec.SpecVersionInfo().IsUpToDate(t.Version) }
 
 	// The configurations are judged separately, because a release can switch the page on or off.
@@ -65,30 +52,25 @@ func (a *app) countSheddingAsErrors(spec core.RunSpec, versions []types.VersionT
 		}
 	}
 
-	isCurrentShedding := v.pages.add(current.Maintenance, countServed(current.Requests), isDegraded, now)
-	isOutdatedShedding := v.outdatedPages.add(outdated.Maintenance, countServed(outdated.Requests), isDegraded, now)
+	// Neither a restart nor a failover turns the pages of a circuit breaker into a maintenance.
+	continuesProblem := now.Sub(a.sheddingAt) < maxMemory || (a.degradation != nil && v.changedAt < a.degradation.countedFrom)
+	isCurrentShedding := v.pages.add(current.Maintenance, countServed(current.Requests), continuesProblem, now)
+	isOutdatedShedding := v.outdatedPages.add(outdated.Maintenance, countServed(outdated.Requests), continuesProblem, now)
 	if !isCurrentShedding && !isOutdatedShedding {
 		return versions
 	}
 
-	// The sample belongs to the caller of Evidence.Add.
-	versions = slices.Clone(versions)
+	a.sheddingAt = now
+	versions = slices.Clone(versions) // The sample belongs to the caller of Evidence.Add.
 	for n, t := range versions {
 		if (isCurrent(t) && isCurrentShedding) || (!isCurrent(t) && isOutdatedShedding) {
-			versions[n] = withoutMaintenance(t)
+			versions[n].Maintenance, versions[n].Instances = 0, slices.Clone(t.Instances)
+			for k := range t.Instances {
+				versions[n].Instances[k].Maintenance = 0
+			}
 		}
 	}
 	return versions
 }
 
 func countServed(r core.Requests) uint64 { return r.Succeeded - min(r.Rejected, r.Succeeded) }
-
-// withoutMaintenance returns a copy of the traffic in which the maintenance pages are plain errors.
-func withoutMaintenance(t types.VersionTraffic) types.VersionTraffic {
-	t.Maintenance = 0
-	t.Instances = slices.Clone(t.Instances)
-	for n := range t.Instances {
-		t.Instances[n].Maintenance = 0
-	}
-	return t
-}
