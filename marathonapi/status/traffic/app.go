@@ -184,15 +184,8 @@ func (a *app) countVersion(current, outdated Counts, isReleasing bool, observedS
 
 	v.counts = v.counts.plus(current)
 	v.outdated = v.outdated.plus(outdated)
-	if v.counts.Succeeded >= provingRequests && !a.isVersionFailing(now) {
-		v.hasServed = true
-	}
-}
-
-// isVersionFailing reports whether the current configuration has failed too many of all its requests.
-func (a *app) isVersionFailing(now core.Timestamp) bool {
-	v := &a.version
-	return failures.share(v.counts) >= a.usual.minShare(v.counts, now.Sub(v.firstAt))
+	isFailing := failures.share(v.counts) >= a.usual.minShare(v.counts, now.Sub(v.firstAt))
+	v.hasServed = v.hasServed || (v.counts.Succeeded >= provingRequests && !isFailing)
 }
 
 // isDegradationObsolete reports whether the degradation of an app, which must exist, has ended without good responses.

@@ -75,9 +75,7 @@ func withoutWorstBurst(periods []period) Counts {
 		worst = worst.orLater(burst{min(p.burst.sent, uint32(sum.Sent)), min(p.burst.failed, uint32(sum.Failed))})
 	}
 
-	var inBurst Counts
-	inBurst.Sent, inBurst.Failed = uint64(worst.sent), uint64(worst.failed)
-	return sum.minus(inBurst)
+	return sum.minus(Counts{Requests: core.Requests{Sent: uint64(worst.sent), Responses: core.Responses{Failed: uint64(worst.failed)}}})
 }
 
 // burst counts the requests of burstPeriods consecutive periods.

@@ -190,12 +190,8 @@ func (i *instance) differsFromPeers() bool {
 	arePeersNew := !i.isOutlier && t.lastAt.Sub(i.peers.seenAt) < minSlowTime
 
 	if t.symptom == Slow {
-		if arePeersNew {
-			return false
-		}
-
-		lower := measure{symptom: Slow, bound: t.bound - 1}
-		return lower.evidenceBelow(peers, majority) >= evidence && own.MeanLatencyMs() >= peerLatencyFactor*peers.MeanLatencyMs()
+		arePeersQuick := measure{symptom: Slow, bound: t.bound - 1}.evidenceBelow(peers, majority) >= evidence
+		return !arePeersNew && arePeersQuick && own.MeanLatencyMs() >= peerLatencyFactor*peers.MeanLatencyMs()
 	}
 
 	if t.symptom == Rejecting {

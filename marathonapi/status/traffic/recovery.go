@@ -22,8 +22,7 @@ func (s *series) followDegradation(sample Counts, u *usual, symptoms []measure, 
 	// The errors can turn out to be usual after all. The counts of an inherited degradation may not have reached its next wave yet.
 	mayBeUsual := t.symptom == Failing && (!t.isInherited || u.share > 0)
 	if mayBeUsual && t.share(t.counts) <= u.toleratedShare(t.counts, now.Sub(t.countedFrom)) {
-		s.endDegradation(startOfPeriod(now))
-		s.ended = nil
+		s.degradation, s.ended, s.judgedFrom = nil, nil, startOfPeriod(now)
 		return
 	}
 
@@ -40,7 +39,7 @@ func (s *series) followDegradation(sample Counts, u *usual, symptoms []measure, 
 	s.followSymptom(u, symptoms, now)
 	s.measurePauses(u, now)
 	if at := s.findRecovery(u, now); at != 0 {
-		s.endDegradation(at)
+		s.degradation, s.ended, s.judgedFrom = nil, t, at
 	}
 }
 

@@ -180,11 +180,6 @@ func (s *series) startDegradation(m measure, periods []period, now core.Timestam
 	}
 }
 
-func (s *series) endDegradation(at core.Timestamp) {
-	s.degradation, s.ended = nil, s.degradation
-	s.judgedFrom = at
-}
-
 // resumeDegradation continues the last degradation if the given periods are its next wave, and reports whether they are. Waves that are
 // judged one by one would never last long enough for an alert. A change of the configuration separates two degradations, and so does
 // a change of the symptom after an outage.

@@ -150,12 +150,17 @@ func (a *app) summarize(now core.Timestamp) (summary types.RequestSummary) {
 // describeDegradation returns the value of Verdict.Degradation.
 func (a *app) describeDegradation(view *state.View, spec core.RunSpec, now core.Timestamp) *Degradation {
 	d := a.describeSymptoms(view, spec, now)
-	if d == nil || a.since == 0 {
-		return d
+	if d == nil {
+		return nil
+	}
+
+	d.outlierByID = make(map[core.InstanceID]*Outlier, len(d.Outliers))
+	for n := range d.Outliers {
+		d.outlierByID[d.Outliers[n].Instance.ID] = &d.Outliers[n]
 	}
 
 	// A problem keeps the beginning with which it was first reported. Only a version that brings its own problem has another one.
-	if !d.HasBegunWithVersion || a.since > a.degradationVersion {
+	if a.since != 0 && (!d.HasBegunWithVersion || a.since > a.degradationVersion) {
 		d.Earliest, d.Since = a.earliest, a.since
 	}
 	return d
@@ -169,15 +174,13 @@ func (a *app) describeSymptoms(view *state.View, spec core.RunSpec, now core.Tim
 			return nil
 		}
 
-		isConfirmed := slices.ContainsFunc(outliers, func(o Outlier) bool { return o.isConfirmed })
 		first := &outliers[0]
 		return &Degradation{
 			Symptom:     first.Symptom,
 			Earliest:    first.earliest,
 			Since:       first.Since,
 			Outliers:    outliers,
-			IsConfirmed: isConfirmed,
-			outlierByID: indexOutliers(outliers),
+			IsConfirmed: slices.ContainsFunc(outliers, func(o Outlier) bool { return o.isConfirmed }),
 		}
 	}
 
@@ -197,7 +200,6 @@ func (a *app) describeSymptoms(view *state.View, spec core.RunSpec, now core.Tim
 		IsEasing:            t.shareAtLast > majority && len(latest) > 0 && a.latest().Sent > 0 && !t.isMajority(a.latest().Counts),
 		HasBegunWithVersion: a.degradationVersion == spec.SpecVersionInfo().LastConfigChangeAt,
 		IsSeenByGateways:    t.count(a.version.ofGateways) > 0 && t.share(a.version.ofGateways) >= t.share(a.version.counts)/2,
-		outlierByID:         indexOutliers(outliers),
 		affected:            a.findAffectedInstances(view, spec),
 	}
 
@@ -328,14 +330,6 @@ func (a *app) listOutliers(view *state.View, now core.Timestamp) (outliers []Out
 func (i *instance) isGone(view *state.View, id core.InstanceID) bool {
 	stored, exists := view.Instance(id)
 	return !exists || stored.Condition != core.Running || stored.Goal != core.GoalRunning || stored.ActiveSince > i.degradation.lastAt
-}
-
-func indexOutliers(outliers []Outlier) map[core.InstanceID]*Outlier {
-	byID := make(map[core.InstanceID]*Outlier, len(outliers))
-	for n := range outliers {
-		byID[outliers[n].Instance.ID] = &outliers[n]
-	}
-	return byID
 }
 
 // isSevere reports whether most of the latest requests are affected, and not only by chance. A quiet site has very few of them.
