@@ -137,3 +137,32 @@ func TestAlertOutlastsAFailoverUntilRequestsShowARecovery(t *testing.T) {
 func TestReportWithAnAbsurdRateIsRejected(t *testing.T) {
 	newRig(t, Config{}, nil).must(422, "POST", types.GatewaysPath, `{"id":"edge","traffic":{"/web":[{"requestsPerSecond":1e308}]}}`).expectText(t, "/traffic")
 }
+
+func TestSlowRejectedAndBlockedRequestsHaveFigures(t *testing.T) {
+	const id = "/group-0/app-0"
+	st := populatedState(1, 1)
+	st.PutGateway(&core.Gateway{ID: "edge"})
+	spec, _ := st.Spec(id)
+	app := *spec.(*core.App)
+	app.Labels = map[string]string{core.LabelRateLimit: "1"}
+	st.PutSpec(&app)
+	s, loop := staticServer(st)
+
+	versions := trafficOf(start, 100, 0, 1)
+	versions[0].Requests.Rejected, versions[0].Slow = 20, types.SlowRequests{40, 40, 40}
+	blocked := trafficOf(0, 300, 0, 1)
+	blocked[0].Requests.Rejected = 300
+	s.traffic.Add(&loop.snap.View, "edge", traffic.Sample{id: versions}, core.NewTimestamp(s.now()))
+	s.traffic.Add(&loop.snap.View, "edge", traffic.Sample{id: blocked}, core.NewTimestamp(s.now()))
+
+	for _, c := range []struct{ path, want string }{
+		{"/ui/apps/group-0", "0% errors, 40% slow, 20% rejected, 75% blocked"},
+		{"/v2/status/apps" + id, `"status":"Running"`},
+		{"/v2/apps" + id + "/explain", "40% of the recent requests took more than a second."},
+		{"/v2/apps" + id + "/explain", "Requests beyond its label STADION_RATE_LIMIT get 429."},
+	} {
+		if body := get(s, "GET", c.path).Body.String(); !strings.Contains(body, c.want) {
+			t.Errorf("GET %s lacks %q:\n%s", c.path, c.want, body)
+		}
+	}
+}

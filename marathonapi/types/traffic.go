@@ -2,6 +2,7 @@ package types
 
 import (
 	"math"
+	"strings"
 	"time"
 
 	"stadion/core"
@@ -80,6 +81,12 @@ type RequestSummary struct {
 	PerSecond float64 `json:"perSecond"`
 	// Unanswered counts the requests whose clients have left without a response. They are not among the failed ones.
 	Unanswered uint64 `json:"unanswered,omitempty"`
+	// Slow counts the requests whose clients have waited for more than a second, including the clients that have left.
+	Slow uint64 `json:"slow,omitempty"`
+	// Rejected counts the app's responses with a 4xx status, and its redirect loops.
+	Rejected uint64 `json:"rejected,omitempty"`
+	// Blocked counts the requests that a gateway has rejected itself, as with a rate limit. They are not among Requests.
+	Blocked uint64 `json:"blocked,omitempty"`
 }
 
 // Plus returns the sum of s and other.
@@ -89,6 +96,9 @@ func (s RequestSummary) Plus(other RequestSummary) RequestSummary {
 		Failed:     s.Failed + other.Failed,
 		PerSecond:  s.PerSecond + other.PerSecond,
 		Unanswered: s.Unanswered + other.Unanswered,
+		Slow:       s.Slow + other.Slow,
+		Rejected:   s.Rejected + other.Rejected,
+		Blocked:    s.Blocked + other.Blocked,
 	}
 }
 
@@ -120,12 +130,46 @@ func (s RequestSummary) DescribeUnanswered() string {
 	return format.Share(s.Unanswered, s.Requests)
 }
 
-// DescribeFailures is like DescribeErrors, but adds the requests without a response, as in "0%, 40% unanswered".
-func (s RequestSummary) DescribeFailures() string {
-	if share := s.DescribeUnanswered(); share != "" {
-		return s.DescribeErrors() + ", " + share + " unanswered"
+// RequestFigure is the share of the requests that are slow, rejected or blocked. It implies no verdict.
+type RequestFigure struct {
+	Share  string // such as "40%"
+	Name   string // one word for lists
+	Clause string // completes "40% of the recent requests"
+}
+
+// String returns a sentence such as "40% of the recent requests took more than a second.".
+func (f RequestFigure) String() string { return f.Share + " of the recent requests " + f.Clause + "." }
+
+// Figures returns the shares of the slow, rejected and blocked requests that reach 10%. Most sites always have a few of them.
+func (s RequestSummary) Figures() (figures []RequestFigure) {
+	isNotable := func(part, all uint64) bool { return part > 0 && 10*part >= all }
+
+	// Requests without a response are usually slow too, and have their own figure.
+	if isNotable(s.Slow-min(s.Slow, s.Unanswered), s.Requests) {
+		figures = append(figures, RequestFigure{format.Share(s.Slow, s.Requests), "slow", "took more than a second"})
 	}
-	return s.DescribeErrors()
+	if isNotable(s.Rejected, s.Requests) {
+		figures = append(figures, RequestFigure{format.Share(s.Rejected, s.Requests), "rejected", "got a 4xx status or a redirect loop"})
+	}
+	if all := s.Requests + s.Blocked; isNotable(s.Blocked, all) {
+		figures = append(figures, RequestFigure{format.Share(s.Blocked, all), FigureBlocked, "were blocked by a gateway with a 4xx status"})
+	}
+	return figures
+}
+
+// FigureBlocked is the name of the figure for RequestSummary.Blocked.
+const FigureBlocked = "blocked"
+
+// DescribeFailures is like DescribeErrors, but adds the requests without a response and the figures, as in "0%, 40% unanswered".
+func (s RequestSummary) DescribeFailures() string {
+	parts := []string{s.DescribeErrors()}
+	if share := s.DescribeUnanswered(); share != "" {
+		parts = append(parts, share+" unanswered")
+	}
+	for _, f := range s.Figures() {
+		parts = append(parts, f.Share+" "+f.Name)
+	}
+	return strings.Join(parts, ", ")
 }
 
 // RequestDegradation says that the requests of an app or pod show that its users are harmed.

@@ -190,6 +190,10 @@ func (x *exchange) finish() {
 		x.proxy.unrouted.record(result)
 	case x.departure.isAbandoned:
 		x.backend.abandoned.Add(-1)
+	case x.member == nil && x.lastTried == nil && x.status/100 == 4 && x.status != statusClientClosed:
+		// The app's status shows how many clients its restrictions turn away.
+		result.outcome = outcomeRejected
+		x.backend.record(nil, result)
 	case x.member == nil:
 		// If every target has refused, the error belongs to the last one, because an app's status reflects only the errors of its version.
 		x.backend.record(x.lastTried, result)

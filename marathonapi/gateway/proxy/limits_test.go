@@ -29,6 +29,7 @@ func TestRateLimitAppliesToEachClient(t *testing.T) {
 		status := f.get("web", "/", "X-Forwarded-For: "+c.forwardedFor).StatusCode
 		expect(t, fmt.Sprintf("status of request %d", i), status, c.want)
 	}
+	eventually(t, "the rejections are counted", func() bool { return f.Stats().Backends[0].Local.Rejections == 2 })
 }
 
 // T-23.

@@ -103,7 +103,8 @@ type Counts struct {
 	ByClass [6]uint64
 	// Errors counts server errors in HTTP and gRPC, responses that the app cut short, and connections that reached no target.
 	Errors uint64
-	// Successes omits the errors, and the requests that were rejected by the proxy or abandoned before their response was complete.
+	// Successes omits the errors, and the requests that were abandoned before their response was complete. The proxy's own 4xx responses
+	// count only in BackendStats.Local.
 	Successes uint64
 	// Rejections counts the successes with a status from 400 to 499, and the redirects to the same URL.
 	Rejections uint64

@@ -12,6 +12,7 @@ import (
 	"stadion/core/format"
 	"stadion/deployments"
 	"stadion/marathonapi/status/traffic"
+	"stadion/marathonapi/types"
 )
 
 const (
@@ -31,11 +32,35 @@ func (e *Explanation) AddRequestNotes(verdict traffic.Verdict) {
 		e.Notes = append(e.Notes, "It responds with a maintenance page (status 503 with Retry-After), which does not count as an error.")
 	}
 
+	// A degradation has its own figures.
+	for _, f := range verdict.Summary.Figures() {
+		if f.Name == types.FigureBlocked {
+			e.Notes = append(e.Notes, f.String()+describeRestrictions(e.situation.spec))
+		} else if verdict.Degradation == nil {
+			e.Notes = append(e.Notes, f.String())
+		}
+	}
+
 	// A release restarts the wait of an instance, but the users were harmed before, for example because the only suitable agent is lost.
 	isOlder := verdict.Degradation != nil && e.situation.predatesRelease(onset{since: verdict.Degradation.Since})
 	if isOlder && e.Status == core.StatusWaiting && e.Diagnosis != nil && e.Diagnosis.Onset != nil {
 		e.Diagnosis.Onset.BeganWithVersion = false
 	}
+}
+
+// describeRestrictions returns a sentence, after a space, for each label with which a spec makes the gateways block requests.
+func describeRestrictions(spec core.RunSpec) (sentences string) {
+	for _, name := range slices.Sorted(maps.Keys(spec.SpecLabels())) {
+		switch {
+		case name == core.LabelRateLimit:
+			sentences += " Requests beyond its label " + name + " get 429."
+		case name == core.LabelMaxBody:
+			sentences += " Bodies beyond its label " + name + " get 413."
+		case strings.HasSuffix(name, "_BACKEND_NETWORK_ALLOWED_ACL"):
+			sentences += " Clients outside its label " + name + " get 403."
+		}
+	}
+	return sentences
 }
 
 // asClause converts sentences to the form of Explanation.Text, which has no initial capital and no final period. The argument must

@@ -99,8 +99,11 @@ func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.Ve
 		maintenance += v.Maintenance
 		switch {
 		case v.Version == 0:
-			// The proxy's redirects and rejections say nothing about the app, and would hide its errors.
+			// The proxy's redirects and rejections say nothing about the app, and would hide its errors. They therefore start no period.
 			ofProxy.Requests = ofProxy.Plus(core.Requests{Sent: c.Failed, Responses: core.Responses{Failed: c.Failed}})
+			if len(a.periods) > 0 {
+				a.latest().blocked += uint32(c.Rejected)
+			}
 		case info.IsUpToDate(v.Version):
 			current = current.plus(c)
 			a.version.pinned.Sent += v.Pinned
@@ -134,7 +137,7 @@ func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.Ve
 	}
 
 	a.endObsoleteDegradations(view, spec, now)
-	a.add(sample, now).unjudged += unjudged
+	a.add(sample, now).unjudged += uint32(unjudged)
 	a.usual.add(sample.withoutUnserved(), now)
 	a.countVersion(current, outdated, view.Release(spec.SpecID()) != nil, seen.since, now)
 	if isGateway {

@@ -34,7 +34,8 @@ type period struct {
 	Counts
 	// unjudged counts the requests that the proxy has failed because a deployment or a suspension has left no instance available. The
 	// owner knows of that outage, and it says nothing about the instances that start later.
-	unjudged uint64
+	unjudged uint32
+	blocked  uint32 // the requests that the proxy itself has rejected; they are not in Counts
 	// burst is the worst one that ends in this period. A merged period is too long to show it.
 	burst burst
 }
@@ -129,7 +130,7 @@ func (s *series) makeRoom(now core.Timestamp) {
 	first.Counts = first.plus(second.Counts)
 	first.reportedAt = second.reportedAt
 	first.burst = first.burst.orLater(second.burst)
-	first.unjudged += second.unjudged
+	first.unjudged, first.blocked = first.unjudged+second.unjudged, first.blocked+second.blocked
 	s.periods = slices.Delete(s.periods, quietest+1, quietest+2)
 }
 

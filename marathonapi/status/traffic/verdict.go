@@ -138,11 +138,13 @@ func (a *app) summarize(now core.Timestamp) (summary types.RequestSummary) {
 		}
 
 		sum = sum.plus(p.Counts)
-		unjudged += p.unjudged
+		unjudged += uint64(p.unjudged)
+		summary.Blocked += uint64(p.blocked)
 		from = min(from, p.startedAt)
 	}
 
 	summary.Requests, summary.Failed, summary.Unanswered = sum.Sent+unjudged, sum.Failed+unjudged, hangs.count(sum)
+	summary.Slow, summary.Rejected = slowness.count(sum), sum.Rejected
 	summary.PerSecond = float64(summary.Requests) / now.Sub(from).Seconds()
 	return summary
 }
