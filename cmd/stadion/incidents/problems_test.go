@@ -65,6 +65,11 @@ func problemScenarios() []problemScenario {
 		{"lost instance", types.ProblemInstances, troubledApp, "offer", (*estate).loseInstance},
 		{"stuck deployment", types.ProblemInstances, troubledApp, "offer", (*estate).blockDeployment},
 		{"crashes", types.ProblemInstances, troubledApp, "code 7", (*estate).addCrashes},
+		{"halted release", types.ProblemInstances, troubledApp, "was halted", func(e *estate) {
+			halt := &core.Halt{At: e.now(), By: core.Author{Client: core.ClientServer}, Reason: "it timed out"}
+			halt.Spec, halt.Candidate = troubledApp, e.version
+			e.state.PutStable(troubledApp, core.StableVersions{Stable: e.version - 1, Halt: halt})
+		}},
 		{"certificate", types.ProblemGatewayOutage, troubledApp, "Browsers reject it.", func(e *estate) {
 			e.reported = []types.GatewayProblem{{App: troubledApp, Message: "Browsers reject it.", IsOutage: true}}
 		}},
