@@ -67,7 +67,8 @@ func completeContexts(*invocation, string) ([]string, error) {
 var completeFilters = completeFrom(append(core.FiltersUpTo(core.StatusSuspended), problemFilter, "is:pod", "is:job")...)
 
 var completeApps = withConnection(func(c *invocation, begun string) (all []string, _ error) {
-	list, err := c.backend.listApps(begun, "", 0)
+	// With its leading slash, an unfinished ID would match nothing.
+	list, err := c.backend.listApps(strings.TrimPrefix(begun, "/"), "", 0)
 	if err != nil {
 		return nil, err
 	}
