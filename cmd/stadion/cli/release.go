@@ -150,13 +150,17 @@ func (r *release) report(appsErr error) (err error) {
 	r.printUnsavedJobs(r.record, r.pendingVerb(), isCurrent)
 	r.printDeletions(r.record)
 
+	// Repeating the command would overwrite the change that has overtaken it.
+	const hint = "See what has changed before you deploy again: %s"
+	history := r.commandf("history %s", r.record.Group)
+
 	switch {
 	case err != nil:
 		return err
 	case r.record.State == core.PhaseFailed:
-		return exitErrorf(exitFailed, "The release has failed, because %s.", r.record.Reason).withHint("Try again: %s", r.commandLine())
+		return exitErrorf(exitFailed, "The release has failed, because %s.", r.record.Reason).withHint(hint, history)
 	case len(namesIn(r.record.Jobs, types.MemberSkipped)) > 0:
-		return exitErrorf(exitFailed, "Another change has interrupted the release.").withHint("Try again: %s", r.commandLine())
+		return exitErrorf(exitFailed, "Another change has interrupted the release.").withHint(hint, history)
 	}
 	return nil
 }
