@@ -149,6 +149,8 @@ func (c *Release) addRequested(requested []types.ReleaseDeletion) error {
 		if spec, exists := view.Spec(d.ID); exists {
 			d.Version = cmp.Or(d.Version, configOf(spec))
 			specs = append(specs, types.PlannedDeletion{ReleaseDeletion: d, Name: name, IsPostponed: true})
+		} else if _, isGroup := view.Group(d.ID); isGroup && d.Job == "" {
+			return core.NewValidationError(fmt.Sprintf("/delete(%d)", n), name+" is a group; list its apps, pods and jobs instead")
 		} else if version := jobrunner.StampOf(view, d.Job).Version(); version != 0 {
 			d.Version = cmp.Or(d.Version, version)
 			jobs = append(jobs, types.PlannedDeletion{ReleaseDeletion: d, Name: view.JobName(d.Job), IsPostponed: true})

@@ -1,10 +1,13 @@
 package handlers
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/tidwall/gjson"
 
@@ -96,11 +99,29 @@ func (s *Server) postRelease(r *request) error {
 	if err := decodeBody(body, &in); err != nil {
 		return err
 	}
+	if err := checkReleaseFields(body); err != nil {
+		return err
+	}
 
 	r.isProtected = true
 	r.isScaling = len(in.Group) > 0 && definitions.HasScaleBy(in.Group)
 	r.hasCounts = !slices.ContainsFunc(in.Definitions, changes.OmitsCount)
 	return s.retryIfOutdated(r, func() error { return s.applyRelease(r, &in) })
+}
+
+// checkReleaseFields rejects the unknown fields of a release, because a misspelled one would drop a part of it without notice.
+func checkReleaseFields(body []byte) error {
+	var known struct {
+		types.ReleaseRequest
+		Delete []types.PlannedDeletion `json:"delete"` // Clients may send the deletions of a dry run unchanged.
+	}
+
+	strict := json.NewDecoder(bytes.NewReader(body))
+	strict.DisallowUnknownFields()
+	if err := strict.Decode(&known); err != nil && strings.Contains(err.Error(), "unknown field") {
+		return core.NewValidationError("/", strings.TrimPrefix(err.Error(), "json: "))
+	}
+	return nil
 }
 
 func (s *Server) applyRelease(r *request, in *types.ReleaseRequest) (err error) {
