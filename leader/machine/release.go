@@ -304,21 +304,21 @@ func (m *releaseManager) appendEnginesOf(engines []core.Engine, id core.PathID) 
 	return engines
 }
 
-// countFailure counts a failed instance of the current definition against its trial or its release. Failures on a single agent
+// countFailure counts a failed instance against the trial of its version or the release of its spec. Failures on a single agent
 // may be the fault of that agent. They fail a release only after a retry, and only if no candidate is launched elsewhere.
 func (m *releaseManager) countFailure(i *core.Instance) {
 	spec, exists := m.state.Spec(i.Spec)
-	if !exists || !spec.SpecVersionInfo().IsUpToDate(i.Version) {
+	if !exists {
 		return
 	}
 
 	// A version that fails during its trial is not stable.
-	if versions := m.state.Stable(i.Spec); m.now < versions.TrialEndsAt {
-		m.state.PutStable(i.Spec, *versions.BeforeTrial)
+	if m.isOnTrial(i, spec) {
+		m.state.PutStable(i.Spec, *m.state.Stable(i.Spec).BeforeTrial)
 	}
 
 	current := m.state.Release(i.Spec)
-	if current == nil || current.Conditions().Failures == 0 {
+	if current == nil || current.Conditions().Failures == 0 || !spec.SpecVersionInfo().IsUpToDate(i.Version) {
 		return
 	}
 

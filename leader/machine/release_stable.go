@@ -77,6 +77,21 @@ func (m *releaseManager) timeOfProof(spec core.RunSpec) core.Timestamp {
 	return earliest
 }
 
+// isOnTrial reports whether an instance belongs to a version that is on trial, given the current definition of its spec. A trial
+// continues during a protected restart. The new instances count against their release instead, or it would lose its way back.
+func (m *releaseManager) isOnTrial(i *core.Instance, current core.RunSpec) bool {
+	versions := m.state.Stable(i.Spec)
+	if m.now >= versions.TrialEndsAt {
+		return false
+	}
+	if current.SpecVersionInfo().IsUpToDate(i.Version) {
+		return versions.Covers(current)
+	}
+
+	own, isStored := m.state.SpecOf(i)
+	return isStored && versions.Covers(own) && m.state.Release(i.Spec) != nil
+}
+
 // stableVersionsWith returns the stable versions that result if a definition becomes stable.
 func (m *releaseManager) stableVersionsWith(spec core.RunSpec, before core.StableVersions) core.StableVersions {
 	stable, isStored := m.state.StableSpec(spec.SpecID())

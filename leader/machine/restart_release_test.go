@@ -62,3 +62,25 @@ func TestProtectedRestartBeginsWithCanaries(t *testing.T) {
 		t.Errorf("new instances after the canary's healthy time = %v, want replacements of the stable instances too", got)
 	}
 }
+
+func TestFailedRestartIsStoppedDuringTrial(t *testing.T) {
+	r := newRig(t)
+	old := r.deployRunning(`{"id":"/web"}`)
+	r.restartForSecret()
+	r.status(r.otherInstances("/web", old)[0], "TASK_FAILED")
+
+	if got := r.stayingInstances(); !slices.Equal(got, old) || r.m.state.Release("/web") != nil {
+		t.Errorf("instances = %v and release = %+v, want %v and no release", got, r.m.state.Release("/web"), old)
+	}
+}
+
+func TestFailureOfOldInstanceEndsTrialDuringRestart(t *testing.T) {
+	r := newRig(t)
+	old := r.deployRunning(`{"id":"/web"}`)
+	r.restartForSecret()
+	r.status(old[0], "TASK_FAILED")
+
+	if got := r.m.state.Stable("/web"); got.Stable != 0 {
+		t.Errorf("stable versions = %+v, want none", got)
+	}
+}
