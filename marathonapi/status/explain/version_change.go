@@ -32,6 +32,8 @@ func DescribeVersion(previous, v core.RunSpec) VersionChange {
 		return VersionChange{"deployed", "as " + format.Version(v)}
 	case v.InstanceCount() == 0 && previous.InstanceCount() > 0:
 		return VersionChange{Verb: "suspended"}
+	case info.RestoredFrom != 0 && isWithdrawalOfRestart(previous, v):
+		return VersionChange{"kept", "unchanged after a stopped restart"}
 	case info.RestoredFrom != 0:
 		return VersionChange{"rolled back", "to " + format.VersionNumber(info.RestoredFrom)}
 	case previous.SameConfig(v) && previous.SpecVersionInfo().Engine != info.Engine:
@@ -44,6 +46,12 @@ func DescribeVersion(previous, v core.RunSpec) VersionChange {
 		return VersionChange{"scaled", fmt.Sprintf("from %d to %d", previous.InstanceCount(), v.InstanceCount())}
 	}
 	return VersionChange{Verb: "updated"}
+}
+
+// isWithdrawalOfRestart reports whether the server has created the copy v of an earlier version without changing the configuration.
+func isWithdrawalOfRestart(previous, v core.RunSpec) bool {
+	info := v.SpecVersionInfo()
+	return info.By.Client == core.ClientServer && previous.SpecVersionInfo().Engine == info.Engine && deployments.HasSameConfig(previous, v)
 }
 
 // DescribeStoredEngine names the engine that a version of a spec was moved to.
