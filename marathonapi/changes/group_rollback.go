@@ -170,6 +170,7 @@ func (c *Builder) planGroupRollback(group core.PathID) error {
 	}
 	c.keepNeededJobs()
 	c.sparePendingDeletions(group, versions)
+	c.restorePrunedJobs(group, versions)
 	if err := c.planRestorations(deletions, versions); err != nil {
 		return err
 	}

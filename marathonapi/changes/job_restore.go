@@ -5,6 +5,7 @@ import (
 
 	"stadion/core"
 	"stadion/leader/jobrunner"
+	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs/dialect"
 )
 
@@ -28,6 +29,39 @@ func (c *Builder) takeDeletedJobs() (jobs []*core.Job) {
 		return true
 	})
 	return jobs
+}
+
+// restorePrunedJobs restores the jobs of a group that the given releases have deleted. A job that cannot return must not keep the apps
+// from being rolled back, so the plan names it instead.
+func (c *Builder) restorePrunedJobs(group core.PathID, versions []core.Timestamp) {
+	view, m := &c.Request.Snap.View, &c.members
+	isUndone := func(a core.AwaitedSpec) bool { return slices.Contains(versions, a.Config) }
+
+	var jobs []*core.Job
+	for r := range view.ReleaseRecords() {
+		if r.Action != core.ReleaseDeploy || (!slices.Contains(versions, r.Version) && !slices.ContainsFunc(r.Awaits, isUndone)) {
+			continue
+		}
+
+		for _, d := range r.Deletions {
+			if d.Job == "" || r.Skipped[d.Name()] != "" || !d.Job.ID().IsBelow(group) || !c.Request.MayViewJobKey(d.Job) {
+				continue
+			}
+
+			// The job may have been restored and deleted again since the release.
+			switch deleted, isDeleted := view.DeletedJob(d.Job); {
+			case !isDeleted || (r.Phase.HasEnded() && deleted.At > r.EndedAt):
+			case c.Jobs.Allowed(auth.Create, d.Job):
+				jobs = append(jobs, deleted.Job)
+			default:
+				m.jobObstacles = append(m.jobObstacles, "Cannot restore "+string(d.Job.ID())+" without the permission create.")
+			}
+		}
+	}
+
+	for _, err := range c.planJobRestorations(jobs) {
+		m.jobObstacles = append(m.jobObstacles, err.Error())
+	}
 }
 
 // planJobRestorations adds deleted jobs to the rollback, with their prerequisites first. It returns an error for each job that
