@@ -33,3 +33,21 @@ func TestMoveDoesNotSpreadHaltedVersion(t *testing.T) {
 	r.must(200, "POST /v2/changes", `{"verb":"rollback","ids":["/shop/web"]}`)
 	r.must(200, "POST /v2/changes?force=true", move)
 }
+
+func TestStoppedReleaseHasNoStepsAfterScaling(t *testing.T) {
+	const list = "/v2/status/releases/shop/web"
+	r := newReleaseRig(t)
+	r.stopRelease()
+	r.expectField(list, "rows.0.[outcome,steps.0.total]", `["Stopped",1]`)
+
+	r.complete("PUT /v2/apps/shop/web", `{"instances":3}`)
+	r.expectField(list, "rows.0.[outcome,steps.0.total]", `["Stopped"]`)
+}
+
+func TestScalingOfHaltedAppCountsItsStableInstancesAsReady(t *testing.T) {
+	r := newReleaseRig(t)
+	r.stopRelease()
+
+	deployment := r.must(200, "PUT /v2/apps/shop/web", `{"instances":3}`).Get("deploymentId").Str
+	r.expectField("/v2/status/deployments/"+deployment, "[ready,desired]", "[1,3]")
+}

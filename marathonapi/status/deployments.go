@@ -295,9 +295,12 @@ func (r *Reader) countStep(d *deployment, c core.SpecChange) types.DeploymentSte
 		s.Desired = to.InstanceCount()
 	}
 
+	// A deployment of a halted app only scales it, and replaces no instance.
+	keepsAll := d.running != nil && r.View.HaltOf(c.ID) != nil
+
 	classifier := explain.NewClassifier(r.View, &r.Offers, c.ID, r.Now)
 	for i := range r.View.InstancesOf(c.ID) {
-		if exists && to.SpecVersionInfo().IsUpToDate(i.Version) {
+		if exists && (keepsAll || to.SpecVersionInfo().IsUpToDate(i.Version)) {
 			s.New.Count(classifier.Status(i))
 		} else {
 			s.Old.Count(classifier.Status(i))

@@ -319,7 +319,12 @@ func (l *releaseLog) addCurrentOutcome(e *types.HistoryEvent, release listedRele
 	if isDeploying {
 		e.Deployment = d.ID
 	}
-	e.Steps = l.countSteps(release, current, d)
+
+	// The steps are counted from the current instances, which no longer show how far a stopped release got once it has been scaled.
+	hasOtherCount := func(v core.RunSpec) bool { return v.InstanceCount() != current.InstanceCount() }
+	if e.Outcome != types.OutcomeStopped || !slices.ContainsFunc(l.versions[release.first:], hasOtherCount) {
+		e.Steps = l.countSteps(release, current, d)
+	}
 }
 
 // deploymentOfRelease returns the running deployment that carries out the newest release. A later scaling is not such a deployment.

@@ -183,7 +183,12 @@ func (c *invocation) suggestReleaseActions(rows []types.Row) {
 }
 
 func (c *invocation) printTitle(d *types.StatusDetail) {
-	parts := []string{string(d.ID), string(d.Status), formatRatio(d.Serving, d.Desired), d.Version}
+	version := d.Version
+	if d.Status == core.StatusHalted { // The instances may all run the earlier version.
+		version = d.DescribeVersion()
+	}
+
+	parts := []string{string(d.ID), string(d.Status), formatRatio(d.Serving, d.Desired), version}
 	c.out.printLine("%s", strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "   "))
 }
 

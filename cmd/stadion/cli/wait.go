@@ -402,7 +402,7 @@ func (w *changeWatcher) refresh(id core.PathID, state *types.SpecProgress) error
 	}
 
 	// A command that only waits has no preview, and neither an unprotected change nor a first deployment has a Release.
-	hasNewVersion := len(d.Versions) > 1 || (w.isObserver && d.Stable == nil)
+	hasNewVersion := (len(d.Versions) > 1 && d.Halt == nil) || (w.isObserver && d.Stable == nil)
 	if d.Deployment != "" && d.Deployment == w.deployment && hasNewVersion {
 		s.isReleased = true
 	}
