@@ -35,18 +35,36 @@ func (c *invocation) searchGroup(group core.PathID, filter, sort string) ([]type
 // in d.Stamp if that is set.
 func (c *invocation) specsInGroup(d *types.StatusDetail) ([]core.RunSpec, error) {
 	if d.Stamp != 0 {
-		g := &group{}
-		err := c.api.Get(c.ctx, urlPath("/v2/groups", d.ID)+"/versions/"+d.Stamp.String(), g)
-		if isNotFound(err) {
-			return nil, exitErrorf(exitUsage, "%s has no version %s.", d.ID, d.Stamp)
-		}
-		return withInheritedDependencies(sortByDependencies(g.allSpecs(nil))), err
+		return c.specsInGroupVersion(d.ID, d.Stamp)
 	}
 
 	if d.Apps == 0 {
 		return nil, nil
 	}
 	return Find(c.ctx, c.api, d.ID)
+}
+
+// specsInGroupVersion returns the apps and pods in a version of a group, without those that the release of that version has deleted.
+// A release deletes last, so they are still part of the stored version.
+func (c *invocation) specsInGroupVersion(id core.PathID, version core.Timestamp) ([]core.RunSpec, error) {
+	g := &group{}
+	err := c.api.Get(c.ctx, urlPath("/v2/groups", id)+"/versions/"+version.String(), g)
+	if isNotFound(err) {
+		return nil, exitErrorf(exitUsage, "%s has no version %s.", id, version)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	record := types.ReleaseRecord{Version: version}
+	if err := c.refreshRelease(&record); err != nil && !isNotFound(err) { // Marathon's API writes no record.
+		return nil, err
+	}
+
+	isDeleted := func(s core.RunSpec) bool {
+		return slices.Contains(record.Deletions, types.ReleaseMember{Name: string(s.SpecID()), State: types.MemberApplied})
+	}
+	return slices.DeleteFunc(withInheritedDependencies(sortByDependencies(g.allSpecs(nil))), isDeleted), nil
 }
 
 func (c *invocation) listGroups() error {
