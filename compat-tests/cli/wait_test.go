@@ -155,7 +155,7 @@ func TestVolumeChangesAreReported(t *testing.T) {
 	s.run("stadion deploy db.json"+flags, 0)
 	s.run("stadion scale /stateful/db 2"+flags, 0)
 
-	s.run("stadion scale /stateful/db 1"+flags, 0, `continues with the volume data on .* no longer uses the volume data on `)
+	s.run("stadion scale /stateful/db 1"+flags, 0, `continues with the volume "data" on .* no longer uses the volume "data" on `)
 	s.run("stadion volume list", 0, `/db .* used`, `/db .* spare`)
 	s.run("stadion scale /stateful/db 2"+flags, 0, `now uses older data from a spare`)
 

@@ -103,7 +103,7 @@ func (t *planTotals) describeAvailability() (sentences []string) {
 	// The plan does not know when the deployment that is already running will reach an app.
 	hasUnknownStep := slices.ContainsFunc(t.replacing, func(app types.PlannedApp) bool { return app.Step == 0 })
 	if len(t.replacing) > 1 && !hasUnknownStep {
-		sentences = append(sentences, describeOrder(t.replacing))
+		sentences = append(sentences, describeOrder(t.replacing, len(t.apps)))
 	}
 	return sentences
 }
@@ -127,11 +127,15 @@ func describeMinimums(apps []types.PlannedApp) string {
 	return "Keeps at least " + strings.Join(phrases, ", ") + "."
 }
 
-// describeOrder returns a sentence that says whether several apps change together or one step after another.
-func describeOrder(apps []types.PlannedApp) string {
+// describeOrder returns a sentence that says whether several apps change together or one step after another. The plan has
+// total apps, including those that it only creates, scales or deletes.
+func describeOrder(apps []types.PlannedApp, total int) string {
 	byStep := map[int][]string{}
 	for _, app := range apps {
 		byStep[app.Step] = append(byStep[app.Step], string(app.ID))
+	}
+	if len(byStep) == 1 && len(apps) < total {
+		return format.List(byStep[apps[0].Step], maxListed) + " change at the same time."
 	}
 	if len(byStep) == 1 {
 		return "The " + format.Count(len(apps), "app") + " change at the same time."

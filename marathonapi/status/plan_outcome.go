@@ -139,6 +139,10 @@ func (r *Reader) DescribeSideEffects(others []SideEffect) (sentences []string) {
 		return sentences
 	}
 
+	if with.stops+with.launches == 0 && without.stops+without.launches > 0 && with.waiting == without.waiting {
+		return append(sentences, "Also cancels "+countChanges(without.stops, without.launches)+" of "+r.listVisible(affected)+".")
+	}
+
 	var clauses []string
 	if with.stops != without.stops || with.launches != without.launches {
 		clauses = append(clauses, countChanges(with.stops, with.launches)+" instead of "+countChanges(without.stops, without.launches))

@@ -111,6 +111,24 @@ func (c *invocation) promotionsInGroup(group core.PathID) (all []promotion, err 
 	return all, nil
 }
 
+// describePromotion returns a sentence that names the apps and pods that a promotion releases, and those that it deletes.
+func describePromotion(ids []core.PathID, steps []types.DeploymentStep) string {
+	var released, deleted []string
+	for _, id := range ids {
+		if slices.ContainsFunc(steps, func(s types.DeploymentStep) bool { return s.Spec == id && s.Text == "delete" }) {
+			deleted = append(deleted, string(id))
+		} else {
+			released = append(released, string(id))
+		}
+	}
+
+	text := "The promotion releases " + strings.Join(released, ", ")
+	if len(deleted) > 0 {
+		text += ", and then deletes " + strings.Join(deleted, ", ")
+	}
+	return text + "."
+}
+
 // promoteDeployment implements "stadion promote". It promotes nothing unless all selected canaries are ready.
 func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
 	promotions, group, err := c.planPromotions(args[0])
@@ -132,7 +150,7 @@ func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
 
 	c.log.printTable(stepTable(&combined))
 	if len(released) > 1 {
-		c.log.printLine("The promotion releases %s.", strings.Join(toStrings(released), ", "))
+		c.log.printLine("%s", describePromotion(released, combined.Steps))
 	}
 	if err := o.confirm(c, "Promote", ""); err != nil {
 		return err

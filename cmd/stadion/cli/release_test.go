@@ -27,3 +27,10 @@ func TestOvertakenReleaseSuggestsNoRetry(t *testing.T) {
 		}
 	}
 }
+
+func TestPromotionNamesItsDeletions(t *testing.T) {
+	got := describePromotion([]core.PathID{"/web", "/old"}, []types.DeploymentStep{{Spec: "/web"}, {Spec: "/old", Text: "delete"}})
+	if want := "The promotion releases /web, and then deletes /old."; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -134,8 +134,8 @@ func statesOf(volumes []volume) map[string]string {
 	return states
 }
 
-// label returns a name such as "data on agent1 (0ab6b7c1)".
-func (v volume) label() string { return fmt.Sprintf("%s on %s (%s)", v.Name, v.Host, shortID(v.ID)) }
+// label returns a name such as `"data" on agent1 (0ab6b7c1)`.
+func (v volume) label() string { return fmt.Sprintf("%q on %s (%s)", v.Name, v.Host, shortID(v.ID)) }
 
 // hasPersistentVolumes reports whether the definition of an app or pod has a persistent volume.
 func hasPersistentVolumes(definition []byte) bool {

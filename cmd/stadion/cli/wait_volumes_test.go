@@ -21,11 +21,11 @@ func TestDescribeVolumeChange(t *testing.T) {
 		{"growth", "used", "used used", ""},
 		{"deletion", "used", "freeing", ""},
 		{"scale-down", "used used", "spare used",
-			"/db continues with the volume data on h (b). /db no longer uses the volume data on h (a), whose data is kept."},
-		{"wipe", "used", "- used", "/db now uses a new, empty volume: data on h (b). /db no longer has the volume data on h (a)."},
+			`/db continues with the volume "data" on h (b). /db no longer uses the volume "data" on h (a), whose data is kept.`},
+		{"wipe", "used", "- used", `/db now uses a new, empty volume: "data" on h (b). /db no longer has the volume "data" on h (a).`},
 		{"wipe beside a spare", "used spare", "freeing used",
-			"/db now uses older data from a spare volume: data on h (b). /db no longer has the volume data on h (a)."},
-		{"adoption", "orphaned", "used", "/db now uses the data of a volume that was orphaned: data on h (a)."},
+			`/db now uses older data from a spare volume: "data" on h (b). /db no longer has the volume "data" on h (a).`},
+		{"adoption", "orphaned", "used", `/db now uses the data of a volume that was orphaned: "data" on h (a).`},
 	}
 	for _, test := range tests {
 		b := &volumeBaseline{volumes: parse(test.before)}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"stadion/core"
@@ -344,9 +345,28 @@ func (s *situation) diagnosePromotion() core.Diagnosis {
 		a.Sentence = "The new version still needs a promotion. Resume the app to start its canaries."
 	}
 	if held := observed.HeldByCanaries(s.view, s.deployment); len(held) > 0 {
-		a.Sentence += fmt.Sprintf(" After this step, the deployment continues with %s.", format.Count(len(held), "other app"))
+		a.Sentence += " After this step, the deployment " + describeHeld(s.deployment, held) + "."
 	}
 	return a
+}
+
+// describeHeld returns a phrase such as "continues with 2 other apps and deletes 1 app" for the specs that wait for a promotion in d.
+func describeHeld(d *core.Deployment, held []core.PathID) string {
+	deleted := 0
+	for _, id := range held {
+		if c, _ := d.ChangeOf(id); c.To == 0 {
+			deleted++
+		}
+	}
+
+	var phrases []string
+	if others := len(held) - deleted; others > 0 {
+		phrases = append(phrases, "continues with "+format.Count(others, "other app"))
+	}
+	if deleted > 0 {
+		phrases = append(phrases, "deletes "+format.Count(deleted, "app"))
+	}
+	return strings.Join(phrases, " and ")
 }
 
 // describeCanaryWeight returns a sentence about the traffic of the spec's canaries, or "" if they have no weight.
