@@ -20,7 +20,16 @@ func AuditLastReleases(log *zap.Logger, v *state.View) {
 	changes := map[core.Timestamp][]core.SpecChange{}
 	for root := range v.Roots() {
 		if root.Version >= oldest {
-			changes[root.Version] = root.Specs
+			changes[root.Version] = slices.Clip(root.Specs)
+		}
+	}
+
+	// A removal that waits for the other steps of its deployment is not in the tree yet.
+	for d := range v.Deployments() {
+		for _, c := range d.Specs {
+			if c.IsDeferred && d.Version >= oldest {
+				changes[d.Version] = append(changes[d.Version], c)
+			}
 		}
 	}
 
