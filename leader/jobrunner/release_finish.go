@@ -309,6 +309,8 @@ func (jr *Runner) deleteSpecsOfRelease(w *openRelease) {
 			jr.skip(w, d.Name(), reasonChanged)
 		case spec.IsResident():
 			jr.skip(w, d.Name(), "it has persistent volumes")
+		case !w.Force && jr.hasLaterDeployment(w, d.ID):
+			jr.skip(w, d.Name(), "a later deployment is changing it")
 		default:
 			ids = append(ids, d.ID)
 		}
@@ -338,6 +340,13 @@ func (jr *Runner) deleteSpecsOfRelease(w *openRelease) {
 			jr.skip(w, string(id), "the deletion was rejected: "+err.Error())
 		}
 	}
+}
+
+// hasLaterDeployment reports whether a deletion would cancel a deployment that has started after the release. The permission to
+// cancel was checked only for the deployments that were running when the release was accepted.
+func (jr *Runner) hasLaterDeployment(w *openRelease, id core.PathID) bool {
+	d := jr.findBlockingDeployment(id, w.By)
+	return d != nil && d.Version > w.Version
 }
 
 // findSharedDeployments returns the obsolete specs whose running deployments also change a spec that stays.

@@ -32,6 +32,9 @@ type Release struct {
 	Spares    []string      // the IDs and job keys that other releases must no longer delete
 	Deletions []core.ReleaseDeletion
 	Seen      map[core.JobKey]Stamp // the jobs on which the request is based
+
+	// LacksForce holds the apps and pods in Deletions whose deployments the author may not cancel.
+	LacksForce map[core.PathID]bool
 }
 
 // ErrOutdated is the error for a release that another change has overtaken. The caller may build the release again.
@@ -120,6 +123,7 @@ func (jr *Runner) Accept(r *Release, version core.Timestamp, changes []core.Spec
 
 	// A deletion names a version that includes the job's staged definition, so it comes before the discards.
 	jr.acceptDeletions(record)
+	jr.spareLockedSpecs(r, record)
 	for _, key := range r.Discards {
 		jr.discardStaged(key, reasonRolledBack)
 	}
@@ -226,6 +230,24 @@ func (jr *Runner) acceptDeletions(record *core.ReleaseRecord) {
 		jr.discardStaged(d.Job, "a later release deletes the job")
 		record.Deletions[n].Version = versionOf(&jr.state.View, d.Job)
 	}
+}
+
+// spareLockedSpecs skips the deletions that would cancel a deployment without the permission to do so.
+func (jr *Runner) spareLockedSpecs(r *Release, record *core.ReleaseRecord) {
+	for _, d := range record.Deletions {
+		if r.LacksForce[d.ID] && !jr.state.AwaitsRemoval(d.ID) && jr.findBlockingDeployment(d.ID, r.By) != nil {
+			record.Skipped = withReason(record.Skipped, d.Name(), "canceling its running deployment needs the permission force")
+		}
+	}
+}
+
+// findBlockingDeployment returns the deployment that only a forced deletion of an app or pod would cancel, or nil.
+func (jr *Runner) findBlockingDeployment(id core.PathID, by core.Author) *core.Deployment {
+	d, isLocked := jr.state.DeploymentOf(id)
+	if !isLocked || d.YieldsTo(by) || observed.GivesWay(&jr.state.View, jr.now(), d, core.Change{By: by}) {
+		return nil
+	}
+	return d
 }
 
 // withReason adds an entry to a value of core.ReleaseRecord.Skipped, which may be nil.

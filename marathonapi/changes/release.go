@@ -178,8 +178,13 @@ func (c *Release) Command() *jobrunner.Release {
 	for _, p := range c.Planned {
 		r.Jobs = append(r.Jobs, p.Change)
 	}
+
+	r.LacksForce = map[core.PathID]bool{}
 	for _, d := range c.Deletions {
 		r.Deletions = append(r.Deletions, core.ReleaseDeletion{ID: d.ID, Job: d.Job, Version: d.Version})
+		if d.Job == "" && !c.Request.Actor.Allowed(auth.Force, d.ID) {
+			r.LacksForce[d.ID] = true
+		}
 	}
 
 	r.Seen = stampsOf(&c.Request.Snap.View, r)

@@ -1,0 +1,42 @@
+package jobs_test
+
+import (
+	"testing"
+	"time"
+)
+
+func TestPostponedDeletionCancelsDeploymentOnlyWithPermission(t *testing.T) {
+	const withForce, withoutForce = "ci * /shop\n", "ci view,create,update,delete /shop\n"
+	for name, c := range map[string]struct {
+		rules   string
+		isLater bool // the deployment starts after the release
+		want    string
+	}{
+		"permitted":        {withForce, false, `["applied"]`},
+		"not permitted":    {withoutForce, false, `["skipped"]`},
+		"later deployment": {withoutForce, true, `["skipped"]`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newReleaseRig(t)
+			r.release("", []string{`{"id":"/shop/old","cmd":"one","cpus":1000,"mem":16,"instances":0}`}, nil, "")
+			scale := func() {
+				r.wait(time.Second)
+				r.must(200, "PUT /v2/apps/shop/old", `{"instances":1}`) // No agent is large enough.
+			}
+
+			if !c.isLater {
+				scale()
+			}
+			r.actor = r.readRules(c.rules).ActorFor("ci")
+			r.release("?rollback=false", []string{shopApp("web", "two", "")}, nil, `,"delete":[{"id":"/shop/old"}]`)
+			if c.isLater {
+				scale()
+			}
+
+			r.startTasks()
+			r.wait(time.Minute)
+			r.startTasks()
+			r.expectField("/v2/releases/"+r.version, "deletions.#.state", c.want)
+		})
+	}
+}
