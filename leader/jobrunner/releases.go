@@ -68,11 +68,17 @@ func versionOf(v *state.View, key core.JobKey) core.Timestamp {
 	return 0
 }
 
-// Check returns an error if the jobs of a release have changed since it was built, or if it would exceed the limit on jobs.
+// Check returns an error if the jobs of a release have changed since it was built, or if it would exceed a limit.
 func (r *Release) Check(v *state.View, maxJobs int) error {
 	for key, stamp := range r.Seen {
 		if StampOf(v, key) != stamp {
 			return ErrOutdated
+		}
+	}
+
+	if r.Action == core.ReleaseDeploy && len(r.Deletions) > 0 {
+		if err := checkPendingDeletions(v); err != nil {
+			return err
 		}
 	}
 
@@ -96,6 +102,25 @@ func (r *Release) Check(v *state.View, maxJobs int) error {
 		return jobLimitError(maxJobs)
 	}
 	return nil
+}
+
+// checkPendingDeletions returns an error if no further release may postpone deletions. The records of such releases do not expire,
+// and unlike those with jobs, they are admitted even if the state budget is exhausted.
+func checkPendingDeletions(v *state.View) error {
+	var records, members int
+	for r := range v.UnfinishedReleases() {
+		if len(r.Deletions) > 0 {
+			records++
+			members += r.Size()
+		}
+	}
+
+	if records < state.MaxReleaseRecords && members < state.MaxReleaseMembers {
+		return nil
+	}
+	return core.Errorf(core.Conflict, "The limit of %d unfinished releases with deletions, or of %d members in them, has been reached. "+
+		"Nothing was changed. Promote or roll back those releases, or deploy without deletions.",
+		state.MaxReleaseRecords, state.MaxReleaseMembers)
 }
 
 // Stages reports whether one of the release's changes waits for the apps, instead of being applied at once.

@@ -3,6 +3,9 @@ package jobs_test
 import (
 	"testing"
 	"time"
+
+	"stadion/core"
+	"stadion/core/state"
 )
 
 func TestPostponedDeletionCancelsDeploymentOnlyWithPermission(t *testing.T) {
@@ -37,6 +40,36 @@ func TestPostponedDeletionCancelsDeploymentOnlyWithPermission(t *testing.T) {
 			r.wait(time.Minute)
 			r.startTasks()
 			r.expectField("/v2/releases/"+r.version, "deletions.#.state", c.want)
+		})
+	}
+}
+
+func TestReleasesWithDeletionsAreLimited(t *testing.T) {
+	for name, c := range map[string]struct{ records, specs int }{
+		"records": {records: state.MaxReleaseRecords - 1},
+		"members": {records: 1, specs: state.MaxReleaseMembers},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newReleaseRig(t)
+			r.releaseWithPruning()
+			open, _ := r.snap.ReleaseRecord(r.snap.LastReleaseVersion())
+			r.rewrite(func(s *state.State) {
+				for n := range c.records {
+					rerun := *open
+					rerun.Version += core.Timestamp(n + 1)
+					for range c.specs {
+						rerun.Specs = append(rerun.Specs, "/a")
+					}
+					s.PutReleaseRecord(&rerun)
+				}
+			})
+
+			apps, deletion := []string{shopApp("web", "two", "")}, `,"delete":[{"job":"metronome/shop.report"}]`
+			r.expectContains(r.must(409, "POST /v2/releases?canary=1&dryRun=true", releaseBody(apps, nil, deletion)), "limit")
+			r.must(409, "POST /v2/releases?canary=1", releaseBody(apps, nil, deletion))
+			r.must(200, "POST /v2/releases", releaseBody(nil, []string{shopJob("other", "", "")}, ""))
+
+			r.must(200, "POST /v2/changes", rollBackShop)
 		})
 	}
 }
