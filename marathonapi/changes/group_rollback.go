@@ -61,6 +61,11 @@ func lastReleaseOf(v *state.View, current core.RunSpec) specRelease {
 		r.isUndone = d.Kind.GoesBack() && v.AwaitsRemoval(id)
 		r.isUnfinished = v.Release(id) != nil || d.Version == r.version
 	}
+
+	// A halted release has no deployment. A halted restart belongs to a release that has succeeded.
+	if halt := v.HaltOf(id); halt != nil && !halt.IsRestart && !r.isUndone {
+		r.isUnfinished = true
+	}
 	return r
 }
 

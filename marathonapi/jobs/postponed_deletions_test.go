@@ -73,3 +73,13 @@ func TestReleasesWithDeletionsAreLimited(t *testing.T) {
 		})
 	}
 }
+
+func TestRollbackOfGroupUndoesHaltedRelease(t *testing.T) {
+	r := newReleaseRig(t)
+	r.stopRelease()
+	r.release("", nil, []string{shopJob("report", "two", "")}, "")
+
+	r.must(200, "POST /v2/changes", rollBackShop)
+	r.expectField("/v2/apps/shop/web", "app.cmd", "one")
+	r.expectJob("two")
+}

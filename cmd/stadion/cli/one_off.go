@@ -162,6 +162,12 @@ func (c *invocation) readSourceApp(o *runJobOptions) (*core.App, error) {
 		return nil, notAnApp
 	}
 
+	if d.Halt != nil && d.Stable != nil {
+		c.log.printLine("The release of %s is halted, so the command runs with its stable version %s.", d.ID, d.Stable.Version)
+		stable, err := c.api.AppVersion(c.ctx, d.ID, d.Stable.Stamp)
+		return &stable, err
+	}
+
 	spec, err := decodeSpec(string(d.Definition), false)
 	if err != nil {
 		return nil, err
