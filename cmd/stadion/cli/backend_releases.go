@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
 	"stadion/core"
 	"stadion/marathonapi/checks/jobfile"
@@ -33,6 +34,11 @@ func (s backend) getProgress(query types.ProgressQuery) (*types.ReleaseProgress,
 		return nil, incompleteResponseError(types.ReleaseProgressPath)
 	}
 	return &progress, nil
+}
+
+// isUnknownRoute reports whether the server lacks the route of a request, as opposed to an object that the request names.
+func isUnknownRoute(err error) bool {
+	return isNotFound(err) && strings.Contains(err.Error(), "URI not found")
 }
 
 func missingRouteError(path string) error {

@@ -158,9 +158,7 @@ func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
 
 	waiting := c.findReleasesWaitingFor(released)
 	err = c.promoteAll(o, promotions, released)
-	for _, record := range waiting {
-		err = c.reportPromotedRelease(record, &o.waitOptions, err)
-	}
+	err = c.reportPromotedReleases(waiting, &o.waitOptions, err)
 
 	if err != nil && len(promotions) > 1 {
 		return c.explainPartialRelease(err, group, "", nil)

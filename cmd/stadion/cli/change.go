@@ -163,7 +163,7 @@ func (c *invocation) send(r request, query string) (*client.Response, error) {
 func (c *invocation) fetchPreview(ch change) (*preview, error) {
 	title := format.List(toStrings(ch.ids), 3)
 	res, err := c.send(ch.request, "dryRun=true&embed=plan&embed=changes&embed=warnings")
-	if isNotFound(err) && ch.path == types.ReleasesPath {
+	if isUnknownRoute(err) && ch.path == types.ReleasesPath {
 		return nil, missingRouteError(ch.path)
 	}
 	if err != nil {

@@ -147,16 +147,30 @@ func (c *invocation) findReleasesWaitingFor(ids []core.PathID) []types.ReleaseRe
 	return slices.DeleteFunc(list.Releases, func(r types.ReleaseRecord) bool { return !slices.ContainsFunc(r.WaitsFor, isListed) })
 }
 
-// reportPromotedRelease prints the fate of the jobs and deletions that were waiting for a promotion, whose result is promotionErr.
-func (c *invocation) reportPromotedRelease(record types.ReleaseRecord, o *waitOptions, promotionErr error) error {
+// reportPromotedReleases prints the fate of the jobs and deletions that were waiting for a promotion, whose result is err.
+func (c *invocation) reportPromotedReleases(records []types.ReleaseRecord, o *waitOptions, err error) error {
+	isReported := map[types.ReleaseMember]bool{} // The reruns of a release have the same members.
+	for _, record := range records {
+		err = c.reportPromotedRelease(record, o, err, isReported)
+	}
+	return err
+}
+
+// reportPromotedRelease is the part of reportPromotedReleases for one release. It omits and extends the members in isReported.
+func (c *invocation) reportPromotedRelease(record types.ReleaseRecord, o *waitOptions, promotionErr error,
+	isReported map[types.ReleaseMember]bool) error {
 	isResolved := map[string]bool{}
 	for _, m := range slices.Concat(record.Jobs, record.Deletions) {
 		isResolved[m.Name] = m.State != types.MemberPending
 	}
 	isCurrent, err := c.followRelease(&record, o, promotionErr)
 
-	wasResolved := func(m types.ReleaseMember) bool { return isResolved[m.Name] }
-	record.Jobs, record.Deletions = slices.DeleteFunc(record.Jobs, wasResolved), slices.DeleteFunc(record.Deletions, wasResolved)
+	isKnown := func(m types.ReleaseMember) bool { return isResolved[m.Name] || isReported[m] }
+	record.Jobs, record.Deletions = slices.DeleteFunc(record.Jobs, isKnown), slices.DeleteFunc(record.Deletions, isKnown)
+	for _, m := range slices.Concat(record.Jobs, record.Deletions) {
+		isReported[m] = true
+	}
+
 	for _, name := range namesIn(record.Jobs, types.MemberApplied) {
 		c.log.printLine("%s has its new definition.", name)
 	}

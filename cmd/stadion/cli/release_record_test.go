@@ -8,12 +8,28 @@ import (
 	"testing"
 
 	"stadion/core"
+	"stadion/marathonapi/types"
 )
 
 func TestInterruptedRenameIsAConflict(t *testing.T) {
 	rejection := &core.Error{Kind: core.Conflict, Message: "The change would interrupt a release that replaces apps with new ones."}
 	if code := fromAPIError(rejection).Code; code != exitConflict {
 		t.Errorf("exit code = %d, want %d", code, exitConflict)
+	}
+}
+
+func TestOnlyUnknownRouteIndicatesOlderServer(t *testing.T) {
+	for message, want := range map[string]string{"URI not found": "Upgrade it", "App '/db' does not exist": "does not exist"} {
+		b := newBackendOf(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(http.StatusNotFound)
+			fmt.Fprintf(w, `{"message":%q}`, message)
+		}))
+
+		c := &invocation{ctx: t.Context(), api: b.api}
+		_, err := c.fetchPreview(change{request: request{method: http.MethodPost, path: types.ReleasesPath}})
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("the response %q gives the error %v, want %q", message, err, want)
+		}
 	}
 }
 
@@ -40,5 +56,18 @@ func TestOneOffCommandAvoidsHaltedVersion(t *testing.T) {
 	text, _ := run(t, "", "run", "--from", "/web", "--", "true")
 	if len(jobs) == 0 || !strings.Contains(<-jobs, "released") || !strings.Contains(text, "stable version v1") {
 		t.Errorf("run --from printed %q, want a job with the stable version and a note", text)
+	}
+}
+
+func TestPromotionReportsMembersOfRerunOnce(t *testing.T) {
+	var records []types.ReleaseRecord
+	for range 2 {
+		records = append(records, types.ReleaseRecord{Deletions: []types.ReleaseMember{{Name: "/shop/old", State: types.MemberPending}}})
+	}
+
+	var log strings.Builder
+	c := &invocation{log: &stream{Writer: &log}}
+	if err := c.reportPromotedReleases(records, &waitOptions{}, nil); err != nil || strings.Count(log.String(), "/shop/old") != 1 {
+		t.Errorf("got the error %v and the output %q, want one line", err, log.String())
 	}
 }
