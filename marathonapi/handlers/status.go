@@ -75,6 +75,7 @@ var statusRoutes = []Route{
 			if r.caller().MayView(id) {
 				s.addAddresses(detail, r.snap, facts.Reach, in.Now)
 				addFindings(detail, facts)
+				addPostponedDeletion(detail, s.newCall(r).DescribeDeletion(string(id)))
 				detail.Facts = append(detail.Facts, engines.ServiceFacts(s.engineService().ServiceOf(id))...)
 				detail.Autoscaler = s.autoscalerOf(r, id)
 				detail.Notes = append(detail.Notes, detail.Unobserved...)
@@ -299,6 +300,17 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 		}
 	}
 	return c, nil
+}
+
+// addPostponedDeletion says when a release is going to delete an app or pod. The clause is empty if no release is going to.
+func addPostponedDeletion(d *types.StatusDetail, when string) {
+	// A deployment describes its own deletions, and a release deletes no persistent volumes.
+	if when == "" || d.AwaitsDeletion || d.Resident || d.Definition == nil {
+		return
+	}
+
+	d.Facts = append(d.Facts, types.Fact{Name: "Deletion", Text: when})
+	d.Notes = append(d.Notes, string(d.ID)+" will be deleted "+when+".")
 }
 
 // addFindings completes the status of an app or pod with the findings of the table of checks.

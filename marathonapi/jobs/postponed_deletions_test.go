@@ -74,6 +74,21 @@ func TestReleasesWithDeletionsAreLimited(t *testing.T) {
 	}
 }
 
+func TestMembersReportTheirPostponedDeletion(t *testing.T) {
+	r := newReleaseRig(t)
+	r.release("", []string{shopApp("old", "one", `,"instances":0`)}, nil, "")
+	r.release("?rollback=false", []string{shopApp("web", "two", "")}, nil, `,"delete":[{"id":"/shop/old"},{"job":"metronome/shop.report"}]`)
+
+	const notice = " will be deleted when the release of /shop/web has succeeded."
+	detail := r.must(200, "GET /v2/status/apps/shop/old", "")
+	r.expectContains(detail.Get("notes"), "/shop/old"+notice)
+	r.expectContains(detail.Get("facts"), "when the release of /shop/web")
+	r.expectField("/v2/jobs/metronome/shop.report", "notice", "/shop/report"+notice)
+
+	r.must(200, "POST /v2/releases", releaseBody(nil, []string{shopJob("report", "one", "")}, ""))
+	r.expectField("/v2/jobs/metronome/shop.report", "notice", "")
+}
+
 func TestRollbackOfGroupUndoesHaltedRelease(t *testing.T) {
 	r := newReleaseRig(t)
 	r.stopRelease()

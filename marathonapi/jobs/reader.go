@@ -237,7 +237,7 @@ func (r *Reader) Detail(e *state.JobEntry, p Page) types.JobDetail {
 		Definition: e.Definition,
 		Children:   Names(children),
 		Progress:   r.progress(e),
-		Notice:     r.ReleaseOf(e.Key).Text,
+		Notice:     r.describeRelease(e.Key),
 		Problem:    r.describeDeletedPrerequisites(e),
 		Edits:      e.Edits,
 		Skipped:    e.State.Skipped,

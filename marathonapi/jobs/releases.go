@@ -169,6 +169,26 @@ func DescribeWait(waitsFor []core.PathID) string {
 	return "when the release of " + cmp.Or(format.List(names, maxNamedApps), "its apps") + " has succeeded"
 }
 
+// DescribeDeletion returns the result of DescribeWait for the release that is going to delete the app, pod or job with the given ID or
+// key. It returns "" if there is no such release.
+func (r *Reader) DescribeDeletion(name string) string {
+	hasName := func(d core.ReleaseDeletion) bool { return d.Name() == name }
+	for record := range r.View.UnfinishedReleases() {
+		if record.Phase == core.PhaseOpen && record.Skipped[name] == "" && slices.ContainsFunc(record.Deletions, hasName) {
+			return DescribeWait(r.visibleSpecs(observed.WaitsFor(r.View, record, r.Now)))
+		}
+	}
+	return ""
+}
+
+// describeRelease returns a sentence about the pending deletion of a job, or else about its definition that was deployed last.
+func (r *Reader) describeRelease(key core.JobKey) string {
+	if when := r.DescribeDeletion(string(key)); when != "" {
+		return r.View.JobName(key) + " will be deleted " + when + "."
+	}
+	return r.ReleaseOf(key).Text
+}
+
 // pendingJobs returns the first jobs that match and have a pending definition.
 func (r *Reader) pendingJobs(matches func(*core.Job) bool) (pending []types.JobRelease) {
 	apps := awaitedApps{}
