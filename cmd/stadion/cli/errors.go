@@ -204,11 +204,6 @@ func fromAPIError(apiErr *core.Error) *Error {
 	case core.Locked:
 		return exitErrorf(exitConflict, "Another deployment conflicts with this change. Nothing was changed.").
 			withCommand("Override it with --force, or wait for it", "deployment wait "+shortID(apiErr.Deployments[0]))
-	case core.Conflict:
-		// This conflict with a deployment is not reported as a lock, because force does not override it.
-		if strings.HasPrefix(message, "The change would interrupt a release") {
-			return exitErrorf(exitConflict, "%s", message).withCommand("List active deployments", "deployment list")
-		}
 	case core.Unavailable:
 		return exitErrorf(exitNoServer, "%s", message).withCommand("Check the cluster", "cluster")
 	}

@@ -7,16 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"stadion/core"
 	"stadion/marathonapi/types"
 )
-
-func TestInterruptedRenameIsAConflict(t *testing.T) {
-	rejection := &core.Error{Kind: core.Conflict, Message: "The change would interrupt a release that replaces apps with new ones."}
-	if code := fromAPIError(rejection).Code; code != exitConflict {
-		t.Errorf("exit code = %d, want %d", code, exitConflict)
-	}
-}
 
 func TestOnlyUnknownRouteIndicatesOlderServer(t *testing.T) {
 	for message, want := range map[string]string{"URI not found": "Upgrade it", "App '/db' does not exist": "does not exist"} {
