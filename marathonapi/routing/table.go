@@ -217,7 +217,7 @@ type Reuse int8
 // The values of Reuse.
 const (
 	ReuseUnset     Reuse = iota // each request gets its own connection from the built-in proxy, whereas Traefik reuses connections
-	ReuseSafe                   // a template line opts in, but only for the requests that can be repeated if the app closes an idle connection
+	ReuseSafe                   // a template line opts in for the requests that can be repeated if the app closes an idle connection
 	ReuseAllowed                // a template line opts in for all requests, or the backend comes from Traefik's labels
 	ReuseForbidden              // a template line demands a connection for each request
 )

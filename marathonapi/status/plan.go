@@ -126,8 +126,8 @@ func (r *Reader) Plan(in PlanInput) *types.Plan {
 
 	p.Apps, p.Steps = sortPlannedApps(t.apps)
 	p.Stops = t.replaced + t.stopped
-	p.Effects = slices.Concat(t.sentences(), describeUndone(t.apps), describeVolumes(effects), r.describeData(effects), describeEnd(effects),
-		r.DescribeSideEffects(in.Others), earlierCandidates)
+	p.Effects = slices.Concat(t.sentences(), describeUndone(t.apps), describeVolumes(effects), r.describeData(effects),
+		describeEnd(effects), r.DescribeSideEffects(in.Others), earlierCandidates)
 	if uncompared > 0 {
 		p.Effects = append(p.Effects, "Does not compare the fields of "+format.Count(uncompared, "other app")+".")
 	}

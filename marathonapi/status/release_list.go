@@ -214,7 +214,8 @@ func (l *releaseLog) addOutcome(e *types.HistoryEvent, k int) {
 	d := release.failure
 	if halt := l.View.HaltOf(l.id); halt != nil && halt.Candidate == release.at && halt.Reason != "" {
 		// The record of a halt outlasts that of its deployment.
-		d = &core.EndedDeployment{EndedAt: halt.At, Reason: halt.Reason, Failure: &halt.ReleaseFailure, Specs: []core.SpecChange{{ID: l.id}}}
+		d = &core.EndedDeployment{EndedAt: halt.At, Reason: halt.Reason, Failure: &halt.ReleaseFailure,
+			Specs: []core.SpecChange{{ID: l.id}}}
 	}
 	if d == nil {
 		return

@@ -12,7 +12,7 @@ type haltRecord struct {
 	guardedVersion version        // the version whose request has asked for a halt on failure, or empty
 	haltedVersion  version        // the current version if its release has been halted or stopped, or empty
 	requestedAt    core.Timestamp // of the last deployment or restart, whose release does not judge the earlier tasks
-	isRestart      bool           // the last request has restarted a version that has worked, so tasks do not show which release they belong to
+	isRestart      bool           // the last request has restarted a working version, so tasks do not show their release
 }
 
 func (a *app) isHalted() bool { return a.haltedVersion != "" && a.haltedVersion == a.version }
