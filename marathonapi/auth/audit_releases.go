@@ -17,22 +17,7 @@ const unauditedPeriod = time.Minute
 // after its response, so the previous leader may have failed in between. The lines may repeat those of the requests.
 func AuditLastReleases(log *zap.Logger, v *state.View) {
 	oldest := v.LastReleaseVersion().Add(-unauditedPeriod)
-	changes := map[core.Timestamp][]core.SpecChange{}
-	for root := range v.Roots() {
-		if root.Version >= oldest {
-			changes[root.Version] = slices.Clip(root.Specs)
-		}
-	}
-
-	// A removal that waits for the other steps of its deployment is not in the tree yet.
-	for d := range v.Deployments() {
-		for _, c := range d.Specs {
-			if c.IsDeferred && d.Version >= oldest {
-				changes[d.Version] = append(changes[d.Version], c)
-			}
-		}
-	}
-
+	changes := changesSince(v, oldest)
 	for r := range v.ReleaseRecords() {
 		if r.Version < oldest {
 			return
@@ -42,6 +27,40 @@ func AuditLastReleases(log *zap.Logger, v *state.View) {
 				zap.Stringer("release", r.Version), zap.Reflect("changes", part))
 		}
 	}
+}
+
+// changesSince returns the changes of apps and pods from a version on, by the version of their request.
+func changesSince(v *state.View, oldest core.Timestamp) map[core.Timestamp][]core.SpecChange {
+	roots := map[core.Timestamp]*core.RootVersion{}
+	changes := map[core.Timestamp][]core.SpecChange{}
+	for root := range v.Roots() {
+		if root.Version >= oldest {
+			roots[root.Version] = root
+			changes[root.Version] = slices.Clip(root.Specs)
+		}
+	}
+
+	// A removal that waits for the other steps of its deployment is not in the request's version of the tree.
+	addRemovals := func(version core.Timestamp, specs []core.SpecChange) {
+		root := roots[version]
+		if root == nil {
+			return
+		}
+		for _, c := range specs {
+			if _, isListed := root.ChangeOf(c.ID); c.To == 0 && !isListed {
+				changes[version] = append(changes[version], c)
+			}
+		}
+	}
+	for d := range v.Deployments() {
+		addRemovals(d.Version, d.Specs)
+	}
+
+	// A leader of version 0.1.0 may have finished the deployment, and it audits no release.
+	for d := range v.EndedDeployments() {
+		addRemovals(d.Version, d.Specs)
+	}
+	return changes
 }
 
 // releaseEntries names each member of a release with the action of the request. A record does not store the changed fields.

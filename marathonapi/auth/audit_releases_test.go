@@ -53,15 +53,21 @@ func TestNewLeaderAuditsLastReleases(t *testing.T) { // S8
 
 // The version of the tree does not list a removal that waits for the other steps of its deployment.
 func TestNewLeaderAuditsDeferredRemovalOfRollback(t *testing.T) { // S8
-	g, seen := newTestGuard(t, func(http.ResponseWriter, *http.Request) {})
-	s, now := state.New(), core.NewTimestamp(time.Now())
-	restored, removed := core.SpecChange{ID: "/shop/web", To: now}, core.SpecChange{ID: "/shop/new", From: 1, IsDeferred: true}
-	s.PutReleaseRecord(&core.ReleaseRecord{Version: now, Action: core.ReleaseRollback})
-	s.SetRoot(&core.RootVersion{Version: now, Specs: []core.SpecChange{restored}})
-	s.PutDeployment(&core.Deployment{ID: "d", Version: now, Specs: []core.SpecChange{removed, restored}})
+	for _, hasEnded := range []bool{false, true} {
+		g, seen := newTestGuard(t, func(http.ResponseWriter, *http.Request) {})
+		s, now := state.New(), core.NewTimestamp(time.Now())
+		restored, removed := core.SpecChange{ID: "/shop/web", To: now}, core.SpecChange{ID: "/shop/new", From: 1, IsDeferred: !hasEnded}
+		s.PutReleaseRecord(&core.ReleaseRecord{Version: now, Action: core.ReleaseRollback})
+		s.SetRoot(&core.RootVersion{Version: now, Specs: []core.SpecChange{restored}})
+		if specs := []core.SpecChange{removed, restored}; hasEnded {
+			s.AddEndedDeployment(&core.EndedDeployment{ID: "d", Version: now, Specs: specs})
+		} else {
+			s.PutDeployment(&core.Deployment{ID: "d", Version: now, Specs: specs})
+		}
 
-	AuditLastReleases(g.Audit, &s.View)
-	if got := seen.TakeAll()[0].ContextMap()["changes"].([]Entry); len(got) != 2 || got[1].ID != removed.ID {
-		t.Errorf("changes = %v, want the restored and the removed app", got)
+		AuditLastReleases(g.Audit, &s.View)
+		if got := seen.TakeAll()[0].ContextMap()["changes"].([]Entry); len(got) != 2 || got[1].ID != removed.ID {
+			t.Errorf("deployment has ended: %t: changes = %v, want the restored and the removed app", hasEnded, got)
+		}
 	}
 }
