@@ -28,7 +28,8 @@ var assets embed.FS
 // parsing them.
 var templates = sync.OnceValue(func() map[string]*template.Template {
 	base := template.Must(template.New("layout.html").Funcs(templateFuncs).
-		ParseFS(assets, "templates/layout.html", "templates/parts.html", "templates/charts.html"))
+		ParseFS(assets, "templates/layout.html", "templates/parts.html", "templates/charts.html",
+			"templates/dialog.html", "templates/form.html"))
 
 	all := map[string]*template.Template{}
 	names, _ := fs.Glob(assets, "templates/*.html")
@@ -92,6 +93,7 @@ var unitPattern = regexp.MustCompile(`(\d) (s|min|h|days|[MGT]iB|[CG]PUs?)\b`)
 
 var templateFuncs = template.FuncMap{
 	"static":      staticVersion,
+	"icon":        icon,
 	"statuses":    func() []core.Status { return core.Statuses },
 	"statusClass": statusClass,
 	"number":      format.Number,
@@ -147,6 +149,16 @@ func statusClass(status any) string {
 
 	word := fmt.Sprint(status)
 	return string(cmp.Or(core.Status(word).Tone(), otherTones[word]))
+}
+
+// icon renders a symbol of static/icons.svg. The label is for screen readers. Without a label, the icon is a decoration.
+func icon(name string, label ...string) template.HTML {
+	role := `aria-hidden="true"`
+	if len(label) > 0 {
+		role = `role="img" aria-label="` + template.HTMLEscapeString(label[0]) + `"`
+	}
+	return template.HTML(`<svg class="icon" ` + role + `><use href="/ui/static/icons.svg?` + staticVersion() + `#` +
+		template.HTMLEscapeString(name) + `"/></svg>`)
 }
 
 var separatorPattern = regexp.MustCompile(`([./_])(\pL)`)
