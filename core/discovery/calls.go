@@ -50,13 +50,20 @@ func (n Name) Callee() string {
 }
 
 // CalledAs returns the callees that can lead to an app or pod, including AnyApp and, if it has a VIP, AnyVIP. A named VIP also
-// appears with its port, as in "/db:5432".
-func CalledAs(spec core.RunSpec) []string {
-	callees := append(Spellings(spec.SpecID().Hostname()), AnyApp)
+// appears with its port, as in "/db:5432". The names of members are included.
+func CalledAs(spec core.RunSpec) (callees []string) {
+	for _, spelling := range Spellings(spec.SpecID().Hostname()) {
+		callees = append(callees, WithMemberNames(spec, spelling)...)
+	}
+	callees = append(callees, AnyApp)
+
 	for _, vip := range VIPsOf(spec) {
 		callees = append(callees, AnyVIP)
-		if vip.Name != "" {
-			callees = append(callees, VIPPrefix+vip.Name, VIPPrefix+vip.Name+":"+strconv.Itoa(int(vip.Port)))
+		if vip.Name == "" {
+			continue
+		}
+		for _, name := range WithMemberNames(spec, vip.Name) {
+			callees = append(callees, VIPPrefix+name, VIPPrefix+name+":"+strconv.Itoa(int(vip.Port)))
 		}
 	}
 	return callees

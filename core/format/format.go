@@ -2,6 +2,7 @@ package format
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"strconv"
 	"strings"
@@ -88,15 +89,27 @@ func Ago(t, now core.Timestamp) string {
 	return "on " + t.Time().Format("2 Jan 2006")
 }
 
-// ShortIDLength is the number of characters of a ShortID.
+// ShortIDLength is the number of characters that a ShortID takes from a UUID.
 const ShortIDLength = 5
 
 // IsShortID reports whether id has the form of a ShortID.
-func IsShortID(id string) bool { return len(id) == ShortIDLength }
+func IsShortID(id string) bool { return len(id) == ShortIDLength || isMemberShortID(id) }
+
+// isMemberShortID reports whether id has the form of a member's ShortID.
+func isMemberShortID(id string) bool {
+	prefix, short, _ := strings.Cut(id, "-")
+	number, hasPrefix := strings.CutPrefix(prefix, "m")
+	isNumber := number != "" && strings.Trim(number, "0123456789") == ""
+	return hasPrefix && isNumber && len(short) == ShortIDLength && strings.Trim(short, "0123456789abcdef") == ""
+}
 
 // ShortID returns the short name of an instance or a task, which is five characters of its UUID. These are the first five,
-// except in the time-based UUIDs of instances that Marathon has launched.
+// except in the time-based UUIDs of instances that Marathon has launched. A member's name begins with its number, as in "m2-4f0c1".
 func ShortID[ID ~string](id ID) string {
+	if isMemberShortID(string(id)) {
+		return string(id)
+	}
+
 	instance, isInstance := core.ParseInstanceID(string(id))
 	if !isInstance {
 		name, _ := core.ParseTaskID(core.TaskID(id))
@@ -104,6 +117,9 @@ func ShortID[ID ~string](id ID) string {
 	}
 
 	text := cmp.Or(instance.UUID(), string(id))
+	if member := instance.Member(); member != 0 {
+		return fmt.Sprintf("m%d-%s", member, text[:ShortIDLength])
+	}
 
 	// The first field of a time-based UUID is a clock, so instances that start together differ only at its end.
 	if parsed, err := uuid.Parse(instance.UUID()); err == nil && parsed.Version() == 1 {

@@ -75,7 +75,7 @@ func (r *Reader) isListed(i *core.Instance) bool {
 
 // baseInstance returns an InstanceStatus with its IDs and version fields filled in.
 func (r *Reader) baseInstance(id core.InstanceID, specID core.PathID, version core.Timestamp) types.InstanceStatus {
-	out := types.InstanceStatus{ID: id, Spec: specID, Stamp: version, Version: format.Time(version)}
+	out := types.InstanceStatus{ID: id, Spec: specID, Member: id.Member(), Stamp: version, Version: format.Time(version)}
 	if spec, ok := r.View.SpecAt(specID, version); ok {
 		out.Version = format.Version(spec)
 		out.MaySpeakHTTP = routing.MaySpeakHTTP(spec)

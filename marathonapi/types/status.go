@@ -319,6 +319,8 @@ type InstanceStatus struct {
 	Env      []Fact          `json:"env,omitempty"`
 	Volumes  []Fact          `json:"volumes,omitempty"`
 	Usage    *Usage          `json:"usage,omitempty"` // with embed=usage, for a running instance
+	// Member is the instance's number, from 1, if its app has members.
+	Member int `json:"member,omitempty"`
 	// IsAgentSuspected is set if the failure may be the fault of the agent, so that it says nothing about the version.
 	IsAgentSuspected bool `json:"agentSuspected,omitempty"`
 	// MaySpeakHTTP is set unless the definition suggests that the ports use other protocols, as those of a database do.
