@@ -18,7 +18,7 @@ func (d *Diagnosis) ManualPath() string {
 	case ReasonRequests:
 		return "/docs/troubleshooting#an-app-fails-its-requests"
 	}
-	return "/docs/troubleshooting#" + d.Reason
+	return "/docs/reference-reasons#" + d.Reason
 }
 
 // ManualPath returns the path of the page of the manual that helps with errors of this kind, or "" if there is none.
@@ -27,7 +27,7 @@ func (k ErrorKind) ManualPath() string {
 	case Invalid:
 		return "/docs/reference-fields"
 	case Locked:
-		return "/docs/troubleshooting#deployment"
+		return "/docs/reference-reasons#deployment"
 	case Forbidden:
 		return "/docs/reference-permissions"
 	case NoStorage:

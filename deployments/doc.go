@@ -88,7 +88,7 @@ The steps use a pause between batches as their example.
     instance is stopping, so that it hides no real stall.
     The reason needs entries in waitReasons (marathonapi/status/explain/reasons.go),
     waitDescriptions (leader/machine/release_failure.go) and inDeployments (leader/machine/reasons_test.go), and a heading in the
-    manual's troubleshooting.md.
+    manual's reference-reasons.md.
  7. Test the rule in leader/machine, starting from healthy_time_test.go and drain_test.go. Cover a drain with and without a
     running upgrade, a rollback, a move, a failover, an HTTP health check that passes late, and a wait that is longer than the
     progress deadline and the stall timeout. Late in that wait, reconnect the engine and fail one health check. Check that a

@@ -33,16 +33,16 @@ func TestCommandsLinkToTheManual(t *testing.T) {
 	link := "^Manual: " + server.URL + "/docs/"
 	runConsole(t, sh, `$ export STADION_USER=ana STADION_PASSWORD=secret
 $ echo '{"id": "/team/big", "cmd": "sleep 1000", "cpus": 500}' | stadion cluster api POST /v2/apps -
-$ stadion why /team/big`, link+"troubleshooting#resources$")
+$ stadion why /team/big`, link+"reference-reasons#resources$")
 	runConsole(t, sh, `$ echo '{"id": "/team/crash", "cmd": "exit 1", "cpus": 0.1}' | stadion cluster api POST /v2/apps -
-$ stadion why /team/crash`, link+"troubleshooting#delay$")
+$ stadion why /team/crash`, link+"reference-reasons#delay$")
 	// A deployment that includes another app always blocks the change. One that only waits for this app is replaced.
 	runConsole(t, sh, `$ echo '{"id": "/team/pair", "apps": [{"id": "a", "cmd": "sleep 1000", "cpus": 500},' \
   '{"id": "b", "cmd": "sleep 1000", "cpus": 500}]}' | stadion cluster api POST /v2/groups -
-$ stadion scale /team/pair/a 2 # exits with 5`, link+"troubleshooting#deployment$")
+$ stadion scale /team/pair/a 2 # exits with 5`, link+"reference-reasons#deployment$")
 	runConsole(t, sh, "$ stadion init /other | stadion deploy - # exits with 4", link+"reference-permissions$")
 	runConsole(t, sh, "$ curl -su ana:secret 127.0.0.1:8080/ui/apps/team/big",
-		`href="\.\./\.\./\.\./docs/troubleshooting#resources"`)
+		`href="\.\./\.\./\.\./docs/reference-reasons#resources"`)
 	runConsole(t, sh, `$ curl -so /dev/null -w '%{http_code}' 127.0.0.1:8080/docs/`, "^401$")
 }
 
@@ -66,7 +66,7 @@ func TestManualIsServedWithoutALeader(t *testing.T) {
 	})
 	etcd.Stop(0)
 	leader.Kill()
-	for path, want := range map[string]string{"/docs/troubleshooting": "Reasons for waiting",
+	for path, want := range map[string]string{"/docs/reference-reasons": "Reasons for waiting",
 		"/docs/?q=safe+mode": `href="faults#safe-mode"`, "/docs/static/stadion.css": "--link",
 		"/docs/packaging/chart/alerts.yaml": "alert:"} {
 		response, err := standby.Try(http.MethodGet, path, nil)

@@ -43,7 +43,7 @@ type ProblemKindInfo struct {
 	Kind   ProblemKind
 	Alerts []core.AlertName // the alerts that can report the problem
 	Gauge  string           // the metric that counts the problems; empty if there is none
-	Anchor string           // the section of the manual's page on troubleshooting
+	Anchor string           // the section of troubleshooting.md or reference-reasons.md in the manual
 
 	IsOfCluster bool
 	// IsForOperators is set if the alert goes to the operators' receiver, and the gauge counts the messages.

@@ -235,15 +235,19 @@ func TestOrphanOfDeletedAppIsAProblem(t *testing.T) {
 }
 
 func TestEveryKindOfProblemIsDocumented(t *testing.T) {
-	manual, err := os.ReadFile("../docs/troubleshooting.md")
-	if err != nil {
-		t.Fatal(err)
+	var manual []byte
+	for _, name := range []string{"troubleshooting.md", "reference-reasons.md"} {
+		page, err := os.ReadFile("../docs/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		manual = append(manual, page...)
 	}
 
 	headings := strings.ToLower(strings.ReplaceAll(string(manual), " ", "-"))
 	for _, info := range types.ProblemKinds {
 		if !strings.Contains(headings, "#-"+info.Anchor+"\n") {
-			t.Errorf("troubleshooting.md has no section %s for the kind %s", info.Anchor, info.Kind)
+			t.Errorf("the manual has no section %s for the kind %s", info.Anchor, info.Kind)
 		}
 	}
 }

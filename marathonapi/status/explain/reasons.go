@@ -27,7 +27,7 @@ type waitReason struct {
 }
 
 // waitReasons returns the wait reasons in order of precedence. A spec waits for the first reason that applies. To add a
-// reason, add an entry here, add a case to TestReasons, and give it a heading in cmd/stadion/docs/troubleshooting.md.
+// reason, add an entry here, add a case to TestReasons, and give it a heading in cmd/stadion/docs/reference-reasons.md.
 func waitReasons() []waitReason {
 	return []waitReason{
 		{"connection", (*situation).disconnected},

@@ -1,7 +1,7 @@
 /*
 Package traffic holds the evidence about the requests of apps and pods, and decides whether they serve their users. Lists, diagnoses,
 alerts and waiting commands only present its Verdict. The verdict never changes what runs. The comparison of two versions, which can
-roll a release back, is in package deployments. The manual describes the behavior (docs/troubleshooting.md).
+roll a release back, is in package deployments.
 
 A source, such as a gateway, sends a sample of its counters every few seconds. Evidence adds the samples of all sources to a series of
 short periods for each app and each instance. It lives in the leader's memory. Only the degradations are stored, so that a new
@@ -14,7 +14,28 @@ has had no sign for five minutes, or when all instances that it names are gone (
   - The good requests suddenly give way to slow, unanswered or rejected ones (shifts.go).
   - An instance fails more requests than its peers, or is much slower (peers.go).
 
-A maintenance page is not an error if it began with a change of the app (maintenance.go).
+An error is a response with a status of 500 or higher, a broken connection or a timeout. Lists add unanswered requests from 1% on, and
+slow, rejected or blocked ones from 10% on. The rules find these cases:
+
+  - Most requests fail: after about 30 seconds and at least three requests. A new version needs only three failed requests.
+  - At least 3% fail: after 45 seconds for 20% of 3 requests per second, and after 2 minutes for 5% of 5 per second.
+  - One instance fails at least 10% of its requests, and far more than its peers: after 40 seconds.
+  - One instance needs over 250 ms for most requests and four times as long as its peers, or only that instance rejects more than three
+    quarters of its requests: after 70 seconds. Apps with sticky sessions are not compared.
+  - After two minutes of good requests, requests take over a second, get no response or get a 4xx status: after 40 seconds. A new version
+    may be slow for its first 75 seconds. If 40% of 4 requests per second get no response, that takes 90 seconds.
+
+Good responses end a degradation after 5 to 17 of them following an outage, after at least 40 if only a part has failed, and after up to
+three minutes if the errors came in waves. Up to 1% of errors, one burst of ten seconds, scanners and long polls are harmless. So is a share
+of errors below 40% that the app has had for a day, or for three days if it has visitors only during office hours.
+
+Some changes of use look exactly like harm, and raise a warning: the only client turns to slow requests, most lookups in a cache begin to
+miss, or one client repeats a failing request on a quiet site. Slow, rejected and some unanswered requests are usual after a day.
+A new leader must learn the usual errors again, so they raise one more alert. A part that hangs is missed on a quiet site, and for a few
+minutes after a gateway has stopped reporting.
+
+A maintenance page has the status 503 and a Retry-After of at least 60 seconds. It is not an error if it began with a change of the app
+(maintenance.go). Once a version has served ten requests, its pages count as errors, as with a circuit breaker or load shedding.
 
 The rules weigh the number of requests, so they need no configuration for quiet or busy sites. TestHealthyAppsRaiseNoAlert measures
 how often they are wrong.

@@ -11,10 +11,10 @@ import (
 	"stadion/marathonapi/status/explain"
 )
 
-// checkSubheadings checks that a section of troubleshooting.md has exactly the wanted subheadings, in any order.
+// checkSubheadings checks that a section of reference-reasons.md has exactly the wanted subheadings, in any order.
 func checkSubheadings(t *testing.T, section string, want []string) {
 	t.Helper()
-	text, err := os.ReadFile("../docs/troubleshooting.md")
+	text, err := os.ReadFile("../docs/reference-reasons.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,11 +29,11 @@ func checkSubheadings(t *testing.T, section string, want []string) {
 	slices.Sort(got)
 	slices.Sort(want)
 	if len(got) == 0 || !slices.Equal(got, want) {
-		t.Errorf("the section %q of troubleshooting.md has the headings %q, want %q", section, got, want)
+		t.Errorf("the section %q of reference-reasons.md has the headings %q, want %q", section, got, want)
 	}
 }
 
-func TestTroubleshootingMatchesTheReasons(t *testing.T) {
+func TestReferenceMatchesTheReasons(t *testing.T) {
 	var names []string
 	for _, reason := range explain.Reasons() {
 		names = append(names, string(reason))
@@ -67,7 +67,7 @@ func TestEveryAlertHasARunbook(t *testing.T) {
 				t.Errorf("the severity of %s is %q, want critical or warning", rule.Alert, severity)
 			}
 
-			link := "troubleshooting#" + strings.ToLower(rule.Alert)
+			link := "reference-reasons#" + strings.ToLower(rule.Alert)
 			if got, want := rule.Annotations["runbook"], urlPrefix+"/"+link; got != want {
 				t.Errorf("the runbook of %s is %q, want %q", rule.Alert, got, want)
 			}
