@@ -93,7 +93,7 @@ type Error struct {
 	Details     []Detail // violations by path; nil unless Kind is Invalid
 	Hints       []Detail // likely causes of the violations; Marathon-compatible routes omit them
 	DetailText  string   // the JSON parser's message; only for BadRequest, whose "details" is a string
-	Deployments []string // IDs of the deployments that hold the lock; nil unless Kind is Locked
+	Deployments []string // IDs of the deployments that block the request; nil unless Kind is Locked or Conflict
 	// Direct is set if the endpoint's handler raised the error itself. The response then has an empty "details" field.
 	Direct bool
 }

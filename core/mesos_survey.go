@@ -61,6 +61,7 @@ type SurveyedAgent struct {
 	HasFlags   bool
 	Features   AgentFeatures
 	FlagsError string // why the last read has failed; empty if there has been no attempt
+	IsClusterD bool   // the agent has identified itself as ClusterD, which it does since 1.12
 }
 
 // MesosSurvey holds the facts about a Mesos cluster that offers do not contain. Its slice is never modified.
