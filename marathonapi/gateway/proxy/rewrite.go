@@ -22,6 +22,8 @@ const stickyCookieName = "mesosphere_server_id"
 // rewriteRequest prepares the request for the app. ReverseProxy has already removed the hop-by-hop headers.
 func (x *exchange) rewriteRequest(out *http.Request) {
 	if x.body != nil {
+		// A transport closes the body when it fails to connect. ReverseProxy's wrapper would then refuse the next attempt's reads.
+		out.Body = x.body
 		out.Trailer = x.request.Trailer // net/http fills this map when the body is complete.
 		x.removeUnsafeTrailers()
 	}
