@@ -25,7 +25,7 @@ requires a restart, it creates a version but no step. A rollback has an action f
 if the spec's definition is unchanged. These actions let the rollback take over the locks on those specs.
 
 A protected change also gives each of its specs a core.Release (see planReleases). Scaling adjusts that record and needs no
-step. The table in the manual's page on deployments lists the effect of each event on a release. A halt ends a release without an
+step. The table in releases.md lists the effect of each event on a release. A halt ends a release without an
 action, so the spec is unlocked at once (see halt.go).
 
 # Deciding

@@ -234,14 +234,14 @@ func TestMetrics(t *testing.T) {
 }
 
 func TestManualListsAllMetrics(t *testing.T) {
-	manual, err := os.ReadFile("../../../cmd/stadion/docs/load-balancing.md")
+	manual, err := os.ReadFile("../../../cmd/stadion/docs/reference-gateway.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	names := regexp.MustCompile(`# TYPE stadion_gateway_(\w+)`)
 	for _, match := range names.FindAllStringSubmatch(newFakeGateway().get(t, "/metrics"), -1) {
 		if !strings.Contains(string(manual), "`"+match[1]+"`") {
-			t.Errorf("load-balancing.md does not list the metric %s", match[1])
+			t.Errorf("reference-gateway.md does not list the metric %s", match[1])
 		}
 	}
 }
