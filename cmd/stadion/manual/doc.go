@@ -4,7 +4,7 @@ server during an outage.
 
 The source is the Markdown in cmd/stadion/docs, which the binary embeds. The page NAME.md is served at /docs/NAME. The
 navigation is taken from README.md. Each second-level heading there is a group, and each list item that starts with a link
-to a page is an entry. The first three groups are the paths for newcomers, and the others are folded.
+to a page is an entry. The four parts with the guides come first, and the reference last. All but the first group are folded.
 Headings get the same anchors as on GitHub, so links work both in the repository and in the binary.
 
 A page may link to other pages, to images in its directory, to files in ../packaging and to absolute URLs. The rest of

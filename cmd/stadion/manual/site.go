@@ -12,7 +12,7 @@ import (
 
 const (
 	indexPage  = "README" // the navigation is read from this page
-	openGroups = 3        // its first groups are the paths for newcomers, and all others are folded
+	openGroups = 1        // its first group is the path for newcomers, and all others are folded
 )
 
 // site is the rendered manual. It does not change after loadSite.

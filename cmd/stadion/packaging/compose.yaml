@@ -1,6 +1,6 @@
 # Runs three etcd members and three servers on one host, so that you can try a failover. Build and load the image as
 # described in ../docs/installation.md, and then run:
-#   STADION_IMAGE=stadion:0.1.0 MESOS_MASTER=10.0.0.1:5050 docker compose -f cmd/stadion/packaging/compose.yaml up
+#   STADION_IMAGE=stadion:0.2.0 MESOS_MASTER=10.0.0.1:5050 docker compose -f cmd/stadion/packaging/compose.yaml up
 x-etcd: &etcd
   image: quay.io/coreos/etcd:v3.6.6
   restart: always

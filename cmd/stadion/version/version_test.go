@@ -28,13 +28,15 @@ func TestBuildMetadata(t *testing.T) {
 	}
 }
 
-// The release workflow takes the release notes from this section of the changelog.
-func TestChangelogHasSectionForRelease(t *testing.T) {
-	changelog, err := os.ReadFile("../../../.github/CHANGELOG.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if heading := "\n## " + strings.TrimSpace(release) + "\n"; !strings.Contains(string(changelog), heading) {
-		t.Errorf("CHANGELOG.md has no heading %q", heading)
+// The release workflow takes the release notes from this section of the changelog, and users follow the one in the upgrade notes.
+func TestReleaseHasItsSections(t *testing.T) {
+	for _, file := range []string{"../../../.github/CHANGELOG.md", "../docs/upgrade-notes.md"} {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if heading := "\n## " + strings.TrimSpace(release) + "\n"; !strings.Contains(string(text), heading) {
+			t.Errorf("%s has no heading %q", file, heading)
+		}
 	}
 }
