@@ -170,8 +170,10 @@ type Reservation struct {
 	OrphanedAt Timestamp
 	Resources  Resources // resources of an orphaned reservation, excluding its volumes
 	// IsRetained marks an orphaned reservation that no new instance may use. Either it has ExpiresAt, or its spec left it behind when
-	// the spec moved to another engine. The latter does not expire, and is used again if the spec is switched back.
+	// the data was copied elsewhere. The latter does not expire, and is used again if the spec is switched back to its engine.
 	IsRetained bool
+	// IsSuperseded marks a retained reservation whose data was copied to another agent of the same engine. No switch returns to it.
+	IsSuperseded bool
 	// ExpiresAt is the time at which the volumes are destroyed, as DiscardedBy has requested. See Instance.IsDiscarded.
 	ExpiresAt   Timestamp
 	DiscardedBy DestroyRequest
@@ -209,6 +211,9 @@ type Instance struct {
 	// BoundTo is the target task that was assigned at the last launch if the app is bound (see LabelBoundTo). Otherwise
 	// it is empty.
 	BoundTo TaskID
+	// VolumesOf is a copy of OneOff.VolumesOf in the instance of a one-off command, whose task can outlive its job. The command's own
+	// Reservation is nil.
+	VolumesOf InstanceID
 	// SecretHosts holds the VIPs and .mesos names in the secrets of the last launch on Mesos, separated by spaces.
 	SecretHosts string
 	// IsRelaunched is set if the current launch is not the first, or if the instance was created in place of a relaunch.

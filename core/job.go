@@ -123,6 +123,16 @@ type Job struct {
 // OneOff marks the temporary job of a one-off command. The scheduler deletes such a job soon after its run has finished.
 type OneOff struct {
 	Role string `json:"role"` // Mesos role of the app whose settings the command uses
+	// VolumesOf is the suspended instance on whose reservation the command runs. It is empty if the command needs no volumes.
+	VolumesOf InstanceID `json:"volumesOf,omitempty"`
+}
+
+// VolumesOf returns the instance on whose volumes the job runs, or "" unless the job is such a one-off command.
+func (j *Job) VolumesOf() InstanceID {
+	if j.OneOff == nil {
+		return ""
+	}
+	return j.OneOff.VolumesOf
 }
 
 // JobEdit records that a user created or changed a job.

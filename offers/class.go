@@ -21,6 +21,9 @@ func (c *Compiled) Class() string {
 
 // Class is like Compiled.Class, but a spec whose constraints count instances also has a class while none of them is placed.
 func (n *Need) Class() string {
+	if n.IsOnVolumes {
+		return ""
+	}
 	if n.Counts != nil && n.Counts.Len() == 0 {
 		return n.Compiled.class
 	}

@@ -89,6 +89,10 @@ type Need struct {
 	// must then have the same resources and placement rules as the complete definition.
 	LaunchSpec func() core.RunSpec
 
+	// IsOnVolumes is set for a one-off command on the volumes of another instance. To match it, pass an Instance that has the
+	// owner's Reservation and Agent.
+	IsOnVolumes bool
+
 	Target     core.PathID // the app to which Spec is bound; empty if there is none
 	TargetTask *TargetTask // the task of Target to which the launch is bound
 
@@ -143,6 +147,8 @@ func TryMatch(cfg *Config, now core.Timestamp, rnd *rand.Rand, offer *Offer, rem
 	switch {
 	case offer.Role != "" && offer.Role != t.role:
 		return rejected(UnfulfilledRole)
+	case t.inst.VolumesOf != "":
+		return t.launchOnVolumes()
 	case t.inst.Reservation != nil:
 		return t.launchReserved()
 	case len(t.c.volumes) > 0:
@@ -261,7 +267,8 @@ func insufficientScalars(want, free scalars) (reasons reasonSet) {
 // allowsAgent reports whether the placement rules allow the instance on the offer's agent, regardless of its resources.
 func (t *attempt) allowsAgent() bool {
 	agent := t.offer.Agent
-	if !t.regionFits() || !t.c.RunsOn(agent.Engine, t.inst) {
+	isPlacedByOwner := t.inst.VolumesOf != "" // A job cannot have every constraint that has let its app leave the home region.
+	if (!isPlacedByOwner && !t.regionFits()) || !t.c.RunsOn(agent.Engine, t.inst) {
 		return false
 	}
 

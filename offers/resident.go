@@ -34,6 +34,22 @@ func (t *attempt) launchReserved() Match {
 	return t.launch(&f, volumes)
 }
 
+// launchOnVolumes launches a one-off command on the reservation of another instance.
+func (t *attempt) launchOnVolumes() Match {
+	if t.inst.Reservation == nil {
+		return rejected(NoCorrespondingReservationFound)
+	}
+
+	// The command takes the owner's place. With more resources it could never start, and with fewer, Kubernetes would record a
+	// smaller reservation.
+	f := t.filter()
+	reserved, _, _ := t.sumAccepted(&f)
+	reserved.gpus = min(reserved.gpus, t.required.gpus)
+	t.required = reserved
+
+	return t.launchReserved()
+}
+
 // offeredVolumes returns the offered volumes of the instance's reservation, or false if any is missing.
 func (t *attempt) offeredVolumes() ([]Resource, bool) {
 	want := t.inst.Reservation.Volumes

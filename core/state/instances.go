@@ -24,6 +24,7 @@ func (s *State) RemoveInstance(id core.InstanceID) {
 
 	s.addRef(old.Spec, old.Version, -1)
 	ordered.Delete(&s.waiting, id)
+	s.unindexVolumeCommand(old)
 	s.countRunning(old, -1)
 	if id.IsLegacy() {
 		s.legacyIDs--
@@ -50,6 +51,7 @@ func (s *State) setInstance(i *core.Instance) *core.Instance {
 		s.legacyIDs++
 	}
 	s.countRunning(i, 1)
+	s.indexVolumeCommand(i)
 
 	if !had || old.Version != i.Version {
 		s.addRef(i.Spec, i.Version, 1)

@@ -72,13 +72,23 @@ func (v *View) RequirementsOfRun(i *core.Instance) *core.App {
 			a := t.App(i.Spec)
 			a.Version = i.Version
 			a.Role = i.Role
-			if e, _ := v.Job(r.Job); e.State.Engine != "" {
-				a.VersionInfo = &core.VersionInfo{LastScalingAt: i.Version, LastConfigChangeAt: i.Version, Engine: e.State.Engine}
+			if engine := v.storedEngineOfRun(r, i); engine != "" {
+				a.VersionInfo = &core.VersionInfo{LastScalingAt: i.Version, LastConfigChangeAt: i.Version, Engine: engine}
 			}
 			return a
 		}
 	}
 	return &core.App{ID: i.Spec}
+}
+
+// storedEngineOfRun returns the name of the engine that overrides the labels of a run's task, or "" if there is none.
+func (v *View) storedEngineOfRun(r *core.Run, i *core.Instance) string {
+	if owner, exists := v.Instance(i.VolumesOf); exists && owner.Agent != nil {
+		return owner.Agent.Engine.String()
+	}
+
+	e, _ := v.Job(r.Job)
+	return e.State.Engine
 }
 
 // AppOfRun returns the complete definition for the next launch of a run's instance. The caller may modify the Env of
@@ -118,7 +128,7 @@ func (v *View) AppOfRun(i *core.Instance) *core.App {
 	} else if r.Arguments != "" {
 		a.Args = slices.Concat(a.Args[:len(a.Args)-len(t.DefaultArguments)], strings.Fields(r.Arguments))
 	}
-	return a
+	return a.ForMember(i.VolumesOf.Member())
 }
 
 func (v *View) setElementEnv(w *core.Workflow, r *core.Run, set func(name, value string)) {

@@ -14,7 +14,8 @@ import (
 type View struct {
 	specs            ordered.Map[core.PathID, core.RunSpec]
 	versions         ordered.Map[string, core.RunSpec]
-	externalVolumes  ordered.Map[string, core.PathID] // by externalVolumeKey
+	externalVolumes  ordered.Map[string, core.PathID]     // by externalVolumeKey
+	volumeCommands   ordered.Map[string, core.InstanceID] // by volumeCommandKey
 	groups           ordered.Map[core.PathID, *core.Group]
 	roots            ordered.Map[ordered.IntKey, *core.RootVersion]
 	instances        ordered.Map[core.InstanceID, *core.Instance]
@@ -138,6 +139,7 @@ func (s *State) copyView() View {
 		specs:            ordered.Copy(&s.specs),
 		versions:         ordered.Copy(&s.versions),
 		externalVolumes:  ordered.Copy(&s.externalVolumes),
+		volumeCommands:   ordered.Copy(&s.volumeCommands),
 		groups:           ordered.Copy(&s.groups),
 		roots:            ordered.Copy(&s.roots),
 		instances:        ordered.Copy(&s.instances),

@@ -35,6 +35,25 @@ func (jr *Runner) expireOneOff(key core.JobKey) {
 	jr.removeJob(key)
 }
 
+// checkVolumes returns an error if a run needs the volumes of an instance and may not start on them. Such a run does not wait,
+// because it would start at the next suspension, when its user no longer expects it.
+func (jr *Runner) checkVolumes(r *core.Run, j *core.Job) error {
+	if j.VolumesOf() == "" {
+		return nil
+	}
+	return jr.state.CheckVolumesAvailable(j.VolumesOf(), r.Path())
+}
+
+// hasLostVolumes reports whether a job runs on volumes that are due for destruction. Its task would keep them from being offered.
+func (jr *Runner) hasLostVolumes(j *core.Job) bool {
+	if j.VolumesOf() == "" {
+		return false
+	}
+
+	owner, exists := jr.state.Instance(j.VolumesOf())
+	return !exists || owner.IsExpunged()
+}
+
 // roleOf returns the Mesos role of a job's runs.
 func (jr *Runner) roleOf(key core.JobKey) string {
 	if oneOff := jr.job(key).OneOff; oneOff != nil {

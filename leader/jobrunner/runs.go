@@ -90,6 +90,8 @@ func (jr *Runner) settleRun(path core.PathID) {
 		jr.settleWorkflow(j.Workflow, r)
 	case r.AwaitingReport:
 		jr.settleReport(r, task)
+	case jr.hasLostVolumes(j):
+		jr.finishRun(*r, core.StateFailed, "its volumes were deleted")
 	case i != nil && i.IsLaunched():
 		jr.noteUnreachableTask(r, i)
 		hasTimeLimit := task.TimeoutMs > 0 && i.Condition == core.Running
@@ -104,9 +106,13 @@ func (jr *Runner) settleRun(path core.PathID) {
 // settleWaitingRun reconciles a run that has no launched task. The argument j is the run's version of the job, and i is
 // the run's waiting instance, or nil if it has none yet.
 func (jr *Runner) settleWaitingRun(r *core.Run, j *core.Job, task *core.JobTask, i *core.Instance) {
+	obstacle := jr.checkVolumes(r, j)
+
 	switch {
 	case r.RecoveredAt != 0:
 		jr.finishRun(*r, core.StateFailed, unknownAfterRecovery)
+	case obstacle != nil:
+		jr.finishRun(*r, core.StateFailed, "it was not started: "+obstacle.Error())
 	case j.Rules().FollowsJob && jr.job(r.Job).Paused:
 		jr.stopDisabledRun(r, j)
 	case j.Rules().FollowsJob && r.Version != jr.job(r.Job).Version:
@@ -196,6 +202,7 @@ func (jr *Runner) enqueueRun(r *core.Run, t *core.JobTask) {
 		Spec:        path,
 		Version:     r.Version,
 		Role:        jr.roleOf(r.Job),
+		VolumesOf:   jr.job(r.Job).VolumesOf(),
 		Incarnation: r.Launches,
 		Since:       jr.now(),
 		QueuedAt:    jr.now(),

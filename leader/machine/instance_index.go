@@ -122,6 +122,7 @@ func (m *Machine) indexInstance(old, i *core.Instance) {
 	m.queue.UpdateInstance(old, i)
 	m.bindings.indexInstance(old, i)
 	m.volumes.indexInstance(old, i)
+	m.recheckCommandOn(i)
 	m.agents.indexInstance(old, i)
 	m.indexLaunch(i)
 	m.indexKill(old, i)
@@ -182,6 +183,8 @@ func (m *Machine) expunge(i *core.Instance) {
 	m.clearKill(i.ID)
 	m.state.DropPendingKill(i.ID)
 	m.volumes.forgetInstance(i)
+	m.recheckCommandOn(i)
+	m.resumeAfterCommand(i)
 	m.heldKills.forgetInstance(i.ID)
 	m.agents.forgetInstance(i.ID)
 

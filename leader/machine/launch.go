@@ -66,6 +66,7 @@ func (m planner) Place(i *core.Instance, o *offers.Offer, res offers.Match) {
 
 	if i.Spec.IsRun() {
 		m.jobs.ApplyChronosSettings(i.Spec, res.Operations[0].Launch)
+		m.countCommandAsLaunch(i)
 	}
 	m.measure(OfferMatched, i.QueuedAt)
 

@@ -34,6 +34,7 @@ type instanceRow struct {
 	Reservation *reservationRow `json:"res,omitempty"`
 	KillReason  string          `json:"why,omitempty"`
 	BoundTo     core.TaskID     `json:"bound,omitempty"`
+	VolumesOf   core.InstanceID `json:"volumesOf,omitempty"`
 	SecretHosts string          `json:"secretHosts,omitempty"`
 
 	IsRelaunched bool `json:"relaunched,omitempty"`
@@ -92,6 +93,7 @@ type reservationRow struct {
 	DeleteRequested []bool      `json:"del,omitempty"` // in the order of Volumes; omitted if all are false
 	Orphaned        *int64      `json:"orph,omitempty"`
 	Retained        bool        `json:"ret,omitempty"`
+	Superseded      bool        `json:"superseded,omitempty"`
 	Resources       *[4]float64 `json:"has,omitempty"` // cpus, mem, disk, gpus
 	New             bool        `json:"new,omitempty"`
 	Deadline        *int64      `json:"dl,omitempty"`
@@ -138,6 +140,7 @@ func instanceToRow(i *core.Instance) instanceRow {
 		Reservation:  reservationToRow(i.Reservation, i.Since),
 		KillReason:   i.KillReason,
 		BoundTo:      i.BoundTo,
+		VolumesOf:    i.VolumesOf,
 		SecretHosts:  i.SecretHosts,
 		IsRelaunched: i.IsRelaunched,
 		IsReady:      i.IsReady,
@@ -178,14 +181,15 @@ func reservationToRow(v *core.Reservation, since core.Timestamp) *reservationRow
 	}
 
 	r := &reservationRow{
-		ID:        v.ID,
-		Orphaned:  toOffset(v.OrphanedAt, since),
-		Retained:  v.IsRetained,
-		New:       v.IsUnused,
-		Deadline:  toOffset(v.Deadline, since),
-		Principal: v.Principal,
-		Framework: v.Framework,
-		Resizing:  v.IsResizing,
+		ID:         v.ID,
+		Orphaned:   toOffset(v.OrphanedAt, since),
+		Retained:   v.IsRetained,
+		Superseded: v.IsSuperseded,
+		New:        v.IsUnused,
+		Deadline:   toOffset(v.Deadline, since),
+		Principal:  v.Principal,
+		Framework:  v.Framework,
+		Resizing:   v.IsResizing,
 
 		Expires:     toOffset(v.ExpiresAt, since),
 		DiscardedBy: v.DiscardedBy,
@@ -292,6 +296,7 @@ func (r *instanceRow) toInstance(id core.InstanceID) (*core.Instance, error) {
 		Reservation:  r.Reservation.toReservation(since),
 		KillReason:   r.KillReason,
 		BoundTo:      r.BoundTo,
+		VolumesOf:    r.VolumesOf,
 		SecretHosts:  r.SecretHosts,
 		IsRelaunched: r.IsRelaunched,
 		IsReady:      r.IsReady,
@@ -346,14 +351,15 @@ func (r *reservationRow) toReservation(since core.Timestamp) *core.Reservation {
 	}
 
 	v := &core.Reservation{
-		ID:         r.ID,
-		OrphanedAt: fromOffset(r.Orphaned, since),
-		IsRetained: r.Retained,
-		IsUnused:   r.New,
-		Deadline:   fromOffset(r.Deadline, since),
-		Principal:  r.Principal,
-		Framework:  r.Framework,
-		IsResizing: r.Resizing,
+		ID:           r.ID,
+		OrphanedAt:   fromOffset(r.Orphaned, since),
+		IsRetained:   r.Retained,
+		IsSuperseded: r.Superseded,
+		IsUnused:     r.New,
+		Deadline:     fromOffset(r.Deadline, since),
+		Principal:    r.Principal,
+		Framework:    r.Framework,
+		IsResizing:   r.Resizing,
 
 		ExpiresAt:   fromOffset(r.Expires, since),
 		DiscardedBy: r.DiscardedBy,

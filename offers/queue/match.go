@@ -221,10 +221,15 @@ func (q *Queue) knowsNextInstance(p *pendingSpec, role string) bool {
 }
 
 // match matches one instance against an offer and launches the instance if it fits. It returns nil and false if the
-// instance should wait for a task of its target app, an external volume or a better agent. If the offer does not fit, match
+// instance should wait for a task of its target app, a volume or a better agent. If the offer does not fit, match
 // records the rejection for all specs of the same class.
 func (q *Queue) match(p *pendingSpec, inst *core.Instance, need *offers.Need, held *heldOffer) (rej *rejection, fits bool) {
 	if q.lacksTarget(p.spec, need) || q.lacksExternalVolume(need) {
+		return nil, false
+	}
+
+	matched, hasVolumes := q.withUsableVolumes(inst)
+	if !hasVolumes {
 		return nil, false
 	}
 
@@ -233,10 +238,10 @@ func (q *Queue) match(p *pendingSpec, inst *core.Instance, need *offers.Need, he
 		return known, false
 	}
 
-	awaitsBetterAgent := q.shouldAvoidAgent(p, inst, need, held.offer.Agent) ||
-		q.awaitsUnusedValue(p, inst, need, held.offer.Agent) ||
-		q.awaitsAbsentAgents(p, inst, need, held) ||
-		q.prefersOtherAgent(p, inst, need, held)
+	awaitsBetterAgent := q.shouldAvoidAgent(p, matched, need, held.offer.Agent) ||
+		q.awaitsUnusedValue(p, matched, need, held.offer.Agent) ||
+		q.awaitsAbsentAgents(p, matched, need, held) ||
+		q.prefersOtherAgent(p, matched, need, held)
 	if awaitsBetterAgent {
 		return nil, false
 	}
@@ -247,7 +252,7 @@ func (q *Queue) match(p *pendingSpec, inst *core.Instance, need *offers.Need, he
 		free = q.unclaimed(held)
 	}
 
-	need.Instance = inst
+	need.Instance = matched
 	res := offers.TryMatch(held.config, q.planner.Now(), q.rnd, held.offer, free, need)
 	q.batchLimit.Spend(need.Compiled.TakeCost())
 

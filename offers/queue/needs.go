@@ -88,7 +88,7 @@ func (q *Queue) needFor(pending *pendingSpec, inst *core.Instance) (*offers.Need
 
 		pending.strategy = q.strategyOf(pending.spec)
 		pending.scoredUpTo = 0
-		if pending.spec.IsRun() {
+		if pending.spec.IsRun() && !n.IsOnVolumes { // A command on volumes has no choice of agents.
 			pending.strategy = offers.Strategy(&q.cfg.Offers, spec)
 		}
 

@@ -49,6 +49,7 @@ func (q *Queue) newNeed(pending *pendingSpec, inst *core.Instance) (*offers.Need
 	}
 
 	pending.template.refs++
+	n.IsOnVolumes = inst.VolumesOf != ""
 	n.Spec = pending.template.spec
 	n.Compiled = pending.template.compiled
 	n.LaunchSpec = func() core.RunSpec { return q.planner.LaunchSpec(n.Instance) }

@@ -1,0 +1,22 @@
+package queue
+
+import "stadion/core"
+
+// withUsableVolumes returns a waiting instance as it is matched, or false if it must wait for its volumes. The instance of a one-off
+// command is matched with the reservation of the volumes' owner, and that owner waits while the command has a task.
+func (q *Queue) withUsableVolumes(inst *core.Instance) (*core.Instance, bool) {
+	if inst.VolumesOf == "" {
+		command := q.state.CommandOnVolumes(inst.ID)
+		return inst, command == nil || !command.IsLaunched()
+	}
+
+	// The job runner fails such a command, but possibly only in a later batch.
+	if q.state.CheckVolumesAvailable(inst.VolumesOf, inst.Spec) != nil {
+		return nil, false
+	}
+
+	owner, _ := q.state.Instance(inst.VolumesOf)
+	matched := inst.Clone()
+	matched.Reservation, matched.Agent = owner.Reservation, owner.Agent
+	return matched, true
+}
