@@ -21,6 +21,8 @@ type Halt struct {
 	At     Timestamp `json:"at"`
 	By     Author    `json:"by,omitzero"`      // the user who stopped the release, or the server
 	Reason string    `json:"reason,omitempty"` // why the server halted the release; empty after a stop
+	// HadRollbackPolicy is set if the stopped release would have restored the stable version after a failure, also on volumes.
+	HadRollbackPolicy bool `json:"hadRollbackPolicy,omitempty"`
 }
 
 // Covers reports whether the current definition of the spec is stable. Scaling does not affect the result.

@@ -35,7 +35,8 @@ func (m *releaseManager) haltRelease(id core.PathID, halt core.Halt) {
 // stopRelease ends the release of a spec, if it has one, because a user has stopped its deployment d. That is a halt unless the
 // spec has no other version that has worked.
 func (m *releaseManager) stopRelease(d *core.Deployment, id core.PathID, by core.Author) {
-	if m.state.Release(id) == nil || m.state.Stable(id).Stable == 0 {
+	release := m.state.Release(id)
+	if release == nil || m.state.Stable(id).Stable == 0 {
 		m.setRelease(id, nil)
 		return
 	}
@@ -46,7 +47,7 @@ func (m *releaseManager) stopRelease(d *core.Deployment, id core.PathID, by core
 		candidate, _ := m.state.Spec(id)
 		evidence.Launch = m.lastFailedLaunch(candidate)
 	}
-	m.haltRelease(id, core.Halt{ReleaseFailure: evidence, By: by})
+	m.haltRelease(id, core.Halt{ReleaseFailure: evidence, By: by, HadRollbackPolicy: release.Policy.IsEnabled()})
 }
 
 // endHalt lets the current definition of a spec spread again, because a user has deployed it.
@@ -71,7 +72,8 @@ func (m *releaseManager) versionToStart(spec core.RunSpec) core.RunSpec {
 func (m *releaseManager) versionForVolumes(i *core.Instance, spec core.RunSpec) core.RunSpec {
 	release := m.state.Release(i.Spec)
 	isWaiting := release.HaltsOnFailure() && release.Is(core.ReleaseWaiting)
-	if !i.HoldsData() || (!isWaiting && m.state.HaltOf(i.Spec) == nil) {
+	halt := m.state.HaltOf(i.Spec)
+	if !i.HoldsData() || (!isWaiting && halt == nil) {
 		return spec
 	}
 
@@ -81,6 +83,11 @@ func (m *releaseManager) versionForVolumes(i *core.Instance, spec core.RunSpec) 
 		version = i.Version
 	}
 	if version <= spec.SpecVersion() {
+		return spec
+	}
+
+	// The policy states that the stable version can run on newer data, and nothing judges a superseded candidate after the stop.
+	if halt != nil && halt.HadRollbackPolicy && version < halt.Candidate {
 		return spec
 	}
 

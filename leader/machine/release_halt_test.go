@@ -84,6 +84,26 @@ func TestFailedReleaseOnVolumesHalts(t *testing.T) {
 	}
 }
 
+func TestStoppedRepairOnVolumes(t *testing.T) {
+	for labels, want := range map[string]string{`{}`: "new", `{"STADION_ROLLBACK":"failures=3"}`: "old"} {
+		r := newRig(t)
+		fields := `"labels":` + labels + `,"healthChecks":[{"protocol":"COMMAND","command":{"value":"check"}}],`
+		id := r.beginDatabaseRelease(fields)
+		policy, _ := deployments.ParseRollbackPolicy("default")
+		app := testApp(t, `{"id":"/db","cmd":"repair",`+fields+volume+`}`)
+		repair, _ := r.change(core.Change{Put: []core.RunSpec{app}, RollbackPolicy: &policy, IsNative: true, Force: true})
+		r.wait(10 * time.Second)
+		r.mustRequest(CancelDeployment{ID: repair.Deployment, Force: true})
+
+		r.status(id, "TASK_KILLED")
+		r.crash()
+		r.wait(10 * time.Second)
+		if got := r.commandOf(id); got != want {
+			t.Errorf("with the labels %s, the volume gets the command %q, want %q", labels, got, want)
+		}
+	}
+}
+
 func TestDeadlinesDoNotHalt(t *testing.T) {
 	r := newRig(t)
 	r.beginDatabaseRelease(`"healthChecks":[{"protocol":"COMMAND","command":{"value":"check"}}],`)
