@@ -176,7 +176,7 @@ func prepareParity(t *testing.T) string {
 
 // documentedVariables returns a pattern that matches the variables in the manual's table of differences.
 func documentedVariables(t *testing.T) *regexp.Regexp {
-	page, err := os.ReadFile("../../cmd/stadion/docs/kubernetes-administration.md")
+	page, err := os.ReadFile("../../cmd/stadion/docs/reference-kubernetes.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,7 @@ const fillVolume = `[ -e large ] || { head -c 16777216 /dev/urandom >large; ln l
 // describeVolume prints the properties of all files in the current directory, except for the log of starts.
 const describeVolume = `find . ! -name starts -exec stat -c '%n %F %a %u:%g' {} + | sort; readlink link; sha256sum large hard`
 
-// page runs the commands for stateful apps in kubernetes.md against a server.
+// page runs the commands for stateful apps in kubernetes-data.md against a server.
 type page struct {
 	*testing.T
 	server *harness.Server
@@ -27,7 +27,7 @@ type page struct {
 
 func openPage(t *testing.T, s *harness.Server) page {
 	t.Helper()
-	text, err := os.ReadFile("../../cmd/stadion/docs/kubernetes.md")
+	text, err := os.ReadFile("../../cmd/stadion/docs/kubernetes-data.md")
 	if err != nil {
 		t.Fatal(err)
 	}

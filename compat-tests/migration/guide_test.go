@@ -31,7 +31,7 @@ func (c *cluster) openGuide(section, marathonURL string) *guide {
 	for _, name := range []string{"bash", "curl", "jq"} {
 		harness.RequireProgram(c.T, name)
 	}
-	page, err := os.ReadFile("../../cmd/stadion/docs/migrate-from-marathon.md")
+	page, err := os.ReadFile("../../cmd/stadion/docs/special-installations.md")
 	c.must(err)
 	_, text, _ := strings.Cut(string(page), "\n## "+section+"\n")
 	text, _, _ = strings.Cut(text, "\n## ")
@@ -123,7 +123,7 @@ func testGuideTakeOver(c *cluster) {
 	leader, standby := c.startMarathon(), c.startMarathon()
 	deployFixtures(c.T, leader.API)
 	before, defined := c.processes(furnishedTasks), definitions(c.T, leader.API)
-	g := c.openGuide("Take over", "http://"+standby.address)
+	g := c.openGuide("Take over without setup", "http://"+standby.address)
 
 	g.prependReadme()
 	c.expectPhrases(g.run("sudo stadion takeover rehearse"), "Assessed 7 definitions", "found no problems")

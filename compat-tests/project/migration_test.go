@@ -130,9 +130,7 @@ func readSections(t *testing.T) []string {
 	page, err := os.ReadFile(migrationPath)
 	must(t, err)
 
-	// The later sections are not steps of the shop's move. The tests of the package kubernetes run their commands.
-	steps, _, _ := strings.Cut(string(page), "\n## Move a stateful app\n")
-	return strings.Split(steps, "\n## ")[1:]
+	return strings.Split(string(page), "\n## ")[1:]
 }
 
 // adapt returns the script of a block with the test's addresses and password.

@@ -72,7 +72,7 @@ func TestDevRejectsIgnoredFlags(t *testing.T) {
 	}
 }
 
-// TestPackagingFlags checks that the flags and variables in the compose file, the sample configuration and the guide exist.
+// TestPackagingFlags checks that the flags and variables in the compose file, the sample configuration and the guides exist.
 func TestPackagingFlags(t *testing.T) {
 	known := map[string]bool{}
 	for _, command := range []flags.Command{flags.Server, flags.Import, flags.Rehearse, flags.Revert} {
@@ -80,7 +80,8 @@ func TestPackagingFlags(t *testing.T) {
 			known[flag.Name] = true
 		}
 	}
-	files := []string{"compose.yaml", "stadion.default", "../docs/migrate-from-marathon.md"}
+	files := []string{"compose.yaml", "stadion.default", "../docs/migrate-from-marathon.md", "../docs/revert-to-marathon.md",
+		"../docs/special-installations.md", "../docs/reference-takeover.md"}
 	for _, file := range files {
 		text, err := os.ReadFile("../packaging/" + file)
 		if err != nil {

@@ -173,7 +173,7 @@ func TestSecretSources(t *testing.T) {
 
 // TestManualListsParameters checks the table of parameters in the manual. With -update, it rewrites the table.
 func TestManualListsParameters(t *testing.T) {
-	const page, header = "../../../cmd/stadion/docs/kubernetes-administration.md", "| Parameter | On Kubernetes |\n|---|---|\n"
+	const page, header = "../../../cmd/stadion/docs/reference-kubernetes.md", "| Parameter | On Kubernetes |\n|---|---|\n"
 	var want strings.Builder
 	for _, rule := range parameterRules {
 		result := rule.result
