@@ -222,7 +222,7 @@ func TestEveryButtonHasACommand(t *testing.T) {
 
 // U-33: the equivalents of dcos commands in the manual exist and never have more words.
 func TestDCOSEquivalents(t *testing.T) {
-	text, err := os.ReadFile("../docs/command-line.md")
+	text, err := os.ReadFile("../docs/reference-command-line.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -65,8 +65,8 @@ var LabelGroups = []LabelGroup{
 				"near the targets. `stadion export kubernetes` converts the label to a HorizontalPodAutoscaler. " +
 				"If the value ends with `dry-run`, the autoscaler records its decisions without applying them."},
 	}},
-	{"Gateway", "These labels apply to the HTTP requests that the gateway routes to an app. `0` means no limit.", []Label{
-		{"STADION_RATE_LIMIT", "Requests per second", "Limits the request rate of each client address."},
+	{"Gateway", "These labels apply to the traffic that the gateway routes to an app. `0` means no limit.", []Label{
+		{"STADION_RATE_LIMIT", "Requests per second", "Limits the HTTP requests, TCP connections and UDP sessions of each client address."},
 		{"STADION_MAX_BODY", "A size, such as `512k` or `10m`", "Limits the size of request bodies."},
 	}},
 	{"Jobs", "These labels apply to jobs in Metronome's format.", []Label{
