@@ -10,7 +10,7 @@ import (
 )
 
 // The tests in this file check what Marathon's defaults protect, where Stadion has other ones. They also fix the prices that
-// differences.md names.
+// reference-differences.md names.
 
 // crashLoop fails every launch of /web at once for a period, and returns the number of launches.
 func (r *rig) crashLoop(period time.Duration) (count int) {

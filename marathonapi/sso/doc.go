@@ -1,6 +1,6 @@
 /*
 Package sso implements single sign-on with an OpenID Connect provider. The manual describes the behavior
-(docs/security.md).
+(docs/single-sign-on.md).
 
 	provider.go       discovery, and the cache of the provider's endpoints and signing keys
 	claims.go         verification of ID tokens, and the claims from the UserInfo endpoint

@@ -63,7 +63,7 @@ func TestFlagsHaveMarathonsDefaultOrATest(t *testing.T) {
 }
 
 func TestEveryDifferentDefaultHasAPrice(t *testing.T) {
-	_, section, _ := strings.Cut(readText(t, "../docs/differences.md"), "\n## The price of different defaults\n")
+	_, section, _ := strings.Cut(readText(t, "../docs/reference-differences.md"), "\n## The price of different defaults\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 
 	var got []string
@@ -73,7 +73,7 @@ func TestEveryDifferentDefaultHasAPrice(t *testing.T) {
 	slices.Sort(got)
 
 	if want := slices.Sorted(maps.Keys(protections)); !slices.Equal(got, want) {
-		t.Errorf("differences.md names the price of %q, want %q", got, want)
+		t.Errorf("reference-differences.md names the price of %q, want %q", got, want)
 	}
 }
 

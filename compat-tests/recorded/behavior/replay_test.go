@@ -11,7 +11,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-const differencesPage = "../../../cmd/stadion/docs/differences.md"
+const differencesPage = "../../../cmd/stadion/docs/reference-differences.md"
 
 var filter = flag.String("behavior.case", "", "Replay only the cases whose name or title contains this string")
 

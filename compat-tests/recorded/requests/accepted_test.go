@@ -35,7 +35,7 @@ func isAccepted(f finding) bool {
 	return slices.ContainsFunc(acceptedDifferences, func(r rule) bool { return r.covers(f) })
 }
 
-// rule says which findings belong to a row of cmd/stadion/docs/differences.md.
+// rule says which findings belong to a row of cmd/stadion/docs/reference-differences.md.
 type rule struct {
 	name   string
 	covers func(finding) bool

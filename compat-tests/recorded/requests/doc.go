@@ -9,5 +9,5 @@
 // and <u2> is a UUID that step 2 showed first. The numbers 1 and 1.0 are different.
 //
 // A difference fails the test unless acceptedDifferences has a rule for it, and each rule must be named in
-// cmd/stadion/docs/differences.md. Use -requests.only to select cases by name.
+// cmd/stadion/docs/reference-differences.md. Use -requests.only to select cases by name.
 package requests

@@ -136,13 +136,13 @@ func replay(t *testing.T, p profile, cases []recordedCase) {
 
 // TestAcceptedDifferencesAreDocumented checks that users can look up every difference that the replay accepts.
 func TestAcceptedDifferencesAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../cmd/stadion/docs/differences.md")
+	page, err := os.ReadFile("../../../cmd/stadion/docs/reference-differences.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, rule := range acceptedDifferences {
 		if !strings.Contains(string(page), "\n| `"+rule.name+"` |") {
-			t.Errorf("differences.md has no row for %s", rule.name)
+			t.Errorf("reference-differences.md has no row for %s", rule.name)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-const differencesPage = "../../../cmd/stadion/docs/differences.md"
+const differencesPage = "../../../cmd/stadion/docs/reference-differences.md"
 
 func TestMain(m *testing.M) { harness.Main(m) }
 

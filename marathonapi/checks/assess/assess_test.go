@@ -493,13 +493,13 @@ func TestReportsEscapeDefinitions(t *testing.T) {
 }
 
 func TestChecksAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../cmd/stadion/docs/assessment.md")
+	page, err := os.ReadFile("../../../cmd/stadion/docs/reference-assessment.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range checks {
 		if !bytes.Contains(page, []byte("| `"+c.name+"` |")) || meanings[c.name] == "" {
-			t.Errorf("assessment.md or meanings.go has no row for the check %s", c.name)
+			t.Errorf("reference-assessment.md or meanings.go has no row for the check %s", c.name)
 		}
 	}
 }

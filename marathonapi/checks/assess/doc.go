@@ -17,7 +17,7 @@ gateway as far as they are known. If a check lacks a fact that it needs, it assu
 	text.go, html.go     the reports
 
 To add a check, add a row to the table, a sentence to meanings.go, a case to TestChecks and
-a row to cmd/stadion/docs/assessment.md. Users filter
+a row to cmd/stadion/docs/reference-assessment.md. Users filter
 reports by the names of checks, so a name must not change. A finding must not quote the value of a variable or a
 command, because either can contain credentials. If a check omits a finding because it assumes that a setup step has
 been done, it must record that step with inspection.require.

@@ -126,13 +126,13 @@ func TestHTMLReportCanBeShared(t *testing.T) {
 }
 
 func TestSetupStepsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../cmd/stadion/docs/assessment.md")
+	page, err := os.ReadFile("../../../cmd/stadion/docs/reference-assessment.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, step := range setupSteps {
 		if row := "| `" + step.Name + "` |"; !strings.Contains(string(page), row) {
-			t.Errorf("assessment.md lacks the row %s", row)
+			t.Errorf("reference-assessment.md lacks the row %s", row)
 		}
 	}
 }
