@@ -60,7 +60,7 @@ var installations = []installation{
 		url:           "http://" + harness.HubHost + ":80", metrics: "^61825 .*marathon", leftOut: "zk_compression"},
 }
 
-// TestInstallations follows the README on Marathon's own machines, under systemd. By default, it takes over only the newest DC/OS,
+// TestInstallations follows the guide on Marathon's own machines, under systemd. By default, it takes over only the newest DC/OS,
 // and on one machine.
 func TestInstallations(t *testing.T) {
 	rows, machines := installations[len(installations)-1:], 1
@@ -178,7 +178,7 @@ func (s *site) curl(server, path string) string {
 	return "curl -fsS -m 10 --cacert /shared/ca.pem -u " + user + ":" + secret + " " + server + path
 }
 
-// setUpAndTakeOver runs the README's commands, and returns the output of the first one.
+// setUpAndTakeOver runs the guide's commands, and returns the output of the first one.
 func (s *site) setUpAndTakeOver() string {
 	first := s.machines[0]
 	source := strings.Replace(s.row.url, "HOST", first.Host, 1)

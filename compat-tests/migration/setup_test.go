@@ -10,7 +10,7 @@ import (
 
 var joinCommandPattern = regexp.MustCompile(`stadion setup --join .+`)
 
-// testTakeoverThroughSetup follows the README on three machines, and loses the leader before it hands the cluster back. The
+// testTakeoverThroughSetup follows the guide on three machines, and loses the leader before it hands the cluster back. The
 // client sends all its requests through Marathon.
 func testTakeoverThroughSetup(c *cluster) {
 	c.master = harness.NewLinkAt(c, c.nextAddress(), c.master).Addr()
