@@ -40,7 +40,7 @@ func printHelp(c *cobra.Command, _ []string) {
 	isBrief := !c.HasParent() && !c.Flags().Changed(helpAllFlag)
 	printSubcommands(out, c, isBrief)
 	if isBrief {
-		fmt.Fprintln(out, "\nSee \"stadion COMMAND --help\", or \"stadion --help-all\" for everything else.")
+		fmt.Fprintln(out, "\nSee \"stadion COMMAND --help\", \"stadion --help-all\" or \"stadion help manual\".")
 		return
 	}
 

@@ -255,7 +255,7 @@ func runWithoutSubcommand(c *cobra.Command, args []string) error {
 
 // missingCommands holds the hints for commands that users expect, and for which the most similar name would be the wrong advice.
 var missingCommands = map[string]string{
-	"stadion docs":           "The manual is on the server, at /docs/. List the commands: stadion --help",
+	"stadion docs":           "The manual is on the server, at /docs/. Read it here: stadion help manual",
 	"stadion agent undrain":  "To end a drain, use agent drain NODE --end. See: stadion agent drain --help",
 	"stadion agent uncordon": "To end a drain, use agent drain NODE --end. See: stadion agent drain --help",
 }

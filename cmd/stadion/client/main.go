@@ -23,6 +23,15 @@ const exitUsage = 2
 // so the client recognizes them and explains why they are unavailable.
 var linuxCommands = []string{"setup", "server", "dev", "minimesos", "import", "takeover", "assess", "export", "gateway"}
 
+// remoteManual replaces the manual, which only the Linux binary embeds.
+type remoteManual struct{}
+
+func (remoteManual) Text(string) (string, error) { return "", nil }
+
+func (remoteManual) SearchText(string) (string, error) {
+	return "", errors.New("this build does not contain the manual; open /docs/ on your server")
+}
+
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	root := rootCommand()
@@ -44,6 +53,7 @@ func main() {
 func rootCommand() *cobra.Command {
 	root := cli.Root()
 	version.AddFlags(root)
+	cli.SetHelpCommand(root, remoteManual{})
 
 	for _, name := range linuxCommands {
 		root.AddCommand(&cobra.Command{

@@ -13,6 +13,8 @@ func TestCommands(t *testing.T) {
 		"--version":            "stadion " + version.String() + " (",
 		"deploy --help":        "--wait",
 		"backup --help":        "Save the cluster's whole state",
+		"help deploy":          "--wait",
+		"help volumes":         "open /docs/ on your server",
 		"gateway":              `"stadion gateway" is available only on Linux`,
 		"dev --http_port 8081": `"stadion dev" is available only on Linux`,
 	} {

@@ -3,6 +3,7 @@ package commands
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -35,7 +36,7 @@ func isVersionSynonym(c *cobra.Command) bool {
 func execute(t *testing.T, c *cobra.Command, more ...string) (string, error) {
 	t.Setenv("STADION_CONFIG", filepath.Join(t.TempDir(), "config.yaml"))
 	var output strings.Builder
-	root := commandFor(append(strings.Fields(c.CommandPath())[1:], more...), nil)
+	root := commandFor(append(strings.Fields(c.CommandPath())[1:], more...), os.DirFS(".."))
 	root.SetOut(&output)
 	root.SetErr(&output)
 	err := root.ExecuteContext(t.Context())

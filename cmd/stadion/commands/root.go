@@ -24,6 +24,7 @@ import (
 	"stadion/cmd/stadion/commands/serve"
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/installation"
+	"stadion/cmd/stadion/manual"
 	"stadion/cmd/stadion/member"
 	"stadion/cmd/stadion/server"
 	"stadion/cmd/stadion/setup"
@@ -50,7 +51,7 @@ var hiddenCommands = map[string]func(args []string) (code int){
 	setup.UpgradeCommand:        frame.ServiceMain(install.RunUpgrade),
 }
 
-// Main runs the subcommand that the program's arguments name, and returns the exit code. A server serves manualFiles at /docs.
+// Main runs the subcommand that the program's arguments name, and returns the exit code. The manual is in manualFiles.
 func Main(args []string, manualFiles fs.FS) int {
 	installation.RecordCrashes()
 	if len(args) > 0 && hiddenCommands[args[0]] != nil {
@@ -111,6 +112,7 @@ func rootCommand(manualFiles fs.FS) *cobra.Command {
 		serve.GatewayCommand(),
 	)
 	version.AddFlags(root)
+	cli.SetHelpCommand(root, manual.New(manualFiles, version.String()))
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error {
 		return server.Errorf(server.ExitFlag, "invalid command line: %w", err)
 	})

@@ -82,6 +82,14 @@ var Rehearse = define(func(s *Settings) Command {
 // Revert describes stadion takeover revert.
 var Revert = define(func(s *Settings) Command {
 	return Command{Name: "takeover revert", Summary: "Hand the cluster back to Marathon",
+		Description: "This emergency exit stops the Stadion servers and sends Marathon the changes since the takeover. Marathon " +
+			"replaces the tasks that Stadion has launched and destroys the volumes that Stadion has created, so read the plan " +
+			"of a dry run first. If the command is interrupted or fails, run it again at once.",
+		Examples: []string{
+			"sudo stadion takeover revert --dry_run",
+			"sudo stadion takeover revert",
+		},
+		Topic:  "revert-to-marathon",
 		Groups: []Group{revertFlags(s), marathonCredentialFlags(s), masterCredentialFlags(s), etcdClientFlags(s, "etcd_lease_ttl")}}
 })
 

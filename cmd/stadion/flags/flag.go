@@ -210,7 +210,13 @@ type Command struct {
 	Name    string // the words after "stadion", such as "takeover revert"
 	Operand string // the name of the positional argument, in brackets if it is optional; empty if there is none
 	Summary string
-	Groups  []Group
+	// Description, Examples and Topic are for the commands that operators run while no server can show the manual. They are a
+	// paragraph, command lines, and the argument of "stadion help" that prints the procedure.
+	Description string
+	Examples    []string
+	Topic       string
+
+	Groups []Group
 	// ServerGroups holds the flags that the command shares with stadion server. Only --help-all lists them.
 	ServerGroups []Group
 	// HasShortHelp reports whether --help lists only the flags that are marked as common.

@@ -25,6 +25,7 @@ func (c Command) Help(width int, all bool) string {
 	var b strings.Builder
 	b.WriteString(strings.TrimSpace("stadion "+c.Name+" [flags] "+c.Operand) + "\n")
 	b.WriteString(wrap(c.Summary, "  ", width))
+	b.WriteString(c.guidance(width))
 
 	groups := c.Groups
 	if all {
@@ -48,6 +49,17 @@ func (c Command) Help(width int, all bool) string {
 
 	b.WriteString("\n" + wrap(c.footer(listed), "", width))
 	return b.String()
+}
+
+// guidance returns the command's description, examples and topic, or "" if it has none.
+func (c Command) guidance(width int) string {
+	if c.Description == "" {
+		return ""
+	}
+
+	// The commands are not wrapped, so that they can be copied.
+	return fmt.Sprintf("\n%s\nExamples\n  %s\n\nManual\n  stadion help %s\n",
+		wrap(c.Description, "", width), strings.Join(c.Examples, "\n  "), c.Topic)
 }
 
 // footer returns the general notes that follow the listed flags.

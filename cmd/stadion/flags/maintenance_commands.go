@@ -9,6 +9,14 @@ var SetupReplace = Command{Name: "setup replace", Operand: "HOST", Summary: "Rem
 // Recover describes stadion recover. It accepts the flags of the server, which name etcd and the engines.
 var Recover = define(func(s *Settings) Command {
 	return Command{Name: "recover", Operand: "[BACKUP]", Summary: "Continue a cluster that has lost its state or quorum",
+		Description: "Run this command only if most servers are lost for good. On a remaining machine, it continues as the only " +
+			"server, with that machine's data or with BACKUP. On a new machine, it needs BACKUP and your copy of backup.key. " +
+			"Tasks keep running. The command previews its losses, and changes nothing while another scheduler is alive.",
+		Examples: []string{
+			"sudo stadion recover --dry_run",
+			"sudo stadion recover backup.tar.gz --backup_key backup.key",
+		},
+		Topic:        "backup#recover-a-cluster",
 		ServerGroups: serverGroups(s), Groups: []Group{
 			{Name: "Recovery", Flags: []Flag{
 				BoolVar(&s.IsDryRun, "dry_run", false, "Preview and check the recovery, but change nothing"),

@@ -36,12 +36,28 @@ var Setup = define(func(s *Settings) Command {
 		others = append(others, rest)
 	}
 	return Command{Name: "setup", Summary: "Create or join a production cluster",
+		Description: "On the first machine, setup creates the certificates, the user admin and etcd, and starts a server under " +
+			"systemd. It then prints the command that adds the next machine. Use three servers. If setup fails or is " +
+			"interrupted, fix the cause and run the same command again.",
+		Examples: []string{
+			"sudo stadion setup --master zk://mesos1:2181/mesos",
+			"sudo stadion setup --takeover_from http://marathon:8080",
+			"sudo stadion setup --join TOKEN",
+		},
+		Topic:  "production",
 		Groups: []Group{first, own}, ServerGroups: others}
 })
 
 // TakeoverStart describes stadion takeover start.
 var TakeoverStart = define(func(s *Settings) Command {
 	return Command{Name: "takeover start", Summary: `Start the takeover that "stadion setup" has prepared`,
+		Description: "Stadion copies Marathon's state and turns every Marathon into a standby. Tasks keep running. Pause your " +
+			"pipelines first, and make sure that a supervisor restarts Marathon, because its leader exits. If a check fails, " +
+			"Marathon stays in charge. Ctrl-C cancels an unfinished takeover.",
+		Examples: []string{
+			"sudo stadion takeover start",
+		},
+		Topic: "migrate-from-marathon",
 		Groups: []Group{{Name: "Takeover", Flags: []Flag{
 			BoolVar(&s.IsConfirmed, "yes", false, "Do not prompt for confirmation"),
 			BoolVar(&s.Force, "force", false, "Start even if fewer than three servers have joined"),
@@ -51,6 +67,13 @@ var TakeoverStart = define(func(s *Settings) Command {
 // Retire describes stadion takeover retire.
 var Retire = define(func(s *Settings) Command {
 	return Command{Name: "takeover retire", Summary: "Disable Marathon on this machine, and serve its addresses",
+		Description: "Run this command on each of Marathon's machines, one at a time, while Marathon is still running. After the first " +
+			"retirement, you can no longer go back to Marathon. If the command is interrupted, run it again, because " +
+			"Marathon's addresses may be unserved until then.",
+		Examples: []string{
+			"sudo stadion takeover retire",
+		},
+		Topic: "migrate-from-marathon#retire-marathon",
 		Groups: []Group{{Name: "Retirement", Flags: []Flag{
 			BoolVar(&s.IsConfirmed, "yes", false, "Do not prompt for confirmation"),
 		}}}}

@@ -44,6 +44,7 @@ var questions = [][2]string{
 	{"How do I monitor Stadion with Prometheus?", "monitoring#collect-metrics-with-prometheus"},
 	{"How do I uninstall it?", "installation#uninstall-the-package"},
 	{"My deployment is stuck, what should I do?", "troubleshooting#a-deployment-is-stuck"},
+	{"Why was my release rolled back?", "deployments#roll-back-automatically"},
 	{"config file", "variables#give-an-app-a-configuration-file"},
 	{"How do I limit how much CPU a team can use?", "placement#limit-a-team-with-a-quota"},
 }
@@ -65,10 +66,14 @@ func TestSearchAnswersQuestions(t *testing.T) {
 
 func TestSearchRanksExactNamesFirst(t *testing.T) {
 	for query, want := range map[string]string{
-		"task launch timeout": "--task_launch_timeout",
-		"http_port":           "--http_port",
-		"safe mode":           "Safe mode",
-		"why":                 "stadion why",
+		"task launch timeout":          "--task_launch_timeout",
+		"http_port":                    "--http_port",
+		"safe mode":                    "Safe mode",
+		"restore deleted app":          "Restore a deleted app",
+		"rollback to Marathon":         "Go back to Marathon",
+		"503":                          "Errors and limits",
+		"what changed in this version": "Upgrade notes",
+		"why":                          "stadion why",
 	} {
 		results, _ := repositorySite(t).search(query)
 		if len(results) == 0 || results[0].Heading != want {
