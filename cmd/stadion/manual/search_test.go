@@ -45,6 +45,7 @@ var questions = [][2]string{
 	{"How do I uninstall it?", "installation#uninstall-the-package"},
 	{"My deployment is stuck, what should I do?", "troubleshooting#a-deployment-is-stuck"},
 	{"Why was my release rolled back?", "deployments#roll-back-automatically"},
+	{"503", "load-balancing#errors-and-limits"},
 	{"config file", "variables#give-an-app-a-configuration-file"},
 	{"How do I limit how much CPU a team can use?", "placement#limit-a-team-with-a-quota"},
 }
@@ -71,7 +72,6 @@ func TestSearchRanksExactNamesFirst(t *testing.T) {
 		"safe mode":                    "Safe mode",
 		"restore deleted app":          "Restore a deleted app",
 		"rollback to Marathon":         "Go back to Marathon",
-		"503":                          "Errors and limits",
 		"what changed in this version": "Upgrade notes",
 		"why":                          "stadion why",
 	} {
