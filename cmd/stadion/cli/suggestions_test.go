@@ -49,7 +49,7 @@ func TestRelayChangesOnlyCommandsThatCallTheServer(t *testing.T) {
 // The black-box tests see only the suggestions of the situations that they create. This test covers the others.
 func TestNoLiteralSuggestsACommandWithoutTheServer(t *testing.T) {
 	suggestion := regexp.MustCompile(`(^.|: |")stadion [a-z%]`)
-	needsNoServer := regexp.MustCompile(`stadion (dev|init|setup|recover|login (URL|%s)|context|(\w+ )*--help)`)
+	needsNoServer := regexp.MustCompile(`stadion (dev|init|help|setup|recover|login (URL|%s)|context|(\w+ )*--help)`)
 
 	files, err := filepath.Glob("*.go")
 	if err != nil {
