@@ -18,8 +18,8 @@ type AgentRequirement struct {
 	Feature core.AgentFeatures
 	Flags   string // the flags that provide the feature
 	Users   string // the workloads that need it, in the plural
-	// IsForClusterD is set if Apache Mesos does not need the flags. Both report the same version, so the server cannot tell
-	// whether the requirement applies.
+	// IsForClusterD is set if Apache Mesos does not need the flags. Before 1.12, ClusterD cannot be told from Apache Mesos, so
+	// the requirement may also apply to an agent without IsClusterD.
 	IsForClusterD bool
 }
 
@@ -49,6 +49,12 @@ func (r AgentRequirement) IsMissingOn(a *core.SurveyedAgent) bool {
 
 	isIrrelevant := r.Feature == core.FeatureCNIDirectories && a.Features&core.FeatureDockerContainerizer == 0
 	return a.Features&r.Feature == 0 && !isIrrelevant
+}
+
+// IsCertainlyMissingOn is like IsMissingOn, but also requires that the agent is known to need the flags. Apache Mesos rejects some
+// of ClusterD's flags, so they must not be recommended without evidence.
+func (r AgentRequirement) IsCertainlyMissingOn(a *core.SurveyedAgent) bool {
+	return r.IsMissingOn(a) && (a.IsClusterD || !r.IsForClusterD)
 }
 
 // Describe returns a clause that says that the given agents lack the flags.

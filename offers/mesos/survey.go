@@ -40,6 +40,7 @@ type agentFlags struct {
 	triedAt      time.Time
 	isRead       bool
 	features     core.AgentFeatures
+	isClusterD   bool
 	failure      string
 }
 
@@ -72,7 +73,7 @@ func (s *surveyor) survey(ctx context.Context, master endpoint) (core.MesosSurve
 	for _, a := range list.GetAgents() {
 		agent := core.SurveyedAgent{AgentInfo: fromAgentInfo(&a.AgentInfo), Address: addressOf(&a), Outage: windows.outageOf(&a)}
 		if flags := s.flags[agent.ID]; flags != nil {
-			agent.IsConnected = true
+			agent.IsConnected, agent.IsClusterD = true, flags.isClusterD
 			agent.HasFlags, agent.Features, agent.FlagsError = flags.isRead, flags.features, flags.failure
 		}
 		survey.Agents = append(survey.Agents, agent)
@@ -142,7 +143,15 @@ func (f *agentFlags) read(ctx context.Context) {
 		f.failure = err.Error()
 	default:
 		f.isRead, f.features, f.failure = true, featuresOf(response.Flags), ""
+		f.isClusterD = f.agent.isClusterD(ctx)
 	}
+}
+
+// isClusterD reports whether a master or agent identifies itself as ClusterD. It returns false after an error, because the result
+// only adds advice.
+func (e endpoint) isClusterD(ctx context.Context) bool {
+	var version struct{ Implementation string }
+	return e.get(ctx, "/version", nil, &version) == nil && version.Implementation == "ClusterD"
 }
 
 // featuresOf returns the features of an agent with the given flags. It does not check for filesystem/linux, because an agent

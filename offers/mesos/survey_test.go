@@ -79,3 +79,35 @@ func TestSurveyIsPartialWhileAgentsReregister(t *testing.T) {
 		t.Errorf("survey = %+v, want a partial one with the agent at 10.0.0.1", survey)
 	}
 }
+
+func TestSurveyRecognizesClusterD(t *testing.T) {
+	for version, want := range map[string]bool{
+		`{"version":"1.12.0","name":"ClusterD","implementation":"ClusterD","mesos_version":"1.12.0"}`: true,
+
+		`{"version":"1.12.0"}`: false,
+		`not found`:            false,
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch r.URL.Path {
+			case "/version":
+				_, _ = io.WriteString(w, version)
+			case "/slave(1)/flags":
+				_, _ = io.WriteString(w, `{"flags":{}}`)
+			default:
+				agent := listedAgent{AgentInfo: mesos.AgentInfo{Hostname: "127.0.0.1"}, Active: true, PID: new("slave(1)@" + r.Host)}
+				body, _ := (&operator.Response{GetAgents: &operator.Response_GetAgents{Agents: []listedAgent{agent}}}).Marshal()
+				_, _ = w.Write(body)
+			}
+		}))
+		t.Cleanup(server.Close)
+
+		d := New(Config{}, nil)
+		t.Cleanup(d.client.close)
+		master := endpoint{client: d.client, url: url.URL{Scheme: "http", Host: server.Listener.Addr().String()}}
+
+		survey, _ := d.surveyor.survey(t.Context(), master)
+		if len(survey.Agents) != 1 || !survey.Agents[0].HasFlags || survey.Agents[0].IsClusterD != want {
+			t.Errorf("with the version %s, the survey is %+v, want an agent with flags and IsClusterD = %t", version, survey, want)
+		}
+	}
+}

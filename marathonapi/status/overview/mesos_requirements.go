@@ -40,8 +40,7 @@ func MesosNotes(survey core.MesosSurvey) (notes []string) {
 		notes = append(notes, format.Sentence(observed.DescribeUnreadFlags(unread)))
 	}
 	for _, requirement := range observed.AgentRequirements {
-		// Apache Mesos rejects some of ClusterD's flags, so only the explanation of a matching failure names them.
-		if lacking := selectAgents(requirement.IsMissingOn); len(lacking) > 0 && !requirement.IsForClusterD {
+		if lacking := selectAgents(requirement.IsCertainlyMissingOn); len(lacking) > 0 {
 			notes = append(notes, format.Sentence(requirement.Describe(lacking...)))
 		}
 	}
@@ -88,12 +87,12 @@ func (s *Service) missingFeatureOf(r access.Request, spec core.RunSpec, now core
 	survey := view.Connection(core.Mesos).Survey
 	required := offers.RequiredFeatures(spec)
 	for _, requirement := range observed.AgentRequirements {
-		if required&requirement.Feature == 0 || requirement.IsForClusterD {
+		if required&requirement.Feature == 0 {
 			continue
 		}
 
 		agents := observed.AgentsWithout(&survey, cfg, spec, requirement.Feature)
-		isUncertain := slices.ContainsFunc(agents, func(a *core.SurveyedAgent) bool { return !a.HasFlags })
+		isUncertain := slices.ContainsFunc(agents, func(a *core.SurveyedAgent) bool { return !requirement.IsCertainlyMissingOn(a) })
 		if len(agents) > 0 && !isUncertain {
 			return requirement.Describe(agents...)
 		}
