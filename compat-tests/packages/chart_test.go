@@ -77,8 +77,9 @@ func TestChartValuesSelectObjects(t *testing.T) {
 }
 
 func TestChartPassesFlagsUnchanged(t *testing.T) {
-	out := mustRender(t, "apps.podSecurity=restricted,gateway.flags.domain=example.com", "--set-json",
+	out := mustRender(t, "apps.podSecurity=restricted,gateway.flags.domain=example.com,gateway.flags.group=$(API_USER)", "--set-json",
 		`flags={"task_launch_timeout": 604800000, "checkpoint": false, "logging_level": "WARN", "placement_strategy": "",
+			"env_vars_prefix": "a$$b$(POD_NAME)",
 			"enable_features": ["vips", "secrets"], "mesos_user": "a: \"b\""}`)
 	for _, want := range []string{
 		`MARATHON_TASK_LAUNCH_TIMEOUT, value: "604800000"`,
@@ -87,7 +88,24 @@ func TestChartPassesFlagsUnchanged(t *testing.T) {
 		`MARATHON_MESOS_USER, value: "a: \"b\""`,
 		`MARATHON_KUBERNETES_RESTRICTED, value: "true"`,
 		`"--domain=example.com"`,
+		// Kubernetes expands $(NAME), and turns $$ into $.
+		`MARATHON_ENV_VARS_PREFIX, value: "a$$$$b$$(POD_NAME)"`,
+		`"--group=$$(API_USER)"`,
+		`MARATHON_HOSTNAME, value: "$(POD_NAME).`,
 	} {
+		if !strings.Contains(out, want) {
+			t.Errorf("the chart lacks %s", want)
+		}
+	}
+}
+
+func TestChartPassesTimeoutsToHTTPRoutes(t *testing.T) {
+	if out := mustRender(t, allOptions); strings.Contains(out, " timeouts:") {
+		t.Error("the chart sets timeouts by default, although not every Gateway supports them")
+	}
+
+	out := mustRender(t, allOptions+",api.httpRoute.timeouts.request=0s,gateway.httpRoute.timeouts.backendRequest=1h")
+	for _, want := range []string{`timeouts: {"request":"0s"}`, `timeouts: {"backendRequest":"1h"}`} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the chart lacks %s", want)
 		}

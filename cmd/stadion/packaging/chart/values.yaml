@@ -49,7 +49,8 @@ api:
   service: {type: ClusterIP, annotations: {}}
   # Both lead to HTTPS, or to plain HTTP if flags.http is true.
   ingress: {enabled: false, className: "", annotations: {}, hosts: [], tls: []}
-  httpRoute: {enabled: false, parentRefs: [], hosts: []}
+  # Some Gateways, such as Envoy's, end each response after 15 seconds. For streams and downloads, set timeouts: {request: 0s}.
+  httpRoute: {enabled: false, parentRefs: [], hosts: [], timeouts: {}}
 
 gateway:
   enabled: true
@@ -70,7 +71,8 @@ gateway:
   dnsClusterIP: "" # Set this address only if the cluster's DNS forwards .mesos names and VIPs to it.
   # Without hosts, both pass all requests that no other route matches to the gateway.
   ingress: {enabled: false, className: "", annotations: {}, hosts: [], tls: []}
-  httpRoute: {enabled: false, parentRefs: [], hosts: []}
+  # Some Gateways, such as Envoy's, end each response after 15 seconds. For streams and downloads, set timeouts: {request: 0s}.
+  httpRoute: {enabled: false, parentRefs: [], hosts: [], timeouts: {}}
 
 # Each server keeps hourly backups on its volume. flags.backup_upload copies them to S3, and this CronJob to other places.
 backup:

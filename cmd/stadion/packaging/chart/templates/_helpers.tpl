@@ -61,6 +61,11 @@ labels: {{- include "stadion.labels" . | nindent 2 }}
 {{ if kindIs "string" . }}{{ . }}{{ else if kindIs "slice" . }}{{ join "," . }}{{ else }}{{ toJson . }}{{ end }}
 {{- end }}
 
+{{/* A flag's value for a container's arguments or variables, in which Kubernetes expands $(NAME) and turns $$ into $. */}}
+{{- define "stadion.escapedFlagValue" -}}
+{{ include "stadion.flagValue" . | replace "$" "$$" }}
+{{- end }}
+
 {{/* The fields that all pods share. They meet the Pod Security level "restricted". */}}
 {{- define "stadion.pod" -}}
 {{- $required := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") -}}
@@ -144,7 +149,7 @@ securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true,
 {{- $_ := set $flags "kill_delay" "0" }}
 {{- end }}
 {{- if .Values.apps.podPatches }}{{ $_ := set $flags "kubernetes_pod_patch_file" "/config/pod-patches.yaml" }}{{ end }}
-{{- range $name, $value := .Values.flags }}{{ $_ := set $flags $name $value }}{{ end -}}
+{{- range $name, $value := .Values.flags }}{{ $_ := set $flags $name (include "stadion.escapedFlagValue" $value) }}{{ end -}}
 env:
   - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
   - {name: STADION_CONFIG, value: {{ $files }}/cli.yaml}

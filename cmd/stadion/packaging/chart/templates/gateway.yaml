@@ -76,7 +76,7 @@ spec:
           args:
             - gateway
             {{- range $flag, $value := $gateway.flags }}
-            - {{ printf "--%s=%s" $flag (include "stadion.flagValue" $value) | quote }}
+            - {{ printf "--%s=%s" $flag (include "stadion.escapedFlagValue" $value) | quote }}
             {{- end }}
           {{- if .Values.replicas }}
           env:

@@ -41,5 +41,8 @@ spec:
   {{- end }}
   rules:
     - backendRefs: [{name: {{ $service }}, port: {{ $port }}}]
+      {{- with .values.httpRoute.timeouts }}
+      timeouts: {{ toJson . }}
+      {{- end }}
 {{- end }}
 {{- end }}
