@@ -136,6 +136,12 @@ func (e *exportJob) readConfig(f *flags.Values) error {
 		fmt.Fprintln(os.Stderr, "warning: reading the server's Kubernetes settings requires the permission system; using the defaults")
 	}
 
+	// The files name their namespace. In the server's namespace, they would overwrite the Services of the running apps.
+	mayUseKubernetes := e.estate.Settings == nil || e.estate.Settings["kubeconfig"] != nil
+	if f.Export.Directory != "" && mayUseKubernetes && !f.IsSet("kubernetes_namespace") {
+		return server.Errorf(server.ExitFlag, "--output_dir requires --kubernetes_namespace; choose a namespace that Stadion does not use")
+	}
+
 	if err := f.SetDefaults(flags.TranslationDefaults(e.estate.Settings)); err != nil {
 		return err
 	}
