@@ -156,6 +156,24 @@ func RecipientReader(etcd *clientv3.Client) func(context.Context) (string, error
 	}
 }
 
+// checkBackupKey returns an error unless this machine's BackupKeyFile decrypts the cluster's backups. Uploads need only the public
+// half, so the loss of the key would otherwise go unnoticed until a recovery.
+func checkBackupKey(ctx context.Context, c *Cluster, _ Machine) error {
+	recipient, err := RecipientReader(c.Etcd)(ctx)
+	if err != nil || recipient == "" {
+		return err
+	}
+
+	key, err := c.Layout.readBackupKey()
+	if err != nil {
+		return err
+	}
+	if key.Recipient().String() != recipient {
+		return fmt.Errorf("%s does not decrypt this cluster's backups; copy that file from another server", BackupKeyFile)
+	}
+	return nil
+}
+
 func encryptInstallation(keys *clientv3.GetResponse) (*store.Installation, error) {
 	result := &store.Installation{EtcdCluster: keys.Header.ClusterId, EtcdPorts: map[string]int{}}
 	backup := Backup{Files: sharedFilesIn(keys), Revocations: map[string][]byte{}}

@@ -3,6 +3,8 @@ package installation
 import (
 	"bytes"
 	"errors"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -75,4 +77,27 @@ func TestRecoveryGetsTheNewestFiles(t *testing.T) {
 	expect(newer, "backup")
 	failOnError(t, l.Write(UsersFile, []byte("edited"), ForServer))
 	expect(newer, "edited")
+}
+
+func TestServiceReportsAnUnusableBackupKey(t *testing.T) {
+	c := startCluster(t)
+	s := &Service{Layout: c.Layout, cluster: c}
+	server := Machine{IsServer: true}
+	tasks := s.tasks(server)
+	n := slices.IndexFunc(tasks, func(k task) bool { return k.name == "use the backup key" })
+	if n < 0 {
+		t.Fatal("no task of a server checks the backup key")
+	}
+
+	failOnError(t, tasks[n].run(t.Context(), server))
+	failOnError(t, c.EnableBackups(t.Context()))
+	failOnError(t, tasks[n].run(t.Context(), server))
+
+	otherKey := readFile(t, layoutWithCertificate(t, time.Now()), BackupKeyFile)
+	for want, contents := range map[string][]byte{"invalid backup key": nil, "does not decrypt": otherKey} {
+		failOnError(t, c.Layout.Write(BackupKeyFile, contents, RootOnly))
+		if err := tasks[n].run(t.Context(), server); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("the check returned %v, want %q", err, want)
+		}
+	}
 }

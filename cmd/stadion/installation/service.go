@@ -88,6 +88,7 @@ func (s *Service) tasks(m Machine) []task {
 		{"synchronize the shared files", syncInterval, taskTimeout, s.withCluster(s.syncFiles)},
 		{"create the key for secrets", syncInterval, taskTimeout, s.ensureSecretsKey},
 		{"rotate the key for secrets", syncInterval, taskTimeout, s.withCluster(syncSecretsKey)},
+		{"use the backup key", reportInterval, taskTimeout, s.withCluster(checkBackupKey)},
 		{"start a confirmed takeover", syncInterval, taskTimeout, s.withCluster(s.startConfirmedTakeover)},
 		{"publish the key for agents", reportInterval, taskTimeout, s.withCluster(publishAgentKey)},
 		{"update the system's trust in the servers", reportInterval, taskTimeout, s.withCluster(updateTrust)},
