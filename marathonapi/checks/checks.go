@@ -43,6 +43,7 @@ var table = []check{
 	{kind: "scratch-volume", find: findScratchVolumes},
 	{kind: "secret-variable", find: findSecretVariables},
 	{kind: "invalid-label", find: findInvalidLabels, skipsJobs: true},
+	{kind: "vip-name", find: findUnresolvableVIPs, skipsJobs: true},
 	{kind: kindRoutingLabel, find: findRoutingLabels, skipsJobs: true},
 	{kind: "unserved", find: findUnserved},
 	{kind: "alert-receiver", find: findUnavailableReceivers, needsCluster: true},

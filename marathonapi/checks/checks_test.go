@@ -43,6 +43,10 @@ func volumes(list string) string {
 	return `"container": {"type": "DOCKER", "docker": {"image": "a"}, "volumes": [` + list + `]}`
 }
 
+func withVIP(name string) string {
+	return `{"id": "/a", "cmd": "run", "portDefinitions": [{"port": 0, "labels": {"VIP_0": "/` + name + `:80"}}]}`
+}
+
 func TestTable(t *testing.T) {
 	const uploads = `{"containerPath": "/data", "hostPath": "uploads", "mode": "RW"}`
 	const run = `"run": {"cmd": "run", "cpus": 1, "mem": 32`
@@ -54,6 +58,9 @@ func TestTable(t *testing.T) {
 		{app(`"labels": {"${var.key}": "1"}`), "value labels.${var.key}"},
 		{job + `, "env": {"A": "${var.stage}"}}}`, "value run.env.A"},
 		{`{"name": "a", "command": "run ${var.x}", "schedule": "R//PT1H"}`, "value command"},
+
+		{withVIP(strings.Repeat("a", 63) + ".b"), ""},
+		{withVIP("shop/" + strings.Repeat("a", 60)), "vip-name portDefinitions"},
 
 		{job + `}, "schedules": [{"id": "s", "cron": "0 */5 * * * *"}]}`, "schedule schedules"},
 		{job + `}, "schedules": [{"id": "s", "cron": "*/5 * * * *"}]}`, ""},

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/marathonapi/checks/mounts"
 	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/definitions"
@@ -119,6 +120,32 @@ func findInvalidLabels(d Definition, _ *Cluster) (findings []types.Warning) {
 		findings = append(findings, d.finding("labels", "a label is ignored: "+problem, "correct or remove the label"))
 	}
 	return findings
+}
+
+// maxDNSLabelLength is the limit of RFC 1035 for the part of a name between two dots.
+const maxDNSLabelLength = 63
+
+// findUnresolvableVIPs reports the VIPs whose names are valid in Marathon, but not in DNS.
+func findUnresolvableVIPs(d Definition, _ *Cluster) (findings []types.Warning) {
+	for _, vip := range discovery.VIPsOf(d.spec) {
+		if slices.ContainsFunc(strings.Split(vip.Name, "."), func(label string) bool { return len(label) > maxDNSLabelLength }) {
+			findings = append(findings, d.finding(PortsField(d.spec), fmt.Sprintf("no client can resolve the VIP %s, because DNS "+
+				"allows only %d characters between two dots", vip.Name, maxDNSLabelLength), "shorten its name"))
+		}
+	}
+	return findings
+}
+
+// PortsField returns the field in which a definition declares its ports.
+func PortsField(spec core.RunSpec) string {
+	app, isApp := spec.(*core.App)
+	switch {
+	case !isApp:
+		return "containers"
+	case app.HostNetworking():
+		return "portDefinitions"
+	}
+	return "container.portMappings"
 }
 
 func findRoutingLabels(d Definition, c *Cluster) []types.Warning {

@@ -8,6 +8,7 @@ import (
 	"stadion/core"
 	"stadion/core/discovery"
 	"stadion/marathonapi/auth/access"
+	"stadion/marathonapi/checks"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 )
@@ -63,25 +64,13 @@ func (x *hostIndex) vipWarnings(stored, spec core.RunSpec) []types.Warning {
 				continue
 			}
 
-			w := types.Warning{ID: spec.SpecID(), Kind: "shared-vip", Field: portsField(spec), AffectsAccess: true,
+			w := types.Warning{ID: spec.SpecID(), Kind: "shared-vip", Field: checks.PortsField(spec), AffectsAccess: true,
 				Remedy: "choose another VIP"}
 			problem := "requests " + vip + ", which " + string(id) + " has too, so both would receive its connections"
 			return []types.Warning{w.WithMessage(string(w.ID), problem)}
 		}
 	}
 	return nil
-}
-
-// portsField returns the field in which a definition declares its ports.
-func portsField(spec core.RunSpec) string {
-	app, isApp := spec.(*core.App)
-	switch {
-	case !isApp:
-		return "containers"
-	case app.HostNetworking():
-		return "portDefinitions"
-	}
-	return "container.portMappings"
 }
 
 // warnings returns a warning if a new version of a spec requests a route of another spec. The stored version may be nil.
