@@ -2,10 +2,12 @@ package status
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/core/format"
 	"stadion/leader/preview/outcome"
 )
@@ -176,37 +178,45 @@ func (r *Reader) listVisible(ids []core.PathID) string {
 	return format.List(names, maxOthersListed) + " and other apps"
 }
 
-// describeDependents returns a sentence that names the remaining apps and groups whose dependencies a change deletes. It returns "" if
-// there are none.
+// describeDependents returns a sentence that names the remaining apps and groups whose dependencies a change deletes or suspends,
+// and the callers of their VIPs. It returns "" if there are none.
 func (r *Reader) describeDependents(effects []Effect, removedGroups []core.PathID) string {
-	isDeleted, targets := map[core.PathID]bool{}, map[core.PathID]core.RunSpec{}
+	isDeleted, isStopped, targets := map[core.PathID]bool{}, map[core.PathID]bool{}, map[core.PathID]core.RunSpec{}
 	for _, e := range effects {
-		if targets[e.ID] = e.To; e.To == nil && !e.IsKill {
+		if e.IsKill {
+			continue
+		}
+		if targets[e.ID] = e.To; e.To == nil {
 			isDeleted[e.ID] = true
+		}
+		if stored, exists := r.View.Spec(e.ID); exists && stored.InstanceCount() > 0 && (e.To == nil || e.To.InstanceCount() == 0) {
+			isStopped[e.ID] = true
 		}
 	}
 	for _, id := range removedGroups {
 		isDeleted[id] = true
 	}
-	if len(isDeleted) == 0 {
+	if len(isStopped)+len(isDeleted) == 0 {
 		return ""
 	}
 
 	var dependents, dependencies []string
-	check := func(id core.PathID, dependsOn []core.PathID) {
-		n := slices.IndexFunc(dependsOn, func(other core.PathID) bool { return isDeleted[other] })
+	check := func(id core.PathID, dependsOn []core.PathID, runs bool) {
+		n := slices.IndexFunc(dependsOn, func(other core.PathID) bool { return isDeleted[other] || (runs && isStopped[other]) })
 		if n >= 0 && !isDeleted[id] && r.CanView(id) {
 			dependents, dependencies = append(dependents, string(id)), append(dependencies, string(dependsOn[n]))
 		}
 	}
+
+	lostVIPs := r.findLostVIPs(isStopped, targets)
 	for spec := range r.View.SpecsBelow(core.Root) {
 		if next := targets[spec.SpecID()]; next != nil {
 			spec = next
 		}
-		check(spec.SpecID(), spec.DependsOn())
+		check(spec.SpecID(), slices.Concat(spec.DependsOn(), r.findCalledOwners(spec, lostVIPs)), spec.InstanceCount() > 0)
 	}
 	for g := range r.View.GroupsBelow(core.Root) {
-		check(g.ID, g.Dependencies)
+		check(g.ID, g.Dependencies, false)
 	}
 
 	if len(dependents) == 0 {
@@ -215,6 +225,54 @@ func (r *Reader) describeDependents(effects []Effect, removedGroups []core.PathI
 	dependencies = slices.Compact(slices.Sorted(slices.Values(dependencies)))
 	return fmt.Sprintf("%s %s on %s, and will have to do without.", format.List(dependents, maxOthersListed),
 		format.Conjugate(len(dependents), "depend"), format.List(dependencies, maxListed))
+}
+
+// findLostVIPs maps the named VIPs that only the stopped apps and pods serve to one of those IDs. The keys have the form of
+// discovery.Mention.Callee. The targets are the definitions after the change.
+func (r *Reader) findLostVIPs(isStopped map[core.PathID]bool, targets map[core.PathID]core.RunSpec) map[string]core.PathID {
+	lost := map[string]core.PathID{}
+	for _, id := range slices.Sorted(maps.Keys(isStopped)) {
+		spec, _ := r.View.Spec(id)
+		for _, vip := range discovery.VIPsOf(spec) {
+			if vip.Name != "" {
+				lost[discovery.VIPPrefix+vip.Name] = id
+			}
+		}
+	}
+	if len(lost) == 0 {
+		return nil
+	}
+
+	// Another app may share a VIP, or take it over in a rename.
+	after := maps.Clone(targets)
+	for spec := range r.View.SpecsBelow(core.Root) {
+		if _, isChanged := after[spec.SpecID()]; !isChanged && r.CanView(spec.SpecID()) {
+			after[spec.SpecID()] = spec
+		}
+	}
+	for _, spec := range after {
+		if spec == nil || spec.InstanceCount() == 0 {
+			continue
+		}
+		for _, vip := range discovery.VIPsOf(spec) {
+			delete(lost, discovery.VIPPrefix+vip.Name)
+		}
+	}
+	return lost
+}
+
+// findCalledOwners returns the owners of the VIPs that a definition mentions, given a result of findLostVIPs.
+func (r *Reader) findCalledOwners(spec core.RunSpec, owners map[string]core.PathID) (ids []core.PathID) {
+	if len(owners) == 0 { // Searching all definitions is slow.
+		return nil
+	}
+
+	for _, m := range discovery.FindMentions(spec, discovery.DefaultDomain) {
+		if id, isLost := owners[m.Callee(r.Framework, discovery.DefaultDomain)]; isLost {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // describeVolumes returns sentences about the data in persistent volumes: which data is wiped, which data each new task starts with,

@@ -52,6 +52,8 @@ func TestPreviewStatements(t *testing.T) {
 		hostPort    = `, "requirePorts": true, "portDefinitions": [{"port": 31500}]`
 		serverCheck = `, "portDefinitions": [{"port": 0, "name": "http"}], "healthChecks": [{"protocol": "HTTP", "path": "/"}],
 			"readinessChecks": [{"portName": "http"}]`
+		vip      = `, "portDefinitions": [{"port": 0, "labels": {"VIP_0": "/cache:80"}}]`
+		caller   = `, "env": {"CACHE": "cache.marathon.l4lb.thisdcos.directory:80"}`
 		route    = `, "labels": {"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "shop.example"}`
 		oneByOne = `, "upgradeStrategy": {"minimumHealthCapacity": 1, "maximumOverCapacity": 0}`
 		estimate = "This is only an estimate, because the change is too large to simulate."
@@ -116,6 +118,14 @@ func TestPreviewStatements(t *testing.T) {
 		{"release without room", scenario{room: 2}, nil, send(restart),
 			[]string{"The release of /db will be rolled back, because it stopped making progress.", "would not fit", "!Replaces"}},
 		{"dependent app", scenario{hasWeb: true}, nil, send(changeRequest("delete", "/db", "")), []string{"/web depends on /db"}},
+		{"dependent of a suspended app", scenario{hasWeb: true}, nil, send(scale(0)), []string{"/web depends on /db"}},
+		{"suspended dependent", scenario{hasWeb: true}, []apiRequest{changeRequest("scale", "/web", "0")}, send(scale(0)),
+			[]string{"!depends on"}},
+		{"caller of a VIP", scenario{room: 6}, []apiRequest{deployRequest("/new", 1, vip), deployRequest("/web", 1, caller)},
+			send(changeRequest("delete", "/new", "")), []string{"/web depends on /new"}},
+		{"caller of a shared VIP", scenario{room: 6},
+			[]apiRequest{deployRequest("/new", 1, vip), deployRequest("/twin", 1, vip), deployRequest("/web", 1, caller)},
+			send(changeRequest("delete", "/new", "")), []string{"!depends on"}},
 		{"host of another app", scenario{}, []apiRequest{deployRequest("/web", 1, route)},
 			send(deployRequest("/new", 1, route)), []string{"/new requests the route shop.example, which /web has too"}},
 		{"restored database", resident, []apiRequest{changeRequest("delete", "/db", "")},
