@@ -65,15 +65,21 @@ func TestDiagnosisOfRefusedConnection(t *testing.T) {
 		{"HTTP", `"protocol":"HTTP"`, `Get "http://a:31099/": dial tcp 10.0.0.1:31099: connect: connection refused`,
 			"10.0.0.1:31099", "$HOST:$PORT0."},
 		{"TCP with a port index", `"protocol":"TCP","portIndex":1`, tcpCause, "a:31", "$HOST:$PORT1."},
+		{"port that is only a service port", `"protocol":"TCP","portIndex":2`, tcpCause, "a:31",
+			"$HOST:$PORT2. To listen on port 8080 instead, set requirePorts."},
 		{"TCP with a fixed port", `"protocol":"TCP","port":8080`, tcpCause, "a:8080", "$HOST:8080."},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRig(t)
-			id := r.deployRunning(`{"id":"/web","portDefinitions":[{"port":0},{"port":0}],` +
+			id := r.deployRunning(`{"id":"/web","portDefinitions":[{"port":0},{"port":0},{"port":8080}],` +
 				`"healthChecks":[{"gracePeriodSeconds":300,"maxConsecutiveFailures":3,` + c.check + `}]}`)[0]
 			r.probe(id, ProbeFailed, c.cause)
 			r.wantDiagnosis("connection refused at "+c.address, "must listen on "+c.hint,
 				"first 5 min (gracePeriodSeconds)")
+
+			if !strings.Contains(c.hint, "requirePorts") {
+				r.wantDiagnosis("!requirePorts")
+			}
 
 			r.probe(id, ProbeHealthy)
 			r.probe(id, ProbeFailed, c.cause)

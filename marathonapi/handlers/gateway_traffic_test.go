@@ -158,7 +158,7 @@ func TestSlowRejectedAndBlockedRequestsHaveFigures(t *testing.T) {
 	for _, c := range []struct{ path, want string }{
 		{"/ui/apps/group-0", "0% errors, 40% slow, 20% rejected, 75% blocked"},
 		{"/v2/status/apps" + id, `"status":"Running"`},
-		{"/v2/apps" + id + "/explain", "40% of the recent requests took more than a second."},
+		{"/v2/apps" + id + "/explain", "40% of the recent requests were slow and took more than a second."},
 		{"/v2/apps" + id + "/explain", "Requests beyond its label STADION_RATE_LIMIT get 429."},
 	} {
 		if body := get(s, "GET", c.path).Body.String(); !strings.Contains(body, c.want) {

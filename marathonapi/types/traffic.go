@@ -137,7 +137,7 @@ type RequestFigure struct {
 	Clause string // completes "40% of the recent requests"
 }
 
-// String returns a sentence such as "40% of the recent requests took more than a second.".
+// String returns a sentence such as "40% of the recent requests were slow and took more than a second.".
 func (f RequestFigure) String() string { return f.Share + " of the recent requests " + f.Clause + "." }
 
 // Figures returns the shares of the slow, rejected and blocked requests that reach 10%. Most sites always have a few of them.
@@ -146,7 +146,7 @@ func (s RequestSummary) Figures() (figures []RequestFigure) {
 
 	// Requests without a response are usually slow too, and have their own figure.
 	if isNotable(s.Slow-min(s.Slow, s.Unanswered), s.Requests) {
-		figures = append(figures, RequestFigure{format.Share(s.Slow, s.Requests), "slow", "took more than a second"})
+		figures = append(figures, RequestFigure{format.Share(s.Slow, s.Requests), "slow", "were slow and took more than a second"})
 	}
 	if isNotable(s.Rejected, s.Requests) {
 		figures = append(figures, RequestFigure{format.Share(s.Rejected, s.Requests), "rejected", "got a 4xx status or a redirect loop"})

@@ -131,7 +131,18 @@ func (c failingCheck) listenHint() string {
 	case c.check.Port != nil:
 		return fmt.Sprintf("The app must listen on $HOST:%d.", *c.check.Port)
 	}
-	return fmt.Sprintf("The app must listen on $HOST:$PORT%d.", c.portIndex())
+
+	n := c.portIndex()
+	hint := fmt.Sprintf("The app must listen on $HOST:$PORT%d.", n)
+	if c.app.RequirePorts || n >= len(c.app.PortDefinitions) {
+		return hint
+	}
+
+	// The server assigns service ports from 10000 on by default, so the user has chosen a lower port.
+	if port := c.app.PortDefinitions[n].Port; port > 0 && port < 10000 {
+		hint += fmt.Sprintf(" To listen on port %d instead, set requirePorts.", port)
+	}
+	return hint
 }
 
 // describeContainerPort names the port in the container that the check is meant to reach.
