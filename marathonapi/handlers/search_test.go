@@ -265,3 +265,20 @@ func TestExpiries(t *testing.T) {
 	expect("viewer", "items.#", fmt.Sprint(types.MaxExpiries))
 	expect("viewer", "notes", "Only the first")
 }
+
+func TestSearchFindsTheAddressOfAnInstance(t *testing.T) {
+	h := searchServer(t)
+	task := gjson.Get(requestAs(h, "admin", "GET", "/v2/apps/other/api", "").Body.String(), "app.tasks.0")
+	address := task.Get("host").Str + ":" + task.Get("ports.0").Raw
+
+	for _, c := range []struct{ user, text, want string }{
+		{"admin", address, `["/other/api"]`},
+		{"admin", "http://" + address + "/health", `["/other/api"]`},
+		{"admin", task.Get("host").Str + ":1", `[]`},
+		{"owner", address, `[]`},
+	} {
+		if got := searchAs(h, c.user, c.text).Get("rows.#(matchingRoute==true)#.id").Raw; got != c.want {
+			t.Errorf("search for %q as %s = %s, want %s", c.text, c.user, got, c.want)
+		}
+	}
+}

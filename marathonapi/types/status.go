@@ -90,7 +90,7 @@ type Row struct {
 	Requests RequestSummary `json:"requests,omitzero"`
 	// Match names the route, image or secret because of which a search has found the app or pod.
 	Match string `json:"match,omitempty"`
-	// HasMatchingRoute is set if a search has found the app or pod because of one of its routes.
+	// HasMatchingRoute is set if a search has found the app or pod because of one of its routes or addresses.
 	HasMatchingRoute bool `json:"matchingRoute,omitempty"`
 	// MainURL is the result of StatusDetail.WebURL. It is set in lists with embed=urls.
 	MainURL string `json:"mainUrl,omitempty"`

@@ -3,6 +3,7 @@ package search
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"stadion/core"
@@ -28,7 +29,7 @@ type Match struct {
 	Rank int // a lower rank is a better match
 	// Reason names the route, image or secret that has matched, such as "image node:18". It is empty if there is none.
 	Reason string
-	// IsRoute is set if a route has matched at least one term.
+	// IsRoute is set if a route or the address of an instance has matched at least one term.
 	IsRoute bool
 }
 
@@ -168,6 +169,9 @@ func (q *Query) matchTerm(t term, s subject) (Match, bool) {
 }
 
 func (q *Query) matchWord(t term, s subject) (Match, bool) {
+	if reason := s.findInstance(t); reason != "" {
+		return Match{Reason: reason, IsRoute: true}, true
+	}
 	if destinations := t.destinations[s.id]; len(destinations) > 0 && s.kind != kindJob {
 		return Match{Reason: s.describeDestinations(destinations), IsRoute: true}, true
 	}
@@ -191,6 +195,32 @@ func (q *Query) matchWord(t term, s subject) (Match, bool) {
 		return Match{Rank: rankContent, Reason: reason, IsRoute: true}, true
 	}
 	return Match{}, false
+}
+
+// findInstance describes the instance whose address is the HOST:PORT of a word, or returns "". Logs and load balancers often name
+// only that address.
+func (s subject) findInstance(t term) string {
+	// A host without a dot has the form of a label.
+	host := t.label
+	port, _ := strconv.Atoi(t.labelValue)
+	if t.address != nil {
+		host, port = t.address.Host, int(t.address.Port)
+	}
+	if port == 0 || s.kind == kindJob {
+		return ""
+	}
+
+	survey := s.view.Connection(core.Mesos).Survey
+	hasPort := func(task core.Task) bool { return slices.Contains(task.HostPorts, port) }
+	for i := range s.view.InstancesOf(s.id) {
+		if i.Agent == nil || !i.IsLaunched() || !slices.ContainsFunc(i.Tasks, hasPort) {
+			continue
+		}
+		if agent := survey.Agent(i.Agent.ID); strings.EqualFold(i.Address(), host) || (agent != nil && agent.Address == host) {
+			return "instance " + format.ShortID(i.ID) + " on " + i.Agent.Host
+		}
+	}
+	return ""
 }
 
 // describeDestinations returns the routes of an app, and the agents whose instances receive their requests.

@@ -177,7 +177,9 @@ func (q *Query) add(word string) error {
 	}
 
 	// Labels are filters too, so only the definitions can distinguish a mistyped filter from a label or from the tag of an image.
-	isKnown := func(s subject) bool { return s.hasLabel(key, "") || s.findContent(text) != "" }
+	isKnown := func(s subject) bool {
+		return s.hasLabel(key, "") || s.findContent(text) != "" || s.findInstance(t) != ""
+	}
 	if t.label != "" && t.address == nil && !q.hasSubject(isKnown) {
 		return unknownFilterError(key, word)
 	}
