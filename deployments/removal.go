@@ -234,8 +234,10 @@ func CheckRenames(current Cluster, ch core.Change, u *Update) error {
 			continue
 		}
 		if actions[id] == "" || !slices.ContainsFunc(d.Specs, isRepeated) {
-			return core.Errorf(core.Conflict, "The change would interrupt a release that replaces apps with new ones. Wait for it, "+
-				"deploy the whole group again with force, or undo it first: stadion rollback %s", d.ID)
+			// This is not a lock, because force does not override it.
+			return &core.Error{Kind: core.Conflict, Deployments: []string{d.ID},
+				Message: "The change would interrupt a release that replaces apps with new ones. Wait for it, " +
+					"deploy the whole group again with force, or undo it first: stadion rollback " + d.ID}
 		}
 	}
 	return nil

@@ -136,8 +136,7 @@ func (tr *trial) checkOrder() {
 func (tr *trial) checkPipeline() {
 	for _, cmd := range tr.rivalCommands {
 		// A running deployment may block the second pipeline. The rule of atomicity then applies to its members.
-		isBlocked := cmd.code == exitConflict || strings.Contains(cmd.output.String(), "would interrupt a release")
-		if cmd.code != 0 && !isBlocked {
+		if cmd.code != 0 && cmd.code != exitConflict {
 			tr.report(rulePipeline, "the second pipeline failed with exit code %d", cmd.code)
 		}
 	}

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -106,8 +107,12 @@ func TestForcedChangeCannotSplitRename(t *testing.T) {
 	} {
 		r := newRenameRig(t, routed)
 		c.change.Force = true
-		if _, _, err := r.request(UpdateTree{Change: c.change}); (err != nil) != c.isRejected {
+		_, _, err := r.request(UpdateTree{Change: c.change})
+		if (err != nil) != c.isRejected {
 			t.Errorf("%s: error = %v, want a rejection = %t", name, err, c.isRejected)
+		}
+		if e, isKnown := errors.AsType[*core.Error](err); isKnown && len(e.Deployments) != 1 {
+			t.Errorf("%s: the rejection lists the deployments %q, want the rename", name, e.Deployments)
 		}
 	}
 }
