@@ -74,29 +74,37 @@ func TestOneOffJobHasRegistryCredentials(t *testing.T) {
 }
 
 func TestOneOffCommandUsesTheStableVersion(t *testing.T) {
-	jobs := make(chan string, 1)
-	startFakeServer(t, `{}`, func(w http.ResponseWriter, r *http.Request) {
-		switch path := r.URL.Path; {
-		case path == "/v2/status/apps/web":
-			fmt.Fprint(w, `{"id": "/web", "kind": "app", "definition": {"id": "/web", "env": {"A": "candidate"}}}`)
-		case path == "/v2/apps/web":
-			fmt.Fprint(w, `{"app": {"id": "/web", "serving": {"stableVersion": "2024-01-01T00:00:00.000Z"}}}`)
-		case strings.HasPrefix(path, "/v2/apps/web/versions/2024"):
-			fmt.Fprint(w, `{"id": "/web", "env": {"A": "released"}}`)
-		case r.Method == http.MethodPost:
-			body, _ := io.ReadAll(r.Body)
-			jobs <- string(body)
-			w.WriteHeader(http.StatusForbidden)
-		default:
-			http.NotFound(w, r)
-		}
-	})
+	const stamp = `"2024-01-01T00:00:00.000Z"`
+	for name, c := range map[string]struct{ statusFields, appFields, note string }{
+		"canary": {appFields: `, "serving": {"stableVersion": ` + stamp + `}`, note: "stable version"},
+		"halt":   {statusFields: `, "halt": {}, "stable": {"version": "v1", "timestamp": ` + stamp + `}`, note: "stable version v1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			jobs := make(chan string, 1)
+			startFakeServer(t, `{}`, func(w http.ResponseWriter, r *http.Request) {
+				switch path := r.URL.Path; {
+				case path == "/v2/status/apps/web":
+					fmt.Fprintf(w, `{"id": "/web", "kind": "app", "definition": {"id": "/web", "env": {"A": "new"}}%s}`, c.statusFields)
+				case path == "/v2/apps/web":
+					fmt.Fprintf(w, `{"app": {"id": "/web"%s}}`, c.appFields)
+				case strings.HasPrefix(path, "/v2/apps/web/versions/2024"):
+					fmt.Fprint(w, `{"id": "/web", "env": {"A": "released"}}`)
+				case r.Method == http.MethodPost:
+					body, _ := io.ReadAll(r.Body)
+					jobs <- string(body)
+					w.WriteHeader(http.StatusForbidden)
+				default:
+					http.NotFound(w, r)
+				}
+			})
 
-	text, _ := run(t, "", "run", "--from", "/web", "--", "true")
-	if len(jobs) == 0 || !strings.Contains(text, "stable version") {
-		t.Fatalf("run --from created %d jobs and printed %q, want a job and a note", len(jobs), text)
-	}
-	if job := <-jobs; !strings.Contains(job, "released") {
-		t.Errorf("the job is %s, want the variables of the stable version", job)
+			text, _ := run(t, "", "run", "--from", "/web", "--", "true")
+			if len(jobs) == 0 || !strings.Contains(text, c.note) {
+				t.Fatalf("run --from created %d jobs and printed %q, want a job and %q", len(jobs), text, c.note)
+			}
+			if job := <-jobs; !strings.Contains(job, "released") {
+				t.Errorf("the job is %s, want the variables of the stable version", job)
+			}
+		})
 	}
 }
