@@ -45,6 +45,8 @@ func TestDeployNamesSuspendedApps(t *testing.T) {
 	s.run("stadion deploy db.json"+wait, 0, `/shop/db is suspended`)
 	s.run("stadion deploy ."+wait, 0, `/shop/db, /shop/web are suspended`)
 	s.run("stadion set /shop/db env.A=1"+wait, 0, `/shop/db is suspended`)
+	s.run("stadion restart /shop/db"+wait, 0, `/shop/db is suspended.*scale /shop/db previous`)
+	s.run("stadion why /shop/db", 0, `scale /shop/db previous`)
 
 	s.write("web.json", app("/shop/web", `,"instances":1`))
 	s.run("stadion deploy ."+wait, 0, `/shop/db is suspended`)

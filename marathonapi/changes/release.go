@@ -124,14 +124,13 @@ func (c *Release) planJobs(all []json.RawMessage) error {
 	if err != nil {
 		return err
 	}
+	if err := jobfile.CheckCycles(definitions); err != nil {
+		return err
+	}
 	c.CheckJobs(jobfile.SortParentsFirst(definitions), nil)
 
 	c.defined = map[string]bool{}
-	for n, p := range c.Planned {
-		// Parents come first, so a parent that follows its child is part of a cycle.
-		if parent := findParentIn(c.Planned[n+1:], p); parent != "" {
-			return core.NewValidationError("/jobs", fmt.Sprintf("the dependencies of %s and %s form a cycle", p.Key.ID(), parent.ID()))
-		}
+	for _, p := range c.Planned {
 		if e, isKnown := errors.AsType[*core.Error](p.Err); isKnown {
 			named := *e
 			named.Message = fmt.Sprintf("Job %s: %s", p.Key.ID(), e.Message)
@@ -152,24 +151,6 @@ func (c *Release) planJobs(all []json.RawMessage) error {
 		isListed[key] = true
 	}
 	return nil
-}
-
-// findParentIn returns a prerequisite of a rejected job that is among the others. It returns "" if there is none, or if the job is valid.
-func findParentIn(others []PlannedJob, job PlannedJob) core.JobKey {
-	if job.Err == nil {
-		return ""
-	}
-
-	isParent := map[core.JobKey]bool{}
-	for _, key := range jobfile.Parents(job.Definition) {
-		isParent[key] = true
-	}
-	for _, other := range others {
-		if isParent[other.Key] {
-			return other.Key
-		}
-	}
-	return ""
 }
 
 // Command returns the planned jobs and deletions in the form in which the scheduler accepts them.

@@ -156,6 +156,7 @@ type Response struct {
 	Body   []byte
 
 	passwordHint string // follows the message of a response that rejects the password
+	rejectsToken bool   // the status is 401, and the request had a token
 }
 
 type reasonKey struct{}

@@ -39,18 +39,31 @@ func newResponse(res *http.Response, body []byte) *Response {
 	r := &Response{Status: res.StatusCode, Header: res.Header, Body: body}
 	if res.StatusCode == http.StatusUnauthorized && res.Request != nil {
 		// In a file of the form user:password, the start of the file belongs to the user.
-		user, password, _ := res.Request.BasicAuth()
+		user, password, hasPassword := res.Request.BasicAuth()
 		r.passwordHint = cmp.Or(textfile.PasswordHint(password), textfile.PasswordHint(user))
+		r.rejectsToken = !hasPassword && res.Request.Header.Get("Authorization") != ""
 	}
 	return r
 }
 
-// Err returns nil for a 2xx response. Otherwise it returns a *core.Error with the server's message.
-func (r *Response) Err() error {
-	if r.Status/100 == 2 {
-		return nil
-	}
+// TokenError wraps the *core.Error with which the server has rejected the token of a request.
+type TokenError struct{ error }
 
+// Unwrap returns the server's error.
+func (e TokenError) Unwrap() error { return e.error }
+
+// Err returns nil for a 2xx response. Otherwise it returns a *core.Error with the server's message, which a TokenError may wrap.
+func (r *Response) Err() error {
+	switch {
+	case r.Status/100 == 2:
+		return nil
+	case r.rejectsToken:
+		return TokenError{r.decodeError()}
+	}
+	return r.decodeError()
+}
+
+func (r *Response) decodeError() *core.Error {
 	var body struct {
 		Message     string          `json:"message"`
 		Details     json.RawMessage `json:"details"` // a list, or a JSON parser's message

@@ -110,6 +110,7 @@ type change struct {
 	documents    []document    // the definitions to deploy, if they come from files
 	jobs         []plannedJob  // the jobs that are saved with the change
 	isEdit       bool          // the user has written the new definitions or fields
+	isRestart    bool          // the user expects new instances
 	prunes       bool          // the command has --prune, even if it deletes nothing
 	printsPod    bool          // -o json and -o yaml print the changed pod instead of the response
 	isStrict     bool          // warnings about the documents are errors

@@ -107,6 +107,17 @@ func (c *invocation) readRelease(o *deployOptions, files []string) (*release, er
 	return r, err
 }
 
+// checkJobCycles returns an error if jobs in the documents depend on each other. Their separate dry runs would not show that.
+func checkJobCycles(docs []document) error {
+	var jobs []definition
+	for _, d := range docs {
+		if d.schemaKind.IsJob() {
+			jobs = append(jobs, d.definition)
+		}
+	}
+	return jobfile.CheckCycles(jobs)
+}
+
 // checkUniqueIDs returns an error if two documents define the same app, pod, group or job.
 func checkUniqueIDs(docs []document) error {
 	files := map[string]string{}

@@ -17,6 +17,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
 
@@ -87,6 +88,10 @@ func (e *Error) about(id core.PathID) *Error {
 func toError(err error) *Error {
 	if cliErr, ok := errors.AsType[*Error](err); ok {
 		return cliErr
+	}
+	if _, ok := errors.AsType[client.TokenError](err); ok {
+		return exitErrorf(exitNotAllowed, "The token is invalid, or it has expired, been revoked or been suspended.").
+			withCommand("Use another token, or log in again", "login")
 	}
 	if apiErr, ok := errors.AsType[*core.Error](err); ok {
 		return fromAPIError(apiErr).withManual(apiErr.Kind)
@@ -202,8 +207,12 @@ func fromAPIError(apiErr *core.Error) *Error {
 		return exitErrorf(exitNotAllowed, "Permission denied: %s", strings.TrimPrefix(message, auth.DeniedMessage+"\n  ")).
 			withCommand("Log in as another user", "login --user NAME")
 	case core.Locked:
-		return exitErrorf(exitConflict, "Another deployment conflicts with this change. Nothing was changed.").
-			withCommand("Override it with --force, or wait for it", "deployment wait "+shortID(apiErr.Deployments[0]))
+		wait := "deployment wait " + shortID(apiErr.Deployments[0])
+		if apiErr.Message == core.LockedMessage { // Marathon's message names a query parameter.
+			return exitErrorf(exitConflict, "Another deployment conflicts with this change. Nothing was changed.").
+				withCommand("Override it with --force, or wait for it", wait)
+		}
+		return exitErrorf(exitConflict, "%s", message).withCommand("Wait for the deployment", wait)
 	case core.Unavailable:
 		return exitErrorf(exitNoServer, "%s", message).withCommand("Check the cluster", "cluster")
 	}

@@ -173,8 +173,16 @@ func (e *Estate) readSettings(ctx context.Context, api *client.Client) {
 
 // addFile substitutes the variables in the definitions of a file, and adds the definitions.
 func (e *Estate) addFile(name string, data []byte, readErr error) {
-	for _, d := range e.parse(name, data, readErr) {
+	docs, earlier := e.parse(name, data, readErr), len(e.referenced)
+	for _, d := range docs {
 		e.referenced = append(e.referenced, schema.ReferencedNames(string(d.definition))...)
+	}
+	if err := e.variables.CheckSize(e.referenced[earlier:]); err != nil {
+		e.addInvalidFile(name, err.Error())
+		return
+	}
+
+	for _, d := range docs {
 		substituted, err := e.variables.Substitute(d.schemaKind, string(d.definition))
 		if err != nil {
 			e.addInvalidFile(name, err.Error()+"; pass --var NAME=VALUE or --var_file FILE")

@@ -244,9 +244,24 @@ func parseDocuments(file string, data []byte) (docs []document, err error) {
 		if d.Get("services").IsObject() && !d.Has("id") {
 			return nil, errComposeFile
 		}
+		// Later checks parse the contents of a group again at each level. One more level allows for the root group.
+		if source.Kind == schema.Group && countLevels(d.Map()) > core.MaxPathDepth+1 {
+			return nil, fmt.Errorf("groups must be nested at most %d levels deep", core.MaxPathDepth)
+		}
 		docs = append(docs, document{definition: d, file: file, schemaKind: source.Kind, location: source.Location})
 	}
 	return docs, nil
+}
+
+// countLevels returns the depth of a decoded group. It is 1 if the group has no nested groups.
+func countLevels(group map[string]any) int {
+	deepest := 0
+	nested, _ := group["groups"].([]any)
+	for _, item := range nested {
+		child, _ := item.(map[string]any)
+		deepest = max(deepest, countLevels(child))
+	}
+	return deepest + 1
 }
 
 // checkLimits returns an error if a file is empty or too large. It runs before all other checks, whose cost grows with the file.

@@ -66,7 +66,8 @@ func TestUnusedVariableCausesAWarning(t *testing.T) {
 	const validate = "validate --offline --strict - --var tag=1"
 	const app = `{"id": "a", "cmd": "run ${var.tag} $${var.literal} ${REGION}"}`
 	expectOutput(t, app, validate, 0, "is valid")
-	expectOutput(t, app, validate+" --var TAG=2", exitUsage, `no definition contains ${var.TAG}; did you mean "tag"?`)
+	expectOutput(t, app, "validate --offline - --var TAG=2", exitUsage, `no definition contains ${var.TAG}; did you mean "tag"?`)
+	expectOutput(t, app, validate+" --var tags=2", exitUsage, "no definition contains ${var.tags}\n")
 	expectOutput(t, app, validate+" --var REGION=2", exitUsage, "no definition contains ${var.REGION}\n")
 	expectOutput(t, app, validate+" --var literal=2", exitUsage, "no definition contains ${var.literal}")
 	expectOutput(t, `{"id": "b", "cmd": "run"}`+app, validate, 0, "are valid")
@@ -114,6 +115,35 @@ func TestDefinitionsPerFileAreLimited(t *testing.T) {
 	isolateConfig(t)
 	expectOutput(t, groupFile(maxDefinitionsPerFile-1), "validate --offline -", 0, "the group /shop is valid")
 	expectOutput(t, groupFile(maxDefinitionsPerFile), "validate --offline -", exitUsage, "20001 definitions, and the limit is 20000")
+}
+
+func TestResultOfVariablesIsLimited(t *testing.T) {
+	isolateConfig(t)
+	const valueBytes = 1 << 20
+	validate := "validate --offline - --var v=" + strings.Repeat("x", valueBytes)
+	app := `{"id": "a", "cmd": "run", "args": ["` + strings.Repeat("${var.v}", 33) + `"]}`
+	if text, code := run(t, app+app, strings.Fields(validate)...); code != exitUsage || !strings.Contains(text, "limit is 64 MiB") {
+		t.Errorf("validate = exit code %d with %.200q, want the limit for variables", code, text)
+	}
+}
+
+func TestDepthOfGroupsIsCheckedFirst(t *testing.T) {
+	isolateConfig(t)
+	nested := func(levels int) string {
+		return strings.Repeat(`{"id": "g", "groups": [`, levels) + strings.Repeat("]}", levels)
+	}
+	expectOutput(t, nested(20), "validate --offline -", 0, "is valid")
+	if _, err := parseDocuments("deep.json", []byte(nested(3000))); err == nil || !strings.Contains(err.Error(), "256 levels") {
+		t.Errorf("parseDocuments() of 3000 nested groups = %v, want the limit", err)
+	}
+}
+
+func TestCycleOfNewJobsIsNamed(t *testing.T) {
+	startFakeServer(t, `{}`, http.NotFound)
+	const job = `{"id": %q, "run": {"cmd": "run", "cpus": 1, "mem": 32}, "dependencies": [{"id": %q}]}`
+	for _, command := range []string{"deploy -", "validate --offline -"} {
+		expectOutput(t, fmt.Sprintf(job+job, "/a", "/b", "/b", "/a"), command, exitUsage, "/b and /a form a cycle")
+	}
 }
 
 // The test compares allocated bytes, because they do not depend on the load of the machine.

@@ -326,7 +326,7 @@ func (c *invocation) why(args []string) error {
 	err := c.whyNamed(ref)
 
 	// Customers report a site, and not an ID. An ID takes precedence, because it may contain dots too.
-	mayBeSite := err != nil && toError(err).Code == exitUsage && strings.Contains(ref, ".")
+	mayBeSite := err != nil && toError(err).Code == exitUsage && strings.ContainsAny(ref, ".:")
 	if !mayBeSite {
 		return err
 	}
@@ -420,6 +420,9 @@ func (c *invocation) whyNamed(ref string) error {
 	// A user who asks in the morning about a restart at night would otherwise learn only that the app is running.
 	if d.Diagnosis == nil && d.RolledBackTask == "" {
 		c.printRestarts(d.ID)
+	}
+	if d.Status == core.StatusSuspended {
+		c.suggest("%s", c.resumptionHint(d.ID))
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stadion/core"
+	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
 
@@ -173,4 +174,38 @@ func TestRemedyIsFoundInAnOmittedField(t *testing.T) {
 	if !strings.Contains(message, "no provider of secrets") {
 		t.Errorf("the message does not explain the missing provider:\n%s", message)
 	}
+}
+
+func TestConflictWithADeploymentHasItsExitCode(t *testing.T) {
+	for message, want := range map[string]string{core.LockedMessage: "--force", "A rename is running.": "A rename is running."} {
+		body := fmt.Sprintf(`{"message": %q, "deployments": [{"id": "d"}]}`, message)
+		e := toError((&client.Response{Status: http.StatusConflict, Body: []byte(body)}).Err())
+		if text := e.Error() + e.label; e.Code != exitConflict || !strings.Contains(text, want) {
+			t.Errorf("%q gives the exit code %d with %q, want %d with %q", message, e.Code, text, exitConflict, want)
+		}
+	}
+}
+
+// Many commands convert an error in order to add a hint.
+func TestRejectedTokenIsNotCalledAPassword(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }))
+	defer server.Close()
+
+	for want, options := range map[string]client.Options{
+		"The token is invalid":             {Token: client.StaticToken("revoked")},
+		"password is missing or incorrect": {User: "ann", Password: "wrong"},
+	} {
+		api, err := client.New([]string{server.URL}, options)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if e := toError(api.Get(t.Context(), "/v2/apps", nil)); e.Code != exitNotAllowed || !strings.Contains(e.Error(), want) {
+			t.Errorf("the error is %q with the exit code %d, want %q", e, e.Code, want)
+		}
+	}
+}
+
+func TestMoveChecksItsTargetFirst(t *testing.T) {
+	startFakeServer(t, `{}`, http.NotFound)
+	expectOutput(t, "", "move /db --to agent1", exitUsage, "--to must be mesos or kubernetes")
 }

@@ -43,6 +43,9 @@ func (c *invocation) move(o *moveOptions, args []string) error {
 	if o.to == "" || o.parallel < 1 || o.maxFailures < 1 {
 		return exitErrorf(exitUsage, "--to is required, and --parallel and --max-failures must be at least 1.")
 	}
+	if o.to != core.Mesos.String() && o.to != kubernetesEngine {
+		return exitErrorf(exitUsage, "--to must be mesos or kubernetes. To run an app on another agent, change its constraints.")
+	}
 
 	id, err := c.resolveMoveTarget(args[0])
 	if err != nil {

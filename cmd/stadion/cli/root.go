@@ -10,8 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-
-	"stadion/core"
 )
 
 // serverRequirement specifies whether a command is connected to a server before it runs.
@@ -210,11 +208,6 @@ func (c *invocation) errorWithHints(err error) *Error {
 func (c *invocation) userError(err error) *Error {
 	if cliErr, ok := errors.AsType[*Error](err); ok {
 		return cliErr
-	}
-
-	if isKind(err, core.Unauthorized) && c.endpoint.Token != "" {
-		return exitErrorf(exitNotAllowed, "The token is invalid, or it has expired, been revoked or been suspended.").
-			withHint("Use another token, or log in again: %s", c.commandf("login"))
 	}
 
 	// After Ctrl-C, report the interruption instead of the error from the canceled request.

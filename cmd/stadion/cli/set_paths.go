@@ -47,6 +47,9 @@ func parseFieldValue(text string, f *schema.Field) (any, error) {
 	allows := func(jsonType string) bool { return slices.Contains(f.Types, jsonType) }
 	allowsNumber := allows("number") || allows("integer")
 	if number, isNumber := schema.ParseNumber(text); isNumber && allowsNumber {
+		if strings.HasPrefix(text, "+") { // As in "stadion scale", the user means an increase.
+			return nil, exitErrorf(exitUsage, "The value must be the new number, without a plus sign.")
+		}
 		return json.Number(number), nil
 	}
 

@@ -25,6 +25,9 @@ func TestSetPaths(t *testing.T) {
 		{app, "healthChecks[0].pth=/x", `did you mean "path"?`},
 		{app, "memory=128", `unknown field "memory"; did you mean "mem"?`},
 		{app, "mem=1G", "MiB"},
+		{app, "instances=+1", "must be the new number, without a plus sign"},
+		{app, "mem=+128", "must be the new number, without a plus sign"},
+		{app, "env.PHONE=+1", `"env":{"PHONE":"+1"}`},
 	} {
 		d := definition(c.definition)
 		edit, err := parseEdit(d, c.argument)

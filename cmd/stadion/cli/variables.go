@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -95,8 +96,14 @@ func (c *invocation) readWithVariables(o variableOptions, names []string) ([]doc
 	}
 
 	var problems, referenced []string
-	for n, d := range docs {
+	for _, d := range docs {
 		referenced = append(referenced, schema.ReferencedNames(string(d.definition))...)
+	}
+	if err := variables.CheckSize(referenced); err != nil {
+		return nil, exitErrorf(exitUsage, "%w", err).withHint("Nothing was changed. Download large files with the field fetch.")
+	}
+
+	for n, d := range docs {
 		substituted, err := variables.Substitute(d.schemaKind, string(d.definition))
 		if err != nil {
 			problems = append(problems, d.file+": "+err.Error())
@@ -110,7 +117,7 @@ func (c *invocation) readWithVariables(o variableOptions, names []string) ([]doc
 		return nil, exitErrorf(exitUsage, "%s", strings.Join(problems, "\n")).
 			withHint("Nothing was changed. Pass --var NAME=VALUE or --var-file FILE, or write $${var.NAME} for the literal string.")
 	}
-	return docs, checkVariableTypes(docs, variables, origins)
+	return docs, cmp.Or(checkVariableTypes(docs, variables, origins), checkJobCycles(docs))
 }
 
 // checkVariableTypes returns an error if a value of the wrong type in a variable makes a definition invalid. Many definitions can
@@ -147,7 +154,8 @@ func (c *invocation) warnAboutUnusedVariables(o variableOptions, referenced []st
 		const maxEdits = 2
 		message := fmt.Sprintf("the variable has no effect, because no definition contains ${var.%s}", name)
 		isSimilar := func(other string) bool {
-			return core.EditDistance(strings.ToLower(name), strings.ToLower(other)) <= maxEdits
+			isSet := slices.ContainsFunc(o.assignments, func(a string) bool { return strings.HasPrefix(a, other+"=") })
+			return !isSet && core.EditDistance(strings.ToLower(name), strings.ToLower(other)) <= maxEdits
 		}
 		if n := slices.IndexFunc(referenced, isSimilar); n >= 0 {
 			message += fmt.Sprintf("; did you mean %q?", referenced[n])

@@ -22,7 +22,7 @@ import (
 // applyVerb applies an action, such as "restart" or "scale", to the named apps, pods and groups. The verb and value
 // arguments are those of types.Change. The label argument describes the action in the confirmation prompt.
 func (c *invocation) applyVerb(o *changeOptions, label, verb, value string, names []string) (err error) {
-	ch := change{verb: label, irreversible: verb == "delete"}
+	ch := change{verb: label, irreversible: verb == "delete", isRestart: verb == "restart"}
 	existing := c.findExisting(names)
 	for _, name := range names {
 		if id, exists := existing[name]; exists {

@@ -44,7 +44,7 @@ type changeWatcher struct {
 
 	deletes []core.PathID // the apps and pods that the change deletes
 
-	isEdit    bool          // the user has written the new definitions or fields
+	shouldRun bool          // the user expects the change to start instances
 	suspended []core.PathID // the apps and pods that are not watched because they are unchanged, and that are suspended
 
 	stopsAtCanaries bool            // the wait ends when canaries are ready to promote
@@ -133,7 +133,7 @@ func (c *invocation) newWatcher(o *changeOptions, ids ...core.PathID) *changeWat
 func (c *invocation) watchChange(o *changeOptions, ch change, p *preview, states specStates) *changeWatcher {
 	w := c.newWatcher(o, ch.ids...)
 	w.unchanged = p.changesNothing()
-	w.isEdit = ch.isEdit
+	w.shouldRun = ch.isEdit || ch.isRestart
 	w.stopsAtCanaries = ch.cancels == ""
 	for _, task := range ch.kills {
 		w.kills[task] = true
@@ -191,7 +191,7 @@ func (w *changeWatcher) ids() []core.PathID { return slices.Sorted(maps.Keys(w.s
 
 // follow runs after the change has been accepted. It waits for the result, unless the user has set --wait=false.
 func (w *changeWatcher) follow() error {
-	if w.isEdit {
+	if w.shouldRun {
 		defer w.reportSuspended()
 	}
 

@@ -82,11 +82,15 @@ func (w *changeWatcher) reportSuspended() {
 	slices.Sort(ids)
 
 	if len(ids) == 1 {
-		w.suggest("%s is suspended, so it does not run. Start it: %s", ids[0], w.commandf("scale %s 1", ids[0]))
+		w.suggest("%s is suspended, so it does not run. %s", ids[0], w.resumptionHint(ids[0]))
 	} else if len(ids) > 1 {
-		w.suggest("%s are suspended, so they do not run. Start the first: %s", format.List(toStrings(ids), maxNamedChanges),
-			w.commandf("scale %s 1", ids[0]))
+		w.suggest("%s are suspended, so they do not run. %s", format.List(toStrings(ids), maxNamedChanges), w.resumptionHint(ids[0]))
 	}
+}
+
+// resumptionHint names the commands that start a suspended app, pod or group. One that has never run has no earlier count.
+func (c *invocation) resumptionHint(id core.PathID) string {
+	return "Resume: " + c.commandf("scale %s %s", id, types.PreviousCount) + "   Or set a count: " + c.commandf("scale %s 1", id)
 }
 
 // hasUnprovenVersion reports whether the definition of one of the apps and pods has not become stable. An available instance is

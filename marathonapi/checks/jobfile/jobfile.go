@@ -2,6 +2,7 @@ package jobfile
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -178,6 +179,25 @@ func chronosPrefix(d editable.Definition) string {
 // SortParentsFirst sorts jobs so that each comes after its parents. The order of a cycle is arbitrary, and the server rejects it.
 func SortParentsFirst(defs []editable.Definition) []editable.Definition {
 	return jobrunner.SortJobs(defs, Key, Parents)
+}
+
+// CheckCycles returns a validation error if two or more of the jobs depend on each other.
+func CheckCycles(defs []editable.Definition) error {
+	sorted := SortParentsFirst(defs)
+	positions := make(map[core.JobKey]int, len(sorted))
+	for n, d := range sorted {
+		positions[Key(d)] = n
+	}
+
+	// Parents come first, so a parent that follows its child is part of a cycle.
+	for n, d := range sorted {
+		for _, parent := range Parents(d) {
+			if positions[parent] > n {
+				return core.NewValidationError("/jobs", fmt.Sprintf("the dependencies of %s and %s form a cycle", Key(d).ID(), parent.ID()))
+			}
+		}
+	}
+	return nil
 }
 
 // Plan completes a definition, and returns the checked change that creates or replaces its job. The change has the effect of

@@ -97,6 +97,21 @@ func ReferencedNames(definition string) (names []string) {
 	return names
 }
 
+// maxExpandedBytes limits the text that variables add to definitions. A small file could otherwise fill the memory.
+const maxExpandedBytes = 64 << 20
+
+// CheckSize returns an error if the values for a result of ReferencedNames are too large together. Call it before Substitute.
+func (v Variables) CheckSize(referenced []string) error {
+	total := 0
+	for _, name := range referenced {
+		if total += len(v[name].Text); total > maxExpandedBytes {
+			return fmt.Errorf("the references to variables such as %s expand to too much text; the limit is %d MiB",
+				name, maxExpandedBytes>>20)
+		}
+	}
+	return nil
+}
+
 // Substitute replaces each ${var.NAME} in the strings and keys of a definition, which must be valid JSON. It does not
 // search the values for further references, and it turns $${var.NAME} into ${var.NAME}. A reference that fills a field takes
 // the field's type. The error lists all undefined and malformed references.
