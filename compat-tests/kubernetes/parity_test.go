@@ -181,6 +181,7 @@ func documentedVariables(t *testing.T) *regexp.Regexp {
 		t.Fatal(err)
 	}
 	_, differences, _ := strings.Cut(string(page), "\n## Differences from Mesos\n")
+	differences, _, _ = strings.Cut(differences, "\n## ")
 
 	var names []string
 	for _, row := range regexp.MustCompile("(?m)^\\| (`[A-Z][^|]*)").FindAllStringSubmatch(differences, -1) {
