@@ -46,6 +46,8 @@ var questions = [][2]string{
 	{"My deployment is stuck, what should I do?", "troubleshooting#a-deployment-is-stuck"},
 	{"Why was my release rolled back?", "deployments#roll-back-automatically"},
 	{"503", "load-balancing#errors-and-limits"},
+	{"What happens to my data if an agent dies?", "volumes#recover-from-the-loss-of-an-agent"},
+	{"How do I rotate a password that an app uses?", "secrets#restart-an-app-when-a-secret-changes"},
 	{"config file", "variables#give-an-app-a-configuration-file"},
 	{"How do I limit how much CPU a team can use?", "placement#limit-a-team-with-a-quota"},
 }
