@@ -70,7 +70,7 @@ func TestBehindAProxy_Slow(t *testing.T) {
 	enter("olga")
 	v.click("shop/", "web", "Scale…")
 	v.fill("Instances", "2")
-	v.expectText("from 1 to 2")
+	v.expectText("Starts 1 instance.")
 	way.Cut()
 	v.click("Scale")
 	v.expectText("not live since", "The server did not respond.")

@@ -21,7 +21,7 @@ func TestResumeAnAppAndAGroup(t *testing.T) {
 		v.expectText("Resume…")
 		v.auditAccessibility("suspended-" + name)
 		v.click("Resume…")
-		v.expectText("from 0 to 3")
+		v.expectText("Instances 0 → 3")
 		v.click("Resume in production")
 		v.awaitRunning("/shop/web", 3)
 	}

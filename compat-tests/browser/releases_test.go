@@ -40,7 +40,7 @@ func TestCanaryAndUnhealthyRelease(t *testing.T) {
 	v.expectText("Unhealthy", "GET /health returns 500")
 	v.auditAccessibility("apps-unhealthy")
 	v.click("Roll back to v2…")
-	v.expectText("v3 → v4, a copy of v2")
+	v.expectText("Release v3 → v2 Deployed as v4")
 	v.auditAccessibility("question-rollback")
 	v.click("Roll back in production")
 	v.awaitRunning("/web", 2)

@@ -78,8 +78,9 @@ func TestAnAppThatDoesNotStart_Slow(t *testing.T) {
 	v.click("Retry now")
 	v.expectText("2 times in")
 	v.click("Roll back to v")
-	v.expectText("Leaves 1 instance untouched.", " rollback /shop/checkout")
 	v.until(`document.activeElement.innerText === "Cancel"`)
+	v.click("Details", "Command")
+	v.expectText("Roll back /shop/checkout to v1?", "Leaves 1 instance untouched.", " rollback /shop/checkout")
 	v.auditAccessibility("question")
 	v.press("Escape")
 	v.until(`document.activeElement.innerText.startsWith("Roll back to v")`) // U-08
@@ -90,7 +91,7 @@ func TestAnAppThatDoesNotStart_Slow(t *testing.T) {
 	v.expectNoText("The new version")
 	v.click("Scale…")
 	v.fill("Instances", "3x")
-	v.expectText("from 1 to 3")
+	v.expectText("At least 1", "Starts 2 instances.")
 	v.click("Scale in production")
 	v.expectText("3 of 3")
 	v.until(`document.activeElement.innerText === "Scale…"`)
@@ -240,7 +241,7 @@ func TestFromTheFormToTheShell(t *testing.T) {
 	v.expectText("Roll back to v1…")
 	v.auditAccessibility("history-rollback")
 	v.click("Roll back to v1…")
-	v.expectText("a copy of v1")
+	v.expectText("Roll back /hello to v1?", "Deployed as v3")
 	v.visitPath("apps/hello")
 	v.click("More actions", "Copy as a new app")
 	v.expectText("Creates /hello-copy.")
@@ -268,7 +269,7 @@ func TestActions_Slow(t *testing.T) {
 	v.expectText("Rolled back")
 	canary("4")
 	v.click("Stop here…")
-	v.expectText("Ends the deployment, which has 1 new and 3 old instances.", "Stops 1 instance") // U-16
+	v.expectText("3 old, 1 new", "Stops 1 instance") // U-16
 	v.click("Stop in production")
 	v.expectText("Stopped")
 	canary("5") // Stopping has withdrawn the previous canary.

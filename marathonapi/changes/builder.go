@@ -74,7 +74,12 @@ func (c *Builder) Plan() (action Func, err error) {
 }
 
 // OtherEffects returns sentences about the planned effects that are not part of the change of the tree.
-func (c *Builder) OtherEffects() []string { return c.members.describe(&c.Request.Snap.View) }
+func (c *Builder) OtherEffects() []string {
+	if c.Verb == "scale" && c.Value == types.PreviousCount {
+		return c.describeStillSuspended()
+	}
+	return c.members.describe(&c.Request.Snap.View)
+}
 
 // ParseIDs parses the IDs in the request. It drops an ID if the request also lists a group that contains the ID.
 // Permissions are checked before any ID is looked up, so that an error does not reveal which IDs exist.

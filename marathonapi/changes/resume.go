@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/status"
 )
@@ -16,11 +17,7 @@ func (c *Builder) resume(tree core.Tree) (core.Change, error) {
 		return core.Change{}, err
 	}
 
-	counts := map[core.PathID]int{}
-	for _, id := range ids {
-		maps.Copy(counts, status.CountsBeforeSuspension(&c.Request.Snap.View, id))
-	}
-
+	counts := c.findEarlierCounts(ids)
 	restoreCount := func(tree core.Tree, spec core.RunSpec) (core.RunSpec, error) {
 		if err := c.checkPrecondition(tree, spec.SpecID()); err != nil {
 			return nil, err
@@ -36,4 +33,35 @@ func (c *Builder) resume(tree core.Tree) (core.Change, error) {
 		return ch, core.Errorf(core.Conflict, "There is no suspended app or pod with an earlier instance count. Scale to a number instead.")
 	}
 	return ch, err
+}
+
+func (c *Builder) findEarlierCounts(ids []core.PathID) map[core.PathID]int {
+	counts := map[core.PathID]int{}
+	for _, id := range ids {
+		maps.Copy(counts, status.CountsBeforeSuspension(&c.Request.Snap.View, id))
+	}
+	return counts
+}
+
+// describeStillSuspended returns a sentence with the members of the selected groups that resume leaves suspended, or nil.
+func (c *Builder) describeStillSuspended() []string {
+	ids, err := c.ParseIDs(auth.Update)
+	if err != nil {
+		return nil // resume reports the error.
+	}
+
+	counts := c.findEarlierCounts(ids)
+	var names []string
+	for _, id := range ids {
+		for spec := range c.Request.Snap.SpecsBelow(id) {
+			if spec.InstanceCount() == 0 && counts[spec.SpecID()] == 0 && c.Request.MayView(spec.SpecID()) {
+				names = append(names, string(spec.SpecID()))
+			}
+		}
+	}
+
+	if len(names) == 0 {
+		return nil
+	}
+	return []string{"Keeps " + format.List(names, maxNamedMembers) + " suspended, because only the latest suspension is undone."}
 }

@@ -1,6 +1,7 @@
 package dryrun
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -182,12 +183,26 @@ func (s *Service) DescribePrediction(r access.Request, p *Prediction) *types.Pla
 	}
 
 	plan := s.Reader.Plan(in)
+	plan.Address = s.predictAddress(r, p)
 	if p.EstimateReason != "" {
 		for _, c := range p.changes {
 			plan.Unchecked = append(plan.Unchecked, c.ID)
 		}
 	}
 	return plan
+}
+
+// predictAddress returns the value of Plan.Address.
+func (s *Service) predictAddress(r access.Request, p *Prediction) string {
+	if len(p.change.Put) != 1 || p.change.Kind == core.ChangeScaling {
+		return ""
+	}
+
+	spec, exists := p.target.Spec(p.change.Put[0].SpecID())
+	if !exists || !r.MayView(spec.SpecID()) {
+		return ""
+	}
+	return cmp.Or(s.Facts().Reach.PredictURL(spec), s.Reader.MainVIP(spec))
 }
 
 // hasNoWayBack reports whether a change requests an automatic rollback, but no version of the spec has worked yet.

@@ -77,6 +77,7 @@ func (s *Service) findWarnings(r access.Request, ch core.Change, target core.Tre
 		}
 
 		add(change.Run())
+		add(replacedPortWarnings(written, spec))
 		add(hosts.warnings(stored, spec))
 		add(hosts.vipWarnings(stored, spec))
 		if isStored && len(s.Reader.Traffic.Recent(spec.SpecID(), core.NewTimestamp(s.Now()))) > 0 {
@@ -91,6 +92,27 @@ func (s *Service) findWarnings(r access.Request, ch core.Change, target core.Tre
 		if ch.Kind == core.ChangeRollback {
 			add(failedVersionWarnings(&r.Snap.View, written))
 		}
+	}
+	return warnings
+}
+
+// replacedPortWarnings returns a warning for each service port of a restored version that another app has taken in the meantime.
+func replacedPortWarnings(written, planned core.RunSpec) (warnings []types.Warning) {
+	requested, isApp := written.(*core.App)
+	assigned, isStillApp := planned.(*core.App)
+	if !isApp || !isStillApp {
+		return nil
+	}
+
+	ports := assigned.ServicePorts()
+	for n, port := range requested.ServicePorts() {
+		if port == 0 || n >= len(ports) || ports[n] == port {
+			continue
+		}
+
+		w := types.Warning{ID: assigned.ID, Kind: "replaced-service-port", Remedy: "update the clients that use that port"}
+		problem := fmt.Sprintf("gets the service port %d, because another app has taken %d", ports[n], port)
+		warnings = append(warnings, w.WithMessage(string(w.ID), problem))
 	}
 	return warnings
 }

@@ -258,8 +258,8 @@ func checkKillHasEffect(verb string, instances []*core.Instance) error {
 	if i.IsLaunched() {
 		problem = "is unreachable, so it cannot be killed. Wait for its agent, which holds its volumes"
 	} else if i.IsScheduled() {
-		problem = "is waiting for its next launch, so it has no task to kill. Use Retry now in the web UI or restart the app to end " +
-			"a launch delay, or scale down to remove the instance"
+		problem = "is waiting for its next launch, so it has no task to kill. Restart the app to end a launch delay, " +
+			"or scale down to remove the instance"
 	}
 	return core.Errorf(core.Conflict, "Instance %s of %s %s.", format.ShortID(i.ID), i.Spec, problem)
 }

@@ -39,8 +39,9 @@ func serveTerminatingClaim(path string, running ...*core.Deployment) (func(metho
 // K-54: a dialog forces a change past a terminating claim only after the user has typed the name.
 func TestDialogForcesChangePastTerminatingClaim(t *testing.T) {
 	request, l := serveTerminatingClaim("/ui/apps/database?ask=restart&id=/database")
-	dialog := request("GET", "").expectText(t, "destroys the data in the terminating PersistentVolumeClaim db-claim", "Copy the data",
-		"Type <strong>database</strong>", " restart /database --force")
+	dialog := request("GET", "").expectText(t, " restart /database --force")
+	dialog.unfolded().expectText(t, "destroys the data in the terminating PersistentVolumeClaim db-claim", "Copy the data",
+		"Type <strong>database</strong>")
 	if request("POST", dialog.form().Encode()); len(l.commands) > 0 {
 		t.Fatalf("commands without the typed name = %v, want none", l.commands)
 	}

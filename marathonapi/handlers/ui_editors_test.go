@@ -29,6 +29,7 @@ func (a reply) editorForm() url.Values {
 			form.Add(m[1], html.UnescapeString(m[2]))
 		}
 	}
+	form.Del("once") // Each rendering has another value.
 	return form
 }
 
@@ -198,6 +199,7 @@ func TestSecretFormReplacesOnlyTheVersionThatItShowed(t *testing.T) {
 	again := r.submit(409, page, form).expectText(t, "replaced the secret db in the meantime").form("replaces", "db", "value", "mine")
 	r.submit(303, page, again)
 
+	again = r.must(200, "GET", page, "").form("replaces", "db", "value", "mine")
 	r.must(200, "DELETE", "/v2/secrets/db", "")
 	r.submit(409, page, again).expectText(t, "was deleted in the meantime")
 }

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -24,9 +25,14 @@ func (soleLeader) Abdicate(context.Context, handlers.Abdication) error {
 	return errors.ErrUnsupported
 }
 
+var plannedInput = regexp.MustCompile(`name="planned" value="([^"]*)"`)
+
 // submitForm posts alternating names and values to a page of the web UI, and returns the status and the page.
 func (r *rig) submitForm(path string, pairs ...string) (int, string) {
 	form := url.Values{}
+	if m := plannedInput.FindStringSubmatch(r.send("GET /ui/"+path, "").Body.String()); m != nil {
+		form.Set("planned", m[1])
+	}
 	for n := 0; n < len(pairs); n += 2 {
 		form.Set(pairs[n], pairs[n+1])
 	}
@@ -75,4 +81,27 @@ func TestUIDoesNotOverwriteJobs(t *testing.T) {
 	_, page := r.submitForm("new-job", "save", "", "json",
 		`{"name": "taken", "command": "other", "schedule": "R/2099-01-01T00:00:00Z/P1D"}`)
 	r.expectContains(page, "taken already exists")
+}
+
+func TestDeletionDialogNamesDependentJobs(t *testing.T) {
+	r := newRig(t)
+	r.createJobsOfShop()
+	r.expectContains(r.send("GET /ui/jobs?ask=delete-job&id=chronos/shop.sub.parent", "").Body,
+		"Passes its schedule and its pause on to /shop/sub/child")
+	r.expectContains(r.send("GET /ui/jobs?ask=delete-job&id=metronome/shop.nightly", "").Body,
+		"such as /shop/after. Change or delete them first.")
+}
+
+func TestRestoringAJobLeadsToItsPage(t *testing.T) {
+	r := newRig(t)
+	r.create("shop.nightly", "", "")
+	for _, id := range []string{"/shop/nightly", "metronome/shop.nightly"} {
+		r.must(200, "DELETE /v1/jobs/shop.nightly", "")
+		path := "/ui/apps/shop/nightly?ask=restore&id=" + id
+		form := "planned=" + plannedInput.FindStringSubmatch(r.send("GET "+path, "").Body.String())[1]
+		to := r.send("POST "+path, form, "Content-Type", "application/x-www-form-urlencoded").Header().Get("Location")
+		if !strings.HasSuffix(to, "/jobs/metronome/shop.nightly") {
+			t.Errorf("restoring %s leads to %q, want the page of the job", id, to)
+		}
+	}
 }

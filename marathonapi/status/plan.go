@@ -126,7 +126,9 @@ func (r *Reader) Plan(in PlanInput) *types.Plan {
 
 	p.Apps, p.Steps = sortPlannedApps(t.apps)
 	p.Stops = t.replaced + t.stopped
-	p.Effects = slices.Concat(t.sentences(), describeUndone(t.apps), describeVolumes(effects), r.describeData(effects),
+	sentences, movement, implied := t.sentences()
+	p.Movement = strings.Join(movement, " ")
+	p.Effects = slices.Concat(sentences, describeUndone(t.apps), describeVolumes(effects), r.describeData(effects),
 		describeEnd(effects), r.DescribeSideEffects(in.Others), earlierCandidates)
 	if uncompared > 0 {
 		p.Effects = append(p.Effects, "Does not compare the fields of "+format.Count(uncompared, "other app")+".")
@@ -151,11 +153,13 @@ func (r *Reader) Plan(in PlanInput) *types.Plan {
 	p.Summary = strings.Join(p.Effects, " ")
 	p.Digest = fmt.Sprintf("%.8x", digest.Sum(nil))
 	if t.kept > 0 && (p.Stops > 0 || len(t.fields) > 0) {
-		p.Effects = append(p.Effects, "Leaves "+format.Count(t.kept, "instance")+" untouched.")
+		untouched := "Leaves " + format.Count(t.kept, "instance") + " untouched."
+		p.Effects, implied = append(p.Effects, untouched), append(implied, untouched)
 	}
 	if in.EstimateReason != "" && len(effects) > 0 {
 		p.Effects = append(p.Effects, "This is only an estimate, because "+in.EstimateReason+".")
 	}
+	p.Cautions = slices.DeleteFunc(slices.Clone(p.Effects), func(sentence string) bool { return slices.Contains(implied, sentence) })
 
 	for _, id := range slices.Concat(in.Conflicts, in.RolledBack) {
 		if d, ok := r.View.Deployment(id); ok {
@@ -259,7 +263,9 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec, step int)
 	t.orphaned += e.Orphaned
 }
 
-func (t *planTotals) sentences() (all []string) {
+// sentences returns the sentences about the totals. The other results are subsets: movement has the sentences about instances that
+// start and stop, and implied has all that only repeat the plan's numbers and changed fields.
+func (t *planTotals) sentences() (all, movement, implied []string) {
 	add := func(n int, format string, args ...any) {
 		if n > 0 {
 			all = append(all, fmt.Sprintf(format, args...))
@@ -271,11 +277,15 @@ func (t *planTotals) sentences() (all []string) {
 	})
 
 	add(len(t.rescaled), "Scales %s.", format.List(t.rescaled, maxListed))
+	implied = slices.Clone(all)
 	add(len(t.moved), "Moves %s.", format.List(t.moved, maxListed))
+
+	afterMoves := len(all)
 	add(len(t.created), "Creates %s.", format.List(t.created, maxListed))
 	add(len(t.restored), "Restores %s.", format.List(t.restored, maxListed))
 	add(len(t.deleted), "Deletes %s.", format.List(t.deleted, maxListed))
 
+	headlines := len(all)
 	replaces := "Replaces"
 	if t.needsPromotion {
 		replaces = "After the promotion, replaces"
@@ -285,19 +295,25 @@ func (t *planTotals) sentences() (all []string) {
 	add(t.replaced, "%s %s%s.", replaces, format.Count(t.replaced, "instance"), t.describeReplacement())
 	add(t.stopped, "Stops %s.", t.describeStopped())
 	add(t.started, "Starts %s.", format.Count(t.started, "instance"))
+	movement, implied = slices.Clone(all[headlines:]), append(implied, all[afterMoves:]...)
+
 	add(t.waiting, "Leaves %s waiting to start.", format.Count(t.waiting, "instance"))
 	add(t.stillWaiting, "%s %s still waiting to start.", format.Count(t.stillWaiting, "earlier instance"), format.IsAre(t.stillWaiting))
+
+	afterWaiting := len(all)
 	all = append(all, t.describeAvailability()...)
 	add(len(fields), "Changes %s.", fieldNames(fields))
+	implied = append(implied, all[afterWaiting:]...)
+
 	add(t.destroyed, "Permanently destroys %s, including all data.", format.Count(t.destroyed, "persistent volume"))
 	add(t.orphaned, "Keeps the data of %s as orphaned.", format.Count(t.orphaned, "persistent volume"))
 
 	// The preview has the reason for each app, and a few of many reasons would only make the summary unreadable.
 	if len(t.unsupported) > maxListed {
-		return append(all, format.Count(len(t.unsupported), "app")+" cannot run.")
+		return append(all, format.Count(len(t.unsupported), "app")+" cannot run."), movement, implied
 	}
 	add(len(t.unsupported), "Cannot run: %s.", format.List(t.unsupported, maxListed))
-	return all
+	return all, movement, implied
 }
 
 // describeStopped describes the instances that stop without a replacement, and how that affects availability.

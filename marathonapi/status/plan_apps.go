@@ -32,9 +32,21 @@ func (r *Reader) plannedApp(e Effect, from core.RunSpec, available, step int) ty
 	}
 
 	// A kill has the current definition as its target, which an earlier rollback may have created.
-	isNewVersion := from != nil && e.To != nil && from.SpecVersion() != e.To.SpecVersion()
-	if isNewVersion && e.To.SpecVersionInfo().RestoredFrom != 0 {
+	isNewVersion := e.To != nil && (from == nil || from.SpecVersion() != e.To.SpecVersion())
+	isRollback := isNewVersion && e.To.SpecVersionInfo().RestoredFrom != 0
+	if isRollback && app.From != app.To {
+		app.Restores = format.VersionNumber(e.To.SpecVersionInfo().RestoredFrom)
+	}
+	if isRollback && from != nil {
 		app.Undoes = findUndoneChanges(r.View.SpecVersions(e.ID), e.To)
+	}
+
+	switch {
+	case e.Release == nil || from == nil || e.HasNoWayBack:
+	case e.Release.HaltPolicy.IsEnabled():
+		app.OnFailure = types.Halts
+	case e.Release.Policy.IsEnabled():
+		app.OnFailure = types.RollsBack
 	}
 	return app
 }

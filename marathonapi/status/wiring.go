@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -25,6 +26,11 @@ func (r *Reader) wiringOf(spec core.RunSpec) types.Wiring {
 		Files:     configFilePaths(spec),
 		Secrets:   r.secretUses(spec),
 	}
+}
+
+// MainVIP returns the preferred VIP of a definition as host:port, or "" if it has none.
+func (r *Reader) MainVIP(spec core.RunSpec) string {
+	return cmp.Or(r.vipAddresses(routing.StateWithoutTasks(spec).Definition.Ports)...)
 }
 
 // vipAddresses returns the VIPs of ports as host:port. Named VIPs come first, because they are the same in every cluster.

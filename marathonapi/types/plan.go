@@ -18,6 +18,13 @@ type Plan struct {
 	Effects  []string `json:"effects"`  // all effects, one sentence each
 	Stops    int      `json:"stops"`    // number of instances that would be stopped
 	Destroys int      `json:"destroys"` // number of persistent volumes that would be destroyed
+	// Cautions has the sentences of Effects that the numbers in Apps do not imply, such as a loss of data or an effect on other apps.
+	// A client that abridges a plan must still show them.
+	Cautions []string `json:"cautions,omitempty"`
+	// Movement has the sentences of Effects about the instances that start, stop and are replaced.
+	Movement string `json:"movement,omitempty"`
+	// Address is the main URL or VIP after the change. It is set only if the change writes exactly one definition.
+	Address string `json:"address,omitempty"`
 	// Apps has an entry for each app and pod whose definition or instances change. The entries with IsDown come first, and the others
 	// are ordered by step and ID.
 	Apps []PlannedApp `json:"apps,omitempty"`
@@ -44,6 +51,10 @@ type PlannedApp struct {
 	// client may not view the app or pod.
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"`
+	// Restores is the number of the version of which To is a copy, such as "v12". It is set if the change is a rollback.
+	Restores string `json:"restores,omitempty"`
+	// OnFailure is RollsBack or Halts if the server ends a failed release by itself, and otherwise empty.
+	OnFailure string `json:"onFailure,omitempty"`
 	// InstancesBefore and Instances are the desired counts before and after the change.
 	InstancesBefore int `json:"instancesBefore"`
 	Instances       int `json:"instances"`
@@ -58,6 +69,12 @@ type PlannedApp struct {
 	// Undoes is set if the change is a rollback.
 	Undoes UndoneChanges `json:"undoes,omitzero"`
 }
+
+// The values of PlannedApp.OnFailure.
+const (
+	RollsBack = "rollback"
+	Halts     = "halt"
+)
 
 // DescribeVersions returns a string such as "v1 → v2", or "v1" if the version stays.
 func (a PlannedApp) DescribeVersions() string {

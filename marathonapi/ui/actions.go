@@ -33,7 +33,7 @@ var actions = map[string]action{
 	"resume":     {"Resume", "update", "scale ID " + types.PreviousCount, "", changeAction("scale", types.PreviousCount)},
 	"restart":    {"Restart", "update", "restart ID", "", changeAction("restart", "")},
 	"rollback":   {"Roll back", "update", "rollback ID VALUE", "", changeAction("rollback", "")},
-	"restore":    {"Restore", "create", "rollback ID", "", changeAction("rollback", "")},
+	"restore":    {"Roll back", "create", "rollback ID", "", changeAction("rollback", "")},
 	"move":       {"Move", "update", "move ID --to VALUE", "Engine", moveAction},
 	"set":        {"Change", "update", "", "", changeAction("set", "")},
 	"delete":     {"Delete", "delete", "delete ID", "", changeAction("delete", "")},
@@ -64,6 +64,9 @@ var actions = map[string]action{
 			"A lost task that is still running will run twice.")},
 }
 
+// directVerbs are the actions whose buttons skip the dialog. Repeating one of them has no further effect.
+var directVerbs = []string{"retry", "pause-job", "resume-job", "end-drain"}
+
 // dialog is the confirmation dialog for an action, with a preview of the action's effects.
 type dialog struct {
 	types.Plan
@@ -71,6 +74,8 @@ type dialog struct {
 	IDs                       []string
 	Heading                   string
 	Command                   string
+	Subject                   *types.StatusDetail  // the app or pod that the dialog scales; nil for a group
+	Progress                  *deploymentProgress  // of the deployment that the dialog stops
 	ConfirmText               string               // text that the user must type to confirm data loss
 	Assessed                  []types.AssessedItem // the findings that are shown before a move to Kubernetes
 	OmittedCount              int                  // the number of items with findings that are not listed
@@ -103,6 +108,7 @@ func (p *page) handleDialog() (done bool, err error) {
 	}
 	p.Dialog = q
 	q.setHeadingAndCommand(a, p.program())
+	p.loadSubject(q)
 	if a.input != "" && q.Value == "" {
 		return false, nil
 	}
@@ -111,7 +117,8 @@ func (p *page) handleDialog() (done bool, err error) {
 		p.showDialogError(a, q, err)
 		return false, nil
 	}
-	if p.r.Method != http.MethodPost || !p.isConfirmed(q) {
+	if p.r.Method != http.MethodPost || p.r.PostForm.Has("preview") || !p.isConfirmed(q) {
+		auth.AuditRecordFrom(p.r.Context()).MarkDryRun()
 		return false, nil
 	}
 
@@ -121,6 +128,18 @@ func (p *page) handleDialog() (done bool, err error) {
 	}
 	currentPage := strings.TrimPrefix(p.r.URL.EscapedPath(), "/ui/") + p.URLWith()
 	return true, p.redirect(cmp.Or(q.redirectTo, currentPage))
+}
+
+// loadSubject reads the app that a dialog scales, so that the dialog shows the current count before the user has typed a new one.
+func (p *page) loadSubject(q *dialog) {
+	if q.Verb != "scale" || len(q.IDs) > 1 {
+		return
+	}
+
+	// If the app cannot be read, the dry run reports the reason.
+	if d, err := p.loadDetail(strings.TrimPrefix(q.IDs[0], "/")); err == nil {
+		q.Subject = &d
+	}
 }
 
 // showDialogError shows the error of an action, or of its dry run, in the action's dialog.
@@ -223,7 +242,8 @@ func (p *page) isConfirmed(q *dialog) bool {
 		q.Problem = &problem{Text: "Resolve the findings, or select Move anyway.", Advice: "Nothing was changed."}
 	case !p.acceptedConflicts(q.Conflicts):
 		q.Problem = &problem{Text: "Another deployment has started in the meantime.", Advice: "Nothing was changed."}
-	case p.r.PostForm.Get("planned") != q.Digest && !p.isAheadOfPreview(q):
+	case !p.r.PostForm.Has("planned") && slices.Contains(directVerbs, q.Verb):
+	case p.r.PostForm.Get("planned") != q.Fingerprint() && !p.isAheadOfPreview(q):
 		q.Problem = &problem{Text: "The plan has been updated.", Advice: "Nothing was changed. Review it and confirm."}
 	}
 	return q.Problem == nil
@@ -237,8 +257,7 @@ func (p *page) isAheadOfPreview(q *dialog) bool {
 		return false
 	}
 
-	hasWarnings := slices.ContainsFunc(q.Warnings, func(w types.Warning) bool { return !w.IsExisting })
-	return q.Verb != "move" && !hasWarnings && q.Destroys == 0
+	return q.Verb != "move" && len(q.NewWarnings()) == 0 && q.Destroys == 0
 }
 
 // acceptedConflicts reports whether the submitted form listed every deployment that the change would cancel.
@@ -293,10 +312,38 @@ func changeAction(verb, value string) func(*page, *dialog, bool) error {
 		case q.Destroys > 0:
 			q.ConfirmText = format.ShortID(q.IDs[0])
 		case verb == "rollback" && err == nil:
-			q.Heading = q.Label + " " + cmp.Or(q.Title, q.targetNames()) + "?"
+			q.setRollbackHeading()
+		}
+		if verb == "rollback" && err == nil && !dryRun {
+			q.redirectTo = p.findRestoredJob(q)
+		}
+		if verb == "delete" && err == nil && dryRun {
+			q.addCaution("Definitions can be restored for a limited time.")
 		}
 		return err
 	}
+}
+
+// findRestoredJob returns the page of the job that a dialog rolls back, or "" if the dialog is not about one job.
+func (p *page) findRestoredJob(q *dialog) string {
+	if len(q.IDs) > 1 || len(q.Apps) > 0 {
+		return ""
+	}
+	if !strings.HasPrefix(q.IDs[0], "/") {
+		return escapePath("jobs/" + q.IDs[0])
+	}
+
+	// An ID may belong to a group or to a job of any dialect.
+	var list types.JobList
+	if p.get("/v2/jobs", &list, "q", q.IDs[0]) != nil {
+		return ""
+	}
+	for _, job := range list.Jobs {
+		if job.ID == q.IDs[0] {
+			return escapePath("jobs/" + string(job.Key()))
+		}
+	}
+	return ""
 }
 
 // sendVerb sends the change of a dialog to /v2/changes. If the change is rejected because it would stop the pod of a terminating
@@ -313,7 +360,7 @@ func (p *page) sendVerb(q *dialog, change types.Change, dryRun bool) error {
 	}
 
 	q.abandonsClaims = true
-	q.Effects = append(q.Effects, "Copy the data out of the running pod before you confirm.")
+	q.addCaution("Copy the data out of the running pod before you confirm.")
 	q.Command = strings.ReplaceAll(q.Command, "\n", " --force\n")
 	return nil
 }
@@ -376,14 +423,14 @@ func stopDeployment(p *page, q *dialog, dryRun bool) error {
 
 	err = p.previewChange("DELETE", path+"&", nil, &q.Plan)
 	q.Conflicts = nil // The only conflict is the deployment itself.
-	q.Effects = slices.DeleteFunc(q.Effects, func(sentence string) bool { return sentence == types.NoChanges })
+	q.removeNoChanges()
 
 	updated, old := 0, 0
 	for _, s := range d.Steps {
 		updated += s.New.Total()
 		old += s.Old.Total()
 	}
-	q.Effects = slices.Insert(q.Effects, 0, fmt.Sprintf("Ends the deployment, which has %d new and %d old instances.", updated, old))
+	q.Progress = &deploymentProgress{New: updated, Old: old}
 	return err
 }
 
@@ -398,7 +445,11 @@ func rollBackDeployment(p *page, q *dialog, dryRun bool) error {
 	// request would stop it instead of rolling it back.
 	q.Conflicts = nil
 	if isEmptyPlan(&q.Plan) {
-		q.Effects = []string{"Ends the deployment without stopping or starting an instance."}
+		q.removeNoChanges()
+		q.addCaution("Ends the deployment without stopping or starting an instance.")
+	}
+	if len(q.Apps) > 0 {
+		q.setRollbackHeading()
 	}
 	if q.Destroys > 0 {
 		q.ConfirmText = cmp.Or(d.Title.Name(), "everything")

@@ -74,6 +74,7 @@ func setCanaryWeight(p *page, q *dialog, dryRun bool) error {
 	}
 
 	if dryRun {
+		q.Digest = fmt.Sprint(d.ID, percent) // A newer candidate needs a new confirmation.
 		q.Effects = []string{fmt.Sprintf("The gateway sends %d%% of the traffic to the canaries. No instance is replaced.", percent)}
 		return nil
 	}

@@ -1,6 +1,7 @@
 package ui
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -9,6 +10,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/jobs/dialect"
 	"stadion/marathonapi/types"
 )
 
@@ -22,20 +24,52 @@ func deleteJob(p *page, q *dialog, dryRun bool) error {
 	q.Heading = "Delete the job " + job.ID + "?"
 	q.Command = p.program() + " delete " + format.ShellQuote(job.ID)
 	q.ConfirmText = job.Key().ID().Name()
-	q.redirectTo = "jobs"
-	q.Effects = []string{"Permanently deletes the history of its runs.", "The definition can be restored for a limited time."}
+	q.redirectTo = "jobs" + encodeQuery(url.Values{}, []string{"deleted", string(job.Key())})
+	q.Digest = fmt.Sprint(job.Version, job.Active > 0, job.Children)
+	q.Effects = []string{"Permanently deletes its runs.", "The definition can be restored for a limited time."}
+	if job.Dialect == core.Chronos && len(job.Children) > 0 {
+		q.Effects = append(q.Effects, describeInheritance(job))
+	}
 	if job.Active > 0 {
 		q.Effects = append(q.Effects, "Stops "+format.Count(job.Active, "active run")+".")
 		q.Command += " --force"
-		// Change the digest, so that the user must confirm again if a run starts while the dialog is open.
-		q.Digest = "active"
 	}
 
 	path := fmt.Sprint(jobfile.Path(job.Key()), "?dryRun=", dryRun)
 	if job.Dialect != core.Chronos {
 		path += "&stopCurrentJobRuns=true"
 	}
-	return p.api.Do(p.r.Context(), http.MethodDelete, path, nil, nil)
+	err = p.api.Do(p.r.Context(), http.MethodDelete, path, nil, nil)
+
+	// The API has Metronome's message about dependents, which offers no way on.
+	if rejection, ok := errors.AsType[*core.Error](err); ok && strings.HasPrefix(rejection.Message, dialect.DependentsMessage) {
+		q.Effects = nil
+		return describeDependents(job)
+	}
+	return err
+}
+
+// describeInheritance returns the sentence about the children of a Chronos job that is deleted.
+func describeInheritance(job *types.JobDetail) string {
+	children := format.List(job.IDsOf(job.Children), 5)
+	if len(job.Parents) > 0 {
+		return "Passes its parents on to " + children + ". A rollback does not undo that."
+	}
+
+	triggers := "its schedule"
+	if job.Paused {
+		triggers = "its schedule and its pause"
+	}
+	return "Passes " + triggers + " on to " + children + ", except to a job with another parent. A rollback does not undo that."
+}
+
+func describeDependents(job *types.JobDetail) error {
+	if len(job.Children) > 0 {
+		return core.Errorf(core.Conflict, "Other jobs depend on this job, such as %s. Change or delete them first.",
+			format.List(job.IDsOf(job.Children), 5))
+	}
+	return core.Errorf(core.Conflict, "A workflow or a job that you may not view depends on this job. Ask its owner to change it. "+
+		`With the force permission, "stadion delete --force" deletes this job anyway.`)
 }
 
 // retryRun is the action that retries a failed or stopped run. The dialog's ID has the form DIALECT/NAME/RUN. For a
@@ -60,6 +94,7 @@ func retryRun(p *page, q *dialog, dryRun bool) error {
 	}
 
 	q.Effects = append(q.Effects, describeActiveRuns(job)...)
+	q.Digest = fmt.Sprint(job.Version, job.Active > 0)
 	if dryRun {
 		return nil
 	}

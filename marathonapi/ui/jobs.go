@@ -3,6 +3,7 @@ package ui
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"html/template"
 	"net/http"
 	"slices"
@@ -174,6 +175,7 @@ func runJob(p *page, q *dialog, dryRun bool) error {
 	q.Heading = "Run " + job.ID + " now?"
 	q.Command = p.program() + " run " + format.ShellQuote(job.ID)
 	q.Effects = append([]string{"Starts one run. The schedule is not affected."}, describeActiveRuns(job)...)
+	q.Digest = fmt.Sprint(job.Version, job.Active > 0) // Another definition or a concurrent run needs a new confirmation.
 
 	path := escapePath("/v2/jobs/" + q.IDs[0] + "/runs")
 	var body any

@@ -3,9 +3,11 @@ package ui
 import (
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"stadion/core"
 	"stadion/marathonapi/auth"
@@ -44,25 +46,66 @@ type tokenForm struct {
 	Name, Permissions, Days, Owner string
 	Created                        *types.Token // the result, with the only copy of its secret
 	Problem                        *problem
+	OpenedAt                       core.Timestamp
 }
+
+// tokenRetention is how long the server keeps the secret of a new token for the second request of a double click.
+const tokenRetention = 5 * time.Second
+
+// spacedCommas matches the separators in a list such as "view, update".
+var spacedCommas = regexp.MustCompile(`[ \t]*,[ \t]*`)
 
 // serveCreateToken shows and handles the form that creates an API token. It responds with the token instead of a redirect, so that
 // the token appears in no URL.
 func (p *page) serveCreateToken(string) error {
-	p.w.Header().Set("Cache-Control", "no-store")
 	value := func(name string) string { return strings.TrimSpace(p.postedValue(name)) }
 	form := &tokenForm{Name: value("name"), Permissions: value("permissions"), Days: value("days"), Owner: value("owner")}
+	form.OpenedAt = p.Cluster.Now
+	respond := func(p *page) error {
+		p.w.Header().Set("Cache-Control", "no-store")
+		return p.render("token_form", "Create token", form)
+	}
 
 	if p.r.Method == http.MethodPost {
 		if err := p.createToken(form); err != nil {
 			form.Problem = p.newProblem(err)
+		} else {
+			p.repeatWith(tokenRetention, respond)
 		}
 	}
-	return p.render("token_form", "Create token", form)
+	return respond(p)
+}
+
+// checkTokenIsNew returns an error if a token with the form's name was created after the form was opened, as it is when the user
+// reloads the result. This holds however late the reload comes, and also after a change of the leader.
+func (p *page) checkTokenIsNew(form *tokenForm) error {
+	openedAt, err := core.ParseTimestamp(p.postedValue("opened"))
+	if err != nil {
+		openedAt = p.Cluster.Now
+	}
+
+	list, err := p.api.Tokens(p.r.Context(), form.Owner != "" && p.actor.AllowedOnServer(auth.Tokens))
+	if err != nil {
+		return err
+	}
+
+	isFromThisForm := func(t types.Token) bool {
+		return t.Name == form.Name && t.CreatedAt >= openedAt && (form.Owner == "" || t.Owner == form.Owner)
+	}
+	if slices.ContainsFunc(list.Tokens, isFromThisForm) {
+		return core.Errorf(core.Conflict, "The token %s was already created, and cannot be shown again. "+
+			"If you have not copied it, revoke it and create another.", form.Name)
+	}
+	return nil
 }
 
 func (p *page) createToken(form *tokenForm) error {
-	request := types.TokenRequest{Name: form.Name, Permissions: nonEmptyLines(form.Permissions), Owner: form.Owner}
+	if err := p.checkTokenIsNew(form); err != nil {
+		return err
+	}
+
+	permissions := nonEmptyLines(spacedCommas.ReplaceAllString(form.Permissions, ","))
+	request := types.TokenRequest{Name: form.Name, Permissions: permissions, Owner: form.Owner}
 	if form.Days != "" {
 		days, err := strconv.Atoi(form.Days)
 		if err != nil {

@@ -30,6 +30,8 @@ type Handler struct {
 	Exec   bool           // whether commands may be run in tasks
 	// LogError logs an error. It returns the HTTP status for the error and the ID that identifies it in the log.
 	LogError func(*http.Request, error) (code int, id string)
+
+	submissions submissionLog
 }
 
 // pages maps the first segment of the path to its handler, which receives the rest of the path.
@@ -65,6 +67,10 @@ type page struct {
 	statusCode int
 
 	saveAttempts int // the writes of an editor that have failed in this request
+
+	// The arguments of repeatWith.
+	repeat          func(*page) error
+	repeatRetention time.Duration
 
 	Query        url.Values
 	Cluster      types.Cluster
@@ -118,12 +124,14 @@ func (p *page) serve(rest string) error {
 		// The parser's error can quote a part of a secret.
 		return &core.Error{Kind: core.BadRequest, Message: "Cannot parse the form, because it is malformed or too large."}
 	}
-	if p.Query.Has("ask") {
-		if done, err := p.handleDialog(); done || err != nil {
-			return err
+	return p.serveOnce(func() error {
+		if p.Query.Has("ask") {
+			if done, err := p.handleDialog(); done || err != nil {
+				return err
+			}
 		}
-	}
-	return handler(p, rest)
+		return handler(p, rest)
+	})
 }
 
 // get reads a resource from the API. The params are alternating names and values, and empty values are omitted.
@@ -203,6 +211,7 @@ func (p *page) relativeRoot() string {
 
 // redirect sends the browser to a URL relative to /ui/.
 func (p *page) redirect(to string) error {
+	p.repeatWith(redirectRetention, func(again *page) error { return again.redirect(to) })
 	p.w.Header().Set("Location", p.relativeRoot()+strings.TrimSuffix(to, "?"))
 	p.w.WriteHeader(http.StatusSeeOther)
 	return nil

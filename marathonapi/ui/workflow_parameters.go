@@ -8,12 +8,14 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/marathonapi/definitions/specdiff"
 )
 
 // parameterInput is the field for a parameter of a workflow in the dialog that starts a run.
 type parameterInput struct {
 	Name, Text string
 	IsJSON     bool // the default is not a string
+	IsHidden   bool // the default is a secret, which an empty field keeps
 }
 
 // readParameters adds a field for each parameter of a workflow to the dialog. It returns the values that differ from their defaults.
@@ -26,6 +28,10 @@ func (p *page) readParameters(q *dialog, workflow json.RawMessage) (changed map[
 			in.Text = strings.ReplaceAll(preset.Str, "\r", "")
 		}
 
+		if shown := specdiff.DisplayValue(p.Secret, in.Name, preset.Raw); shown != format.Truncate(preset.Raw, specdiff.MaxValueLength) {
+			in.Text, in.IsHidden = "", true
+		}
+
 		field := "parameter." + in.Name
 		if text := p.postedValue(field); p.r.PostForm.Has(field) && text != in.Text {
 			in.Text = text
@@ -36,7 +42,18 @@ func (p *page) readParameters(q *dialog, workflow json.RawMessage) (changed map[
 				err = core.Errorf(core.Invalid, "The parameter %s must be JSON, such as %s.", in.Name, format.Truncate(preset.Raw, 40))
 			}
 		}
+		if value, isChanged := changed[in.Name]; isChanged {
+			q.Command += " " + format.ShellQuote(in.Name+"="+commandValue(in, value))
+		}
 		q.Parameters = append(q.Parameters, in)
 	}
 	return changed, err
+}
+
+// commandValue returns the value of a parameter for "stadion run", which reads it as JSON if it can.
+func commandValue(in parameterInput, value json.RawMessage) string {
+	if in.IsJSON || json.Valid([]byte(in.Text)) {
+		return string(value)
+	}
+	return in.Text
 }

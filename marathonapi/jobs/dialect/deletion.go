@@ -14,6 +14,9 @@ import (
 // block its deletion forever.
 const ParamForce = "force"
 
+// DependentsMessage is the start of Metronome's error for the deletion of a job that other jobs need.
+const DependentsMessage = "There are jobs with a dependency on "
+
 // BlockingDependents returns the dependents of a job that prevent its deletion. The children of a Chronos job inherit its triggers
 // instead, provided that the actor may change them.
 func BlockingDependents(v *state.View, actor *auth.Actor, key core.JobKey) []core.JobKey {
@@ -50,7 +53,7 @@ func (c *Call) CheckDependents(v *state.View, key core.JobKey) error {
 		names = append(names, "jobs that you may not view")
 	}
 
-	message := "There are jobs with a dependency on " + key.Name() + ". children=[" + strings.Join(names, ", ") + "]"
+	message := DependentsMessage + key.Name() + ". children=[" + strings.Join(names, ", ") + "]"
 	if areAllForeign {
 		message += ". You may not change them, and they stop working if you force the deletion."
 	}

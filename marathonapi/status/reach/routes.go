@@ -385,6 +385,27 @@ func (c *Cluster) URL(spec core.RunSpec) string {
 	return ""
 }
 
+// PredictURL is like URL, but also considers the host that a gateway with --domain is going to give to the definition.
+func (c *Cluster) PredictURL(spec core.RunSpec) string {
+	if url := c.URL(spec); url != "" || !routing.MaySpeakHTTP(spec) {
+		return url
+	}
+
+	for _, p := range c.parseRoutes(spec).proxies {
+		isInDomain := func(m routing.Match) bool { return strings.HasSuffix(m.Host, "."+p.Domain) && m.Host[0] != '*' }
+		for _, e := range p.entrances {
+			n := slices.IndexFunc(e.Routes, isInDomain)
+			if n < 0 || e.ClosedBy != "" {
+				continue
+			}
+			if origin, isListening := p.originOf(e.Routes[n].Host, e.NeedsHTTPS); isListening {
+				return origin + e.Routes[n].Path
+			}
+		}
+	}
+	return ""
+}
+
 // originOf returns a host's URL on the gateway, such as "http://shop.example:8090", and whether the gateway listens there.
 func (p proxy) originOf(host string, needsHTTPS bool) (origin string, isListening bool) {
 	if needsHTTPS || p.HTTPPort == 0 {

@@ -285,9 +285,12 @@ function showForm(page) {
 const form = find("form[data-preview]");
 async function preview() {
   const request = ++inputVersion, body = new URLSearchParams(new FormData(form)), url = resolveURL("");
-  if (sending || dialog && !body.has("value")) return;
-  if (dialog) url.searchParams.set("value", body.get("value"));
-  const page = await fetchPage(url, dialog ? {} : {method: "POST", body}).catch(() => null); // refresh reports outages
+  if (sending || dialog && !body.has("value") && !find("textarea", form)) return;
+  if (dialog && body.has("value")) url.searchParams.set("value", body.get("value"));
+
+  body.delete("once");
+  body.set("preview", "");
+  const page = await fetchPage(url, body.has("value") ? {} : {method: "POST", body}).catch(() => null); // refresh reports outages
   if (page && request === inputVersion) showForm(page);
 }
 if (form) {
@@ -324,6 +327,14 @@ if (form && !dialog) {
     saveInput();
   });
 }
+
+find("#copy-token")?.addEventListener("click", async ({target}) => {
+  getSelection().selectAllChildren(find(".secret-value"));
+  // Over plain HTTP, browsers offer only the older command.
+  const isCopied = await navigator.clipboard?.writeText(getSelection().toString()).then(() => true, () => false) ||
+    document.execCommand("copy");
+  target.textContent = isCopied ? "Copied" : "Press Ctrl+C to copy";
+});
 
 // The Back button must not reveal a secret.
 addEventListener("pagehide", () => {
