@@ -18,7 +18,7 @@ import (
 var isLong = flag.Bool("haproxy.long", false, "add all real servers, the real timeouts and the cells with load")
 
 const (
-	manualPage    = "../../cmd/stadion/docs/reference-differences.md"
+	manualPage    = "../../cmd/stadion/docs/reference-marathon-lb.md"
 	manualSection = "\n## Differences on the wire\n"
 )
 

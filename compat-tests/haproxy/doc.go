@@ -5,7 +5,7 @@
 //
 //   - equal if both proxies give the same result,
 //   - better if only the gateway gives the right result,
-//   - listed if it names an entry under "Differences on the wire" in cmd/stadion/docs/reference-differences.md.
+//   - listed if it names an entry under "Differences on the wire" in cmd/stadion/docs/reference-marathon-lb.md.
 //
 // Any other cell fails. So does a listed cell that has become equal or better, and an entry that no cell names. Add a cell whenever a
 // default of the gateway departs from marathon-lb's.

@@ -25,7 +25,7 @@ import (
 // TestRecordings replays the recordings of the real Chronos and Metronome, which testdata/README.md describes.
 func TestRecordings(t *testing.T) {
 	files, _ := filepath.Glob("testdata/*.json")
-	manual, err := os.ReadFile("../../cmd/stadion/docs/reference-differences.md")
+	manual, err := os.ReadFile("../../cmd/stadion/docs/reference-job-schedulers.md")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("found %d recordings; reading the manual: %v", len(files), err)
 	}
