@@ -98,6 +98,8 @@ type SpecView struct {
 	// CanLaunch returns false if a version is known not to launch at the moment. No instance is then stopped to make room
 	// for that version. The function may be nil, and is called only when instances would be stopped.
 	CanLaunch func(core.RunSpec) bool
+	// UnknownMembers lists the numbers that belong to tasks or volumes for which there is no instance.
+	UnknownMembers []int
 	// Release is the release of the target, or nil for a plain change.
 	Release *core.Release
 	// PriorCount is the number of instances that the spec had before its upgrade, or 0 if that is unknown. See killFloor.

@@ -47,6 +47,7 @@ func (p *preparer) validate(deps *layerResolver) error {
 	p.checkTargets(&v, hasCycle)
 	p.checkVolumeNames(&v)
 	p.checkResidents(&v)
+	p.checkMembers(&v)
 
 	return v.Err(core.ValidationFailedMessage)
 }
@@ -300,6 +301,13 @@ func checkResidentApp(old, next *core.App, keepsPorts bool, path string, v *core
 	}
 	if !keepsPorts {
 		v.Add(path, hostPortsMessage)
+	}
+
+	switch had, has := core.HasMembers(old), core.HasMembers(next); {
+	case has && !had:
+		v.Add(path, gainsMembersMessage)
+	case had && !has:
+		v.Add(path, losesMembersMessage)
 	}
 }
 

@@ -18,6 +18,7 @@ func Next(a core.Action, v *SpecView) Decision {
 
 	d := decideAction(a, v)
 	d.Spares = v.spares
+	v.limitToFreeMembers(&d)
 	v.recheckAfterHealthyTime(&d)
 	return d
 }

@@ -35,6 +35,8 @@ package deployments
 //
 // While the target cannot launch, a running instance is stopped only if it has already been replaced (limitToReplaced).
 //
+// Members follow nextMemberRestart instead of these rules.
+//
 // Next bypasses this file in two cases. Versions that are unpromoted or waiting follow nextCanary. The canaries of a
 // release that was rolled back stop first if they would exceed their traffic weight (withdrawnCanaries). The instances that a
 // kill-and-scale request names need no budget, because the scheduler stops them when it accepts the request.
@@ -100,6 +102,10 @@ type stopQuota struct {
 
 // nextRestart returns the next decision of a rolling upgrade.
 func nextRestart(v *SpecView) Decision {
+	if core.HasMembers(v.Target) {
+		return nextMemberRestart(v)
+	}
+
 	r := countRollout(v)
 	d := Decision{RecheckAt: r.minReady.recheckAt}
 
@@ -576,10 +582,13 @@ func UpgradeLimits(spec core.RunSpec) (minHealthy, maxCap int) {
 }
 
 // strategyLimits converts the fractions of a spec's upgrade strategy to instance counts. A spec that writes to an unshared external
-// volume stops first regardless of its strategy, because a second writer could corrupt the data.
+// volume stops first regardless of its strategy, because a second writer could corrupt the data. Members stop one at a time.
 func strategyLimits(spec core.RunSpec) (minHealthy, maxCap int) {
 	if len(core.SingleWriterVolumes(spec)) > 0 {
 		return 0, spec.InstanceCount()
+	}
+	if core.HasMembers(spec) {
+		return max(0, spec.InstanceCount()-1), spec.InstanceCount()
 	}
 
 	n := float64(spec.InstanceCount())

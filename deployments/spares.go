@@ -32,6 +32,11 @@ func (v *SpecView) withSpares(count int, isUpgrade bool) *SpecView {
 	}
 
 	holders := slices.DeleteFunc(slices.Clone(v.Instances), func(i *core.Instance) bool { return !isLive(i) && !i.AwaitsRestart() })
+	if core.HasMembers(v.Target) {
+		out := *v
+		out.spares = memberSpares(holders, count)
+		return &out
+	}
 	if len(holders) <= count {
 		return v
 	}

@@ -78,7 +78,12 @@ func sortedLabels(m map[string]string) []Label {
 
 // launchApp builds the task of an app and adds its launch to m.
 func (t *attempt) launchApp(m *Match, taken consumedScalars, ports, volumes []Resource, host []int) {
-	a := t.c.app
+	a, specEnv := t.c.app, t.c.env
+	if t.c.hasMembers {
+		a = a.ForMember(t.inst.ID.Member())
+		specEnv = appContextEnv(a)
+	}
+
 	id := t.inst.NextTaskID(core.AppContainer, t.cfg.Compat)
 	taskPorts := appPorts(a, host)
 
@@ -108,7 +113,7 @@ func (t *attempt) launchApp(m *Match, taken consumedScalars, ports, volumes []Re
 	}
 
 	container := appContainer(t.cfg, a, string(id), taskPorts)
-	env := t.appEnv(id, taskPorts)
+	env := mergeEnv(specEnv, t.launchEnv(id, taskPorts), a.Env)
 	if custom == "" {
 		task.Command = appCommand(a, env)
 		task.Container = container
@@ -121,7 +126,7 @@ func (t *attempt) launchApp(m *Match, taken consumedScalars, ports, volumes []Re
 		}
 	}
 
-	m.Operations = []Operation{{Launch: task, Spec: a}}
+	m.Operations = []Operation{{Launch: task, Spec: t.c.app}}
 	m.TaskIDs = []core.TaskID{id}
 	if t.need.TargetTask != nil {
 		m.BoundTo = t.need.TargetTask.ID

@@ -91,6 +91,7 @@ type Compiled struct {
 	engines             []engineSupport // all configured engines; if empty, any engine matches
 	policy              *Policy         // nil if the operator has set no policy for the spec
 	shortWork           shortWorkRule   // see IsSeparatedFrom
+	hasMembers          bool            // see core.HasMembers
 	needsSecretVolumes  bool            // see NeedsSecretVolumes
 	nameUse             NameUse         // see AgentNames.UseOf
 	launchCost          int             // estimated cost of building a launch, in microseconds
@@ -117,6 +118,7 @@ func Compile(cfg *Config, spec core.RunSpec) *Compiled {
 		constraints: compileConstraints(spec.PlacementConstraints(), cost),
 		versionInfo: spec.SpecVersionInfo(),
 		hostname:    spec.SpecID().Hostname(),
+		hasMembers:  core.HasMembers(spec),
 		labels:      sortedLabels(spec.SpecLabels()),
 	}
 

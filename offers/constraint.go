@@ -188,12 +188,16 @@ func (c *constraint) prefersUnused() bool { return c.op.keepsEven && c.number ==
 
 // CountUsedValues counts the spec's GROUP_BY constraints for which the agent's field value is already in use. A value
 // is in use if an instance of the spec runs on an agent with that value. Constraints that specify a number of groups
-// are ignored. Callers prefer the agent with the lowest count. CountUsedValues returns 0 if n.Counts is nil.
+// are ignored. An agent that already has a member counts too. Callers prefer the agent with the lowest count.
+// CountUsedValues returns 0 if n.Counts is nil.
 func (n *Need) CountUsedValues(agent *core.AgentInfo) (used int) {
 	if n.Counts == nil {
 		return 0
 	}
 
+	if n.Compiled.hasMembers && n.Counts.agents[agent.ID] > 0 {
+		used++
+	}
 	for i := range n.Compiled.constraints {
 		if k := &n.Compiled.constraints[i]; k.prefersUnused() {
 			if v, ok := fieldValue(agent, k.field); ok && n.Counts.tallies[i].groups[v] > 0 {

@@ -37,8 +37,8 @@ func appContextEnv(a *core.App) []EnvVar {
 	return sortedEnv(env)
 }
 
-// appEnv returns the complete environment of an app's task. The user's variables override the generated ones.
-func (t *attempt) appEnv(id core.TaskID, ports []TaskPort) []EnvVar {
+// launchEnv returns the variables that depend on the launch of an app's task.
+func (t *attempt) launchEnv(id core.TaskID, ports []TaskPort) []EnvVar {
 	prefix := t.cfg.EnvPrefix
 	launchEnv := make([]EnvVar, 0, 5+3*len(ports))
 	launchEnv = append(launchEnv,
@@ -46,9 +46,7 @@ func (t *attempt) appEnv(id core.TaskID, ports []TaskPort) []EnvVar {
 		EnvVar{Name: "MARATHON_APP_ENFORCE_GROUP_ROLE", Value: upperBool(t.need.EnforceRole)},
 		EnvVar{Name: prefix + "HOST", Value: t.hostVariable()})
 	launchEnv = appendTargetEnv(launchEnv, t.need.TargetTask)
-	launchEnv = appendPortEnv(launchEnv, prefix, ports, t.rnd)
-
-	return mergeEnv(t.c.env, launchEnv, t.c.app.Env)
+	return appendPortEnv(launchEnv, prefix, ports, t.rnd)
 }
 
 // mergeEnv merges the variables of one launch into the sorted variables of the spec. If the launch sets a name several

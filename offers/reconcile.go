@@ -114,6 +114,11 @@ func FitsOrphan(spec core.RunSpec, orphan *core.Instance) bool {
 		return false
 	}
 
+	// No member can claim the volumes that an earlier app without members has left under the same ID.
+	if core.HasMembers(spec) && orphan.Spec == spec.SpecID() && orphan.ID.Member() == 0 {
+		return false
+	}
+
 	// The tasks on an agent with private ports record the ports that they listened on, and not the reserved ones.
 	arePortsKnown := len(orphan.Tasks) > 0 && (orphan.Agent == nil || !orphan.Agent.HasPrivatePorts)
 	if arePortsKnown && !hasEnoughPorts(spec, orphan.Tasks) {

@@ -63,8 +63,9 @@ func Strategy(cfg *Config, spec core.RunSpec) string {
 		prepareNumber(&c, nil)
 		return c.prefersUnused()
 	}
+	hasPreference := core.HasMembers(spec) || slices.ContainsFunc(spec.PlacementConstraints(), prefersUnused)
 	switch {
-	case IsScored(s) || !slices.ContainsFunc(spec.PlacementConstraints(), prefersUnused):
+	case IsScored(s) || !hasPreference:
 		return s
 	case s == PlaceFirst:
 		return placeFirstUnused

@@ -24,29 +24,39 @@ func (m *Machine) scheduleInstances(spec core.RunSpec, n int) {
 	}
 	m.specs.scheduledInSettle += n
 
-	var addedAt core.Timestamp
+	if core.HasMembers(spec) {
+		m.scheduleMembers(spec, n)
+		return
+	}
 	if spec.IsResident() {
 		n -= m.restartStopped(spec, n)
-		addedAt = m.now
 	}
 
 	nextUUID := m.uuidGenerator(spec.InstanceCount())
 	for range n {
-		i := &core.Instance{
-			ID:        core.NewInstanceIDFor(spec.SpecID(), spec.IsPod(), nextUUID(), m.state.CompatVersion()),
-			Spec:      spec.SpecID(),
-			Pod:       spec.IsPod(),
-			Version:   spec.SpecVersion(),
-			Role:      spec.SpecRole(),
-			Goal:      core.GoalRunning,
-			Condition: core.Scheduled,
-			Since:     m.now,
-			QueuedAt:  m.now,
-			AddedAt:   addedAt,
-		}
-		m.putInstance(i)
-		m.publishInstanceChanged(i)
+		m.createInstance(spec, nextUUID())
 	}
+}
+
+// createInstance adds a new instance to the launch queue.
+func (m *Machine) createInstance(spec core.RunSpec, uuid string) {
+	i := &core.Instance{
+		ID:        core.NewInstanceIDFor(spec.SpecID(), spec.IsPod(), uuid, m.state.CompatVersion()),
+		Spec:      spec.SpecID(),
+		Pod:       spec.IsPod(),
+		Version:   spec.SpecVersion(),
+		Role:      spec.SpecRole(),
+		Goal:      core.GoalRunning,
+		Condition: core.Scheduled,
+		Since:     m.now,
+		QueuedAt:  m.now,
+	}
+	if spec.IsResident() {
+		i.AddedAt = m.now
+	}
+
+	m.putInstance(i)
+	m.publishInstanceChanged(i)
 }
 
 // uuidGenerator returns a UUID generator for the instances that one batch creates. The argument is the spec's total
@@ -83,38 +93,41 @@ func (m *Machine) restartStopped(spec core.RunSpec, n int) (places int) {
 
 	for _, i := range stopped {
 		// An instance that is still terminating keeps its place, or another one would start on empty or outdated volumes.
-		if i.IsLaunched() {
-			continue
+		if !i.IsLaunched() {
+			m.restartOnReservation(spec, i)
 		}
-
-		updated := m.volumes.withVersionForRestart(i, m.releases.versionForVolumes(i, spec))
-		updated.Goal = core.GoalRunning
-		updated.Condition = core.Scheduled
-		updated.Since = m.now
-		updated.QueuedAt = m.now
-		updated.KillReason = ""
-		updated.SpareSince = 0
-
-		if i.IsOrphaned() {
-			reservation := *updated.Reservation
-			reservation.OrphanedAt = 0
-			reservation.Resources = core.Resources{}
-			updated.Reservation = &reservation
-			updated.Pod = spec.IsPod()
-			updated.AddedAt = m.now
-			m.log(false, i.Spec, "instance %s is reusing its orphaned volumes on agent %s", i.ID, i.Agent.Host)
-		}
-
-		// The user has preferred the other instances, so a lower count must give this one up first.
-		if wasNamed := m.completeKillRequest(i); wasNamed {
-			updated.AddedAt = m.now
-		}
-
-		m.putInstance(updated)
-		m.publishInstanceChanged(updated)
 	}
 
 	return len(stopped)
+}
+
+// restartOnReservation returns a stopped instance to the launch queue.
+func (m *Machine) restartOnReservation(spec core.RunSpec, i *core.Instance) {
+	updated := m.volumes.withVersionForRestart(i, m.releases.versionForVolumes(i, spec))
+	updated.Goal = core.GoalRunning
+	updated.Condition = core.Scheduled
+	updated.Since = m.now
+	updated.QueuedAt = m.now
+	updated.KillReason = ""
+	updated.SpareSince = 0
+
+	if i.IsOrphaned() {
+		reservation := *updated.Reservation
+		reservation.OrphanedAt = 0
+		reservation.Resources = core.Resources{}
+		updated.Reservation = &reservation
+		updated.Pod = spec.IsPod()
+		updated.AddedAt = m.now
+		m.log(false, i.Spec, "instance %s is reusing its orphaned volumes on agent %s", i.ID, i.Agent.Host)
+	}
+
+	// The user has preferred the other instances, so a lower count must give this one up first.
+	if wasNamed := m.completeKillRequest(i); wasNamed {
+		updated.AddedAt = m.now
+	}
+
+	m.putInstance(updated)
+	m.publishInstanceChanged(updated)
 }
 
 // completeKillRequest removes a stopped instance from the kill-and-scale request of its deployment, if that has named it. The request

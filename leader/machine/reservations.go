@@ -67,7 +67,11 @@ func newVolumeManager(s *shared, machine machineForVolumes) *volumeManager {
 		shared:       s,
 		machine:      machine,
 		reservations: newReservationIndex(),
-		orphaned:     orphanTracker{volumeCounts: make(map[core.InstanceID]int), discarded: make(map[core.InstanceID]bool)},
+		orphaned: orphanTracker{
+			volumeCounts: make(map[core.InstanceID]int),
+			discarded:    make(map[core.InstanceID]bool),
+			expected:     make(map[core.InstanceID]core.Timestamp),
+		},
 	}
 }
 

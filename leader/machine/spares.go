@@ -30,6 +30,11 @@ func (m *Machine) storeSpares(v *deployments.SpecView, selected map[core.Instanc
 		}
 	}
 
+	// A member takes back only the spare with its own number.
+	if core.HasMembers(v.Target) {
+		spares = slices.DeleteFunc(spares, func(i *core.Instance) bool { return !deployments.IsMemberWithin(i, v.NeededVolumes()) })
+	}
+
 	deployments.SortForRestart(spares, v.Target.KillPolicy())
 	for _, i := range spares[:max(0, min(missing, len(spares)))] {
 		added := i.Clone()

@@ -145,6 +145,9 @@ func (m *Machine) recordUnknownTask(c *connection, id core.TaskID, agentID, host
 
 	m.state.PutUnknownTask(core.UnknownTask{ID: id, Spec: name.Spec, Engine: c.engine, AgentID: agentID, Host: host, Since: m.now})
 	m.queueRunsOfSameJob(name.Spec)
+	if id.Member() != 0 {
+		m.markDirty(name.Spec) // See yieldToUnknownMembers.
+	}
 	m.log(true, name.Spec, "task %s belongs to no instance and is left running; "+
 		`run "stadion task unknown" to review it`, id)
 }
@@ -178,6 +181,7 @@ func (m *Machine) updateUnknownTask(c *connection, u offers.StatusUpdate) bool {
 		m.timers.setIfEarlier(timerReconcileRetry, string(c.engine), m.now+reconcileRetryMs)
 	case cond.IsTerminal():
 		m.state.RemoveUnknownTask(t.ID)
+		m.expectMemberVolumes(t)
 		m.log(false, t.Spec, "unknown task %s has terminated with %s", t.ID, u.State)
 	case isAlive(cond) && t.KillRequested:
 		m.call(c, offers.Kill{TaskID: t.ID, AgentID: u.AgentID})

@@ -35,6 +35,8 @@ type orphanTracker struct {
 	totalVolumes int                      // sum of volumeCounts
 	discarded    map[core.InstanceID]bool // the discarded instances, which volumeCounts omits
 	searchUntil  core.Timestamp           // offers are requested until this time in order to discover volumes
+	// expected holds the members whose unknown tasks have terminated, with the time until which their volumes are awaited.
+	expected map[core.InstanceID]core.Timestamp
 }
 
 // discoverOrphans creates orphaned instances for the volumes in an offer that belong to no instance.
@@ -139,7 +141,11 @@ func (vm *volumeManager) createOrphan(o *offers.Offer, r *core.Reservation, role
 		return
 	}
 	for waiting := range vm.state.WaitingOf(i.Spec) {
-		if waiting.Reservation == nil && !waiting.IsDurable() {
+		canTakeOver := waiting.Reservation == nil && !waiting.IsDurable()
+		if core.HasMembers(spec) {
+			canTakeOver = waiting.ID.Member() == id.Member() && !waiting.HoldsData()
+		}
+		if canTakeOver {
 			vm.machine.setGoal(waiting, core.GoalDecommissioned, "VolumeFound")
 			return
 		}
@@ -147,18 +153,17 @@ func (vm *volumeManager) createOrphan(o *offers.Offer, r *core.Reservation, role
 }
 
 // orphanID returns the ID for an orphaned instance. It prefers the instance ID in the reservation's label. If that ID
-// is in use, it derives an ID from the first volume's ID, or else generates a random ID.
+// is in use, it derives an ID from the first volume's ID, or else generates a random ID. A member keeps its number.
 func (vm *volumeManager) orphanID(r *core.Reservation) core.InstanceID {
-	if id, ok := core.InstanceOfReservation(r.ID); ok {
-		if _, taken := vm.state.Instance(id); !taken {
-			return id
-		}
+	labeled, hasLabel := core.InstanceOfReservation(r.ID)
+	if _, taken := vm.state.Instance(labeled); hasLabel && !taken {
+		return labeled
 	}
 
 	spec, uuid := r.Volumes[0].Owner()
 	id := core.NewInstanceID(spec, uuid)
-	if _, taken := vm.state.Instance(id); taken || id.Spec() != spec {
-		id = core.NewInstanceID(spec, vm.newUUID())
+	if _, taken := vm.state.Instance(id); taken || id.Spec() != spec || labeled.Member() != 0 {
+		id = core.NewInstanceID(spec, core.MemberUUID(vm.newUUID(), labeled.Member()))
 	}
 	return id
 }

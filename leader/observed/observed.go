@@ -76,6 +76,12 @@ func SpecView(cluster *state.View, id core.PathID, target core.RunSpec, killRequ
 		return v
 	}
 
+	if core.HasMembers(target) {
+		for _, t := range cluster.UnknownTasksOf(id) {
+			v.UnknownMembers = append(v.UnknownMembers, t.ID.Member())
+		}
+	}
+
 	addStable(cluster, v)
 	v.MayOverlap = func(i *core.Instance) bool {
 		current, ok := specOf(i)

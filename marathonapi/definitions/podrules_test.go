@@ -40,6 +40,8 @@ func TestPodRuleMessages(t *testing.T) {
 			"May specify a single host network, single bridge network, or else 1-to-n container networks"},
 		{pod(`,"volumeMounts":[{"name":"v","mountPath":"m"}]`, podVolume+`,"scheduling":{"upgrade":{}}`),
 			"/upgrade/maximumOverCapacity", "got 1.0, expected 0.0"},
+		{pod(`,"environment":{"A":"${STADION_MEMBER}"}`, ``), "/containers/c1/environment/A",
+			"STADION_MEMBER is set only in apps; use an app with a persistent volume or remove the variable"},
 		{`{"id":"/a/restart","containers":[{"name":"c","resources":{"cpus":1,"mem":1}}]}`, "/id",
 			"must not end with any of the following reserved keywords: restart, tasks, versions, ., .."},
 	} {

@@ -101,7 +101,7 @@ var (
 		rulePodPorts, rulePodResident,
 	}
 	podModelRules   = []podRule{rulePodRole}
-	podStadionRules = []podRule{rulePodPersistentVolumes, rulePodControlLabels, rulePodRotationLabel,
+	podStadionRules = []podRule{rulePodPersistentVolumes, rulePodControlLabels, rulePodRotationLabel, rulePodMembers,
 		rulePodBinding, rulePodAutoscale}
 )
 

@@ -51,7 +51,7 @@ var (
 	// stadionRules are the rules that only Stadion has. They reject invalid values of Stadion's labels, and definitions
 	// that would make Marathon fail with 500.
 	stadionRules = []appRule{ruleHealthCheckFields, ruleCheckKind, ruleOperatorCase, ruleVolumeKinds,
-		ruleBinding, ruleAutoscale, ruleControlLabels}
+		ruleBinding, ruleAutoscale, ruleControlLabels, ruleMembers}
 )
 
 // checkApp runs the given stages of rules in order. It stops at the first stage that finds violations and returns them.

@@ -316,9 +316,12 @@ func (b *Builder) addService(e *entry, s *service, members []*entry, drained map
 	s.isSuspended = !slices.ContainsFunc(members, func(member *entry) bool { return member.state.Instances > 0 })
 	s.backend.hasFixedTargets = len(s.servers) > 0 || s.targetPort != 0
 
-	if len(s.servers) > 0 {
+	switch {
+	case len(s.servers) > 0:
 		s.backend.Targets = b.buildStaticTargets(e, s)
-	} else {
+	case s.vip.Member != 0:
+		s.backend.Targets = buildMemberTargets(s, e.app)
+	default:
 		s.backend.Targets = buildTargets(s, members, drained)
 	}
 	s.isNew = len(s.servers) == 0 && !slices.ContainsFunc(members, func(member *entry) bool { return !member.state.IsNew })

@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"stadion/core"
+	"stadion/core/discovery"
 	"stadion/core/format"
 )
 
@@ -149,9 +150,9 @@ func (p *parser) assignDefaultHosts(ports []*portConfig) {
 	}
 }
 
-// StateWithoutTasks returns a state that holds only the ID, the labels and the definition of an app or pod.
+// StateWithoutTasks returns a state that holds only the ID, the labels, the definition and the number of members of an app or pod.
 func StateWithoutTasks(spec core.RunSpec) *AppState {
-	state := &AppState{ID: spec.SpecID(), Labels: spec.SpecLabels()}
+	state := &AppState{ID: spec.SpecID(), Labels: spec.SpecLabels(), Instances: discovery.MemberCount(spec)}
 	switch s := spec.(type) {
 	case *core.App:
 		state.Definition = NewAppDefinition(s)

@@ -48,6 +48,7 @@ type Definition struct {
 	Ports               []PortDefinition
 	HealthChecks        int  `json:",omitempty"`
 	HasReadinessChecks  bool `json:",omitempty"`
+	HasMembers          bool `json:",omitempty"` // see core.HasMembers
 }
 
 // PortDefinition is a port definition, port mapping or pod endpoint.
@@ -288,6 +289,7 @@ func NewAppDefinition(app *core.App) *Definition {
 		HasContainerNetwork: hasContainerNetwork(app.Networks),
 		HealthChecks:        len(app.HealthChecks),
 		HasReadinessChecks:  len(app.ReadinessChecks) > 0,
+		HasMembers:          core.HasMembers(app),
 	}
 
 	if app.Container != nil && len(app.Container.PortMappings) > 0 && !app.HostNetworking() {

@@ -49,6 +49,8 @@ type App struct {
 	ID         core.PathID
 	Tasks      []Task       // running tasks, sorted by ID
 	ClusterIPs []netip.Addr // addresses of the app's Kubernetes Service; set only with --in_cluster
+	// Members has an entry for each member, beginning with member 1. An entry points into Tasks, or is nil if the member is not running.
+	Members []*Task
 }
 
 // Task is a running task and the addresses at which it can be reached.
@@ -153,6 +155,7 @@ type VIP struct {
 	Addr     netip.Addr
 	Port     uint16
 	Protocol Protocol // TCP or UDP
+	Member   int      // the number of the only member of Apps[0] to which the VIP leads, or 0
 	Apps     []*App
 	Backend  *Backend
 }

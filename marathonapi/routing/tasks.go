@@ -65,6 +65,7 @@ func (b *Builder) buildApp(e *entry) {
 		e.app.Tasks = append(e.app.Tasks, task)
 	}
 
+	e.app.Members = findMembers(e.app.Tasks, s.memberCount())
 	if hasHealthyTask {
 		for n := range e.app.Tasks {
 			e.app.Tasks[n].Eligible = e.app.Tasks[n].Healthy
@@ -133,18 +134,7 @@ func buildTargets(s *service, members []*entry, drained map[string]bool) []Targe
 				continue
 			}
 
-			addr := netip.AddrPortFrom(task.Addrs[0], port)
-			target := Target{
-				Name:        serverName(task.Host, addr),
-				Addr:        addr,
-				App:         e.app.ID,
-				Version:     task.Version,
-				State:       Down,
-				Weight:      max(s.targetWeight, 1),
-				IsCanary:    task.isCanary,
-				Unreachable: task.Unreachable,
-				Instance:    task.instance,
-			}
+			target := newTarget(s, e.app, task, netip.AddrPortFrom(task.Addrs[0], port))
 			if task.Draining || drained[task.ID] {
 				target.State = Draining
 			} else if isUsable(task) {
@@ -154,6 +144,21 @@ func buildTargets(s *service, members []*entry, drained map[string]bool) []Targe
 		}
 	}
 	return sortTargets(targets)
+}
+
+// newTarget returns the target for a task at an address, in the state Down.
+func newTarget(s *service, app *App, task *Task, addr netip.AddrPort) Target {
+	return Target{
+		Name:        serverName(task.Host, addr),
+		Addr:        addr,
+		App:         app.ID,
+		Version:     task.Version,
+		State:       Down,
+		Weight:      max(s.targetWeight, 1),
+		IsCanary:    task.isCanary,
+		Unreachable: task.Unreachable,
+		Instance:    task.instance,
+	}
 }
 
 // isPortOfAgent reports whether a connection to the port at t.Addrs would reach the agent instead of the task.

@@ -30,9 +30,11 @@ func (p *parser) parseVIPs() {
 			vip := VIP{Name: label.Name, Addr: label.Addr, Port: label.Port}
 			if port.TCP {
 				p.addVIP(n, vip, TCP)
+				p.addMemberVIPs(n, vip, TCP)
 			}
 			if port.UDP {
 				p.addVIP(n, vip, UDP)
+				p.addMemberVIPs(n, vip, UDP)
 			}
 		}
 	}

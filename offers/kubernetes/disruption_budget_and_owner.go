@@ -415,6 +415,9 @@ func (o *appObjects) budget(spec core.RunSpec) *applypolicyv1.PodDisruptionBudge
 	if n < 2 {
 		return nil
 	}
+	if core.HasMembers(spec) { // As in an upgrade, only one member may be missing.
+		minAvailable = n - 1
+	}
 
 	labels, annotations := o.d.appMetadata(spec.SpecID(), spec.SpecVersion())
 	budgetSpec := applypolicyv1.PodDisruptionBudgetSpec().

@@ -92,7 +92,7 @@ func (q *Queue) needFor(pending *pendingSpec, inst *core.Instance) (*offers.Need
 			pending.strategy = offers.Strategy(&q.cfg.Offers, spec)
 		}
 
-		if len(spec.PlacementConstraints()) > 0 || pending.strategy == offers.PlaceSpread {
+		if len(spec.PlacementConstraints()) > 0 || core.HasMembers(spec) || pending.strategy == offers.PlaceSpread {
 			q.countPlaced(pending, inst.Version, n)
 		}
 	}

@@ -50,7 +50,7 @@ func (q *Queue) ExpireKnownAgents() {
 // awaitsUnusedValue reports whether an instance should skip an agent and wait for a better one. The instance waits for
 // at most offerWaitMs, and only if both of these conditions hold:
 //
-//   - Another instance of the spec already uses this agent's GROUP_BY value.
+//   - Another instance of the spec already uses this agent's GROUP_BY value, or another member uses the agent.
 //   - A known agent with an unused value has not sent an offer since the instance became launchable.
 //
 // Waiting is necessary because offers do not always arrive together, and the agent that was just used is usually

@@ -129,6 +129,10 @@ func listRejections(before, spec core.RunSpec, r *record) (rejections, droppedFi
 		}
 	}
 
+	if core.HasMembers(spec) {
+		reject("it has members, and Marathon does not set " + core.MemberVariable)
+	}
+
 	if pod, isPod := spec.(*core.Pod); isPod && len(pod.Networks) == 0 && r.Version == core.Compat1_4 {
 		reject(`Marathon 1.4 requires networks; set them to [{"mode":"host"}]`)
 	}

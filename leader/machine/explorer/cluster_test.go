@@ -40,10 +40,13 @@ type task struct {
 	agent           *agent
 	resources       []offers.Resource
 	volumeID        string // empty unless the app is resident
+	member          int    // 0 unless the app has members
 	isOnEmptyVolume bool
 	startedAt       core.Timestamp // 0 while the task is staging
 	fault           fault          // the fault that its agent had at the launch
 
+	lacksMajority    bool // too few members run for this one to be healthy
+	hasHadMajority   bool // the member has been healthy, so its grace period is over
 	wasStoppedLost   bool // the API showed it as stopped or replaceable when its lost agent last returned
 	isAbandoned      bool // its agent has been unreachable for longer than the unreachableStrategy allows
 	fitsAllData      bool // the version is picky, but works on every volume that holds its app's current data
@@ -73,7 +76,10 @@ func (t *task) instanceID() core.InstanceID {
 	return id
 }
 
-func (t *task) isHealthy() bool { return t.startedAt != 0 && !t.version.isSick() && t.fault == "" }
+func (t *task) isHealthy() bool {
+	return t.startedAt != 0 && !t.version.isSick() && t.fault == "" && !t.lacksMajority
+}
+
 func (t *task) isWorking() bool { return t.isHealthy() && (t.version.isGood() || t.fitsAllData) }
 
 // isWorkingFor reports whether a task works, belongs to an app and is not being killed.
@@ -278,6 +284,8 @@ func (c *cluster) launch(a *agent, op offers.Operation) *task {
 	for _, info := range op.Tasks() {
 		t.ids = append(t.ids, core.TaskID(info.TaskID))
 		t.version = version(*info.Command.Value)
+		t.member = memberOf(info)
+		t.lacksMajority = t.member != 0
 		t.resources = append(t.resources, info.Resources...)
 	}
 	if op.LaunchGroup != nil {
@@ -330,7 +338,11 @@ func withoutVolumes(resources []offers.Resource) []offers.Resource {
 
 // isFailingCheck reports whether the health check of a task fails after its grace period.
 func (c *cluster) isFailingCheck(t *task) bool {
-	fails := t.fault == failsCheck || (c.reportsSickTasks && t.version.isSick())
+	if t.lacksMajority && t.hasHadMajority && !t.version.isSick() {
+		return true
+	}
+
+	fails := t.fault == failsCheck || t.lacksMajority || (c.reportsSickTasks && t.version.isSick())
 	return fails && t.startedAt != 0 && c.now >= t.startedAt+graceMs
 }
 

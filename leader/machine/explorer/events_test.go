@@ -60,9 +60,10 @@ var events = map[string]func(*run) bool{
 	"autoscale": func(r *run) bool {
 		return r.scale(r.db, r.db.count+1, core.Change{By: core.Author{User: core.AutoscaleUser}})
 	},
-	"kill-scale": (*run).killAndScale,
-	"resume":     func(r *run) bool { return r.db.count == 0 && r.scale(r.db, 1, core.Change{}) },
-	"cycle":      (*run).suspendAndResume,
+	"kill-scale":   (*run).killAndScale,
+	"kill-highest": (*run).killHighestMember,
+	"resume":       func(r *run) bool { return r.db.count == 0 && r.scale(r.db, 1, core.Change{}) },
+	"cycle":        (*run).suspendAndResume,
 
 	// Deployments
 	"cancel": func(r *run) bool { return r.cancel(r.deploymentOf(r.db), false) },
@@ -90,6 +91,7 @@ var events = map[string]func(*run) bool{
 	"kill-good":    func(r *run) bool { return r.killWorkingTasks() && r.deploy(proposal{behavior: "good"}) },
 	"kill-delayed": (*run).killDelayedTask,
 	"exit":         func(r *run) bool { return r.exitWorkingTasks(r.db) },
+	"exit-one":     (*run).exitFirstMember,
 	"web-exit":     func(r *run) bool { return r.exitWorkingTasks(r.web) },
 	"drain":        (*run).drainAgent,
 	"wait":         (*run).wait,

@@ -85,6 +85,7 @@ type expectations struct {
 	rejectedChange   *core.Change            // the change that the current event could not send without force during a kill delay, or nil
 	lastVersions     map[string]version      // of the latest task on each volume, or of each instance without a volume
 	lowestVersions   map[string]int          // the lowest release number that each volume may run
+	volumeOwners     map[string]int          // the member that has first used each volume
 	expectedVersion  version                 // the good version that the last request must deliver to /db, or empty
 }
 
@@ -364,8 +365,12 @@ func (r *run) checkLaunch(t *task) {
 	if !slices.Contains(a.launchedVersions, t.version) {
 		a.launchedVersions = append(a.launchedVersions, t.version)
 	}
-	if r.isResident {
+	if r.hasMembers {
+		r.checkMember(t)
+	} else if r.isResident {
 		r.checkVolume(a, t)
+	}
+	if r.isResident {
 		r.checkVersionOnVolume(a, t)
 	}
 	r.checkHaltedLaunch(a, t)
@@ -453,6 +458,11 @@ func (r *run) checkKill(t *task) {
 		return
 	}
 
+	if r.hasMembers {
+		r.checkMemberKill(t)
+		return
+	}
+
 	count := r.countInForce(a)
 	minHealthy := int(math.Ceil(float64(r.upgradeStrategy().MinimumHealthCapacity) * float64(count)))
 	if a.countBeforeGrowth > 0 {
@@ -497,6 +507,7 @@ func (r *run) checkOutcome() {
 
 	r.checkRecovery()
 	r.checkRest()
+	r.checkMemberNumbers()
 	r.checkListedVolumes()
 }
 

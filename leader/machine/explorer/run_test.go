@@ -59,6 +59,7 @@ func newRun(s *scenario) *run {
 	r := &run{scenario: s, cluster: cluster{now: startTime, reportsSickTasks: !s.hasSilentChecks}, db: newApp(dbID)}
 	r.usedVolumes = map[string]version{}
 	r.lastVersions = map[string]version{}
+	r.volumeOwners = map[string]int{}
 	r.lowestVersions = map[string]int{}
 	r.launches = map[core.InstanceID]int{}
 	r.releases = []*release{{}} // the release of firstVersion
@@ -77,6 +78,14 @@ func newRun(s *scenario) *run {
 		r.createJobs()
 	}
 
+	if s.firstBehavior != "" {
+		r.db.count = s.count
+		r.deploy(proposal{behavior: s.firstBehavior})
+		r.finishBatch()
+		r.runTicks(waitTicks)
+		return r
+	}
+
 	var ch core.Change
 	for _, a := range r.apps {
 		ch.Put = append(ch.Put, s.definition(a.id, firstVersion, cmp.Or(s.count, initialCount)))
@@ -90,6 +99,7 @@ func newRun(s *scenario) *run {
 	if !r.isConverged() {
 		r.fail("no-start", "the first deployment did not finish")
 	}
+	r.checkMemberAgents()
 	return r
 }
 
@@ -211,7 +221,7 @@ func (r *run) finishBatch() {
 }
 
 func (r *run) deliverEvents() {
-	for len(r.outbox) > 0 {
+	for r.updateMajority(); len(r.outbox) > 0; r.updateMajority() {
 		for _, event := range r.outbox {
 			r.machine.Step(r.now, machine.EngineEvent{Event: event}, &r.batch)
 		}

@@ -27,7 +27,9 @@ type scenario struct {
 
 	isPod         bool
 	isResident    bool
-	isUnique      bool // the constraint hostname:UNIQUE
+	hasMembers    bool   // /db has members, which are healthy only while a majority runs
+	firstBehavior string // the behavior of a first version that does not work; empty for firstVersion
+	isUnique      bool   // the constraint hostname:UNIQUE
 	isAutoscaled  bool
 	strategy      *core.UpgradeStrategy // nil for Marathon's default
 	killSelection core.KillSelection
@@ -128,6 +130,17 @@ var scenarios = []scenario{
 	{name: "lost-resident-pair", events: lossEvents + "lose-other good up down suspend resume wait", isResident: true, strategy: inPlace,
 		maxCount: 3, agentCount: 4, room: 1},
 
+	{name: "members", events: "good sick cancel stop exit-one up down kill-highest cycle wipe wait", hasMembers: true, isResident: true,
+		strategy: stopFirst, count: 3, agentCount: 3},
+	{name: "halting-members", events: "good crash halt stop retry restart rollback exit exit-one wait", hasMembers: true,
+		isResident: true, strategy: stopFirst, count: 3, agentCount: 3, policy: haltPolicy, isRequested: true},
+	{name: "protected-members", events: "grow-good crash sick cancel previous exit-one wait", hasMembers: true, isResident: true,
+		strategy: inPlace, count: 3, agentCount: 3, policy: defaultPolicy},
+	{name: "lost-members", events: lossEvents + "wipe-lost good down wait", hasMembers: true, isResident: true, strategy: inPlace,
+		count: 3, agentCount: 4},
+	{name: "sick-members", events: "good sick stop up down wipe wait", hasMembers: true, isResident: true, strategy: inPlace,
+		count: 3, agentCount: 3, firstBehavior: "sick", policy: haltPolicy, isRequested: true},
+
 	{name: "external", events: externalEvents + "lose return gone sick kill cycle replace hand-over", hasExternalVolume: true,
 		strategy: inPlace,
 		count:    1, agentCount: 3},
@@ -201,6 +214,9 @@ func (s *scenario) definition(id core.PathID, v version, count int) core.RunSpec
 	if s.inactiveAfterSeconds > 0 {
 		app.UnreachableStrategy = core.UnreachableStrategy{InactiveAfterSeconds: s.inactiveAfterSeconds,
 			ExpungeAfterSeconds: 2 * s.inactiveAfterSeconds}
+	}
+	if s.hasMembers {
+		app.Env = map[string]core.EnvValue{"NODE": {Value: core.MemberPlaceholder}}
 	}
 	if s.isUnique {
 		app.Constraints = []core.Constraint{{Field: "hostname", Operator: "UNIQUE"}}

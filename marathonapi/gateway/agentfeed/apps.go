@@ -135,7 +135,7 @@ func RoutingState(snap *state.Snapshot, spec core.RunSpec) *routing.AppState {
 
 // describePorts returns the ports of a definition without any labels other than VIPs.
 func describePorts(full *routing.Definition) *routing.Definition {
-	d := &routing.Definition{HasContainerNetwork: full.HasContainerNetwork}
+	d := &routing.Definition{HasContainerNetwork: full.HasContainerNetwork, HasMembers: full.HasMembers}
 	for _, p := range full.Ports {
 		port := routing.PortDefinition{Name: p.Name, TCP: p.TCP, UDP: p.UDP, ContainerPort: p.ContainerPort, HasHostPort: p.HasHostPort}
 		port.Labels = maps.Clone(p.Labels)

@@ -245,9 +245,12 @@ func resolveVIPs(vips []*routing.VIP, inCluster bool) map[string][]netip.Addr {
 
 	addrs := make(map[string][]netip.Addr, len(byName))
 	for name, ports := range byName {
-		if inCluster {
+		switch {
+		case inCluster && ports[0].Member != 0:
+			addrs[name] = findPodAddrs(ports[0])
+		case inCluster:
 			addrs[name] = findClusterIPs(ports)
-		} else {
+		default:
 			addrs[name] = uniqueAddrs([]netip.Addr{ports[0].Addr})
 		}
 		for _, parent, ok := strings.Cut(name, "."); ok; _, parent, ok = strings.Cut(parent, ".") {
@@ -257,6 +260,18 @@ func resolveVIPs(vips []*routing.VIP, inCluster bool) map[string][]netip.Addr {
 		}
 	}
 	return addrs
+}
+
+// findPodAddrs returns the addresses of the member to which a VIP leads. A member has no Service, so callers connect to its pod.
+func findPodAddrs(vip *routing.VIP) []netip.Addr {
+	task := vip.Apps[0].Members[vip.Member-1]
+	if task == nil {
+		return nil
+	}
+	if len(task.ContainerAddrs) > 0 {
+		return uniqueAddrs(task.ContainerAddrs)
+	}
+	return uniqueAddrs(task.Addrs)
 }
 
 // findClusterIPs returns the cluster IPs of the Kubernetes Services for one VIP name. If several apps share the name,
@@ -340,6 +355,10 @@ func (x *index) lookupInDomain(name string, d domain) result {
 		return result{}
 	}
 
+	if addrs, isMember := x.findMember(name, d.kind); isMember {
+		return result{addrs: addrs}
+	}
+
 	owners := x.owners[name]
 	tasks, isParentOfTask := x.findTasks(name)
 	exists := len(owners)+len(tasks) > 0 || x.parents[name] != 0 || isParentOfTask
@@ -358,6 +377,28 @@ func (x *index) lookupInDomain(name string, d domain) result {
 		addrs = append(addrs, task.addrs[d.kind]...)
 	}
 	return result{addrs: uniqueAddrs(addrs)}
+}
+
+// findMember returns the addresses for a member's name, such as "2.etcd-shop", whatever the member's health is. It returns false if no
+// member has the name. The caller holds the lock.
+func (x *index) findMember(name string, kind addrKind) (addrs []netip.Addr, isMember bool) {
+	member, appName := discovery.CutMember(name)
+	if member == 0 || strings.HasPrefix(appName, "_") {
+		return nil, false
+	}
+
+	for _, id := range x.owners[appName] {
+		members := x.apps[id].app.Members
+		if member > len(members) {
+			continue
+		}
+
+		isMember = true
+		if task := members[member-1]; task != nil {
+			addrs = append(addrs, addrsOf(task)[kind]...)
+		}
+	}
+	return uniqueAddrs(addrs), isMember
 }
 
 // isServiceParent reports whether name is a parent domain of SRV names, such as "_tcp" or "shop.prod._tcp".

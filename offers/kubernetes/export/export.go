@@ -277,6 +277,11 @@ func (m *manifest) build() error {
 		return nil
 	}
 
+	if core.HasMembers(m.spec) {
+		m.reportNotExported("the whole app, because a StatefulSet provides neither %s nor the names of members", core.MemberVariable)
+		return nil
+	}
+
 	op := m.exportedLaunch()
 	if op == nil {
 		m.reportNotExported("the whole definition, because no node can satisfy its requirements")

@@ -1,0 +1,80 @@
+package deployments
+
+import (
+	"fmt"
+	"slices"
+
+	"stadion/core"
+	"stadion/core/discovery"
+)
+
+const (
+	gainsMembersMessage = "An existing app cannot gain members, because its volumes have no numbers. Remove " + core.MemberVariable +
+		", or create a new app."
+	losesMembersMessage = "An app cannot lose its members, because each volume belongs to a number. Keep " + core.MemberVariable +
+		" in cmd, args or env, or create a new app."
+	memberCountMessage = "%s can have at most %d members."
+	memberVIPMessage   = "%s cannot share the VIP %s with %s, because both have members, whose names would be the same. Rename the VIP."
+	memberKillMessage  = "Member %d of %s cannot be removed, because an app with n instances runs the members 1 to n. " +
+		"Scale down to remove the highest member, or kill this one without scaling to restart it."
+)
+
+// checkMembers validates the apps with members that a change stores. See checkResidentApp for the apps that gain or lose them.
+func (p *preparer) checkMembers(v *core.Violations) {
+	for _, s := range p.puts {
+		if !core.HasMembers(s) {
+			continue
+		}
+
+		if s.InstanceCount() > core.MaxMembers {
+			v.Add("/instances", fmt.Sprintf(memberCountMessage, s.SpecID(), core.MaxMembers))
+		}
+		p.checkMemberVIPs(s, v)
+
+		for _, id := range p.change.KillRequested {
+			if id.Spec() == s.SpecID() && 0 < id.Member() && id.Member() <= s.InstanceCount() {
+				v.Add("/instances", fmt.Sprintf(memberKillMessage, id.Member(), s.SpecID()))
+			}
+		}
+	}
+}
+
+// checkMemberVIPs rejects a new VIP name of an app with members if another such app has it. Only a new name requires a scan of the tree.
+func (p *preparer) checkMemberVIPs(s core.RunSpec, v *core.Violations) {
+	old, _ := p.current.Spec(s.SpecID())
+	added := slices.DeleteFunc(vipNames(s), func(name string) bool { return slices.Contains(vipNames(old), name) })
+
+	// A rollback must not fail.
+	if len(added) == 0 || p.change.Kind == core.ChangeRevert {
+		return
+	}
+
+	for other := range p.target.SpecsBelow(core.Root) {
+		if other.SpecID() == s.SpecID() || !core.HasMembers(other) {
+			continue
+		}
+
+		for _, name := range vipNames(other) {
+			if !slices.Contains(added, name) {
+				continue
+			}
+
+			rival := string(other.SpecID())
+			if p.change.MayView != nil && !p.change.MayView(other.SpecID()) {
+				rival = hiddenApp
+			}
+			v.Add("/", fmt.Sprintf(memberVIPMessage, s.SpecID(), name, rival))
+			return
+		}
+	}
+}
+
+// vipNames returns the names of a spec's VIPs. The spec may be nil.
+func vipNames(s core.RunSpec) (names []string) {
+	for _, vip := range discovery.VIPsOf(s) {
+		if vip.Name != "" {
+			names = append(names, vip.Name)
+		}
+	}
+	return names
+}
