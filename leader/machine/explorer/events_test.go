@@ -35,11 +35,13 @@ var events = map[string]func(*run) bool{
 	"resize":      func(r *run) bool { return r.db.count > 1 && r.deploy(proposal{behavior: "crash", countChange: -1}) },
 	"grow-good":   func(r *run) bool { return r.mayGrow() && r.deploy(proposal{behavior: "good", countChange: 1}) },
 	"grow-picky":  func(r *run) bool { return r.deploy(proposal{behavior: "picky", countChange: 1}) },
-	"both-grow":   func(r *run) bool { return r.deploy(proposal{behavior: "good", countChange: 1, includesWeb: true}) },
-	"cancel-new":  (*run).cancelNewApp,
-	"delete":      (*run).deleteApp,
-	"replace":     (*run).replaceApp,
-	"hand-over":   (*run).handOverVolume,
+	"both-grow": func(r *run) bool {
+		return r.mayGrow() && r.deploy(proposal{behavior: "good", countChange: 1, includesWeb: true})
+	},
+	"cancel-new": (*run).cancelNewApp,
+	"delete":     (*run).deleteApp,
+	"replace":    (*run).replaceApp,
+	"hand-over":  (*run).handOverVolume,
 
 	// Known versions
 	"again":       func(r *run) bool { return !r.isConverged() && r.resend(r.db.version) },

@@ -3,6 +3,7 @@ package explorer
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"stadion/core"
 	"stadion/offers"
@@ -18,22 +19,26 @@ func memberOf(info *offers.TaskInfo) (member int) {
 	return member
 }
 
-// updateMajority lets the members of /db be healthy only while most of them run and can reach each other, and reports the changes.
-func (r *run) updateMajority() {
-	if !r.hasMembers {
-		return
-	}
-
-	voters := 0
+// hasMajority reports whether most members of an app run and can reach each other.
+func (r *run) hasMajority(a *app) bool {
+	voters, count := 0, r.countInForce(a)
 	for _, t := range r.tasks {
-		if t.startedAt != 0 && !t.version.isSick() && 0 < t.member && t.member <= r.db.count {
+		if t.app == a.id && t.startedAt != 0 && !t.version.isSick() && t.member <= count {
 			voters++
 		}
 	}
+	return 2*voters > count
+}
 
-	lacksMajority := 2*voters <= r.db.count
+// updateMajority lets members be healthy only while they have a majority, and reports the changes.
+func (r *run) updateMajority() {
 	for _, t := range r.tasks {
-		if t.member == 0 || t.startedAt == 0 || t.lacksMajority == lacksMajority {
+		if t.member == 0 || t.startedAt == 0 {
+			continue
+		}
+
+		lacksMajority := !r.hasMajority(r.findApp(t.app))
+		if t.lacksMajority == lacksMajority {
 			continue
 		}
 
@@ -51,17 +56,20 @@ func (r *run) checkMember(launched *task) {
 	}
 
 	for _, t := range r.tasks {
-		if t != launched && t.member == member {
+		if t != launched && t.app == launched.app && t.member == member {
 			r.fail("shared-number", "two reachable tasks are member %d", member)
 		}
 	}
-	if slices.ContainsFunc(slices.Concat(r.tasks, r.loss.tasks), func(t *task) bool { return t != launched && t.volumeID == launched.volumeID }) {
+
+	hasSameVolume := func(t *task) bool { return t != launched && t.volumeID == launched.volumeID }
+	if slices.ContainsFunc(slices.Concat(r.tasks, r.loss.tasks), hasSameVolume) {
 		r.fail("shared-volume", "two tasks have the volume of member %d", member)
 	}
 
 	for volumeID, owner := range r.volumeOwners {
 		_, hasData := r.usedVolumes[volumeID]
 		switch {
+		case !strings.HasPrefix(volumeID, launched.app.SafePath()+"#"):
 		case volumeID == launched.volumeID && owner != member:
 			r.fail("renumbered-volume", "member %d has got the volume of member %d", member, owner)
 		case volumeID != launched.volumeID && owner == member && hasData:
@@ -72,15 +80,15 @@ func (r *run) checkMember(launched *task) {
 }
 
 // checkMemberKill checks that the scheduler stops a healthy member only if it is surplus, or if all other members are healthy.
-func (r *run) checkMemberKill(killed *task) {
-	count := r.countInForce(r.db)
+func (r *run) checkMemberKill(a *app, killed *task) {
+	count := r.countInForce(a)
 	if killed.member > count {
 		return
 	}
 
-	others := r.countTasks(dbID, func(t *task) bool { return t.isHealthy() && t.member <= count })
+	others := r.countTasks(a.id, func(t *task) bool { return t.isHealthy() && t.member <= count })
 	switch {
-	case r.db.isOnlyScaling:
+	case a.isOnlyScaling:
 		r.fail("scaling-replaces", "scaling killed member %d of %d", killed.member, count)
 	case killed.isWorking() && others < count-1:
 		r.fail("second-member", "killing member %d left %d of %d members healthy", killed.member, others, count)
@@ -89,15 +97,17 @@ func (r *run) checkMemberKill(killed *task) {
 
 // checkMemberNumbers checks that a converged app runs exactly the members 1 to n. The other checks ensure that they differ.
 func (r *run) checkMemberNumbers() {
-	if r.hasMembers && r.countTasks(dbID, func(t *task) bool { return t.member > r.db.count }) > 0 {
-		r.fail("wrong-members", "a number is higher than the count")
+	for _, a := range r.apps {
+		if r.countTasks(a.id, func(t *task) bool { return t.member > a.count }) > 0 {
+			r.fail("wrong-members", "a member of %s has a number above the count", a.id)
+		}
 	}
 }
 
 // checkMemberAgents checks that the first members have an agent each.
 func (r *run) checkMemberAgents() {
 	for _, a := range r.agents {
-		if r.hasMembers && len(r.volumesOn(a)) > 1 {
+		if r.hasMembers && len(r.volumesOn(a)) > len(r.apps) {
 			r.fail("shared-agent", "%s has several members, although other agents have none", a.info.Host)
 		}
 	}

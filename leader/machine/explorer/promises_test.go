@@ -437,7 +437,8 @@ func (r *run) countInForce(a *app) int {
 // awaitsDependency reports whether the release of an app may still be waiting for /db. That ends with its first launch, and at the
 // latest when /db has proven that release or a later one.
 func (r *run) awaitsDependency(a *app) bool {
-	if a != r.web || !r.isProtected() || slices.Contains(a.launchedVersions, a.version) {
+	waitsForItsTurn := r.isProtected() || r.halts()
+	if a != r.web || !waitsForItsTurn || slices.Contains(a.launchedVersions, a.version) {
 		return false
 	}
 
@@ -459,7 +460,7 @@ func (r *run) checkKill(t *task) {
 	}
 
 	if r.hasMembers {
-		r.checkMemberKill(t)
+		r.checkMemberKill(a, t)
 		return
 	}
 

@@ -27,7 +27,7 @@ type scenario struct {
 
 	isPod         bool
 	isResident    bool
-	hasMembers    bool   // /db has members, which are healthy only while a majority runs
+	hasMembers    bool   // the apps have members, which are healthy only while a majority runs
 	firstBehavior string // the behavior of a first version that does not work; empty for firstVersion
 	isUnique      bool   // the constraint hostname:UNIQUE
 	isAutoscaled  bool
@@ -138,6 +138,8 @@ var scenarios = []scenario{
 		strategy: inPlace, count: 3, agentCount: 3, policy: defaultPolicy},
 	{name: "lost-members", events: lossEvents + "wipe-lost good down wait", hasMembers: true, isResident: true, strategy: inPlace,
 		count: 3, agentCount: 4},
+	{name: "waiting-members", events: "both-good both-grow web-halt web-down web-exit web-restart cancel", hasMembers: true, hasWeb: true,
+		isResident: true, strategy: inPlace, count: 3, maxCount: 4, agentCount: 3, policy: haltPolicy, isRequested: true},
 	{name: "sick-members", events: "good sick stop up down wipe wait", hasMembers: true, isResident: true, strategy: inPlace,
 		count: 3, agentCount: 3, firstBehavior: "sick", policy: haltPolicy, isRequested: true},
 
