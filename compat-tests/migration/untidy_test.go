@@ -41,7 +41,7 @@ func testUntidyEstate(t *testing.T, zooKeeper string) {
 	w.write()
 	w.expectWrites(api)
 
-	output := c.expectExit(0, c.revertArgs("--force"), "Marathon is in charge again")
+	output := c.expectExit(3, c.revertArgs("--force"), "Marathon is in charge again", "need your attention")
 	stopWriter()
 	w.expectLastWrite(m.API)
 

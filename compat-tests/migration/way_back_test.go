@@ -43,7 +43,8 @@ func TestWayBack_Slow(t *testing.T) {
 	c.workForAWeek(server)
 	server.Run("systemctl stop stadion.service")
 	server.ExpectFailure("stadion takeover revert --yes", "add --force")
-	c.expectPhrases(server.Run("stadion takeover revert --yes --force"), "app /file: will run the version from the takeover",
+	c.expectPhrases(server.Run("stadion takeover revert --yes --force || echo exit code $?"), "exit code 3",
+		"app /file: will run the version from the takeover",
 		"app /secret: will run the version from the takeover", "size from the takeover (2)", "cannot run twice (2)",
 		"Resume the paused load balancers now", "Marathon is in charge again")
 	c.awaitFollowed(edge, m.address)

@@ -20,6 +20,9 @@ const (
 	ExitFlag             = 112
 )
 
+// ExitNeedsAttention is the exit code of a revert that has finished, but has named apps, pods or tasks to check.
+const ExitNeedsAttention = 3
+
 // ErrRestart means that the stored settings may differ from those that Run has read at its start, such as after a recovery, or
 // that the system clock has changed. The caller should call Run again with new listeners and options.
 var ErrRestart = errors.New("the server must start again")

@@ -22,6 +22,8 @@ func TakeoverError(err error) error {
 		return nil
 	case errors.Is(err, takeover.ErrStopping):
 		return &Error{ExitReverted, err}
+	case errors.Is(err, takeover.ErrNeedsAttention):
+		return &Error{ExitNeedsAttention, err}
 	case takeover.IsRejected(err):
 		return &Error{ExitFlag, err}
 	case errors.Is(err, store.ErrFenced):

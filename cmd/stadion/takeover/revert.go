@@ -43,12 +43,15 @@ type RevertOptions struct {
 	IsManaged  bool // "stadion setup" has created the cluster
 	OnlyCancel bool // return ErrActive instead of reverting a takeover that has finished
 	DryRun     bool // only print the plan
-	Force      bool // accept the loss of volumes and definitions, and the duplication of tasks
+	Force      bool // accept the loss of data and definitions, and the duplication of tasks
 	Out        io.Writer
 }
 
 // ErrActive means that a takeover has finished before it could be canceled.
 var ErrActive = errors.New("the takeover has finished")
+
+// ErrNeedsAttention means that a revert has finished, but that some apps, pods or tasks may not run as defined.
+var ErrNeedsAttention = errors.New("the revert has finished, but the items that are listed above need your attention")
 
 // Revert hands the cluster back to Marathon, or cancels a takeover that has not finished. The caller must withdraw the
 // takeover's confirmation first. If Revert fails or is interrupted, it can be called again.
@@ -341,10 +344,15 @@ func (rv *reverter) run(ctx context.Context) error {
 	printList(rv.Out, "Reservations on which Marathon launches no task", rv.plan.shrunk)
 
 	running := "every app and pod"
-	if len(rv.broken)+len(rv.plan.downgraded)+len(rv.plan.shrunk) > 0 {
+	unsound := len(rv.broken) + len(rv.plan.downgraded) + len(rv.plan.shrunk)
+	if unsound > 0 {
 		running = "every other app and pod"
 	}
 	fmt.Fprintf(rv.Out, "Marathon is in charge again and runs %s. To take over again, run \"stadion takeover start\".\n", running)
+
+	if unsound+len(rv.plan.unmanagedTasks) > 0 {
+		return ErrNeedsAttention
+	}
 	return nil
 }
 

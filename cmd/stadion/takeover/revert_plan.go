@@ -102,6 +102,7 @@ type revertPlan struct {
 	missingVolumes   []string // volumes in the baseline that no longer exist
 	spareVolumes     []string // apps and pods, each with the unused volumes that Marathon may choose
 	resumed          []string // apps and pods that Marathon's pending work endangers, each with the remedy
+	upgraded         []string // apps and pods whose volumes may hold the data of a newer version
 	superseded       []string // other apps and pods whose pending work is outdated
 	stoppedJobs      []string
 	droppedFields    []string // fields of changed definitions that this Marathon version does not support
@@ -326,6 +327,9 @@ func (p *revertPlan) addChanges(v *state.View, r *record) {
 		spec = core.PromotedVersion(v, spec).WithInstances(spec.InstanceCount())
 
 		p.wanted[it] = spec
+		if isUpgradedOnVolumes(p.before[it], spec) {
+			p.upgraded = append(p.upgraded, it.String())
+		}
 		if isChanged {
 			p.addNameServer(v, it, r)
 			p.addChangedSpec(it, r)
@@ -478,6 +482,9 @@ func (p *revertPlan) check() error {
 	}
 	if len(p.resumed) > 0 {
 		losses = append(losses, "resume work that was unfinished at the takeover (see above)")
+	}
+	if len(p.upgraded) > 0 {
+		losses = append(losses, "be able to start an old version on newer data (back up that data first; see above)")
 	}
 	if n := len(p.unmanagedTasks); n > 0 {
 		losses = append(losses, "start duplicates of "+format.Count(n, "task")+" (scale the apps to 0 first)")

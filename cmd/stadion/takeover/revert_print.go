@@ -82,11 +82,14 @@ func (p *revertPlan) printLosses(out io.Writer) {
 		"These instances stop, and Marathon starts them again. A load balancer may skip them until Marathon's first",
 		"reconciliation. Their version from the takeover starts if that reconciliation or Marathon's own health check",
 		"notices the stop before a deployment has replaced the instance. Give every Marathon standby a",
-		"--reconciliation_initial_delay of at least a minute, and back up any data that the old version could damage.")
+		"--reconciliation_initial_delay of at least a minute.")
 	printList(out, "Deleted volumes that Marathon will wait for until their instances are wiped", p.missingVolumes)
 
 	printList(out, "Tasks that will keep running without a scheduler", p.unmanagedTasks)
 	printList(out, "Deployments and launches from before the takeover that Marathon will resume", p.resumed)
+	printList(out, "Apps and pods whose version from the takeover may start on newer data", p.upgraded,
+		"A --reconciliation_initial_delay that covers the replacement of all their instances makes this unlikely, but",
+		"cannot rule it out. Back up the data, resolve the other items, and add --force.")
 	printList(out, "Definitions that Marathon would reject", p.rejected)
 	printList(out, "Apps and pods that lose their current version with --force", p.downgraded)
 	printList(out, "Secrets that Marathon cannot read from Stadion", p.missingSecrets,
@@ -120,6 +123,7 @@ func (p *revertPlan) describeNewLosses(later *revertPlan) string {
 		interrupted:      withoutSubjects(later.interrupted, accepted),
 		killedRuns:       withoutSubjects(later.killedRuns, p.killedRuns),
 		resumed:          withoutSubjects(later.resumed, p.resumed),
+		upgraded:         withoutSubjects(later.upgraded, p.upgraded),
 		rejected:         withoutSubjects(later.rejected, p.rejected),
 		downgraded:       withoutSubjects(later.downgraded, p.downgraded),
 		missingSecrets:   withoutSubjects(later.missingSecrets, p.missingSecrets),

@@ -78,6 +78,29 @@ func (p *revertPlan) isReconfigured(it item) bool {
 	return p.before[it] != nil && p.wanted[it] != nil && !p.wanted[it].SameConfig(p.before[it])
 }
 
+// isUpgradedOnVolumes reports whether Marathon could start its version of an app or pod on data that another version has written.
+// The before argument is nil for a new app or pod.
+//
+// Marathon's reconciliation delay plays no part. A standby does not report it, and Marathon's own health checks do not wait for it.
+func isUpgradedOnVolumes(before, spec core.RunSpec) bool {
+	if before == nil || before.InstanceCount() == 0 {
+		return false
+	}
+
+	// Neither the size nor the labels change the program that writes the data.
+	switch s := withSizeOf(before, spec).(type) {
+	case *core.App:
+		app := *s
+		app.Labels = before.SpecLabels()
+		return (app.IsResident() || len(app.ExternalVolumes()) > 0) && !app.SameConfig(before)
+	case *core.Pod:
+		pod := *s
+		pod.Labels = before.SpecLabels()
+		return pod.IsResident() && !pod.SameConfig(before)
+	}
+	return false
+}
+
 // addStaleState lists the effects of Marathon's outdated state on an app or pod that the revert cannot prevent. The volumes are those
 // that it had at the takeover.
 func (p *revertPlan) addStaleState(v *state.View, it item, volumes []string) {

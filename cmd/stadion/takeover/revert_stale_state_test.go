@@ -55,6 +55,38 @@ func TestRevertRejectsAnUncertainChoiceOfVolumes(t *testing.T) {
 	}
 }
 
+func TestRevertRejectsAnOldVersionOnNewerData(t *testing.T) {
+	const externalVolume = `{"containerPath":"d","mode":"RW","external":{"name":"db","provider":"dvdi"}}`
+	resident, external := withVolumes(dataVolume), withVolumes(externalVolume)
+
+	for name, test := range map[string]struct {
+		before, after string
+		isRejected    bool
+	}{
+		"persistent volume": {oldRelease + resident, newRelease + resident, true},
+		"external volume":   {oldRelease + external, newRelease + external, true},
+		"stateless":         {oldRelease, newRelease, false},
+		"unchanged":         {oldRelease + resident, oldRelease + resident, false},
+		"resized":           {oldRelease + resident, oldRelease + resident + `,"mem":256`, false},
+		"relabeled":         {oldRelease + resident, oldRelease + resident + `,"labels":{"a":"b"}`, false},
+		"suspended before":  {`"cmd":"v1","instances":0` + resident, newRelease + resident, false},
+	} {
+		r := &record{Version: core.CompatNewest}
+		known := planForApp(t, r, test.before, "").known
+		clear(known.Unsettled) // All instances were running at the takeover.
+
+		after := state.New()
+		after.PutSpec(planForApp(t, r, "", test.after).wanted[item{kindApp, "/a"}])
+		p := planRevert(known, &after.View, r)
+
+		want := ""
+		if test.isRejected {
+			want = "old version on newer data"
+		}
+		expectError(t, name, p.check(), want)
+	}
+}
+
 func TestRevertRejectsAShrunkReservation(t *testing.T) {
 	for mem, want := range map[int64]string{64: "reservations that have shrunk", 128: "", 256: ""} {
 		before, after := stateWithTasks(t, true, 1, "1"), stateWithTasks(t, true, 2, "-")

@@ -86,6 +86,10 @@ func (w *WayBack) Obstacles(v *state.View, cfg *offers.Config, spec core.RunSpec
 		clauses = append(clauses, rejections...)
 	}
 
+	if isUpgradedOnVolumes(before, spec) {
+		clauses = append(clauses, "Marathon could start the old version on newer data")
+	}
+
 	missing, _ := classifySecrets(v, spec, w.secrets)
 	for _, source := range missing {
 		clauses = append(clauses, "Marathon cannot read the secret "+source)

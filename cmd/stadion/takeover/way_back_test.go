@@ -28,6 +28,7 @@ func TestWayBackNamesObstacles(t *testing.T) {
 		"secret":           {oldRelease, oldRelease + `,"secrets":{"a":{"source":"vault:b"}}`, "cannot read the secret vault:b"},
 		"larger database":  {database, database + `,"mem":256`, ""},
 		"smaller database": {database, database + `,"mem":64`, ""},
+		"newer database":   {database, database + `,"env":{"VERSION":"2"}`, "old version on newer data"},
 		"second volume":    {database, `"instances":2` + withVolumes(dataVolume), "would destroy"},
 	} {
 		r := &record{Version: core.CompatNewest}
