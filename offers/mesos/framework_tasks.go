@@ -45,6 +45,24 @@ func ActiveTasks(ctx context.Context, cfg Config, frameworkID string) (map[core.
 	return active, nil
 }
 
+// AwaitedAgents returns the hosts of the agents that have not reregistered since a restart of the master. The master lists none of
+// their tasks until they do, or until it declares them unreachable. Like ActiveTasks, it does not subscribe.
+func AwaitedAgents(ctx context.Context, cfg Config) (hosts []string, err error) {
+	call, err := (&operator.Call{Type: operator.Call_GET_AGENTS}).Marshal()
+	if err != nil {
+		return nil, err
+	}
+	_, response, err := callMaster(ctx, cfg, call)
+	if err != nil {
+		return nil, fmt.Errorf("list the agents on Mesos: %w", err)
+	}
+
+	for _, a := range response.GetGetAgents().GetRecoveredAgents() {
+		hosts = append(hosts, a.Hostname)
+	}
+	return hosts, nil
+}
+
 // callMaster sends an encoded operator call to the leading master without subscribing. It returns the HTTP response and
 // its decoded body.
 func callMaster(ctx context.Context, cfg Config, call []byte) (*masterResponse, *operator.Response, error) {

@@ -16,12 +16,18 @@ import (
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/setup"
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/leader/machine"
 	"stadion/leader/store"
 	"stadion/offers/fence"
 	"stadion/offers/kubernetes/translate"
 	"stadion/offers/mesos"
+)
+
+const (
+	masterTimeout   = 15 * time.Second // for one list from the Mesos master
+	maxListedAgents = 5
 )
 
 // RunCheckEngines implements setup.CheckEnginesCommand.
@@ -89,6 +95,8 @@ func checkEngines(ctx context.Context, f *flags.Values, restored *state.View, is
 					"connection, or stop all old servers and add --force", e.Name, err)
 			case err != nil && e.Name == core.Mesos:
 				fmt.Println(`If this Mesos is new, the apps will wait in safe mode until you run "stadion cluster end-safe-mode".`)
+			case e.Name == core.Mesos && !isForced:
+				return checkAgentsRegistered(ctx, f, restored)
 			}
 			return nil
 		})
@@ -96,6 +104,33 @@ func checkEngines(ctx context.Context, f *flags.Values, restored *state.View, is
 
 	err = checks.Wait()
 	return &fence.Check{Generation: slices.Max(generations), NewFramework: newFramework}, err
+}
+
+// checkAgentsRegistered returns an error while a restarted Mesos master waits for agents. The recovery would not inherit their
+// tasks, so it would interrupt their traffic and could start their apps a second time.
+func checkAgentsRegistered(ctx context.Context, f *flags.Values, restored *state.View) error {
+	if restored.Connection(core.Mesos).FrameworkID == "" {
+		return nil
+	}
+
+	master, err := options.MasterAccess(f)
+	if err != nil {
+		return err
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, masterTimeout)
+	defer cancel()
+	hosts, err := mesos.AwaitedAgents(ctx, master)
+	if err != nil {
+		return fmt.Errorf("%w; repair the connection, or add --force", err)
+	}
+
+	if len(hosts) > 0 {
+		return fmt.Errorf("the Mesos master has restarted and still waits for %s (%s), whose apps could run twice; try again when "+
+			"it has stopped waiting, by default after at most 10 minutes, or add --force if these agents are lost",
+			format.Count(len(hosts), "agent"), format.List(hosts, maxListedAgents))
+	}
+	return nil
 }
 
 // checkKubernetesCluster returns the framework ID with which a state continues in another Kubernetes cluster, or "" if the cluster
@@ -127,7 +162,6 @@ func checkKubernetesCluster(ctx context.Context, f *flags.Values, restored *stat
 
 // printNewerTasks lists the tasks on Mesos that a state lacks. They are the only evidence of changes on the lost machines.
 func printNewerTasks(ctx context.Context, f *flags.Values, restored *state.View) error {
-	const timeout = 15 * time.Second
 	framework := restored.Connection(core.Mesos).FrameworkID
 	if f.Mesos.Master == "" || framework == "" {
 		return nil
@@ -138,7 +172,7 @@ func printNewerTasks(ctx context.Context, f *flags.Values, restored *state.View)
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, masterTimeout)
 	defer cancel()
 	newer, err := mesos.ActiveTasks(ctx, master, framework)
 	if err != nil {
