@@ -120,6 +120,7 @@ func TestRemovedAndPurgedMachinesStartOver(t *testing.T) {
 	}
 	first.Run("systemctl disable --now stadion.service stadion-machine.service stadion-etcd.service")
 	first.Run("sh " + purge + " remove; test -e /etc/stadion/ca.key; sh " + purge + " purge; " + erased)
+	first.Run("grep AGE-SECRET /var/backups/stadion-backup.key.* >/dev/null")
 
 	// The machines form another cluster, in other roles.
 	second.Run(joinCommand(t, first.Run(joinCommand(t, edge.Run(create)))) + " --gateway_only")

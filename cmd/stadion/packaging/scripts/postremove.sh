@@ -1,9 +1,17 @@
 #!/bin/sh
 # Runs after the package is removed. "apt purge" erases the keys, the data and the units that "stadion setup" has created, so
-# that the machine can be set up again. Backups are kept. rpm has no purge.
+# that the machine can be set up again. Backups and their key are kept. rpm has no purge.
 set -e
 
 [ "$1" = purge ] || exit 0
+
+# This may be the last copy of the key. It leaves its directory, where the next setup would reuse or overwrite it.
+if [ -f /etc/stadion/backup.key ]; then
+	mkdir -p /var/backups
+	kept=$(mktemp /var/backups/stadion-backup.key.XXXXXX)
+	cat /etc/stadion/backup.key >"$kept"
+	echo "Keeping the key of the backups as $kept. Delete it before you give this machine away."
+fi
 
 rm -rf /etc/stadion /etc/stadion-gateway
 if [ -d /var/lib/stadion/setup ] || [ -e /etc/systemd/system/stadion-machine.service ]; then
