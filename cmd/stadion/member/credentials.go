@@ -230,12 +230,8 @@ func (m *member) writeUsers() error {
 	}
 
 	isOperators := map[string]bool{}
-	allowsAll := permissions == "" // This is also the default of "stadion setup".
 	for _, name := range setup.UserNames(users) {
 		isOperators[name] = true
-		if allowsAll {
-			permissions += name + " * /\n"
-		}
 	}
 
 	for line := range strings.Lines(string(data[usersKey])) {
@@ -243,8 +239,11 @@ func (m *member) writeUsers() error {
 			users += line
 		}
 	}
+
+	// Without the operator's permissions, a replaced user keeps the generated ones, and the other users may do nothing.
+	hasOwnPermissions := permissions != ""
 	for _, a := range accounts {
-		if !isOperators[a.name] {
+		if !isOperators[a.name] || !hasOwnPermissions {
 			permissions += a.name + " " + a.permissions + "\n"
 		}
 	}

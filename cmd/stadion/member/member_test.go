@@ -472,13 +472,18 @@ func TestOperatorUsers(t *testing.T) {
 		return string(contents)
 	}
 
-	write("users", admin)
+	write("users", admin+"\n"+strings.Replace(admin, "admin", "alice", 1))
+	write("permission", "alice view /shop") // The key is misspelled.
 	p.start()
 	await(t, "the pod is ready", p.isReady)
 	users := read(installation.UsersFile)
-	if got := strings.Join(setup.UserNames(users), " "); got != "admin stadion-gateway stadion-metrics stadion-pod" ||
+	if got := strings.Join(setup.UserNames(users), " "); got != "admin alice stadion-gateway stadion-metrics stadion-pod" ||
 		!strings.HasPrefix(users, admin) {
 		t.Errorf("the users are\n%s\nwant the operator's admin and the generated service users", users)
+	}
+
+	if got := read(installation.PermissionsFile); strings.Contains(got, "alice") || !strings.Contains(got, "admin * /\n") {
+		t.Errorf("without the key permissions, the permissions are\n%s\nwant only those of the generated users", got)
 	}
 
 	write("permissions", "admin view /shop")
