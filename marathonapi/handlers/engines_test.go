@@ -149,6 +149,17 @@ func TestMoveOfTooManyJobsIsRejected(t *testing.T) {
 	}
 }
 
+func TestMoveOfAJobLeavesTheJobsBelowItsName(t *testing.T) {
+	r := newEngineRig(t)
+	for _, id := range []string{"a", "a.b", "c.d"} {
+		r.must(201, "POST", "/v1/jobs", `{"id":"`+id+`","run":`+editedRun+`}`)
+	}
+
+	r.must(200, "PUT", "/v2/engines/jobs/a", toKubernetes)
+	r.must(200, "PUT", "/v2/engines/jobs/c", toKubernetes)
+	r.expectEngines("/jobs/a=kubernetes(stored)", "/jobs/a/b=mesos(default_engine)", "/jobs/c/d=kubernetes(stored)")
+}
+
 func TestPlanOfAMoveNamesItsJobs(t *testing.T) {
 	r := newEngineRig(t)
 	r.must(201, "PUT", "/v2/apps/team/web", `{"cmd":"run","instances":0}`)

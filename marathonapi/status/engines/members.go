@@ -20,8 +20,8 @@ func SelectSpecs(tree core.Tree, id core.PathID) []core.RunSpec {
 	return slices.Collect(tree.SpecsBelow(id))
 }
 
-// SelectJobs returns the jobs that an ID selects and that the client may view. An ID selects every job whose path is
-// equal to the ID or below it. The ID of a group also selects the jobs in the group.
+// SelectJobs returns the jobs that an ID selects and that the client may view. The path of a job selects only that job. Any
+// other ID selects every job whose path is below it. The ID of a group also selects the jobs in the group.
 func SelectJobs(r access.Request, id core.PathID) (jobs []*state.JobEntry) {
 	if _, isSpec := r.Snap.Spec(id); isSpec {
 		return nil
@@ -32,6 +32,12 @@ func SelectJobs(r access.Request, id core.PathID) (jobs []*state.JobEntry) {
 		if (path.IsWithin(id) || e.Key.ID().IsBelow(id)) && r.MayView(path) {
 			jobs = append(jobs, e)
 		}
+	}
+
+	// The path of the job a.b is below that of the job a.
+	isOther := func(e *state.JobEntry) bool { return e.Key.Path() != id }
+	if named := slices.DeleteFunc(slices.Clone(jobs), isOther); len(named) > 0 {
+		return named
 	}
 	return jobs
 }
