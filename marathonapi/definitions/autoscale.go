@@ -88,7 +88,8 @@ func HasScaleBy(body []byte) bool { return gjson.GetBytes(body, "scaleBy").Type 
 //
 // A release is a change that affects more than instance counts. The count in the request is applied in two cases:
 //
-//   - The definition turns autoscaling on or off.
+//   - The definition turns autoscaling on or off. If it turns autoscaling off and repeats the count of the app's last release, it
+//     only scales up, because nobody has chosen that count for the current load.
 //   - The change is not a release, and the count differs from the count that the app's last release submitted.
 //
 // Restoring a stored version never changes the count of an autoscaled app.
@@ -118,13 +119,13 @@ func KeepAutoscaledCounts(tree core.Tree, ch core.Change, hasCounts bool) core.C
 
 		submitsCount := hasCounts || count != old.InstanceCount()
 		releasesWithCount := isRelease && core.IsAutoscaled(spec) && submitsCount
-		repeatsReleasedCount := !isRelease && count > 0 && count == old.SpecVersionInfo().ReleasedInstances
+		repeatsReleasedCount := count > 0 && count == old.SpecVersionInfo().ReleasedInstances
 
 		switch {
 		case isRestored || releasesWithCount:
 			ch.SetReleasedCount(spec, count)
 			ch.Put[n] = spec.WithInstances(old.InstanceCount())
-		case repeatsReleasedCount:
+		case repeatsReleasedCount && (!isRelease || count < old.InstanceCount()):
 			ch.Put[n] = spec.WithInstances(old.InstanceCount())
 		}
 	}

@@ -109,6 +109,7 @@ func TestOwnershipOfInstanceCount(t *testing.T) {
 		{"suspend", "PUT", web + whole, release("v1", 0, ""), "v1", 0, false},
 
 		{"label removed", "PUT", web + whole, `{"cmd":"v1","instances":3}`, "v1", 3, false},
+		{"label removed from the same file", "PUT", web + whole, `{"cmd":"v1","instances":2}`, "v1", 9, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newAutoscaleRig(t)
@@ -126,6 +127,15 @@ func TestOwnershipOfInstanceCount(t *testing.T) {
 			r.wantScaledApp(c.wantCmd, c.want, c.wantPause)
 		})
 	}
+}
+
+func TestRemovalOfTheLabelScalesUpToTheFilesCount(t *testing.T) {
+	r := newAutoscaleRig(t)
+	r.must(200, "PUT", "/v2/apps/shop/web", release("v2", 15, ""))
+	r.dropDeployments()
+
+	r.must(200, "PUT", "/v2/apps/shop/web?partialUpdate=false", `{"cmd":"v2","instances":15}`)
+	r.wantScaledApp("v2", 15, false)
 }
 
 // No kind of rollback undoes scaling, and the restored release can then be repeated without an effect.
