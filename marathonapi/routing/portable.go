@@ -19,7 +19,7 @@ type PortableRoute struct {
 	PortIndex  int      // index of the app's port, unless TargetPort is set
 	TargetPort uint16   // a fixed port of all tasks
 	Groups     []string // the load balancer groups that serve the route; empty if the labels name none
-	NeedsTLS   bool     // the labels request a certificate or HTTPS
+	NeedsTLS   bool     // the labels request a certificate or HSTS
 }
 
 // Portable describes which routes in an app's marathon-lb and Traefik labels another proxy can take over.
@@ -52,8 +52,8 @@ type restriction struct {
 	Match
 	app   core.PathID
 	label string
-	// isPassword is set for a password. A password protects its host and path regardless of which app serves them.
-	isPassword bool
+	// protectsAllApps is set for a password or a redirect, which protects its host and path regardless of which app serves them.
+	protectsAllApps bool
 }
 
 // FindPortableRoutes returns the portable routes of each spec. It omits every route through which a client could bypass
@@ -84,7 +84,10 @@ func parsePortable(spec core.RunSpec) *portableApp {
 func (a *portableApp) restrictions() (out []restriction) {
 	for _, s := range a.services {
 		for _, p := range s.passwords {
-			out = append(out, restriction{Match: p.Match, app: a.state.ID, label: s.label("AUTH"), isPassword: true})
+			out = append(out, restriction{Match: p.Match, app: a.state.ID, label: s.label("AUTH"), protectsAllApps: true})
+		}
+		for _, match := range s.redirects {
+			out = append(out, restriction{Match: match, app: a.state.ID, label: s.label("REDIRECT_TO_HTTPS"), protectsAllApps: true})
 		}
 		for _, denial := range s.denials {
 			out = append(out, restriction{Match: denial.Match, app: a.state.ID, label: denial.label})
@@ -100,7 +103,7 @@ func (a *portableApp) restrictions() (out []restriction) {
 
 // appliesTo reports whether a route of an app could bypass the restriction.
 func (r *restriction) appliesTo(app core.PathID, route Match) bool {
-	if r.app != app && !r.isPassword {
+	if r.app != app && !r.protectsAllApps {
 		return r.Covers(route) // For example, the two apps of a blue/green deployment have the same routes.
 	}
 	return r.overlaps(route)
@@ -120,6 +123,9 @@ func (a *portableApp) portable(restrictions []restriction, servesAll bool) (p Po
 				p.IsRestricted = true
 				p.addDroppedf("route %s: the label %s of %s may restrict access, which an Ingress cannot do; "+
 					"write an Ingress that has the restriction", r.Match, restrictions[n].label, restrictions[n].app)
+			case s.backend.HTTPSRedirect != 0 || r.scheme == SchemeHTTPS:
+				p.IsRestricted = true
+				p.addDroppedf("route %s: it requires HTTPS, which an Ingress cannot enforce; write an Ingress that does", r.Match)
 			case s.kind != traefikService && len(a.groupsOf(s)) == 0 && !servesAll:
 				p.addDroppedf("route %s: it has no load balancer group, so it is not published; set %s", r.Match, LabelGroup)
 			default:
@@ -144,7 +150,6 @@ func (a *portableApp) portable(restrictions []restriction, servesAll bool) (p Po
 // addRoute adds the route for a rule. The features of the rule that a portable route cannot express are listed in
 // p.Dropped.
 func (p *Portable) addRoute(a *portableApp, s *service, r rule) {
-	needsTLS := len(s.redirects) > 0 || s.backend.hasTLSSettings() || r.scheme == SchemeHTTPS
 	p.Routes = append(p.Routes, PortableRoute{
 		Host:       r.Host,
 		Path:       r.Path,
@@ -152,7 +157,7 @@ func (p *Portable) addRoute(a *portableApp, s *service, r rule) {
 		PortIndex:  s.portIndex,
 		TargetPort: s.targetPort,
 		Groups:     a.groupsOf(s),
-		NeedsTLS:   needsTLS,
+		NeedsTLS:   s.backend.hasTLSSettings(),
 	})
 
 	if r.stripPrefix != "" {
