@@ -113,7 +113,11 @@ func (t *translation) translatePod(p *core.Pod, g *offers.TaskGroup) {
 func (t *translation) newContainer(name string, names fieldNames, task *offers.TaskInfo) *containerBuilder {
 	c := &containerBuilder{translation: t, fields: names, task: task, env: make(map[string]corev1.EnvVar)}
 	c.Name = name
-	c.TerminationMessagePolicy = corev1.TerminationMessageFallbackToLogsOnError
+
+	// The termination message is stored and published in events, so it must not quote a log that may contain a secret.
+	if len(t.secrets) == 0 {
+		c.TerminationMessagePolicy = corev1.TerminationMessageFallbackToLogsOnError
+	}
 
 	c.setCommand()
 	c.setEnv()

@@ -136,7 +136,6 @@ spec:
       initialDelaySeconds: 2
       periodSeconds: 10
       timeoutSeconds: 5
-    terminationMessagePolicy: FallbackToLogsOnError
     volumeMounts:
     - mountPath: /mnt/mesos/sandbox
       name: sandbox-0
@@ -238,7 +237,6 @@ spec:
       runAsUser: 1000
       seccompProfile:
         type: Unconfined
-    terminationMessagePolicy: FallbackToLogsOnError
     volumeMounts:
     - mountPath: /mnt/mesos/sandbox
       name: sandbox-4

@@ -89,7 +89,6 @@ spec:
       requests:
         cpu: "1"
         memory: 128Mi
-    terminationMessagePolicy: FallbackToLogsOnError
     volumeMounts:
     - mountPath: /mnt/mesos/sandbox
       name: sandbox-0
