@@ -43,6 +43,7 @@ func (g *Reports) sharedProblems(snap *state.Snapshot, now core.Timestamp) []*sh
 	g.lock(snap)
 	defer g.mu.Unlock()
 
+	drift := g.findDrift(snap, now)
 	byText := map[types.GatewayProblem]*sharedProblem{}
 	for stored := range snap.Gateways() {
 		report := g.byID[stored.ID]
@@ -50,7 +51,7 @@ func (g *Reports) sharedProblems(snap *state.Snapshot, now core.Timestamp) []*sh
 			continue
 		}
 
-		for _, p := range report.problems {
+		for _, p := range slices.Concat(report.problems, drift[stored.ID]) {
 			if p.UncoveredHost != "" {
 				continue // It concerns only the app's team, because no client is known to be harmed.
 			}
