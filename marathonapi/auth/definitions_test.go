@@ -227,3 +227,12 @@ func TestLookalikeGroupGetsNoVolumeOfAnotherTeam(t *testing.T) {
 		}
 	}
 }
+
+func TestLookalikeAppGetsNoSecretOfAnotherTeam(t *testing.T) {
+	rules := teamRules(t)
+	for _, source := range []string{"bank.api.db/key", "kubernetes:bank.api.db/key", "/bank/api/db", "bank.api/db@key"} {
+		if rules.isInScope("/bank.api", reference{name: source}) {
+			t.Errorf("/bank.api may use %s, which belongs to /bank/api", source)
+		}
+	}
+}

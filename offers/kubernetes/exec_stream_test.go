@@ -42,6 +42,20 @@ func serveOnlyWebSocket(w http.ResponseWriter, r *http.Request) {
 	_ = conn.Close(websocket.StatusNormalClosure, "")
 }
 
+func TestBrokenWebSocketFailsTheCommand(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if conn, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{"v5.channel.k8s.io"}}); err == nil {
+			_ = conn.CloseNow()
+		}
+	}))
+	defer server.Close()
+	target, _ := url.Parse(server.URL)
+
+	if err := streamExec(t.Context(), &rest.Config{Host: server.URL}, target, remotecommand.StreamOptions{Stdout: io.Discard}); err == nil {
+		t.Error("streamExec() = nil, want an error")
+	}
+}
+
 func TestStreamExec(t *testing.T) {
 	for name, c := range map[string]struct {
 		server http.HandlerFunc
