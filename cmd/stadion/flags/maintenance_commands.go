@@ -21,7 +21,8 @@ var Recover = define(func(s *Settings) Command {
 			{Name: "Recovery", Flags: []Flag{
 				BoolVar(&s.IsDryRun, "dry_run", false, "Preview and check the recovery, but change nothing"),
 				BoolVar(&s.IsConfirmed, "yes", false, "Do not prompt for confirmation"),
-				BoolVar(&s.Force, "force", false, "Continue even if an engine does not show whether another scheduler is running"),
+				BoolVar(&s.Force, "force", false,
+					"Continue even if an engine does not show whether another scheduler is running, or if Mesos still waits for agents"),
 			}},
 			{Name: "Empty machine", Flags: []Flag{
 				StringVar(&s.Setup.BackupKeyFile, "backup_key", "",

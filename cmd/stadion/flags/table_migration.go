@@ -62,7 +62,7 @@ func revertFlags(s *Settings) Group {
 		BoolVar(&s.IsDryRun, "dry_run", false, "Only list what would be interrupted, killed or destroyed"),
 		BoolVar(&s.IsConfirmed, "yes", false, "Do not prompt for confirmation"),
 		BoolVar(&s.Force, "force", false,
-			"Continue even if Marathon would destroy persistent volumes, reject definitions or start duplicates of tasks"),
+			"Continue even if Marathon could destroy or damage volumes, reject definitions or start duplicates of tasks"),
 	}}
 }
 

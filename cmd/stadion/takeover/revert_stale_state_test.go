@@ -97,6 +97,7 @@ func TestRevertRejectsAShrunkReservation(t *testing.T) {
 		after.PutInstance(resized)
 
 		p := planRevert(baselineOf(&before.View), &after.View, &record{Version: core.CompatNewest})
+		p.upgraded = nil // The release has its own rejection.
 		expectError(t, fmt.Sprint(mem, " MiB"), p.check(), want)
 	}
 }

@@ -312,7 +312,7 @@ func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error
 		}
 
 		if p.IsRestricted && spec.SpecID().IsWithin(id) {
-			fmt.Fprintf(os.Stderr, "warning: routes of %s are not exported, because an Ingress cannot restrict access\n",
+			fmt.Fprintf(os.Stderr, "warning: routes of %s are not exported, because an Ingress cannot restrict access or require HTTPS\n",
 				spec.SpecID())
 		}
 		add(exported, spec.SpecID().IsWithin(id))

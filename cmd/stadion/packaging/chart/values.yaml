@@ -33,7 +33,7 @@ storage:
   size: 10Gi
   className: "" # The cluster's default class
 
-# A Secret with further users: the key "users" has the format of htpasswd -B, and the key "permissions" is optional.
+# A Secret with further users: the key "users" has the format of htpasswd -B, and the key "permissions" says what they may do.
 usersSecret: ""
 # A Secret with your own certificate for the API, in the keys tls.crt, tls.key and ca.crt.
 tlsSecret: ""
