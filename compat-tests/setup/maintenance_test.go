@@ -119,6 +119,7 @@ func TestRemovedAndPurgedMachinesStartOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	first.Run("systemctl disable --now stadion.service stadion-machine.service stadion-etcd.service")
+	first.Run("mkdir -p /var/backups; mount -t tmpfs tmpfs /var/backups") // The machine shares that directory with the host.
 	first.Run("sh " + purge + " remove; test -e /etc/stadion/ca.key; sh " + purge + " purge; " + erased)
 	first.Run("grep AGE-SECRET /var/backups/stadion-backup.key.* >/dev/null")
 

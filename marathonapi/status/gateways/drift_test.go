@@ -25,7 +25,7 @@ func TestGatewayWithoutTheSettingsOfItsGroupIsReported(t *testing.T) {
 		want         []string
 	}{
 		"same settings": {services: configured, certificates: certificates},
-		"defaults":      {services: defaults, certificates: none, want: []string{"--hosts /bank=bank.example", "--strict_mode", "--ssl_certs"}},
+		"defaults":      {services: defaults, certificates: none, want: []string{"--hosts /bank=", "--strict_mode", "--ssl_certs"}},
 		"another group": {services: types.GatewayServices{Groups: []string{"internal"}, HTTPSPort: 443}, certificates: none},
 		"pod":           {services: defaults, certificates: none, isPod: true},
 		"no HTTPS":      {services: types.GatewayServices{Groups: external, StrictMode: true, Reservations: reserved}, certificates: none},
