@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,6 +19,9 @@ import (
 
 // maxListedSecretUsers is the number of definitions that are named for each secret.
 const maxListedSecretUsers = 3
+
+// maxListedSecrets is the number of secrets that are named before a group's secrets are deleted.
+const maxListedSecrets = 20
 
 // keyRotationTimeout is how long stadion secret rotate-key waits for the rotation.
 const keyRotationTimeout = 2 * time.Minute
@@ -40,8 +44,17 @@ cannot be recovered, so replacing a secret needs a confirmation or --yes.
   stadion secret set shop/db
   stadion secret set shop/tls-key < key.pem`,
 		},
-		{use: "list", short: "List secrets and the apps that use them", run: (*invocation).listSecrets, hasOutput: true},
-		{use: "delete PATH", short: "Delete a secret", bind: withOptions((*invocation).deleteSecret)},
+		{use: "list [GROUP]", short: "List secrets and the apps that use them", run: (*invocation).listSecrets, hasOutput: true},
+		{
+			use:   "delete PATH",
+			short: "Delete a secret, or all secrets of a group",
+			bind:  withOptions((*invocation).deleteSecret),
+			long: `A PATH that ends in a slash selects all secrets of that group and its subgroups.
+The command then succeeds even if there are none, so a pipeline can repeat it:
+
+  stadion delete /previews/pr-12 --yes
+  stadion secret delete /previews/pr-12/ --yes`,
+		},
 		{
 			use:   "rotate-key",
 			short: "Encrypt all secrets with a new key",
@@ -137,8 +150,17 @@ func (c *invocation) storeSecret(o *confirmation, path string, value []byte) (ty
 }
 
 // listSecrets implements stadion secret list.
-func (c *invocation) listSecrets([]string) error {
-	list, err := c.api.Secrets(c.ctx)
+func (c *invocation) listSecrets(args []string) error {
+	group, none := "", "There are no secrets."
+	if arg := strings.TrimSuffix(optionalArg(args, 0), "/"); arg != "" {
+		path, err := parseSecretPath(arg)
+		if err != nil {
+			return err
+		}
+		group, none = path+"/", "There are no secrets in /"+path+"."
+	}
+
+	list, err := c.fetchSecrets(group)
 	if err != nil {
 		return err
 	}
@@ -151,19 +173,78 @@ func (c *invocation) listSecrets([]string) error {
 		}
 		t.addRow(secret.Path, c.formatAge(secret.UpdatedAt), secret.UpdatedBy, users)
 	}
-	return c.printList(list, t, "There are no secrets.")
+	return c.printList(list, t, none)
+}
+
+// fetchSecrets returns the secrets that the user may view and whose paths begin with a prefix.
+func (c *invocation) fetchSecrets(prefix string) (types.SecretList, error) {
+	list, err := c.api.Secrets(c.ctx)
+	list.Secrets = slices.DeleteFunc(list.Secrets, func(s types.Secret) bool { return !strings.HasPrefix(s.Path, prefix) })
+	return list, err
 }
 
 // deleteSecret implements stadion secret delete.
 func (c *invocation) deleteSecret(o *deleteSecretOptions, args []string) error {
-	path, err := parseSecretPath(args[0])
+	arg, isGroup := strings.CutSuffix(args[0], "/")
+	path, err := parseSecretPath(arg)
 	if err != nil {
 		return err
 	}
+	if isGroup {
+		return c.deleteSecretsOfGroup(o, path)
+	}
+
 	if err := o.confirm(c, "Delete the secret", path); err != nil {
 		return err
 	}
 
+	err = c.deleteOneSecret(o, path)
+	if !isNotFound(err) {
+		return err
+	}
+	if list, _ := c.fetchSecrets(path + "/"); len(list.Secrets) > 0 {
+		return toError(err).withHint("Delete all secrets of the group: %s", c.commandf("secret delete %s/", path))
+	}
+	return err
+}
+
+// deleteSecretsOfGroup deletes all secrets below a path. Without --force, it deletes none if an app or job uses any of them.
+func (c *invocation) deleteSecretsOfGroup(o *deleteSecretOptions, group string) error {
+	list, err := c.fetchSecrets(group + "/")
+	if err != nil {
+		return err
+	}
+	if len(list.Secrets) == 0 {
+		c.out.printLine("There are no secrets in /%s that you may view.", group)
+		return nil
+	}
+
+	var paths []string
+	for _, secret := range list.Secrets {
+		if len(secret.UsedBy) > 0 && !o.force {
+			return exitErrorf(exitFailed, "The secret %s is used by %s, so no new task could start. Nothing was changed.", secret.Path,
+				format.List(toStrings(secret.UsedBy), maxListedSecretUsers)).
+				withHint("Delete its users first, or delete it anyway: %s --force", c.commandLine())
+		}
+		paths = append(paths, secret.Path)
+	}
+
+	c.log.printLine("/%s has %s: %s.", group, format.Count(len(paths), "secret"), format.List(paths, maxListedSecrets))
+	if err := o.confirm(c, "Delete the secrets", group+"/"); err != nil {
+		return err
+	}
+
+	for _, path := range paths {
+		// Another run of the same cleanup may have been faster.
+		if err := c.deleteOneSecret(o, path); err != nil && !isNotFound(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// deleteOneSecret deletes a secret without a confirmation, and prints the result.
+func (c *invocation) deleteOneSecret(o *deleteSecretOptions, path string) error {
 	secret, err := c.api.DeleteSecret(c.ctx, path, o.force)
 	if isKind(err, core.Conflict) {
 		return toError(err).withHint("Remove it from the definitions first, or delete it anyway: %s --force", c.commandLine())

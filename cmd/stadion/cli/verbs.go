@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -89,6 +90,11 @@ func (c *invocation) delete(o *deleteOptions, args []string) error {
 		}
 	}
 
+	apps, err := c.skipDeleted(o, apps)
+	if err != nil {
+		return err
+	}
+
 	// The server deletes the jobs of a group together with its apps.
 	jobsOfGroups, err := c.jobsOfGroups(apps)
 	if err != nil {
@@ -124,6 +130,48 @@ func (c *invocation) delete(o *deleteOptions, args []string) error {
 		}
 	}
 	return nil
+}
+
+// skipDeleted removes the names whose deletion the server has recorded, so that a pipeline can repeat its cleanup. A name that has
+// never existed remains, and is reported later, because it may be a typo.
+func (c *invocation) skipDeleted(o *deleteOptions, refs []string) (remaining []string, err error) {
+	existing := c.findExisting(refs)
+	for _, ref := range refs {
+		var d *types.StatusDetail
+		if _, exists := existing[ref]; !exists {
+			d, _ = c.resolveExact(ref)
+		}
+		if d == nil || d.Kind != types.KindNone || d.Deleted == nil {
+			remaining = append(remaining, ref)
+			continue
+		}
+
+		if o.wait && !o.dryRun {
+			if err := c.awaitDeletion(d.ID, c.waitTimeout(o.timeout)); err != nil {
+				return nil, err
+			}
+		}
+		c.log.printLine("%s: %s was already deleted %s.", c.clusterName(), d.ID, c.formatAge(d.Deleted.At))
+	}
+	return remaining, nil
+}
+
+// awaitDeletion waits until no deployment is stopping the tasks of a deleted app, pod or group. The command that deleted it may have
+// been interrupted.
+func (c *invocation) awaitDeletion(id core.PathID, timeout time.Duration) error {
+	return c.poll(timeout, c.commandLine(), func() (*progress, error) {
+		var running []struct{ AffectedApps, AffectedPods []core.PathID }
+		if err := c.api.Get(c.ctx, "/v2/deployments", &running); err != nil {
+			return nil, err
+		}
+
+		for _, d := range running {
+			if slices.ContainsFunc(slices.Concat(d.AffectedApps, d.AffectedPods), func(spec core.PathID) bool { return spec.IsWithin(id) }) {
+				return &progress{subject: id, text: "stopping"}, nil
+			}
+		}
+		return nil, nil
+	})
 }
 
 // jobsOfGroups returns the jobs in the groups that the arguments name. It skips any other argument.

@@ -171,5 +171,5 @@ func RemainingSecretWarnings(r access.Request, ch core.Change, target core.Tree)
 	message := fmt.Sprintf("%s %s deleted, but these secrets remain: %s",
 		format.List(deleted, maxListedSecrets), format.IsAre(len(deleted)), format.List(paths, maxListedSecrets))
 	return []types.Warning{{ID: core.PathID(deleted[0]), Kind: types.WarningRemainingSecret, Message: message,
-		Remedy: `run "stadion secret delete" for each of them`}}
+		Remedy: fmt.Sprintf(`delete the secrets of a group with "stadion secret delete %s/"`, deleted[0])}}
 }
