@@ -97,6 +97,30 @@ func TestDeletedDatabaseReturns_Slow(t *testing.T) {
 	})
 }
 
+// A one-off command mounts the claim of a suspended app, and the resumed app waits until the command's pod has terminated.
+func TestCommandOnClaim_Slow(t *testing.T) {
+	db := startDatabase(t)
+	db.expect("scale /db 0 --yes", true, "")
+
+	const script = "echo >>data/starts; until [ -e data/release ]; do sleep 0.1; done"
+	command := exec.CommandContext(t.Context(), harness.Binary(t), "run", "--server", db.server.URL,
+		"--from", "/db", "--volumes", "--", script)
+	if err := command.Start(); err != nil {
+		t.Fatal(err)
+	}
+	db.awaitStarts("2")
+
+	db.expect("scale /db 1 --wait=false", true, "")
+	db.awaitBody("/v2/apps/db/explain", "one-off command is using its volumes")
+
+	files, _ := filepath.Glob(db.volumes + "/*/data/starts")
+	run(t, filepath.Dir(files[0]), "sh", "-ec", `test "$(wc -l <starts)" = 2; touch release`)
+	if err := command.Wait(); err != nil {
+		t.Fatalf("the command returned %v", err)
+	}
+	db.awaitStarts("3")
+}
+
 // K-54: a terminating claim blocks all requests that would stop its pod, and the app returns to a claim that replaces it.
 func TestDatabaseSurvivesDeletedClaim_Slow(t *testing.T) {
 	db := startDatabase(t)

@@ -4,28 +4,29 @@ import (
 	"slices"
 
 	"stadion/core"
+	"stadion/core/state"
 	"stadion/offers"
 )
 
-// This file moves a resident spec between engines. The data is copied outside the scheduler, into the volumes of a
+// This file moves a resident spec between engines or agents. The data is copied outside the scheduler, into the volumes of a
 // temporary app. The spec cannot be launched on the temporary app's volumes, so it never sees a partial copy. When the
-// copies are complete, SwitchVolumes transfers those volumes to the spec. The spec's previous volumes are retained, so
-// that it can be switched back.
+// copies are complete, SwitchVolumes transfers those volumes to the spec. The spec's previous volumes are retained. After
+// a move between engines, it can be switched back to them.
 
-// SwitchVolumes makes a suspended spec use volumes on another engine. It changes either all instances or none.
+// SwitchVolumes makes a suspended spec use volumes on another engine or agent. A request takes effect as a whole or not at all.
 type SwitchVolumes struct {
 	Spec   core.PathID
 	Engine core.Engine
-	// Copies holds one entry for each instance that has volumes on another engine. If it is empty, the spec returns to
-	// the volumes that were retained on Engine.
+	// Copies holds one entry for each instance that has volumes on another engine, and for each instance that changes its agent
+	// within Engine. If it is empty, the spec returns to the volumes that were retained on Engine.
 	Copies []VolumeCopy
 }
 
 // VolumeCopy states that the volumes of the instance Target hold a copy of the volumes of the instance Source.
 type VolumeCopy struct {
 	Source, Target core.InstanceID
-	// Incarnation is the incarnation of Source when the copy began. If Source has been launched since, its data may
-	// have changed.
+	// Incarnation is the incarnation of Source when the copy began. If Source or a command on its volumes has been launched
+	// since, its data may have changed.
 	Incarnation int
 }
 
@@ -46,10 +47,13 @@ func (vm *volumeManager) switchVolumes(cmd SwitchVolumes) error {
 		if i.Goal != core.GoalStopped || i.Reservation == nil || i.Agent == nil {
 			continue
 		}
+
+		isOnEngine := i.Agent.Engine == cmd.Engine
+		isCopied := slices.ContainsFunc(cmd.Copies, func(c VolumeCopy) bool { return c.Source == i.ID })
 		switch {
-		case i.Agent.Engine != cmd.Engine && !i.IsOrphaned():
+		case !i.IsOrphaned() && (isCopied || !isOnEngine):
 			leaving = append(leaving, i)
-		case i.Agent.Engine == cmd.Engine && i.IsRetained() && !i.IsDiscarded():
+		case isOnEngine && i.IsRetained() && !i.IsDiscarded() && !i.Reservation.IsSuperseded:
 			retained = append(retained, i)
 		}
 	}
@@ -62,11 +66,16 @@ func (vm *volumeManager) switchVolumes(cmd SwitchVolumes) error {
 	for _, i := range leaving {
 		orphan := vm.asOrphan(i)
 		orphan.Reservation.IsRetained = true
+		orphan.Reservation.IsSuperseded = i.Agent.Engine == cmd.Engine
 		orphan.Tasks = nil
 		vm.machine.putInstance(orphan)
 	}
-	for _, i := range arriving {
-		vm.adoptVolumes(spec, i)
+	for n, i := range arriving {
+		member := i.ID.Member()
+		if len(cmd.Copies) > 0 {
+			member = leaving[n].ID.Member() // The copies are in the order of their sources.
+		}
+		vm.adoptVolumes(spec, i, member)
 	}
 
 	vm.log(false, cmd.Spec, "switched to the volumes of %d instances on %s and retained the volumes of %d instances",
@@ -86,17 +95,16 @@ func (vm *volumeManager) findArriving(spec core.RunSpec, cmd SwitchVolumes, leav
 	return retained, nil
 }
 
-// checkSuspended returns an error unless a spec has no tasks and will not launch any.
+// checkSuspended returns an error unless no task uses the volumes of a spec, and none is about to.
 func (vm *volumeManager) checkSuspended(id core.PathID) error {
-	spec, exists := vm.state.Spec(id)
-	_, isDeploying := vm.state.DeploymentOf(id)
-	isActive := !exists || isDeploying || spec.InstanceCount() > 0
-	for i := range vm.state.InstancesOf(id) {
-		isActive = isActive || i.Goal == core.GoalRunning || i.IsLaunched()
+	if _, isDeploying := vm.state.DeploymentOf(id); isDeploying || !vm.state.IsSuspended(id) {
+		return state.NotSuspendedError(id)
 	}
 
-	if isActive {
-		return core.Errorf(core.Conflict, "%s is not suspended. Scale it to 0 instances and wait until they have stopped.", id)
+	for i := range vm.state.InstancesOf(id) {
+		if command := vm.state.CommandOnVolumes(i.ID); command != nil {
+			return state.VolumesBusyError(command)
+		}
 	}
 	return nil
 }
@@ -165,8 +173,8 @@ func canHoldCopy(i *core.Instance, cmd SwitchVolumes) bool {
 }
 
 // adoptVolumes gives a spec a stopped instance with the reservation of i. If i belongs to another spec, the record of i
-// is deleted without releasing the reservation.
-func (vm *volumeManager) adoptVolumes(spec core.RunSpec, i *core.Instance) {
+// is deleted without releasing the reservation, and the new instance is the member with the given number.
+func (vm *volumeManager) adoptVolumes(spec core.RunSpec, i *core.Instance, member int) {
 	r := *i.Reservation
 	r.OrphanedAt = 0
 	r.IsRetained = false
@@ -180,7 +188,7 @@ func (vm *volumeManager) adoptVolumes(spec core.RunSpec, i *core.Instance) {
 	if i.Spec != spec.SpecID() {
 		vm.machine.expunge(i)
 		adopted.Spec = spec.SpecID()
-		adopted.ID = core.NewInstanceIDFor(adopted.Spec, adopted.Pod, vm.newUUID(), vm.state.CompatVersion())
+		adopted.ID = core.NewInstanceIDFor(adopted.Spec, adopted.Pod, core.MemberUUID(vm.newUUID(), member), vm.state.CompatVersion())
 	}
 	vm.machine.putInstance(adopted)
 }

@@ -106,3 +106,39 @@ func TestSwitchVolumesRejectsUnsafeRequests(t *testing.T) {
 		})
 	}
 }
+
+// K-45: a switch between agents moves only the listed instances. The original is retained, but no switch returns to it.
+func TestSwitchVolumesBetweenAgents(t *testing.T) {
+	r := newRig(t)
+	cmd := r.prepareSwitch()
+	cmd.Engine = core.Mesos
+
+	target := r.get(cmd.Copies[0].Target).Clone()
+	target.Agent = &core.AgentInfo{ID: "b", Host: "b"}
+	r.m.putInstance(target)
+
+	// The source is member 2, and the other instance stays.
+	staying := r.get(cmd.Copies[0].Source)
+	source := withReservation(staying, core.Reservation{ID: "second", Volumes: []core.Volume{{ID: "db#data#2", ContainerPath: "data"}}})
+	source.ID = core.NewInstanceID("/db", core.MemberUUID(r.m.newUUID(), 2))
+	source.Tasks = nil
+	r.m.putInstance(source)
+	cmd.Copies[0].Source = source.ID
+
+	r.mustRequest(cmd)
+	r.crash()
+
+	hosts := map[int]string{}
+	for i := range r.m.state.InstancesOf("/db") {
+		if i.AwaitsRestart() {
+			hosts[i.ID.Member()] += i.Agent.Host
+		}
+	}
+	if len(hosts) != 2 || hosts[0] != staying.Agent.Host || hosts[2] != "b" || !r.get(source.ID).IsRetained() {
+		t.Errorf("the members are on %v and the original is %+v, want only member 2 on b, and a retained original", hosts, r.get(source.ID))
+	}
+
+	if _, _, err := r.request(SwitchVolumes{Spec: "/db", Engine: core.Mesos}); err == nil {
+		t.Error("a switch has returned to the superseded original")
+	}
+}

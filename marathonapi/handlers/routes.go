@@ -450,7 +450,8 @@ var otherRoutes = []Route{
 	},
 	{
 		Method: "POST", Pattern: "/v2/volumes/switch", Produces: jsonOnly, IsExtension: true,
-		Summary: "switch a suspended app or pod to volumes on another engine (extension)", Body: openapi.SchemaOf[types.VolumeSwitch](),
+		Summary:  "switch a suspended app or pod to volumes on another engine or agent (extension)",
+		Body:     openapi.SchemaOf[types.VolumeSwitch](),
 		Response: openapi.SchemaOf[types.VolumeSwitch](), Needs: needAny, handle: (*Server).switchVolumes,
 	},
 	{

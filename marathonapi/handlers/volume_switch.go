@@ -12,7 +12,7 @@ import (
 )
 
 // switchVolumes handles POST /v2/volumes/switch, an extension that completes the move of a resident app or pod to
-// another engine. The client needs the update permission on that app or pod.
+// another engine or agent. The client needs the update permission on that app or pod.
 //
 // The request may list copies of the volumes, which belong to another app until the switch. The client then also needs
 // the delete permission on that other app, because it loses its volumes. Taking over the copies reveals the data of the

@@ -179,6 +179,13 @@ func (r *Reader) describeWaitForOffer(run *core.Run, i *core.Instance) string {
 		text = x.Text
 	}
 
+	// The explanation of the offers does not know the reservation, so only its other reasons apply to a command on volumes.
+	if owner, exists := r.View.Instance(i.VolumesOf); exists {
+		if x := r.explainOffers(i); x == nil || slices.Contains([]explain.WaitingFor{"offers", "resources", "reservation"}, x.WaitingFor) {
+			return "it is waiting for agent " + owner.Agent.Host + " to offer the volumes"
+		}
+	}
+
 	// A one-off command can have a role of its own, which may be the reason that it gets no offer. Other jobs use the server's role.
 	if e, exists := r.View.Job(run.Job); exists && e.OneOff != nil && i.Role != "*" {
 		text += "; the command has the role " + i.Role

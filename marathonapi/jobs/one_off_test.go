@@ -3,6 +3,9 @@ package jobs_test
 import (
 	"testing"
 	"time"
+
+	"stadion/core"
+	"stadion/leader/machine"
 )
 
 // The client of a one-off command may be killed at any time.
@@ -60,4 +63,41 @@ func TestPermissionOnJobsGrantsNoRoleOfGroup(t *testing.T) {
 
 	r.actor = rules.ActorFor("team")
 	r.must(201, "POST /v1/jobs?oneOff=true&role=shop", job("shop.web.b", "", ""))
+}
+
+func TestCommandOnVolumesNeedsExecAndASuspendedApp(t *testing.T) {
+	r := newRig(t)
+	const owner = "shop_db.instance-4f0c1a2b-0000-4000-8000-57ad10000002"
+	const create = "POST /v1/jobs?oneOff=true&volumesOf=" + owner
+	r.must(409, create, job("shop.db.run", "", ""))
+
+	r.must(201, "POST /v2/apps", `{"id":"/shop/db","cmd":"db","instances":0}`)
+	r.m.State().PutInstance(&core.Instance{
+		ID: owner, Spec: "/shop/db", Role: "shop", Goal: core.GoalStopped, Condition: core.Killed,
+		Agent:       &core.AgentInfo{ID: "a", Host: "node-3"},
+		Reservation: &core.Reservation{ID: owner, Volumes: []core.Volume{{ID: "shop_db#data#1", ContainerPath: "data"}}},
+	})
+	r.step(machine.Tick{})
+
+	rules := r.readRules("batch * /jobs\ndeployer view,create,update /shop\nteam * /shop\n")
+	for _, user := range []string{"batch", "deployer"} {
+		r.actor = rules.ActorFor(user)
+		r.must(403, create, job("shop.db.run", "", ""))
+	}
+
+	r.actor = rules.ActorFor("team")
+	r.must(400, create, job("shop.web.run", "", ""))
+	r.must(400, "POST /v1/jobs?volumesOf="+owner, job("shop.db.run", "", ""))
+	r.equal(r.must(201, create, job("shop.db.run", "", "")).Get("volumesOf").Str, owner)
+
+	// A user without the permission can neither replace the command nor run it again.
+	r.actor = rules.ActorFor("deployer")
+	r.must(403, "PUT /v1/jobs/shop.db.run", job("shop.db.run", "", ""))
+	r.must(403, "POST /v1/jobs/shop.db.run/runs", "")
+
+	r.actor = rules.ActorFor("team")
+	run := r.must(201, "POST /v1/jobs/shop.db.run/runs", "").Get("id").String()
+	r.expectContains(r.must(200, "GET /v2/jobs/metronome/shop.db.run/runs/"+run, "").Get("waitsFor"), "node-3 to offer the volumes")
+	r.equal(r.snap.AppOfRun(r.snap.CommandOnVolumes(owner)).Env[core.MemberVariable].Value, "2")
+	r.must(409, create, job("shop.db.second", "", ""))
 }

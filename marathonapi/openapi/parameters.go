@@ -127,6 +127,7 @@ var parameters = []parameter{
 	{"token", "", textValue, "The token that authenticates the task."},
 	{"tty", "", booleanValue, "Whether the command gets a terminal."},
 	{"version", "", textValue, "The version whose definition to show, by default the current version."},
+	{"volumesOf", "", textValue, "The suspended instance on whose persistent volumes a one-off command runs."},
 	{"wipe", "", booleanValue, "Whether to also delete the persistent volumes of the killed tasks, with their data."},
 	{"within", "", textValue, "Selects the entries that belong to this ID or group, such as /shop."},
 	{"withTokens", "", booleanValue, "Whether to also restore the API tokens in the backup."},

@@ -3,12 +3,13 @@ package types
 import "stadion/core"
 
 // VolumeSwitch is the body of POST /v2/volumes/switch. That request makes a suspended app or pod use volumes on another
-// engine.
+// engine or agent.
 type VolumeSwitch struct {
 	ID     core.PathID `json:"id"`
 	Engine string      `json:"engine"`
-	// Copies holds one entry for each instance that has volumes on an engine other than Engine. If Copies is empty, the
-	// app or pod switches back to the volumes that an earlier move retained on Engine.
+	// Copies holds one entry for each instance that has volumes on an engine other than Engine, and for each instance that
+	// changes its agent within Engine. If Copies is empty, the app or pod
+	// switches back to the volumes that an earlier move retained on Engine.
 	Copies []VolumeCopy `json:"copies,omitempty"`
 }
 

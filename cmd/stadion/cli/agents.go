@@ -299,7 +299,8 @@ func (c *invocation) printDrained(agent types.Agent, apps []types.Row, awaited m
 	}
 	return exitErrorf(exitTimeout, "Still running on %s because of persistent volumes: %s%s.", agent.Host,
 		format.Count(agent.Drain.Staying, "instance"), names).
-		withHint("The drain continues. Suspend each app before you shut the machine down: %s", c.commandf("scale %s 0", first))
+		withHint(`The drain continues. To retire the agent, suspend each app and run "%s". For a reboot, only suspend it: %s`,
+			c.commandf("volume move %s --to HOST", first), c.commandf("scale %s 0", first))
 }
 
 // drainProgress returns the progress of an agent's drain, or nil if the drain is complete.

@@ -165,7 +165,11 @@ One quoted argument, such as 'ls /app', bypasses the image's entry point.
 Ctrl-C and --timeout stop the command. A file allows a migration before its
 release:
 
-  stadion run --from web.yaml --var tag=2.1 -- ./manage.py migrate`},
+  stadion run --from web.yaml --var tag=2.1 -- ./manage.py migrate
+
+With --volumes, the command runs once for each instance of a suspended app, with
+its volumes, its member's number and its reserved CPUs and memory. It stops at
+the first failure.`},
 	{use: "exec ID [COMMAND…]", short: "Run a command or a shell in a running task", bind: withOptions((*invocation).exec),
 		complete: completeApps, suggestFor: []string{"task exec", "ssh", "shell"},
 		long: `ID is an app, a pod or a task. Put flags before ID, because everything after it

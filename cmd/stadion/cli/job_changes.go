@@ -267,12 +267,14 @@ func (o *runOptions) addFlags(f *pflag.FlagSet) {
 type runJobOptions struct {
 	runOptions
 	variableOptions
-	from string
+	from    string
+	volumes bool
 }
 
 func (o *runJobOptions) addFlags(f *pflag.FlagSet) {
 	o.runOptions.addFlags(f)
 	f.StringVar(&o.from, "from", "", "Run the arguments as a command with the settings of `APP`, an ID or a file")
+	f.BoolVar(&o.volumes, "volumes", false, "Run the command on the persistent volumes of the suspended app")
 	o.addVariableFlags(f)
 }
 
@@ -280,7 +282,7 @@ func (c *invocation) runJob(o *runJobOptions, args []string) error {
 	if o.from != "" {
 		return c.runOneOff(o, args)
 	}
-	err := c.rejectFlags("without --from", "var", "var-file")
+	err := c.rejectFlags("without --from", "var", "var-file", "volumes")
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidwall/gjson"
+
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/checks/jobfile"
@@ -40,8 +42,7 @@ const (
 	droppedInputHint = "Let the command download its data, or add </dev/null if it needs no input."
 )
 
-// runOneOff implements "run --from". It runs a command in a temporary job, and deletes the job afterward. If this process
-// is killed, the server deletes the job when the command has finished.
+// runOneOff implements "run --from".
 func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 	if !o.wait || c.output != "" {
 		return exitErrorf(exitUsage, "--wait=false and --output cannot be used with --from.")
@@ -61,10 +62,23 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 		c.suggest("The command cannot read from this terminal. If it is interactive, use: %s", c.commandf("exec %s COMMAND", app.ID))
 	}
 
-	job, omitted := buildOneOffJob(app, command)
-	if len(omitted) > 0 {
+	if _, omitted := buildOneOffJob(app, command, o.volumes); len(omitted) > 0 {
 		c.log.printLine("warning: the command runs without these settings of %s: %s.", app.ID, strings.Join(omitted, ", "))
 	}
+	if o.volumes {
+		return c.runOnVolumes(o, app, command)
+	}
+
+	if app.IsResident() {
+		c.suggest("To use the persistent volumes, suspend the app and add --volumes.")
+	}
+	return c.runOneOffJob(o, app, command, "")
+}
+
+// runOneOffJob runs a command in a temporary job, and deletes the job afterward. If this process is killed, the server deletes the job
+// when the command has finished. The command runs on the volumes of the instance owner, unless that is empty.
+func (c *invocation) runOneOffJob(o *runJobOptions, app *core.App, command []string, owner core.InstanceID) error {
+	job, _ := buildOneOffJob(app, command, owner != "")
 
 	// The app may have been moved. If it does not exist yet, the job gets the engine of its label or its group.
 	engines, err := c.api.Engines(c.ctx, app.ID)
@@ -80,7 +94,7 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 		job.Set("labels."+metronome.LabelTimeout, fmt.Sprintf("%.0f", (o.timeout+serverTimeoutMargin).Seconds()))
 	}
 
-	err = c.createOneOffJob(job, app.Role)
+	err = c.createOneOffJob(job, app.Role, owner)
 	if err != nil {
 		return err
 	}
@@ -120,16 +134,28 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 }
 
 // createOneOffJob creates a job that the server deletes after its run. If the role is empty, the server chooses the app's default.
-func (c *invocation) createOneOffJob(job definition, role string) error {
+func (c *invocation) createOneOffJob(job definition, role string, owner core.InstanceID) error {
 	query := url.Values{"oneOff": {"true"}}
 	if role != "" {
 		query.Set("role", role)
 	}
+	if owner != "" {
+		query.Set("volumesOf", string(owner))
+	}
 
 	r := request{body: jobfile.Complete(job)}
 	r.method, r.path = jobfile.SaveRequest(job, false)
-	_, err := c.send(r, query.Encode())
-	return err
+	res, err := c.send(r, query.Encode())
+	if err != nil {
+		return err
+	}
+
+	// An older server may ignore the parameter, and the command would then find an empty directory.
+	if gjson.GetBytes(res.Body, "volumesOf").Str != string(owner) {
+		c.deleteOneOffJob(jobfile.Key(job))
+		return exitErrorf(exitFailed, "The server does not support --volumes. Nothing was started. Upgrade the servers first.")
+	}
+	return nil
 }
 
 // readSourceApp returns the app that --from names, either from a file or from the cluster. The role is empty if a file omits it.
@@ -241,7 +267,7 @@ func setCommand(run *definition, app *core.App, command []string) {
 
 // buildOneOffJob returns a Metronome job that runs a command once with the settings of an app. The job is named after the app,
 // which gives it the app's permissions and secrets. The second result describes the settings that a job cannot have.
-func buildOneOffJob(app *core.App, command []string) (job definition, omitted []string) {
+func buildOneOffJob(app *core.App, command []string, isOnVolumes bool) (job definition, omitted []string) {
 	job.Set("id", core.JobNameOf(app.ID.Child("run-"+strings.ToLower(rand.Text()[:6]))))
 	job.Set("description", "One-off command of "+app.ID)
 	job.Set("labels."+core.LabelAlert, "none")
@@ -262,7 +288,9 @@ func buildOneOffJob(app *core.App, command []string) (job definition, omitted []
 	run.Set("env", app.Env)
 	run.Set("networks", app.Networks)
 	run.Set("taskKillGracePeriodSeconds", app.TaskKillGracePeriodSeconds)
-	run.Set("placement.constraints", jobConstraintsOf(app))
+	if !isOnVolumes { // The volumes decide the agent.
+		run.Set("placement.constraints", jobConstraintsOf(app))
+	}
 
 	artifacts := slices.Clone(app.Fetch)
 	for n, artifact := range artifacts {
@@ -274,7 +302,7 @@ func buildOneOffJob(app *core.App, command []string) (job definition, omitted []
 	run.Set("artifacts", artifacts)
 
 	if app.Container != nil {
-		omitted = append(omitted, copyContainer(app.Container, &run)...)
+		omitted = append(omitted, copyContainer(app.Container, &run, isOnVolumes)...)
 	}
 
 	secrets := map[string]core.Secret{} // Metronome's API rejects a secret that nothing refers to.
@@ -300,13 +328,18 @@ func jobConstraintsOf(app *core.App) (constraints []map[string]string) {
 }
 
 // copyContainer adds an app's image and volumes to the run object of a job. It returns the settings that it has omitted.
-func copyContainer(container *core.Container, run *definition) (omitted []string) {
+func copyContainer(container *core.Container, run *definition, isOnVolumes bool) (omitted []string) {
 	var volumes []core.AppVolume
 	for _, v := range container.Volumes {
-		isHostVolume := v.HostPath != nil && strings.HasPrefix(*v.HostPath, "/")
-		if v.Secret != nil || v.Content != nil || isHostVolume {
+		// A relative host path is in the sandbox, which holds the persistent volumes.
+		isHostVolume := v.HostPath != nil && (isOnVolumes || strings.HasPrefix(*v.HostPath, "/"))
+
+		switch {
+		case v.Secret != nil || v.Content != nil || isHostVolume:
 			volumes = append(volumes, v)
-		} else {
+		case v.Persistent != nil && isOnVolumes:
+			// The server mounts the volumes of the reservation.
+		default:
 			omitted = append(omitted, "the volume "+v.ContainerPath)
 		}
 	}

@@ -22,7 +22,7 @@ func TestOneOffJobOfADockerApp(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	def, omitted := buildOneOffJob(app, []string{"echo", "a b"})
+	def, omitted := buildOneOffJob(app, []string{"echo", "a b"}, false)
 	job, err := jobfile.Decode(def, d.offlineConfig(), 1)
 	if err != nil {
 		t.Fatalf("Decode(%s) = %v", def, toError(err))
@@ -63,7 +63,7 @@ func TestOneOffJobHasRegistryCredentials(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	def, _ := buildOneOffJob(app, []string{"true"})
+	def, _ := buildOneOffJob(app, []string{"true"}, false)
 	job, err := jobfile.Decode(def, d.offlineConfig(), 1)
 	if err != nil {
 		t.Fatalf("Decode(%s) = %v", def, toError(err))

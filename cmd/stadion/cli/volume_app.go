@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"net/http"
+	"slices"
 	"time"
 
 	"stadion/core"
@@ -11,9 +12,9 @@ import (
 	"stadion/offers"
 )
 
-// Data is copied into a PersistentVolumeClaim through a temporary app, called the copy app. Its instances do nothing
-// but wait for the CLI to run commands in them. Using an app has two advantages. The scheduler places the claims on
-// nodes where it could also place the original app, and the CLI needs no access to Kubernetes.
+// Data is copied into the volumes of a temporary app, called the copy app. Its instances only wait while the CLI writes to their
+// volumes, by running commands in them on Kubernetes, and through a shell on the agent on Mesos. Using an app has two advantages. The
+// scheduler places the volumes where it could also place the original app, and the CLI needs no access to Kubernetes.
 const (
 	copyAppSuffix    = ".copy"
 	labelCopyOf      = "stadion-copy-of" // marks a copy app; the value is the ID of the original
@@ -24,10 +25,25 @@ const (
 	copyAppTimeout   = 5 * time.Minute // default time for a copy app to start or stop
 )
 
+// copyTarget is the place to which data is copied.
+type copyTarget struct {
+	engine string
+	host   string // the Mesos agent; empty on Kubernetes
+}
+
+var onKubernetes = copyTarget{engine: kubernetesEngine}
+
+func (t copyTarget) String() string { return cmp.Or(t.host, "Kubernetes") }
+
+// holds reports whether a volume is at the target.
+func (t copyTarget) holds(v volume) bool {
+	return v.Engine == t.engine && (t.host == "" || v.Host == t.host)
+}
+
 func copyAppID(original core.PathID) core.PathID { return original + copyAppSuffix }
 
 // newCopyApp returns the parts of a copy app's definition that do not depend on its volumes.
-func newCopyApp(spec core.RunSpec, instances int) map[string]any {
+func newCopyApp(spec core.RunSpec, target copyTarget, instances int) map[string]any {
 	app := map[string]any{
 		"id":        copyAppID(spec.SpecID()),
 		"instances": instances,
@@ -39,15 +55,19 @@ func newCopyApp(spec core.RunSpec, instances int) map[string]any {
 		"networks":  []core.Network{{Mode: core.NetworkBridge}},
 		"labels": map[string]string{
 			labelCopyOf:         string(spec.SpecID()),
-			offers.LabelEngine:  kubernetesEngine,
+			offers.LabelEngine:  target.engine,
 			core.LabelService:   core.ServiceNone,
 			"STADION_KEEP_NODE": "true",
 		},
 	}
 
 	w := core.WorkloadOf(spec)
-	if len(w.Constraints) > 0 {
-		app["constraints"] = w.Constraints
+	constraints := slices.Clone(w.Constraints)
+	if target.host != "" {
+		constraints = append(constraints, core.Constraint{Field: "hostname", Operator: "CLUSTER", Value: target.host, HasValue: true})
+	}
+	if len(constraints) > 0 {
+		app["constraints"] = constraints
 	}
 	if len(w.AcceptedRoles) > 0 {
 		app["acceptedResourceRoles"] = w.AcceptedRoles
@@ -57,8 +77,8 @@ func newCopyApp(spec core.RunSpec, instances int) map[string]any {
 
 // newResidentCopyApp returns a copy app that reserves the same volumes, resources and host ports as the given spec.
 // After the copy, the spec can therefore take over the copy app's reservations and launch on them.
-func newResidentCopyApp(spec core.RunSpec, instances int, image string) map[string]any {
-	app := newCopyApp(spec, instances)
+func newResidentCopyApp(spec core.RunSpec, target copyTarget, instances int, image string) map[string]any {
+	app := newCopyApp(spec, target, instances)
 	resources := core.RequestedResources(spec)
 	app["cpus"] = resources.CPUs
 	app["mem"] = max(resources.Mem, minCopyMemory)
@@ -73,18 +93,33 @@ func newResidentCopyApp(spec core.RunSpec, instances int, image string) map[stri
 		volumes = append(volumes, core.AppVolume{ContainerPath: v.Name, Mode: "RW", Persistent: &persistent})
 	}
 
-	ports := []map[string]int{}
+	mappings, definitions := []map[string]int{}, []map[string]int{}
+	hasFixedPort := false
 	for n, port := range core.HostPorts(spec) {
 		if port != core.NoHostPort {
-			ports = append(ports, map[string]int{"containerPort": n + 1, "hostPort": port})
+			mappings = append(mappings, map[string]int{"containerPort": n + 1, "hostPort": port})
+			definitions = append(definitions, map[string]int{"port": port})
+			hasFixedPort = hasFixedPort || port != core.AnyHostPort
 		}
+	}
+
+	// On an agent, the instances only hold the reservations. They need no image, no network plugin and no root.
+	if target.host != "" {
+		delete(app, "user")
+		if original, isApp := spec.(*core.App); isApp && original.User != nil {
+			app["user"] = *original.User
+		}
+		app["networks"] = []core.Network{{Mode: core.NetworkHost}}
+		app["portDefinitions"], app["requirePorts"] = definitions, hasFixedPort
+		app["container"] = map[string]any{"type": "MESOS", "volumes": volumes}
+		return app
 	}
 
 	app["container"] = map[string]any{
 		"type":         "MESOS",
 		"docker":       map[string]string{"image": image},
 		"volumes":      volumes,
-		"portMappings": ports,
+		"portMappings": mappings,
 	}
 	return app
 }
@@ -93,7 +128,7 @@ func newResidentCopyApp(spec core.RunSpec, instances int, image string) map[stri
 // parameter instead of an external volume. Only one app may declare a given external volume, and the original app may
 // already do so.
 func newClaimCopyApp(spec core.RunSpec, claim, image string) map[string]any {
-	app := newCopyApp(spec, 1)
+	app := newCopyApp(spec, onKubernetes, 1)
 	app["container"] = map[string]any{
 		"type":         "DOCKER",
 		"portMappings": []any{},
@@ -121,7 +156,7 @@ func (c *invocation) hasCopyApp(original core.PathID) (bool, error) {
 }
 
 // deployCopyApp creates or updates the copy app of a spec and waits for the deployment. It returns the running instances.
-func (c *invocation) deployCopyApp(o *copyOptions, original core.PathID,
+func (c *invocation) deployCopyApp(o *copyOptions, original core.PathID, target copyTarget,
 	definition map[string]any) ([]core.InstanceID, error) {
 	exists, err := c.hasCopyApp(original)
 	if err != nil {
@@ -139,30 +174,71 @@ func (c *invocation) deployCopyApp(o *copyOptions, original core.PathID,
 		}
 	}
 
-	if err := c.storeEngine(id, kubernetesEngine); err != nil {
+	if err := c.storeEngine(id, target.engine); err != nil {
 		return nil, err
 	}
 	if err := c.api.Do(c.ctx, http.MethodPut, urlPath("/v2/apps", id)+"?force=true", definition, nil); err != nil {
 		return nil, err
 	}
 
-	for deadline := time.Now().Add(cmp.Or(o.timeout, copyAppTimeout)); ; {
+	var running []core.InstanceID
+	err = c.awaitCopyApp(o, original, func() (bool, error) {
 		app, err := c.api.App(c.ctx, id, "app.tasks", "app.deployments")
 		if err != nil {
-			return nil, err
+			return false, err
 		}
-		if running := runningInstances(app.Tasks); len(app.Deployments) == 0 && len(running) == app.Instances {
-			return running, nil
+		running = runningInstances(app.Tasks)
+		return len(app.Deployments) == 0 && len(running) == app.Instances, nil
+	})
+	return running, err
+}
+
+// awaitCopyApp waits until isDone reports that the copy app of a spec has reached a state.
+func (c *invocation) awaitCopyApp(o *copyOptions, original core.PathID, isDone func() (bool, error)) error {
+	id := copyAppID(original)
+	for deadline := time.Now().Add(cmp.Or(o.timeout, copyAppTimeout)); ; {
+		if done, err := isDone(); done || err != nil {
+			return err
 		}
 
 		if time.Now().After(deadline) {
-			return nil, exitErrorf(exitTimeout, "Timed out waiting for the temporary app %s. The data of %s is unchanged.",
+			return exitErrorf(exitTimeout, "Timed out waiting for the temporary app %s. The data of %s is unchanged.",
 				id, original).withHint("Find the cause, and then run the command again: %s", c.commandf("why %s", id))
 		}
 		if err := c.sleep(time.Second / 2); err != nil {
-			return nil, err
+			return err
 		}
 	}
+}
+
+// clearEarlierCopies deletes the copy app of an unfinished move to another target. It returns an error if the copy app could adopt
+// an orphaned volume, which a copy would then erase. After a recovery, such a volume can be the result of a finished move.
+func (c *invocation) clearEarlierCopies(o *copyOptions, original core.PathID, target copyTarget) error {
+	id := copyAppID(original)
+	volumes, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id })
+	if err != nil {
+		return err
+	}
+
+	for _, v := range volumes {
+		if v.State == volumeOrphaned && !v.IsDiscarded {
+			return exitErrorf(exitConflict, "An earlier move has left the volume %s on %s, which may hold current data of %s. "+
+				"Nothing was changed.", v.ID, v.Host, original).
+				withHint("If you no longer need it, destroy it: %s", c.commandf("volume delete %s", v.ID))
+		}
+	}
+	if !slices.ContainsFunc(volumes, func(v volume) bool { return v.isOwned() && !target.holds(v) }) {
+		return nil
+	}
+
+	c.log.printLine("Deleting the unfinished copies of an earlier move.")
+	if err := c.deleteCopyApp(original); err != nil {
+		return err
+	}
+	return c.awaitCopyApp(o, original, func() (bool, error) {
+		remaining, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.isOwned() })
+		return len(remaining) == 0, err
+	})
 }
 
 func runningInstances(tasks []types.Task) (ids []core.InstanceID) {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"archive/tar"
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -38,27 +39,81 @@ func (d remoteDir) runInside(ctx context.Context, script string, in io.Reader, o
 
 // agentRunner returns a runner that executes scripts on an agent. The runner appends "sh" to a command such as "ssh
 // {host} sudo". It sends the script to the standard input of that shell, so that the script needs no quoting for ssh.
-// Because the standard input is used for the script, the runner ignores its "in" argument.
 func agentRunner(command, host string) scriptRunner {
 	args := append(strings.Fields(command), "sh")
 	for n := range args {
 		args[n] = strings.ReplaceAll(args[n], "{host}", host)
 	}
 
-	return func(ctx context.Context, script string, _ io.Reader, out io.Writer) error {
+	return func(ctx context.Context, script string, in io.Reader, out io.Writer) error {
 		if strings.HasPrefix(host, "-") {
 			return fmt.Errorf("%q is not a valid host name", host)
 		}
 
 		var stderr messageBuffer
 		cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-		cmd.Stdin = strings.NewReader(script)
-		cmd.Stdout = out
 		cmd.Stderr = &stderr
-		if err := cmd.Run(); err != nil {
+		if err := runShell(cmd, script, in, cmp.Or(out, io.Discard)); err != nil {
 			return fmt.Errorf("%s: %w: %s", strings.Join(args, " "), err, stderr.text())
 		}
 		return nil
+	}
+}
+
+// readyLine is the line with which a shell reports that it has read the whole script.
+const readyLine = "stadion-script-ready"
+
+// runShell starts a shell, and sends it a script followed by the script's input, which may be nil.
+//
+// A shell reads ahead, so the input is sent only after the script has started. The braces and the exit ensure that the shell runs
+// neither a part of a truncated script nor any input that the script has left unread.
+func runShell(shell *exec.Cmd, script string, in io.Reader, out io.Writer) error {
+	stdin, err := shell.StdinPipe()
+	if err != nil {
+		return err
+	}
+	stdout, err := shell.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := shell.Start(); err != nil {
+		return err
+	}
+
+	// A write fails only if the shell has exited, and Wait reports the reason.
+	_, _ = fmt.Fprintf(stdin, "{ echo %s\n%s\nexit\n}\n", readyLine, script)
+	if in == nil {
+		_ = stdin.Close() // A wrapper of the shell may hold its output back until then.
+	}
+
+	output := bufio.NewReader(stdout)
+	isReady := skipToLine(output, readyLine)
+	go func() {
+		if isReady && in != nil {
+			_, _ = io.Copy(stdin, in)
+		}
+		_ = stdin.Close()
+	}()
+
+	_, err = io.Copy(out, output)
+	_ = stdout.Close() // After a failure, the script must not block on its output.
+	if !isReady {
+		err = errors.New("the shell has not run the script")
+	}
+	return cmp.Or(shell.Wait(), err)
+}
+
+// skipToLine discards the output up to and including a line that ends in the given string, and reports whether it has found one. A
+// login script may have printed a greeting before it.
+func skipToLine(output *bufio.Reader, end string) bool {
+	for {
+		line, err := output.ReadSlice('\n')
+		if bytes.HasSuffix(line, []byte(end+"\n")) {
+			return true
+		}
+		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
+			return false
+		}
 	}
 }
 
@@ -99,11 +154,13 @@ type fileEntry struct {
 	size     int64 // bytes; 0 unless it is a regular file
 	link     string
 	checksum string // SHA-256 in hexadecimal; empty unless it is a regular file
+
+	attributes string // see describeAttributes
 }
 
 func (e fileEntry) String() string {
-	return fmt.Sprintf("type %c, mode %04o, owner %d:%d, %d bytes, SHA-256 %.8q, link %q", e.kind, e.mode, e.uid, e.gid, e.size,
-		e.checksum, e.link)
+	return fmt.Sprintf("type %c, mode %04o, owner %d:%d, %d bytes, SHA-256 %.8q, link %q, extended attributes %q", e.kind, e.mode,
+		e.uid, e.gid, e.size, e.checksum, e.link, e.attributes)
 }
 
 // fileList maps the relative path of each entry in a directory tree to its properties. The root has the path ".".
@@ -140,6 +197,8 @@ func readFileList(r io.Reader) (fileList, error) {
 			gid:  h.Gid,
 			size: size,
 			link: h.Linkname,
+
+			attributes: describeAttributes(h),
 		}
 		switch h.Typeflag {
 		case tar.TypeReg:
@@ -151,8 +210,8 @@ func readFileList(r io.Reader) (fileList, error) {
 	}
 }
 
-// archive streams a directory as a tar archive to w, and returns the list of its files.
-func (d remoteDir) archive(ctx context.Context, w io.Writer) (fileList, error) {
+// archive streams a directory as a tar archive to w, and returns the list of its files. The options come from tarOptionsFor.
+func (d remoteDir) archive(ctx context.Context, options string, w io.Writer) (fileList, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
@@ -161,7 +220,7 @@ func (d remoteDir) archive(ctx context.Context, w io.Writer) (fileList, error) {
 	go func() {
 		// If tar fails, pass its error to the reader instead of EOF. Otherwise, an archive from which tar has omitted
 		// unreadable files would look complete.
-		_ = pipe.CloseWithError(d.runInside(ctx, "tar --numeric-owner -cf - .", nil, pipe))
+		_ = pipe.CloseWithError(d.runInside(ctx, "tar --numeric-owner"+options+" -cf - .", nil, pipe))
 	}()
 
 	list, err := readFileList(io.TeeReader(output, w))
@@ -172,14 +231,19 @@ func (d remoteDir) archive(ctx context.Context, w io.Writer) (fileList, error) {
 }
 
 // extractScript replaces the contents of a directory with the tar archive on its standard input. The final "cat" reads
-// the padding at the end of the archive, which tar leaves unread.
-const extractScript = "find . -mindepth 1 -maxdepth 1 -exec rm -rf {} +; tar --numeric-owner -xpf -; cat >/dev/null"
+// the padding at the end of the archive, which tar leaves unread. The verb stands for the result of tarOptionsFor.
+const extractScript = "find . -mindepth 1 -maxdepth 1 -exec rm -rf {} +; tar --numeric-owner%s -xpf -; cat >/dev/null"
 
 // copyDirectory replaces the contents of target with the contents of source, and returns the list of the copied files.
 // It does not modify source.
 //
 // After copying, it compares the target's own listing with the original. The transferred data is also written to progress.
 func copyDirectory(ctx context.Context, source, target remoteDir, progress io.Writer) (fileList, error) {
+	options, err := tarOptionsFor(ctx, source, target)
+	if err != nil {
+		return nil, err
+	}
+
 	// A failure cancels only the reading side. The extraction exits at the end of its input, whereas canceling it could
 	// leave tar running and writing to the target.
 	readCtx, cancel := context.WithCancelCause(ctx)
@@ -188,7 +252,7 @@ func copyDirectory(ctx context.Context, source, target remoteDir, progress io.Wr
 	input, pipe := io.Pipe()
 	extracted := make(chan error, 1)
 	go func() {
-		err := target.runInside(ctx, extractScript, input, nil)
+		err := target.runInside(ctx, fmt.Sprintf(extractScript, options), input, nil)
 		if err != nil {
 			cancel(fmt.Errorf("write the copy: %w", err))
 		}
@@ -196,7 +260,7 @@ func copyDirectory(ctx context.Context, source, target remoteDir, progress io.Wr
 		extracted <- err
 	}()
 
-	original, err := source.archive(readCtx, io.MultiWriter(pipe, progress))
+	original, err := source.archive(readCtx, options, io.MultiWriter(pipe, progress))
 	if err != nil {
 		cancel(fmt.Errorf("read the original: %w", err))
 	}
@@ -210,7 +274,13 @@ func copyDirectory(ctx context.Context, source, target remoteDir, progress io.Wr
 		return nil, fmt.Errorf("finish the copy: %w", err)
 	}
 
-	copied, err := target.list(ctx)
+	// A listing cannot show attributes, so a copy that has any is read back.
+	var copied fileList
+	if options == "" {
+		copied, err = target.list(ctx)
+	} else {
+		copied, err = target.archive(ctx, options, io.Discard)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("list the copy: %w", err)
 	}

@@ -115,3 +115,25 @@ func TestMessageBufferIsLimited(t *testing.T) {
 		t.Errorf("len(text()) = %d, want %d", got, maxMessageBytes)
 	}
 }
+
+// The script and its input share one stream. A shell must neither swallow the input nor run it.
+func TestAgentRunnerPassesInput(t *testing.T) {
+	for _, shell := range []string{"env", "busybox"} {
+		if _, err := exec.LookPath(shell); err != nil {
+			continue
+		}
+
+		const input = "echo executed\n"
+		for script, want := range map[string]string{"cat": input, "echo ignored": "ignored\n"} {
+			var out strings.Builder
+			err := agentRunner(shell, "agent")(t.Context(), script, strings.NewReader(input), &out)
+			if err != nil || out.String() != want {
+				t.Errorf("%s: the script %q printed %q, %v, want %q", shell, script, out.String(), err, want)
+			}
+		}
+	}
+
+	if err := agentRunner("true", "agent")(t.Context(), "cat", nil, nil); err == nil {
+		t.Error("a command that ignores the script has succeeded")
+	}
+}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"path"
@@ -29,7 +30,7 @@ type volumeMoveOptions struct {
 }
 
 func (o *volumeMoveOptions) addFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.to, "to", "", "Target `ENGINE`, which must be kubernetes")
+	f.StringVar(&o.to, "to", "", "`TARGET` of the move: the host of a Mesos agent, or kubernetes")
 	f.BoolVar(&o.dryRun, "dry-run", false, "Check that the volumes can be moved without moving them")
 	f.StringSliceVar(&o.workDirs, "work-dir", []string{"/var/lib/mesos", "/var/lib/mesos/slave"},
 		"Work `DIRS` of the Mesos agents, and the roots of their path disks")
@@ -37,23 +38,27 @@ func (o *volumeMoveOptions) addFlags(f *pflag.FlagSet) {
 	o.copyOptions.addFlags(f)
 }
 
-// moveVolumes moves a suspended app or pod to Kubernetes together with its persistent volumes. Every step can be
+// moveVolumes moves a suspended app or pod to Kubernetes or another agent, together with its persistent volumes. Every step can be
 // repeated, so running the command again completes an interrupted move.
 func (c *invocation) moveVolumes(o *volumeMoveOptions, args []string) error {
-	if o.to != kubernetesEngine && o.to != core.Mesos.String() {
-		return exitErrorf(exitUsage, "--to must be kubernetes.")
+	if o.to == "" {
+		return exitErrorf(exitUsage, "--to must be the host of a Mesos agent, or kubernetes.")
 	}
+	isToAgent := o.to != kubernetesEngine && o.to != core.Mesos.String()
 
 	spec, err := c.findSpec(args[0])
 	if err != nil {
 		return err
 	}
 	id := spec.SpecID()
+	if !spec.IsResident() && isToAgent {
+		return exitErrorf(exitUsage, "%s has no persistent volumes. A drain of its agent moves its instances.", id)
+	}
 	if !spec.IsResident() {
 		return exitErrorf(exitUsage, "%s has no persistent volumes.", id).withHint("Move it: %s", c.commandf("move %s --to %s", id, o.to))
 	}
-	if o.to != kubernetesEngine {
-		return exitErrorf(exitUsage, "Volumes cannot be moved to Mesos.").
+	if o.to == core.Mesos.String() {
+		return exitErrorf(exitUsage, "Volumes cannot be moved from Kubernetes to Mesos. Between agents, --to takes the target's host.").
 			withHint("Return to the old volumes and lose the newer data: %s", c.commandf("volume rollback %s", id))
 	}
 
@@ -61,6 +66,10 @@ func (c *invocation) moveVolumes(o *volumeMoveOptions, args []string) error {
 		if err := c.checkSuspended(spec); err != nil {
 			return err
 		}
+	}
+
+	if isToAgent {
+		return c.moveVolumesToAgent(o, spec)
 	}
 
 	leaving, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.isOwned() && v.Engine != o.to })
@@ -71,7 +80,7 @@ func (c *invocation) moveVolumes(o *volumeMoveOptions, args []string) error {
 	if len(leaving) == 0 {
 		c.log.printLine("%s uses no volumes on another engine.", id)
 	} else {
-		err = c.copyVolumes(o, spec, leaving)
+		err = c.copyVolumes(o, spec, leaving, onKubernetes)
 	}
 	if err != nil || o.dryRun {
 		return err
@@ -104,12 +113,12 @@ func (c *invocation) storeEngine(id core.PathID, engine string) error {
 		map[string]any{"engine": engine}, nil)
 }
 
-// instancesOf returns the sorted IDs of the instances that hold the volumes.
+// instancesOf returns the IDs of the instances that hold the volumes. Members are sorted by their numbers, and others by their IDs.
 func instancesOf(volumes []volume) (ids []core.InstanceID) {
 	for _, v := range volumes {
 		ids = append(ids, v.Instance)
 	}
-	slices.Sort(ids)
+	slices.SortFunc(ids, func(a, b core.InstanceID) int { return cmp.Or(cmp.Compare(a.Member(), b.Member()), cmp.Compare(a, b)) })
 	return slices.Compact(ids)
 }
 
@@ -126,6 +135,13 @@ func (c *invocation) rollBackVolumes(o *confirmation, args []string) error {
 	if err != nil {
 		return err
 	}
+
+	hasLeftMesos := slices.ContainsFunc(volumes, func(v volume) bool { return v.Engine != mesos })
+	if !hasLeftMesos && slices.ContainsFunc(volumes, func(v volume) bool { return v.IsSuperseded }) {
+		return exitErrorf(exitUsage, "%s has moved between agents, and a rollback undoes only a move to Kubernetes. To return with "+
+			"the current data, drain the new agent and move the volumes again.", id)
+	}
+	volumes = slices.DeleteFunc(volumes, func(v volume) bool { return v.IsSuperseded })
 
 	hasMoved := slices.ContainsFunc(volumes, func(v volume) bool { return v.isOwned() && v.Engine != mesos })
 	isBack := !hasMoved && slices.ContainsFunc(volumes, func(v volume) bool { return v.isOwned() })
@@ -156,43 +172,67 @@ func (c *invocation) rollBackVolumes(o *confirmation, args []string) error {
 
 // copyVolumes copies each volume of a spec into the corresponding volume of the spec's copy app. Once all copies are
 // verified, it switches the spec to the new volumes. A dry run only checks that the copy is possible.
-func (c *invocation) copyVolumes(o *volumeMoveOptions, spec core.RunSpec, volumes []volume) error {
-	if err := c.checkCopyPossible(o, spec, volumes); err != nil || o.dryRun {
+func (c *invocation) copyVolumes(o *volumeMoveOptions, spec core.RunSpec, volumes []volume, target copyTarget) error {
+	if err := c.checkCopyPossible(o, spec, volumes, target); err != nil || o.dryRun {
 		return err
 	}
 
+	// The server rejects the switch if a task is launched after this listing, but it cannot know that a task was running during it.
 	id := spec.SpecID()
+	if slices.ContainsFunc(volumes, func(v volume) bool { return v.IsMounted }) {
+		return exitErrorf(exitConflict, "A task has started to use the volumes of %s. Nothing was changed.", id)
+	}
+
 	sources := instancesOf(volumes)
-	if err := o.confirm(c, fmt.Sprintf("Copy %s of %s to Kubernetes", format.Count(len(volumes), "volume"), id), ""); err != nil {
+	if err := o.confirm(c, fmt.Sprintf("Copy %s of %s to %s", format.Count(len(volumes), "volume"), id, target), ""); err != nil {
+		return err
+	}
+	if err := c.clearEarlierCopies(&o.copyOptions, id, target); err != nil {
 		return err
 	}
 
-	c.log.printLine("Starting the temporary app %s on Kubernetes.", copyAppID(id))
-	targets, err := c.deployCopyApp(&o.copyOptions, id, newResidentCopyApp(spec, len(sources), o.copyImage))
+	c.log.printLine("Starting the temporary app %s on %s.", copyAppID(id), target)
+	copies, err := c.deployCopyApp(&o.copyOptions, id, target, newResidentCopyApp(spec, target, len(sources), o.copyImage))
 	if err != nil {
 		return err
 	}
 
-	request := types.VolumeSwitch{ID: id, Engine: o.to, Copies: make([]types.VolumeCopy, len(sources))}
+	request := types.VolumeSwitch{ID: id, Engine: target.engine, Copies: make([]types.VolumeCopy, len(sources))}
 	for _, v := range volumes {
 		n := slices.Index(sources, v.Instance)
-		request.Copies[n] = types.VolumeCopy{Source: v.Instance, Target: targets[n], Incarnation: v.Incarnation}
-		target := remoteDir{run: taskRunner(c.api, targets[n]), enter: "cd " + format.ShellQuote(path.Join(sandboxPath, v.Name))}
-		if err := c.copyAndReport(v.Name+" from "+v.Host, o.agentDirOf(v), target); err != nil {
-			return exitErrorf(exitFailed, "%s is still on Mesos with its data, because the copy failed: %w", id, err).
+		request.Copies[n] = types.VolumeCopy{Source: v.Instance, Target: copies[n], Incarnation: v.Incarnation}
+		if err := c.copyVolume(o, v, copies[n], target); err != nil {
+			return exitErrorf(exitFailed, "%s is still on %s with its data, because the copy failed: %w", id, v.Host, err).
 				withHint("Run the command again, or cancel the move: %s", c.commandf("delete %s", copyAppID(id)))
 		}
 	}
 
-	if _, err := c.deployCopyApp(&o.copyOptions, id, newResidentCopyApp(spec, 0, o.copyImage)); err != nil {
+	if _, err := c.deployCopyApp(&o.copyOptions, id, target, newResidentCopyApp(spec, target, 0, o.copyImage)); err != nil {
 		return err
 	}
 	return c.api.Do(c.ctx, http.MethodPost, "/v2/volumes/switch", request, nil)
 }
 
-// checkCopyPossible checks that Kubernetes can run a spec and that the spec's volumes can be read. It prints the size
+// copyVolume copies a volume into the volume of the same name that an instance of the copy app has.
+func (c *invocation) copyVolume(o *volumeMoveOptions, source volume, instance core.InstanceID, target copyTarget) error {
+	dir := remoteDir{run: taskRunner(c.api, instance), enter: "cd " + format.ShellQuote(path.Join(sandboxPath, source.Name))}
+	if target.host != "" {
+		found, err := c.fetchVolumes(func(v volume) bool { return v.Instance == instance && v.Name == source.Name })
+		if err != nil {
+			return err
+		}
+		if len(found) == 0 {
+			return fmt.Errorf("instance %s has lost its volume %s", instance, source.Name)
+		}
+		dir = o.agentDirOf(found[0])
+	}
+
+	return c.copyAndReport(source.Name+" from "+source.Host, o.agentDirOf(source), dir)
+}
+
+// checkCopyPossible checks that the target can receive a spec and that the spec's volumes can be read. It prints the size
 // of each volume.
-func (c *invocation) checkCopyPossible(o *volumeMoveOptions, spec core.RunSpec, volumes []volume) error {
+func (c *invocation) checkCopyPossible(o *volumeMoveOptions, spec core.RunSpec, volumes []volume, target copyTarget) error {
 	for id := range o.sourceDirs {
 		if !slices.ContainsFunc(volumes, func(v volume) bool { return v.ID == id }) {
 			return exitErrorf(exitUsage, "--source names %s, which is not a volume to copy.", id).
@@ -200,10 +240,7 @@ func (c *invocation) checkCopyPossible(o *volumeMoveOptions, spec core.RunSpec, 
 		}
 	}
 
-	if err := c.checkRunsOnKubernetes(spec); err != nil {
-		return err
-	}
-	if err := c.checkExecEnabled(); err != nil {
+	if err := c.checkTarget(o, spec, target); err != nil {
 		return err
 	}
 
@@ -214,6 +251,18 @@ func (c *invocation) checkCopyPossible(o *volumeMoveOptions, spec core.RunSpec, 
 				withHint("Check --agent-shell and --work-dir. For a mount disk, add --source %s=DIR.", v.ID)
 		}
 		c.log.printLine("Found %s on %s: %s of %s used.", v.Name, v.Host, format.Size(used), format.Size(v.Size))
+	}
+	return nil
+}
+
+// checkTarget returns an error if the data of a spec cannot be written to the target.
+func (c *invocation) checkTarget(o *volumeMoveOptions, spec core.RunSpec, target copyTarget) error {
+	if target == onKubernetes {
+		return cmp.Or(c.checkRunsOnKubernetes(spec), c.checkExecEnabled())
+	}
+
+	if err := agentRunner(o.agentShell, target.host)(c.ctx, "true", nil, nil); err != nil {
+		return exitErrorf(exitFailed, "Cannot run a shell on %s: %w", target.host, err).withHint("Check --agent-shell.")
 	}
 	return nil
 }

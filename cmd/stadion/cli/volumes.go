@@ -18,12 +18,15 @@ var volumeCommand = command{use: "volume", short: "List persistent volumes and m
 	subcommands: []command{
 		{use: "list [ID]", short: "List all volumes, or those of an app or group", run: (*invocation).listVolumes,
 			hasOutput: true, complete: completeApps},
-		{use: "move ID --to kubernetes", short: "Move a suspended app and its persistent volumes",
+		{use: "move ID --to TARGET", short: "Move a suspended app and its persistent volumes",
 			bind: withOptions((*invocation).moveVolumes), complete: completeApps,
-			long: `The command copies each volume into a new claim, verifies the copies, and then
-switches the app to them. The Mesos volumes are retained. If the command fails
-or is interrupted, run it again. It needs a root shell on the agents (see
---agent-shell), and servers that run with --task_exec.`},
+			long: `TARGET is the host of a Mesos agent, which receives the volumes that are on
+drained agents, or kubernetes, which receives all volumes.
+
+The command copies each volume, verifies the copies, and then switches the app
+to them. The originals are retained. If the command fails or is interrupted,
+run it again. It needs a root shell on the agents (see --agent-shell). A move
+to Kubernetes also needs servers that run with --task_exec.`},
 		{use: "rollback ID", short: "Return to the Mesos volumes and lose newer data",
 			bind: withOptions((*invocation).rollBackVolumes), complete: completeApps},
 		{use: "copy ID HOST:DIR CLAIM", short: "Copy a directory of an agent into a claim",
@@ -49,16 +52,19 @@ type volume struct {
 	PersistenceID string          `json:"persistenceId"`
 	Spec          core.PathID     `json:"runSpecId"`
 	Instance      core.InstanceID `json:"instanceId"`
+	AgentID       string          `json:"agentId"`
 	Host          string          `json:"host"`
 	Engine        string          `json:"engine"`
 	Incarnation   int             `json:"incarnation"`
 	IsMounted     bool            `json:"mounted"`
+	Command       core.InstanceID `json:"commandInstanceId,omitempty"`
 	Name          string          `json:"containerPath"`
 	Size          float64         `json:"size"` // MiB
 	State         string          `json:"state"`
 	Since         core.Timestamp  `json:"since,omitzero"`
 	FreedAt       core.Timestamp  `json:"freedAt,omitzero"`
 	IsDiscarded   bool            `json:"discarded,omitempty"`
+	IsSuperseded  bool            `json:"superseded,omitempty"`
 	Claim         string          `json:"claim,omitempty"`
 	ClaimState    core.ClaimState `json:"claimState,omitempty"`
 }
@@ -155,7 +161,7 @@ func (c *invocation) findSpec(ref string) (core.RunSpec, error) {
 	return specs[0], nil
 }
 
-// checkSuspended returns an error unless a spec is scaled to 0 and all its tasks have terminated.
+// checkSuspended returns an error unless a spec is scaled to 0 and all its tasks and the commands on its volumes have terminated.
 func (c *invocation) checkSuspended(spec core.RunSpec) error {
 	id := spec.SpecID()
 	mounted, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id && v.IsMounted })
@@ -167,9 +173,13 @@ func (c *invocation) checkSuspended(spec core.RunSpec) error {
 		return err
 	}
 
-	if spec.InstanceCount() > 0 || len(mounted) > 0 || d.Tally.Total() > 0 {
+	if spec.InstanceCount() > 0 || d.Tally.Total() > 0 || slices.ContainsFunc(mounted, func(v volume) bool { return v.Command == "" }) {
 		return exitErrorf(exitUsage, "%s must be stopped first, so that its data does not change.", id).
 			withHint("Stop it: %s", c.commandf("scale %s 0 --wait", id))
+	}
+	if len(mounted) > 0 {
+		return exitErrorf(exitConflict, "A one-off command is using the volumes of %s. Wait until it has finished.", id).
+			withHint("List the commands: %s", c.commandf("job list %s", id))
 	}
 	return nil
 }
@@ -188,7 +198,7 @@ func (c *invocation) checkExecEnabled() error {
 	return nil
 }
 
-// copyOptions holds the flags of the commands that copy data from an agent to Kubernetes.
+// copyOptions holds the flags of the commands that copy data from an agent.
 type copyOptions struct {
 	agentShell, copyImage string
 	timeout               time.Duration
@@ -232,7 +242,7 @@ func (c *invocation) copyToClaim(o *copyToClaimOptions, args []string) error {
 	}
 
 	c.log.printLine("Starting the temporary app %s on Kubernetes.", copyAppID(spec.SpecID()))
-	instances, err := c.deployCopyApp(&o.copyOptions, spec.SpecID(), newClaimCopyApp(spec, claim, o.copyImage))
+	instances, err := c.deployCopyApp(&o.copyOptions, spec.SpecID(), onKubernetes, newClaimCopyApp(spec, claim, o.copyImage))
 	if err != nil {
 		return err
 	}

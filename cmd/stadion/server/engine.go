@@ -271,7 +271,12 @@ func (t *term) specsWithoutCapacity(engine core.Engine) iter.Seq2[core.RunSpec, 
 		snap := t.loop.Snapshot()
 		now := core.NewTimestamp(time.Now())
 		for r := range snap.LiveRunsBelow(core.Root) {
-			if i := snap.InstanceOfRun(r); i != nil && i.IsScheduled() && now.Sub(i.QueuedAt) >= noCapacityAfter {
+			i := snap.InstanceOfRun(r)
+			if i == nil || i.VolumesOf != "" { // A new node would not have the volumes.
+				continue
+			}
+
+			if i.IsScheduled() && now.Sub(i.QueuedAt) >= noCapacityAfter {
 				requirements := snap.RequirementsOfRun(i)
 				if offers.Compile(&t.opts.Machine.Offers, requirements).RunsOn(engine, i) && !yield(requirements, []*core.Instance{i}) {
 					return

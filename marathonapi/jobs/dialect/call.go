@@ -228,6 +228,12 @@ func (c *Call) SubmitRunCommand(action string, key core.JobKey, cmd jobrunner.Co
 	}
 
 	if start, isStart := cmd.(jobrunner.StartRun); isStart {
+		if e, exists := c.View.Job(key); exists {
+			if err := c.AuthorizeVolumes(c.View, e.VolumesOf()); err != nil {
+				return nil, err
+			}
+		}
+
 		start.By = c.Author.Name()
 		cmd = start
 	}

@@ -123,6 +123,26 @@ func (c *Call) authorizeChange(v *state.View, ch jobrunner.JobChange) error {
 		if err := c.AuthorizeSave(v, j.Key); err != nil {
 			return err
 		}
+		if err := c.AuthorizeVolumes(v, j.VolumesOf()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// AuthorizeVolumes returns a core.Forbidden error unless the client may run a command on the volumes of an instance, whose ID may be
+// empty. Such a command reveals and changes the same data as one in the instance's task, and needs the same permissions.
+func (c *Call) AuthorizeVolumes(v *state.View, owner core.InstanceID) error {
+	if owner == "" {
+		return nil
+	}
+
+	app := owner.Spec()
+	if !c.Actor.Allowed(auth.Exec, app) {
+		return auth.Denied(auth.Exec, string(app))
+	}
+	if spec, exists := v.Spec(app); exists {
+		return c.Actor.CheckCommand(app, spec)
 	}
 	return nil
 }

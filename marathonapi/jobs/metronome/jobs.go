@@ -154,23 +154,36 @@ func createJob(c *dialect.Call) error {
 
 // The query parameters with which "stadion run --from" creates the job of a one-off command.
 const (
-	paramOneOff = "oneOff"
-	paramRole   = "role"
+	paramOneOff    = "oneOff"
+	paramRole      = "role"
+	paramVolumesOf = "volumesOf"
 )
 
-var createQuery = append([]string{paramOneOff, paramRole}, dialect.DryRunQuery...)
+var createQuery = append([]string{paramOneOff, paramRole, paramVolumesOf}, dialect.DryRunQuery...)
 
 // readOneOff returns the settings of a new one-off job, or nil if the request creates an ordinary job. A one-off job is named
 // after its app, with one additional segment.
 func readOneOff(c *dialect.Call, j *core.Job) (*core.OneOff, error) {
 	isOneOff, err := c.BoolParam(paramOneOff)
-	if err != nil || !isOneOff {
+	if err != nil {
 		return nil, err
+	}
+
+	owner := core.InstanceID(c.Query(paramVolumesOf))
+	if !isOneOff && owner != "" {
+		return nil, core.Errorf(core.BadRequest, "The parameter %s requires %s=true.", paramVolumesOf, paramOneOff)
+	}
+	if !isOneOff {
+		return nil, nil
 	}
 
 	// The error about a role lists the roles of the app.
 	if err := c.Authorize(auth.Create, j.Key); err != nil {
 		return nil, err
+	}
+
+	if owner != "" {
+		return oneOffOnVolumes(c, j, owner)
 	}
 
 	// A permission that applies only to jobs does not grant the quota and reservations of the group's role.
@@ -184,6 +197,23 @@ func readOneOff(c *dialect.Call, j *core.Job) (*core.OneOff, error) {
 		return nil, err
 	}
 	return &core.OneOff{Role: role}, nil
+}
+
+// oneOffOnVolumes returns the settings of a one-off job that runs on the volumes of an instance. The role is that of the reservation.
+func oneOffOnVolumes(c *dialect.Call, j *core.Job, owner core.InstanceID) (*core.OneOff, error) {
+	// The job's name decides who may read its log and which secrets it gets.
+	if owner.Spec() != j.Key.Group() {
+		return nil, core.Errorf(core.BadRequest, "The parameter %s must name an instance of %s.", paramVolumesOf, j.Key.Group())
+	}
+	if err := c.AuthorizeVolumes(c.View, owner); err != nil {
+		return nil, err
+	}
+	if err := c.View.CheckVolumesAvailable(owner, ""); err != nil {
+		return nil, err
+	}
+
+	i, _ := c.View.Instance(owner)
+	return &core.OneOff{Role: i.Role, VolumesOf: owner}, nil
 }
 
 func putJob(withSchedules bool) handler {
@@ -279,7 +309,8 @@ func jobResponse(c *dialect.Call, e *state.JobEntry, embed embeds) dialect.Exten
 		ActiveRuns   []run              `json:"activeRuns,omitzero"`
 		Summary      *summary           `json:"historySummary,omitempty"`
 		History      *history           `json:"history,omitempty"`
-	}{Dependencies: []dependency{}, Schedules: Schedules(c, e.Job)}
+		VolumesOf    core.InstanceID    `json:"volumesOf,omitempty"` // an extension of Stadion
+	}{Dependencies: []dependency{}, Schedules: Schedules(c, e.Job), VolumesOf: e.VolumesOf()}
 	for _, p := range e.Parents {
 		extra.Dependencies = append(extra.Dependencies, dependency{ID(p.Name())})
 	}

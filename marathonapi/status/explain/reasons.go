@@ -44,6 +44,7 @@ func waitReasons() []waitReason {
 		{"gateway", (*situation).missingNames},
 		{"target", (*situation).unavailableTarget},
 		{"reservation", (*situation).externalVolumeInUse},
+		{"reservation", (*situation).volumesUsedByCommand},
 		{"admission", (*situation).notAdmitted},
 		{"resize", (*situation).notResized},
 		{"delay", (*situation).delayed},
@@ -307,6 +308,20 @@ func (s *situation) externalVolumeInUse() string {
 	}
 	return fmt.Sprintf("instance %s on %s must terminate first, because it may still be writing to the external volume", writer.ID,
 		writer.Agent.Host)
+}
+
+// volumesUsedByCommand reports that the app was resumed while a one-off command was running on its volumes.
+func (s *situation) volumesUsedByCommand() string {
+	for i := range s.view.WaitingOf(s.Spec) {
+		if command := s.view.CommandOnVolumes(i.ID); command != nil && command.IsLaunched() {
+			return fmt.Sprintf(`a one-off command is using its volumes on %s; it starts when that command has finished; `+
+				`"stadion job list %s" shows the command`, command.Agent.Host, s.Spec)
+		}
+		if i.Reservation == nil {
+			break // The app may have thousands of such instances.
+		}
+	}
+	return ""
 }
 
 // volumesInUse reports that an unknown task may hold the instance's volumes, as after a restore. Such volumes are missing

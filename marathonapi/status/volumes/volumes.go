@@ -14,7 +14,7 @@ const (
 	Used           = "used"     // belongs to an instance, which may be stopped for an upgrade or a suspension
 	volumeSpare    = "spare"    // left behind by a scale-down, and used again by a scale-up
 	Orphaned       = "orphaned" // no longer belongs to a known instance, but is kept
-	volumeRetained = "retained" // left behind by a move to another engine, and kept so that the move can be undone
+	volumeRetained = "retained" // left behind by a move, and kept until a user deletes it
 	Freeing        = "freeing"  // deletion was requested; it happens when the volume's agent sends its next offer
 )
 
@@ -28,8 +28,10 @@ type Info struct {
 	Agent         string          `json:"agentId"`
 	Host          string          `json:"host"`
 	Engine        string          `json:"engine"`
-	Incarnation   int             `json:"incarnation"` // number of the instance's last launch
+	Incarnation   int             `json:"incarnation"` // rises with each launch on the volume
 	IsMounted     bool            `json:"mounted"`     // a task may be using the volume
+	// Command is the instance of the one-off command that uses or awaits the volume. IsMounted is then set too.
+	Command       core.InstanceID `json:"commandInstanceId,omitempty"`
 	ContainerPath string          `json:"containerPath"`
 	Size          core.Num        `json:"size"` // MiB
 	State         string          `json:"state"`
@@ -40,6 +42,8 @@ type Info struct {
 	FreedAt core.Timestamp `json:"freedAt,omitzero"`
 	// IsDiscarded is set if a request has destroyed the orphaned volume, so that only a rollback uses it before FreedAt.
 	IsDiscarded bool `json:"discarded,omitempty"`
+	// IsSuperseded is set if a retained volume was copied to another agent. No rollback returns to it.
+	IsSuperseded bool `json:"superseded,omitempty"`
 	// Claim and ClaimState describe the PersistentVolumeClaim of a volume on Kubernetes.
 	Claim      string          `json:"claim,omitempty"`
 	ClaimState core.ClaimState `json:"claimState,omitempty"`
@@ -71,6 +75,10 @@ func Each(snap *state.Snapshot, orphanRetention time.Duration, i *core.Instance,
 			Claim:         claim.Name,
 			ClaimState:    claim.State,
 		}
+		if command := snap.CommandOnVolumes(i.ID); command != nil {
+			info.IsMounted = true
+			info.Command = command.ID
+		}
 		if v.Size == 0 {
 			info.Size = definedSize(snap, i, v.ContainerPath)
 		}
@@ -90,6 +98,7 @@ func Each(snap *state.Snapshot, orphanRetention time.Duration, i *core.Instance,
 			info.FreedAt = i.Reservation.ExpiresAt
 		case i.IsRetained():
 			info.State = volumeRetained
+			info.IsSuperseded = i.Reservation.IsSuperseded
 		case i.IsOrphaned():
 			info.State = Orphaned
 			if orphanRetention > 0 && i.KillReason != core.ReasonUnknownVolume {

@@ -1,0 +1,93 @@
+package cli
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"stadion/core"
+	"stadion/marathonapi/types"
+)
+
+func TestAgentMustSuitTheMovedInstances(t *testing.T) {
+	agent := func(host, rack string) types.Agent {
+		return types.Agent{ID: host, Host: host, Engine: "mesos", Attributes: map[string]string{"rack": rack}}
+	}
+	peers := map[core.InstanceID]types.Agent{"db.instance-1": agent("a", "r1")}
+
+	for _, c := range []struct {
+		constraint, diskType string
+		target               types.Agent
+		count                int
+		want                 string
+	}{
+		{`["hostname","UNIQUE"]`, "root", agent("b", "r1"), 1, ""},
+		{`["hostname","UNIQUE"]`, "root", agent("a", "r1"), 1, "do not allow"},
+		{`["hostname","UNIQUE"]`, "root", agent("b", "r1"), 2, "do not allow"},
+		{`["rack","UNIQUE"]`, "root", agent("b", "r1"), 1, "do not allow"},
+		{`["rack","IS","r1"]`, "root", agent("b", "r2"), 1, "do not allow"},
+		{`["rack","IS","r1"]`, "mount", agent("b", "r1"), 1, "mount disk"},
+	} {
+		spec, err := decodeSpec(fmt.Sprintf(`{"id":"/db","constraints":[%s],"container":{"type":"MESOS",
+			"volumes":[{"containerPath":"data","persistent":{"type":%q,"size":1}}]}}`, c.constraint, c.diskType), false)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		err = checkAgentSuits(spec, c.target, peers, c.count)
+		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
+			t.Errorf("checkAgentSuits(%+v) = %v", c, err)
+		}
+	}
+}
+
+// serveSuspendedDB serves the suspended app /db with the given volumes, and passes every other request to handler.
+func serveSuspendedDB(t *testing.T, volumes string, handler http.HandlerFunc) {
+	const app = `{"id":"/db","instances":0,"container":{"type":"MESOS","volumes":[{"containerPath":"data","persistent":{"size":1}}]}}`
+	startFakeServer(t, `{}`, func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/v2/status/apps/db":
+			fmt.Fprintf(w, `{"id":"/db","kind":"app","definition":%s}`, app)
+		case "/v2/apps/db":
+			fmt.Fprintf(w, `{"app":%s}`, app)
+		case "/v2/volumes":
+			fmt.Fprintf(w, `{"volumes":[%s]}`, volumes)
+		default:
+			handler(w, r)
+		}
+	})
+}
+
+func TestCommandOnVolumesFailsIfServerIgnoresThem(t *testing.T) {
+	serveSuspendedDB(t, `{"runSpecId":"/db","instanceId":"db.instance-12345","state":"used"}`, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case strings.HasSuffix(r.URL.Path, "/runs"):
+			t.Error("the command was started")
+		case r.Method == http.MethodGet:
+			http.NotFound(w, r)
+		default:
+			fmt.Fprint(w, `{}`)
+		}
+	})
+	expectOutput(t, "", "run --from /db --volumes -- true", exitFailed, "does not support --volumes")
+}
+
+// After a recovery without records, the result of a move is an orphaned volume of the copy app.
+func TestMoveDoesNotOverwriteOrphanOfCopyApp(t *testing.T) {
+	const volumes = `{"id":"old","runSpecId":"/db","instanceId":"db.instance-12345","agentId":"a","engine":"mesos","state":"used"},
+		{"id":"moved","runSpecId":"/db.copy","agentId":"b","engine":"mesos","state":"orphaned"}`
+	serveSuspendedDB(t, volumes, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.Method != http.MethodGet:
+			t.Errorf("unexpected request %s %s", r.Method, r.URL)
+		case r.URL.Path == "/v2/agents/a":
+			fmt.Fprint(w, `{"id":"a","host":"a","engine":"mesos","drain":{}}`)
+		case r.URL.Path == "/v2/agents/b":
+			fmt.Fprintf(w, `{"id":"b","host":"b","engine":"mesos","state":%q}`, types.AgentReady)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+	expectOutput(t, "", "volume move /db --to b --yes --agent-shell env --source old="+t.TempDir(), exitConflict, "may hold current data")
+}
