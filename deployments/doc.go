@@ -41,6 +41,7 @@ rules:
   - Scale actions and the scale check choose the instances to stop in the same order. See KillOrder. A rolling upgrade
     adjusts that order in rankInRollout.
   - A resident spec with more volumes than its count first selects the volumes to give up. See withSpares.
+  - An app with members keeps the numbers 1 to n, and replaces one member at a time. See nextMemberRestart.
   - If a spec has no health or readiness checks, new instances count as replacements only after the first of them has
     run for a while. See minReady.
   - A version that needs a promotion has no rolling upgrade. Next maintains its canaries and its stable version instead.

@@ -218,6 +218,9 @@ func TestRecoveryFromOlderBackupGivesMembersTheirData(t *testing.T) {
 	if len(kills(b)) > 0 || r.member(2) != nil || r.member(3) != nil {
 		t.Fatalf("beside the unknown tasks: kills %v, members %+v and %+v", kills(b), r.member(2), r.member(3))
 	}
+	if e := r.explain("/db"); !strings.Contains(e.Diagnosis.Sentence, "kill-unknown") {
+		t.Errorf("the diagnosis is %+v", e.Diagnosis)
+	}
 
 	for _, i := range current[1:] {
 		r.mustRequest(KillUnknownTask{ID: i.Tasks[0].ID})
@@ -262,5 +265,31 @@ func TestMembersDoNotTakeVolumesWithoutNumbers(t *testing.T) {
 	r.put(members("/db", 1, ""))
 	if r.member(1) == nil || !r.get(plain).IsOrphaned() {
 		t.Errorf("member 1 is %+v, and the earlier instance %+v", r.member(1), r.get(plain))
+	}
+}
+
+func TestExplainNamesTheDeadlockBehindAnOwnVIP(t *testing.T) {
+	const fields = `"id":"/web","instances":2,"healthChecks":[{"protocol":"COMMAND","command":{"value":"check"}}],
+		"portDefinitions":[{"port":0,"protocol":"tcp","labels":{"VIP_0":"/web:80"}}]`
+
+	for _, c := range []struct {
+		peers      string
+		wasHealthy bool
+		want       bool
+	}{{"web", false, true}, {"web", true, false}, {"other", false, false}} {
+		r := newRig(t)
+		r.put(`{` + fields + `,"env":{"PEERS":"` + c.peers + `.marathon.l4lb.thisdcos.directory:80"}}`)
+		ids := r.launchAndRun("/web", "a")
+		if c.wasHealthy {
+			r.status(ids[0], "TASK_RUNNING", health(core.Healthy))
+		}
+		for _, id := range ids {
+			r.status(id, "TASK_RUNNING", health(core.Unhealthy))
+		}
+
+		outlook := r.explain("/web").Diagnosis.Outlook
+		if got := strings.Contains(outlook, "own VIP web") && strings.Contains(outlook, core.MemberVariable); got != c.want {
+			t.Errorf("%+v: the outlook is %q", c, outlook)
+		}
 	}
 }

@@ -277,7 +277,7 @@ func (c *Config) servedBackends(table *routing.Table) (backends []*routing.Backe
 		}
 	}
 	for _, vip := range table.VIPs {
-		if c.Proxy.VIPs && vip.Protocol != routing.UDP {
+		if c.Proxy.VIPs && vip.Protocol != routing.UDP && !vip.Backend.IsOfMember {
 			backends = append(backends, vip.Backend)
 		}
 	}

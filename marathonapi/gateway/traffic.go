@@ -120,6 +120,10 @@ func (s *trafficSampler) sample(backends []proxy.BackendStats, now time.Time) ma
 
 	for n := range backends {
 		b := &backends[n]
+		if b.Backend.IsOfMember {
+			continue
+		}
+
 		addVersion(versionKey{b.Backend.Name, b.Backend.App, ""}, &b.Local)
 		for n := range b.Versions {
 			v := &b.Versions[n]

@@ -75,6 +75,16 @@ func TestSampleRemembersIdleBackendsUntilTheyAreRemoved(t *testing.T) {
 	}
 }
 
+func TestSampleOmitsTheCallsBetweenMembers(t *testing.T) {
+	b := backendWith("/db", proxy.Counts{ByClass: [6]uint64{5: 3}, Errors: 3})
+	b.Backend.IsOfMember = true
+
+	var s trafficSampler
+	if got := s.sample([]proxy.BackendStats{b}, time.Now()); len(got) != 0 {
+		t.Errorf("sample() = %+v, want no traffic", got)
+	}
+}
+
 func TestSampledInstancesAreLimited(t *testing.T) {
 	counts := make([]proxy.Counts, maxSampledInstances/2+1)
 	for n := range counts {

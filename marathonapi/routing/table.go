@@ -168,6 +168,9 @@ type Backend struct {
 	Targets []Target    // sorted by name
 	// hasFixedTargets is set if a label determines the address or port of the targets.
 	hasFixedTargets bool
+	// IsOfMember is set for the VIP of one member. Peers call it before it listens and while it restarts, so their failures say nothing
+	// about the app, its version or the gateway's network.
+	IsOfMember bool
 	// Canary splits the traffic between the old and new versions during a canary deployment. If it is nil, versions are
 	// ignored when targets are chosen.
 	Canary *Canary

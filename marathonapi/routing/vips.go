@@ -43,6 +43,7 @@ func (p *parser) parseVIPs() {
 func (p *parser) addVIP(portIndex int, vip VIP, protocol Protocol) {
 	s := p.newService(vipService, portIndex)
 	s.backend.Name = fmt.Sprintf("vip_%s_%d_%s", cmp.Or(vip.Name, vip.Addr.String()), vip.Port, protocol)
+	s.backend.IsOfMember = vip.Member != 0
 	s.vipLabelAddr = vip.Addr
 
 	switch network := p.options.VIPNetwork; {

@@ -52,6 +52,12 @@ func (r *Reader) Instances(id, group core.PathID, host string) *types.InstanceLi
 		byStatus[n] = append(byStatus[n], i)
 	}
 
+	if spec, _ := r.View.Spec(id); core.HasMembers(spec) {
+		for _, instances := range byStatus {
+			slices.SortStableFunc(instances, func(a, b *core.Instance) int { return cmp.Compare(a.ID.Member(), b.ID.Member()) })
+		}
+	}
+
 	found, p := paginate(r, slices.Concat(byStatus...))
 	list := &types.InstanceList{Page: p, Rows: []types.InstanceStatus{}}
 	for _, i := range found {

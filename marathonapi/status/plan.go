@@ -128,8 +128,8 @@ func (r *Reader) Plan(in PlanInput) *types.Plan {
 	p.Stops = t.replaced + t.stopped
 	sentences, movement, implied := t.sentences()
 	p.Movement = strings.Join(movement, " ")
-	p.Effects = slices.Concat(sentences, describeUndone(t.apps), describeVolumes(effects), r.describeData(effects),
-		describeEnd(effects), r.DescribeSideEffects(in.Others), earlierCandidates)
+	p.Effects = slices.Concat(sentences, describeUndone(t.apps), r.describeMembers(effects), describeVolumes(effects),
+		r.describeData(effects), describeEnd(effects), r.DescribeSideEffects(in.Others), earlierCandidates)
 	if uncompared > 0 {
 		p.Effects = append(p.Effects, "Does not compare the fields of "+format.Count(uncompared, "other app")+".")
 	}

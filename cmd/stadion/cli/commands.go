@@ -47,8 +47,8 @@ and 2 or higher if the comparison fails:
 
   stadion show /shop/web@2.41.0 --diff /shop/web        Compare versions
   stadion show /shop@staging --diff /shop@production    Compare contexts`},
-	{use: "why [ID|URL]", short: "Find what is broken, and explain how to fix it", run: (*invocation).why, hasOutput: true,
-		complete: completeAppsAndJobs,
+	{use: "why [ID|URL]", short: "Find what is broken, and explain how to fix it", run: (*invocation).whyMemberOrOther,
+		hasOutput: true, complete: completeAppsAndJobs,
 		long: `For a group, or without an ID, this lists the apps and jobs that have a problem.
 For an app that is working now, it lists the restarts of the last 24 hours.
 For a host name or URL, it explains the apps that serve that site.`},
@@ -172,8 +172,9 @@ its volumes, its member's number and its reserved CPUs and memory. It stops at
 the first failure.`},
 	{use: "exec ID [COMMAND…]", short: "Run a command or a shell in a running task", bind: withOptions((*invocation).exec),
 		complete: completeApps, suggestFor: []string{"task exec", "ssh", "shell"},
-		long: `ID is an app, a pod or a task. Put flags before ID, because everything after it
-is part of COMMAND. The exit code is that of COMMAND.`},
+		long: `ID is an app, a pod, a task, or a member such as /shop/etcd/2. Put flags before
+ID, because everything after it is part of COMMAND. The exit code is that of
+COMMAND.`},
 }
 
 var clusterCommands = []command{
@@ -226,7 +227,8 @@ var taskCommands = []command{
 	{use: "kill TASK…", short: "Kill tasks", bind: withOptions((*invocation).killTasks), hasOutput: true,
 		complete: completeTasks,
 		long: `Killed tasks are replaced unless you use --scale. To kill all tasks of an app,
-give its full ID, such as /shop/web.`},
+give its full ID, such as /shop/web. For a member, append its number, as in
+/shop/etcd/2.`},
 	{use: "retry ID", short: "Skip an app's backoff delay and launch tasks now", run: (*invocation).retry,
 		complete: completeApps},
 	{use: "files TASK [DIR]", short: "List the files in a task's sandbox", bind: withOptions((*invocation).listFiles),

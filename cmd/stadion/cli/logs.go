@@ -310,6 +310,10 @@ func (c *invocation) exec(o *execOptions, args []string) error {
 		return exitErrorf(exitUsage, "This command requires the full ID.").withHint("Use the full ID: %s", c.commandf("exec %s", d.ID))
 	}
 
+	if _, err := c.findMember(args[0], true); err != nil {
+		return err
+	}
+
 	instances, err := c.resolveInstances(args[0], 1, false)
 	if err != nil {
 		return err

@@ -51,9 +51,12 @@ func (c *invocation) instanceTable(rows []types.InstanceStatus, name func(types.
 	return t
 }
 
-// instanceNote returns the note of an instance, and says whether it is a canary or has old secrets.
+// instanceNote returns the note of an instance, and says whether it is a member or a canary, or has old secrets.
 func instanceNote(i types.InstanceStatus) string {
 	var parts []string
+	if i.Member != 0 {
+		parts = append(parts, fmt.Sprintf("member %d", i.Member))
+	}
 	if i.IsCanary {
 		parts = append(parts, "canary")
 	}
@@ -183,7 +186,11 @@ func (c *invocation) findTask(id string) (*types.InstanceStatus, error) {
 }
 
 func (c *invocation) showTask(args []string) error {
-	i, err := c.findTask(args[0])
+	name, err := c.expandMember(args[0], false)
+	if err != nil {
+		return err
+	}
+	i, err := c.findTask(name)
 	if err != nil {
 		return err
 	}
@@ -221,8 +228,13 @@ func (c *invocation) eventTable(events []types.HistoryEvent) *table {
 }
 
 // instancesToKill returns the instances selected by one argument, filtered by host. An argument that starts with a
-// slash selects all instances of an app, pod or group. Any other argument is a task ID.
+// slash selects all instances of an app, pod or group. Any other argument is a task ID or the name of a member.
 func (c *invocation) instancesToKill(name, host string) ([]types.InstanceStatus, error) {
+	name, err := c.expandMember(name, true)
+	if err != nil {
+		return nil, err
+	}
+
 	if !strings.HasPrefix(name, "/") {
 		i, err := c.findTask(name)
 		if err != nil {
@@ -290,7 +302,7 @@ func (c *invocation) killTasks(o *killOptions, args []string) (err error) {
 	return c.applyChange(&o.changeOptions, ch)
 }
 
-// resolveInstances returns the instances that a task, app or pod name refers to.
+// resolveInstances returns the instances that the name of a task, member, app or pod refers to.
 //
 // For a task, it returns the task's instance. For an app or pod, it returns at most limit launched instances, with the
 // worst status first.
@@ -299,6 +311,16 @@ func (c *invocation) killTasks(o *killOptions, args []string) (err error) {
 func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]types.InstanceStatus, error) {
 	if isRunTask(name) {
 		return []types.InstanceStatus{{Tasks: []core.TaskID{core.TaskID(name)}}}, nil
+	}
+
+	member, err := c.findMember(name, false)
+	switch {
+	case err != nil:
+		return nil, err
+	case member != nil && logs.IsLaunched(*member) && !ended:
+		return []types.InstanceStatus{*member}, nil
+	case member != nil:
+		name = string(member.ID)
 	}
 
 	d, err := c.resolveExisting(name)

@@ -550,7 +550,7 @@ func (w *changeWatcher) printSuccess() error {
 	if len(w.specs) == 1 && w.output == "" && serving != 0 {
 		w.printAddresses(w.specs[w.ids()[0]])
 	}
-	w.printWarnings(append(problems, stops...))
+	w.printWarnings(slices.Concat(w.describeSharedAgents(), problems, stops))
 	return nil
 }
 

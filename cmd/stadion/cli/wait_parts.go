@@ -176,7 +176,7 @@ func (w *changeWatcher) awaitParts() error {
 // printSuccessOfParts prints the result of each deployment that has succeeded or whose canaries are ready.
 func (w *changeWatcher) printSuccessOfParts() error {
 	var deployed []core.PathID
-	var stops, problems []string
+	var shared, stops, problems []string
 	specs := map[core.PathID]*watchedSpec{}
 	for _, part := range w.parts {
 		if part.failure != nil || part.deployment == "" {
@@ -187,6 +187,7 @@ func (w *changeWatcher) printSuccessOfParts() error {
 			maps.Copy(specs, part.specs)
 			deployed = append(deployed, part.ids()...)
 			problems = append(problems, part.describeServingProblems()...)
+			shared = append(shared, part.describeSharedAgents()...)
 			stops = append(stops, part.unconfirmedStops()...)
 		} else if err := part.printSuccess(); err != nil {
 			return err
@@ -197,6 +198,6 @@ func (w *changeWatcher) printSuccessOfParts() error {
 		text := format.List(toStrings(deployed), 3) + describeReservations(len(problems) > 0, len(stops) > 0)
 		w.log.printLine("Deployed %s", joinWords(text+".", describeProof(specs)))
 	}
-	w.printWarnings(append(problems, stops...))
+	w.printWarnings(slices.Concat(shared, problems, stops))
 	return nil
 }

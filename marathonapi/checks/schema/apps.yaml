@@ -9,7 +9,9 @@ app:
       required: true
     acceptedResourceRoles: &acceptedRoles >-
       The roles whose resources instances may use, where "*" stands for unreserved resources.
-    args: The program and its arguments, which run without a shell, as an alternative to cmd.
+    args: >-
+      The program and its arguments, which run without a shell, as an alternative to cmd, and in which
+      ${STADION_MEMBER} is replaced by a member's number.
     backoffFactor: &backoffFactor The factor by which the launch delay grows after each round of failed launches.
     backoffSeconds: &backoff The launch delay in seconds after the first failure.
     check:
@@ -207,7 +209,7 @@ app:
         portIndex: The position of the port to check in the app's ports, counted from 0, by default the first port.
         protocol: The kind of check, where the server runs HTTP, HTTPS and TCP, and the agent runs the others.
         timeoutSeconds: *timeout
-    instances: The number of instances to run.
+    instances: The number of instances to run, which are the members 1 to this number in an app that mentions STADION_MEMBER.
     ipAddress:
       doc: The container network of Marathon 1.4, which networks replaces.
       type: object
@@ -290,7 +292,8 @@ app:
       doc: The pace of a rolling upgrade, by default 1 and 1, or 0.5 healthy and 0 additional with persistent volumes.
       fields: &upgradeFields
         maximumOverCapacity: The fraction of the instances that may run in addition during an upgrade.
-        minimumHealthCapacity: The fraction of the instances that must stay healthy during an upgrade.
+        minimumHealthCapacity: >-
+          The fraction of the instances that must stay healthy during an upgrade, except that members are replaced one at a time.
     uris: {doc: "The addresses of files to download, which fetch replaces.", type: "[]string", deprecated: true}
     user: &user The Unix user that runs the task.
     version: The timestamp of this version, which in a PUT request selects the version to roll back to.

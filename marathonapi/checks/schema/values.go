@@ -4,11 +4,13 @@ import (
 	_ "crypto/sha256" // The package reference accepts a digest only if its algorithm is linked.
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/distribution/reference"
 
+	"stadion/core"
 	"stadion/core/format"
 )
 
@@ -99,6 +101,8 @@ func (m *Mistakes) checkString(value string, f *Field, path []step) {
 		report(VariableWarning(match[1]))
 	}
 
+	report(memberWarning(value, path))
+
 	switch {
 	case strings.Contains(value, referencePrefix):
 		m.checkReferences(value, path)
@@ -109,6 +113,24 @@ func (m *Mistakes) checkString(value string, f *Field, path []step) {
 	case isVolumePath(f, path) && shellVariable.MatchString(value):
 		report(fmt.Sprintf("the variable in the path %.100q is not expanded", value), variableAdvice)
 	}
+}
+
+// memberWarning returns a warning and a remedy if a string expects a member's number in a place where nothing supplies it.
+func memberWarning(value string, path []step) (message, remedy string) {
+	if !strings.Contains(value, "$") || !core.MentionsMember(value) {
+		return "", ""
+	}
+
+	isIn := func(names ...string) bool {
+		return slices.ContainsFunc(path, func(s step) bool { return slices.Contains(names, s.name) })
+	}
+	switch {
+	case isIn("env") && strings.Contains(value, "$"+core.MemberVariable):
+		return "$" + core.MemberVariable + " is not replaced in env", "write " + core.MemberPlaceholder
+	case !isIn("env", "cmd", "args", "command", "content"): // A shell may read the last two.
+		return core.MemberVariable + " is not replaced here", "use it in cmd, args or env"
+	}
+	return "", ""
 }
 
 // checkReferences records each ${var.NAME} that remains in a string or key.

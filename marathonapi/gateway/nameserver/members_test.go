@@ -57,6 +57,9 @@ func TestMemberNames_WorkBeforeMembersAreHealthy(t *testing.T) {
 	var targets []string
 	for _, vip := range update(newMemberState(3, 1, 2)).VIPs {
 		for _, target := range vip.Backend.Targets {
+			if vip.Backend.IsOfMember != (vip.Name != "etcd") {
+				t.Errorf("the VIP %s has IsOfMember %t", vip.Name, vip.Backend.IsOfMember)
+			}
 			if target.State == routing.Up {
 				targets = append(targets, vip.Name+" "+target.Addr.String())
 			}

@@ -296,6 +296,10 @@ func (p *Proxy) TakeResponses(releasing map[core.PathID]bool, limit int) map[cor
 	for _, b := range p.activity.take(responseReader) {
 		isReleasing := false
 		pool := b.pool.Load()
+		if pool.IsOfMember {
+			continue
+		}
+
 		members := pool.members
 		for n, r := range takeResponsesOf(members, now, b.responseTimes.limit(now)) {
 			m := members[n]

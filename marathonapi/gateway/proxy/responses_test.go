@@ -65,6 +65,18 @@ func TestFailedConnectionIsCountedSeparately(t *testing.T) {
 	}
 }
 
+// T-38.
+func TestFailedConnectionToAMemberDoesNotJudgeItsRelease(t *testing.T) {
+	target := targetAt("a", unusedAddress().String())
+	target.Instance = "a"
+	b := backendOf("web", target)
+	b.IsOfMember = true
+	f := start(t, tableOf(b))
+
+	f.get("web", "/")
+	expect(t, "reported apps", len(f.TakeResponses(webOnly, 1)), 0)
+}
+
 // take waits until the only target has no requests but abandoned ones, and returns its counters.
 func (f *fixture) take() *core.InstanceResponses {
 	b := f.snapshot.Load().backends["web"]

@@ -77,6 +77,10 @@ func (s *situation) diagnose() {
 		a = s.diagnoseWait()
 	}
 
+	if reason == "health" || reason == "readiness" || reason == "delay" {
+		a.Outlook = strings.TrimSpace(s.describeOwnVIP() + " " + a.Outlook)
+	}
+
 	s.Cause = a.Sentence
 	if a.FindAdvice(core.AdviceRetry) != nil {
 		a.Sentence += " Retrying in " + format.Duration(millis(max(s.DelayLeftMs, 1000))) + "."

@@ -44,6 +44,7 @@ func waitReasons() []waitReason {
 		{"gateway", (*situation).missingNames},
 		{"target", (*situation).unavailableTarget},
 		{"reservation", (*situation).externalVolumeInUse},
+		{"reservation", (*situation).memberTaken},
 		{"reservation", (*situation).volumesUsedByCommand},
 		{"admission", (*situation).notAdmitted},
 		{"resize", (*situation).notResized},

@@ -65,7 +65,7 @@ func (k *check) checkMentionedNames() {
 		parsed, _ := discovery.ParseName(m.Name, k.Framework, domain)
 		name := parsed.Callee()
 		isDoubtful := name == discovery.NoApp && !m.IsHost()
-		if isDoubtful || !m.IsLiteral() {
+		if isDoubtful || k.checkMemberName(m, name) || !m.IsLiteral() {
 			continue
 		}
 

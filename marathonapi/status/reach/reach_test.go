@@ -113,6 +113,8 @@ func TestCheck(t *testing.T) {
 		{calling("marathon-lb.marathon.mesos:10000"), "does not resolve", "chart opened bare dev agents"},
 		{calling("zk://master.mesos:2181/a"), "master.mesos", "chart opened bare"},
 		{calling("${APP}db.marathon.mesos"), "", ""},
+		{calling("${STADION_MEMBER}.db-shop.marathon.mesos"), "names of the members of db-shop", "edge marathon-lb"},
+		{calling("${STADION_MEMBER}.db.marathon.l4lb.thisdcos.directory"), "names of the members of db", "edge marathon-lb"},
 		{`"cmd": "java org.apache.mesos"`, "", ""},
 	} {
 		for name, cluster := range clusters() {
@@ -277,6 +279,19 @@ func TestRoutesAreUnservedWithoutTheRequiredGateway(t *testing.T) {
 		c.LacksGatewayPod = true
 		if got := fmt.Sprint(c.Unserved(site)); strings.Contains(got, "no gateway is registered") != want {
 			t.Errorf("Unserved() in the cluster %s = %s, want a missing gateway: %t", name, got, want)
+		}
+	}
+}
+
+func TestMemberOnKubernetesNeedsItsContainerPort(t *testing.T) {
+	for containerPort, want := range map[int]int{2380: 0, 8080: 1} {
+		app := decode(t, calling("${STADION_MEMBER}.db.marathon.l4lb.thisdcos.directory:2380")).(*core.App)
+		app.Networks = []core.Network{{Mode: core.NetworkBridge}}
+		app.Container.Volumes = []core.AppVolume{{Persistent: &core.PersistentVolume{Size: 1}}}
+		app.Container.PortMappings = []core.PortMapping{{ContainerPort: containerPort, Labels: map[string]string{"VIP_0": "/db:2380"}}}
+
+		if got := clusters()["chart"].Unserved(app); len(got) != want {
+			t.Errorf("with the container port %d, Unserved() = %v", containerPort, got)
 		}
 	}
 }
