@@ -8,7 +8,8 @@ import (
 func TestMember_NumberSurvivesEveryFormOfID(t *testing.T) {
 	const uuid = "4f0c1a2b-0000-4000-8000-0123456789ab"
 	for _, member := range []int{0, 1, 12, MaxMembers} {
-		for _, id := range []InstanceID{NewInstanceID("/db", MemberUUID(uuid, member)), NewLegacyInstanceID("/db", MemberUUID(uuid, member))} {
+		numbered := MemberUUID(uuid, member)
+		for _, id := range []InstanceID{NewInstanceID("/db", numbered), NewLegacyInstanceID("/db", numbered)} {
 			reserved, _ := InstanceOfReservation(id.ReservationLabel())
 			task := (&Instance{ID: id, Reservation: &Reservation{}}).NextTaskID(AppContainer, Compat1_8)
 			if id.Member() != member || reserved.Member() != member || task.Member() != member {

@@ -51,8 +51,9 @@ func (k *check) checkMemberPort(field, name, calledPort string) bool {
 		for _, vip := range discovery.ParseVIPs(port.Labels) {
 			isCalled := vip.Name == name && fmt.Sprint(vip.Port) == calledPort
 			if isCalled && port.ContainerPort != 0 && port.ContainerPort != vip.Port {
-				k.report(field, fmt.Sprintf("the members of %s do not accept connections on port %d, because on Kubernetes a member's name "+
-					"leads directly to its pod", name, vip.Port), fmt.Sprintf("give the VIP the container port %d", port.ContainerPort))
+				message := fmt.Sprintf("the members of %s do not accept connections on port %d, because on Kubernetes a member's "+
+					"name leads directly to its pod", name, vip.Port)
+				k.report(field, message, fmt.Sprintf("give the VIP the container port %d", port.ContainerPort))
 				return true
 			}
 		}
