@@ -12,7 +12,7 @@ func TestJobLifecycle(t *testing.T) {
 	v.fill("Cron expression", "at night")
 	v.expectText("Can not read cron expression")
 	v.fill("Cron expression", "0 0 29 2 *")
-	v.expectText("Creates /reports/daily.")
+	v.expectText("New job /reports/daily", "Next run")
 	v.auditAccessibility("new-job")
 	v.click("Save in production")
 	v.expectText("Schedule 0 0 29 2 *")
@@ -28,7 +28,7 @@ func TestJobLifecycle(t *testing.T) {
 	v.click("Edit")
 	v.fill("Command", "echo $((7*7))th")
 	v.fill("Cron expression", " ")
-	v.expectText("Replaces the definition of /reports/daily.")
+	v.expectText("Next run On demand", "2 changes")
 	v.click("Save in production")
 	v.expectText("The last run failed")
 	v.awaitResponse("/v1/jobs/reports.daily", `"schedules":[]`)
@@ -60,7 +60,7 @@ func TestEditorWarnsAboutMistakes_Slow(t *testing.T) {
 	v.visitPath("new")
 	const start = "{\"id\": \"/web\", \"cmd\": \"sleep 1000\", \"cpus\": 5000, " +
 		"\"dependencies\": [\"/db\"],\n\"memory\": 64"
-	v.fill("JSON definition", start+"}")
+	v.fillJSON(start + "}")
 	v.expectText(`Line 2: unknown field "memory" is ignored; did you mean "mem"?`, "/web depends on /db, which does not exist",
 		"/web fits no agent")
 	v.auditAccessibility("editor-warnings")

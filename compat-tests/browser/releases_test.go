@@ -14,7 +14,7 @@ func TestCanaryAndUnhealthyRelease(t *testing.T) {
 	v.awaitRunning("/web", 2)
 	v.visitPath("edit/web")
 	v.fill("Memory", "20")
-	v.expectText("Changes mem.")
+	v.expectText("1 change mem")
 	v.fill("Canaries", "1")
 	v.expectText("Starts 1 canary instance beside 2 old instances.")
 	v.auditAccessibility("editor-canary")

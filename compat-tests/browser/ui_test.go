@@ -185,17 +185,20 @@ func TestFromTheFormToTheShell(t *testing.T) {
 	v := visitDev(t)
 	v.visitPath("")
 	v.press("c")
+	v.click("Worker")
 	v.fill("ID", "/hello")
 	v.fill("Command", "seq 200; touch lines; tail -f lines")
 	v.fill("Memory", "-1")
 	v.fill("CPUs", "0.02")
 	v.expectText("Is too small.")
-	v.expectValue("JSON definition", `"cpus": 0.02`)
 	v.auditAccessibility("editor")
+	v.click("JSON")
+	v.expectValue("JSON definition", `"cpus": 0.02`)
 	v.fill("JSON definition", `{"id":"/hello","cmd":"seq 200; touch lines; tail -f lines","cpus":0.01,"mem":48,
 		"env":{"PASSWORD":"hunter2"}}`)
+	v.click("Form")
 	v.expectValue("Memory", "48")
-	v.expectText("Creates /hello. Starts 1 instance.")
+	v.expectText("Instances 0 → 1", "Room on the agents Enough")
 	v.press("Ctrl+Enter")
 	v.expectText("1 of 1")
 
@@ -224,12 +227,13 @@ func TestFromTheFormToTheShell(t *testing.T) {
 	v.visitPath("apps/hello")
 	v.press("e")
 	v.fill("Memory", "64")
+	v.click("Details")
 	v.expectText("Replaces 1 instance, without a health check, keeping at least 1 running. Changes mem.")
 	v.until(`history.state`)
 	v.click("Agents")
 	v.expectText("The largest instance")
 	v.evaluate(`setTimeout(() => history.back())`)
-	v.expectText("Changes mem.")
+	v.expectText("mem 48 MiB → 64 MiB")
 	v.put("/hello", `"instances":0`)
 	v.awaitResponse("/v2/status/apps/hello", "Suspended")
 	v.expectText("was changed while you were editing") // U-03
@@ -244,7 +248,7 @@ func TestFromTheFormToTheShell(t *testing.T) {
 	v.expectText("Roll back /hello to v1?", "Deployed as v3")
 	v.visitPath("apps/hello")
 	v.click("More actions", "Copy as a new app")
-	v.expectText("Creates /hello-copy.")
+	v.expectValue("ID", "/hello-copy")
 }
 
 // TestActions_Slow clicks the buttons for deployments (U-55), instances and lists.

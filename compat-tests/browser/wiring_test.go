@@ -6,16 +6,17 @@ import "testing"
 func TestWiring_Slow(t *testing.T) {
 	v := visitDev(t)
 	v.visitPath("new")
-	v.fill("JSON definition", `{"id":"/shop/web","cmd":"cat app.conf key; sleep 1000","cpus":0.01,"mem":16,
+	v.fillJSON(`{"id":"/shop/web","cmd":"cat app.conf key; sleep 1000","cpus":0.01,"mem":16,
 		"portDefinitions":[{"port":0,"labels":{"VIP_0":"/web:80"}}]}`)
+	v.click("Form")
 	v.expectValue("ID", "/shop/web")
-	v.evaluate(`document.querySelectorAll("details").forEach(d => d.open = /^(Hosts|Secrets|Conf)/.test(d.innerText)); 0`)
-	v.fill("Host names", "shop.example")
-	v.fill("One secret per line", "./key=shop/key")
-	v.fill("One path per line", "app.conf")
-	v.fill("Content of app.conf", "  color = blue\n")
-	v.expectValue("JSON definition", `"  color = blue\n"`)
-	v.until(`document.querySelector("#field-labels").value.includes("HAPROXY_GROUP=external")`)
+	v.click("Add secret", "Arguments, files", "Add file")
+	v.fill("Secret 1, variable or file", "./key")
+	v.fill("Secret 1, secret", "shop/key")
+	v.fill("File 1, path", "app.conf")
+	v.fill("File 1, content", "  color = blue\n")
+	v.fill("Port 1, host name", "shop.example")
+	v.expectText("Gateway group external")
 	v.auditAccessibility("editor-wiring")
 	v.click("Deploy in production")
 

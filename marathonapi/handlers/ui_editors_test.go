@@ -2,8 +2,9 @@ package handlers
 
 import (
 	"fmt"
-	"html"
+	"maps"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"regexp"
 	"strings"
@@ -14,21 +15,12 @@ import (
 
 	"stadion/marathonapi/definitions/editable"
 	"stadion/marathonapi/definitions/specdiff"
-)
-
-var (
-	editorInput    = regexp.MustCompile(`<input (?:type="hidden"|id="field-[^"]*") name="([^"]*)"\s+value="([^"]*)"`)
-	editorTextarea = regexp.MustCompile(`(?s)<textarea [^>]*name="([^"]*)"[^>]*>\n(.*?)</textarea>`)
+	"stadion/marathonapi/ui/uitest"
 )
 
 // editorForm returns all values that a browser would submit from an editor.
 func (a reply) editorForm() url.Values {
-	form := url.Values{}
-	for _, pattern := range []*regexp.Regexp{editorInput, editorTextarea} {
-		for _, m := range pattern.FindAllStringSubmatch(a.body, -1) {
-			form.Add(m[1], html.UnescapeString(m[2]))
-		}
-	}
+	form := uitest.FormValues(a.body)
 	form.Del("once") // Each rendering has another value.
 	return form
 }
@@ -77,7 +69,7 @@ func forEachEditor(t *testing.T, test func(r editorRig)) {
 
 // edit opens the editor, and returns the form that saves a value in the field n.
 func (r editorRig) edit(n int, value string) url.Values {
-	form := r.must(200, "GET", r.editor, "").editorForm()
+	form := r.must(200, "GET", r.editor+"?view=json", "").editorForm()
 	d := editable.Definition(form.Get("json"))
 	d.Set(r.fields[n], value)
 	form.Set("json", string(d))
@@ -95,6 +87,9 @@ func TestSavingAnUnchangedFormChangesNothing(t *testing.T) {
 	forEachEditor(t, func(r editorRig) {
 		before := r.must(200, "GET", r.editor, "").editorForm()
 		r.submit(303, r.editor, r.edit(0, "0"))
+		form := r.must(200, "GET", r.editor, "").editorForm()
+		form["deploy"], form["save"] = []string{""}, []string{""}
+		r.submit(303, r.editor, form)
 		if after := r.must(200, "GET", r.editor, "").editorForm(); after.Encode() != before.Encode() {
 			r.Errorf("saving changed the form from version %s to %s: %v", before.Get("stamp"), after.Get("stamp"),
 				specdiff.DiffFields([]byte(before.Get("json")), []byte(after.Get("json"))))
@@ -228,5 +223,71 @@ func TestDialogWithoutEffectCannotBeConfirmed(t *testing.T) {
 func TestJobFormShowsTheNextRun(t *testing.T) {
 	r := editorRig{uiRig(t), editedObjects["job"]}
 	r.must(201, "POST", r.create, r.body)
-	r.submit(200, r.editor, r.must(200, "GET", r.editor, "").editorForm()).expectText(t, "The next run is at", "-02-29T00:00:00")
+	r.submit(200, r.editor, r.must(200, "GET", r.editor, "").editorForm()).expectText(t, "Next run", "-02-29T00:00:00")
+}
+
+func TestFormTakesOverTheValuesOfOthers(t *testing.T) {
+	r := uiRig(t)
+	r.must(201, "PUT", "/v2/apps/web", `{"cmd":"run","env":{"B":"1"}}`)
+	form := r.must(200, "GET", "/ui/edit/web", "").editorForm()
+	form.Set("env.0.value", "mine")
+	r.must(200, "PUT", "/v2/apps/web?force=true", `{"instances":0,"env":{"A":"theirs","B":"1"}}`)
+	r.dropDeployments()
+
+	form = r.submit(200, "/ui/edit/web", form).editorForm()
+	if got := form.Get("instances") + " " + form.Get("env.0.name") + "=" + form.Get("env.0.value"); got != "0 B=mine" {
+		t.Fatalf("the form shows %q, want the new count, and the edit in its old input", got)
+	}
+
+	form.Set("instances", "1")
+	r.submit(200, "/ui/edit/web", form).expectText(t, "changed while you were editing")
+	form.Set("deploy", "")
+	r.submit(303, "/ui/edit/web", form)
+	r.must(200, "GET", "/v2/apps/web", "").expectText(t, `"instances":1,`, `"A":"theirs"`, `"B":"mine"`)
+}
+
+func TestEditorAddsNoPortIndex(t *testing.T) {
+	r := uiRig(t)
+	for n, protocol := range []string{"HTTP", "MESOS_HTTP", "TCP"} {
+		id := fmt.Sprint("/web", n)
+		r.must(201, "PUT", "/v2/apps"+id, `{"cmd":"run","instances":0,"healthChecks":[{"protocol":"`+protocol+`"}]}`)
+		form := r.must(200, "GET", "/ui/edit"+id, "").editorForm()
+		form.Set("mem", "77")
+		r.submit(200, "/ui/edit"+id, form).expectText(t, "Changes mem.")
+	}
+}
+
+func TestDatabaseGetsTheRoleOfItsGroup(t *testing.T) {
+	r := uiRig(t)
+	form := r.must(200, "GET", "/ui/new", "").editorForm()
+	form.Set("kind", "database")
+	form = r.submit(200, "/ui/new", form).editorForm()
+	maps.Copy(form, url.Values{"id": {"/shop/db"}, "cmd": {"run"}, "ports.0.number": {"5432"}})
+	r.submit(200, "/ui/new", form).expectText(t, "Address for other apps", "Down during the change")
+
+	form.Set("deploy", "")
+	r.submit(303, "/ui/new", form)
+	r.must(200, "GET", "/v2/apps/shop/db", "").expectText(t, `"role":"shop"`, `"VIP_0":"/shop/db:5432"`, `"persistent"`)
+}
+
+func TestEditAndRetryOpensAnEarlierDefinition(t *testing.T) {
+	r := uiRig(t)
+	r.must(201, "PUT", "/v2/apps/web", `{"cmd":"failed","instances":1}`)
+	r.must(200, "PUT", "/v2/apps/web?force=true", `{"cmd":"live","instances":0}`)
+	form := r.must(200, "GET", "/ui/edit/web?from=v1", "").expectText(t, "Changes cmd.").editorForm()
+	if got := form.Get("cmd") + " " + form.Get("instances"); got != "failed 0" {
+		t.Errorf("the form has %q, want the earlier command and the current count", got)
+	}
+}
+
+func TestJobFormExplainsAnInvalidName(t *testing.T) {
+	h := guardedServer(t, uiRig(t).Server)
+	form := url.Values{"view": {"form"}, "id": {"/team/My Job"}, "run.cmd": {"run"}}
+	req := httptest.NewRequest(http.MethodPost, "/ui/new-job", strings.NewReader(form.Encode()))
+	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	req.Header.Set("X-Actor", "owner")
+	got := httptest.NewRecorder()
+	if h.ServeHTTP(got, req); !strings.Contains(got.Body.String(), "Enter a name such as /reports/daily") {
+		t.Errorf("want the rule for names, got %s", got.Body)
+	}
 }

@@ -132,7 +132,7 @@ func TestConfirmationsWithoutJavaScript(t *testing.T) {
 // Creating an app never replaces an existing one (U-54).
 func TestEditorWithoutJavaScript(t *testing.T) {
 	r := uiRig(t)
-	form := url.Values{"json": {`{"instances":0}`}, "id": {"/web"}, "cmd": {"one"}, "mem": {"-1"}, "deploy": {""}}
+	form := url.Values{"view": {"form"}, "json": {`{"instances":0}`}, "id": {"/web"}, "cmd": {"one"}, "mem": {"-1"}, "deploy": {""}}
 	r.submit(422, "/ui/new", form).expectText(t, `id="error-mem">Is too small.`)
 	form.Set("mem", "64")
 	r.submit(303, "/ui/new", form)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"reflect"
 	"slices"
 
 	"stadion/core"
@@ -35,10 +36,10 @@ const maxSaveAttempts = 5
 
 // newEditor returns the editor for a definition. A submitted form carries the revision on which its edit is based, because the server
 // keeps no old versions of jobs, and only some of apps.
-func (p *page) newEditor(id core.PathID, current revision) editor {
-	e := editor{ID: id, Base: current, Current: current}
+func (p *page) newEditor(id core.PathID, current revision, layout func(definition, bool) []*part) editor {
+	e := editor{ID: id, Base: current, Current: current, layout: layout}
 	form := p.r.PostForm
-	if version := types.Precondition(form.Get("stamp")); version != "" && version != current.Version {
+	if version := types.Precondition(form.Get("stamp")); version != "" && (version != current.Version || form.Has("merged")) {
 		e.Base = revision{Version: version}
 		e.Base.ChangedAt, _ = core.ParseTimestamp(form.Get("since")) // Without a time, the editor lists the latest changes.
 		e.Others = &otherChanges{IsDeleted: current.Version == types.IfAbsent}
@@ -71,6 +72,24 @@ func (e *editor) merge() definition {
 	return edited
 }
 
+// adoptOtherChanges shows the values that others have set in the meantime. Unless they conflict with the user's, their revision becomes
+// the base, so that the user can change them again.
+func (e *editor) adoptOtherChanges() {
+	if e.Others == nil {
+		return
+	}
+
+	if merged := e.merge(); !reflect.DeepEqual(merged.Map(), definition(e.JSON).Map()) {
+		e.JSON = indentJSON(merged.JSON())
+		if e.Form != nil {
+			e.Form.reopen(merged)
+		}
+	}
+	if len(e.Others.Conflicts) == 0 {
+		e.Base.Version, e.Base.Definition = e.Current.Version, e.Current.Definition
+	}
+}
+
 // IsBlocked reports whether a change by someone else prevents saving until the user decides.
 func (e *editor) IsBlocked() bool {
 	return e.Others != nil && (e.Others.IsDeleted || len(e.Others.Conflicts) > 0)
@@ -85,9 +104,7 @@ func (p *page) checkConflicts(e *editor) error {
 	return core.Errorf(core.Conflict, "Someone else has also changed %s.", format.List(e.Others.Conflicts, 5))
 }
 
-func deletedError(id core.PathID) error {
-	return core.Errorf(core.Conflict, "%s was deleted while you were editing, so your changes cannot be saved.", id)
-}
+var errDeleted = &core.Error{Kind: core.Conflict, Message: "Your changes cannot be saved."}
 
 // withPrecondition returns the context for the write of an editor. The write fails if the definition has changed again since this
 // request has read it.

@@ -12,28 +12,30 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/format"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
 )
 
-// editor is the template data for the form that creates or edits a definition. The form shows both individual fields
-// and the whole JSON, and the JSON is the source of truth.
-//
-// On each request, the server writes the fields that the user has changed into the JSON, and fills all other fields
-// from the JSON. The fields and the JSON therefore agree in every response. The page's script sends such requests while
-// the user types.
+// editor is the template data for the page that creates or edits a definition. It shows either a form or the JSON. The page's script
+// submits it for a preview while the user types.
 type editor struct {
-	ID       core.PathID // empty for a new app
-	Base     revision    // the revision on which the edit is based
-	Current  revision    // the revision that this request has read
-	Canaries string      // number of canaries for this deployment; empty for none
-	JSON     string
-	Sections []section // empty for a pod
-	Plan     types.Plan
-	Problem  *problem
-	Warnings []string      // likely mistakes that do not prevent saving
-	Others   *otherChanges // nil unless Current differs from Base
+	ID      core.PathID // empty for a new app
+	Base    revision    // the revision on which the edit is based
+	Current revision    // the revision that this request has read
+
+	JSON    string // the edited definition
+	Form    *form  // nil while the page shows the JSON
+	HasForm bool   // the user can switch to a form
+	layout  func(origin definition, isNew bool) []*part
+
+	Canaries      string // number of canaries for this deployment; empty for none
+	Plan          types.Plan
+	Fields        []types.Field // that the edit changes
+	Emblem        string        // the name of the app's icon
+	StableVersion string        // to which a failed release returns; may be empty
+	Problem       *problem
+	Warnings      []string      // likely mistakes that do not prevent saving
+	Others        *otherChanges // nil unless the definition has changed since the editor was opened
 
 	// SeriousMistakes names the fields that prevent a deployment. IsForced is set if the user has accepted exactly these fields.
 	SeriousMistakes string
@@ -43,18 +45,11 @@ type editor struct {
 	ConfirmText, Typed string
 }
 
-type section struct {
-	Title, Summary    string
-	Collapsible, Open bool
-	Inputs            []*input
-}
-
-// maxDefinitionBytes is the maximum size in bytes of the JSON or of any field in the form. It is twice the API's limit,
-// to leave room for indentation.
+// maxDefinitionBytes is the maximum size in bytes of the JSON. It is twice the API's limit, to leave room for indentation.
 const maxDefinitionBytes = 1 << 20
 
 func blankDefinition(id string) definition {
-	d := definition(`{"id":"","instances":1,"cpus":0.1,"mem":128}`)
+	d := definition(`{"id":"","instances":1,"cpus":0.1,"mem":128,"portDefinitions":[]}`)
 	d.Set("id", id)
 	return d
 }
@@ -75,7 +70,7 @@ func (p *page) serveCreate(string) error {
 		d = copyDefinition(original)
 	}
 
-	e := p.newEditor("", revision{Version: types.IfAbsent, Definition: d})
+	e := p.newEditor("", revision{Version: types.IfAbsent, Definition: d}, appParts)
 	return p.serveEditor(&e, "Create app", func() error { return p.serveCreate("") })
 }
 
@@ -106,7 +101,19 @@ func (p *page) serveEdit(rest string) error {
 		return &core.Error{Kind: core.Forbidden, Message: permissionMessage("update", nil, string(d.ID))}
 	}
 
-	e := p.newEditor(d.ID, current)
+	e := p.newEditor(d.ID, current, appParts)
+	e.Emblem = guessKind(current.Definition)
+	if d.Stable != nil {
+		e.StableVersion, _, _ = strings.Cut(d.Stable.Version, " (")
+	}
+	if from := p.Query.Get("from"); from != "" && p.r.Method != http.MethodPost {
+		var earlier types.StatusDetail
+		if err := p.get("/v2/status/apps/"+rest, &earlier, "version", from); err != nil {
+			return err
+		}
+		e.JSON = indentJSON(withCountOf(current.Definition, definition(earlier.Definition)).JSON())
+	}
+
 	if e.Others != nil {
 		// The server compares two versions for each event, so request only the events that the user has missed.
 		var history types.History
@@ -117,6 +124,16 @@ func (p *page) serveEdit(rest string) error {
 		e.listOtherChanges(slices.DeleteFunc(history.Events, func(event types.HistoryEvent) bool { return event.Stamp == 0 }))
 	}
 	return p.serveEditor(&e, "Edit "+string(d.ID), func() error { return p.serveEdit(rest) })
+}
+
+// withCountOf returns an earlier definition with the current number of instances, so that a retry undoes no later scaling.
+func withCountOf(current, earlier definition) definition {
+	for _, path := range []string{"instances", "scaling.instances"} {
+		if current.Has(path) {
+			earlier.Set(path, current.Get(path).Int())
+		}
+	}
+	return earlier
 }
 
 func noSpecError(id core.PathID) error {
@@ -130,8 +147,8 @@ func (p *page) serveEditor(e *editor, title string, startAgain func() error) err
 	form := p.r.PostForm
 	e.Canaries, e.Typed = strings.TrimSpace(form.Get("canary")), form.Get("typed")
 
-	err := p.checkEditor(e)
-	isSubmitted := form.Has("deploy") || form.Has("over")
+	isSubmitted := p.isSaving("deploy")
+	err := p.checkEditor(e, isSubmitted)
 	if err == nil && isSubmitted {
 		err = p.checkConflicts(e)
 	}
@@ -164,6 +181,10 @@ func (p *page) serveEditor(e *editor, title string, startAgain func() error) err
 		}
 	}
 
+	if len(e.Plan.Differences) > 0 {
+		e.Fields = e.Plan.Differences[0].Fields
+	}
+	p.switchView(e)
 	p.showAppMistakes(e, err)
 	if !isSubmitted && p.statusCode < http.StatusInternalServerError {
 		p.statusCode = http.StatusOK // Validation errors are normal while the user is still typing.
@@ -171,64 +192,46 @@ func (p *page) serveEditor(e *editor, title string, startAgain func() error) err
 	return p.render("editor", title, e)
 }
 
-// checkEditor synchronizes the fields of the form with its JSON. It previews a definition that was submitted or copied.
-func (p *page) checkEditor(e *editor) error {
-	if err := p.syncForm(e, e.Base.Definition); err != nil {
+// checkEditor reads the form or the JSON, and previews the definition once there is something to preview.
+func (p *page) checkEditor(e *editor, isSubmitted bool) error {
+	if err := p.readEditor(e); err != nil {
 		return err
 	}
-	if e.Others != nil && e.Others.IsDeleted {
-		return deletedError(e.ID)
-	}
-	if p.r.Method != http.MethodPost && !p.Query.Has("copy") {
+
+	d := definition(e.JSON)
+	isComplete := !strings.HasSuffix(d.Get("id").Str, "/") && (d.Has("cmd") || d.Has("args") || d.Has("container.docker"))
+	if !p.needsPreview(e, isSubmitted, isComplete) {
 		return nil
 	}
+
 	_, err := p.deploy(e, true)
+	if e.addRole(err) {
+		_, err = p.deploy(e, true)
+	}
 	return err
+}
+
+// addRole gives a new app with volumes the role of its top-level group if the server has rejected the default role. It reports whether
+// it has done so. Only the server knows whether its default role suits volumes.
+func (e *editor) addRole(previewErr error) bool {
+	rejection, isKnown := errors.AsType[*core.Error](previewErr)
+	if !isKnown || !slices.ContainsFunc(rejection.Details, func(detail core.Detail) bool { return detail.Path == "/role" }) {
+		return false
+	}
+
+	d := definition(e.JSON)
+	group := topLevelGroup(d.ID(core.Root))
+	if e.ID != "" || e.Form == nil || group == "" || !hasPersistentVolume(d) || cmp.Or(d.Get("role").Str, "*") != "*" {
+		return false
+	}
+
+	d.Set("role", group)
+	e.JSON = indentJSON(d.JSON())
+	return true
 }
 
 func (p *page) postedValue(name string) string {
 	return strings.ReplaceAll(p.r.PostForm.Get(name), "\r\n", "\n")
-}
-
-// syncForm calls fillSections with the form fields of an app. It does nothing for a pod, which is edited only as JSON.
-func (p *page) syncForm(e *editor, stored definition) error {
-	if d := definition(e.JSON); d.Get("containers").Exists() && checkJSON(e.JSON) == nil {
-		return nil
-	}
-
-	// The contents are numbered like the files in the submitted JSON, so they must be written before that list changes.
-	posted := p.writeFileContents(e)
-	err := p.fillSections(e, sections, stored)
-	e.addFileContents(posted)
-	return err
-}
-
-// fillSections writes the form fields that the user has changed into the JSON, and fills the other form fields from the
-// JSON.
-func (p *page) fillSections(e *editor, sections []formSection, stored definition) error {
-	var inputs []*input
-	for n, s := range sections {
-		rendered := section{Title: s.title, Collapsible: n > 1}
-		for _, f := range s.fields {
-			rendered.Inputs = append(rendered.Inputs, p.postedInput(f))
-		}
-		inputs = append(inputs, rendered.Inputs...)
-		e.Sections = append(e.Sections, rendered)
-	}
-
-	err := e.syncInputs(inputs, stored)
-	for n := range e.Sections {
-		s := &e.Sections[n]
-		var values []string
-		for _, in := range s.Inputs {
-			// The port of a new image is only a guess, which the user has to see.
-			isGuessedPort := e.ID == "" && in.Name == "ports" && in.Text == strconv.Itoa(defaultImagePort)
-			s.Open = s.Open || in.Error != "" || in.Name == p.Query.Get("focus") || isGuessedPort
-			values = append(values, in.summaryValues()...)
-		}
-		s.Summary = format.Truncate(format.List(values, 3), 80)
-	}
-	return err
 }
 
 func checkJSON(text string) error {
@@ -256,6 +259,8 @@ func (p *page) deploy(e *editor, dryRun bool) (core.PathID, error) {
 
 	var existing types.StatusDetail
 	switch {
+	case isNew && !isValidID && e.Form != nil:
+		return id, idError("enter an ID such as /shop/web, with only lowercase letters, digits, hyphens and dots")
 	case !isNew && id != e.ID:
 		return id, idError("the ID cannot be changed; use \"Copy as a new app\" in the app's menu instead")
 	case isNew && p.get("/v2/status/apps"+string(id), &existing) == nil && existing.Apps > 0:
@@ -264,7 +269,7 @@ func (p *page) deploy(e *editor, dryRun bool) (core.PathID, error) {
 		return id, idError(permissionMessage("create", nil, string(id)))
 	}
 
-	change := types.Change{Verb: "deploy", Definitions: []json.RawMessage{e.merge().JSON()}}
+	change := types.Change{Verb: "deploy", Definitions: []json.RawMessage{json.RawMessage(e.JSON)}}
 	path := "/v2/changes?embed=warnings"
 	if e.Canaries != "" && e.Canaries != "0" {
 		path += "&canary=" + url.QueryEscape(e.Canaries)
@@ -280,24 +285,4 @@ func (p *page) deploy(e *editor, dryRun bool) (core.PathID, error) {
 		return id, nil
 	}
 	return id, err
-}
-
-// attachFieldErrors shows each validation error from the API under its field, in addition to the form's footer.
-func (e *editor) attachFieldErrors(problem *problem) {
-	e.Problem = problem
-	if len(problem.Details) > 0 {
-		problem.Text = "The definition is not valid."
-	}
-
-	for _, detail := range problem.Details {
-		matchesPath := func(path string) bool { return strings.HasPrefix(detail.Path, path) }
-		for n, s := range e.Sections {
-			for _, in := range s.Inputs {
-				if slices.ContainsFunc(in.paths, matchesPath) {
-					in.Error = format.Sentence(strings.Join(detail.Errors, "; "))
-					e.Sections[n].Open = true
-				}
-			}
-		}
-	}
 }

@@ -5,11 +5,15 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"regexp"
 	"strings"
+	"time"
 
 	"stadion/core"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/definitions/specdiff"
+	"stadion/marathonapi/jobs/metronome"
 	"stadion/marathonapi/types"
 )
 
@@ -17,9 +21,27 @@ import (
 // jobs are edited as raw JSON. In the embedded editor, ID is the job's path.
 type jobEditor struct {
 	editor
-	Job     *types.JobDetail // nil for a new job
-	Summary string           // the effect of saving
-	NextRun core.Timestamp   // the next time of the schedule; 0 if there is none or the job is paused
+	Job         *types.JobDetail // nil for a new job
+	NewID       core.PathID      // of a new job that is ready to be saved
+	Consequence string           // for the runs that have already begun; may be empty
+	NextRun     core.Timestamp   // the next time of the schedule; 0 if there is none or the job is paused
+}
+
+// Verb returns the label of the button that saves the job.
+func (*jobEditor) Verb() string { return "Save" }
+
+// Trigger says when a job without a NextRun starts.
+func (e *jobEditor) Trigger() string {
+	job := definition(e.JSON)
+	switch {
+	case e.Job != nil && e.Job.Paused, job.Get("schedules.0.enabled").Raw == "false":
+		return "Paused"
+	case len(job.List("dependencies"))+len(job.List("parents")) > 0:
+		return "After other jobs"
+	case hasSchedule(job), job.Has("schedule"):
+		return "On schedule"
+	}
+	return "On demand"
 }
 
 // jobTemplates holds the initial definition of a new job in each dialect.
@@ -29,51 +51,88 @@ var jobTemplates = map[core.Dialect]definition{
 		`{"id":"second","after":["first"],"run":{"cmd":"echo second","cpus":0.1,"mem":128}}]}`,
 }
 
-// jobSections defines the form for a Metronome job.
-var jobSections = []formSection{
-	{"General", []field{
-		textField("id", "Name", "/reports/daily"),
-		{Name: "run.cmd", Label: "Command", Hint: "optional if an image is set", Lines: true,
-			paths: errorPath("run.cmd"), read: stringReader("run.cmd"), write: textField("run.cmd", "", "").write},
-		{Name: "image", Label: "Image", Hint: "optional, such as alpine:3.20",
-			paths: []string{"/run/docker", "/run/ucr"},
-			read:  func(d *definition) string { return d.Get(jobImagePath(d)).Str }, write: writeJobImage}}},
-	{"Schedule", []field{scheduleField("cron", "Cron expression", "30 2 * * *, or empty to run only on demand"),
-		scheduleField("timezone", "Time zone", "UTC, or a name such as Europe/Berlin")}},
-	{"Resources", []field{numberField("run.cpus", "CPUs", ""), numberField("run.mem", "Memory", "MiB"),
-		numberField("run.disk", "Disk", "MiB")}},
-	{"Environment", []field{mapField("run.env", "Variables, one per line", "MODE=production"),
-		mapField("labels", "Labels, one per line", "team=shop")}},
+// jobParts returns the form of a Metronome job, or nil for any other job.
+func jobParts(origin definition, isNew bool) []*part {
+	if jobfile.Key(origin).Dialect() != core.Metronome {
+		return nil
+	}
+
+	image := field{column{name: "image", Label: "Image", Hint: "optional, such as alpine:3.20", Width: 6, IsCode: true, path: "/run/docker"},
+		func(d definition) string { return d.Get(jobImagePath(d)).Str }, writeJobImage}
+
+	return []*part{
+		fieldsPart(part{Name: "general", IsStacked: true},
+			textField("id", column{Label: "Name", Hint: "/reports/daily", Width: 6, IsCode: true, IsHidden: !isNew}),
+			textField("run.cmd", column{Label: "Command", Hint: "optional with an image", Width: 6, IsCode: true, hasLines: true}), image),
+		fieldsPart(part{Name: "schedule", Title: "Schedule"},
+			scheduleField(column{name: "cron", Label: "Cron expression", Hint: "30 2 * * *, or empty for none", IsCode: true}),
+			scheduleField(column{name: "timezone", Label: "Time zone", Hint: "UTC"})),
+		fieldsPart(part{Name: "size", Title: "Size"}, numberField("run.cpus", "CPUs", "", 2), numberField("run.mem", "Memory", "MiB", 2),
+			numberField("run.disk", "Disk", "MiB", 2)),
+		dependenciesPart(),
+		variablesPart("run.env"),
+		secretsPart("run.volumes", "run.env", "run.secrets"),
+		labelsPart(nil),
+	}
 }
 
-func jobImagePath(d *definition) string {
+func dependenciesPart() *part {
+	p := part{Name: "dependencies", Title: "Runs after", Noun: "dependency",
+		columns: []column{{name: "id", Label: "Job", Hint: "/reports/extract", Width: 6, IsCode: true}}}
+	texts := func(m member) []string { return []string{m.value.Get("id").Str} }
+	return listPart(p, collection{path: "dependencies"}, texts, func(m *member, r *row) {
+		r.Cells[0].require("Enter the name of a job.")
+		m.value.Set("id", r.Cells[0].value())
+	})
+}
+
+func jobImagePath(d definition) string {
 	if d.Get("run.ucr").Exists() {
 		return "run.ucr.image.id"
 	}
 	return "run.docker.image"
 }
 
-func writeJobImage(d *definition, image string) error {
-	d.Set(jobImagePath(d), nilIfEmpty(image))
+func writeJobImage(d *definition, c *cell) {
+	d.Set(jobImagePath(*d), nilIfEmpty(c.value()))
 	if len(d.Get("run.docker").Map()) == 0 {
 		d.Set("run.docker", nil)
 	}
-	return nil
 }
 
-// scheduleField returns a form field for one setting of a job's schedule. If the user clears the cron expression, the
-// schedule's other settings stay in the JSON. This is necessary because the field is briefly empty whenever the user
-// replaces its text.
-func scheduleField(name, label, hint string) field {
-	path := "schedules.0." + name
-	write := func(d *definition, text string) error {
-		if !d.Get("schedules.0").Exists() {
+// scheduleField returns the field for one setting of a job's schedule. An empty cron expression removes the schedule when the job is saved.
+func scheduleField(c column) field {
+	path := "schedules.0." + c.name
+	c.Width, c.path = 3, "/schedules(0)/"+c.name
+
+	f := textField(path, c)
+	f.write = func(d *definition, c *cell) {
+		if !d.Has("schedules.0") {
 			d.Set("schedules", json.RawMessage(`[{"id":"default","cron":""}]`))
 		}
-		d.Set(path, text)
-		return nil
+		if c.name == "timezone" {
+			d.Set(path, spellTimeZone(cmp.Or(c.value(), "UTC")))
+		} else {
+			d.Set(path, c.value())
+		}
 	}
-	return field{Name: name, Label: label, Hint: hint, paths: []string{"/schedules(0)/" + name}, read: stringReader(path), write: write}
+	return f
+}
+
+var lettersPattern = regexp.MustCompile(`[a-z]+`)
+
+// spellTimeZone corrects the capitals in the name of a time zone, as in "europe/berlin". It returns an unknown name unchanged.
+func spellTimeZone(name string) string {
+	capitalized := lettersPattern.ReplaceAllStringFunc(strings.ToLower(name), func(word string) string {
+		return strings.ToUpper(word[:1]) + word[1:]
+	})
+
+	for _, spelling := range []string{name, capitalized, strings.ToUpper(name)} {
+		if _, err := time.LoadLocation(spelling); err == nil {
+			return spelling
+		}
+	}
+	return name
 }
 
 // serveCreateJob shows the form for a new job, or for a new workflow at new-job/workflow.
@@ -86,7 +145,7 @@ func (p *page) serveCreateJob(dialect string) error {
 		return &core.Error{Kind: core.Forbidden, Message: permissionMessage("create", nil, "a group")}
 	}
 
-	e := &jobEditor{editor: p.newEditor("", revision{Version: types.IfAbsent, Definition: start})}
+	e := &jobEditor{editor: p.newEditor("", revision{Version: types.IfAbsent, Definition: start}, jobParts)}
 	return p.serveJobEditor(e, "Create "+cmp.Or(dialect, "job"), func() error { return p.serveCreateJob(dialect) })
 }
 
@@ -106,7 +165,7 @@ func (p *page) serveEditJob(key string) error {
 		return &core.Error{Kind: core.Forbidden, Message: permissionMessage("update", nil, string(job.Key().ID()))}
 	}
 
-	e := &jobEditor{editor: p.newEditor(job.Path, current), Job: job}
+	e := &jobEditor{editor: p.newEditor(job.Path, current, jobParts), Job: job}
 	if e.Others != nil {
 		var events []types.HistoryEvent
 		for _, edit := range job.Edits {
@@ -153,9 +212,9 @@ func (p *page) jobDetail(key string) (*types.JobDetail, error) {
 // that write.
 func (p *page) serveJobEditor(e *jobEditor, title string, startAgain func() error) error {
 	p.Section = "jobs"
-	isSaving := p.r.PostForm.Has("save") || p.r.PostForm.Has("over")
+	isSaving := p.isSaving("save")
 
-	job, err := p.checkJobEditor(e)
+	job, err := p.checkJobEditor(e, isSaving)
 	if err == nil && isSaving {
 		err = p.checkConflicts(&e.editor)
 	}
@@ -181,6 +240,7 @@ func (p *page) serveJobEditor(e *jobEditor, title string, startAgain func() erro
 	if err != nil {
 		failure = p.newProblem(err)
 	}
+	p.switchView(&e.editor)
 	e.showMistakes(jobfile.Kind(job), job.Map(), failure)
 	if !isSaving && p.statusCode < http.StatusInternalServerError {
 		p.statusCode = http.StatusOK // Validation errors are normal while the user is still typing.
@@ -188,31 +248,28 @@ func (p *page) serveJobEditor(e *jobEditor, title string, startAgain func() erro
 	return p.render("job_editor", title, e)
 }
 
-// checkJobEditor synchronizes the fields of the form with its JSON, and validates a submitted job. It returns the job
-// to save, even if that job is invalid.
-func (p *page) checkJobEditor(e *jobEditor) (definition, error) {
+// checkJobEditor reads the form or the JSON, and validates a submitted job. It returns the job to save, even if that job is invalid.
+func (p *page) checkJobEditor(e *jobEditor, isSaving bool) (definition, error) {
+	err := p.readEditor(&e.editor)
 	job, syntaxErr := e.parse()
-	var fieldsErr error
-	hasFields := jobfile.Key(job).Dialect() == core.Metronome && (syntaxErr == nil || p.r.PostForm.Has("was.id"))
-	if hasFields {
-		fieldsErr = p.fillSections(&e.editor, jobSections, e.Base.Definition)
-		job, syntaxErr = e.parse()
+	if err = cmp.Or(err, syntaxErr); err != nil {
+		return job, err
 	}
-	if syntaxErr != nil {
-		return job, syntaxErr
+
+	if e.Job == nil || !e.Job.Paused {
+		e.NextRun = findNextRun(job, p.Cluster.Now)
 	}
-	if fieldsErr != nil {
-		return job, fieldsErr
-	}
-	if p.r.Method != http.MethodPost {
+
+	isComplete := job.Get("id").Str != "" && (job.Has("run.cmd") || job.Has("run.docker"))
+	if !p.needsPreview(&e.editor, isSaving, isComplete) {
 		return job, nil
 	}
 
-	if e.Others != nil {
-		if e.Others.IsDeleted {
-			return job, deletedError(e.Job.Key().ID())
+	if e.Job != nil {
+		for _, f := range specdiff.DiffFields(e.Current.Definition.JSON(), job.JSON()) {
+			f.From, f.To = specdiff.DisplayValue(p.Secret, f.Name, f.From), specdiff.DisplayValue(p.Secret, f.Name, f.To)
+			e.Fields = append(e.Fields, f)
 		}
-		job = e.merge()
 	}
 	return job, p.saveJob(e, job, true)
 }
@@ -236,15 +293,11 @@ func (p *page) saveJob(e *jobEditor, job definition, isDryRun bool) error {
 
 	switch {
 	case e.Job == nil:
-		e.Summary = "Creates " + string(key.ID()) + "."
+		e.NewID = key.ID()
 	case key.Dialect() == core.Chronos:
-		e.Summary = "Replaces the definition of " + e.Job.ID + ". Waiting runs and retries use the new definition."
-	default:
-		e.Summary = "Replaces the definition of " + e.Job.ID + ". Active runs keep the previous definition."
-	}
-
-	if e.Job == nil || !e.Job.Paused {
-		e.NextRun = findNextRun(job, p.Cluster.Now)
+		e.Consequence = "Waiting runs and retries use the new definition."
+	case e.Job.Active > 0:
+		e.Consequence = "Active runs keep the previous definition."
 	}
 
 	method, path := jobfile.SaveRequest(job, e.Job != nil)
@@ -287,6 +340,8 @@ func (p *page) checkJobName(e *jobEditor, key core.JobKey) error {
 		return nil
 	case key.Name() == "":
 		return core.NewValidationError(path, "enter a name")
+	case key.Dialect() != core.Chronos && !metronome.ID(key.Name()).Matches():
+		return core.NewValidationError(path, "enter a name such as /reports/daily, with only lowercase letters, digits and hyphens")
 	case !p.May("create", key.Path()):
 		return core.NewValidationError(path, permissionMessage("create", nil, string(key.ID())))
 	}

@@ -3,8 +3,10 @@ package ui
 import (
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
+	"stadion/core"
 	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/definitions/editable"
 	"stadion/marathonapi/types"
@@ -32,9 +34,18 @@ func (e *editor) findMistakes(kind schema.Kind, definition map[string]any) *sche
 // showMistakes adds warnings about the editor's JSON, which is a definition of the given kind. If problem is not nil,
 // showMistakes also displays the problem and rewrites its details to be easier to understand.
 func (e *editor) showMistakes(kind schema.Kind, definition map[string]any, problem *problem) {
+	// The JSON of a form with errors is unfinished, and its mistakes would only repeat those errors.
+	if len(e.FieldErrors()) > 0 {
+		e.Problem, e.SeriousMistakes = problem, ""
+		return
+	}
+
 	mistakes := e.findMistakes(kind, definition)
 	for _, w := range mistakes.Warnings {
-		e.Warnings = append(e.Warnings, fmt.Sprintf("Line %d: %s", w.Line, w.Message))
+		if e.Form == nil {
+			w.Message = fmt.Sprintf("Line %d: %s", w.Line, w.Message)
+		}
+		e.Warnings = append(e.Warnings, w.Message)
 	}
 	for _, w := range e.Plan.Warnings {
 		if !w.IsExisting {
@@ -45,16 +56,22 @@ func (e *editor) showMistakes(kind schema.Kind, definition map[string]any, probl
 	if problem == nil {
 		return
 	}
-	details := problem.Details
-	// The errors are explained twice. The messages under the form fields have no line numbers, and those in the footer
-	// do.
-	if len(details) > 0 {
-		problem.Details = schema.FindMistakes(kind, definition, nil).Explain(details)
+	e.Problem = problem
+	if len(problem.Details) == 0 {
+		return
 	}
-	e.attachFieldErrors(problem)
-	if len(details) > 0 {
-		problem.Details = mistakes.Explain(details)
+
+	problem.Text = "The definition is not valid."
+	if e.Form == nil {
+		problem.Details = mistakes.Explain(problem.Details)
+		return
 	}
+
+	// A form has no line numbers. It shows each error at its field, and leaves the problem only the others.
+	explained := schema.FindMistakes(kind, definition, nil).Explain(problem.Details)
+	problem.Details = slices.DeleteFunc(explained, func(detail core.Detail) bool {
+		return e.Form.attachError(detail.Path, strings.Join(detail.Errors, "; "))
+	})
 }
 
 // checkObjection offers to accept the serious mistakes in a definition of the given kind. It returns the objection unless the

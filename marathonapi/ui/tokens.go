@@ -104,8 +104,13 @@ func (p *page) createToken(form *tokenForm) error {
 		return err
 	}
 
-	permissions := nonEmptyLines(spacedCommas.ReplaceAllString(form.Permissions, ","))
-	request := types.TokenRequest{Name: form.Name, Permissions: permissions, Owner: form.Owner}
+	request := types.TokenRequest{Name: form.Name, Owner: form.Owner}
+	for line := range strings.Lines(spacedCommas.ReplaceAllString(form.Permissions, ",")) {
+		if line = strings.TrimSpace(line); line != "" {
+			request.Permissions = append(request.Permissions, line)
+		}
+	}
+
 	if form.Days != "" {
 		days, err := strconv.Atoi(form.Days)
 		if err != nil {

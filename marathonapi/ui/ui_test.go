@@ -93,9 +93,6 @@ func TestTextLimits(t *testing.T) {
 	if checkJSON("{}"+strings.Repeat(" ", maxDefinitionBytes)) == nil {
 		t.Error("JSON over the size limit was accepted")
 	}
-	if d := definition("{}"); portList(&d).write(&d, strings.Repeat("1\n", maxListEntries+1)) == nil {
-		t.Error("a list over the entry limit was accepted")
-	}
 }
 
 func sameJSON(t *testing.T, got definition, want string) {
@@ -105,78 +102,9 @@ func sameJSON(t *testing.T, got definition, want string) {
 	}
 }
 
-// A form field changes only the values that it displays and preserves all others (U-54).
-func TestFields(t *testing.T) {
-	byName := map[string]field{}
-	for _, s := range sections {
-		for _, f := range s.fields {
-			byName[f.Name] = f
-		}
-	}
-	for _, c := range []struct{ name, from, text, want string }{
-		{"env", `{"env":{"S":{"secret":"s"},"OLD":"1"}}`, "A.B=x=y\nM=\"a\\nb\"\nQ=\"q\"",
-			`{"env":{"S":{"secret":"s"},"M":"a\nb","A.B":"x=y","Q":"\"q\""}}`},
-		{"ports", `{"portDefinitions":[{"port":1,"labels":{"a":"b"}},{"port":2,"labels":{"c":"d"}}]}`, "2\n53/udp dns",
-			`{"portDefinitions":[{"port":2,"labels":{"c":"d"}},{"port":53,"protocol":"udp","name":"dns"}]}`},
-		{"ports", `{"container":{"docker":{}}}`, "80",
-			`{"container":{"docker":{},"portMappings":[{"containerPort":80}]},"networks":[{"mode":"container/bridge"}]}`},
-		{"healthChecks", `{"healthChecks":[{"protocol":"MESOS_HTTPS","path":"/a","port":9}]}`, "/b",
-			`{"healthChecks":[{"protocol":"MESOS_HTTPS","path":"/b","port":9}]}`},
-		{"volumes", `{}`, "/a:/b:ro\ndata 5 MiB", `{"container":{"type":"MESOS","volumes":[
-			{"hostPath":"/a","containerPath":"/b","mode":"RO"},{"containerPath":"data","mode":"RW","persistent":{"size":5}}]}}`},
-		{"constraints", `{}`, "rack LIKE a b", `{"constraints":[["rack","LIKE","a b"]]}`},
-		{"image", `{"container":{"type":"DOCKER","docker":{"image":"x"}}}`, "", `{}`},
-		{"image", `{"container":{"type":"MESOS","docker":{"image":"x","forcePullImage":true}}}`, "",
-			`{"container":{"type":"MESOS","docker":{"forcePullImage":true}}}`},
-		{"hosts", `{}`, "a.example\nb.example", `{"labels":{"HAPROXY_GROUP":"external","HAPROXY_0_VHOST":"a.example,b.example"}}`},
-		{"hosts", `{"labels":{"HAPROXY_GROUP":"internal"}}`, "a", `{"labels":{"HAPROXY_GROUP":"internal","HAPROXY_0_VHOST":"a"}}`},
-		{"secrets", `{}`, "./key=shop/db\nPW=shop/db", `{"secrets":{"db":{"source":"shop/db"}},"env":{"PW":{"secret":"db"}},
-			"container":{"type":"MESOS","volumes":[{"containerPath":"key","secret":"db"}]}}`},
-		{"secrets", `{"secrets":{"a":{"source":"x"},"b":{"source":"y"},"pull":{"source":"z"}},
-			"env":{"A":{"secret":"a"},"B":{"secret":"b"},"C":"c"}}`, "A=x",
-			`{"secrets":{"a":{"source":"x"},"pull":{"source":"z"}},"env":{"A":{"secret":"a"},"C":"c"}}`},
-		{"files", `{"container":{"volumes":[{"containerPath":"/a","content":"x"},{"hostPath":"/h"}]}}`, "/b\n/c",
-			`{"container":{"volumes":[{"containerPath":"/b","content":"x"},{"hostPath":"/h"},{"containerPath":"/c","content":""}]}}`},
-		{"volumes", `{"container":{"volumes":[{"content":""},{"hostPath":"/h"},{"secret":"s"}]}}`, "",
-			`{"container":{"volumes":[{"content":""},{"secret":"s"}]}}`},
-		{"mem", `{"mem":1}`, "", `{}`},
-	} {
-		d, f := definition(c.from), byName[c.name]
-		if err := f.write(&d, c.text); err != nil || f.read(&d) != c.text {
-			t.Errorf("%s: write error = %v, read back %q", c.name, err, f.read(&d))
-		}
-		sameJSON(t, d, c.want)
-	}
-	for name, text := range map[string]string{"env": "x", "ports": "http", "healthChecks": "x", "volumes": "x",
-		"constraints": "x", "mem": "NaN", "hosts": "http://a", "secrets": "x"} {
-		if d := definition("{}"); byName[name].write(&d, text) == nil || d != "{}" {
-			t.Errorf("%s accepted %q, want an error and no change: %s", name, text, d)
-		}
-	}
-}
-
 func TestCommandsAreSafeToCopy(t *testing.T) { // U-08
 	q := &dialog{IDs: []string{"/a;rm 'x"}, Value: "3x"}
 	if q.setHeadingAndCommand(actions["scale"], "stadion"); q.Command != `stadion scale '/a;rm '\''x' 3x`+"\n" {
 		t.Errorf("command = %v, want stadion scale with the ID quoted for the shell", q.Command)
-	}
-}
-
-func TestDeletedHostLeavesNoNewGroup(t *testing.T) {
-	for _, stored := range []definition{`{"labels":{}}`, `{"labels":{"HAPROXY_GROUP":"external"}}`} {
-		d := stored
-		for _, text := range []string{"shop.example", ""} {
-			(&input{field: hostsField}).apply(&d, &stored, text)
-		}
-		sameJSON(t, d, string(stored))
-	}
-}
-
-func TestEditKeepsOtherArguments(t *testing.T) {
-	const args = `"-c","a b","a\nb",""," a","\"a\"","null"`
-	d := definition(`{"args":[` + args + `]}`)
-	err := writeArguments(&d, readArguments(&d)+"\nnew")
-	if got, want := d.Get("args").Raw, `[`+args+`,"new"]`; err != nil || got != want {
-		t.Errorf("args = %s, %v, want %s", got, err, want)
 	}
 }

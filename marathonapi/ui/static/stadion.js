@@ -136,22 +136,18 @@ function childrenByKey(parent) {
   }));
 }
 
-let lastEdited;
-addEventListener("input", e => lastEdited = e.target);
-
-const isTyping = node => node === document.activeElement && node === lastEdited && node.name !== "json";
-
 // morph updates node to match next. If update.hold is set, elements with a data-key are not added, moved or removed,
-// and update.held and update.more record the deferred changes. If update.form is set, form values are updated too.
+// and update.held and update.more record the deferred changes. If update.form is set, form values are updated too, except those
+// that differ from update.form, which holds the values at the time of the request.
 function morph(node, next, update) {
   if (node.nodeType !== Node.ELEMENT_NODE) {
     if (node.data !== next.data) node.data = next.data;
     return;
   }
   if (!update.form && (node.hasAttribute("data-own") || node.isEqualNode(next))) return;
-  // Keep the value that the user is typing. The JSON is an exception, because the server returns it as typed unless a
-  // form field has changed it.
-  const value = isTyping(node) ? node.value : next.value;
+  const isNewer = node.matches("input:not([type=radio], [type=checkbox], [type=hidden]), textarea, select") &&
+    update.form?.has(node.name) && update.form.get(node.name) !== node.value;
+  const value = isNewer || node.name === "typed" ? node.value : next.value;
   for (const name of node.getAttributeNames()) if (!next.hasAttribute(name) && name !== "open") node.removeAttribute(name);
   for (const {name, value} of next.attributes) if (node.getAttribute(name) !== value) node.setAttribute(name, value);
   if (!node.matches("input, textarea, select")) morphChildren(node, next, update);
@@ -266,38 +262,60 @@ addEventListener("pageshow", () => delete search.form.dataset.sent);
 // inputVersion counts edits, so that a response to outdated input can be discarded.
 let inputVersion = 0;
 
-// showForm applies the server's rendering of the form.
-function showForm(page) {
-  // The server applies the difference between a field and its "was." input. A field that keeps the user's text needs that text as its
-  // base, or the next request would undo what the server has merged into the field.
-  const base = lastEdited && isTyping(lastEdited) && find(`[name="was.${lastEdited.name}"]`, page);
-  if (base && base.value === find(`[name="${lastEdited.name}"]`, page).value) base.value = lastEdited.value;
+const form = find("form[data-preview]");
+const readForm = submitter => new URLSearchParams(new FormData(form, submitter));
 
-  const outcome = find("#outcome");
-  for (const part of findAll("#question form, #editor, #plan")) {
-    const next = find(part.getAttribute("id") ? "#" + part.getAttribute("id") : "#question form", page);
-    if (next) morph(part, next, {form: true});
-  }
-  if (outcome) find("[aria-live]", dialog ?? main).append(outcome);
-  if (history.state?.typed) saveInput();
+// showForm applies the server's rendering of the form. The argument sent holds the form's values at the time of the request.
+function showForm(page, sent) {
+  const next = find("form[data-preview]", page), outcome = find("#outcome"), focused = document.activeElement;
+  if (!next) return;
+  morph(form, next, {form: sent});
+  if (outcome) find("[aria-live]", form).append(outcome);
+
+  // An input is replaced with a text area if its value gets a line break.
+  if (!focused.isConnected && focused.id) document.getElementById(focused.id)?.focus();
+  if (!dialog) saveInput();
 }
 
-const form = find("form[data-preview]");
-async function preview() {
-  const request = ++inputVersion, body = new URLSearchParams(new FormData(form)), url = resolveURL("");
+async function preview(body = readForm()) {
+  const request = ++inputVersion, sent = readForm(), url = resolveURL("");
   if (sending || dialog && !body.has("value") && !find("textarea", form)) return;
   if (dialog && body.has("value")) url.searchParams.set("value", body.get("value"));
 
   body.delete("once");
   body.set("preview", "");
   const page = await fetchPage(url, body.has("value") ? {} : {method: "POST", body}).catch(() => null); // refresh reports outages
-  if (page && request === inputVersion) showForm(page);
+  if (page && request === inputVersion) showForm(page, sent);
 }
 if (form) {
   const schedulePreview = debounce(preview);
-  form.addEventListener("input", () => { inputVersion++; schedulePreview(); });
-  if (!dialog) form.addEventListener("change", schedulePreview);
+  form.addEventListener("input", e => {
+    inputVersion++;
+    // Another kind of app has other rows, which must appear before the user goes on.
+    e.target.name === "kind" ? form.requestSubmit(find("[value=kind]", form)) : schedulePreview();
+  });
 }
+
+// Pasted lines of an .env file become variables. Other pasted lines stay in their value, although an input would join them.
+form?.addEventListener("paste", e => {
+  const input = e.target, text = e.clipboardData.getData("text");
+  const isEmptyName = /^env\.\d+\.name$/.test(input.name) && input.selectionEnd - input.selectionStart === input.value.length;
+  if (isEmptyName && text.includes("=") || input.name === "dotenv" && !input.value) {
+    e.preventDefault();
+    const body = readForm();
+    body.set("dotenv", text);
+    submit(body);
+  } else if (input.matches("input[name$='.value']") && text.trim().includes("\n")) {
+    const area = document.createElement("textarea");
+    for (const {name, value} of input.attributes) area.setAttribute(name, value);
+    area.value = input.value;
+    area.setSelectionRange(input.selectionStart, input.selectionEnd);
+    input.replaceWith(area);
+    area.focus();
+    e.preventDefault();
+    document.execCommand("insertText", false, text);
+  }
+});
 
 // noticeOtherChanges requests a new preview if the definition in the editor has been changed or deleted. That preview shows the change.
 let storedVersion = find("#editor")?.dataset.version;
@@ -316,11 +334,7 @@ function saveInput() {
 if (form && !dialog) {
   form.addEventListener("input", debounce(saveInput));
   form.addEventListener("change", saveInput);
-  for (const [name, value] of history.state?.typed ?? []) {
-    const control = find(`[name="${name}"]`, form);
-    if (control) control.value = value;
-  }
-  if (history.state?.typed) setTimeout(preview);
+  if (history.state?.typed) setTimeout(preview, 0, new URLSearchParams(history.state.typed));
   addEventListener("click", e => {
     if (!e.target.matches("#discard")) return;
     isDiscarded = true;
@@ -352,32 +366,40 @@ function showOutcome(text, isUnknown) {
   find("[aria-live]", dialog ?? main).append(outcome);
 }
 
-async function showResponse(response) {
+async function showResponse(response, sent) {
   if (response.status === 401) return showOutcome("You are no longer logged in. Nothing was changed. Log in and try again.");
   const page = await readPage(response);
-  if (page && find("form[data-preview]", page)) return find("#outcome")?.remove(), showForm(page);
+  if (page && find("form[data-preview]", page)) {
+    const focusID = find("#editor [autofocus]", page)?.id;
+    find("#outcome")?.remove();
+    showForm(page, sent);
+    return document.getElementById(focusID)?.focus();
+  }
   if (page && find(".problem", page)) return showOutcome(find(".problem", page).textContent);
   if (response.status < 400 || response.status >= 500) throw new Error(response.statusText);
   showOutcome(`The request was rejected with the status ${response.status}. Nothing was changed.`);
 }
 
-// Submit forms with fetch, so that the input is preserved if the server does not respond.
+// submit sends a form with fetch, so that the input is preserved if the server does not respond.
 let sending = false;
-form?.addEventListener("submit", async e => {
-  e.preventDefault();
+async function submit(body) {
   if (sending) return;
-  const body = new URLSearchParams(new FormData(form, e.submitter));
-  inputVersion++;
+  const request = ++inputVersion, sent = readForm(), mayChange = dialog || ["deploy", "save", "over"].some(name => body.has(name));
   setLoading(sending = true);
   try {
     const response = await fetchResponse("", {method: "POST", body, signal: null});
     // Only a successful change redirects. The next page can still fail, for example after users revoke their own session.
     if (response.redirected) return location.replace(response.url);
-    await showResponse(response);
+    await showResponse(response, sent);
   } catch {
-    showOutcome("The server did not respond. " + MAY_BE_APPLIED, true);
+    showOutcome("The server did not respond. " + (mayChange ? MAY_BE_APPLIED : "Try again."), mayChange);
   }
   setLoading(sending = false);
+  if (request !== inputVersion) preview();
+}
+form?.addEventListener("submit", e => {
+  e.preventDefault();
+  submit(readForm(e.submitter));
 });
 
 // ---- confirmation dialogs ----
