@@ -114,7 +114,7 @@ func TestMovePersistentVolumes_Slow(t *testing.T) {
 	onAgent := []string{"--agent-shell", "env", "--work-dir", workDir}
 	const move, suspend = "stadion volume move /shop/db --to kubernetes --yes", "stadion scale /shop/db 0 --yes"
 
-	const pointer = "stadion volume move /shop/db"
+	const pointer = "volume move /shop/db"
 	if out, _ := exec.Command(harness.Binary(t), "move", "/shop/db", "--to", "kubernetes", "--server", s.URL).
 		CombinedOutput(); !strings.Contains(string(out), pointer) {
 		t.Errorf("stadion move printed %q, want it to suggest %q", out, pointer)

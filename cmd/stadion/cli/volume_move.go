@@ -202,7 +202,11 @@ func (c *invocation) copyVolumes(o *volumeMoveOptions, spec core.RunSpec, volume
 		n := slices.Index(sources, v.Instance)
 		request.Copies[n] = types.VolumeCopy{Source: v.Instance, Target: copies[n], Incarnation: v.Incarnation}
 		if err := c.copyVolume(o, v, copies[n], target); err != nil {
-			return exitErrorf(exitFailed, "%s is still on %s with its data, because the copy failed: %w", id, v.Host, err).
+			origin := v.Host
+			if target == onKubernetes {
+				origin = "Mesos"
+			}
+			return exitErrorf(exitFailed, "%s is still on %s with its data, because the copy failed: %w", id, origin, err).
 				withHint("Run the command again, or cancel the move: %s", c.commandf("delete %s", copyAppID(id)))
 		}
 	}
