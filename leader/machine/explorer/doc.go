@@ -26,6 +26,7 @@
 //	rename_test.go      releases that also rename an app
 //	volumes_test.go     the choice between current and outdated volumes
 //	members_test.go     numbered members, which are healthy only while a majority of them runs
+//	commands_test.go    one-off commands on a volume, which must never have two tasks
 //	jobs_test.go        releases with a job and a deletion, beside a second pipeline
 //	halts_test.go       halted and stopped releases, whose versions must not spread
 //	writers_test.go     an external volume, which must have only one writer

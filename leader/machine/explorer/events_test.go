@@ -79,6 +79,12 @@ var events = map[string]func(*run) bool{
 	"edit-job": (*run).editJob,
 	"keep-job": (*run).keepJob,
 
+	// Commands on a volume
+	"command":        (*run).startCommand,
+	"command-resume": (*run).startCommandAndResume,
+	"finish":         (*run).finishCommands,
+	"abort":          (*run).abortCommands,
+
 	// Traffic
 	"errors":       func(r *run) bool { return r.deployErroring(proposal{behavior: "errors"}) },
 	"no-response":  func(r *run) bool { return r.deployErroring(proposal{behavior: "errors-hang"}) },

@@ -33,7 +33,7 @@ func (r *run) hasMajority(a *app) bool {
 // updateMajority lets members be healthy only while they have a majority, and reports the changes.
 func (r *run) updateMajority() {
 	for _, t := range r.tasks {
-		if t.member == 0 || t.startedAt == 0 {
+		if t.member == 0 || t.startedAt == 0 || t.app.IsRun() {
 			continue
 		}
 
@@ -59,11 +59,6 @@ func (r *run) checkMember(launched *task) {
 		if t != launched && t.app == launched.app && t.member == member {
 			r.fail("shared-number", "two reachable tasks are member %d", member)
 		}
-	}
-
-	hasSameVolume := func(t *task) bool { return t != launched && t.volumeID == launched.volumeID }
-	if slices.ContainsFunc(slices.Concat(r.tasks, r.loss.tasks), hasSameVolume) {
-		r.fail("shared-volume", "two tasks have the volume of member %d", member)
 	}
 
 	for volumeID, owner := range r.volumeOwners {

@@ -80,6 +80,7 @@ type expectations struct {
 	releases         []*release     // by release number
 	rollbacks        []core.RunSpec // the definitions that automatic rollbacks have installed
 	requestedKills   []*task
+	commands         []command
 	forgottenVolumes []string                // see forgetVolume
 	launches         map[core.InstanceID]int // launches of good versions since the last event
 	rejectedChange   *core.Change            // the change that the current event could not send without force during a kill delay, or nil
@@ -349,6 +350,14 @@ func (r *run) isDelivered(a *app, v version) bool {
 func (r *run) checkLaunch(t *task) {
 	r.trace("  launch")
 	r.recordWorkingVersions()
+	if t.volumeID != "" {
+		r.checkSingleTask(t)
+	}
+	if t.app.IsRun() {
+		r.checkCommand(t)
+		return
+	}
+
 	r.checkRelaunches(t)
 	if r.hasExternalVolume {
 		r.checkSingleWriter(t)
@@ -501,6 +510,7 @@ func (r *run) checkDestroy(volumeID string) {
 func (r *run) checkOutcome() {
 	r.repairGateway()
 	r.endLosses()
+	r.endCommands()
 	if len(r.apps) == 0 {
 		r.checkRecreation()
 		return

@@ -142,6 +142,10 @@ var scenarios = []scenario{
 		isResident: true, strategy: inPlace, count: 3, maxCount: 4, agentCount: 3, policy: haltPolicy, isRequested: true},
 	{name: "sick-members", events: "good sick stop up down wipe wait", hasMembers: true, isResident: true, strategy: inPlace,
 		count: 3, agentCount: 3, firstBehavior: "sick", policy: haltPolicy, isRequested: true},
+	{name: "commands", events: commandEvents + "good delete lose return reboot new-id gone", isResident: true, strategy: inPlace, count: 1,
+		agentCount: 2},
+	{name: "member-commands", events: commandEvents + "up down", isResident: true, hasMembers: true, strategy: inPlace, count: 3,
+		maxCount: 3, agentCount: 3},
 
 	{name: "external", events: externalEvents + "lose return gone sick kill cycle replace hand-over", hasExternalVolume: true,
 		strategy: inPlace,
