@@ -35,10 +35,7 @@ const (
 	vipColumn
 )
 
-var (
-	portPattern      = regexp.MustCompile(`^(\d{0,5})(?:/([a-z,]+))?$`)
-	portLabelPattern = regexp.MustCompile(`^HAPROXY_(\d+)_(.+)$`)
-)
+var portPattern = regexp.MustCompile(`^(\d{0,5})(?:/([a-z,]+))?$`)
 
 func newPortsPart() *part {
 	return &part{
@@ -231,17 +228,26 @@ func renumberPorts(d *definition, p *part) {
 			m.value = encodeValue(strconv.Itoa(follow(old, "The label "+m.name)))
 		}
 
-		if match := portLabelPattern.FindStringSubmatch(m.name); match != nil {
-			old, _ := strconv.Atoi(match[1])
-			if index, isKept := indexes[old]; isKept {
-				m.name = routing.PortLabel(index, match[2])
-			} else if old < p.originCount {
+		if old, setting := findPortOfLabel(m.name, p.originCount); old >= 0 {
+			index, isKept := indexes[old]
+			if !isKept {
 				continue
 			}
+			m.name = routing.PortLabel(index, setting)
 		}
 		kept[n] = m
 	}
 	labels.replace(d, kept, nil)
+}
+
+// findPortOfLabel returns the arguments with which routing.PortLabel builds a label's name. The index is -1 unless it is below count.
+func findPortOfLabel(name string, count int) (portIndex int, setting string) {
+	for n := range count {
+		if setting, isOfPort := strings.CutPrefix(name, routing.PortLabel(n, "")); isOfPort {
+			return n, setting
+		}
+	}
+	return -1, ""
 }
 
 // arrangePortColumns shows the host names, the VIPs or both, and explains what an empty cell means.

@@ -37,7 +37,8 @@ func pairVolumes(volumes []member) (rows []volumeRow) {
 		mount := -1
 		if v.value.Has("persistent") {
 			name := v.value.Get("containerPath").Str
-			mount = slices.IndexFunc(volumes, func(m member) bool { return m.value.Get("hostPath").Str == name && !m.value.Has("persistent") })
+			mountsIt := func(m member) bool { return m.value.Get("hostPath").Str == name && !m.value.Has("persistent") }
+			mount = slices.IndexFunc(volumes, mountsIt)
 		}
 		if isMount[mount] {
 			mount = -1

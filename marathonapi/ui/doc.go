@@ -5,6 +5,7 @@ links and forms.
 	GET  ─► a page (see the table in ui.go) reads the API ─► its template
 	        ?ask=VERB adds a confirmation dialog, built from a dry run of the action (actions.go)
 	POST ─► the same action, without the dry run ─► redirect to the page
+	        a repeated submission gets the response of the first (submissions.go)
 
 The UI is an in-process client of the API and acts with the permissions of its user (api.go). It leaves statuses,
 validation and authorization to the API. static/stadion.js polls the current page and updates the parts that have

@@ -265,7 +265,8 @@ func TestAddingRows(t *testing.T) {
 		cells      []string
 		want       string
 	}{
-		{`{"env":{"S":{"secret":"s"}}}`, "env", []string{"name", " A.B ", "value", "x=y\r\nz"}, `{"env":{"S":{"secret":"s"},"A.B":"x=y\nz"}}`},
+		{`{"env":{"S":{"secret":"s"}}}`, "env", []string{"name", " A.B ", "value", "x=y\r\nz"},
+			`{"env":{"S":{"secret":"s"},"A.B":"x=y\nz"}}`},
 		{`{}`, "env", []string{"name", "EMPTY"}, `{"env":{"EMPTY":""}}`},
 		{`{}`, "ports", []string{"number", "53/udp", "name", "dns"}, `{"portDefinitions":[{"port":53,"protocol":"udp","name":"dns"}]}`},
 		{`{"container":{"docker":{}}}`, "ports", []string{"number", "80"},
@@ -405,7 +406,8 @@ func TestKindsFillInRows(t *testing.T) {
 }
 
 func TestPastingAnEnvFile(t *testing.T) {
-	const file = "\uFEFF# comment\r\nexport OLD = 2 # note\r\n\r\nDB=\"x\"\r\nKEY='a\r\n $b\\n'\r\nESC=\"a\\n\\\"\" # c\r\nURL=a#b=c\r\nEMPTY=\r\n"
+	const file = "\uFEFF# comment\r\nexport OLD = 2 # note\r\n\r\nDB=\"x\"\r\n" +
+		"KEY='a\r\n $b\\n'\r\nESC=\"a\\n\\\"\" # c\r\nURL=a#b=c\r\nEMPTY=\r\n"
 	openForm(`{"env":{"OLD":"1","KEPT":"1"}}`).submit("do", "paste:env").submit("dotenv", file).
 		expect(t, `{"env":{"OLD":"2","KEPT":"1","DB":"x","KEY":"a\n $b\\n","ESC":"a\n\"","URL":"a#b=c","EMPTY":""}}`)
 

@@ -57,8 +57,11 @@ func jobParts(origin definition, isNew bool) []*part {
 		return nil
 	}
 
-	image := field{column{name: "image", Label: "Image", Hint: "optional, such as alpine:3.20", Width: 6, IsCode: true, path: "/run/docker"},
-		func(d definition) string { return d.Get(jobImagePath(d)).Str }, writeJobImage}
+	image := field{
+		column: column{name: "image", Label: "Image", Hint: "optional, such as alpine:3.20", Width: 6, IsCode: true, path: "/run/docker"},
+		read:   func(d definition) string { return d.Get(jobImagePath(d)).Str },
+		write:  writeJobImage,
+	}
 
 	return []*part{
 		fieldsPart(part{Name: "general", IsStacked: true},
