@@ -135,8 +135,7 @@ func TestWeekOfChartsFromPrometheus_Slow(t *testing.T) {
 	v.until(`/peak 1[78]0.MiB/.test(` + chartOf("memory") + `.innerText)`) // The failover does not double the memory.
 	v.until(fmt.Sprintf(`/began between .*%s and .*%s and lasted until about .*%s \(peak 25%%\)/.test(%s)`,
 		local(0), local(1), local(3), `document.querySelector(".episode").innerText`))
-	v.expectText("1 change marked in the charts")
-	v.expectNoText("Data since")
+	v.expectText("1 change")
 
 	v.hoverChart("memory", 0.05)
 	v.expectChartText("memory", "110 MiB of 256 MiB")
@@ -159,7 +158,7 @@ func TestWeekOfChartsFromPrometheus_Slow(t *testing.T) {
 	}
 
 	v.visitPath("apps/shop?period=7d")
-	v.expectText("Sum of 1 app.")
+	v.expectText("Sum of 1 app")
 	v.expectChartText("requests", "peak 40/s")
 	v.auditAccessibility("group-charts")
 
@@ -180,7 +179,7 @@ func TestWeekOfChartsFromPrometheus_Slow(t *testing.T) {
 		t.Fatal(err)
 	}
 	v.click("1 h")
-	v.expectText("Prometheus cannot be reached, so earlier data may be missing.", "Data since", "2 changes marked in the charts")
+	v.expectText("Prometheus cannot be reached, so earlier data may be missing.", "2 changes")
 	v.expectChartText("memory", "of 32 MiB")
 	v.auditAccessibility("charts-without-prometheus")
 	if output := dev.Command(t, "show", "/shop", "--since", "6h"); !strings.Contains(output, "Prometheus cannot be reached") {

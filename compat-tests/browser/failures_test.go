@@ -68,7 +68,7 @@ func TestBehindAProxy_Slow(t *testing.T) {
 	v.expectText("There is no app, pod or group with this name.")
 
 	enter("olga")
-	v.click("shop/", "web", "Scale…")
+	v.click("shop", "web", "Scale…")
 	v.fill("Instances", "2")
 	v.expectText("Starts 1 instance.")
 	way.Cut()
@@ -78,7 +78,11 @@ func TestBehindAProxy_Slow(t *testing.T) {
 	way.Restore()
 	v.expectNoText("not live")
 	v.click("Scale")
-	v.expectText("2 of 2", ", olga")
+	v.expectText("2 of 2")
+	v.click("History")
+	v.expectText("olga scaled from 1 to 2")
+	v.click("Recent")
+	v.expectText("First release")
 	harness.Await(t, limit, "the audit log has the change", func() (bool, string) {
 		text, _ := os.ReadFile(audit)
 		return strings.Contains(string(text), `"call":"POST /v2/changes","changes":[{"id":"/shop/web"`), string(text)

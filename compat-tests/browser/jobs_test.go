@@ -24,21 +24,21 @@ func TestJobLifecycle(t *testing.T) {
 	v.expectText("/reports", "/reports/daily")
 	v.auditAccessibility("job-search")
 	v.visitPath("apps?q=daily&go")
-	v.expectText("The last run failed")
+	v.expectText("Retry…")
 	v.click("Edit")
 	v.fill("Command", "echo $((7*7))th")
 	v.fill("Cron expression", " ")
 	v.expectText("Next run On demand", "2 changes")
 	v.click("Save in production")
-	v.expectText("The last run failed")
+	v.expectText("Retry…")
 	v.awaitResponse("/v1/jobs/reports.daily", `"schedules":[]`)
 	v.click("Retry…", "Retry in production")
 	v.expectText("Succeeded", "49th")
 
-	v.click("daily", "Delete…")
+	v.click("daily", "More actions", "Delete…")
 	v.fill("Type daily", "daily")
 	v.click("Delete in production")
-	v.expectText("There are no jobs yet.")
+	v.expectText("/reports/daily was deleted. Roll back…", "There are no jobs yet.")
 }
 
 func TestRetryingAWorkflowKeepsSucceededSteps_Slow(t *testing.T) {

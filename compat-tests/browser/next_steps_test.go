@@ -65,9 +65,10 @@ func TestWorkflowWithParameters(t *testing.T) {
 
 	// The page of the failed job has the log of the step, and then shows the active run.
 	v.click("flow")
-	v.expectText("The last run failed", "hello Ana Lee 2")
+	v.expectText("Retry…", "hello Ana Lee 2")
 	v.api.Must("POST", "/v1/workflows/flow/runs", nil)
-	v.expectText("/flow Running", "Another run is active")
+	v.expectText("flow Running", "hello Ana Lee 2")
+	v.expectNoText("Retry…")
 	v.auditAccessibility("job-running-again")
 
 	v.click("Agents", "Run of /flow")
@@ -85,7 +86,7 @@ func TestReadingALogPausesItVisibly(t *testing.T) {
 	v.put("/web", `"cmd":"seq 300; sleep 1000","mem":16`)
 	v.awaitRunning("/web", 1)
 	v.visitPath("apps/web")
-	v.click("Log")
+	v.click("Logs of " + v.evaluate(`document.querySelector("tbody th").innerText`))
 	v.expectText("299 300")
 	v.evaluate(`log.scrollTo(0, 0); 0`)
 	v.expectText("paused while you read")

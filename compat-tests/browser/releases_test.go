@@ -19,7 +19,7 @@ func TestCanaryAndUnhealthyRelease(t *testing.T) {
 	v.expectText("Starts 1 canary instance beside 2 old instances.")
 	v.auditAccessibility("editor-canary")
 	v.click("Deploy in production")
-	v.expectText("1 canary instance is ready to promote.", "v1 old", "Stable v1", "Candidate v2", "1 of 2 ready")
+	v.expectText("1 canary instance is ready to promote.", "v2 Canary", "Pass checks 1 of 1", "Stop v1 0 of 2", "v1 Live")
 	v.auditAccessibility("app-canary")
 	v.until(`document.querySelector(".tabs").getBoundingClientRect().bottom < 600`)
 	v.click("Logs")
@@ -44,7 +44,7 @@ func TestCanaryAndUnhealthyRelease(t *testing.T) {
 	v.auditAccessibility("question-rollback")
 	v.click("Roll back in production")
 	v.awaitRunning("/web", 2)
-	v.visitPath("apps/web?tab=configuration")
-	v.expectText("rolled back to v2")
+	v.visitPath("apps/web?tab=releases")
+	v.expectText("v4 Live Restores v2", "v3 Rolled back")
 	v.auditAccessibility("versions")
 }

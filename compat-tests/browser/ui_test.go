@@ -66,13 +66,13 @@ func TestAnAppThatDoesNotStart_Slow(t *testing.T) {
 	release := func() {
 		v.put("/shop/checkout", `"cmd":"echo no $((6*7)) >&2; exit 1","backoffSeconds":250,"labels":{"STADION_VERSION":"2.8.0"}`)
 		v.visitPath("")
-		v.expectText("Needs attention", "The task exited with code 1", ", 127.0.0.1") // U-50
+		v.expectText("1 app needs attention", "The task exited with code 1", "127.0.0.1, ") // U-50
 	}
 	release()
 	v.auditAccessibility("apps")
-	v.until(`document.querySelector(".verdict.wait") && !document.querySelector(".status.bad")`) // U-60
+	v.until(`document.querySelector(".attention.wait") && !document.querySelector(".status.bad")`) // U-60
 	v.click("/shop/checkout")
-	v.expectText("The new version fails to start. The old version is still available.", "no 42", "Last change")        // U-09, U-51
+	v.expectText("Failing 1 of 1", "The task exited with code 1", "no 42", "2.7.4 → 2.8.0", "v1 Live")                 // U-09, U-51
 	v.awaitResponse("/v2/apps/shop/checkout/explain", `"status":"Failing"`, `"sentence":"The task exited with code 1`) // U-10
 	v.auditAccessibility("app")
 	v.click("Retry now")
@@ -88,7 +88,7 @@ func TestAnAppThatDoesNotStart_Slow(t *testing.T) {
 	v.until(`document.activeElement.ariaLabel === "More actions"`)
 	v.click("Roll back to v", "Roll back in production")
 	v.awaitRunning("/shop/checkout", 1)
-	v.expectNoText("The new version")
+	v.expectNoText("The task exited")
 	v.click("Scale…")
 	v.fill("Instances", "3x")
 	v.expectText("At least 1", "Starts 2 instances.")
@@ -98,7 +98,7 @@ func TestAnAppThatDoesNotStart_Slow(t *testing.T) {
 	v.click("History")
 	v.expectText("127.0.0.1 scaled from 1 to 3 via the web UI", "2 failures in") // U-24
 	v.auditAccessibility("history")
-	v.click("Log")
+	v.until(`(e => e && (e.click(), true))(document.querySelector(".events a[href$='/log']"))`)
 	v.expectText("Ended", "no 42")
 
 	v.awaitRunning("/shop/checkout", 3)
@@ -108,7 +108,7 @@ func TestAnAppThatDoesNotStart_Slow(t *testing.T) {
 	v.tabTo("Roll back to v")
 	v.tabTo("Roll back in production")
 	v.awaitRunning("/shop/checkout", 3)
-	v.expectNoText("The new version")
+	v.expectNoText("The task exited")
 	v.tabTo("Scale…")
 	v.expectText("Scale /shop/checkout?")
 	v.until(`document.activeElement.name === "value"`)
@@ -134,8 +134,8 @@ func TestFindingAndComparing_Slow(t *testing.T) {
 		v.write(words)
 	}
 	search("image:checkout") // U-65
-	v.expectText("/production/web Matches image checkout:2.0 Running 1 of 1 v1 (2.0)",
-		"/staging/web Matches image checkout:2.1 Running 1 of 1 v1 (2.1)")
+	v.expectText("/production/web Matches image checkout:2.0 Running 1 0.01 16 MiB v1 2.0",
+		"/staging/web Matches image checkout:2.1 Running 1 0.01 16 MiB v1 2.1")
 	v.until(`location.search === "?q=image%3Acheckout"`) // U-05
 	search("wab")
 	v.expectText("No app or job matches wab.", "Did you mean: /production/web", "Clear filters")
@@ -202,7 +202,9 @@ func TestFromTheFormToTheShell(t *testing.T) {
 	v.press("Ctrl+Enter")
 	v.expectText("1 of 1")
 
-	v.click("Log", "Overview")
+	v.press("l")
+	v.until(control("Download"))
+	v.click("Overview")
 	v.expectText("PASSWORD (hidden)", "started", "199 200")
 	v.auditAccessibility("instance")
 	v.click("Shell")
@@ -216,7 +218,7 @@ func TestFromTheFormToTheShell(t *testing.T) {
 		t.Errorf("the file has %q", got)
 	}
 	v.auditAccessibility("files")
-	v.click("Log")
+	v.click("Logs")
 	v.expectText("200 42th")
 	v.until(`log.scrollTop > 0 && log.scrollHeight - log.scrollTop - log.clientHeight < 8`)
 	v.fill("Find in the log", "42")
@@ -239,10 +241,12 @@ func TestFromTheFormToTheShell(t *testing.T) {
 	v.expectText("was changed while you were editing") // U-03
 	v.expectValue("Memory", "64")
 	v.click("Deploy in production", "Configuration")
-	v.expectText("Resources", "mem 64 MiB", "Environment env.PASSWORD (hidden)", "Redeploy…")
+	v.expectText("Resources", "mem 64 MiB", "Environment env.PASSWORD (hidden)")
 	v.auditAccessibility("configuration")
+	v.click("Overview")
+	v.expectText("v1 Replaced", "Roll back to v1…")
 	v.click("History")
-	v.expectText("Roll back to v1…")
+	v.expectText("scaled from 1 to 0", "Roll back to v1…")
 	v.auditAccessibility("history-rollback")
 	v.click("Roll back to v1…")
 	v.expectText("Roll back /hello to v1?", "Deployed as v3")
@@ -264,10 +268,10 @@ func TestActions_Slow(t *testing.T) {
 	canary("2")
 	v.auditAccessibility("deployments")
 	v.click("/a/web")
-	v.expectText("1 of 3 ready", "3 still available")
+	v.expectText("New and ready 1 of 3", "Old and available 3 of 3")
 	v.auditAccessibility("deployment")
 	v.click("Promote…", "Promote in production")
-	v.expectText("finished after")
+	v.expectText("Done", "finished after")
 	canary("3")
 	v.click("Roll back…", "Roll back in production")
 	v.expectText("Rolled back")
@@ -298,7 +302,7 @@ func TestActions_Slow(t *testing.T) {
 	v.awaitResponse("/v2/status/history/a/web", "restarted it")
 	v.awaitResponse("/v2/status/apps/a/web", `"maxFailures":1`) // The release is protected by default.
 	v.awaitRunning("/a/web", 2)
-	v.click("a/", "More actions", "Suspend…", "Suspend in production")
+	v.click("a", "More actions", "Suspend…", "Suspend in production")
 	v.expectText("web Suspended")
 
 	// U-03: while the pointer is over the table, values are updated but no rows are inserted.
@@ -317,7 +321,7 @@ func TestActions_Slow(t *testing.T) {
 	v.click("Create group in production")
 	v.expectText("No apps in /a/b yet.")
 	v.visitPath("apps/a/first")
-	v.expectText("by 127.0.0.1", "Restore…")
+	v.expectText("by 127.0.0.1", "Roll back to v1…")
 	v.auditAccessibility("deleted")
 }
 
@@ -343,12 +347,12 @@ func TestJobPages_Slow(t *testing.T) { // U-57
 	v.click("/report", "Run now…", "Run in production")
 	v.expectText("Failed", "no 42")
 	v.click("report", "Pause")
-	v.expectText("The last run failed", "no 42", "Next run Paused")
+	v.expectText("Retry…", "no 42", "Next run Paused")
 	v.auditAccessibility("job")
 	v.click("Resume")
 	v.expectText("Next run in ")
 	v.click("Jobs")
-	v.expectText("2 jobs, 1 failed")
+	v.expectText("Jobs 1 failed")
 	v.auditAccessibility("jobs")
 	v.click("/flow", "Run now…", "Run in production")
 	v.expectText("started by 127.0.0.1", "one Succeeded two Running", "Succeeded one", "Running two")
@@ -368,14 +372,14 @@ func TestGroupListsURLs(t *testing.T) {
 	v.until(`document.querySelectorAll("tbody a[href*='shop.localhost']").length === 1`)
 	v.auditAccessibility("group-urls")
 	v.click("web")
-	v.expectText("The instance is available.", "Traffic No recent requests")
+	v.expectText("Running shop.localhost", "1 of 1")
 	v.auditAccessibility("app-routed")
 
 	v.visitPath("apps/shop")
 	v.click("History")
 	v.expectText("Overview Logs History", "created /shop/worker")
 	v.auditAccessibility("group-history")
-	v.click("History of the cluster")
+	v.visitPath("history")
 	v.expectText("History All", "created /shop/worker")
 	v.auditAccessibility("cluster-history")
 

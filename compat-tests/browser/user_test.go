@@ -156,9 +156,10 @@ func (p *page) auditAccessibility(name string) {
 	for width, scheme := range map[int]string{1500: "light", 360: "dark"} {
 		p.setViewport(width, scheme)
 		found := p.evaluate(`axe.run({preload: false, resultTypes: ["violations"]}).then(r => [
-			...r.violations.filter(v => ["serious", "critical"].includes(v.impact)).map(v => v.id + ": " + v.nodes[0].html),
+			...r.violations.map(v => v.id + ": " + v.nodes[0].html),
 			document.documentElement.scrollWidth > innerWidth && "it scrolls sideways",
-			[...document.querySelectorAll(".filters, .tabs")].some(e => e.scrollWidth > e.clientWidth) && "a row of links is cut off",
+			[...document.querySelectorAll(".filters, .tabs, .switch, .top, .card:not(.graph)")]
+				.some(e => e.scrollWidth > e.clientWidth) && "a row or card is cut off",
 			getComputedStyle(document.body).fontSize !== "14px" && "the letters are not 14 px",
 			document.querySelector(".head").offsetWidth > 1360 && "it is too wide"].filter(Boolean).join("\n"))`)
 		if found != "" {

@@ -41,9 +41,9 @@ func TestWiring_Slow(t *testing.T) {
 	v.until(`[...document.querySelectorAll("#log li div")].map(e => e.innerText.trim()).join(" ")
 		.includes("color = blue first line second line")`)
 	v.expectNoText("Files app.conf")
-	v.click("Overview")
+	v.click("Configuration")
 	v.expectText("web.marathon.l4lb.thisdcos.directory:80", "shop.example", "Files app.conf")
-	v.expectNoText("old value")
+	v.expectNoText("ld value")
 
 	v.click("Set shop/key")
 	v.fill("Value", "rotated")
@@ -78,7 +78,7 @@ func TestListShowsFailedJobAndRollback(t *testing.T) {
 	v.put("/shop/web", `"mem":10000000,"labels":{"STADION_ROLLBACK":"timeout=2s"}`)
 
 	v.visitPath("apps")
-	v.expectText("The last run of the job /shop/dump failed.", "Needs attention", "Rolled back", "Stadion rolled back a deployment")
+	v.expectText("1 app and 1 job need attention", "/shop/dump Failed", "/shop/web Rolled back", "Stadion rolled back a deployment")
 	v.auditAccessibility("apps-rolled-back")
 
 	v.visitPath("apps?go&q=/shop/dump") // The list of secrets links to a job in this way.

@@ -58,7 +58,7 @@ func TestLeaderKnowsGateway(t *testing.T) {
 	traffic := startLoad(t, g)
 	harness.Await(t, waitTimeout, "the app's page shows its URL and rates", func() (bool, string) {
 		page := string(c.Must(http.MethodGet, "/ui/apps/web", nil).Body)
-		return strings.Contains(page, `href="http://`+appHost+":") && strings.Contains(page, " requests/s"), page
+		return strings.Contains(page, `href="http://`+appHost+":") && strings.Contains(page, "/s</strong>"), page
 	})
 	traffic.Stop()
 	for path, want := range map[string]string{"/ui/cluster": "<td>current", "/metrics/prometheus": "gateways_registered_gauge 1"} {

@@ -66,7 +66,7 @@ func CheckUsage(t *testing.T, s *Server, container any, window time.Duration) {
 	kernel := cpuMeter{pid: awaitBusyProcess(t, marker), window: window}
 	getPage := func(path string) string { return string(s.Must("GET", path, nil).Body) }
 	const cells = `([\d.]+) of 1 +(\d+) MiB of 300 MiB`
-	const charts = `(?s)>([\d.]+) of 1<.*?<svg.*?>(\d+)\x{a0}MiB of 300\x{a0}MiB<` // pages use no-break spaces
+	const charts = `(?s)>([\d.]+)</strong> of 1<.*?<svg.*?>(\d+)\x{a0}MiB</strong> of 300\x{a0}MiB<` // pages use no-break spaces
 	views := []struct {
 		name, pattern string // the pattern captures cores and MiB
 		read          func() string

@@ -103,8 +103,8 @@ func TestReadmeQuickStart(t *testing.T) {
 		must(t, runBlock(c.sh, s))
 	}
 	runConsole(t, c.sh, "$ curl -s http://web-shop.localhost:8090", `costs \$9\.`)
-	runConsole(t, c.sh, "$ curl -s 127.0.0.1:8080/ui/apps/shop/web", `(?s)aria-label="Notes".*rolled back.*PRICE must be a number`,
-		`id="traffic">v4: `)
+	runConsole(t, c.sh, "$ curl -s 127.0.0.1:8080/ui/apps/shop/web", `(?s)>v4</a> <span>Live<.*rolled back to v2.*PRICE must be a number`,
+		`data-key="requests"`)
 	runConsole(t, c.sh, "$ stadion why http://web-shop.localhost:8090/", `is served by /shop/web\.`, `PRICE must be a number`)
 	runConsole(t, c.sh, "$ stadion why http://nope.localhost:8090   # exits with 2", `no app or pod with a route for http://nope`)
 	runConsole(t, c.sh, "$ stadion history /shop", `created the job /shop/report`)

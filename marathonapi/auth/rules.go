@@ -251,11 +251,17 @@ func (a *Actor) CheckOnJob(perm Permission, job core.PathID) error {
 // AllowedBelow reports whether the actor has any of the given permissions on an ID or on an ID below it. For example, a
 // group is visible to every user who may view a part of it.
 func (a *Actor) AllowedBelow(perm Permission, id core.PathID) bool {
+	return a.AllowedBelowExcept(perm, id, "")
+}
+
+// AllowedBelowExcept is like AllowedBelow, but ignores the IDs below id that are within the group except, which may be empty.
+func (a *Actor) AllowedBelowExcept(perm Permission, id, except core.PathID) bool {
 	if a.Allowed(perm, id) {
 		return true
 	}
 	for _, r := range a.rules {
-		if r.perms&perm != 0 && r.subtree != "" && r.subtree.IsWithin(id) {
+		isExcepted := except != "" && r.subtree.IsWithin(except)
+		if r.perms&perm != 0 && r.subtree != "" && r.subtree.IsWithin(id) && !isExcepted {
 			return true
 		}
 	}

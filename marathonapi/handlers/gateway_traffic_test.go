@@ -156,7 +156,7 @@ func TestSlowRejectedAndBlockedRequestsHaveFigures(t *testing.T) {
 	s.traffic.Add(&loop.snap.View, "edge", traffic.Sample{id: blocked}, core.NewTimestamp(s.now()))
 
 	for _, c := range []struct{ path, want string }{
-		{"/ui/apps/group-0", "0% errors, 40% slow, 20% rejected, 75% blocked"},
+		{"/ui/apps/group-0", ">40% slow, 20% rejected, 75% blocked"},
 		{"/v2/status/apps" + id, `"status":"Running"`},
 		{"/v2/apps" + id + "/explain", "40% of the recent requests were slow and took more than a second."},
 		{"/v2/apps" + id + "/explain", "Requests beyond its label STADION_RATE_LIMIT get 429."},

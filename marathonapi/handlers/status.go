@@ -175,6 +175,7 @@ func (s *Server) addAddresses(d *types.StatusDetail, snap *state.Snapshot, clust
 
 	d.Tunnel = s.engineService().TunnelTo(s.engineService().ServiceOf(d.ID))
 	d.URL, d.URLs = s.gatewayService().AdvertisedURLs(snap, d.ID, now)
+	d.PossibleURL = s.gatewayService().PossibleURL(snap, d.ID, now)
 	d.Unobserved = s.gatewayService().DescribeUnobserved(snap, d.ID, now)
 }
 

@@ -123,7 +123,7 @@ func TestConfirmationsWithoutJavaScript(t *testing.T) {
 
 	asked = r.submit(200, remove, r.must(200, "GET", remove, "").form("typed", "we")).expectText(t, "Type web to confirm.")
 	r.submit(303, remove, asked.form("typed", "web"))
-	r.must(404, "GET", "/ui/apps/web", "").expectText(t, "Deleted", "by 127.0.0.1", "Restore…") // U-11
+	r.must(404, "GET", "/ui/apps/web", "").expectText(t, "Deleted", "by 127.0.0.1", "Roll back to v2…") // U-11
 	const restore = "/ui/apps/web?ask=restore&id=/web"
 	r.submit(303, restore, r.must(404, "GET", restore, "").form())
 	r.must(200, "GET", "/v2/apps/web", "").expectText(t, `"cmd":"two"`)

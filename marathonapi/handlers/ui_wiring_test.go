@@ -60,10 +60,10 @@ func TestDatabaseGetsAnAddressInsteadOfAURL(t *testing.T) {
 	for port, want := range map[string]string{
 		`"containerPort":5432,"labels":{"VIP_0":"10.0.0.1:1","VIP_1":"/shop/db:5432"}`: "shopdb.prod.l4lb.thisdcos.directory:5432",
 		`"containerPort":7000,"labels":{"VIP_0":"10.0.0.1:1"}`:                         "10.0.0.1:1",
-		`"containerPort":0,"name":"default"`:                                           "",
+		`"containerPort":0,"name":"default"`:                                           "default.localhost",
 		`"containerPort":6379`:                                                         "",
-		`"containerPort":80,"labels":{"VIP_0":"/web:80"}`:                              "http://default.localhost",
-		`"containerPort":9090`:                                                         "http://default.localhost",
+		`"containerPort":80,"labels":{"VIP_0":"/web:80"}`:                              "default.localhost",
+		`"containerPort":9090`:                                                         "default.localhost",
 	} {
 		r.do("PUT", "/v2/apps/app?force=true", `{"networks":[{"mode":"container/bridge"}],
 			"container":{"type":"DOCKER","docker":{"image":"x"},"portMappings":[{`+port+`}]}}`)

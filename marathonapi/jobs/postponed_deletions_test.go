@@ -1,6 +1,7 @@
 package jobs_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -83,6 +84,7 @@ func TestMembersReportTheirPostponedDeletion(t *testing.T) {
 	detail := r.must(200, "GET /v2/status/apps/shop/old", "")
 	r.expectContains(detail.Get("notes"), "/shop/old"+notice)
 	r.expectContains(detail.Get("facts"), "when the release of /shop/web")
+	r.equal(strings.Count(r.send("GET /ui/apps/shop/old", "").Body.String(), "when the release of /shop/web"), 1)
 	r.expectField("/v2/jobs/metronome/shop.report", "notice", "/shop/report"+notice)
 
 	r.must(200, "POST /v2/releases", releaseBody(nil, []string{shopJob("report", "one", "")}, ""))

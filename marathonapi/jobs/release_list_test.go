@@ -27,7 +27,7 @@ func TestRollbackNamesTheChangesThatItUndoes(t *testing.T) {
 	r.expectField(list, "rows.#.[version,outcome]", `[["v4","Live"],["v3","Rolled back"],["v2","Replaced"],["v1","Replaced"]]`)
 	r.expectField(list, "rows.0.[restores,undoes.changes.#.by]", `["v1",["ana","ben"]]`)
 	r.expectField(list+"?offset=2&limit=1", "[total,rows.#.by,rows.0.fields.#.name]", `[4,["ana"],["env.GOOD"]]`)
-	for _, page := range []string{"history", "configuration"} {
+	for _, page := range []string{"history", "releases"} {
 		r.expectContains(r.send("GET /ui/apps/shop/web?tab="+page, "").Body, "v2 by ana")
 	}
 

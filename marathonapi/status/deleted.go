@@ -1,12 +1,10 @@
 package status
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
 	"stadion/core"
-	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/marathonapi/types"
 )
@@ -60,6 +58,20 @@ func (h *historyBuilder) restorableBy(d *deployment) string {
 		return ""
 	}
 	return string(id)
+}
+
+// restorableSpecs returns the first apps and pods that a deployment has deleted, and that a rollback would restore.
+func (h *historyBuilder) restorableSpecs(d *deployment) (ids []core.PathID) {
+	if d.ended == nil {
+		return nil
+	}
+
+	for _, c := range d.changes {
+		if c.HasRemoved() && len(ids) < types.DefaultLimit && h.isRestorable(c.ID, d.ended.Version) {
+			ids = append(ids, c.ID)
+		}
+	}
+	return ids
 }
 
 // addDeletedEmptyGroups adds the deletions of groups without apps and pods, for which no deployment is listed.
@@ -121,9 +133,5 @@ func (r *Reader) addDeletedMatches(list *types.StatusList, within core.PathID, w
 		}
 	}
 
-	list.Similar = append(list.Similar, found...)
-	for _, id := range found {
-		note := fmt.Sprintf("%s was deleted. Restore it: stadion rollback %s", id, format.ShellQuote(string(id)))
-		list.Notes = append(slices.Clip(list.Notes), note)
-	}
+	list.Similar, list.Deleted = append(list.Similar, found...), found
 }

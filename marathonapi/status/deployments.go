@@ -234,6 +234,8 @@ func (r *Reader) setProgress(d *deployment) {
 	d.Text = format.Count(d.Apps, "app")
 	if d.Apps == 1 {
 		d.Text = r.describeChange(r.releasedChange(d, d.changes[0]))
+	} else if !slices.ContainsFunc(d.changes, func(c core.SpecChange) bool { return c.To != 0 }) {
+		d.Text = "delete " + d.Text
 	}
 	if d.running == nil {
 		d.Failure = r.failureOf(d.ended)

@@ -51,7 +51,7 @@ func (r *Reader) selectVersion(d *types.StatusDetail, version string) error {
 		if err != nil {
 			return err
 		}
-		d.Stamp, d.Definition = spec.SpecVersion(), specdiff.Definition(spec)
+		d.Stamp, d.DefinitionVersion, d.Definition = spec.SpecVersion(), format.Version(spec), specdiff.Definition(spec)
 	}
 	return nil
 }
@@ -85,11 +85,14 @@ func (r *Reader) currentDetail(spec core.RunSpec) *types.StatusDetail {
 	e.AddPrecedingChanges()
 
 	d.Diagnosis, d.DisplacedDiagnosis, d.Notes = e.Diagnosis, displaced, e.Notes
+	d.ReleaseNotes = e.ReleaseNotes
 	if note := r.describeRecentlyUndone(spec); note != "" {
-		d.Notes = append(d.Notes, note)
+		d.Notes, d.ReleaseNotes = append(d.Notes, note), append(d.ReleaseNotes, note)
 	}
 	d.RolledBackTask = e.RolledBackTask
-	d.Versions = r.countVersions(spec)
+	d.Versions, d.Workload = r.countVersions(spec), r.workloadOf(spec)
+	countBefore, _ := findSuspension(r.View, spec)
+	d.CanResume = countBefore > 0
 	if d.Diagnosis != nil {
 		d.Sentence = d.Diagnosis.Sentence
 	}
@@ -174,7 +177,7 @@ func (r *Reader) addSpecDeletion(d *types.StatusDetail) {
 		d.Deleted = new(types.NewChangeInfo(active.StartedAt, active.By))
 	} else if last, deletion, ok := r.View.DeletedSpec(id); ok {
 		d.Deleted = new(types.NewChangeInfo(deletion.StartedAt, deletion.By))
-		d.Stamp = last.SpecVersion()
+		d.Stamp, d.DefinitionVersion = last.SpecVersion(), format.Version(last)
 		d.Definition = specdiff.Definition(last)
 	}
 }

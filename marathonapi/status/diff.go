@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/marathonapi/definitions/specdiff"
 	"stadion/marathonapi/types"
 )
@@ -66,12 +67,20 @@ func (r *Reader) Diff(a, b string) (*types.Diff, error) {
 	}
 
 	all, same := specdiff.Compare(rootA, specsA, rootB, specsB, false)
-	d := &types.Diff{Same: same}
+	d := &types.Diff{Same: same, VersionA: nameVersion(rootA, specsA), VersionB: nameVersion(rootB, specsB)}
 	d.Rows, d.Page = paginate(r, all)
 	for n := range d.Rows {
 		d.Rows[n].Fields = r.displayFields(d.Rows[n].Fields, max(maxFields, types.DefaultLimit*maxFields/len(d.Rows)), completeLines)
 	}
 	return d, nil
+}
+
+// nameVersion returns the display name of an operand's version, or "" if the operand is a group.
+func nameVersion(id core.PathID, specs []core.RunSpec) string {
+	if len(specs) != 1 || specs[0].SpecID() != id {
+		return ""
+	}
+	return format.Version(specs[0])
 }
 
 func (r *Reader) resolveOperand(operand string) (core.PathID, []core.RunSpec, error) {

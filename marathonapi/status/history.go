@@ -161,7 +161,9 @@ func (h *historyBuilder) addGroupChanges() {
 
 		h.add(d.Started.At, func() types.HistoryEvent {
 			e := h.deploymentEvent(d)
-			e.Restore = h.restorableBy(d)
+			if e.Restore = h.restorableBy(d); e.Restore == "" {
+				e.RestoreEach = h.restorableSpecs(d)
+			}
 			return e
 		})
 		for _, c := range d.changes {

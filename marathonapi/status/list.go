@@ -8,6 +8,8 @@ import (
 
 	"stadion/core"
 	"stadion/core/format"
+	"stadion/leader/observed"
+	"stadion/marathonapi/routing"
 	"stadion/marathonapi/status/explain"
 	"stadion/marathonapi/status/search"
 	"stadion/marathonapi/types"
@@ -173,6 +175,17 @@ func kindOf(spec core.RunSpec) types.Kind {
 	return types.KindApp
 }
 
+// workloadOf returns the value of Row.Workload.
+func (r *Reader) workloadOf(spec core.RunSpec) types.Workload {
+	switch {
+	case spec.IsResident():
+		return types.WorkloadDatabase
+	case observed.HasRoutes(spec), observed.MayGetRequests(r.View, spec) && routing.MaySpeakHTTP(spec):
+		return types.WorkloadWeb
+	}
+	return types.WorkloadWorker
+}
+
 // specRow returns the row of an app or pod without its texts.
 func (r *Reader) specRow(spec core.RunSpec) types.Row {
 	status, tally := explain.StatusOf(r.View, &r.Offers, spec, r.Now)
@@ -225,7 +238,7 @@ func (r *Reader) completeRow(e *listEntry) types.Row {
 	}
 
 	e.Version = format.Version(e.spec)
-	e.Versions = r.countVersions(e.spec)
+	e.Versions, e.Workload = r.countVersions(e.spec), r.workloadOf(e.spec)
 
 	// A check that has failed only briefly is no problem yet, but explains why a deployment is slow.
 	isFailingCheck := e.Status == core.StatusDeploying && explain.FirstWithFailedCheck(r.View, e.ID, r.Now) != nil
@@ -235,6 +248,9 @@ func (r *Reader) completeRow(e *listEntry) types.Row {
 			e.Sentence = explanation.Diagnosis.Sentence
 			e.Rollback = explanation.Diagnosis.FindAdvice(core.AdviceRollback)
 			e.Promote = explanation.Diagnosis.FindAdvice(core.AdvicePromote)
+			if advice := explanation.Diagnosis.Advice; len(advice) > 0 {
+				e.Advice = &advice[0]
+			}
 		}
 	} else {
 		r.describeProblems(e.spec, &e.Row, nil)

@@ -19,6 +19,16 @@ const (
 	KindNone  Kind = "none"
 )
 
+// Workload says what an app or pod is used for. It is derived from the definition, and only selects an icon.
+type Workload string
+
+// The values of Workload.
+const (
+	WorkloadDatabase Workload = "database" // it has a persistent volume
+	WorkloadWeb      Workload = "web"      // it has a route
+	WorkloadWorker   Workload = "worker"
+)
+
 // The default and maximum number of rows per page.
 const (
 	DefaultLimit = 50
@@ -86,6 +96,9 @@ type Row struct {
 	Promote  *core.Advice `json:"promote,omitempty"`  // set if canary instances are ready to promote
 	Changed  ChangeInfo   `json:"changed"`
 	Usage    *Usage       `json:"usage,omitempty"` // with embed=usage
+	// Advice is the primary suggestion for the problem in Sentence. It is set only in lists.
+	Advice   *core.Advice `json:"advice,omitempty"`
+	Workload Workload     `json:"workload,omitempty"` // empty for a group
 	// Requests is zero if no gateway has reported recent requests.
 	Requests RequestSummary `json:"requests,omitzero"`
 	// Match names the route, image or secret because of which a search has found the app or pod.
@@ -140,14 +153,6 @@ func (r Row) DescribeVersion() string {
 	return r.Versions[0].Version + " → " + r.Version
 }
 
-// DescribeProgress returns a string such as "0 of 2 updated", or "" if no instance is outdated.
-func (r Row) DescribeProgress() string {
-	if len(r.Versions) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("%d of %d updated", min(r.Versions[len(r.Versions)-1].Tally.Serving, r.Desired), r.Desired)
-}
-
 // StatusList is the response of GET /v2/status/apps. With embed=members, each group is followed by its apps and pods if
 // all rows then fit on one page.
 type StatusList struct {
@@ -157,6 +162,8 @@ type StatusList struct {
 	Counts    map[core.Status]int `json:"counts"` // the rows that Sum covers, counted by status
 	Attention []Row               `json:"attention,omitempty"`
 	Similar   []core.PathID       `json:"similar,omitempty"` // suggestions if nothing matches
+	// Deleted lists those of the Similar IDs that were deleted and can be restored.
+	Deleted []core.PathID `json:"deleted,omitempty"`
 	// WithProblems is the number of apps and pods in Counts that have a problem. The filter is:problem selects them.
 	WithProblems int `json:"withProblems,omitempty"`
 	// Harmful is the part of Counts whose rows have HarmsUsers set.
@@ -219,6 +226,8 @@ type StatusDetail struct {
 	URLs    []string         `json:"urls,omitempty"`
 	Traffic []VersionTraffic `json:"traffic,omitempty"`
 	Tunnel  *Tunnel          `json:"tunnel,omitempty"` // set if the app or pod has a Kubernetes Service with a TCP port
+	// PossibleURL serves the app if it listens on its implicit port, although nothing in its definition refers to that port.
+	PossibleURL string `json:"possibleUrl,omitempty"`
 	// DisplacedDiagnosis is the diagnosis of the instances if Diagnosis is about a more urgent problem.
 	DisplacedDiagnosis *core.Diagnosis `json:"displacedDiagnosis,omitempty"`
 	// Degradation is set while the requests show that users are harmed, whatever the status is.
@@ -236,6 +245,10 @@ type StatusDetail struct {
 	FailedTask core.TaskID `json:"failedTask,omitempty"`
 	// RolledBackTask is a task of the version whose automatic rollback Notes reports.
 	RolledBackTask core.TaskID `json:"rolledBackTask,omitempty"`
+	// ReleaseNotes repeats those of the Notes that describe Failure or Halt. A view that shows these fields can omit the notes.
+	ReleaseNotes []string `json:"releaseNotes,omitempty"`
+	// CanResume is set if the app or pod is suspended and has had instances before.
+	CanResume bool `json:"resumable,omitempty"`
 	// Failure describes the latest automatic rollback, until another configuration is deployed.
 	Failure *ReleaseFailure `json:"failure,omitempty"`
 	// Halt is set from the halt or stop of a release until the next deployment, restart or rollback.
@@ -352,6 +365,8 @@ type HistoryEvent struct {
 	Job        core.JobKey    `json:"job,omitempty"`     // set if the event concerns a job that still exists
 	Run        string         `json:"run,omitempty"`     // ID of the job's run that was started or has failed
 	Restore    string         `json:"restore,omitempty"` // for a deletion, the name whose rollback undoes it
+	// RestoreEach is set instead of Restore if no single name undoes a deletion. It lists the first apps and pods that can still return.
+	RestoreEach []core.PathID `json:"restoreEach,omitempty"`
 	// ReleaseResult is set in the history of an app or pod, for each change that has got a version number.
 	ReleaseResult
 }
@@ -389,7 +404,10 @@ type Difference struct {
 type Diff struct {
 	Page
 	Rows []Difference `json:"rows"`
-	Same int          `json:"same"` // number of compared pairs of definitions that are identical
+	// VersionA and VersionB are the display names of the compared versions. Each is empty for a group.
+	VersionA string `json:"versionA,omitempty"`
+	VersionB string `json:"versionB,omitempty"`
+	Same     int    `json:"same"` // number of compared pairs of definitions that are identical
 }
 
 // DeploymentStatus is the response of GET /v2/status/deployments/{id}. It describes a running or finished deployment.

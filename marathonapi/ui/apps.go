@@ -11,12 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/tidwall/gjson"
-
 	"stadion/core"
-	"stadion/core/discovery"
-	"stadion/marathonapi/client"
-	"stadion/marathonapi/definitions/specdiff"
 	"stadion/marathonapi/types"
 )
 
@@ -71,8 +66,7 @@ type listPage struct {
 
 	SearchError string // the reason why the search is invalid
 
-	TroubledJobs        []types.JobSummary // the first jobs of the group that have a problem; empty during a search
-	HasMoreTroubledJobs bool
+	Problems *attention // nil during a search, and if nothing needs attention
 
 	Logs    *mergedLog
 	History types.History
@@ -108,6 +102,7 @@ func (p *page) serveList(group core.PathID) error {
 	// The page must remain a list, because only a list follows the search field while the user corrects the search.
 	if rejection, ok := errors.AsType[*core.Error](err); ok && rejection.Kind == core.BadRequest && l.Search != "" {
 		l.SearchError = rejection.Message
+		p.RefreshQuery = p.URLWith("go", "") // A corrected search must not be taken for a submitted one.
 		return p.render("list", cmp.Or(group.Name(), "Apps"), l)
 	}
 	if err != nil {
@@ -115,7 +110,7 @@ func (p *page) serveList(group core.PathID) error {
 	}
 
 	l.Graph = dependencyGraph(group, l.Dependencies)
-	if err := p.addJobs(l); err != nil {
+	if err := p.addJobsAndProblems(l); err != nil {
 		return err
 	}
 
@@ -156,13 +151,8 @@ func (p *page) Scope() string {
 	return ""
 }
 
-// HarmfulApps returns the number of apps and pods that harm their users.
-func (l *listPage) HarmfulApps() (total int) {
-	for _, n := range l.Harmful {
-		total += n
-	}
-	return total
-}
+// HasUsage reports whether any app has been measured. Otherwise, the list shows the requested resources.
+func (l *listPage) HasUsage() bool { return l.Sum.Usage != nil && l.Sum.Usage.Used != nil }
 
 // HasSuspended reports whether the list counts a suspended app or pod.
 func (l *listPage) HasSuspended() bool { return l.Counts[core.StatusSuspended] > 0 }
@@ -187,17 +177,19 @@ type namedRow struct {
 	IsNested bool // the row is listed below its group
 }
 
-// NamedRows adds display names to rows. The name is the full ID if fullIDs is set or a search is active. Otherwise, it
-// is the last segment of the ID, or the path within the group under which the row is listed.
-func (l *listPage) NamedRows(rows []types.Row, fullIDs bool) (out []namedRow) {
-	for _, row := range rows {
+// NamedRows returns the rows with their display names. The name is the full ID if a search is active. Otherwise, it is the last segment
+// of the ID, or the path within the group under which the row is listed.
+func (l *listPage) NamedRows() (out []namedRow) {
+	for _, row := range l.Rows {
 		name := string(row.ID)
 		isNested := false
-		if !fullIDs && l.Search == "" {
+		if l.Search == "" {
 			relative := strings.TrimPrefix(strings.TrimPrefix(name, string(l.Group)), "/")
 			_, name, isNested = strings.Cut(relative, "/")
 			name = cmp.Or(name, relative)
-			if slices.ContainsFunc(l.Attention, func(highlighted types.Row) bool { return highlighted.ID == row.ID }) {
+
+			// The card of problems has these sentences.
+			if row.Kind == types.KindGroup || slices.ContainsFunc(l.Attention, func(other types.Row) bool { return other.ID == row.ID }) {
 				row.Sentence = ""
 			}
 		}
@@ -218,148 +210,6 @@ func (p *page) SortBy(column string) string {
 // IsSortedBy reports whether the list is sorted by a column, in either direction.
 func (p *page) IsSortedBy(column string) bool {
 	return strings.TrimPrefix(cmp.Or(p.Query.Get("sort"), "name"), "-") == column
-}
-
-// appPage is the template data for an app or pod.
-type appPage struct {
-	types.StatusDetail
-	Panel     *diagnosisPanel
-	Tab       string
-	Instances types.InstanceList
-	History   types.History
-	Releases  types.ReleaseList
-	Settings  []settingsSection
-	Labels    []types.Fact
-	JSON      string
-	Logs      *mergedLog
-
-	FailedLog *logExcerpt // the log of FailedTask, or of RolledBackTask if the page has no diagnosis; nil if there is no such task
-	Charts    *chartPanel
-}
-
-// RollbackURL returns the URL of the dialog that restores the version of an event in an app's history. It returns "" if the event
-// has no version or the current one, or if the user may not update the app.
-func (p *page) RollbackURL(e types.HistoryEvent) string {
-	a, isApp := p.Data.(*appPage)
-	if !isApp || e.Stamp == 0 {
-		return ""
-	}
-	if e.Version == a.Version || !p.May("update", a.ID) {
-		return ""
-	}
-	return p.URLWith("ask", "rollback", "id", string(a.ID), "value", e.Stamp.String())
-}
-
-// MainAddress returns the URL or address to show at the top of the page, or "" if the app has none. It prefers a URL for browsers
-// to a VIP, and a VIP to a service port.
-func (a *appPage) MainAddress() string {
-	return cmp.Or(slices.Concat([]string{a.WebURL()}, a.Wiring.Addresses, a.URLs)...)
-}
-
-// OtherAddresses returns the URLs, hosts and VIPs for the details. It lists each route once, and omits that of MainAddress and the
-// service ports.
-func (a *appPage) OtherAddresses() (addresses []string) {
-	routes := slices.DeleteFunc(slices.Clone(a.URLs), a.isServicePort)
-	secure := slices.DeleteFunc(slices.Clone(routes), func(u string) bool { return !strings.HasPrefix(u, "https:") })
-	isListed := map[string]bool{"": true, routeOf(a.MainAddress()): true}
-	for _, address := range slices.Concat(a.Wiring.Addresses, secure, routes, []string{a.HostURL}, a.Wiring.Hosts) {
-		if route := routeOf(address); !isListed[route] {
-			isListed[route] = true
-			addresses = append(addresses, address)
-		}
-	}
-	return addresses[:min(len(addresses), maxAddresses)]
-}
-
-// ServicePortURLs returns the URLs at which gateways serve the app's service ports.
-func (a *appPage) ServicePortURLs() []string {
-	urls := slices.DeleteFunc(slices.Clone(a.URLs), func(u string) bool { return !a.isServicePort(u) })
-	return urls[:min(len(urls), maxAddresses)]
-}
-
-// isServicePort reports whether the port of a URL is one of the app's service ports.
-func (a *appPage) isServicePort(address string) bool {
-	u, err := url.Parse(address)
-	if err != nil || u.Port() == "" {
-		return false
-	}
-
-	ports := gjson.GetBytes(a.Definition, "[portDefinitions.#.port,container.portMappings.#.servicePort].@flatten").Array()
-	return slices.ContainsFunc(ports, func(port gjson.Result) bool { return port.Raw == u.Port() })
-}
-
-// routeOf returns the host and the path of an HTTP URL. It returns any other address unchanged.
-func routeOf(address string) string {
-	if u, err := url.Parse(address); err == nil && (u.Scheme == "http" || u.Scheme == "https") {
-		address = u.Hostname() + u.Path
-	}
-	return strings.TrimSuffix(address, "/")
-}
-
-// ListedSecrets returns the secrets for which the summary has room.
-func (a *appPage) ListedSecrets() []types.SecretUse {
-	return a.Wiring.Secrets[:min(len(a.Wiring.Secrets), maxSecrets)]
-}
-
-// Limits on the settings, labels and secrets that an app's page lists. The JSON tab shows all of them.
-const (
-	maxSettings  = 50 // per section
-	maxLabels    = 10
-	maxSecrets   = 5
-	maxAddresses = 20
-)
-
-func (p *page) serveApp(d types.StatusDetail) (err error) {
-	if p.Query.Has("download") {
-		p.w.Header().Set("Content-Type", "application/json")
-		p.w.Header().Set("Content-Disposition", `attachment; filename="`+d.ID.Name()+`.json"`)
-		_, err := p.w.Write([]byte(indentJSON(d.Definition)))
-		return err
-	}
-
-	a := &appPage{StatusDetail: d, Tab: p.Query.Get("tab")}
-	if a.Tab != "" && a.Diagnosis != nil { // Only the first tab shows the log of a diagnosis.
-		a.Diagnosis.Task = ""
-	}
-	a.Panel = p.newDiagnosisPanel(a.ID, a.Status, a.Tone(), a.Diagnosis, a.Cause)
-	p.suggestMissingSecret(a.Panel, a.Wiring.Secrets)
-
-	switch a.Tab {
-	case "logs":
-		a.Logs, err = p.loadMergedLog(d.ID, false)
-	case "history":
-		err = p.loadHistory(d.ID, &a.History)
-	case "configuration", "json":
-		a.Settings = p.settings(d.Definition)
-		a.JSON = indentJSON(d.Definition)
-		err = p.getPage("/v2/status/releases"+string(d.ID), &a.Releases)
-	default:
-		a.Tab = ""
-		err = p.loadOverview(a)
-	}
-	if err != nil {
-		return err
-	}
-	return p.render("app", string(d.ID), a)
-}
-
-// loadOverview loads the first tab of an app's page.
-func (p *page) loadOverview(a *appPage) error {
-	for name, value := range gjson.GetBytes(a.Definition, "labels").ForEach {
-		isSecret := specdiff.DisplayValue(p.Secret, name.Str, value.Str) != value.Str
-		if len(a.Labels) < maxLabels && !isSecret && !discovery.IsRoutingLabel(name.Str) {
-			a.Labels = append(a.Labels, types.Fact{Name: name.Str, Text: value.Str})
-		}
-	}
-
-	if a.FailedTask != "" {
-		a.FailedLog = p.readExcerpt(client.TaskRef{ID: string(a.FailedTask)})
-	} else if a.RolledBackTask != "" && a.Panel == nil {
-		a.FailedLog = p.readExcerpt(client.TaskRef{ID: string(a.RolledBackTask)})
-	}
-
-	a.Charts = p.loadCharts(a.ID)
-	return p.getPage("/v2/status/instances", &a.Instances, "app", string(a.ID), "embed", "usage")
 }
 
 // indentJSON formats JSON for display. It returns invalid JSON unchanged.
@@ -394,24 +244,4 @@ func (p *page) serveDiff(string) error {
 		}
 	}
 	return p.render("diff", "Compare", data)
-}
-
-// serveDeployments shows one deployment, or the list of deployments if id is empty.
-func (p *page) serveDeployments(id string) error {
-	if id == "" {
-		var list types.DeploymentList
-		if err := p.getPage("/v2/status/deployments", &list); err != nil {
-			return err
-		}
-		return p.render("deployments", "Deployments", list)
-	}
-
-	d, err := p.api.DeploymentStatus(p.r.Context(), id, "")
-	if err != nil {
-		return err
-	}
-	return p.render("deployment", "Deployment of "+string(d.Title), struct {
-		types.DeploymentStatus
-		Panel *diagnosisPanel
-	}{d, p.newDiagnosisPanel(d.WaitsOn, d.Status, d.Status.Tone(), d.Diagnosis, nil)})
 }

@@ -13,6 +13,7 @@ import (
 
 // The maximum number of cells in a bar.
 const (
+	maxCellsInRow  = 8
 	maxCellsInList = 16
 	maxCellsOnPage = 48
 )
@@ -65,18 +66,9 @@ func drawBar(class string, limit int, segments ...segment) template.HTML {
 		cells.String() + `</span>`)
 }
 
-func tallySegments(t core.Tally, servingClass string) []segment {
-	return []segment{{t.Serving, servingClass, "available"}, {t.Starting, "move", "starting"}, {t.Waiting, "wait", "waiting"},
-		{t.Failing, "bad", "broken"}}
-}
-
 func tallyCells(t core.Tally) template.HTML {
-	return drawBar("cells", maxCellsInList, tallySegments(t, "ok")...)
-}
-
-// progressCells draws the new or old instances of a deployment, with empty cells for the missing instances.
-func progressCells(t core.Tally, desired int, servingClass string) template.HTML {
-	return drawBar("cells big", maxCellsOnPage, append(tallySegments(t, servingClass), segment{count: desired - t.Total()})...)
+	return drawBar("cells", maxCellsInRow, segment{t.Serving, "ok", "available"}, segment{t.Starting, "move", "starting"},
+		segment{t.Waiting, "wait", "waiting"}, segment{t.Failing, "bad", "broken"})
 }
 
 func ratioCells(n, total int) template.HTML {
@@ -92,7 +84,7 @@ func loadCells(used, total float64) template.HTML {
 
 	percent := min(100, int(math.Ceil(100*used/total)))
 	class := "old"
-	if percent >= 90 {
+	if percent >= fullPercent {
 		class = "full"
 	}
 	return drawBar("cells", maxCellsInList, segment{percent, class, "% used"}, segment{count: 100 - percent})

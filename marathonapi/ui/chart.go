@@ -3,7 +3,6 @@ package ui
 import (
 	"fmt"
 	"html/template"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -41,50 +40,37 @@ var chartPeriods = []chartPeriod{
 // chartPanel is the data of the template "charts".
 type chartPanel struct {
 	*types.Charts
-	Name    string // unique on its page, such as "charts"
 	Problem string // why the charts could not be loaded; the fields below are then empty
 
 	Periods []chartPeriod // empty if there is no choice
 	Chosen  chartPeriod
-	Rows    [][]chart // the traffic and the usage are separate rows
+	Plots   []chart // omits the quantities without data
 	Ticks   []axisLabel
 	Marks   []changeMark // newest first
-
-	HasTraffic  bool // the first row has the traffic
-	HasFootnote bool // the note about the usage and the list of the changes follow the charts
 }
 
-// Traffic returns the part with the requests, errors and latency, or nil if there is none. The panel may be nil.
-func (c *chartPanel) Traffic() *chartPanel {
-	if c == nil || !c.HasTraffic {
-		return nil
+// Title returns the heading of the charts.
+func (c *chartPanel) Title() string {
+	has := func(q types.Quantity) bool {
+		return slices.ContainsFunc(c.Plots, func(p chart) bool { return p.Quantity == q })
 	}
-
-	part := *c
-	part.Name, part.Rows, part.HasFootnote = "traffic-charts", c.Rows[:1], len(c.Rows) == 1
-	return &part
-}
-
-// Usage returns the part that Traffic leaves, or nil if there is none. The panel may be nil.
-func (c *chartPanel) Usage() *chartPanel {
-	if c == nil || !c.HasTraffic {
-		return c
+	switch {
+	case has(types.QuantityRunning):
+		return "Instances and deployments"
+	case has(types.QuantityRequests) && has(types.QuantityMemory):
+		return "Traffic and usage"
+	case has(types.QuantityRequests):
+		return "Traffic"
 	}
-	if len(c.Rows) == 1 {
-		return nil
-	}
-
-	part := *c
-	part.Rows, part.HasTraffic = c.Rows[1:], false
-	return &part
+	return "Usage"
 }
 
 // chart is the drawing of one quantity.
 type chart struct {
 	types.Chart
-	Peak       string   // empty if no value is known
-	ValueTicks []string // evenly spaced labels, from top to bottom
-	Tone       core.Tone
+	Amount, Limit string // the parts of Current, such as "120 MiB" and "256 MiB"; Limit may be empty
+	Peak          string // empty if it is zero or the current amount
+	Tone          core.Tone
 
 	// These fields are SVG paths. Reference shows the requested resources, and may be empty. Zero has the steps without errors
 	// if the others are red.
@@ -138,38 +124,35 @@ func (p *page) loadChartsWithPeriod(params ...string) *chartPanel {
 func (p *page) loadChartPanel(periods []chartPeriod, params ...string) *chartPanel {
 	var data types.Charts
 	if err := p.get("/v2/status/charts", &data, params...); err != nil {
-		return &chartPanel{Name: "charts", Problem: err.Error()}
+		return &chartPanel{Problem: err.Error()}
 	}
 
 	// An app that is suspended now may have data in a longer period, so the choice of periods stays unless the app is new.
 	mayHaveOlderData := data.Period() >= day || p.Query.Has("period")
-	if len(data.Charts) == 0 && !mayHaveOlderData {
+	panel := newChartPanel(&data)
+	if len(panel.Plots) == 0 && !mayHaveOlderData {
 		return nil
 	}
 
-	panel := newChartPanel(&data)
 	panel.Periods = periods
 	return panel
 }
 
 func newChartPanel(data *types.Charts) *chartPanel {
-	panel := &chartPanel{Charts: data, Name: "charts", Chosen: chartPeriods[0], HasFootnote: true}
+	panel := &chartPanel{Charts: data, Chosen: chartPeriods[0]}
 	for _, period := range chartPeriods {
 		if period.length == data.Period() {
 			panel.Chosen = period
 		}
 	}
 
-	for n, c := range data.Charts {
-		if n == 0 || c.Quantity == types.QuantityCPUs {
-			panel.Rows = append(panel.Rows, nil)
+	for _, c := range data.Charts {
+		if _, step := c.PeakWithLatest(); step >= 0 || c.Latest != nil {
+			panel.Plots = append(panel.Plots, drawChart(c))
 		}
-		row := &panel.Rows[len(panel.Rows)-1]
-		*row = append(*row, drawChart(c))
 	}
 
-	if len(data.Charts) > 0 {
-		panel.HasTraffic = data.Charts[0].Quantity == types.QuantityRequests
+	if len(panel.Plots) > 0 {
 		panel.Ticks, panel.Marks = panel.timeTicks(), panel.markChanges()
 	}
 	return panel
@@ -181,12 +164,9 @@ func (c *chartPanel) Steps() int { return len(c.Charts.Charts[0].Values) }
 // TickSeconds returns the time between two labels of the time axis.
 func (c *chartPanel) TickSeconds() int { return int(c.Chosen.tickInterval.Seconds()) }
 
-// IsShort reports whether the data begins after the first step.
-func (c *chartPanel) IsShort() bool { return c.Since >= c.TimeOf(1) }
-
 // ErrorSentences describes when requests have failed.
 func (c *chartPanel) ErrorSentences() (sentences []template.HTML) {
-	if c.Errors == nil || !c.HasTraffic {
+	if c.Errors == nil {
 		return nil
 	}
 
@@ -275,14 +255,15 @@ func placeLabel(label string, x float64) (anchor string, place labelSpan) {
 func drawChart(data types.Chart) chart {
 	c, q := chart{Chart: data}, data.Quantity
 
-	peak, peakStep := data.PeakWithLatest()
-	if peakStep >= 0 {
-		c.Peak = q.Format(peak)
+	c.Amount, c.Limit, _ = strings.Cut(data.Current, " of ")
+
+	peak, _ := data.PeakWithLatest()
+	if text := q.Format(peak); text != q.Format(0) && text != c.Amount {
+		c.Peak = text
 	}
 
 	requested, _ := (&types.Chart{Values: data.Requested}).Peak()
 	top := axisTop(q, max(peak, requested))
-	c.ValueTicks = []string{q.Format(top), q.Format(top / 2), "0"}
 	c.Line, c.Area = drawSteps(data.Values, top)
 	c.Reference, _ = drawSteps(data.Requested, top)
 
@@ -313,7 +294,7 @@ func splitZeros(values []*float64) (positives, zeros []*float64) {
 	return positives, zeros
 }
 
-// drawSteps returns the SVG paths of a line through the known values, and of the area below it.
+// drawSteps returns the SVG paths of a line through the middle of each step with a known value, and of the area below it.
 func drawSteps(values []*float64, top float64) (line, area string) {
 	var lines, areas strings.Builder
 	for start := 0; start < len(values); start++ {
@@ -326,7 +307,7 @@ func drawSteps(values []*float64, top float64) (line, area string) {
 		end := start + 1
 		for ; end < len(values) && values[end] != nil; end++ {
 			if *values[end] != *values[end-1] {
-				fmt.Fprintf(&run, "H%dV%.1f", end, chartHeight*(1-*values[end]/top))
+				fmt.Fprintf(&run, "H%d.5L%d.5 %.1f", end-1, end, chartHeight*(1-*values[end]/top))
 			}
 		}
 
@@ -337,23 +318,14 @@ func drawSteps(values []*float64, top float64) (line, area string) {
 	return lines.String(), areas.String()
 }
 
-// axisTop returns a round number of at least the given value. Half of the result is also a round number.
-func axisTop(q types.Quantity, value float64) float64 {
+// axisTop returns the value at the top of a chart. Its minimum keeps the noise of an idle app from looking like a load.
+func axisTop(q types.Quantity, peak float64) float64 {
+	const headroom = 1.1
 	switch q {
-	case types.QuantityMemory:
-		return math.Exp2(math.Ceil(math.Log2(max(value, 2))))
 	case types.QuantityCPUs:
-		return roundUpDecimal(max(value, 0.02))
+		return max(headroom*peak, 0.02)
 	case types.QuantityRequests, types.QuantityErrors:
-		return roundUpDecimal(max(value, 0.2))
+		return max(headroom*peak, 0.2)
 	}
-	return roundUpDecimal(max(value, 2))
-}
-
-// roundUpDecimal returns the smallest product of 2, 4, 6, 8 or 10 and a power of ten that is at least v. The value v
-// must be positive.
-func roundUpDecimal(v float64) float64 {
-	const tolerance = 1e-9 // for the rounding errors of the division
-	magnitude := math.Pow(10, math.Ceil(math.Log10(v)-tolerance)-1)
-	return 2 * math.Ceil(v/magnitude/2-tolerance) * magnitude
+	return max(headroom*peak, 2)
 }

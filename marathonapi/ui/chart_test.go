@@ -19,8 +19,8 @@ func TestChartOfUsage(t *testing.T) {
 		Latest:    new(600.0),
 	})
 
-	got := []string{c.Peak, fmt.Sprint(c.ValueTicks), c.Line, c.Reference, c.Readouts}
-	want := []string{"600 MiB", "[1 GiB 512 MiB 0]", "M0 100.0H1M2 75.0H4V50.0H5", "M0 50.0H1M2 0.0H5",
+	got := []string{c.Peak, c.Line, c.Reference, c.Readouts}
+	want := []string{"600 MiB", "M0 100.0H1M2 77.3H3.5L4.5 54.5H5", "M0 54.5H1M2 9.1H5",
 		"0 MiB of 512 MiB||256 MiB of 1 GiB|256 MiB of 1 GiB|512 MiB of 1 GiB"}
 	if !slices.Equal(got, want) {
 		t.Errorf("drawChart() = %q, want %q", got, want)
@@ -35,7 +35,7 @@ func TestErrorChartIsRedOnlyWithErrors(t *testing.T) {
 	}
 
 	c := drawChart(types.Chart{Quantity: types.QuantityErrors, Values: []*float64{new(0.0), new(2.0), nil, new(0.0)}})
-	if c.Line != "M1 0.0H2" || c.Zero != "M0 100.0H1M3 100.0H4" {
+	if c.Line != "M1 9.1H2" || c.Zero != "M0 100.0H1M3 100.0H4" {
 		t.Errorf("the red line is %s and the other one %s, want only the second step in red", c.Line, c.Zero)
 	}
 }
@@ -43,6 +43,7 @@ func TestErrorChartIsRedOnlyWithErrors(t *testing.T) {
 func TestAxisAndMarks(t *testing.T) {
 	start := core.NewTimestamp(time.Date(2026, 1, 1, 12, 6, 0, 0, time.UTC))
 	data := &types.Charts{PeriodSeconds: 3600, Start: start, StepSeconds: 60, Charts: []types.Chart{{Values: make([]*float64, 60)}}}
+	data.Charts[0].Latest = new(0.0)
 	add := func(minute int, label string, isScaling bool) {
 		at := types.ChangeInfo{At: start.Add(time.Duration(minute) * time.Minute)}
 		data.Changes = append(data.Changes, types.ChartChange{ChangeInfo: at, Label: label, IsScaling: isScaling})

@@ -43,6 +43,9 @@ type agentPage struct {
 	Running types.InstanceList
 }
 
+// HasUsage reports whether any listed instance has been measured.
+func (a *agentPage) HasUsage() bool { return hasUsage(a.Running) }
+
 // Largest returns the ten apps that use the most memory on the agent.
 func (a *agentPage) Largest() []types.AgentApp { return a.Apps[:min(len(a.Apps), 10)] }
 

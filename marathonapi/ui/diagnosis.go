@@ -13,26 +13,34 @@ import (
 // not running as desired.
 type diagnosisPanel struct {
 	*core.Diagnosis
-	Status  core.Status
 	Tone    core.Tone
 	Lines   *logExcerpt
 	Cause   *types.HistoryEvent
 	Buttons []button
+
+	id core.PathID // the app or pod
+}
+
+// HasEvidence reports whether the panel has a log, agents or a change to show below its sentences.
+func (d *diagnosisPanel) HasEvidence() bool {
+	return d.Lines != nil || len(d.Funnel) > 0 || len(d.Nearest) > 0 || d.Cause != nil
 }
 
 // button is a link or, if Post is set, a form that is submitted without confirmation.
 type button struct {
 	Label, URL string
 	Post       bool
+	IsMain     bool // it is the primary suggestion
+	IsQuiet    bool // it has no frame
+	verb       core.AdviceVerb
 }
 
-func (p *page) newDiagnosisPanel(id core.PathID, state core.Status, tone core.Tone, a *core.Diagnosis,
-	cause *types.HistoryEvent) *diagnosisPanel {
+func (p *page) newDiagnosisPanel(id core.PathID, tone core.Tone, a *core.Diagnosis, cause *types.HistoryEvent) *diagnosisPanel {
 	if a == nil {
 		return nil
 	}
 
-	panel := &diagnosisPanel{Diagnosis: a, Status: state, Tone: tone}
+	panel := &diagnosisPanel{Diagnosis: a, Tone: tone, id: id}
 	if !a.HasProblem {
 		return panel
 	}
@@ -47,6 +55,7 @@ func (p *page) newDiagnosisPanel(id core.PathID, state core.Status, tone core.To
 			continue
 		}
 		if b, mutates := p.adviceButton(advice); !mutates || p.May("update", id) {
+			b.verb, b.IsMain = advice.Verb, len(panel.Buttons) == 0
 			panel.Buttons = append(panel.Buttons, b)
 		}
 	}
@@ -74,7 +83,9 @@ func (p *page) adviceButton(a core.Advice) (b button, mutates bool) {
 	case core.AdviceEdit:
 		return link("edit" + target + "?focus=" + a.Value), true
 	case core.AdviceRetry:
-		return button{a.Label, p.DialogURL(string(a.Verb), a.Target), true}, true
+		return button{Label: a.Label, URL: p.DialogURL(string(a.Verb), a.Target), Post: true}, true
+	case core.AdviceRollback:
+		a.Label = versionNumber(a.Label)
 	}
 	return button{Label: a.Label + "…", URL: p.URLWith("ask", string(a.Verb), "id", a.Target, "value", a.Value)}, true
 }

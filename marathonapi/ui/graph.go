@@ -218,7 +218,7 @@ func dependencyGraph(group core.PathID, dependencies *types.DependencyGraph) *gr
 func runGraph(steps []types.RunStep, runURL string) *graph {
 	var nodes []*graphNode
 	for _, step := range steps {
-		n := &graphNode{ID: step.ID, Name: step.ID, After: step.After, Status: runLabel(step.State), Tone: stepClass(step)}
+		n := &graphNode{ID: step.ID, Name: step.ID, After: step.After, Status: runLabel(stepState(step)), Tone: stepClass(step)}
 		if step.State != "" {
 			n.URL = runURL + "#step-" + step.ID
 		}

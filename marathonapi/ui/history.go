@@ -58,6 +58,10 @@ func (p *page) loadHistory(id core.PathID, into *types.History) error {
 
 // RestoreURL returns the URL of the dialog that undoes the deletion in an event, or "" if there is none or the user may not use it.
 func (p *page) RestoreURL(e types.HistoryEvent) string {
+	if len(e.RestoreEach) > 0 {
+		return p.restoreEachURL(e.RestoreEach)
+	}
+
 	id := core.PathID(e.Restore)
 	if !strings.HasPrefix(e.Restore, "/") {
 		id = core.JobKey(e.Restore).ID()
@@ -67,4 +71,18 @@ func (p *page) RestoreURL(e types.HistoryEvent) string {
 		return ""
 	}
 	return p.URLWith("ask", "restore", "id", e.Restore)
+}
+
+func (p *page) restoreEachURL(ids []core.PathID) string {
+	query := p.ViewParams()
+	for _, id := range ids {
+		if p.May("create", id) {
+			query.Add("id", string(id))
+		}
+	}
+
+	if !query.Has("id") {
+		return ""
+	}
+	return encodeQuery(query, []string{"ask", "restore"})
 }

@@ -104,28 +104,3 @@ func retryRun(p *page, q *dialog, dryRun bool) error {
 	q.redirectTo = escapePath("jobs/" + string(key) + "/" + started.ID)
 	return err
 }
-
-// maxListedJobs is the maximum number of jobs shown below a list of apps.
-const maxListedJobs = 50
-
-// maxTroubledJobs is the number of jobs with problems that are named above the list of apps.
-const maxTroubledJobs = 3
-
-// addJobs adds the first jobs that match the search to a list of apps. The plain list of the root group gets only those with problems,
-// because all jobs have their own page.
-func (p *page) addJobs(l *listPage) error {
-	var list types.JobList
-	if err := p.get("/v2/jobs", &list, "q", l.Search, "within", string(l.Group), "limit", fmt.Sprint(maxListedJobs)); err != nil {
-		return err
-	}
-
-	if l.Group != core.Root || l.Search != "" {
-		l.Jobs = list
-	}
-	if l.Search == "" {
-		troubled := list.WithProblems()
-		l.TroubledJobs = troubled[:min(len(troubled), maxTroubledJobs)]
-		l.HasMoreTroubledJobs = len(troubled) > maxTroubledJobs
-	}
-	return nil
-}

@@ -32,11 +32,7 @@ type jobPage struct {
 func (p *page) serveJobs(rest string) error {
 	parts := strings.SplitN(rest, "/", 3)
 	if len(parts) < 2 {
-		var list types.JobList
-		if err := p.getPage("/v2/jobs", &list, "q", p.Query.Get("find"), "dialect", rest, "within", p.Query.Get("within")); err != nil {
-			return err
-		}
-		return p.render("jobs", "Jobs", list)
+		return p.serveJobList(rest)
 	}
 
 	j := &jobPage{Key: parts[0] + "/" + parts[1]}
@@ -49,17 +45,39 @@ func (p *page) serveJobs(rest string) error {
 	return p.serveRun(j, parts[2])
 }
 
+// serveJobList shows the jobs of a dialect, or all jobs if the dialect is empty.
+func (p *page) serveJobList(dialect string) error {
+	var data struct {
+		types.JobList
+		Deleted core.PathID // the job that the user has just deleted, until it is restored
+	}
+	err := p.getPage("/v2/jobs", &data.JobList, "q", p.Query.Get("find"), "dialect", dialect, "within", p.Query.Get("within"))
+	if err != nil {
+		return err
+	}
+
+	if key := core.JobKey(p.Query.Get("deleted")); key != "" && p.isDeletedJob(key) {
+		data.Deleted = key.ID()
+	}
+	return p.render("jobs", "Jobs", data)
+}
+
+// isDeletedJob reports whether a job was deleted and can be restored by its ID.
+func (p *page) isDeletedJob(key core.JobKey) bool {
+	var d types.StatusDetail
+	return p.get("/v2/status/apps"+string(key.ID()), &d) == nil && d.Deleted != nil
+}
+
 // serveMissingJob leads to the page that restores a deleted job. For any other job, it returns the error of the lookup.
 func (p *page) serveMissingJob(key core.JobKey, lookupErr error) error {
 	if e, isKnown := errors.AsType[*core.Error](lookupErr); !isKnown || e.Kind != core.NotFound {
 		return lookupErr
 	}
 
-	var d types.StatusDetail
-	if err := p.get("/v2/status/apps"+string(key.ID()), &d); err != nil || d.Deleted == nil {
+	if !p.isDeletedJob(key) {
 		return lookupErr
 	}
-	return p.redirect("apps" + escapePath(string(d.ID)))
+	return p.redirect("apps" + escapePath(string(key.ID())))
 }
 
 // serveJob shows a job. If its last run failed, the first page includes the end of that run's log.
@@ -124,7 +142,7 @@ func lastTaskID(attempts []core.Attempt) string {
 // runLabel formats a run state for display, such as "Succeeded" or "Upstream failed".
 func runLabel(s core.RunState) string {
 	if s == "" {
-		return "No run yet"
+		return "No runs"
 	}
 	return string(s[:1]) + strings.ToLower(strings.ReplaceAll(string(s[1:]), "_", " "))
 }
@@ -143,8 +161,47 @@ func stepClass(step types.RunStep) string {
 	if step.State == core.StateWaiting && step.Total == 0 {
 		return "off"
 	}
-	return runClass(step.State)
+	return runClass(stepState(step))
 }
+
+// stepState returns the state to show for a step. A step that has begun still waits while none of its tasks can start.
+func stepState(step types.RunStep) core.RunState {
+	has := func(s core.RunState) bool {
+		return slices.ContainsFunc(step.Elements, func(e types.RunElement) bool { return e.State == s })
+	}
+	if step.State == core.StateRunning && has(core.StateWaiting) && !has(core.StateRunning) {
+		return core.StateWaiting
+	}
+	return step.State
+}
+
+// stepRemark returns the reason why a step or one of its items waits or has failed, or "".
+func stepRemark(step types.RunStep) string {
+	remark := cmp.Or(step.WaitsFor, step.Message)
+	for _, e := range step.Elements {
+		remark = cmp.Or(remark, e.WaitsFor)
+	}
+	return remark
+}
+
+// jobState returns the state of a job's active run, or else the result of its last run. The counters of a restored job outlast its
+// runs, and take a stopped run for a failed one, so they count only if the server reports a problem.
+func jobState(job types.JobSummary) core.RunState {
+	switch {
+	case len(job.Recent) > 0 && (job.Active > 0 || job.LastResult == ""):
+		return job.Recent[0].State
+	case len(job.Recent) == 0 && len(job.Problems) == 0:
+		return ""
+	}
+	return job.LastResult
+}
+
+var runMarks = map[core.RunState]string{
+	core.StateSucceeded: "live", core.StateFailed: "failed", core.StateRunning: "rolling", core.StateWaiting: "paused",
+}
+
+// runMark returns the name of the icon for a run.
+func runMark(s core.RunState) string { return cmp.Or(runMarks[s], "earlier") }
 
 // stepSpan returns the position of a started step on the timeline of its run.
 func stepSpan(run types.Run, step types.RunStep, now core.Timestamp) span {

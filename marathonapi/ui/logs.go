@@ -45,6 +45,11 @@ type logLine struct {
 	HTML template.HTML
 }
 
+var errorPattern = regexp.MustCompile(`(?i)\b(fatal|panic|\w*error|\w*exception)\b`)
+
+// MentionsError reports whether an excerpt should highlight the line.
+func (l logLine) MentionsError() bool { return errorPattern.MatchString(string(l.HTML)) }
+
 // readLog reads the last lines of a stream. If the search string is not empty, it returns the last matches and their context.
 func (p *page) readLog(task client.TaskRef, stream string, lines int, search string) *logExcerpt {
 	ctx, cancel := context.WithTimeout(p.r.Context(), agentTimeout)

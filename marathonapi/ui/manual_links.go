@@ -1,5 +1,7 @@
 package ui
 
+import "strings"
+
 // manualLink is a link to a page of the manual.
 type manualLink struct{ Title, Path string }
 
@@ -22,4 +24,11 @@ var manualLinks = map[string][]manualLink{
 }
 
 // ManualLinks returns the pages of the manual that explain this page.
-func (p *page) ManualLinks() []manualLink { return manualLinks[p.Section] }
+func (p *page) ManualLinks() []manualLink {
+	// Section does not suffice, because an editor belongs to the section of its list.
+	segment, _, _ := strings.Cut(strings.TrimPrefix(p.r.URL.Path, "/ui/"), "/")
+	if links, exists := manualLinks[segment]; exists {
+		return links
+	}
+	return manualLinks[p.Section]
+}

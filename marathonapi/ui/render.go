@@ -29,7 +29,7 @@ var assets embed.FS
 var templates = sync.OnceValue(func() map[string]*template.Template {
 	base := template.Must(template.New("layout.html").Funcs(templateFuncs).
 		ParseFS(assets, "templates/layout.html", "templates/parts.html", "templates/charts.html",
-			"templates/dialog.html", "templates/form.html"))
+			"templates/icons.html", "templates/dialog.html", "templates/form.html"))
 
 	all := map[string]*template.Template{}
 	names, _ := fs.Glob(assets, "templates/*.html")
@@ -104,31 +104,39 @@ var templateFuncs = template.FuncMap{
 	"short":       func(id any) string { return format.ShortID(fmt.Sprint(id)) },
 	"escape":      func(id any) string { return escapePath(fmt.Sprint(id)) },
 	// Keep each number on the same line as its unit.
-	"nowrap":       func(s string) string { return unitPattern.ReplaceAllString(s, "$1\u00a0$2") },
-	"exactTime":    exactTime,
-	"clockTime":    clockTime,
-	"cells":        tallyCells,
-	"progress":     progressCells,
-	"share":        ratioCells,
-	"load":         loadCells,
-	"usage":        usageCell,
-	"responses":    func(r types.VersionResponses) string { return format.Requests(r.Version, r.Requests) },
-	"uses":         resourceUses,
-	"isWebURL":     isWebURL,
-	"breakable":    breakable,
-	"parents":      parentGroups,
-	"list":         format.List,
-	"truncate":     format.Truncate,
-	"sentence":     format.Sentence,
-	"runLabel":     runLabel,
-	"runClass":     runClass,
-	"runs":         runCells,
-	"stepClass":    stepClass,
-	"stepSpan":     stepSpan,
-	"resourceBars": resourceBars,
-	"diffLine":     diffLine,
-	"markChanges":  markChanges,
-	"lastTask":     lastTaskID,
+	"nowrap":           func(s string) string { return unitPattern.ReplaceAllString(s, "$1\u00a0$2") },
+	"exactTime":        exactTime,
+	"clockTime":        clockTime,
+	"cells":            tallyCells,
+	"share":            ratioCells,
+	"load":             loadCells,
+	"meters":           usageMeters,
+	"workload":         workloadIcon,
+	"version":          versionNumber,
+	"versionName":      versionName,
+	"describeFailures": describeFailures,
+	"stepState":        stepState,
+	"stepRemark":       stepRemark,
+	"jobState":         jobState,
+	"runMark":          runMark,
+	"sentences":        splitSentences,
+	"inlineFields":     inlineFields,
+	"bareURL":          bareURL,
+	"isWebURL":         isWebURL,
+	"breakable":        breakable,
+	"parents":          parentGroups,
+	"list":             format.List,
+	"truncate":         format.Truncate,
+	"sentence":         format.Sentence,
+	"runLabel":         runLabel,
+	"runClass":         runClass,
+	"runs":             runCells,
+	"stepClass":        stepClass,
+	"stepSpan":         stepSpan,
+	"resourceBars":     resourceBars,
+	"diffLine":         diffLine,
+	"markChanges":      markChanges,
+	"lastTask":         lastTaskID,
 }
 
 // otherTones holds the tones of the words that are shown like a status but are not a core.Status.
@@ -151,14 +159,70 @@ func statusClass(status any) string {
 	return string(cmp.Or(core.Status(word).Tone(), otherTones[word]))
 }
 
-// icon renders a symbol of static/icons.svg. The label is for screen readers. Without a label, the icon is a decoration.
+// icon renders a symbol of the template "icons". The label is for screen readers. Without a label, the icon is a decoration.
 func icon(name string, label ...string) template.HTML {
 	role := `aria-hidden="true"`
 	if len(label) > 0 {
 		role = `role="img" aria-label="` + template.HTMLEscapeString(label[0]) + `"`
 	}
-	return template.HTML(`<svg class="icon" ` + role + `><use href="/ui/static/icons.svg?` + staticVersion() + `#` +
-		template.HTMLEscapeString(name) + `"/></svg>`)
+	return template.HTML(`<svg class="icon" ` + role + `><use href="#i-` + template.HTMLEscapeString(name) + `"/></svg>`)
+}
+
+var workloadLabels = map[types.Workload]string{
+	types.WorkloadDatabase: "Database", types.WorkloadWeb: "Web service", types.WorkloadWorker: "Worker",
+}
+
+// workloadIcon renders the icon of an app, a pod or a group.
+func workloadIcon(row types.Row) template.HTML {
+	if row.Kind == types.KindGroup {
+		return icon("group", "Group")
+	}
+	return icon(string(row.Workload), workloadLabels[row.Workload])
+}
+
+// versionNumber returns "v3" for the display name "v3 (2.7.4)". It returns a name without a number unchanged.
+func versionNumber(name string) string {
+	number, _, _ := strings.Cut(name, " (")
+	return number
+}
+
+var sentenceEnd = regexp.MustCompile(`\. [A-Z0-9/]`)
+
+// sentences is a text whose first sentence is shown more prominently than the others.
+type sentences struct{ First, Others string }
+
+func splitSentences(text string) sentences {
+	end := sentenceEnd.FindStringIndex(text)
+	if end == nil {
+		return sentences{First: text}
+	}
+	return sentences{text[:end[0]+1], text[end[0]+2:]}
+}
+
+// versionName returns "2.7.4" for the display name "v3 (2.7.4)", or "" if the version has no name.
+func versionName(name string) string {
+	_, name, _ = strings.Cut(name, " (")
+	return strings.TrimSuffix(name, ")")
+}
+
+// describeFailures returns a phrase such as "5% errors, 40% slow", or "" if the requests are unremarkable.
+func describeFailures(s types.RequestSummary) string {
+	var parts []string
+	if s.Failed > 0 {
+		parts = append(parts, s.DescribeErrors()+" errors")
+	}
+	if share := s.DescribeUnanswered(); share != "" {
+		parts = append(parts, share+" unanswered")
+	}
+	for _, f := range s.Figures() {
+		parts = append(parts, f.Share+" "+f.Name)
+	}
+	return strings.Join(parts, ", ")
+}
+
+// bareURL returns a URL as the address bar of a browser shows it, without the scheme and a final slash.
+func bareURL(url string) string {
+	return strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(url, "https://"), "http://"), "/")
 }
 
 var separatorPattern = regexp.MustCompile(`([./_])(\pL)`)

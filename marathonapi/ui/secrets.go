@@ -226,6 +226,9 @@ func (p *page) suggestMissingSecret(panel *diagnosisPanel, secrets []types.Secre
 	n := slices.IndexFunc(secrets, func(s types.SecretUse) bool { return s.Problem != "" && p.MaySetSecret(s.Path) })
 	if n >= 0 && panel != nil && panel.Reason == "secret" {
 		path := secrets[n].Path
-		panel.Buttons = slices.Insert(panel.Buttons, 0, button{Label: "Set " + path, URL: "/ui/set-secret/" + path})
+		if len(panel.Buttons) > 0 {
+			panel.Buttons[0].IsMain = false
+		}
+		panel.Buttons = slices.Insert(panel.Buttons, 0, button{Label: "Set " + path, URL: "/ui/set-secret/" + path, IsMain: true})
 	}
 }

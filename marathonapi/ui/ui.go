@@ -190,6 +190,11 @@ func (p *page) MayBelow(permission string, id core.PathID) bool {
 	return p.actor.AllowedBelow(auth.ParsePermission(permission), id)
 }
 
+// MayCreateApp reports whether to offer a new app in a group. A permission on jobs alone is not meant for apps.
+func (p *page) MayCreateApp(group core.PathID) bool {
+	return p.actor.AllowedBelowExcept(auth.Create, group, core.JobsRoot)
+}
+
 // HasSession reports whether the user logged in with single sign-on and can therefore log out.
 func (p *page) HasSession() bool {
 	return p.actor != nil && p.actor.Identity.Method == auth.MethodSession

@@ -1,47 +1,39 @@
 package ui
 
 import (
+	"fmt"
+	"html/template"
 	"math"
+	"slices"
 
-	"stadion/core/format"
 	"stadion/marathonapi/types"
 )
 
-// usageCell formats the usage of an instance for a table. It returns "" if the instance is not running.
-func usageCell(u *types.Usage) string {
-	switch {
-	case u == nil:
-		return ""
-	case u.Used == nil:
-		return "unknown"
-	}
-	return types.QuantityCPUs.Format(u.Used.CPUs) + " CPUs, " + types.QuantityMemory.Format(u.Used.Mem)
+// fullPercent is the utilization from which a resource is highlighted.
+const fullPercent = 90
+
+// hasUsage reports whether any listed instance has been measured.
+func hasUsage(list types.InstanceList) bool {
+	return slices.ContainsFunc(list.Rows, func(i types.InstanceStatus) bool { return i.Usage != nil && i.Usage.Used != nil })
 }
 
-// resourceUse is the usage of one resource by a row of the app list.
-type resourceUse struct {
-	Unit      string // shown where the column header is hidden
-	Used      string // empty if the usage is unknown
-	Requested string
-	Percent   int // at most 100
-}
-
-// resourceUses returns the CPU and memory usage of a row. The requested amounts cover the measured instances, or all
-// desired instances if there is no measurement.
-func resourceUses(row types.Row) []resourceUse {
-	u := row.Usage
+// usageMeters renders the table cells with the used CPUs and memory. They are empty if the usage is unknown.
+func usageMeters(u *types.Usage) template.HTML {
 	if u == nil || u.Used == nil {
-		return []resourceUse{{Unit: "CPUs", Requested: format.Number(row.CPUs)}, {Requested: format.Size(row.Mem)}}
+		return `<td class="wide-only"></td><td class="wide-only"></td>`
+	}
+	return usageMeter(types.QuantityCPUs, u.Used.CPUs, u.Requested.CPUs) + usageMeter(types.QuantityMemory, u.Used.Mem, u.Requested.Mem)
+}
+
+func usageMeter(q types.Quantity, used, requested float64) template.HTML {
+	percent, class := 100, "meter"
+	if used < requested {
+		percent = int(math.Round(100 * used / requested))
+	}
+	if percent >= fullPercent {
+		class = "meter wait"
 	}
 
-	percent := func(used, requested float64) int {
-		if used >= requested {
-			return 100
-		}
-		return int(math.Round(100 * used / requested))
-	}
-	return []resourceUse{
-		{"CPUs", types.QuantityCPUs.Format(u.Used.CPUs), format.Number(u.Requested.CPUs), percent(u.Used.CPUs, u.Requested.CPUs)},
-		{"", types.QuantityMemory.Format(u.Used.Mem), format.Size(u.Requested.Mem), percent(u.Used.Mem, u.Requested.Mem)},
-	}
+	return template.HTML(fmt.Sprintf(`<td class="wide-only"><span class="%s" title="%s"><svg role="img" aria-label="%d%% of the request">`+
+		`<rect width="%[3]d%%" height="4"/></svg>%s</span></td>`, class, q.FormatUsage(used, requested), percent, q.Format(used)))
 }

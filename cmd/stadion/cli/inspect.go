@@ -125,7 +125,7 @@ func (c *invocation) listApps(o *listOptions, args []string) error {
 		emptyMessage = joinWords("No app or job matches "+search+".", didYouMean(list.Similar), "List all apps: "+c.commandf("list"))
 	}
 
-	for _, note := range slices.Concat(c.cluster.Problems, list.Notes) {
+	for _, note := range slices.Concat(c.cluster.Problems, listNotes(list.Notes, list.Deleted)) {
 		c.log.printLine("%s", c.relay(note))
 	}
 	if more := list.Total - len(list.Rows); more > 0 {
@@ -543,4 +543,13 @@ func (c *invocation) pagePath(job core.JobKey, args []string) (string, error) {
 		return "", err
 	}
 	return urlPath("/ui/apps", d.ID), nil
+}
+
+// listNotes returns the notes of a list, followed by a sentence for each deleted ID that matches its search.
+func listNotes(notes []string, deleted []core.PathID) []string {
+	notes = slices.Clip(notes)
+	for _, id := range deleted {
+		notes = append(notes, string(id)+" was deleted. Restore it: stadion rollback "+format.ShellQuote(string(id)))
+	}
+	return notes
 }

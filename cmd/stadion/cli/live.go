@@ -123,7 +123,7 @@ func (c *invocation) printTop(o *listOptions, out *stream, search []string, rows
 		out.printLine("%s", note)
 	}
 
-	for _, note := range list.Notes {
+	for _, note := range listNotes(list.Notes, list.Deleted) {
 		out.printLine("%s", c.relay(note))
 	}
 	if words := strings.Join(search, " "); words != "" {

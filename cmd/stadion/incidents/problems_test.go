@@ -65,7 +65,7 @@ func problemScenarios() []problemScenario {
 		{"lost instance", types.ProblemInstances, troubledApp, "offer", (*estate).loseInstance},
 		{"stuck deployment", types.ProblemInstances, troubledApp, "offer", (*estate).blockDeployment},
 		{"crashes", types.ProblemInstances, troubledApp, "code 7", (*estate).addCrashes},
-		{"halted release", types.ProblemInstances, troubledApp, "was halted", func(e *estate) {
+		{"halted release", types.ProblemInstances, troubledApp, "t timed out", func(e *estate) {
 			halt := &core.Halt{At: e.now(), By: core.Author{Client: core.ClientServer}, Reason: "it timed out"}
 			halt.Spec, halt.Candidate = troubledApp, e.version
 			e.state.PutStable(troubledApp, core.StableVersions{Stable: e.version - 1, Halt: halt})
@@ -532,7 +532,7 @@ func (e *estate) requireHealthy(s problemScenario) {
 	}
 
 	pages := plainText(e.get("", "/ui/apps") + e.get("", "/ui/cluster"))
-	if !strings.Contains(pages, "No app needs attention.") || !strings.Contains(pages, "The cluster and all apps are healthy.") {
+	if !strings.Contains(pages, "No app needs attention") || !strings.Contains(pages, "The cluster and all apps are healthy.") {
 		e.t.Errorf("the web UI reports a problem:\n%s", pages)
 	}
 

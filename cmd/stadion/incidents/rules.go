@@ -101,9 +101,13 @@ func (p *play) judgeViews() {
 func (p *play) judgeClaimsInViews(claims []claim, v views) {
 	diagnosis := find(v.appPage, `(?s)<section class="card answer.*?</section>`)
 	notes := find(v.appPage, `(?s)<section class="card notes.*?</section>`)
+	// Every release has a button for a rollback, so only its cause and its primary button are claims.
+	release := findAll(v.appPage, `(?s)<div class="why">.*?</div>|<a class="button small main".*?</a>`)
+	listed := findAll(v.listPage, `(?s)<li data-key="/ui/apps`+p.apps[0]+`".*?</li>`)
+
 	p.judgeClaims(claims, columnList, v.list.output)
 	p.judgeClaims(claims, columnWhy, v.why.output)
-	p.judgeClaims(claims, columnUI, plainText(diagnosis+notes+p.rowInListPage(v)))
+	p.judgeClaims(claims, columnUI, plainText(diagnosis+notes+release+listed+p.rowInListPage(v)))
 }
 
 // appsDueAt returns the apps that must not be green at the given time.
@@ -148,7 +152,10 @@ func (p *play) judgeHarmfulViews(v views) {
 	}
 }
 
-const allHealthy = "The cluster and all apps are healthy."
+const (
+	allHealthy     = "The cluster and all apps are healthy."
+	cardOfProblems = `<section class="card attention`
+)
 
 // judgeHarmlessViews checks the second rule.
 func (p *play) judgeHarmlessViews(v views) {
@@ -157,9 +164,9 @@ func (p *play) judgeHarmlessViews(v views) {
 	p.require(!statusIn(v.why.output).NeedsAttention(), HarmlessIsQuiet, columnWhy, problem, v.why.output)
 	p.require(v.cluster.code == 0, HarmlessIsQuiet, columnCluster, "the command fails", v.cluster.output)
 
-	warning := find(v.appPage, `<span class="status (bad|wait)">.*`)
+	warning := find(v.appPage, `<span class="status (bad|wait)( pill)?">.*`)
 	p.require(warning == "", HarmlessIsQuiet, columnUI, "the app's page has a warning", plainText(warning))
-	p.require(!strings.Contains(v.listPage, "Needs attention"), HarmlessIsQuiet, columnUI, problem, plainText(p.rowInListPage(v)))
+	p.require(!strings.Contains(v.listPage, cardOfProblems), HarmlessIsQuiet, columnUI, problem, plainText(p.rowInListPage(v)))
 
 	headline := plainText(p.mustFind(v.clusterPage, `(?s)<section class="card answer.*?</section>`))
 	p.require(p.IsShared || strings.Contains(headline, allHealthy), HarmlessIsQuiet, columnUI, "the cluster's page has a warning", headline)
@@ -200,7 +207,7 @@ func (p *play) judgeDetails(v views) {
 
 	if p.HarmedPercent > 0 {
 		p.require(sinceWhen.MatchString(why), DetailIsShown, columnWhy, "the start of the degradation is missing", why)
-		p.require(strings.Contains(v.listPage, "Needs attention"), DetailIsShown, columnUI, "the app does not need attention",
+		p.require(strings.Contains(v.listPage, cardOfProblems), DetailIsShown, columnUI, "the app does not need attention",
 			plainText(p.rowInListPage(v)))
 	}
 	if p.failsRequests() {
@@ -379,6 +386,10 @@ func (p *play) mustFind(text, pattern string) string {
 
 func find(text, pattern string) string { return regexp.MustCompile(pattern).FindString(text) }
 
+func findAll(text, pattern string) string {
+	return strings.Join(regexp.MustCompile(pattern).FindAllString(text, -1), " ")
+}
+
 // statusIn returns the status that follows the first ID at the start of a line.
 func statusIn(text string) core.Status {
 	fields := strings.Fields(find(text, `(?m)^/\S+ +\S+`))
@@ -388,7 +399,7 @@ func statusIn(text string) core.Status {
 	return core.Status(fields[1])
 }
 
-func isGreen(markup string) bool { return strings.Contains(markup, `class="status ok"`) }
+func isGreen(markup string) bool { return strings.Contains(markup, `class="status ok`) }
 
 var tags = regexp.MustCompile(`<[^>]*>`)
 

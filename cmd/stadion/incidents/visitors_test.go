@@ -326,12 +326,12 @@ func (p *disturbedPlay) judgeAgreement() {
 
 	if len(before.Problems) > 0 && len(after.Problems) > 0 {
 		p.require(strings.Contains(all.output, p.apps[0]), ViewsAgree, columnWhy, "the list of problems omits the app", all.output)
-		p.require(strings.Contains(v.listPage, "Needs attention"), ViewsAgree, columnUI, "the app does not need attention", after.String())
+		p.require(strings.Contains(v.listPage, cardOfProblems), ViewsAgree, columnUI, "the app does not need attention", after.String())
 		p.require(!strings.Contains(v.clusterPage, allHealthy), ViewsAgree, columnUI, "the cluster's page is green", after.String())
 	}
 	if before.isHarmFirst() && after.isHarmFirst() {
 		title := p.titleOfAppPage(v)
-		p.require(strings.Contains(title, `class="status bad"`), ViewsAgree, columnUI, "the harm is not red", title)
+		p.require(strings.Contains(title, `class="status bad pill"`), ViewsAgree, columnUI, "the harm is not red", title)
 	}
 	if after.has(types.ProblemGatewayOutage, types.ProblemUnobserved) {
 		p.require(v.cluster.code != 0, ViewsAgree, columnCluster, "the command succeeds", v.cluster.output)

@@ -175,6 +175,10 @@ func AddResources(total *types.Resources, amount core.Resources) {
 // Matches reports whether the agent matches one word of a search, such as a part of its host name or is:draining.
 func (a *Row) Matches(word string) bool {
 	name, value, hasName := strings.Cut(word, ":")
+	if !hasName { // Kubernetes writes its labels as rack=r1.
+		name, value, hasName = strings.Cut(word, "=")
+	}
+
 	switch {
 	case !hasName:
 		return strings.Contains(strings.ToLower(a.Host+" "+a.ID), strings.ToLower(word))

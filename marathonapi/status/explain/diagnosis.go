@@ -298,18 +298,35 @@ func (s *situation) diagnoseWait() core.Diagnosis {
 			Advice:   append(s.rollbackAdvice(), s.newAdvice("Edit", core.AdviceEdit, "")),
 		}
 	case reason == "update":
-		n := s.view.OutdatedCount(s.Spec)
-		return core.Diagnosis{
-			Sentence: fmt.Sprintf("%s %s running an outdated version, and no deployment is in progress.",
-				format.Count(n, "instance"), format.IsAre(n)),
-			Advice: append([]core.Advice{s.newAdvice("Restart", core.AdviceRestart, "")}, s.rollbackAdvice()...),
-		}
+		return s.diagnoseOutdated()
 	case reason == "deployment" && s.blocker == nil:
 		return core.Diagnosis{Sentence: "Waiting for other apps in the same deployment."}
 	case reason == "promotion", s.blocker != nil:
 		return s.diagnoseDeployment()
 	}
 	return withReasonText(s.newAdvice("Show history", core.AdviceShowHistory, ""))
+}
+
+// diagnoseOutdated returns the diagnosis for old instances that no deployment replaces.
+func (s *situation) diagnoseOutdated() core.Diagnosis {
+	n := s.view.OutdatedCount(s.Spec)
+	d := core.Diagnosis{
+		Sentence: fmt.Sprintf("%s %s running an outdated version, and no deployment is in progress.",
+			format.Count(n, "instance"), format.IsAre(n)),
+	}
+
+	// A restart spreads the current version, which may be the very reason why a user has stopped the deployment.
+	restart := []core.Advice{s.newAdvice("Restart", core.AdviceRestart, "")}
+	d.Advice = slices.Concat(s.rollbackAdvice(), restart)
+
+	classifier := NewClassifier(s.view, &s.cfg, s.Spec, s.now)
+	for i := range s.view.InstancesOf(s.Spec) {
+		if !s.isOutdated(i) && classifier.Status(i).IsServing() {
+			d.Advice = slices.Concat(restart, s.rollbackAdvice())
+			break
+		}
+	}
+	return d
 }
 
 // diagnoseDeployment returns the diagnosis for a deployment that waits for another spec or for a promotion.

@@ -67,6 +67,8 @@ type Explanation struct {
 	// Cause is the sentence of the Diagnosis without the countdown to the next launch. It is meant for alerts, which are
 	// read later.
 	Cause string `json:"-"`
+	// ReleaseNotes repeats those of the Notes that describe a halt or an automatic rollback.
+	ReleaseNotes []string `json:"-"`
 	// FailedTask is the task of the latest recent failure. It is empty if there is none, or if it has no log.
 	FailedTask core.TaskID `json:"-"`
 	// RolledBackTask is a task of the version whose automatic rollback Notes reports. It may be empty.

@@ -83,7 +83,7 @@ func (s *situation) addHalt(a *core.Diagnosis) {
 	}
 
 	a.Sentence = format.Sentence(describeHaltedRelease(s.spec, halt)) + " " + a.Sentence
-	s.addNote(DescribeHalt(s.spec, halt) + " " + outlook)
+	s.addReleaseNote(DescribeHalt(s.spec, halt) + " " + outlook)
 
 	// The halted version is the likely cause of broken instances, but not of a missing agent or secret.
 	others := slices.DeleteFunc(a.Advice, func(other core.Advice) bool { return slices.Contains(remedy, other) })

@@ -67,6 +67,14 @@ func (s *situation) addNote(text string) {
 	}
 }
 
+// addReleaseNote adds a note about a halt or an automatic rollback.
+func (s *situation) addReleaseNote(text string) {
+	if text != "" {
+		s.addNote(text)
+		s.ReleaseNotes = append(s.ReleaseNotes, format.Sentence(text))
+	}
+}
+
 func (s *situation) describeHeldDeadline() string {
 	for _, mode := range s.view.SafeModes() {
 		if s.deployment != nil && s.canRunOn(mode.Engine) {
@@ -199,11 +207,11 @@ func (s *situation) noteRecentRollback() {
 	if d.Failure.Spec == s.Spec {
 		s.RolledBackTask = d.Failure.Task()
 	}
-	s.addNote(DescribeRecentRollback(d, s.Spec, s.now, s.canView))
+	s.addReleaseNote(DescribeRecentRollback(d, s.Spec, s.now, s.canView))
 	if IsFailedRestart(d, s.Spec) {
-		s.addNote(types.RestartWarning)
+		s.addReleaseNote(types.RestartWarning)
 	} else {
-		s.addNote(s.describeRestoredVersion())
+		s.addReleaseNote(s.describeRestoredVersion())
 	}
 }
 

@@ -25,6 +25,20 @@ func (s *Service) AddMainURLs(rows []types.Row, snap *state.Snapshot, cluster *r
 	}
 }
 
+// PossibleURL returns the value of StatusDetail.PossibleURL. A program can read its port from the environment, so the guess that
+// the port is unused must not hide the only address of a new app.
+func (s *Service) PossibleURL(snap *state.Snapshot, id core.PathID, now core.Timestamp) string {
+	if spec, exists := snap.Spec(id); !exists || spec.IsResident() || !routing.HasOnlyUnusedPort(spec) {
+		return ""
+	}
+
+	d := types.StatusDetail{URLs: s.Reports.urlsOf(snap, id, now)}
+	if s.AppURL != nil {
+		d.URL = s.AppURL(id)
+	}
+	return d.WebURL()
+}
+
 // AdvertisedURLs returns the values of StatusDetail.URL and StatusDetail.URLs. It omits the HTTP URLs of an app such as a database.
 func (s *Service) AdvertisedURLs(snap *state.Snapshot, id core.PathID, now core.Timestamp) (embedded string, reported []string) {
 	spec, exists := snap.Spec(id)

@@ -70,16 +70,16 @@ const readAxis = ({dataset: d}) => ({start: Date.parse(d.start), step: 1000 * d.
 
 // localizeTimeAxis moves the labels from round times in UTC to round times in the user's time zone.
 function localizeTimeAxis(axis) {
-  const {start, step, steps, tick} = readAxis(axis), [line, text] = axis.children, end = start + step * steps;
+  const {start, step, steps, tick} = readAxis(axis), [text] = axis.children, end = start + step * steps;
   const labelOf = at => tick < DAY_MS ? formatMinute(at) :
     at.toLocaleDateString([], tick === DAY_MS ? {weekday: "short"} : {day: "numeric", month: "short"});
   axis.replaceChildren();
   for (let utc = Math.floor((start - DAY_MS) / tick) * tick; utc < end + DAY_MS; utc += tick) {
     const at = new Date(utc + 60_000 * new Date(utc).getTimezoneOffset()), percent = 100 * (at - start) / (end - start);
     if (percent < 0 || percent > MAX_TICK_PERCENT) continue;
-    for (const [node, name] of [[line, "x1"], [line, "x2"], [text, "x"]]) node.setAttribute(name, percent.toFixed(1) + "%");
+    text.setAttribute("x", percent.toFixed(1) + "%");
     text.textContent = labelOf(at);
-    axis.append(line.cloneNode(), text.cloneNode(true));
+    axis.append(text.cloneNode(true));
   }
 }
 
@@ -94,7 +94,7 @@ function showStep(selection) {
     const n = selection?.step, lines = [];
     if (selection) {
       const from = new Date(start + n * step), changes = plot === selection.plot ? findAll(`.chart-panel li[data-step="${n}"]`) : [];
-      lines.push(`${find("figcaption .dim", chart).textContent}: ${plot.dataset.readouts.split("|")[n] || "no data"}`,
+      lines.push(`${find("figcaption span", chart).textContent}: ${plot.dataset.readouts.split("|")[n] || "no data"}`,
         `${formatClock(from)}–${formatMinute(new Date(+from + step))}`,
         ...changes.slice(0, MAX_READOUT_CHANGES).map(change => change.lastElementChild.textContent));
       if (changes.length > MAX_READOUT_CHANGES) lines.push(`and ${changes.length - MAX_READOUT_CHANGES} more`);
@@ -179,7 +179,7 @@ function morphChildren(node, next, update) {
 // ---- live updates ----
 
 let pointerOverRows = false, latestRequest = 0, timer;
-addEventListener("pointermove", e => pointerOverRows = e.pointerType === "mouse" && !!e.target.closest?.("tbody, .topology"));
+addEventListener("pointermove", e => pointerOverRows = e.pointerType === "mouse" && !!e.target.closest?.("tbody, .topology, .releases, .attention"));
 document.documentElement.addEventListener("pointerleave", () => pointerOverRows = false);
 
 const isScrolledToEnd = box => box.scrollHeight - box.scrollTop - box.clientHeight < 8;
@@ -190,17 +190,14 @@ async function refresh(userRequested) {
   clearTimeout(timer);
   if (document.hidden) return;
   // A search of logs reads megabytes from each agent, so it is not repeated.
-  if (!userRequested && find("[data-still]")) {
-    live.hidden = true;
-    return;
-  }
+  if (!userRequested && find("[data-still]")) return;
   try {
     const page = await fetchPage(main.dataset.live);
     if (request !== latestRequest) return;
     const isPaused = !userRequested && isReading();
     if (live.matches(".lost") && find("#outcome[data-unknown]")) showOutcome("The server responds again. " + MAY_BE_APPLIED);
-    const state = isPaused ? {className: "live paused", textContent: "paused while you read"} : {className: "live", textContent: "live"};
-    if (live.hidden || live.className !== state.className) Object.assign(live, {hidden: false, ...state});
+    const className = isPaused ? "live paused" : "live";
+    if (live.className !== className) Object.assign(live, {className, hidden: !isPaused, textContent: "paused while you read"});
     // Do not replace a form that is being edited with an error page.
     if (!isPaused && (page.response.ok || !find("form[data-own]"))) showPage(page, userRequested);
     // The status above a log stays current while the user reads the log.
@@ -445,11 +442,11 @@ const shortcutsEnabled = find("#keys-on");
 shortcutsEnabled.checked = localStorage.keys !== "off";
 shortcutsEnabled.onchange = () => localStorage.keys = shortcutsEnabled.checked ? "on" : "off";
 find("#show-keys").onclick = () => find("#keys").showModal();
-find("footer").hidden = false;
+find("#show-keys").hidden = false;
 
 function moveFocus(offset) {
-  const links = findAll("tbody th > a, .topology h2 > a");
-  const at = links.findIndex(link => link.closest("tr, .card").contains(document.activeElement));
+  const links = findAll(".attention .name > a, tbody th a:first-of-type, .runs h3 > a, .topology h2 > a");
+  const at = links.findIndex(link => link.closest("tr, li, .card").contains(document.activeElement));
   links[Math.max(0, Math.min(links.length - 1, at + offset))]?.focus();
 }
 
@@ -458,7 +455,7 @@ addEventListener("keydown", e => {
   if (e.key === "Enter" && (e.ctrlKey || e.metaKey) && find("#deploy")) return e.preventDefault(), find("#deploy").click();
   if (e.ctrlKey || e.metaKey || e.altKey || find("dialog[open]")) return;
   if (e.key === "Escape") return document.activeElement.blur();
-  const row = e.target.closest("tbody tr, .topology .card"), arrow = {ArrowDown: 1, ArrowUp: -1}[e.key];
+  const row = e.target.closest("tbody tr, .attention li, .runs > li, .topology .card"), arrow = {ArrowDown: 1, ArrowUp: -1}[e.key];
   if (arrow && (row || e.target === search)) return e.preventDefault(), moveFocus(arrow);
   if (!shortcutsEnabled.checked || e.target.matches("input:not([type=checkbox]), textarea, select")) return;
   const key = gPressed && e.key !== "e" ? "g " + e.key : e.key, pressed = `[data-press="${CSS.escape(key)}"]`;
@@ -518,6 +515,5 @@ localizeTimes(document);
 if (!location.hash) find("#log")?.scrollTo(0, 1e9);
 const firstInput = find("#editor input[autofocus]");
 firstInput?.setSelectionRange(firstInput.value.length, firstInput.value.length);
-Object.assign(find("#live"), {hidden: false, textContent: "live"});
 timer = setTimeout(refresh, POLL_INTERVAL_MS);
 redirectMarathonURL();
