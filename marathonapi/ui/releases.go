@@ -295,9 +295,10 @@ func (p *page) openRunning(a *appPage, r *releaseRow) {
 	p.addWaysOut(a, r)
 }
 
-// isAboutInstances reports whether the app has a diagnosis that describes its instances, rather than its requests or gateways.
+// isAboutInstances reports whether the app has a diagnosis that describes its instances, rather than its requests, its gateways or
+// its engine.
 func (a *appPage) isAboutInstances() bool {
-	return a.Panel != nil && a.DisplacedDiagnosis == nil && a.StatusOfInstances() == a.Status
+	return a.Panel != nil && a.DisplacedDiagnosis == nil && a.Status != core.StatusUnknown && a.StatusOfInstances() == a.Status
 }
 
 func (a *appPage) dropReleaseNotes() {

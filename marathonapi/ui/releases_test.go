@@ -43,7 +43,7 @@ func TestStagesShowWhereAReleaseWaits(t *testing.T) {
 		{true, core.ToneBroken, "Stop old 0 move, Start 0 move, Pass checks 1 bad current, "},
 	} {
 		a := &appPage{}
-		a.Resident, a.Tally = c.isResident, core.Tally{Serving: 1, Starting: 1}
+		a.Resident, a.Tally = c.isResident, core.Tally{Serving: 1, Failing: 1}
 
 		got := ""
 		for _, s := range newStages(a, steps, c.tone) {

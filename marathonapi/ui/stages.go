@@ -42,9 +42,9 @@ func newStages(a *appPage, steps []types.ReleaseStep, tone core.Tone) (stages []
 		s.Name = nameStep(a, step.Name)
 		switch step.Name {
 		case types.StepStart:
-			s.active = a.newTally().Starting - countUnready(steps)
+			s.active = max(0, a.newTally().Starting-countUnready(steps))
 		case types.StepPassChecks, types.StepStayHealthy:
-			s.active = previous - step.Done
+			s.active = max(0, previous-step.Done)
 		}
 		stages, previous = append(stages, s), step.Done
 	}
