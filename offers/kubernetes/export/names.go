@@ -356,12 +356,19 @@ func (m *manifest) dnsRules() string {
 var rulePattern = regexp.MustCompile(`(?s)    template IN .*? ([a-z0-9-]+)\.[a-z0-9-]+\.svc\..*?\n    }\n`)
 
 // dnsConfigMap returns a ConfigMap with the server block that replaces the gateway's block in the Corefile. It covers
-// all apps and not only the exported ones, because a cluster has only one such block. The argument is the
-// block of an earlier export, or "".
+// the exported apps and the apps that they call. The argument is the block of an earlier export, or "". Its rules are kept,
+// because a cluster has only one such block.
 func (e *export) dnsConfigMap(earlierBlock string) *corev1.ConfigMap {
 	earlier := make(map[string]string) // by the name of the Service
 	for _, rule := range rulePattern.FindAllStringSubmatch(earlierBlock, -1) {
 		earlier[rule[1]] += rule[0]
+	}
+
+	isCalled := make(map[*manifest]bool)
+	for _, m := range e.manifests {
+		for _, called := range m.mentions {
+			isCalled[e.callees[called.name]] = true
+		}
 	}
 
 	var current strings.Builder
@@ -372,7 +379,7 @@ func (e *export) dnsConfigMap(earlierBlock string) *corev1.ConfigMap {
 		case !m.isExported && earlier[m.serviceName] != "":
 			// Only the app's own export knew its namespace and the ports of its Service.
 			current.WriteString(earlier[m.serviceName])
-		case m.hasManagedService():
+		case isCalled[m] && m.hasManagedService():
 			current.WriteString(m.dnsRules())
 		}
 		delete(earlier, m.serviceName)

@@ -118,3 +118,19 @@ func TestExportedPortsHaveTheirNames(t *testing.T) {
 		t.Errorf("the export is %s, want only the ports http and port1", text)
 	}
 }
+
+func TestDNSRulesCoverOnlyOwnAndCalledNames(t *testing.T) {
+	options := &Settings{}
+	for id, labels := range map[string]string{"/cache": "", "/queue": `"VIP_0":"/jobs:80"`, "/unrelated": `"VIP_0":"/other:80"`} {
+		definition := `{"id":"` + id + `","cmd":"serve","portDefinitions":[{"port":10001,"protocol":"tcp","labels":{` + labels + `}}]}`
+		options.Others = append(options.Others, Item{Spec: spectest.ParseWithDefaults(t, []byte(definition))})
+	}
+
+	_, text := exportOne(t, `"portDefinitions":[{"port":10000,"protocol":"tcp"}],
+		"env":{"CACHE":"cache.marathon.mesos","QUEUE":"jobs.marathon.l4lb.thisdcos.directory:80"}`, options)
+	for service, want := range map[string]bool{"app": true, "cache": true, "queue": true, "unrelated": false} {
+		if got := strings.Contains(text, "IN CNAME "+service+"."); got != want {
+			t.Errorf("the export has a rule for %s: %t, want %t:\n%s", service, got, want, text)
+		}
+	}
+}
