@@ -219,7 +219,7 @@ func (e *Estate) add(source string, d definition, base core.PathID, inherited []
 		}
 	}
 
-	kind := schema.KindOf(d.Map())
+	kind := detectSchemaKind(d)
 	if kind != schema.Group && !d.Has("pods") {
 		definition := toAssessed(d, kind, base, inherited)
 		definition.ID = cmp.Or(definition.ID, source)
@@ -254,6 +254,22 @@ func (e *Estate) add(source string, d definition, base core.PathID, inherited []
 			e.add(source, object, id, inherited)
 		}
 	}
+}
+
+// detectSchemaKind applies schema.KindOf to the top-level fields. Decoding a whole group would decode its members again at each level.
+func detectSchemaKind(d definition) schema.Kind {
+	fields := map[string]any{}
+	for name, value := range gjson.Parse(string(d)).ForEach {
+		switch {
+		case value.IsObject():
+			fields[name.Str] = map[string]any{}
+		case value.IsArray():
+			fields[name.Str] = []any{}
+		default:
+			fields[name.Str] = value.Value()
+		}
+	}
+	return schema.KindOf(fields)
 }
 
 // toAssessed decodes an app, pod or job for the assessment. It applies only the validation rules that do not depend on

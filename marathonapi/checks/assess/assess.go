@@ -114,9 +114,9 @@ type Environment struct {
 	Installed      Installed
 	HasPullSecrets bool // the servers have image pull Secrets
 	HasFetchImage  bool // the servers have an image that downloads artifacts
-	// Unsupported returns the settings that prevent a spec from being translated to a Kubernetes pod. Warnings returns
-	// the settings that the translation drops. Either function may be nil.
-	Unsupported, Warnings func(core.RunSpec) offers.Limitations
+	// Limitations returns the settings that prevent a spec from being translated to a Kubernetes pod, and those that the
+	// translation drops. It may be nil.
+	Limitations func(core.RunSpec) (unsupported, dropped offers.Limitations)
 	// LacksPullSecrets is set if the cluster is known, but no image pull Secrets are configured for it.
 	LacksPullSecrets bool
 	// Secrets describes the server's providers of secrets, whose values need no Kubernetes Secret. It may be nil.
@@ -215,6 +215,10 @@ func (e *entry) assess(env *Environment, g *graph) types.AssessedItem {
 
 	isReported := make(map[[2]string]bool)
 	for _, s := range subjects {
+		if s.spec != nil && env.Limitations != nil {
+			s.unsupported, s.dropped = env.Limitations(s.spec)
+		}
+
 		for _, c := range checks {
 			if s.spec == nil && !c.needsNoSpec {
 				continue

@@ -463,8 +463,8 @@ func TestReportsHideSecrets(t *testing.T) {
 	d := app(t, "/web", `"cmd": "run --password hunter1.consul zk://admin:hunter2@zk/mesos", "env": {"API_TOKEN": "hunter3.mesos",
 		"DB": "postgres://me:hunter4@db.marathon.mesos/x", "LICENSE": "hunter5hunter5"}`)
 	d.Rejection = "denied the value hunter5hunter5"
-	env := Environment{Unsupported: func(core.RunSpec) offers.Limitations {
-		return offers.Limitations{{Field: "fetch", Reason: "ftp://me:hunter6@host/a is bad", Remedy: "fix it"}}
+	env := Environment{Limitations: func(core.RunSpec) (unsupported, dropped offers.Limitations) {
+		return offers.Limitations{{Field: "fetch", Reason: "ftp://me:hunter6@host/a is bad", Remedy: "fix it"}}, nil
 	}}
 	a := Assess([]Definition{d}, env)
 	if all := allReports(t, a); strings.Contains(all, "hunter") || !strings.Contains(all, "db.marathon.mesos") {

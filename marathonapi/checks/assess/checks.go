@@ -93,13 +93,9 @@ func (in *inspection) report(severity types.Severity, field, reason, remedy stri
 		types.Finding{Severity: severity, Field: field, Reason: reason, Remedy: remedy, Commands: commands})
 }
 
-// listLimitations calls the list function for the subject's spec, and removes credentials from the result.
-func (in *inspection) listLimitations(list func(core.RunSpec) offers.Limitations) (redacted offers.Limitations) {
-	if list == nil {
-		return nil
-	}
-
-	for _, l := range list(in.spec) {
+// redactLimitations returns a copy of a list without credentials.
+func (in *inspection) redactLimitations(list offers.Limitations) (redacted offers.Limitations) {
+	for _, l := range list {
 		l.Reason, l.Remedy = in.redactMessage(l.Reason), in.redactMessage(l.Remedy)
 		redacted = append(redacted, l)
 	}
@@ -118,7 +114,7 @@ func checkValidity(in *inspection) {
 }
 
 func checkTranslation(in *inspection) {
-	for _, l := range in.listLimitations(in.env.Unsupported) {
+	for _, l := range in.redactLimitations(in.unsupported) {
 		remedy := cmp.Or(l.Remedy, "change the definition, or keep it on Mesos")
 
 		// The reason often starts with a name from the definition, so it is not capitalized.
@@ -132,7 +128,7 @@ var harmlessSetting = lazyregexp.New(`^check$|\.(attach|blkio-weight|cgroup-pare
 	`label|label-file|memory-reservation|memory-swappiness|name|no-healthcheck|quiet|restart|rm|sig-proxy|stop-timeout)$`)
 
 func checkDroppedSettings(in *inspection) {
-	for _, l := range in.listLimitations(in.env.Warnings) {
+	for _, l := range in.redactLimitations(in.dropped) {
 		// Other checks report log drivers and registry logins.
 		if strings.Contains(l.Field, ".log-") || l.Kind == offers.UnusedRegistryLogin {
 			continue

@@ -9,6 +9,7 @@ import (
 	"stadion/core"
 	"stadion/core/discovery"
 	"stadion/marathonapi/types"
+	"stadion/offers"
 )
 
 // subject holds the settings of an app, a pod or a job's task in one form, so that each check is written only once.
@@ -30,6 +31,8 @@ type subject struct {
 	isOverlay     bool // joins a container network, where names resolve to the container's address
 
 	references []reference // the DNS names and VIPs that were found in texts
+
+	unsupported, dropped offers.Limitations // see Environment.Limitations; set only if the subject is assessed
 }
 
 type setting = discovery.Setting

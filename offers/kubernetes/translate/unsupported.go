@@ -1,7 +1,6 @@
 package translate
 
 import (
-	"errors"
 	"math"
 	"slices"
 	"sync"
@@ -13,25 +12,26 @@ import (
 // Unsupported lists the features of a definition that Kubernetes cannot provide, each with a remedy. It finds them by
 // translating a sample launch, so there is no second list of rules to maintain.
 func (c *Options) Unsupported(spec core.RunSpec) offers.Limitations {
-	op := c.SampleLaunch(spec)
-	if op == nil {
-		return nil // the spec fits no node on any engine, which is reported elsewhere
-	}
-
-	_, err := c.BuildPod(SampleName, SampleName, op)
-	var problems UnsupportedError
-	errors.As(err, &problems) // BuildPod returns no other type of error, and problems stays nil if it succeeds.
-	return offers.Limitations(problems)
+	unsupported, _ := c.Limitations(spec)
+	return unsupported
 }
 
 // Warnings lists the settings of a definition that Kubernetes drops or changes without preventing a launch.
 // The list is sorted, and it does not depend on whether other settings are unsupported.
 func (c *Options) Warnings(spec core.RunSpec) offers.Limitations {
+	_, warnings := c.Limitations(spec)
+	return warnings
+}
+
+// Limitations returns the results of Unsupported and Warnings from a single translation.
+func (c *Options) Limitations(spec core.RunSpec) (unsupported, warnings offers.Limitations) {
 	op := c.SampleLaunch(spec)
 	if op == nil {
-		return nil
+		return nil, nil // the spec fits no node on any engine, which is reported elsewhere
 	}
-	return sortedSet(c.translate(SampleName, SampleName, op).warnings)
+
+	t := c.translate(SampleName, SampleName, op)
+	return sortedSet(t.problems), sortedSet(t.warnings)
 }
 
 // maxCachedChecks is the maximum number of results that Checker caches.

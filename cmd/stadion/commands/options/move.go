@@ -42,8 +42,7 @@ func moveConfig(f *flags.Values, patches *translate.PodPatches) (*handlers.Move,
 // whenever they are called, so they see its later changes.
 func AssessEnvironment(f *flags.Values, cfg *kubernetes.Config) assess.Environment {
 	return assess.Environment{
-		Unsupported:    cfg.Unsupported,
-		Warnings:       cfg.Warnings,
+		Limitations:    cfg.Limitations,
 		Secrets:        cfg.Secrets,
 		Network:        assess.Network{Framework: f.Mesos.Framework.Name},
 		Installed:      assess.Installed{HasPodDNS: cfg.DNSService != ""},
