@@ -84,6 +84,7 @@ type Archive struct {
 	// and none of the tasks and volumes of its apps.
 	IsTakeover bool
 	pairs      map[string][]byte // values by key, relative to the root
+	isPartial  bool              // see ReadDefinitionsWithin
 }
 
 // Len returns the number of keys in the archive.
@@ -238,6 +239,15 @@ func ReadBackup(r io.Reader) (*Archive, error) { return ReadBackupWithin(r, maxB
 // ReadBackupWithin is like ReadBackup, but returns ErrBackupTooLarge as soon as the decompressed keys and values exceed
 // the given number of bytes.
 func ReadBackupWithin(r io.Reader, limit int) (*Archive, error) {
+	a, err := readArchive(r, limit)
+	if err != nil {
+		return a, err
+	}
+	return a, a.removeDestructions()
+}
+
+// readArchive is like ReadBackupWithin, but keeps the requests to destroy volumes.
+func readArchive(r io.Reader, limit int) (*Archive, error) {
 	limit = min(limit, maxBackupBytes)
 	gz, err := gzip.NewReader(r)
 	if err != nil {
@@ -304,10 +314,7 @@ func ReadBackupWithin(r io.Reader, limit int) (*Archive, error) {
 		return nil, errors.New("the backup is incomplete: the checksum entry is missing")
 	}
 
-	if err := a.finishRedo(); err != nil {
-		return a, err
-	}
-	return a, a.removeDestructions()
+	return a, a.finishRedo()
 }
 
 // finishRedo checks the schema version and resolves any redo log that was in progress when the backup was taken. A
@@ -403,6 +410,10 @@ var errFound = errors.New("found")
 // returns the number of volumes that it has kept. It also raises the generation and skips task numbers (see
 // state.ContinueAfterRestore).
 func (s *Store) Restore(ctx context.Context, a *Archive) (volumes int, err error) {
+	if a.isPartial {
+		return 0, errors.New("restore: the backup was read without its instances")
+	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 
 	"stadion/core"
@@ -162,12 +163,17 @@ func compareDefinition(from, to any) (isChanged bool, fields []string, err error
 		fields, err = deployments.ChangedFields(spec, to.(core.RunSpec))
 		return len(fields) > 0, fields, err
 	}
+
+	// Most definitions are unchanged, and a comparison is cheaper than encoding both.
+	if reflect.DeepEqual(from, to) {
+		return false, nil, nil
+	}
 	return !slices.Equal(access.JSONOrNil(from), access.JSONOrNil(to)), nil, nil
 }
 
 // VerifiedBackup is a backup that is ready to be restored.
 type VerifiedBackup struct {
 	Created  core.Timestamp
-	State    *state.View // the state in the backup
+	State    *state.View // the state in the backup, which may lack instances and old versions
 	Warnings []string    // sentences about differences between the backup and the server's settings
 }

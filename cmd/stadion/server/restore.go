@@ -39,7 +39,7 @@ func (c *currentTerm) VerifyBackup(ctx context.Context, r io.Reader) (*restorati
 		return nil, errNotLeader
 	}
 
-	archive, err := store.ReadBackupWithin(r, t.restoreLimit())
+	archive, err := store.ReadDefinitionsWithin(r, t.restoreLimit())
 	if errors.Is(err, store.ErrBackupTooLarge) {
 		return nil, core.Errorf(core.TooLarge, "Cannot restore the file: %v. Raise --state_budget_bytes if the server "+
 			"has enough memory.", err)
