@@ -80,6 +80,8 @@ func (w *world) changeJobs() {
 	w.change("GET /v2/releases", nil)
 	w.change("GET /v2/releases/"+w.find(w.change("POST /v2/releases", release), `"version":"([^"]+)"`), nil)
 	w.change("POST "+anyJob+"/runs/"+w.find(w.change("POST "+anyJob+"/runs", object{}), firstID)+"/stop", nil)
+	w.change("POST /v2/jobs/pause", object{"jobs": []string{"metronome/shop.api"}})
+	w.change("POST /v2/jobs/resume", object{"jobs": []string{"metronome/shop.api"}})
 	w.change("POST "+anyJob+"/pause", nil)
 	w.change("POST /v1/jobs", w.job("shop.new", sleep))
 	w.change("PUT "+anyJob+"/progress", object{"stage": "disabled"})

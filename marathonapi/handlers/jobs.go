@@ -35,6 +35,21 @@ var jobRoutes = []Route{
 		Response: openapi.SchemaOf[types.JobList](), Needs: needFilter, handle: dialectHandler(listJobs),
 	},
 	{
+		Method: "GET", Pattern: types.JobContentsPath, Query: []string{"q", "dialect", "within", "active", "offset", "limit"},
+		Produces: jsonOnly, IsExtension: true, Summary: "list jobs with their definitions and active runs",
+		Response: openapi.SchemaOf[types.JobContents](), Needs: needFilter, handle: dialectHandler(listJobContents),
+	},
+	{
+		Method: "POST", Pattern: types.PauseJobsPath, Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
+		Summary: "pause up to 100 jobs, either all or none", Body: openapi.SchemaOf[types.JobSelection](),
+		Response: openapi.SchemaOf[types.PausedJobs](), Needs: needAny, handle: dialectHandler(pauseJobs(true)),
+	},
+	{
+		Method: "POST", Pattern: types.ResumeJobsPath, Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
+		Summary: "resume up to 100 jobs, either all or none", Body: openapi.SchemaOf[types.JobSelection](),
+		Response: openapi.SchemaOf[types.PausedJobs](), Needs: needAny, handle: dialectHandler(pauseJobs(false)),
+	},
+	{
 		Method: "POST", Pattern: "/v2/jobs", Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
 		Summary: "save a job of any dialect once the release of its apps has succeeded", Response: jobReleaseSchema,
 		Body: openapi.SchemaOf[types.JobDeployment](), Needs: needAny, handle: (*Server).deployJob,
@@ -118,29 +133,37 @@ func withJob(perm auth.Permission, h jobHandler) func(*Server, *request) error {
 }
 
 func listJobs(c *dialect.Call) error {
-	page, err := c.Page(dialect.DefaultLimit, dialect.MaxLimit)
+	filter, page, err := parseJobFilter(c)
 	if err != nil {
 		return err
 	}
+	return c.JSON(http.StatusOK, c.List(filter, page))
+}
 
-	d := core.Dialect(c.Query("dialect"))
-	if !slices.Contains([]core.Dialect{"", core.Metronome, core.Chronos, core.Workflows}, d) {
-		return badRequest("The query parameter dialect must be metronome, chronos or workflow.")
-	}
-
-	query, err := search.Parse(c.Query("q"), search.Scope{View: c.View, CanView: c.CanView, CanViewJob: c.CanViewJob})
+// parseJobFilter parses the query parameters that select the jobs of a list.
+func parseJobFilter(c *dialect.Call) (filter jobs.Filter, page jobs.Page, err error) {
+	page, err = c.Page(dialect.DefaultLimit, dialect.MaxLimit)
 	if err != nil {
-		return err
+		return filter, page, err
 	}
 
-	filter := jobs.Filter{Dialect: d, Search: query}
+	filter.Dialect = core.Dialect(c.Query("dialect"))
+	if !slices.Contains([]core.Dialect{"", core.Metronome, core.Chronos, core.Workflows}, filter.Dialect) {
+		return filter, page, badRequest("The query parameter dialect must be metronome, chronos or workflow.")
+	}
+
+	filter.Search, err = search.Parse(c.Query("q"), search.Scope{View: c.View, CanView: c.CanView, CanViewJob: c.CanViewJob})
+	if err != nil {
+		return filter, page, err
+	}
+
 	if within := c.Query("within"); within != "" {
 		filter.Within, err = core.ParsePath(within, core.Root)
 		if err != nil {
-			return badRequest("The query parameter within must be the ID of a job or group, such as /shop.")
+			return filter, page, badRequest("The query parameter within must be the ID of a job or group, such as /shop.")
 		}
 	}
-	return c.JSON(http.StatusOK, c.List(filter, page))
+	return filter, page, nil
 }
 
 func getJobRelease(c *dialect.Call) error {
@@ -162,15 +185,7 @@ func (s *Server) getJob(r *request) error {
 
 func pauseJob(paused bool) jobHandler {
 	return func(c *dialect.Call, e *state.JobEntry, _ jobs.Page) error {
-		ch, err := c.Edit(func(v *state.View, _ core.Timestamp) (jobrunner.JobChange, error) {
-			current, ok := v.Job(e.Key)
-			if !ok {
-				return jobrunner.JobChange{}, jobrunner.ErrJobNotFound
-			}
-			j := *current.Job
-			j.Paused = paused
-			return jobrunner.JobChange{Put: []*core.Job{&j}, Resume: !paused, IsPause: true}, nil
-		})
+		ch, err := c.Edit(setPaused([]core.JobKey{e.Key}, paused))
 		if err != nil {
 			return err
 		}

@@ -54,6 +54,8 @@ func eachRoute(t *testing.T, try func(r *rig, request, body string)) {
 				run = filepath.Base(r.start("team.x"))
 			} else if p == "/v2/jobs" {
 				body = `{"definition":` + body + `,"version":"` + r.now.String() + `"}`
+			} else if p == types.PauseJobsPath || p == types.ResumeJobsPath {
+				body = `{"jobs":["metronome/team.x"]}`
 			} else if has("/progress") {
 				body = `{"stage":"heldNew"}`
 			} else if has("/schedules") {

@@ -43,6 +43,8 @@ type Filter struct {
 	Dialect core.Dialect // "" for all dialects
 	Search  *search.Query
 	Within  core.PathID // the job's ID, or a group that contains the job; "" for all jobs
+
+	OnlyActive bool // omits the jobs without an active run
 }
 
 // passes reports whether a job passes a filter, and whether the client may view it.
@@ -114,7 +116,7 @@ func (r *Reader) List(f Filter, p Page) types.JobList {
 	var failed, troubled, others []*state.JobEntry
 	matches := func(job *core.Job) bool { return r.passes(f, job) }
 	for job := range candidates {
-		if !matches(job.Job) {
+		if (f.OnlyActive && len(job.Active()) == 0) || !matches(job.Job) {
 			continue
 		}
 

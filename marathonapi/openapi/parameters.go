@@ -53,6 +53,7 @@ var parameters = []parameter{
 	{"{version}", "", textValue, "The timestamp of the version, such as 2026-01-31T12:00:00.000Z."},
 
 	{"a", "", textValue, "The first side of the comparison, as ID or ID@VERSION."},
+	{"active", "", booleanValue, "Whether to list only the jobs that have an active run."},
 	{"all", "", booleanValue, "Whether to include the tokens and sessions of other users."},
 	{"any", "", textValue, "Selects the jobs whose name or command contains this string, in any letter case."},
 	{"anyway", "", booleanValue, "Whether to move apps and pods to another engine even if that may erase their data."},

@@ -191,14 +191,16 @@ func diffJobs(left, right *invocation, jobA, jobB core.JobKey) (*types.Diff, err
 		return nil, err
 	}
 
-	fields := slices.DeleteFunc(specdiff.DiffFields(a.JSON(), b.JSON()), func(f types.Field) bool {
-		return jobStateField.MatchString(f.Name)
-	})
 	d := &types.Diff{}
-	if len(fields) > 0 {
-		d.Rows = []types.Difference{{A: core.PathID(left.jobName(jobA)), B: core.PathID(right.jobName(jobB)), Fields: maskSecrets(fields)}}
+	if fields := diffJobFields(a.JSON(), b.JSON()); len(fields) > 0 {
+		d.Rows = []types.Difference{{A: core.PathID(left.jobName(jobA)), B: core.PathID(right.jobName(jobB)), Fields: fields}}
 	}
 	return d, nil
+}
+
+// diffJobFields returns the fields in which the definitions of two jobs differ, apart from their names and counters.
+func diffJobFields(a, b []byte) []types.Field {
+	return maskSecrets(slices.DeleteFunc(specdiff.DiffFields(a, b), func(f types.Field) bool { return jobStateField.MatchString(f.Name) }))
 }
 
 // connectForDiff connects to the server for one side of a comparison, which has the form ID, ID@VERSION, ID@CONTEXT or

@@ -10,6 +10,7 @@ import (
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/checks/jobfile"
+	"stadion/marathonapi/definitions/editable"
 	"stadion/marathonapi/definitions/specdiff"
 	"stadion/marathonapi/types"
 )
@@ -189,7 +190,7 @@ func (c *invocation) printGroupDefinitions(d *types.StatusDetail) error {
 	if err != nil {
 		return err
 	}
-	list, err := c.jobsInGroup(d.ID)
+	contents, err := c.jobContentsInGroup(d.ID, false)
 	if err != nil {
 		return err
 	}
@@ -198,12 +199,12 @@ func (c *invocation) printGroupDefinitions(d *types.StatusDetail) error {
 	for _, s := range specs {
 		defs = append(defs, specdiff.Definition(s))
 	}
-	for _, job := range list.Jobs {
+	for _, job := range contents {
 		if job.IsOneOff {
 			continue
 		}
 
-		def, err := c.fetchJobDefinition(job.Key())
+		def, err := editable.Parse(job.Definition)
 		if err != nil {
 			return err
 		}
@@ -214,34 +215,32 @@ func (c *invocation) printGroupDefinitions(d *types.StatusDetail) error {
 
 // diffJobsOfGroups adds the differences between the jobs of two groups to d. It matches jobs by their paths within the groups.
 func diffJobsOfGroups(d *types.Diff, left, right *invocation, groupA, groupB core.PathID) error {
-	a, err := left.jobsInGroup(groupA)
+	a, err := left.jobContentsInGroup(groupA, false)
 	if err != nil {
 		return err
 	}
-	b, err := right.jobsInGroup(groupB)
+	b, err := right.jobContentsInGroup(groupB, false)
 	if err != nil {
 		return err
 	}
 
-	relativeName := func(j types.JobSummary, group core.PathID) core.JobKey {
+	relativeName := func(j types.JobContent, group core.PathID) core.JobKey {
 		return j.Dialect.Key(strings.Join(j.Key().ID().Segments()[len(group.Segments()):], "/"))
 	}
-	for _, job := range a.Jobs {
-		n := slices.IndexFunc(b.Jobs, func(o types.JobSummary) bool { return relativeName(o, groupB) == relativeName(job, groupA) })
+	for _, job := range a {
+		n := slices.IndexFunc(b, func(o types.JobContent) bool { return relativeName(o, groupB) == relativeName(job, groupA) })
 		if n < 0 {
 			d.Rows = append(d.Rows, types.Difference{A: core.PathID(job.ID)})
 			continue
 		}
 
-		pair, err := diffJobs(left, right, job.Key(), b.Jobs[n].Key())
-		if err != nil {
-			return err
+		if fields := diffJobFields(job.Definition, b[n].Definition); len(fields) > 0 {
+			d.Rows = append(d.Rows, types.Difference{A: core.PathID(job.ID), B: core.PathID(b[n].ID), Fields: fields})
 		}
-		d.Rows = append(d.Rows, pair.Rows...)
-		b.Jobs = slices.Delete(b.Jobs, n, n+1)
+		b = slices.Delete(b, n, n+1)
 	}
 
-	for _, job := range b.Jobs {
+	for _, job := range b {
 		d.Rows = append(d.Rows, types.Difference{B: core.PathID(job.ID)})
 	}
 	return nil

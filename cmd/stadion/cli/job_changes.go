@@ -128,56 +128,6 @@ func (c *invocation) scheduleJob(o *scheduleOptions, args []string) error {
 	return nil
 }
 
-// pauseOrResumeJobs returns the implementation of the pause or resume command. The command changes nothing unless all of the
-// named jobs exist.
-func pauseOrResumeJobs(action string) func(*invocation, []string) error {
-	return func(c *invocation, names []string) error {
-		var jobs []*types.JobDetail
-		for _, name := range names {
-			found, err := c.findJobOrGroup(name)
-			if err != nil {
-				return err
-			}
-			jobs = append(jobs, found...)
-		}
-
-		for _, before := range jobs {
-			var summary types.JobSummary
-			if err := c.api.Do(c.ctx, http.MethodPost, jobPath(before.Key())+"/"+action, nil, &summary); err != nil {
-				return err
-			}
-			c.log.printLine("%s: %s is %sd.", c.clusterName(), before.ID, action)
-
-			if action == "resume" && summary.Schedule != "" && summary.NextRunAt == 0 {
-				c.log.printLine("Its schedule has no future runs, so the job will not start automatically.")
-			}
-			if action == "resume" && before.Progress.Stage != "" {
-				if err := c.reportResumedCopy(before.Key(), before.Progress); err != nil {
-					return err
-				}
-			}
-		}
-		return nil
-	}
-}
-
-// reportResumedCopy names the runs whose fate is unknown because an imported job was resumed without a handover.
-func (c *invocation) reportResumedCopy(key core.JobKey, before types.JobProgress) error {
-	_, job, err := c.findJob(string(key), 1)
-	if err != nil {
-		return err
-	}
-
-	if skip := job.LastSkip; skip != nil && skip.Last > before.HandledUntil {
-		c.log.printLine("%s: Stadion skipped %s. Check whether the old scheduler did that work. If it did not, use \"%s\".",
-			job.ID, describeRuns(skip.First, skip.Last), c.commandf("run %s", format.ShellQuote(job.ID)))
-	}
-	if len(job.Parents) > 1 && before.Stage == core.StageCopied {
-		c.log.printLine("%s: successes of its parents since the import are unknown. %s", job.ID, c.relay(job.Text))
-	}
-	return nil
-}
-
 // deleteJob deletes a job together with its runs.
 func (c *invocation) deleteJob(o *deleteOptions, key core.JobKey) error {
 	name := c.jobName(key)

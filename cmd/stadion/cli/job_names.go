@@ -3,6 +3,7 @@ package cli
 import (
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"stadion/core"
@@ -61,6 +62,22 @@ func (c *invocation) jobsInGroup(group core.PathID) (*types.JobList, error) {
 	}
 	list.Jobs = slices.DeleteFunc(list.Jobs, func(j types.JobSummary) bool { return j.Key().ID() == group })
 	return list, nil
+}
+
+// fetchJobContents returns the jobs that a query selects, with their definitions and active runs.
+func (c *invocation) fetchJobContents(query url.Values) ([]types.JobContent, error) {
+	list, err := getAllPages(backend{c.ctx, c.api}, types.JobContentsPath, query, 0, types.MaxLimit,
+		func(l *types.JobContents) *[]types.JobContent { return &l.Jobs })
+	if err != nil {
+		return nil, err
+	}
+	return list.Jobs, nil
+}
+
+// jobContentsInGroup is like fetchJobContents for the jobs below a group.
+func (c *invocation) jobContentsInGroup(group core.PathID, onlyActive bool) ([]types.JobContent, error) {
+	all, err := c.fetchJobContents(url.Values{"within": {string(group)}, "active": {strconv.FormatBool(onlyActive)}})
+	return slices.DeleteFunc(all, func(j types.JobContent) bool { return j.Key().ID() == group }), err
 }
 
 // lookUpJobs returns the jobs that a reference matches. The reference is an ID, a name in a job API, or DIALECT/NAME. Each
@@ -137,11 +154,11 @@ func (c *invocation) findJob(ref string, maxRuns int) (core.JobKey, *types.JobDe
 	return found[0].Key(), found[0], nil
 }
 
-// findJobOrGroup returns the job that a reference matches, or else the jobs of the group with that ID.
-func (c *invocation) findJobOrGroup(ref string) (jobs []*types.JobDetail, err error) {
-	_, job, jobErr := c.findJob(ref, 1)
+// findJobOrGroup returns the key of the job that a reference matches, or else those of the jobs in the group with that ID.
+func (c *invocation) findJobOrGroup(ref string) (keys []core.JobKey, err error) {
+	key, _, jobErr := c.findJob(ref, 1)
 	if jobErr == nil {
-		return []*types.JobDetail{job}, nil
+		return []core.JobKey{key}, nil
 	}
 
 	group, err := c.resolveExact(ref)
@@ -156,14 +173,10 @@ func (c *invocation) findJobOrGroup(ref string) (jobs []*types.JobDetail, err er
 		return nil, jobErr
 	}
 
-	for _, summary := range list.Jobs {
-		_, job, err := c.findJob(string(summary.Key()), 1)
-		if err != nil {
-			return nil, err
-		}
-		jobs = append(jobs, job)
+	for _, job := range list.Jobs {
+		keys = append(keys, job.Key())
 	}
-	return jobs, nil
+	return keys, nil
 }
 
 // resolveJob decides whether the argument of a command that accepts both apps and jobs is a job. It returns the job's key,

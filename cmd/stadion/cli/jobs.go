@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -241,23 +242,15 @@ func editEvents(d *types.JobDetail) (events []types.HistoryEvent) {
 }
 
 func (c *invocation) jobQueue(args []string) error {
-	list, err := c.fetchJobs(strings.Join(args, " "))
+	active, err := c.fetchJobContents(url.Values{"q": {strings.Join(args, " ")}, "active": {"true"}})
 	if err != nil {
 		return err
 	}
 
 	t := &table{header: "JOB RUN SINCE WHY"}
 	waiting := map[string][]types.Run{}
-	for _, j := range list.Jobs {
-		if j.Active == 0 {
-			continue
-		}
-
-		_, d, err := c.findJob(string(j.Key()), j.Active)
-		if err != nil {
-			return err
-		}
-		for _, run := range d.Runs {
+	for _, j := range active {
+		for _, run := range j.ActiveRuns {
 			if run.State == core.StateWaiting {
 				waiting[j.ID] = append(waiting[j.ID], run)
 				t.addRow(j.ID, run.ID, c.formatAge(run.CreatedAt), c.relay(run.WaitsFor))

@@ -135,26 +135,14 @@ func (c *invocation) listTasks(o *listTasksOptions, args []string) error {
 
 // runTaskTable lists the active tasks of the jobs in a group, filtered by host unless it is empty.
 func (c *invocation) runTaskTable(group core.PathID, host string) (*table, error) {
-	list, err := c.jobsInGroup(group)
+	active, err := c.jobContentsInGroup(group, true)
 	if err != nil {
 		return nil, err
 	}
 
 	t := &table{header: "JOB RUN STATUS HOST SINCE TASK"}
-	for _, job := range list.Jobs {
-		if job.Active == 0 {
-			continue
-		}
-
-		found, err := c.lookUpJobs(string(job.Key()), job.Active)
-		if err != nil {
-			return nil, err
-		}
-		if len(found) == 0 { // The job has just been deleted.
-			continue
-		}
-
-		for _, run := range found[0].Runs {
+	for _, job := range active {
+		for _, run := range job.ActiveRuns {
 			for _, a := range jobs.LatestAttempts(run) {
 				isOnHost := host == "" || a.Host == host
 				if a.EndedAt == 0 && isOnHost {

@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/core"
+	"stadion/core/state"
 	"stadion/leader/jobrunner"
 	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/definitions"
@@ -32,6 +33,17 @@ var apis = map[core.Dialect]struct {
 
 // Path returns the API path at which a job's definition can be read and deleted.
 func Path(key core.JobKey) string { return apis[key.Dialect()].path + "/" + url.PathEscape(key.Name()) }
+
+// Response returns the value with which the server responds to a GET request for the Path of a job.
+func Response(c *dialect.Call, e *state.JobEntry) any {
+	switch e.Key.Dialect() {
+	case core.Chronos:
+		return chronos.Response(e)
+	case core.Workflows:
+		return workflows.Response(c, e)
+	}
+	return metronome.Response(c, e)
+}
 
 // Key returns the job's key. The name in the key is empty if the definition has no name. A definition with a "steps"
 // field is a workflow. A definition with a "name" field and no "run" field is a Chronos job. Any other definition is a

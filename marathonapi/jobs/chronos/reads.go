@@ -78,6 +78,9 @@ func urisOf(list []fetch) []string {
 	return uris
 }
 
+// Response returns the response to a request for one job.
+func Response(e *state.JobEntry) any { return jobResponse(e) }
+
 func getJob(c *dialect.Call, e *state.JobEntry) error { return c.JSON(http.StatusOK, jobResponse(e)) }
 
 func explainJob(c *dialect.Call, e *state.JobEntry) error { return c.JSON(http.StatusOK, c.Explain(e)) }

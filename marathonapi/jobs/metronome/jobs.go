@@ -327,6 +327,9 @@ func jobResponse(c *dialect.Call, e *state.JobEntry, embed embeds) dialect.Exten
 	return dialect.ExtendedDefinition{Definition: e.Definition, Extra: extra}
 }
 
+// Response returns the response to a request for one job without embedded fields.
+func Response(c *dialect.Call, e *state.JobEntry) any { return jobResponse(c, e, embeds{}) }
+
 func listJobs(c *dialect.Call) error {
 	requested, err := parseEmbeds(c)
 	if err != nil {

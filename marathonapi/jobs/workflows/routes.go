@@ -102,6 +102,9 @@ func createWorkflow(c *dialect.Call) error {
 	return c.JSON(http.StatusCreated, workflowResponse(c, j))
 }
 
+// Response returns the response to a request for one workflow.
+func Response(c *dialect.Call, e *state.JobEntry) any { return workflowResponse(c, e.Job) }
+
 func getWorkflow(c *dialect.Call, e *state.JobEntry) error {
 	return c.JSON(http.StatusOK, workflowResponse(c, e.Job))
 }
