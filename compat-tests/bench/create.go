@@ -32,8 +32,7 @@ server { enabled = true, bootstrap_expect = 1 }
 func (b *bench) compareCreation() error {
 	program, err := exec.LookPath("nomad")
 	if err != nil {
-		b.skip("create-cpu-nomad", "it needs nomad in the PATH")
-		return nil
+		return fmt.Errorf("find Nomad: %w", err)
 	}
 
 	o, err := newOffice(b.officeApps, false)

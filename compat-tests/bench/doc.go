@@ -1,6 +1,6 @@
 // Command bench measures the goals in performance.md. It runs the built binary, an emulated Mesos with simulated agents,
-// and etcd with real fsync as separate processes. It prints each measurement with its target and the size that ran, and
-// exits with code 1 if one of them misses its target.
+// and etcd with real fsync as separate processes. It prints each measurement with its target and the size that ran. It
+// exits with code 1 if a measurement cannot run, or is clearly worse than its result in performance.md.
 //
 // Both sides of a ratio are measured alternately in the same run. All processes share the cores, so CPU time is preferred
 // to elapsed time. The output begins with the machine, the disk and the commit.

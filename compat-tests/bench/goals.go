@@ -26,7 +26,8 @@ type suite struct {
 	goals []goal
 }
 
-// suites lists all measurements. The Makefile recognizes those that need Kubernetes by the prefixes of their names.
+// suites lists all measurements. The Makefile recognizes those that need Kubernetes by the prefixes of their names. The name of a growth
+// contains "growth".
 //
 // Some targets were chosen so that a normal run passes and a deliberately slow run fails, such as a run that encodes a list three times.
 // They are agent-loss-cpu, health-check-cpu, list-deployments, list-queue and kubernetes-launch-rate.
@@ -44,6 +45,8 @@ var suites = []suite{
 			description: "CPU time of a polled list in any older compatibility version, relative to 1.11"},
 		{name: "waiting-requests", target: 4,
 			description: "Requests per second of a command that waits"},
+		{name: "group-requests", target: 25,
+			description: "Requests of any command on a group of 200 apps and 200 jobs"},
 		{name: "unchanged-release-requests", target: 25,
 			description: "Requests for deploying an unchanged directory"},
 		{name: "unchanged-release-cpu", target: 1.3,

@@ -110,7 +110,7 @@ func main() {
 }
 
 // runSuites runs the suites that contain the named measurements, or all suites if there are no names. It skips the suites
-// that need another environment. It returns an error if a measurement has no result or has clearly missed its target.
+// that need another environment. It returns an error if a measurement has no result or is a regression.
 func runSuites(names []string) error {
 	goals := goalsByName()
 	for _, name := range names {
@@ -136,12 +136,12 @@ func runSuites(names []string) error {
 			continue
 		}
 
-		if err := s.run(b); err != nil {
-			report.recordSuiteError(s, err)
-		}
+		b.runSuite(s)
 	}
 	return report.summarize()
 }
+
+func (b *bench) runSuite(s suite) { b.finishSuite(s, s.run(b)) }
 
 func goalsByName() map[string]goal {
 	goals := make(map[string]goal)

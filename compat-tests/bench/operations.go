@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"os"
@@ -21,6 +22,7 @@ const (
 const (
 	labelPolledList = "polled list"
 	labelWaiting    = "waiting"
+	labelGroup      = "group of 200"
 	labelValidation = "validation"
 	labelUnchanged  = "unchanged release"
 	labelWithJobs   = "release with jobs"
@@ -141,11 +143,16 @@ func (b *bench) recordWorst(name string, c timesheets, rate func(v variant, s sa
 		}
 	}
 
-	if details == "" {
+	// Only a run of the whole table at its usual size has rows for every target.
+	isPartial := os.Getenv("BENCH_SECTIONS") != "" || os.Getenv("BENCH_APPS") != ""
+	switch {
+	case details != "":
+		b.record(name, details, worst)
+	case isPartial:
 		b.skip(name, "it applies to none of the rows that ran")
-		return
+	default:
+		b.recordError(name, errors.New("it applies to no row of operations.txt"))
 	}
-	b.record(name, details, worst)
 }
 
 // recordGrowths records the worst growth of all rows, and under the name with the suffix "-one" that of the rows about one app.
@@ -168,6 +175,9 @@ func (b *bench) recordOperations(c timesheets) {
 	})
 	b.recordWorst("waiting-requests", c, func(v variant, s sample) (float64, bool) {
 		return float64(s.requests) / s.elapsed.Seconds(), v.label == labelWaiting
+	})
+	b.recordWorst("group-requests", c, func(v variant, s sample) (float64, bool) {
+		return float64(s.requests), v.label == labelGroup
 	})
 	b.recordWorst("unchanged-release-requests", c, func(v variant, s sample) (float64, bool) {
 		return float64(s.requests), v.label == labelUnchanged

@@ -259,7 +259,13 @@ func (o *office) files() int { return o.apps / 3 }
 // "apps" lack the jobs.
 func (o *office) writeFiles() error {
 	edited, _ := json.Marshal(webApp("/shop/web1", 1, 2)) // The definition can be encoded.
+	members := app("/shop/members", 3)
+	members["cmd"] = "echo $STADION_MEMBER; exec sleep 1000"
+	members["container"] = webApp("/shop/members", 19, 1)["container"]
+
 	files := map[string]any{
+		"members.json":  members,
+		"wide.json":     app("/shop/wide", 100),
 		"web1.json":     webApp("/shop/web1", 1, 1),
 		"api.json":      webApp("/shop/api", 1, 1),
 		"database.json": webApp("/shop/data/db", 19, 1),

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,14 +16,6 @@ import (
 	"time"
 )
 
-// The verdicts on a measurement.
-const (
-	verdictOK     = "ok"
-	verdictMissed = "MISSED" // within the noise of a shared machine, so the run still passes
-	verdictFailed = "FAILED" // a clear regression
-	verdictError  = "ERROR"
-)
-
 // measurement is the result for one goal.
 type measurement struct {
 	Name    string    `json:"name"`
@@ -30,38 +23,9 @@ type measurement struct {
 	Value   float64   `json:"value"` // the median of Rounds
 	Unit    string    `json:"unit,omitempty"`
 	Target  float64   `json:"target,omitempty"`
+	Limit   float64   `json:"limit,omitempty"` // the worst value that is not a regression
 	Rounds  []float64 `json:"rounds,omitempty"`
 	Details string    `json:"details"` // the size that ran and the underlying figures, or the error
-}
-
-// tolerance is the factor by which a measurement must miss its target to fail the run.
-const tolerance = 1.5
-
-// judge compares a value with the goal's target.
-func (g goal) judge(value float64) string {
-	excess := value / g.target
-	if g.isMinimum {
-		excess = g.target / value
-	}
-
-	// A size does not depend on the load of the machine.
-	isSize := strings.HasSuffix(g.unit, "B")
-	switch {
-	case value == g.target, excess < 1:
-		return verdictOK
-	case excess < tolerance && !isSize:
-		return verdictMissed
-	}
-	return verdictFailed
-}
-
-// describeTarget returns the goal's target in words.
-func (g goal) describeTarget() string {
-	text := "target: at most "
-	if g.isMinimum {
-		text = "target: at least "
-	}
-	return text + formatQuantity(g.target, g.unit)
 }
 
 func formatQuantity(value float64, unit string) string {
@@ -108,12 +72,13 @@ func slope(x, y []float64) float64 {
 
 // report prints the measurements and writes the JSON lines.
 type report struct {
-	goals map[string]goal // by name
-	full  bool
-	file  *os.File
-	lines *json.Encoder
-	all   []measurement
-	began time.Time
+	goals    map[string]goal        // by name
+	recorded map[string]recordedRow // by name
+	full     bool
+	file     *os.File
+	lines    *json.Encoder
+	all      []measurement
+	began    time.Time
 }
 
 func newReport(goals map[string]goal, full bool) (*report, error) {
@@ -132,7 +97,7 @@ func newReport(goals map[string]goal, full bool) (*report, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &report{goals: goals, full: full, file: f, lines: json.NewEncoder(f), began: time.Now()}
+	r := &report{goals: goals, recorded: parseRecorded(performancePage), full: full, file: f, lines: json.NewEncoder(f), began: time.Now()}
 	fmt.Printf("writing results to %s\n", name)
 	return r, nil
 }
@@ -178,14 +143,15 @@ func (r *report) record(name, details string, rounds ...float64) {
 	if !exists {
 		panic("no suite lists the measurement " + name)
 	}
-	value := median(rounds)
-	verdict := g.judge(value)
-	r.write(measurement{Name: name, Verdict: verdict, Value: value, Unit: g.unit, Target: g.target, Rounds: rounds, Details: details})
+	value, baseline := median(rounds), g.baseline(r.recorded[name], r.full)
+	verdict := g.judge(value, baseline)
+	r.write(measurement{Name: name, Verdict: verdict, Value: value, Unit: g.unit, Target: g.target, Limit: g.limit(baseline),
+		Rounds: rounds, Details: details})
 
 	if len(rounds) > 1 {
 		details += fmt.Sprintf("; %d rounds from %s to %s", len(rounds), formatNumber(slices.Min(rounds)), formatNumber(slices.Max(rounds)))
 	}
-	fmt.Printf("%-7s %s: %s (%s)\n", verdict, name, formatQuantity(value, g.unit), g.describeTarget())
+	fmt.Printf("%-7s %s: %s\n", verdict, name, g.describeResult(value, baseline))
 	fmt.Printf("        %s\n        %s\n", g.description, details)
 }
 
@@ -204,15 +170,24 @@ func (r *report) recordError(name string, err error) {
 	fmt.Printf("%-7s %s: %v\n", verdictError, name, err)
 }
 
-// skip prints why the named goal has not been measured, which is not an error.
-func (r *report) skip(name, reason string) { fmt.Printf("%-7s %s: %s\n", "skipped", name, reason) }
+// skip prints why the settings of the run exclude the named goal, which is not an error.
+func (r *report) skip(name, reason string) {
+	r.write(measurement{Name: name, Verdict: verdictSkipped, Details: reason})
+	fmt.Printf("%-7s %s: %s\n", verdictSkipped, name, reason)
+}
 
-// recordSuiteError records an error for each goal of a suite that has no result yet.
-func (r *report) recordSuiteError(s suite, err error) {
-	for _, g := range s.goals {
-		if !slices.ContainsFunc(r.all, func(m measurement) bool { return m.Name == g.name }) {
-			r.recordError(g.name, err)
-		}
+// finishSuite records an error for each goal of a suite that has no result. The argument is the suite's error, or nil.
+func (r *report) finishSuite(s suite, err error) {
+	missing := slices.DeleteFunc(slices.Clone(s.goals), func(g goal) bool {
+		return slices.ContainsFunc(r.all, func(m measurement) bool { return m.Name == g.name })
+	})
+
+	// An error after the last result must fail the run too.
+	if err != nil && len(missing) == 0 {
+		missing = s.goals[:1]
+	}
+	for _, g := range missing {
+		r.recordError(g.name, cmp.Or(err, errors.New("the measurement has recorded no result")))
 	}
 }
 
@@ -233,13 +208,16 @@ func formatNumber(v float64) string {
 	return strings.TrimSuffix(fmt.Sprintf("%.2f", v), ".00")
 }
 
-// summarize prints the totals. It returns an error that names the measurements that have no result or
-// have clearly missed their targets.
+// summarize prints the totals, and repeats each result that is not good. It returns an error that names the measurements that
+// have no result or are clearly worse than their recorded results.
 func (r *report) summarize() error {
 	fmt.Printf("\n%d measurements in %.0f s; the load is now %s\n", len(r.all), time.Since(r.began).Seconds(), loadAverage())
 
 	var failed []string
 	for _, m := range r.all {
+		if g := r.goals[m.Name]; m.Verdict == verdictMissed || m.Verdict == verdictFailed {
+			fmt.Printf("%-7s %s: %s\n", m.Verdict, m.Name, g.describeResult(m.Value, g.baseline(r.recorded[m.Name], r.full)))
+		}
 		if m.Verdict == verdictFailed || m.Verdict == verdictError {
 			failed = append(failed, m.Name)
 		}

@@ -12,8 +12,7 @@ const startsPerRound = 10
 func (b *bench) compareStart() error {
 	nomad, err := exec.LookPath("nomad")
 	if err != nil {
-		b.skip("start-cpu-nomad", "it needs nomad in the PATH")
-		return nil
+		return fmt.Errorf("find Nomad: %w", err)
 	}
 
 	seconds := map[string][]float64{}
