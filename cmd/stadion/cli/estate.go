@@ -140,9 +140,7 @@ func (e *Estate) readServer(ctx context.Context, connection Connection) error {
 
 			switch {
 			case err == nil:
-				for _, d := range e.parse(target.Server, data, nil) {
-					e.add(target.Server, d.definition, core.Root, nil)
-				}
+				e.addResponse(target.Server, data)
 			case !hasLists:
 				failure := toError(err)
 				return failure.withHint("%s", commonFlags{servers: connection}.fullHint(failure))
@@ -160,6 +158,18 @@ func (e *Estate) readServer(ctx context.Context, connection Connection) error {
 
 	e.readSettings(ctx, api)
 	return nil
+}
+
+// addResponse adds the definitions in a server's response. It is valid JSON, so it needs none of the conversions of a file.
+func (e *Estate) addResponse(server string, data json.RawMessage) {
+	// Array returns a single object as a list of one.
+	for _, item := range gjson.ParseBytes(data).Array() {
+		if !item.IsObject() {
+			e.addInvalidFile(server, "the response cannot be read: a definition must be a JSON object")
+			return
+		}
+		e.add(server, editable.From(item), core.Root, nil)
+	}
 }
 
 // readSettings reads the framework name and the flags of a server. It ignores errors, because Metronome and Chronos
@@ -192,7 +202,7 @@ func (e *Estate) addFile(name string, data []byte, readErr error) {
 	}
 }
 
-// parse returns the definitions in a file or response. If readErr is not nil or the data cannot be parsed, it adds
+// parse returns the definitions in a file. If readErr is not nil or the data cannot be parsed, it adds
 // an invalid definition that describes the error.
 func (e *Estate) parse(source string, data []byte, readErr error) []document {
 	docs, err := parseDocuments(source, data)
