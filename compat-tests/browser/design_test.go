@@ -85,6 +85,7 @@ func TestReleasesKeepTheirBudgets(t *testing.T) {
 	v.until(`document.querySelector(".emblem svg").ariaLabel === "Database" && !document.querySelector(".answer, .notes")`)
 	v.auditAccessibility("app-halted")
 	v.tabTo("Roll back to v1…")
+	v.expectText("Data is not rolled back.")
 	v.tabTo("Roll back in production")
 	v.awaitRunning("/billing/ledger", 2)
 	v.expectText("v3 Live Restores v1", "2 of 2")

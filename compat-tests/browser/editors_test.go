@@ -111,6 +111,7 @@ func TestDockerAppFromTheFormToItsCanary(t *testing.T) {
 	v.expectValue("Variable 2, name", "GONE")
 	v.tabTo("Remove variable 2")
 	v.until(`document.activeElement.ariaLabel === "Add variable"`)
+	v.expectWords("a new app", 85, 5)
 	v.auditAccessibility("editor-new")
 
 	// A simulated task does not respond to a check.
@@ -132,6 +133,7 @@ func TestDockerAppFromTheFormToItsCanary(t *testing.T) {
 	v.fill("JSON definition", strings.Replace(v.evaluate(`editor.elements.json.value`), `"B": "old"`, `"B": "new"`, 1))
 	v.click("Form")
 	v.expectText("2 changes", "image 1.27 → 1.28", "env.B old → new", "Available At least 2", "If it fails Rolls back to v1")
+	v.expectWords("an existing app", 65, 5)
 	v.auditAccessibility("editor-changes")
 	v.click("Add variable")
 	v.fill("Variable 2, name", "KEY")
@@ -186,13 +188,16 @@ func TestConfirmations(t *testing.T) {
 
 	v.visitPath("apps/shop?ask=rollback&id=/shop")
 	v.expectText("Roll back 3 apps in /shop?", "db v2 → v1 1 Down during the change", "web v2 → v1 2 At least 2", "db stops before")
+	v.expectWords("a rollback", 40, 15)
 	v.auditAccessibility("confirm-group")
 	v.visitPath("apps/shop/web?ask=delete&id=/shop/web")
+	v.expectWords("a deletion", 30, 15)
 	v.auditAccessibility("confirm-delete")
 
 	v.click("Cancel", "Scale…")
 	v.fill("Instances", "+2")
 	v.expectText("Instances 2 →", "At least 2", "Starts 2 instances.")
+	v.expectWords("a scaling", 25, 5)
 	v.auditAccessibility("confirm-scale")
 	v.doubleClick("Scale in production")
 	v.awaitRunning("/shop/web", 4)
@@ -203,6 +208,7 @@ func TestConfirmations(t *testing.T) {
 	v.expectText("ready to promote")
 	v.click("More actions", "Stop here…")
 	v.expectText("4 old, 1 new")
+	v.expectWords("a stop", 30, 15)
 	v.auditAccessibility("confirm-stop")
 
 	// An app that arrives after the preview of a drain needs a new confirmation.

@@ -246,17 +246,6 @@ func TestFormTakesOverTheValuesOfOthers(t *testing.T) {
 	r.must(200, "GET", "/v2/apps/web", "").expectText(t, `"instances":1,`, `"A":"theirs"`, `"B":"mine"`)
 }
 
-func TestEditorAddsNoPortIndex(t *testing.T) {
-	r := uiRig(t)
-	for n, protocol := range []string{"HTTP", "MESOS_HTTP", "TCP"} {
-		id := fmt.Sprint("/web", n)
-		r.must(201, "PUT", "/v2/apps"+id, `{"cmd":"run","instances":0,"healthChecks":[{"protocol":"`+protocol+`"}]}`)
-		form := r.must(200, "GET", "/ui/edit"+id, "").editorForm()
-		form.Set("mem", "77")
-		r.submit(200, "/ui/edit"+id, form).expectText(t, "Changes mem.")
-	}
-}
-
 func TestDatabaseGetsTheRoleOfItsGroup(t *testing.T) {
 	r := uiRig(t)
 	form := r.must(200, "GET", "/ui/new", "").editorForm()

@@ -31,6 +31,10 @@ func (r *Reader) plannedApp(e Effect, from core.RunSpec, available, step int) ty
 		return app
 	}
 
+	if e.To != nil {
+		app.Workload = r.workloadOf(e.To)
+	}
+
 	// A kill has the current definition as its target, which an earlier rollback may have created.
 	isNewVersion := e.To != nil && (from == nil || from.SpecVersion() != e.To.SpecVersion())
 	isRollback := isNewVersion && e.To.SpecVersionInfo().RestoredFrom != 0

@@ -51,6 +51,8 @@ type PlannedApp struct {
 	// client may not view the app or pod.
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"`
+	// Workload is empty for a deletion, and if the client may not view the app or pod.
+	Workload Workload `json:"workload,omitempty"`
 	// Restores is the number of the version of which To is a copy, such as "v12". It is set if the change is a rollback.
 	Restores string `json:"restores,omitempty"`
 	// OnFailure is RollsBack or Halts if the server ends a failed release by itself, and otherwise empty.

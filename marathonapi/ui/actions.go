@@ -117,6 +117,8 @@ func (p *page) handleDialog() (done bool, err error) {
 		p.showDialogError(a, q, err)
 		return false, nil
 	}
+
+	q.addDataCaution()
 	if p.r.Method != http.MethodPost || p.r.PostForm.Has("preview") || !p.isConfirmed(q) {
 		auth.AuditRecordFrom(p.r.Context()).MarkDryRun()
 		return false, nil

@@ -74,7 +74,7 @@ func appParts(origin definition, isNew bool) []*part {
 		return nil
 	}
 
-	image := textField("container.docker.image", column{name: "image", Label: "Image", Hint: "nginx:1.27", Width: 6, IsCode: true,
+	image := textField("container.docker.image", column{name: "image", Label: "Image", Hint: "such as nginx:1.27", Width: 6, IsCode: true,
 		path: "/container/docker"})
 	image.write = writeImage
 

@@ -44,7 +44,7 @@ func newPortsPart() *part {
 		columns: []column{
 			{name: "number", Label: "Port", Width: 1},
 			{name: "name", Label: "Name", Width: 1},
-			{name: "host", Label: "Host name", Hint: "shop.example.com"},
+			{name: "host", Label: "Host name", Hint: "such as shop.example.com"},
 			{name: "vip", Label: "Virtual IP"},
 		},
 		read: readPorts, write: writePorts, finish: arrangePortColumns,

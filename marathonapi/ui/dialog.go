@@ -48,6 +48,16 @@ func (q *dialog) setRollbackHeading() {
 	}
 }
 
+// addDataCaution warns that a rollback leaves the volumes of an existing app as they are.
+func (q *dialog) addDataCaution() {
+	keepsData := func(a types.PlannedApp) bool {
+		return a.Workload == types.WorkloadDatabase && a.From != "" && a.Restores != ""
+	}
+	if slices.ContainsFunc(q.Apps, keepsData) {
+		q.addCaution("Data is not rolled back.")
+	}
+}
+
 // Fingerprint identifies the plan that the dialog shows. A confirmation is valid only for the same fingerprint. The counts of
 // available instances are left out, because a crash loop changes them faster than a user can confirm.
 func (q *dialog) Fingerprint() string {

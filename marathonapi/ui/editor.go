@@ -102,7 +102,7 @@ func (p *page) serveEdit(rest string) error {
 	}
 
 	e := p.newEditor(d.ID, current, appParts)
-	e.Emblem = guessKind(current.Definition)
+	e.Emblem = cmp.Or(string(d.Workload), workerKind)
 	if d.Stable != nil {
 		e.StableVersion, _, _ = strings.Cut(d.Stable.Version, " (")
 	}
