@@ -85,3 +85,18 @@ func TestUnconfirmedStopIsNamedUntilTheTaskTerminates(t *testing.T) {
 		})
 	}
 }
+
+// A leader can fail between storing a launch and sending it. The launch has a kill record, but its agent is not unreachable.
+func TestUndeliveredLaunchOnWorkingAgentIsNoUnconfirmedStop(t *testing.T) {
+	r := newRig(t)
+	r.put(`{"id":"/web"}`)
+	r.offer("a")
+	r.crash()
+	r.status(r.ids("/web")[0], "TASK_GONE", reason("RECONCILIATION"), func(u *offers.StatusUpdate) { u.UUID = nil })
+
+	r.offer("a")
+	r.status(r.ids("/web")[0], "TASK_RUNNING")
+	if got := explain.DescribeUnconfirmedStops(&r.m.state.View, "/web", r.now); got != "" || r.m.state.KillRecordCount() != 1 {
+		t.Errorf("unconfirmed stops = %q with %d kill records, want none with 1", got, r.m.state.KillRecordCount())
+	}
+}

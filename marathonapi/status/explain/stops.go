@@ -126,7 +126,12 @@ func (s *situation) diagnoseKill() core.Diagnosis {
 // because their agent is unreachable. It returns "" if there are none. The app or pod may have been deleted.
 func DescribeUnconfirmedStops(v *state.View, id core.PathID, now core.Timestamp) string {
 	hostOf := map[core.InstanceID]string{}
+	lastLaunchOn := map[string]core.Timestamp{} // of the running instances, by agent ID
 	for i := range v.InstancesOf(id) {
+		if i.Condition == core.Running && i.Agent != nil && len(i.Tasks) > 0 {
+			lastLaunchOn[i.Agent.ID] = max(lastLaunchOn[i.Agent.ID], i.Tasks[0].StagedAt)
+		}
+
 		isUnwanted := i.Goal != core.GoalRunning || i.KillReason != ""
 		if isUnwanted && i.Condition.IsUnreachable() && !wasAgentShutDown(i) {
 			hostOf[i.ID] = i.Agent.Host
@@ -140,6 +145,11 @@ func DescribeUnconfirmedStops(v *state.View, id core.PathID, now core.Timestamp)
 	for task := range v.KillRecordsOf(id) {
 		name, err := core.ParseTaskID(task.ID)
 		if err != nil || (!isStopped && now.Sub(task.Since) > killNoteWindow) {
+			continue
+		}
+
+		// A launch that a failover has kept from being sent leaves a record too. A later launch shows that the agent is reachable.
+		if at, ok := lastLaunchOn[task.AgentID]; ok && at >= task.Since {
 			continue
 		}
 
