@@ -247,6 +247,11 @@ func (m *Machine) beginTerm(e Begin) {
 		m.markActionsDirty(d)
 	}
 
+	// Only the copy that a preview simulates begins with launch delays.
+	for key, delay := range m.state.Delays() {
+		m.timers.set(timerBackoff, key, delay.Deadline())
+	}
+
 	m.jobs.BeginTerm(m.cfg.UnreadableInstances)
 	m.addRole(m.cfg.MesosRole)
 

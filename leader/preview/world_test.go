@@ -8,6 +8,7 @@ import (
 	"stadion/core"
 	"stadion/core/state"
 	"stadion/leader/machine"
+	"stadion/offers"
 	"stadion/offers/inspect"
 )
 
@@ -49,6 +50,26 @@ func TestCanceledPreviewStops(t *testing.T) {
 	r.IsCanceled = func() bool { return true }
 	if isAtRest := w.runUntilRest(); isAtRest || effort > 0 {
 		t.Errorf("runUntilRest() = %v with the effort %d, want no batch", isAtRest, effort)
+	}
+}
+
+// The copy inherits a launch delay without its timer. An instance that waited for that delay was reported as not fitting.
+func TestLaunchDelayExpiresInTheCopy(t *testing.T) {
+	const now = core.Timestamp(1_700_000_000_000)
+	app := &core.App{ID: "/a", Version: now, Cmd: new("run"), Role: "*", CPUs: 1, Mem: 32, Instances: 1}
+	st := state.New()
+	st.PutSpec(app)
+	st.SetDelay(core.ConfigRefOf(app), state.Delay{LastFailureAt: now, Current: 3000, Max: 300_000})
+
+	r := &Request{Config: machine.DefaultConfig(), Snapshot: st.Snapshot(1, 1, now), Now: now, Agents: []inspect.Agent{{
+		AgentInfo: &core.AgentInfo{ID: "a", Host: "a"}, Total: core.Resources{CPUs: 1, Mem: 32},
+		Free: []offers.Resource{{Name: "cpus", Value: 1}, {Name: "mem", Value: 32}}}}}
+	effort := 0
+	w := newWorld(r, []core.PathID{app.ID}, &effort)
+	w.runUntilRest()
+
+	if counts := w.view().Counts(app.ID); counts.Running != 1 || w.specs[app.ID].unplaced != 0 {
+		t.Errorf("counts = %+v with %d unplaced instances, want one running instance", counts, w.specs[app.ID].unplaced)
 	}
 }
 
