@@ -41,6 +41,20 @@ func (k *check) checkMemberName(m discovery.Mention, short string) bool {
 	return !isServed
 }
 
+// isOwnSuspendedMember reports whether a short name is that of a member of the definition, which has no instances. Such a name returns
+// before the app's next task starts.
+func (k *check) isOwnSuspendedMember(short string) bool {
+	if !core.HasMembers(k.spec) || k.spec.InstanceCount() > 0 {
+		return false
+	}
+
+	member, name := discovery.CutMember(strings.TrimPrefix(short, discovery.VIPPrefix))
+	if discovery.IsVIPCallee(short) {
+		name = discovery.VIPPrefix + name
+	}
+	return member != 0 && slices.Contains(discovery.CalledAs(k.spec), name)
+}
+
 // checkMemberPort reports a call to a port of the definition's own members on which their pods do not listen.
 func (k *check) checkMemberPort(field, name, calledPort string) bool {
 	if k.state == nil || !core.HasMembers(k.spec) {

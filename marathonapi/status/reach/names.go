@@ -81,7 +81,7 @@ func (k *check) checkMentionedNames() {
 			k.report(field, "the name "+m.Name+" belongs to Mesos or to another framework, which this cluster does not have", "replace it")
 		}
 
-		if name != discovery.NoApp && len(servers) > 0 {
+		if name != discovery.NoApp && len(servers) > 0 && !k.isOwnSuspendedMember(name) {
 			k.checkDefined(field, name, m)
 		}
 	}

@@ -295,3 +295,17 @@ func TestMemberOnKubernetesNeedsItsContainerPort(t *testing.T) {
 		}
 	}
 }
+
+// A suspended app has no members, but the names of its peers return before its next task starts.
+func TestSuspendedAppMayMentionItsOwnMembers(t *testing.T) {
+	for name, want := range map[string]int{"db": 0, "other": 1} {
+		app := decode(t, calling("${STADION_MEMBER} 1."+name+".marathon.l4lb.thisdcos.directory:5432")).(*core.App)
+		app.Instances, app.Networks = 0, []core.Network{{Mode: core.NetworkBridge}}
+		app.Container.Volumes = []core.AppVolume{{Persistent: &core.PersistentVolume{Size: 1}}}
+		app.Container.PortMappings = []core.PortMapping{{ContainerPort: 5432, Labels: map[string]string{"VIP_0": "/db:5432"}}}
+
+		if got := clusters()["dev"].Unserved(app); len(got) != want {
+			t.Errorf("with a member of %s, Unserved() = %v, want %d problems", name, got, want)
+		}
+	}
+}
