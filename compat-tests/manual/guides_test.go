@@ -15,6 +15,7 @@ import (
 
 const (
 	manualDir     = "../../cmd/stadion/docs"
+	clusterGuide  = "clusters.md" // the only page whose commands run containers
 	expectTimeout = time.Minute
 	retryInterval = 500 * time.Millisecond
 )
@@ -35,7 +36,7 @@ func TestGuides(t *testing.T) {
 		markdown, err := os.ReadFile(path)
 		must(t, err)
 		p, err := parsePage(string(markdown))
-		if err == nil && !p.hasCommands() {
+		if name == clusterGuide || (err == nil && !p.hasCommands()) {
 			continue
 		}
 		t.Run(strings.TrimSuffix(name, ".md"), func(t *testing.T) {
@@ -46,6 +47,17 @@ func TestGuides(t *testing.T) {
 			runPage(t, name, p)
 		})
 	}
+}
+
+// TestClusterGuide runs the guide to clustered databases with the real etcd in Docker.
+func TestClusterGuide(t *testing.T) {
+	harness.PrepareDockerForCluster(t, "etcd")
+
+	markdown, err := os.ReadFile(filepath.Join(manualDir, clusterGuide))
+	must(t, err)
+	p, err := parsePage(string(markdown))
+	must(t, err)
+	runPage(t, clusterGuide, p)
 }
 
 func runPage(t *testing.T, name string, p *page) {

@@ -25,8 +25,7 @@ type laptop struct {
 
 // loadImages gives a temporary Docker daemon the stand-ins for the official images.
 func loadImages(t *testing.T) {
-	// The stand-ins have the official names, so they must stay out of a developer's own daemon.
-	if temporary := os.Getenv("DOCKER_TESTS_DIR"); temporary != "" && strings.Contains(os.Getenv("DOCKER_HOST"), temporary) {
+	if harness.HasTemporaryDocker() {
 		harness.Run(t, "", "docker", "load", "--input", harness.Run(t, "", "images/build.py"))
 	}
 }

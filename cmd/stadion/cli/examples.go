@@ -4,15 +4,16 @@ import (
 	"embed"
 	"io/fs"
 	"os"
+	"path"
 	"strings"
 
 	"github.com/spf13/pflag"
 )
 
-// exampleFiles holds the definitions that "init --example" prints. They also appear in the manual's examples.md, and
-// the manual's tests deploy them.
+// exampleFiles holds the definitions that "init --example" prints. They also appear in the manual, whose tests
+// deploy them.
 //
-//go:embed examples/*.json
+//go:embed examples/*.json examples/*.yaml
 var exampleFiles embed.FS
 
 // projectExample is the name of the example that consists of a directory. The manual's page project.md uses it.
@@ -40,7 +41,7 @@ func (c *invocation) createExampleProject() error {
 func exampleNames() (names []string) {
 	entries, _ := fs.ReadDir(exampleFiles, "examples") // Reading an embedded directory cannot fail.
 	for _, entry := range entries {
-		names = append(names, strings.TrimSuffix(entry.Name(), ".json"))
+		names = append(names, strings.TrimSuffix(entry.Name(), path.Ext(entry.Name())))
 	}
 	return names
 }
@@ -72,6 +73,9 @@ func (c *invocation) printNamedExample(o *initOptions, args []string) error {
 	}
 
 	definition, err := exampleFiles.ReadFile("examples/" + o.exampleName + ".json")
+	if err != nil {
+		definition, err = exampleFiles.ReadFile("examples/" + o.exampleName + ".yaml")
+	}
 	if err != nil {
 		return exitErrorf(exitUsage, "There is no example %q. The examples are %s.", o.exampleName,
 			strings.Join(exampleNames(), ", "))

@@ -17,18 +17,23 @@ func runInit(args ...string) (string, error) {
 }
 
 func TestManualShowsAndDeploysEveryExample(t *testing.T) {
-	page, err := os.ReadFile("../docs/examples.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	for _, name := range exampleNames() {
+		file, language, use := "examples.md", "json", " | "
+		if name == "etcd" {
+			file, language, use = "clusters.md", "yaml", " > "
+		}
+		page, err := os.ReadFile("../docs/" + file)
+		if err != nil {
+			t.Fatal(err)
+		}
+
 		definition, err := runInit("--example", name)
 		if err != nil {
 			t.Fatalf("init --example %s: %v", name, err)
 		}
-		for _, want := range []string{"```json\n" + definition + "```", "$ stadion init --example " + name + " | "} {
+		for _, want := range []string{"```" + language + "\n" + definition + "```", "$ stadion init --example " + name + use} {
 			if !strings.Contains(string(page), want) {
-				t.Errorf("examples.md lacks:\n%s", want)
+				t.Errorf("%s lacks:\n%s", file, want)
 			}
 		}
 	}

@@ -82,7 +82,8 @@ class Layer:
         libraries = re.findall(r"(/\S+) \(0x", run("ldd", *programs, check=False))  # It fails for scripts.
         for file in files + sorted(set(libraries)):
             # Python uses a compiled module only if the time of its source is unchanged.
-            self.add(re.sub("^/lib", "/usr/lib", file), Path(file).read_bytes(), mtime=int(os.path.getmtime(file)))
+            path = re.sub("^/lib", "/usr/lib", os.path.normpath(file))
+            self.add(path, Path(file).read_bytes(), mtime=int(os.path.getmtime(file)))
 
 
 def build_base():
@@ -179,7 +180,8 @@ class Archive(Layer):
             "rootfs": {"type": "layers", "diff_ids": [entry["digest"] for entry in layers]}, "history": [{} for _ in layers]}))
         kind = "manifest.v1+json"
         manifest = self.add_blob(kind, encode({"schemaVersion": 2, "mediaType": OCI + kind, "config": config, "layers": layers}))
-        self.manifests.append({**manifest, "annotations": {"io.containerd.image.name": "docker.io/library/" + name}})
+        full_name = name if "/" in name else "docker.io/library/" + name
+        self.manifests.append({**manifest, "annotations": {"io.containerd.image.name": full_name}})
 
         paths = ["blobs/" + blob["digest"].replace(":", "/") for blob in [config] + layers]
         self.docker_manifests.append({"RepoTags": [name], "Config": paths[0], "Layers": paths[1:]})
@@ -221,4 +223,5 @@ def main():
     print(path)
 
 
-main()
+if __name__ == "__main__":
+    main()
