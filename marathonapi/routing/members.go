@@ -37,16 +37,26 @@ func (p *parser) addMemberVIPs(portIndex int, vip VIP, protocol Protocol) {
 }
 
 // findMembers returns the value of App.Members. If a member has two tasks, the task on a reachable agent has replaced the other one.
-func findMembers(tasks []Task, count int) []*Task {
+func findMembers(s *AppState, tasks []Task) []*Task {
+	count := s.memberCount()
 	if count == 0 {
 		return nil
+	}
+
+	// A successor may resolve its own name before it is reported as running, and ZooKeeper then advertises that address for good.
+	hasReachableTask := map[int]bool{}
+	for n := range s.Tasks {
+		if t := &s.Tasks[n]; !t.IsUnreachable() {
+			hasReachableTask[t.InstanceID.Member()] = true
+		}
 	}
 
 	members := make([]*Task, count)
 	for n := range tasks {
 		task := &tasks[n]
 		at := task.instance.Member() - 1
-		if at < 0 || at >= count {
+		isReplaced := task.Unreachable && (task.Draining || hasReachableTask[at+1])
+		if at < 0 || at >= count || isReplaced {
 			continue
 		}
 

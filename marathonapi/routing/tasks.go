@@ -65,7 +65,7 @@ func (b *Builder) buildApp(e *entry) {
 		e.app.Tasks = append(e.app.Tasks, task)
 	}
 
-	e.app.Members = findMembers(e.app.Tasks, s.memberCount())
+	e.app.Members = findMembers(s, e.app.Tasks)
 	if hasHealthyTask {
 		for n := range e.app.Tasks {
 			e.app.Tasks[n].Eligible = e.app.Tasks[n].Healthy

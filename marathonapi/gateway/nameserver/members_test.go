@@ -85,3 +85,32 @@ func TestMemberNames_WorkBeforeMembersAreHealthy(t *testing.T) {
 	check(onAgent, "1"+vips, unknown)
 	check(onAgent, "1"+apps, unknown)
 }
+
+// ZooKeeper resolves its own name once, and advertises that address to its peers. A replacement that got the address of its lost
+// predecessor could never join.
+func TestMemberNames_DoNotLeadToReplacedTask(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*routing.AppState)
+		want   []netip.Addr
+	}{
+		"unreachable": {func(*routing.AppState) {}, parseAddrs("10.1.0.1")},
+		"wiped":       {func(s *routing.AppState) { s.Tasks[0].IsStopping = true }, nil},
+		"successor is starting": {func(s *routing.AppState) {
+			id := core.NewInstanceID(s.ID, core.MemberUUID("5f0c1a2b-0000-4000-8000-0123456789ab", 1))
+			s.Tasks = append(s.Tasks, routing.TaskState{ID: string(id.TaskID(core.AppContainer, 1)), InstanceID: id, State: core.TaskStaging})
+		}, nil},
+	} {
+		state := newMemberState(1, 1)
+		state.Tasks[0].State = core.TaskUnreachable
+		c.change(state)
+
+		builder := routing.NewBuilder(routing.Options{})
+		builder.SetApp(state)
+		x := newIndex("mesos.", true)
+		x.update(builder.Build())
+
+		if got := x.lookup("1.etcd.marathon.l4lb.thisdcos.directory.").addrs; !slices.Equal(got, c.want) {
+			t.Errorf("%s: the member has the addresses %v, want %v", name, got, c.want)
+		}
+	}
+}
