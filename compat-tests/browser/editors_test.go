@@ -206,7 +206,7 @@ func TestConfirmations(t *testing.T) {
 	v.visitPath("deployments")
 	v.click("/shop/web")
 	v.expectText("ready to promote")
-	v.click("More actions", "Stop here…")
+	v.click("Stop here…")
 	v.expectText("4 old, 1 new")
 	v.expectWords("a stop", 30, 15)
 	v.auditAccessibility("confirm-stop")
@@ -239,8 +239,9 @@ func TestConfirmations(t *testing.T) {
 	v.doubleClick("Create token")
 	v.click("Copy")
 	v.until(`getSelection().toString() === document.querySelector(".secret-value").innerText`)
-	v.until(`!window.reloaded && (window.reloaded = true, setTimeout(() => location.reload()), true)`)
-	v.until(`!window.reloaded`)
+	v.evaluate(`window.isOld = true`)
+	v.call("Page.reload", map[string]any{}, &struct{}{})
+	v.until(`!window.isOld && document.querySelector("#token")`)
 	if tokens := string(v.api.Must("GET", "/v2/tokens", nil).Body); strings.Count(tokens, `"name":"ci"`) != 1 {
 		t.Errorf("want one token after a double click and a reload, got %s", tokens)
 	}

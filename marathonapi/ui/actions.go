@@ -418,6 +418,7 @@ func stopDeployment(p *page, q *dialog, dryRun bool) error {
 		return err
 	}
 
+	q.Heading = fmt.Sprintf("Stop deploying %s?", d.Title)
 	path := "/v2/deployments/" + d.ID + "?force=true"
 	if !dryRun {
 		return p.api.Do(p.r.Context(), "DELETE", path, nil, nil)
