@@ -23,7 +23,7 @@ func (w *world) effects() map[core.PathID]*outcome.Effect {
 			HasLostAgent:   w.hasLostAgent(id),
 		}
 		compareInstances(e, w.before, w.view(), id)
-		e.Minimum = w.minimumOf(id, e)
+		e.Minimum = requireMajority(w.before, id, w.minimumOf(id, e))
 		e.Volumes = compareVolumes(w.before, w.view(), id)
 		w.describeEnd(e, id)
 		effects[id] = e

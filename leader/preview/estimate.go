@@ -65,7 +65,7 @@ func estimate(r *Request, s *scope) map[core.PathID]*outcome.Effect {
 	e.stopFollowers()
 	for id, effect := range e.effects {
 		slices.Sort(effect.Stopped)
-		effect.Minimum = e.estimateMinimum(id, effect)
+		effect.Minimum = requireMajority(e.view, id, e.estimateMinimum(id, effect))
 	}
 	return e.effects
 }

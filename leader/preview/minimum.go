@@ -54,6 +54,26 @@ func (w *world) minimumOf(id core.PathID, e *outcome.Effect) int {
 	return min(simulated, max(guaranteed, countAvailable(w.before, id, e.Stopped)))
 }
 
+// requireMajority returns 0 instead of a minimum that leaves an app with members without a majority, because the health checks of the
+// remaining members then usually fail. It uses the count before the change, since scaling does not update a program's list of peers.
+func requireMajority(before *state.View, id core.PathID, minimum int) int {
+	spec, _ := before.Spec(id)
+	app, isApp := spec.(*core.App)
+	if !isApp || !core.HasMembers(app) || len(app.HealthChecks) == 0 {
+		return minimum
+	}
+
+	// A member that waits for a dependency's release has no instance yet.
+	count := 0
+	for i := range before.InstancesOf(id) {
+		count = max(count, min(i.ID.Member(), app.Instances))
+	}
+	if 2*minimum <= count {
+		return 0
+	}
+	return minimum
+}
+
 // countAvailable returns the number of instances of a spec that get requests, except for those in the sorted list.
 func countAvailable(v *state.View, id core.PathID, except []core.InstanceID) (n int) {
 	for i := range v.InstancesOf(id) {

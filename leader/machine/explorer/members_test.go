@@ -19,11 +19,11 @@ func memberOf(info *offers.TaskInfo) (member int) {
 	return member
 }
 
-// hasMajority reports whether most members of an app run and can reach each other.
-func (r *run) hasMajority(a *app) bool {
+// hasMajority reports whether most members of an app run and can reach each other. It considers only the tasks that mayVote accepts.
+func (r *run) hasMajority(a *app, mayVote func(*task) bool) bool {
 	voters, count := 0, r.countInForce(a)
 	for _, t := range r.tasks {
-		if t.app == a.id && t.startedAt != 0 && !t.version.isSick() && t.member <= count {
+		if t.app == a.id && t.startedAt != 0 && !t.version.isSick() && t.member <= count && mayVote(t) {
 			voters++
 		}
 	}
@@ -37,7 +37,7 @@ func (r *run) updateMajority() {
 			continue
 		}
 
-		lacksMajority := !r.hasMajority(r.findApp(t.app))
+		lacksMajority := !r.hasMajority(r.findApp(t.app), func(*task) bool { return true })
 		if t.lacksMajority == lacksMajority {
 			continue
 		}

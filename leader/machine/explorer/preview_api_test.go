@@ -157,6 +157,7 @@ func (r *run) healTasks() {
 // deliverUnchecked is like deliverEvents, but checks no promise. It reports whether the scheduler has launched or killed a task.
 func (r *run) deliverUnchecked() (hasActed bool) {
 	for isFirst := true; isFirst || len(r.outbox) > 0 || r.machine.HasPendingWork(); isFirst = false {
+		r.updateMajority()
 		for _, event := range r.outbox {
 			r.machine.Step(r.now, machine.EngineEvent{Event: event}, &r.batch)
 		}
@@ -186,6 +187,11 @@ func (r *run) recordMinServing() {
 
 	for id, lowest := range r.minServing {
 		r.minServing[id] = min(lowest, r.countTasks(id, (*task).isHealthy))
+
+		// Members that need a stopping peer for their majority stay healthy only if another one happens to start in time.
+		if a := r.findApp(id); r.hasMembers && a != nil && !r.hasMajority(a, func(t *task) bool { return !t.isStopping }) {
+			r.minServing[id] = 0
+		}
 	}
 }
 
