@@ -34,10 +34,8 @@ func TestSearchingTheManual_Slow(t *testing.T) {
 	v.visitPath("apps")
 	v.click("Manual")
 	v.expectText("Stadion manual")
-	v.click("other guides and the reference")
-	v.expectText("Guides and reference")
-	v.click("Safe mode")
-	v.until(`document.querySelector("h1").innerText === "Safe mode"`)
+	v.click("What happens when something fails")
+	v.until(`document.querySelector("h1").innerText === "What happens when something fails"`)
 	v.checkAccessibility("manual-page")
 
 	// Results replace the page while the user types.
