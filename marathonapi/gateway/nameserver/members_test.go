@@ -97,7 +97,8 @@ func TestMemberNames_DoNotLeadToReplacedTask(t *testing.T) {
 		"wiped":       {func(s *routing.AppState) { s.Tasks[0].IsStopping = true }, nil},
 		"successor is starting": {func(s *routing.AppState) {
 			id := core.NewInstanceID(s.ID, core.MemberUUID("5f0c1a2b-0000-4000-8000-0123456789ab", 1))
-			s.Tasks = append(s.Tasks, routing.TaskState{ID: string(id.TaskID(core.AppContainer, 1)), InstanceID: id, State: core.TaskStaging})
+			successor := routing.TaskState{ID: string(id.TaskID(core.AppContainer, 1)), InstanceID: id, State: core.TaskStaging}
+			s.Tasks = append(s.Tasks, successor)
 		}, nil},
 	} {
 		state := newMemberState(1, 1)
