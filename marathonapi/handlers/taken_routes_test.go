@@ -69,6 +69,24 @@ func TestCopyOfASiteNeedsAConfirmation(t *testing.T) {
 	}
 }
 
+// The longer path wins, so the path / takes every visitor from an app without a path.
+func TestRootPathIsTheSameRouteAsTheBareHost(t *testing.T) {
+	_, body := serverWithSites(t, map[core.PathID]map[string]string{
+		"/team/site": {"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "site.example"},
+	})
+
+	for labels, want := range map[string]bool{
+		`"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": "site.example", "HAPROXY_0_PATH": "/"`: true,
+		`"traefik.frontend.rule": "Host:site.example;PathPrefix:/"`:                             true,
+		`"traefik.frontend.rule": "Host:site.example;Path:/"`:                                   false,
+	} {
+		got := body("admin", "PUT", "/v2/apps/dev/site?dryRun=true", `{"cmd": "run", "ports": [12345], "labels": {`+labels+`}}`)
+		if !strings.Contains(got, `"steps"`) || strings.Contains(got, `"shared-host"`) != want {
+			t.Errorf("the dry run with the labels %s = %s; want a warning about the host: %t", labels, got, want)
+		}
+	}
+}
+
 func TestMarathonLBMayServeAGroupBesideAGateway(t *testing.T) {
 	for _, hasMarathonLB := range []bool{false, true} {
 		s, body := serverWithSites(t, map[core.PathID]map[string]string{"/team/site": siteLabels("legacy", "/shop")})

@@ -33,6 +33,10 @@ func DeclaredHosts(spec core.RunSpec) []string {
 func listRoutes(spec core.RunSpec, isWanted func(Match) bool) (routes []string) {
 	for _, s := range parsePortable(spec).services {
 		for _, r := range s.rules {
+			// The prefix / matches every path, so it must compare equal to the same host without a path.
+			if r.Path == "/" && !r.ExactPath {
+				r.Path = ""
+			}
 			if isWanted(r.Match) {
 				routes = append(routes, r.String())
 			}
