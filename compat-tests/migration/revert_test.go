@@ -99,11 +99,15 @@ func testRevertOfResidentTask(c *cluster) {
 	}
 	awaitIdle(c.T, m.API)
 	data := databaseContents(c.T, m.API, c.workDir, databases)
-	harness.Start(c, args...).Ready()
+	api := harness.NewAPI(c, harness.Start(c, args...).Ready())
 	reconciler.delay()
+
+	// The revert exits with 3 if Stadion does not know yet that a replacement runs.
 	stadions := c.relaunch("resident")
+	c.awaitResponse(api, "/v2/apps/resident", `"tasksRunning":1`)
 	if databases > 1 {
 		c.relaunch("pod")
+		c.awaitResponse(api, "/v2/pods/pod::status", `"status":"STABLE"`)
 	}
 
 	c.expectExit(0, c.revertArgs(), fmt.Sprintf("cannot run twice (%d)", databases), "app /resident",
