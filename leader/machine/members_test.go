@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -147,7 +148,8 @@ func TestChangesOfMembersAreValidated(t *testing.T) {
 		"cannot share the VIP db":           {Put: []core.RunSpec{withVIP("/second")}},
 		"Member 2 of /db cannot be removed": killAndScale(2),
 	} {
-		if _, _, err := r.request(UpdateTree{Change: ch}); err == nil || !strings.Contains(fmt.Sprintf("%+v", *err.(*core.Error)), want) {
+		_, _, err := r.request(UpdateTree{Change: ch})
+		if rejection, ok := errors.AsType[*core.Error](err); !ok || !strings.Contains(fmt.Sprintf("%+v", *rejection), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
