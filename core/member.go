@@ -26,10 +26,10 @@ const (
 )
 
 // HasMembers reports whether a spec is an app with a persistent volume that mentions MemberVariable. Such an app with n instances
-// runs the members 1 to n. The spec may be nil.
+// runs the members 1 to n, unless its volumes predate members (see VersionInfo.IsUnnumbered). The spec may be nil.
 func HasMembers(spec RunSpec) bool {
 	app, isApp := spec.(*App)
-	return isApp && app.IsResident() && app.MentionsMember()
+	return isApp && app.IsResident() && app.MentionsMember() && !app.SpecVersionInfo().IsUnnumbered
 }
 
 // MentionsMember reports whether the app's cmd, args or the values of its env mention MemberVariable.

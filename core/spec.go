@@ -31,6 +31,8 @@ type VersionInfo struct {
 	ReleasedInstances int `json:"-"`
 	// ManuallyScaledAt is the time at which a user last changed the instance count of an autoscaled app, or 0.
 	ManuallyScaledAt Timestamp `json:"-"`
+	// IsUnnumbered is set if an app mentions MemberVariable but has no members, because Marathon or version 0.1.0 created its volumes.
+	IsUnnumbered bool `json:"-"`
 }
 
 // IsUpToDate reports whether an instance of the given version runs the current configuration, so that it does not need

@@ -304,7 +304,7 @@ func checkResidentApp(old, next *core.App, keepsPorts bool, path string, v *core
 	}
 
 	switch had, has := core.HasMembers(old), core.HasMembers(next); {
-	case has && !had:
+	case has && !had && !old.SpecVersionInfo().IsUnnumbered:
 		v.Add(path, gainsMembersMessage)
 	case had && !has:
 		v.Add(path, losesMembersMessage)

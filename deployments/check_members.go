@@ -19,9 +19,22 @@ const (
 		"Scale down to remove the highest member, or kill this one without scaling to restart it."
 )
 
+// staysUnnumbered returns the IsUnnumbered of a new version. The mark remains as long as the app mentions the variable, and returns
+// with a stored version that has it.
+func (p *preparer) staysUnnumbered(s core.RunSpec) bool {
+	current, exists := p.current.Spec(s.SpecID())
+	if !s.SpecVersionInfo().IsUnnumbered && (!exists || !current.SpecVersionInfo().IsUnnumbered) {
+		return false
+	}
+
+	app, isApp := s.(*core.App)
+	return isApp && app.MentionsMember()
+}
+
 // checkMembers validates the apps with members that a change stores. See checkResidentApp for the apps that gain or lose them.
 func (p *preparer) checkMembers(v *core.Violations) {
-	for _, s := range p.puts {
+	for _, put := range p.puts {
+		s, _ := p.target.Spec(put.SpecID()) // Only this version has IsUnnumbered.
 		if !core.HasMembers(s) {
 			continue
 		}

@@ -286,6 +286,7 @@ func (p *preparer) withNewVersion(s core.RunSpec, info core.VersionInfo) core.Ru
 	info.RestoredFrom = 0
 	info.RecreatedAt = p.recreationTime(s)
 	info.Owner = p.ownerAfter(s)
+	info.IsUnnumbered = p.staysUnnumbered(s)
 	if info.LastConfigChangeAt == p.version {
 		info.Number = p.nextNumber(s.SpecID())
 		if p.change.Kind.RejectsCurrent() {

@@ -95,6 +95,7 @@ type pendingSpec struct {
 // left out of the tree.
 func (s *State) FinishLoad() (broken []core.PathID) {
 	s.numberVersions()
+	s.markUnnumberedApps()
 	broken = s.resolvePendingSpecs()
 
 	for spec := range valuesWithPrefix(&s.specs, "") {

@@ -123,6 +123,7 @@ func (m *Machine) isRateLimited(id core.PathID) bool {
 func (m *Machine) settleSpec(id core.PathID) {
 	m.jobs.MarkSpecDirty(id) // The new definition of a job may be waiting for this spec to become stable.
 	m.yieldToUnknownMembers(id)
+	m.releaseUnknownMembers(id)
 
 	// The spec may have finished its part under the previous leader, or its step may be waiting to be closed.
 	if d, isLocked := m.state.DeploymentOf(id); isLocked && m.state.HasFinished(d, id) {
@@ -325,10 +326,7 @@ func (m *Machine) stopInstances(spec core.PathID, victims []core.InstanceID, rea
 // specView builds the input for deployments.Next and charges its cost to the batch's budget.
 func (m *Machine) specView(a core.Action, d *core.Deployment) *deployments.SpecView {
 	m.batchLimit.Spend(m.state.Counts(a.Spec).Instances / instancesPerEffort)
-
-	v := observed.ActionView(&m.state.View, m.now, a, d)
-	m.addExpectedMembers(a.Spec, v)
-	return v
+	return observed.ActionView(&m.state.View, m.now, a, d)
 }
 
 // scaleCheck starts or stops instances until a spec has its desired instance count. It is used for specs that are not

@@ -5,12 +5,10 @@ package machine
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"stadion/core"
 	"stadion/core/ordered"
-	"stadion/deployments"
 )
 
 // scheduleMembers schedules up to n of the members that are missing. A member takes its stopped instance, else its newest orphan, and
@@ -51,30 +49,63 @@ func compareVolumesOfMember(a, b *core.Instance) int {
 	)
 }
 
-// addExpectedMembers adds the members whose volumes are still expected to a view. See expectMemberVolumes.
-func (m *Machine) addExpectedMembers(spec core.PathID, v *deployments.SpecView) {
-	for id, until := range m.volumes.orphaned.expected {
-		if _, isFound := m.state.Instance(id); !isFound && m.now < until && id.Spec() == spec {
-			v.UnknownMembers = append(v.UnknownMembers, id.Member())
+// forgetUnknownTask removes the record of an unknown task that has terminated. The record of a member remains until its volumes have
+// been offered, because another agent's offer might arrive first, and the member would start on outdated or empty volumes. After a
+// failover, the reconciliation of that record begins the wait again.
+func (m *Machine) forgetUnknownTask(t *core.UnknownTask) {
+	if t.ID.Member() == 0 || m.hasInstanceOf(t.ID) {
+		m.removeUnknownTask(t)
+		return
+	}
+
+	if _, isWaiting := m.volumes.orphaned.awaitedSince[t.ID]; !isWaiting {
+		m.volumes.orphaned.awaitedSince[t.ID] = m.now
+	}
+	m.volumes.searchVolumesFor(missingTimeoutMs)
+	m.markDirty(t.Spec)
+}
+
+// releaseUnknownMembers frees the numbers of the terminated unknown tasks whose volumes have been found or are overdue.
+func (m *Machine) releaseUnknownMembers(spec core.PathID) {
+	if len(m.volumes.orphaned.awaitedSince) == 0 {
+		return
+	}
+
+	for _, t := range m.state.UnknownTasksOf(spec) {
+		since, isWaiting := m.volumes.orphaned.awaitedSince[t.ID]
+		if !isWaiting {
+			continue
+		}
+
+		// Only a connected engine can offer the volumes.
+		c := m.connection(t.Engine)
+		until := max(since, c.registeredAt) + missingTimeoutMs
+		if !c.connected {
+			until = m.now + missingTimeoutMs
+		}
+
+		if m.now >= until || m.hasInstanceOf(t.ID) {
+			m.removeUnknownTask(t)
+		} else {
 			m.timers.setIfEarlier(timerSpec, string(spec), until)
 		}
 	}
 }
 
-// expectMemberVolumes keeps the number of an unknown task that has terminated taken until its volumes have been offered. Another agent's
-// offer might otherwise arrive first, and the member would start on empty volumes.
-func (m *Machine) expectMemberVolumes(t *core.UnknownTask) {
-	if t.ID.Member() == 0 {
-		return
+// removeUnknownTask removes the record of an unknown task. The member with its number can then start.
+func (m *Machine) removeUnknownTask(t *core.UnknownTask) {
+	m.state.RemoveUnknownTask(t.ID)
+	delete(m.volumes.orphaned.awaitedSince, t.ID)
+	if t.ID.Member() != 0 {
+		m.markDirty(t.Spec)
 	}
+}
 
-	expected := m.volumes.orphaned.expected
-	maps.DeleteFunc(expected, func(_ core.InstanceID, until core.Timestamp) bool { return until <= m.now })
-
-	name, _ := core.ParseTaskID(t.ID)
-	expected[name.Instance] = m.now + missingTimeoutMs
-	m.volumes.searchVolumesFor(missingTimeoutMs)
-	m.markDirty(t.Spec)
+// hasInstanceOf reports whether the instance in a task's ID exists.
+func (m *Machine) hasInstanceOf(task core.TaskID) bool {
+	name, _ := core.ParseTaskID(task)
+	_, exists := m.state.Instance(name.Instance)
+	return exists
 }
 
 // yieldToUnknownMembers gives up the idle instances whose numbers the unknown task of another instance has. The state then predates the

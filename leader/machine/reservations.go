@@ -70,7 +70,7 @@ func newVolumeManager(s *shared, machine machineForVolumes) *volumeManager {
 		orphaned: orphanTracker{
 			volumeCounts: make(map[core.InstanceID]int),
 			discarded:    make(map[core.InstanceID]bool),
-			expected:     make(map[core.InstanceID]core.Timestamp),
+			awaitedSince: make(map[core.TaskID]core.Timestamp),
 		},
 	}
 }

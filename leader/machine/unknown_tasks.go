@@ -180,8 +180,7 @@ func (m *Machine) updateUnknownTask(c *connection, u offers.StatusUpdate) bool {
 		ordered.Put(&c.reconciling.pending, t.ID, t.AgentID)
 		m.timers.setIfEarlier(timerReconcileRetry, string(c.engine), m.now+reconcileRetryMs)
 	case cond.IsTerminal():
-		m.state.RemoveUnknownTask(t.ID)
-		m.expectMemberVolumes(t)
+		m.forgetUnknownTask(t)
 		m.log(false, t.Spec, "unknown task %s has terminated with %s", t.ID, u.State)
 	case isAlive(cond) && t.KillRequested:
 		m.call(c, offers.Kill{TaskID: t.ID, AgentID: u.AgentID})

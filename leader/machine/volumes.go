@@ -35,8 +35,8 @@ type orphanTracker struct {
 	totalVolumes int                      // sum of volumeCounts
 	discarded    map[core.InstanceID]bool // the discarded instances, which volumeCounts omits
 	searchUntil  core.Timestamp           // offers are requested until this time in order to discover volumes
-	// expected holds the members whose unknown tasks have terminated, with the time until which their volumes are awaited.
-	expected map[core.InstanceID]core.Timestamp
+	// awaitedSince holds the times at which the unknown tasks of members have terminated, until their volumes are found.
+	awaitedSince map[core.TaskID]core.Timestamp
 }
 
 // discoverOrphans creates orphaned instances for the volumes in an offer that belong to no instance.

@@ -49,6 +49,8 @@ type configRow struct {
 
 	ReleasedInstances int            `json:"releasedInstances,omitempty"`
 	ManuallyScaledAt  core.Timestamp `json:"manuallyScaledAt,omitzero"`
+
+	IsUnnumbered bool `json:"unnumbered,omitempty"`
 }
 
 func configOf(s core.RunSpec) configRow {
@@ -64,6 +66,7 @@ func configOf(s core.RunSpec) configRow {
 		Engine:            v.Engine,
 		ReleasedInstances: v.ReleasedInstances,
 		ManuallyScaledAt:  v.ManuallyScaledAt,
+		IsUnnumbered:      v.IsUnnumbered,
 	}
 }
 
@@ -79,6 +82,7 @@ func (c configRow) mergeInto(v core.VersionInfo) core.VersionInfo {
 	v.Engine = c.Engine
 	v.ReleasedInstances = c.ReleasedInstances
 	v.ManuallyScaledAt = c.ManuallyScaledAt
+	v.IsUnnumbered = c.IsUnnumbered
 	return v
 }
 

@@ -10,7 +10,7 @@ import (
 
 // ruleMembers rejects an app that expects a member's number and would not get one.
 func ruleMembers(_ *Config, a appUnderCheck, v *violations) {
-	if a.MentionsMember() && !a.IsResident() {
+	if a.MentionsMember() && !a.IsResident() && !a.hadMemberVariable {
 		v.Add("/", core.MemberVariable+" is set only in an app with a persistent volume, to which the number belongs; "+
 			"add a volume or remove the variable")
 	}
