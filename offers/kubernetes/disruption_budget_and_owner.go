@@ -171,7 +171,11 @@ func (o *appObjects) ensureBudget(ctx context.Context, name string, spec core.Ru
 	existing, owned := o.lookup(o.budgets, name, spec)
 	if owned {
 		current := existing.(*policyv1.PodDisruptionBudget)
-		limit := intstr.FromInt32(min(b.Spec.MinAvailable.IntVal, o.maxProtected(current, time.Now())))
+		limit := *b.Spec.MinAvailable
+		if !core.HasMembers(spec) { // A blocked drain does less harm than a lost quorum.
+			limit.IntVal = min(limit.IntVal, o.maxProtected(current, time.Now()))
+		}
+
 		isLabeled := hasEntries(current.Labels, b.Labels)
 		if o.d.isCurrent(existing, spec) && isLabeled && current.Spec.MinAvailable != nil && *current.Spec.MinAvailable == limit {
 			return true

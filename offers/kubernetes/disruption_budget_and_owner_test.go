@@ -1,13 +1,16 @@
 package kubernetes
 
 import (
+	"encoding/json"
 	"iter"
 	"net/http"
 	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/client-go/tools/cache"
 
 	"stadion/core"
@@ -57,5 +60,48 @@ func TestOwnersOfNewPodsStay(t *testing.T) {
 	}
 	if _, err := o.ownerReference(t.Context(), pod); err == nil {
 		t.Error("a pod gets an owner that is being deleted")
+	}
+}
+
+// K-19: the budget of members is never lowered, because a second eviction can break their quorum.
+func TestBudgetOfMembersAllowsOneEviction(t *testing.T) {
+	var written policyv1.PodDisruptionBudget
+	c := fixedResponseConfig(t, `{}`, http.Header{}, func(r *http.Request) {
+		if err := json.NewDecoder(r.Body).Decode(&written); err != nil {
+			t.Error(err)
+		}
+	})
+	d := New(*c, nil)
+	to, err := c.restConfig()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if d.api, err = newClientset(to); err != nil {
+		t.Fatal(err)
+	}
+
+	var app core.App
+	err = json.Unmarshal([]byte(`{"id":"/db","instances":3,"cmd":"db $STADION_MEMBER",
+		"container":{"type":"MESOS","volumes":[{"containerPath":"data","mode":"RW","persistent":{"size":1}}]}}`), &app)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	// One member has been missing for longer than other apps may block a drain.
+	labels, annotations := d.appMetadata(app.ID, 1)
+	o := newAppObjects(d)
+	o.budgets = cache.NewStore(cache.MetaNamespaceKeyFunc)
+	o.exhaustedSince["db"] = time.Now().Add(-2 * maxEvictionDelay)
+	err = o.budgets.Add(&policyv1.PodDisruptionBudget{
+		ObjectMeta: metav1.ObjectMeta{Name: "db", Namespace: c.Namespace, Labels: labels, Annotations: annotations},
+		Spec:       policyv1.PodDisruptionBudgetSpec{MinAvailable: new(intstr.FromInt32(2))},
+		Status:     policyv1.PodDisruptionBudgetStatus{CurrentHealthy: 2},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if o.ensureBudget(t.Context(), "db", &app); written.Spec.MinAvailable.String() != "2" {
+		t.Errorf("minAvailable = %v, want 2", written.Spec.MinAvailable)
 	}
 }
