@@ -184,6 +184,7 @@ func TestAppWaitsForARestoredOrphanThatWasDestroyed(t *testing.T) {
 		t.Errorf("the note %q claims that the volume exists", note)
 	}
 	r.put(db)
+	r.wait(time.Minute)
 	r.sendOffers(r.dbOffer("a"))
 	if e := r.explain("/db"); len(r.ids("/db")) != 1 || !strings.Contains(e.Text, "no longer has its reservation") {
 		t.Errorf("the app has the instances %v and the diagnosis %q, want it to wait for its volume", r.ids("/db"), e.Text)

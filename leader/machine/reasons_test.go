@@ -196,8 +196,13 @@ var inLaunching = []situationCase{
 	}, "agent", "agent a holds its volumes but is not available"},
 	{"volumes that were destroyed", func(r *rig) {
 		r.status(r.resident(db), "TASK_KILLED")
+		r.wait(time.Minute)
 		r.sendOffers(r.dbOffer("a"))
 	}, "reservation", "agent a no longer has its reservation; check whether"},
+	{"volumes that a terminating executor still holds", func(r *rig) {
+		r.status(r.resident(db), "TASK_KILLED")
+		r.sendOffers(r.dbOffer("a"))
+	}, "reservation", "agent a has not offered its reservation yet"},
 	{"a claim that is being deleted", func(r *rig) { startOnClaim(r).reportClaim(core.ClaimTerminating) },
 		"claim", "the PersistentVolumeClaim db-claim is being deleted"},
 	{"volumes that an unknown task uses", func(r *rig) {

@@ -16,6 +16,9 @@ import (
 	"stadion/offers"
 )
 
+// reservationReturnMs is how long an agent's offers may lack the reservation of a restarting instance before that counts as a problem.
+const reservationReturnMs = 30000
+
 // WaitingFor names the reason why a spec is waiting. It appears in GET /v2/apps/{id}/explain, in the stall reports of
 // GET /v2/deployments and in the log.
 type WaitingFor string
@@ -341,6 +344,10 @@ func (s *situation) volumesInUse() string {
 func (s *situation) volumesGone() string {
 	if s.firstWaiting == nil || !s.reservationGone {
 		return ""
+	}
+
+	if s.now < s.firstWaiting.QueuedAt+reservationReturnMs {
+		return fmt.Sprintf("agent %s has not offered its reservation yet; its previous task may still be terminating", s.ReservedOn)
 	}
 	return fmt.Sprintf("agent %s no longer has its reservation; check whether the agent still has its work directory and its disks",
 		s.ReservedOn)
