@@ -24,6 +24,8 @@ var (
 	ruleTitle = regexp.MustCompile(`^\*\*(` + ruleForm + `)\.`)
 	section   = regexp.MustCompile(`\b(?:behaviour|http-api|(?:behaviour|http-api|design|reliability|jobs)\.md) (?:section )?[A-E]?\.?\d`)
 	source    = regexp.MustCompile(`\b[a-z][a-z0-9]\w*\.go\b(?:\.\w)?`)
+	// The name of another project's module can end like that of a source file.
+	importPath = regexp.MustCompile(`"github\.com/[^"]+"`)
 )
 
 // kinds lists the extensions of the files that are searched for references.
@@ -109,7 +111,7 @@ func TestReferencesExist(t *testing.T) {
 		if cited := section.FindString(text); cited != "" {
 			t.Errorf("%s cites a section by number in %q; name the rule instead", file, cited)
 		}
-		for _, name := range source.FindAllString(text, -1) {
+		for _, name := range source.FindAllString(importPath.ReplaceAllString(text, ""), -1) {
 			isFile := strings.HasSuffix(name, ".go") // the name of a metric continues after ".go"
 			if isFile && !sources[name] {
 				t.Errorf("%s names %s, which is nowhere", file, name)

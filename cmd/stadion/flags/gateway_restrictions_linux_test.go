@@ -89,7 +89,7 @@ var otherFields = map[string]string{
 	"Route": "Match App Scheme StripPrefix ForwardedPrefix Backend IsLocal",
 	"Backend": "Name App Targets Canary Balance BalanceHeader Sticky Scheme SkipVerify SendProxy MaxConns Routes HasTraefikHeaders " +
 		"MethodRedirect HSTS CertFile StripPrefix RootRedirect RootRedirectHosts LocationPrefix RequestHeaders ResponseHeaders " +
-		"ServerTimeout ClientTimeout TunnelTimeout Reuse",
+		"ServerTimeout ClientTimeout TunnelTimeout Reuse IsOfMember",
 	"ServicePort": "Addr Port Protocol AcceptProxy CertFile ALPN Backend",
 }
 
