@@ -204,7 +204,21 @@ func TestScalingNeedsNoPreviewOfTheTypedCount(t *testing.T) {
 	r.must(201, "PUT", "/v2/apps/web", `{"cmd":"run","instances":0}`)
 	const dialog = "/ui/apps/web?ask=scale&id=/web"
 	r.submit(200, dialog, url.Values{"value": {"2"}, "previewed": {"2"}, "planned": {"old"}}).expectText(t, "The plan has been updated.")
-	r.submit(303, dialog, url.Values{"value": {"2"}, "previewed": {""}, "planned": {""}})
+	r.submit(303, dialog, r.must(200, "GET", dialog, "").form("value", "2", "previewed", ""))
+}
+
+func TestScalingNeedsTheCountThatItHasShown(t *testing.T) { // U-08
+	r := uiRig(t)
+	r.must(201, "PUT", "/v2/apps/web", `{"cmd":"run","instances":1}`)
+	r.dropDeployments()
+	const dialog = "/ui/apps/web?ask=scale&id=/web"
+	form := r.must(200, "GET", dialog, "").form("value", "2", "previewed", "")
+
+	r.must(200, "PUT", "/v2/apps/web", `{"instances":10}`)
+	r.dropDeployments()
+	again := r.submit(200, dialog, form).expectText(t, "The plan has been updated.")
+	r.must(200, "GET", "/v2/apps/web", "").expectText(t, `"instances":10,`)
+	r.submit(303, dialog, again.form("value", "2"))
 }
 
 func TestDialogWithoutEffectCannotBeConfirmed(t *testing.T) {

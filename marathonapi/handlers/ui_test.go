@@ -31,7 +31,7 @@ func (a reply) expectText(t *testing.T, texts ...string) reply {
 	return a
 }
 
-var hiddenInput = regexp.MustCompile(`type="hidden" name="(ends|planned|stamp|since|base|version|once|opened)" value="([^"]*)"`)
+var hiddenInput = regexp.MustCompile(`type="hidden" name="(ends|planned|count|stamp|since|base|version|once|opened)" value="([^"]*)"`)
 
 // form returns the values that a browser without JavaScript would submit, plus the given name and value pairs.
 func (a reply) form(pairs ...string) url.Values {

@@ -252,10 +252,15 @@ func (p *page) isConfirmed(q *dialog) bool {
 }
 
 // isAheadOfPreview reports whether the user has typed a value and submitted it before its preview arrived. The user then confirms the
-// value itself, unless the preview has something to warn of.
+// value itself, unless the preview has something to warn of, or the count that the dialog has shown is outdated.
 func (p *page) isAheadOfPreview(q *dialog) bool {
 	form := p.r.PostForm
 	if q.Input == "" || !form.Has("previewed") || form.Get("previewed") == q.Value {
+		return false
+	}
+
+	// From another count, the same value can stop instances where the user meant to add some.
+	if q.Subject != nil && form.Get("count") != strconv.Itoa(q.Subject.Desired) {
 		return false
 	}
 
