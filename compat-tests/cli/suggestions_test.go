@@ -54,7 +54,7 @@ func kindsInSource(t *testing.T) []string {
 		}
 		return source
 	}
-	cli, kinds := read("../../cmd/stadion/cli/*.go"), map[string]bool{}
+	cli, kinds := read("../../cmd/stadion/cli/*.go")+read("../../cmd/stadion/cli/*/*.go"), map[string]bool{}
 	for _, m := range suggestionInSource.FindAllStringSubmatch(cli, -1) {
 		kinds[kindOf("stadion "+m[1], false)] = true
 	}

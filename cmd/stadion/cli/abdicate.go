@@ -58,7 +58,7 @@ func (c *invocation) abdicate(o *confirmation, _ []string) error {
 	case leader == "":
 		c.suggest("%s has stepped down and exited. After it has restarted, show the new leader: %s", former, c.commandf("cluster"))
 	default:
-		c.log.printLine("The leader is now %s.", leader)
+		c.log.PrintLine("The leader is now %s.", leader)
 	}
 	return nil
 }

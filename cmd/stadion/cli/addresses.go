@@ -24,13 +24,13 @@ const (
 // are inside a Kubernetes cluster and out of reach, it prints a way through the API server instead.
 func (w *changeWatcher) printAddresses(s *watchedSpec) {
 	if vips := s.Wiring.Addresses; len(vips) > 0 && s.isCreated {
-		w.log.printLine("Its address for other apps is %s", vips[0])
+		w.log.PrintLine("Its address for other apps is %s", vips[0])
 	}
 
 	// The URLs in the gateways' reports may still be those of the previous version.
 	for _, url := range slices.Compact([]string{s.HostURL, s.URL}) {
 		if url != "" {
-			w.out.printLine("%s", url)
+			w.out.PrintLine("%s", url)
 		}
 	}
 
@@ -40,15 +40,15 @@ func (w *changeWatcher) printAddresses(s *watchedSpec) {
 
 	addresses := w.listAddresses(s.ID)
 	if s.Tunnel != nil && len(addresses) > 0 && !isReachable(addresses[0]) {
-		w.log.printLine("This machine cannot connect to the instances. To open a local port for %s, run:", s.ID)
-		w.out.printLine("%s", s.Tunnel.Forward)
-		w.log.printLine("That fails if the app listens only on $HOST. To send an HTTP request to such an app, run:")
-		w.out.printLine("%s", s.Tunnel.Request)
+		w.log.PrintLine("This machine cannot connect to the instances. To open a local port for %s, run:", s.ID)
+		w.out.PrintLine("%s", s.Tunnel.Forward)
+		w.log.PrintLine("That fails if the app listens only on $HOST. To send an HTTP request to such an app, run:")
+		w.out.PrintLine("%s", s.Tunnel.Request)
 		return
 	}
 
 	for _, address := range addresses {
-		w.out.printLine("%s%s", schemeFromHealthChecks(s.Definition), address)
+		w.out.PrintLine("%s%s", schemeFromHealthChecks(s.Definition), address)
 	}
 }
 
@@ -56,7 +56,7 @@ func (w *changeWatcher) printAddresses(s *watchedSpec) {
 func (w *changeWatcher) printHostURLs() {
 	for _, id := range w.ids() {
 		if s := w.specs[id]; s.Serving > 0 && s.HostURL != "" {
-			w.log.printLine("%s: %s", id, s.HostURL)
+			w.log.PrintLine("%s: %s", id, s.HostURL)
 		}
 	}
 }

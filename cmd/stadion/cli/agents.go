@@ -10,21 +10,22 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
 
-func agentTable(agents ...types.Agent) *table {
-	t := &table{header: "AGENT STATE ENGINE INSTANCES CPUS MEMORY GPUS ATTRIBUTES"}
+func agentTable(agents ...types.Agent) *terminal.Table {
+	t := &terminal.Table{Header: "AGENT STATE ENGINE INSTANCES CPUS MEMORY GPUS ATTRIBUTES"}
 	for _, a := range agents {
 		var attributes []string
 		for _, name := range slices.Sorted(maps.Keys(a.Attributes)) {
 			attributes = append(attributes, name+":"+a.Attributes[name])
 		}
 
-		t.addRow(a.Host, core.Status(a.State), a.Engine, a.Instances,
+		t.AddRow(a.Host, core.Status(a.State), a.Engine, a.Instances,
 			format.Number(a.Used.CPUs)+" of "+format.Number(a.Total.CPUs),
 			format.Size(a.Used.Mem)+" of "+format.Size(a.Total.Mem),
 			formatRatio(int(a.Used.GPUs), int(a.Total.GPUs)), strings.Join(attributes, " "))
@@ -51,7 +52,7 @@ func (c *invocation) listAgents(args []string) error {
 		return err
 	}
 
-	c.log.printLine("%s", c.relay(joinWords(append(list.Problems, list.Room)...)))
+	c.log.PrintLine("%s", c.relay(joinWords(append(list.Problems, list.Room)...)))
 	return c.printList(list, agentTable(list.Agents...), "No agents found. Check the cluster: "+c.commandf("cluster"))
 }
 
@@ -72,11 +73,11 @@ func (c *invocation) showAgent(args []string) error {
 		return c.printResponse(agent, agent.Host)
 	}
 
-	c.out.printTable(agentTable(agent))
+	c.out.PrintTable(agentTable(agent))
 	if d := agent.Drain; d != nil {
-		t := &table{header: "DRAIN MOVING STAYING"}
-		t.addRow(cmp.Or(c.formatChanged(types.ChangeInfo{At: d.Since, By: d.By}), "by "+agent.Engine), d.Moving, d.Staying)
-		c.out.printSection(t)
+		t := &terminal.Table{Header: "DRAIN MOVING STAYING"}
+		t.AddRow(cmp.Or(c.formatChanged(types.ChangeInfo{At: d.Since, By: d.By}), "by "+agent.Engine), d.Moving, d.Staying)
+		c.out.PrintSection(t)
 	}
 
 	instances, err := c.backend.listInstances("", agent.Host, 0)
@@ -84,11 +85,11 @@ func (c *invocation) showAgent(args []string) error {
 		return err
 	}
 
-	t := &table{header: "APP INSTANCES CPUS MEMORY STATUS"}
+	t := &terminal.Table{Header: "APP INSTANCES CPUS MEMORY STATUS"}
 	for _, app := range agent.Apps {
-		t.addRow(app.ID, len(app.Instances), format.Number(app.Used.CPUs), format.Size(app.Used.Mem), countStatuses(instances.Rows, app.ID))
+		t.AddRow(app.ID, len(app.Instances), format.Number(app.Used.CPUs), format.Size(app.Used.Mem), countStatuses(instances.Rows, app.ID))
 	}
-	c.out.printSection(t)
+	c.out.PrintSection(t)
 
 	return nil
 }
@@ -138,16 +139,16 @@ func (c *invocation) drain(o *drainOptions, args []string) error {
 	}
 
 	for _, w := range plan.Warnings {
-		c.log.printLine("warning: %s", c.relay(w.String()))
+		c.log.PrintLine("warning: %s", c.relay(w.String()))
 	}
 	if o.dryRun {
-		c.out.printLine("%s: %s", c.clusterName(), c.relay(plan.Sentence))
-		c.log.printLine("Nothing was changed.")
+		c.out.PrintLine("%s: %s", c.clusterName(), c.relay(plan.Sentence))
+		c.log.PrintLine("Nothing was changed.")
 		return nil
 	}
 
-	c.log.timestamps = o.wait && !c.log.ansi
-	c.log.printLine("%s: %s", c.clusterName(), c.relay(plan.Sentence))
+	c.log.Timestamps = o.wait && !c.log.ANSI
+	c.log.PrintLine("%s: %s", c.clusterName(), c.relay(plan.Sentence))
 	if !o.endDrain && plan.Agent.Instances > 0 {
 		if err := o.confirm(c, "Drain", ""); err != nil {
 			return err
@@ -275,13 +276,13 @@ func replacementProgress(apps []types.Row, awaited map[core.PathID]int) *progres
 func (c *invocation) printDrained(agent types.Agent, apps []types.Row, awaited map[core.PathID]int) error {
 	for _, row := range apps {
 		if row.Serving < min(awaited[row.ID], row.Desired) {
-			c.log.printLine("%s has only %d of %d instances ready. Details: %s", row.ID, row.Serving, row.Desired,
+			c.log.PrintLine("%s has only %d of %d instances ready. Details: %s", row.ID, row.Serving, row.Desired,
 				c.commandf("why %s", row.ID))
 		}
 	}
 
 	if agent.Drain.Staying == 0 {
-		c.log.printLine("%s is %s.", agent.Host, strings.ToLower(agent.State))
+		c.log.PrintLine("%s is %s.", agent.Host, strings.ToLower(agent.State))
 		return nil
 	}
 

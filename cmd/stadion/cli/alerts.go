@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/marathonapi/types"
 )
@@ -44,9 +45,9 @@ func (c *invocation) listAlerts(args []string) error {
 		}
 	}
 
-	t := &table{header: "SUBJECT ALERT SEVERITY STARTED SUMMARY"}
+	t := &terminal.Table{Header: "SUBJECT ALERT SEVERITY STARTED SUMMARY"}
 	for _, a := range list.Alerts {
-		t.addRow(string(a.Subject()), string(a.Name), string(a.Severity), c.formatAge(a.StartedAt), a.Summary)
+		t.AddRow(string(a.Subject()), string(a.Name), string(a.Severity), c.formatAge(a.StartedAt), a.Summary)
 	}
 
 	if !list.Enabled {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/marathonapi/types"
 )
 
@@ -31,9 +32,9 @@ func (c *invocation) showAutoscalers(args []string) error {
 	}
 	list = slices.DeleteFunc(list, func(a types.Autoscaler) bool { return !a.ID.IsWithin(d.ID) })
 
-	t := &table{header: "APP RANGE INSTANCES RECOMMENDED WHY"}
+	t := &terminal.Table{Header: "APP RANGE INSTANCES RECOMMENDED WHY"}
 	for _, a := range list {
-		t.addRow(a.ID, fmt.Sprintf("%d-%d", a.Min, a.Max), a.Instances, formatRecommended(a), a.Reason)
+		t.AddRow(a.ID, fmt.Sprintf("%d-%d", a.Min, a.Max), a.Instances, formatRecommended(a), a.Reason)
 	}
 	return c.printList(types.AutoscalerList{Autoscalers: list}, t,
 		"No autoscaled apps found. To autoscale an app, set its label STADION_AUTOSCALE.")
@@ -52,15 +53,15 @@ func (c *invocation) printAutoscaler(a *types.Autoscaler) {
 		return
 	}
 
-	t := &table{}
-	t.addRow("Autoscaling", fmt.Sprintf("%d to %d instances. %s", a.Min, a.Max, a.Reason))
-	t.addRow("Recommended", formatRecommended(*a))
+	t := &terminal.Table{}
+	t.AddRow("Autoscaling", fmt.Sprintf("%d to %d instances. %s", a.Min, a.Max, a.Reason))
+	t.AddRow("Recommended", formatRecommended(*a))
 	if d := a.LastDecision; d != nil {
 		verb := "Scaled"
 		if d.DryRun {
 			verb = "Would scale"
 		}
-		t.addRow("Last decision", fmt.Sprintf("%s from %d to %d, %s. %s", verb, d.From, d.To, c.formatAge(d.At), d.Reason))
+		t.AddRow("Last decision", fmt.Sprintf("%s from %d to %d, %s. %s", verb, d.From, d.To, c.formatAge(d.At), d.Reason))
 	}
-	c.out.printSection(t)
+	c.out.PrintSection(t)
 }

@@ -13,6 +13,7 @@ import (
 
 	"stadion/cmd/stadion/backups/backupkey"
 	"stadion/cmd/stadion/backups/s3"
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/atomicfile"
 	"stadion/core/format"
@@ -81,7 +82,7 @@ func (c *invocation) backup(o *backupOptions, args []string) error {
 	if err := atomicfile.Write(file, backup); err != nil {
 		return exitErrorf(exitFailed, "Cannot write the backup to %s: %w", file, err)
 	}
-	c.out.printLine("Saved a backup of %s to %s (%s). It may contain secrets.", c.clusterName(), file,
+	c.out.PrintLine("Saved a backup of %s to %s (%s). It may contain secrets.", c.clusterName(), file,
 		format.Count(len(backup), "byte"))
 	return nil
 }
@@ -89,7 +90,7 @@ func (c *invocation) backup(o *backupOptions, args []string) error {
 // checkBackupTarget returns an error if a backup must not be written to file.
 func (c *invocation) checkBackupTarget(o *backupOptions, file string) error {
 	if file == "-" {
-		if c.out.columns > 0 {
+		if c.out.IsTerminal() {
 			return exitErrorf(exitUsage, "A backup is binary. Redirect the output, or name a file.")
 		}
 		return nil
@@ -138,7 +139,7 @@ func (c *invocation) restore(o *restoreOptions, args []string) error {
 		return c.printRestoreResult(result)
 	case o.dryRun:
 		printRestorePlan(c.out, result, c.now())
-		c.out.printLine("This was a dry run. Nothing was changed.")
+		c.out.PrintLine("This was a dry run. Nothing was changed.")
 		return nil
 	}
 
@@ -163,10 +164,10 @@ func (c *invocation) restore(o *restoreOptions, args []string) error {
 		return c.printRestoreResult(result)
 	}
 	if isFinished {
-		c.out.printLine("Restored the backup. No app or pod had to be deployed.")
+		c.out.PrintLine("Restored the backup. No app or pod had to be deployed.")
 		return nil
 	}
-	c.out.printLine("Started the restore.")
+	c.out.PrintLine("Started the restore.")
 	c.suggest("Follow it: %s", c.commandf("deployment wait %s", result.Deployment))
 	return nil
 }
@@ -235,32 +236,32 @@ func (c *invocation) printRestoreResult(result types.RestoreResult) error {
 
 // PrintRestorePlan lists the effects of continuing from a backup, for "stadion recover".
 func PrintRestorePlan(w io.Writer, plan types.RestoreResult, now core.Timestamp) {
-	printRestorePlan(newStream(w), plan, now)
+	printRestorePlan(terminal.NewStream(w), plan, now)
 }
 
-func printRestorePlan(out *stream, plan types.RestoreResult, now core.Timestamp) {
-	out.printLine("The backup was taken %s (%s).", format.Ago(plan.Created, now), plan.Created.Time().UTC().Format(time.RFC3339))
+func printRestorePlan(out *terminal.Stream, plan types.RestoreResult, now core.Timestamp) {
+	out.PrintLine("The backup was taken %s (%s).", format.Ago(plan.Created, now), plan.Created.Time().UTC().Format(time.RFC3339))
 	if plan.LastChange != 0 {
-		out.printLine("The current definitions are newer. They were last changed %s, and the changes since the backup will be lost.",
+		out.PrintLine("The current definitions are newer. They were last changed %s, and the changes since the backup will be lost.",
 			format.Ago(plan.LastChange, now))
 	}
 
-	t := &table{}
+	t := &terminal.Table{}
 	for _, change := range plan.Changes {
-		t.addRow(change.Action, change.Kind, change.ID, strings.Join(change.Fields, ", "))
+		t.AddRow(change.Action, change.Kind, change.ID, strings.Join(change.Fields, ", "))
 	}
-	out.printTable(t)
-	if len(t.rows) == 0 {
-		out.printLine("Its apps, pods, groups and jobs match the current ones.")
+	out.PrintTable(t)
+	if len(t.Rows) == 0 {
+		out.PrintLine("Its apps, pods, groups and jobs match the current ones.")
 	}
 
 	if p := plan.Plan; p != nil && p.Summary != types.NoChanges {
-		out.printLine("%s: %s", p.Title, strings.Join(p.Effects, " "))
+		out.PrintLine("%s: %s", p.Title, strings.Join(p.Effects, " "))
 		for _, w := range p.Warnings {
-			out.printLine("Warning: %s", w.Sentence())
+			out.PrintLine("Warning: %s", w.Sentence())
 		}
 	}
 	for _, warning := range plan.Warnings {
-		out.printLine("Warning: %s", warning)
+		out.PrintLine("Warning: %s", warning)
 	}
 }

@@ -33,7 +33,7 @@ func (c *invocation) backupToS3(o *backupOptions, uri string) error {
 		return exitErrorf(exitFailed, "Cannot %w", err)
 	}
 
-	c.out.printLine("Saved a backup of %s to %s (%s). It may contain secrets.", c.clusterName(), l, format.Count(len(backup), "byte"))
+	c.out.PrintLine("Saved a backup of %s to %s (%s). It may contain secrets.", c.clusterName(), l, format.Count(len(backup), "byte"))
 	return nil
 }
 

@@ -148,9 +148,9 @@ func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
 		combined.Steps = append(combined.Steps, p.steps...)
 	}
 
-	c.log.printTable(stepTable(&combined))
+	c.log.PrintTable(stepTable(&combined))
 	if len(released) > 1 {
-		c.log.printLine("%s", describePromotion(released, combined.Steps))
+		c.log.PrintLine("%s", describePromotion(released, combined.Steps))
 	}
 	if err := o.confirm(c, "Promote", ""); err != nil {
 		return err
@@ -174,11 +174,11 @@ func (c *invocation) promoteAll(o *promoteOptions, promotions []promotion, relea
 		if err := c.api.Promote(c.ctx, d.ID, p.app, o.force); err != nil {
 			return err
 		}
-		c.log.printLine("%s: deployment %s of %s is promoted.", c.clusterName(), shortID(d.ID), cmp.Or(p.app, d.Title))
+		c.log.PrintLine("%s: deployment %s of %s is promoted.", c.clusterName(), shortID(d.ID), cmp.Or(p.app, d.Title))
 
 		d.Candidates = slices.DeleteFunc(d.Candidates, isReleased)
 		if len(d.Candidates) > 0 {
-			c.log.printLine("The canaries of %s keep waiting.", strings.Join(toStrings(d.Candidates), ", "))
+			c.log.PrintLine("The canaries of %s keep waiting.", strings.Join(toStrings(d.Candidates), ", "))
 		}
 	}
 
@@ -216,7 +216,7 @@ func (c *invocation) watchPromotions(o *promoteOptions, promotions []promotion) 
 
 	// The wait for a single app of a deployment prints neither timestamps nor changes of volumes.
 	if w.onlyApp == "" {
-		c.log.timestamps = !c.log.ansi
+		c.log.Timestamps = !c.log.ANSI
 		byStart := func(a, b promotion) int { return cmp.Compare(a.deployment.Started.At, b.deployment.Started.At) }
 		w.volumesBefore = c.readVolumeBaseline(slices.MinFunc(promotions, byStart).deployment.Started.At)
 	}
@@ -307,6 +307,6 @@ func (c *invocation) setCanaryWeight(args []string) error {
 	}
 
 	affected := cmp.Or(string(app), strings.Join(toStrings(d.Candidates), ", "))
-	c.log.printLine("%s: the canary weight of %s is %d%%.", c.clusterName(), affected, percent)
+	c.log.PrintLine("%s: the canary weight of %s is %d%%.", c.clusterName(), affected, percent)
 	return nil
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"strings"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core/format"
 )
 
@@ -19,13 +20,13 @@ func (c *invocation) showCapacity([]string) error {
 	}
 
 	for _, problem := range report.Problems {
-		c.log.printLine("%s", problem)
+		c.log.PrintLine("%s", problem)
 	}
 	if n := report.Unplaceable; n > 0 {
-		c.log.printLine("%s would not fit on a new agent of any rule.", format.Count(n, "waiting instance"))
+		c.log.PrintLine("%s would not fit on a new agent of any rule.", format.Count(n, "waiting instance"))
 	}
 
-	t := &table{header: "VALUE SIZE IDLE MISSING ACTION REASON"}
+	t := &terminal.Table{Header: "VALUE SIZE IDLE MISSING ACTION REASON"}
 	for _, s := range report.Signals {
 		action, reason := s.Action, s.Reason
 		if s.Count > 0 {
@@ -34,7 +35,7 @@ func (c *invocation) showCapacity([]string) error {
 		if len(s.Agents) > 0 {
 			reason = strings.TrimSuffix(reason, ".") + ": " + format.List(s.Agents, maxListedHosts) + "."
 		}
-		t.addRow(s.Value, s.Size, s.Idle, s.Missing, action, reason)
+		t.AddRow(s.Value, s.Size, s.Idle, s.Missing, action, reason)
 	}
 
 	if report.Enabled {

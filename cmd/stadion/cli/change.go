@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/tidwall/gjson"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/deployments"
@@ -214,28 +215,28 @@ func (c *invocation) planHeadline(p *preview) string {
 }
 
 // printPlan prints a plan's headline, further effects, changed fields and conflicting deployments.
-func (c *invocation) printPlan(out *stream, p *preview) {
-	out.printLine("%s", c.relay(c.planHeadline(p)))
+func (c *invocation) printPlan(out *terminal.Stream, p *preview) {
+	out.PrintLine("%s", c.relay(c.planHeadline(p)))
 	for _, sentence := range p.Plan.Effects {
 		if !strings.Contains(p.Plan.Summary, sentence) {
-			out.printLine("%s", c.relay(sentence))
+			out.PrintLine("%s", c.relay(sentence))
 		}
 	}
 	printPlannedApps(out, &p.Plan)
 	for _, d := range p.Plan.Differences {
 		if len(p.Changes) > 1 {
-			out.printLine("%s", d.A)
+			out.PrintLine("%s", d.A)
 		}
 		if !p.isScaleOnly() {
-			out.printTable(fieldTable(d.Fields))
+			out.PrintTable(fieldTable(d.Fields))
 		}
 	}
 	printConflicts(out, p)
 }
 
-func printConflicts(out *stream, p *preview) {
+func printConflicts(out *terminal.Stream, p *preview) {
 	for _, conflict := range p.Plan.Conflicts {
-		out.printLine("%s This change replaces deployment %s.", conflict.Sentence, shortID(conflict.Deployment))
+		out.PrintLine("%s This change replaces deployment %s.", conflict.Sentence, shortID(conflict.Deployment))
 	}
 }
 
@@ -298,7 +299,7 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 	c.isApplied = true
 	w.recordResponse(res)
 	if w.unchanged && o.canaries > 0 {
-		c.log.printLine("This command starts no deployment, so --canary does not apply.")
+		c.log.PrintLine("This command starts no deployment, so --canary does not apply.")
 	}
 	w.ignoreUnchanged(ch, p, states)
 	w.recordParts(res)
@@ -306,12 +307,12 @@ func (c *invocation) applyChange(o *changeOptions, ch change) error {
 		ch.onAccepted(w, res.Body)
 	}
 
-	c.log.timestamps = o.wait && !c.log.ansi
+	c.log.Timestamps = o.wait && !c.log.ANSI
 	if !prompted {
 		printConflicts(c.log, p)
-		c.log.printLine("%s", joinWords(c.planHeadline(p), w.deploymentLabel()))
+		c.log.PrintLine("%s", joinWords(c.planHeadline(p), w.deploymentLabel()))
 	} else if w.deployment != "" {
-		c.log.printLine("%s", w.deploymentLabel())
+		c.log.PrintLine("%s", w.deploymentLabel())
 	}
 
 	if c.output != "" {

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/cmd/stadion/polling"
 	"stadion/core"
 	"stadion/core/format"
@@ -63,22 +64,22 @@ func (c *invocation) printCharts(id core.PathID, period time.Duration) error {
 	case err != nil && period != 0:
 		return err
 	case err != nil: // The rest of the output matters more than figures that the user has not asked for.
-		c.log.printLine("Cannot load the figures over time: %v", err)
+		c.log.PrintLine("Cannot load the figures over time: %v", err)
 		return nil
 	case data.Since == 0 && period == 0 && data.Note == "":
 		return nil
 	}
 
-	c.out.printLine("")
-	c.out.printLine("%s", describeChartPeriod(data))
+	c.out.PrintLine("")
+	c.out.PrintLine("%s", describeChartPeriod(data))
 	if data.Note != "" {
-		c.out.printLine("%s", data.Note)
+		c.out.PrintLine("%s", data.Note)
 	}
-	c.out.printTable(chartTable(data))
+	c.out.PrintTable(chartTable(data))
 
 	if data.Errors != nil {
 		for _, sentence := range data.Errors.Describe(formatMinute) {
-			c.out.printLine("%s", sentence)
+			c.out.PrintLine("%s", sentence)
 		}
 		c.printChangesBeforeErrors(data)
 	}
@@ -108,8 +109,8 @@ func describeChartPeriod(data *types.Charts) string {
 }
 
 // chartTable returns one row for each chart that has a value.
-func chartTable(data *types.Charts) *table {
-	t := &table{header: "FIGURE FIRST NOW PEAK AT TREND"}
+func chartTable(data *types.Charts) *terminal.Table {
+	t := &terminal.Table{Header: "FIGURE FIRST NOW PEAK AT TREND"}
 	firstStep := max(0, int(data.Since.Sub(data.Start)/data.Step()))
 	for _, chart := range data.Charts {
 		first := slices.IndexFunc(chart.Values, func(v *float64) bool { return v != nil })
@@ -125,7 +126,7 @@ func chartTable(data *types.Charts) *table {
 		}
 
 		trend := drawTrend(chart.Values[min(firstStep, first):], top)
-		t.addRow(chart.Quantity.Title(), chart.DescribeStep(first), chart.Current, chart.Quantity.Format(peak), peakAt, trend)
+		t.AddRow(chart.Quantity.Title(), chart.DescribeStep(first), chart.Current, chart.Quantity.Format(peak), peakAt, trend)
 	}
 	return t
 }
@@ -160,15 +161,15 @@ func (c *invocation) printChangesBeforeErrors(data *types.Charts) {
 		return change.At < episode.BeganAfter.Add(-data.Step()) || change.At > episode.BeganBy
 	})
 	if len(changes) > 0 {
-		c.out.printLine("Changes around the start of the latest errors:")
+		c.out.PrintLine("Changes around the start of the latest errors:")
 	}
 	for _, change := range changes {
-		c.out.printLine("  %s  %s", formatMinute(change.At), joinWords(change.By, change.Text))
+		c.out.PrintLine("  %s  %s", formatMinute(change.At), joinWords(change.By, change.Text))
 	}
 
 	// The cause may be among the omitted changes.
 	if data.OmittedChanges > 0 {
-		c.out.printLine(`The charts omit %s of this period. "%s" lists them.`, format.Count(data.OmittedChanges, "change"),
+		c.out.PrintLine(`The charts omit %s of this period. "%s" lists them.`, format.Count(data.OmittedChanges, "change"),
 			c.commandf("history"))
 	}
 }

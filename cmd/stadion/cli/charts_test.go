@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/marathonapi/types"
 )
 
@@ -27,7 +28,7 @@ func TestChangesBeforeErrorsMentionOmittedChanges(t *testing.T) {
 		7: "The charts omit 7 changes of this period. \"stadion history\" lists them.\n",
 	} {
 		var out strings.Builder
-		c := &invocation{out: &stream{Writer: &out}}
+		c := &invocation{out: &terminal.Stream{Writer: &out}}
 		c.printChangesBeforeErrors(&types.Charts{
 			StepSeconds: 60, OmittedChanges: omitted,
 			Errors: &types.ErrorEpisodes{Latest: []types.ErrorEpisode{{BeganAfter: 60_000, BeganBy: 120_000}}},

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/types"
@@ -47,35 +48,35 @@ func (c *invocation) showCluster([]string) error {
 		return cmp.Or(c.printResponse(health, health.Name), result)
 	}
 
-	c.out.printLine("%s", c.relay(strings.Join(append([]string{c.clusterName()}, health.Problems...), "\n")))
+	c.out.PrintLine("%s", c.relay(strings.Join(append([]string{c.clusterName()}, health.Problems...), "\n")))
 	if slices.ContainsFunc(health.Servers, func(s types.ServerStatus) bool { return s.Role == types.RoleWaiting }) {
-		c.out.printLine(`Marathon is in charge. The servers wait until you run "sudo stadion takeover start".`)
+		c.out.PrintLine(`Marathon is in charge. The servers wait until you run "sudo stadion takeover start".`)
 	}
 	if result == nil && !health.isLocal {
 		c.printAppsNeedingAttention()
 	}
-	c.out.printTable(factTable(c.clusterFacts(health)))
-	c.out.printSection(serverTable(health.Servers, c.formatAge))
-	c.out.printSection(memberTable(health.Members))
-	c.out.printSection(gatewayTable(health.Cluster))
-	c.out.printSection(expiryTable(health.Expiries.Items, health.Now))
+	c.out.PrintTable(factTable(c.clusterFacts(health)))
+	c.out.PrintSection(serverTable(health.Servers, c.formatAge))
+	c.out.PrintSection(memberTable(health.Members))
+	c.out.PrintSection(gatewayTable(health.Cluster))
+	c.out.PrintSection(expiryTable(health.Expiries.Items, health.Now))
 	if notes := health.Expiries.Notes; len(notes) > 0 {
-		c.out.printLine("\n%s", strings.Join(notes, "\n"))
+		c.out.PrintLine("\n%s", strings.Join(notes, "\n"))
 	}
 	if health.AgentNames != "" {
-		c.out.printLine("\n%s", health.AgentNames)
+		c.out.PrintLine("\n%s", health.AgentNames)
 	}
 	if len(health.RevertObstacles) > 0 {
-		c.out.printLine("\nThese apps block a revert to Marathon:\n  %s", strings.Join(health.RevertObstacles, "\n  "))
+		c.out.PrintLine("\nThese apps block a revert to Marathon:\n  %s", strings.Join(health.RevertObstacles, "\n  "))
 	}
 
 	c.printMoveProgress(health.Move)
 	if len(health.AppProblems) > 0 {
-		c.out.printLine("\n%s", c.relay(strings.Join(health.AppProblems, "\n")))
+		c.out.PrintLine("\n%s", c.relay(strings.Join(health.AppProblems, "\n")))
 	}
 
 	if len(health.MesosNotes) > 0 {
-		c.out.printLine("\nMesos does not provide every feature. See \"What Mesos needs\" in the manual.\n  %s",
+		c.out.PrintLine("\nMesos does not provide every feature. See \"What Mesos needs\" in the manual.\n  %s",
 			strings.Join(health.MesosNotes, "\n  "))
 	}
 	return result
@@ -86,55 +87,55 @@ func (c *invocation) printAppsNeedingAttention() {
 	var list types.StatusList
 	err := c.withHealthTimeout(func() error { return c.api.Get(c.ctx, "/v2/status/apps?flat=true&limit=1", &list) })
 	if err != nil {
-		c.log.printLine("Cannot check the apps: %v", err)
+		c.log.PrintLine("Cannot check the apps: %v", err)
 		return
 	}
 
 	if n := list.WithProblems; n > 0 {
-		c.out.printLine("The cluster is healthy, but %s %s attention.", format.Count(n, "app"), format.Conjugate(n, "need"))
+		c.out.PrintLine("The cluster is healthy, but %s %s attention.", format.Count(n, "app"), format.Conjugate(n, "need"))
 		c.suggest("List the problems: %s", c.commandf("why"))
 	}
 }
 
-func serverTable(servers []types.ServerStatus, formatAge func(core.Timestamp) string) *table {
-	t := &table{header: "SERVER ROLE VERSION BACKUP"}
+func serverTable(servers []types.ServerStatus, formatAge func(core.Timestamp) string) *terminal.Table {
+	t := &terminal.Table{Header: "SERVER ROLE VERSION BACKUP"}
 	for _, s := range servers {
-		t.addRow(s.Address, s.Role, s.Version, cmp.Or(formatAge(s.LastBackup), "none"))
+		t.AddRow(s.Address, s.Role, s.Version, cmp.Or(formatAge(s.LastBackup), "none"))
 	}
 	return t
 }
 
-func memberTable(members []types.MemberStatus) *table {
-	t := &table{header: "MEMBER ROLE ETCD DATABASE"}
+func memberTable(members []types.MemberStatus) *terminal.Table {
+	t := &terminal.Table{Header: "MEMBER ROLE ETCD DATABASE"}
 	for _, m := range members {
 		size := ""
 		if m.FileBytes > 0 {
 			size = format.Bytes(m.FileBytes)
 		}
-		t.addRow(m.Name, m.Role, m.Version, size)
+		t.AddRow(m.Name, m.Role, m.Version, size)
 	}
 	return t
 }
 
-func gatewayTable(cluster types.Cluster) *table {
-	t := &table{header: "GATEWAY STATE VERSION"}
+func gatewayTable(cluster types.Cluster) *terminal.Table {
+	t := &terminal.Table{Header: "GATEWAY STATE VERSION"}
 	for _, g := range cluster.Gateways {
 		state := string(g.State)
 		if g.LagSeconds > 0 {
 			state += " for " + format.Duration(time.Duration(g.LagSeconds)*time.Second)
 		}
-		t.addRow(g.ID, state, g.Version)
+		t.AddRow(g.ID, state, g.Version)
 	}
 	return t
 }
 
-func expiryTable(items []types.Expiry, now core.Timestamp) *table {
+func expiryTable(items []types.Expiry, now core.Timestamp) *terminal.Table {
 	const maxHolders = 2
 
-	t := &table{header: "EXPIRES KIND NAME HOLDER FILE"}
+	t := &terminal.Table{Header: "EXPIRES KIND NAME HOLDER FILE"}
 	for _, e := range items {
 		date := e.DescribeDate() + " (" + e.DescribeRemaining(now) + ")"
-		t.addRow(date, e.Kind, cmp.Or(e.Name, "-"), format.List(e.Holders, maxHolders), e.File)
+		t.AddRow(date, e.Kind, cmp.Or(e.Name, "-"), format.List(e.Holders, maxHolders), e.File)
 	}
 	return t
 }

@@ -34,7 +34,7 @@ func (c *invocation) compatVersion(o *compatOptions, args []string) error {
 		if c.output != "" {
 			return c.printResponse(current, current.Version.String())
 		}
-		c.out.printLine("%s", current.Version)
+		c.out.PrintLine("%s", current.Version)
 		return nil
 	}
 
@@ -48,7 +48,7 @@ func (c *invocation) compatVersion(o *compatOptions, args []string) error {
 		return err
 	}
 	for _, warning := range result.Warnings {
-		c.log.printLine("%s", warning)
+		c.log.PrintLine("%s", warning)
 	}
 
 	outcome := "would be"
@@ -65,6 +65,6 @@ func (c *invocation) compatVersion(o *compatOptions, args []string) error {
 	if c.output != "" {
 		return c.printResponse(result, version.String())
 	}
-	c.out.printLine("The compatibility version %s %s.", outcome, version)
+	c.out.PrintLine("The compatibility version %s %s.", outcome, version)
 	return nil
 }

@@ -34,7 +34,7 @@ func (c *invocation) saveEdit(current *types.StatusDetail, save func(current *ty
 			return err
 		}
 
-		c.log.printLine("%s was changed in the meantime (%s).", latest.ID, c.formatChanged(latest.Changed))
+		c.log.PrintLine("%s was changed in the meantime (%s).", latest.ID, c.formatChanged(latest.Changed))
 		current = latest
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/marathonapi/definitions/specdiff"
 	"stadion/marathonapi/types"
@@ -13,6 +14,8 @@ import (
 
 // Output that does not go to a terminal usually ends in the log of a pipeline. It therefore omits the values of variables and
 // the contents of files, unless the purpose of the command is to print a definition.
+
+var _ terminal.DetailCell = fieldCell{}
 
 // fieldCell is a table cell with a changed field. The stream that prints the table decides whether the values are shown.
 type fieldCell struct {
@@ -22,8 +25,8 @@ type fieldCell struct {
 	showsAddedLines bool
 }
 
-// render returns the text of the cell and the lines to print below its row.
-func (c fieldCell) render(isTerminal bool) (text string, lines []string) {
+// Render implements terminal.DetailCell.
+func (c fieldCell) Render(isTerminal bool) (text string, lines []string) {
 	f := c.field
 	if !isTerminal {
 		f = specdiff.ConcealField(f)

@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
-	"golang.org/x/term"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/atomicfile"
 	"stadion/core/format"
@@ -192,7 +192,7 @@ func (c *invocation) warnAboutSettings() {
 	check := func(settings map[string]any, known ...string) {
 		for _, name := range slices.Sorted(maps.Keys(settings)) {
 			if nearest, edits := core.NearestName(name, known); edits > 0 {
-				c.log.printLine("warning: %s: unknown setting %q; did you mean %q?", configFile(), name, nearest)
+				c.log.PrintLine("warning: %s: unknown setting %q; did you mean %q?", configFile(), name, nearest)
 			}
 		}
 	}
@@ -350,24 +350,6 @@ func (c *invocation) promptCredentials(o *loginOptions) (err error) {
 	return nil
 }
 
-// readHidden prompts for one line without showing it. Without a terminal, it returns all of stdin.
-func (c *invocation) readHidden(prompt string) ([]byte, error) {
-	fd, ok := terminalFD(c.in)
-	if !ok {
-		return c.readStdin()
-	}
-
-	termState, err := term.GetState(fd)
-	if err != nil {
-		return nil, err
-	}
-	defer term.Restore(fd, termState) // restores echo even after Ctrl-C
-
-	fmt.Fprint(c.log, prompt)
-	defer fmt.Fprintln(c.log)
-	return readInterruptibly(c.ctx, func() ([]byte, error) { return term.ReadPassword(fd) })
-}
-
 func (c *invocation) saveContext() error {
 	cfg, err := readConfig()
 	if err != nil {
@@ -391,7 +373,7 @@ func (c *invocation) saveContext() error {
 	}
 
 	if previousUser != "" && previousUser != c.endpoint.User {
-		c.log.printLine("This replaced the login of %s in that context. To keep several logins, give each its own "+
+		c.log.PrintLine("This replaced the login of %s in that context. To keep several logins, give each its own "+
 			"context: stadion login URL --user NAME --context NAME", previousUser)
 	}
 	return nil
@@ -408,14 +390,14 @@ func (c *invocation) setCurrentContext(cfg *config, name string) error {
 		return err
 	}
 
-	c.log.printLine("The current context is now %s (%s).", name, strings.TrimPrefix(e.User+" at "+e.Server, " at "))
+	c.log.PrintLine("The current context is now %s (%s).", name, strings.TrimPrefix(e.User+" at "+e.Server, " at "))
 	c.warnIfEnvOverrides()
 	return nil
 }
 
 func (c *invocation) warnIfEnvOverrides() {
 	if serverFromEnv() != "" {
-		c.log.printLine("Environment variables override the current context. To use it: unset STADION_URL MARATHON_URL")
+		c.log.PrintLine("Environment variables override the current context. To use it: unset STADION_URL MARATHON_URL")
 	}
 }
 
@@ -452,7 +434,7 @@ func (c *invocation) deleteContext(args []string) error {
 	if saved.CAFile != "" {
 		arguments += " --ca-file " + format.ShellQuote(saved.CAFile)
 	}
-	c.log.printLine("The context is deleted. Create it again: stadion login %s", arguments)
+	c.log.PrintLine("The context is deleted. Create it again: stadion login %s", arguments)
 
 	if saved.Token == "" {
 		return nil
@@ -471,7 +453,7 @@ func (c *invocation) listContexts([]string) error {
 		return err
 	}
 
-	t := &table{header: "CONTEXT CURRENT USER SERVER"}
+	t := &terminal.Table{Header: "CONTEXT CURRENT USER SERVER"}
 	for _, name := range cfg.names() {
 		e := cfg.Contexts[name]
 		e.Password, e.Token = "", ""
@@ -481,7 +463,7 @@ func (c *invocation) listContexts([]string) error {
 		if name == cfg.Current {
 			marker = "*"
 		}
-		t.addRow(name, marker, e.User, e.Server)
+		t.AddRow(name, marker, e.User, e.Server)
 	}
 
 	defer c.warnIfEnvOverrides()

@@ -9,13 +9,14 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/types"
 )
 
-func (c *invocation) deploymentTable(rows ...types.DeploymentStatus) *table {
-	t := &table{header: "DEPLOYMENT TARGET STATUS PROGRESS STARTED DETAILS"}
+func (c *invocation) deploymentTable(rows ...types.DeploymentStatus) *terminal.Table {
+	t := &terminal.Table{Header: "DEPLOYMENT TARGET STATUS PROGRESS STARTED DETAILS"}
 	for _, d := range rows {
 		progress := formatRatio(d.Ready, d.Desired)
 		details := d.Text
@@ -25,7 +26,7 @@ func (c *invocation) deploymentTable(rows ...types.DeploymentStatus) *table {
 		if d.Diagnosis != nil {
 			details += ". " + d.Diagnosis.Sentence
 		}
-		t.addRow(shortID(d.ID), d.Title, d.Status, progress, c.formatChanged(d.Started), details)
+		t.AddRow(shortID(d.ID), d.Title, d.Status, progress, c.formatChanged(d.Started), details)
 	}
 	return t
 }
@@ -131,28 +132,28 @@ func (c *invocation) showDeployment(args []string) error {
 
 	summary := *d
 	summary.Diagnosis = nil
-	c.out.printTable(c.deploymentTable(summary))
+	c.out.PrintTable(c.deploymentTable(summary))
 	c.printDiagnosis(d.Diagnosis, nil)
 	for _, id := range slices.Sorted(maps.Keys(d.UnconfirmedStops)) {
-		c.out.printLine("%s", d.UnconfirmedStops[id])
+		c.out.PrintLine("%s", d.UnconfirmedStops[id])
 	}
-	c.out.printSection(stepTable(d))
-	c.out.printSection(c.eventTable(d.Events))
+	c.out.PrintSection(stepTable(d))
+	c.out.PrintSection(c.eventTable(d.Events))
 	return nil
 }
 
-func stepTable(d *types.DeploymentStatus) *table {
-	t := &table{header: "APP STEP NEW OLD DETAILS"}
+func stepTable(d *types.DeploymentStatus) *terminal.Table {
+	t := &terminal.Table{Header: "APP STEP NEW OLD DETAILS"}
 	for _, s := range d.Steps {
-		t.addRow(s.Spec, s.State, formatRatio(s.New.Serving, s.Desired), s.Old.Serving, s.Text)
+		t.AddRow(s.Spec, s.State, formatRatio(s.New.Serving, s.Desired), s.Old.Serving, s.Text)
 		if s.Canary != nil {
-			t.addRow("", "", "", "", "  "+s.Canary.String())
+			t.AddRow("", "", "", "", "  "+s.Canary.String())
 		}
 		if s.Responses != nil {
-			t.addRow("", "", "", "", "  "+s.Responses.String())
+			t.AddRow("", "", "", "", "  "+s.Responses.String())
 		}
 		for _, f := range s.Fields {
-			t.addRow("", "", "", "", fieldCell{prefix: "  " + f.Name + " ", field: f})
+			t.AddRow("", "", "", "", fieldCell{prefix: "  " + f.Name + " ", field: f})
 		}
 	}
 	return t
@@ -184,7 +185,7 @@ func (c *invocation) waitForDeployment(o *waitForDeploymentOptions, args []strin
 // returns when canaries are ready to promote.
 func (c *invocation) awaitDeployment(wait waitOptions, ref string, stopsAtCanaries bool) error {
 	o := &changeOptions{waitOptions: wait}
-	c.log.timestamps = !c.log.ansi
+	c.log.Timestamps = !c.log.ANSI
 	name := c.addLeadingSlash(ref)
 	if name[0] == '/' { // The app's deployment may have just finished. In that case, wait for the app itself.
 		if target, err := c.resolveExisting(name); err == nil && target.Deployment == "" {
@@ -250,16 +251,16 @@ func (c *invocation) stopDeployment(args []string) error {
 		return err
 	}
 
-	c.log.printLine("%s: stopped deployment %s of %s (%s).", c.clusterName(), shortID(d.ID), d.Title, progressOf(d).text)
+	c.log.PrintLine("%s: stopped deployment %s of %s (%s).", c.clusterName(), shortID(d.ID), d.Title, progressOf(d).text)
 	for _, s := range d.Steps {
 		if s.Canary != nil {
-			c.log.printLine("The canaries of %s are stopping, and its stable version stays.", s.Spec)
+			c.log.PrintLine("The canaries of %s are stopping, and its stable version stays.", s.Spec)
 			continue
 		}
 
 		// The deployment has stopped in any case, so a failed request only costs the explanation.
 		if detail, err := c.backend.getDetail(s.Spec, ""); err == nil && detail.Halt != nil {
-			c.log.printLine("%s: %s %s", s.Spec, detail.Halt.Cause, detail.Halt.Outlook)
+			c.log.PrintLine("%s: %s %s", s.Spec, detail.Halt.Cause, detail.Halt.Outlook)
 			if a := detail.Diagnosis.FindAdvice(core.AdviceRollback); a != nil {
 				c.suggest("%s", c.suggestionOf(a))
 			}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/auth"
@@ -32,19 +33,19 @@ func formatFieldChange(f types.Field) string {
 	return cmp.Or(f.From, "(not set)") + " → " + cmp.Or(f.To, "(not set)")
 }
 
-func fieldTable(fields []types.Field) *table {
-	t := &table{}
+func fieldTable(fields []types.Field) *terminal.Table {
+	t := &terminal.Table{}
 	for _, f := range fields {
-		t.addRow(f.Name, fieldCell{field: f})
+		t.AddRow(f.Name, fieldCell{field: f})
 	}
 	return t
 }
 
 // diffTable is like fieldTable for the result of --diff.
-func (c *invocation) diffTable(fields []types.Field) *table {
-	t := &table{}
+func (c *invocation) diffTable(fields []types.Field) *terminal.Table {
+	t := &terminal.Table{}
 	for _, f := range fields {
-		t.addRow(f.Name, fieldCell{field: f, showsAddedLines: c.commandName() == "deploy"})
+		t.AddRow(f.Name, fieldCell{field: f, showsAddedLines: c.commandName() == "deploy"})
 	}
 	return t
 }
@@ -81,19 +82,19 @@ func (c *invocation) printDiff(d *types.Diff, labels []string) error {
 	for _, row := range d.Rows {
 		switch {
 		case row.B == "":
-			c.out.printLine("%s is only in %s", row.A, labels[0])
+			c.out.PrintLine("%s is only in %s", row.A, labels[0])
 		case row.A == "":
-			c.out.printLine("%s is only in %s", row.B, labels[1])
+			c.out.PrintLine("%s is only in %s", row.B, labels[1])
 		default:
-			c.out.printLine("%s", strings.Join(slices.Compact([]string{string(row.A), string(row.B)}), " → "))
-			c.out.printTable(c.diffTable(row.Fields))
+			c.out.PrintLine("%s", strings.Join(slices.Compact([]string{string(row.A), string(row.B)}), " → "))
+			c.out.PrintTable(c.diffTable(row.Fields))
 		}
 	}
 
 	if d.Total == 0 {
-		c.log.printLine("No differences.")
+		c.log.PrintLine("No differences.")
 	} else if d.Same > 0 {
-		c.log.printLine("No differences in %s.", format.Count(d.Same, "other app"))
+		c.log.PrintLine("No differences in %s.", format.Count(d.Same, "other app"))
 	}
 	return nil
 }

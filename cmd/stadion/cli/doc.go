@@ -8,8 +8,10 @@ The user guide is ../docs/command-line.md, and rules U-30 to U-36 specify the be
 	backend.go               server queries, whose responses have the types of marathonapi/types
 	change.go                the steps of every change: preview, conflict check, confirmation, request
 	wait.go                  the wait for the result of a change
-	console.go               output for terminals and pipelines: tables, redrawn lines, prompts
+	prompts.go               input from the keyboard and from stdin
 	errors.go                exit codes and suggested commands
+
+Package terminal writes lines and tables for terminals and pipelines.
 
 Statuses, explanations and advice come from the server, and this package only formats them. Results go to stdout, and
 everything else goes to stderr.

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/auth"
@@ -58,7 +59,7 @@ func (e *Error) Unwrap() error { return e.Err }
 // Print writes the error message and the suggested command to w. It writes nothing if Err is nil.
 func (e *Error) Print(w io.Writer) {
 	if e.Err != nil {
-		fmt.Fprintln(w, "error:", stripControls(e.Error()))
+		fmt.Fprintln(w, "error:", terminal.StripControls(e.Error()))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/textfile"
 	"stadion/marathonapi/checks/assess"
@@ -47,7 +48,7 @@ type Sources struct {
 // An invalid file or definition is not an error. It is returned as a Definition whose Invalid field describes the
 // problem. ReadEstate returns an error only if a source is missing or unreachable.
 func ReadEstate(ctx context.Context, sources Sources, connection Connection) (*Estate, error) {
-	c := &invocation{ctx: ctx, in: os.Stdin, log: newStream(os.Stderr)}
+	c := &invocation{ctx: ctx, in: os.Stdin, log: terminal.NewStream(os.Stderr)}
 	options := variableOptions{sources.Variables, sources.VariableFiles}
 	variables, _, err := c.readVariables(options)
 	if err != nil {
@@ -96,7 +97,7 @@ func (e *Estate) readFiles(source string) error {
 		return exitErrorf(exitUsage, "%w", err).withHint("Name a file, a directory, or a URL that starts with http:// or https://.")
 	}
 
-	files, err := findFiles([]string{source}, newStream(os.Stderr))
+	files, err := findFiles([]string{source}, terminal.NewStream(os.Stderr))
 	if err != nil {
 		return err
 	}

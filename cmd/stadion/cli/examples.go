@@ -33,7 +33,7 @@ func (c *invocation) createExampleProject() error {
 		return err
 	}
 
-	c.log.printLine("Created the directory %s. The first lines of %[1]s/release.sh explain how to release it.", projectExample)
+	c.log.PrintLine("Created the directory %s. The first lines of %[1]s/release.sh explain how to release it.", projectExample)
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/textfile"
@@ -107,7 +108,7 @@ func isHidden(name string) bool { return filepath.Base(name)[0] == '.' }
 // findFiles expands the arguments of every command that reads definitions. It replaces each directory with the JSON and YAML
 // files in it and in its subdirectories, and reports the entries that it skips. It follows symbolic links, and returns each
 // file once. A missing argument, an unreadable directory and an argument without definition files are errors.
-func findFiles(names []string, log *stream) (files []string, err error) {
+func findFiles(names []string, log *terminal.Stream) (files []string, err error) {
 	var skipped []string
 	counts := map[string]int{} // number of definition files at or below each visited real path
 	var visit func(name string, isArgument bool) (int, error)
@@ -156,7 +157,7 @@ func findFiles(names []string, log *stream) (files []string, err error) {
 	}
 
 	if len(skipped) > 0 {
-		log.printLine("Skipped files that are hidden or neither JSON nor YAML: %s.", format.List(skipped, 20))
+		log.PrintLine("Skipped files that are hidden or neither JSON nor YAML: %s.", format.List(skipped, 20))
 	}
 	return files, nil
 }
@@ -205,7 +206,7 @@ func (c *invocation) readDocuments(names []string) (docs []document, err error) 
 // ReadDefinitions reads files and directories like the deploy command. It calls visit with
 // the JSON of each app and pod, including those inside groups. The ID in that JSON is absolute.
 func ReadDefinitions(ctx context.Context, names []string, visit func(file string, isPod bool, text []byte)) error {
-	c := &invocation{ctx: ctx, in: os.Stdin, log: newStream(os.Stderr)}
+	c := &invocation{ctx: ctx, in: os.Stdin, log: terminal.NewStream(os.Stderr)}
 	documents, err := c.readDocuments(names)
 	for _, doc := range documents {
 		if doc.schemaKind.IsJob() {

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/marathonapi/checks/schema"
 )
 
@@ -91,7 +92,7 @@ func TestShippedFileKeepsItsBytes(t *testing.T) {
 	}
 
 	var log strings.Builder
-	if got, err := (&invocation{log: newStream(&log)}).readShippedFile("run.sh"); got != script || err != nil {
+	if got, err := (&invocation{log: terminal.NewStream(&log)}).readShippedFile("run.sh"); got != script || err != nil {
 		t.Errorf("readShippedFile() = %q, %v, want %q", got, err, script)
 	}
 	if want := "run.sh starts with a byte order mark and has Windows line endings"; !strings.Contains(log.String(), want) {

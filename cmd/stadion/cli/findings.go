@@ -83,11 +83,11 @@ func (c *invocation) printFindings(withExisting bool) {
 		}
 
 		if f.IsNote {
-			c.log.printLine("note: %s", text)
+			c.log.PrintLine("note: %s", text)
 			continue
 		}
 		c.warnings++
-		c.log.printLine("warning: %s", text)
+		c.log.PrintLine("warning: %s", text)
 	}
 }
 
@@ -102,7 +102,7 @@ func (c *invocation) reviewFindings(o *changeOptions, ch change, p *preview) (*t
 	// No file defines a deleted app, so addFindings has skipped its warning. The files are correct, so --strict ignores it.
 	for _, w := range p.Plan.Warnings {
 		if ch.documents != nil && w.Kind == types.WarningRemainingSecret {
-			c.log.printLine("warning: %s", c.relay(w.String()))
+			c.log.PrintLine("warning: %s", c.relay(w.String()))
 		}
 	}
 
@@ -126,7 +126,7 @@ func (c *invocation) reviewFindings(o *changeOptions, ch change, p *preview) (*t
 
 // confirmMistakes prompts the user to apply a change despite an objection.
 func (c *invocation) confirmMistakes(ch change, objection *types.Objection) error {
-	c.log.printLine("%s", c.relay(objection.Reason))
+	c.log.PrintLine("%s", c.relay(objection.Reason))
 	return new(confirmation).confirm(c, ch.verb+" anyway", c.nameToType(ch))
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/checks/jobfile"
@@ -98,9 +99,9 @@ func (c *invocation) listGroups() error {
 		}
 	}
 
-	t := &table{header: "GROUP APPS JOBS"}
+	t := &terminal.Table{Header: "GROUP APPS JOBS"}
 	for _, id := range slices.Sorted(maps.Keys(groups)) {
-		t.addRow(id, groups[id].apps, groups[id].jobs)
+		t.AddRow(id, groups[id].apps, groups[id].jobs)
 	}
 	return c.printList(response, t, "There are no groups yet. Deploying an app such as /shop/web creates its group.")
 }
@@ -122,7 +123,7 @@ func (c *invocation) showGroup(d *types.StatusDetail, onlyProblems bool) error {
 	}
 
 	if d.Apps == 0 && len(list.Jobs) > 0 {
-		c.out.printLine("%s   %s", d.ID, format.Count(len(list.Jobs), "job"))
+		c.out.PrintLine("%s   %s", d.ID, format.Count(len(list.Jobs), "job"))
 	} else {
 		c.printTitle(d)
 	}
@@ -133,10 +134,10 @@ func (c *invocation) showGroup(d *types.StatusDetail, onlyProblems bool) error {
 	if onlyProblems && d.ID == core.Root {
 		c.printClusterProblems()
 	}
-	c.out.printSection(c.appTable(rows))
-	c.out.printSection(c.jobTable(list.Jobs...))
+	c.out.PrintSection(c.appTable(rows))
+	c.out.PrintSection(c.jobTable(list.Jobs...))
 	for _, job := range list.Pending {
-		c.out.printLine("%s", job.Text)
+		c.out.PrintLine("%s", job.Text)
 	}
 	return nil
 }
@@ -146,12 +147,12 @@ func (c *invocation) showGroup(d *types.StatusDetail, onlyProblems bool) error {
 func (c *invocation) printClusterProblems() {
 	var cluster types.Cluster
 	if err := c.api.Get(c.ctx, "/v2/status?embed=details&embed=installation", &cluster); err != nil {
-		c.log.printLine("Cannot check the cluster: %v", err)
+		c.log.PrintLine("Cannot check the cluster: %v", err)
 		return
 	}
 
 	for _, problem := range slices.Concat(cluster.Problems, cluster.AppProblems) {
-		c.out.printLine("%s", c.relay(problem))
+		c.out.PrintLine("%s", c.relay(problem))
 	}
 }
 
@@ -170,17 +171,17 @@ func (c *invocation) showGroupVersion(o *showOptions, d *types.StatusDetail) err
 	}
 
 	defs := []json.RawMessage{}
-	t := &table{header: "APP INSTANCES NAME TIMESTAMP"}
+	t := &terminal.Table{Header: "APP INSTANCES NAME TIMESTAMP"}
 	for _, s := range specs {
 		defs = append(defs, specdiff.Definition(s))
-		t.addRow(s.SpecID(), s.InstanceCount(), cmp.Or(format.VersionName(s), "-"), s.SpecVersion().String())
+		t.AddRow(s.SpecID(), s.InstanceCount(), cmp.Or(format.VersionName(s), "-"), s.SpecVersion().String())
 	}
 	if o.definition || c.output != "" {
 		return c.printDefinition(defs, string(d.ID))
 	}
 
-	c.out.printLine("%s   %s as of %s", d.ID, format.Count(len(specs), "app"), d.Stamp)
-	c.out.printSection(t)
+	c.out.PrintLine("%s   %s as of %s", d.ID, format.Count(len(specs), "app"), d.Stamp)
+	c.out.PrintSection(t)
 	return nil
 }
 

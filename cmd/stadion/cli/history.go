@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/types"
@@ -82,7 +83,7 @@ func (c *invocation) printHistory(h *types.History, since core.Timestamp) error 
 	if c.output == "name" {
 		for _, e := range h.Events {
 			if e.Stamp != 0 {
-				c.out.printLine("%s", e.Stamp)
+				c.out.PrintLine("%s", e.Stamp)
 			}
 		}
 		return nil
@@ -117,7 +118,7 @@ func (c *invocation) printRestarts(id core.PathID) {
 
 	h, err := c.backend.getHistory(id, c.now().Add(-24*time.Hour), 0)
 	if err != nil {
-		c.log.printLine("Cannot load the earlier restarts: %v", err)
+		c.log.PrintLine("Cannot load the earlier restarts: %v", err)
 		return
 	}
 
@@ -126,9 +127,9 @@ func (c *invocation) printRestarts(id core.PathID) {
 		return
 	}
 
-	c.out.printLine("Latest restarts in the last 24 hours:")
+	c.out.PrintLine("Latest restarts in the last 24 hours:")
 	for _, e := range firstN(restarts, maxShown) {
-		c.out.printLine("  %s  %s", formatClock(e.At), e.Text)
+		c.out.PrintLine("  %s  %s", formatClock(e.At), e.Text)
 	}
 	c.suggestLastLog(restarts)
 	c.suggest("Show the whole history: %s", c.commandf("history %s", id))
@@ -156,15 +157,15 @@ func (c *invocation) printHistoryReach(h *types.History) {
 // formatClock returns the date and the time of day in the user's time zone.
 func formatClock(t core.Timestamp) string { return t.Time().Local().Format("2 Jan 15:04:05 MST") }
 
-func (c *invocation) historyTable(events []types.HistoryEvent) *table {
-	t := &table{header: "WHEN TIME BY VERSION EVENT"}
+func (c *invocation) historyTable(events []types.HistoryEvent) *terminal.Table {
+	t := &terminal.Table{Header: "WHEN TIME BY VERSION EVENT"}
 	hasOutcomes := slices.ContainsFunc(events, func(e types.HistoryEvent) bool { return e.Outcome != "" })
 	indent := []any{"", "", "", ""}
 	if hasOutcomes {
-		t.header = "WHEN TIME BY VERSION OUTCOME EVENT"
+		t.Header = "WHEN TIME BY VERSION OUTCOME EVENT"
 		indent = append(indent, "")
 	}
-	addDetail := func(cell any) { t.addRow(append(slices.Clip(indent), cell)...) }
+	addDetail := func(cell any) { t.AddRow(append(slices.Clip(indent), cell)...) }
 
 	for _, e := range events {
 		text := e.Text
@@ -179,7 +180,7 @@ func (c *invocation) historyTable(events []types.HistoryEvent) *table {
 		if hasOutcomes {
 			cells = append(cells, string(e.Outcome))
 		}
-		t.addRow(append(cells, text)...)
+		t.AddRow(append(cells, text)...)
 
 		for _, detail := range slices.Concat(e.Details, e.Notes()) {
 			addDetail("  " + detail)
@@ -213,7 +214,7 @@ func (c *invocation) jobHistory(key core.JobKey, since core.Timestamp, maxRuns i
 
 	err = c.printList(runs, c.runTable(runs...), emptyMessage)
 	if c.output == "" {
-		c.out.printSection(c.historyTable(firstN(edits, maxRuns)))
+		c.out.PrintSection(c.historyTable(firstN(edits, maxRuns)))
 	}
 	return err
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/types"
@@ -25,21 +26,21 @@ const (
 func formatRatio(n, total int) string { return fmt.Sprintf("%d of %d", n, total) }
 
 // appTable returns the table of a list. It has columns for requests only if some are known.
-func (c *invocation) appTable(rows []types.Row) *table {
+func (c *invocation) appTable(rows []types.Row) *terminal.Table {
 	hasRequests := slices.ContainsFunc(rows, func(r types.Row) bool { return r.Requests.Requests > 0 })
 
-	t := &table{header: "APP STATUS INSTANCES VERSION CHANGED WHY"}
+	t := &terminal.Table{Header: "APP STATUS INSTANCES VERSION CHANGED WHY"}
 	if hasRequests {
-		t.header = "APP STATUS INSTANCES VERSION CHANGED REQUESTS ERRORS WHY"
+		t.Header = "APP STATUS INSTANCES VERSION CHANGED REQUESTS ERRORS WHY"
 	}
 
 	var matches []string
 	for _, r := range rows {
-		cells := []any{r.ID, rowStatus{r}, formatRatio(r.Serving, r.Desired), r.DescribeVersion(), c.formatChanged(r.Changed)}
+		cells := []any{r.ID, statusCell(r), formatRatio(r.Serving, r.Desired), r.DescribeVersion(), c.formatChanged(r.Changed)}
 		if hasRequests {
 			cells = append(cells, cmp.Or(r.Requests.DescribeRate(), "-"), cmp.Or(r.Requests.DescribeFailures(), "-"))
 		}
-		t.addRow(append(cells, c.relay(r.Sentence))...)
+		t.AddRow(append(cells, c.relay(r.Sentence))...)
 		matches = append(matches, r.Match)
 	}
 
@@ -48,7 +49,7 @@ func (c *invocation) appTable(rows []types.Row) *table {
 }
 
 // sortedAppTable is like appTable. If the list is sorted by a resource, it adds a column with the requested totals.
-func (c *invocation) sortedAppTable(rows []types.Row, sort string) *table {
+func (c *invocation) sortedAppTable(rows []types.Row, sort string) *terminal.Table {
 	t := c.appTable(rows)
 	var cpus, mem []string
 	for _, r := range rows {
@@ -57,27 +58,17 @@ func (c *invocation) sortedAppTable(rows []types.Row, sort string) *table {
 
 	switch strings.TrimPrefix(sort, "-") {
 	case "cpus":
-		insertColumn(t, "CPUS", cpus)
+		t.InsertColumn("CPUS", cpus)
 	case "mem":
-		insertColumn(t, "MEMORY", mem)
+		t.InsertColumn("MEMORY", mem)
 	}
 	return t
 }
 
 // addMatchColumn inserts the reasons why a search has found each row before the last column, unless all of them are empty.
-func addMatchColumn(t *table, matches []string) {
+func addMatchColumn(t *terminal.Table, matches []string) {
 	if cmp.Or(matches...) != "" {
-		insertColumn(t, "MATCH", matches)
-	}
-}
-
-// insertColumn inserts a column before the last column of a table. It shows an empty cell as "-".
-func insertColumn(t *table, header string, cells []string) {
-	columns := strings.Fields(t.header)
-	last := len(columns) - 1
-	t.header = strings.Join(slices.Insert(columns, last, header), " ")
-	for n, row := range t.rows {
-		t.rows[n] = slices.Insert(row, last, any(cmp.Or(cells[n], "-")))
+		t.InsertColumn("MATCH", matches)
 	}
 }
 
@@ -126,15 +117,15 @@ func (c *invocation) listApps(o *listOptions, args []string) error {
 	}
 
 	for _, note := range slices.Concat(c.cluster.Problems, listNotes(list.Notes, list.Deleted)) {
-		c.log.printLine("%s", c.relay(note))
+		c.log.PrintLine("%s", c.relay(note))
 	}
 	if more := list.Total - len(list.Rows); more > 0 {
-		c.log.printLine("%s not shown because of --limit.", format.Count(more, "more app"))
+		c.log.PrintLine("%s not shown because of --limit.", format.Count(more, "more app"))
 	}
 
 	jobs, err := c.matchingJobs(search)
 	if err != nil {
-		c.log.printLine("Jobs are missing from this list: %v", err)
+		c.log.PrintLine("Jobs are missing from this list: %v", err)
 	}
 	if c.output != "" {
 		// Scripts pass this output to commands for apps, so it must not contain jobs.
@@ -144,11 +135,11 @@ func (c *invocation) listApps(o *listOptions, args []string) error {
 		return c.printList(list, c.sortedAppTable(list.Rows, o.sort), "")
 	}
 
-	c.out.printTable(c.sortedAppTable(list.Rows, o.sort))
+	c.out.PrintTable(c.sortedAppTable(list.Rows, o.sort))
 	if len(list.Rows) > 0 {
-		c.out.printSection(c.jobTable(jobs.Jobs...))
+		c.out.PrintSection(c.jobTable(jobs.Jobs...))
 	} else if jobs.Total > 0 {
-		c.out.printTable(c.jobTable(jobs.Jobs...))
+		c.out.PrintTable(c.jobTable(jobs.Jobs...))
 	} else {
 		c.suggest("%s", emptyMessage)
 	}
@@ -189,7 +180,7 @@ func (c *invocation) printTitle(d *types.StatusDetail) {
 	}
 
 	parts := []string{string(d.ID), string(d.Status), formatRatio(d.Serving, d.Desired), version}
-	c.out.printLine("%s", strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "   "))
+	c.out.PrintLine("%s", strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), "   "))
 }
 
 type showOptions struct {
@@ -285,17 +276,17 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 	c.printDiagnosis(d.Diagnosis, d.Cause)
 	for _, sentence := range d.Unserved {
 		if sentence != d.Sentence {
-			c.out.printLine("%s", c.relay(sentence))
+			c.out.PrintLine("%s", c.relay(sentence))
 		}
 	}
-	c.out.printSection(factTable(slices.Concat(d.Facts, wiringFacts(d))))
+	c.out.PrintSection(factTable(slices.Concat(d.Facts, wiringFacts(d))))
 	c.printAutoscaler(d.Autoscaler)
 
 	list, err := c.backend.listInstances(d.ID, "", maxShownInstances)
 	if err != nil {
 		return err
 	}
-	c.out.printSection(c.instanceTable(append(list.Rows, firstN(list.Ended, maxShownEvents)...), shortName))
+	c.out.PrintSection(c.instanceTable(append(list.Rows, firstN(list.Ended, maxShownEvents)...), shortName))
 	c.printInstanceUsage(list.Rows)
 	if more := list.Total - len(list.Rows); more > 0 {
 		c.suggest("%d more not shown. List all tasks: %s", more, c.commandf("task list %s", d.ID))
@@ -309,14 +300,14 @@ func (c *invocation) showApp(o *showOptions, ref string) error {
 	if err != nil {
 		return err
 	}
-	c.out.printSection(c.historyTable(h.Events))
+	c.out.PrintSection(c.historyTable(h.Events))
 	return nil
 }
 
-func factTable(facts []types.Fact) *table {
-	t := &table{}
+func factTable(facts []types.Fact) *terminal.Table {
+	t := &terminal.Table{}
 	for _, f := range facts {
-		t.addRow(f.Name, f.Text)
+		t.AddRow(f.Name, f.Text)
 	}
 	return t
 }
@@ -336,7 +327,7 @@ func (c *invocation) why(args []string) error {
 	switch {
 	case len(ids) == 0 && !isURL:
 		if searchErr != nil {
-			c.log.printLine("Cannot check whether %s is a site: %v", ref, searchErr)
+			c.log.PrintLine("Cannot check whether %s is a site: %v", ref, searchErr)
 		}
 		return err // It may be a mistyped ID, for which err names similar ones.
 	case searchErr != nil:
@@ -348,10 +339,10 @@ func (c *invocation) why(args []string) error {
 			withHint("List them with their problems: %s", c.commandf("list %s", format.ShellQuote(ref)))
 	}
 
-	c.log.printLine("%s is served by %s.", ref, format.List(ids, maxAppsOfSite))
+	c.log.PrintLine("%s is served by %s.", ref, format.List(ids, maxAppsOfSite))
 	for n, id := range ids {
 		if n > 0 {
-			c.out.printLine("")
+			c.out.PrintLine("")
 		}
 		if err := c.whyNamed(id); err != nil {
 			return err
@@ -404,16 +395,16 @@ func (c *invocation) whyNamed(ref string) error {
 	c.printDiagnosis(d.Diagnosis, d.Cause)
 	c.printRequests(d)
 	for _, note := range d.Notes {
-		c.out.printLine("%s", c.relay(note))
+		c.out.PrintLine("%s", c.relay(note))
 	}
 	if excerpt := c.logExcerpt(cmp.Or(d.FailedTask, d.RolledBackTask)); len(excerpt) > 0 {
-		c.out.printLine("The failed instance logged:")
+		c.out.PrintLine("The failed instance logged:")
 		for _, line := range excerpt {
-			c.out.printLine("%s", line)
+			c.out.PrintLine("%s", line)
 		}
 	}
 	if link := c.manualLink(d.Diagnosis.ManualPath()); link != "" {
-		c.out.printLine("%s", link)
+		c.out.PrintLine("%s", link)
 	}
 	c.printAutoscaler(d.Autoscaler)
 
@@ -434,29 +425,29 @@ func (c *invocation) printDiagnosis(a *core.Diagnosis, cause *types.HistoryEvent
 		return
 	}
 
-	c.out.printLine("%s", c.relay(joinWords(a.Headline, a.Sentence)))
+	c.out.PrintLine("%s", c.relay(joinWords(a.Headline, a.Sentence)))
 	excerpt := c.logExcerpt(a.Task)
 	for _, line := range excerpt {
-		c.out.printLine("%s", line)
+		c.out.PrintLine("%s", line)
 	}
 
-	evidence := &table{}
+	evidence := &terminal.Table{}
 	for _, f := range a.Funnel {
-		evidence.addRow(f.Requirement, f.Agents, drawBar("■", f.Agents, a.Funnel[0].Agents))
+		evidence.AddRow(f.Requirement, f.Agents, terminal.Bar("■", f.Agents, a.Funnel[0].Agents))
 	}
-	c.out.printTable(evidence)
+	c.out.PrintTable(evidence)
 	for _, n := range a.Nearest {
-		c.out.printLine("  %s %s", n.Host, n.Text)
+		c.out.PrintLine("  %s %s", n.Host, n.Text)
 	}
 
 	c.printOnset(a.Onset)
 	if cause != nil {
-		c.out.printLine("%s", format.Sentence(joinWords(c.formatAge(cause.At), cmp.Or(cause.By, "an unknown user"), cause.Text)))
-		c.out.printTable(fieldTable(cause.Fields))
+		c.out.PrintLine("%s", format.Sentence(joinWords(c.formatAge(cause.At), cmp.Or(cause.By, "an unknown user"), cause.Text)))
+		c.out.PrintTable(fieldTable(cause.Fields))
 	}
 
 	if a.Outlook != "" {
-		c.out.printLine("%s", c.relay(a.Outlook))
+		c.out.PrintLine("%s", c.relay(a.Outlook))
 	}
 	for _, advice := range a.Advice {
 		line := c.commandForAdvice(advice)
@@ -468,7 +459,7 @@ func (c *invocation) printDiagnosis(a *core.Diagnosis, cause *types.HistoryEvent
 		}
 
 		if line != "" {
-			c.out.printLine("%s: %s", advice.Label, line)
+			c.out.PrintLine("%s: %s", advice.Label, line)
 		}
 	}
 }
@@ -479,16 +470,16 @@ func (c *invocation) printOnset(o *core.Onset) {
 		return
 	}
 	if len(o.Changes) == 0 {
-		c.out.printLine("%s", o.Sentence)
+		c.out.PrintLine("%s", o.Sentence)
 		return
 	}
 
-	c.out.printLine("%s Just before:", o.Sentence)
+	c.out.PrintLine("%s Just before:", o.Sentence)
 	if o.OmittedChanges > 0 {
-		c.out.printLine("  (%s not shown)", format.Count(o.OmittedChanges, "earlier change"))
+		c.out.PrintLine("  (%s not shown)", format.Count(o.OmittedChanges, "earlier change"))
 	}
 	for _, change := range o.Changes {
-		c.out.printLine("  %s", change)
+		c.out.PrintLine("  %s", change)
 	}
 }
 
@@ -522,8 +513,8 @@ func (c *invocation) openPage(job core.JobKey, args []string) error {
 	}
 
 	server, _, _ := strings.Cut(c.endpoint.Server, ",")
-	c.out.printLine("%s", server+path)
-	if c.out.columns > 0 {
+	c.out.PrintLine("%s", server+path)
+	if c.out.IsTerminal() {
 		_ = browserCommand(server + path).Start()
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/ctxtime"
 	"stadion/core/format"
@@ -35,7 +36,8 @@ type invocation struct {
 	ctx      context.Context
 	command  *cobra.Command
 	in       io.Reader
-	out, log *stream // stdout and stderr
+	out, log *terminal.Stream // stdout and stderr
+	printed  progressLog      // the progress that was written to log as permanent lines; copies of the invocation share it
 
 	endpoint   endpoint
 	api        *client.Client
@@ -54,8 +56,9 @@ func newInvocation(command *cobra.Command, flags commonFlags) *invocation {
 		ctx:         command.Context(),
 		command:     command,
 		in:          command.InOrStdin(),
-		out:         newStream(command.OutOrStdout()),
-		log:         newStream(command.ErrOrStderr()),
+		out:         terminal.NewStream(command.OutOrStdout()),
+		log:         terminal.NewStream(command.ErrOrStderr()),
+		printed:     progressLog{},
 	}
 }
 
@@ -97,7 +100,7 @@ func (c *invocation) commandName() string {
 
 // suggest prints a suggested next step to stderr.
 func (c *invocation) suggest(format string, args ...any) {
-	c.log.printLine(format, args...)
+	c.log.PrintLine(format, args...)
 }
 
 // now returns the current time on the server's clock.
@@ -141,7 +144,7 @@ func (c *invocation) sleep(d time.Duration) error {
 // printResponse writes an API response in the format selected by -o. With "-o name", it writes the names argument
 // instead, one name per line. Only a terminal gets the values of variables and the contents of files.
 func (c *invocation) printResponse(response any, names ...string) (err error) {
-	if c.out.columns == 0 {
+	if !c.out.IsTerminal() {
 		if response, err = concealResponse(response); err != nil {
 			return err
 		}
@@ -154,7 +157,7 @@ func (c *invocation) printVerbatim(response any, names ...string) error {
 	switch c.output {
 	case "name":
 		for _, name := range names {
-			c.out.printLine("%s", name)
+			c.out.PrintLine("%s", name)
 		}
 		return nil
 	case "yaml":
@@ -192,17 +195,17 @@ func writeJSON(w io.Writer, v any) error {
 
 // printList prints a table. With -o json or -o yaml it prints the API response instead, and with -o name it prints the first
 // column. If the table is empty, it prints emptyMessage to stderr.
-func (c *invocation) printList(response any, t *table, emptyMessage string) error {
+func (c *invocation) printList(response any, t *terminal.Table, emptyMessage string) error {
 	if c.output != "" {
 		var names []string
-		for _, row := range t.rows {
+		for _, row := range t.Rows {
 			names = append(names, fmt.Sprint(row[0]))
 		}
 		return c.printResponse(response, names...)
 	}
 
-	c.out.printTable(t)
-	if len(t.rows) == 0 {
+	c.out.PrintTable(t)
+	if len(t.Rows) == 0 {
 		c.suggest("%s", emptyMessage)
 	}
 	return nil

@@ -110,7 +110,7 @@ func (c *invocation) scheduleJob(o *scheduleOptions, args []string) error {
 	}
 
 	if warning, remedy := schema.CronWarning(newSchedule); warning != "" && key.Dialect() != core.Chronos {
-		c.log.printLine("warning: %s; %s", warning, remedy)
+		c.log.PrintLine("warning: %s; %s", warning, remedy)
 	}
 
 	// The request replaces the whole definition, so it must not undo a change that has arrived since the job was read.
@@ -124,7 +124,7 @@ func (c *invocation) scheduleJob(o *scheduleOptions, args []string) error {
 	if err != nil {
 		return err
 	}
-	c.log.printLine("%s: %s. %s", c.clusterName(), job.ID, c.relay(job.Text))
+	c.log.PrintLine("%s: %s. %s", c.clusterName(), job.ID, c.relay(job.Text))
 	return nil
 }
 
@@ -132,7 +132,7 @@ func (c *invocation) scheduleJob(o *scheduleOptions, args []string) error {
 func (c *invocation) deleteJob(o *deleteOptions, key core.JobKey) error {
 	name := c.jobName(key)
 	if o.dryRun {
-		c.out.printLine("%s: %s would be deleted.", c.clusterName(), name)
+		c.out.PrintLine("%s: %s would be deleted.", c.clusterName(), name)
 		return nil
 	}
 
@@ -151,7 +151,7 @@ func (c *invocation) deleteJob(o *deleteOptions, key core.JobKey) error {
 		if _, err := c.send(r, "dryRun=true"); err != nil {
 			return err
 		}
-		c.log.printLine("warning: %v", objection)
+		c.log.PrintLine("warning: %v", objection)
 	}
 
 	if err := o.confirm(c, "Delete", name); err != nil {
@@ -161,7 +161,7 @@ func (c *invocation) deleteJob(o *deleteOptions, key core.JobKey) error {
 		return err
 	}
 
-	c.log.printLine("%s: %s is deleted.", c.clusterName(), name)
+	c.log.PrintLine("%s: %s is deleted.", c.clusterName(), name)
 	c.suggest("Restore it: %s", c.commandf("rollback %s", format.ShellQuote(name)))
 	return nil
 }
@@ -198,11 +198,11 @@ func (c *invocation) killRuns(o *confirmation, args []string) error {
 		case err != nil:
 			return err
 		case stopped.EndedAt == 0:
-			c.log.printLine("%s: run %s of %s is stopping and running its cleanup steps. "+
+			c.log.PrintLine("%s: run %s of %s is stopping and running its cleanup steps. "+
 				"Repeat the command to kill those steps too.",
 				c.clusterName(), run.ID, job.ID)
 		default:
-			c.log.printLine("%s: run %s of %s is stopped.", c.clusterName(), run.ID, job.ID)
+			c.log.PrintLine("%s: run %s of %s is stopped.", c.clusterName(), run.ID, job.ID)
 		}
 	}
 	return nil
@@ -282,7 +282,7 @@ func (c *invocation) startRun(o *runOptions, key core.JobKey, path string, body 
 	}
 
 	c.output = cmp.Or(c.output, "name")
-	c.log.timestamps = !c.log.ansi
+	c.log.Timestamps = !c.log.ANSI
 	if err := c.printResponse(run, run.ID); err != nil {
 		return err
 	}
@@ -315,7 +315,7 @@ func (c *invocation) runProgress(key core.JobKey, id string) (*progress, error) 
 
 	text += " after " + format.Duration(run.EndedAt.Sub(run.CreatedAt)) + "."
 	if run.State == core.StateSucceeded {
-		c.log.printLine("%s", text)
+		c.log.PrintLine("%s", text)
 		return nil, nil
 	}
 

@@ -35,7 +35,7 @@ func (h *jobHandover) returnJobs() error {
 		return err
 	}
 
-	h.log.printLine("%s: returned %s to the old scheduler. Paused jobs stay disabled.", h.clusterName(), format.Count(h.moved, "job"))
+	h.log.PrintLine("%s: returned %s to the old scheduler. Paused jobs stay disabled.", h.clusterName(), format.Count(h.moved, "job"))
 	return nil
 }
 
@@ -72,7 +72,7 @@ func (h *jobHandover) findFamilies() (families [][]*movingJob, err error) {
 		}
 		if !isKnown {
 			if summary.Dialect == h.old.keys[0].Dialect() {
-				h.log.printLine("%s stays in Stadion, because the old scheduler does not have it.", j.key.ID())
+				h.log.PrintLine("%s stays in Stadion, because the old scheduler does not have it.", j.key.ID())
 			}
 			continue
 		}

@@ -101,7 +101,7 @@ func (c *invocation) handOverJobs(o *jobHandoverOptions, _ []string) error {
 
 	err = move()
 	if h.named > 0 {
-		c.log.printLine("Check the output of the listed jobs, and start a job manually if its work is missing.")
+		c.log.PrintLine("Check the output of the listed jobs, and start a job manually if its work is missing.")
 	}
 	if err != nil {
 		return toError(err).withHint("The handover is incomplete. Fix the problem and try again: %s",
@@ -173,7 +173,7 @@ func (h *jobHandover) repeat(observe func() error, advance func()) error {
 				format.Count(len(h.jobs), "job"))
 		case time.Since(reported) > handoverPatience:
 			slices.Sort(waiting)
-			h.log.printLine("Waiting for the active runs of %s.", format.List(waiting, handoverBatch))
+			h.log.PrintLine("Waiting for the active runs of %s.", format.List(waiting, handoverBatch))
 			reported = time.Now()
 		}
 
@@ -187,14 +187,14 @@ func (h *jobHandover) repeat(observe func() error, advance func()) error {
 func (h *jobHandover) failOn(j *movingJob, err error) {
 	if err != nil && h.ctx.Err() == nil {
 		j.hasFailed = true
-		h.log.printLine("%s: %v", j.key.ID(), toError(err).Err)
+		h.log.PrintLine("%s: %v", j.key.ID(), toError(err).Err)
 	}
 }
 
 // report names runs about which the operator has to decide.
 func (h *jobHandover) report(key core.JobKey, message string, args ...any) {
 	h.named++
-	h.out.printLine("%s: %s", key.ID(), fmt.Sprintf(message, args...))
+	h.out.PrintLine("%s: %s", key.ID(), fmt.Sprintf(message, args...))
 }
 
 func describeRuns(first, last core.Timestamp) string {
@@ -252,7 +252,7 @@ func (h *jobHandover) takeJobs() error {
 		return exitErrorf(exitFailed, "%s was enabled in the old scheduler during the handover.", jobfile.Key(defs[n]))
 	}
 
-	h.log.printLine("%s: took over %s. You can now stop the old scheduler.", h.clusterName(), format.Count(h.moved, "job"))
+	h.log.PrintLine("%s: took over %s. You can now stop the old scheduler.", h.clusterName(), format.Count(h.moved, "job"))
 	return nil
 }
 
@@ -282,7 +282,7 @@ func (h *jobHandover) prepareCopy(key core.JobKey, isRepeated bool) error {
 	case err != nil:
 		return err
 	case existing == nil && isRepeated && !needsDisabling(d):
-		h.log.printLine("%s was skipped, because it may have been deleted since an earlier handover. "+
+		h.log.PrintLine("%s was skipped, because it may have been deleted since an earlier handover. "+
 			`To move it, run "%s" and repeat the handover.`, key.ID(), h.commandf("job import --from URL"))
 		return nil
 	}

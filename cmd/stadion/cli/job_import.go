@@ -46,14 +46,14 @@ func (c *invocation) importJobs(o *importOptions, _ []string) error {
 			return err
 		case err != nil:
 			rejected++
-			c.log.printLine("%s: %v", key.ID(), toError(err).Err)
+			c.log.PrintLine("%s: %v", key.ID(), toError(err).Err)
 			continue
 		case job == nil:
 			skipped++
-			c.log.printLine("%s already exists and was skipped.", key.ID())
+			c.log.PrintLine("%s already exists and was skipped.", key.ID())
 		default:
 			imported++
-			c.log.printLine("%s: %s", key.ID(), job.describeNextRun(old.now()))
+			c.log.PrintLine("%s: %s", key.ID(), job.describeNextRun(old.now()))
 			c.warnAboutDifferences(d)
 		}
 
@@ -64,14 +64,14 @@ func (c *invocation) importJobs(o *importOptions, _ []string) error {
 
 	// The names are final only now, because a later job can have the ID of an earlier one.
 	for _, key := range enabled {
-		c.out.printLine("%s", format.ShellQuote(c.jobName(key))) // quoted so that xargs can handle names with spaces
+		c.out.PrintLine("%s", format.ShellQuote(c.jobName(key))) // quoted so that xargs can handle names with spaces
 	}
 
 	outcome := "imported"
 	if o.dryRun {
 		outcome = "would be imported"
 	}
-	c.log.printLine("%s: %s %s in a paused state, %d skipped.", c.clusterName(), format.Count(imported, "job"), outcome, skipped)
+	c.log.PrintLine("%s: %s %s in a paused state, %d skipped.", c.clusterName(), format.Count(imported, "job"), outcome, skipped)
 
 	if rejected > 0 {
 		return exitErrorf(exitFailed, "%s could not be imported.", format.Count(rejected, "job")).
@@ -226,12 +226,12 @@ func (j *jobCopy) describeNextRun(now core.Timestamp) string {
 func (c *invocation) warnAboutDifferences(d definition) {
 	if s := scheduleOf(d, c.now()); s != nil {
 		for _, difference := range calendar.Differences(s.Calendar, c.now().Time()) {
-			c.log.printLine("warning: %s: the schedule %q may run at different times. %s",
+			c.log.PrintLine("warning: %s: the schedule %q may run at different times. %s",
 				jobfile.Key(d).ID(), s.Cron+s.Interval, difference)
 		}
 	}
 	if d.Has("run.volumes.0") && !d.Has("run.docker") && !d.Has("run.ucr") {
-		c.log.printLine("warning: %s: Stadion mounts the volumes of a job without an image, whereas Metronome ignores them.",
+		c.log.PrintLine("warning: %s: Stadion mounts the volumes of a job without an image, whereas Metronome ignores them.",
 			jobfile.Key(d).ID())
 	}
 }

@@ -38,7 +38,7 @@ func pauseOrResumeJobs(action string) func(*invocation, []string) error {
 			}
 
 			for _, job := range response.Jobs {
-				c.log.printLine("%s: %s is %sd.", c.clusterName(), job.ID, action)
+				c.log.PrintLine("%s: %s is %sd.", c.clusterName(), job.ID, action)
 				if action == "resume" {
 					c.reportResumedJob(job)
 				}
@@ -51,7 +51,7 @@ func pauseOrResumeJobs(action string) func(*invocation, []string) error {
 // reportResumedJob reports the runs that a resumed job will not start.
 func (c *invocation) reportResumedJob(job types.PausedJob) {
 	if job.Schedule != "" && job.NextRunAt == 0 {
-		c.log.printLine("Its schedule has no future runs, so the job will not start automatically.")
+		c.log.PrintLine("Its schedule has no future runs, so the job will not start automatically.")
 	}
 	if job.Before.Stage == "" {
 		return
@@ -59,10 +59,10 @@ func (c *invocation) reportResumedJob(job types.PausedJob) {
 
 	// An imported job was resumed without a handover, so the fate of some runs is unknown.
 	if skip := job.LastSkip; skip != nil && skip.Last > job.Before.HandledUntil {
-		c.log.printLine("%s: Stadion skipped %s. Check whether the old scheduler did that work. If it did not, use \"%s\".",
+		c.log.PrintLine("%s: Stadion skipped %s. Check whether the old scheduler did that work. If it did not, use \"%s\".",
 			job.ID, describeRuns(skip.First, skip.Last), c.commandf("run %s", format.ShellQuote(job.ID)))
 	}
 	if len(job.Parents) > 1 && job.Before.Stage == core.StageCopied {
-		c.log.printLine("%s: successes of its parents since the import are unknown. %s", job.ID, c.relay(job.Text))
+		c.log.PrintLine("%s: successes of its parents since the import are unknown. %s", job.ID, c.relay(job.Text))
 	}
 }

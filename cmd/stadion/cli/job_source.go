@@ -57,7 +57,7 @@ func (c *invocation) connectOldScheduler(command, flag, address string) (*oldSch
 
 	workflows, err := getJSON(c.ctx, old.api, "/v1/workflows")
 	if err == nil && workflows.Get("0.steps").Exists() {
-		c.log.printLine("%s also has workflows, which are not imported. Use a backup to copy them.", from.Server)
+		c.log.PrintLine("%s also has workflows, which are not imported. Use a backup to copy them.", from.Server)
 	}
 
 	if len(defs) == 0 {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/checks/jobfile"
@@ -71,12 +72,12 @@ func runStatus(s core.RunState) core.Status {
 
 var runSymbols = map[core.RunState]string{core.StateSucceeded: "■", core.StateFailed: "✗", core.StateRunning: "◧"}
 
-func (c *invocation) jobTable(summaries ...types.JobSummary) *table {
-	t := &table{header: "JOB LAST RUNS NEXT SCHEDULE WHY"}
+func (c *invocation) jobTable(summaries ...types.JobSummary) *terminal.Table {
+	t := &terminal.Table{Header: "JOB LAST RUNS NEXT SCHEDULE WHY"}
 	var matches []string
 	for _, j := range summaries {
 		runs := ""
-		for _, run := range firstN(j.Recent, maxBarWidth) {
+		for _, run := range firstN(j.Recent, terminal.MaxBarWidth) {
 			runs = cmp.Or(runSymbols[run.State], "□") + runs
 		}
 
@@ -100,7 +101,7 @@ func (c *invocation) jobTable(summaries ...types.JobSummary) *table {
 			reason = others[0].Message
 		}
 
-		t.addRow(j.ID, runStatus(j.LastResult), runs, next, schedule, reason)
+		t.AddRow(j.ID, runStatus(j.LastResult), runs, next, schedule, reason)
 		matches = append(matches, j.Match)
 	}
 
@@ -108,8 +109,8 @@ func (c *invocation) jobTable(summaries ...types.JobSummary) *table {
 	return t
 }
 
-func (c *invocation) runTable(runs ...types.Run) *table {
-	t := &table{header: "RUN STATE STARTED TOOK ATTEMPTS NOTE"}
+func (c *invocation) runTable(runs ...types.Run) *terminal.Table {
+	t := &terminal.Table{Header: "RUN STATE STARTED TOOK ATTEMPTS NOTE"}
 	for _, r := range runs {
 		attempts := "-" // In a workflow, only the steps have attempts.
 		if r.Attempts > 0 {
@@ -117,7 +118,7 @@ func (c *invocation) runTable(runs ...types.Run) *table {
 		}
 		started := c.formatChanged(types.ChangeInfo{At: r.CreatedAt, By: cmp.Or(r.By, r.Reason)})
 		took := cmp.Or(r.EndedAt, c.now()).Sub(r.CreatedAt)
-		t.addRow(r.ID, runStatus(r.State), started, format.Duration(took), attempts, c.relay(cmp.Or(r.WaitsFor, r.Message)))
+		t.AddRow(r.ID, runStatus(r.State), started, format.Duration(took), attempts, c.relay(cmp.Or(r.WaitsFor, r.Message)))
 	}
 	return t
 }
@@ -145,9 +146,9 @@ func (c *invocation) showJob(o *showOptions, key core.JobKey) error {
 		return c.printVerbatim(d, d.ID)
 	}
 
-	c.out.printTable(c.jobTable(d.JobSummary))
-	c.out.printLine("%s", c.relay(joinWords(format.Sentence(d.Description), d.Text, d.Notice)))
-	c.out.printSection(c.runTable(d.Runs...))
+	c.out.PrintTable(c.jobTable(d.JobSummary))
+	c.out.PrintLine("%s", c.relay(joinWords(format.Sentence(d.Description), d.Text, d.Notice)))
+	c.out.PrintSection(c.runTable(d.Runs...))
 	return nil
 }
 
@@ -169,20 +170,20 @@ func (c *invocation) showRun(key core.JobKey, id string) error {
 		return c.printVerbatim(run, run.ID)
 	}
 
-	c.out.printTable(c.runTable(run))
+	c.out.PrintTable(c.runTable(run))
 
-	steps := &table{header: "STEP STATE DONE NOTE"}
+	steps := &terminal.Table{Header: "STEP STATE DONE NOTE"}
 	for _, s := range run.Steps {
-		steps.addRow(s.ID, runStatus(s.State), formatRatio(s.Succeeded, s.Total), cmp.Or(s.WaitsFor, s.Message))
+		steps.AddRow(s.ID, runStatus(s.State), formatRatio(s.Succeeded, s.Total), cmp.Or(s.WaitsFor, s.Message))
 	}
 
-	tasks := &table{header: "TASK AGENT STARTED NOTE"}
+	tasks := &terminal.Table{Header: "TASK AGENT STARTED NOTE"}
 	for _, a := range slices.Concat(run.Tasks, firstN(jobs.StepAttempts(run), maxShownInstances)) {
-		tasks.addRow(a.TaskID, a.Host, c.formatAge(a.StartedAt), cmp.Or(a.Message, string(a.State)))
+		tasks.AddRow(a.TaskID, a.Host, c.formatAge(a.StartedAt), cmp.Or(a.Message, string(a.State)))
 	}
 
-	c.out.printSection(steps)
-	c.out.printSection(tasks)
+	c.out.PrintSection(steps)
+	c.out.PrintSection(tasks)
 	return nil
 }
 
@@ -207,16 +208,16 @@ func (c *invocation) whyJob(key core.JobKey) error {
 	c.printDiagnosis(failed.Failure, findEdit(d, failed.PrecedingEditAt))
 
 	text := joinWords(explanation.Get("text").Str, d.Notice)
-	c.out.printLine("%s", c.relay(text))
+	c.out.PrintLine("%s", c.relay(text))
 	for _, p := range d.OtherProblems() {
 		if !strings.Contains(text, p.Message) {
-			c.out.printLine("%s", c.relay(p.Message))
+			c.out.PrintLine("%s", c.relay(p.Message))
 		}
 	}
 	for _, w := range d.Warnings {
-		c.out.printLine("%s", c.relay(w.Sentence()))
+		c.out.PrintLine("%s", c.relay(w.Sentence()))
 	}
-	c.out.printSection(c.runTable(firstN(d.Runs, 1)...))
+	c.out.PrintSection(c.runTable(firstN(d.Runs, 1)...))
 	return nil
 }
 
@@ -247,13 +248,13 @@ func (c *invocation) jobQueue(args []string) error {
 		return err
 	}
 
-	t := &table{header: "JOB RUN SINCE WHY"}
+	t := &terminal.Table{Header: "JOB RUN SINCE WHY"}
 	waiting := map[string][]types.Run{}
 	for _, j := range active {
 		for _, run := range j.ActiveRuns {
 			if run.State == core.StateWaiting {
 				waiting[j.ID] = append(waiting[j.ID], run)
-				t.addRow(j.ID, run.ID, c.formatAge(run.CreatedAt), c.relay(run.WaitsFor))
+				t.AddRow(j.ID, run.ID, c.formatAge(run.CreatedAt), c.relay(run.WaitsFor))
 			}
 		}
 	}

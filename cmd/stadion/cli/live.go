@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
@@ -28,14 +29,14 @@ func (c *invocation) followEvents(ref string, eventTypes []string) error {
 		return err
 	}
 
-	c.out.timestamps = c.output == ""
+	c.out.Timestamps = c.output == ""
 	connected := true
 	for e, err := range c.api.Events(c.ctx, eventTypes...) {
 		if isKind(err, core.Unauthorized, core.Forbidden, core.BadRequest) {
 			return err
 		}
 		if err != nil && connected {
-			c.log.printLine("Disconnected from the server, retrying: %v", err)
+			c.log.PrintLine("Disconnected from the server, retrying: %v", err)
 		}
 
 		connected = err == nil
@@ -61,7 +62,7 @@ func (c *invocation) printEvent(e client.Event, scope core.PathID) error {
 	case len(ids) == 0 && scope != core.Root:
 		return nil
 	case c.output == "json": // one event per line
-		return c.out.copyUntrusted(strings.NewReader(string(e.Data) + "\n"))
+		return c.out.CopyUntrusted(strings.NewReader(string(e.Data) + "\n"))
 	case c.output != "":
 		return c.printVerbatim([]any{e.Data}, e.Type)
 	}
@@ -75,22 +76,22 @@ func (c *invocation) printEvent(e client.Event, scope core.PathID) error {
 		}
 		parts = append(parts, value.Str)
 	}
-	c.out.printLine("%s", joinWords(parts...))
+	c.out.PrintLine("%s", joinWords(parts...))
 	return nil
 }
 
 // top redraws the list of apps every second, with the worst status first. If the output does not support redrawing, it
 // prints the list once.
 func (c *invocation) top(o *listOptions, args []string) error {
-	if !c.out.ansi {
+	if !c.out.ANSI {
 		return c.printTop(o, c.out, args, 0)
 	}
 
 	for {
 		var frame strings.Builder
-		size := newStream(c.out.Writer)
-		c.out.columns, c.out.rows = size.columns, size.rows
-		err := c.printTop(o, &stream{Writer: &frame}, args, size.rows)
+		size := terminal.NewStream(c.out.Writer)
+		c.out.Columns, c.out.Rows = size.Columns, size.Rows
+		err := c.printTop(o, &terminal.Stream{Writer: &frame}, args, size.Rows)
 		if err != nil {
 			if toError(err).Code != exitNoServer {
 				return err
@@ -98,14 +99,14 @@ func (c *invocation) top(o *listOptions, args []string) error {
 			frame.WriteString("Disconnected from the server, retrying: " + err.Error())
 		}
 
-		c.out.redraw(strings.Split(strings.TrimSpace(frame.String()), "\n")...)
+		c.out.Redraw(strings.Split(strings.TrimSpace(frame.String()), "\n")...)
 		if c.sleep(time.Second) != nil {
 			return &Error{Code: exitInterrupt}
 		}
 	}
 }
 
-func (c *invocation) printTop(o *listOptions, out *stream, search []string, rows int) error {
+func (c *invocation) printTop(o *listOptions, out *terminal.Stream, search []string, rows int) error {
 	list, err := backend{c.ctx, c.api}.listAppsWithUsage(strings.Join(search, " "), cmp.Or(o.sort, "status"), rows)
 	if err != nil {
 		return err
@@ -117,14 +118,14 @@ func (c *invocation) printTop(o *listOptions, out *stream, search []string, rows
 			summary = append(summary, fmt.Sprint(n, " ", s))
 		}
 	}
-	out.printLine("%s   %s and %s requested", strings.Join(summary, "   "),
+	out.PrintLine("%s   %s and %s requested", strings.Join(summary, "   "),
 		format.Count(list.Sum.CPUs, "CPU"), format.Size(list.Sum.Mem))
 	if note := describeMissingUsage(list.Sum.Usage); note != "" {
-		out.printLine("%s", note)
+		out.PrintLine("%s", note)
 	}
 
 	for _, note := range listNotes(list.Notes, list.Deleted) {
-		out.printLine("%s", c.relay(note))
+		out.PrintLine("%s", c.relay(note))
 	}
 	if words := strings.Join(search, " "); words != "" {
 		jobs, err := c.matchingJobs(words)
@@ -132,16 +133,16 @@ func (c *invocation) printTop(o *listOptions, out *stream, search []string, rows
 			return err
 		}
 		if note := c.describeOmittedJobs(jobs, words); note != "" {
-			out.printLine("%s", note)
+			out.PrintLine("%s", note)
 		}
 	}
 
-	t := &table{header: "APP STATUS INSTANCES CPUS MEMORY REQUESTS ERRORS WHY"}
+	t := &terminal.Table{Header: "APP STATUS INSTANCES CPUS MEMORY REQUESTS ERRORS WHY"}
 	for _, r := range list.Rows {
 		cpus, mem := formatUsage(r.Usage)
-		t.addRow(r.ID, r.Status, joinWords(formatRatio(r.Serving, r.Desired), instanceBar(r.Tally, r.Desired)), cpus, mem,
+		t.AddRow(r.ID, r.Status, joinWords(formatRatio(r.Serving, r.Desired), instanceBar(r.Tally, r.Desired)), cpus, mem,
 			cmp.Or(r.Requests.DescribeRate(), "-"), cmp.Or(r.Requests.DescribeFailures(), "-"), r.Sentence)
 	}
-	out.printSection(t)
+	out.PrintSection(t)
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/redact"
@@ -230,7 +231,7 @@ func (r *logReader) printContainerHint(i types.InstanceStatus) string {
 		name, _ := core.ParseTaskID(task)
 		names = append(names, name.Container)
 	}
-	r.log.printLine("Showing the log of container %s. Use --container to select %s.", names[0],
+	r.log.PrintLine("Showing the log of container %s. Use --container to select %s.", names[0],
 		strings.Join(names[1:], " or "))
 	return names[0]
 }
@@ -262,7 +263,7 @@ func (r *logReader) copyLog(task *logs.Source, tail tailLength) error {
 	}
 
 	if !r.hasPrefixes {
-		return r.out.copyUntrusted(log)
+		return r.out.CopyUntrusted(log)
 	}
 	return logs.ForEachLine(log, func(line string) error { return r.printLines(r.out, task, []string{line}, true) })
 }
@@ -273,7 +274,7 @@ func (r *logReader) reportEmptyLog(i types.InstanceStatus) {
 	if i.ID != "" { // Only the task is known for a job run.
 		owner = "of " + shortName(i)
 	}
-	r.log.printLine("%s", joinWords("The", r.stream, "log", owner, "is empty."))
+	r.log.PrintLine("%s", joinWords("The", r.stream, "log", owner, "is empty."))
 
 	if r.hasEarlierFailure(i) {
 		r.suggest("Show the log of the last failed instance: %s", r.commandf("logs %s --ended", i.Spec))
@@ -323,7 +324,7 @@ func (c *invocation) exec(o *execOptions, args []string) error {
 	if optionalArg(args, 1) == "--" {
 		p.Command = args[2:]
 	}
-	if fd, ok := terminalFD(c.in); ok && c.out.columns > 0 {
+	if fd, ok := terminal.FD(c.in); ok && c.out.IsTerminal() {
 		termState, err := term.MakeRaw(fd)
 		if err != nil {
 			return err

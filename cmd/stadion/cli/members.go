@@ -73,7 +73,7 @@ func (c *invocation) whyMemberOrOther(args []string) error {
 	}
 
 	if c.output == "" {
-		c.out.printTable(c.instanceTable([]types.InstanceStatus{*member}, shortName))
+		c.out.PrintTable(c.instanceTable([]types.InstanceStatus{*member}, shortName))
 	}
 	return c.whyNamed(string(member.Spec))
 }

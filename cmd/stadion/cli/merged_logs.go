@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client/logs"
@@ -39,7 +40,7 @@ func (r *logReader) query() logs.Query {
 // feedsSearch reports whether the log of a group goes to a pipe or a file. Its reader probably searches it, as in
 // "stadion logs /shop | grep ID", so it covers the same tasks and lines as --grep does.
 func (r *logReader) feedsSearch() bool {
-	return r.isGroup && r.out.columns == 0 && !r.followLogs && !r.command.Flags().Changed("tail")
+	return r.isGroup && !r.out.IsTerminal() && !r.followLogs && !r.command.Flags().Changed("tail")
 }
 
 // printSelection prints or follows the merged log of an app, pod or group.
@@ -65,7 +66,7 @@ func (r *logReader) printSelection(s logs.Selection) error {
 		r.printNotes(notes)
 		return exitErrorf(exitFailed, "No log of %s can be read.", s.ID).withHint("Find out why: %s", r.commandf("why %s", s.ID))
 	case r.sinceTime != 0:
-		r.log.printLine("Nothing in %s has run in that period.", s.ID)
+		r.log.PrintLine("Nothing in %s has run in that period.", s.ID)
 		r.printPeriod()
 		return nil
 	}
@@ -114,9 +115,9 @@ func (r *logReader) printMerged(sources []*logs.Source, notes []logs.Note) error
 
 	switch {
 	case r.isFiltered() && len(log.Entries) == 0 && r.search != "":
-		r.log.printLine("No line matches %q.", r.search)
+		r.log.PrintLine("No line matches %q.", r.search)
 	case r.isFiltered() && len(log.Entries) == 0:
-		r.log.printLine("The log has no lines in that period.")
+		r.log.PrintLine("The log has no lines in that period.")
 	case !r.isFiltered() && !r.isGroup:
 		for _, source := range firstN(log.Empty, maxLogs) {
 			r.reportEmptyLog(source.Instance)
@@ -140,7 +141,7 @@ func (r *logReader) printPeriod() {
 		bounds = append(bounds, "ends at "+formatClock(r.untilTime))
 	}
 	if len(bounds) > 0 {
-		r.log.printLine("The period %s.", strings.Join(bounds, " and "))
+		r.log.PrintLine("The period %s.", strings.Join(bounds, " and "))
 	}
 }
 
@@ -156,7 +157,7 @@ func (r *logReader) copyLogs(sources []*logs.Source, notes []logs.Note) (err err
 func (r *logReader) printEntries(entries []*logs.Entry) error {
 	buffer := bufio.NewWriter(r.out.Writer)
 	out := *r.out
-	if out.columns == 0 { // A terminal gets each line at once.
+	if !out.IsTerminal() { // A terminal gets each line at once.
 		out.Writer = buffer
 	}
 
@@ -170,7 +171,7 @@ func (r *logReader) printEntries(entries []*logs.Entry) error {
 }
 
 // printLines writes lines of a task, after the task's name if several tasks are shown.
-func (r *logReader) printLines(out *stream, source *logs.Source, lines []string, needsLineBreak bool) error {
+func (r *logReader) printLines(out *terminal.Stream, source *logs.Source, lines []string, needsLineBreak bool) error {
 	var text strings.Builder
 	for _, line := range lines {
 		if r.hasPrefixes {
@@ -182,7 +183,7 @@ func (r *logReader) printLines(out *stream, source *logs.Source, lines []string,
 	if needsLineBreak && !strings.HasSuffix(text.String(), "\n") {
 		text.WriteString("\n")
 	}
-	return out.copyUntrusted(strings.NewReader(text.String()))
+	return out.CopyUntrusted(strings.NewReader(text.String()))
 }
 
 // follow prints new lines until the user presses Ctrl-C. Without a selection, it also ends with its tasks.
@@ -194,7 +195,7 @@ func (r *logReader) follow(sources []*logs.Source, notes []logs.Note, selection 
 	f := &logs.Follower{
 		API: r.api, Query: r.query(), Selection: selection,
 		Emit:   func(e *logs.Entry) error { return r.printLines(r.out, e.Source, e.Lines, true) },
-		Notify: func(note logs.Note) { r.log.printLine("%s", note.Text) },
+		Notify: func(note logs.Note) { r.log.PrintLine("%s", note.Text) },
 	}
 	err := f.Follow(r.ctx, sources, notes)
 	if r.ctx.Err() != nil {
@@ -207,16 +208,16 @@ func (r *logReader) follow(sources []*logs.Source, notes []logs.Note, selection 
 func (r *logReader) noteStartOfFollowing() {
 	switch q := r.query(); {
 	case q.Tail > 0:
-		r.log.printLine("Starting with at most the last %s of each stream.", format.Count(q.Tail, "line"))
+		r.log.PrintLine("Starting with at most the last %s of each stream.", format.Count(q.Tail, "line"))
 	case q.Tail == 0 && !q.ReadsAll:
-		r.log.printLine("Of a long log, only the end is searched. Search all of it with --tail all.")
+		r.log.PrintLine("Of a long log, only the end is searched. Search all of it with --tail all.")
 	}
 }
 
 func (r *logReader) printNotes(notes []logs.Note) {
 	for _, note := range notes {
 		if r.changesAnswer(note.Kind) {
-			r.log.printLine("%s", joinWords(note.Text, r.remedyFor(note.Kind)))
+			r.log.PrintLine("%s", joinWords(note.Text, r.remedyFor(note.Kind)))
 		}
 	}
 }
@@ -228,7 +229,7 @@ func (r *logReader) changesAnswer(kind logs.NoteKind) bool {
 	case logs.Shortened:
 		return !wantsLastLines
 	case logs.Terminated: // The reader of a pipe probably searches the log.
-		return !wantsLastLines && (r.out.columns == 0 || r.tail == allLines)
+		return !wantsLastLines && (!r.out.IsTerminal() || r.tail == allLines)
 	}
 	return true
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
@@ -71,7 +72,7 @@ func TestUntrustedCertificateSuggestsCAFile(t *testing.T) {
 func TestPollPrintsFixOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var output strings.Builder
-		c := &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &stream{Writer: &output}}
+		c := &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &terminal.Stream{Writer: &output}}
 		ready := 0
 		err := c.poll(0, "", func() (*progress, error) {
 			if ready++; ready > 3 {
@@ -119,7 +120,7 @@ func TestClusterNameReplacesURLList(t *testing.T) {
 }
 
 func TestRunWithoutAttemptsShowsNoCount(t *testing.T) {
-	rows := (&invocation{}).runTable(types.Run{}, types.Run{Attempts: 2}).rows
+	rows := (&invocation{}).runTable(types.Run{}, types.Run{Attempts: 2}).Rows
 	if got := fmt.Sprint(rows[0][4], " ", rows[1][4]); got != "- 2" {
 		t.Errorf("attempts in runTable() = %q, want %q", got, "- 2")
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/checks/assess"
@@ -475,13 +476,13 @@ func (c *invocation) printMoveProgress(m types.MoveProgress) {
 		return
 	}
 
-	c.out.printLine("\n%d of %d apps, pods and jobs are on Kubernetes.", m.Moved(), m.Total())
-	t := &table{header: "ENGINE APPS PODS JOBS INSTANCES"}
+	c.out.PrintLine("\n%d of %d apps, pods and jobs are on Kubernetes.", m.Moved(), m.Total())
+	t := &terminal.Table{Header: "ENGINE APPS PODS JOBS INSTANCES"}
 	for _, u := range m {
 		if !u.Enabled {
 			u.Engine += " (not enabled)"
 		}
-		t.addRow(u.Engine, u.Apps, u.Pods, u.Jobs, u.Instances)
+		t.AddRow(u.Engine, u.Apps, u.Pods, u.Jobs, u.Instances)
 	}
-	c.out.printTable(t)
+	c.out.PrintTable(t)
 }

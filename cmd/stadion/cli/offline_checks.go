@@ -81,7 +81,7 @@ func (c *invocation) noteMissingRoles(d document) {
 		engine, hasEngine := s.spec.SpecLabels()[core.LabelEngine]
 		mayRunOnMesos := !hasEngine || core.ParseEngine(engine) == core.Mesos
 		if s.spec.IsResident() && !hasRole && mayRunOnMesos {
-			c.log.printLine("note: %s: %s has a persistent volume but no role, which a server on Mesos "+
+			c.log.PrintLine("note: %s: %s has a persistent volume but no role, which a server on Mesos "+
 				`rejects by default; set "role" to the name of its top-level group, or to the server's --mesos_role`, d.file, s.id)
 		}
 	}

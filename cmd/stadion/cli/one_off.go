@@ -18,6 +18,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/checks/jobfile"
@@ -63,7 +64,7 @@ func (c *invocation) runOneOff(o *runJobOptions, command []string) error {
 	}
 
 	if _, omitted := buildOneOffJob(app, command, o.volumes); len(omitted) > 0 {
-		c.log.printLine("warning: the command runs without these settings of %s: %s.", app.ID, strings.Join(omitted, ", "))
+		c.log.PrintLine("warning: the command runs without these settings of %s: %s.", app.ID, strings.Join(omitted, ", "))
 	}
 	if o.volumes {
 		return c.runOnVolumes(o, app, command)
@@ -189,7 +190,7 @@ func (c *invocation) readSourceApp(o *runJobOptions) (*core.App, error) {
 	}
 
 	if d.Halt != nil && d.Stable != nil {
-		c.log.printLine("The release of %s is halted, so the command runs with its stable version %s.", d.ID, d.Stable.Version)
+		c.log.PrintLine("The release of %s is halted, so the command runs with its stable version %s.", d.ID, d.Stable.Version)
 		stable, err := c.api.AppVersion(c.ctx, d.ID, d.Stable.Stamp)
 		return &stable, err
 	}
@@ -204,7 +205,7 @@ func (c *invocation) readSourceApp(o *runJobOptions) (*core.App, error) {
 		return nil, err
 	}
 	if stable != spec {
-		c.log.printLine("%s has not been promoted, so the command runs with its stable version %s.", d.ID, stable.SpecVersion())
+		c.log.PrintLine("%s has not been promoted, so the command runs with its stable version %s.", d.ID, stable.SpecVersion())
 	}
 	return stable.(*core.App), nil
 }
@@ -373,7 +374,7 @@ func (c *invocation) followOneOff(key core.JobKey) error {
 	}
 
 	id := run.ID
-	c.log.ansi = false // The live progress says that Ctrl-C lets the operation continue.
+	c.log.ANSI = false // The live progress says that Ctrl-C lets the operation continue.
 	err = c.poll(nonInteractiveTimeout, "", func() (*progress, error) {
 		run, err = c.fetchRun(key, id)
 		if err != nil {
@@ -397,29 +398,30 @@ func (c *invocation) followOneOff(key core.JobKey) error {
 	}
 
 	quiet := *c
-	quiet.log = newStream(io.Discard) // Progress would mix with the command's own stderr.
+	quiet.log = terminal.NewStream(io.Discard) // Progress would mix with the command's own stderr.
+	quiet.printed = progressLog{}
 	return quiet.poll(0, "", func() (*progress, error) { return quiet.runProgress(key, id) })
 }
 
 // copyOutput starts copying the stdout and stderr of a task to those of this process, until the task has terminated.
 func (c *invocation) copyOutput(copies *sync.WaitGroup, attempt core.Attempt) {
-	destinations := map[string]*stream{"stdout": c.out, "stderr": c.log}
+	destinations := map[string]*terminal.Stream{"stdout": c.out, "stderr": c.log}
 	if attempt.Engine != core.Mesos {
-		destinations = map[string]*stream{"": c.out}
-		if isRedirected := c.out.columns == 0; isRedirected {
-			c.log.printLine("warning: Kubernetes keeps only one log, so stdout also receives the command's stderr.")
+		destinations = map[string]*terminal.Stream{"": c.out}
+		if isRedirected := !c.out.IsTerminal(); isRedirected {
+			c.log.PrintLine("warning: Kubernetes keeps only one log, so stdout also receives the command's stderr.")
 		}
 	}
 
 	for name, destination := range destinations {
 		copier := *c
-		copier.out, copier.log = destination, newStream(c.log.Writer)
+		copier.out, copier.log = destination, terminal.NewStream(c.log.Writer)
 		r := &logReader{invocation: &copier, logOptions: &logOptions{followLogs: true, stream: name}, isOneOff: true}
 
 		copies.Go(func() {
 			err := r.copyLog(logs.NewRunSource(attempt), allLines)
 			if err != nil && r.ctx.Err() == nil {
-				r.log.printLine("warning: %s may be incomplete: %v", cmp.Or(name, "the log"), toError(err).Err)
+				r.log.PrintLine("warning: %s may be incomplete: %v", cmp.Or(name, "the log"), toError(err).Err)
 			}
 		})
 	}
@@ -432,6 +434,6 @@ func (c *invocation) deleteOneOffJob(key core.JobKey) {
 	defer cancel()
 	err := c.api.Do(ctx, http.MethodDelete, jobfile.Path(key)+"?stopCurrentJobRuns=true", nil, nil)
 	if err != nil && !isNotFound(err) {
-		c.log.printLine("warning: %s remains until its command has finished: %v", key.ID(), toError(err).Err)
+		c.log.PrintLine("warning: %s remains until its command has finished: %v", key.ID(), toError(err).Err)
 	}
 }

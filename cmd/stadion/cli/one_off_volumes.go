@@ -20,11 +20,11 @@ func (c *invocation) runOnVolumes(o *runJobOptions, app *core.App, command []str
 	owners := instancesOf(volumes)
 	for n, owner := range owners {
 		host := volumes[slices.IndexFunc(volumes, func(v volume) bool { return v.Instance == owner })].Host
-		c.log.printLine("Running on the volumes of instance %s on %s.", format.ShortID(owner), host)
+		c.log.PrintLine("Running on the volumes of instance %s on %s.", format.ShortID(owner), host)
 
 		err := c.runOneOffJob(o, app, command, owner)
 		if err != nil && len(owners) > 1 {
-			c.log.printLine("The command has succeeded on %d of %d instances, and stopped at %s.", n, len(owners), format.ShortID(owner))
+			c.log.PrintLine("The command has succeeded on %d of %d instances, and stopped at %s.", n, len(owners), format.ShortID(owner))
 		}
 		if err != nil {
 			return err

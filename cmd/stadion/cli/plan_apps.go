@@ -1,21 +1,24 @@
 package cli
 
-import "stadion/marathonapi/types"
+import (
+	"stadion/cmd/stadion/cli/terminal"
+	"stadion/marathonapi/types"
+)
 
 // printPlannedApps prints the versions, the counts, the minimum and the step of each app in a plan for several apps.
-func printPlannedApps(out *stream, plan *types.Plan) {
+func printPlannedApps(out *terminal.Stream, plan *types.Plan) {
 	apps := plan.ShownApps()
 	if len(apps) == 0 {
 		return
 	}
 
-	t := &table{header: "STEP APP VERSION INSTANCES AVAILABLE"}
+	t := &terminal.Table{Header: "STEP APP VERSION INSTANCES AVAILABLE"}
 	for _, app := range apps {
-		t.addRow(app.DescribeStep(), app.ID, app.DescribeVersions(), app.DescribeInstances(), app.DescribeMinimum())
+		t.AddRow(app.DescribeStep(), app.ID, app.DescribeVersions(), app.DescribeInstances(), app.DescribeMinimum())
 	}
-	out.printTable(t)
+	out.PrintTable(t)
 
 	if omitted := plan.DescribeOmittedApps(); omitted != "" {
-		out.printLine("… %s", omitted)
+		out.PrintLine("… %s", omitted)
 	}
 }

@@ -19,9 +19,6 @@ const keyboardDevice = "/dev/tty"
 // errConnectionRefused is the error for a closed port.
 const errConnectionRefused = syscall.ECONNREFUSED
 
-// enableEscapes returns true, because a terminal interprets escape sequences without being asked.
-func enableEscapes(int) bool { return true }
-
 // notifyOnResize sends a signal to the channel whenever the terminal is resized.
 func notifyOnResize(signals chan<- os.Signal) { signal.Notify(signals, syscall.SIGWINCH) }
 

@@ -16,15 +16,6 @@ const keyboardDevice = "CONIN$"
 // errConnectionRefused is the error for a closed port. Sockets on Windows never return syscall.ECONNREFUSED.
 const errConnectionRefused = windows.WSAECONNREFUSED
 
-// enableEscapes makes a console interpret escape sequences instead of printing them, and reports whether it does.
-func enableEscapes(fd int) bool {
-	var mode uint32
-	if err := windows.GetConsoleMode(windows.Handle(fd), &mode); err != nil {
-		return false
-	}
-	return windows.SetConsoleMode(windows.Handle(fd), mode|windows.ENABLE_VIRTUAL_TERMINAL_PROCESSING) == nil
-}
-
 // notifyOnResize does nothing, because Windows has no signal for a resized console.
 func notifyOnResize(chan<- os.Signal) {}
 

@@ -9,6 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/cmd/stadion/polling"
 	"stadion/core"
 	"stadion/core/format"
@@ -19,6 +20,9 @@ const (
 	nonInteractiveTimeout = 15 * time.Minute
 	maxOutage             = 2 * time.Minute // how long a wait tolerates an unreachable server
 )
+
+// reasonIndent precedes the lines that explain a row of progress on a terminal.
+const reasonIndent = "    "
 
 // progress describes the current state of an operation that a command is waiting for, or of one of its apps.
 type progress struct {
@@ -96,7 +100,7 @@ func (c *invocation) timeoutError(timeout time.Duration, p *progress, resumeComm
 // error, or when the timeout expires. It tolerates a server outage of up to maxOutage, for example during a leader
 // change. After a timeout or Ctrl-C, it suggests resumeCommand to the user.
 func (c *invocation) poll(timeout time.Duration, resumeCommand string, check func() (*progress, error)) error {
-	defer c.log.redraw()
+	defer c.log.Redraw()
 
 	start := time.Now()
 	lastResponse, lastPrinted := start, start
@@ -122,13 +126,13 @@ func (c *invocation) poll(timeout time.Duration, resumeCommand string, check fun
 
 		rows, elapsed := p.displayedRows(), format.Duration(time.Since(start))
 		switch {
-		case c.log.ansi:
+		case c.log.ANSI:
 			c.drawProgress(rows, elapsed)
 		case c.logProgress(rows):
 			lastPrinted = time.Now()
 		case time.Since(lastPrinted) >= heartbeatInterval:
 			row := slices.MinFunc(rows, urgentFirst)
-			c.log.printLine("%s (still waiting after %s)", row.headline(), elapsed)
+			c.log.PrintLine("%s (still waiting after %s)", row.headline(), elapsed)
 			lastPrinted = time.Now()
 		}
 
@@ -146,16 +150,16 @@ func (c *invocation) sentRequests() int64 {
 
 // logProgress prints the rows and fixes that it has not printed before, and reports whether there were such rows.
 func (c *invocation) logProgress(rows []*progress) (hasPrinted bool) {
-	if c.log.printed == nil {
-		c.log.printed = progressLog{}
+	if c.printed == nil {
+		c.printed = progressLog{}
 	}
 
 	for _, row := range rows {
-		if c.log.printed.add(row) {
-			c.log.printLine("%s", c.relay(joinWords(row.String(), row.deadline)))
+		if c.printed.add(row) {
+			c.log.PrintLine("%s", c.relay(joinWords(row.String(), row.deadline)))
 			hasPrinted = true
 		}
-		if fix := c.suggestionOf(row.fix); fix != "" && c.log.printed.add(&progress{text: fix}) {
+		if fix := c.suggestionOf(row.fix); fix != "" && c.printed.add(&progress{text: fix}) {
 			c.suggest("%s", fix)
 		}
 	}
@@ -164,7 +168,7 @@ func (c *invocation) logProgress(rows []*progress) (hasPrinted bool) {
 
 // drawProgress updates the rows on a terminal in place.
 func (c *invocation) drawProgress(rows []*progress, elapsed string) {
-	if len(rows) > c.log.rows/2 { // The last rows may not fit on the screen.
+	if len(rows) > c.log.Rows/2 { // The last rows may not fit on the screen.
 		rows = slices.SortedStableFunc(slices.Values(rows), urgentFirst)
 	}
 
@@ -179,14 +183,14 @@ func (c *invocation) drawProgress(rows []*progress, elapsed string) {
 		columns := fmt.Sprintf("%-*s  %-*s  %s", subjectWidth, row.subject, barWidth, row.bar, row.text)
 		lines = append(lines, "  "+strings.TrimSpace(columns))
 
-		for _, line := range wrapWords(c.relay(joinWords(row.reason, row.deadline)), c.log.columns-len(detailIndent)-1) {
-			lines = append(lines, detailIndent+line)
+		for _, line := range terminal.WrapWords(c.relay(joinWords(row.reason, row.deadline)), c.log.Columns-len(reasonIndent)-1) {
+			lines = append(lines, reasonIndent+line)
 		}
 		if row.fix != nil {
-			lines = append(lines, detailIndent+c.suggestionOf(row.fix))
+			lines = append(lines, reasonIndent+c.suggestionOf(row.fix))
 		}
 	}
-	c.log.redraw(append(lines, elapsed+"   Press Ctrl-C to stop waiting. The operation will continue.")...)
+	c.log.Redraw(append(lines, elapsed+"   Press Ctrl-C to stop waiting. The operation will continue.")...)
 }
 
 // urgentFirst orders progress with an explanation first, and progress with only ready instances last.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
@@ -21,7 +22,7 @@ import (
 func TestPollInPipeline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		c := &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &stream{Writer: &log}}
+		c := &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &terminal.Stream{Writer: &log}}
 		began := time.Now()
 		err := c.poll(c.waitTimeout(0), "", func() (*progress, error) {
 			return &progress{text: "new 0 of 1", reason: "No agent fits, for " + format.Duration(time.Since(began))}, nil
@@ -41,7 +42,7 @@ func TestPollInPipeline(t *testing.T) {
 func TestPollDoesNotRepeatACauseForEachRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		c := &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &stream{Writer: &log}}
+		c := &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &terminal.Stream{Writer: &log}}
 
 		reasons := []string{
 			"", "It has failed 2 times. Retrying in 1 s.", "It has failed 2 times.", "It has failed 3 times. Retrying in 2 s.",
@@ -104,7 +105,7 @@ func TestWaitSendsAtMostFourRequestsPerSecond(t *testing.T) {
 	for _, requestsPerCheck := range []int{1, 2, 5} {
 		synctest.Test(t, func(t *testing.T) {
 			api := client.NewInProcess(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), 1)
-			c := &invocation{ctx: t.Context(), api: api, log: &stream{Writer: io.Discard}}
+			c := &invocation{ctx: t.Context(), api: api, log: &terminal.Stream{Writer: io.Discard}}
 			err := c.poll(time.Minute, "", func() (p *progress, err error) {
 				for range requestsPerCheck {
 					err = api.Get(c.ctx, "/", nil)

@@ -65,7 +65,7 @@ func (r *release) explainKept(kept types.KeptMember) {
 		r.suggest("%s is not pruned, because it has persistent volumes. Delete it with its data: %s", kept.Name,
 			r.commandf("delete %s", kept.Name))
 	case kept.ActiveRuns > 0:
-		r.log.printLine("%s is not pruned, because it has %s.", kept.Name, format.Count(kept.ActiveRuns, "active run"))
+		r.log.PrintLine("%s is not pruned, because it has %s.", kept.Name, format.Count(kept.ActiveRuns, "active run"))
 	default:
 		r.warn("--prune", 0, fmt.Sprintf("%s is not pruned, because %s depends on it; restore its file or remove the dependency",
 			kept.Name, kept.NeededBy))
@@ -78,7 +78,7 @@ func (r *release) confirmPruning() error {
 		return nil
 	}
 
-	r.log.printLine("%s: Deletes %s, which no file defines.", r.clusterName(), strings.Join(r.obsolete, ", "))
+	r.log.PrintLine("%s: Deletes %s, which no file defines.", r.clusterName(), strings.Join(r.obsolete, ", "))
 	if r.dryRun {
 		return nil
 	}

@@ -197,9 +197,9 @@ func (r *release) printSavedJob(job plannedJob, verb string) {
 		result = "unchanged"
 	}
 
-	r.log.printLine("%s: %s %s %s.", r.clusterName(), job.name, verb, result)
+	r.log.PrintLine("%s: %s %s %s.", r.clusterName(), job.name, verb, result)
 	for _, d := range job.differences {
-		r.log.printTable(fieldTable(d.Fields))
+		r.log.PrintTable(fieldTable(d.Fields))
 	}
 }
 

@@ -119,19 +119,19 @@ func (c *invocation) printUnsavedJobs(record *types.ReleaseRecord, verb string, 
 	default:
 		summary = "The jobs were not saved."
 	}
-	c.log.printLine("%s", joinWords(summary, strings.Join(sentences, " ")))
+	c.log.PrintLine("%s", joinWords(summary, strings.Join(sentences, " ")))
 }
 
 // printDeletions prints the fate of the apps, pods and jobs that a release deletes.
 func (c *invocation) printDeletions(record *types.ReleaseRecord) {
 	for _, name := range namesIn(record.Deletions, types.MemberApplied) {
-		c.log.printLine("%s: %s is deleted.", c.clusterName(), name)
+		c.log.PrintLine("%s: %s is deleted.", c.clusterName(), name)
 	}
 	for _, sentence := range describeSkipped(record.Deletions, "pruned") {
-		c.log.printLine("%s", sentence)
+		c.log.PrintLine("%s", sentence)
 	}
 	if pending := namesIn(record.Deletions, types.MemberPending); len(pending) > 0 {
-		c.log.printLine("%s will be deleted %s.", format.List(pending, maxNamedChanges), jobs.DescribeWait(record.WaitsFor))
+		c.log.PrintLine("%s will be deleted %s.", format.List(pending, maxNamedChanges), jobs.DescribeWait(record.WaitsFor))
 	}
 }
 
@@ -172,7 +172,7 @@ func (c *invocation) reportPromotedRelease(record types.ReleaseRecord, o *waitOp
 	}
 
 	for _, name := range namesIn(record.Jobs, types.MemberApplied) {
-		c.log.printLine("%s has its new definition.", name)
+		c.log.PrintLine("%s has its new definition.", name)
 	}
 	c.printUnsavedJobs(&record, "saved", isCurrent)
 	c.printDeletions(&record)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/marathonapi/types"
 )
 
@@ -31,7 +32,7 @@ func TestPromotionReportsMembersOfRerunOnce(t *testing.T) {
 	}
 
 	var log strings.Builder
-	c := &invocation{log: &stream{Writer: &log}}
+	c := &invocation{log: &terminal.Stream{Writer: &log}}
 	if err := c.reportPromotedReleases(records, &waitOptions{}, nil); err != nil || strings.Count(log.String(), "/shop/old") != 1 {
 		t.Errorf("got the error %v and the output %q, want one line", err, log.String())
 	}

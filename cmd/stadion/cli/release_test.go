@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/marathonapi/types"
 )
@@ -15,7 +16,7 @@ import (
 func TestOvertakenReleaseSuggestsNoRetry(t *testing.T) {
 	for _, phase := range []core.ReleasePhase{core.PhaseDone, core.PhaseFailed} {
 		r := &release{
-			invocation:    &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &stream{Writer: io.Discard}},
+			invocation:    &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &terminal.Stream{Writer: io.Discard}},
 			deployOptions: &deployOptions{},
 			record: &types.ReleaseRecord{Group: "/shop", State: phase,
 				Jobs: []types.ReleaseMember{{Name: "/shop/report", State: types.MemberSkipped, Reason: "a later release has replaced it"}}},

@@ -16,7 +16,7 @@ import (
 // printRequests prints how many requests each version of an app or pod has failed during its release, or else recently.
 func (c *invocation) printRequests(d *types.StatusDetail) {
 	if d.Release != nil && d.Release.Responses != nil {
-		c.out.printLine("%s", d.Release.Responses)
+		c.out.PrintLine("%s", d.Release.Responses)
 		return
 	}
 
@@ -29,7 +29,7 @@ func (c *invocation) printRequests(d *types.StatusDetail) {
 
 	// The diagnosis or a note has the counts of a degradation, and a maintenance page is not a failure.
 	if len(clauses) > 0 && d.Degradation == nil && d.Status != core.StatusMaintenance {
-		c.out.printLine("In about the last 10 seconds, %s.", strings.Join(clauses, ", and "))
+		c.out.PrintLine("In about the last 10 seconds, %s.", strings.Join(clauses, ", and "))
 	}
 }
 
@@ -44,7 +44,7 @@ func (w *changeWatcher) printResponses() {
 
 		isUnanswered := r.Candidate.Sent > 0 && r.Candidate.Total() == 0
 		if r.Candidate.Failed+r.Stable.Failed > 0 || r.IsCandidateWorse || isUnanswered {
-			w.log.printLine("%s: %s", id, r)
+			w.log.PrintLine("%s: %s", id, r)
 		}
 
 		hasUnjudgedErrors := !r.HasComparison && r.Candidate.Failed > 0
@@ -57,7 +57,7 @@ func (w *changeWatcher) printResponses() {
 		if d := w.specs[id].StatusDetail; r.IsCandidateWorse || (d != nil && d.Diagnosis.FindAdvice(core.AdviceRollback) != nil) {
 			rollbackHint = ". To undo the release: " + w.commandf("rollback %s", id)
 		}
-		w.log.printLine("warning: %s of %s has failed %s and was not rolled back. Details: %s%s",
+		w.log.PrintLine("warning: %s of %s has failed %s and was not rolled back. Details: %s%s",
 			r.Candidate.Version, id, format.Count(float64(r.Candidate.Failed), "request"), w.commandf("why %s", id), rollbackHint)
 	}
 }

@@ -16,11 +16,11 @@ func (c *invocation) endSafeMode(o *confirmation, _ []string) error {
 		return err
 	}
 	if !mode.Active {
-		c.log.printLine("Safe mode is not active.")
+		c.log.PrintLine("Safe mode is not active.")
 		return nil
 	}
 
-	c.log.printLine("%s A lost task that is still running will then run twice.", c.relay(format.Sentence(mode.Reason)))
+	c.log.PrintLine("%s A lost task that is still running will then run twice.", c.relay(format.Sentence(mode.Reason)))
 	if err := o.confirm(c, "End safe mode", ""); err != nil {
 		return err
 	}
@@ -28,6 +28,6 @@ func (c *invocation) endSafeMode(o *confirmation, _ []string) error {
 	if err := c.api.Do(c.ctx, http.MethodDelete, "/v2/safemode", nil, nil); err != nil {
 		return err
 	}
-	c.log.printLine("Safe mode has ended.")
+	c.log.PrintLine("Safe mode has ended.")
 	return nil
 }

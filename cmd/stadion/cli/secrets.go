@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/core/textfile"
@@ -102,24 +103,24 @@ func (c *invocation) setSecret(o *confirmation, args []string) error {
 
 	isLineWithNewline := bytes.IndexByte(value, '\n') == len(value)-1
 	if isLineWithNewline {
-		c.log.printLine("The value ends with a newline. If you did not intend that, use printf instead of echo.")
+		c.log.PrintLine("The value ends with a newline. If you did not intend that, use printf instead of echo.")
 	}
 	if form := textfile.DescribeForm(value); form != "" {
-		c.log.printLine("The value %s, and tasks receive those bytes. If you did not intend that, convert it and set it again.", form)
+		c.log.PrintLine("The value %s, and tasks receive those bytes. If you did not intend that, convert it and set it again.", form)
 	}
 	if c.output != "" {
 		return c.printResponse(secret, secret.Path)
 	}
 
-	c.out.printLine("Saved the secret. Its source in a definition is %s.", secret.Source)
+	c.out.PrintLine("Saved the secret. Its source in a definition is %s.", secret.Source)
 	if secret.HasFile {
-		c.out.printLine("It takes precedence over the file with the same path in --secrets_dir.")
+		c.out.PrintLine("It takes precedence over the file with the same path in --secrets_dir.")
 	}
 	if len(secret.UsedBy) > 0 {
-		c.out.printLine("New tasks of %s get this value.", format.List(toStrings(secret.UsedBy), maxListedSecretUsers))
+		c.out.PrintLine("New tasks of %s get this value.", format.List(toStrings(secret.UsedBy), maxListedSecretUsers))
 	}
 	if len(secret.Restarts) > 0 {
-		c.out.printLine("If the value has changed, Stadion restarts %s. A rollback of that restart does not restore the previous value.",
+		c.out.PrintLine("If the value has changed, Stadion restarts %s. A rollback of that restart does not restore the previous value.",
 			format.List(toStrings(secret.Restarts), maxListedSecretUsers))
 		c.suggest("Check the result: %s", c.commandf("why %s", secret.Restarts[0]))
 	} else if len(secret.UsedBy) > 0 {
@@ -142,7 +143,7 @@ func (c *invocation) storeSecret(o *confirmation, path string, value []byte) (ty
 		return secret, err
 	}
 
-	c.log.printLine("The secret %s already exists, and its value cannot be recovered once it is replaced.", path)
+	c.log.PrintLine("The secret %s already exists, and its value cannot be recovered once it is replaced.", path)
 	if err := o.confirm(c, "Replace the secret", path); err != nil {
 		return secret, err
 	}
@@ -165,13 +166,13 @@ func (c *invocation) listSecrets(args []string) error {
 		return err
 	}
 
-	t := &table{header: "PATH CHANGED BY USED-BY"}
+	t := &terminal.Table{Header: "PATH CHANGED BY USED-BY"}
 	for _, secret := range list.Secrets {
 		users := cmp.Or(format.List(toStrings(secret.UsedBy), maxListedSecretUsers), "none")
 		if secret.IsUnreadable {
 			users += " (unreadable: the leader lacks its key)"
 		}
-		t.addRow(secret.Path, c.formatAge(secret.UpdatedAt), secret.UpdatedBy, users)
+		t.AddRow(secret.Path, c.formatAge(secret.UpdatedAt), secret.UpdatedBy, users)
 	}
 	return c.printList(list, t, none)
 }
@@ -215,7 +216,7 @@ func (c *invocation) deleteSecretsOfGroup(o *deleteSecretOptions, group string) 
 		return err
 	}
 	if len(list.Secrets) == 0 {
-		c.out.printLine("There are no secrets in /%s that you may view.", group)
+		c.out.PrintLine("There are no secrets in /%s that you may view.", group)
 		return nil
 	}
 
@@ -229,7 +230,7 @@ func (c *invocation) deleteSecretsOfGroup(o *deleteSecretOptions, group string) 
 		paths = append(paths, secret.Path)
 	}
 
-	c.log.printLine("/%s has %s: %s.", group, format.Count(len(paths), "secret"), format.List(paths, maxListedSecrets))
+	c.log.PrintLine("/%s has %s: %s.", group, format.Count(len(paths), "secret"), format.List(paths, maxListedSecrets))
 	if err := o.confirm(c, "Delete the secrets", group+"/"); err != nil {
 		return err
 	}
@@ -253,9 +254,9 @@ func (c *invocation) deleteOneSecret(o *deleteSecretOptions, path string) error 
 		return err
 	}
 
-	c.out.printLine("Deleted the secret %s.", path)
+	c.out.PrintLine("Deleted the secret %s.", path)
 	if secret.HasFile {
-		c.out.printLine("The file with the same path in --secrets_dir applies again.")
+		c.out.PrintLine("The file with the same path in --secrets_dir applies again.")
 	}
 	return nil
 }
@@ -267,7 +268,7 @@ func (c *invocation) rotateSecretKey([]string) error {
 		return err
 	}
 
-	c.log.printLine("Waiting until all servers have the new key.")
+	c.log.PrintLine("Waiting until all servers have the new key.")
 	for start := time.Now(); time.Since(start) < keyRotationTimeout; {
 		if err := c.sleep(time.Second); err != nil {
 			return err
@@ -283,7 +284,7 @@ func (c *invocation) rotateSecretKey([]string) error {
 				keys.Unreadable, c.commandf("secret list"))
 		}
 
-		c.out.printLine("All secrets are encrypted with the new key. Your copy of backup.key stays valid for all backups.")
+		c.out.PrintLine("All secrets are encrypted with the new key. Your copy of backup.key stays valid for all backups.")
 		return nil
 	}
 	return exitErrorf(exitTimeout, `The rotation has not finished, and continues. Run "%s" to see which server it waits for.`,

@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
@@ -70,17 +71,17 @@ func (c *invocation) loginWithSSO(callbackPort int) error {
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return exitErrorf(exitNotAllowed, "The login was not confirmed in time.").withHint("Try again: stadion login URL")
 	case isKind(err, core.Forbidden):
-		return exitErrorf(exitNotAllowed, "%s", oneLine(err.Error()))
+		return exitErrorf(exitNotAllowed, "%s", terminal.OneLine(err.Error()))
 	case isKind(err, core.Unavailable):
-		return exitErrorf(exitNoServer, "%s", oneLine(err.Error())).
+		return exitErrorf(exitNoServer, "%s", terminal.OneLine(err.Error())).
 			withHint("Try again later, or use a password: stadion login URL --user NAME")
 	case err != nil:
 		return err
 	}
 
-	c.log.printLine("Logged in as %s until %s UTC.", oneLine(result.User), format.Time(result.ExpiresAt))
+	c.log.PrintLine("Logged in as %s until %s UTC.", terminal.OneLine(result.User), format.Time(result.ExpiresAt))
 	for _, warning := range result.Warnings {
-		c.log.printLine("Warning: %s", oneLine(warning))
+		c.log.PrintLine("Warning: %s", terminal.OneLine(warning))
 	}
 
 	c.endpoint.User = result.User
@@ -102,7 +103,7 @@ func (c *invocation) loginWithProvider(ctx context.Context, api *client.Client, 
 		if !isKind(err, core.NotImplemented) {
 			return result, err
 		}
-		c.log.printLine("%s", oneLine(err.Error()))
+		c.log.PrintLine("%s", terminal.OneLine(err.Error()))
 	}
 	return c.loginWithLoopback(ctx, api, callbackPort)
 }
@@ -113,7 +114,8 @@ func (c *invocation) loginWithDevice(ctx context.Context, api *client.Client) (r
 	if err := api.Do(ctx, http.MethodPost, types.DeviceLoginPath, struct{}{}, &device); err != nil {
 		return result, err
 	}
-	c.openLoginPage("Open this page, and confirm the code "+oneLine(device.UserCode)+" if the page asks for it:", device.VerificationURL)
+	code := terminal.OneLine(device.UserCode)
+	c.openLoginPage("Open this page, and confirm the code "+code+" if the page asks for it:", device.VerificationURL)
 
 	interval := time.Duration(max(device.IntervalSeconds, 1)) * time.Second
 	for failures := 0; ; {
@@ -180,7 +182,7 @@ func (c *invocation) loginWithLoopback(ctx context.Context, api *client.Client,
 	case query := <-redirects:
 		if query.Has("error") {
 			return result, exitErrorf(exitNotAllowed, "The identity provider rejected the login: %s",
-				oneLine(cmp.Or(query.Get("error_description"), query.Get("error"))))
+				terminal.OneLine(cmp.Or(query.Get("error_description"), query.Get("error"))))
 		}
 		err := api.Do(ctx, http.MethodPost, types.SessionPath,
 			types.SessionRequest{Code: query.Get("code"), CodeVerifier: verifier, Port: port}, &result)
@@ -222,9 +224,9 @@ func newCallbackHandler(state, retryURL string, redirects chan<- url.Values) htt
 // browser. It opens only https:// URLs, because the URL comes from the server and could otherwise refer to a local file
 // or program.
 func (c *invocation) openLoginPage(instruction, page string) {
-	c.log.printLine("%s", instruction)
-	c.log.printLine("  %s", oneLine(page))
-	if c.log.columns > 0 && strings.HasPrefix(page, "https://") {
+	c.log.PrintLine("%s", instruction)
+	c.log.PrintLine("  %s", terminal.OneLine(page))
+	if c.log.IsTerminal() && strings.HasPrefix(page, "https://") {
 		_ = browserCommand(page).Start() // Ignore the error, because the user can open the printed URL.
 	}
 }
@@ -240,9 +242,9 @@ func (c *invocation) revokeSession(saved endpoint) error {
 	err = api.Do(c.ctx, http.MethodPost, types.LogoutPath, nil, nil)
 	switch {
 	case isKind(err, core.Conflict, core.NotFound): // A server without single sign-on accepts only API tokens.
-		c.log.printLine("The saved token was an API token, which stays valid until it is revoked.")
+		c.log.PrintLine("The saved token was an API token, which stays valid until it is revoked.")
 	case err == nil, isKind(err, core.Unauthorized):
-		c.log.printLine("Logged out of %s.", saved.Server)
+		c.log.PrintLine("Logged out of %s.", saved.Server)
 	default:
 		return err
 	}

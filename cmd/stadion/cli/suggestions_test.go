@@ -51,10 +51,15 @@ func TestNoLiteralSuggestsACommandWithoutTheServer(t *testing.T) {
 	suggestion := regexp.MustCompile(`(^.|: |")stadion [a-z%]`)
 	needsNoServer := regexp.MustCompile(`stadion (dev|init|help|setup|recover|login (URL|%s)|context|(\w+ )*--help)`)
 
-	files, err := filepath.Glob("*.go")
-	if err != nil {
-		t.Fatal(err)
+	var files []string
+	for _, pattern := range []string{"*.go", "*/*.go"} {
+		matches, err := filepath.Glob(pattern)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files = append(files, matches...)
 	}
+
 	for _, name := range files {
 		if strings.HasSuffix(name, "_test.go") || name == "suggestions.go" {
 			continue

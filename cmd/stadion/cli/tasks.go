@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
@@ -43,10 +44,10 @@ func formatAddress(i types.InstanceStatus) string {
 	return strings.TrimSuffix(cmp.Or(i.Address, i.Host)+":"+ports, ":")
 }
 
-func (c *invocation) instanceTable(rows []types.InstanceStatus, name func(types.InstanceStatus) string) *table {
-	t := &table{header: "TASK STATUS VERSION ADDRESS SINCE NOTE"}
+func (c *invocation) instanceTable(rows []types.InstanceStatus, name func(types.InstanceStatus) string) *terminal.Table {
+	t := &terminal.Table{Header: "TASK STATUS VERSION ADDRESS SINCE NOTE"}
 	for _, i := range rows {
-		t.addRow(name(i), i.Status, i.Version, formatAddress(i), c.formatAge(i.Since), instanceNote(i))
+		t.AddRow(name(i), i.Status, i.Version, formatAddress(i), c.formatAge(i.Since), instanceNote(i))
 	}
 	return t
 }
@@ -116,37 +117,37 @@ func (c *invocation) listTasks(o *listTasksOptions, args []string) error {
 	}
 
 	// Scripts get no runs, because the other commands for tasks do not accept them.
-	runs := &table{}
+	runs := &terminal.Table{}
 	if d.Kind == types.KindGroup && c.output == "" {
 		runs, err = c.runTaskTable(d.ID, o.host)
 		if err != nil {
 			return err
 		}
 	}
-	if len(rows) == 0 && len(runs.rows) > 0 {
-		c.out.printTable(runs)
+	if len(rows) == 0 && len(runs.Rows) > 0 {
+		c.out.PrintTable(runs)
 		return nil
 	}
 
 	err = c.printList(list, c.instanceTable(rows, taskName), "No tasks found. Show details: "+c.commandf("show %s", d.ID))
-	c.out.printSection(runs)
+	c.out.PrintSection(runs)
 	return err
 }
 
 // runTaskTable lists the active tasks of the jobs in a group, filtered by host unless it is empty.
-func (c *invocation) runTaskTable(group core.PathID, host string) (*table, error) {
+func (c *invocation) runTaskTable(group core.PathID, host string) (*terminal.Table, error) {
 	active, err := c.jobContentsInGroup(group, true)
 	if err != nil {
 		return nil, err
 	}
 
-	t := &table{header: "JOB RUN STATUS HOST SINCE TASK"}
+	t := &terminal.Table{Header: "JOB RUN STATUS HOST SINCE TASK"}
 	for _, job := range active {
 		for _, run := range job.ActiveRuns {
 			for _, a := range jobs.LatestAttempts(run) {
 				isOnHost := host == "" || a.Host == host
 				if a.EndedAt == 0 && isOnHost {
-					t.addRow(job.ID, run.ID, runStatus(run.State), a.Host, c.formatAge(a.StartedAt), a.TaskID)
+					t.AddRow(job.ID, run.ID, runStatus(run.State), a.Host, c.formatAge(a.StartedAt), a.TaskID)
 				}
 			}
 		}
@@ -187,30 +188,30 @@ func (c *invocation) showTask(args []string) error {
 		return c.printResponse(i, taskName(*i))
 	}
 
-	c.out.printTable(c.instanceTable([]types.InstanceStatus{*i}, taskName))
+	c.out.PrintTable(c.instanceTable([]types.InstanceStatus{*i}, taskName))
 	if len(i.Tasks) > 0 {
 		for _, line := range c.logExcerpt(i.Tasks[0]) {
-			c.out.printLine("%s", line)
+			c.out.PrintLine("%s", line)
 		}
 	}
 	c.printInstanceUsage([]types.InstanceStatus{*i})
-	c.out.printSection(c.eventTable(i.Timeline))
+	c.out.PrintSection(c.eventTable(i.Timeline))
 
-	if c.out.columns == 0 {
+	if !c.out.IsTerminal() {
 		i.Env = concealFacts(i.Env)
 	}
 	facts := slices.Concat(i.Env, i.Volumes)
 	if i.BoundTo != "" {
 		facts = append(facts, types.Fact{Name: "bound to", Text: string(i.BoundTo)})
 	}
-	c.out.printSection(factTable(facts))
+	c.out.PrintSection(factTable(facts))
 	return nil
 }
 
-func (c *invocation) eventTable(events []types.HistoryEvent) *table {
-	t := &table{}
+func (c *invocation) eventTable(events []types.HistoryEvent) *terminal.Table {
+	t := &terminal.Table{}
 	for _, e := range events {
-		t.addRow(c.formatAge(e.At), joinWords(e.By, e.Text))
+		t.AddRow(c.formatAge(e.At), joinWords(e.By, e.Text))
 	}
 	return t
 }
@@ -340,7 +341,7 @@ func (c *invocation) resolveInstances(name string, limit int, ended bool) ([]typ
 		return firstN(launched, limit), nil
 	case len(list.Ended) > 0:
 		i := c.pickEnded(d, list.Ended)
-		c.log.printLine("%s on %s %s, %s.", launchName(i), i.Host, i.Note, c.formatAge(i.Since))
+		c.log.PrintLine("%s on %s %s, %s.", launchName(i), i.Host, i.Note, c.formatAge(i.Since))
 		return []types.InstanceStatus{i}, nil
 	case ended:
 		return nil, exitErrorf(exitFailed, "No instance of %s has terminated.", d.ID).
@@ -446,13 +447,13 @@ func (c *invocation) listFiles(o *sandboxOptions, args []string) error {
 		return err
 	}
 
-	t := &table{header: "FILE BYTES CHANGED"}
+	t := &terminal.Table{Header: "FILE BYTES CHANGED"}
 	for _, f := range dir.Files {
 		name := f.Name
 		if f.Dir {
 			name += "/"
 		}
-		t.addRow(name, f.Size, c.formatAge(f.Modified))
+		t.AddRow(name, f.Size, c.formatAge(f.Modified))
 	}
 	return c.printList(dir, t, "The directory is empty.")
 }
@@ -468,5 +469,5 @@ func (c *invocation) download(o *sandboxOptions, args []string) error {
 		return err
 	}
 	defer file.Close()
-	return c.out.copyUntrusted(file)
+	return c.out.CopyUntrusted(file)
 }

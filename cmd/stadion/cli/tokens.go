@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/client"
@@ -87,9 +88,9 @@ func (c *invocation) createToken(o *createTokenOptions, args []string) error {
 	if c.output != "" {
 		return c.printResponse(token, token.Secret)
 	}
-	c.log.printLine("Created the token %s (%s) for %s. It expires on %s. Store it now, because it cannot be shown again.",
+	c.log.PrintLine("Created the token %s (%s) for %s. It expires on %s. Store it now, because it cannot be shown again.",
 		token.Name, token.ID, token.Owner, formatDay(token.ExpiresAt))
-	c.out.printLine("%s", token.Secret)
+	c.out.PrintLine("%s", token.Secret)
 	return nil
 }
 
@@ -102,14 +103,14 @@ func (c *invocation) listTokens(o *listTokensOptions, _ []string) error {
 		return err
 	}
 
-	t := &table{header: "ID NAME OWNER CREATOR EXPIRES USED PERMISSIONS"}
+	t := &terminal.Table{Header: "ID NAME OWNER CREATOR EXPIRES USED PERMISSIONS"}
 	for _, token := range list.Tokens {
 		permissions := cmp.Or(strings.Join(token.Permissions, "; "), "(session)")
 		if token.Suspended != "" {
 			permissions = "suspended: " + token.Suspended
 		}
 		creator := cmp.Or(token.CreatedBy, token.Owner)
-		t.addRow(token.ID, token.Name, token.Owner, creator, formatDay(token.ExpiresAt), cmp.Or(token.LastUsed, "never"), permissions)
+		t.AddRow(token.ID, token.Name, token.Owner, creator, formatDay(token.ExpiresAt), cmp.Or(token.LastUsed, "never"), permissions)
 	}
 
 	if o.allUsers {
@@ -135,7 +136,7 @@ func (c *invocation) revokeToken(args []string) error {
 	if err != nil {
 		return err
 	}
-	c.out.printLine("Revoked the token %s (%s) of %s.", token.Name, token.ID, token.Owner)
+	c.out.PrintLine("Revoked the token %s (%s) of %s.", token.Name, token.ID, token.Owner)
 	return nil
 }
 
@@ -217,16 +218,16 @@ func (c *invocation) whoAmI([]string) error {
 		return c.printResponse(user, user.Name)
 	}
 
-	t := &table{}
-	t.addRow("user", cmp.Or(user.Name, "anonymous"))
-	t.addRow("method", user.Method)
+	t := &terminal.Table{}
+	t.AddRow("user", cmp.Or(user.Name, "anonymous"))
+	t.AddRow("method", user.Method)
 	if token := user.Token; token != nil {
-		t.addRow("token", token.Name+" ("+token.ID+"), expires on "+formatDay(token.ExpiresAt))
+		t.AddRow("token", token.Name+" ("+token.ID+"), expires on "+formatDay(token.ExpiresAt))
 	}
 	if len(user.Groups) > 0 {
-		t.addRow("groups", strings.Join(user.Groups, ", "))
+		t.AddRow("groups", strings.Join(user.Groups, ", "))
 	}
-	t.addRow("permissions", cmp.Or(strings.Join(user.Permissions, "; "), "none"))
-	c.out.printTable(t)
+	t.AddRow("permissions", cmp.Or(strings.Join(user.Permissions, "; "), "none"))
+	c.out.PrintTable(t)
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 )
 
@@ -19,13 +20,13 @@ func (c *invocation) listUnknownTasks([]string) error {
 		return err
 	}
 
-	t := &table{header: "TASK APP AGENT STATUS"}
+	t := &terminal.Table{Header: "TASK APP AGENT STATUS"}
 	for _, task := range list.Tasks {
 		status := "left running"
 		if task.KillRequested {
 			status = "being killed"
 		}
-		t.addRow(string(task.ID), task.Spec, cmp.Or(task.Host, task.AgentID), status)
+		t.AddRow(string(task.ID), task.Spec, cmp.Or(task.Host, task.AgentID), status)
 	}
 	return c.printList(list, t, "There are no unknown tasks.")
 }
@@ -52,6 +53,6 @@ func (c *invocation) killUnknownTasks(o *confirmation, ids []string) error {
 	if err := kill(""); err != nil {
 		return err
 	}
-	c.log.printLine(`Kill requested. "%s" lists each task until it has terminated.`, c.commandf("task unknown"))
+	c.log.PrintLine(`Kill requested. "%s" lists each task until it has terminated.`, c.commandf("task unknown"))
 	return nil
 }

@@ -3,32 +3,14 @@ package cli
 import (
 	"strings"
 	"testing"
-	"testing/iotest"
-)
 
-func TestUntrustedTextCannotControlATerminal(t *testing.T) {
-	for input, want := range map[string]string{
-		"a\x1b]52;c;aGk=\a\n":  "a^[]52;c;aGk=^G\n",
-		"\x1b[2Ja\rb\r\n":      "^[[2Ja^Mb\n",
-		"\u009b2J\x9b2J":       "\ufffd2J\ufffd2J",
-		"\x1b[1;31mré\td\x1b[": "\x1b[1;31mré\td^[[\x1b[0m",
-	} {
-		var terminal, pipe strings.Builder
-		for _, s := range []*stream{{Writer: &terminal, columns: 80, ansi: true}, {Writer: &pipe}} {
-			if err := s.copyUntrusted(iotest.OneByteReader(strings.NewReader(input))); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if terminal.String() != want || pipe.String() != input {
-			t.Errorf("%q is %q on a terminal and %q in a pipe, want %q and the input", input, &terminal, &pipe, want)
-		}
-	}
-}
+	"stadion/cmd/stadion/cli/terminal"
+)
 
 func TestDefinitionCannotControlATerminal(t *testing.T) {
 	for output, want := range map[string]string{"json": `"ä\u009b2J"`, "yaml": `"ä\x9B2J"`} {
 		var out strings.Builder
-		c := &invocation{out: newStream(&out)}
+		c := &invocation{out: terminal.NewStream(&out)}
 		c.output = output
 		if err := c.printDefinition(map[string]string{"cmd": "ä\u009b2J"}, ""); err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("printDefinition() as %s = %q, %v, want %s", output, out.String(), err, want)

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core/format"
 	"stadion/marathonapi/types"
 )
@@ -47,20 +48,20 @@ func describeMissingUsage(u *types.Usage) string {
 
 // printInstanceUsage prints the usage of the running instances among rows, and the reason for any unknown usage.
 func (c *invocation) printInstanceUsage(rows []types.InstanceStatus) {
-	t := &table{header: "TASK CPUS MEMORY"}
+	t := &terminal.Table{Header: "TASK CPUS MEMORY"}
 	var total types.Usage
 	for _, i := range rows {
 		if u := i.Usage; u != nil {
 			cpus, mem := formatUsage(u)
-			t.addRow(shortName(i), cpus, mem)
+			t.AddRow(shortName(i), cpus, mem)
 			total.Running += u.Running
 			total.Measured += u.Measured
 			total.Reason = cmp.Or(total.Reason, u.Reason)
 		}
 	}
 
-	c.out.printSection(t)
+	c.out.PrintSection(t)
 	if note := describeMissingUsage(&total); note != "" {
-		c.out.printLine("%s", note)
+		c.out.PrintLine("%s", note)
 	}
 }

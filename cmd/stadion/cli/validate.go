@@ -96,9 +96,9 @@ func (c *invocation) validate(o *validateOptions, args []string) error {
 	c.printFindings(true)
 
 	if len(valid) == 1 {
-		c.out.printLine("%s: the %s is valid", valid[0].file, valid[0].title())
+		c.out.PrintLine("%s: the %s is valid", valid[0].file, valid[0].title())
 	} else if len(valid) > 1 {
-		c.out.printLine("%d definitions are valid", len(valid))
+		c.out.PrintLine("%d definitions are valid", len(valid))
 	}
 	if len(problems) > 0 {
 		return exitErrorf(exitUsage, "%s", strings.Join(problems, "\n")).withHint("Print an example: stadion init")
@@ -213,7 +213,7 @@ func (d document) assumedRole() string {
 // warn prints a warning about a line of a file and counts it for --strict. The line is 0 if it is unknown.
 func (c *invocation) warn(file string, line int, message string) {
 	c.warnings++
-	c.log.printLine("warning: %s: %s", filePosition(file, line), message)
+	c.log.PrintLine("warning: %s: %s", filePosition(file, line), message)
 }
 
 // filePosition formats a position as in web.json:3. It returns only the file if the line is 0.
@@ -357,7 +357,7 @@ func (c *invocation) checkAgainstCluster(o *validateOptions, all []document,
 				toError(d.explain(err)).Err))
 			continue
 		default:
-			c.log.printLine("%s: dependencies and agents were not checked. %v", d.file, toError(err).Err)
+			c.log.PrintLine("%s: dependencies and agents were not checked. %v", d.file, toError(err).Err)
 		}
 
 		if len(c.unrunnable) == unrunnableBefore {
@@ -407,7 +407,7 @@ func (c *invocation) connectIfPossible(o *validateOptions) (isOnline bool, err e
 		return false, err
 	}
 
-	c.log.printLine("Dependencies and agents were not checked, because no Stadion server is available.")
+	c.log.PrintLine("Dependencies and agents were not checked, because no Stadion server is available.")
 	return false, nil
 }
 

@@ -79,7 +79,7 @@ func (c *invocation) readShippedFile(file string) (string, error) {
 	}
 
 	if form := textfile.DescribeForm(data); form != "" {
-		c.log.printLine("note: %s %s, and tasks receive those bytes", file, form)
+		c.log.PrintLine("note: %s %s, and tasks receive those bytes", file, form)
 	}
 	return string(data), nil
 }

@@ -151,7 +151,7 @@ func (c *invocation) skipDeleted(o *deleteOptions, refs []string) (remaining []s
 				return nil, err
 			}
 		}
-		c.log.printLine("%s: %s was already deleted %s.", c.clusterName(), d.ID, c.formatAge(d.Deleted.At))
+		c.log.PrintLine("%s: %s was already deleted %s.", c.clusterName(), d.ID, c.formatAge(d.Deleted.At))
 	}
 	return remaining, nil
 }
@@ -323,7 +323,7 @@ func (c *invocation) retry(args []string) error {
 
 	err = c.api.Do(c.ctx, http.MethodDelete, urlPath("/v2/queue", d.ID)+"/delay", nil, nil)
 	if isNotFound(err) {
-		c.log.printLine("No instances of %s are waiting to be launched.", d.ID)
+		c.log.PrintLine("No instances of %s are waiting to be launched.", d.ID)
 		return nil
 	}
 	if err != nil {
@@ -389,7 +389,7 @@ func (c *invocation) runEditor(d *types.StatusDetail) (file string, err error) {
 	err = c.fillAndEdit(f, before.Bytes())
 	after, _ := os.ReadFile(f.Name())
 	if err != nil || bytes.Equal(after, before.Bytes()) {
-		c.log.printLine("Nothing was changed.")
+		c.log.PrintLine("Nothing was changed.")
 		return "", cmp.Or(err, os.Remove(f.Name()))
 	}
 	return f.Name(), nil
@@ -437,5 +437,5 @@ func (c *invocation) callAPI(args []string) (err error) {
 	case json.Valid(res.Body):
 		return writeJSON(c.out, json.RawMessage(res.Body))
 	}
-	return c.out.copyUntrusted(bytes.NewReader(res.Body))
+	return c.out.CopyUntrusted(bytes.NewReader(res.Body))
 }

@@ -231,7 +231,7 @@ func (c *invocation) clearEarlierCopies(o *copyOptions, original core.PathID, ta
 		return nil
 	}
 
-	c.log.printLine("Deleting the unfinished copies of an earlier move.")
+	c.log.PrintLine("Deleting the unfinished copies of an earlier move.")
 	if err := c.deleteCopyApp(original); err != nil {
 		return err
 	}

@@ -78,7 +78,7 @@ func (c *invocation) moveVolumes(o *volumeMoveOptions, args []string) error {
 	}
 
 	if len(leaving) == 0 {
-		c.log.printLine("%s uses no volumes on another engine.", id)
+		c.log.PrintLine("%s uses no volumes on another engine.", id)
 	} else {
 		err = c.copyVolumes(o, spec, leaving, onKubernetes)
 	}
@@ -102,7 +102,7 @@ func (c *invocation) finishVolumeSwitch(id core.PathID, engine string) error {
 	if err != nil {
 		return err
 	}
-	c.out.printLine("%s is on %s with %s. Its previous volumes are retained.", id, engine, format.Count(len(used), "volume"))
+	c.out.PrintLine("%s is on %s with %s. Its previous volumes are retained.", id, engine, format.Count(len(used), "volume"))
 	c.suggest("Start it: %s", c.commandf("scale %s %d --wait", id, max(1, len(instancesOf(used)))))
 	return nil
 }
@@ -155,11 +155,11 @@ func (c *invocation) rollBackVolumes(o *confirmation, args []string) error {
 	}
 
 	if isBack {
-		c.log.printLine("%s already uses its volumes on Mesos.", id)
+		c.log.PrintLine("%s already uses its volumes on Mesos.", id)
 		return c.finishVolumeSwitch(id, mesos)
 	}
 
-	c.log.printLine("%s loses all data that it has written since %s UTC. That data remains only in its claims on Kubernetes.",
+	c.log.PrintLine("%s loses all data that it has written since %s UTC. That data remains only in its claims on Kubernetes.",
 		id, volumes[retained].Since.Time().UTC().Format("2 Jan 2006 15:04:05"))
 	if err := o.confirm(c, "Return to the old data", string(id)); err != nil {
 		return err
@@ -191,7 +191,7 @@ func (c *invocation) copyVolumes(o *volumeMoveOptions, spec core.RunSpec, volume
 		return err
 	}
 
-	c.log.printLine("Starting the temporary app %s on %s.", copyAppID(id), target)
+	c.log.PrintLine("Starting the temporary app %s on %s.", copyAppID(id), target)
 	copies, err := c.deployCopyApp(&o.copyOptions, id, target, newResidentCopyApp(spec, target, len(sources), o.copyImage))
 	if err != nil {
 		return err
@@ -254,7 +254,7 @@ func (c *invocation) checkCopyPossible(o *volumeMoveOptions, spec core.RunSpec, 
 			return exitErrorf(exitFailed, "Cannot read the volume %s on %s: %w", v.ID, v.Host, err).
 				withHint("Check --agent-shell and --work-dir. For a mount disk, add --source %s=DIR.", v.ID)
 		}
-		c.log.printLine("Found %s on %s: %s of %s used.", v.Name, v.Host, format.Size(used), format.Size(v.Size))
+		c.log.PrintLine("Found %s on %s: %s of %s used.", v.Name, v.Host, format.Size(used), format.Size(v.Size))
 	}
 	return nil
 }

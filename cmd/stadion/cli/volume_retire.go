@@ -48,7 +48,7 @@ func (c *invocation) moveVolumesToAgent(o *volumeMoveOptions, spec core.RunSpec)
 	if err := c.deleteCopyApp(id); err != nil {
 		return err
 	}
-	c.out.printLine("The volumes of %s have moved to %s. The originals are retained.", id, agent.Host)
+	c.out.PrintLine("The volumes of %s have moved to %s. The originals are retained.", id, agent.Host)
 
 	current := slices.DeleteFunc(volumes, func(v volume) bool { return v.State != volumeUsed })
 	c.suggest("Start it: %s", c.commandf("scale %s %d --wait", id, max(1, len(instancesOf(current)))))
@@ -86,7 +86,7 @@ func (c *invocation) checkAlreadyMoved(id core.PathID, volumes []volume, target 
 	isOnTarget := slices.ContainsFunc(volumes, func(v volume) bool { return v.isOwned() && v.AgentID == target.ID })
 	hasOriginal := slices.ContainsFunc(volumes, func(v volume) bool { return v.IsSuperseded })
 	if isOnTarget && hasOriginal {
-		c.log.printLine("%s has no more volumes on drained agents.", id)
+		c.log.PrintLine("%s has no more volumes on drained agents.", id)
 		return nil
 	}
 

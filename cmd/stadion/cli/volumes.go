@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
 )
@@ -101,9 +102,9 @@ func (c *invocation) listVolumes(args []string) error {
 		return err
 	}
 
-	t := &table{header: "VOLUME APP NAME SIZE ENGINE HOST STATE"}
+	t := &terminal.Table{Header: "VOLUME APP NAME SIZE ENGINE HOST STATE"}
 	for _, v := range volumes {
-		t.addRow(v.ID, v.Spec, v.Name, format.Size(v.Size), v.Engine, v.Host, v.describeState())
+		t.AddRow(v.ID, v.Spec, v.Name, format.Size(v.Size), v.Engine, v.Host, v.describeState())
 	}
 
 	err = c.printList(map[string]any{"volumes": volumes}, t, "No persistent volumes found.")
@@ -137,10 +138,10 @@ func (c *invocation) deleteVolume(o *confirmation, args []string) error {
 	}
 
 	if response.Volume.IsDiscarded {
-		c.out.printLine("The volume is kept until %s. To destroy it now, delete it again.", format.Time(response.Volume.FreedAt))
+		c.out.PrintLine("The volume is kept until %s. To destroy it now, delete it again.", format.Time(response.Volume.FreedAt))
 		return nil
 	}
-	c.out.printLine("The volume is marked for deletion. It is destroyed when all volumes of its instance are marked.")
+	c.out.PrintLine("The volume is marked for deletion. It is destroyed when all volumes of its instance are marked.")
 	return nil
 }
 
@@ -241,7 +242,7 @@ func (c *invocation) copyToClaim(o *copyToClaimOptions, args []string) error {
 		return exitErrorf(exitFailed, "Cannot read %s: %w", args[1], err)
 	}
 
-	c.log.printLine("Starting the temporary app %s on Kubernetes.", copyAppID(spec.SpecID()))
+	c.log.PrintLine("Starting the temporary app %s on Kubernetes.", copyAppID(spec.SpecID()))
 	instances, err := c.deployCopyApp(&o.copyOptions, spec.SpecID(), onKubernetes, newClaimCopyApp(spec, claim, o.copyImage))
 	if err != nil {
 		return err
@@ -269,12 +270,12 @@ func (c *invocation) copyToClaim(o *copyToClaimOptions, args []string) error {
 
 // copyAndReport copies and verifies a directory, and prints the progress.
 func (c *invocation) copyAndReport(name string, source, target remoteDir) error {
-	c.log.printLine("Copying %s.", name)
+	c.log.PrintLine("Copying %s.", name)
 	files, err := copyDirectory(c.ctx, source, target, &transferProgress{log: c.log, printedAt: time.Now()})
 	if err != nil {
 		return err
 	}
-	c.out.printLine("Copied and verified %s: %s.", name, format.Count(len(files)-1, "file"))
+	c.out.PrintLine("Copied and verified %s: %s.", name, format.Count(len(files)-1, "file"))
 	return nil
 }
 
@@ -283,7 +284,7 @@ const transferProgressInterval = 30 * time.Second
 
 // transferProgress counts the bytes that are written to it, and prints their number periodically.
 type transferProgress struct {
-	log       *stream
+	log       *terminal.Stream
 	bytes     int
 	printedAt time.Time
 }
@@ -292,7 +293,7 @@ func (p *transferProgress) Write(data []byte) (int, error) {
 	p.bytes += len(data)
 	if time.Since(p.printedAt) >= transferProgressInterval {
 		p.printedAt = time.Now()
-		p.log.printLine("%s transferred.", format.Bytes(p.bytes))
+		p.log.PrintLine("%s transferred.", format.Bytes(p.bytes))
 	}
 	return len(data), nil
 }

@@ -478,7 +478,7 @@ func (w *changeWatcher) checkFailures(s *watchedSpec, ended []types.InstanceStat
 
 		// A crash loop would bury the rest of the output. The progress counts the repetitions.
 		if failure := joinWords(string(i.ID), i.Host, i.Note); failure != s.lastFailure {
-			w.log.printLine("%s: instance %s on %s %s", s.ID, launchName(i), i.Host, i.Note)
+			w.log.PrintLine("%s: instance %s on %s %s", s.ID, launchName(i), i.Host, i.Note)
 			s.lastFailure = failure
 		}
 
@@ -514,7 +514,7 @@ func (w *changeWatcher) printSuccess() error {
 
 	w.printResponses()
 	if a := w.canaryDiagnosis; a != nil {
-		w.log.printLine("%s: %s", w.title, joinWords(a.Sentence, describeProof(w.specs)))
+		w.log.PrintLine("%s: %s", w.title, joinWords(a.Sentence, describeProof(w.specs)))
 		if len(w.candidates) > 1 {
 			w.suggest("Promote all of %s: %s", strings.Join(toStrings(w.candidates), ", "), w.commandf("promote %s", w.deployment))
 		}
@@ -542,7 +542,7 @@ func (w *changeWatcher) printSuccess() error {
 	}
 	problems, stops := w.describeServingProblems(), w.unconfirmedStops()
 	text += describeReservations(len(problems) > 0, len(stops) > 0)
-	w.log.printLine("%s", joinWords(text+".", describeProof(w.specs)))
+	w.log.PrintLine("%s", joinWords(text+".", describeProof(w.specs)))
 
 	if len(w.specs) > 1 {
 		w.printHostURLs()

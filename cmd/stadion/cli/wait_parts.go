@@ -196,7 +196,7 @@ func (w *changeWatcher) printSuccessOfParts() error {
 
 	if len(deployed) > 0 {
 		text := format.List(toStrings(deployed), 3) + describeReservations(len(problems) > 0, len(stops) > 0)
-		w.log.printLine("Deployed %s", joinWords(text+".", describeProof(specs)))
+		w.log.PrintLine("Deployed %s", joinWords(text+".", describeProof(specs)))
 	}
 	w.printWarnings(slices.Concat(shared, problems, stops))
 	return nil

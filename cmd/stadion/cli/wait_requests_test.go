@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/marathonapi/types"
 )
@@ -42,7 +43,7 @@ func TestOnlyTheChangeThatBroughtADegradationFailsForIt(t *testing.T) {
 
 func newRecordedWatcher(t *testing.T, output *strings.Builder, spec *watchedSpec) *changeWatcher {
 	return &changeWatcher{
-		invocation:    &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &stream{Writer: output}},
+		invocation:    &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &terminal.Stream{Writer: output}},
 		changeOptions: &changeOptions{},
 		deployment:    "release",
 		specs:         map[core.PathID]*watchedSpec{"/web": spec},

@@ -28,12 +28,12 @@ func (w *changeWatcher) handleIncomplete(d *types.DeploymentStatus) error {
 		if f.IsRestart {
 			noun, w.failedRestart = "restart", f.Spec
 		}
-		w.log.printLine("The %s of %s %s.", noun, d.Title, strings.TrimSuffix("failed: "+f.Cause, ": "))
+		w.log.PrintLine("The %s of %s %s.", noun, d.Title, strings.TrimSuffix("failed: "+f.Cause, ": "))
 		for _, line := range w.logExcerpt(f.Task) {
-			w.log.printLine("%s", line)
+			w.log.PrintLine("%s", line)
 		}
 	} else {
-		w.log.printLine("%s: %s.", d.Title, describeEnd(d))
+		w.log.PrintLine("%s: %s.", d.Title, describeEnd(d))
 	}
 	return exitErrorf(exitFailed, "Deployment %s of %s did not complete.", shortID(d.ID), d.Title).about(d.Title)
 }
@@ -47,7 +47,7 @@ func (w *changeWatcher) explainHalt(d *types.DeploymentStatus) error {
 	}
 
 	if d.Successor != "" {
-		w.log.printLine("The changes that needed the release of %s are being undone.", detail.ID)
+		w.log.PrintLine("The changes that needed the release of %s are being undone.", detail.ID)
 	}
 	return w.haltError(detail).about(d.Title)
 }
@@ -117,7 +117,7 @@ func (w *changeWatcher) printUndoneChanges() {
 		}
 
 		if undone := list.Rows[0].Undoes; len(undone.Changes) > 1 || undone.IsPartial {
-			w.log.printLine("The rollback of %s has undone %s.", step.Spec, undone)
+			w.log.PrintLine("The rollback of %s has undone %s.", step.Spec, undone)
 		}
 	}
 }

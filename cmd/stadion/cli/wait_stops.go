@@ -27,7 +27,7 @@ func (w *changeWatcher) unconfirmedStops() (sentences []string) {
 // printWarnings prints the sentences that qualify a success. They come last, because many users read only the last line.
 func (w *changeWatcher) printWarnings(sentences []string) {
 	for _, sentence := range sentences {
-		w.log.printLine("%s", sentence)
+		w.log.PrintLine("%s", sentence)
 	}
 }
 

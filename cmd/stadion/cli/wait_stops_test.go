@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/marathonapi/types"
 )
@@ -13,7 +14,7 @@ import (
 func TestSuccessNamesUnconfirmedStops(t *testing.T) {
 	var output strings.Builder
 	w := &changeWatcher{
-		invocation:      &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &stream{Writer: &output}},
+		invocation:      &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &terminal.Stream{Writer: &output}},
 		changeOptions:   &changeOptions{},
 		specs:           map[core.PathID]*watchedSpec{"/db": {StatusDetail: &types.StatusDetail{UnconfirmedStops: "Watched."}}},
 		deploymentStops: map[core.PathID]string{"/db": "Watched.", "/web": "Unwatched."},

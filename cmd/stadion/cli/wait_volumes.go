@@ -43,13 +43,13 @@ func (w *changeWatcher) reportVolumeChanges() {
 
 	after, err := w.fetchVolumes(func(v volume) bool { return slices.Contains(ids, v.Spec) })
 	if err != nil || w.volumesBefore.err != nil {
-		w.log.printLine("Could not check whether the persistent volumes in use have changed. List them: %s", w.commandf("volume list"))
+		w.log.PrintLine("Could not check whether the persistent volumes in use have changed. List them: %s", w.commandf("volume list"))
 		return
 	}
 
 	for _, id := range ids {
 		if text := w.volumesBefore.describeChange(id, after); text != "" {
-			w.log.printLine("%s", text)
+			w.log.PrintLine("%s", text)
 			w.suggest("List the volumes: %s", w.commandf("volume list %s", id))
 		}
 	}

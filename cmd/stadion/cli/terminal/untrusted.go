@@ -1,4 +1,4 @@
-package cli
+package terminal
 
 import (
 	"bufio"
@@ -10,13 +10,13 @@ import (
 // maxColorSequence is the length in bytes of the longest color sequence that is passed to a terminal.
 const maxColorSequence = 64
 
-// copyUntrusted copies all of r to the stream. Use it for text that a task or another user controls, such as a log.
+// CopyUntrusted copies all of r to the stream. Use it for text that a task or another user controls, such as a log.
 //
 // Files and pipes receive the bytes unchanged. On a terminal, escape sequences could write to the clipboard, change the
 // window title or overwrite earlier lines. Control characters are therefore replaced with visible characters, except
 // for newlines, tabs and color sequences.
-func (s *stream) copyUntrusted(r io.Reader) error {
-	if s.columns == 0 {
+func (s *Stream) CopyUntrusted(r io.Reader) error {
+	if !s.IsTerminal() {
 		_, err := io.Copy(s, r)
 		return err
 	}
@@ -37,7 +37,7 @@ func (s *stream) copyUntrusted(r io.Reader) error {
 		}
 
 		switch {
-		case c == '\x1b' && s.ansi && startsColorSequence(in):
+		case c == '\x1b' && s.ANSI && startsColorSequence(in):
 			isColored = true
 			out.WriteRune(c)
 		case c == '\r' && isNext(in, '\n'):
