@@ -16,7 +16,7 @@ func TestProxyIsDecidedForEveryClient(t *testing.T) {
 	readers := []string{"http.DefaultClient", "http.DefaultTransport", "http.ProxyFromEnvironment", "http.Get(", "http.Head(", "http.Post(",
 		"clientv3.New(", "client.New(", "BuildConfigFromFlags", "api.DefaultConfig("}
 	optsOut := regexp.MustCompile(`envproxy\.Never|grpc\.WithNoProxy|IsInCluster: +true`)
-	outside := []string{"cmd/stadion/cli/contexts.go", "marathonapi/metrics/prometheus/prometheus.go",
+	outside := []string{"cmd/stadion/cli/connection.go", "marathonapi/metrics/prometheus/prometheus.go",
 		"leader/secrets/vault.go", "leader/store/etcdtest/etcd.go",
 		"marathonapi/metrics/report.go", "marathonapi/sso/provider.go", "offers/fetch/fetch.go", "offers/minimesos/agent/docker.go",
 		"cmd/stadion/commands/dev/relay/set.go", "marathonapi/controllers/notify/send.go",

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"stadion/cmd/stadion/cli/contexts"
 	"stadion/core"
 )
 
@@ -136,16 +137,16 @@ func TestValidateWarnsAboutRoutingLabels(t *testing.T) {
 // TestContexts checks which server a command uses. A stored password is never displayed or sent to another server.
 func TestContexts(t *testing.T) {
 	isolateConfig(t)
-	cfg, _ := readConfig()
-	a, b := endpoint{Server: "http://a", User: "ann", Password: "s3cret"}, endpoint{Server: "http://b"}
-	cfg.Current, cfg.Contexts = "a", map[string]endpoint{"a": a, "b": b}
-	if err := cfg.write(); err != nil {
+	cfg, _ := contexts.ReadConfig()
+	a, b := contexts.Endpoint{Server: "http://a", User: "ann", Password: "s3cret"}, contexts.Endpoint{Server: "http://b"}
+	cfg.Current, cfg.Contexts = "a", map[string]contexts.Endpoint{"a": a, "b": b}
+	if err := cfg.Write(); err != nil {
 		t.Fatal(err)
 	}
-	if info, _ := os.Stat(cfg.file); info.Mode().Perm() != 0o600 {
+	if info, _ := os.Stat(os.Getenv("STADION_CONFIG")); info.Mode().Perm() != 0o600 {
 		t.Errorf("others can read the file: %v", info.Mode())
 	}
-	goes := func(flags Connection, want endpoint) {
+	goes := func(flags Connection, want contexts.Endpoint) {
 		t.Helper()
 		if got, err := flags.resolve(); got != want || err != nil {
 			t.Errorf("%+v: %+v, %v; want %+v", flags, got, err, want)
@@ -155,14 +156,14 @@ func TestContexts(t *testing.T) {
 	run(t, "", "context", "use", "b")
 	goes(Connection{}, b)
 	run(t, "", "context", "delete", "b")
-	goes(Connection{}, endpoint{Server: defaultServer})
+	goes(Connection{}, contexts.Endpoint{Server: contexts.DefaultServer})
 	t.Setenv("MARATHON_URL", "http://m")
-	goes(Connection{}, endpoint{Server: "http://m"})
+	goes(Connection{}, contexts.Endpoint{Server: "http://m"})
 	t.Setenv("STADION_URL", "http://u:p@s,http://t/")
-	goes(Connection{}, endpoint{Server: "http://s,http://t", User: "u", Password: "p"})
+	goes(Connection{}, contexts.Endpoint{Server: "http://s,http://t", User: "u", Password: "p"})
 	goes(Connection{context: "a"}, a)
 	goes(Connection{urls: "http://a/"}, a)
-	goes(Connection{urls: "http://a,http://x"}, endpoint{Server: "http://a,http://x"})
+	goes(Connection{urls: "http://a,http://x"}, contexts.Endpoint{Server: "http://a,http://x"})
 	if text, _ := run(t, "", "context", "list", "-o", "json"); !strings.Contains(text, "ann") || strings.Contains(text, "s3cret") {
 		t.Errorf("context list = %v, want user ann without the password", text)
 	}

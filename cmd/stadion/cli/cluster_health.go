@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"stadion/cmd/stadion/cli/contexts"
 	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
@@ -179,7 +180,7 @@ func WithLocalCheck(ctx context.Context, check LocalCheck) context.Context {
 // address may be another cluster or this cluster's load balancer, so the local check runs only if that address fails.
 func (c *invocation) checkHealth() (clusterHealth, error) {
 	local, isAvailable := c.ctx.Value(localCheckKey{}).(LocalCheck)
-	if !isAvailable || cmp.Or(c.servers.urls, c.servers.context, serverFromEnv()) != "" {
+	if !isAvailable || cmp.Or(c.servers.urls, c.servers.context, contexts.ServerFromEnv()) != "" {
 		return c.awaitHealth()
 	}
 
@@ -197,7 +198,7 @@ func (c *invocation) checkHealth() (clusterHealth, error) {
 	}
 
 	installation, cluster := local.Run()
-	c.endpoint = endpoint{Server: local.Hosts[0]}
+	c.endpoint = contexts.Endpoint{Server: local.Hosts[0]}
 	c.cluster = cluster
 	cluster.Problems = slices.Concat(problems, installation.Problems, cluster.Problems)
 	return clusterHealth{Cluster: cluster, Servers: installation.Servers, Members: installation.Members, isLocal: true}, nil
@@ -210,7 +211,7 @@ func (c *invocation) awaitHealth() (clusterHealth, error) {
 	if err != nil {
 		return clusterHealth{}, err
 	}
-	c.api, err = c.endpoint.newClient()
+	c.api, err = newClient(c.endpoint)
 	if err != nil {
 		return clusterHealth{}, err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"stadion/cmd/stadion/cli/contexts"
 	"stadion/core"
 	"stadion/marathonapi/types"
 )
@@ -57,11 +58,11 @@ func withConnection(complete completer) completer {
 }
 
 func completeContexts(*invocation, string) ([]string, error) {
-	cfg, err := readConfig()
+	cfg, err := contexts.ReadConfig()
 	if err != nil {
 		return nil, err
 	}
-	return cfg.names(), nil
+	return cfg.Names(), nil
 }
 
 var completeFilters = completeFrom(append(core.FiltersUpTo(core.StatusSuspended), problemFilter, "is:pod", "is:job")...)

@@ -5,9 +5,14 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"stadion/cmd/stadion/cli/contexts"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/types"
 )
+
+// userAgent identifies the changes of the command line in the history.
+const userAgent = "stadion/cli"
 
 // Connection holds the flags that select a server. Every command that talks to a server has these flags. The zero value
 // selects the server from the environment or the current context, and otherwise localhost.
@@ -74,7 +79,7 @@ func (s Connection) CAFile() string { return s.caFile }
 // returns an *Error if the flags or the saved contexts are invalid.
 func (s Connection) Resolve() ([]string, client.Options, error) {
 	e, err := s.resolve()
-	return strings.Split(e.Server, ","), e.clientOptions(), err
+	return strings.Split(e.Server, ","), clientOptions(e), err
 }
 
 // Connect returns a client for the selected servers. It sends no request. Its errors are those of Resolve.
@@ -83,13 +88,41 @@ func (s Connection) Connect() (*client.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return e.newClient()
+	return newClient(e)
+}
+
+// resolve returns the endpoint that the flags select. Its errors have the type *Error, because they also reach other packages.
+func (s Connection) resolve() (contexts.Endpoint, error) {
+	e, err := contexts.Selection{URLs: s.urls, Context: s.context, CAFile: s.caFile}.Resolve()
+	if err != nil {
+		return e, toError(err)
+	}
+	return e, nil
+}
+
+func clientOptions(e contexts.Endpoint) client.Options {
+	return client.Options{
+		User:          e.User,
+		Password:      e.Password,
+		CAFile:        e.CAFile,
+		UserAgent:     userAgent,
+		Token:         client.StaticToken(e.Token),
+		CompatVersion: types.NewestCompatVersion,
+	}
+}
+
+func newClient(e contexts.Endpoint) (*client.Client, error) {
+	c, err := client.New(strings.Split(e.Server, ","), clientOptions(e))
+	if err != nil {
+		return nil, exitErrorf(exitUsage, "%w", err)
+	}
+	return c, nil
 }
 
 // commandArgs formats the server flags for a suggested command. The result contains no passwords and, unless it is empty,
 // ends with a space.
 func (s Connection) commandArgs() (args string) {
-	if e, err := parseEndpoint(s.urls); err == nil {
+	if e, err := contexts.ParseEndpoint(s.urls); err == nil {
 		args = "--server " + format.ShellQuote(e.Server) + " "
 	} else if s.context != "" {
 		args = "--context " + format.ShellQuote(s.context) + " "

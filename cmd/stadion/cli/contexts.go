@@ -2,168 +2,22 @@ package cli
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"maps"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
-	"go.yaml.in/yaml/v3"
 
+	"stadion/cmd/stadion/cli/contexts"
 	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
-	"stadion/core/atomicfile"
 	"stadion/core/format"
 	"stadion/core/textfile"
-	"stadion/core/yamlfile"
 	"stadion/marathonapi/checks/schema"
-	"stadion/marathonapi/client"
-	"stadion/marathonapi/types"
 )
-
-const (
-	defaultServer = "http://127.0.0.1:8080"
-	userAgent     = "stadion/cli" // identifies CLI changes in the history
-)
-
-// endpoint holds a cluster's address and credentials. A context is a named endpoint.
-type endpoint struct {
-	Server   string `yaml:"server"` // comma-separated URLs without credentials
-	User     string `yaml:"user,omitempty"`
-	Password string `yaml:"password,omitempty"`
-	Token    string `yaml:"token,omitempty"` // API token or session; takes precedence over the password
-	CAFile   string `yaml:"caFile,omitempty"`
-}
-
-func (e endpoint) clientOptions() client.Options {
-	return client.Options{
-		User:          e.User,
-		Password:      e.Password,
-		CAFile:        e.CAFile,
-		UserAgent:     userAgent,
-		Token:         client.StaticToken(e.Token),
-		CompatVersion: types.NewestCompatVersion,
-	}
-}
-
-func (e endpoint) newClient() (*client.Client, error) {
-	c, err := client.New(strings.Split(e.Server, ","), e.clientOptions())
-	if err != nil {
-		return nil, exitErrorf(exitUsage, "%w", err)
-	}
-	return c, nil
-}
-
-// parseEndpoint parses comma-separated URLs. It moves the user name and password into their own fields, so that the
-// URLs are safe to print.
-func parseEndpoint(urls string) (e endpoint, err error) {
-	list := strings.Split(urls, ",")
-	for n, rawURL := range list {
-		u, err := url.Parse(strings.TrimSuffix(rawURL, "/"))
-		if err != nil || u.Host == "" {
-			return e, exitErrorf(exitUsage, "Invalid server URL. Use the form http(s)://host:port.")
-		}
-
-		if u.User != nil && e.User == "" {
-			e.User = u.User.Username()
-			e.Password, _ = u.User.Password()
-		}
-		u.User = nil
-		list[n] = u.String()
-	}
-
-	e.Server = strings.Join(list, ",")
-	return e, nil
-}
-
-func serverFromEnv() string { return cmp.Or(os.Getenv("STADION_URL"), os.Getenv("MARATHON_URL")) }
-
-// resolve returns the endpoint to connect to. In order of precedence, it uses --server, --context, the environment, the
-// current context and localhost.
-//
-// A saved password or token is sent only to the server that it was saved for. A token in the environment takes
-// precedence over other credentials, unless the user has set --context or put credentials in the URL.
-func (s Connection) resolve() (e endpoint, err error) {
-	cfg, err := readConfig()
-	if err != nil {
-		return e, err
-	}
-
-	acceptsEnvToken := s.context == ""
-	urls := cmp.Or(s.urls, serverFromEnv())
-	usesCurrentContext := urls == "" && cfg.Current != ""
-	switch {
-	case s.urls != "" && s.context != "":
-		err = exitErrorf(exitUsage, "--server and --context cannot be used together.")
-	case s.context != "" || usesCurrentContext:
-		e, err = cfg.lookup(cmp.Or(s.context, cfg.Current))
-	default:
-		e, err = parseEndpoint(cmp.Or(urls, defaultServer))
-		acceptsEnvToken = e.User == ""
-		if e.User == "" {
-			e.User, e.Password = os.Getenv("STADION_USER"), os.Getenv("STADION_PASSWORD")
-		}
-		if name := cfg.nameForServer(e.Server); name != "" && e.User == "" {
-			e = cfg.Contexts[name]
-		}
-	}
-	e.CAFile = cmp.Or(s.caFile, e.CAFile)
-	if err != nil || !acceptsEnvToken {
-		return e, err
-	}
-
-	token, err := tokenFromEnv()
-	if token != "" {
-		e = endpoint{Server: e.Server, CAFile: e.CAFile, Token: token}
-	}
-	return e, err
-}
-
-// config is the configuration file, which stores the contexts.
-type config struct {
-	Current  string              `yaml:"current,omitempty"`
-	Contexts map[string]endpoint `yaml:"contexts,omitempty"`
-	file     string              // empty if the user has no home directory
-}
-
-func configFile() string {
-	file := os.Getenv("STADION_CONFIG")
-	if dir, err := os.UserConfigDir(); file == "" && err == nil {
-		return filepath.Join(dir, "stadion", "config.yaml")
-	}
-	return file
-}
-
-func readConfig() (*config, error) {
-	cfg := &config{file: configFile()}
-	if err := cfg.load(); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, exitErrorf(exitUsage, "Cannot read the contexts in %s: %w", cfg.file, err).
-			withHint("Fix the file, or delete it and log in again: stadion login URL")
-	}
-
-	if cfg.Contexts == nil {
-		cfg.Contexts = map[string]endpoint{}
-	}
-	return cfg, nil
-}
-
-func (cfg *config) load() error {
-	data, err := textfile.ReadBytes(cfg.file)
-	if err != nil {
-		return err
-	}
-	text, err := yamlfile.Single(data)
-	if err != nil {
-		return err
-	}
-	return yaml.Unmarshal(text, cfg)
-}
 
 // WarnAboutEnvironment prints a warning for each unknown STADION_* variable. The function check returns the
 // command's own warning for the name of a variable, which takes precedence, or "".
@@ -178,71 +32,6 @@ func WarnAboutEnvironment(w io.Writer, check func(name string) string) {
 			fmt.Fprintln(w, "warning:", warning)
 		}
 	}
-}
-
-// warnAboutSettings prints a warning for each unknown key in the file of contexts. Connecting reports an unreadable file.
-func (c *invocation) warnAboutSettings() {
-	var raw struct {
-		Contexts map[string]map[string]any `yaml:"contexts"`
-		Others   map[string]any            `yaml:",inline"`
-	}
-	data, _ := textfile.Read(configFile())
-	_ = yaml.Unmarshal(data, &raw)
-
-	check := func(settings map[string]any, known ...string) {
-		for _, name := range slices.Sorted(maps.Keys(settings)) {
-			if nearest, edits := core.NearestName(name, known); edits > 0 {
-				c.log.PrintLine("warning: %s: unknown setting %q; did you mean %q?", configFile(), name, nearest)
-			}
-		}
-	}
-
-	check(raw.Others, "current", "contexts")
-	for _, settings := range raw.Contexts {
-		check(settings, "server", "user", "password", "token", "caFile")
-	}
-}
-
-// write replaces the configuration file atomically. Only the owner can read the new file.
-func (cfg *config) write() error {
-	if cfg.file == "" {
-		return exitErrorf(exitUsage, "Cannot save contexts. Set HOME, or set STADION_CONFIG to a file path.")
-	}
-
-	data, err := yaml.Marshal(cfg)
-	if err != nil {
-		return err
-	}
-	if err := os.MkdirAll(filepath.Dir(cfg.file), 0o700); err != nil {
-		return err
-	}
-	return atomicfile.Write(cfg.file, data)
-}
-
-func (cfg *config) names() []string { return slices.Sorted(maps.Keys(cfg.Contexts)) }
-
-func (cfg *config) lookup(name string) (endpoint, error) {
-	e, ok := cfg.Contexts[name]
-	if !ok {
-		return e, exitErrorf(exitUsage, "There is no context %s.", name).withHint("List all contexts: stadion context list")
-	}
-	return e, nil
-}
-
-// nameForServer returns the name of a context for server, preferring the current context. It returns "" if there is none.
-func (cfg *config) nameForServer(server string) string {
-	for _, name := range append([]string{cfg.Current}, cfg.names()...) {
-		if cfg.Contexts[name].Server == server {
-			return name
-		}
-	}
-	return ""
-}
-
-// sharesServerWith reports whether two endpoints have a server in common, as they do before and after the replacement of another one.
-func (e endpoint) sharesServerWith(other endpoint) bool {
-	servers := strings.Split(other.Server, ",")
-	return slices.ContainsFunc(strings.Split(e.Server, ","), func(server string) bool { return slices.Contains(servers, server) })
 }
 
 type loginOptions struct {
@@ -316,7 +105,7 @@ func (c *invocation) suggestScheme(o *loginOptions, err error, urls string) erro
 	if o.user != "" || c.servers.caFile != "" || strings.Contains(urls, "@") {
 		scheme = "https://"
 	}
-	e, parseErr := parseEndpoint(scheme + strings.ReplaceAll(urls, ",", ","+scheme))
+	e, parseErr := contexts.ParseEndpoint(scheme + strings.ReplaceAll(urls, ",", ","+scheme))
 	if parseErr != nil {
 		return err
 	}
@@ -351,15 +140,15 @@ func (c *invocation) promptCredentials(o *loginOptions) (err error) {
 }
 
 func (c *invocation) saveContext() error {
-	cfg, err := readConfig()
+	cfg, err := contexts.ReadConfig()
 	if err != nil {
 		return err
 	}
 
-	name := cmp.Or(c.servers.context, cfg.nameForServer(c.endpoint.Server))
+	name := cmp.Or(c.servers.context, cfg.NameForServer(c.endpoint.Server))
 	if name == "" {
 		name = cmp.Or(c.cluster.Name, "default")
-		if existing, exists := cfg.Contexts[name]; exists && !existing.sharesServerWith(c.endpoint) {
+		if existing, exists := cfg.Contexts[name]; exists && !existing.SharesServerWith(c.endpoint) {
 			return exitErrorf(exitUsage, "Context %s already exists and refers to %s.", name, existing.Server).
 				withHint("Replace it: stadion login URL --context %s   "+
 					"Choose another name: stadion login URL --context NAME", format.ShellQuote(name))
@@ -379,14 +168,14 @@ func (c *invocation) saveContext() error {
 	return nil
 }
 
-func (c *invocation) setCurrentContext(cfg *config, name string) error {
-	e, err := cfg.lookup(name)
+func (c *invocation) setCurrentContext(cfg *contexts.Config, name string) error {
+	e, err := cfg.Lookup(name)
 	if err != nil {
 		return err
 	}
 
 	cfg.Current = name
-	if err := cfg.write(); err != nil {
+	if err := cfg.Write(); err != nil {
 		return err
 	}
 
@@ -396,13 +185,13 @@ func (c *invocation) setCurrentContext(cfg *config, name string) error {
 }
 
 func (c *invocation) warnIfEnvOverrides() {
-	if serverFromEnv() != "" {
+	if contexts.ServerFromEnv() != "" {
 		c.log.PrintLine("Environment variables override the current context. To use it: unset STADION_URL MARATHON_URL")
 	}
 }
 
 func (c *invocation) useContext(args []string) error {
-	cfg, err := readConfig()
+	cfg, err := contexts.ReadConfig()
 	if err != nil {
 		return err
 	}
@@ -411,11 +200,11 @@ func (c *invocation) useContext(args []string) error {
 
 // deleteContext deletes a context and ends its session.
 func (c *invocation) deleteContext(args []string) error {
-	cfg, err := readConfig()
+	cfg, err := contexts.ReadConfig()
 	if err != nil {
 		return err
 	}
-	saved, err := cfg.lookup(args[0])
+	saved, err := cfg.Lookup(args[0])
 	if err != nil {
 		return err
 	}
@@ -425,7 +214,7 @@ func (c *invocation) deleteContext(args []string) error {
 	if cfg.Current == args[0] {
 		cfg.Current = ""
 	}
-	if err := cfg.write(); err != nil {
+	if err := cfg.Write(); err != nil {
 		return err
 	}
 
@@ -448,13 +237,13 @@ func (c *invocation) deleteContext(args []string) error {
 }
 
 func (c *invocation) listContexts([]string) error {
-	cfg, err := readConfig()
+	cfg, err := contexts.ReadConfig()
 	if err != nil {
 		return err
 	}
 
 	t := &terminal.Table{Header: "CONTEXT CURRENT USER SERVER"}
-	for _, name := range cfg.names() {
+	for _, name := range cfg.Names() {
 		e := cfg.Contexts[name]
 		e.Password, e.Token = "", ""
 		cfg.Contexts[name] = e

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"stadion/cmd/stadion/cli/contexts"
 	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
@@ -207,11 +208,11 @@ func diffJobFields(a, b []byte) []types.Field {
 // connectForDiff connects to the server for one side of a comparison, which has the form ID, ID@VERSION, ID@CONTEXT or
 // ID@VERSION@CONTEXT. It returns the argument without the context, and the key of the job if the argument names one.
 func (c *invocation) connectForDiff(ref string) (string, core.JobKey, error) {
-	cfg, err := readConfig()
+	cfg, err := contexts.ReadConfig()
 	if err != nil {
 		return "", "", err
 	}
-	if at := strings.LastIndex(ref, "@"); at >= 0 && slices.Contains(cfg.names(), ref[at+1:]) {
+	if at := strings.LastIndex(ref, "@"); at >= 0 && slices.Contains(cfg.Names(), ref[at+1:]) {
 		c.servers = Connection{context: ref[at+1:]}
 		ref = ref[:at]
 	}
@@ -247,7 +248,7 @@ func (c *invocation) findUnknownContext(ref string) error {
 	}
 
 	if d, err := c.resolveExisting(name); err == nil && d.Kind == types.KindGroup {
-		_, err = new(config).lookup(suffix)
+		_, err = new(contexts.Config).Lookup(suffix)
 		return err
 	}
 	return nil

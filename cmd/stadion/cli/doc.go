@@ -11,7 +11,10 @@ The user guide is ../docs/command-line.md, and rules U-30 to U-36 specify the be
 	prompts.go               input from the keyboard and from stdin
 	errors.go                exit codes and suggested commands
 
-Package terminal writes lines and tables for terminals and pipelines.
+These parts are packages of their own, which know nothing about commands:
+
+	terminal                 lines and tables for terminals and pipelines
+	contexts                 the saved contexts, and the choice of a server and its credentials
 
 Statuses, explanations and advice come from the server, and this package only formats them. Results go to stdout, and
 everything else goes to stderr.

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"stadion/cmd/stadion/cli/contexts"
 	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
@@ -89,6 +90,9 @@ func (e *Error) about(id core.PathID) *Error {
 func toError(err error) *Error {
 	if cliErr, ok := errors.AsType[*Error](err); ok {
 		return cliErr
+	}
+	if usageErr, ok := errors.AsType[*contexts.UsageError](err); ok {
+		return &Error{Code: exitUsage, Err: usageErr.Err, Hint: usageErr.Hint}
 	}
 	if _, ok := errors.AsType[client.TokenError](err); ok {
 		return exitErrorf(exitNotAllowed, "The token is invalid, or it has expired, been revoked or been suspended.").

@@ -120,7 +120,7 @@ func (e *Estate) readServer(ctx context.Context, connection Connection) error {
 	if err != nil {
 		return err
 	}
-	api, err := target.newClient()
+	api, err := newClient(target)
 	if err != nil {
 		return err
 	}

@@ -56,7 +56,7 @@ func TestIgnoredInputCausesAWarning(t *testing.T) {
 	t.Setenv("STADION_SERVER", "a")
 	expectOutput(t, valid, validate, 0, `unknown variable "STADION_SERVER"; correct or remove it`)
 	t.Setenv("STADION_CONFIG", filepath.Join(t.TempDir(), "config"))
-	if err := os.WriteFile(configFile(), []byte("contexts: {a: {cafile: x}}"), 0o600); err != nil {
+	if err := os.WriteFile(os.Getenv("STADION_CONFIG"), []byte("contexts: {a: {cafile: x}}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	expectOutput(t, valid, validate, 0, `did you mean "caFile"`)

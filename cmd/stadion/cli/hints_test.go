@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"stadion/cmd/stadion/cli/contexts"
 	"stadion/core"
 )
 
@@ -69,9 +70,9 @@ func TestLoginReportsReplacedUser(t *testing.T) {
 
 func TestLoginFollowsAReplacedServer(t *testing.T) {
 	serveByPath(t, nil)
-	otherCluster := serverFromEnv()
+	otherCluster := contexts.ServerFromEnv()
 	serveByPath(t, nil)
-	remaining := serverFromEnv()
+	remaining := contexts.ServerFromEnv()
 
 	expectOutput(t, "", "login "+remaining+",http://127.0.0.1:1", 0, "127.0.0.1:1)")
 	expectOutput(t, "", "login "+remaining+",http://127.0.0.1:2", 0, "127.0.0.1:2)")

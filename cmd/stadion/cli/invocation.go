@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"stadion/cmd/stadion/cli/contexts"
 	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/ctxtime"
@@ -39,7 +40,7 @@ type invocation struct {
 	out, log *terminal.Stream // stdout and stderr
 	printed  progressLog      // the progress that was written to log as permanent lines; copies of the invocation share it
 
-	endpoint   endpoint
+	endpoint   contexts.Endpoint
 	api        *client.Client
 	backend    backend
 	cluster    types.Cluster
@@ -71,7 +72,7 @@ func (c *invocation) connect() (err error) {
 }
 
 func (c *invocation) connectToEndpoint() (err error) {
-	if c.api, err = c.endpoint.newClient(); err != nil {
+	if c.api, err = newClient(c.endpoint); err != nil {
 		return err
 	}
 	return c.readStatus()
@@ -128,11 +129,11 @@ func (c *invocation) clusterName() string {
 		return cmp.Or(c.cluster.Name, firstURL)
 	}
 
-	cfg, err := readConfig()
+	cfg, err := contexts.ReadConfig()
 	if err != nil {
 		return firstURL
 	}
-	return cmp.Or(c.servers.context, cfg.nameForServer(c.endpoint.Server), firstURL)
+	return cmp.Or(c.servers.context, cfg.NameForServer(c.endpoint.Server), firstURL)
 }
 
 // sleep sleeps for d. It returns early with an error if the user presses Ctrl-C.

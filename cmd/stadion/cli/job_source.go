@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"stadion/cmd/stadion/cli/contexts"
 	"stadion/core"
 	"stadion/marathonapi/checks/jobfile"
 	"stadion/marathonapi/client"
@@ -37,14 +38,14 @@ type oldScheduler struct {
 // connectOldScheduler detects the scheduler at a URL and reads its jobs. It sends only the credentials in that URL, never
 // those of the current context. The command and its flag appear in errors.
 func (c *invocation) connectOldScheduler(command, flag, address string) (*oldScheduler, error) {
-	from, err := parseEndpoint(address)
+	from, err := contexts.ParseEndpoint(address)
 	if err != nil {
 		return nil, exitErrorf(exitUsage, "%s must be the URL of a Metronome or Chronos server.", flag)
 	}
 	from.CAFile = c.endpoint.CAFile
 
 	old := &oldScheduler{ctx: c.ctx}
-	old.api, err = from.newClient()
+	old.api, err = newClient(from)
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"stadion/cmd/stadion/cli/contexts"
 	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/marathonapi/client"
@@ -107,13 +108,13 @@ func TestAbdicateWaitsForNewLeader(t *testing.T) {
 
 func TestClusterNameReplacesURLList(t *testing.T) {
 	isolateConfig(t)
-	cfg, _ := readConfig()
-	cfg.Contexts["staging"] = endpoint{Server: "http://a,http://b"}
-	if err := cfg.write(); err != nil {
+	cfg, _ := contexts.ReadConfig()
+	cfg.Contexts["staging"] = contexts.Endpoint{Server: "http://a,http://b"}
+	if err := cfg.Write(); err != nil {
 		t.Fatal(err)
 	}
 	for urls, want := range map[string]string{"http://a,http://b": "staging", "http://c,http://d": "http://c"} {
-		if got := (&invocation{endpoint: endpoint{Server: urls}}).clusterName(); got != want {
+		if got := (&invocation{endpoint: contexts.Endpoint{Server: urls}}).clusterName(); got != want {
 			t.Errorf("clusterName() for %s = %q, want %q", urls, got, want)
 		}
 	}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"stadion/cmd/stadion/cli/contexts"
 )
 
 // serverRequirement specifies whether a command is connected to a server before it runs.
@@ -184,7 +186,9 @@ func (row command) execute(c *invocation, args []string) error {
 	}
 
 	WarnAboutEnvironment(c.log, func(string) string { return "" })
-	c.warnAboutSettings()
+	for _, warning := range contexts.ConfigWarnings() {
+		c.log.PrintLine("warning: %s", warning)
+	}
 	if row.needs == autoConnect {
 		if err := c.connect(); err != nil {
 			return err

@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"stadion/cmd/stadion/cli/contexts"
 	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
@@ -34,22 +35,22 @@ const (
 	maxPollFailures = 5
 )
 
-// anonymousClient returns a client for the endpoint that sends no credentials.
-func (e endpoint) anonymousClient() (*client.Client, error) {
-	return endpoint{Server: e.Server, CAFile: e.CAFile}.newClient()
+// anonymousClient returns a client for an endpoint that sends no credentials.
+func anonymousClient(e contexts.Endpoint) (*client.Client, error) {
+	return newClient(contexts.Endpoint{Server: e.Server, CAFile: e.CAFile})
 }
 
 // hasGivenCredentials reports whether a flag, the URL or the environment provides credentials. It ignores credentials
 // that are saved in a context, because a login replaces them.
 func (o *loginOptions) hasGivenCredentials(urls string) bool {
-	inURL, _ := parseEndpoint(cmp.Or(urls, serverFromEnv())) // An invalid URL has no user.
+	inURL, _ := contexts.ParseEndpoint(cmp.Or(urls, contexts.ServerFromEnv())) // An invalid URL has no user.
 	inEnv := cmp.Or(os.Getenv("STADION_USER"), os.Getenv("STADION_TOKEN"), os.Getenv("STADION_TOKEN_FILE"))
 	return o.user != "" || inURL.User != "" || inEnv != ""
 }
 
 // hasSSO reports whether the server offers single sign-on.
 func (c *invocation) hasSSO() bool {
-	api, err := c.endpoint.anonymousClient()
+	api, err := anonymousClient(c.endpoint)
 	if err != nil {
 		return false
 	}
@@ -59,7 +60,7 @@ func (c *invocation) hasSSO() bool {
 
 // loginWithSSO logs in through the server's identity provider and saves the session in a context.
 func (c *invocation) loginWithSSO(callbackPort int) error {
-	api, err := c.endpoint.anonymousClient()
+	api, err := anonymousClient(c.endpoint)
 	if err != nil {
 		return err
 	}
@@ -233,8 +234,8 @@ func (c *invocation) openLoginPage(instruction, page string) {
 
 // revokeSession revokes the session of a saved context on its server. An API token is not revoked, because it may be in use
 // elsewhere.
-func (c *invocation) revokeSession(saved endpoint) error {
-	api, err := saved.newClient()
+func (c *invocation) revokeSession(saved contexts.Endpoint) error {
+	api, err := newClient(saved)
 	if err != nil {
 		return err
 	}

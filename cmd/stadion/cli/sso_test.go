@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"stadion/cmd/stadion/cli/contexts"
 	"stadion/marathonapi/types"
 )
 
@@ -67,8 +68,8 @@ func TestDeletingContextEndsItsSession(t *testing.T) {
 	logoutStatus.Store(http.StatusServiceUnavailable)
 	expectOutput(t, "", "login", 0, "Logged in")
 	expectOutput(t, "", "context delete default", exitNoServer, "its token is still valid")
-	if cfg, err := readConfig(); err != nil || len(cfg.Contexts) > 0 {
-		t.Errorf("readConfig() = %v, %v; want no context", cfg, err)
+	if cfg, err := contexts.ReadConfig(); err != nil || len(cfg.Contexts) > 0 {
+		t.Errorf("contexts.ReadConfig() = %v, %v; want no context", cfg, err)
 	}
 }
 

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"cmp"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/marathonapi/auth"
-	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
 
@@ -50,24 +48,6 @@ type listTokensOptions struct{ allUsers bool }
 
 func (o *listTokensOptions) addFlags(f *pflag.FlagSet) {
 	f.BoolVar(&o.allUsers, "all-users", false, "List the tokens of all users and service accounts")
-}
-
-// tokenFromEnv returns the token in STADION_TOKEN or in the file that STADION_TOKEN_FILE names, or "" if neither is set.
-func tokenFromEnv() (string, error) {
-	token := strings.TrimSpace(os.Getenv("STADION_TOKEN"))
-	read := client.TokenFromFile(os.Getenv("STADION_TOKEN_FILE"))
-	switch {
-	case read == nil:
-		return token, nil
-	case token != "":
-		return "", exitErrorf(exitUsage, "STADION_TOKEN and STADION_TOKEN_FILE cannot be used together.")
-	}
-
-	token, err := read()
-	if err != nil {
-		return "", exitErrorf(exitUsage, "Cannot use STADION_TOKEN_FILE: %s", auth.MaskTokens(err.Error()))
-	}
-	return token, nil
 }
 
 // createToken implements stadion token create. Only the token goes to stdout, so that scripts can capture it.
