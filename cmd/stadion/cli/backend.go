@@ -135,11 +135,6 @@ func getJSON(ctx context.Context, api *client.Client, path string) (gjson.Result
 	return gjson.ParseBytes(data), err
 }
 
-func parseTimestamp(v gjson.Result) core.Timestamp {
-	t, _ := core.ParseTimestamp(v.Str) // A missing value yields the zero timestamp.
-	return t
-}
-
 func decodeSpec(data string, isPod bool) (core.RunSpec, error) {
 	spec := core.RunSpec(&core.App{})
 	if isPod {

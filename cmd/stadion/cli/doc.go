@@ -15,6 +15,7 @@ These parts are packages of their own, which know nothing about commands:
 
 	terminal                 lines and tables for terminals and pipelines
 	contexts                 the saved contexts, and the choice of a server and its credentials
+	handover                 the import and handover of the jobs of Metronome and Chronos
 
 Statuses, explanations and advice come from the server, and this package only formats them. Results go to stdout, and
 everything else goes to stderr.

@@ -25,13 +25,6 @@ func (c *invocation) jobName(key core.JobKey) string {
 	return string(key.ID())
 }
 
-func idsOfJobs(keys []core.JobKey) (ids []string) {
-	for _, key := range keys {
-		ids = append(ids, string(key.ID()))
-	}
-	return ids
-}
-
 var completeJobs = withConnection(func(c *invocation, _ string) (all []string, _ error) {
 	list, err := c.fetchJobs("")
 	if err != nil {

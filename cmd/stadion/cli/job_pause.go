@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"slices"
 
+	"stadion/cmd/stadion/cli/handover"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/types"
@@ -60,7 +61,7 @@ func (c *invocation) reportResumedJob(job types.PausedJob) {
 	// An imported job was resumed without a handover, so the fate of some runs is unknown.
 	if skip := job.LastSkip; skip != nil && skip.Last > job.Before.HandledUntil {
 		c.log.PrintLine("%s: Stadion skipped %s. Check whether the old scheduler did that work. If it did not, use \"%s\".",
-			job.ID, describeRuns(skip.First, skip.Last), c.commandf("run %s", format.ShellQuote(job.ID)))
+			job.ID, handover.DescribeRuns(skip.First, skip.Last), c.commandf("run %s", format.ShellQuote(job.ID)))
 	}
 	if len(job.Parents) > 1 && job.Before.Stage == core.StageCopied {
 		c.log.PrintLine("%s: successes of its parents since the import are unknown. %s", job.ID, c.relay(job.Text))

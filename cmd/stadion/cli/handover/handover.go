@@ -1,6 +1,7 @@
-package cli
+package handover
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -8,11 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	"stadion/cmd/stadion/polling"
 	"stadion/core"
 	"stadion/core/calendar"
+	"stadion/core/ctxtime"
 	"stadion/core/format"
 	"stadion/marathonapi/checks/jobfile"
 	"stadion/marathonapi/types"
@@ -28,25 +28,17 @@ const (
 	chronos2Horizon  = time.Minute            // how early Chronos 2 advances a schedule (its --schedule_horizon)
 )
 
-type jobHandoverOptions struct{ from, to string }
-
-func (o *jobHandoverOptions) addFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.from, "from", "", "`URL` of the Metronome or Chronos that runs the jobs now")
-	f.StringVar(&o.to, "to", "", "`URL` of the Metronome or Chronos to go back to")
-}
-
 // jobHandover moves jobs between Stadion and the old scheduler. A job is never enabled in both. Each job's
 // core.JobStage is stored before the job is suspended, so that a later command can finish or undo the handover.
 type jobHandover struct {
-	*invocation
-	old   *oldScheduler
-	jobs  map[core.JobKey]*movingJob // the jobs that have not arrived yet
-	slots int                        // jobs that may still be suspended in this round
-	moved int
-	named int // reports about runs
+	Migration
+	ctx    context.Context
+	jobs   map[core.JobKey]*movingJob // the jobs that have not arrived yet
+	slots  int                        // jobs that may still be suspended in this round
+	result Result
 
 	// One of these fields holds the observation of the current round.
-	oldActivity map[core.JobKey]string // see oldScheduler.readActivity
+	oldActivity map[core.JobKey]string // see OldScheduler.readActivity
 	activeRuns  map[core.JobKey]int    // the number of each job's active runs in Stadion
 }
 
@@ -71,70 +63,34 @@ func (j *movingJob) waited() time.Duration {
 	return time.Since(j.firstTried)
 }
 
-func (c *invocation) handOverJobs(o *jobHandoverOptions, _ []string) error {
-	if (o.from == "") == (o.to == "") {
-		return exitErrorf(exitUsage, "Specify either --from or --to.")
-	}
-
-	h := &jobHandover{invocation: c, jobs: map[core.JobKey]*movingJob{}}
-	flag := "--from"
-	move := h.takeJobs
-	if o.to != "" {
-		flag = "--to"
-		move = h.returnJobs
-	}
-
-	var err error
-	h.old, err = c.connectOldScheduler("stadion job handover", flag, o.from+o.to)
-	if err != nil {
-		return err
-	}
-	if err := h.old.checkChronosVersion(); err != nil {
-		return err
-	}
-	if err := h.old.checkDependencies(); err != nil {
-		return err
-	}
-	if skew := h.old.now().Sub(c.now()).Abs(); skew > maxHandoverSkew {
-		return exitErrorf(exitFailed, "The clocks of the schedulers differ by %s. Correct them first.", format.Duration(skew))
-	}
-
-	err = move()
-	if h.named > 0 {
-		c.log.PrintLine("Check the output of the listed jobs, and start a job manually if its work is missing.")
-	}
-	if err != nil {
-		return toError(err).withHint("The handover is incomplete. Fix the problem and try again: %s",
-			c.commandf("job handover %s URL", flag))
-	}
-	return nil
-}
-
 // checkChronosVersion rejects Chronos versions before 2.5, which are untested. Chronos does not report its version, but
 // every job has the field taskInfoData from 2.5 on.
-func (o *oldScheduler) checkChronosVersion() error {
+func (o *OldScheduler) checkChronosVersion() error {
 	isChronos2 := o.chronosPrefix == chronos2Prefix && !o.isMetronome
 	if !isChronos2 || o.jobs[o.keys[0]].Get("taskInfoData").Exists() {
 		return nil
 	}
 
-	return exitErrorf(exitFailed, "This Chronos is older than 2.5, so the handover does not support it. Nothing was changed.").
-		withCommand("Upgrade Chronos, or import the jobs instead", "job import --from URL")
+	return &UnsupportedError{
+		Message: "This Chronos is older than 2.5, so the handover does not support it. Nothing was changed.",
+		Advice:  "Upgrade Chronos, or import the jobs instead",
+	}
 }
 
 // checkDependencies rejects a Metronome with dependent jobs. After a job has been changed, Metronome 0.6 starts that job once more
 // for each dependent job that becomes due, so disabling or enabling the schedules would repeat work.
-func (o *oldScheduler) checkDependencies() error {
+func (o *OldScheduler) checkDependencies() error {
 	if o.chronosPrefix != "" { // Chronos, or another Stadion
 		return nil
 	}
 
 	for _, key := range o.keys {
 		if len(jobfile.Parents(o.jobs[key])) > 0 {
-			return exitErrorf(exitFailed, "%s has dependencies, so a handover would make Metronome start the wrong jobs. "+
-				"Nothing was changed.", key.ID()).
-				withCommand("To go back later, pause the jobs in Stadion before you start Metronome. Import the jobs instead",
-					"job import --from URL")
+			return &UnsupportedError{
+				Message: fmt.Sprintf("%s has dependencies, so a handover would make Metronome start the wrong jobs. "+
+					"Nothing was changed.", key.ID()),
+				Advice: "To go back later, pause the jobs in Stadion before you start Metronome. Import the jobs instead",
+			}
 		}
 	}
 	return nil
@@ -143,7 +99,7 @@ func (o *oldScheduler) checkDependencies() error {
 // repeat runs rounds until every job has arrived or failed. In each round, observe reads the state of all jobs, and advance performs
 // the steps that this state allows. For a job that only waits, advance must send no request.
 func (h *jobHandover) repeat(observe func() error, advance func()) error {
-	sentRequests := func() int64 { return h.api.SentRequests() + h.old.api.SentRequests() }
+	sentRequests := func() int64 { return h.Cluster.SentRequests() + h.Old.api.SentRequests() }
 	for reported := time.Now(); ; {
 		sentBefore := sentRequests()
 		if err := observe(); err != nil {
@@ -169,15 +125,16 @@ func (h *jobHandover) repeat(observe func() error, advance func()) error {
 		case len(h.jobs) == 0:
 			return nil
 		case len(waiting) == 0:
-			return exitErrorf(exitFailed, "%s could not be handed over, and may run in neither scheduler.",
+			return failuref("%s could not be handed over, and may run in neither scheduler.",
 				format.Count(len(h.jobs), "job"))
 		case time.Since(reported) > handoverPatience:
 			slices.Sort(waiting)
-			h.log.PrintLine("Waiting for the active runs of %s.", format.List(waiting, handoverBatch))
+			h.Log.PrintLine("Waiting for the active runs of %s.", format.List(waiting, handoverBatch))
 			reported = time.Now()
 		}
 
-		if err := h.sleep(pause); err != nil {
+		ctxtime.Sleep(h.ctx, pause)
+		if err := h.ctx.Err(); err != nil {
 			return err
 		}
 	}
@@ -187,17 +144,18 @@ func (h *jobHandover) repeat(observe func() error, advance func()) error {
 func (h *jobHandover) failOn(j *movingJob, err error) {
 	if err != nil && h.ctx.Err() == nil {
 		j.hasFailed = true
-		h.log.PrintLine("%s: %v", j.key.ID(), toError(err).Err)
+		h.Log.PrintLine("%s: %s", j.key.ID(), h.explain(err))
 	}
 }
 
 // report names runs about which the operator has to decide.
 func (h *jobHandover) report(key core.JobKey, message string, args ...any) {
-	h.named++
-	h.out.PrintLine("%s: %s", key.ID(), fmt.Sprintf(message, args...))
+	h.result.Reports++
+	h.Out.PrintLine("%s: %s", key.ID(), fmt.Sprintf(message, args...))
 }
 
-func describeRuns(first, last core.Timestamp) string {
+// DescribeRuns names the runs for a range of scheduled times, as in "the run for TIME".
+func DescribeRuns(first, last core.Timestamp) string {
 	if first == last {
 		return fmt.Sprintf("the run for %s", first)
 	}
@@ -206,7 +164,7 @@ func describeRuns(first, last core.Timestamp) string {
 
 func (h *jobHandover) reload(j *movingJob) error {
 	var stored types.JobDetail
-	if err := h.api.Get(h.ctx, jobPath(j.key), &stored); err != nil {
+	if err := h.Cluster.Do(http.MethodGet, j.key, "", nil, &stored); err != nil {
 		return err
 	}
 	j.stored = &stored
@@ -218,9 +176,9 @@ func (h *jobHandover) setStage(j *movingJob, stage core.JobStage) error {
 	return h.putProgress(j.key, types.JobProgress{Stage: stage})
 }
 
-// takeJobs moves all jobs to Stadion. It changes the old scheduler only after Stadion has accepted every job.
+// takeJobs implements Migration.TakeJobs.
 func (h *jobHandover) takeJobs() error {
-	_, err := h.old.readActivity()
+	_, err := h.Old.readActivity()
 	if err != nil {
 		return err
 	}
@@ -229,14 +187,14 @@ func (h *jobHandover) takeJobs() error {
 		return err
 	}
 
-	for _, key := range h.old.keys {
+	for _, key := range h.Old.keys {
 		rejection := h.prepareCopy(key, isRepeated)
 		if rejection != nil {
-			err = errors.Join(err, fmt.Errorf("%s: %w", key.ID(), toError(rejection).Err))
+			err = errors.Join(err, fmt.Errorf("%s: %s", key.ID(), h.explain(rejection)))
 		}
 	}
 	if err != nil {
-		return exitErrorf(exitFailed, "%w\nThe old scheduler was not changed.", err)
+		return failuref("%w\nThe old scheduler was not changed.", err)
 	}
 
 	err = h.repeat(h.observeOldJobs, h.advanceOldJobs)
@@ -244,26 +202,24 @@ func (h *jobHandover) takeJobs() error {
 		return err
 	}
 
-	defs, err := h.old.readJobs()
+	defs, err := h.Old.readJobs()
 	if err != nil {
 		return err
 	}
 	if n := slices.IndexFunc(defs, needsDisabling); n >= 0 {
-		return exitErrorf(exitFailed, "%s was enabled in the old scheduler during the handover.", jobfile.Key(defs[n]))
+		return failuref("%s was enabled in the old scheduler during the handover.", jobfile.Key(defs[n]))
 	}
-
-	h.log.PrintLine("%s: took over %s. You can now stop the old scheduler.", h.clusterName(), format.Count(h.moved, "job"))
 	return nil
 }
 
 // hasBegun reports whether an earlier handover has suspended or moved a job. That handover has copied all jobs first.
 func (h *jobHandover) hasBegun() (bool, error) {
-	for _, key := range h.old.keys {
-		if needsDisabling(h.old.jobs[key]) {
+	for _, key := range h.Old.keys {
+		if needsDisabling(h.Old.jobs[key]) {
 			continue
 		}
 
-		existing, err := h.fetchJobIfExists(key)
+		existing, err := h.Cluster.FindJob(key)
 		if err != nil {
 			return false, err
 		}
@@ -276,14 +232,14 @@ func (h *jobHandover) hasBegun() (bool, error) {
 
 // prepareCopy stores a paused copy of a job if necessary, and adds the job to h.jobs if it has to move.
 func (h *jobHandover) prepareCopy(key core.JobKey, isRepeated bool) error {
-	d := h.old.jobs[key]
-	existing, err := h.fetchJobIfExists(key)
+	d := h.Old.jobs[key]
+	existing, err := h.Cluster.FindJob(key)
 	switch {
 	case err != nil:
 		return err
 	case existing == nil && isRepeated && !needsDisabling(d):
-		h.log.PrintLine("%s was skipped, because it may have been deleted since an earlier handover. "+
-			`To move it, run "%s" and repeat the handover.`, key.ID(), h.commandf("job import --from URL"))
+		h.Log.PrintLine("%s was skipped, because it may have been deleted since an earlier handover. "+
+			`To move it, run "%s" and repeat the handover.`, key.ID(), h.ImportCommand)
 		return nil
 	}
 
@@ -299,7 +255,7 @@ func (h *jobHandover) prepareCopy(key core.JobKey, isRepeated bool) error {
 		}
 	}
 
-	job, err := h.old.copyJob(d, h.old.now())
+	job, err := h.Old.copyJob(d, h.Old.now())
 	if err != nil {
 		return err
 	}
@@ -317,18 +273,18 @@ func (h *jobHandover) prepareCopy(key core.JobKey, isRepeated bool) error {
 
 func (h *jobHandover) observeOldJobs() (err error) {
 	// Read the activity first, so that the definition of an idle job includes the result of its last run.
-	h.oldActivity, err = h.old.readActivity()
+	h.oldActivity, err = h.Old.readActivity()
 	if err != nil {
 		return err
 	}
 
-	_, err = h.old.readJobs()
+	_, err = h.Old.readJobs()
 	return err
 }
 
 func (h *jobHandover) advanceOldJobs() {
 	readAt := time.Now()
-	for _, key := range h.old.keys {
+	for _, key := range h.Old.keys {
 		if j := h.jobs[key]; j != nil && !j.hasFailed {
 			h.failOn(j, h.takeJob(j, h.oldActivity[key], readAt))
 		}
@@ -338,7 +294,7 @@ func (h *jobHandover) advanceOldJobs() {
 // takeJob performs the next step of a job's move to Stadion. A dependent job moves after its parents, so that the old
 // scheduler finishes the chains that it has started.
 func (h *jobHandover) takeJob(j *movingJob, activity string, readAt time.Time) error {
-	d, exists := h.old.jobs[j.key]
+	d, exists := h.Old.jobs[j.key]
 	if !exists || activity == "" {
 		return errors.New("the old scheduler does not report the job's state")
 	}
@@ -361,8 +317,8 @@ func (h *jobHandover) takeJob(j *movingJob, activity string, readAt time.Time) e
 		return h.disableOldJob(j, d, activity)
 	case activity != activityIdle && activity != activityQueued:
 		j.idleSince = time.Time{}
-		j.lastRunningAt = h.old.now().Add(-time.Since(readAt) - handoverSettle)
-	case activity == activityQueued && h.old.now().Sub(j.suspendedAt) < 2*handoverPatience: // only an offer clears the queue
+		j.lastRunningAt = h.Old.now().Add(-time.Since(readAt) - handoverSettle)
+	case activity == activityQueued && h.Old.now().Sub(j.suspendedAt) < 2*handoverPatience: // only an offer clears the queue
 		j.idleSince = time.Time{}
 	case j.idleSince.IsZero():
 		j.idleSince = readAt
@@ -387,15 +343,15 @@ func (h *jobHandover) disableOldJob(j *movingJob, d definition, activity string)
 		}
 	}
 
-	d, err := h.old.readJob(j.key)
+	d, err := h.Old.readJob(j.key)
 	if err != nil || h.shouldDelayDisabling(j, d, activity) {
 		return err
 	}
 	if needsDisabling(d) {
-		err = h.old.write(d, false)
+		err = h.Old.write(d, false)
 	}
 
-	j.suspendedAt = h.old.now()
+	j.suspendedAt = h.Old.now()
 	j.idleSince = time.Time{}
 	return err
 }
@@ -408,10 +364,10 @@ func (h *jobHandover) shouldDelayDisabling(j *movingJob, d definition, activity 
 	if activity != activityIdle && j.waited() < handoverPatience {
 		return true
 	}
-	if hasPlannedRun(d, h.old.now()) && j.waited() < chronos2Horizon+2*handoverPatience {
+	if hasPlannedRun(d, h.Old.now()) && j.waited() < chronos2Horizon+2*handoverPatience {
 		return true
 	}
-	return isAboutToStart(d, h.old.now()) && j.waited() < 2*handoverPatience
+	return isAboutToStart(d, h.Old.now()) && j.waited() < 2*handoverPatience
 }
 
 // hasPlannedRun reports whether Chronos 2 has removed a time from a job's schedule, and may not have launched that run yet.
@@ -450,7 +406,7 @@ func (h *jobHandover) adoptJob(j *movingJob, d definition, activity string) erro
 	if j.key.Dialect() == core.Metronome {
 		until = until.Add(timerTolerance)
 	}
-	job, err := h.old.copyJob(d, until)
+	job, err := h.Old.copyJob(d, until)
 	if err != nil {
 		return err
 	}
@@ -465,14 +421,14 @@ func (h *jobHandover) adoptJob(j *movingJob, d definition, activity string) erro
 
 	s := scheduleOf(d, until)
 	if due := overdueSince(d, until); due != 0 {
-		h.report(j.key, "it is unknown whether the old scheduler started %s.", describeRuns(due, s.Last(0, until)))
+		h.report(j.key, "it is unknown whether the old scheduler started %s.", DescribeRuns(due, s.Last(0, until)))
 		job.definition.Set("schedule", s.Remaining(&core.JobState{HandledUntil: until, ScheduledRuns: 1}))
 	}
 
 	first, last := job.findRunsWithoutResult(s, j.stored.Progress.HandledUntil.Add(-time.Minute), until)
 	switch {
 	case last != 0:
-		h.report(j.key, "the old scheduler has no result for %s.", describeRuns(first, last))
+		h.report(j.key, "the old scheduler has no result for %s.", DescribeRuns(first, last))
 	case job.isTriggered:
 		h.report(j.key, "the old scheduler has no result for the run after the latest success of its parents.")
 	case activity != activityIdle || j.lastRunningAt > lastResultAt(job.history.JobCounters):
@@ -533,16 +489,16 @@ func (j *jobCopy) findRunsWithoutResult(s *core.Schedule, since, until core.Time
 // resumeJob resumes a suspended job in Stadion, which catches up with one run. It names the other runs that were due.
 func (h *jobHandover) resumeJob(j *movingJob) error {
 	before := j.stored.Progress
-	if err := h.api.Do(h.ctx, http.MethodPost, jobPath(j.key)+"/resume", nil, nil); err != nil {
+	if err := h.Cluster.Do(http.MethodPost, j.key, "/resume", nil, nil); err != nil {
 		return err
 	}
 	if err := h.reload(j); err != nil {
 		return err
 	}
 
-	s := scheduleOf(h.old.jobs[j.key], before.HandledUntil)
+	s := scheduleOf(h.Old.jobs[j.key], before.HandledUntil)
 	if skip := j.stored.LastSkip; s != nil && skip != nil && skip.Last > before.HandledUntil {
-		h.report(j.key, "the handover skipped %s.", describeRuns(s.Next(before.HandledUntil), skip.Last))
+		h.report(j.key, "the handover skipped %s.", DescribeRuns(s.Next(before.HandledUntil), skip.Last))
 	}
 
 	triggers, err := h.countTriggers(j.key, before.SucceededParents)
@@ -553,7 +509,7 @@ func (h *jobHandover) resumeJob(j *movingJob) error {
 		h.report(j.key, "the handover skipped up to %s, because its parents ran in the meantime.", format.Count(triggers-1, "run"))
 	}
 
-	h.moved++
+	h.result.Moved++
 	delete(h.jobs, j.key)
 	return nil
 }
@@ -561,17 +517,17 @@ func (h *jobHandover) resumeJob(j *movingJob) error {
 // countTriggers returns how often all parents of a job have run since they moved to Stadion. Each parent in succeeded has one
 // more success from the old scheduler. The result is 0 if either scheduler lacks a parent, because its runs cannot be compared.
 func (h *jobHandover) countTriggers(key core.JobKey, succeeded []core.JobKey) (triggers int, err error) {
-	for n, parentKey := range jobfile.Parents(h.old.jobs[key]) {
-		parent, err := h.fetchJobIfExists(parentKey)
+	for n, parentKey := range jobfile.Parents(h.Old.jobs[key]) {
+		parent, err := h.Cluster.FindJob(parentKey)
 		if err != nil {
 			return 0, err
 		}
-		oldParent, isInOldScheduler := h.old.jobs[parentKey]
+		oldParent, isInOldScheduler := h.Old.jobs[parentKey]
 		if parent == nil || !isInOldScheduler {
 			return 0, nil
 		}
 
-		old, err := h.old.readHistory(oldParent)
+		old, err := h.Old.readHistory(oldParent)
 		if err != nil {
 			return 0, err
 		}

@@ -1,4 +1,4 @@
-package cli
+package handover
 
 import (
 	"cmp"
@@ -9,18 +9,17 @@ import (
 	"strings"
 
 	"stadion/core"
-	"stadion/core/format"
 	"stadion/marathonapi/checks/jobfile"
 )
 
-// returnJobs moves the jobs that both schedulers know back to the old scheduler.
+// returnJobs implements Migration.ReturnJobs.
 func (h *jobHandover) returnJobs() error {
 	families, err := h.findFamilies()
 	if err != nil {
 		return err
 	}
 
-	err = h.repeat(h.countActiveRuns, func() {
+	return h.repeat(h.countActiveRuns, func() {
 		for _, family := range families {
 			if h.jobs[family[0].key] == nil || family[0].hasFailed {
 				continue
@@ -31,17 +30,11 @@ func (h *jobHandover) returnJobs() error {
 			}
 		}
 	})
-	if err != nil {
-		return err
-	}
-
-	h.log.PrintLine("%s: returned %s to the old scheduler. Paused jobs stay disabled.", h.clusterName(), format.Count(h.moved, "job"))
-	return nil
 }
 
 // countActiveRuns sets h.activeRuns.
 func (h *jobHandover) countActiveRuns() error {
-	list, err := h.fetchJobs("")
+	list, err := h.Cluster.ListJobs()
 	if err != nil {
 		return err
 	}
@@ -55,7 +48,7 @@ func (h *jobHandover) countActiveRuns() error {
 
 // findFamilies fills h.jobs, and returns the sets of jobs that are connected by dependencies, each with parents first.
 func (h *jobHandover) findFamilies() (families [][]*movingJob, err error) {
-	list, err := h.fetchJobs("")
+	list, err := h.Cluster.ListJobs()
 	if err != nil {
 		return nil, err
 	}
@@ -63,21 +56,21 @@ func (h *jobHandover) findFamilies() (families [][]*movingJob, err error) {
 	var defs []definition
 	for _, summary := range list.Jobs {
 		j := &movingJob{key: summary.Key()}
-		_, isKnown := h.old.jobs[j.key]
+		_, isKnown := h.Old.jobs[j.key]
 		for _, name := range summary.Parents {
-			if _, isParentKnown := h.old.jobs[summary.Dialect.Key(name)]; isParentKnown != isKnown {
-				return nil, exitErrorf(exitFailed, "The old scheduler has only one of %s and its parent %s. "+
+			if _, isParentKnown := h.Old.jobs[summary.Dialect.Key(name)]; isParentKnown != isKnown {
+				return nil, failuref("The old scheduler has only one of %s and its parent %s. "+
 					"Create the other job there in a disabled state. Nothing was changed.", j.key.ID(), name)
 			}
 		}
 		if !isKnown {
-			if summary.Dialect == h.old.keys[0].Dialect() {
-				h.log.PrintLine("%s stays in Stadion, because the old scheduler does not have it.", j.key.ID())
+			if summary.Dialect == h.Old.keys[0].Dialect() {
+				h.Log.PrintLine("%s stays in Stadion, because the old scheduler does not have it.", j.key.ID())
 			}
 			continue
 		}
 
-		d, err := h.fetchJobDefinition(j.key)
+		d, err := h.Cluster.ReadDefinition(j.key)
 		if err != nil {
 			return nil, err
 		}
@@ -178,7 +171,7 @@ func (h *jobHandover) drainFamily(family []*movingJob) (bool, error) {
 		}
 
 		// Metronome would repeat the last run if its clock had not passed that time yet.
-		isTooEarly := j.key.Dialect() == core.Metronome && h.old.now() <= j.stored.Progress.HandledUntil.Add(timerTolerance)
+		isTooEarly := j.key.Dialect() == core.Metronome && h.Old.now() <= j.stored.Progress.HandledUntil.Add(timerTolerance)
 		if j.suspendedAt == 0 || j.stored.Active > 0 || isTooEarly {
 			busy[j.key.Name()] = true
 		}
@@ -198,7 +191,7 @@ func (j *movingJob) shouldPause() bool {
 // pauseJob pauses a job in Stadion. It first disables the job in the old scheduler, which also proves that the old
 // scheduler accepts changes.
 func (h *jobHandover) pauseJob(j *movingJob) error {
-	if err := h.old.write(h.old.jobs[j.key], false); err != nil {
+	if err := h.Old.write(h.Old.jobs[j.key], false); err != nil {
 		return err
 	}
 	if !j.stored.Paused {
@@ -207,8 +200,8 @@ func (h *jobHandover) pauseJob(j *movingJob) error {
 		}
 	}
 
-	j.suspendedAt = h.now()
-	err := h.api.Do(h.ctx, http.MethodPost, jobPath(j.key)+"/pause", nil, nil)
+	j.suspendedAt = h.Cluster.Now()
+	err := h.Cluster.Do(http.MethodPost, j.key, "/pause", nil, nil)
 	return errors.Join(err, h.reload(j))
 }
 
@@ -220,7 +213,7 @@ func (h *jobHandover) restoreDependencies(family []*movingJob) error {
 	})
 
 	// A replayed success would start a child that is enabled in the old scheduler.
-	isEnabledInOld := func(j *movingJob) bool { return j.suspendedAt == 0 && isJobEnabled(h.old.jobs[j.key]) }
+	isEnabledInOld := func(j *movingJob) bool { return j.suspendedAt == 0 && isJobEnabled(h.Old.jobs[j.key]) }
 	if family[0].key.Dialect() != core.Chronos || slices.ContainsFunc(family, isEnabledInOld) {
 		for _, j := range children {
 			h.report(j.key, "the old scheduler cannot be given the progress of its parents. These have succeeded since its last run: %s.",
@@ -254,8 +247,8 @@ func (h *jobHandover) restoreDependencies(family []*movingJob) error {
 // replaySuccess makes Chronos count a success of a job for its children. It then restores the job's counters, even if the
 // first request has failed.
 func (h *jobHandover) replaySuccess(key core.JobKey) error {
-	_, err := h.old.send(http.MethodPut, h.old.chronosPrefix+"/job/success/"+url.PathEscape(key.Name()), nil)
-	return errors.Join(err, h.old.write(h.old.jobs[key], false))
+	_, err := h.Old.send(http.MethodPut, h.Old.chronosPrefix+"/job/success/"+url.PathEscape(key.Name()), nil)
+	return errors.Join(err, h.Old.write(h.Old.jobs[key], false))
 }
 
 // resetOldChildren makes Chronos forget the successes of each job's parents, by removing the dependencies and adding them
@@ -267,7 +260,7 @@ func (h *jobHandover) resetOldChildren(children []*movingJob, isReset map[*movin
 		}
 		isReset[j] = true
 
-		d, err := h.fetchJobDefinition(j.key)
+		d, err := h.Cluster.ReadDefinition(j.key)
 		if err != nil {
 			return err
 		}
@@ -275,7 +268,7 @@ func (h *jobHandover) resetOldChildren(children []*movingJob, isReset map[*movin
 		independent := d
 		independent.Set("parents", nil)
 		independent.Set("schedule", "R0//P1D")
-		err = errors.Join(h.old.write(independent, false), h.old.write(d, false))
+		err = errors.Join(h.Old.write(independent, false), h.Old.write(d, false))
 		if err != nil {
 			return err
 		}
@@ -287,14 +280,14 @@ func (h *jobHandover) resetOldChildren(children []*movingJob, isReset map[*movin
 func (h *jobHandover) exportJob(j *movingJob) error {
 	p := j.stored.Progress
 	if j.key.Dialect() == core.Chronos {
-		d, err := h.fetchJobDefinition(j.key)
+		d, err := h.Cluster.ReadDefinition(j.key)
 		if err != nil {
 			return err
 		}
 		if p.Remaining != "" {
 			d.Set("schedule", p.Remaining)
 		}
-		err = h.old.write(d, false)
+		err = h.Old.write(d, false)
 		if err != nil {
 			return err
 		}
@@ -314,25 +307,25 @@ func (h *jobHandover) exportJob(j *movingJob) error {
 
 // enableOldJob enables a job in the old scheduler, and names the scheduled times that it will not catch up on.
 func (h *jobHandover) enableOldJob(j *movingJob) error {
-	d, err := h.old.readJob(j.key)
+	d, err := h.Old.readJob(j.key)
 	if err != nil {
 		return err
 	}
 
 	if !isJobEnabled(d) {
-		err = h.old.write(d, true)
+		err = h.Old.write(d, true)
 		if err != nil {
 			return err
 		}
 		h.reportMissedTimes(j, d)
 	}
 
-	h.moved++
+	h.result.Moved++
 	return h.setStage(j, core.StageCopied)
 }
 
 func (h *jobHandover) reportMissedTimes(j *movingJob, d definition) {
-	now := h.old.now()
+	now := h.Old.now()
 	s := scheduleOf(d, now)
 	if s == nil {
 		return
@@ -349,8 +342,8 @@ func (h *jobHandover) reportMissedTimes(j *movingJob, d definition) {
 	}
 
 	if rulesOf(d).HasEpsilon {
-		h.report(j.key, "the old scheduler catches up on %s only within the job's epsilon.", describeRuns(first, last))
+		h.report(j.key, "the old scheduler catches up on %s only within the job's epsilon.", DescribeRuns(first, last))
 	} else {
-		h.report(j.key, "the handover skipped %s.", describeRuns(first, last))
+		h.report(j.key, "the handover skipped %s.", DescribeRuns(first, last))
 	}
 }

@@ -1,4 +1,4 @@
-package cli
+package handover
 
 import (
 	"fmt"
@@ -6,107 +6,81 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/pflag"
-
 	"stadion/core"
 	"stadion/core/calendar"
-	"stadion/core/format"
 	"stadion/marathonapi/checks/jobfile"
 	"stadion/marathonapi/types"
 )
 
-type importOptions struct {
-	from          string
-	dryRun, force bool
+// ImportOptions changes the behavior of Import.
+type ImportOptions struct {
+	DryRun bool // only check that Stadion would accept the jobs
+	Force  bool // replace the copies that are paused and have never run in Stadion
 }
 
-func (o *importOptions) addFlags(f *pflag.FlagSet) {
-	f.StringVar(&o.from, "from", "", "`URL` of Metronome or Chronos, with user:password@ if needed")
-	f.BoolVar(&o.dryRun, "dry-run", false, "Check the jobs without importing them")
-	f.BoolVar(&o.force, "force", false, "Import a job again if it is paused and has never run in Stadion")
+// ImportResult counts the jobs of an import.
+type ImportResult struct {
+	Imported, Skipped, Rejected int
+	Enabled                     []core.JobKey // the imported and skipped jobs that are enabled in the old scheduler
 }
 
-// importJobs copies the jobs of a running Metronome or Chronos. The copies are paused, so that no job runs on both
-// schedulers. If the server rejects a job, the import continues with the other jobs, although jobs that depend on the
-// rejected job are rejected too.
-func (c *invocation) importJobs(o *importOptions, _ []string) error {
-	old, err := c.connectOldScheduler("stadion job import", "--from", o.from)
-	if err != nil {
-		return err
-	}
-
-	var imported, skipped, rejected int
+// Import copies the jobs of the old scheduler. The copies are paused, so that no job runs on both schedulers. If the server
+// rejects a job, the import continues with the other jobs, although jobs that depend on the rejected job are rejected too.
+// It returns an error only if Explain calls it fatal.
+func (m Migration) Import(o ImportOptions) (result ImportResult, _ error) {
 	previewed := map[core.JobKey]bool{}
-	var enabled []core.JobKey
-	for _, key := range old.keys {
-		d := old.jobs[key]
-		job, err := c.importJob(o, old, d, previewed)
+	for _, key := range m.Old.keys {
+		d := m.Old.jobs[key]
+		job, err := m.importJob(o, d, previewed)
 		switch {
-		case err != nil && toError(err).Code >= exitNoServer:
-			return err
 		case err != nil:
-			rejected++
-			c.log.PrintLine("%s: %v", key.ID(), toError(err).Err)
+			message, isFatal := m.Explain(err)
+			if isFatal {
+				return result, err
+			}
+			result.Rejected++
+			m.Log.PrintLine("%s: %s", key.ID(), message)
 			continue
 		case job == nil:
-			skipped++
-			c.log.PrintLine("%s already exists and was skipped.", key.ID())
+			result.Skipped++
+			m.Log.PrintLine("%s already exists and was skipped.", key.ID())
 		default:
-			imported++
-			c.log.PrintLine("%s: %s", key.ID(), job.describeNextRun(old.now()))
-			c.warnAboutDifferences(d)
+			result.Imported++
+			m.Log.PrintLine("%s: %s", key.ID(), job.describeNextRun(m.Old.now()))
+			m.warnAboutDifferences(d)
 		}
 
 		if isJobEnabled(d) {
-			enabled = append(enabled, key)
+			result.Enabled = append(result.Enabled, key)
 		}
 	}
-
-	// The names are final only now, because a later job can have the ID of an earlier one.
-	for _, key := range enabled {
-		c.out.PrintLine("%s", format.ShellQuote(c.jobName(key))) // quoted so that xargs can handle names with spaces
-	}
-
-	outcome := "imported"
-	if o.dryRun {
-		outcome = "would be imported"
-	}
-	c.log.PrintLine("%s: %s %s in a paused state, %d skipped.", c.clusterName(), format.Count(imported, "job"), outcome, skipped)
-
-	if rejected > 0 {
-		return exitErrorf(exitFailed, "%s could not be imported.", format.Count(rejected, "job")).
-			withHint("Fix the jobs in the old scheduler and try again: %s", c.commandf("job import --from URL"))
-	}
-	if imported > 0 && !o.dryRun {
-		c.suggest("The old scheduler still runs the jobs. Hand them over: %s", c.commandf("job handover --from URL"))
-	}
-	return nil
+	return result, nil
 }
 
 // importJob stores a paused copy of one job and returns the copy. It returns nil if the job exists and must not be replaced.
 // A dry run stores nothing, and records in previewed whether the server would accept the job.
-func (c *invocation) importJob(o *importOptions, old *oldScheduler, d definition, previewed map[core.JobKey]bool) (*jobCopy, error) {
+func (m Migration) importJob(o ImportOptions, d definition, previewed map[core.JobKey]bool) (*jobCopy, error) {
 	key := jobfile.Key(d)
-	existing, err := c.fetchJobIfExists(key)
+	existing, err := m.Cluster.FindJob(key)
 	if err != nil {
 		return nil, err
 	}
 	if existing != nil {
-		isReplaceable := o.force && !isJobInUse(existing) && !existing.Progress.Stage.IsHeld()
+		isReplaceable := o.Force && !isJobInUse(existing) && !existing.Progress.Stage.IsHeld()
 		if !isReplaceable {
 			return nil, nil
 		}
 	}
 
-	job, err := old.copyJob(d, old.now())
+	job, err := m.Old.copyJob(d, m.Old.now())
 	if err != nil {
 		return nil, err
 	}
 
-	if !o.dryRun {
-		return job, c.storeCopy(job, existing)
+	if !o.DryRun {
+		return job, m.storeCopy(job, existing)
 	}
-	err = c.putJob(withoutParents(job.pausedDefinition(existing), previewed), existing != nil, true)
+	err = m.Cluster.PreviewJob(job.pausedDefinition(existing), existing != nil, previewed)
 	previewed[key] = err == nil
 	return job, err
 }
@@ -133,7 +107,7 @@ type jobCopy struct {
 }
 
 // copyJob collects the state of a job, whose scheduled times up to the given time belong to the old scheduler.
-func (o *oldScheduler) copyJob(d definition, at core.Timestamp) (job *jobCopy, err error) {
+func (o *OldScheduler) copyJob(d definition, at core.Timestamp) (job *jobCopy, err error) {
 	job = &jobCopy{definition: d, progress: types.JobProgress{Stage: core.StageDisabled, HandledUntil: at}}
 	if isJobEnabled(d) {
 		job.progress.Stage = core.StageCopied
@@ -169,25 +143,25 @@ func (j *jobCopy) pausedDefinition(existing *types.JobDetail) definition {
 }
 
 // storeCopy stores a job in a paused state. The argument existing is the job that it replaces, or nil.
-func (c *invocation) storeCopy(j *jobCopy, existing *types.JobDetail) error {
+func (m Migration) storeCopy(j *jobCopy, existing *types.JobDetail) error {
 	key := jobfile.Key(j.definition)
-	if err := c.putJob(j.pausedDefinition(existing), existing != nil, false); err != nil {
+	if err := m.Cluster.SaveJob(j.pausedDefinition(existing), existing != nil); err != nil {
 		return err
 	}
 	if key.Dialect() == core.Metronome { // Metronome's format can disable only schedules.
-		if err := c.api.Do(c.ctx, http.MethodPost, jobPath(key)+"/pause", nil, nil); err != nil {
+		if err := m.Cluster.Do(http.MethodPost, key, "/pause", nil, nil); err != nil {
 			return err
 		}
 	}
 
-	if err := c.api.Do(c.ctx, http.MethodPut, jobPath(key)+"/history", j.history, nil); err != nil {
+	if err := m.Cluster.Do(http.MethodPut, key, "/history", j.history, nil); err != nil {
 		return err
 	}
-	return c.putProgress(key, j.progress)
+	return m.putProgress(key, j.progress)
 }
 
-func (c *invocation) putProgress(key core.JobKey, p types.JobProgress) error {
-	return c.api.Do(c.ctx, http.MethodPut, jobPath(key)+"/progress", p, nil)
+func (m Migration) putProgress(key core.JobKey, p types.JobProgress) error {
+	return m.Cluster.Do(http.MethodPut, key, "/progress", p, nil)
 }
 
 // describeNextRun describes when Stadion would run the job if it took the job over now.
@@ -223,15 +197,15 @@ func (j *jobCopy) describeNextRun(now core.Timestamp) string {
 }
 
 // warnAboutDifferences prints the ways in which Stadion deliberately runs a job differently from the old scheduler.
-func (c *invocation) warnAboutDifferences(d definition) {
-	if s := scheduleOf(d, c.now()); s != nil {
-		for _, difference := range calendar.Differences(s.Calendar, c.now().Time()) {
-			c.log.PrintLine("warning: %s: the schedule %q may run at different times. %s",
+func (m Migration) warnAboutDifferences(d definition) {
+	if s := scheduleOf(d, m.Cluster.Now()); s != nil {
+		for _, difference := range calendar.Differences(s.Calendar, m.Cluster.Now().Time()) {
+			m.Log.PrintLine("warning: %s: the schedule %q may run at different times. %s",
 				jobfile.Key(d).ID(), s.Cron+s.Interval, difference)
 		}
 	}
 	if d.Has("run.volumes.0") && !d.Has("run.docker") && !d.Has("run.ucr") {
-		c.log.PrintLine("warning: %s: Stadion mounts the volumes of a job without an image, whereas Metronome ignores them.",
+		m.Log.PrintLine("warning: %s: Stadion mounts the volumes of a job without an image, whereas Metronome ignores them.",
 			jobfile.Key(d).ID())
 	}
 }

@@ -1,9 +1,10 @@
-package cli
+package handover
 
 import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -12,7 +13,6 @@ import (
 
 	"github.com/tidwall/gjson"
 
-	"stadion/cmd/stadion/cli/contexts"
 	"stadion/core"
 	"stadion/marathonapi/checks/jobfile"
 	"stadion/marathonapi/client"
@@ -23,8 +23,8 @@ import (
 
 const chronos2Prefix = "/scheduler"
 
-// oldScheduler is a client of the Metronome or Chronos that jobs are migrated from.
-type oldScheduler struct {
+// OldScheduler is a client of the Metronome or Chronos that jobs are migrated from.
+type OldScheduler struct {
 	ctx           context.Context
 	api           *client.Client
 	isMetronome   bool
@@ -35,43 +35,25 @@ type oldScheduler struct {
 	jobs map[core.JobKey]definition // the definitions that were read last
 }
 
-// connectOldScheduler detects the scheduler at a URL and reads its jobs. It sends only the credentials in that URL, never
-// those of the current context. The command and its flag appear in errors.
-func (c *invocation) connectOldScheduler(command, flag, address string) (*oldScheduler, error) {
-	from, err := contexts.ParseEndpoint(address)
-	if err != nil {
-		return nil, exitErrorf(exitUsage, "%s must be the URL of a Metronome or Chronos server.", flag)
-	}
-	from.CAFile = c.endpoint.CAFile
-
-	old := &oldScheduler{ctx: c.ctx}
-	old.api, err = newClient(from)
+// Connect detects the scheduler behind api and reads its jobs. The context also applies to all later requests.
+func Connect(ctx context.Context, api *client.Client) (*OldScheduler, error) {
+	o := &OldScheduler{ctx: ctx, api: api}
+	defs, err := o.detect()
 	if err != nil {
 		return nil, err
 	}
 
-	defs, err := old.detect()
-	if err != nil {
-		return nil, toError(err).
-			withHint("The request to the old scheduler failed. Check it and try again: %s %s URL", command, flag)
-	}
-
-	workflows, err := getJSON(c.ctx, old.api, "/v1/workflows")
-	if err == nil && workflows.Get("0.steps").Exists() {
-		c.log.PrintLine("%s also has workflows, which are not imported. Use a backup to copy them.", from.Server)
-	}
-
-	if len(defs) == 0 {
-		return nil, exitErrorf(exitFailed, "%s has no Metronome or Chronos jobs that you can view.", from.Server)
-	}
 	for _, d := range jobfile.SortParentsFirst(defs) {
-		old.keys = append(old.keys, jobfile.Key(d))
+		o.keys = append(o.keys, jobfile.Key(d))
 	}
-	return old, nil
+	return o, nil
 }
 
+// HasJobs reports whether Connect has found any job. A Migration requires at least one.
+func (o *OldScheduler) HasJobs() bool { return len(o.keys) > 0 }
+
 // detect finds the APIs that the scheduler serves, and returns its jobs.
-func (o *oldScheduler) detect() ([]definition, error) {
+func (o *OldScheduler) detect() ([]definition, error) {
 	_, err := o.send(http.MethodGet, "/v1/jobs?embed=schedules", nil)
 	if err != nil && !isNotFound(err) {
 		return nil, err
@@ -91,7 +73,12 @@ func (o *oldScheduler) detect() ([]definition, error) {
 	return o.readJobs()
 }
 
-func (o *oldScheduler) send(method, path string, body any) ([]byte, error) {
+func isNotFound(err error) bool {
+	apiErr, ok := errors.AsType[*core.Error](err)
+	return ok && apiErr.Kind == core.NotFound
+}
+
+func (o *OldScheduler) send(method, path string, body any) ([]byte, error) {
 	res, err := o.api.Send(o.ctx, method, path, body)
 	if err != nil {
 		return nil, err
@@ -106,7 +93,7 @@ func (o *oldScheduler) send(method, path string, body any) ([]byte, error) {
 }
 
 // now returns the current time on the old scheduler's clock.
-func (o *oldScheduler) now() core.Timestamp {
+func (o *OldScheduler) now() core.Timestamp {
 	if o.skew == nil {
 		return core.NewTimestamp(time.Now())
 	}
@@ -119,7 +106,7 @@ func (o *oldScheduler) now() core.Timestamp {
 }
 
 // readJobs reads all definitions into o.jobs and returns them.
-func (o *oldScheduler) readJobs() (defs []definition, err error) {
+func (o *OldScheduler) readJobs() (defs []definition, err error) {
 	var paths []string
 	if o.isMetronome {
 		paths = append(paths, "/v1/jobs?embed=schedules")
@@ -149,10 +136,10 @@ func (o *oldScheduler) readJobs() (defs []definition, err error) {
 }
 
 // parseJob parses a definition. A Chronos job has an epsilon exactly if it comes from Chronos 2.
-func (o *oldScheduler) parseJob(data []byte) (definition, error) {
+func (o *OldScheduler) parseJob(data []byte) (definition, error) {
 	d, err := editable.Parse(data)
 	if err != nil || jobfile.Key(d).Name() == "" {
-		return "", exitErrorf(exitFailed, "The old scheduler did not return a list of jobs.")
+		return "", failuref("The old scheduler did not return a list of jobs.")
 	}
 
 	if len(d.List("fetch")) > 0 && len(d.List("uris")) == len(d.List("fetch")) {
@@ -173,7 +160,7 @@ func (o *oldScheduler) parseJob(data []byte) (definition, error) {
 }
 
 // readJob returns the current definition of one job.
-func (o *oldScheduler) readJob(key core.JobKey) (definition, error) {
+func (o *OldScheduler) readJob(key core.JobKey) (definition, error) {
 	path := jobfile.Path(key)
 	switch {
 	case key.Dialect() == core.Metronome:
@@ -200,7 +187,7 @@ const (
 )
 
 // readActivity returns the current activity of each job.
-func (o *oldScheduler) readActivity() (map[core.JobKey]string, error) {
+func (o *OldScheduler) readActivity() (map[core.JobKey]string, error) {
 	activity := map[core.JobKey]string{}
 	if o.isMetronome {
 		list, err := o.send(http.MethodGet, "/v1/jobs?embed=activeRuns", nil)
@@ -226,7 +213,7 @@ func (o *oldScheduler) readActivity() (map[core.JobKey]string, error) {
 }
 
 // write enables or disables a job. Chronos can only replace the whole job, including its schedule and counters.
-func (o *oldScheduler) write(d definition, isEnabled bool) (err error) {
+func (o *OldScheduler) write(d definition, isEnabled bool) (err error) {
 	setJobEnabled(&d, isEnabled)
 	key := jobfile.Key(d)
 	switch schedule := d.Get("schedules.0"); {
@@ -293,7 +280,7 @@ func overdueSince(d definition, now core.Timestamp) core.Timestamp {
 
 // readHistory returns a job's counters, and from Metronome also its runs. It reads one job at a time, because all
 // histories together can take gigabytes.
-func (o *oldScheduler) readHistory(d definition) (types.JobHistory, error) {
+func (o *OldScheduler) readHistory(d definition) (types.JobHistory, error) {
 	key := jobfile.Key(d)
 	if key.Dialect() == core.Chronos {
 		return chronosHistory(d.JSON()), nil
@@ -305,7 +292,7 @@ func (o *oldScheduler) readHistory(d definition) (types.JobHistory, error) {
 func lastResultAt(c core.JobCounters) core.Timestamp { return max(c.LastSuccess, c.LastFailure) }
 
 // readSucceededParents returns the parents of a job whose latest run succeeded after the given time.
-func (o *oldScheduler) readSucceededParents(d definition, after core.Timestamp) (keys []core.JobKey, err error) {
+func (o *OldScheduler) readSucceededParents(d definition, after core.Timestamp) (keys []core.JobKey, err error) {
 	for _, key := range jobfile.Parents(d) {
 		parent, exists := o.jobs[key]
 		if !exists {
@@ -346,7 +333,8 @@ func metronomeHistory(from gjson.Result) types.JobHistory {
 	}}
 
 	addRuns := func(list string, state core.RunState) {
-		for _, r := range firstN(from.Get(list).Array(), types.MaxImportedRuns/2) {
+		runs := from.Get(list).Array()
+		for _, r := range runs[:min(len(runs), types.MaxImportedRuns/2)] {
 			created := parseTimestamp(r.Get("createdAt"))
 			// Keep the end time from being earlier than the start time. The two may have been recorded by different
 			// Metronome leaders whose clocks disagree.
@@ -366,4 +354,9 @@ func metronomeHistory(from gjson.Result) types.JobHistory {
 	addRuns("successfulFinishedRuns", core.StateSucceeded)
 	addRuns("failedFinishedRuns", core.StateFailed)
 	return h
+}
+
+func parseTimestamp(v gjson.Result) core.Timestamp {
+	t, _ := core.ParseTimestamp(v.Str) // A missing value yields the zero timestamp.
+	return t
 }
