@@ -16,11 +16,7 @@ import (
 // getProgress returns the state of deployments, apps, pods and jobs. The result has an entry for each selected ID and job.
 func (s backend) getProgress(query types.ProgressQuery) (*types.ReleaseProgress, error) {
 	var progress types.ReleaseProgress
-	err := s.api.Do(s.ctx, http.MethodPost, types.ReleaseProgressPath, query, &progress)
-	if isNotFound(err) {
-		return nil, missingRouteError(types.ReleaseProgressPath)
-	}
-	if err != nil {
+	if err := s.api.Do(s.ctx, http.MethodPost, types.ReleaseProgressPath, query, &progress); err != nil {
 		return nil, err
 	}
 
@@ -78,9 +74,6 @@ func (s backend) planJobs(jobs []document, assumed map[string]bool) (plans []typ
 
 		var response types.JobPlans
 		err := s.api.Do(s.ctx, http.MethodPost, types.ReleaseJobsPath+"?dryRun=true", body, &response)
-		if isNotFound(err) {
-			return nil, missingRouteError(types.ReleaseJobsPath)
-		}
 		if err != nil {
 			return nil, err
 		}

@@ -47,10 +47,3 @@ func TestLongListNeedsFewRequests(t *testing.T) {
 		t.Errorf("got %d rows in %d requests, want %d rows in 3 requests", len(*all), requests, total)
 	}
 }
-
-func TestProgressOfServerWithoutReleaseRoutes(t *testing.T) {
-	_, err := newBackendOf(t, http.NotFoundHandler()).getProgress(types.ProgressQuery{Parts: []types.ProgressPart{{Deployment: "d1"}}})
-	if err == nil || isNotFound(err) || toError(err).Code != exitFailed {
-		t.Errorf("getProgress() = %v, want a failure that recommends an upgrade", err)
-	}
-}

@@ -76,15 +76,7 @@ func (c *invocation) instancesOf(d *types.StatusDetail, host string) (*types.Ins
 		return c.backend.listInstances(d.ID, host, 0)
 	}
 
-	list, err := c.backend.queryInstances(url.Values{"within": {string(d.ID)}, "host": {host}}, 0)
-	if err != nil {
-		return nil, err
-	}
-
-	// An older server ignores the parameter within, and the command would then kill the tasks of all groups.
-	list.Rows = slices.DeleteFunc(list.Rows, func(i types.InstanceStatus) bool { return !i.Spec.IsBelow(d.ID) })
-	list.Total = len(list.Rows)
-	return list, nil
+	return c.backend.queryInstances(url.Values{"within": {string(d.ID)}, "host": {host}}, 0)
 }
 
 type listTasksOptions struct {
