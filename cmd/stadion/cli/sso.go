@@ -21,6 +21,7 @@ import (
 	"stadion/cmd/stadion/cli/contexts"
 	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
@@ -120,10 +121,8 @@ func (c *invocation) loginWithDevice(ctx context.Context, api *client.Client) (r
 
 	interval := time.Duration(max(device.IntervalSeconds, 1)) * time.Second
 	for failures := 0; ; {
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, interval) {
 			return result, ctx.Err()
-		case <-time.After(interval):
 		}
 
 		result = types.LoginResult{}
