@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"stadion/cmd/stadion/cli/waiting"
 	"stadion/core"
 )
 
@@ -33,7 +34,7 @@ func (c *invocation) abdicate(o *confirmation, _ []string) error {
 	// wasVacant records that there was no leader at some point. If the former leader is reported after that, it has
 	// restarted and been elected again.
 	wasVacant := false
-	err := c.poll(electionTimeout, c.commandf("cluster"), func() (*progress, error) {
+	err := c.poll(electionTimeout, c.commandf("cluster"), func() (*waiting.Progress, error) {
 		var current struct{ Leader string }
 		err := c.api.Get(c.ctx, "/v2/leader", &current)
 
@@ -49,7 +50,7 @@ func (c *invocation) abdicate(o *confirmation, _ []string) error {
 		case err != nil && toError(err).Code != exitNoServer:
 			return nil, err
 		}
-		return &progress{text: former + " is stepping down"}, nil
+		return &waiting.Progress{Text: former + " is stepping down"}, nil
 	})
 
 	switch {

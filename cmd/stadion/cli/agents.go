@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"stadion/cmd/stadion/cli/terminal"
+	"stadion/cmd/stadion/cli/waiting"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
@@ -172,13 +173,13 @@ func (c *invocation) drainAndWait(agent types.Agent, timeout time.Duration) erro
 		return err
 	}
 
-	var last progress
-	err = c.poll(timeout, c.commandLine(), func() (*progress, error) {
+	var last waiting.Progress
+	err = c.poll(timeout, c.commandLine(), func() (*waiting.Progress, error) {
 		p, err := c.drainProgress(agent.ID, awaited)
 		if p != nil {
 			last = *p
 		} else if err != nil && toError(err).Code == exitTimeout {
-			last = progress{} // Only instances with volumes remain, and that error has its own hint.
+			last = waiting.Progress{} // Only instances with volumes remain, and that error has its own hint.
 		}
 		return p, err
 	})
@@ -187,14 +188,14 @@ func (c *invocation) drainAndWait(agent types.Agent, timeout time.Duration) erro
 	switch {
 	case !hasStoppedWaiting:
 		return err
-	case last.subject != "":
+	case last.Subject != "":
 		return toError(err).
 			withHint("The instances have left %s, but a replacement is not ready. Details: %s", agent.Host,
-				c.commandf("why %s", last.subject))
-	case last.blocker != "":
+				c.commandf("why %s", last.Subject))
+	case last.Blocker != "":
 		return toError(err).
 			withHint("The drain continues. To stop the instance without a replacement: %s",
-				c.commandf("task kill %s --host %s --wait=false", last.blocker, agent.Host))
+				c.commandf("task kill %s --host %s --wait=false", last.Blocker, agent.Host))
 	}
 	return err
 }
@@ -261,11 +262,11 @@ func (c *invocation) isDownSinceDrain(row types.Row, agent types.Agent) (bool, e
 
 // replacementProgress returns the progress of an awaited app that is down, or nil if there is none. An app that stops first leaves the
 // agent before its replacement runs.
-func replacementProgress(apps []types.Row, awaited map[core.PathID]int) *progress {
+func replacementProgress(apps []types.Row, awaited map[core.PathID]int) *waiting.Progress {
 	for _, row := range apps {
 		if wanted := min(awaited[row.ID], row.Desired); wanted > 0 && row.Serving == 0 {
 			text := fmt.Sprintf("0 of %s ready", format.Count(wanted, "instance"))
-			return &progress{subject: row.ID, text: text, reason: row.Sentence}
+			return &waiting.Progress{Subject: row.ID, Text: text, Reason: row.Sentence}
 		}
 	}
 	return nil
@@ -305,7 +306,7 @@ func (c *invocation) printDrained(agent types.Agent, apps []types.Row, awaited m
 }
 
 // drainProgress returns the progress of an agent's drain, or nil if the drain is complete.
-func (c *invocation) drainProgress(id string, awaited map[core.PathID]int) (*progress, error) {
+func (c *invocation) drainProgress(id string, awaited map[core.PathID]int) (*waiting.Progress, error) {
 	agent, err := c.api.Agent(c.ctx, id)
 	switch {
 	case err != nil:
@@ -325,14 +326,14 @@ func (c *invocation) drainProgress(id string, awaited map[core.PathID]int) (*pro
 		return nil, c.printDrained(agent, list.Rows, awaited)
 	}
 
-	p := &progress{text: "Waiting for " + format.Count(agent.Drain.Moving, "instance") + " to move or finish"}
+	p := &waiting.Progress{Text: "Waiting for " + format.Count(agent.Drain.Moving, "instance") + " to move or finish"}
 	if n := slices.IndexFunc(agent.Apps, func(app types.AgentApp) bool { return !app.Stays }); n >= 0 {
 		if d, err := c.backend.getDetail(agent.Apps[n].ID, ""); err == nil && d.Status.NeedsAttention() {
-			p.reason = string(d.ID) + ": " + d.Sentence
+			p.Reason = string(d.ID) + ": " + d.Sentence
 
 			// A kill makes room for a replacement that waits. If the replacement fails instead, a kill only costs an instance that works.
 			if d.StatusOfInstances() == core.StatusWaiting {
-				p.blocker = d.ID
+				p.Blocker = d.ID
 			}
 		}
 	}

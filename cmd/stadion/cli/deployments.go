@@ -251,7 +251,7 @@ func (c *invocation) stopDeployment(args []string) error {
 		return err
 	}
 
-	c.log.PrintLine("%s: stopped deployment %s of %s (%s).", c.clusterName(), shortID(d.ID), d.Title, progressOf(d).text)
+	c.log.PrintLine("%s: stopped deployment %s of %s (%s).", c.clusterName(), shortID(d.ID), d.Title, progressOf(d).Text)
 	for _, s := range d.Steps {
 		if s.Canary != nil {
 			c.log.PrintLine("The canaries of %s are stopping, and its stable version stays.", s.Spec)

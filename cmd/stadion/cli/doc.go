@@ -16,6 +16,7 @@ These parts are packages of their own, which know nothing about commands:
 	terminal                 lines and tables for terminals and pipelines
 	contexts                 the saved contexts, and the choice of a server and its credentials
 	handover                 the import and handover of the jobs of Metronome and Chronos
+	waiting                  the loop of every wait, and the display of its progress
 
 Statuses, explanations and advice come from the server, and this package only formats them. Results go to stdout, and
 everything else goes to stderr.

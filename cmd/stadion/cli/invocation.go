@@ -16,6 +16,7 @@ import (
 
 	"stadion/cmd/stadion/cli/contexts"
 	"stadion/cmd/stadion/cli/terminal"
+	"stadion/cmd/stadion/cli/waiting"
 	"stadion/core"
 	"stadion/core/ctxtime"
 	"stadion/core/format"
@@ -37,8 +38,8 @@ type invocation struct {
 	ctx      context.Context
 	command  *cobra.Command
 	in       io.Reader
-	out, log *terminal.Stream // stdout and stderr
-	printed  progressLog      // the progress that was written to log as permanent lines; copies of the invocation share it
+	out, log *terminal.Stream    // stdout and stderr
+	printed  waiting.ProgressLog // the progress that was written to log as permanent lines; copies of the invocation share it
 
 	endpoint   contexts.Endpoint
 	api        *client.Client
@@ -59,7 +60,7 @@ func newInvocation(command *cobra.Command, flags commonFlags) *invocation {
 		in:          command.InOrStdin(),
 		out:         terminal.NewStream(command.OutOrStdout()),
 		log:         terminal.NewStream(command.ErrOrStderr()),
-		printed:     progressLog{},
+		printed:     waiting.ProgressLog{},
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"stadion/cmd/stadion/cli/waiting"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/checks/jobfile"
@@ -292,12 +293,12 @@ func (c *invocation) startRun(o *runOptions, key core.JobKey, path string, body 
 		c.suggest("Check the run: %s   Show its logs: %s", c.commandf("show %s %s", name, run.ID), c.commandf("logs %s %s", name, run.ID))
 		return nil
 	}
-	return c.poll(c.waitTimeout(o.timeout), c.commandf("show %s %s", name, run.ID), func() (*progress, error) {
+	return c.poll(c.waitTimeout(o.timeout), c.commandf("show %s %s", name, run.ID), func() (*waiting.Progress, error) {
 		return c.runProgress(key, run.ID)
 	})
 }
 
-func (c *invocation) runProgress(key core.JobKey, id string) (*progress, error) {
+func (c *invocation) runProgress(key core.JobKey, id string) (*waiting.Progress, error) {
 	run, err := c.fetchRun(key, id)
 	if err != nil {
 		return nil, err
@@ -310,7 +311,7 @@ func (c *invocation) runProgress(key core.JobKey, id string) (*progress, error) 
 				text += fmt.Sprintf(", %s %s", s.ID, formatRatio(s.Succeeded, s.Total))
 			}
 		}
-		return &progress{text: text, reason: joinWords(format.Sentence(run.Message), format.Sentence(run.WaitsFor))}, nil
+		return &waiting.Progress{Text: text, Reason: joinWords(format.Sentence(run.Message), format.Sentence(run.WaitsFor))}, nil
 	}
 
 	text += " after " + format.Duration(run.EndedAt.Sub(run.CreatedAt)) + "."

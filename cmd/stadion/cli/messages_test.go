@@ -16,6 +16,7 @@ import (
 
 	"stadion/cmd/stadion/cli/contexts"
 	"stadion/cmd/stadion/cli/terminal"
+	"stadion/cmd/stadion/cli/waiting"
 	"stadion/core"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
@@ -75,12 +76,12 @@ func TestPollPrintsFixOnce(t *testing.T) {
 		var output strings.Builder
 		c := &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &terminal.Stream{Writer: &output}}
 		ready := 0
-		err := c.poll(0, "", func() (*progress, error) {
+		err := c.poll(0, "", func() (*waiting.Progress, error) {
 			if ready++; ready > 3 {
 				return nil, nil
 			}
 			fix := &core.Advice{Verb: core.AdviceRollback, Label: "Roll back", Target: "/web"}
-			return &progress{text: fmt.Sprint(ready, " ready"), fix: fix}, nil
+			return &waiting.Progress{Text: fmt.Sprint(ready, " ready"), Fix: fix}, nil
 		})
 		if want := "1 ready\nRoll back: stadion rollback /web\n2 ready\n3 ready\n"; err != nil || output.String() != want {
 			t.Errorf("poll() = %v with output %q, want nil with %q", err, output.String(), want)

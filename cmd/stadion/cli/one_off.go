@@ -19,6 +19,7 @@ import (
 	"github.com/tidwall/gjson"
 
 	"stadion/cmd/stadion/cli/terminal"
+	"stadion/cmd/stadion/cli/waiting"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/checks/jobfile"
@@ -375,7 +376,7 @@ func (c *invocation) followOneOff(key core.JobKey) error {
 
 	id := run.ID
 	c.log.ANSI = false // The live progress says that Ctrl-C lets the operation continue.
-	err = c.poll(nonInteractiveTimeout, "", func() (*progress, error) {
+	err = c.poll(nonInteractiveTimeout, "", func() (*waiting.Progress, error) {
 		run, err = c.fetchRun(key, id)
 		if err != nil {
 			return nil, err
@@ -384,7 +385,7 @@ func (c *invocation) followOneOff(key core.JobKey) error {
 		if isRunning || run.EndedAt != 0 {
 			return nil, nil
 		}
-		return &progress{text: "Starting " + string(key.ID()), reason: format.Sentence(run.WaitsFor)}, nil
+		return &waiting.Progress{Text: "Starting " + string(key.ID()), Reason: format.Sentence(run.WaitsFor)}, nil
 	})
 	if err != nil {
 		return err
@@ -399,8 +400,8 @@ func (c *invocation) followOneOff(key core.JobKey) error {
 
 	quiet := *c
 	quiet.log = terminal.NewStream(io.Discard) // Progress would mix with the command's own stderr.
-	quiet.printed = progressLog{}
-	return quiet.poll(0, "", func() (*progress, error) { return quiet.runProgress(key, id) })
+	quiet.printed = waiting.ProgressLog{}
+	return quiet.poll(0, "", func() (*waiting.Progress, error) { return quiet.runProgress(key, id) })
 }
 
 // copyOutput starts copying the stdout and stderr of a task to those of this process, until the task has terminated.

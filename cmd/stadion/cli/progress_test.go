@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stadion/cmd/stadion/cli/terminal"
+	"stadion/cmd/stadion/cli/waiting"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
@@ -24,16 +25,16 @@ func TestPollInPipeline(t *testing.T) {
 		var log strings.Builder
 		c := &invocation{ctx: t.Context(), command: &cobra.Command{}, log: &terminal.Stream{Writer: &log}}
 		began := time.Now()
-		err := c.poll(c.waitTimeout(0), "", func() (*progress, error) {
-			return &progress{text: "new 0 of 1", reason: "No agent fits, for " + format.Duration(time.Since(began))}, nil
+		err := c.poll(c.waitTimeout(0), "", func() (*waiting.Progress, error) {
+			return &waiting.Progress{Text: "new 0 of 1", Reason: "No agent fits, for " + format.Duration(time.Since(began))}, nil
 		})
 		if lines := strings.Count(log.String(), "\n"); toError(err).Code != exitTimeout ||
 			time.Since(began) != 15*time.Minute || lines < 15 || lines > 30 {
 			t.Errorf("after %v and %d lines: %v", time.Since(began), lines, err)
 		}
 		began = time.Now()
-		err = c.poll(0, "", func() (*progress, error) { return nil, &core.Error{Kind: core.Unavailable} })
-		if toError(err).Code != exitNoServer || time.Since(began) != maxOutage {
+		err = c.poll(0, "", func() (*waiting.Progress, error) { return nil, &core.Error{Kind: core.Unavailable} })
+		if toError(err).Code != exitNoServer || time.Since(began) != waiting.MaxOutage {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
 	})
@@ -47,11 +48,11 @@ func TestPollDoesNotRepeatACauseForEachRetry(t *testing.T) {
 		reasons := []string{
 			"", "It has failed 2 times. Retrying in 1 s.", "It has failed 2 times.", "It has failed 3 times. Retrying in 2 s.",
 		}
-		err := c.poll(0, "", func() (*progress, error) {
+		err := c.poll(0, "", func() (*waiting.Progress, error) {
 			if reasons = reasons[1:]; len(reasons) == 0 {
 				return nil, nil
 			}
-			return &progress{text: "0 of 1", reason: reasons[0]}, nil
+			return &waiting.Progress{Text: "0 of 1", Reason: reasons[0]}, nil
 		})
 		if err != nil || strings.Count(log.String(), "\n") != 1 {
 			t.Errorf("poll() = %v with the output %q, want one line", err, log.String())
@@ -73,7 +74,7 @@ func TestOnlyUnusualWaitsAreExplained(t *testing.T) {
 			}
 
 			start, deadline := time.Now(), core.ReleaseDeadline{At: w.now().Add(c.deadline)}
-			for w.progressRow(types.DeploymentStep{Spec: "/web", Desired: 1}, deadline).reason == "" {
+			for w.progressRow(types.DeploymentStep{Spec: "/web", Desired: 1}, deadline).Reason == "" {
 				time.Sleep(time.Second)
 			}
 			if got := time.Since(start); got != c.want {
@@ -83,34 +84,16 @@ func TestOnlyUnusualWaitsAreExplained(t *testing.T) {
 	}
 }
 
-func TestProgressLogShowsNewCountsAndCauses(t *testing.T) {
-	log := progressLog{}
-	for _, c := range []struct {
-		text, reason string
-		isNew        bool
-	}{
-		{"0 of 2", "", true},
-		{"0 of 2", "No agent has fit for 9 seconds.", true},
-		{"0 of 2", "No agent has fit for 10 seconds.", false},
-		{"0 of 2", "The check fails.", true},
-		{"1 of 2", "The check fails.", true},
-	} {
-		if got := log.add(&progress{text: c.text, reason: c.reason}); got != c.isNew {
-			t.Errorf("add(%q, %q) = %t, want %t", c.text, c.reason, got, c.isNew)
-		}
-	}
-}
-
 func TestWaitSendsAtMostFourRequestsPerSecond(t *testing.T) {
 	for _, requestsPerCheck := range []int{1, 2, 5} {
 		synctest.Test(t, func(t *testing.T) {
 			api := client.NewInProcess(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), 1)
 			c := &invocation{ctx: t.Context(), api: api, log: &terminal.Stream{Writer: io.Discard}}
-			err := c.poll(time.Minute, "", func() (p *progress, err error) {
+			err := c.poll(time.Minute, "", func() (p *waiting.Progress, err error) {
 				for range requestsPerCheck {
 					err = api.Get(c.ctx, "/", nil)
 				}
-				return &progress{}, err
+				return &waiting.Progress{}, err
 			})
 
 			// The last check follows the timeout. The first second has up to five requests, and each later one has two.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"stadion/cmd/stadion/cli/waiting"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/jobs"
@@ -48,7 +49,7 @@ func (c *invocation) refreshRelease(record *types.ReleaseRecord) error {
 // awaitRelease waits until a release has ended and its deleted apps have stopped, unless it needs a user or another app.
 func (c *invocation) awaitRelease(record *types.ReleaseRecord, o *waitOptions) error {
 	deadline := time.Now().Add(o.steady + stabilityWait)
-	return c.poll(o.timeout, c.commandf("show %s", record.Group), func() (*progress, error) {
+	return c.poll(o.timeout, c.commandf("show %s", record.Group), func() (*waiting.Progress, error) {
 		if !record.State.HasEnded() {
 			if err := c.refreshRelease(record); err != nil {
 				return nil, err
@@ -57,9 +58,10 @@ func (c *invocation) awaitRelease(record *types.ReleaseRecord, o *waitOptions) e
 
 		switch {
 		case record.State == core.PhaseFinishing:
-			return &progress{text: "saving the jobs", isSettling: true}, nil
+			return &waiting.Progress{Text: "saving the jobs", IsSettling: true}, nil
 		case record.Stage == types.StageRunning && time.Now().Before(deadline):
-			return &progress{text: "waiting for a stable version of " + format.List(toStrings(record.WaitsFor), 3), isSettling: true}, nil
+			text := "waiting for a stable version of " + format.List(toStrings(record.WaitsFor), 3)
+			return &waiting.Progress{Text: text, IsSettling: true}, nil
 		case record.Removal == "":
 			return nil, nil
 		}
@@ -68,7 +70,7 @@ func (c *invocation) awaitRelease(record *types.ReleaseRecord, o *waitOptions) e
 		if isNotFound(err) || (err == nil && d.Ended != 0) {
 			return nil, nil
 		}
-		return &progress{text: "stopping the deleted apps", isSettling: true}, err
+		return &waiting.Progress{Text: "stopping the deleted apps", IsSettling: true}, err
 	})
 }
 

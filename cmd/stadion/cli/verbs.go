@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"stadion/cmd/stadion/cli/waiting"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/checks/schema"
@@ -159,15 +160,16 @@ func (c *invocation) skipDeleted(o *deleteOptions, refs []string) (remaining []s
 // awaitDeletion waits until no deployment is stopping the tasks of a deleted app, pod or group. The command that deleted it may have
 // been interrupted.
 func (c *invocation) awaitDeletion(id core.PathID, timeout time.Duration) error {
-	return c.poll(timeout, c.commandLine(), func() (*progress, error) {
+	return c.poll(timeout, c.commandLine(), func() (*waiting.Progress, error) {
 		var running []struct{ AffectedApps, AffectedPods []core.PathID }
 		if err := c.api.Get(c.ctx, "/v2/deployments", &running); err != nil {
 			return nil, err
 		}
 
 		for _, d := range running {
-			if slices.ContainsFunc(slices.Concat(d.AffectedApps, d.AffectedPods), func(spec core.PathID) bool { return spec.IsWithin(id) }) {
-				return &progress{subject: id, text: "stopping"}, nil
+			affected := slices.Concat(d.AffectedApps, d.AffectedPods)
+			if slices.ContainsFunc(affected, func(spec core.PathID) bool { return spec.IsWithin(id) }) {
+				return &waiting.Progress{Subject: id, Text: "stopping"}, nil
 			}
 		}
 		return nil, nil

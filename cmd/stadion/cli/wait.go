@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidwall/gjson"
 
+	"stadion/cmd/stadion/cli/waiting"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
@@ -242,7 +243,7 @@ func (w *changeWatcher) hasSameDeadline(id core.PathID) bool {
 }
 
 // checkProgress returns the progress of the change, or nil if the change is complete. It sends one request.
-func (w *changeWatcher) checkProgress() (*progress, error) {
+func (w *changeWatcher) checkProgress() (*waiting.Progress, error) {
 	if w.parts != nil {
 		return w.checkParts()
 	}
@@ -260,7 +261,7 @@ func (w *changeWatcher) queryPart() types.ProgressPart {
 }
 
 // progressIn returns the progress of the change in a state of the cluster, or nil if the change is complete.
-func (w *changeWatcher) progressIn(state *types.ReleaseProgress) (current *progress, err error) {
+func (w *changeWatcher) progressIn(state *types.ReleaseProgress) (current *waiting.Progress, err error) {
 	var running *types.DeploymentStatus
 	ids := w.ids()
 	w.canaryDiagnosis = nil
@@ -304,11 +305,11 @@ func (w *changeWatcher) progressIn(state *types.ReleaseProgress) (current *progr
 	if current == nil {
 		return nil, nil
 	}
-	current.rows = w.progressRows(running)
+	current.Rows = w.progressRows(running)
 
 	// The user's timeout replaces the default limits. The one that "deployment wait" has without a terminal does not.
 	hasOwnTimeout := w.timeout != 0 && w.command.Flags().Changed("timeout")
-	if current.isSettling || hasOwnTimeout {
+	if current.IsSettling || hasOwnTimeout {
 		return current, nil
 	}
 	if !w.isObserver && w.timeout == 0 {
@@ -320,7 +321,7 @@ func (w *changeWatcher) progressIn(state *types.ReleaseProgress) (current *progr
 }
 
 // canaryProgress returns the progress of the canaries, or nil once they have been ready for the --steady duration.
-func (w *changeWatcher) canaryProgress() *progress {
+func (w *changeWatcher) canaryProgress() *waiting.Progress {
 	if w.canariesReadyAt.IsZero() {
 		w.canariesReadyAt = time.Now()
 	}
@@ -330,9 +331,9 @@ func (w *changeWatcher) canaryProgress() *progress {
 		return nil
 	}
 
-	p := &progress{text: "the canaries are ready and must stay up for " + format.Duration(w.steady), isSettling: true}
+	p := &waiting.Progress{Text: "the canaries are ready and must stay up for " + format.Duration(w.steady), IsSettling: true}
 	for _, id := range w.candidates {
-		p.rows = append(p.rows, &progress{subject: id, text: p.text, isSettling: true})
+		p.Rows = append(p.Rows, &waiting.Progress{Subject: id, Text: p.Text, IsSettling: true})
 	}
 	return p
 }

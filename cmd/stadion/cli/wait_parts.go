@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"stadion/cmd/stadion/cli/waiting"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/client"
@@ -18,9 +19,9 @@ import (
 // were. Each part succeeds, fails and is rolled back on its own.
 type watchedPart struct {
 	changeWatcher
-	progress *progress // from the last poll
-	isDone   bool      // the part has succeeded or failed
-	failure  *Error    // nil unless the part has failed or timed out
+	progress *waiting.Progress // from the last poll
+	isDone   bool              // the part has succeeded or failed
+	failure  *Error            // nil unless the part has failed or timed out
 }
 
 // recordParts divides the watch if the response to the change lists separate deployments.
@@ -69,7 +70,7 @@ func (w *changeWatcher) deploymentIDs() (ids []string) {
 }
 
 // checkParts returns the rows of all parts, or nil once every part has succeeded or failed.
-func (w *changeWatcher) checkParts() (*progress, error) {
+func (w *changeWatcher) checkParts() (*waiting.Progress, error) {
 	var query types.ProgressQuery
 	for _, part := range w.parts {
 		if !part.isDone {
@@ -81,13 +82,13 @@ func (w *changeWatcher) checkParts() (*progress, error) {
 		return nil, err
 	}
 
-	combined := &progress{}
+	combined := &waiting.Progress{}
 	isDone := true
 	for _, part := range w.parts {
 		if err := part.check(state); err != nil {
 			return nil, err
 		}
-		combined.rows = append(combined.rows, part.rows()...)
+		combined.Rows = append(combined.Rows, part.rows()...)
 		isDone = isDone && part.isDone
 	}
 
@@ -116,17 +117,17 @@ func (p *watchedPart) check(state *types.ReleaseProgress) error {
 }
 
 // rows returns the rows of the part's apps and pods, which stay on a terminal until all parts are done.
-func (p *watchedPart) rows() (rows []*progress) {
+func (p *watchedPart) rows() (rows []*waiting.Progress) {
 	if !p.isDone {
-		return p.progress.displayedRows()
+		return p.progress.DisplayedRows()
 	}
 
 	for _, id := range p.ids() {
-		row := &progress{subject: id, text: "done", state: p.deployment + " ready", isSettling: true}
+		row := &waiting.Progress{Subject: id, Text: "done", State: p.deployment + " ready", IsSettling: true}
 		if p.failure != nil {
-			row.text, row.state = "its deployment has failed", ""
+			row.Text, row.State = "its deployment has failed", ""
 		} else if p.canaryDiagnosis != nil {
-			row.text = "waiting for a promotion"
+			row.Text = "waiting for a promotion"
 		}
 		rows = append(rows, row)
 	}
@@ -143,7 +144,7 @@ func (w *changeWatcher) awaitParts() error {
 
 	for _, part := range w.parts {
 		if !part.isDone { // The progress is nil if the server was unreachable at every poll.
-			part.failure = w.timeoutError(w.timeout, cmp.Or(part.progress, &progress{text: "no status"}), part.resumeCommand())
+			part.failure = w.timeoutError(w.timeout, cmp.Or(part.progress, &waiting.Progress{Text: "no status"}), part.resumeCommand())
 		}
 	}
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"stadion/cmd/stadion/cli/waiting"
 	"stadion/core"
 	"stadion/core/format"
 	"stadion/marathonapi/types"
@@ -20,10 +21,10 @@ const (
 const failingRequestsText = "the instances are running, but their requests fail"
 
 // progressOf summarizes a running deployment.
-func progressOf(d *types.DeploymentStatus) *progress {
-	p := &progress{text: "waiting for the instances of " + string(d.Title) + " to stop"}
+func progressOf(d *types.DeploymentStatus) *waiting.Progress {
+	p := &waiting.Progress{Text: "waiting for the instances of " + string(d.Title) + " to stop"}
 	if d.Desired > 0 {
-		p.text = formatRatio(d.Ready, d.Desired) + " new instances ready"
+		p.Text = formatRatio(d.Ready, d.Desired) + " new instances ready"
 	}
 
 	old := 0
@@ -31,47 +32,47 @@ func progressOf(d *types.DeploymentStatus) *progress {
 		old += s.Old.Serving
 	}
 	if old > 0 && d.Desired > 0 {
-		p.text += ", " + format.Count(old, "old instance") + " available"
+		p.Text += ", " + format.Count(old, "old instance") + " available"
 	}
-	return p.explain(d.Diagnosis)
+	return explainProgress(p, d.Diagnosis)
 }
 
-// explain adds a diagnosis, which may be nil, and returns p.
-func (p *progress) explain(d *core.Diagnosis) *progress {
+// explainProgress adds a diagnosis, which may be nil, and returns p.
+func explainProgress(p *waiting.Progress, d *core.Diagnosis) *waiting.Progress {
 	if d == nil {
 		return p
 	}
 
-	p.reason, p.outlook = d.Sentence, d.Outlook
+	p.Reason, p.Outlook = d.Sentence, d.Outlook
 	if d.HasProblem {
-		p.fix = cmp.Or(d.FindAdvice(core.AdvicePromote), d.FindAdvice(core.AdviceRollback))
+		p.Fix = cmp.Or(d.FindAdvice(core.AdvicePromote), d.FindAdvice(core.AdviceRollback))
 	} else if d.Reason == "kill" { // The server's sentence names one instance after another.
-		p.reason = "Waiting for old instances to finish their requests and stop."
+		p.Reason = "Waiting for old instances to finish their requests and stop."
 	}
 	return p
 }
 
 // steadyProgress describes what an app or pod is still waiting for. It returns nil once all instances have served for the
 // duration given by --steady.
-func (w *changeWatcher) steadyProgress(s *watchedSpec) *progress {
+func (w *changeWatcher) steadyProgress(s *watchedSpec) *waiting.Progress {
 	switch {
 	case s.StatusDetail == nil:
-		return &progress{text: "checking the members of " + w.title}
+		return &waiting.Progress{Text: "checking the members of " + w.title}
 	case isStartingBesideCanaries(s.StatusDetail):
-		return &progress{subject: s.ID, text: format.Count(s.Tally.Starting, "instance") + " starting"}
+		return &waiting.Progress{Subject: s.ID, Text: format.Count(s.Tally.Starting, "instance") + " starting"}
 	case s.servingSince.IsZero():
-		p := &progress{subject: s.ID, text: formatRatio(s.Serving, s.Desired) + " instances available"}
-		return p.explain(s.Diagnosis)
+		p := &waiting.Progress{Subject: s.ID, Text: formatRatio(s.Serving, s.Desired) + " instances available"}
+		return explainProgress(p, s.Diagnosis)
 	case w.failsRequests(s.StatusDetail):
-		return &progress{subject: s.ID, text: failingRequestsText}
+		return &waiting.Progress{Subject: s.ID, Text: failingRequestsText}
 	case s.Desired > 0 && s.provenFor < w.steady && time.Since(s.servingSince) < w.steady:
-		return &progress{text: "all instances have started and must stay up for " + format.Duration(w.steady), isSettling: true}
+		return &waiting.Progress{Text: "all instances have started and must stay up for " + format.Duration(w.steady), IsSettling: true}
 	}
 	return nil
 }
 
 // progressRows returns one row for each watched app and pod. The deployment is nil unless it is running.
-func (w *changeWatcher) progressRows(d *types.DeploymentStatus) (rows []*progress) {
+func (w *changeWatcher) progressRows(d *types.DeploymentStatus) (rows []*waiting.Progress) {
 	if d != nil {
 		for _, step := range d.Steps {
 			rows = append(rows, w.progressRow(step, d.Deadline))
@@ -91,10 +92,10 @@ func (w *changeWatcher) progressRows(d *types.DeploymentStatus) (rows []*progres
 }
 
 // progressRow describes one app or pod. Its state is coarse, so that the length of a log does not grow with the number of instances.
-func (w *changeWatcher) progressRow(step types.DeploymentStep, deadline core.ReleaseDeadline) *progress {
+func (w *changeWatcher) progressRow(step types.DeploymentStep, deadline core.ReleaseDeadline) *waiting.Progress {
 	s := cmp.Or(w.specs[step.Spec], &watchedSpec{})
 	ready := min(step.New.Serving, step.Desired)
-	row := &progress{subject: step.Spec, bar: instanceBar(step.New, step.Desired)}
+	row := &waiting.Progress{Subject: step.Spec, Bar: instanceBar(step.New, step.Desired)}
 
 	noun := "instances"
 	if w.isRollback {
@@ -102,37 +103,37 @@ func (w *changeWatcher) progressRow(step types.DeploymentStep, deadline core.Rel
 	} else if s.isReleased {
 		noun = "new instances"
 	}
-	row.text = formatRatio(ready, step.Desired) + " " + noun + " ready"
+	row.Text = formatRatio(ready, step.Desired) + " " + noun + " ready"
 
 	hasStarted := step.New.Total() > 0
 	switch {
 	case step.State == "Next" && !hasStarted:
-		row.text = "waiting for other apps"
+		row.Text = "waiting for other apps"
 		return row
 	case step.Desired == 0 && step.State == "Done":
-		row.text, row.isSettling = "stopped", true
+		row.Text, row.IsSettling = "stopped", true
 	case step.Desired == 0:
-		row.text = "stopping"
+		row.Text = "stopping"
 	case ready < step.Desired && s.StatusDetail != nil && s.Diagnosis.FindAdvice(core.AdvicePromote) != nil:
-		row.state = w.deployment + " canaries " + row.text // The number stays until the promotion.
+		row.State = w.deployment + " canaries " + row.Text // The number stays until the promotion.
 	case ready < step.Desired:
-		row.state = w.deployment + " starting"
+		row.State = w.deployment + " starting"
 	case w.failsRequests(s.StatusDetail):
-		row.text = failingRequestsText
+		row.Text = failingRequestsText
 	default:
-		row.state, row.isSettling = w.deployment+" ready", true
+		row.State, row.IsSettling = w.deployment+" ready", true
 		if w.steady > 0 {
-			row.text += ", watching for failures"
+			row.Text += ", watching for failures"
 		}
 	}
 
 	// An app that has finished its step only waits for the others, which have their own rows.
-	isFinished := row.isSettling && step.State == "Done"
+	isFinished := row.IsSettling && step.State == "Done"
 	if s.StatusDetail == nil || isFinished {
 		return row
 	}
 
-	hasDeadline := !row.isSettling && deadline.At != 0 && isProtected(s.StatusDetail)
+	hasDeadline := !row.IsSettling && deadline.At != 0 && isProtected(s.StatusDetail)
 	remaining := deadline.At.Sub(w.now())
 	isUnusual := s.recordProgress(ready) || (hasDeadline && remaining <= deadlineNotice)
 	if !isUnusual || s.Diagnosis == nil {
@@ -144,9 +145,9 @@ func (w *changeWatcher) progressRow(step types.DeploymentStep, deadline core.Rel
 		if deadline.WillRetry {
 			consequence = "retried on another agent"
 		}
-		row.deadline = fmt.Sprintf("If this continues, the release is %s by its deadline in %s.", consequence, format.Duration(remaining))
+		row.Deadline = fmt.Sprintf("If this continues, the release is %s by its deadline in %s.", consequence, format.Duration(remaining))
 	}
-	return row.explain(s.Diagnosis)
+	return explainProgress(row, s.Diagnosis)
 }
 
 // recordProgress records the number of ready instances, and reports whether the wait has become unusual.
