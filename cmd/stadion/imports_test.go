@@ -88,6 +88,9 @@ var onlyIn = map[string][]string{
 		"leader/store/etcdtest", "marathonapi/sso", "cmd/stadion/takeover", "cmd/stadion/installation", "cmd/stadion/member"},
 }
 
+// commandLibraries lists the imports that are forbidden in the subpackages of cli, which receive plain values instead of flags.
+var commandLibraries = []string{"flag", "github.com/spf13/..."}
+
 // pure lists the packages that must not use a clock, their own randomness, the network or a context.
 var pure = []string{"core", "core/discovery", "core/state", "leader/machine", "leader/observed", "leader/preview",
 	"leader/preview/outcome", "marathonapi/status/explain",
@@ -225,6 +228,9 @@ func check(t *testing.T, p listed) {
 			if (i == dep || strings.HasPrefix(i, dep+"/")) && !matches(places, pkg) {
 				t.Errorf("%s must not use %s", pkg, dep)
 			}
+		}
+		if strings.HasPrefix(pkg, "cmd/stadion/cli/") && matches(commandLibraries, i) {
+			t.Errorf("%s must leave %s to the package cli", pkg, i)
 		}
 		mayDoIO := slices.Contains(impure, i) || isOwn && !slices.Contains(pure, own) && !slices.Contains(withoutIO, own)
 		if slices.Contains(pure, pkg) && mayDoIO {
