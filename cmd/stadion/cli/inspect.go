@@ -116,7 +116,7 @@ func (c *invocation) listApps(o *listOptions, args []string) error {
 		emptyMessage = joinWords("No app or job matches "+search+".", didYouMean(list.Similar), "List all apps: "+c.commandf("list"))
 	}
 
-	for _, note := range slices.Concat(c.cluster.Problems, listNotes(list.Notes, list.Deleted)) {
+	for _, note := range slices.Concat(c.cluster.Problems, c.listNotes(list.Notes, list.Deleted)) {
 		c.log.PrintLine("%s", c.relay(note))
 	}
 	if more := list.Total - len(list.Rows); more > 0 {
@@ -537,10 +537,10 @@ func (c *invocation) pagePath(job core.JobKey, args []string) (string, error) {
 }
 
 // listNotes returns the notes of a list, followed by a sentence for each deleted ID that matches its search.
-func listNotes(notes []string, deleted []core.PathID) []string {
+func (c *invocation) listNotes(notes []string, deleted []core.PathID) []string {
 	notes = slices.Clip(notes)
 	for _, id := range deleted {
-		notes = append(notes, string(id)+" was deleted. Restore it: stadion rollback "+format.ShellQuote(string(id)))
+		notes = append(notes, string(id)+" was deleted. Restore it: "+c.commandf("rollback %s", format.ShellQuote(string(id))))
 	}
 	return notes
 }

@@ -124,7 +124,7 @@ func (c *invocation) printTop(o *listOptions, out *terminal.Stream, search []str
 		out.PrintLine("%s", note)
 	}
 
-	for _, note := range listNotes(list.Notes, list.Deleted) {
+	for _, note := range c.listNotes(list.Notes, list.Deleted) {
 		out.PrintLine("%s", c.relay(note))
 	}
 	if words := strings.Join(search, " "); words != "" {
