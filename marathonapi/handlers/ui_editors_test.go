@@ -221,6 +221,47 @@ func TestScalingNeedsTheCountThatItHasShown(t *testing.T) { // U-08
 	r.submit(303, dialog, again.form("value", "2"))
 }
 
+func TestScalingSeveralAppsNeedsTheirCounts(t *testing.T) { // U-08
+	for _, ids := range []string{"id=/shop", "id=/shop/api&id=/shop/web"} {
+		r := uiRig(t)
+		r.must(201, "PUT", "/v2/apps/shop/api", `{"cmd":"run","instances":1}`)
+		r.must(201, "PUT", "/v2/apps/shop/web", `{"cmd":"run","instances":1}`)
+		r.dropDeployments()
+		dialog := "/ui/apps/shop?ask=scale&" + ids
+		form := r.must(200, "GET", dialog, "").form("value", "2x", "previewed", "")
+
+		r.must(200, "PUT", "/v2/apps/shop/web", `{"instances":10}`)
+		r.dropDeployments()
+		again := r.submit(200, dialog, form).expectText(t, "Nothing was changed.")
+		r.must(200, "GET", "/v2/apps/shop/web", "").expectText(t, `"instances":10,`)
+		r.submit(303, dialog, again.form("value", "2x"))
+		r.must(200, "GET", "/v2/apps/shop/web", "").expectText(t, `"instances":20,`)
+	}
+}
+
+func TestEditorSaysThatPastedTextWasNotSaved(t *testing.T) {
+	for name, c := range map[string]struct{ button, want string }{
+		"app": {"deploy", "Nothing was deployed."},
+		"job": {"save", "Nothing was saved."},
+	} {
+		r := editorRig{uiRig(t), editedObjects[name]}
+		r.must(201, "POST", r.create, r.body)
+		r.dropDeployments()
+
+		form := r.must(200, "GET", r.editor, "").editorForm()
+		form.Set("dotenv", "PASTED=1")
+		if strings.Contains(r.submit(200, r.editor, form).body, c.want) {
+			t.Errorf("a mere import into the %s says %q", name, c.want)
+		}
+
+		form.Set(c.button, "")
+		form = r.submit(200, r.editor, form).expectText(t, c.want).editorForm()
+		form.Set(c.button, "")
+		r.submit(303, r.editor, form)
+		r.must(200, "GET", r.resource, "").expectText(t, `"PASTED":"1"`)
+	}
+}
+
 func TestDialogWithoutEffectCannotBeConfirmed(t *testing.T) {
 	r := uiRig(t)
 	r.must(201, "PUT", "/v2/apps/web", `{"cmd":"run","instances":0}`)

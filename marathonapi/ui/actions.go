@@ -252,15 +252,16 @@ func (p *page) isConfirmed(q *dialog) bool {
 }
 
 // isAheadOfPreview reports whether the user has typed a value and submitted it before its preview arrived. The user then confirms the
-// value itself, unless the preview has something to warn of, or the count that the dialog has shown is outdated.
+// value itself, unless the preview has something to warn of, or the dialog has not shown the current count.
 func (p *page) isAheadOfPreview(q *dialog) bool {
 	form := p.r.PostForm
 	if q.Input == "" || !form.Has("previewed") || form.Get("previewed") == q.Value {
 		return false
 	}
 
-	// From another count, the same value can stop instances where the user meant to add some.
-	if q.Subject != nil && form.Get("count") != strconv.Itoa(q.Subject.Desired) {
+	// From another count, the same value can stop instances where the user meant to add some. For a group or a selection, only the
+	// preview shows the counts.
+	if q.Verb == "scale" && (q.Subject == nil || form.Get("count") != strconv.Itoa(q.Subject.Desired)) {
 		return false
 	}
 

@@ -128,6 +128,10 @@ func writePorts(d *definition, p *part) {
 
 		address := vip.value()
 		if isDatabase && r.origin == newRow {
+			// A command on the host network needs no port number, but its VIP does.
+			if address == "" && !isContainerPort && d.Has("cmd") {
+				number.require("Enter the port at which other apps reach the database.")
+			}
 			address = cmp.Or(address, defaultVIP(*d, r))
 		}
 		if _, err := discovery.ParseVIP(address); err != nil && address != "" && vip.isEdited() {
@@ -170,8 +174,8 @@ func setPortNumber(port *definition, c *cell, isContainerPort bool) {
 // defaultVIP returns the VIP for a port of a database, or "" while its ID or port is unknown. It has the whole ID, because a name such
 // as "db" would belong to several teams.
 func defaultVIP(d definition, r *row) string {
-	id := d.ID(core.Root)
-	vip := fmt.Sprint(id, ":", r.Cells[numberColumn].value())
+	number, _, _ := strings.Cut(r.Cells[numberColumn].value(), "/") // A VIP has no protocol.
+	vip := fmt.Sprint(d.ID(core.Root), ":", number)
 	if _, err := discovery.ParseVIP(vip); err != nil || strings.HasSuffix(d.Get("id").Str, "/") {
 		return ""
 	}
@@ -268,7 +272,10 @@ func arrangePortColumns(result definition, p *part) {
 	isUndecided := !result.Has("networks") && !result.Has("cmd")
 	switch {
 	case !hasOwnNetwork(result) && !isUndecided && !result.Get("requirePorts").Bool():
-		number.Label, number.Hint = "Service port", "auto"
+		number.Label = "Service port"
+		if p.Form.Kind != databaseKind {
+			number.Hint = "auto"
+		}
 	case p.Form.Kind != databaseKind:
 		number.Hint = strconv.Itoa(defaultImagePort)
 	}

@@ -36,6 +36,7 @@ type editor struct {
 	Problem       *problem
 	Warnings      []string      // likely mistakes that do not prevent saving
 	Others        *otherChanges // nil unless the definition has changed since the editor was opened
+	IsHeldBack    bool          // the user has tried to save, but must review new rows first
 
 	// SeriousMistakes names the fields that prevent a deployment. IsForced is set if the user has accepted exactly these fields.
 	SeriousMistakes string
@@ -147,7 +148,7 @@ func (p *page) serveEditor(e *editor, title string, startAgain func() error) err
 	form := p.r.PostForm
 	e.Canaries, e.Typed = strings.TrimSpace(form.Get("canary")), form.Get("typed")
 
-	isSubmitted := p.isSaving("deploy")
+	isSubmitted := p.isSaving(e, "deploy")
 	err := p.checkEditor(e, isSubmitted)
 	if err == nil && isSubmitted {
 		err = p.checkConflicts(e)

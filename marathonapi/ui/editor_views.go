@@ -13,11 +13,14 @@ import (
 var errInvalidFields = &core.Error{Kind: core.Invalid, Message: "Correct the highlighted fields."}
 
 // isSaving reports whether the user has clicked the button with a name, or its counterpart for conflicts. Without JavaScript, a form can
-// have input that has not been turned into rows yet. The user must see those rows first.
-func (p *page) isSaving(button string) bool {
+// have input that has not been turned into rows yet. The user must see those rows first, so isSaving sets e.IsHeldBack instead.
+func (p *page) isSaving(e *editor, button string) bool {
 	posted := p.r.PostForm
 	hasUnseenRows := posted.Get("kind") != posted.Get("shown-kind") || strings.TrimSpace(posted.Get("dotenv")) != ""
-	return (posted.Has(button) || posted.Has("over")) && !hasUnseenRows
+	isClicked := posted.Has(button) || posted.Has("over")
+
+	e.IsHeldBack = isClicked && hasUnseenRows
+	return isClicked && !hasUnseenRows
 }
 
 // needsPreview reports whether to validate the editor's definition. A new form shows no errors about the fields that the user has not

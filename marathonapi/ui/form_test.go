@@ -405,6 +405,20 @@ func TestKindsFillInRows(t *testing.T) {
 				{"containerPath":"/var/db","hostPath":"data","mode":"RW"}]}}`)
 }
 
+func TestNewDatabaseGetsAVIP(t *testing.T) {
+	for _, c := range []struct{ port, vip, want, wantError string }{
+		{"5432", "", "/shop/db:5432", ""},
+		{"5432/tcp", "", "/shop/db:5432", ""},
+		{"", "orders:5432", "orders:5432", ""},
+		{"", "", "", "Enter the port at which other apps reach the database."},
+	} {
+		f := openNewForm().submit("kind", "database").submit("id", "/shop/db", "cmd", "run", "ports.0.number", c.port, "ports.0.vip", c.vip)
+		if got := f.result.Get("portDefinitions.0.labels.VIP_0").Str; got != c.want || f.errors != c.wantError {
+			t.Errorf("%+v: the VIP is %q, and the errors are %q", c, got, f.errors)
+		}
+	}
+}
+
 func TestPastingAnEnvFile(t *testing.T) {
 	const file = "\uFEFF# comment\r\nexport OLD = 2 # note\r\n\r\nDB=\"x\"\r\n" +
 		"KEY='a\r\n $b\\n'\r\nESC=\"a\\n\\\"\" # c\r\nURL=a#b=c\r\nEMPTY=\r\n"

@@ -215,7 +215,7 @@ func (p *page) jobDetail(key string) (*types.JobDetail, error) {
 // that write.
 func (p *page) serveJobEditor(e *jobEditor, title string, startAgain func() error) error {
 	p.Section = "jobs"
-	isSaving := p.isSaving("save")
+	isSaving := p.isSaving(&e.editor, "save")
 
 	job, err := p.checkJobEditor(e, isSaving)
 	if err == nil && isSaving {

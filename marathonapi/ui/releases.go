@@ -311,7 +311,9 @@ var reasonsOfSteps = []string{"start", "offers", "health", "readiness", "kill"}
 // takeDiagnosis shows a diagnosis in the row of the running release.
 func (r *releaseBody) takeDiagnosis(d *diagnosisPanel) {
 	if !d.HasProblem {
-		if d.Outlook != "" || !slices.Contains(reasonsOfSteps, d.Reason) {
+		// Most apps fail their first checks while they start. The server reports a problem if that lasts longer than usual.
+		awaitsCheck := d.Reason == "health" || d.Reason == "readiness"
+		if d.Outlook != "" && !awaitsCheck || !slices.Contains(reasonsOfSteps, d.Reason) {
 			r.Consequence = strings.TrimSpace(d.Sentence + " " + d.Outlook)
 		}
 		return

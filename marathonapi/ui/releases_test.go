@@ -55,6 +55,27 @@ func TestStagesShowWhereAReleaseWaits(t *testing.T) {
 	}
 }
 
+func TestRunningReleaseExplainsChecksOnlyIfTheyAreAProblem(t *testing.T) {
+	for _, c := range []struct {
+		reason     string
+		hasProblem bool
+		want       string
+	}{
+		{"health", false, "|"},
+		{"readiness", false, "|"},
+		{"health", true, "Cause.|Outlook."},
+		{"readiness", true, "Cause.|Outlook."},
+		{"kill", false, "|Cause. Outlook."},
+	} {
+		var r releaseBody
+		d := core.Diagnosis{Sentence: "Cause.", Outlook: "Outlook.", Reason: c.reason, HasProblem: c.hasProblem}
+		r.takeDiagnosis(&diagnosisPanel{Diagnosis: &d})
+		if got := r.Headline + "|" + r.Consequence; got != c.want {
+			t.Errorf("%+v: the release shows %q", c, got)
+		}
+	}
+}
+
 func TestStepThatCannotStartWaits(t *testing.T) {
 	element := types.RunElement{RunSummary: types.RunSummary{State: core.StateWaiting}, WaitsFor: "no agent has 64 CPUs"}
 	step := types.RunStep{State: core.StateRunning, Total: 1, Elements: []types.RunElement{element}}
