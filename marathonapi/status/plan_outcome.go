@@ -51,7 +51,7 @@ func describeEnd(effects []Effect) (sentences []string) {
 			unprotected = append(unprotected, id)
 		}
 		if e.Anyway != nil {
-			anywayStops += min(len(e.Stopped), len(e.Anyway.Stopped))
+			anywayStops += countCommon(e.Stopped, e.Anyway.Stopped)
 			anywayStarts += min(e.Started, e.Anyway.Started)
 		}
 	}
@@ -74,6 +74,17 @@ func describeEnd(effects []Effect) (sentences []string) {
 		sentences = append(sentences, "Work that is already in progress accounts for "+countChanges(anywayStops, anywayStarts)+".")
 	}
 	return sentences
+}
+
+// countCommon returns the number of instances that are in both lists.
+func countCommon(a, b []core.InstanceID) (n int) {
+	sorted := slices.Sorted(slices.Values(b))
+	for _, id := range a {
+		if _, isInBoth := slices.BinarySearch(sorted, id); isInBoth {
+			n++
+		}
+	}
+	return n
 }
 
 // DescribeAssumptions returns a sentence for each assumption that the simulation had to make about the future. If an assumption turns
