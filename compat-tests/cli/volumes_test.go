@@ -25,10 +25,10 @@ container: {type: MESOS, volumes: [{containerPath: data, mode: RW, persistent: {
 `
 
 	// faultyShell stands in for ssh. It limits the size of files if the file "full" exists, and kills the command line at the call
-	// whose number is in the file "fatal".
-	faultyShell = `echo >>calls
+	// whose number is in the file "fatal". The two ends of a copy start at once, hence the lock.
+	faultyShell = `call=$(flock calls sh -c 'echo >>calls; wc -l <calls')
 if [ -e full ]; then trap '' XFSZ; ulimit -f 100; fi
-if [ "$(wc -l <calls)" = "$(cat fatal)" ]; then kill -9 $PPID; fi
+if [ "$call" = "$(cat fatal)" ]; then kill -9 $PPID; fi
 exec "$@"
 `
 )
