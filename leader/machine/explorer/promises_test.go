@@ -446,7 +446,7 @@ func (r *run) countInForce(a *app) int {
 // awaitsDependency reports whether the release of an app may still be waiting for /db. That ends with its first launch, and at the
 // latest when /db has proven that release or a later one.
 func (r *run) awaitsDependency(a *app) bool {
-	waitsForItsTurn := r.isProtected() || r.halts()
+	waitsForItsTurn := r.isProtected() || (r.halts() && r.hasMembers)
 	if a != r.web || !waitsForItsTurn || slices.Contains(a.launchedVersions, a.version) {
 		return false
 	}
