@@ -62,10 +62,11 @@ func kindsInSource(t *testing.T) []string {
 	if len(verbs) == 0 || len(kinds) == 0 {
 		t.Fatalf("found %d advice verbs and %d suggestions in the source, want some of both", len(verbs), len(kinds))
 	}
+	templates := read("../../core/format/commands.go")
 	for _, verb := range verbs {
-		form := regexp.MustCompile(`core\.` + verb[1] + `: +"([^"]+)"`).FindStringSubmatch(cli)
+		form := regexp.MustCompile(`core\.` + verb[1] + `: +"([^"]+)"`).FindStringSubmatch(templates)
 		if form == nil {
-			t.Fatalf("core.%s has no entry in adviceCommands", verb[1])
+			t.Fatalf("core.%s has no entry in format.AdviceCommands", verb[1])
 		}
 		kinds[kindOf("stadion "+form[1], true)] = true
 	}

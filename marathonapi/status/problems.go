@@ -4,7 +4,6 @@ package status
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"stadion/core"
@@ -232,18 +231,9 @@ const maxDescribedIncidents = 50
 func describeRemedy(d *core.Diagnosis, id core.PathID) string {
 	for _, a := range cmp.Or(d, &core.Diagnosis{}).Advice {
 		isChange := a.Verb == core.AdviceRollback || a.Verb == core.AdviceSet
-		if !isChange || a.Target != string(id) {
-			continue
+		if isChange && a.Target == string(id) {
+			return a.Label + ": stadion " + format.AdviceArguments(a)
 		}
-
-		command := fmt.Sprintf("stadion %s %s", a.Verb, format.ShellQuote(a.Target))
-		if a.Value != "" {
-			command += " " + format.ShellQuote(a.Value)
-		}
-		if a.NeedsForce {
-			command += " --force"
-		}
-		return a.Label + ": " + command
 	}
 	return ""
 }

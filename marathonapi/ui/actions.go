@@ -21,7 +21,7 @@ import (
 type action struct {
 	label      string // button text
 	permission string
-	command    string // equivalent CLI command, with ID and VALUE as placeholders
+	command    string // equivalent CLI command, as a template for format.CommandArguments
 	input      string // label of the input field, if the user enters a value
 	// run performs the action. In a dry run, it only fills in the dialog.
 	run func(p *page, q *dialog, dry bool) error
@@ -31,21 +31,21 @@ var actions = map[string]action{
 	"scale":      {"Scale", "update", "scale ID VALUE", "Instances", changeAction("scale", "")},
 	"suspend":    {"Suspend", "update", "scale ID 0", "", changeAction("scale", "0")},
 	"resume":     {"Resume", "update", "scale ID " + types.PreviousCount, "", changeAction("scale", types.PreviousCount)},
-	"restart":    {"Restart", "update", "restart ID", "", changeAction("restart", "")},
-	"rollback":   {"Roll back", "update", "rollback ID VALUE", "", changeAction("rollback", "")},
+	"restart":    {"Restart", "update", format.AdviceCommands[core.AdviceRestart], "", changeAction("restart", "")},
+	"rollback":   {"Roll back", "update", format.AdviceCommands[core.AdviceRollback], "", changeAction("rollback", "")},
 	"restore":    {"Roll back", "create", "rollback ID", "", changeAction("rollback", "")},
 	"move":       {"Move", "update", "move ID --to VALUE", "Engine", moveAction},
 	"set":        {"Change", "update", "", "", changeAction("set", "")},
 	"delete":     {"Delete", "delete", "delete ID", "", changeAction("delete", "")},
 	"kill":       {"Kill", "update", "task kill ID", "", changeAction("kill", "")},
 	"kill-scale": {"Kill and scale down", "update", "task kill ID --scale", "", changeAction("kill-scale", "")},
-	"wipe":       {"Kill and wipe", "update", "task kill ID --wipe", "", changeAction("wipe", "")},
+	"wipe":       {"Kill and wipe", "update", format.AdviceCommands[core.AdviceWipe], "", changeAction("wipe", "")},
 	"group":      {"Create group", "create", "", "Name", createGroup},
 	"retry":      {"Retry now", "update", "", "", requestAction("DELETE", "/v2/queue/ID/delay", "Resets the launch delay.")},
-	"promote":    {"Promote", "update", "promote ID", "", promoteCanaries},
+	"promote":    {"Promote", "update", format.AdviceCommands[core.AdvicePromote], "", promoteCanaries},
 	"weight":     {"Set weight", "update", "deployment weight ID VALUE", "Percent of the traffic", setCanaryWeight},
 	"stop":       {"Stop", "force", "deployment stop ID", "", stopDeployment},
-	"revert":     {"Roll back", "update", "rollback ID", "", rollBackDeployment},
+	"revert":     {"Roll back", "update", format.AdviceCommands[core.AdviceRevert], "", rollBackDeployment},
 	"drain":      {"Drain", "drain", "agent drain ID", "", drainAction(true)},
 	"end-drain":  {"End drain", "drain", "agent drain ID --end", "", drainAction(false)},
 	"run":        {"Run", "update", "", "", runJob},
@@ -211,14 +211,8 @@ func (q *dialog) setHeadingAndCommand(a action, program string) {
 		return
 	}
 
-	value := ""
-	if q.Value != "" {
-		value = format.ShellQuote(q.Value)
-	}
 	for _, id := range q.IDs[:min(len(q.IDs), types.DefaultLimit)] {
-		// The values come from the URL. Without quotes, a crafted link could inject a command that the user copies.
-		line := strings.NewReplacer("ID", format.ShellQuote(id), "VALUE", value).Replace(a.command)
-		q.Command += program + " " + strings.TrimSpace(line) + "\n"
+		q.Command += program + " " + format.CommandArguments(a.command, id, q.Value) + "\n"
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"stadion/cmd/stadion/cli/contexts"
 	"stadion/core"
+	"stadion/core/format"
 )
 
 var rewrite = flag.Bool("rewrite", false, "regenerate the golden files")
@@ -189,7 +190,7 @@ func checkCommandExists(t *testing.T, line string) {
 
 // U-16: every button in the web UI has an equivalent command.
 func TestEveryButtonHasACommand(t *testing.T) {
-	for verb := range adviceCommands {
+	for verb := range format.AdviceCommands {
 		checkCommandExists(t, new(invocation).commandForAdvice(core.Advice{Verb: verb, Target: "/web"}))
 	}
 	if got := new(invocation).commandForAdvice(core.Advice{Verb: core.AdviceRollback, Target: "/a", Value: "it's; rm"}); got !=

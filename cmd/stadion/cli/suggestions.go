@@ -83,40 +83,11 @@ func (c *invocation) suggestionOf(a *core.Advice) string {
 	return a.Label + ": " + c.commandForAdvice(*a)
 }
 
-// adviceCommands maps each kind of advice to the command that corresponds to its button in the web UI.
-var adviceCommands = map[core.AdviceVerb]string{
-	core.AdviceRollback:    "rollback TARGET VALUE",
-	core.AdviceEdit:        "set TARGET --edit",
-	core.AdviceSet:         "set TARGET VALUE",
-	core.AdviceRetry:       "task retry TARGET",
-	core.AdviceRestart:     "restart TARGET",
-	core.AdviceShow:        "why TARGET",
-	core.AdviceShowHistory: "history TARGET",
-	core.AdviceShowLog:     "logs TARGET",
-	core.AdviceShowAgent:   "agent show TARGET",
-	core.AdviceShowCluster: "cluster",
-	core.AdvicePromote:     "promote TARGET",
-	core.AdviceWipe:        "task kill TARGET --wipe",
-	core.AdviceRevert:      "rollback TARGET",
-}
-
-// commandForAdvice returns the command line for a piece of advice. It returns "" for an unknown verb, which a newer server may
-// send.
+// commandForAdvice returns the command line for a piece of advice, or "" for an unknown verb.
 func (c *invocation) commandForAdvice(a core.Advice) string {
-	template, known := adviceCommands[a.Verb]
-	switch {
-	case !known:
+	arguments := format.AdviceArguments(a)
+	if arguments == "" {
 		return ""
-	case a.Verb == core.AdviceShowAgent && a.Target == "":
-		template = "agent list"
-	case a.Value == "":
-		template = strings.TrimSuffix(template, " VALUE")
 	}
-
-	if a.NeedsForce {
-		template += " --force"
-	}
-
-	arguments := strings.NewReplacer("TARGET", format.ShellQuote(a.Target), "VALUE", format.ShellQuote(a.Value))
-	return c.commandf("%s", arguments.Replace(template))
+	return c.commandf("%s", arguments)
 }
