@@ -157,6 +157,30 @@ func (a Resources) Covers(b Resources) bool {
 	return a.CPUs >= b.CPUs && a.Mem >= b.Mem && a.Disk >= b.Disk && a.GPUs >= b.GPUs
 }
 
+// Max returns the larger amount of each resource.
+func (a Resources) Max(b Resources) Resources {
+	return Resources{max(a.CPUs, b.CPUs), max(a.Mem, b.Mem), max(a.Disk, b.Disk), max(a.GPUs, b.GPUs)}
+}
+
+// FindShortage returns the name of the first resource of which a needs more than total has, and both amounts. The name is empty if
+// total is sufficient. GPUs come first, because a larger agent without GPUs would not help.
+func (a Resources) FindShortage(total Resources) (name string, needed, available float64) {
+	// Engines count resources in thousandths. The tolerance absorbs the rounding errors in the sum of a pod's containers.
+	const tolerance = 0.0005
+
+	switch {
+	case a.GPUs > total.GPUs+tolerance:
+		return "gpus", a.GPUs, total.GPUs
+	case a.CPUs > total.CPUs+tolerance:
+		return "cpus", a.CPUs, total.CPUs
+	case a.Mem > total.Mem+tolerance:
+		return "mem", a.Mem, total.Mem
+	case a.Disk > total.Disk+tolerance:
+		return "disk", a.Disk, total.Disk
+	}
+	return "", 0, 0
+}
+
 // Reservation describes the resources that are reserved for a resident instance on its agent.
 type Reservation struct {
 	ID        string // value of the label marathon_task_id

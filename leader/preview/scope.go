@@ -110,9 +110,7 @@ func (s *scope) findStartable() (ids []core.PathID) {
 	largest := map[core.Engine]core.Resources{}
 	for n := range s.request.Agents {
 		a := &s.request.Agents[n]
-		l := largest[a.Engine]
-		largest[a.Engine] = core.Resources{CPUs: max(l.CPUs, a.Total.CPUs), Mem: max(l.Mem, a.Total.Mem), Disk: max(l.Disk, a.Total.Disk),
-			GPUs: max(l.GPUs, a.Total.GPUs)}
+		largest[a.Engine] = largest[a.Engine].Max(a.Total)
 	}
 
 	for id, counts := range s.view.AllCounts() {

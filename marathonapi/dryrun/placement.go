@@ -105,7 +105,7 @@ func checkResize(spec core.RunSpec, instances []*core.Instance, agents []inspect
 		}
 
 		total := totals[i.Agent.ID]
-		field, needed, available := findShortage(size, total)
+		field, needed, available := size.FindShortage(total)
 		if isKnown := total.Mem > 0; !isKnown || field == "" {
 			continue
 		}
@@ -113,7 +113,7 @@ func checkResize(spec core.RunSpec, instances []*core.Instance, agents []inspect
 		if w.Unplaced == 0 {
 			w = types.Warning{ID: spec.SpecID(), Kind: types.WarningPlacement, Field: field, Remedy: "choose a smaller size"}
 			w = w.WithMessage(string(w.ID), fmt.Sprintf("does not fit agent %s, which holds its volumes: it needs %s, "+
-				"but the agent has %s in total", i.Agent.Host, needed, available))
+				"but the agent has %s in total", i.Agent.Host, describeAmount(field, needed), describeAmount(field, available)))
 		}
 		w.Unplaced++
 	}

@@ -181,16 +181,11 @@ func ExplainNoFit(spec core.RunSpec, compiled *offers.Compiled, agents []inspect
 			continue
 		}
 
-		if field, _, _ := findShortage(needs, a.Total); field == "" {
+		if field, _, _ := needs.FindShortage(a.Total); field == "" {
 			return "", ""
 		}
 		allowed++
-		largest = core.Resources{
-			CPUs: max(largest.CPUs, a.Total.CPUs),
-			Mem:  max(largest.Mem, a.Total.Mem),
-			Disk: max(largest.Disk, a.Total.Disk),
-			GPUs: max(largest.GPUs, a.Total.GPUs),
-		}
+		largest = largest.Max(a.Total)
 	}
 
 	if onEngine == 0 {
@@ -214,45 +209,31 @@ func ExplainNoFit(spec core.RunSpec, compiled *offers.Compiled, agents []inspect
 		agentPhrase = "agent that satisfies its constraints"
 	}
 
-	if field, needed, available := findShortage(needs, largest); field != "" {
-		return field, fmt.Sprintf("an instance needs %s, but the largest %s has %s", needed, agentPhrase, available)
+	if field, needed, available := needs.FindShortage(largest); field != "" {
+		return field, fmt.Sprintf("an instance needs %s, but the largest %s has %s",
+			describeAmount(field, needed), agentPhrase, describeAmount(field, available))
 	}
 	return "", fmt.Sprintf("no %s has enough of all resources together (%s)", agentPhrase,
 		strings.Join(describeNeeds(needs), ", "))
 }
 
-// resourceFields lists each resource of an instance with the name of its field in a definition.
-var resourceFields = []struct {
-	name     string
-	amount   func(core.Resources) float64
-	describe func(float64) string
-}{
-	{"cpus", func(a core.Resources) float64 { return a.CPUs }, func(n float64) string { return format.Count(n, "CPU") }},
-	{"mem", func(a core.Resources) float64 { return a.Mem },
-		func(n float64) string { return format.Size(n) + " of memory" }},
-	{"disk", func(a core.Resources) float64 { return a.Disk },
-		func(n float64) string { return format.Size(n) + " of disk" }},
-	{"gpus", func(a core.Resources) float64 { return a.GPUs }, func(n float64) string { return format.Count(n, "GPU") }},
-}
-
-// findShortage finds the first resource for which the needed amount exceeds the total. It returns the resource's field
-// name and both amounts, formatted for display. The field name is empty if there is enough of every resource.
-func findShortage(needs, total core.Resources) (field, needed, available string) {
-	// tolerance absorbs floating-point error in the sum of a pod's container resources. It is half of the engines'
-	// precision, which is 0.001.
-	const tolerance = 0.0005
-	for _, r := range resourceFields {
-		if r.amount(needs) > r.amount(total)+tolerance {
-			return r.name, r.describe(r.amount(needs)), r.describe(r.amount(total))
-		}
+// describeAmount formats an amount of the resource with the given field name, as in "2 GiB of memory".
+func describeAmount(field string, amount float64) string {
+	switch field {
+	case "cpus":
+		return format.Count(amount, "CPU")
+	case "gpus":
+		return format.Count(amount, "GPU")
+	case "mem":
+		return format.Size(amount) + " of memory"
 	}
-	return "", "", ""
+	return format.Size(amount) + " of disk"
 }
 
 func describeNeeds(needs core.Resources) (amounts []string) {
-	for _, r := range resourceFields {
-		if r.amount(needs) > 0 {
-			amounts = append(amounts, r.describe(r.amount(needs)))
+	for _, field := range []string{"cpus", "mem", "disk", "gpus"} {
+		if amount := *needs.Field(field); amount > 0 {
+			amounts = append(amounts, describeAmount(field, amount))
 		}
 	}
 	return amounts

@@ -237,16 +237,11 @@ func checkResources(in *inspection) {
 
 	var largest core.Resources
 	for _, node := range nodes {
-		largest = core.Resources{
-			CPUs: max(largest.CPUs, node.Total.CPUs),
-			Mem:  max(largest.Mem, node.Total.Mem),
-			Disk: max(largest.Disk, node.Total.Disk),
-			GPUs: max(largest.GPUs, node.Total.GPUs),
-		}
+		largest = largest.Max(node.Total)
 	}
 
 	const remedy = "Add a larger node, or reduce the request."
-	field, needed, available := findShortage(needs, largest)
+	field, needed, available := needs.FindShortage(largest)
 	if field == "" {
 		in.report(attention, "", "No node has enough of all requested resources together.", remedy)
 		return
@@ -259,7 +254,7 @@ func checkResources(in *inspection) {
 func countFitting(needs core.Resources, nodes []inspect.Agent, limit int) (count int) {
 	for _, node := range nodes {
 		for used := needs; count < limit; used = used.Plus(needs) {
-			field, _, _ := findShortage(used, node.Total)
+			field, _, _ := used.FindShortage(node.Total)
 			if field != "" {
 				break
 			}
@@ -267,29 +262,6 @@ func countFitting(needs core.Resources, nodes []inspect.Agent, limit int) (count
 		}
 	}
 	return count
-}
-
-// findShortage returns the first resource for which needs exceeds total. The field result is empty if there is enough
-// of every resource.
-func findShortage(needs, total core.Resources) (field string, needed, available float64) {
-	// Engines count resources in thousandths. The tolerance absorbs rounding errors in the sum of a pod's containers.
-	const tolerance = 0.0005
-
-	resources := []struct {
-		field             string
-		needed, available float64
-	}{
-		{"gpus", needs.GPUs, total.GPUs},
-		{"cpus", needs.CPUs, total.CPUs},
-		{"mem", needs.Mem, total.Mem},
-		{"disk", needs.Disk, total.Disk},
-	}
-	for _, r := range resources {
-		if r.needed > r.available+tolerance {
-			return r.field, r.needed, r.available
-		}
-	}
-	return "", 0, 0
 }
 
 // reportObjects adds a finding for each Kubernetes object of a kind that is missing or whose lookup failed. It returns
