@@ -1,6 +1,7 @@
 package state
 
 import (
+	"iter"
 	"slices"
 
 	"stadion/core"
@@ -33,6 +34,29 @@ func (l ChangeLog) Between(other ChangeLog) ([]core.PathID, bool) {
 		return nil, false
 	}
 	return l.ids[len(l.ids)-distance:], true
+}
+
+// ChangedSince returns the apps and pods that an index must read again to match the view. The index matches the view of the given
+// log, and has entries for the indexed IDs. If the logs do not reveal the changes, the result holds those IDs and SpecIDsInUse. It may
+// have duplicates, and must not be modified.
+func (v *View) ChangedSince(log ChangeLog, indexed iter.Seq[core.PathID]) []core.PathID {
+	if changed, isKnown := v.changes.Between(log); isKnown {
+		return changed
+	}
+	return slices.AppendSeq(v.SpecIDsInUse(), indexed)
+}
+
+// SpecIDsInUse returns the IDs of all apps and pods, including those that a deployment is deleting. The result may have duplicates.
+func (v *View) SpecIDsInUse() (ids []core.PathID) {
+	for spec := range v.SpecsBelow(core.Root) {
+		ids = append(ids, spec.SpecID())
+	}
+	for d := range v.Deployments() {
+		for _, change := range d.Specs {
+			ids = append(ids, change.ID)
+		}
+	}
+	return ids
 }
 
 func (s *State) logChange(id core.PathID) {

@@ -35,14 +35,8 @@ func (x *SpecIndex) find(view *state.View, key string) []core.PathID {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 
-	changed, isKnown := view.Changes().Between(x.changes)
+	changed := view.ChangedSince(x.changes, maps.Keys(x.byID))
 	x.changes = view.Changes()
-	if !isKnown {
-		changed = slices.Collect(maps.Keys(x.byID))
-		for spec := range view.SpecsBelow(core.Root) {
-			changed = append(changed, spec.SpecID())
-		}
-	}
 
 	for _, id := range changed {
 		if spec, _ := view.Spec(id); spec != x.byID[id].spec {

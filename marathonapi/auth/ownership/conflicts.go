@@ -138,7 +138,7 @@ func (x *Index) Conflicts(view *state.View, rules *auth.Rules, specs []core.RunS
 // back separately.
 func FindServiceConflict(view *state.View, specs []core.RunSpec) core.RunSpec {
 	holders := map[string][]core.PathID{}
-	for id, versions := range findHeldVersions(view, listHolders(view)) {
+	for id, versions := range findHeldVersions(view, view.SpecIDsInUse()) {
 		for _, version := range versions {
 			if name := core.RequestedServiceName(version.spec); name != "" {
 				holders[name] = append(holders[name], id)

@@ -85,11 +85,8 @@ func (x *Index) update(view *state.View) {
 		x.reserved = map[int]int{}
 	}
 
-	changed, isKnown := view.Changes().Between(x.changes)
+	changed := view.ChangedSince(x.changes, maps.Keys(x.holders))
 	x.changes = view.Changes()
-	if !isKnown {
-		changed = slices.AppendSeq(listHolders(view), maps.Keys(x.holders))
-	}
 	if len(changed) == 0 {
 		return
 	}
@@ -169,19 +166,6 @@ func (x *Index) countPorts(h *holder, delta int) {
 			delete(x.reserved, port)
 		}
 	}
-}
-
-// listHolders returns the IDs of all apps and pods that may hold a name, including those that are being deleted.
-func listHolders(view *state.View) (ids []core.PathID) {
-	for spec := range view.SpecsBelow(core.Root) {
-		ids = append(ids, spec.SpecID())
-	}
-	for d := range view.Deployments() {
-		for _, change := range d.Specs {
-			ids = append(ids, change.ID)
-		}
-	}
-	return ids
 }
 
 // findHeldVersions returns the distinct versions whose names are held, with an entry for each of the IDs. Besides the current
