@@ -24,14 +24,6 @@ type Encoder struct {
 	out          io.Writer
 	err          error
 	captureDepth int // while positive, output is captured for a cache and must not be flushed
-	seconds      [64]formattedSecond
-}
-
-// formattedSecond caches a timestamp that has been formatted up to the seconds. The cache is effective because the
-// timestamps in a response often fall within the same second.
-type formattedSecond struct {
-	unix int64
-	text [19]byte
 }
 
 var encoderPool = sync.Pool{New: func() any { return &Encoder{buf: make([]byte, 0, flushThreshold+flushThreshold/4)} }}
@@ -143,23 +135,8 @@ func (e *Encoder) JSON(v any) {
 
 // Timestamp appends a timestamp in the API's format, which is UTC with milliseconds.
 func (e *Encoder) Timestamp(t core.Timestamp) {
-	ms := int64(t)
-	if ms <= 0 {
-		e.Str(t.String())
-		return
-	}
-
-	unix := ms / 1000
-	cached := &e.seconds[unix%int64(len(e.seconds))]
-	if cached.unix != unix {
-		cached.unix = unix
-		copy(cached.text[:], t.String())
-	}
-
 	e.buf = append(e.buf, '"')
-	e.buf = append(e.buf, cached.text[:]...)
-	millis := ms % 1000
-	e.buf = append(e.buf, '.', byte('0'+millis/100), byte('0'+millis/10%10), byte('0'+millis%10), 'Z', '"')
+	e.buf = append(t.Append(e.buf), '"')
 }
 
 // appendString appends s as a JSON string. It has a fast path for plain ASCII, which covers almost all strings.
