@@ -2,36 +2,37 @@ package handlers
 
 import (
 	"context"
-	"net/http"
-	"net/url"
-
-	"github.com/labstack/echo/v4"
 
 	"stadion/core"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/auth/access"
 	"stadion/marathonapi/status/overview"
 	"stadion/marathonapi/types"
 )
 
-// ClusterStatus returns the response of GET /v2/status for a user with all permissions. The embed argument is the value of
-// that parameter. The result is meaningful only on the leader.
-func (s *Server) ClusterStatus(ctx context.Context, embed string) (*types.Cluster, error) {
-	r := s.internalRequest(ctx, embed)
-	return s.getCluster(r, s.statusReader(r))
+// ClusterStatus returns the response of GET /v2/status?embed=details for a user with all permissions. The result is meaningful only on
+// the leader.
+func (s *Server) ClusterStatus(ctx context.Context) *types.Cluster {
+	return s.describeCluster(access.Request{Ctx: ctx, Snap: s.loop.Snapshot()}, overview.ScopeDetails)
 }
 
-// internalRequest returns a request of a user with all permissions.
-func (s *Server) internalRequest(ctx context.Context, embed string) *request {
-	get := &http.Request{Method: http.MethodGet, URL: &url.URL{RawQuery: "embed=" + embed}}
-	return &request{Context: echo.New().NewContext(get.WithContext(ctx), nil), ctx: ctx, snap: s.loop.Snapshot()}
-}
-
-// requestedScope returns the widest scope that a request for the cluster's status asks for and is allowed to see.
+// requestedScope returns the scope that a request for the cluster's status selects with its embed parameters.
 func requestedScope(r *request) overview.ProblemScope {
 	switch {
-	case !r.hasEmbed("details") || !r.caller().MayView(core.Root):
+	case !r.hasEmbed("details"):
 		return overview.ScopeSummary
-	case r.hasEmbed("installation") && r.actor.AllowedOnServer(auth.System):
+	case r.hasEmbed("installation"):
+		return overview.ScopeInstallation
+	}
+	return overview.ScopeDetails
+}
+
+// allowedScope returns the widest scope of the cluster's problems that a user may view.
+func allowedScope(r access.Request) overview.ProblemScope {
+	switch {
+	case !r.MayView(core.Root):
+		return overview.ScopeSummary
+	case r.Actor.AllowedOnServer(auth.System):
 		return overview.ScopeInstallation
 	}
 	return overview.ScopeDetails
@@ -42,8 +43,8 @@ func requestedScope(r *request) overview.ProblemScope {
 func (s *Server) messagesOfAlert(alert core.AlertName) []string {
 	problems := s.overviewService().InstallationProblems()
 	if s.leader.Leading() {
-		r := s.internalRequest(context.Background(), "")
-		problems = append(problems, s.overviewService().ProblemsOfAlert(r.caller(), alert)...)
+		r := access.Request{Ctx: context.Background(), Snap: s.loop.Snapshot()}
+		problems = append(problems, s.overviewService().ProblemsOfAlert(r, alert)...)
 	}
 	return overview.AlertingMessages(problems, alert)
 }

@@ -11,6 +11,7 @@ import (
 	"stadion/core/discovery"
 	"stadion/core/state"
 	"stadion/marathonapi/auth"
+	"stadion/marathonapi/auth/access"
 	"stadion/marathonapi/checks"
 	"stadion/marathonapi/limits"
 	"stadion/marathonapi/openapi"
@@ -247,28 +248,36 @@ func getHistory(_ *Server, r *request, reader *status.Reader) (*types.History, e
 
 // getCluster returns the cluster summary that appears at the top of every UI page. With embed=details, it adds the data
 // for the cluster page. With embed=installation as well, the problems include the leader's last check of the servers and etcd.
-func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, error) {
-	c := &types.Cluster{Name: s.cfg.ClusterName, Now: reader.Now, Version: s.cfg.BuildRef}
+func (s *Server) getCluster(r *request, _ *status.Reader) (*types.Cluster, error) {
+	return s.describeCluster(r.caller(), requestedScope(r)), nil
+}
+
+// describeCluster returns the parts of the cluster's status that are within a scope and that the user may view.
+func (s *Server) describeCluster(r access.Request, scope overview.ProblemScope) *types.Cluster {
+	now := core.NewTimestamp(s.now())
+	hasDetails := scope >= overview.ScopeDetails
+
+	c := &types.Cluster{Name: s.cfg.ClusterName, Now: now, Version: s.cfg.BuildRef}
 	c.Leader, _ = s.leader.Leader()
 	c.AlertsOn = s.cfg.AlertReceivers != nil
-	c.Alerts = overview.CountVisibleAlerts(r.caller())
-	if r.actor != nil {
-		c.User = r.actor.Name
+	c.Alerts = overview.CountVisibleAlerts(r)
+	if r.Actor != nil {
+		c.User = r.Actor.Name
 	}
 
-	for d := range r.snap.Deployments() {
-		if r.caller().MayViewDeployment(d) {
+	for d := range r.Snap.Deployments() {
+		if r.MayViewDeployment(d) {
 			c.Deployments++
 		}
 	}
 
 	for _, engine := range s.cfg.Offers.Engines {
-		conn := r.snap.Connection(engine.Name)
+		conn := r.Snap.Connection(engine.Name)
 		c.Engines = append(c.Engines, types.Engine{Name: engine.Name.String(), Connected: conn.Connected, URL: conn.MasterURL})
 	}
-	c.SafeMode = len(r.snap.SafeModes()) > 0
+	c.SafeMode = len(r.Snap.SafeModes()) > 0
 
-	for _, p := range s.overviewService().Problems(r.caller(), requestedScope(r)) {
+	for _, p := range s.overviewService().Problems(r, min(scope, allowedScope(r))) {
 		if p.Subject == core.Root {
 			c.Problems = append(c.Problems, p.Message)
 		} else {
@@ -276,31 +285,31 @@ func (s *Server) getCluster(r *request, reader *status.Reader) (*types.Cluster, 
 		}
 	}
 
-	if r.hasEmbed("details") && r.caller().MayView(core.Root) {
-		c.Gateways = s.gateways.Describe(r.snap, reader.Now)
-		c.MesosNotes = overview.MesosNotes(r.snap.Connection(core.Mesos).Survey)
-		c.AgentNames = s.gatewayService().DescribeAgentNames(r.snap)
+	if hasDetails && r.MayView(core.Root) {
+		c.Gateways = s.gateways.Describe(r.Snap, now)
+		c.MesosNotes = overview.MesosNotes(r.Snap.Connection(core.Mesos).Survey)
+		c.AgentNames = s.gatewayService().DescribeAgentNames(r.Snap)
 	}
-	if r.hasEmbed("details") {
-		c.Move = s.engineService().MoveProgress(r.caller())
-		c.RevertObstacles = s.overviewService().ListRevertObstacles(r.caller())
-		c.Expiries = s.overviewService().ListExpiries(r.caller(), reader.Now)
+	if hasDetails {
+		c.Move = s.engineService().MoveProgress(r)
+		c.RevertObstacles = s.overviewService().ListRevertObstacles(r)
+		c.Expiries = s.overviewService().ListExpiries(r, now)
 	}
 
-	storage := s.overviewService().StorageStatus(r.snap)
+	storage := s.overviewService().StorageStatus(r.Snap)
 	c.Stale = storage.Etcd.UnresponsiveSeconds > 0
-	if r.hasEmbed("details") && r.actor.AllowedOnServer(auth.System) {
+	if hasDetails && r.Actor.AllowedOnServer(auth.System) {
 		c.Storage = &storage
-		if r.caller().MayView(core.Root) {
-			storage.Largest = overview.LargestUsage(r.snap)
+		if r.MayView(core.Root) {
+			storage.Largest = overview.LargestUsage(r.Snap)
 		}
 		if s.standbys != nil {
-			resume := limits.Pause(r.ctx)
-			c.Standbys = s.standbys(r.ctx)
+			resume := limits.Pause(r.Ctx)
+			c.Standbys = s.standbys(r.Ctx)
 			resume()
 		}
 	}
-	return c, nil
+	return c
 }
 
 // addPostponedDeletion says when a release is going to delete an app or pod. The clause is empty if no release is going to.

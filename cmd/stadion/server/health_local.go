@@ -42,11 +42,7 @@ func (f *frontend) serveLocalChecks(next http.Handler) http.Handler {
 			return
 		}
 
-		status, err := f.api.ClusterStatus(r.Context(), "details")
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusInternalServerError)
-			return
-		}
+		status := f.api.ClusterStatus(r.Context())
 
 		// The caller has no credentials for Vault.
 		status.Problems = append(status.Problems, f.health.lastResult().MessagesOf(types.AlertVaultUnavailable)...)
