@@ -81,6 +81,14 @@ func NewValidationError(path, message string) error {
 	return Violations{{Path: path, Errors: []string{message}}}.Err(ValidationFailedMessage)
 }
 
+// DeniedMessage is Marathon's message for a request that lacks a permission.
+const DeniedMessage = "Not Authorized to perform this action!"
+
+// NewDenial returns the error for a request that lacks the permissions that the details name.
+func NewDenial(details ...Detail) error {
+	return &Error{Kind: Forbidden, Message: DeniedMessage, Details: details, LacksPermission: true}
+}
+
 // Errorf returns an *Error of the given kind with a formatted message.
 func Errorf(kind ErrorKind, format string, args ...any) error {
 	return &Error{Kind: kind, Message: fmt.Sprintf(format, args...)}
@@ -96,6 +104,8 @@ type Error struct {
 	Deployments []string // IDs of the deployments that block the request; nil unless Kind is Locked or Conflict
 	// Direct is set if the endpoint's handler raised the error itself. The response then has an empty "details" field.
 	Direct bool
+	// LacksPermission is set if the request was denied for a missing permission. Other errors of the kind Forbidden state their own cause.
+	LacksPermission bool
 }
 
 func (e *Error) Error() string {

@@ -135,12 +135,38 @@ func (j *Job) VolumesOf() InstanceID {
 	return j.OneOff.VolumesOf
 }
 
+// EditAction is the kind of a JobEdit. Its values are verbs in the past tense that users see.
+type EditAction string
+
+// The actions of edits.
+const (
+	EditCreated  EditAction = "created"
+	EditRestored EditAction = "restored"
+	EditChanged  EditAction = "changed"
+	EditPaused   EditAction = "paused"
+	EditResumed  EditAction = "resumed"
+)
+
 // JobEdit records that a user created or changed a job.
 type JobEdit struct {
 	At     Timestamp     `json:"at"`
 	By     Author        `json:"by"`
+	Action EditAction    `json:"action,omitempty"`
 	Text   string        `json:"text"`             // such as "changed 2 fields"
 	Fields []FieldChange `json:"fields,omitempty"` // with secret values hidden
+}
+
+// UnmarshalJSON decodes an edit. Version 0.1.0 stores no action, but begins the text with it.
+func (e *JobEdit) UnmarshalJSON(data []byte) error {
+	type plain JobEdit
+	if err := json.Unmarshal(data, (*plain)(e)); err != nil {
+		return err
+	}
+
+	if verb, _, hasObject := strings.Cut(e.Text, " "); hasObject && e.Action == "" {
+		e.Action = EditAction(verb)
+	}
+	return nil
 }
 
 // FieldChange is a value that differs between two definitions. From or To is empty if that definition lacks the value.

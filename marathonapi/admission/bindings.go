@@ -28,5 +28,5 @@ func authorizeBinding(r access.Request, old, spec core.RunSpec) error {
 	var details core.Violations
 	details.Add("/labels/"+core.LabelBoundTo,
 		fmt.Sprintf("binding %s requires the permission \"view\" on %s", spec.SpecID(), target))
-	return &core.Error{Kind: core.Forbidden, Message: auth.DeniedMessage, Details: details}
+	return core.NewDenial(details...)
 }

@@ -167,7 +167,7 @@ func (a *Actor) checkPrivileged(id core.PathID, fields []string) error {
 	for _, field := range fields {
 		details.Add(field, fmt.Sprintf("requires the permission \"privileged\" on %s", id))
 	}
-	return &core.Error{Kind: core.Forbidden, Message: DeniedMessage, Details: details}
+	return core.NewDenial(details...)
 }
 
 // IsOnlyScaled reports whether spec would run the same containers as old. A service port of 0 in spec matches any port

@@ -57,9 +57,6 @@ func (r Permission) Names() (names []string) {
 	return names
 }
 
-// DeniedMessage is Marathon's message for a request that lacks a permission.
-const DeniedMessage = "Not Authorized to perform this action!"
-
 // Denied returns the core.Forbidden error for a request that needs one of the permissions in perm. The target is an ID, or a
 // phrase such as "the server". It must not reveal an ID that the user neither sent nor may view.
 func Denied(perm Permission, target string) error {
@@ -72,5 +69,5 @@ func Denied(perm Permission, target string) error {
 	if strings.HasPrefix(target, "/") {
 		detail.Path = target
 	}
-	return &core.Error{Kind: core.Forbidden, Message: DeniedMessage, Details: []core.Detail{detail}}
+	return core.NewDenial(detail)
 }

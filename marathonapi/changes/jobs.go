@@ -80,6 +80,12 @@ func (m *memberChanges) describe(v *state.View) (sentences []string) {
 	return sentences
 }
 
+// DescribedJobs returns the jobs that OtherEffects describes. Call it after PlanJobs.
+func (c *Builder) DescribedJobs() []core.JobKey {
+	m := &c.members
+	return slices.Concat(m.discardedJobs, m.restoredJobs, m.recreatedJobs, m.neededJobs, m.pausedJobs, m.deletedJobs, m.keptJobs, m.lostJobs)
+}
+
 // ListJobNames returns a phrase such as "the jobs /a, /b".
 func ListJobNames(v *state.View, keys []core.JobKey) string {
 	var names []string

@@ -85,6 +85,7 @@ func (r *Response) decodeError() *core.Error {
 		e.Kind = core.NotFound
 	}
 
+	e.LacksPermission = body.Message == core.DeniedMessage // Marathon's format has no field for this fact.
 	e.Message = body.Message + r.passwordHint
 	if json.Unmarshal(body.Details, &e.Details) != nil {
 		_ = json.Unmarshal(body.Details, &e.DetailText)

@@ -160,7 +160,7 @@ func findStoppedTarget(r access.Request, id core.InstanceID, changeOf map[core.I
 func (s *Service) DescribePrediction(r access.Request, p *Prediction) *types.Plan {
 	in := p.plan
 	in.EstimateReason = p.EstimateReason
-	in.Groups.Other = slices.Concat(in.Groups.Other, describeDiscardedJobs(r, p), s.describePostponedDeletions(r, p))
+	in.Groups.Other = slices.Concat(in.Groups.Other, s.describeDiscardedJobs(r, p), s.describePostponedDeletions(r, p))
 
 	for _, c := range p.changes {
 		to, _ := p.target.Spec(c.ID)

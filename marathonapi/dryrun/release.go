@@ -2,7 +2,6 @@ package dryrun
 
 import (
 	"slices"
-	"strings"
 
 	"stadion/core"
 	"stadion/core/format"
@@ -29,19 +28,22 @@ func (s *Service) PrepareWithLocks(r access.Request, ch core.Change) (*deploymen
 }
 
 // describeDiscardedJobs returns a sentence about the pending definitions of jobs that wait for a release which the request ends.
-func describeDiscardedJobs(r access.Request, p *Prediction) []string {
-	var names []string
-	described := strings.Join(p.plan.Groups.Other, " ") // The rollback or deletion of a group names its own jobs.
+func (s *Service) describeDiscardedJobs(r access.Request, p *Prediction) []string {
+	// The rollback or deletion of a group names its own jobs.
+	isDescribed := map[core.JobKey]bool{}
+	for _, key := range s.DescribedJobs {
+		isDescribed[key] = true
+	}
 
+	var names []string
 	for record := range r.Snap.UnfinishedReleases() {
 		if record.Phase != core.PhaseOpen || len(record.Jobs) == 0 || !p.failsRelease(r, record) {
 			continue
 		}
 
 		for _, key := range record.Jobs {
-			name := r.Snap.JobName(key)
-			if r.Snap.StagedFor(record, key) != nil && r.MayViewJobKey(key) && !strings.Contains(described, name) {
-				names = append(names, name)
+			if r.Snap.StagedFor(record, key) != nil && r.MayViewJobKey(key) && !isDescribed[key] {
+				names = append(names, r.Snap.JobName(key))
 			}
 		}
 	}

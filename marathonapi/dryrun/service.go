@@ -5,6 +5,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"stadion/core"
 	"stadion/deployments"
 	"stadion/leader/machine"
 	"stadion/marathonapi/admission"
@@ -33,6 +34,8 @@ type Service struct {
 	EmbedsPlan, EmbedsWarnings bool
 	// OtherEffects holds sentences about the effects that the request has beyond its change of the tree.
 	OtherEffects []string
+	// DescribedJobs lists the jobs that OtherEffects describes.
+	DescribedJobs []core.JobKey
 	// ReleaseMembers holds the keys of the request's jobs and the names of its deletions, whose fate its caller describes.
 	ReleaseMembers map[string]bool
 	// ReserveMemory returns an error if the request may not use that many more bytes.

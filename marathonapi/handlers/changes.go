@@ -61,7 +61,7 @@ func (s *Server) applyVerb(r *request, body []byte) (err error) {
 		return err
 	}
 
-	r.otherEffects = c.OtherEffects()
+	r.otherEffects, r.describedJobs = c.OtherEffects(), c.DescribedJobs()
 	r.isScaling = c.Verb == "scale"
 	r.hasCounts = c.Verb == "deploy" && !slices.ContainsFunc(c.Definitions, changes.OmitsCount)
 	r.isProtected = c.Verb == "deploy" || c.Verb == "set" || c.Verb == "restart"

@@ -96,6 +96,7 @@ func (s *Server) dryRunService(r *request) *dryrun.Service {
 		EmbedsPlan:      r.hasEmbed("plan"),
 		EmbedsWarnings:  r.hasEmbed("warnings"),
 		OtherEffects:    r.otherEffects,
+		DescribedJobs:   r.describedJobs,
 		ReleaseMembers:  r.releaseMembers,
 		ReserveMemory:   func(bytes int) error { return r.memory().reserveForWork(r.ctx, bytes) },
 	}

@@ -43,6 +43,8 @@ type request struct {
 	isProtected bool
 	// otherEffects are sentences about the effects that the request has beyond its change of the tree, for the plan of a dry run.
 	otherEffects []string
+	// describedJobs lists the jobs that otherEffects describes.
+	describedJobs []core.JobKey
 	// releaseMembers holds the keys of the jobs in the dry run of a release, and the names of its deletions.
 	releaseMembers map[string]bool
 	// restoredSecrets lists the deleted secrets that a restore brings back, which its dry run must not report as missing.

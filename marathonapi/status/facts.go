@@ -50,21 +50,28 @@ func appFacts(a *core.App) []types.Fact {
 		command = *a.Cmd
 	}
 
-	all := []types.Fact{{Name: "Command", Text: format.Truncate(redact.Command(command), specdiff.MaxValueLength/3)},
-		listFactFunc("Service port", a.PortDefinitions, func(p core.PortDefinition) string { return strconv.Itoa(p.Port) })}
-	if c := a.Container; c != nil {
-		describePort := func(p core.PortMapping) string { return fmt.Sprintf("%d → %d", p.ServicePort, p.ContainerPort) }
-		isInWiring := func(v core.AppVolume) bool { return v.Secret != nil || v.Content != nil }
-		all = append(all,
-			listFactFunc("Service port", c.PortMappings, describePort),
-			listFactFunc("Volumes", slices.DeleteFunc(slices.Clone(c.Volumes), isInWiring), describeVolume))
+	all := []types.Fact{{Name: "Command", Text: format.Truncate(redact.Command(command), specdiff.MaxValueLength/3)}}
+	if !routing.HasOnlyUnusedPort(a) {
+		all = append(all, servicePortFacts(a)...)
 	}
-	if routing.HasOnlyUnusedPort(a) {
-		all = slices.DeleteFunc(all, func(f types.Fact) bool { return f.Name == "Service port" })
+	if c := a.Container; c != nil {
+		isInWiring := func(v core.AppVolume) bool { return v.Secret != nil || v.Content != nil }
+		all = append(all, listFactFunc("Volumes", slices.DeleteFunc(slices.Clone(c.Volumes), isInWiring), describeVolume))
 	}
 	return append(all, listFactFunc("Health", a.HealthChecks, func(h core.HealthCheck) string {
 		return fmt.Sprintf("%s every %d s", observed.DescribeCheck(h), h.IntervalSeconds)
 	}))
+}
+
+func servicePortFacts(a *core.App) []types.Fact {
+	const name = "Service port"
+	facts := []types.Fact{listFactFunc(name, a.PortDefinitions, func(p core.PortDefinition) string { return strconv.Itoa(p.Port) })}
+	if a.Container == nil {
+		return facts
+	}
+
+	describe := func(p core.PortMapping) string { return fmt.Sprintf("%d → %d", p.ServicePort, p.ContainerPort) }
+	return append(facts, listFactFunc(name, a.Container.PortMappings, describe))
 }
 
 func describeVolume(v core.AppVolume) string {

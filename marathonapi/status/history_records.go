@@ -70,11 +70,10 @@ func (h *historyBuilder) addJobEdits(job *state.JobEntry, name string) {
 	for _, edit := range job.Edits {
 		h.add(edit.At, func() types.HistoryEvent {
 			e := types.HistoryEvent{ChangeInfo: types.NewChangeInfo(edit.At, edit.By), Job: job.Key}
-			verb, _, _ := strings.Cut(edit.Text, " ")
-			e.Text = verb + " the job " + name
+			e.Text = string(edit.Action) + " the job " + name
 
-			// An edit such as "paused it" needs no fields.
-			if !strings.HasSuffix(edit.Text, " it") {
+			// The other actions already say what has changed.
+			if edit.Action == core.EditChanged {
 				e.Fields = edit.Fields
 			}
 			return e

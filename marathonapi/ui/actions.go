@@ -148,7 +148,7 @@ func (p *page) loadSubject(q *dialog) {
 func (p *page) showDialogError(a action, q *dialog, err error) {
 	q.Problem = p.newProblem(err)
 	q.Rejected = a.input == "" && len(q.Parameters) == 0 && p.statusCode < http.StatusInternalServerError
-	if q.Problem.Text == auth.DeniedMessage {
+	if q.Problem.lacksPermission {
 		q.Problem.Text = permissionMessage(a.permission, q.Conflicts, q.targetNames())
 		q.Problem.Details = nil
 	}

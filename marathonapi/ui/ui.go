@@ -229,6 +229,8 @@ type problem struct {
 	Advice  string
 	Link    *button // leads to the remedy; may be nil
 	Request string
+
+	lacksPermission bool
 }
 
 func (p *page) newProblem(err error) *problem {
@@ -237,7 +239,7 @@ func (p *page) newProblem(err error) *problem {
 		e = &core.Error{Message: err.Error()}
 	}
 
-	out := &problem{Text: strings.TrimSuffix(e.Message+": "+e.DetailText, ": "), Details: e.Details}
+	out := &problem{Text: strings.TrimSuffix(e.Message+": "+e.DetailText, ": "), Details: e.Details, lacksPermission: e.LacksPermission}
 	if out.Text == core.ValidationFailedMessage {
 		out.Text = "The input is not valid."
 	}
@@ -265,7 +267,7 @@ func (p *page) newProblem(err error) *problem {
 	// Some messages of the API end with the same assurance, and others end without a period.
 	if out.Advice != "" {
 		out.Text = strings.TrimSuffix(out.Text, " Nothing was changed.")
-		if len(out.Details) == 0 && out.Text != auth.DeniedMessage {
+		if len(out.Details) == 0 && !e.LacksPermission {
 			out.Text = strings.TrimRight(out.Text, ". ") + "."
 		}
 	}

@@ -18,7 +18,6 @@ import (
 	"stadion/cmd/stadion/cli/terminal"
 	"stadion/core"
 	"stadion/core/format"
-	"stadion/marathonapi/auth"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/types"
 )
@@ -209,7 +208,7 @@ func fromAPIError(apiErr *core.Error) *Error {
 		if apiErr.Message == types.ExecDisabledMessage {
 			return exitErrorf(exitNotAllowed, "%s", message).withHint("Run the command in a new task instead: stadion run --help")
 		}
-		return exitErrorf(exitNotAllowed, "Permission denied: %s", strings.TrimPrefix(message, auth.DeniedMessage+"\n  ")).
+		return exitErrorf(exitNotAllowed, "Permission denied: %s", strings.TrimPrefix(message, core.DeniedMessage+"\n  ")).
 			withCommand("Log in as another user", "login --user NAME")
 	case core.Locked:
 		wait := "deployment wait " + shortID(apiErr.Deployments[0])

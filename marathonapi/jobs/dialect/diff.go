@@ -72,9 +72,9 @@ func (c *Call) IsRedundant(job core.Job) bool {
 
 // withEdit returns the job with the edits of its stored version, preceded by a new edit if the two versions differ.
 func (c *Call) withEdit(v *state.View, j core.Job, now core.Timestamp) *core.Job {
-	edit := core.JobEdit{At: now, By: c.Author, Text: "created it"}
+	edit := core.JobEdit{At: now, By: c.Author, Action: core.EditCreated, Text: "created it"}
 	if len(j.Edits) > 0 { // A new definition has no edits.
-		edit.Text = "restored it"
+		edit.Action, edit.Text = core.EditRestored, "restored it"
 	}
 
 	if old, exists := v.Job(j.Key); exists {
@@ -83,7 +83,7 @@ func (c *Call) withEdit(v *state.View, j core.Job, now core.Timestamp) *core.Job
 		if len(fields) == 0 {
 			return &j
 		}
-		edit.Text = describeEdit(old.Job, &j, len(fields))
+		edit.Action, edit.Text = describeEdit(old.Job, &j, len(fields))
 		edit.Fields = c.maskFields(fields[:min(len(fields), maxEditFields)])
 
 		remaining := maxEditLineBytes
@@ -96,15 +96,16 @@ func (c *Call) withEdit(v *state.View, j core.Job, now core.Timestamp) *core.Job
 	return &j
 }
 
-// describeEdit returns the text of an edit that has changed the given number of fields. The text begins with a verb.
-func describeEdit(old, j *core.Job, fields int) string {
+// describeEdit returns the action and the text of an edit that has changed the given number of fields. The text must begin with
+// the action, because version 0.1.0 reads it from there after a rollback of the servers.
+func describeEdit(old, j *core.Job, fields int) (action core.EditAction, text string) {
 	switch {
 	case old.Paused == j.Paused || fields > 1:
-		return "changed " + format.Count(fields, "field")
+		return core.EditChanged, "changed " + format.Count(fields, "field")
 	case j.Paused:
-		return "paused it"
+		return core.EditPaused, "paused it"
 	}
-	return "resumed it"
+	return core.EditResumed, "resumed it"
 }
 
 // maskFields hides secret values. It copies the strings, which would otherwise keep both definitions in memory.
