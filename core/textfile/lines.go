@@ -54,3 +54,12 @@ func CutComment(line string) string {
 	}
 	return strings.TrimSpace(line)
 }
+
+// ReadWords returns the words of a file, without those in comments. Its errors are those of EachLine.
+func ReadWords(name string) (words []string, err error) {
+	err = EachLine(name, func(line string) error {
+		words = append(words, strings.Fields(line)...)
+		return nil
+	})
+	return words, err
+}

@@ -59,11 +59,7 @@ func dialOwnCluster(ctx context.Context, file, address string, config *tls.Confi
 }
 
 func readEndpoints(file string) ([]string, error) {
-	var endpoints []string
-	err := textfile.EachLine(file, func(line string) error {
-		endpoints = append(endpoints, strings.Fields(line)...)
-		return nil
-	})
+	endpoints, err := textfile.ReadWords(file)
 	if err != nil {
 		return nil, fmt.Errorf("read the etcd endpoints: %w", err)
 	}

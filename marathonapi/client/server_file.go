@@ -26,17 +26,17 @@ func ParseServerFile(contents string) []string {
 
 // readServerFile returns the URLs in a file, or an error if there are none.
 func readServerFile(file string) ([]string, error) {
-	var urls []string
-	err := textfile.EachLine(file, func(line string) error {
-		urls = append(urls, ParseServerFile(line)...)
-		return nil
-	})
+	urls, err := textfile.ReadWords(file)
 	if err != nil {
 		return nil, fmt.Errorf("read the server URLs: %w", err)
 	}
 
 	if len(urls) == 0 {
 		return nil, fmt.Errorf("%s contains no server URL; write one URL per line", file)
+	}
+
+	for n := range urls {
+		urls[n] = strings.TrimSuffix(urls[n], "/")
 	}
 	return urls, nil
 }
