@@ -149,10 +149,10 @@ func (w *Watcher) startSave(ctx context.Context, now time.Time) {
 	})
 }
 
-// saveBeforeExit leaves a file without appended changes, which an older release can read after a downgrade.
+// saveBeforeExit saves the changes that the next periodic save would have written.
 func (w *Watcher) saveBeforeExit() {
-	if writer := &w.saving.writer; w.needsSave() || writer.hasAppended() {
-		w.finishSave(writer.rewrite(w.config.StateDir, w.snapshot()))
+	if w.needsSave() {
+		w.finishSave(w.saving.writer.save(w.config.StateDir, w.snapshot()))
 	}
 }
 
@@ -191,8 +191,6 @@ type stateWriter struct {
 	file     fs.FileInfo                       // the file after the last write; nil before the first one
 	fullSize int64                             // bytes of the file after the last rewrite
 }
-
-func (s *stateWriter) hasAppended() bool { return s.file != nil && s.file.Size() > s.fullSize }
 
 // save brings the file up to date. It appends the changes until they have doubled the size of the file.
 func (s *stateWriter) save(dir string, saved *savedState) error {

@@ -103,23 +103,6 @@ func TestStateFileSurvivesInterference(t *testing.T) {
 	s.save()
 }
 
-// T-07: Older releases read only a file with a single value.
-func TestExitLeavesOneValueInStateFile(t *testing.T) {
-	s := newSavedApps(t, 20)
-	s.set(0, 2)
-	s.save()
-
-	w := New(Config{StateDir: s.dir})
-	w.loadState()
-	w.saving.writer = s.writer
-	w.saveBeforeExit()
-
-	s.check(s.apps)
-	if data, err := os.ReadFile(s.path()); err != nil || !json.Valid(data) {
-		t.Errorf("state file = %s, %v, want one JSON value", data, err)
-	}
-}
-
 // TestReleasedStateFiles checks that the state of a released gateway opens whole. Never edit or regenerate these files.
 func TestReleasedStateFiles(t *testing.T) {
 	files, err := filepath.Glob("testdata/*/" + stateFile)
