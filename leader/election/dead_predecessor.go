@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"stadion/core/ctxtime"
 )
 
 // These constants control how a candidate probes its predecessor, which is the candidate directly ahead of it in the
@@ -54,9 +56,7 @@ func (e *Election) removePredecessorWhenDead(ctx context.Context, predecessor *m
 		if failures > 0 {
 			interval = reprobeInterval
 		}
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, interval) {
 			return
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/backoff"
 
 	"stadion/core/cafile"
+	"stadion/core/ctxtime"
 	"stadion/core/textfile"
 )
 
@@ -96,9 +97,7 @@ func Dial(ctx context.Context, e EtcdConfig) (*clientv3.Client, error) {
 		if lastErr == nil {
 			return c, nil
 		}
-		select {
-		case <-time.After(dialRetryDelay):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, dialRetryDelay) {
 			_ = c.Close()
 			return nil, fmt.Errorf("etcd at %s is not responding: %w", endpoints, e.addCause(lastErr))
 		}

@@ -140,9 +140,7 @@ func (e *Election) Campaign(ctx context.Context, identity string) (*Term, error)
 			return nil, fmt.Errorf("campaign as %s: %w", identity, err)
 		}
 
-		select {
-		case <-time.After(retryDelay):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, retryDelay) {
 			return nil, fmt.Errorf("campaign as %s: %w", identity, errors.Join(ctx.Err(), err))
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+
+	"stadion/core/ctxtime"
 )
 
 // The client sends requests to all etcd members in turn. A member that is cut off from its peers still accepts
@@ -44,9 +46,7 @@ func retryOnNoLeader(ctx context.Context, request func() error) error {
 		}
 
 		if attempt%noLeaderBurst == 0 {
-			select {
-			case <-time.After(noLeaderRetryDelay):
-			case <-ctx.Done():
+			if !ctxtime.Sleep(ctx, noLeaderRetryDelay) {
 				return err
 			}
 		}

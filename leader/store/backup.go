@@ -20,6 +20,7 @@ import (
 	"unicode/utf8"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/state"
 	"stadion/offers/fence"
 )
@@ -536,10 +537,7 @@ func (s *Store) writeWithRetries(ctx context.Context, seq uint64, batch *encoded
 			return err
 		}
 
-		select {
-		case <-time.After(restoreRetryDelay):
-		case <-ctx.Done():
-		}
+		ctxtime.Sleep(ctx, restoreRetryDelay)
 	}
 }
 

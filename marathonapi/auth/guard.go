@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/rebinding"
 )
 
@@ -153,9 +154,7 @@ func cancelWhenInvalid(parent context.Context, isValid func() bool) (ctx context
 	// Start the goroutine with a timer, because most requests finish before the first check.
 	timer := time.AfterFunc(revalidationInterval, func() {
 		for isValid() {
-			select {
-			case <-time.After(revalidationInterval):
-			case <-ctx.Done():
+			if !ctxtime.Sleep(ctx, revalidationInterval) {
 				return
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"time"
 
+	"stadion/core/ctxtime"
 	"stadion/marathonapi/types"
 )
 
@@ -81,11 +82,8 @@ func (c *Client) EventsAfter(ctx context.Context, id string, eventTypes ...strin
 				return
 			}
 
-			c.SwitchServer() // another server may know the leader
-			select {
-			case <-time.After(backoff/2 + rand.N(backoff/2)): // jitter keeps clients from reconnecting together
-			case <-ctx.Done():
-			}
+			c.SwitchServer()                                // another server may know the leader
+			ctxtime.Sleep(ctx, backoff/2+rand.N(backoff/2)) // jitter keeps clients from reconnecting together
 			backoff = min(2*backoff, maxBackoff)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/privatenet"
 	"stadion/marathonapi/gateway/admin"
 	"stadion/marathonapi/gateway/nameserver"
@@ -257,9 +258,7 @@ func (g *Gateway) waitForServer(ctx context.Context) bool {
 		if info, err := g.config.Client.Info(ctx); err == nil && info.Elected {
 			return true
 		}
-		select {
-		case <-time.After(startupPollInterval):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, startupPollInterval) {
 			return false
 		}
 	}

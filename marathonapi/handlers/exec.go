@@ -13,6 +13,7 @@ import (
 	"github.com/coder/websocket/wsjson"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/types"
 )
@@ -163,9 +164,7 @@ func receiveInput(ctx context.Context, conn *websocket.Conn, tty bool, input io.
 // not work, because the client's pong could be stuck behind input that the process does not read.
 func keepAlive(ctx context.Context, conn *websocket.Conn) {
 	for {
-		select {
-		case <-time.After(execKeepAlive):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, execKeepAlive) {
 			return
 		}
 		if conn.Write(context.Background(), websocket.MessageBinary, []byte{types.ExecStdout}) != nil {

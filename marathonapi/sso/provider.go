@@ -20,6 +20,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/outbound"
 )
 
@@ -124,10 +125,8 @@ func (p *Provider) Run(ctx context.Context, log *zap.Logger) {
 			log.Warn("cannot reach the identity provider; new logins fail, but sessions and passwords still work",
 				zap.Error(err))
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, refreshInterval) {
 			return
-		case <-time.After(refreshInterval):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"k8s.io/client-go/transport"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/redact"
 	"stadion/offers"
 	"stadion/offers/fence"
@@ -283,10 +284,7 @@ func (d *Driver) register() error {
 		}
 
 		d.cfg.Log.Warn("failed to connect to Kubernetes; retrying", zap.Error(err))
-		select {
-		case <-time.After(tickInterval):
-		case <-d.ctx.Done():
-		}
+		ctxtime.Sleep(d.ctx, tickInterval)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/offers"
 	"stadion/offers/kubernetes/translate"
 )
@@ -210,9 +211,7 @@ func (c *cluster) offerable(n *node) (free amounts, preemptible []offers.Preempt
 func (d *Driver) previewWaiting(ctx context.Context) {
 	previewedAt := make(map[core.PathID]time.Time)
 	for d.cfg.Waiting != nil {
-		select {
-		case <-time.After(tickInterval):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, tickInterval) {
 			return
 		}
 

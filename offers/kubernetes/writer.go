@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 )
 
 const (
@@ -431,10 +432,8 @@ func (d *Driver) writeAsLeader(ctx context.Context, request requestFunc) error {
 	go func() {
 		defer expiry.Stop()
 		for {
-			select {
-			case <-ctx.Done():
+			if !ctxtime.Sleep(ctx, tickInterval) {
 				return
-			case <-time.After(tickInterval):
 			}
 			err := d.writer.checkLeadership(ctx)
 			if err == nil {

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/offers"
 	"stadion/offers/remoteclock"
 )
@@ -306,10 +307,7 @@ func (d *Driver) run() {
 
 		delay := jitter(backoff)
 		d.cfg.Log.Warn("not subscribed to Mesos; retrying", zap.Error(err), zap.Duration("delay", delay))
-		select {
-		case <-d.ctx.Done():
-		case <-time.After(delay):
-		}
+		ctxtime.Sleep(d.ctx, delay)
 		backoff = min(2*backoff, d.cfg.BackoffMax)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	operator "github.com/mesos/mesos-go/api/v1/lib/master"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/offers"
 )
 
@@ -195,10 +196,8 @@ func poll(ctx context.Context, check func() error) error {
 			return nil
 		}
 
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, stopPollInterval) {
 			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
-		case <-time.After(stopPollInterval):
 		}
 	}
 }

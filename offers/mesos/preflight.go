@@ -9,10 +9,10 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
 
 	"go.uber.org/zap"
 
+	"stadion/core/ctxtime"
 	"stadion/offers"
 )
 
@@ -201,9 +201,7 @@ func TrySubscription(ctx context.Context, cfg Config, frameworkID, role string) 
 		}
 
 		lastErr = err
-		select {
-		case <-time.After(d.cfg.BackoffMin):
-		case <-d.ctx.Done():
+		if !ctxtime.Sleep(d.ctx, d.cfg.BackoffMin) {
 			return lastErr
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/mesos/mesos-go/api/v1/lib/agent"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/offers"
 	"stadion/offers/inspect"
 )
@@ -161,9 +162,7 @@ func (d *Driver) Log(ctx context.Context, t inspect.Task, o inspect.LogOptions, 
 			return nil
 		}
 
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, pollInterval) {
 			return ctx.Err()
 		}
 	}

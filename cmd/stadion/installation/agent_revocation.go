@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/state"
 	"stadion/leader/observed"
 )
@@ -87,10 +88,8 @@ func (c *Cluster) AwaitRevocation(ctx context.Context) error {
 			return err
 		}
 
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, syncInterval) {
 			return ctx.Err()
-		case <-time.After(syncInterval):
 		}
 	}
 }

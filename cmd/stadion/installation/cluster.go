@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"stadion/core/ctxtime"
 	"stadion/leader/election"
 	"stadion/marathonapi/client"
 )
@@ -402,10 +403,8 @@ func followPrefix(ctx context.Context, etcd *clientv3.Client, prefix string, app
 	for {
 		watch()
 
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, syncInterval) {
 			return
-		case <-time.After(syncInterval):
 		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"stadion/core/ctxtime"
 	"stadion/core/dial"
 	"stadion/core/envproxy"
 )
@@ -227,10 +228,8 @@ func limitPeerSilence(ctx context.Context, member *embed.Etcd, log *zap.Logger) 
 		}
 		hasFailed = err != nil
 
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, maxPeerSilence/4) {
 			return
-		case <-time.After(maxPeerSilence / 4):
 		}
 	}
 }

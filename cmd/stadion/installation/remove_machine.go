@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
+	"stadion/core/ctxtime"
 	"stadion/leader/election"
 )
 
@@ -59,9 +59,7 @@ func (c *Cluster) RemoveMachine(ctx context.Context, host string) error {
 		// etcd rejects the change just after a member has connected, and the removed member may exit before it responds.
 		// The next round therefore checks the outcome.
 		_, err = c.Etcd.MemberRemove(ctx, members[n].ID)
-		select {
-		case <-time.After(syncInterval):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, syncInterval) {
 			if err == nil {
 				err = ctx.Err()
 			}

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"stadion/core/ctxtime"
 )
 
 const (
@@ -166,12 +168,11 @@ func (s *Service) connect(ctx context.Context) *Cluster {
 			s.mu.Unlock()
 			return cluster
 		}
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, syncInterval) {
 			return nil
-		case <-time.After(syncInterval):
-			s.Log.Warn("cannot connect to etcd; retrying", zap.Error(err))
 		}
+
+		s.Log.Warn("cannot connect to etcd; retrying", zap.Error(err))
 	}
 }
 
@@ -190,10 +191,8 @@ func (s *Service) repeat(ctx context.Context, t task) {
 			s.recordResult(t.name, err)
 		}
 
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, wait) {
 			return
-		case <-time.After(wait):
 		}
 	}
 }

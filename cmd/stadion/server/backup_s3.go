@@ -11,6 +11,7 @@ import (
 	"stadion/cmd/stadion/backups"
 	"stadion/cmd/stadion/backups/backupkey"
 	"stadion/cmd/stadion/backups/s3"
+	"stadion/core/ctxtime"
 	"stadion/leader/store"
 	"stadion/marathonapi/restoration"
 )
@@ -93,9 +94,7 @@ func (b *backupScheduler) runUploads(ctx context.Context) {
 
 	progress := uploadProgress{isDone: true}
 	for delay := backupCheckInterval; ; {
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, delay) {
 			return
 		}
 

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/cmd/stadion/installation"
+	"stadion/core/ctxtime"
 	"stadion/core/format"
 	"stadion/leader/store"
 )
@@ -76,9 +77,7 @@ func (b *backupScheduler) run(ctx context.Context) {
 		b.failure = err
 		b.mu.Unlock()
 
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, delay) {
 			return
 		}
 	}

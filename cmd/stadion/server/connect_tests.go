@@ -13,6 +13,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"stadion/core/ctxtime"
 	"stadion/core/dial"
 )
 
@@ -125,10 +126,7 @@ func (c connectTester) respond(ctx context.Context) {
 			_, _ = c.put(ctx, c.responseKey(), response) // The leader does not wait long for a missing response.
 		}
 
-		select {
-		case <-time.After(loadRetryInterval):
-		case <-ctx.Done():
-		}
+		ctxtime.Sleep(ctx, loadRetryInterval)
 	}
 }
 

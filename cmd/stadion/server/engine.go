@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/state"
 	"stadion/leader/loop"
 	"stadion/leader/machine"
@@ -355,10 +356,8 @@ const knownAgentsDelay = 2 * time.Second
 
 // reportKnownAgents sends the scheduler the agents of the Mesos master to which it has just subscribed.
 func (t *term) reportKnownAgents(ctx context.Context, masterURL string) {
-	select {
-	case <-ctx.Done():
+	if !ctxtime.Sleep(ctx, knownAgentsDelay) {
 		return
-	case <-time.After(knownAgentsDelay):
 	}
 
 	agents, err := t.drivers[core.Mesos].Agents(ctx)

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/leader/election"
@@ -131,9 +132,7 @@ func (t *term) awaitRecovery(ctx context.Context) {
 			t.log.Error("waiting, because another installation controls the tasks", zap.String("reason", reason))
 			loggedAt = time.Now()
 		}
-		select {
-		case <-time.After(confirmInterval):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, confirmInterval) {
 			return
 		}
 		record, err := t.store.Generation(ctx)

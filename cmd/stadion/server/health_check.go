@@ -20,6 +20,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"stadion/cmd/stadion/installation"
+	"stadion/core/ctxtime"
 	"stadion/core/dial"
 	"stadion/leader/election"
 	"stadion/leader/store"
@@ -140,12 +141,11 @@ func (h *healthCheck) lastResult() types.Installation {
 // checkPeriodically keeps lastResult current until ctx is canceled.
 func (h *healthCheck) checkPeriodically(ctx context.Context) {
 	for {
-		select {
-		case <-time.After(healthInterval):
-			h.check(ctx)
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, healthInterval) {
 			return
 		}
+
+		h.check(ctx)
 	}
 }
 

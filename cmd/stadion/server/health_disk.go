@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"stadion/cmd/stadion/installation"
+	"stadion/core/ctxtime"
 )
 
 const (
@@ -50,9 +51,7 @@ func (h *healthCheck) watchEtcdDisk(ctx context.Context) {
 		h.hasSlowDisk.Store(current.isSlowSince(previous))
 		previous = current
 
-		select {
-		case <-time.After(diskCheckInterval):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, diskCheckInterval) {
 			return
 		}
 	}

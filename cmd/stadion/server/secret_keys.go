@@ -14,6 +14,7 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/state"
 	"stadion/leader/machine"
 	"stadion/leader/secrets"
@@ -202,9 +203,7 @@ func (t *term) maintainEncryption(ctx context.Context) {
 			t.log.Debug("cannot encrypt the secrets with the newest key; retrying", zap.Error(err))
 		}
 
-		select {
-		case <-time.After(keyCheckInterval):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, keyCheckInterval) {
 			return
 		}
 	}

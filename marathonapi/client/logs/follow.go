@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/marathonapi/client"
 )
 
@@ -108,9 +109,7 @@ func (f *Follower) findTasks(ctx context.Context) {
 	selection := *f.Selection
 	selection.WithTerminated, selection.Since, selection.isFollowed = true, f.start, true
 	for {
-		select {
-		case <-time.After(findInterval):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, findInterval) {
 			return
 		}
 

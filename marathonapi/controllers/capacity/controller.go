@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/core/format"
 	"stadion/core/state"
 	"stadion/marathonapi/types"
@@ -135,9 +136,7 @@ func (c *Controller) takeLaunches() map[string]bool {
 // automatic drains that an earlier leader started. It then returns as soon as no such drain remains.
 func (c *Controller) Run(ctx context.Context) {
 	for c.cfg.Rules() != nil || hasAutomaticDrains(c.cfg.Snapshot()) {
-		select {
-		case <-time.After(c.runRound(ctx)):
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, c.runRound(ctx)) {
 			return
 		}
 	}

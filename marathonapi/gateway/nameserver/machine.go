@@ -11,6 +11,8 @@ import (
 
 	"github.com/miekg/dns"
 	"go.uber.org/zap"
+
+	"stadion/core/ctxtime"
 )
 
 const (
@@ -27,10 +29,7 @@ func (s *Server) repeat(interval time.Duration, f func()) {
 	for s.ctx.Err() == nil {
 		f()
 
-		select {
-		case <-time.After(interval):
-		case <-s.ctx.Done():
-		}
+		ctxtime.Sleep(s.ctx, interval)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/ctxtime"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/routing"
 )
@@ -130,14 +131,13 @@ func (w *Watcher) streamEvents(ctx context.Context, lastID string) {
 		}
 
 		w.config.Client.SwitchServer()
-		select {
-		case <-time.After(jitter(backoff)):
-			// Keep the maximum backoff short, because a disconnected gateway does not learn that tasks are about to be
-			// killed.
-			backoff = min(2*backoff, w.intervals.maxRetry/5)
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, jitter(backoff)) {
 			return
 		}
+
+		// Keep the maximum backoff short, because a disconnected gateway does not learn that tasks are about to be
+		// killed.
+		backoff = min(2*backoff, w.intervals.maxRetry/5)
 	}
 }
 

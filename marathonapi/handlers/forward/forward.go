@@ -19,6 +19,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"stadion/core/ctxtime"
 	"stadion/core/dial"
 	"stadion/marathonapi/metrics/profiles"
 	"stadion/marathonapi/types"
@@ -317,10 +318,8 @@ func (p *Handler) awaitLeader(r *http.Request) (leader string, ok bool) {
 			break
 		}
 
-		select {
-		case <-r.Context().Done():
+		if !ctxtime.Sleep(r.Context(), leaderPollInterval) {
 			return "", false
-		case <-time.After(leaderPollInterval):
 		}
 	}
 	return "", false

@@ -16,6 +16,7 @@ import (
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/member"
 	"stadion/cmd/stadion/server"
+	"stadion/core/ctxtime"
 	"stadion/core/envproxy"
 	"stadion/leader/election"
 	"stadion/offers/kubernetes"
@@ -94,10 +95,7 @@ func awaitQuorum(ctx context.Context, f *flags.Values, log *zap.Logger) bool {
 				zap.String("remedy", "if the other servers will never return, run stadion recover in a pod that has data"))
 			loggedAt = time.Now()
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Second - time.Since(start)):
-		}
+		ctxtime.Sleep(ctx, time.Second-time.Since(start))
 	}
 	return false
 }

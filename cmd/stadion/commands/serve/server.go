@@ -17,6 +17,7 @@ import (
 	"stadion/cmd/stadion/manual"
 	"stadion/cmd/stadion/server"
 	"stadion/cmd/stadion/version"
+	"stadion/core/ctxtime"
 )
 
 // restartInterval is the minimum time between two starts of a server that keeps failing. No supervisor sees these restarts, so none
@@ -72,10 +73,8 @@ func RunWithRestarts(ctx context.Context, log *zap.Logger, canRestart func(error
 		}
 
 		log.Info("restarting the server", zap.Duration("pause", pause), zap.Error(err))
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, pause) {
 			return nil
-		case <-time.After(pause):
 		}
 	}
 }

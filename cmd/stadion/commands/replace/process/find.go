@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"stadion/cmd/stadion/takeover"
+	"stadion/core/ctxtime"
 )
 
 const (
@@ -146,10 +147,8 @@ func findServer(ctx context.Context, address string, candidates []candidate) (*M
 			return m, err
 		}
 
-		select {
-		case <-ctx.Done():
+		if !ctxtime.Sleep(ctx, pollInterval) {
 			return nil, fmt.Errorf("identify the process at %s: %w", address, err)
-		case <-time.After(pollInterval):
 		}
 	}
 }
