@@ -47,7 +47,8 @@ var situations = map[string]func(*follower){
 	"problem in an unknown app": func(f *follower) {
 		f.deploy(noWait, crashing("/unnoticed", ""))
 		f.until("stadion why", `^/unnoticed +Failing`)
-		f.run("stadion cluster", 0, `but \d+ apps? needs? attention`)
+		f.run("stadion cluster", 0, `but (some apps need attention|users of some apps may be affected)`,
+			`List the problems of \d+ apps?`)
 		f.run("stadion logs --grep absent 2>&1", 0, `No line matches`)
 	},
 	"unhealthy release": func(f *follower) {

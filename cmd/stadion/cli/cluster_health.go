@@ -54,7 +54,7 @@ func (c *invocation) showCluster([]string) error {
 		c.out.PrintLine(`Marathon is in charge. The servers wait until you run "sudo stadion takeover start".`)
 	}
 	if result == nil && !health.isLocal {
-		c.printAppsNeedingAttention()
+		c.printAppsNeedingAttention(health.Cluster)
 	}
 	c.out.PrintTable(factTable(c.clusterFacts(health)))
 	c.out.PrintSection(serverTable(health.Servers, c.formatAge))
@@ -84,7 +84,7 @@ func (c *invocation) showCluster([]string) error {
 }
 
 // printAppsNeedingAttention keeps the report of a healthy cluster from suggesting that its apps are healthy too.
-func (c *invocation) printAppsNeedingAttention() {
+func (c *invocation) printAppsNeedingAttention(cluster types.Cluster) {
 	var list types.StatusList
 	err := c.withHealthTimeout(func() error { return c.api.Get(c.ctx, "/v2/status/apps?flat=true&limit=1", &list) })
 	if err != nil {
@@ -92,9 +92,11 @@ func (c *invocation) printAppsNeedingAttention() {
 		return
 	}
 
+	if cluster.HasAppProblems(list) {
+		c.out.PrintLine("%s", cluster.Headline(list))
+	}
 	if n := list.WithProblems; n > 0 {
-		c.out.PrintLine("The cluster is healthy, but %s %s attention.", format.Count(n, "app"), format.Conjugate(n, "need"))
-		c.suggest("List the problems: %s", c.commandf("why"))
+		c.suggest("List the problems of %s: %s", format.Count(n, "app"), c.commandf("why"))
 	}
 }
 

@@ -140,11 +140,8 @@ func (c *invocation) printHistoryReach(h *types.History) {
 	if more := h.Total - len(h.Events); more > 0 {
 		c.suggest("--limit hides %s.", format.Count(more, "older event"))
 	}
-	if h.IsPartial {
-		c.suggest("This history has only the apps and jobs that you may view.")
-	}
-	if h.IsCut {
-		c.suggest("Only the newest %s are listed. The history of a group or an app reaches further back.", format.Count(h.Total, "event"))
+	for _, note := range h.Notes() {
+		c.suggest("%s", note)
 	}
 	for _, gap := range h.Gaps {
 		// A gap among the events that --limit hides does not change the list.

@@ -44,53 +44,62 @@ type problemScenario struct {
 	name    string
 	kind    types.ProblemKind
 	subject core.PathID
-	text    string // a part of the message that every view must show
+	texts   []string // regular expressions for the parts of the message that every view must show
 	cause   func(*estate)
 }
 
+// literal returns the value of problemScenario.texts for a single string.
+func literal(text string) []string { return []string{regexp.QuoteMeta(text)} }
+
 func problemScenarios() []problemScenario {
 	job := troubledJob.ID()
+	// An app's page shows the outcome as a badge beside the version, and the cause as a sentence of its own.
+	outcomeAndCause := []string{`\bv1 (was halted|Halted)\b`, `\b[Ii]t timed out\b`}
 	scenarios := []problemScenario{
-		{"no gateway reports", types.ProblemKind(core.AlertGatewayStale), core.Root, "edge:80", func(e *estate) { e.isSilent = true }},
-		{"token", types.ProblemKind(core.AlertTokenExpiring), core.Root, "The API token deployer", func(e *estate) {
+		{"no gateway reports", types.ProblemKind(core.AlertGatewayStale), core.Root, literal("edge:80"), func(e *estate) {
+			e.isSilent = true
+		}},
+		{"token", types.ProblemKind(core.AlertTokenExpiring), core.Root, literal("The API token deployer"), func(e *estate) {
 			token := state.Token{ID: "t", Name: "deployer", Owner: "ci", LastUsedDay: e.now(), ExpiresAt: e.now().Add(time.Hour)}
 			if err := (state.AddToken{Token: token}).Apply(e.state); err != nil {
 				e.t.Fatal(err)
 			}
 		}},
-		{"port of a gateway", types.ProblemKind(types.AlertGatewayProblem), core.Root, "Cannot open the port.", func(e *estate) {
+		{"port of a gateway", types.ProblemKind(types.AlertGatewayProblem), core.Root, literal("Cannot open the port."), func(e *estate) {
 			e.reported = []types.GatewayProblem{{Message: "Cannot open the port."}}
 		}},
 
-		{"lost instance", types.ProblemInstances, troubledApp, "offer", (*estate).loseInstance},
-		{"stuck deployment", types.ProblemInstances, troubledApp, "offer", (*estate).blockDeployment},
-		{"crashes", types.ProblemInstances, troubledApp, "code 7", (*estate).addCrashes},
-		{"halted release", types.ProblemInstances, troubledApp, "t timed out", func(e *estate) {
+		{"lost instance", types.ProblemInstances, troubledApp, literal("offer"), (*estate).loseInstance},
+		{"stuck deployment", types.ProblemInstances, troubledApp, literal("offer"), (*estate).blockDeployment},
+		{"crashes", types.ProblemInstances, troubledApp, literal("code 7"), (*estate).addCrashes},
+		{"halted release", types.ProblemInstances, troubledApp, outcomeAndCause, func(e *estate) {
 			halt := &core.Halt{At: e.now(), By: core.Author{Client: core.ClientServer}, Reason: "it timed out"}
 			halt.Spec, halt.Candidate = troubledApp, e.version
 			e.state.PutStable(troubledApp, core.StableVersions{Stable: e.version - 1, Halt: halt})
 		}},
-		{"certificate", types.ProblemGatewayOutage, troubledApp, "Browsers reject it.", func(e *estate) {
+		{"certificate", types.ProblemGatewayOutage, troubledApp, literal("Browsers reject it."), func(e *estate) {
 			e.reported = []types.GatewayProblem{{App: troubledApp, Message: "Browsers reject it.", IsOutage: true}}
 		}},
-		{"errors", types.ProblemRequests, troubledApp, "v1 failed 2,", func(e *estate) {
+		{"errors", types.ProblemRequests, troubledApp, literal("v1 failed 2,"), func(e *estate) {
 			e.failsRequests = true
 			e.runFor(90 * time.Second) // An alert needs four minutes of errors.
 		}},
-		{"silent gateway", types.ProblemUnobserved, troubledApp, "cannot be observed", func(e *estate) { e.isSilent = true }},
-		{"missing secret", types.ProblemSecret, troubledApp, "it does not exist in Vault", func(e *estate) {
+		{"silent gateway", types.ProblemUnobserved, troubledApp, literal("cannot be observed"), func(e *estate) { e.isSilent = true }},
+		{"missing secret", types.ProblemSecret, troubledApp, literal("it does not exist in Vault"), func(e *estate) {
 			e.editApp(func(app *core.App) { app.Secrets = map[string]core.Secret{"db": {Source: "vault:shop/db"}} })
 			e.state.SetSecretStatus("vault:shop/db", state.SecretStatus{Error: "it does not exist in Vault", IsMissing: true})
 		}},
-		{"unknown group", types.ProblemUnserved, troubledApp, "gateway serves the group", func(e *estate) {
+		{"unknown group", types.ProblemUnserved, troubledApp, literal("gateway serves the group"), func(e *estate) {
 			e.editApp(func(app *core.App) { app.Labels["HAPROXY_GROUP"] = "extrenal" })
 		}},
-		{"taken host", types.ProblemUnserved, troubledApp, "shop.example to /shop/copy", func(e *estate) { e.addApp("/shop/copy") }},
-		{"uncovered host", types.ProblemUnserved, troubledApp, "no certificate for the host shop.example", func(e *estate) {
+		{"taken host", types.ProblemUnserved, troubledApp, literal("shop.example to /shop/copy"), func(e *estate) {
+			e.addApp("/shop/copy")
+		}},
+		{"uncovered host", types.ProblemUnserved, troubledApp, literal("no certificate for the host shop.example"), func(e *estate) {
 			e.reported = []types.GatewayProblem{{App: troubledApp, Message: "Uncovered.", UncoveredHost: "shop.example"}}
 		}},
-		{"orphan", types.ProblemVolume, troubledApp, "orphaned", (*estate).orphanVolume},
-		{"rollback", types.ProblemRolledBack, troubledApp, "rolled back a deployment", func(e *estate) {
+		{"orphan", types.ProblemVolume, troubledApp, literal("orphaned"), (*estate).orphanVolume},
+		{"rollback", types.ProblemRolledBack, troubledApp, literal("rolled back a deployment"), func(e *estate) {
 			e.state.AddEndedDeployment(&core.EndedDeployment{
 				Number: 1, ID: "d", Version: e.version, StartedAt: e.now(), EndedAt: e.now(), Result: core.ResultRolledBack,
 				Reason: "it timed out", Specs: []core.SpecChange{{ID: troubledApp, From: e.version, To: e.version + 1}},
@@ -98,15 +107,15 @@ func problemScenarios() []problemScenario {
 			})
 		}},
 
-		{"failed run", types.ProblemJobFailed, job, "disk is full", func(e *estate) {
+		{"failed run", types.ProblemJobFailed, job, literal("disk is full"), func(e *estate) {
 			e.state.PutRun(&core.Run{ID: "r", Job: troubledJob, Version: e.version, CreatedAt: e.now(), EndedAt: e.now(),
 				Result: core.StateFailed, Message: "the disk is full"})
 		}},
-		{"skipped run", types.ProblemJobMissed, job, "there was no leader", func(e *estate) {
+		{"skipped run", types.ProblemJobMissed, job, literal("there was no leader"), func(e *estate) {
 			skip := &core.Skip{Reason: core.SkipNoLeader, First: e.now(), Last: e.now(), Count: 1}
 			e.state.PutJobState(troubledJob, core.JobState{HandledUntil: e.now(), LastSkip: skip})
 		}},
-		{"waiting run", types.ProblemJobWaiting, job, "Run r7", func(e *estate) {
+		{"waiting run", types.ProblemJobWaiting, job, literal("Run r7"), func(e *estate) {
 			e.state.PutRun(&core.Run{ID: "r7", Job: troubledJob, Version: e.version, CreatedAt: e.now()})
 		}},
 	}
@@ -114,7 +123,7 @@ func problemScenarios() []problemScenario {
 	// The check of the installation can report any problem that is meant for operators.
 	for _, info := range types.ProblemKinds {
 		if text := "Repair " + string(info.Kind) + "."; info.IsForOperators {
-			scenarios = append(scenarios, problemScenario{"installation", info.Kind, core.Root, text, func(e *estate) {
+			scenarios = append(scenarios, problemScenario{"installation", info.Kind, core.Root, literal(text), func(e *estate) {
 				e.installation.AddProblems(info.Alerts[0], text)
 			}})
 		}
@@ -152,9 +161,11 @@ func (s problemScenario) play(t *testing.T) (raised []core.AlertName) {
 
 	s.cause(e)
 	e.runFor(3 * time.Minute)
-	for name, text := range s.views(e) {
-		if !strings.Contains(text, s.text) {
-			t.Errorf("%s lacks %q:\n%s", name, s.text, text)
+	for name, view := range s.views(e) {
+		for _, text := range s.texts {
+			if find(view, text) == "" {
+				t.Errorf("%s lacks %q:\n%s", name, text, view)
+			}
 		}
 	}
 
@@ -176,12 +187,7 @@ func (s problemScenario) play(t *testing.T) (raised []core.AlertName) {
 		t.Errorf("the gauge %s is 0", gauge)
 	}
 
-	for _, path := range []string{"/ui/apps", "/ui/cluster", "/v2/status?embed=details&embed=installation", "/v2/jobs?q=is:problem",
-		"/v2/status/apps?q=is:problem", "/v2/alerts/conditions"} {
-		if body := e.get(unrelatedUser, path); strings.Contains(body, s.text) || strings.Contains(body, "/shop") {
-			t.Errorf("another team sees the problem at %s:\n%s", path, body)
-		}
-	}
+	s.requireHiddenFromOtherTeam(e)
 
 	raised = e.conditions()
 	e.repair()
@@ -190,7 +196,22 @@ func (s problemScenario) play(t *testing.T) (raised []core.AlertName) {
 	return raised
 }
 
-// views returns the text of each view that must show the problem.
+// requireHiddenFromOtherTeam checks that another team learns nothing about the problem, and is not told that there is none.
+func (s problemScenario) requireHiddenFromOtherTeam(e *estate) {
+	for _, path := range []string{"/ui/apps", "/ui/cluster", "/v2/status?embed=details&embed=installation", "/v2/jobs?q=is:problem",
+		"/v2/status/apps?q=is:problem", "/v2/alerts/conditions"} {
+		if body := e.get(unrelatedUser, path); find(body, strings.Join(s.texts, "|")) != "" || strings.Contains(body, "/shop") {
+			e.t.Errorf("another team sees the problem at %s:\n%s", path, body)
+		}
+	}
+
+	page := plainText(e.get(unrelatedUser, "/ui/cluster"))
+	if !strings.Contains(page, "All apps that you may view are healthy.") || find(page, `cluster is healthy|[Aa]ll apps are`) != "" {
+		e.t.Errorf("the cluster's page does not limit its claim to the apps of another team:\n%s", page)
+	}
+}
+
+// views returns the visible text of each view that must show the problem.
 func (s problemScenario) views(e *estate) map[string]string {
 	output := func(args ...string) string {
 		text, _ := e.run(args...)
