@@ -57,8 +57,10 @@ func (r *Reader) servingProblems(spec core.RunSpec, status core.Status) (problem
 		problems = append(problems,
 			types.Problem{Kind: types.ProblemGatewayOutage, Status: core.StatusUnhealthy, HarmsUsers: true, Message: outage})
 	}
-	if r.verdict(spec).Degradation != nil {
+	if verdict := r.verdict(spec); verdict.Degradation != nil {
 		problems = append(problems, types.Problem{Kind: types.ProblemRequests, Status: core.StatusUnhealthy, HarmsUsers: true})
+	} else if verdict.HasUsualErrors {
+		problems = append(problems, types.Problem{Kind: types.ProblemRequests})
 	}
 
 	if r.isUnobserved(spec) {
@@ -122,7 +124,7 @@ func (r *Reader) describeProblems(spec core.RunSpec, row *types.Row, instances *
 		case types.ProblemInstances:
 			p.Message = cmp.Or(instances, &core.Diagnosis{Sentence: "Its status is " + string(p.Status) + "."}).Sentence
 		case types.ProblemRequests:
-			p.Message = explain.DescribeDegradation(spec, r.verdict(spec).Degradation)
+			p.Message = explain.DescribeRequests(spec, r.verdict(spec))
 		case types.ProblemRolledBack:
 			d, _ := explain.RecentRollback(r.View, spec, r.Now)
 			p.Message = format.Sentence(explain.DescribeRecentRollback(d, row.ID, r.Now, r.CanView))

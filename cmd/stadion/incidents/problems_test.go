@@ -81,8 +81,15 @@ func problemScenarios() []problemScenario {
 			e.reported = []types.GatewayProblem{{App: troubledApp, Message: "Browsers reject it.", IsOutage: true}}
 		}},
 		{"errors", types.ProblemRequests, troubledApp, literal("v1 failed 2,"), func(e *estate) {
-			e.failsRequests = true
+			e.failedPercent = 100
 			e.runFor(90 * time.Second) // An alert needs four minutes of errors.
+		}},
+		{"errors for a day", types.ProblemRequests, troubledApp, literal("failed 30% of its latest requests"), func(e *estate) {
+			e.failedPercent = 30
+			e.runFor(33 * time.Hour)
+			if conditions := e.conditions(); len(conditions) > 0 {
+				e.t.Errorf("the alert conditions are %v, want none for usual errors", conditions)
+			}
 		}},
 		{"silent gateway", types.ProblemUnobserved, troubledApp, literal("cannot be observed"), func(e *estate) { e.isSilent = true }},
 		{"missing secret", types.ProblemSecret, troubledApp, literal("it does not exist in Vault"), func(e *estate) {
@@ -304,10 +311,11 @@ type estate struct {
 	version core.Timestamp // of the definitions
 
 	// A change of these fields takes effect in runFor.
-	state                   *state.State
-	installation            types.Installation
-	reported                []types.GatewayProblem
-	isSilent, failsRequests bool
+	state         *state.State
+	installation  types.Installation
+	reported      []types.GatewayProblem
+	isSilent      bool
+	failedPercent uint64 // of the requests; must be even
 
 	snapshot atomic.Pointer[state.Snapshot]
 	checked  atomic.Pointer[types.Installation]
@@ -359,7 +367,7 @@ func (*estate) Abdicate(context.Context, handlers.Abdication) error  { return er
 
 // repair removes all problems.
 func (e *estate) repair() {
-	e.installation, e.reported, e.isSilent, e.failsRequests = types.Installation{}, nil, false, false
+	e.installation, e.reported, e.isSilent, e.failedPercent = types.Installation{}, nil, false, 0
 
 	e.state = state.New()
 	e.state.SetConnection(core.Mesos, true, "http://master:5050", "")
@@ -461,10 +469,7 @@ func (e *estate) runFor(d time.Duration) {
 }
 
 func (e *estate) report() {
-	requests := core.Requests{Sent: 50, Responses: core.Responses{Succeeded: 50}}
-	if e.failsRequests {
-		requests.Responses = core.Responses{Failed: 50}
-	}
+	requests := core.Requests{Sent: 50, Responses: core.Responses{Succeeded: 50 - e.failedPercent/2, Failed: e.failedPercent / 2}}
 
 	snap := e.Snapshot()
 	stop := snap.Gauges().LastStop

@@ -48,6 +48,16 @@ func (e *Explanation) AddRequestNotes(verdict traffic.Verdict) {
 	}
 }
 
+// DescribeRequests returns sentences about a verdict that has a degradation or usual errors.
+func DescribeRequests(spec core.RunSpec, verdict traffic.Verdict) string {
+	if verdict.Degradation != nil {
+		return DescribeDegradation(spec, verdict.Degradation)
+	}
+
+	share := format.Share(verdict.Summary.Failed, verdict.Summary.Requests)
+	return "It failed " + share + " of its latest requests. Its errors have lasted for a day, so they no longer raise an alert."
+}
+
 // describeRestrictions returns a sentence, after a space, for each label with which a spec makes the gateways block requests.
 func describeRestrictions(spec core.RunSpec) (sentences string) {
 	for _, name := range slices.Sorted(maps.Keys(spec.SpecLabels())) {

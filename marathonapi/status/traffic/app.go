@@ -45,6 +45,7 @@ type app struct {
 	unavailableAt     core.Timestamp // when a sample with errors of the proxy last found no available instance
 	plannedAt         core.Timestamp // when a deployment or a suspension last explained that
 	hasInstanceCounts bool           // a source has reported the requests of single instances
+	keepsFailing      bool           // since a degradation, the share of errors has never been clearly below minOutlierShare
 	maintenanceAt     core.Timestamp // when a sample last consisted mostly of maintenance pages; 0 after another sample
 	sheddingAt        core.Timestamp // when such pages last counted as errors
 }
@@ -144,6 +145,7 @@ func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.Ve
 		a.version.ofGateways = a.version.ofGateways.plus(current)
 	}
 	a.judge(sample, seen, now)
+	a.keepsFailing = (a.keepsFailing || a.degradation != nil) && failures.evidenceBelow(sumOf(a.periods), minOutlierShare) < recoveryEvidence
 
 	a.calm.Served += countServed(sample.Requests)
 	if sample.Failed+unjudged > 0 || (a.degradation != nil && a.degradation.count(sample) > 0) {

@@ -26,8 +26,8 @@ slow, rejected or blocked ones from 10% on. The rules find these cases:
     may be slow for its first 75 seconds. If 40% of 4 requests per second get no response, that takes 90 seconds.
 
 Good responses end a degradation after 5 to 17 of them following an outage, after at least 40 if only a part has failed, and after up to
-three minutes if the errors came in waves. Up to 1% of errors, one burst of ten seconds, scanners and long polls are harmless. So is a share
-of errors below 40% that the app has had for a day, or for three days if it has visitors only during office hours.
+three minutes if the errors came in waves. Up to 1% of errors, one burst of ten seconds, scanners and long polls are harmless. A share of
+errors below 40% is no degradation after a day, or after three days of office hours. Above 10%, it stays a problem without an alert.
 
 Some changes of use look exactly like harm, and raise a warning: the only client turns to slow requests, most lookups in a cache begin to
 miss, or one client repeats a failing request on a quiet site. Slow, rejected and some unanswered requests are usual after a day.

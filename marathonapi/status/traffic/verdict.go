@@ -26,6 +26,8 @@ type Verdict struct {
 	Summary     types.RequestSummary
 	Degradation *Degradation // nil unless the requests show that users are harmed
 	Calm        Calm
+	// HasUsualErrors is set while the errors of an earlier degradation continue, although their high share has become usual.
+	HasUsualErrors bool
 	// IsInMaintenance is set if the app responds with a maintenance page.
 	IsInMaintenance bool
 	// IsOmitted is set if the app may have requests that did not fit into the evidence.
@@ -122,6 +124,7 @@ func (e *Evidence) Verdict(view *state.View, spec core.RunSpec, now core.Timesta
 	}
 
 	verdict.IsInMaintenance = a.maintenanceAt >= spec.SpecVersionInfo().LastConfigChangeAt && now.Sub(a.maintenanceAt) < maxMemory
+	verdict.HasUsualErrors = a.keepsFailing && a.usual.share > minOutlierShare && verdict.Summary.Failed > 0
 	verdict.Degradation = a.describeDegradation(view, spec, now)
 	return verdict
 }

@@ -267,6 +267,27 @@ func TestUsualErrorsAlertOnlyAtFirst(t *testing.T) {
 	}
 }
 
+func TestUsualErrorsContinueAProblemButBeginNone(t *testing.T) {
+	skipIfShort(t)
+
+	share := 0.3
+	r := newRig(1)
+	s := r.addSite(2, func(int, time.Duration) load { return load{perSecond: 1, failed: share} })
+	isReported := func() bool { v := r.verdict(s); return v.Degradation != nil || v.HasUsualErrors }
+
+	r.run(10 * time.Minute)
+	if r.runUntil(day+time.Hour, func() bool { return !isReported() }) || r.verdict(s).Degradation != nil {
+		t.Fatalf("Verdict = %+v after %v, want a degradation and then usual errors", r.verdict(s), r.elapsed())
+	}
+
+	share = 0.01
+	r.run(10 * time.Minute)
+	share = 0.2
+	if r.runUntil(time.Hour, isReported) {
+		t.Errorf("Verdict = %+v, want no problem after a recovery", r.verdict(s))
+	}
+}
+
 func TestOutageNeverBecomesUsual(t *testing.T) {
 	skipIfShort(t)
 
