@@ -259,7 +259,7 @@ func (r *Reader) gatewayCondition(spec core.RunSpec) *types.AlertCondition {
 // status shows something else, such as a deployment or one waiting instance.
 func (r *Reader) requestsCondition(spec core.RunSpec, firing *core.Alert) *types.AlertCondition {
 	degradation := r.verdict(spec).Degradation
-	if degradation == nil || (!degradation.IsConfirmed && firing == nil) {
+	if degradation == nil || (!degradation.MayStartAlert && firing == nil) {
 		return nil
 	}
 

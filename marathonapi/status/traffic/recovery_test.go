@@ -164,6 +164,11 @@ func TestUnansweredRequestsAreSummarized(t *testing.T) {
 func TestRecurringOutagesAlert(t *testing.T) {
 	r := newRig(1)
 	s := r.addSite(1, nil)
+	var hasAlerted bool
+	noteAlert := func() bool {
+		hasAlerted = hasAlerted || r.isAlerting(r.verdict(s).Degradation)
+		return false
+	}
 	playOutage := func() {
 		down := *s.instances[0]
 		down.Condition = core.Staging
@@ -172,10 +177,11 @@ func TestRecurringOutagesAlert(t *testing.T) {
 		for range 8 {
 			r.now = r.now.Add(sampleInterval)
 			r.report(s, types.VersionTraffic{Requests: requestsOf(0, 18)})
+			noteAlert()
 		}
 
 		r.replace(s, 0)
-		r.play(s, 2*time.Minute, load{perSecond: 3})
+		r.runUntil(2*time.Minute, noteAlert)
 	}
 
 	r.play(s, 3*time.Minute, load{perSecond: 3})
@@ -185,12 +191,12 @@ func TestRecurringOutagesAlert(t *testing.T) {
 	}
 
 	playOutage()
-	if d := r.verdict(s).Degradation; d == nil || r.isAlerting(d) {
+	if d := r.verdict(s).Degradation; d == nil || hasAlerted {
 		t.Errorf("Degradation = %+v after two outages within four minutes, want one without an alert", d)
 	}
 
 	playOutage()
-	if d := r.verdict(s).Degradation; !r.isAlerting(d) || d.Affects(s.instances[0].ID) {
+	if d := r.verdict(s).Degradation; d == nil || !hasAlerted || d.Affects(s.instances[0].ID) {
 		t.Errorf("Degradation = %+v after three outages, want an alert that spares the instance", d)
 	}
 }
@@ -220,5 +226,51 @@ func TestWarmUpIsHarmless(t *testing.T) {
 	}
 	if !r.runUntil(time.Minute, isDegraded) {
 		t.Error("a version that stays slow is not degraded")
+	}
+}
+
+// Whatever has held an alert back, such as a failover, it must not start once the harm is over.
+func TestAlertStartsOnlySoonAfterASign(t *testing.T) {
+	for symptom, harm := range harms {
+		for _, failsOver := range []bool{false, true} {
+			r, s := newHarmedRig(t, harm)
+			isAlerting := func() bool { return r.isAlerting(r.verdict(s).Degradation) }
+			r.run(3 * time.Minute)
+			if failsOver {
+				r.failOver()
+			}
+
+			r.play(s, 80*time.Second, load{})
+			if r.runUntil(2*time.Minute, isAlerting) {
+				t.Errorf("%s, failover %t: an alert may start without visitors", symptomNames[symptom], failsOver)
+			}
+
+			s.loadAt = func(int, time.Duration) load { return harm }
+			if !r.runUntil(20*time.Second, isAlerting) {
+				t.Errorf("%s, failover %t: no alert although the harm has returned", symptomNames[symptom], failsOver)
+			}
+		}
+	}
+}
+
+// On a quiet site, the errors of one instance degrade the whole app for minutes after they have given way to slow requests.
+func TestEarlierErrorsDoNotDelayTheAlertAboutAnOutlier(t *testing.T) {
+	for seed := range uint64(10) {
+		r := newRig(seed)
+		s := r.addSite(3, func(instance int, at time.Duration) load {
+			l := load{perSecond: 0.07}
+			switch {
+			case instance > 0 || at < 5*time.Minute:
+			case at < 8*time.Minute:
+				l.failed = 1
+			default:
+				l.hanging = 1
+			}
+			return l
+		})
+
+		if !r.runUntil(11*time.Minute, func() bool { return r.isAlerting(r.verdict(s).Degradation) }) {
+			t.Errorf("seed %d: no alert after six minutes of harm: %+v", seed, r.verdict(s).Degradation)
+		}
 	}
 }

@@ -122,9 +122,9 @@ func (r *rig) currentView() *state.View {
 
 func (r *rig) verdict(s *site) Verdict { return r.evidence.Verdict(r.currentView(), s.app, r.now) }
 
-// isAlerting reports whether a degradation has lasted for long enough to raise an alert.
+// isAlerting reports whether a degradation raises an alert now, unless one is already firing.
 func (r *rig) isAlerting(t *Degradation) bool {
-	return t != nil && t.IsConfirmed && r.now.Sub(t.Since) >= alertDelay
+	return t != nil && t.MayStartAlert && r.now.Sub(t.Since) >= alertDelay
 }
 
 // step advances the time to the next report of a gateway.

@@ -19,6 +19,8 @@ const (
 	// A degradation is confirmed by minConfirmingRequests affected requests, the last of which came minConfirmingTime after the first.
 	minConfirmingRequests = 4
 	minConfirmingTime     = 4 * time.Minute
+	// maxSignAge limits how long after the last sign an alert may start. The sign itself is late if its request has hung.
+	maxSignAge = 75 * time.Second
 )
 
 // Verdict says whether an app or pod serves its requests. The zero value means that no requests are known.
@@ -55,8 +57,8 @@ type Degradation struct {
 	// IsOfCurrentVersion is set if Counts holds no requests of an earlier configuration.
 	IsOfCurrentVersion bool
 	IsSevere           bool // most of the latest requests are affected
-	// IsConfirmed is set if the degradation has had enough signs, over enough time, to justify an alert.
-	IsConfirmed bool
+	// MayStartAlert is set if the app or an outlier has had enough signs, over enough time, and the last one is recent.
+	MayStartAlert bool
 	// IsEasing is set if most requests were affected, but the latest ones are not. They are still too few for a recovery.
 	IsEasing bool
 	// HasBegunWithVersion is set if the current configuration has had the degradation from its first requests on, and the earlier one has
@@ -78,8 +80,8 @@ type Outlier struct {
 	// IsCompared is set if Own and Peers show the difference. They do not shortly after a failover or a change of the symptom.
 	IsCompared bool
 
-	earliest    core.Timestamp // see Degradation.Earliest
-	isConfirmed bool
+	earliest      core.Timestamp // see Degradation.Earliest
+	mayStartAlert bool
 }
 
 // Outlier returns the entry of an instance in Outliers, or nil. The receiver may be nil.
@@ -174,6 +176,7 @@ func (a *app) describeDegradation(view *state.View, spec core.RunSpec, now core.
 // describeSymptoms is like describeDegradation, but dates the result by its current evidence.
 func (a *app) describeSymptoms(view *state.View, spec core.RunSpec, now core.Timestamp) *Degradation {
 	outliers := a.listOutliers(view, now)
+	mayOutlierAlert := slices.ContainsFunc(outliers, func(o Outlier) bool { return o.mayStartAlert })
 	if !a.hasCurrentDegradation(view, spec, now) {
 		if len(outliers) == 0 {
 			return nil
@@ -181,11 +184,11 @@ func (a *app) describeSymptoms(view *state.View, spec core.RunSpec, now core.Tim
 
 		first := &outliers[0]
 		return &Degradation{
-			Symptom:     first.Symptom,
-			Earliest:    first.earliest,
-			Since:       first.Since,
-			Outliers:    outliers,
-			IsConfirmed: slices.ContainsFunc(outliers, func(o Outlier) bool { return o.isConfirmed }),
+			Symptom:       first.Symptom,
+			Earliest:      first.earliest,
+			Since:         first.Since,
+			Outliers:      outliers,
+			MayStartAlert: mayOutlierAlert,
 		}
 	}
 
@@ -201,7 +204,7 @@ func (a *app) describeSymptoms(view *state.View, spec core.RunSpec, now core.Tim
 		Affected:            t.count(t.counts),
 		Outliers:            outliers,
 		IsSevere:            t.isSevere(sumOf(latest)),
-		IsConfirmed:         t.isConfirmed(),
+		MayStartAlert:       mayOutlierAlert || t.mayStartAlert(now),
 		IsEasing:            t.shareAtLast > majority && len(latest) > 0 && a.latest().Sent > 0 && !t.isMajority(a.latest().Counts),
 		HasBegunWithVersion: a.degradationVersion == spec.SpecVersionInfo().LastConfigChangeAt,
 		IsSeenByGateways:    t.count(a.version.ofGateways) > 0 && t.share(a.version.ofGateways) >= t.share(a.version.counts)/2,
@@ -314,14 +317,14 @@ func (a *app) listOutliers(view *state.View, now core.Timestamp) (outliers []Out
 
 		stored, _ := view.Instance(id)
 		outliers = append(outliers, Outlier{
-			Instance:    stored,
-			Symptom:     i.degradation.symptom,
-			Since:       i.degradation.firstAt,
-			Own:         i.comparedRequests(),
-			Peers:       i.peers.Counts,
-			IsCompared:  i.differsFromPeers(),
-			earliest:    i.degradation.earliestAt,
-			isConfirmed: i.degradation.isConfirmed(),
+			Instance:      stored,
+			Symptom:       i.degradation.symptom,
+			Since:         i.degradation.firstAt,
+			Own:           i.comparedRequests(),
+			Peers:         i.peers.Counts,
+			IsCompared:    i.differsFromPeers(),
+			earliest:      i.degradation.earliestAt,
+			mayStartAlert: i.degradation.mayStartAlert(now),
 		})
 	}
 
@@ -348,4 +351,8 @@ func (t *degradation) isSevere(latest Counts) bool {
 
 func (t *degradation) isConfirmed() bool {
 	return t.wasConfirmed || (t.count(t.counts) >= minConfirmingRequests && t.lastAt.Sub(t.since) >= minConfirmingTime)
+}
+
+func (t *degradation) mayStartAlert(now core.Timestamp) bool {
+	return t.isConfirmed() && now.Sub(t.lastAt) <= maxSignAge
 }
