@@ -161,10 +161,7 @@ func TestReadiness(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(harness.Sandbox(t, srv.Dir, task.Tasks[0].ID, waitLimit), "ready"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	harness.Await(t, waitLimit, "the deployment ends", func() (bool, string) {
-		body := string(srv.Must("GET", "/v2/deployments", nil).Body)
-		return body == "[]", body
-	})
+	srv.AwaitDeployments(t, waitLimit)
 	srv.Must("DELETE", "/v2/apps/slow", nil)
 	harness.AwaitNoProcesses(t, srv.Dir, waitLimit)
 }
@@ -191,10 +188,7 @@ func TestDependencies(t *testing.T) {
 			}
 		}
 	}
-	harness.Await(t, waitLimit, "the deployment ends", func() (bool, string) {
-		body := string(srv.Must("GET", "/v2/deployments", nil).Body)
-		return body == "[]", body
-	})
+	srv.AwaitDeployments(t, waitLimit)
 	srv.Must("DELETE", "/v2/groups/shop?force=true", nil)
 	harness.AwaitNoProcesses(t, srv.Dir, waitLimit)
 	if res := srv.Must("GET", "/v2/groups/shop", nil, http.StatusNotFound); at(res.JSON(),

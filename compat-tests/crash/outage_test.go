@@ -52,26 +52,6 @@ func (p *components) server(port int) *harness.Process {
 		"--http_port", strconv.Itoa(port), "--hostname", "127.0.0.1", "--etcd_lease_ttl", p.lease)
 }
 
-// awaitSettled waits until the app has n running tasks with one process each, and no other task process is running.
-func (p *components) awaitSettled(api *harness.API, id string, n int) map[string]int {
-	p.t.Helper()
-	out := map[string]int{}
-	harness.Await(p.t, settleLimit, fmt.Sprintf("%s runs as %d processes", id, n), func() (bool, string) {
-		var list struct{ Tasks []task }
-		api.Get("/v2/apps"+id+"/tasks", &list)
-		pids := harness.TaskPids(p.t, p.dir)
-		clear(out)
-		ok := len(list.Tasks) == n && len(pids) == n
-		for _, task := range list.Tasks {
-			if ok = ok && task.State == "TASK_RUNNING" && len(pids[task.ID]) == 1; ok {
-				out[task.ID] = pids[task.ID][0]
-			}
-		}
-		return ok, fmt.Sprintf("tasks %v, processes %v", list.Tasks, pids)
-	})
-	return out
-}
-
 func sleepers(n int) map[string]any {
 	return map[string]any{"id": "/app", "cmd": "exec sleep 100000", "cpus": 0.01, "mem": 16, "instances": n}
 }
@@ -85,7 +65,7 @@ func TestTasksDieWhileServerIsDown(t *testing.T) {
 	srv := p.server(port)
 	api := harness.NewAPI(t, srv.Ready())
 	api.Must("POST", "/v2/apps", sleepers(4), http.StatusCreated)
-	before := p.awaitSettled(api, "/app", 4)
+	before := api.AwaitProcesses(p.t, settleLimit, p.dir, "/app", 4)
 	srv.Kill()
 	victim := slices.Sorted(maps.Keys(before))[0]
 	if err := syscall.Kill(before[victim], syscall.SIGKILL); err != nil {
@@ -93,7 +73,7 @@ func TestTasksDieWhileServerIsDown(t *testing.T) {
 	}
 	srv = p.server(port)
 	srv.Ready()
-	after := p.awaitSettled(api, "/app", 4)
+	after := api.AwaitProcesses(p.t, settleLimit, p.dir, "/app", 4)
 	if _, there := after[victim]; there {
 		t.Errorf("task %s is still listed", victim)
 	}
@@ -114,20 +94,20 @@ func TestMasterReturns(t *testing.T) {
 	srv := p.server(p.ports.Next(t))
 	api := harness.NewAPI(t, srv.Ready())
 	api.Must("POST", "/v2/apps", sleepers(3), http.StatusCreated)
-	before := p.awaitSettled(api, "/app", 3)
+	before := api.AwaitProcesses(p.t, settleLimit, p.dir, "/app", 3)
 	for range 2 {
 		p.mesos.Kill()
 		api.Must("GET", "/v2/apps/app", nil, http.StatusOK)
 		api.Must("PUT", "/v2/apps/later", map[string]any{"cmd": "exec sleep 100000", "cpus": 0.01, "mem": 16,
 			"instances": 0})
 		p.startMesos()
-		if after := p.awaitSettled(api, "/app", 3); !maps.Equal(after, before) {
+		if after := api.AwaitProcesses(p.t, settleLimit, p.dir, "/app", 3); !maps.Equal(after, before) {
 			t.Errorf("tasks and processes are %v, they were %v", after, before)
 		}
 	}
 	api.Must("PUT", "/v2/apps/app?force=true", map[string]any{"instances": 5})
 	for id, pid := range before {
-		if after := p.awaitSettled(api, "/app", 5); after[id] != pid {
+		if after := api.AwaitProcesses(p.t, settleLimit, p.dir, "/app", 5); after[id] != pid {
 			t.Errorf("task %s had process %d, now %d", id, pid, after[id])
 		}
 	}
@@ -162,12 +142,12 @@ func TestStandby(t *testing.T) {
 		res.Header.Get("Location") != leader.URL+"/v2/events?event_type=x" {
 		t.Errorf("events on the standby: %d to %q", res.Status, res.Header.Get("Location"))
 	}
-	before := p.awaitSettled(standby, "/app", 3)
+	before := standby.AwaitProcesses(p.t, settleLimit, p.dir, "/app", 3)
 	first.Kill()
 	died := time.Now()
 	second.Ready()
 	t.Logf("the standby became leader after %s", time.Since(died).Round(time.Millisecond))
-	if after := p.awaitSettled(standby, "/app", 3); !maps.Equal(after, before) {
+	if after := standby.AwaitProcesses(p.t, settleLimit, p.dir, "/app", 3); !maps.Equal(after, before) {
 		t.Errorf("tasks and processes are %v, they were %v", after, before)
 	}
 	if got := standby.Must("GET", "/v2/apps", nil).Header.Get("X-Marathon-Leader"); got != standby.URL {

@@ -34,13 +34,7 @@ type app struct {
 	Instances int               `json:"instances"`
 	Env       map[string]string `json:"env"`
 	Version   string            `json:"version"`
-	Tasks     []task            `json:"tasks"`
-}
-
-type task struct {
-	ID    string `json:"id"`
-	AppID string `json:"appId"`
-	State string `json:"state"`
+	Tasks     []harness.Task    `json:"tasks"`
 }
 
 // operation is one step of the script.
@@ -210,9 +204,9 @@ func (s *script) settle(op operation) {
 }
 
 // listed returns the tasks of all apps and the containers of all pods.
-func (s *script) listed() []task {
+func (s *script) listed() []harness.Task {
 	s.t.Helper()
-	var apps struct{ Tasks []task }
+	var apps struct{ Tasks []harness.Task }
 	var pods []struct {
 		Instances []struct {
 			Containers []struct{ ContainerID, Status string }
@@ -226,7 +220,7 @@ func (s *script) listed() []task {
 	for _, pod := range pods {
 		for _, i := range pod.Instances {
 			for _, c := range i.Containers {
-				apps.Tasks = append(apps.Tasks, task{ID: c.ContainerID, State: c.Status})
+				apps.Tasks = append(apps.Tasks, harness.Task{ID: c.ContainerID, State: c.Status})
 			}
 		}
 	}

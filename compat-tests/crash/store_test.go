@@ -35,7 +35,7 @@ func TestBriefStoreOutage(t *testing.T) {
 	srv := p.server(p.ports.Next(t))
 	api := harness.NewAPI(t, srv.Ready())
 	api.Must("POST", "/v2/apps", sleepers(3), http.StatusCreated)
-	before := p.awaitSettled(api, "/app", 3)
+	before := api.AwaitProcesses(p.t, settleLimit, p.dir, "/app", 3)
 	for _, lose := range []func(){link.Cut, link.Freeze} {
 		n := len(before) + 1
 		lose()
@@ -49,7 +49,7 @@ func TestBriefStoreOutage(t *testing.T) {
 		if srv.HasExited() {
 			t.Fatalf("the server exited with code %d during an outage shorter than its lease", srv.AwaitExit(0))
 		}
-		after := p.awaitSettled(api, "/app", n)
+		after := api.AwaitProcesses(p.t, settleLimit, p.dir, "/app", n)
 		for id, pid := range before {
 			if after[id] != pid {
 				t.Errorf("task %s had process %d, now %d", id, pid, after[id])
@@ -72,7 +72,7 @@ func TestStoreOutage(t *testing.T) {
 	srv := p.server(port)
 	api := harness.NewAPI(t, srv.Ready())
 	api.Must("POST", "/v2/apps", sleepers(3), http.StatusCreated)
-	before := p.awaitSettled(api, "/app", 3)
+	before := api.AwaitProcesses(p.t, settleLimit, p.dir, "/app", 3)
 	for _, lose := range []func(){link.Cut, link.Freeze} {
 		lose()
 		harness.Await(t, settleLimit, "changes are refused for good", func() (bool, string) {
@@ -82,7 +82,7 @@ func TestStoreOutage(t *testing.T) {
 				fmt.Sprint(res.Status, string(res.Body), err)
 		})
 		res := api.Must("GET", "/v2/apps/app/tasks", nil, http.StatusOK)
-		var list struct{ Tasks []task }
+		var list struct{ Tasks []harness.Task }
 		if json.Unmarshal(res.Body, &list) != nil || len(list.Tasks) != len(before) || res.Header.Get("Warning") == "" {
 			t.Errorf("a read in a long outage: %v %s, want %d tasks and a warning", res.Header, res.Body, len(before))
 		}
@@ -102,7 +102,7 @@ func TestStoreOutage(t *testing.T) {
 		t.Logf("the server exited %s after its store recovered", time.Since(began).Round(time.Millisecond))
 		srv = p.server(port)
 		srv.Ready()
-		if after := p.awaitSettled(api, "/app", len(before)); !maps.Equal(after, before) {
+		if after := api.AwaitProcesses(p.t, settleLimit, p.dir, "/app", len(before)); !maps.Equal(after, before) {
 			t.Errorf("tasks and processes are %v, they were %v", after, before)
 		}
 	}
@@ -141,7 +141,7 @@ func TestPartitionedLeader(t *testing.T) {
 	first := p.server(p.ports.Next(t))
 	old := harness.NewAPI(t, first.Ready())
 	old.Must("POST", "/v2/apps", sleepers(3), http.StatusCreated)
-	before := p.awaitSettled(old, "/app", 3)
+	before := old.AwaitProcesses(p.t, settleLimit, p.dir, "/app", 3)
 	p.endpoint = p.etcd.Endpoint
 	port := p.ports.Next(t)
 	second := p.server(port)
@@ -151,11 +151,11 @@ func TestPartitionedLeader(t *testing.T) {
 	second.Ready()
 	took := time.Since(began)
 	young := harness.NewAPI(t, fmt.Sprintf("http://127.0.0.1:%d", port))
-	if after := p.awaitSettled(young, "/app", 3); !maps.Equal(after, before) {
+	if after := young.AwaitProcesses(p.t, settleLimit, p.dir, "/app", 3); !maps.Equal(after, before) {
 		t.Errorf("tasks and processes are %v, they were %v", after, before)
 	}
 	young.Must("PUT", "/v2/apps/app?force=true", map[string]any{"instances": 4})
-	four := p.awaitSettled(young, "/app", 4)
+	four := young.AwaitProcesses(p.t, settleLimit, p.dir, "/app", 4)
 	if code := first.AwaitExit(settleLimit); !storeGone[code] {
 		t.Errorf("the partitioned leader exited with code %d, want 101, 103 or 106", code)
 	}
@@ -169,7 +169,7 @@ func TestPartitionedLeader(t *testing.T) {
 		res, err := young.Try("GET", "/v2/leader", nil)
 		return err == nil && res.Status == http.StatusOK, fmt.Sprint(res.Status, err)
 	})
-	if after := p.awaitSettled(young, "/app", 4); !maps.Equal(after, four) {
+	if after := young.AwaitProcesses(p.t, settleLimit, p.dir, "/app", 4); !maps.Equal(after, four) {
 		t.Errorf("tasks and processes are %v, they were %v", after, four)
 	}
 	young.Must("DELETE", "/v2/apps/app?force=true", nil)

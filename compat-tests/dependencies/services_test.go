@@ -15,7 +15,6 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -26,19 +25,6 @@ import (
 )
 
 const password = "a-password-for-tests"
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func writeFile(t *testing.T, contents string) string {
-	file := filepath.Join(t.TempDir(), "file")
-	must(t, os.WriteFile(file, []byte(contents), 0o600))
-	return file
-}
 
 func serve(t *testing.T, handler http.HandlerFunc) (address string) {
 	s := httptest.NewServer(handler)
@@ -84,10 +70,10 @@ func (s *server) launchTask(name string) func() (bool, string) {
 func startZooKeeper(t *testing.T, via func(string) string) work {
 	address := harness.StartZooKeeper(t)
 	keeper := harness.ConnectZooKeeper(t, address)
-	must(t, keeper.AddAuth("digest", []byte("mesos:"+password)))
+	harness.NoError(t, keeper.AddAuth("digest", []byte("mesos:"+password)))
 	acl := zk.DigestACL(zk.PermAll, "mesos", password)
 	_, err := keeper.Create("/mesos", nil, 0, acl)
-	must(t, err)
+	harness.NoError(t, err)
 	_, master := harness.Minimesos(t, t.TempDir(), "--simulated")
 	s := startServer(t, nil, "--master", "zk://mesos:"+password+"@"+via(address)+"/mesos", "--task_launch_confirm_timeout", "30000")
 	ports := harness.NewPorts(t)
@@ -96,20 +82,20 @@ func startZooKeeper(t *testing.T, via func(string) string) work {
 	return func(name string) func() (bool, string) {
 		if link != nil {
 			link.Cut()
-			must(t, keeper.Delete(node, -1))
+			harness.NoError(t, keeper.Delete(node, -1))
 		}
 		link = harness.NewLink(t, ports, master)
 		_, port, _ := net.SplitHostPort(link.Addr())
 		node, err = keeper.Create("/mesos/json.info_", []byte(`{"address":{"ip":"127.0.0.1","port":`+port+`}}`), zk.FlagSequence, acl)
-		must(t, err)
+		harness.NoError(t, err)
 		return s.launchTask(name)
 	}
 }
 
 func startMesos(t *testing.T, via func(string) string) work {
-	_, master := harness.Minimesos(t, t.TempDir(), "--simulated", "--credentials", writeFile(t, "stadion "+password))
+	_, master := harness.Minimesos(t, t.TempDir(), "--simulated", "--credentials", harness.TempFile(t, "stadion "+password))
 	return startServer(t, nil, "--master", via(master), "--mesos_authentication", "--mesos_authentication_principal", "stadion",
-		"--mesos_authentication_secret_file", writeFile(t, password)).launchTask
+		"--mesos_authentication_secret_file", harness.TempFile(t, password)).launchTask
 }
 
 // startEtcd restarts the server as systemd does, because a server exits when it cannot connect or loses its lease.
@@ -118,9 +104,9 @@ func startEtcd(t *testing.T, via func(string) string) work {
 	_, userErr := etcd.Client.UserAdd(t.Context(), "root", password)
 	_, roleErr := etcd.Client.UserGrantRole(t.Context(), "root", "root")
 	_, err := etcd.Client.AuthEnable(t.Context())
-	must(t, errors.Join(userErr, roleErr, err))
+	harness.NoError(t, errors.Join(userErr, roleErr, err))
 	s := startServer(t, nil, "--etcd_endpoints", "http://"+via(strings.TrimPrefix(etcd.Endpoint, "http://")),
-		"--etcd_username", "root", "--etcd_password_file", writeFile(t, password))
+		"--etcd_username", "root", "--etcd_password_file", harness.TempFile(t, password))
 	return func(name string) func() (bool, string) {
 		return func() (bool, string) {
 			if s.process.HasExited() {
@@ -141,17 +127,17 @@ func startKubernetes(t *testing.T, via func(string) string) work {
 		t.Skip("needs the API server of .ci/kubernetes")
 	}
 	config, err := os.ReadFile(os.Getenv("KUBECONFIG"))
-	must(t, err)
+	harness.NoError(t, err)
 	const apiServer = "127.0.0.1:6443"
-	s := startServer(t, nil, "--kubeconfig", writeFile(t, strings.ReplaceAll(string(config), apiServer, via(apiServer))),
+	s := startServer(t, nil, "--kubeconfig", harness.TempFile(t, strings.ReplaceAll(string(config), apiServer, via(apiServer))),
 		"--kubernetes_namespace", "default", "--kubernetes_default_image", "busybox", "--kubernetes_binding", "direct")
 	nodes := 0
 	return func(name string) func() (bool, string) {
 		nodes++
-		node := writeFile(t, fmt.Sprintf(`{"apiVersion":"v1","kind":"Node","metadata":{"name":%q,"labels":{"kubernetes.io/os":"linux"}},
+		node := harness.TempFile(t, fmt.Sprintf(`{"apiVersion":"v1","kind":"Node","metadata":{"name":%q,"labels":{"kubernetes.io/os":"linux"}},
 			"status":{"allocatable":{"cpu":"4","memory":"4Gi","pods":"10"},"conditions":[{"type":"Ready","status":"True"}],
 			"addresses":[{"type":"InternalIP","address":"127.0.1.%d"}]}}`, name, nodes))
-		must(t, exec.Command("kubectl", "create", "--validate=false", "-f", node).Run())
+		harness.NoError(t, exec.Command("kubectl", "create", "--validate=false", "-f", node).Run())
 		return func() (bool, string) {
 			_, app := s.runApp(name, fmt.Sprintf(`,"constraints":[["hostname","IS","127.0.1.%d"]]`, nodes))
 			pods, err := exec.Command("kubectl", "get", "pods", "-o", "name", "--field-selector", "spec.nodeName="+name).Output()
@@ -174,7 +160,7 @@ func startVault(t *testing.T, via func(string) string) work {
 		}
 	})
 	s := startServer(t, []string{"VAULT_ADDR=http://" + via(vault)}, "--enable_features", "secrets", "--secrets_provider", "vault",
-		"--vault_path", "secret", "--vault_token_file", writeFile(t, password), "--secrets_on_open_mesos",
+		"--vault_path", "secret", "--vault_token_file", harness.TempFile(t, password), "--secrets_on_open_mesos",
 		"--secrets_in_process_arguments")
 	return func(name string) func() (bool, string) {
 		return func() (bool, string) {
@@ -188,7 +174,7 @@ func startMail(t *testing.T, via func(string) string) work {
 	certified := httptest.NewTLSServer(nil) // provides a certificate for 127.0.0.1
 	certified.Close()
 	listener, err := tls.Listen("tcp", "127.0.0.1:0", certified.TLS)
-	must(t, err)
+	harness.NoError(t, err)
 	t.Cleanup(func() { _ = listener.Close() })
 	var recipients sync.Map
 	go func() {
@@ -200,9 +186,9 @@ func startMail(t *testing.T, via func(string) string) work {
 			go serveSMTP(textproto.NewConn(conn), &recipients)
 		}
 	}()
-	ca := writeFile(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certified.Certificate().Raw})))
+	ca := harness.TempFile(t, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certified.Certificate().Raw})))
 	s := startServer(t, []string{"SSL_CERT_FILE=" + ca, "MARATHON_TEST_SETTINGS=alerts_speedup=60"},
-		"--alerts_file", writeFile(t, "mailDomains: [example.com]"), "--mail_server", via(listener.Addr().String()), "--mail_ssl",
+		"--alerts_file", harness.TempFile(t, "mailDomains: [example.com]"), "--mail_server", via(listener.Addr().String()), "--mail_ssl",
 		"--mail_from", "stadion@example.com", "--mail_user", "stadion", "--mail_password", password)
 	return func(name string) func() (bool, string) {
 		return func() (bool, string) {
@@ -253,7 +239,7 @@ func startIdentityProvider(t *testing.T, via func(string) string) work {
 	provider.Server.Addr = via(direct) // The issuer and the endpoints are derived from this field.
 	s := startServer(t, nil, provider.Flags(t, "ann@example.com view /")...)
 	target, err := url.Parse(s.URL)
-	must(t, err)
+	harness.NoError(t, err)
 	balancer := httptest.NewTLSServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		r.SetURL(target)
 		r.SetXForwarded()
@@ -263,7 +249,7 @@ func startIdentityProvider(t *testing.T, via func(string) string) work {
 	t.Cleanup(balancer.Close)
 	logIn := func() (bool, string) {
 		jar, err := cookiejar.New(nil)
-		must(t, err)
+		harness.NoError(t, err)
 		browser := &http.Client{Jar: jar, Timeout: recoveryTimeout, Transport: balancer.Client().Transport}
 		browser.CheckRedirect = func(r *http.Request, _ []*http.Request) error {
 			if r.URL.Host == provider.Server.Addr {

@@ -16,13 +16,9 @@ import (
 // appTasks returns the host of each of an app's tasks, by task ID.
 func (k *testServer) appTasks(id string) map[string]string {
 	k.Helper()
-	var list struct {
-		Tasks []struct{ ID, State, Host string }
-	}
-	k.srv.Get("/v2/apps"+id+"/tasks", &list)
 	out := map[string]string{}
-	for _, task := range list.Tasks {
-		if task.State == "TASK_RUNNING" {
+	for _, task := range k.srv.Tasks(id) {
+		if task.IsRunning() {
 			out[task.ID] = task.Host
 		}
 	}
@@ -40,7 +36,7 @@ func TestFailedUpgrade(t *testing.T) {
 		"backoffSeconds": 1,
 		"healthChecks": []any{map[string]any{"protocol": "HTTP", "path": "/", "portIndex": 0,
 			"gracePeriodSeconds": 120, "intervalSeconds": 1, "timeoutSeconds": 30}}}, http.StatusCreated)
-	k.awaitIdle()
+	k.srv.AwaitDeployments(k, deployLimit)
 	before := k.appTasks("/app")
 	res := k.srv.Must("PUT", "/v2/apps/app", map[string]any{"cmd": "exit 1"})
 	id, _ := res.JSON().(map[string]any)["deploymentId"].(string)
@@ -114,7 +110,7 @@ func TestConstraint(t *testing.T) {
 		return false, fmt.Sprintf("%+v", list)
 	})
 	k.srv.Must("PUT", "/v2/apps/app?force=true", map[string]any{"instances": 3})
-	k.awaitIdle()
+	k.srv.AwaitDeployments(k, deployLimit)
 	k.srv.Must("DELETE", "/v2/apps/app", nil)
 	harness.AwaitNoProcesses(t, k.srv.Dir, reachLimit)
 }
@@ -129,7 +125,7 @@ func TestTaskEnvironment(t *testing.T) {
 			"env":    map[string]string{"MINE": "$HOME \"quoted\"", "PORT1": "mine"},
 			"portDefinitions": []any{map[string]any{"port": 0, "name": "http"},
 				map[string]any{"port": 0, "name": "admin"}}}, http.StatusCreated)
-	k.awaitIdle()
+	k.srv.AwaitDeployments(k, deployLimit)
 	var list struct {
 		Tasks []struct {
 			ID    string
@@ -186,7 +182,7 @@ func TestKillGrace(t *testing.T) {
 	k.srv.Must("POST", "/v2/apps", map[string]any{"id": "/deaf",
 		"cmd":  `trap "" TERM; touch up; while :; do sleep 0.1; done`,
 		"cpus": 0.1, "mem": 16, "taskKillGracePeriodSeconds": grace}, http.StatusCreated)
-	k.awaitIdle()
+	k.srv.AwaitDeployments(k, deployLimit)
 	sandboxes := map[string]string{}
 	for id := range harness.TaskPids(t, k.srv.Dir) {
 		name, _, _ := strings.Cut(id, ".")
@@ -207,5 +203,5 @@ func TestKillGrace(t *testing.T) {
 	if _, err := os.Stat(sandboxes["tidy"] + "/tidied"); err != nil {
 		t.Errorf("the tidy task had no time to tidy: %v", err)
 	}
-	k.awaitIdle()
+	k.srv.AwaitDeployments(k, deployLimit)
 }

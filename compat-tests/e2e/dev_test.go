@@ -42,24 +42,6 @@ func (d *dev) start() *harness.Server {
 	return &harness.Server{Process: p, API: harness.NewAPI(d.t, p.Ready()), Dir: d.dir}
 }
 
-// awaitSettled waits until the app has n running tasks that match the machine's task processes one to one, and returns their
-// PIDs.
-func (d *dev) awaitSettled(srv *harness.Server, id string, n int) map[string][]int {
-	d.t.Helper()
-	var pids map[string][]int
-	harness.Await(d.t, deployLimit, fmt.Sprintf("%s runs as %d processes", id, n), func() (bool, string) {
-		var list struct{ Tasks []struct{ ID, State string } }
-		srv.Get("/v2/apps"+id+"/tasks", &list)
-		pids = harness.TaskPids(d.t, d.dir)
-		ok := len(list.Tasks) == n && len(pids) == n
-		for _, task := range list.Tasks {
-			ok = ok && task.State == "TASK_RUNNING" && len(pids[task.ID]) == 1
-		}
-		return ok, fmt.Sprintf("tasks %+v, processes %v", list.Tasks, pids)
-	})
-	return pids
-}
-
 // TestDevRestart checks that a graceful shutdown stops the tasks but keeps the state, and that the next start
 // relaunches the tasks.
 func TestDevRestart(t *testing.T) {
@@ -71,10 +53,7 @@ func TestDevRestart(t *testing.T) {
 		"cpus": 0.1, "mem": 16})
 	srv.Must("POST", "/v2/apps", map[string]any{"id": "/web", "cmd": "exec sleep 1000", "cpus": 0.1, "mem": 16,
 		"instances": 2, "backoffSeconds": 300}) // a shutdown must not count as a failure
-	harness.Await(t, deployLimit, "all run", func() (bool, string) {
-		deployments := string(srv.Must("GET", "/v2/deployments", nil).Body)
-		return deployments == "[]", deployments
-	})
+	srv.AwaitDeployments(t, deployLimit)
 	for _, sig := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
 		began := time.Now()
 		if err := syscall.Kill(srv.Pid(), sig); err != nil {
@@ -142,13 +121,13 @@ func TestDevRestartOfMany(t *testing.T) {
 	const many = 22
 	srv.Must("POST", "/v2/apps", map[string]any{"id": "/web", "cmd": "exec sleep 1000", "cpus": 0.01, "mem": 8,
 		"instances": many})
-	d.awaitSettled(srv, "/web", many)
+	srv.AwaitProcesses(d.t, deployLimit, d.dir, "/web", many)
 	if err := syscall.Kill(srv.Pid(), syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
 	srv.AwaitExit(harness.StopTimeout)
 	srv = d.start()
-	d.awaitSettled(srv, "/web", many)
+	srv.AwaitProcesses(d.t, deployLimit, d.dir, "/web", many)
 }
 
 // TestDevSimulatedRestart checks a restart with simulated tasks, which are lost whenever the process exits. The next
@@ -209,17 +188,17 @@ func TestDevCrash(t *testing.T) {
 	srv := d.start()
 	srv.Must("POST", "/v2/apps", map[string]any{"id": "/web", "cmd": "exec sleep 1000", "cpus": 0.1, "mem": 16,
 		"instances": 3})
-	before := d.awaitSettled(srv, "/web", 3)
+	before := srv.AwaitProcesses(d.t, deployLimit, d.dir, "/web", 3)
 	for range 3 {
 		srv.Kill()
 		srv = d.start()
-		after := d.awaitSettled(srv, "/web", 3)
+		after := srv.AwaitProcesses(d.t, deployLimit, d.dir, "/web", 3)
 		if fmt.Sprint(after) != fmt.Sprint(before) {
 			t.Errorf("tasks and processes are %v, they were %v", after, before)
 		}
 	}
 	srv.Must("PUT", "/v2/apps/web", map[string]any{"instances": 1})
-	d.awaitSettled(srv, "/web", 1)
+	srv.AwaitProcesses(d.t, deployLimit, d.dir, "/web", 1)
 	srv.Must("DELETE", "/v2/apps/web", nil)
 	harness.AwaitNoProcesses(t, d.dir, reachLimit)
 }
@@ -360,7 +339,7 @@ func TestDevBackup(t *testing.T) {
 	d := newDev(t)
 	srv := d.start()
 	srv.Must("POST", "/v2/apps", map[string]any{"id": "/web", "cmd": "exec sleep 1000", "cpus": 0.1, "mem": 16})
-	d.awaitSettled(srv, "/web", 1)
+	srv.AwaitProcesses(d.t, deployLimit, d.dir, "/web", 1)
 	file := filepath.Join(t.TempDir(), "backup.tar.gz")
 	run := func(args ...string) {
 		t.Helper()
@@ -372,7 +351,7 @@ func TestDevBackup(t *testing.T) {
 	srv.Must("DELETE", "/v2/apps/web", nil)
 	harness.AwaitNoProcesses(t, d.dir, reachLimit)
 	run("restore", "--yes", "--steady=0s")
-	d.awaitSettled(srv, "/web", 1)
+	srv.AwaitProcesses(d.t, deployLimit, d.dir, "/web", 1)
 	audit, err := os.ReadFile(filepath.Join(d.dir, "data", "audit.log"))
 	if !strings.Contains(string(audit), "exec sleep 1000") || strings.Contains(srv.Stderr(), "exec sleep 1000") {
 		t.Errorf("audit.log = %s, %v and log = %s; want the definition only in audit.log", audit, err, srv.Stderr())
@@ -387,7 +366,7 @@ func TestDevSurvivesStall(t *testing.T) {
 	d.args = append(d.args, "--etcd_lease_ttl", leaseTTL.String())
 	srv := d.start()
 	srv.Must("POST", "/v2/apps", map[string]any{"id": "/web", "cmd": "exec sleep 1000", "cpus": 0.1, "mem": 16}, 201)
-	before := d.awaitSettled(srv, "/web", 1)
+	before := srv.AwaitProcesses(d.t, deployLimit, d.dir, "/web", 1)
 
 	if err := syscall.Kill(srv.Pid(), syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
@@ -398,7 +377,7 @@ func TestDevSurvivesStall(t *testing.T) {
 	}
 
 	srv.Ready() // Each term prints the line.
-	if after := d.awaitSettled(srv, "/web", 1); fmt.Sprint(after) != fmt.Sprint(before) {
+	if after := srv.AwaitProcesses(d.t, deployLimit, d.dir, "/web", 1); fmt.Sprint(after) != fmt.Sprint(before) {
 		t.Errorf("the tasks after the stall = %v, want %v", after, before)
 	}
 }

@@ -42,7 +42,7 @@ func startGatewayApp(t *testing.T) *gatewayApp {
 	address := fmt.Sprintf("127.0.0.1:%d", harness.NewPorts(t).Next(t))
 	a := &gatewayApp{Server: harness.Dev(t, "--gateway_http", address), t: t, address: address}
 	a.deploy("v1", map[string]string{"STADION_KILL_DELAY_SECONDS": "3"})
-	a.awaitDeployments()
+	a.AwaitDeployments(a.t, deployLimit)
 	a.awaitOnly("v1")
 	return a
 }
@@ -61,13 +61,6 @@ func (a *gatewayApp) read(path string) string {
 	var body json.RawMessage
 	a.Get(path, &body)
 	return string(body)
-}
-
-func (a *gatewayApp) awaitDeployments() {
-	harness.Await(a.t, deployLimit, "all deployments finish", func() (bool, string) {
-		list := a.read("/v2/deployments")
-		return list == "[]", list
-	})
 }
 
 // awaitOnly waits until one version responds to ten consecutive requests.
@@ -175,6 +168,6 @@ func TestCanaryWeight(t *testing.T) {
 	a.awaitOnly("v1")
 	a.Must("POST", path+"/promote", nil, 200)
 	a.Must("POST", path+"/weight", zero, 409, 404) // the deployment may have finished
-	a.awaitDeployments()
+	a.AwaitDeployments(a.t, deployLimit)
 	a.awaitOnly("v2")
 }

@@ -17,15 +17,6 @@ type testServer struct {
 	srv *harness.Server
 }
 
-// awaitIdle waits until all deployments have finished.
-func (k *testServer) awaitIdle() {
-	k.Helper()
-	harness.Await(k, deployLimit, "no deployment runs", func() (bool, string) {
-		body := string(k.srv.Must("GET", "/v2/deployments", nil).Body)
-		return body == "[]", body
-	})
-}
-
 type podStatus struct {
 	Status    string
 	Instances []struct {
@@ -76,7 +67,7 @@ func TestPod(t *testing.T) {
 	if res := k.srv.Must("POST", "/v2/pods", pod, http.StatusCreated); res.Header.Get("Marathon-Deployment-Id") == "" {
 		t.Error("no deployment id")
 	}
-	k.awaitIdle()
+	k.srv.AwaitDeployments(k, deployLimit)
 	one := k.awaitStable(1)
 	for _, c := range one.Instances[0].Containers {
 		if pids := harness.TaskPids(t, k.srv.Dir)[c.ContainerID]; len(pids) != 1 || c.Status != "TASK_RUNNING" {
@@ -92,7 +83,7 @@ func TestPod(t *testing.T) {
 	}
 	pod["scaling"] = map[string]any{"kind": "fixed", "instances": 2}
 	k.srv.Must("PUT", "/v2/pods/team/pod", pod, http.StatusOK)
-	k.awaitIdle()
+	k.srv.AwaitDeployments(k, deployLimit)
 	two := k.awaitStable(2)
 	victim := two.Instances[0].ID
 	k.srv.Must("DELETE", "/v2/pods/team/pod::instances/"+victim, nil, http.StatusOK)
@@ -105,11 +96,11 @@ func TestPod(t *testing.T) {
 	k.awaitStable(2)
 	pod["environment"] = map[string]string{"COLOR": "green"}
 	k.srv.Must("PUT", "/v2/pods/team/pod", pod, http.StatusOK)
-	k.awaitIdle()
+	k.srv.AwaitDeployments(k, deployLimit)
 	before := []string{two.Instances[0].ID, two.Instances[1].ID}
 	k.awaitStable(2, before[1])
 	k.srv.Must("DELETE", "/v2/pods/team/pod", nil, http.StatusAccepted)
-	k.awaitIdle()
+	k.srv.AwaitDeployments(k, deployLimit)
 	harness.AwaitNoProcesses(t, k.srv.Dir, reachLimit)
 }
 
@@ -124,7 +115,7 @@ func TestPersistentVolume(t *testing.T) {
 			"volumes": []any{map[string]any{"containerPath": "data", "mode": "RW",
 				"persistent": map[string]any{"size": 16}}}}}
 	k.srv.Must("POST", "/v2/apps", app, http.StatusCreated)
-	k.awaitIdle()
+	k.srv.AwaitDeployments(k, deployLimit)
 	lines := func() (string, []string) {
 		var list struct {
 			Tasks []struct {
@@ -161,12 +152,12 @@ func TestPersistentVolume(t *testing.T) {
 	wrote(2)
 	k.srv.Must("POST", "/v2/apps/db/restart", nil, http.StatusOK)
 	wrote(3)
-	k.awaitIdle()
+	k.srv.AwaitDeployments(k, deployLimit)
 	if logs := k.logs(); len(logs) != 1 {
 		t.Errorf("the log of the running task is found at %v", logs)
 	}
 	k.srv.Must("DELETE", "/v2/apps/db", nil)
-	k.awaitIdle()
+	k.srv.AwaitDeployments(k, deployLimit)
 	harness.AwaitNoProcesses(t, k.srv.Dir, reachLimit)
 	harness.Await(t, deployLimit, "the volume is destroyed", func() (bool, string) {
 		logs := k.logs()

@@ -30,20 +30,20 @@ func (c *cluster) startAgentMachines() {
 		m.name = fmt.Sprintf(agentHostFormat, n)
 		c.dns.addresses[m.name] = m.Host
 		m.Run("rm -r /etc/ssl/certs; mkdir /etc/ssl/certs; echo >/etc/ca-certificates.conf") // Indexing the public CAs takes seconds.
-		must(c.t, os.Symlink(m.NetworkNamespace(), c.dir+"/net-"+m.name))
+		harness.NoError(c.t, os.Symlink(m.NetworkNamespace(), c.dir+"/net-"+m.name))
 		c.agentMachines = append(c.agentMachines, m)
 	}
 	c.dns.publish()
 
 	script := fmt.Appendf(nil, "#!/bin/sh\nexec nsenter --net='%s'/net-$HOST '%s'\n", c.dir, c.testBinary)
 	c.testBinary = c.dir + "/site"
-	must(c.t, os.WriteFile(c.testBinary, script, 0o755))
+	harness.NoError(c.t, os.WriteFile(c.testBinary, script, 0o755))
 }
 
 // startMesos starts the emulator, and takes the spare agents out of it.
 func (c *cluster) startMesos() {
 	c.startAgentMachines()
-	must(c.t, os.WriteFile(c.dir+"/credentials", []byte(mesosPrincipal+" "+mesosSecret), 0o600))
+	harness.NoError(c.t, os.WriteFile(c.dir+"/credentials", []byte(mesosPrincipal+" "+mesosSecret), 0o600))
 	harness.Start(c.t, "minimesos", "--work_dir", c.dir+"/mesos", "--agents", fmt.Sprint(maxAgents), "--agent_hostname", agentHostFormat,
 		"--attributes", "rack:r%d", "--resources", "cpus:16;mem:8192", "--faults_port", mesosFaultsPort,
 		"--credentials", c.dir+"/credentials", "--authenticate_http_readonly").Ready()

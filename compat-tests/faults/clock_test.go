@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"stadion/compat-tests/harness"
 )
 
 // clockInstructions is the part of Go's time.now for amd64 that loads the results of the kernel. Its first instruction loads the seconds
@@ -22,11 +24,11 @@ func (c *cluster) setServerClock(m *machine, offset time.Duration) {
 	const addToAX, jump, padding = "\x48\x05", "\xe9", "\xcc"
 
 	file, err := elf.Open(c.binary)
-	must(c.t, err)
+	harness.NoError(c.t, err)
 	defer file.Close()
 	text := file.Section(".text")
 	code, err := text.Data()
-	must(c.t, err)
+	harness.NoError(c.t, err)
 
 	load := bytes.Index(code, []byte(clockInstructions))
 	detour := bytes.Index(code, bytes.Repeat([]byte(padding), detourBytes+1)) + 1 // The first byte may end an instruction.

@@ -80,14 +80,14 @@ func startCluster(t *testing.T, f fault) *cluster {
 	c := &cluster{t: t, dir: t.TempDir(), fault: f, dns: startNetwork(t), binary: harness.Binary(t), steadyTasks: map[string]bool{}}
 	var err error
 	c.testBinary, err = os.Executable()
-	must(t, err)
+	harness.NoError(t, err)
 	if f.startsFromOlderBuild {
 		c.binary = *olderBinary
 	}
 	if *logDir != "" {
 		c.logDir = filepath.Join(*logDir, f.name)
-		must(t, os.RemoveAll(c.logDir))
-		must(t, os.MkdirAll(c.logDir, 0o755))
+		harness.NoError(t, os.RemoveAll(c.logDir))
+		harness.NoError(t, os.MkdirAll(c.logDir, 0o755))
 	}
 
 	authority := pkitest.New(t)
@@ -167,7 +167,7 @@ func (c *cluster) startMachine() *machine {
 		c.t.Cleanup(func() {
 			// Emptying the logs keeps the harness from printing their ends. The command fails on a workstation, which has none.
 			logs, _ := m.Try("tail -n +1 /run/units/*.log; truncate --size 0 /run/units/*.log")
-			must(c.t, os.WriteFile(filepath.Join(c.logDir, m.shortName()+".log"), []byte(logs), 0o644))
+			harness.NoError(c.t, os.WriteFile(filepath.Join(c.logDir, m.shortName()+".log"), []byte(logs), 0o644))
 		})
 	}
 	return m
@@ -247,7 +247,7 @@ func (c *cluster) logIn() {
 // releaseCommand saves a definition, and returns the command with which a pipeline on the workstation releases it.
 func (c *cluster) releaseCommand(app object) string {
 	definition, _ := json.Marshal(app) // It consists of plain values.
-	must(c.t, os.WriteFile(c.dir+"/app.json", definition, 0o644))
+	harness.NoError(c.t, os.WriteFile(c.dir+"/app.json", definition, 0o644))
 	return "STADION_TOKEN_FILE=" + tokenFile + " timeout 150 stadion deploy " + c.dir + "/app.json"
 }
 
@@ -329,16 +329,16 @@ func (c *cluster) watchLeaderLease() (awaitEnd func() time.Time) {
 
 	pem := []byte(c.witness.Run("cat /etc/stadion/machine.pem"))
 	certificate, err := tls.X509KeyPair(pem, pem)
-	must(c.t, err)
+	harness.NoError(c.t, err)
 	etcd, err := clientv3.New(clientv3.Config{
 		Endpoints: []string{"https://" + c.witness.name + ":2379"},
 		TLS:       &tls.Config{RootCAs: c.apiCAs, Certificates: []tls.Certificate{certificate}},
 		Logger:    zap.NewNop(),
 	})
-	must(c.t, err)
+	harness.NoError(c.t, err)
 
 	oldest, err := etcd.Get(c.t.Context(), candidates, clientv3.WithFirstCreate()...)
-	must(c.t, err)
+	harness.NoError(c.t, err)
 	if len(oldest.Kvs) == 0 || !strings.Contains(string(oldest.Kvs[0].Value), c.leader.name) {
 		c.t.Fatalf("the oldest key below %s is %v, want that of %s", candidates, oldest.Kvs, c.leader.name)
 	}
@@ -348,7 +348,7 @@ func (c *cluster) watchLeaderLease() (awaitEnd func() time.Time) {
 		defer etcd.Close()
 		select {
 		case response := <-deletions:
-			must(c.t, response.Err())
+			harness.NoError(c.t, response.Err())
 		case <-time.After(maxWait):
 			c.t.Fatalf("the leader's lease has not ended after %s", maxWait)
 		}

@@ -34,7 +34,7 @@ func startNameServer(t *testing.T, addresses map[string]string) *nameServer {
 	s.publish()
 	shell(t, "mount --bind "+s.hostsFile+" /etc/hosts")
 
-	must(t, os.WriteFile(dir+"/Corefile", fmt.Appendf(nil, corefile, s.zoneFile), 0o644))
+	harness.NoError(t, os.WriteFile(dir+"/Corefile", fmt.Appendf(nil, corefile, s.zoneFile), 0o644))
 	s.process = harness.StartBinary(t, "coredns", nil, "-conf", dir+"/Corefile")
 	harness.Await(t, awaitTimeout, "CoreDNS listens", func() (bool, string) {
 		conn, err := net.Dial("tcp", harness.HubHost+":53")
@@ -52,11 +52,13 @@ func (s *nameServer) publish() {
 	for name, address := range s.addresses {
 		hosts = fmt.Appendln(hosts, address, name)
 	}
-	must(s.t, os.WriteFile(s.zoneFile, hosts, 0o644))
-	must(s.t, os.WriteFile(s.hostsFile, hosts, 0o644))
+	harness.NoError(s.t, os.WriteFile(s.zoneFile, hosts, 0o644))
+	harness.NoError(s.t, os.WriteFile(s.hostsFile, hosts, 0o644))
 }
 
 // failQueries makes every query fail until publish is called.
-func (s *nameServer) failQueries() { must(s.t, os.Truncate(s.zoneFile, 0)) }
+func (s *nameServer) failQueries() { harness.NoError(s.t, os.Truncate(s.zoneFile, 0)) }
 
-func (s *nameServer) signal(signal syscall.Signal) { must(s.t, syscall.Kill(s.process.Pid(), signal)) }
+func (s *nameServer) signal(signal syscall.Signal) {
+	harness.NoError(s.t, syscall.Kill(s.process.Pid(), signal))
+}

@@ -67,7 +67,7 @@ func (m *machine) install(binary string) {
 // installPackage replaces the binary and runs the package's script, which restarts the units.
 func (m *machine) installPackage(binary string) {
 	script, err := filepath.Abs("../../cmd/stadion/packaging/scripts/postinstall.sh")
-	must(m.t, err)
+	harness.NoError(m.t, err)
 
 	m.install(binary)
 	m.Run("mkdir -p /run/systemd/system; sed s,/usr/bin/stadion,stadion, '" + script + "' >/run/postinstall; sh /run/postinstall")

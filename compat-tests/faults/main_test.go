@@ -96,7 +96,7 @@ func runInNamespaces(t *testing.T, f fault) string {
 		t.Skip("this fault needs an older build; pass it with -faults.from")
 	}
 	self, err := os.Executable()
-	must(t, err)
+	harness.NoError(t, err)
 
 	cmd := exec.Command("unshare", "--net", "--mount", "--pid", "--mount-proc", "--kill-child", "bash", "-ec", initScript, "init",
 		self, "-test.run=^TestFaults$", "-test.timeout=20m", "-faults.from="+*olderBinary, "-faults.logs="+*logDir)
@@ -124,11 +124,4 @@ func runInNamespaces(t *testing.T, f fault) string {
 	line := fmt.Sprintf("%s %s: %s", verdict, f.name, figures)
 	t.Log(line)
 	return line
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

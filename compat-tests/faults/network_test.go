@@ -187,11 +187,11 @@ func (m *machine) delayFrames(delay time.Duration) (restore func()) {
 // openTAP creates a network device that exists until the test ends. Each read or write of the file is one Ethernet frame.
 func openTAP(t *testing.T, name string) *os.File {
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
-	must(t, err)
+	harness.NoError(t, err)
 	request, err := unix.NewIfreq(name)
-	must(t, err)
+	harness.NoError(t, err)
 	request.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI)
-	must(t, unix.IoctlIfreq(fd, unix.TUNSETIFF, request))
+	harness.NoError(t, unix.IoctlIfreq(fd, unix.TUNSETIFF, request))
 
 	device := os.NewFile(uintptr(fd), name)
 	t.Cleanup(func() { device.Close() })

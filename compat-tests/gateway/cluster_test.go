@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"testing"
@@ -47,14 +46,6 @@ func (c *cluster) awaitLeader() {
 func (c *cluster) killLeader() {
 	c.leader.Process().Kill()
 	c.awaitLeader()
-}
-
-func (c *cluster) awaitDeployments() {
-	harness.Await(c.t, waitTimeout, "all deployments finish", func() (bool, string) {
-		var deployments []json.RawMessage
-		c.Get("/v2/deployments", &deployments)
-		return len(deployments) == 0, fmt.Sprintf("%.1000s", deployments)
-	})
 }
 
 func (c *cluster) readApp(id string) types.App {

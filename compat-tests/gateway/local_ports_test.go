@@ -34,12 +34,12 @@ func TestLocalPortsAreNotExhausted(t *testing.T) {
 	app := newSimulatedApp("/web", appHost, 1)
 	app["labels"].(object)["HAPROXY_0_BACKEND_SERVER_OPTIONS"] = "server remote " + listener.Addr().String()
 	c.deploy(app)
-	c.awaitDeployments()
+	c.AwaitDeployments(c.t, waitTimeout)
 	g := c.StartGateway(t)
 	testapp.AwaitSuccess(t, newRequest(g).Send)
 
 	if !*isFull {
-		must(t, os.WriteFile("/proc/sys/net/ipv4/ip_local_port_range", []byte(narrowPortRange), 0))
+		harness.NoError(t, os.WriteFile("/proc/sys/net/ipv4/ip_local_port_range", []byte(narrowPortRange), 0))
 	}
 
 	began := time.Now()
@@ -65,9 +65,9 @@ func listenOnOtherHost(t *testing.T) net.Listener {
 	// Only this thread enters the new namespace. After a failure, it stays locked and terminates with the test.
 	runtime.LockOSThread()
 	own, err := os.Open("/proc/thread-self/ns/net")
-	must(t, err)
+	harness.NoError(t, err)
 	defer own.Close()
-	must(t, unix.Unshare(unix.CLONE_NEWNET))
+	harness.NoError(t, unix.Unshare(unix.CLONE_NEWNET))
 
 	ownPath := fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), own.Fd())
 	harness.Run(t, "", "ip", "link", "add", "far", "type", "veth", "peer", "name", "near", "netns", ownPath)
@@ -76,10 +76,10 @@ func listenOnOtherHost(t *testing.T) net.Listener {
 
 	// The listener keeps the namespace alive.
 	listener, err := net.Listen("tcp", otherIP+":8080")
-	must(t, err)
+	harness.NoError(t, err)
 	t.Cleanup(func() { _ = listener.Close() })
 
-	must(t, unix.Setns(int(own.Fd()), unix.CLONE_NEWNET))
+	harness.NoError(t, unix.Setns(int(own.Fd()), unix.CLONE_NEWNET))
 	runtime.UnlockOSThread()
 
 	harness.Run(t, "", "ip", "address", "add", ownIP+"/24", "dev", "near")

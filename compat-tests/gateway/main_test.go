@@ -42,10 +42,3 @@ func chooseSize[T any](small, full T) T {
 	}
 	return small
 }
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

@@ -20,10 +20,10 @@ func TestAmbiguousIDsKeepGatewayCurrent(t *testing.T) {
 	c.AwaitGateways(1)
 	c.Must(http.MethodPost, "/v2/apps", object{"id": "/team/tasks/app", "cmd": "sleep 1000", "instances": 0})
 	c.Must(http.MethodPost, "/v2/apps", newApp(t, "/team/versions/web", 1))
-	c.awaitDeployments()
+	c.AwaitDeployments(c.t, waitTimeout)
 	c.AwaitTargets(g, 1)
 	c.Must(http.MethodDelete, "/v2/groups/team", nil)
-	c.awaitDeployments()
+	c.AwaitDeployments(c.t, waitTimeout)
 	c.AwaitTargets(g, 0)
 	c.AwaitGateways(1)
 }
@@ -37,7 +37,7 @@ func TestNewGatewaySkipsStoppingPodInstance(t *testing.T) {
 	c.Must(http.MethodPost, "/v2/pods", object{"id": "/pod", "containers": []object{container},
 		"scaling": object{"kind": "fixed", "instances": 2},
 		"labels":  object{"HAPROXY_GROUP": "external", "HAPROXY_0_VHOST": appHost}})
-	c.awaitDeployments()
+	c.AwaitDeployments(c.t, waitTimeout)
 	var status types.PodStatus
 	c.Get("/v2/pods/pod::status", &status)
 	c.Must(http.MethodDelete, "/v2/pods/pod::instances/"+string(status.Instances[0].ID), nil)
@@ -53,7 +53,7 @@ func TestLeaderKnowsGateway(t *testing.T) {
 	c := startCluster(t, 1, nil)
 	g := c.StartGateway(t)
 	c.deploy(newApp(t, "/web", 1))
-	c.awaitDeployments()
+	c.AwaitDeployments(c.t, waitTimeout)
 	c.AwaitGateways(1)
 	traffic := startLoad(t, g)
 	harness.Await(t, waitTimeout, "the app's page shows its URL and rates", func() (bool, string) {

@@ -25,7 +25,7 @@ func TestVanishedAgent(t *testing.T) {
 	app := newApp(t, "/web", 4)
 	app["healthChecks"], app["constraints"] = []object{}, [][]string{{"hostname", "MAX_PER", "2"}}
 	c.deploy(app)
-	c.awaitDeployments()
+	c.AwaitDeployments(c.t, waitTimeout)
 	lostTargets := func() []map[string]string {
 		return slices.DeleteFunc(g.ReadTargets(t), func(row map[string]string) bool {
 			return !strings.HasPrefix(row["svname"], lostPrefix)
@@ -84,12 +84,12 @@ func TestVanishedLeader(t *testing.T) {
 	c := startCluster(t, 2, nil)
 	g := c.StartGateway(t)
 	c.deploy(newApp(t, "/web", 2))
-	c.awaitDeployments()
+	c.AwaitDeployments(c.t, waitTimeout)
 	c.AwaitTargets(g, 2)
 	c.leader.DropPackets(t)
 	c.killLeader()
 	c.Must("PUT", "/v2/apps/web", object{"instances": 1})
-	c.awaitDeployments()
+	c.AwaitDeployments(c.t, waitTimeout)
 	c.AwaitTargets(g, 1)
 	// A report to the new leader can end the stream before the keep-alives do.
 	log := g.Stderr()

@@ -28,7 +28,7 @@ func TestChurnAndRestart(t *testing.T) {
 		apps = append(apps, newSimulatedApp(fmt.Sprint("/small", n), fmt.Sprint("small", n, ".example"), 3))
 	}
 	c.Must("PUT", "/v2/apps", apps)
-	c.awaitDeployments()
+	c.AwaitDeployments(c.t, waitTimeout)
 	serveSimulatedTask(t, c.readApp("/web").Tasks[0])
 	g := c.StartGateway(t)
 	c.AwaitTargets(g, targets+1)
@@ -36,7 +36,7 @@ func TestChurnAndRestart(t *testing.T) {
 	var usages [3]usage
 	for i := range usages {
 		usages[i] = replaceTasks(c, g, duration/time.Duration(len(usages)))
-		c.awaitDeployments()
+		c.AwaitDeployments(c.t, waitTimeout)
 		c.AwaitTargets(g, targets+1)
 	}
 	t.Logf("lowest usage in each third of the run: %+v", usages)
@@ -66,7 +66,7 @@ func newSimulatedApp(id, host string, instances int) object {
 // serveSimulatedTask listens on the address of a task that has no process.
 func serveSimulatedTask(t *testing.T, task types.Task) {
 	listener, err := net.Listen("tcp", net.JoinHostPort(task.Host, strconv.Itoa(task.Ports[0])))
-	must(t, err)
+	harness.NoError(t, err)
 	server := &http.Server{Handler: testapp.NewInstance(testapp.Version{Name: "v1"}, task.Host)}
 	t.Cleanup(func() { _ = server.Close() })
 	go func() { _ = server.Serve(listener) }()
@@ -119,6 +119,6 @@ func findMetric(t *testing.T, metrics, name string) float64 {
 	_, rest, _ := strings.Cut(metrics, "\n"+name+" ")
 	text, _, _ := strings.Cut(rest, "\n")
 	value, err := strconv.ParseFloat(text, 64)
-	must(t, err)
+	harness.NoError(t, err)
 	return value
 }

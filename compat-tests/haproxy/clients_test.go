@@ -14,6 +14,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"stadion/compat-tests/harness"
 )
 
 // allServed is the result of a load in which no request fails or starves.
@@ -59,10 +61,10 @@ func lineClient(command string) realClient {
 			words := strings.Fields(command)
 			client := exec.Command(words[0], words[1:]...)
 			stdin, err := client.StdinPipe()
-			must(s.t, err)
+			harness.NoError(s.t, err)
 			stdout, err := client.StdoutPipe()
-			must(s.t, err)
-			must(s.t, client.Start())
+			harness.NoError(s.t, err)
+			harness.NoError(s.t, client.Start())
 			input, output = stdin, bufio.NewReader(stdout)
 		}
 

@@ -78,7 +78,7 @@ func TestGatewayBesideHAProxy(t *testing.T) {
 				})
 			}
 		}
-		must(t, running.Wait())
+		harness.NoError(t, running.Wait())
 	}
 
 	for i, s := range servers {
@@ -168,7 +168,7 @@ func TestJudge(t *testing.T) {
 
 func TestManualListsExactlyTheDifferences(t *testing.T) {
 	page, err := os.ReadFile(manualPage)
-	must(t, err)
+	harness.NoError(t, err)
 	_, section, _ := strings.Cut(string(page), manualSection)
 	section, _, _ = strings.Cut(section, "\n## ")
 
@@ -234,11 +234,4 @@ func (t *tally) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return strings.TrimSuffix(strings.TrimPrefix(fmt.Sprint(t.counts), "map["), "]")
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

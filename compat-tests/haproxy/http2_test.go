@@ -19,6 +19,8 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"stadion/compat-tests/harness"
 )
 
 func onlyHTTP1(p *http.Protocols) { p.SetHTTP1(true) }
@@ -187,7 +189,7 @@ func measureGRPC(s *side, isClientTLS, isOwnTLS bool) string {
 	defer server.Stop()
 
 	conn, err := grpc.NewClient("passthrough:///"+s.service, grpc.WithTransportCredentials(clientCredentials))
-	must(s.t, err)
+	harness.NoError(s.t, err)
 	defer conn.Close()
 	client := grpc_health_v1.NewHealthClient(conn)
 	ctx, cancel := context.WithTimeout(metadata.AppendToOutgoingContext(s.ctx, "note", "hello"), s.timeout)

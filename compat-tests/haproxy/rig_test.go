@@ -88,7 +88,7 @@ func startRig(t *testing.T, apps []*app) *rig {
 		"--service_ports=true", "--ssl_certs", r.certificate, "--cert_dir", dir), instances)
 
 	config := filepath.Join(dir, "haproxy.cfg")
-	must(t, os.WriteFile(config, []byte(r.haproxyConfig(apps)), 0o600))
+	harness.NoError(t, os.WriteFile(config, []byte(r.haproxyConfig(apps)), 0o600))
 	startProgram(t, nil, "haproxy", "-db", "-f", config)
 	harness.Await(t, startTimeout, "HAProxy serves", func() (bool, string) {
 		status := r.behind(t, &app{name: "unknown"}, haproxyEntrances).status("GET", "/")

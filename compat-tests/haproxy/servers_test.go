@@ -100,13 +100,13 @@ func realServers() []realServer {
 func (r realServer) start(t *testing.T, a *app) {
 	// The workers of Apache and nginx run as another user, who cannot enter the directories of t.TempDir.
 	dir, err := os.MkdirTemp("", "stadion-haproxy-")
-	must(t, err)
+	harness.NoError(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	must(t, os.Chmod(dir, 0o755))
-	must(t, os.CopyFS(dir, os.DirFS("testdata")))
+	harness.NoError(t, os.Chmod(dir, 0o755))
+	harness.NoError(t, os.CopyFS(dir, os.DirFS("testdata")))
 	a.orders = filepath.Join(dir, "orders")
-	must(t, os.WriteFile(a.orders, nil, 0o600))
-	must(t, os.Chmod(a.orders, 0o666))
+	harness.NoError(t, os.WriteFile(a.orders, nil, 0o600))
+	harness.NoError(t, os.Chmod(a.orders, 0o666))
 
 	s := (&rig{}).direct(t, a)
 	if r.command == "" {
@@ -117,7 +117,7 @@ func (r realServer) start(t *testing.T, a *app) {
 	upstream := httptest.NewServer(http.HandlerFunc(a.serveInGo))
 	t.Cleanup(upstream.Close)
 	placeholders := strings.NewReplacer("PORT", fmt.Sprint(a.ports[0]), "UPSTREAM", upstream.Listener.Addr().String())
-	must(t, os.WriteFile(filepath.Join(dir, "config"), []byte(placeholders.Replace(r.config)), 0o600))
+	harness.NoError(t, os.WriteFile(filepath.Join(dir, "config"), []byte(placeholders.Replace(r.config)), 0o600))
 
 	command := strings.Fields(placeholders.Replace(r.command))
 	harness.RequireProgram(t, command[0])

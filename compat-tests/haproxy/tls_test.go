@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"strings"
+
+	"stadion/compat-tests/harness"
 )
 
 // getOverTLS sends a request to an address and returns the summary of the response.
@@ -107,7 +109,7 @@ func (s *side) handshake(address string, config *tls.Config) tls.ConnectionState
 
 func (s *side) serverTLSConfig() *tls.Config {
 	certificate, err := tls.LoadX509KeyPair(s.certificate, s.certificate)
-	must(s.t, err)
+	harness.NoError(s.t, err)
 	return &tls.Config{Certificates: []tls.Certificate{certificate}}
 }
 

@@ -32,7 +32,7 @@ func PrepareDockerForCluster(t testing.TB, program string) {
 	Run(t, "", "docker", "load", "--input", BuildClusteredImages(t, program))
 
 	// Outgoing connections must not take the host ports of stadion dev. The setting applies only to the network of .ci/docker.
-	must(t, os.WriteFile("/proc/sys/net/ipv4/ip_local_port_range", []byte("40000 60999"), 0o600))
+	NoError(t, os.WriteFile("/proc/sys/net/ipv4/ip_local_port_range", []byte("40000 60999"), 0o600))
 
 	// This runs after the cleanup of the server, whose containers outlive it. A container may already be removing itself.
 	t.Cleanup(func() { Run(t, "", "sh", "-c", "docker ps --all --quiet | xargs -r docker rm --force; true") })

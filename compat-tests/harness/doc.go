@@ -11,6 +11,8 @@
 //
 //   - Nothing sleeps for a fixed time. Await polls until a condition holds or a deadline passes, and starting a process
 //     waits for the line "ready: URL".
+//   - The waits that several packages need, such as API.AwaitDeployments, are defined here and take their timeout as an argument.
+//     A package has its own wait only if it checks something else, or must tolerate failed requests.
 //   - Loopback ports are allocated in locked blocks, so tests of different packages or runs never share a port.
 //   - Every process that a test starts is killed by PID when the test finishes. Processes finds the tasks of a work
 //     directory in /proc, so a test can check for leftovers.

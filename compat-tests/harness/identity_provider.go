@@ -27,11 +27,11 @@ type IdentityProvider struct {
 func StartIdentityProvider(t testing.TB) *IdentityProvider {
 	t.Helper()
 	mock, err := mockoidc.NewServer(nil)
-	must(t, err)
+	NoError(t, err)
 	p := &IdentityProvider{MockOIDC: mock, SecretFile: filepath.Join(t.TempDir(), "client-secret")}
-	must(t, os.WriteFile(p.SecretFile, []byte(mock.ClientSecret+"\n"), 0o600))
+	NoError(t, os.WriteFile(p.SecretFile, []byte(mock.ClientSecret+"\n"), 0o600))
 	var mu sync.Mutex // mockoidc is not safe for concurrent use
-	must(t, mock.AddMiddleware(func(next http.Handler) http.Handler {
+	NoError(t, mock.AddMiddleware(func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if p.IsDown.Load() {
 				http.Error(w, "maintenance", http.StatusServiceUnavailable)
@@ -48,10 +48,10 @@ func StartIdentityProvider(t testing.TB) *IdentityProvider {
 		})
 	}))
 	_, err = mock.Keypair.KeyID() // computes and caches the ID before tests and handlers use it concurrently
-	must(t, err)
+	NoError(t, err)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	must(t, mock.Start(listener, nil))
+	NoError(t, err)
+	NoError(t, mock.Start(listener, nil))
 	t.Cleanup(func() { _ = mock.Server.Close() })
 	return p
 }
@@ -60,7 +60,7 @@ func StartIdentityProvider(t testing.TB) *IdentityProvider {
 func (p *IdentityProvider) Flags(t testing.TB, permissions string) []string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "permissions")
-	must(t, os.WriteFile(file, []byte(permissions), 0o600))
+	NoError(t, os.WriteFile(file, []byte(permissions), 0o600))
 	return []string{"--oidc_issuer", p.Issuer(), "--oidc_client_id=" + p.ClientID, "--oidc_client_secret_file", p.SecretFile,
 		"--http_permissions_file", file}
 }

@@ -39,7 +39,7 @@ func StartClusterNetwork(t testing.TB, blocks string) *ClusterNetwork {
 	RequireProgram(t, "coredns")
 
 	n := &ClusterNetwork{Corefile: filepath.Join(t.TempDir(), "Corefile")}
-	must(t, os.WriteFile(n.Corefile, fmt.Appendf(nil, `
+	NoError(t, os.WriteFile(n.Corefile, fmt.Appendf(nil, `
 cluster.local:53 {
     errors
     reload 2s 1s
@@ -82,7 +82,7 @@ func StartKubernetesNode(t testing.TB, number int) *KubernetesNode {
 	// An earlier test may have left the data of its node. The directory is removed with the cluster.
 	var err error
 	n.dir, err = os.MkdirTemp(os.Getenv("KUBERNETES_TESTS_DIR"), n.Name+"-")
-	must(t, err)
+	NoError(t, err)
 
 	t.Cleanup(func() {
 		n.PowerOff(t)

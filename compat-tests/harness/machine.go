@@ -114,8 +114,8 @@ func newMachine(t *testing.T, args ...string) *Machine {
 	m.init.Stderr = os.Stderr
 	m.init.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	output, err := m.init.StdoutPipe()
-	must(t, err)
-	must(t, m.init.Start())
+	NoError(t, err)
+	NoError(t, m.init.Start())
 	t.Cleanup(m.Destroy)
 
 	if !bufio.NewScanner(output).Scan() {

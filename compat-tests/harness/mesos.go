@@ -135,7 +135,7 @@ type installedMesos struct {
 func (m *installedMesos) start() {
 	t := m.t
 	t.Helper()
-	must(t, os.MkdirAll(m.dir, 0o755))
+	NoError(t, os.MkdirAll(m.dir, 0o755))
 	m.agentPort = m.reserveAgentPort()
 	args := []string{"--ip=127.0.0.1", "--hostname=127.0.0.1", "--port=" + strconv.Itoa(m.port),
 		"--work_dir=" + filepath.Join(m.dir, "master"),
@@ -166,16 +166,16 @@ func (m *installedMesos) start() {
 // sets m.user.
 func (m *installedMesos) convertCredentials() string {
 	text, err := os.ReadFile(m.credentials)
-	must(m.t, err)
+	NoError(m.t, err)
 	var credentials []map[string]string
 	for pair := range slices.Chunk(strings.Fields(string(text)), 2) {
 		credentials = append(credentials, map[string]string{"principal": pair[0], "secret": pair[1]})
 		m.user = url.UserPassword(pair[0], pair[1])
 	}
 	encoded, err := json.Marshal(map[string]any{"credentials": credentials})
-	must(m.t, err)
+	NoError(m.t, err)
 	file := filepath.Join(m.dir, "credentials.json")
-	must(m.t, os.WriteFile(file, encoded, 0o600))
+	NoError(m.t, os.WriteFile(file, encoded, 0o600))
 	return file
 }
 
@@ -189,7 +189,7 @@ func (m *installedMesos) reserveAgentPort() string {
 		return string(stored)
 	}
 	port := strconv.Itoa(NewPorts(m.t).Next(m.t))
-	must(m.t, os.WriteFile(file, []byte(port), 0o600))
+	NoError(m.t, os.WriteFile(file, []byte(port), 0o600))
 	// This is the first start, so the cleanup runs after all masters and agents of the directory have been killed.
 	KillLeftovers(m.t, m.dir)
 	return port
@@ -333,7 +333,7 @@ func (m *installedMesos) serveFaults() {
 		},
 	}
 	listener, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(m.faultsPort))
-	must(m.t, err)
+	NoError(m.t, err)
 	handler := func(w http.ResponseWriter, r *http.Request) {
 		fault := faults[r.URL.Path]
 		if fault == nil {

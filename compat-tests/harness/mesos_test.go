@@ -25,7 +25,7 @@ func TestAbortOfMesosFailsTheTest(t *testing.T) {
 		recorder := &errorRecorder{}
 		t.Run(script, func(t *testing.T) {
 			dir := t.TempDir()
-			must(t, os.Symlink("/bin/sh", filepath.Join(dir, "mesos-agent")))
+			NoError(t, os.Symlink("/bin/sh", filepath.Join(dir, "mesos-agent")))
 			t.Setenv(MesosVariable, dir)
 			recorder.TB = t
 			m := &installedMesos{t: recorder}

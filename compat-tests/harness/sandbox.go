@@ -26,21 +26,21 @@ const SandboxScript = `cd $MESOS_SANDBOX; mkdir 'a dir'; printf '<script>\000\37
 ln -s /bin/sh outside; echo complaint >&2; i=0; while [ $i -lt 9000 ]; do i=$((i+1)); echo "this is line $i"; done
 until [ -e end ]; do sleep 0.1; done; echo last words; exit 3`
 
-// RunningTasks waits until an app has exactly n tasks, all of them running.
-func (a *API) RunningTasks(t testing.TB, app string, n int) (tasks []client.TaskRef) {
+// RunningTasks is like AwaitRunning, but retries failed requests, and returns the references that the client's sandbox calls need.
+func (a *API) RunningTasks(t testing.TB, app string, n int) (refs []client.TaskRef) {
 	t.Helper()
+	var tasks []Task
 	Await(t, sandboxTimeout, fmt.Sprintf("%d tasks of %s run", n, app), func() (bool, string) {
-		var list struct{ Tasks []struct{ ID, State string } }
+		var list struct{ Tasks []Task }
 		err := a.client.Get(t.Context(), "/v2/apps"+app+"/tasks", &list)
-		tasks = nil
-		for _, task := range list.Tasks {
-			if task.State == "TASK_RUNNING" {
-				tasks = append(tasks, client.TaskRef{ID: task.ID})
-			}
-		}
-		return err == nil && len(tasks) == n && len(list.Tasks) == n, fmt.Sprint(list, err)
+		tasks = list.Tasks
+		return err == nil && areRunning(tasks, n), fmt.Sprint(tasks, err)
 	})
-	return tasks
+
+	for _, task := range tasks {
+		refs = append(refs, client.TaskRef{ID: task.ID})
+	}
+	return refs
 }
 
 // ReadAll returns the content of a log or file, followed by the error message if there was an error.
@@ -76,7 +76,7 @@ func CheckSandbox(t *testing.T, c *client.Client, task client.TaskRef) {
 	checkCommands(ctx, t, c, task)
 	checkTerminal(ctx, t, c, task)
 	followed, err := c.Logs(ctx, task, client.LogOptions{Stream: "stdout", Tail: 2, Follow: true})
-	must(t, err)
+	NoError(t, err)
 	// The command may be terminated together with its container.
 	_, _ = c.Exec(ctx, task, core.Process{Command: []string{"sh", "-c", ": > $MESOS_SANDBOX/end"}})
 	if log := ReadAll(followed, nil); !strings.HasSuffix(log, "\nlast words\n") || strings.Count(log, "\n") > 3 {
@@ -196,7 +196,7 @@ func CheckClientDisconnect(t *testing.T, c *client.Client, task client.TaskRef) 
 		stdout.CloseWithError(err)
 	}()
 	pid, err := bufio.NewReader(output).ReadString('\n')
-	must(t, err)
+	NoError(t, err)
 	hangUp()
 	Await(t, sandboxTimeout, "the end of the command", func() (bool, string) {
 		code, err := c.Exec(t.Context(), task, core.Process{Command: []string{"sh", "-c", "kill -0 " + pid}})

@@ -69,14 +69,14 @@ func searchServer(t *testing.T, s *Server, tasks []client.TaskRef, search func(s
 	searchRoutes(t, s, tasks, search)
 	search("the server's log", []byte(s.Log()))
 	backup, err := gzip.NewReader(bytes.NewReader(s.Must("POST", "/v2/backup", nil).Body))
-	must(t, err)
+	NoError(t, err)
 	content, err := io.ReadAll(backup)
-	must(t, err)
+	NoError(t, err)
 	search("the backup", content)
 	SearchFiles(t, filepath.Join(s.Dir, "data", "etcd"), search)
 	SearchFiles(t, filepath.Join(s.Dir, "data", "audit.log"), search)
 	commandLines, err := filepath.Glob("/proc/[0-9]*/cmdline")
-	must(t, err)
+	NoError(t, err)
 	for _, file := range commandLines {
 		commandLine, _ := os.ReadFile(file) // the process may have exited
 		// A real command executor receives the task's variables as arguments, hence --secrets_in_process_arguments.
@@ -178,18 +178,18 @@ func searchRoutes(t *testing.T, s *Server, tasks []client.TaskRef, search func(s
 // getFiniteBody returns the status and the body of a response. It returns no body for an event stream.
 func getFiniteBody(t *testing.T, url string) (status int, body []byte) {
 	response, err := (&http.Client{Timeout: secretTimeout}).Get(url)
-	must(t, err)
+	NoError(t, err)
 	defer response.Body.Close()
 	if !strings.HasPrefix(response.Header.Get("Content-Type"), "text/event-stream") {
 		body, err = io.ReadAll(response.Body)
-		must(t, err)
+		NoError(t, err)
 	}
 	return response.StatusCode, body
 }
 
 // SearchFiles searches a file, or all files in a directory.
 func SearchFiles(t *testing.T, root string, search func(string, []byte)) {
-	must(t, filepath.WalkDir(root, func(file string, entry fs.DirEntry, err error) error {
+	NoError(t, filepath.WalkDir(root, func(file string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() {
 			return err
 		}

@@ -39,10 +39,10 @@ func NewSecretStore(t *testing.T) *SecretStore {
 		current: make(map[string]string)}
 	key := rand.Text() + rand.Text()
 	s.keyFile = filepath.Join(t.TempDir(), "key")
-	must(t, os.WriteFile(s.keyFile, []byte(key), 0o600))
+	NoError(t, os.WriteFile(s.keyFile, []byte(key), 0o600))
 
 	s.all = []string{s.token, key}
-	must(t, os.WriteFile(s.tokenFile, []byte(s.token), 0o600))
+	NoError(t, os.WriteFile(s.tokenFile, []byte(s.token), 0o600))
 	vault := httptest.NewServer(http.HandlerFunc(s.serveVault))
 	t.Cleanup(vault.Close)
 	t.Setenv("VAULT_ADDR", vault.URL)
@@ -58,17 +58,17 @@ func (s *SecretStore) Flags() []string {
 // AddKey appends a new key to the key file, which starts a rotation.
 func (s *SecretStore) AddKey() {
 	keys, err := os.ReadFile(s.keyFile)
-	must(s.t, err)
-	must(s.t, os.WriteFile(s.keyFile+".new", fmt.Append(keys, "\n---\n", rand.Text(), rand.Text()), 0o600))
-	must(s.t, os.Rename(s.keyFile+".new", s.keyFile))
+	NoError(s.t, err)
+	NoError(s.t, os.WriteFile(s.keyFile+".new", fmt.Append(keys, "\n---\n", rand.Text(), rand.Text()), 0o600))
+	NoError(s.t, os.Rename(s.keyFile+".new", s.keyFile))
 }
 
 // Put stores a new random value in both providers and returns its SHA-256 hash, which a task can safely print.
 func (s *SecretStore) Put(path string) (hash string) {
 	value, file := rand.Text(), filepath.Join(s.dir, path)
-	must(s.t, os.MkdirAll(filepath.Dir(file), 0o700))
-	must(s.t, os.WriteFile(file+".new", []byte(value), 0o600))
-	must(s.t, os.Rename(file+".new", file))
+	NoError(s.t, os.MkdirAll(filepath.Dir(file), 0o700))
+	NoError(s.t, os.WriteFile(file+".new", []byte(value), 0o600))
+	NoError(s.t, os.Rename(file+".new", file))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.current[path], s.all = value, append(s.all, value)

@@ -123,10 +123,10 @@ func startEtcdCluster(t testing.TB, ports *Ports, n int, configure ...func(*embe
 	}
 	for i := range e.members {
 		e.members[i].InitialCluster = strings.Join(initial, ",")
-		must(t, e.startMember(i))
+		NoError(t, e.startMember(i))
 	}
 	for i := range e.members {
-		must(t, e.awaitReady(i))
+		NoError(t, e.awaitReady(i))
 	}
 	c, err := clientv3.New(clientv3.Config{Endpoints: e.Endpoints, Logger: zap.NewNop(), DialTimeout: etcdStartTimeout})
 	if err != nil {
@@ -140,13 +140,6 @@ func startEtcdCluster(t testing.TB, ports *Ports, n int, configure ...func(*embe
 		}
 	})
 	return e
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // startMember starts a member and retries while its ports are in use. A forked child holds copies of all open sockets until

@@ -93,7 +93,7 @@ func (m *SystemdMachine) PowerOn() {
 		"bash", "-ec", bootSystemd, m.root, m.shared, m.Host, m.HubPort}
 	container := exec.Command("nsenter", append(args, m.cgroups...)...)
 	container.Stderr = new(strings.Builder)
-	must(m.t, container.Start())
+	NoError(m.t, container.Start())
 	m.container = container
 
 	// nsenter starts systemd-nspawn, which starts systemd.

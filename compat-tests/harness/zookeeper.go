@@ -32,7 +32,7 @@ func StartZooKeeper(t *testing.T) string {
 	}
 	dir, port := t.TempDir(), NewPorts(t).Next(t)
 	config := filepath.Join(dir, "zoo.cfg")
-	must(t, os.WriteFile(config, fmt.Appendf(nil, "tickTime=3000\ndataDir=%s\nclientPort=%d\n"+
+	NoError(t, os.WriteFile(config, fmt.Appendf(nil, "tickTime=3000\ndataDir=%s\nclientPort=%d\n"+
 		"clientPortAddress=127.0.0.1\nadmin.enableServer=false\nforceSync=no\n", dir, port), 0o644))
 	jars, err := filepath.Glob(zooKeeperJars)
 	if err != nil || len(jars) == 0 {
@@ -42,9 +42,9 @@ func StartZooKeeper(t *testing.T) string {
 		"org.apache.zookeeper.server.quorum.QuorumPeerMain", config)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	log, err := os.Create(filepath.Join(dir, "log"))
-	must(t, err)
+	NoError(t, err)
 	cmd.Stdout, cmd.Stderr = log, log
-	must(t, cmd.Start())
+	NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
@@ -62,7 +62,7 @@ func ConnectZooKeeper(t testing.TB, address string) *zk.Conn {
 	t.Helper()
 	for deadline := time.Now().Add(zooKeeperStartTimeout); time.Now().Before(deadline); {
 		c, events, err := zk.Connect([]string{address}, zooKeeperSessionTimeout, zk.WithLogger(discardLogger{}))
-		must(t, err)
+		NoError(t, err)
 		if awaitSession(events) {
 			t.Cleanup(c.Close)
 			return c

@@ -87,7 +87,7 @@ func runEverydayCommands(r *row) {
 	app := busyboxDefinition("/blog/app", `cd $MESOS_SANDBOX; printf %s "$CONF" >app.conf; echo $DB $MAIL $(cat app.conf); `+idle,
 		`"env": {"CONF": "${var.conf}", "DB": {"secret": "db"}, "MAIL": {"secret": "mail"}},
 		"secrets": {"db": {"source": "blog/db"}, "mail": {"source": "kubernetes:blog.mail/password"}},`)
-	variable := "--var=conf=@" + r.writeFile("app.conf", "color=blue\n")
+	variable := "--var=conf=@" + harness.NamedTempFile(r, "app.conf", "color=blue\n")
 	const job = `{"id": "blog.report", "run": {"cmd": "echo reported", "cpus": 0.1, "mem": 32, "docker": {"image": "busybox"}}}`
 	r.deploy(app+job, variable)
 	r.awaitOutput("hunter2 swordfish color=blue", "logs", "/blog/app")
@@ -138,10 +138,7 @@ func compareRedirectingChecks(r *row) {
 
 	// The kubelet always follows a redirect to a path, whereas Marathon follows none. The manual lists this difference.
 	deployOnBoth("private", "HTTP", "/private")
-	harness.Await(r, time.Minute, "all apps are healthy on Mesos", func() (bool, string) {
-		deployments := string(mesos.Must("GET", "/v2/deployments", nil).Body)
-		return strings.TrimSpace(deployments) == "[]", deployments
-	})
+	mesos.AwaitDeployments(r, time.Minute)
 	r.awaitEvent("Unhealthy", "statuscode: 401")
 	r.Log(r.stadion("why", "/redirect/private"))
 	traffic.expectClean()

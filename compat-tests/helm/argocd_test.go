@@ -96,19 +96,19 @@ func (r *row) packageShop(charts string) {
 	job := strings.Replace(r.yamlInManual("kind: Job"), "registry.example.com/platform/stadion:VERSION", "stadion:"+version, 1)
 	const configMap = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: shop}\ndata: {{ toJson .Values }}\n"
 
-	dir := filepath.Dir(r.writeFile("Chart.yaml", "{apiVersion: v2, name: shop, version: "+version+"}"))
-	r.must(os.Mkdir(dir+"/templates", 0o700))
-	r.must(os.WriteFile(dir+"/templates/shop.yaml", []byte(configMap+"---\n"+job), 0o600))
+	dir := filepath.Dir(harness.NamedTempFile(r, "Chart.yaml", "{apiVersion: v2, name: shop, version: "+version+"}"))
+	harness.NoError(r, os.Mkdir(dir+"/templates", 0o700))
+	harness.NoError(r, os.WriteFile(dir+"/templates/shop.yaml", []byte(configMap+"---\n"+job), 0o600))
 	harness.Run(r, charts, "helm", "package", dir)
 }
 
 // deliverShop lets Argo CD deploy two apps, and then change one and remove the other. It returns the traffic to /shop/web.
 func (r *row) deliverShop(repository string) *traffic {
 	token, err := r.stadionCommand("token", "create", "ci", "--owner=bot:shop", "--permission="+pipelinePermission).Output()
-	r.must(err)
+	harness.NoError(r, err)
 	r.kubectl("create namespace shop")
 	r.kubectl("-n shop create secret generic shop-pipeline --from-file=ca.crt=" + r.caFile() +
-		" --from-file=" + r.writeFile("token", string(token)))
+		" --from-file=" + harness.NamedTempFile(r, "token", string(token)))
 	defer func() {
 		output, _ := try(kubectlCommand("-n shop logs job/deploy-shop"), "") // The output includes the error.
 		r.Log(output)
@@ -145,7 +145,7 @@ func installWithArgoCD(r *row) {
 
 	r.Cleanup(func() { r.kubectl("delete clusterroles,clusterrolebindings -l app.kubernetes.io/name=stadion") })
 	r.startArgoCD()
-	r.kubectl("create secret generic users --from-file=" + r.writeFile("permissions", "bot:shop "+pipelinePermission))
+	r.kubectl("create secret generic users --from-file=" + harness.NamedTempFile(r, "permissions", "bot:shop "+pipelinePermission))
 	r.applyApplication(repository.URL, "stadion", "{usersSecret: users, apps: {podSecurity: "+*podSecurity+"}}")
 	firstSync := r.awaitArgoCD("stadion", time.Now())
 	r.awaitFreshInstallation()

@@ -114,14 +114,6 @@ func (r *row) apply(manifest string) {
 	r.run(exec.Command("kubectl", "apply", "-f", "-"), manifest)
 }
 
-// writeFile writes a file that lasts as long as the row, and returns its path.
-func (r *row) writeFile(name, contents string) string {
-	r.Helper()
-	path := filepath.Join(r.TempDir(), name)
-	r.must(os.WriteFile(path, []byte(contents), 0o600))
-	return path
-}
-
 // await polls until check returns nil.
 func (r *row) await(description string, check func() error) {
 	r.Helper()
@@ -159,7 +151,7 @@ func (c *cluster) get(path string, out any) error {
 func (r *row) pods(namespace, selector string) []corev1.Pod {
 	r.Helper()
 	var list corev1.PodList
-	r.must(r.get("/api/v1/namespaces/"+namespace+"/pods?labelSelector="+selector, &list))
+	harness.NoError(r, r.get("/api/v1/namespaces/"+namespace+"/pods?labelSelector="+selector, &list))
 	return list.Items
 }
 
@@ -187,7 +179,7 @@ func (r *row) createVolumes(n int) {
 	for range n {
 		r.volumes++
 		name := fmt.Sprint("volume-", r.volumes)
-		r.must(os.MkdirAll(filepath.Join(r.dir, name, "lost+found"), 0o755))
+		harness.NoError(r, os.MkdirAll(filepath.Join(r.dir, name, "lost+found"), 0o755))
 		fmt.Fprintf(&manifest, `---
 {apiVersion: v1, kind: PersistentVolume, metadata: {name: %s}, spec: {
   capacity: {storage: 10Gi}, accessModes: [ReadWriteOnce], local: {path: %s},
@@ -201,7 +193,7 @@ func (r *row) createVolumes(n int) {
 func (r *row) volumePath(pod, file string) string {
 	r.Helper()
 	var claim corev1.PersistentVolumeClaim
-	r.must(r.get("/api/v1/namespaces/"+namespace+"/persistentvolumeclaims/data-"+pod, &claim))
+	harness.NoError(r, r.get("/api/v1/namespaces/"+namespace+"/persistentvolumeclaims/data-"+pod, &claim))
 	return filepath.Join(r.dir, claim.Spec.VolumeName, file)
 }
 
@@ -225,7 +217,7 @@ func (r *row) replaceCluster() {
 	for _, program := range programs {
 		harness.SignalKubernetes(r, program, syscall.SIGSTOP)
 	}
-	r.must(os.RemoveAll(filepath.Join(r.dir, "etcd")))
+	harness.NoError(r, os.RemoveAll(filepath.Join(r.dir, "etcd")))
 	for _, program := range programs {
 		harness.SignalKubernetes(r, program, syscall.SIGKILL)
 	}

@@ -122,7 +122,7 @@ func resolveNames(r *row) {
 	r.deleteLater("/caller", "/own-dns")
 	r.deploy(busyboxDefinition("/caller", idle, "") + busyboxDefinition("/own-dns/caller", idle, ""))
 	word, err := requestShop(viaService)
-	r.must(err)
+	harness.NoError(r, err)
 
 	for _, caller := range []string{"/caller", "/own-dns/caller"} {
 		for _, host := range []string{"web-shop.marathon.mesos:8080", "shop.marathon.l4lb.thisdcos.directory", "web-shop"} {
@@ -164,7 +164,7 @@ func monitorServers(r *row) {
 	var monitor struct{ Spec serviceMonitor }
 	manifests := r.helm("template stadion " + r.chart + " --set serviceMonitor.enabled=true --show-only templates/monitoring.yaml")
 	for decoder := yaml.NewYAMLToJSONDecoder(strings.NewReader(manifests)); len(monitor.Spec.Endpoints) == 0; {
-		r.must(decoder.Decode(&monitor))
+		harness.NoError(r, decoder.Decode(&monitor))
 	}
 	endpoint := monitor.Spec.Endpoints[0]
 	addresses := strings.Fields(r.run(exec.Command("kubectl", "-n", namespace, "get", "endpointslices", "-l",
@@ -210,10 +210,10 @@ func (r *row) scrape(e scrapeEndpoint, address string) string {
 
 	client := http.Client{Timeout: time.Minute, Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
 	response, err := client.Get(target.String())
-	r.must(err)
+	harness.NoError(r, err)
 	defer response.Body.Close()
 	metrics, err := io.ReadAll(response.Body)
-	r.must(err)
+	harness.NoError(r, err)
 	if response.StatusCode != http.StatusOK {
 		r.Fatalf("%s responded with %s: %s", address, response.Status, metrics)
 	}

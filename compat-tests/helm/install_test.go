@@ -179,7 +179,7 @@ func renewCertificates(r *row) {
 		for _, port := range []string{"8443", "2379", "2380"} {
 			old[endpoint{pod.Status.PodIP, port}] = servedCertificate(pod.Status.PodIP, port)
 		}
-		r.must(os.Remove(r.volumePath(pod.Name, certificateFile)))
+		harness.NoError(r, os.Remove(r.volumePath(pod.Name, certificateFile)))
 	}
 	issue()
 	r.kubectl("annotate pods --all renewed=true") // The kubelet otherwise takes a minute to update a mounted Secret.

@@ -54,7 +54,7 @@ const idle = "trap exit TERM; sleep 100000 & wait"
 // sharedValues returns the arguments of Helm that all installations have. The pods of /own-dns get the gateway as their
 // name server from a patch.
 func (r *row) sharedValues() string {
-	return "--values " + r.writeFile("shared.yaml", fmt.Sprintf(`
+	return "--values " + harness.NamedTempFile(r, "shared.yaml", fmt.Sprintf(`
 flags: {task_exec: true, backup_interval: %s, backup_retention: %d}
 gateway: {dnsClusterIP: %s}
 apps:
@@ -71,7 +71,7 @@ apps:
 func (r *row) helm(args string, values ...string) string {
 	r.Helper()
 	for _, contents := range values {
-		args += " --values " + r.writeFile("values.yaml", contents)
+		args += " --values " + harness.NamedTempFile(r, "values.yaml", contents)
 	}
 	return r.run(exec.Command("helm", strings.Fields(args+" --namespace "+namespace)...), "")
 }
@@ -181,7 +181,7 @@ func (r *row) awaitHealthy() {
 func (r *row) secret(name string) map[string][]byte {
 	r.Helper()
 	var secret corev1.Secret
-	r.must(r.get("/api/v1/namespaces/"+namespace+"/secrets/"+name, &secret))
+	harness.NoError(r, r.get("/api/v1/namespaces/"+namespace+"/secrets/"+name, &secret))
 	return secret.Data
 }
 
@@ -191,13 +191,13 @@ func (r *row) caFile() string { return filepath.Join(r.dir, "stadion-ca.crt") }
 func (r *row) logIn() {
 	r.Helper()
 	var secrets corev1.SecretList
-	r.must(r.get("/api/v1/namespaces/"+namespace+"/secrets", &secrets))
+	harness.NoError(r, r.get("/api/v1/namespaces/"+namespace+"/secrets", &secrets))
 
 	var authorities []byte
 	for _, secret := range secrets.Items {
 		authorities = append(authorities, secret.Data["ca.crt"]...)
 	}
-	r.must(os.WriteFile(r.caFile(), authorities, 0o600))
+	harness.NoError(r, os.WriteFile(r.caFile(), authorities, 0o600))
 	r.password = string(r.secret("stadion")["admin-password"])
 }
 
@@ -278,7 +278,7 @@ func (r *row) runInPod(pod, args, input string) string {
 func (r *row) api() *client.Client {
 	r.Helper()
 	c, err := client.New([]string{apiURL}, client.Options{User: "admin", Password: r.password, CAFile: r.caFile()})
-	r.must(err)
+	harness.NoError(r, err)
 	return c
 }
 

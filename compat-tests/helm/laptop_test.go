@@ -36,9 +36,9 @@ func (r *row) startLaptop(port string, hosts ...string) *laptop {
 	l := &laptop{row: r, home: r.TempDir()}
 	kubeconfig := strings.Replace(r.kubectl("config view --raw"), "127.0.0.1", harness.FirstNodeAddress, 1)
 	hostsFile := fmt.Sprintf("127.0.0.1 localhost\n%s node1 %s\n", harness.FirstNodeAddress, strings.Join(hosts, " "))
-	r.must(os.WriteFile(filepath.Join(l.home, "kubeconfig"), []byte(kubeconfig), 0o600))
-	r.must(os.WriteFile(filepath.Join(l.home, "hosts"), []byte(hostsFile), 0o600))
-	r.must(os.Symlink(harness.Binary(r), filepath.Join(l.home, "stadion")))
+	harness.NoError(r, os.WriteFile(filepath.Join(l.home, "kubeconfig"), []byte(kubeconfig), 0o600))
+	harness.NoError(r, os.WriteFile(filepath.Join(l.home, "hosts"), []byte(hostsFile), 0o600))
+	harness.NoError(r, os.Symlink(harness.Binary(r), filepath.Join(l.home, "stadion")))
 	return l
 }
 

@@ -16,7 +16,8 @@ const nodeNetworks = "[{ipBlock: {cidr: 10.89.0.0/24}}, {ipBlock: {cidr: 10.91.0
 func (r *row) enforceNetworkPolicies() {
 	r.Helper()
 	harness.RequireProgram(r, "kube-router")
-	kubeconfig := r.writeFile("kubeconfig", strings.Replace(r.kubectl("config view --raw"), "127.0.0.1", harness.FirstNodeAddress, 1))
+	kubeconfig := harness.NamedTempFile(r, "kubeconfig",
+		strings.Replace(r.kubectl("config view --raw"), "127.0.0.1", harness.FirstNodeAddress, 1))
 	flags := []string{"--kubeconfig", kubeconfig, "--run-router=false", "--run-service-proxy=false", "--enable-cni=false",
 		"--service-cluster-ip-range=10.96.0.0/16", "--hostname-override"}
 
@@ -31,9 +32,9 @@ func (r *row) enforceNetworkPolicies() {
 func (r *row) awaitStatus(pod foreignPod, want, rawURL string) {
 	r.Helper()
 	target, err := url.Parse(rawURL)
-	r.must(err)
+	harness.NoError(r, err)
 	addresses, err := net.LookupHost(target.Hostname()) // curl cannot reach this machine's resolver from the pod's network.
-	r.must(err)
+	harness.NoError(r, err)
 
 	r.await(fmt.Sprintf("a foreign pod gets the status %s from %s", want, rawURL), func() error {
 		if got := pod.status(rawURL, "--connect-to", "::"+addresses[0]+":", "-HHost:"+virtualHost); got != want {

@@ -120,7 +120,7 @@ func returnOldVolumes(r *row) {
 func (r *row) listBackups(pod string) (names []string) {
 	r.Helper()
 	paths, err := filepath.Glob(r.volumePath(pod, backupDir+"/stadion-*.tar.gz"))
-	r.must(err)
+	harness.NoError(r, err)
 	for _, path := range paths {
 		names = append(names, filepath.Base(path))
 	}
@@ -161,7 +161,7 @@ func recoverFromOwnBackups(r *row) {
 	r.scaleServers(0)
 	backups := r.listBackups("stadion-0")
 	for _, pod := range serverNames {
-		r.must(os.RemoveAll(r.volumePath(pod, "/var/lib/stadion/etcd")))
+		harness.NoError(r, os.RemoveAll(r.volumePath(pod, "/var/lib/stadion/etcd")))
 	}
 	r.scaleServers(3)
 	r.awaitServerContainers()
@@ -202,7 +202,7 @@ func reinstall(r *row) {
 	backup := filepath.Join(r.TempDir(), "backup.tar.gz")
 	r.stadion("backup", backup)
 	contents, err := os.ReadFile(backup)
-	r.must(err)
+	harness.NoError(r, err)
 	r.removeServers()
 	r.prepareNamespace()
 	r.install()
@@ -225,20 +225,20 @@ var workerDefinition = busyboxDefinition("/shop/worker", "echo the password is $
 func (r *row) runBackupJob() []byte {
 	r.Helper()
 	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.ParseIP(harness.FirstNodeAddress)})
-	r.must(err)
+	harness.NoError(r, err)
 	defer listener.Close()
-	r.must(listener.SetDeadline(time.Now().Add(timeout)))
+	harness.NoError(r, listener.SetDeadline(time.Now().Add(timeout)))
 
 	r.helm("upgrade stadion "+r.chart+" --reuse-values", fmt.Sprintf(`backup: {enabled: true, upload: {image: busybox,
   imagePullPolicy: Never, command: [sh, -c, "nc %s </backup/stadion.tar.gz"]}}`, strings.Replace(listener.Addr().String(), ":", " ", 1)))
 	r.kubectl("create job backup --from=cronjob/stadion-backup")
 
 	conn, err := listener.Accept()
-	r.must(err)
+	harness.NoError(r, err)
 	defer conn.Close()
-	r.must(conn.SetDeadline(time.Now().Add(timeout)))
+	harness.NoError(r, conn.SetDeadline(time.Now().Add(timeout)))
 	backup, err := io.ReadAll(conn)
-	r.must(err)
+	harness.NoError(r, err)
 	return backup
 }
 

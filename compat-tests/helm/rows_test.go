@@ -68,19 +68,11 @@ func TestRows(t *testing.T) {
 	}
 }
 
-// must stops the row if there is an error.
-func (r *row) must(err error) {
-	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
-}
-
 // yamlInManual returns the first YAML example with a phrase in the manual's page about the chart.
 func (r *row) yamlInManual(phrase string) string {
 	r.Helper()
 	page, err := os.ReadFile("../../cmd/stadion/docs/helm.md")
-	r.must(err)
+	harness.NoError(r, err)
 
 	for _, rest := range strings.Split(string(page), "```yaml\n")[1:] {
 		if example, _, _ := strings.Cut(rest, "```"); strings.Contains(example, phrase) {

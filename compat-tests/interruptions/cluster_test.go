@@ -70,7 +70,7 @@ func (c *cluster) replaceServer(t *testing.T, binary string) {
 	t.Helper()
 	c.node.Process().Stop()
 	_, err := c.node.StartBinary(binary).AwaitReady(harness.ReadyTimeout)
-	must(t, err)
+	harness.NoError(t, err)
 }
 
 // armServer restarts the server with a failpoint. If the server reaches the failpoint before it is ready, it is restarted without.
@@ -89,7 +89,7 @@ type progress struct{ batches, transactions int }
 func (c *cluster) readProgress(t *testing.T) progress {
 	t.Helper()
 	response, err := c.Etcd.Client.Get(t.Context(), "/marathon/v1/seq")
-	must(t, err)
+	harness.NoError(t, err)
 	if len(response.Kvs) == 0 {
 		t.Fatal("etcd does not have the number of the last batch")
 	}
@@ -114,7 +114,7 @@ func startCommand(t *testing.T, binary string, env []string, args ...string) *co
 	c.Env = append(env, "HOME="+t.TempDir())
 	c.Stdout, c.Stderr = &c.output, &c.output
 	t.Cleanup(cancel)
-	must(t, c.Start())
+	harness.NoError(t, c.Start())
 
 	go func() {
 		defer close(c.exited)

@@ -105,7 +105,7 @@ type jobEdit struct {
 func (c *cluster) readJobEdits(t *testing.T, group, name string) []jobEdit {
 	t.Helper()
 	var job struct{ Edits []jobEdit }
-	must(t, getJSON(c.api, "/v2/jobs/"+kinds[name]+"/"+group+"."+name, &job))
+	harness.NoError(t, getJSON(c.api, "/v2/jobs/"+kinds[name]+"/"+group+"."+name, &job))
 	return job.Edits
 }
 
@@ -133,7 +133,7 @@ func (c *cluster) readTasks(t *testing.T, group string) (tasks []task) {
 			}
 		}
 	}
-	must(t, getJSON(c.master, "/tasks?limit=10000&order=asc", &list))
+	harness.NoError(t, getJSON(c.master, "/tasks?limit=10000&order=asc", &list))
 
 	for _, record := range list.Tasks {
 		rest, isMember := strings.CutPrefix(record.ID, group+"_")
@@ -176,7 +176,7 @@ type auditRecord struct {
 func (c *cluster) readAuditLog(t *testing.T, group string) (records []auditRecord) {
 	t.Helper()
 	data, err := os.ReadFile(c.auditLog)
-	must(t, err)
+	harness.NoError(t, err)
 
 	for line := range bytes.Lines(data) {
 		isComplete := bytes.HasSuffix(line, []byte("\n"))
@@ -185,7 +185,7 @@ func (c *cluster) readAuditLog(t *testing.T, group string) (records []auditRecor
 		}
 
 		var r auditRecord
-		must(t, json.Unmarshal(line, &r))
+		harness.NoError(t, json.Unmarshal(line, &r))
 		if isAccepted := r.Status/100 == 2 && !r.DryRun; isAccepted || !r.Release.IsZero() {
 			records = append(records, r)
 		}

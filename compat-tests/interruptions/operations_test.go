@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"stadion/compat-tests/harness"
 )
 
 type object = map[string]any
@@ -171,13 +173,6 @@ func writeFiles(t *testing.T, group string, members revisions) string {
 func writeJSON(t *testing.T, path string, value any) {
 	t.Helper()
 	data, err := json.Marshal(value)
-	must(t, err)
-	must(t, os.WriteFile(path, data, 0o600))
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.NoError(t, err)
+	harness.NoError(t, os.WriteFile(path, data, 0o600))
 }

@@ -300,7 +300,7 @@ var (
 func (tr *trial) checkPreview(t *testing.T) {
 	cmd := tr.cluster.mustRun(t, harness.Binary(t), slices.Concat(tr.args, []string{"--dry-run"})...)
 	o, err := tr.cluster.observe(tr.group)
-	must(t, err)
+	harness.NoError(t, err)
 	if o.isDeploying || !maps.Equal(o.members, tr.before) {
 		tr.report(rulePreview, "the dry run has changed the group to %s", o.members)
 	}
@@ -324,7 +324,7 @@ func (tr *trial) checkPreview(t *testing.T) {
 	unnamed := 0
 	for _, match := range morePattern.FindAllStringSubmatch(cmd.output.String(), -1) {
 		n, err := strconv.Atoi(match[1])
-		must(t, err)
+		harness.NoError(t, err)
 		unnamed += n
 	}
 

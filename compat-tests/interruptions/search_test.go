@@ -173,7 +173,7 @@ func runStep(t *testing.T, name string, trials []*trial, limit int, step func(*t
 			return nil
 		})
 	}
-	must(t, all.Wait())
+	harness.NoError(t, all.Wait())
 }
 
 func (s *search) add(tr *trial) {

@@ -50,7 +50,7 @@ func (c *cluster) expectJobsToWait(groups ...string) {
 	time.Sleep(trialTime + quietTime)
 	for _, group := range groups {
 		o, err := c.observe(group)
-		must(c.t, err)
+		harness.NoError(c.t, err)
 		if changed := o.members.differences(firstCommit); slices.ContainsFunc(changed, isJob) {
 			c.t.Fatalf("jobs of %s have changed before the promotion of its apps: %s", group, o.members)
 		}
@@ -140,7 +140,7 @@ func (d database) writeFiles(revision string) string {
 	return dir
 }
 
-func (d database) breakRelease() { must(d.t, os.WriteFile(d.trigger, nil, 0o600)) }
+func (d database) breakRelease() { harness.NoError(d.t, os.WriteFile(d.trigger, nil, 0o600)) }
 
 // countReleasedTasks returns how often the released revision has started. It fails the test if a volume has returned to the original
 // revision, or if the job was saved.
@@ -163,7 +163,7 @@ func (d database) countReleasedTasks() (count int) {
 	}
 
 	revision, err := d.readJobRevision(d.group, "report")
-	must(d.t, err)
+	harness.NoError(d.t, err)
 	if revision != original {
 		d.t.Fatalf("the job of %s has the revision %q, although its app has never succeeded", d.group, revision)
 	}

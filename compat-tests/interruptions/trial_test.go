@@ -73,7 +73,7 @@ func (tr *trial) prepare(t *testing.T) {
 	api := harness.NewAPI(t, c.administratorURL())
 	request := object{"name": tr.group, "permissions": []string{"view,create,update,delete,force /" + tr.group}}
 	var created struct{ ID, Token string }
-	must(t, json.Unmarshal(api.Must(http.MethodPost, "/v2/tokens", request).Body, &created))
+	harness.NoError(t, json.Unmarshal(api.Must(http.MethodPost, "/v2/tokens", request).Body, &created))
 	tr.tokenID, tr.token = created.ID, created.Token
 
 	var web struct{ App struct{ Version string } }
@@ -124,9 +124,9 @@ func (tr *trial) interruptCommand(a arrival) {
 	proceeds := tr.point.fault == delay
 	switch tr.point.fault {
 	case kill:
-		must(tr.t, tr.command.Process.Kill())
+		harness.NoError(tr.t, tr.command.Process.Kill())
 	case ctrlC:
-		must(tr.t, tr.command.Process.Signal(os.Interrupt))
+		harness.NoError(tr.t, tr.command.Process.Signal(os.Interrupt))
 		select {
 		case <-a.canceled:
 		case <-time.After(cancelTimeout):
@@ -216,7 +216,7 @@ func (tr *trial) observe() observation {
 		tr.recoverFromCrash()
 		o, err = tr.cluster.observe(tr.group)
 	}
-	must(tr.t, err)
+	harness.NoError(tr.t, err)
 
 	for _, name := range o.members.differences(tr.before) {
 		if tr.changedAt[name].IsZero() {

@@ -59,19 +59,12 @@ func startRestrictedServer(t *testing.T) *restrictedServer {
 	importImage(t, fetcherImage, harness.Binary(t), "stadion", "0")
 	s := &restrictedServer{patchFile: filepath.Join(t.TempDir(), "patches.yaml"),
 		gateway: "127.0.0.1:" + strconv.Itoa(harness.NewPorts(t).Next(t))}
-	writePatchFile(t, s.patchFile, shopPatch)
+	harness.WriteFile(t, s.patchFile, shopPatch)
 	s.dev = harness.Dev(t, "--kubeconfig", os.Getenv("KUBECONFIG"), "--kubernetes_namespace", namespace,
 		"--kubernetes_default_image", "busybox", "--kubernetes_image", fetcherImage, "--kubernetes_restricted",
 		"--kubernetes_pod_patch_file", s.patchFile, "--gateway_http", s.gateway)
 	s.server = &server{t: t, API: s.dev.API, namespace: namespace, deployed: make(map[string]object)}
 	return s
-}
-
-func writePatchFile(t *testing.T, file, text string) {
-	t.Helper()
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // awaitPage waits until a request to an address with the given Host header returns the expected body.
@@ -153,7 +146,7 @@ func (s *restrictedServer) checkDedicatedNode(t *testing.T) {
 		body := string(s.Must("GET", "/v2/apps/blog/web/explain", nil).Body)
 		return strings.Contains(body, "would fit on 10.89.0.1 but for the taint dedicated=shop:NoSchedule"), body
 	})
-	writePatchFile(t, s.patchFile, "/shop: {spec: {nodeName: other}}")
+	harness.WriteFile(t, s.patchFile, "/shop: {spec: {nodeName: other}}")
 	harness.Await(t, quietLimit, "the invalid patch is logged", func() (bool, string) {
 		return strings.Contains(s.dev.Stderr(), "spec.nodeName cannot be patched"), s.dev.Stderr()
 	})
@@ -164,7 +157,7 @@ func (s *restrictedServer) checkDedicatedNode(t *testing.T) {
 	if r.State != core.StateSucceeded {
 		t.Errorf("run of a job in the patched group = %+v, want it to succeed", r)
 	}
-	writePatchFile(t, s.patchFile, shopPatch+"/blog: {spec: {tolerations: [{key: dedicated, operator: Exists}]}}")
+	harness.WriteFile(t, s.patchFile, shopPatch+"/blog: {spec: {tolerations: [{key: dedicated, operator: Exists}]}}")
 	s.RunningTasks(t, "/blog/web", 1)
 }
 

@@ -159,11 +159,6 @@ func (m *migration) expectOutput(line string, code int, want ...string) {
 	}
 }
 
-func (m *migration) awaitDeployments() {
-	m.t.Helper()
-	harness.Await(m.t, moveLimit, "all deployments have ended", func() (bool, string) { return !hasDeployments(m.API), "" })
-}
-
 const idleCommand = "trap exit TERM; sleep 1000 & wait"
 
 // K-39, K-40: an app without health checks that exits on Kubernetes keeps its Mesos task, although its upgrade strategy
@@ -173,7 +168,7 @@ func TestFailedMoveIsRolledBack_Slow(t *testing.T) {
 	m.Must("POST", "/v2/apps", object{"id": "/worker", "cpus": 0.01, "mem": 32,
 		"cmd":             `test -z "$KUBERNETES_SERVICE_HOST" || { seq 300; echo no such host; sleep 2; exit 3; }; ` + idleCommand,
 		"upgradeStrategy": object{"minimumHealthCapacity": 0, "maximumOverCapacity": 1}}, 201)
-	m.awaitDeployments()
+	m.AwaitDeployments(m.t, moveLimit)
 	before := taskIDs(m.API)
 	m.expectOutput("move /worker --to kubernetes --anyway --rollback=failures=1,healthy=5m", 1,
 		"/worker was not moved: rolled back:", "code 3", "| no such host")
@@ -194,7 +189,7 @@ func TestSwitchingMesosOffEarly_Slow(t *testing.T) {
 		"exec": object{"command": object{"shell": idleCommand}}, "resources": object{"cpus": 0.01, "mem": 32}}}}, 201)
 	m.Must("POST", "/v1/jobs", object{"id": "shop.report", "run": object{"cpus": 0.01, "mem": 32, "disk": 0,
 		"cmd": `test -n "$KUBERNETES_SERVICE_HOST"`}}, 201)
-	m.awaitDeployments()
+	m.AwaitDeployments(m.t, moveLimit)
 	onMesos := taskIDs(m.API)
 
 	m.restart(m.withoutMesos)
@@ -219,7 +214,7 @@ func TestSwitchingMesosOffEarly_Slow(t *testing.T) {
 	m.expectOutput("move /shop --to kubernetes --anyway --rollback=healthy=1s", 0, "2 moved, 1 already on the engine")
 	m.expectOutput("run shop.report --wait", 0)
 	m.Must("POST", "/v2/apps", object{"id": "/shop/new", "cmd": idleCommand, "cpus": 0.01, "mem": 32}, 201)
-	m.awaitDeployments()
+	m.AwaitDeployments(m.t, moveLimit)
 	m.expectOutput("cluster", 0, "4 of 4 apps, pods and jobs are on Kubernetes.", "mesos 0 0 0 0")
 	m.expectOutput("move / --to kubernetes", 0)
 	onKubernetes := taskIDs(m.API)

@@ -175,7 +175,7 @@ func (p *pairing) startWorkloads() {
 	p.server.Must("POST", "/v1/jobs", object{"id": "report", "run": object{"cpus": 0.01, "mem": 32, "disk": 0, "cmd": "true"}})
 	p.server.Must("POST", "/v1/jobs/report/runs", nil)
 	if p.isAppFirst {
-		p.server.awaitDeployments()
+		p.server.AwaitDeployments(p.server.t, quietLimit)
 	}
 	p.startNative()
 }
@@ -193,16 +193,11 @@ func (p *pairing) startNative() {
 		"template": object{"spec": object{"restartPolicy": "Never", "containers": container("true", nil)}}}})
 }
 
-func (s *server) awaitDeployments() {
-	s.t.Helper()
-	harness.Await(s.t, quietLimit, "the deployments have finished", func() (bool, string) { return !hasDeployments(s.API), "" })
-}
-
 // awaitServing waits until the Deployment is ready, and an endpoint of the app's Service responds.
 func (p *pairing) awaitServing() {
 	p.Helper()
 	p.await("ready=1", "get", "deployment", "native", "-o", "jsonpath=ready={.status.readyReplicas}")
-	p.server.awaitDeployments()
+	p.server.AwaitDeployments(p.server.t, quietLimit)
 	harness.Await(p, quietLimit, "the app serves", func() (bool, string) {
 		addresses := p.readyEndpoints()
 		return len(addresses) == p.app["instances"] && strings.Contains(fetchText(addresses[0]+":8080", "/"), "hi"), fmt.Sprint(addresses)
@@ -429,7 +424,7 @@ func (p *pairing) rotateCredentials() {
 	writeFile(p.T, "", p.server.kubeconfig, strings.Replace(valid, "token: admin", "token: "+token, 1))
 	p.server.start()
 	p.server.deploy("/first", object{"instances": 1})
-	p.server.awaitDeployments()
+	p.server.AwaitDeployments(p.server.t, quietLimit)
 	writeFile(p.T, "", p.server.kubeconfig, valid)
 	p.kubectl("delete", "serviceaccount", "old")
 	p.await("Unauthorized", "--token", token, "get", "--raw", "/api")

@@ -147,10 +147,7 @@ func TestMovePersistentVolumes_Slow(t *testing.T) {
 			t.Errorf("the copy has\n%s\nwant\n%s", got, want)
 		}
 	}
-	harness.Await(t, moveLimit, "the deployment has finished", func() (bool, string) {
-		body := string(s.Must("GET", "/v2/deployments", nil).Body)
-		return body == "[]", body
-	})
+	s.AwaitDeployments(t, moveLimit)
 
 	p.run(suspend)
 	if out := p.run("stadion volume rollback /shop/db --yes"); !strings.Contains(out, "loses all data") {

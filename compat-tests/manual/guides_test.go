@@ -34,7 +34,7 @@ func TestGuides(t *testing.T) {
 	for _, path := range paths {
 		name := filepath.Base(path)
 		markdown, err := os.ReadFile(path)
-		must(t, err)
+		harness.NoError(t, err)
 		p, err := parsePage(string(markdown))
 		if name == clusterGuide || (err == nil && !p.hasCommands()) {
 			continue
@@ -54,9 +54,9 @@ func TestClusterGuide(t *testing.T) {
 	harness.PrepareDockerForCluster(t, "etcd")
 
 	markdown, err := os.ReadFile(filepath.Join(manualDir, clusterGuide))
-	must(t, err)
+	harness.NoError(t, err)
 	p, err := parsePage(string(markdown))
-	must(t, err)
+	harness.NoError(t, err)
 	runPage(t, clusterGuide, p)
 }
 
@@ -78,7 +78,7 @@ func runPage(t *testing.T, name string, p *page) {
 		i := slices.Index(p.devFlags, s.file)
 		if i >= 0 {
 			p.devFlags[i] = filepath.Join(dir, s.file)
-			must(t, os.WriteFile(p.devFlags[i], []byte(s.content), 0o600))
+			harness.NoError(t, os.WriteFile(p.devFlags[i], []byte(s.content), 0o600))
 		}
 		return i >= 0
 	})
@@ -141,7 +141,7 @@ func TestRunBlockReportsFailures(t *testing.T) {
 		"$ true # exits with 2\n```":                                                  "2: exit code is 0, want 2",
 	} {
 		p, err := parsePage("```console\n" + script)
-		must(t, err)
+		harness.NoError(t, err)
 		got := ""
 		if err := runBlock(sh, p.steps[0]); err != nil {
 			got, _, _ = strings.Cut(err.Error(), "\n")

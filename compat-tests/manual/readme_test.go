@@ -36,12 +36,12 @@ func newCheckout(t *testing.T) *checkout {
 	c.args = fmt.Sprintf("--http_port %s --gateway_http 127.0.0.1%s --gateway_dns 127.0.0.1:0 --resources '%s'",
 		port, c.gateway, ports.Resources())
 
-	must(t, os.Mkdir(filepath.Join(c.dir, "bin"), 0o755))
+	harness.NoError(t, os.Mkdir(filepath.Join(c.dir, "bin"), 0o755))
 	for name, target := range map[string]string{"bin/stadion": harness.Binary(t), "Makefile": repositoryDir + "/Makefile",
 		"cmd": repositoryDir + "/cmd"} {
 		target, err := filepath.Abs(target)
-		must(t, err)
-		must(t, os.Symlink(target, filepath.Join(c.dir, name)))
+		harness.NoError(t, err)
+		harness.NoError(t, os.Symlink(target, filepath.Join(c.dir, name)))
 	}
 
 	c.sh = startShell(t, c.dir, c.url, ":8090", c.gateway)
@@ -67,7 +67,7 @@ func (c *checkout) run(lastWords string) (output string) {
 // interrupt presses Ctrl-C and checks that no process remains.
 func (c *checkout) interrupt() {
 	c.t.Helper()
-	must(c.t, syscall.Kill(-c.make.Pid(), syscall.SIGINT))
+	harness.NoError(c.t, syscall.Kill(-c.make.Pid(), syscall.SIGINT))
 	c.make.Wait()
 	harness.AwaitNoProcesses(c.t, filepath.Join(c.dir, "stadion"), harness.StopTimeout)
 }
@@ -75,9 +75,9 @@ func (c *checkout) interrupt() {
 func TestReadmeQuickStart(t *testing.T) {
 	t.Parallel()
 	readme, err := os.ReadFile(repositoryDir + "/README.md")
-	must(t, err)
+	harness.NoError(t, err)
 	p, err := parsePage(string(readme))
-	must(t, err)
+	harness.NoError(t, err)
 
 	c := newCheckout(t)
 	output := c.run("what went wrong\n")
@@ -100,7 +100,7 @@ func TestReadmeQuickStart(t *testing.T) {
 
 	runConsole(t, c.sh, "$ curl -s http://web-shop.localhost:8090", `costs \$12\.`, `Tickets sold: [1-9]`)
 	for _, s := range p.steps {
-		must(t, runBlock(c.sh, s))
+		harness.NoError(t, runBlock(c.sh, s))
 	}
 	runConsole(t, c.sh, "$ curl -s http://web-shop.localhost:8090", `costs \$9\.`)
 	runConsole(t, c.sh, "$ curl -s 127.0.0.1:8080/ui/apps/shop/web", `(?s)>v4</a> <span>Live<.*rolled back to v2.*PRICE must be a number`,

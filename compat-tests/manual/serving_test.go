@@ -20,14 +20,14 @@ func runConsole(t *testing.T, sh *shell, commands string, expectations ...string
 		markdown += "<!-- expect: " + expectation + " -->\n"
 	}
 	p, err := parsePage(markdown)
-	must(t, err)
-	must(t, runBlock(sh, p.steps[0]))
+	harness.NoError(t, err)
+	harness.NoError(t, runBlock(sh, p.steps[0]))
 }
 
 func TestCommandsLinkToTheManual(t *testing.T) {
 	t.Parallel()
 	permissions := filepath.Join(t.TempDir(), "permissions")
-	must(t, os.WriteFile(permissions, []byte("ana * /team\nana view /\n"), 0o600))
+	harness.NoError(t, os.WriteFile(permissions, []byte("ana * /team\nana view /\n"), 0o600))
 	server := harness.Dev(t, "--http_credentials", "ana:secret", "--http_permissions_file", permissions)
 	sh := startShell(t, t.TempDir(), server.URL)
 	link := "^Manual: " + server.URL + "/docs/"

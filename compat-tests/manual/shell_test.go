@@ -40,18 +40,18 @@ func startShell(t *testing.T, dir, serverURL string, replacements ...string) *sh
 	harness.KillLeftovers(t, s.dir)
 	harness.KillLeftovers(t, home)
 	binary, err := filepath.Abs(harness.Binary(t))
-	must(t, err)
-	must(t, os.Symlink(binary, filepath.Join(bin, "stadion")))
+	harness.NoError(t, err)
+	harness.NoError(t, os.Symlink(binary, filepath.Join(bin, "stadion")))
 
 	bash := exec.Command("bash", "--noprofile", "--norc")
 	bash.Dir, bash.SysProcAttr = s.dir, &syscall.SysProcAttr{Setpgid: true}
 	bash.Env = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + home, "STADION_URL=" + serverURL,
 		"LANG=C.UTF-8", "BROWSER=true"}
 	s.stdin, err = bash.StdinPipe()
-	must(t, err)
+	harness.NoError(t, err)
 	stdout, err := bash.StdoutPipe()
-	must(t, err)
-	must(t, bash.Start())
+	harness.NoError(t, err)
+	harness.NoError(t, bash.Start())
 	go func() {
 		defer close(s.exitCodes)
 		for lines := bufio.NewScanner(stdout); lines.Scan(); {
@@ -72,16 +72,16 @@ func (s *shell) run(script string) (output string, exitCode int) {
 	s.t.Helper()
 	s.count++
 	path := filepath.Join(s.scratch, strconv.Itoa(s.count))
-	must(s.t, os.WriteFile(path, []byte(s.addresses.Replace(script)+"\n"), 0o600))
+	harness.NoError(s.t, os.WriteFile(path, []byte(s.addresses.Replace(script)+"\n"), 0o600))
 	_, err := fmt.Fprintf(s.stdin, "source %q </dev/null >%q 2>&1; echo $?\n", path, path+".out")
-	must(s.t, err)
+	harness.NoError(s.t, err)
 	finished := false
 	select {
 	case exitCode, finished = <-s.exitCodes:
 	case <-time.After(commandTimeout):
 	}
 	data, err := os.ReadFile(path + ".out")
-	must(s.t, err)
+	harness.NoError(s.t, err)
 	if !finished {
 		s.t.Fatalf("the command closed the shell or did not finish within %s:\n$ %s\n%s", commandTimeout, script, data)
 	}
@@ -91,13 +91,6 @@ func (s *shell) run(script string) (output string, exitCode int) {
 func (s *shell) writeFile(name, content string) {
 	s.t.Helper()
 	path := filepath.Join(s.dir, name)
-	must(s.t, os.MkdirAll(filepath.Dir(path), 0o755))
-	must(s.t, os.WriteFile(path, []byte(s.addresses.Replace(content)), 0o644))
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	harness.NoError(s.t, os.MkdirAll(filepath.Dir(path), 0o755))
+	harness.NoError(s.t, os.WriteFile(path, []byte(s.addresses.Replace(content)), 0o644))
 }

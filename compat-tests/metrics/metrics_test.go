@@ -168,14 +168,6 @@ func (w *run) until(what, name string) {
 	harness.Await(w, limit, what, func() (bool, string) { w.scrape(); return w.nonzero[name], name })
 }
 
-func (w *run) awaitIdle() {
-	w.Helper()
-	harness.Await(w, limit, "no deployment runs", func() (bool, string) {
-		body := string(w.Must(http.MethodGet, "/v2/deployments", nil).Body)
-		return body == "[]", body
-	})
-}
-
 // launches starts an app with a health check, a pod, a resident app, and tasks that fail or finish.
 func (w *run) launches() {
 	web := object{"id": "/web", "cmd": "exec python3 -S -m http.server $PORT0 --bind $HOST", "cpus": 0.1, "mem": 32,
@@ -183,21 +175,21 @@ func (w *run) launches() {
 		"healthChecks": []any{object{"protocol": "HTTP", "path": "/", "portIndex": 0, "intervalSeconds": 1,
 			"timeoutSeconds": 5, "gracePeriodSeconds": 60}}}
 	w.Must(http.MethodPost, "/v2/apps", web, 201)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	w.Must(http.MethodPost, "/v2/pods", object{"id": "/pod",
 		"containers": []any{object{"name": "one", "exec": object{"command": object{"shell": "sleep 1000"}},
 			"resources": object{"cpus": 0.1, "mem": 32}}}}, 201)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	w.Must(http.MethodPost, "/v2/apps", object{"id": "/resident", "cmd": "sleep 1000", "cpus": 0.1, "mem": 32,
 		"container": object{"type": "MESOS", "volumes": []any{object{"containerPath": "data", "mode": "RW",
 			"persistent": object{"size": 10}}}}}, 201)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	for id, cmd := range map[string]string{"/fails": "exit 7", "/ends": "exit 0"} {
 		w.Must(http.MethodPost, "/v2/apps", object{"id": id, "cmd": cmd, "cpus": 0.1, "mem": 32}, 201)
 		w.until("a task ends", map[string]string{"/fails": "mesos.task-updates.task-failed.counter",
 			"/ends": "mesos.task-updates.task-finished.counter"}[id])
 		w.Must(http.MethodDelete, "/v2/apps"+id+"?force=true", nil)
-		w.awaitIdle()
+		w.AwaitDeployments(w, limit)
 	}
 }
 
@@ -206,13 +198,13 @@ func (w *run) kills() {
 	w.Must(http.MethodPost, "/v2/apps", object{"id": "/stubborn",
 		"cmd": "trap '' TERM; while true; do sleep 0.1; done", "cpus": 0.1, "mem": 32,
 		"taskKillGracePeriodSeconds": 2}, 201)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	w.Must(http.MethodDelete, "/v2/apps/stubborn/tasks", nil)
 	w.until("a kill is in flight", "instances.inflight-kills.gauge")
 	w.until("it was sent", "instances.inflight-kill-attempts.gauge")
 	w.until("its task is killed", "mesos.task-updates.task-killed.counter")
 	w.Must(http.MethodDelete, "/v2/apps/stubborn?force=true", nil)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 }
 
 // rejections starts the maximum number of deployments and then one more.
@@ -226,7 +218,7 @@ func (w *run) rejections() {
 	for n := range 2 {
 		w.Must(http.MethodDelete, fmt.Sprintf("/v2/apps/big%d?force=true", n), nil)
 	}
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 }
 
 // methods sends requests with every HTTP method, and requests that cause a redirect and a compressed response.
@@ -253,7 +245,7 @@ func (w *run) versions() {
 		w.Must(http.MethodPut, "/v2/apps/many", object{"id": "/many", "cmd": fmt.Sprint("sleep ", n), "instances": 0,
 			"cpus": 0.1, "mem": 32}, 200, 201)
 		if n%20 == 0 {
-			w.awaitIdle()
+			w.AwaitDeployments(w, limit)
 		}
 	}
 }

@@ -57,7 +57,7 @@ func TestPrometheusSeesAppsAndFiresTheRules_Slow(t *testing.T) {
 	m.Must(http.MethodPost, "/v2/apps", `{"id": "/suspended", "cmd": "true", "instances": 0}`)
 	m.Must(http.MethodPost, "/v1/jobs", `{"id": "report", "run": {"cmd": "true", "cpus": 0.1, "mem": 32, "disk": 0}}`)
 	m.Must(http.MethodPost, "/v1/jobs/report/runs", nil)
-	m.awaitIdle()
+	m.AwaitDeployments(m, limit)
 
 	m.startPrometheus()
 	m.awaitOne(`sum(up) == 3`)
@@ -100,7 +100,7 @@ func (m *monitored) awaitChartsBefore(before core.Timestamp, query string, quant
 	harness.Await(m.T, limit+time.Minute, "the charts reach across the failover", func() (bool, string) {
 		var data types.Charts
 		body := m.Must(http.MethodGet, "/v2/status/charts?period=1h&"+query, nil).Body
-		m.must(json.Unmarshal(body, &data))
+		harness.NoError(m, json.Unmarshal(body, &data))
 
 		found := 0
 		for _, chart := range data.Charts {
@@ -120,7 +120,7 @@ func startMonitored(t *testing.T) *monitored {
 
 	// The servers reload the file once Prometheus has an address.
 	m.chartsFile = filepath.Join(t.TempDir(), "prometheus.yaml")
-	m.must(os.WriteFile(m.chartsFile, []byte("url: http://127.0.0.1:1"), 0o600))
+	harness.NoError(m, os.WriteFile(m.chartsFile, []byte("url: http://127.0.0.1:1"), 0o600))
 
 	linkPorts := harness.NewPorts(t)
 	m.cluster = harness.StartCluster(t, harness.ClusterOptions{
@@ -143,32 +143,32 @@ func startMonitored(t *testing.T) *monitored {
 
 func (m *monitored) startPrometheus() {
 	rules, err := os.ReadFile(packaging + "chart/alerts.yaml")
-	m.must(err)
+	harness.NoError(m, err)
 
 	// The expressions are the shipped ones. Only the minutes for which a condition must last are shortened.
 	dir := m.TempDir()
 	rules = regexp.MustCompile(`for: \w+`).ReplaceAll(rules, []byte("for: 2s"))
-	m.must(os.WriteFile(filepath.Join(dir, "rules.yaml"), rules, 0o600))
+	harness.NoError(m, os.WriteFile(filepath.Join(dir, "rules.yaml"), rules, 0o600))
 
 	servers := m.cluster.URLs()
 	config := fmt.Appendf(nil, prometheusConfig, hostOf(servers[0]), hostOf(servers[1]), hostOf(m.gateway.AdminURL))
-	m.must(os.WriteFile(filepath.Join(dir, "prometheus.yml"), config, 0o600))
+	harness.NoError(m, os.WriteFile(filepath.Join(dir, "prometheus.yml"), config, 0o600))
 
 	address := m.cluster.NextAddress()
 	cmd := exec.CommandContext(m.Context(), "prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=data",
 		"--web.listen-address="+address, "--log.level=warn")
 	cmd.Dir, cmd.Stderr = dir, m.Output()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	m.must(cmd.Start())
+	harness.NoError(m, cmd.Start())
 	m.Cleanup(func() { _ = cmd.Wait() })
 	m.prometheus = harness.NewAPI(m.T, "http://"+address)
-	m.must(os.WriteFile(m.chartsFile, []byte("url: http://"+address), 0o600))
+	harness.NoError(m, os.WriteFile(m.chartsFile, []byte("url: http://"+address), 0o600))
 }
 
 // placeBackup creates a file whose name makes it a scheduled backup of the given age.
 func (m *monitored) placeBackup(age time.Duration) {
 	name := time.Now().Add(-age).UTC().Format("stadion-20060102T150405Z.tar.gz")
-	m.must(os.WriteFile(filepath.Join(m.backupDir, name), nil, 0o600))
+	harness.NoError(m, os.WriteFile(filepath.Join(m.backupDir, name), nil, 0o600))
 }
 
 // writeSlowly changes an app while etcd's responses are delayed, as they are by a slow disk.
@@ -183,23 +183,23 @@ func (m *monitored) writeSlowly() {
 // requestError sends a request through the gateway, to which Python's file server responds with 501.
 func (m *monitored) requestError() {
 	request, err := http.NewRequest(http.MethodPost, m.gateway.URL, nil)
-	m.must(err)
+	harness.NoError(m, err)
 	request.Host = "web.example.com"
 
 	response, err := http.DefaultClient.Do(request)
-	m.must(err)
-	m.must(response.Body.Close())
+	harness.NoError(m, err)
+	harness.NoError(m, response.Body.Close())
 }
 
 // checkDashboard checks that every query of the dashboard returns data.
 func (m *monitored) checkDashboard() {
 	text, err := os.ReadFile(packaging + "grafana-dashboard.json")
-	m.must(err)
+	harness.NoError(m, err)
 
 	var dashboard struct {
 		Panels []struct{ Targets []struct{ Expr string } }
 	}
-	m.must(json.Unmarshal(text, &dashboard))
+	harness.NoError(m, json.Unmarshal(text, &dashboard))
 
 	for _, panel := range dashboard.Panels {
 		for _, target := range panel.Targets {
@@ -229,13 +229,6 @@ func (m *monitored) repeatUntilOne(query string, action func()) {
 		return err == nil && len(body.Data.Result) == 1, string(response.Body)
 	})
 	m.Log("seen:", query)
-}
-
-func (m *monitored) must(err error) {
-	m.Helper()
-	if err != nil {
-		m.Fatal(err)
-	}
 }
 
 func firing(alert string) string {

@@ -77,7 +77,7 @@ func (c *cluster) start() *cluster {
 	for _, node := range []string{"", "/leader-curator", "/state", "/state/group", "/state/group/2",
 		"/state/group/2/root"} {
 		_, err := c.conn.Create(c.zkPath+node, nil, 0, c.acl())
-		c.must(err)
+		harness.NoError(c, err)
 	}
 	return c
 }
@@ -92,17 +92,10 @@ func (c *cluster) stop() {
 	}
 }
 
-func (c *cluster) must(err error) {
-	c.Helper()
-	if err != nil {
-		c.Fatal(err)
-	}
-}
-
 func (c *cluster) connectZooKeeper() *zk.Conn {
 	conn := harness.ConnectZooKeeper(c, c.zooKeeper)
 	if c.password != "" {
-		c.must(conn.AddAuth("digest", []byte(user+":"+c.password)))
+		harness.NoError(c, conn.AddAuth("digest", []byte(user+":"+c.password)))
 	}
 	return conn
 }
@@ -131,7 +124,7 @@ func (c *cluster) fencePath() string { return c.latchDir() + "/stadion-latch-0" 
 func (c *cluster) fence() string {
 	address, _, err := c.conn.Get(c.fencePath())
 	if !errors.Is(err, zk.ErrNoNode) {
-		c.must(err)
+		harness.NoError(c, err)
 	}
 	return string(address)
 }
@@ -191,7 +184,7 @@ func (c *cluster) expectNoRestart(api *harness.API, before map[string][]int, tas
 		n := metrics.Counters[cmp.Or(c.metricsPrefix, "marathon")+".mesos.task-updates.task-running.counter"].Count
 		return n >= tasks, fmt.Sprint("status ", res.Status, ", ", n, " of ", tasks)
 	})
-	awaitIdle(c.T, api)
+	api.AwaitDeployments(c.T, limit)
 	c.expectTasksSurvive(before, tasks)
 }
 
@@ -239,16 +232,7 @@ func deployFixtures(t *testing.T, api *harness.API) {
 	for _, id := range []string{"/pod", "/shop/jobs/pod"} {
 		api.Must(http.MethodPost, "/v2/pods", sleepingPod(id))
 	}
-	awaitIdle(t, api)
-}
-
-// awaitIdle waits until no deployment is running.
-func awaitIdle(t *testing.T, api *harness.API) {
-	t.Helper()
-	harness.Await(t, limit, "no deployment runs", func() (bool, string) {
-		body := string(api.Must(http.MethodGet, "/v2/deployments", nil).Body)
-		return body == "[]", body
-	})
+	api.AwaitDeployments(t, limit)
 }
 
 // definitions returns one sorted line per group, app and pod, with the fields that have to survive a migration.

@@ -126,12 +126,12 @@ func TestDatabases(t *testing.T) {
 		old.Must(http.MethodPost, "/v2/apps", app, 201)
 	}
 	old.Must(http.MethodPost, "/v2/pods", databasePod(2, near), 201)
-	awaitIdle(t, old)
+	old.AwaitDeployments(t, limit)
 	before := databaseContents(t, old, dir, 9)
 	old.Must(http.MethodPut, "/v2/apps/suspended", object{"instances": 0}, 200)
 	old.Must(http.MethodPut, "/v2/apps/scaled", object{"instances": 1}, 200)
 	old.Must(http.MethodPut, "/v2/pods/pod", databasePod(0, near), 200)
-	awaitIdle(t, old)
+	old.AwaitDeployments(t, limit)
 	for _, fault := range []string{"lose_agent", "expire_agent"} {
 		faults.Must(http.MethodPost, "/"+fault+"?host=127.0.0.3", nil, 200)
 	}
@@ -180,11 +180,11 @@ func TestRestoredState(t *testing.T) {
 	}
 	server, api := start()
 	api.Must(http.MethodPost, "/v2/apps", database("/old", 1, ".*"), 201)
-	awaitIdle(t, api)
+	api.AwaitDeployments(t, limit)
 	file := filepath.Join(t.TempDir(), "state.tar.gz")
 	command(t, "backup", "--etcd_endpoints", etcd.Endpoint, file)
 	api.Must(http.MethodPost, "/v2/apps", database("/young", 2, ".*"), 201)
-	awaitIdle(t, api)
+	api.AwaitDeployments(t, limit)
 	before := databaseContents(t, api, dir, 3)
 	server.Stop()
 	if out := command(t, "recover", "--yes", "--etcd_endpoints", etcd.Endpoint, file); !strings.Contains(out,

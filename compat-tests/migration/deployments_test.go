@@ -29,7 +29,7 @@ func (c *cluster) startStuckUpgrades(api *harness.API) stuckUpgrades {
 	pod := sleepingPod("/pod")
 	pod["scheduling"] = object{"upgrade": strategy, "killSelection": "OLDEST_FIRST"}
 	api.Must(http.MethodPost, "/v2/pods", pod)
-	awaitIdle(c.T, api)
+	api.AwaitDeployments(c.T, limit)
 	u.oldTasks = c.processes(4)
 
 	api.Must(http.MethodPut, "/v2/apps/web", object{"env": object{"RELEASE": "broken"},
@@ -71,7 +71,7 @@ func (c *cluster) expectUpgradesContinue(api *harness.API, u stuckUpgrades) {
 	}
 	api.Must(http.MethodPut, "/v2/apps/web", object{"instances": 4}, http.StatusConflict)
 
-	c.must(os.WriteFile(u.podGate, nil, 0o644))
+	harness.NoError(c, os.WriteFile(u.podGate, nil, 0o644))
 	harness.Await(c, limit, "the pod's upgrade has finished", func() (bool, string) {
 		_, pod := deploymentIDs(api)
 		return pod == "", pod
@@ -85,7 +85,7 @@ func (c *cluster) expectUpgradesContinue(api *harness.API, u stuckUpgrades) {
 	c.expectTasksSurvive(remaining, 7)
 
 	api.Must(http.MethodDelete, "/v2/deployments/"+u.appDeployment, nil)
-	awaitIdle(c.T, api)
+	api.AwaitDeployments(c.T, limit)
 	for id := range remaining {
 		if strings.HasPrefix(id, "web.") && u.oldTasks[id] == nil {
 			delete(remaining, id)
@@ -133,7 +133,7 @@ func TestRestoreRepeatsNoTaskID(t *testing.T) {
 	}
 	server, api := c.startPlainMarathon(c.ports.Next(t))
 	api.Must(http.MethodPost, "/v2/apps", sleeper("/web", 1, object{"cmd": "echo $MESOS_TASK_ID >> " + log + "; exec sleep 1000"}))
-	awaitIdle(t, api)
+	api.AwaitDeployments(t, limit)
 	file := filepath.Join(t.TempDir(), "state.tar.gz")
 	c.expectExit(0, []string{"backup", "--etcd_endpoints", c.etcd.Endpoint, "--etcd_prefix", "/marathons-state", file})
 	api.Must(http.MethodPost, "/v2/tasks/delete", object{"ids": awaitLaunches(1)})

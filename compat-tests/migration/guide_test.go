@@ -32,16 +32,16 @@ func (c *cluster) openGuide(section, marathonURL string) *guide {
 		harness.RequireProgram(c.T, name)
 	}
 	page, err := os.ReadFile("../../cmd/stadion/docs/special-installations.md")
-	c.must(err)
+	harness.NoError(c, err)
 	_, text, _ := strings.Cut(string(page), "\n## "+section+"\n")
 	text, _, _ = strings.Cut(text, "\n## ")
 	g := &guide{cluster: c, dir: c.TempDir(), marathonURL: marathonURL, port: c.ports.Next(c)}
 	for _, block := range shellBlock.FindAllStringSubmatch(text, -1) {
 		g.blocks = append(g.blocks, block[1])
 	}
-	c.must(os.Symlink(harness.Binary(c), filepath.Join(g.dir, "stadion")))
-	c.must(os.WriteFile(filepath.Join(g.dir, "hostname"), []byte("#!/bin/sh\necho 127.0.0.1\n"), 0o755))
-	c.must(os.WriteFile(filepath.Join(g.dir, "sudo"), []byte("#!/bin/sh\nexec \"$@\"\n"), 0o755))
+	harness.NoError(c, os.Symlink(harness.Binary(c), filepath.Join(g.dir, "stadion")))
+	harness.NoError(c, os.WriteFile(filepath.Join(g.dir, "hostname"), []byte("#!/bin/sh\necho 127.0.0.1\n"), 0o755))
+	harness.NoError(c, os.WriteFile(filepath.Join(g.dir, "sudo"), []byte("#!/bin/sh\nexec \"$@\"\n"), 0o755))
 	c.Cleanup(func() {
 		if len(g.blocks) > 0 && !c.Failed() {
 			c.Errorf("these commands have not been run: %q", g.blocks)
@@ -53,7 +53,7 @@ func (c *cluster) openGuide(section, marathonURL string) *guide {
 // prependReadme makes the README's commands that only read a Marathon the next block.
 func (g *guide) prependReadme() {
 	page, err := os.ReadFile("../../README.md")
-	g.must(err)
+	harness.NoError(g, err)
 	_, text, _ := strings.Cut(string(page), "\n## Migrate\n")
 	block := shellBlock.FindStringSubmatch(text)
 	if block == nil {
@@ -105,7 +105,7 @@ func changeDefinitions(t *testing.T, api *harness.API) {
 	api.Must(http.MethodPost, "/v2/groups", object{"id": "/empty", "dependencies": []string{"/shop"}})
 	api.Must(http.MethodDelete, "/v2/pods/pod", nil)
 	api.Must(http.MethodDelete, "/v2/groups/shop/jobs", nil)
-	awaitIdle(t, api)
+	api.AwaitDeployments(t, limit)
 }
 
 // survivors removes the tasks that changeDefinitions stops from pids.
@@ -138,7 +138,7 @@ func testGuideTakeOver(c *cluster) {
 		}
 	}
 	stored, err := c.etcd.Client.Get(c.Context(), "/marathon/", clientv3.WithPrefix())
-	if c.must(err); stored.Count > 0 || c.fence() != "" {
+	if harness.NoError(c, err); stored.Count > 0 || c.fence() != "" {
 		c.Fatalf("the rehearsal stored %d keys and the fence %q", stored.Count, c.fence())
 	}
 
@@ -188,7 +188,7 @@ func testGuideTakeOver(c *cluster) {
 
 // startPlainMarathon starts a Stadion server in place of a Marathon that needs no election.
 func (c *cluster) startPlainMarathon(port int) (*harness.Process, *harness.API) {
-	c.must(c.resetStandInIdentity())
+	harness.NoError(c, c.resetStandInIdentity())
 	p := harness.Start(c, c.serverArgs(port, "--etcd_prefix", "/marathons-state", "--mesos_leader_ui_url",
 		"http://"+c.master, "--reconciliation_initial_delay", "100")...)
 	address := p.Ready()
@@ -240,7 +240,7 @@ func TestGuideSideBySide(t *testing.T) {
 	residentPod := databasePod(0, ".*")
 	residentPod["id"] = "/resident-pod"
 	old.Must(http.MethodPost, "/v2/pods", residentPod)
-	awaitIdle(t, old)
+	old.AwaitDeployments(t, limit)
 	before := c.processes(furnishedTasks)
 	g := c.openGuide("Run side by side", old.URL)
 
@@ -250,7 +250,7 @@ func TestGuideSideBySide(t *testing.T) {
 	c.expectPhrases(g.run("curl -sS -X PUT"), `"/shop/web"`, `"/shop/db"`, `"/alone"`)
 	c.expectDefinitions(api, empty)
 	c.expectPhrases(g.run("curl -sS -X PUT"), "deploymentId")
-	awaitIdle(t, api)
+	api.AwaitDeployments(t, limit)
 	c.expectDefinitions(api, slices.DeleteFunc(definitions(t, old), func(line string) bool {
 		return strings.Contains(line, "/resident")
 	}))

@@ -73,7 +73,7 @@ func TestInstallations(t *testing.T) {
 			s := startSite(t, row, machines)
 			defer s.stop()
 			s.api.Must(http.MethodPost, "/v2/apps", sleeper("/first", 1, nil))
-			awaitIdle(t, s.api)
+			s.api.AwaitDeployments(t, limit)
 			before := s.processes(1)
 
 			output := s.setUpAndTakeOver()
@@ -103,7 +103,7 @@ func startSite(t *testing.T, row installation, machines int) *site {
 	harness.StartHub(t)
 	authority := pkitest.New(t)
 	s := &site{row: row, shared: t.TempDir(), cluster: newSiteCluster(t, row, authority.File)}
-	s.must(os.Chmod(s.shared, 0o777))
+	harness.NoError(s, os.Chmod(s.shared, 0o777))
 	s.share(os.Args[0], "java")
 	s.share(authority.File, "ca.pem")
 
@@ -119,7 +119,7 @@ func startSite(t *testing.T, row installation, machines int) *site {
 		standIn := s.joinElection(net.JoinHostPort(m.Host, port))
 		s.api = standIn.API
 		backend := standIn.listen(nil, s.nextAddress(), row.hasPasswords)
-		s.must(os.WriteFile(filepath.Join(s.shared, m.Host+".backend"), []byte(backend), 0o644))
+		harness.NoError(s, os.WriteFile(filepath.Join(s.shared, m.Host+".backend"), []byte(backend), 0o644))
 
 		m.Run(fmt.Sprintf("HOST=%s ZOOKEEPER=%s:2181 SECRET=%s\n%s%s", m.Host, harness.HubHost, secret,
 			s.readScript("common"), s.readScript(row.name)))
@@ -146,7 +146,7 @@ func newSiteCluster(t *testing.T, row installation, caFile string) *cluster {
 	}
 	if row.hasOnlyHTTPS {
 		ca, err := os.ReadFile(caFile)
-		c.must(err)
+		harness.NoError(c, err)
 		c.tls = &tls.Config{RootCAs: x509.NewCertPool()}
 		c.tls.RootCAs.AppendCertsFromPEM(ca)
 	}
@@ -158,18 +158,18 @@ func newSiteCluster(t *testing.T, row installation, caFile string) *cluster {
 	leader := fmt.Appendf(nil, `{"address": {"hostname": %[1]q, "ip": %[1]q, "port": 5050}}`, harness.HubHost)
 	for _, node := range []string{"/mesos", "/mesos/json.info_0000000001"} {
 		_, err := c.conn.Create(node, leader, 0, zk.WorldACL(zk.PermAll))
-		c.must(err)
+		harness.NoError(c, err)
 	}
 	return c
 }
 
 func (s *site) share(source, name string) {
-	s.must(exec.Command("install", source, filepath.Join(s.shared, name)).Run())
+	harness.NoError(s, exec.Command("install", source, filepath.Join(s.shared, name)).Run())
 }
 
 func (s *site) readScript(name string) string {
 	script, err := os.ReadFile("testdata/installations/" + name + ".sh")
-	s.must(err)
+	harness.NoError(s, err)
 	return string(script)
 }
 
@@ -226,9 +226,9 @@ func (s *site) expectMarathonsSettings(output string) {
 
 	host, _, _ := net.SplitHostPort(s.fence())
 	saved, err := os.ReadFile(filepath.Join(s.shared, host+".json"))
-	s.must(err)
+	harness.NoError(s, err)
 	var marathons map[string]string
-	s.must(json.Unmarshal(saved, &marathons))
+	harness.NoError(s, json.Unmarshal(saved, &marathons))
 	var stadions map[string]json.RawMessage
 	s.api.Get("/config", &stadions)
 

@@ -82,7 +82,7 @@ func (c *cluster) joinElection(address string) *marathon {
 // needs neither TLS nor a password.
 func (m *marathon) listen(config *tls.Config, address string, checksPassword bool) string {
 	listener, err := net.Listen("tcp", address)
-	m.cluster.must(err)
+	harness.NoError(m.cluster, err)
 	if config != nil {
 		listener = tls.NewListener(listener, config)
 	}

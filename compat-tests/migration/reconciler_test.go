@@ -14,6 +14,8 @@ import (
 
 	operator "github.com/mesos/mesos-go/api/v1/lib/master"
 	"github.com/mesos/mesos-go/api/v1/lib/scheduler"
+
+	"stadion/compat-tests/harness"
 )
 
 // reconciler is a proxy between the stand-in's scheduler and Mesos that gives the scheduler Marathon's timing. The
@@ -115,11 +117,11 @@ func (r *reconciler) filter(request *http.Request) bool {
 
 func (r *reconciler) send(header http.Header, body []byte) {
 	request, err := http.NewRequest(http.MethodPost, "http://"+r.cluster.master+"/api/v1/scheduler", bytes.NewReader(body))
-	r.cluster.must(err)
+	harness.NoError(r.cluster, err)
 	request.Header = header
 	response, err := http.DefaultClient.Do(request)
-	r.cluster.must(err)
-	r.cluster.must(response.Body.Close())
+	harness.NoError(r.cluster, err)
+	harness.NoError(r.cluster, response.Body.Close())
 }
 
 // delay holds back all reconciliation until reconcile is called.

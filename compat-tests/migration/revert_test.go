@@ -45,7 +45,7 @@ func testRevertWithoutOutage(c *cluster) {
 	m.Must(http.MethodPost, "/v2/pods", sleepingPod("/pod"))
 	m.Must(http.MethodPost, "/v2/apps", sleeper("/upgraded", 1, nil))
 	m.Must(http.MethodPost, "/v2/apps", sleeper("/scaled", 1, nil))
-	awaitIdle(c.T, m.API)
+	m.API.AwaitDeployments(c.T, limit)
 	api := harness.NewAPI(c, harness.Start(c, args...).Ready())
 	reconciler.delay()
 	api.Must(http.MethodPost, "/v2/apps/first/restart", nil)
@@ -53,10 +53,10 @@ func testRevertWithoutOutage(c *cluster) {
 	pod := sleepingPod("/pod")
 	pod["environment"] = object{"RELEASE": "2"}
 	api.Must(http.MethodPut, "/v2/pods/pod", pod)
-	awaitIdle(c.T, api)
+	api.AwaitDeployments(c.T, limit)
 	api.Must(http.MethodPut, "/v2/apps/upgraded", object{"cmd": "exec sleep 2000"})
 	api.Must(http.MethodPut, "/v2/apps/scaled", object{"instances": 2})
-	awaitIdle(c.T, api)
+	api.AwaitDeployments(c.T, limit)
 	stadions := c.processes(5)
 
 	c.expectExit(0, c.revertArgs("--dry_run"), "will be interrupted unless", "app /first: 1 of 1 instances",
@@ -68,7 +68,7 @@ func testRevertWithoutOutage(c *cluster) {
 			c.Errorf("task %s was stopped before Marathon's first reconciliation", id)
 		}
 	}
-	awaitIdle(c.T, m.API)
+	m.API.AwaitDeployments(c.T, limit)
 	if revert.HasExited() {
 		c.Fatal("the revert has finished while Stadion's tasks are running")
 	}
@@ -97,7 +97,7 @@ func testRevertOfResidentTask(c *cluster) {
 		m.Must(http.MethodPost, "/v2/pods", databasePod(1, ".*"))
 		databases++
 	}
-	awaitIdle(c.T, m.API)
+	m.API.AwaitDeployments(c.T, limit)
 	data := databaseContents(c.T, m.API, c.workDir, databases)
 	api := harness.NewAPI(c, harness.Start(c, args...).Ready())
 	reconciler.delay()
@@ -173,7 +173,7 @@ func testSecondTakeover(c *cluster) {
 	api := harness.NewAPI(c, first.Ready())
 	api.Must(http.MethodPost, "/v1/jobs", object{"id": "report", "run": object{"cmd": "true", "cpus": 0.1, "mem": 32, "disk": 0}})
 	api.Must(http.MethodPut, "/v2/apps/first", object{"cmd": "exec sleep 2000"})
-	awaitIdle(c.T, api)
+	api.AwaitDeployments(c.T, limit)
 	m.busyWrites.Store(2)
 	c.expectExit(0, c.revertArgs(), "Ask timed out", "Marathon is in charge again")
 	first.AwaitExit(limit)

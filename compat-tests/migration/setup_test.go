@@ -16,7 +16,7 @@ func testTakeoverThroughSetup(c *cluster) {
 	c.master = harness.NewLinkAt(c, c.nextAddress(), c.master).Addr()
 	m := c.startMarathon()
 	m.Must(http.MethodPost, "/v2/apps", sleeper("/first", 1, nil))
-	awaitIdle(c.T, m.API)
+	m.API.AwaitDeployments(c.T, limit)
 	before := c.processes(1)
 
 	credentials := user + ":" + c.password
@@ -34,7 +34,7 @@ func testTakeoverThroughSetup(c *cluster) {
 		c.Fatalf("the fence names %s before the takeover has been confirmed", fence)
 	}
 	m.Must(http.MethodPost, "/v2/apps", sleeper("/after-setup", 1, nil))
-	awaitIdle(c.T, m.API)
+	m.API.AwaitDeployments(c.T, limit)
 	c.expectNoRestart(m.API, before, 2)
 	before = c.processes(2)
 
@@ -72,7 +72,7 @@ func testTakeoverThroughSetup(c *cluster) {
 	machines[leader].Run("echo yes | stadion takeover revert")
 	c.awaitLeader(m.API, m.address)
 	m.Must(http.MethodGet, "/v2/apps/after-failover", nil)
-	awaitIdle(c.T, m.API)
+	m.API.AwaitDeployments(c.T, limit)
 	c.expectTasksSurvive(before, 3)
 
 	// The servers have stopped on purpose, so the only problem is the etcd member of the lost machine.

@@ -55,9 +55,9 @@ func TestRecordedTakeoverFailures(t *testing.T) {
 // requireMesosSecret makes the master authenticate frameworks. It must be called before start.
 func (c *cluster) requireMesosSecret(secret string) {
 	credentials := filepath.Join(c.TempDir(), "credentials")
-	c.must(os.WriteFile(credentials, []byte(principal+" "+secret+"\nother "+secret+"\n"), 0o600))
+	harness.NoError(c, os.WriteFile(credentials, []byte(principal+" "+secret+"\nother "+secret+"\n"), 0o600))
 	secretFile := filepath.Join(c.TempDir(), "secret")
-	c.must(os.WriteFile(secretFile, []byte(secret), 0o600))
+	harness.NoError(c, os.WriteFile(secretFile, []byte(secret), 0o600))
 	c.mesosFlags = append(c.mesosFlags, "--credentials", credentials)
 	c.credentialFlags = []string{"--mesos_authentication", "--mesos_authentication_secret_file", secretFile}
 }
@@ -104,7 +104,7 @@ func testFrameworkAuthentication(c *cluster) {
 func testReadOnlyAuthentication(c *cluster) {
 	m := c.startMarathon()
 	m.Must(http.MethodPost, "/v2/apps", sleeper("/spread", 1, object{"constraints": [][]string{{"rack", "UNIQUE"}}}))
-	awaitIdle(c.T, m.API)
+	m.API.AwaitDeployments(c.T, limit)
 	before := c.processes(1)
 	importArgs := []string{"import", "--from", "http://" + m.address, "--mesos_authentication_principal", principal,
 		filepath.Join(c.TempDir(), "state.tar.gz")}
@@ -137,7 +137,7 @@ func testMesosWithTLS(c *cluster) {
 	authority := pkitest.New(c.T)
 	pem := authority.Issue("master", time.Hour, "127.0.0.1")
 	certificate, err := tls.LoadX509KeyPair(pem, pem)
-	c.must(err)
+	harness.NoError(c, err)
 	master := httptest.NewUnstartedServer(httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: c.master}))
 	master.TLS = &tls.Config{Certificates: []tls.Certificate{certificate}}
 	master.StartTLS()

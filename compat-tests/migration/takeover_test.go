@@ -94,7 +94,7 @@ func TestUnusualTakeovers_Slow(t *testing.T) {
 func (c *cluster) prepareTakeover() (m *marathon, args []string, address string) {
 	m, port := c.startMarathon(), c.ports.Next(c)
 	m.Must(http.MethodPost, "/v2/apps", sleeper("/first", 1, nil))
-	awaitIdle(c.T, m.API)
+	m.API.AwaitDeployments(c.T, limit)
 	return m, c.serverArgs(port, "--takeover_from", "http://"+m.address), fmt.Sprint("127.0.0.1:", port)
 }
 
@@ -129,7 +129,7 @@ func (c *cluster) revertArgs(flags ...string) []string {
 func testKilledAtEachStep(c *cluster) {
 	m, args, address := c.prepareTakeover()
 	m.Must(http.MethodPost, "/v2/apps", database("/resident", 1, ".*"))
-	awaitIdle(c.T, m.API)
+	m.API.AwaitDeployments(c.T, limit)
 	before := c.processes(2)
 	for n, step := range []string{"read Marathon", "stored the record", "stored the state", "found no changes",
 		"placed the fence", "saw Marathon exit", "subscribed", "finished"} {
@@ -139,7 +139,7 @@ func testKilledAtEachStep(c *cluster) {
 		}
 		if n < 4 || n == 4 && c.ignoresFence() {
 			m.Must(http.MethodPost, "/v2/apps", sleeper(fmt.Sprint("/after-step-", n), 1, nil))
-			awaitIdle(c.T, m.API)
+			m.API.AwaitDeployments(c.T, limit)
 			c.expectNoRestart(m.API, before, len(before)+1)
 			before = c.processes(len(before) + 1)
 		}
@@ -226,7 +226,7 @@ func testRevertWithLosses(c *cluster) {
 	api := harness.NewAPI(c, server.Ready())
 	api.Must(http.MethodPost, "/v2/apps", database("/resident", 1, ".*"))
 	api.Must(http.MethodPost, "/v2/apps", sleeper("/rejected", 0, nil))
-	awaitIdle(c.T, api)
+	api.AwaitDeployments(c.T, limit)
 
 	c.expectExit(exitFlag, c.revertArgs(), "Volumes that Marathon will destroy (1)", "resident#data#", "--force")
 	if server.HasExited() || c.fence() != address {
@@ -251,9 +251,9 @@ func testPasswordsAndHTTPS(c *cluster) {
 	authority := pkitest.New(c.T)
 	pem := authority.Issue("server", time.Hour, "127.0.0.1")
 	certificate, err := tls.LoadX509KeyPair(pem, pem)
-	c.must(err)
+	harness.NoError(c, err)
 	ca, err := os.ReadFile(authority.File)
-	c.must(err)
+	harness.NoError(c, err)
 	c.tls = &tls.Config{Certificates: []tls.Certificate{certificate}, RootCAs: x509.NewCertPool()}
 	c.tls.RootCAs.AppendCertsFromPEM(ca)
 	m, args, address := c.prepareTakeover()
@@ -286,7 +286,7 @@ func testPasswordsAndHTTPS(c *cluster) {
 	c.expectNoRestart(m.API, before, 1)
 
 	stored, err := c.etcd.Client.Get(c.Context(), "/secure/", clientv3.WithPrefix())
-	c.must(err)
+	harness.NoError(c, err)
 	for place, text := range map[string]string{"the rehearsal": rehearsal, "the log": server.Stderr(),
 		"etcd": fmt.Sprint(stored.Kvs), "/config": string(m.Must(http.MethodGet, "/config", nil).Body)} {
 		if strings.Contains(text, ":"+c.password) {

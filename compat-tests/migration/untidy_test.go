@@ -73,7 +73,7 @@ func (c *cluster) deployUntidyEstate(api, faults *harness.API) {
 	}
 	api.Must(http.MethodPost, "/v2/apps", sleeper("/stranded", 1,
 		object{"constraints": [][]string{{"hostname", "LIKE", lostHost}}, "unreachableStrategy": "disabled"}))
-	awaitIdle(c.T, api)
+	api.AwaitDeployments(c.T, limit)
 
 	faults.Must(http.MethodPost, "/lose_agent?host="+lostHost, nil)
 	faults.Must(http.MethodPost, "/expire_agent?host="+lostHost, nil)

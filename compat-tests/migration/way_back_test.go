@@ -25,7 +25,7 @@ func TestWayBack_Slow(t *testing.T) {
 		database("/grown", 1, ".*"), database("/shrunk", 1, ".*")} {
 		m.Must(http.MethodPost, "/v2/apps", app)
 	}
-	awaitIdle(c.T, m.API)
+	m.API.AwaitDeployments(c.T, limit)
 	data := databaseContents(c.T, m.API, c.workDir, 2)
 
 	server, edge := harness.StartMachine(c.T), harness.StartMachine(c.T)
@@ -61,7 +61,7 @@ func (c *cluster) workForAWeek(server *harness.Machine) {
 		maps.Copy(app, changes)
 		app["labels"] = object{"release": "2"}
 		definition, err := json.Marshal(app)
-		c.must(err)
+		harness.NoError(c, err)
 		return server.Run(fmt.Sprintf("echo '%s' >/run/app.json; %s deploy /run/app.json --yes", definition, cli))
 	}
 

@@ -134,7 +134,7 @@ func testStoredChangeIsAwaited(c *cluster) {
 	m, args, _ := c.prepareTakeover()
 	version := time.Now().Add(time.Second).Format("2006-01-02T15:04:05.000Z07:00")
 	_, err := c.conn.Set(c.zkPath+"/state/group/2/root", fmt.Appendf(nil, "\x0a\x00\x12%c%s", len(version), version), -1)
-	c.must(err)
+	harness.NoError(c, err)
 
 	server := harness.Start(c, args...)
 	harness.Await(c, limit, "the server waits for the change", func() (bool, string) {

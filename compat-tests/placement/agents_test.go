@@ -60,21 +60,21 @@ func (s *site) operator(call, agent string) {
 }
 
 // awaitMovedOff waits until n tasks of the app are running and none of them is on the given agent.
-func (s *site) awaitMovedOff(id string, n int, agent string) []task {
+func (s *site) awaitMovedOff(id string, n int, agent string) []harness.Task {
 	s.Helper()
-	var out []task
+	var out []harness.Task
 	harness.Await(s, placeLimit, fmt.Sprintf("%d tasks of %s run outside of %s", n, id, agent), func() (bool, string) {
 		out = s.awaitRunning(id, n)
-		return !slices.ContainsFunc(out, func(t task) bool { return t.SlaveID == agent }), fmt.Sprintf("%+v", out)
+		return !slices.ContainsFunc(out, func(t harness.Task) bool { return t.SlaveID == agent }), fmt.Sprintf("%+v", out)
 	})
 	return out
 }
 
 // expectOthersUnchanged checks that the tasks in before that were not on the agent are unchanged in now.
-func (s *site) expectOthersUnchanged(before, now []task, agent string) {
+func (s *site) expectOthersUnchanged(before, now []harness.Task, agent string) {
 	s.Helper()
 	for _, t := range before {
-		if t.SlaveID != agent && !slices.ContainsFunc(now, func(x task) bool {
+		if t.SlaveID != agent && !slices.ContainsFunc(now, func(x harness.Task) bool {
 			return x.ID == t.ID && x.StartedAt == t.StartedAt
 		}) {
 			s.Errorf("task %s on %s was touched", t.ID, t.Host)
@@ -108,7 +108,7 @@ func TestAgentLeaves(t *testing.T) {
 }
 
 // checkReactivation checks that a drained agent receives tasks again after it is reactivated, and that no existing task moves.
-func (s *site) checkReactivation(agent string, before []task) {
+func (s *site) checkReactivation(agent string, before []harness.Task) {
 	s.Helper()
 	harness.Await(s, placeLimit, "the agent may return", func() (bool, string) {
 		res := s.master.Do("POST", "/api/v1", object{"type": "REACTIVATE_AGENT",
@@ -162,7 +162,7 @@ func TestAgentForgotten(t *testing.T) {
 	s.expectOthersUnchanged(before, s.awaitRunning("/web", 2), lost)
 	s.mesos.Kill()
 	s.start(2)
-	var now []task
+	var now []harness.Task
 	harness.Await(t, placeLimit, "four tasks are left, each with its process", func() (bool, string) {
 		now = s.awaitRunning("/web", 4)
 		pids := harness.TaskPids(t, s.dir)
@@ -186,7 +186,7 @@ func (s *site) awaitConnected() {
 }
 
 // expectUnchanged checks that the tasks stay unchanged for the settle period.
-func (s *site) expectUnchanged(before []task, pids string) {
+func (s *site) expectUnchanged(before []harness.Task, pids string) {
 	s.Helper()
 	for end := time.Now().Add(settle); time.Now().Before(end); time.Sleep(settle / 20) {
 		var a appResponse

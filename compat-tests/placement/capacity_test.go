@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -15,13 +14,6 @@ import (
 	"stadion/compat-tests/harness"
 	"stadion/marathonapi/types"
 )
-
-func writeFile(t *testing.T, file, text string) {
-	t.Helper()
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
 
 // awaitBody waits until the response for a path matches a regular expression.
 func (c *cluster) awaitBody(path, pattern string) {
@@ -56,7 +48,7 @@ func TestCapacitySignals(t *testing.T) {
 	}
 	rulesFile := filepath.Join(t.TempDir(), "capacity.yaml")
 	writeRules := func(rule, path string) {
-		writeFile(t, rulesFile, fmt.Sprintf("{attribute: type, rules: {small: {%s}}, webhookUrl: '%s/%s/%s'}", rule,
+		harness.WriteFile(t, rulesFile, fmt.Sprintf("{attribute: type, rules: {small: {%s}}, webhookUrl: '%s/%s/%s'}", rule,
 			webhook.URL, secret, path))
 	}
 	writeRules("", "old")

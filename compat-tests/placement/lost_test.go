@@ -17,7 +17,7 @@ func (s *site) fault(name, host string) {
 }
 
 // tasksOf returns all tasks of an app that the API lists, in any state.
-func (s *site) tasksOf(id string) []task {
+func (s *site) tasksOf(id string) []harness.Task {
 	s.Helper()
 	var a appResponse
 	s.api.Get("/v2/apps"+id+"?embed=app.tasks", &a)
@@ -25,9 +25,9 @@ func (s *site) tasksOf(id string) []task {
 }
 
 // await waits until the number of the app's tasks in each state matches want.
-func (s *site) await(id string, want map[string]int) []task {
+func (s *site) await(id string, want map[string]int) []harness.Task {
 	s.Helper()
-	var out []task
+	var out []harness.Task
 	harness.Await(s, placeLimit, fmt.Sprintf("tasks of %s are %v", id, want), func() (bool, string) {
 		got := map[string]int{}
 		out = s.tasksOf(id)
@@ -51,7 +51,7 @@ func TestAgentLost(t *testing.T) {
 	s.create(sleeper("/forgets", 1, object{}))
 	s.create(sleeper("/waits", 1, strategy(3600, 3600)))
 	s.create(sleeper("/replaces", 1, strategy(1, 3600)))
-	before := map[string]task{}
+	before := map[string]harness.Task{}
 	for _, id := range []string{"/forgets", "/waits", "/replaces"} {
 		before[id] = s.awaitRunning(id, 1)[0]
 		s.awaitDeployed(id)
@@ -85,8 +85,8 @@ func TestAgentLost(t *testing.T) {
 		got := slices.Sorted(maps.Keys(harness.TaskPids(t, s.dir)))
 		return slices.Equal(got, want), fmt.Sprintf("%v, want %v; replaced %+v", got, want, replaced)
 	})
-	s.expectOthersUnchanged([]task{before["/waits"]}, s.await("/waits", map[string]int{"TASK_RUNNING": 1}), "")
-	s.expectOthersUnchanged([]task{before["/replaces"]}, s.await("/replaces", map[string]int{"TASK_RUNNING": 1}), "")
+	s.expectOthersUnchanged([]harness.Task{before["/waits"]}, s.await("/waits", map[string]int{"TASK_RUNNING": 1}), "")
+	s.expectOthersUnchanged([]harness.Task{before["/replaces"]}, s.await("/replaces", map[string]int{"TASK_RUNNING": 1}), "")
 	s.expectOthersUnchanged(forgot, s.await("/forgets", map[string]int{"TASK_RUNNING": 1}), "")
 	s.expectOthersUnchanged(other, s.awaitRunning("/other", 1), "")
 }

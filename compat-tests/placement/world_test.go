@@ -20,17 +20,11 @@ func TestMain(m *testing.M) { harness.Main(m) }
 
 type object = map[string]any
 
-// task is a task as the API reports it.
-type task struct {
-	ID, Host, State, SlaveID, StartedAt string
-	Ports                               []int
-}
-
 type appResponse struct {
 	App struct {
 		Instances, TasksRunning, TasksStaged, TasksUnhealthy int
 		Deployments                                          []struct{ ID string }
-		Tasks                                                []task
+		Tasks                                                []harness.Task
 		LastTaskFailure                                      *struct{ State, TaskID string }
 	}
 }
@@ -61,17 +55,17 @@ func (c *cluster) create(app object) {
 }
 
 // awaitRunning waits for exactly n running tasks and returns them, sorted by id.
-func (c *cluster) awaitRunning(id string, n int) []task {
+func (c *cluster) awaitRunning(id string, n int) []harness.Task {
 	c.Helper()
-	var out []task
+	var out []harness.Task
 	harness.Await(c, placeLimit, fmt.Sprintf("%s has %d running tasks", id, n), func() (bool, string) {
 		var a appResponse
 		c.api.Get("/v2/apps"+id+"?embed=app.tasks", &a)
 		// As in Marathon, a task that the master has forgotten stays in the list until it is relaunched.
 		live := slices.DeleteFunc(slices.Clone(a.App.Tasks),
-			func(t task) bool { return t.State == "TASK_UNKNOWN" || t.State == "TASK_GONE" })
-		out = slices.DeleteFunc(slices.Clone(live), func(t task) bool { return t.State != "TASK_RUNNING" })
-		slices.SortFunc(out, func(a, b task) int { return strings.Compare(a.ID, b.ID) })
+			func(t harness.Task) bool { return t.State == "TASK_UNKNOWN" || t.State == "TASK_GONE" })
+		out = slices.DeleteFunc(slices.Clone(live), func(t harness.Task) bool { return t.State != "TASK_RUNNING" })
+		slices.SortFunc(out, func(a, b harness.Task) int { return strings.Compare(a.ID, b.ID) })
 		return len(out) == n && len(live) == n, fmt.Sprintf("%+v", a.App)
 	})
 	return out
@@ -88,7 +82,7 @@ func (c *cluster) awaitDeployed(id string) {
 }
 
 // agentOf returns the number n of a task's agent, whose host is 127.0.0.(n+1). A single agent is also named 127.0.0.1.
-func agentOf(t task) int {
+func agentOf(t harness.Task) int {
 	n, err := strconv.Atoi(strings.TrimPrefix(t.Host, "127.0.0."))
 	if err != nil {
 		return -1
@@ -97,7 +91,7 @@ func agentOf(t task) int {
 }
 
 // byRack counts the tasks in each rack. Each rack has one agent.
-func byRack(tasks []task) map[int]int {
+func byRack(tasks []harness.Task) map[int]int {
 	out := map[int]int{}
 	for _, t := range tasks {
 		out[agentOf(t)]++
@@ -105,7 +99,7 @@ func byRack(tasks []task) map[int]int {
 	return out
 }
 
-func ids(tasks []task) []string {
+func ids(tasks []harness.Task) []string {
 	var out []string
 	for _, t := range tasks {
 		out = append(out, t.ID)

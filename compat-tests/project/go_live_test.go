@@ -46,7 +46,7 @@ func TestGoLive(t *testing.T) {
 	}
 
 	page, err := os.ReadFile(goLivePath)
-	must(t, err)
+	harness.NoError(t, err)
 	l := &launch{t: t, guide: parseGuide(string(page)), certificateAlerts: make(chan string, 1)}
 	l.agent, l.servers = releaseToProduction(t)
 

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"stadion/compat-tests/harness"
 )
 
 const (
@@ -29,7 +31,7 @@ type block struct {
 // readGuide returns the parts of the page about the laptop and about production.
 func readGuide(t *testing.T) (onLaptop, inProduction *guide) {
 	page, err := os.ReadFile(guidePath)
-	must(t, err)
+	harness.NoError(t, err)
 
 	before, after, found := strings.Cut(string(page), clusterHeading)
 	if !found {

@@ -43,9 +43,9 @@ func startLaptop(t *testing.T) *laptop {
 
 	if os.Geteuid() == 0 {
 		var socket syscall.Stat_t
-		must(t, syscall.Stat(strings.TrimPrefix(host, "unix://"), &socket))
-		must(t, os.Chmod(filepath.Dir(home), 0o711))
-		must(t, os.Chown(home, ordinaryUser, ordinaryUser))
+		harness.NoError(t, syscall.Stat(strings.TrimPrefix(host, "unix://"), &socket))
+		harness.NoError(t, os.Chmod(filepath.Dir(home), 0o711))
+		harness.NoError(t, os.Chown(home, ordinaryUser, ordinaryUser))
 		l.asUser = append(l.asUser,
 			strings.Fields(fmt.Sprintf("setpriv --reuid %d --regid %[1]d --groups %d", ordinaryUser, socket.Gid))...)
 	}

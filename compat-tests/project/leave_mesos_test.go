@@ -204,8 +204,8 @@ func (m *migration) export() {
 // addDNSRules adds the exported rules to the Corefile, and checks the names that CoreDNS then serves.
 func (m *migration) addDNSRules(rules string) {
 	old, err := os.ReadFile(m.network.Corefile)
-	must(m.T, err)
-	must(m.T, os.WriteFile(m.network.Corefile, append(old, rules...), 0o600))
+	harness.NoError(m.T, err)
+	harness.NoError(m.T, os.WriteFile(m.network.Corefile, append(old, rules...), 0o600))
 
 	const name = "web-shop-production"
 	address := m.serviceAddress("production", name)

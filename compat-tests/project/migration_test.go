@@ -58,7 +58,7 @@ type migration struct {
 func startMigration(t *testing.T) *migration {
 	// Containers use the work directory until their machine is gone, so it is removed with the cluster.
 	work := filepath.Join(os.Getenv("KUBERNETES_TESTS_DIR"), "mesos")
-	must(t, os.Chmod(filepath.Dir(work), 0o711))
+	harness.NoError(t, os.Chmod(filepath.Dir(work), 0o711))
 
 	dist := harness.BuildRelease(t, "1.0.0", "image,chart")
 	m := &migration{T: t, images: []string{os.Getenv("PROJECT_IMAGES"), dist + "/stadion_1.0.0_linux_" + runtime.GOARCH + ".oci.tar"}}
@@ -105,7 +105,7 @@ func (m *migration) prepareKubernetes() {
 		"  spec: {controller: traefik.io/ingress-controller}}"
 	for n := range volumeCount {
 		dir := filepath.Join(os.Getenv("KUBERNETES_TESTS_DIR"), fmt.Sprint("volume-", n))
-		must(m.T, os.MkdirAll(dir+"/lost+found", 0o755))
+		harness.NoError(m.T, os.MkdirAll(dir+"/lost+found", 0o755))
 		manifest += fmt.Sprintf(`
 ---
 {apiVersion: v1, kind: PersistentVolume, metadata: {name: volume-%d}, spec: {
@@ -116,7 +116,7 @@ func (m *migration) prepareKubernetes() {
 	apply := exec.Command("kubectl", "create", "-f", "-")
 	apply.Stdin = strings.NewReader("---\n" + manifest)
 	apply.Stderr = m.Output()
-	must(m.T, apply.Run())
+	harness.NoError(m.T, apply.Run())
 }
 
 func (m *migration) importImages(socket string) {
@@ -128,7 +128,7 @@ func (m *migration) importImages(socket string) {
 // readSections returns the sections of the page. Each starts with its heading.
 func readSections(t *testing.T) []string {
 	page, err := os.ReadFile(migrationPath)
-	must(t, err)
+	harness.NoError(t, err)
 
 	return strings.Split(string(page), "\n## ")[1:]
 }
@@ -220,7 +220,7 @@ func (m *migration) pauseOrStop() {
 		m.FailNow()
 	}
 
-	must(m.T, os.WriteFile(*pauseFile, nil, 0o600))
+	harness.NoError(m.T, os.WriteFile(*pauseFile, nil, 0o600))
 	m.Logf("Paused until %s is deleted. Use nsenter --all with a process of a machine.", *pauseFile)
 	harness.Await(m, time.Hour, "the file is deleted", func() (bool, string) {
 		_, err := os.Stat(*pauseFile)

@@ -3,6 +3,7 @@ package project
 import (
 	"crypto/rand"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -114,7 +115,7 @@ func (s *shop) prune(t *testing.T) {
 }
 
 func (s *shop) rotatePassword(t *testing.T) {
-	s.writeFile(t, "password", `it's "$new" \ `+rand.Text()+"\n")
+	harness.WriteFile(t, filepath.Join(s.dir, "password"), `it's "$new" \ `+rand.Text()+"\n")
 	s.follow(t, "rotate-password.sh", "openssl rand -hex 16", "cat password")
 	s.placeOrder(t)
 

@@ -49,8 +49,8 @@ func newShop(t *testing.T) *shop {
 
 	bin := t.TempDir()
 	binary, err := filepath.Abs(harness.Binary(t))
-	must(t, err)
-	must(t, os.Symlink(binary, filepath.Join(bin, "stadion")))
+	harness.NoError(t, err)
+	harness.NoError(t, os.Symlink(binary, filepath.Join(bin, "stadion")))
 
 	s := &shop{dir: t.TempDir(), stage: "shoptest" + strings.ToLower(rand.Text()[:6])}
 	s.env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "STAGE="+s.stage, "FIRST_PASSWORD="+rand.Text())
@@ -116,7 +116,7 @@ func (s *shop) run(t *testing.T, script string) string {
 	t.Helper()
 	output, err := s.try(script)
 	t.Logf("$ %s\n%s", script, output)
-	must(t, err)
+	harness.NoError(t, err)
 	return output
 }
 
@@ -141,26 +141,14 @@ func (s *shop) expect(t *testing.T, request, pattern string) {
 	t.Helper()
 	method, path, _ := strings.Cut(request, " ")
 	r, err := http.NewRequestWithContext(t.Context(), method, strings.TrimSuffix(*gatewayURL, "/")+path, nil)
-	must(t, err)
+	harness.NoError(t, err)
 	r.Host, r.Close = s.stage+".shop.localhost", true
 
 	response, err := (&http.Client{Timeout: requestTimeout}).Do(r)
-	must(t, err)
+	harness.NoError(t, err)
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
-	must(t, err)
+	harness.NoError(t, err)
 
 	requireOutput(t, fmt.Sprintf("%s: %d %s", request, response.StatusCode, body), ": 200 "+pattern+`\n$`)
-}
-
-func (s *shop) writeFile(t *testing.T, name, content string) {
-	t.Helper()
-	must(t, os.WriteFile(filepath.Join(s.dir, name), []byte(content), 0o600))
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -63,13 +63,9 @@ func (w *world) awaitServer(n int) {
 }
 
 // leader returns the index of the leading server.
-func (w *world) leader() (leader int) {
+func (w *world) leader() int {
 	w.t.Helper()
-	harness.Await(w.t, moment, "somebody leads", func() (bool, string) {
-		leader = slices.Index(w.Nodes, w.FindLeader())
-		return leader >= 0, "no server names itself"
-	})
-	return leader
+	return slices.Index(w.Nodes, w.AwaitLeader(w.t, moment))
 }
 
 // roll replaces the servers one at a time, the leader last, and waits for some writes after each replacement.

@@ -46,9 +46,9 @@ var apps = map[string]func(*scenario){
 // unchangedUpdate checks that an update without changes creates a deployment that restarts nothing.
 func (s *scenario) unchangedUpdate() {
 	s.awaitDeployment(s.create(nil))
-	before := ids(s.awaitRunning(s.id, 1))
+	before := ids(s.AwaitRunning(s, limit, s.id, 1))
 	s.put(object{"id": s.id, "cmd": "exec sleep 1000"})
-	if after := ids(s.awaitRunning(s.id, 1)); after != before {
+	if after := ids(s.AwaitRunning(s, limit, s.id, 1)); after != before {
 		s.Errorf("%s became %s", before, after)
 	}
 	// A client may send null for every field, which leaves them all unchanged.
@@ -57,7 +57,7 @@ func (s *scenario) unchangedUpdate() {
 		nothing[name] = nil
 	}
 	s.put(nothing)
-	if after := ids(s.awaitRunning(s.id, 1)); after != before {
+	if after := ids(s.AwaitRunning(s, limit, s.id, 1)); after != before {
 		s.Errorf("an empty update changed the tasks from %s to %s", before, after)
 	}
 }
@@ -73,7 +73,7 @@ func (s *scenario) backOff() {
 func (s *scenario) delayEndsWithConfig() {
 	s.backOff()
 	s.awaitDeployment(s.Must("PUT", "/v2/apps"+s.id+"?force=true", object{"cmd": "exec sleep 1000"}, 200))
-	s.awaitRunning(s.id, 1)
+	s.AwaitRunning(s, limit, s.id, 1)
 }
 
 func (s *scenario) delaySurvivesScaling() {
@@ -109,7 +109,7 @@ func (s *scenario) versions() {
 // task_killing).
 func (s *scenario) kills() {
 	s.awaitDeployment(s.create(object{"instances": 2}))
-	before := s.awaitRunning(s.id, 2)
+	before := s.AwaitRunning(s, limit, s.id, 2)
 	victim := before[0].ID
 	if got := s.text(s.Must("DELETE", "/v2/apps"+s.id+"/tasks/"+victim, nil, 200), "task", "id"); got != victim {
 		s.Errorf("killed task = %s, want %s", got, victim)
@@ -118,21 +118,21 @@ func (s *scenario) kills() {
 	s.event(killing, "status_update_event", object{"taskId": victim, "taskStatus": "TASK_KILLED"})
 	next := incarnation(s, victim, 1)
 	harness.Await(s, limit, next+" runs", func() (bool, string) {
-		now := ids(s.awaitRunning(s.id, 2))
+		now := ids(s.AwaitRunning(s, limit, s.id, 2))
 		return strings.Contains(now, next), now
 	})
 	instance, _, _ := strings.Cut(before[1].ID, "._app")
 	s.Must("DELETE", "/v2/apps"+s.id+"/tasks/"+before[1].ID+"?wipe=true", nil, 200)
-	if now := ids(s.tasks(s.id)); strings.Contains(now, instance) {
+	if now := ids(s.Tasks(s.id)); strings.Contains(now, instance) {
 		s.Errorf("%s is wiped, yet among %s", instance, now)
 	}
-	left := s.awaitRunning(s.id, 2)
+	left := s.AwaitRunning(s, limit, s.id, 2)
 	s.awaitDeployment(s.Must("DELETE", "/v2/apps"+s.id+"/tasks/"+left[0].ID+"?scale=true", nil, 200))
-	if now := s.awaitRunning(s.id, 1); now[0].ID != left[1].ID {
+	if now := s.AwaitRunning(s, limit, s.id, 1); now[0].ID != left[1].ID {
 		s.Errorf("%s is left of %v", ids(now), ids(left))
 	}
 	s.awaitDeployment(s.Must("DELETE", "/v2/apps"+s.id+"/tasks?scale=true", nil, 200))
-	s.awaitRunning(s.id, 0)
+	s.AwaitRunning(s, limit, s.id, 0)
 	if n := s.field(s.Must("GET", "/v2/apps"+s.id, nil), "app", "instances"); n != 0.0 {
 		s.Errorf("instances are %v", n)
 	}
@@ -191,7 +191,7 @@ func (s *scenario) rollBackUpdate(instances int, update object) {
 	id := s.Must("PUT", "/v2/apps"+s.id, update, 200).Header.Get("Marathon-Deployment-Id")
 	s.queue("waiting for offers", func(queued) bool { return true })
 	s.awaitDeployment(s.Must("DELETE", "/v2/deployments/"+id, nil, 200))
-	s.awaitRunning(s.id, instances)
+	s.AwaitRunning(s, limit, s.id, instances)
 	if cmd := s.text(s.Must("GET", "/v2/apps"+s.id, nil), "app", "cmd"); cmd != "exec sleep 1000" {
 		s.Errorf("cmd is %q", cmd)
 	}
@@ -300,13 +300,13 @@ func (s *scenario) fails(fields object, reason string) {
 // partialUpdate=false, it can be sent back unchanged.
 func (s *scenario) readAndPutBack() {
 	s.awaitDeployment(s.create(object{"labels": object{"a": "b"}, "portDefinitions": []any{object{"port": 0, "name": "x"}}}))
-	before := ids(s.awaitRunning(s.id, 1))
+	before := ids(s.AwaitRunning(s, limit, s.id, 1))
 	read, _ := s.field(s.Must("GET", "/v2/apps"+s.id, nil), "app").(object)
 	s.awaitDeployment(s.Must("PUT", "/v2/apps"+s.id+"?partialUpdate=false", read, 200))
 	delete(read, "version")
 	delete(read, "versionInfo")
 	s.put(read)
-	if after := ids(s.awaitRunning(s.id, 1)); after != before {
+	if after := ids(s.AwaitRunning(s, limit, s.id, 1)); after != before {
 		s.Errorf("%s became %s", before, after)
 	}
 }

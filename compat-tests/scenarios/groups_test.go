@@ -28,28 +28,28 @@ func (s *scenario) group() {
 		return object{"id": s.id, "apps": []any{app(id, object{"instances": 2, "cmd": cmd})}}
 	}
 	first := s.text(s.awaitDeployment(s.Must("POST", "/v2/groups", body("exec sleep 1000"), 201)), "version")
-	before := s.awaitRunning(id, 2)
+	before := s.AwaitRunning(s, limit, id, 2)
 	s.putGroup(body("exec sleep 1000"))
-	if now := ids(s.awaitRunning(id, 2)); now != ids(before) {
+	if now := ids(s.AwaitRunning(s, limit, id, 2)); now != ids(before) {
 		s.Errorf("%s became %s", ids(before), now)
 	}
 	s.putGroup(body("exec sleep 2000"))
-	if now := ids(s.awaitRunning(id, 2)); strings.Contains(now, before[0].ID) || strings.Contains(now, before[1].ID) {
+	if now := ids(s.AwaitRunning(s, limit, id, 2)); strings.Contains(now, before[0].ID) || strings.Contains(now, before[1].ID) {
 		s.Errorf("%s became %s", ids(before), now)
 	}
 	s.putGroup(object{"version": first})
 	if cmd := s.text(s.Must("GET", "/v2/apps"+id, nil), "app", "cmd"); cmd != "exec sleep 1000" {
 		s.Errorf("cmd of the first version is %q", cmd)
 	}
-	s.awaitRunning(id, 2)
+	s.AwaitRunning(s, limit, id, 2)
 	s.putGroup(object{"scaleBy": 2})
-	s.awaitRunning(id, 4)
+	s.AwaitRunning(s, limit, id, 4)
 	// A group that was read can be written back after removing the version, which would request a rollback.
-	now := ids(s.awaitRunning(id, 4))
+	now := ids(s.AwaitRunning(s, limit, id, 4))
 	read, _ := s.Must("GET", "/v2/groups"+s.id, nil).JSON().(object)
 	delete(read, "version")
 	s.putGroup(read)
-	if after := ids(s.awaitRunning(id, 4)); after != now {
+	if after := ids(s.AwaitRunning(s, limit, id, 4)); after != now {
 		s.Errorf("%s became %s", now, after)
 	}
 }

@@ -25,9 +25,9 @@ func resident(role string, fields object) object {
 // same after an update or a restart.
 func (s *scenario) suspended() {
 	s.awaitDeployment(s.create(resident("foo", object{"instances": 3})))
-	s.awaitRunning(s.id, 3)
+	s.AwaitRunning(s, limit, s.id, 3)
 	s.put(object{"instances": 0})
-	resting := s.tasks(s.id)
+	resting := s.Tasks(s.id)
 	if len(resting) != 3 {
 		s.Fatalf("%+v rest, want 3", resting)
 	}
@@ -37,9 +37,9 @@ func (s *scenario) suspended() {
 		}
 	}
 	s.put(object{"instances": 3})
-	s.awaitRunning(s.id, 3)
+	s.AwaitRunning(s, limit, s.id, 3)
 	restarted := s.text(s.awaitDeployment(s.Must("POST", "/v2/apps"+s.id+"/restart", nil, 200)), "version")
-	for _, t := range s.awaitRunning(s.id, 3) {
+	for _, t := range s.AwaitRunning(s, limit, s.id, 3) {
 		if t.Version != restarted {
 			s.Errorf("%+v, want version %s", t, restarted)
 		}
@@ -51,18 +51,18 @@ func (s *scenario) suspended() {
 func (s *scenario) roleOfVolume() {
 	role := s.moveDown()
 	s.awaitDeployment(s.create(resident("foo", nil)))
-	s.awaitRunning(s.id, 1)
+	s.AwaitRunning(s, limit, s.id, 1)
 	change := object{"role": role, "acceptedResourceRoles": []string{"*"}}
 	refused := string(s.Must("PUT", "/v2/apps"+s.id, change, 422).Body)
 	if !strings.Contains(refused, "under the previous role, foo. Only new instances will be allocated with the new role, "+role+".") {
 		s.Errorf("rejection = %s, want it to mention the previous and the new role", refused)
 	}
 	s.awaitDeployment(s.Must("PUT", "/v2/apps"+s.id+"?force=true", change, 200))
-	if t := s.awaitRunning(s.id, 1); t[0].Role != "foo" {
+	if t := s.AwaitRunning(s, limit, s.id, 1); t[0].Role != "foo" {
 		s.Errorf("%+v, want role foo", t)
 	}
 	s.put(object{"instances": 2})
-	both := s.awaitRunning(s.id, 2)
+	both := s.AwaitRunning(s, limit, s.id, 2)
 	if got := both[0].Role + both[1].Role; got != "foo"+role && got != role+"foo" {
 		s.Errorf("roles are %s and %s", both[0].Role, both[1].Role)
 	}

@@ -125,35 +125,7 @@ func (s *scenario) put(fields object) harness.Response {
 	return s.awaitDeployment(s.Must("PUT", "/v2/apps"+s.id, fields, 200))
 }
 
-type task struct {
-	ID, State, Host, Role, Version string
-	Ports                          []int
-	StartedAt                      string
-}
-
-func (s *scenario) tasks(id string) []task {
-	s.Helper()
-	var list struct{ Tasks []task }
-	s.Get("/v2/apps"+id+"/tasks", &list)
-	return list.Tasks
-}
-
-// awaitRunning waits until an app has n tasks and all of them are running.
-func (s *scenario) awaitRunning(id string, n int) []task {
-	s.Helper()
-	var out []task
-	harness.Await(s, limit, fmt.Sprintf("%s has %d tasks and they run", id, n), func() (bool, string) {
-		out = s.tasks(id)
-		ok := len(out) == n
-		for _, t := range out {
-			ok = ok && t.State == "TASK_RUNNING"
-		}
-		return ok, fmt.Sprintf("%+v", out)
-	})
-	return out
-}
-
-func ids(tasks []task) string {
+func ids(tasks []harness.Task) string {
 	var out []string
 	for _, t := range tasks {
 		out = append(out, t.ID)

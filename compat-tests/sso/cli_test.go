@@ -48,13 +48,13 @@ func (c terminal) startLogin(server string) (p *harness.Process, page string) {
 // savedToken returns the token in the context file, or "".
 func (c terminal) savedToken() string {
 	content, err := os.ReadFile(c.config)
-	must(c.t, err)
+	harness.NoError(c.t, err)
 	return regexp.MustCompile(`stadion_\S+`).FindString(string(content))
 }
 
 func plainBrowser(t *testing.T, base string) *browser {
 	jar, err := cookiejar.New(nil)
-	must(t, err)
+	harness.NoError(t, err)
 	return &browser{&http.Client{Jar: jar, Timeout: timeout}, t, base}
 }
 
@@ -105,8 +105,8 @@ func TestDeviceLoginWithGlewlwyd(t *testing.T) {
 	t.Parallel()
 	provider := startGlewlwyd(t)
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "secret"), []byte(glewlwydSecret), 0o600))
-	must(t, os.WriteFile(filepath.Join(dir, "permissions"), []byte(permissions), 0o600))
+	harness.NoError(t, os.WriteFile(filepath.Join(dir, "secret"), []byte(glewlwydSecret), 0o600))
+	harness.NoError(t, os.WriteFile(filepath.Join(dir, "permissions"), []byte(permissions), 0o600))
 	s := harness.Dev(t, "--oidc_issuer", provider+"/oidc", "--oidc_client_id", "stadion",
 		"--oidc_client_secret_file", filepath.Join(dir, "secret"), "--http_permissions_file", filepath.Join(dir, "permissions"))
 	c, api := newTerminal(t), plainBrowser(t, s.URL)

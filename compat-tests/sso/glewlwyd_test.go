@@ -46,11 +46,11 @@ func startGlewlwyd(t *testing.T) string {
 	if err != nil {
 		t.Fatalf("sqlite3: %v: %s", err, out)
 	}
-	must(t, os.WriteFile(config, fmt.Appendf(nil, glewlwydConfig, port, database), 0o600))
+	harness.NoError(t, os.WriteFile(config, fmt.Appendf(nil, glewlwydConfig, port, database), 0o600))
 	var log bytes.Buffer
 	cmd := exec.Command("glewlwyd", "-c", config)
 	cmd.Stdout, cmd.Stderr = &log, &log
-	must(t, cmd.Start())
+	harness.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
@@ -73,9 +73,9 @@ func newSigningKey(t *testing.T) *ecdsa.PrivateKey {
 	const coordinateBytes = 32
 	for {
 		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-		must(t, err)
+		harness.NoError(t, err)
 		point, err := key.PublicKey.Bytes() // a format byte, X and Y
-		must(t, err)
+		harness.NoError(t, err)
 		if point[1] != 0 && point[1+coordinateBytes] != 0 {
 			return key
 		}
@@ -85,9 +85,9 @@ func newSigningKey(t *testing.T) *ecdsa.PrivateKey {
 func configureGlewlwyd(t *testing.T, api string) {
 	key := newSigningKey(t)
 	private, err := x509.MarshalECPrivateKey(key)
-	must(t, err)
+	harness.NoError(t, err)
 	public, err := x509.MarshalPKIXPublicKey(key.Public())
-	must(t, err)
+	harness.NoError(t, err)
 	admin := plainBrowser(t, api)
 	for _, request := range []string{
 		`POST /auth/ {"username": "admin", "password": "password"}`, // the initial account of a new database

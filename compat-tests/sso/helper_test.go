@@ -23,13 +23,6 @@ const (
 
 func TestMain(m *testing.M) { harness.Main(m) }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // balancer is a load balancer that terminates TLS and sends all requests to one selected server.
 type balancer struct {
 	*httptest.Server
@@ -57,7 +50,7 @@ type browser struct {
 
 func (b *balancer) newBrowser(t *testing.T) *browser {
 	jar, err := cookiejar.New(nil)
-	must(t, err)
+	harness.NoError(t, err)
 	return &browser{&http.Client{Transport: b.Client().Transport, Jar: jar, Timeout: timeout}, t, b.URL}
 }
 
@@ -76,17 +69,17 @@ func (b *browser) send(request string, headers ...string) response {
 		target = b.base + target
 	}
 	r, err := http.NewRequest(method, target, strings.NewReader(body))
-	must(b.t, err)
+	harness.NoError(b.t, err)
 	r.Header.Set("Content-Type", "application/json")
 	for _, header := range headers {
 		name, value, _ := strings.Cut(header, ": ")
 		r.Header.Set(name, value)
 	}
 	res, err := b.Do(r)
-	must(b.t, err)
+	harness.NoError(b.t, err)
 	defer res.Body.Close()
 	text, err := io.ReadAll(res.Body)
-	must(b.t, err)
+	harness.NoError(b.t, err)
 	return response{res, string(text)}
 }
 
@@ -127,7 +120,7 @@ func (b *browser) callbackURL(next string) string {
 // session returns the value of the session cookie, or "".
 func (b *browser) session() string {
 	u, err := url.Parse(b.base)
-	must(b.t, err)
+	harness.NoError(b.t, err)
 	for _, cookie := range b.Jar.Cookies(u) {
 		if cookie.Name == sessionCookie {
 			return cookie.Value

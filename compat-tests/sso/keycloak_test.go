@@ -33,7 +33,7 @@ type keycloak struct {
 
 func startKeycloak(t *testing.T) *keycloak {
 	cache, err := os.UserCacheDir()
-	must(t, err)
+	harness.NoError(t, err)
 	program := filepath.Join(cache, "stadion/keycloak/bin/kc.sh")
 	harness.RequireProgram(t, program)
 
@@ -64,7 +64,7 @@ func (k *keycloak) start() {
 // kill kills the whole process group, because the JVM is a child of Keycloak's script.
 func (k *keycloak) kill() {
 	if !k.process.HasExited() {
-		must(k.t, syscall.Kill(-k.process.Pid(), syscall.SIGKILL))
+		harness.NoError(k.t, syscall.Kill(-k.process.Pid(), syscall.SIGKILL))
 		k.process.Wait()
 	}
 }
@@ -80,7 +80,7 @@ func (k *keycloak) administer(status int, request string) {
 	var token struct {
 		Value string `json:"access_token"`
 	}
-	must(k.t, json.Unmarshal([]byte(login.text), &token))
+	harness.NoError(k.t, json.Unmarshal([]byte(login.text), &token))
 	b.expect(status, "", request, bearer(token.Value))
 }
 
@@ -92,7 +92,7 @@ func formRequest(t *testing.T, page response, fields url.Values) string {
 		t.Fatalf("%s has no form: %s", page.Request.URL, page.text)
 	}
 	target, err := page.Request.URL.Parse(strings.ReplaceAll(action[1], "&amp;", "&"))
-	must(t, err)
+	harness.NoError(t, err)
 
 	for _, hidden := range regexp.MustCompile(`type="hidden" name="(\w+)" value="([^"]*)"`).FindAllStringSubmatch(page.text, -1) {
 		fields.Set(hidden[1], hidden[2])
@@ -111,14 +111,15 @@ func (b *browser) signIn(page, user string, status int, text string) response {
 func TestKeycloak_Slow(t *testing.T) {
 	k, lb := startKeycloak(t), startBalancer(t, "")
 	realm, err := os.ReadFile("testdata/realm.json")
-	must(t, err)
+	harness.NoError(t, err)
 	k.administer(201, "POST /admin/realms "+strings.ReplaceAll(string(realm), "https://stadion.example.com", lb.URL))
 
 	// Keycloak advertises the scopes of other clients, and rejects a login that requests them.
 	k.administer(201, `POST /admin/realms/company/client-scopes {"name": "groups", "protocol": "openid-connect"}`)
 
 	s := harness.Dev(t, "--oidc_issuer", k.url+"/realms/company", "--oidc_client_id", "stadion", "--http_credentials", "root:pw",
-		"--oidc_client_secret_file", writeFile(t, "client-secret"), "--http_permissions_file", writeFile(t, keycloakPermissions))
+		"--oidc_client_secret_file", harness.TempFile(t, "client-secret"),
+		"--http_permissions_file", harness.TempFile(t, keycloakPermissions))
 	lb.target.Store(s.URL)
 	api := plainBrowser(t, s.URL)
 

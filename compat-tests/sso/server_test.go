@@ -129,7 +129,7 @@ func TestSessionsAreTheOnlyCredentialsOfExternalUsers(t *testing.T) {
 	api.expect(201, "", createApp("/public/web"), asRoot)
 	idToken, err := provider.Keypair.SignJWT(jwt.MapClaims{"iss": provider.Issuer(), "aud": provider.ClientID, "sub": "eve",
 		"exp": time.Now().Add(time.Hour).Unix(), "email": "ann@example.com", "email_verified": true, "groups": "shop"})
-	must(t, err)
+	harness.NoError(t, err)
 	api.expect(401, "", "GET /v2/apps", bearer(idToken))
 
 	provider.Queue("ann@example.com", "shop")
@@ -159,7 +159,7 @@ func TestProviderOutage(t *testing.T) {
 	t.Parallel()
 	provider := harness.StartIdentityProvider(t)
 	provider.IsDown.Store(true)
-	must(t, os.WriteFile(provider.SecretFile, []byte("outdated"), 0o600))
+	harness.NoError(t, os.WriteFile(provider.SecretFile, []byte("outdated"), 0o600))
 	s, lb := startDev(t, provider)
 	b := lb.newBrowser(t)
 	b.expect(200, "", "GET /v2/apps", asRoot)
@@ -172,11 +172,11 @@ func TestProviderOutage(t *testing.T) {
 
 	provider.IsDown.Store(false)
 	b.await(403, "invalid_client", "GET /auth/start")
-	must(t, os.WriteFile(provider.SecretFile, []byte(provider.ClientSecret), 0o600))
+	harness.NoError(t, os.WriteFile(provider.SecretFile, []byte(provider.ClientSecret), 0o600))
 	b.await(200, "jane.doe@example.com", "GET /auth/start")
 
 	// An invalid file keeps the previous secret.
-	must(t, os.WriteFile(provider.SecretFile, nil, 0o600))
+	harness.NoError(t, os.WriteFile(provider.SecretFile, nil, 0o600))
 	harness.Await(t, timeout, "the empty file is reported", func() (bool, string) {
 		return strings.Contains(s.Stderr(), "client-secret is empty"), s.Stderr()
 	})
@@ -202,7 +202,7 @@ func TestLoginsAreAuditedWithoutSecrets(t *testing.T) {
 	search := harness.NewSecretSearch(t, []string{provider.ClientSecret, session[strings.LastIndex(session, "_")+1:]})
 
 	var api struct{ Paths map[string]map[string]any }
-	must(t, json.Unmarshal([]byte(b.expect(200, "", "GET /v2/openapi.json", asRoot).text), &api))
+	harness.NoError(t, json.Unmarshal([]byte(b.expect(200, "", "GET /v2/openapi.json", asRoot).text), &api))
 	paths := []string{"/auth/login", "/auth/methods", "/ui/", "/ui/cluster", "/ui/tokens"}
 	for path, methods := range api.Paths {
 		if methods["get"] != nil && !strings.Contains(path, "events") {
@@ -213,9 +213,9 @@ func TestLoginsAreAuditedWithoutSecrets(t *testing.T) {
 		search("GET "+path, []byte(b.send("GET "+path, asRoot).text+b.send("GET "+path, ownPage).text))
 	}
 	backup, err := gzip.NewReader(strings.NewReader(b.expect(http.StatusOK, "", "POST /v2/backup", asRoot).text))
-	must(t, err)
+	harness.NoError(t, err)
 	content, err := io.ReadAll(backup)
-	must(t, err)
+	harness.NoError(t, err)
 	search("the backup", content)
 	for _, name := range []string{"logins", "rejected"} {
 		metrics := b.expect(200, "", "GET /metrics/prometheus", asRoot).text
@@ -226,7 +226,7 @@ func TestLoginsAreAuditedWithoutSecrets(t *testing.T) {
 	b.expect(200, "", "POST /auth/logout", ownPage)
 
 	audit, err := os.ReadFile(auditFile)
-	must(t, err)
+	harness.NoError(t, err)
 	for _, entry := range []string{
 		`"user":"root".*"status":403,"action":"login".*"rejected":"The user name`,
 		`"user":"ann@example.com".*"status":200,"action":"login".*"client":"browser".*"groups":\["shop"\]`,
@@ -240,16 +240,16 @@ func TestLoginsAreAuditedWithoutSecrets(t *testing.T) {
 	search("the server's log", []byte(s.Stderr()))
 	harness.SearchFiles(t, filepath.Join(s.Dir, "data", "etcd"), search)
 	commandLine, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", s.Pid()))
-	must(t, err)
+	harness.NoError(t, err)
 	search("the command line", commandLine)
 }
 
 func TestInvalidFlags(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "empty")
-	must(t, os.WriteFile(file, nil, 0o600))
+	harness.NoError(t, os.WriteFile(file, nil, 0o600))
 	const issuer = "--oidc_issuer https://id.example "
-	valid := issuer + "--oidc_client_id a --http_permissions_file " + writeFile(t, permissions)
+	valid := issuer + "--oidc_client_id a --http_permissions_file " + harness.TempFile(t, permissions)
 	const server = "server --master 127.0.0.1:1 --etcd_endpoints 127.0.0.1:1 --http_address 127.0.0.1 --http_port 0 "
 	for flags, want := range map[string]string{
 		"--oidc_client_id a":                         "requires --oidc_issuer",

@@ -25,7 +25,7 @@ func startDurableVault(t *testing.T) *durableVault {
 	t.Setenv("VAULT_ADDR", "http://"+address)
 
 	v := &durableVault{vault: vault{browser: plainBrowser(t, "http://"+address+"/v1")}}
-	v.configFile = writeFile(t, fmt.Sprintf(`{"disable_mlock": true, "storage": {"file": {"path": %q}},
+	v.configFile = harness.TempFile(t, fmt.Sprintf(`{"disable_mlock": true, "storage": {"file": {"path": %q}},
 		"listener": {"tcp": {"address": %q, "tls_disable": true}}}`, t.TempDir(), address))
 	v.start()
 
@@ -33,7 +33,7 @@ func startDurableVault(t *testing.T) *durableVault {
 		Keys  []string
 		Token string `json:"root_token"`
 	}
-	must(t, json.Unmarshal([]byte(v.expect(200, "", `POST /sys/init {"secret_shares": 1, "secret_threshold": 1}`).text), &created))
+	harness.NoError(t, json.Unmarshal([]byte(v.expect(200, "", `POST /sys/init {"secret_shares": 1, "secret_threshold": 1}`).text), &created))
 	v.unsealKey = created.Keys[0]
 	v.unseal()
 

@@ -27,7 +27,7 @@ type vault struct {
 
 func requireVault(t *testing.T) {
 	cache, err := os.UserCacheDir()
-	must(t, err)
+	harness.NoError(t, err)
 	t.Setenv("PATH", os.Getenv("PATH")+":"+filepath.Join(cache, "stadion", "vault", "bin"))
 	harness.RequireProgram(t, "vault")
 }
@@ -41,7 +41,7 @@ func startVault(t *testing.T) vault {
 	var log bytes.Buffer
 	cmd.Stdout = &log
 	cmd.Stderr = &log
-	must(t, cmd.Start())
+	harness.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
@@ -70,8 +70,8 @@ func (v vault) createAppRole(tokenTTL string) []string {
 	v.call(`POST /auth/approle/role/stadion {"token_policies": ["stadion"], "token_ttl": "` + tokenTTL + `"}`)
 
 	return []string{"--vault_path", "secret/stadion",
-		"--vault_role_id_file", writeFile(v.t, v.call("GET /auth/approle/role/stadion/role-id", "data", "role_id")),
-		"--vault_secret_id_file", writeFile(v.t, v.call("POST /auth/approle/role/stadion/secret-id", "data", "secret_id"))}
+		"--vault_role_id_file", harness.TempFile(v.t, v.call("GET /auth/approle/role/stadion/role-id", "data", "role_id")),
+		"--vault_secret_id_file", harness.TempFile(v.t, v.call("POST /auth/approle/role/stadion/secret-id", "data", "secret_id"))}
 }
 
 func hash(value string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(value))) }
@@ -98,12 +98,6 @@ func (v vault) callAs(header, request string, path ...string) string {
 	return text
 }
 
-func writeFile(t *testing.T, content string) string {
-	file := filepath.Join(t.TempDir(), "file")
-	must(t, os.WriteFile(file, []byte(content), 0o600))
-	return file
-}
-
 // TestRealVault uses one Vault as the provider of secrets and as the identity provider.
 func TestRealVault(t *testing.T) {
 	v := startVault(t)
@@ -119,7 +113,7 @@ func TestRealVault(t *testing.T) {
 			Entity string `json:"entity_id"`
 		}
 	}
-	must(t, json.Unmarshal([]byte(login.text), &ann))
+	harness.NoError(t, json.Unmarshal([]byte(login.text), &ann))
 	v.call(`POST /identity/entity/id/` + ann.Auth.Entity + ` {"name": "ann"}`)
 	v.call(`POST /identity/group {"name": "shop", "member_entity_ids": ["` + ann.Auth.Entity + `"]}`)
 	v.call(`POST /identity/oidc/scope/profile {"template": "{\"username\": {{identity.entity.name}}, \"access\": {\"groups\": {{identity.entity.groups.names}} } }"}`)
@@ -132,19 +126,20 @@ func TestRealVault(t *testing.T) {
 	t.Setenv("VAULT_CACERT", v.caFile)
 	t.Setenv("SSL_CERT_FILE", v.caFile)
 	s := harness.Dev(t, append(v.createAppRole("1h"), "--oidc_issuer", v.base+"/identity/oidc/provider/default",
-		"--oidc_client_id="+clientID, "--oidc_client_secret_file", writeFile(t, clientSecret), "--oidc_username_claim", "username",
-		"--oidc_groups_claim", "access.groups", "--http_permissions_file", writeFile(t, permissions), "--http_credentials", "root:pw")...)
+		"--oidc_client_id="+clientID, "--oidc_client_secret_file", harness.TempFile(t, clientSecret), "--oidc_username_claim", "username",
+		"--oidc_groups_claim", "access.groups", "--http_permissions_file", harness.TempFile(t, permissions),
+		"--http_credentials", "root:pw")...)
 	lb.target.Store(s.URL)
 
 	// Vault's login page passes the query to this endpoint, and redirects the browser with the code that it returns.
 	b := lb.newBrowser(t)
 	page, err := url.Parse(b.withoutRedirects().expect(303, "", "GET /auth/start?next=/ui/").Header.Get("Location"))
-	must(t, err)
+	harness.NoError(t, err)
 	code := v.callAs("X-Vault-Token: "+ann.Auth.Token, "GET /identity/oidc/provider/default/authorize?"+page.RawQuery, "code")
 	b.expect(200, "ann", "GET /auth/callback?"+url.Values{"code": {code}, "state": {page.Query().Get("state")}}.Encode(), html)
 	b.expect(403, "", createApp("/blog/web"), ownPage)
 	app, err := json.Marshal(harness.SecretApp("/shop/web", "shop/db", "shop/db@user"))
-	must(t, err)
+	harness.NoError(t, err)
 	b.expect(201, "", "POST /v2/apps "+string(app), ownPage)
 
 	root := harness.NewAPI(t, strings.Replace(s.URL, "//", "//root:pw@", 1))

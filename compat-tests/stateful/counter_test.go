@@ -32,7 +32,7 @@ type counter struct {
 func (w *world) counter() *counter {
 	c := &counter{world: w, script: w.script("counter.sh")}
 	c.at = func() (string, string) {
-		t := w.awaitRunning("/counter", 1)[0]
+		t := w.AwaitRunning(w, limit, "/counter", 1)[0]
 		if len(t.LocalVolumes) != 1 {
 			w.Fatalf("task %+v has no volume", t)
 		}
@@ -107,11 +107,11 @@ func TestCounter(t *testing.T) {
 	w := newWorld(t)
 	c := w.counter()
 	w.Must("PUT", "/v2/apps/counter", c.app("one"), 201)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	c.awaitLine("it counts", anyLine)
-	t1 := w.awaitRunning("/counter", 1)[0].ID
+	t1 := w.AwaitRunning(w, limit, "/counter", 1)[0].ID
 	w.Must("POST", "/v2/apps/counter/restart", nil, 200)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	c.awaitLine("it counts after a restart", func(line string) bool { return !strings.Contains(line, t1) })
 
 	for n := range *serverKills {
@@ -120,26 +120,26 @@ func TestCounter(t *testing.T) {
 		time.Sleep(time.Duration(rng.Int64N(int64(killMoment)))) // a random delay before the kill
 		w.Nodes[0].Process().Kill()
 		w.startServer()
-		w.awaitIdle()
+		w.AwaitDeployments(w, limit)
 		c.awaitLine(word+" counts", func(line string) bool { return strings.HasSuffix(line, " "+word) })
 		w.awaitVolumes(1)
 	}
 
-	before := w.awaitRunning("/counter", 1)[0].ID
+	before := w.AwaitRunning(w, limit, "/counter", 1)[0].ID
 	w.Mesos.Kill()
 	w.StartMesos()
 	c.awaitLine("it counts on without master and agent", anyLine)
 	w.Must("PUT", "/v2/apps/counter", c.app("last"), 200)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	c.awaitLine("it is upgraded after the agent's return", func(line string) bool {
 		return strings.HasSuffix(line, " last")
 	})
-	if now := w.awaitRunning("/counter", 1)[0].ID; now == before {
+	if now := w.AwaitRunning(w, limit, "/counter", 1)[0].ID; now == before {
 		t.Errorf("task %s was not upgraded", now)
 	}
 	t.Logf("%d numbers, %d server starts", len(c.lines()), w.serverStarts)
 	w.Must("DELETE", "/v2/apps/counter", nil, 200)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	w.awaitVolumes(0)
 	harness.AwaitNoProcesses(t, w.Dir, limit)
 }
@@ -153,12 +153,12 @@ func TestRelease(t *testing.T) {
 		"portDefinitions": []any{},
 		"backoffSeconds":  1, "backoffFactor": 1, "container": volume()}
 	w.Must("PUT", "/v2/apps/db", app, 201)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	three := w.awaitVolumes(3)
-	tasks := w.awaitRunning("/db", 3)
+	tasks := w.AwaitRunning(w, limit, "/db", 3)
 	w.Must("DELETE", "/v2/apps/db/tasks/"+tasks[0].ID, nil, 200)
 	harness.Await(t, limit, "a killed task returns to its volume", func() (bool, string) {
-		now := w.awaitRunning("/db", 3)
+		now := w.AwaitRunning(w, limit, "/db", 3)
 		text := fmt.Sprint(now)
 		return !strings.Contains(text, tasks[0].ID) && strings.Contains(text, tasks[0].LocalVolumes[0].PersistenceID),
 			text
@@ -166,17 +166,17 @@ func TestRelease(t *testing.T) {
 	if now := w.awaitVolumes(3); strings.Join(sorted(now), " ") != strings.Join(sorted(three), " ") {
 		t.Errorf("volumes were %v, are %v", three, now)
 	}
-	victim := w.awaitRunning("/db", 3)[1]
+	victim := w.AwaitRunning(w, limit, "/db", 3)[1]
 	w.Must("DELETE", "/v2/apps/db/tasks/"+victim.ID+"?wipe=true", nil, 200)
 	w.expectWiped("/v2/apps/db/tasks", victim.ID)
 	harness.Await(t, limit, "a wiped task's volume is destroyed and replaced", func() (bool, string) {
 		now := w.awaitVolumes(3)
 		return !strings.Contains(fmt.Sprint(now), victim.LocalVolumes[0].PersistenceID), fmt.Sprint(now)
 	})
-	w.awaitRunning("/db", 3)
+	w.AwaitRunning(w, limit, "/db", 3)
 	volumes := sorted(w.awaitVolumes(3))
 	w.Must("PUT", "/v2/apps/db", object{"instances": 1}, 200)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	resting := w.awaitSuspended(1, 2)
 	if now := sorted(w.awaitVolumes(3)); !slices.Equal(now, volumes) {
 		t.Errorf("scaling down: volumes were %v, are %v", volumes, now)
@@ -188,13 +188,13 @@ func TestRelease(t *testing.T) {
 		t.Errorf("the wiped volume %s is among %s", resting[0].LocalVolumes[0].PersistenceID, now)
 	}
 	w.Must("PUT", "/v2/apps/db", object{"instances": 2}, 200)
-	w.awaitIdle()
-	if now := fmt.Sprint(w.awaitRunning("/db", 2)); !strings.Contains(now, resting[1].LocalVolumes[0].PersistenceID) {
+	w.AwaitDeployments(w, limit)
+	if now := fmt.Sprint(w.AwaitRunning(w, limit, "/db", 2)); !strings.Contains(now, resting[1].LocalVolumes[0].PersistenceID) {
 		t.Errorf("volume %s was not reused after scaling up: %s", resting[1].LocalVolumes[0].PersistenceID, now)
 	}
 	w.awaitVolumes(2)
 	w.Must("DELETE", "/v2/apps/db", nil, 200)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	w.awaitVolumes(0)
 	harness.AwaitNoProcesses(t, w.Dir, limit)
 }
@@ -209,13 +209,13 @@ func (w *world) expectWiped(path, id string) {
 }
 
 // awaitSuspended waits until n tasks are running and the given number of others are suspended, and returns the suspended tasks.
-func (w *world) awaitSuspended(n, others int) []task {
+func (w *world) awaitSuspended(n, others int) []harness.Task {
 	w.Helper()
-	var out []task
+	var out []harness.Task
 	harness.Await(w, limit, fmt.Sprintf("%d tasks run and %d rest", n, others), func() (bool, string) {
-		var list struct{ Tasks []task }
+		var list struct{ Tasks []harness.Task }
 		w.Get("/v2/apps/db/tasks", &list)
-		out = slices.DeleteFunc(slices.Clone(list.Tasks), func(t task) bool { return t.State != "TASK_KILLED" })
+		out = slices.DeleteFunc(slices.Clone(list.Tasks), func(t harness.Task) bool { return t.State != "TASK_KILLED" })
 		return len(out) == others && len(list.Tasks) == n+others, fmt.Sprintf("%+v", list.Tasks)
 	})
 	return out

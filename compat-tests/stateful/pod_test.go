@@ -92,20 +92,20 @@ func TestPod(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.Must("POST", "/v2/pods", group("one", 1), 201)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	one := w.awaitStable(1, "created", anyStatus)
 	w.awaitSidecarFetch(one.Instances[0], "one")
 	w.failOne(one.Instances[0])
 
 	w.Must("PUT", "/v2/pods/team/group", group("one", 2), 200)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	two := w.awaitStable(2, "scaled", anyStatus)
 	victim := two.Instances[0]
 	w.Must("DELETE", "/v2/pods/team/group::instances/"+victim.ID, nil, 200)
 	w.awaitStable(2, "one was killed", func(s podStatus) bool { return !mentions(s, victim.Containers[0].ContainerID) })
 
 	w.Must("PUT", "/v2/pods/team/group", group("two", 2), 200)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	for _, i := range w.awaitStable(2, "upgraded", func(s podStatus) bool {
 		return !mentions(s, two.Instances[1].ID)
 	}).Instances {
@@ -120,7 +120,7 @@ func TestPod(t *testing.T) {
 		w.Must("GET", "/v2/pods/team/group::versions/"+v, nil, 200)
 	}
 	w.Must("DELETE", "/v2/pods/team/group", nil, 202)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	w.Must("GET", "/v2/pods/team/group::status", nil, 404)
 	harness.AwaitNoProcesses(t, w.Dir, limit)
 }

@@ -57,7 +57,7 @@ func TestResidentPod(t *testing.T) {
 		return w.containerOf(i, "counter"), i.LocalVolumes[0].PersistenceID
 	}
 	w.Must("POST", "/v2/pods", residentPod(c.script, "one", 1), 201)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	c.awaitLine("it counts", anyLine)
 	first := now("created")
 	reader := w.containerOf(first, "reader")
@@ -87,20 +87,20 @@ func TestResidentPod(t *testing.T) {
 		w.Must("PUT", podPath, residentPod(c.script, "two", 1), 200)
 		w.Nodes[0].Process().Kill()
 		w.startServer()
-		w.awaitIdle()
+		w.AwaitDeployments(w, limit)
 	})
 	w.Mesos.Kill()
 	w.StartMesos()
 	change("upgraded after the agent's return", func() {
 		w.Must("PUT", podPath, residentPod(c.script, "three", 1), 200)
-		w.awaitIdle()
+		w.AwaitDeployments(w, limit)
 	})
 
 	w.Must("PUT", podPath, residentPod(c.script, "three", 0), 200)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	w.awaitVolumes(1)
 	w.Must("PUT", podPath, residentPod(c.script, "three", 1), 200)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	c.awaitLine("it wakes on its volume", anyLine)
 
 	kept := c.volume
@@ -113,7 +113,7 @@ func TestResidentPod(t *testing.T) {
 	c.volume = ""
 	c.awaitLine("it counts on another volume", anyLine)
 	w.Must("DELETE", podPath, nil, 202)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	w.awaitVolumes(0)
 	harness.AwaitNoProcesses(t, w.Dir, limit)
 }

@@ -42,7 +42,7 @@ func TestResize_Slow(t *testing.T) {
 	}
 
 	w.Must("PUT", "/v2/apps/counter", c.app("first"), 201)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	awaitWord("first")
 	original, _ := c.at()
 
@@ -65,12 +65,12 @@ func TestResize_Slow(t *testing.T) {
 	resize("large", 0.3, 128)
 	w.Nodes[0].Process().Kill()
 	w.startServer()
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	awaitWord("large")
 	w.awaitReservedMem(128)
 
 	resize("small", 0.2, 64)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	awaitWord("small")
 	w.awaitReservedMem(64)
 
@@ -85,12 +85,12 @@ func TestResizePod(t *testing.T) {
 	w := newWorld(t)
 	pod := residentPod(w.script("counter.sh"), "one", 1)
 	w.Must("POST", "/v2/pods", pod, 201)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	before := w.awaitStable(1, "the pod runs", anyStatus).Instances[0]
 
 	pod["containers"].([]any)[0].(object)["resources"] = object{"cpus": 0.1, "mem": 96}
 	w.Must("PUT", "/v2/pods/team/group", pod, 200)
-	w.awaitIdle()
+	w.AwaitDeployments(w, limit)
 	w.awaitReservedMem(96 + 32 + 32) // both containers and the executor
 
 	after := w.awaitStable(1, "the larger pod runs", anyStatus).Instances[0]

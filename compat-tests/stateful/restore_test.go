@@ -48,7 +48,7 @@ func (m *mixedWorkload) awaitTasks(step string, replaced []string) []string {
 	var running []string
 	harness.Await(m, limit, step, func() (bool, string) {
 		var reported []string
-		var apps struct{ Tasks []task }
+		var apps struct{ Tasks []harness.Task }
 		m.Get("/v2/tasks", &apps)
 		for _, t := range apps.Tasks {
 			if t.State == "TASK_RUNNING" {
@@ -69,7 +69,7 @@ func (m *mixedWorkload) awaitTasks(step string, replaced []string) []string {
 		ok := len(running) == mixedWorkloadTasks && slices.Equal(sorted(reported), running) && !isStale
 		return ok, fmt.Sprintf("reported %v, running %v", reported, running)
 	})
-	m.awaitIdle()
+	m.AwaitDeployments(m, limit)
 	return running
 }
 

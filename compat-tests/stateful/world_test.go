@@ -65,35 +65,6 @@ func volume() object {
 		"persistent": object{"size": 16}}}}
 }
 
-func (w *world) awaitIdle() {
-	w.Helper()
-	harness.Await(w, limit, "no deployment runs", func() (bool, string) {
-		body := string(w.Must("GET", "/v2/deployments", nil).Body)
-		return body == "[]", body + string(w.Must("GET", "/v2/queue", nil).Body)
-	})
-}
-
-type task struct {
-	ID, State    string
-	LocalVolumes []struct{ PersistenceID string }
-}
-
-// awaitRunning waits until exactly n tasks of the app are running.
-func (w *world) awaitRunning(id string, n int) []task {
-	w.Helper()
-	var list struct{ Tasks []task }
-	harness.Await(w, limit, fmt.Sprintf("%d tasks of %s run", n, id), func() (bool, string) {
-		list.Tasks = nil
-		w.Get("/v2/apps"+id+"/tasks", &list)
-		ok := len(list.Tasks) == n
-		for _, t := range list.Tasks {
-			ok = ok && t.State == "TASK_RUNNING"
-		}
-		return ok, fmt.Sprintf("%+v", list.Tasks)
-	})
-	return list.Tasks
-}
-
 // sandbox returns the working directory of a running task.
 func (w *world) sandbox(id string) string {
 	w.Helper()

@@ -62,7 +62,7 @@ func (s *site) defineColor(color, name string, instances int) object {
 }
 
 func runZDD(s *site, app object) {
-	file := writeFile(s.t, "app.json", encode(s.t, app))
+	file := harness.NamedTempFile(s.t, "app.json", encode(s.t, app))
 	ctx, cancel := context.WithTimeout(s.t.Context(), waitTimeout)
 	defer cancel()
 	// Debian's interpreter is the one that finds the packages python3-requests, python3-jwt and python3-pycurl.
@@ -150,10 +150,10 @@ func startTraefikCluster(t *testing.T) *cluster {
 	c.startGateway(t, "--traefik_provider", provider)
 
 	example, err := os.ReadFile("../../cmd/stadion/packaging/traefik.yaml")
-	must(t, err)
+	harness.NoError(t, err)
 	config := strings.NewReplacer(`":80"`, web, `":443"`, c.NextAddress(), "127.0.0.1:9092", provider,
 		"# file:", "file:", "/etc/traefik/tls.yaml", writeTraefikCertificate(t)).Replace(string(example))
-	harness.StartBinary(t, program, nil, "--configFile", writeFile(t, "traefik.yaml", config))
+	harness.StartBinary(t, program, nil, "--configFile", harness.NamedTempFile(t, "traefik.yaml", config))
 
 	c.proxyURL = "http://" + web
 	return c
@@ -162,7 +162,7 @@ func startTraefikCluster(t *testing.T) *cluster {
 // writeTraefikCertificate returns the path of a configuration with a default certificate. Without one, Traefik generates an RSA key for
 // every change, which can outlast the kill delay on a busy machine.
 func writeTraefikCertificate(t *testing.T) string {
-	return writeFile(t, "tls.yaml", fmt.Sprintf("tls: {stores: {default: {defaultCertificate: {certFile: %q, keyFile: %[1]q}}}}",
+	return harness.NamedTempFile(t, "tls.yaml", fmt.Sprintf("tls: {stores: {default: {defaultCertificate: {certFile: %q, keyFile: %[1]q}}}}",
 		pkitest.New(t).Issue("web.example", time.Hour)))
 }
 

@@ -267,7 +267,7 @@ func checkNeighbor(s *site, isGood bool) {
 // submitEditor posts the form of the web UI's editor, as its button Deploy does.
 func submitEditor(s *site, v version) *command {
 	response, err := http.PostForm(s.api().URL+"/ui/edit"+s.id, url.Values{"json": {encode(s.t, s.define(v, nil))}, "deploy": {""}})
-	must(s.t, err)
+	harness.NoError(s.t, err)
 
 	page := harness.ReadAll(response.Body, nil)
 	if response.Request.URL.Path != "/ui/apps"+s.id {

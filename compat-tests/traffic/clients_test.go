@@ -164,7 +164,7 @@ func (s *site) attack() testapp.Result {
 func (s *site) useGRPC() {
 	connection, err := grpc.NewClient("passthrough:///"+strings.TrimPrefix(s.proxyURL, "http://"),
 		grpc.WithAuthority(s.host), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	must(s.t, err)
+	harness.NoError(s.t, err)
 	s.t.Cleanup(func() { _ = connection.Close() })
 
 	s.labels = object{"traefik.frontend.rule": "Host:" + s.host, "traefik.protocol": "h2c"}

@@ -39,8 +39,8 @@ type cluster struct {
 // startServers starts a cluster without a gateway.
 func startServers(t *testing.T, o harness.ClusterOptions) *cluster {
 	o.MesosFlags = append(o.MesosFlags, "--allocation_interval=100ms")
-	o.ServerFlags = append(o.ServerFlags, "--http_credentials_file", writeFile(t, "users", users),
-		"--http_permissions_file", writeFile(t, "permissions", permissions))
+	o.ServerFlags = append(o.ServerFlags, "--http_credentials_file", harness.NamedTempFile(t, "users", users),
+		"--http_permissions_file", harness.NamedTempFile(t, "permissions", permissions))
 
 	c := &cluster{Cluster: harness.StartCluster(t, o)}
 	c.awaitLeader(t, nil)
@@ -62,7 +62,7 @@ func startCluster(t *testing.T, agents int, serverFlags ...string) *cluster {
 }
 
 func startSharedCluster(t *testing.T) *cluster {
-	key := writeFile(t, "key", strings.Repeat("A", 43)+"=")
+	key := harness.NamedTempFile(t, "key", strings.Repeat("A", 43)+"=")
 	return startCluster(t, 3, "--secrets_key_file", key, "--secrets_on_open_mesos")
 }
 
@@ -223,28 +223,14 @@ func (s *session) awaitDeploymentsOf(prefix string) {
 	})
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func encode(t *testing.T, value any) string {
 	text, err := json.Marshal(value)
-	must(t, err)
+	harness.NoError(t, err)
 	return string(text)
 }
 
 func decode[T any](t *testing.T, text string) (value T) {
 	t.Helper()
-	must(t, json.Unmarshal([]byte(text), &value))
+	harness.NoError(t, json.Unmarshal([]byte(text), &value))
 	return value
-}
-
-// writeFile writes a temporary file and returns its path.
-func writeFile(t *testing.T, name, content string) string {
-	path := filepath.Join(t.TempDir(), name)
-	must(t, os.WriteFile(path, []byte(content), 0o600))
-	return path
 }

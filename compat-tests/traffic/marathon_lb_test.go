@@ -62,7 +62,7 @@ func startAlertingMarathonLBCluster(t *testing.T) *cluster {
 	}))
 	t.Cleanup(webhook.Close)
 
-	file := writeFile(t, "alerts.yaml", fmt.Sprintf("{webhooks: {team: {url: '%s'}}, routes: {/: 'webhook:team'}}", webhook.URL))
+	file := harness.NamedTempFile(t, "alerts.yaml", fmt.Sprintf("{webhooks: {team: {url: '%s'}}, routes: {/: 'webhook:team'}}", webhook.URL))
 	return startMarathonLBCluster(t, "--alerts_file", file, "--test_settings=alerts_speedup=20")
 }
 
@@ -95,7 +95,7 @@ func relocatedHead(t *testing.T) string {
 	printHead := exec.Command("/usr/bin/python3", "-B", "-c", "import config; print(config.ConfigTemplater().haproxy_head)")
 	printHead.Dir = *marathonLBPath
 	head, err := printHead.Output()
-	must(t, err)
+	harness.NoError(t, err)
 
 	return strings.NewReplacer("/marathon-lb/", *marathonLBPath+"/", "/var/run/haproxy/", "unix@", "/var/state/haproxy/", ".",
 		"maxconn 50000", "maxconn 400").Replace(string(head))

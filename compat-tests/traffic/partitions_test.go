@@ -40,7 +40,7 @@ func upgradeWhileLeadersFail(s *site) {
 	secondLoad := testapp.StartLoad(s.t, s.rate, second.Send)
 
 	s.failLeaderDuringUpgrade("killed", func(n *harness.Node) { n.Process().Kill() })
-	s.failLeaderDuringUpgrade("frozen", func(n *harness.Node) { must(s.t, syscall.Kill(n.Process().Pid(), syscall.SIGSTOP)) })
+	s.failLeaderDuringUpgrade("frozen", func(n *harness.Node) { harness.NoError(s.t, syscall.Kill(n.Process().Pid(), syscall.SIGSTOP)) })
 	s.failLeaderDuringUpgrade("isolated", func(n *harness.Node) {
 		n.DropPackets(s.t)
 		for _, link := range s.linksOf(n) {
@@ -88,10 +88,10 @@ func (s *site) failLeaderDuringUpgrade(name string, fail func(*harness.Node)) {
 // restoreAfter takes a backup, makes a change, and restores the backup.
 func (s *session) restoreAfter(change func()) {
 	backup, err := s.api().Client().Backup(s.t.Context())
-	must(s.t, err)
+	harness.NoError(s.t, err)
 	change()
 
 	_, err = s.api().Client().Restore(s.t.Context(), backup, client.RestoreOptions{})
-	must(s.t, err)
+	harness.NoError(s.t, err)
 	s.awaitLeader(s.t, nil)
 }

@@ -57,7 +57,7 @@ func useUDP(s *site) {
 	idle := make(chan net.Conn, udpClients)
 	for range udpClients {
 		socket, err := net.Dial("udp", fmt.Sprint("127.0.0.1:", port))
-		must(s.t, err)
+		harness.NoError(s.t, err)
 		s.t.Cleanup(func() { socket.Close() })
 		idle <- socket
 	}

@@ -61,7 +61,7 @@ func (server realServer) release(s *site, r realRelease) {
 		harness.RequireProgram(s.t, program)
 	}
 	files, err := filepath.Abs("testdata")
-	must(s.t, err)
+	harness.NoError(s.t, err)
 
 	define := func(v version, fault string) object {
 		app := s.define(v, nil)

@@ -133,7 +133,7 @@ func (s *shop) reportFaults() {
 // findProcesses returns the PIDs of the shop's tasks by release.
 func (s *shop) findProcesses() map[string][]int {
 	processes, err := harness.Processes(s.Dir)
-	must(s.t, err)
+	harness.NoError(s.t, err)
 
 	pids := map[string][]int{}
 	for _, p := range processes {

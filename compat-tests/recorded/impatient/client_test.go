@@ -54,7 +54,7 @@ func (c *client) run() result {
 
 func (c *client) readApp() app {
 	a, err := c.cluster.readApp(c.appID())
-	must(c.t, err)
+	harness.NoError(c.t, err)
 	return a
 }
 

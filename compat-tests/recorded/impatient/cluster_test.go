@@ -52,7 +52,7 @@ func startCluster(t *testing.T, stopTime time.Duration, scripts []script) *clust
 	for agent := range agents {
 		for port := first; port <= last; port++ {
 			listener, err := net.Listen("tcp", fmt.Sprintf(agentAddress+":%d", agent, port))
-			must(t, err)
+			harness.NoError(t, err)
 			go func() { _ = server.Serve(listener) }()
 		}
 	}
@@ -102,10 +102,7 @@ func (c *cluster) deploy(scripts []script) {
 		api.Must(http.MethodPost, "/v2/apps", s.definition(1))
 	}
 
-	harness.Await(c.t, startTimeout, "the apps are deployed", func() (bool, string) {
-		body := string(api.Must(http.MethodGet, "/v2/deployments", nil).Body)
-		return body == "[]", body
-	})
+	api.AwaitDeployments(c.t, startTimeout)
 }
 
 func (c *cluster) runCommand(args ...string) {

@@ -41,10 +41,10 @@ func TestScriptsEndAsWithMarathonBesideGateway_Slow(t *testing.T) {
 // compareWithMarathon runs all scripts in each of the named situations.
 func compareWithMarathon(t *testing.T, situations map[string]situation) {
 	data, err := os.ReadFile(recordingFile)
-	must(t, err)
+	harness.NoError(t, err)
 
 	var recorded map[string]result
-	must(t, json.Unmarshal(data, &recorded))
+	harness.NoError(t, json.Unmarshal(data, &recorded))
 
 	compare := func(t *testing.T, s script, got result) {
 		if want := recorded[s.name]; got != want {
@@ -86,8 +86,8 @@ func TestRecord(t *testing.T) {
 	}
 
 	data, err := json.MarshalIndent(recorded, "", "  ")
-	must(t, err)
-	must(t, os.WriteFile(recordingFile, append(data, '\n'), 0o644))
+	harness.NoError(t, err)
+	harness.NoError(t, os.WriteFile(recordingFile, append(data, '\n'), 0o644))
 }
 
 // runScripts runs the scripts for one stop time in a new cluster, and passes each result to report.
@@ -110,11 +110,4 @@ func runScripts(t *testing.T, stopTime time.Duration, prepare situation, report 
 		time.Sleep(gap)
 	}
 	running.Wait()
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

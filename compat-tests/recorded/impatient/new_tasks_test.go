@@ -17,7 +17,7 @@ func TestOnlyLoadBalancersSeeNewTasksAsStarting(t *testing.T) {
 	steadyState(cluster, func() { cluster.deploy([]script{s}) })
 
 	c := newClient(t, cluster, s)
-	must(t, update(c))
+	harness.NoError(t, update(c))
 	harness.Await(t, patience, "both releases run", func() (bool, string) {
 		a := c.readApp()
 		return a.TasksRunning == 2*instances, fmt.Sprint(a)

@@ -69,15 +69,7 @@ func startCluster(t *testing.T, version string) cluster {
 func (c cluster) deploy(method, path string, body any) {
 	c.t.Helper()
 	c.Must(method, path, body)
-	c.awaitDeployments()
-}
-
-func (c cluster) awaitDeployments() {
-	c.t.Helper()
-	harness.Await(c.t, timeout, "the end of all deployments", func() (bool, string) {
-		body := string(c.Must(http.MethodGet, "/v2/deployments", nil).Body)
-		return body == "[]", body
-	})
+	c.AwaitDeployments(c.t, timeout)
 }
 
 // createRecordedState repeats the requests that led to the recorded state.
@@ -124,7 +116,7 @@ func TestRecordedVersions(t *testing.T) {
 				}
 				c.replayWrite(write)
 			}
-			c.awaitDeployments()
+			c.AwaitDeployments(c.t, timeout)
 			events.compare(t, recorded.Events)
 		})
 	}
@@ -217,7 +209,7 @@ func (c cluster) replayWrite(want exchange) {
 	}
 	c.compare(want.What, want, c.Do(want.Method, path, body))
 	if want.What == "rollback" || want.What == "scale" {
-		c.awaitDeployments()
+		c.AwaitDeployments(c.t, timeout)
 	}
 }
 
