@@ -80,6 +80,9 @@ func TestAgentGone(t *testing.T) {
 	t.Run("task of another framework", func(t *testing.T) {
 		g.awaitStatuses(t, "n2", fromMaster("TASK_LOST", "REASON_AGENT_REMOVED", "Agent has been marked gone"))
 	})
+	t.Run("no task is left on the agent", func(t *testing.T) {
+		eventually(t, "end of the tasks", patience, func() bool { return len(m.processesWith("sleep")) == 0 })
+	})
 	t.Run("RESCIND of held offers", func(t *testing.T) { g.awaitRescind(t, held.ID) })
 	t.Run("FAILURE with the agent only", func(t *testing.T) {
 		f.awaitFailure(t, o.AgentID, "", -1)

@@ -66,6 +66,8 @@ func TestPrincipals(t *testing.T) {
 		if got := m.lookup("frameworks", f.id)["principal"]; got != principal {
 			t.Errorf("principal %v", got)
 		}
+
+		f.subscribe() // The framework may also subscribe again with its ID and without a principal.
 		f.must(t, "TEARDOWN", nil)
 	})
 	f := m.framework(obj{"principal": principal})

@@ -234,6 +234,12 @@ func TestAgentUnregisters(t *testing.T) {
 	f.awaitFailure(t, o.AgentID, "", -1)
 	f.sendTaskCall(t, "RECONCILE", "u1", o.AgentID)
 	f.awaitStatuses(t, "u1", reconciled("TASK_UNKNOWN", "Task is unknown"))
+
+	m.fault(t, "return_agent", "host", o.Hostname)
+	back := f.offerWith(t, "offer of the machine", func(x offer) bool { return x.Hostname == o.Hostname })
+	if back.AgentID == o.AgentID {
+		t.Errorf("the agent has kept its ID %s, want a new one", o.AgentID)
+	}
 }
 
 // TestNotTheLeader checks that a non-leading master redirects requests, responds with 503 while there is no leader, and

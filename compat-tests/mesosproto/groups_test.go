@@ -246,7 +246,7 @@ func TestInvalidGroups(t *testing.T) {
 		}
 		p := f.offerOf(t, all[1].AgentID)
 		f.accept(t, []offer{p}, f.group("ex-3", p, []obj{task("d", p, "true"), task("d", p, "true")}))
-		f.update(t, "d", "TASK_ERROR")
+		f.awaitStatuses(t, "d", fromMaster("TASK_ERROR", "REASON_TASK_GROUP_INVALID", "Task 'd' is invalid: Task has duplicate ID: d"))
 	})
 }
 

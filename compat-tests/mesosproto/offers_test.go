@@ -427,6 +427,8 @@ func TestOfferTimeout(t *testing.T) {
 		f.accept(t, []offer{o}, launch(task("late-"+o.ID, o, "true")))
 		f.awaitStatuses(t, "late-"+o.ID, fromMaster("TASK_DROPPED", "REASON_INVALID_OFFERS",
 			"Task launched with invalid offers: Offer "+o.ID+" is no longer valid"))
-		f.offerOf(t, o.AgentID)
+		if again := f.offerOf(t, o.AgentID); again.ID == o.ID {
+			t.Errorf("the offer ID %s was reused", o.ID)
+		}
 	}
 }

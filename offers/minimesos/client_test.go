@@ -74,7 +74,6 @@ type testFramework struct {
 	info    *mesos.FrameworkInfo
 	id      string
 	stream  string
-	header  http.Header
 	cancel  context.CancelFunc
 	events  chan *scheduler.Event
 	ended   chan error // nil for a clean end
@@ -135,10 +134,6 @@ func (f *testFramework) open(call *scheduler.Call) {
 		bytes.NewReader(body))
 	if err != nil {
 		f.t.Fatal(err)
-	}
-	req.Header = f.header.Clone()
-	if req.Header == nil {
-		req.Header = http.Header{}
 	}
 	req.Header.Set("Content-Type", kind)
 	req.Header.Set("Accept", kind)
@@ -275,10 +270,7 @@ func (f *testFramework) call(call *scheduler.Call) (int, string) {
 	f.t.Helper()
 	call.FrameworkID = &mesos.FrameworkID{Value: f.id}
 	kind, body := f.encode(call)
-	header := f.header.Clone()
-	if header == nil {
-		header = http.Header{}
-	}
+	header := http.Header{}
 	header.Set("Content-Type", kind)
 	header.Set("Accept", kind)
 	header.Set(streamHeader, f.stream)

@@ -73,27 +73,6 @@ func TestAgentLostWithoutCheckpoint(t *testing.T) {
 	}
 }
 
-// Recording 26.
-func TestAgentGone(t *testing.T) {
-	c := testCluster(t, 1, nil)
-	f := newFramework(t, c, "web").subscribe()
-	o := f.offers()[0]
-	f.runTask("t1", o)
-	if !c.MarkAgentGone("agent1") {
-		t.Fatal("agent is not known")
-	}
-	if st := f.update("t1", mesos.TASK_GONE_BY_OPERATOR); st.GetMessage() != "Agent has been marked gone" ||
-		st.GetReason() != mesos.REASON_AGENT_REMOVED_BY_OPERATOR {
-		t.Errorf("gone: %s", appendJSON(nil, st))
-	}
-	f.seek("FAILURE", isEvent(scheduler.Event_FAILURE))
-	f.reconcile("x", &o.AgentID)
-	f.update("x", mesos.TASK_GONE_BY_OPERATOR)
-	if n := len(c.Tasks()); n != 0 {
-		t.Errorf("%d tasks left on the agent", n)
-	}
-}
-
 // Recording 29: a master restart closes the stream and invalidates earlier offers. The framework keeps its ID, and
 // tasks reappear as their agents reregister.
 func TestMasterRestart(t *testing.T) {
@@ -237,19 +216,6 @@ func TestFaultsOnRequest(t *testing.T) {
 	}
 }
 
-// An offer that is held for too long is rescinded and offered again (--offer_timeout).
-func TestOfferTimeout(t *testing.T) {
-	c := testCluster(t, 1, func(cfg *Config) { cfg.OfferTimeout = 20 * time.Millisecond })
-	f := newFramework(t, c, "web").subscribe()
-	held := f.offers()[0]
-	f.seek("RESCIND", func(ev *scheduler.Event) bool {
-		return ev.Type == scheduler.Event_RESCIND && ev.Rescind.OfferID == held.ID
-	})
-	if again := f.offers()[0]; again.ID == held.ID {
-		t.Errorf("offer ID %s was reused", again.ID.Value)
-	}
-}
-
 // Two frameworks of one role share the agents.
 func TestFairShare(t *testing.T) {
 	c := testCluster(t, 6, nil)
@@ -262,27 +228,6 @@ func TestFairShare(t *testing.T) {
 	}
 	if n := len(b.offers()); n == 0 {
 		t.Error("the second framework received no offers")
-	}
-}
-
-// Recording 25: SIGUSR1 loses the tasks even for a PARTITION_AWARE framework.
-func TestAgentUnregisters(t *testing.T) {
-	c := testCluster(t, 1, nil)
-	f := newFramework(t, c, "web").subscribe()
-	o := f.offers()[0]
-	f.runTask("t1", o)
-	if !c.UnregisterAgent("agent1") {
-		t.Fatal("agent is not known")
-	}
-	if st := f.update("t1", mesos.TASK_LOST); st.GetMessage() != "Agent agent1 removed: the agent unregistered" {
-		t.Errorf("lost: %q", st.GetMessage())
-	}
-	f.seek("FAILURE", isEvent(scheduler.Event_FAILURE))
-	f.reconcile("t1", &o.AgentID)
-	f.update("t1", mesos.TASK_UNKNOWN)
-	c.ReconnectAgent("agent1")
-	if back := f.offers()[0]; back.AgentID.Value == o.AgentID.Value {
-		t.Error("the agent kept its id")
 	}
 }
 

@@ -171,50 +171,6 @@ func TestOperatorCalls(t *testing.T) {
 	}
 }
 
-// Recording 28.
-func TestMaintenance(t *testing.T) {
-	c := testCluster(t, 1, nil)
-	f := newFramework(t, c, "web").subscribe()
-	f.runTaskAndHoldRest("t1", f.offers()[0])
-	machine := `{"hostname":"agent1","ip":"127.0.0.2"}`
-	start := `{"type":"START_MAINTENANCE","start_maintenance":{"machines":[` + machine + `]}}`
-	if status, text := operatorCall(t, c, start); status != 400 ||
-		text != "Machine '"+machine+"' is not in DRAINING mode and cannot be brought down" {
-		t.Errorf("not scheduled: %d %s", status, text)
-	}
-	operatorCall(t, c, `{"type":"UPDATE_MAINTENANCE_SCHEDULE","update_maintenance_schedule":{"schedule":{"windows":[{"machine_ids":[`+machine+
-		`],"unavailability":{"start":{"nanoseconds":1795233998849192192},"duration":{"nanoseconds":600000000000}}}]}}}`)
-	f.seek("RESCIND", isEvent(scheduler.Event_RESCIND))
-	if o := f.offers(); o[0].Unavailability == nil {
-		t.Error("offer without unavailability")
-	}
-	inverse := f.seek("INVERSE_OFFERS", isEvent(scheduler.Event_INVERSE_OFFERS)).InverseOffers.InverseOffers
-	zero := 0.0
-	f.must(&scheduler.Call{Type: scheduler.Call_DECLINE_INVERSE_OFFERS,
-		DeclineInverseOffers: &scheduler.Call_DeclineInverseOffers{
-			InverseOfferIDs: []mesos.OfferID{inverse[0].OfferID}, Filters: &mesos.Filters{RefuseSeconds: &zero}}})
-	f.seek("INVERSE_OFFERS", isEvent(scheduler.Event_INVERSE_OFFERS))
-	if _, text := operatorCall(t, c, `{"type":"GET_MAINTENANCE_STATUS"}`); !strings.Contains(text,
-		`"status":"DECLINE"`) {
-		t.Errorf("status %s", text)
-	}
-	if status, text := operatorCall(t, c, start); status != 200 {
-		t.Errorf("START_MAINTENANCE: %d %s", status, text)
-	}
-	if st := f.update("t1", mesos.TASK_LOST); st.GetMessage() != "Agent agent1 removed: Operator initiated 'Machine DOWN'" {
-		t.Errorf("lost: %q", st.GetMessage())
-	}
-	f.seek("RESCIND_INVERSE_OFFER", isEvent(scheduler.Event_RESCIND_INVERSE_OFFER))
-	f.seek("FAILURE", isEvent(scheduler.Event_FAILURE))
-	if status, _ := operatorCall(t, c, strings.ReplaceAll(strings.ReplaceAll(start, "START", "STOP"), "start",
-		"stop")); status != 200 {
-		t.Error("STOP_MAINTENANCE")
-	}
-	if o := f.offers(); o[0].Unavailability != nil {
-		t.Error("offer still with unavailability")
-	}
-}
-
 // Recording 34: the operator event stream.
 func TestOperatorStream(t *testing.T) {
 	c := testCluster(t, 1, nil)

@@ -290,24 +290,6 @@ func TestGoneAgentLeavesNothing(t *testing.T) {
 	}
 }
 
-// Recording 25: an agent restart is invisible to a checkpointing framework.
-func TestAgentRestart(t *testing.T) {
-	c := testCluster(t, 1, func(cfg *Config) {
-		cfg.Simulated, cfg.Helper = nil, []string{os.Args[0], shimCommand}
-	})
-	f := newFramework(t, c, "web").subscribe()
-	o := f.offers()[0]
-	f.accept([]mesos.Offer{o}, launchOp(shellTask("long", &o, "sleep 1000")))
-	f.update("long", mesos.TASK_RUNNING)
-	if err := c.RestartAgent("agent1"); err != nil {
-		t.Fatal(err)
-	}
-	f.reconcile("long", nil)
-	f.update("long", mesos.TASK_RUNNING)
-	f.must(&scheduler.Call{Type: scheduler.Call_KILL, Kill: &scheduler.Call_Kill{TaskID: mesos.TaskID{Value: "long"}}})
-	f.update("long", mesos.TASK_KILLED)
-}
-
 // Recording 13: the command executor uses the task's kill policy and ignores the one in the KILL call.
 func TestKillPolicyOfTheCallIsIgnored(t *testing.T) {
 	c := processCluster(t)
