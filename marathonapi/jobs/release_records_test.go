@@ -133,6 +133,17 @@ func TestServerFinishesReleaseUnderAnotherLeader(t *testing.T) {
 	r.expectField("/v2/releases", "releases", "[]")
 }
 
+func TestPreviewNamesDiscardedJobWhoseNameIsPartOfAnother(t *testing.T) {
+	r := newReleaseRig(t)
+	r.release("", nil, []string{shopJob("reports/daily", "one", "")}, "")
+	r.deployApp("two", "?canary=1")
+	r.deployJob("/shop/report", "two", "")
+
+	plan := r.must(200, "POST /v2/changes?dryRun=true&embed=plan", `{"verb":"delete","ids":["/shop/web","/shop/reports"]}`)
+	r.expectContains(plan, "Deletes the job /shop/reports/daily")
+	r.expectContains(plan, "Discards the change of /shop/report that")
+}
+
 func TestJobsSurviveCorrectionOfCandidate(t *testing.T) {
 	r := newReleaseRig(t)
 	r.startCanary()
