@@ -15,4 +15,7 @@ type UnknownTask struct {
 	Since   Timestamp `json:"since,omitzero"`      // when the task was found
 	// KillRequested is set when an operator has decided to kill the task. The record remains until the task terminates.
 	KillRequested bool `json:"killRequested"`
+	// IsAbsent is set in a kill record if the engine has reported that the agent does not have the task. The record then only guards
+	// against a launch that arrives late.
+	IsAbsent bool `json:"absent,omitempty"`
 }

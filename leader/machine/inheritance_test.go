@@ -172,7 +172,7 @@ func TestKillRecordLastsUntilTheTaskHasTerminated(t *testing.T) {
 		t.Error("the record was not removed")
 	}
 	for n := range maxKillRecords + 1 {
-		r.m.recordKill(instance, core.TaskID(strconv.Itoa(n)))
+		r.m.recordKill(instance, core.TaskID(strconv.Itoa(n)), false)
 	}
 	if n := r.m.state.KillRecordCount(); n != maxKillRecords {
 		t.Errorf("there are %d records, want the limit", n)

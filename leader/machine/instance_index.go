@@ -197,7 +197,7 @@ func (m *Machine) expunge(i *core.Instance) {
 
 		// The task may still be alive. Without a kill record, its app would inherit it when it returns.
 		if i.IsLaunched() && !t.Condition.IsTerminal() {
-			m.recordKill(i, t.ID)
+			m.recordKill(i, t.ID, false)
 		}
 	}
 

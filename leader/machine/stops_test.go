@@ -88,15 +88,29 @@ func TestUnconfirmedStopIsNamedUntilTheTaskTerminates(t *testing.T) {
 
 // A leader can fail between storing a launch and sending it. The launch has a kill record, but its agent is not unreachable.
 func TestUndeliveredLaunchOnWorkingAgentIsNoUnconfirmedStop(t *testing.T) {
-	r := newRig(t)
-	r.put(`{"id":"/web"}`)
-	r.offer("a")
-	r.crash()
-	r.status(r.ids("/web")[0], "TASK_GONE", reason("RECONCILIATION"), func(u *offers.StatusUpdate) { u.UUID = nil })
+	for _, c := range []struct {
+		state, message, relaunchedOn string
+		isReported                   bool
+	}{
+		{"TASK_GONE", "", "a", false},
+		{"TASK_GONE", "", "b", false},
+		{"TASK_LOST", "Reconciliation: Task is unknown to the agent", "b", false},
+		{"TASK_UNKNOWN", "Reconciliation: Task is unknown", "a", false},
+		{"TASK_UNKNOWN", "Reconciliation: Task is unknown", "b", true},
+	} {
+		r := newRig(t)
+		r.put(`{"id":"/web"}`)
+		r.offer("a")
+		r.crash()
+		r.m.confirmMaster(r.m.connections[0])
+		r.status(r.ids("/web")[0], c.state, reason("RECONCILIATION"), func(u *offers.StatusUpdate) { u.UUID, u.Message = nil, c.message })
 
-	r.offer("a")
-	r.status(r.ids("/web")[0], "TASK_RUNNING")
-	if got := explain.DescribeUnconfirmedStops(&r.m.state.View, "/web", r.now); got != "" || r.m.state.KillRecordCount() != 1 {
-		t.Errorf("unconfirmed stops = %q with %d kill records, want none with 1", got, r.m.state.KillRecordCount())
+		r.offer(c.relaunchedOn)
+		r.status(r.ids("/web")[0], "TASK_RUNNING")
+		r.crash()
+		got := explain.DescribeUnconfirmedStops(&r.m.state.View, "/web", r.now)
+		if (got != "") != c.isReported || r.m.state.KillRecordCount() != 1 {
+			t.Errorf("%+v: unconfirmed stops = %q with %d kill records", c, got, r.m.state.KillRecordCount())
+		}
 	}
 }

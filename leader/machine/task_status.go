@@ -69,12 +69,17 @@ func conditionOf(u offers.StatusUpdate) core.Condition {
 
 	// The meaning of TASK_LOST depends on its reason.
 	switch {
-	case u.Reason == "TASK_UNKNOWN" || strings.HasPrefix(u.Message, "Reconciliation: Task is unknown to the"):
+	case u.Reason == "TASK_UNKNOWN" || isUnknownToAgent(u):
 		return core.Unknown
 	case u.Reason == "RECONCILIATION" || u.Reason == "AGENT_DISCONNECTED" || u.Reason == "AGENT_REMOVED":
 		return core.Unreachable
 	}
 	return core.Gone
+}
+
+// isUnknownToAgent reports whether an update says that the task's agent is registered, but does not have the task.
+func isUnknownToAgent(u offers.StatusUpdate) bool {
+	return strings.HasPrefix(u.Message, "Reconciliation: Task is unknown to the")
 }
 
 var stateConditions = map[core.TaskState]core.Condition{
@@ -126,7 +131,7 @@ func (m *Machine) updateTask(conn *connection, i *core.Instance, k int, u offers
 	// The agent may return, or the previous leader's launch may still arrive.
 	isLostLaunch := cond.IsTerminal() && old.Status == nil && u.Reason == "RECONCILIATION"
 	if cond == core.Unknown || isLostLaunch {
-		m.recordKill(i, old.ID)
+		m.recordKill(i, old.ID, cond != core.Unknown || isUnknownToAgent(u))
 	}
 	if cond.IsTerminal() && neverReachedAgent(old, u) {
 		cond = core.Unknown // nothing failed, so the launch delay must not increase

@@ -29,8 +29,8 @@ type KillUnknownTask struct{ ID core.TaskID }
 
 func (KillUnknownTask) command() {}
 
-// recordKill stores that a task must be killed if it turns out to be alive.
-func (m *Machine) recordKill(i *core.Instance, task core.TaskID) {
+// recordKill stores that a task must be killed if it turns out to be alive. See core.UnknownTask.IsAbsent for the last argument.
+func (m *Machine) recordKill(i *core.Instance, task core.TaskID, isAbsent bool) {
 	if i.Agent == nil || m.state.KillRecordCount() >= maxKillRecords {
 		return
 	}
@@ -42,6 +42,7 @@ func (m *Machine) recordKill(i *core.Instance, task core.TaskID) {
 		AgentID:       i.Agent.ID,
 		Since:         m.now,
 		KillRequested: true,
+		IsAbsent:      isAbsent,
 	})
 }
 

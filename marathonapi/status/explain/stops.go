@@ -144,11 +144,11 @@ func DescribeUnconfirmedStops(v *state.View, id core.PathID, now core.Timestamp)
 	isStopped := !exists || spec.InstanceCount() == 0
 	for task := range v.KillRecordsOf(id) {
 		name, err := core.ParseTaskID(task.ID)
-		if err != nil || (!isStopped && now.Sub(task.Since) > killNoteWindow) {
+		if err != nil || task.IsAbsent || (!isStopped && now.Sub(task.Since) > killNoteWindow) {
 			continue
 		}
 
-		// A launch that a failover has kept from being sent leaves a record too. A later launch shows that the agent is reachable.
+		// An agent that was unknown to the master has returned if a later launch runs on it.
 		if at, ok := lastLaunchOn[task.AgentID]; ok && at >= task.Since {
 			continue
 		}
