@@ -15,6 +15,7 @@ const (
 		" in cmd, args or env, or create a new app."
 	memberCountMessage = "%s can have at most %d members."
 	memberVIPMessage   = "%s cannot share the VIP %s with %s, because both have members, whose names would be the same. Rename the VIP."
+	memberNameMessage  = "%s cannot have the VIP %s beside %s, because a member and another app would have the same name. Rename the VIP."
 	memberKillMessage  = "Member %d of %s cannot be removed, because an app with n instances runs the members 1 to n. " +
 		"Scale down to remove the highest member, or kill this one without scaling to restart it."
 )
@@ -35,6 +36,7 @@ func (p *preparer) staysUnnumbered(s core.RunSpec) bool {
 func (p *preparer) checkMembers(v *core.Violations) {
 	for _, put := range p.puts {
 		s, _ := p.target.Spec(put.SpecID()) // Only this version has IsUnnumbered.
+		p.checkMemberVIPs(s, v)
 		if !core.HasMembers(s) {
 			continue
 		}
@@ -42,7 +44,6 @@ func (p *preparer) checkMembers(v *core.Violations) {
 		if s.InstanceCount() > core.MaxMembers {
 			v.Add("/instances", fmt.Sprintf(memberCountMessage, s.SpecID(), core.MaxMembers))
 		}
-		p.checkMemberVIPs(s, v)
 
 		for _, id := range p.change.KillRequested {
 			if id.Spec() == s.SpecID() && 0 < id.Member() && id.Member() <= s.InstanceCount() {
@@ -52,10 +53,14 @@ func (p *preparer) checkMembers(v *core.Violations) {
 	}
 }
 
-// checkMemberVIPs rejects a new VIP name of an app with members if another such app has it. Only a new name requires a scan of the tree.
+// checkMemberVIPs rejects a new VIP name through which the name of a member would also lead to another app. Only a new name that has
+// members, or that looks like a member's, requires a scan of the tree.
 func (p *preparer) checkMemberVIPs(s core.RunSpec, v *core.Violations) {
 	old, _ := p.current.Spec(s.SpecID())
-	added := slices.DeleteFunc(vipNames(s), func(name string) bool { return slices.Contains(vipNames(old), name) })
+	added := slices.DeleteFunc(vipNames(s), func(name string) bool {
+		member, _ := discovery.CutMember(name)
+		return (member == 0 && !core.HasMembers(s)) || slices.Contains(vipNames(old), name)
+	})
 
 	// A rollback must not fail.
 	if len(added) == 0 || p.change.Kind == core.ChangeRevert {
@@ -63,12 +68,13 @@ func (p *preparer) checkMemberVIPs(s core.RunSpec, v *core.Violations) {
 	}
 
 	for other := range p.target.SpecsBelow(core.Root) {
-		if other.SpecID() == s.SpecID() || !core.HasMembers(other) {
+		if other.SpecID() == s.SpecID() {
 			continue
 		}
 
-		for _, name := range vipNames(other) {
-			if !slices.Contains(added, name) {
+		for _, name := range added {
+			message := describeVIPConflict(s, name, other)
+			if message == "" {
 				continue
 			}
 
@@ -76,10 +82,28 @@ func (p *preparer) checkMemberVIPs(s core.RunSpec, v *core.Violations) {
 			if p.change.MayView != nil && !p.change.MayView(other.SpecID()) {
 				rival = hiddenApp
 			}
-			v.Add("/", fmt.Sprintf(memberVIPMessage, s.SpecID(), name, rival))
+			v.Add("/", fmt.Sprintf(message, s.SpecID(), name, rival))
 			return
 		}
 	}
+}
+
+// describeVIPConflict returns the format of the message that rejects a VIP name of s beside another spec, or "" if there is no conflict.
+func describeVIPConflict(s core.RunSpec, name string, other core.RunSpec) string {
+	isMemberOf := func(name, vip string) bool {
+		member, rest := discovery.CutMember(name)
+		return member != 0 && member <= core.MaxMembers && rest == vip
+	}
+
+	for _, otherName := range vipNames(other) {
+		switch {
+		case name == otherName && core.HasMembers(s) && core.HasMembers(other):
+			return memberVIPMessage
+		case isMemberOf(name, otherName) && core.HasMembers(other), isMemberOf(otherName, name) && core.HasMembers(s):
+			return memberNameMessage
+		}
+	}
+	return ""
 }
 
 // vipNames returns the names of a spec's VIPs. The spec may be nil.

@@ -125,16 +125,19 @@ func TestOtherResidentAppGetsNoNumber(t *testing.T) {
 }
 
 func TestChangesOfMembersAreValidated(t *testing.T) {
-	const vip = `"portDefinitions":[{"port":0,"protocol":"tcp","labels":{"VIP_0":"/db:5432"}}]`
-	withVIP := func(id string) core.RunSpec {
-		return testApp(t, strings.Replace(members(id, 0, ""), `"portDefinitions":[]`, vip, 1))
+	ports := func(vip string) string {
+		return `"portDefinitions":[{"port":0,"protocol":"tcp","labels":{"VIP_0":"/` + vip + `:5432"}}]`
+	}
+	withVIP := func(id, vip string) string {
+		return strings.Replace(members(id, 0, ""), `"portDefinitions":[]`, ports(vip), 1)
 	}
 	put := func(text string) core.Change { return core.Change{Put: []core.RunSpec{testApp(t, text)}} }
 
 	r := newRig(t)
 	instances := r.runMembers(3)
 	r.put(`{"id":"/plain","instances":0,` + volume + `}`)
-	r.change(core.Change{Put: []core.RunSpec{withVIP("/first")}})
+	r.put(withVIP("/first", "db"))
+	r.put(`{"id":"/zk1","instances":0,` + ports("1.zk") + `}`)
 
 	killAndScale := func(member int) core.Change {
 		ch := put(members("/db", 2, ""))
@@ -145,7 +148,9 @@ func TestChangesOfMembersAreValidated(t *testing.T) {
 		"cannot gain members":               put(members("/plain", 0, "")),
 		"cannot lose its members":           put(`{"id":"/db","instances":3,` + volume + `}`),
 		"at most 1000 members":              put(members("/db", core.MaxMembers+1, "")),
-		"cannot share the VIP db":           {Put: []core.RunSpec{withVIP("/second")}},
+		"cannot share the VIP db":           put(withVIP("/second", "db")),
+		"VIP zk beside /zk1":                put(withVIP("/zk", "zk")),
+		"VIP 2.db beside /first":            put(`{"id":"/other",` + ports("2.db") + `}`),
 		"Member 2 of /db cannot be removed": killAndScale(2),
 	} {
 		_, _, err := r.request(UpdateTree{Change: ch})
