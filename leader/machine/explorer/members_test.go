@@ -74,6 +74,17 @@ func (r *run) checkMember(launched *task) {
 	r.volumeOwners[launched.volumeID] = member
 }
 
+// countAboveCount returns how many of the given volumes belong to members of an app above its count. No other member can use their
+// data, so this is the only way in which the general checks of volumes differ for members.
+func (r *run) countAboveCount(a *app, volumes ...string) (n int) {
+	for _, id := range volumes {
+		if r.volumeOwners[id] > a.count && strings.HasPrefix(id, a.id.SafePath()+"#") {
+			n++
+		}
+	}
+	return n
+}
+
 // checkMemberKill checks that the scheduler stops a healthy member only if it is surplus, or if all other members are healthy.
 func (r *run) checkMemberKill(a *app, killed *task) {
 	count := r.countInForce(a)

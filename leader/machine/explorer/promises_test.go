@@ -376,10 +376,9 @@ func (r *run) checkLaunch(t *task) {
 	}
 	if r.hasMembers {
 		r.checkMember(t)
-	} else if r.isResident {
-		r.checkVolume(a, t)
 	}
 	if r.isResident {
+		r.checkVolume(a, t)
 		r.checkVersionOnVolume(a, t)
 	}
 	r.checkHaltedLaunch(a, t)
@@ -470,7 +469,6 @@ func (r *run) checkKill(t *task) {
 
 	if r.hasMembers {
 		r.checkMemberKill(a, t)
-		return
 	}
 
 	count := r.countInForce(a)

@@ -230,7 +230,7 @@ func (r *run) checkVolume(a *app, t *task) {
 
 // checkEmptyVolume checks that an app has started on an empty volume only because its other volumes, including the spares, are too few.
 func (r *run) checkEmptyVolume(a *app) {
-	used := r.countUsedVolumes(a)
+	used := r.countUsedVolumes(a) - r.countAboveCount(a, slices.Collect(maps.Keys(r.usedVolumes))...)
 	switch {
 	case used <= a.count:
 	case a.chosenAdditions > 0:
@@ -266,12 +266,12 @@ func (r *run) isInPlaceOfData(a *app, volumeID string) bool {
 func (r *run) countPreferredVolumes(a *app, volumeID string) int {
 	addedAt := a.addedVolumes[volumeID]
 	inUse := r.volumesInUse(a)
-	preferred := min(len(a.servingVolumes), a.servingPlaces)
+	preferred := min(len(a.servingVolumes)-r.countAboveCount(a, a.servingVolumes...), a.servingPlaces)
 	for other, at := range a.addedVolumes {
 		// Volumes that were added together or at an unknown time have no order, so those that are in use keep their places.
 		isPeer := at == addedAt || slices.Contains(a.absentSpares, other) || slices.Contains(a.absentSpares, volumeID)
 		switch {
-		case other == volumeID:
+		case other == volumeID, r.countAboveCount(a, other) > 0:
 		case isPeer && slices.Contains(inUse, other), !isPeer && at < addedAt:
 			preferred++
 		}
