@@ -7,12 +7,13 @@ import (
 )
 
 // ContinueAfterRestore prepares a state that was read from a backup or imported from Marathon to replace the current
-// state, which is empty if it has been lost. It ensures that no task ID is launched a second time, and that no secret
-// returns to an older value.
+// state, which is empty if it has been lost. It ensures that no task ID is launched a second time, that no secret
+// returns to an older value, and that no copy app keeps volumes that a move may have transferred since.
 // The changes are recorded for Flush.
 func (s *State) ContinueAfterRestore(current *View, now core.Timestamp) {
 	s.keepScheduleProgress(current, now)
 	s.keepNewerSecrets(current)
+	s.takeCopiesFromCopyApps(now)
 
 	// The current state cannot say which numbers were used, because it may be lost or outdated too. It only protects
 	// against a clock that is behind the clock of an earlier restore.

@@ -68,6 +68,14 @@ func (v *View) CheckVolumesAvailable(owner core.InstanceID, run core.PathID) err
 	if other := v.CommandOnVolumes(owner); other != nil && other.Spec != run {
 		return VolumesBusyError(other)
 	}
+	return v.CheckVolumesCurrent(i)
+}
+
+// CheckVolumesCurrent returns a Conflict error if the volumes of an instance may be outdated. See DescribeOutdatedVolumes.
+func (v *View) CheckVolumesCurrent(i *core.Instance) error {
+	if cause := v.DescribeOutdatedVolumes(i); cause != "" {
+		return core.Errorf(core.Conflict, "Instance %s of %s cannot be used yet: %s.", format.ShortID(i.ID), i.Spec, cause)
+	}
 	return nil
 }
 

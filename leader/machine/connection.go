@@ -149,6 +149,10 @@ func (m *Machine) handleSubscribed(c *connection, e offers.Subscribed) {
 
 	if e.IsUnfamiliar {
 		m.volumes.keepOrphans(c.engine)
+
+		// An agent may offer outdated volumes before another one offers their copy.
+		m.volumes.searchVolumesFor(volumeSearchMs)
+		m.queue.HoldVolumesUntil(m.now + volumeSearchMs)
 	}
 	if e.Running != nil {
 		m.applyTaskList(c, e.Running, m.now)

@@ -122,8 +122,9 @@ func (m *Machine) isRateLimited(id core.PathID) bool {
 // settleSpec reconciles one spec with its definition.
 func (m *Machine) settleSpec(id core.PathID) {
 	m.jobs.MarkSpecDirty(id) // The new definition of a job may be waiting for this spec to become stable.
+	m.followUnknownSuccessors(id)
 	m.yieldToUnknownMembers(id)
-	m.releaseUnknownMembers(id)
+	m.releaseUnknownTasks(id)
 
 	// The spec may have finished its part under the previous leader, or its step may be waiting to be closed.
 	if d, isLocked := m.state.DeploymentOf(id); isLocked && m.state.HasFinished(d, id) {

@@ -34,7 +34,7 @@ func (m *Machine) scheduleInstances(spec core.RunSpec, n int) {
 
 	nextUUID := m.uuidGenerator(spec.InstanceCount())
 	for range n {
-		m.createInstance(spec, nextUUID())
+		m.createInstance(spec, m.uuidForCopy(spec, nextUUID()))
 	}
 }
 

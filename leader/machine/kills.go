@@ -301,6 +301,7 @@ func (m *Machine) killInstances(requestID uint64, cmd KillInstances) {
 
 // wipeInstance stops an instance permanently and destroys its volumes. It reports whether the instance is gone already.
 func (m *Machine) wipeInstance(i *core.Instance) (isGone bool) {
+	m.volumes.chooseRivalOf(i)
 	m.retire(i, core.InstanceWiped, "Wiped")
 	current, exists := m.state.Instance(i.ID)
 	if !exists {

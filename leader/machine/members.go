@@ -49,11 +49,22 @@ func compareVolumesOfMember(a, b *core.Instance) int {
 	)
 }
 
-// forgetUnknownTask removes the record of an unknown task that has terminated. The record of a member remains until its volumes have
-// been offered, because another agent's offer might arrive first, and the member would start on outdated or empty volumes. After a
-// failover, the reconciliation of that record begins the wait again.
+// holdsPlace reports whether an unknown task keeps an instance from starting, because it has its number or has continued with its data.
+func (m *Machine) holdsPlace(task core.TaskID) bool {
+	return task.Member() != 0 || m.hasOutdatedVolumes(task)
+}
+
+// hasOutdatedVolumes reports whether an instance has volumes that a move has replaced with those of an unknown task.
+func (m *Machine) hasOutdatedVolumes(task core.TaskID) bool {
+	name, err := core.ParseTaskID(task)
+	return err == nil && !name.Spec.IsRun() && m.state.RivalOf(name.Instance) != nil
+}
+
+// forgetUnknownTask removes the record of an unknown task that has terminated. If the task holds a place, the record remains until its
+// volumes have been offered, because another agent's offer might arrive first, and the instance would start on outdated or empty
+// volumes. After a failover, the reconciliation of that record begins the wait again.
 func (m *Machine) forgetUnknownTask(t *core.UnknownTask) {
-	if t.ID.Member() == 0 || m.hasInstanceOf(t.ID) {
+	if !m.holdsPlace(t.ID) || m.hasInstanceOf(t.ID) {
 		m.removeUnknownTask(t)
 		return
 	}
@@ -65,8 +76,8 @@ func (m *Machine) forgetUnknownTask(t *core.UnknownTask) {
 	m.markDirty(t.Spec)
 }
 
-// releaseUnknownMembers frees the numbers of the terminated unknown tasks whose volumes have been found or are overdue.
-func (m *Machine) releaseUnknownMembers(spec core.PathID) {
+// releaseUnknownTasks frees the places of the terminated unknown tasks whose volumes have been found or are overdue.
+func (m *Machine) releaseUnknownTasks(spec core.PathID) {
 	if len(m.volumes.orphaned.awaitedSince) == 0 {
 		return
 	}
@@ -77,10 +88,11 @@ func (m *Machine) releaseUnknownMembers(spec core.PathID) {
 			continue
 		}
 
-		// Only a connected engine can offer the volumes.
+		// Only a connected engine can offer the volumes. The record is the only sign that the originals of a move are outdated, so
+		// that wait has no limit.
 		c := m.connection(t.Engine)
 		until := max(since, c.registeredAt) + missingTimeoutMs
-		if !c.connected {
+		if !c.connected || m.hasOutdatedVolumes(t.ID) {
 			until = m.now + missingTimeoutMs
 		}
 
@@ -92,11 +104,11 @@ func (m *Machine) releaseUnknownMembers(spec core.PathID) {
 	}
 }
 
-// removeUnknownTask removes the record of an unknown task. The member with its number can then start.
+// removeUnknownTask removes the record of an unknown task. The instance whose place it has held can then start.
 func (m *Machine) removeUnknownTask(t *core.UnknownTask) {
 	m.state.RemoveUnknownTask(t.ID)
 	delete(m.volumes.orphaned.awaitedSince, t.ID)
-	if t.ID.Member() != 0 {
+	if m.holdsPlace(t.ID) {
 		m.markDirty(t.Spec)
 	}
 }

@@ -146,8 +146,8 @@ func (m *Machine) recordUnknownTask(c *connection, id core.TaskID, agentID, host
 
 	m.state.PutUnknownTask(core.UnknownTask{ID: id, Spec: name.Spec, Engine: c.engine, AgentID: agentID, Host: host, Since: m.now})
 	m.queueRunsOfSameJob(name.Spec)
-	if id.Member() != 0 {
-		m.markDirty(name.Spec) // See yieldToUnknownMembers.
+	if m.holdsPlace(id) {
+		m.markDirty(name.Spec) // See yieldToUnknownMembers and followUnknownSuccessors.
 	}
 	m.log(true, name.Spec, "task %s belongs to no instance and is left running; "+
 		`run "stadion task unknown" to review it`, id)

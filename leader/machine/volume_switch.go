@@ -64,23 +64,33 @@ func (vm *volumeManager) switchVolumes(cmd SwitchVolumes) error {
 	}
 
 	for _, i := range leaving {
-		orphan := vm.asOrphan(i)
-		orphan.Reservation.IsRetained = true
-		orphan.Reservation.IsSuperseded = i.Agent.Engine == cmd.Engine
-		orphan.Tasks = nil
-		vm.machine.putInstance(orphan)
+		vm.retain(i, cmd.Engine)
 	}
 	for n, i := range arriving {
-		member := i.ID.Member()
-		if len(cmd.Copies) > 0 {
-			member = leaving[n].ID.Member() // The copies are in the order of their sources.
+		// The copies are in the order of their sources. A client need not have named those in core.LabelCopySources.
+		uuid := i.ID.UUID()
+		if len(cmd.Copies) > 0 && !i.ID.SharesDataWith(leaving[n].ID) {
+			uuid = core.CopyUUID(vm.newUUID(), leaving[n].ID)
 		}
-		vm.adoptVolumes(spec, i, member)
+		vm.adoptVolumes(spec, i, uuid)
 	}
 
 	vm.log(false, cmd.Spec, "switched to the volumes of %d instances on %s and retained the volumes of %d instances",
 		len(arriving), cmd.Engine, len(leaving))
 	return nil
+}
+
+// retain keeps the volumes of an instance whose spec continues on others, which are on the given engine.
+func (vm *volumeManager) retain(i *core.Instance, successor core.Engine) {
+	orphan := vm.asOrphan(i)
+	orphan.Reservation.IsRetained = true
+	orphan.Reservation.IsSuperseded = i.Agent.Engine == successor
+	orphan.Tasks = nil
+	if i.IsLaunched() {
+		orphan.Condition = core.Killed
+		orphan.Reservation.IsUnused = false
+	}
+	vm.machine.putInstance(orphan)
 }
 
 // findArriving returns the instances whose volumes a spec takes over. These are the copies that the command lists, or
@@ -104,6 +114,9 @@ func (vm *volumeManager) checkSuspended(id core.PathID) error {
 	for i := range vm.state.InstancesOf(id) {
 		if command := vm.state.CommandOnVolumes(i.ID); command != nil {
 			return state.VolumesBusyError(command)
+		}
+		if err := vm.state.CheckVolumesCurrent(i); err != nil && !i.IsOrphaned() {
+			return err
 		}
 	}
 	return nil
@@ -173,11 +186,12 @@ func canHoldCopy(i *core.Instance, cmd SwitchVolumes) bool {
 }
 
 // adoptVolumes gives a spec a stopped instance with the reservation of i. If i belongs to another spec, the record of i
-// is deleted without releasing the reservation, and the new instance is the member with the given number.
-func (vm *volumeManager) adoptVolumes(spec core.RunSpec, i *core.Instance, member int) {
+// is deleted without releasing the reservation, and the new instance has the given UUID.
+func (vm *volumeManager) adoptVolumes(spec core.RunSpec, i *core.Instance, uuid string) {
 	r := *i.Reservation
 	r.OrphanedAt = 0
-	r.IsRetained = false
+	r.IsRetained, r.IsSuperseded = false, false
+	r.ExpiresAt, r.DiscardedBy = 0, core.NoDestroyRequest
 	r.Resources = core.Resources{}
 
 	adopted := withReservation(i, r)
@@ -188,7 +202,7 @@ func (vm *volumeManager) adoptVolumes(spec core.RunSpec, i *core.Instance, membe
 	if i.Spec != spec.SpecID() {
 		vm.machine.expunge(i)
 		adopted.Spec = spec.SpecID()
-		adopted.ID = core.NewInstanceIDFor(adopted.Spec, adopted.Pod, core.MemberUUID(vm.newUUID(), member), vm.state.CompatVersion())
+		adopted.ID = core.NewInstanceIDFor(adopted.Spec, adopted.Pod, uuid, vm.state.CompatVersion())
 	}
 	vm.machine.putInstance(adopted)
 }

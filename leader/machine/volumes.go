@@ -35,7 +35,7 @@ type orphanTracker struct {
 	totalVolumes int                      // sum of volumeCounts
 	discarded    map[core.InstanceID]bool // the discarded instances, which volumeCounts omits
 	searchUntil  core.Timestamp           // offers are requested until this time in order to discover volumes
-	// awaitedSince holds the times at which the unknown tasks of members have terminated, until their volumes are found.
+	// awaitedSince holds the times at which the unknown tasks that hold places have terminated, until their volumes are found.
 	awaitedSince map[core.TaskID]core.Timestamp
 }
 
@@ -132,6 +132,13 @@ func (vm *volumeManager) createOrphan(o *offers.Offer, r *core.Reservation, role
 		discarded.KillReason = "VolumeDeleted"
 		vm.machine.putInstance(discarded)
 		return
+	}
+
+	if copied := vm.state.AsOrphanOfCopiedSpec(i, vm.now); copied != nil {
+		if _, isTaken := vm.state.Instance(copied.ID); !isTaken {
+			i = copied
+			spec, exists = vm.state.Spec(i.Spec)
+		}
 	}
 
 	vm.machine.putInstance(i)

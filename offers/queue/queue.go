@@ -81,6 +81,7 @@ type Queue struct {
 	tokens          int
 	dirty           bool           // some statistics have not been published
 	publishAt       core.Timestamp // earliest time of the next publication
+	volumesHeldTo   core.Timestamp // see HoldVolumesUntil
 
 	haveSecretsChanged bool                                   // see RecheckSecrets
 	awaitingVolumes    ordered.Map[core.PathID, core.RunSpec] // see lacksExternalVolume

@@ -7,7 +7,8 @@ import "stadion/core"
 func (q *Queue) withUsableVolumes(inst *core.Instance) (*core.Instance, bool) {
 	if inst.VolumesOf == "" {
 		command := q.state.CommandOnVolumes(inst.ID)
-		return inst, command == nil || !command.IsLaunched()
+		isFree := command == nil || !command.IsLaunched()
+		return inst, isFree && !q.mayHaveOutdatedVolumes(inst)
 	}
 
 	// The job runner fails such a command, but possibly only in a later batch.
@@ -19,4 +20,20 @@ func (q *Queue) withUsableVolumes(inst *core.Instance) (*core.Instance, bool) {
 	matched := inst.Clone()
 	matched.Reservation, matched.Agent = owner.Reservation, owner.Agent
 	return matched, true
+}
+
+// HoldVolumesUntil postpones all launches on volumes with data until a time, by which the engines will have offered any newer copies.
+func (q *Queue) HoldVolumesUntil(at core.Timestamp) { q.volumesHeldTo = at }
+
+// mayHaveOutdatedVolumes reports whether a waiting instance has data of which a newer version may exist.
+func (q *Queue) mayHaveOutdatedVolumes(inst *core.Instance) bool {
+	if !inst.HoldsData() {
+		return false
+	}
+
+	if q.planner.Now() < q.volumesHeldTo {
+		q.planner.RequestOffersAt(inst.Spec, q.volumesHeldTo)
+		return true
+	}
+	return q.state.DescribeOutdatedVolumes(inst) != ""
 }

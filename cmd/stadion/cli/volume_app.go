@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"stadion/core"
@@ -16,7 +17,6 @@ import (
 // volumes, by running commands in them on Kubernetes, and through a shell on the agent on Mesos. Using an app has two advantages. The
 // scheduler places the volumes where it could also place the original app, and the CLI needs no access to Kubernetes.
 const (
-	copyAppSuffix    = ".copy"
 	labelCopyOf      = "stadion-copy-of" // marks a copy app; the value is the ID of the original
 	defaultCopyImage = "busybox"
 	minCopyMemory    = 64 // MiB
@@ -35,18 +35,13 @@ var onKubernetes = copyTarget{engine: kubernetesEngine}
 
 func (t copyTarget) String() string { return cmp.Or(t.host, "Kubernetes") }
 
-// holds reports whether a volume is at the target.
-func (t copyTarget) holds(v volume) bool {
-	return v.Engine == t.engine && (t.host == "" || v.Host == t.host)
-}
-
-func copyAppID(original core.PathID) core.PathID { return original + copyAppSuffix }
+func copyAppID(original core.PathID) core.PathID { return original + core.CopyAppSuffix }
 
 // newCopyApp returns the parts of a copy app's definition that do not depend on its volumes.
-func newCopyApp(spec core.RunSpec, target copyTarget, instances int) map[string]any {
+func newCopyApp(spec core.RunSpec, target copyTarget, sources []core.InstanceID) map[string]any {
 	app := map[string]any{
 		"id":        copyAppID(spec.SpecID()),
-		"instances": instances,
+		"instances": 1,
 		"role":      spec.SpecRole(),
 		"user":      "root",
 		"cmd":       "trap exit TERM; sleep 2147483647 & wait",
@@ -54,10 +49,11 @@ func newCopyApp(spec core.RunSpec, target copyTarget, instances int) map[string]
 		"mem":       minCopyMemory,
 		"networks":  []core.Network{{Mode: core.NetworkBridge}},
 		"labels": map[string]string{
-			labelCopyOf:         string(spec.SpecID()),
-			offers.LabelEngine:  target.engine,
-			core.LabelService:   core.ServiceNone,
-			"STADION_KEEP_NODE": "true",
+			labelCopyOf:           string(spec.SpecID()),
+			core.LabelCopySources: joinIDs(sources),
+			offers.LabelEngine:    target.engine,
+			core.LabelService:     core.ServiceNone,
+			"STADION_KEEP_NODE":   "true",
 		},
 	}
 
@@ -75,10 +71,20 @@ func newCopyApp(spec core.RunSpec, target copyTarget, instances int) map[string]
 	return app
 }
 
+// joinIDs returns the value of core.LabelCopySources.
+func joinIDs(ids []core.InstanceID) string {
+	names := make([]string, len(ids))
+	for n, id := range ids {
+		names[n] = string(id)
+	}
+	return strings.Join(names, ",")
+}
+
 // newResidentCopyApp returns a copy app that reserves the same volumes, resources and host ports as the given spec.
-// After the copy, the spec can therefore take over the copy app's reservations and launch on them.
-func newResidentCopyApp(spec core.RunSpec, target copyTarget, instances int, image string) map[string]any {
-	app := newCopyApp(spec, target, instances)
+// After the copy, the spec can therefore take over the copy app's reservations and launch on them. It has an instance for each source.
+func newResidentCopyApp(spec core.RunSpec, target copyTarget, sources []core.InstanceID, image string) map[string]any {
+	app := newCopyApp(spec, target, sources)
+	app["instances"] = len(sources)
 	resources := core.RequestedResources(spec)
 	app["cpus"] = resources.CPUs
 	app["mem"] = max(resources.Mem, minCopyMemory)
@@ -128,7 +134,7 @@ func newResidentCopyApp(spec core.RunSpec, target copyTarget, instances int, ima
 // parameter instead of an external volume. Only one app may declare a given external volume, and the original app may
 // already do so.
 func newClaimCopyApp(spec core.RunSpec, claim, image string) map[string]any {
-	app := newCopyApp(spec, onKubernetes, 1)
+	app := newCopyApp(spec, onKubernetes, nil)
 	app["container"] = map[string]any{
 		"type":         "DOCKER",
 		"portMappings": []any{},
@@ -211,11 +217,13 @@ func (c *invocation) awaitCopyApp(o *copyOptions, original core.PathID, isDone f
 	}
 }
 
-// clearEarlierCopies deletes the copy app of an unfinished move to another target. It returns an error if the copy app could adopt
-// an orphaned volume, which a copy would then erase. After a recovery, such a volume can be the result of a finished move.
-func (c *invocation) clearEarlierCopies(o *copyOptions, original core.PathID, target copyTarget) error {
+// clearEarlierCopies deletes the copy app of an unfinished move, unless this move can use its volumes. It returns an error if an
+// orphaned volume may be the result of a finished move, as after a recovery. A copy would erase or supersede that data.
+func (c *invocation) clearEarlierCopies(o *copyOptions, original core.PathID, sources []core.InstanceID, target copyTarget) error {
 	id := copyAppID(original)
-	volumes, err := c.fetchVolumes(func(v volume) bool { return v.Spec == id })
+	volumes, err := c.fetchVolumes(func(v volume) bool {
+		return v.Spec == id || (v.Spec == original && v.State == volumeOrphaned && slices.ContainsFunc(sources, v.Instance.SharesDataWith))
+	})
 	if err != nil {
 		return err
 	}
@@ -227,7 +235,14 @@ func (c *invocation) clearEarlierCopies(o *copyOptions, original core.PathID, ta
 				withHint("If you no longer need it, destroy it: %s", c.commandf("volume delete %s", v.ID))
 		}
 	}
-	if !slices.ContainsFunc(volumes, func(v volume) bool { return v.isOwned() && !target.holds(v) }) {
+
+	// On an agent, an earlier command may still be writing to its copies, and would continue after they have been verified and
+	// switched. On Kubernetes, it loses its access with the copy app's tasks, and a user may have enlarged the claims.
+	isUnusable := func(v volume) bool {
+		isReusable := target == onKubernetes && v.Engine == target.engine && slices.ContainsFunc(sources, v.Instance.SharesDataWith)
+		return v.isOwned() && !isReusable
+	}
+	if !slices.ContainsFunc(volumes, isUnusable) {
 		return nil
 	}
 

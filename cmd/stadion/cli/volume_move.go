@@ -187,21 +187,29 @@ func (c *invocation) copyVolumes(o *volumeMoveOptions, spec core.RunSpec, volume
 	if err := o.confirm(c, fmt.Sprintf("Copy %s of %s to %s", format.Count(len(volumes), "volume"), id, target), ""); err != nil {
 		return err
 	}
-	if err := c.clearEarlierCopies(&o.copyOptions, id, target); err != nil {
+	if err := c.clearEarlierCopies(&o.copyOptions, id, sources, target); err != nil {
 		return err
 	}
 
 	c.log.PrintLine("Starting the temporary app %s on %s.", copyAppID(id), target)
-	copies, err := c.deployCopyApp(&o.copyOptions, id, target, newResidentCopyApp(spec, target, len(sources), o.copyImage))
+	copyApp := newResidentCopyApp(spec, target, sources, o.copyImage)
+	copies, err := c.deployCopyApp(&o.copyOptions, id, target, copyApp)
 	if err != nil {
 		return err
 	}
 
 	request := types.VolumeSwitch{ID: id, Engine: target.engine, Copies: make([]types.VolumeCopy, len(sources))}
 	for _, v := range volumes {
+		at := slices.IndexFunc(copies, v.Instance.SharesDataWith)
+		if at < 0 {
+			return exitErrorf(exitFailed, "The temporary app has no instance for the volume %s. The data of %s is unchanged.", v.ID, id).
+				withHint("Upgrade the servers if they are older than this command. Otherwise, run it again after: %s",
+					c.commandf("delete %s", copyAppID(id)))
+		}
+
 		n := slices.Index(sources, v.Instance)
-		request.Copies[n] = types.VolumeCopy{Source: v.Instance, Target: copies[n], Incarnation: v.Incarnation}
-		if err := c.copyVolume(o, v, copies[n], target); err != nil {
+		request.Copies[n] = types.VolumeCopy{Source: v.Instance, Target: copies[at], Incarnation: v.Incarnation}
+		if err := c.copyVolume(o, v, copies[at], target); err != nil {
 			origin := v.Host
 			if target == onKubernetes {
 				origin = "Mesos"
@@ -211,7 +219,8 @@ func (c *invocation) copyVolumes(o *volumeMoveOptions, spec core.RunSpec, volume
 		}
 	}
 
-	if _, err := c.deployCopyApp(&o.copyOptions, id, target, newResidentCopyApp(spec, target, 0, o.copyImage)); err != nil {
+	copyApp["instances"] = 0
+	if _, err := c.deployCopyApp(&o.copyOptions, id, target, copyApp); err != nil {
 		return err
 	}
 	return c.api.Do(c.ctx, http.MethodPost, "/v2/volumes/switch", request, nil)

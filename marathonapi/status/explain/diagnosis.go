@@ -15,8 +15,8 @@ import (
 
 // diagnose sets the spec's status. If the spec is waiting or needs attention, it also sets the diagnosis.
 //
-// Some wait reasons are diagnosed first, such as a disconnected engine, safe mode, an unavailable secret, target or claim, and a
-// postponed launch. Otherwise, a failing, unreachable or unhealthy instance takes precedence over the wait reason.
+// Some wait reasons are diagnosed first, such as a disconnected engine, safe mode, an unavailable secret, target or claim, outdated
+// volumes, and a postponed launch. Otherwise, a failing, unreachable or unhealthy instance takes precedence over the wait reason.
 func (s *situation) diagnose() {
 	var tally core.Tally
 	s.Status, tally = StatusOf(s.view, &s.cfg, s.spec, s.now)
@@ -49,7 +49,8 @@ func (s *situation) diagnose() {
 	failedCheck := FirstWithFailedCheck(s.view, s.Spec, s.now)
 	switch {
 	case s.WaitingFor == "connection", s.WaitingFor == "safe-mode", s.WaitingFor == "secret", s.WaitingFor == "target",
-		s.WaitingFor == "claim", s.WaitingFor == "resize", s.WaitingFor == "admission" && s.postponement != "":
+		s.WaitingFor == "claim", s.WaitingFor == "resize", s.WaitingFor == "admission" && s.postponement != "",
+		s.WaitingFor == "reservation" && s.volumesOutdated() != "":
 		a = s.diagnoseWait()
 	case firstByStatus[core.StatusFailing] != nil:
 		a = s.diagnoseFailure(classifier, firstByStatus[core.StatusFailing])

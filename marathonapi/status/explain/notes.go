@@ -259,6 +259,11 @@ func (s *situation) noteOrphans() {
 	}
 
 	for _, i := range orphans[:min(len(orphans), maxOrphanNotes)] {
+		if rival := s.view.RivalOf(i.ID); rival != nil && i.Spec == s.Spec {
+			s.addNote(state.DescribeRivals(i, rival))
+			continue
+		}
+
 		description, remedy := DescribeOrphan(s.spec, i)
 		s.addNote(description + "; " + remedy)
 	}

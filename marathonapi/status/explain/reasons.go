@@ -47,6 +47,7 @@ func waitReasons() []waitReason {
 		{"gateway", (*situation).missingNames},
 		{"target", (*situation).unavailableTarget},
 		{"reservation", (*situation).externalVolumeInUse},
+		{"reservation", (*situation).volumesOutdated},
 		{"reservation", (*situation).memberTaken},
 		{"reservation", (*situation).volumesUsedByCommand},
 		{"admission", (*situation).notAdmitted},

@@ -8,8 +8,8 @@ import (
 	"stadion/leader/observed"
 )
 
-// This file explains the problems of persistent volumes. No diagnosis suggests a wipe, because Stadion cannot know that data is
-// lost: an agent may return, and a claim may have a snapshot. The manual describes the wipe as the last resort.
+// This file explains the problems of persistent volumes. No diagnosis suggests the wipe of an only copy, because Stadion cannot know
+// that data is lost: an agent may return, and a claim may have a snapshot. The manual describes the wipe as the last resort.
 
 // claimAtRisk reports a running instance whose claim is being deleted.
 func (s *situation) claimAtRisk() string {
@@ -84,6 +84,24 @@ func (s *situation) describeReturnedAgent(i *core.Instance) string {
 		if a.IsConnected && a.Host == i.Agent.Host {
 			return fmt.Sprintf("%s is connected under the new agent ID %s; if that agent still has the volumes, mark the old ID %s as "+
 				"gone in Mesos, and the instance returns to its data", a.Host, a.ID, i.Agent.ID)
+		}
+	}
+	return ""
+}
+
+// volumesOutdated reports an instance that cannot start because the state predates a move of its volumes. The instance may also seem
+// unreachable, if its agent was retired after that move.
+func (s *situation) volumesOutdated() string {
+	if !s.spec.IsResident() {
+		return ""
+	}
+
+	for i := range s.view.InstancesOf(s.Spec) {
+		if i.Goal != core.GoalRunning || (i.IsLaunched() && !i.Condition.IsUnreachable()) {
+			continue
+		}
+		if cause := s.view.DescribeOutdatedVolumes(i); cause != "" {
+			return cause
 		}
 	}
 	return ""
