@@ -105,29 +105,35 @@ func (o *appObjects) writeSecret(ctx context.Context, p *corev1.Pod, owner metav
 		return nil
 	}
 
-	secret := &corev1.Secret{
-		ObjectMeta: metav1.ObjectMeta{Name: translate.AppSecretName(app), OwnerReferences: []metav1.OwnerReference{owner}},
-		Data:       data,
+	s.written = nil // the outcome of a failed request is unknown
+	if err := o.putSecret(ctx, app, translate.AppSecretName(app), data, owner); err != nil {
+		return err
 	}
+
+	s.written = data
+	s.writtenOwner = owner.UID
+	s.writtenAt = time.Now()
+	return nil
+}
+
+// putSecret creates a Secret of an app, or replaces its data and its owner.
+func (o *appObjects) putSecret(ctx context.Context, app core.PathID, name string, data map[string][]byte,
+	owner metav1.OwnerReference) error {
+	secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: name, OwnerReferences: []metav1.OwnerReference{owner}}, Data: data}
 	secret.Labels, secret.Annotations = o.d.appMetadata(app, 0)
 	maps.Copy(secret.Labels, translate.RecommendedLabels(app))
 
-	s.written = nil // the outcome of a failed request is unknown
 	_, err := o.d.api.core.Secrets(o.d.cfg.Namespace).Create(ctx, secret, metav1.CreateOptions{})
 	if apierrors.IsAlreadyExists(err) {
 		steps := []jsonPatchStep{{"add", "/data", data}, {"add", "/metadata/ownerReferences", secret.OwnerReferences}}
 		for key, value := range translate.RecommendedLabels(app) {
 			steps = append(steps, jsonPatchStep{"add", "/metadata/labels/" + strings.ReplaceAll(key, "/", "~1"), value})
 		}
-		_, err = o.patchOwnSecret(ctx, app, steps...)
+		_, err = o.patchOwnSecret(ctx, app, name, steps...)
 	}
 	if err != nil {
-		return fmt.Errorf("write the Secret %s: %w", secret.Name, err)
+		return fmt.Errorf("write the Secret %s: %w", name, err)
 	}
-
-	s.written = data
-	s.writtenOwner = owner.UID
-	s.writtenAt = time.Now()
 	return nil
 }
 
@@ -138,13 +144,13 @@ type jsonPatchStep struct {
 	Value any    `json:"value"`
 }
 
-// patchOwnSecret applies the steps to the Secret of an app and returns its UID. The API server checks the labels in the
+// patchOwnSecret applies the steps to a Secret of an app and returns its UID. The API server checks the labels in the
 // same request, so a Secret that another owner has created under that name is never changed.
-func (o *appObjects) patchOwnSecret(ctx context.Context, app core.PathID, steps ...jsonPatchStep) (types.UID, error) {
+func (o *appObjects) patchOwnSecret(ctx context.Context, app core.PathID, name string, steps ...jsonPatchStep) (types.UID, error) {
 	labels, _ := o.d.appMetadata(app, 0)
 	var patch []jsonPatchStep
-	for name, value := range labels {
-		patch = append(patch, jsonPatchStep{"test", "/metadata/labels/" + strings.ReplaceAll(name, "/", "~1"), value})
+	for key, value := range labels {
+		patch = append(patch, jsonPatchStep{"test", "/metadata/labels/" + strings.ReplaceAll(key, "/", "~1"), value})
 	}
 	body, err := json.Marshal(append(patch, steps...))
 	if err != nil {
@@ -152,10 +158,10 @@ func (o *appObjects) patchOwnSecret(ctx context.Context, app core.PathID, steps 
 	}
 
 	secrets := o.d.api.core.Secrets(o.d.cfg.Namespace)
-	secret, err := secrets.Patch(ctx, translate.AppSecretName(app), types.JSONPatchType, body, metav1.PatchOptions{})
+	secret, err := secrets.Patch(ctx, name, types.JSONPatchType, body, metav1.PatchOptions{})
 	var status *apierrors.StatusError
 	if errors.As(err, &status) && apierrors.IsInvalid(err) && !hasInvalidFields(status) {
-		return "", errNameTaken("Secret", translate.AppSecretName(app))
+		return "", errNameTaken("Secret", name)
 	}
 	if err != nil {
 		return "", err
@@ -195,19 +201,19 @@ func (o *appObjects) sweepSecrets(ctx context.Context, specs map[string]core.Run
 	o.secrets.mu.Unlock()
 
 	for _, app := range obsolete {
-		if err := o.deleteOwnSecret(ctx, app); !apierrors.IsNotFound(err) {
+		if err := o.deleteOwnSecret(ctx, app, translate.AppSecretName(app)); !apierrors.IsNotFound(err) {
 			o.logWriteError("secret", translate.AppSecretName(app), err)
 		}
 	}
 }
 
-// deleteOwnSecret deletes the Secret of an app, unless another owner has created it.
-func (o *appObjects) deleteOwnSecret(ctx context.Context, app core.PathID) error {
-	uid, err := o.patchOwnSecret(ctx, app)
+// deleteOwnSecret deletes a Secret of an app, unless another owner has created it.
+func (o *appObjects) deleteOwnSecret(ctx context.Context, app core.PathID, name string) error {
+	uid, err := o.patchOwnSecret(ctx, app, name)
 	if err != nil {
 		return err
 	}
 
 	options := metav1.NewPreconditionDeleteOptions(string(uid))
-	return o.d.api.core.Secrets(o.d.cfg.Namespace).Delete(ctx, translate.AppSecretName(app), *options)
+	return o.d.api.core.Secrets(o.d.cfg.Namespace).Delete(ctx, name, *options)
 }

@@ -222,6 +222,7 @@ func (w *writer) createOne(name string) error {
 	postponedAt, isPostponed := w.postponed[name]
 	w.mu.Unlock()
 	if p == nil || killed {
+		w.discardConfigFiles(p)
 		w.finishCreate(name)
 		return nil
 	}
@@ -236,6 +237,9 @@ func (w *writer) createOne(name string) error {
 
 	created, err := w.postPod(w.d.ctx, p.unpack())
 	if err == nil || isFinal(err) {
+		if err != nil {
+			w.discardConfigFiles(p)
+		}
 		w.finishCreate(name)
 		w.d.enqueue(func() { w.d.onCreateResult(name, created, err) })
 		return nil
@@ -244,6 +248,7 @@ func (w *writer) createOne(name string) error {
 	isRejectedTooLong := isExpired && isRejection(err)
 	shouldAbandon := isRejectedTooLong || needsNewLaunch(p.packedPod, err)
 	if shouldAbandon && w.isAbsent(name) {
+		w.discardConfigFiles(p)
 		w.finishCreate(name)
 		w.d.enqueue(func() { w.d.onCreateAbandoned(name, err) })
 		return nil
@@ -324,7 +329,7 @@ func (w *writer) isAbsent(name string) bool {
 	return apierrors.IsNotFound(err)
 }
 
-// postPod creates a pod, its owner and its Secret. If this installation already has a pod of that name, postPod returns
+// postPod creates a pod, its owner and its Secrets. If this installation already has a pod of that name, postPod returns
 // the existing pod. Pod names are derived from task IDs, so that pod must come from an earlier attempt at the same
 // launch.
 func (w *writer) postPod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error) {
@@ -333,6 +338,10 @@ func (w *writer) postPod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error
 		return nil, err
 	}
 	err = w.d.writeAsLeader(ctx, func(ctx context.Context) error { return w.d.objects.writeSecret(ctx, p, p.OwnerReferences[0]) })
+	if err != nil {
+		return nil, err
+	}
+	hasFileSecret, err := w.storeConfigFiles(ctx, p)
 	if err != nil {
 		return nil, err
 	}
@@ -351,6 +360,9 @@ func (w *writer) postPod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error
 		}
 		return err
 	})
+	if err == nil && hasFileSecret {
+		w.handOverConfigFiles(created)
+	}
 	return created, err
 }
 

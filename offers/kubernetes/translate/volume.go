@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"stadion/core"
@@ -160,8 +161,8 @@ func (c *containerBuilder) mountHostPath(source, target string, readOnly bool) {
 		target, "", readOnly)
 }
 
-// mountConfigFile mounts a text as a read-only file. The text is an annotation of the pod, which the kubelet writes to a
-// volume. Unlike a ConfigMap, an annotation cannot be missing or belong to another version, and it needs no cleanup.
+// mountConfigFile mounts a text as a read-only file. The text is an annotation, so that the pod is complete without another
+// object. The driver and the export take it out again with MoveConfigFiles.
 func (c *containerBuilder) mountConfigFile(content, target string) {
 	name := annotationConfigFile + ShortHash(content)
 	c.pod.Annotations[name] = content
@@ -174,12 +175,34 @@ func (c *containerBuilder) mountConfigFile(content, target string) {
 	c.mount(c.addVolume("file", name, corev1.VolumeSource{DownwardAPI: source}), target, name, true)
 }
 
-// ConfigFileOf returns the key of the annotation that a volume mounts as a configuration file, or "" for any other volume.
-func ConfigFileOf(v *corev1.Volume) string {
-	if v.DownwardAPI == nil || len(v.DownwardAPI.Items) != 1 || !strings.HasPrefix(v.DownwardAPI.Items[0].Path, annotationConfigFile) {
-		return ""
+// ConfigFiles returns the configuration files in the annotations of a pod. Each key has a hash of its file.
+func ConfigFiles(meta *metav1.ObjectMeta, spec *corev1.PodSpec) map[string]string {
+	files := map[string]string{}
+	for i := range spec.Volumes {
+		if file := configFileOf(&spec.Volumes[i]); file != nil {
+			files[file.Path] = meta.Annotations[file.Path]
+		}
 	}
-	return v.DownwardAPI.Items[0].Path
+	return files
+}
+
+// MoveConfigFiles removes the configuration files from the annotations of a pod. The function newSource returns the volume that
+// provides a file instead, from an object with the result of ConfigFiles.
+func MoveConfigFiles(meta *metav1.ObjectMeta, spec *corev1.PodSpec, newSource func([]corev1.KeyToPath) corev1.VolumeSource) {
+	for i := range spec.Volumes {
+		if file := configFileOf(&spec.Volumes[i]); file != nil {
+			delete(meta.Annotations, file.Path)
+			spec.Volumes[i].VolumeSource = newSource([]corev1.KeyToPath{{Key: file.Path, Path: file.Path, Mode: file.Mode}})
+		}
+	}
+}
+
+// configFileOf returns the configuration file of a volume, or nil for any other volume. Its path is the key of its annotation.
+func configFileOf(v *corev1.Volume) *corev1.DownwardAPIVolumeFile {
+	if v.DownwardAPI == nil || len(v.DownwardAPI.Items) != 1 || !strings.HasPrefix(v.DownwardAPI.Items[0].Path, annotationConfigFile) {
+		return nil
+	}
+	return &v.DownwardAPI.Items[0]
 }
 
 // mountExternal mounts an external or named volume by mounting the claim of the same name. If the volume's name is not
