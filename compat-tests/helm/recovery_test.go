@@ -230,7 +230,8 @@ func (r *row) runBackupJob() []byte {
 	harness.NoError(r, listener.SetDeadline(time.Now().Add(timeout)))
 
 	r.helm("upgrade stadion "+r.chart+" --reuse-values", fmt.Sprintf(`backup: {enabled: true, upload: {image: busybox,
-  imagePullPolicy: Never, command: [sh, -c, "nc %s </backup/stadion.tar.gz"]}}`, strings.Replace(listener.Addr().String(), ":", " ", 1)))
+  imagePullPolicy: Never, command: [sh, -c, "nc %s </backup/stadion.tar.gz.age"]}}`,
+		strings.Replace(listener.Addr().String(), ":", " ", 1)))
 	r.kubectl("create job backup --from=cronjob/stadion-backup")
 
 	conn, err := listener.Accept()
@@ -239,6 +240,9 @@ func (r *row) runBackupJob() []byte {
 	harness.NoError(r, conn.SetDeadline(time.Now().Add(timeout)))
 	backup, err := io.ReadAll(conn)
 	harness.NoError(r, err)
+	if !strings.HasPrefix(string(backup), "age-encryption.org/") {
+		r.Fatalf("the upload begins with %.20q, want an encrypted backup", backup)
+	}
 	return backup
 }
 

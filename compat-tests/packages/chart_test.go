@@ -145,12 +145,28 @@ func TestChartRejectsWrongValues(t *testing.T) {
 		"flags.logging_level=verbose":         "expected one of off",
 		"gateway.flags.logging_level=verbose": "expected one of off",
 
+		"backup.enabled=true,backup.upload.image=a,backup.upload.args={/backup/stadion.tar.gz}": "must upload /backup/stadion.tar.gz.age",
+
 		"gateway.enabled=false,gateway.ingress.enabled=true":           "requires gateway.enabled",
 		"replicas=0,gateway.enabled=false,serviceMonitor.enabled=true": "requires servers",
 	} {
 		if out, err := render(t, values); err == nil || !strings.Contains(out, want) {
 			t.Errorf("helm template --set %s returned %v and %.300q, want an error with %q", values, err, out, want)
 		}
+	}
+}
+
+func TestChartEncryptsBackupsWithAKeyThatTheUploaderLacks(t *testing.T) {
+	out := mustRender(t, "backup.enabled=true,backup.upload.image=a,backup.upload.args={/backup/stadion.tar.gz.age}",
+		"--show-only", "templates/backup.yaml")
+
+	backup, rest, _ := strings.Cut(out, " containers:")
+	uploader, volumes, _ := strings.Cut(rest, " volumes:")
+	if !strings.Contains(backup, "[backup, /backup/stadion.tar.gz.age,") || !strings.Contains(backup, "{name: key, mountPath: /etc/stadion,") {
+		t.Errorf("the CronJob does not encrypt the backup:\n%s", backup)
+	}
+	if !strings.Contains(volumes, "{key: backup.key, path: backup.key}") || strings.Contains(uploader, `"key"`) {
+		t.Errorf("want a volume with the key, which the uploader does not mount:\n%s", rest)
 	}
 }
 

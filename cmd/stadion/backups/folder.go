@@ -68,7 +68,7 @@ func (f Folder) put(ctx context.Context, name, file string) error {
 		if err != nil {
 			return err
 		}
-		return f.Location.WithKey(f.Location.Key+name+".age").Put(ctx, bytes.NewReader(encrypted), int64(len(encrypted)))
+		return f.Location.WithKey(f.Location.Key+name+backupkey.Suffix).Put(ctx, bytes.NewReader(encrypted), int64(len(encrypted)))
 	}
 
 	info, err := in.Stat()

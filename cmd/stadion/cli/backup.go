@@ -26,7 +26,8 @@ var backupCommand = command{
 	bind: withOptions((*invocation).backup),
 	long: `The backup includes secrets in environment variables, so it requires all
 permissions, and only you can read the file. Use - as FILE to write to stdout.
-FILE can also be s3://BUCKET/KEY.
+FILE can also be s3://BUCKET/KEY. If its name ends in .age, the backup is
+encrypted with the cluster's backup.key, which only root on a server can read.
 
 If no server is running, read the state directly from etcd:
   stadion backup --etcd_endpoints URL --help`,
@@ -69,7 +70,7 @@ func (c *invocation) backup(o *backupOptions, args []string) error {
 		return err
 	}
 
-	backup, err := c.api.Backup(c.ctx)
+	backup, err := c.downloadBackup(file, backupkey.LocalFile())
 	if err != nil {
 		return err
 	}
@@ -85,6 +86,24 @@ func (c *invocation) backup(o *backupOptions, args []string) error {
 	c.out.PrintLine("Saved a backup of %s to %s (%s). It may contain secrets.", c.clusterName(), file,
 		format.Count(len(backup), "byte"))
 	return nil
+}
+
+// downloadBackup returns a backup for the file or object with the given name. The name decides whether it is encrypted with keyFile.
+func (c *invocation) downloadBackup(name, keyFile string) ([]byte, error) {
+	if !strings.HasSuffix(name, backupkey.Suffix) {
+		return c.api.Backup(c.ctx)
+	}
+
+	recipient, err := backupkey.ReadRecipient(keyFile)
+	if err != nil {
+		return nil, exitErrorf(exitUsage, "Cannot encrypt %s: %w. Run this command with sudo on a server.", name, err)
+	}
+
+	backup, err := c.api.Backup(c.ctx)
+	if err != nil {
+		return nil, err
+	}
+	return backupkey.Encrypt(bytes.NewReader(backup), recipient)
 }
 
 // checkBackupTarget returns an error if a backup must not be written to file.

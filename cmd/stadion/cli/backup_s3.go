@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 
+	"stadion/cmd/stadion/backups/backupkey"
 	"stadion/cmd/stadion/backups/s3"
 	"stadion/core/format"
 )
@@ -25,7 +26,7 @@ func (c *invocation) backupToS3(o *backupOptions, uri string) error {
 		}
 	}
 
-	backup, err := c.api.Backup(c.ctx)
+	backup, err := c.downloadBackup(l.Key, backupkey.LocalFile())
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,8 @@ const (
 	File = "/etc/stadion/backup.key"
 	// PodRoot is the directory below which a pod of the Helm chart keeps the files of a machine.
 	PodRoot = "/data"
+	// Suffix ends the name of an encrypted backup.
+	Suffix = ".age"
 
 	header = "age-encryption.org/"
 )
@@ -50,6 +52,20 @@ func Parse(contents []byte) (*age.X25519Identity, error) {
 		return nil, fmt.Errorf("invalid backup key: expected the line from %s, which begins with AGE-SECRET-KEY", File)
 	}
 	return identity, nil
+}
+
+// ReadRecipient returns the public half of the key in a file.
+func ReadRecipient(keyFile string) (string, error) {
+	contents, err := textfile.ReadBytes(keyFile)
+	if err != nil {
+		return "", err
+	}
+
+	identity, err := Parse(contents)
+	if err != nil {
+		return "", err
+	}
+	return identity.Recipient().String(), nil
 }
 
 // Encrypt returns the contents of a reader, encrypted for a recipient.

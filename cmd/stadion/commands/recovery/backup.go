@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stadion/cmd/stadion/backups"
+	"stadion/cmd/stadion/backups/backupkey"
 	"stadion/cmd/stadion/backups/s3"
 	"stadion/cmd/stadion/commands/frame"
 	"stadion/cmd/stadion/commands/options"
@@ -43,6 +44,10 @@ func isEtcdFlag(arg string) bool {
 // runBackup implements stadion backup --etcd_endpoints. It saves all keys below the prefix at a single revision, so the
 // servers can keep running.
 func runBackup(ctx context.Context, f *flags.Values) error {
+	if object, _, _ := strings.Cut(f.Operand(), "?"); strings.HasSuffix(object, backupkey.Suffix) {
+		return server.Errorf(server.ExitFlag, "a backup directly from etcd is not encrypted; choose a name without %s", backupkey.Suffix)
+	}
+
 	o, client, err := options.DialStore(ctx, f)
 	if err != nil {
 		return err

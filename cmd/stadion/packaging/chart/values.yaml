@@ -25,7 +25,7 @@ apps:
 # The servers can also read all nodes, pods, volumes and Services of the cluster.
 rbac:
   exec: true # Needed for the files of tasks and for --task_exec
-  secrets: true # Needed to pass on the values from "stadion secret", --secrets_dir and Vault
+  secrets: true # Needed to pass on the values from "stadion secret", --secrets_dir and Vault, and to hide configuration files
 
 serviceAccount: {annotations: {}} # The servers' account
 
@@ -79,7 +79,7 @@ backup:
   enabled: false
   schedule: "17 * * * *"
   serviceAccountName: ""
-  upload: {} # A container that uploads /backup/stadion.tar.gz
+  upload: {} # A container that uploads /backup/stadion.tar.gz.age, which is encrypted with the backup.key in the Secret
 
 # A ServiceMonitor for the servers, a PodMonitor for the gateways and the alerting rules, for the Prometheus Operator.
 serviceMonitor: {enabled: false, labels: {}}

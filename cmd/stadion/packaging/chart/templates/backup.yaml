@@ -29,7 +29,7 @@ spec:
           initContainers:
             - name: backup
               {{- include "stadion.container" . | nindent 14 }}
-              args: [backup, /backup/stadion.tar.gz, --ca-file=/ca/ca.crt]
+              args: [backup, /backup/stadion.tar.gz.age, --ca-file=/ca/ca.crt]
               env:
                 - {name: STADION_URL, value: "https://{{ include "stadion.apiHost" . }}:8443"}
                 - {name: STADION_USER, valueFrom: {secretKeyRef: {name: {{ $name }}, key: pod-user}}}
@@ -38,9 +38,11 @@ spec:
               volumeMounts:
                 - {name: backup, mountPath: /backup}
                 - {name: ca, mountPath: /ca, readOnly: true}
+                - {name: key, mountPath: /etc/stadion, readOnly: true}
           containers:
             - {{ toJson $upload }}
           volumes:
             - {name: backup, emptyDir: {}}
             - {name: ca, secret: {secretName: {{ include "stadion.caSecret" . | quote }}, items: [{key: ca.crt, path: ca.crt}]}}
+            - {name: key, secret: {secretName: {{ $name }}, items: [{key: backup.key, path: backup.key}]}}
 {{- end }}

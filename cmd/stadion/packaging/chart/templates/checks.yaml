@@ -38,7 +38,10 @@
   {{- fail "with replicas=0, set gateway.flags.marathon to the URLs of your servers, or set gateway.enabled=false" }}
 {{- end }}
 {{- if and .Values.backup.enabled (not .Values.backup.upload.image) }}
-  {{- fail "backup.upload must be a container with an image, which uploads /backup/stadion.tar.gz" }}
+  {{- fail "backup.upload must be a container with an image, which uploads /backup/stadion.tar.gz.age" }}
+{{- end }}
+{{- if and .Values.backup.enabled (regexMatch `/backup/stadion\.tar\.gz[^.]` (toJson .Values.backup.upload)) }}
+  {{- fail "backup.upload must upload /backup/stadion.tar.gz.age; keep a copy of the chart's Secret, whose backup.key decrypts that file" }}
 {{- end }}
 
 {{- /* lookup finds nothing in a new installation, and under "helm template". */}}
