@@ -152,13 +152,17 @@ func TestRealConfigFiles(t *testing.T) {
 	t.Parallel()
 	d := newRealDriver(t, nil)
 	pod := translate.PodName(d.launchUntil(core.TaskFinished, appWithScript(t), nil))
+	secrets := d.api.core.Secrets(d.cfg.Namespace)
+	if _, err := secrets.Get(t.Context(), fileSecretName(pod), metav1.GetOptions{}); err != nil {
+		t.Fatal(err)
+	}
 
 	// The driver deletes a pod once its last status is acknowledged, which this test never does.
 	if err := d.api.core.Pods(d.cfg.Namespace).Delete(t.Context(), pod, metav1.DeleteOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	err := wait.PollUntilContextTimeout(t.Context(), 100*time.Millisecond, 2*time.Minute, true, func(ctx context.Context) (bool, error) {
-		_, err := d.api.core.Secrets(d.cfg.Namespace).Get(ctx, fileSecretName(pod), metav1.GetOptions{})
+		_, err := secrets.Get(ctx, fileSecretName(pod), metav1.GetOptions{})
 		return apierrors.IsNotFound(err), nil
 	})
 	if err != nil {
