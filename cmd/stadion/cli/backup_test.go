@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"compress/gzip"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -17,7 +18,13 @@ import (
 )
 
 func TestNameDecidesWhetherABackupIsEncrypted(t *testing.T) {
-	const plain = "PASSWORD=hunter2"
+	var archive strings.Builder
+	compressor := gzip.NewWriter(&archive)
+	if _, err := io.WriteString(compressor, "PASSWORD=hunter2"); err != nil || compressor.Close() != nil {
+		t.Fatal("cannot compress the backup")
+	}
+
+	plain := archive.String()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, plain) }))
 	defer server.Close()
 
