@@ -194,17 +194,9 @@ func TestCrossSiteRequestsChangeNothing(t *testing.T) { // S10
 				if status := p.evaluate(own); status != "200" {
 					t.Errorf("the server's own page over %s: status %s", way, status)
 				}
-				s.awaitIdle(t)
+				s.api.AwaitDeployments(t, limit)
 				before = s.state()
 			}
 		})
 	}
-}
-
-func (s *servers) awaitIdle(t *testing.T) {
-	t.Helper()
-	harness.Await(t, limit, "no deployment runs", func() (bool, string) {
-		list := string(s.api.Must("GET", "/v2/deployments", nil).Body)
-		return list == "[]", list
-	})
 }

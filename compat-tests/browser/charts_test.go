@@ -61,13 +61,13 @@ func startPrometheus(t *testing.T, series string) (*exec.Cmd, string) {
 	t.Helper()
 	data := filepath.Join(t.TempDir(), "data")
 	backfill := exec.Command("promtool", "tsdb", "create-blocks-from", "openmetrics", "--max-block-duration=200h",
-		writeTempFile(t, series), data)
+		harness.TempFile(t, series), data)
 	if out, err := backfill.CombinedOutput(); err != nil {
 		t.Fatalf("promtool: %v: %s", err, out)
 	}
 
 	address := fmt.Sprint("127.0.0.1:", harness.NewPorts(t).Next(t))
-	cmd := exec.CommandContext(t.Context(), "prometheus", "--config.file="+writeTempFile(t, "{}"), "--storage.tsdb.path="+data,
+	cmd := exec.CommandContext(t.Context(), "prometheus", "--config.file="+harness.TempFile(t, "{}"), "--storage.tsdb.path="+data,
 		"--web.listen-address="+address, "--log.level=error")
 	cmd.Stderr, cmd.SysProcAttr = t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
@@ -112,7 +112,7 @@ func TestWeekOfChartsFromPrometheus_Slow(t *testing.T) {
 	prometheus, url := startPrometheus(t, writeWeek(time.Now(), failedAt))
 
 	t.Setenv("TZ", "UTC")
-	dev := harness.Dev(t, "--prometheus_file", writeTempFile(t, "url: "+url+"\nlabels: {cluster: production}"), "--usage_interval", "1s")
+	dev := harness.Dev(t, "--prometheus_file", harness.TempFile(t, "url: "+url+"\nlabels: {cluster: production}"), "--usage_interval", "1s")
 	v := &visitor{p, dev.API, dev.URL + "/ui/"}
 	v.put("/shop/web", sleeps)
 	v.awaitRunning("/shop/web", 1)

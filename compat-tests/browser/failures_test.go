@@ -6,7 +6,6 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -15,15 +14,6 @@ import (
 	"stadion/compat-tests/harness"
 )
 
-func writeTempFile(t *testing.T, text string) string {
-	t.Helper()
-	file := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return file
-}
-
 // TestBehindAProxy_Slow uses the UI with users and permissions, under a path prefix and through a standby (U-07). The
 // connection, the leader, the engine and the store then fail in turn (U-14, U-18).
 func TestBehindAProxy_Slow(t *testing.T) {
@@ -31,11 +21,11 @@ func TestBehindAProxy_Slow(t *testing.T) {
 	mesos, master := harness.Minimesos(t, t.TempDir(), "--simulated")
 	store := harness.NewLink(t, ports, strings.TrimPrefix(harness.StartEtcd(t, ports).Endpoint, "http://"))
 	hash, _ := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
-	audit, first, second := writeTempFile(t, ""), ports.Next(t), ports.Next(t)
+	audit, first, second := harness.TempFile(t, ""), ports.Next(t), ports.Next(t)
 	args := []string{"server", "--master", master, "--etcd_endpoints", "http://" + store.Addr(),
 		"--http_address", "127.0.0.1", "--hostname", "127.0.0.1", "--audit_log_file", audit,
-		"--http_credentials_file", writeTempFile(t, fmt.Sprintf("olga:%s\nben:%[1]s\n", hash)),
-		"--http_permissions_file", writeTempFile(t, "olga * /\nben view /shop\n"), "--http_port"}
+		"--http_credentials_file", harness.TempFile(t, fmt.Sprintf("olga:%s\nben:%[1]s\n", hash)),
+		"--http_permissions_file", harness.TempFile(t, "olga * /\nben view /shop\n"), "--http_port"}
 	leader := harness.Start(t, append(args, fmt.Sprint(first))...)
 	leader.Ready()
 	harness.Start(t, append(args, fmt.Sprint(second))...)

@@ -31,8 +31,8 @@ func TestUserWithoutForceCanUndoAStuckApp(t *testing.T) {
 	p := open(t)
 	hash, _ := bcrypt.GenerateFromPassword([]byte("secret"), bcrypt.MinCost)
 	server := harness.Dev(t, "--simulated", "--http_credentials", "root:pw",
-		"--http_credentials_file", writeTempFile(t, fmt.Sprintf("ana:%s\n", hash)),
-		"--http_permissions_file", writeTempFile(t, "root * /\nana view,create,update,delete /shop\n"))
+		"--http_credentials_file", harness.TempFile(t, fmt.Sprintf("ana:%s\n", hash)),
+		"--http_permissions_file", harness.TempFile(t, "root * /\nana view,create,update,delete /shop\n"))
 	url := strings.Replace(server.URL, "//", "//ana:secret@", 1)
 	v := &visitor{page: p, api: harness.NewAPI(t, url), ui: url + "/ui/"}
 	v.api.Must("PUT", "/v2/apps/shop/web", `{"cmd":"sleep 1000","mem":10000000}`)

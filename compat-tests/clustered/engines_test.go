@@ -105,24 +105,16 @@ func startMesos(t *testing.T, p program) engine {
 
 func startServers(t *testing.T, mesosFlags []string, serverFlags ...string) *harness.Cluster {
 	c := harness.StartCluster(t, harness.ClusterOptions{Servers: 2, MesosFlags: mesosFlags, ServerFlags: serverFlags})
-	awaitLeader(t, c)
+	c.AwaitLeader(t, stepTimeout)
 	return c
 }
 
-func awaitLeader(t *testing.T, c *harness.Cluster) (leader *harness.Node) {
-	harness.Await(t, stepTimeout, "a server leads", func() (bool, string) {
-		leader = c.FindLeader()
-		return leader != nil, "no leader"
-	})
-	return leader
-}
-
-func killLeader(t *testing.T, c *harness.Cluster) { awaitLeader(t, c).Process().Kill() }
+func killLeader(t *testing.T, c *harness.Cluster) { c.AwaitLeader(t, stepTimeout).Process().Kill() }
 
 func startGateway(t *testing.T, c *harness.Cluster, flags ...string) {
 	harness.Start(t, append([]string{"gateway", "--marathon", strings.Join(c.URLs(), ","), "--http=", "--https=", "--appid=",
 		"--service_ports=false", "--state_dir=", "--resolvers", "127.0.0.1:1"}, flags...)...)
-	awaitLeader(t, c).AwaitGateways(1)
+	c.AwaitLeader(t, stepTimeout).AwaitGateways(1)
 }
 
 // startKubernetes starts two servers and a gateway beside a cluster with three nodes, which have local volumes.
