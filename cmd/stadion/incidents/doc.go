@@ -24,6 +24,9 @@ symptom or visitors who leave. What the simulated visitors get is the truth. A f
 The flags -first and -generated select the incidents, and each one always has the same result. The functions generate, possibleChanges
 and lacksComparison name what is excluded.
 
+TestTranscripts compares the whole output of list, show, why, history and other commands with the files in testdata, which stage rows of
+the table. The flag -rewrite regenerates these files.
+
 A row describes an event and its effect on users, and does not depend on how Stadion detects it. If a row fails, change the product
 instead of the row.
 

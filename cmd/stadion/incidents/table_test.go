@@ -7,6 +7,7 @@ import (
 	"runtime/debug"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 var (
@@ -24,6 +25,9 @@ func TestMain(m *testing.M) {
 
 	// The commands must not read the contexts of the user who runs the test.
 	_ = os.Setenv("STADION_CONFIG", os.DevNull)
+
+	// The transcripts show times in the local zone.
+	time.Local = time.UTC
 	m.Run()
 }
 
