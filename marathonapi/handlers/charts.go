@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// chartInterval is half the longest time between two reports of a gateway, so that every report is part of the charts.
+	// chartInterval divides the steps of all charts, so that the mean of a step's rates agrees with the count of its requests.
 	chartInterval      = 5 * time.Second
 	chartSweepInterval = time.Minute
 )
@@ -46,7 +46,7 @@ func (s *Server) recordFigures(snap *state.Snapshot) {
 	_, running := snap.Totals()
 	s.figures.AddCluster(running, snap.WaitingCount(), snap.DeploymentCount(), now)
 
-	rates, isComplete := s.traffic.Rates(now)
+	rates, isComplete := s.meter.Read(now)
 	if len(rates) == 0 && !isComplete {
 		return
 	}

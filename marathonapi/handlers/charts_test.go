@@ -2,12 +2,17 @@ package handlers
 
 import (
 	"encoding/json"
+	"math"
+	"math/rand/v2"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/tidwall/gjson"
+
 	"stadion/core"
+	"stadion/core/state"
 	"stadion/marathonapi/status/traffic"
 	"stadion/marathonapi/types"
 )
@@ -16,10 +21,8 @@ func TestChartsCoverOnlyVisibleApps(t *testing.T) {
 	st := twoTeams()
 	s, loop := staticServer(st)
 	h := guardedServer(t, s)
-	s.traffic.Add(&loop.snap.View, "edge", traffic.Sample{
-		"/team/web":  {{RequestsPerSecond: 1}},
-		"/other/web": {{RequestsPerSecond: 10}},
-	}, core.NewTimestamp(s.now()))
+	sample := traffic.Sample{"/team/web": sampledTraffic(5, 0, 5), "/other/web": sampledTraffic(50, 0, 5)}
+	s.addSample(&loop.snap.View, sample, core.NewTimestamp(s.now().Add(-chartInterval)))
 	s.recordFigures(loop.snap)
 
 	for user, want := range map[string]float64{"owner": 1, "admin": 11} {
@@ -67,10 +70,10 @@ func TestChartsShowSilenceAsUnknown(t *testing.T) {
 	s, loop := staticServer(twoTeams())
 	now := start
 	s.now = func() time.Time { return now.Time() }
-	for _, sample := range []traffic.Sample{{"/team/web": {{RequestsPerSecond: 4, ErrorsPerSecond: 2}}}, {}, nil, nil} {
+	for _, sample := range []traffic.Sample{{"/team/web": sampledTraffic(20, 10, 5)}, {}, nil, nil} {
 		now = now.Add(time.Minute)
 		if sample != nil {
-			s.traffic.Add(&loop.snap.View, "edge", sample, now)
+			s.addSample(&loop.snap.View, sample, now.Add(-chartInterval))
 		}
 		s.recordFigures(loop.snap)
 	}
@@ -98,4 +101,61 @@ func TestScalingsDoNotPushReleasesOutOfCharts(t *testing.T) {
 	if len(got.Changes) != 40 || got.OmittedChanges != 10 || got.Changes[0].Label != "v1" || got.Changes[39].Label != "49→50" {
 		t.Errorf("the changes are %+v and %d more, want the release and the latest 39 scalings", got.Changes, got.OmittedChanges)
 	}
+}
+
+// The gateways' samples are not aligned with the times at which the leader records the charts, and they differ in length.
+func TestChartsAddUpToTheReportedRequests(t *testing.T) {
+	const steadyRate, burst = 10, 200
+	for seed := range uint64(20) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		s, loop := staticServer(twoTeams())
+		now := core.NewTimestamp(start.Time().Truncate(time.Minute))
+		s.now = func() time.Time { return now.Time() }
+
+		burstAt, sampledAt, dueAt := 70+random.IntN(20), 0, 6
+		for second := range 180 {
+			if second == dueAt {
+				length := second - sampledAt
+				sample := traffic.Sample{"/other/web": sampledTraffic(steadyRate*length, 0, length)}
+				if sampledAt <= burstAt && burstAt < second {
+					sample["/team/web"] = sampledTraffic(burst, burst/2, length)
+				}
+				s.addSample(&loop.snap.View, sample, now)
+				sampledAt, dueAt = second, second+5+random.IntN(3)
+			}
+			if second%5 == 0 {
+				s.recordFigures(loop.snap)
+			}
+			now = now.Add(time.Second)
+		}
+
+		// The second of the three minutes has the burst.
+		now = now.Add(-time.Second)
+		rateOf := func(id, chart string) float64 {
+			return gjson.Get(get(s, "GET", "/v2/status/charts?period=3m&id="+id).Body.String(), "charts."+chart+".values.1").Num
+		}
+		if requests, errors := 60*rateOf("/team/web", "0"), 60*rateOf("/team/web", "1"); math.Round(requests) != burst ||
+			math.Round(errors) != burst/2 {
+			t.Errorf("seed %d: the charts have %.1f requests and %.1f errors, want %d and %d", seed, requests, errors, burst, burst/2)
+		}
+		if rate := rateOf("/other/web", "0"); math.Abs(rate-steadyRate) > steadyRate/20.0 {
+			t.Errorf("seed %d: the steady rate is %.2f, want %d", seed, rate, steadyRate)
+		}
+	}
+}
+
+// addSample does what the report of a gateway does with its traffic.
+func (s *Server) addSample(view *state.View, sample traffic.Sample, now core.Timestamp) {
+	s.meter.Add(view, sample, now)
+	s.traffic.Add(view, "edge", sample, now)
+}
+
+// sampledTraffic returns the traffic of a sample that has lasted for the given number of seconds.
+func sampledTraffic(requests, errors, seconds int) []types.VersionTraffic {
+	responses := core.Responses{Succeeded: uint64(requests - errors), Failed: uint64(errors)}
+	return []types.VersionTraffic{{
+		Requests:          core.Requests{Sent: uint64(requests), Responses: responses},
+		RequestsPerSecond: float64(requests) / float64(seconds),
+		ErrorsPerSecond:   float64(errors) / float64(seconds),
+	}}
 }

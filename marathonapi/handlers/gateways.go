@@ -115,6 +115,7 @@ func (s *Server) receiveGatewayReport(r *request) error {
 	}
 
 	if report.Traffic != nil {
+		s.meter.Add(&r.snap.View, report.Traffic, now)
 		s.storeDegradations(r.Request().Context(), s.traffic.Add(&r.snap.View, report.ID, report.Traffic, now))
 	}
 

@@ -20,6 +20,7 @@ func (s *Server) ReadMarathonLB(ctx context.Context) {
 		View:    func() *state.View { return &s.loop.Snapshot().View },
 		Now:     s.now,
 		Add: func(view *state.View, source string, sample traffic.Sample, now core.Timestamp) {
+			s.meter.Add(view, sample, now)
 			s.storeDegradations(ctx, s.traffic.AddCounters(view, source, sample, now))
 		},
 	})

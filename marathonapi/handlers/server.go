@@ -219,6 +219,7 @@ type Server struct {
 	gateways gateways.Reports
 	traffic  traffic.Evidence
 	figures  charts.Store
+	meter    charts.Meter
 	archive  func() *charts.Archive
 }
 

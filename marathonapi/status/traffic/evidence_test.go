@@ -126,22 +126,27 @@ func TestMaintenancePageIsNeitherServedNorADegradation(t *testing.T) {
 	}
 }
 
-func TestRatesAreKnownOnlyWhileASourceReports(t *testing.T) {
+func TestRecentTrafficIsKnownOnlyWhileASourceReports(t *testing.T) {
 	r := newRig(1)
 	s := r.addSite(1, nil)
-	if _, isComplete := r.evidence.Rates(r.now); isComplete {
-		t.Error("the rates are complete before any report")
+	if r.evidence.HasSource(r.now) {
+		t.Error("there is a source before any report")
 	}
 
 	r.report(s, types.VersionTraffic{RequestsPerSecond: 10, MeanLatencyMs: 10})
 	r.now = r.now.Add(5 * time.Second)
 	r.report(s, types.VersionTraffic{RequestsPerSecond: 30, ErrorsPerSecond: 10, MeanLatencyMs: 30})
-	rates, isComplete := r.evidence.Rates(r.now)
-	if got := rates[s.app.ID]; !isComplete || got.RequestsPerSecond != 20 || got.ErrorsPerSecond != 5 || got.MeanLatencyMs != 25 {
-		t.Errorf("Rates() = %+v, %v, want the complete means of both samples", got, isComplete)
+
+	var got types.VersionTraffic
+	for _, v := range r.evidence.Recent(s.app.ID, r.now) {
+		got.Add(v)
+	}
+	if !r.evidence.HasSource(r.now) || got.RequestsPerSecond != 20 || got.ErrorsPerSecond != 5 || got.MeanLatencyMs != 25 {
+		t.Errorf("Recent() adds up to %+v, want a source and the means of both samples", got)
 	}
 
-	if rates, isComplete := r.evidence.Rates(r.now.Add(core.GatewayTimeout)); len(rates) > 0 || isComplete {
-		t.Errorf("Rates() = %+v, %v after the source has become silent, want none", rates, isComplete)
+	later := r.now.Add(core.GatewayTimeout)
+	if versions := r.evidence.Recent(s.app.ID, later); len(versions) > 0 || r.evidence.HasSource(later) {
+		t.Errorf("Recent() = %+v after the source has become silent, want no traffic and no source", versions)
 	}
 }

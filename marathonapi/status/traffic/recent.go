@@ -1,6 +1,6 @@
 package traffic
 
-// This file keeps the traffic of the last seconds, which pages show and charts record.
+// This file keeps the traffic of the last seconds, which pages show.
 
 import (
 	"slices"
@@ -25,9 +25,8 @@ type source struct {
 }
 
 type keptSample struct {
-	traffic   Sample
-	bytes     int
-	isPartial bool // an app did not fit
+	traffic Sample
+	bytes   int
 }
 
 // keepSample makes a sample the latest one of its source, as far as it fits. It also forgets the sources that have become silent.
@@ -53,14 +52,10 @@ func (e *Evidence) keepSample(name string, sample Sample, now core.Timestamp) {
 	}
 	e.dropSamples(s, 1)
 
-	kept := keptSample{traffic: Sample{}, isPartial: e.omittedAt == now}
+	kept := keptSample{traffic: Sample{}}
 	for id, versions := range sample {
 		bytes := len(id) + entryOverhead/2 + len(versions)*versionBytes
-		if e.apps[id] == nil {
-			continue
-		}
-		if e.sampleBytes+bytes > maxSampleBytes {
-			kept.isPartial = true
+		if e.apps[id] == nil || e.sampleBytes+bytes > maxSampleBytes {
 			continue
 		}
 
@@ -126,34 +121,6 @@ func (e *Evidence) HasSource(now core.Timestamp) bool {
 		}
 	}
 	return false
-}
-
-// Rates returns the traffic of all apps and pods that have had requests in about the last 10 seconds. If isComplete is set, the others
-// have had none. It is not set while no source reports, or while the samples exceed their limits.
-func (e *Evidence) Rates(now core.Timestamp) (rates map[core.PathID]types.VersionTraffic, isComplete bool) {
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-
-	rates = map[core.PathID]types.VersionTraffic{}
-	hasSource, hasOmission := false, false
-	for _, s := range e.sources {
-		if s.isSilent(now) {
-			continue
-		}
-
-		hasSource = true
-		for _, sample := range s.samples {
-			hasOmission = hasOmission || sample.isPartial
-			for id, versions := range sample.traffic {
-				sum := rates[id]
-				for _, v := range versions {
-					sum.Add(s.weigh(v))
-				}
-				rates[id] = sum
-			}
-		}
-	}
-	return rates, hasSource && !hasOmission
 }
 
 // weigh reduces the rates of one sample, so that those of all samples of the source add up to their mean.
