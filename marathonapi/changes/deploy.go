@@ -94,9 +94,30 @@ func (c *Builder) parseDefinition(tree core.Tree, definition []byte) (spec core.
 
 	spec = c.omitDefaultPort(tree, current, spec, definition)
 	if OmitsCount(definition) {
+		spec = omitDefaultPortIndexes(current, spec, definition)
 		return c.parseDefinition(tree, specdiff.Definition(spec.WithInstances(current.InstanceCount())))
 	}
-	return c.keepStoredDefaults(tree, current, spec), nil
+	return omitDefaultPortIndexes(current, c.keepStoredDefaults(tree, current, spec), definition), nil
+}
+
+// omitDefaultPortIndexes returns spec without the port indexes that decoding has added to health checks that are stored without one.
+// They would appear as a change that the user has not made. An app with several ports keeps them, because it is invalid without them.
+func omitDefaultPortIndexes(current, spec core.RunSpec, definition []byte) core.RunSpec {
+	stored, wasApp := current.(*core.App)
+	decoded, isApp := spec.(*core.App)
+	if !wasApp || !isApp || len(decoded.ServicePorts()) != 1 {
+		return spec
+	}
+
+	app := *decoded
+	app.HealthChecks = slices.Clone(app.HealthChecks)
+	for n, old := range stored.HealthChecks[:min(len(stored.HealthChecks), len(app.HealthChecks))] {
+		hadNoPort := old.Protocol != "COMMAND" && old.Port == nil && old.PortIndex == nil
+		if hadNoPort && !gjson.GetBytes(definition, fmt.Sprint("healthChecks.", n, ".portIndex")).Exists() {
+			app.HealthChecks[n].PortIndex = nil
+		}
+	}
+	return &app
 }
 
 func (c *Builder) decodeSpec(tree core.Tree, id core.PathID, definition []byte) (core.RunSpec, error) {

@@ -335,3 +335,35 @@ func TestJobFormExplainsAnInvalidName(t *testing.T) {
 		t.Errorf("want the rule for names, got %s", got.Body)
 	}
 }
+
+// POST /v2/apps stores no port index for an app that leaves its ports to the server.
+func TestEditAddsAPortIndexOnlyIfItIsNeeded(t *testing.T) {
+	for name, c := range map[string]struct {
+		path      string
+		value     any
+		wantIndex bool
+	}{
+		"variable":          {path: "env.A", value: "1"},
+		"path of the check": {path: "healthChecks.0.path", value: "/other"},
+		"index":             {path: "healthChecks.0.portIndex", value: 0, wantIndex: true},
+		"second port":       {path: "portDefinitions.1.port", value: 0, wantIndex: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := uiRig(t)
+			r.must(201, "POST", "/v2/apps", editedObjects["app"].body)
+			r.dropDeployments()
+
+			form := r.must(200, "GET", "/ui/edit/a?view=json", "").editorForm()
+			d := editable.Definition(form.Get("json"))
+			d.Set(c.path, c.value)
+			d.Set("mem", 64)
+			form.Set("json", string(d))
+			form.Set("deploy", "")
+			r.submit(303, "/ui/edit/a", form)
+
+			if hasIndex := r.app("/a").HealthChecks[0].PortIndex != nil; hasIndex != c.wantIndex {
+				t.Errorf("the health check has a port index: %t, want %t", hasIndex, c.wantIndex)
+			}
+		})
+	}
+}
