@@ -175,3 +175,23 @@ func TestDrainSuggestsNoKillIfTheReplacementCrashes(t *testing.T) {
 		}
 	})
 }
+
+func TestFailingRequestsAreNotCalledAvailable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const available = "The old version is still available."
+		s := newVisitedShop(t)
+		s.must("", "set", s.id, "mem=99000", "--yes", "--wait=false", "--rollback=false")
+		s.visitFor(time.Minute)
+		if why := s.must("", "why", s.id); !strings.Contains(why, available) {
+			t.Fatalf("stadion why does not say that the old version serves its requests:\n%s", why)
+		}
+
+		s.SetScript(s.id, Script{Fault: Behavior{FailPercent: 100}, Since: time.Now()})
+		s.visitFor(2 * time.Minute)
+		for _, view := range []string{s.must("", "why", s.id), s.Get("/v2/status/apps" + s.id)} {
+			if strings.Contains(view, available) || !strings.Contains(view, "The new version is not ready yet.") {
+				t.Errorf("want the state of the new version, and no claim about the old one:\n%s", view)
+			}
+		}
+	})
+}

@@ -99,7 +99,7 @@ func (s *situation) diagnose() {
 	a.Headline = s.headline(tally.Serving, oldServing)
 
 	if i := firstByStatus[core.StatusUnreachable]; i != nil && isUnobserved(s.view, i) {
-		a.Headline = "The state of its instances is unknown."
+		a.Headline, s.headlineIfDisplaced = "The state of its instances is unknown.", ""
 	}
 	s.addHalt(&a)
 	s.Diagnosis = &a
@@ -133,8 +133,27 @@ func (s *situation) isStoppedRelease(i *core.Instance) bool {
 	return s.deployment == nil && s.view.OutdatedCount(s.Spec) > 0 && !s.isOutdated(i)
 }
 
+// describeNewVersion returns a sentence about the problem of a new version whose predecessor still has all of its instances. It returns ""
+// in any other situation.
+func (s *situation) describeNewVersion(serving, oldServing int) string {
+	switch {
+	case oldServing < s.Instances:
+		return ""
+	case s.Status == core.StatusFailing:
+		return "The new version fails to start."
+	case oldServing == serving && s.Status == core.StatusUnhealthy:
+		return "The new version is unhealthy."
+	case s.WaitingFor == "update" && s.stoppedResize() != "":
+		return "The new size was not applied."
+	case oldServing == serving:
+		return "The new version is not ready yet."
+	}
+	return ""
+}
+
 // headline summarizes the impact of the problem, which mostly depends on how many instances are still available.
 func (s *situation) headline(serving, oldServing int) string {
+	newVersion := s.describeNewVersion(serving, oldServing)
 	switch {
 	case s.WaitingFor == "gateway":
 		return "It is waiting for the gateways."
@@ -148,14 +167,9 @@ func (s *situation) headline(serving, oldServing int) string {
 		return "It is being suspended."
 	case s.Status == core.StatusCanary:
 		return "The new version is waiting for a promotion."
-	case oldServing >= s.Instances && s.Status == core.StatusFailing:
-		return "The new version fails to start. The old version is still available."
-	case oldServing >= s.Instances && oldServing == serving && s.Status == core.StatusUnhealthy:
-		return "The new version is unhealthy. The old version is still available."
-	case oldServing >= s.Instances && s.WaitingFor == "update" && s.stoppedResize() != "":
-		return "The new size was not applied. The old version is still available."
-	case oldServing >= s.Instances && oldServing == serving:
-		return "The new version is not ready yet. The old version is still available."
+	case newVersion != "":
+		s.headlineIfDisplaced = newVersion
+		return newVersion + " The old version is still available."
 	case serving == 0 && s.Status == core.StatusDeploying:
 		return "No instances are available yet."
 	case serving == 0:

@@ -74,6 +74,9 @@ type Explanation struct {
 	// RolledBackTask is a task of the version whose automatic rollback Notes reports. It may be empty.
 	RolledBackTask core.TaskID `json:"-"`
 
+	// headlineIfDisplaced is the headline without its claim that the app is available. It is empty if there is no such claim.
+	headlineIfDisplaced string
+
 	situation  *situation  // the facts behind the explanation
 	nearMisses []*NearMiss // at most MaxNearestAgents, closest first
 	tainted    []*NearMiss // agents on which the instance would fit if it tolerated their taints

@@ -69,7 +69,7 @@ func (s *situation) addHalt(a *core.Diagnosis) {
 	outlook := DescribeHaltOutlook(s.view, s.spec, halt)
 
 	if s.Status == core.StatusHalted {
-		s.Cause = DescribeHalt(s.spec, halt)
+		s.Cause, s.headlineIfDisplaced = DescribeHalt(s.spec, halt), ""
 		*a = core.Diagnosis{
 			Headline:   "Its last release has not finished.",
 			Sentence:   s.Cause,

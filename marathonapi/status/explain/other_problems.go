@@ -3,6 +3,7 @@ package explain
 // This file describes the problems that do not concern the instances. Package status selects and orders them.
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -35,6 +36,8 @@ func DiagnoseGateways(sentences string, isCertain bool) *core.Diagnosis {
 // Displace replaces the diagnosis of the instances with that of a more urgent problem. The former becomes a note.
 func (e *Explanation) Displace(urgent *core.Diagnosis) {
 	if old := e.Diagnosis; old != nil {
+		// The instances of the old version may pass their checks, but the more urgent problem is that its clients are not served.
+		old.Headline = cmp.Or(e.headlineIfDisplaced, old.Headline)
 		e.Notes = slices.Insert(e.Notes, 0, old.Headline+" "+old.Sentence)
 
 		// A release still needs its decision.
