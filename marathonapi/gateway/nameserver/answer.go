@@ -52,10 +52,28 @@ func (s *Server) serveDNS(w dns.ResponseWriter, request *dns.Msg) {
 	}
 
 	response := s.respond(request, client.Addr().Unmap(), isUDP)
+	s.replaceLoopbackOfLeader(response, w.LocalAddr())
 	s.countResponse(response)
 	if err := w.WriteMsg(response); err != nil {
 		s.log.Debug("Failed to send a DNS response", zap.Stringer("client", client), zap.Error(err))
 		_ = w.Close()
+	}
+}
+
+// replaceLoopbackOfLeader replaces a loopback address of the leading server or master with the IPv4 address at which the query has
+// arrived. If the only server shares the gateway's machine, the gateway may know it only as 127.0.1.1, which would lead a remote client
+// to itself.
+func (s *Server) replaceLoopbackOfLeader(response *dns.Msg, local net.Addr) {
+	for n, record := range response.Answer {
+		a, isA := record.(*dns.A)
+		if !isA || !a.A.IsLoopback() || !s.index.isLeaderName(strings.ToLower(a.Hdr.Name)) {
+			continue
+		}
+
+		own, _ := netip.ParseAddrPort(local.String()) // The zero value is not an IPv4 address.
+		if own.Addr().Is4() && own.Addr().IsGlobalUnicast() {
+			response.Answer[n] = s.newAddressRecord(a.Hdr.Name, own.Addr())
+		}
 	}
 }
 

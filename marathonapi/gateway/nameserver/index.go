@@ -225,6 +225,13 @@ func (x *index) setCluster(cluster routing.Cluster) {
 	}
 }
 
+// isLeaderName reports whether a lowercase name is that of the leading server or the leading Mesos master.
+func (x *index) isLeaderName(name string) bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	return len(x.hosts[name]) > 0
+}
+
 // setOwnAddrs sets the addresses of the host that the SOA and NS records refer to.
 func (x *index) setOwnAddrs(addrs []netip.Addr) {
 	x.mu.Lock()

@@ -551,3 +551,40 @@ func TestUpdateOfSingleTasks(t *testing.T) {
 		t.Errorf("index of an empty table = %v, want no names", s.index.tasks)
 	}
 }
+
+// recordingWriter is the connection of a client that has sent its query to the address local.
+type recordingWriter struct {
+	dns.ResponseWriter
+	local    string
+	response *dns.Msg
+}
+
+func (w *recordingWriter) LocalAddr() net.Addr {
+	return &net.UDPAddr{IP: net.ParseIP(w.local), Port: 53}
+}
+
+func (w *recordingWriter) RemoteAddr() net.Addr { return w.LocalAddr() }
+
+func (w *recordingWriter) WriteMsg(response *dns.Msg) error {
+	w.response = response
+	return nil
+}
+
+// A gateway on the machine of the only server knows no other address for that server than the one of its host name.
+func TestRemoteClientsGetNoLoopbackAddressOfTheLeader(t *testing.T) {
+	cluster := routing.Cluster{Framework: "marathon", LeaderAddrs: parseAddrs("127.0.1.1"), MesosLeaderAddrs: parseAddrs("10.0.0.2")}
+	s := startServer(t, Config{}, &routing.Table{Cluster: cluster})
+
+	for _, c := range []struct{ local, question, want string }{
+		{"127.0.0.1", "A marathon.mesos", "127.0.1.1"},
+		{"192.0.2.7", "A Marathon.mesos", "192.0.2.7"},
+		{"192.0.2.7", "A leader.mesos", "10.0.0.2"},
+		{"127.0.0.1", "A marathon.mesos", "127.0.1.1"},
+	} {
+		w := &recordingWriter{local: c.local}
+		s.serveDNS(w, newRequest(c.question))
+		if got := summarize(w.response); got != c.want {
+			t.Errorf("query %q at %s = %q, want %q", c.question, c.local, got, c.want)
+		}
+	}
+}
