@@ -68,8 +68,17 @@ func getAllPages[T, R any](s backend, path string, query url.Values, limit, late
 }
 
 func (s backend) listApps(search, sort string, limit int) (*types.StatusList, error) {
-	return getAllPages(s, "/v2/status/apps", url.Values{"q": {search}, "sort": {sort}, "flat": {"true"}}, limit, types.MaxStatusLimit,
-		func(l *types.StatusList) *[]types.Row { return &l.Rows })
+	return s.listRows(url.Values{"q": {search}, "sort": {sort}}, limit)
+}
+
+// listGroup lists the apps and pods below a group that match a search, beginning with the most urgent. The search may be empty.
+func (s backend) listGroup(group core.PathID, search string) (*types.StatusList, error) {
+	return s.listRows(url.Values{"group": {string(group)}, "q": {search}, "sort": {"status"}}, 0)
+}
+
+func (s backend) listRows(query url.Values, limit int) (*types.StatusList, error) {
+	query.Set("flat", "true")
+	return getAllPages(s, "/v2/status/apps", query, limit, types.MaxStatusLimit, func(l *types.StatusList) *[]types.Row { return &l.Rows })
 }
 
 func (s backend) getDetail(id core.PathID, version string) (*types.StatusDetail, error) {

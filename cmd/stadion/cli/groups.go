@@ -18,19 +18,38 @@ import (
 
 // appsInGroup returns the apps and pods below a group.
 func (c *invocation) appsInGroup(group core.PathID) ([]types.Row, error) {
-	return c.searchGroup(group, "", "")
+	list, err := c.backend.listApps(string(group), "", 0)
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(list.Rows, func(r types.Row) bool { return !r.ID.IsBelow(group) }), nil
 }
 
 // problemFilter is the search term for everything that needs attention.
 const problemFilter = "is:problem"
 
-// searchGroup returns the apps and pods below a group that pass a filter. The filter and the sort column may be empty.
-func (c *invocation) searchGroup(group core.PathID, filter, sort string) ([]types.Row, error) {
-	list, err := c.backend.listApps(joinWords(string(group), filter), sort, 0)
+// findProblemsInGroup returns the apps and pods below a group that need attention or lack instances, beginning with the most urgent.
+// It sets the group's status and counts to those of the same response, so that the rows explain every instance that is missing.
+func (c *invocation) findProblemsInGroup(group *types.StatusDetail) ([]types.Row, error) {
+	list, err := c.backend.listGroup(group.ID, problemFilter)
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(list.Rows, func(r types.Row) bool { return !r.ID.IsBelow(group) }), nil
+
+	// An app that is starting has no problem, although it may be between its first two crashes. Only the whole list has such an app.
+	unexplained := list.Sum.Desired - list.Sum.Serving
+	for _, row := range list.Rows {
+		unexplained -= row.Desired - row.Serving
+	}
+	if unexplained > 0 {
+		if list, err = c.backend.listGroup(group.ID, ""); err != nil {
+			return nil, err
+		}
+		list.Rows = slices.DeleteFunc(list.Rows, func(r types.Row) bool { return len(r.Problems) == 0 && r.Serving >= r.Desired })
+	}
+
+	group.Status, group.Serving, group.Desired = list.Sum.Status, list.Sum.Serving, list.Sum.Desired
+	return list.Rows, nil
 }
 
 // specsInGroup returns the definitions of the apps and pods below a group, which may have only jobs. They are those of the version
@@ -108,15 +127,17 @@ func (c *invocation) listGroups() error {
 
 // showGroup prints the apps, pods and jobs of a group, or only those that need attention, beginning with the most urgent.
 func (c *invocation) showGroup(d *types.StatusDetail, onlyProblems bool) error {
-	filter, sort := "", ""
+	var rows []types.Row
+	var err error
 	if onlyProblems {
-		filter, sort = problemFilter, "status"
+		rows, err = c.findProblemsInGroup(d)
+	} else {
+		rows, err = c.appsInGroup(d.ID)
 	}
-
-	rows, err := c.searchGroup(d.ID, filter, sort)
 	if err != nil {
 		return err
 	}
+
 	list, err := c.jobsInGroup(d.ID)
 	if err != nil {
 		return err

@@ -175,3 +175,50 @@ func TestWhyReportsFailedSearchForSite(t *testing.T) {
 	})
 	expectOutput(t, "", "why shop.example.com", exitUsage, "Cannot check whether shop.example.com is a site: ")
 }
+
+func TestSecretListNamesTheAppsWithAnOldValue(t *testing.T) {
+	serveByPath(t, map[string]string{"/v2/secrets": `{"secrets": [{"path": "db", "usedBy": ["/a", "/b"], "outdated": ["/b"]}]}`})
+	expectOutput(t, "", "secret list", 0, "/a, /b (old value in /b)")
+}
+
+func TestLogHintOfAJobNamesTheRun(t *testing.T) {
+	const (
+		runID = "20240105070030Abcde"
+		task  = "report_" + runID + ".instance-0ab6b7c1-9a3b-11ea-8d8e-000000000000._app.1"
+		job   = `{"id": "/report", "name": "report", "dialect": "metronome",
+			"recent": [{"id": "` + runID + `", "endedAt": "2024-01-05T07:01:00.000Z"}]}`
+	)
+	startFakeServer(t, `{}`, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Path == "/v2/jobs":
+			fmt.Fprint(w, `{"jobs": [`+job+`]}`)
+		case r.URL.Path == "/v2/jobs/metronome/report":
+			fmt.Fprint(w, job)
+		case r.URL.Path == "/v1/jobs/report/explain":
+			fmt.Fprintf(w, `{"failure": {"sentence": "It exited.", "task": %q}}`, task)
+		case strings.Contains(r.URL.Path, "/log"):
+			fmt.Fprintln(w, "disk full")
+		default:
+			http.NotFound(w, r)
+		}
+	})
+	expectOutput(t, "", "why report", 0, "disk full\nShow log: stadion logs /report "+runID+" --tail all\n")
+}
+
+// An instance that is relaunched after its first crash is only starting, so its app has no problem yet.
+func TestWhyListsEveryAppThatItsHeadingCountsAsUnavailable(t *testing.T) {
+	const sum = `"sum": {"id": "/", "kind": "group", "status": "Deploying", "apps": 2, "serving": 1, "desired": 2}`
+	const rows = `{"id": "/web", "kind": "app", "status": "Deploying", "serving": 0, "desired": 1},
+		{"id": "/well", "kind": "app", "status": "Running", "serving": 1, "desired": 1}`
+	startFakeServer(t, `{}`, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/v2/status/apps" || strings.Contains(r.URL.Query().Get("q"), problemFilter) {
+			fmt.Fprint(w, `{`+sum+`}`)
+		} else {
+			fmt.Fprint(w, `{`+sum+`, "rows": [`+rows+`]}`)
+		}
+	})
+
+	if text, _ := run(t, "", "why"); !strings.Contains(text, "/web") || strings.Contains(text, "/well") {
+		t.Errorf("stadion why = %q, want a row for only /web", text)
+	}
+}

@@ -421,12 +421,14 @@ func (c *invocation) whyNamed(ref string) error {
 // printDiagnosis prints the explanation of a problem, the evidence, the change that caused the problem, and the
 // suggested fixes. It prints nothing if the diagnosis is nil. The cause may also be nil.
 func (c *invocation) printDiagnosis(a *core.Diagnosis, cause *types.HistoryEvent) {
-	if a == nil {
-		return
+	if a != nil {
+		c.printDiagnosisWithLog(a, cause, c.logExcerpt(a.Task))
 	}
+}
 
+// printDiagnosisWithLog is like printDiagnosis for a caller that has its own excerpt of the log. The diagnosis must not be nil.
+func (c *invocation) printDiagnosisWithLog(a *core.Diagnosis, cause *types.HistoryEvent, excerpt []string) {
 	c.out.PrintLine("%s", c.relay(joinWords(a.Headline, a.Sentence)))
-	excerpt := c.logExcerpt(a.Task)
 	for _, line := range excerpt {
 		c.out.PrintLine("%s", line)
 	}

@@ -205,7 +205,9 @@ func (c *invocation) whyJob(key core.JobKey) error {
 	if err := json.Unmarshal([]byte(explanation.Get("{failure,precedingEditAt}").Raw), &failed); err != nil {
 		return err
 	}
-	c.printDiagnosis(failed.Failure, findEdit(d, failed.PrecedingEditAt))
+	if f := failed.Failure; f != nil {
+		c.printDiagnosisWithLog(f, findEdit(d, failed.PrecedingEditAt), c.runLogExcerpt(d, f.Task))
+	}
 
 	text := joinWords(explanation.Get("text").Str, d.Notice)
 	c.out.PrintLine("%s", c.relay(text))

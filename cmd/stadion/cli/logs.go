@@ -36,7 +36,30 @@ func (c *invocation) logExcerpt(task core.TaskID) []string {
 	if len(lines) == 0 {
 		return nil
 	}
-	return append(lines, "Show log: "+c.commandf("logs %s --tail all", c.taskArguments(task)))
+	return append(lines, c.describeLogCommand(c.taskArguments(task)))
+}
+
+// runLogExcerpt is like logExcerpt for the failed task of a job, which has no short ID. The command names the job and the run, unless
+// that run is still active. It would then show the log of the next attempt.
+func (c *invocation) runLogExcerpt(job *types.JobDetail, task core.TaskID) []string {
+	instance, _ := task.Instance()
+	n := slices.IndexFunc(job.Recent, func(run types.RunSummary) bool {
+		path := job.Key().RunPath(run.ID)
+		return run.EndedAt != 0 && (instance.Spec() == path || instance.Spec().IsBelow(path))
+	})
+	if n < 0 {
+		return c.logExcerpt(task)
+	}
+
+	lines := c.quoteLog(task)
+	if len(lines) == 0 {
+		return nil
+	}
+	return append(lines, c.describeLogCommand(format.ShellQuote(job.ID)+" "+job.Recent[n].ID))
+}
+
+func (c *invocation) describeLogCommand(arguments string) string {
+	return "Show log: " + c.commandf("logs %s --tail all", arguments)
 }
 
 // taskArguments returns the arguments that select a task in a suggested command. They contain its short ID, unless the server

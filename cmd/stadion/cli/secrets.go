@@ -169,6 +169,9 @@ func (c *invocation) listSecrets(args []string) error {
 	t := &terminal.Table{Header: "PATH CHANGED BY USED-BY"}
 	for _, secret := range list.Secrets {
 		users := cmp.Or(format.List(toStrings(secret.UsedBy), maxListedSecretUsers), "none")
+		if len(secret.Outdated) > 0 {
+			users += " (old value in " + format.List(toStrings(secret.Outdated), maxListedSecretUsers) + ")"
+		}
 		if secret.IsUnreadable {
 			users += " (unreadable: the leader lacks its key)"
 		}

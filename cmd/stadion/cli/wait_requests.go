@@ -6,6 +6,8 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/tidwall/gjson"
 
@@ -57,14 +59,15 @@ func (w *changeWatcher) describeServingProblems() (warnings []string) {
 			continue
 		}
 
-		has := func(kind types.ProblemKind) bool { return len(types.MessagesOf(d.Problems, kind)) > 0 }
+		causes := slices.Concat(types.MessagesOf(d.Problems, types.ProblemGatewayOutage),
+			types.MessagesOf(d.Problems, types.ProblemUnobserved), types.MessagesOf(d.Problems, types.ProblemUnserved))
 		var warning string
 		switch {
 		case d.Degradation != nil:
 			warning = fmt.Sprintf("%s has a problem with its requests, which began %s. %s", id, w.formatAge(d.Degradation.Since),
 				d.Degradation.Sentence)
-		case d.Serving > 0 && (has(types.ProblemGatewayOutage) || has(types.ProblemUnobserved) || has(types.ProblemUnserved)):
-			warning = fmt.Sprintf("Some routes, ports or names of %s may not work.", id)
+		case d.Serving > 0 && len(causes) > 0:
+			warning = fmt.Sprintf("Some routes, ports or names of %s may not work. %s", id, strings.Join(causes, " "))
 		default:
 			continue
 		}

@@ -84,3 +84,13 @@ func TestRollbackIsSuggestedOnlyWithEvidence(t *testing.T) {
 		}
 	}
 }
+
+func TestWarningAboutUnservedRoutesNamesTheCause(t *testing.T) {
+	const cause = "A gateway has no certificate for the host shop.example."
+	row := types.Row{Serving: 1, Problems: []types.Problem{{Kind: types.ProblemUnserved, Message: cause}}}
+	w := newRecordedWatcher(t, &strings.Builder{}, &watchedSpec{StatusDetail: &types.StatusDetail{Row: row}})
+
+	if warnings := w.describeServingProblems(); len(warnings) != 1 || !strings.Contains(warnings[0], cause) {
+		t.Errorf("describeServingProblems() = %q, want %q", warnings, cause)
+	}
+}
