@@ -8,19 +8,23 @@ import (
 	"stadion/core"
 )
 
+// This file defines the form of an app. form.go explains how a form works, and the ports and the volumes have files of their own.
+
+// volumesPath is the path of an app's volumes in its JSON.
 const volumesPath = "container.volumes"
 
-// The answers to the first question for a new app. They only fill in rows, and are not stored.
+// The form of a new app first asks which kind of app the user wants to run. The kind only selects the initial rows of the form, and is
+// not stored in the definition.
 const (
 	webKind      = "web"
 	workerKind   = "worker"
 	databaseKind = "database"
 )
 
-// appKind is an answer to the first question, with the first row that it gives to some lists.
+// appKind is a kind of app that the user can select in the form of a new app.
 type appKind struct {
 	Name, Title, Text string
-	rows              map[string][]string
+	rows              map[string][]string // the cells of the initial row of each list, by the name of its part
 }
 
 var appKinds = []appKind{
@@ -31,14 +35,16 @@ var appKinds = []appKind{
 		portsPart: {"", "db", "", ""}, "healthChecks": {"TCP", "", "10"}, "volumes": {"data", "1024", "", writable}}},
 }
 
-// Kinds returns the answers to the first question.
+// Kinds returns the kinds of apps that the form offers.
 func (*form) Kinds() []appKind { return appKinds }
 
+// findKind returns the kind with the given name. It returns the first kind if the name is unknown.
 func findKind(name string) appKind {
 	return appKinds[max(0, slices.IndexFunc(appKinds, func(k appKind) bool { return k.Name == name }))]
 }
 
-// changeKind replaces the untouched rows of the form's kind with those of another kind.
+// changeKind switches the form to another kind of app. It removes the initial rows of the previous kind unless the user has edited them,
+// and then adds the initial rows of the new kind to the lists that are empty.
 func (f *form) changeKind(name string) {
 	next := findKind(name)
 	for _, p := range f.Parts {
@@ -53,7 +59,8 @@ func (f *form) changeKind(name string) {
 	f.Kind = next.Name
 }
 
-// guessKind returns the kind of a new app that the user has written as JSON or copied.
+// guessKind derives the kind of an app from its definition. The form needs it if the user has not selected a kind, as for a copied or
+// an existing app.
 func guessKind(d definition) string {
 	switch {
 	case hasPersistentVolume(d):
@@ -68,7 +75,7 @@ func (f *form) isDatabase() bool { return cmp.Or(f.Kind, guessKind(f.Origin)) ==
 
 func hasPersistentVolume(d definition) bool { return len(d.List(volumesPath+".#.persistent")) > 0 }
 
-// appParts returns the form of an app, or nil for a pod, which is edited only as JSON.
+// appParts returns the parts of an app's form. It returns nil for a pod, because a pod can be edited only as JSON.
 func appParts(origin definition, isNew bool) []*part {
 	if origin.Has("containers") {
 		return nil
@@ -101,7 +108,8 @@ func appParts(origin definition, isNew bool) []*part {
 	}
 }
 
-// ShownParts returns the parts that are folded, or the others. The volumes of a database come before its ports.
+// ShownParts returns either the folded parts or the parts that are always visible, in the order in which the page shows them. The form
+// of a database shows the volumes before the ports.
 func (f *form) ShownParts(areFolded bool) []*part {
 	parts := slices.DeleteFunc(slices.Clone(f.Parts), func(p *part) bool { return p.IsFolded != areFolded })
 	if n := slices.Index(parts, f.part("volumes")); n >= 0 && f.isDatabase() {
@@ -111,6 +119,8 @@ func (f *form) ShownParts(areFolded bool) []*part {
 	return parts
 }
 
+// writeImage sets or removes the image. The first image turns the app into a Docker app. If the user clears the image and the container
+// has no other settings, writeImage removes the container too.
 func writeImage(d *definition, c *cell) {
 	if !d.Has("container.docker") {
 		d.Set("container.type", "DOCKER")
@@ -130,6 +140,7 @@ func argumentsPart() *part {
 	return listPart(p, collection{path: "args"}, texts, func(m *member, r *row) { m.value = encodeValue(r.Cells[0].value()) })
 }
 
+// commandCheck is the name under which the form offers the protocol COMMAND.
 const commandCheck = "Command"
 
 func healthChecksPart() *part {
@@ -143,6 +154,8 @@ func healthChecksPart() *part {
 	return listPart(p, collection{path: "healthChecks"}, readHealthCheck, updateHealthCheck)
 }
 
+// readHealthCheck returns the type, the path or command, and the interval of a health check. The form shows HTTP and MESOS_HTTP as the
+// same type, and likewise for HTTPS and TCP.
 func readHealthCheck(m member) []string {
 	h := m.value
 	protocol, target := strings.TrimPrefix(cmp.Or(h.Get("protocol").Str, "HTTP"), "MESOS_"), h.Get("path").Str
@@ -152,6 +165,7 @@ func readHealthCheck(m member) []string {
 	return []string{protocol, target, h.Get("intervalSeconds").String()}
 }
 
+// updateHealthCheck writes the edited cells of a row to its health check.
 func updateHealthCheck(m *member, r *row) {
 	h, kind, target, interval := &m.value, r.Cells[0], r.Cells[1], r.Cells[2]
 	if kind.isEdited() {
@@ -159,8 +173,12 @@ func updateHealthCheck(m *member, r *row) {
 	}
 
 	switch {
-	case !kind.isEdited() && !target.isEdited(), kind.Text == "TCP":
+	case !kind.isEdited() && !target.isEdited():
+		// The stored path or command stays as it is.
+	case kind.Text == "TCP":
+		// A TCP check has neither a path nor a command.
 	case kind.Text == commandCheck:
+		// A new row starts with the path "/", which is still in the cell if the user has only changed the type.
 		if command := target.value(); command == "" || command == "/" {
 			target.Error = "Enter a command."
 		}
@@ -198,7 +216,8 @@ func changeProtocol(h *definition, protocol string) {
 	}
 }
 
-// labelHealthChecks names the second column after the types of the checks, and disables it for TCP.
+// labelHealthChecks sets the heading of the second column, which holds a path or a command depending on the type of each check. It also
+// disables that cell in the rows of TCP checks.
 func labelHealthChecks(_ definition, p *part) {
 	var hasCommand, hasPath bool
 	for _, r := range p.Rows {
@@ -236,6 +255,7 @@ func constraintsPart() *part {
 	})
 }
 
+// isConfigFile reports whether a volume is a file whose content is part of the definition.
 func isConfigFile(m member) bool { return m.value.Get("content").Exists() }
 
 func filesPart() *part {
@@ -246,10 +266,13 @@ func filesPart() *part {
 
 	texts := func(m member) []string { return []string{m.value.Get("containerPath").Str, m.value.Get("content").Str} }
 	files := listPart(p, collection{path: volumesPath, owns: isConfigFile}, texts, updateFile)
-	files.paths = nil // The volumes show the errors of the array that they share.
+
+	// Files and volumes are stored in the same array. The API's errors about that array appear below the volumes.
+	files.paths = nil
 	return files
 }
 
+// updateFile writes the edited cells of a row to the volume of its file.
 func updateFile(m *member, r *row) {
 	path, content := r.Cells[0], r.Cells[1]
 	if path.require("Enter the path of the file.") && path.isEdited() {
@@ -259,7 +282,7 @@ func updateFile(m *member, r *row) {
 		return
 	}
 
-	// A file with Windows line endings keeps them, although a browser does not show them.
+	// A browser does not preserve the line endings in a text area. If the stored file has only Windows line endings, restore them.
 	text, old := content.value(), m.value.Get("content").Str
 	if breaks := strings.Count(old, "\n"); breaks > 0 && breaks == strings.Count(old, "\r\n") {
 		text = strings.ReplaceAll(text, "\n", "\r\n")
@@ -267,7 +290,7 @@ func updateFile(m *member, r *row) {
 	m.value.Set("content", text)
 }
 
-// topLevelGroup returns the name of the outermost group of an ID, or "" if the ID is invalid or in no group.
+// topLevelGroup returns the name of the outermost group in an ID. It returns "" if the ID is empty or is not in a group.
 func topLevelGroup(id core.PathID) string {
 	if group, _, isInGroup := strings.Cut(strings.TrimPrefix(string(id), "/"), "/"); isInGroup {
 		return group

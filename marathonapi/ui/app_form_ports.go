@@ -14,10 +14,13 @@ import (
 	"stadion/marathonapi/routing"
 )
 
+// This file defines the list of ports in the form of an app. A row combines a port with its host names and its VIP, although the
+// definition stores the host names in the labels of the app.
+
 const (
 	portsPart = "ports"
-	groupPath = "labels." + routing.LabelGroup
-	vipPath   = "labels." + discovery.VIPLabelPrefix + "0"
+	groupPath = "labels." + routing.LabelGroup             // within an app
+	vipPath   = "labels." + discovery.VIPLabelPrefix + "0" // within a port
 
 	// defaultGatewayGroup is the group that the gateways of "stadion setup" and of the chart serve.
 	defaultGatewayGroup = "external"
@@ -27,7 +30,7 @@ const (
 	bridgeNetworks = `[{"mode":"container/bridge"}]`
 )
 
-// The columns of a port.
+// These constants are the indexes of the cells in the row of a port.
 const (
 	numberColumn = iota
 	nameColumn
@@ -35,6 +38,7 @@ const (
 	vipColumn
 )
 
+// portPattern matches an optional port number with optional protocols, such as "8080" or "53/udp,tcp".
 var portPattern = regexp.MustCompile(`^(\d{0,5})(?:/([a-z,]+))?$`)
 
 func newPortsPart() *part {
@@ -51,10 +55,12 @@ func newPortsPart() *part {
 	}
 }
 
+// hasOwnNetwork reports whether an app runs in a bridge or container network instead of the network of its agent.
 func hasOwnNetwork(d definition) bool {
 	return strings.HasPrefix(d.Get("networks.0.mode").Str, "container")
 }
 
+// portCollection returns the array that holds an app's ports, which depends on its network.
 func portCollection(d definition) collection {
 	if hasOwnNetwork(d) {
 		return collection{path: "container.portMappings"}
@@ -62,9 +68,11 @@ func portCollection(d definition) collection {
 	return collection{path: "portDefinitions"}
 }
 
+// hostLabel returns the name of the label that holds the host names of a port.
 func hostLabel(portIndex int) string { return routing.PortLabel(portIndex, "VHOST") }
 
-// excludeHostLabels selects the labels that the rows of the ports do not show.
+// excludeHostLabels returns a filter for the list of labels. The filter rejects the labels with host names, because the list of ports
+// already shows them.
 func excludeHostLabels(d definition) func(member) bool {
 	isHost := map[string]bool{}
 	for n := range portCollection(d).members(d) {
@@ -88,8 +96,9 @@ func readPorts(d definition) (rows [][]string) {
 	return rows
 }
 
-// movePortsToContainer gives an app that gets its first image a network of its own, unless it names its networks. An image does not
-// listen on $PORT0 of the host network, so it would run without receiving requests.
+// movePortsToContainer moves an app to a bridge network and converts its port definitions to port mappings. It is called when the app
+// gets its first image. An image listens on a fixed port instead of $PORT0, so it would receive no requests on the host network. The
+// function changes nothing if the definition already specifies its networks or port mappings.
 func movePortsToContainer(d *definition) {
 	if d.Has("networks") || d.Has("container.portMappings") || len(d.List("portDefinitions")) == 0 {
 		return
@@ -108,7 +117,9 @@ func useBridgeNetwork(d *definition) {
 	d.Set("portDefinitions", nil)
 }
 
+// writePorts writes the rows to the app's ports, and updates the labels and health checks that refer to those ports.
 func writePorts(d *definition, p *part) {
+	// The first port of a Docker app needs a bridge network for the same reason as in movePortsToContainer.
 	if d.Has("container.docker") && !d.Has("networks") && len(d.List("portDefinitions")) == 0 {
 		useBridgeNetwork(d)
 	}
@@ -128,7 +139,7 @@ func writePorts(d *definition, p *part) {
 
 		address := vip.value()
 		if isDatabase && r.origin == newRow {
-			// A command on the host network needs no port number, but its VIP does.
+			// A command on the host network gets its port from the agent, but the default VIP still needs a port number.
 			if address == "" && !isContainerPort && d.Has("cmd") {
 				number.require("Enter the port at which other apps reach the database.")
 			}
@@ -150,6 +161,8 @@ func writePorts(d *definition, p *part) {
 	}
 }
 
+// setPortNumber writes the number and the protocol in a cell to a port. If the cell has no number, a container gets defaultImagePort,
+// and the server chooses the service port of any other app.
 func setPortNumber(port *definition, c *cell, isContainerPort bool) {
 	m := portPattern.FindStringSubmatch(c.value())
 	if m == nil {
@@ -171,8 +184,8 @@ func setPortNumber(port *definition, c *cell, isContainerPort bool) {
 	}
 }
 
-// defaultVIP returns the VIP for a port of a database, or "" while its ID or port is unknown. It has the whole ID, because a name such
-// as "db" would belong to several teams.
+// defaultVIP returns the VIP that a port of a new database gets if the user enters none. It returns "" until the user has entered the ID
+// and the port number. The VIP contains the whole ID, because several teams may have an app with a name such as "db".
 func defaultVIP(d definition, r *row) string {
 	number, _, _ := strings.Cut(r.Cells[numberColumn].value(), "/") // A VIP has no protocol.
 	vip := fmt.Sprint(d.ID(core.Root), ":", number)
@@ -182,6 +195,7 @@ func defaultVIP(d definition, r *row) string {
 	return vip
 }
 
+// setHosts writes the host names in a cell to the label of a port. Commas or spaces separate the names.
 func setHosts(d *definition, portIndex int, c *cell) {
 	hosts := strings.Fields(strings.ReplaceAll(c.value(), ",", " "))
 	if slices.ContainsFunc(hosts, func(host string) bool { return strings.Contains(host, "/") }) {
@@ -189,16 +203,17 @@ func setHosts(d *definition, portIndex int, c *cell) {
 		return
 	}
 
-	// No production gateway serves a host without a group.
+	// A production gateway serves only the apps in its group, so a host name without a group would have no effect.
 	if len(hosts) > 0 && !d.Has(groupPath) && !d.Has("labels."+routing.PortLabel(portIndex, "GROUP")) {
 		d.Set(groupPath, defaultGatewayGroup)
 	}
 	d.Set("labels."+hostLabel(portIndex), nilIfEmpty(strings.Join(hosts, ",")))
 }
 
-// renumberPorts makes the labels and health checks follow their ports after the user has removed one. The labels of that port go with it.
+// renumberPorts updates the port indexes in labels and health checks after the user has removed a port. It deletes the labels that
+// configure the removed port, and reports an error if a health check or another label still refers to that port.
 func renumberPorts(d *definition, p *part) {
-	indexes := map[int]int{}
+	indexes := map[int]int{} // maps the old index of each remaining port to its new index
 	for n, r := range p.filledRows() {
 		if r.origin != newRow {
 			indexes[r.origin] = n
@@ -208,7 +223,8 @@ func renumberPorts(d *definition, p *part) {
 		return
 	}
 
-	// If no old port remains, the references are meant for the new ones, or the API rejects them.
+	// If the user has replaced all ports, a reference keeps its index and then refers to a new port. The API rejects the definition if
+	// there is no port with that index.
 	follow := func(old int, user string) int {
 		index, isKept := indexes[old]
 		if !isKept && old < p.originCount && len(indexes) > 0 {
@@ -244,7 +260,8 @@ func renumberPorts(d *definition, p *part) {
 	labels.replace(d, kept, nil)
 }
 
-// findPortOfLabel returns the arguments with which routing.PortLabel builds a label's name. The index is -1 unless it is below count.
+// findPortOfLabel splits the name of a label such as HAPROXY_1_VHOST into the index of its port and its setting. It returns the index -1
+// if the label does not belong to one of the first count ports.
 func findPortOfLabel(name string, count int) (portIndex int, setting string) {
 	for n := range count {
 		if setting, isOfPort := strings.CutPrefix(name, routing.PortLabel(n, "")); isOfPort {
@@ -254,7 +271,8 @@ func findPortOfLabel(name string, count int) (portIndex int, setting string) {
 	return -1, ""
 }
 
-// arrangePortColumns shows the host names, the VIPs or both, and explains what an empty cell means.
+// arrangePortColumns selects the visible columns and their placeholders. A database has a column for VIPs, and any other app has a column
+// for host names. The other column appears only if one of its cells has a value.
 func arrangePortColumns(result definition, p *part) {
 	isUsed := func(column int) bool {
 		return slices.ContainsFunc(p.Rows, func(r *row) bool { return r.Cells[column].Text+r.Cells[column].before != "" })
@@ -268,7 +286,8 @@ func arrangePortColumns(result definition, p *part) {
 		host.Width, vip.Width = 2, 2
 	}
 
-	// On the host network, the task gets its port in $PORT0, and the number is only that of load balancers.
+	// On the host network, a task gets its port in $PORT0, and the number in the cell is only the service port for load balancers. The
+	// network of a new app is undecided until the user enters an image or a command.
 	isUndecided := !result.Has("networks") && !result.Has("cmd")
 	switch {
 	case !hasOwnNetwork(result) && !isUndecided && !result.Get("requirePorts").Bool():

@@ -1,17 +1,19 @@
 package ui
 
 import (
-	"cmp"
 	"path"
 	"slices"
 )
 
-// The choices for the access to a volume.
+// This file defines the list of volumes in the form of an app.
+
+// These constants are the options in the column Access.
 const (
 	writable = "Writable"
 	readOnly = "Read-only"
 )
 
+// volumeCollection selects the volumes that hold data. Files and secrets are stored in the same array, but have lists of their own.
 var volumeCollection = collection{path: volumesPath, owns: func(m member) bool { return !isConfigFile(m) && !isSecretReference(m) }}
 
 func volumesPart() *part {
@@ -27,10 +29,11 @@ func volumesPart() *part {
 	}
 }
 
-// volumeRow has the indexes of the volumes that one row shows. A persistent volume is a directory in the sandbox, and needs a second
-// volume to appear elsewhere in a container. The index mount is -1 if there is no such volume.
+// volumeRow holds the indexes of the volumes that one row shows. A persistent volume is a directory in the sandbox, and a second volume
+// is needed to mount that directory at another path in the container. The field mount is the index of the second volume, or -1.
 type volumeRow struct{ volume, mount int }
 
+// pairVolumes returns a row for each volume, except that a persistent volume shares its row with the volume that mounts it.
 func pairVolumes(volumes []member) (rows []volumeRow) {
 	isMount := map[int]bool{}
 	for n, v := range volumes {
@@ -49,7 +52,8 @@ func pairVolumes(volumes []member) (rows []volumeRow) {
 	return slices.DeleteFunc(rows, func(r volumeRow) bool { return isMount[r.volume] })
 }
 
-// volumePaths returns the paths of the name and the size within a volume. A path on the agent has no size.
+// volumePaths returns the JSON paths of the fields that hold the name and the size of a volume. The second path is empty for a directory
+// of the agent, which has no size.
 func volumePaths(v definition) (name, size string) {
 	switch {
 	case v.Has("persistent"):
@@ -83,6 +87,7 @@ func readVolumes(d definition) (rows [][]string) {
 	return rows
 }
 
+// writeVolumes writes the rows to the app's volumes. The volumes of a row that the user has not edited stay as they are.
 func writeVolumes(d *definition, p *part) {
 	old := volumeCollection.members(*d)
 	pairs := pairVolumes(old)
@@ -91,6 +96,7 @@ func writeVolumes(d *definition, p *part) {
 	store := func(index int, v definition) {
 		switch {
 		case v == "":
+			// The row has no second volume.
 		case index >= 0:
 			kept[index] = member{value: v}
 		default:
@@ -118,7 +124,8 @@ func writeVolumes(d *definition, p *part) {
 	volumeCollection.replace(d, kept, added)
 }
 
-// updateVolume applies a row to its volume, and to the volume that mounts a persistent one. Both may be empty.
+// updateVolume writes a row to its volume. For a persistent volume, it also creates, updates or clears the second volume that mounts it.
+// Both definitions are empty for a new row. A new row becomes a persistent volume unless its name is an absolute path on the agent.
 func updateVolume(volume, mount *definition, r *row, hasImage bool) {
 	name, size, mountPath, access := r.Cells[0], r.Cells[1], r.Cells[2], r.Cells[3]
 	if r.origin == newRow && !path.IsAbs(name.value()) {
@@ -132,7 +139,8 @@ func updateVolume(volume, mount *definition, r *row, hasImage bool) {
 	switch {
 	case sizePath == "" && size.value() != "":
 		size.Error = "A path on the agent has no size."
-	case volume.Has("persistent") && !size.require("Enter a size."):
+	case volume.Has("persistent") && size.value() == "":
+		size.Error = "Enter a size."
 	case size.isEdited():
 		size.setNumber(volume, sizePath)
 	}
@@ -147,18 +155,22 @@ func updateVolume(volume, mount *definition, r *row, hasImage bool) {
 		mount.Set("containerPath", mountPath.value())
 		mount.Set("hostPath", volume.Get("containerPath").Str)
 	case hasImage && r.origin == newRow:
-		// The image would write to its own file system, and lose the data with its first restart.
+		// Without a mount, the container would write to its own file system and lose the data at its first restart.
 		mountPath.Error = "Enter the directory in which the image keeps its data."
 	default:
 		*mount = ""
 	}
 
-	if access.isEdited() || mounted == mount && !mount.Has("mode") {
-		mounted.Set("mode", cmp.Or(map[string]string{readOnly: "RO"}[access.Text], "RW"))
+	mode := "RW"
+	if access.Text == readOnly {
+		mode = "RO"
+	}
+	if isNewMount := mounted == mount && !mount.Has("mode"); isNewMount || access.isEdited() {
+		mounted.Set("mode", mode)
 	}
 }
 
-// arrangeVolumeColumns shows the access only for a path on the agent and for a volume that is read-only.
+// arrangeVolumeColumns hides the column Access unless a row has a directory of the agent or a read-only volume.
 func arrangeVolumeColumns(_ definition, p *part) {
 	needsAccess := slices.ContainsFunc(p.Rows, func(r *row) bool {
 		return path.IsAbs(r.Cells[0].Text) || r.Cells[3].Text == readOnly || r.Cells[3].before == readOnly

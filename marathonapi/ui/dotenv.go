@@ -85,7 +85,7 @@ func (f *form) importVariables() {
 	replaceable, added := slices.Clone(rows), 0
 	targets := make([]*row, len(variables))
 	for n, v := range variables {
-		// A name that the file repeats gets a second row, and thus an error.
+		// If the file repeats a name, that name gets a second row, so that the form reports the duplicate.
 		if k := slices.IndexFunc(replaceable, func(r *row) bool { return r.Cells[0].value() == v[0] }); k >= 0 {
 			targets[n] = replaceable[k]
 			replaceable = slices.Delete(replaceable, k, k+1)

@@ -9,14 +9,14 @@ import (
 	"stadion/marathonapi/types"
 )
 
-// This file has the contents of the panel beside an editor.
+// This file provides the contents of the side panel, which previews the result of an edit.
 
 const (
 	maxPanelChanges     = 12
 	maxPanelValueLength = 60 // in characters
 )
 
-// panelFact is a labeled value. With a Tone, it is shown as a status.
+// panelFact is a value with a label. If it has a Tone, the panel shows it as a status with that color.
 type panelFact struct{ Name, Text, Tone string }
 
 // fieldChange is a changed field, under its name in the JSON.
@@ -70,7 +70,7 @@ func (e *editor) NewAppFacts() (facts []panelFact) {
 		add("Volume", format.Size(size.Num), "")
 	}
 
-	// The form sets these two by itself, and the group also publishes the service ports.
+	// The form sets the role and the gateway group automatically, so the panel shows them. A group also publishes the service ports.
 	if role := d.Get("role").Str; role != "" && role != "*" {
 		add("Role", role, "")
 	}

@@ -7,13 +7,17 @@ import (
 	"stadion/core"
 )
 
-// This file connects the editors of apps and jobs with their two views. The submitted field "view" names the view that the user has seen.
-// The field "json" has the user's text, or the origin of a form. The button "do" has a command such as "view:json" or "add:env".
+// This file reads the input of an editor, which shows either a form or the JSON. The browser submits these values:
+//
+//   - "view" names the view that the page has shown.
+//   - "json" holds the edited text in the JSON view, and the origin of the form in the other view.
+//   - "do" holds the command of the button that the user has clicked, such as "view:json" or "add:env".
 
 var errInvalidFields = &core.Error{Kind: core.Invalid, Message: "Correct the highlighted fields."}
 
-// isSaving reports whether the user has clicked the button with a name, or its counterpart for conflicts. Without JavaScript, a form can
-// have input that has not been turned into rows yet. The user must see those rows first, so isSaving sets e.IsHeldBack instead.
+// isSaving reports whether the user has clicked the named button or "Use my values". Without JavaScript, the same request can also select
+// another kind of app or paste an .env file. The user must review the resulting rows first, so isSaving then sets e.IsHeldBack and
+// returns false.
 func (p *page) isSaving(e *editor, button string) bool {
 	posted := p.r.PostForm
 	hasUnseenRows := posted.Get("kind") != posted.Get("shown-kind") || strings.TrimSpace(posted.Get("dotenv")) != ""
@@ -32,7 +36,7 @@ func (p *page) needsPreview(e *editor, isSubmitted, isComplete bool) bool {
 	return isComplete || isSubmitted || e.ID != "" || e.Form == nil || p.r.PostForm.Get("do") == "check"
 }
 
-// openForm shows the editor's JSON as a form, if it has one.
+// openForm creates a form for the editor's JSON. It does nothing if the JSON is invalid or the definition cannot be edited in a form.
 func (e *editor) openForm() {
 	origin := definition(e.JSON)
 	if parts := e.layout(origin, e.ID == ""); parts != nil && checkJSON(e.JSON) == nil {
@@ -41,7 +45,7 @@ func (e *editor) openForm() {
 	}
 }
 
-// asksForKind reports whether the editor has the form of a new app.
+// asksForKind reports whether the editor asks for the kind of app, which only the form of a new app does.
 func (e *editor) asksForKind() bool {
 	return e.ID == "" && e.Form != nil && e.Form.part(portsPart) != nil
 }
@@ -50,7 +54,11 @@ func (e *editor) asksForKind() bool {
 func (p *page) readEditor(e *editor) error {
 	p.RefreshQuery = "?" // The script only looks for a new version, which needs no preview.
 	isPosted := p.r.Method == http.MethodPost
-	if isPosted && p.r.PostForm.Get("view") == "form" || !isPosted && p.Query.Get("view") != "json" {
+	showsForm := p.Query.Get("view") != "json"
+	if isPosted {
+		showsForm = p.r.PostForm.Get("view") == "form"
+	}
+	if showsForm {
 		e.openForm()
 	}
 
@@ -76,7 +84,7 @@ func (p *page) readEditor(e *editor) error {
 	return nil
 }
 
-// prepareForm completes a form that the user has just opened.
+// prepareForm sets the kind of app and the focus in a form that the user has just opened.
 func (p *page) prepareForm(e *editor) {
 	f := e.Form
 	switch {
@@ -94,6 +102,7 @@ func (p *page) prepareForm(e *editor) {
 	}
 }
 
+// loadForm applies the submitted values to the form, and then handles the button that the user has clicked.
 func (p *page) loadForm(e *editor) {
 	f, posted := e.Form, p.r.PostForm
 	f.load(posted)
@@ -112,7 +121,8 @@ func (p *page) loadForm(e *editor) {
 	f.edit(posted.Get("do"))
 }
 
-// switchView carries out the user's choice of a view. It keeps the present view if the other one would lose some input.
+// switchView switches between the form and the JSON if the user has requested that. Invalid input cannot be converted, so the editor
+// then stays in its current view.
 func (p *page) switchView(e *editor) {
 	switch command := p.r.PostForm.Get("do"); {
 	case command == "view:json" && e.Form != nil && len(e.Form.Errors()) == 0:

@@ -21,13 +21,16 @@ const (
 	maxWasLength = 12 // of an old value that fits beside the new one, in characters
 )
 
-// form shows a definition as parts with rows of cells. It is a pure function: each request reads the rows from the same origin,
-// replaces their text with the submitted one, and writes only the edited cells into a copy of the origin. A setting that no cell shows
-// is therefore never lost, and neither is one whose cell is empty for a moment while the user types.
+// form shows a definition as a list of parts, each of which has rows of cells. The origin is the definition with which the user has opened
+// the form, and the browser sends it back with every request.
+//
+// The server keeps no state between requests. Each request reads the rows from the origin, replaces the text of their cells with the
+// submitted values, and writes only the edited cells to a copy of the origin. The form therefore keeps the settings that it does not
+// show, even if a related cell is empty for a moment while the user types.
 type form struct {
 	Origin definition
 	Parts  []*part
-	Kind   string // what a new app runs; empty in all other forms
+	Kind   string // the name of an appKind in the form of a new app; empty in all other forms
 	Focus  string // the ID of the element that gets the focus
 
 	Paste      *string // the text of the field for an .env file; nil while that field is closed
@@ -46,7 +49,7 @@ type column struct {
 	hasLines          bool     // the cell is a text area even if its text has only one line
 }
 
-// part is a titled group of rows. It is a list if it has a Noun, and otherwise has exactly one row.
+// part is a group of rows with a title. A part with a Noun is a list, to which the user can add rows. Any other part has exactly one row.
 type part struct {
 	Name, Title string
 	Noun        string // names one row, as in "variable"
@@ -57,10 +60,11 @@ type part struct {
 	paths       []string // the prefixes of the API's errors about the part
 	blank       []string // the texts of a row that the user adds; may be shorter than the row
 
+	// read returns the text of each cell in each row.
 	read func(d definition) [][]string
 	// write changes the definition according to the rows, and sets the errors of invalid cells.
 	write func(d *definition, p *part)
-	// finish is called with the result of the whole form. It may report errors and adapt the columns, and may be nil.
+	// finish is called after all parts have written their rows. It can report errors and adjust the columns. It may be nil.
 	finish func(result definition, p *part)
 
 	Form        *form
@@ -76,14 +80,14 @@ type row struct {
 	Cells  []*cell
 }
 
-// cell is one input.
+// cell is one input field in a row.
 type cell struct {
 	*column
 	Name       string // of the input
 	Text       string
 	before     string // the text in the origin
 	IsChanged  bool   // the text differs from the stored definition
-	IsDisabled bool   // the other cells of the row leave this one without a meaning
+	IsDisabled bool   // the cell does not apply, as for the path of a TCP check
 	Was        string // the stored text, if it is short enough to show
 	Error      string
 }
@@ -108,7 +112,7 @@ func (c *cell) Choices() []string {
 	return append([]string{c.Text}, c.Options...)
 }
 
-// ID returns the value of the hidden input that tells the server about the row.
+// ID returns the key and the origin of the row. The form submits them in a hidden input, so that the server knows which rows exist.
 func (r *row) ID() string { return fmt.Sprint(r.Key, ":", r.origin) }
 
 func (r *row) isEdited() bool { return slices.ContainsFunc(r.Cells, (*cell).isEdited) }
@@ -125,7 +129,8 @@ func (r *row) texts() (texts []string) {
 	return texts
 }
 
-// browserText returns a text as a browser submits it if the user does not touch it.
+// browserText normalizes line breaks and NUL characters, which a browser changes even in a field that the user has not edited. Such a
+// field would otherwise count as edited.
 var browserText = strings.NewReplacer("\r\n", "\n", "\r", "\n", "\x00", "\uFFFD").Replace
 
 func newForm(parts []*part, origin definition) *form {
@@ -155,7 +160,7 @@ func (p *part) IsTooLong() bool { return p.originCount > maxRows }
 // AcceptsPaste reports whether the part imports an .env file.
 func (p *part) AcceptsPaste() bool { return p.Name == variablesPartName }
 
-// shownCell is a cell with the details of its place in the form.
+// shownCell is the template data for a visible cell.
 type shownCell struct {
 	*cell
 	AccessibleName string // empty if the cell has a visible label
@@ -183,7 +188,7 @@ func (p *part) VisibleCells(n int) (cells []shownCell) {
 	return cells
 }
 
-// RowName names the row with the index n for screen readers, as in "variable 2, MODE".
+// RowName returns a name for the row with the index n that screen readers announce, such as "variable 2, MODE".
 func (p *part) RowName(n int) string {
 	return strings.TrimSuffix(fmt.Sprintf("%s %d, %s", p.Noun, n+1, format.Truncate(p.Rows[n].Cells[0].Text, 40)), ", ")
 }
@@ -266,7 +271,8 @@ func (f *form) load(values url.Values) {
 	}
 }
 
-// selectRows keeps the rows with the given IDs, and creates the new ones among them.
+// selectRows replaces the rows with those that the browser has submitted. An ID that refers to a row of the origin selects that row, and
+// any other ID creates an empty row.
 func (p *part) selectRows(ids []string) {
 	unused := p.Rows
 	p.Rows = nil
@@ -282,7 +288,7 @@ func (p *part) selectRows(ids []string) {
 	}
 }
 
-// edit carries out a button of a list, whose value is "add:PART", "paste:PART" or "remove:PART:KEY".
+// edit handles a click on a button of a list. The command is "add:PART", "paste:PART" or "remove:PART:KEY".
 func (f *form) edit(command string) {
 	verb, target, _ := strings.Cut(command, ":")
 	name, key, _ := strings.Cut(target, ":")
@@ -304,7 +310,8 @@ func (f *form) edit(command string) {
 	}
 }
 
-// focusOn gives the focus to the field with a name, or to the start of the part with that name.
+// focusOn moves the focus to the field with the given name. If the name is that of a part, the focus moves to the part's first cell, or
+// to its Add button if it has no rows.
 func (f *form) focusOn(name string) {
 	f.Focus = "field-" + name
 	if p := f.part(name); p != nil && len(p.Rows) == 0 {
@@ -317,27 +324,25 @@ func (f *form) focusOn(name string) {
 // apply returns the origin with the user's edits. It sets the errors of invalid cells, whose edits may be missing from the result.
 func (f *form) apply() definition {
 	d := f.Origin
-	for _, name := range writeOrder(f.Parts) {
-		p := f.part(name)
-		filled := p.filledRows()
-		if !p.IsTooLong() && (len(filled) != p.originCount || slices.ContainsFunc(filled, (*row).isEdited)) {
+	for _, p := range f.Parts {
+		if p.Name != portsPart && p.isEdited() {
 			p.write(&d, p)
 		}
+	}
+
+	// The ports are written last, because they renumber the labels and health checks that refer to them.
+	if ports := f.part(portsPart); ports != nil && ports.isEdited() {
+		ports.write(&d, ports)
 	}
 
 	f.finish(d)
 	return d
 }
 
-// writeOrder returns the names of the parts. The ports come last, because they renumber the labels and checks that refer to them.
-func writeOrder(parts []*part) (names []string) {
-	for _, p := range parts {
-		names = append(names, p.Name)
-	}
-	if n := slices.Index(names, portsPart); n >= 0 {
-		names = append(slices.Delete(names, n, n+1), portsPart)
-	}
-	return names
+// isEdited reports whether the user has added, removed or changed a row.
+func (p *part) isEdited() bool {
+	filled := p.filledRows()
+	return !p.IsTooLong() && (len(filled) != p.originCount || slices.ContainsFunc(filled, (*row).isEdited))
 }
 
 func (f *form) finish(result definition) {
@@ -350,8 +355,8 @@ func (f *form) finish(result definition) {
 
 func (p *part) filledRows() []*row { return slices.DeleteFunc(slices.Clone(p.Rows), (*row).isBlank) }
 
-// reopen reads the rows from another origin. A row keeps its key if its first cell has the same text, so that the user goes on
-// typing in the same variable or port.
+// reopen replaces the origin and reads the rows again. A row keeps its key if its first cell still has the same text, so that the focus
+// stays in the variable or port that the user is editing.
 func (f *form) reopen(origin definition) {
 	f.Origin = origin
 	for _, p := range f.Parts {
@@ -400,8 +405,8 @@ func (f *form) markChanges(stored definition) {
 	}
 }
 
-// findStored returns the row's texts among those of the stored definition, or nil. The origin differs from that definition if the user
-// has edited the JSON.
+// findStored returns the cells of the stored row that corresponds to r, or nil if there is none. The two rows can have different indexes,
+// because the origin differs from the stored definition if the user has edited the JSON before opening the form.
 func (r *row) findStored(stored [][]string, originCount int) []string {
 	hasSameStart := func(texts []string) bool { return browserText(texts[0]) == r.Cells[0].before }
 	if r.origin == newRow {
@@ -443,12 +448,12 @@ func (f *form) Errors() (all []formError) {
 	return all
 }
 
-// attachError shows an error of the API at the cell or part that its path belongs to. It reports whether there is one.
+// attachError adds an error of the API to the cell or part that edits the given path. It returns false if the form does not show that path.
 func (f *form) attachError(path, text string) bool {
 	isPrefix := func(prefix string) bool { return prefix != "" && strings.HasPrefix(path, prefix) }
 	for _, p := range f.Parts {
 		if slices.ContainsFunc(p.paths, isPrefix) {
-			// Only the path says which row and setting the error is about.
+			// The error appears below the whole list, so it includes the path to identify the row and the setting.
 			p.Error = strings.TrimSpace(p.Error + " " + strings.TrimSuffix(path[1:]+": "+text, ".") + ".")
 			return true
 		}
@@ -472,7 +477,7 @@ func (f *form) IsUnfolded() bool {
 	})
 }
 
-// FoldedTitle lists the folded parts.
+// FoldedTitle returns the heading of the folded section, which names its first parts.
 func (f *form) FoldedTitle() string {
 	var titles []string
 	for _, p := range f.ShownParts(true) {

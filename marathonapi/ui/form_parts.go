@@ -18,19 +18,19 @@ import (
 	"stadion/marathonapi/definitions/editable"
 )
 
-// This file has the parts that the forms of apps and jobs share.
+// This file defines the parts that the forms of apps and jobs share.
 
 // definition is the JSON of an app, pod or job that is being edited.
 type definition = editable.Definition
 
-// field is a cell outside a list.
+// field describes a cell that is not in a list, and how to read and write its value.
 type field struct {
 	column
 	read  func(d definition) string
 	write func(d *definition, c *cell)
 }
 
-// fieldsPart completes a part whose only row consists of fields.
+// fieldsPart returns a copy of p that has one row with the given fields.
 func fieldsPart(p part, fields ...field) *part {
 	for _, f := range fields {
 		p.columns = append(p.columns, f.column)
@@ -54,6 +54,7 @@ func fieldsPart(p part, fields ...field) *part {
 	return &p
 }
 
+// errorPath converts a path such as container.volumes to the form in which the API's errors name it.
 func errorPath(path string) string { return "/" + strings.ReplaceAll(path, ".", "/") }
 
 func nilIfEmpty(text string) any {
@@ -96,7 +97,7 @@ func (c *cell) setNumber(d *definition, path string) {
 	d.Set(path, n)
 }
 
-// require reports whether the cell has a value. Otherwise, it sets the error.
+// require reports whether the cell has a value. If the cell is empty, require sets the message as its error.
 func (c *cell) require(message string) bool {
 	if c.value() == "" {
 		c.Error = message
@@ -117,7 +118,8 @@ func encodeValue(value any) definition {
 	return definition(text)
 }
 
-// collection is the array or object behind a list. Several lists can share it.
+// collection is the JSON array or object that a list edits. Several lists can edit different members of the same array or object, as the
+// variables and the secrets do.
 type collection struct {
 	path     string
 	isObject bool
@@ -125,7 +127,7 @@ type collection struct {
 }
 
 func (c collection) all(d definition) (members []member) {
-	if value := d.Get(c.path); value.IsObject() && c.isObject || value.IsArray() && !c.isObject {
+	if value := d.Get(c.path); (c.isObject && value.IsObject()) || (!c.isObject && value.IsArray()) {
 		for name, v := range value.ForEach {
 			members = append(members, member{name.Str, definition(v.Raw)})
 		}
@@ -137,8 +139,9 @@ func (c collection) isForeign(m member) bool { return c.owns != nil && !c.owns(m
 
 func (c collection) members(d definition) []member { return slices.DeleteFunc(c.all(d), c.isForeign) }
 
-// replace sets the list's own members. Those in kept, which has their old indexes, keep their places, and so do the members of other
-// lists. A name may appear twice, which checkNames reports.
+// replace replaces the members that belong to the list. The keys of kept are the old indexes of the members that remain. These members
+// and those of other lists keep their order, and the added members follow them. The result can contain a name twice, which checkNames
+// then reports.
 func (c collection) replace(d *definition, kept map[int]member, added []member) {
 	var members []member
 	n := 0
@@ -199,14 +202,14 @@ func (c collection) write(d *definition, p *part, update func(*member, *row)) {
 	c.replace(d, kept, added)
 }
 
-// checkNames reports each row whose first cell has a name that the result has more than once.
+// checkNames sets an error for each name that occurs more than once in the resulting object. The first cell of a row holds the name.
 func (c collection) checkNames(result definition, p *part) {
 	counts, inRows := map[string]int{}, map[string]int{}
 	for _, m := range c.all(result) {
 		counts[m.name]++
 	}
 
-	// The error belongs to the last of several rows, or to the edited row if another part has the name too.
+	// If several rows have the name, the last one gets the error. If the duplicate is in another list, the edited row gets it.
 	for _, r := range p.filledRows() {
 		inRows[r.Cells[0].value()]++
 	}
@@ -218,7 +221,8 @@ func (c collection) checkNames(result definition, p *part) {
 	}
 }
 
-// listPart completes a part that has one row for each member of a collection.
+// listPart returns a copy of p that has one row for each member of a collection. The function texts returns the cells of a member, and
+// update writes an edited row to its member.
 func listPart(p part, c collection, texts func(member) []string, update func(*member, *row)) *part {
 	p.paths = append(p.paths, errorPath(c.path))
 	p.read = func(d definition) (rows [][]string) {
@@ -231,7 +235,7 @@ func listPart(p part, c collection, texts func(member) []string, update func(*me
 	return &p
 }
 
-// mapPart completes a part that edits the names and strings of an object.
+// mapPart returns a copy of p that edits an object whose values are strings, such as the labels.
 func mapPart(p part, c collection) *part {
 	c.isObject = true
 	p.finish = c.checkNames
@@ -295,7 +299,8 @@ func secretsPart(volumes, env, declarations string) *part {
 	}
 }
 
-// read returns the files, and then the variables. The target of a file always has a slash.
+// read returns the rows of the files, followed by those of the variables. It prefixes a relative path with "./", because the form
+// distinguishes a file from a variable by a slash in its first cell.
 func (l secretList) read(d definition) (rows [][]string) {
 	declared := d.Get(l.declarations).Map()
 	add := func(target string, m member) {
@@ -350,7 +355,7 @@ func (l secretList) write(d *definition, p *part) {
 	l.files.replace(d, keptFiles, addedFiles)
 	l.variables.replace(d, keptVariables, addedVariables)
 
-	// A task waits for every declared secret, so a declaration must go with its last use.
+	// A task cannot start until all declared secrets are available, so remove a declaration together with its last use.
 	remaining := countSecretUses(*d)
 	for name := range uses {
 		if remaining[name] == 0 {
@@ -371,23 +376,27 @@ func countSecretUses(d definition) map[string]int {
 	return uses
 }
 
+// updateSecretUse writes a row to its file or variable. If the source has changed and nothing else uses the row's declaration, it changes
+// that declaration. Otherwise, it makes the row refer to a declaration of the new source.
 func updateSecretUse(m *member, r *row, isFile bool, declared *definition, uses map[string]int) {
 	target, source := r.Cells[0], r.Cells[1]
 	name := m.value.Get("secret").Str
 	switch {
 	case !source.require("Enter the path of a secret, such as shop/db."), !source.isEdited():
+		// The row keeps its declaration.
 	case uses[name] == 1:
 		declaration := editable.From(declared.Field(name))
 		declaration.Set("source", source.value())
 		declared.SetField(name, declaration.JSON())
 	default:
 		name = declareSecret(declared, source.value())
-		uses[name] += 2 // Another row must not change this declaration.
+		uses[name] += 2 // Count the declaration as shared, so that a later row does not change its source.
 	}
 
 	m.value.Set("secret", name)
 	switch {
 	case !target.isEdited() && r.origin != newRow:
+		// The row keeps its path or name.
 	case isFile:
 		m.value.Set("containerPath", strings.TrimPrefix(target.value(), "./"))
 	default:
@@ -397,7 +406,7 @@ func updateSecretUse(m *member, r *row, isFile bool, declared *definition, uses 
 	}
 }
 
-// declareSecret returns the name of a source in a definition's secrets. It adds a declaration if there is none.
+// declareSecret returns the name under which a definition declares the secret with the given source. It adds a declaration if necessary.
 func declareSecret(secrets *definition, source string) string {
 	declared := gjson.ParseBytes(secrets.JSON()).Map()
 	for _, name := range slices.Sorted(maps.Keys(declared)) {

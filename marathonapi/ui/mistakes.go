@@ -20,7 +20,7 @@ func (e *editor) parse() (definition, error) {
 	return editable.Parse([]byte(e.JSON))
 }
 
-// findMistakes checks the definition in the editor together with its source text, which alone shows lines and repeated fields.
+// findMistakes checks the definition in the editor. It also reads the source text, which has the line numbers and any repeated fields.
 func (e *editor) findMistakes(kind schema.Kind, definition map[string]any) *schema.Mistakes {
 	var location *schema.Location
 	if definition != nil {
@@ -67,7 +67,7 @@ func (e *editor) showMistakes(kind schema.Kind, definition map[string]any, probl
 		return
 	}
 
-	// A form has no line numbers. It shows each error at its field, and leaves the problem only the others.
+	// A form has no line numbers, so it shows each error at its field. The problem keeps only the errors that belong to no field.
 	explained := schema.FindMistakes(kind, definition, nil).Explain(problem.Details)
 	problem.Details = slices.DeleteFunc(explained, func(detail core.Detail) bool {
 		return e.Form.attachError(detail.Path, strings.Join(detail.Errors, "; "))

@@ -269,6 +269,12 @@ type partialData struct {
 // WithItem returns template data that combines the page with an item.
 func (p *page) WithItem(item any) partialData { return partialData{p, item} }
 
+// pageOf returns the items on the page that the URL selects, for a list that the API does not paginate.
+func pageOf[T any](p *page, items []T) []T {
+	rest := items[min(p.offset(), len(items)):]
+	return rest[:min(types.DefaultLimit, len(rest))]
+}
+
 type pager struct {
 	Text, Previous, Next string
 }

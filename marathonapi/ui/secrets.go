@@ -31,7 +31,7 @@ type secretForm struct {
 	Problem  *problem
 }
 
-// MaySetSecret reports whether to offer the form for the secret with a path, which may be empty. The API has the last word.
+// MaySetSecret reports whether to offer the form for the secret with a path, which may be empty. The API checks the permission again.
 func (p *page) MaySetSecret(path string) bool {
 	if path == "" {
 		return false
@@ -58,10 +58,9 @@ func (p *page) serveSecrets(path string) error {
 
 	search := strings.TrimSpace(p.Query.Get("find"))
 	matches := slices.DeleteFunc(slices.Clone(list.Secrets), func(s types.Secret) bool { return !strings.Contains(s.Path, search) })
-	rest := matches[min(p.offset(), len(matches)):]
 
 	return p.render("secrets", "Secrets", secretsPage{
-		Secrets: rest[:min(types.DefaultLimit, len(rest))],
+		Secrets: pageOf(p, matches),
 		Matches: len(matches),
 		Saved:   findSecret(list, p.Query.Get("saved")),
 	})
@@ -90,10 +89,9 @@ func (p *page) serveSecret(path string) error {
 		return found
 	}
 	ids := slices.Concat(secret.Outdated, slices.DeleteFunc(slices.Clone(secret.UsedBy), isOutdated))
-	ids = ids[min(p.offset(), len(ids)):]
 
 	data := secretPage{Secret: secret}
-	for _, id := range ids[:min(types.DefaultLimit, len(ids))] {
+	for _, id := range pageOf(p, ids) {
 		user := secretUser{ID: id, IsOutdated: isOutdated(id), Restarts: slices.Contains(secret.Restarts, id)}
 		data.Users = append(data.Users, user)
 		if user.IsOutdated && !user.Restarts && p.May("update", id) {

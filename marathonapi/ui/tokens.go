@@ -35,8 +35,7 @@ func (p *page) serveTokens(string) error {
 		return err
 	}
 
-	rest := list.Tokens[min(p.offset(), len(list.Tokens)):]
-	data.Tokens = rest[:min(types.DefaultLimit, len(rest))]
+	data.Tokens = pageOf(p, list.Tokens)
 	data.Matches = len(list.Tokens)
 	return p.render("tokens", "User and tokens", data)
 }
