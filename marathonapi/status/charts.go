@@ -254,7 +254,7 @@ func (s versionStep) describe(isGroup bool) types.ChartChange {
 	switch {
 	case s.isScaling && s.from != nil:
 		label = fmt.Sprintf("%d→%d", s.from.InstanceCount(), s.to.InstanceCount())
-	case !s.isScaling && info.Number > 0 && change.Detail != "" && info.RestoredFrom == 0:
+	case !s.isScaling && info.Number > 0 && change.Detail != "":
 		label = format.VersionNumber(info.Number)
 	}
 	if isGroup {

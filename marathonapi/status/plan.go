@@ -128,8 +128,13 @@ func (r *Reader) Plan(in PlanInput) *types.Plan {
 	p.Stops = t.replaced + t.stopped
 	sentences, movement, implied := t.sentences()
 	p.Movement = strings.Join(movement, " ")
+
+	// Work in progress only makes the change smaller than its numbers suggest, so it is no reason for caution.
+	inProgress := describeWorkInProgress(effects)
+	implied = append(implied, inProgress...)
+
 	p.Effects = slices.Concat(sentences, describeUndone(t.apps), r.describeMembers(effects), describeVolumes(effects),
-		r.describeData(effects), describeEnd(effects), r.DescribeSideEffects(in.Others), earlierCandidates)
+		r.describeData(effects), describeEnd(effects), inProgress, r.DescribeSideEffects(in.Others), earlierCandidates)
 	if uncompared > 0 {
 		p.Effects = append(p.Effects, "Does not compare the fields of "+format.Count(uncompared, "other app")+".")
 	}
@@ -263,8 +268,8 @@ func (r *Reader) addEffect(t *planTotals, e Effect, from core.RunSpec, step int)
 	t.orphaned += e.Orphaned
 }
 
-// sentences returns the sentences about the totals. The other results are subsets: movement has the sentences about instances that
-// start and stop, and implied has all that only repeat the plan's numbers and changed fields.
+// sentences returns the sentences about the totals. The result movement describes only the instances that start and stop, and
+// implied has the sentences that only repeat the plan's numbers and changed fields.
 func (t *planTotals) sentences() (all, movement, implied []string) {
 	add := func(n int, format string, args ...any) {
 		if n > 0 {
@@ -293,9 +298,15 @@ func (t *planTotals) sentences() (all, movement, implied []string) {
 	add(t.canaries, "Starts %s beside %s.", format.Count(t.canaries, "canary instance"),
 		format.Count(t.oldDuringCanary, "old instance"))
 	add(t.replaced, "%s %s%s.", replaces, format.Count(t.replaced, "instance"), t.describeReplacement())
-	add(t.stopped, "Stops %s.", t.describeStopped())
+	stops := len(all)
+	add(t.stopped, "Stops %s%s.", t.describeStopped(), t.describeKept())
 	add(t.started, "Starts %s.", format.Count(t.started, "instance"))
 	movement, implied = slices.Clone(all[headlines:]), append(implied, all[afterMoves:]...)
+
+	// The movement is shown beside the app's minimum, which already says how many instances are kept.
+	if t.stopped > 0 {
+		movement[stops-headlines] = "Stops " + t.describeStopped() + "."
+	}
 
 	add(t.waiting, "Leaves %s waiting to start.", format.Count(t.waiting, "instance"))
 	add(t.stillWaiting, "%s %s still waiting to start.", format.Count(t.stillWaiting, "earlier instance"), format.IsAre(t.stillWaiting))
@@ -321,13 +332,16 @@ func (t *planTotals) describeStopped() string {
 	if t.stoppedServing > 0 {
 		return fmt.Sprintf("%s (%d currently available)", format.Count(t.stopped, "instance"), t.stoppedServing)
 	}
-	text := format.Count(t.stopped, "unavailable instance")
+	return format.Count(t.stopped, "unavailable instance")
+}
 
+// describeKept returns a clause about the available instances of a change that stops only unavailable ones, or "".
+func (t *planTotals) describeKept() string {
 	// A sum over several apps would say nothing about any of them.
-	if t.kept > 0 && len(t.apps) == 1 {
-		text += " and keeps " + format.Count(t.kept, "available instance") + " running"
+	if t.stoppedServing > 0 || t.kept == 0 || len(t.apps) != 1 {
+		return ""
 	}
-	return text
+	return " and keeps " + format.Count(t.kept, "available instance") + " running"
 }
 
 func (r *Reader) describeConflict(active *core.Deployment, touched map[core.PathID]bool) types.Conflict {

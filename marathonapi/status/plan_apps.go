@@ -205,9 +205,12 @@ func describeUndone(apps []types.PlannedApp) []string {
 	}
 
 	for _, at := range slices.Sorted(maps.Keys(requests)) {
-		if q := requests[at]; len(q.ids) == 1 {
+		switch q := requests[at]; {
+		case len(q.ids) == 1:
 			phrases = append(phrases, string(q.ids[0])+" "+q.String())
-		} else {
+		case len(q.ids) == len(apps) && q.By != "":
+			phrases = append(phrases, q.By+"'s change")
+		default:
 			phrases = append(phrases, "a change of "+format.Count(len(q.ids), "app")+q.ByAuthor())
 		}
 	}

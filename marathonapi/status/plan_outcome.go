@@ -23,10 +23,10 @@ type SideEffect struct {
 }
 
 // describeEnd returns sentences about the deployments that will not simply finish, because they wait for a promotion, are blocked or
-// are rolled back. It also says how many of the stops and starts would happen without the request.
+// are rolled back.
 func describeEnd(effects []Effect) (sentences []string) {
 	var keptCanaries, suspended, blocked, rolledBack, unprotected []string
-	var outdated, anywayStops, anywayStarts int
+	outdated := 0
 	reason := ""
 	for _, e := range effects {
 		id := string(e.ID)
@@ -50,10 +50,6 @@ func describeEnd(effects []Effect) (sentences []string) {
 		if e.HasNoWayBack {
 			unprotected = append(unprotected, id)
 		}
-		if e.Anyway != nil {
-			anywayStops += countCommon(e.Stopped, e.Anyway.Stopped)
-			anywayStarts += min(e.Started, e.Anyway.Started)
-		}
 	}
 
 	add := func(ids []string, template string) {
@@ -70,10 +66,23 @@ func describeEnd(effects []Effect) (sentences []string) {
 	if outdated > 0 {
 		sentences = append(sentences, fmt.Sprintf("Keeps an older version in %s.", format.Count(outdated, "instance")))
 	}
-	if anywayStops+anywayStarts > 0 {
-		sentences = append(sentences, "Work that is already in progress accounts for "+countChanges(anywayStops, anywayStarts)+".")
-	}
 	return sentences
+}
+
+// describeWorkInProgress returns a sentence about the stops and starts that would also happen without the request, if there are any.
+func describeWorkInProgress(effects []Effect) []string {
+	var stops, starts int
+	for _, e := range effects {
+		if e.Anyway != nil {
+			stops += countCommon(e.Stopped, e.Anyway.Stopped)
+			starts += min(e.Started, e.Anyway.Started)
+		}
+	}
+
+	if stops+starts == 0 {
+		return nil
+	}
+	return []string{"Work that is already in progress accounts for " + countChanges(stops, starts) + "."}
 }
 
 // countCommon returns the number of instances that are in both lists.

@@ -12,7 +12,7 @@ import (
 func TestWorkInProgressAccountsOnlyForItsOwnStops(t *testing.T) {
 	for stopped, want := range map[core.InstanceID][]string{"new": nil, "old": {"Work that is already in progress accounts for 1 stop."}} {
 		anyway := &outcome.Effect{Stopped: []core.InstanceID{"old"}}
-		got := describeEnd([]Effect{{Effect: &outcome.Effect{Stopped: []core.InstanceID{stopped}, Anyway: anyway}}})
+		got := describeWorkInProgress([]Effect{{Effect: &outcome.Effect{Stopped: []core.InstanceID{stopped}, Anyway: anyway}}})
 		if !slices.Equal(got, want) {
 			t.Errorf("stop of the %s instance: got %q, want %q", stopped, got, want)
 		}

@@ -21,7 +21,7 @@ type Plan struct {
 	// Cautions has the sentences of Effects that the numbers in Apps do not imply, such as a loss of data or an effect on other apps.
 	// A client that abridges a plan must still show them.
 	Cautions []string `json:"cautions,omitempty"`
-	// Movement has the sentences of Effects about the instances that start, stop and are replaced.
+	// Movement has sentences about the instances that start, stop and are replaced. Effects has the same facts.
 	Movement string `json:"movement,omitempty"`
 	// Address is the main URL or VIP after the change. It is set only if the change writes exactly one definition.
 	Address string `json:"address,omitempty"`
