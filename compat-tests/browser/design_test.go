@@ -3,7 +3,10 @@ package browser
 import (
 	_ "embed" // of the script that counts words
 	"fmt"
+	"strings"
 	"testing"
+
+	"stadion/compat-tests/harness"
 )
 
 //go:embed words.js
@@ -114,4 +117,41 @@ func TestStopDoesNotLeadIntoTheBrokenVersion(t *testing.T) {
 	v.click("Stop here…", "Stop in production")
 	v.expectText("v2 Stopped", "no deployment is in progress", "no 42")
 	v.until(`document.querySelector(".release .main").innerText === "Roll back to v1…"`)
+}
+
+// TestRiskyConfirmationsKeepTheirBudgets checks the dialogs that have the most to warn of. None of their warnings may be folded (U-08).
+func TestRiskyConfirmationsKeepTheirBudgets(t *testing.T) {
+	const volume = `"role":"store","container":{"type":"MESOS","volumes":[{"containerPath":"data","mode":"RW","persistent":{"size":1}}]}`
+
+	p := open(t)
+	server := harness.Dev(t, "--cluster_name", "production", "--agents", "2", "--http_credentials", "ana:secret")
+	url := strings.Replace(server.URL, "//", "//ana:secret@", 1)
+	v := &visitor{page: p, api: harness.NewAPI(t, url), ui: url + "/ui/"}
+	for _, mem := range []string{"16", "32"} {
+		app := `"cmd":"sleep 1000","cpus":0.01,"mem":` + mem
+		v.api.Must("PUT", "/v2/groups/store", `{"apps":[{"id":"web",`+app+`,"instances":2},{"id":"mailer",`+app+`},
+			{"id":"db",`+app+`,`+volume+`}]}`)
+		v.awaitResponse("/v2/deployments", "[]")
+		v.awaitRunning("/store", 4)
+	}
+
+	v.visitPath("apps/store?ask=rollback&id=/store")
+	v.expectText("db stops before its replacement starts.", "Undoes ana's change.", "Data is not rolled back.")
+	v.expectWords("a rollback with a database", 40, 15)
+
+	v.visitPath("apps/store/db?ask=delete&id=/store/db")
+	v.expectText("Permanently destroys 1 persistent volume, including all data.")
+	v.expectWords("the deletion of a database", 30, 15)
+
+	// One release crashes, and the other one is protected and fails its health check.
+	v.put("/store/web", `"cmd":"echo no $((6*7)); exit 1","backoffSeconds":250`)
+	v.release("/store/mailer", "", `"cmd":"sleep 1000","portDefinitions":[{}],
+		"healthChecks":[{"protocol":"TCP","intervalSeconds":2,"timeoutSeconds":1,"delaySeconds":0}]`)
+	for id, state := range map[string]string{"/store/web": "exited with code 1", "/store/mailer": "Start 1 of 1 Pass checks 0 of 1"} {
+		v.visitPath("apps" + id)
+		v.expectText(state)
+		v.click("Stop here…")
+		v.expectText("Stop deploying "+id+"?", "unavailable instance", "Keeps an older version")
+		v.expectWords("a stop of "+id, 30, 15)
+	}
 }

@@ -50,10 +50,15 @@ func newRig(t testing.TB, settings ...func(*jobrunner.Config)) *rig {
 	for _, set := range settings {
 		set(&r.cfg.Jobs)
 	}
-	r.api = handlers.New(handlers.Config{Offers: r.cfg.Offers, Scheduler: &r.cfg},
-		handlers.Deps{Loop: r, Leadership: soleLeader{}, Now: func() time.Time { return r.now.Time() }})
+	r.api = r.newAPI()
 	r.failOver(0)
 	return r
+}
+
+// newAPI returns a server that remembers no earlier request.
+func (r *rig) newAPI() *handlers.Server {
+	return handlers.New(handlers.Config{Offers: r.cfg.Offers, Scheduler: &r.cfg},
+		handlers.Deps{Loop: r, Leadership: soleLeader{}, Now: func() time.Time { return r.now.Time() }})
 }
 
 func (r *rig) check(err error) {

@@ -59,9 +59,7 @@ var actions = map[string]action{
 		requestAction("POST", "/v2/jobs/ID/stop", "Kills the run's tasks. The run is not retried.")},
 	"delete-secret": {"Delete", "delete", "secret delete ID", "", deleteSecret},
 	"revoke-token":  {"Revoke", "tokens", "token revoke ID", "", revokeToken},
-	"safe-mode": {"End safe mode", "system", "cluster end-safe-mode", "", requestAction("DELETE", "/v2/safemode",
-		"Replaces lost instances and kills unhealthy tasks on all engines. "+
-			"A lost task that is still running will run twice.")},
+	"safe-mode":     {"End safe mode", "system", "cluster end-safe-mode", "", endSafeMode},
 }
 
 // directVerbs are the actions whose buttons skip the dialog. Repeating one of them has no further effect.
@@ -75,7 +73,7 @@ type dialog struct {
 	Heading                   string
 	Command                   string
 	Subject                   *types.StatusDetail  // the app or pod that the dialog scales; nil for a group
-	Progress                  *deploymentProgress  // of the deployment that the dialog stops
+	Progress                  *deploymentProgress  // of the deployment that the dialog stops or promotes
 	ConfirmText               string               // text that the user must type to confirm data loss
 	Assessed                  []types.AssessedItem // the findings that are shown before a move to Kubernetes
 	OmittedCount              int                  // the number of items with findings that are not listed
@@ -319,11 +317,27 @@ func changeAction(verb, value string) func(*page, *dialog, bool) error {
 		if verb == "rollback" && err == nil && !dryRun {
 			q.redirectTo = p.findRestoredJob(q)
 		}
+		if verb == "kill" && err == nil && dryRun {
+			return p.bindToTasks(q)
+		}
 		if verb == "delete" && err == nil && dryRun {
 			q.addCaution("Definitions can be restored for a limited time.")
 		}
 		return err
 	}
+}
+
+// bindToTasks makes the confirmation of a kill valid only for the current tasks of its instances. A kill changes no version, and an
+// instance keeps its ID, so the same form would otherwise kill the replacements too.
+func (p *page) bindToTasks(q *dialog) error {
+	for _, id := range q.IDs {
+		var instance types.InstanceStatus
+		if err := p.get("/v2/status/instances/"+id, &instance); err != nil {
+			return err
+		}
+		q.Digest += fmt.Sprint(instance.Tasks)
+	}
+	return nil
 }
 
 // findRestoredJob returns the page of the job that a dialog rolls back, or "" if the dialog is not about one job.
@@ -401,6 +415,20 @@ func requestAction(method, path, effect string) func(*page, *dialog, bool) error
 	}
 }
 
+// endSafeMode is the action that ends safe mode. Its confirmation is not valid for a safe mode that has begun since.
+func endSafeMode(p *page, q *dialog, dryRun bool) error {
+	const path = "/v2/safemode"
+	if !dryRun {
+		return p.api.Do(p.r.Context(), http.MethodDelete, path, nil, nil)
+	}
+
+	var mode struct{ Since core.Timestamp }
+	err := p.get(path, &mode)
+	q.Digest = mode.Since.String()
+	q.Effects = []string{"Replaces lost instances and kills unhealthy tasks on all engines. A lost task that is still running will run twice."}
+	return err
+}
+
 // loadDeployment fetches the deployment that a dialog refers to, and sets the dialog's heading and full ID.
 func (p *page) loadDeployment(q *dialog) (d types.DeploymentStatus, err error) {
 	d, err = p.api.DeploymentStatus(p.r.Context(), q.IDs[0], "")
@@ -426,7 +454,7 @@ func stopDeployment(p *page, q *dialog, dryRun bool) error {
 
 	err = p.previewChange("DELETE", path+"&", nil, &q.Plan)
 	q.Conflicts = nil // The only conflict is the deployment itself.
-	q.removeNoChanges()
+	q.replaceNoChanges()
 
 	updated, old := 0, 0
 	for _, s := range d.Steps {
@@ -447,10 +475,7 @@ func rollBackDeployment(p *page, q *dialog, dryRun bool) error {
 	// Clear the conflicts so that the request is not forced. The only conflict is the deployment itself, and a forced
 	// request would stop it instead of rolling it back.
 	q.Conflicts = nil
-	if isEmptyPlan(&q.Plan) {
-		q.removeNoChanges()
-		q.addCaution("Ends the deployment without stopping or starting an instance.")
-	}
+	q.replaceNoChanges()
 	if len(q.Apps) > 0 {
 		q.setRollbackHeading()
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"stadion/core"
+	"stadion/core/format"
 	"stadion/marathonapi/types"
 )
 
@@ -53,6 +54,14 @@ func promoteCanaries(p *page, q *dialog, dryRun bool) error {
 		if len(s.Fields) > 0 {
 			q.Differences = append(q.Differences, types.Difference{A: s.Spec, B: s.Spec, Fields: s.Fields})
 		}
+	}
+
+	// The dialog for one app shows its versions and its counts as figures.
+	if len(ids) == 1 && len(steps) == 1 {
+		s := steps[0]
+		q.Progress = &deploymentProgress{New: s.New.Total(), Old: s.Old.Total(), Release: s.Text}
+		q.Effects = []string{"Replaces " + format.Count(s.Old.Total(), "old instance") + "." + evidence[s.Spec]}
+		return nil
 	}
 
 	for _, id := range ids {

@@ -104,6 +104,28 @@ func (p *page) checkConflicts(e *editor) error {
 	return core.Errorf(core.Conflict, "Someone else has also changed %s.", format.List(e.Others.Conflicts, 5))
 }
 
+// checkRepetition returns an error if the edit has been deployed since the submitted form was rendered. That is the case if the user
+// reloads the page after a change of the leader. A merge would apply the edit again if that release has been rolled back meanwhile.
+func (p *page) checkRepetition(e *editor) error {
+	if e.Others == nil || p.r.PostForm.Get("stamp") == string(e.Current.Version) {
+		return nil
+	}
+
+	if isEmptyPlan(&e.Plan) {
+		return core.Errorf(core.Conflict, "The definition has changed in the meantime, and already has your values.")
+	}
+
+	for _, event := range e.Others.Events {
+		isMissing := func(edited types.Field) bool {
+			return !slices.ContainsFunc(event.Fields, func(f types.Field) bool { return f.Name == edited.Name && f.To == edited.To })
+		}
+		if len(e.Fields) > 0 && !slices.ContainsFunc(e.Fields, isMissing) {
+			return core.Errorf(core.Conflict, "This edit has already been deployed and undone. Deploy again to repeat it.")
+		}
+	}
+	return nil
+}
+
 var errDeleted = &core.Error{Kind: core.Conflict, Message: "Your changes cannot be saved."}
 
 // withPrecondition returns the context for the write of an editor. The write fails if the definition has changed again since this

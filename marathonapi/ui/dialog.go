@@ -21,7 +21,10 @@ const (
 )
 
 // deploymentProgress counts the instances of a running deployment.
-type deploymentProgress struct{ New, Old int }
+type deploymentProgress struct {
+	New, Old int
+	Release  string // the versions that a promotion replaces and releases; empty for a stop
+}
 
 // hasPlan reports whether the server has simulated the action.
 func (q *dialog) hasPlan() bool { return q.Summary != "" }
@@ -31,10 +34,15 @@ func (q *dialog) addCaution(sentence string) {
 	q.Effects, q.Cautions = append(q.Effects, sentence), append(q.Cautions, sentence)
 }
 
-// removeNoChanges corrects the plan of an action that ends a deployment, which is a change even if no instance is affected.
-func (q *dialog) removeNoChanges() {
+// replaceNoChanges corrects an empty plan of an action that ends a deployment, which is a change even if no instance is affected.
+func (q *dialog) replaceNoChanges() {
+	if q.Summary != types.NoChanges {
+		return
+	}
+
 	isNoChanges := func(sentence string) bool { return sentence == types.NoChanges }
 	q.Effects, q.Cautions = slices.DeleteFunc(q.Effects, isNoChanges), slices.DeleteFunc(q.Cautions, isNoChanges)
+	q.addCaution("Ends the deployment without stopping or starting an instance.")
 }
 
 func (q *dialog) setRollbackHeading() {
@@ -167,12 +175,7 @@ type plannedApp struct {
 // Release returns the versions before and after the change. A rollback shows the version that it restores instead of its own.
 func (a plannedApp) Release() transition {
 	// The name of a version, such as the tag of its image, is among the changed fields.
-	number := func(version string) string {
-		before, _, _ := strings.Cut(version, " (")
-		return before
-	}
-
-	t := transition{From: number(a.From), To: cmp.Or(a.Restores, number(a.To))}
+	t := transition{From: versionNumber(a.From), To: cmp.Or(a.Restores, versionNumber(a.To))}
 	if a.From == "" && a.Restores != "" {
 		t.From = "Deleted"
 	}

@@ -30,9 +30,10 @@ type editor struct {
 
 	Canaries      string // number of canaries for this deployment; empty for none
 	Plan          types.Plan
-	Fields        []types.Field // that the edit changes
+	Fields        []types.Field // the fields that the edit changes
 	Emblem        string        // the name of the app's icon
-	StableVersion string        // to which a failed release returns; may be empty
+	URL           string        // at which a gateway serves the app now; may be empty
+	StableVersion string        // the version that a failed release is rolled back to; may be empty
 	Problem       *problem
 	Warnings      []string      // likely mistakes that do not prevent saving
 	Others        *otherChanges // nil unless the definition has changed since the editor was opened
@@ -103,9 +104,9 @@ func (p *page) serveEdit(rest string) error {
 	}
 
 	e := p.newEditor(d.ID, current, appParts)
-	e.Emblem = cmp.Or(string(d.Workload), workerKind)
+	e.Emblem, e.URL = cmp.Or(string(d.Workload), workerKind), d.WebURL()
 	if d.Stable != nil {
-		e.StableVersion, _, _ = strings.Cut(d.Stable.Version, " (")
+		e.StableVersion = versionNumber(d.Stable.Version)
 	}
 	if from := p.Query.Get("from"); from != "" && p.r.Method != http.MethodPost {
 		var earlier types.StatusDetail
@@ -150,8 +151,11 @@ func (p *page) serveEditor(e *editor, title string, startAgain func() error) err
 
 	isSubmitted := p.isSaving(e, "deploy")
 	err := p.checkEditor(e, isSubmitted)
+	if len(e.Plan.Differences) > 0 {
+		e.Fields = e.Plan.Differences[0].Fields
+	}
 	if err == nil && isSubmitted {
-		err = p.checkConflicts(e)
+		err = cmp.Or(p.checkConflicts(e), p.checkRepetition(e))
 	}
 	deploy := err == nil && isSubmitted
 
@@ -182,9 +186,6 @@ func (p *page) serveEditor(e *editor, title string, startAgain func() error) err
 		}
 	}
 
-	if len(e.Plan.Differences) > 0 {
-		e.Fields = e.Plan.Differences[0].Fields
-	}
 	p.switchView(e)
 	p.showAppMistakes(e, err)
 	if !isSubmitted && p.statusCode < http.StatusInternalServerError {

@@ -41,7 +41,7 @@ func deleteJob(p *page, q *dialog, dryRun bool) error {
 	}
 	err = p.api.Do(p.r.Context(), http.MethodDelete, path, nil, nil)
 
-	// The API has Metronome's message about dependents, which offers no way on.
+	// The API responds with Metronome's message about dependent jobs, which does not tell the user what to do.
 	if rejection, ok := errors.AsType[*core.Error](err); ok && strings.HasPrefix(rejection.Message, dialect.DependentsMessage) {
 		q.Effects = nil
 		return describeDependents(job)
@@ -91,10 +91,17 @@ func retryRun(p *page, q *dialog, dryRun bool) error {
 		q.Effects = []string{"Continues this run with the steps that have not succeeded, as originally defined."}
 		q.Command = p.program() + " job retry " + format.ShellQuote(job.ID) + " " + format.ShellQuote(run)
 		path = jobfile.Path(key) + "/runs/" + url.PathEscape(run) + "/actions/retry"
+
+		// The run keeps its ID, so only the time of its end shows that it has been retried since.
+		var failed types.Run
+		if err := p.get("/v2/jobs/"+string(key)+"/runs/"+run, &failed, "limit", "1"); err != nil {
+			return err
+		}
+		q.Digest = failed.EndedAt.String()
 	}
 
 	q.Effects = append(q.Effects, describeActiveRuns(job)...)
-	q.Digest = fmt.Sprint(job.Version, job.Active > 0)
+	q.Digest += digestBeforeRun(job)
 	if dryRun {
 		return nil
 	}

@@ -232,7 +232,7 @@ func runJob(p *page, q *dialog, dryRun bool) error {
 	q.Heading = "Run " + job.ID + " now?"
 	q.Command = p.program() + " run " + format.ShellQuote(job.ID)
 	q.Effects = append([]string{"Starts one run. The schedule is not affected."}, describeActiveRuns(job)...)
-	q.Digest = fmt.Sprint(job.Version, job.Active > 0) // Another definition or a concurrent run needs a new confirmation.
+	q.Digest = digestBeforeRun(job)
 
 	path := escapePath("/v2/jobs/" + q.IDs[0] + "/runs")
 	var body any
@@ -253,6 +253,20 @@ func runJob(p *page, q *dialog, dryRun bool) error {
 	err = p.api.Do(p.r.Context(), http.MethodPost, path, body, &run)
 	q.redirectTo = escapePath("jobs/" + q.IDs[0] + "/" + run.ID)
 	return err
+}
+
+// digestBeforeRun returns the digest of a dialog that starts a run. Another definition needs a new confirmation, and so does any run
+// that has started since. That run may be the result of the same form, which a new leader would not recognize otherwise.
+func digestBeforeRun(job *types.JobDetail) string {
+	var latest types.RunSummary
+	for _, run := range job.Recent {
+		if run.CreatedAt > latest.CreatedAt {
+			latest = run
+		}
+	}
+
+	// Recent begins with the active runs and has a limited length, so the count covers the runs that it omits.
+	return fmt.Sprint(job.Version, " ", latest.ID, " ", job.Active > 0, " ", job.Active+job.Successes+job.Failures)
 }
 
 // describeActiveRuns returns the sentence for a dialog that starts another run, or nothing if no run is active.

@@ -32,7 +32,10 @@ type submission struct {
 	repeat func(*page) error
 }
 
-// submissionLog keeps a form from acting twice after a double click or a reload. The zero value is empty.
+// submissionLog gives a double click or a reload the response of the first request. The zero value is empty.
+//
+// A new leader has an empty log. Each form is therefore also bound to state that its own action changes: a dialog by its fingerprint,
+// and the other forms by the version that they replace.
 type submissionLog struct {
 	mu      sync.Mutex
 	entries []*submission // oldest first
