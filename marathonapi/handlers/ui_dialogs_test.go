@@ -1,10 +1,18 @@
 package handlers
 
 import (
+	"fmt"
 	"net/url"
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/tidwall/gjson"
+
+	"stadion/core"
+	"stadion/core/state"
+	"stadion/marathonapi/ui/uitest"
 )
 
 // unfolded returns the part of a dialog that is visible without a click.
@@ -93,5 +101,42 @@ func TestRunDialogShowsParametersExceptSecrets(t *testing.T) {
 	page := r.submit(200, "/ui/jobs?ask=run&id=workflow/flow", form).expectText(t, `run /flow N=2 'WHO="42"'<`)
 	if strings.Contains(page.body, "hunter2") {
 		t.Errorf("the dialog shows the default of a secret parameter:\n%s", page.body)
+	}
+}
+
+func TestLargeDeploymentBeginsWithTheAppThatHoldsItUp(t *testing.T) {
+	r := uiRig(t)
+	r.now = func() time.Time { return time.Now().Add(time.Minute) } // A short wait is no problem.
+
+	var apps []string
+	for n := range 8 {
+		apps = append(apps, fmt.Sprintf(`{"id":"done-%d","cmd":"run","instances":0}`, n))
+	}
+	r.must(200, "PUT", "/v2/groups/g", `{"apps":[`+strings.Join(apps, ",")+`,{"id":"waits","cmd":"run"}]}`)
+
+	page := r.must(200, "GET", "/ui/deployments/"+gjson.Get(r.must(200, "GET", "/v2/deployments", "").body, "0.id").Str, "").body
+	if waits, done := strings.Index(page, `data-key="/g/waits"`), strings.Index(page, `data-key="/g/done-0"`); waits < 0 || done < waits {
+		t.Errorf("the waiting app is not the first row:\n%s", page)
+	}
+	r.must(200, "GET", "/ui/history", "").expectText(t, `<details class="fold"><summary>Apps</summary>`, "created /g/waits")
+}
+
+func TestAppShowsItsHostWithoutAGateway(t *testing.T) {
+	r := uiRig(t)
+	r.must(201, "POST", "/v2/apps", `{"id":"/web","cmd":"run","labels":{"HAPROXY_GROUP":"external","HAPROXY_0_VHOST":"shop"}}`)
+	r.must(200, "GET", "/ui/apps/web", "").expectText(t, `<span id="url">shop</span>`)
+}
+
+// A reload after a failover must not end a safe mode that the user has never seen.
+func TestConfirmationEndsOnlyTheSafeModeThatItHasShown(t *testing.T) { // U-14
+	fingerprint := func(since core.Timestamp) string {
+		st := state.New()
+		st.SetSafeModes([]state.SafeMode{{Engine: core.Mesos, Cause: state.CauseHealthChecks, Since: since}})
+		s, _ := staticServer(st)
+		return uitest.FormValues(get(s, "GET", "/ui/apps?ask=safe-mode&id=now").Body.String()).Get("planned")
+	}
+
+	if first := fingerprint(start); first != fingerprint(start) || first == fingerprint(start+1000) {
+		t.Errorf("the fingerprint %q does not depend on exactly the start of safe mode", first)
 	}
 }

@@ -64,9 +64,9 @@ func (p *page) RollbackURL(e types.HistoryEvent) string {
 }
 
 // MainAddress returns the URL or address to show at the top of the page, or "" if the app has none. It prefers a URL for browsers
-// to a VIP, and a VIP to a service port.
+// to a VIP, and a VIP to a service port. Without a gateway, as behind marathon-lb, only the host names are known.
 func (a *appPage) MainAddress() string {
-	return cmp.Or(slices.Concat([]string{a.WebURL()}, a.Wiring.Addresses, a.URLs)...)
+	return cmp.Or(slices.Concat([]string{a.WebURL()}, a.Wiring.Addresses, a.URLs, a.Wiring.Hosts)...)
 }
 
 // OtherAddresses returns the URLs, hosts and VIPs for the details. It lists each route once, and omits that of MainAddress and the

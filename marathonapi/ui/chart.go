@@ -198,10 +198,10 @@ func (c *chartPanel) timeTicks() (ticks []axisLabel) {
 		layout = "2 Jan"
 	}
 
-	// A label at the right edge would leave its card.
-	const maxPercent = 97
+	// A label at either edge would leave its card.
+	const minPercent, maxPercent = 3, 97
 	for t := core.NewTimestamp(c.Start.Time().Truncate(interval)); c.percentOf(t) <= maxPercent; t = t.Add(interval) {
-		if t >= c.Start {
+		if c.percentOf(t) >= minPercent {
 			ticks = append(ticks, axisLabel{formatPercent(c.percentOf(t)), t.Time().Format(layout)})
 		}
 	}

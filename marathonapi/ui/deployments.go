@@ -41,7 +41,12 @@ func (p *page) serveDeployments(id string) error {
 
 	data := &deploymentPage{DeploymentStatus: d}
 	for _, step := range d.Steps {
-		data.Rows = append(data.Rows, p.newDeploymentRow(&d, step))
+		// The app that holds up a large deployment would otherwise be below the first screen.
+		at := len(data.Rows)
+		if step.Spec == d.WaitsOn && d.Status.NeedsAttention() {
+			at = 0
+		}
+		data.Rows = slices.Insert(data.Rows, at, p.newDeploymentRow(&d, step))
 	}
 	return p.render("deployment", "Deployment of "+string(d.Title), data)
 }

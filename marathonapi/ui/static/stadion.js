@@ -63,7 +63,7 @@ const formatClock = date => date.toDateString() === new Date().toDateString() ? 
 
 // ---- charts ----
 
-const DAY_MS = 86_400_000, MAX_TICK_PERCENT = 97, MAX_READOUT_CHANGES = 2;
+const DAY_MS = 86_400_000, MIN_TICK_PERCENT = 3, MAX_TICK_PERCENT = 97, MAX_READOUT_CHANGES = 2;
 
 // readAxis returns the times of a chart's axis in milliseconds, and the number of its steps.
 const readAxis = ({dataset: d}) => ({start: Date.parse(d.start), step: 1000 * d.step, steps: +d.steps, tick: 1000 * d.tick});
@@ -76,7 +76,7 @@ function localizeTimeAxis(axis) {
   axis.replaceChildren();
   for (let utc = Math.floor((start - DAY_MS) / tick) * tick; utc < end + DAY_MS; utc += tick) {
     const at = new Date(utc + 60_000 * new Date(utc).getTimezoneOffset()), percent = 100 * (at - start) / (end - start);
-    if (percent < 0 || percent > MAX_TICK_PERCENT) continue;
+    if (percent < MIN_TICK_PERCENT || percent > MAX_TICK_PERCENT) continue;
     text.setAttribute("x", percent.toFixed(1) + "%");
     text.textContent = labelOf(at);
     axis.append(text.cloneNode(true));
