@@ -88,9 +88,3 @@ func (b burst) orLater(later burst) burst {
 	}
 	return later
 }
-
-// latestBurst returns the burst that ends with the last period. The series must not be empty.
-func (s *series) latestBurst() burst {
-	c := sumOf(s.from(s.latest().startedAt.Add(-(burstPeriods - 1) * periodLength)))
-	return burst{uint32(c.Sent), uint32(c.Failed)}
-}

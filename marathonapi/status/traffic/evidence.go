@@ -67,12 +67,12 @@ func (e *Evidence) AddCounters(view *state.View, source string, sample Sample, n
 	return e.add(view, source, sample, false, now)
 }
 
-func (e *Evidence) add(view *state.View, source string, sample Sample, isGateway bool, now core.Timestamp) (changes []*core.Degradation) {
+func (e *Evidence) add(view *state.View, name string, sample Sample, isGateway bool, now core.Timestamp) (changes []*core.Degradation) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 
 	if e.apps == nil {
-		e.apps = map[core.PathID]*app{}
+		e.apps, e.sources = map[core.PathID]*app{}, map[string]*source{}
 	}
 	if now.Sub(e.sampledAt) > maxSilence {
 		e.coverage.since = now
@@ -98,7 +98,7 @@ func (e *Evidence) add(view *state.View, source string, sample Sample, isGateway
 			specs[id] = spec
 		}
 	}
-	e.keepSample(source, sample, now)
+	e.keepSample(name, sample, now)
 
 	// A stored degradation can also end without requests, for example when its app is suspended or its instance is replaced.
 	for stored := range view.Degradations() {

@@ -31,9 +31,6 @@ type keptSample struct {
 
 // keepSample makes a sample the latest one of its source, as far as it fits. It also forgets the sources that have become silent.
 func (e *Evidence) keepSample(name string, sample Sample, now core.Timestamp) {
-	if e.sources == nil {
-		e.sources = map[string]*source{}
-	}
 	for other, s := range e.sources {
 		if s.isSilent(now) {
 			e.dropSamples(s, 0)
@@ -115,12 +112,7 @@ func (e *Evidence) HasSource(now core.Timestamp) bool {
 
 	e.mu.RLock()
 	defer e.mu.RUnlock()
-	for _, s := range e.sources {
-		if !s.isSilent(now) {
-			return true
-		}
-	}
-	return false
+	return now.Sub(e.sampledAt) < core.GatewayTimeout
 }
 
 // weigh reduces the rates of one sample, so that those of all samples of the source add up to their mean.

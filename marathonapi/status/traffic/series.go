@@ -90,7 +90,10 @@ func (s *series) add(c Counts, now core.Timestamp) *period {
 
 	p := s.latest()
 	p.Counts, p.reportedAt = p.plus(c), now
-	p.burst = s.latestBurst()
+
+	inBurst := sumOf(s.from(p.startedAt.Add(-(burstPeriods - 1) * periodLength)))
+	p.burst = burst{uint32(inBurst.Sent), uint32(inBurst.Failed)}
+
 	if t := cmp.Or(s.degradation, s.ended); t != nil {
 		t.counts = t.counts.plus(c)
 	}

@@ -38,7 +38,7 @@ func (a *app) updateRecord(view *state.View, spec core.RunSpec, now core.Timesta
 		record.Symptoms = append(record.Symptoms, a.degradation.record(""))
 	}
 	for _, o := range d.Outliers[:min(len(d.Outliers), core.MaxDegradedInstances)] {
-		record.Symptoms = append(record.Symptoms, a.instances[o.Instance.ID].degradation.record(o.Instance.ID))
+		record.Symptoms = append(record.Symptoms, o.degradation.record(o.Instance.ID))
 	}
 
 	if reflect.DeepEqual(record, stored) {

@@ -80,8 +80,7 @@ type Outlier struct {
 	// IsCompared is set if Own and Peers show the difference. They do not shortly after a failover or a change of the symptom.
 	IsCompared bool
 
-	earliest      core.Timestamp // see Degradation.Earliest
-	mayStartAlert bool
+	degradation *degradation // may be read only while Evidence is locked
 }
 
 // Outlier returns the entry of an instance in Outliers, or nil. The receiver may be nil.
@@ -176,7 +175,7 @@ func (a *app) describeDegradation(view *state.View, spec core.RunSpec, now core.
 // describeSymptoms is like describeDegradation, but dates the result by its current evidence.
 func (a *app) describeSymptoms(view *state.View, spec core.RunSpec, now core.Timestamp) *Degradation {
 	outliers := a.listOutliers(view, now)
-	mayOutlierAlert := slices.ContainsFunc(outliers, func(o Outlier) bool { return o.mayStartAlert })
+	mayOutlierAlert := slices.ContainsFunc(outliers, func(o Outlier) bool { return o.degradation.mayStartAlert(now) })
 	if !a.hasCurrentDegradation(view, spec, now) {
 		if len(outliers) == 0 {
 			return nil
@@ -185,7 +184,7 @@ func (a *app) describeSymptoms(view *state.View, spec core.RunSpec, now core.Tim
 		first := &outliers[0]
 		return &Degradation{
 			Symptom:       first.Symptom,
-			Earliest:      first.earliest,
+			Earliest:      first.degradation.earliestAt,
 			Since:         first.Since,
 			Outliers:      outliers,
 			MayStartAlert: mayOutlierAlert,
@@ -317,14 +316,13 @@ func (a *app) listOutliers(view *state.View, now core.Timestamp) (outliers []Out
 
 		stored, _ := view.Instance(id)
 		outliers = append(outliers, Outlier{
-			Instance:      stored,
-			Symptom:       i.degradation.symptom,
-			Since:         i.degradation.firstAt,
-			Own:           i.comparedRequests(),
-			Peers:         i.peers.Counts,
-			IsCompared:    i.differsFromPeers(),
-			earliest:      i.degradation.earliestAt,
-			mayStartAlert: i.degradation.mayStartAlert(now),
+			Instance:    stored,
+			Symptom:     i.degradation.symptom,
+			Since:       i.degradation.firstAt,
+			Own:         i.comparedRequests(),
+			Peers:       i.peers.Counts,
+			IsCompared:  i.differsFromPeers(),
+			degradation: i.degradation,
 		})
 	}
 
