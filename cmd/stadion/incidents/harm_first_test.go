@@ -195,3 +195,23 @@ func TestFailingRequestsAreNotCalledAvailable(t *testing.T) {
 		}
 	})
 }
+
+// Each launch of v2 leaks from its start, so only the time for which v1 has run says whether a rollback can help.
+func TestLeakPointsToTheReleaseOnlyIfTheEarlierVersionHasLasted(t *testing.T) {
+	for firstRun, isBlamed := range map[time.Duration]bool{0: false, 10 * time.Minute: true} {
+		synctest.Test(t, func(t *testing.T) {
+			row := &Row{Name: "shop"}
+			s := visitedShop{newSimulation(t, row), row.Group() + "/web"}
+			s.deploy("1")
+			time.Sleep(firstRun)
+
+			s.SetScript(s.id, Script{Fault: Behavior{CrashAfter: 4 * time.Minute, IsOutOfMemory: true}, Since: time.Now()})
+			s.deploy("2")
+			time.Sleep(15 * time.Minute)
+
+			if why := s.must("", "why", s.id); !strings.Contains(why, "memory limit") || strings.Contains(why, "Roll back") != isBlamed {
+				t.Errorf("after %v of v1, want the memory limit, and a rollback %t:\n%s", firstRun, isBlamed, why)
+			}
+		})
+	}
+}

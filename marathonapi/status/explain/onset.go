@@ -29,7 +29,8 @@ type onset struct {
 	earliest core.Timestamp
 	// failingRun is the longest run that can be expected of the launches that fail again and again. It is 0 if there are none.
 	failingRun time.Duration
-	// hasOtherCause is set if an agent is lost, or if the version that a rollback would restore has had the same problem.
+	// hasOtherCause is set if an agent is lost, or if the version that a rollback would restore has had the same problem or has been
+	// replaced too soon to show it.
 	hasOtherCause bool
 }
 
@@ -80,16 +81,19 @@ func (s *situation) predatesRelease(o onset) bool {
 	return s.findReleaseTime().Sub(o.since) > time.Second
 }
 
-// findReleaseTime returns when the current configuration was deployed. Unlike LastConfigChangeAt, it ignores restarts.
-func (s *situation) findReleaseTime() core.Timestamp {
-	info := s.spec.SpecVersionInfo()
+// findReleaseTime returns when the current configuration was deployed.
+func (s *situation) findReleaseTime() core.Timestamp { return s.findReleaseTimeOf(s.spec) }
+
+// findReleaseTimeOf returns when the configuration of a version was deployed. Unlike LastConfigChangeAt, it ignores restarts.
+func (s *situation) findReleaseTimeOf(version core.RunSpec) core.Timestamp {
+	info := version.SpecVersionInfo()
 	at := info.LastConfigChangeAt
 	for _, earlier := range slices.Backward(s.view.SpecVersions(s.Spec)) {
 		if earlier.SpecVersion() >= at {
 			continue
 		}
 
-		isSame := deployments.HasSameConfig(earlier, s.spec) && earlier.SpecVersionInfo().Engine == info.Engine
+		isSame := deployments.HasSameConfig(earlier, version) && earlier.SpecVersionInfo().Engine == info.Engine
 		if !isSame || earlier.SpecVersion() < info.RecreatedAt {
 			break
 		}
@@ -182,7 +186,7 @@ func (s *situation) findFailureOnset(last *core.EndedInstance) onset {
 	}
 
 	// The longest run is compared with the launches before and after it. Those that ran beside it have shared its fate.
-	longest := slices.MaxFunc(series, func(a, b *core.EndedInstance) int { return cmp.Compare(a.RunTime(), b.RunTime()) })
+	longest := slices.MaxFunc(series, compareRunTimes)
 	middle := longest.EndedAt.Add(-longest.RunTime() / 2)
 	o := onset{since: longest.EndedAt}
 	var runs []time.Duration
@@ -208,11 +212,33 @@ func (s *situation) findFailureOnset(last *core.EndedInstance) onset {
 		o.since = last.FailingSince
 	}
 
+	// A failure that takes minutes to appear, such as a leak, points to this version only if the earlier one has had that time too.
+	shortest := slices.MinFunc(series, compareRunTimes).RunTime()
+	o.hasOtherCause = shortest > minUncomparedRun && s.isGoodVersionYoungerThan(shortest)
+
 	if earlier := s.findSameFailureOfGoodVersion(last, o.since); earlier != nil {
 		o.since = min(o.since, earlier.FailingSince)
 		o.hasOtherCause = true
 	}
 	return o
+}
+
+func compareRunTimes(a, b *core.EndedInstance) int { return cmp.Compare(a.RunTime(), b.RunTime()) }
+
+// isGoodVersionYoungerThan reports whether the version that a rollback would restore has been in use for less than the given time.
+func (s *situation) isGoodVersionYoungerThan(length time.Duration) bool {
+	good, exists := LastGoodVersion(s.view, s.spec)
+	if !exists {
+		return false
+	}
+
+	usedUntil := s.findReleaseTime()
+	for i := range s.view.InstancesOf(s.Spec) {
+		if i.IsLaunched() && s.isOutdated(i) {
+			usedUntil = s.now
+		}
+	}
+	return usedUntil.Sub(s.findReleaseTimeOf(good)) < length
 }
 
 // findSameFailureOfGoodVersion returns a repeated failure like the given one, shortly before or after the given time, of the version
