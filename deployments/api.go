@@ -100,6 +100,9 @@ type SpecView struct {
 	CanLaunch func(core.RunSpec) bool
 	// UnknownMembers lists the numbers that belong to tasks or volumes for which there is no instance.
 	UnknownMembers []int
+	// CrashLoopSince holds the members whose last launch has failed soon after its start, with the time since which their
+	// configuration has kept failing. See FindCrashLoops.
+	CrashLoopSince map[core.InstanceID]core.Timestamp
 	// Release is the release of the target, or nil for a plain change.
 	Release *core.Release
 	// PriorCount is the number of instances that the spec had before its upgrade, or 0 if that is unknown. See killFloor.

@@ -41,9 +41,10 @@ func nextMemberRestart(v *SpecView) Decision {
 	d := Decision{RecheckAt: r.minReady.recheckAt}
 
 	var old []*core.Instance
+	kept := v.neededSpares()
 	for _, i := range v.Instances {
 		switch {
-		case i.Goal != core.GoalRunning:
+		case i.Goal != core.GoalRunning, slices.Contains(kept, i.ID):
 		case !IsMemberWithin(i, r.desired):
 			d.Stop = append(d.Stop, i.ID)
 		case r.isOld(i):
@@ -51,7 +52,7 @@ func nextMemberRestart(v *SpecView) Decision {
 		}
 	}
 
-	d.IsDelivered = r.ready >= r.desired && len(old)+len(d.Stop) == 0
+	d.IsDelivered = r.ready >= r.desired && len(old)+len(kept)+len(d.Stop) == 0
 	if d.IsDelivered && r.progress.stopping == 0 {
 		return Decision{Done: true}
 	}
@@ -113,10 +114,15 @@ func (v *SpecView) selectMembersToReplace(old []*core.Instance, isNextTurn bool,
 // new version may be the broken one.
 func (v *SpecView) startFailsAt(i *core.Instance) (at core.Timestamp, mayFail bool) {
 	if i.IsScheduled() {
-		if i.WasAvailable && v.isStable(i) {
-			return i.QueuedAt + slowStartMs, true
+		if !i.WasAvailable || !v.isStable(i) {
+			return 0, true
 		}
-		return 0, true
+
+		// A member that works briefly between its crashes never waits that long, but denies the new members a lasting majority.
+		if since, isLooping := v.CrashLoopSince[i.ID]; isLooping {
+			return min(since, i.QueuedAt) + slowStartMs, true
+		}
+		return i.QueuedAt + slowStartMs, true
 	}
 
 	if i.WasAvailable || v.isAvailable(i) || i.IsTerminating() || i.Condition.IsUnreachable() {
@@ -128,6 +134,22 @@ func (v *SpecView) startFailsAt(i *core.Instance) (at core.Timestamp, mayFail bo
 		return stagedAt(i) + slowStartMs, true
 	}
 	return 0, true
+}
+
+// crashLoopFailures is the number of consecutive failures of a configuration from which a short launch counts as part of a crash loop.
+const crashLoopFailures = 5
+
+// FindCrashLoops returns the value of SpecView.CrashLoopSince, given the terminated launches of a spec, newest first.
+func FindCrashLoops(ended []*core.EndedInstance) map[core.InstanceID]core.Timestamp {
+	loops := map[core.InstanceID]core.Timestamp{}
+	for _, e := range slices.Backward(ended) {
+		if e.Failures >= crashLoopFailures && e.RunTime().Milliseconds() < slowStartMs {
+			loops[e.ID] = e.FailingSince
+		} else {
+			delete(loops, e.ID)
+		}
+	}
+	return loops
 }
 
 // FreeMembers returns the numbers that can be scheduled once the given instances have been stopped, in ascending order.

@@ -98,11 +98,11 @@ func (v *SpecView) compareSpareCandidates(x, y candidate, staysSpare func(*core.
 	)
 }
 
-// keepNeededSpares postpones the stops of the spares that provide the minimum health capacity while the other instances restart, for
-// example after an interrupted upgrade. It waits for at most slowStartMs, because scaling must finish even if they never recover.
-func (plan *scalePlan) keepNeededSpares(v *SpecView) {
+// neededSpares returns the spares that provide the minimum health capacity while the other instances restart, for example after an
+// interrupted upgrade. They stay for at most slowStartMs, because scaling must finish even if the others never recover.
+func (v *SpecView) neededSpares() (needed []core.InstanceID) {
 	if v.spares == nil {
-		return
+		return nil
 	}
 
 	minHealthy, _ := UpgradeLimits(v.Target)
@@ -111,19 +111,27 @@ func (plan *scalePlan) keepNeededSpares(v *SpecView) {
 
 	for _, i := range v.Instances {
 		mayStay := !v.isKillRequested(i) && (i.SpareSince == 0 || v.Now < i.SpareSince+slowStartMs)
-		if missing <= 0 || !v.spares[i.ID] || !isServing(i) || !mayStay {
-			continue
+		if len(needed) < missing && v.spares[i.ID] && isServing(i) && mayStay {
+			needed = append(needed, i.ID)
 		}
-
-		missing--
-		plan.stop = slices.DeleteFunc(plan.stop, func(id core.InstanceID) bool { return id == i.ID })
-		plan.stopsOnAgents--
-		plan.keptSpares++
 	}
+	return needed
+}
+
+// keepNeededSpares postpones the stops of the neededSpares.
+func (plan *scalePlan) keepNeededSpares(v *SpecView) {
+	needed := v.neededSpares()
+	if len(needed) == 0 {
+		return
+	}
+
+	plan.stop = slices.DeleteFunc(plan.stop, func(id core.InstanceID) bool { return slices.Contains(needed, id) })
+	plan.stopsOnAgents -= len(needed)
+	plan.keptSpares = len(needed)
 
 	// The action now also waits for the instances of earlier versions.
 	for _, i := range v.Instances {
-		if plan.keptSpares > 0 && isLive(i) && !v.spares[i.ID] && i.Version != v.Target.SpecVersion() {
+		if isLive(i) && !v.spares[i.ID] && i.Version != v.Target.SpecVersion() {
 			plan.progress.add(v, i)
 		}
 	}

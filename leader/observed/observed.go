@@ -80,6 +80,7 @@ func SpecView(cluster *state.View, id core.PathID, target core.RunSpec, killRequ
 		for _, t := range cluster.UnknownTasksOf(id) {
 			v.UnknownMembers = append(v.UnknownMembers, t.ID.Member())
 		}
+		v.CrashLoopSince = deployments.FindCrashLoops(cluster.EndedInstances(id))
 	}
 
 	addStable(cluster, v)
