@@ -42,6 +42,7 @@ type task struct {
 	volumeID        string // empty unless the app is resident
 	member          int    // 0 unless the app has members
 	isOnEmptyVolume bool
+	definedAt       core.Timestamp // the version of the app that the task was launched with
 	startedAt       core.Timestamp // 0 while the task is staging
 	fault           fault          // the fault that its agent had at the launch
 
@@ -280,7 +281,7 @@ func (c *cluster) applyOperation(a *agent, op offers.Operation, checker callChec
 
 // launch returns a new staging task for a launch operation.
 func (c *cluster) launch(a *agent, op offers.Operation) *task {
-	t := &task{app: op.Spec.SpecID(), agent: a, fault: a.fault}
+	t := &task{app: op.Spec.SpecID(), definedAt: op.Spec.SpecVersion(), agent: a, fault: a.fault}
 	for _, info := range op.Tasks() {
 		t.ids = append(t.ids, core.TaskID(info.TaskID))
 		t.version = version(*info.Command.Value)

@@ -324,8 +324,10 @@ func (r *run) isReturning(a *app) bool {
 // isFinishingRestart reports whether a rollback has yet to replace a task that an interrupted restart has left. The task has the
 // version that the rollback restores, so isReturning does not see it.
 func (r *run) isFinishingRestart(a *app) bool {
+	// A task that has exited returns with its version, so that does not count as its restart.
+	predatesRestart := func(t *task) bool { return t.startedAt != 0 && t.definedAt < a.restartedAt }
 	d, isLocked := r.view().DeploymentOf(a.id)
-	if !isLocked || r.countTasks(a.id, func(t *task) bool { return t.startedAt != 0 && t.startedAt < a.restartedAt }) == 0 {
+	if !isLocked || r.countTasks(a.id, predatesRestart) == 0 {
 		return false
 	}
 	return d.Kind.GoesBack() || (d.Kind == core.ChangeScaling && !a.isOnlyScaling)

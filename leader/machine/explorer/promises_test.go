@@ -187,6 +187,9 @@ func (r *run) recordWorkingVersions() {
 		case r.isInOutage && r.releaseOf(a.version).isProtected:
 			// The candidate fails every request, and no other version runs to show that it is not the cause.
 			a.workingSince = 0
+		case r.countTasks(a.id, func(t *task) bool { return r.isInPlaceOfData(a, t.volumeID) }) > 0:
+			// A spare that serves while the current data is unreachable does not prove that the version works on that data.
+			a.workingSince = 0
 		case a.workingSince == 0:
 			a.workingSince = r.now
 		case r.now > a.workingSince+provenAfterMs:
@@ -482,7 +485,7 @@ func (r *run) checkKill(t *task) {
 	}
 
 	// A drain continues beside scaling, and a resident app counts its volumes instead of its tasks. Both must keep the minimum.
-	mustLeave := t.agent.isDrained || a.isSurplusVolume(t.volumeID)
+	mustLeave := t.agent.isDrained || a.isSurplusVolume(t.volumeID) || r.countAboveCount(a, t.volumeID) > 0
 	if a.isOnlyScaling {
 		a.stoppedVolumes = append(a.stoppedVolumes, t.volumeID)
 	}
@@ -491,7 +494,7 @@ func (r *run) checkKill(t *task) {
 	switch {
 	case a.isOnlyScaling && !mustLeave && r.countTasks(a.id, anyTask) < a.count:
 		r.fail("scaling-replaces", "scaling killed a healthy task of %q below the count", t.version)
-	case t.isWorking() && r.countTasks(a.id, (*task).isHealthy) < minHealthy:
+	case t.isWorking() && r.countTasks(a.id, (*task).isHealthy) < minHealthy && !r.isOverdueSpare(t):
 		r.fail("below-minimum", "killing %q left fewer than %d healthy tasks of %s", t.version, minHealthy, a.id)
 	}
 }

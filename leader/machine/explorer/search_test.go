@@ -56,8 +56,10 @@ func TestLongerSequences(t *testing.T) {
 		"canary-traffic": "good wait promote errors",
 		"protected-resident": "good wait down good, good down up kill-scale, crash stop up cancel sick, sick stop up cancel sick, " +
 			"sick sick up rollback crash down down",
-		"undone-resident-pair": "grow-good grow-good failover wait down, grow-good down down cancel, grow-good wait rollback up",
-		"undone-resident":      "grow-picky kill-scale grow-good down, grow-good grow-good rollback down, grow-picky wait stop down",
+		"undone-resident-pair": "grow-good grow-good failover wait down, grow-good down down cancel, grow-good wait rollback up, " +
+			"fewer grow-good up grow-picky rollback grow-picky down down",
+		"lost-protected-resident": "grow-good wait down lose wait sick",
+		"undone-resident":         "grow-picky kill-scale grow-good down, grow-good grow-good rollback down, grow-picky wait stop down",
 		"waiting-resident": "both-grow wait wait cancel, both-grow web-up wait web-down, both-grow both-grow cancel both-grow, " +
 			"both-grow wait wait cancel web-exit, web-up both-grow web-up web-restart web-down, " +
 			"web-up web-down both-grow web-up both-good web-down, web-up web-down both-grow web-up wait web-down, " +
@@ -66,7 +68,11 @@ func TestLongerSequences(t *testing.T) {
 		"unique":        "up wipe grow-good failover, grow-good down lose up rollback kill-scale",
 		"unique-three-members": "wipe down lose down wipe, wipe down grow-good lose down wait wait, down lose gone lose down, " +
 			"wipe down grow-good lose gone previous down, down grow-good lose grow-good gone previous kill-scale down",
-		"resident-traffic": "good wait outage errors",
+		"resident-traffic":  "good wait outage errors",
+		"members":           "good cancel wipe down",
+		"protected-members": "grow-good failover wait exit-one exit-one previous",
+		"sick-members":      "good good up wipe down",
+		"waiting-members":   "web-down web-down web-halt web-restart both-grow, web-restart web-exit both-good cancel web-down",
 	}
 	for name, list := range sequences {
 		for sequence := range strings.SplitSeq(list, ",") {

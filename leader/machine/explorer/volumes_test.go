@@ -288,6 +288,15 @@ func (a *app) isSurplusVolume(volumeID string) bool {
 	return len(slices.Compact(others))+len(a.goneVolumes) >= a.count
 }
 
+// isOverdueSpare reports whether the API has listed the volume of a task as a spare for so long that the task must stop, even if it
+// provides the minimum. Scaling must finish although the other instances never recover.
+func (r *run) isOverdueSpare(t *task) bool {
+	const maxSpareMs = 60000
+
+	i, exists := r.view().Instance(t.instanceID())
+	return exists && i.SpareSince != 0 && r.now >= i.SpareSince+maxSpareMs
+}
+
 // dismissVolume records that the user has removed a task of /db with a kill-and-scale request, and therefore prefers the other instances.
 // They include an instance that has not been launched yet.
 func (r *run) dismissVolume(t *task) {
