@@ -425,7 +425,8 @@ func endSafeMode(p *page, q *dialog, dryRun bool) error {
 	var mode struct{ Since core.Timestamp }
 	err := p.get(path, &mode)
 	q.Digest = mode.Since.String()
-	q.Effects = []string{"Replaces lost instances and kills unhealthy tasks on all engines. A lost task that is still running will run twice."}
+	q.Effects = []string{"Replaces lost instances and kills unhealthy tasks on all engines. " +
+		"A lost task that is still running will run twice."}
 	return err
 }
 
