@@ -19,23 +19,15 @@ import (
 // fileSecretName returns the name of the Secret with the files of a pod. No definition may refer to a name with its prefix.
 func fileSecretName(pod string) string { return offers.AppSecretPrefix + pod + ".files" }
 
-// storeConfigFiles moves the configuration files of a pod to a Secret, and reports whether it has done so. The Secret must exist
-// before the pod does, so it has the pod's owner at first.
-func (w *writer) storeConfigFiles(ctx context.Context, p *corev1.Pod) (bool, error) {
-	data := map[string][]byte{}
-	for key, content := range translate.ConfigFiles(&p.ObjectMeta, &p.Spec) {
-		data[key] = []byte(content)
-	}
-	if len(data) == 0 {
+// storeConfigFiles moves the configuration files of p, the pod of a pending creation, to a Secret. It reports whether it has done so.
+func (w *writer) storeConfigFiles(ctx context.Context, pending *creation, p *corev1.Pod) (bool, error) {
+	files := translate.ConfigFiles(&p.ObjectMeta, &p.Spec)
+	if len(files) == 0 {
 		return false, nil
 	}
 
-	app, name := core.PathID(p.Annotations[translate.AnnotationApp]), fileSecretName(p.Name)
-	err := w.d.writeAsLeader(ctx, func(ctx context.Context) error {
-		return w.d.objects.putSecret(ctx, app, name, data, p.OwnerReferences[0])
-	})
-
 	// The permission to write Secrets is optional, and an app that cannot start does more harm than its annotations.
+	err := w.writeFileSecret(ctx, pending, files, p.OwnerReferences[0])
 	if err != nil && (apierrors.IsForbidden(err) || isPolicyFailure(err)) {
 		w.d.cfg.Log.Warn("cannot store the configuration files of a pod in a Secret; using its annotations",
 			zap.String("pod", p.Name), zap.Error(err))
@@ -46,13 +38,37 @@ func (w *writer) storeConfigFiles(ctx context.Context, p *corev1.Pod) (bool, err
 	}
 
 	translate.MoveConfigFiles(&p.ObjectMeta, &p.Spec, func(items []corev1.KeyToPath) corev1.VolumeSource {
-		return corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: name, Items: items}}
+		return corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: fileSecretName(p.Name), Items: items}}
 	})
 	return true, nil
 }
 
+// writeFileSecret writes the Secret with the files of a pending pod. The Secret must exist before the pod does, so it has the pod's
+// owner at first.
+func (w *writer) writeFileSecret(ctx context.Context, pending *creation, files map[string]string, owner metav1.OwnerReference) error {
+	// A retry of the pod must not create the Secret again, because a full quota would reject it although it exists. If the owner has
+	// changed, however, Kubernetes may have deleted the Secret together with the previous one.
+	if pending.filesOwner != "" && pending.filesOwner == owner.UID {
+		return nil
+	}
+
+	data := map[string][]byte{}
+	for key, content := range files {
+		data[key] = []byte(content)
+	}
+
+	pending.mayHaveFileSecret = true
+	err := w.d.writeAsLeader(ctx, func(ctx context.Context) error {
+		return w.d.objects.putSecret(ctx, core.PathID(pending.app.Value()), fileSecretName(pending.name), data, owner)
+	})
+	if err == nil {
+		pending.filesOwner = owner.UID
+	}
+	return err
+}
+
 // handOverConfigFiles queues the write that makes a new pod the owner of its files. If the leader fails first, the Secret stays until
-// the app is removed.
+// its first owner is deleted, which is normally when the app is removed.
 func (w *writer) handOverConfigFiles(p *corev1.Pod) {
 	app, name := core.PathID(p.Annotations[translate.AnnotationApp]), fileSecretName(p.Name)
 	owners := []metav1.OwnerReference{{APIVersion: "v1", Kind: "Pod", Name: p.Name, UID: p.UID}}
@@ -64,15 +80,11 @@ func (w *writer) handOverConfigFiles(p *corev1.Pod) {
 
 // discardConfigFiles queues the deletion of the files of a pod that is no longer going to be created. The argument may be nil.
 func (w *writer) discardConfigFiles(pending *creation) {
-	if pending == nil {
-		return
-	}
-	p := pending.unpack()
-	if len(translate.ConfigFiles(&p.ObjectMeta, &p.Spec)) == 0 {
+	if pending == nil || !pending.mayHaveFileSecret {
 		return
 	}
 
-	app, name := pending.app.Value(), fileSecretName(p.Name)
+	app, name := pending.app.Value(), fileSecretName(pending.name)
 	w.enqueue("delete secret "+name, func(ctx context.Context) error {
 		return w.d.writeAsLeader(ctx, func(ctx context.Context) error {
 			return ignorePermanent(w.d.objects.deleteOwnSecret(ctx, core.PathID(app), name))

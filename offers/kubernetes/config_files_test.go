@@ -147,6 +147,27 @@ func TestConfigFilesOfACanceledPodAreDeleted(t *testing.T) {
 	}
 }
 
+// A quota rejects the creation of a Secret that exists already, if that Secret has filled it.
+func TestRetriedPodKeepsItsSecret(t *testing.T) {
+	f := newFileCluster(t, map[string]int{"pods": http.StatusInternalServerError})
+	if err := f.createOne(f.pod.Name); err == nil {
+		t.Fatal("createOne() = nil, want a retry")
+	}
+
+	f.statuses = map[string]int{"secrets": http.StatusForbidden}
+	if err := f.createOne(f.pod.Name); err != nil {
+		t.Fatal(err)
+	}
+	f.runQueuedRequests(t)
+
+	if pod := f.bodies["POST pods"]; strings.Contains(pod, "hunter2") {
+		t.Errorf("the pod is %.600q, want only a reference to the Secret of the first attempt", pod)
+	}
+	if patch := f.bodies["PATCH secrets"]; !strings.Contains(patch, `"kind":"Pod"`) {
+		t.Errorf("the patch of the Secret is %q, want the pod as its owner", patch)
+	}
+}
+
 // A real kubelet provides the file with its mode, and Kubernetes deletes the Secret with the pod.
 func TestRealConfigFiles(t *testing.T) {
 	t.Parallel()

@@ -63,6 +63,10 @@ type requestFunc func(context.Context) error
 type creation struct {
 	*packedPod                // packed, because tens of thousands may be queued
 	config     core.Timestamp // time of the pod's configuration
+
+	// Only createOne uses these fields, and it never runs twice at once for one pod.
+	mayHaveFileSecret bool      // a write of the Secret with the configuration files has been attempted
+	filesOwner        types.UID // the owner with which that write has succeeded; empty until then
 }
 
 // deletion is a pending deletion of a pod.
@@ -150,7 +154,7 @@ func (w *writer) flush(ctx context.Context) error {
 
 // create queues the creation of a pod.
 func (w *writer) create(p *corev1.Pod, config core.Timestamp) {
-	pending := &creation{packPod(p), config}
+	pending := &creation{packedPod: packPod(p), config: config}
 	w.mu.Lock()
 	w.toCreate[p.Name] = pending
 	w.mu.Unlock()
@@ -235,7 +239,7 @@ func (w *writer) createOne(name string) error {
 		return errCreatePending
 	}
 
-	created, err := w.postPod(w.d.ctx, p.unpack())
+	created, err := w.postPod(w.d.ctx, p)
 	if err == nil || isFinal(err) {
 		if err != nil {
 			w.discardConfigFiles(p)
@@ -332,7 +336,8 @@ func (w *writer) isAbsent(name string) bool {
 // postPod creates a pod, its owner and its Secrets. If this installation already has a pod of that name, postPod returns
 // the existing pod. Pod names are derived from task IDs, so that pod must come from an earlier attempt at the same
 // launch.
-func (w *writer) postPod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error) {
+func (w *writer) postPod(ctx context.Context, pending *creation) (*corev1.Pod, error) {
+	p := pending.unpack()
 	err := w.d.writeAsLeader(ctx, func(ctx context.Context) error { return w.d.objects.setOwner(ctx, p) })
 	if err != nil {
 		return nil, err
@@ -341,7 +346,7 @@ func (w *writer) postPod(ctx context.Context, p *corev1.Pod) (*corev1.Pod, error
 	if err != nil {
 		return nil, err
 	}
-	hasFileSecret, err := w.storeConfigFiles(ctx, p)
+	hasFileSecret, err := w.storeConfigFiles(ctx, pending, p)
 	if err != nil {
 		return nil, err
 	}
