@@ -17,7 +17,7 @@ import (
 // renderTwice checks what Argo CD needs of a chart: the same objects each time, and no generated secret.
 func renderTwice(r *row) {
 	const options = `
-backup: {enabled: true, upload: {image: busybox}}
+backup: {enabled: true, upload: {image: busybox, args: [/backup/stadion.tar.gz.age]}}
 serviceMonitor: {enabled: true}
 networkPolicy: {enabled: true}
 api: {ingress: {enabled: true, hosts: [api.example.com]}}

@@ -13,7 +13,8 @@ const (
 	chart = "../../cmd/stadion/packaging/chart"
 	// allOptions turns on every optional object of the chart.
 	allOptions = "usersSecret=users,tlsSecret=tls,mountedSecrets={a,b},gateway.mountedSecrets={c},serviceMonitor.enabled=true," +
-		"networkPolicy.enabled=true,backup.enabled=true,backup.upload.image=busybox,gateway.ingress.enabled=true," +
+		"backup.enabled=true,backup.upload.image=busybox,backup.upload.args={/backup/stadion.tar.gz.age}," +
+		"networkPolicy.enabled=true,gateway.ingress.enabled=true," +
 		"api.ingress.enabled=true,api.ingress.hosts={api.example},gateway.httpRoute.enabled=true,gateway.httpRoute.parentRefs[0].name=g," +
 		"api.httpRoute.enabled=true,api.httpRoute.hosts={api.example},api.httpRoute.parentRefs[0].name=g"
 )
@@ -145,13 +146,27 @@ func TestChartRejectsWrongValues(t *testing.T) {
 		"flags.logging_level=verbose":         "expected one of off",
 		"gateway.flags.logging_level=verbose": "expected one of off",
 
-		"backup.enabled=true,backup.upload.image=a,backup.upload.args={/backup/stadion.tar.gz}": "must upload /backup/stadion.tar.gz.age",
-
 		"gateway.enabled=false,gateway.ingress.enabled=true":           "requires gateway.enabled",
 		"replicas=0,gateway.enabled=false,serviceMonitor.enabled=true": "requires servers",
 	} {
 		if out, err := render(t, values); err == nil || !strings.Contains(out, want) {
 			t.Errorf("helm template --set %s returned %v and %.300q, want an error with %q", values, err, out, want)
+		}
+	}
+}
+
+// An uploader from version 0.1.0 could report success without a backup, or upload backups whose key nobody has saved.
+func TestChartRejectsUploadersOfThePlainBackup(t *testing.T) {
+	for _, script := range []string{
+		"upload /backup/stadion.tar.gz",
+		"cd /backup; cat stadion.tar.gz | upload",
+		"upload --include *.tar.gz /backup",
+		"/scripts/upload.sh",
+		"cd /backup; age -R key <stadion.tar.gz >/backup/stadion.tar.gz.age",
+	} {
+		out, err := render(t, "backup.enabled=true,backup.upload.image=a,backup.upload.args={"+script+"}")
+		if err == nil || !strings.Contains(out, "must name /backup/stadion.tar.gz.age") {
+			t.Errorf("the uploader %q gives %v: %.200s, want a rejection", script, err, out)
 		}
 	}
 }

@@ -40,8 +40,13 @@
 {{- if and .Values.backup.enabled (not .Values.backup.upload.image) }}
   {{- fail "backup.upload must be a container with an image, which uploads /backup/stadion.tar.gz.age" }}
 {{- end }}
-{{- if and .Values.backup.enabled (regexMatch `/backup/stadion\.tar\.gz[^.]` (toJson .Values.backup.upload)) }}
-  {{- fail "backup.upload must upload /backup/stadion.tar.gz.age; keep a copy of the chart's Secret, whose backup.key decrypts that file" }}
+
+{{- /* An uploader from version 0.1.0 may find no file and still succeed, and its operator may not have saved the key. */}}
+{{- $upload := toJson .Values.backup.upload }}
+{{- $isOutdated := or (not (contains "/backup/stadion.tar.gz.age" $upload)) (regexMatch `stadion\.tar\.gz[^.]` $upload) }}
+{{- if and .Values.backup.enabled $isOutdated }}
+  {{- $rule := "backup.upload must name /backup/stadion.tar.gz.age in its command, args or env, and must not name stadion.tar.gz" }}
+  {{- fail (printf "%s; keep a copy of the chart's Secret, whose backup.key decrypts that file" $rule) }}
 {{- end }}
 
 {{- /* lookup finds nothing in a new installation, and under "helm template". */}}
