@@ -194,8 +194,7 @@ func trimPod(o *corev1.Pod) {
 
 	spec := trimSpec(&o.Spec)
 	for _, v := range o.Spec.Volumes {
-		mayDelayStart := v.Secret != nil && o.Status.Phase == corev1.PodPending
-		if v.PersistentVolumeClaim != nil || mayDelayStart {
+		if v.PersistentVolumeClaim != nil {
 			spec.Volumes = append(spec.Volumes, v)
 		}
 	}
