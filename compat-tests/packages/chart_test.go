@@ -177,7 +177,8 @@ func TestChartEncryptsBackupsWithAKeyThatTheUploaderLacks(t *testing.T) {
 
 	backup, rest, _ := strings.Cut(out, " containers:")
 	uploader, volumes, _ := strings.Cut(rest, " volumes:")
-	if !strings.Contains(backup, "[backup, /backup/stadion.tar.gz.age,") || !strings.Contains(backup, "{name: key, mountPath: /etc/stadion,") {
+	if !strings.Contains(backup, "[backup, /backup/stadion.tar.gz.age,") ||
+		!strings.Contains(backup, "{name: key, mountPath: /etc/stadion,") {
 		t.Errorf("the CronJob does not encrypt the backup:\n%s", backup)
 	}
 	if !strings.Contains(volumes, "{key: backup.key, path: backup.key}") || strings.Contains(uploader, `"key"`) {

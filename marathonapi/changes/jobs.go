@@ -83,7 +83,8 @@ func (m *memberChanges) describe(v *state.View) (sentences []string) {
 // DescribedJobs returns the jobs that OtherEffects describes. Call it after PlanJobs.
 func (c *Builder) DescribedJobs() []core.JobKey {
 	m := &c.members
-	return slices.Concat(m.discardedJobs, m.restoredJobs, m.recreatedJobs, m.neededJobs, m.pausedJobs, m.deletedJobs, m.keptJobs, m.lostJobs)
+	return slices.Concat(m.discardedJobs, m.restoredJobs, m.recreatedJobs, m.neededJobs,
+		m.pausedJobs, m.deletedJobs, m.keptJobs, m.lostJobs)
 }
 
 // ListJobNames returns a phrase such as "the jobs /a, /b".

@@ -145,7 +145,8 @@ func (a *app) addSample(view *state.View, spec core.RunSpec, versions []types.Ve
 		a.version.ofGateways = a.version.ofGateways.plus(current)
 	}
 	a.judge(sample, seen, now)
-	a.keepsFailing = (a.keepsFailing || a.degradation != nil) && failures.evidenceBelow(sumOf(a.periods), minOutlierShare) < recoveryEvidence
+	a.keepsFailing = (a.keepsFailing || a.degradation != nil) &&
+		failures.evidenceBelow(sumOf(a.periods), minOutlierShare) < recoveryEvidence
 
 	a.calm.Served += countServed(sample.Requests)
 	if sample.Failed+unjudged > 0 || (a.degradation != nil && a.degradation.count(sample) > 0) {
