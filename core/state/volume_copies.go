@@ -47,7 +47,7 @@ func (v *View) DescribeOutdatedVolumes(i *core.Instance) string {
 	}
 
 	if t := v.UnknownSuccessorOf(i.ID); t != nil {
-		cause := fmt.Sprintf("its volumes on %s are outdated, because a move that is missing from the state has replaced them", i.Agent.Host)
+		cause := "its volumes on " + i.Agent.Host + " are outdated, because a move that is missing from the state has replaced them"
 		if t.KillRequested {
 			return fmt.Sprintf("%s; it starts when the unknown task %s has terminated and the agent has offered its volumes", cause, t.ID)
 		}
