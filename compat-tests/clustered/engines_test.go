@@ -80,6 +80,16 @@ func startMesos(t *testing.T, p program) engine {
 	t.Setenv("MESOS_DOCKER_SOCKET", strings.TrimPrefix(os.Getenv("DOCKER_HOST"), "unix://"))
 	t.Setenv("MESOS_DOCKER_KILL_ORPHANS", "false")
 
+	// ClusterD's Docker executor aborts without these two, even if no container uses CNI.
+	t.Setenv("MESOS_NETWORK_CNI_CONFIG_DIR", t.TempDir())
+	t.Setenv("MESOS_NETWORK_CNI_PLUGINS_DIR", t.TempDir())
+
+	// A real agent that is killed leaves the mounts of its volumes behind, which would keep the test's directories from being removed.
+	root := filepath.Dir(t.TempDir())
+	t.Cleanup(func() {
+		harness.Run(t, "", "sh", "-ec", `findmnt --raw --output TARGET | grep -F "$0/" | sort -r | xargs -r umount --lazy`, root)
+	})
+
 	// All agents offer the same host ports. With many of them, two tasks rarely get the same one.
 	c := startServers(t, []string{"--agents", "4", "--resources", "cpus:8;mem:8192;disk:10000;ports:[4000-19999]"},
 		"--mesos_authentication_principal", "stadion")
