@@ -198,9 +198,9 @@ var suites = []suite{
 	{local, (*bench).compareProxies, []goal{
 		{name: "proxy-rate-bare", target: 0.85, isMinimum: true,
 			description: "Request rate of the gateway with reused connections, relative to a bare httputil.ReverseProxy"},
-		{name: "proxy-rate-traefik", target: 0.8, isMinimum: true,
+		{name: "proxy-rate-traefik", target: 1.2, isMinimum: true,
 			description: "Request rate of the gateway with reused connections, relative to Traefik 3"},
-		{name: "proxy-rate-haproxy", target: 0.25, isMinimum: true,
+		{name: "proxy-rate-haproxy", target: 0.6, isMinimum: true,
 			description: "Request rate of the gateway with a connection per request, relative to marathon-lb's HAProxy"},
 	}},
 	{local, (*bench).measureGatewayTable, []goal{
