@@ -2,6 +2,7 @@ package proxy
 
 // This file sends a request over HTTP/1 on a connection that carries no other request. That is the default, because a reused
 // connection occupies a worker of the app, can be closed just as a request is sent, and passes leftovers to the next client.
+// A backend that allows reuse shares this code; see idle_conns.go.
 
 import (
 	"bufio"
@@ -32,10 +33,13 @@ var (
 	connWriters = sync.Pool{New: func() any { return bufio.NewWriter(nil) }}
 )
 
-// ownConn is the connection of a single request to a target.
+// ownConn is a connection to a target for the duration of a single request.
 type ownConn struct {
 	socket net.Conn
-	stream net.Conn // the socket, or the TLS connection on top of it
+	stream net.Conn   // the socket, or the TLS connection on top of it
+	idle   *idleConns // receives the socket after a complete exchange; nil if the socket serves only this request
+
+	hasResponded bool // the app has sent at least one byte
 
 	written      atomic.Int64          // bytes of the request
 	isBroken     bool                  // a write has failed; only the writing goroutine uses it
@@ -48,16 +52,28 @@ type ownConn struct {
 // sendOnOwnConn connects to the target and sends the request, whose Close and Body fields it may change. The connection is closed
 // together with the body of the response, or when the request's context is done.
 func (t *target) sendOnOwnConn(out *http.Request, client *clientConn) (*http.Response, error) {
+	out.Close = out.Header.Get("Upgrade") == ""
+	return t.dialAndSend(&ownConn{}, out, client)
+}
+
+// dialAndSend gives c a new socket and sends the request on it.
+func (t *target) dialAndSend(c *ownConn, out *http.Request, client *clientConn) (*http.Response, error) {
 	socket, err := t.dial(out.Context(), targetDialer, client)
 	if err != nil {
 		return nil, err
 	}
 
-	c := &ownConn{socket: socket, stream: socket}
+	c.socket = socket
+	return c.roundTrip(out, t.tlsConfig())
+}
+
+// roundTrip sends the request on the socket and returns the response. It starts TLS first, unless config is nil.
+func (c *ownConn) roundTrip(out *http.Request, config *tls.Config) (*http.Response, error) {
+	c.stream = c.socket
 	stopClosing := context.AfterFunc(out.Context(), c.close)
 
-	if config := t.tlsConfig(); config != nil {
-		secured := tls.Client(socket, config)
+	if config != nil {
+		secured := tls.Client(c.socket, config)
 		if err := secured.Handshake(); err != nil {
 			c.close()
 			return nil, fmt.Errorf("TLS handshake: %w", err)
@@ -83,13 +99,15 @@ func (t *target) sendOnOwnConn(out *http.Request, client *clientConn) (*http.Res
 	if isAccepted {
 		c.allowBody()
 	}
-	response.Body = &ownConnBody{body: response.Body, conn: c, reader: reader, stopClosing: stopClosing, isAccepted: isAccepted}
+	response.Body = &ownConnBody{
+		body: response.Body, conn: c, reader: reader, stopClosing: stopClosing, isAccepted: isAccepted,
+		isKeptAlive: c.idle != nil && !response.Close && response.StatusCode >= http.StatusOK,
+	}
 	return response, nil
 }
 
 // startRequest writes the request. A body is written in the background, because the app may respond before it has read the body.
 func (c *ownConn) startRequest(out *http.Request) {
-	out.Close = out.Header.Get("Upgrade") == ""
 	if out.Body == nil {
 		c.writeRequest(out)
 		return
@@ -157,6 +175,7 @@ func (c *ownConn) readResponse(reader *bufio.Reader, out *http.Request) (*http.R
 	for {
 		limited.N = maxResponseHeaderBytes
 		response, err := http.ReadResponse(reader, out)
+		c.hasResponded = c.hasResponded || limited.N < maxResponseHeaderBytes
 		if err != nil && limited.N == 0 {
 			return nil, fmt.Errorf("the response headers exceed %d bytes", maxResponseHeaderBytes)
 		}
@@ -187,10 +206,11 @@ func (c *ownConn) explain(readErr error) error {
 	return readErr
 }
 
-// close resets the connection, as HAProxy does. After an orderly close, the side that has closed first cannot use its port for a
-// minute, which would limit the proxy to 470 requests per second and target. A reset would discard unacknowledged data, however.
+// close closes the connection. Like HAProxy, it resets a connection that was opened for a single request. After an orderly close, the
+// side that has closed first cannot use its port for a minute, which would limit the proxy to 470 requests per second and target. A
+// reset would discard unacknowledged data, however.
 func (c *ownConn) close() {
-	if tcp, isTCP := c.socket.(*net.TCPConn); isTCP && !hasUnacknowledgedData(tcp) {
+	if tcp, isTCP := c.socket.(*net.TCPConn); isTCP && c.idle == nil && !hasUnacknowledgedData(tcp) {
 		_ = tcp.SetLinger(0)
 	}
 	_ = c.socket.Close()
@@ -203,20 +223,28 @@ type ownConnBody struct {
 	reader      *bufio.Reader // nil after Close
 	stopClosing func() bool
 	isAccepted  bool // the status is a success
+	isKeptAlive bool // both the backend and the response allow another request on the connection
+	isComplete  bool // the body has been read to its end
 }
 
 func (b *ownConnBody) Read(buffer []byte) (int, error) {
 	if b.reader == nil {
 		return 0, http.ErrBodyReadAfterClose
 	}
-	return b.body.Read(buffer)
+
+	n, err := b.body.Read(buffer)
+	b.isComplete = err == io.EOF
+	return n, err
 }
 
-// Close closes the connection without reading the rest of the response, which may be endless.
+// Close closes the connection or keeps it for reuse. It does not read the rest of the response, which may be endless.
 func (b *ownConnBody) Close() error {
 	if b.reader == nil {
 		return nil
 	}
+
+	// Bytes beyond the end of the response show that the app and the proxy disagree about its length.
+	isReusable := b.isKeptAlive && b.isComplete && b.reader.Buffered() == 0
 	b.reader.Reset(nil)
 	connReaders.Put(b.reader)
 	b.reader = nil
@@ -230,19 +258,25 @@ func (b *ownConnBody) Close() error {
 		}
 	}
 
-	b.stopClosing()
-	b.conn.close()
+	c := b.conn
+	if b.stopClosing() && isReusable && !c.isWriting() && c.writeFailure.Load() == nil && c.idle.add(c.socket) {
+		return nil
+	}
+	c.close()
 	return nil
 }
 
 // isUploading reports whether the app has confirmed the request before it has received the whole body.
-func (b *ownConnBody) isUploading() bool {
-	if !b.isAccepted || b.conn.uploaded == nil {
+func (b *ownConnBody) isUploading() bool { return b.isAccepted && b.conn.isWriting() }
+
+// isWriting reports whether the goroutine that writes a request with a body is still running.
+func (c *ownConn) isWriting() bool {
+	if c.uploaded == nil {
 		return false
 	}
 
 	select {
-	case <-b.conn.uploaded:
+	case <-c.uploaded:
 		return false
 	default:
 		return true

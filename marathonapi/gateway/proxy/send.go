@@ -58,27 +58,36 @@ func (x *exchange) send(t *target, out *http.Request) (*http.Response, error) {
 	// A connection that starts with a PROXY header cannot serve another client.
 	mayShare := mayReuse && !t.key.sendProxy
 
-	var transport *http.Transport
+	var transport *http.Transport // nil for a shared connection with plain HTTP/1
 	switch {
 	case isPrivate:
 		transport = x.conn.private.transportFor(x.backend, t)
-	case t.key.scheme == "h2c" || (mayShare && !x.isRepeated):
-		transport = t.usage().transport()
-	default:
+	case t.key.scheme != "h2c" && (!mayShare || x.isRepeated):
 		return t.sendOnOwnConn(t.addressRequest(out), x.conn)
+	case t.key.scheme == "h2c" || t.key.scheme == "https" || !canInspectSockets:
+		// Only a transport notices the data that an app sends on such a connection while it is idle.
+		transport = t.usage().transport()
 	}
 
 	if t.key.scheme == "h2c" {
 		return x.sendOverHTTP2(transport, t.addressRequest(out))
 	}
 
-	x.hasTakenConn = false
-	response, err := transport.RoundTrip(t.addressRequest(out))
+	response, err := x.sendOnReusableConn(transport, t, t.addressRequest(out))
 	if errors.Is(err, errNoResponse) && x.isSafe() && !x.isRepeated {
 		x.isRepeated = true
 		return x.send(t, out)
 	}
 	return response, err
+}
+
+// sendOnReusableConn makes one attempt over HTTP/1. Without a transport, it uses the target's idle connections.
+func (x *exchange) sendOnReusableConn(transport *http.Transport, t *target, out *http.Request) (*http.Response, error) {
+	if transport == nil {
+		return x.sendOnSharedConn(t, out)
+	}
+	x.hasTakenConn = false
+	return transport.RoundTrip(out)
 }
 
 // addressRequest returns a shallow copy of the request for one attempt, because a transport may still read that of a failed attempt.

@@ -188,22 +188,28 @@ func refuseStreams(conn net.Conn, arrivals *atomic.Int64) {
 func TestUploadOutlastsEarlySuccess_Timed(t *testing.T) {
 	const empty, chunked = "Content-Length: 0\r\n\r\n", "Transfer-Encoding: chunked\r\n\r\n0\r\n\r\n"
 	for name, c := range map[string]struct {
-		framing string
-		parts   int
-		pause   time.Duration
+		framing  string
+		parts    int
+		pause    time.Duration
+		isReused bool
 	}{
-		"with a length": {empty, 1, 2 * lingerTimeout},
-		"chunked":       {chunked, 150, lingerTimeout / 100},
+		"with a length": {empty, 1, 2 * lingerTimeout, false},
+		"chunked":       {chunked, 150, lingerTimeout / 100, false},
+		"with reuse":    {empty, 1, 2 * lingerTimeout, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			received := make(chan int64, 1)
-			f := start(t, tableOf(backendOf("web", tcpTarget(t, "a", func(conn net.Conn) {
+			b := backendOf("web", tcpTarget(t, "a", func(conn net.Conn) {
 				request := must(http.ReadRequest(wrap(t, conn).reader))
 				_, _ = io.WriteString(conn, "HTTP/1.1 202 Accepted\r\n"+c.framing)
 				size, _ := io.Copy(io.Discard, request.Body)
 				received <- size
-			}))))
+			}))
+			if c.isReused {
+				b = reusing(b)
+			}
+			f := start(t, tableOf(b))
 
 			client := f.dial().send(fmt.Sprintf("POST / HTTP/1.1\r\nHost: web\r\nContent-Length: %d\r\n\r\nx", c.parts+1))
 			expect(t, "status", client.readHead().StatusCode, 202)

@@ -82,7 +82,8 @@ type target struct {
 
 // targetUsage holds the state that a target needs only once it receives traffic.
 type targetUsage struct {
-	transport func() *http.Transport // holds the reused connections; created at the first call
+	idle      idleConns              // the reused connections for plain HTTP/1
+	transport func() *http.Transport // holds the reused connections for https and h2c; created at the first call
 	sessions  tls.ClientSessionCache // nil unless the scheme is https
 	counters  counters
 	rates     rateSampler
