@@ -56,41 +56,51 @@ func TestStatusAndAlertAgreeOnFailingRequests(t *testing.T) {
 	}
 
 	// Each character is the report of one minute: one failure or success, many of them, or no requests. An alert needs more evidence
-	// than a status, and its delay has yet to pass.
-	for reports, want := range map[string]struct{ isUnhealthy, hasCondition bool }{
+	// than a status, and its delay has yet to pass. It starts only soon after a failure, but then lasts as long as the status.
+	for reports, want := range map[string]struct{ isUnhealthy, startsAlert bool }{
 		".F.":                 {true, false},
 		"F.":                  {}, // A new leader cannot tell that from a burst.
 		"fff.":                {true, false},
 		"SSSSfff":             {true, false},
 		"Sffff":               {true, false},
 		"Sfffff":              {true, true},
-		"Sf....f....f....f..": {true, true},
+		"Sf....f....f....f":   {true, true},
+		"Sf....f....f....f..": {true, false},
 		"ffsfffsffs":          {true, true},
 		"f.":                  {},
 		"f.f":                 {},
 		"SF":                  {},
 		"SFFF.....":           {true, false},
 		"SFFF......":          {},
-		"SFFFFF....":          {true, true},
+		"SFFFFF.":             {true, true},
+		"SFFFFF....":          {true, false},
 		"FFFFFFFSS":           {},
 		"FFFFFFFsssss":        {},
 	} {
-		st := populatedState(1, 1)
-		st.PutGateway(&core.Gateway{ID: "edge"})
-		s, loop := staticServer(st)
-		s.now = func() time.Time { return start.Add(time.Hour).Time() }
-		for n, kind := range reports {
-			at := s.now().Add(time.Duration(n+1-len(reports)) * time.Minute)
-			s.traffic.Add(&loop.snap.View, "edge", traffic.Sample{id: samples[kind]}, core.NewTimestamp(at))
-		}
+		for isFiring, wantsCondition := range map[bool]bool{false: want.startsAlert, true: want.isUnhealthy} {
+			st := populatedState(1, 1)
+			st.PutGateway(&core.Gateway{ID: "edge"})
+			if isFiring {
+				st.PutAlert(&core.Alert{Name: core.AlertAppDegraded, Path: id, Severity: core.SeverityCritical, StartedAt: start})
+			}
 
-		list := get(s, "GET", "/v2/status/apps?flat=true").Body.String()
-		if strings.Contains(list, `"status":"Unhealthy"`) != want.isUnhealthy {
-			t.Errorf("%s: the list is %s, want %+v", reports, list, want)
-		}
-		conditions := get(s, "GET", "/v2/alerts/conditions").Body.String()
-		if strings.Contains(conditions, `"AppDegraded","path":"`+id+`","severity":"critical","summary":"In the last `) != want.hasCondition {
-			t.Errorf("%s: the conditions are %s, want %+v", reports, conditions, want)
+			s, loop := staticServer(st)
+			s.now = func() time.Time { return start.Add(time.Hour).Time() }
+			for n, kind := range reports {
+				at := s.now().Add(time.Duration(n+1-len(reports)) * time.Minute)
+				s.traffic.Add(&loop.snap.View, "edge", traffic.Sample{id: samples[kind]}, core.NewTimestamp(at))
+			}
+
+			list := get(s, "GET", "/v2/status/apps?flat=true").Body.String()
+			if strings.Contains(list, `"status":"Unhealthy"`) != want.isUnhealthy {
+				t.Errorf("%s: the list is %s, want %+v", reports, list, want)
+			}
+
+			conditions := get(s, "GET", "/v2/alerts/conditions").Body.String()
+			hasCondition := strings.Contains(conditions, `"AppDegraded","path":"`+id+`","severity":"critical","summary":"In the last `)
+			if hasCondition != wantsCondition {
+				t.Errorf("%s, firing %t: the conditions are %s, want %+v", reports, isFiring, conditions, want)
+			}
 		}
 	}
 }
