@@ -166,9 +166,9 @@ ON_KUBERNETES_API  = $(filter kubernetes-%,$(MEASURES))
 ON_KUBERNETES_NODE = $(filter versus-deployment-%,$(MEASURES))
 WITHOUT_KUBERNETES = $(filter-out $(ON_KUBERNETES_API) $(ON_KUBERNETES_NODE),$(MEASURES))
 ALL_MEASURES       = $(if $(MEASURES),,all)
-bench: shipped-go build ## Run the benchmarks
+bench: shipped-go build ## Run the benchmarks; ".ci/setup bench" installs the programs that they compare with
 	cd compat-tests && mkdir -p ../bin && $(GO) build -o ../bin/bench ./bench
-	@export STADION_BINARY=$(CURDIR)/bin/stadion; code=0; \
+	@export STADION_BINARY=$(CURDIR)/bin/stadion PATH="$$PATH:$${XDG_CACHE_HOME:-$$HOME/.cache}/stadion/nomad/bin"; code=0; \
 	$(if $(ALL_MEASURES)$(WITHOUT_KUBERNETES),bin/bench $(MEASURES) || code=1;) \
 	$(if $(ALL_MEASURES)$(ON_KUBERNETES_API),KUBERNETES_PARTS=api .ci/kubernetes bin/bench $(MEASURES) || code=1;) \
 	$(if $(ALL_MEASURES)$(ON_KUBERNETES_NODE),.ci/kubernetes bin/bench $(MEASURES) || code=1;) exit $$code
