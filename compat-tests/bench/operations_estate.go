@@ -14,13 +14,14 @@ import (
 )
 
 const (
-	teams         = 10
-	teamVersions  = 3
-	shopApps      = 10
-	filesPerDir   = 20
-	deepTeamDepth = 12 // groups
-	chainLength   = 30 // apps; each link adds a step to a deployment
-	postBatch     = 50 // creations between two waits, which keep them below the limit of running deployments
+	teams          = 10
+	teamVersions   = 3
+	shopApps       = 10
+	largeGroupApps = 200
+	filesPerDir    = 20
+	deepTeamDepth  = 12 // groups
+	chainLength    = 30 // apps; each link adds a step to a deployment
+	postBatch      = 50 // creations between two waits, which keep them below the limit of running deployments
 )
 
 // The shapes of a team's apps.
@@ -275,6 +276,10 @@ func (o *office) writeFiles() error {
 		"editor.form":   url.Values{"json": {string(edited)}}.Encode(),
 	}
 
+	for version := 1; version <= 2; version++ {
+		files[fmt.Sprintf("canaries-%d.json", version)] = canaryApps(version)
+	}
+
 	shape := shapeOf(0)
 	if shape == shapeWaiting {
 		shape = shapeFlat // A release must be able to finish.
@@ -300,6 +305,19 @@ func (o *office) writeFiles() error {
 		}
 	}
 	return nil
+}
+
+// canaryApps returns the apps of a large group, and one app beside that group.
+func canaryApps(version int) []object {
+	apps := []object{app("/shop/canaries/outsider", 1)}
+	for n := range largeGroupApps {
+		apps = append(apps, app(fmt.Sprint("/shop/canaries/group/app", n), 1))
+	}
+
+	for _, a := range apps {
+		a["env"] = object{"VERSION": fmt.Sprint(version)}
+	}
+	return apps
 }
 
 // write creates a file in the working directory of the commands. Content other than a string is written as JSON.

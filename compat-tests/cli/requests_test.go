@@ -181,6 +181,30 @@ func TestPromotionOfGroupIsOneWait(t *testing.T) {
 	}
 }
 
+// Each app of the group has a deployment of its own, or shares one with an app outside the group.
+func TestPromotionOfGroupIsFewRequests(t *testing.T) {
+	const count, maxRequests = 8, 12
+	s, log := startRequestLog(t)
+	s.writeProject(count, "one")
+	s.run("rm project/job*", 0)
+	s.write("project/blog.json", app("/blog", `,"env":{"VERSION":"one"}`))
+	s.run("stadion deploy project --steady 0s", 0)
+
+	// Unlike the command line, Marathon's route puts independent apps into one deployment.
+	s.write("shared.json", "["+app("/blog", `,"env":{"VERSION":"two"}`)+","+app("/shop/web0", `,"env":{"VERSION":"two"}`)+"]")
+	s.run("curl -fsS -X PUT -H 'Content-Type: application/json' -d @shared.json '"+log.url+"/v2/apps?canary=1'", 0)
+	for n := 1; n < count; n++ {
+		s.run(fmt.Sprintf("stadion set /shop/web%d env.VERSION=two --canary 1 --steady 0s", n), 0)
+	}
+
+	log.take()
+	s.run("stadion promote /shop --steady 0s", 0, `of /shop/web0 is promoted`, `of /shop/web7 is promoted`, `of /blog keep waiting`)
+	if requests := log.take(); len(requests) > maxRequests {
+		t.Errorf("the command has sent %d requests, want at most %d: %q", len(requests), maxRequests, requests)
+	}
+	s.run("stadion promote /blog --steady 0s", 0)
+}
+
 // A second Stadion server takes the role of Metronome. In both directions, the handover waits for the active runs of several jobs.
 func TestWaitingHandoverSendsAtMostFourRequestsPerSecond(t *testing.T) {
 	const seconds, jobs = 6, 5

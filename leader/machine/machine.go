@@ -356,6 +356,8 @@ func (m *Machine) handleRequest(r Request) {
 		m.reply(r.ID, result, err)
 	case Promote:
 		m.reply(r.ID, nil, m.releases.promote(c))
+	case PromoteAll:
+		m.reply(r.ID, nil, m.releases.promoteAll(c))
 	case SetCanaryWeight:
 		m.reply(r.ID, nil, m.releases.setCanaryWeight(c))
 	case Restore:

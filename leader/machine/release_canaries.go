@@ -17,7 +17,21 @@ type SetCanaryWeight struct {
 	By      core.Author
 }
 
+// PromoteAll is like Promote for several deployments or apps. It promotes all of them or none.
+type PromoteAll struct {
+	Selections []CanarySelection
+	By         core.Author
+	Force      bool
+}
+
+// CanarySelection selects the candidates in the current step of a deployment.
+type CanarySelection struct {
+	Deployment string
+	App        core.PathID // limits the selection to one app or pod; empty for all candidates
+}
+
 func (SetCanaryWeight) command() {}
+func (PromoteAll) command()      {}
 
 func (m *releaseManager) setCanaryWeight(cmd SetCanaryWeight) error {
 	candidates, err := m.candidatesOf(cmd.ID, cmd.App)
@@ -70,12 +84,29 @@ func noCandidatesError(d *core.Deployment, app core.PathID) error {
 		"deploy with the STADION_CANARY label or the canary query parameter", d.ID)
 }
 
-// promote releases the candidates in the current step of a deployment. No other function releases a candidate. On an
-// error, it changes nothing.
+// promote is promoteAll for one deployment.
 func (m *releaseManager) promote(cmd Promote) error {
-	candidates, err := m.candidatesOf(cmd.ID, cmd.App)
-	if err != nil {
-		return err
+	return m.promoteAll(PromoteAll{Selections: []CanarySelection{{Deployment: cmd.ID, App: cmd.App}}, By: cmd.By, Force: cmd.Force})
+}
+
+// promoteAll releases the candidates in the current steps of deployments. No other function releases a candidate. On an
+// error, it changes nothing.
+func (m *releaseManager) promoteAll(cmd PromoteAll) error {
+	var candidates []core.RunSpec
+	isSelected := map[core.PathID]bool{}
+	for _, selection := range cmd.Selections {
+		found, err := m.candidatesOf(selection.Deployment, selection.App)
+		if err != nil {
+			return err
+		}
+
+		// Selections can overlap, but a candidate must be promoted only once.
+		for _, spec := range found {
+			if !isSelected[spec.SpecID()] {
+				isSelected[spec.SpecID()] = true
+				candidates = append(candidates, spec)
+			}
+		}
 	}
 
 	// A promotion stops the stable instances, which may be the only ones that serve users.

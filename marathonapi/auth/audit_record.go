@@ -28,7 +28,7 @@ const DefaultMask = redact.DefaultNames
 // Entry describes a change that a request made, or tried to make, to one app, pod, group or job.
 type Entry struct {
 	ID        core.PathID            `json:"id"`
-	Change    string                 `json:"change"` // create, update, restart, remove, kill, exec, group or remove-group
+	Change    string                 `json:"change"` // create, update, restart, remove, kill, exec, promote, group or remove-group
 	Diff      map[string]FieldChange `json:"diff,omitempty"`
 	Instances []string               `json:"instances,omitempty"`
 	Command   []string               `json:"command,omitempty"`

@@ -153,6 +153,7 @@ var routeRights = map[string][2]string{
 	"GET /v2/status/history/{id+}":        {"vwoa", "voa"},
 	"GET /v2/status/deployments":          {"vwoa", "vwoa"}, // filtered
 	"GET /v2/status/deployments/{id}":     {"vwoa", "voa"},
+	"GET /v2/status/canaries":             {"vwoa", "vwoa"}, // filtered
 	"GET /v2/status/charts":               {"vwoa", "voa"},
 	"GET /v2/status/diff":                 {"vwoa", "voa"},
 	"POST /v2/changes":                    {"woa", "oa"},

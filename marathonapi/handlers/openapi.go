@@ -150,5 +150,6 @@ var schemaNames = map[reflect.Type]string{
 	reflect.TypeFor[explainResponse]():     "Explanation",
 	reflect.TypeFor[types.DeploymentRef](): "DeploymentID",
 	reflect.TypeFor[types.PodContainer]():  "PodContainerStatus",
+	reflect.TypeFor[types.Promotion]():     "CanarySelection",
 	reflect.TypeFor[types.Secret]():        "StoredSecret",
 }

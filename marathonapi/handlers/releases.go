@@ -45,6 +45,11 @@ var releaseRoutes = []Route{
 		Needs:    needAny, handle: (*Server).postRelease,
 	},
 	{
+		Method: "POST", Pattern: types.PromotePath, Query: []string{"force"}, Consumes: typeJSON, Produces: jsonOnly, IsExtension: true,
+		Summary: "promote the canaries of up to 1,000 deployments or apps, either all or none",
+		Body:    openapi.SchemaOf[types.PromotionRequest](), Success: []int{204}, Needs: needAny, handle: (*Server).promoteAll,
+	},
+	{
 		Method: "GET", Pattern: types.ReleasesPath, Query: []string{"state", "offset", "limit"}, Produces: jsonOnly, IsExtension: true,
 		Summary: "list releases, newest first", Response: openapi.SchemaOf[types.ReleaseRecords](), Needs: needFilter,
 		handle: dialectHandler(listReleases),

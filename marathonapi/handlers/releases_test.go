@@ -2,9 +2,13 @@ package handlers
 
 import (
 	"net/http"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/tidwall/gjson"
+
+	"stadion/marathonapi/types"
 )
 
 func (r *rig) deployApps(definitions string) (deployment string) {
@@ -125,6 +129,56 @@ func TestPromotionAndWeightOfOneApp(t *testing.T) {
 	}
 	r.must(200, "POST", "/v2"+d+"/promote?app=/web", "")
 	r.must(200, "GET", "/v2/status"+d, "").expectField(t, "candidates", `["/pay"]`)
+}
+
+func TestPromotionOfSeveralDeployments(t *testing.T) {
+	r := uiRig(t)
+	release := func(cmd string, ids ...string) string {
+		var apps []string
+		for _, id := range ids {
+			apps = append(apps, `{"id":"`+id+`","cmd":"`+cmd+`","labels":{"STADION_CANARY":"1"}}`)
+		}
+		return gjson.Get(r.must(200, "PUT", "/v2/apps?force=true", "["+strings.Join(apps, ",")+"]").body, "deploymentId").Str
+	}
+	release("old", "/shop/web", "/shop/pay", "/blog")
+	mixed, own := release("new", "/shop/web", "/blog"), release("new", "/shop/pay")
+
+	const list = "/v2/status/canaries?group=/shop"
+	r.must(200, "GET", list, "").expectField(t, "deployments.#", "2").
+		expectField(t, `deployments.#(deployment.id=="`+mixed+`").members.#.step.spec`, `["/shop/web"]`).
+		expectField(t, `deployments.#(deployment.id=="`+mixed+`").members.0.step.fields.#.name`, `["cmd"]`).
+		expectField(t, `deployments.#(deployment.id=="`+own+`").members`, "")
+
+	promote := func(status int, promotions ...string) {
+		t.Helper()
+		r.must(status, "POST", types.PromotePath, `{"promotions":[`+strings.Join(promotions, ",")+`]}`)
+	}
+	web, pay := `{"deployment":"`+mixed+`","app":"/shop/web"}`, `{"deployment":"`+own+`"}`
+	promote(422)
+	promote(422, slices.Repeat([]string{pay}, types.MaxPromotions+1)...)
+	promote(404, web, `{"deployment":"unknown"}`)
+	promote(409, web, `{"deployment":"`+own+`","app":"/blog"}`)
+	r.must(200, "GET", list, "").expectField(t, "deployments.#", "2")
+
+	promote(204, append(slices.Repeat([]string{pay}, types.MaxPromotions-1), web)...)
+	r.must(200, "GET", list, "").expectField(t, "deployments", "[]")
+	r.must(200, "GET", "/v2/status/deployments/"+mixed, "").expectField(t, "candidates", `["/blog"]`)
+}
+
+func TestPromotionNeedsPermissionForEachDeployment(t *testing.T) {
+	withAllCredentials(t, func(t *testing.T, kind credentials) {
+		s, _ := staticServer(twoTeams())
+		h := kind.guard(t, s)
+		for deployments, want := range map[string]int{
+			`{"deployment":"dteam"}`:                         204,
+			`{"deployment":"dteam"},{"deployment":"dother"}`: 403,
+		} {
+			w := requestAs(h, testUsers['w'], "POST", types.PromotePath, `{"promotions":[`+deployments+`]}`)
+			if w.Code != want {
+				t.Errorf("%s: status %d, want %d", deployments, w.Code, want)
+			}
+		}
+	})
 }
 
 func TestCanariesWithPersistentVolumesAreRejected(t *testing.T) {

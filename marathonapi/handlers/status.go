@@ -121,6 +121,7 @@ var statusRoutes = []Route{
 			}
 			return in.Deployment(r.vars["id"], app)
 		}, paramApp),
+	statusRoute("/canaries", "list the deployments whose canaries in a group wait for a promotion", getCanaries, "group"),
 	statusRoute("/diff", "compare two versions, apps or groups",
 		func(_ *Server, r *request, in *status.Reader) (*types.Diff, error) {
 			return in.Diff(r.QueryParam("a"), r.QueryParam("b"))

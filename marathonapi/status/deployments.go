@@ -137,12 +137,17 @@ func (r *Reader) Deployment(id string, app core.PathID) (*types.DeploymentStatus
 	}
 
 	d := found[0]
+	r.addStepsWithDifferences(d, app)
+	d.Events = r.deploymentEvents(d)
+	return &d.DeploymentStatus, nil
+}
+
+// addStepsWithDifferences is like addSteps, and also adds the changed fields of each step.
+func (r *Reader) addStepsWithDifferences(d *deployment, app core.PathID) {
 	r.addSteps(d, app)
 	for n := range d.Steps {
 		r.addDifferences(d, &d.Steps[n])
 	}
-	d.Events = r.deploymentEvents(d)
-	return &d.DeploymentStatus, nil
 }
 
 // addSteps sets the status, the progress and the steps of a deployment. See Deployment for app.
@@ -425,18 +430,24 @@ func (r *Reader) deploymentSteps(d *deployment) (steps []types.DeploymentStep) {
 	first := max(0, min(middle-MaxSteps/2, len(changes)-MaxSteps))
 
 	for _, c := range changes[first:min(len(changes), first+MaxSteps)] {
-		s := r.countStep(d, c)
-		s.Text = r.describeChange(r.releasedChange(d, c))
-		s.State = string(d.Status)
+		state := string(d.Status)
 		if d.running != nil {
-			s.State = []string{"Done", "Now", "Next"}[cmp.Compare(stepOf[c.ID], current)+1]
-			if r.View.HasFinished(d.running, c.ID) {
-				s.State = "Done"
-			}
+			state = []string{"Done", "Now", "Next"}[cmp.Compare(stepOf[c.ID], current)+1]
 		}
-		steps = append(steps, s)
+		steps = append(steps, r.describeStep(d, c, state))
 	}
 	return steps
+}
+
+// describeStep returns the step for a change. It has the given state, unless a running deployment has finished the change.
+func (r *Reader) describeStep(d *deployment, c core.SpecChange, state string) types.DeploymentStep {
+	s := r.countStep(d, c)
+	s.Text = r.describeChange(r.releasedChange(d, c))
+	s.State = state
+	if d.running != nil && r.View.HasFinished(d.running, c.ID) {
+		s.State = "Done"
+	}
+	return s
 }
 
 // addDifferences adds the changed fields and the limits of an upgrade to a step.

@@ -5,6 +5,7 @@ package cli
 import (
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -30,6 +31,38 @@ func (s backend) getProgress(query types.ProgressQuery) (*types.ReleaseProgress,
 		return nil, incompleteResponseError(types.ReleaseProgressPath)
 	}
 	return &progress, nil
+}
+
+// listCanaries returns the deployments whose canaries in a group wait for a promotion.
+func (s backend) listCanaries(group core.PathID) (list types.GroupCanaries, err error) {
+	err = s.api.Get(s.ctx, types.CanariesPath+"?group="+url.QueryEscape(string(group)), &list)
+	if isUnknownRoute(err) {
+		return list, missingRouteError(types.PromotePath)
+	}
+
+	if err == nil && slices.ContainsFunc(list.Deployments, func(d types.CanaryDeployment) bool { return d.Deployment == nil }) {
+		return list, fmt.Errorf("GET %s: the response is incomplete", types.CanariesPath)
+	}
+	return list, err
+}
+
+// promote applies up to types.MaxPromotions promotions, either all or none.
+func (s backend) promote(promotions []promotion, force bool) error {
+	// The route for one deployment exists in older servers too.
+	if len(promotions) == 1 {
+		return s.api.Promote(s.ctx, promotions[0].deployment.ID, promotions[0].app, force)
+	}
+
+	var body types.PromotionRequest
+	for _, p := range promotions {
+		body.Promotions = append(body.Promotions, types.Promotion{Deployment: p.deployment.ID, App: p.app})
+	}
+
+	path := types.PromotePath
+	if force {
+		path += "?force=true"
+	}
+	return s.api.Do(s.ctx, http.MethodPost, path, body, nil)
 }
 
 // isUnknownRoute reports whether the server lacks the route of a request, as opposed to an object that the request names.

@@ -75,32 +75,19 @@ func (c *invocation) planPromotions(name string) (all []promotion, group core.Pa
 
 // promotionsInGroup returns the promotions of all waiting canaries in a group.
 func (c *invocation) promotionsInGroup(group core.PathID) (all []promotion, err error) {
-	list, err := c.backend.listDeployments()
+	list, err := c.backend.listCanaries(group)
 	if err != nil {
 		return nil, err
 	}
 
-	for _, row := range list.Rows {
-		overlapsGroup := row.Title.IsWithin(group) || group.IsWithin(row.Title)
-		if row.Ended != 0 || !overlapsGroup {
-			continue
+	for _, entry := range list.Deployments {
+		if len(entry.Members) == 0 {
+			all = append(all, newPromotion(entry.Deployment, ""))
 		}
-		d, err := c.backend.getDeployment(row.ID, "")
-		if err != nil {
-			return nil, err
-		}
-
-		members := slices.DeleteFunc(slices.Clone(d.Candidates), func(id core.PathID) bool { return !id.IsBelow(group) })
-		if len(members) > 0 && len(members) == len(d.Candidates) {
-			all = append(all, newPromotion(d, ""))
-			continue
-		}
-		for _, app := range members {
-			part, err := c.backend.getDeployment(d.ID, app)
-			if err != nil {
-				return nil, err
-			}
-			all = append(all, newPromotion(part, app))
+		for _, member := range entry.Members {
+			part := *entry.Deployment
+			part.WaitsOn, part.Diagnosis, part.Steps = member.Step.Spec, member.Diagnosis, []types.DeploymentStep{member.Step}
+			all = append(all, newPromotion(&part, member.Step.Spec))
 		}
 	}
 
@@ -168,17 +155,27 @@ func (c *invocation) promoteDeployment(o *promoteOptions, args []string) error {
 
 // promoteAll sends the promotions and waits for all of them.
 func (c *invocation) promoteAll(o *promoteOptions, promotions []promotion, released []core.PathID) error {
-	isReleased := func(id core.PathID) bool { return slices.Contains(released, id) }
-	for _, p := range promotions {
-		d := p.deployment
-		if err := c.api.Promote(c.ctx, d.ID, p.app, o.force); err != nil {
+	isReleased := map[core.PathID]bool{}
+	for _, id := range released {
+		isReleased[id] = true
+	}
+
+	isReported := map[string]bool{} // by the ID of the deployment
+	for batch := range slices.Chunk(promotions, types.MaxPromotions) {
+		if err := c.backend.promote(batch, o.force); err != nil {
 			return err
 		}
-		c.log.PrintLine("%s: deployment %s of %s is promoted.", c.clusterName(), shortID(d.ID), cmp.Or(p.app, d.Title))
 
-		d.Candidates = slices.DeleteFunc(d.Candidates, isReleased)
-		if len(d.Candidates) > 0 {
-			c.log.PrintLine("The canaries of %s keep waiting.", strings.Join(toStrings(d.Candidates), ", "))
+		for _, p := range batch {
+			d := p.deployment
+			c.log.PrintLine("%s: deployment %s of %s is promoted.", c.clusterName(), shortID(d.ID), cmp.Or(p.app, d.Title))
+
+			// The promotions of one deployment share its list of candidates.
+			d.Candidates = slices.DeleteFunc(slices.Clone(d.Candidates), func(id core.PathID) bool { return isReleased[id] })
+			if len(d.Candidates) > 0 && !isReported[d.ID] {
+				c.log.PrintLine("The canaries of %s keep waiting.", strings.Join(toStrings(d.Candidates), ", "))
+			}
+			isReported[d.ID] = true
 		}
 	}
 
@@ -264,7 +261,7 @@ func (c *invocation) checkCanariesReady(p promotion) error {
 			continue
 		}
 
-		// The server rejects this too, but other apps of a group may have been promoted by then.
+		// The server rejects this too, but only after the user has confirmed the promotion.
 		if r := s.Responses; r != nil && r.IsCandidateBroken {
 			return exitErrorf(exitFailed, "The new instances of %s do not serve most of their requests. %s Nothing was changed.",
 				s.Spec, r).
