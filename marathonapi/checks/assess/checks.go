@@ -244,3 +244,9 @@ func checkArtifacts(in *inspection) {
 }
 
 func isAttention(f types.Finding) bool { return f.Severity == attention }
+
+// containsAny reports whether a text contains any of the substrings. The checks use it to spare most texts a slow pattern, so every
+// match of that pattern must contain one of the substrings.
+func containsAny(text string, substrings ...string) bool {
+	return slices.ContainsFunc(substrings, func(s string) bool { return strings.Contains(text, s) })
+}

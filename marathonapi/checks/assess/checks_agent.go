@@ -41,7 +41,9 @@ func checkMesosAPI(in *inspection) {
 	}
 
 	for _, t := range in.texts {
-		if mesosVariable.MatchString(t.Variable) || mesosText.MatchString(t.Value) || mesosPort.MatchString(t.Value) {
+		isMesosVariable := containsAny(strings.ToUpper(t.Variable), "MESOS", "ZOOKEEPER") && mesosVariable.MatchString(t.Variable)
+		isMesosText := containsAny(strings.ToUpper(t.Value), "MESOS", ".ZK", "JANITOR") && mesosText.MatchString(t.Value)
+		if isMesosVariable || isMesosText || mesosPort.MatchString(t.Value) {
 			report(t.Field, "The program appears to use Mesos or its ZooKeeper.")
 		}
 	}
@@ -92,7 +94,7 @@ func checkDockerSocket(in *inspection) {
 	}
 
 	for _, t := range in.texts {
-		if dockerDaemon.MatchString(t.Value) {
+		if containsAny(t.Value, ":", "docker.sock") && dockerDaemon.MatchString(t.Value) {
 			in.report(attention, t.Field, "The program connects to the Docker daemon, but Kubernetes nodes do not run Docker.",
 				remedy)
 		}
@@ -112,6 +114,10 @@ var dockerBridge = lazyregexp.New(
 // because the address in that parameter is checked instead.
 func checkDockerBridge(in *inspection) {
 	for _, t := range in.texts {
+		if !containsAny(t.Value, ".", "docker0") {
+			continue
+		}
+
 		for _, match := range dockerBridge.FindAllStringSubmatch(t.Value, -1) {
 			if host := match[1] + match[2]; !in.hasHostAlias(host) {
 				in.report(attention, t.Field,
@@ -201,8 +207,9 @@ func checkLocalServices(in *inspection) {
 			in.report(attention, t.Field, "The program connects to a daemon on its agent.", remedy)
 		}
 
-		if dockerDaemon.MatchString(t.Value) {
-			continue // checkDockerSocket reports this address.
+		// The remaining patterns need a port, and checkDockerSocket reports the address of the daemon.
+		if !strings.Contains(t.Value, ":") || dockerDaemon.MatchString(t.Value) {
+			continue
 		}
 
 		matches := hostService.FindAllStringSubmatch(t.Value, -1)
