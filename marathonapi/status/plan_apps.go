@@ -26,6 +26,9 @@ func (r *Reader) plannedApp(e Effect, from core.RunSpec, available, step int) ty
 	}
 	app.IsDown = app.Available > 0 && app.Minimum == 0 && app.Instances > 0
 
+	// Scaling does not update a program's list of peers, so the remaining members still need a majority of the earlier count.
+	app.StaysDown = app.IsDown && core.HasMembers(e.To) && e.To.HasHealthChecks() && 2*app.Instances <= app.InstancesBefore
+
 	if !r.CanView(e.ID) {
 		app.From, app.To = "", ""
 		return app
@@ -90,9 +93,11 @@ func (t *planTotals) describeReplacement() (clause string) {
 
 // describeAvailability returns sentences about the outages, the minimums and the order of the apps.
 func (t *planTotals) describeAvailability() (sentences []string) {
-	var down, stillDown []string
+	var down, stayingDown, stillDown []string
 	for _, app := range t.apps {
-		if app.IsDown {
+		if app.StaysDown {
+			stayingDown = append(stayingDown, string(app.ID))
+		} else if app.IsDown {
 			down = append(down, string(app.ID))
 		}
 	}
@@ -106,6 +111,10 @@ func (t *planTotals) describeAvailability() (sentences []string) {
 		}
 	}
 
+	if len(stayingDown) > 0 {
+		sentences = append(sentences, format.List(stayingDown, maxOthersListed)+
+			" will be down during and after the change, because the remaining members are not a majority.")
+	}
 	if len(down) > 0 {
 		sentences = append(sentences, format.List(down, maxOthersListed)+" will be down during the change.")
 	}

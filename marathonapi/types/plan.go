@@ -65,6 +65,8 @@ type PlannedApp struct {
 	Minimum   int `json:"minimum"`
 	// IsDown is set if the app or pod serves now and is meant to serve afterwards, but has a Minimum of 0.
 	IsDown bool `json:"down,omitempty"`
+	// StaysDown is set in addition to IsDown if the members that remain after the change are not a majority of the present ones.
+	StaysDown bool `json:"staysDown,omitempty"`
 	// Step counts from 1. The apps of one step change together, and after the apps of earlier steps that they depend on. It is 0
 	// if the change needs no step for the app, as after a kill or if a running deployment carries it out.
 	Step int `json:"step,omitempty"`
@@ -108,6 +110,8 @@ func (a PlannedApp) DescribeStep() string {
 // DescribeMinimum returns a phrase such as "At least 2".
 func (a PlannedApp) DescribeMinimum() string {
 	switch {
+	case a.StaysDown:
+		return "Stays down"
 	case a.IsDown:
 		return "Down during the change"
 	case a.Available == 0:

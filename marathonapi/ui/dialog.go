@@ -120,22 +120,23 @@ func (q *dialog) TableApps() (rows []plannedApp) {
 // OmittedApps returns the number of apps that TableApps leaves out.
 func (q *dialog) OmittedApps() int { return max(0, len(q.Apps)-maxDialogApps) }
 
-// Outage returns the sentence about the apps that go down, or "". It also names those that the table leaves out.
+// Outage returns the sentences about the apps that go down, or "". It also names those that the table leaves out.
 func (q *dialog) Outage() string {
-	var names []string
+	var sentences, names []string
 	for _, app := range q.Apps {
-		if app.IsDown {
+		if app.StaysDown {
+			sentences = append(sentences, app.ID.Name()+" loses the majority of its members and stays down.")
+		} else if app.IsDown {
 			names = append(names, app.ID.Name())
 		}
 	}
 
-	switch len(names) {
-	case 0:
-		return ""
-	case 1:
-		return names[0] + " stops before its replacement starts."
+	if len(names) == 1 {
+		sentences = append(sentences, names[0]+" stops before its replacement starts.")
+	} else if len(names) > 1 {
+		sentences = append(sentences, format.Count(len(names), "app")+" stop before their replacements start.")
 	}
-	return format.Count(len(names), "app") + " stop before their replacements start."
+	return strings.Join(sentences, " ")
 }
 
 // Consequences returns the sentences that are never folded.

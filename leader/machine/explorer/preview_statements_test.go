@@ -59,6 +59,7 @@ func TestPreviewStatements(t *testing.T) {
 		estimate = "This is only an estimate, because the change is too large to simulate."
 	)
 	resident := scenario{isResident: true, strategy: inPlace, room: 2}
+	cluster := scenario{hasMembers: true, isResident: true, strategy: inPlace, count: 3, agentCount: 3}
 	scale := func(count int) apiRequest { return changeRequest("scale", "/db", strconv.Itoa(count)) }
 	restart := changeRequest("restart", "/db", "")
 	firstInstance := func(verb string, isWanted func(*core.Instance) bool) func(*run) apiRequest {
@@ -146,6 +147,10 @@ func TestPreviewStatements(t *testing.T) {
 			[]string{"Replaces 2 instances", "The result for /db is not certain"}},
 		{"single database", scenario{isResident: true, strategy: inPlace, count: 1}, nil, send(restart),
 			[]string{"/db will be down during the change.", `"available":1,"minimum":0,"down":true`, "!at least"}},
+		{"lasting loss of the majority", cluster, nil, send(scale(1)),
+			[]string{"/db will be down during and after the change, because the remaining members are not a majority.",
+				`"minimum":0,"down":true,"staysDown":true`, "!down during the change"}},
+		{"remaining majority", cluster, nil, send(scale(2)), []string{"Stops member 3 of /db.", "!will be down", "!staysDown"}},
 		{"members without dependencies", scenario{}, []apiRequest{deployAll("good 1", members...)}, send(deployAll("good 2", members...)),
 			[]string{"/m1, /m2, /m3 will be down during the change. The 3 apps change at the same time.", `"steps":1`}},
 		{"chain of members", scenario{}, []apiRequest{deployAll("good 1", chain...)}, send(deployAll("good 2", chain...)),
