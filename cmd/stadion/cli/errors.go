@@ -176,7 +176,10 @@ func fromAPIError(apiErr *core.Error) *Error {
 			message += fmt.Sprintf("\n  and %d more", len(apiErr.Details)-n)
 			break
 		}
-		message += "\n  " + strings.TrimPrefix(d.Path+": ", ": ") + format.Violation(strings.Join(d.Errors, "; "))
+
+		// Marathon's path "/" refers to a whole definition or request, so it names no field.
+		field := strings.TrimSuffix(d.Path, "/")
+		message += "\n  " + strings.TrimPrefix(field+": ", ": ") + format.Violation(strings.Join(d.Errors, "; "))
 	}
 
 	if apiErr.Kind == core.BadRequest && strings.Contains(message, "HTTP request to an HTTPS server") {

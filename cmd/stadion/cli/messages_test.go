@@ -13,12 +13,15 @@ import (
 	"testing/synctest"
 
 	"github.com/spf13/cobra"
+	"github.com/tidwall/gjson"
 
 	"stadion/cmd/stadion/cli/contexts"
 	"stadion/cmd/stadion/cli/terminal"
 	"stadion/cmd/stadion/cli/waiting"
 	"stadion/core"
+	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/definitions/editable"
 	"stadion/marathonapi/types"
 )
 
@@ -50,6 +53,30 @@ func TestInvalidValueIsNotCalledInvalidJSON(t *testing.T) {
 	rejection := &core.Error{Kind: core.Invalid, Message: "Invalid JSON", Details: details}
 	if got, want := fromAPIError(rejection).Err.Error(), "Invalid value\n  /mem: too low"; got != want {
 		t.Errorf("message = %q, want %q", got, want)
+	}
+}
+
+// Marathon's path "/" refers to a whole definition or request, and looks like the root group to a user.
+func TestRejectionOfAWholeDefinitionNamesNoField(t *testing.T) {
+	app := func(id string) document {
+		return document{definition: editable.From(gjson.Parse(`{"id": "/` + id + `"}`)), file: id + ".json", schemaKind: schema.App}
+	}
+	for _, c := range []struct {
+		docs       []document
+		path, want string
+	}{
+		{nil, "/", "it is wrong"},
+		{nil, "/db/", "/db: it is wrong"},
+		{[]document{app("db")}, "/", "db.json: app /db: it is wrong"},
+		{[]document{app("db")}, "/cpus", "/cpus: it is wrong"},
+		{[]document{app("db"), app("web")}, "/", "it is wrong"},
+		{[]document{app("db"), app("web")}, "/app(1)/", "web.json: app /web: it is wrong"},
+		{[]document{app("db"), app("web")}, "/app(1)/cpus", "web.json: app /web /cpus: it is wrong"},
+	} {
+		rejection := core.Violations{{Path: c.path, Errors: []string{"it is wrong"}}}.Err("Object is not valid")
+		if got := toError(nameDocuments(rejection, c.docs)).Err.Error(); got != "Object is not valid\n  "+c.want {
+			t.Errorf("the message for %s in %d files = %q, want the line %q", c.path, len(c.docs), got, c.want)
+		}
 	}
 }
 

@@ -281,7 +281,8 @@ func (r *release) findRejectedJob(cause error) error {
 	return r.jobError(r.jobFiles[n], err)
 }
 
-// nameDocuments replaces Marathon's positions in a rejection, such as "/app(1)", with the file and the ID of the definition.
+// nameDocuments replaces Marathon's positions in a rejection, such as "/app(1)", with the file and the ID of the definition. The
+// position "/" refers to the definition if there is only one.
 func nameDocuments(err error, docs []document) error {
 	rejection, ok := errors.AsType[*core.Error](err)
 	if !ok {
@@ -295,8 +296,8 @@ func nameDocuments(err error, docs []document) error {
 		counts[kind]++
 
 		for n, detail := range rejection.Details {
-			if field, found := strings.CutPrefix(detail.Path, position); found {
-				rejection.Details[n].Path = joinWords(d.file+":", d.title(), field)
+			if field, found := strings.CutPrefix(detail.Path, position); found || (field == "/" && len(docs) == 1) {
+				rejection.Details[n].Path = joinWords(d.file+":", d.title(), strings.TrimSuffix(field, "/"))
 			}
 		}
 	}
