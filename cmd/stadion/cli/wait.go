@@ -541,8 +541,8 @@ func (w *changeWatcher) printSuccess() error {
 		text += fmt.Sprintf(": %s of %s %s", format.Count(serving, "instance"), w.title,
 			describeCheck(serving, unchecked, w.steady))
 	}
-	problems, stops := w.describeServingProblems(), w.unconfirmedStops()
-	text += describeReservations(len(problems) > 0, len(stops) > 0)
+	problems, recoveries, stops := w.describeServingProblems(), w.describeUnconfirmedRecoveries(), w.unconfirmedStops()
+	text += describeReservations(len(problems) > 0, len(recoveries) > 0, len(stops) > 0)
 	w.log.PrintLine("%s", joinWords(text+".", describeProof(w.specs)))
 
 	if len(w.specs) > 1 {
@@ -551,7 +551,7 @@ func (w *changeWatcher) printSuccess() error {
 	if len(w.specs) == 1 && w.output == "" && serving != 0 {
 		w.printAddresses(w.specs[w.ids()[0]])
 	}
-	w.printWarnings(slices.Concat(w.describeSharedAgents(), problems, stops))
+	w.printWarnings(slices.Concat(w.describeSharedAgents(), problems, recoveries, stops))
 	return nil
 }
 

@@ -177,7 +177,7 @@ func (w *changeWatcher) awaitParts() error {
 // printSuccessOfParts prints the result of each deployment that has succeeded or whose canaries are ready.
 func (w *changeWatcher) printSuccessOfParts() error {
 	var deployed []core.PathID
-	var shared, stops, problems []string
+	var shared, stops, problems, recoveries []string
 	specs := map[core.PathID]*watchedSpec{}
 	for _, part := range w.parts {
 		if part.failure != nil || part.deployment == "" {
@@ -188,6 +188,7 @@ func (w *changeWatcher) printSuccessOfParts() error {
 			maps.Copy(specs, part.specs)
 			deployed = append(deployed, part.ids()...)
 			problems = append(problems, part.describeServingProblems()...)
+			recoveries = append(recoveries, part.describeUnconfirmedRecoveries()...)
 			shared = append(shared, part.describeSharedAgents()...)
 			stops = append(stops, part.unconfirmedStops()...)
 		} else if err := part.printSuccess(); err != nil {
@@ -196,9 +197,9 @@ func (w *changeWatcher) printSuccessOfParts() error {
 	}
 
 	if len(deployed) > 0 {
-		text := format.List(toStrings(deployed), 3) + describeReservations(len(problems) > 0, len(stops) > 0)
+		text := format.List(toStrings(deployed), 3) + describeReservations(len(problems) > 0, len(recoveries) > 0, len(stops) > 0)
 		w.log.PrintLine("Deployed %s", joinWords(text+".", describeProof(specs)))
 	}
-	w.printWarnings(slices.Concat(shared, problems, stops))
+	w.printWarnings(slices.Concat(shared, problems, recoveries, stops))
 	return nil
 }

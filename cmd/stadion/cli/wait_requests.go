@@ -63,7 +63,7 @@ func (w *changeWatcher) describeServingProblems() (warnings []string) {
 			types.MessagesOf(d.Problems, types.ProblemUnobserved), types.MessagesOf(d.Problems, types.ProblemUnserved))
 		var warning string
 		switch {
-		case d.Degradation != nil:
+		case d.Degradation != nil && !w.mayHaveRecovered(w.specs[id]):
 			warning = fmt.Sprintf("%s has a problem with its requests, which began %s. %s", id, w.formatAge(d.Degradation.Since),
 				d.Degradation.Sentence)
 		case d.Serving > 0 && len(causes) > 0:
@@ -72,6 +72,29 @@ func (w *changeWatcher) describeServingProblems() (warnings []string) {
 			continue
 		}
 		warnings = append(warnings, "warning: "+w.relay(warning)+" Details: "+w.commandf("why %s", id))
+	}
+	return warnings
+}
+
+// mayHaveRecovered reports whether an app or pod has a degradation from before the command, although its new version has served
+// requests and has failed none. The server needs more requests than a release does before it declares a problem over.
+func (w *changeWatcher) mayHaveRecovered(s *watchedSpec) bool {
+	if s.StatusDetail == nil || s.Degradation == nil || s.Degradation.HasVersionFailed || s.Degradation.Since >= w.since || !s.isReleased {
+		return false
+	}
+
+	requests := s.testedRequests()
+	return requests.Failed == 0 && requests.Succeeded > 2*requests.Rejected
+}
+
+// describeUnconfirmedRecoveries returns a warning for each watched app or pod whose degradation the change may have ended.
+func (w *changeWatcher) describeUnconfirmedRecoveries() (warnings []string) {
+	for _, id := range w.ids() {
+		if s := w.specs[id]; w.mayHaveRecovered(s) {
+			warning := fmt.Sprintf("The problem with the requests of %s began %s, and may be over. %s", id,
+				w.formatAge(s.Degradation.Since), s.Degradation.Sentence)
+			warnings = append(warnings, "warning: "+w.relay(warning)+" Details: "+w.commandf("why %s", id))
+		}
 	}
 	return warnings
 }

@@ -94,3 +94,34 @@ func TestWarningAboutUnservedRoutesNamesTheCause(t *testing.T) {
 		t.Errorf("describeServingProblems() = %q, want %q", warnings, cause)
 	}
 }
+
+func TestRecoveryIsMentionedOnlyAfterGoodRequests(t *testing.T) {
+	const unserved, recovery = "but not everything is served", "but the recovery is not confirmed yet"
+	good := core.Responses{Succeeded: 28}
+	for name, c := range map[string]struct {
+		degradation types.RequestDegradation
+		requests    core.Requests
+		want        string
+	}{
+		"good requests":      {requests: core.Requests{Responses: good}, want: recovery},
+		"no requests":        {want: unserved},
+		"a failed request":   {requests: core.Requests{Responses: core.Responses{Succeeded: 27, Failed: 1}}, want: unserved},
+		"rejected requests":  {requests: core.Requests{Responses: good, Rejected: 20}, want: unserved},
+		"a newer problem":    {types.RequestDegradation{Since: 2}, core.Requests{Responses: good}, unserved},
+		"the version's flaw": {types.RequestDegradation{HasVersionFailed: true}, core.Requests{Responses: good}, unserved},
+	} {
+		var output strings.Builder
+		part := newRecordedWatcher(t, &output, &watchedSpec{
+			StatusDetail: &types.StatusDetail{Degradation: &c.degradation},
+			responses:    &types.ReleaseResponses{Candidate: types.VersionResponses{Requests: c.requests}},
+			isReleased:   true,
+		})
+		part.since = 1
+		w := newRecordedWatcher(t, &output, nil)
+		w.parts = []*watchedPart{{changeWatcher: *part}}
+
+		if err := w.printSuccessOfParts(); err != nil || !strings.Contains(output.String(), c.want) {
+			t.Errorf("%s: printSuccessOfParts() = %v and printed %q, want %q", name, err, &output, c.want)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package cli
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"stadion/core"
 )
@@ -32,14 +33,19 @@ func (w *changeWatcher) printWarnings(sentences []string) {
 }
 
 // describeReservations returns the clause that qualifies "Done", or "" if the success is complete.
-func describeReservations(hasUnserved, hasUnconfirmedStops bool) string {
-	switch {
-	case hasUnserved && hasUnconfirmedStops:
-		return ", but not everything is served, and not every stop is confirmed"
-	case hasUnserved:
-		return ", but not everything is served"
-	case hasUnconfirmedStops:
-		return ", but not every stop is confirmed"
+func describeReservations(hasUnserved, hasUnconfirmedRecovery, hasUnconfirmedStops bool) string {
+	var clauses []string
+	if hasUnserved {
+		clauses = append(clauses, "not everything is served")
+	} else if hasUnconfirmedRecovery {
+		clauses = append(clauses, "the recovery is not confirmed yet")
 	}
-	return ""
+	if hasUnconfirmedStops {
+		clauses = append(clauses, "not every stop is confirmed")
+	}
+
+	if len(clauses) == 0 {
+		return ""
+	}
+	return ", but " + strings.Join(clauses, ", and ")
 }
