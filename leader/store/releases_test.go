@@ -14,12 +14,13 @@ import (
 
 	"stadion/core"
 	"stadion/core/state"
+	"stadion/leader/secrets"
 	"stadion/leader/store/etcdtest"
 	"stadion/offers/fence"
 )
 
 // The files in testdata/releases come from released builds, so never edit or regenerate one. A store holds the keys and values of
-// etcd. Each *.tar.gz is a backup, and the one with "server" in its name is from a running server.
+// etcd. Each *.tar.gz is a backup. The files with "server" in their names are from a running server. Commit 0648300f is 0.1.0.
 var writeRelease = flag.String("release", "", "write the store and the backup of this build to testdata/releases, under the given name")
 
 // TestReleasedStores checks that a new leader loads every row that a release has stored (UP2, R14).
@@ -69,6 +70,29 @@ func TestReleasedBackups(t *testing.T) {
 		// A recovery keeps the gateways that are registered now.
 		maps.DeleteFunc(a.pairs, func(key string, _ []byte) bool { return isInTable(key, state.TableGateway) })
 		checkReleasedState(t, file, m, a.pairs)
+	}
+}
+
+// TestReleasedSecret checks that the key file of a released server still decrypts the secret in its backup.
+func TestReleasedSecret(t *testing.T) {
+	keys, err := secrets.ParseKeyring([]byte("a-key-that-only-the-test-data-of-0.1.0-uses"))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for file, raw := range readReleasedFiles(t, "0648300f-server.tar.gz") {
+		m := NewMemory()
+		if _, err := m.Open(Options{}).Restore(etcdtest.Context(t), archive(t, raw)); err != nil {
+			t.Fatalf("%s: %v", file, err)
+		}
+
+		secret, exists := load(t, m.Open(Options{})).Secret("shop/db")
+		if !exists {
+			t.Fatalf("%s: the loaded state lacks the secret shop/db", file)
+		}
+		if value, err := keys.Decrypt(secret); err != nil || string(value) != "hunter2" {
+			t.Errorf("%s: Decrypt() = %q, %v; want hunter2", file, value, err)
+		}
 	}
 }
 

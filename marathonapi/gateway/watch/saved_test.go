@@ -117,16 +117,25 @@ func TestReleasedStateFiles(t *testing.T) {
 		}
 
 		// A gateway ignores the fields that it does not know, so a renamed field would be lost in silence.
-		var want savedState
+		want := map[core.PathID]*routing.AppState{}
 		strict := json.NewDecoder(bytes.NewReader(raw))
 		strict.DisallowUnknownFields()
-		if err := strict.Decode(&want); err != nil {
-			t.Fatalf("%s: %v", name, err)
+
+		// A gateway that was killed leaves its changes as further values.
+		for strict.More() {
+			var value savedState
+			if err := strict.Decode(&value); err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			maps.Copy(want, indexApps(value.Apps))
+			for _, id := range value.Removed {
+				delete(want, id)
+			}
 		}
 
 		got, err := readStateFile(name)
-		if err != nil || len(want.Apps) == 0 || !reflect.DeepEqual(indexApps(got.Apps), indexApps(want.Apps)) {
-			t.Errorf("readStateFile(%s) = %+v, %v; want its %d apps", name, got, err, len(want.Apps))
+		if err != nil || len(want) == 0 || !reflect.DeepEqual(indexApps(got.Apps), want) {
+			t.Errorf("readStateFile(%s) = %+v, %v; want its %d apps", name, got, err, len(want))
 		}
 	}
 }
