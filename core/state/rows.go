@@ -152,6 +152,11 @@ func (q *QueueStats) withClass(class *ClassStats) *QueueStats {
 	return &c
 }
 
+// IsLatest reports whether a rejection by the spec's class is the spec's latest rejection of an agent.
+func (q *QueueStats) IsLatest(agent string, ofClass LastOffer) bool {
+	return ofClass.Number > q.Since && ofClass.Number > q.LastOffers[agent].Number
+}
+
 // LastRejected iterates over the last rejected offer of each agent, in no particular order. It yields at most
 // MaxLastOffers offers.
 func (q *QueueStats) LastRejected() iter.Seq2[string, LastOffer] {
@@ -164,14 +169,14 @@ func (q *QueueStats) LastRejected() iter.Seq2[string, LastOffer] {
 
 		if q.shared != nil {
 			for agent, o := range q.shared.LastOffers {
-				if o.Number > q.Since && !yieldWithinLimit(agent, o) {
+				if q.IsLatest(agent, o) && !yieldWithinLimit(agent, o) {
 					return
 				}
 			}
 		}
 
 		for agent, o := range q.LastOffers {
-			if q.shared != nil && q.shared.LastOffers[agent].Number > q.Since {
+			if q.shared != nil && q.IsLatest(agent, q.shared.LastOffers[agent]) {
 				continue
 			}
 			if !yieldWithinLimit(agent, o) {
@@ -190,7 +195,7 @@ type LastOffer struct {
 	Offer   any
 	Reasons []uint8
 	At      core.Timestamp
-	Number  int // sequence number among the rejections of the class
+	Number  int // number of the class's rejections up to this one; 0 for a spec that shares no statistics
 	// ClaimedBy is a waiting app or pod for which resources of the offer were kept from job runs. It may be empty.
 	ClaimedBy core.PathID
 }

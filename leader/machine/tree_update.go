@@ -436,6 +436,7 @@ func (m *Machine) storeSpec(s core.RunSpec, treeVersion core.Timestamp) {
 	if existed && old.SpecVersionInfo().Engine != s.SpecVersionInfo().Engine {
 		m.rematch(id)
 	}
+	m.queue.UpdateSpec(id)
 	m.addRole(s.SpecRole())
 	m.markDirty(id)
 }

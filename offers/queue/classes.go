@@ -15,7 +15,8 @@ import (
 // the cost of rejecting an offer does not depend on the number of waiting specs.
 //
 // Some specs have no class and are matched one by one. A spec is unclassed if its match depends on other instances or
-// on reservations (offers.Need.Class is empty), or if its waiting instances have different roles or versions.
+// on reservations (offers.Need.Class is empty), or if its waiting instances have different roles or versions. See
+// parking.go for the cost of such specs.
 type schedulingClass struct {
 	key, name string
 	role      string
@@ -94,8 +95,11 @@ func (q *Queue) assignClass(pending *pendingSpec) {
 	}
 
 	if name == "" {
-		q.leaveClass(pending)
-		ordered.Put(&q.unclassed, pending.spec, pending)
+		if _, isUnclassed := ordered.Get(&q.unclassed, pending.spec); !isUnclassed {
+			q.leaveClass(pending)
+			ordered.Put(&q.unclassed, pending.spec, pending)
+			ordered.Put(&q.singles, pending.spec, pending)
+		}
 		return
 	}
 
@@ -120,10 +124,7 @@ func (q *Queue) assignClass(pending *pendingSpec) {
 
 	ordered.Put(&class.members, pending.rank, pending)
 	pending.class = class
-	pending.stats.Class = key
-	pending.stats.Base = class.stats.OfferTally
-	pending.stats.Since = class.rejections
-	q.markStatsDirty(pending)
+	q.shareStats(pending, class)
 }
 
 // is reports whether the class has the given role, requirements and kind of strategy.
@@ -135,7 +136,10 @@ func (c *schedulingClass) is(role, name, strategy string) bool {
 // leaveClass removes a spec from its class. The rejections that the class has counted since the spec joined it are
 // added to the spec's own statistics.
 func (q *Queue) leaveClass(p *pendingSpec) {
+	q.unpark(p)
+	ordered.Delete(&q.singles, p.spec)
 	ordered.Delete(&q.unclassed, p.spec)
+
 	class := p.class
 	if class == nil {
 		return
@@ -144,20 +148,11 @@ func (q *Queue) leaveClass(p *pendingSpec) {
 	ordered.Delete(&class.members, p.rank)
 
 	isFinishedRun := class.jobRuns && p.removed // The statistics of such a run can no longer be queried.
-	if class.rejections > p.stats.Since && !isFinishedRun {
-		p.stats.OfferTally = p.stats.Plus(class.stats.OfferTally, p.stats.Base)
-		for agent, o := range class.stats.LastOffers {
-			if o.Number > p.stats.Since {
-				storeLastOffer(p.stats.LastOffers, o, agent)
-			}
-		}
+	if !isFinishedRun {
+		copySharedStats(p, class)
 	}
-
 	p.class = nil
-	p.stats.Class = ""
-	p.stats.Base = state.OfferTally{}
-	p.stats.Since = 0
-	q.markStatsDirty(p)
+	q.unshareStats(p)
 
 	if ordered.Len(&class.members) == 0 {
 		ordered.Delete(&q.classes, class.key)
@@ -274,10 +269,11 @@ func (t *turn) advance() bool {
 	return d != nil
 }
 
-// roundRobin returns the classes and specs that may use an offer for the role. Classes and specs with a placement
+// roundRobin returns the classes and specs that may use an offer. Classes and specs with a placement
 // strategy are included only if includeScored is true.
-func (q *Queue) roundRobin(role string, includeScored bool) turnHeap {
-	t := q.turns[:0]
+func (q *Queue) roundRobin(held *heldOffer, includeScored bool) turnHeap {
+	role := held.offer.Role
+	t := q.appendParkedTurns(q.turns[:0], held, includeScored)
 	ordered.Ascend(&q.classes, role+"\x00", func(_ string, class *schedulingClass) bool {
 		if class.role != role {
 			return false
@@ -288,7 +284,7 @@ func (q *Queue) roundRobin(role string, includeScored bool) turnHeap {
 		return true
 	})
 
-	for _, pending := range ordered.All(&q.unclassed) {
+	for _, pending := range ordered.All(&q.singles) {
 		if slices.Contains(pending.roles, role) && (includeScored || !offers.IsScored(pending.strategy)) {
 			t = q.appendTurn(t, turn{single: pending})
 		}
@@ -361,7 +357,11 @@ func (q *Queue) offerInTurns(held *heldOffer, candidates turnHeap, wide []*pendi
 
 // offerToSingle matches the offer against an unclassed spec, and reports whether it launched an instance.
 func (q *Queue) offerToSingle(t *turn, held *heldOffer) bool {
+	rejections := q.pass.rejections
 	if t.single.removed || !q.tryLaunch(t.single, held, true) {
+		if q.pass.rejections > rejections {
+			q.considerParking(t.single)
+		}
 		return false
 	}
 

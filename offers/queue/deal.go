@@ -287,7 +287,7 @@ func (q *Queue) visit(held *heldOffer, includeScored bool) {
 	case q.pass.isRetry:
 		candidates = q.resumeTurns(held, held.skippedBy)
 	case !held.cleanupOnly && q.ready > 0:
-		candidates = q.roundRobin(held.offer.Role, includeScored)
+		candidates = q.roundRobin(held, includeScored)
 	}
 	if isDealing {
 		q.batchLimit.Spend(len(candidates) / agentsPerMicrosecond)

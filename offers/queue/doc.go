@@ -13,6 +13,8 @@ resources in a round robin (classes.go). By default, the launches go to the agen
 a spec skips an offer if its instances fit on agents that have fewer of them (spread.go). An agent that has its share takes
 only a few more instances while the offers of other agents are missing (absent_agents.go).
 
+Specs that have no class and keep rejecting offers are parked in groups, which reject an offer once for all members (parking.go).
+
 Job runs do not get the resources that a waiting app or pod needs (claims.go).
 
 Launch tokens limit the launch rate (launch_rate_limit.go). Agents on which launches fail are avoided for a while (penalty.go), and

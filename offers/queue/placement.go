@@ -28,6 +28,10 @@ type placement struct {
 	maxRows    int                       // number of rows in the batch at which placement stops
 	scoresLeft int                       // remaining number of offers to score or try
 	exhausted  map[*schedulingClass]bool // classes for which no held offer fits
+
+	// These fields are nil until isParkedWithoutOffer needs them.
+	owners     map[*pendingSpec]bool // the specs whose reservations are in the held offers
+	rejectedBy map[*parkedGroup]int  // number of leading held offers that do not fit the group
 }
 
 // specsWithStrategy returns the ready specs that have a placement strategy, starting with the one that has waited
@@ -110,7 +114,7 @@ func (q *Queue) placeScored(specs []*pendingSpec, hasUnscored bool) (done bool) 
 // whether it stopped because the batch is full or the scoring budget is exhausted.
 func (a *placement) place(pending *pendingSpec, n int) (placed int, full bool) {
 	q := a.q
-	if a.exhausted[pending.class] {
+	if a.exhausted[pending.class] || a.isParkedWithoutOffer(pending) {
 		pending.scoredUpTo = q.lastOfferNumber
 		return 0, false
 	}

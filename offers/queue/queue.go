@@ -70,6 +70,9 @@ type Queue struct {
 	lastServed      core.PathID                            // last spec served by the round robin
 	classes         ordered.Map[string, *schedulingClass]  // ready specs, grouped by their requirements
 	unclassed       ordered.Map[core.PathID, *pendingSpec] // ready specs that are matched one by one
+	singles         ordered.Map[core.PathID, *pendingSpec] // the unclassed specs that are not parked
+	parked          ordered.Map[string, *parkedGroup]      // the other unclassed specs; see parking.go
+	parkedByHost    ordered.Map[string, *pendingSpec]      // has a hostKey for each host on which a parked spec has an instance
 	toClassify      []*pendingSpec                         // specs whose class may have changed
 	turns           turnHeap                               // reused by roundRobin
 	held            []*heldOffer                           // offers to match, oldest first
@@ -124,6 +127,7 @@ type Size struct {
 	Ready     int // specs that are not delayed
 	Classes   int // classes of ready specs
 	Unclassed int // ready specs that are matched one by one
+	Parked    int // unclassed specs that share their rejections
 	Held      int // held offers
 	Tokens    int // launches left in this period
 	Penalties int // pairs of a spec and an agent with failed launches
@@ -135,6 +139,7 @@ func (q *Queue) Size() Size {
 		Ready:     q.ready,
 		Classes:   ordered.Len(&q.classes),
 		Unclassed: ordered.Len(&q.unclassed),
+		Parked:    ordered.Len(&q.unclassed) - ordered.Len(&q.singles),
 		Held:      len(q.held),
 		Tokens:    q.tokens,
 		Penalties: q.penaltyCount,
@@ -165,6 +170,7 @@ type pendingSpec struct {
 	stats          state.QueueStats                  // rejected offers since the spec entered the queue
 	claimUse       claimUse
 	marks          waveMarks
+	parking        parking
 	dirty          bool
 	publishedAt    core.Timestamp
 	warnedAt       core.Timestamp // when a matching problem was last logged
@@ -274,6 +280,7 @@ func (q *Queue) remove(pending *pendingSpec) {
 
 // recount updates the constraint tallies after an instance has changed.
 func (q *Queue) recount(d *pendingSpec, i *core.Instance, placed bool) {
+	q.unpark(d)
 	for _, c := range d.counts {
 		wasEmpty := c.Len() == 0
 		c.Remove(i.ID)
@@ -312,6 +319,7 @@ func (q *Queue) RemoveInstance(i *core.Instance) {
 // RebuildNeeds discards the cached Needs of a spec, so that they are rebuilt on the next match.
 func (q *Queue) RebuildNeeds(id core.PathID) {
 	if pending, ok := ordered.Get(&q.waiting, id); ok {
+		q.unpark(pending)
 		clear(pending.needs)
 		clear(pending.counts)
 		q.markForClassification(pending)

@@ -103,8 +103,8 @@ func TestOfferLimits(t *testing.T) {
 	}
 }
 
-// Specs with UNIQUE leave their class once they have an instance. They then reject each offer one by one, so a batch examines fewer
-// offers. Every spec still sees every offer once.
+// Specs with UNIQUE leave their class once they have an instance. If they also wait in two roles, they cannot be parked and reject
+// each offer one by one, so a batch examines fewer offers. Every spec still sees every offer once.
 func TestRejectionsLimitTheBatch(t *testing.T) {
 	const specs, offerCount = 200, 100
 	var waiting []core.PathID
@@ -120,6 +120,9 @@ func TestRejectionsLimitTheBatch(t *testing.T) {
 		i := &core.Instance{ID: core.NewInstanceID(id, "2"), Spec: id, Role: "*", Goal: core.GoalRunning, Condition: core.Running,
 			Agent: &core.AgentInfo{ID: "0"}, Tasks: []core.Task{{Condition: core.Running}}}
 		q.UpdateInstance(&core.Instance{Spec: id, Condition: core.Unreachable}, i)
+
+		other := &core.Instance{ID: core.NewInstanceID(id, "3"), Spec: id, Role: "other", Goal: core.GoalRunning, Condition: core.Scheduled}
+		q.UpdateInstance(q.state.PutInstance(other), other)
 	}
 	for n := range offerCount {
 		q.offer(core.Mesos, strconv.Itoa(n))

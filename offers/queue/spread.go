@@ -26,7 +26,7 @@ type offerPass struct {
 	isRetry    bool         // the pass returns to the offers that the previous pass skipped
 	offers     []*heldOffer // the offers over which the specs are spread
 	skips      int          // number of times that prefersOtherAgent has returned true
-	rejections int          // number of calls of recordRejectedOffer
+	rejections int          // number of rejections by single specs and by groups of parked specs
 	avoided    int          // number of times that shouldAvoidAgent has returned true
 
 	departed []*pendingSpec // the specs that have left their classes in this batch and still wait

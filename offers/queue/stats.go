@@ -23,7 +23,41 @@ func (q *Queue) recordRejectedOffer(p *pendingSpec, held *heldOffer, rej *reject
 	tallyOffer(&p.stats.OfferTally, q.planner.Now(), rej)
 
 	last := state.LastOffer{Offer: held.remainder(), Reasons: rej.reasons, At: q.planner.Now(), ClaimedBy: held.claims.spec}
+	if group := p.parking.group; group != nil {
+		last.Number = group.rejections
+	}
 	storeLastOffer(p.stats.LastOffers, last, held.offer.Agent.ID)
+}
+
+// shareStats makes the future rejections of a class count for a spec.
+func (q *Queue) shareStats(p *pendingSpec, class *schedulingClass) {
+	p.stats.Class = class.key
+	p.stats.Base = class.stats.OfferTally
+	p.stats.Since = class.rejections
+	q.markStatsDirty(p)
+}
+
+// copySharedStats adds the rejections that a class has counted since shareStats to the spec's own statistics.
+func copySharedStats(p *pendingSpec, class *schedulingClass) {
+	if class.rejections == p.stats.Since {
+		return
+	}
+
+	p.stats.OfferTally = p.stats.Plus(class.stats.OfferTally, p.stats.Base)
+	for agent, o := range class.stats.LastOffers {
+		if p.stats.IsLatest(agent, o) {
+			o.Number = 0
+			storeLastOffer(p.stats.LastOffers, o, agent)
+		}
+	}
+}
+
+// unshareStats reverses shareStats.
+func (q *Queue) unshareStats(p *pendingSpec) {
+	p.stats.Class = ""
+	p.stats.Base = state.OfferTally{}
+	p.stats.Since = 0
+	q.markStatsDirty(p)
 }
 
 func tallyOffer(t *state.OfferTally, now core.Timestamp, rej *rejection) {
@@ -115,13 +149,20 @@ func (q *Queue) PublishStats() (nextCall core.Timestamp) {
 		return false
 	}
 
-	for key, class := range ordered.All(&q.classes) {
-		if due(class.dirty, class.publishedAt, ordered.Len(&q.classes), len(class.stats.LastOffers)) {
+	publishShared := func(class *schedulingClass) {
+		if due(class.dirty, class.publishedAt, ordered.Len(&q.classes)+ordered.Len(&q.parked), len(class.stats.LastOffers)) {
 			stats := &state.ClassStats{OfferTally: class.stats.OfferTally, LastOffers: maps.Clone(class.stats.LastOffers)}
-			q.state.SetClassStats(key, stats)
+			q.state.SetClassStats(class.key, stats)
 			class.dirty = false
 			class.publishedAt = q.planner.Now()
 		}
+	}
+
+	for _, class := range ordered.All(&q.classes) {
+		publishShared(class)
+	}
+	for _, group := range ordered.All(&q.parked) {
+		publishShared(&group.schedulingClass)
 	}
 
 	for id, pending := range ordered.All(&q.waiting) {
