@@ -384,7 +384,9 @@ func (j *checker) checkKill(c offers.Kill) string {
 	}
 
 	// A pod that a third party deleted has no kill reason. Its instance was replaced, so it must go if a restore revives it.
-	if i.Goal == core.GoalDecommissioned && slices.Contains(j.w.deletedByOthers, c.TaskID) {
+	// The deletion names one of its tasks, and takes all of them.
+	wasDeleted := func(t core.Task) bool { return slices.Contains(j.w.deletedByOthers, t.ID) }
+	if i.Goal == core.GoalDecommissioned && slices.ContainsFunc(i.Tasks, wasDeleted) {
 		return ""
 	}
 
