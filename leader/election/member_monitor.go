@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/status"
 
-	"stadion/core/ctxtime"
+	"stadion/core/periodic"
 )
 
 // The client sends requests to all of its endpoints in turn. A member that is frozen, has lost power, or hears the Raft leader
@@ -95,7 +95,7 @@ func (m *memberMonitor) run(c *clientv3.Client) {
 	defer m.setMembers(nil)
 
 	configured := m.config.Endpoints
-	for ctxtime.Sleep(c.Ctx(), monitorInterval) {
+	for periodic.Sleep(c.Ctx(), monitorInterval) {
 		if listed, err := readEndpoints(m.file); err == nil {
 			configured = listed
 		}

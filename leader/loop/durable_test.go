@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"stadion/core"
@@ -161,4 +162,31 @@ func TestEtcdOutageAndRecovery_Timed(t *testing.T) {
 	case <-ctx.Done():
 		t.Error("timed out waiting for the term to expire")
 	}
+}
+
+func TestAwaitChangeReturnsOnlyAfterTheCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := start(t, nil)
+		seen := b.Snapshot()
+		hasChanged := make(chan bool, 1)
+		go func() { hasChanged <- b.AwaitChange(t.Context(), seen) }()
+
+		b.submit("/a")
+		commit := b.commit(t)
+		synctest.Wait()
+		if len(hasChanged) > 0 {
+			t.Fatal("AwaitChange has returned before the commit")
+		}
+
+		commit.result <- nil
+		if !<-hasChanged || !b.AwaitChange(t.Context(), seen) {
+			t.Error("AwaitChange has missed the change")
+		}
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if b.AwaitChange(ctx, b.Snapshot()) {
+			t.Error("AwaitChange reports a change in an idle loop")
+		}
+	})
 }

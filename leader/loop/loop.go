@@ -27,7 +27,7 @@ const (
 
 	minRetryDelay     = 50 * time.Millisecond // initial delay before a commit is retried; doubles each time
 	maxRetryDelay     = 2 * time.Second
-	heartbeatInterval = time.Second     // maximum interval between updates of LastIteration
+	heartbeatInterval = time.Second / 2 // interval between updates of LastIteration while the loop is idle
 	stopTimeout       = 5 * time.Second // timeout for the final commits in a graceful shutdown
 )
 
@@ -113,6 +113,7 @@ type Loop struct {
 	stopped       chan struct{}
 	waiters       waiters
 	snapshot      atomic.Pointer[state.Snapshot]
+	replaced      atomic.Pointer[chan struct{}] // closed and replaced after each change of snapshot
 	storeError    atomic.Pointer[error]
 	lastIteration atomic.Pointer[time.Time]
 	inFlightSince atomic.Int64 // when the batch in flight was closed, in Unix nanoseconds; 0 if there is none
@@ -124,6 +125,7 @@ type Loop struct {
 	batchInputs    int            // number of inputs in batch
 	iterationStart time.Time      // start of the current iteration
 	inFlight       *closedBatch   // batch that is being committed
+	heartbeat      <-chan time.Time
 	commits        chan *closedBatch
 	commitResults  chan error
 }
@@ -164,12 +166,28 @@ func New(cfg Config) *Loop {
 		commitResults: make(chan error, 1),
 	}
 	l.waiters.init()
+	l.replaced.Store(new(make(chan struct{})))
 	l.snapshot.Store(cfg.Machine.State().Snapshot(cfg.Seq, cfg.Term, cfg.Clock.Now()))
 	return l
 }
 
 // Snapshot returns the state after the most recently released batch.
 func (l *Loop) Snapshot() *state.Snapshot { return l.snapshot.Load() }
+
+// AwaitChange waits until Snapshot returns another snapshot than seen. It returns false if ctx is done first.
+func (l *Loop) AwaitChange(ctx context.Context, seen *state.Snapshot) bool {
+	replaced := *l.replaced.Load() // Load the channel first, so that no change is missed.
+	if l.Snapshot() != seen {
+		return true
+	}
+
+	select {
+	case <-replaced:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
 
 // Ready returns a channel that is closed when the machine has finished processing the loaded state. That can take a
 // while for a large cluster, and commands wait until then.

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/periodic"
 	"stadion/leader/machine"
 )
 
@@ -32,9 +33,7 @@ func (l *Loop) Run(ctx context.Context) error {
 		<-stopped
 	}()
 
-	ticker := time.NewTicker(heartbeatInterval)
-	defer ticker.Stop()
-
+	l.heartbeat = periodic.After(heartbeatInterval)
 	l.iterationStart = time.Now()
 	l.step(machine.Begin{Seed: l.cfg.Seed})
 	l.closeBatch()
@@ -55,14 +54,14 @@ func (l *Loop) Run(ctx context.Context) error {
 				continue
 			}
 		}
-		if err := l.wait(ctx, ticker.C); err != nil {
+		if err := l.wait(ctx); err != nil {
 			return err
 		}
 	}
 }
 
 // wait blocks until an input arrives, a commit completes or a timer fires, and handles whichever happens first.
-func (l *Loop) wait(ctx context.Context, heartbeat <-chan time.Time) error {
+func (l *Loop) wait(ctx context.Context) error {
 	commands, events := l.commands, l.events
 	if l.isBatchFull() {
 		events = nil
@@ -93,7 +92,8 @@ func (l *Loop) wait(ctx context.Context, heartbeat <-chan time.Time) error {
 			return nil
 		}
 	case <-timer:
-	case <-heartbeat:
+	case <-l.heartbeat:
+		l.heartbeat = periodic.After(heartbeatInterval)
 	case err := <-l.commitResults:
 		handle = func() error { return l.handleCommitResult(err) }
 	case <-ctx.Done():
@@ -223,6 +223,7 @@ func (l *Loop) flush(ctx context.Context, stop func()) error {
 // release publishes the snapshot and the effects of a durable batch, in the order that the package comment describes.
 func (l *Loop) release(c *closedBatch) {
 	l.snapshot.Store(c.snapshot)
+	close(*l.replaced.Swap(new(make(chan struct{}))))
 	l.inFlightSince.Store(0)
 
 	for _, r := range c.Replies {

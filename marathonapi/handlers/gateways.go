@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/ctxtime"
 	"stadion/core/format"
+	"stadion/core/periodic"
 	"stadion/leader/machine"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/events"
@@ -234,7 +234,7 @@ func (s *Server) removeGateway(r *request) error {
 // RecordGatewayFaults keeps core.Gateway.HasFault current until ctx is canceled. The leader calls it in each term. It polls, because
 // no report announces that the gateways have fallen silent.
 func (s *Server) RecordGatewayFaults(ctx context.Context) {
-	for ctxtime.Sleep(ctx, time.Second) {
+	for periodic.Sleep(ctx, time.Second) {
 		snap, now := s.loop.Snapshot(), core.NewTimestamp(s.now())
 		hasFault := s.gateways.AreAllSilent(snap, now) || len(s.gateways.OutagesBySpec(snap, now)) > 0
 

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"stadion/core"
+	"stadion/core/periodic"
 	"stadion/leader/loop"
 	"stadion/marathonapi/status/explain"
 	"stadion/offers"
@@ -158,16 +159,8 @@ type waitingReporter interface {
 func (t *term) reportWaiting(ctx context.Context) {
 	cfg := t.opts.Machine.Offers
 	watch := explain.NewWatch(cfg)
-	ticker := time.NewTicker(waitLogInterval)
-	defer ticker.Stop()
 
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
-
+	for periodic.Sleep(ctx, waitLogInterval) {
 		view := &t.loop.Snapshot().View
 		for _, line := range watch.Poll(view, core.NewTimestamp(time.Now()), debugLog{t.log}.isEnabled()) {
 			if line.Detail {

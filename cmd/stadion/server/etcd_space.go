@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"stadion/core/periodic"
 	"stadion/leader/machine"
 	"stadion/leader/store"
 	"stadion/marathonapi/types"
@@ -52,9 +53,6 @@ func (b Budget) capacity(memory int, space store.Space) machine.CapacityReport {
 // watchEtcdSpace periodically reports etcd's disk usage and the resulting limits to the scheduler, until ctx is
 // canceled.
 func (t *term) watchEtcdSpace(ctx context.Context) {
-	tick := time.NewTicker(diskUsageInterval)
-	defer tick.Stop()
-
 	var reported machine.CapacityReport
 	// Unless it is configured, the quota stays 0 (unknown) until etcd responds. Assuming the default quota could
 	// underestimate it, and the scheduler would then delete history unnecessarily.
@@ -62,6 +60,7 @@ func (t *term) watchEtcdSpace(ctx context.Context) {
 	failing := false
 
 	for {
+		next := periodic.After(diskUsageInterval)
 		readCtx, cancel := context.WithTimeout(ctx, diskUsageInterval)
 		current, err := store.ReadSpace(readCtx, t.client)
 		cancel()
@@ -79,7 +78,7 @@ func (t *term) watchEtcdSpace(ctx context.Context) {
 		}
 
 		select {
-		case <-tick.C:
+		case <-next:
 		case <-ctx.Done():
 			return
 		}

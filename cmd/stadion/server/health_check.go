@@ -20,8 +20,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"stadion/cmd/stadion/installation"
-	"stadion/core/ctxtime"
 	"stadion/core/dial"
+	"stadion/core/periodic"
 	"stadion/leader/election"
 	"stadion/leader/store"
 	"stadion/marathonapi/types"
@@ -141,7 +141,7 @@ func (h *healthCheck) lastResult() types.Installation {
 // checkPeriodically keeps lastResult current until ctx is canceled.
 func (h *healthCheck) checkPeriodically(ctx context.Context) {
 	for {
-		if !ctxtime.Sleep(ctx, healthInterval) {
+		if !periodic.Sleep(ctx, healthInterval) {
 			return
 		}
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"stadion/cmd/stadion/installation"
-	"stadion/core/ctxtime"
+	"stadion/core/periodic"
 )
 
 const (
@@ -51,7 +51,7 @@ func (h *healthCheck) watchEtcdDisk(ctx context.Context) {
 		h.hasSlowDisk.Store(current.isSlowSince(previous))
 		previous = current
 
-		if !ctxtime.Sleep(ctx, diskCheckInterval) {
+		if !periodic.Sleep(ctx, diskCheckInterval) {
 			return
 		}
 	}

@@ -18,8 +18,8 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/core"
-	"stadion/core/ctxtime"
 	"stadion/core/format"
+	"stadion/core/periodic"
 	"stadion/core/textfile"
 	"stadion/leader/election"
 	"stadion/marathonapi/types"
@@ -80,7 +80,7 @@ func (h *healthCheck) publishReports(ctx context.Context, stopRequested <-chan s
 			}
 		}
 
-		ctxtime.Sleep(ctx, reportCheckInterval)
+		periodic.Sleep(ctx, reportCheckInterval)
 	}
 
 	select {

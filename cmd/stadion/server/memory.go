@@ -7,7 +7,7 @@ import (
 	rmetrics "runtime/metrics"
 	"time"
 
-	"stadion/core/ctxtime"
+	"stadion/core/periodic"
 )
 
 // The server returns unused memory to the operating system while it is idle. After the server has launched many tasks
@@ -84,7 +84,7 @@ func manageMemory(ctx context.Context, memoryLimit func() int) {
 			debug.SetGCPercent(percent)
 		}
 
-		if !ctxtime.Sleep(ctx, memoryInterval) {
+		if !periodic.Sleep(ctx, memoryInterval) {
 			return
 		}
 

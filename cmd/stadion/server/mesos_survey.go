@@ -7,6 +7,7 @@ import (
 	"stadion/cmd/stadion/installation"
 	"stadion/core"
 	"stadion/core/ctxtime"
+	"stadion/core/state"
 	"stadion/leader/machine"
 	"stadion/offers"
 )
@@ -34,12 +35,10 @@ func (t *term) watchMesosAgents(ctx context.Context) {
 		return
 	}
 
+	hasNewAgent := func(snap *state.Snapshot) bool { return snap.Connection(core.Mesos).HasUnsurveyedAgent }
 	var dueAt time.Time
-	for pause := accessPollInterval; ctxtime.Sleep(ctx, pause); {
+	for pause := accessPollInterval; ctxtime.Sleep(ctx, pause) && t.sleepUntil(ctx, dueAt, hasNewAgent); {
 		pause = accessPollInterval
-		if !t.loop.Snapshot().Connection(core.Mesos).HasUnsurveyedAgent && time.Now().Before(dueAt) {
-			continue
-		}
 
 		revocations := t.access.agents.Revocations()
 		survey, cost, err := driver.Survey(ctx)

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
+	"stadion/core/periodic"
 	"stadion/leader/machine"
 	"stadion/offers"
 )
@@ -29,16 +30,8 @@ func (t *term) watchQuotas(ctx context.Context) {
 		return
 	}
 
-	ticker := time.NewTicker(quotaInterval)
-	defer ticker.Stop()
 	var reported offers.Quotas
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
-
+	for periodic.Sleep(ctx, quotaInterval) {
 		var quotas offers.Quotas
 		if t.loop.Snapshot().WaitingCount() > 0 {
 			var err error

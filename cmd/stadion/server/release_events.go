@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/ctxtime"
+	"stadion/core/periodic"
 	"stadion/core/state"
 )
 
@@ -28,7 +28,7 @@ func (t *term) reportReleases(ctx context.Context) {
 		lastNumber = max(lastNumber, ended.Number)
 	}
 
-	for ctxtime.Sleep(ctx, releaseReportInterval) {
+	for periodic.Sleep(ctx, releaseReportInterval) {
 		view := &t.loop.Snapshot().View
 		remaining := maxReleaseReports
 		for _, ended := range deploymentsAfter(view, lastNumber) {

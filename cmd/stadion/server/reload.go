@@ -11,7 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"stadion/core/ctxtime"
+	"stadion/core/periodic"
 )
 
 // reloadInterval is the interval at which files are checked for changes. To avoid loading a partially written file, a
@@ -106,7 +106,7 @@ func watchFiles(ctx context.Context, reloaders []reloader, log *zap.Logger, repo
 		return
 	}
 
-	for ctxtime.Sleep(ctx, reloadInterval) {
+	for periodic.Sleep(ctx, reloadInterval) {
 		invalid := int64(0)
 		for _, w := range reloaders {
 			if !w.reloadIfChanged(log) {

@@ -10,8 +10,8 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/core"
-	"stadion/core/ctxtime"
 	"stadion/core/format"
+	"stadion/core/periodic"
 	"stadion/leader/machine"
 )
 
@@ -21,7 +21,7 @@ const removedGatewayInterval = 2 * time.Second
 // watchRemovedGateways deregisters the gateways of the machines that "stadion setup remove" has removed, until ctx is
 // canceled. That command has no credentials for the API, and the gateway cannot deregister once its user is gone.
 func (t *term) watchRemovedGateways(ctx context.Context) {
-	for ctxtime.Sleep(ctx, removedGatewayInterval) {
+	for periodic.Sleep(ctx, removedGatewayInterval) {
 		if err := t.deregisterRemovedGateways(ctx); err != nil {
 			t.log.Debug("cannot deregister the gateways of removed machines", zap.Error(err))
 		}

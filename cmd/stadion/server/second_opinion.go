@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"stadion/core"
-	"stadion/core/ctxtime"
+	"stadion/core/periodic"
 	"stadion/core/state"
 	"stadion/leader/machine"
 )
@@ -118,7 +118,7 @@ func (s *secondOpinion) run(ctx context.Context, snapshot func() *state.Snapshot
 	s.isAlone = err == nil && !hasStandbys
 	s.mu.Unlock()
 
-	for ctxtime.Sleep(ctx, opinionInterval) {
+	for periodic.Sleep(ctx, opinionInterval) {
 		s.runRound(ctx, &snapshot().View)
 	}
 }

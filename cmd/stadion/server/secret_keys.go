@@ -14,7 +14,7 @@ import (
 
 	"stadion/cmd/stadion/installation"
 	"stadion/core"
-	"stadion/core/ctxtime"
+	"stadion/core/periodic"
 	"stadion/core/state"
 	"stadion/leader/machine"
 	"stadion/leader/secrets"
@@ -203,7 +203,7 @@ func (t *term) maintainEncryption(ctx context.Context) {
 			t.log.Debug("cannot encrypt the secrets with the newest key; retrying", zap.Error(err))
 		}
 
-		if !ctxtime.Sleep(ctx, keyCheckInterval) {
+		if !periodic.Sleep(ctx, keyCheckInterval) {
 			return
 		}
 	}

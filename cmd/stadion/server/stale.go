@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"stadion/core/periodic"
 	"stadion/leader/election"
 )
 
@@ -28,15 +29,14 @@ func (f *freshness) confirmPeriodically(ctx context.Context, term *election.Term
 	start := time.Now()
 	f.confirmedAt.Store(&start)
 
-	tick := time.NewTicker(confirmInterval)
-	defer tick.Stop()
 	for {
+		next := periodic.After(confirmInterval)
 		requestedAt := time.Now()
 		if term.Confirm(ctx) == nil {
 			f.confirmedAt.Store(&requestedAt)
 		}
 		select {
-		case <-tick.C:
+		case <-next:
 		case <-ctx.Done():
 			return
 		}

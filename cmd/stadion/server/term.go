@@ -14,6 +14,7 @@ import (
 	"stadion/cmd/stadion/installation"
 	"stadion/cmd/stadion/takeover"
 	"stadion/core"
+	"stadion/core/periodic"
 	"stadion/core/state"
 	"stadion/leader/election"
 	"stadion/leader/loop"
@@ -152,15 +153,15 @@ func (t *term) startServing(ctx context.Context) {
 // the reason, which is nil if ctx was canceled.
 func (t *term) superviseUntilHandover(ctx context.Context, loopDone chan error) error {
 	leadingSince := time.Now()
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
+	nextCheck := periodic.After(time.Second)
 
 	expired := t.lease.Expired()
 	lost := false
 	for {
 		var err error
 		select {
-		case <-ticker.C:
+		case <-nextCheck:
+			nextCheck = periodic.After(time.Second)
 			t.checkStoreOutage()
 			t.compactIfDue(ctx)
 			if err = t.checkClock(); err != nil {
