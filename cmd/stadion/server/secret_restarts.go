@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"stadion/core"
-	"stadion/core/ctxtime"
+	"stadion/core/periodic"
 	"stadion/core/state"
 	"stadion/deployments"
 	"stadion/leader/observed"
@@ -38,6 +38,9 @@ type rotation struct {
 	restart   func(ctx context.Context, app core.PathID, reason string) (status int)
 	log       *zap.Logger
 	notBefore map[core.PathID]core.Timestamp // earliest time of the next request for each app whose last request failed
+
+	// unusedIn is the version of the latest tree in which no app has had the label, or 0.
+	unusedIn core.Timestamp
 }
 
 // newRotation returns the term's rotation controller. Its requests are authorized and audited like those of any client.
@@ -63,7 +66,7 @@ func (t *term) newRotation() *rotation {
 }
 
 func (r *rotation) run(ctx context.Context) {
-	for ctxtime.Sleep(ctx, rotationCheckInterval) {
+	for periodic.Sleep(ctx, rotationCheckInterval) {
 		r.restartOutdatedApps(ctx, core.NewTimestamp(time.Now()))
 	}
 }
@@ -73,6 +76,10 @@ func (r *rotation) restartOutdatedApps(ctx context.Context, now core.Timestamp) 
 	maps.DeleteFunc(r.notBefore, func(_ core.PathID, at core.Timestamp) bool { return at <= now })
 
 	snap := r.snapshot()
+	if !r.isInUse(snap) {
+		return
+	}
+
 	for spec := range snap.SpecsBelow(core.Root) {
 		id := spec.SpecID()
 		if !deployments.RestartsForSecrets(spec) || now < r.notBefore[id] || mustAwaitDeployment(snap, id) {
@@ -87,6 +94,23 @@ func (r *rotation) restartOutdatedApps(ctx context.Context, now core.Timestamp) 
 			r.requestRestart(ctx, id, change.Name, now)
 		}
 	}
+}
+
+// isInUse reports whether any app has the label. Most clusters have no such app, and reading the labels of all apps every second would
+// be a large part of an idle leader's CPU time. A negative result is therefore kept until the tree changes.
+func (r *rotation) isInUse(tree core.Tree) bool {
+	if r.unusedIn != 0 && r.unusedIn == tree.TreeVersion() {
+		return false
+	}
+
+	for spec := range tree.SpecsBelow(core.Root) {
+		if deployments.RestartsForSecrets(spec) {
+			return true
+		}
+	}
+
+	r.unusedIn = tree.TreeVersion()
+	return false
 }
 
 func (r *rotation) requestRestart(ctx context.Context, id core.PathID, secret string, now core.Timestamp) {

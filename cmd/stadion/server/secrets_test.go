@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"context"
+	"iter"
 	"net/http"
 	"slices"
 	"strconv"
@@ -55,6 +56,37 @@ func TestLaunchesGetValuesOrAreDropped(t *testing.T) {
 	} {
 		if got := <-statuses; got.TaskID != want.TaskID || got.State != want.State || got.Reason != want.Reason {
 			t.Errorf("status = %+v, want %+v", got, want)
+		}
+	}
+}
+
+// countingTree counts how often all of its specs are read.
+type countingTree struct {
+	core.Tree
+	scans int
+}
+
+func (c *countingTree) SpecsBelow(group core.PathID) iter.Seq[core.RunSpec] {
+	c.scans++
+	return c.Tree.SpecsBelow(group)
+}
+
+func TestUnusedRotationReadsEachTreeOnce(t *testing.T) {
+	st, r := state.New(), &rotation{}
+	tree := &countingTree{Tree: &st.View}
+
+	st.SetRoot(&core.RootVersion{Version: 1})
+	for range 3 {
+		if r.isInUse(tree) || tree.scans != 1 {
+			t.Fatalf("an empty tree uses the label, or was read %d times", tree.scans)
+		}
+	}
+
+	st.PutSpec(appWithSecret("db").WithVersion(2, core.VersionInfo{}))
+	st.SetRoot(&core.RootVersion{Version: 2})
+	for range 3 {
+		if !r.isInUse(tree) {
+			t.Fatal("the label of a new app is ignored")
 		}
 	}
 }
