@@ -76,6 +76,11 @@ func (r *request) readPromotions() ([]types.Promotion, error) {
 		return nil, err
 	}
 
+	// Ignoring a misspelled "app" would promote the whole deployment.
+	if err := rejectUnknownFields(body, &types.PromotionRequest{}); err != nil {
+		return nil, err
+	}
+
 	if len(in.Promotions) == 0 || len(in.Promotions) > types.MaxPromotions {
 		return nil, core.NewValidationError("/promotions", fmt.Sprintf("must contain between 1 and %d promotions", types.MaxPromotions))
 	}

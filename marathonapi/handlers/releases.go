@@ -120,10 +120,14 @@ func checkReleaseFields(body []byte) error {
 		types.ReleaseRequest
 		Delete []types.PlannedDeletion `json:"delete"` // Clients may send the deletions of a dry run unchanged.
 	}
+	return rejectUnknownFields(body, &known)
+}
 
+// rejectUnknownFields decodes a body into known, and returns a validation error if the body has a field that known lacks.
+func rejectUnknownFields(body []byte, known any) error {
 	strict := json.NewDecoder(bytes.NewReader(body))
 	strict.DisallowUnknownFields()
-	if err := strict.Decode(&known); err != nil && strings.Contains(err.Error(), "unknown field") {
+	if err := strict.Decode(known); err != nil && strings.Contains(err.Error(), "unknown field") {
 		return core.NewValidationError("/", strings.TrimPrefix(err.Error(), "json: "))
 	}
 	return nil

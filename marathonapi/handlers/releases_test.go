@@ -156,6 +156,7 @@ func TestPromotionOfSeveralDeployments(t *testing.T) {
 	web, pay := `{"deployment":"`+mixed+`","app":"/shop/web"}`, `{"deployment":"`+own+`"}`
 	promote(422)
 	promote(422, slices.Repeat([]string{pay}, types.MaxPromotions+1)...)
+	promote(422, `{"deployment":"`+mixed+`","appId":"/shop/web"}`)
 	promote(404, web, `{"deployment":"unknown"}`)
 	promote(409, web, `{"deployment":"`+own+`","app":"/blog"}`)
 	r.must(200, "GET", list, "").expectField(t, "deployments.#", "2")

@@ -90,6 +90,7 @@ var parameters = []parameter{
 	{"force", "/v2/compatibility", booleanValue, "Whether to allow a version that is older than the current version."},
 	{"force", "/v2/deployments/{id}", booleanValue, "Whether to cancel the deployment without rolling it back."},
 	{"force", "/v2/deployments/{id}/promote", booleanValue, "Whether to promote canaries even if they fail most requests."},
+	{"force", "/v2/releases/promote", booleanValue, "Whether to promote canaries even if they fail most requests."},
 	{"force", "/v2/secrets", booleanValue, "Whether to delete the secret even if a definition refers to it."},
 	{"format", "", textValue, "The value dot selects Graphviz's format instead of JSON."},
 	{"group", "", textValue, "The ID of the group to list, by default the root group."},
