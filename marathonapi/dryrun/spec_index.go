@@ -30,8 +30,8 @@ func NewSpecIndex(keysOf func(core.RunSpec) []string) *SpecIndex {
 	return &SpecIndex{keysOf: keysOf, byID: map[core.PathID]indexedSpec{}, byKey: map[string]map[core.PathID]bool{}}
 }
 
-// find returns the sorted IDs of the apps and pods that have a key in a view.
-func (x *SpecIndex) find(view *state.View, key string) []core.PathID {
+// Find returns the sorted IDs of the apps and pods that have any of the keys in a view.
+func (x *SpecIndex) Find(view *state.View, keys ...string) (ids []core.PathID) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 
@@ -43,7 +43,12 @@ func (x *SpecIndex) find(view *state.View, key string) []core.PathID {
 			x.replace(id, spec)
 		}
 	}
-	return slices.Sorted(maps.Keys(x.byKey[key]))
+
+	for _, key := range keys {
+		ids = slices.AppendSeq(ids, maps.Keys(x.byKey[key]))
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
 }
 
 // replace sets the definition of an app or pod, or removes it if spec is nil.

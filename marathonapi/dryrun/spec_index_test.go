@@ -35,13 +35,13 @@ func TestSpecIndexEqualsFullSearch(t *testing.T) {
 					want = append(want, spec.SpecID())
 				}
 			}
-			if got := x.find(view, key); !slices.Equal(got, want) {
+			if got := x.Find(view, key); !slices.Equal(got, want) {
 				t.Fatalf("seed %d, step %d: find(%s) = %v, want %v", seed, step, key, got, want)
 			}
 		}
 	}
 
-	if x.find(&state.New().View, ""); len(x.byID)+len(x.byKey) > 0 {
+	if x.Find(&state.New().View, ""); len(x.byID)+len(x.byKey) > 0 {
 		t.Errorf("the index of an empty state has %v and %v", x.byID, x.byKey)
 	}
 }

@@ -150,7 +150,7 @@ func (x *hostIndex) possibleUsersOf(route string) []core.PathID {
 		}
 	}
 
-	ids := append(x.stored.find(&x.request.Snap.View, route), x.writers[route]...)
+	ids := append(x.stored.Find(&x.request.Snap.View, route), x.writers[route]...)
 	slices.Sort(ids)
 	return ids
 }

@@ -49,6 +49,11 @@ func dialectRoutes(cfg chronos.Config) []Route {
 	}
 
 	for _, r := range slices.Concat(metronome.Routes(), chronos.Routes(cfg), workflows.Routes()) {
+		handle := dialectHandler(r.Handle)
+		if slices.Contains(r.Query, types.ParamRelatedTo) {
+			handle = jobListHandler(r.Handle)
+		}
+
 		all = append(all, Route{
 			Method:   r.Method,
 			Pattern:  r.Pattern,
@@ -57,7 +62,7 @@ func dialectRoutes(cfg chronos.Config) []Route {
 			Body:     schemaByName(r.Body),
 			Response: schemaByName(r.Response),
 			Success:  []int{cmp.Or(r.Status, http.StatusOK)},
-			handle:   dialectHandler(r.Handle),
+			handle:   handle,
 		})
 	}
 	return all
@@ -86,6 +91,22 @@ func dialectHandler(handle func(*dialect.Call) error) func(*Server, *request) er
 		c := s.newCall(r)
 		if r.dryRun && r.hasEmbed("plan") {
 			return s.previewJob(r, c, handle)
+		}
+		return handle(c)
+	}
+}
+
+// jobListHandler is like dialectHandler for a list that supports the parameter relatedTo.
+func jobListHandler(handle func(*dialect.Call) error) func(*Server, *request) error {
+	return func(s *Server, r *request) error {
+		relatedTo, err := s.parseRelatedTo(r)
+		if err != nil {
+			return err
+		}
+
+		c := s.newCall(r)
+		if relatedTo != "" {
+			c.IsListed = s.related.Jobs(r.caller(), relatedTo)
 		}
 		return handle(c)
 	}

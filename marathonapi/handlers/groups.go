@@ -10,6 +10,7 @@ import (
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/definitions"
 	"stadion/marathonapi/render"
+	"stadion/marathonapi/types"
 )
 
 // groupEmbeds returns the parts to embed in a group response. By default, subgroups, apps and pods are embedded. If the
@@ -28,15 +29,39 @@ func (s *Server) getGroup(r *request) error {
 		return doesNotExist("Group", id)
 	}
 
+	relatedTo, err := s.parseRelatedTo(r)
+	if err != nil {
+		return err
+	}
+
 	embed := r.groupEmbeds()
 	if !embed.Stats && r.respondIfNotModified() {
 		return nil
 	}
-	return s.respondGroup(r, r.snap, g, embed)
+
+	var only map[core.PathID]bool
+	if relatedTo != "" {
+		only = s.related.Tree(r.caller(), relatedTo)
+	}
+	return s.respondGroup(r, r.snap, g, embed, only)
 }
 
-func (s *Server) respondGroup(r *request, tree core.Tree, g core.Group, embed render.Embeds) error {
-	children := r.childrenBelow(tree, g.ID)
+// parseRelatedTo returns the ID in the parameter relatedTo, or "" if the response is not limited by it.
+func (s *Server) parseRelatedTo(r *request) (core.PathID, error) {
+	value := r.QueryParam(types.ParamRelatedTo)
+	if value == "" || s.cfg.ExportKeys == nil {
+		return "", nil
+	}
+
+	id, err := core.ParsePath(value, core.Root)
+	if err != nil {
+		return "", badRequest("relatedTo must be a valid ID: " + err.Error())
+	}
+	return id, nil
+}
+
+func (s *Server) respondGroup(r *request, tree core.Tree, g core.Group, embed render.Embeds, only map[core.PathID]bool) error {
+	children := r.childrenBelow(tree, g.ID, only)
 	return r.stream(func(e *render.Encoder) { s.writeGroup(e, r, tree, g, embed, children) })
 }
 
@@ -47,16 +72,18 @@ type groupChildren struct {
 	groups map[core.PathID][]core.Group
 }
 
-// childrenBelow returns the apps, pods and groups below a group that the client may view.
-func (r *request) childrenBelow(tree core.Tree, id core.PathID) *groupChildren {
+// childrenBelow returns the apps, pods and groups below a group that the client may view. Unless only is nil, it omits the IDs
+// that are not in that set.
+func (r *request) childrenBelow(tree core.Tree, id core.PathID, only map[core.PathID]bool) *groupChildren {
 	children := &groupChildren{
 		apps:   map[core.PathID][]render.ListedApp{},
 		pods:   map[core.PathID][]*core.Pod{},
 		groups: map[core.PathID][]core.Group{},
 	}
 	restricted := r.actor.IsRestricted()
+	isOmitted := func(id core.PathID) bool { return only != nil && !only[id] }
 	add := func(spec core.RunSpec, revision uint64) bool {
-		if restricted && !r.actor.Allowed(auth.View, spec.SpecID()) {
+		if isOmitted(spec.SpecID()) || restricted && !r.actor.Allowed(auth.View, spec.SpecID()) {
 			return true
 		}
 
@@ -79,7 +106,7 @@ func (r *request) childrenBelow(tree core.Tree, id core.PathID) *groupChildren {
 	}
 
 	for g := range tree.GroupsBelow(id) {
-		if restricted && !r.actor.AllowedBelow(auth.View, g.ID) {
+		if isOmitted(g.ID) || restricted && !r.actor.AllowedBelow(auth.View, g.ID) {
 			continue
 		}
 		parent := g.ID.Parent()
@@ -191,7 +218,7 @@ func (s *Server) getGroupVersion(r *request) error {
 
 	embed := r.groupEmbeds() // Apps in an old version have no runtime state to embed.
 	return s.respondGroup(r, tree, g,
-		render.Embeds{Groups: embed.Groups, Apps: embed.Apps, Pods: embed.Pods, Translation: embed.Translation})
+		render.Embeds{Groups: embed.Groups, Apps: embed.Apps, Pods: embed.Pods, Translation: embed.Translation}, nil)
 }
 
 func (s *Server) createGroup(r *request) error {

@@ -140,6 +140,7 @@ var (
 	queryReplace = []string{"force", "dryRun", paramCanary, paramRollback}
 	queryKill    = []string{"scale", "force", "wipe", "dryRun"}
 	queryEmbed   = []string{"embed"}
+	queryGroup   = []string{"embed", types.ParamRelatedTo}
 )
 
 var appRoutes = []Route{
@@ -286,7 +287,7 @@ var groupRoutes = []Route{
 		Exact: true, handle: (*Server).listGroupApps,
 	},
 	{
-		Method: "GET", Pattern: "/v2/groups", Query: queryEmbed, Produces: jsonOnly,
+		Method: "GET", Pattern: "/v2/groups", Query: queryGroup, Produces: jsonOnly,
 		Summary: "get the root group", Response: openapi.SchemaOf[groupInfo](), Needs: needViewBelow, handle: (*Server).getGroup,
 	},
 	{
@@ -306,7 +307,7 @@ var groupRoutes = []Route{
 		handle: (*Server).deleteGroup,
 	},
 	{
-		Method: "GET", Pattern: "/v2/groups/{id+}", Query: queryEmbed, Produces: jsonOnly,
+		Method: "GET", Pattern: "/v2/groups/{id+}", Query: queryGroup, Produces: jsonOnly,
 		Summary: "get a group", Response: openapi.SchemaOf[groupInfo](), Needs: needViewBelow, handle: (*Server).getGroup,
 	},
 	{

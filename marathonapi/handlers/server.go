@@ -28,6 +28,7 @@ import (
 	"stadion/marathonapi/jobs/chronos"
 	"stadion/marathonapi/limits"
 	"stadion/marathonapi/metrics"
+	"stadion/marathonapi/related"
 	"stadion/marathonapi/render"
 	"stadion/marathonapi/restoration"
 	"stadion/marathonapi/status/charts"
@@ -93,6 +94,8 @@ type Config struct {
 	// without such a check have no entry.
 	DryRunFuncs map[core.Engine]func(context.Context, core.RunSpec) error
 	Move        *Move // nil if the server has no Kubernetes engine
+	// ExportKeys finds the definitions for the parameter relatedTo. If it is nil, the parameter is ignored.
+	ExportKeys related.NameKeys
 	// AppURL returns the URL at which the embedded gateway serves an app, or "" if the gateway does not serve the app.
 	// The field is nil if there is no embedded gateway.
 	AppURL func(core.PathID) string
@@ -178,6 +181,7 @@ type Server struct {
 	caches        *render.Cache
 	names         ownership.Index
 	routeUsers    *dryrun.SpecIndex
+	related       *related.Finder
 	reachCache    gateways.ReachCache
 	searchCache   gateways.SearchCache
 	eventHub      *events.Hub
@@ -242,6 +246,7 @@ func New(cfg Config, deps Deps) *Server {
 		secrets:          deps.Secrets,
 		standbys:         deps.Standbys,
 		backups:          deps.Backups,
+		related:          related.NewFinder(cfg.ExportKeys),
 		routeUsers:       dryrun.NewSpecIndex(dryrun.DeclaredNames),
 		backupSlot:       make(chan struct{}, 1),
 		autoscaler:       deps.Autoscaler,

@@ -112,6 +112,7 @@ var parameters = []parameter{
 	{"period", "", textValue, "The period that the charts cover, as a duration from 1m to 720h."},
 	{"plan-format", "", textValue, "The value light omits the definitions from the plans in deployment events."},
 	{"q", "", textValue, "The words and filters to search for."},
+	{"relatedTo", "", textValue, "Omits definitions that cannot affect the Kubernetes export of this ID."},
 	{"restore", "", textValue, "The file: or s3: URI of a backup to restore."},
 	{"role", "", textValue, "The role of a one-off command, by default the role of its app."},
 	{"rollback", "", textValue, "The automatic rollback: true, false, or a list of failures=N, timeout=DURATION, healthy=DURATION."},

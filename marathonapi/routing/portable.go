@@ -57,8 +57,9 @@ type restriction struct {
 }
 
 // FindPortableRoutes returns the portable routes of each spec. It omits every route through which a client could bypass
-// an access restriction. A route can also bypass the restriction of another app, so specs should hold all apps and
-// pods. A marathon-lb route without a group is omitted too, unless servesAll says that a load balancer serves such routes.
+// an access restriction. A route can also bypass the restriction of another app, so specs must hold all apps and
+// pods that KeysOfApplicableRestrictions selects.
+// A marathon-lb route without a group is omitted too, unless servesAll says that a load balancer serves such routes.
 func FindPortableRoutes(specs []core.RunSpec, servesAll bool) map[core.PathID]Portable {
 	var apps []*portableApp
 	var restrictions []restriction
@@ -74,6 +75,40 @@ func FindPortableRoutes(specs []core.RunSpec, servesAll bool) map[core.PathID]Po
 	}
 	return out
 }
+
+// The keys of restrictions. A restriction of a single host has that host after the first key.
+const (
+	keyAnyRestriction      = "restriction "
+	keyWildcardRestriction = keyAnyRestriction + "*"
+)
+
+// RestrictionKeys returns keys for the access restrictions of an app or pod.
+func RestrictionKeys(spec core.RunSpec) (keys []string) {
+	for _, r := range parsePortable(spec).restrictions() {
+		if isSingleHost(r.Host) {
+			keys = append(keys, keyAnyRestriction, keyAnyRestriction+r.Host)
+		} else {
+			keys = append(keys, keyAnyRestriction, keyWildcardRestriction)
+		}
+	}
+	return keys
+}
+
+// KeysOfApplicableRestrictions returns keys for the routes of an app or pod. If a route could bypass a restriction of another app,
+// that app has one of these keys among its RestrictionKeys.
+func KeysOfApplicableRestrictions(spec core.RunSpec) (keys []string) {
+	for _, s := range parsePortable(spec).services {
+		for _, r := range s.rules {
+			if !isSingleHost(r.Host) {
+				return []string{keyAnyRestriction}
+			}
+			keys = append(keys, keyWildcardRestriction, keyAnyRestriction+r.Host)
+		}
+	}
+	return keys
+}
+
+func isSingleHost(pattern string) bool { return pattern != "" && !strings.HasPrefix(pattern, "*") }
 
 func parsePortable(spec core.RunSpec) *portableApp {
 	a := &portableApp{state: StateWithoutTasks(spec)}

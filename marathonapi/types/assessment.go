@@ -71,3 +71,6 @@ type Assessment struct {
 	Order    [][]string `json:"order"`
 	Commands []string   `json:"commands,omitempty"` // the distinct commands of all findings
 }
+
+// ParamRelatedTo is the query parameter that limits a group or a list of jobs to the definitions that the export of an ID depends on.
+const ParamRelatedTo = "relatedTo"

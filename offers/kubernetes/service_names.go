@@ -55,8 +55,9 @@ func (d *Driver) planServices(specs []core.RunSpec, existing map[string]*corev1.
 	isForeign := func(name string) bool { return existing[name] != nil && !d.owns(existing[name]) }
 
 	for n, spec := range specs {
-		plans[n] = servicePlan{spec: spec, name: cmp.Or(core.RequestedServiceName(spec), defaultServiceName(spec.SpecID()))}
-		holders[fallbackServiceName(spec.SpecID())] = spec.SpecID()
+		preferred, fallback := PossibleServiceNames(spec)
+		plans[n] = servicePlan{spec: spec, name: preferred}
+		holders[fallback] = spec.SpecID()
 	}
 
 	assign(func(p *servicePlan) bool { return hasService(p.spec.SpecID(), p.name) })
@@ -85,6 +86,11 @@ func (d *Driver) planServices(specs []core.RunSpec, existing map[string]*corev1.
 		p.name = fallback
 	}
 	return plans
+}
+
+// PossibleServiceNames returns the name that the Service of an app or pod should have, and the name that it gets otherwise.
+func PossibleServiceNames(spec core.RunSpec) (preferred, fallback string) {
+	return cmp.Or(core.RequestedServiceName(spec), defaultServiceName(spec.SpecID())), fallbackServiceName(spec.SpecID())
 }
 
 // ServiceNames returns the name that the Service of each spec would get in an empty namespace.

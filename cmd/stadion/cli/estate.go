@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -20,6 +21,7 @@ import (
 	"stadion/marathonapi/checks/schema"
 	"stadion/marathonapi/client"
 	"stadion/marathonapi/definitions/editable"
+	"stadion/marathonapi/types"
 )
 
 // Estate holds the definitions that stadion assess has read.
@@ -30,6 +32,7 @@ type Estate struct {
 	Remarks     []string       // notes about definitions that could not be read from a server
 
 	onlyJobs   bool
+	relatedTo  core.PathID
 	variables  schema.Variables // the values for references in files
 	referenced []string         // the names of the variables that the files refer to
 }
@@ -40,6 +43,8 @@ type Sources struct {
 	Variables     []string // the values of --var
 	VariableFiles []string
 	OnlyJobs      bool // skips the apps and pods of a server, which are slow to validate
+	// RelatedTo lets a server omit the jobs that cannot affect the export of this ID. It may be empty.
+	RelatedTo core.PathID
 }
 
 // ReadEstate reads apps, pods and jobs from files, directories and the URLs of servers. If no sources are given, it
@@ -55,7 +60,7 @@ func ReadEstate(ctx context.Context, sources Sources, connection Connection) (*E
 		return nil, err
 	}
 
-	e := &Estate{onlyJobs: sources.OnlyJobs, variables: variables}
+	e := &Estate{onlyJobs: sources.OnlyJobs, relatedTo: sources.RelatedTo, variables: variables}
 	if len(sources.Names) == 0 {
 		if err := e.readServer(ctx, connection); err != nil {
 			return nil, err
@@ -78,8 +83,8 @@ func ReadEstate(ctx context.Context, sources Sources, connection Connection) (*E
 }
 
 // readURL reads from a server that the user has named. That is usually a Marathon, so starting Stadion is no remedy.
-func (e *Estate) readURL(ctx context.Context, url, caFile string) error {
-	err := e.readServer(ctx, Connection{urls: url, caFile: caFile})
+func (e *Estate) readURL(ctx context.Context, server, caFile string) error {
+	err := e.readServer(ctx, Connection{urls: server, caFile: caFile})
 	if isUnreachable(err) {
 		return toError(err).withHint("Check the URL, and that this machine can reach its host and port.")
 	}
@@ -134,7 +139,7 @@ func (e *Estate) readServer(ctx context.Context, connection Connection) error {
 	for _, paths := range lists {
 		for _, path := range paths {
 			var data json.RawMessage
-			err := api.Get(ctx, path, &data)
+			err := api.Get(ctx, withRelatedTo(path, e.relatedTo), &data)
 			if isNotFound(err) {
 				continue
 			}
@@ -159,6 +164,19 @@ func (e *Estate) readServer(ctx context.Context, connection Connection) error {
 
 	e.readSettings(ctx, api)
 	return nil
+}
+
+// withRelatedTo adds the parameter relatedTo to a path, unless the ID is empty.
+func withRelatedTo(path string, id core.PathID) string {
+	if id == "" {
+		return path
+	}
+
+	separator := "?"
+	if strings.Contains(path, "?") {
+		separator = "&"
+	}
+	return path + separator + types.ParamRelatedTo + "=" + url.QueryEscape(string(id))
 }
 
 // addResponse adds the definitions in a server's response. It is valid JSON, so it needs none of the conversions of a file.

@@ -33,6 +33,16 @@ func Find(ctx context.Context, c *client.Client, id core.PathID) ([]core.RunSpec
 	return withInheritedDependencies(all), err
 }
 
+// FindRelated is like Find for the root group, but lets the server omit the definitions that cannot affect the export of an ID.
+// If the ID is empty, it returns all definitions.
+func FindRelated(ctx context.Context, c *client.Client, id core.PathID) ([]core.RunSpec, error) {
+	root := &group{}
+	if err := c.Get(ctx, withRelatedTo("/v2/groups", id), root); err != nil {
+		return nil, toError(err)
+	}
+	return withInheritedDependencies(sortByDependencies(root.allSpecs(nil))), nil
+}
+
 // withInheritedDependencies returns the definitions, after adding the dependencies of their groups to the apps.
 func withInheritedDependencies(all []dependentSpec) []core.RunSpec {
 	out := make([]core.RunSpec, len(all))

@@ -10,6 +10,7 @@ import (
 	"stadion/leader/jobrunner"
 	"stadion/marathonapi/auth"
 	"stadion/marathonapi/jobs/dialect"
+	"stadion/marathonapi/types"
 )
 
 // Config holds the Chronos flags that affect definitions and responses. A zero field selects Chronos's default.
@@ -39,7 +40,8 @@ func Routes(cfg Config) (all []dialect.Route) {
 	deleteQuery := append([]string{dialect.ParamForce}, dialect.DryRunQuery...)
 	for _, p := range Prefixes {
 		all = append(all, []dialect.Route{
-			{Method: "GET", Pattern: p + "/jobs", Handle: listJobs, Summary: "list jobs", Response: "[]ChronosJob"},
+			{Method: "GET", Pattern: p + "/jobs", Handle: listJobs, Summary: "list jobs", Response: "[]ChronosJob",
+				Query: []string{types.ParamRelatedTo}},
 			{Method: "GET", Pattern: p + "/jobs/search", Handle: searchJobs,
 				Summary: "search jobs", Response: "[]ChronosJob", Query: []string{"name", "command", "any", "offset", "limit"}},
 			{Method: "GET", Pattern: p + "/jobs/summary", Handle: getSummary, Summary: "summarize all jobs", Response: "Object"},

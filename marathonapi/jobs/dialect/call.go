@@ -67,6 +67,8 @@ type Call struct {
 	ReserveMemory func(response any) error
 	// Submit submits a command and waits until its result is durable. Afterwards, View includes the change.
 	Submit func(jobrunner.Command) (any, error)
+	// IsListed limits the result of Jobs. It may be nil.
+	IsListed func(*core.Job) bool
 	// Planned holds the earlier jobs of the same release. It is nil if the request is not a release.
 	Planned map[core.JobKey]*core.Job
 
@@ -213,7 +215,7 @@ func (c *Call) Job(perm auth.Permission, key core.JobKey) (*state.JobEntry, erro
 // Jobs returns the jobs of a dialect that the client may view.
 func (c *Call) Jobs(d core.Dialect) (list []*state.JobEntry) {
 	for e := range c.View.Jobs(d) {
-		if c.Allowed(auth.View, e.Key) {
+		if c.Allowed(auth.View, e.Key) && (c.IsListed == nil || c.IsListed(e.Job)) {
 			list = append(list, e)
 		}
 	}

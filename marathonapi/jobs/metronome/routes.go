@@ -9,6 +9,7 @@ import (
 	"stadion/core"
 	"stadion/leader/jobrunner"
 	"stadion/marathonapi/jobs/dialect"
+	"stadion/marathonapi/types"
 )
 
 // Routes returns Metronome's routes. The routes that report on the server's own state are defined elsewhere.
@@ -17,7 +18,8 @@ func Routes() []dialect.Route {
 	dry := dialect.DryRunQuery
 
 	return []dialect.Route{
-		{Method: "GET", Pattern: "/v1/jobs", Handle: listJobs, Summary: "list jobs", Response: "[]Job", Query: []string{"embed"}},
+		{Method: "GET", Pattern: "/v1/jobs", Handle: listJobs, Summary: "list jobs", Response: "[]Job",
+			Query: []string{"embed", types.ParamRelatedTo}},
 		{Method: "POST", Pattern: "/v1/jobs", Query: createQuery, Handle: createJob,
 			Summary: "create a job", Body: "Job", Response: "Job", Status: 201},
 		{Method: "GET", Pattern: job, Handle: withJob(getJob), Summary: "get a job", Response: "Job", Query: []string{"embed"}},

@@ -15,6 +15,7 @@ import (
 	"stadion/marathonapi/jobs"
 	"stadion/marathonapi/jobs/dialect"
 	"stadion/marathonapi/jobs/metronome"
+	"stadion/marathonapi/types"
 )
 
 // OutputPath is the path to which tasks send their outputs. Requests to this path need no password, because a token in
@@ -28,7 +29,8 @@ func Routes() []dialect.Route {
 	const workflow, run = "/v1/workflows/{id}", "/v1/workflows/{id}/runs/{run}"
 
 	return []dialect.Route{
-		{Method: "GET", Pattern: "/v1/workflows", Handle: listWorkflows, Summary: "list workflows", Response: "[]Workflow"},
+		{Method: "GET", Pattern: "/v1/workflows", Handle: listWorkflows, Summary: "list workflows", Response: "[]Workflow",
+			Query: []string{types.ParamRelatedTo}},
 		{Method: "POST", Pattern: "/v1/workflows", Query: dialect.DryRunQuery, Handle: createWorkflow,
 			Summary: "create a workflow", Body: "Workflow", Response: "Workflow", Status: 201},
 		{Method: "GET", Pattern: workflow, Handle: withWorkflow(auth.View, getWorkflow), Summary: "get a workflow", Response: "Workflow"},

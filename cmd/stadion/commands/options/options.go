@@ -29,6 +29,7 @@ import (
 	"stadion/marathonapi/metrics"
 	"stadion/marathonapi/routing"
 	"stadion/offers"
+	"stadion/offers/kubernetes/export"
 	"stadion/offers/kubernetes/translate"
 )
 
@@ -282,6 +283,7 @@ func apiConfig(f *flags.Values, m machine.Config) handlers.Config {
 	c.Plan = m.Plan
 	c.Offers = m.Offers
 	c.Scheduler = &m
+	c.ExportKeys = export.Keys{Framework: f.Mesos.Framework.Name}
 	c.Engine = m.Offers.Engines[0].Name
 	c.OrphanRetention = time.Duration(m.OrphanRetentionMs) * time.Millisecond
 

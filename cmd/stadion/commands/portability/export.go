@@ -20,10 +20,12 @@ import (
 	"stadion/cmd/stadion/flags"
 	"stadion/cmd/stadion/polling"
 	"stadion/cmd/stadion/server"
+	"stadion/cmd/stadion/version"
 	"stadion/core"
 	"stadion/leader/secrets"
 	"stadion/marathonapi/checks/assess"
 	"stadion/marathonapi/client"
+	"stadion/marathonapi/related"
 	"stadion/marathonapi/routing"
 	"stadion/marathonapi/types"
 	"stadion/offers"
@@ -47,6 +49,8 @@ type exportJob struct {
 	config   kubernetes.Config
 	options  export.Settings
 	selected []export.Item
+	// relatedTo is the exported ID if the server may omit the unrelated definitions, and otherwise empty.
+	relatedTo core.PathID
 }
 
 // runExportKubernetes exports an app, pod, job or group. If a definition cannot be translated, it writes the other
@@ -88,8 +92,8 @@ func (e *exportJob) printManifests() (missing []core.PathID, err error) {
 	return missing, err
 }
 
-// readExportJob reads the definitions and the settings. It also reads the definitions that are not selected, because
-// they share names and routes with the selected ones.
+// readExportJob reads the definitions and the settings. It also reads definitions that are not selected, because
+// they may share names and routes with the selected ones.
 func readExportJob(ctx context.Context, f *flags.Values, connection cli.Connection) (*exportJob, error) {
 	id, err := core.ParsePath(cmp.Or(f.Operand(), "/"), core.Root)
 	if err != nil {
@@ -115,7 +119,12 @@ func readExportJob(ctx context.Context, f *flags.Values, connection cli.Connecti
 		e.options.ReadSecret = readSecret
 	}
 
-	e.estate, err = cli.ReadEstate(ctx, cli.Sources{OnlyJobs: true}, connection)
+	// A directory keeps the DNS rules of earlier exports, which may concern any app.
+	if id != core.Root && f.Export.Directory == "" && hasSameVersion(ctx, e.api) {
+		e.relatedTo = id
+	}
+
+	e.estate, err = cli.ReadEstate(ctx, cli.Sources{OnlyJobs: true, RelatedTo: e.relatedTo}, connection)
 	if err != nil {
 		return nil, err
 	}
@@ -128,6 +137,13 @@ func readExportJob(ctx context.Context, f *flags.Values, connection cli.Connecti
 		return nil, err
 	}
 	return e, e.selectDefinitions(ctx, id)
+}
+
+// hasSameVersion reports whether the server has the version of this command. Another version may not know all labels that restrict
+// access, so it could omit the app that protects a route.
+func hasSameVersion(ctx context.Context, api *client.Client) bool {
+	info, err := api.Info(ctx)
+	return err == nil && info.BuildRef == version.String()
 }
 
 // readConfig sets the settings for the translation. Flags that are not set default to the server's values.
@@ -270,10 +286,9 @@ func replaceCandidates(ctx context.Context, api *client.Client, specs []core.Run
 	return nil
 }
 
-// selectDefinitions divides the apps, pods and jobs into those that an ID selects and all others. As in stadion move,
-// a group includes the jobs that are named after it.
+// selectDefinitions divides the apps, pods and jobs into those that an ID selects and all others.
 func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error {
-	specs, err := cli.Find(ctx, e.api, core.Root)
+	specs, err := cli.FindRelated(ctx, e.api, e.relatedTo)
 	if err != nil {
 		return err
 	}
@@ -324,10 +339,9 @@ func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error
 			continue
 		}
 
-		key := core.JobKey(d.ID)
-		isSelected := !isSpec && (key.Path().IsWithin(id) || key.Group().IsWithin(id))
+		isSelected := !isSpec && related.IsJobWithin(core.JobKey(d.ID), id)
 		if d.Job != nil {
-			add(export.Item{Spec: jobSpec(&d), Job: d.Job}, isSelected)
+			add(export.Item{Spec: related.FirstTask(d.Job), Job: d.Job}, isSelected)
 		} else if isSelected {
 			return server.Errorf(exitIncomplete, "cannot read the job %s: %s", d.ID, d.Invalid)
 		}
@@ -338,12 +352,4 @@ func (e *exportJob) selectDefinitions(ctx context.Context, id core.PathID) error
 		_, err = cli.Find(ctx, e.api, id)
 	}
 	return err
-}
-
-// jobSpec returns the first task of a job as an app. A workflow may have no task of its own.
-func jobSpec(d *assess.Definition) core.RunSpec {
-	if len(d.Specs) == 0 {
-		return &core.App{ID: d.Path}
-	}
-	return d.Specs[0]
 }
