@@ -93,6 +93,9 @@ type Need struct {
 	// owner's Reservation and Agent.
 	IsOnVolumes bool
 
+	// IsTrial is set if the caller needs only Match.Reasons, which is empty if the offer fits. The task is then not built.
+	IsTrial bool
+
 	Target     core.PathID // the app to which Spec is bound; empty if there is none
 	TargetTask *TargetTask // the task of Target to which the launch is bound
 
@@ -456,6 +459,9 @@ func (t *attempt) launch(f *resourceFilter, volumes []Resource) Match {
 	ports, ok := pickPorts(t.remaining, f, t.c.portsOn(t.offer.Agent.Engine), t.rnd)
 	if !ok {
 		return rejected(InsufficientPorts)
+	}
+	if t.need.IsTrial {
+		return Match{}
 	}
 
 	// The Need may be shared by several definitions, so the complete one is compiled only now that the offer fits.

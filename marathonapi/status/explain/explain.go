@@ -495,12 +495,37 @@ type offerMatcher struct {
 	view    *state.View
 	canView func(core.PathID) bool
 	defect  string // why the definition cannot be launched, if matching has found a reason
+
+	compiled *offers.Compiled // of spec with cfg; nil until it has been matched
+}
+
+// newNeed returns the Need for a definition, which may differ from x.spec. It reuses the compiled form of the unchanged one.
+func (x *offerMatcher) newNeed(cfg *offers.Config, spec core.RunSpec, placed []offers.Placed) *offers.Need {
+	need := &offers.Need{Spec: spec, Instance: x.inst, Placed: placed}
+	if cfg == x.cfg && spec == x.spec {
+		need.Compiled = x.compiled
+	}
+	return need
 }
 
 func (x *offerMatcher) tryMatch(cfg *offers.Config, spec core.RunSpec, o *offers.Offer, remaining []offers.Resource,
 	placed []offers.Placed) offers.Match {
-	need := &offers.Need{Spec: spec, Instance: x.inst, Placed: placed}
-	return offers.TryMatch(x.configFor(cfg, o), x.now, rand.New(rand.NewPCG(1, 1)), o, remaining, need)
+	return x.match(cfg, o, remaining, x.newNeed(cfg, spec, placed))
+}
+
+// rejectReasons is like tryMatch for a whole offer, but does not build the task. The result is empty if the offer fits.
+func (x *offerMatcher) rejectReasons(cfg *offers.Config, spec core.RunSpec, o *offers.Offer) []offers.Reason {
+	need := x.newNeed(cfg, spec, x.placed)
+	need.IsTrial = true
+	return x.match(cfg, o, o.Resources, need).Reasons
+}
+
+func (x *offerMatcher) match(cfg *offers.Config, o *offers.Offer, remaining []offers.Resource, need *offers.Need) offers.Match {
+	m := offers.TryMatch(x.configFor(cfg, o), x.now, rand.New(rand.NewPCG(1, 1)), o, remaining, need)
+	if cfg == x.cfg && need.Spec == x.spec {
+		x.compiled = need.Compiled
+	}
+	return m
 }
 
 // configFor returns a copy of cfg with the framework ID and home region of the offer's engine.

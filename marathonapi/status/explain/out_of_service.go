@@ -35,7 +35,7 @@ func ignoringOutages(cfg *offers.Config) *offers.Config {
 // maintenance. The matcher reports both causes as UnfulfilledConstraint, as Marathon does for maintenance.
 func (x *offerMatcher) findOutOfService(candidates []*offers.Offer) (found []*offers.Offer) {
 	isExcluded := func(cfg *offers.Config, o *offers.Offer) bool {
-		reasons := x.tryMatch(cfg, x.spec, o, o.Resources, x.placed).Reasons
+		reasons := x.rejectReasons(cfg, x.spec, o)
 		return slices.Contains(reasons, offers.UnfulfilledConstraint) && !slices.Contains(reasons, offers.UnfulfilledRole)
 	}
 

@@ -28,7 +28,7 @@ func (x *offerMatcher) suggestFix(o *offers.Offer, reasons []offers.Reason) *Nea
 		m.Reasons = append(m.Reasons, r.String())
 	}
 	if r, single := rootCause(reasons); single {
-		x.relax(m, x.cfg, x.spec, r, func(res offers.Match) bool { return len(res.Operations) > 0 })
+		x.relax(m, x.cfg, x.spec, r, func(remaining []offers.Reason) bool { return len(remaining) == 0 })
 	}
 	return m
 }
@@ -55,14 +55,14 @@ func (x *offerMatcher) describeAllFixes(o *offers.Offer) (allFixes, obstacles st
 	var fixes, problems []string
 	cfg, spec := x.cfg, x.spec
 	for range offers.ReasonCount {
-		reasons := x.tryMatch(cfg, spec, o, o.Resources, x.placed).Reasons
+		reasons := x.rejectReasons(cfg, spec, o)
 		if len(reasons) == 0 {
 			break
 		}
 
 		cause, _ := rootCause(reasons)
 		m := &NearMiss{offer: o}
-		solved := func(res offers.Match) bool { return !slices.Contains(res.Reasons, cause) }
+		solved := func(remaining []offers.Reason) bool { return !slices.Contains(remaining, cause) }
 		if !x.relax(m, cfg, spec, cause, solved) {
 			fixes = append(fixes, cause.String())
 			problems = append(problems, "does not fit ("+cause.String()+")")
@@ -95,13 +95,13 @@ func (p proposal) extend(suffix string) proposal {
 type tryChangeFunc func(cfg *offers.Config, spec core.RunSpec, p proposal, size float64) bool
 
 // relax tries the changes that could remove a rejection reason. It stops at the first change for which isSolved accepts
-// the new match, and records that change in m. It reports whether it found such a change.
+// the remaining reasons, and records that change in m. It reports whether it found such a change.
 func (x *offerMatcher) relax(
-	m *NearMiss, cfg *offers.Config, spec core.RunSpec, reason offers.Reason, isSolved func(offers.Match) bool,
+	m *NearMiss, cfg *offers.Config, spec core.RunSpec, reason offers.Reason, isSolved func([]offers.Reason) bool,
 ) bool {
 	o := m.offer
 	fits := func(cfg *offers.Config, spec core.RunSpec, p proposal, weight float64) bool {
-		if !isSolved(x.tryMatch(cfg, spec, o, o.Resources, x.placed)) {
+		if !isSolved(x.rejectReasons(cfg, spec, o)) {
 			return false
 		}
 		m.Change = p.change
@@ -160,7 +160,7 @@ func (x *offerMatcher) relaxConstraints(o *offers.Offer, cfg *offers.Config, spe
 	var unmet []string
 	var met []core.Constraint
 	for _, c := range spec.PlacementConstraints() {
-		reasons := x.tryMatch(&withAgentRegion, withConstraints(spec, c), o, o.Resources, x.placed).Reasons
+		reasons := x.rejectReasons(&withAgentRegion, withConstraints(spec, c), o)
 		if slices.Contains(reasons, offers.UnfulfilledConstraint) {
 			unmet = append(unmet, c.Describe())
 		} else {
@@ -194,7 +194,7 @@ func (x *offerMatcher) relaxResources(m *NearMiss, cfg *offers.Config, spec core
 	var phrases, amounts []string
 	var kind string
 	shortfall, weight := 0.0, 0.0
-	need := &offers.Need{Spec: spec, Instance: x.inst}
+	need := x.newNeed(cfg, spec, nil)
 
 	reduced := core.WithWorkload(spec, func(w *core.Workload) {
 		for _, l := range offers.Shortfalls(x.configFor(cfg, m.offer), m.offer, m.offer.Resources, need) {
