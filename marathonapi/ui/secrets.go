@@ -158,19 +158,18 @@ func findSecret(list types.SecretList, path string) *types.Secret {
 // input for previews and keeps it in the browser's history.
 func (p *page) serveSetSecret(fixedPath string) error {
 	p.Section = "secrets"
-	list, err := p.api.Secrets(p.r.Context())
-	if err != nil {
-		return err
-	}
-
 	path := cmp.Or(fixedPath, strings.TrimPrefix(strings.TrimSpace(p.postedValue("path")), "/"))
-	form := &secretForm{IsFixed: fixedPath != "", Existing: findSecret(list, path)}
+	form := &secretForm{IsFixed: fixedPath != ""}
 	if offers.IsValidSecretPath(path) { // An invalid path may be a misplaced value.
-		form.Path = path
+		list, err := p.api.Secrets(p.r.Context())
+		if err != nil {
+			return err
+		}
+		form.Path, form.Existing = path, findSecret(list, path)
 	}
 
 	if p.r.Method == http.MethodPost {
-		err = p.setSecret(form)
+		err := p.setSecret(form)
 		if err == nil {
 			return p.redirect("secrets" + encodeQuery(url.Values{}, []string{"saved", path}))
 		}
