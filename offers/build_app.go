@@ -82,6 +82,9 @@ func (t *attempt) launchApp(m *Match, taken consumedScalars, ports, volumes []Re
 	if t.c.hasMembers {
 		a = a.ForMember(t.inst.ID.Member())
 		specEnv = appContextEnv(a)
+	} else if specEnv == nil {
+		specEnv = appContextEnv(a)
+		t.c.env = specEnv
 	}
 
 	id := t.inst.NextTaskID(core.AppContainer, t.cfg.Compat)

@@ -79,7 +79,7 @@ type Compiled struct {
 	hostname            string // the spec's ID in the form of a host name
 	class               string // see Class
 	labels              []Label
-	env                 []EnvVar // the variables of an app that are the same for every launch
+	env                 []EnvVar // the variables of an app that are the same for every launch; nil until the first launch
 	roles               []string
 	gpuBehavior         string
 	constraints         []constraint
@@ -168,7 +168,6 @@ func Compile(cfg *Config, spec core.RunSpec) *Compiled {
 
 func (c *Compiled) compileApp(a *core.App, w core.Workload) {
 	c.app = a
-	c.env = appContextEnv(a)
 	c.total = scalarsOf(w.Tasks[0])
 	if e := a.ExecutorResources; e != nil {
 		c.executor = scalarsOf(e.Resources())
